@@ -7,12 +7,13 @@
 /* Starts the early block, which blocks the devices of vports until they are enforced. `configured`
  * is false if the configuration could not be read. Call it first. Errors are logged. */
 int daemon_guard(struct dfwd *d, bool configured);
-/* Loads or adopts the datapath, enforces every vport whose device exists, and opens the control
+/* Loads or reopens the datapath, enforces every vport whose device exists, and opens the control
  * socket. Errors are logged. */
 int daemon_start(struct dfwd *d);
 /* Serves until a signal or a request ends it. */
 int daemon_run(struct dfwd *d);
-/* Frees the process's resources, but not the guard's and the signalfd. Enforcement continues. */
+/* Frees the process's resources, but not the early block's and the signalfd. Enforcement
+ * continues. */
 void daemon_stop(struct dfwd *d);
 
 #endif

@@ -203,11 +203,11 @@ static int give_up(struct dfwd *d, int error, int *lock)
 	const bool refused = refusal_lasts(&d->object, error);
 	/* The devices may be those of another dfwd. */
 	const bool ours = error != -EBUSY && namespace_is_ours(d->instance.name);
-	const bool guards = ours && !d->once && guest_devices_any(&d->early_block.devices);
+	const bool blocks = ours && !d->once && guest_devices_any(&d->early_block.devices);
 
 	if (d->object.load_log)
 		refusal_tell(&d->object, &d->instance, error);
-	else if (guards)
+	else if (blocks)
 		refusal_tell_start(&d->instance, failure_text(error),
 				   d->early_block.devices.unknown);
 	daemon_stop(d);
@@ -219,12 +219,12 @@ static int give_up(struct dfwd *d, int error, int *lock)
 		notify("STOPPING=1");
 		return 0;
 	}
-	if (guards)
+	if (blocks)
 		early_block_leave_process(&d->early_block, d->signals, lock);
 	return error;
 }
 
-/* A damaged configuration or run directory ends the start only once the guard runs. */
+/* A damaged configuration or run directory ends the start only once the early block runs. */
 static int serve_instance(struct dfwd *d)
 {
 	struct instance *instance = &d->instance;

@@ -98,7 +98,7 @@ struct sync_env {
 	void (*ledger_drop)(void *data, struct uuid vport);
 
 	/* The datapath of a vport. */
-	/* Destination: checks for room and a policy, then attaches the vport and holds it. Returns
+	/* Destination: checks for space and a policy, then attaches the vport and holds it. Returns
 	 * 0 or a negative errno. -ENOSPC: no space. -EINPROGRESS: the core must ask again. */
 	int (*vport_prepare)(void *data, struct uuid vport, struct slice description,
 			     uint64_t flows);

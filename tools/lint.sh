@@ -65,9 +65,11 @@ check_columns() {
     tools/prose.py columns "${FILES[@]}"
 }
 
-# Comments, messages and documents name their nouns, and put the subject first.
+# Comments, messages and documents name their nouns, and put the subject first, and use the field's
+# words. Each function that a header of api/ declares has its comment.
 check_prose() {
-    tools/prose.py words "${FILES[@]}"
+    tools/prose.py words "${FILES[@]}" &&
+        named 'api/*.h' include/dfw/api.h | xargs tools/prose.py comments
 }
 
 # A folder uses only those below it.

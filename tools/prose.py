@@ -1,15 +1,16 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: GPL-2.0
-"""prose.py words|columns FILE...: checks the rules of "Prose" in CONTRIBUTING.md.
+"""prose.py words|columns|comments FILE...: checks the rules of "Prose" in CONTRIBUTING.md.
 
 `words` reads documents, comments, and strings that contain a space. `columns` measures lines.
-Both print FILE:LINE and the rule for each violation, and exit with 1 if there is any.
+`comments` looks for functions in headers that have no comment of their own.
+All print FILE:LINE and the rule for each violation, and exit with 1 if there is any.
 """
 import os
 import re
 import sys
 
-MOST_COLUMNS = 100
+MAX_COLUMNS = 100
 GENERATED = "docs/man/dfwctl.8"
 
 # A word is code if it is part of a variable, member, option, path, call or assignment.
@@ -18,6 +19,26 @@ RULES = [
     (PRONOUN, 'name the noun instead of "{}"'),
     (r"\bOf(?=\s)", 'begin the sentence with its subject, not with "{}"'),
 ]
+# Words that the field does not use, and its words for them. As code, or quoted alone, they are
+# names that release 0.2 has fixed. "~" stands for the gap between two words.
+OLD_WORDS = {
+    "graves?|bur(?:y|ies|ied)|mourn(?:s|ed)?": "tombstone",
+    "buddy(?!~system)|buddies": "replica host",
+    "charters?": "trust bundle",
+    "doors?": "connection limiter",
+    "trials?": "commit-confirm",
+    "keepers?": "watchdog",
+    "candidate~polic(?:y|ies)": "staged policy",
+    "ration(?:s|ed)?": "rate limit",
+    "speaker": "worker",
+    "former": "previous",
+    "living": "active",
+    "in(?:to)?~force": "active",
+    r"(?<!\|)(?<!chain.)(?<!jump.)shuts?(?!~(?:\w+~)?down)": "blocked",
+    "(?:no|of|makes?)~room|room~for": "space",
+}
+WORD_RULES = [(rf"(?i)(?<![\w$%./-])(?:{old})(?![\w=(\[/-]|\.\w)".replace("~", r"[\s*#]+"),
+               f'write "{new}" instead of "{{}}"') for old, new in OLD_WORDS.items()]
 # A comment that begins with "of". A line that continues the comment above it may do so.
 GENITIVE = r"(?:/\*[\s*]*|//\s*|#\s*)(of)\s"
 # Code inside prose: `code`, a {field}, a single quoted word, an escape, a man page's literal.
@@ -64,6 +85,8 @@ def continues_comment(text, start):
 
 def check_words(path, text):
     language = language_of(path, text)
+    # The entries of past releases stay as they were published.
+    rules = RULES if os.path.basename(path) == "CHANGELOG.md" else RULES + WORD_RULES
     for part in re.finditer("|".join(TEXTS[language]), text):
         if not re.search(r"\s", part[0]):
             continue
@@ -73,7 +96,7 @@ def check_words(path, text):
             yield line, 'begin the comment with its subject, not with "of"'
         group = part.lastgroup or 0
         prose = re.sub(CODE, lambda code: " " * len(code[0]), part[group])
-        for pattern, rule in RULES:
+        for pattern, rule in rules:
             for word in re.finditer(pattern, prose):
                 line = text.count("\n", 0, part.start(group) + word.start()) + 1
                 yield line, rule.format(word[0])
@@ -83,12 +106,20 @@ def check_columns(path, text):
     for number, line in enumerate(text.split("\n"), 1):
         columns = len(line.expandtabs(8))
         table_or_output = path.endswith(".md") and line.startswith(("|", "    "))
-        if columns > MOST_COLUMNS and not table_or_output:
-            yield number, f"has {columns} columns, the limit is {MOST_COLUMNS} (a tab counts as 8)"
+        if columns > MAX_COLUMNS and not table_or_output:
+            yield number, f"has {columns} columns, the limit is {MAX_COLUMNS} (a tab counts as 8)"
+
+
+def check_comments(_, text):
+    lines = text.split("\n")
+    for number, (above, line) in enumerate(zip(lines, lines[1:]), 2):
+        function = re.match(r"(?!typedef|extern)[a-z][\w *]*?[ *](\w+)\(", line)
+        if function and not re.fullmatch(r"(/\*| \*).*(?<=\*)/| \*/", above):
+            yield number, f"{function[1]}() has no comment"
 
 
 def main():
-    checks = {"words": check_words, "columns": check_columns}
+    checks = {"words": check_words, "columns": check_columns, "comments": check_comments}
     if len(sys.argv) < 3 or sys.argv[1] not in checks:
         print(__doc__, end="", file=sys.stderr)
         return 2

@@ -15,6 +15,7 @@ enum daemon_id {
 	DFWSYNCD,
 };
 
+/* "dfwd" or "dfwsyncd". */
 const char *daemon_name(enum daemon_id daemon);
 
 /* Returns 1 if the instance's daemon runs, 0 if not, or -EPERM. Never blocks. */
@@ -35,6 +36,7 @@ extern long daemon_hurry_ms;
  * as above. Receiving times out after a fraction of a second. */
 int daemon_socket(const char *instance, enum daemon_id daemon, int protocol, const char *file);
 
+/* Sleeps for `ms` milliseconds. */
 void sleep_ms(long ms);
 
 #endif

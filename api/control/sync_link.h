@@ -83,7 +83,9 @@ struct sync_link {
 /* Both set *fd. Errors of connect are not logged: -ENOENT and -ECONNREFUSED mean that nobody
  * listens. */
 int sync_link_listen(const char *run_dir, int *fd);
+/* Like sync_link_listen, for the connecting end. */
 int sync_link_connect(const char *run_dir, int *fd);
+/* Closes the socket, and drops the queued packets. */
 void sync_link_close(struct sync_link *link);
 
 /* Sends or queues a packet without blocking. Takes the reference of `json`; the caller keeps the
@@ -94,6 +96,7 @@ int sync_link_send(struct sync_link *link, json_t *json, const int *fds, size_t 
 int sync_link_send_text(struct sync_link *link, json_t *json, const json_t *text);
 /* Sends the queued packets. */
 int sync_link_flush(struct sync_link *link);
+/* Are packets queued? */
 static inline bool sync_link_waits(const struct sync_link *link)
 {
 	return link->first != NULL;
@@ -102,6 +105,7 @@ static inline bool sync_link_waits(const struct sync_link *link)
 /* 0: *packet is to be cleared by the caller; -EAGAIN: nothing there; -ECONNRESET: the other end is
  * gone; -EBADMSG. */
 int sync_link_receive(const struct sync_link *link, struct link_packet *packet);
+/* Frees the packet's JSON, and closes its descriptors. */
 void link_packet_clear(struct link_packet *packet);
 /* The text of the first descriptor. -EBADMSG: there is none, or it is not JSON; -EFBIG. */
 int link_packet_text(const struct link_packet *packet, json_t **text);

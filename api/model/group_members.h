@@ -50,12 +50,14 @@ struct group_members {
 int members_read(struct group_members *members, const char *path);
 /* Like members_read, and prepares for changes. */
 int members_open(struct group_members *members, const char *path);
+/* Frees the members, and closes their journal. */
 void members_close(struct group_members *members);
 
 /* The member of that address and length, with its time; NULL: there is none. Valid until the next
  * change. */
 const struct group_prefix *members_lookup(const struct group_members *members, const char *group,
 					  const struct group_prefix *prefix);
+/* Returns the number of the group's members; 0 for an unknown group. */
 size_t members_count(const struct group_members *members, const char *group);
 
 /* Lists the members of one group, *name, that have expired by `now`, for the caller to remove.
@@ -67,6 +69,7 @@ int members_ended(struct group_members *members, uint32_t now, const char **name
  * nothing. -ENOSPC: too many members. */
 int members_change(struct group_members *members, const char *group,
 		   const struct group_prefix *prefixes, size_t nr, bool in);
+/* Removes all members of a group. Errors as of members_change(). */
 int members_remove_group(struct group_members *members, const char *group);
 
 /* Syncs the journal, and compacts it if most of its lines are obsolete. */

@@ -29,6 +29,7 @@ struct link_table {
 
 /* Reads all devices. Returns 0 or a negative errno. */
 int link_table_read(struct link_table *table);
+/* Frees the table's contents. */
 void link_table_free(struct link_table *table);
 #define _cleanup_link_table_ _cleanup_(link_table_free)
 

@@ -63,6 +63,7 @@ struct links {
 
 /* Subscribes to changes. Call it before links_list, so that no change is missed. */
 int links_open(struct links *links);
+/* Ends the subscription. */
 void links_close(struct links *links);
 
 /* Passes pending changes to the handler. -ENOBUFS: some were lost; call links_list again. */

@@ -28,6 +28,7 @@ enum open_reason {
 /* A word for JSON, and a clause for people. NULL for OPEN_NOT. A number of a newer release counts
  * as OPEN_UNKNOWN. */
 const char *open_reason_name(unsigned int reason);
+/* The reason as a clause for people. */
 const char *open_reason_text(unsigned int reason);
 /* The reverse of open_reason_name(). */
 enum open_reason open_reason_parse(const char *name);

@@ -45,6 +45,7 @@ struct remote_vports {
 
 /* Reads the file. Errors are logged. */
 int remote_vports_restore(struct remote_vports *remote, const char *state_dir);
+/* Frees the list's contents. The file stays. */
 void remote_vports_free(struct remote_vports *remote);
 /* Writes the file. */
 void remote_vports_save(const struct remote_vports *remote, const char *state_dir);

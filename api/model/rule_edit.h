@@ -24,6 +24,7 @@ struct rule_edit {
 /* Both change `bundle` in place. They return 0; -EINVAL, with *errors filled or by fail(); or
  * -ENOMEM. After an error the bundle must not be used. */
 int rule_edit_add(json_t *bundle, struct rule_edit *edit, struct policy_errors *errors);
+/* Like rule_edit_add, but removes the rule. */
 int rule_edit_remove(json_t *bundle, struct rule_edit *edit, struct policy_errors *errors);
 
 #endif

@@ -8,7 +8,8 @@
 
 /* Checks the argument of -i: letters, digits, '_' and '-'. */
 bool instance_name_valid(const char *name);
-int instance_name_check(const char *name); /* for the option -i: 0, or -EINVAL by fail() */
+/* Like instance_name_valid, but returns 0, or -EINVAL by fail(). */
+int instance_name_check(const char *name);
 /* See DFW_VPORT_NAME_LEN. */
 bool vport_name_valid(const char *name);
 

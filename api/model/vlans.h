@@ -20,6 +20,7 @@ int vlans_parse(const char *text, bool add, struct dfw_vlans *vlans);
 
 /* Returns the lowest VLAN of the set above `after`; 0: there is none. */
 uint16_t vlans_next(const struct dfw_vlans *vlans, uint16_t after);
+/* Returns the number of VLANs in the set. */
 uint32_t vlans_count(const struct dfw_vlans *vlans);
 
 /* Reads an array of ids and of texts for vlans_parse, which replaces the set. Texts after "+" and

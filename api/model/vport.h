@@ -101,7 +101,9 @@ struct vport_spec {
 
 #define _cleanup_spec_ _cleanup_(spec_cleanup)
 
+/* Frees the spec with its tags. */
 void spec_free(struct vport_spec *spec);
+/* For _cleanup_spec_. */
 static inline void spec_cleanup(struct vport_spec **spec)
 {
 	spec_free(*spec);
@@ -109,6 +111,7 @@ static inline void spec_cleanup(struct vport_spec **spec)
 
 /* Returns a spec with a new uuid, the default profile and epoch 1. NULL: no memory. */
 struct vport_spec *spec_new(void);
+/* Returns a deep copy. NULL: no memory. */
 struct vport_spec *spec_copy(const struct vport_spec *spec);
 
 /* Copies the VPORT_FIELDS present in `json`: the arguments of vport-add or vport-set, or an entry
@@ -116,12 +119,15 @@ struct vport_spec *spec_copy(const struct vport_spec *spec);
  * and remove single values. "tag_changes" sets and removes single tags. -EINVAL is logged with the
  * member's name and value. */
 int spec_read(struct vport_spec *spec, const json_t *json);
+/* -EINVAL, by fail(): no vport can have that name. */
 int spec_set_name(struct vport_spec *spec, const char *name);
+/* Adds a copy of the tag. -EINVAL, by fail(): it is invalid, or the list is full; -ENOMEM. */
 int spec_add_tag(struct vport_spec *spec, const char *key, const char *value);
 /* Whether the vport has the tag POLICY_QUARANTINE. */
 bool spec_is_quarantined(const struct vport_spec *spec);
 /* Adds or removes that tag. spec_read() never removes it. Returns as spec_add_tag(). */
 int spec_quarantine(struct vport_spec *spec, bool on);
+/* -EINVAL, by fail(): no profile can have that name. */
 int spec_set_profile(struct vport_spec *spec, const char *profile);
 
 struct link_event;
@@ -140,16 +146,20 @@ void spec_settle(struct vport_spec *spec);
 /* May the VM choose link-local addresses (RFC 7217, RFC 8981)? Not if the operator has listed
  * any. */
 bool spec_takes_link_local(const struct vport_spec *spec);
+/* Is the address one of the vport's configured ones? */
 bool spec_has(const struct vport_spec *spec, const struct dfw_addr *addr);
 /* Is the address shared, or in one of the vport's prefixes? */
 bool spec_has_within(const struct vport_spec *spec, const struct dfw_addr *addr);
 
+/* Has the vport learned the address? */
 bool spec_has_learned(const struct vport_spec *spec, const struct dfw_addr *addr);
+/* Removes a learned address, if the vport has it. */
 void spec_forget(struct vport_spec *spec, const struct dfw_addr *addr);
 /* Adds a new learned address. -EINVAL: no VM can have that address; -ENOSPC: the list is full. */
 int spec_learn(struct vport_spec *spec, const struct dfw_addr *addr);
 /* These find and remove learned addresses that `other` has by configuration or from its MAC. */
 bool spec_must_unlearn(const struct vport_spec *spec, const struct vport_spec *other);
+/* Removes the addresses that spec_must_unlearn() finds. */
 void spec_unlearn(struct vport_spec *spec, const struct vport_spec *other);
 
 /* Describes a field, for code that iterates over all fields. */
@@ -188,6 +198,7 @@ extern const size_t nr_vport_fields;
 
 /* Convert to and from vports.json, with "name", "uuid", "epoch" and "pattern". NULL: no memory. */
 json_t *spec_to_json(const struct vport_spec *spec);
+/* Reads the form of spec_to_json(). The caller frees *spec. -EINVAL, by fail(); -ENOMEM. */
 int spec_from_json(const json_t *json, struct vport_spec **spec);
 
 /* Logs and returns -EEXIST if both have the same name, device, MAC or address. Learned addresses do

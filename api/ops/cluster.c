@@ -15,14 +15,14 @@ static const struct field cluster_status_fields[] = {
 	 "since_ms (time since reachable last changed), revision (of the manifest), error "
 	 "(the last one), and counters since dfwsyncd started; see dfw-etcd(7)"},
 	{"term", IS_INTEGER, "number of writers so far"},
-	{"generation", IS_INTEGER, "the policy generation in force in the cluster, 0: none"},
+	{"generation", IS_INTEGER, "the active policy generation in the cluster, 0: none"},
 	{"staged", IS_INTEGER, "the generation that all hosts are preparing, 0: none"},
 	{"trial_s", IS_INTEGER,
 	 "seconds until the policy is rolled back unless it is confirmed; 0: never"},
 	HISTORY_STATUS_FIELDS,
 	{"skew_ms", IS_NUMBER | OR_NULL,
-	 "time from the first to the last host that brought the generation into force; "
-	 "null: the time is known for fewer than two hosts"},
+	 "time from the first to the last host that activated the generation; null: the time is "
+	 "known for fewer than two hosts"},
 	{"skew_error_ms", IS_NUMBER | OR_NULL, "the uncertainty of skew_ms"},
 	{"conflicts", IS_INTEGER, "vports that claim a name or an address of another one"},
 	{"hosts", IS_ARRAY, "array, this host first"},
@@ -33,7 +33,7 @@ static const struct field cluster_status_fields[] = {
 	{"hosts[].self", IS_BOOLEAN, "true: this host"},
 	{"hosts[].writer", IS_BOOLEAN, "true: it writes the policy"},
 	{"hosts[].staged", IS_INTEGER, "the generation that it has prepared"},
-	{"hosts[].active", IS_INTEGER, "the generation in force on it"},
+	{"hosts[].active", IS_INTEGER, "the active generation on it"},
 	{"hosts[].behind", IS_INTEGER,
 	 "number of generations that the host is behind the cluster (LAG)"},
 	{"hosts[].heard_ms", IS_INTEGER | OR_NULL,
@@ -75,7 +75,7 @@ const struct operation operation_host = {.name = "host", .asker = ANY_HOST, .run
 static const struct field takeover_fields[] = {
 	{"writer", IS_STRING, "name of this host"},
 	{"term", IS_INTEGER, "the new term"},
-	{"generation", IS_INTEGER, "the generation in force"},
+	{"generation", IS_INTEGER, "the active generation"},
 };
 
 const struct operation operation_cluster_takeover = {

@@ -141,7 +141,7 @@ static const struct field sync_status_fields[] = {
 	{"vports[].peers[].changes", IS_INTEGER, "changes that it does not have yet (BEHIND)"},
 	{"vports[].peers[].ms", IS_INTEGER, "age of the oldest of them"},
 	{"vports[].peers[].safe", IS_BOOLEAN, "true: a move to it could be paused now"},
-	{"vports[].peers[].room", IS_BOOLEAN, "false: it has no room for more flows"},
+	{"vports[].peers[].room", IS_BOOLEAN, "false: it has no space for more flows"},
 	{"vports[].peers[].shares", IS_BOOLEAN,
 	 "true: a member of the vport's share group is there"},
 	{"vports[].result", IS_STRING | OR_NULL,

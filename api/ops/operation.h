@@ -96,7 +96,7 @@ struct operation {
 		&operation_##name;                              \
 	})
 
-/* ---- call.c ---- */
+/* ---- call.c ---------------------------------------------------------------------------------- */
 
 extern const struct operation *const operations[];
 extern const size_t nr_operations;
@@ -105,7 +105,7 @@ const struct operation *operation_find(const char *name);
 /* Returns the row that other hosts may ask for by this request, or NULL. */
 const struct operation *operation_for_hosts(const char *request);
 
-/* ---- route.c ---- */
+/* ---- route.c --------------------------------------------------------------------------------- */
 
 /* Runs an operation as a part of another: like dfw_call(), and takes the reference of `arguments`.
  * Missing hosts are added to the context's reply. To ask one host, pass a copy of the context.
@@ -126,7 +126,7 @@ enum dfw_status status_of(int r);
 /* Returns a copy of the context that asks only the host of the first of `answers`. */
 struct dfw_context context_at(const struct dfw_context *context, const json_t *answers);
 
-/* ---- operation.c ---- */
+/* ---- operation.c ----------------------------------------------------------------------------- */
 
 /* Returns the name of the operation for daemons and other hosts. */
 const char *operation_request(const struct operation *operation);

@@ -326,7 +326,7 @@ static const struct field trace_arguments[] = {
 static const struct field trace_fields[] = {
 	{"vport", IS_STRING, "name of the vport"},
 	{"host", IS_STRING, "its host, in a cluster"},
-	{"generation", IS_INTEGER, "the policy generation in force there"},
+	{"generation", IS_INTEGER, "the active policy generation there"},
 	{"open", IS_STRING, "only if the vport is open: the reason, see OPEN VPORTS"},
 	{"name.name", IS_STRING, "only if the other end is a host name: that name"},
 	{"name.learned", IS_ARRAY,

@@ -13,27 +13,27 @@
 #include "api/model/reasons.h"
 #include "trace_steps.h"
 
-/* The stages of the datapath. Stages after the deciding one have not run. */
-enum stage {
-	STAGE_VPORT,
-	STAGE_HEADERS,
-	STAGE_GUARD,
-	STAGE_RULE,
-	STAGE_STATE,
-	STAGE_END, /* it passes */
+/* The steps of the datapath. Steps after the deciding one have not run. */
+enum trace_step {
+	TRACE_VPORT,
+	TRACE_HEADERS,
+	TRACE_SPOOFGUARD,
+	TRACE_RULE,
+	TRACE_STATE,
+	TRACE_END, /* it passes */
 };
 
-/* Returns the stage that drops for this reason. */
-static enum stage stage_of(uint32_t reason)
+/* Returns the step that drops for this reason. */
+static enum trace_step step_of_reason(uint32_t reason)
 {
 	switch (reason) {
 	case DFW_REASON_PASSED:
-		return STAGE_END;
+		return TRACE_END;
 	case DFW_REASON_NO_VPORT:
 	case DFW_REASON_NOT_READY:
 	case DFW_REASON_MOVING:
 	case DFW_REASON_INTERNAL:
-		return STAGE_VPORT;
+		return TRACE_VPORT;
 	case DFW_REASON_SOURCE_MAC:
 	case DFW_REASON_DESTINATION_MAC:
 	case DFW_REASON_OWN_MAC:
@@ -45,13 +45,13 @@ static enum stage stage_of(uint32_t reason)
 	case DFW_REASON_ND_SPOOF:
 	case DFW_REASON_ROUTER_ADVERTISEMENT:
 	case DFW_REASON_DHCP_SERVER:
-		return STAGE_GUARD;
+		return TRACE_SPOOFGUARD;
 	case DFW_REASON_RULE:
 	case DFW_REASON_DEFAULT:
 	case DFW_REASON_REJECTED:
 	case DFW_REASON_REJECT_LIMIT:
 	case DFW_REASON_REJECT_SILENT:
-		return STAGE_RULE;
+		return TRACE_RULE;
 	case DFW_REASON_TCP_NO_FLOW:
 	case DFW_REASON_TCP_WINDOW:
 	case DFW_REASON_TCP_ACK:
@@ -71,9 +71,9 @@ static enum stage stage_of(uint32_t reason)
 	case DFW_REASON_SOURCE_LIMIT:
 	case DFW_REASON_SYN_CHALLENGE:
 	case DFW_REASON_SYN_PROVEN:
-		return STAGE_STATE;
+		return TRACE_STATE;
 	}
-	return STAGE_HEADERS;
+	return TRACE_HEADERS;
 }
 
 /* Appends a step, and takes the reference of `said`. */
@@ -150,8 +150,8 @@ static json_t *said_of_state(const json_t *frame)
 	if (!now)
 		return json_string("nothing is kept");
 	if (then && strcmp(then, now) != 0)
-		return json_sprintf("fits; the flow becomes %s", now);
-	return json_sprintf("fits; the flow %s %s", then ? "stays" : "is", now);
+		return json_sprintf("valid; the flow becomes %s", now);
+	return json_sprintf("valid; the flow %s %s", then ? "stays" : "is", now);
 }
 
 /* Returns the remedy for a dropped frame. */
@@ -186,28 +186,28 @@ static json_t *said_of_name(const json_t *name)
 static json_t *explain_hop(const json_t *hop, const json_t *frame)
 {
 	uint32_t reason = reason_parse(json_text(frame, "reason"));
-	enum stage stage = stage_of(reason);
+	enum trace_step reached = step_of_reason(reason);
 	json_t *steps = json_array();
 	const struct {
-		enum stage stage;
+		enum trace_step step;
 		const char *name;
-		json_t *said; /* the text if the packet passed this stage */
+		json_t *said; /* the text if the packet passed this step */
 	} table[] = {
-		{STAGE_VPORT, "vport",
-		 json_sprintf("policy generation %" JSON_INTEGER_FORMAT " is in force",
+		{TRACE_VPORT, "vport",
+		 json_sprintf("policy generation %" JSON_INTEGER_FORMAT " is active",
 			      json_number(hop, "generation"))},
-		{STAGE_HEADERS, "headers", json_string("are valid")},
-		{STAGE_GUARD, "SpoofGuard", json_string("no MAC or address is forged")},
-		{STAGE_RULE, "rule",
+		{TRACE_HEADERS, "headers", json_string("valid")},
+		{TRACE_SPOOFGUARD, "SpoofGuard", json_string("no MAC or address is forged")},
+		{TRACE_RULE, "rule",
 		 json_text(frame, "rule") ? said_of_rule(frame)
 					  : json_string("no rule is consulted")},
-		{STAGE_STATE, "state", said_of_state(frame)},
+		{TRACE_STATE, "state", said_of_state(frame)},
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(table); i++) {
 		json_t *said = table[i].said;
 
-		if (table[i].stage == STAGE_RULE && stage >= STAGE_RULE) {
+		if (table[i].step == TRACE_RULE && reached >= TRACE_RULE) {
 			append_step(steps, "flow", said_of_flow(frame));
 			if (json_object_get(hop, "name"))
 				append_step(steps, "name",
@@ -215,11 +215,11 @@ static json_t *explain_hop(const json_t *hop, const json_t *frame)
 			if (json_object_get(frame, "source"))
 				append_step(steps, "groups", said_of_ends(frame));
 		}
-		if (table[i].stage == stage && stage != STAGE_RULE) {
+		if (table[i].step == reached && reached != TRACE_RULE) {
 			json_decref(said);
 			said = json_string(reason_texts[reason].help);
 		}
-		if (table[i].stage <= stage)
+		if (table[i].step <= reached)
 			append_step(steps, table[i].name, said);
 		else
 			json_decref(said);

@@ -235,7 +235,7 @@ static const struct field vport_show_fields[] = {
 	 "the reason why frames pass without a verdict, see OPEN VPORTS; null: none do"},
 	{"state", IS_STRING, "its state, as `vport list` prints it"},
 	{"ready", IS_BOOLEAN,
-	 "true: a policy is in force on the vport; until then everything is dropped"},
+	 "true: a policy is active on the vport; until then everything is dropped"},
 	{"held", IS_BOOLEAN,
 	 "true: everything is dropped until it has moved, see "
 	 "Vports that are held in dfwsyncd(8)"},
@@ -256,8 +256,8 @@ static const struct field vport_show_fields[] = {
 	 "number of unanswered flows and unfinished handshakes that newer ones "
 	 "evicted while an exporter listened; they have no record"},
 	{"graves_lost", IS_INTEGER | OR_NULL,
-	 "number of ended flows that the kernel had no room to remember; if one was "
-	 "killed, `adopts` ends; null: the vport is not in the kernel"},
+	 "number of ended flows that the kernel had no space to remember; if one was killed, "
+	 "`adopts` ends; null: the vport is not in the kernel"},
 };
 
 static const struct field vport_on_fields[] = {

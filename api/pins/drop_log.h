@@ -33,6 +33,7 @@ struct drop_log;
 /* Opens the file. Creates and preallocates it if it is missing or has another layout. Returns 0, or
  * a negative errno with *log NULL. */
 int drop_log_create(const char *path, struct drop_log **log);
+/* Closes the log. The file stays. */
 void drop_log_close(struct drop_log *log);
 
 /* Writes over the oldest record. `rule` may be "". `harmless`: it is IPv6's ordinary start-up. */

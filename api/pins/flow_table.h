@@ -56,6 +56,7 @@ struct flow_walk {
 
 /* A walk that has begun needs flow_walk_end(). */
 int flow_walk_begin(struct flow_walk *walk, int table, int more);
+/* Frees the walk's buffers. The descriptors stay open. */
 void flow_walk_end(struct flow_walk *walk);
 /* Reads the next part. Returns 1 if more follows, 0 for the last part, or a negative errno. The
  * part may include DEAD flows. A flow that changes meanwhile may be torn, which is harmless if its
@@ -77,6 +78,7 @@ int flow_filler_begin(struct flow_filler *filler, int table, const __u64 *secret
 int flow_filler_put(struct flow_filler *filler, const struct dfw_flow_entry *entry);
 /* Writes the overflow pages into the kernel. */
 int flow_filler_write(const struct flow_filler *filler, int more);
+/* Unmaps the table, and frees the overflow pages. */
 void flow_filler_end(struct flow_filler *filler);
 
 #endif

@@ -26,6 +26,7 @@ enum hook_fault {
 
 /* A word for JSON, and a clause for people. */
 const char *hook_fault_name(enum hook_fault fault);
+/* The fault as a clause for people. */
 const char *hook_fault_text(enum hook_fault fault);
 
 /* The programs that a device shall have. */
@@ -133,6 +134,7 @@ extern const char *const detour_chains[2];
 /* Starts a request to nftables in the zeroed `buffer`. `type` is an enum nf_tables_msg_types. */
 struct nlmsghdr *detour_request(void *buffer, uint16_t type, uint16_t flags);
 
+/* Does the device have a detour for its rate limit? */
 bool detour_exists(uint32_t ifindex);
 /* Returns 1 if nftables forwards the device's frames in both directions, or else 0. */
 int detour_forwards(uint32_t ifindex);

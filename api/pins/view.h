@@ -37,7 +37,9 @@ int view_active(const char *instance, struct dfw_layout *layout, struct dfw_revi
 
 /* Names of the vports, sorted; *names is malloc'd, free with names_free. */
 int view_vports(const char *instance, char ***names, size_t *nr);
+/* Frees the names, and their array. */
 void names_free(char **names, size_t nr);
+/* Reads a vport's active config and its state. 0 or a negative errno; -ENOENT: no such pins. */
 int view_vport(const char *instance, const char *name, struct view_vport *vport);
 /* The vport that the datapath has for the device of this index; view_device.h tells whether it is
  * enforced there. -ENOENT: it has none, and *name is empty. */
@@ -57,7 +59,9 @@ int view_obstacle(const char *instance, const struct dfw_uplink *uplink);
 int view_excluded(const char *instance, const struct dfw_uplink *uplink,
 		  void (*each)(const char *vport, enum dfw_obstacle obstacle, void *data),
 		  void *data);
+/* The obstacle's word in JSON. */
 const char *obstacle_name(enum dfw_obstacle obstacle);
+/* The obstacle as a clause for people. */
 const char *obstacle_text(enum dfw_obstacle obstacle);
 /* A place of `path_ways`, summed over CPUs. */
 int view_ways(const char *instance, uint32_t index, struct dfw_way_counters *counters);
@@ -102,9 +106,13 @@ int view_flows(const char *instance, const char *vport, const struct flow_filter
 bool view_flow_matches(const char *vport, const struct dfw_flow_key *key,
 		       enum dfw_direction direction, const struct flow_filter *filter);
 
+/* "in" or "out", for an enum dfw_direction. */
 const char *direction_name(unsigned int direction);
+/* The name of a flow's state, such as "tcp-established". */
 const char *flow_state_name(uint8_t state);
+/* The name of an enum dfw_reason, such as "default". */
 const char *reason_name(uint8_t reason);
+/* The name of an enum dfw_action, such as "allow". */
 const char *action_name(uint8_t action);
 /* "tcp", "icmp6", or the number. Returns `text`, which has space for 16. */
 const char *protocol_name(uint8_t protocol, char *text);

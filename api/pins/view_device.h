@@ -38,6 +38,7 @@ struct device_probe {
 /* Enters the network namespace of the instance's devices until device_probe_close(). If that or a
  * later step fails, the answers are OPEN_UNKNOWN. */
 void device_probe_open(struct device_probe *probe, const char *instance);
+/* Returns to the caller's network namespace. */
 void device_probe_close(struct device_probe *probe);
 #define _cleanup_probe_ _cleanup_(device_probe_close)
 

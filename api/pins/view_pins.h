@@ -16,6 +16,7 @@ int map_open(const char *path, size_t value_size);
 
 /* Like map_open, for a map of the instance or of a vport. */
 int instance_map_open(const char *instance, const char *part, size_t value_size);
+/* Like map_open, for the vport's map `part`. */
 int vport_map_open(const char *instance, const char *vport, const char *part, size_t value_size);
 
 /* The map that an ARRAY_OF_MAPS holds at `index`. */

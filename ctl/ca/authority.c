@@ -303,7 +303,7 @@ enum exit_status authority_sign_trust_bundle(struct authority *authority)
 	authority->trust_bundle.version++;
 	r = trust_bundle_sign(&authority->trust_bundle, authority->keys, authority->nr_keys);
 	if (r < 0) {
-		complain("the charter cannot be signed: %s", strerror(-r));
+		complain("the trust bundle cannot be signed: %s", strerror(-r));
 		return EXIT_FAILED;
 	}
 	r = identity_keep_trust_bundle(authority->directory, &authority->trust_bundle);

@@ -265,7 +265,7 @@ static enum exit_status print_trust_bundle(const struct invocation *call,
 	if (call->json)
 		return print_json(
 			json_pack("{s:I}", "charter", (json_int_t)authority->trust_bundle.version));
-	printf("%s; the hosts follow charter %llu as soon as they hear of it\n", done,
+	printf("%s; the hosts follow trust bundle %llu as soon as they hear of it\n", done,
 	       (unsigned long long)authority->trust_bundle.version);
 	return EXIT_DONE;
 }
@@ -311,7 +311,7 @@ static enum exit_status run_cluster_revoke(const struct invocation *call)
 	if (status != EXIT_DONE)
 		return status;
 	return print_trust_bundle(call, authority,
-				  old ? "former certificates revoked" : "host revoked");
+				  old ? "previous certificates revoked" : "host revoked");
 }
 
 /* ---- rotate ---------------------------------------------------------------------------------- */
@@ -345,7 +345,7 @@ static enum exit_status rotate_host(const struct invocation *call)
 	cluster_folder_changed(call);
 	if (call->json)
 		return print_json(json_pack("{s:s}", "host", self->certificate.name));
-	printf("this host has a new key; `cluster revoke %s --old` revokes the former one\n",
+	printf("this host has a new key; `cluster revoke %s --old` revokes the previous one\n",
 	       self->certificate.name);
 	return EXIT_DONE;
 }
@@ -512,7 +512,7 @@ static const struct option_spec cluster_invite_options[] = {
 };
 
 static const struct option_spec cluster_revoke_options[] = {
-	{.name = "--old", .help = "revoke only its former certificates; it stays a member"},
+	{.name = "--old", .help = "revoke only its previous certificates; it stays a member"},
 };
 
 static const struct option_spec cluster_rotate_options[] = {
@@ -529,8 +529,8 @@ static const struct field_spec cluster_init_fields[] = {
 };
 
 static const struct field_spec trust_bundle_fields[] = {
-	{"charter", "version of the new charter; rotate without --ca returns this host's name in "
-		    "the field host instead"},
+	{"charter", "version of the new trust bundle; rotate without --ca returns this host's name "
+		    "in the field host instead"},
 };
 
 const struct command cluster_init_command = {
@@ -549,11 +549,11 @@ const struct command cluster_invite_command = {
 	.argument = {.name = "NAME", .help = "name of the new host", .check = check_host_name},
 	OPTIONS(cluster_invite_options),
 	.help = "on the CA's host: make an invitation for a new host",
-	.details = "An invitation holds a certificate, the charter and the cluster's addresses. "
-		   "Without --request it also holds the new host's secret key: keep it secret on "
-		   "its way. For a host that is a member already, the invitation holds another "
-		   "certificate: for its new key with --request, with the operator's role with "
-		   "--operator.",
+	.details = "An invitation holds a certificate, the trust bundle and the cluster's "
+		   "addresses. Without --request it also holds the new host's secret key: keep it "
+		   "secret on its way. For a host that is a member already, the invitation holds "
+		   "another certificate: for its new key with --request, with the operator's role "
+		   "with --operator.",
 	.run = run_cluster_invite,
 };
 
@@ -562,9 +562,9 @@ const struct command cluster_revoke_command = {
 	.argument = {.name = "NAME", .help = "name of the host", .check = check_host_name},
 	OPTIONS(cluster_revoke_options),
 	.help = "on the CA's host: remove a host from the cluster",
-	.details = "The charter records the revocation, and spreads from host to host. Each host "
-		   "ends its sessions with the revoked one at once. The revoked host's own vports "
-		   "stay as they are.",
+	.details = "The trust bundle records the revocation, and spreads from host to host. Each "
+		   "host ends its sessions with the revoked one at once. The revoked host's own "
+		   "vports stay as they are.",
 	.json = "An object:",
 	FIELDS(trust_bundle_fields),
 	.run = run_cluster_revoke,

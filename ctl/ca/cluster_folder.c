@@ -22,9 +22,10 @@ enum exit_status cluster_folder_failed(const char *directory, int r)
 	if (r == -EACCES || r == -EPERM)
 		complain("not allowed to use %s: run this as root", directory);
 	else if (r == -EBADMSG)
-		complain("key, certificate or charter in %s is damaged", directory);
+		complain("key, certificate or trust bundle in %s is damaged", directory);
 	else if (r == -EKEYREJECTED)
-		complain("key, certificate and charter in %s do not belong together", directory);
+		complain("key, certificate and trust bundle in %s do not belong together",
+			 directory);
 	else if (r == -EKEYREVOKED)
 		complain("this host is revoked: `cluster leave`, then join with a new invitation");
 	else

@@ -52,11 +52,11 @@ static const struct {
 		    "keeps dfwd from starting at the next boot"},
 	{"stop", "`dfwctl shutdown` ends dfwd while enforcement goes on; with --detach nothing is "
 		 "filtered any more"},
-	{"reload", "`dfwctl policy apply FILE` brings a changed policy into force; `systemctl "
-		   "reload dfwd` reads dfwd's configuration again"},
-	{"reset", "`dfwctl policy rollback` brings the policy before this one into force"},
-	{"flush", "`dfwctl flow kill` ends flows; `dfwctl policy rollback` brings the policy "
-		  "before this one into force"},
+	{"reload", "`dfwctl policy apply FILE` activates a changed policy; `systemctl reload dfwd` "
+		   "reads dfwd's configuration again"},
+	{"reset", "`dfwctl policy rollback` activates the previous policy"},
+	{"flush",
+	 "`dfwctl flow kill` ends flows; `dfwctl policy rollback` activates the previous policy"},
 	{"logs", "`dfwctl watch` shows events as they come; `journalctl -u dfwd` shows the log"},
 };
 

@@ -46,7 +46,7 @@ static enum exit_status run_guard(const struct invocation *call)
 		print_guarantee(name, result);
 	if (!json_text(result, "fault"))
 		return status;
-	complain("the guard is saved, but not in force: %s", json_text(result, "fault"));
+	complain("the guard is saved, but not active: %s", json_text(result, "fault"));
 	return EXIT_FAILED;
 }
 
@@ -126,7 +126,7 @@ const struct command bridge_guard_command = {
 		"BR is a Linux bridge, or a bridge of Open vSwitch's kernel datapath. It need not "
 		"exist yet. Uplinks, the host itself and the devices of --trust are trusted. "
 		"Running the command again replaces the list of --trust.\n"
-		"The command refuses a guard that would have no effect, or that would shut a "
+		"The command refuses a guard that would have no effect, or that would block a "
 		"network card, bond, VLAN device or tunnel of the host. dfwctl(8), GUARDS, says "
 		"how far each guard works without dfwd.",
 	.operation = "bridge-guard",

@@ -82,10 +82,10 @@ static void print_summary(const json_t *status)
 	printf("; store %s, writer %s; ", json_text_or(status, "store", "?"),
 	       json_text_or(status, "writer", "none"));
 	if (json_is_number(skew))
-		printf("skew of the last flip %.1f ms (+/- %.1f)\n", json_number_value(skew),
+		printf("hosts switched within %.1f ms (+/- %.1f)\n", json_number_value(skew),
 		       json_number_value(json_object_get(status, "skew_error_ms")));
 	else
-		puts("skew of the last flip unknown");
+		puts("switch times unknown");
 	print_etcd(json_object_get(status, "etcd"));
 	conflicts = json_number(status, "conflicts");
 	if (conflicts)
@@ -119,7 +119,7 @@ static enum exit_status print_takeover(const struct invocation *call, const json
 static enum exit_status print_leave(const struct invocation *call, const json_t *result)
 {
 	(void)call, (void)result;
-	puts("this host has left the cluster; the policy in force stays");
+	puts("this host has left the cluster; the active policy stays");
 	return EXIT_DONE;
 }
 
@@ -137,7 +137,7 @@ const struct command cluster_takeover_command = {
 	OPTIONS(host_options),
 	.help = "make this host the writer of the policy",
 	.details = "Use it when the writer is lost, or when this host shall write the policy from "
-		   "now on. Changes that the former writer has not sent to any host are lost.",
+		   "now on. Changes that the previous writer has not sent to any host are lost.",
 	.operation = "cluster-takeover",
 	.print = print_takeover,
 };
@@ -146,7 +146,7 @@ const struct command cluster_leave_command = {
 	.name = "cluster leave",
 	.help = "leave the cluster",
 	.details = "The other hosts are told. Key and certificate are deleted. The policy stays "
-		   "in force, but its groups contain only the vports of this host.",
+		   "active, but its groups contain only the vports of this host.",
 	.operation = "cluster-leave",
 	.print = print_leave,
 };

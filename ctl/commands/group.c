@@ -294,7 +294,7 @@ static const struct option_spec group_add_options[] = {
 
 const struct command group_list_command = {
 	.name = "group list",
-	.help = "the groups of the policy in force",
+	.help = "the groups of the active policy",
 	.details = "POLICY counts the members that the policy names, ADDED the addresses and "
 		   "prefixes that `group add` has added.",
 	.operation = "group-list",
@@ -319,7 +319,7 @@ const struct command group_add_command = {
 	OPTIONS(group_add_options),
 	.help = "add addresses to a group",
 	.details =
-		"The change is in force when the command returns. Existing flows are decided "
+		"The change is active when the command returns. Existing flows are decided "
 		"again on their next packet. No packet sees half a change of an address. The "
 		"addresses stay in the group when a new policy has a group of that name, and "
 		"when dfwd starts again.\n"

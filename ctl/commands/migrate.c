@@ -54,7 +54,7 @@ static enum exit_status run_migrate_start(const struct invocation *call)
 
 static enum exit_status run_migrate_activate(const struct invocation *call)
 {
-	return migration_step(call, json_object(), "is in force here");
+	return migration_step(call, json_object(), "is active here");
 }
 
 static enum exit_status run_migrate_rollback(const struct invocation *call)
@@ -74,7 +74,7 @@ static const char *nonempty_text_or(const json_t *object, const char *key, const
 static const char *verdict_of(const json_t *peer)
 {
 	if (!json_is_true(json_object_get(peer, "room")))
-		return "no room";
+		return "no space";
 	return json_is_true(json_object_get(peer, "safe")) ? "safe" : "behind";
 }
 
@@ -190,7 +190,7 @@ const struct command migrate_activate_command = {
 	.name = "migrate activate",
 	.argument = VPORT_ARGUMENT("name of the vport"),
 	OPTIONS(host_options),
-	.help = "bring the vport into force on this host, where its VM runs",
+	.help = "activate the vport on this host, where its VM runs",
 	.details = "Not needed when the VM announces itself (RARP, gratuitous ARP, neighbour "
 		   "advertisement) or sends anything else: that activates it. If the vport was "
 		   "not prepared, its flows are pulled from the host that had it, or from a copy.",

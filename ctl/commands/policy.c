@@ -41,7 +41,7 @@ static size_t count_realised(const struct invocation *call, const json_t *result
 		if (json_is_true(json_object_get(host, "realised")))
 			nr++;
 		else
-			complain("%s: host %s has not realised generation %lld (it has %lld)%s%s",
+			complain("%s: host %s has not activated generation %lld (it has %lld)%s%s",
 				 call->command->name, json_text(host, "host"),
 				 json_number(result, "generation"), json_number(host, "active"),
 				 error ? ": " : "", error ?: "");
@@ -62,11 +62,11 @@ static void print_generation(const struct invocation *call, const json_t *result
 	if (from)
 		printf(": the policy of generation %lld", from);
 	if (hosts && given(call, "--wait"))
-		printf(": realised on %zu of %zu host%s", hosts, hosts, plural((int64_t)hosts));
+		printf(": active on %zu of %zu host%s", hosts, hosts, plural((int64_t)hosts));
 	else if (hosts)
-		printf(": realised on this host, the others follow");
+		printf(": active on this host, the others follow");
 	else if (!from && !vports)
-		printf(": in force for each vport that is added, see `dfwctl vport add`");
+		printf(": active for each vport that is added, see `dfwctl vport add`");
 	else if (!from)
 		printf(": %lld rule%s on %lld vport%s", rules, plural(rules), vports,
 		       plural(vports));
@@ -446,7 +446,7 @@ const struct command policy_apply_command = {
 	.name = "policy apply",
 	.argument = POLICY_FILE,
 	OPTIONS(policy_new_options),
-	.help = "bring a policy into force",
+	.help = "activate a policy",
 	.details = "The file and all that it includes are checked here, then sent to dfwd, which "
 		   "activates them as a new generation. Every packet sees either the old policy or "
 		   "the new one. After an error nothing has changed. The same files with the same "
@@ -462,11 +462,11 @@ const struct command policy_show_command = {
 	.name = "policy show",
 	.argument =
 		{.name = "GENERATION",
-		 .help = "a former generation, as `policy history` lists them (the one in force)",
+		 .help = "an earlier generation, as `policy history` lists them (the active one)",
 		 .check = check_generation,
 		 .optional = true},
 	OPTIONS(policy_show_options),
-	.help = "the policy in force, or a former one",
+	.help = "the active policy, or an earlier one",
 	.details = "Prints the text as it was applied. A policy in several files is printed with "
 		   "all includes resolved. The output can be applied again.",
 	.operation = "policy-show",
@@ -477,13 +477,12 @@ const struct command policy_stage_command = {
 	.name = "policy stage",
 	.argument = POLICY_FILE,
 	OPTIONS(policy_check_options),
-	.help = "try a policy beside the one in force",
-	.details =
-		"The staged policy decides nothing. The kernel checks each packet that may begin "
-		"a flow against both policies, also after a restart. `stage report` shows the "
-		"differences, `stage promote` brings the policy into force, and `stage discard` "
-		"ends the trial. Without a staged policy, packets pay nothing for this. In a "
-		"cluster, an operator's host stages the policy on all living hosts.",
+	.help = "try a policy beside the active one",
+	.details = "The staged policy decides nothing. The kernel checks each packet that may "
+		   "begin a flow against both policies, also after a restart. `stage report` shows "
+		   "the differences, `stage promote` activates the policy, and `stage discard` "
+		   "removes it. Without a staged policy, packets pay nothing for this. In a "
+		   "cluster, an operator's host stages the policy on all live hosts.",
 	.operation = "policy-stage",
 	.run = run_policy_stage,
 };
@@ -498,7 +497,7 @@ const struct command stage_show_command = {
 const struct command stage_promote_command = {
 	.name = "stage promote",
 	OPTIONS(stage_promote_options),
-	.help = "bring the staged policy into force",
+	.help = "activate the staged policy",
 	.if_open = IF_OPEN_WARNS,
 	.operation = "stage-promote",
 	.run = run_stage_promote,
@@ -530,9 +529,9 @@ const struct command policy_history_command = {
 		     .check = check_generation,
 		     .optional = true},
 	.help = "the generations that can be rolled back to",
-	.details = "The newest comes first; * marks the one in force. With GENERATION, its "
-		   "changes are shown as by `policy diff`. `policy show GENERATION` prints its "
-		   "text, which can be applied again.",
+	.details = "The newest comes first; * marks the active one. With GENERATION, its changes "
+		   "are shown as by `policy diff`. `policy show GENERATION` prints its text, which "
+		   "can be applied again.",
 	.operation = "policy-history",
 	.run = run_policy_history,
 };
@@ -544,7 +543,7 @@ const struct command policy_rollback_command = {
 		     .check = check_generation,
 		     .optional = true},
 	OPTIONS(policy_rollback_options),
-	.help = "bring the policy of a former generation into force",
+	.help = "activate the policy of an earlier generation",
 	.details =
 		"The earlier policy becomes a new generation: numbers never go backwards. "
 		"Generations with the same texts as the active one are skipped. A second rollback "

@@ -12,7 +12,7 @@
 #include "policy_diff.h"
 #include "policy_file.h"
 
-#define MAX_NAMES 8 /* of vports in a line; -j lists all */
+#define MAX_NAMES 8 /* vports in a line; -j lists all */
 
 /* Turns the name of a policy into an argument of the operations. Shows a file's errors. */
 static enum exit_status policy_argument(const char *name, bool file, json_t **argument)
@@ -182,12 +182,12 @@ const struct command policy_diff_command = {
 	.name = "policy diff",
 	.argument = POLICY_SIDE("A"),
 	.more = POLICY_SIDE("B"),
-	.help = "which packets, and which living flows, another policy decides differently",
+	.help = "which packets, and which active flows, another policy decides differently",
 	.details =
 		"A and B are each a file, the number of a generation, or \"active\", the policy "
-		"in force. The command compares verdicts, so a difference in wording is not a "
+		"active. The command compares verdicts, so a difference in wording is not a "
 		"change. It covers the vports of all hosts, and group members added at run time.\n"
-		"When A is \"active\", all hosts are asked for living flows, and those that would "
+		"When A is \"active\", all hosts are asked for active flows, and those that would "
 		"end are listed with the rule that allows them and the one that would not.\n"
 		"Logging and limits are not compared. Packets that SpoofGuard drops are left out. "
 		"Vports whose profile changes are named.",
@@ -227,12 +227,12 @@ static enum exit_status run_policy_lint(const struct invocation *call)
 
 const struct command policy_lint_command = {
 	.name = "policy lint",
-	.argument = {.name = "POLICY",
-		     .help = "a file, the number of a generation, or \"active\" (the policy in "
-			     "force)",
-		     .check = check_policy,
-		     .completion = COMPLETE_FILE,
-		     .optional = true},
+	.argument =
+		{.name = "POLICY",
+		 .help = "a file, the number of a generation, or \"active\" (the active policy)",
+		 .check = check_policy,
+		 .completion = COMPLETE_FILE,
+		 .optional = true},
 	.help = "rules that have no effect, or are probably mistakes",
 	.details = "Each rule is checked against the packets that reach it on any vport of any "
 		   "host, at all times from now on. "

@@ -73,9 +73,9 @@ const struct command rules_command = {
 		     .completion = COMPLETE_VPORT,
 		     .optional = true},
 	OPTIONS(rules_options),
-	.help = "the rules in force, read back from the kernel, with hits",
+	.help = "the active rules, read back from the kernel, with hits",
 	.details =
-		"Rules are listed in the order of evaluation, the default last. Hits of former "
+		"Rules are listed in the order of evaluation, the default last. Hits of previous "
 		"generations of the same rule and action are included. A rule that ends has its "
 		"time left "
 		"after its text. A rule that is only about the addresses of other machines is left "

@@ -38,7 +38,7 @@ static void open_lines(struct table *table, const json_t *status)
 			   json_text(vport, "why"));
 	}
 	json_array_foreach (json_object_get(status, "shut"), i, vport) {
-		table_line(table, "shut", COLOR_YELLOW,
+		table_line(table, "blocked", COLOR_YELLOW,
 			   "vport %s drops everything: dfwd is not attached to %s",
 			   json_text(vport, "vport"), json_text_or(vport, "dev", "?"));
 	}
@@ -104,7 +104,7 @@ static enum exit_status print_status(const struct invocation *call, const json_t
 		    json_number(status, "went_back_to") ? "went_back_to" : "generation");
 	policy_status_lines(table, status);
 	number_line(table, "revision", status, "revision");
-	table_line(table, "in force for", COLOR_NONE, "%s",
+	table_line(table, "active for", COLOR_NONE, "%s",
 		   duration_text(json_number(status, "active_since_ms"), time));
 	number_line(table, "vports", status, "vports");
 	number_line(table, "attached", status, "attached");
@@ -115,9 +115,9 @@ static enum exit_status print_status(const struct invocation *call, const json_t
 	number_line(table, "flows", status, "flows");
 	number_line(table, "events lost", status, "events_lost");
 	number_line(table, "log lines left out", status, "log_suppressed");
-	number_line(table, "changes in place", status, "changes_in_place");
-	number_line(table, "changes rebuilt", status, "changes_staged");
-	number_line(table, "  for lack of room", status, "changes_no_room");
+	number_line(table, "incremental changes", status, "changes_in_place");
+	number_line(table, "full rebuilds", status, "changes_staged");
+	number_line(table, "  for lack of space", status, "changes_no_room");
 	return finish_table(table);
 }
 
@@ -198,7 +198,7 @@ static const struct option_spec status_options[] = {
 const struct command status_command = {
 	.name = "status",
 	OPTIONS(status_options),
-	.help = "whether dfwd is running, and which policy is in force",
+	.help = "whether dfwd is running, and which policy is active",
 	.details = "The exit status is 1 if a vport of this host is open, and 3 if dfwd is not "
 		   "running. Open vports are named in both cases. Guests' devices without a vport "
 		   "are named, but do not change the exit status. Neither does a dfwsyncd that "

@@ -225,9 +225,9 @@ const struct command trace_command = {
 		     .repeats = true},
 	OPTIONS(trace_options),
 	.help = "how a packet would be decided, and why",
-	.details = "Runs the programs in force on the current state. Nothing changes: no flow "
-		   "begins and nothing is counted. If the other end is a vport too, its host "
-		   "traces the packet as well.",
+	.details = "Runs the active programs on the current state. Nothing changes: no flow begins "
+		   "and nothing is counted. If the other end is a vport too, its host traces the "
+		   "packet as well.",
 	.operation = "trace",
 	.run = run_trace,
 };

@@ -105,8 +105,8 @@ static enum exit_status check_policy_for_adoption(const struct invocation *call)
 
 	if (exit != EXIT_DONE || json_number(status, "generation") || given(call, "--force"))
 		return exit;
-	complain("vport adopt: there is no policy yet, so these machines would be cut off; bring "
-		 "one into force first, with `dfwctl policy apply`, or give --force");
+	complain("vport adopt: there is no policy yet, so these machines would be cut off; run "
+		 "`dfwctl policy apply` first, or give --force");
 	return EXIT_INPUT;
 }
 

@@ -186,10 +186,12 @@ static bool has_no_address(const json_t *vport)
 static void print_changed_vport(const char *name, const char *done, const json_t *vport)
 {
 	const bool changed = json_is_true(json_object_get(vport, "changed"));
-	const char *state = json_text_or(vport, "state", "?");
+	const char *state = vport_state_word(json_text_or(vport, "state", "?"));
 
 	if (json_object_get(vport, "unconfirmed") && strcmp(state, "moving") == 0)
 		state = "it denies everything until the cluster confirms that this host owns it";
+	else if (strcmp(state, "no device") == 0)
+		state = "it is filtered as soon as its device appears";
 	printf("vport %s %s: %s\n", name, changed ? done : "unchanged", state);
 	if (changed && strcmp(done, "added") == 0 && json_number(vport, "adopts_s"))
 		printf("its VM runs already: for %" JSON_INTEGER_FORMAT
@@ -200,7 +202,7 @@ static void print_changed_vport(const char *name, const char *done, const json_t
 			       ? ""
 			       : ", once there is one: `dfwctl policy apply FILE`");
 	if (json_text(vport, "opened"))
-		printf("nothing filters %s any more, the vport's former device\n",
+		printf("nothing filters %s any more, the vport's previous device\n",
 		       json_text(vport, "opened"));
 	if (has_no_address(vport))
 		fprintf(stderr,
@@ -228,7 +230,8 @@ static enum exit_status change_vport(const struct invocation *call, const char *
 	if (json_text(vport, "open"))
 		complain_open(name, NULL, open_reason_parse(json_text(vport, "open")));
 	else if (strcmp(json_text_or(vport, "state", ""), "shut") == 0)
-		complain("vport %s is shut: dfwd cannot attach to its device, and its log says why",
+		complain("vport %s is blocked: dfwd cannot attach to its device, and its log says "
+			 "why",
 			 name);
 	else
 		return status;
@@ -292,7 +295,7 @@ static enum exit_status print_deleted_vport(const struct invocation *call, const
 	if (open)
 		printf(": its VM is open now, nothing filters %s", device);
 	else if (device)
-		printf(": its VM is shut now, since the bridge of %s is guarded", device);
+		printf(": its VM is blocked now, since the bridge of %s is guarded", device);
 	putchar('\n');
 	return EXIT_DONE;
 }

@@ -11,7 +11,7 @@ static void cell_found(struct table *table, const json_t *found, const char *key
 		cell_bold(table, found, key);
 	else
 		table_cell(table, COLOR_RED, "%s: it is %s", json_text_or(found, "name", "none"),
-			   json_is_true(json_object_get(found, "blocked")) ? "shut" : "open");
+			   json_is_true(json_object_get(found, "blocked")) ? "blocked" : "open");
 }
 
 static enum exit_status run_vport_on(const struct invocation *call)
@@ -59,8 +59,8 @@ const struct command vport_on_command = {
 	OPTIONS(vport_on_options),
 	.help = "which vport is enforced on a device",
 	.details = "The kernel is asked, so this works without dfwd. Exits with 1 when a device "
-		   "has no vport, or its vport is open or shut. A program that starts VMs can use "
-		   "--wait before it lets a VM run, as the hooks in share/dfw do.",
+		   "has no vport, or its vport is open or blocked. A program that starts VMs can "
+		   "use --wait before it lets a VM run, as the hooks in share/dfw do.",
 	.operation = "vport-on",
 	.run = run_vport_on,
 };

@@ -28,12 +28,20 @@ static void cell_values(struct table *table, const json_t *vport, const char *ke
 		(json_is_integer(values) ? cell_number : cell_text)(table, vport, key);
 }
 
+const char *vport_state_word(const char *state)
+{
+	if (strcmp(state, "shut") == 0)
+		return "blocked";
+	return strcmp(state, "not realised") == 0 ? "not active" : state;
+}
+
 static void cell_vport_state(struct table *table, const json_t *vport, const char *key)
 {
 	const char *state = json_text_or(vport, key, "-");
 	const bool waits = strcmp(state, "not realised") == 0 || strcmp(state, "no device") == 0 ||
 			   strcmp(state, "moving") == 0;
 
+	state = vport_state_word(state);
 	table_cell(table,
 		   strcmp(state, "enforcing") == 0 ? COLOR_GREEN
 		   : waits			   ? COLOR_YELLOW
@@ -133,15 +141,13 @@ const struct command vport_list_command = {
 	OPTIONS(vport_list_options),
 	.help = "all vports, of all hosts",
 	.details = "In a cluster, lists the vports of all hosts, each with its host. STATE is "
-		   "\"enforcing\"; \"quarantined\" (see `quarantine`); "
-		   "\"open\" (see OPEN VPORTS); \"shut\" (dfw cannot filter its "
-		   "device, and drops "
+		   "\"enforcing\"; \"quarantined\" (see `quarantine`); \"open\" (see OPEN VPORTS); "
+		   "\"blocked\" (in JSON \"shut\": dfw cannot filter its device, and drops "
 		   "everything there); \"no policy\" (everything is dropped); \"no device\" (it "
-		   "waits "
-		   "for its device); \"not realised\" (known on disk, not in the kernel); "
-		   "\"moving\" (everything is dropped until it has moved); \"conflict\" (another "
-		   "vport has a better claim to the name or an address, so groups on other hosts "
-		   "ignore this vport).",
+		   "waits for its device); \"not active\" (in JSON \"not realised\": known on "
+		   "disk, not in the kernel); \"moving\" (everything is dropped until it has "
+		   "moved); \"conflict\" (another vport has a better claim to the name or an "
+		   "address, so groups on other hosts ignore this vport).",
 	.operation = "vport-list",
 	.run = run_vport_list,
 };

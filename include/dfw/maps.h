@@ -53,7 +53,7 @@
  *                     rule_totals, link_in, link_out; while it is not in the list on disk, a folder
  *                     `unlisted`
  *
- * A revision (rules, groups, profiles, vports' identities) is staged in the bank that is not active
+ * A revision (rules, groups, profiles, vports' identities) is built in the bank that is not active
  * and becomes active by one store into `active`.
  */
 #define DFW_BPFFS	     "/sys/fs/bpf"
@@ -63,7 +63,7 @@
  * no datapath (loader/kernel/blocker.h). */
 #define DFW_BLOCKER_SUFFIX "%shut"
 
-/* Raise this when a map changes its shape or meaning. A new member in `capacity` (see
+/* Raise this when a map changes its shape or meaning. A new member in `reserved` (see
  * <dfw/types.h>) needs no new version. */
 #ifndef DFW_LAYOUT_VERSION /* the upgrade test builds a later version */
 #define DFW_LAYOUT_VERSION 16

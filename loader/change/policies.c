@@ -68,7 +68,7 @@ static int activate_generation(struct policies *policies, struct new_generation 
 	return store_commit(&policies->store, new);
 }
 
-/* Adopts the policy once the kernel has it, even if the last step on disk has failed. */
+/* Takes the policy once the kernel has it, even if the last step on disk has failed. */
 static void take_policy(struct policies *policies, struct policy **policy, const char *cause,
 			const char *object, struct applied *applied)
 {

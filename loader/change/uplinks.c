@@ -367,7 +367,7 @@ static int change_mode(struct uplinks *uplinks, struct uplink *uplink, enum upli
 	return r;
 }
 
-/* Applies the change and commits the staged file, which only a broken disk prevents. */
+/* Applies the change and commits the prepared file, which only a broken disk prevents. */
 static int enforce_uplink(struct uplinks *uplinks, struct uplink *uplink,
 			  const struct uplink_wish *wish, struct prepared_file *file)
 {

@@ -182,7 +182,8 @@ int attach_keep(struct attaching *attaching, struct vport *vport)
 }
 
 /* Gives the links of a blocked device the datapath's programs. To add links and to remove the
- * guard's would wait for two to four grace periods a device. False: the device needs new links. */
+ * blocker's would wait for two to four grace periods a device. False: the device needs new
+ * links. */
 static bool take_blocker_links(const struct hooks *hooks, struct vport *vport, uint32_t ifindex)
 {
 	const struct hook_owner owner = owner_of_vport(vport),
@@ -193,7 +194,7 @@ static bool take_blocker_links(const struct hooks *hooks, struct vport *vport, u
 	    hooks_find(hooks, &blocked, 0, &found) < 0 || found != ifindex ||
 	    slot_of(hooks->object, ifindex))
 		return false;
-	/* The pins move first, or a crash would leave the datapath among the guard's links. */
+	/* The pins move first, or a crash would leave the datapath among the blocker's links. */
 	if (slot_put(hooks->object, ifindex, vport->slot) < 0 ||
 	    hooks_pass(hooks, &blocked, &owner) < 0 ||
 	    hooks_update(hooks, &owner, ifindex, &hooks->object->programs) < 0)

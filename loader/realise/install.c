@@ -173,7 +173,7 @@ static int install_rulesets(struct revision *revision, bool share)
 	revision->rulesets = calloc(compiled->nr_rulesets + 1, sizeof(uint32_t));
 	revision->maps = calloc(compiled->nr_rulesets + 1, sizeof(struct row_maps));
 	if (!revision->rulesets || !revision->maps)
-		return fail_errno(-ENOMEM, "cannot stage the rule sets");
+		return fail_errno(-ENOMEM, "cannot install the rule sets");
 	for (size_t i = 0; i < compiled->nr_rulesets; i++)
 		revision->maps[i] = (struct row_maps){-1, -1};
 	for (size_t i = 0; i < compiled->nr_rulesets && r == 0; i++)
@@ -358,7 +358,7 @@ int install_vports(struct revision *revision)
 			r = outer_batch_add(&revision->batch, object->hits.fd, key,
 					    open_hits(revision, i));
 		if (r < 0)
-			fail_errno(r, "vport %s: cannot stage its maps",
+			fail_errno(r, "vport %s: cannot install its maps",
 				   revision->wanted[i].spec->name);
 	}
 	return r;

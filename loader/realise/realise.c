@@ -357,7 +357,7 @@ static int commit_in_place(struct revision *revision)
 
 	revision->rulesets = live_rulesets(&realised->live);
 	r = revision->rulesets ? install_fill(revision)
-			       : fail_errno(-ENOMEM, "cannot stage the vports");
+			       : fail_errno(-ENOMEM, "cannot install the vports");
 	if (r == 0 && revision->changed)
 		r = install_in_kernel(revision);
 	if (r == 0)

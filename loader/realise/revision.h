@@ -61,12 +61,12 @@ uint32_t next_serial(struct realised *realised);
 int install_compiled(struct revision *revision);
 /* Computes each vport's new state, and whether anything changes. */
 int install_fill(struct revision *revision);
-/* Adds a vport's rules to staged->config, and allocates staged->rules. `rulesets` has the kernel's
- * index of each compiled rule set. Returns 0 or -ENOMEM. */
+/* Adds a vport's rules to installed->config, and allocates installed->rules. `rulesets` has the
+ * kernel's index of each compiled rule set. Returns 0 or -ENOMEM. */
 int stage_fill_rules(const struct compiled *tables, const uint32_t *rulesets,
 		     const struct compiled_vport *vport, struct installed_vport *installed);
 /* Like install_fill(), for a new vport without prefixes that fits the active tables. Adds to
- * staged->config, and allocates staged->rules. Returns 0 or -ENOMEM. */
+ * installed->config, and allocates installed->rules. Returns 0 or -ENOMEM. */
 int install_fill_new(const struct live *live, const struct vport_spec *spec,
 		     const struct compiled_vport *fit, struct installed_vport *installed);
 /* Queues the maps that the inactive bank lacks. */

@@ -18,7 +18,7 @@
 #include "loop.h"
 
 /* The process: all parts, the lowest first, and the loop. A single thread runs all but the
- * guard. The rooms below this one take only parts; see docs/ARCHITECTURE.md. */
+ * early block. The rooms below this one take only parts; see docs/ARCHITECTURE.md. */
 struct dfwd {
 	struct object object;
 	struct hooks hooks;

@@ -65,10 +65,10 @@ applied() {
             because "apply $i: $(cat "$TMP/out")" || return 1
         echo $((($(date +%s%N) - begin) / 1000000)) >>"$TMP/applied"
     done
-    echo "# 1,000 rules, from apply to realised on 20 hosts, $APPLIES times: p50 $(percentile 50 \
+    echo "# 1,000 rules, from apply to active on 20 hosts, $APPLIES times: p50 $(percentile 50 \
         <"$TMP/applied") ms, p99 $(percentile 99 <"$TMP/applied") ms"
 }
-it "a policy of 1,000 rules is realised on all twenty, $APPLIES times" applied
+it "a policy of 1,000 rules is active on all twenty, $APPLIES times" applied
 # Some kernels are built without netem: then the packets are lost on arrival, and none is delayed.
 bad_network() {
     local host

@@ -60,7 +60,7 @@ enforced_then() {
 }
 it "with a vport the VM's traffic passes" enforced_then
 deleted() {
-    [[ $(ctl vport del vm3) == *"shut now"*"tap3 is guarded" ]] && silent_vm 3 && vport_add 3
+    [[ $(ctl vport del vm3) == *"blocked now"*"tap3 is guarded" ]] && silent_vm 3 && vport_add 3
 }
 it "...and when that is deleted it is blocked again, and dfwctl says so" deleted
 

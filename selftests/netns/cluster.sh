@@ -58,7 +58,7 @@ tier app {
 }
 EOP
 }
-must "a policy applied once is realised on all three hosts when apply --wait returns" policy a
+must "a policy applied once is active on all three hosts when apply --wait returns" policy a
 same_generation() {
     local host
     for host in "${HOSTS[@]}"; do

@@ -119,7 +119,7 @@ plain_text() {
         { print from ? substr($0, 1, from - 1) substr($0, to) : $0 }' |
         sed -E -e "s/${ID}[a-d]/INSTANCE/g; s/@[a-z0-9.-]+//g; s/^[abc]: //" \
             -e '/^(host|slot|uuid|epoch) /d' \
-            -e 's/: (realised on this|[0-9]+ rules? on|.* each vport).*//' \
+            -e 's/: (active on this|[0-9]+ rules? on|.* each vport).*//' \
             -e 's/[0-9]{4}-[0-9-]{5}[ T]?//g; s/(^| )([0-9]{2}:){2}[0-9.]+(Z| |$)/\1TIME\3/g' \
             -e 's/\b([0-9]+(ms|s|m|h))+\b/TIME/g; s/ +/ /g; s/ $//' | uniq
 }

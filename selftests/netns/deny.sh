@@ -84,7 +84,7 @@ last_good() {
         closed "$WIRE" "${VM_IP[1]}" 7000 && closed "${VM[1]}" "$WIRE_IP" 7000 &&
         [[ $(ctl -j status | jq -r .vports) == 2 ]] || because "not as before: $(ctl -j status)"
 }
-it "a boot (pins gone, state on disk): vports and policy are realised before dfwd is ready" \
+it "a boot (pins gone, state on disk): vports and policy are active before dfwd is ready" \
     last_good
 
 # A boot with a damaged file: dfwd exits, but leaves no known device open. It knows the devices that

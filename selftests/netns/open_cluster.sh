@@ -27,7 +27,7 @@ it "host b lists the open vport, and names it when an address is blocked" opens_
 it "migrate activate does not call it active" \
     refuses 1 "vport vm1 is open" ctl_on a migrate activate vm1
 returns() { ip -n "${HOST_SPACE[a]}" link set tap1 master br0 && lists b enforcing; }
-activates() { ctl_on a migrate activate vm1 | grep -q "is in force here"; }
+activates() { ctl_on a migrate activate vm1 | grep -q "is active here"; }
 it "...until it is enforcing again" returns
 it "...and then migrate activate succeeds" activates
 without_dfwd() { dfwd_end_on a KILL && vm_cable a 1 && listed a "open missing"; }

@@ -164,7 +164,7 @@ EOP
             >/dev/null ||
         because "$(cat "$TMP/rules"; ctl -j rules vm1 | jq -c .)"
 }
-it "rules shows the realised rules with hits" reads_back
+it "rules shows the active rules with hits" reads_back
 json() {
     ctl -j policy show >"$TMP/policy.json" &&
         ctl policy check "$TMP/policy.json" >"$TMP/out" 2>&1 &&

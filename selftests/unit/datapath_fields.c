@@ -31,7 +31,7 @@ static bool v6;
 static uint16_t port = 1024;
 enum { BAD, GOOD };
 
-/* Brings rules into force. Each "@" stands for the row's keyword. */
+/* Activates rules. Each "@" stands for the row's keyword. */
 static void rules(const char *text)
 {
 	char whole[512] = "";

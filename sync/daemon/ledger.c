@@ -16,7 +16,7 @@
 #define PAIR_BYTES     (2 * sizeof(struct ledger_record))
 #define LEDGER_LARGEST (1U << 16) /* pairs; a host has 10,000 vports at most */
 
-/* The file's format. New fields take their room from `zero`; no field ever moves. */
+/* The file's format. New fields take their bytes from `zero`; no field ever moves. */
 struct ledger_record {
 	uint64_t magic;
 	uint64_t sequence; /* the higher one of a pair is current */

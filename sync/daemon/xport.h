@@ -38,10 +38,10 @@ struct xport_config {
 	void (*on_bulk_ready)(void *data, uint32_t to);
 	/* Reports the peer's certificate when it is first seen, and when it changes. */
 	void (*on_certificate)(void *data, const struct certificate *certificate);
-	/* The transport has adopted a newer trust bundle. Save it with
+	/* The transport has taken a newer trust bundle. Save it with
 	 * identity_keep_trust_bundle. */
 	void (*on_trust_bundle)(void *data, const struct trust_bundle *trust_bundle);
-	/* The transport has adopted a newer certificate for this host's key. Save it. */
+	/* The transport has taken a newer certificate for this host's key. Save it. */
 	void (*on_renewed)(void *data, const struct certificate *certificate);
 };
 
@@ -78,7 +78,7 @@ void xport_forget(struct xport *xport, uint32_t host);
 /* Takes ownership of this host's new key, certificate or trust bundle. Sessions continue and are
  * renewed one by one. -EXDEV: another cluster's identity. -EINVAL: another host's. */
 int xport_identity(struct xport *xport, struct identity *identity);
-/* Adopts a trust bundle that an operator made here, and spreads it. Errors as
+/* Takes a trust bundle that an operator made here, and spreads it. Errors as
  * trust_bundle_follows. */
 int xport_trust_bundle(struct xport *xport, const void *bytes, size_t nr);
 /* Hands a certificate that the CA has renewed to its host. */

@@ -725,7 +725,7 @@ static void follow_trust_bundle(struct channels *channels)
 	channels->next_ms = sooner_of(channels->next_ms, channels->spread_ms);
 }
 
-/* Adopts a copy of `trust_bundle`, which trust_bundle_open has verified, if it follows ours. */
+/* Takes a copy of `trust_bundle`, which trust_bundle_open has verified, if it follows ours. */
 static int take_trust_bundle(struct channels *channels, const struct trust_bundle *trust_bundle)
 {
 	int r = trust_bundle_follows(&channels->identity->trust_bundle, trust_bundle);
