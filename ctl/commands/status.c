@@ -71,7 +71,7 @@ static void unguarded_lines(struct table *table, const json_t *status)
 		const char *device = json_text(port, "device"), *bridge = json_text(port, "bridge");
 		bool blocked = json_is_true(json_object_get(port, "shut"));
 
-		table_line(table, blocked ? "shut" : "unguarded", COLOR_YELLOW,
+		table_line(table, blocked ? "blocked" : "unguarded", COLOR_YELLOW,
 			   "%s %s%s has no vport%s", device ? device : "?",
 			   wiring_text(json_text(port, "on")), bridge ? bridge : "",
 			   blocked ? "" : ": nothing is enforced there");
