@@ -54,7 +54,8 @@ counted() {
     ctl status | grep -q '^dropped by guards  *[1-9]' && until_true 30 exported && kill "$LAST"
 }
 it "status and the metrics count the guard's drops" counted
-it "status shows it as blocked" listed '[{"device":"tap3","bridge":"br0","shut":true}]' shut
+it "status shows it as blocked" listed '[{"device":"tap3","bridge":"br0","shut":true}]' \
+    blocked
 enforced_then() {
     vport_add 3 && apply_open 7000 && until_true 20 pings "$WIRE" "${VM_IP[3]}" && speaks 3
 }
