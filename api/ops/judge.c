@@ -23,7 +23,8 @@
 /* clang-format off */
 #define POLICY_ARGUMENT(name, required, role)                                                   \
 	{name, IS_STRING | IS_INTEGER | IS_OBJECT | (required),                                  \
-	 role ": \"active\", a generation, or texts as {\"main\", \"files\": [{\"name\", \"text\"}]}"}
+	 role ": \"active\", a generation, or texts as "                                         \
+	      "{\"main\", \"files\": [{\"name\", \"text\"}]}"}
 #define ENDING_FIELDS                                                                           \
 	{"ends", IS_INTEGER, "number of the active flows that would end"},                       \
 	{"flows", IS_ARRAY | OR_NULL, "up to 10000 of them for each host, as in `flow list`"},   \

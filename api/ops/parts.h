@@ -2,8 +2,8 @@
 #ifndef DFW_PARTS_H
 #define DFW_PARTS_H
 
-/* Sends a policy to the dfwd of all hosts. A request to another host is short, so the policy goes in
- * parts. */
+/* Sends a policy to the dfwd of all hosts. A request to another host is short, so the policy goes
+ * in parts. */
 
 #include "operation.h"
 

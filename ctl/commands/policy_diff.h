@@ -6,8 +6,8 @@
 
 #include "ctl/cli/command.h"
 
-/* Prints the differences between two policies, and takes the references of both. Each is an argument
- * of the operation policy-diff. */
+/* Prints the differences between two policies, and takes the references of both. Each is an
+ * argument of the operation policy-diff. */
 enum exit_status print_policy_diff(const struct invocation *call, json_t *before, json_t *after);
 
 /* The same for policies that an operator names: a file, a generation's number, or "active". `file`

@@ -27,8 +27,8 @@ struct staged_tables {
 };
 
 /* Compiles the policy for these vports, and loads its tables. The next realise_tidy() removes them
- * again, unless staged_tables_put() came first. -EINVAL: *errors is filled. Call staged_tables_free() in
- * any case. */
+ * again, unless staged_tables_put() came first. -EINVAL: *errors is filled. Call
+ * staged_tables_free() in any case. */
 int staged_tables_load(struct realised *realised, const struct policy *policy,
 		       const struct policy_vport *vports, size_t nr, struct staged_tables *tables,
 		       struct policy_errors *errors);

@@ -9,7 +9,8 @@
 
 #define ANSWER_NS 3000000000ULL /* time for dfwsyncd to name a new vport's owner */
 
-/* Changes the active bank's config in place. The next revision inherits the switches (install.c). */
+/* Changes the active bank's config in place. The next revision inherits the switches
+ * (install.c). */
 int switches_write(const struct object *object, struct vport *vport,
 		   const struct dfw_vport_config *next)
 {

@@ -21,7 +21,8 @@
 
 struct joint_class {
 	uint32_t classes[2];
-	/* A remote address that the VM has resolved is also in the classes of its names. 0: none. */
+	/* A remote address that the VM has resolved is also in the classes of its names. 0:
+	 * none. */
 	uint32_t names[2][REGION_NAMES];
 	/* For such a class, the joint classes of the address and of the name alone. */
 	uint32_t address_alone;
