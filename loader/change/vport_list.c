@@ -89,12 +89,30 @@ static int read_vport_entry(const json_t *entry, struct vport_spec **spec)
 	return r;
 }
 
+/* Whether `spec` has the device of `old`, and one of its MACs if both have any. */
+static bool is_same_guest(const struct vport_spec *spec, const struct vport_spec *old)
+{
+	bool same = !spec->nr_macs || !old->nr_macs;
+
+	for (size_t i = 0; i < spec->nr_macs; i++)
+		for (size_t k = 0; k < old->nr_macs; k++)
+			same |= memcmp(&spec->macs[i], &old->macs[k], sizeof(old->macs[k])) == 0;
+	return same && strcmp(spec->dev, old->dev) == 0;
+}
+
 static int check_entry(struct realised *realised, const struct vport_list *list,
 		       const struct plan *plan)
 {
 	int r = plan->vport ? vport_must_be_ours(realised->instance, plan->vport)
 			    : remote_vports_conflict(&realised->remote, plan->spec);
 
+	/* Another host's list may be older than a migration, or mean its own VM of that name. */
+	if (r == 0 && list->forwarded && !list->force && plan->vport && plan->vport->ifindex &&
+	    !is_same_guest(plan->spec, plan->vport->spec))
+		r = fail(-EEXIST,
+			 "vport %s filters a running VM on %s of another host, and the list has "
+			 "another device or MAC: correct the list, or give --force",
+			 plan->spec->name, plan->vport->spec->dev);
 	if (r == 0)
 		r = vports_conflict(realised->vports, plan->spec, plan->vport);
 	if (r == 0)

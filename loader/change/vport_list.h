@@ -14,9 +14,10 @@ const struct vport *vport_equal(const struct vports *vports, const struct vport_
 
 struct vport_list {
 	const json_t *entries; /* an array of objects as vport-add has them */
-	bool prune;   /* remove vports not in the list, unless a pattern or a move made them */
-	bool dry_run; /* nothing changes */
-	bool force;   /* accept the host's own devices, too */
+	bool prune;	/* remove vports not in the list, unless a pattern or a move made them */
+	bool dry_run;	/* nothing changes */
+	bool force;	/* accept the host's own devices, too, and see `forwarded` */
+	bool forwarded; /* by another host: without `force`, no vport may leave its running VM */
 };
 
 /* Makes the vports match the list. Checks the whole list before any change, and adds all new vports

@@ -287,16 +287,23 @@ static int serve_vport_del(struct dfwd *d, const json_t *arguments, struct reply
 	return r;
 }
 
-static int serve_apply_here(struct dfwd *d, const json_t *arguments, struct reply *reply)
+static int apply_vport_list(struct dfwd *d, const json_t *arguments, bool forwarded,
+			    struct reply *reply)
 {
 	const struct vport_list list = {
 		.entries = json_object_get(arguments, "vports"),
 		.prune = json_is_true(json_object_get(arguments, "prune")),
 		.dry_run = json_is_true(json_object_get(arguments, "dry_run")),
 		.force = json_is_true(json_object_get(arguments, "force")),
+		.forwarded = forwarded,
 	};
 
 	return vports_apply(&d->devices, &list, &reply->result, &reply->errors);
+}
+
+static int serve_apply_here(struct dfwd *d, const json_t *arguments, struct reply *reply)
+{
+	return apply_vport_list(d, arguments, false, reply);
 }
 
 static int serve_apply_part(struct dfwd *d, const json_t *arguments, struct reply *reply)
@@ -306,7 +313,8 @@ static int serve_apply_part(struct dfwd *d, const json_t *arguments, struct repl
 
 	if (r < 0 || !whole)
 		return r;
-	return operation_check(OPERATION(apply_here), whole) ?: serve_apply_here(d, whole, reply);
+	return operation_check(OPERATION(apply_here), whole)
+		       ?: apply_vport_list(d, whole, true, reply);
 }
 
 static int serve_vport_open(struct dfwd *d, const json_t *arguments, struct reply *reply)

@@ -276,6 +276,15 @@ blocks_for_itself() {
 it "its block holds for its own vports, and names the hosts that refuse" blocks_for_itself
 it "--local does not reach another host's vport" \
     refuses 2 "no vport" ctl_on a vport del vm2 --local
+keeps_its_vm() {
+    local line
+    for line in "--dev tap9 --mac ${VM_MAC[2]}" "--dev tap2 --mac 02:00:00:00:99:03"; do
+        echo "vm2 $line" >stale
+        refuses 2 "running VM on tap2" ctl_on a vport apply stale &&
+            works a vport apply stale --force --dry-run && works b vport on tap2 || return 1
+    done
+}
+it "another host's list does not take a vport from its running VM" keeps_its_vm
 long_lists() {
     local n
     for n in {1..250}; do
