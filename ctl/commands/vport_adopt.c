@@ -123,11 +123,15 @@ static bool wanted(const struct invocation *call, size_t nr)
 static enum exit_status add_adopted_vports(const struct invocation *call, json_t *vports,
 					   json_t **result)
 {
+	/* The machines run here, so another host's vport of the same name is not theirs. */
+	const struct dfw_context here = {.instance = call->instance, .local = true};
 	enum exit_status status = check_policy_for_adoption(call);
+	_cleanup_json_ json_t *reply = NULL;
 
 	if (status != EXIT_DONE)
 		return status;
-	return call_operation(call, "vport-apply", json_pack("{s:O}", "vports", vports), result);
+	dfw_call(&here, "vport-apply", json_pack("{s:O}", "vports", vports), &reply);
+	return take_call_reply(call, reply, result);
 }
 
 static enum exit_status run_vport_adopt(const struct invocation *call)
