@@ -77,11 +77,14 @@ static int end_set_read(const char *instance, const json_t *arguments, const cha
 {
 	struct end_search search = {set, json_text(arguments, key), strcmp(key, "tag") == 0};
 	struct dfw_addr address;
-	uint32_t bits;
+	uint32_t bits, commas = 0;
 	int r;
 
 	if (!search.text)
 		return 0;
+	for (const char *at = search.text; search.tags && (at = strchr(at, ',')); at++)
+		if (++commas == SPEC_TAGS)
+			return fail(-EINVAL, "tag: a vport has at most %d tags", SPEC_TAGS);
 	if (strcmp(key, "addr") == 0 && search.text[0] == NEWER_MARK) {
 		search.text++;
 		if (!search.text[0])
