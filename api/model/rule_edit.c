@@ -335,7 +335,11 @@ int rule_edit_add(json_t *bundle, struct rule_edit *edit, struct policy_errors *
 	name = alone->rules_by_id[0]->name;
 	tier_name = tier ? tier->name : edit->tier ?: "default";
 	if (match_rules(policy, tier_name, label[0] ? NULL : name, edit->text, &same))
-		return name_edited(edit, tier_name, same->name);
+		return rule_end(same) > policy->now
+			       ? name_edited(edit, tier_name, same->name)
+			       : fail(-EINVAL,
+				      "rule %s/%s is the same, but has ended: delete it first",
+				      tier_name, same->name);
 	if (match_rules(policy, tier_name, name, NULL, &same))
 		return fail(-EINVAL, "tier %s has another rule '%s': delete it first", tier_name,
 			    name);

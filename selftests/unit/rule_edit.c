@@ -89,6 +89,10 @@ static void test_adding(void)
 		EDITS("x: allow in service tcp 22\n", ADD("allow service tcp 22  in"),
 		      "x: allow in service tcp 22\n");
 		REFUSES("x: allow\n", ADD("x: drop"), "another rule 'x'");
+		EDITS("x: allow for 2h\n", ADD("allow for 2h"), "x: allow for 2h\n");
+		REFUSES("x: allow until \"2020-01-01 12:00\"\n",
+			ADD("allow until \"2020-01-01 12:00\""),
+			"default/x is the same, but has ended");
 	}
 	TEST("wrong input is refused, with its place in the rule")
 	{
