@@ -121,7 +121,7 @@ recorded() {
 it "captures in both formats" captures
 state() {
     DFWD=$TMP/watched/dfwd dfwd_on a -c "$TMP/dfwd.conf" &&
-        ctl_on a group show guests | grep -q 192.0.2.1 && dfwd_end_on a TERM
+        ctl_on a group show guests --local | grep -q 192.0.2.1 && dfwd_end_on a TERM
 }
 ends() {
     ctl_on a uplink add up0 >/dev/null && ctl_on a bridge guard br0 --trust up0 >/dev/null &&
