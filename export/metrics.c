@@ -105,7 +105,7 @@ static int sample_vport(const struct shown_vport *vport, void *data)
 		add_sample(samples, PACKETS, direction, NULL, (int64_t)counters[i].passed.packets);
 		add_sample(samples, BYTES, direction, NULL, (int64_t)counters[i].passed.bytes);
 		/* Only the reasons that have occurred. */
-		for (uint8_t k = DFW_REASON_PASSED + 1; k < DFW_REASON_COUNT; k++)
+		for (int k = DFW_REASON_PASSED + 1; k < DFW_REASON_COUNT; k++)
 			if (each[k].packets)
 				add_sample(samples, DROPS, direction, reason_name(k),
 					   (int64_t)each[k].packets);

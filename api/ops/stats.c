@@ -17,7 +17,7 @@ static json_t *direction_json(const struct dfw_direction_counters *counters)
 	struct dfw_reason_counter drops = {};
 	json_t *reasons = json_array();
 
-	for (uint8_t i = DFW_REASON_PASSED + 1; i < DFW_REASON_COUNT; i++) {
+	for (int i = DFW_REASON_PASSED + 1; i < DFW_REASON_COUNT; i++) {
 		if (!each[i].packets)
 			continue;
 		drops.packets += each[i].packets;
@@ -76,7 +76,7 @@ static int add_brief_counters(const char *instance, const char *name, void *list
 	for (int direction = 0; direction < DFW_DIRECTIONS; direction++) {
 		const struct dfw_reason_counter *each = (const void *)&counters[direction];
 
-		for (uint8_t i = DFW_REASON_PASSED + 1; i < DFW_REASON_COUNT; i++)
+		for (int i = DFW_REASON_PASSED + 1; i < DFW_REASON_COUNT; i++)
 			if (each[i].packets)
 				json_array_append_new(drops,
 						      json_pack("{s:s, s:s, s:I}", "direction",

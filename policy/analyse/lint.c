@@ -653,7 +653,7 @@ static int find_users(struct linter *linter)
 
 		if (regions_own(&linter->regions, given, &linter->arena, &own) < 0)
 			return -ENOMEM;
-		for (enum dfw_direction direction = 0; direction < DFW_DIRECTIONS; direction++) {
+		for (int direction = 0; direction < DFW_DIRECTIONS; direction++) {
 			struct users *users = &linter->users[vport->ruleset[direction]];
 			const bool any_address = owns_every_address(given, vport, direction);
 

@@ -75,7 +75,12 @@ like_sample() {
 }
 guide_flows() { guide flows && like_sample; }
 it "the guide's command for flows prints a line like its sample" guide_flows
-guide_counters() { closed "$WIRE" "${VM_IP[1]}" 7001 && guide counters && like_sample; }
+# The neighbours' IPv6 may cause further drops.
+guide_counters() {
+    closed "$WIRE" "${VM_IP[1]}" 7001 && guide counters &&
+        jq -c '{default_, passed}' "$TMP/shown" >"$TMP/two" &&
+        mv "$TMP/two" "$TMP/shown" && like_sample
+}
 it "...and so does the one for counters" guide_counters
 guide_rules() {
     local id long
