@@ -55,7 +55,7 @@ top() {
 }
 views() {
     background ping in_vm 1 ping -i 0.1 "${VM_IP[2]}"
-    mux send-keys 2 && shows '^b +vm2 +icmp +10.77.0.1 +10.77.0.2 .* app/ping +[1-9]' &&
+    mux send-keys 2 && shows '^b +vm2 +icmp +vm1 +vm2 .* app/ping +[1-9]' &&
         mux send-keys 3 && shows '^b +app/ping +allow +in +[1-9]' &&
         mux send-keys 4 && shows '^b +vm2 +in +default +no rule allows it' &&
         mux send-keys h && shows '^VPORT +DIR' && mux send-keys h 1 && shows '^b +vm2'
@@ -117,7 +117,8 @@ silent() {
 it "a host that does not answer is named, and the others are shown" silent
 down() {
     host_die b && until_true 90 sees a b dead || because "b is $(state_of a b)" || return 1
-    said flow list --host all && says 'host b: is down' && said drops && says 'host b: is down'
+    refuses 4 'host b: is down' ctl_on a flow list --host all &&
+        refuses 4 'host b: is down' ctl_on a drops
 }
 it "...and one that is down" down
 [[ ! -S $TMP/tmux ]] || mux kill-server

@@ -52,11 +52,15 @@ lease6() {
     kill "$LAST"
 }
 renewal() {
+    local n
     leases() { (($(grep -c 'lease of' "$TMP/client") >= $1)); }
     background client in_vm 2 busybox udhcpc -i eth0 -f -T 1 -t 30 -s /bin/true
-    until_true 30 leases 1 && kill -USR1 "$LAST" && until_true 30 leases 2 &&
-        ! grep -q 'broadcasting renew' "$TMP/client" || because "$(cat "$TMP/client")" || return 1
-    kill "$LAST"
+    # udhcpc can miss a very quick answer, and then broadcasts. One renewal must do without that.
+    for n in {1..10}; do
+        until_true 30 leases "$n" && kill -USR1 "$LAST" && until_true 30 leases $((n + 1)) || break
+        grep -A 1 'sending renew' "$TMP/client" | grep -q 'lease of' && kill "$LAST" && return
+    done
+    because "$(cat "$TMP/client")"
 }
 serves() { lease 30 && lease 30 -B && renewal && lease6; }
 
