@@ -1007,6 +1007,8 @@ void move_on_final(struct sync *sync, uint32_t from, const struct move_final *me
 		send_move_answer(sync, from, vport->id, message->move, STEP_FINAL, MOVE_OK, vport);
 		return;
 	}
+	if (env_of(sync)->vport_final)
+		env_of(sync)->vport_final(env_of(sync)->data, vport->id, message->description);
 	vport->move.final = *message;
 	vport->move.final.description = (struct slice){0};
 	vport->move.have_final = true;

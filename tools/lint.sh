@@ -107,7 +107,8 @@ tidy() {
 check_sparse() {
     local found
     found=$(named 'lib/*.c' 'api/*.c' 'loader/*.c' 'ctl/*.c' 'export/*.c' |
-        xargs -P "$JOBS" -n 1 sparse -D__CHECK_ENDIAN__ -Wno-decl "${INCLUDES[@]/-isystem/-I}" \
+        xargs -P "$JOBS" -n 1 sparse -D__CHECK_ENDIAN__ -Dmax_align_t=long -Wno-decl \
+        "${INCLUDES[@]/-isystem/-I}" \
         '-D_Static_assert(...)=_Static_assert(1, "")' "${DEFINES[@]}" 2>&1 |
         grep -v -e "^$BUILD/" -e ': note: in included file')
     [[ -z $found ]] || { echo "$found"; return 1; }

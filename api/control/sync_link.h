@@ -49,7 +49,7 @@
  *   port-copied    {"uuid"}: all flows of a vport that port-prepare has made are here. Once its VM
  *                  sends here, the held vport passes packets: the VM need not wait until the
  *                  old host has noticed the move
- *   port-activate  {"uuid", "epoch"}: activates the vport and ends the hold
+ *   port-activate  {"uuid", "epoch", "quarantine"}: activates the vport and ends the hold
  *   port-release   {"uuid", "host"}: removes the vport. "host" is its new owner; the vport stays
  *                  in its groups as a vport of that host
  *   operation      memfd: a request as in <control.h>, of another host -> memfd: the reply

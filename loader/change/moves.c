@@ -92,6 +92,14 @@ int run_vport_activate(struct vport_editor *editor, const struct link_packet *pa
 	if (epoch < 1) {
 		return fail(-EINVAL, "vport %s: its epoch is missing", vport->spec->name);
 	}
+	if (json_is_true(json_object_get(packet->json, "quarantine"))) {
+		struct policy_errors errors = {};
+
+		r = vport_quarantine(editor, vport, true, &errors);
+		policy_errors_free(&errors);
+		if (r < 0)
+			return r;
+	}
 	next = vport->config;
 	held = next.flags & DFW_VPORT_HELD;
 	next.flags &= ~(uint32_t)(DFW_VPORT_HELD | DFW_VPORT_COPIED);

@@ -86,7 +86,8 @@ static int keep_or_restore(struct realised *realised, struct remote_vports *prev
 	return 0;
 }
 
-/* A migration copies the vport when it is prepared. A later quarantine must follow it. */
+/* A migration copies the vport when it is prepared, and its VM may run here before port-activate.
+ * A later quarantine must hold by then. */
 static void follow_quarantines(struct vport_editor *editor)
 {
 	const struct remote_vports *remote = &editor->realised->remote;

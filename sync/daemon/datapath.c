@@ -8,6 +8,7 @@
 
 #include "json.h"
 #include "log.h"
+#include "policy/policy.h"
 #include "sync/daemon/daemon.h"
 #include "sync/daemon/vport_text.h"
 #include "api/pins/view_pins.h"
@@ -425,7 +426,7 @@ static void on_activated(void *data, int status, const struct link_packet *packe
 		return;
 	vport->was_active = vport->epoch;
 	vport->epoch = 0;
-	vport->held = vport->arriving = false;
+	vport->held = vport->arriving = vport->quarantine = false;
 	if (d->cluster.sync)
 		sync_vport_activated(d->cluster.sync, d->loop.now_ms, vport->id, vport->was_active);
 }
@@ -440,10 +441,22 @@ static void follow_activate(struct syncd *d, struct datapath_vport *vport)
 	/* A held vport is already watched. A followed one must be, before its flows change. */
 	if (followed && vport->watch == WATCH_OFF)
 		follow_watch(d, vport);
-	vport->activate_asked = ask_about_vport(d, vport,
-						json_pack("{s:s, s:I}", "request", "port-activate",
-							  "epoch", (json_int_t)vport->epoch),
-						on_activated) == 0;
+	vport->activate_asked =
+		ask_about_vport(d, vport,
+				json_pack("{s:s, s:I, s:b}", "request", "port-activate", "epoch",
+					  (json_int_t)vport->epoch, "quarantine",
+					  vport->quarantine),
+				on_activated) == 0;
+}
+
+void datapath_final(void *data, struct uuid id, struct slice description)
+{
+	struct datapath_vport *vport = get(data, id);
+	_cleanup_json_ json_t *spec = NULL;
+
+	if (vport && vport_to_json(id, 1, description, &spec) == 0)
+		vport->quarantine =
+			json_object_get(json_object_get(spec, "tags"), POLICY_QUARANTINE);
 }
 
 int datapath_activate(void *data, struct uuid id, uint64_t epoch, bool resync)
@@ -558,6 +571,7 @@ static int ask_prepare(struct syncd *d, struct datapath_vport *vport, struct sli
 	if (r < 0)
 		return fail_errno(r, "cannot ask dfwd to prepare a vport");
 	vport->prepare = PREPARE_ASKED;
+	vport->quarantine = false;
 	vport->full = vport->refused = vport->failed = 0;
 	return -EINPROGRESS;
 }

@@ -75,6 +75,7 @@ struct datapath_vport {
 	/* Activation that dfwd has not confirmed; epoch 0: none. */
 	uint64_t epoch;
 	bool activate_asked;
+	bool quarantine; /* the source had the vport in quarantine when it handed it over */
 	bool release_wanted, release_asked;
 
 	uint8_t prepare; /* enum prepare_state */
@@ -183,6 +184,7 @@ int64_t collect_next(const struct syncd *d, const struct datapath_vport *vport);
 
 int datapath_prepare(void *data, struct uuid vport, struct slice description, uint64_t flows);
 int datapath_pause(void *data, struct uuid vport);
+void datapath_final(void *data, struct uuid vport, struct slice description);
 int datapath_activate(void *data, struct uuid vport, uint64_t epoch, bool resync);
 void datapath_release(void *data, struct uuid vport);
 uint64_t datapath_flows(void *data, struct uuid vport);

@@ -137,6 +137,7 @@ const struct sync_env cluster_env = {
 	.policy_commit = shared_store_commit,
 	.object_want = shared_store_want,
 	.vport_prepare = datapath_prepare,
+	.vport_final = datapath_final,
 	.vport_pause = datapath_pause,
 	.vport_activate = datapath_activate,
 	.vport_release = datapath_release,
