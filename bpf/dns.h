@@ -566,8 +566,10 @@ DFW_STEP int names_step(struct packet *p, __u32 ruleset, __u32 own, __u32 first)
 		return -1;
 	slot = header->nr_rules;
 	for (__u32 i = 0; i < DNS_NAMES; i++) {
-		if (!dns_name(p, ruleset, i))
+		if (!query->names[i].bytes[1])
 			continue;
+		p->named = p->key.remote;
+		p->key.remote = query->names[i];
 		if (find_classes(p, ruleset, own) == STEP_GO_ON && collect_rows(ruleset))
 			slot = first_match(ruleset, first, slot);
 		p->key.remote = p->named;
@@ -587,8 +589,19 @@ DFW_STEP int names_step(struct packet *p, __u32 ruleset, __u32 own, __u32 first)
 /* Takes the address and its names through the rules together. Too many steps drop the packet. */
 DFW_STEP int names_walk(struct packet *p, __u32 ruleset, __u32 own)
 {
+	struct query *query = bpf_map_lookup_elem(&queries, &(__u32){0});
 	int result = -2;
 
+	if (!p || !query)
+		return -1;
+	/* From names_step(), dns_name() would exceed the stack of Linux 6.1. */
+	for (__u32 i = 0; i < DNS_NAMES; i++) {
+		query->names[i].bytes[1] = 0;
+		if (!dns_name(p, ruleset, i))
+			continue;
+		query->names[i] = p->key.remote;
+		p->key.remote = p->named;
+	}
 	for (int step = 0; step < NAMES_STEPS && result < -1; step++)
 		result = names_step(p, ruleset, own, -2 - result);
 	return result < 0 ? -1 : result;
