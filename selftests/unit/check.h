@@ -24,6 +24,7 @@ static struct {
 	unsigned int nr;
 	unsigned int failed;
 	bool ok;
+	bool broken; /* any check has failed */
 } check_state;
 
 static inline bool check_begin(const char *name)
@@ -47,6 +48,7 @@ static inline bool check_that(bool holds, const char *file, int line, const char
 	if (!holds) {
 		printf("# %s:%d: does not hold: %s\n", file, line, condition);
 		check_state.ok = false;
+		check_state.broken = true;
 	}
 	return holds;
 }
@@ -60,6 +62,12 @@ static inline bool check_quickly(void)
 /* Prints the plan; for `return` in main. */
 static inline int check_done(void)
 {
+	/* A check may fail outside a test, or in one that is left before its end. */
+	if (check_state.broken && !check_state.failed) {
+		check_state.name = check_state.name ? check_state.name : "the preparation";
+		check_state.ok = false;
+		check_end();
+	}
 	printf("1..%u\n", check_state.nr);
 	return check_state.failed ? EXIT_FAILURE : EXIT_SUCCESS;
 }
