@@ -260,7 +260,7 @@ users() {
         because "locked out by a restart of etcd: $(counter 8 error)" || return 1
     apply_on 8 0 && all_active "$GENERATION" 8 || return 1
     host_end 8
-    etcdctl --user root:topsecret auth disable
+    etcdctl --dial-timeout 60s --command-timeout 60s --user root:topsecret auth disable
 }
 with_users() { users >"$TMP/users" 2>&1; }
 it "a user with a password gets in, others do not" with_users
