@@ -437,6 +437,25 @@ int vport_text(struct slice slice, uint8_t number, char text[WIRE_TEXT_LEN])
 	return -EBADMSG;
 }
 
+enum vport_device vport_device_of(struct slice slice)
+{
+	enum vport_device device = VPORT_DEVICE_UNKNOWN;
+	struct reader reader, value;
+	uint8_t number, state;
+
+	reader_init(&reader, slice.bytes, slice.nr);
+	while (next_value(&reader, &number, &value)) {
+		if (number != VPORT_STATE)
+			continue;
+		get_u8(&value, &state);
+		if (!value.bad)
+			device = state & VPORT_ATTACHED || state >> VPORT_OPEN_SHIFT
+					 ? VPORT_DEVICE_PRESENT
+					 : VPORT_DEVICE_ABSENT;
+	}
+	return device;
+}
+
 int host_info_encode(const struct host_info *info, uint8_t value[ENTRY_VALUE_MAX], uint16_t *nr)
 {
 	struct writer writer;

@@ -305,6 +305,15 @@ enum vport_state_bit {
  * ignores these bits does not show it as enforcing. */
 #define VPORT_OPEN_SHIFT 4
 
+enum vport_device {
+	VPORT_DEVICE_UNKNOWN, /* the value has no VPORT_STATE */
+	VPORT_DEVICE_ABSENT,
+	VPORT_DEVICE_PRESENT, /* filtered or open */
+};
+
+/* Does the vport's device exist on the host that wrote this value? */
+enum vport_device vport_device_of(struct slice value);
+
 /* Extracts one text attribute; "" if it is absent. Returns 0 or -EBADMSG. */
 int vport_text(struct slice value, uint8_t number, char text[WIRE_TEXT_LEN]);
 

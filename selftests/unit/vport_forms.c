@@ -203,8 +203,19 @@ int main(void)
 		json_object_set_new(told, "open", json_string("xdp"));
 		CHECK(vport_from_json(told, value, &nr) == 0);
 		CHECK(collect(value, nr, VPORT_STATE, state) == 3 && !(state[2] & VPORT_ATTACHED));
+		CHECK(vport_device_of((struct slice){value, nr}) == VPORT_DEVICE_PRESENT);
 		CHECK(vport_to_json(id, 7, (struct slice){value, nr}, &read) == 0);
 		CHECK(json_equal(json_object_get(read, "open"), json_object_get(told, "open")));
+	}
+	TEST("an entry says whether the device exists, also an entry of an earlier host")
+	{
+		uint8_t value[ENTRY_VALUE_MAX];
+
+		CHECK(vport_device_of((struct slice){value, read_hex(samples[0].value, value)}) ==
+		      VPORT_DEVICE_PRESENT);
+		CHECK(vport_device_of((struct slice){value, read_hex(samples[1].value, value)}) ==
+		      VPORT_DEVICE_ABSENT);
+		CHECK(vport_device_of((struct slice){}) == VPORT_DEVICE_UNKNOWN);
 	}
 	TEST("an entry of an earlier vports.json is read, and written as it was")
 	{

@@ -138,8 +138,7 @@ int vport_from_json(const json_t *json, uint8_t value[ENTRY_VALUE_MAX], uint16_t
 			state |= states[i].bit;
 	if (open)
 		state = (uint8_t)((state & ~VPORT_ATTACHED) | open << VPORT_OPEN_SHIFT);
-	if (state)
-		put_value(&writer, VPORT_STATE, &state, sizeof(state));
+	put_value(&writer, VPORT_STATE, &state, sizeof(state));
 	for (size_t i = 0; i < nr_vport_fields && r == 0; i++)
 		r = put_field(&writer, &vport_fields[i],
 			      json_object_get(json, vport_fields[i].key));
