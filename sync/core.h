@@ -148,6 +148,8 @@ struct core_vport {
 	int64_t still_ms;   /* when the VM was paused, if it is */
 	bool doubtful;	    /* HANDOVER after a restart: FINAL may never have left (V1a) */
 	uint64_t aborted;   /* id of a move that was aborted and must not begin again */
+	uint64_t rival;	    /* ACTIVE: the last epoch of another host that claimed it (O3) */
+	int64_t yields_ms;  /* ACTIVE: no rival is outbid before this time */
 	uint32_t marks;	    /* counts streams read and scans together: an entry has one mark */
 	uint32_t scan;	    /* the last scan's mark; entries that it has seen carry it */
 	bool scanning;
@@ -255,6 +257,8 @@ void vport_leave(struct sync *sync, struct core_vport *vport);
 
 /* known.c */
 int host_info_publish(struct sync *sync);
+/* Is the entry's host alive, and does it have the vport's device? */
+bool entry_has_vm(const struct sync *sync, const struct entry *entry);
 
 /* antientropy.c: one stateless exchange heals both membership and registry. */
 void antientropy_init(struct sync *sync);

@@ -22,6 +22,14 @@ static inline uint64_t epoch_next(uint64_t epoch, uint32_t steps, uint32_t host)
 	return ((epoch >> EPOCH_HOST_BITS) + steps) << EPOCH_HOST_BITS | host;
 }
 
+/* The high bits of the counter say how often an owner has defended its running VM (O3). */
+#define EPOCH_ROUND_BIT 40
+
+static inline uint64_t epoch_round(uint64_t epoch)
+{
+	return epoch >> EPOCH_ROUND_BIT;
+}
+
 /* Versions of flows count a host's reports below this bit, and its starts above. */
 #define VERSION_INCARNATION_BIT 33
 
@@ -112,7 +120,8 @@ struct sync_env {
 	 * behind the endpoints. Returns 0 if it is active, or -EINPROGRESS if
 	 * sync_vport_activated follows. After any other error the vport denies. */
 	int (*vport_activate)(void *data, struct uuid vport, uint64_t epoch, bool resync);
-	/* Denies and detaches: another host has the vport, or the move failed. */
+	/* Another host has the vport, or the move failed. Denies, discards the flows, and removes
+	 * the vport as soon as it has no device. */
 	void (*vport_release)(void *data, struct uuid vport);
 	/* How many flows the datapath has. */
 	uint64_t (*vport_flows)(void *data, struct uuid vport);
@@ -125,7 +134,7 @@ struct sync_env {
 	uint64_t (*vport_epoch)(void *data, struct uuid vport);
 	/* Is the vport active now? */
 	bool (*vport_active)(void *data, struct uuid vport);
-	/* Has the VM left this host? Decides whether a pull is granted. */
+	/* Has the VM left this host? Decides whether the vport is given up. */
 	bool (*vport_gone)(void *data, struct uuid vport);
 	/* Adds, changes or removes (FLOW_GONE) one flow of a prepared or pulled vport. */
 	void (*flow_apply)(void *data, struct uuid vport, const struct flow_record *record);

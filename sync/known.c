@@ -13,7 +13,7 @@ int host_info_publish(struct sync *sync)
 
 	sync->info.prepared = sync->policy.prepared;
 	sync->info.active = sync->policy.active;
-	sync->info.features = HOST_MANY_VLANS | HOST_QUARANTINES;
+	sync->info.features = HOST_MANY_VLANS | HOST_QUARANTINES | HOST_KEEPS_DEVICES;
 	r = host_info_encode(&sync->info, value, &nr);
 	if (r < 0)
 		return r;
@@ -46,6 +46,30 @@ size_t sync_alive(const struct sync *sync)
 	return sync->members.nr_alive;
 }
 
+bool entry_has_vm(const struct sync *sync, const struct entry *entry)
+{
+	return vport_device_of(entry_value(entry)) == VPORT_DEVICE_PRESENT &&
+	       (entry->origin == sync->registry.own ||
+		members_alive(&sync->members, entry->origin->host));
+}
+
+/* The source of a move keeps its entry for a while (R8), but there the vport is held. */
+static bool vm_runs(const struct sync *sync, const struct entry *entry)
+{
+	return !entry->deleted && entry_has_vm(sync, entry) && !vport_is_held(entry_value(entry));
+}
+
+/* O3: returns a host other than the owner on which the VM runs too, or 0. */
+static uint32_t find_duplicate(const struct sync *sync, const struct entry *owner)
+{
+	for (const struct entry *entry = registry_bucket(&sync->registry, owner->id); entry;
+	     entry = entry->next_in_bucket)
+		if (entry != owner && !memcmp(&entry->id, &owner->id, sizeof(owner->id)) &&
+		    vm_runs(sync, entry) && vm_runs(sync, owner))
+			return entry->origin->host;
+	return 0;
+}
+
 int sync_vport_find(const struct sync *sync, struct uuid id, struct sync_vport *found)
 {
 	const struct entry *owner = registry_owner(&sync->registry, id);
@@ -57,6 +81,7 @@ int sync_vport_find(const struct sync *sync, struct uuid id, struct sync_vport *
 				     .host = owner->origin->host,
 				     .epoch = owner->epoch,
 				     .description = entry_value(owner),
+				     .duplicate = find_duplicate(sync, owner),
 				     .ended = registry_ended(&sync->registry, id) > owner->epoch};
 	/* R8: we gave the vport away, and the new owner's entry has not arrived yet. */
 	if (owner->origin == sync->registry.own && vport && vport->withdraw_ms) {

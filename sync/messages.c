@@ -456,6 +456,18 @@ enum vport_device vport_device_of(struct slice slice)
 	return device;
 }
 
+bool vport_is_held(struct slice slice)
+{
+	struct reader reader, value;
+	uint8_t number, state = 0;
+
+	reader_init(&reader, slice.bytes, slice.nr);
+	while (next_value(&reader, &number, &value))
+		if (number == VPORT_STATE)
+			get_u8(&value, &state);
+	return state & VPORT_HELD;
+}
+
 int host_info_encode(const struct host_info *info, uint8_t value[ENTRY_VALUE_MAX], uint16_t *nr)
 {
 	struct writer writer;

@@ -314,12 +314,16 @@ enum vport_device {
 /* Does the vport's device exist on the host that wrote this value? */
 enum vport_device vport_device_of(struct slice value);
 
+/* Does the value have VPORT_HELD? */
+bool vport_is_held(struct slice value);
+
 /* Extracts one text attribute; "" if it is absent. Returns 0 or -EBADMSG. */
 int vport_text(struct slice value, uint8_t number, char text[WIRE_TEXT_LEN]);
 
 enum host_feature {
-	HOST_MANY_VLANS = 1 << 0,  /* reads vports with more than VLANS_FEW VLANs */
-	HOST_QUARANTINES = 1 << 1, /* enforces the tag POLICY_QUARANTINE */
+	HOST_MANY_VLANS = 1 << 0,    /* reads vports with more than VLANS_FEW VLANs */
+	HOST_QUARANTINES = 1 << 1,   /* enforces the tag POLICY_QUARANTINE */
+	HOST_KEEPS_DEVICES = 1 << 2, /* a higher epoch does not open its VMs (O1, O2) */
 };
 
 struct host_info {

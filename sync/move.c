@@ -3,7 +3,7 @@
 
 #include "sync/core.h"
 
-/* A move is the promotion of a replica; see "Move" and V1-V12 in docs/sync-design.md. */
+/* A move is the promotion of a replica; see "Move" and "Ownership" in docs/sync-design.md. */
 
 #define SEND_MS		   100	/* retransmits an unanswered message */
 #define SEND_SLOW_MS	   1000 /* repeats an answered FINAL, as a keepalive */
@@ -21,6 +21,7 @@
 #define OWED_MS	     1000 /* delays writing an intent's outcome until the VM runs again */
 #define OWED_MAX_MS  5000
 #define STILL_MS     2000 /* longest time that a paused VM delays ledger writes */
+#define YIELD_MS     3000 /* a rival's VM must be gone this long; it may be in a move */
 
 static const struct sync_env *env_of(const struct sync *sync)
 {
@@ -1144,8 +1145,11 @@ static void end_cycle(struct sync *sync, struct core_vport *vport)
 static void next_candidate(struct sync *sync, struct core_vport *vport)
 {
 	struct move *move = &vport->move;
+	const struct entry *owner = registry_owner(&sync->registry, vport->id);
 	bool owner_was_asked = move->candidate == 0;
 
+	/* O4: only this host may be cut off from the owner. */
+	move->refused |= owner && owner->origin != sync->registry.own && entry_has_vm(sync, owner);
 	/* This host's own complete copy is as good as another replica host's. */
 	if (!move->strict && owner_was_asked && !move->refused && vport->reading.complete) {
 		claim_vport(sync, vport);
@@ -1425,6 +1429,89 @@ void move_on_abort(struct sync *sync, uint32_t from, const struct move_abort *me
 	send_move_answer(sync, from, message->vport, message->move, STEP_ABORT, result, NULL);
 }
 
+/* ---- Ownership ------------------------------------------------------------------------------- */
+
+static bool keeps_devices(const struct sync *sync, uint32_t host)
+{
+	struct host_info info;
+
+	return sync_host_info(sync, host, &info) == 0 && info.features & HOST_KEEPS_DEVICES;
+}
+
+/* O3: must the vport be left to the host of this entry for now? A new rival may look dead just
+ * after a partition. */
+static bool yields_to(const struct sync *sync, struct core_vport *vport, const struct entry *owner)
+{
+	bool is_new = owner->epoch != vport->rival;
+
+	vport->rival = owner->epoch;
+	if (epoch_round(owner->epoch) == epoch_round(vport->epoch) &&
+	    keeps_devices(sync, owner->origin->host))
+		return false;
+	return entry_has_vm(sync, owner) ||
+	       (is_new && vport_device_of(entry_value(owner)) == VPORT_DEVICE_PRESENT);
+}
+
+/* O2: claims an epoch above the fence. The vport stays active throughout, also if that fails. */
+static void outbid(struct sync *sync, struct core_vport *vport)
+{
+	const uint64_t round = epoch_round(vport->fence);
+	const uint64_t epoch = round == epoch_round(vport->epoch)
+				       ? (round + 1) << EPOCH_ROUND_BIT | sync->config.host
+				       : epoch_next(vport->fence, 1, sync->config.host);
+
+	vport->yields_ms = sync->now + CYCLE_MS;
+	if (epoch < vport->fence || epoch > INT64_MAX ||
+	    flows_admit(&vport->flows, sync->now, INT32_MIN) ||
+	    write_ledger(sync, vport, VPORT_ACTIVE, epoch) < 0)
+		return;
+	sync->counters.reclaimed++;
+	if (vport->move.state >= MOVE_PREPARING && vport->move.state <= MOVE_PAUSING)
+		stop_move(sync, vport, MOVE_FENCED);
+	vport_move_end(vport);
+	write_anew(vport, epoch, false);
+	become_owner(sync, vport, epoch, false);
+}
+
+static void stand_down(struct sync *sync, struct core_vport *vport)
+{
+	bool moved = vport->role == VPORT_HANDOVER && epoch_host(vport->fence) == vport->move.peer;
+
+	sync->counters.stood_down += vport->role == VPORT_ACTIVE;
+	report_move(sync, vport, moved ? MOVE_OK : MOVE_FENCED);
+	release_vport(sync, vport, vport->fence);
+	vport_move_end(vport);
+}
+
+/* Settles who has a vport of this host, if another host has a higher epoch. It reads the registry
+ * each time, since the answer changes with the devices and the lives of both hosts. */
+static void contest(struct sync *sync, struct core_vport *vport)
+{
+	const struct entry *owner;
+	bool runs;
+
+	if (vport->role != VPORT_ACTIVE && vport->role != VPORT_HANDOVER)
+		return;
+	owner = registry_owner(&sync->registry, vport->id);
+	runs = vport->role == VPORT_ACTIVE && vport->attached &&
+	       !env_of(sync)->vport_gone(env_of(sync)->data, vport->id);
+	if (owner)
+		vport->fence = higher(vport->fence, owner->epoch);
+	if (runs)
+		vport->fence = higher(vport->fence, registry_ended(&sync->registry, vport->id));
+	if (vport->fence <= vport->epoch)
+		return;
+	if (!runs) {
+		stand_down(sync, vport);
+		return;
+	}
+	if (owner && owner->epoch > vport->epoch && yields_to(sync, vport, owner))
+		vport->yields_ms = sync->now + YIELD_MS;
+	if (sync->now >= vport->yields_ms)
+		outbid(sync, vport);
+	vport_wake(sync, vport, sync->now + CYCLE_MS);
+}
+
 void move_higher_epoch(struct sync *sync, struct core_vport *vport, uint64_t epoch, uint32_t host)
 {
 	if (epoch <= vport->fence || epoch_host(epoch) != host)
@@ -1432,15 +1519,8 @@ void move_higher_epoch(struct sync *sync, struct core_vport *vport, uint64_t epo
 	vport->fence = epoch;
 	switch (vport->role) {
 	case VPORT_ACTIVE:
-		sync->counters.stood_down++;
-		report_move(sync, vport, MOVE_FENCED);
-		release_vport(sync, vport, epoch);
-		vport_move_end(vport);
-		break;
 	case VPORT_HANDOVER:
-		report_move(sync, vport, host == vport->move.peer ? MOVE_OK : MOVE_FENCED);
-		release_vport(sync, vport, epoch);
-		vport_move_end(vport);
+		contest(sync, vport);
 		break;
 	case VPORT_PREPARED:
 	case VPORT_COMPLETE:
@@ -1460,6 +1540,7 @@ void move_higher_epoch(struct sync *sync, struct core_vport *vport, uint64_t epo
 
 void move_tick(struct sync *sync, struct core_vport *vport)
 {
+	contest(sync, vport);
 	pay_ledger(sync, vport);
 	switch (vport->move.state) {
 	case MOVE_IDLE:

@@ -100,6 +100,11 @@ const struct entry *registry_owner(const struct registry *registry, struct uuid 
 	return owner;
 }
 
+const struct entry *registry_bucket(const struct registry *registry, struct uuid vport)
+{
+	return *bucket_of(registry, vport);
+}
+
 uint64_t registry_ended(const struct registry *registry, struct uuid vport)
 {
 	uint64_t epoch = 0;

@@ -97,6 +97,8 @@ const struct entry *registry_get(const struct registry *registry, uint32_t host,
 				 enum entry_kind kind, struct uuid id);
 /* Returns the owner's entry: the vport's live entry with the highest epoch, or NULL. */
 const struct entry *registry_owner(const struct registry *registry, struct uuid vport);
+/* Returns the chain `next_in_bucket` that has all entries of the vport, among others. */
+const struct entry *registry_bucket(const struct registry *registry, struct uuid vport);
 /* Returns the highest epoch in which an owner has removed the vport, or 0. */
 uint64_t registry_ended(const struct registry *registry, struct uuid vport);
 

@@ -421,6 +421,8 @@ static void entry_changed(void *data, const struct entry *entry)
 		/* The new owner has removed the vport. */
 		else if (vport && vport->withdraw_ms && entry->epoch >= vport->fence)
 			withdraw(sync, vport);
+		else if (vport)
+			vport_wake(sync, vport, sync->now);
 		/* The vport may have joined or left a share group. */
 		if (sync->shares) {
 			sync->members_changed = true;

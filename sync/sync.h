@@ -50,6 +50,7 @@ struct sync_config {
 	X(share_full, "members of a share group, or half-open flows, beyond the limits")         \
 	X(ledger_errors, "records that could not be written to disk")                            \
 	X(stood_down, "vports given up because a higher epoch exists")                           \
+	X(reclaimed, "vports claimed back from another host, because their VM runs here")        \
 	X(flows_lost, "unannounced moves that found no state")                                   \
 	X(bad_objects, "policy objects that could not be kept, or of a wrong hash")              \
 	X(foreign_writers, "manifests of a host that is not the writer, not followed")           \
@@ -103,7 +104,8 @@ struct sync_vport {
 	uint32_t host;
 	uint64_t epoch;
 	struct slice description;
-	bool ended; /* a later owner has removed the vport: this entry will go soon (R8) */
+	uint32_t duplicate; /* another host on which the VM runs too (O3); 0: none */
+	bool ended;	    /* a later owner has removed the vport: this entry will go soon (R8) */
 };
 /* Looks up a vport's owner in the registry. If this host gave the vport away and the registry is
  * behind, names the host that claimed it. -ENOENT: no owner. */

@@ -21,11 +21,11 @@
  *   vports         memfd: an array of all vports, at hello and after each change. Each has the
  *                  keys of VPORT_FIELDS (api/model/vport.h), and "name", "uuid", "epoch",
  *                  "learned", "slot", "maps", "attached", "ready", "held", "seen", "late", "asks",
- *                  "arriving", and "open" if it is.
+ *                  "arriving", and "open" and "released" if it is.
  *                  "maps" changes when the vport's maps are replaced; "seen": held,
  *                  and its VM sends, so it runs here; "late": its VM had sent before the device was
  *                  enforced; "asks": new, held until port-activate says that no other host has it;
- *                  "arriving": made by port-prepare
+ *                  "arriving": made by port-prepare, or released; "released": see port-release
  * Requests of dfwsyncd:
  *   remote-vports  memfd: {"vports": [{"name", "uuid", "host", "macs", "ips", "learned", "tags"}],
  *                  "hosts": ["b", ..], "whole": bool}. Vports of other hosts, for groups. dfwd
@@ -51,7 +51,8 @@
  *                  old host has noticed the move
  *   port-activate  {"uuid", "epoch", "quarantine"}: activates the vport and ends the hold
  *   port-release   {"uuid", "host"}: removes the vport. "host" is its new owner; the vport stays
- *                  in its groups as a vport of that host
+ *                  in its groups as a vport of that host. While its device exists, the vport is
+ *                  only held, emptied and marked "released"
  *   operation      memfd: a request as in <control.h>, of another host -> memfd: the reply
  */
 

@@ -716,6 +716,8 @@ json_t *spec_to_json(const struct vport_spec *spec)
 		json, json_pack("{s:s, s:I, s:s, s:b, s:b}", "uuid", uuid_format(spec->uuid, uuid),
 				"epoch", (json_int_t)spec->epoch, "pattern", spec->pattern,
 				"arriving", spec->arriving, "found", spec->found));
+	if (spec->released)
+		r |= json_object_set_new(json, "released", json_true());
 	return r < 0 ? NULL : json_incref(json);
 }
 
@@ -751,6 +753,7 @@ int spec_from_json(const json_t *json, struct vport_spec **spec)
 		return wrong("vport %s: \"epoch\" is missing or below 1", read->name);
 	read->epoch = (uint64_t)json_number(json, "epoch");
 	read->arriving = json_is_true(json_object_get(json, "arriving"));
+	read->released = json_is_true(json_object_get(json, "released"));
 	read->found = json_is_true(json_object_get(json, "found"));
 	if (pattern && strlen(pattern) < sizeof(read->pattern))
 		strcpy(read->pattern, pattern);

@@ -89,6 +89,7 @@ struct vport_spec {
 	uint8_t uuid[16];
 	uint64_t epoch;
 	bool arriving; /* made for an unfinished move; denies until the move ends */
+	bool released; /* `arriving`, but no move is under way: it ends with its device */
 	bool found;    /* `dev` is the last name of the guest's tap, not configured */
 	/* How long a new vport adopts older connections, or ADOPT_IF_BUSY. Not in JSON. */
 	uint32_t adopt_seconds;

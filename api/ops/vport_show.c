@@ -274,6 +274,7 @@ const struct operation operation_vport_list = {
 	.help = "all vports, of all hosts",
 	.returns = "An array of objects as in `vport show`, sorted by name. In a cluster each also "
 		   "has conflict (the host of the vport that it is in conflict with, or null), "
+		   "duplicate (another host on which the VM runs too, if there is one), "
 		   "ended (true: removed where it was last, and that host has not heard of it yet) "
 		   "and learned, but lacks the fields that only its own host knows.",
 	.returns_array = true,

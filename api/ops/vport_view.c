@@ -97,6 +97,8 @@ const char *vport_state_text(const json_t *vport, enum device_state device, bool
 {
 	if (device == DEVICE_OPEN || device == DEVICE_BLOCKED)
 		return device == DEVICE_OPEN ? "open" : "shut";
+	if (json_text(vport, "duplicate"))
+		return "duplicate";
 	if (json_text(vport, "conflict"))
 		return "conflict";
 	if (!realised)

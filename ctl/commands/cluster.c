@@ -71,6 +71,21 @@ static void print_etcd(const json_t *etcd)
 		       json_text_or(etcd, "error", "?"));
 }
 
+static void print_duplicates(const json_t *duplicates)
+{
+	const json_t *one;
+	size_t i;
+
+	json_array_foreach (duplicates, i, one) {
+		const json_t *hosts = json_object_get(one, "hosts");
+
+		printf("the VM of vport %s runs on both %s and %s: stop one of the two copies\n",
+		       json_text_or(one, "vport", "?"),
+		       json_string_value(json_array_get(hosts, 0)) ?: "?",
+		       json_string_value(json_array_get(hosts, 1)) ?: "?");
+	}
+}
+
 static void print_summary(const json_t *status)
 {
 	const json_t *skew = json_object_get(status, "skew_ms");
@@ -92,6 +107,7 @@ static void print_summary(const json_t *status)
 		printf("%" JSON_INTEGER_FORMAT
 		       " vport%s in conflict with another one: see `vport list`\n",
 		       conflicts, plural(conflicts));
+	print_duplicates(json_object_get(status, "duplicates"));
 }
 
 static enum exit_status print_cluster(const struct invocation *call, const json_t *result)

@@ -146,7 +146,8 @@ const struct command vport_list_command = {
 		   "everything there); \"no policy\" (everything is dropped); \"no device\" (it "
 		   "waits for its device); \"not active\" (in JSON \"not realised\": known on "
 		   "disk, not in the kernel); \"moving\" (everything is dropped until it has "
-		   "moved); \"conflict\" (another vport has a better claim to the name or an "
+		   "moved); \"duplicate\" (the VM runs on two hosts, see `cluster status`); "
+		   "\"conflict\" (another vport has a better claim to the name or an "
 		   "address, so groups on other hosts ignore this vport).",
 	.operation = "vport-list",
 	.run = run_vport_list,

@@ -17,13 +17,18 @@
 #include "uplinks.h"
 #include "vport_editor.h"
 
-/* A pattern's vport ends with its device, unless it is arriving ahead of its device in a move. */
-static void end_pattern(struct vport_editor *editor, struct vport *vport)
+/* A pattern's vport ends with its device, unless it is arriving ahead of its device in a move. So
+ * does a vport that this host has lost. */
+static bool ends_with_device(const struct vport_spec *spec)
+{
+	return spec->released || (spec->pattern[0] && !spec->arriving);
+}
+
+static void end_with_device(struct vport_editor *editor, struct vport *vport)
 {
 	struct policy_errors errors = {};
 
-	if (vport->spec->pattern[0] && !vport->spec->arriving &&
-	    remote_vports_end(editor, vport, &errors) < 0)
+	if (ends_with_device(vport->spec) && remote_vports_end(editor, vport, &errors) < 0)
 		log_warning("vport %s: cannot be removed now", vport->spec->name);
 	policy_errors_free(&errors);
 }
@@ -34,7 +39,7 @@ static void let_go(struct vport_editor *editor, struct vport *vport, const char 
 	vport->ifindex = 0;
 	vport->attach_failed = false;
 	device_tell(editor->enforcer, vport, why);
-	end_pattern(editor, vport);
+	end_with_device(editor, vport);
 }
 
 /*
@@ -98,7 +103,7 @@ static void seen(struct devices *devices, const struct link_event *event)
 	if (holder && holder->ifindex)
 		let_go(devices->editor, holder, "has another name now");
 	else if (holder)
-		end_pattern(devices->editor, holder);
+		end_with_device(devices->editor, holder);
 }
 
 static void gone(struct devices *devices, uint32_t ifindex)
@@ -199,12 +204,12 @@ void devices_forget_previous(const struct vports *vports)
 			attach_forget(vports->hooks, vports->list[i]);
 }
 
-/* Whether a pattern vport's device went while no daemon ran, or now belongs to another vport. */
+/* Whether such a vport's device went while no daemon ran, or now belongs to another vport. */
 static bool is_left_over(const struct vports *vports, const struct vport *vport)
 {
 	uint32_t ifindex;
 
-	if (vport->ifindex || !vport->spec->pattern[0] || vport->spec->arriving)
+	if (vport->ifindex || !ends_with_device(vport->spec))
 		return false;
 	ifindex = links_index(vport->spec->dev);
 	return !ifindex || vports_find_ifindex(vports, ifindex);

@@ -111,7 +111,7 @@ int run_vport_activate(struct vport_editor *editor, const struct link_packet *pa
 	vport->answer_ns = 0;
 	vport->seen = vport->late = false;
 	if (vport->spec->arriving || vport->spec->epoch != (uint64_t)epoch) {
-		vport->spec->arriving = false;
+		vport->spec->arriving = vport->spec->released = false;
 		vport->spec->epoch = (uint64_t)epoch;
 		editor->vports->news.save_vports = true;
 	}
@@ -186,6 +186,39 @@ static int make_held(struct vport_editor *editor, struct vport_spec **spec, bool
 	return r;
 }
 
+/* O1: the vport stays held until its device goes. */
+static void keep_held(struct vport_editor *editor, struct vport *vport)
+{
+	if (!vport->spec->released)
+		log_notice("vport %s: is not this host's, but denies everything on device %s until "
+			   "the device goes",
+			   vport->spec->name, vport->spec->dev);
+	vport->spec->arriving = vport->spec->released = true;
+	vport->seen = vport->pulled = false;
+	vport->answer_ns = 0;
+	editor->vports->news.vports = editor->vports->news.save_vports = true;
+}
+
+/* Gives the vport up. `host` is its new owner, or NULL. */
+static int release(struct vport_editor *editor, struct vport *vport, const char *host,
+		   struct policy_errors *errors)
+{
+	/* Hold the vport first, so that it denies even if its removal fails. */
+	int r = switches_set(editor->object, vport, DFW_VPORT_HELD, DFW_VPORT_COPIED);
+
+	if (r < 0)
+		return r;
+	/* The kernel's message about a new device may still be unread. */
+	if (!vport->ifindex && device_enforce(editor->enforcer, vport) < 0)
+		vport->attach_failed = true;
+	if (vport->ifindex || vport->attach_failed) {
+		keep_held(editor, vport);
+		return 0;
+	}
+	return host ? remote_vports_give(editor, vport, host, errors)
+		    : vport_del(editor, vport, errors);
+}
+
 int run_vport_prepare(struct vport_editor *editor, const struct link_packet *packet,
 		      struct cluster_reply *reply)
 {
@@ -211,12 +244,14 @@ int run_vport_prepare(struct vport_editor *editor, const struct link_packet *pac
 	if (r < 0 && made) {
 		struct policy_errors errors = {};
 
-		vport_del(editor, vport, &errors);
+		release(editor, vport, NULL, &errors);
 		policy_errors_free(&errors);
 	}
 	if (r < 0)
 		return r;
 	vport->answer_ns = 0;
+	editor->vports->news.save_vports |= vport->spec->released;
+	vport->spec->released = false;
 	reply->result = json_pack("{s:I}", "slot", (json_int_t)vport->slot);
 	editor->vports->news.vports = true;
 	return 0;
@@ -225,18 +260,10 @@ int run_vport_prepare(struct vport_editor *editor, const struct link_packet *pac
 int run_vport_release(struct vport_editor *editor, const struct link_packet *packet,
 		      struct cluster_reply *reply)
 {
-	const char *host = json_text(packet->json, "host");
 	struct vport *vport;
 	int r = find_moving_vport(editor->vports, packet, &vport);
 
-	if (r < 0)
-		return r;
-	/* Hold the vport first, so that it denies even if its removal fails. */
-	r = switches_set(editor->object, vport, DFW_VPORT_HELD, 0);
-	if (r < 0)
-		return r;
-	return host ? remote_vports_give(editor, vport, host, &reply->errors)
-		    : vport_del(editor, vport, &reply->errors);
+	return r < 0 ? r : release(editor, vport, json_text(packet->json, "host"), &reply->errors);
 }
 
 /* ---- Descriptors ----------------------------------------------------------------------------- */
@@ -330,6 +357,8 @@ static const char *held_why(const struct vport *vport)
 {
 	if (vport->answer_ns)
 		return "it is new, and may be on another host";
+	if (vport->spec->released)
+		return "another host has the vport, but its device is still here";
 	if (vport->spec->arriving)
 		return "a move to this host has not ended";
 	if (vport->pulled)

@@ -51,6 +51,8 @@ static int inherit(struct vport_spec *spec, const struct vport_spec *from)
 {
 	memcpy(spec->uuid, from->uuid, sizeof(spec->uuid));
 	spec->epoch = from->epoch;
+	spec->arriving = from->arriving;
+	spec->released = from->released;
 	/* The tap may have gone since it was found. */
 	if (from->found && !spec_names_device(spec)) {
 		strcpy(spec->dev, from->dev);

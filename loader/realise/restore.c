@@ -239,6 +239,7 @@ static int restore_existing(struct realised *realised, struct found *found,
 	/* The kernel is authoritative for the outcome of a move; the file is written later. */
 	(*spec)->epoch = config->epoch;
 	(*spec)->arriving &= (config->flags & DFW_VPORT_HELD) != 0;
+	(*spec)->released &= (*spec)->arriving;
 	r = vport_open_pins(realised->object, spec, config, vport);
 	if (r == 0)
 		r = restore_vport(realised, found, *vport);

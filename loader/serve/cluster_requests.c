@@ -7,11 +7,13 @@
 #include "api/model/bundle.h"
 #include "commands.h"
 #include "dfwd.h"
+#include "flows.h"
 #include "json.h"
 #include "loader/change/moves.h"
 #include "loader/change/policies.h"
 #include "loader/change/remote_vports.h"
 #include "log.h"
+#include "uuid.h"
 #include "api/pins/view_pins.h"
 
 /* ---- Policy ---------------------------------------------------------------------------------- */
@@ -69,6 +71,23 @@ static int run_policy_flip(struct dfwd *d, const struct link_packet *packet,
 	return r;
 }
 
+/* ---- Vports ---------------------------------------------------------------------------------- */
+
+/* A vport that stays for its device loses its flows. It may come back, but the flows that have
+ * ended elsewhere meanwhile must not. */
+static int serve_release(struct dfwd *d, const struct link_packet *packet,
+			 struct cluster_reply *reply)
+{
+	const struct flow_filter all = {.expired = true};
+	const struct vport *vport = NULL;
+	uint8_t uuid[16];
+	int r = run_vport_release(&d->editor, packet, reply);
+
+	if (r == 0 && uuid_parse(json_text(packet->json, "uuid"), uuid) == 0)
+		vport = vports_find_uuid(&d->vports, uuid);
+	return vport ? flows_kill(&d->object, vport, &all, &(struct kills){}) : r;
+}
+
 /* ---- Commands -------------------------------------------------------------------------------- */
 
 /* Runs an operation for another host. Both the request and the reply are as in control.h. */
@@ -101,7 +120,7 @@ static const struct request_handler {
 	{"port-hold", .edit = run_vport_hold},
 	{"port-quiet", .edit = run_vport_quiet},
 	{"port-activate", .edit = run_vport_activate},
-	{"port-release", .edit = run_vport_release},
+	{"port-release", .run = serve_release},
 	{"port-watch", .edit = run_vport_watch},
 	{"port-copied", .edit = run_vport_copied},
 	{"port-maps", .edit = run_vport_maps},

@@ -818,7 +818,7 @@ static void activate(struct world *world, struct sim_host *host, uint32_t index,
 		}
 	}
 	/* Versions restart with each epoch, except those of flows that are rewritten in it (V7). */
-	rewritten = resync || (twin->paused && epoch > twin->epoch);
+	rewritten = resync || ((twin->paused || twin->active) && epoch > twin->epoch);
 	if (epoch > twin->epoch)
 		twin->version = 0;
 	for (size_t i = 0; i < WORLD_KEYS && epoch > twin->epoch; i++) {

@@ -481,6 +481,11 @@ int datapath_activate(void *data, struct uuid id, uint64_t epoch, bool resync)
 		log_notice("vport %s: active here, epoch %llu%s", name_of_vport(d, id),
 			   (unsigned long long)epoch,
 			   resync ? "; its flows may anchor their windows again" : "");
+	else if (vport->was_active > 1 && vport->was_active != epoch)
+		log_warning(
+			"vport %s: another host had claimed it, but its VM runs here: this host "
+			"keeps it, in epoch %llu",
+			name_of_vport(d, id), (unsigned long long)epoch);
 	return -EINPROGRESS;
 }
 
@@ -496,7 +501,7 @@ static void on_released(void *data, int status, const struct link_packet *packet
 		return;
 	vport->release_wanted = false;
 	if (status < 0 && status != -ENOENT)
-		tell_failure(d, vport, "remove it", status, packet);
+		tell_failure(d, vport, "release it", status, packet);
 	else
 		vport->here = false; /* dfwd's new list follows this answer */
 }
@@ -535,6 +540,7 @@ void datapath_release(void *data, struct uuid id)
 	vport->epoch = 0;
 	vport->prepare = PREPARE_NONE;
 	vport->left_over_ms = 0;
+	vport->copied = false;
 	collect_forget(vport);
 	follow_release(d, vport);
 }
@@ -587,6 +593,7 @@ int datapath_prepare(void *data, struct uuid id, struct slice description, uint6
 	if (vport->here && !vport->release_wanted && vport->prepare == PREPARE_NONE &&
 	    (!vport->arriving || d->datapath.adding)) {
 		vport->full = vport->refused = vport->failed = 0;
+		vport->left_over_ms = 0;
 		/* Hold it until its owner is known. After a reboot it starts out active. */
 		if (vport->asks || !vport->held)
 			ask_about_vport(d, vport,
@@ -619,9 +626,10 @@ static void follow_prepare(struct syncd *d, struct datapath_vport *vport)
 		vport->release_wanted |= made && role != VPORT_ACTIVE && role != VPORT_HANDOVER;
 	}
 	if (vport->left_over_ms && now >= vport->left_over_ms) {
-		log_notice("vport %s: removed; it belongs to a move that was abandoned before this "
-			   "dfwsyncd started",
-			   name_of_vport(d, vport->id));
+		log_notice(
+			"vport %s: released; it belongs to a move that was abandoned before this "
+			"dfwsyncd started",
+			name_of_vport(d, vport->id));
 		vport->left_over_ms = 0;
 		vport->release_wanted = true;
 	}
@@ -647,6 +655,8 @@ static bool keeps_off(struct syncd *d, struct datapath_vport *vport, enum vport_
 {
 	if (!vport->held || vport->seen || vport->asks)
 		return false;
+	if (vport->released)
+		return true;
 	if (!vport->arriving) {
 		/* It was given to another host while dfwd was away. */
 		if (role == VPORT_RELEASED)
@@ -944,6 +954,7 @@ static void on_vport(struct syncd *d, const struct local_vport *local)
 	vport->late = json_is_true(json_object_get(local->json, "late"));
 	vport->asks = json_is_true(json_object_get(local->json, "asks"));
 	vport->arriving = json_is_true(json_object_get(local->json, "arriving"));
+	vport->released = json_is_true(json_object_get(local->json, "released"));
 	vport->was_active = (uint64_t)json_number(local->json, "epoch");
 	if (vport->maps != maps)
 		begin_anew(vport);

@@ -68,6 +68,7 @@ struct datapath_vport {
 	bool seen;     /* held, and its VM sends: it runs here */
 	bool asks;     /* was added just now */
 	bool arriving; /* made by port-prepare */
+	bool released; /* port-release left it held, since its device exists */
 	bool copied;   /* dfwd was told that all its flows are here */
 
 	uint64_t was_active; /* last active epoch, according to dfwd; 1: none */

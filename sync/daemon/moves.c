@@ -482,6 +482,34 @@ bool moves_concern(const struct syncd *d, uint32_t host, const char *command,
 	return move.phase != PHASE_NONE && move.peer == host;
 }
 
+/* ---- VMs that run twice ---------------------------------------------------------------------- */
+
+struct duplicates {
+	const struct syncd *d;
+	json_t *list;
+};
+
+static void add_duplicate(void *data, const struct sync_vport *vport)
+{
+	const struct duplicates *found = data;
+	char name[WIRE_TEXT_LEN], owner[WIRE_TEXT_LEN], other[WIRE_TEXT_LEN];
+
+	if (vport->duplicate && vport_text(vport->description, VPORT_NAME, name) == 0)
+		json_array_append_new(
+			found->list,
+			json_pack("{s:s, s:[s, s]}", "vport", name, "hosts",
+				  cluster_host_name(found->d, vport->host, owner),
+				  cluster_host_name(found->d, vport->duplicate, other)));
+}
+
+json_t *moves_duplicates(const struct syncd *d)
+{
+	struct duplicates found = {d, json_array()};
+
+	sync_each_vport(d->cluster.sync, add_duplicate, &found);
+	return found.list;
+}
+
 /* ---- sync status ----------------------------------------------------------------------------- */
 
 int syncd_sync_status(struct syncd *d, struct control_call *call, const json_t *arguments)

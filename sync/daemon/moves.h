@@ -34,4 +34,7 @@ void moves_stop(struct syncd *d);
 /* The core reports that a move has ended or stalled. */
 void moves_on_event(struct syncd *d, struct uuid vport, enum move_result result);
 
+/* Lists the VMs that run on two hosts (O3), as [{"vport", "hosts": [owner, other]}]. */
+json_t *moves_duplicates(const struct syncd *d);
+
 #endif

@@ -49,6 +49,9 @@ static void collect_remote(void *data, const struct sync_vport *found)
 	if (r < 0)
 		return;
 	json_object_set_new(json, "host", json_string(cluster_host_name(d, found->host, host)));
+	if (found->duplicate)
+		json_object_set_new(json, "duplicate",
+				    json_string(cluster_host_name(d, found->duplicate, host)));
 	if (found->ended)
 		json_object_set_new(json, "ended", json_true());
 	collection->list[collection->nr++] =

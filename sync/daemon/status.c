@@ -176,7 +176,7 @@ static void on_status_answers(void *data, json_t *answers)
 	}
 	merge_answers(status, owned, &flips);
 	control_done(status->call,
-		     json_pack("{s:s, s:s, s:s?, s:s, s:o, s:I, s:I, s:I, s:o, s:o, s:I, s:o}",
+		     json_pack("{s:s, s:s, s:s?, s:s, s:o, s:I, s:I, s:I, s:o, s:o, s:I, s:o, s:o}",
 			       "instance", d->instance, "host", d->cluster.config.name, "writer",
 			       status->writer ? cluster_host_name(d, status->writer, writer) : NULL,
 			       "store", d->cluster.config.etcd ? "etcd" : "local", "etcd",
@@ -185,7 +185,8 @@ static void on_status_answers(void *data, json_t *answers)
 			       (json_int_t)status->manifest.prepared.number, "skew_ms",
 			       flip_ms(&flips, flips.last - flips.first), "skew_error_ms",
 			       flip_ms(&flips, flips.error), "conflicts",
-			       (json_int_t)d->remote.conflicts, "hosts", status->hosts));
+			       (json_int_t)d->remote.conflicts, "duplicates", moves_duplicates(d),
+			       "hosts", status->hosts));
 }
 
 int syncd_cluster_status(struct syncd *d, struct control_call *call, const json_t *arguments)
