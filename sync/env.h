@@ -110,8 +110,8 @@ struct sync_env {
 	 * 0 or a negative errno. -ENOSPC: no space. -EINPROGRESS: the core must ask again. */
 	int (*vport_prepare)(void *data, struct uuid vport, struct slice description,
 			     uint64_t flows);
-	/* Destination, optional: the source's description at FINAL. It may be newer than the one
-	 * that vport_prepare got. */
+	/* Destination, optional: the owner's description at FINAL, which vport_activate must apply
+	 * (O5). An empty one takes that back. */
 	void (*vport_final)(void *data, struct uuid vport, struct slice description);
 	/* Source: holds the vport, then reports all pending changes (after a restart, all flows).
 	 * Returns 0 or a negative errno. -EINPROGRESS: sync_vport_paused follows. */

@@ -978,6 +978,21 @@ static void on_move_checked(struct sync *sync, struct core_vport *vport)
 		claim_vport(sync, vport);
 }
 
+static void tell_final(struct sync *sync, const struct core_vport *vport, struct slice description)
+{
+	if (env_of(sync)->vport_final)
+		env_of(sync)->vport_final(env_of(sync)->data, vport->id, description);
+}
+
+/* O5. The claim of a prepared vport publishes this description. A pulled one has its own. */
+static void take_description(struct sync *sync, struct core_vport *vport, struct slice description)
+{
+	if (vport->role != VPORT_PULLING && description.nr &&
+	    vport_describe(vport, description) < 0)
+		sync->counters.no_memory++;
+	tell_final(sync, vport, description);
+}
+
 void move_on_final(struct sync *sync, uint32_t from, const struct move_final *message)
 {
 	struct core_vport *vport = vport_find(sync, message->vport);
@@ -1008,8 +1023,8 @@ void move_on_final(struct sync *sync, uint32_t from, const struct move_final *me
 		send_move_answer(sync, from, vport->id, message->move, STEP_FINAL, MOVE_OK, vport);
 		return;
 	}
-	if (env_of(sync)->vport_final)
-		env_of(sync)->vport_final(env_of(sync)->data, vport->id, message->description);
+	if (from == epoch_host(message->epoch))
+		take_description(sync, vport, message->description);
 	vport->move.final = *message;
 	vport->move.final.description = (struct slice){0};
 	vport->move.have_final = true;
@@ -1068,6 +1083,7 @@ static void ask_candidate(struct sync *sync, struct core_vport *vport)
 	move->peer = move->candidates[move->candidate];
 	move->id = env_of(sync)->random(env_of(sync)->data) | 1;
 	move->have_final = false;
+	tell_final(sync, vport, (struct slice){0});
 	move->attempts = 0;
 	move->deadline_ms = sync->now + CANDIDATE_MS;
 	send_pull(sync, vport);

@@ -296,26 +296,13 @@ int remote_vports_conflict(const struct remote_vports *remote, const struct vpor
 	return 0;
 }
 
-bool remote_vports_quarantined(const struct remote_vports *remote, const struct vport_spec *spec)
+json_t *remote_vports_entry(const struct remote_vports *remote, const char *key, const char *value)
 {
-	for (size_t i = 0; i < remote->nr; i++) {
-		const struct remote_vport *vport = &remote->list[i];
+	json_t *entry;
+	size_t i;
 
-		for (size_t k = 0; k < vport->nr_tags; k++)
-			if (memcmp(vport->uuid, spec->uuid, sizeof(spec->uuid)) == 0 &&
-			    strcmp(vport->tags[k].key, POLICY_QUARANTINE) == 0)
-				return true;
-	}
-	return false;
-}
-
-int remote_vports_take_spec(const struct remote_vports *remote, struct vport_spec *spec)
-{
-	for (size_t i = 0; i < remote->nr; i++) {
-		if (strcmp(remote->list[i].name, spec->name) != 0)
-			continue;
-		memcpy(spec->uuid, remote->list[i].uuid, sizeof(spec->uuid));
-		return 0;
-	}
-	return fail(-EINVAL, "no other host of the cluster has a vport %s", spec->name);
+	json_array_foreach (remote->json, i, entry)
+		if (strcmp(json_text_or(entry, key, ""), value) == 0)
+			return entry;
+	return NULL;
 }

@@ -66,10 +66,8 @@ const struct remote_vport *remote_vports_owner(const struct remote_vports *remot
 /* Returns -EEXIST (logged) if a remote vport has the name. */
 int remote_vports_conflict(const struct remote_vports *remote, const struct vport_spec *spec);
 
-/* Whether a remote vport with the spec's uuid has the tag POLICY_QUARANTINE. */
-bool remote_vports_quarantined(const struct remote_vports *remote, const struct vport_spec *spec);
-
-/* Gives the spec the uuid of the remote vport of that name. -EINVAL (logged): there is none. */
-int remote_vports_take_spec(const struct remote_vports *remote, struct vport_spec *spec);
+/* Returns the description of the remote vport whose `key`, "name" or "uuid", has the value; or
+ * NULL. The list owns it. */
+json_t *remote_vports_entry(const struct remote_vports *remote, const char *key, const char *value);
 
 #endif

@@ -730,6 +730,34 @@ static int read_learned(struct vport_spec *spec, json_t *list)
 	return r;
 }
 
+int spec_follow(struct vport_spec *spec, const json_t *before, const json_t *now)
+{
+	_cleanup_json_ json_t *changes = json_object();
+	int r = changes ? 0 : -ENOMEM;
+
+	for (size_t i = 0; i < nr_vport_fields && r == 0; i++) {
+		const char *key = vport_fields[i].key;
+		json_t *value = json_object_get(now, key);
+
+		if (value && strcmp(key, "dev") != 0 &&
+		    !json_equal(value, json_object_get(before, key)) &&
+		    json_object_set(changes, key, value) < 0)
+			r = -ENOMEM;
+	}
+	if (r == 0 && json_object_get(changes, "tags"))
+		r = spec_quarantine(spec, false);
+	if (r == 0)
+		r = spec_read(spec, changes);
+	return r ?: read_learned(spec, json_object_get(changes, "learned"));
+}
+
+bool spec_equal(const struct vport_spec *a, const struct vport_spec *b)
+{
+	_cleanup_json_ json_t *left = spec_to_json(a), *right = spec_to_json(b);
+
+	return left && right && json_equal(left, right);
+}
+
 int spec_from_json(const json_t *json, struct vport_spec **spec)
 {
 	_cleanup_spec_ struct vport_spec *read = spec_new();

@@ -147,11 +147,9 @@ def found_by_mac(device):
 
 
 def options(vport, device):
-    """The options of `vport add` for a card, or for a vport of another host."""
-    tags = vport["tags"]
-    tags = [f"{key}={value}" for key, value in tags.items()] if isinstance(tags, dict) else tags
+    """The options of `vport add` for the fields of Card.json()."""
     vlans = ",".join(map(str, vport.get("vlans") or []))
-    pairs = [("--mac", vport["macs"]), ("--ip", vport["ips"]), ("--tag", tags),
+    pairs = [("--mac", vport["macs"]), ("--ip", vport["ips"]), ("--tag", vport["tags"]),
              ("--vlan", [vlans] if vlans else []),
              ("--profile", [vport["profile"]] if vport.get("profile") else []),
              ("--dev", [device] if device and not found_by_mac(device) else [])]
@@ -183,8 +181,9 @@ def adopt(card):
             dfwctl("--local", "vport", "set", vport["name"], "--vlan", ",".join(card.vlans))
         return
     if vport:
-        vport["vlans"] = card.vlans or vport.get("vlans")
-        dfwctl("vport", "add", vport["name"], *options(vport, card.device), "--moved")
+        # --moved keeps all that is not named here.
+        given = {"macs": vport["macs"], "ips": [], "tags": [], "vlans": card.vlans}
+        dfwctl("vport", "add", vport["name"], *options(given, card.device), "--moved")
         tell(
             f"vport {vport['name']} has come from host {vport.get('host')} "
             "without having been prepared"

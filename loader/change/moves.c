@@ -29,6 +29,71 @@ static int find_moving_vport(const struct vports *vports, const struct link_pack
 	return fail(-ENOENT, "there is no vport with the uuid \"%s\"", text ? text : "");
 }
 
+/* ---- Following the owner --------------------------------------------------------------------- */
+
+static void note_followed(struct vport *vport, json_t *description)
+{
+	json_incref(description);
+	json_decref(vport->followed);
+	vport->followed = description;
+}
+
+/* O5: applies what the owner has changed in the vport. Does nothing without a description. */
+static int follow(struct vport_editor *editor, struct vport *vport, json_t *description)
+{
+	_cleanup_spec_ struct vport_spec *spec = NULL;
+	struct policy_errors errors = {};
+	int r;
+
+	if (!description)
+		return 0;
+	spec = spec_copy(vport->spec);
+	r = spec ? spec_follow(spec, vport->followed, description) : -ENOMEM;
+	if (r == 0 && !spec_equal(spec, vport->spec))
+		r = vport_set(editor, vport, &spec, &errors);
+	if (r < 0)
+		fail(r, "vport %s: cannot take its owner's changes: %s", vport->spec->name,
+		     errors.nr ? errors.list[0].text : strerror(-r));
+	else
+		note_followed(vport, description);
+	policy_errors_free(&errors);
+	return r;
+}
+
+void moves_follow_owners(struct vport_editor *editor)
+{
+	for (size_t i = 0; i < editor->vports->nr; i++) {
+		struct vport *vport = editor->vports->list[i];
+		char uuid[UUID_TEXT_LEN];
+
+		if (vport->spec->arriving || vport->pulled)
+			follow(editor, vport,
+			       remote_vports_entry(&editor->realised->remote, "uuid",
+						   uuid_format(vport->spec->uuid, uuid)));
+	}
+}
+
+int moves_inherit(const struct vport_editor *editor, struct vport_spec *spec)
+{
+	const struct vport *own = vports_find(editor->vports, spec->name);
+	_cleanup_json_ json_t *json = own ? spec_to_json(own->spec)
+					  : json_incref(remote_vports_entry(
+						    &editor->realised->remote, "name", spec->name));
+
+	if (!json || uuid_parse(json_text(json, "uuid"), spec->uuid) < 0)
+		return fail(-EINVAL, "no other host of the cluster has a vport %s", spec->name);
+	return spec_follow(spec, NULL, json);
+}
+
+void moves_vm_came(struct vport_editor *editor, struct vport *vport)
+{
+	if (!vport->followed && vport->config.flags & DFW_VPORT_HELD)
+		note_followed(vport, remote_vports_entry(&editor->realised->remote, "name",
+							 vport->spec->name));
+	if (vport->spec->released)
+		moves_seen(editor->vports, vport);
+}
+
 /* ---- Holding --------------------------------------------------------------------------------- */
 
 int run_vport_hold(struct vport_editor *editor, const struct link_packet *packet,
@@ -92,14 +157,9 @@ int run_vport_activate(struct vport_editor *editor, const struct link_packet *pa
 	if (epoch < 1) {
 		return fail(-EINVAL, "vport %s: its epoch is missing", vport->spec->name);
 	}
-	if (json_is_true(json_object_get(packet->json, "quarantine"))) {
-		struct policy_errors errors = {};
-
-		r = vport_quarantine(editor, vport, true, &errors);
-		policy_errors_free(&errors);
-		if (r < 0)
-			return r;
-	}
+	r = follow(editor, vport, json_object_get(packet->json, "vport"));
+	if (r < 0)
+		return r;
 	next = vport->config;
 	held = next.flags & DFW_VPORT_HELD;
 	next.flags &= ~(uint32_t)(DFW_VPORT_HELD | DFW_VPORT_COPIED);
@@ -110,6 +170,7 @@ int run_vport_activate(struct vport_editor *editor, const struct link_packet *pa
 	/* Packets flow again. Saving that to disk can wait. */
 	vport->answer_ns = 0;
 	vport->seen = vport->late = false;
+	note_followed(vport, NULL);
 	if (vport->spec->arriving || vport->spec->epoch != (uint64_t)epoch) {
 		vport->spec->arriving = vport->spec->released = false;
 		vport->spec->epoch = (uint64_t)epoch;
@@ -195,6 +256,7 @@ static void keep_held(struct vport_editor *editor, struct vport *vport)
 			   vport->spec->name, vport->spec->dev);
 	vport->spec->arriving = vport->spec->released = true;
 	vport->seen = vport->pulled = false;
+	note_followed(vport, NULL);
 	vport->answer_ns = 0;
 	editor->vports->news.vports = editor->vports->news.save_vports = true;
 }
@@ -222,7 +284,7 @@ static int release(struct vport_editor *editor, struct vport *vport, const char 
 int run_vport_prepare(struct vport_editor *editor, const struct link_packet *packet,
 		      struct cluster_reply *reply)
 {
-	const json_t *description = json_object_get(packet->json, "vport");
+	json_t *description = json_object_get(packet->json, "vport");
 	_cleanup_spec_ struct vport_spec *spec = NULL;
 	struct vport *vport;
 	bool made = false;
@@ -232,7 +294,8 @@ int run_vport_prepare(struct vport_editor *editor, const struct link_packet *pac
 		return r;
 	vport = vports_find_uuid(editor->vports, spec->uuid);
 	if (vport) {
-		r = switches_set(editor->object, vport, DFW_VPORT_HELD, 0);
+		r = switches_set(editor->object, vport, DFW_VPORT_HELD, 0)
+			    ?: follow(editor, vport, description);
 	} else {
 		r = make_held(editor, &spec,
 			      json_is_true(json_object_get(description, "by_pattern")), reply,
@@ -252,6 +315,7 @@ int run_vport_prepare(struct vport_editor *editor, const struct link_packet *pac
 	vport->answer_ns = 0;
 	editor->vports->news.save_vports |= vport->spec->released;
 	vport->spec->released = false;
+	note_followed(vport, description);
 	reply->result = json_pack("{s:I}", "slot", (json_int_t)vport->slot);
 	editor->vports->news.vports = true;
 	return 0;

@@ -31,6 +31,14 @@ int run_member(struct vport_editor *editor, const struct link_packet *packet,
 #define HELLO_FDS 5
 int moves_hello_fds(const struct object *object, int fds[HELLO_FDS]);
 
+/* Gives the vports that are held for other hosts their owners' changes. Errors are logged. */
+void moves_follow_owners(struct vport_editor *editor);
+/* For a VM that has moved here unannounced: gives the named spec the uuid and the fields of the
+ * vport that it has had. -EINVAL (logged): no host has a vport of that name. */
+int moves_inherit(const struct vport_editor *editor, struct vport_spec *spec);
+/* Called when such a VM has its vport here. */
+void moves_vm_came(struct vport_editor *editor, struct vport *vport);
+
 void moves_tick(struct vports *vports);
 /* Called when dfwsyncd has gone. Stops recording changes, and releases new vports that wait for
  * it. */

@@ -9,6 +9,7 @@
 #include "json.h"
 #include "learn.h"
 #include "log.h"
+#include "moves.h"
 #include "remote_vports.h"
 #include "uuid.h"
 #include "vport_editor.h"
@@ -86,23 +87,6 @@ static int keep_or_restore(struct realised *realised, struct remote_vports *prev
 	return 0;
 }
 
-/* A migration copies the vport when it is prepared, and its VM may run here before port-activate.
- * A later quarantine must hold by then. */
-static void follow_quarantines(struct vport_editor *editor)
-{
-	const struct remote_vports *remote = &editor->realised->remote;
-
-	for (size_t i = 0; i < editor->vports->nr; i++) {
-		struct vport *vport = editor->vports->list[i];
-		struct policy_errors errors = {};
-
-		if (vport->spec->arriving && remote_vports_quarantined(remote, vport->spec) &&
-		    vport_quarantine(editor, vport, true, &errors) < 0)
-			log_error("vport %s: cannot be quarantined here", vport->spec->name);
-		policy_errors_free(&errors);
-	}
-}
-
 int remote_vports_set(struct vport_editor *editor, const struct link_packet *packet,
 		      struct cluster_reply *reply)
 {
@@ -127,7 +111,7 @@ int remote_vports_set(struct vport_editor *editor, const struct link_packet *pac
 		return r;
 	editor->realised->remote = next;
 	r = keep_or_restore(editor->realised, &previous, vports_realise(editor->realised));
-	follow_quarantines(editor);
+	moves_follow_owners(editor);
 	learn_compare(editor->realised);
 	return r;
 }

@@ -291,9 +291,6 @@ int vports_add(struct vport_editor *editor, struct vport_spec **specs, size_t nr
 	for (size_t i = 0; i < nr && r == 0; i++) {
 		new[i].spec = &specs[i];
 		r = check_new(editor->realised, specs[i]);
-		/* A vport that is taken over from another host stays in quarantine. */
-		if (r == 0 && remote_vports_quarantined(&editor->realised->remote, specs[i]))
-			r = spec_quarantine(specs[i], true);
 	}
 	if (r < 0 || nr == 0)
 		return r;
@@ -503,6 +500,27 @@ int vport_quarantine(struct vport_editor *editor, struct vport *vport, bool on,
 		log_notice("vport %s: its quarantine %s", vport->spec->name,
 			   on ? "begins" : "ends");
 	return r;
+}
+
+int vport_may_change(const struct vport *vport, const struct vport_spec *spec)
+{
+	const bool comes = vport->answer_ns || vport->pulled ||
+			   (vport->spec->arriving && !vport->spec->released);
+	_cleanup_spec_ struct vport_spec *rest = NULL;
+
+	if (!(vport->config.flags & DFW_VPORT_HELD) || comes)
+		return 0;
+	rest = spec_copy(spec);
+	if (!rest)
+		return fail_errno(-ENOMEM, "vport %s", spec->name);
+	strcpy(rest->dev, vport->spec->dev);
+	rest->found = vport->spec->found;
+	if (spec_equal(rest, vport->spec))
+		return 0;
+	return fail(-EBUSY,
+		    "vport %s is handed over to another host, so the change would be lost: make it "
+		    "on the vport's new host, or after `migrate rollback`",
+		    spec->name);
 }
 
 int vport_must_be_ours(const struct instance *instance, const struct vport *vport)

@@ -40,6 +40,9 @@ int vport_add_by_pattern(struct vport_editor *editor, const char *device);
 /* Like vport_add_by_pattern, before the policy is read. The vport denies until vports_realise(),
  * and is not on disk until vports_save(). */
 void vport_guard_by_pattern(struct vport_editor *editor, const char *device);
+/* Returns -EBUSY (logged) if the vport is handed over to another host, and `spec` changes more than
+ * its device. That host would not get the change. */
+int vport_may_change(const struct vport *vport, const struct vport_spec *spec);
 /* Returns -EINVAL (logged) if a pattern of the configuration owns the vport and its device
  * exists. */
 int vport_must_be_ours(const struct instance *instance, const struct vport *vport);

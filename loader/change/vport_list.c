@@ -38,13 +38,6 @@ static void plans_free(struct plans *plans)
 
 /* ---- Planning -------------------------------------------------------------------------------- */
 
-static bool specs_equal(const struct vport_spec *a, const struct vport_spec *b)
-{
-	_cleanup_json_ json_t *left = spec_to_json(a), *right = spec_to_json(b);
-
-	return left && right && json_equal(left, right);
-}
-
 /* Keeps the fields that a list cannot set: the vport's identity, learned addresses and
  * quarantine. */
 static int inherit(struct vport_spec *spec, const struct vport_spec *from)
@@ -71,7 +64,7 @@ const struct vport *vport_equal(const struct vports *vports, const struct vport_
 
 	if (!same || inherit(same, vport->spec) < 0)
 		return NULL;
-	return specs_equal(same, vport->spec) ? vport : NULL;
+	return spec_equal(same, vport->spec) ? vport : NULL;
 }
 
 static int read_vport_entry(const json_t *entry, struct vport_spec **spec)
@@ -115,6 +108,8 @@ static int check_entry(struct realised *realised, const struct vport_list *list,
 			 "vport %s filters a running VM on %s of another host, and the list has "
 			 "another device or MAC: correct the list, or give --force",
 			 plan->spec->name, plan->vport->spec->dev);
+	if (r == 0 && plan->vport)
+		r = vport_may_change(plan->vport, plan->spec);
 	if (r == 0)
 		r = vports_conflict(realised->vports, plan->spec, plan->vport);
 	if (r == 0)

@@ -110,6 +110,7 @@ void vport_free(struct vport *vport)
 	if (!vport)
 		return;
 	spec_free(vport->spec);
+	json_decref(vport->followed);
 	free(vport->rules);
 	cleanup_close(&vport->state);
 	free(vport);

@@ -53,6 +53,7 @@ struct vport {
 	uint64_t answer_ns;
 	uint64_t held_ns;    /* held since, CLOCK_MONOTONIC; 0: not held, or reopened while held */
 	bool pulled;	     /* held while the previous host is asked to give it up */
+	json_t *followed;    /* held for another host: its last description there (O5), or NULL */
 	uint64_t refused_ns; /* when a refused address was last logged */
 	uint32_t refused_untold; /* refusals since then */
 	struct kept_address kept[DFW_VPORT_ADDRESSES];

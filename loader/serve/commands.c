@@ -146,39 +146,37 @@ static int serve_vport_add(struct dfwd *d, const json_t *arguments, struct reply
 {
 	_cleanup_spec_ struct vport_spec *spec = spec_new();
 	char name[DFW_VPORT_NAME_LEN];
-	const struct vport *equal;
+	const bool moved = json_is_true(json_object_get(arguments, "moved"));
+	struct vport *vport;
+	bool changed;
 	int r;
 
 	if (!spec)
 		return fail_errno(-ENOMEM, "vport-add");
 	r = spec_set_name(spec, json_text(arguments, "name"));
+	if (r == 0 && moved)
+		r = moves_inherit(&d->editor, spec);
 	if (r == 0)
 		r = spec_read(spec, arguments);
 	if (r == 0)
 		r = device_find(&d->enforcer, spec);
 	if (r < 0)
 		return r;
-	equal = vport_equal(&d->vports, spec);
-	if (equal) {
-		reply->result = changed_json(equal, false);
-		return 0;
-	}
-	r = check_guest(d, spec, arguments);
-	if (r < 0)
-		return r;
-	if (json_is_true(json_object_get(arguments, "moved")))
-		r = remote_vports_take_spec(&d->realised.remote, spec);
-	else
-		r = remote_vports_conflict(&d->realised.remote, spec);
-	if (r < 0)
-		return r;
+	strcpy(name, spec->name);
 	if (json_object_get(arguments, "adopt"))
 		spec->adopt_seconds = (uint32_t)json_number(arguments, "adopt");
-	strcpy(name, spec->name);
-	r = vport_add(&d->editor, &spec, &reply->errors);
-	if (r == 0)
-		reply->result = changed_json(vports_find(&d->vports, name), true);
-	return r;
+	changed = !vport_equal(&d->vports, spec);
+	if (changed)
+		r = check_guest(d, spec, arguments)
+			    ?: remote_vports_conflict(&d->realised.remote, spec)
+			    ?: vport_add(&d->editor, &spec, &reply->errors);
+	if (r < 0)
+		return r;
+	vport = vports_find(&d->vports, name);
+	if (moved)
+		moves_vm_came(&d->editor, vport);
+	reply->result = changed_json(vport, changed);
+	return 0;
 }
 
 /* "forget": learned addresses, or ["all"]. The VM may have them again, if it uses them. */
@@ -255,7 +253,7 @@ static int serve_vport_set(struct dfwd *d, const json_t *arguments, struct reply
 		return 0;
 	}
 	if (r == 0)
-		r = check_guest(d, spec, arguments);
+		r = vport_may_change(vport, spec) ?: check_guest(d, spec, arguments);
 	if (r == 0)
 		r = vport_set(&d->editor, vport, &spec, &reply->errors);
 	if (r < 0)

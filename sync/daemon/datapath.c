@@ -8,7 +8,6 @@
 
 #include "json.h"
 #include "log.h"
-#include "policy/policy.h"
 #include "sync/daemon/daemon.h"
 #include "sync/daemon/vport_text.h"
 #include "api/pins/view_pins.h"
@@ -114,6 +113,7 @@ static void forget_vport(struct syncd *d, struct datapath_vport *vport)
 	leave_slot(d, vport);
 	collect_forget(vport);
 	close_maps(vport);
+	json_decref(vport->final);
 	free(vport);
 	datapath->nr_vports--;
 	memmove(datapath->vports + at, datapath->vports + at + 1,
@@ -426,7 +426,8 @@ static void on_activated(void *data, int status, const struct link_packet *packe
 		return;
 	vport->was_active = vport->epoch;
 	vport->epoch = 0;
-	vport->held = vport->arriving = vport->quarantine = false;
+	vport->held = vport->arriving = false;
+	json_decref(TAKE_PTR(vport->final));
 	if (d->cluster.sync)
 		sync_vport_activated(d->cluster.sync, d->loop.now_ms, vport->id, vport->was_active);
 }
@@ -443,20 +444,21 @@ static void follow_activate(struct syncd *d, struct datapath_vport *vport)
 		follow_watch(d, vport);
 	vport->activate_asked =
 		ask_about_vport(d, vport,
-				json_pack("{s:s, s:I, s:b}", "request", "port-activate", "epoch",
-					  (json_int_t)vport->epoch, "quarantine",
-					  vport->quarantine),
+				json_pack("{s:s, s:I, s:O*}", "request", "port-activate", "epoch",
+					  (json_int_t)vport->epoch, "vport", vport->final),
 				on_activated) == 0;
 }
 
 void datapath_final(void *data, struct uuid id, struct slice description)
 {
 	struct datapath_vport *vport = get(data, id);
-	_cleanup_json_ json_t *spec = NULL;
 
-	if (vport && vport_to_json(id, 1, description, &spec) == 0)
-		vport->quarantine =
-			json_object_get(json_object_get(spec, "tags"), POLICY_QUARANTINE);
+	if (!vport)
+		return;
+	json_decref(TAKE_PTR(vport->final));
+	if (description.nr && vport_to_json(id, 1, description, &vport->final) < 0)
+		log_error("vport %s: its owner's description cannot be read",
+			  name_of_vport(data, id));
 }
 
 int datapath_activate(void *data, struct uuid id, uint64_t epoch, bool resync)
@@ -541,6 +543,7 @@ void datapath_release(void *data, struct uuid id)
 	vport->prepare = PREPARE_NONE;
 	vport->left_over_ms = 0;
 	vport->copied = false;
+	json_decref(TAKE_PTR(vport->final));
 	collect_forget(vport);
 	follow_release(d, vport);
 }
@@ -577,7 +580,6 @@ static int ask_prepare(struct syncd *d, struct datapath_vport *vport, struct sli
 	if (r < 0)
 		return fail_errno(r, "cannot ask dfwd to prepare a vport");
 	vport->prepare = PREPARE_ASKED;
-	vport->quarantine = false;
 	vport->full = vport->refused = vport->failed = 0;
 	return -EINPROGRESS;
 }
@@ -695,7 +697,7 @@ void datapath_add(struct syncd *d, const struct local_vport *local)
 		}
 		return;
 	}
-	if (role == VPORT_PULLING || keeps_off(d, vport, role))
+	if (role != VPORT_PULLING && keeps_off(d, vport, role))
 		return;
 	r = datapath_here(d, local, false);
 	if (r < 0)

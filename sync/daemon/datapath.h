@@ -2,6 +2,8 @@
 #ifndef SYNC_DAEMON_DATAPATH_H
 #define SYNC_DAEMON_DATAPATH_H
 
+#include <jansson.h>
+
 #include <dfw/maps.h>
 
 #include "flow_io.h"
@@ -76,7 +78,7 @@ struct datapath_vport {
 	/* Activation that dfwd has not confirmed; epoch 0: none. */
 	uint64_t epoch;
 	bool activate_asked;
-	bool quarantine; /* the source had the vport in quarantine when it handed it over */
+	json_t *final; /* the description that the source has handed over, or NULL */
 	bool release_wanted, release_asked;
 
 	uint8_t prepare; /* enum prepare_state */
