@@ -39,9 +39,9 @@ $(B)/san/tests.a: $(call san,$(TESTLIB))
 # selftests/unit/NAME.c becomes the test NAME, selftests/bpf/NAME.c the test bpf_NAME.
 names = $(basename $(notdir $(wildcard selftests/$(1)/*.c)))
 unit = $(addprefix $(T)/unit/,$(1))
-PLAIN_TESTS := $(call unit,$(filter-out dfwd_remote dfwd_times,$(call names,unit)))
+PLAIN_TESTS := $(call unit,$(filter-out dfwd_remote dfwd_times dfwd_year,$(call names,unit)))
 BPF_TESTS := $(call unit,$(addprefix bpf_,$(call names,bpf)))
-WORLD_TESTS := $(call unit,$(addprefix world_,hosts judge moves remote times))
+WORLD_TESTS := $(call unit,$(addprefix world_,hosts judge moves remote times year))
 UNIT_TESTS := $(PLAIN_TESTS) $(BPF_TESTS) $(WORLD_TESTS)
 tests = $(filter $(call unit,$(1)),$(UNIT_TESTS))
 
@@ -169,7 +169,7 @@ bench-tools: $(BENCH_TOOLS)
 # `make test` runs every unit test but these. None needs a package beyond those of the build.
 ROOT_TESTS := bpf_% ctl_client view_pins
 SLOW_TESTS := datapath_soak datapath_table dfwd_hosts dfwd_judge dfwd_moves policy_classbench \
-	world_moves
+	world_moves world_year
 # `make check` leaves these to selftests/long/simulated_cluster.sh. world_* runs the same sources.
 LONG_TESTS := $(call unit,dfwd_hosts dfwd_judge dfwd_moves)
 QUICK_TESTS := $(filter-out $(ROOT_TESTS) $(SLOW_TESTS),$(notdir $(UNIT_TESTS)))

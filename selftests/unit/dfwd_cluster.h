@@ -32,7 +32,7 @@ static bool rise(void)
 
 	for (int i = 0; i < HOSTS; i++) {
 		host = &hosts[i];
-		if (!dfwd_gone())
+		if (host->off || !dfwd_gone())
 			continue;
 		on(i);
 		all = dfwd_start() && all;

@@ -43,6 +43,7 @@
 static struct host {
 	const char *instance;
 	bool real;
+	bool off; /* it has no power, so nothing restarts its dfwd */
 	char *folder, *log, *config;
 	char *counter; /* see DIE_AT */
 	int64_t *calls_left;

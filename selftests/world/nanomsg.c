@@ -24,6 +24,7 @@
 #include <nanomsg/reqrep.h>
 #include <nanomsg/survey.h>
 
+#include "selftests/kernel/kernel.h"
 #include "world.h"
 
 #define MAX_SOCKETS 64 /* sockets, and connections */
@@ -88,13 +89,28 @@ static struct message *message_of(void *data)
 
 /* ---- Between hosts --------------------------------------------------------------------------- */
 
+bool (*world_parts)(const char *one, const char *other);
+
+static bool are_parted(const struct nn *one, const struct nn *other)
+{
+	return world_parts && world_parts(process_variable(one->owner, KERNEL_FOLDER),
+					  process_variable(other->owner, KERNEL_FOLDER));
+}
+
+static void hang_up(struct connection *connection)
+{
+	connection->to = NULL;
+	connection->dial_ns = world_ns + connection->from->redial_ms * MILLISECOND;
+}
+
 static void dial(struct connection *connection)
 {
 	static uint64_t last_key;
 
 	connection->dial_ns = world_ns + connection->from->redial_ms * MILLISECOND;
 	EACH (nn, sockets)
-		if (strcmp(nn->address, connection->address) == 0) {
+		if (strcmp(nn->address, connection->address) == 0 &&
+		    !are_parted(connection->from, nn)) {
 			connection->to = nn;
 			connection->key = ++last_key;
 			nn->accepted++;
@@ -122,6 +138,8 @@ int64_t nanomsg_work(void)
 	EACH (one, connections) {
 		if (!one->from || one->from->owner != self)
 			continue;
+		if (one->to && are_parted(one->from, one->to))
+			hang_up(one);
 		if (!one->to && one->dial_ns <= world_ns)
 			dial(one);
 		if (!one->to)
@@ -166,7 +184,9 @@ static int transmit(const struct nn *nn, uint64_t key, const void *data, size_t 
 	EACH (one, connections) {
 		struct nn *peer = one->to == nn ? one->from : one->from == nn ? one->to : NULL;
 
-		if (peer && (nn->protocol != NN_RESPONDENT || one->key == key)) {
+		if (peer && are_parted(nn, peer)) {
+			hang_up(one);
+		} else if (peer && (nn->protocol != NN_RESPONDENT || one->key == key)) {
 			enqueue(peer, one->key, data, bytes);
 			sent = true;
 		}
@@ -291,12 +311,10 @@ int nn_close(int s)
 	struct nn *nn = &sockets[s];
 
 	EACH (one, connections)
-		if (one->from == nn) {
+		if (one->from == nn)
 			*one = (struct connection){};
-		} else if (one->to == nn) {
-			one->to = NULL;
-			one->dial_ns = world_ns + one->from->redial_ms * MILLISECOND;
-		}
+		else if (one->to == nn)
+			hang_up(one);
 	while (nn->queue)
 		free(dequeue(nn));
 	if (nn->listener >= 0)

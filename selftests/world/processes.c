@@ -262,14 +262,19 @@ REPLACE(getpid, pid_t, void)
 	return self->pid;
 }
 
-REPLACE(getenv, char *, const char *name)
+char *process_variable(const struct process *process, const char *name)
 {
 	const size_t length = strlen(name);
 
-	for (char **word = self->environment; *word; word++)
+	for (char *const *word = process->environment; *word; word++)
 		if (strncmp(*word, name, length) == 0 && (*word)[length] == '=')
 			return *word + length + 1;
-	return self->program ? NULL : REAL(getenv)(name);
+	return NULL;
+}
+
+REPLACE(getenv, char *, const char *name)
+{
+	return self->program ? process_variable(self, name) : REAL(getenv)(name);
 }
 
 /* ---- Signals --------------------------------------------------------------------------------- */

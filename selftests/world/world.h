@@ -79,6 +79,8 @@ void turn_take(void);
 /* Ends the last turn of this process. */
 void turn_leave(void);
 
+/* Returns a variable of the process's environment, or NULL. */
+char *process_variable(const struct process *process, const char *name);
 void process_load_statics(void);
 /* Does not return if the signal ends the process. */
 void process_take_signal(void);
@@ -86,5 +88,8 @@ void process_take_signal(void);
 /* Does the work of nanomsg's threads for this process. Returns the time of the next work. */
 int64_t nanomsg_work(void);
 void nanomsg_close_all(void);
+/* A test sets this for partitions. It gets the kernels' folders of two hosts. While it returns
+ * true, their connections are broken, and no new one comes about. */
+extern bool (*world_parts)(const char *one, const char *other);
 
 #endif
