@@ -1499,8 +1499,8 @@ static void stand_down(struct sync *sync, struct core_vport *vport)
 	vport_move_end(vport);
 }
 
-/* Settles who has a vport of this host, if another host has a higher epoch. It reads the registry
- * each time, since the answer changes with the devices and the lives of both hosts. */
+/* Keeps or releases a vport of this host, if another host has a higher epoch. It reads the
+ * registry each time, since the answer changes with the devices and the lives of both hosts. */
 static void contest(struct sync *sync, struct core_vport *vport)
 {
 	const struct entry *owner;

@@ -49,8 +49,8 @@
  *   port-copied    {"uuid"}: all flows of a vport that port-prepare has made are here. Once its VM
  *                  sends here, the held vport passes packets: the VM need not wait until the
  *                  old host has noticed the move
- *   port-activate  {"uuid", "epoch", "vport"}: activates the vport and ends the hold. "vport" is the
- *                  last description of its previous owner, if that has handed it over
+ *   port-activate  {"uuid", "epoch", "vport"}: activates the vport and ends the hold. "vport" is
+ *                  the last description of its previous owner, if that has handed it over
  *   port-release   {"uuid", "host"}: removes the vport. "host" is its new owner; the vport stays
  *                  in its groups as a vport of that host. While its device exists, the vport is
  *                  only held, emptied and marked "released"

@@ -199,9 +199,9 @@ extern const size_t nr_vport_fields;
 
 /* Convert to and from vports.json, with "name", "uuid", "epoch" and "pattern". NULL: no memory. */
 json_t *spec_to_json(const struct vport_spec *spec);
-/* Copies the fields of `now` that differ in `before`, or all if that is NULL. Both describe the vport
- * on another host, in the form of spec_to_json(). The device stays. A quarantine begins and ends
- * with the tags. Returns as spec_read(). */
+/* Copies the fields of `now` that differ in `before`, or all if that is NULL. Both describe the
+ * vport on another host, in the form of spec_to_json(). The device stays. A quarantine begins and
+ * ends with the tags. Returns as spec_read(). */
 int spec_follow(struct vport_spec *spec, const json_t *before, const json_t *now);
 /* Whether spec_to_json() gives the same for both. */
 bool spec_equal(const struct vport_spec *a, const struct vport_spec *b);

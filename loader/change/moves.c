@@ -38,7 +38,7 @@ static void note_followed(struct vport *vport, json_t *description)
 	vport->followed = description;
 }
 
-/* O5: applies what the owner has changed in the vport. Does nothing without a description. */
+/* O5: applies the owner's changes to the vport. Does nothing without a description. */
 static int follow(struct vport_editor *editor, struct vport *vport, json_t *description)
 {
 	_cleanup_spec_ struct vport_spec *spec = NULL;

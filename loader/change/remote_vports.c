@@ -9,7 +9,6 @@
 #include "json.h"
 #include "learn.h"
 #include "log.h"
-#include "moves.h"
 #include "remote_vports.h"
 #include "uuid.h"
 #include "vport_editor.h"
@@ -111,7 +110,6 @@ int remote_vports_set(struct vport_editor *editor, const struct link_packet *pac
 		return r;
 	editor->realised->remote = next;
 	r = keep_or_restore(editor->realised, &previous, vports_realise(editor->realised));
-	moves_follow_owners(editor);
 	learn_compare(editor->realised);
 	return r;
 }

@@ -73,6 +73,16 @@ static int run_policy_flip(struct dfwd *d, const struct link_packet *packet,
 
 /* ---- Vports ---------------------------------------------------------------------------------- */
 
+static int serve_remote_vports(struct vport_editor *editor, const struct link_packet *packet,
+			       struct cluster_reply *reply)
+{
+	int r = remote_vports_set(editor, packet, reply);
+
+	if (r == 0)
+		moves_follow_owners(editor);
+	return r;
+}
+
 /* A vport that stays for its device loses its flows. It may come back, but the flows that have
  * ended elsewhere meanwhile must not. */
 static int serve_release(struct dfwd *d, const struct link_packet *packet,
@@ -112,7 +122,7 @@ static const struct request_handler {
 	int (*edit)(struct vport_editor *editor, const struct link_packet *packet,
 		    struct cluster_reply *reply);
 } requests[] = {
-	{"remote-vports", .edit = remote_vports_set},
+	{"remote-vports", .edit = serve_remote_vports},
 	{"policy-check", .run = serve_cluster_check},
 	{"policy-stage", .run = serve_cluster_prepare},
 	{"policy-flip", .run = run_policy_flip},

@@ -6,7 +6,7 @@
  *
  *   - No running VM is open, at any second.
  *   - A connected host follows a change within 5 s.
- *   - 30 s after the last fault all is green, or the cluster names what an operator must decide.
+ *   - 30 s after the last fault all is green, or the cluster names a decision for an operator.
  *   - If all is green, all hosts decide alike, and as the VMs' tags and the last policy say.
  *
  * Usage: world_year [SEED [STORIES]]. With STORIES, or DFW_STORIES, only that many drawn stories
@@ -110,7 +110,7 @@ static bool is_reached(int vm, int h, int port)
 	return syn_passes(vm, h, host_side(0), true, port);
 }
 
-/* Returns what `dfwctl -j WORDS` prints on the host, or NULL. */
+/* Returns the output of `dfwctl -j WORDS` on the host, or NULL. */
 #define ask(h, ...) (on(h), ask_json(host_text("-j " __VA_ARGS__)))
 
 static json_t *ask_json(char *words)
@@ -298,7 +298,7 @@ static bool all_decide_alike(void)
 		if (at < 0)
 			continue;
 		if (!is_reached(vm, at, 7000) || is_reached(vm, at, TO_WEB) != web)
-			return because("%s is shut, or has another tag's rules", name_of(vm));
+			return because("%s is blocked, or has another tag's rules", name_of(vm));
 		EACH_HOST (h)
 			if (!is_listed_right(vm, h) || !knows_tag(h, vm, web))
 				return false;
@@ -308,7 +308,7 @@ static bool all_decide_alike(void)
 
 /* ---- Steps ----------------------------------------------------------------------------------- */
 
-/* What a step happens to. A step returns false if it cannot happen now. */
+/* The host and the VM of a step. A step returns false if it cannot happen now. */
 struct cast {
 	int host;
 	int vm;
@@ -601,7 +601,7 @@ static bool apply(struct cast cast UNUSED)
 	return true;
 }
 
-/* X(function, its weight in a drawn story, what happens) */
+/* X(function, its weight in a drawn story, its description) */
 #define STEPS(X)                                                         \
 	X(isolate, 3, "the host is cut off")                             \
 	X(cut_link, 1, "the host is cut off from the next")              \
@@ -741,7 +741,7 @@ static void test_ownership(void)
 			CHECK(say(is_listed_right(0, 2)));
 		settle();
 	}
-	TEST("a member that claims a vport while it is cut off loses it, and the VM is never shut")
+	TEST("a member that claims a vport while it is cut off loses it, and the VM goes on")
 	{
 		tell(isolate, 2);
 		tell(linger, 0);
