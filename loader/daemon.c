@@ -5,6 +5,8 @@
 #include <string.h>
 #include <sys/signalfd.h>
 
+#include "api/control/control.h"
+#include "api/control/request.h"
 #include "daemon.h"
 #include "file.h"
 #include "listeners.h"
@@ -162,12 +164,29 @@ static int start_vports(struct dfwd *d)
 	return r;
 }
 
+/* In a cluster dfwsyncd replaces a damaged policy, and the vports deny until then. A kernel that
+ * still enforces the policy is left alone, unless dfwsyncd is there to do so at once. */
+static bool policy_comes_again(const struct dfwd *d)
+{
+	char path[PATH_MAX];
+
+	snprintf(path, sizeof(path), "%s/" CONTROL_CLUSTER_FILE, d->instance.state_dir);
+	return access(path, F_OK) == 0 &&
+	       (!d->realised.revision.generation || daemon_running(d->instance.name, DFWSYNCD) > 0);
+}
+
 static int start_policy(struct dfwd *d)
 {
 	int r = store_open(&d->policies.store, d->instance.state_dir);
 
 	if (r == 0)
 		r = policies_restore(&d->policies);
+	if ((r == -EBADMSG || r == -ENOENT) && policy_comes_again(d)) {
+		log_error("the saved policy is damaged: vports deny until the cluster's is here");
+		d->policies.store.active = 0;
+		d->policies.store.confirm_ms = 0;
+		r = 0;
+	}
 	if (r == 0)
 		r = remote_vports_restore(&d->realised.remote, d->instance.state_dir);
 	return r < 0 ? r : groups_restore(&d->realised);

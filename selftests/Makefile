@@ -25,7 +25,7 @@ KERNEL := $(wildcard selftests/kernel/*.c)
 XPORT := $(wildcard sync/daemon/xport*.c sync/daemon/limiter.c)
 # The parts of dfwctl and dfwsyncd that unit tests and fuzzers call.
 CTL_PARTS := $(call sources,ctl/cli ctl/import)
-SYNC_PARTS := $(SYNC) $(XPORT) sync/daemon/vport_text.c
+SYNC_PARTS := $(SYNC) $(XPORT) sync/daemon/vport_text.c sync/daemon/entries.c
 ARCHIVES += $(addprefix $(B)/san/,libdfw.a sync.a ctl.a tests.a) $(B)/obj/loader.a
 # selftests/lib/installer.h fills maps by this code.
 $(B)/obj/loader.a: $(call obj,$(call sources,$(addprefix loader/,realise state kernel)))
@@ -39,9 +39,10 @@ $(B)/san/tests.a: $(call san,$(TESTLIB))
 # selftests/unit/NAME.c becomes the test NAME, selftests/bpf/NAME.c the test bpf_NAME.
 names = $(basename $(notdir $(wildcard selftests/$(1)/*.c)))
 unit = $(addprefix $(T)/unit/,$(1))
-PLAIN_TESTS := $(call unit,$(filter-out dfwd_remote dfwd_times dfwd_year,$(call names,unit)))
+PLAIN_TESTS := $(call unit,$(filter-out $(addprefix dfwd_,history remote times year), \
+	$(call names,unit)))
 BPF_TESTS := $(call unit,$(addprefix bpf_,$(call names,bpf)))
-WORLD_TESTS := $(call unit,$(addprefix world_,hosts judge moves remote times year))
+WORLD_TESTS := $(call unit,$(addprefix world_,history hosts judge moves remote times year))
 UNIT_TESTS := $(PLAIN_TESTS) $(BPF_TESTS) $(WORLD_TESTS)
 tests = $(filter $(call unit,$(1)),$(UNIT_TESTS))
 
@@ -49,7 +50,7 @@ $(PLAIN_TESTS): $(T)/unit/%: $(B)/san/selftests/unit/%.o
 $(BPF_TESTS): $(T)/unit/bpf_%: $(B)/san/selftests/bpf/%.o | $(BPF_OBJECTS) $(T)/bench/classify.bpf.o
 $(filter-out $(call tests,sync_%),$(PLAIN_TESTS) $(BPF_TESTS)): $(B)/san/libdfw.a $(B)/san/tests.a
 $(call tests,sync_%): $(call san,$(wildcard sync/*.c))
-$(call tests,etcd_% secure_% xport_% vport_forms): $(B)/san/sync.a
+$(call tests,etcd_% history_% secure_% xport_% vport_forms): $(B)/san/sync.a
 $(call tests,ctl_% import_%): $(B)/san/ctl.a
 $(call tests,flow_io): $(call san,sync/daemon/flow_io.c)
 $(call tests,syncd_datapath): $(call obj,$(filter-out %/main.c,$(SOURCES_dfwsyncd))) $(B)/obj/sync.a

@@ -172,6 +172,8 @@ struct policy_state {
 	bool is_writer;		  /* in the local store */
 	uint32_t prepared;	  /* generations here */
 	uint32_t active;
+	/* their first objects: after a fork one number stands for two policies */
+	struct digest prepared_object, active_object;
 	/* the object that is being fetched */
 	struct digest fetching;
 	bool is_fetching;

@@ -179,6 +179,8 @@ struct sync_env {
 
 	/* Another host is new, or its state or address changed. May be NULL. */
 	void (*member_changed)(void *data, const struct member_record *member);
+	/* Another host's struct host_info has changed. May be NULL. */
+	void (*host_changed)(void *data);
 	/* A vport in the registry is new, changed or gone. May be NULL. */
 	void (*vport_changed)(void *data, uint32_t host, struct uuid vport);
 

@@ -13,12 +13,26 @@ int host_info_publish(struct sync *sync)
 
 	sync->info.prepared = sync->policy.prepared;
 	sync->info.active = sync->policy.active;
+	sync->info.object = sync->policy.active_object;
 	sync->info.features = HOST_MANY_VLANS | HOST_QUARANTINES | HOST_KEEPS_DEVICES;
 	r = host_info_encode(&sync->info, value, &nr);
 	if (r < 0)
 		return r;
 	return registry_put(&sync->registry, ENTRY_HOST, (struct uuid){0}, 0,
 			    (struct slice){value, nr});
+}
+
+const struct host_info *sync_own_info(const struct sync *sync)
+{
+	return &sync->info;
+}
+
+void sync_history_head(struct sync *sync, const struct digest *head)
+{
+	sync->info.head = *head;
+	if (sync->started && host_info_publish(sync))
+		sync->counters.no_memory++;
+	wake(sync, sync->now);
 }
 
 void sync_each_member(const struct sync *sync,

@@ -478,6 +478,8 @@ int host_info_encode(const struct host_info *info, uint8_t value[ENTRY_VALUE_MAX
 	put_u32(&writer, info->active);
 	put_u64(&writer, info->store);
 	put_u64(&writer, info->features);
+	put_digest(&writer, info->object);
+	put_digest(&writer, info->head);
 	return value_end(&writer, nr);
 }
 
@@ -494,6 +496,11 @@ int host_info_decode(struct slice value, struct host_info *info)
 		get_u64(&reader, &info->store);
 	if (reader_left(&reader)) /* version 0.2 ends here */
 		get_u64(&reader, &info->features);
+	info->object = info->head = (struct digest){0};
+	if (reader_left(&reader)) {
+		get_digest(&reader, &info->object);
+		get_digest(&reader, &info->head);
+	}
 	return reader.bad ? -EBADMSG : 0;
 }
 

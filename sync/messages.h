@@ -17,6 +17,11 @@ struct digest {
 	uint8_t bytes[32];
 };
 
+static inline bool digest_equal(const struct digest *a, const struct digest *b)
+{
+	return memcmp(a, b, sizeof(*a)) == 0;
+}
+
 #define FIELDS_PING(F)   \
 	F(u32, sequence) \
 	F(u32, target) /* so that a misdirected probe is not answered */
@@ -332,6 +337,9 @@ struct host_info {
 	uint32_t active;   /* policy generation that is realised */
 	uint64_t store;	   /* identity of the shared policy store that the host reads; 0: none */
 	uint64_t features; /* enum host_feature */
+	/* Both are zero for a host of release 0.2. */
+	struct digest object; /* the first object of the generation `active` */
+	struct digest head;   /* the head of its history */
 };
 
 int host_info_encode(const struct host_info *info, uint8_t value[ENTRY_VALUE_MAX], uint16_t *nr);

@@ -54,11 +54,11 @@ void objects_free(struct sync *sync)
 	fetch_end(&sync->policy);
 }
 
-void objects_fetch(struct sync *sync, const struct digest *name, uint32_t generation)
+static void fetch_object(struct sync *sync, const struct digest *name, uint32_t from)
 {
 	struct policy_state *policy = &sync->policy;
 
-	if (policy->is_fetching && memcmp(&policy->fetching, name, sizeof(*name)) != 0)
+	if (policy->is_fetching && !digest_equal(&policy->fetching, name))
 		fetch_end(policy);
 	if (policy->is_fetching && sync->now < policy->fetch_ms)
 		return;
@@ -73,11 +73,33 @@ void objects_fetch(struct sync *sync, const struct digest *name, uint32_t genera
 		policy->fetch_ms = sync->now + STORE_TIMEOUT_MS;
 		return;
 	}
-	policy->fetch_from = holder(sync, generation);
-	if (policy->fetch_from != sync->config.host)
+	policy->fetch_from = from;
+	if (from && from != sync->config.host)
 		send_object_get(sync);
 	else
 		policy->fetch_ms = sync->now + RETRY_MS;
+}
+
+void objects_fetch(struct sync *sync, const struct digest *name, uint32_t generation)
+{
+	if (!sync->policy.is_fetching || sync->now >= sync->policy.fetch_ms ||
+	    !digest_equal(&sync->policy.fetching, name))
+		fetch_object(sync, name, holder(sync, generation));
+}
+
+void sync_policy_fetch(struct sync *sync, int64_t wall, const struct digest *name, uint32_t host)
+{
+	const struct policy_state *policy = &sync->policy;
+
+	advance(sync, wall);
+	if (policy->is_fetching &&
+	    (digest_equal(&policy->fetching, &policy->manifest.active.objects[0]) ||
+	     digest_equal(&policy->fetching, &policy->manifest.prepared.objects[0])))
+		return;
+	fetch_object(sync, name,
+		     members_alive(&sync->members, host) && host != sync->config.host
+			     ? host
+			     : members_random(&sync->members));
 }
 
 void sync_policy_object(struct sync *sync, int64_t wall)

@@ -69,13 +69,14 @@ static bool manifest_equal(const struct manifest *a, const struct manifest *b)
 }
 
 /* Local store: is the manifest newer than ours? If two writers took the same term, the higher host
- * id wins. */
+ * id wins. A writer that was restored may give a number a second time. */
 static bool follows(const struct policy_state *policy, const struct manifest *manifest,
 		    uint32_t writer)
 {
 	if (manifest->term == policy->manifest.term && writer != policy->writer)
 		return writer > policy->writer;
-	return manifest_order(manifest, &policy->manifest) > 0;
+	return manifest_order(manifest, &policy->manifest) >= 0 &&
+	       !manifest_equal(manifest, &policy->manifest);
 }
 
 /* Follows the manifest. Returns a negative errno if it could not be saved. In that case it is still
@@ -143,6 +144,8 @@ void policy_on_entry(struct sync *sync, const struct entry *entry)
 	struct manifest manifest;
 
 	if (entry->kind == ENTRY_HOST) {
+		if (sync->env->host_changed)
+			sync->env->host_changed(sync->env->data);
 		if (policy->manifest.prepared.number && mine(sync))
 			wake(sync, sync->now);
 		return;
@@ -175,13 +178,25 @@ static void put_off(struct sync *sync, int r)
 		sync->policy.retry_ms = sync->now + RETRY_MS;
 }
 
+static bool is_prepared(const struct policy_state *policy, const struct generation *generation)
+{
+	return policy->prepared == generation->number &&
+	       digest_equal(&policy->prepared_object, &generation->objects[0]);
+}
+
+static bool is_realised(const struct policy_state *policy, const struct generation *generation)
+{
+	return policy->active == generation->number &&
+	       digest_equal(&policy->active_object, &generation->objects[0]);
+}
+
 /* True when the generation is ready to be flipped to. */
 static bool prepare_generation(struct sync *sync, const struct generation *generation)
 {
 	struct policy_state *policy = &sync->policy;
 	int r;
 
-	if (policy->prepared == generation->number)
+	if (is_prepared(policy, generation))
 		return true;
 	for (size_t i = 0; i < generation->nr_objects; i++) {
 		uint32_t nr;
@@ -198,6 +213,7 @@ static bool prepare_generation(struct sync *sync, const struct generation *gener
 		return false;
 	}
 	policy->prepared = generation->number;
+	policy->prepared_object = generation->objects[0];
 	return true;
 }
 
@@ -209,6 +225,7 @@ static void flip_generation(struct sync *sync, uint32_t generation)
 
 	if (r == 0) {
 		policy->active = generation;
+		policy->active_object = policy->prepared_object;
 		return;
 	}
 	if (r != -EINPROGRESS)
@@ -222,12 +239,13 @@ static void follow_store(struct sync *sync)
 	const struct manifest *manifest = &policy->manifest;
 	uint32_t prepared = policy->prepared, active = policy->active;
 
-	if (manifest->active.number != policy->active &&
-	    prepare_generation(sync, &manifest->active))
+	if (!is_realised(policy, &manifest->active) && prepare_generation(sync, &manifest->active))
 		flip_generation(sync, manifest->active.number);
-	if (manifest->active.number == policy->active && manifest->prepared.number)
+	if (is_realised(policy, &manifest->active) && manifest->prepared.number)
 		prepare_generation(sync, &manifest->prepared);
-	if ((prepared != policy->prepared || active != policy->active) && host_info_publish(sync))
+	if ((prepared != policy->prepared || active != policy->active ||
+	     !digest_equal(&sync->info.object, &policy->active_object)) &&
+	    host_info_publish(sync))
 		sync->counters.no_memory++;
 }
 
@@ -323,7 +341,7 @@ static void flip_tick(struct sync *sync)
 	struct manifest next = policy->manifest;
 	int64_t at = mine(sync) ? policy->flip_ms : policy->orphan_ms;
 
-	if (!next.prepared.number || policy->prepared != next.prepared.number)
+	if (!next.prepared.number || !is_prepared(policy, &next.prepared))
 		return;
 	if (!(mine(sync) || shared(sync)) || !writable(sync))
 		return;
@@ -406,12 +424,23 @@ int sync_policy_take_over(struct sync *sync)
 	return 0;
 }
 
-void sync_policy_realised(struct sync *sync, int64_t wall, uint32_t generation)
+void sync_policy_adopt(struct sync *sync, int64_t wall, const struct manifest *manifest,
+		       uint32_t writer)
+{
+	advance(sync, wall);
+	follow_manifest(sync, manifest, writer, false);
+	sync->policy.is_writer = writer == sync->config.host && !shared(sync);
+	if (sync->policy.is_writer && publish_manifest(sync))
+		sync->counters.no_memory++;
+}
+
+void sync_policy_realised(struct sync *sync, int64_t wall, const struct generation *generation)
 {
 	struct policy_state *policy = &sync->policy;
 
 	advance(sync, wall);
-	policy->prepared = policy->active = generation;
+	policy->prepared = policy->active = generation->number;
+	policy->prepared_object = policy->active_object = generation->objects[0];
 	policy->retry_ms = sync->now;
 	wake(sync, sync->now);
 	if (sync->started && host_info_publish(sync))

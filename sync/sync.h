@@ -118,6 +118,10 @@ void sync_each_vport(const struct sync *sync,
 bool sync_host_complete(const struct sync *sync, uint32_t host);
 /* -ENOENT: the host's entry has not arrived. */
 int sync_host_info(const struct sync *sync, uint32_t host, struct host_info *info);
+/* Returns this host's own entry. */
+const struct host_info *sync_own_info(const struct sync *sync);
+/* Tells the other hosts the head of this host's history. */
+void sync_history_head(struct sync *sync, const struct digest *head);
 
 /* ---- Vports and flows ------------------------------------------------------------------------ */
 
@@ -278,9 +282,15 @@ struct generation_store sync_policy_store(struct sync *sync);
 
 /* Restores the last arguments of policy_keep. Call it before sync_start. */
 int sync_policy_restore(struct sync *sync, const struct manifest *manifest, uint32_t writer);
-/* Reports the generation that is already active (0: none), after a start of the core or the
- * datapath. No other generation is prepared. */
-void sync_policy_realised(struct sync *sync, int64_t now_ms, uint32_t generation);
+/* Reports the generation that the datapath has (number 0: none), after a start of either, or after
+ * a flip that the manifest no longer asks for. No other generation is prepared. */
+void sync_policy_realised(struct sync *sync, int64_t now_ms, const struct generation *generation);
+/* Follows this manifest, even a lower one: the history says so (P6). */
+void sync_policy_adopt(struct sync *sync, int64_t now_ms, const struct manifest *manifest,
+		       uint32_t writer);
+/* Asks `host`, or any if it is 0, for an object that the manifest does not name. Does nothing while
+ * the manifest's objects are fetched. Call it again until object_get has the object. */
+void sync_policy_fetch(struct sync *sync, int64_t now_ms, const struct digest *name, uint32_t host);
 /* Reports that a policy_prepare or policy_flip that returned -EINPROGRESS has finished. */
 void sync_policy_continue(struct sync *sync, int64_t now_ms);
 /* The manifest that is followed, and its writer. */

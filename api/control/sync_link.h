@@ -35,6 +35,10 @@
  *   policy-stage   {"generation"}, memfd: the bundle as in policy/GENERATION.json. "errors" as
  *                  above
  *   policy-flip    {"generation"} -> {"vports", "rules", "ago_us": the time since the flip}
+ *   policy-save    {"generation"}, memfd: the bundle of a generation that is not active
+ *   members        memfd: {GROUP: {PREFIX: null to remove it, or [until: 0 or seconds since 1970,
+ *                  whether that ends a permanent member]}} -> memfd: {GROUP: the number of its
+ *                  members, or null if the policy lacks it}
  *   member         {"member"}: the host is in a cluster. A new vport is then held until
  *                  port-activate, or for 3 s if no request names it
  *   port-watch     {"uuid", "on"}: the vport's changes go to the ring, until the link closes

@@ -29,6 +29,18 @@ static const struct field cluster_status_fields[] = {
 	 "array of the VMs that run on two hosts; both copies are filtered"},
 	{"duplicates[].vport", IS_STRING, "name of the vport"},
 	{"duplicates[].hosts", IS_ARRAY, "the host that owns the vport, and the other one"},
+	{"object", IS_STRING | OR_NULL, "the hash of the active policy"},
+	{"head", IS_STRING, "the hash of this host's history of decisions"},
+	{"entries", IS_INTEGER, "number of entries in that history"},
+	{"entries_refused", IS_INTEGER, "entries of other hosts that were forged or malformed"},
+	{"forks", IS_ARRAY, "policies that a fork has lost, until the next policy is applied"},
+	{"forks[].generation", IS_INTEGER | OR_NULL,
+	 "its number in policy-history; null: no operator's host has given it one yet"},
+	{"forks[].was", IS_INTEGER, "its number before"},
+	{"forks[].host", IS_STRING, "the host that recorded it"},
+	{"forks[].who", IS_STRING | OR_NULL, "the user that applied it"},
+	{"forks[].applied_at", IS_STRING, "the time of that"},
+	{"forks[].object", IS_STRING, "its hash"},
 	{"hosts", IS_ARRAY, "array, this host first"},
 	{"hosts[].host", IS_STRING, "its name, or its id if the name is not known yet"},
 	{"hosts[].id", IS_INTEGER, "its number in certificates"},
@@ -39,7 +51,12 @@ static const struct field cluster_status_fields[] = {
 	{"hosts[].staged", IS_INTEGER, "the generation that it has prepared"},
 	{"hosts[].active", IS_INTEGER, "the active generation on it"},
 	{"hosts[].behind", IS_INTEGER,
-	 "number of generations that the host is behind the cluster (LAG)"},
+	 "number of generations that the host is behind the cluster (LAG); at least 1 if it has "
+	 "another policy"},
+	{"hosts[].object", IS_STRING | OR_NULL,
+	 "the hash of its policy; null: none, or release 0.2"},
+	{"hosts[].head", IS_STRING | OR_NULL, "the hash of its history; null: release 0.2"},
+	{"hosts[].history_lags", IS_BOOLEAN, "true: its history differs from this host's"},
 	{"hosts[].heard_ms", IS_INTEGER | OR_NULL,
 	 "time since its last message; null: there was none"},
 	{"hosts[].certificate", IS_OBJECT | OR_NULL,
@@ -76,6 +93,38 @@ const struct operation operation_cluster_status = {
 /* One host's part of cluster-status. */
 const struct operation operation_host = {.name = "host", .asker = ANY_HOST, .runner = IN_DFWSYNCD};
 
+static const struct field append_arguments[] = {
+	{"kind", IS_STRING | REQUIRED, "the kind of the entry"},
+	{"key", IS_STRING, "makes it a record: the newest entry of a kind and key holds"},
+	{"who", IS_STRING, "its author, as USER@HOST"},
+	{"content", IS_OBJECT, "absent: deletes the record"},
+};
+
+/* The next three serve the history of decisions, see sync/daemon/history.h. */
+const struct operation operation_history_append = {.name = "history-append",
+						   ARGUMENTS(append_arguments),
+						   .writes = true,
+						   .runner = IN_DFWSYNCD};
+
+static const struct field entries_arguments[] = {{"kind", IS_STRING, "only entries of this kind"}};
+
+const struct operation operation_history_list = {
+	.name = "history-list", ARGUMENTS(entries_arguments), .runner = IN_DFWSYNCD};
+
+static const struct field pull_arguments[] = {
+	{"marks", IS_ARRAY, "hashes of the entries that the asker has"},
+	{"after", IS_STRING, "the last entry of the previous answer"},
+};
+
+const struct operation operation_history_fetch = {.name = "history-fetch",
+						  ARGUMENTS(pull_arguments),
+						  .asker = ANY_HOST,
+						  .runner = IN_DFWSYNCD};
+
+static const struct field takeover_arguments[] = {
+	{"force", IS_BOOLEAN, "also if a live host has a generation that cannot be fetched"},
+};
+
 static const struct field takeover_fields[] = {
 	{"writer", IS_STRING, "name of this host"},
 	{"term", IS_INTEGER, "the new term"},
@@ -85,6 +134,7 @@ static const struct field takeover_fields[] = {
 const struct operation operation_cluster_takeover = {
 	.name = "cluster-takeover",
 	.help = "make a host the writer of the policy",
+	ARGUMENTS(takeover_arguments),
 	.returns = "An object:",
 	RESULT(takeover_fields),
 	.writes = true,

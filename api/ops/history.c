@@ -83,14 +83,26 @@ static unsigned int saved_below(const char *instance, unsigned int above)
 	return 0;
 }
 
+static bool is_lost(const char *instance, unsigned int generation)
+{
+	_cleanup_json_ json_t *saved = NULL;
+
+	return history_read(instance, generation, &saved) == 0 && json_object_get(saved, "lost");
+}
+
 /* Returns the generation whose policy was active right before `generation`, or 0. */
 static unsigned int active_before(const char *instance, unsigned int generation)
 {
-	const unsigned int found = saved_below(instance, generation);
+	unsigned int found = saved_below(instance, generation);
 	_cleanup_json_ json_t *saved = NULL;
 	unsigned int origin = 0;
 
-	if (found && history_read(instance, found, &saved) == 0)
+	while (found && history_read(instance, found, &saved) == 0 &&
+	       json_object_get(saved, "lost")) {
+		json_decref(TAKE_PTR(saved));
+		found = saved_below(instance, found);
+	}
+	if (saved)
 		origin = bundle_went_back_to(saved);
 	return origin && origin < found ? origin : found;
 }
@@ -187,7 +199,18 @@ static json_t *history_entry(const char *instance, unsigned int generation, cons
 		went_back_json(saved), "previous", previous ? json_integer(previous) : NULL);
 }
 
-/* Lists the generations, or only "generation". One above the active one has never been active. */
+/* Returns the next generation to list below `above`. One above the active one has never been
+ * active, unless a fork has lost it. */
+static unsigned int listed_below(const char *instance, unsigned int above, unsigned int active)
+{
+	unsigned int at = saved_below(instance, above);
+
+	while (at > active && !is_lost(instance, at))
+		at = saved_below(instance, at);
+	return above > active && at < active ? active : at;
+}
+
+/* Lists the generations, or only "generation". */
 static int list_history(const struct dfw_context *context, const json_t *arguments, json_t **result)
 {
 	const unsigned int only = (unsigned int)json_number(arguments, "generation");
@@ -195,8 +218,8 @@ static int list_history(const struct dfw_context *context, const json_t *argumen
 	unsigned int active = 0;
 	int r = history_active(context->instance, &active);
 
-	for (unsigned int at = only ?: active; r == 0 && at;
-	     at = only ? 0 : saved_below(context->instance, at)) {
+	for (unsigned int at = only ?: listed_below(context->instance, UINT_MAX, active);
+	     r == 0 && at; at = only ? 0 : listed_below(context->instance, at, active)) {
 		_cleanup_json_ json_t *saved = NULL;
 		json_t *entry;
 
@@ -290,7 +313,7 @@ static const struct field history_arguments[] = {
 static const struct field history_fields[] = {
 	{"generation", IS_INTEGER, "its number"},
 	{"applied_at", IS_STRING | OR_NULL, "time when it became active"},
-	{"cause", IS_STRING | OR_NULL, "its origin: apply, rollback, ..."},
+	{"cause", IS_STRING | OR_NULL, "its origin: apply, rollback, lost in a fork, ..."},
 	{"who", IS_STRING | OR_NULL, "the user that applied it, as USER@HOST; null: not known"},
 	{"comment", IS_STRING | OR_NULL, "the comment given with it; null: none"},
 	{"main", IS_STRING | OR_NULL, "name of the main file"},

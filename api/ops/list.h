@@ -53,6 +53,7 @@ CALLER(group_add)
 CALLER(group_del)
 DFWD(members_add)
 DFWD(members_del)
+DFWSYNCD(members_record)
 
 /* Policy */
 CALLER(policy_check)
@@ -111,6 +112,9 @@ DFWSYNCD(sync_status)
 /* Cluster */
 DFWSYNCD(cluster_status)
 DFWSYNCD(host)
+DFWSYNCD(history_append)
+DFWSYNCD(history_list)
+DFWSYNCD(history_fetch)
 DFWSYNCD(cluster_takeover)
 DFWSYNCD(cluster_leave)
 DFWSYNCD(cluster_reload)

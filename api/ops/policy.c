@@ -57,8 +57,7 @@ static int check_policy_texts(const struct dfw_context *context, const json_t *a
 
 /* ---- Writing --------------------------------------------------------------------------------- */
 
-/* Returns "USER@HOST" with the name of the login user, even after sudo or su. */
-static json_t *author_json(void)
+json_t *author_json(void)
 {
 	const char *user = getenv("SUDO_USER");
 	_cleanup_free_ char *text = NULL;

@@ -46,6 +46,9 @@
 int policy_write(const struct dfw_context *context, const json_t *arguments, const json_t *bundle,
 		 const char *cause, const json_t *base, json_t **result);
 
+/* Returns "USER@HOST" with the name of the login user, even after sudo or su. */
+json_t *author_json(void);
+
 /* Returns the result of policy-check for these errors, without notes. NULL: no memory. */
 json_t *policy_check_result(const struct policy_errors *errors);
 

@@ -174,7 +174,8 @@ static const struct field drift_fields[] = {
 	{"vports", IS_INTEGER, "number of its vports"},
 	{"hash", IS_STRING, "the hash of the rules and tables in the kernel"},
 	{"wanted", IS_STRING, "the hash that the policy requires"},
-	{"drifted[].vport", IS_STRING, "a vport that differs from the policy"},
+	{"drifted[].vport", IS_STRING,
+	 "a vport that differs from the policy; \"*\": the host has another policy"},
 	{"drifted[].what", IS_STRING, "the difference"},
 };
 
@@ -197,6 +198,30 @@ const struct operation operation_host_status = {
 	.run = read_host_status,
 };
 
+/* A host that enforces its own policy well has drifted too, if that is not the newest. */
+static int merge_drift(const struct dfw_context *context, const json_t *arguments, json_t *answers,
+		       json_t **result)
+{
+	json_t *newest = NULL, *host;
+	int r = merge_by_host(context, arguments, answers, result);
+	size_t i;
+
+	json_array_foreach (*result, i, host)
+		if (json_text(host, "object") && *json_text(host, "object") &&
+		    json_number(host, "generation") > json_number(newest, "generation"))
+			newest = host;
+	json_array_foreach (*result, i, host)
+		if (newest && strcmp(json_text_or(host, "object", ""), json_text(newest, "object")))
+			json_array_append_new(
+				json_object_get(host, "drifted"),
+				json_pack(
+					"{s:s, s:o}", "vport", "*", "what",
+					json_sprintf("its policy is not generation %lld of host %s",
+						     json_number(newest, "generation"),
+						     json_text_or(newest, "host", "?"))));
+	return r;
+}
+
 const struct operation operation_drift = {
 	.name = "drift",
 	.help = "compare the kernel of each host with the policy",
@@ -206,5 +231,5 @@ const struct operation operation_drift = {
 	.route = ROUTE_ALL,
 	.asker = ANY_HOST,
 	.runner = IN_DFWD,
-	.merge = merge_by_host,
+	.merge = merge_drift,
 };

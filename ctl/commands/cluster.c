@@ -37,7 +37,11 @@ static void host_row(struct table *table, const json_t *host)
 		   json_is_true(json_object_get(host, "writer")) ? "writer" : "",
 		   json_is_true(json_object_get(host, "writer")) && operates ? ", " : "",
 		   operates ? "operator" : "");
-	table_cell(table, COLOR_YELLOW, "%s", json_text_or(host, "error", ""));
+	table_cell(table, COLOR_YELLOW, "%s",
+		   json_text_or(host, "error",
+				json_is_true(json_object_get(host, "history_lags"))
+					? "its history of decisions differs"
+					: ""));
 }
 
 static enum exit_status print_hosts(const struct invocation *call, const json_t *hosts)
@@ -86,6 +90,25 @@ static void print_duplicates(const json_t *duplicates)
 	}
 }
 
+static void print_forks(const json_t *forks)
+{
+	const json_t *fork;
+	size_t i;
+
+	json_array_foreach (forks, i, fork) {
+		printf("fork: generation %" JSON_INTEGER_FORMAT
+		       " of host %s (%s, %s) is not active",
+		       json_number(fork, "was"), json_text_or(fork, "host", "?"),
+		       json_text_or(fork, "who", "?"), json_text_or(fork, "applied_at", "?"));
+		if (json_number(fork, "generation"))
+			printf("; see `dfwctl policy history %" JSON_INTEGER_FORMAT "`",
+			       json_number(fork, "generation"));
+		putchar('\n');
+	}
+	if (i)
+		puts("apply the policy that shall hold, even if it is the active one");
+}
+
 static void print_summary(const json_t *status)
 {
 	const json_t *skew = json_object_get(status, "skew_ms");
@@ -102,6 +125,7 @@ static void print_summary(const json_t *status)
 	else
 		puts("switch times unknown");
 	print_etcd(json_object_get(status, "etcd"));
+	print_forks(json_object_get(status, "forks"));
 	conflicts = json_number(status, "conflicts");
 	if (conflicts)
 		printf("%" JSON_INTEGER_FORMAT
@@ -143,19 +167,38 @@ const struct command cluster_status_command = {
 	.name = "cluster status",
 	.help = "the hosts of the cluster and its policy",
 	.details =
-		"STATE is as this host sees it. LAG counts the generations that a host is behind.",
+		"STATE is as this host sees it. LAG counts the generations that a host is behind, "
+		"and is at least 1 if the host has another policy.\n"
+		"A fork arises if two hosts write the policy without hearing each other. The "
+		"policy "
+		"of the later takeover then holds on all hosts, or else the one with the higher "
+		"number. The others stay in `policy history` under new numbers, and are named here "
+		"until the next policy is applied.",
 	.operation = "cluster-status",
 	.print = print_cluster,
 };
 
+static enum exit_status run_takeover(const struct invocation *call)
+{
+	return run_operation(
+		call, json_pack("{s:o*}", "force", given(call, "--force") ? json_true() : NULL),
+		print_takeover);
+}
+
+static const struct option_spec takeover_options[] = {
+	HOST_OPTION,
+	{.name = "--force",
+	 .help = "also if a live host has a generation that this host cannot fetch"},
+};
+
 const struct command cluster_takeover_command = {
 	.name = "cluster takeover",
-	OPTIONS(host_options),
+	OPTIONS(takeover_options),
 	.help = "make this host the writer of the policy",
 	.details = "Use it when the writer is lost, or when this host shall write the policy from "
-		   "now on. Changes that the previous writer has not sent to any host are lost.",
+		   "now on. This host first fetches the newest policy that any live host has.",
 	.operation = "cluster-takeover",
-	.print = print_takeover,
+	.run = run_takeover,
 };
 
 const struct command cluster_leave_command = {

@@ -323,9 +323,10 @@ const struct command group_add_command = {
 		"again on their next packet. No packet sees half a change of an address. The "
 		"addresses stay in the group when a new policy has a group of that name, and "
 		"when dfwd starts again.\n"
-		"Each host keeps its own list. A host that is away is named, and the exit status "
-		"is 4: repeat the command when that host is back, and for a new host. Addresses "
-		"that all hosts must have at all times belong in the policy.",
+		"In a cluster the change enters the history of decisions. A host that is away is "
+		"named, and the exit status is 4. It gets the change when it is back, and so does "
+		"a new host. A change with --local or --host does not enter the history; a member "
+		"that is removed this way returns when that host's daemons start again.",
 	.if_open = IF_OPEN_WARNS,
 	.operation = "group-add",
 	.run = run_group_change,

@@ -220,3 +220,63 @@ int groups_change(struct realised *realised, const char *group, const struct gro
 	report_group(realised->events, group, selection.nr, in);
 	return 0;
 }
+
+/* ---- The cluster's members ------------------------------------------------------------------- */
+
+/* Does the cluster's `change` add the member or prolong it? Sets prefix->until. A member that was
+ * given a longer time on this host keeps that. */
+static bool change_adds(const struct group_prefix *there, const json_t *change,
+			struct group_prefix *prefix)
+{
+	prefix->until = (uint32_t)json_integer_value(json_array_get(change, 0));
+	if (!there)
+		return !prefix->until || prefix->until > time(NULL);
+	if (!there->until)
+		return prefix->until && json_is_true(json_array_get(change, 1));
+	return !prefix->until || prefix->until > there->until;
+}
+
+/* Makes the additions (`in`) or the removals among one group's changes. */
+static int follow_group(struct realised *realised, const char *group, json_t *changes, bool in)
+{
+	_cleanup_free_ struct group_prefix *prefixes =
+		calloc(json_object_size(changes) + 1, sizeof(*prefixes));
+	size_t nr = 0, changed;
+	const char *member;
+	json_t *change;
+
+	if (!prefixes)
+		return fail_errno(-ENOMEM, "group %s", group);
+	json_object_foreach (changes, member, change) {
+		struct group_prefix *prefix = &prefixes[nr];
+		const struct group_prefix *there;
+
+		if (json_is_array(change) != in ||
+		    prefix_parse(member, &prefix->address, &prefix->bits) < 0)
+			continue;
+		there = members_lookup(&realised->members, group, prefix);
+		nr += in ? change_adds(there, change, prefix) : there != NULL;
+	}
+	return nr ? groups_change(realised, group, prefixes, nr, in, &changed) : 0;
+}
+
+int groups_follow(struct realised *realised, json_t *changes, json_t *counts)
+{
+	const char *group;
+	json_t *members;
+	int r = 0;
+
+	json_object_foreach (changes, group, members) {
+		const bool known = realised->policy && policy_group(realised->policy, group);
+
+		/* Additions come first, so that a block that is replaced leaves no gap. */
+		if (known)
+			r = r	       ?: follow_group(realised, group, members, true)
+				       ?: follow_group(realised, group, members, false);
+		json_object_set_new(
+			counts, group,
+			known ? json_integer((json_int_t)members_count(&realised->members, group))
+			      : json_null());
+	}
+	return r ?: members_sync(&realised->members);
+}

@@ -2,6 +2,7 @@
 #ifndef DFW_LOADER_GROUPS_H
 #define DFW_LOADER_GROUPS_H
 
+#include <jansson.h>
 #include <stddef.h>
 
 #include "api/model/group_members.h"
@@ -22,5 +23,9 @@ void groups_tick(struct realised *realised);
  * added or removed. -EINVAL: no such group, or no such member to remove. Errors are logged. */
 int groups_change(struct realised *realised, const char *group, const struct group_prefix *prefixes,
 		  size_t nr, bool in, size_t *changed);
+
+/* Makes the changes of the cluster's history; "members" in <sync_link.h> has their form and that of
+ * `counts`. A group that the policy lacks is left out. Returns 0 or fail(). */
+int groups_follow(struct realised *realised, json_t *changes, json_t *counts);
 
 #endif

@@ -9,6 +9,7 @@
 #include "dfwd.h"
 #include "flows.h"
 #include "json.h"
+#include "loader/change/groups.h"
 #include "loader/change/moves.h"
 #include "loader/change/policies.h"
 #include "loader/change/remote_vports.h"
@@ -71,6 +72,31 @@ static int run_policy_flip(struct dfwd *d, const struct link_packet *packet,
 	return r;
 }
 
+static int serve_cluster_save(struct dfwd *d, const struct link_packet *packet,
+			      struct cluster_reply *reply)
+{
+	const uint32_t generation = generation_of_packet(packet);
+	_cleanup_json_ json_t *bundle = NULL;
+
+	(void)reply;
+	if (!generation || generation == d->policies.store.active ||
+	    generation == d->policies.prepared.new.number)
+		return fail(-EBUSY, "generation %u is in use", generation);
+	return read_bundle(packet, &bundle) ?: store_save(&d->policies.store, generation, bundle);
+}
+
+static int serve_cluster_members(struct dfwd *d, const struct link_packet *packet,
+				 struct cluster_reply *reply)
+{
+	_cleanup_json_ json_t *changes = NULL;
+	int r = link_packet_text(packet, &changes);
+
+	if (r < 0)
+		return fail_errno(r, "cannot read the members that dfwsyncd sends");
+	reply->text = json_object();
+	return groups_follow(&d->realised, changes, reply->text);
+}
+
 /* ---- Vports ---------------------------------------------------------------------------------- */
 
 static int serve_remote_vports(struct vport_editor *editor, const struct link_packet *packet,
@@ -126,6 +152,8 @@ static const struct request_handler {
 	{"policy-check", .run = serve_cluster_check},
 	{"policy-stage", .run = serve_cluster_prepare},
 	{"policy-flip", .run = run_policy_flip},
+	{"policy-save", .run = serve_cluster_save},
+	{"members", .run = serve_cluster_members},
 	{"port-prepare", .edit = run_vport_prepare},
 	{"port-hold", .edit = run_vport_hold},
 	{"port-quiet", .edit = run_vport_quiet},

@@ -490,6 +490,10 @@ static int change_group(struct dfwd *d, const json_t *arguments, bool in, struct
 		else
 			prefixes[i].until = (uint32_t)(time(NULL) + seconds);
 	}
+	if (!in && json_is_true(json_object_get(arguments, "recorded")))
+		for (size_t i = nr; i-- > 0;)
+			if (!members_lookup(&d->realised.members, name, &prefixes[i]))
+				prefixes[i] = prefixes[--nr];
 	if (r == 0)
 		r = groups_change(&d->realised, name, prefixes, nr, in, &changed);
 	if (r == 0)

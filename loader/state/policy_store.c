@@ -115,14 +115,48 @@ static json_t *generation_json(uint32_t number, const json_t *bundle, const char
 	const char *at = json_text(bundle, "applied_at");
 	char now[32];
 
-	return json_pack("{s:I, s:s, s:s, s:O*, s:O*, s:O, s:O, s:O*, s:O*, s:O*}", "generation",
-			 (json_int_t)number, "applied_at", at ? at : time_text(time(NULL), now),
-			 "cause", cause, "who", json_object_get(bundle, "who"), "comment",
-			 json_object_get(bundle, "comment"), "main",
-			 json_object_get(bundle, "main"), "files", json_object_get(bundle, "files"),
-			 "object", json_object_get(bundle, "object"), "confirm",
-			 json_object_get(bundle, "confirm"), "started",
-			 json_object_get(bundle, "started"));
+	return json_pack(
+		"{s:I, s:s, s:s, s:O*, s:O*, s:O, s:O, s:O*, s:O*, s:O*, s:O*}", "generation",
+		(json_int_t)number, "applied_at", at ? at : time_text(time(NULL), now), "cause",
+		cause, "who", json_object_get(bundle, "who"), "comment",
+		json_object_get(bundle, "comment"), "main", json_object_get(bundle, "main"),
+		"files", json_object_get(bundle, "files"), "object",
+		json_object_get(bundle, "object"), "confirm", json_object_get(bundle, "confirm"),
+		"started", json_object_get(bundle, "started"), "lost",
+		json_object_get(bundle, "lost"));
+}
+
+/* Does the generation's file have the bundle's object, and is it `lost` or not? */
+static bool is_saved_as(const char *path, const json_t *bundle, bool lost)
+{
+	_cleanup_json_ json_t *saved = json_load_file(path, JSON_ALLOW_NUL, NULL);
+
+	return json_equal(json_object_get(saved, "object"), json_object_get(bundle, "object")) &&
+	       (json_object_get(saved, "lost") != NULL) == lost;
+}
+
+int store_save(struct policy_store *store, uint32_t number, const json_t *bundle)
+{
+	_cleanup_json_ json_t *json =
+		generation_json(number, bundle, json_text_or(bundle, "cause", "cluster"));
+	const uint32_t was = (uint32_t)json_number(bundle, "lost");
+	_cleanup_free_ char *text = NULL;
+	char path[PATH_MAX];
+	size_t bytes;
+	int r;
+
+	if (is_saved_as(generation_path(store, number, path), bundle, was))
+		return 0;
+	text = json ? json_compact(json, &bytes) : NULL;
+	r = text ? file_replace(path, text, bytes) : -ENOMEM;
+	if (r < 0)
+		return fail_errno(r, "cannot write generation %u to %s", number, store->dir);
+	if (number > store->last)
+		store->last = number;
+	if (was && was != store->active &&
+	    is_saved_as(generation_path(store, was, path), bundle, false))
+		unlink(path);
+	return 0;
 }
 
 static int prepare_active(const struct policy_store *store, uint32_t number,

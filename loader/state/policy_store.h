@@ -67,6 +67,10 @@ int store_commit(struct policy_store *store, struct new_generation *new);
 /* Instead of step 4: the generation did not become active. */
 void store_abort(const struct policy_store *store, struct new_generation *new);
 
+/* Saves a generation of the cluster that is not active, unless its file has that "object" already.
+ * If a fork has lost it, "lost" is its previous number, and its file of that number goes. */
+int store_save(struct policy_store *store, uint32_t number, const json_t *bundle);
+
 /* Makes `active` name the generation that the kernel enforces. -ENOENT: it is not on disk. */
 int store_follow_kernel(struct policy_store *store, uint32_t generation);
 /* Removes the files of a generation that a crash interrupted. The active one must be known by

@@ -210,7 +210,7 @@ static bool joins(int number)
 	return ctl("cluster join %s --address %s", invitation, address(number));
 }
 
-static void collect(void)
+static inline void collect(void)
 {
 	for (int i = 0; i < HOSTS; i++) {
 		on(i);

@@ -152,11 +152,11 @@ static int restore_manifest(struct syncd *d)
 {
 	struct manifest manifest;
 	uint32_t writer;
-	int r = disk_manifest_read(&d->disk, &manifest, &writer);
 
-	if (r == -ENOENT)
+	history_start(d);
+	if (disk_manifest_read(&d->disk, &manifest, &writer) < 0)
 		return 0;
-	return r < 0 ? r : sync_policy_restore(d->cluster.sync, &manifest, writer);
+	return sync_policy_restore(d->cluster.sync, &manifest, writer);
 }
 
 static int start_core(struct syncd *d)
@@ -224,6 +224,9 @@ static void stop(struct syncd *d)
 	if (cluster->sync) {
 		queries_stop(d);
 		generations_stop(d);
+		group_changes_stop(d);
+		lineage_stop(d);
+		history_stop(d);
 		moves_stop(d);
 		datapath_stop(d);
 	}

@@ -14,50 +14,28 @@
 
 /* ---- status ---------------------------------------------------------------------------------- */
 
+/* Returns why this host does not follow the cluster, or NULL. */
+static const char *decisions_error(const struct syncd *d)
+{
+	const char *error = d->group_changes.error[0] ? d->group_changes.error : d->history.error;
+
+	return generations_error(d) ?: error[0] ? error : NULL;
+}
+
 static int syncd_host(struct syncd *d, struct control_call *call, const json_t *arguments)
 {
 	(void)arguments;
-	control_done(call, json_pack("{s:s, s:I, s:I, s:b, s:I, s:s?, s:I}", "version", DFW_VERSION,
-				     "starts", (json_int_t)d->cluster.incarnation, "uptime_ms",
-				     (json_int_t)(d->loop.now_ms - d->started_ms), "dfwd",
-				     dfwd_connected(d), "flipped_ago_us",
-				     (json_int_t)generations_flipped_ago_us(d), "error",
-				     generations_error(d), "flipped",
-				     (json_int_t)d->generations.flipped));
+	control_done(call,
+		     json_pack("{s:s, s:I, s:I, s:b, s:I, s:s?, s:I}", "version", DFW_VERSION,
+			       "starts", (json_int_t)d->cluster.incarnation, "uptime_ms",
+			       (json_int_t)(d->loop.now_ms - d->started_ms), "dfwd",
+			       dfwd_connected(d), "flipped_ago_us",
+			       (json_int_t)generations_flipped_ago_us(d), "error",
+			       decisions_error(d), "flipped", (json_int_t)d->generations.flipped));
 	return 0;
 }
 
 /* ---- cluster-* ------------------------------------------------------------------------------- */
-
-static int syncd_cluster_takeover(struct syncd *d, struct control_call *call,
-				  const json_t *arguments)
-{
-	struct manifest manifest;
-	uint32_t writer;
-	int r = cluster_ready(d);
-
-	(void)arguments;
-	if (r < 0)
-		return r;
-	if (!(d->cluster.identity->certificate.roles & ROLE_OPERATOR)) {
-		return fail(
-			-EPERM,
-			"only a host that is an operator may write the policy: others would not "
-			"follow this one");
-	}
-	r = sync_policy_take_over(d->cluster.sync);
-	if (r == -EOPNOTSUPP) {
-		return fail(-EINVAL, "the policy store is shared: every host may write it");
-	}
-	if (r < 0)
-		return fail_errno(r, "cannot become the writer");
-	sync_policy_manifest(d->cluster.sync, &manifest, &writer);
-	log_notice("this host is the writer of the policy, term %u", manifest.term);
-	control_done(call, json_pack("{s:s, s:I, s:I}", "writer", d->cluster.config.name, "term",
-				     (json_int_t)manifest.term, "generation",
-				     (json_int_t)manifest.active.number));
-	return 0;
-}
 
 static int syncd_cluster_reload(struct syncd *d, struct control_call *call, const json_t *arguments)
 {

@@ -95,7 +95,10 @@ static void turn(void *data)
 	peers_turn(d);
 	moves_turn(d);
 	queries_turn(d);
+	history_turn(d);
+	lineage_turn(d);
 	generations_turn(d);
+	group_changes_turn(d);
 	remote_turn(d);
 	dfwd_link_turn(d);
 	log_tell_left_out();

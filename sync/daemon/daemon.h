@@ -11,6 +11,9 @@
 #include "sync/daemon/datapath.h"
 #include "sync/daemon/disk.h"
 #include "sync/daemon/generations.h"
+#include "sync/daemon/group_changes.h"
+#include "sync/daemon/history.h"
+#include "sync/daemon/lineage.h"
 #include "sync/daemon/link.h"
 #include "loop.h"
 #include "sync/daemon/peers.h"
@@ -38,6 +41,9 @@ struct syncd {
 	struct remote remote;
 	struct peers peers;
 	struct generations generations;
+	struct history history;
+	struct lineage lineage;
+	struct group_changes group_changes;
 	struct queries queries;
 	struct signatures signatures;
 	struct datapath datapath;

@@ -125,8 +125,11 @@ int disk_next_incarnation(struct disk *disk, uint32_t *incarnation)
 		previous = strtoul(text, NULL, 10);
 	if (r < 0 && r != -ENOENT)
 		return fail_errno(r, "%s", path);
+	/* The other hosts then correct this one's counters, as after a restore. */
 	if (previous >= INT32_MAX || (r == 0 && previous == 0)) {
-		return fail(-EBADMSG, "%s: does not hold the number of dfwsyncd's starts", path);
+		log_error("%s: does not hold the number of dfwsyncd's starts; it begins again",
+			  path);
+		previous = 0;
 	}
 	*incarnation = (uint32_t)previous + 1;
 	length = snprintf(next, sizeof(next), "%u\n", *incarnation);
@@ -145,13 +148,13 @@ static void collect_record(void *data, const struct ledger *record)
 
 void disk_forget(struct disk *disk)
 {
+	static const char *const files[] = {"manifest", "history", "peers"};
 	char path[PATH_MAX];
 
 	ledger_each(&disk->ledger, collect_record, disk);
-	if (unlink(disk_path(disk, "manifest", path)) < 0 && errno != ENOENT)
-		log_errno(-errno, "%s", path);
-	if (unlink(disk_path(disk, "peers", path)) < 0 && errno != ENOENT)
-		log_errno(-errno, "%s", path);
+	for (size_t i = 0; i < ARRAY_SIZE(files); i++)
+		if (unlink(disk_path(disk, files[i], path)) < 0 && errno != ENOENT)
+			log_errno(-errno, "%s", path);
 }
 
 /* ---- Manifest -------------------------------------------------------------------------------- */
@@ -173,7 +176,9 @@ int disk_manifest_read(const struct disk *disk, struct manifest *manifest, uint3
 						   .nr = (uint16_t)(nr - sizeof(*writer))},
 				    manifest);
 	}
-	return r < 0 ? fail_errno(r, "%s", path) : 0;
+	if (r < 0)
+		log_errno(r, "%s: is left out, and made again from the history", path);
+	return r;
 }
 
 int disk_manifest_write(const struct disk *disk, const struct manifest *manifest, uint32_t writer)
@@ -210,11 +215,6 @@ static const char *object_path(const struct disk *disk, const struct digest *nam
 
 	snprintf(path, PATH_MAX, "%s/objects/%s", disk->dir, digest_format(name, text));
 	return path;
-}
-
-static bool digest_equal(const struct digest *a, const struct digest *b)
-{
-	return memcmp(a, b, sizeof(*a)) == 0;
 }
 
 /* Takes ownership of the bytes. A full cache evicts the least recently used object. */

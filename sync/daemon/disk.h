@@ -12,6 +12,7 @@ struct syncd;
 /*
  * dfwsyncd's files, in STATE_DIR/sync/. Writes are atomic, and durable when a function returns.
  *
+ *	history		the cluster's decisions, see history.h; it grows by appends
  *	life		the incarnation: the number of starts
  *	ledger		this host's role for each vport, see ledger.h
  *	manifest	the last manifest that was followed, and its writer
@@ -44,10 +45,10 @@ void disk_close(struct syncd *d);
 /* Counts this start on disk and sets *incarnation. */
 int disk_next_incarnation(struct disk *disk, uint32_t *incarnation);
 
-/* Removes ledger records, manifest and peers after the host has left its cluster. */
+/* Removes ledger records, manifest, history and peers after the host has left its cluster. */
 void disk_forget(struct disk *disk);
 
-/* -ENOENT: none was followed yet. */
+/* -ENOENT: none was followed yet. Other errors are logged. */
 int disk_manifest_read(const struct disk *disk, struct manifest *manifest, uint32_t *writer);
 int disk_manifest_write(const struct disk *disk, const struct manifest *manifest, uint32_t writer);
 

@@ -49,6 +49,7 @@ static void env_member_changed(void *data, const struct member_record *member)
 	else if (member->address[0])
 		xport_peer(d->cluster.xport, member->host, member->address);
 	peers_changed(d);
+	history_on_host(d);
 	remote_changed(d);
 }
 
@@ -122,6 +123,7 @@ const struct sync_env cluster_env = {
 	.send_seed = env_send_seed,
 	.bulk = env_bulk,
 	.member_changed = env_member_changed,
+	.host_changed = history_on_host,
 	.vport_changed = env_vport_changed,
 	.entry_sign = signatures_sign,
 	.entry_verify = signatures_verify,

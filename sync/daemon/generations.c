@@ -15,6 +15,7 @@
 #define PATIENCE_MS 10000      /* an apply waits this long for the previous one, and for dfwd */
 #define FIRST_HOST  1	       /* the host of `cluster init` writes the first generation */
 #define AGAIN_MS    50
+#define LEARN_MS    3000  /* the longest wait for the history of live hosts */
 #define LONGEST_MS  20000 /* the length of one wait; a caller may ask again */
 
 /* ---- Steps of the core ----------------------------------------------------------------------- */
@@ -66,7 +67,22 @@ static void on_generation_prepared(void *data, int status, const struct link_pac
 		remember_error(d, step->generation, packet);
 	else
 		forget_error(&d->generations);
+	/* An earlier flip of this number may have had another object. */
+	if (d->generations.flip.state == STEP_DONE)
+		d->generations.flip.state = STEP_NONE;
 	step_end(d, step, status);
+}
+
+/* The manifest may have gone back to the generation that the core takes for the active one. */
+static void report_stray_flip(struct syncd *d, const struct policy_step *flip)
+{
+	struct manifest manifest;
+	uint32_t writer;
+
+	sync_policy_manifest(d->cluster.sync, &manifest, &writer);
+	if (!digest_equal(&flip->object, &manifest.active.objects[0]))
+		sync_policy_realised(d->cluster.sync, d->loop.now_ms,
+				     &(struct generation){flip->generation, 1, {flip->object}});
 }
 
 static void on_flipped(void *data, int status, const struct link_packet *packet)
@@ -79,41 +95,38 @@ static void on_flipped(void *data, int status, const struct link_packet *packet)
 	} else {
 		generations->flipped = generations->dfwd_generation = generations->flip.generation;
 		generations->flipped_us = now_us() - json_number(packet->json, "ago_us");
+		digest_format(&generations->flip.object, generations->dfwd_object);
 		log_info("policy generation %u is active", generations->flipped);
+		d->group_changes.survey = true;
+	}
+	if (status == 0 && d->cluster.sync) {
+		lineage_saved(d, generations->flipped, &generations->flip.object);
+		report_stray_flip(d, &generations->flip);
 	}
 	step_end(d, &generations->flip, status);
 }
 
 /* Returns a step's result, or -EBADR if dfwd must be asked. A failure is returned once; then the
  * step is retried. */
-static int step_result(struct policy_step *step, uint32_t generation)
+static int step_result(struct policy_step *step, uint32_t generation, const struct digest *object)
 {
-	if (step->generation != generation || step->state == STEP_NONE)
-		return -EBADR;
 	if (step->state == STEP_ASKED)
 		return -EINPROGRESS;
+	if (step->generation != generation || !digest_equal(&step->object, object) ||
+	    step->state == STEP_NONE)
+		return -EBADR;
 	if (step->result < 0)
 		step->state = STEP_NONE;
 	return step->result;
 }
 
-static int step_begin(struct policy_step *step, uint32_t generation, int r)
+static int step_begin(struct policy_step *step, uint32_t generation, struct digest object, int r)
 {
 	if (r < 0)
 		return r;
-	*step = (struct policy_step){.generation = generation, .state = STEP_ASKED};
+	*step = (struct policy_step){
+		.generation = generation, .object = object, .state = STEP_ASKED};
 	return -EINPROGRESS;
-}
-
-/* Returns the generation's bundle, or NULL if it is not on disk. */
-static json_t *load_stored_object(struct syncd *d, const struct generation *generation)
-{
-	uint32_t nr;
-	const uint8_t *bytes = generation->nr_objects
-				       ? disk_object_get(&d->disk, &generation->objects[0], &nr)
-				       : NULL;
-
-	return bytes ? json_loadb((const char *)bytes, nr, JSON_ALLOW_NUL, NULL) : NULL;
 }
 
 int generations_prepare(struct syncd *d, const struct generation *generation)
@@ -121,11 +134,11 @@ int generations_prepare(struct syncd *d, const struct generation *generation)
 	struct policy_step *step = &d->generations.prepare;
 	_cleanup_json_ json_t *bundle = NULL;
 	char object[DIGEST_TEXT_LEN];
-	int r = step_result(step, generation->number);
+	int r = step_result(step, generation->number, &generation->objects[0]);
 
 	if (r != -EBADR)
 		return r;
-	bundle = load_stored_object(d, generation);
+	bundle = stored_bundle(d, generation);
 	if (!json_is_object(bundle))
 		return -EBADMSG;
 	digest_format(&generation->objects[0], object);
@@ -134,13 +147,14 @@ int generations_prepare(struct syncd *d, const struct generation *generation)
 			      json_pack("{s:s, s:I}", "request", "policy-stage", "generation",
 					(json_int_t)generation->number),
 			      bundle, on_generation_prepared, d);
-	return step_begin(step, generation->number, r);
+	return step_begin(step, generation->number, generation->objects[0], r);
 }
 
 int generations_flip(struct syncd *d, uint32_t generation)
 {
 	struct policy_step *step = &d->generations.flip;
-	int r = step_result(step, generation);
+	const struct digest object = d->generations.prepare.object;
+	int r = step_result(step, generation, &object);
 
 	if (r != -EBADR)
 		return r;
@@ -150,7 +164,7 @@ int generations_flip(struct syncd *d, uint32_t generation)
 			 NULL, 0, on_flipped, d);
 	/* A flip that failed begins again with preparing. */
 	d->generations.prepare.state = STEP_NONE;
-	return step_begin(step, generation, r);
+	return step_begin(step, generation, object, r);
 }
 
 /* ---- dfwd's generation ----------------------------------------------------------------------- */
@@ -176,8 +190,9 @@ void generations_start(struct syncd *d)
 	d->generations.prepare.state = d->generations.flip.state = STEP_NONE;
 	sync_policy_manifest(d->cluster.sync, &manifest, &writer);
 	sync_policy_realised(d->cluster.sync, d->loop.now_ms,
-			     generation_activated(d, &manifest.active) ? manifest.active.number
-								       : 0);
+			     generation_activated(d, &manifest.active) ? &manifest.active
+								       : &(struct generation){});
+	d->group_changes.repeat = true;
 }
 
 void generations_on_hello(struct syncd *d, const struct link_packet *packet)
@@ -202,9 +217,26 @@ const char *generations_error(const struct syncd *d)
 						  : "dfwd gave no reason";
 }
 
+static bool names_object(const struct host_info *info)
+{
+	return !digest_equal(&info->object, &(struct digest){});
+}
+
 int64_t generations_flipped_ago_us(const struct syncd *d)
 {
 	return d->generations.flipped ? now_us() - d->generations.flipped_us : -1;
+}
+
+uint32_t generations_behind(const struct syncd *d, const struct host_info *info)
+{
+	struct manifest manifest;
+	uint32_t writer;
+
+	sync_policy_manifest(d->cluster.sync, &manifest, &writer);
+	if (info->active < manifest.active.number)
+		return manifest.active.number - info->active;
+	return info->active > manifest.active.number ||
+	       (names_object(info) && !digest_equal(&info->object, &manifest.active.objects[0]));
 }
 
 /* ---- Waiting for hosts ----------------------------------------------------------------------- */
@@ -213,7 +245,8 @@ int64_t generations_flipped_ago_us(const struct syncd *d)
 struct wait {
 	struct control_call *call;
 	uint32_t generation;
-	bool all; /* on all live hosts; else on this one */
+	bool all;      /* on all live hosts; else on this one */
+	bool takeover; /* it waits for the history instead, and then takes over */
 	int64_t deadline_ms;
 	json_t *result; /* members of the answer */
 	struct wait *next;
@@ -226,17 +259,33 @@ struct hosts {
 	bool complete;
 };
 
-static void add_host_generation(struct hosts *hosts, uint32_t host, uint32_t active,
+/* Does the host have this generation, or one that descends from it? */
+static bool has_realised(const struct syncd *d, const struct host_info *info, uint32_t generation)
+{
+	const struct generation *written = &d->generations.written;
+	struct manifest manifest;
+	uint32_t writer;
+
+	sync_policy_manifest(d->cluster.sync, &manifest, &writer);
+	if (info->active < generation || info->active > manifest.active.number ||
+	    (written->number == generation && !lineage_has(d, &written->objects[0])))
+		return false;
+	return !names_object(info) || lineage_has(d, &info->object);
+}
+
+static void add_host_generation(struct hosts *hosts, uint32_t host, const struct host_info *info,
 				const char *error)
 {
 	char name[WIRE_TEXT_LEN];
-	bool realised = active >= hosts->wait->generation;
+	bool realised = has_realised(hosts->d, info, hosts->wait->generation);
 
+	if (!error && info->active >= hosts->wait->generation)
+		error = "has another policy: see `dfwctl cluster status`";
 	hosts->complete &= realised;
-	json_array_append_new(hosts->list,
-			      json_pack("{s:s, s:I, s:b, s:s?}", "host",
-					cluster_host_name(hosts->d, host, name), "active",
-					(json_int_t)active, "realised", realised, "error", error));
+	json_array_append_new(hosts->list, json_pack("{s:s, s:I, s:b, s:s?}", "host",
+						     cluster_host_name(hosts->d, host, name),
+						     "active", (json_int_t)info->active, "realised",
+						     realised, "error", realised ? NULL : error));
 }
 
 static void add_member_generation(void *data, const struct member_record *member)
@@ -248,16 +297,15 @@ static void add_member_generation(void *data, const struct member_record *member
 	    !signatures_certificate(hosts->d, member->host))
 		return;
 	sync_host_info(hosts->d->cluster.sync, member->host, &info);
-	add_host_generation(hosts, member->host, info.active, NULL);
+	add_host_generation(hosts, member->host, &info, NULL);
 }
 
 static json_t *list_hosts(const struct syncd *d, const struct wait *wait, bool *complete)
 {
 	struct hosts hosts = {.d = d, .wait = wait, .list = json_array(), .complete = true};
-	uint32_t active = sync_policy_active(d->cluster.sync);
 
-	add_host_generation(&hosts, d->cluster.host, active,
-			    active < wait->generation ? generations_error(d) : NULL);
+	add_host_generation(&hosts, d->cluster.host, sync_own_info(d->cluster.sync),
+			    generations_error(d));
 	if (wait->all)
 		sync_each_member(d->cluster.sync, add_member_generation, &hosts);
 	*complete = hosts.complete;
@@ -271,6 +319,75 @@ static void wait_end(struct wait *wait, json_t *hosts, bool complete)
 	control_done(wait->call, TAKE_PTR(wait->result));
 }
 
+/* Law P6: a writer first learns the live hosts' entries. A stolen host can always claim more, so
+ * the wait ends at `until_ms`, unless this host has not met any other yet. */
+static bool still_learns(const struct syncd *d, int64_t until_ms)
+{
+	return !history_caught_up(d) &&
+	       (d->loop.now_ms < until_ms || d->loop.now_ms < d->history.alone_ms + LEARN_MS);
+}
+
+struct newest_host {
+	const struct syncd *d;
+	uint32_t host, generation;
+};
+
+static void find_newest_host(void *data, const struct member_record *member)
+{
+	struct newest_host *newest = data;
+	struct host_info info;
+
+	if (member->state != MEMBER_ALIVE || signatures_revoked(newest->d, member->host) ||
+	    sync_host_info(newest->d->cluster.sync, member->host, &info) < 0 ||
+	    info.active <= newest->generation)
+		return;
+	newest->host = member->host;
+	newest->generation = info.active;
+}
+
+/* A generation of a writer of release 0.2 may be in no history. */
+static int become_writer(struct syncd *d, struct control_call *call, bool force)
+{
+	struct newest_host newest = {.d = d, .generation = next_generation_number(d) - 1};
+	char name[WIRE_TEXT_LEN];
+	struct manifest manifest;
+	uint32_t writer;
+	int r;
+
+	sync_each_member(d->cluster.sync, find_newest_host, &newest);
+	if (newest.host && !force)
+		return fail(-EINVAL,
+			    "host %s has generation %u, which this host cannot fetch: take over "
+			    "there, or add --force to take that host back",
+			    cluster_host_name(d, newest.host, name), newest.generation);
+	r = sync_policy_take_over(d->cluster.sync);
+	if (r < 0)
+		return fail_errno(r, "cannot become the writer");
+	loop_wake(&d->loop, d->loop.now_ms);
+	sync_policy_manifest(d->cluster.sync, &manifest, &writer);
+	log_notice("this host is the writer of the policy, term %u", manifest.term);
+	control_done(call, json_pack("{s:s, s:I, s:I}", "writer", d->cluster.config.name, "term",
+				     (json_int_t)manifest.term, "generation",
+				     (json_int_t)manifest.active.number));
+	return 0;
+}
+
+/* True when the command was answered. */
+static bool takeover_look(struct syncd *d, struct wait *wait)
+{
+	int r;
+
+	if (still_learns(d, wait->deadline_ms)) {
+		loop_wake(&d->loop, d->loop.now_ms + AGAIN_MS);
+		return false;
+	}
+	r = become_writer(d, wait->call, json_is_true(json_object_get(wait->result, "force")));
+	if (r < 0)
+		control_failed_errno(wait->call, r);
+	json_decref(wait->result);
+	return true;
+}
+
 /* True when the command was answered. */
 static bool wait_look(struct syncd *d, struct wait *wait)
 {
@@ -282,6 +399,8 @@ static bool wait_look(struct syncd *d, struct wait *wait)
 		json_decref(wait->result);
 		return true;
 	}
+	if (wait->takeover)
+		return takeover_look(d, wait);
 	hosts = list_hosts(d, wait, &complete);
 	if (!complete && d->loop.now_ms < wait->deadline_ms) {
 		loop_wake(&d->loop, wait->deadline_ms);
@@ -313,6 +432,24 @@ static int wait_begin(struct syncd *d, struct control_call *call, uint32_t gener
 int generations_await(struct syncd *d, struct control_call *call, int64_t ms, json_t *result)
 {
 	return wait_begin(d, call, (uint32_t)json_number(result, "generation"), false, ms, result);
+}
+
+int syncd_cluster_takeover(struct syncd *d, struct control_call *call, const json_t *arguments)
+{
+	int r = cluster_ready(d);
+
+	if (r < 0)
+		return r;
+	if (!shared_store_writable(d)) {
+		shared_store_explain(d, -EPERM);
+		return -EPERM;
+	}
+	if (d->cluster.config.etcd)
+		return fail(-EINVAL, "the policy store is shared: every host may write it");
+	r = wait_begin(d, call, 0, false, LEARN_MS, json_deep_copy(arguments));
+	if (r == 0)
+		d->generations.waits->takeover = true;
+	return r;
 }
 
 int syncd_policy_wait(struct syncd *d, struct control_call *call, const json_t *arguments)
@@ -347,6 +484,7 @@ struct apply {
 		APPLY_ENDED,
 	} state;
 	int64_t again_ms;
+	int64_t learn_ms; /* until then it waits for the history of other hosts */
 	int64_t deadline_ms;
 	struct generation next;
 	struct apply *next_apply;
@@ -387,19 +525,6 @@ static int refuse_writing(const struct syncd *d)
 		d->cluster.config.name);
 }
 
-static uint32_t next_generation_number(struct syncd *d)
-{
-	struct manifest manifest;
-	uint32_t writer, number;
-
-	sync_policy_manifest(d->cluster.sync, &manifest, &writer);
-	number = manifest.active.number > manifest.prepared.number ? manifest.active.number
-								   : manifest.prepared.number;
-	/* A cluster's first generation is above those that the host had on its own. */
-	return (number > d->generations.dfwd_last || number ? number : d->generations.dfwd_last) +
-	       1;
-}
-
 static struct apply *committing(const struct syncd *d)
 {
 	struct apply *apply = d->generations.applies;
@@ -427,6 +552,7 @@ static void on_committed(void *data, int result)
 		apply_fail(apply, result);
 		return;
 	}
+	d->generations.written = apply->next;
 	log_notice("policy generation %u is in the store", apply->next.number);
 	apply_end(apply, json_pack("{s:I, s:b}", "generation", (json_int_t)apply->next.number,
 				   "changed", true));
@@ -456,7 +582,7 @@ static int keep_starts(const struct apply *apply, const struct generation *activ
 
 	if (!json_object_size(starts) || !active->number || active->number == apply->checked)
 		return 0;
-	bundle = load_stored_object(apply->d, active);
+	bundle = stored_bundle(apply->d, active);
 	json_object_update_existing(starts, json_object_get(bundle, "started"));
 	return bundle ? 0 : -EAGAIN;
 }
@@ -476,18 +602,37 @@ static bool is_stale(const struct apply *apply, const struct generation *active)
 }
 
 /* Whether the store has these texts as its last word. Texts with a commit-confirm do not count:
- * they may have gone back, and applying them again confirms them. */
+ * they may have gone back, and applying them again confirms them. After a fork, applying the active
+ * texts again answers it. */
 static bool is_unchanged(const struct apply *apply)
 {
 	_cleanup_json_ json_t *active = NULL, *etcd = shared_store_json(apply->d);
+	_cleanup_json_ json_t *forks = forks_json(apply->d);
 	struct manifest manifest;
 	uint32_t writer;
 
 	sync_policy_manifest(apply->d->cluster.sync, &manifest, &writer);
-	if (manifest.prepared.number || json_is_false(json_object_get(etcd, "reachable")))
+	if (manifest.prepared.number || json_array_size(forks) ||
+	    json_is_false(json_object_get(etcd, "reachable")))
 		return false;
-	active = load_stored_object(apply->d, &manifest.active);
+	active = stored_bundle(apply->d, &manifest.active);
 	return active && !json_object_get(active, "confirm") && bundle_equal(active, apply->object);
+}
+
+/* Law P7: the object names its term and its parent. */
+static void place_in_lineage(const struct apply *apply)
+{
+	const struct syncd *d = apply->d;
+	char parent[DIGEST_TEXT_LEN];
+	struct manifest manifest;
+	uint32_t writer;
+
+	sync_policy_manifest(d->cluster.sync, &manifest, &writer);
+	json_object_set_new(apply->object, "term", json_integer(manifest.term ?: 1));
+	json_object_set_new(apply->object, "previous",
+			    json_string(manifest.active.number
+						? digest_format(&manifest.active.objects[0], parent)
+						: d->generations.dfwd_object));
 }
 
 /* One after the other: while a generation is on its way the next one waits. */
@@ -498,6 +643,10 @@ static void commit(struct apply *apply)
 	struct generation active;
 	int r = store.get(store.data, &active);
 
+	if (still_learns(d, apply->learn_ms)) {
+		apply->again_ms = d->loop.now_ms + AGAIN_MS;
+		return;
+	}
 	if (r == 0 && (is_stale(apply, &active) || is_unchanged(apply))) {
 		apply_end(apply, json_pack("{s:I, s:b, s:o*}", "generation",
 					   (json_int_t)active.number, "changed", false, "stale",
@@ -506,6 +655,7 @@ static void commit(struct apply *apply)
 	}
 	apply->next = (struct generation){.number = next_generation_number(d), .nr_objects = 1};
 	apply->state = APPLY_COMMITTING;
+	place_in_lineage(apply);
 	if (r == 0)
 		r = keep_starts(apply, &active);
 	if (r == 0 && (r = keep_object(d, apply->object, &apply->next.objects[0])) < 0) {
@@ -596,7 +746,10 @@ int generations_apply(struct syncd *d, struct control_call *call, const json_t *
 	}
 	if (!apply)
 		return fail_errno(-ENOMEM, "the policy");
-	*apply = (struct apply){.d = d, .call = call, .deadline_ms = d->loop.now_ms + PATIENCE_MS};
+	*apply = (struct apply){.d = d,
+				.call = call,
+				.learn_ms = d->loop.now_ms + LEARN_MS,
+				.deadline_ms = d->loop.now_ms + PATIENCE_MS};
 	json_object_set(object, "force", json_object_get(arguments, "force"));
 	r = dfwd_request_text(d, json_pack("{s:s}", "request", "policy-check"), object,
 			      on_policy_checked, apply);

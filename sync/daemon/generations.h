@@ -22,6 +22,7 @@ enum step_state {
 
 struct policy_step {
 	uint32_t generation;
+	struct digest object;
 	enum step_state state;
 	int result;
 };
@@ -35,6 +36,7 @@ struct generations {
 	/* From dfwd's hello: its active generation, and the highest that it has seen. */
 	uint32_t dfwd_generation, dfwd_last;
 	char dfwd_object[DIGEST_TEXT_LEN];
+	struct generation written; /* the last one that this host has put into the store */
 	struct apply *applies;
 	struct wait *waits;
 	struct offer *relays; /* see policy_relay.h */
@@ -53,6 +55,11 @@ void generations_free(struct syncd *d);
 int generations_prepare(struct syncd *d, const struct generation *generation);
 int generations_flip(struct syncd *d, uint32_t generation);
 
+/* Returns by how many generations a host lags: at least 1 if its policy is not the cluster's. */
+uint32_t generations_behind(const struct syncd *d, const struct host_info *info);
+
+/* The operation cluster-takeover. It first waits for the history of all live hosts. */
+int syncd_cluster_takeover(struct syncd *d, struct control_call *call, const json_t *arguments);
 /* Returns the host that writes the next generation. With etcd each host writes for itself. */
 uint32_t generations_writer(const struct syncd *d);
 /* The operation policy-write: its texts become a generation of all hosts. The call is answered when

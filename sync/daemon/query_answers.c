@@ -78,6 +78,8 @@ static void answer_operation(struct syncd *d, struct peer_request *peer,
 	}
 	if (operation->writes && asker != d->cluster.host)
 		log_info("host %s asks for %s", cluster_host_name(d, asker, name), operation->name);
+	if (operation == OPERATION(members_add) || operation == OPERATION(members_del))
+		history_expect(d, asker);
 	if (operation->runner == IN_CALLER || operation->runner == IN_DFWD) {
 		r = dfwd_request_text(d, json_pack("{s:s}", "request", "operation"), request,
 				      on_dfwd_operation, peer);

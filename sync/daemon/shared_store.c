@@ -8,53 +8,23 @@
 #include "sync/daemon/shared_store.h"
 #include "sync/daemon/vport_text.h"
 #include "sync/etcd/record.h"
-#include "sync/secure/signature.h"
 #include "uuid.h"
 
 /* ---- Signatures ------------------------------------------------------------------------------ */
 
-/* The signature includes the writer's certificate, since a reader may never have met the writer. It
- * must be an operator's, so that no other stolen host can set the policy. */
+_Static_assert(OPERATOR_SIGNATURE_MAX <= RECORD_SIGNATURE_MAX, "a record holds the signature");
+
 static int sign_for_store(void *data, const void *bytes, size_t nr, uint8_t *signature,
 			  uint16_t *signature_nr)
 {
-	const struct syncd *d = data;
-	const struct identity *identity = d->cluster.identity;
-	uint8_t made[SIGNATURE_BYTES];
-	struct writer writer;
-
-	signature_make(SIGNED_MANIFEST, bytes, nr, &identity->secret, made);
-	writer_init(&writer, signature, RECORD_SIGNATURE_MAX);
-	put_slice(&writer, (struct slice){identity->certificate.bytes, identity->certificate.nr});
-	put_bytes(&writer, made, sizeof(made));
-	*signature_nr = (uint16_t)writer_used(&writer);
-	return writer.full ? -EMSGSIZE : 0;
+	*signature_nr = operator_sign(data, SIGNED_MANIFEST, bytes, nr, signature);
+	return 0;
 }
 
 static int verify_for_store(void *data, uint32_t author, const void *bytes, size_t nr,
 			    struct slice signature)
 {
-	const struct syncd *d = data;
-	uint8_t made[SIGNATURE_BYTES];
-	struct certificate certificate;
-	struct reader reader;
-	struct slice text;
-	int r;
-
-	reader_init(&reader, signature.bytes, signature.nr);
-	get_slice(&reader, &text);
-	get_bytes(&reader, made, sizeof(made));
-	if (reader.bad || certificate_open(&certificate, text.bytes, text.nr) < 0 ||
-	    certificate.host != author)
-		return -EKEYREJECTED;
-	r = trust_bundle_admits(&d->cluster.identity->trust_bundle, &certificate);
-	/* A CA key that is not trusted may be one that the next trust bundle brings. */
-	if (r == -EKEYREJECTED)
-		return -ENOKEY;
-	if (r < 0 || !(certificate.roles & ROLE_OPERATOR))
-		return -EKEYREJECTED;
-	return signature_right(SIGNED_MANIFEST, bytes, nr, &certificate.key, made) ? 0
-										   : -EKEYREJECTED;
+	return operator_verify(data, SIGNED_MANIFEST, author, bytes, nr, signature);
 }
 
 /* ---- Callbacks of the etcd client ------------------------------------------------------------ */

@@ -3,7 +3,6 @@
 #include <stdlib.h>
 
 #include "sync/daemon/daemon.h"
-#include "sync/secure/signature.h"
 
 static const struct identity *identity_of(const struct syncd *d)
 {
@@ -121,6 +120,46 @@ int signatures_verify(void *data, uint32_t origin, const struct entry_record *re
 	return record->kind == ENTRY_CERTIFICATE
 		       ? verify_certificate_record(data, origin, record, bytes, nr)
 		       : verify_entry(data, origin, record, bytes, nr);
+}
+
+/* ---- Decisions ------------------------------------------------------------------------------- */
+
+uint16_t operator_sign(const struct syncd *d, enum signed_thing thing, const void *bytes, size_t nr,
+		       uint8_t signature[OPERATOR_SIGNATURE_MAX])
+{
+	const struct identity *identity = identity_of(d);
+	uint8_t made[SIGNATURE_BYTES];
+	struct writer writer;
+
+	signature_make(thing, bytes, nr, &identity->secret, made);
+	writer_init(&writer, signature, OPERATOR_SIGNATURE_MAX);
+	put_slice(&writer, (struct slice){identity->certificate.bytes, identity->certificate.nr});
+	put_bytes(&writer, made, sizeof(made));
+	return (uint16_t)writer_used(&writer);
+}
+
+int operator_verify(const struct syncd *d, enum signed_thing thing, uint32_t author,
+		    const void *bytes, size_t nr, struct slice signature)
+{
+	uint8_t made[SIGNATURE_BYTES];
+	struct certificate certificate;
+	struct reader reader;
+	struct slice text;
+	int r;
+
+	reader_init(&reader, signature.bytes, signature.nr);
+	get_slice(&reader, &text);
+	get_bytes(&reader, made, sizeof(made));
+	if (reader.bad || certificate_open(&certificate, text.bytes, text.nr) < 0 ||
+	    certificate.host != author)
+		return -EKEYREJECTED;
+	r = trust_bundle_admits(&identity_of(d)->trust_bundle, &certificate);
+	/* A CA key that is not trusted may be one that the next trust bundle brings. */
+	if (r == -EKEYREJECTED)
+		return -ENOKEY;
+	if (r < 0 || !(certificate.roles & ROLE_OPERATOR))
+		return -EKEYREJECTED;
+	return signature_right(thing, bytes, nr, &certificate.key, made) ? 0 : -EKEYREJECTED;
 }
 
 /* ---- This host's own ------------------------------------------------------------------------- */

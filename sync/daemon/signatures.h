@@ -4,7 +4,7 @@
 
 #include "sync/env.h"
 #include "sync/hostmap.h"
-#include "sync/secure/certificate.h"
+#include "sync/secure/signature.h"
 
 struct syncd;
 
@@ -25,6 +25,16 @@ int signatures_verify(void *data, uint32_t origin, const struct entry_record *re
 /* Is the host certified as an operator, and not revoked? Then it may write the policy and ask other
  * hosts for changes. */
 bool signatures_operator(void *data, uint32_t host);
+
+/* Signs a decision, and returns the signature's length. The signature includes this host's
+ * certificate, since a reader may never have met this host. */
+#define OPERATOR_SIGNATURE_MAX (2 + CERTIFICATE_MAX + SIGNATURE_BYTES)
+uint16_t operator_sign(const struct syncd *d, enum signed_thing thing, const void *bytes, size_t nr,
+		       uint8_t signature[OPERATOR_SIGNATURE_MAX]);
+/* Returns 0 if `author` has signed the bytes and is an operator; -ENOKEY if its CA's key is not
+ * known yet; else -EKEYREJECTED. */
+int operator_verify(const struct syncd *d, enum signed_thing thing, uint32_t author,
+		    const void *bytes, size_t nr, struct slice signature);
 
 /* Publishes this host's new certificate, and signs all its entries again. */
 int signatures_publish(struct syncd *d);

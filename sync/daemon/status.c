@@ -38,6 +38,15 @@ static json_t *certificate_json(const struct certificate *certificate)
 			 certificate->roles & ROLE_OPERATOR, "issuer", issuer);
 }
 
+/* A digest of zeros is null. */
+static json_t *digest_json(const struct digest *digest)
+{
+	char text[DIGEST_TEXT_LEN];
+
+	return digest_equal(digest, &(struct digest){}) ? json_null()
+							: json_string(digest_format(digest, text));
+}
+
 struct status {
 	struct syncd *d;
 	struct control_call *call;
@@ -51,17 +60,18 @@ static void add_host_status(struct status *status, uint32_t host, const char *ad
 			    const struct certificate *certificate)
 {
 	struct syncd *d = status->d;
-	uint32_t active = status->manifest.active.number;
 	char name[WIRE_TEXT_LEN];
 
 	json_array_append_new(
 		status->hosts,
-		json_pack("{s:s, s:I, s:s, s:s, s:b, s:b, s:I, s:I, s:I, s:o}", "host",
-			  cluster_host_name(d, host, name), "id", (json_int_t)host, "address",
-			  address, "state", state, "self", host == d->cluster.host, "writer",
-			  host == status->writer, "staged", (json_int_t)info->prepared, "active",
-			  (json_int_t)info->active, "behind",
-			  (json_int_t)(active > info->active ? active - info->active : 0),
+		json_pack("{s:s, s:I, s:s, s:s, s:b, s:b, s:I, s:I, s:I, s:o, s:o, s:b, s:o}",
+			  "host", cluster_host_name(d, host, name), "id", (json_int_t)host,
+			  "address", address, "state", state, "self", host == d->cluster.host,
+			  "writer", host == status->writer, "staged", (json_int_t)info->prepared,
+			  "active", (json_int_t)info->active, "behind",
+			  (json_int_t)generations_behind(d, info), "object",
+			  digest_json(&info->object), "head", digest_json(&info->head),
+			  "history_lags", host != d->cluster.host && history_lags(d, info),
 			  "certificate", certificate_json(certificate)));
 }
 
@@ -87,13 +97,9 @@ static void add_member_status(void *data, const struct member_record *member)
 static void add_self(struct status *status)
 {
 	struct syncd *d = status->d;
-	const struct host_info info = {
-		.prepared = sync_policy_prepared(d->cluster.sync),
-		.active = sync_policy_active(d->cluster.sync),
-	};
 
 	add_host_status(status, d->cluster.host, d->cluster.config.address,
-			d->cluster.leave_ms ? "leaving" : "alive", &info,
+			d->cluster.leave_ms ? "leaving" : "alive", sync_own_info(d->cluster.sync),
 			&d->cluster.identity->certificate);
 	json_object_set_new(json_array_get(status->hosts, 0), "heard_ms", json_integer(0));
 }
@@ -176,7 +182,8 @@ static void on_status_answers(void *data, json_t *answers)
 	}
 	merge_answers(status, owned, &flips);
 	control_done(status->call,
-		     json_pack("{s:s, s:s, s:s?, s:s, s:o, s:I, s:I, s:I, s:o, s:o, s:I, s:o, s:o}",
+		     json_pack("{s:s, s:s, s:s?, s:s, s:o, s:I, s:I, s:I, s:o, s:o, s:I, s:o, "
+			       "s:o, s:I, s:I, s:o, s:o, s:o}",
 			       "instance", d->instance, "host", d->cluster.config.name, "writer",
 			       status->writer ? cluster_host_name(d, status->writer, writer) : NULL,
 			       "store", d->cluster.config.etcd ? "etcd" : "local", "etcd",
@@ -186,7 +193,11 @@ static void on_status_answers(void *data, json_t *answers)
 			       flip_ms(&flips, flips.last - flips.first), "skew_error_ms",
 			       flip_ms(&flips, flips.error), "conflicts",
 			       (json_int_t)d->remote.conflicts, "duplicates", moves_duplicates(d),
-			       "hosts", status->hosts));
+			       "object", digest_json(&status->manifest.active.objects[0]), "head",
+			       digest_json(&d->history.heads[0]), "entries",
+			       (json_int_t)d->history.set.nr, "entries_refused",
+			       (json_int_t)d->history.refused, "forks", forks_json(d), "hosts",
+			       status->hosts));
 }
 
 int syncd_cluster_status(struct syncd *d, struct control_call *call, const json_t *arguments)

@@ -14,6 +14,7 @@ enum signed_thing {
 	SIGNED_ANSWER = 5,
 	SIGNED_ENTRY = 6,
 	SIGNED_MANIFEST = 7,
+	SIGNED_HISTORY = 8,
 };
 
 void signature_make(enum signed_thing thing, const void *bytes, size_t nr,

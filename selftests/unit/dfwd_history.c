@@ -1,0 +1,276 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Checks that hosts catch up on the cluster's decisions after an absence, a restore, a fork or a
+ * damaged file. h0 and h1 are operators. This test is built only as world_history. */
+#include "dfwd_cluster.h"
+#include "dfwd_ctl.h"
+
+#define GUESTS "group guests { }\nguest: allow in from guests service tcp 80\n"
+
+static const char *const sync_files[] = {"history", "manifest", "life"};
+
+static char *state_file(const char *name)
+{
+	return host_text("/var/lib/dfw/t/%s", name);
+}
+
+static void stop_on(int number)
+{
+	on(number);
+	syncd_end(number, SIGKILL);
+}
+
+static void start_on(int number)
+{
+	on(number);
+	syncd_start(number);
+}
+
+/* Applies a policy that opens this port. */
+static bool opens_port(int number, int port, const char *more)
+{
+	_cleanup_free_ char *text = host_text(POLICY("%d") "%s", port, more);
+
+	on(number);
+	return writes(POLICY_FILE, text) && does("policy apply --wait 30 " POLICY_FILE);
+}
+
+/* Host N has the VM N + 1. */
+static bool passes_on(int number, int peer, uint16_t port, bool wanted)
+{
+	on(number);
+	return soon_reaches(peer, number + 1, port, wanted);
+}
+
+static bool all_decide(int peer, uint16_t port, bool wanted)
+{
+	return passes_on(0, peer, port, wanted) && passes_on(1, peer, port, wanted) &&
+	       passes_on(2, peer, port, wanted);
+}
+
+static bool soon_shows_on(int number, const char *status)
+{
+	on(number);
+	return soon_shows("-j cluster status", status);
+}
+
+#define IN_STEP "{'state':'alive','behind':0,'history_lags':false,'error':null}"
+
+static bool in_step(void)
+{
+	return soon_shows("-j cluster status", "{'hosts':[" IN_STEP "," IN_STEP "," IN_STEP "]}");
+}
+
+/* Copies the files of dfwsyncd, which must be stopped, to a backup or from it. */
+static bool copies_sync_files(const char *from, const char *to)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(sync_files); i++) {
+		_cleanup_free_ char *source = host_text("%s/%s", from, sync_files[i]);
+		_cleanup_free_ char *target = host_text("%s/%s", to, sync_files[i]), *text = NULL;
+		size_t bytes;
+
+		if (file_read(source, 1 << 24, &text, &bytes) < 0 ||
+		    file_replace(target, text, bytes) < 0)
+			return false;
+	}
+	return true;
+}
+
+static bool halves(const char *name)
+{
+	_cleanup_free_ char *path = state_file(name), *text = NULL;
+	size_t bytes;
+
+	return file_read(path, 1 << 24, &text, &bytes) == 0 &&
+	       file_replace(path, text, bytes / 2) == 0;
+}
+
+static void test_setup(void)
+{
+	TEST("each host has a VM, and h1 becomes an operator")
+	{
+		_cleanup_free_ char *invitation = host_text("%s/invitation", hosts[1].folder);
+
+		on(0);
+		CHECK(say(ctl_to(invitation, host_text("cluster invite h1 --operator"))));
+		on(1);
+		CHECK(say(ctl("cluster join %s --address %s", invitation, address(1))));
+		CHECK(adds_vport(2, ""));
+		on(2);
+		CHECK(adds_vport(3, "") && in_step() && all_decide(20, 7001, true));
+	}
+}
+
+static void test_policies(void)
+{
+	TEST("a restored writer first learns the newest policy, and its next one holds")
+	{
+		stop_on(0);
+		CHECK(copies_sync_files("/var/lib/dfw/t/sync", "/etc/dfw"));
+		start_on(0);
+		CHECK(in_step() && opens_port(0, 7002, "") && opens_port(0, 7003, ""));
+		stop_on(0);
+		CHECK(copies_sync_files("/etc/dfw", "/var/lib/dfw/t/sync"));
+		start_on(0);
+		CHECK(soon_shows("-j cluster status", "{'host':'h0'}") && opens_port(0, 7004, ""));
+		CHECK(all_decide(20, 7004, true) && all_decide(20, 7003, false));
+		CHECK(in_step() && shows("-j cluster status", "{'generation':4,'forks':[]}"));
+	}
+	TEST("a host that was away gets the policies from a host that is no operator")
+	{
+		stop_on(1);
+		CHECK(soon_shows_on(0, "{'hosts':[{},{'state':'dead'},{}]}"));
+		CHECK(opens_port(0, 7005, "") && opens_port(0, 7006, ""));
+		CHECK(fails("status --drift", 4, "h1"));
+		stop_on(0);
+		stop_on(2);
+		start_on(2);
+		start_on(1);
+		CHECK(soon_shows("-j cluster status", "{'host':'h1'}"));
+		CHECK(shows("-j cluster takeover", "{'generation':6}"));
+		CHECK(passes_on(2, 20, 7006, true) && passes_on(1, 20, 7006, true));
+		CHECK(soon_shows("policy show 5", "7005"));
+		start_on(0);
+		CHECK(in_step() && soon_shows("-j cluster status", "{'writer':'h1','forks':[]}"));
+	}
+	TEST("a takeover by a host that lacks the newest policy takes no host back")
+	{
+		stop_on(0);
+		CHECK(soon_shows_on(1, "{'hosts':[{},{'state':'dead'},{}]}") &&
+		      opens_port(1, 7007, ""));
+		stop_on(1);
+		stop_on(2);
+		start_on(0);
+		CHECK(soon_shows("-j cluster status", "{'host':'h0'}"));
+		CHECK(shows("-j cluster takeover", "{'generation':6}"));
+		start_on(1);
+		start_on(2);
+		CHECK(in_step() && all_decide(20, 7007, true));
+		CHECK(shows("-j cluster status", "{'writer':'h0','generation':7,'forks':[]}"));
+	}
+}
+
+static void test_forks(void)
+{
+	TEST("two sides write a policy and a block, without hearing each other")
+	{
+		stop_on(1);
+		stop_on(2);
+		CHECK(soon_shows_on(0, "{'hosts':[{},{'state':'dead'},{'state':'dead'}]}"));
+		CHECK(opens_port(0, 7010, "") && opens_port(0, 7011, ""));
+		CHECK(fails("block 10.77.0.21", 4, "is down"));
+		stop_on(0);
+		start_on(1);
+		start_on(2);
+		CHECK(passes_on(1, 21, 7000, true) && soon_shows("cluster takeover", "h1"));
+		CHECK(opens_port(1, 7012, "") && dfwctl("block 10.77.0.22") != 1);
+		CHECK(passes_on(0, 20, 7011, true) && passes_on(0, 22, 7000, true));
+	}
+	TEST("the policy of the takeover wins on all hosts, and both blocks hold")
+	{
+		start_on(0);
+		CHECK(all_decide(20, 7012, true) && all_decide(20, 7011, false));
+		CHECK(all_decide(21, 7000, false) && all_decide(22, 7000, false));
+		CHECK(all_decide(20, 7000, true) && in_step() && does("status --drift"));
+	}
+	TEST("every host reports the lost policies and has their texts")
+	{
+		for (int i = 0; i < HOSTS; i++) {
+			CHECK(soon_shows_on(i, "{'generation':8,'forks':[{'was':9,'generation':11},"
+					       "{'was':8,'generation':10,'host':'h0'}]}"));
+			CHECK(soon_shows("policy show 10", "7010") &&
+			      soon_shows("policy show 11", "7011"));
+			CHECK(shows("policy history", "lost in a fork: was 9 on host h0"));
+			CHECK(shows("cluster status", "fork: generation 8 of host h0"));
+		}
+	}
+	TEST("applying the active policy again ends the report; a rollback skips the lost ones")
+	{
+		CHECK(opens_port(1, 7012, "") && in_step());
+		CHECK(soon_shows_on(0, "{'generation':12,'forks':[]}"));
+		CHECK(shows("-j policy rollback --wait 30", "{'from':7}") &&
+		      all_decide(20, 7007, true));
+	}
+}
+
+static void test_members(void)
+{
+	TEST("a host that was away gets blocks, their removal, and the members of a new group")
+	{
+		stop_on(2);
+		CHECK(soon_shows_on(0, "{'hosts':[{},{},{'state':'dead'}]}"));
+		CHECK(opens_port(0, 7013, GUESTS) && fails("group add guests 10.77.0.25", 4, "h2"));
+		CHECK(fails("unblock 10.77.0.21", 4, "h2") &&
+		      fails("block 10.77.0.23 --for 1h", 4, "h2"));
+		CHECK(passes_on(2, 21, 7000, false) && passes_on(2, 23, 7000, true));
+		start_on(2);
+		CHECK(all_decide(21, 7000, true) && all_decide(23, 7000, false));
+		CHECK(all_decide(25, 80, true) && all_decide(20, 80, false) && in_step());
+	}
+	TEST("a host's own block outlasts a restart, although the cluster has once unblocked it")
+	{
+		on(2);
+		CHECK(does("block --local 10.77.0.21"));
+		stop_on(2);
+		start_on(2);
+		CHECK(in_step() && dfwd_restarts() && in_step());
+		CHECK(passes_on(2, 21, 7000, false) && passes_on(0, 21, 7000, true));
+	}
+	TEST("the members of a group that a policy has removed do not come back")
+	{
+		CHECK(opens_port(0, 7013, "") && in_step() && opens_port(0, 7013, GUESTS));
+		stop_on(2);
+		start_on(2);
+		CHECK(in_step() && all_decide(25, 80, false));
+	}
+}
+
+static void test_damage(void)
+{
+	static const char *const files[] = {"sync/history", "sync/manifest", "sync/life",
+					    "groups.journal", "policy/16.json"};
+
+	for (size_t i = 0; i < ARRAY_SIZE(files); i++) {
+		printf("# %s\n", files[i]);
+		TEST("a file that is cut short is repaired from other hosts")
+		{
+			stop_on(2);
+			CHECK(halves(files[i]));
+			start_on(2);
+			CHECK(soon_shows("-j cluster status", "{'host':'h2'}") && dfwd_restarts());
+			CHECK(in_step() && passes_on(2, 20, 7013, true));
+			CHECK(passes_on(2, 22, 7000, false) && passes_on(2, 23, 7000, false));
+		}
+	}
+}
+
+static void test_revocation(void)
+{
+	TEST("the decisions of a revoked operator still reach a host that has lost its history")
+	{
+		on(1);
+		CHECK(does("block 10.77.0.26") && in_step());
+		stop_on(1);
+		on(0);
+		CHECK(does("cluster revoke h1"));
+		poll(NULL, 0, 5000);
+		on(2);
+		CHECK(does("unblock --local 10.77.0.26") && passes_on(2, 26, 7000, true));
+		stop_on(2);
+		CHECK(unlink("/var/lib/dfw/t/sync/history") == 0);
+		start_on(2);
+		CHECK(passes_on(2, 26, 7000, false));
+		start_on(1);
+	}
+}
+
+int main(void)
+{
+	cluster_begin();
+	test_setup();
+	test_policies();
+	test_forks();
+	test_members();
+	test_damage();
+	test_revocation();
+	return cluster_end();
+}

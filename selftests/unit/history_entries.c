@@ -1,0 +1,162 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Tests the set of entries against a twin that never forgets one. See L3 and L6 in
+ * docs/sync-design.md. */
+#include <errno.h>
+#include <time.h>
+
+#include "check.h"
+#include "json.h"
+#include "sync/daemon/entries.h"
+
+#define MEMBERS 3000
+
+static int64_t now_ms;
+static struct entries sets[2];
+static bool twin[MEMBERS];	  /* by the last entry of all */
+static bool enforced[2][MEMBERS]; /* by the changes that each set has reported */
+
+static int append(struct entries *set, int host, const char *kind, const char *key, json_t *content,
+		  json_t *parents)
+{
+	_cleanup_json_ json_t *json = json_pack(
+		"{s:o, s:I, s:i, s:s, s:s*, s:o*}", "parents", parents ?: entries_next_parents(set),
+		"clock", (json_int_t)entries_next_clock(set, now_ms += 10), "host", host, "kind",
+		kind, "key", key, "content", content);
+	_cleanup_free_ char *text = json_dumps(json, JSON_COMPACT);
+	struct history_entry entry;
+
+	return history_entry_make("signature", text, &entry) ?: entries_add(set, &entry);
+}
+
+static bool change(int host, int first, int second, bool in)
+{
+	twin[first] = twin[second] = in;
+	return append(&sets[host], host + 1, "members", NULL,
+		      json_pack("{s:s, s:b, s:o}", "group", "g", "in", in, "members",
+				json_sprintf("%d %d", first, second)),
+		      NULL) == 1;
+}
+
+static bool checkpoint(int host)
+{
+	json_t *parents, *content = entries_checkpoint(&sets[host], time(NULL), &parents);
+
+	return append(&sets[host], host + 1, "checkpoint", NULL, content, parents) == 1;
+}
+
+/* Returns the number of entries that were sent. */
+static size_t pull(int host)
+{
+	const struct entries *from = &sets[!host];
+	_cleanup_json_ json_t *marks = entries_marks(&sets[host]);
+	const size_t shared = entries_shared(from, marks);
+
+	for (size_t i = shared; i < from->nr; i++) {
+		struct history_entry entry;
+
+		if (history_entry_read(from->list[i].line, strlen(from->list[i].line), &entry) <
+			    0 ||
+		    entries_add(&sets[host], &entry) < 0)
+			abort();
+	}
+	return from->nr - shared;
+}
+
+static bool agrees_with_twin(int host)
+{
+	json_t *changed = json_object_get(sets[host].changed, "g"), *value;
+	const json_t *members = json_object_get(sets[host].members, "g");
+	const char *member;
+
+	json_object_foreach (changed, member, value)
+		enforced[host][strtol(member, NULL, 10)] =
+			members_entry_holds(json_object_get(members, member), 0);
+	json_object_clear(changed);
+	return memcmp(enforced[host], twin, sizeof(twin)) == 0;
+}
+
+static bool converge(void)
+{
+	struct digest heads[2];
+
+	pull(0);
+	pull(1);
+	heads[0] = entries_head(&sets[0]);
+	heads[1] = entries_head(&sets[1]);
+	return digest_equal(&heads[0], &heads[1]) && agrees_with_twin(0) && agrees_with_twin(1);
+}
+
+/* Each host has members of its own, so that the twin need not know the order of the two. */
+static bool churn(int host, int nr, int members)
+{
+	static unsigned int seed = 1;
+	bool all = true;
+
+	for (int i = 0; i < nr; i++) {
+		const int first = rand_r(&seed) % members, second = rand_r(&seed) % members;
+
+		all &= change(host, 2 * first + host, 2 * second + host, rand_r(&seed) % 2);
+	}
+	return all;
+}
+
+static const json_t *record(int host, const char *key)
+{
+	return json_object_get(json_object_get(sets[host].records, "host"), key);
+}
+
+int main(void)
+{
+	TEST("two hosts that append apart end with the same members")
+	{
+		CHECK(churn(0, 500, MEMBERS / 2) && churn(1, 500, MEMBERS / 2));
+		CHECK(!agrees_with_twin(0) && converge());
+	}
+	TEST("a new entry costs one entry")
+	{
+		CHECK(change(0, 1, 2, true) && pull(1) == 1 && pull(1) == 0 && converge());
+	}
+	TEST("an entry overrules all that its author knew, although its clock is behind")
+	{
+		now_ms = 0;
+		CHECK(change(1, 1, 2, false) && converge());
+		now_ms = 1000000;
+	}
+	TEST("a checkpoint drops entries, and a host that was away still ends with the same state")
+	{
+		CHECK(append(&sets[0], 1, "host", "kept", json_object(), NULL) == 1);
+		CHECK(append(&sets[0], 1, "host", "gone", json_object(), NULL) == 1 && converge());
+		CHECK(append(&sets[0], 1, "host", "gone", NULL, NULL) == 1);
+		CHECK(!entries_want_checkpoint(&sets[0]));
+		CHECK(churn(0, 2000, MEMBERS / 2) && churn(0, ENTRIES_RECENT, 5) &&
+		      churn(1, 50, 50));
+		CHECK(entries_want_checkpoint(&sets[0]) && checkpoint(0));
+		CHECK(sets[0].nr < 4500 && !entries_want_checkpoint(&sets[0]) && converge());
+		CHECK(record(1, "kept") && !record(1, "gone"));
+	}
+	TEST("two checkpoints at once lose nothing")
+	{
+		for (int host = 0; host < 2; host++)
+			CHECK(churn(host, 500, MEMBERS / 2) && churn(host, ENTRIES_RECENT, 5) &&
+			      checkpoint(host));
+		CHECK(converge() && checkpoint(1) && converge());
+	}
+	TEST("a line with any byte changed or cut is refused")
+	{
+		_cleanup_free_ char *line = strdup(sets[0].list[0].line);
+		const size_t bytes = strlen(line);
+		struct history_entry entry;
+
+		for (size_t i = 0; i < bytes; i++) {
+			CHECK(history_entry_read(line, i, &entry) == -EBADMSG);
+			line[i] ^= 1;
+			CHECK(history_entry_read(line, bytes, &entry) == -EBADMSG);
+			line[i] ^= 1;
+		}
+		CHECK(history_entry_read(line, bytes, &entry) == 0);
+		history_entry_free(&entry);
+	}
+	entries_free(&sets[0]);
+	entries_free(&sets[1]);
+	return check_done();
+}

@@ -1,0 +1,81 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef SYNC_DAEMON_ENTRIES_H
+#define SYNC_DAEMON_ENTRIES_H
+
+#include <jansson.h>
+
+#include "sync/messages.h"
+
+/*
+ * The entries of the history, and the state that follows from them. There is no I/O here. See L1-L7
+ * in docs/sync-design.md.
+ *
+ * On disk and between hosts an entry is one line, "NAME SIGNATURE TEXT". NAME is the hash of the
+ * rest. TEXT is JSON: {"parents", "clock", "host", "where", "who", "at", "kind", "key", "content"}.
+ */
+
+#define ENTRIES_RECENT	 2048 /* a checkpoint keeps so many of the newest, obsolete or not */
+#define ENTRIES_POLICIES 256  /* and so many of the kind "policy" */
+#define ENTRIES_MOST	 65536
+#define ENTRIES_BYTES	 (256U << 20)
+#define ENTRY_LINE_MAX	 (5U << 20)
+#define ENTRY_NAME_LEN	 64 /* hexadecimal digits */
+
+struct history_entry {
+	struct digest name;
+	int64_t clock;
+	char *line;
+	json_t *json; /* TEXT, and "name" */
+};
+
+/* All members are zero in an empty set. */
+struct entries {
+	struct history_entry *list; /* by (clock, name) */
+	size_t nr, capacity;
+	size_t bytes;
+	size_t kept, kept_bytes; /* by the last checkpoint */
+	uint64_t changes;	 /* grows with each entry */
+	json_t *names;		 /* {name: entry} */
+	json_t *parents;	 /* {name: true} for each name that an entry has as a parent */
+	json_t *heads;		 /* {name: true} for each other entry */
+	json_t *checkpoints;	 /* [{"name", "covers", "keeps": {name: true}}] */
+	json_t *records;	 /* {kind: {key: the newest entry}} */
+	json_t *members;	 /* {group: {member: the newest entry}} */
+	/* {group: {member: whether it was permanent}}: changes that the caller has not taken yet */
+	json_t *changed;
+};
+
+/* Reads a line without its newline. It checks the name and the form, but not the signature. Returns
+ * 0, -EBADMSG or -ENOMEM. */
+int history_entry_read(const char *line, size_t bytes, struct history_entry *entry);
+/* Makes an entry of its two parts. Errors as of history_entry_read(). */
+int history_entry_make(const char *signature, const char *text, struct history_entry *entry);
+void history_entry_free(struct history_entry *entry);
+/* Whether an entry of the kind "members" adds them, and their time has not ended by `now`. */
+bool members_entry_holds(const json_t *entry, int64_t now);
+/* Returns object[key], which is made if it is missing. NULL: no memory. */
+json_t *json_branch(json_t *object, const char *key);
+
+/* Adds the entry, and takes its contents in any case. Returns 1; 0 if the set has it already, or a
+ * checkpoint has ended it; -ENOSPC if the set is full; or -ENOMEM. */
+int entries_add(struct entries *set, struct history_entry *entry);
+void entries_free(struct entries *set);
+
+/* Returns one hash over all names. It is never zero. */
+struct digest entries_head(const struct entries *set);
+/* Returns the clock and the parents for a new entry. `now_ms` counts from 1970. */
+int64_t entries_next_clock(const struct entries *set, int64_t now_ms);
+json_t *entries_next_parents(const struct entries *set);
+
+/* Describes the set to another host, in a few hashes. */
+json_t *entries_marks(const struct entries *set);
+/* Returns how many of the first entries the host with these marks has for certain. */
+size_t entries_shared(const struct entries *set, const json_t *marks);
+
+/* Has the set grown enough for a checkpoint? */
+bool entries_want_checkpoint(const struct entries *set);
+/* Returns the content of a checkpoint, and sets *parents to the entries that stay. `now` is in
+ * seconds since 1970. NULL: no memory. */
+json_t *entries_checkpoint(const struct entries *set, int64_t now, json_t **parents);
+
+#endif

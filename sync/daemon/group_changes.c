@@ -1,0 +1,249 @@
+// SPDX-License-Identifier: GPL-2.0
+#include <errno.h>
+#include <time.h>
+
+#include "addr.h"
+#include "json.h"
+#include "log.h"
+#include "sync/daemon/control.h"
+#include "sync/daemon/daemon.h"
+
+#define MEMBERS_MOST 20000 /* in one entry, and in one request to dfwd */
+#define RETRY_MS     5000
+#define EXPECT_MS    1000
+
+/* ---- Recording ------------------------------------------------------------------------------- */
+
+/* Appends entries for the keys of `members`. `until` is in seconds since 1970; 0: for good. */
+static int record_members(struct syncd *d, const char *group, json_t *members, bool in,
+			  int64_t until, const char *who)
+{
+	_cleanup_free_ char *text = malloc((size_t)MEMBERS_MOST * (PREFIX_TEXT_LEN + 1) + 1);
+	size_t nr = 0, used = 0;
+	const char *member;
+	json_t *value;
+	int r = 0;
+
+	if (!text)
+		return fail_errno(-ENOMEM, "group %s", group);
+	json_object_foreach (members, member, value) {
+		used += (size_t)sprintf(text + used, " %.*s", PREFIX_TEXT_LEN, member);
+		if (++nr % MEMBERS_MOST && nr < json_object_size(members))
+			continue;
+		r = r
+			    ?: history_append(d, "members", NULL, who,
+					      json_pack("{s:s, s:b, s:I, s:s}", "group", group,
+							"in", in, "until", (json_int_t)until,
+							"members", text + 1));
+		used = 0;
+	}
+	return r;
+}
+
+int syncd_members_record(struct syncd *d, struct control_call *call, const json_t *arguments)
+{
+	const char *group = json_text(arguments, "name"), *member;
+	const bool in = json_is_true(json_object_get(arguments, "in"));
+	const json_int_t seconds = in ? json_number(arguments, "seconds") : 0;
+	const json_t *known = json_object_get(d->history.set.members, group);
+	_cleanup_json_ json_t *members = json_object();
+	json_t *value;
+	size_t i;
+	int r = cluster_ready(d);
+
+	if (r < 0)
+		return r;
+	/* Such a host changes only its own groups. The other hosts tell the operator so. */
+	if (!signatures_operator(d, d->cluster.host)) {
+		control_done(call, NULL);
+		return 0;
+	}
+	if (seconds > UINT32_MAX - time(NULL))
+		return fail(-EINVAL, "seconds: the time is too long");
+	json_array_foreach (json_object_get(arguments, "members"), i, value) {
+		char text[PREFIX_TEXT_LEN];
+		struct dfw_addr address;
+		uint32_t bits;
+
+		if (prefix_parse(json_string_value(value) ?: "", &address, &bits) < 0)
+			return fail(-EINVAL, "members: must be addresses and prefixes");
+		prefix_format(&address, bits, text);
+		/* A permanent member stays permanent. */
+		if (seconds <= 0 || !members_entry_holds(json_object_get(known, text), INT64_MAX))
+			json_object_set_new(members, text, json_true());
+	}
+	r = record_members(d, group, members, in, seconds > 0 ? time(NULL) + seconds : 0,
+			   json_text(arguments, "who"));
+	if (r < 0)
+		return r;
+	if (json_is_true(json_object_get(arguments, "applied")))
+		json_object_foreach (members, member, value)
+			json_object_del(json_object_get(d->history.set.changed, group), member);
+	control_done(call, NULL);
+	return 0;
+}
+
+/* ---- Telling dfwd ---------------------------------------------------------------------------- */
+
+/* Adds the members of the group that hold to the keys of `into`, and returns that. */
+static json_t *holding_members(const struct syncd *d, const char *group, json_t *into)
+{
+	json_t *members = json_object_get(d->history.set.members, group), *entry;
+	const int64_t now = time(NULL);
+	const char *member;
+
+	json_object_foreach (members, member, entry)
+		if (members_entry_holds(entry, now) && !json_object_get(into, member))
+			json_object_set_new(into, member, json_false());
+	return into;
+}
+
+static void repeat_group(struct syncd *d, const char *group)
+{
+	holding_members(d, group, json_branch(d->history.set.changed, group));
+}
+
+/* Law G3. `counts` has the number of members of each group, or null if the policy lacks it. */
+static void follow_groups(struct syncd *d, json_t *counts)
+{
+	struct group_changes *changes = &d->group_changes;
+	struct manifest manifest;
+	const char *group;
+	uint32_t writer;
+	json_t *count;
+
+	sync_policy_manifest(d->cluster.sync, &manifest, &writer);
+	json_object_foreach (counts, group, count) {
+		_cleanup_json_ json_t *gone = NULL;
+
+		if (json_is_integer(count)) {
+			if (json_object_del(changes->left_out, group) == 0 ||
+			    (changes->surveying && json_integer_value(count) == 0))
+				repeat_group(d, group);
+			continue;
+		}
+		changes->left_out = changes->left_out ?: json_object();
+		json_object_set_new(changes->left_out, group, json_true());
+		if (!changes->surveying || changes->survey || writer != d->cluster.host ||
+		    !history_caught_up(d) ||
+		    !digest_equal(&d->generations.flip.object, &manifest.active.objects[0]))
+			continue;
+		gone = holding_members(d, group, json_object());
+		record_members(d, group, gone, false, 0, NULL);
+	}
+}
+
+static void on_members_changed(void *data, int status, const struct link_packet *packet)
+{
+	struct syncd *d = data;
+	struct group_changes *changes = &d->group_changes;
+	_cleanup_json_ json_t *sent = TAKE_PTR(changes->sent);
+	const char *error = packet ? json_text(packet->json, "error") : NULL, *group;
+	_cleanup_json_ json_t *counts = NULL;
+	json_t *members;
+
+	if (!sent || !d->cluster.sync)
+		return;
+	if (status == 0 && link_packet_text(packet, &counts) == 0)
+		follow_groups(d, counts);
+	if (error && !changes->error[0])
+		log_error("the cluster's blocks and members of groups: %s", error);
+	snprintf(changes->error, sizeof(changes->error), "%s", error ?: "");
+	if (status == 0)
+		return;
+	json_object_foreach (sent, group, members)
+		json_object_update(json_branch(d->history.set.changed, group), members);
+	changes->survey |= changes->surveying;
+	changes->again_ms = d->loop.now_ms + (packet ? RETRY_MS : 0);
+}
+
+/* Moves up to MEMBERS_MOST changes into `sent`, and returns them as dfwd reads them. */
+static json_t *take_changes(struct entries *set, json_t *sent)
+{
+	json_t *request = json_object(), *members, *permanent;
+	const char *group, *member;
+	void *next_group, *next;
+	size_t nr = 0;
+
+	json_object_foreach_safe (set->changed, next_group, group, members) {
+		json_object_foreach_safe (members, next, member, permanent) {
+			const json_t *entry =
+				json_object_get(json_object_get(set->members, group), member);
+			const json_t *content = json_object_get(entry, "content");
+
+			if (nr++ == MEMBERS_MOST)
+				return request;
+			json_object_set_new(json_branch(request, group), member,
+					    json_is_true(json_object_get(content, "in"))
+						    ? json_pack("[I, O]",
+								json_number(content, "until"),
+								permanent)
+						    : json_null());
+			json_object_set(json_branch(sent, group), member, permanent);
+			json_object_del(members, member);
+		}
+		json_object_del(set->changed, group);
+	}
+	return request;
+}
+
+/* Law G2: a command of another host has changed dfwd, and the history is behind that. */
+static bool awaits_entry(struct syncd *d)
+{
+	struct group_changes *changes = &d->group_changes;
+
+	if (d->history.expected || d->history.awaits) {
+		changes->waited_ms = changes->waited_ms ?: d->loop.now_ms;
+		if (d->loop.now_ms < changes->waited_ms + EXPECT_MS)
+			return true;
+	}
+	changes->waited_ms = 0;
+	return false;
+}
+
+void group_changes_turn(struct syncd *d)
+{
+	struct group_changes *changes = &d->group_changes;
+	struct entries *set = &d->history.set;
+	_cleanup_json_ json_t *request = NULL;
+	const char *group;
+	json_t *members;
+	int r;
+
+	if (!d->cluster.sync || changes->sent || !dfwd_connected(d))
+		return;
+	if (changes->repeat)
+		json_object_foreach (set->members, group, members)
+			repeat_group(d, group);
+	changes->repeat = false;
+	changes->survey &= json_object_size(set->members) > 0;
+	if (!json_object_size(set->changed) && !changes->survey) {
+		history_mark_applied(d);
+		return;
+	}
+	if (d->loop.now_ms < changes->again_ms || awaits_entry(d))
+		return;
+	changes->sent = json_object();
+	request = take_changes(set, changes->sent);
+	changes->surveying = changes->survey;
+	changes->survey = false;
+	if (changes->surveying)
+		json_object_foreach (set->members, group, members)
+			json_branch(request, group);
+	if (!json_object_size(request)) {
+		json_decref(TAKE_PTR(changes->sent));
+		history_mark_applied(d);
+		return;
+	}
+	r = dfwd_request_text(d, json_pack("{s:s}", "request", "members"), request,
+			      on_members_changed, d);
+	if (r < 0)
+		on_members_changed(d, r, NULL);
+}
+
+void group_changes_stop(struct syncd *d)
+{
+	json_decref(d->group_changes.sent);
+	json_decref(d->group_changes.left_out);
+	d->group_changes = (struct group_changes){};
+}

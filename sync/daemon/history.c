@@ -1,0 +1,577 @@
+// SPDX-License-Identifier: GPL-2.0
+#include <errno.h>
+#include <fcntl.h>
+#include <time.h>
+
+#include <sodium.h>
+
+#include "api/model/bundle.h"
+#include "file.h"
+#include "json.h"
+#include "log.h"
+#include "sync/daemon/control.h"
+#include "sync/daemon/daemon.h"
+
+#define LOOK_MS	     1000
+#define PULL_MS	     5000  /* the timeout for one page */
+#define REPULL_MS    10000 /* a host whose head stays different is asked again after this */
+#define ALONE_MS     15000 /* longer than other hosts take to find one that was dead (M4) */
+#define MEET_MS	     500   /* from meeting one host until the others are known */
+#define REWRITE_MS   5000
+#define PAGE_BYTES   (1U << 20)
+#define LISTED_MOST  10 /* members of an entry in history-list */
+#define APPLIED_LINE "applied"
+#define BASE64	     sodium_base64_VARIANT_ORIGINAL
+
+static void note_history_error(struct history *history, int r, const char *what)
+{
+	if (!history->error[0])
+		log_errno(r, "%s", what);
+	snprintf(history->error, sizeof(history->error), "%s: %s", what,
+		 r == -E2BIG ? "it is full" : strerror(-r));
+}
+
+/* ---- The file -------------------------------------------------------------------------------- */
+
+static const char *decisions_path(const struct syncd *d, char path[PATH_MAX])
+{
+	snprintf(path, PATH_MAX, "%s/history", d->disk.dir);
+	return path;
+}
+
+static void read_history(struct syncd *d)
+{
+	struct history *history = &d->history;
+	_cleanup_free_ char *text = NULL;
+	size_t bytes = 0, damaged = 0;
+	char path[PATH_MAX];
+	int r = file_read(decisions_path(d, path), (size_t)2 * ENTRIES_BYTES, &text, &bytes);
+
+	for (size_t at = 0, length; r == 0 && at < bytes; at += length + 1) {
+		const char *line = text + at, *end = memchr(line, '\n', bytes - at);
+		struct history_entry entry;
+
+		length = end ? (size_t)(end - line) : bytes - at;
+		history->torn = !end;
+		if (length == strlen(APPLIED_LINE) && memcmp(line, APPLIED_LINE, length) == 0)
+			json_object_clear(history->set.changed);
+		else if (length && (history_entry_read(line, length, &entry) < 0 ||
+				    entries_add(&history->set, &entry) < 0))
+			damaged++;
+	}
+	history->unmarked = json_object_size(history->set.changed);
+	history->rewrite = damaged || (r < 0 && r != -ENOENT);
+	if (history->rewrite)
+		log_error("%s: is damaged; the missing entries are fetched from other hosts", path);
+}
+
+/* Entries that cannot be written stay in memory, and reach other hosts all the same. */
+static void grow_history(struct syncd *d, const char *text, size_t bytes, bool durable)
+{
+	struct history *history = &d->history;
+	char path[PATH_MAX];
+	_cleanup_close_ int fd =
+		open(decisions_path(d, path), O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
+
+	errno = fd < 0 ? errno : ENOSPC; /* a short write sets none */
+	history->torn = fd < 0 || (history->torn && write(fd, "\n", 1) != 1) ||
+			write(fd, text, bytes) != (ssize_t)bytes || (durable && fdatasync(fd) < 0);
+	if (!history->torn)
+		return;
+	history->rewrite = true;
+	note_history_error(history, -errno, "cannot write the history");
+}
+
+static int rewrite_history(struct syncd *d)
+{
+	const struct entries *set = &d->history.set;
+	_cleanup_free_ char *text = malloc(set->bytes + set->nr + sizeof(APPLIED_LINE) + 1);
+	char path[PATH_MAX], *at = text;
+
+	if (!text)
+		return -ENOMEM;
+	for (size_t i = 0; i < set->nr; i++)
+		at += sprintf(at, "%s\n", set->list[i].line);
+	at += sprintf(at, APPLIED_LINE "\n");
+	return file_replace(decisions_path(d, path), text, (size_t)(at - text));
+}
+
+/* The file is rewritten only here: a removal must not leave it before dfwd has made it. */
+void history_mark_applied(struct syncd *d)
+{
+	struct history *history = &d->history;
+	int r;
+
+	if (history->unmarked && !history->rewrite)
+		grow_history(d, APPLIED_LINE "\n", strlen(APPLIED_LINE "\n"), false);
+	history->unmarked = false;
+	if (!history->rewrite || d->loop.now_ms < history->rewrite_ms)
+		return;
+	history->rewrite_ms = d->loop.now_ms + REWRITE_MS;
+	r = rewrite_history(d);
+	history->rewrite = r < 0;
+	history->torn &= r < 0;
+	if (r < 0)
+		note_history_error(history, r, "cannot write the history");
+	else
+		history->error[0] = '\0';
+}
+
+/* Adds the entries, and takes their contents. Returns 0, or the last error of entries_add(). */
+static int keep_entries(struct syncd *d, struct history_entry *entries, size_t nr)
+{
+	struct history *history = &d->history;
+	_cleanup_free_ char *text = NULL;
+	size_t bytes = 0, used = 0;
+	int r = 0;
+
+	for (size_t i = 0; i < nr; i++)
+		bytes += entries[i].line ? strlen(entries[i].line) + 1 : 0;
+	text = malloc(bytes + 1);
+	for (size_t i = 0; i < nr; i++) {
+		const size_t before = history->set.nr;
+		int length, added;
+
+		if (!entries[i].line)
+			continue;
+		length = text ? sprintf(text + used, "%s\n", entries[i].line) : 0;
+		added = entries_add(&history->set, &entries[i]);
+		r = added < 0 ? added : r;
+		used += added > 0 ? (size_t)length : 0;
+		history->rewrite |= added > 0 && (!text || history->set.nr <= before);
+	}
+	if (used) {
+		grow_history(d, text, used, true);
+		loop_wake(&d->loop, d->loop.now_ms);
+	}
+	history->unmarked |= json_object_size(history->set.changed) > 0;
+	if (r < 0)
+		note_history_error(history, r == -ENOSPC ? -E2BIG : r,
+				   "the history takes no entry");
+	return r;
+}
+
+/* ---- Signatures ------------------------------------------------------------------------------ */
+
+/* Has a host signed the entry that is an operator now? */
+static bool is_signed_entry(const struct syncd *d, const struct history_entry *entry)
+{
+	const char *signature = entry->line + ENTRY_NAME_LEN + 1;
+	const char *text = strchr(signature, ' ') + 1;
+	uint8_t bytes[OPERATOR_SIGNATURE_MAX];
+	size_t nr;
+
+	return json_number(entry->json, "host") <= HOST_ID_MAX &&
+	       sodium_base642bin(bytes, sizeof(bytes), signature, (size_t)(text - 1 - signature),
+				 NULL, &nr, NULL, BASE64) == 0 &&
+	       operator_verify(d, SIGNED_HISTORY, (uint32_t)json_number(entry->json, "host"), text,
+			       strlen(text), (struct slice){bytes, (uint16_t)nr}) == 0;
+}
+
+/* Takes the references of `content` and `parents`. */
+static int append_entry(struct syncd *d, const char *kind, const char *key, const char *who,
+			json_t *content, json_t *parents)
+{
+	char at[32], signature[sodium_base64_ENCODED_LEN(OPERATOR_SIGNATURE_MAX, BASE64)];
+	uint8_t bytes[OPERATOR_SIGNATURE_MAX];
+	_cleanup_json_ json_t *json = NULL;
+	_cleanup_free_ char *text = NULL;
+	struct history_entry entry;
+	struct timespec now;
+	int r;
+
+	clock_gettime(CLOCK_REALTIME, &now);
+	json = json_pack("{s:o*, s:o, s:I, s:I, s:s, s:s?, s:s, s:s, s:s*}", "content", content,
+			 "parents", parents, "clock",
+			 (json_int_t)entries_next_clock(&d->history.set,
+							now.tv_sec * 1000 + now.tv_nsec / 1000000),
+			 "host", (json_int_t)d->cluster.host, "where", d->cluster.config.name,
+			 "who", who, "at", time_text(now.tv_sec, at), "kind", kind, "key", key);
+	if (!signatures_operator(d, d->cluster.host))
+		return fail(-EPERM, "only a host that is an operator may decide for the cluster");
+	text = json_dumps(json, JSON_COMPACT | JSON_SORT_KEYS);
+	if (!text)
+		return fail_errno(-ENOMEM, "the history");
+	sodium_bin2base64(signature, sizeof(signature), bytes,
+			  operator_sign(d, SIGNED_HISTORY, text, strlen(text), bytes), BASE64);
+	r = history_entry_make(signature, text, &entry);
+	if (r < 0)
+		return fail_errno(r, "an entry of the kind \"%s\"", kind);
+	r = keep_entries(d, &entry, 1);
+	return r < 0 ? fail(r, "%s", d->history.error) : 0;
+}
+
+int history_append(struct syncd *d, const char *kind, const char *key, const char *who,
+		   json_t *content)
+{
+	int r = cluster_ready(d);
+
+	if (r == 0)
+		return append_entry(d, kind, key, who, content,
+				    entries_next_parents(&d->history.set));
+	json_decref(content);
+	return r;
+}
+
+const json_t *history_records(const struct syncd *d, const char *kind)
+{
+	return json_object_get(d->history.set.records, kind);
+}
+
+/* Law L2: the entries of a revoked certificate count only as ancestors of a valid one. */
+static void vouch_for_heads(struct syncd *d)
+{
+	struct history *history = &d->history;
+	const struct identity *identity = d->cluster.identity;
+	const uint64_t trust = identity->trust_bundle.version + identity->certificate.serial;
+
+	if (history->vouched == trust)
+		return;
+	history->vouched = trust;
+	for (size_t i = 0; i < history->set.nr; i++) {
+		const struct history_entry *entry = &history->set.list[i];
+
+		if (json_object_get(history->set.heads, json_text(entry->json, "name")) &&
+		    !is_signed_entry(d, entry)) {
+			history_append(d, "merge", NULL, NULL, NULL);
+			return;
+		}
+	}
+}
+
+static void make_checkpoint(struct syncd *d)
+{
+	json_t *parents, *content = entries_checkpoint(&d->history.set, time(NULL), &parents);
+
+	append_entry(d, "checkpoint", NULL, NULL, content, parents);
+}
+
+/* ---- Pulling --------------------------------------------------------------------------------- */
+
+/* Law L2. Children come first, since they vouch for their parents. */
+static void take_lines(struct syncd *d, const json_t *lines)
+{
+	struct history *history = &d->history;
+	const size_t nr = json_array_size(lines);
+	_cleanup_free_ struct history_entry *entries = calloc(nr + 1, sizeof(*entries));
+	_cleanup_json_ json_t *vouched = json_object();
+
+	for (size_t i = entries ? nr : 0; i-- > 0;) {
+		const json_t *line = json_array_get(lines, i), *parent;
+		const char *text = json_string_value(line);
+		size_t k;
+
+		if (json_string_length(line) > ENTRY_NAME_LEN &&
+		    json_object_getn(history->set.names, text, ENTRY_NAME_LEN))
+			continue;
+		if (history_entry_read(text, json_string_length(line), &entries[i]) < 0 ||
+		    !(json_object_getn(vouched, text, ENTRY_NAME_LEN) ||
+		      json_object_getn(history->set.parents, text, ENTRY_NAME_LEN) ||
+		      is_signed_entry(d, &entries[i]))) {
+			history_entry_free(&entries[i]);
+			history->refused++;
+		}
+		json_array_foreach (json_object_get(entries[i].json, "parents"), k, parent)
+			json_object_set_new(vouched, json_string_value(parent), json_true());
+	}
+	if (entries && keep_entries(d, entries, nr) < 0)
+		history->refused++;
+}
+
+static const char *host_key(uint32_t host, char key[16])
+{
+	snprintf(key, 16, "%u", host);
+	return key;
+}
+
+static void end_pull(struct syncd *d, bool whole)
+{
+	struct history *history = &d->history;
+	char key[16], head[DIGEST_TEXT_LEN];
+
+	if (whole) {
+		take_lines(d, history->lines);
+		json_object_set_new(history->pulled, host_key(history->pulling, key),
+				    json_pack("{s:s, s:I}", "head",
+					      digest_format(&history->pulling_head, head),
+					      "again_ms", (json_int_t)d->loop.now_ms + REPULL_MS));
+	}
+	json_decref(TAKE_PTR(history->lines));
+	history->lines_bytes = 0;
+	history->pulling = 0;
+	history->awaits = false;
+	history->look_ms = d->loop.now_ms + (whole ? 0 : LOOK_MS / 10);
+	loop_wake(&d->loop, history->look_ms);
+}
+
+static query_done on_page;
+
+/* `after` is the name of the last entry of the previous page, or NULL. */
+static void ask_page(struct syncd *d, const char *after)
+{
+	if (query_ask(d, d->history.pulling,
+		      json_pack("{s:s, s:o, s:s*}", "what", "history-fetch", "marks",
+				entries_marks(&d->history.set), "after", after),
+		      PULL_MS, on_page, d) < 0)
+		end_pull(d, false);
+}
+
+/* The entries are taken only together, so that the set never has an entry without its parents. */
+static void on_page(void *data, const struct query *query, json_t *answer)
+{
+	struct syncd *d = data;
+	struct history *history = &d->history;
+	json_t *lines = json_object_get(answer, "lines"), *line;
+	const char *after = json_text(answer, "more_after");
+	size_t i, bytes = 0;
+
+	json_array_foreach (lines, i, line)
+		bytes += json_string_length(line) + 1;
+	history->lines_bytes += bytes;
+	if (query_status(query) < 0 || json_array_extend(history->lines, lines) < 0 ||
+	    (after && bytes < PAGE_BYTES) ||
+	    json_array_size(history->lines) > (size_t)2 * ENTRIES_MOST ||
+	    history->lines_bytes > (size_t)2 * ENTRIES_BYTES)
+		end_pull(d, false);
+	else if (after)
+		ask_page(d, after);
+	else
+		end_pull(d, true);
+}
+
+int syncd_history_fetch(struct syncd *d, struct control_call *call, const json_t *arguments)
+{
+	const struct entries *set = &d->history.set;
+	const char *after = json_text(arguments, "after");
+	size_t at = entries_shared(set, json_object_get(arguments, "marks")), bytes = 0;
+	json_t *lines;
+
+	if (after && !json_object_get(set->names, after))
+		return fail(-EAGAIN, "a checkpoint has ended that entry");
+	for (size_t i = at; after && i < set->nr; i++)
+		if (strncmp(set->list[i].line, after, ENTRY_NAME_LEN) == 0)
+			at = i + 1;
+	lines = json_array();
+	for (; at < set->nr && bytes < PAGE_BYTES; at++) {
+		json_array_append_new(lines, json_string(set->list[at].line));
+		bytes += strlen(set->list[at].line);
+	}
+	control_done(call,
+		     json_pack("{s:o, s:s*}", "lines", lines, "more_after",
+			       at < set->nr ? json_text(set->list[at - 1].json, "name") : NULL));
+	return 0;
+}
+
+/* ---- Comparing heads ------------------------------------------------------------------------- */
+
+static bool names_head(const struct host_info *info)
+{
+	return !digest_equal(&info->head, &(struct digest){});
+}
+
+bool history_lags(const struct syncd *d, const struct host_info *info)
+{
+	return names_head(info) && !digest_equal(&info->head, &d->history.heads[0]);
+}
+
+struct head_survey {
+	struct syncd *d;
+	uint32_t living, unheard; /* hosts */
+	uint32_t differing, chosen;
+};
+
+static void survey_head(void *data, const struct member_record *member)
+{
+	struct head_survey *survey = data;
+	const struct history *history = &survey->d->history;
+	char key[16], head[DIGEST_TEXT_LEN];
+	struct host_info info;
+	const json_t *pulled;
+
+	if ((member->state != MEMBER_ALIVE && member->state != MEMBER_SUSPECT) ||
+	    !signatures_proven(survey->d, member->host) ||
+	    signatures_revoked(survey->d, member->host))
+		return;
+	survey->living++;
+	if (sync_host_info(survey->d->cluster.sync, member->host, &info) < 0) {
+		survey->unheard++;
+		return;
+	}
+	for (size_t i = 0; i < HISTORY_FORMER_HEADS; i++)
+		if (!names_head(&info) || digest_equal(&info.head, &history->heads[i]))
+			return;
+	pulled = json_object_get(history->pulled, host_key(member->host, key));
+	if (strcmp(json_text_or(pulled, "head", ""), digest_format(&info.head, head)) != 0)
+		survey->unheard++;
+	else if (survey->d->loop.now_ms < json_number(pulled, "again_ms"))
+		return;
+	/* By chance, so that a host that never answers cannot keep this one from the others. */
+	if (randombytes_uniform(++survey->differing) == 0)
+		survey->chosen = member->host;
+}
+
+static void compare_heads(struct syncd *d)
+{
+	struct history *history = &d->history;
+	struct head_survey survey = {.d = d};
+	struct host_info info = {};
+
+	history->look_ms = d->loop.now_ms + LOOK_MS;
+	sync_each_member(d->cluster.sync, survey_head, &survey);
+	if (survey.living)
+		history->alone_ms = sooner_of(history->alone_ms, d->loop.now_ms + MEET_MS);
+	if (d->loop.now_ms < history->alone_ms)
+		history->look_ms = sooner_of(history->look_ms, history->alone_ms);
+	history->caught_up = !survey.unheard && d->loop.now_ms >= history->alone_ms;
+	if (history->pulling || !(history->expected || survey.chosen))
+		return;
+	history->pulling = history->expected ?: survey.chosen;
+	history->awaits = history->expected;
+	history->expected = 0;
+	history->lines = json_array();
+	sync_host_info(d->cluster.sync, history->pulling, &info);
+	history->pulling_head = info.head;
+	ask_page(d, NULL);
+}
+
+/* Each announcement costs all hosts a signature to check, so they are rarer in a large cluster. */
+static void announce_head(struct syncd *d)
+{
+	struct history *history = &d->history;
+
+	if (history->headed != history->set.changes) {
+		history->headed = history->set.changes;
+		memmove(history->heads + 1, history->heads,
+			sizeof(history->heads) - sizeof(history->heads[0]));
+		history->heads[0] = entries_head(&history->set);
+	}
+	if (digest_equal(&sync_own_info(d->cluster.sync)->head, &history->heads[0]))
+		return;
+	if (d->loop.now_ms < history->announce_ms) {
+		loop_wake(&d->loop, history->announce_ms);
+		return;
+	}
+	history->announce_ms = d->loop.now_ms + 10 * (int64_t)sync_alive(d->cluster.sync);
+	sync_history_head(d->cluster.sync, &history->heads[0]);
+	loop_wake(&d->loop, d->loop.now_ms);
+}
+
+bool history_caught_up(const struct syncd *d)
+{
+	return d->history.caught_up;
+}
+
+void history_on_host(void *data)
+{
+	struct syncd *d = data;
+
+	d->history.look_ms = d->loop.now_ms;
+}
+
+void history_expect(struct syncd *d, uint32_t host)
+{
+	struct host_info info;
+
+	if (sync_host_info(d->cluster.sync, host, &info) < 0 || !names_head(&info) ||
+	    host == d->cluster.host)
+		return;
+	d->history.expected = host;
+	history_on_host(d);
+	loop_wake(&d->loop, d->loop.now_ms);
+}
+
+void history_turn(struct syncd *d)
+{
+	struct history *history = &d->history;
+
+	if (!d->cluster.sync)
+		return;
+	announce_head(d);
+	if (d->loop.now_ms >= history->look_ms)
+		compare_heads(d);
+	if (!signatures_operator(d, d->cluster.host))
+		return;
+	vouch_for_heads(d);
+	/* Only the author of the newest entry, so that one host makes it. */
+	if (history->caught_up && entries_want_checkpoint(&history->set) &&
+	    json_number(history->set.list[history->set.nr - 1].json, "host") == d->cluster.host)
+		make_checkpoint(d);
+}
+
+void history_start(struct syncd *d)
+{
+	struct history *history = &d->history;
+
+	history->pulled = json_object();
+	history->alone_ms = d->cluster.config.nr_seeds ? d->loop.now_ms + ALONE_MS : 0;
+	read_history(d);
+	history->headed = history->set.changes;
+	history->heads[0] = entries_head(&history->set);
+	sync_history_head(d->cluster.sync, &history->heads[0]);
+}
+
+void history_stop(struct syncd *d)
+{
+	struct history *history = &d->history;
+
+	entries_free(&history->set);
+	json_decref(history->pulled);
+	json_decref(history->lines);
+	*history = (struct history){.set = history->set};
+}
+
+/* ---- Commands -------------------------------------------------------------------------------- */
+
+int syncd_history_append(struct syncd *d, struct control_call *call, const json_t *arguments)
+{
+	static const char *const own[] = {"checkpoint", "members", "policy", "takeover"};
+	const char *kind = json_text(arguments, "kind");
+	int r;
+
+	for (size_t i = 0; i < ARRAY_SIZE(own); i++)
+		if (strcmp(kind, own[i]) == 0)
+			return fail(-EINVAL, "kind: only dfwsyncd makes \"%s\" entries", kind);
+	r = history_append(d, kind, json_text(arguments, "key"), json_text(arguments, "who"),
+			   json_incref(json_object_get(arguments, "content")));
+	if (r == 0)
+		control_done(call, NULL);
+	return r;
+}
+
+/* Returns the entry without its long parts: the parents, and all but the first members. */
+static json_t *listed_entry(json_t *entry)
+{
+	json_t *listed = json_copy(entry), *content;
+	const char *members = json_text(json_object_get(entry, "content"), "members");
+	size_t count = 1, bytes = 0;
+
+	json_object_del(listed, "parents");
+	if (!members || strcmp(json_text(entry, "kind"), "members") != 0)
+		return listed;
+	for (const char *at = members; *at; at++) {
+		count += *at == ' ';
+		bytes += count <= LISTED_MOST;
+	}
+	content = json_copy(json_object_get(entry, "content"));
+	json_object_set_new(content, "members", json_stringn(members, bytes));
+	json_object_set_new(content, "count", json_integer((json_int_t)count));
+	json_object_set_new(listed, "content", content);
+	return listed;
+}
+
+int syncd_history_list(struct syncd *d, struct control_call *call, const json_t *arguments)
+{
+	const struct entries *set = &d->history.set;
+	const char *kind = json_text(arguments, "kind");
+	json_t *list;
+	int r = cluster_ready(d);
+
+	if (r < 0)
+		return r;
+	list = json_array();
+	for (size_t i = 0; i < set->nr; i++)
+		if (!kind || strcmp(json_text(set->list[i].json, "kind"), kind) == 0)
+			json_array_append_new(list, listed_entry(set->list[i].json));
+	control_done(call, list);
+	return 0;
+}

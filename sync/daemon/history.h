@@ -1,0 +1,77 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef SYNC_DAEMON_HISTORY_H
+#define SYNC_DAEMON_HISTORY_H
+
+#include "sync/daemon/entries.h"
+
+struct control_call;
+struct syncd;
+
+/*
+ * The cluster's decisions, as signed entries. Any operator's host appends one. Every host keeps
+ * them in the file `history`, and pulls those that it lacks from any other host. See "History" in
+ * docs/sync-design.md.
+ */
+
+#define HISTORY_FORMER_HEADS 32
+
+struct history {
+	struct entries set;
+	/* The head, and before it the earlier ones: a host that names one has nothing new. */
+	struct digest heads[HISTORY_FORMER_HEADS];
+	uint64_t headed;     /* set.changes when heads[0] was computed */
+	int64_t announce_ms; /* earliest time to tell other hosts of a new head */
+	int64_t look_ms;     /* when to compare the heads of other hosts */
+	int64_t alone_ms;    /* a host that has met no other waits for one until then */
+	bool caught_up;
+	json_t *pulled;	  /* {host id: {"head", "again_ms"}}: the last pull that ended well */
+	uint32_t pulling; /* the host that is asked now; 0: none */
+	struct digest pulling_head;
+	json_t *lines; /* its answers so far */
+	size_t lines_bytes;
+	uint32_t expected; /* the host to ask next, see history_expect() */
+	bool awaits;	   /* the pull under way is from an expected host */
+	uint64_t vouched;  /* the trust bundle and certificate by which the heads were checked */
+	/* The file */
+	bool rewrite;  /* it lacks entries, or has some that a checkpoint has ended */
+	bool torn;     /* it may end within a line */
+	bool unmarked; /* it has entries after its last mark, see history_mark_applied() */
+	int64_t rewrite_ms;
+	char error[160];  /* why entries are not kept; "": they are */
+	uint64_t refused; /* entries of other hosts that were malformed, forged, or too many */
+};
+
+/* Reads the file. A damaged line is logged, and its entry comes again from other hosts. */
+void history_start(struct syncd *d);
+void history_stop(struct syncd *d);
+/* Once in each turn of the loop. */
+void history_turn(struct syncd *d);
+/* Another host's entry in the registry has changed. */
+void history_on_host(void *data);
+
+/* Appends an entry, and takes the reference of `content`. With a `key` it is a record: the newest
+ * entry of a kind and key holds, and `content` NULL deletes it. Without one it is a note that stays
+ * while it is among the newest. `who` is "USER@HOST" or NULL. Returns 0 or fail(); -EPERM: this
+ * host is no operator. */
+int history_append(struct syncd *d, const char *kind, const char *key, const char *who,
+		   json_t *content);
+/* Returns {key: the newest entry} for a kind of record, or NULL. A deleted record has no "content".
+ * The result is valid until the next entry. */
+const json_t *history_records(const struct syncd *d, const char *kind);
+
+/* Does this host have all entries of all live hosts? */
+bool history_caught_up(const struct syncd *d);
+/* Does the host name another head than this one? A host of release 0.2 names none, and does not. */
+bool history_lags(const struct syncd *d, const struct host_info *info);
+/* Pulls from the host at once, since it has just made an entry. */
+void history_expect(struct syncd *d, uint32_t host);
+/* Notes that dfwd has the members of all entries so far. The next start repeats only removals that
+ * come after this mark. */
+void history_mark_applied(struct syncd *d);
+
+/* The operations of these names. */
+int syncd_history_append(struct syncd *d, struct control_call *call, const json_t *arguments);
+int syncd_history_list(struct syncd *d, struct control_call *call, const json_t *arguments);
+int syncd_history_fetch(struct syncd *d, struct control_call *call, const json_t *arguments);
+
+#endif

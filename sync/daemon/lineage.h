@@ -1,0 +1,45 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef SYNC_DAEMON_LINEAGE_H
+#define SYNC_DAEMON_LINEAGE_H
+
+#include <jansson.h>
+
+#include "sync/messages.h"
+
+struct syncd;
+
+/*
+ * The policies and takeovers of the history: which policy holds, which ones led to it, and which
+ * ones a fork has lost. Keeps the manifest and dfwd's saved generations in step with them. See
+ * P6-P9 in docs/sync-design.md.
+ */
+
+struct lineage {
+	uint64_t changes;   /* the history's count when the next four were computed */
+	json_t *policies;   /* the entries, by rank: the first one holds */
+	json_t *line;	    /* {object: generation} for that one and its ancestors */
+	json_t *lost;	    /* {object: {"entry", "generation": its number now, or 0}} */
+	uint32_t highest;   /* the highest generation in the history */
+	int64_t missing_ms; /* since when the history lacks something that this host could add */
+	json_t *saved;	    /* {"GENERATION OBJECT": tries to fetch it; true: dfwd needs nothing} */
+	int64_t save_ms;    /* when to look for the next generation that dfwd may lack */
+	bool saving;
+};
+
+/* Once in each turn of the loop. */
+void lineage_turn(struct syncd *d);
+void lineage_stop(struct syncd *d);
+/* Notes that dfwd has saved this generation. */
+void lineage_saved(struct syncd *d, uint32_t generation, const struct digest *object);
+
+/* Returns the generation's bundle, or NULL if it is not on disk. */
+json_t *stored_bundle(struct syncd *d, const struct generation *generation);
+/* Returns a number above those of all known generations. */
+uint32_t next_generation_number(const struct syncd *d);
+/* Is the object the cluster's active policy, or one of its ancestors? */
+bool lineage_has(const struct syncd *d, const struct digest *object);
+/* Returns an array of the lost policies that no later policy has answered yet; see "forks" of
+ * cluster-status. */
+json_t *forks_json(const struct syncd *d);
+
+#endif
