@@ -7,10 +7,13 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <sys/vfs.h>
 
 #include "file.h"
 
-#define PROC_BYTES 4096
+#define PROC_BYTES    4096
+#define RESERVE_BYTES (128 << 10)
 
 static int write_all(int fd, const char *data, size_t bytes)
 {
@@ -130,6 +133,21 @@ int file_read(const char *path, size_t longest, char **data, size_t *bytes)
 	*data = TAKE_PTR(content);
 	*bytes = used;
 	return 0;
+}
+
+int64_t file_system_free(const char *path)
+{
+	struct statfs fs;
+
+	if (statfs(path, &fs) < 0 || fs.f_flags & ST_RDONLY || (fs.f_files && !fs.f_ffree))
+		return 0;
+	/* A file system without a limit has no blocks. */
+	return fs.f_blocks ? (int64_t)fs.f_bavail * fs.f_bsize : INT64_MAX;
+}
+
+void file_reserve(int fd, size_t bytes)
+{
+	fallocate(fd, FALLOC_FL_KEEP_SIZE, (off_t)bytes, RESERVE_BYTES);
 }
 
 int directory_make(const char *path, mode_t mode)

@@ -4,6 +4,7 @@
 
 #include <limits.h>
 #include <stddef.h>
+#include <stdint.h>
 #include <sys/types.h>
 
 #include "util.h"
@@ -31,6 +32,13 @@ int file_replace(const char *path, const void *data, size_t bytes);
 /* Reads a whole file; *data is malloc'd and NUL-terminated. -EFBIG: longer than `longest`.
  * A file of /proc tells no size, and only its first 4 KiB are read. */
 int file_read(const char *path, size_t longest, char **data, size_t *bytes);
+
+/* Returns the bytes that any user may still write to the file system of `path`. 0: it is full,
+ * read-only or out of inodes, or it cannot be examined. */
+int64_t file_system_free(const char *path);
+/* Sets space aside behind the first `bytes` of a file, so that the next appends succeed on a full
+ * disk. The file's size stays. Some file systems cannot do that. */
+void file_reserve(int fd, size_t bytes);
 
 /* Makes a directory and its missing parents. The directory gets `mode`, even if it existed. */
 int directory_make(const char *path, mode_t mode);

@@ -356,7 +356,7 @@ static void handle_tick(struct dfwd *d)
 	log_tell_left_out();
 	moves_tick(&d->vports);
 	groups_tick(&d->realised);
-	policies_follow_time(&d->realised);
+	policies_follow_time(&d->policies);
 	link_macs_update(&d->enforcer.link_macs);
 	devices_retry(&d->devices);
 	uplinks_retry(&d->uplinks);
@@ -463,6 +463,7 @@ void daemon_stop(struct dfwd *d)
 	live_forget(&d->realised.live);
 	policy_free(d->realised.policy);
 	policies_unstage(&d->policies);
+	json_decref(d->policies.durations.deadlines);
 	remote_vports_free(&d->realised.remote);
 	object_close(&d->object);
 	takeover_end(&d->takeover);

@@ -42,7 +42,7 @@ unit = $(addprefix $(T)/unit/,$(1))
 PLAIN_TESTS := $(call unit,$(filter-out $(addprefix dfwd_,history remote times year), \
 	$(call names,unit)))
 BPF_TESTS := $(call unit,$(addprefix bpf_,$(call names,bpf)))
-WORLD_TESTS := $(call unit,$(addprefix world_,history hosts judge moves remote times year))
+WORLD_TESTS := $(call unit,$(addprefix world_,history hosts judge moves remote times watched year))
 UNIT_TESTS := $(PLAIN_TESTS) $(BPF_TESTS) $(WORLD_TESTS)
 tests = $(filter $(call unit,$(1)),$(UNIT_TESTS))
 

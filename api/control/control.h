@@ -27,6 +27,7 @@
  *                                 "files":[{"name","text"}],"object","who","comment","confirm",
  *                                 "started"}
  *   policy/active                 the number of the active generation
+ *   policy/reverted               while it is unconfirmed: its file for the time after that
  *   uplinks.json                  {"uplinks":[{"name","mode","fast_path","configured",
  *                                 "strips_tags","number"}]}
  *   bridges.json                  {"br0":["eth0"]}: guards and their trusted devices;

@@ -296,6 +296,7 @@ static int open_members_journal(struct group_members *members)
 		close(fd);
 		return r;
 	}
+	file_reserve(fd, members->journal_bytes);
 	members->journal = fd;
 	return 0;
 }
@@ -460,17 +461,41 @@ static int compact(struct group_members *members)
 	return open_members_journal(members);
 }
 
+static uint32_t shifted_time(uint32_t time, int64_t seconds)
+{
+	const int64_t shifted = time + seconds;
+
+	return shifted < 1 ? 1 : shifted > UINT32_MAX ? UINT32_MAX : (uint32_t)shifted;
+}
+
+void members_shift(struct group_members *members, int64_t seconds)
+{
+	for (size_t i = 0; members->next_end && i < members->capacity; i++) {
+		struct member_slot *slot = &members->slots[i];
+
+		if (slot->group && slot->prefix.until)
+			slot->prefix.until = shifted_time(slot->prefix.until, seconds);
+	}
+	if (!members->next_end)
+		return;
+	members->next_end = shifted_time(members->next_end, seconds);
+	members->shifted = members->unsynced = true;
+}
+
 int members_sync(struct group_members *members)
 {
 	int r = 0;
 
 	if (!members->unsynced)
 		return 0;
-	if (members->journal_lines > LEAST_LINES && members->journal_lines > 2 * members->nr)
+	if (members->shifted ||
+	    (members->journal_lines > LEAST_LINES && members->journal_lines > 2 * members->nr))
 		r = compact(members);
 	else if (fdatasync(members->journal) < 0)
 		r = -errno;
+	file_reserve(members->journal, members->journal_bytes);
 	members->unsynced = r < 0;
+	members->shifted &= r < 0;
 	return r < 0 ? fail_errno(r, "%s", members->path) : 0;
 }
 

@@ -43,6 +43,7 @@ struct group_members {
 	size_t journal_bytes;
 	size_t journal_lines;
 	bool unsynced;
+	bool shifted;	   /* the journal has the times from before members_shift() */
 	uint32_t next_end; /* the earliest `until`, or before it; 0: all stay */
 };
 
@@ -71,6 +72,9 @@ int members_change(struct group_members *members, const char *group,
 		   const struct group_prefix *prefixes, size_t nr, bool in);
 /* Removes all members of a group. Errors as of members_change(). */
 int members_remove_group(struct group_members *members, const char *group);
+
+/* Adds `seconds` to each `until`, after the clock has jumped by so much. members_sync() saves it. */
+void members_shift(struct group_members *members, int64_t seconds);
 
 /* Syncs the journal, and compacts it if most of its lines are obsolete. */
 int members_sync(struct group_members *members);

@@ -67,6 +67,9 @@ static const struct field cluster_status_fields[] = {
 	{"hosts[].starts", IS_INTEGER, "number of starts of its dfwsyncd"},
 	{"hosts[].uptime_ms", IS_INTEGER, "time since dfwsyncd started"},
 	{"hosts[].dfwd", IS_BOOLEAN, "true: its dfwd is running"},
+	{"hosts[].free_bytes", IS_INTEGER,
+	 "the space on its disk; this field and the next are missing if its dfwd does not answer"},
+	{"hosts[].clock_offset_ms", IS_INTEGER, "its clock minus the median of the hosts' clocks"},
 	{"hosts[].error", IS_STRING | OR_NULL,
 	 "why the host does not follow or answer; null: there is no problem"},
 };

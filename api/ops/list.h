@@ -12,6 +12,7 @@ CALLER(host_counters)
 CALLER(host_status)
 DFWD(status)
 DFWD(drift)
+DFWD(host_health)
 
 /* Flows, drops and rules */
 CALLER(flow_list)
@@ -72,6 +73,7 @@ DFWSYNCD(policy_offer)
 DFWSYNCD(policy_fetch)
 DFWSYNCD(policy_wait)
 DFWD(policy_notes)
+DFWD(policy_probe)
 
 /* Staged policy */
 CALLER(policy_stage)

@@ -8,6 +8,7 @@
 #include "file.h"
 #include "history.h"
 #include "policy.h"
+#include "preflight.h"
 
 #define LOGIN_UID "/proc/self/loginuid"
 #define SLICE_MS  5000 /* a wait asks dfwsyncd again after this time */
@@ -119,6 +120,9 @@ int policy_write(const struct dfw_context *context, const json_t *arguments, con
 	json_t *seconds = json_object_get(arguments, "confirm_s");
 	json_t *wait = json_object_get(arguments, "wait_ms");
 	_cleanup_json_ json_t *own_base = NULL, *written = NULL, *notes = NULL;
+	_cleanup_json_ json_t *obstacles = json_array();
+	const bool force = bundle != arguments || json_is_true(json_object_get(bundle, "force"));
+	const uint64_t end_ns = monotonic_ns() + (uint64_t)json_integer_value(seconds) * 1000000000;
 	int r = seconds && !base ? history_base(context->instance, &own_base) : 0;
 
 	if (r < 0)
@@ -126,13 +130,15 @@ int policy_write(const struct dfw_context *context, const json_t *arguments, con
 	base = base ?: own_base;
 	if (seconds && !json_number(base, "generation"))
 		return fail(-EINVAL, "--confirm: there is no earlier policy to roll back to");
-	/* Only a new text can be void by mistake. */
+	/* Only a new text can be void by mistake, or be refused for another host's sake. */
+	r = preflight_policy(context, bundle, !force, obstacles);
+	if (r < 0)
+		return r;
 	r = dfw_run(context, OPERATION(policy_write),
 		    json_pack("{s:O, s:O, s:b, s:s, s:o?, s:O?, s:o?, s:O?, s:O?, s:O?}", "main",
 			      json_object_get(bundle, "main"), "files",
-			      json_object_get(bundle, "files"), "force",
-			      bundle != arguments || json_is_true(json_object_get(bundle, "force")),
-			      "cause", cause, "who", author_json(), "comment",
+			      json_object_get(bundle, "files"), "force", force, "cause", cause,
+			      "who", author_json(), "comment",
 			      json_object_get(arguments, "comment"), "confirm",
 			      seconds ? confirm_json(seconds, base) : NULL, "base",
 			      json_object_get(base, "generation"), "base_object",
@@ -150,6 +156,10 @@ int policy_write(const struct dfw_context *context, const json_t *arguments, con
 		r = wait_for_hosts(context, json_integer_value(wait), written);
 	if (r < 0)
 		return r;
+	if (wait && seconds && json_object_get(written, "hosts"))
+		preflight_trial(context, end_ns, written);
+	if (json_array_size(obstacles))
+		json_object_set(written, "obstacles", obstacles);
 	if (!json_object_get(written, "notes") &&
 	    dfw_run(context, OPERATION(policy_notes), NULL, &notes) == 0)
 		json_object_update(written, notes);

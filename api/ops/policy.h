@@ -11,7 +11,7 @@
 #define BUNDLE_ARGUMENTS \
 	{"main", IS_STRING | REQUIRED, "the name of the main file"}, \
 	{"files", IS_ARRAY | REQUIRED, "all files of the policy, each {\"name\", \"text\"}"}, \
-	{"force", IS_BOOLEAN, "accept a policy without any rule or default"}
+	{"force", IS_BOOLEAN, "accept a policy that has no rule or default, or that a host cannot read"}
 
 #define WRITE_ARGUMENTS \
 	{"comment", IS_STRING, "the reason, for the history"}, \
@@ -31,6 +31,9 @@
 	{"took_us.make", IS_INTEGER, "creating their maps"}, \
 	{"took_us.put", IS_INTEGER, "installing the maps, with a wait for packets in flight"}, \
 	{"took_us.settle", IS_INTEGER, "after the switch: another wait, counters, pins"}, \
+	{"obstacles", IS_ARRAY, "hosts that were found unable to follow; missing: none"}, \
+	{"obstacles[].host", IS_STRING, "its name"}, \
+	{"obstacles[].text", IS_STRING, "the reason"}, \
 	{"realised", IS_BOOLEAN, "in a cluster: the policy is active on all listed hosts"}, \
 	{"hosts", IS_ARRAY, "in a cluster: this host; after a wait, every active host"}, \
 	{"hosts[].host", IS_STRING, "its name"}, \

@@ -108,11 +108,19 @@ static bool has_own_errors(const struct invocation *call, const json_t *bundle)
 	return errors.nr;
 }
 
+/* Names a host that cannot follow, before the policy is written. */
+static int warn_of_obstacle(json_t *obstacle, void *data)
+{
+	(void)data;
+	complain("warning: host %s: %s", json_text(obstacle, "host"), json_text(obstacle, "text"));
+	return 0;
+}
+
 enum exit_status change_policy(const struct invocation *call, const char *operation,
 			       json_t *arguments)
 {
 	const char *confirm = given_value(call, "--confirm"), *wait = given_value(call, "--wait");
-	const struct dfw_context context = context_of(call);
+	struct dfw_context context = context_of(call);
 	_cleanup_json_ json_t *own = arguments ?: json_object(), *reply = NULL, *result = NULL;
 	enum exit_status status;
 	size_t hosts;
@@ -127,6 +135,7 @@ enum exit_status change_policy(const struct invocation *call, const char *operat
 	if (given(call, "--force"))
 		json_object_set_new(own, "force", json_true());
 	json_object_set_new(own, "comment", json_string(given_value(call, "--comment")));
+	context.each = warn_of_obstacle;
 	dfw_call(&context, operation, json_incref(own), &reply);
 	if (!json_object_get(reply, "result") && has_own_errors(call, own))
 		return EXIT_INPUT;

@@ -11,6 +11,7 @@
 #include "loader/realise/live.h"
 #include "loader/realise/realise.h"
 #include "loader/realise/realised.h"
+#include "loader/state/commit_confirm.h"
 #include "log.h"
 #include "vport_editor.h"
 
@@ -43,9 +44,26 @@ int groups_restore(struct realised *realised)
 
 	snprintf(path, sizeof(path), "%s/" GROUP_MEMBERS_FILE, realised->instance->state_dir);
 	r = members_open(&realised->members, path);
+	groups_time(realised);
 	if (r == 0)
 		groups_settle(realised);
 	return r;
+}
+
+int64_t groups_time(struct realised *realised)
+{
+	const int64_t now = time(NULL), booted = now - (int64_t)(boot_ms() / 1000);
+	const int64_t jump = realised->booted ? booted - realised->booted : 0;
+
+	/* Two clocks in whole seconds differ by one, now and then. */
+	if (realised->booted && llabs(jump) < 2)
+		return now;
+	realised->booted = booted;
+	if (jump) {
+		log_warning("the clock has jumped by %+lld s", (long long)jump);
+		members_shift(&realised->members, jump);
+	}
+	return now;
 }
 
 /* Removes the expired members. */
@@ -55,8 +73,8 @@ static void end_members(struct realised *realised)
 		_cleanup_free_ struct group_prefix *prefixes = NULL;
 		const char *group;
 		size_t nr, changed;
-		int r = members_ended(&realised->members, (uint32_t)time(NULL), &group, &prefixes,
-				      &nr);
+		int r = members_ended(&realised->members, (uint32_t)groups_time(realised), &group,
+				      &prefixes, &nr);
 
 		if (r < 0 || nr == 0)
 			return;

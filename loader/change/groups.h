@@ -18,6 +18,9 @@ int groups_restore(struct realised *realised);
 void groups_settle(struct realised *realised);
 /* Once a second. */
 void groups_tick(struct realised *realised);
+/* Returns the time for `until`, in seconds since 1970. If the clock has jumped, the members' times
+ * follow it first, so that each member stays as long as it was meant to. */
+int64_t groups_time(struct realised *realised);
 
 /* Adds prefixes to the group (`in`) or removes them, all or nothing. *changed counts those really
  * added or removed. -EINVAL: no such group, or no such member to remove. Errors are logged. */

@@ -81,9 +81,12 @@ static void take_policy(struct policies *policies, struct policy **policy, const
 	applied->rules = policy_nr_rules(policies->realised->policy);
 	strcpy(policies->realised->policy_object, object);
 	groups_settle(policies->realised);
+	policies->looked = time(NULL);
 	report_policy(policies, cause, applied);
-	if (policies->store.confirm_ms)
+	if (policies->store.confirm_ms) {
+		store_prepare_end(&policies->store);
 		watchdog_start(policies->store.active, policies->store.confirm_ms);
+	}
 }
 
 static int begin_confirm(const json_t *given, json_t **bundle)
@@ -176,6 +179,7 @@ int policies_apply(struct policies *policies, const json_t *given, const char *c
 		return r;
 	include_all(policies->realised->vports);
 	r = settle_starts(policies, bundle, cause, policy);
+	durations_select(&policies->durations, policies->instance, policy);
 	if (r == 0)
 		r = prepare_policy(policies->realised, policy, number, &revision, errors);
 	if (r == 0)
@@ -227,7 +231,7 @@ bool policies_active(const struct policies *policies, const json_t *bundle, stru
 	/* an unconfirmed policy does not count, since applying it again confirms it. */
 	return !policies->store.confirm_ms &&
 	       store_load(&policies->store, policies->store.active, &active) == 0 &&
-	       bundle_meant(active) == active && bundle_equal(active, bundle);
+	       !json_object_get(active, "confirm") && bundle_equal(active, bundle);
 }
 
 /* ---- In a cluster ---------------------------------------------------------------------------- */
@@ -296,7 +300,7 @@ int policies_flip(struct policies *policies, uint32_t generation, struct applied
 		return fail(-ESTALE, "policy generation %u is not prepared here", generation);
 	}
 	include_all(policies->realised->vports);
-	policy_set_time(policies->prepared.policy, &host_zones, 0, time(NULL));
+	durations_select(&policies->durations, policies->instance, policies->prepared.policy);
 	r = prepare_policy(policies->realised, policies->prepared.policy, generation, &revision,
 			   errors);
 	if (r == 0)
@@ -311,7 +315,7 @@ int policies_flip(struct policies *policies, uint32_t generation, struct applied
 /* ---- Unconfirmed ----------------------------------------------------------------------------- */
 
 /* The generation keeps its number but now means the previous texts, so each host reverts on its
- * own. */
+ * own. A disk that cannot be written does not prevent that. */
 static int go_back(struct policies *policies)
 {
 	_cleanup_revision_ struct revision *revision = NULL;
@@ -320,11 +324,12 @@ static int go_back(struct policies *policies)
 	struct policy *policy = NULL;
 	int r = store_load(&policies->store, policies->store.active, &saved);
 
-	if (r == 0)
-		r = store_end_confirm(&policies->store, saved);
-	if (r == 0)
-		r = parse_bundle(saved, &policy, &errors);
 	if (r == 0) {
+		store_end_confirm(&policies->store, saved);
+		r = parse_bundle(saved, &policy, &errors);
+	}
+	if (r == 0) {
+		durations_select(&policies->durations, policies->instance, policy);
 		include_all(policies->realised->vports);
 		r = prepare_policy(policies->realised, policy, policies->store.active, &revision,
 				   &errors);
@@ -367,12 +372,18 @@ void policies_tick(struct policies *policies)
 				 "not confirmed"));
 }
 
-void policies_follow_time(struct realised *realised)
+void policies_follow_time(struct policies *policies)
 {
-	int64_t now = time(NULL);
+	struct realised *realised = policies->realised;
+	const int64_t now = time(NULL);
+	const bool set_back = now < policies->looked;
 
-	if (!realised->policy || now < policy_next_time(realised->policy) ||
-	    !policy_set_time(realised->policy, &host_zones, 0, now))
+	policies->looked = now;
+	store_retry_end(&policies->store);
+	if (!realised->policy ||
+	    !(durations_watch(&policies->durations, policies->instance, realised->policy) ||
+	      set_back || now >= policy_next_time(realised->policy)) ||
+	    !durations_select(&policies->durations, policies->instance, realised->policy))
 		return;
 	log_notice("the policy changes: the times of some rules have begun or ended");
 	/* The compiled tables have the previous rules. */
@@ -383,19 +394,19 @@ void policies_follow_time(struct realised *realised)
 
 /* Call it before the texts are parsed. A commit-confirm that has expired meanwhile counts as
  * unconfirmed. */
-static int resume_confirm(struct policies *policies, json_t *saved)
+static void resume_confirm(struct policies *policies, json_t *saved)
 {
 	policies->store.confirm_ms = commit_confirm_resume_ms(saved);
 	if (policies->store.confirm_ms > 1) {
 		watchdog_start(policies->store.active, policies->store.confirm_ms);
-		return 0;
+		return;
 	}
 	if (!policies->store.confirm_ms)
-		return 0;
+		return;
 	policies->store.confirm_ms = 0;
 	log_notice("nobody has confirmed policy generation %u: the previous policy becomes active",
 		   policies->store.active);
-	return store_end_confirm(&policies->store, saved);
+	store_end_confirm(&policies->store, saved);
 }
 
 /* ---- At a start ------------------------------------------------------------------------------ */
@@ -430,9 +441,12 @@ int policies_restore(struct policies *policies)
 		return 0;
 	r = store_load(&policies->store, policies->store.active, &bundle);
 	if (r == 0)
-		r = resume_confirm(policies, bundle);
+		resume_confirm(policies, bundle);
 	if (r == 0)
 		r = bundle_parse(bundle_meant(bundle), &policies->realised->policy, &errors);
+	if (r == 0)
+		durations_select(&policies->durations, policies->instance,
+				 policies->realised->policy);
 	if (r == 0 && json_text(bundle, "object"))
 		snprintf(policies->realised->policy_object,
 			 sizeof(policies->realised->policy_object), "%s",

@@ -6,6 +6,7 @@
 
 #include "loader/realise/realise.h"
 #include "loader/realise/realised.h"
+#include "loader/state/durations.h"
 
 /* Activates generations. Policy errors return -EINVAL and fill *errors; other errors are logged. */
 
@@ -14,6 +15,8 @@ struct policies {
 	struct realised *realised;
 
 	struct policy_store store;
+	struct durations durations;
+	int64_t looked; /* the time of the last policies_follow_time() */
 	/* The cluster's next generation, ready to be flipped to. */
 	struct {
 		struct new_generation new; /* number 0: none */
@@ -43,8 +46,8 @@ bool policies_active(const struct policies *policies, const json_t *bundle,
 		     struct applied *applied);
 /* Reverts an unconfirmed policy (see bundle.h) at its deadline. */
 void policies_tick(struct policies *policies);
-/* Called each second. Switches timed rules on and off. */
-void policies_follow_time(struct realised *realised);
+/* Called each second. Switches timed rules on and off, also if the clock has jumped. */
+void policies_follow_time(struct policies *policies);
 
 /* policies_apply in steps, for a cluster's generation. policies_check tests whether this host would
  * accept it, and adds "started" to the bundle. policies_prepare does all work that can be done in

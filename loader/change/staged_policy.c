@@ -514,7 +514,7 @@ static void staged_policy_tick(void *part)
 	if (!begun && realised->instance->ready) {
 		begun = true;
 		r = go_on(realised, &errors);
-	} else if (staged.policy && now >= staged.looked + LOOK_SECONDS) {
+	} else if (staged.policy && llabs(now - staged.looked) >= LOOK_SECONDS) {
 		r = refresh_staged_policy(realised, &errors);
 	}
 	if (r < 0)

@@ -31,6 +31,7 @@ struct realised {
 		uint64_t rebuilt;
 		uint64_t no_space; /* rebuilt for lack of space */
 	} changes;
+	int64_t booted; /* the time of boot by the clock, as groups_time() saw it last */
 	struct group_members members;	       /* added to groups at run time */
 	char policy_object[POLICY_OBJECT_LEN]; /* the policy's name in the cluster, or "" */
 	struct remote_vports remote;

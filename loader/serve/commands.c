@@ -10,6 +10,8 @@
 #include "commands.h"
 #include "api/control/control.h"
 #include "api/model/bundle.h"
+#include "api/pins/event_text.h"
+#include "file.h"
 #include "flows.h"
 #include "json.h"
 #include "loader/change/bridge_guard.h"
@@ -94,6 +96,18 @@ static int serve_status(struct dfwd *d, const json_t *arguments, struct reply *r
 		"held", moves_held_json(&d->vports), "unguarded", unguarded);
 	bridge_guard_status(&d->bridge_guard, reply->result);
 	return 0;
+}
+
+static int serve_host_health(struct dfwd *d, const json_t *arguments, struct reply *reply)
+{
+	const struct policy_store *store = &d->policies.store;
+
+	(void)arguments;
+	reply->result = json_pack("{s:I, s:I, s:I, s:b}", "clock_ms",
+				  (json_int_t)event_time_us(monotonic_ns()) / 1000, "free_bytes",
+				  (json_int_t)file_system_free(d->instance.state_dir), "generation",
+				  (json_int_t)store->active, "unconfirmed", store->confirm_ms != 0);
+	return reply->result ? 0 : -ENOMEM;
 }
 
 /* ---- vport-* --------------------------------------------------------------------------------- */
@@ -488,7 +502,7 @@ static int change_group(struct dfwd *d, const json_t *arguments, bool in, struct
 		if (there && !there->until)
 			permanent++;
 		else
-			prefixes[i].until = (uint32_t)(time(NULL) + seconds);
+			prefixes[i].until = (uint32_t)(groups_time(&d->realised) + seconds);
 	}
 	if (!in && json_is_true(json_object_get(arguments, "recorded")))
 		for (size_t i = nr; i-- > 0;)
@@ -604,6 +618,22 @@ static int serve_policy_notes(struct dfwd *d, const json_t *arguments, struct re
 	reply->result = json_object();
 	add_notes(d, reply->result);
 	return 0;
+}
+
+static int serve_policy_probe(struct dfwd *d, const json_t *arguments, struct reply *reply)
+{
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
+	_cleanup_json_ json_t *bundle = NULL, *lines = NULL;
+	_cleanup_policy_ struct policy *policy = NULL;
+	int r = staged_policy_gather(arguments, &bundle);
+
+	if (r < 0 || !bundle)
+		return r;
+	if (bundle_parse(bundle, &policy, &errors) < 0)
+		lines = policy_errors_json(&errors);
+	r = serve_host_health(d, NULL, reply);
+	json_object_set(reply->result, "error", json_array_get(lines, 0));
+	return r;
 }
 
 static int serve_inventory(struct dfwd *d, const json_t *arguments, struct reply *reply)

@@ -62,7 +62,7 @@ json_t *commit_confirm_begin(const json_t *bundle)
 			    (json_int_t)time(NULL) + seconds);
 	json_object_set_new(dated, "confirm", confirm);
 	if (age(bundle) > seconds + CLOCKS_DIFFER)
-		confirm_end(dated);
+		confirm_end(dated, time(NULL));
 	return dated;
 }
 
@@ -98,10 +98,10 @@ uint64_t commit_confirm_resume_ms(const json_t *saved)
 	return until > boot_ms() ? until : 1;
 }
 
-void confirm_end(json_t *saved)
+void confirm_end(json_t *saved, time_t at)
 {
 	char now[32];
 
 	json_object_set_new(json_object_get(saved, "confirm"), "ended",
-			    json_string(time_text(time(NULL), now)));
+			    json_string(time_text(at, now)));
 }

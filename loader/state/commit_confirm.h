@@ -32,7 +32,7 @@ static inline uint64_t commit_confirm_seconds_left(uint64_t until_ms)
 
 	return until_ms > now ? (until_ms - now + 999) / 1000 : 0;
 }
-/* Records that the commit-confirm ended unconfirmed. */
-void confirm_end(json_t *saved);
+/* Records that the commit-confirm ended unconfirmed, `at` seconds since 1970. */
+void confirm_end(json_t *saved, time_t at);
 
 #endif

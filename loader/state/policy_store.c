@@ -94,18 +94,68 @@ int store_load(const struct policy_store *store, uint32_t generation, json_t **b
 	return 0;
 }
 
-int store_end_confirm(struct policy_store *store, json_t *saved)
+/* ---- The end of a commit-confirm ------------------------------------------------------------- */
+
+static const char *spare_path(const struct policy_store *store, char *path)
 {
-	_cleanup_free_ char *text = NULL;
-	char path[PATH_MAX];
+	snprintf(path, PATH_MAX, "%s/reverted", store->dir);
+	return path;
+}
+
+static int write_saved(const char *path, const json_t *saved)
+{
 	size_t bytes;
+	_cleanup_free_ char *text = json_compact(saved, &bytes);
+
+	return text ? file_replace(path, text, bytes) : -ENOMEM;
+}
+
+void store_prepare_end(const struct policy_store *store)
+{
+	_cleanup_json_ json_t *saved = NULL;
+	char path[PATH_MAX];
+
+	if (store_load(store, store->active, &saved) < 0)
+		return;
+	confirm_end(saved, json_number(json_object_get(saved, "confirm"), "until"));
+	write_saved(spare_path(store, path), saved);
+}
+
+/* Renames the file of store_prepare_end() into place, if it was made from `saved`. */
+static bool use_spare(const struct policy_store *store, const json_t *saved)
+{
+	char spare[PATH_MAX], path[PATH_MAX];
+	_cleanup_json_ json_t *ended =
+		json_load_file(spare_path(store, spare), JSON_ALLOW_NUL, NULL);
+
+	return json_number(ended, "generation") == store->active &&
+	       json_number(json_object_get(ended, "confirm"), "boot_ms") ==
+		       json_number(json_object_get(saved, "confirm"), "boot_ms") &&
+	       rename(spare, generation_path(store, store->active, path)) == 0;
+}
+
+void store_end_confirm(struct policy_store *store, json_t *saved)
+{
+	const bool told = store->end_unsaved;
+	char path[PATH_MAX];
 	int r;
 
-	confirm_end(saved);
-	text = json_compact(saved, &bytes);
-	r = text ? file_replace(generation_path(store, store->active, path), text, bytes) : -ENOMEM;
-	return r < 0 ? fail_errno(r, "cannot write generation %u to %s", store->active, store->dir)
-		     : 0;
+	confirm_end(saved, time(NULL));
+	r = write_saved(generation_path(store, store->active, path), saved);
+	store->end_unsaved = r < 0 && !use_spare(store, saved);
+	if (!store->end_unsaved)
+		unlink(spare_path(store, path));
+	else if (!told)
+		log_errno(r, "cannot record in %s that generation %u was not confirmed", store->dir,
+			  store->active);
+}
+
+void store_retry_end(struct policy_store *store)
+{
+	_cleanup_json_ json_t *saved = NULL;
+
+	if (store->end_unsaved && store_load(store, store->active, &saved) == 0)
+		store_end_confirm(store, saved);
 }
 
 /* ---- A new generation ------------------------------------------------------------------------ */
@@ -222,7 +272,11 @@ static void trim_history(const struct policy_store *store)
 int store_commit(struct policy_store *store, struct new_generation *new)
 {
 	int r = file_commit(&new->active);
+	char path[PATH_MAX];
 
+	if (store->confirm_ms || store->end_unsaved)
+		unlink(spare_path(store, path));
+	store->end_unsaved = false;
 	/* The kernel already enforces it, so it stays active even after an error. */
 	store->active = new->number;
 	store->confirm_ms = new->confirm_ms;

@@ -36,6 +36,7 @@ struct policy_store {
 	uint64_t texts;	 /* hash of the active generation's texts; 0: unknown */
 	/* deadline of its commit-confirm, see commit_confirm.h; 0: none */
 	uint64_t confirm_ms;
+	bool end_unsaved; /* the commit-confirm has ended, but its file does not say so yet */
 };
 
 #define POLICY_OBJECT_LEN 65 /* a hash in hex */
@@ -79,8 +80,12 @@ void store_end_interrupted(struct policy_store *store);
 
 /* Reads a generation; generation_json() lists its keys. Errors are logged, even -ENOENT. */
 int store_load(const struct policy_store *store, uint32_t generation, json_t **bundle);
-/* Records in its file that the active generation's commit-confirm has ended. `saved` is from
- * store_load(). */
-int store_end_confirm(struct policy_store *store, json_t *saved);
+/* Writes beside the active, unconfirmed generation the file that will record its end. So a disk
+ * that fills meanwhile needs only a rename. */
+void store_prepare_end(const struct policy_store *store);
+/* Records in `saved`, the active generation, and on disk that its commit-confirm has ended. If the
+ * disk refuses, store_retry_end() tries again. */
+void store_end_confirm(struct policy_store *store, json_t *saved);
+void store_retry_end(struct policy_store *store);
 
 #endif

@@ -34,6 +34,8 @@ const char *kernel_path(const char *path, char *buffer)
 {
 	const char *folder = getenv(KERNEL_FOLDER);
 
+	if (world && world->no_zones && strstr(path, "/zoneinfo/"))
+		return "/nonexistent";
 	for (size_t i = 0; folder && i < NR_FOLDERS; i++)
 		if (strncmp(path, folders[i], strlen(folders[i])) == 0) {
 			snprintf(buffer, PATH_MAX, "%s%s", folder, path);
@@ -205,6 +207,8 @@ int faccessat(int folder, const char *path, int mode, int flags)
                                                                               \
 		if (r == 0 && world && strncmp(path, "/sys/fs/bpf", 11) == 0) \
 			to->f_type = BPF_FS_MAGIC;                            \
+		if (r == 0 && world && world->disk_full)                      \
+			to->f_bavail = 0;                                     \
 		return r;                                                     \
 	}
 TELLS_BPFFS(statfs)
@@ -231,6 +235,10 @@ int rename(const char *from, const char *to)
 	struct stat a, b;
 
 	count_call();
+	if (world && world->disk_stuck && strstr(to, "/var/lib/dfw")) {
+		errno = EROFS;
+		return -1;
+	}
 	from = kernel_path(from, old);
 	to = kernel_path(to, new);
 	/* Two pins of one object are hard links to one file, and rename(2) would keep both. */
@@ -252,6 +260,16 @@ int ftruncate(int fd, off_t bytes)
 	return NEXT(ftruncate)(fd, bytes);
 }
 
+static bool is_on_full_disk(int fd)
+{
+	char link[32], path[PATH_MAX] = "";
+
+	if (!world || !world->disk_full)
+		return false;
+	snprintf(link, sizeof(link), "/proc/thread-self/fd/%d", fd);
+	return readlink(link, path, sizeof(path) - 1) > 0 && strstr(path, "/var/lib/dfw");
+}
+
 /* Only writes to files count. Sockets and wake-up descriptors do not. */
 ssize_t write(int fd, const void *data, size_t bytes)
 {
@@ -259,6 +277,10 @@ ssize_t write(int fd, const void *data, size_t bytes)
 
 	if (calls_left && fd > STDERR_FILENO && fstat(fd, &stat) == 0 && S_ISREG(stat.st_mode))
 		count_call();
+	if (is_on_full_disk(fd)) {
+		errno = ENOSPC;
+		return -1;
+	}
 	return NEXT(write)(fd, data, bytes);
 }
 

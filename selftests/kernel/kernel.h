@@ -69,6 +69,10 @@ struct world {
 	uint32_t last_id;
 	uint32_t last_ifindex;
 	uint32_t last_user, last_group; /* the ids to which a process has changed last */
+	int64_t clock_offset_s;		/* in selftests/world/: the error of the time of day */
+	bool disk_full;			/* writes to files in /var/lib/dfw fail */
+	bool no_zones;			/* the host lacks the package tzdata */
+	bool disk_stuck;		/* renames there fail */
 	struct device devices[MAX_DEVICES];
 	struct attached attached[MAX_ATTACHED];
 	uint32_t nr_attached;

@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 #include <time.h>
 
+#include "selftests/kernel/kernel.h"
 #include "world.h"
 
 #define BOOT_NS	       (1800000000 * SECOND) /* since 1970 */
@@ -164,7 +165,10 @@ REPLACE(usleep, int, useconds_t us)
 /* Each reading takes time, so a loop that watches the clock ends. */
 static struct timespec read_clock(clockid_t clock)
 {
-	const int64_t ns = world_ns + (clock == CLOCK_REALTIME ? BOOT_NS : 0);
+	const int64_t ns =
+		world_ns + (clock == CLOCK_REALTIME
+				    ? BOOT_NS + (world ? world->clock_offset_s * SECOND : 0)
+				    : 0);
 
 	world_ns += MICROSECOND;
 	return (struct timespec){ns / SECOND, ns % SECOND};

@@ -84,6 +84,8 @@ static void on_answers(void *call, json_t *answers)
 static int run_ask(struct syncd *d, struct control_call *call, const json_t *arguments)
 {
 	const char *host = json_text(arguments, "host");
+	const struct operation *operation = operation_for_hosts(json_text(arguments, "what"));
+	const int64_t ms = operation && operation->patience_ms ? operation->patience_ms : ASK_MS;
 	int64_t id = json_object_get(arguments, "others") ? QUERY_OTHERS : 0;
 	int r = cluster_ready(d);
 
@@ -94,7 +96,7 @@ static int run_ask(struct syncd *d, struct control_call *call, const json_t *arg
 	if (host && !id)
 		return fail(-EINVAL, "there is no host \"%s\" in the cluster", host);
 	r = query_gather(d, id, json_deep_copy(arguments),
-			 json_object_get(arguments, "command") ? ASK_WRITE_MS : ASK_MS, on_answers,
+			 json_object_get(arguments, "command") ? ASK_WRITE_MS : ms, on_answers,
 			 call);
 	return r < 0 ? fail_errno(r, "cannot ask the hosts") : 0;
 }

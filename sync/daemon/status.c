@@ -6,6 +6,7 @@
 #include "log.h"
 #include "sync/daemon/control.h"
 #include "sync/daemon/daemon.h"
+#include "sync/daemon/health.h"
 #include "sync/daemon/shared_store.h"
 #include "sync/daemon/status.h"
 
@@ -51,6 +52,7 @@ struct status {
 	struct syncd *d;
 	struct control_call *call;
 	json_t *hosts;
+	json_t *answers, *health; /* of the hosts' dfwsyncd and dfwd; NULL: not complete yet */
 	struct manifest manifest;
 	uint32_t writer;
 };
@@ -171,6 +173,7 @@ static void on_status_answers(void *data, json_t *answers)
 {
 	_cleanup_json_ json_t *owned = answers;
 	_cleanup_free_ struct status *status = data;
+	_cleanup_json_ json_t *health = status->health;
 	struct syncd *d = status->d;
 	struct flips flips = {};
 	char writer[WIRE_TEXT_LEN];
@@ -181,6 +184,7 @@ static void on_status_answers(void *data, json_t *answers)
 		return;
 	}
 	merge_answers(status, owned, &flips);
+	health_merge(status->hosts, health);
 	control_done(status->call,
 		     json_pack("{s:s, s:s, s:s?, s:s, s:o, s:I, s:I, s:I, s:o, s:o, s:I, s:o, "
 			       "s:o, s:I, s:I, s:o, s:o, s:o}",
@@ -200,6 +204,25 @@ static void on_status_answers(void *data, json_t *answers)
 			       status->hosts));
 }
 
+/* Both daemons of each host are asked at once. The later gathering ends the call. */
+static void on_dfwsyncds(void *data, json_t *answers)
+{
+	struct status *status = data;
+
+	status->answers = answers;
+	if (status->health)
+		on_status_answers(status, answers);
+}
+
+static void on_dfwds(void *data, json_t *answers)
+{
+	struct status *status = data;
+
+	status->health = answers ?: json_null();
+	if (status->answers)
+		on_status_answers(status, status->answers);
+}
+
 int syncd_cluster_status(struct syncd *d, struct control_call *call, const json_t *arguments)
 {
 	struct status *status;
@@ -217,11 +240,13 @@ int syncd_cluster_status(struct syncd *d, struct control_call *call, const json_
 		status->writer = d->cluster.host;
 	add_self(status);
 	sync_each_member(d->cluster.sync, add_member_status, status);
-	r = query_gather(d, 0, json_pack("{s:s}", "what", "host"), ASK_MS, on_status_answers,
-			 status);
+	r = query_gather(d, 0, json_pack("{s:s}", "what", "host"), ASK_MS, on_dfwsyncds, status);
 	if (r < 0) {
 		json_decref(status->hosts);
 		free(status);
+	} else if (query_gather(d, 0, json_pack("{s:s}", "what", "host-health"), ASK_MS, on_dfwds,
+				status) < 0) {
+		on_dfwds(status, NULL);
 	}
 	return r;
 }

@@ -1,0 +1,163 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Checks in a cluster the safety nets, the list of problems and the audit log. Only h0 is an
+ * operator's host. This test is built only as world_watched, where waiting takes no time. */
+#define PER_PROCESS _Thread_local
+#include "dfwd_cluster.h"
+#include "dfwd_ctl.h"
+
+#define BASE POLICY("7001")
+#define SSH  BASE "ssh: allow in service tcp 22\n"
+#define HOUR 3600
+
+static void passes_seconds(int seconds)
+{
+	poll(NULL, 0, seconds * 1000);
+}
+
+/* Applies the policy on h0. */
+static bool applies_as(const char *text, const char *options, int status, const char *wanted)
+{
+	_cleanup_free_ char *command = host_text("policy apply %s " POLICY_FILE, options);
+
+	on(0);
+	return writes(POLICY_FILE, text) && fails(command, status, wanted);
+}
+
+static bool applies_everywhere(const char *text)
+{
+	return applies_as(text, "--wait 30", 0, "");
+}
+
+/* Host N has the vport vmN+1. */
+static bool is_open(int number, uint16_t port)
+{
+	on(number);
+	return reaches(20, number + 1, port);
+}
+
+static void set_clock(int number, int64_t offset_s)
+{
+	on(number);
+	world->clock_offset_s = offset_s;
+	passes_seconds(3);
+}
+
+static void set_disk(int number, bool full, bool stuck)
+{
+	on(number);
+	world->disk_full = full;
+	world->disk_stuck = stuck;
+}
+
+static void test_disks(void)
+{
+	TEST("a commit-confirm reverts on a full disk, says so, and stays reverted")
+	{
+		for (int i = 1; i < HOSTS; i++) {
+			on(i);
+			CHECK(adds_vport(i + 1, ""));
+		}
+		CHECK(applies_everywhere(SSH) &&
+		      applies_as(BASE, "--wait 30 --confirm 10s", 0, ""));
+		set_disk(1, true, false);
+		CHECK(!is_open(1, 22));
+		passes_seconds(12);
+		CHECK(is_open(2, 22) && is_open(1, 22) &&
+		      shows("policy show", "not confirmed*ssh:"));
+		CHECK(dfwd_restarts() && is_open(1, 22));
+	}
+	TEST("a host with a full disk is named before a policy is written, and while it is behind")
+	{
+		CHECK(applies_as(BASE, "--wait 3", 1, "warning: host h1: its disk is full"));
+		CHECK(shows("cluster status", "h1*its disk is full*h2") && is_open(1, 22));
+		set_disk(1, false, false);
+		CHECK(soon_reaches(20, 2, 22, false));
+	}
+	TEST("a commit-confirm reverts on a disk that takes nothing, and is recorded later")
+	{
+		CHECK(applies_as(SSH, "--wait 30 --confirm 10s", 0, ""));
+		set_disk(1, true, true);
+		CHECK(is_open(1, 22));
+		passes_seconds(12);
+		CHECK(!is_open(1, 22) && dfwd_restarts() && !is_open(1, 22));
+		set_disk(1, false, false);
+		CHECK(soon_shows("policy show", "not confirmed") && !strstr(printed, "ssh:"));
+	}
+}
+
+static void test_clocks(void)
+{
+	TEST("schedules, `for` and `block --for` outlast a clock that jumps ahead and back")
+	{
+		const int hour = (int)(time(NULL) / HOUR);
+		_cleanup_free_ char *text =
+			host_text(BASE "night: allow in service tcp 22 schedule \"%d:00-%d:00\"\n"
+				       "today: allow in service tcp 80 for 6h\n",
+				  (hour + 11) % 24, (hour + 14) % 24);
+
+		CHECK(applies_everywhere(text) && does("block 10.77.0.21 --for 6h"));
+		passes_seconds(2);
+		CHECK(!is_open(1, 22) && is_open(1, 80) && !reaches(21, 2, 7000));
+		set_clock(1, 12 * HOUR);
+		CHECK(is_open(1, 22) && !reaches(21, 2, 7000));
+		set_clock(1, 0);
+		CHECK(!is_open(1, 22) && is_open(1, 80) && !reaches(21, 2, 7000));
+		CHECK(dfwd_restarts() && shows("group show dfw-blocked --local", "10.77.0.21*5h"));
+	}
+	TEST("`for` and `block --for` end in time, although the clock is set back")
+	{
+		CHECK(applies_everywhere(BASE "short: allow in service tcp 23 for 20s\n"));
+		CHECK(does("block 10.77.0.22 --for 20s"));
+		passes_seconds(2);
+		set_clock(1, -2 * HOUR);
+		CHECK(is_open(1, 23) && !reaches(22, 2, 7000));
+		passes_seconds(18);
+		CHECK(!is_open(1, 23) && reaches(22, 2, 7000));
+		CHECK(dfwd_restarts() && !is_open(1, 23));
+		CHECK(applies_everywhere(SSH "short: allow in service tcp 23 for 20s\n"));
+		CHECK(!is_open(1, 23) && is_open(1, 22));
+	}
+	TEST("a wrong clock is named before a policy is written, and does not prolong its `for`")
+	{
+		CHECK(applies_as(BASE "short: allow in service tcp 23 for 5s\n", "--wait 30", 0,
+				 "host h1: its clock is 7*s behind"));
+		CHECK(is_open(1, 23));
+		passes_seconds(8);
+		CHECK(!is_open(1, 23));
+	}
+	TEST("--wait fails for a host that skips a commit-confirm by its clock")
+	{
+		set_clock(1, 120);
+		CHECK(applies_as(SSH, "--wait 30 --confirm 60s", 1, "h1 has not*by its clock"));
+		CHECK(is_open(2, 22) && !is_open(1, 22));
+		set_clock(1, 0);
+		CHECK(applies_everywhere(BASE) && !strstr(printed, "warning"));
+	}
+}
+
+static void test_zones(void)
+{
+	TEST("a policy that another host cannot read is refused, unless it is forced")
+	{
+		static const char text[] =
+			SSH "r: allow in service tcp 24 until \"2099-01-01 0:00 Europe/Berlin\"\n";
+
+		on(1);
+		world->no_zones = true;
+		CHECK(applies_as(text, "", 2, "nothing was changed*host h1*no time zone"));
+		CHECK(!is_open(0, 22));
+		CHECK(applies_as(text, "--force", 0, "warning: host h1*no time zone"));
+		CHECK(is_open(0, 22) && !is_open(1, 22));
+		world->no_zones = false;
+		CHECK(soon_reaches(20, 2, 22, true));
+	}
+}
+
+int main(void)
+{
+	cluster_begin();
+	test_disks();
+	test_clocks();
+	test_zones();
+	return cluster_end();
+}
