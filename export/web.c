@@ -10,6 +10,7 @@
 #include <dfw/api.h>
 
 #include "api/control/request.h"
+#include "api/pins/drop_log.h"
 #include "endpoint.h"
 #include "exporter.h"
 #include "http.h"
@@ -70,6 +71,7 @@ static int query_library(const char *instance, const char *operation, json_t *ar
 	daemon_hurry_ms = PATIENCE_MS;
 	dfw_call(&(struct dfw_context){.instance = instance}, operation, json_incref(owned),
 		 &reply);
+	drops_withhold_frames(json_object_get(reply, "result")); /* the page has no login */
 	return write_answer(reply, text, bytes);
 }
 

@@ -11,7 +11,8 @@
  *            {"status": 2, "error": "...", "errors": ["f:1:2: ..."]} wrong input, nothing changed
  *
  * The commands are the operations that api/ops/list.h gives to the daemon, by their `request`.
- * Their rows list the arguments.
+ * Their rows list the arguments. To a request of another host dfwsyncd adds "operator": whether
+ * that host's certificate has the role.
  *
  * Events are published (nanomsg PUB/SUB) as one JSON object a message, after a topic of two bytes:
  * "f ", flows; "v ", logged verdicts; "d ", drops; "a ", learned addresses; "s ", the daemon's own

@@ -134,7 +134,9 @@ static const struct field drop_fields[] = {
 	{"harmless", IS_BOOLEAN,
 	 "true: it is part of IPv6's start-up, and listed only by --all or --reason"},
 	{"frame_bytes", IS_INTEGER, "length of the frame"},
-	{"frame", IS_STRING, "its first bytes, in hexadecimal"},
+	{"frame", IS_STRING,
+	 "its first bytes, in hexadecimal; empty for another host's drop, unless this host is an "
+	 "operator"},
 	{"advice", IS_STRING, "the remedy; only with --verbose"},
 };
 

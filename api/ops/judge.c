@@ -142,6 +142,7 @@ static const struct field flows_arguments[] = {PART_FIELDS};
 const struct operation operation_policy_flows = {
 	.name = "policy-flows",
 	ARGUMENTS(flows_arguments),
+	.costly = true,
 	.route = ROUTE_ALL,
 	.asker = ANY_HOST,
 	.runner = IN_DFWD,
@@ -456,6 +457,7 @@ const struct operation operation_stage_report = {
 	.help = "the packets and active flows that the staged policy decides differently",
 	.returns = "An object:",
 	RESULT(report_fields),
+	.costly = true,
 	.route = ROUTE_ALL,
 	.asker = ANY_HOST,
 	.runner = IN_DFWD,

@@ -81,6 +81,7 @@ struct operation {
 	const struct field *result;
 	size_t nr_result;
 	bool writes;
+	bool costly; /* hosts that are no operators get a tenth of dfwd's time for such rows */
 	enum route route;
 	const char *vport; /* the argument that names the vport, for ROUTE_OWNER and ROUTE_ALL */
 	enum asker asker;

@@ -228,6 +228,7 @@ const struct operation operation_drift = {
 	.returns = "An array with an object for each host:",
 	.returns_array = true,
 	RESULT(drift_fields),
+	.costly = true,
 	.route = ROUTE_ALL,
 	.asker = ANY_HOST,
 	.runner = IN_DFWD,

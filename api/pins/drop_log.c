@@ -8,6 +8,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <dfw/maps.h>
+
 #include "drop_log.h"
 #include "event_text.h"
 #include "util.h"
@@ -23,9 +25,45 @@ struct drop_file {
 	struct drop_record records[DROP_LOG_RECORDS];
 };
 
+/* The records of one vport, the oldest first. Both ends are places in `records`. */
+struct drop_queue {
+	uint16_t first, last, nr;
+};
+
+#define LOOK_EVERY 64 /* records between two searches for the longest queue */
+
 struct drop_log {
 	struct drop_file *file;
+	struct drop_queue unused, queues[DFW_MAX_VPORTS]; /* by the vport's slot */
+	struct drop_queue *longest;
+	uint16_t next[DROP_LOG_RECORDS]; /* the following place in the same queue */
 };
+
+struct drop_place {
+	uint64_t sequence; /* 0: unused */
+	uint16_t place;
+};
+
+static int compare_places(const void *a, const void *b)
+{
+	const struct drop_place *left = a, *right = b;
+
+	return (left->sequence > right->sequence) - (left->sequence < right->sequence)
+		       ?: left->place - right->place;
+}
+
+/* Returns all DROP_LOG_RECORDS places, the oldest first, malloc'd. NULL: no memory. */
+static struct drop_place *sorted_places(const struct drop_file *file)
+{
+	struct drop_place *places = calloc(DROP_LOG_RECORDS, sizeof(*places));
+
+	for (uint16_t i = 0; places && i < DROP_LOG_RECORDS; i++)
+		places[i] = (struct drop_place){
+			__atomic_load_n(&file->records[i].sequence, __ATOMIC_ACQUIRE), i};
+	if (places)
+		qsort(places, DROP_LOG_RECORDS, sizeof(*places), compare_places);
+	return places;
+}
 
 static bool is_ours(const struct drop_file *file)
 {
@@ -83,8 +121,38 @@ static struct drop_file *map_file(const char *path, int flags, int protection, i
 	return NULL;
 }
 
+static void queue_record(struct drop_log *log, uint16_t place, bool used)
+{
+	struct drop_queue *queue =
+		used ? &log->queues[log->file->records[place].packet.event.slot % DFW_MAX_VPORTS]
+		     : &log->unused;
+
+	*(queue->nr++ ? &log->next[queue->last] : &queue->first) = place;
+	queue->last = place;
+	if (used && queue->nr > log->longest->nr)
+		log->longest = queue;
+}
+
+/* Returns an unused place, or else the oldest of the vport that has most. */
+static uint16_t take_place(struct drop_log *log, uint64_t sequence)
+{
+	struct drop_queue *queue = &log->unused;
+	uint16_t place;
+
+	if (!queue->nr && (!log->longest->nr || sequence % LOOK_EVERY == 0))
+		for (size_t i = 0; i < DFW_MAX_VPORTS; i++)
+			if (log->queues[i].nr > log->longest->nr)
+				log->longest = &log->queues[i];
+	queue = queue->nr ? queue : log->longest;
+	place = queue->first;
+	queue->first = log->next[place];
+	queue->nr--;
+	return place;
+}
+
 int drop_log_create(const char *path, struct drop_log **log)
 {
+	_cleanup_free_ struct drop_place *places = NULL;
 	struct drop_file *file;
 	int r;
 
@@ -97,12 +165,16 @@ int drop_log_create(const char *path, struct drop_log **log)
 	}
 	if (!file)
 		return r;
-	*log = malloc(sizeof(**log));
+	places = sorted_places(file);
+	*log = places ? calloc(1, sizeof(**log)) : NULL;
 	if (!*log) {
 		munmap(file, sizeof(*file));
 		return -ENOMEM;
 	}
 	(*log)->file = file;
+	(*log)->longest = (*log)->queues;
+	for (size_t i = 0; i < DROP_LOG_RECORDS; i++)
+		queue_record(*log, places[i].place, places[i].sequence);
 	return 0;
 }
 
@@ -119,7 +191,8 @@ void drop_log_add(struct drop_log *log, int64_t time_us, const char *vport, cons
 		  const struct dfw_packet_event *packet, bool harmless)
 {
 	uint64_t sequence = atomic_load_explicit(&log->file->last, memory_order_relaxed) + 1;
-	struct drop_record *record = &log->file->records[sequence % DROP_LOG_RECORDS];
+	const uint16_t place = take_place(log, sequence);
+	struct drop_record *record = &log->file->records[place];
 
 	__atomic_store_n(&record->sequence, 0, __ATOMIC_RELAXED);
 	atomic_thread_fence(memory_order_release);
@@ -130,20 +203,23 @@ void drop_log_add(struct drop_log *log, int64_t time_us, const char *vport, cons
 	record->packet.event.harmless = harmless;
 	__atomic_store_n(&record->sequence, sequence, __ATOMIC_RELEASE);
 	atomic_store_explicit(&log->file->last, sequence, memory_order_release);
+	queue_record(log, place, true);
 }
 
 /* ---- Reading --------------------------------------------------------------------------------- */
 
-/* Returns false if the record was overwritten. */
-static bool copy_record(const struct drop_file *file, uint64_t sequence, struct drop_record *copy)
+/* Returns false if the place is unused, or its record was overwritten. */
+static bool copy_record(const struct drop_file *file, const struct drop_place *at,
+			struct drop_record *copy)
 {
-	const struct drop_record *record = &file->records[sequence % DROP_LOG_RECORDS];
+	const struct drop_record *record = &file->records[at->place];
 	uint64_t before = __atomic_load_n(&record->sequence, __ATOMIC_ACQUIRE);
 
 	*copy = *record;
 	atomic_thread_fence(memory_order_acquire);
 	copy->vport[sizeof(copy->vport) - 1] = copy->rule[sizeof(copy->rule) - 1] = '\0';
-	return before == sequence && __atomic_load_n(&record->sequence, __ATOMIC_RELAXED) == before;
+	return before && before == at->sequence &&
+	       __atomic_load_n(&record->sequence, __ATOMIC_RELAXED) == before;
 }
 
 bool rule_name_matches(const char *rule, const char *wanted)
@@ -172,17 +248,17 @@ static bool record_is_hidden(const struct drop_record *record, const struct drop
 	return filter->hides && record->packet.event.harmless;
 }
 
-/* Returns the number of the oldest wanted record. Searches backwards until it has enough. */
-static uint64_t find_first(const struct drop_file *file, const struct drop_filter *filter,
-			   uint64_t last, struct unlisted_drops *unlisted)
+/* Returns the index in `places` of the oldest wanted record. Searches backwards until it has enough. */
+static size_t find_first(const struct drop_file *file, const struct drop_filter *filter,
+			 const struct drop_place *places, struct unlisted_drops *unlisted)
 {
-	uint64_t oldest = last > DROP_LOG_RECORDS ? last - DROP_LOG_RECORDS + 1 : 1;
-	uint64_t first = last + 1;
+	size_t first = DROP_LOG_RECORDS;
 	struct drop_record record;
 	size_t nr = 0;
 
-	for (uint64_t i = last; i >= oldest && (!filter->last || nr < filter->last); i--) {
-		if (!copy_record(file, i, &record))
+	for (size_t i = DROP_LOG_RECORDS;
+	     i-- && places[i].sequence && (!filter->last || nr < filter->last);) {
+		if (!copy_record(file, &places[i], &record))
 			continue;
 		if (record.time_us < filter->since_us)
 			break;
@@ -203,7 +279,7 @@ int drop_log_read(const char *path, const struct drop_filter *filter,
 		  int (*each)(const struct drop_record *record, void *data), void *data,
 		  struct unlisted_drops *unlisted)
 {
-	uint64_t last;
+	_cleanup_free_ struct drop_place *places = NULL;
 	struct drop_record record;
 	struct drop_file *file;
 	int r;
@@ -211,9 +287,11 @@ int drop_log_read(const char *path, const struct drop_filter *filter,
 	file = map_file(path, O_RDONLY, PROT_READ, &r);
 	if (!file)
 		return r;
-	last = atomic_load_explicit(&file->last, memory_order_acquire);
-	for (uint64_t i = find_first(file, filter, last, unlisted); i <= last && r == 0; i++)
-		if (copy_record(file, i, &record) && record_matches(&record, filter) &&
+	places = sorted_places(file);
+	r = places ? 0 : -ENOMEM;
+	for (size_t i = places ? find_first(file, filter, places, unlisted) : 0;
+	     i < DROP_LOG_RECORDS && r == 0; i++)
+		if (copy_record(file, &places[i], &record) && record_matches(&record, filter) &&
 		    !record_is_hidden(&record, filter))
 			r = each(&record, data);
 	munmap(file, sizeof(*file));
@@ -256,4 +334,14 @@ json_t *drop_json(const struct drop_record *record)
 	json_object_set_new(json, "frame", json_string(hex));
 	json_object_set_new(json, "harmless", json_boolean(packet->event.harmless));
 	return json;
+}
+
+void drops_withhold_frames(json_t *drops)
+{
+	json_t *drop;
+	size_t i;
+
+	json_array_foreach (drops, i, drop)
+		if (json_object_get(drop, "frame"))
+			json_object_set_new(drop, "frame", json_string(""));
 }

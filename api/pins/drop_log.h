@@ -2,7 +2,7 @@
 #ifndef DFW_DROP_LOG_H
 #define DFW_DROP_LOG_H
 
-/* The history of dropped packets: a ring of records in the fixed-size file /run/dfw/INSTANCE/drops.
+/* The history of dropped packets: records in the fixed-size file /run/dfw/INSTANCE/drops.
  * dfwd writes it and continues it after a restart. Readers neither need nor block dfwd. */
 
 #include <stdbool.h>
@@ -36,7 +36,8 @@ int drop_log_create(const char *path, struct drop_log **log);
 /* Closes the log. The file stays. */
 void drop_log_close(struct drop_log *log);
 
-/* Writes over the oldest record. `rule` may be "". `harmless`: it is IPv6's ordinary start-up. */
+/* Writes over the oldest record of the vport that has most, so a flood displaces only its own.
+ * `rule` may be "". `harmless`: it is IPv6's ordinary start-up. */
 void drop_log_add(struct drop_log *log, int64_t time_us, const char *vport, const char *rule,
 		  const struct dfw_packet_event *packet, bool harmless);
 
@@ -70,5 +71,7 @@ int drop_log_read(const char *path, const struct drop_filter *filter,
 /* Formats a record like an event, plus "frame" in hex, "frame_bytes" and "harmless".
  * NULL: no memory. */
 json_t *drop_json(const struct drop_record *record);
+/* Empties the "frame" of each element of the array, for a reader that may not see packets. */
+void drops_withhold_frames(json_t *drops);
 
 #endif

@@ -169,6 +169,8 @@ const struct command drops_command = {
 	.details =
 		"In a cluster all hosts are asked. A host keeps the last 16384 drops, also across "
 		"a restart of dfwd. In a flood it keeps some drops and counts the others. "
+		"The vport with most drops loses its oldest first. A host that is no operator gets "
+		"no bytes of other hosts' packets. "
 		"Every guest starts IPv6, even if its vport has no IPv6 address. These drops and "
 		"the neighbours' solicitations and MLD reports are hidden and counted, unless "
 		"--all "

@@ -376,14 +376,17 @@ static int staged_policy_set(struct realised *realised, const json_t *bundle,
 #define ARRIVAL_NS 30000000000ULL /* a sender times out after this silence */
 
 /* The first is for staging. All hosts have all of that policy before any host stages it. Meanwhile
- * they refuse other policies, so hosts never stage different ones. The others are for dry runs. */
+ * they refuse other policies, so hosts never stage different ones. The next four are for dry runs
+ * and lists of vports. The last two are for hosts that are no operators. */
 static struct arrival {
 	json_int_t sender;
 	char *text; /* NULL: there is none */
 	size_t used;
 	size_t bytes;
 	uint64_t touched_ns;
-} arrivals[5];
+} arrivals[7];
+#define FIRST_UNTRUSTED 5
+#define UNTRUSTED_BYTES (4 << 20)
 
 static void arrival_end(struct arrival *arrival)
 {
@@ -442,14 +445,18 @@ int staged_policy_part(struct realised *realised, const json_t *part, struct pol
 	return 0;
 }
 
-int staged_policy_gather(const json_t *part, json_t **bundle)
+int staged_policy_gather(const json_t *part, bool untrusted, json_t **bundle)
 {
-	struct arrival *arrival = &arrivals[1];
+	const size_t first = untrusted ? FIRST_UNTRUSTED : 1;
+	const size_t end = untrusted ? ARRAY_SIZE(arrivals) : FIRST_UNTRUSTED;
+	struct arrival *arrival = &arrivals[first];
 	int r;
 
+	if (untrusted && json_number(part, "bytes") > UNTRUSTED_BYTES)
+		return fail(-EPERM, "only operators' hosts may send a policy of more than %d MiB",
+			    UNTRUSTED_BYTES >> 20);
 	/* A new sender displaces the one that has been silent longest. */
-	for (size_t i = 2;
-	     i < ARRAY_SIZE(arrivals) && arrival->sender != json_number(part, "sender"); i++)
+	for (size_t i = first + 1; i < end && arrival->sender != json_number(part, "sender"); i++)
 		if (arrivals[i].sender == json_number(part, "sender") ||
 		    arrivals[i].touched_ns < arrival->touched_ns)
 			arrival = &arrivals[i];

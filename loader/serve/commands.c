@@ -10,6 +10,7 @@
 #include "commands.h"
 #include "api/control/control.h"
 #include "api/model/bundle.h"
+#include "api/pins/drop_log.h"
 #include "api/pins/event_text.h"
 #include "file.h"
 #include "flows.h"
@@ -45,6 +46,7 @@
 struct reply {
 	json_t *result;		     /* NULL: {} */
 	struct policy_errors errors; /* the policy's errors */
+	bool untrusted;		     /* the request comes from a host that is no operator */
 };
 
 /* ---- status ---------------------------------------------------------------------------------- */
@@ -321,7 +323,7 @@ static int serve_apply_here(struct dfwd *d, const json_t *arguments, struct repl
 static int serve_apply_part(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	_cleanup_json_ json_t *whole = NULL;
-	int r = staged_policy_gather(arguments, &whole);
+	int r = staged_policy_gather(arguments, reply->untrusted, &whole);
 
 	if (r < 0 || !whole)
 		return r;
@@ -625,7 +627,7 @@ static int serve_policy_probe(struct dfwd *d, const json_t *arguments, struct re
 	_cleanup_(policy_errors_free) struct policy_errors errors = {};
 	_cleanup_json_ json_t *bundle = NULL, *lines = NULL;
 	_cleanup_policy_ struct policy *policy = NULL;
-	int r = staged_policy_gather(arguments, &bundle);
+	int r = staged_policy_gather(arguments, reply->untrusted, &bundle);
 
 	if (r < 0 || !bundle)
 		return r;
@@ -664,7 +666,7 @@ static int serve_policy_flows(struct dfwd *d, const json_t *arguments, struct re
 {
 	_cleanup_json_ json_t *bundle = NULL;
 	struct applied applied;
-	int r = staged_policy_gather(arguments, &bundle);
+	int r = staged_policy_gather(arguments, reply->untrusted, &bundle);
 
 	reply->result = json_pack("{s:i, s:[]}", "ends", 0, "flows");
 	/* An unchanged policy makes no generation, so not even `on-change kill` ends a flow. */
@@ -767,33 +769,55 @@ static json_t *finish_reply(int r, struct reply *reply)
 	return json;
 }
 
-json_t *command_run(struct dfwd *d, const json_t *request)
+/* Runs the n-th of `operations`. */
+static int run_row(struct dfwd *d, size_t n, const json_t *arguments, struct reply *reply)
+{
+	const struct operation *operation = operations[n];
+	_cleanup_json_ json_t *unused = json_object();
+	const struct dfw_context context = {
+		.instance = d->instance.name, .local = true, .remote = true, .reply = unused};
+	const bool charged = reply->untrusted && operation->costly;
+	const uint64_t begin_ns = monotonic_ns();
+	int r = operation_check(operation, arguments)
+			?: charged ? allowance_check(&d->allowance)
+				   : 0;
+
+	if (r < 0)
+		return r;
+	r = served[n] ? served[n](d, arguments, reply)
+		      : operation->run(&context, arguments, &reply->result);
+	if (charged)
+		allowance_charge(&d->allowance, begin_ns);
+	if (reply->untrusted)
+		drops_withhold_frames(json_object_get(reply->result, "drops"));
+	return r;
+}
+
+/* For another host dfwd also runs the rows that a caller runs by itself. */
+static json_t *run_request(struct dfwd *d, const json_t *request, bool for_host)
 {
 	const char *name = json_text_or(request, "command", "");
-	const json_t *arguments = json_object_get(request, "arguments");
-	struct reply reply = {};
+	const struct operation *asked = for_host ? operation_for_hosts(name) : NULL;
+	struct reply reply = {.untrusted = for_host &&
+					   !json_is_true(json_object_get(request, "operator"))};
 
 	failure_forget();
 	for (size_t i = 0; i < nr_operations; i++)
-		if (served[i] && strcmp(operation_request(operations[i]), name) == 0)
-			return finish_reply(operation_check(operations[i], arguments)
-						    ?: served[i](d, arguments, &reply),
-					    &reply);
+		if (asked && asked->runner == IN_CALLER
+			    ? operations[i] == asked
+			    : served[i] && strcmp(operation_request(operations[i]), name) == 0)
+			return finish_reply(
+				run_row(d, i, json_object_get(request, "arguments"), &reply),
+				&reply);
 	return finish_reply(fail(-EINVAL, "there is no command \"%s\"", name), &reply);
+}
+
+json_t *command_run(struct dfwd *d, const json_t *request)
+{
+	return run_request(d, request, false);
 }
 
 json_t *command_run_for_host(struct dfwd *d, const json_t *request)
 {
-	const struct operation *operation = operation_for_hosts(json_text(request, "command"));
-	const json_t *arguments = json_object_get(request, "arguments");
-	_cleanup_json_ json_t *unused = json_object();
-	const struct dfw_context context = {
-		.instance = d->instance.name, .local = true, .remote = true, .reply = unused};
-	struct reply reply = {};
-	int r;
-
-	if (!operation || operation->runner != IN_CALLER)
-		return command_run(d, request);
-	r = operation_check(operation, arguments);
-	return finish_reply(r ?: operation->run(&context, arguments, &reply.result), &reply);
+	return run_request(d, request, true);
 }

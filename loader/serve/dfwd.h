@@ -2,6 +2,7 @@
 #ifndef DFW_LOADER_DFWD_H
 #define DFW_LOADER_DFWD_H
 
+#include "allowance.h"
 #include "cluster_link.h"
 #include "loader/change/bridge_guard.h"
 #include "loader/change/bridges.h"
@@ -32,6 +33,7 @@ struct dfwd {
 	struct bridge_guard bridge_guard;
 	struct uplinks uplinks;
 	struct enforcer enforcer;
+	struct allowance allowance;
 	struct policies policies;
 	struct learn learn;
 	struct vport_editor editor;

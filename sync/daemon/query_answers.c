@@ -66,6 +66,9 @@ static void answer_operation(struct syncd *d, struct peer_request *peer,
 	char name[WIRE_TEXT_LEN];
 	int r;
 
+	json_object_set_new(
+		request, "operator",
+		json_boolean(asker == d->cluster.host || signatures_operator(d, asker)));
 	if (!may_ask(d, asker, operation, arguments)) {
 		d->queries.refused++;
 		peer_request_refuse(

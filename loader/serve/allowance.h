@@ -1,0 +1,18 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_LOADER_ALLOWANCE_H
+#define DFW_LOADER_ALLOWANCE_H
+
+#include <stdint.h>
+
+/* Limits the costly requests of hosts that are no operators to a tenth of dfwd's time, after a
+ * burst. All such hosts share it. */
+struct allowance {
+	uint64_t paid_ns; /* by CLOCK_MONOTONIC: when all work so far will be paid for */
+};
+
+/* Returns 0, or -EBUSY by fail() if the allowance is used up. */
+int allowance_check(const struct allowance *allowance);
+/* Charges the work since `begin_ns`. */
+void allowance_charge(struct allowance *allowance, uint64_t begin_ns);
+
+#endif
