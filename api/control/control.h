@@ -5,14 +5,14 @@
 /*
  * How dfwctl speaks to dfwd: nanomsg REQ/REP over ipc, JSON both ways, one request at a time.
  *
- *   request  {"command": "vport-add", "arguments": {...}}
+ *   request  {"command": "vport-add", "arguments": {...}, "by": "USER@HOST"}
  *   reply    {"status": 0, "result": {...}}                         done
  *            {"status": 1, "error": "the reason"}                   failed, nothing changed
  *            {"status": 2, "error": "...", "errors": ["f:1:2: ..."]} wrong input, nothing changed
  *
  * The commands are the operations that api/ops/list.h gives to the daemon, by their `request`.
- * Their rows list the arguments. To a request of another host dfwsyncd adds "operator": whether
- * that host's certificate has the role.
+ * Their rows list the arguments. To a request of another host dfwsyncd adds "from", its name,
+ * and "operator": whether its certificate has that role. "by" is for the audit log.
  *
  * Events are published (nanomsg PUB/SUB) as one JSON object a message, after a topic of two bytes:
  * "f ", flows; "v ", logged verdicts; "d ", drops; "a ", learned addresses; "s ", the daemon's own
@@ -33,6 +33,7 @@
  *                                 "strips_tags","number"}]}
  *   bridges.json                  {"br0":["eth0"]}: guards and their trusted devices;
  *                                 guard.nft, see loader/change/bridge_guard.h
+ *   audit.log, audit-failed.log   see audit_log.h
  *   groups.journal                members of groups at run time, see group_members.h
  *   vports.json                   {"vports":[..]}: each has the keys of VPORT_FIELDS and those
  *                                 that spec_to_json() adds, see api/model/vport.h

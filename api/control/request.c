@@ -17,6 +17,7 @@
 #include <nanomsg/reqrep.h>
 
 #include "request.h"
+#include "audit_log.h"
 #include "control.h"
 #include "json.h"
 #include "util.h"
@@ -314,8 +315,9 @@ static int send_request(const struct connection *to, const json_t *request)
 int daemon_request(const char *instance, enum daemon_id daemon, const char *command,
 		   json_t *arguments, json_t **reply)
 {
-	_cleanup_json_ json_t *request = json_pack("{s:s, s:o}", "command", command, "arguments",
-						   arguments ? arguments : json_object());
+	_cleanup_json_ json_t *request =
+		json_pack("{s:s, s:o, s:o*}", "command", command, "arguments",
+			  arguments ? arguments : json_object(), "by", json_string(audit_user()));
 	_cleanup_close_ int fd = request ? connect_daemon(instance, daemon) : -ENOMEM;
 	const struct connection to = {instance, daemon, fd};
 	int r = fd < 0 ? fd : send_request(&to, request);

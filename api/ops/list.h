@@ -13,6 +13,7 @@ CALLER(host_status)
 DFWD(status)
 DFWD(drift)
 DFWD(host_health)
+CALLER(audit)
 
 /* Flows, drops and rules */
 CALLER(flow_list)

@@ -26,7 +26,7 @@ enum field_type {
 };
 
 /* A member of the arguments or of the result. "a.b" is a member of the object "a", and "a[].b" one
- * of each element of the array "a". No argument may be named "what", "host" or "others". */
+ * of each element of the array "a". No argument may be named "what", "host", "others" or "by". */
 struct field {
 	const char *name;
 	unsigned int type;
@@ -80,7 +80,7 @@ struct operation {
 	bool returns_array;  /* `result` describes each element */
 	const struct field *result;
 	size_t nr_result;
-	bool writes;
+	bool writes; /* the daemon that runs it records it in the audit log */
 	bool costly; /* hosts that are no operators get a tenth of dfwd's time for such rows */
 	enum route route;
 	const char *vport; /* the argument that names the vport, for ROUTE_OWNER and ROUTE_ALL */

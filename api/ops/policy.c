@@ -1,17 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The operations that check a policy or make a new generation. Each is composed of
  * policy_write(). */
-#include <pwd.h>
-
+#include "api/control/audit_log.h"
 #include "api/control/request.h"
 #include "api/pins/view_pins.h"
-#include "file.h"
 #include "history.h"
 #include "policy.h"
 #include "preflight.h"
 
-#define LOGIN_UID "/proc/self/loginuid"
-#define SLICE_MS  5000 /* a wait asks dfwsyncd again after this time */
+#define SLICE_MS 5000 /* a wait asks dfwsyncd again after this time */
 
 /* ---- Checking -------------------------------------------------------------------------------- */
 
@@ -60,23 +57,7 @@ static int check_policy_texts(const struct dfw_context *context, const json_t *a
 
 json_t *author_json(void)
 {
-	const char *user = getenv("SUDO_USER");
-	_cleanup_free_ char *text = NULL;
-	const struct passwd *entry;
-	char host[65] = "?";
-	uid_t login = (uid_t)-1; /* also the kernel's value without a login */
-	size_t bytes;
-
-	gethostname(host, sizeof(host) - 1);
-	if (file_read(LOGIN_UID, 32, &text, &bytes) == 0 && bytes)
-		login = (uid_t)strtoul(text, NULL, 10);
-	/* After a login as root, sudo knows the person better. */
-	if ((login == (uid_t)-1 || login == 0) && user && user[0])
-		return json_sprintf("%s@%s", user, host);
-	login = login == (uid_t)-1 ? getuid() : login;
-	entry = getpwuid(login);
-	return entry ? json_sprintf("%s@%s", entry->pw_name, host)
-		     : json_sprintf("%u@%s", login, host);
+	return json_string(audit_user());
 }
 
 /* Returns "confirm" of <bundle.h>, with the texts to roll back to. Those are never texts that wait

@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "api/control/audit_log.h"
 #include "api/model/bundle.h"
 #include "groups.h"
 #include "json.h"
@@ -314,6 +315,16 @@ int policies_flip(struct policies *policies, uint32_t generation, struct applied
 
 /* ---- Unconfirmed ----------------------------------------------------------------------------- */
 
+static void audit_revert(const struct policies *policies)
+{
+	_cleanup_json_ json_t *entry = audit_begin("policy-revert", NULL);
+	_cleanup_json_ json_t *reply =
+		json_pack("{s:{s:I}}", "result", "generation", (json_int_t)policies->store.active);
+
+	if (audit_end(entry, reply))
+		audit_append(policies->instance->name, entry);
+}
+
 /* The generation keeps its number but now means the previous texts, so each host reverts on its
  * own. A disk that cannot be written does not prevent that. */
 static int go_back(struct policies *policies)
@@ -365,6 +376,7 @@ void policies_tick(struct policies *policies)
 		return;
 	}
 	policies->store.confirm_ms = 0;
+	audit_revert(policies);
 	log_notice("nobody has confirmed policy generation %u: the previous policy is active again",
 		   generation);
 	events_publish(policies->realised->events, EVENT_TOPIC_DAEMON, "policy",
@@ -407,6 +419,7 @@ static void resume_confirm(struct policies *policies, json_t *saved)
 	log_notice("nobody has confirmed policy generation %u: the previous policy becomes active",
 		   policies->store.active);
 	store_end_confirm(&policies->store, saved);
+	audit_revert(policies);
 }
 
 /* ---- At a start ------------------------------------------------------------------------------ */

@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "cluster_requests.h"
+#include "api/control/audit_log.h"
 #include "api/model/bundle.h"
 #include "commands.h"
 #include "dfwd.h"
@@ -139,6 +140,23 @@ static int run_for_host(struct dfwd *d, const struct link_packet *packet,
 	return reply->text ? 0 : -ENOMEM;
 }
 
+/* Appends dfwsyncd's entries to the audit log. */
+static int run_audit_entries(struct dfwd *d, const struct link_packet *packet,
+			     struct cluster_reply *reply)
+{
+	_cleanup_json_ json_t *entries = NULL;
+	const json_t *entry;
+	size_t i;
+	int r = link_packet_text(packet, &entries);
+
+	(void)reply;
+	json_array_foreach (json_object_get(entries, "entries"), i, entry) {
+		audit_tell(entry);
+		audit_append(d->instance.name, entry);
+	}
+	return r;
+}
+
 /* ---- All of them ----------------------------------------------------------------------------- */
 
 static const struct request_handler {
@@ -164,6 +182,7 @@ static const struct request_handler {
 	{"port-maps", .edit = run_vport_maps},
 	{"member", .edit = run_member},
 	{"operation", .run = run_for_host},
+	{"audit", .run = run_audit_entries},
 };
 
 static json_t *answer_dfwsyncd(int r, struct cluster_reply *reply)

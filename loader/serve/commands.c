@@ -8,6 +8,7 @@
 #include "api/ops/operation.h"
 #include "cluster_link.h"
 #include "commands.h"
+#include "api/control/audit_log.h"
 #include "api/control/control.h"
 #include "api/model/bundle.h"
 #include "api/pins/drop_log.h"
@@ -793,6 +794,21 @@ static int run_row(struct dfwd *d, size_t n, const json_t *arguments, struct rep
 	return r;
 }
 
+/* Returns the reply of the n-th of `operations`. A row that writes gets its entry in the audit log. */
+static json_t *run_audited(struct dfwd *d, size_t n, const json_t *request, struct reply *reply)
+{
+	_cleanup_json_ json_t *entry =
+		operations[n]->writes ? audit_begin(operations[n]->name, request) : NULL;
+	json_t *json =
+		finish_reply(run_row(d, n, json_object_get(request, "arguments"), reply), reply);
+
+	if (entry && audit_end(entry, json)) {
+		audit_tell(entry);
+		audit_append(d->instance.name, entry);
+	}
+	return json;
+}
+
 /* For another host dfwd also runs the rows that a caller runs by itself. */
 static json_t *run_request(struct dfwd *d, const json_t *request, bool for_host)
 {
@@ -806,9 +822,7 @@ static json_t *run_request(struct dfwd *d, const json_t *request, bool for_host)
 		if (asked && asked->runner == IN_CALLER
 			    ? operations[i] == asked
 			    : served[i] && strcmp(operation_request(operations[i]), name) == 0)
-			return finish_reply(
-				run_row(d, i, json_object_get(request, "arguments"), &reply),
-				&reply);
+			return run_audited(d, i, request, &reply);
 	return finish_reply(fail(-EINVAL, "there is no command \"%s\"", name), &reply);
 }
 

@@ -2,6 +2,7 @@
 /* Checks in a cluster the safety nets, the list of problems and the audit log. Only h0 is an
  * operator's host. This test is built only as world_watched, where waiting takes no time. */
 #define PER_PROCESS _Thread_local
+#include "api/control/audit_log.h"
 #include "dfwd_cluster.h"
 #include "dfwd_ctl.h"
 
@@ -153,11 +154,81 @@ static void test_zones(void)
 	}
 }
 
+static void test_members(void)
+{
+	TEST("only an operator's host reads the bytes of another host's packets")
+	{
+		CHECK(!is_open(1, 161) && soon_shows("-j drops --port 161", "\"frame\": \"020000"));
+		on(0);
+		CHECK(shows("-j drops --port 161", "\"frame\": \"020000"));
+		on(2);
+		CHECK(shows("-j drops --port 161", "[{'host':'h1','dport':161,'frame':''}]"));
+	}
+	TEST("only an operator's host makes others compile a large policy")
+	{
+		const size_t bytes = 5 << 20;
+		_cleanup_free_ char *text = calloc(1, bytes + 1);
+
+		for (size_t i = 0; i < bytes; i++)
+			text[i] = i % 1000 ? '#' : '\n';
+		memcpy(text, BASE, strlen(BASE));
+		on(2);
+		CHECK(writes(POLICY_FILE, text));
+		CHECK(fails("policy apply --dry-run " POLICY_FILE, 4, "only operators' hosts"));
+		CHECK(writes(POLICY_FILE, BASE) && does("policy apply --dry-run " POLICY_FILE));
+	}
+}
+
+static void test_audit(void)
+{
+	TEST("each change is in the audit log, which is the same on all hosts")
+	{
+		_cleanup_free_ char *first = NULL;
+
+		on(0);
+		CHECK(does("vport set vm2 --tag app=web") && does("vport set vm2 --tag app=web"));
+		CHECK(does("flow kill --host h2 --port 9") && applies_everywhere(BASE "# audit\n"));
+		CHECK(shows("-j audit --operation vport-set",
+			    "[{'host':'h1','from':'h0','outcome':'done',"
+			    "'arguments':{'name':'vm2','tags':{'app':'web'}}}]"));
+		CHECK(shows("audit --last 3", "h1 *@* h0 vport-set done*h2 *@* h0 flow-kill done*"
+					      "h0 *@* - policy-write done*generation"));
+		CHECK(shows("audit --operation policy-revert --host h2", "policy-revert"));
+		CHECK(does("-j audit --since 1d") && (first = strdup(printed)));
+		on(2);
+		CHECK(does("-j audit --since 1d") && first && strcmp(first, printed) == 0);
+		CHECK(shows("-j audit --user nobody@", "[]"));
+	}
+	TEST("so is a refused one")
+	{
+		on(2);
+		CHECK(fails("vport del vm2", 1, "operator") && fails("vport del none", 2, ""));
+		CHECK(soon_shows("-j audit --failed --match vport-del",
+				 "[{'host':'h1','from':'h2','outcome':'refused'},"
+				 "{'host':'h2','from':null,'arguments':{'name':'none'}}]"));
+	}
+	TEST("failures displace no change, a cut line spoils no other, and the files are bounded")
+	{
+		_cleanup_free_ char *junk = calloc(1, AUDIT_FILE_BYTES + 1);
+
+		on(1);
+		memset(junk, 'x', AUDIT_FILE_BYTES);
+		for (int i = 0; i < 2; i++)
+			CHECK(writes("/var/lib/dfw/t/audit-failed.log", junk) &&
+			      fails("vport del gone", 2, ""));
+		CHECK(access("/var/lib/dfw/t/audit-failed.log", F_OK) < 0);
+		CHECK(shows("-j audit --local --failed", "[{'arguments':{'name':'gone'}}]"));
+		CHECK(shows("-j audit --local --operation vport-set", "[{'outcome':'done'}]"));
+	}
+}
+
 int main(void)
 {
 	cluster_begin();
 	test_disks();
 	test_clocks();
 	test_zones();
+	test_members();
+	test_audit();
 	return cluster_end();
 }

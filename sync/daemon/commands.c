@@ -127,6 +127,20 @@ static syncd_function *const functions[] = {
 #include "api/ops/list.h"
 };
 
+/* Runs the n-th of `operations`, which writes, and records it in the audit log. */
+static int run_writing(struct syncd *d, struct control_call *call, size_t n, const json_t *request)
+{
+	struct control_call *audited = audit_call(d, call, operations[n]->name, request);
+	int r;
+
+	if (!audited)
+		return -ENOMEM;
+	r = functions[n](d, audited, json_object_get(request, "arguments"));
+	if (r < 0)
+		control_failed_errno(audited, r);
+	return 0;
+}
+
 /* Runs the operation of this request. `may_forward`: at the vport's owner, if its row says so. */
 static int run_listed(struct syncd *d, struct control_call *call, const json_t *request,
 		      bool may_forward)
@@ -147,8 +161,10 @@ static int run_listed(struct syncd *d, struct control_call *call, const json_t *
 		    !(operation == OPERATION(migrate_status) &&
 		      vports_find_name(d, json_text(arguments, "vport"))))
 			owner = forward_owner(d, arguments);
-		return owner ? forward_command(d, owner, call, name, arguments)
-			     : functions[i](d, call, arguments);
+		if (owner)
+			return forward_command(d, owner, call, request);
+		return operation->writes ? run_writing(d, call, i, request)
+					 : functions[i](d, call, arguments);
 	}
 	return fail(-EINVAL, "there is no command \"%s\"", name);
 }
@@ -162,6 +178,10 @@ int syncd_command_run(struct syncd *d, struct control_call *call, const json_t *
 	} own[] = {
 		{"ask", run_ask}, {"locate", run_locate}, {"vport-list", run_cluster_vport_list}};
 
+	/* A request to other hosts names its user. */
+	if (strcmp(json_text_or(request, "command", ""), "ask") == 0)
+		json_object_set(json_object_get(request, "arguments"), "by",
+				json_object_get(request, "by"));
 	for (size_t i = 0; i < ARRAY_SIZE(own); i++)
 		if (strcmp(own[i].name, json_text_or(request, "command", "")) == 0)
 			return own[i].run(d, call, json_object_get(request, "arguments"));

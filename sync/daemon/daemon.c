@@ -100,6 +100,7 @@ static void turn(void *data)
 	generations_turn(d);
 	group_changes_turn(d);
 	remote_turn(d);
+	audit_turn(d);
 	dfwd_link_turn(d);
 	log_tell_left_out();
 }
@@ -122,6 +123,7 @@ void syncd_stop(struct syncd *d)
 	peers_free(&d->peers);
 	vports_free(&d->vports);
 	disk_close(d);
+	json_decref(d->audit.waiting);
 	syncd_control_close(d);
 	loop_close(&d->loop);
 }

@@ -7,6 +7,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
+#include "sync/daemon/audit.h"
 #include "sync/daemon/cluster.h"
 #include "sync/daemon/datapath.h"
 #include "sync/daemon/disk.h"
@@ -45,6 +46,7 @@ struct syncd {
 	struct lineage lineage;
 	struct group_changes group_changes;
 	struct queries queries;
+	struct audit_queue audit;
 	struct signatures signatures;
 	struct datapath datapath;
 	struct moves moves;

@@ -58,12 +58,14 @@ static void on_forwarded_answer(void *data, const struct query *query, json_t *a
 			       NULL);
 }
 
-int forward_command(struct syncd *d, uint32_t host, struct control_call *call, const char *command,
-		    const json_t *arguments)
+int forward_command(struct syncd *d, uint32_t host, struct control_call *call,
+		    const json_t *request)
 {
 	int r = query_ask(d, host,
-			  json_pack("{s:s, s:s, s:O}", "what", "command", "command", command,
-				    "arguments", arguments),
+			  json_pack("{s:s, s:O, s:O, s:O*}", "what", "command", "command",
+				    json_object_get(request, "command"), "arguments",
+				    json_object_get(request, "arguments"), "by",
+				    json_object_get(request, "by")),
 			  LONGEST_MS, on_forwarded_answer, call);
 
 	return r < 0 ? fail_errno(r, "cannot ask the vport's host") : 0;

@@ -13,9 +13,9 @@
 
 /* The owner of the vport that the arguments name, by the registry; 0: none, or this host. */
 uint32_t forward_owner(const struct syncd *d, const json_t *arguments);
-/* Runs the command on `host`; the call gets its reply. An error is logged and returned, and leaves
+/* Runs the request on `host`; the call gets its reply. An error is logged and returned, and leaves
  * the call unanswered. */
-int forward_command(struct syncd *d, uint32_t host, struct control_call *call, const char *command,
-		    const json_t *arguments);
+int forward_command(struct syncd *d, uint32_t host, struct control_call *call,
+		    const json_t *request);
 
 #endif

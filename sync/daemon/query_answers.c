@@ -69,18 +69,23 @@ static void answer_operation(struct syncd *d, struct peer_request *peer,
 	json_object_set_new(
 		request, "operator",
 		json_boolean(asker == d->cluster.host || signatures_operator(d, asker)));
+	json_object_set(request, "by", json_object_get(peer_request_text(peer), "by"));
+	if (asker != d->cluster.host)
+		json_object_set_new(request, "from",
+				    json_string(cluster_host_name(d, asker, name)));
 	if (!may_ask(d, asker, operation, arguments)) {
-		d->queries.refused++;
-		peer_request_refuse(
-			peer, -EACCES,
+		const char *why =
 			operation->asker == MOVE_PEER
 				? "only the other host of the move, and operators' hosts, "
 				  "may ask for this"
-				: "only hosts that are operators may ask for this");
+				: "only hosts that are operators may ask for this";
+
+		d->queries.refused++;
+		if (operation->writes)
+			audit_refusal(d, operation->name, request, why);
+		peer_request_refuse(peer, -EACCES, why);
 		return;
 	}
-	if (operation->writes && asker != d->cluster.host)
-		log_info("host %s asks for %s", cluster_host_name(d, asker, name), operation->name);
 	if (operation == OPERATION(members_add) || operation == OPERATION(members_del))
 		history_expect(d, asker);
 	if (operation->runner == IN_CALLER || operation->runner == IN_DFWD) {

@@ -1,0 +1,205 @@
+// SPDX-License-Identifier: GPL-2.0
+#include <fcntl.h>
+#include <limits.h>
+#include <pwd.h>
+#include <sys/stat.h>
+
+#include <dfw/api.h>
+
+#include "api/pins/event_text.h"
+#include "api/pins/view_pins.h"
+#include "audit_log.h"
+#include "control.h"
+#include "file.h"
+#include "json.h"
+#include "log.h"
+
+#define LOGIN_UID      "/proc/self/loginuid"
+#define NAME_BYTES     128
+#define ARGUMENT_BYTES 1024 /* of one argument, as JSON */
+#define MOST_ARGUMENTS 32
+
+const char *audit_user(void)
+{
+	static char name[NAME_BYTES];
+	const char *user = getenv("SUDO_USER");
+	_cleanup_free_ char *text = NULL;
+	const struct passwd *entry;
+	char host[65] = "?";
+	uid_t login = (uid_t)-1; /* also the kernel's value without a login */
+	size_t bytes;
+
+	if (name[0])
+		return name;
+	gethostname(host, sizeof(host) - 1);
+	if (file_read(LOGIN_UID, 32, &text, &bytes) == 0 && bytes)
+		login = (uid_t)strtoul(text, NULL, 10);
+	/* After a login as root, sudo knows the person better. */
+	if ((login != (uid_t)-1 && login != 0) || !user || !user[0]) {
+		login = login == (uid_t)-1 ? getuid() : login;
+		entry = getpwuid(login);
+		user = entry ? entry->pw_name : NULL;
+	}
+	if (user)
+		snprintf(name, sizeof(name), "%.60s@%s", user, host);
+	else
+		snprintf(name, sizeof(name), "%u@%s", login, host);
+	return name;
+}
+
+/* ---- Entries --------------------------------------------------------------------------------- */
+
+/* Returns at most `most` bytes of a text as a string, with "..." for the rest; null for NULL. */
+static json_t *clipped_text(const char *text, size_t most)
+{
+	if (!text || strlen(text) <= most)
+		return json_string(text) ?: json_null();
+	while (most && (text[most] & 0xc0) == 0x80)
+		most--;
+	return json_sprintf("%.*s...", (int)most, text) ?: json_null();
+}
+
+/* Returns the value, or the start of its JSON as a text. */
+static json_t *clipped_value(json_t *value)
+{
+	char text[ARGUMENT_BYTES + 2] = "";
+
+	if (json_is_string(value))
+		return clipped_text(json_string_value(value), ARGUMENT_BYTES);
+	if (json_dumpb(value, NULL, 0, JSON_COMPACT | JSON_ENCODE_ANY) <= ARGUMENT_BYTES)
+		return json_incref(value);
+	/* This writes only whole tokens. */
+	json_dumpb(value, text, ARGUMENT_BYTES, JSON_COMPACT);
+	return json_sprintf("%s... (%zu in all)", text,
+			    json_array_size(value) ?: json_object_size(value));
+}
+
+json_t *audit_begin(const char *operation, const json_t *request)
+{
+	/* Whole policies are in the history. The others are the protocol's own. */
+	static const char left_out[] = " files who base base_object sender offset ";
+	const json_t *given = json_object_get(request, "arguments");
+	json_t *arguments = json_object(), *value;
+	char time[EVENT_TIME_LEN], word[40];
+	const char *key;
+
+	json_object_foreach ((json_t *)given, key, value)
+		if (snprintf(word, sizeof(word), " %s ", key) < (int)sizeof(word) &&
+		    !strstr(left_out, word) && !json_is_null(value) &&
+		    json_object_size(arguments) < MOST_ARGUMENTS)
+			json_object_set_new(arguments, key,
+					    strcmp(key, "confirm") == 0
+						    ? json_integer(json_number(value, "seconds"))
+						    : clipped_value(value));
+	return json_pack(
+		"{s:s, s:o, s:s?, s:s, s:o, s:b}", "time",
+		event_time(event_time_us(monotonic_ns()), time), "who",
+		clipped_text(json_text(request, "by"), NAME_BYTES), "from",
+		json_text(request, "from"), "operation", operation, "arguments", arguments, "idle",
+		json_is_true(json_object_get(given, "dry_run")) ||
+			json_number(given, "bytes") - (json_int_t)json_string_length(
+							      json_object_get(given, "text")) >
+				json_number(given, "offset"));
+}
+
+bool audit_end(json_t *entry, const json_t *reply)
+{
+	const json_t *result = json_object_get(reply, "result");
+	const bool done = result && json_number(reply, "status") == DFW_DONE;
+	const bool idle = json_is_true(json_object_get(entry, "idle")) ||
+			  json_is_false(json_object_get(result, "changed"));
+
+	json_object_del(entry, "idle");
+	json_object_set_new(entry, "outcome",
+			    json_string(done ? "done"
+					: json_number(reply, "status") == DFW_WRONG_INPUT
+						? "refused"
+						: "failed"));
+	if (!done)
+		json_object_set_new(entry, "error",
+				    clipped_text(json_text(reply, "error"), ARGUMENT_BYTES));
+	if (json_number(result, "generation"))
+		json_object_set(entry, "generation", json_object_get(result, "generation"));
+	return entry && !(done && idle);
+}
+
+void audit_tell(const json_t *entry)
+{
+	_cleanup_free_ char *text = json_dumps(entry, JSON_COMPACT | JSON_ENSURE_ASCII);
+
+	log_info("audit: %s", text ?: "no memory");
+}
+
+/* ---- Files ----------------------------------------------------------------------------------- */
+
+static const char *audit_path(const char *instance, bool failed, bool older, char *path)
+{
+	snprintf(path, PATH_MAX, CONTROL_STATE_DIR "/%s/audit%s.log%s", instance,
+		 failed ? "-failed" : "", older ? ".1" : "");
+	return path;
+}
+
+/* A line that a crash or a full disk has cut short does not spoil the next one. */
+static int append_audit_line(int fd, const char *text, off_t size)
+{
+	_cleanup_free_ char *line = NULL;
+	char last = '\n';
+	ssize_t written;
+	int bytes;
+
+	if (size && pread(fd, &last, 1, size - 1) < 0)
+		return -errno;
+	bytes = asprintf(&line, "%s%s\n", last == '\n' ? "" : "\n", text);
+	if (bytes < 0) {
+		line = NULL;
+		return -ENOMEM;
+	}
+	file_reserve(fd, (size_t)size);
+	written = write(fd, line, (size_t)bytes);
+	return written == bytes ? 0 : written < 0 ? -errno : -ENOSPC;
+}
+
+void audit_append(const char *instance, const json_t *entry)
+{
+	const bool failed = strcmp(json_text_or(entry, "outcome", ""), "done") != 0;
+	_cleanup_free_ char *text = json_dumps(entry, JSON_COMPACT);
+	char path[PATH_MAX], older[PATH_MAX];
+	_cleanup_close_ int fd = open(audit_path(instance, failed, false, path),
+				      O_RDWR | O_APPEND | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
+	struct stat file = {};
+	int r = fd < 0 || fstat(fd, &file) < 0 ? -errno
+		: text			       ? append_audit_line(fd, text, file.st_size)
+					       : -ENOMEM;
+
+	if (file.st_size >= AUDIT_FILE_BYTES &&
+	    rename(path, audit_path(instance, failed, true, older)) < 0)
+		r = -errno;
+	if (r < 0)
+		log_error("%s: an entry is lost: %s", path, strerror(-r));
+}
+
+int audit_each(const char *instance, bool failed, int (*each)(json_t *entry, void *data),
+	       void *data)
+{
+	for (int older = 0; older < 2; older++) {
+		_cleanup_free_ char *text = NULL;
+		char path[PATH_MAX];
+		size_t end = 0;
+		int r = file_read(audit_path(instance, failed, older, path), CONTROL_MAX_BYTES,
+				  &text, &end);
+
+		if (r < 0 && r != -ENOENT)
+			return r;
+		while (end) {
+			const char *newline = memrchr(text, '\n', end - 1);
+			const size_t begin = newline ? (size_t)(newline + 1 - text) : 0;
+			_cleanup_json_ json_t *entry =
+				json_loadb(text + begin, end - begin, JSON_ALLOW_NUL, NULL);
+
+			if (json_text(entry, "time") && each(entry, data))
+				return 0;
+			end = begin;
+		}
+	}
+	return 0;
+}

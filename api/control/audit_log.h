@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_AUDIT_LOG_H
+#define DFW_AUDIT_LOG_H
+
+/*
+ * A host's part of the audit log: a JSON object a line, in the state directory. `audit.log` has the
+ * changes. `audit-failed.log` has the requests that failed or were refused, so that a flood of them
+ * displaces no change. A file that reaches AUDIT_FILE_BYTES replaces its predecessor, FILE.1.
+ * Only root writes them: dfwsyncd hands its entries to dfwd.
+ */
+
+#include <jansson.h>
+#include <stdbool.h>
+
+#define AUDIT_FILE_BYTES (4 << 20)
+
+/* Returns the user of this process as "USER@HOST", with the login name even after sudo or su. The
+ * text is static. */
+const char *audit_user(void);
+/* Returns the beginning of an entry for a request as in control.h. Long arguments are shortened.
+ * NULL: no memory. */
+json_t *audit_begin(const char *operation, const json_t *request);
+/* Completes the entry by the reply, as in control.h. Returns false if the request has succeeded
+ * without a change: a dry run, a repetition, or a part before the last. */
+bool audit_end(json_t *entry, const json_t *reply);
+/* Writes a complete entry to the log of this process. */
+void audit_tell(const json_t *entry);
+/* Appends a complete entry to the instance's files. An error is logged. */
+void audit_append(const char *instance, const json_t *entry);
+/* Calls `each` for the entries of one of the two logs, the newest first, until it returns nonzero.
+ * Lines that are no JSON are left out. Returns 0 or a negative errno. */
+int audit_each(const char *instance, bool failed, int (*each)(json_t *entry, void *data),
+	       void *data);
+
+#endif

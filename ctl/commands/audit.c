@@ -1,0 +1,100 @@
+// SPDX-License-Identifier: GPL-2.0
+/* audit: the changes on all hosts. */
+#include "ctl/cli/client.h"
+#include "ctl/cli/columns.h"
+#include "filter.h"
+
+#define USUAL_ENTRIES 50
+
+/* The users' names and the arguments come from other hosts, so JSON's escapes stay. */
+static void cell_escaped(struct table *table, const json_t *entry, const char *key)
+{
+	const json_t *value = json_object_get(entry, key);
+	_cleanup_free_ char *text =
+		json_is_string(value) ? json_dumps(value, JSON_ENCODE_ANY) : NULL;
+
+	table_cell(table, COLOR_NONE, "%.*s", text ? (int)strlen(text) - 2 : 1,
+		   text ? text + 1 : "-");
+}
+
+static void cell_second(struct table *table, const json_t *entry, const char *key)
+{
+	table_cell(table, COLOR_NONE, "%.19sZ", json_text_or(entry, key, "?"));
+}
+
+static void cell_details(struct table *table, const json_t *entry, const char *key)
+{
+	_cleanup_json_ json_t *details = json_copy(json_object_get(entry, key));
+	_cleanup_free_ char *text = NULL;
+
+	json_object_set(details, "generation", json_object_get(entry, "generation"));
+	json_object_set(details, "error", json_object_get(entry, "error"));
+	text = json_dumps(details, JSON_EMBED);
+	table_cell(table, COLOR_NONE, "%s", text ?: "");
+}
+
+static enum exit_status print_audit(const struct invocation *call, const json_t *entries)
+{
+	static const struct json_column columns[] = {
+		LEFT_COLUMN("TIME", "time", cell_second),
+		HOST_COLUMN,
+		LEFT_COLUMN("USER", "who", cell_escaped),
+		LEFT_COLUMN("FROM", "from", cell_escaped),
+		LEFT_COLUMN("OPERATION", "operation", cell_escaped),
+		LEFT_COLUMN("OUTCOME", "outcome", cell_escaped),
+		LEFT_COLUMN("DETAILS", "arguments", cell_details),
+		{},
+	};
+
+	return print_rows_of(call, columns, entries);
+}
+
+static enum exit_status run_audit(const struct invocation *call)
+{
+	json_t *arguments = filter_arguments(call);
+
+	if (!given(call, "--last") && !given(call, "--since"))
+		json_object_set_new(arguments, "last", json_integer(USUAL_ENTRIES));
+	json_object_update_new(arguments, json_pack("{s:s*, s:s*, s:s*, s:b}", "who",
+						    given_value(call, "--user"), "operation",
+						    given_value(call, "--operation"), "match",
+						    given_value(call, "--match"), "failed",
+						    given(call, "--failed")));
+	return run_operation(call, arguments, print_audit);
+}
+
+static const struct option_spec audit_options[] = {
+	{.name = "--last",
+	 .argument = "N",
+	 .help = "only the newest N (50; with --since all)",
+	 .check = check_count},
+	{.name = "--since",
+	 .argument = "TIME",
+	 .help = "only entries not older than this: 90s, 10m, 2h, 3d",
+	 .check = check_duration},
+	{.name = "--user", .argument = "NAME", .help = "only users whose name begins so: ann@"},
+	{.name = "--operation",
+	 .argument = "NAME",
+	 .help = "only operations whose name begins so: vport, policy"},
+	{.name = "--match",
+	 .argument = "TEXT",
+	 .help = "only entries with this text, such as a vport or an address"},
+	{.name = "--failed", .help = "only requests that failed or were refused"},
+	HOST_OPTION,
+};
+
+const struct command audit_command = {
+	.name = "audit",
+	OPTIONS(audit_options),
+	.help = "the changes on all hosts, with their users and times",
+	.details =
+		"Each host records the requests for changes that it carries out or refuses. This "
+		"command joins the hosts' records by time. FROM is proven by a certificate; USER "
+		"is the claim of that host. Dry runs, and requests that change nothing, are left "
+		"out.\n"
+		"A host keeps 4 to 8 MiB of changes, at least 20,000 ordinary ones, and as much "
+		"of failures. Each entry also goes to dfwd's log, after the word \"audit:\". Root "
+		"can alter the records of its own host, so forward that log if you need proof.",
+	.operation = "audit",
+	.run = run_audit,
+};

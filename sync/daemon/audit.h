@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef SYNC_DAEMON_AUDIT_H
+#define SYNC_DAEMON_AUDIT_H
+
+#include "sync/daemon/control.h"
+
+/* dfwsyncd's entries for the audit log. dfwd writes them, so they wait here while it is away. */
+struct audit_queue {
+	json_t *waiting; /* an array, or NULL */
+	size_t nr_sent;	 /* the first so many are with dfwd */
+};
+
+/* Returns a call that records its reply as that of `request`, and hands it on to `call`. NULL: no
+ * memory. */
+struct control_call *audit_call(struct syncd *d, struct control_call *call, const char *operation,
+				const json_t *request);
+/* Records that a request was refused. */
+void audit_refusal(struct syncd *d, const char *operation, const json_t *request, const char *why);
+/* Once in each turn of the loop. */
+void audit_turn(struct syncd *d);
+
+#endif
