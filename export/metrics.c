@@ -16,6 +16,7 @@
 #include "lib/log.h"
 #include "lib/util.h"
 #include "api/pins/view_pins.h"
+#include "api/ops/problems.h"
 #include "api/ops/vport_view.h"
 
 #define KEEP_NS 1000000000ULL /* the text is cached this long */
@@ -151,21 +152,31 @@ static void print_guard_drops(FILE *out, const char *instance)
 			(long long)json_integer_value(packets));
 }
 
-/* Only dfwd knows which devices are trusted or guarded. Without its answer the metric is absent. */
-static void print_unguarded(FILE *out, const char *instance)
+/* Counts the problems by kind. Only dfwd knows which devices are trusted or guarded, so that metric
+ * is absent without its answer. */
+static void print_problem_counts(FILE *out, const char *instance)
 {
 	_cleanup_json_ json_t *reply = NULL;
-	const json_t *list, *device;
-	size_t i, nr = 0;
+	size_t i, counts[NR_PROBLEMS] = {};
+	const json_t *problem;
 
 	daemon_hurry_ms = DFWD_PATIENCE_MS;
-	daemon_request(instance, DFWD, "status", NULL, &reply);
-	list = json_object_get(json_object_get(reply, "result"), "unguarded");
-	json_array_foreach (list, i, device)
-		nr += !json_is_true(json_object_get(device, "shut"));
-	if (list)
+	dfw_call(&(struct dfw_context){.instance = instance}, "doctor",
+		 json_pack("{s:b}", "quick", true), &reply);
+	counts[PROBLEM_DFWD_DOWN] = !json_object_get(reply, "result");
+	json_array_foreach (json_object_get(reply, "result"), i, problem)
+		for (size_t k = 0; k < NR_PROBLEMS; k++)
+			counts[k] += strcmp(json_text(problem, "name"), problem_kinds[k].name) == 0;
+	print_head(out, "dfw_problems", "gauge",
+		   "Problems of this host and its cluster, as `dfwctl status` lists them.");
+	for (size_t k = 0; k < NR_PROBLEMS; k++)
+		fprintf(out, "dfw_problems{problem=\"%s\",severity=\"%s\"} %zu\n",
+			problem_kinds[k].name, problem_kinds[k].is_error ? "error" : "warning",
+			counts[k]);
+	if (daemon_running(instance, DFWD) > 0 && json_object_get(reply, "result"))
 		print_gauge(out, "dfw_unguarded_devices",
-			    "Devices of guests that have no vport, and that no guard blocks.", nr);
+			    "Devices of guests that have no vport, and that no guard blocks.",
+			    counts[PROBLEM_UNGUARDED]);
 }
 
 static void print_instance(FILE *out, const char *instance, const struct dfw_revision *revision)
@@ -213,7 +224,7 @@ static int answer_metrics(const char *instance, const char *rest, char **text, s
 	(void)rest;
 	if (r == 0) {
 		print_instance(out, instance, &revision);
-		print_unguarded(out, instance);
+		print_problem_counts(out, instance);
 		r = print_vport_metrics(out, instance) ?: fflush(out) == 0 ? 0 : -ENOMEM;
 	}
 	if (r < 0)

@@ -16,7 +16,7 @@
 
 #define LOGIN_UID      "/proc/self/loginuid"
 #define NAME_BYTES     128
-#define ARGUMENT_BYTES 1024 /* of one argument, as JSON */
+#define ARGUMENT_BYTES 1024 /* the size of one argument, as JSON */
 #define MOST_ARGUMENTS 32
 
 const char *audit_user(void)
@@ -77,14 +77,14 @@ static json_t *clipped_value(json_t *value)
 json_t *audit_begin(const char *operation, const json_t *request)
 {
 	/* Whole policies are in the history. The others are the protocol's own. */
-	static const char left_out[] = " files who base base_object sender offset ";
+	static const char left_out[] = ",files,who,base,base_object,sender,offset,";
 	const json_t *given = json_object_get(request, "arguments");
 	json_t *arguments = json_object(), *value;
 	char time[EVENT_TIME_LEN], word[40];
 	const char *key;
 
 	json_object_foreach ((json_t *)given, key, value)
-		if (snprintf(word, sizeof(word), " %s ", key) < (int)sizeof(word) &&
+		if (snprintf(word, sizeof(word), ",%s,", key) < (int)sizeof(word) &&
 		    !strstr(left_out, word) && !json_is_null(value) &&
 		    json_object_size(arguments) < MOST_ARGUMENTS)
 			json_object_set_new(arguments, key,
@@ -132,6 +132,7 @@ void audit_tell(const json_t *entry)
 
 /* ---- Files ----------------------------------------------------------------------------------- */
 
+/* Writes the name of one of the four files to `path`, and returns it. */
 static const char *audit_path(const char *instance, bool failed, bool older, char *path)
 {
 	snprintf(path, PATH_MAX, CONTROL_STATE_DIR "/%s/audit%s.log%s", instance,

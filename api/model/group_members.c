@@ -461,6 +461,7 @@ static int compact(struct group_members *members)
 	return open_members_journal(members);
 }
 
+/* Returns the sum, within the range of `until`. */
 static uint32_t shifted_time(uint32_t time, int64_t seconds)
 {
 	const int64_t shifted = time + seconds;

@@ -73,7 +73,7 @@ int members_change(struct group_members *members, const char *group,
 /* Removes all members of a group. Errors as of members_change(). */
 int members_remove_group(struct group_members *members, const char *group);
 
-/* Adds `seconds` to each `until`, after the clock has jumped by so much. members_sync() saves it. */
+/* Adds `seconds` to each `until`, after a jump of the clock. members_sync() saves that. */
 void members_shift(struct group_members *members, int64_t seconds);
 
 /* Syncs the journal, and compacts it if most of its lines are obsolete. */

@@ -6,7 +6,7 @@
 #include "instance.h"
 #include "operation.h"
 
-#define REMOTE_BYTES (3 << 20) /* of each of the two logs, in an answer to another host */
+#define REMOTE_BYTES (3 << 20) /* the limit for each log, in an answer to another host */
 
 struct audit_search {
 	const json_t *arguments;
@@ -47,6 +47,7 @@ static int consider_audited(json_t *entry, void *data)
 	return --search->left == 0;
 }
 
+/* Returns a search that appends to `found`. `remote`: another host has asked. */
 static struct audit_search begin_audit_search(const json_t *arguments, bool remote, json_t *found)
 {
 	const int64_t now_us = event_time_us(monotonic_ns());

@@ -67,6 +67,7 @@ static const struct field cluster_status_fields[] = {
 	{"hosts[].starts", IS_INTEGER, "number of starts of its dfwsyncd"},
 	{"hosts[].uptime_ms", IS_INTEGER, "time since dfwsyncd started"},
 	{"hosts[].dfwd", IS_BOOLEAN, "true: its dfwd is running"},
+	{"hosts[].secrets", IS_ARRAY, "a sentence for each of its secrets that others can read"},
 	{"hosts[].free_bytes", IS_INTEGER,
 	 "the space on its disk; this field and the next are missing if its dfwd does not answer"},
 	{"hosts[].clock_offset_ms", IS_INTEGER, "its clock minus the median of the hosts' clocks"},

@@ -13,6 +13,8 @@ CALLER(host_status)
 DFWD(status)
 DFWD(drift)
 DFWD(host_health)
+CALLER(host_devices)
+CALLER(doctor)
 CALLER(audit)
 
 /* Flows, drops and rules */

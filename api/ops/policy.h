@@ -11,7 +11,7 @@
 #define BUNDLE_ARGUMENTS \
 	{"main", IS_STRING | REQUIRED, "the name of the main file"}, \
 	{"files", IS_ARRAY | REQUIRED, "all files of the policy, each {\"name\", \"text\"}"}, \
-	{"force", IS_BOOLEAN, "accept a policy that has no rule or default, or that a host cannot read"}
+	{"force", IS_BOOLEAN, "accept a policy that is empty, or that a host cannot read"}
 
 #define WRITE_ARGUMENTS \
 	{"comment", IS_STRING, "the reason, for the history"}, \

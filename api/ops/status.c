@@ -5,6 +5,7 @@
 #include "history.h"
 #include "instance.h"
 #include "operation.h"
+#include "problems.h"
 #include "vport_view.h"
 
 #define POLL_MS	      100
@@ -31,9 +32,7 @@ static int count_device(const struct shown_vport *vport, void *status)
 	return 0;
 }
 
-/* Sets "attached", "open" and "shut" from the devices themselves, and "quarantined". Returns as in
- * view.h. */
-static int status_read_back(const char *instance, json_t *status)
+int status_read_back(const char *instance, json_t *status)
 {
 	_cleanup_json_ json_t *stored = NULL;
 	int r;
@@ -98,7 +97,23 @@ static int read_host_status(const struct dfw_context *context, const json_t *arg
 						    : "dfwsyncd-dead"));
 	history_status(instance, *result);
 	r = status_read_back(instance, *result);
-	return r < 0 ? pins_fail(instance, NULL, r) : 0;
+	if (r < 0)
+		return pins_fail(instance, NULL, r);
+	r = json_object_set_new(
+		*result, "problems",
+		problems_find(instance, *result,
+			      !context->local && !json_number(arguments, "wait_ms")));
+	return r < 0 ? -ENOMEM : 0;
+}
+
+/* Answers with the members of status_read_back(). */
+static int read_host_devices(const struct dfw_context *context, const json_t *arguments,
+			     json_t **result)
+{
+	int r = status_read_back(context->instance, *result = json_object());
+
+	(void)arguments;
+	return r < 0 ? pins_fail(context->instance, NULL, r) : 0;
 }
 
 static const struct field status_arguments[] = {
@@ -107,6 +122,9 @@ static const struct field status_arguments[] = {
 
 static const struct field status_fields[] = {
 	{"instance", IS_STRING, "name of the instance"},
+	{"problems", IS_ARRAY, "array of the problems of this host and of the cluster"},
+	PROBLEM_FIELDS("problems[]."),
+	{"free_bytes", IS_INTEGER, "the space on the disk of the state directory"},
 	{"version", IS_STRING, "version of dfwd"},
 	{"pid", IS_INTEGER, "its process id"},
 	{"ready", IS_BOOLEAN, "true: dfwd has started, and its policy is active"},
@@ -184,6 +202,14 @@ const struct operation operation_status = {
 	.request = "status",
 	.asker = ANY_HOST,
 	.runner = IN_DFWD,
+};
+
+const struct operation operation_host_devices = {
+	.name = "host-devices",
+	.costly = true,
+	.route = ROUTE_ALL,
+	.asker = ANY_HOST,
+	.run = read_host_devices,
 };
 
 const struct operation operation_host_status = {

@@ -44,6 +44,7 @@ struct drop_place {
 	uint16_t place;
 };
 
+/* Orders by sequence, then by place. */
 static int compare_places(const void *a, const void *b)
 {
 	const struct drop_place *left = a, *right = b;
@@ -121,6 +122,7 @@ static struct drop_file *map_file(const char *path, int flags, int protection, i
 	return NULL;
 }
 
+/* Appends the place to the queue of its record's vport, or to the unused places. */
 static void queue_record(struct drop_log *log, uint16_t place, bool used)
 {
 	struct drop_queue *queue =
@@ -248,7 +250,7 @@ static bool record_is_hidden(const struct drop_record *record, const struct drop
 	return filter->hides && record->packet.event.harmless;
 }
 
-/* Returns the index in `places` of the oldest wanted record. Searches backwards until it has enough. */
+/* Returns the index in `places` of the oldest wanted record. It searches backwards. */
 static size_t find_first(const struct drop_file *file, const struct drop_filter *filter,
 			 const struct drop_place *places, struct unlisted_drops *unlisted)
 {

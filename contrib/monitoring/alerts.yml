@@ -12,6 +12,20 @@ groups:
           description: >-
             The kernel goes on enforcing the last policy. VMs that start get no vport. See
             `journalctl -u dfwd`.
+      - alert: DfwProblem
+        expr: dfw_problems{severity="error", problem!="vport-open"} > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: dfw on {{ $labels.instance }} reports {{ $labels.problem }}
+          description: Run `dfwctl doctor` there. It names the host and the remedy.
+      - alert: DfwWarning
+        expr: dfw_problems{severity="warning", problem!="unguarded"} > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: dfw on {{ $labels.instance }} reports {{ $labels.problem }}
+          description: Run `dfwctl doctor` there. It names the host and the remedy.
       - alert: DfwVportOpen
         expr: dfw_vport_open == 1
         for: 30s

@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "api/ops/operation.h"
+#include "api/ops/problems.h"
 #include "command.h"
 #include "man_text.h"
 #include "api/model/open_reason.h"
@@ -168,6 +168,19 @@ static void print_reasons(void)
 	}
 }
 
+static void print_man_problems(void)
+{
+	puts(".SH PROBLEMS\n"
+	     "The commands status and doctor and the metrics name problems so.\n"
+	     "An error makes the exit status 1.");
+	for (size_t i = 0; i < NR_PROBLEMS; i++) {
+		print_tagged(".B", problem_kinds[i].name);
+		fputs(problem_kinds[i].is_error ? "An error.\nAdvice: " : "A warning.\nAdvice: ",
+		      stdout);
+		print_man_line(problem_kinds[i].advice);
+	}
+}
+
 static void print_open_vports(void)
 {
 	fputs(man_open_vports, stdout);
@@ -233,6 +246,7 @@ enum exit_status print_man_page(void)
 	fputs(man_events, stdout);
 	print_reasons();
 	fputs(man_guards, stdout);
+	print_man_problems();
 	print_open_vports();
 	print_man_uplinks();
 	fputs(man_conclusion, stdout);

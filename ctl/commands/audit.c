@@ -6,17 +6,6 @@
 
 #define USUAL_ENTRIES 50
 
-/* The users' names and the arguments come from other hosts, so JSON's escapes stay. */
-static void cell_escaped(struct table *table, const json_t *entry, const char *key)
-{
-	const json_t *value = json_object_get(entry, key);
-	_cleanup_free_ char *text =
-		json_is_string(value) ? json_dumps(value, JSON_ENCODE_ANY) : NULL;
-
-	table_cell(table, COLOR_NONE, "%.*s", text ? (int)strlen(text) - 2 : 1,
-		   text ? text + 1 : "-");
-}
-
 static void cell_second(struct table *table, const json_t *entry, const char *key)
 {
 	table_cell(table, COLOR_NONE, "%.19sZ", json_text_or(entry, key, "?"));
@@ -38,10 +27,10 @@ static enum exit_status print_audit(const struct invocation *call, const json_t 
 	static const struct json_column columns[] = {
 		LEFT_COLUMN("TIME", "time", cell_second),
 		HOST_COLUMN,
-		LEFT_COLUMN("USER", "who", cell_escaped),
-		LEFT_COLUMN("FROM", "from", cell_escaped),
-		LEFT_COLUMN("OPERATION", "operation", cell_escaped),
-		LEFT_COLUMN("OUTCOME", "outcome", cell_escaped),
+		TEXT_COLUMN("USER", "who"),
+		TEXT_COLUMN("FROM", "from"),
+		TEXT_COLUMN("OPERATION", "operation"),
+		TEXT_COLUMN("OUTCOME", "outcome"),
 		LEFT_COLUMN("DETAILS", "arguments", cell_details),
 		{},
 	};

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "api/ops/preflight.h"
 #include "ctl/cli/client.h"
 #include "json.h"
 #include "ctl/cli/output.h"
@@ -23,6 +24,11 @@ static void host_row(struct table *table, const json_t *host)
 	const char *state = json_text_or(host, "state", "unknown");
 	const json_t *certificate = json_object_get(host, "certificate");
 	json_int_t behind = json_number(host, "behind");
+	const json_int_t offset_ms = json_number(host, "clock_offset_ms");
+	const char *error = json_text_or(host, "error",
+					 json_is_true(json_object_get(host, "history_lags"))
+						 ? "its history of decisions differs"
+						 : NULL);
 	bool operates = json_is_true(json_object_get(certificate, "operator"));
 
 	table_cell(table, COLOR_BOLD, "%s%s", json_text_or(host, "host", "?"),
@@ -37,11 +43,12 @@ static void host_row(struct table *table, const json_t *host)
 		   json_is_true(json_object_get(host, "writer")) ? "writer" : "",
 		   json_is_true(json_object_get(host, "writer")) && operates ? ", " : "",
 		   operates ? "operator" : "");
-	table_cell(table, COLOR_YELLOW, "%s",
-		   json_text_or(host, "error",
-				json_is_true(json_object_get(host, "history_lags"))
-					? "its history of decisions differs"
-					: ""));
+	if (llabs(offset_ms) > CLOCK_DIFFERS_MS)
+		table_cell(table, COLOR_YELLOW, "%s%sits clock is %lld s %s", error ?: "",
+			   error ? "; " : "", (llabs(offset_ms) + 500) / 1000,
+			   offset_ms > 0 ? "ahead" : "behind");
+	else
+		table_cell(table, COLOR_YELLOW, "%s", error ?: "");
 }
 
 static enum exit_status print_hosts(const struct invocation *call, const json_t *hosts)

@@ -5,6 +5,7 @@
 /* All commands, in the order of the help. NAME_command stands beside its code. */
 #define COMMANDS(X)         \
 	X(status)           \
+	X(doctor)           \
 	X(audit)            \
 	X(vport_add)        \
 	X(vport_set)        \

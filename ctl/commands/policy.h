@@ -25,9 +25,8 @@
 		 .argument = "TEXT",                                                           \
 		 .help = "the reason, shown by `policy history`"}
 
-#define FORCE_OPTION        \
-	{.name = "--force", \
-	 .help = "accept a policy that has no rule or default, or that a host cannot read"}
+#define FORCE_OPTION \
+	{.name = "--force", .help = "accept a policy that is empty, or that a host cannot read"}
 
 #define DRY_RUN_OPTION                                                                  \
 	{.name = "--dry-run",                                                           \

@@ -2,6 +2,7 @@
 #include "bridge.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
+#include "doctor.h"
 #include "policy.h"
 
 static void number_line(struct table *table, const char *label, const json_t *status,
@@ -91,11 +92,7 @@ static enum exit_status print_status(const struct invocation *call, const json_t
 	table_line(table, "instance", COLOR_BOLD, "%s", call->instance);
 	table_line(table, "dfwd", ready ? COLOR_GREEN : COLOR_YELLOW, "%s",
 		   ready ? "ready" : "starting");
-	if (strcmp(json_text_or(status, "cluster", ""), "dfwsyncd-dead") == 0) {
-		table_line(table, "dfwsyncd", COLOR_RED,
-			   "does not run: this host gets no policies, vports or flows from the "
-			   "cluster; `systemctl start dfwsyncd` starts it");
-	}
+	problem_lines(table, json_object_get(status, "problems"), false);
 	table_line(table, "version", COLOR_NONE, "%s", version ? version : "?");
 	number_line(table, "pid", status, "pid");
 	table_line(table, "up", COLOR_NONE, "%s",
@@ -174,7 +171,7 @@ static enum exit_status run_status(const struct invocation *call)
 	if (status != EXIT_DONE || (wait && json_is_true(json_object_get(result, "ready"))))
 		return status;
 	if (!wait)
-		return json_array_size(json_object_get(result, "open")) ? EXIT_FAILED : EXIT_DONE;
+		return status_by_problems(json_object_get(result, "problems"));
 	complain("dfwd of instance '%s' is not ready after %s s", call->instance, wait);
 	return EXIT_FAILED;
 }
@@ -199,10 +196,12 @@ const struct command status_command = {
 	.name = "status",
 	OPTIONS(status_options),
 	.help = "whether dfwd is running, and which policy is active",
-	.details = "The exit status is 1 if a vport of this host is open, and 3 if dfwd is not "
-		   "running. Open vports are named in both cases. Guests' devices without a vport "
-		   "are named, but do not change the exit status. Neither does a dfwsyncd that "
-		   "should run and does not.\n"
+	.details = "The exit status is 1 if this host or its cluster has an error of PROBLEMS, "
+		   "such as an open vport "
+		   "or a dead dfwsyncd. It is 3 if dfwd is not running. Open vports are named in "
+		   "both cases. "
+		   "Warnings do not change the exit status. --local and --wait leave out the other "
+		   "hosts.\n"
 		   "With --wait the command waits until dfwd is ready, and its exit status tells "
 		   "only that: 0, or when the time is over 3 (not running) or 1 (not ready).",
 	.operation = "status",

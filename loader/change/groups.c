@@ -284,6 +284,7 @@ int groups_follow(struct realised *realised, json_t *changes, json_t *counts)
 	json_t *members;
 	int r = 0;
 
+	groups_time(realised);
 	json_object_foreach (changes, group, members) {
 		const bool known = realised->policy && policy_group(realised->policy, group);
 

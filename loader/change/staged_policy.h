@@ -27,7 +27,8 @@ extern const struct listener listener_staged_policy; /* its part is a struct rea
  * {"sender", "stage": true} stages the bundle; false discards it. -EBUSY: another sender's bundle
  * is arriving. */
 int staged_policy_part(struct realised *realised, const json_t *part, struct policy_errors *errors);
-/* Takes such a part of the policy of a dry run. The last one sets *bundle. `untrusted`: the part comes from a host that is no operator, and displaces no other's. */
+/* Takes such a part of the policy of a dry run. The last one sets *bundle.
+ * `untrusted`: the part comes from a host that is no operator, and displaces no other's. */
 int staged_policy_gather(const json_t *part, bool untrusted, json_t **bundle);
 /* Returns the result of the operation stage-report, unsorted. -EINVAL: there is no staged
  * policy. */

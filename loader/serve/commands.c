@@ -98,6 +98,8 @@ static int serve_status(struct dfwd *d, const json_t *arguments, struct reply *r
 		(json_int_t)d->realised.changes.no_space, "dfwsyncd", d->cluster.link.fd >= 0,
 		"held", moves_held_json(&d->vports), "unguarded", unguarded);
 	bridge_guard_status(&d->bridge_guard, reply->result);
+	json_object_set_new(reply->result, "free_bytes",
+			    json_integer(file_system_free(d->instance.state_dir)));
 	return 0;
 }
 
@@ -794,11 +796,12 @@ static int run_row(struct dfwd *d, size_t n, const json_t *arguments, struct rep
 	return r;
 }
 
-/* Returns the reply of the n-th of `operations`. A row that writes gets its entry in the audit log. */
+/* Returns the reply of the n-th of `operations`. A write gets an entry in the audit log. */
 static json_t *run_audited(struct dfwd *d, size_t n, const json_t *request, struct reply *reply)
 {
 	_cleanup_json_ json_t *entry =
-		operations[n]->writes ? audit_begin(operations[n]->name, request) : NULL;
+		operations[n]->writes ? audit_begin(operation_request(operations[n]), request)
+				      : NULL;
 	json_t *json =
 		finish_reply(run_row(d, n, json_object_get(request, "arguments"), reply), reply);
 

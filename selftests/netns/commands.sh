@@ -307,6 +307,8 @@ of_cluster() {
         works c "${words[@]}" || return 1
     done <<END
 status
+doctor
+audit
 vport on tap3
 cluster status
 sync status --host a

@@ -51,6 +51,12 @@ states() {
         metric 'dfw_vport_attached{vport="off"} 0' && metric 'dfw_vport_enforced{vport="off"} 0'
 }
 it "...and say which vport is active" states
+problems() {
+    local series='dfw_problems{problem="dfwsyncd-down",severity="error"}'
+    metric "$series 0" && mkdir -p "$STATE/cluster" && echo '{}' >"$STATE/cluster/cluster.json" &&
+        metric "$series 1" && rm -r "$STATE/cluster" && metric "$series 0"
+}
+it "...and count the problems, such as a member of a cluster without its dfwsyncd" problems
 
 silent_promtool() {
     scrape && promtool check metrics <"$TMP/metrics" >"$TMP/said" 2>&1 && [[ ! -s $TMP/said ]] ||
@@ -68,7 +74,16 @@ tests:
       - {series: 'dfw_vport_enforced{vport="off"}', values: '0+0x20'}
       - {series: 'dfw_vport_open{vport="vm1"}', values: '0+0x20'}
       - {series: 'dfw_vport_open{vport="vm2",reason="xdp"}', values: '1+0x20'}
+      - {series: 'dfw_problems{problem="lag",severity="error"}', values: '1+0x20'}
+      - {series: 'dfw_problems{problem="fork",severity="error"}', values: '0+0x20'}
     alert_rule_test:
+      - eval_time: 3m
+        alertname: DfwProblem
+        exp_alerts:
+          - exp_labels: {severity: critical, problem: lag}
+            exp_annotations:
+              summary: dfw on  reports lag
+              description: Run \`dfwctl doctor\` there. It names the host and the remedy.
       - eval_time: 2m
         alertname: DfwVportOpen
         exp_alerts:

@@ -2,6 +2,8 @@
 /* Checks in a cluster the safety nets, the list of problems and the audit log. Only h0 is an
  * operator's host. This test is built only as world_watched, where waiting takes no time. */
 #define PER_PROCESS _Thread_local
+#include <sys/stat.h>
+
 #include "api/control/audit_log.h"
 #include "dfwd_cluster.h"
 #include "dfwd_ctl.h"
@@ -192,7 +194,7 @@ static void test_audit(void)
 			    "[{'host':'h1','from':'h0','outcome':'done',"
 			    "'arguments':{'name':'vm2','tags':{'app':'web'}}}]"));
 		CHECK(shows("audit --last 3", "h1 *@* h0 vport-set done*h2 *@* h0 flow-kill done*"
-					      "h0 *@* - policy-write done*generation"));
+					      "h0 *@* - policy-apply done*generation"));
 		CHECK(shows("audit --operation policy-revert --host h2", "policy-revert"));
 		CHECK(does("-j audit --since 1d") && (first = strdup(printed)));
 		on(2);
@@ -222,6 +224,84 @@ static void test_audit(void)
 	}
 }
 
+static bool soon_reports(int number, const char *wanted)
+{
+	on(number);
+	return soon_ends_with("status", 1, wanted) && fails("doctor", 1, wanted);
+}
+
+static bool is_soon_green(void)
+{
+	bool all = true;
+
+	for (int i = 0; i < HOSTS; i++) {
+		on(i);
+		all = all && soon_shows("status", "warning single-operator");
+	}
+	return all && does("doctor");
+}
+
+static void test_problems(void)
+{
+	TEST("a warning alone leaves the status green")
+	{
+		CHECK(is_soon_green() && shows("doctor", "single-operator*advice invite"));
+	}
+	TEST("a dead dfwsyncd is an error on its host and on the others")
+	{
+		on(2);
+		syncd_end(2, SIGKILL);
+		CHECK(soon_reports(2, "error dfwsyncd-down: host h2*systemctl start dfwsyncd"));
+		CHECK(does("status --wait 1") && soon_reports(0, "host-down: host h2"));
+		CHECK(does("status --local"));
+		on(2);
+		syncd_start(2);
+		CHECK(is_soon_green());
+	}
+	TEST("so is a dead dfwd, which doctor does not need")
+	{
+		on(2);
+		dfwd_end(SIGKILL);
+		CHECK(fails("doctor", 1, "dfwd-down: host h2") &&
+		      soon_reports(1, "dfwd-down: host h2"));
+		on(2);
+		CHECK(dfwd_start() && is_soon_green());
+	}
+	TEST("all hosts name the same wrong clock")
+	{
+		set_clock(1, -30);
+		CHECK(soon_reports(1, "clock: host h1: its clock is 30 s behind"));
+		CHECK(soon_reports(2, "clock: host h1") && !strstr(printed, "clock: host h2"));
+		CHECK(shows("cluster status", "h1*its clock is 30 s behind"));
+		set_clock(1, 0);
+		CHECK(is_soon_green());
+	}
+	TEST("a full disk is named, and is the reason of the lag")
+	{
+		set_disk(1, true, false);
+		CHECK(soon_reports(2, "disk-full: host h1") && applies_as(SSH, "", 0, ""));
+		CHECK(soon_reports(1, "disk-full: host h1*lag: host h1*disk is full"));
+		set_disk(1, false, false);
+		CHECK(is_soon_green());
+	}
+	TEST("a secret that others can read is named")
+	{
+		on(1);
+		CHECK(chmod("/var/lib/dfw/t/cluster/host.key", 0644) == 0);
+		CHECK(soon_reports(1, "secret-readable: host h1*host.key") &&
+		      soon_reports(0, "secret-readable: host h1"));
+		on(1);
+		CHECK(chmod("/var/lib/dfw/t/cluster/host.key", 0600) == 0 && is_soon_green());
+	}
+	TEST("doctor names a guest without a vport on another host")
+	{
+		on(1);
+		CHECK(does("doctor") && !strstr(printed, "host h1: tap2") && does("vport del vm2"));
+		on(0);
+		CHECK(shows("doctor", "unguarded: host h1: tap2"));
+	}
+}
+
 int main(void)
 {
 	cluster_begin();
@@ -230,5 +310,6 @@ int main(void)
 	test_zones();
 	test_members();
 	test_audit();
+	test_problems();
 	return cluster_end();
 }

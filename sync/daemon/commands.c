@@ -2,7 +2,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "api/ops/operation.h"
+#include "api/ops/problems.h"
 #include "json.h"
 #include "log.h"
 #include "sync/daemon/commands.h"
@@ -26,12 +26,13 @@ static int syncd_host(struct syncd *d, struct control_call *call, const json_t *
 {
 	(void)arguments;
 	control_done(call,
-		     json_pack("{s:s, s:I, s:I, s:b, s:I, s:s?, s:I}", "version", DFW_VERSION,
+		     json_pack("{s:s, s:I, s:I, s:b, s:I, s:s?, s:I, s:o}", "version", DFW_VERSION,
 			       "starts", (json_int_t)d->cluster.incarnation, "uptime_ms",
 			       (json_int_t)(d->loop.now_ms - d->started_ms), "dfwd",
 			       dfwd_connected(d), "flipped_ago_us",
 			       (json_int_t)generations_flipped_ago_us(d), "error",
-			       decisions_error(d), "flipped", (json_int_t)d->generations.flipped));
+			       decisions_error(d), "flipped", (json_int_t)d->generations.flipped,
+			       "secrets", secrets_readable(d->instance)));
 	return 0;
 }
 
@@ -130,7 +131,8 @@ static syncd_function *const functions[] = {
 /* Runs the n-th of `operations`, which writes, and records it in the audit log. */
 static int run_writing(struct syncd *d, struct control_call *call, size_t n, const json_t *request)
 {
-	struct control_call *audited = audit_call(d, call, operations[n]->name, request);
+	struct control_call *audited =
+		audit_call(d, call, operation_request(operations[n]), request);
 	int r;
 
 	if (!audited)

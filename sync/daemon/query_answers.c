@@ -82,7 +82,7 @@ static void answer_operation(struct syncd *d, struct peer_request *peer,
 
 		d->queries.refused++;
 		if (operation->writes)
-			audit_refusal(d, operation->name, request, why);
+			audit_refusal(d, operation_request(operation), request, why);
 		peer_request_refuse(peer, -EACCES, why);
 		return;
 	}

@@ -52,7 +52,7 @@ struct status {
 	struct syncd *d;
 	struct control_call *call;
 	json_t *hosts;
-	json_t *answers, *health; /* of the hosts' dfwsyncd and dfwd; NULL: not complete yet */
+	json_t *answers, *health; /* from each dfwsyncd and dfwd; NULL: not complete yet */
 	struct manifest manifest;
 	uint32_t writer;
 };

@@ -1,0 +1,287 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Judges the facts that the daemons tell. */
+#include <limits.h>
+#include <stdarg.h>
+#include <sys/stat.h>
+
+#include "api/control/request.h"
+#include "api/model/bundle.h"
+#include "api/pins/view.h"
+#include "instance.h"
+#include "preflight.h"
+#include "problems.h"
+
+#define DAY_S	       86400
+#define EXPIRES_SOON_S (60 * DAY_S)
+
+#define PROBLEM_KIND(id, ...) [PROBLEM_##id] = {__VA_ARGS__},
+const struct problem_kind problem_kinds[NR_PROBLEMS] = {PROBLEMS(PROBLEM_KIND)};
+
+void add_problem(struct findings at, enum problem problem, const char *format, ...)
+{
+	const struct problem_kind *kind = &problem_kinds[problem];
+	va_list arguments;
+	char text[1024];
+
+	va_start(arguments, format);
+	vsnprintf(text, sizeof(text), format, arguments);
+	va_end(arguments);
+	for (char *end = text; (end = strchr(end, '\n'));)
+		*end = ' ';
+	json_array_append_new(at.list,
+			      json_pack("{s:s, s:s, s:s?, s:s?, s:o, s:s}", "name", kind->name,
+					"severity", kind->is_error ? "error" : "warning", "host",
+					at.host, "subject", at.subject, "text",
+					json_string(text) ?: json_string(kind->name), "advice",
+					kind->advice));
+}
+
+/* Returns the place of the vport or device that the member `key` names. */
+static struct findings about(struct findings at, const json_t *object, const char *key)
+{
+	at.subject = json_text_or(object, key, "?");
+	return at;
+}
+
+/* ---- A host ---------------------------------------------------------------------------------- */
+
+json_t *secrets_readable(const char *instance)
+{
+	static const char *const secrets[] = {"cluster/host.key", "ca/ca.key"};
+	json_t *list = json_array();
+	char path[PATH_MAX];
+	struct stat file;
+
+	for (size_t i = 0; i < ARRAY_SIZE(secrets); i++)
+		if (stat(state_path(instance, secrets[i], path), &file) == 0 &&
+		    file.st_mode & (S_IRGRP | S_IROTH))
+			json_array_append_new(
+				list,
+				json_sprintf("the mode of %s lets other users read it", path));
+	return list;
+}
+
+void judge_devices(struct findings at, const json_t *status)
+{
+	const json_t *one;
+	size_t i;
+
+	json_array_foreach (json_object_get(status, "open"), i, one)
+		add_problem(about(at, one, "vport"), PROBLEM_VPORT_OPEN, "%s",
+			    json_text_or(one, "why", "?"));
+	json_array_foreach (json_object_get(status, "shut"), i, one)
+		add_problem(about(at, one, "vport"), PROBLEM_VPORT_BLOCKED,
+			    "it drops everything: dfwd is not attached to %s",
+			    json_text_or(one, "dev", "?"));
+	json_array_foreach (json_object_get(status, "held"), i, one)
+		add_problem(about(at, one, "vport"), PROBLEM_VPORT_BLOCKED,
+			    "it denies everything: %s", json_text_or(one, "why", "?"));
+	json_array_foreach (json_object_get(status, "unguarded"), i, one)
+		if (!json_is_true(json_object_get(one, "shut")))
+			add_problem(about(at, one, "device"), PROBLEM_UNGUARDED,
+				    "it has no vport: nothing is enforced there");
+	json_array_foreach (json_object_get(status, "guards"), i, one)
+		if (json_text(one, "fault"))
+			add_problem(about(at, one, "name"), PROBLEM_GUARD, "%s",
+				    json_text(one, "fault"));
+}
+
+/* `host` may have "free_bytes" and "secrets". */
+static void judge_disk(struct findings at, const json_t *host)
+{
+	const json_t *secret;
+	size_t i;
+
+	if (json_object_get(host, "free_bytes") &&
+	    json_number(host, "free_bytes") < DISK_FULL_BYTES)
+		add_problem(at, PROBLEM_DISK_FULL,
+			    "its disk is full or read-only, so it can save no policy and no vport");
+	json_array_foreach (json_object_get(host, "secrets"), i, secret)
+		add_problem(at, PROBLEM_SECRET, "%s", json_string_value(secret) ?: "?");
+}
+
+/* ---- The cluster ----------------------------------------------------------------------------- */
+
+/* Judges a host's certificate, and whether it has a clone. */
+static void judge_identity(struct findings at, const json_t *host)
+{
+	const json_t *certificate = json_object_get(host, "certificate");
+	const json_int_t expires = json_number(certificate, "expires"), now = time(NULL);
+	char text[32];
+
+	if (json_text(host, "clone"))
+		add_problem(at, PROBLEM_CLONE, "a second machine, at %s, has its identity",
+			    json_text(host, "clone"));
+	if (json_is_true(json_object_get(certificate, "expired")) || (expires && expires <= now))
+		add_problem(at, PROBLEM_CERTIFICATE_EXPIRED, "its certificate has expired");
+	else if (expires && expires < now + EXPIRES_SOON_S)
+		add_problem(at, PROBLEM_CERTIFICATE_EXPIRES, "its certificate expires at %s",
+			    time_text(expires, text));
+}
+
+/* Judges a host that is not known to be down. */
+static void judge_living_host(struct findings at, const json_t *host)
+{
+	const json_int_t offset_ms = json_number(host, "clock_offset_ms");
+	const json_int_t behind = json_number(host, "behind");
+	const bool self = json_is_true(json_object_get(host, "self"));
+	const char *error = json_text(host, "error");
+
+	if (json_is_false(json_object_get(host, "dfwd")) && !self)
+		add_problem(at, PROBLEM_DFWD_DOWN,
+			    "its dfwd does not run, so it follows no change");
+	if (behind)
+		add_problem(at, PROBLEM_LAG, "it enforces another policy than the cluster's%s%s",
+			    error ? ": " : "", error ?: "");
+	else if (json_is_true(json_object_get(host, "history_lags")))
+		add_problem(at, PROBLEM_LAG, "it lacks decisions of the cluster, such as blocks");
+	else if (error && json_object_get(host, "version"))
+		add_problem(at, PROBLEM_LAG, "it cannot prepare the next policy: %s", error);
+	if (!json_object_get(host, "version"))
+		add_problem(at, PROBLEM_HOST_SILENT,
+			    "it has not answered, so its state is unknown");
+	if (llabs(offset_ms) > CLOCK_DIFFERS_MS)
+		add_problem(at, PROBLEM_CLOCK, "its clock is %lld s %s the other hosts'",
+			    (llabs(offset_ms) + 500) / 1000, offset_ms > 0 ? "ahead of" : "behind");
+	if (!self)
+		judge_disk(at, host);
+}
+
+/* Judges the "hosts" of cluster-status. */
+static void judge_hosts(json_t *list, const json_t *hosts)
+{
+	size_t i, members = 0, operators = 0;
+	const json_t *host;
+	bool known = true;
+
+	json_array_foreach (hosts, i, host) {
+		const struct findings at = {list, json_text_or(host, "host", "?"), NULL};
+		const json_t *certificate = json_object_get(host, "certificate");
+		const char *state = json_text_or(host, "state", "");
+
+		if (strcmp(state, "left") == 0 || json_is_true(json_object_get(host, "revoked")))
+			continue;
+		members++;
+		operators += json_is_true(json_object_get(certificate, "operator"));
+		known &= json_is_object(certificate);
+		judge_identity(at, host);
+		if (strcmp(state, "dead") == 0)
+			add_problem(
+				at, PROBLEM_HOST_DOWN,
+				"it is down or cut off, and follows no change%s",
+				json_is_true(json_object_get(host, "writer"))
+					? "; it writes the policy, see `dfwctl cluster takeover`"
+					: "");
+		else
+			judge_living_host(at, host);
+	}
+	if (known && members > 1 && operators < 2)
+		add_problem(
+			(struct findings){.list = list}, PROBLEM_ONE_OPERATOR,
+			"only one host is an operator: without it nobody can change the policy");
+}
+
+/* Judges the result of cluster-status, which may be NULL. */
+static void judge_cluster(struct findings here, const json_t *cluster)
+{
+	const struct findings at = {.list = here.list};
+	const json_t *etcd = json_object_get(cluster, "etcd"), *one;
+	size_t i;
+
+	judge_hosts(at.list, json_object_get(cluster, "hosts"));
+	if (json_text(cluster, "clone_of"))
+		add_problem(here, PROBLEM_CLONE, "it is a clone of the machine at %s",
+			    json_text(cluster, "clone_of"));
+	if (json_is_false(json_object_get(etcd, "reachable")))
+		add_problem(here, PROBLEM_ETCD,
+			    "etcd does not answer, so the policy cannot change: %s",
+			    json_text_or(etcd, "error", "?"));
+	json_array_foreach (json_object_get(cluster, "forks"), i, one)
+		add_problem(
+			at, PROBLEM_FORK,
+			"two hosts have written a policy at once; that of %s on host %s has lost",
+			json_text_or(one, "who", "somebody"), json_text_or(one, "host", "?"));
+	json_array_foreach (json_object_get(cluster, "duplicates"), i, one)
+		add_problem(
+			at, PROBLEM_DUPLICATE, "the VM of vport %s runs on the hosts %s and %s",
+			json_text_or(one, "vport", "?"),
+			json_string_value(json_array_get(json_object_get(one, "hosts"), 0)) ?: "?",
+			json_string_value(json_array_get(json_object_get(one, "hosts"), 1)) ?: "?");
+	if (json_number(cluster, "conflicts"))
+		add_problem(at, PROBLEM_CONFLICT,
+			    "vports claim the name or an address of another one: %lld",
+			    json_number(cluster, "conflicts"));
+	if (json_number(cluster, "lost_vports"))
+		add_problem(at, PROBLEM_LOST_VPORTS,
+			    "vports of hosts that are down are still in their groups: %lld",
+			    json_number(cluster, "lost_vports"));
+}
+
+json_t *problems_find(const char *instance, const json_t *status, bool cluster)
+{
+	_cleanup_json_ json_t *reply = json_object(), *result = NULL;
+	_cleanup_json_ json_t *own =
+		json_pack("{s:O*, s:o*}", "free_bytes", json_object_get(status, "free_bytes"),
+			  "secrets", secrets_readable(instance));
+	const struct dfw_context context = {.instance = instance, .reply = reply};
+	_cleanup_free_ char *name = own_host_name(instance);
+	const struct findings here = {json_array(), name, NULL};
+	int r = 0;
+
+	judge_devices(here, status);
+	judge_disk(here, own);
+	if (name && daemon_running(instance, DFWSYNCD) == 0)
+		r = daemon_fail(&context, DFWSYNCD, -ECONNREFUSED);
+	else if (name && cluster)
+		r = dfw_run(&context, OPERATION(cluster_status), NULL, &result);
+	if (r < 0)
+		add_problem(here, PROBLEM_DFWSYNCD_DOWN,
+			    "%s, so this host gets no policies, vports or flows from the cluster",
+			    failure_text(r));
+	judge_cluster(here, result);
+	json_sort_by(here.list, "name");
+	json_sort_by(here.list, "severity");
+	return here.list;
+}
+
+/* ---- The slower checks ----------------------------------------------------------------------- */
+
+/* Whether the list names the vport of `at` as open. */
+static bool is_named_open(const json_t *list, struct findings at)
+{
+	const json_t *problem;
+	size_t i;
+
+	json_array_foreach (list, i, problem)
+		if (strcmp(json_text(problem, "name"), problem_kinds[PROBLEM_VPORT_OPEN].name) ==
+			    0 &&
+		    strcmp(json_text_or(problem, "host", ""), at.host ?: "") == 0 &&
+		    strcmp(json_text(problem, "subject"), at.subject) == 0)
+			return true;
+	return false;
+}
+
+void judge_drift(struct findings at, const json_t *host)
+{
+	const json_t *one;
+	size_t i;
+
+	json_array_foreach (json_object_get(host, "drifted"), i, one)
+		if (!is_named_open(at.list, about(at, one, "vport")))
+			add_problem(about(at, one, "vport"), PROBLEM_DRIFT, "%s",
+				    json_text_or(one, "what", "?"));
+}
+
+void judge_uplink(struct findings at, const json_t *uplink)
+{
+	const json_t *one;
+	const char *vport;
+
+	if (json_text(uplink, "why") &&
+	    strcmp(json_text_or(uplink, "obstacle", ""), obstacle_name(DFW_OBSTACLE_OFF)) != 0)
+		add_problem(about(at, uplink, "name"), PROBLEM_FAST_PATH, "no fast path: %s",
+			    json_text(uplink, "why"));
+	json_object_foreach (json_object_get(uplink, "excluded"), vport, one)
+		add_problem((struct findings){at.list, at.host, vport}, PROBLEM_FAST_PATH,
+			    "no fast path: %s", json_text_or(one, "why", "?"));
+}

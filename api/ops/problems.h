@@ -1,0 +1,111 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_PROBLEMS_H
+#define DFW_PROBLEMS_H
+
+/* The one list of problems, for `status`, `doctor`, the metrics and dfwctl(8). The daemons tell
+ * facts, and problems.c judges them. */
+
+#include "operation.h"
+
+/* X(enumerator, stable name, true: an error; false: a warning, advice) */
+/* clang-format off */
+#define PROBLEMS(X) \
+	X(DFWD_DOWN, "dfwd-down", true, \
+	  "start it: `systemctl start dfwd`; `journalctl -u dfwd` says why it has ended") \
+	X(DFWSYNCD_DOWN, "dfwsyncd-down", true, \
+	  "start it: `systemctl start dfwsyncd`; `journalctl -u dfwsyncd` says why it has ended") \
+	X(VPORT_OPEN, "vport-open", true, \
+	  "remove the cause: see OPEN VPORTS in dfwctl(8)") \
+	X(VPORT_BLOCKED, "vport-blocked", false, \
+	  "`dfwctl vport show VPORT` and dfwd's log say why; `dfwctl migrate status VPORT` " \
+	  "shows a migration") \
+	X(UNGUARDED, "unguarded", false, \
+	  "add a vport, or block such devices with `dfwctl bridge guard` or `routed guard`") \
+	X(GUARD, "guard", false, \
+	  "correct the guard or its --trust: see GUARDS in dfwctl(8)") \
+	X(DISK_FULL, "disk-full", true, \
+	  "make space in /var/lib/dfw, or mount it for writing; the host then catches up") \
+	X(SECRET, "secret-readable", true, \
+	  "give the file mode 0600; if somebody may have read it, replace the key with " \
+	  "`dfwctl cluster rotate`") \
+	X(HOST_DOWN, "host-down", true, \
+	  "start the host and its dfwsyncd, or repair the network; revoke a host that is lost " \
+	  "for good") \
+	X(HOST_SILENT, "host-silent", false, \
+	  "if it lasts, check the host's load, its daemons and the network") \
+	X(LAG, "lag", true, \
+	  "if it lasts for more than seconds, remove the reason; the host then catches up") \
+	X(FORK, "fork", true, \
+	  "compare the two policies with `dfwctl policy history` and `policy diff`, and apply " \
+	  "the right one") \
+	X(CONFLICT, "conflict", true, \
+	  "`dfwctl vport list` names them; delete the wrong vport, or change its address") \
+	X(DUPLICATE, "duplicate", true, \
+	  "stop one of the two VMs") \
+	X(LOST_VPORTS, "lost-vports", false, \
+	  "start the VMs elsewhere with `dfwctl vport add --moved`, or delete their vports") \
+	X(CLONE, "clone", true, \
+	  "on the clone, run `dfwctl cluster leave`, and join with an invitation of its own") \
+	X(CLOCK, "clock", true, \
+	  "synchronise the clocks by NTP: rules by time and --confirm depend on them") \
+	X(CERTIFICATE_EXPIRED, "certificate-expired", true, \
+	  "run `dfwctl cluster renew` on the host that has the CA") \
+	X(CERTIFICATE_EXPIRES, "certificate-expires", false, \
+	  "start the host that has the CA, or restore the CA elsewhere; run `dfwctl cluster " \
+	  "renew` there") \
+	X(ONE_OPERATOR, "single-operator", false, \
+	  "invite a second host with `dfwctl cluster invite NAME --operator`, and join it again") \
+	X(ETCD, "etcd-down", true, \
+	  "restore etcd's quorum or the way to it; see dfw-etcd(7)") \
+	X(DRIFT, "drift", true, \
+	  "restart dfwd, and find the program that has changed the kernel's maps") \
+	X(FAST_PATH, "fast-path", false, \
+	  "packets take the slower way through the bridge; see UPLINKS in dfwctl(8)")
+
+/* The members of each problem in a result, after `prefix`. */
+#define PROBLEM_FIELDS(prefix) \
+	{prefix "name", IS_STRING, "its kind, see PROBLEMS"}, \
+	{prefix "severity", IS_STRING, "\"error\" or \"warning\""}, \
+	{prefix "host", IS_STRING | OR_NULL, "its host; null: the cluster, or a host in none"}, \
+	{prefix "subject", IS_STRING | OR_NULL, "the vport, device or guard of that host"}, \
+	{prefix "text", IS_STRING, "the problem, as a sentence"}, \
+	{prefix "advice", IS_STRING, "the remedy"}
+/* clang-format on */
+
+#define PROBLEM_ENUMERATOR(id, ...) PROBLEM_##id,
+enum problem { PROBLEMS(PROBLEM_ENUMERATOR) NR_PROBLEMS };
+
+struct problem_kind {
+	const char *name;
+	bool is_error;
+	const char *advice;
+};
+extern const struct problem_kind problem_kinds[NR_PROBLEMS];
+
+/* The list, and the place of the next problems. */
+struct findings {
+	json_t *list;
+	const char *host;
+	const char *subject;
+};
+
+/* Appends a problem with its sentence. */
+void add_problem(struct findings at, enum problem problem, const char *format, ...)
+	__attribute__((format(printf, 3, 4)));
+/* Judges the vports, devices and guards of a result of status. Each member may be missing. */
+void judge_devices(struct findings at, const json_t *status);
+/* Judges an element of the result of drift. A vport that is listed as open is left out. */
+void judge_drift(struct findings at, const json_t *host);
+/* Judges an element of the result of uplink-list. */
+void judge_uplink(struct findings at, const json_t *uplink);
+
+/* Returns the problems of this host by its `status`, as an array of PROBLEM_FIELDS. With `cluster`,
+ * it asks dfwsyncd and adds those of the cluster. NULL: no memory. */
+json_t *problems_find(const char *instance, const json_t *status, bool cluster);
+/* Sets "attached", "open" and "shut" of a status from the devices themselves, and "quarantined".
+ * Returns as in view.h. */
+int status_read_back(const char *instance, json_t *status);
+/* Returns an array with a sentence for each secret of the instance that other users can read. */
+json_t *secrets_readable(const char *instance);
+
+#endif
