@@ -187,7 +187,7 @@ static void on_status_answers(void *data, json_t *answers)
 	health_merge(status->hosts, health);
 	control_done(status->call,
 		     json_pack("{s:s, s:s, s:s?, s:s, s:o, s:I, s:I, s:I, s:o, s:o, s:I, s:o, "
-			       "s:o, s:I, s:I, s:o, s:o, s:o}",
+			       "s:o, s:o, s:I, s:I, s:o, s:o}",
 			       "instance", d->instance, "host", d->cluster.config.name, "writer",
 			       status->writer ? cluster_host_name(d, status->writer, writer) : NULL,
 			       "store", d->cluster.config.etcd ? "etcd" : "local", "etcd",
