@@ -161,11 +161,11 @@ static uint32_t next_host(const struct sync *sync)
 void antientropy_tick(struct sync *sync)
 {
 	/* A rumour may have missed a host. */
-	if (sync->registry.news) {
+	if (sync->registry.news || sync->members.cut_off) {
 		sync->compare_ms = earlier(sync->compare_ms, again_ms(sync));
 		sync->agree = AGREE_NEWS;
 	}
-	sync->registry.news = false;
+	sync->registry.news = sync->members.cut_off = false;
 	if (sync->now >= sync->compare_ms) {
 		sync->compare_ms = again_ms(sync);
 		sync->compared = next_host(sync);

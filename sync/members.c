@@ -228,6 +228,7 @@ static void refute(struct members *members, uint64_t incarnation)
 {
 	members->self.incarnation = incarnation + 1;
 	members->refutations++;
+	members->cut_off = true;
 	worse_health(members, 1);
 	gossip_tell(members->gossip, &members->self.rumour);
 }
@@ -468,6 +469,7 @@ static void probe_end(struct members *members, int64_t now)
 		else if (probe->nacks < probe->helpers)
 			worse_health(members, probe->helpers - probe->nacks);
 		judge_member(members, now, target, MEMBER_SUSPECT);
+		members->cut_off = true;
 	}
 	probe->target = 0;
 }
@@ -596,12 +598,11 @@ static bool address_lives(const struct members *members, const char *address)
 
 static int64_t tick_heal(struct members *members, int64_t now)
 {
-	bool alone = members->nr_alive == 1;
 	const struct member *dead;
 
 	if (now < members->heal_ms)
 		return members->heal_ms;
-	members->heal_ms = now + (alone ? JOIN_INTERVAL_MS : HEAL_INTERVAL_MS);
+	members->heal_ms = now + HEAL_INTERVAL_MS;
 	if (members->leaving)
 		return members->heal_ms;
 	for (size_t i = 0; i < members->nr_seeds; i++)

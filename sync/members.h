@@ -22,8 +22,7 @@
 #define SUSPICION_MAX	   6 /* times the minimum, if no other host suspects */
 #define SUSPICION_ACCUSERS (SUSPICION_MULTIPLE - 2)
 #define LOCAL_HEALTH_MAX   8
-#define HEAL_INTERVAL_MS   10000
-#define JOIN_INTERVAL_MS   1000
+#define HEAL_INTERVAL_MS   1000
 #define MEMBERS_MAX	   16384 /* including members that have left */
 /* members without a known certificate: newcomers, or inventions of a stolen host */
 #define UNPROVEN_MAX	16
@@ -77,6 +76,7 @@ struct members {
 	size_t next_in_order;
 	struct member self;
 	bool leaving;
+	bool cut_off; /* messages were lost, so rumours may be too; the reader resets it */
 
 	size_t nr_alive; /* alive or suspect, with this host */
 	size_t nr_suspects;

@@ -2,6 +2,7 @@
 /* Tests which connections may stay at a host's two ports, from many loopback addresses. */
 #include <arpa/inet.h>
 #include <errno.h>
+#include <netinet/tcp.h>
 #include <poll.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -108,6 +109,17 @@ int main(void)
 
 	for (unsigned int plane = 0; plane < LIMITER_PLANES; plane++)
 		listen_at(plane);
+	TEST("a dialled connection does not retransmit for longer than a few seconds")
+	{
+		socklen_t nr = sizeof(int);
+		int ms = 0;
+
+		come(0, "127.0.0.2");
+		limiter_run(limiter, now);
+		CHECK(getsockopt(guests[0].ours, IPPROTO_TCP, TCP_USER_TIMEOUT, &ms, &nr) == 0);
+		CHECK(ms > 0 && ms < 5000);
+		all_leave(limiter, now);
+	}
 	inet_pton(AF_INET6, "::ffff:" HOST_AT, &host);
 	limiter_host(limiter, &host);
 

@@ -17,9 +17,13 @@
 
 /* TCP keepalive finds a vanished peer after IDLE_S + NR * INTERVAL_S. The receiving side of the
  * bulk plane never sends, so it has no other way to notice. */
-#define IDLE_S	   30
+#define IDLE_S	   15
 #define INTERVAL_S 10
 #define NR	   3
+
+/* TCP doubles its pause at each retransmission, up to two minutes. A connection that ends after
+ * this time is dialled again, so that a repaired network is noticed at once. */
+#define UNACKNOWLEDGED_MS 4000
 
 /* Strangers get a quarter of the descriptors on the datagram plane and a sixteenth on the bulk
  * plane, up to these limits. A legitimate sender on the bulk plane already has a session. */
@@ -74,7 +78,8 @@ static bool is_internet(const struct sockaddr_storage *address)
 	return address->ss_family == AF_INET || address->ss_family == AF_INET6;
 }
 
-/* Is it a connection to one of our ports? */
+/* Is it a connection to one of our ports? Any other TCP socket is one that we have dialled, and
+ * gets its time limit here. */
 static bool identify(const struct limiter *limiter, int fd, struct visit *visit)
 {
 	struct sockaddr_storage ours, theirs;
@@ -84,6 +89,9 @@ static bool identify(const struct limiter *limiter, int fd, struct visit *visit)
 	if (getsockname(fd, (struct sockaddr *)&ours, &nr_ours) < 0 || !is_internet(&ours))
 		return false;
 	plane = port_of(&ours) - limiter->port;
+	if (plane >= LIMITER_PLANES)
+		setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &(int){UNACKNOWLEDGED_MS},
+			   sizeof(int));
 	/* A listening or closed socket has no peer. */
 	if (plane >= LIMITER_PLANES ||
 	    getpeername(fd, (struct sockaddr *)&theirs, &nr_theirs) < 0 || !is_internet(&theirs))

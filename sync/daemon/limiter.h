@@ -24,6 +24,9 @@
  *     for long. Above the total, random ones are closed. A host that keeps trying thus gets in,
  *     however many strangers come.
  *
+ * The scan also sets the options that nanomsg lacks: keepalives on accepted connections, and a time
+ * limit for unacknowledged data on dialled ones.
+ *
  * One thread. Times are milliseconds of CLOCK_MONOTONIC.
  */
 

@@ -27,12 +27,12 @@
 #include "sync/daemon/xport.h"
 #include "sync/secure/address.h"
 
-#define WAYS_MAX      (CHANNELS_MAX + 64)
-#define PUSHERS_MAX   128
-#define SOCKET_BYTES  (1 << 20)	 /* socket buffers; the kernel may allow less */
-#define PUSHER_BYTES  (64 << 20) /* queued for all pushers together */
-#define RECONNECT_MS  1000
-#define RECONNECT_MAX 2000 /* nanomsg doubles its pause at each loss, and no success shortens it */
+#define WAYS_MAX     (CHANNELS_MAX + 64)
+#define PUSHERS_MAX  128
+#define SOCKET_BYTES (1 << 20)	/* socket buffers; the kernel may allow less */
+#define PUSHER_BYTES (64 << 20) /* queued for all pushers together */
+#define RECONNECT_MS \
+	1000 /* also the limit: nanomsg doubles its pause, and no success shortens it */
 #define DATAGRAM_SIZE 8192 /* longer ones are not even read: the connection is closed */
 #define FRAME_SIZE    (128 << 10)
 #define LOOK_MS	      50     /* interval of checks for new connections */
@@ -100,6 +100,8 @@ struct xport {
 	struct limiter *limiter;
 	int64_t limiter_ms;
 	uint64_t accepted[LIMITER_PLANES];
+	uint64_t dialled;
+	int64_t dialled_ms;  /* when to look for new dialled connections */
 	unsigned int hellos; /* sent in this burst */
 	int64_t hello_ms;
 	int64_t look_ms;
@@ -173,7 +175,7 @@ static int open_xport_socket(const struct xport *xport, int domain, int protocol
 	if (r == 0)
 		r = set_xport_option(nn, NN_RECONNECT_IVL, RECONNECT_MS);
 	if (r == 0)
-		r = set_xport_option(nn, NN_RECONNECT_IVL_MAX, RECONNECT_MAX);
+		r = set_xport_option(nn, NN_RECONNECT_IVL_MAX, RECONNECT_MS);
 	if (r == 0 && longest)
 		r = set_xport_option(nn, NN_RCVMAXSIZE, longest);
 	if (r == 0)
@@ -462,6 +464,24 @@ static bool somebody_came(struct xport *xport, int nn, unsigned int plane)
 	return came;
 }
 
+/* Has nanomsg dialled since this was asked last? The answer is no more than once a second. */
+static bool has_dialled(struct xport *xport)
+{
+	uint64_t before = xport->dialled, pending = 0;
+
+	if (xport->now < xport->dialled_ms)
+		return false;
+	xport->dialled_ms = xport->now + RECONNECT_MS;
+	xport->dialled = 0;
+	for (size_t i = 0; i <= xport->nr_pushers; i++) {
+		int nn = i < xport->nr_pushers ? xport->pushers[i].nn : xport->respondent;
+
+		xport->dialled += nn_get_statistic(nn, NN_STAT_ESTABLISHED_CONNECTIONS);
+		pending += nn_get_statistic(nn, NN_STAT_INPROGRESS_CONNECTIONS);
+	}
+	return pending || xport->dialled != before;
+}
+
 static void run_limiter(struct xport *xport)
 {
 	limiter_forget_hosts(xport->limiter);
@@ -475,7 +495,8 @@ static void look_for_connections(struct xport *xport)
 	static const int burst_ms[] = {50, 150, 500, 1500};
 	bool came = somebody_came(xport, xport->surveyor, 0);
 
-	if (somebody_came(xport, xport->pull, 1) || came || xport->now >= xport->limiter_ms)
+	if (somebody_came(xport, xport->pull, 1) || came || has_dialled(xport) ||
+	    xport->now >= xport->limiter_ms)
 		run_limiter(xport);
 	xport->look_ms = xport->now + (limiter_crowded(xport->limiter) ? CROWDED_MS : LOOK_MS);
 	if (came) {
@@ -530,6 +551,7 @@ static void pusher_close(struct xport *xport, struct pusher *pusher)
 		xport->counters.frames_unsent++;
 	}
 	nn_close(pusher->nn);
+	xport->dialled = 0; /* its share of the sum is gone */
 	*pusher = xport->pushers[--xport->nr_pushers];
 }
 
