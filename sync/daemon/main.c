@@ -31,8 +31,8 @@ static const char usage_text[] =
 	"\n"
 	"  -i, --instance NAME   which firewall, if there are several "
 	"(default: " DFW_DEFAULT_INSTANCE ")\n"
-	"      --user USER       the user to run as (default: " SYNCD_USER ", or " SYNCD_USER_ELSE
-	" without one)\n"
+	"      --user USER       the user to run as (default: " SYNCD_USER
+	", or else an unused id)\n"
 	"  -d, --debug           log more\n"
 	"  -V, --version\n"
 	"  -h, --help\n";

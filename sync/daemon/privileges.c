@@ -12,17 +12,19 @@
 #include "sync/daemon/privileges.h"
 #include "sync/daemon/seccomp.h"
 
+#define NOBODY_ID 65534
+
 int privileges_find_user(struct syncd *d, const char *user)
 {
 	const struct passwd *found = getpwnam(user ? user : SYNCD_USER);
 
-	if (!found && !user)
-		found = getpwnam(SYNCD_USER_ELSE);
-	if (!found) {
-		return fail(-EINVAL, "there is no user \"%s\"", user ? user : SYNCD_USER);
-	}
-	d->uid = found->pw_uid;
-	d->gid = found->pw_gid;
+	if (!found && user)
+		return fail(-EINVAL, "there is no user \"%s\"", user);
+	d->uid = found ? found->pw_uid : SYNCD_SPARE_ID;
+	d->gid = found ? found->pw_gid : SYNCD_SPARE_ID;
+	if (d->uid == NOBODY_ID)
+		return fail(-EINVAL, "user \"%s\": other services could read this host's key",
+			    user ?: SYNCD_USER);
 	return 0;
 }
 
