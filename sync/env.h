@@ -174,6 +174,8 @@ struct sync_env {
 			    const void *bytes, size_t nr);
 	/* Has a certificate proven that the host exists? NULL: all hosts count as proven. */
 	bool (*host_proven)(void *data, uint32_t host);
+	/* Is the host revoked? Then it is not worth a message. NULL: none is. */
+	bool (*host_revoked)(void *data, uint32_t host);
 	/* Local store: may the host write the policy? NULL: any may. */
 	bool (*policy_writer)(void *data, uint32_t host);
 

@@ -89,14 +89,16 @@ static bool proven(const struct members *members, uint32_t host)
 static struct member *pick(const struct members *members, int64_t now,
 			   bool (*wanted)(const struct member *, int64_t))
 {
+	const struct sync_env *env = env_of_members(members);
 	size_t nr = members->map.nr;
 
 	if (!nr)
 		return NULL;
 	for (size_t tries = 0; tries < 3 * nr && tries < 64; tries++) {
-		struct member *member = members->order[random_below(env_of_members(members), nr)];
+		struct member *member = members->order[random_below(env, nr)];
 
-		if (wanted(member, now) && proven(members, member->host))
+		if (wanted(member, now) && proven(members, member->host) &&
+		    !(env->host_revoked && env->host_revoked(env->data, member->host)))
 			return member;
 	}
 	return NULL;

@@ -318,6 +318,7 @@ int registry_overtake(struct registry *registry, uint64_t version)
 		return -EBADMSG;
 	/* Other hosts may have still higher versions of ours, so leave a margin. */
 	registry->last_version = version + OVERTAKE_BY;
+	registry->overtaken = true;
 	return registry_rebase(registry);
 }
 

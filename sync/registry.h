@@ -47,6 +47,7 @@ struct registry {
 	struct gossip *gossip;
 	struct hostmap origins;
 	struct origin *own;
+	bool overtaken; /* other hosts had versions of ours that this start has not written */
 	uint64_t last_version; /* given to an entry of this host */
 	struct entry **buckets;
 	size_t nr_buckets; /* a power of two */

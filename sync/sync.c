@@ -636,6 +636,13 @@ void sync_leave(struct sync *sync)
 	wake(sync, sync->now);
 }
 
+uint32_t sync_former_incarnation(const struct sync *sync)
+{
+	uint64_t known = higher(sync->members.self.incarnation, sync->registry.last_version) >> 32;
+
+	return known > sync->config.incarnation || sync->registry.overtaken ? (uint32_t)known : 0;
+}
+
 const struct sync_counters *sync_counters(const struct sync *sync)
 {
 	return &sync->counters;

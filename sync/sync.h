@@ -85,6 +85,9 @@ void sync_on_message(struct sync *sync, int64_t now_ms, uint32_t from, const voi
 
 /* Leaves the cluster and removes this host's vports from the registry. Tick for a second more. */
 void sync_leave(struct sync *sync);
+/* Returns the incarnation of an earlier start that other hosts know, if this start's is not above
+ * it. Else 0. Start again above it (I4), or other hosts refuse this host's streams. */
+uint32_t sync_former_incarnation(const struct sync *sync);
 
 const struct sync_counters *sync_counters(const struct sync *sync);
 

@@ -41,6 +41,8 @@ static const struct field cluster_status_fields[] = {
 	{"forks[].who", IS_STRING | OR_NULL, "the user that applied it"},
 	{"forks[].applied_at", IS_STRING, "the time of that"},
 	{"forks[].object", IS_STRING, "its hash"},
+	{"clone_of", IS_STRING | OR_NULL,
+	 "this host is refused as a clone of the host at this address; null: it is not"},
 	{"hosts", IS_ARRAY, "array, this host first"},
 	{"hosts[].host", IS_STRING, "its name, or its id if the name is not known yet"},
 	{"hosts[].id", IS_INTEGER, "its number in certificates"},
@@ -60,7 +62,11 @@ static const struct field cluster_status_fields[] = {
 	{"hosts[].heard_ms", IS_INTEGER | OR_NULL,
 	 "time since its last message; null: there was none"},
 	{"hosts[].certificate", IS_OBJECT | OR_NULL,
-	 "name, serial, operator, issuer; null: no session yet"},
+	 "name, serial, operator, issuer, expires (seconds since 1970; null: never), expired "
+	 "(true: the CA has declared it so, and the host is refused); null: no session yet"},
+	{"hosts[].revoked", IS_BOOLEAN, "true: it is no member any more; see `cluster forget`"},
+	{"hosts[].clone", IS_STRING | OR_NULL,
+	 "the address of a second machine with its id, which is refused; null: there is none"},
 	{"hosts[].version", IS_STRING,
 	 "version of its dfwsyncd; this field and the next three are "
 	 "missing if the host does not answer"},
@@ -157,6 +163,10 @@ const struct operation operation_cluster_leave = {
 /* Makes dfwsyncd read its configuration and certificates again. */
 const struct operation operation_cluster_reload = {
 	.name = "cluster-reload", .writes = true, .runner = IN_DFWSYNCD};
+
+/* For the CA: {"hosts": [{"certificate" in base64, "alive", "address"}]}, this host first. */
+const struct operation operation_cluster_certificates = {.name = "cluster-certificates",
+							 .runner = IN_DFWSYNCD};
 
 static const struct field sync_counters_fields[] = {
 	{"network", IS_OBJECT, "object: counters of sessions and messages between hosts"},

@@ -43,7 +43,14 @@ static void host_row(struct table *table, const json_t *host)
 		   json_is_true(json_object_get(host, "writer")) ? "writer" : "",
 		   json_is_true(json_object_get(host, "writer")) && operates ? ", " : "",
 		   operates ? "operator" : "");
-	if (llabs(offset_ms) > CLOCK_DIFFERS_MS)
+	if (json_is_true(json_object_get(host, "revoked")))
+		table_cell(table, COLOR_NONE, "revoked");
+	else if (json_is_true(json_object_get(certificate, "expired")))
+		table_cell(table, COLOR_YELLOW, "its certificate has expired");
+	else if (json_text(host, "clone"))
+		table_cell(table, COLOR_YELLOW, "a clone at %s is refused",
+			   json_text(host, "clone"));
+	else if (llabs(offset_ms) > CLOCK_DIFFERS_MS)
 		table_cell(table, COLOR_YELLOW, "%s%sits clock is %lld s %s", error ?: "",
 			   error ? "; " : "", (llabs(offset_ms) + 500) / 1000,
 			   offset_ms > 0 ? "ahead" : "behind");
@@ -133,6 +140,9 @@ static void print_summary(const json_t *status)
 		puts("switch times unknown");
 	print_etcd(json_object_get(status, "etcd"));
 	print_forks(json_object_get(status, "forks"));
+	if (json_text(status, "clone_of"))
+		printf("this host is refused as a clone of the host at %s\n",
+		       json_text(status, "clone_of"));
 	conflicts = json_number(status, "conflicts");
 	if (conflicts)
 		printf("%" JSON_INTEGER_FORMAT

@@ -382,12 +382,13 @@ static void test_strangers(void)
 		CHECK(COUNTER(1, handshakes_begun) == 0);
 		world_end();
 	}
-	TEST("a host's new certificate invalidates its previous one")
+	TEST("a host's new key invalidates its previous one")
 	{
 		struct identity *old;
 
 		world_begin(36, 2);
 		old = test_identity_copy(A->identity);
+		secret_key_make(&A->identity->secret);
 		test_certify(&world.cluster, A->identity, 1);
 		host_stop(1);
 		host_start(1);
@@ -665,6 +666,108 @@ static void test_rekey(void)
 }
 
 /* ---- Restarts and bad networks --------------------------------------------------------------- */
+
+/* Starts a machine with the id of host 1, at the address of host 3. */
+static void start_twin(bool same_key)
+{
+	struct world_host *twin = &world.hosts[3];
+
+	*twin = (struct world_host){.identity = same_key ? test_identity_copy(A->identity)
+							 : test_identity(&world.cluster, 1),
+				    .address = "10.0.0.3:7472"};
+	host_start(3);
+	channels_peer(twin->channels, 2, B->address);
+}
+
+/* The twin and host 2 send each other a datagram a second. Returns how many arrive. */
+static uint64_t twin_talks(int seconds)
+{
+	uint64_t before = B->datagrams + world.hosts[3].datagrams;
+
+	for (int i = 0; i < seconds; i++) {
+		send_number(3, 2, 1);
+		send_number(2, 1, 1);
+		run_world(1000);
+	}
+	return B->datagrams + world.hosts[3].datagrams - before;
+}
+
+static void test_identities(void)
+{
+	for (int same_key = 0; same_key < 2; same_key++) {
+		TEST(same_key ? "a clone is refused and named, also while the original is down"
+			      : "a second key with a live host's id is refused and named")
+		{
+			world_begin(70, 2);
+			meet(1, 2);
+			start_twin(same_key);
+			CHECK(twin_talks(10) == 0 && A->datagrams == 10);
+			CHECK_TEXT(channels_clone(B->channels, 1) ?: "", "10.0.0.3:7472");
+			CHECK_TEXT(channels_clone(world.hosts[3].channels, 1) ?: "", A->address);
+			host_stop(1);
+			CHECK(twin_talks(60) == 0);
+			host_start(1);
+			CHECK(twin_talks(10) == 0 && A->datagrams > 12);
+			host_stop(3);
+			run_world(60000);
+			CHECK(!channels_clone(B->channels, 1));
+			world_end();
+		}
+	}
+	TEST("a host that has moved is accepted, even with an old count of starts")
+	{
+		world_begin(71, 2);
+		host_stop(1);
+		host_start(1);
+		meet(1, 2);
+		host_stop(1);
+		start_twin(true);
+		twin_talks(7);
+		CHECK(twin_talks(5) == 10 && !channels_clone(B->channels, 1));
+		world_end();
+	}
+	TEST("a host with an outdated certificate of its key gets the newer one")
+	{
+		struct identity *old;
+
+		world_begin(72, 2);
+		old = test_identity_copy(A->identity);
+		test_certify(&world.cluster, A->identity, 1);
+		host_stop(1);
+		host_start(1);
+		meet(1, 2);
+		host_stop(1);
+		identity_free(A->identity);
+		A->identity = old;
+		host_start(1);
+		meet(1, 2);
+		CHECK(A->renewed == world.cluster.serials);
+		world_end();
+	}
+	TEST("a certificate ends by the trust bundle's time, unless it has no end")
+	{
+		world_begin(73, 3);
+		A->identity->certificate.expires = 1000;
+		CHECK(certificate_sign(&A->identity->certificate, &world.cluster.ca) == 0);
+		host_stop(1);
+		host_start(1);
+		meet(1, 2);
+		world.cluster.trust_bundle.time = 1001;
+		give_trust_bundle(2);
+		B->datagrams = 0;
+		for (int i = 0; i < 10; i++) {
+			send_number(1, 2, 1);
+			run_world(1000);
+		}
+		CHECK(B->datagrams == 0 && COUNTER(2, expired_certificates) > 0);
+		meet(3, 2);
+		test_certify(&world.cluster, A->identity, 1);
+		CHECK(channels_renew(B->channels, &A->identity->certificate) == 0);
+		run_world(7000);
+		meet(1, 2);
+		world_end();
+	}
+}
 
 static void test_restarts(void)
 {
@@ -981,6 +1084,7 @@ int main(void)
 	test_long_and_forged_trust_bundles();
 	test_key_changes();
 	test_rekey();
+	test_identities();
 	test_restarts();
 	test_frames();
 	test_floods();

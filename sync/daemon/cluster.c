@@ -16,6 +16,8 @@
 #define LEAVE_MS	 1200 /* how long others are told that we leave */
 #define MIN_AGE_MS	 2000
 #define REPLICA_CAPACITY 4000000 /* flows kept for other hosts */
+#define OVERTAKES_MAX	 3
+#define INCARNATION_MAX	 (1U << 30) /* a higher claim would use up this host's numbers */
 
 static const char *folder_file(const struct cluster *cluster, const char *file, char *path)
 {
@@ -88,6 +90,20 @@ static void on_renewed(void *data, const struct certificate *certificate)
 	d->cluster.identity_stamp = identity_stamp(d->cluster.dir);
 }
 
+static void on_clone(void *data, uint32_t host, const char *address)
+{
+	struct syncd *d = data;
+	char name[WIRE_TEXT_LEN];
+
+	if (host == d->cluster.host)
+		log_error("this host is refused as a clone of the host at %s: run `dfwctl cluster "
+			  "leave`, and join with an invitation of its own",
+			  address);
+	else
+		log_error("the machine at %s is a clone of host %s, and is refused", address,
+			  cluster_host_name(d, host, name));
+}
+
 static void on_renewal(void *data, const struct certificate *certificate)
 {
 	struct syncd *d = data;
@@ -129,6 +145,7 @@ static int open_xport(struct syncd *d, struct identity *identity)
 		.on_bulk_ready = on_bulk_ready,
 		.on_trust_bundle = on_trust_bundle,
 		.on_renewed = on_renewed,
+		.on_clone = on_clone,
 	};
 	int r = xport_open(&config, d->loop.now_ms, &cluster->xport);
 
@@ -242,7 +259,6 @@ static void stop(struct syncd *d)
 	cluster->identity = NULL;
 	signatures_free(&d->signatures);
 	syncd_config_free(&cluster->config);
-	cluster->leave_ms = 0;
 }
 
 /* Loads two copies, since the transport takes one. */
@@ -345,6 +361,20 @@ static void follow_identity(struct syncd *d)
 	identity_free(identity);
 }
 
+/* I4: this host was restored from a backup, or its count of starts was damaged. */
+static bool must_overtake(struct cluster *cluster)
+{
+	uint32_t former = sync_former_incarnation(cluster->sync);
+
+	if (!former || former >= INCARNATION_MAX || cluster->overtakes == OVERTAKES_MAX ||
+	    cluster->leave_ms)
+		return false;
+	log_notice("other hosts know an earlier start %u of this host: restarting", former);
+	cluster->overtakes++;
+	cluster->incarnation = former;
+	return true;
+}
+
 static void check_cluster_files(struct syncd *d)
 {
 	struct cluster *cluster = &d->cluster;
@@ -357,11 +387,12 @@ static void check_cluster_files(struct syncd *d)
 	}
 	if (stamp_of(folder_file(cluster, "cluster.json", path)) != cluster->config_stamp) {
 		log_notice("%s has changed: restarting", path);
-		stop(d);
-		try_start(d);
+	} else if (!must_overtake(cluster)) {
+		follow_identity(d);
 		return;
 	}
-	follow_identity(d);
+	stop(d);
+	try_start(d);
 }
 
 void cluster_reload(struct syncd *d)
@@ -373,14 +404,13 @@ void cluster_reload(struct syncd *d)
 
 int cluster_leave(struct syncd *d, struct control_call *call)
 {
-	int r = cluster_ready(d);
-
-	if (r < 0)
-		return r;
-	if (d->cluster.leave_ms) {
+	/* A host that cannot get into its cluster must be able to leave it. */
+	if (!d->cluster.sync && !d->cluster.config_stamp)
+		return cluster_ready(d);
+	if (d->cluster.leave_call)
 		return fail(-EALREADY, "this host is leaving already");
-	}
-	sync_leave(d->cluster.sync);
+	if (d->cluster.sync)
+		sync_leave(d->cluster.sync);
 	d->cluster.leave_ms = d->loop.now_ms + LEAVE_MS;
 	d->cluster.leave_call = call;
 	return 0;
@@ -390,12 +420,14 @@ int cluster_leave(struct syncd *d, struct control_call *call)
  * the host may join this cluster again. */
 static void finish_leaving(struct syncd *d)
 {
-	static const char *const files[] = {"cluster.json", "host.key",	    "host.cert",
-					    "charter",	    "etcd-ca.pem",  "etcd-cert.pem",
-					    "etcd-key.pem", "etcd-password"};
+	static const char *const files[] = {"cluster.json", "host.key",	     "host.cert",
+					    "charter",	    "etcd-ca.pem",   "etcd-cert.pem",
+					    "etcd-key.pem", "etcd-password", "renewals"};
 	char path[PATH_MAX];
 
 	log_notice("this host has left the cluster");
+	d->cluster.leave_ms = 0;
+	d->cluster.config_stamp = 0;
 	stop(d);
 	for (size_t i = 0; i < ARRAY_SIZE(files); i++)
 		if (unlink(folder_file(&d->cluster, files[i], path)) < 0 && errno != ENOENT)
@@ -426,6 +458,8 @@ void cluster_turn(struct syncd *d)
 	if (d->loop.now_ms >= cluster->look_ms)
 		check_cluster_files(d);
 	loop_wake(&d->loop, cluster->look_ms);
+	if (cluster->leave_ms)
+		loop_wake(&d->loop, cluster->leave_ms);
 	if (!cluster->sync)
 		return;
 	if (d->loop.now_ms >= xport_next(cluster->xport))
@@ -435,6 +469,4 @@ void cluster_turn(struct syncd *d)
 		sync_tick(cluster->sync, d->loop.now_ms);
 	loop_wake(&d->loop, xport_next(cluster->xport));
 	loop_wake(&d->loop, sync_next(cluster->sync));
-	if (cluster->leave_ms)
-		loop_wake(&d->loop, cluster->leave_ms);
 }

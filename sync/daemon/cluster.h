@@ -22,6 +22,7 @@ struct cluster {
 	struct identity *identity; /* a copy, for signing */
 	uint32_t host;
 	uint32_t incarnation;
+	unsigned int overtakes; /* times that the core has started again above an earlier start */
 	char dir[PATH_MAX / 2];
 	char waits_for[128]; /* why there is no core; "" when there is, or no cluster */
 	uint64_t config_stamp, identity_stamp;
@@ -47,7 +48,11 @@ int cluster_leave(struct syncd *d, struct control_call *call);
 int cluster_ready(const struct syncd *d);
 /* Returns a host's name, or its id if the name is unknown. `text` has space for WIRE_TEXT_LEN. */
 const char *cluster_host_name(const struct syncd *d, uint32_t host, char *text);
-/* Returns 0 if no host has that name. */
+/* Is the host revoked for good? */
+bool cluster_bans(const struct syncd *d, uint32_t host);
+/* The operation cluster-certificates. */
+int syncd_cluster_certificates(struct syncd *d, struct control_call *call, const json_t *arguments);
+/* Returns 0 if no host has that name. A revoked host has none, and a live host comes first. */
 uint32_t cluster_host_find(const struct syncd *d, const char *name);
 
 /* The core's callbacks, in env.c. */

@@ -123,15 +123,11 @@ int disk_next_incarnation(struct disk *disk, uint32_t *incarnation)
 
 	if (r == 0)
 		previous = strtoul(text, NULL, 10);
-	if (r < 0 && r != -ENOENT)
-		return fail_errno(r, "%s", path);
-	/* The other hosts then correct this one's counters, as after a restore. */
-	if (previous >= INT32_MAX || (r == 0 && previous == 0)) {
-		log_error("%s: does not hold the number of dfwsyncd's starts; it begins again",
-			  path);
+	if (r != -ENOENT && (previous == 0 || previous >= INT32_MAX)) {
+		log_warning("%s: is damaged; the other hosts know the number of starts", path);
 		previous = 0;
 	}
-	*incarnation = (uint32_t)previous + 1;
+	*incarnation = (previous > *incarnation ? (uint32_t)previous : *incarnation) + 1;
 	length = snprintf(next, sizeof(next), "%u\n", *incarnation);
 	r = file_replace(path, next, (size_t)length);
 	return r < 0 ? fail_errno(r, "cannot write %s", path) : 0;

@@ -42,7 +42,8 @@ int disk_make(struct syncd *d);
 int disk_open(struct syncd *d);
 void disk_close(struct syncd *d);
 
-/* Counts this start on disk and sets *incarnation. */
+/* Counts this start on disk, and raises *incarnation to its number. A damaged count is logged, and
+ * begins again. */
 int disk_next_incarnation(struct disk *disk, uint32_t *incarnation);
 
 /* Removes ledger records, manifest, history and peers after the host has left its cluster. */

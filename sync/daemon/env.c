@@ -117,6 +117,11 @@ static void env_move_event(void *data, struct uuid vport, enum move_result resul
 	moves_on_event(data, vport, result);
 }
 
+static bool env_host_revoked(void *data, uint32_t host)
+{
+	return cluster_bans(data, host);
+}
+
 const struct sync_env cluster_env = {
 	.random = env_random,
 	.send = env_send,
@@ -128,6 +133,7 @@ const struct sync_env cluster_env = {
 	.entry_sign = signatures_sign,
 	.entry_verify = signatures_verify,
 	.host_proven = signatures_proven,
+	.host_revoked = env_host_revoked,
 	.policy_writer = signatures_operator,
 	.ledger_write = env_ledger_write,
 	.ledger_drop = env_ledger_drop,

@@ -294,7 +294,7 @@ static void add_member_generation(void *data, const struct member_record *member
 	struct host_info info = {};
 
 	if ((member->state != MEMBER_ALIVE && member->state != MEMBER_SUSPECT) ||
-	    !signatures_certificate(hosts->d, member->host))
+	    !signatures_certificate(hosts->d, member->host) || cluster_bans(hosts->d, member->host))
 		return;
 	sync_host_info(hosts->d->cluster.sync, member->host, &info);
 	add_host_generation(hosts, member->host, &info, NULL);

@@ -509,7 +509,8 @@ static void gather_member(void *data, const struct member_record *member)
 {
 	struct gathering *gathering = data;
 
-	if (gathering->host > 0 && gathering->host != member->host)
+	if ((gathering->host > 0 && gathering->host != member->host) ||
+	    cluster_bans(gathering->d, member->host))
 		return;
 	if (member->state == MEMBER_DEAD)
 		add_answer(gathering, member->host, -EHOSTDOWN, NULL);

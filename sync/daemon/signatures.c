@@ -55,8 +55,9 @@ bool signatures_revoked(const struct syncd *d, uint32_t host)
 {
 	const struct certificate *certificate = signatures_certificate(d, host);
 
-	return certificate &&
-	       trust_bundle_admits(&identity_of(d)->trust_bundle, certificate) == -EKEYREVOKED;
+	return trust_bundle_bans(&identity_of(d)->trust_bundle, host) ||
+	       (certificate &&
+		trust_bundle_admits(&identity_of(d)->trust_bundle, certificate) == -EKEYREVOKED);
 }
 
 bool signatures_operator(void *data, uint32_t host)

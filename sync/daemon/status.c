@@ -26,7 +26,7 @@ static const char *state_name(uint8_t state)
 	return state < ARRAY_SIZE(names) ? names[state] : "unknown";
 }
 
-static json_t *certificate_json(const struct certificate *certificate)
+static json_t *certificate_json(const struct syncd *d, const struct certificate *certificate)
 {
 	char issuer[2 * KEY_BYTES + 1] = "";
 
@@ -34,9 +34,12 @@ static json_t *certificate_json(const struct certificate *certificate)
 		return json_null();
 	for (size_t i = 0; i < KEY_BYTES; i++)
 		sprintf(issuer + 2 * i, "%02x", certificate->issuer.bytes[i]);
-	return json_pack("{s:s, s:I, s:b, s:s}", "name", certificate->name, "serial",
-			 (json_int_t)certificate->serial, "operator",
-			 certificate->roles & ROLE_OPERATOR, "issuer", issuer);
+	return json_pack(
+		"{s:s, s:I, s:b, s:s, s:o?, s:b}", "name", certificate->name, "serial",
+		(json_int_t)certificate->serial, "operator", certificate->roles & ROLE_OPERATOR,
+		"issuer", issuer, "expires",
+		certificate->expires ? json_integer((json_int_t)certificate->expires) : NULL,
+		"expired", trust_bundle_expires(&d->cluster.identity->trust_bundle, certificate));
 }
 
 /* A digest of zeros is null. */
@@ -74,7 +77,7 @@ static void add_host_status(struct status *status, uint32_t host, const char *ad
 			  (json_int_t)generations_behind(d, info), "object",
 			  digest_json(&info->object), "head", digest_json(&info->head),
 			  "history_lags", host != d->cluster.host && history_lags(d, info),
-			  "certificate", certificate_json(certificate)));
+			  "certificate", certificate_json(d, certificate)));
 }
 
 static void add_member_status(void *data, const struct member_record *member)
@@ -86,10 +89,15 @@ static void add_member_status(void *data, const struct member_record *member)
 	size_t nr = json_array_size(status->hosts);
 	json_t *entry;
 
+	if (trust_bundle_forgets(&d->cluster.identity->trust_bundle, member->host))
+		return;
 	sync_host_info(d->cluster.sync, member->host, &info);
 	add_host_status(status, member->host, member->address, state_name(member->state), &info,
 			signatures_certificate(d, member->host));
 	entry = json_array_get(status->hosts, nr);
+	json_object_update_new(entry,
+			       json_pack("{s:b, s:s?}", "revoked", cluster_bans(d, member->host),
+					 "clone", xport_clone(d->cluster.xport, member->host)));
 	json_object_set_new(entry, "heard_ms",
 			    xport_session(d->cluster.xport, member->host, &session)
 				    ? json_integer((json_int_t)session.heard_ms)
@@ -103,7 +111,9 @@ static void add_self(struct status *status)
 	add_host_status(status, d->cluster.host, d->cluster.config.address,
 			d->cluster.leave_ms ? "leaving" : "alive", sync_own_info(d->cluster.sync),
 			&d->cluster.identity->certificate);
-	json_object_set_new(json_array_get(status->hosts, 0), "heard_ms", json_integer(0));
+	json_object_update_new(
+		json_array_get(status->hosts, 0),
+		json_pack("{s:i, s:b, s:n}", "heard_ms", 0, "revoked", false, "clone"));
 }
 
 /* ---- The hosts' answers ---------------------------------------------------------------------- */
@@ -187,7 +197,7 @@ static void on_status_answers(void *data, json_t *answers)
 	health_merge(status->hosts, health);
 	control_done(status->call,
 		     json_pack("{s:s, s:s, s:s?, s:s, s:o, s:I, s:I, s:I, s:o, s:o, s:I, s:o, "
-			       "s:o, s:o, s:I, s:I, s:o, s:o}",
+			       "s:o, s:o, s:I, s:I, s:o, s:s?, s:o}",
 			       "instance", d->instance, "host", d->cluster.config.name, "writer",
 			       status->writer ? cluster_host_name(d, status->writer, writer) : NULL,
 			       "store", d->cluster.config.etcd ? "etcd" : "local", "etcd",
@@ -200,7 +210,8 @@ static void on_status_answers(void *data, json_t *answers)
 			       "object", digest_json(&status->manifest.active.objects[0]), "head",
 			       digest_json(&d->history.heads[0]), "entries",
 			       (json_int_t)d->history.set.nr, "entries_refused",
-			       (json_int_t)d->history.refused, "forks", forks_json(d), "hosts",
+			       (json_int_t)d->history.refused, "forks", forks_json(d), "clone_of",
+			       xport_clone(d->cluster.xport, d->cluster.host), "hosts",
 			       status->hosts));
 }
 

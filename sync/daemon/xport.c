@@ -762,6 +762,14 @@ static void env_on_renewed(void *data, const struct certificate *certificate)
 		xport->config.on_renewed(xport->config.data, certificate);
 }
 
+static void env_on_clone(void *data, uint32_t host, const char *address)
+{
+	struct xport *xport = data;
+
+	if (xport->config.on_clone)
+		xport->config.on_clone(xport->config.data, host, address);
+}
+
 static const struct channels_env channels_env = {
 	.random = xport_random,
 	.transmit = env_transmit,
@@ -776,6 +784,7 @@ static const struct channels_env channels_env = {
 	.on_certificate = env_on_certificate,
 	.on_trust_bundle = env_on_trust_bundle,
 	.on_renewed = env_on_renewed,
+	.on_clone = env_on_clone,
 };
 
 /* ---- Serving --------------------------------------------------------------------------------- */
@@ -942,6 +951,11 @@ const struct certificate *xport_certificate(const struct xport *xport, uint32_t 
 	struct channel_info info;
 
 	return channels_info(xport->channels, host, &info) ? info.certificate : NULL;
+}
+
+const char *xport_clone(const struct xport *xport, uint32_t host)
+{
+	return channels_clone(xport->channels, host);
 }
 
 /* ---- Setup and teardown ---------------------------------------------------------------------- */

@@ -43,6 +43,8 @@ struct xport_config {
 	void (*on_trust_bundle)(void *data, const struct trust_bundle *trust_bundle);
 	/* The transport has taken a newer certificate for this host's key. Save it. */
 	void (*on_renewed)(void *data, const struct certificate *certificate);
+	/* A second machine with the id `host` is at `address`; see channels_clone. */
+	void (*on_clone)(void *data, uint32_t host, const char *address);
 };
 
 struct xport_counters {
@@ -94,5 +96,7 @@ struct xport_session {
 };
 bool xport_session(const struct xport *xport, uint32_t host, struct xport_session *session);
 const struct certificate *xport_certificate(const struct xport *xport, uint32_t host);
+/* As channels_clone. */
+const char *xport_clone(const struct xport *xport, uint32_t host);
 
 #endif

@@ -79,6 +79,7 @@ int certificate_sign(struct certificate *certificate, const struct secret_key *c
 	put_bytes(&writer, &certificate->key, KEY_BYTES);
 	put_bytes(&writer, &certificate->issuer, KEY_BYTES);
 	put_text(&writer, certificate->name);
+	put_u64(&writer, certificate->expires);
 	signature_make(SIGNED_CERTIFICATE, certificate->bytes, writer_used(&writer), ca, signature);
 	put_bytes(&writer, signature, sizeof(signature));
 	if (writer.full)
@@ -104,6 +105,9 @@ int certificate_read(struct certificate *certificate, const void *bytes, size_t 
 	get_bytes(&reader, &certificate->key, KEY_BYTES);
 	get_bytes(&reader, &certificate->issuer, KEY_BYTES);
 	get_text(&reader, certificate->name);
+	certificate->expires = 0;
+	if (reader_left(&reader) >= sizeof(certificate->expires))
+		get_u64(&reader, &certificate->expires);
 	if (reader.bad || !certificate_well_formed(certificate))
 		return -EBADMSG;
 	memcpy(certificate->bytes, bytes, nr);

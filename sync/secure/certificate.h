@@ -6,8 +6,8 @@
 
 /*
  * Host certificates. A cluster's CA is an Ed25519 key pair whose secret half is on operators' hosts
- * only. By a certificate the CA binds a key to a host id. A certificate does not expire, since no
- * host trusts another's clock. Only the trust bundle revokes it; see trust_bundle.h.
+ * only. By a certificate the CA binds a key to a host id. Only the trust bundle ends a
+ * certificate, by a revocation or by its time; see trust_bundle.h.
  *
  * Functions return 0 or a negative errno, and need sodium_init().
  */
@@ -38,7 +38,8 @@ struct certificate {
 	struct uuid cluster;
 	uint32_t host; /* 1 .. HOST_ID_MAX, never given twice */
 	uint32_t roles;
-	uint64_t serial; /* a higher serial supersedes a host's older certificates */
+	uint64_t serial;  /* a higher serial supersedes a host's older certificates */
+	uint64_t expires; /* seconds since 1970; 0: never */
 	struct public_key key;
 	struct public_key issuer; /* the CA key that signed */
 	char name[WIRE_TEXT_LEN];

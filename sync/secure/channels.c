@@ -6,6 +6,7 @@
 #include <util.h>
 
 #include "sync/hostmap.h"
+#include "sync/secure/address.h"
 #include "sync/secure/channels.h"
 
 #define SLOT_BITS 14 /* for sessions and handshakes: three per host, and spares */
@@ -30,6 +31,10 @@
 #define SPREAD_NR     8
 #define TELL_AGAIN_MS 2000 /* to one host */
 
+#define RIVALS_MAX   4	   /* other addresses that claim one host's id */
+#define CHALLENGE_MS 5000  /* the known address has this long to answer */
+#define RIVAL_MS     30000 /* a silent rival is forgotten */
+
 /* Rate limits for handshakes that need signature checks. Each known host has its own bucket; all
  * strangers share one. */
 #define STRANGER_RATE  100 /* a second */
@@ -53,6 +58,7 @@ enum message_kind {
 	KIND_VERSION = 5,     /* u64 version of the trust bundle */
 	KIND_TRUST_BUNDLE = 6,
 	KIND_CERTIFICATE = 7, /* the receiver's renewed certificate */
+	KIND_CLONE = 8,	      /* the receiver is a clone of the host at this address */
 };
 
 #define DATAGRAM_HEAD 5
@@ -131,6 +137,12 @@ struct channel {
 	int64_t frames_ack_ms;
 	int64_t gap_ms;
 
+	/* I3. A rival is a channel to another address with the same id. It carries no data. */
+	struct channel *rivals[RIVALS_MAX];
+	struct channel *incumbent; /* set in a rival */
+	int64_t challenged_ms;	   /* when the rival proved its key, or NEVER */
+	bool clone;
+
 	int64_t next_ms;
 };
 
@@ -160,6 +172,8 @@ struct channels {
 	size_t spread; /* index of the next host to get the trust bundle */
 	int64_t spread_ms;
 	int64_t sweep_ms;
+	char original[WIRE_TEXT_LEN]; /* a peer says that this host is a clone of that one */
+	int64_t original_ms;
 	int64_t now;
 	int64_t next_ms;
 	uint8_t packet[CHANNEL_PACKET_MAX];
@@ -292,12 +306,21 @@ static void close_channel(struct channels *channels, struct channel *channel)
 	channel->unanswered_ms = channel->ack_ms = channel->frames_ack_ms = NEVER;
 }
 
+static void drop_channel(struct channels *channels, struct channel **channel)
+{
+	if (!*channel)
+		return;
+	close_channel(channels, *channel);
+	free((*channel)->certificate);
+	free((*channel)->renewed);
+	free(TAKE_PTR(*channel));
+}
+
 static void free_channel(struct channels *channels, struct channel *channel)
 {
-	close_channel(channels, channel);
-	free(channel->certificate);
-	free(channel->renewed);
-	free(channel);
+	for (size_t i = 0; i < RIVALS_MAX; i++)
+		drop_channel(channels, &channel->rivals[i]);
+	drop_channel(channels, &channel);
 }
 
 static struct channel *new_channel(struct channels *channels, uint32_t host, const char *address)
@@ -310,7 +333,7 @@ static struct channel *new_channel(struct channels *channels, uint32_t host, con
 	strncpy(channel->address, address, sizeof(channel->address) - 1);
 	channel->retry_ms = channel->unanswered_ms = channel->ack_ms = channel->frames_ack_ms =
 		NEVER;
-	channel->poll_ms = NEVER;
+	channel->poll_ms = channel->challenged_ms = NEVER;
 	channel->wanted_ms = channel->gap_ms = channel->trust_bundle_sent_ms = INT64_MIN / 2;
 	channel->bucket.tokens = HOST_BURST * 1000;
 	channel->bucket.filled_ms = channels->now;
@@ -706,10 +729,23 @@ static void catch_up(struct channels *channels, struct channel *channel)
 	}
 }
 
+/* The trust bundle must admit the certificate, and no higher serial of the host may be known. */
+static int check_certificate(const struct channels *channels, const struct channel *channel,
+			     const struct certificate *certificate)
+{
+	int r = trust_bundle_admits(&channels->identity->trust_bundle, certificate);
+
+	if (r == 0 && channel && channel->certificate &&
+	    certificate->serial < channel->certificate->serial)
+		r = -EKEYREVOKED;
+	if (r == 0 && trust_bundle_expires(&channels->identity->trust_bundle, certificate))
+		r = -EKEYEXPIRED;
+	return r;
+}
+
 static bool admitted(const struct channels *channels, const struct channel *channel)
 {
-	return channel->certificate &&
-	       trust_bundle_admits(&channels->identity->trust_bundle, channel->certificate) == 0;
+	return channel->certificate && check_certificate(channels, NULL, channel->certificate) == 0;
 }
 
 /* Cuts off the hosts that the trust bundle no longer admits, and spreads it to the others. */
@@ -862,21 +898,184 @@ static void offer_trust_bundle(struct channels *channels, const char *address)
 }
 
 /* The gate does not authenticate the sender, so the signature checks are rate limited. */
+static bool serves_stranger(struct channels *channels)
+{
+	bool serves =
+		bucket_take(&channels->strangers, channels->now, STRANGER_RATE, STRANGER_BURST);
+
+	channels->counters.flooded += !serves;
+	return serves;
+}
+
+/* I4: a host that was restored or away may hold an outdated certificate of a key that is still
+ * certified. It gets no session, so the newer certificate goes to it without one. */
+static void offer_renewal(struct channels *channels, const struct channel *channel,
+			  const struct handshake_offer *offer)
+{
+	const struct certificate *newest = channel->renewed ?: channel->certificate;
+
+	if (!newest || newest->serial <= offer->certificate.serial ||
+	    !public_key_equal(&newest->key, &offer->certificate.key) ||
+	    check_certificate(channels, channel, &offer->certificate) == 0 ||
+	    check_certificate(channels, channel, newest) < 0 || !serves_stranger(channels) ||
+	    handshake_verify(offer, NULL) < 0)
+		return;
+	if (offer->trust_bundle < channels->identity->trust_bundle.version)
+		offer_trust_bundle(channels, offer->address);
+	memcpy(channels->packet + GATE_BYTES - SESSION_MAC, newest->bytes, newest->nr);
+	channels->env.transmit(
+		channels->env.data, offer->address, channels->packet,
+		channels_gate_seal(channels, SECURE_CERTIFICATE, channels->packet, newest->nr));
+}
+
 static void on_offered_trust_bundle(struct channels *channels, struct reader *plain)
 {
-	_cleanup_free_ struct trust_bundle *trust_bundle = NULL;
+	_cleanup_free_ struct trust_bundle *trust_bundle = malloc(sizeof(*trust_bundle));
 
-	if (!bucket_take(&channels->strangers, channels->now, STRANGER_RATE, STRANGER_BURST)) {
-		channels->counters.flooded++;
-		return;
-	}
-	trust_bundle = malloc(sizeof(*trust_bundle));
 	if (!trust_bundle)
 		channels->counters.no_memory++;
 	else if (trust_bundle_open(trust_bundle, plain->at, reader_left(plain)) < 0)
 		channels->counters.charters_refused++;
 	else if (take_trust_bundle(channels, trust_bundle) == 0)
 		channels->env.on_trust_bundle(channels->env.data, trust_bundle);
+}
+
+/* ---- Rivals: a second address for one id (I3) ------------------------------------------------ */
+
+static bool is_elsewhere(const struct channel *channel, const char *address)
+{
+	return channel && channel->address[0] && strcmp(channel->address, address) != 0;
+}
+
+static struct channel *find_rival(const struct channel *channel, const char *address)
+{
+	for (size_t i = 0; channel && i < RIVALS_MAX; i++)
+		if (channel->rivals[i] && strcmp(channel->rivals[i]->address, address) == 0)
+			return channel->rivals[i];
+	return NULL;
+}
+
+/* Returns the channel for `host` at `address`: the host's own, or a rival. NULL: counted. */
+static struct channel *get_channel_at(struct channels *channels, uint32_t host, const char *address)
+{
+	struct channel *channel = get_channel(channels, host),
+		       *rival = find_rival(channel, address);
+	char canonical[WIRE_TEXT_LEN];
+
+	if (!is_elsewhere(channel, address))
+		return channel;
+	if (address_canonical(address, canonical) < 0) {
+		channels->counters.malformed++;
+		return NULL;
+	}
+	for (size_t i = 0; !rival && i < RIVALS_MAX; i++) {
+		if (channel->rivals[i])
+			continue;
+		rival = channel->rivals[i] = new_channel(channels, host, address);
+		if (rival) {
+			rival->incumbent = channel;
+			rival->heard_ms = channels->now;
+		}
+	}
+	channels->counters.no_room += !rival;
+	return rival;
+}
+
+static bool incumbent_answered(const struct channel *rival)
+{
+	const struct session *session = rival->incumbent->current;
+
+	return session && session->made_ms >= rival->challenged_ms;
+}
+
+/* An older certificate never takes the place of a newer one. */
+static bool is_superseded(const struct channels *channels, const struct channel *rival)
+{
+	return !rival->certificate ||
+	       check_certificate(channels, rival->incumbent, rival->certificate) < 0;
+}
+
+/* The rival has sent in its session, so it has the key and is alive now. */
+static void on_rival_message(struct channels *channels, struct channel *rival)
+{
+	struct channel *incumbent = rival->incumbent;
+
+	rival->heard_ms = channels->now;
+	if (rival->challenged_ms == NEVER) {
+		rival->challenged_ms = incumbent->wanted_ms = channels->now;
+		begin_handshake(channels, incumbent);
+		wake_channel(channels, incumbent, channels->now + CHALLENGE_MS);
+	} else if (!rival->clone && incumbent_answered(rival)) {
+		rival->clone = true;
+		if (channels->env.on_clone)
+			channels->env.on_clone(channels->env.data, rival->host, rival->address);
+	}
+	channels->counters.clones += rival->clone;
+	if (rival->current)
+		send_in(channels, rival, rival->current, rival->clone ? KIND_CLONE : KIND_EMPTY,
+			incumbent->address, rival->clone ? strlen(incumbent->address) : 0);
+}
+
+/* Lets a rival take the host's place if the challenge has stayed unanswered. Returns when to look
+ * again. */
+static int64_t tick_rivals(struct channels *channels, struct channel *channel)
+{
+	int64_t next = NEVER;
+
+	for (size_t i = 0; i < RIVALS_MAX; i++) {
+		struct channel *rival = channel->rivals[i];
+
+		if (!rival || rival->challenged_ms == NEVER || rival->clone ||
+		    incumbent_answered(rival) || is_superseded(channels, rival))
+			continue;
+		if (channels->now < rival->challenged_ms + CHALLENGE_MS) {
+			next = sooner_of(next, rival->challenged_ms + CHALLENGE_MS);
+			continue;
+		}
+		close_channel(channels, channel);
+		memcpy(channel->address, rival->address, sizeof(channel->address));
+		channel->stamp = rival->stamp;
+		channel->wanted_ms = channels->now;
+		drop_channel(channels, &channel->rivals[i]);
+		begin_handshake(channels, channel);
+		/* The other rivals must challenge the new address. */
+		for (size_t j = 0; j < RIVALS_MAX; j++)
+			if (channel->rivals[j])
+				channel->rivals[j]->challenged_ms = NEVER;
+	}
+	return next;
+}
+
+static void on_clone_notice(struct channels *channels, const struct reader *reader)
+{
+	const uint32_t self = channels_host(channels);
+	const bool known = channels_clone(channels, self);
+	char text[WIRE_TEXT_LEN] = "", canonical[WIRE_TEXT_LEN];
+
+	if (reader_left(reader) < sizeof(text))
+		memcpy(text, reader->at, reader_left(reader));
+	if (address_canonical(text, canonical) < 0) {
+		channels->counters.malformed++;
+		return;
+	}
+	strcpy(channels->original, canonical);
+	channels->original_ms = channels->now;
+	if (!known && channels->env.on_clone)
+		channels->env.on_clone(channels->env.data, self, canonical);
+}
+
+const char *channels_clone(const struct channels *channels, uint32_t host)
+{
+	const struct channel *channel = hostmap_find(&channels->map, host);
+
+	if (host == channels_host(channels))
+		return channels->original[0] && channels->now - channels->original_ms < RIVAL_MS
+			       ? channels->original
+			       : NULL;
+	for (size_t i = 0; channel && i < RIVALS_MAX; i++)
+		if (channel->rivals[i] && channel->rivals[i]->clone)
+			return channel->rivals[i]->address;
+	return NULL;
 }
 
 /* ---- Handshakes ------------------------------------------------------------------------------ */
@@ -954,7 +1153,8 @@ static void learn_certificate(struct channels *channels, struct channel *channel
 		return;
 	}
 	*channel->certificate = *certificate;
-	channels->env.on_certificate(channels->env.data, certificate);
+	if (!channel->incumbent)
+		channels->env.on_certificate(channels->env.data, certificate);
 }
 
 static void learn_address(struct channel *channel, const char *address)
@@ -978,6 +1178,7 @@ static void use_session(struct channels *channels, struct channel *channel, stru
 		if (under_way(channel) || channel->stream)
 			new_stream(channels, channel);
 		channel->incarnation = incarnation;
+		channel->challenged_ms = NEVER;
 	}
 	channels->counters.sessions++;
 	channel->attempts = 0;
@@ -986,6 +1187,11 @@ static void use_session(struct channels *channels, struct channel *channel, stru
 	channel->heard_ms = channels->now;
 	flush_queue(channels, channel);
 	catch_up(channels, channel);
+	/* A rival that answers now is alive at the same time. */
+	for (size_t i = 0; i < RIVALS_MAX; i++)
+		if (channel->rivals[i] && channel->rivals[i]->current)
+			send_in(channels, channel->rivals[i], channel->rivals[i]->current, KIND_ASK,
+				NULL, 0);
 	/* Leave on_bulk_ready to the tick, since a message is still being parsed here. */
 	wake_channel(channels, channel, channels->now);
 }
@@ -997,6 +1203,9 @@ static void refuse_handshake(struct channels *channels, int r)
 	switch (-r) {
 	case EKEYREVOKED:
 		counters->revoked++;
+		break;
+	case EKEYEXPIRED:
+		counters->expired_certificates++;
 		break;
 	case EBADE:
 		counters->bad_signature++;
@@ -1011,18 +1220,6 @@ static void refuse_handshake(struct channels *channels, int r)
 		counters->malformed++;
 		break;
 	}
-}
-
-/* The trust bundle must admit the certificate, and no higher serial of the host may be known. */
-static int check_certificate(const struct channels *channels, const struct channel *channel,
-			     const struct certificate *certificate)
-{
-	int r = trust_bundle_admits(&channels->identity->trust_bundle, certificate);
-
-	if (r == 0 && channel && channel->certificate &&
-	    certificate->serial < channel->certificate->serial)
-		r = -EKEYREVOKED;
-	return r;
 }
 
 /* Runs the cheap checks and the rate limit that come before any signature check. */
@@ -1108,6 +1305,10 @@ static void on_offer(struct channels *channels, struct reader *plain)
 		return;
 	}
 	channel = hostmap_find(&channels->map, offer.certificate.host);
+	if (channel)
+		offer_renewal(channels, channel, &offer);
+	if (is_elsewhere(channel, offer.address))
+		channel = find_rival(channel, offer.address);
 	if (!worth_verifying(channels, channel, &offer))
 		return;
 	r = handshake_verify(&offer, channel ? channel->certificate : NULL);
@@ -1115,7 +1316,7 @@ static void on_offer(struct channels *channels, struct reader *plain)
 		refuse_handshake(channels, r);
 		return;
 	}
-	channel = get_channel(channels, offer.certificate.host);
+	channel = get_channel_at(channels, offer.certificate.host, offer.address);
 	if (!channel)
 		return;
 	channel->stamp = offer.stamp;
@@ -1129,8 +1330,10 @@ static void on_offer(struct channels *channels, struct reader *plain)
 
 /* Returns the channel of the host that answered. Until now a seed was known only by its address. */
 static struct channel *who_answered(struct channels *channels, struct channel *asked,
-				    const struct certificate *certificate)
+				    const struct handshake_answer *said)
 {
+	const struct certificate *certificate = &said->certificate;
+
 	if (certificate->host == channels->identity->certificate.host ||
 	    (asked->host && asked->host != certificate->host)) {
 		channels->counters.misdirected++;
@@ -1141,7 +1344,7 @@ static struct channel *who_answered(struct channels *channels, struct channel *a
 	for (size_t i = 0; i < channels->nr_seeds; i++)
 		if (channels->seeds[i] == asked)
 			channels->seed_hosts[i] = certificate->host;
-	return get_channel(channels, certificate->host);
+	return get_channel_at(channels, certificate->host, said->address);
 }
 
 static void hand_over_queue(struct channel *from, struct channel *to)
@@ -1185,7 +1388,7 @@ static void on_handshake_answer(struct channels *channels, struct reader *plain)
 	if (r == 0)
 		r = check_certificate(channels, hostmap_find(&channels->map, said.certificate.host),
 				      &said.certificate);
-	channel = r == 0 ? who_answered(channels, asked, &said.certificate) : NULL;
+	channel = r == 0 ? who_answered(channels, asked, &said) : NULL;
 	if (!channel) {
 		/* Keep the handshake: this answer may be forged, and the real one may still
 		 * come. */
@@ -1204,7 +1407,8 @@ static void on_handshake_answer(struct channels *channels, struct reader *plain)
 	channel->trust_bundle = said.trust_bundle;
 	learn_certificate(channels, channel, &said.certificate);
 	learn_address(channel, said.address);
-	hand_over_queue(asked, channel);
+	if (!channel->incumbent)
+		hand_over_queue(asked, channel);
 	use_session(channels, channel, session, said.incarnation);
 	/* The peer waits for a sign that we are here. */
 	send_in(channels, channel, session, KIND_ASK, NULL, 0);
@@ -1270,6 +1474,9 @@ static void receive_in(struct channels *channels, struct channel *channel, struc
 	case KIND_CERTIFICATE:
 		on_certificate(channels, reader);
 		break;
+	case KIND_CLONE:
+		on_clone_notice(channels, reader);
+		break;
 	default:
 		channels->counters.unknown_type++;
 	}
@@ -1315,7 +1522,10 @@ static struct session *open_message(struct channels *channels, enum plane plane,
 		learn_address(*channel, (*channel)->next_address);
 		use_session(channels, *channel, session, (*channel)->next_incarnation);
 	}
-	return session;
+	if (!(*channel)->incumbent)
+		return session;
+	on_rival_message(channels, *channel);
+	return NULL;
 }
 
 static void receive_datagram(struct channels *channels, uint8_t *packet, size_t nr)
@@ -1340,6 +1550,10 @@ static void receive_gated(struct channels *channels, uint8_t *packet, size_t nr)
 			on_offer(channels, &plain);
 		else if (type == SECURE_ANSWER)
 			on_handshake_answer(channels, &plain);
+		else if (!serves_stranger(channels))
+			break;
+		else if (type == SECURE_CERTIFICATE)
+			on_certificate(channels, &plain);
 		else
 			on_offered_trust_bundle(channels, &plain);
 		break;
@@ -1389,6 +1603,7 @@ void channels_receive(struct channels *channels, int64_t now, void *packet, size
 		break;
 	case SECURE_HANDSHAKE:
 	case SECURE_ANSWER:
+	case SECURE_CERTIFICATE:
 	case SECURE_TRUST_BUNDLE:
 		receive_gated(channels, packet, nr);
 		break;
@@ -1466,6 +1681,7 @@ void channels_way_open(struct channels *channels, const char *address, uint32_t 
 {
 	struct channel *channel = hostmap_find(&channels->map, host);
 
+	channel = find_rival(channel, address) ?: channel;
 	if (channel && channel->answer && strcmp(channel->next_address, address) == 0)
 		send_handshake_answer(channels, channel);
 	if (channel && strcmp(channel->address, address) == 0)
@@ -1519,7 +1735,7 @@ void channels_send_seed(struct channels *channels, const char *address, const vo
 
 int channels_peer(struct channels *channels, uint32_t host, const char *address)
 {
-	struct channel *channel;
+	struct channel *channel, *rival;
 
 	if (host == channels->identity->certificate.host)
 		return 0;
@@ -1528,7 +1744,9 @@ int channels_peer(struct channels *channels, uint32_t host, const char *address)
 	channel = get_channel(channels, host);
 	if (!channel)
 		return -ENOSPC;
-	if (strcmp(channel->address, address) == 0)
+	/* The challenge decides about a rival, not the gossip. */
+	rival = find_rival(channel, address);
+	if (strcmp(channel->address, address) == 0 || (rival && rival->challenged_ms != NEVER))
 		return 0;
 	/* The address from the host's own handshake wins while the host answers there. */
 	if (channel->address_announced && channel->current && channel->attempts < 2)
@@ -1599,7 +1817,7 @@ int channels_renew(struct channels *channels, const struct certificate *certific
 	if (!channel->renewed)
 		return -ENOMEM;
 	*channel->renewed = *certificate;
-	if (channel->current)
+	if (channel->certificate)
 		catch_up(channels, channel);
 	return 0;
 }
@@ -1641,9 +1859,9 @@ static void tick_channel(struct channels *channels, struct channel *channel)
 		send_trust_bundle(channels, channel);
 	bulk_ready(channels, channel);
 
-	channel->next_ms = NEVER;
+	channel->next_ms = tick_rivals(channels, channel);
 	if (channel->handshake)
-		channel->next_ms = channel->retry_ms;
+		channel->next_ms = sooner_of(channel->next_ms, channel->retry_ms);
 	channel->next_ms = sooner_of(channel->next_ms, channel->ack_ms);
 	if (channel->unanswered_ms != NEVER)
 		channel->next_ms = sooner_of(channel->next_ms, channel->ask_ms);
@@ -1663,6 +1881,9 @@ static void sweep_channel(struct channels *channels, struct channel *channel)
 	for (size_t i = 0; i < ARRAY_SIZE(sessions); i++)
 		if (*sessions[i] && outlived(channels, *sessions[i]))
 			drop_session(channels, sessions[i]);
+	for (size_t i = 0; i < RIVALS_MAX; i++)
+		if (channel->rivals[i] && channels->now - channel->rivals[i]->heard_ms > RIVAL_MS)
+			drop_channel(channels, &channel->rivals[i]);
 }
 
 void channels_tick(struct channels *channels, int64_t now)
@@ -1785,9 +2006,9 @@ static void tell_addresses(const struct channels *channels, const struct channel
 		return;
 	if (channel->address[0])
 		each(data, channel->address);
-	/* The peer has proven its membership, and is about to send from there. */
-	if (channel->next && strcmp(channel->next_address, channel->address) != 0)
-		each(data, channel->next_address);
+	for (size_t i = 0; i < RIVALS_MAX; i++)
+		if (channel->rivals[i])
+			each(data, channel->rivals[i]->address);
 }
 
 void channels_each_address(const struct channels *channels,

@@ -41,6 +41,8 @@ struct channels;
 	X(bad_certificate, "handshakes with a certificate that no trusted CA signed, refused") \
 	X(bad_signature, "handshakes that the certified key did not sign, refused")            \
 	X(revoked, "handshakes of revoked hosts or keys, refused")                             \
+	X(expired_certificates, "handshakes with a certificate that has expired, refused")     \
+	X(clones, "messages from a second machine with a host's id, dropped")                  \
 	X(misdirected, "handshakes meant for another host, or that name this one, refused")    \
 	X(unasked, "answers to handshakes that this host did not begin, dropped")              \
 	X(stale_handshakes, "handshakes older than one seen from the same host, dropped")      \
@@ -86,6 +88,9 @@ struct channels_env {
 	void (*on_certificate)(void *data, const struct certificate *certificate);
 	void (*on_trust_bundle)(void *data, const struct trust_bundle *trust_bundle);
 	void (*on_renewed)(void *data, const struct certificate *certificate);
+	/* A second machine with the id `host` is at `address`. That may be this host's own id. May
+	 * be NULL. */
+	void (*on_clone)(void *data, uint32_t host, const char *address);
 };
 
 struct channels_config {
@@ -140,6 +145,9 @@ struct channel_info {
 	int64_t heard_ms;
 	uint32_t window;
 };
+/* Returns the address of a clone of `host`, or NULL. For this host's own id: the address of the
+ * machine that other hosts take for the original. */
+const char *channels_clone(const struct channels *channels, uint32_t host);
 bool channels_info(const struct channels *channels, uint32_t host, struct channel_info *info);
 
 /* Calls `each` with every known address of a host that is not revoked. An address of two hosts

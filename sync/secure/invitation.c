@@ -105,10 +105,11 @@ int invitation_write(const struct invitation *invitation, char **text)
 {
 	const struct certificate *certificate = &invitation->certificate;
 	const struct trust_bundle *trust_bundle = &invitation->trust_bundle;
-	json_t *json = json_pack(
-		"{s:{s:s, s:o, s:o, s:o}}", "invitation", "name", certificate->name, "certificate",
-		bytes_json(certificate->bytes, certificate->nr), "charter",
-		bytes_json(trust_bundle->bytes, trust_bundle->nr), "seeds", seeds_json(invitation));
+	json_t *json =
+		json_pack("{s:{s:s, s:o, s:o, s:o, s:I}}", "invitation", "name", certificate->name,
+			  "certificate", bytes_json(certificate->bytes, certificate->nr), "charter",
+			  bytes_json(trust_bundle->bytes, trust_bundle->nr), "seeds",
+			  seeds_json(invitation), "expires", (json_int_t)invitation->expires);
 
 	if (json && invitation->store[0] &&
 	    json_object_set_new(json_object_get(json, "invitation"), "store",
@@ -191,6 +192,7 @@ int invitation_read(struct invitation *invitation, const char *text, size_t nr)
 	const json_t *body = json_object_get(json, "invitation");
 	int r = read_certificate(invitation, body);
 
+	invitation->expires = json_number(body, "expires");
 	if (r == 0)
 		r = read_trust_bundle(invitation, body);
 	if (r == 0)

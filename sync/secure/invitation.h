@@ -11,7 +11,7 @@
  *	request		{"request": {"name", "key", "signature"}}: this key asks for a certificate
  *			of that name
  *	invitation	{"invitation": {"certificate", "charter", "seeds": ["10.0.0.1:7472"],
- *			"store", "secret"}}
+ *			"expires", "store", "secret"}}
  *
  * Bytes are in base64. "store" names the policy store as on the command line; the default is
  * "local". "secret" is present only if the key was made for the host. Then the text is a secret
@@ -32,6 +32,7 @@ struct invitation {
 	struct trust_bundle trust_bundle; /* admits the certificate */
 	struct secret_key secret;
 	bool has_secret; /* fits the certificate */
+	int64_t expires; /* the last time to join, in seconds since 1970; 0: none */
 	size_t nr_seeds;
 	char seeds[INVITATION_SEEDS][WIRE_TEXT_LEN];
 	char store[INVITATION_STORE]; /* "": the local one */

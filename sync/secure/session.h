@@ -27,6 +27,7 @@ enum secure_type {
 	SECURE_DATAGRAM = 4,
 	SECURE_FRAME = 5,
 	SECURE_TRUST_BUNDLE = 6,
+	SECURE_CERTIFICATE = 7,
 };
 
 enum plane { PLANE_DATAGRAM = 0, PLANE_BULK = 1, PLANES };

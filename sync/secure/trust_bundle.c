@@ -26,6 +26,30 @@ static bool trust_bundle_well_formed(const struct trust_bundle *trust_bundle)
 	return true;
 }
 
+/* The time, and a bit for each revocation. Release 0.2.0 writes neither, and passes both on. */
+static void put_later_fields(struct writer *writer, const struct trust_bundle *trust_bundle)
+{
+	uint8_t bits[TRUST_BUNDLE_REVOKED / 8] = {};
+
+	for (size_t i = 0; i < trust_bundle->nr_revoked; i++)
+		bits[i / 8] |= (uint8_t)(trust_bundle->revoked[i].forgotten << i % 8);
+	put_u64(writer, trust_bundle->time);
+	put_bytes(writer, bits, (trust_bundle->nr_revoked + 7U) / 8);
+}
+
+static void get_later_fields(struct reader *reader, struct trust_bundle *trust_bundle)
+{
+	uint8_t bits[TRUST_BUNDLE_REVOKED / 8] = {};
+
+	trust_bundle->time = 0;
+	if (reader_left(reader)) {
+		get_u64(reader, &trust_bundle->time);
+		get_bytes(reader, bits, (trust_bundle->nr_revoked + 7U) / 8);
+	}
+	for (size_t i = 0; i < trust_bundle->nr_revoked; i++)
+		trust_bundle->revoked[i].forgotten = bits[i / 8] >> i % 8 & 1;
+}
+
 int trust_bundle_sign(struct trust_bundle *trust_bundle, const struct secret_key *cas,
 		      size_t nr_cas)
 {
@@ -45,6 +69,7 @@ int trust_bundle_sign(struct trust_bundle *trust_bundle, const struct secret_key
 		put_u32(&writer, trust_bundle->revoked[i].host);
 		put_u64(&writer, trust_bundle->revoked[i].below);
 	}
+	put_later_fields(&writer, trust_bundle);
 	nr = writer_used(&writer);
 	for (size_t i = 0; i < nr_cas; i++) {
 		trust_bundle->signers[i] = secret_key_public(&cas[i]);
@@ -104,6 +129,7 @@ int trust_bundle_open(struct trust_bundle *trust_bundle, const void *bytes, size
 		get_u32(&reader, &trust_bundle->revoked[i].host);
 		get_u64(&reader, &trust_bundle->revoked[i].below);
 	}
+	get_later_fields(&reader, trust_bundle);
 	if (reader.bad || !trust_bundle_well_formed(trust_bundle))
 		return -EBADMSG;
 
@@ -175,6 +201,18 @@ bool trust_bundle_bans(const struct trust_bundle *trust_bundle, uint32_t host)
 	       trust_bundle->revoked[at].below == REVOKED_FOR_GOOD;
 }
 
+bool trust_bundle_forgets(const struct trust_bundle *trust_bundle, uint32_t host)
+{
+	return trust_bundle_bans(trust_bundle, host) &&
+	       trust_bundle->revoked[revoked_lower(trust_bundle, host)].forgotten;
+}
+
+bool trust_bundle_expires(const struct trust_bundle *trust_bundle,
+			  const struct certificate *certificate)
+{
+	return certificate->expires && certificate->expires < trust_bundle->time;
+}
+
 int trust_bundle_trust(struct trust_bundle *trust_bundle, const struct public_key *key)
 {
 	size_t at = 0;
@@ -221,4 +259,13 @@ int trust_bundle_revoke(struct trust_bundle *trust_bundle, uint32_t host, uint64
 	trust_bundle->revoked[at] = (struct revocation){.host = host, .below = below};
 	trust_bundle->nr_revoked++;
 	return 0;
+}
+
+int trust_bundle_forget(struct trust_bundle *trust_bundle, uint32_t host)
+{
+	int r = trust_bundle_revoke(trust_bundle, host, REVOKED_FOR_GOOD);
+
+	if (r == 0)
+		trust_bundle->revoked[revoked_lower(trust_bundle, host)].forgotten = true;
+	return r;
 }

@@ -18,6 +18,7 @@
 /* Certificates of `host` with a serial below `below` are revoked. */
 struct revocation {
 	uint32_t host;
+	bool forgotten; /* the host is in no list; only with REVOKED_FOR_GOOD */
 	uint64_t below;
 };
 
@@ -26,6 +27,7 @@ struct revocation {
 struct trust_bundle {
 	struct uuid cluster;
 	uint64_t version;
+	uint64_t time; /* certificates that end before it have expired; seconds since 1970 */
 	uint16_t nr_keys;
 	uint16_t nr_revoked;
 	uint16_t nr_signers;
@@ -54,11 +56,19 @@ int trust_bundle_admits(const struct trust_bundle *trust_bundle,
 /* Is every certificate of the host revoked, for good? */
 bool trust_bundle_bans(const struct trust_bundle *trust_bundle, uint32_t host);
 
+/* Is the host banned, and left out of all lists? */
+bool trust_bundle_forgets(const struct trust_bundle *trust_bundle, uint32_t host);
+/* Has the certificate ended, by the trust bundle's time? trust_bundle_admits does not ask that. */
+bool trust_bundle_expires(const struct trust_bundle *trust_bundle,
+			  const struct certificate *certificate);
+
 /* Adds a CA key; sign the trust bundle afterwards. -ENOSPC: too many keys. */
 int trust_bundle_trust(struct trust_bundle *trust_bundle, const struct public_key *key);
 /* Removes a CA key. -ENOENT: it was not trusted. */
 int trust_bundle_distrust(struct trust_bundle *trust_bundle, const struct public_key *key);
 /* Adds an entry or raises the one that is there. -ENOSPC. */
 int trust_bundle_revoke(struct trust_bundle *trust_bundle, uint32_t host, uint64_t below);
+/* Revokes the host for good, and marks it as forgotten. -ENOSPC. */
+int trust_bundle_forget(struct trust_bundle *trust_bundle, uint32_t host);
 
 #endif
