@@ -98,7 +98,7 @@ SOURCES_dfwctl := $(call sources,ctl)
 SOURCES_dfw-export := $(call sources,export)
 PROGRAMS := dfwd dfwsyncd dfwctl dfw-export
 HOOKS := $(addprefix contrib/hooks/,libvirt proxmox lxc incus)
-UNITS := $(wildcard loader/*.service.in sync/*.service.in export/*.service.in)
+UNITS := $(wildcard loader/*.service.in sync/*.service.in sync/*.timer.in export/*.service.in)
 BPF_OBJECTS := $(patsubst %.bpf.c,$(B)/%.bpf.o,$(wildcard bpf/*.bpf.c))
 SKELETONS := $(BPF_OBJECTS:.bpf.o=.skel.h)
 # Everything that the one rule for linking makes, and the one for archives.

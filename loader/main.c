@@ -27,8 +27,6 @@
 #include "notify.h"
 #include "api/pins/view.h"
 
-#define CONFIG_DIR "/etc/dfw"
-
 struct arguments {
 	const char *instance;
 	const char *config;
@@ -49,7 +47,7 @@ static const char usage_text[] =
 	"\n"
 	"  -i, --instance NAME   which firewall, if there are several "
 	"(default: " DFW_DEFAULT_INSTANCE ")\n"
-	"  -c, --config FILE     configuration (default: " CONFIG_DIR
+	"  -c, --config FILE     configuration (default: " CONTROL_CONFIG_DIR
 	"/INSTANCE.conf, which may be missing)\n"
 	"      --run-dir DIR     default: " CONTROL_RUN_DIR "/INSTANCE\n"
 	"      --state-dir DIR   default: " CONTROL_STATE_DIR "/INSTANCE\n"
@@ -308,7 +306,7 @@ int main(int argc, char **argv)
 		return EXIT_USAGE;
 	d.loop.epoll = d.signals = -1;
 	instance->name = arguments.instance;
-	snprintf(config, sizeof(config), CONFIG_DIR "/%s.conf", instance->name);
+	snprintf(config, sizeof(config), CONTROL_CONFIG_DIR "/%s.conf", instance->name);
 	instance->config_path = arguments.config ? arguments.config : config;
 	instance->config_wanted = arguments.config != NULL;
 

@@ -5,8 +5,9 @@
 #include <jansson.h>
 
 /* api/control/control.h lists the files. */
-#define CONTROL_RUN_DIR	  "/run/dfw"
-#define CONTROL_STATE_DIR "/var/lib/dfw"
+#define CONTROL_RUN_DIR	   "/run/dfw"
+#define CONTROL_STATE_DIR  "/var/lib/dfw"
+#define CONTROL_CONFIG_DIR "/etc/dfw"
 /* In the run directory while there are guards: "guard_drops" of status, renewed each second. */
 #define CONTROL_GUARD_DROPS_FILE "guard-drops.json"
 /* In the state directory: since when each rule exists, and the packets, bytes and flows that the

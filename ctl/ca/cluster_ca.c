@@ -1,11 +1,15 @@
 // SPDX-License-Identifier: GPL-2.0
-/* cluster init, invite, revoke, rotate: the commands for the CA's host. */
+/* cluster init, invite, revoke, forget, rotate: the commands for the CA's host. */
 #include <errno.h>
 #include <limits.h>
 #include <sodium.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <time.h>
 
+#include "api/control/request.h"
+#include "api/ops/history.h"
 #include "authority.h"
 #include "ctl/cli/client.h"
 #include "cluster_config.h"
@@ -14,10 +18,14 @@
 #include "api/ops/instance.h"
 #include "ctl/cli/input.h"
 #include "json.h"
+#include "log.h"
 #include "ctl/cli/output.h"
 #include "sync/secure/invitation.h"
 #include "ctl/cli/options.h"
+#include "private_file.h"
 #include "store.h"
+
+#define INVITATION_LIFE "24h"
 
 /* ---- init ------------------------------------------------------------------------------------ */
 
@@ -71,10 +79,62 @@ static enum exit_status refuse_member(const char *directory)
 	return EXIT_FAILED;
 }
 
+/* Sets *policy to the active texts, or leaves it NULL. Fails if they could not be taken along. */
+static enum exit_status policy_to_take(const struct invocation *call, json_t **policy)
+{
+	unsigned int active = 0;
+	_cleanup_json_ json_t *base = NULL;
+	int r = 0;
+
+	log_set_level(LOG_CRIT); /* fail() would print */
+	if (instance_exists(call->instance))
+		r = history_active(call->instance, &active);
+	if (r == 0 && active)
+		r = history_base(call->instance, &base) ?: history_read(call->instance, 0, policy);
+	if (r == 0 && active && bundle_unconfirmed(base))
+		r = fail(-EINVAL, "it waits for `dfwctl policy confirm`");
+	if (r == 0 && active && daemon_running(call->instance, DFWD) <= 0)
+		r = fail(-ENOTCONN, "dfwd does not run");
+	if (r == 0 && active && daemon_running(call->instance, DFWSYNCD) <= 0)
+		r = fail(-ENOTCONN, "dfwsyncd does not run: " START_SYNCD);
+	log_set_level(LOG_INFO);
+	if (r < 0)
+		complain(
+			"the cluster cannot take this host's policy along: %s; nothing was changed",
+			failure_text(r));
+	return r < 0 ? EXIT_FAILED : EXIT_DONE;
+}
+
+/* Returns the generation that the policy has in the cluster, or 0 after a complaint. */
+static json_int_t bring_policy(const struct invocation *call, json_t *policy)
+{
+	const struct dfw_context context = {.instance = call->instance};
+	_cleanup_json_ json_t *reply = NULL, *result = NULL;
+
+	/* dfwsyncd joins only after dfwd has reported to it. */
+	for (int tries = 0; tries < 50; tries++) {
+		json_decref(TAKE_PTR(reply));
+		dfw_call(&context, "cluster-certificates", NULL, &reply);
+		if (json_object_get(reply, "result"))
+			break;
+		usleep(100000);
+	}
+	if (call_operation(call, "policy-apply",
+			   json_pack("{s:O, s:O, s:b, s:s}", "main",
+				     json_object_get(policy, "main"), "files",
+				     json_object_get(policy, "files"), "force", true, "comment",
+				     "taken into the cluster"),
+			   &result) != EXIT_DONE)
+		complain("the cluster is made, but has no policy: run `dfwctl policy apply`");
+	return json_number(result, "generation");
+}
+
 static enum exit_status run_cluster_init(const struct invocation *call)
 {
 	_cleanup_authority_ struct authority *authority = NULL;
+	_cleanup_json_ json_t *policy = NULL;
 	char directory[PATH_MAX], name[WIRE_TEXT_LEN];
+	json_int_t generation;
 	enum exit_status status = own_name(call, name);
 
 	cluster_folder(call->instance, directory);
@@ -82,6 +142,8 @@ static enum exit_status run_cluster_init(const struct invocation *call)
 		status = refuse_member(directory);
 	if (status == EXIT_DONE)
 		status = cluster_config_check(call, directory, NULL);
+	if (status == EXIT_DONE)
+		status = policy_to_take(call, &policy);
 	if (status == EXIT_DONE)
 		status = cluster_folder_make(directory);
 	if (status == EXIT_DONE)
@@ -93,32 +155,51 @@ static enum exit_status run_cluster_init(const struct invocation *call)
 	if (status != EXIT_DONE)
 		return status;
 	cluster_folder_changed(call);
+	generation = policy ? bring_policy(call, policy) : 0;
+	status = policy && !generation ? EXIT_FAILED : EXIT_DONE;
+	cluster_folder_check_daemon(call);
 	if (call->json)
-		return print_json(json_pack("{s:s, s:i, s:s}", "host", name, "id", 1, "cluster",
-					    json_text(authority->hosts, "cluster")));
+		return print_json(json_pack("{s:s, s:i, s:s, s:I}", "host", name, "id", 1,
+					    "cluster", json_text(authority->hosts, "cluster"),
+					    "generation", generation))
+			       ?: status;
 	printf("cluster made; this host, %s, is its first member and the writer of its policy\n"
-	       "its CA is in %s: keep a copy at a safe place\n",
+	       "its CA is in %s: `dfwctl backup` saves it\n",
 	       name, authority->directory);
-	return EXIT_DONE;
+	if (generation)
+		printf("the active policy is the cluster's, as generation %lld\n", generation);
+	else if (!policy)
+		puts("it has no policy yet: all vports are blocked until `dfwctl policy apply`");
+	puts("invite a second host with --operator: only such a host can take over from this one");
+	return status;
 }
 
 /* ---- invite ---------------------------------------------------------------------------------- */
 
 /* Adds the live hosts that dfwsyncd knows as seeds. This host may be down when the new host looks
  * for the cluster. */
-static void add_living(const struct invocation *call, struct invitation *invitation)
+static void add_living(const struct authority *authority, struct invitation *invitation)
 {
-	_cleanup_json_ json_t *reply = NULL;
 	const json_t *host;
-	size_t i;
+	const char *id;
 
-	dfw_call(&(struct dfw_context){.instance = call->instance}, "cluster-status", NULL, &reply);
-	json_array_foreach (json_object_get(json_object_get(reply, "result"), "hosts"), i, host) {
-		const char *state = json_text(host, "state"), *address = json_text(host, "address");
+	json_object_foreach (authority->known, id, host)
+		if (json_is_true(json_object_get(host, "alive")))
+			cluster_config_add_seed(invitation, json_text_or(host, "address", ""));
+}
 
-		if (state && address && strcmp(state, "alive") == 0)
-			cluster_config_add_seed(invitation, address);
+/* A name means one host, so a new host takes the place of revoked ones in all lists. */
+static enum exit_status forget_revoked(struct authority *authority, const char *name, bool *any)
+{
+	enum exit_status status = EXIT_DONE;
+	const json_t *host;
+
+	while (status == EXIT_DONE && (host = authority_find_revoked(authority, name))) {
+		status = authority_revocation(trust_bundle_forget(
+			&authority->trust_bundle, (uint32_t)json_number(host, "id")));
+		*any = true;
 	}
+	return status;
 }
 
 static enum exit_status read_request(const struct invocation *call, const char *name,
@@ -165,8 +246,9 @@ static enum exit_status present_key(const struct invocation *call,
 
 	if (!given(call, "--operator")) {
 		complain("there is a host %s already; to give it a new key, run `cluster request "
-			 "%s` there and pass the output with --request",
-			 name, name);
+			 "%s` there and pass the output with --request; if it was installed again, "
+			 "run `cluster forget %s` first",
+			 name, name, name);
 		return EXIT_INPUT;
 	}
 	status = authority_certificate(authority, host, &certificate);
@@ -182,8 +264,21 @@ static enum exit_status certify_by_authority(const struct invocation *call,
 	json_t *host = authority_find(authority, name);
 	uint32_t roles = (uint32_t)json_number(host, "roles");
 	enum exit_status status = EXIT_DONE;
+	const json_int_t join_by = json_number(host, "join_by");
 	struct public_key key;
+	bool forgot = false;
 
+	/* An invitation that was never used and has expired leaves its name free. */
+	if (join_by && join_by < time(NULL) && authority->known &&
+	    !authority_known(authority, host)) {
+		status = authority_revocation(trust_bundle_forget(
+			&authority->trust_bundle, (uint32_t)json_number(host, "id")));
+		forgot = true;
+		host = NULL;
+		roles = 0;
+	}
+	if (status != EXIT_DONE)
+		return status;
 	if (given(call, "--request"))
 		status = read_request(call, name, &key);
 	else if (host)
@@ -192,10 +287,32 @@ static enum exit_status certify_by_authority(const struct invocation *call,
 		make_key(invitation, &key);
 	if (given(call, "--operator"))
 		roles |= ROLE_OPERATOR;
-	if (status == EXIT_DONE)
-		status = authority_certify(authority, host, name, &key, roles,
-					   &invitation->certificate);
-	return status;
+	if (status == EXIT_DONE && !host)
+		status = forget_revoked(authority, name, &forgot);
+	if (status == EXIT_DONE && forgot)
+		status = authority_sign_trust_bundle(authority);
+	status = status
+			 ?: authority_certify(authority, host,
+					      host ? json_text_or(host, "name", name) : name, &key,
+					      roles, &invitation->certificate);
+	if (status != EXIT_DONE)
+		return status;
+	invitation->expires =
+		time(NULL) +
+		duration_value_ms(given_value(call, "--for") ?: INVITATION_LIFE) / 1000;
+	json_object_set_new(host ?: authority_find(authority, name), "join_by",
+			    json_integer(invitation->expires));
+	return authority_publish(authority);
+}
+
+/* The shell has made a redirected file readable for all. Returns 0 or a negative errno. */
+static int hide_output(void)
+{
+	struct stat file;
+
+	if (fstat(STDOUT_FILENO, &file) < 0 || !S_ISREG(file.st_mode))
+		return 0;
+	return fchmod(STDOUT_FILENO, 0600) < 0 ? -errno : 0;
 }
 
 static enum exit_status write_invitation(const struct invocation *call,
@@ -206,8 +323,8 @@ static enum exit_status write_invitation(const struct invocation *call,
 	int r = invitation_write(invitation, &text);
 
 	if (r == 0 && out && strcmp(out, "-") != 0)
-		r = file_replace(out, text, strlen(text));
-	else if (r == 0)
+		r = private_file_write(out, text);
+	else if (r == 0 && (!invitation->has_secret || (r = hide_output()) == 0))
 		puts(text);
 	if (text)
 		sodium_memzero(text, strlen(text));
@@ -239,29 +356,21 @@ static enum exit_status run_cluster_invite(const struct invocation *call)
 		status = certify_by_authority(call, authority, invitation);
 	if (status != EXIT_DONE)
 		return status;
-	add_living(call, invitation);
+	add_living(authority, invitation);
 	invitation->trust_bundle = authority->trust_bundle;
 	return write_invitation(call, invitation);
 }
 
 /* ---- revoke ---------------------------------------------------------------------------------- */
 
-/* Saves the trust bundle in the cluster folder. dfwsyncd reads it within a second and distributes
- * it. */
-static enum exit_status publish_trust_bundle(const struct invocation *call,
-					     const struct authority *authority)
-{
-	char directory[PATH_MAX];
-	int r = identity_keep_trust_bundle(cluster_folder(call->instance, directory),
-					   &authority->trust_bundle);
-
-	return r < 0 ? cluster_folder_failed(directory, r) : EXIT_DONE;
-}
-
+/* Publishes the CA's changes, and says `done`. */
 static enum exit_status print_trust_bundle(const struct invocation *call,
-					   const struct authority *authority, const char *done)
+					   struct authority *authority, const char *done)
 {
-	cluster_folder_changed(call);
+	enum exit_status status = authority_publish(authority);
+
+	if (status != EXIT_DONE)
+		return status;
 	if (call->json)
 		return print_json(
 			json_pack("{s:I}", "charter", (json_int_t)authority->trust_bundle.version));
@@ -270,48 +379,52 @@ static enum exit_status print_trust_bundle(const struct invocation *call,
 	return EXIT_DONE;
 }
 
-static enum exit_status run_cluster_revoke(const struct invocation *call)
+static enum exit_status end_membership(const struct invocation *call, bool forget)
 {
 	_cleanup_authority_ struct authority *authority = NULL;
-	_cleanup_identity_ struct identity *self = NULL;
 	const char *name = given_argument(call);
-	bool old = given(call, "--old");
+	bool old = given(call, "--old"), forgot = false;
 	enum exit_status status = authority_open(call, &authority);
 	json_t *host;
 	uint32_t id;
 
-	if (status == EXIT_DONE)
-		status = cluster_folder_identity(call, &self);
+	if (status == EXIT_DONE && forget)
+		status = forget_revoked(authority, name, &forgot);
 	if (status != EXIT_DONE)
 		return status;
-	host = authority_find(authority, name);
-	if (!host) {
-		complain("there is no host %s that is not revoked", name);
+	/* A revoked host goes before a member that has taken its name. */
+	host = forgot ? NULL : authority_find(authority, name);
+	id = (uint32_t)json_number(host, "id");
+	if (!host && !forgot) {
+		complain("there is no host %s that is not %s%s", name,
+			 forget ? "forgotten" : "revoked",
+			 authority->known ? "" : "; dfwsyncd may know it, but does not answer");
 		return EXIT_INPUT;
 	}
-	id = (uint32_t)json_number(host, "id");
-	if (!old && id == self->certificate.host) {
+	if (!old && id == json_number(authority->hosts, "holder")) {
 		complain("%s is this host, with the cluster's CA: use `cluster leave` to remove it",
 			 name);
 		return EXIT_INPUT;
 	}
-	if (trust_bundle_revoke(&authority->trust_bundle, id,
-				old ? (uint64_t)json_number(host, "serial") : REVOKED_FOR_GOOD) <
-	    0) {
-		complain("more than %d hosts were revoked: rotate the CA's key, then retire the "
-			 "old one",
-			 TRUST_BUNDLE_REVOKED);
-		return EXIT_FAILED;
-	}
-	status = authority_sign_trust_bundle(authority);
-	if (status == EXIT_DONE)
-		status = publish_trust_bundle(call, authority);
-	if (status == EXIT_DONE && !old)
-		status = authority_mark_revoked(authority, host);
-	if (status != EXIT_DONE)
-		return status;
-	return print_trust_bundle(call, authority,
+	if (host)
+		status = authority_revocation(
+			forget ? trust_bundle_forget(&authority->trust_bundle, id)
+			       : trust_bundle_revoke(&authority->trust_bundle, id,
+						     old ? (uint64_t)json_number(host, "serial")
+							 : REVOKED_FOR_GOOD));
+	return status ?: authority_sign_trust_bundle(authority)
+		?: print_trust_bundle(call, authority, forget ? "host forgotten" :
 				  old ? "previous certificates revoked" : "host revoked");
+}
+
+static enum exit_status run_cluster_revoke(const struct invocation *call)
+{
+	return end_membership(call, false);
+}
+
+static enum exit_status run_cluster_forget(const struct invocation *call)
+{
+	return end_membership(call, true);
 }
 
 /* ---- rotate ---------------------------------------------------------------------------------- */
@@ -350,51 +463,25 @@ static enum exit_status rotate_host(const struct invocation *call)
 	return EXIT_DONE;
 }
 
-/* Certifies every host with the new key. The certificates stay in the cluster folder until dfwsyncd
- * has handed them out. */
-static enum exit_status renew_all(const struct invocation *call, struct authority *authority,
-				  const struct identity *self)
+/* Certifies every host with the new key. */
+static enum exit_status renew_all(struct authority *authority)
 {
-	size_t capacity = json_array_size(authority_hosts(authority)) * (CERTIFICATE_MAX + 2);
-	_cleanup_free_ uint8_t *bytes = malloc(capacity + 1);
-	char directory[PATH_MAX];
 	enum exit_status status = EXIT_DONE;
-	struct certificate certificate, previous;
-	struct writer writer;
+	struct certificate previous;
 	json_t *host;
 	size_t i;
-	int r;
 
-	if (!bytes)
-		return no_memory();
-	cluster_folder(call->instance, directory);
-	writer_init(&writer, bytes, capacity);
-	json_array_foreach (json_object_get(authority->hosts, "hosts"), i, host) {
-		if (json_is_true(json_object_get(host, "revoked")))
-			continue;
-		status = authority_certificate(authority, host, &previous);
-		if (status == EXIT_DONE)
-			status = authority_certify(authority, host, previous.name, &previous.key,
-						   previous.roles, &certificate);
-		if (status != EXIT_DONE)
-			return status;
-		if (certificate.host == self->certificate.host &&
-		    public_key_equal(&certificate.key, &self->certificate.key)) {
-			r = identity_keep_certificate(directory, &certificate);
-			if (r < 0)
-				return cluster_folder_failed(directory, r);
-		} else {
-			put_slice(&writer, (struct slice){certificate.bytes, certificate.nr});
-		}
-	}
-	r = identity_keep_renewals(directory, bytes, writer_used(&writer));
-	return r < 0 ? cluster_folder_failed(directory, r) : EXIT_DONE;
+	json_array_foreach (authority_hosts(authority), i, host)
+		if (status == EXIT_DONE && !authority_revoked(authority, host) &&
+		    (status = authority_certificate(authority, host, &previous)) == EXIT_DONE &&
+		    trust_bundle_admits(&authority->trust_bundle, &previous) != -EKEYREVOKED)
+			status = authority_renew(authority, host, &previous);
+	return status;
 }
 
-static enum exit_status rotate_ca(const struct invocation *call, struct authority *authority,
-				  const struct identity *self)
+static enum exit_status rotate_ca(const struct invocation *call, struct authority *authority)
 {
-	enum exit_status status = authority_add_key(authority);
+	enum exit_status status = authority_may_sign(authority) ?: authority_add_key(authority);
 	struct public_key key = secret_key_public(&authority->keys[0]);
 
 	if (status != EXIT_DONE)
@@ -406,9 +493,7 @@ static enum exit_status rotate_ca(const struct invocation *call, struct authorit
 	}
 	status = authority_sign_trust_bundle(authority);
 	if (status == EXIT_DONE)
-		status = publish_trust_bundle(call, authority);
-	if (status == EXIT_DONE)
-		status = renew_all(call, authority, self);
+		status = renew_all(authority);
 	if (status != EXIT_DONE)
 		return status;
 	return print_trust_bundle(
@@ -436,7 +521,8 @@ static enum exit_status check_renewed(const struct invocation *call,
 		const char *state = json_text(host, "state"),
 			   *shown = json_text(json_object_get(host, "certificate"), "issuer");
 
-		if (state && strcmp(state, "left") == 0)
+		if ((state && strcmp(state, "left") == 0) ||
+		    json_is_true(json_object_get(host, "revoked")))
 			continue;
 		if (shown && strcmp(shown, issuer) == 0)
 			continue;
@@ -458,8 +544,6 @@ static enum exit_status retire_keys(const struct invocation *call, struct author
 	authority->trust_bundle.nr_keys = 0;
 	trust_bundle_trust(&authority->trust_bundle, &newest);
 	status = authority_sign_trust_bundle(authority);
-	if (status == EXIT_DONE)
-		status = publish_trust_bundle(call, authority);
 	if (status != EXIT_DONE)
 		return status;
 	return print_trust_bundle(call, authority, "only the newest key of the CA is trusted");
@@ -468,7 +552,6 @@ static enum exit_status retire_keys(const struct invocation *call, struct author
 static enum exit_status run_cluster_rotate(const struct invocation *call)
 {
 	_cleanup_authority_ struct authority *authority = NULL;
-	_cleanup_identity_ struct identity *self = NULL;
 	enum exit_status status;
 
 	if (!given(call, "--ca") && (given(call, "--retire") || given(call, "--force"))) {
@@ -478,12 +561,9 @@ static enum exit_status run_cluster_rotate(const struct invocation *call)
 	if (!given(call, "--ca"))
 		return rotate_host(call);
 	status = authority_open(call, &authority);
-	if (status == EXIT_DONE)
-		status = cluster_folder_identity(call, &self);
 	if (status != EXIT_DONE)
 		return status;
-	return given(call, "--retire") ? retire_keys(call, authority)
-				       : rotate_ca(call, authority, self);
+	return given(call, "--retire") ? retire_keys(call, authority) : rotate_ca(call, authority);
 }
 
 static const struct option_spec cluster_init_options[] = {
@@ -497,6 +577,9 @@ static const struct option_spec cluster_init_options[] = {
 	STORE_OPTIONS,
 };
 
+#define FORCE_RESTORED \
+	{.name = "--force", .help = "go on although this host was restored, and has met no other"}
+
 static const struct option_spec cluster_invite_options[] = {
 	{.name = "--request",
 	 .argument = "FILE",
@@ -504,6 +587,11 @@ static const struct option_spec cluster_invite_options[] = {
 	 .check = check_file,
 	 .completion = COMPLETE_FILE},
 	{.name = "--operator", .help = "the new host may change the policy and other hosts"},
+	{.name = "--for",
+	 .argument = "DURATION",
+	 .help = "how long the invitation can be used (" INVITATION_LIFE ")",
+	 .check = check_duration},
+	FORCE_RESTORED,
 	{.name = "--out",
 	 .argument = "FILE",
 	 .help = "write the invitation to this file, mode 0600, instead of the standard output",
@@ -513,19 +601,23 @@ static const struct option_spec cluster_invite_options[] = {
 
 static const struct option_spec cluster_revoke_options[] = {
 	{.name = "--old", .help = "revoke only its previous certificates; it stays a member"},
+	FORCE_RESTORED,
 };
+
+static const struct option_spec cluster_forget_options[] = {FORCE_RESTORED};
 
 static const struct option_spec cluster_rotate_options[] = {
 	{.name = "--ca", .help = "make a new key for the CA, and new certificates for all hosts"},
 	{.name = "--retire", .help = "with --ca: trust only the CA's newest key"},
 	{.name = "--force",
-	 .help = "with --retire: go on even if hosts have no new certificate yet"},
+	 .help = "with --ca: go on even if hosts are away, or have no new certificate yet"},
 };
 
 static const struct field_spec cluster_init_fields[] = {
 	{"host", "name of this host"},
 	{"id", "its number in certificates"},
 	{"cluster", "the cluster's id"},
+	{"generation", "the cluster's first policy generation; 0: this host had no policy"},
 };
 
 static const struct field_spec trust_bundle_fields[] = {
@@ -538,7 +630,8 @@ const struct command cluster_init_command = {
 	OPTIONS(cluster_init_options),
 	.help = "make a cluster, with this host as its first member",
 	.details = "This host gets the cluster's CA, and a certificate as operator and writer of "
-		   "the policy. dfwsyncd notices within a second.",
+		   "the policy. The active policy becomes the cluster's, as a new generation. For "
+		   "that dfwd and dfwsyncd must run.",
 	.json = "An object:",
 	FIELDS(cluster_init_fields),
 	.run = run_cluster_init,
@@ -559,7 +652,7 @@ const struct command cluster_invite_command = {
 
 const struct command cluster_revoke_command = {
 	.name = "cluster revoke",
-	.argument = {.name = "NAME", .help = "name of the host", .check = check_host_name},
+	.argument = {.name = "NAME", .help = "name or id of the host", .check = check_host_name},
 	OPTIONS(cluster_revoke_options),
 	.help = "on the CA's host: remove a host from the cluster",
 	.details = "The trust bundle records the revocation, and spreads from host to host. Each "
@@ -568,6 +661,19 @@ const struct command cluster_revoke_command = {
 	.json = "An object:",
 	FIELDS(trust_bundle_fields),
 	.run = run_cluster_revoke,
+};
+
+const struct command cluster_forget_command = {
+	.name = "cluster forget",
+	.argument = {.name = "NAME", .help = "name or id of the host", .check = check_host_name},
+	OPTIONS(cluster_forget_options),
+	.help = "on the CA's host: revoke a host, and take it out of all lists",
+	.details = "Use it for a host that is lost for good, has left, or was installed again. Its "
+		   "vports leave their groups, and a new host can take its name. If it is the "
+		   "writer of the policy, run `cluster takeover` on another host first.",
+	.json = "An object:",
+	FIELDS(trust_bundle_fields),
+	.run = run_cluster_forget,
 };
 
 const struct command cluster_rotate_command = {

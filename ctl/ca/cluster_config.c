@@ -3,12 +3,14 @@
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
+#include <netdb.h>
 
 #include "cluster_config.h"
 #include "cluster_folder.h"
 #include "api/ops/instance.h"
 #include "json.h"
 #include "ctl/cli/output.h"
+#include "ctl/cli/options.h"
 #include "store.h"
 #include "sync/secure/address.h"
 
@@ -146,3 +148,71 @@ enum exit_status cluster_config_seeds(const struct invocation *call, struct invi
 			cluster_config_add_seed(invitation, json_string_value(seed));
 	return EXIT_DONE;
 }
+
+/* ---- cluster address ------------------------------------------------------------------------- */
+
+/* Returns 0 if the address is one of this machine's, or a negative errno. */
+static int address_is_here(const char *address)
+{
+	const struct addrinfo hints = {.ai_flags = AI_NUMERICHOST, .ai_socktype = SOCK_STREAM};
+	_cleanup_close_ int fd = -1;
+	char host[WIRE_TEXT_LEN];
+	struct addrinfo *found;
+	unsigned int port;
+	int r = address_split(address, host, &port);
+
+	if (r < 0)
+		return r;
+	host[strcspn(host, "]")] = '\0';
+	if (getaddrinfo(host + (host[0] == '['), NULL, &hints, &found))
+		return -EINVAL;
+	fd = socket(found->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	r = fd < 0 || bind(fd, found->ai_addr, found->ai_addrlen) < 0 ? -errno : 0;
+	freeaddrinfo(found);
+	return r;
+}
+
+static enum exit_status run_cluster_address(const struct invocation *call)
+{
+	_cleanup_json_ json_t *config = NULL;
+	enum exit_status status = cluster_folder_config(call, &config);
+	char address[WIRE_TEXT_LEN], directory[PATH_MAX];
+	int r = own_address(given_argument(call), address);
+
+	if (status != EXIT_DONE)
+		return status;
+	if (r == 0 && (address[0] == '[') != (json_text_or(config, "address", "")[0] == '[')) {
+		complain("%s: all addresses of a cluster are of one family, IPv4 or IPv6", address);
+		return EXIT_INPUT;
+	}
+	r = r ?: address_is_here(address);
+	if (r < 0) {
+		complain("%s: is no address of this machine: %s", given_argument(call),
+			 strerror(-r));
+		return EXIT_INPUT;
+	}
+	status = cluster_config_set(cluster_folder(call->instance, directory), config, "address",
+				    json_string(address));
+	if (status != EXIT_DONE)
+		return status;
+	cluster_folder_changed(call);
+	if (call->json)
+		return print_json(json_pack("{s:s}", "address", address));
+	printf("this host listens at %s; the others follow within seconds\n", address);
+	return EXIT_DONE;
+}
+
+static const struct field_spec cluster_address_fields[] = {{"address", "the new address"}};
+
+const struct command cluster_address_command = {
+	.name = "cluster address",
+	.argument = {.name = "ADDR[:PORT]",
+		     .help = "where this host listens for other hosts from now on",
+		     .check = check_cluster_address},
+	.help = "give this host another address",
+	.details = "The other hosts accept the new address when the old one has not answered for "
+		   "5 seconds. If both answer, the new one is refused as a clone.",
+	.json = "An object:",
+	FIELDS(cluster_address_fields),
+	.run = run_cluster_address,
+};

@@ -7,6 +7,7 @@
 #include "cluster_folder.h"
 #include "file.h"
 #include "api/control/control.h"
+#include "api/control/request.h"
 #include "api/ops/instance.h"
 #include "json.h"
 #include "log.h"
@@ -65,7 +66,7 @@ enum exit_status cluster_folder_identity(const struct invocation *call, struct i
 	return r < 0 ? cluster_folder_failed(directory, r) : EXIT_DONE;
 }
 
-static int keep_trust_bundle(const char *directory, const struct trust_bundle *trust_bundle)
+int cluster_folder_trust(const char *directory, const struct trust_bundle *trust_bundle)
 {
 	_cleanup_free_ struct trust_bundle *here = malloc(sizeof(*here));
 
@@ -96,7 +97,7 @@ enum exit_status cluster_folder_certify(const char *directory,
 					const struct certificate *certificate,
 					const struct trust_bundle *trust_bundle)
 {
-	int r = keep_trust_bundle(directory, trust_bundle);
+	int r = cluster_folder_trust(directory, trust_bundle);
 
 	if (r == 0)
 		r = identity_keep_certificate(directory, certificate);
@@ -124,4 +125,10 @@ void cluster_folder_changed(const struct invocation *call)
 
 	/* If the request fails, dfwsyncd notices the change within a second. */
 	dfw_call(&(struct dfw_context){.instance = call->instance}, "cluster-reload", NULL, &reply);
+}
+
+void cluster_folder_check_daemon(const struct invocation *call)
+{
+	if (daemon_running(call->instance, DFWSYNCD) == 0)
+		complain("note: the cluster needs dfwsyncd, which does not run: " START_SYNCD);
 }

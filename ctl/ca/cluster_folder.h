@@ -18,6 +18,8 @@ enum exit_status cluster_folder_make(const char *directory);
 enum exit_status cluster_folder_identity(const struct invocation *call, struct identity **identity);
 bool cluster_folder_is_member(const char *directory);
 
+/* Writes the trust bundle, unless the stored one is as new. Returns 0 or a negative errno. */
+int cluster_folder_trust(const char *directory, const struct trust_bundle *trust_bundle);
 /* Writes trust bundle and certificate, in an order that keeps the membership through a power
  * failure. The key must exist already, as the key in use or as host.key.new. A trust bundle older
  * than the stored one is ignored. */
@@ -27,6 +29,10 @@ enum exit_status cluster_folder_certify(const char *directory,
 
 /* Reports a change. A running dfwsyncd has seen it when this returns. */
 void cluster_folder_changed(const struct invocation *call);
+
+#define START_SYNCD "install the package dfw-sync, and run `systemctl start dfwsyncd`"
+/* Says on stderr if dfwsyncd does not run. */
+void cluster_folder_check_daemon(const struct invocation *call);
 
 /* Explains a negative errno on stderr. */
 enum exit_status cluster_folder_failed(const char *directory, int r);

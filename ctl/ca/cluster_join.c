@@ -5,7 +5,9 @@
 #include <sodium.h>
 #include <stdio.h>
 #include <string.h>
+#include <time.h>
 
+#include "api/model/bundle.h"
 #include "cluster_config.h"
 #include "cluster_folder.h"
 #include "file.h"
@@ -77,6 +79,14 @@ static enum exit_status read_invitation(const char *file, struct invitation *inv
 	if (r < 0) {
 		complain("%s: is not an invitation of `cluster invite`%s", file,
 			 r == -EKEYREJECTED ? ": it was changed, or is for a revoked host" : "");
+		return EXIT_INPUT;
+	}
+	if (invitation->expires && invitation->expires < time(NULL)) {
+		char end[32], now[32];
+
+		complain("%s: the invitation has expired at %s, and this host's clock says %s: run "
+			 "`cluster invite` again",
+			 file, time_text(invitation->expires, end), time_text(time(NULL), now));
 		return EXIT_INPUT;
 	}
 	return EXIT_DONE;
@@ -188,6 +198,7 @@ static enum exit_status run_cluster_join(const struct invocation *call)
 	if (status != EXIT_DONE)
 		return status;
 	cluster_folder_changed(call);
+	cluster_folder_check_daemon(call);
 	if (call->json)
 		return print_json(json_pack("{s:s, s:I}", "host", certificate->name, "id",
 					    (json_int_t)certificate->host));

@@ -8,12 +8,9 @@
 #include <unistd.h>
 
 #include "file.h"
-#include "api/ops/instance.h"
-#include "cluster_folder.h"
 #include "json.h"
 #include "ctl/cli/output.h"
 #include "store.h"
-#include "ctl/cli/options.h"
 
 #define URLS_MAX 8
 #define FILE_MAX (256 << 10)
@@ -249,82 +246,17 @@ enum exit_status store_files_copy(const struct invocation *call, const json_t *s
 	return status;
 }
 
-/* ---- cluster store --------------------------------------------------------------------------- */
-
-static enum exit_status print_store(const struct invocation *call, const json_t *store)
-{
-	_cleanup_free_ char *text = NULL;
-
-	if (call->json)
-		return print_json(json_pack("{s:O}", "store", store));
-	text = store_text(store);
-	if (!text)
-		return no_memory();
-	puts(text);
-	return EXIT_DONE;
-}
-
-static enum exit_status write_config(const char *directory, json_t *config, json_t *store)
+enum exit_status cluster_config_set(const char *directory, json_t *config, const char *key,
+				    json_t *value)
 {
 	_cleanup_free_ char *text = NULL;
 	int r;
 
-	if (json_object_set(config, "store", store) < 0 ||
-	    !(text = json_dumps(config, JSON_INDENT(4))))
+	if (json_object_set_new(config, key, value) < 0 ||
+	    !(text = json_dumps(config, JSON_INDENT(2))))
 		return no_memory();
 	r = cluster_file_write(directory, "cluster.json", text, strlen(text));
-	if (r < 0) {
+	if (r < 0)
 		complain("%s/cluster.json: %s", directory, strerror(-r));
-		return EXIT_FAILED;
-	}
-	return EXIT_DONE;
+	return r < 0 ? EXIT_FAILED : EXIT_DONE;
 }
-
-static enum exit_status run_cluster_store(const struct invocation *call)
-{
-	const char *value = given_argument(call);
-	_cleanup_json_ json_t *config = NULL, *store = NULL;
-	char directory[PATH_MAX];
-	enum exit_status status;
-
-	status = cluster_folder_config(call, &config);
-	if (status != EXIT_DONE)
-		return status;
-	state_path(call->instance, "cluster", directory);
-	if (!value) {
-		store = json_incref(json_object_get(config, "store"));
-		if (!store)
-			store = json_string("local");
-		return print_store(call, store);
-	}
-	store = store_json(value);
-	if (!store)
-		return no_memory();
-	status = store_files_copy(call, store, directory);
-	if (status == EXIT_DONE)
-		status = write_config(directory, config, store);
-	return status == EXIT_DONE ? print_store(call, store) : status;
-}
-
-static const struct option_spec cluster_store_options[] = {STORE_OPTIONS};
-
-static const struct field_spec store_fields[] = {
-	{"store", "\"local\", or an object with the array etcd of URLs"},
-};
-
-const struct command cluster_store_command = {
-	.name = "cluster store",
-	.argument = {.name = "STORE",
-		     .help = "local, or etcd=URL[,URL].. (shows it)",
-		     .check = check_store,
-		     .optional = true},
-	OPTIONS(cluster_store_options),
-	.help = "show or change where the policy is kept",
-	.details = "dfwsyncd switches to the new store within a second, and takes the policy "
-		   "along. Run the same command on every host of the cluster. The given files are "
-		   "copied into the cluster folder, and files that are not given stay. A switch "
-		   "to the local store deletes them. See dfw-etcd(7).",
-	.json = "An object:",
-	FIELDS(store_fields),
-	.run = run_cluster_store,
-};

@@ -50,5 +50,8 @@ enum exit_status store_files_copy(const struct invocation *call, const json_t *s
 
 /* Replaces a file of the cluster folder; it gets the folder's owner. 0 or a negative errno. */
 int cluster_file_write(const char *directory, const char *name, const void *bytes, size_t nr);
+/* Changes a member of `config`, and writes that as cluster.json. Takes `value`. Complains. */
+enum exit_status cluster_config_set(const char *directory, json_t *config, const char *key,
+				    json_t *value);
 
 #endif

@@ -64,6 +64,8 @@
 	X(cluster_request)  \
 	X(cluster_join)     \
 	X(cluster_revoke)   \
+	X(cluster_forget)   \
+	X(cluster_renew)    \
 	X(cluster_rotate)   \
 	X(cluster_status)   \
 	X(sync_status)      \
@@ -75,9 +77,12 @@
 	X(migrate_status)   \
 	X(cluster_takeover) \
 	X(cluster_store)    \
+	X(cluster_address)  \
 	X(cluster_leave)    \
 	X(watch)            \
 	X(web)              \
+	X(backup)           \
+	X(restore)          \
 	X(shutdown)         \
 	X(version)          \
 	X(help)

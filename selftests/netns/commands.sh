@@ -371,6 +371,7 @@ it "shutdown ends dfwd" ends
 complete() {
     local name others="top|watch|web|import|vport adopt|policy edit|version|help"
     others+="|cluster (init|invite|request|join|revoke|rotate|store|leave)"
+    others+="|cluster (forget|renew|address)|backup|restore"
     ((${#KNOWN[@]} > 60)) || because "the help lists ${#KNOWN[@]} commands" || return 1
     for name in "${!KNOWN[@]}"; do
         [[ ${RUN[$name]:-} || $name =~ ^($others)$ ]] ||

@@ -1,0 +1,439 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * backup, restore. A backup is a tar archive, compressed by gzip, whose checksum shows damage:
+ *
+ *	state/		the instance's state folder, whole
+ *	dfwd.conf	dfwd's configuration, if there is one
+ */
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <ftw.h>
+#include <sodium.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "api/control/control.h"
+#include "api/control/request.h"
+#include "api/ops/instance.h"
+#include "cluster_folder.h"
+#include "ctl/cli/options.h"
+#include "ctl/cli/output.h"
+#include "json.h"
+#include "private_file.h"
+#include "program.h"
+
+#define FORMER	     "before-restore" /* in the state folder: the state before the last restore */
+#define TRIES	     10
+#define CONFIG_BYTES (1 << 20)
+#define STARTS_AHEAD 1000 /* the host may have started this often since the backup */
+
+static const char *path_in(const char *folder, const char *file, char path[PATH_MAX])
+{
+	snprintf(path, PATH_MAX, "%.*s/%s", PATH_MAX - 128, folder, file);
+	return path;
+}
+
+static bool has_entry(const char *folder, const char *file)
+{
+	char path[PATH_MAX];
+
+	return access(path_in(folder, file, path), F_OK) == 0;
+}
+
+static const char *config_of(const char *instance, char path[PATH_MAX])
+{
+	snprintf(path, PATH_MAX, CONTROL_CONFIG_DIR "/%s.conf", instance);
+	return path;
+}
+
+static enum exit_status failed_at(const char *path, int r)
+{
+	complain("%s: %s%s", path, strerror(-r), r == -EACCES ? ": run this as root" : "");
+	return EXIT_FAILED;
+}
+
+static enum exit_status print_backup(const struct invocation *call, bool ca, const char *text)
+{
+	if (call->json)
+		return print_json(json_pack("{s:s, s:b}", "file", given_argument(call), "ca", ca));
+	printf("%s: %s\n", given_argument(call), text);
+	return EXIT_DONE;
+}
+
+/* ---- backup ---------------------------------------------------------------------------------- */
+
+/* Returns the exit status of tar, which is 1 if a file has changed meanwhile. */
+static int write_archive(const char *instance, const char *state, int fd)
+{
+	char config[PATH_MAX];
+	const bool configured = access(config_of(instance, config), F_OK) == 0;
+	_cleanup_free_ char *real = configured ? realpath(config, NULL) : NULL;
+
+	if (ftruncate(fd, 0) < 0 || lseek(fd, 0, SEEK_SET) < 0)
+		return -errno;
+	return program_run(WORDS("tar", "--create", "--gzip", "--file=-", "--absolute-names",
+				 "--hard-dereference", "--warning=no-file-changed",
+				 "--warning=no-file-removed", "--exclude=./" FORMER,
+				 "--transform=s,^/.*,dfwd.conf,;s,^\\.,state,", "--directory",
+				 state, ".", real),
+			   -1, fd);
+}
+
+static enum exit_status run_backup(const struct invocation *call)
+{
+	_cleanup_prepared_ struct prepared_file file = {};
+	const char *name = given_argument(call);
+	_cleanup_close_ int fd = -1;
+	char state[PATH_MAX];
+	struct stat old;
+	int r = 1;
+
+	if (access(state_path(call->instance, "", state), R_OK) < 0)
+		return failed_at(state, -errno);
+	if (strcmp(name, "-") == 0 || (lstat(name, &old) == 0 && !S_ISREG(old.st_mode))) {
+		complain("%s: a backup holds secret keys, and goes into a regular file", name);
+		return EXIT_INPUT;
+	}
+	fd = private_file_open(name, &file);
+	if (fd < 0)
+		return failed_at(name, fd);
+	for (int tries = 0; r == 1 && tries < TRIES; tries++)
+		r = write_archive(call->instance, state, fd);
+	if (r != 0) {
+		complain("%s: no backup was made%s", name,
+			 r == 1 ? ": the state kept changing; try again" : "");
+		return EXIT_FAILED;
+	}
+	r = fsync(fd) < 0 ? -errno : file_commit(&file);
+	if (r < 0)
+		return failed_at(name, r);
+	return has_entry(state, "ca/ca.key")
+		       ? print_backup(call, true,
+				      "this host's state and the cluster's CA; keep it secret")
+		       : print_backup(call, false, "this host's state; keep it secret");
+}
+
+/* ---- restore --------------------------------------------------------------------------------- */
+
+/* A link could lead dfwd to any file of the machine. Returns 1 for such an entry. */
+static int vet_unpacked(const char *path, const struct stat *entry, int kind, struct FTW *walk)
+{
+	(void)kind, (void)walk;
+	if (!S_ISDIR(entry->st_mode) && !S_ISREG(entry->st_mode))
+		return 1;
+	return chmod(path, S_ISDIR(entry->st_mode) ? 0700 : 0600) < 0;
+}
+
+/* Returns why the unpacked `state` is no backup, or NULL. */
+static const char *state_fault(const char *state, bool ca_only)
+{
+	_cleanup_identity_ struct identity *identity = NULL;
+	char path[PATH_MAX];
+
+	if (!has_entry(state, "vports.json") && !has_entry(state, "policy") &&
+	    !has_entry(state, "cluster"))
+		return "it has no state of dfw";
+	if (ca_only && !has_entry(state, "ca/ca.key"))
+		return "it has no CA";
+	if (has_entry(state, CONTROL_CLUSTER_FILE) &&
+	    identity_load(path_in(state, "cluster", path), &identity) < 0)
+		return "the host's key or certificate in it is damaged";
+	return NULL;
+}
+
+static enum exit_status unpack(const struct invocation *call, const char *folder, const char *state)
+{
+	const char *name = given_argument(call), *fault;
+	_cleanup_close_ int fd = open(name, O_RDONLY | O_CLOEXEC);
+	int r;
+
+	if (fd < 0) {
+		complain("%s: %s", name, strerror(errno));
+		return EXIT_INPUT;
+	}
+	r = program_run(WORDS("tar", "--extract", "--gzip", "--file=-", "--no-same-owner",
+			      "--warning=no-timestamp", "--directory", folder),
+			fd, -1);
+	if (r < 0)
+		return EXIT_FAILED;
+	fault = r ? "tar cannot unpack it"
+		: nftw(folder, vet_unpacked, 16, FTW_PHYS)
+			? "it has links or devices"
+			: state_fault(state, given(call, "--ca"));
+	if (fault)
+		complain("%s: is no usable backup: %s; nothing was changed", name, fault);
+	return fault ? EXIT_INPUT : EXIT_DONE;
+}
+
+/* A start with the number of an earlier one could go unnoticed (I4). Two restores differ, too. */
+static int skip_starts(const char *state)
+{
+	_cleanup_free_ char *text = NULL;
+	char path[PATH_MAX], next[24];
+	size_t nr;
+
+	if (file_read(path_in(state, "sync/life", path), sizeof(next), &text, &nr) < 0)
+		return 0;
+	nr = (size_t)snprintf(next, sizeof(next), "%lu\n",
+			      strtoul(text, NULL, 10) + STARTS_AHEAD +
+				      randombytes_uniform(STARTS_AHEAD));
+	return file_replace(path, next, nr);
+}
+
+/* Returns the first of `names` that the state in `folder` lacks, or NULL. */
+static const char *vport_lacking(const char *folder, char *const *names, size_t nr)
+{
+	char path[PATH_MAX];
+	_cleanup_json_ json_t *file = json_load_file(path_in(folder, "vports.json", path), 0, NULL);
+	_cleanup_json_ json_t *saved = json_object();
+	const json_t *vport;
+	size_t i;
+
+	json_array_foreach (json_object_get(file, "vports"), i, vport)
+		json_object_set_new(saved, json_text_or(vport, "name", ""), json_true());
+	for (i = 0; i < nr; i++)
+		if (!json_object_get(saved, names[i]))
+			return names[i];
+	return NULL;
+}
+
+/* Lets the restored `state` have the present version of a file. Returns 0 or a negative errno. */
+static int keep_present(const char *live, const char *state, const char *file)
+{
+	char from[PATH_MAX], to[PATH_MAX];
+
+	unlink(path_in(state, file, to));
+	return link(path_in(live, file, from), to) < 0 && errno != ENOENT ? -errno : 0;
+}
+
+/* keep_present() for the files of a folder, without its subfolders. */
+static int keep_present_folder(const char *live, const char *state, const char *name)
+{
+	char path[PATH_MAX], file[2 * NAME_MAX];
+	int r = directory_make(path_in(state, name, path), 0700);
+	DIR *folder = r < 0 ? NULL : opendir(path_in(live, name, path));
+
+	if (!folder)
+		return r ?: errno == ENOENT ? 0 : -errno;
+	for (const struct dirent *entry; r == 0 && (entry = readdir(folder));) {
+		snprintf(file, sizeof(file), "%s/%s", name, entry->d_name);
+		if (entry->d_type != DT_DIR)
+			r = keep_present(live, state, file);
+	}
+	closedir(folder);
+	return r;
+}
+
+/* The same member's files of dfwsyncd stay too, or it would go back to its old policy. */
+static int keep_present_policies(const char *live, const char *state)
+{
+	_cleanup_identity_ struct identity *present = NULL, *saved = NULL;
+	int r = keep_present_folder(live, state, "policy");
+	char path[PATH_MAX];
+
+	if (r < 0 || identity_load(path_in(live, "cluster", path), &present) < 0 ||
+	    identity_load(path_in(state, "cluster", path), &saved) < 0 ||
+	    present->certificate.host != saved->certificate.host ||
+	    trust_bundle_follows(&saved->trust_bundle, &present->trust_bundle) == -EXDEV)
+		return r;
+	return keep_present_folder(live, state, "sync")
+		       ?: keep_present_folder(live, state, "sync/objects");
+}
+
+/* dfwd takes the kernel's generation for the active one, if the disk has that number. */
+static void outrank_kernel(const char *state, const char *policy, uint32_t generation)
+{
+	char path[PATH_MAX];
+	_cleanup_json_ json_t *active =
+		json_load_file(path_in(state, "policy/active", path), JSON_DECODE_ANY, NULL);
+
+	if (generation < json_integer_value(active))
+		unlink(path_in(state, policy, path));
+}
+
+/* dfwd does not start from a state that lacks a vport or the policy of the kernel. So those parts
+ * of the present state stay. */
+static enum exit_status keep_enforced(const char *instance, const char *live, const char *state)
+{
+	struct dfw_revision revision;
+	struct dfw_layout layout;
+	char **names = NULL, policy[32] = "";
+	size_t nr = 0;
+	const char *vport =
+		view_vports(instance, &names, &nr) < 0 ? NULL : vport_lacking(state, names, nr);
+	bool newer_policy, lost;
+	int r = 0;
+
+	if (view_active(instance, &layout, &revision) == 0 && revision.generation)
+		snprintf(policy, sizeof(policy), "policy/%u.json", revision.generation);
+	newer_policy = !has_entry(state, policy);
+	if (policy[0])
+		outrank_kernel(state, policy, revision.generation);
+	lost = (vport && vport_lacking(live, names, nr)) ||
+	       (newer_policy && !has_entry(live, policy));
+	if (lost)
+		complain("the kernel enforces vports or a policy that neither the backup nor the "
+			 "disk "
+			 "has: stop the VMs and run `dfwd --detach`, or reboot; nothing was "
+			 "changed");
+	if (!lost && vport) {
+		complain("note: vport %s is newer than the backup, so the present vports stay",
+			 vport);
+		r = keep_present(live, state, "vports.json")
+			    ?: keep_present(live, state, "sync/ledger");
+	}
+	if (!lost && newer_policy && r == 0) {
+		complain("note: the active policy is newer than the backup, and stays; `policy "
+			 "rollback` returns to an earlier one");
+		r = keep_present_policies(live, state);
+	}
+	names_free(names, nr);
+	return lost ? EXIT_FAILED : r < 0 ? failed_at(live, r) : EXIT_DONE;
+}
+
+/* Puts `new` in the place of `live` in one step. Afterwards the previous content is at `former`. */
+static int replace_folder(const char *new, const char *live, const char *former)
+{
+	_cleanup_close_ int fd = open(new, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	char older[PATH_MAX];
+
+	if (fd < 0 || syncfs(fd) < 0)
+		return -errno;
+	if (access(live, F_OK) < 0)
+		return rename(new, live) < 0 ? -errno : 0;
+	if (renameat2(AT_FDCWD, new, AT_FDCWD, live, RENAME_EXCHANGE) < 0)
+		return -errno;
+	directory_remove(path_in(new, FORMER, older));
+	directory_remove(former);
+	chmod(new, 0700);
+	return rename(new, former) < 0 ? -errno : 0;
+}
+
+/* The configuration may be managed by other means, so an existing one stays. */
+static enum exit_status restore_config(const struct invocation *call, const char *folder)
+{
+	_cleanup_free_ char *text = NULL, *present = NULL;
+	char saved[PATH_MAX], config[PATH_MAX];
+	size_t nr, nr_present;
+	int r;
+
+	if (file_read(path_in(folder, "dfwd.conf", saved), CONFIG_BYTES, &text, &nr) < 0)
+		return EXIT_DONE;
+	if (file_read(config_of(call->instance, config), CONFIG_BYTES, &present, &nr_present) ==
+	    0) {
+		if (strcmp(text, present) != 0)
+			complain(
+				"note: %s stays as it is, and differs from dfwd.conf in the backup",
+				config);
+		return EXIT_DONE;
+	}
+	r = access(CONTROL_CONFIG_DIR, F_OK) == 0 ? 0 : directory_make(CONTROL_CONFIG_DIR, 0755);
+	r = r ?: file_replace(config, text, nr);
+	return r < 0 ? failed_at(config, r) : EXIT_DONE;
+}
+
+static enum exit_status restore_state(const struct invocation *call, const char *folder,
+				      const char *state)
+{
+	char live[PATH_MAX], former[PATH_MAX];
+	const bool ca = has_entry(state, "ca/ca.key");
+	int r;
+
+	if (keep_enforced(call->instance, path_in(CONTROL_STATE_DIR, call->instance, live),
+			  state) != EXIT_DONE)
+		return EXIT_FAILED;
+	r = chmod(state, 0711) < 0 ? -errno : skip_starts(state);
+	r = r ?: replace_folder(state, live, path_in(live, FORMER, former));
+	if (r < 0)
+		return failed_at(live, r);
+	return restore_config(call, folder)
+		       ?: print_backup(call, ca, "restored; start the daemons");
+}
+
+static enum exit_status restore_ca(const struct invocation *call, const char *state)
+{
+	_cleanup_free_ struct trust_bundle *saved = malloc(sizeof(*saved));
+	_cleanup_identity_ struct identity *self = NULL;
+	enum exit_status status = saved ? cluster_folder_identity(call, &self) : no_memory();
+	char ca[PATH_MAX], live[PATH_MAX];
+	int r;
+
+	if (!saved || status != EXIT_DONE)
+		return status;
+	if (identity_load_trust_bundle(path_in(state, "ca", ca), saved) < 0 ||
+	    trust_bundle_follows(&self->trust_bundle, saved) == -EXDEV) {
+		complain("%s: its CA is damaged, or of another cluster", given_argument(call));
+		return EXIT_INPUT;
+	}
+	if (has_entry(state_path(call->instance, "ca", live), "ca.key")) {
+		complain("there is a CA in %s already; to replace it, remove that folder", live);
+		return EXIT_INPUT;
+	}
+	r = replace_folder(ca, live, path_in(state, FORMER, (char[PATH_MAX]){}));
+	return r < 0 ? failed_at(live, r)
+		     : print_backup(call, true, "this host has the cluster's CA now");
+}
+
+static enum exit_status run_restore(const struct invocation *call)
+{
+	char folder[] = CONTROL_STATE_DIR "/.restore.XXXXXX", state[PATH_MAX];
+	enum exit_status status;
+
+	if (!given(call, "--ca") && (daemon_running(call->instance, DFWD) > 0 ||
+				     daemon_running(call->instance, DFWSYNCD) > 0)) {
+		complain("stop the daemons first: `systemctl stop dfwsyncd dfwd`; the kernel goes "
+			 "on "
+			 "enforcing meanwhile");
+		return EXIT_FAILED;
+	}
+	if ((mkdir(CONTROL_STATE_DIR, 0755) < 0 && errno != EEXIST) || !mkdtemp(folder))
+		return failed_at(CONTROL_STATE_DIR, -errno);
+	status = unpack(call, folder, path_in(folder, "state", state));
+	if (status == EXIT_DONE)
+		status = given(call, "--ca") ? restore_ca(call, state)
+					     : restore_state(call, folder, state);
+	directory_remove(folder);
+	return status;
+}
+
+#define BACKUP_ARGUMENT \
+	{.name = "FILE", .help = "the backup", .check = check_file, .completion = COMPLETE_FILE}
+
+static const struct option_spec restore_options[] = {
+	{.name = "--ca", .help = "take only the cluster's CA, onto another member"},
+};
+
+static const struct field_spec backup_fields[] = {
+	{"file", "the backup"},
+	{"ca", "true: it has the cluster's CA"},
+};
+
+const struct command backup_command = {
+	.name = "backup",
+	.argument = BACKUP_ARGUMENT,
+	.help = "save all that this host needs into one file",
+	.details = "The file is a compressed tar archive of mode 0600. It has dfwd's configuration "
+		   "and the state folder: vports, policies and their history, the host's key, and "
+		   "the cluster's CA if it is on this host. The daemons may run meanwhile.",
+	.json = "An object:",
+	FIELDS(backup_fields),
+	.run = run_backup,
+};
+
+const struct command restore_command = {
+	.name = "restore",
+	.argument = BACKUP_ARGUMENT,
+	OPTIONS(restore_options),
+	.help = "put a backup in the place of this host's state",
+	.details = "The daemons must be stopped, except with --ca. A damaged file changes nothing. "
+		   "The previous state stays in the folder " FORMER " of the state folder, until "
+		   "the next restore. An existing configuration stays. So do the present vports "
+		   "and policy, "
+		   "if the kernel enforces newer ones than the backup has. A member of a cluster "
+		   "learns the later decisions from the other hosts.",
+	.json = "An object:",
+	FIELDS(backup_fields),
+	.run = run_restore,
+};

@@ -1,0 +1,210 @@
+// SPDX-License-Identifier: GPL-2.0
+/* cluster renew: renews certificates, and lets them and invitations expire. See I5 and I6 in
+ * docs/sync-design.md. */
+#include <stdio.h>
+#include <time.h>
+
+#include "authority.h"
+#include "cluster_config.h"
+#include "ctl/cli/options.h"
+#include "ctl/cli/output.h"
+#include "json.h"
+
+#define RENEW_AFTER (30LL * DAY_S)
+#define MISSED_RUNS 168 /* a week of hourly runs */
+
+struct renewal {
+	struct authority *authority;
+	uint64_t now;
+	bool may_expire;	   /* this host hears most others, so it can tell which are away */
+	uint64_t limit;		   /* the trust bundle's time must not pass it */
+	bool revoked;		   /* the trust bundle has a new revocation */
+	json_t *renewed, *expired; /* names */
+};
+
+static bool known_alive(const json_t *known)
+{
+	return json_is_true(json_object_get(known, "alive"));
+}
+
+static bool hears_most(const struct authority *authority)
+{
+	size_t members = 0, alive = 0, i;
+	const json_t *host;
+
+	json_array_foreach (authority_hosts(authority), i, host) {
+		const json_t *known = authority_known(authority, host);
+
+		members += !authority_revoked(authority, host) &&
+			   (known || !json_number(host, "join_by"));
+		alive += known_alive(known);
+	}
+	return 2 * alive > members && !json_object_get(authority->hosts, "restored");
+}
+
+static enum exit_status renew_host(struct renewal *renewal, json_t *host,
+				   const struct certificate *certificate)
+{
+	json_object_del(host, "join_by");
+	json_array_append_new(renewal->renewed, json_string(certificate->name));
+	return authority_renew(renewal->authority, host, certificate);
+}
+
+/* The host has never joined, so its certificate is that of an invitation. */
+static enum exit_status end_invitation(struct renewal *renewal, const struct certificate *invited)
+{
+	struct trust_bundle *bundle = &renewal->authority->trust_bundle;
+
+	if (!renewal->may_expire || trust_bundle_admits(bundle, invited) < 0)
+		return EXIT_DONE;
+	renewal->revoked = true;
+	json_array_append_new(renewal->expired, json_string(invited->name));
+	return authority_revocation(
+		trust_bundle_revoke(bundle, invited->host, invited->serial + 1));
+}
+
+static enum exit_status look_after_host(struct renewal *renewal, json_t *host)
+{
+	const json_t *known = authority_known(renewal->authority, host);
+	const uint64_t join_by = (uint64_t)json_number(host, "join_by");
+	const json_int_t missed =
+		known_alive(known) ? 0 : json_number(host, "missed") + renewal->may_expire;
+	struct certificate newest, used;
+	enum exit_status status =
+		authority_certificate(renewal->authority, host, &newest)
+			?: authority_certificate(renewal->authority, known ?: host, &used);
+
+	if (status != EXIT_DONE)
+		return status;
+	if (join_by && !known)
+		return join_by < renewal->now ? end_invitation(renewal, &newest) : EXIT_DONE;
+	json_object_set_new(host, "missed", json_integer(missed));
+	if (missed < MISSED_RUNS && used.expires && used.expires < renewal->limit)
+		renewal->limit = used.expires;
+	/* A higher serial voids an invitation for a new key or role. */
+	if (join_by)
+		return join_by < renewal->now ? renew_host(renewal, host, &used) : EXIT_DONE;
+	if (!known_alive(known))
+		return EXIT_DONE;
+	if (!public_key_equal(&newest.key, &used.key))
+		newest = used;
+	return newest.expires < renewal->now + CERTIFICATE_LIFE - RENEW_AFTER
+		       ? renew_host(renewal, host, &newest)
+		       : EXIT_DONE;
+}
+
+/* Moves the trust bundle's time if a certificate ends by that. It also goes back, after a clock
+ * that was wrong. Returns whether it has moved. */
+static bool move_time(struct renewal *renewal)
+{
+	struct authority *authority = renewal->authority;
+	bool moves = renewal->now < authority->trust_bundle.time;
+	struct certificate newest;
+	const json_t *host;
+	size_t i;
+
+	json_array_foreach (authority_hosts(authority), i, host) {
+		if (authority_revoked(authority, host) ||
+		    authority_certificate(authority, host, &newest) != EXIT_DONE ||
+		    !newest.expires || newest.expires >= renewal->limit ||
+		    trust_bundle_expires(&authority->trust_bundle, &newest))
+			continue;
+		json_array_append_new(renewal->expired, json_string(newest.name));
+		moves = true;
+	}
+	if (moves)
+		authority->trust_bundle.time = renewal->limit;
+	return moves;
+}
+
+static enum exit_status renew_due(struct renewal *renewal)
+{
+	struct authority *authority = renewal->authority;
+	enum exit_status status = EXIT_DONE;
+	json_t *host;
+	size_t i;
+
+	if (!authority->known) {
+		complain("dfwsyncd does not answer, so the CA cannot tell which hosts are alive");
+		return EXIT_UNREACHABLE;
+	}
+	renewal->may_expire = hears_most(authority);
+	json_array_foreach (authority_hosts(authority), i, host)
+		if (status == EXIT_DONE && !authority_revoked(authority, host))
+			status = look_after_host(renewal, host);
+	if (status == EXIT_DONE && renewal->may_expire && (move_time(renewal) || renewal->revoked))
+		status = authority_sign_trust_bundle(authority);
+	return status;
+}
+
+static enum exit_status renew_named(struct renewal *renewal, const char *name)
+{
+	json_t *host = authority_find(renewal->authority, name);
+	struct certificate certificate;
+
+	if (!host) {
+		complain("there is no host %s that is not revoked", name);
+		return EXIT_INPUT;
+	}
+	return authority_certificate(renewal->authority,
+				     authority_known(renewal->authority, host) ?: host,
+				     &certificate)
+		       ?: renew_host(renewal, host, &certificate);
+}
+
+static enum exit_status run_cluster_renew(const struct invocation *call)
+{
+	_cleanup_json_ json_t *renewed = json_array(), *expired = json_array();
+	_cleanup_authority_ struct authority *authority = NULL;
+	enum exit_status status = authority_open(call, &authority);
+	const uint64_t now = (uint64_t)time(NULL);
+	struct renewal renewal = {.authority = authority,
+				  .now = now,
+				  .limit = now,
+				  .renewed = renewed,
+				  .expired = expired};
+	const json_t *name;
+	size_t i;
+
+	if (status != EXIT_DONE)
+		return status;
+	status = given_argument(call) ? renew_named(&renewal, given_argument(call))
+				      : renew_due(&renewal);
+	status = status ?: authority_publish(authority);
+	if (status != EXIT_DONE)
+		return status;
+	if (call->json)
+		return print_json(json_pack("{s:O, s:O}", "renewed", renewed, "expired", expired));
+	json_array_foreach (renewed, i, name)
+		printf("host %s gets a new certificate\n", json_string_value(name));
+	json_array_foreach (expired, i, name)
+		printf("the certificate or invitation of host %s has expired\n",
+		       json_string_value(name));
+	if (!json_array_size(renewed) && !json_array_size(expired))
+		puts("no certificate is due");
+	return EXIT_DONE;
+}
+
+static const struct field_spec cluster_renew_fields[] = {
+	{"renewed", "array: the hosts that get a new certificate"},
+	{"expired", "array: the hosts whose certificate or invitation has expired now"},
+};
+
+const struct command cluster_renew_command = {
+	.name = "cluster renew",
+	.argument =
+		{.name = "NAME",
+		 .help = "renew this host's, even if it is away or has expired (all that are due)",
+		 .check = check_host_name,
+		 .optional = true},
+	.help = "on the CA's host: renew the hosts' certificates",
+	.details = "A timer runs this each hour, see dfwsyncd(8). A certificate is valid for 365 "
+		   "days. A live host gets a new one after 30 days. The command also revokes "
+		   "invitations that were not used in time.\n"
+		   "A certificate expires only by this command, while most hosts are alive, and "
+		   "after its host has missed 168 runs. The other hosts then refuse that host. Its "
+		   "vports stay in their groups.",
+	.json = "An object:",
+	FIELDS(cluster_renew_fields),
+	.run = run_cluster_renew,
+};

@@ -1,0 +1,103 @@
+// SPDX-License-Identifier: GPL-2.0
+/* cluster store: shows or changes where the policy is kept. */
+#include <limits.h>
+#include <stdio.h>
+
+#include "api/ops/instance.h"
+#include "cluster_folder.h"
+#include "ctl/cli/options.h"
+#include "ctl/cli/output.h"
+#include "etcd_setup.h"
+#include "json.h"
+#include "store.h"
+
+static enum exit_status print_store(const struct invocation *call, const json_t *store)
+{
+	_cleanup_free_ char *text = NULL;
+
+	if (call->json)
+		return print_json(json_pack("{s:O}", "store", store));
+	text = store_text(store);
+	if (!text)
+		return no_memory();
+	puts(text);
+	return EXIT_DONE;
+}
+
+static enum exit_status run_cluster_store(const struct invocation *call)
+{
+	const char *value = given_argument(call);
+	_cleanup_json_ json_t *config = NULL, *store = NULL;
+	char directory[PATH_MAX];
+	enum exit_status status;
+
+	status = cluster_folder_config(call, &config);
+	if (status != EXIT_DONE)
+		return status;
+	state_path(call->instance, "cluster", directory);
+	if (given(call, "--setup") || given(call, "--join")) {
+		if (value || given(call, "--setup") == given(call, "--join")) {
+			complain("give one of STORE, --setup and --join");
+			return EXIT_INPUT;
+		}
+		status =
+			given(call, "--setup") ? etcd_setup(call, &store) : etcd_join(call, &store);
+		status = status
+				 ?: cluster_config_set(directory, config, "store",
+						       json_incref(store));
+		return status ?: print_store(call, store);
+	}
+	if (!value) {
+		store = json_incref(json_object_get(config, "store"));
+		if (!store)
+			store = json_string("local");
+		return print_store(call, store);
+	}
+	store = store_json(value);
+	if (!store)
+		return no_memory();
+	status = store_files_copy(call, store, directory);
+	if (status == EXIT_DONE)
+		status = cluster_config_set(directory, config, "store", json_incref(store));
+	return status == EXIT_DONE ? print_store(call, store) : status;
+}
+
+static const struct option_spec cluster_store_options[] = {
+	{.name = "--setup",
+	 .argument = "A,B,C",
+	 .help = "on the CA's host: run Debian's etcd on these three hosts, and make a file for "
+		 "each other host",
+	 .check = check_file},
+	{.name = "--out",
+	 .argument = "DIR",
+	 .help = "with --setup: where the files go (the current folder)",
+	 .check = check_file,
+	 .completion = COMPLETE_FILE},
+	{.name = "--join",
+	 .argument = "FILE",
+	 .help = "use the etcd of --setup, and run it if this host is one of the three",
+	 .check = check_file,
+	 .completion = COMPLETE_FILE},
+	STORE_OPTIONS,
+};
+
+static const struct field_spec store_fields[] = {
+	{"store", "\"local\", or an object with the array etcd of URLs"},
+};
+
+const struct command cluster_store_command = {
+	.name = "cluster store",
+	.argument = {.name = "STORE",
+		     .help = "local, or etcd=URL[,URL].. (shows it)",
+		     .check = check_store,
+		     .optional = true},
+	OPTIONS(cluster_store_options),
+	.help = "show or change where the policy is kept",
+	.details = "dfwsyncd switches to the new store within a second, and takes the policy "
+		   "along. Run the same command on every host of the cluster. The given files are "
+		   "copied into the cluster folder, and files that are not given stay. A switch "
+		   "to the local store deletes them. See dfw-etcd(7).",
+	.json = "An object:",
+	FIELDS(store_fields),
+	.run = run_cluster_store,
+};

@@ -1,0 +1,29 @@
+// SPDX-License-Identifier: GPL-2.0
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "private_file.h"
+
+int private_file_open(const char *path, struct prepared_file *file)
+{
+	int fd;
+
+	snprintf(file->path, sizeof(file->path), "%s", path);
+	snprintf(file->temporary, sizeof(file->temporary), "%s.XXXXXX", path);
+	fd = mkostemp(file->temporary, O_CLOEXEC);
+	if (fd < 0)
+		file->temporary[0] = '\0';
+	return fd < 0 ? -errno : fd;
+}
+
+int private_file_write(const char *path, const char *text)
+{
+	_cleanup_prepared_ struct prepared_file file = {};
+	_cleanup_close_ int fd = private_file_open(path, &file);
+
+	if (fd < 0)
+		return fd;
+	return dprintf(fd, "%s", text) < 0 || fsync(fd) < 0 ? -errno : file_commit(&file);
+}

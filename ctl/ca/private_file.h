@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFWCTL_PRIVATE_FILE_H
+#define DFWCTL_PRIVATE_FILE_H
+
+#include "file.h"
+
+/* Secrets in a folder of the user's choice, such as /tmp. Another user could own a temporary file
+ * whose name is known, so these names are random. */
+
+/* Creates the temporary file for `path`, mode 0600. Returns its descriptor, or a negative errno.
+ * file_commit() gives it its name. */
+int private_file_open(const char *path, struct prepared_file *file);
+/* Replaces `path` by `text`. Returns 0 or a negative errno. */
+int private_file_write(const char *path, const char *text);
+
+#endif

@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: GPL-2.0
+#include <errno.h>
+#include <fcntl.h>
+#include <spawn.h>
+#include <string.h>
+#include <sys/wait.h>
+
+#include "ctl/cli/command.h"
+#include "program.h"
+#include "util.h"
+
+int program_run(const char *const *words, int in, int out)
+{
+	_cleanup_close_ int nothing = open("/dev/null", O_RDWR | O_CLOEXEC);
+	posix_spawn_file_actions_t actions;
+	int r, status = 0;
+	pid_t child;
+
+	posix_spawn_file_actions_init(&actions);
+	r = posix_spawn_file_actions_adddup2(&actions, in < 0 ? nothing : in, STDIN_FILENO);
+	r = r ?: posix_spawn_file_actions_adddup2(&actions, out < 0 ? nothing : out, STDOUT_FILENO);
+	r = r ?: posix_spawnp(&child, words[0], &actions, NULL, (char *const *)words, environ);
+	posix_spawn_file_actions_destroy(&actions);
+	if (r == 0 && waitpid(child, &status, 0) < 0)
+		r = errno;
+	if (r == 0 && !WIFEXITED(status))
+		r = EINTR;
+	if (r)
+		complain("cannot run %s: %s", words[0], strerror(r));
+	return r ? -r : WEXITSTATUS(status);
+}

@@ -1,0 +1,76 @@
+#!/bin/bash
+# SPDX-License-Identifier: GPL-2.0
+# Tests dfwctl cluster store --setup and --join with Debian's etcd. Each host has an /etc and a
+# /var/lib/etcd of its own, and no systemd: the test starts etcd as its unit would.
+# shellcheck source=selftests/cluster_lib.sh disable=SC2015,SC2016,SC2119,SC2317
+. "$(dirname "$0")/../cluster_lib.sh"
+need_root
+command -v etcd >/dev/null && command -v openssl >/dev/null || skip_all "no etcd-server, openssl"
+cd "$TMP" || exit 1
+declare -A ETCDS=()
+
+# at HOST COMMAND..
+at() {
+    on "$1" unshare --mount --propagation private bash -ec 'mount --bind "$0/etc" /etc
+        mount --bind "$0/data" /var/lib/etcd
+        [[ ! -d /run/systemd ]] || mount -t tmpfs none /run/systemd
+        exec "$@"' "$TMP/machine-$1" "${@:2}"
+}
+store() { at "$1" "$DFWCTL" -i "${HOST_INSTANCE[$1]}" cluster store "${@:2}"; }
+runs() { "$@" >out 2>&1 || because "$*: $(cat out)"; }
+etcd_on() {
+    background "etcd-$1" at "$1" bash -ac '. /etc/default/etcd
+        exec setpriv --reuid etcd --regid etcd --clear-groups etcd'
+    ETCDS[$1]=$LAST
+}
+reads() { ctl_on "$1" -j cluster status | jq -e '.etcd.reachable and .etcd.revision > 0'; }
+
+begin() {
+    local host
+    for host in a b c d; do
+        install -d -m 755 "machine-$host"/etc{,/default} &&
+            install -d -o etcd "machine-$host/data" &&
+            cp /etc/{passwd,group,ld.so.cache} "machine-$host/etc" &&
+            echo "# ETCD_NAME=default" >"machine-$host/etc/default/etcd" || return 1
+    done
+    INVITE=--operator cluster_up a b c d && apply_on a --wait 60 <<<"default in drop"
+}
+must "four hosts with a policy" begin
+wrong() {
+    refuses 2 "three different hosts" store a --setup a,b,b &&
+        refuses 2 'no host "x"' store a --setup a,b,x &&
+        refuses 1 "CA is not on this host" store b --setup a,b,c &&
+        echo ETCD_NAME=other >machine-a/etc/default/etcd &&
+        refuses 1 "settings of its own" store a --setup a,b,c && : >machine-a/etc/default/etcd &&
+        [[ $(store a) == local && ! -e b.etcd ]]
+}
+it "wrong input, and an etcd that serves others, change nothing" wrong
+set_up() {
+    local host
+    runs store a --setup a,b,c && [[ $(stat -c %a b.etcd) == 600 ]] &&
+        refuses 2 "not the file" store c --join b.etcd || return 1
+    for host in b c d; do runs store $host --join $host.etcd || return 1; done
+    for host in a b c; do etcd_on $host; done
+    for host in a b c d; do
+        until_true 90 reads $host || because "$host: $(ctl_on $host cluster status | head -n 2) $(
+            tail -n 3 etcd-a)" || return 1
+    done
+}
+must "one command on each host sets up etcd, and the policy moves there" set_up
+health() {
+    on b curl -sf -m 20 --cacert "$PEM-ca.pem" "${@:2}" "https://${HOST_ADDRESS[a]}:$1/version"
+}
+guarded() {
+    PEM=${HOST_STATE[d]}/cluster/etcd
+    runs health 2379 --cert "$PEM-cert.pem" --key "$PEM-key.pem" && not health 2379 &&
+        runs health 2380 --cert machine-b/etc/etcd/dfw/cert.pem \
+            --key machine-b/etc/etcd/dfw/key.pem &&
+        not health 2380 --cert "$PEM-cert.pem" --key "$PEM-key.pem"
+}
+it "etcd wants a certificate, and a member's at its peer port" guarded
+fails_over() {
+    pid_end "${ETCDS[a]}" KILL && host_die a && echo "default in drop # after" >after.dfw &&
+        until_true 90 ctl_on d policy apply after.dfw && until_true 60 has_policy
+}
+has_policy() { ctl_on b policy show | grep -q after; }
+it "the first host dies, and another one writes without a takeover" fails_over
