@@ -35,7 +35,7 @@ static enum exit_status run_invocation(const struct invocation *call)
 		if (strcmp(name, "--man") == 0)
 			return print_man_page();
 		if (strcmp(name, "--schema") == 0)
-			return print_json(dfw_schema());
+			return print_schema();
 		if (strcmp(name, "--bash-completion") == 0)
 			return print_bash_completion();
 	}

@@ -104,6 +104,8 @@ extern const size_t nr_operations;
 const struct operation *operation_find(const char *name);
 /* Returns the row that other hosts may ask for by this request, or NULL. */
 const struct operation *operation_for_hosts(const char *request);
+/* Adds a row that is not in the table to a result of dfw_schema(). */
+void schema_add(json_t *schema, const struct operation *row);
 
 /* ---- route.c --------------------------------------------------------------------------------- */
 

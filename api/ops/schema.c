@@ -58,25 +58,26 @@ static json_t *describe_operation(const struct operation *operation)
 			 result);
 }
 
+void schema_add(json_t *schema, const struct operation *row)
+{
+	json_object_set_new(json_object_get(schema, "$defs"), row->name, describe_operation(row));
+	json_array_append_new(json_object_get(schema, "oneOf"),
+			      json_pack("{s:{s:{s:s}}, s:s+}", "properties", "operation", "const",
+					row->name, "$ref", "#/$defs/", row->name));
+}
+
 json_t *dfw_schema(void)
 {
-	json_t *definitions = json_object(), *cases = json_array();
-
-	for (size_t i = 0; i < nr_operations; i++) {
-		const char *name = operations[i]->name;
-
-		if (!operations[i]->help)
-			continue;
-		json_object_set_new(definitions, name, describe_operation(operations[i]));
-		json_array_append_new(cases,
-				      json_pack("{s:{s:{s:s}}, s:s+}", "properties", "operation",
-						"const", name, "$ref", "#/$defs/", name));
-	}
-	return json_pack(
-		"{s:s, s:s, s:s, s:s, s:[s], s:o, s:o}", "$schema",
+	json_t *schema = json_pack(
+		"{s:s, s:s, s:s, s:s, s:[s], s:[], s:{}}", "$schema",
 		"https://json-schema.org/draft/2020-12/schema", "title", "dfw " DFW_VERSION,
 		"description",
 		"A call: the name of an operation, its arguments, and its result as dfw_call() "
 		"returns it and `dfwctl -j` prints it.",
-		"type", "object", "required", "operation", "oneOf", cases, "$defs", definitions);
+		"type", "object", "required", "operation", "oneOf", "$defs");
+
+	for (size_t i = 0; i < nr_operations; i++)
+		if (operations[i]->help)
+			schema_add(schema, operations[i]);
+	return schema;
 }

@@ -522,15 +522,15 @@ static const struct option_spec cluster_rotate_options[] = {
 	 .help = "with --retire: go on even if hosts have no new certificate yet"},
 };
 
-static const struct field_spec cluster_init_fields[] = {
-	{"host", "name of this host"},
-	{"id", "its number in certificates"},
-	{"cluster", "the cluster's id"},
+static const struct field cluster_init_fields[] = {
+	{"host", IS_STRING, "name of this host"},
+	{"id", IS_INTEGER, "its number in certificates"},
+	{"cluster", IS_STRING, "the cluster's id"},
 };
 
-static const struct field_spec trust_bundle_fields[] = {
-	{"charter", "version of the new trust bundle; rotate without --ca returns this host's name "
-		    "in the field host instead"},
+static const struct field trust_bundle_fields[] = {
+	{"charter", IS_INTEGER, "version of the new trust bundle"},
+	{"host", IS_STRING, "instead, for rotate without --ca: name of this host"},
 };
 
 const struct command cluster_init_command = {

@@ -201,9 +201,9 @@ static const struct option_spec cluster_join_options[] = {
 	OWN_ADDRESS(false), REPLICAS,
 	OWN_STORE("where the policy is kept (default: as on the inviting host)"), STORE_OPTIONS};
 
-static const struct field_spec cluster_join_fields[] = {
-	{"host", "name of this host"},
-	{"id", "its number in certificates"},
+static const struct field cluster_join_fields[] = {
+	{"host", IS_STRING, "name of this host"},
+	{"id", IS_INTEGER, "its number in certificates"},
 };
 
 const struct command cluster_request_command = {

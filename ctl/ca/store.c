@@ -308,8 +308,8 @@ static enum exit_status run_cluster_store(const struct invocation *call)
 
 static const struct option_spec cluster_store_options[] = {STORE_OPTIONS};
 
-static const struct field_spec store_fields[] = {
-	{"store", "\"local\", or an object with the array etcd of URLs"},
+static const struct field store_fields[] = {
+	{"store", IS_STRING | IS_OBJECT, "\"local\", or an object with the array etcd of URLs"},
 };
 
 const struct command cluster_store_command = {

@@ -10,6 +10,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+#include "api/ops/operation.h"
 #include "device_name.h"
 
 enum exit_status {
@@ -63,14 +64,7 @@ struct argument_spec {
 	bool repeats;
 };
 
-/* A member of the JSON that -j prints. Names are stable. */
-struct field_spec {
-	const char *name;
-	const char *help;
-};
-
 struct invocation;
-struct json_t;
 
 /* The reaction of a command that has no effect at open vports. */
 enum if_open {
@@ -87,14 +81,14 @@ struct command {
 	size_t nr_options;
 	const char *help;      /* one line */
 	const char *details;   /* for the man page; a newline separates paragraphs */
-	const char *operation; /* its row describes the output of -j, unless `json` does */
-	const char *json;      /* describes the output of -j; NULL: only the fields do */
-	const struct field_spec *fields;
+	const char *operation; /* its row describes the output of -j */
+	const char *json;      /* with `fields`: the same for a command that runs in dfwctl alone */
+	const struct field *fields;
 	size_t nr_fields;
 	enum if_open if_open;
 	enum exit_status (*run)(const struct invocation *call); /* NULL: `help`, or `print` */
 	/* Instead of `run`, if the operation needs no arguments: prints its result as text. */
-	enum exit_status (*print)(const struct invocation *call, const struct json_t *result);
+	enum exit_status (*print)(const struct invocation *call, const json_t *result);
 };
 
 /* Gives the parser, the help and the man page the table of ctl/commands/commands.c. */
@@ -147,6 +141,7 @@ void complain(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
 enum exit_status print_usage(const struct invocation *call);
 enum exit_status print_man_page(void);
+enum exit_status print_schema(void);
 enum exit_status print_bash_completion(void);
 
 enum exit_status run_version(const struct invocation *call);

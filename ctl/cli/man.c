@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
-/* dfwctl(8), from the command table and the sections in man_text.c. */
+/* dfwctl(8) and the JSON schema, from the command table and the sections in man_text.c. */
 #include <stdio.h>
 #include <string.h>
 
-#include "api/ops/operation.h"
 #include "command.h"
 #include "man_text.h"
+#include "output.h"
 #include "api/model/open_reason.h"
 #include "api/model/reasons.h"
 #include "util.h"
@@ -85,21 +85,51 @@ static void print_option(const struct option_spec *spec)
 					     : "");
 }
 
+/* Returns the row that describes the output of -j. Without any, its `returns` is NULL. */
+static struct operation command_row(const struct command *command)
+{
+	const struct operation *row = operation_find(command->operation);
+
+	return row ? *row
+		   : (struct operation){.help = command->help,
+					.writes = true,
+					.returns = command->json,
+					.result = command->fields,
+					.nr_result = command->nr_fields};
+}
+
+enum exit_status print_schema(void)
+{
+	json_t *schema = dfw_schema();
+
+	for (size_t i = 0; i < nr_commands; i++) {
+		_cleanup_free_ char *name = strdup(commands[i]->name);
+		struct operation row = command_row(commands[i]);
+
+		if (!name || !commands[i]->json)
+			continue;
+		if (strchr(name, ' '))
+			*strchr(name, ' ') = '-';
+		row.name = name;
+		schema_add(schema, &row);
+	}
+	return print_json(schema);
+}
+
 static void print_json_fields(const struct command *command)
 {
-	const struct operation *row = command->json ? NULL : operation_find(command->operation);
-	const size_t nr = row ? row->nr_result : command->nr_fields;
+	const struct operation row = command_row(command);
 
-	if (!command->json && !row)
+	if (!row.returns)
 		return;
 	puts(".PP\nWith\n.BR \\-j :");
-	print_man_line(row ? row->returns : command->json);
-	if (!nr)
+	print_man_line(row.returns);
+	if (!row.nr_result)
 		return;
 	puts(".RS");
-	for (size_t i = 0; i < nr; i++) {
-		print_tagged(".B", row ? row->result[i].name : command->fields[i].name);
-		print_man_line(row ? row->result[i].help : command->fields[i].help);
+	for (size_t i = 0; i < row.nr_result; i++) {
+		print_tagged(".B", row.result[i].name);
+		print_man_line(row.result[i].help);
 	}
 	puts(".RE");
 }

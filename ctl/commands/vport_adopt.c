@@ -165,9 +165,10 @@ static const struct option_spec vport_adopt_options[] = {
 	{.name = "--force", .help = "add them even without a policy, which cuts the machines off"},
 };
 
-static const struct field_spec vport_adopt_fields[] = {
-	{"proposed", "array of the vports, each with name, macs, ips, tags and dev as given"},
-	{"added", "names of the vports that were added; empty without --yes"},
+static const struct field vport_adopt_fields[] = {
+	{"proposed", IS_ARRAY,
+	 "array of the vports, each with name, macs, ips, tags and dev as given"},
+	{"added", IS_ARRAY, "names of the vports that were added; empty without --yes"},
 };
 
 const struct command vport_adopt_command = {

@@ -150,11 +150,11 @@ static const struct option_spec import_options[] = {
 	 .completion = COMPLETE_FILE},
 };
 
-static const struct field_spec import_fields[] = {
-	{"policy", "the policy as text"},
-	{"remarks", "array of the rules that could not be translated exactly"},
-	{"remarks[].place", "the file and line, or the chain and the rule's handle"},
-	{"remarks[].text", "how the rule was treated"},
+static const struct field import_fields[] = {
+	{"policy", IS_STRING, "the policy as text"},
+	{"remarks", IS_ARRAY, "array of the rules that could not be translated exactly"},
+	{"remarks[].place", IS_STRING, "the file and line, or the chain and the rule's handle"},
+	{"remarks[].text", IS_STRING, "how the rule was treated"},
 };
 
 const struct command import_command = {
