@@ -22,8 +22,8 @@
 	{"generation", IS_INTEGER, "the new generation"}, \
 	{"changed", IS_BOOLEAN, "false: this policy is active already, as that generation"}, \
 	{"notes", IS_ARRAY, "probable mistakes in the text; dfwctl prints them on stderr"}, \
-	{"vports", IS_INTEGER, "outside a cluster: number of vports that follow it"}, \
-	{"rules", IS_INTEGER, "outside a cluster: number of rules"}, \
+	{"vports", IS_INTEGER, "number of vports that follow it"}, \
+	{"rules", IS_INTEGER, "number of rules"}, \
 	{"took_us", IS_OBJECT, "outside a cluster: times that dfwd needed, in microseconds"}, \
 	{"took_us.all", IS_INTEGER, "the whole time; its parts, in order:"}, \
 	{"took_us.parse", IS_INTEGER, "reading the texts"}, \

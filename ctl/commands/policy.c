@@ -61,16 +61,15 @@ static void print_generation(const struct invocation *call, const json_t *result
 	}
 	if (from)
 		printf(": the policy of generation %lld", from);
-	if (hosts && given(call, "--wait"))
-		printf(": active on %zu of %zu host%s", hosts, hosts, plural((int64_t)hosts));
-	else if (hosts)
-		printf(": active on this host, the others follow");
+	if (given(call, "--wait"))
+		printf(": active on %zu of %zu host%s", hosts ?: 1, hosts ?: 1,
+		       hosts > 1 ? "s" : "");
 	else if (!from && !vports)
 		printf(": active for each vport that is added, see `dfwctl vport add`");
 	else if (!from)
 		printf(": %lld rule%s on %lld vport%s", rules, plural(rules), vports,
 		       plural(vports));
-	putchar('\n');
+	puts(hosts && !given(call, "--wait") ? "; active on this host, the others follow" : "");
 }
 
 /* Prints the errors that a daemon has found in the form of `policy check -j`. */
@@ -253,15 +252,14 @@ static enum exit_status run_stage_discard(const struct invocation *call)
 	_cleanup_json_ json_t *hosts = NULL;
 	enum exit_status status = call_operation(call, "stage-discard", NULL, &hosts);
 	const json_t *host;
+	bool any = false;
 	size_t i;
 
 	if (status != EXIT_DONE || call->json)
 		return status ?: print_json(json_incref(hosts));
 	json_array_foreach (hosts, i, host)
-		printf("%s%s%s\n", json_text_or(host, "host", ""),
-		       json_text(host, "host") ? ": " : "",
-		       json_is_true(json_object_get(host, "discarded")) ? "discarded"
-									: "no policy was staged");
+		any |= json_is_true(json_object_get(host, "discarded"));
+	puts(any ? "discarded" : "no policy was staged");
 	return EXIT_DONE;
 }
 

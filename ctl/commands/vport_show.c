@@ -66,14 +66,13 @@ static enum exit_status run_vport_list(const struct invocation *call)
 	};
 	_cleanup_json_ json_t *vports = NULL;
 	const enum exit_status status = call_operation(call, "vport-list", NULL, &vports);
-	const json_t *vport = json_array_get(vports, 0);
-	const bool registered = vport && !json_object_get(vport, "flows");
+	const json_t *vport;
 	size_t i;
 
-	if (status != EXIT_DONE || (call->json && registered))
-		return status ?: print_json(json_incref(vports));
+	if (status != EXIT_DONE)
+		return status;
 	/* The cluster's registry counts no flows. */
-	if (registered)
+	if (!given(call, "--local"))
 		columns[ARRAY_SIZE(columns) - 2].header = NULL;
 	json_array_foreach (call->json ? NULL : vports, i, vport)
 		if (json_text(vport, "open"))
@@ -140,14 +139,15 @@ const struct command vport_list_command = {
 	.name = "vport list",
 	OPTIONS(vport_list_options),
 	.help = "all vports, of all hosts",
-	.details = "In a cluster, lists the vports of all hosts, each with its host. STATE is "
-		   "\"enforcing\"; \"quarantined\" (see `quarantine`); \"open\" (see OPEN VPORTS); "
-		   "\"blocked\" (in JSON \"shut\": dfw cannot filter its device, and drops "
-		   "everything there); \"no policy\" (everything is dropped); \"no device\" (it "
-		   "waits for its device); \"not active\" (in JSON \"not realised\": known on "
-		   "disk, not in the kernel); \"moving\" (everything is dropped until it has "
-		   "moved); \"conflict\" (another vport has a better claim to the name or an "
-		   "address, so groups on other hosts ignore this vport).",
+	.details =
+		"In a cluster, each vport has its host. --local adds the number of flows. STATE is "
+		"\"enforcing\"; \"quarantined\" (see `quarantine`); \"open\" (see OPEN VPORTS); "
+		"\"blocked\" (in JSON \"shut\": dfw cannot filter its device, and drops "
+		"everything there); \"no policy\" (everything is dropped); \"no device\" (it "
+		"waits for its device); \"not active\" (in JSON \"not realised\": known on "
+		"disk, not in the kernel); \"moving\" (everything is dropped until it has "
+		"moved); \"conflict\" (another vport has a better claim to the name or an "
+		"address, so groups on other hosts ignore this vport).",
 	.operation = "vport-list",
 	.run = run_vport_list,
 };

@@ -580,7 +580,6 @@ static int serve_policy_write(struct dfwd *d, const json_t *arguments, struct re
 	if (r == 0 && policies_active(&d->policies, arguments, &applied)) {
 		reply->result = json_pack("{s:I, s:b}", "generation",
 					  (json_int_t)applied.generation, "changed", false);
-		add_notes(d, reply->result);
 		return 0;
 	}
 	if (r == 0)
@@ -598,8 +597,12 @@ static int serve_policy_write(struct dfwd *d, const json_t *arguments, struct re
 
 static int serve_policy_notes(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
+	const struct realised *now = &d->realised;
+
 	(void)arguments;
-	reply->result = json_object();
+	reply->result =
+		json_pack("{s:I, s:I}", "vports", (json_int_t)(d->vports.nr + now->remote.nr),
+			  "rules", (json_int_t)(now->policy ? policy_nr_rules(now->policy) : 0));
 	add_notes(d, reply->result);
 	return 0;
 }

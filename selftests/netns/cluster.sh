@@ -294,7 +294,7 @@ staged() {
         ctl_on a policy stage "$TMP/staged.dfw" >/dev/null && pings "${VM[1]}" "${VM_IP[2]}" &&
         until_true 30 differs && ctl_on a stage discard >/dev/null &&
         refuses 2 "no policy is staged" ctl_on c stage report &&
-        [[ $(ctl_on a stage discard | grep -c "^[abc]: no policy was staged$") == 3 ]]
+        [[ $(ctl_on a -j stage discard | jq -c 'map(.discarded)') == "[false,false,false]" ]]
 }
 # The winner wins on all hosts. If the two collide, both may be refused.
 staged_twice() {

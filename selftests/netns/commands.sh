@@ -28,6 +28,13 @@ spare --dev none0 --mac 02:00:00:00:99:01 --ip 10.77.0.99
 vm2 --dev tap2 --mac ${VM_MAC[2]} --ip ${VM_IP[2]} --tag app=db --tag rack=1
 END
 
+# `vport list` asks no other host, so it lacks the owner's counters. It has the cluster's conflicts.
+OF_OWNER='.flows, .max_flows, .flows_unreported, .graves_lost, .adopts, .derived_ips, .learned_ips'
+OF_OWNER+=', .pattern'
+OF_CLUSTER='.conflict, .ended, .learned, .by_pattern'
+printf '#!/bin/sh\necho "# edited" >>"$1"\n' >editor && chmod +x editor
+echo -e '*filter\n:INPUT DROP [0:0]\n-A INPUT -p tcp --dport 22 -j ACCEPT\nCOMMIT' >rules.v4
+
 # "@N" stands for the option --host with the host of VM N. The scenario ends as it began, but for
 # generations and counters.
 scenario() {
@@ -46,7 +53,7 @@ scenario() {
     changes vport set nosuch --tag a=b
     reads group show web
     sends
-    ONLY='map({name, dev, state, macs, ips, tags, profile})' reads vport list
+    ONLY="map(del($OF_OWNER, $OF_CLUSTER))" reads vport list
     reads vport show vm2
     reads vport show nosuch
     reads stats
@@ -67,6 +74,7 @@ scenario() {
     reads policy show
     reads policy history
     reads service list
+    reads import iptables rules.v4
 
     changes block 192.0.2.1 192.0.2.2
     changes block 192.0.2.1 --for 1h
@@ -84,7 +92,8 @@ scenario() {
     changes policy stage two.dfw
     applies stage promote --confirm 10m
     applies policy confirm
-    applies policy rollback
+    applies policy rollback --wait
+    VISUAL=$TMP/editor applies policy edit
     applies rule add 'extra: allow in to web service tcp 8080'
     applies rule del extra
     applies quarantine vm3
@@ -111,17 +120,16 @@ scenario() {
 
 # ---- Running it ----------------------------------------------------------------------------------
 
-# Removes from a text the names of hosts, and all that differs from run to run. In a cluster `vport
-# list` has no FLOWS, and a new generation is reported by hosts instead of by rules.
+# Removes from a text the names of hosts, and all that differs from run to run.
 plain_text() {
     awk '!NF { from = 0 }
-        /^[A-Z -]+$/ { from = match($0, /HOST( +|$)|FLOWS$/); to = from + RLENGTH }
+        /^[A-Z -]+$/ { from = match($0, /HOST( +|$)/); to = from + RLENGTH }
         { print from ? substr($0, 1, from - 1) substr($0, to) : $0 }' |
-        sed -E -e "s/${ID}[a-d]/INSTANCE/g; s/@[a-z0-9.-]+//g; s/^[abc]: //" \
+        sed -E -e "s/${ID}[a-d]/INSTANCE/g; s/@[a-z0-9.-]+//g" \
             -e '/^(host|slot|uuid|epoch) /d' \
-            -e 's/: (active on this|[0-9]+ rules? on|.* each vport).*//' \
+            -e 's/; active on this host, the others follow//; s/[13] of [13] hosts?$/all hosts/' \
             -e 's/[0-9]{4}-[0-9-]{5}[ T]?//g; s/(^| )([0-9]{2}:){2}[0-9.]+(Z| |$)/\1TIME\3/g' \
-            -e 's/\b([0-9]+(ms|s|m|h))+\b/TIME/g; s/ +/ /g; s/ $//' | uniq
+            -e 's/\b([0-9]+(ms|s|m|h))+\b/TIME/g; s/ +/ /g; s/ $//'
 }
 # Removes the same from JSON. ONLY is a filter for the fields that both setups have.
 plain_json() {
@@ -185,7 +193,7 @@ changes() {
     same "$ASKER" "$@" || differs "$ASKER" "$@"
     until_true 20 settled
 }
-applies() { ONLY='del(.realised, .rules, .vports)' changes "$@"; }
+applies() { ONLY='del(.realised)' changes "$@"; }
 # All hosts know the same vports, and have the same policy.
 known_on() { ctl_on "$1" vport list && ctl_on "$1" policy history; }
 settled() { known_on a >known && known_on b | cmp -s - known && known_on c | cmp -s - known; }
@@ -367,7 +375,7 @@ it "shutdown ends dfwd" ends
 
 # These run until they are interrupted, need other software, or handle keys: other tests have them.
 complete() {
-    local name others="top|watch|web|import|vport adopt|policy edit|version|help"
+    local name others="top|watch|web|vport adopt|version|help"
     others+="|cluster (init|invite|request|join|revoke|rotate|store|leave)"
     ((${#KNOWN[@]} > 60)) || because "the help lists ${#KNOWN[@]} commands" || return 1
     for name in "${!KNOWN[@]}"; do
@@ -382,3 +390,13 @@ valid() {
         because "$(sed '2,$s/^/# /' out)"
 }
 it "each answer is valid by the schema, and has only the fields that it describes" valid
+described() {
+    local name
+    for name in $("$DFWCTL" --man | awk '/^.SS "dfwctl/ { gsub(/"/, ""); name = $3 }
+        /^.SS "?dfwctl/ && $4 ~ /^[a-z]+$/ { name = name "-" $4 } /^.BR .-j :/ { print name }'); do
+        grep -q "#/.defs/${OPERATION[$name]:-$name}\"" schema ||
+            because "$FAIL_REASON the schema lacks '$name';"
+    done
+    [[ $name && ! $FAIL_REASON ]]
+}
+it "the schema has each command whose JSON the man page describes" described
