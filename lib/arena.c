@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
+#include <errno.h>
+#include <setjmp.h>
 #include <stdalign.h>
-#include <stdarg.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -17,6 +18,34 @@ struct arena_block {
 	size_t capacity;
 	alignas(max_align_t) unsigned char bytes[];
 };
+
+static _Thread_local jmp_buf *innermost_try;
+
+int arena_try(int (*work)(void *data), void *data)
+{
+	jmp_buf here, *const outer = innermost_try;
+	volatile int r = -ENOMEM;
+
+	innermost_try = &here;
+	if (setjmp(here) == 0)
+		r = work(data);
+	innermost_try = outer;
+	return r;
+}
+
+void out_of_memory(void)
+{
+	if (!innermost_try)
+		abort();
+	longjmp(*innermost_try, 1);
+}
+
+void *must_have(void *memory)
+{
+	if (!memory)
+		out_of_memory();
+	return memory;
+}
 
 void arena_free(struct arena *arena)
 {
@@ -36,14 +65,12 @@ void *arena_alloc(struct arena *arena, size_t bytes)
 	void *memory;
 
 	if (bytes > SIZE_MAX / 2)
-		return NULL;
+		out_of_memory();
 	bytes = (bytes + ALIGNMENT - 1) & ~(ALIGNMENT - 1);
 	if (!block || bytes > block->capacity - block->used) {
 		capacity = bytes > BLOCK_BYTES / 4 ? bytes : BLOCK_BYTES;
 		/* calloc, since the pages of a big block come zeroed from the kernel. */
-		block = calloc(1, sizeof(*block) + capacity);
-		if (!block)
-			return NULL;
+		block = must_have(calloc(1, sizeof(*block) + capacity));
 		block->capacity = capacity;
 		if (capacity == bytes && arena->blocks) {
 			/* The new block is already full: keep filling the previous block. */
@@ -59,31 +86,41 @@ void *arena_alloc(struct arena *arena, size_t bytes)
 	return memory;
 }
 
-char *arena_copy(struct arena *arena, const char *text, size_t bytes)
+void *arena_copy(struct arena *arena, const void *data, size_t bytes)
 {
-	char *copy = arena_alloc(arena, bytes + 1);
+	void *copy = arena_alloc(arena, bytes + 1);
 
-	if (copy && bytes)
-		memcpy(copy, text, bytes);
-	return copy;
+	return bytes ? memcpy(copy, data, bytes) : copy;
+}
+
+char *arena_strdup(struct arena *arena, const char *text)
+{
+	return arena_copy(arena, text, strlen(text));
+}
+
+char *arena_vprintf(struct arena *arena, const char *format, va_list arguments)
+{
+	va_list again;
+	char *text;
+	int length;
+
+	va_copy(again, arguments);
+	length = vsnprintf(NULL, 0, format, again);
+	va_end(again);
+	if (length < 0)
+		out_of_memory();
+	text = arena_alloc(arena, (size_t)length + 1);
+	vsnprintf(text, (size_t)length + 1, format, arguments);
+	return text;
 }
 
 char *arena_printf(struct arena *arena, const char *format, ...)
 {
 	va_list arguments;
 	char *text;
-	int length;
 
 	va_start(arguments, format);
-	length = vsnprintf(NULL, 0, format, arguments);
-	va_end(arguments);
-	if (length < 0)
-		return NULL;
-	text = arena_alloc(arena, (size_t)length + 1);
-	if (!text)
-		return NULL;
-	va_start(arguments, format);
-	vsnprintf(text, (size_t)length + 1, format, arguments);
+	text = arena_vprintf(arena, format, arguments);
 	va_end(arguments);
 	return text;
 }
@@ -96,9 +133,8 @@ void *list_push_bytes(struct arena *arena, void **items, size_t *nr, size_t *cap
 	if (*nr == *capacity) {
 		/* Most lists of a policy have one item, such as a rule's `from` and `to`. */
 		more = *capacity ? 2 * *capacity : 1;
-		moved = arena ? arena_alloc(arena, more * bytes) : realloc(*items, more * bytes);
-		if (!moved)
-			return NULL;
+		moved = arena ? arena_alloc(arena, more * bytes)
+			      : must_have(realloc(*items, more * bytes));
 		if (arena && *nr)
 			memcpy(moved, *items, *nr * bytes);
 		*items = moved;

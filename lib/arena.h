@@ -2,28 +2,53 @@
 #ifndef POLICY_ARENA_H
 #define POLICY_ARENA_H
 
+#include <stdarg.h>
 #include <stddef.h>
 
 /*
  * An arena is memory that is freed all at once. A policy consists of many small objects with the
  * same lifetime. A parser that gives up in the middle of a rule need not know which of them it
  * holds.
+ *
+ * No function here returns NULL. If memory runs out, the innermost arena_try() returns -ENOMEM at
+ * once. That skips cleanup attributes. So all that the work allocates must belong to an arena or a
+ * structure that the caller of arena_try() frees.
  */
 struct arena {
 	struct arena_block *blocks;
 };
 
+/* Returns work(data), or -ENOMEM if the work has called out_of_memory(). */
+int arena_try(int (*work)(void *data), void *data);
+/* Leaves the innermost arena_try() of this thread. Aborts if there is none. */
+_Noreturn void out_of_memory(void);
+/* Returns the result of malloc() or the like, or calls out_of_memory() if it is NULL. */
+void *must_have(void *memory) __attribute__((returns_nonnull));
+
+/* Frees the memory. The arena is empty afterwards, and can be used again. */
 void arena_free(struct arena *arena);
 
-/* Zeroed and aligned for anything; NULL: no memory. */
-void *arena_alloc(struct arena *arena, size_t bytes);
-char *arena_copy(struct arena *arena, const char *text, size_t bytes);
+/* Zeroed and aligned for anything. */
+void *arena_alloc(struct arena *arena, size_t bytes) __attribute__((returns_nonnull));
+#define arena_new(arena, type, nr) ((type *)arena_alloc((arena), (nr) * sizeof(type)))
+/* A copy of the bytes, with a NUL behind them. */
+void *arena_copy(struct arena *arena, const void *data, size_t bytes);
+char *arena_strdup(struct arena *arena, const char *text);
 char *arena_printf(struct arena *arena, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
+char *arena_vprintf(struct arena *arena, const char *format, va_list arguments)
+	__attribute__((format(printf, 2, 0)));
 
-/* A list is a struct { type *items; size_t nr; size_t capacity; }, zeroed when empty. Returns a
- * new, zeroed last item. Without an arena (NULL) the items are malloc'd, and the caller's to
- * free. */
+/* A list is zeroed when empty. Any structure with these three members is a list. */
+#define LIST_OF(type)            \
+	struct {                 \
+		type *items;     \
+		size_t nr;       \
+		size_t capacity; \
+	}
+
+/* Returns a new, zeroed last item. Without an arena (NULL) the items are malloc'd, and the caller's
+ * to free. */
 #define list_push(arena, list)                                                                     \
 	((__typeof__((list)->items))list_push_bytes((arena), (void **)&(list)->items, &(list)->nr, \
 						    &(list)->capacity, sizeof(*(list)->items)))

@@ -6,23 +6,7 @@
 #include <string.h>
 
 #include "device_name.h"
-
-/* Returns the length of the UTF-8 character, or 0 if none begins here (RFC 3629 4). */
-static size_t character_bytes(const unsigned char *at)
-{
-	const size_t bytes = at[0] < 0xe0 ? 2 : at[0] < 0xf0 ? 3 : 4;
-	const unsigned int least = at[0] == 0xe0 ? 0xa0 : at[0] == 0xf0 ? 0x90 : 0x80;
-	const unsigned int max = at[0] == 0xed ? 0x9f : at[0] == 0xf4 ? 0x8f : 0xbf;
-
-	if (at[0] < 0x80)
-		return 1;
-	if (at[0] < 0xc2 || at[0] > 0xf4 || at[1] < least || at[1] > max)
-		return 0;
-	for (size_t i = 2; i < bytes; i++)
-		if ((at[i] & 0xc0) != 0x80)
-			return 0;
-	return bytes;
-}
+#include "utf8.h"
 
 const char *device_name_bytes(const char *name, char bytes[IF_NAMESIZE])
 {
@@ -49,7 +33,7 @@ const char *device_name_text(const char *name, char text[DEVICE_NAME_LEN])
 	if (!*at && *name)
 		return name;
 	while (*at) {
-		const size_t length = character_bytes(at);
+		const size_t length = character_length(at, strlen((const char *)at));
 
 		to += length ? sprintf(to, "%.*s", (int)length, at) : sprintf(to, "/%02x", *at);
 		at += length ?: 1;

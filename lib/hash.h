@@ -38,24 +38,11 @@ static inline uint64_t hash_bytes(uint64_t hash, const void *bytes, size_t nr)
 	return hash_mix(hash_word(hash, word));
 }
 
-/* Computes hash_bytes() for two seeds at once. The multiplications overlap, and memory is read
- * once. */
+/* Extends a hash of 128 bits, whose halves began with different seeds. */
 static inline void hash_bytes_both(uint64_t hashes[2], const void *bytes, size_t nr)
 {
-	size_t whole = nr / sizeof(uint64_t) * sizeof(uint64_t);
-	const unsigned char *at = bytes;
-	uint64_t a = hashes[0], b = hashes[1], word;
-
-	for (size_t i = 0; i < whole; i += sizeof(word)) {
-		memcpy(&word, at + i, sizeof(word));
-		a = hash_word(a, word);
-		b = hash_word(b, word);
-	}
-	word = nr - whole;
-	if (word)
-		memcpy((unsigned char *)&word + 1, at + whole, nr - whole);
-	hashes[0] = hash_mix(hash_word(a, word));
-	hashes[1] = hash_mix(hash_word(b, word));
+	hashes[0] = hash_bytes(hashes[0], bytes, nr);
+	hashes[1] = hash_bytes(hashes[1], bytes, nr);
 }
 
 #endif

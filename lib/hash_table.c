@@ -1,6 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0
-#include <errno.h>
-#include <stdbool.h>
 
 #include "hash.h"
 #include "hash_table.h"
@@ -32,14 +30,12 @@ void *table_find(const struct hash_table *table, const void *key, size_t bytes)
 	return find_table_slot(table, key, bytes, hash_bytes(0, key, bytes))->thing;
 }
 
-static int grow_table(struct arena *arena, struct hash_table *table)
+static void grow_table(struct arena *arena, struct hash_table *table)
 {
 	struct hash_table larger = {.nr = table->nr,
 				    .capacity = table->capacity ? 2 * table->capacity : 64};
 
 	larger.slots = arena_alloc(arena, larger.capacity * sizeof(*larger.slots));
-	if (!larger.slots)
-		return -ENOMEM;
 	for (size_t i = 0; i < table->capacity; i++) {
 		const struct table_slot *slot = &table->slots[i];
 
@@ -47,7 +43,6 @@ static int grow_table(struct arena *arena, struct hash_table *table)
 			*find_table_slot(&larger, slot->key, slot->bytes, slot->hash) = *slot;
 	}
 	*table = larger;
-	return 0;
 }
 
 void *table_add(struct arena *arena, struct hash_table *table, const void *key, size_t bytes,
@@ -57,12 +52,25 @@ void *table_add(struct arena *arena, struct hash_table *table, const void *key, 
 	struct table_slot *slot;
 
 	/* At most three quarters full, so that a search meets a free slot soon. */
-	if (4 * (table->nr + 1) > 3 * table->capacity && grow_table(arena, table) < 0)
-		return NULL;
+	if (4 * (table->nr + 1) > 3 * table->capacity)
+		grow_table(arena, table);
 	slot = find_table_slot(table, key, bytes, hash);
 	if (!slot->thing) {
 		*slot = (struct table_slot){key, bytes, hash, thing};
 		table->nr++;
 	}
 	return slot->thing;
+}
+
+bool table_number(struct arena *arena, struct hash_table *table, const void *key, size_t bytes,
+		  uint32_t *number)
+{
+	/* The values are the numbers plus 1, since none may be NULL. */
+	const size_t known = (size_t)table_find(table, key, bytes);
+
+	*number = (uint32_t)(known ? known - 1 : table->nr);
+	if (!known)
+		table_add(arena, table, arena_copy(arena, key, bytes), bytes,
+			  (void *)(table->nr + 1));
+	return !known;
 }

@@ -5,6 +5,8 @@
 /* A hash table from bytes to pointers, stored in an arena. A zeroed table is empty. Keys are not
  * copied. */
 
+#include <stdbool.h>
+#include <stdint.h>
 #include <string.h>
 
 #include "arena.h"
@@ -17,9 +19,13 @@ struct hash_table {
 
 /* Returns the key's value, or NULL. */
 void *table_find(const struct hash_table *table, const void *key, size_t bytes);
-/* Adds `thing` unless the key exists. Returns the key's value, or NULL if memory ran out. */
+/* Adds `thing` unless the key exists. Returns the key's value. */
 void *table_add(struct arena *arena, struct hash_table *table, const void *key, size_t bytes,
 		void *thing);
+/* Numbers keys from 0, in the order in which they first come, and returns whether this one is new.
+ * It copies a new key. The table serves nothing else. */
+bool table_number(struct arena *arena, struct hash_table *table, const void *key, size_t bytes,
+		  uint32_t *number);
 
 static inline void *table_find_name(const struct hash_table *table, const char *name)
 {

@@ -64,6 +64,8 @@ OPTIMISED_TESTS := datapath_lane datapath_soak datapath_table
 $(patsubst %,$(B)/san/selftests/unit/%.o,$(filter-out $(OPTIMISED_TESTS),$(HOST_TESTS))): \
 	SANITIZE += -O0
 
+$(call unit,policy_memory): private LDLIBS += -Wl,--wrap=calloc -Wl,--wrap=realloc
+
 # dfwd itself runs in a simulated kernel: selftests/kernel/kernel.h.
 $(T)/kernel.so: $(KERNEL) $(wildcard selftests/kernel/*.h)
 	$(call say,LINK,$@)

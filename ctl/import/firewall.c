@@ -15,40 +15,32 @@ void firewall_free(struct firewall *firewall)
 
 const char *import_text(struct firewall *firewall, const char *format, ...)
 {
-	char *text = NULL, *copy;
 	va_list values;
-	int nr;
+	char *text;
 
 	va_start(values, format);
-	nr = vasprintf(&text, format, values);
+	text = arena_vprintf(&firewall->arena, format, values);
 	va_end(values);
-	copy = must_have(nr < 0 ? NULL : arena_copy(&firewall->arena, text, (size_t)nr));
-	free(text);
-	return copy;
+	return text;
 }
 
 void remark(struct firewall *firewall, const char *place, const char *format, ...)
 {
-	char *text = NULL;
+	_cleanup_(arena_free) struct arena scratch = {};
 	va_list values;
-	int nr;
+	char *text;
 
 	va_start(values, format);
-	nr = vasprintf(&text, format, values);
+	text = arena_vprintf(&scratch, format, values);
 	va_end(values);
-	must_have(nr < 0 ? NULL : text);
 	for (size_t i = 0; i < firewall->remarks.nr; i++) {
 		const struct remark *said = &firewall->remarks.items[i];
 
-		if (strcmp(said->place, place) == 0 && strcmp(said->text, text) == 0) {
-			free(text);
+		if (strcmp(said->place, place) == 0 && strcmp(said->text, text) == 0)
 			return;
-		}
 	}
-	*push(&firewall->arena, &firewall->remarks) =
-		(struct remark){must_have(arena_copy(&firewall->arena, place, strlen(place))),
-				must_have(arena_copy(&firewall->arena, text, (size_t)nr))};
-	free(text);
+	*list_push(&firewall->arena, &firewall->remarks) = (struct remark){
+		arena_strdup(&firewall->arena, place), arena_strdup(&firewall->arena, text)};
 }
 
 struct import_chain *chain_find(const struct firewall *firewall, const char *table,
@@ -70,14 +62,14 @@ struct import_chain *chain_add(struct firewall *firewall, const char *table, con
 
 	if (chain)
 		return chain;
-	chain = take(&firewall->arena, sizeof(*chain));
+	chain = arena_alloc(&firewall->arena, sizeof(*chain));
 	*chain = (struct import_chain){
 		.table = import_text(firewall, "%s", table),
 		.name = import_text(firewall, "%s", name),
 		.place = "",
 		.families = families,
 	};
-	*push(&firewall->arena, &firewall->chains) = chain;
+	*list_push(&firewall->arena, &firewall->chains) = chain;
 	return chain;
 }
 
@@ -95,9 +87,9 @@ struct import_group *group_add(struct firewall *firewall, const char *name)
 
 	if (group)
 		return group;
-	group = take(&firewall->arena, sizeof(*group));
+	group = arena_alloc(&firewall->arena, sizeof(*group));
 	group->name = import_text(firewall, "%s", name);
-	*push(&firewall->arena, &firewall->groups) = group;
+	*list_push(&firewall->arena, &firewall->groups) = group;
 	return group;
 }
 
@@ -107,7 +99,7 @@ void group_enter(struct firewall *firewall, struct import_group *group, const ch
 	struct set_entry entry = {.excluded = excluded};
 
 	if (addresses_parse(addresses, &entry.family, &entry.range) == 0)
-		*push(&firewall->arena, &group->entries) = entry;
+		*list_push(&firewall->arena, &group->entries) = entry;
 	else if (!group->unsaid)
 		group->unsaid = import_text(firewall, "%s in the set %s", addresses, group->name);
 }
@@ -154,45 +146,24 @@ void group_settle(struct arena *arena, struct import_group *group)
 
 static const struct import_match everything = {.families = FAMILIES};
 
+static uint8_t family_of_field(enum match_field field)
+{
+	if (field == MATCH_SOURCE4 || field == MATCH_DESTINATION4)
+		return FAMILY_V4;
+	return field == MATCH_SOURCE6 || field == MATCH_DESTINATION6 ? FAMILY_V6 : 0;
+}
+
 number field_highest(enum match_field field)
 {
-	switch (field) {
-	case MATCH_SOURCE4:
-	case MATCH_DESTINATION4:
-		return UINT32_MAX;
-	case MATCH_SOURCE6:
-	case MATCH_DESTINATION6:
-		return ~(number)0;
-	case MATCH_PROTOCOL:
-		return UINT8_MAX;
-	default:
-		return UINT16_MAX;
-	}
+	if (family_of_field(field))
+		return family_of_field(field) == FAMILY_V4 ? UINT32_MAX : ~(number)0;
+	return field == MATCH_PROTOCOL ? UINT8_MAX : UINT16_MAX;
 }
 
 static bool is_all(enum match_field field, const struct ranges *set)
 {
 	return set->nr == 1 && set->items[0].low == 0 && set->items[0].high == field_highest(field);
 }
-
-static uint8_t family_of_field(enum match_field field)
-{
-	switch (field) {
-	case MATCH_SOURCE4:
-	case MATCH_DESTINATION4:
-		return FAMILY_V4;
-	case MATCH_SOURCE6:
-	case MATCH_DESTINATION6:
-		return FAMILY_V6;
-	default:
-		return 0;
-	}
-}
-
-static const enum match_field sides[2][2] = {
-	{MATCH_SOURCE4, MATCH_SOURCE6},
-	{MATCH_DESTINATION4, MATCH_DESTINATION6},
-};
 
 /* Whether the group's members are unknown now. Such a group cannot be intersected with a set. */
 static bool opaque(const struct import_group *group)
@@ -202,8 +173,8 @@ static bool opaque(const struct import_group *group)
 
 static bool asks_side(const struct import_match *match, size_t side)
 {
-	return match->groups[side] || match->fields[sides[side][0]] ||
-	       match->fields[sides[side][1]];
+	return match->groups[side] || match->fields[address_field(side, 0)] ||
+	       match->fields[address_field(side, 1)];
 }
 
 static void both_groups(const struct import_match *a, const struct import_match *b, size_t side,
@@ -299,8 +270,8 @@ struct import_match match_back(const struct import_match *match)
 	struct import_match back = *match;
 
 	for (size_t side = 0; side < 2; side++) {
-		back.fields[sides[side][0]] = match->fields[sides[!side][0]];
-		back.fields[sides[side][1]] = match->fields[sides[!side][1]];
+		back.fields[address_field(side, 0)] = match->fields[address_field(!side, 0)];
+		back.fields[address_field(side, 1)] = match->fields[address_field(!side, 1)];
 		back.groups[side] = match->groups[!side];
 		back.not_group[side] = match->not_group[!side];
 	}
@@ -317,7 +288,7 @@ static void narrow_rule(struct firewall *firewall, struct import_rule *rule,
 	size_t nr = 0;
 
 	if (!rule->matches.nr)
-		*push(&firewall->arena, &rule->matches) = everything;
+		*list_push(&firewall->arena, &rule->matches) = everything;
 	for (size_t i = 0; i < rule->matches.nr; i++) {
 		struct import_match both;
 
@@ -350,7 +321,7 @@ void rule_field(struct firewall *firewall, struct import_rule *rule, enum match_
 void rule_range(struct firewall *firewall, struct import_rule *rule, enum match_field field,
 		number low, number high, bool negated)
 {
-	struct ranges *set = take(&firewall->arena, sizeof(*set));
+	struct ranges *set = arena_alloc(&firewall->arena, sizeof(*set));
 
 	ranges_add(&firewall->arena, set, low, high);
 	rule_field(firewall, rule, field, set, negated);
@@ -369,7 +340,8 @@ void rule_addresses(struct firewall *firewall, struct import_rule *rule, bool de
 	rule_family(firewall, rule, families);
 	for (size_t i = 0; i < 2; i++)
 		if (families & (i ? FAMILY_V6 : FAMILY_V4))
-			rule_field(firewall, rule, sides[destination][i], &sets[i], negated);
+			rule_field(firewall, rule, address_field(destination, i), &sets[i],
+				   negated);
 }
 
 void rule_group(struct firewall *firewall, struct import_rule *rule, bool destination,
@@ -385,7 +357,7 @@ void rule_group(struct firewall *firewall, struct import_rule *rule, bool destin
 	by.groups[destination] = group;
 	by.not_group[destination] = negated;
 	for (size_t i = 0; i < 2 && !opaque(group); i++) {
-		enum match_field field = sides[destination][i];
+		enum match_field field = address_field(destination, i);
 		const struct ranges *set = &group->addresses[i];
 
 		if (negated)
@@ -406,7 +378,7 @@ void rule_ports(struct firewall *firewall, struct import_rule *rule, enum match_
 		const char *text, bool negated)
 {
 	_cleanup_free_ char *list = must_have(strdup(text));
-	struct ranges *set = take(&firewall->arena, sizeof(*set));
+	struct ranges *set = arena_alloc(&firewall->arena, sizeof(*set));
 	char *rest = list, *word;
 
 	while ((word = strsep(&rest, ","))) {
@@ -427,11 +399,6 @@ void rule_ports(struct firewall *firewall, struct import_rule *rule, enum match_
 	rule_field(firewall, rule, field, set, negated);
 }
 
-void rule_states(struct import_rule *rule, uint8_t states)
-{
-	rule->states &= states;
-}
-
 #define FLAGS_SYN 0x02
 #define FLAGS_ACK 0x10
 
@@ -443,7 +410,7 @@ void rule_tcp_flags(struct firewall *firewall, struct import_rule *rule, uint8_t
 	bool ack = ((FLAGS_ACK & mask) == value) != negated;
 
 	rule_range(firewall, rule, MATCH_PROTOCOL, 6, 6, false);
-	rule_states(rule, (syn ? STATE_NEW : 0) | (ack ? STATE_ESTABLISHED : 0));
+	rule->states &= (syn ? STATE_NEW : 0) | (ack ? STATE_ESTABLISHED : 0);
 }
 
 /* '+' and '*' at the end of a name stand for any letters. */

@@ -12,6 +12,8 @@
  * The policy must not allow more than the original; dfwctl(8) names the exceptions. A condition
  * that a policy cannot express is `unsaid`. An allowing rule with such a condition is left out, and
  * a dropping rule loses the condition. Both cases are reported.
+ *
+ * All functions may call out_of_memory(). dfwctl ends then, and has changed nothing.
  */
 
 #include <jansson.h>
@@ -38,6 +40,12 @@ enum match_field {
 	MATCH_FIELDS,
 };
 
+/* The field for the source or destination addresses of a family. */
+static inline enum match_field address_field(bool destination, bool v6)
+{
+	return (destination ? MATCH_DESTINATION4 : MATCH_SOURCE4) + v6;
+}
+
 /* A line of an ipset. */
 struct set_entry {
 	struct number_range range;
@@ -52,12 +60,8 @@ struct import_group {
 	json_t *tag;		    /* as in a policy's JSON; NULL: the group has addresses */
 	bool changes;		    /* the firewall adds members at run time */
 	bool used;
-	const char *unsaid; /* a part of the set that no group can express */
-	struct {
-		struct set_entry *items;
-		size_t nr;
-		size_t capacity;
-	} entries; /* group_settle() moves these into `addresses` */
+	const char *unsaid;		   /* a part of the set that no group can express */
+	LIST_OF(struct set_entry) entries; /* group_settle() moves these into `addresses` */
 };
 
 struct import_match {
@@ -97,11 +101,7 @@ struct limit {
 };
 
 struct import_rule {
-	struct {
-		struct import_match *items;
-		size_t nr;
-		size_t capacity;
-	} matches; /* one of them must hold; none: every packet */
+	LIST_OF(struct import_match) matches; /* one of them must hold; none: every packet */
 	uint8_t states;
 	enum verdict verdict;
 	const char *target; /* the chain that a jump leads to */
@@ -136,11 +136,7 @@ struct import_chain {
 	int priority;
 	bool drops; /* the chain's policy is to drop */
 	const char *place;
-	struct {
-		struct import_rule *items;
-		size_t nr;
-		size_t capacity;
-	} rules;
+	LIST_OF(struct import_rule) rules;
 };
 
 /* A note about a rule that was not translated exactly. */
@@ -161,26 +157,10 @@ struct firewall {
 	/* the file is the firewall inside this VM; NULL: a firewall between VMs */
 	const char *vport;
 	bool families_alone; /* a family that has no chain is not filtered, rather than unknown */
-	struct {
-		struct import_chain **items;
-		size_t nr;
-		size_t capacity;
-	} chains;
-	struct {
-		struct import_group **items;
-		size_t nr;
-		size_t capacity;
-	} groups;
-	struct {
-		struct import_interface *items;
-		size_t nr;
-		size_t capacity;
-	} interfaces;
-	struct {
-		struct remark *items;
-		size_t nr;
-		size_t capacity;
-	} remarks;
+	LIST_OF(struct import_chain *) chains;
+	LIST_OF(struct import_group *) groups;
+	LIST_OF(struct import_interface) interfaces;
+	LIST_OF(struct remark) remarks;
 };
 
 void firewall_free(struct firewall *firewall);
@@ -232,7 +212,6 @@ void rule_family(struct firewall *firewall, struct import_rule *rule, uint8_t fa
 void rule_group(struct firewall *firewall, struct import_rule *rule, bool destination,
 		struct import_group *group, bool negated);
 void rule_unsaid(struct firewall *firewall, struct import_rule *rule, const char *condition);
-void rule_states(struct import_rule *rule, uint8_t states);
 /* Matches (TCP flags & mask) == value. dfw begins a flow only with a plain SYN. */
 void rule_tcp_flags(struct firewall *firewall, struct import_rule *rule, uint8_t mask,
 		    uint8_t value, bool negated);
@@ -244,6 +223,8 @@ void rule_never(struct import_rule *rule);
 /* "10.0.0.1", "10.0.0.0/8", "10.0.0.1-10.0.0.9"; *family is FAMILY_V4 or FAMILY_V6. 0 or
  * -EINVAL. */
 int addresses_parse(const char *text, uint8_t *family, struct number_range *range);
+/* Adds such a text to the set of its family: sets[0] is for IPv4. Returns the family, or 0. */
+uint8_t addresses_add(struct arena *arena, struct ranges sets[2], const char *text);
 /* A name or number of an IP protocol, an ICMP type (type * 256 + code, as a range). 0 or
  * -EINVAL. */
 int protocol_number(const char *text, unsigned int *protocol);

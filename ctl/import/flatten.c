@@ -30,11 +30,7 @@ struct chain_walk {
 	const struct import_chain *base;
 	uint8_t state;
 	struct decisions *list;
-	struct {
-		struct pending *items;
-		size_t nr;
-		size_t capacity;
-	} pending;
+	LIST_OF(struct pending) pending;
 	size_t steps;
 	bool too_much;
 };
@@ -85,10 +81,10 @@ static void add_decision(struct chain_walk *walk, struct decision decision)
 			part.match = both;
 			limit_by(&part, pending->rule);
 			pending->said = true;
-			*push(&walk->firewall->arena, walk->list) = part;
+			*list_push(&walk->firewall->arena, walk->list) = part;
 		}
 	}
-	*push(&walk->firewall->arena, walk->list) = decision;
+	*list_push(&walk->firewall->arena, walk->list) = decision;
 }
 
 static enum outcome walk_chain(struct chain_walk *walk, const struct chain_frame *frame,
@@ -177,7 +173,7 @@ static enum outcome walk_rule(struct chain_walk *walk, const struct chain_frame 
 	if (rule->verdict == VERDICT_NONE && !rule->log)
 		return GOES_ON;
 	if (rule->verdict == VERDICT_NONE || (limits && !accepts))
-		*push(&walk->firewall->arena, &walk->pending) = (struct pending){
+		*list_push(&walk->firewall->arena, &walk->pending) = (struct pending){
 			.match = *match, .rule = rule, .limits = rule->verdict && limits};
 	if (rule->verdict == VERDICT_NONE || (limits && drops))
 		return GOES_ON;

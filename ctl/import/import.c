@@ -30,22 +30,16 @@ const char *check_format(const char *value)
 static int add_interface(struct firewall *firewall, const char *value)
 {
 	_cleanup_free_ char *text = must_have(strdup(value));
-	struct import_interface *interface = push(&firewall->arena, &firewall->interfaces);
+	struct import_interface *interface = list_push(&firewall->arena, &firewall->interfaces);
 	char *rest = text, *word = strsep(&rest, "=");
 
 	interface->name = import_text(firewall, "%s", word);
 	interface->own = !rest;
-	while ((word = strsep(&rest, ","))) {
-		struct number_range range;
-		uint8_t family;
-
-		if (addresses_parse(word, &family, &range) < 0) {
+	while ((word = strsep(&rest, ",")))
+		if (!addresses_add(&firewall->arena, interface->addresses, word)) {
 			complain("--interface: '%s' is neither an address nor a prefix", word);
 			return -EINVAL;
 		}
-		ranges_add(&firewall->arena, &interface->addresses[family == FAMILY_V6], range.low,
-			   range.high);
-	}
 	for (size_t i = 0; i < 2; i++)
 		ranges_tidy(&interface->addresses[i]);
 	return 0;
@@ -109,24 +103,27 @@ static enum exit_status write_result(const struct invocation *call, const struct
 	return r < 0 ? EXIT_FAILED : EXIT_DONE;
 }
 
-static enum exit_status run_import(const struct invocation *call)
+static int import_files(void *data)
 {
-	struct firewall firewall = {.vport = given_value(call, "--vport")};
-	enum exit_status status = EXIT_INPUT;
+	const struct invocation *call = data;
+	_cleanup_(firewall_free) struct firewall firewall = {.vport = given_value(call, "--vport")};
 	_cleanup_free_ char *policy = NULL, *error = NULL;
 
-	if (read_files(&firewall, call) == 0) {
-		policy = write_policy(&firewall, &error);
-		if (policy) {
-			status = write_result(call, &firewall, policy);
-		} else {
-			write_remarks(&firewall, "", stderr);
-			complain("%s: %s", call->arguments[1],
-				 error ? error : "nothing in it filters VMs");
-		}
-	}
-	firewall_free(&firewall);
-	return status;
+	if (read_files(&firewall, call) < 0)
+		return EXIT_INPUT;
+	policy = write_policy(&firewall, &error);
+	if (policy)
+		return write_result(call, &firewall, policy);
+	write_remarks(&firewall, "", stderr);
+	complain("%s: %s", call->arguments[1], error ? error : "nothing in it filters VMs");
+	return EXIT_INPUT;
+}
+
+static enum exit_status run_import(const struct invocation *call)
+{
+	int status = arena_try(import_files, (void *)call);
+
+	return status < 0 ? no_memory() : (enum exit_status)status;
 }
 
 static const struct option_spec import_options[] = {

@@ -23,6 +23,7 @@ struct iptables_reader {
 	size_t next;
 	/* State of the current rule: */
 	struct import_rule *rule;
+	const char *option; /* the one being read */
 	bool negated;
 	bool target_read;
 	uint32_t seconds; /* the --seconds of `recent` */
@@ -64,55 +65,43 @@ static const char *next_word(struct iptables_reader *reader)
 }
 
 /* An option that this program does not know, with its values. */
-static void unsaid_option(struct iptables_reader *reader, const char *option, const char *value)
+static void unsaid_option(struct iptables_reader *reader, const char *value)
 {
 	rule_unsaid(reader->firewall, reader->rule,
-		    import_text(reader->firewall, "%s%s%s%s", reader->negated ? "! " : "", option,
-				*value ? " " : "", value));
+		    import_text(reader->firewall, "%s%s%s%s", reader->negated ? "! " : "",
+				reader->option, *value ? " " : "", value));
 }
 
 /* ---- Options --------------------------------------------------------------------------------- */
 
-static void take_addresses(struct iptables_reader *reader, const char *option, bool destination)
+static void take_addresses(struct iptables_reader *reader, bool destination)
 {
 	_cleanup_free_ char *list = must_have(strdup(next_word(reader)));
-	struct ranges sets[2] = {};
-	uint8_t families = 0, family;
+	struct ranges *sets = arena_new(&reader->firewall->arena, struct ranges, 2);
 	char *rest = list, *word;
 
-	while ((word = strsep(&rest, ","))) {
-		struct number_range range;
-
-		if (addresses_parse(word, &family, &range) < 0) {
-			unsaid_option(reader, option, word);
+	while ((word = strsep(&rest, ",")))
+		if (!addresses_add(&reader->firewall->arena, sets, word)) {
+			unsaid_option(reader, word);
 			return;
 		}
-		families |= family;
-		ranges_add(&reader->firewall->arena, &sets[family == FAMILY_V6], range.low,
-			   range.high);
-	}
 	for (size_t i = 0; i < 2; i++) {
-		struct ranges *set = take(&reader->firewall->arena, sizeof(*set));
-
-		*set = sets[i];
-		ranges_tidy(set);
-		if (families & (i ? FAMILY_V6 : FAMILY_V4))
-			rule_field(reader->firewall, reader->rule,
-				   destination ? (i ? MATCH_DESTINATION6 : MATCH_DESTINATION4)
-					       : (i ? MATCH_SOURCE6 : MATCH_SOURCE4),
-				   set, reader->negated);
+		ranges_tidy(&sets[i]);
+		if (sets[i].nr)
+			rule_field(reader->firewall, reader->rule, address_field(destination, i),
+				   &sets[i], reader->negated);
 	}
 }
-static void take_source(struct iptables_reader *reader, const char *option)
+static void take_source(struct iptables_reader *reader)
 {
-	take_addresses(reader, option, false);
+	take_addresses(reader, false);
 }
-static void take_destination(struct iptables_reader *reader, const char *option)
+static void take_destination(struct iptables_reader *reader)
 {
-	take_addresses(reader, option, true);
+	take_addresses(reader, true);
 }
 
-static void take_protocol(struct iptables_reader *reader, const char *option)
+static void take_protocol(struct iptables_reader *reader)
 {
 	const char *word = next_word(reader);
 	unsigned int protocol;
@@ -120,26 +109,24 @@ static void take_protocol(struct iptables_reader *reader, const char *option)
 	if (strcmp(word, "all") == 0 || strcmp(word, "0") == 0)
 		return;
 	if (protocol_number(word, &protocol) < 0)
-		unsaid_option(reader, option, word);
+		unsaid_option(reader, word);
 	else
 		rule_range(reader->firewall, reader->rule, MATCH_PROTOCOL, protocol, protocol,
 			   reader->negated);
 }
 
-static void take_destination_port(struct iptables_reader *reader, const char *option)
+static void take_destination_port(struct iptables_reader *reader)
 {
-	(void)option;
 	rule_ports(reader->firewall, reader->rule, MATCH_DESTINATION_PORT, next_word(reader),
 		   reader->negated);
 }
-static void take_source_port(struct iptables_reader *reader, const char *option)
+static void take_source_port(struct iptables_reader *reader)
 {
-	(void)option;
 	rule_ports(reader->firewall, reader->rule, MATCH_SOURCE_PORT, next_word(reader),
 		   reader->negated);
 }
 
-static void take_icmp(struct iptables_reader *reader, const char *option)
+static void take_icmp(struct iptables_reader *reader)
 {
 	bool v6 = reader->family == FAMILY_V6;
 	const char *word = next_word(reader);
@@ -148,20 +135,18 @@ static void take_icmp(struct iptables_reader *reader, const char *option)
 	if (strcmp(word, "any") == 0 || (!v6 && strcmp(word, "255") == 0))
 		return;
 	if (icmp_parse(word, v6, &range) < 0)
-		unsaid_option(reader, option, word);
+		unsaid_option(reader, word);
 	else
 		rule_range(reader->firewall, reader->rule, v6 ? MATCH_ICMP6 : MATCH_ICMP, range.low,
 			   range.high, reader->negated);
 }
 
-static void take_in(struct iptables_reader *reader, const char *option)
+static void take_in(struct iptables_reader *reader)
 {
-	(void)option;
 	rule_interface(reader->firewall, reader->rule, false, next_word(reader), reader->negated);
 }
-static void take_out(struct iptables_reader *reader, const char *option)
+static void take_out(struct iptables_reader *reader)
 {
-	(void)option;
 	rule_interface(reader->firewall, reader->rule, true, next_word(reader), reader->negated);
 }
 
@@ -169,7 +154,7 @@ static const struct word states[] = {
 	{"NEW", STATE_NEW},	   {"ESTABLISHED", STATE_ESTABLISHED}, {"RELATED", STATE_RELATED},
 	{"INVALID", STATE_OTHERS}, {"UNTRACKED", STATE_OTHERS},	       {NULL, 0}};
 
-static void take_state(struct iptables_reader *reader, const char *option)
+static void take_state(struct iptables_reader *reader)
 {
 	const char *value = next_word(reader);
 	_cleanup_free_ char *list = must_have(strdup(value));
@@ -180,12 +165,12 @@ static void take_state(struct iptables_reader *reader, const char *option)
 		int state = word_value(states, word);
 
 		if (state < 0) {
-			unsaid_option(reader, option, value);
+			unsaid_option(reader, value);
 			return;
 		}
 		mask |= state;
 	}
-	rule_states(reader->rule, (uint8_t)(reader->negated ? STATES & ~mask : mask));
+	reader->rule->states &= reader->negated ? STATES & ~mask : mask;
 }
 
 static uint8_t flags_of_text(const char *value)
@@ -202,20 +187,18 @@ static uint8_t flags_of_text(const char *value)
 	return (uint8_t)mask;
 }
 
-static void take_flags(struct iptables_reader *reader, const char *option)
+static void take_flags(struct iptables_reader *reader)
 {
 	uint8_t mask = flags_of_text(next_word(reader)), value = flags_of_text(next_word(reader));
 
-	(void)option;
 	rule_tcp_flags(reader->firewall, reader->rule, mask, value, reader->negated);
 }
-static void take_syn(struct iptables_reader *reader, const char *option)
+static void take_syn(struct iptables_reader *reader)
 {
-	(void)option;
 	rule_tcp_flags(reader->firewall, reader->rule, 0x17, 0x02, reader->negated);
 }
 
-static void take_set(struct iptables_reader *reader, const char *option)
+static void take_set(struct iptables_reader *reader)
 {
 	const char *name = next_word(reader), *side = next_word(reader);
 	struct import_group *group = group_find(reader->firewall, name);
@@ -224,14 +207,14 @@ static void take_set(struct iptables_reader *reader, const char *option)
 		rule_group(reader->firewall, reader->rule, *side == 'd', group, reader->negated);
 	else
 		unsaid_option(
-			reader, option,
+			reader,
 			import_text(reader->firewall, "%s %s%s", name, side,
 				    group ? ""
 					  : " (give the output of `ipset save` as a file, too)"));
 }
 
 /* Reads "3/min" or "10/sec". hashlimit's rates in bytes are not supported. */
-static void take_rate(struct iptables_reader *reader, const char *option)
+static void take_rate(struct iptables_reader *reader)
 {
 	static const struct word units[] = {{"s", 1}, {"m", 60}, {"h", 3600}, {NULL, 0}};
 	const char *value = next_word(reader), *slash = strchr(value, '/');
@@ -245,14 +228,14 @@ static void take_rate(struct iptables_reader *reader, const char *option)
 		seconds = 3600;
 	}
 	if (!rate || rate > 1000000000 || seconds < 0 || (*end && end != slash)) {
-		unsaid_option(reader, option, value);
+		unsaid_option(reader, value);
 		return;
 	}
 	reader->rule->limit.rate = (uint32_t)rate;
 	reader->rule->limit.seconds = (uint32_t)seconds;
 	if (!reader->rule->limit.burst)
 		reader->rule->limit.burst = 5; /* the default of both modules */
-	reader->rule->limit.over = strstr(option, "above") != NULL || reader->negated;
+	reader->rule->limit.over = strstr(reader->option, "above") != NULL || reader->negated;
 }
 
 static uint32_t take_number(struct iptables_reader *reader)
@@ -263,23 +246,21 @@ static uint32_t take_number(struct iptables_reader *reader)
 	return (uint32_t)value;
 }
 
-static void take_burst(struct iptables_reader *reader, const char *option)
+static void take_burst(struct iptables_reader *reader)
 {
-	(void)option;
 	reader->rule->limit.burst = take_number(reader);
 }
-static void take_mode(struct iptables_reader *reader, const char *option)
+static void take_mode(struct iptables_reader *reader)
 {
-	(void)option;
 	reader->rule->limit.per_source = strstr(next_word(reader), "srcip") != NULL;
 }
 
-static void take_connections(struct iptables_reader *reader, const char *option)
+static void take_connections(struct iptables_reader *reader)
 {
 	uint32_t max = take_number(reader);
 
 	if (reader->negated || !max) {
-		unsaid_option(reader, option, "");
+		unsaid_option(reader, "");
 		return;
 	}
 	reader->rule->max_flows = max;
@@ -287,19 +268,17 @@ static void take_connections(struct iptables_reader *reader, const char *option)
 	       "counts the connections of all sources together");
 }
 
-static void take_seconds(struct iptables_reader *reader, const char *option)
+static void take_seconds(struct iptables_reader *reader)
 {
-	(void)option;
 	reader->seconds = take_number(reader);
 }
-static void take_hitcount(struct iptables_reader *reader, const char *option)
+static void take_hitcount(struct iptables_reader *reader)
 {
-	(void)option;
 	reader->hitcount = take_number(reader);
 }
 
 /* Reads an address type. LOCAL is treated as any unicast address. */
-static void take_kind(struct iptables_reader *reader, const char *option)
+static void take_kind(struct iptables_reader *reader)
 {
 	static const char *const many[2][2] = {{"224.0.0.0/4", "ff00::/8"},
 					       {"255.255.255.255", NULL}};
@@ -308,12 +287,12 @@ static void take_kind(struct iptables_reader *reader, const char *option)
 	bool broadcast = strcasecmp(kind, "BROADCAST") == 0;
 	bool unicast = strcasecmp(kind, "LOCAL") == 0 || strcasecmp(kind, "UNICAST") == 0;
 	bool v6 = reader->family == FAMILY_V6;
-	struct ranges *set = take(&reader->firewall->arena, sizeof(*set));
+	struct ranges *set = arena_alloc(&reader->firewall->arena, sizeof(*set));
 	struct number_range range;
 	uint8_t family;
 
-	if (strstr(option, "src") || !(multicast || broadcast || unicast)) {
-		unsaid_option(reader, option, kind);
+	if (strstr(reader->option, "src") || !(multicast || broadcast || unicast)) {
+		unsaid_option(reader, kind);
 		return;
 	}
 	for (size_t i = 0; i < 2; i++)
@@ -321,42 +300,39 @@ static void take_kind(struct iptables_reader *reader, const char *option)
 		    addresses_parse(many[i][v6], &family, &range) == 0)
 			ranges_add(&reader->firewall->arena, set, range.low, range.high);
 	ranges_tidy(set);
-	rule_field(reader->firewall, reader->rule, v6 ? MATCH_DESTINATION6 : MATCH_DESTINATION4,
-		   set, reader->negated != unicast);
+	rule_field(reader->firewall, reader->rule, address_field(true, v6), set,
+		   reader->negated != unicast);
 }
 
-static void take_comment(struct iptables_reader *reader, const char *option)
+static void take_comment(struct iptables_reader *reader)
 {
-	(void)option;
 	reader->rule->comment = import_text(reader->firewall, "%s", next_word(reader));
 }
 
-static void skip_word(struct iptables_reader *reader, const char *option)
+static void skip_word(struct iptables_reader *reader)
 {
-	(void)option;
 	next_word(reader);
 }
 /* dfw always drops packets whose routing header has segments left. */
-static void take_route(struct iptables_reader *reader, const char *option)
+static void take_route(struct iptables_reader *reader)
 {
-	skip_word(reader, option);
+	skip_word(reader);
 	if (reader->negated)
-		unsaid_option(reader, option, "");
+		unsaid_option(reader, "");
 	else
 		rule_never(reader->rule);
 }
-static void skip_nothing(struct iptables_reader *reader, const char *option)
+static void skip_nothing(struct iptables_reader *reader)
 {
 	(void)reader;
-	(void)option;
 }
-static void take_module(struct iptables_reader *reader, const char *option)
+static void take_module(struct iptables_reader *reader)
 {
-	skip_word(reader, option);
+	skip_word(reader);
 	reader->target_read = false;
 }
 
-static void take_target(struct iptables_reader *reader, const char *option)
+static void take_target(struct iptables_reader *reader)
 {
 	static const struct word verdicts[] = {
 		{"ACCEPT", VERDICT_ACCEPT}, {"DROP", VERDICT_DROP},   {"REJECT", VERDICT_REJECT},
@@ -375,7 +351,7 @@ static void take_target(struct iptables_reader *reader, const char *option)
 		return;
 	}
 	if (chain_find(reader->firewall, reader->table, target)) {
-		rule->verdict = option[1] == 'g' || option[2] == 'g' ? VERDICT_GOTO : VERDICT_JUMP;
+		rule->verdict = strchr(reader->option, 'g') ? VERDICT_GOTO : VERDICT_JUMP;
 		rule->target = import_text(reader->firewall, "%s", target);
 		return;
 	}
@@ -390,7 +366,7 @@ static void take_target(struct iptables_reader *reader, const char *option)
 
 static const struct {
 	const char *name;
-	void (*take)(struct iptables_reader *reader, const char *option);
+	void (*take)(struct iptables_reader *reader);
 } options[] = {
 	{"-s", take_source},
 	{"--source", take_source},
@@ -459,20 +435,18 @@ static const struct {
 
 static void take_iptables_option(struct iptables_reader *reader)
 {
-	const char *option = next_word(reader);
-
-	reader->negated = strcmp(option, "!") == 0;
+	reader->option = next_word(reader);
+	reader->negated = strcmp(reader->option, "!") == 0;
 	if (reader->negated)
-		option = next_word(reader);
+		reader->option = next_word(reader);
 	for (size_t i = 0; i < ARRAY_SIZE(options); i++)
-		if (strcmp(options[i].name, option) == 0) {
-			options[i].take(reader, option);
+		if (strcmp(options[i].name, reader->option) == 0) {
+			options[i].take(reader);
 			return;
 		}
 	/* Options after a target belong to it, and only say how it logs or rejects. */
 	if (!reader->target_read)
-		unsaid_option(reader, option,
-			      reader->next < reader->nr ? reader->words[reader->next] : "");
+		unsaid_option(reader, reader->next < reader->nr ? reader->words[reader->next] : "");
 	while (reader->next < reader->nr && reader->words[reader->next][0] != '-' &&
 	       reader->words[reader->next][0] != '!')
 		reader->next++;
@@ -502,7 +476,8 @@ static void finish_recent(struct iptables_reader *reader)
 	}
 	*limit = (struct limit){};
 	reader->negated = false;
-	unsaid_option(reader, "-m recent", "");
+	reader->option = "-m recent";
+	unsaid_option(reader, "");
 }
 
 /* ---- Lines ----------------------------------------------------------------------------------- */
@@ -520,7 +495,7 @@ static void read_iptables_rule(struct iptables_reader *reader)
 		lower[nr] = (char)(name[nr] >= 'A' && name[nr] <= 'Z' ? name[nr] | 0x20 : name[nr]);
 	lower[nr] = '\0';
 	chain = chain_add(reader->firewall, reader->table, chain_name, reader->family);
-	reader->rule = push(&reader->firewall->arena, &chain->rules);
+	reader->rule = list_push(&reader->firewall->arena, &chain->rules);
 	reader->rule->states = STATES;
 	reader->rule->place = reader_place(reader);
 	reader->rule->name = import_text(reader->firewall, "%s-%u", lower, reader->line);
@@ -547,14 +522,6 @@ static void read_iptables_chain(struct iptables_reader *reader, const char *name
 	chain->drops = strcmp(policy, "DROP") == 0;
 	chain->place = reader_place(reader);
 	chain->rules.nr = 0;
-}
-
-/* Only "*filter" is read. The other tables change packets, and rarely drop them. */
-static void read_table(struct iptables_reader *reader, const char *name)
-{
-	reader->table = NULL;
-	if (strcmp(name, "filter") == 0)
-		reader->table = reader->family == FAMILY_V6 ? "6" : "4";
 }
 
 /* Returns whether the rest of an ipset's line has this option. */
@@ -602,7 +569,10 @@ static void read_iptables_line(struct iptables_reader *reader, char *line)
 	if (!*word || *word == '#' || strcmp(word, "COMMIT") == 0)
 		return;
 	if (*word == '*') {
-		read_table(reader, word + 1);
+		/* Only "*filter" is read. The other tables change packets, and rarely drop them. */
+		reader->table = strcmp(word, "*filter") != 0  ? NULL
+				: reader->family == FAMILY_V6 ? "6"
+							      : "4";
 	} else if (strcmp(word, "create") == 0) {
 		read_ipset(reader);
 	} else if (strcmp(word, "add") == 0) {
@@ -633,7 +603,7 @@ static uint8_t family_of_text(const char *text)
 
 int read_iptables_text(struct firewall *firewall, const char *file, uint8_t family, char *text)
 {
-	struct iptables_reader *reader = take(&firewall->arena, sizeof(*reader));
+	struct iptables_reader *reader = arena_alloc(&firewall->arena, sizeof(*reader));
 	char *rest = text, *line;
 
 	reader->firewall = firewall;

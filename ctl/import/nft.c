@@ -16,20 +16,18 @@
 
 #define MAX_BYTES (64U << 20)
 
+struct nft_set {
+	const char *table;
+	const char *name;
+	json_t *elements;	    /* borrowed */
+	struct import_group *group; /* NULL: no set of addresses */
+};
+
 struct nft_reader {
 	struct firewall *firewall;
 	const char *file;
 	bool text; /* nft made up the handles, so rules are numbered instead */
-	struct {
-		struct nft_set {
-			const char *table;
-			const char *name;
-			json_t *elements;	    /* borrowed */
-			struct import_group *group; /* NULL: no set of addresses */
-		} *items;
-		size_t nr;
-		size_t capacity;
-	} sets;
+	LIST_OF(struct nft_set) sets;
 	const char *table;
 	struct import_rule *rule;
 	bool left_out; /* the verdict hands the packet to a program */
@@ -146,7 +144,7 @@ static void apply_values(struct nft_reader *reader, const json_t *left, const ch
 			 const json_t *right, enum match_field field, enum value kind)
 {
 	const struct nft_set *named = set_find(reader, right);
-	struct ranges *set = take(&reader->firewall->arena, sizeof(*set));
+	struct ranges *set = arena_alloc(&reader->firewall->arena, sizeof(*set));
 	const json_t *value = named ? named->elements : right;
 	bool below = *op == '<', above = *op == '>';
 
@@ -189,9 +187,7 @@ static void apply_address(struct nft_reader *reader, const json_t *left, const c
 		rule_group(reader->firewall, reader->rule, destination, named->group,
 			   strcmp(op, "!=") == 0);
 	else
-		apply_values(reader, left, op, right,
-			     v6 ? (destination ? MATCH_DESTINATION6 : MATCH_SOURCE6)
-				: (destination ? MATCH_DESTINATION4 : MATCH_SOURCE4),
+		apply_values(reader, left, op, right, address_field(destination, v6),
 			     VALUE_ADDRESS);
 }
 
@@ -294,7 +290,7 @@ static void apply_any_of(struct nft_reader *reader, const json_t *left, const js
 
 		memset(&one.matches, 0, sizeof(one.matches));
 		for (size_t j = 0; j < rule->matches.nr; j++)
-			*push(&reader->firewall->arena, &one.matches) = rule->matches.items[j];
+			*list_push(&reader->firewall->arena, &one.matches) = rule->matches.items[j];
 		reader->rule = &one;
 		apply_match(reader, left, "==", unwrapped(element));
 		if (one.states && one.states != rule->states)
@@ -302,7 +298,7 @@ static void apply_any_of(struct nft_reader *reader, const json_t *left, const js
 		if (one.states && !one.matches.nr)
 			rule_family(reader->firewall, &one, FAMILIES);
 		for (size_t j = 0; one.states && j < one.matches.nr; j++)
-			*push(&reader->firewall->arena, &all.matches) = one.matches.items[j];
+			*list_push(&reader->firewall->arena, &all.matches) = one.matches.items[j];
 	}
 	reader->rule = rule;
 	*rule = all;
@@ -361,7 +357,7 @@ static void apply_state(struct nft_reader *reader, const json_t *left, const cha
 	if (!is(json_text(json_object_get(left, "ct"), "key"), "state") || mask < 0)
 		unsaid_match(reader, left, op, right);
 	else
-		rule_states(reader->rule, (uint8_t)(*op == '!' ? STATES & ~mask : mask));
+		reader->rule->states &= *op == '!' ? STATES & ~mask : mask;
 }
 
 static void apply_several(struct nft_reader *reader, const json_t *left, const char *op,
@@ -534,13 +530,14 @@ static void take_map(struct nft_reader *reader, struct import_chain *chain, cons
 
 		memset(&one.matches, 0, sizeof(one.matches));
 		for (size_t j = 0; j < before.matches.nr; j++)
-			*push(&reader->firewall->arena, &one.matches) = before.matches.items[j];
+			*list_push(&reader->firewall->arena, &one.matches) =
+				before.matches.items[j];
 		reader->rule = &one;
 		apply_match(reader, json_object_get(map, "key"),
 			    "==", unwrapped(json_array_get(element, 0)));
 		take_statement(reader, first ? json_object_iter_key(first) : NULL,
 			       first ? json_object_iter_value(first) : NULL);
-		*push(&reader->firewall->arena, &chain->rules) = one;
+		*list_push(&reader->firewall->arena, &chain->rules) = one;
 		json_decref(element);
 	}
 	reader->rule = rule;
@@ -550,9 +547,8 @@ static void take_map(struct nft_reader *reader, struct import_chain *chain, cons
 
 static const char *table_of(struct nft_reader *reader, const json_t *object)
 {
-	const char *family = json_text(object, "family"), *table = json_text(object, "table");
-
-	return import_text(reader->firewall, "%s %s", family ? family : "?", table ? table : "?");
+	return import_text(reader->firewall, "%s %s", json_text_or(object, "family", "?"),
+			   json_text_or(object, "table", "?"));
 }
 
 static uint8_t families_of_object(const json_t *object)
@@ -600,7 +596,7 @@ static void read_nft_set(struct nft_reader *reader, const json_t *object)
 
 	if (!name)
 		return;
-	set = push(&reader->firewall->arena, &reader->sets);
+	set = list_push(&reader->firewall->arena, &reader->sets);
 	*set = (struct nft_set){.table = table_of(reader, object),
 				.name = import_text(reader->firewall, "%s", name),
 				.elements = elements};
@@ -652,10 +648,10 @@ static void read_nft_rule(struct nft_reader *reader, const json_t *object)
 		       "drops: no policy can hand packets to a program");
 		rule.verdict = VERDICT_DROP;
 	}
-	*push(&reader->firewall->arena, &chain->rules) = rule;
+	*list_push(&reader->firewall->arena, &chain->rules) = rule;
 }
 
-static int read_ruleset(struct nft_reader *reader, const json_t *root)
+int read_nft_json(struct firewall *firewall, const char *file, const json_t *root, bool text)
 {
 	static const struct {
 		const char *name;
@@ -664,29 +660,23 @@ static int read_ruleset(struct nft_reader *reader, const json_t *root)
 		       {"set", read_nft_set},
 		       {"map", read_nft_set},
 		       {"rule", read_nft_rule}};
+	struct nft_reader reader = {.firewall = firewall, .file = file, .text = text};
 	const json_t *list = json_object_get(root, "nftables");
 	size_t i;
 	json_t *item;
 
+	firewall->families_alone = true;
 	if (!json_is_array(list)) {
-		complain("%s: this is not the output of `nft -j list ruleset`", reader->file);
+		complain("%s: this is not the output of `nft -j list ruleset`", file);
 		return -EINVAL;
 	}
 	/* Rules come last, since they name the others. */
 	for (size_t kind = 0; kind < ARRAY_SIZE(objects); kind++)
 		json_array_foreach (list, i, item)
 			if (json_object_get(item, objects[kind].name))
-				objects[kind].read(reader,
+				objects[kind].read(&reader,
 						   json_object_get(item, objects[kind].name));
 	return 0;
-}
-
-int read_nft_json(struct firewall *firewall, const char *file, const json_t *root, bool text)
-{
-	struct nft_reader reader = {.firewall = firewall, .file = file, .text = text};
-
-	firewall->families_alone = true;
-	return read_ruleset(&reader, root);
 }
 
 /* ---- Text ------------------------------------------------------------------------------------ */

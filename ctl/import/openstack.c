@@ -28,13 +28,12 @@ struct openstack_reader {
 static const json_t *field(const json_t *rule, const char *name, const char *title)
 {
 	const json_t *value = json_object_get(rule, name);
+	const char *text;
 
 	value = value ? value : json_object_get(rule, title);
-	return json_is_null(value) || (json_is_string(value) && !*json_string_value(value)) ||
-			       (json_is_string(value) &&
-				strcmp(json_string_value(value), "None") == 0)
-		       ? NULL
-		       : value;
+	text = json_string_value(value);
+	return json_is_null(value) || (text && (!*text || strcmp(text, "None") == 0)) ? NULL
+										      : value;
 }
 
 static const char *rule_text_field(const json_t *rule, const char *name, const char *title)
@@ -78,7 +77,7 @@ static struct import_chain *chain_of(struct openstack_reader *reader, const char
 	if (chain)
 		return chain;
 	/* Add both chains at once: the chains of a subject must be adjacent. */
-	subject = take(&reader->firewall->arena, sizeof(*subject));
+	subject = arena_alloc(&reader->firewall->arena, sizeof(*subject));
 	*subject = (struct subject){"group", group->name};
 	group->used = true;
 	for (size_t i = 0; i < 2; i++) {
@@ -88,7 +87,7 @@ static struct import_chain *chain_of(struct openstack_reader *reader, const char
 		chain->hook = i ? HOOK_OUTPUT : HOOK_INPUT;
 		chain->drops = true;
 		if (!stateless)
-			*push(&reader->firewall->arena, &chain->rules) = (struct import_rule){
+			*list_push(&reader->firewall->arena, &chain->rules) = (struct import_rule){
 				.states = STATES & ~STATE_NEW, .verdict = VERDICT_ACCEPT};
 	}
 	return chain_find(reader->firewall, group->name, out ? "egress" : "ingress");
@@ -173,10 +172,8 @@ static void take_remote(struct openstack_reader *reader, struct import_rule *rul
 		return;
 	}
 	rule_family(firewall, rule, family);
-	rule_range(firewall, rule,
-		   family == FAMILY_V6 ? (out ? MATCH_DESTINATION6 : MATCH_SOURCE6)
-				       : (out ? MATCH_DESTINATION4 : MATCH_SOURCE4),
-		   range.low, range.high, false);
+	rule_range(firewall, rule, address_field(out, family == FAMILY_V6), range.low, range.high,
+		   false);
 }
 
 static void read_openstack_rule(struct openstack_reader *reader, const json_t *json,
@@ -203,7 +200,8 @@ static void read_openstack_rule(struct openstack_reader *reader, const json_t *j
 		rule_family(reader->firewall, &rule, v6 ? FAMILY_V6 : FAMILY_V4);
 	take_remote(reader, &rule, json, out);
 	take_openstack_traffic(reader, &rule, json, v6);
-	*push(&reader->firewall->arena, &chain_of(reader, group, out, stateless)->rules) = rule;
+	*list_push(&reader->firewall->arena, &chain_of(reader, group, out, stateless)->rules) =
+		rule;
 }
 
 int read_openstack_json(struct firewall *firewall, const char *file, const json_t *root)

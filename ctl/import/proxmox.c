@@ -26,11 +26,7 @@ struct line {
 
 struct file {
 	const char *machine; /* "100"; "" for cluster.fw */
-	struct {
-		struct line *items;
-		size_t nr;
-		size_t capacity;
-	} lines;
+	LIST_OF(struct line) lines;
 };
 
 struct proxmox_reader {
@@ -45,11 +41,11 @@ struct proxmox_reader {
 
 /* ---- Files ----------------------------------------------------------------------------------- */
 
-static void read_proxmox_lines(struct firewall *firewall, const char *name, char *text,
+static void read_proxmox_lines(struct firewall *firewall, const char *name, const char *text,
 			       struct file *file)
 {
 	const char *section = "";
-	char *rest = text, *line;
+	char *rest = arena_strdup(&firewall->arena, text), *line;
 
 	for (unsigned int nr = 1; (line = strsep(&rest, "\n")); nr++) {
 		char *end;
@@ -64,11 +60,10 @@ static void read_proxmox_lines(struct firewall *firewall, const char *name, char
 			for (char *letter = line; *letter; letter++)
 				*letter = (char)(*letter >= 'A' && *letter <= 'Z' ? *letter | 0x20
 										  : *letter);
-			section = import_text(firewall, "%s", line + 1);
+			section = line + 1;
 		} else if (*line) {
-			*push(&firewall->arena, &file->lines) =
-				(struct line){section, import_text(firewall, "%s", line),
-					      import_text(firewall, "%s:%u", name, nr), nr};
+			*list_push(&firewall->arena, &file->lines) = (struct line){
+				section, line, import_text(firewall, "%s:%u", name, nr), nr};
 		}
 	}
 }
@@ -123,17 +118,6 @@ static const char *without_alias(struct proxmox_reader *reader, const char *name
 	return name;
 }
 
-static bool add_ipset_member(struct proxmox_reader *reader, const char *text, struct ranges sets[2])
-{
-	struct number_range range;
-	uint8_t family;
-
-	if (addresses_parse(without_alias(reader, text), &family, &range) < 0)
-		return false;
-	ranges_add(&reader->firewall->arena, &sets[family == FAMILY_V6], range.low, range.high);
-	return true;
-}
-
 /* Looks up "[IPSET partners]" in the VM's file, then in cluster.fw. */
 static struct import_group *find_set(struct proxmox_reader *reader, const char *name)
 {
@@ -168,7 +152,7 @@ static struct import_group *find_set(struct proxmox_reader *reader, const char *
 static void take_side(struct proxmox_reader *reader, const char *value, bool destination)
 {
 	_cleanup_free_ char *list = must_have(strdup(value));
-	struct ranges *sets = take(&reader->firewall->arena, 2 * sizeof(*sets));
+	struct ranges *sets = arena_alloc(&reader->firewall->arena, 2 * sizeof(*sets));
 	struct import_group *group = *value == '+' ? find_set(reader, value + 1) : NULL;
 	char *rest = list, *word;
 
@@ -177,7 +161,7 @@ static void take_side(struct proxmox_reader *reader, const char *value, bool des
 		return;
 	}
 	while ((word = strsep(&rest, ",")))
-		if (!add_ipset_member(reader, word, sets)) {
+		if (!addresses_add(&reader->firewall->arena, sets, without_alias(reader, word))) {
 			rule_unsaid(reader->firewall, reader->rule,
 				    import_text(reader->firewall, "the addresses %s", value));
 			return;
@@ -248,7 +232,7 @@ static void add_proxmox_rule(struct proxmox_reader *reader, const struct words *
 					      {"REJECT", VERDICT_REJECT},
 					      {NULL, 0}};
 	bool out = strcasecmp(words->items[0], "OUT") == 0;
-	struct import_rule *rule = push(&reader->firewall->arena, &reader->chains[out]->rules);
+	struct import_rule *rule = list_push(&reader->firewall->arena, &reader->chains[out]->rules);
 	const char *log = given_word(words, "log");
 	const char *group = strchr(reader->line->section, ' ');
 
@@ -287,7 +271,7 @@ static void add_macro(struct proxmox_reader *reader, const struct words *words)
 		add_proxmox_rule(reader, words, name, NULL, NULL, NULL);
 		return;
 	}
-	rest = must_have(arena_copy(&reader->firewall->arena, items, strlen(items)));
+	rest = arena_strdup(&reader->firewall->arena, items);
 	while ((item = strsep(&rest, ";"))) {
 		char *protocol = strsep(&item, " "), *ports = strsep(&item, " ");
 
@@ -300,8 +284,7 @@ static void read_section_rules(struct proxmox_reader *reader, const struct file 
 
 static void read_proxmox_rule(struct proxmox_reader *reader)
 {
-	char *rest = must_have(arena_copy(&reader->firewall->arena, reader->line->text,
-					  strlen(reader->line->text)));
+	char *rest = arena_strdup(&reader->firewall->arena, reader->line->text);
 	struct words words = {};
 	const char *card, *type;
 	char *word;
@@ -374,10 +357,10 @@ static void begin_chain(struct proxmox_reader *reader, const struct subject *sub
 	chain->subject = subject;
 	chain->hook = out ? HOOK_OUTPUT : HOOK_INPUT;
 	chain->drops = strcmp(policy, "ACCEPT") != 0;
-	*push(&firewall->arena, &chain->rules) =
+	*list_push(&firewall->arena, &chain->rules) =
 		(struct import_rule){.states = STATES & ~STATE_NEW, .verdict = VERDICT_ACCEPT};
 	if (blocked) {
-		struct import_rule *rule = push(&firewall->arena, &chain->rules);
+		struct import_rule *rule = list_push(&firewall->arena, &chain->rules);
 
 		*rule = (struct import_rule){.states = STATES,
 					     .verdict = VERDICT_DROP,
@@ -391,7 +374,7 @@ static void begin_chain(struct proxmox_reader *reader, const struct subject *sub
 static void end_chain(struct proxmox_reader *reader, bool out, const char *policy)
 {
 	if (strcmp(policy, "REJECT") == 0)
-		*push(&reader->firewall->arena, &reader->chains[out]->rules) =
+		*list_push(&reader->firewall->arena, &reader->chains[out]->rules) =
 			(struct import_rule){.states = STATES,
 					     .verdict = VERDICT_REJECT,
 					     .place = "policy",
@@ -402,7 +385,7 @@ static void end_chain(struct proxmox_reader *reader, bool out, const char *polic
 static void read_card(struct proxmox_reader *reader, const char *name, unsigned int card)
 {
 	struct firewall *firewall = reader->firewall;
-	struct subject *subject = take(&firewall->arena, sizeof(*subject));
+	struct subject *subject = arena_alloc(&firewall->arena, sizeof(*subject));
 	const char *policies[2] = {option(firewall, reader->machine, "policy_in") ?: "DROP",
 				   option(firewall, reader->machine, "policy_out") ?: "ACCEPT"};
 
@@ -419,15 +402,13 @@ static void read_card(struct proxmox_reader *reader, const char *name, unsigned 
 void read_proxmox_machine(struct firewall *firewall, const char *cluster, const char *machine,
 			  const char *configuration, const char *id)
 {
-	char *texts[2] = {must_have(arena_copy(&firewall->arena, cluster, strlen(cluster))),
-			  must_have(arena_copy(&firewall->arena, machine, strlen(machine)))};
 	struct file files[2] = {{.machine = ""}, {.machine = id}};
 	struct proxmox_reader reader = {
 		.firewall = firewall, .cluster = &files[0], .machine = &files[1]};
 	const char *place = import_text(firewall, "%s.fw", id), *name, *enabled;
 
-	read_proxmox_lines(firewall, "cluster.fw", texts[0], &files[0]);
-	read_proxmox_lines(firewall, place, texts[1], &files[1]);
+	read_proxmox_lines(firewall, "cluster.fw", cluster, &files[0]);
+	read_proxmox_lines(firewall, place, machine, &files[1]);
 	enabled = option(firewall, &files[1], "enable");
 	if (!enabled || strcmp(enabled, "1") != 0) {
 		remark(firewall, place,
@@ -464,16 +445,16 @@ static const char *read_proxmox_text(struct firewall *firewall, const char *path
 	_cleanup_free_ char *text = NULL;
 	size_t nr;
 
-	return file_read(path, MAX_BYTES, &text, &nr) < 0 ? NULL
-							  : import_text(firewall, "%s", text);
+	if (file_read(path, MAX_BYTES, &text, &nr) < 0)
+		return NULL;
+	return arena_strdup(&firewall->arena, text);
 }
 
 static void remark_hosts(struct firewall *firewall, const char *cluster)
 {
 	struct file file = {};
-	char *copy = must_have(arena_copy(&firewall->arena, cluster, strlen(cluster)));
 
-	read_proxmox_lines(firewall, "cluster.fw", copy, &file);
+	read_proxmox_lines(firewall, "cluster.fw", cluster, &file);
 	for (size_t i = 0; i < file.lines.nr; i++)
 		if (strcmp(file.lines.items[i].section, "rules") == 0)
 			remark(firewall, file.lines.items[i].place,

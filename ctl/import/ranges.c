@@ -1,23 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
 #include "ranges.h"
 
-#include "ctl/cli/output.h"
-
-void *must_have(void *memory)
-{
-	if (!memory)
-		exit(no_memory());
-	return memory;
-}
-
-void *take(struct arena *arena, size_t bytes)
-{
-	return must_have(arena_alloc(arena, bytes));
-}
+#include <stdlib.h>
 
 void ranges_add(struct arena *arena, struct ranges *set, number low, number high)
 {
-	*push(arena, set) = (struct number_range){low, high};
+	*list_push(arena, set) = (struct number_range){low, high};
 }
 
 static int compare_ranges(const void *left, const void *right)
@@ -49,7 +37,7 @@ void ranges_tidy(struct ranges *set)
 const struct ranges *ranges_both(struct arena *arena, const struct ranges *a,
 				 const struct ranges *b)
 {
-	struct ranges *both = take(arena, sizeof(*both));
+	struct ranges *both = arena_alloc(arena, sizeof(*both));
 
 	for (size_t i = 0, j = 0; i < a->nr && j < b->nr;) {
 		const struct number_range *x = &a->items[i], *y = &b->items[j];
@@ -68,7 +56,7 @@ const struct ranges *ranges_both(struct arena *arena, const struct ranges *a,
 
 const struct ranges *ranges_others(struct arena *arena, const struct ranges *set, number highest)
 {
-	struct ranges *others = take(arena, sizeof(*others));
+	struct ranges *others = arena_alloc(arena, sizeof(*others));
 	number next = 0;
 
 	for (size_t i = 0; i < set->nr; i++) {

@@ -27,12 +27,6 @@ struct ranges {
 	size_t capacity;
 };
 
-/* Like arena_alloc(), but exits if memory runs out: dfwctl has changed nothing yet. */
-void *take(struct arena *arena, size_t bytes);
-/* Like list_push(), but exits if memory runs out. */
-#define push(arena, list) ((__typeof__((list)->items))must_have(list_push(arena, list)))
-void *must_have(void *memory);
-
 /* Adds a range. Call ranges_tidy() before any other use of the set. */
 void ranges_add(struct arena *arena, struct ranges *set, number low, number high);
 void ranges_tidy(struct ranges *set);

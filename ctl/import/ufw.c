@@ -64,10 +64,8 @@ static const char *ufw_setting(struct firewall *firewall, const char *text, cons
 static void read_ufw_part(struct firewall *firewall, const char *name, uint8_t family,
 			  const char *text)
 {
-	_cleanup_free_ char *copy = NULL;
-
-	must_have(asprintf(&copy, "*filter\n%s", text) < 0 ? NULL : copy);
-	read_iptables_text(firewall, name, family, copy);
+	read_iptables_text(firewall, name, family,
+			   arena_printf(&firewall->arena, "*filter\n%s", text));
 }
 
 static int read_ufw_file(struct firewall *firewall, const char *folder, const char *name,

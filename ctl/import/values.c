@@ -72,6 +72,17 @@ int addresses_parse(const char *text, uint8_t *family, struct number_range *rang
 	return 0;
 }
 
+uint8_t addresses_add(struct arena *arena, struct ranges sets[2], const char *text)
+{
+	struct number_range range;
+	uint8_t family;
+
+	if (addresses_parse(text, &family, &range) < 0)
+		return 0;
+	ranges_add(arena, &sets[family == FAMILY_V6], range.low, range.high);
+	return family;
+}
+
 int protocol_number(const char *text, unsigned int *protocol)
 {
 	static const struct word others[] = {

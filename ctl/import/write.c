@@ -7,7 +7,7 @@
 #include "firewall.h"
 #include "json.h"
 #include "policy/policy.h"
-#include "policy/language/words.h"
+#include "policy/language/build.h"
 
 /*
  * A flow works only if its first packet, its later packets and its replies all pass. A policy
@@ -118,14 +118,14 @@ static void join_lists(struct firewall *firewall, struct decisions *list,
 		while (twin < more->nr && !twins(&list->items[i], &more->items[twin]))
 			twin++;
 		for (; twin < more->nr && next < twin; next++)
-			*push(&firewall->arena, &joined) = more->items[next];
-		*push(&firewall->arena, &joined) = list->items[i];
+			*list_push(&firewall->arena, &joined) = more->items[next];
+		*list_push(&firewall->arena, &joined) = list->items[i];
 		if (twin < more->nr)
 			joined.items[joined.nr - 1].match.families |=
 				more->items[next++].match.families;
 	}
 	for (; next < more->nr; next++)
-		*push(&firewall->arena, &joined) = more->items[next];
+		*list_push(&firewall->arena, &joined) = more->items[next];
 	*list = joined;
 }
 
@@ -166,7 +166,7 @@ static int gather(struct firewall *firewall, const struct subject *subject, enum
 		if (other)
 			join_lists(firewall, other, &list);
 		else
-			*push(&firewall->arena, lists) = list;
+			*list_push(&firewall->arena, lists) = list;
 	}
 	for (size_t i = 0; i < lists->nr; i++) {
 		uint8_t missing = FAMILIES & ~families_of_list(&lists->items[i]);
@@ -174,7 +174,7 @@ static int gather(struct firewall *firewall, const struct subject *subject, enum
 		if (missing && state == STATE_NEW)
 			remark_family(firewall, missing);
 		if (missing)
-			*push(&firewall->arena, &lists->items[i]) = (struct decision){
+			*list_push(&firewall->arena, &lists->items[i]) = (struct decision){
 				.match = {.families = missing},
 				.absent = true,
 				.verdict = state != STATE_NEW || firewall->families_alone
@@ -197,6 +197,11 @@ static const char *prefix_text(number first, unsigned int bits, bool v4, char *t
 	return prefix_format(&address, v4 ? bits + DFW_V4_PREFIX_BITS : bits, text);
 }
 
+static json_t *operand_json(const char *kind, const char *text, bool negated)
+{
+	return json_pack("{s:s, s:o*}", kind, text, "not", negated ? json_true() : NULL);
+}
+
 struct operands {
 	json_t *json;
 	bool v4;
@@ -207,11 +212,10 @@ static void add_prefix_text(void *data, number first, unsigned int bits)
 {
 	struct operands *operands = data;
 	char text[PREFIX_TEXT_LEN];
-	json_t *one = json_pack("{s:s}", "address", prefix_text(first, bits, operands->v4, text));
 
-	if (operands->negated)
-		json_object_set_new(one, "not", json_true());
-	json_array_append_new(operands->json, one);
+	json_array_append_new(operands->json,
+			      operand_json("address", prefix_text(first, bits, operands->v4, text),
+					   operands->negated));
 }
 
 static void add_addresses(struct firewall *firewall, const struct ranges *set, bool v4,
@@ -230,15 +234,6 @@ static void add_addresses(struct firewall *firewall, const struct ranges *set, b
 	ranges_prefixes(set, bits, add_prefix_text, &operands);
 }
 
-static json_t *group_operand(const char *name, bool negated)
-{
-	json_t *one = json_pack("{s:s}", "group", name);
-
-	if (negated)
-		json_object_set_new(one, "not", json_true());
-	return one;
-}
-
 /* A group of the policy for these addresses: one that is there already, or a new one. */
 static const char *group_for(struct import_writer *writer, const char *name, json_t *members)
 {
@@ -252,11 +247,6 @@ static const char *group_for(struct import_writer *writer, const char *name, jso
 			      json_pack("{s:s, s:O}", "name", name, "members", members));
 	return name;
 }
-
-static const enum match_field side_fields[2][2] = {
-	{MATCH_SOURCE4, MATCH_SOURCE6},
-	{MATCH_DESTINATION4, MATCH_DESTINATION6},
-};
 
 /* Returns the addresses of one side; NULL: any. With `all`, "any" is spelled out as all addresses,
  * not only the VM's own. */
@@ -274,26 +264,27 @@ static json_t *side_operands(struct import_writer *writer, const struct import_m
 			if (match->families & (i ? FAMILY_V6 : FAMILY_V4))
 				json_array_append_new(list, json_pack("{s:s}", "address",
 								      i ? "::/0" : "0.0.0.0/0"));
-		json_array_append_new(list, group_operand(group->name, match->not_group[side]));
+		json_array_append_new(list,
+				      operand_json("group", group->name, match->not_group[side]));
 		return json_incref(list);
 	}
 	for (size_t i = 0; i < 2; i++)
-		any &= !match->fields[side_fields[side][i]];
+		any &= !match->fields[address_field(side, i)];
 	if (any && !all)
 		return NULL;
 	for (size_t i = 0; i < 2; i++) {
-		const struct ranges *set = match->fields[side_fields[side][i]];
+		const struct ranges *set = match->fields[address_field(side, i)];
 
 		if (match->families & (i ? FAMILY_V6 : FAMILY_V4))
 			add_addresses(writer->firewall, set ? set : &writer->everywhere[i], !i,
 				      list);
 	}
 	if (any && match->families == FAMILIES)
-		return json_pack("[o]",
-				 group_operand(group_for(writer, "everywhere", list), false));
+		return json_pack(
+			"[o]", operand_json("group", group_for(writer, "everywhere", list), false));
 	if (json_array_size(list) <= ADDRESSES_IN_RULE)
 		return json_incref(list);
-	return json_pack("[o]", group_operand(group_for(writer, name, list), false));
+	return json_pack("[o]", operand_json("group", group_for(writer, name, list), false));
 }
 
 static json_t *ports_json(const struct ranges *set)
@@ -332,11 +323,6 @@ static json_t *types_json(const struct ranges *set)
 	return types;
 }
 
-static bool has_ports(unsigned int protocol)
-{
-	return protocol == 6 || protocol == 17 || protocol == 132;
-}
-
 static json_t *item_json(const struct import_match *match, unsigned int protocol, bool allows)
 {
 	const struct ranges *ports = match->fields[MATCH_DESTINATION_PORT];
@@ -345,12 +331,12 @@ static json_t *item_json(const struct import_match *match, unsigned int protocol
 	const char *name = word_name(protocol_words, (int)protocol);
 	json_t *item;
 
-	if (!has_ports(protocol) && (ports || sources) && allows)
+	if (!protocol_has_ports((uint8_t)protocol) && (ports || sources) && allows)
 		return NULL;
 	item = json_pack("{s:o}", "protocol", name ? json_string(name) : json_integer(protocol));
-	if (has_ports(protocol) && ports)
+	if (protocol_has_ports((uint8_t)protocol) && ports)
 		json_object_set_new(item, "ports", ports_json(ports));
-	if (has_ports(protocol) && sources)
+	if (protocol_has_ports((uint8_t)protocol) && sources)
 		json_object_set_new(item, "source_ports", ports_json(sources));
 	if ((protocol == 1 || protocol == 58) && types)
 		json_object_set_new(item, "types", types_json(types));
@@ -373,7 +359,8 @@ static json_t *services_json(const struct import_match *match, bool allows)
 		if ((protocol == 1 && match->families == FAMILY_V6) ||
 		    (protocol == 58 && match->families == FAMILY_V4))
 			continue;
-		if (protocols ? ranges_have(protocols, protocol) : has_ports(protocol))
+		if (protocols ? ranges_have(protocols, protocol)
+			      : protocol_has_ports((uint8_t)protocol))
 			item = item_json(match, protocol, allows);
 		if (item)
 			json_array_append_new(items, item);
@@ -419,7 +406,7 @@ static bool side_says_family(const struct import_match *match, size_t side)
 	if (group)
 		return match->not_group[side] ||
 		       (!group->tag && !group->changes && !group->addresses[v4].nr);
-	return match->fields[side_fields[side][!v4]];
+	return match->fields[address_field(side, !v4)];
 }
 
 static const char *imported_rule_name(struct import_writer *writer, json_t *names,
@@ -639,8 +626,7 @@ static void write_tier(struct import_writer *writer, const char *name, const str
 		if (list->items[i].verdict == VERDICT_ACCEPT && is_neighbour(&list->items[i].match))
 			remark(writer->firewall, "ICMPv6",
 			       "neighbour discovery and multicast listeners are left to the "
-			       "profile, "
-			       "see arp-nd and guard-ra in dfw-policy(5)");
+			       "profile, see arp-nd and guard-ra in dfw-policy(5)");
 		else if (!rest || !for_all(&list->items[i]))
 			write_imported_rule(writer, rules, names, &list->items[i], direction, last);
 	if (rest)
@@ -655,8 +641,7 @@ static void remark_answers(struct firewall *firewall, const struct decisions *li
 		if (list->items[i].verdict != VERDICT_ACCEPT && list->items[i].rule)
 			remark(firewall, list->items[i].rule->place,
 			       "drops answers, too: connections that would get none are dropped "
-			       "from "
-			       "their first packet");
+			       "from their first packet");
 }
 
 struct import_direction {
@@ -765,8 +750,7 @@ static void remark_chains(struct firewall *firewall)
 		if (!firewall->vport && (chain->hook == HOOK_INPUT || chain->hook == HOOK_OUTPUT))
 			remark(firewall, chain->place,
 			       "left out: %s filters the host itself, not its VMs; if the file is "
-			       "the "
-			       "firewall of a VM itself, name the VM by --vport",
+			       "the firewall of a VM itself, name the VM by --vport",
 			       chain->name);
 	}
 }

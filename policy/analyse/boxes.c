@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
-#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "boxes.h"
+#include "hash.h"
 #include "hash_table.h"
 #include "util.h"
 
@@ -78,49 +79,32 @@ struct row_keys {
 };
 
 /* Gives each wanted class its row. */
-static int find_rows(struct boxes *boxes, const struct box_source *source, struct arena *arena,
-		     struct box_dimension *dimension, struct row_keys *keys)
+static void find_rows(struct boxes *boxes, const struct box_source *source,
+		      struct box_dimension *dimension, struct row_keys *keys)
 {
 	struct hash_table known = {0};
 
-	dimension->row_of =
-		arena_alloc(&boxes->arena, (source->classes->nr + 1) * sizeof(*dimension->row_of));
-	if (!dimension->row_of)
-		return -ENOMEM;
+	dimension->row_of = arena_new(&boxes->arena, uint32_t, source->classes->nr + 1);
 	for (size_t class = 0; class < source->classes->nr; class ++) {
-		struct row_key *key;
-		void *found;
+		const struct joint_class *joint = &source->classes->items[class];
+		struct row_key key = {};
 
 		dimension->row_of[class] = REGION_NONE;
 		if (!source->wanted[class])
 			continue;
-		key = arena_alloc(arena, sizeof(*key));
-		if (!key)
-			return -ENOMEM;
 		for (size_t i = 0; i < 2 && boxes->rulesets[i]; i++) {
-			const struct joint_class *joint = &source->classes->items[class];
-
-			key->refs[i][0] =
+			key.refs[i][0] =
 				row_ref(boxes->rulesets[i], source->dimension, joint->classes[i]);
 			for (size_t k = 0;
 			     k < REGION_NAMES && joint->names[i][k] && boxes->names[i]; k++)
-				key->refs[i][1 + k] = row_ref(boxes->rulesets[i], source->dimension,
-							      joint->names[i][k]);
+				key.refs[i][1 + k] = row_ref(boxes->rulesets[i], source->dimension,
+							     joint->names[i][k]);
 		}
-		found = table_add(arena, &known, key, sizeof(*key), (void *)(keys->nr + 1));
-		if (!found)
-			return -ENOMEM;
-		if ((size_t)found == keys->nr + 1) {
-			struct row_key *last = list_push(arena, keys);
-
-			if (!last)
-				return -ENOMEM;
-			*last = *key;
-		}
-		dimension->row_of[class] = (uint32_t)((size_t)found - 1);
+		if (table_number(&boxes->scratch, &known, &key, sizeof(key),
+				 &dimension->row_of[class]))
+			*list_push(&boxes->scratch, keys) = key;
 	}
 	dimension->nr_rows = (uint32_t)keys->nr;
-	return 0;
 }
 
 /* ---- Columns --------------------------------------------------------------------------------- */
@@ -140,14 +124,13 @@ static void transpose(uint64_t *square)
 }
 
 /* The columns of all rules, as bitmaps over the rows. */
-static int read_columns(const struct boxes *boxes, const struct row_keys *keys, uint64_t *columns,
-			size_t column_words)
+static uint64_t *read_columns(struct boxes *boxes, const struct row_keys *keys)
 {
-	size_t words = boxes->nr_rules / 64;
-	_cleanup_free_ uint64_t *block = malloc(64 * words * sizeof(*block));
+	const size_t words = boxes->nr_rules / 64, column_words = keys->nr / 64 + 1;
+	uint64_t *columns =
+		arena_alloc(&boxes->scratch, boxes->nr_rules * column_words * sizeof(*columns));
+	uint64_t *block = arena_new(&boxes->scratch, uint64_t, 64 * words);
 
-	if (!block)
-		return -ENOMEM;
 	for (size_t first = 0; first < keys->nr; first += 64) {
 		memset(block, 0, 64 * words * sizeof(*block));
 		for (size_t row = 0; row < 64 && first + row < keys->nr; row++)
@@ -167,11 +150,11 @@ static int read_columns(const struct boxes *boxes, const struct row_keys *keys, 
 					square[rule];
 		}
 	}
-	return 0;
+	return columns;
 }
 
-static int list_column(struct boxes *boxes, const struct box_dimension *dimension,
-		       const uint64_t *bits, size_t words, struct box_column *column)
+static void list_column(struct boxes *boxes, const struct box_dimension *dimension,
+			const uint64_t *bits, size_t words, struct box_column *column)
 {
 	uint32_t accepted = 0, *rows;
 
@@ -181,8 +164,6 @@ static int list_column(struct boxes *boxes, const struct box_dimension *dimensio
 	rows = arena_alloc(&boxes->arena,
 			   (column->inverted ? dimension->nr_rows - accepted : accepted) *
 				   sizeof(*rows));
-	if (!rows)
-		return -ENOMEM;
 	column->rows = rows;
 	for (size_t word = 0; word < words; word++) {
 		uint64_t left = column->inverted ? ~bits[word] : bits[word];
@@ -194,18 +175,15 @@ static int list_column(struct boxes *boxes, const struct box_dimension *dimensio
 				rows[column->nr++] = row;
 		}
 	}
-	return 0;
 }
 
-static int fill_accepts(struct boxes *boxes, struct box_dimension *dimension)
+static void fill_accepts(struct boxes *boxes, struct box_dimension *dimension)
 {
 	size_t words = dimension->nr_columns / 64 + 1, rows = dimension->nr_rows + 1;
 	uint64_t *inverted;
 
 	dimension->accept_words = words;
 	dimension->accepts = arena_alloc(&boxes->arena, rows * words * sizeof(uint64_t));
-	if (!dimension->accepts)
-		return -ENOMEM;
 	inverted = &dimension->accepts[dimension->nr_rows * words];
 	for (uint32_t i = 0; i < dimension->nr_columns; i++)
 		if (dimension->columns[i].inverted)
@@ -216,149 +194,115 @@ static int fill_accepts(struct boxes *boxes, struct box_dimension *dimension)
 		for (uint32_t j = 0; j < dimension->columns[i].nr; j++)
 			dimension->accepts[dimension->columns[i].rows[j] * words + i / 64] ^=
 				1ULL << i % 64;
-	return 0;
 }
 
 /* `columns` has a bitmap over the dimension's rows for each rule. */
-static int index_columns(struct boxes *boxes, struct arena *arena, const uint64_t *columns,
-			 struct box_dimension *dimension)
+static void index_columns(struct boxes *boxes, const uint64_t *columns,
+			  struct box_dimension *dimension)
 {
 	const size_t words = dimension->nr_rows / 64 + 1;
 	struct hash_table known = {0};
-	int r = 0;
 
-	dimension->column_of =
-		arena_alloc(&boxes->arena, boxes->nr_rules * sizeof(*dimension->column_of));
-	dimension->columns =
-		arena_alloc(&boxes->arena, boxes->nr_rules * sizeof(*dimension->columns));
-	if (!dimension->column_of || !dimension->columns)
-		return -ENOMEM;
-	for (uint32_t rule = 0; rule < boxes->nr_rules && r == 0; rule++) {
+	dimension->column_of = arena_new(&boxes->arena, uint32_t, boxes->nr_rules);
+	dimension->columns = arena_new(&boxes->arena, struct box_column, boxes->nr_rules);
+	for (uint32_t rule = 0; rule < boxes->nr_rules; rule++) {
 		const uint64_t *bits = &columns[rule * words];
-		size_t next = dimension->nr_columns + 1;
-		void *found = table_add(arena, &known, bits, words * sizeof(*bits), (void *)next);
 
-		if (!found)
-			return -ENOMEM;
-		dimension->column_of[rule] = (uint32_t)((size_t)found - 1);
-		if ((size_t)found == next)
-			r = list_column(boxes, dimension, bits, words,
-					&dimension->columns[dimension->nr_columns++]);
+		if (table_number(&boxes->scratch, &known, bits, words * sizeof(*bits),
+				 &dimension->column_of[rule]))
+			list_column(boxes, dimension, bits, words,
+				    &dimension->columns[dimension->nr_columns++]);
 	}
-	return r < 0 ? r : fill_accepts(boxes, dimension);
+	fill_accepts(boxes, dimension);
+	boxes->max_rows = MAX(boxes->max_rows, dimension->nr_rows);
+	boxes->max_columns = MAX(boxes->max_columns, dimension->nr_columns);
 }
 
-static int build_box_dimension(struct boxes *boxes, const struct box_source *source,
-			       struct box_dimension *dimension)
+static void build_box_dimension(struct boxes *boxes, const struct box_source *source,
+				struct box_dimension *dimension)
 {
-	_cleanup_(arena_free) struct arena arena = {0};
 	struct row_keys keys = {};
-	uint64_t *columns;
-	size_t words;
-	int r = find_rows(boxes, source, &arena, dimension, &keys);
 
-	if (r < 0)
-		return r;
-	words = dimension->nr_rows / 64 + 1;
-	columns = arena_alloc(&arena, boxes->nr_rules * words * sizeof(*columns));
-	r = columns ? read_columns(boxes, &keys, columns, words) : -ENOMEM;
-	return r < 0 ? r : index_columns(boxes, &arena, columns, dimension);
+	find_rows(boxes, source, dimension, &keys);
+	index_columns(boxes, read_columns(boxes, &keys), dimension);
+	arena_free(&boxes->scratch);
 }
 
-static int build_box_time(struct boxes *boxes)
+static void build_box_time(struct boxes *boxes)
 {
-	_cleanup_(arena_free) struct arena arena = {0};
 	const struct timeline *timeline = &boxes->regions->timeline;
 	const size_t words = timeline_words(timeline);
-	uint64_t *columns = arena_alloc(&arena, boxes->nr_rules * words * sizeof(*columns));
+	uint64_t *columns =
+		arena_alloc(&boxes->scratch, boxes->nr_rules * words * sizeof(*columns));
 
-	if (!columns)
-		return -ENOMEM;
 	for (size_t set = 0; set < 2; set++)
 		for (uint32_t rule = boxes->first[set]; rule < boxes->end[set]; rule++)
 			timeline_rows(timeline, set, boxes_rule(boxes, rule)->id,
 				      &columns[rule * words]);
 	boxes->time.nr_rows = timeline->nr_rows;
-	return index_columns(boxes, &arena, columns, &boxes->time);
+	index_columns(boxes, columns, &boxes->time);
 }
 
 /* Gives the same number to rules that have the same conditions on this level and below. */
-static int build_rests(struct boxes *boxes, struct box_dimension *dimension,
-		       const struct box_dimension *below)
+static void build_rests(struct boxes *boxes, struct box_dimension *dimension,
+			const struct box_dimension *below)
 {
-	_cleanup_(arena_free) struct arena arena = {0};
 	struct hash_table known = {0};
 
-	dimension->nr_rests = 1;
-	dimension->rest = arena_alloc(&boxes->arena, boxes->nr_rules * sizeof(*dimension->rest));
-	if (!dimension->rest)
-		return -ENOMEM;
+	dimension->rest = arena_new(&boxes->arena, uint32_t, boxes->nr_rules);
 	for (uint32_t rule = 0; rule < boxes->nr_rules; rule++) {
-		uint32_t *key = arena_alloc(&arena, 2 * sizeof(*key));
-		const struct box_column *column = &dimension->columns[dimension->column_of[rule]];
-		void *found;
+		const uint32_t key[2] = {dimension->column_of[rule], below ? below->rest[rule] : 0};
+		const struct box_column *column = &dimension->columns[key[0]];
 
-		if (!key)
-			return -ENOMEM;
-		key[0] = dimension->column_of[rule];
-		key[1] = below ? below->rest[rule] : 0;
 		if (column->inverted && column->nr == 0 && key[1] == 0)
 			continue;
-		found = table_add(&arena, &known, key, 2 * sizeof(*key),
-				  (void *)(size_t)dimension->nr_rests);
-		if (!found)
-			return -ENOMEM;
-		dimension->rest[rule] = (uint32_t)(size_t)found;
-		dimension->nr_rests += (size_t)found == dimension->nr_rests;
+		table_number(&boxes->scratch, &known, key, sizeof(key), &dimension->rest[rule]);
+		dimension->rest[rule]++;
 	}
-	return 0;
+	boxes->max_rests = MAX(boxes->max_rests, (uint32_t)known.nr);
+	arena_free(&boxes->scratch);
 }
 
 /* ---- Services -------------------------------------------------------------------------------- */
 
 /* Builds a level for the values of l4_classes from `low` to `high`. */
-static int build_box_values(struct boxes *boxes, enum dfw_dimension source, uint32_t low,
-			    uint32_t high, struct box_dimension *dimension)
+static void build_box_values(struct boxes *boxes, enum dfw_dimension source, uint32_t low,
+			     uint32_t high, struct box_dimension *dimension)
 {
 	const struct regions *regions = boxes->regions;
-	_cleanup_free_ bool *wanted = calloc(regions->value_classes.nr + 1, sizeof(*wanted));
+	bool *wanted = arena_new(&boxes->scratch, bool, regions->value_classes.nr + 1);
 
-	if (!wanted)
-		return -ENOMEM;
 	for (size_t i = 0; i < regions->values.nr; i++)
 		if (regions->values.items[i].low >= low && regions->values.items[i].high <= high)
 			wanted[regions->values.items[i].class] = true;
-	return build_box_dimension(
-		boxes, &(struct box_source){&regions->value_classes, wanted, source}, dimension);
+	build_box_dimension(boxes, &(struct box_source){&regions->value_classes, wanted, source},
+			    dimension);
 }
 
-static int build_box_protocol(struct boxes *boxes, enum box_protocol protocol)
+static void build_box_protocol(struct boxes *boxes, enum box_protocol protocol)
 {
 	const struct value_protocol *values = &value_protocols[protocol];
 	uint32_t high = protocol == BOX_PORTLESS ? DFW_L4_SOURCE_TCP - 1 : values->high;
 	const struct joint_classes no_port = {.items = &(struct joint_class){}, .nr = 1};
 	struct box_dimension *sources = &boxes->sources[protocol];
-	int r = build_box_values(boxes, DFW_DIM_L4, values->low, high, &boxes->services[protocol]);
 
-	if (r == 0 && values->source_low)
-		r = build_box_values(boxes, DFW_DIM_SOURCE_PORT, values->source_low,
-				     values->source_low + 65535, sources);
-	else if (r == 0)
-		r = build_box_dimension(
+	build_box_values(boxes, DFW_DIM_L4, values->low, high, &boxes->services[protocol]);
+	if (values->source_low)
+		build_box_values(boxes, DFW_DIM_SOURCE_PORT, values->source_low,
+				 values->source_low + 65535, sources);
+	else
+		build_box_dimension(
 			boxes, &(struct box_source){&no_port, &(bool){true}, DFW_DIM_SOURCE_PORT},
 			sources);
-	if (r == 0)
-		r = build_rests(boxes, sources, &boxes->remote);
-	return r < 0 ? r : build_rests(boxes, &boxes->services[protocol], sources);
+	build_rests(boxes, sources, &boxes->remote);
+	build_rests(boxes, &boxes->services[protocol], sources);
 }
 
-static int build_remote(struct boxes *boxes)
+static void build_remote(struct boxes *boxes)
 {
 	const struct joint_classes *classes = &boxes->regions->address_classes;
-	_cleanup_free_ bool *wanted = calloc(classes->nr + 1, sizeof(*wanted));
+	bool *wanted = arena_new(&boxes->scratch, bool, classes->nr + 1);
 
-	if (!wanted)
-		return -ENOMEM;
 	for (size_t i = 0; i < 2 && boxes->rulesets[i]; i++)
 		for (uint32_t k = 0, nr = boxes->rulesets[i]->header.nr_rules; k < nr; k++) {
 			if (!(boxes->rulesets[i]->rules[k].flags & DFW_RULE_NAMES))
@@ -366,15 +310,13 @@ static int build_remote(struct boxes *boxes)
 			if (!boxes->names[i])
 				boxes->names[i] = arena_alloc(&boxes->arena,
 							      (nr / 64 + 1) * sizeof(uint64_t));
-			if (!boxes->names[i])
-				return -ENOMEM;
 			boxes->names[i][k / 64] |= 1ULL << k % 64;
 		}
 	for (size_t i = 0; i < classes->nr; i++)
 		wanted[i] = i < boxes->regions->first_named ? classes->items[i].size != 0
 							    : boxes->names[0] || boxes->names[1];
-	return build_box_dimension(boxes, &(struct box_source){classes, wanted, DFW_DIM_REMOTE},
-				   &boxes->remote);
+	build_box_dimension(boxes, &(struct box_source){classes, wanted, DFW_DIM_REMOTE},
+			    &boxes->remote);
 }
 
 /* ---- Active rules ---------------------------------------------------------------------------- */
@@ -383,6 +325,13 @@ struct box_shade {
 	uint32_t round;
 	uint32_t until[2]; /* the two furthest ends of a hidden range, the larger first */
 };
+
+void box_list_key(const struct box_list *list, uint64_t key[2])
+{
+	key[0] = 0x6466772d64696666ULL;
+	key[1] = 0x6f6620726f777321ULL;
+	hash_bytes_both(key, list, box_list_bytes(list));
+}
 
 struct box_list *boxes_new_list(struct boxes *boxes)
 {
@@ -488,45 +437,19 @@ struct box_splits {
 	uint32_t round;
 };
 
-static uint32_t max_count(const struct boxes *boxes, bool columns)
+void boxes_init_parts(struct boxes *boxes, struct box_parts *parts)
 {
-	uint32_t nr = 0;
-
-	for (int protocol = 0; protocol < BOX_PROTOCOLS; protocol++)
-		for (int level = 0; level < BOX_LEVELS; level++) {
-			const struct box_dimension *dimension = boxes_dimension(
-				boxes, (enum box_protocol)protocol, (enum box_level)level);
-			uint32_t is = columns ? dimension->nr_columns : dimension->nr_rows;
-
-			nr = is > nr ? is : nr;
-		}
-	return nr;
-}
-
-uint32_t boxes_max_rows(const struct boxes *boxes)
-{
-	return max_count(boxes, false);
-}
-
-int boxes_init_parts(struct boxes *boxes, struct box_parts *parts)
-{
-	size_t rows = max_count(boxes, false), capacity = 2 * rows + 2;
+	size_t rows = boxes->max_rows, capacity = 2 * rows + 2;
 	struct box_splits *splits = arena_alloc(&boxes->arena, sizeof(*splits));
 	uint32_t **arrays[] = {&splits->size,	&splits->column_by, &splits->new_part,
 			       &splits->free,	&splits->number,    &parts->row,
 			       &parts->part_of, &parts->named,	    &parts->child};
 
 	*parts = (struct box_parts){.splits = splits};
-	if (!splits)
-		return -ENOMEM;
-	for (size_t i = 0; i < ARRAY_SIZE(arrays); i++) {
-		*arrays[i] = arena_alloc(&boxes->arena, capacity * sizeof(uint32_t));
-		if (!*arrays[i])
-			return -ENOMEM;
-	}
+	for (size_t i = 0; i < ARRAY_SIZE(arrays); i++)
+		*arrays[i] = arena_new(&boxes->arena, uint32_t, capacity);
 	splits->named = arena_alloc(&boxes->arena, (rows / 64 + 1) * sizeof(uint64_t));
-	splits->seen = arena_alloc(&boxes->arena, (max_count(boxes, true) + 1) * sizeof(uint32_t));
-	return splits->named && splits->seen ? 0 : -ENOMEM;
+	splits->seen = arena_alloc(&boxes->arena, (boxes->max_columns + 1) * sizeof(uint32_t));
 }
 
 size_t boxes_part(const struct box_dimension *dimension, const struct box_list *list,
@@ -592,17 +515,15 @@ size_t boxes_part(const struct box_dimension *dimension, const struct box_list *
 
 /* ---- All ------------------------------------------------------------------------------------- */
 
-int boxes_init(struct boxes *boxes, const struct regions *regions,
-	       const struct compiled_ruleset *first, const struct compiled_ruleset *second,
-	       const struct box_locals *locals)
+void boxes_init(struct boxes *boxes, const struct regions *regions,
+		const struct compiled_ruleset *first, const struct compiled_ruleset *second,
+		const struct box_locals *locals)
 {
 	const struct box_source local = {
 		.classes = &regions->address_classes,
 		.wanted = locals->classes,
 		.dimension = locals->own ? DFW_DIM_LOCAL_OWN : DFW_DIM_LOCAL_FOREIGN,
 	};
-	size_t max_rests = 1;
-	int r;
 
 	*boxes = (struct boxes){.regions = regions, .rulesets = {first, second}};
 	for (size_t i = 0; i < 2 && boxes->rulesets[i]; i++) {
@@ -610,40 +531,24 @@ int boxes_init(struct boxes *boxes, const struct regions *regions,
 		boxes->end[i] = boxes->nr_rules + boxes->rulesets[i]->header.nr_rules + 1;
 		boxes->nr_rules = (boxes->end[i] + 63) / 64 * 64;
 	}
-	r = build_box_values(boxes, DFW_DIM_FIELDS, DFW_L4_FIELDS, DFW_L4_VALUES - 1,
-			     &boxes->fields);
+	build_box_values(boxes, DFW_DIM_FIELDS, DFW_L4_FIELDS, DFW_L4_VALUES - 1, &boxes->fields);
 	boxes->last = regions->timeline.conditions.nr ? BOX_LEVELS
 		      : boxes->fields.nr_rows > 1     ? BOX_TIME
 						      : BOX_FIELDS;
-	if (r == 0)
-		r = build_box_time(boxes) ?: build_rests(boxes, &boxes->time, NULL);
-	if (r == 0)
-		r = build_rests(boxes, &boxes->fields, &boxes->time);
-	if (r == 0)
-		r = build_box_dimension(boxes, &local, &boxes->local);
-	if (r == 0)
-		r = build_rests(boxes, &boxes->local, &boxes->fields);
-	if (r == 0)
-		r = build_remote(boxes);
-	if (r == 0)
-		r = build_rests(boxes, &boxes->remote, &boxes->local);
-	for (int protocol = 0; protocol < BOX_PROTOCOLS && r == 0; protocol++)
-		r = build_box_protocol(boxes, (enum box_protocol)protocol);
-	if (r < 0)
-		return r;
+	build_box_time(boxes);
+	build_rests(boxes, &boxes->time, NULL);
+	build_rests(boxes, &boxes->fields, &boxes->time);
+	build_box_dimension(boxes, &local, &boxes->local);
+	build_rests(boxes, &boxes->local, &boxes->fields);
+	build_remote(boxes);
+	build_rests(boxes, &boxes->remote, &boxes->local);
 	for (int protocol = 0; protocol < BOX_PROTOCOLS; protocol++)
-		for (int level = 0; level < BOX_LEVELS; level++) {
-			size_t nr = boxes_dimension(boxes, (enum box_protocol)protocol,
-						    (enum box_level)level)
-					    ->nr_rests;
-
-			max_rests = nr > max_rests ? nr : max_rests;
-		}
-	boxes->shades = arena_alloc(&boxes->arena, max_rests * sizeof(*boxes->shades));
-	return boxes->shades ? 0 : -ENOMEM;
+		build_box_protocol(boxes, (enum box_protocol)protocol);
+	boxes->shades = arena_new(&boxes->arena, struct box_shade, boxes->max_rests + 1);
 }
 
 void boxes_free(struct boxes *boxes)
 {
+	arena_free(&boxes->scratch);
 	arena_free(&boxes->arena);
 }

@@ -59,7 +59,6 @@ struct box_dimension {
 	size_t accept_words; /* words per row */
 	/* By rule: a number for its conditions on this level and below; 0: no conditions. */
 	uint32_t *rest;
-	uint32_t nr_rests;
 };
 
 struct boxes {
@@ -75,8 +74,12 @@ struct boxes {
 	struct box_dimension local;
 	struct box_dimension fields;
 	struct box_dimension time; /* its rows are those of the timeline */
+	uint32_t max_rows;	   /* the most in any dimension */
+	uint32_t max_columns;
+	uint32_t max_rests;
 	enum box_level last; /* a walk ends here: the levels from here on tell no rules apart */
 	struct arena arena;
+	struct arena scratch; /* freed after each dimension */
 	/* Scratch for boxes_narrow(), by rest: up to which rule the rules with that rest are
 	 * hidden. */
 	struct box_shade *shades;
@@ -91,10 +94,10 @@ struct box_locals {
 	bool own;
 };
 
-/* Returns 0 or -ENOMEM. Call boxes_free() in both cases. */
-int boxes_init(struct boxes *boxes, const struct regions *regions,
-	       const struct compiled_ruleset *first, const struct compiled_ruleset *second,
-	       const struct box_locals *locals);
+/* Call boxes_free() afterwards. */
+void boxes_init(struct boxes *boxes, const struct regions *regions,
+		const struct compiled_ruleset *first, const struct compiled_ruleset *second,
+		const struct box_locals *locals);
 void boxes_free(struct boxes *boxes);
 
 static inline const struct dfw_rule_info *boxes_rule(const struct boxes *boxes, uint32_t rule)
@@ -149,7 +152,10 @@ static inline size_t box_list_bytes(const struct box_list *list)
 	return sizeof(*list) + list->nr * sizeof(*list->rules);
 }
 
-/* A list with space for all rules; NULL: no memory. */
+/* Makes the key of a list for a cache: two hashes, since the lists would fill the memory. */
+void box_list_key(const struct box_list *list, uint64_t key[2]);
+
+/* A list with space for all rules. */
 struct box_list *boxes_new_list(struct boxes *boxes);
 
 /* Lists all rules, before the first level. `keep`, here and below, is 1 or 2: a rule is left out
@@ -177,11 +183,8 @@ struct box_parts {
 	struct box_splits *splits; /* scratch */
 };
 
-/* The most rows that a level has. */
-uint32_t boxes_max_rows(const struct boxes *boxes);
-
-/* Allocates `parts` large enough for any level. Returns 0 or -ENOMEM. */
-int boxes_init_parts(struct boxes *boxes, struct box_parts *parts);
+/* Allocates `parts` large enough for any level. */
+void boxes_init_parts(struct boxes *boxes, struct box_parts *parts);
 /* Partitions the rows by the rules of `list`. `parts` must be as boxes_init_parts() or boxes_part()
  * left it. Returns the number of rows visited. */
 size_t boxes_part(const struct box_dimension *dimension, const struct box_list *list,

@@ -18,11 +18,7 @@ struct pair {
 		size_t any_address; /* 1: every local address counts as their own */
 	} key;
 	enum dfw_direction direction;
-	struct {
-		uint32_t *items; /* index in compiled.vports */
-		size_t nr;
-		size_t capacity;
-	} vports;
+	LIST_OF(uint32_t) vports; /* index in compiled.vports */
 };
 
 struct differ {
@@ -32,13 +28,14 @@ struct differ {
 	struct regions regions;
 	struct own_regions *own; /* by index in compiled.vports */
 	struct arena arena;
+	struct arena scratch; /* freed after each box */
 	struct hash_table pair_by_rulesets;
-	struct {
-		struct pair **items;
-		size_t nr;
-		size_t capacity;
-	} pairs;
+	LIST_OF(struct pair) pairs;
+	bool *locals;	    /* by joint class: the local addresses of the current pair */
+	struct boxes boxes; /* the current pair's */
+	struct diff_boxes found;
 	struct hash_table change_by_text;
+	char *text; /* malloc'd; the latest key of that table */
 	size_t work;
 	size_t named_left; /* so many names at addresses may still be listed */
 };
@@ -46,22 +43,19 @@ struct differ {
 /* ---- Sets in words --------------------------------------------------------------------------- */
 
 /* Lists those of the regions whose rows are in the set. *whole: all of them are. */
-static int list_regions(struct differ *differ, const struct region *regions, size_t nr,
-			const struct box_dimension *dimension, const bool *rows,
-			struct diff_prefixes *prefixes, bool *whole)
+static void list_regions(struct differ *differ, const struct region *regions, size_t nr,
+			 const struct box_dimension *dimension, const bool *rows,
+			 struct diff_prefixes *prefixes, bool *whole)
 {
-	_cleanup_free_ bool *in = calloc(nr + 1, sizeof(*in));
+	bool *in = arena_new(&differ->scratch, bool, nr + 1);
 	size_t families = 0; /* names come last, and count as a part of `any` */
 
-	if (!in)
-		return -ENOMEM;
 	*whole = true;
 	for (size_t i = 0; i < nr; i++) {
 		const struct region *region = &regions[i];
 		bool around = region->fqdn ? families == 2
 					   : region->around != REGION_NONE && in[region->around];
 		uint32_t row = dimension->row_of[region->class];
-		struct diff_prefix *prefix;
 
 		/* A region that no packet can be in is not listed. */
 		in[i] = region->size && row != REGION_NONE ? rows[row] : around;
@@ -70,20 +64,17 @@ static int list_regions(struct differ *differ, const struct region *regions, siz
 			    region->bits <= DFW_V4_PREFIX_BITS && !region->fqdn;
 		if (in[i] == around)
 			continue;
-		prefix = list_push(&differ->out->arena, prefixes);
-		if (!prefix)
-			return -ENOMEM;
-		*prefix = (struct diff_prefix){.address = region->address,
-					       .bits = region->bits,
-					       .out = !in[i],
-					       .fqdn = region->fqdn};
+		*list_push(&differ->out->arena, prefixes) =
+			(struct diff_prefix){.address = region->address,
+					     .bits = region->bits,
+					     .out = !in[i],
+					     .fqdn = region->fqdn};
 	}
-	return 0;
 }
 
 /* Lists the names of a class at the addresses of another. */
-static int list_named(struct differ *differ, const struct joint_class *named,
-		      struct diff_prefixes *prefixes)
+static void list_named(struct differ *differ, const struct joint_class *named,
+		       struct diff_prefixes *prefixes)
 {
 	const struct region *regions = differ->regions.addresses.items;
 	const struct region *end = regions + differ->regions.addresses.nr;
@@ -91,63 +82,50 @@ static int list_named(struct differ *differ, const struct joint_class *named,
 	for (const struct region *name = regions; name < end; name++)
 		for (const struct region *at = regions;
 		     name->class == named->name_alone && !at->fqdn; at++) {
-			struct diff_prefix *prefix;
-
 			if (at->class != named->address_alone || !at->size)
 				continue;
 			if (differ->named_left == 0) {
 				differ->out->cut = true;
-				return 0;
+				return;
 			}
 			differ->named_left--;
-			prefix = list_push(&differ->out->arena, prefixes);
-			if (!prefix)
-				return -ENOMEM;
-			*prefix = (struct diff_prefix){at->address, at->bits, false, name->fqdn,
-						       true};
+			*list_push(&differ->out->arena, prefixes) = (struct diff_prefix){
+				at->address, at->bits, false, name->fqdn, true};
 		}
-	return 0;
 }
 
-static int list_prefixes(struct differ *differ, const struct box_dimension *dimension,
-			 const struct row_set *set, struct diff_prefixes *prefixes)
+static void list_prefixes(struct differ *differ, const struct box_dimension *dimension,
+			  const struct row_set *set, struct diff_prefixes *prefixes)
 {
-	_cleanup_free_ bool *rows = calloc(dimension->nr_rows + 1, sizeof(*rows));
+	const bool *rows;
 	const struct joint_classes *classes = &differ->regions.address_classes;
 	bool whole, any;
-	int r;
 
 	prefixes->all = row_set_all(set);
 	if (prefixes->all)
-		return 0;
-	if (!rows)
-		return -ENOMEM;
-	row_set_spread(set, dimension->nr_rows, rows);
-	r = list_regions(differ, differ->regions.addresses.items, differ->regions.addresses.nr,
-			 dimension, rows, prefixes, &whole);
+		return;
+	rows = row_set_spread(set, dimension->nr_rows, &differ->scratch);
+	list_regions(differ, differ->regions.addresses.items, differ->regions.addresses.nr,
+		     dimension, rows, prefixes, &whole);
 	any = prefixes->nr && !prefixes->items[0].bits;
 	/* A name at an address is listed if neither the name nor the address is. */
-	for (size_t i = differ->regions.first_named; i < classes->nr && r == 0; i++) {
+	for (size_t i = differ->regions.first_named; i < classes->nr; i++) {
 		const struct joint_class *named = &classes->items[i];
 
 		if (named->address_alone != REGION_NONE && dimension->row_of[i] != REGION_NONE &&
 		    rows[dimension->row_of[i]] && !rows[dimension->row_of[named->address_alone]] &&
 		    (any || !rows[dimension->row_of[named->name_alone]]))
-			r = list_named(differ, named, prefixes);
+			list_named(differ, named, prefixes);
 	}
-	return r;
 }
 
 /* Adds the values of a protocol, from `low` to `high`, whose rows are in the set. */
-static int list_ranges(struct differ *differ, const struct box_dimension *dimension,
-		       const struct row_set *set, uint32_t low, uint32_t high,
-		       struct diff_ranges *ranges)
+static void list_ranges(struct differ *differ, const struct box_dimension *dimension,
+			const struct row_set *set, uint32_t low, uint32_t high,
+			struct diff_ranges *ranges)
 {
-	_cleanup_free_ bool *rows = calloc(dimension->nr_rows + 1, sizeof(*rows));
+	const bool *rows = row_set_spread(set, dimension->nr_rows, &differ->scratch);
 
-	if (!rows)
-		return -ENOMEM;
-	row_set_spread(set, dimension->nr_rows, rows);
 	for (size_t i = 0; i < differ->regions.values.nr; i++) {
 		const struct value_region *region = &differ->regions.values.items[i];
 		struct diff_range *last = ranges->nr ? &ranges->items[ranges->nr - 1] : NULL;
@@ -159,52 +137,43 @@ static int list_ranges(struct differ *differ, const struct box_dimension *dimens
 			last->high = region->high;
 			continue;
 		}
-		last = list_push(&differ->out->arena, ranges);
-		if (!last)
-			return -ENOMEM;
-		*last = (struct diff_range){region->low, region->high};
+		*list_push(&differ->out->arena, ranges) =
+			(struct diff_range){region->low, region->high};
 	}
-	return 0;
 }
 
-static int list_box_services(struct differ *differ, const struct boxes *boxes,
-			     const struct diff_box *box, struct diff_change *change)
+static void list_box_services(struct differ *differ, const struct boxes *boxes,
+			      const struct diff_box *box, struct diff_change *change)
 {
 	const struct value_protocol *source = &value_protocols[box->protocol];
 	bool all = true;
-	int r = 0;
 
-	for (size_t i = 0; i < BOX_PROTOCOLS && r == 0; i++) {
+	for (size_t i = 0; i < BOX_PROTOCOLS; i++) {
 		const struct row_set *set = box->services[i];
 		size_t last = i == BOX_PORTLESS ? VALUE_PROTOCOLS - 1 : i;
 
 		all &= set && row_set_all(set);
-		for (size_t j = i; set && j <= last && r == 0; j++)
-			r = list_ranges(differ, &boxes->services[i], set, value_protocols[j].low,
-					value_protocols[j].high, &change->services);
+		for (size_t j = i; set && j <= last; j++)
+			list_ranges(differ, &boxes->services[i], set, value_protocols[j].low,
+				    value_protocols[j].high, &change->services);
 	}
 	change->services.all = all;
 	change->sources.all = row_set_all(box->sources);
-	if (r == 0 && !change->sources.all)
-		r = list_ranges(differ, &boxes->sources[box->protocol], box->sources,
-				source->source_low, source->source_low + 65535, &change->sources);
+	if (!change->sources.all)
+		list_ranges(differ, &boxes->sources[box->protocol], box->sources,
+			    source->source_low, source->source_low + 65535, &change->sources);
 	change->fields.all = !box->fields || row_set_all(box->fields);
-	if (r == 0 && !change->fields.all)
-		r = list_ranges(differ, &boxes->fields, box->fields, DFW_L4_FIELDS,
-				DFW_L4_VALUES - 1, &change->fields);
-	return r;
+	if (!change->fields.all)
+		list_ranges(differ, &boxes->fields, box->fields, DFW_L4_FIELDS, DFW_L4_VALUES - 1,
+			    &change->fields);
 }
 
 /* ---- Changes --------------------------------------------------------------------------------- */
 
-static int add_vport(struct differ *differ, struct diff_change *change, uint32_t index)
+static void add_vport(struct differ *differ, struct diff_change *change, uint32_t index)
 {
-	uint32_t *slot = list_push(&differ->out->arena, &change->vports);
-
-	if (!slot)
-		return -ENOMEM;
-	*slot = (uint32_t)differ->compiled[0]->vports[index].vport;
-	return 0;
+	*list_push(&differ->out->arena, &change->vports) =
+		(uint32_t)differ->compiled[0]->vports[index].vport;
 }
 
 /* Counts the local addresses in `rows`. The count saturates at 2^128 - 1. */
@@ -233,19 +202,17 @@ static unsigned __int128 count_own(const struct own_regions *own, const struct b
 }
 
 /* Stores a change. Changes that differ only in their vports are merged. */
-static int keep_change(struct differ *differ, const struct diff_change *change)
+static void keep_change(struct differ *differ, const struct diff_change *change)
 {
-	struct diff_change *known, *new, **slot;
-	char *text = NULL;
+	struct policy_diff *diff = differ->out;
 	size_t bytes;
+	uint32_t id;
 	FILE *out;
-	int r = 0;
 
 	if (!change->vports.nr)
-		return 0;
-	out = open_memstream(&text, &bytes);
-	if (!out)
-		return -ENOMEM;
+		return;
+	free(TAKE_PTR(differ->text));
+	out = must_have(open_memstream(&differ->text, &bytes));
 	fprintf(out, "%s %d %d %u %u ", change->when, change->direction, change->own,
 		change->before->id, change->after->id);
 	diff_prefixes_write(&change->local, NULL, out);
@@ -257,78 +224,53 @@ static int keep_change(struct differ *differ, const struct diff_change *change)
 	diff_ranges_write(&change->sources, NULL, out);
 	for (size_t i = 0; i < change->fields.nr; i++)
 		fprintf(out, " %u-%u", change->fields.items[i].low, change->fields.items[i].high);
-	if (fclose(out) != 0) {
-		free(text);
-		return -ENOMEM;
+	if (fclose(out) != 0 || !differ->text)
+		out_of_memory();
+	if (table_number(&differ->arena, &differ->change_by_text, differ->text, bytes, &id)) {
+		*list_push(&diff->arena, &diff->changes) =
+			arena_copy(&diff->arena, change, sizeof(*change));
+		return;
 	}
-	known = table_find(&differ->change_by_text, text, bytes);
-	if (known) {
-		for (size_t i = 0; i < change->vports.nr && r == 0; i++) {
-			uint32_t *vport = list_push(&differ->out->arena, &known->vports);
-
-			r = vport ? 0 : -ENOMEM;
-			if (vport)
-				*vport = change->vports.items[i];
-		}
-	} else {
-		char *key = arena_copy(&differ->arena, text, bytes);
-
-		new = arena_alloc(&differ->out->arena, sizeof(*new));
-		slot = list_push(&differ->out->arena, &differ->out->changes);
-		if (!key || !new || !slot ||
-		    !table_add(&differ->arena, &differ->change_by_text, key, bytes, new)) {
-			r = -ENOMEM;
-		} else {
-			*new = *change;
-			*slot = new;
-		}
-	}
-	free(text);
-	return r;
+	for (size_t i = 0; i < change->vports.nr; i++)
+		*list_push(&diff->arena, &diff->changes.items[id]->vports) =
+			change->vports.items[i];
 }
 
 /* Assigns the box to the vports whose local addresses it holds. A vport with only some of its own
  * addresses in the box gets a separate change. */
-static int share_out(struct differ *differ, const struct boxes *boxes, const struct pair *pair,
-		     const struct diff_box *box, struct diff_change *change)
+static void share_out(struct differ *differ, const struct boxes *boxes, const struct pair *pair,
+		      const struct diff_box *box, struct diff_change *change)
 {
-	_cleanup_free_ bool *rows = calloc(boxes->local.nr_rows + 1, sizeof(*rows));
+	const bool *rows = row_set_spread(box->local, boxes->local.nr_rows, &differ->scratch);
+	const unsigned __int128 addresses = count_addresses(differ, &boxes->local, rows);
 	struct diff_change part = *change;
-	unsigned __int128 addresses;
-	int r = 0;
 
-	if (!rows)
-		return -ENOMEM;
-	row_set_spread(box->local, boxes->local.nr_rows, rows);
-	addresses = count_addresses(differ, &boxes->local, rows);
-	for (size_t i = 0; i < pair->vports.nr && r == 0; i++) {
+	for (size_t i = 0; i < pair->vports.nr; i++) {
 		const struct own_regions *own = &differ->own[pair->vports.items[i]];
 		struct diff_prefixes some = {};
 		bool whole = true;
 
 		if (!change->own) {
 			if (addresses > count_own(own, &boxes->local, rows))
-				r = add_vport(differ, change, pair->vports.items[i]);
+				add_vport(differ, change, pair->vports.items[i]);
 			continue;
 		}
 		if (!pair->key.any_address)
-			r = list_regions(differ, own->items, own->nr, &boxes->local, rows, &some,
-					 &whole);
-		if (r == 0 && whole) {
-			r = add_vport(differ, change, pair->vports.items[i]);
-		} else if (r == 0 && some.nr) {
+			list_regions(differ, own->items, own->nr, &boxes->local, rows, &some,
+				     &whole);
+		if (whole) {
+			add_vport(differ, change, pair->vports.items[i]);
+		} else if (some.nr) {
 			part.local = some;
 			part.vports.nr = part.vports.capacity = 0;
 			part.vports.items = NULL;
-			r = add_vport(differ, &part, pair->vports.items[i]);
-			if (r == 0)
-				r = keep_change(differ, &part);
+			add_vport(differ, &part, pair->vports.items[i]);
+			keep_change(differ, &part);
 		}
 	}
-	return r < 0 ? r : keep_change(differ, change);
+	keep_change(differ, change);
 }
 
-/* Returns NULL without memory. */
 static const char *describe_time(struct differ *differ, const struct row_set *set)
 {
 	const struct timeline *timeline = &differ->regions.timeline;
@@ -343,8 +285,8 @@ static const char *describe_time(struct differ *differ, const struct row_set *se
 	return timeline_text(timeline, rows, &differ->work, &differ->out->arena);
 }
 
-static int add_change(struct differ *differ, const struct boxes *boxes, const struct pair *pair,
-		      const struct diff_box *box, bool own)
+static void add_change(struct differ *differ, const struct boxes *boxes, const struct pair *pair,
+		       const struct diff_box *box, bool own)
 {
 	struct diff_change change = {
 		.direction = pair->direction,
@@ -353,112 +295,94 @@ static int add_change(struct differ *differ, const struct boxes *boxes, const st
 		.after = boxes_rule(boxes, box->rules[1]),
 		.when = describe_time(differ, box->time),
 	};
-	int r = change.when ? list_prefixes(differ, &boxes->remote, box->remote, &change.remote)
-			    : -ENOMEM;
 
+	list_prefixes(differ, &boxes->remote, box->remote, &change.remote);
 	change.local.all = true;
-	if (r == 0 && (pair->key.any_address || !own))
-		r = list_prefixes(differ, &boxes->local, box->local, &change.local);
-	if (r == 0)
-		r = list_box_services(differ, boxes, box, &change);
-	return r < 0 ? r : share_out(differ, boxes, pair, box, &change);
+	if (pair->key.any_address || !own)
+		list_prefixes(differ, &boxes->local, box->local, &change.local);
+	list_box_services(differ, boxes, box, &change);
+	share_out(differ, boxes, pair, box, &change);
 }
 
 /* ---- Pairs of rule sets ---------------------------------------------------------------------- */
 
-static int compare_locals(struct differ *differ, const struct pair *pair,
-			  const struct box_locals *locals)
+static void compare_locals(struct differ *differ, const struct pair *pair, bool own)
 {
-	struct diff_boxes found = {};
-	struct boxes boxes;
-	int r = boxes_init(&boxes, &differ->regions,
-			   &differ->compiled[0]->rulesets[pair->key.rulesets[0]],
-			   &differ->compiled[1]->rulesets[pair->key.rulesets[1]], locals);
+	struct diff_boxes *found = &differ->found;
 
-	if (r == 0)
-		r = diff_walk(&boxes, &differ->work, &found);
-	for (size_t i = 0; i < found.boxes.nr && r == 0; i++)
-		r = add_change(differ, &boxes, pair, found.boxes.items[i], locals->own);
-	differ->out->cut |= found.cut || differ->regions.timeline.cut;
-	diff_boxes_free(&found);
-	boxes_free(&boxes);
-	return r;
+	boxes_init(&differ->boxes, &differ->regions,
+		   &differ->compiled[0]->rulesets[pair->key.rulesets[0]],
+		   &differ->compiled[1]->rulesets[pair->key.rulesets[1]],
+		   &(struct box_locals){differ->locals, own});
+	diff_walk(&differ->boxes, &differ->work, found);
+	for (size_t i = 0; i < found->boxes.nr; i++) {
+		add_change(differ, &differ->boxes, pair, &found->boxes.items[i], own);
+		arena_free(&differ->scratch);
+	}
+	differ->out->cut |= found->cut || differ->regions.timeline.cut;
+	diff_boxes_free(found);
+	boxes_free(&differ->boxes);
 }
 
-static int compare_pair(struct differ *differ, const struct pair *pair)
+static void compare_pair(struct differ *differ, const struct pair *pair)
 {
 	const struct joint_classes *classes = &differ->regions.address_classes;
-	_cleanup_free_ bool *wanted = calloc(classes->nr + 1, sizeof(*wanted));
-	int r = 0;
 
-	if (!wanted)
-		return -ENOMEM;
 	if (!pair->key.any_address) {
+		memset(differ->locals, false, classes->nr);
 		for (size_t i = 0; i < pair->vports.nr; i++) {
 			const struct own_regions *own = &differ->own[pair->vports.items[i]];
 
 			for (size_t j = 0; j < own->nr; j++)
-				wanted[own->items[j].class] |= own->items[j].size != 0;
+				differ->locals[own->items[j].class] |= own->items[j].size != 0;
 		}
-		r = compare_locals(differ, pair, &(struct box_locals){wanted, true});
+		compare_locals(differ, pair, true);
 		/* SpoofGuard lets no packet with another source address out. */
-		if (r < 0 || pair->direction == DFW_OUT)
-			return r;
+		if (pair->direction == DFW_OUT)
+			return;
 	}
 	for (size_t i = 0; i < classes->nr; i++)
-		wanted[i] = classes->items[i].size != 0;
-	return compare_locals(differ, pair, &(struct box_locals){wanted, pair->key.any_address});
+		differ->locals[i] = classes->items[i].size != 0;
+	compare_locals(differ, pair, pair->key.any_address);
 }
 
-static int find_own(struct differ *differ)
+/* Adds a vport, by its index in compiled.vports, to its pair. */
+static void add_to_pair(struct differ *differ, uint32_t vport, enum dfw_direction direction)
 {
-	const struct compiled *compiled = differ->compiled[0];
-	int r = 0;
+	struct pair pair = {.key.any_address = true, .direction = direction};
+	uint32_t id;
 
-	differ->own = arena_alloc(&differ->arena, (compiled->nr_vports + 1) * sizeof(*differ->own));
-	if (!differ->own)
-		return -ENOMEM;
-	for (size_t i = 0; i < compiled->nr_vports && r == 0; i++)
-		r = regions_own(&differ->regions, &differ->vports[compiled->vports[i].vport],
-				&differ->arena, &differ->own[i]);
-	return r;
+	for (size_t i = 0; i < 2; i++) {
+		const struct compiled_vport *of = &differ->compiled[i]->vports[vport];
+
+		pair.key.rulesets[i] = of->ruleset[direction];
+		pair.key.any_address &=
+			owns_every_address(&differ->vports[of->vport], of, direction);
+	}
+	if (table_number(&differ->arena, &differ->pair_by_rulesets, &pair.key, sizeof(pair.key),
+			 &id))
+		*list_push(&differ->arena, &differ->pairs) = pair;
+	*list_push(&differ->arena, &differ->pairs.items[id].vports) = vport;
 }
 
-static int find_pairs(struct differ *differ)
+static int compare_policies(void *data)
 {
-	int r = 0;
+	struct differ *differ = data;
+	const struct compiled *before = differ->compiled[0];
 
-	for (uint32_t i = 0; i < differ->compiled[0]->nr_vports; i++)
-		for (int direction = 0; direction < DFW_DIRECTIONS && r == 0; direction++) {
-			struct pair *new = arena_alloc(&differ->arena, sizeof(*new)), **slot, *pair;
-			uint32_t *vport;
-
-			if (!new)
-				return -ENOMEM;
-			new->key.any_address = true;
-			for (size_t j = 0; j < 2; j++) {
-				const struct compiled_vport *of = &differ->compiled[j]->vports[i];
-
-				new->key.rulesets[j] = of->ruleset[direction];
-				new->key.any_address &=
-					owns_every_address(&differ->vports[of->vport], of,
-							   (enum dfw_direction)direction);
-			}
-			pair = table_add(&differ->arena, &differ->pair_by_rulesets, &new->key,
-					 sizeof(new->key), new);
-			if (pair == new) {
-				slot = list_push(&differ->arena, &differ->pairs);
-				if (!slot)
-					return -ENOMEM;
-				*slot = new;
-				new->direction = (enum dfw_direction)direction;
-			}
-			vport = pair ? list_push(&differ->arena, &pair->vports) : NULL;
-			if (!vport)
-				return -ENOMEM;
-			*vport = i;
-		}
-	return r;
+	regions_init(&differ->regions, before, differ->compiled[1], differ->vports);
+	differ->out->cut = differ->regions.cut;
+	differ->locals = arena_new(&differ->arena, bool, differ->regions.address_classes.nr);
+	differ->own = arena_new(&differ->arena, struct own_regions, before->nr_vports + 1);
+	for (uint32_t i = 0; i < before->nr_vports; i++) {
+		regions_own(&differ->regions, &differ->vports[before->vports[i].vport],
+			    &differ->arena, &differ->own[i]);
+		for (enum dfw_direction direction = 0; direction < DFW_DIRECTIONS; direction++)
+			add_to_pair(differ, i, direction);
+	}
+	for (size_t i = 0; i < differ->pairs.nr; i++)
+		compare_pair(differ, &differ->pairs.items[i]);
+	return 0;
 }
 
 int policy_diff(const struct compiled *before, const struct compiled *after,
@@ -471,17 +395,13 @@ int policy_diff(const struct compiled *before, const struct compiled *after,
 		.work = MAX_WORK,
 		.named_left = 10000,
 	};
-	int r = differ.out ? regions_init(&differ.regions, before, after, vports) : -ENOMEM;
+	int r = differ.out ? arena_try(compare_policies, &differ) : -ENOMEM;
 
-	if (r == 0)
-		differ.out->cut = differ.regions.cut;
-	if (r == 0)
-		r = find_own(&differ);
-	if (r == 0)
-		r = find_pairs(&differ);
-	for (size_t i = 0; i < differ.pairs.nr && r == 0; i++)
-		r = compare_pair(&differ, differ.pairs.items[i]);
+	free(differ.text);
+	diff_boxes_free(&differ.found);
+	boxes_free(&differ.boxes);
 	regions_free(&differ.regions);
+	arena_free(&differ.scratch);
 	arena_free(&differ.arena);
 	if (r < 0)
 		policy_diff_free(TAKE_PTR(differ.out));

@@ -45,12 +45,8 @@ struct diff_ranges {
 /* A set of packets: every combination of these vports, addresses and services. */
 struct diff_change {
 	enum dfw_direction direction;
-	struct {
-		uint32_t *items; /* index in the list of vports given */
-		size_t nr;
-		size_t capacity;
-	} vports;
-	bool own; /* the local address is the vport's own; otherwise it is not */
+	LIST_OF(uint32_t) vports; /* index in the list of vports given */
+	bool own;		  /* the local address is the vport's own; otherwise it is not */
 	struct diff_prefixes local;
 	struct diff_prefixes remote;
 	struct diff_ranges services; /* destination ports, ICMP types, protocols */
@@ -63,11 +59,7 @@ struct diff_change {
 
 struct policy_diff {
 	struct arena arena;
-	struct {
-		struct diff_change **items;
-		size_t nr;
-		size_t capacity;
-	} changes;
+	LIST_OF(struct diff_change *) changes;
 	/* The list is correct but incomplete: the rest is too long, or too slow to find. */
 	bool cut;
 };

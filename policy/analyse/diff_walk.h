@@ -19,38 +19,35 @@ struct row_set {
 };
 
 struct diff_box {
-	enum box_protocol protocol;		       /* the protocol of `sources` */
-	const struct row_set *services[BOX_PROTOCOLS]; /* NULL: none */
 	const struct row_set *sources;
 	const struct row_set *remote;
 	const struct row_set *local;
 	const struct row_set *fields; /* NULL: all */
 	const struct row_set *time;   /* likewise */
 	uint32_t rules[2];	      /* the deciding rules, as indices for boxes_rule() */
+	enum box_protocol protocol;   /* that of `sources`, if they are restricted */
+	const struct row_set *services[BOX_PROTOCOLS]; /* NULL: none */
 };
 
 struct diff_boxes {
 	struct arena arena;
-	struct {
-		struct diff_box **items;
-		size_t nr;
-		size_t capacity;
-	} boxes;
+	struct arena scratch; /* holds the diagram during the walk */
+	LIST_OF(struct diff_box) boxes;
 	bool cut; /* incomplete: `work` or DIFF_MAX_BOXES ran out */
 };
 
 #define DIFF_MAX_BOXES 10000
 
-/* *work is the budget of steps; the walk subtracts the steps that it takes. Returns 0 or -ENOMEM.
- * Call diff_boxes_free() in both cases. */
-int diff_walk(struct boxes *boxes, size_t *work, struct diff_boxes *found);
+/* *work is the budget of steps; the walk subtracts the steps that it takes. Call
+ * diff_boxes_free() afterwards. */
+void diff_walk(struct boxes *boxes, size_t *work, struct diff_boxes *found);
 void diff_boxes_free(struct diff_boxes *found);
 
 static inline bool row_set_all(const struct row_set *set)
 {
 	return set->inverted && set->nr == 0;
 }
-/* Expands the set into one bool per row. */
-void row_set_spread(const struct row_set *set, uint32_t nr_rows, bool *rows);
+/* Expands the set into one bool per row, in the arena. */
+bool *row_set_spread(const struct row_set *set, uint32_t nr_rows, struct arena *arena);
 
 #endif

@@ -5,7 +5,6 @@
 
 #include "boxes.h"
 #include "policy/compile/compile.h"
-#include "hash.h"
 #include "lint.h"
 #include "util.h"
 #include "policy/language/words.h"
@@ -50,6 +49,11 @@ struct linter {
 	struct rule_record *records; /* one for each rule, in order, and one for the defaults */
 	struct hash_table record_by_id;
 	struct users *users; /* by rule set */
+	bool *every_class;   /* by joint class: it has addresses */
+	size_t nr_vports;
+	const struct policy_member *members;
+	size_t nr_members;
+	struct boxes boxes; /* the current rule set's; their arena holds its search, too */
 	size_t work;
 };
 
@@ -86,9 +90,7 @@ struct seeker {
 	enum lint_query query;
 	enum box_protocol protocol;
 	uint32_t rule;
-	struct arena arena;
-	struct arena seen_arena; /* freed after each rule */
-	struct hash_table seen;	 /* lists that have no such packet */
+	struct hash_table seen; /* lists that were searched in vain; in boxes->scratch */
 	struct box_list *all[BOX_PROTOCOLS];
 	struct box_list **of_service[BOX_PROTOCOLS]; /* by row; NULL: not computed yet */
 	struct box_list *lists[BOX_LEVELS + 1];
@@ -304,109 +306,75 @@ static bool all_alike(const struct seeker *seeker, const struct box_list *list, 
 	return true;
 }
 
-static int seek(struct seeker *seeker, enum box_level level, const struct box_list *all,
-		bool *shown);
+static bool seek(struct seeker *seeker, enum box_level level, const struct box_list *all);
 
-/* Narrows the list to a row. The first level's results are the same for all rules, and are
- * cached. */
-static int seeker_narrow(struct seeker *seeker, enum box_level level, const struct box_list *list,
-			 uint32_t row, struct box_list **next)
+/* Narrows the list to a row, and searches the next level. The first level's results are the same
+ * for all rules, and are cached. */
+static bool seek_row(struct seeker *seeker, enum box_level level, const struct box_list *list,
+		     uint32_t row)
 {
 	struct box_list **kept =
 		level == BOX_SERVICE && row < seeker->boxes->services[seeker->protocol].nr_rows
 			? &seeker->of_service[seeker->protocol][row]
 			: NULL;
+	struct box_list *next = seeker->lists[level + 1];
 
-	*next = kept && *kept ? *kept : seeker->lists[level + 1];
 	if (kept && *kept)
-		return 0;
-	boxes_narrow(seeker->boxes, seeker->protocol, level, list, row, seeker_keep(seeker), *next);
+		return seek(seeker, level + 1, *kept);
+	boxes_narrow(seeker->boxes, seeker->protocol, level, list, row, seeker_keep(seeker), next);
 	seeker_spend(seeker, list->nr);
-	if (!kept)
-		return 0;
-	*kept = arena_alloc(&seeker->arena, box_list_bytes(*next));
-	if (!*kept)
-		return -ENOMEM;
-	memcpy(*kept, *next, box_list_bytes(*next));
-	*next = *kept;
-	return 0;
+	if (kept)
+		*kept = arena_copy(&seeker->boxes->arena, next, box_list_bytes(next));
+	return seek(seeker, level + 1, next);
 }
 
-static int seek_row(struct seeker *seeker, enum box_level level, const struct box_list *list,
-		    uint32_t row, bool *shown)
-{
-	struct box_list *next;
-	int r = seeker_narrow(seeker, level, list, row, &next);
-
-	return r < 0 ? r : seek(seeker, level + 1, next, shown);
-}
-
-static int seek_rows(struct seeker *seeker, enum box_level level, const struct box_list *list,
-		     bool *shown)
+static bool seek_rows(struct seeker *seeker, enum box_level level, const struct box_list *list)
 {
 	const struct box_dimension *dimension =
 		boxes_dimension(seeker->boxes, seeker->protocol, level);
-	const struct box_column *column = &dimension->columns[dimension->column_of[seeker->rule]];
+	const struct box_column *column = column_of(dimension, seeker->rule);
 	struct box_parts *parts = &seeker->parts[level];
-	int r = 0;
+	bool shown = false;
 
 	if (!column->inverted && column->nr <= 32) {
-		for (uint32_t i = 0; i < column->nr && r == 0 && !*shown && !seeker->gave_up; i++)
-			r = seek_row(seeker, level, list, column->rows[i], shown);
-		return r;
+		for (uint32_t i = 0; i < column->nr && !shown && !seeker->gave_up; i++)
+			shown = seek_row(seeker, level, list, column->rows[i]);
+		return shown;
 	}
 	seeker_spend(seeker, boxes_part(dimension, list, parts));
-	for (uint32_t part = 0; part < parts->nr && r == 0 && !*shown && !seeker->gave_up; part++)
+	for (uint32_t part = 0; part < parts->nr && !shown && !seeker->gave_up; part++)
 		if ((part || parts->rows_of_first) &&
 		    box_accepts(dimension, parts->row[part], seeker->rule))
-			r = seek_row(seeker, level, list, parts->row[part], shown);
-	return r;
+			shown = seek_row(seeker, level, list, parts->row[part]);
+	return shown;
 }
 
-static int seek(struct seeker *seeker, enum box_level level, const struct box_list *all,
-		bool *shown)
+/* Returns whether a packet proves the query. The first one that does ends the search. */
+static bool seek(struct seeker *seeker, enum box_level level, const struct box_list *all)
 {
 	struct box_list *list = seeker->filtered[level];
-	uint64_t *key;
-	uint32_t place;
-	int r;
+	uint32_t place, number;
+	uint64_t key[2];
 
-	/* The first level's lists are shared by all rules. */
-	if (level == BOX_SERVICE)
-		return seek_rows(seeker, level, all, shown);
 	filter_list(seeker, level, all, list);
 	seeker_spend(seeker, all->nr);
 	place = place_of_rule(list, seeker->rule);
-
 	if (place == list->nr)
-		return 0;
-	if (level == seeker->boxes->last) {
-		*shown = shown_by_packet(seeker, list, place);
-		return 0;
-	}
+		return false;
+	if (level == seeker->boxes->last)
+		return shown_by_packet(seeker, list, place);
 	if (seeker->query == QUERY_NEEDED && all_alike(seeker, list, place))
-		return 0;
-	if (seeker->query == QUERY_USED && place == 0) {
-		*shown = true;
-		return 0;
-	}
+		return false;
+	if (seeker->query == QUERY_USED && place == 0)
+		return true;
 	if (!seeker_spend(seeker, 16 + list->nr / 4)) {
 		seeker->gave_up = true;
-		return 0;
+		return false;
 	}
 	list->level = level;
-	key = arena_alloc(&seeker->seen_arena, 2 * sizeof(*key));
-	if (!key)
-		return -ENOMEM;
-	key[0] = hash_bytes(0x6466772d6c696e74ULL, list, box_list_bytes(list));
-	key[1] = hash_bytes(0x72756c6573207365ULL, list, box_list_bytes(list));
-	if (table_find(&seeker->seen, key, 2 * sizeof(*key)))
-		return 0;
-	r = seek_rows(seeker, level, list, shown);
-	if (r == 0 && !*shown &&
-	    !table_add(&seeker->seen_arena, &seeker->seen, key, 2 * sizeof(*key), seeker))
-		return -ENOMEM;
-	return r;
+	box_list_key(list, key);
+	return table_number(&seeker->boxes->scratch, &seeker->seen, key, sizeof(key), &number) &&
+	       seek_rows(seeker, level, list);
 }
 
 /* ---- Rules by themselves --------------------------------------------------------------------- */
@@ -509,39 +477,35 @@ static void look_back(struct seeker *seeker, uint32_t rule)
 }
 
 /* Answers the query for one rule, unless another rule set has answered it. */
-static int ask_rule(struct seeker *seeker, uint32_t rule)
+static void ask_rule(struct seeker *seeker, uint32_t rule)
 {
 	struct rule_record *record = seeker->records[rule];
 	bool *answer = seeker->query == QUERY_USED ? &record->used : &record->needed;
 	bool shown = false;
-	int r = 0;
 
 	if (*answer || (seeker->query == QUERY_NEEDED && !record->used))
-		return 0;
+		return;
 	seeker->rule = rule;
 	seeker->left = seeker->linter->work / RULE_SHARE;
 	seeker->gave_up = false;
-	for (int i = 0; i < BOX_PROTOCOLS && r == 0 && !shown && !seeker->gave_up; i++) {
+	for (int i = 0; i < BOX_PROTOCOLS && !shown && !seeker->gave_up; i++) {
 		const struct boxes *boxes = seeker->boxes;
 
 		seeker->protocol = (enum box_protocol)i;
 		if (!accepts_none(&boxes->services[i], rule) &&
 		    !accepts_none(&boxes->sources[i], rule))
-			r = seek(seeker, BOX_SERVICE, seeker->all[i], &shown);
+			shown = seek_rows(seeker, BOX_SERVICE, seeker->all[i]);
 		seeker->seen = (struct hash_table){};
-		arena_free(&seeker->seen_arena);
+		arena_free(&seeker->boxes->scratch);
 	}
 	*answer |= shown;
 	record->unsure |= !*answer && (seeker->gave_up || seeker->linter->regions.timeline.cut ||
 				       (seeker->linter->regions.cut && seeker->boxes->names[0]));
-	return r;
 }
 
-static int ask_rules(struct seeker *seeker, enum dfw_direction direction)
+static void ask_rules(struct seeker *seeker, enum dfw_direction direction)
 {
-	int r = 0;
-
-	for (uint32_t rule = 0; rule + 1 < seeker->boxes->end[0] && r == 0; rule++) {
+	for (uint32_t rule = 0; rule + 1 < seeker->boxes->end[0]; rule++) {
 		struct rule_record *record = seeker->records[rule];
 
 		if (!box_matches(seeker->boxes, rule))
@@ -549,110 +513,74 @@ static int ask_rules(struct seeker *seeker, enum dfw_direction direction)
 		record->matches = true;
 		record->wide |= direction == DFW_IN && record->rule->action == DFW_ACTION_ALLOW &&
 				is_wide(seeker->boxes, rule);
-		r = ask_rule(seeker, rule);
+		ask_rule(seeker, rule);
 		seeker->left = seeker->linter->work / RULE_SHARE;
 		if (seeker->query == QUERY_NEEDED && !record->hidden_by && !record->conflict)
 			look_back(seeker, rule);
 	}
-	return r;
 }
 
 /* ---- Rule sets ------------------------------------------------------------------------------- */
 
-static int find_records(struct seeker *seeker, const struct compiled_ruleset *ruleset)
+static void init_seeker(struct seeker *seeker)
 {
 	struct linter *linter = seeker->linter;
+	struct boxes *boxes = seeker->boxes;
+	const struct compiled_ruleset *ruleset = boxes->rulesets[0];
+	const uint32_t nr = ruleset->header.nr_rules;
 
-	seeker->records = arena_alloc(&seeker->arena,
-				      (ruleset->header.nr_rules + 1) * sizeof(*seeker->records));
-	if (!seeker->records)
-		return -ENOMEM;
-	for (uint32_t i = 0; i < ruleset->header.nr_rules; i++)
+	seeker->records = arena_new(&boxes->arena, struct rule_record *, nr + 1);
+	for (uint32_t i = 0; i < nr; i++)
 		seeker->records[i] = table_find(&linter->record_by_id, &ruleset->rules[i].id,
 						sizeof(ruleset->rules[i].id));
-	seeker->records[ruleset->header.nr_rules] = &linter->records[linter->policy->nr_rules];
-	return 0;
-}
-
-static int init_seeker(struct seeker *seeker)
-{
-	struct boxes *boxes = seeker->boxes;
-	int r = 0;
-
-	seeker->on_way = arena_alloc(&seeker->arena, boxes->nr_rules * sizeof(*seeker->on_way));
-	seeker->meetings = arena_alloc(&seeker->arena, MEETINGS * sizeof(*seeker->meetings));
-	if (!seeker->on_way || !seeker->meetings)
-		return -ENOMEM;
-	for (int i = 0; i < BOX_PROTOCOLS; i++) {
+	seeker->records[nr] = &linter->records[linter->policy->nr_rules];
+	seeker->on_way = arena_new(&boxes->arena, bool, boxes->nr_rules);
+	seeker->meetings = arena_new(&boxes->arena, struct known_meeting, MEETINGS);
+	for (enum box_protocol i = 0; i < BOX_PROTOCOLS; i++) {
 		seeker->all[i] = boxes_new_list(boxes);
 		seeker->of_service[i] =
-			arena_alloc(&seeker->arena, (boxes->services[i].nr_rows + 1) *
-							    sizeof(*seeker->of_service[i]));
-		if (!seeker->all[i] || !seeker->of_service[i])
-			return -ENOMEM;
-		boxes_all(boxes, (enum box_protocol)i, seeker_keep(seeker), seeker->all[i]);
+			arena_new(&boxes->arena, struct box_list *, boxes->services[i].nr_rows + 1);
+		boxes_all(boxes, i, seeker_keep(seeker), seeker->all[i]);
 	}
-	for (size_t level = 0; level <= BOX_LEVELS && r == 0; level++) {
+	for (size_t level = 0; level <= BOX_LEVELS; level++) {
 		seeker->lists[level] = boxes_new_list(boxes);
 		seeker->filtered[level] = boxes_new_list(boxes);
-		if (!seeker->lists[level] || !seeker->filtered[level])
-			return -ENOMEM;
 		if (level < BOX_LEVELS)
-			r = boxes_init_parts(boxes, &seeker->parts[level]);
+			boxes_init_parts(boxes, &seeker->parts[level]);
 	}
-	return r;
 }
 
-static int lint_ruleset(struct linter *linter, size_t index, enum lint_query query, bool own)
+static void lint_ruleset(struct linter *linter, size_t index, enum lint_query query, bool own)
 {
-	const struct joint_classes *classes = &linter->regions.address_classes;
-	const struct compiled_ruleset *ruleset = &linter->compiled->rulesets[index];
 	const struct users *users = &linter->users[index];
-	_cleanup_free_ bool *wanted = calloc(classes->nr + 1, sizeof(*wanted));
-	struct seeker seeker = {.linter = linter, .query = query};
-	struct boxes boxes;
-	int r;
+	const struct box_locals locals = {
+		own && !users->any_address ? users->own : linter->every_class, own};
+	struct seeker seeker = {.linter = linter, .boxes = &linter->boxes, .query = query};
 
-	if (!wanted)
-		return -ENOMEM;
-	for (size_t i = 0; i < classes->nr; i++)
-		wanted[i] =
-			own && !users->any_address ? users->own[i] : classes->items[i].size != 0;
-	r = boxes_init(&boxes, &linter->regions, ruleset, NULL, &(struct box_locals){wanted, own});
-	seeker.boxes = &boxes;
-	if (r == 0)
-		r = find_records(&seeker, ruleset);
-	if (r == 0)
-		r = init_seeker(&seeker);
-	if (r == 0)
-		r = ask_rules(&seeker, users->direction);
-	arena_free(&seeker.seen_arena);
-	arena_free(&seeker.arena);
-	boxes_free(&boxes);
-	return r;
+	boxes_init(seeker.boxes, &linter->regions, &linter->compiled->rulesets[index], NULL,
+		   &locals);
+	init_seeker(&seeker);
+	ask_rules(&seeker, users->direction);
+	boxes_free(seeker.boxes);
 }
 
-static int find_users(struct linter *linter)
+static void find_users(struct linter *linter)
 {
 	const struct compiled *compiled = linter->compiled;
-	size_t classes = linter->regions.address_classes.nr;
+	const struct joint_classes *classes = &linter->regions.address_classes;
 
-	linter->users =
-		arena_alloc(&linter->arena, (compiled->nr_rulesets + 1) * sizeof(*linter->users));
-	if (!linter->users)
-		return -ENOMEM;
-	for (size_t i = 0; i < compiled->nr_rulesets; i++) {
-		linter->users[i].own = arena_alloc(&linter->arena, classes + 1);
-		if (!linter->users[i].own)
-			return -ENOMEM;
-	}
+	linter->every_class = arena_new(&linter->arena, bool, classes->nr);
+	for (size_t i = 0; i < classes->nr; i++)
+		linter->every_class[i] = classes->items[i].size != 0;
+	linter->users = arena_new(&linter->arena, struct users, compiled->nr_rulesets + 1);
+	for (size_t i = 0; i < compiled->nr_rulesets; i++)
+		linter->users[i].own = arena_new(&linter->arena, bool, classes->nr);
 	for (size_t i = 0; i < compiled->nr_vports; i++) {
 		const struct compiled_vport *vport = &compiled->vports[i];
 		const struct policy_vport *given = &linter->vports[vport->vport];
 		struct own_regions own;
 
-		if (regions_own(&linter->regions, given, &linter->arena, &own) < 0)
-			return -ENOMEM;
+		regions_own(&linter->regions, given, &linter->arena, &own);
 		for (int direction = 0; direction < DFW_DIRECTIONS; direction++) {
 			struct users *users = &linter->users[vport->ruleset[direction]];
 			const bool any_address = owns_every_address(given, vport, direction);
@@ -664,85 +592,85 @@ static int find_users(struct linter *linter)
 				users->own[own.items[j].class] |= own.items[j].size != 0;
 		}
 	}
-	return 0;
 }
 
-static int lint_rulesets(struct linter *linter, enum lint_query query)
+static void lint_rulesets(struct linter *linter, enum lint_query query)
 {
-	int r = 0;
-
-	for (size_t i = 0; i < linter->compiled->nr_rulesets && r == 0; i++) {
+	for (size_t i = 0; i < linter->compiled->nr_rulesets; i++) {
 		const struct users *users = &linter->users[i];
 
 		if (!linter->compiled->rulesets[i].header.nr_rules)
 			continue;
-		r = lint_ruleset(linter, i, query, true);
-		if (r == 0 && users->foreign)
-			r = lint_ruleset(linter, i, query, false);
+		lint_ruleset(linter, i, query, true);
+		if (users->foreign)
+			lint_ruleset(linter, i, query, false);
 	}
-	return r;
 }
 
 /* ---- Findings -------------------------------------------------------------------------------- */
 
-static int add_finding(struct linter *linter, enum lint_kind kind, const struct place *place,
-		       const char *name, const char *text)
-{
-	struct lint_finding *finding = list_push(&linter->out->arena, &linter->out->findings);
-
-	if (!finding || !name || !text)
-		return -ENOMEM;
-	*finding = (struct lint_finding){kind, place, name, text};
-	return 0;
-}
-
-static int tell_linted_rule(struct linter *linter, const struct rule_record *record)
+__attribute__((format(printf, 5, 6))) static void add_finding(struct linter *linter,
+							      enum lint_kind kind,
+							      const struct place *place,
+							      const char *name, const char *format,
+							      ...)
 {
 	struct arena *arena = &linter->out->arena;
+	va_list arguments;
+
+	va_start(arguments, format);
+	*list_push(arena, &linter->out->findings) =
+		(struct lint_finding){kind, place, name, arena_vprintf(arena, format, arguments)};
+	va_end(arguments);
+}
+
+static void tell_linted_rule(struct linter *linter, const struct rule_record *record)
+{
 	const struct rule *rule = record->rule;
-	const char *name = arena_printf(arena, "%s/%s", rule->tier->name, rule->name);
+	const struct place *place = &rule->place;
+	const char *name = arena_printf(&linter->out->arena, "%s/%s", rule->tier->name, rule->name);
 	const struct timeline *timeline = &linter->regions.timeline;
 	uint64_t rows[TIMELINE_MAX_WORDS];
 	char end[UTC_TEXT_LEN];
 	const char *when;
-	int r = 0;
 
-	if (rule_end(rule) <= linter->policy->now)
-		return add_finding(
-			linter, LINT_NEVER, &rule->place, name,
-			arena_printf(arena, "it has ended at %s", utc_text(rule_end(rule), end)));
-	if (!record->matches && !(rule->times && timeline->cut))
-		return add_finding(linter, LINT_NEVER, &rule->place, name, "no packet matches it");
+	if (rule_end(rule) <= linter->policy->now) {
+		add_finding(linter, LINT_NEVER, place, name, "it has ended at %s",
+			    utc_text(rule_end(rule), end));
+		return;
+	}
+	if (!record->matches && !(rule->times && timeline->cut)) {
+		add_finding(linter, LINT_NEVER, place, name, "no packet matches it");
+		return;
+	}
 	linter->out->nr_unsure += !record->matches || (record->unsure && !record->needed);
 	if (!record->matches || (!record->used && record->unsure))
-		return 0;
-	if (!record->used)
-		return add_finding(
-			linter, LINT_SHADOWED, &rule->place, name,
-			record->hidden_by
-				? arena_printf(arena, "%s comes before it and decides all of it",
-					       record->hidden_by->name)
-				: "rules before it together decide all of it");
+		return;
+	if (!record->used) {
+		if (record->hidden_by)
+			add_finding(linter, LINT_SHADOWED, place, name,
+				    "%s comes before it and decides all of it",
+				    record->hidden_by->name);
+		else
+			add_finding(linter, LINT_SHADOWED, place, name,
+				    "rules before it together decide all of it");
+		return;
+	}
 	if (!record->needed && !record->unsure)
-		r = add_finding(linter, LINT_REDUNDANT, &rule->place, name,
-				"without it, later rules would decide the same");
-	if (r == 0 && record->conflict)
-		r = add_finding(
-			linter, LINT_CONFLICT, &rule->place, name,
-			arena_printf(arena,
-				     "%s comes before it and decides part of it differently (%s); "
-				     "neither is an exception of the other, so their order matters",
-				     record->conflict->name,
-				     word_name(action_words, record->conflict->action)));
-	if (r < 0 || !record->wide)
-		return r;
+		add_finding(linter, LINT_REDUNDANT, place, name,
+			    "without it, later rules would decide the same");
+	if (record->conflict)
+		add_finding(linter, LINT_CONFLICT, place, name,
+			    "%s comes before it and decides part of it differently (%s); "
+			    "neither is an exception of the other, so their order matters",
+			    record->conflict->name,
+			    word_name(action_words, record->conflict->action));
+	if (!record->wide)
+		return;
 	timeline_rows(timeline, 0, rule->id, rows);
-	when = timeline_text(timeline, rows, &linter->work, arena);
-	return add_finding(linter, LINT_WIDE, &rule->place, name,
-			   when ? arena_printf(arena,
-					       "%s%sit lets every address in to every service",
-					       when, when[0] ? ": " : "")
-				: NULL);
+	when = timeline_text(timeline, rows, &linter->work, &linter->arena);
+	add_finding(linter, LINT_WIDE, place, name, "%s%sit lets every address in to every service",
+		    when, when[0] ? ": " : "");
 }
 
 /* Whether the group has an address, from the policy or from run time. */
@@ -763,61 +691,50 @@ static bool group_has_address(const struct group *group, const struct policy_mem
 	return false;
 }
 
-static int lint_groups(struct linter *linter, size_t nr_vports, const struct policy_member *members,
-		       size_t nr_members)
+static void lint_groups(struct linter *linter)
 {
 	const struct policy *policy = linter->policy;
 	struct vport_bitmaps vports;
-	size_t again;
-	int r = vport_bitmaps_init(&vports, &linter->arena, policy, linter->vports, nr_vports,
-				   &again);
 
-	for (size_t i = 0; i < policy->groups.nr && r == 0; i++) {
-		const struct group *group = policy->groups.items[i];
-		const struct operand operand = {.kind = OPERAND_GROUP,
-						.group = (struct group *)group};
-		const uint64_t *bits = vport_bitmap_of(&vports, &operand);
-		bool empty = !group_has_address(group, members, nr_members);
+	vport_bitmaps_init(&vports, &linter->arena, policy, linter->vports, linter->nr_vports);
+	for (size_t i = 0; i < policy->groups.nr; i++) {
+		struct group *group = policy->groups.items[i];
+		const struct operand operand = {.kind = OPERAND_GROUP, .group = group};
 
-		if (!bits)
-			return -ENOMEM;
-		for (size_t word = 0; word < vports.words; word++)
-			empty &= !bits[word];
-		if (empty && !group->built_in)
-			r = add_finding(linter, LINT_EMPTY, &group->place, group->name,
-					"the group has neither an address nor a vport");
+		if (!group->built_in &&
+		    !group_has_address(group, linter->members, linter->nr_members) &&
+		    !vport_bitmaps_any(&vports, &operand))
+			add_finding(linter, LINT_EMPTY, &group->place, group->name,
+				    "the group has neither an address nor a vport");
 	}
-	return r;
 }
 
-static int list_records(struct linter *linter)
+static void add_record(struct linter *linter, size_t index, const struct rule *rule)
 {
+	linter->records[index].rule = rule;
+	table_add(&linter->arena, &linter->record_by_id, &rule->id, sizeof(rule->id),
+		  &linter->records[index]);
+}
+
+static int lint_policy(void *data)
+{
+	struct linter *linter = data;
 	const struct policy *policy = linter->policy;
-	size_t nr = 0;
 
-	linter->records =
-		arena_alloc(&linter->arena, (policy->nr_rules + 1 + policy->first->rules.nr) *
-						    sizeof(*linter->records));
-	if (!linter->records)
-		return -ENOMEM;
-	for (size_t i = 0; i < policy->tiers.nr; i++)
-		for (size_t j = 0; j < policy->tiers.items[i]->rules.nr; j++) {
-			struct rule_record *record = &linter->records[nr++];
-
-			record->rule = policy->tiers.items[i]->rules.items[j];
-			if (!table_add(&linter->arena, &linter->record_by_id, &record->rule->id,
-				       sizeof(record->rule->id), record))
-				return -ENOMEM;
-		}
+	regions_init(&linter->regions, linter->compiled, NULL, linter->vports);
+	linter->records = arena_new(&linter->arena, struct rule_record,
+				    policy->nr_rules + 1 + policy->first->rules.nr);
+	for (size_t i = 0; i < policy->nr_rules; i++)
+		add_record(linter, i, policy->rules[i]);
 	/* The built-in rules come last and are never reported. */
-	for (size_t i = 0; i < policy->first->rules.nr; i++) {
-		struct rule_record *record = &linter->records[++nr];
-
-		record->rule = policy->first->rules.items[i];
-		if (!table_add(&linter->arena, &linter->record_by_id, &record->rule->id,
-			       sizeof(record->rule->id), record))
-			return -ENOMEM;
-	}
+	for (size_t i = 0; i < policy->first->rules.nr; i++)
+		add_record(linter, policy->nr_rules + 1 + i, policy->first->rules.items[i]);
+	find_users(linter);
+	lint_rulesets(linter, QUERY_USED);
+	lint_rulesets(linter, QUERY_NEEDED);
+	lint_groups(linter);
+	for (size_t i = 0; i < policy->nr_rules; i++)
+		tell_linted_rule(linter, &linter->records[i]);
 	return 0;
 }
 
@@ -829,23 +746,15 @@ int policy_lint(const struct policy *policy, const struct compiled *compiled,
 		.policy = policy,
 		.compiled = compiled,
 		.vports = vports,
+		.nr_vports = nr_vports,
+		.members = members,
+		.nr_members = nr_members,
 		.out = calloc(1, sizeof(*linter.out)),
 		.work = MAX_WORK,
 	};
-	int r = linter.out ? regions_init(&linter.regions, compiled, NULL, vports) : -ENOMEM;
+	int r = linter.out ? arena_try(lint_policy, &linter) : -ENOMEM;
 
-	if (r == 0)
-		r = list_records(&linter);
-	if (r == 0)
-		r = find_users(&linter);
-	if (r == 0)
-		r = lint_rulesets(&linter, QUERY_USED);
-	if (r == 0)
-		r = lint_rulesets(&linter, QUERY_NEEDED);
-	if (r == 0)
-		r = lint_groups(&linter, nr_vports, members, nr_members);
-	for (size_t i = 0; i < policy->nr_rules && r == 0; i++)
-		r = tell_linted_rule(&linter, &linter.records[i]);
+	boxes_free(&linter.boxes);
 	regions_free(&linter.regions);
 	arena_free(&linter.arena);
 	if (r < 0)

@@ -35,11 +35,7 @@ struct lint_finding {
 
 struct policy_lint {
 	struct arena arena;
-	struct {
-		struct lint_finding *items; /* in the order of the policy */
-		size_t nr;
-		size_t capacity;
-	} findings;
+	LIST_OF(struct lint_finding) findings; /* in the order of the policy */
 	size_t nr_unsure; /* rules that others cut into too many pieces to be judged */
 };
 

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
 #include <ctype.h>
-#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -23,26 +22,15 @@ const struct value_protocol value_protocols[VALUE_PROTOCOLS] = {
 /* ---- Joint classes --------------------------------------------------------------------------- */
 
 /* Finds or adds the joint class that has the `classes` and `names` of `like`. */
-static int joint_class(struct arena *arena, struct joint_classes *joint,
-		       const struct joint_class *like, uint32_t *id)
+static uint32_t joint_class(struct arena *arena, struct joint_classes *joint,
+			    const struct joint_class *like)
 {
-	const size_t bytes = offsetof(struct joint_class, address_alone);
-	void *found = table_find(&joint->by_classes, like, bytes), *key;
-	struct joint_class *new;
+	uint32_t id;
 
-	if (!found) {
-		new = list_push(arena, joint);
-		key = arena_alloc(arena, bytes);
-		if (!new || !key)
-			return -ENOMEM;
-		*new = *like;
-		found = table_add(arena, &joint->by_classes, memcpy(key, like, bytes), bytes,
-				  (void *)joint->nr);
-		if (!found)
-			return -ENOMEM;
-	}
-	*id = (uint32_t)((size_t)found - 1);
-	return 0;
+	if (table_number(arena, &joint->by_classes, like,
+			 offsetof(struct joint_class, address_alone), &id))
+		*list_push(arena, joint) = *like;
+	return id;
 }
 
 /* ---- Addresses ------------------------------------------------------------------------------- */
@@ -57,11 +45,8 @@ struct region_elements {
 static int take_element(void *data, const struct dfw_addr *address, uint32_t bits, uint32_t class)
 {
 	struct region_elements *elements = data;
-	struct compiled_address *element = list_push(elements->arena, elements);
 
-	if (!element)
-		return -ENOMEM;
-	*element = (struct compiled_address){*address, bits, class};
+	*list_push(elements->arena, elements) = (struct compiled_address){*address, bits, class};
 	return 0;
 }
 
@@ -77,26 +62,21 @@ static int family_of(const struct dfw_addr *address, uint32_t bits)
 }
 
 /* The order of address_space_each(). */
-static int compare_prefixes(const struct compiled_address *a, const struct compiled_address *b)
+static int compare_prefixes(const void *left, const void *right)
 {
+	const struct compiled_address *a = left, *b = right;
 	int order = family_of(&a->address, a->prefix_bits) - family_of(&b->address, b->prefix_bits);
 
 	if (order == 0)
 		order = memcmp(&a->address, &b->address, sizeof(a->address));
-	if (order == 0)
-		order = (int)a->prefix_bits - (int)b->prefix_bits;
-	return order;
+	return order ?: (int)a->prefix_bits - (int)b->prefix_bits;
 }
 
 static bool region_holds(const struct region *outer, const struct dfw_addr *address, uint32_t bits)
 {
-	struct dfw_addr masked = *address;
-
-	if (outer->bits > bits ||
-	    family_of(&outer->address, outer->bits) != family_of(address, bits))
-		return false;
-	addr_mask(&masked, outer->bits);
-	return memcmp(&masked, &outer->address, sizeof(masked)) == 0;
+	return outer->bits <= bits &&
+	       family_of(&outer->address, outer->bits) == family_of(address, bits) &&
+	       prefix_has(&outer->address, outer->bits, address);
 }
 
 /* Counts the addresses of a prefix. 2^128 wraps to 0, as does the sum of its parts. */
@@ -105,42 +85,33 @@ static unsigned __int128 prefix_size(uint32_t bits)
 	return bits ? (unsigned __int128)1 << (DFW_ADDR_BITS - bits) : 0;
 }
 
-static int compare_elements(const void *a, const void *b)
-{
-	return compare_prefixes(a, b);
-}
-
 /* The roots are regions also when no policy names them, so that each address is in one. So are the
  * vports' prefixes: packets are the vport's own inside them only. */
-static int take_borders(const struct compiled *compiled, const struct policy_vport *vports,
-			struct region_elements *borders)
+static void take_borders(const struct compiled *compiled, const struct policy_vport *vports,
+			 struct region_elements *borders)
 {
 	const struct dfw_addr v6 = {}, v4 = {.bytes = {[10] = 0xff, 0xff}};
-	int r = take_element(borders, &v6, 0, 0)
-			?: take_element(borders, &v4, DFW_V4_PREFIX_BITS, 0);
 
+	take_element(borders, &v6, 0, 0);
+	take_element(borders, &v4, DFW_V4_PREFIX_BITS, 0);
 	for (size_t i = 0; i < compiled->nr_vports; i++) {
 		const struct policy_vport *vport = &vports[compiled->vports[i].vport];
 
-		for (size_t k = 0; k < vport->nr_prefixes && r == 0; k++)
-			r = take_element(borders, &vport->prefixes[k].address,
-					 vport->prefixes[k].bits, 0);
+		for (size_t k = 0; k < vport->nr_prefixes; k++)
+			take_element(borders, &vport->prefixes[k].address, vport->prefixes[k].bits,
+				     0);
 	}
-	if (r == 0)
-		qsort(borders->items, borders->nr, sizeof(*borders->items), compare_elements);
-	return r;
+	qsort(borders->items, borders->nr, sizeof(*borders->items), compare_prefixes);
 }
 
 /* `said` has the element of each policy, or NULL: the class of the region around it holds. */
-static int add_region(struct regions *regions, const struct compiled_address *prefix,
-		      const struct compiled_address *const *said)
+static void add_region(struct regions *regions, const struct compiled_address *prefix,
+		       const struct compiled_address *const *said)
 {
 	size_t index = regions->addresses.nr;
 	struct region *region = list_push(&regions->arena, &regions->addresses), *items;
 	uint32_t around = index ? (uint32_t)index - 1 : REGION_NONE, classes[2] = {};
 
-	if (!region)
-		return -ENOMEM;
 	items = regions->addresses.items;
 	while (around != REGION_NONE &&
 	       !region_holds(&items[around], &prefix->address, prefix->prefix_bits))
@@ -157,9 +128,8 @@ static int add_region(struct regions *regions, const struct compiled_address *pr
 	region->address = prefix->address;
 	region->bits = prefix->prefix_bits;
 	region->around = around;
-	return joint_class(&regions->arena, &regions->address_classes,
-			   &(struct joint_class){.classes = {classes[0], classes[1]}},
-			   &region->class);
+	region->class = joint_class(&regions->arena, &regions->address_classes,
+				    &(struct joint_class){.classes = {classes[0], classes[1]}});
 }
 
 /* Subtracts IPv4 from the IPv6 prefix that encloses it: the tables look up IPv4 in a separate
@@ -183,17 +153,18 @@ static void leave_out_v4(struct regions *regions)
 }
 
 /* Merges three sorted lists: the elements of both policies, and the borders. */
-static int build_region_addresses(struct regions *regions, const struct policy_vport *vports)
+static void build_region_addresses(struct regions *regions, const struct policy_vport *vports)
 {
-	_cleanup_(arena_free) struct arena arena = {0};
-	struct region_elements lists[3] = {{.arena = &arena}, {.arena = &arena}, {.arena = &arena}};
+	struct arena *scratch = &regions->scratch;
+	struct region_elements lists[3] = {
+		{.arena = scratch}, {.arena = scratch}, {.arena = scratch}};
 	size_t next[3] = {};
-	int r = take_borders(regions->compiled[0], vports, &lists[2]);
 
-	for (size_t i = 0; i < 2 && regions->compiled[i] && r == 0; i++)
-		r = address_space_each(&regions->compiled[i]->compiler->addresses, take_element,
-				       &lists[i]);
-	while (r == 0) {
+	take_borders(regions->compiled[0], vports, &lists[2]);
+	for (size_t i = 0; i < 2 && regions->compiled[i]; i++)
+		address_space_each(&regions->compiled[i]->compiler->addresses, take_element,
+				   &lists[i]);
+	for (;;) {
 		const struct compiled_address *said[3] = {}, *first = NULL;
 
 		for (size_t i = 0; i < 3; i++)
@@ -208,10 +179,8 @@ static int build_region_addresses(struct regions *regions, const struct policy_v
 				said[i] = &lists[i].items[next[i]++];
 		if (family_of(&first->address, first->prefix_bits) == 2)
 			break; /* names come last */
-		r = add_region(regions, first, said);
+		add_region(regions, first, said);
 	}
-	if (r < 0)
-		return r;
 	leave_out_v4(regions);
 	for (size_t i = 0; i < regions->addresses.nr; i++) {
 		const struct region *region = &regions->addresses.items[i];
@@ -220,7 +189,6 @@ static int build_region_addresses(struct regions *regions, const struct policy_v
 		if (__builtin_add_overflow(*size, region->size, size))
 			*size = ~(unsigned __int128)0;
 	}
-	return 0;
 }
 
 /* ---- Names of hosts -------------------------------------------------------------------------- */
@@ -247,11 +215,10 @@ static size_t fqdn_key(const char *name, char key[DFW_NAME_MAX + 3])
 	return length;
 }
 
-static int names_add_list(struct host_names *names, const struct operand_list *list)
+static void names_add_list(struct host_names *names, const struct operand_list *list)
 {
 	for (const struct operand *operand = list->items; operand < list->items + list->nr;
 	     operand++) {
-		const struct operand **slot;
 		char text[DFW_NAME_MAX + 3], *key;
 		size_t length;
 
@@ -261,25 +228,19 @@ static int names_add_list(struct host_names *names, const struct operand_list *l
 		if (table_find(&names->by_text, text, length))
 			continue;
 		key = arena_copy(names->arena, text, length);
-		slot = list_push(names->arena, names);
-		if (!key || !slot ||
-		    !table_add(names->arena, &names->by_text, key, length, (void *)operand))
-			return -ENOMEM;
-		*slot = operand;
+		table_add(names->arena, &names->by_text, key, length, (void *)operand);
+		*list_push(names->arena, names) = operand;
 	}
-	return 0;
 }
 
-static int names_add_policy(struct host_names *names, const struct policy *policy)
+static void names_add_policy(struct host_names *names, const struct policy *policy)
 {
-	int r = 0;
-
-	for (size_t i = 0; i < policy->groups.nr && r == 0; i++)
-		r = names_add_list(names, &policy->groups.items[i]->members);
-	for (size_t i = 0; i < policy->nr_rules && r == 0; i++)
-		r = names_add_list(names, &policy->rules_by_id[i]->from)
-			    ?: names_add_list(names, &policy->rules_by_id[i]->to);
-	return r;
+	for (size_t i = 0; i < policy->groups.nr; i++)
+		names_add_list(names, &policy->groups.items[i]->members);
+	for (size_t i = 0; i < policy->nr_rules; i++) {
+		names_add_list(names, &policy->rules_by_id[i]->from);
+		names_add_list(names, &policy->rules_by_id[i]->to);
+	}
 }
 
 /* Finds the classes of a name in one policy: its own, and those of the patterns above it. */
@@ -307,52 +268,45 @@ static void classes_of_name(const struct host_names *names, const struct operand
 
 /* Adds a region for the name. A new class of names also gets a class with each class of addresses,
  * since a rule for the address may come before or after a rule for the name. */
-static int add_name(struct regions *regions, const struct host_names *names,
-		    const struct operand *name)
+static void add_name(struct regions *regions, const struct host_names *names,
+		     const struct operand *name)
 {
 	struct joint_classes *all = &regions->address_classes;
 	const size_t nr_before = all->nr;
 	struct joint_class named = {.address_alone = REGION_NONE};
 	struct region *region;
-	uint32_t id;
-	int r;
 
 	for (size_t i = 0; i < 2 && regions->compiled[i]; i++)
 		classes_of_name(names, name, regions->compiled[i], named.names[i]);
 	if (!named.names[0][0] && !named.names[1][0])
-		return 0;
+		return;
 	region = list_push(&regions->arena, &regions->addresses);
-	if (!region)
-		return -ENOMEM;
 	*region = (struct region){name->address, DFW_ADDR_BITS, REGION_NONE, 0, 1, name->fqdn};
-	r = joint_class(&regions->arena, all, &named, &region->class);
-	if (r < 0 || region->class < nr_before)
-		return r;
+	region->class = joint_class(&regions->arena, all, &named);
+	if (region->class < nr_before)
+		return;
 	if (all->nr > MAX_NAMED_CLASSES + regions->first_named) {
 		regions->cut = true;
-		return 0;
+		return;
 	}
 	named.name_alone = region->class;
-	for (uint32_t i = 0; i < regions->first_named && r == 0; i++) {
+	for (uint32_t i = 0; i < regions->first_named; i++) {
 		named.address_alone = i;
 		memcpy(named.classes, all->items[i].classes, sizeof(named.classes));
 		if (all->items[i].size)
-			r = joint_class(&regions->arena, all, &named, &id);
+			joint_class(&regions->arena, all, &named);
 	}
-	return r;
 }
 
-static int build_region_names(struct regions *regions)
+static void build_region_names(struct regions *regions)
 {
 	struct host_names names = {.arena = &regions->arena};
-	int r = 0;
 
 	regions->first_named = regions->address_classes.nr;
-	for (size_t i = 0; i < 2 && regions->compiled[i] && r == 0; i++)
-		r = names_add_policy(&names, regions->compiled[i]->compiler->policy);
-	for (size_t i = 0; i < names.nr && r == 0; i++)
-		r = add_name(regions, &names, names.items[i]);
-	return r;
+	for (size_t i = 0; i < 2 && regions->compiled[i]; i++)
+		names_add_policy(&names, regions->compiled[i]->compiler->policy);
+	for (size_t i = 0; i < names.nr; i++)
+		add_name(regions, &names, names.items[i]);
 }
 
 /* ---- Values ---------------------------------------------------------------------------------- */
@@ -362,12 +316,11 @@ static uint32_t value_class_of(const struct compiled *compiled, uint32_t value)
 	return compiled ? compiled->l4[value / DFW_L4_BLOCK].classes[value % DFW_L4_BLOCK] : 0;
 }
 
-static int build_range(struct regions *regions, uint32_t low, uint32_t high)
+static void build_range(struct regions *regions, uint32_t low, uint32_t high)
 {
 	uint32_t last[2];
-	int r = 0;
 
-	for (uint32_t value = low; value <= high && r == 0; value++) {
+	for (uint32_t value = low; value <= high; value++) {
 		uint32_t classes[2] = {value_class_of(regions->compiled[0], value),
 				       value_class_of(regions->compiled[1], value)};
 		struct value_region *region;
@@ -377,48 +330,43 @@ static int build_range(struct regions *regions, uint32_t low, uint32_t high)
 			continue;
 		}
 		region = list_push(&regions->arena, &regions->values);
-		if (!region)
-			return -ENOMEM;
 		region->low = region->high = value;
 		memcpy(last, classes, sizeof(last));
-		r = joint_class(&regions->arena, &regions->value_classes,
-				&(struct joint_class){.classes = {classes[0], classes[1]}},
-				&region->class);
+		region->class =
+			joint_class(&regions->arena, &regions->value_classes,
+				    &(struct joint_class){.classes = {classes[0], classes[1]}});
 	}
-	return r;
 }
 
-static int build_region_values(struct regions *regions)
+static void build_region_values(struct regions *regions)
 {
-	int r = 0;
-
-	for (size_t i = 0; i < VALUE_PROTOCOLS && r == 0; i++)
-		r = build_range(regions, value_protocols[i].low, value_protocols[i].high);
-	for (size_t i = 0; i < VALUE_PROTOCOLS && r == 0; i++)
+	for (size_t i = 0; i < VALUE_PROTOCOLS; i++)
+		build_range(regions, value_protocols[i].low, value_protocols[i].high);
+	for (size_t i = 0; i < VALUE_PROTOCOLS; i++)
 		if (value_protocols[i].source_low)
-			r = build_range(regions, value_protocols[i].source_low,
-					value_protocols[i].source_low + 65535);
-	return r < 0 ? r : build_range(regions, DFW_L4_FIELDS, DFW_L4_VALUES - 1);
+			build_range(regions, value_protocols[i].source_low,
+				    value_protocols[i].source_low + 65535);
+	build_range(regions, DFW_L4_FIELDS, DFW_L4_VALUES - 1);
 }
 
 /* ---- Both ------------------------------------------------------------------------------------ */
 
-int regions_init(struct regions *regions, const struct compiled *first,
-		 const struct compiled *second, const struct policy_vport *vports)
+void regions_init(struct regions *regions, const struct compiled *first,
+		  const struct compiled *second, const struct policy_vport *vports)
 {
-	int r;
-
 	*regions = (struct regions){.compiled = {first, second}};
-	r = timeline_init(&regions->timeline, first->compiler->policy,
-			  second ? second->compiler->policy : NULL);
-	if (r == 0)
-		r = build_region_addresses(regions, vports) ?: build_region_names(regions);
-	return r < 0 ? r : build_region_values(regions);
+	timeline_init(&regions->timeline, first->compiler->policy,
+		      second ? second->compiler->policy : NULL);
+	build_region_addresses(regions, vports);
+	arena_free(&regions->scratch);
+	build_region_names(regions);
+	build_region_values(regions);
 }
 
 void regions_free(struct regions *regions)
 {
 	arena_free(&regions->timeline.arena);
+	arena_free(&regions->scratch);
 	arena_free(&regions->arena);
 }
 
@@ -454,15 +402,13 @@ static bool is_inner(const struct policy_vport *vport, const struct dfw_addr *ad
 	return false;
 }
 
-static int add_own(const struct regions *regions, const struct dfw_addr *address, uint32_t bits,
-		   struct arena *arena, struct own_regions *own)
+static void add_own(const struct regions *regions, const struct dfw_addr *address, uint32_t bits,
+		    struct arena *arena, struct own_regions *own)
 {
 	const struct region *items = regions->addresses.items;
 	const uint32_t first = find_region(regions, address, bits), base = (uint32_t)own->nr;
 	struct region *part = list_push(arena, own);
 
-	if (!part)
-		return -ENOMEM;
 	*part = (struct region){*address,
 				bits,
 				REGION_NONE,
@@ -473,28 +419,22 @@ static int add_own(const struct regions *regions, const struct dfw_addr *address
 				     region_holds(&items[first], &items[i].address, items[i].bits);
 	     i++) {
 		part = list_push(arena, own);
-		if (!part)
-			return -ENOMEM;
 		*part = items[i];
 		part->around += base - first;
 	}
-	return 0;
 }
 
-int regions_own(const struct regions *regions, const struct policy_vport *vport,
-		struct arena *arena, struct own_regions *own)
+void regions_own(const struct regions *regions, const struct policy_vport *vport,
+		 struct arena *arena, struct own_regions *own)
 {
-	int r = 0;
-
 	*own = (struct own_regions){};
-	for (size_t i = 0; i < vport->nr_addresses + vport->nr_prefixes && r == 0; i++) {
+	for (size_t i = 0; i < vport->nr_addresses + vport->nr_prefixes; i++) {
 		const bool single = i < vport->nr_addresses;
 		const struct policy_prefix prefix =
 			single ? (struct policy_prefix){vport->addresses[i], DFW_ADDR_BITS, {}}
 			       : vport->prefixes[i - vport->nr_addresses];
 
 		if (!is_inner(vport, &prefix.address, prefix.bits))
-			r = add_own(regions, &prefix.address, prefix.bits, arena, own);
+			add_own(regions, &prefix.address, prefix.bits, arena, own);
 	}
-	return r;
 }

@@ -34,7 +34,7 @@ struct joint_classes {
 	struct joint_class *items;
 	size_t nr;
 	size_t capacity;
-	struct hash_table by_classes; /* classes -> index + 1 */
+	struct hash_table by_classes; /* numbers the classes */
 };
 
 /* A prefix from either policy, or of a vport. Its class holds for the addresses that are in no
@@ -57,17 +57,10 @@ struct value_region {
 
 struct regions {
 	struct arena arena;
+	struct arena scratch;
 	const struct compiled *compiled[2];
-	struct {
-		struct region *items; /* IPv6 first, each family sorted, outer ones first */
-		size_t nr;
-		size_t capacity;
-	} addresses;
-	struct {
-		struct value_region *items; /* sorted; none spans two protocols */
-		size_t nr;
-		size_t capacity;
-	} values;
+	LIST_OF(struct region) addresses;    /* IPv6 first, each family sorted, outer ones first */
+	LIST_OF(struct value_region) values; /* sorted; none spans two protocols */
 	struct joint_classes address_classes;
 	size_t first_named; /* the address classes from here on have names */
 	bool cut; /* there are too many pairs of a name and an address to give each a class */
@@ -75,9 +68,9 @@ struct regions {
 	struct timeline timeline;
 };
 
-/* Both were compiled for `vports`. Returns 0 or -ENOMEM. Call regions_free() in both cases. */
-int regions_init(struct regions *regions, const struct compiled *first,
-		 const struct compiled *second, const struct policy_vport *vports);
+/* Both were compiled for `vports`. Call regions_free() afterwards. */
+void regions_init(struct regions *regions, const struct compiled *first,
+		  const struct compiled *second, const struct policy_vport *vports);
 void regions_free(struct regions *regions);
 
 struct own_regions {
@@ -87,9 +80,9 @@ struct own_regions {
 };
 
 /* Lists the vport's own addresses and prefixes, with the regions inside these prefixes. The list
- * is allocated from `arena`. Returns 0 or -ENOMEM. */
-int regions_own(const struct regions *regions, const struct policy_vport *vport,
-		struct arena *arena, struct own_regions *own);
+ * is allocated from `arena`. */
+void regions_own(const struct regions *regions, const struct policy_vport *vport,
+		 struct arena *arena, struct own_regions *own);
 
 /* Whether the datapath counts every local address of a packet as the vport's own, see
  * local_is_own() in bpf/spoof.h. */

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
-#include <errno.h>
 #include <string.h>
 
 #include "hash.h"
 #include "policy/language/model.h"
 #include "timeline.h"
+#include "util.h"
 
 #define DAY  86400
 #define WEEK (7 * DAY)
@@ -40,45 +40,38 @@ static struct time_condition *find_condition(const struct timeline *timeline,
 	return table_find(&timeline->ends, &times->end, sizeof(times->end));
 }
 
-static int add_condition(struct timeline *timeline, const struct rule_times *times, bool schedule)
+static void add_condition(struct timeline *timeline, const struct rule_times *times, bool schedule)
 {
 	struct arena *arena = &timeline->arena;
-	struct time_condition *new, **slot;
+	struct time_condition *new;
 	struct time_zone *zone;
 
 	if ((schedule ? !times->schedule.nr : times->end == INT64_MAX) ||
 	    find_condition(timeline, times, schedule))
-		return 0;
+		return;
 	new = arena_alloc(arena, sizeof(*new));
-	zone = arena_alloc(arena, sizeof(*zone));
-	slot = list_push(arena, &timeline->conditions);
-	if (!new || !zone || !slot)
-		return -ENOMEM;
-	*slot = new;
 	new->times = times;
-	if (!schedule)
-		return table_add(arena, &timeline->ends, &times->end, sizeof(times->end), new)
-			       ? 0
-			       : -ENOMEM;
+	*list_push(arena, &timeline->conditions) = new;
+	if (!schedule) {
+		table_add(arena, &timeline->ends, &times->end, sizeof(times->end), new);
+		return;
+	}
+	zone = arena_alloc(arena, sizeof(*zone));
 	zone->name = times->schedule_zone;
 	new->zone = table_add_name(arena, &timeline->zones, zone->name, zone);
-	return new->zone &&table_add_name(arena, &timeline->schedules, times->schedule_text, new)
-		       ? 0
-		       : -ENOMEM;
+	table_add_name(arena, &timeline->schedules, times->schedule_text, new);
 }
 
-static int add_conditions(struct timeline *timeline, const struct policy *policy)
+static void add_conditions(struct timeline *timeline, const struct policy *policy)
 {
-	int r = 0;
-
-	for (size_t i = 0; policy && policy->zones && i < policy->nr_rules && r == 0; i++) {
+	for (size_t i = 0; policy && policy->zones && i < policy->nr_rules; i++) {
 		const struct rule_times *times = policy->rules_by_id[i]->times;
 
-		if (times)
-			r = add_condition(timeline, times, true)
-				    ?: add_condition(timeline, times, false);
+		if (!times)
+			continue;
+		add_condition(timeline, times, true);
+		add_condition(timeline, times, false);
 	}
-	return r;
 }
 
 /* ---- The walk through time ------------------------------------------------------------------- */
@@ -89,11 +82,6 @@ struct time_steps {
 	int64_t clock;	  /* the clocks of a zone are put forward or back */
 	int64_t end;
 };
-
-static int64_t sooner(int64_t a, int64_t b)
-{
-	return a < b ? a : b;
-}
 
 static long zone_offset(const struct policy_zones *zones, const char *zone, int64_t time)
 {
@@ -129,26 +117,27 @@ static void look_at_condition(const struct policy_zones *zones, struct time_cond
 
 	if (!zone) {
 		condition->holds = moment < times->end;
-		next->end = condition->holds ? sooner(next->end, times->end) : next->end;
+		next->end = condition->holds ? sooner_of(next->end, times->end) : next->end;
 		return;
 	}
 	set_zone(zones, zone, moment);
 	condition->holds = schedule_includes(times, &zone->local);
-	next->clock = sooner(next->clock, zone->until);
+	next->clock = sooner_of(next->clock, zone->until);
 	for (size_t i = 0; i < 2 * times->schedule.nr; i++) {
 		const struct hours *hours = &times->schedule.items[i / 2];
 		const int64_t since =
 			(moment + zone->offset - 60L * (i % 2 ? hours->to : hours->from)) % DAY;
 
-		next->schedule = sooner(next->schedule, moment + DAY - since);
+		next->schedule = sooner_of(next->schedule, moment + DAY - since);
 	}
 }
 
 /* Adds the row of this moment, unless it is among `known`. */
-static int visit_moment(struct timeline *timeline, const struct policy_zones *zones, int64_t moment,
-			struct hash_table *known, struct time_steps *next)
+static void visit_moment(struct timeline *timeline, const struct policy_zones *zones,
+			 int64_t moment, struct hash_table *known, struct time_steps *next)
 {
-	uint64_t hash = 0x6466772d74696d65ULL, *key;
+	uint64_t hash = 0x6466772d74696d65ULL;
+	uint32_t row;
 
 	*next = (struct time_steps){INT64_MAX, INT64_MAX, INT64_MAX};
 	for (size_t i = 0; i < timeline->conditions.nr; i++) {
@@ -156,47 +145,40 @@ static int visit_moment(struct timeline *timeline, const struct policy_zones *zo
 		if (timeline->conditions.items[i]->holds)
 			hash = hash_bytes(hash, &i, sizeof(i));
 	}
-	if (table_find(known, &hash, sizeof(hash)))
-		return 0;
-	key = arena_alloc(&timeline->arena, sizeof(*key));
-	if (!key)
-		return -ENOMEM;
-	*key = hash;
+	if (!table_number(&timeline->arena, known, &hash, sizeof(hash), &row))
+		return;
 	for (size_t i = 0; i < timeline->conditions.nr; i++)
 		if (timeline->conditions.items[i]->holds)
-			timeline->conditions.items[i]->rows[timeline->nr_rows / 64] |=
-				1ULL << timeline->nr_rows % 64;
+			timeline->conditions.items[i]->rows[row / 64] |= 1ULL << row % 64;
 	timeline->nr_rows++;
-	return table_add(&timeline->arena, known, key, sizeof(*key), key) ? 0 : -ENOMEM;
 }
 
 /* Schedules repeat each week until clocks change, and clocks change alike each year. So the walk
  * covers a week after each change of clocks, and a year after each end. */
-int timeline_init(struct timeline *timeline, const struct policy *first,
-		  const struct policy *second)
+void timeline_init(struct timeline *timeline, const struct policy *first,
+		   const struct policy *second)
 {
 	const struct policy *dated = second && second->now > first->now ? second : first;
 	int64_t moment = dated->now, week = moment, year = moment;
 	struct hash_table known = {};
 	struct time_steps next;
-	int r;
 
 	*timeline = (struct timeline){.policies = {first, second}};
-	r = add_conditions(timeline, first) ?: add_conditions(timeline, second);
-	for (size_t looks = 0; r == 0 && moment < INT64_MAX; looks += timeline->conditions.nr) {
+	add_conditions(timeline, first);
+	add_conditions(timeline, second);
+	for (size_t looks = 0; moment < INT64_MAX; looks += timeline->conditions.nr) {
 		timeline->cut = timeline->nr_rows == TIMELINE_MAX_ROWS || looks > MAX_LOOKS;
 		if (timeline->cut)
 			break;
-		r = visit_moment(timeline, dated->zones, moment, &known, &next);
+		visit_moment(timeline, dated->zones, moment, &known, &next);
 		if (next.clock - year > YEAR + WEEK)
 			next.clock = INT64_MAX;
 		if (next.schedule - week > WEEK)
 			next.schedule = INT64_MAX;
-		moment = sooner(next.schedule, sooner(next.clock, next.end));
+		moment = sooner_of(next.schedule, sooner_of(next.clock, next.end));
 		week = moment == next.clock || moment == next.end ? moment : week;
 		year = moment == next.end ? moment : year;
 	}
-	return r;
 }
 
 /* ---- Sets of rows ---------------------------------------------------------------------------- */
@@ -265,7 +247,7 @@ const char *timeline_text(const struct timeline *timeline, const uint64_t *rows,
 	const char *text = "", *more;
 
 	fill_all_rows(timeline, left);
-	while (text && memcmp(left, rows, words * sizeof(*rows)) != 0) {
+	while (memcmp(left, rows, words * sizeof(*rows)) != 0) {
 		size_t best = 0, max = 0;
 
 		for (size_t i = 0; i < 2 * nr && *work; i++) {
@@ -283,7 +265,7 @@ const char *timeline_text(const struct timeline *timeline, const uint64_t *rows,
 				      (best < nr ? 0 : ~0ULL);
 		more = condition_text(timeline, timeline->conditions.items[best % nr], best < nr,
 				      arena);
-		text = more ? arena_printf(arena, "%s%s%s", text, text[0] ? ", " : "", more) : NULL;
+		text = arena_printf(arena, "%s%s%s", text, text[0] ? ", " : "", more);
 	}
 	return text;
 }

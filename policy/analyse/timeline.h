@@ -17,20 +17,16 @@
 struct timeline {
 	const struct policy *policies[2]; /* [1] may be NULL */
 	struct arena arena;
-	struct {
-		struct time_condition **items; /* the distinct schedules and ends */
-		size_t nr;
-		size_t capacity;
-	} conditions;
+	LIST_OF(struct time_condition *) conditions; /* the distinct schedules and ends */
 	struct hash_table schedules, ends, zones;
 	uint32_t nr_rows; /* at least 1 */
 	bool cut;	  /* there are too many rows, and the later ones are missing */
 };
 
-/* Begins at the time of policy_set_time(). Without that call, all rules always hold. Returns 0 or
- * -ENOMEM. Free timeline->arena in both cases. */
-int timeline_init(struct timeline *timeline, const struct policy *first,
-		  const struct policy *second);
+/* Begins at the time of policy_set_time(). Without that call, all rules always hold. Free
+ * timeline->arena afterwards. */
+void timeline_init(struct timeline *timeline, const struct policy *first,
+		   const struct policy *second);
 
 /* The 64-bit words of a bitmap of rows. */
 static inline size_t timeline_words(const struct timeline *timeline)
@@ -43,7 +39,7 @@ static inline size_t timeline_words(const struct timeline *timeline)
 void timeline_rows(const struct timeline *timeline, size_t side, uint32_t rule_id, uint64_t *rows);
 
 /* Describes a bitmap of rows, as in "on sat 02:00-04:00, until 2026-12-24 18:00:00 UTC"; "" means
- * all rows. Subtracts its steps from *work. Returns a text in `arena`, or NULL without memory. */
+ * all rows. Subtracts its steps from *work. Returns a text in `arena`. */
 const char *timeline_text(const struct timeline *timeline, const uint64_t *rows, size_t *work,
 			  struct arena *arena);
 

@@ -134,10 +134,9 @@ static void tree_free(struct address_node *node)
 
 static struct address_node *node_new(const struct prefix *prefix)
 {
-	struct address_node *node = calloc(1, sizeof(*node));
+	struct address_node *node = must_have(calloc(1, sizeof(*node)));
 
-	if (node)
-		node->prefix = *prefix;
+	node->prefix = *prefix;
 	return node;
 }
 
@@ -157,7 +156,7 @@ static struct address_node *node_find(const struct address_space *space,
 static struct address_node *node_make(struct address_space *space, const struct prefix *prefix,
 				      const struct address_node **around)
 {
-	struct address_node **place = &space->families[family_of_prefix(prefix)], *new, *fork;
+	struct address_node **place = &space->families[family_of_prefix(prefix)], *fork;
 	struct prefix shared;
 
 	*around = NULL;
@@ -168,24 +167,15 @@ static struct address_node *node_make(struct address_space *space, const struct 
 			*around = *place;
 		place = &(*place)->children[bit_behind(prefix, (*place)->prefix.bits)];
 	}
-	new = node_new(prefix);
-	if (!new || !*place) {
-		*place = new;
-		return new;
-	}
+	if (!*place)
+		return *place = node_new(prefix);
 	shared = cut_prefix(prefix, common_bits(&(*place)->prefix, prefix));
-	fork = new;
-	if (shared.bits < prefix->bits) {
-		fork = node_new(&shared);
-		if (!fork) {
-			free(new);
-			return NULL;
-		}
-		fork->children[bit_behind(prefix, shared.bits)] = new;
-	}
+	fork = node_new(&shared);
 	fork->children[bit_behind(&(*place)->prefix, shared.bits)] = *place;
 	*place = fork;
-	return new;
+	if (shared.bits == prefix->bits)
+		return fork;
+	return fork->children[bit_behind(prefix, shared.bits)] = node_new(prefix);
 }
 
 /* Removes the node, and the fork above it if that is no longer needed. */
@@ -218,9 +208,9 @@ static void node_remove(struct address_space *space, const struct prefix *prefix
 	node_free(gone);
 }
 
-/* Raises or lowers a set's reference count on the prefix. Sets *changed if the count leaves or
- * reaches 0. */
-static int node_count(struct address_node *node, uint32_t set, bool more, bool *changed)
+/* Raises or lowers a set's reference count on the prefix. Returns whether the count has left or
+ * reached 0. */
+static bool node_count(struct address_node *node, uint32_t set, bool more)
 {
 	struct own_set *sets = own_sets(node), *moved;
 	uint32_t place = node->nr_own, capacity;
@@ -231,20 +221,16 @@ static int node_count(struct address_node *node, uint32_t set, bool more, bool *
 	if (place < node->nr_own && sets[place].set == set) {
 		sets[place].times += more ? 1 : -1U;
 		if (sets[place].times > 0)
-			return 0;
-		*changed = true;
+			return false;
 		node->nr_own--;
 		memmove(&sets[place], &sets[place + 1], (node->nr_own - place) * sizeof(*sets));
-		return 0;
+		return true;
 	}
 	if (!more)
-		return 0;
-	*changed = true;
+		return false;
 	if (node->nr_own == (node->capacity_own ? node->capacity_own : 1)) {
 		capacity = 2 * node->nr_own + 2;
-		moved = malloc(capacity * sizeof(*moved));
-		if (!moved)
-			return -ENOMEM;
+		moved = must_have(malloc(capacity * sizeof(*moved)));
 		memcpy(moved, sets, node->nr_own * sizeof(*moved));
 		if (node->capacity_own)
 			free(node->many);
@@ -254,33 +240,25 @@ static int node_count(struct address_node *node, uint32_t set, bool more, bool *
 	memmove(&sets[place + 1], &sets[place], (node->nr_own - place) * sizeof(*sets));
 	sets[place] = (struct own_set){.set = set, .times = 1};
 	node->nr_own++;
-	return 0;
+	return true;
 }
 
 /* ---- Classes --------------------------------------------------------------------------------- */
 
-/* The class of exactly these sets. */
-static int intern(struct address_space *space, const uint32_t *sets, uint32_t nr,
-		  const struct address_class **class)
+/* The class of exactly these sets. NULL: there is no space for another class. */
+static struct address_class *intern(struct address_space *space, const uint32_t *sets, uint32_t nr)
 {
-	struct address_class *new = table_find(&space->by_sets, sets, nr * sizeof(*sets)), **slot;
+	struct address_class *class = table_find(&space->by_sets, sets, nr * sizeof(*sets));
 
-	*class = new;
-	if (new)
-		return 0;
-	if (space->classes.nr == space->max_classes)
-		return -ENOSPC;
-	new = arena_alloc(&space->arena, sizeof(*new) + nr * sizeof(*sets));
-	slot = list_push(&space->arena, &space->classes);
-	if (!new || !slot)
-		return -ENOMEM;
-	new->id = (uint32_t)space->classes.nr - 1;
-	new->nr = nr;
+	if (class || space->classes.nr == space->max_classes)
+		return class;
+	class = arena_alloc(&space->arena, sizeof(*class) + nr * sizeof(*sets));
+	class->id = (uint32_t)space->classes.nr;
+	class->nr = nr;
 	if (nr)
-		memcpy(new->sets, sets, nr * sizeof(*sets));
-	*slot = new;
-	*class = table_add(&space->arena, &space->by_sets, new->sets, nr * sizeof(*sets), new);
-	return *class ? 0 : -ENOMEM;
+		memcpy(class->sets, sets, nr * sizeof(*sets));
+	*list_push(&space->arena, &space->classes) = class;
+	return table_add(&space->arena, &space->by_sets, class->sets, nr * sizeof(*sets), class);
 }
 
 /* Merges the sorted sets of `outer` and of the node into `sets`. Returns their number. */
@@ -301,53 +279,32 @@ static uint32_t merge_sets(const struct address_class *outer, struct address_nod
 	return nr;
 }
 
-static int reserve_step(struct address_space *space, size_t capacity)
-{
-	uint32_t *moved;
-
-	if (capacity <= space->step_capacity)
-		return 0;
-	moved = realloc(space->step, 2 * capacity * sizeof(*moved));
-	if (!moved)
-		return -ENOMEM;
-	space->step = moved;
-	space->step_capacity = 2 * capacity;
-	return 0;
-}
-
-/* Finds the class of the node within `outer`. Results are cached, because a group of 100,000 hosts
- * repeats the same lookup. */
-static int class_within(struct address_space *space, const struct address_class *outer,
-			struct address_node *node, const struct address_class **class)
+/* Like intern(), for the class of the node within `outer`. Results are cached, because a group of
+ * 100,000 hosts repeats the same lookup. */
+static const struct address_class *class_within(struct address_space *space,
+						const struct address_class *outer,
+						struct address_node *node)
 {
 	const struct own_set *own = own_sets(node);
-	size_t bytes = (node->nr_own + 1) * sizeof(uint32_t);
-	_cleanup_free_ uint32_t *sets = NULL;
+	const size_t bytes = (node->nr_own + 1) * sizeof(uint32_t);
+	struct address_class *class;
 	uint32_t *key;
-	int r;
 
-	*class = outer;
 	if (node->nr_own == 0)
-		return 0;
-	r = reserve_step(space, node->nr_own + 1);
-	if (r < 0)
-		return r;
+		return outer;
+	if (space->step_capacity <= outer->nr + node->nr_own) {
+		space->step_capacity = 2 * ((size_t)outer->nr + node->nr_own);
+		space->step = arena_new(&space->arena, uint32_t, space->step_capacity);
+	}
 	space->step[0] = outer->id;
 	for (uint32_t i = 0; i < node->nr_own; i++)
 		space->step[i + 1] = own[i].set;
-	*class = table_find(&space->by_step, space->step, bytes);
-	if (*class)
-		return 0;
-
-	sets = malloc((outer->nr + node->nr_own) * sizeof(*sets));
-	key = arena_alloc(&space->arena, bytes);
-	if (!sets || !key)
-		return -ENOMEM;
-	memcpy(key, space->step, bytes);
-	r = intern(space, sets, merge_sets(outer, node, sets), class);
-	if (r < 0)
-		return r;
-	return table_add(&space->arena, &space->by_step, key, bytes, (void *)*class) ? 0 : -ENOMEM;
+	class = table_find(&space->by_step, space->step, bytes);
+	if (class)
+		return class;
+	key = arena_copy(&space->arena, space->step, bytes);
+	class = intern(space, space->step, merge_sets(outer, node, space->step));
+	return class ? table_add(&space->arena, &space->by_step, key, bytes, class) : NULL;
 }
 
 static const struct address_class *no_class(const struct address_space *space)
@@ -356,16 +313,6 @@ static const struct address_class *no_class(const struct address_space *space)
 }
 
 /* ---- Elements -------------------------------------------------------------------------------- */
-
-static int note_change(struct address_changes *changes, const struct address_change *change)
-{
-	struct address_change *last = list_push(NULL, changes);
-
-	if (!last)
-		return -ENOMEM;
-	*last = *change;
-	return 0;
-}
 
 /* Lists the node with `class`, or unlists it if `class` is NULL. `changes` may be NULL. */
 static int node_list(struct address_space *space, struct address_node *node,
@@ -392,16 +339,7 @@ static int node_list(struct address_space *space, struct address_node *node,
 	if (!changes || (!exact && family_of_prefix(&node->prefix) == 1) ||
 	    (change.listed == change.was_listed && change.class == change.previous))
 		return 0;
-	return note_change(changes, &change);
-}
-
-static int remove_later(struct address_space *space, const struct dfw_addr *address)
-{
-	struct dfw_addr *tombstone = list_push(NULL, &space->graves);
-
-	if (!tombstone)
-		return -ENOMEM;
-	*tombstone = *address;
+	*list_push(NULL, changes) = change;
 	return 0;
 }
 
@@ -409,11 +347,11 @@ static int remove_later(struct address_space *space, const struct dfw_addr *addr
 static int relist(struct address_space *space, struct address_node *node,
 		  const struct address_class *outer, struct address_changes *changes)
 {
-	const struct address_class *class;
-	int r = class_within(space, outer, node, &class);
+	const struct address_class *class = class_within(space, outer, node);
+	int r = 0;
 
-	if (r < 0)
-		return r;
+	if (!class)
+		return -ENOSPC;
 	if (node->nr_own || (node->listed && node->prefix.bits == DFW_ADDR_BITS))
 		r = node_list(space, node, class, changes);
 	else if (node->listed)
@@ -426,17 +364,15 @@ static int relist(struct address_space *space, struct address_node *node,
 
 /* ---- The space ------------------------------------------------------------------------------- */
 
-int address_space_init(struct address_space *space)
+void address_space_init(struct address_space *space)
 {
-	const struct address_class *nothing;
-
 	*space = (struct address_space){
 		.max_classes = UINT32_MAX,
 		.max_exact = SIZE_MAX,
 		.max_prefixes = SIZE_MAX,
 	};
 	/* Class 0 holds the addresses that are in no set. */
-	return intern(space, NULL, 0, &nothing);
+	intern(space, NULL, 0);
 }
 
 void address_space_free(struct address_space *space)
@@ -445,19 +381,16 @@ void address_space_free(struct address_space *space)
 	tree_free(space->families[1]);
 	tree_free(space->families[2]);
 	free(space->graves.items);
-	free(space->step);
 	arena_free(&space->arena);
 }
 
-int address_space_add(struct address_space *space, const struct dfw_addr *address, uint32_t bits,
-		      uint32_t set)
+void address_space_add(struct address_space *space, const struct dfw_addr *address, uint32_t bits,
+		       uint32_t set)
 {
 	const struct prefix prefix = prefix_of(address, bits);
 	const struct address_node *around;
-	struct address_node *node = node_make(space, &prefix, &around);
-	bool changed = false;
 
-	return node ? node_count(node, set, true, &changed) : -ENOMEM;
+	node_count(node_make(space, &prefix, &around), set, true);
 }
 
 int address_space_classify(struct address_space *space)
@@ -470,18 +403,6 @@ int address_space_classify(struct address_space *space)
 	return r;
 }
 
-static int change_node_sets(struct address_node *node, const struct set_changes *sets,
-			    bool *changed)
-{
-	int r = 0;
-
-	for (size_t i = 0; i < sets->nr_join && r == 0; i++)
-		r = node_count(node, sets->join[i], true, changed);
-	for (size_t i = 0; i < sets->nr_leave && r == 0; i++)
-		r = node_count(node, sets->leave[i], false, changed);
-	return r;
-}
-
 int address_space_change(struct address_space *space, const struct dfw_addr *address, uint32_t bits,
 			 const struct set_changes *sets, struct address_changes *changes)
 {
@@ -489,14 +410,18 @@ int address_space_change(struct address_space *space, const struct dfw_addr *add
 	const struct address_node *around;
 	struct address_node *node = node_make(space, &prefix, &around);
 	bool changed = false;
-	int r = node ? change_node_sets(node, sets, &changed) : -ENOMEM;
+	int r = 0;
 
-	if (r == 0 && changed)
+	for (size_t i = 0; i < sets->nr_join; i++)
+		changed |= node_count(node, sets->join[i], true);
+	for (size_t i = 0; i < sets->nr_leave; i++)
+		changed |= node_count(node, sets->leave[i], false);
+	if (changed)
 		r = relist(space, node, around ? around->class : no_class(space), changes);
 	if (r < 0 || node->nr_own)
 		return r;
-	if (node->listed && bits == DFW_ADDR_BITS)
-		return changed ? remove_later(space, address) : 0;
+	if (node->listed && bits == DFW_ADDR_BITS && changed)
+		*list_push(NULL, &space->graves) = *address;
 	if (!node->listed && !node->owned)
 		node_remove(space, &prefix);
 	return 0;
@@ -520,18 +445,15 @@ int address_space_purge(struct address_space *space, size_t max, struct address_
 	return r;
 }
 
-int address_space_own(struct address_space *space, const struct dfw_addr *address, bool owned)
+void address_space_own(struct address_space *space, const struct dfw_addr *address, bool owned)
 {
 	const struct prefix prefix = prefix_of(address, DFW_ADDR_BITS);
 	const struct address_node *around;
 	struct address_node *node = node_make(space, &prefix, &around);
 
-	if (!node)
-		return -ENOMEM;
 	node->owned = owned;
 	if (!owned && !node->listed)
 		node_remove(space, &prefix);
-	return 0;
 }
 
 bool address_space_owned(const struct address_space *space, const struct dfw_addr *address)

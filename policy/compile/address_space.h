@@ -38,11 +38,7 @@ struct address_space {
 	struct arena arena; /* holds the classes */
 	struct hash_table by_sets;
 	struct hash_table by_step; /* class of the enclosing prefix, own sets -> class */
-	struct {
-		struct address_class **items;
-		size_t nr;
-		size_t capacity;
-	} classes;
+	LIST_OF(struct address_class *) classes;
 	size_t max_classes;
 	struct address_node *families[3]; /* IPv6, IPv4, names */
 	size_t nr_exact;		  /* elements for whole addresses */
@@ -51,12 +47,8 @@ struct address_space {
 	size_t max_prefixes;
 	/* Addresses that have left their last set. Their elements stay until address_space_purge().
 	 * An address in this list may have joined a set again. */
-	struct {
-		struct dfw_addr *items;
-		size_t nr;
-		size_t capacity;
-	} graves;
-	uint32_t *step; /* scratch */
+	LIST_OF(struct dfw_addr) graves;
+	uint32_t *step; /* scratch, in the arena */
 	size_t step_capacity;
 };
 
@@ -68,15 +60,15 @@ struct set_changes {
 	size_t nr_leave;
 };
 
-/* The functions below return 0, -ENOMEM, or -ENOSPC when a max_* limit is reached. After an error
- * the space can only be freed. */
+/* The functions below may call out_of_memory(). Those with a result return 0, or -ENOSPC when a
+ * max_* limit is reached. After either the space can only be freed. */
 
-int address_space_init(struct address_space *space);
+void address_space_init(struct address_space *space);
 void address_space_free(struct address_space *space);
 
 /* Adds a prefix to a set, before address_space_classify(). Adding it twice counts twice. */
-int address_space_add(struct address_space *space, const struct dfw_addr *address, uint32_t bits,
-		      uint32_t set);
+void address_space_add(struct address_space *space, const struct dfw_addr *address, uint32_t bits,
+		       uint32_t set);
 /* Gives every prefix its class. */
 int address_space_classify(struct address_space *space);
 
@@ -89,7 +81,7 @@ int address_space_change(struct address_space *space, const struct dfw_addr *add
 int address_space_purge(struct address_space *space, size_t max, struct address_changes *changes);
 
 /* Marks or unmarks the address as a vport's own. */
-int address_space_own(struct address_space *space, const struct dfw_addr *address, bool owned);
+void address_space_own(struct address_space *space, const struct dfw_addr *address, bool owned);
 bool address_space_owned(const struct address_space *space, const struct dfw_addr *address);
 
 /* The class of the innermost prefix, of its family, that holds the address; 0: none. */

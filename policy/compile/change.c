@@ -26,31 +26,13 @@ void compiled_changes_free(struct compiled_changes *changes)
 
 /* ---- Classes and sets ------------------------------------------------------------------------ */
 
-static size_t longest_row(const struct compiled *compiled)
-{
-	size_t words = 1;
-
-	for (size_t i = 0; i < compiled->nr_rulesets; i++) {
-		size_t more = compiled->rulesets[i].rows->nr_chunks * DFW_CHUNK_WORDS;
-
-		if (words < more)
-			words = more;
-	}
-	return words;
-}
-
 /* Builds the rows of the new classes, from class `first` on. */
 static int add_classes(struct compiled *compiled, size_t first, struct row_changes *changes)
 {
 	const struct address_space *space = &compiled->compiler->addresses;
-	_cleanup_free_ uint64_t *bits = NULL;
+	uint64_t bits[DFW_MAX_CHUNKS * DFW_CHUNK_WORDS];
 	int r = 0;
 
-	if (space->classes.nr == first)
-		return 0;
-	bits = calloc(longest_row(compiled), sizeof(*bits));
-	if (!bits)
-		return -ENOMEM;
 	for (size_t i = first; i < space->classes.nr && r == 0; i++)
 		for (size_t j = 0; j < compiled->nr_rulesets && r == 0; j++) {
 			changes->ruleset = j;
@@ -66,12 +48,12 @@ static bool asked_at_both_ends(const struct compiler *compiler, const struct set
 	bool remote = false, local = false;
 
 	for (size_t i = 0; i < sets->nr_join; i++) {
-		remote |= compiler->address_sets.items[sets->join[i]]->remote;
-		local |= compiler->address_sets.items[sets->join[i]]->local;
+		remote |= compiler->address_sets.items[sets->join[i]].remote;
+		local |= compiler->address_sets.items[sets->join[i]].local;
 	}
 	for (size_t i = 0; i < sets->nr_leave; i++) {
-		remote |= compiler->address_sets.items[sets->leave[i]]->remote;
-		local |= compiler->address_sets.items[sets->leave[i]]->local;
+		remote |= compiler->address_sets.items[sets->leave[i]].remote;
+		local |= compiler->address_sets.items[sets->leave[i]].local;
 	}
 	return remote && local;
 }
@@ -94,8 +76,8 @@ static int change_address_sets(struct compiled *compiled, const struct dfw_addr 
 				     &changes->addresses);
 
 	if (r == 0 && is_v4_prefix(address, bits))
-		r = v4_tree_change(&compiler->v4, &compiler->addresses, address, bits,
-				   &changes->v4);
+		r = v4_tree_change(&compiler->v4, &compiler->addresses, address, bits, &changes->v4,
+				   &compiler->scratch);
 	show_v4_tree(compiler);
 	if (r == 0 && changes->addresses.nr + changes->v4.nr - before > 1 &&
 	    asked_at_both_ends(compiler, sets))
@@ -103,42 +85,25 @@ static int change_address_sets(struct compiled *compiled, const struct dfw_addr 
 	return r;
 }
 
-/* ---- Members of groups ----------------------------------------------------------------------- */
-
-int compiled_change_members(struct compiled *compiled, const struct policy_member *members,
-			    size_t nr, bool in, struct compiled_changes *changes)
+static int change_member(struct compiled *compiled, const struct policy_member *member, bool in,
+			 struct compiled_changes *changes)
 {
-	const struct compiler *compiler = compiled->compiler;
-	size_t nr_classes = compiler->addresses.classes.nr;
-	int r = 0;
+	const struct compiled_group *group = &compiled->compiler->groups[member->group->index];
+	const struct set_list *sets = &group->sets;
+	const struct set_changes change = {
+		.join = sets->items,
+		.nr_join = in ? sets->nr : 0,
+		.leave = sets->items,
+		.nr_leave = in ? 0 : sets->nr,
+	};
 
-	*changes = (struct compiled_changes){.v4.first_new = compiler->v4.nr};
-	for (size_t i = 0; i < nr && r == 0; i++) {
-		const struct compiled_group *group = &compiler->groups[members[i].group->index];
-		const struct set_list *sets = &group->sets;
-		const struct set_changes change = {
-			.join = sets->items,
-			.nr_join = in ? sets->nr : 0,
-			.leave = sets->items,
-			.nr_leave = in ? 0 : sets->nr,
-		};
-
-		/* A group's first address changes which vports its rules apply to. */
-		if (!group->has_addresses)
-			return -ENOTSUP;
-		if (sets->nr)
-			r = change_address_sets(compiled, &members[i].address,
-						members[i].prefix_bits, &change, changes);
-	}
-	return r < 0 ? r : add_classes(compiled, nr_classes, &changes->rows);
-}
-
-/* ---- Addresses without sets ------------------------------------------------------------------ */
-
-int compiled_purge(struct compiled *compiled, size_t max, struct compiled_changes *changes)
-{
-	*changes = (struct compiled_changes){};
-	return address_space_purge(&compiled->compiler->addresses, max, &changes->addresses);
+	/* A group's first address changes which vports its rules apply to. */
+	if (!group->has_addresses)
+		return -ENOTSUP;
+	if (!sets->nr)
+		return 0;
+	return change_address_sets(compiled, &member->address, member->prefix_bits, &change,
+				   changes);
 }
 
 size_t compiled_tombstones(const struct compiled *compiled)
@@ -192,16 +157,8 @@ struct differences {
 
 static void differences_free(struct differences *differences)
 {
-	if (differences) {
-		free(differences->sorted);
-		free(differences->was);
-	}
-	free(differences);
-}
-
-static void differences_cleanup(struct differences **differences)
-{
-	differences_free(*differences);
+	free(differences->sorted);
+	free(differences->was);
 }
 
 static int compare_vports(const void *a, const void *b)
@@ -324,7 +281,7 @@ static int find_ruleset(const struct compiler *compiler, const struct vport_quer
 {
 	_cleanup_free_ uint32_t *entries = calloc(compiler->nr_rules + 1, sizeof(*entries));
 	uint32_t entry;
-	const struct list *list;
+	const struct rule_list *list;
 	size_t nr = 0;
 
 	if (!entries)
@@ -447,120 +404,131 @@ static int list_fit(const struct compiler *compiler, const struct differences *d
 int compiled_fit_vports(const struct compiled *compiled, const struct policy_vport *vports,
 			size_t nr, struct compiled_vport **fit, size_t *nr_fit)
 {
-	_cleanup_(differences_cleanup) struct differences *differences =
-		calloc(1, sizeof(*differences));
-	int r = differences ? find_differences(compiled->compiler, vports, nr, differences)
-			    : -ENOMEM;
+	_cleanup_(differences_free) struct differences differences = {};
+	int r = find_differences(compiled->compiler, vports, nr, &differences);
 
 	if (r == 0)
-		r = fit_differences(compiled->compiler, differences);
-	return r < 0 ? r : list_fit(compiled->compiler, differences, vports, nr, fit, nr_fit);
+		r = fit_differences(compiled->compiler, &differences);
+	return r < 0 ? r : list_fit(compiled->compiler, &differences, vports, nr, fit, nr_fit);
 }
 
-/* ---- Vports: changing ------------------------------------------------------------------------ */
+/* ---- Changing -------------------------------------------------------------------------------- */
 
-struct vport_sets {
-	uint32_t *were; /* the vport's old sets, sorted */
-	size_t nr_were;
-	uint32_t *are; /* its new sets, sorted */
-	size_t nr_are;
-	uint32_t *join; /* scratch */
-	uint32_t *leave;
-};
-
-static void vport_sets_free(struct vport_sets *sets)
+/* The sets of a vport's addresses, sorted. A vport that is NULL has none. */
+static struct set_list find_sets(struct compiler *compiler, const struct policy_vport *vport)
 {
-	free(sets->were);
-	free(sets->are);
-	free(sets->join);
-	free(sets->leave);
-}
+	const struct vport_query query = {
+		vport, arena_alloc(&compiler->scratch, compiler->policy->groups.nr)};
+	struct set_list sets = {};
 
-static int find_sets(const struct compiler *compiler, const struct policy_vport *vport,
-		     uint32_t **sets, size_t *nr)
-{
-	_cleanup_free_ unsigned char *known = calloc(compiler->policy->groups.nr + 1, 1);
-	const struct vport_query query = {.vport = vport, .known = known};
-
-	*sets = calloc(compiler->address_sets.nr + 1, sizeof(**sets));
-	if (!known || !*sets)
-		return -ENOMEM;
-	for (size_t i = 0; vport && i < compiler->address_sets.nr; i++) {
-		const struct address_set *set = compiler->address_sets.items[i];
+	for (uint32_t i = 0; vport && i < compiler->address_sets.nr; i++) {
+		const struct address_set *set = &compiler->address_sets.items[i];
 
 		if (set->with_vports && vport_meant(&query, set->operand))
-			(*sets)[(*nr)++] = set->id;
+			*list_push(&compiler->scratch, &sets) = i;
 	}
-	return 0;
+	return sets;
 }
 
-/* Stores in `rest` the items of `a` that are not in `b`. Both lists are sorted. */
-static size_t subtract_lists(const uint32_t *a, size_t nr_a, const uint32_t *b, size_t nr_b,
-			     uint32_t *rest)
+/* The items of `a` that are not in `b`. Both lists are sorted. */
+static struct set_list subtract_sets(struct arena *arena, const struct set_list *a,
+				     const struct set_list *b)
 {
-	size_t nr = 0, at = 0;
+	struct set_list rest = {};
 
-	for (size_t i = 0; i < nr_a; i++) {
-		while (at < nr_b && b[at] < a[i])
+	for (size_t i = 0, at = 0; i < a->nr; i++) {
+		while (at < b->nr && b->items[at] < a->items[i])
 			at++;
-		if (at == nr_b || b[at] != a[i])
-			rest[nr++] = a[i];
+		if (at == b->nr || b->items[at] != a->items[i])
+			*list_push(arena, &rest) = a->items[i];
 	}
-	return nr;
+	return rest;
 }
 
-static int change_address(struct compiled *compiled, const struct dfw_addr *address, bool had,
-			  bool has, const struct vport_sets *sets, struct compiled_changes *changes)
+static int change_address(struct compiled *compiled, const struct dfw_addr *address,
+			  const struct set_list *join, const struct set_list *leave,
+			  struct compiled_changes *changes)
 {
-	size_t nr_were = had ? sets->nr_were : 0, nr_are = has ? sets->nr_are : 0;
-	const struct set_changes change = {
-		.join = sets->join,
-		.nr_join = subtract_lists(sets->are, nr_are, sets->were, nr_were, sets->join),
-		.leave = sets->leave,
-		.nr_leave = subtract_lists(sets->were, nr_were, sets->are, nr_are, sets->leave),
-	};
+	const struct set_changes change = {join->items, join->nr, leave->items, leave->nr};
 
-	if (change.nr_join == 0 && change.nr_leave == 0)
+	if (join->nr == 0 && leave->nr == 0)
 		return 0;
 	return change_address_sets(compiled, address, DFW_ADDR_BITS, &change, changes);
-}
-
-static int change_addresses(struct compiled *compiled, const struct policy_vport *was,
-			    const struct policy_vport *now, const struct vport_sets *sets,
-			    struct compiled_changes *changes)
-{
-	int r = 0;
-
-	for (size_t i = 0; was && i < was->nr_addresses && r == 0; i++)
-		r = change_address(compiled, &was->addresses[i], true,
-				   vport_has_address(now, &was->addresses[i]), sets, changes);
-	for (size_t i = 0; now && i < now->nr_addresses && r == 0; i++)
-		if (!vport_has_address(was, &now->addresses[i]))
-			r = change_address(compiled, &now->addresses[i], false, true, sets,
-					   changes);
-	if (r == 0 && was)
-		r = own_addresses(&compiled->compiler->addresses, was, false);
-	if (r == 0 && now)
-		r = own_addresses(&compiled->compiler->addresses, now, true);
-	return r;
 }
 
 static int change_compiled_vport(struct compiled *compiled, const struct difference *difference,
 				 struct compiled_changes *changes)
 {
-	const struct compiler *compiler = compiled->compiler;
+	struct compiler *compiler = compiled->compiler;
 	const struct policy_vport *was = difference->was ? &difference->was->vport : NULL;
-	_cleanup_(vport_sets_free) struct vport_sets sets = {
-		.join = calloc(compiler->address_sets.nr + 1, sizeof(*sets.join)),
-		.leave = calloc(compiler->address_sets.nr + 1, sizeof(*sets.leave)),
-	};
-	int r = sets.join && sets.leave ? 0 : -ENOMEM;
+	const struct policy_vport *now = difference->now;
+	const struct set_list were = find_sets(compiler, was), are = find_sets(compiler, now);
+	const struct set_list join = subtract_sets(&compiler->scratch, &are, &were), none = {};
+	const struct set_list leave = subtract_sets(&compiler->scratch, &were, &are);
+	int r = 0;
 
-	if (r == 0)
-		r = find_sets(compiler, was, &sets.were, &sets.nr_were);
-	if (r == 0)
-		r = find_sets(compiler, difference->now, &sets.are, &sets.nr_are);
-	return r < 0 ? r : change_addresses(compiled, was, difference->now, &sets, changes);
+	for (size_t i = 0; was && i < was->nr_addresses && r == 0; i++) {
+		const bool stays = vport_has_address(now, &was->addresses[i]);
+
+		r = change_address(compiled, &was->addresses[i], stays ? &join : &none,
+				   stays ? &leave : &were, changes);
+	}
+	for (size_t i = 0; now && i < now->nr_addresses && r == 0; i++)
+		if (!vport_has_address(was, &now->addresses[i]))
+			r = change_address(compiled, &now->addresses[i], &are, &none, changes);
+	if (r == 0 && was)
+		own_addresses(&compiler->addresses, was, false);
+	if (r == 0 && now)
+		own_addresses(&compiler->addresses, now, true);
+	return r;
+}
+
+/* A change of the tables: members come or go, vports differ, or tombstones are purged. */
+struct table_change {
+	struct compiled *compiled;
+	struct compiled_changes *changes;
+	const struct policy_member *members;
+	size_t nr_members;
+	bool in;
+	const struct difference *vports;
+	size_t nr_vports;
+	size_t max_purged;
+};
+
+static int make_table_change(void *data)
+{
+	const struct table_change *change = data;
+	struct compiled *compiled = change->compiled;
+	struct compiled_changes *changes = change->changes;
+	struct compiler *compiler = compiled->compiler;
+	const size_t nr_classes = compiler->addresses.classes.nr;
+	int r;
+
+	*changes = (struct compiled_changes){.v4.first_new = compiler->v4.nr};
+	r = address_space_purge(&compiler->addresses, change->max_purged, &changes->addresses);
+	for (size_t i = 0; i < change->nr_members + change->nr_vports && r == 0; i++) {
+		r = change->members
+			    ? change_member(compiled, &change->members[i], change->in, changes)
+			    : change_compiled_vport(compiled, &change->vports[i], changes);
+		arena_free(&compiler->scratch);
+	}
+	return r < 0 ? r : add_classes(compiled, nr_classes, &changes->rows);
+}
+
+int compiled_change_members(struct compiled *compiled, const struct policy_member *members,
+			    size_t nr, bool in, struct compiled_changes *changes)
+{
+	struct table_change change = {compiled, changes, .members = members, .nr_members = nr,
+				      .in = in};
+
+	return arena_try(make_table_change, &change);
+}
+
+int compiled_purge(struct compiled *compiled, size_t max, struct compiled_changes *changes)
+{
+	struct table_change change = {compiled, changes, .max_purged = max};
+
+	return arena_try(make_table_change, &change);
 }
 
 /* Replaces the copies of the vports that have changed. */
@@ -595,21 +563,16 @@ int compiled_change_vports(struct compiled *compiled, const struct policy_vport 
 			   struct compiled_changes *changes)
 {
 	struct compiler *compiler = compiled->compiler;
-	size_t nr_classes = compiler->addresses.classes.nr;
-	_cleanup_(differences_cleanup) struct differences *differences =
-		calloc(1, sizeof(*differences));
-	int r = differences ? find_differences(compiler, vports, nr, differences) : -ENOMEM;
+	_cleanup_(differences_free) struct differences differences = {};
+	int r = find_differences(compiler, vports, nr, &differences);
+	struct table_change change = {compiled, changes, .vports = differences.items,
+				      .nr_vports = differences.nr};
 
-	*changes = (struct compiled_changes){.v4.first_new = compiler->v4.nr};
-	for (size_t i = 0; r == 0 && i < differences->nr; i++) {
-		if (differences->items[i].now && differences->items[i].now->here)
-			r = find_rulesets(compiler, &differences->items[i]);
-		if (r == 0)
-			r = change_compiled_vport(compiled, &differences->items[i], changes);
-	}
+	*changes = (struct compiled_changes){};
 	if (r == 0)
-		r = add_classes(compiled, nr_classes, &changes->rows);
-	return r < 0 ? r : renew_copies(compiler, differences, nr);
+		r = fit_differences(compiler, &differences)
+			    ?: arena_try(make_table_change, &change);
+	return r < 0 ? r : renew_copies(compiler, &differences, nr);
 }
 
 /* ---- One more vport -------------------------------------------------------------------------- */
@@ -687,13 +650,8 @@ static int insert_copy(struct compiler *compiler, const struct policy_vport *vpo
 int compiled_add_vport(struct compiled *compiled, const struct policy_vport *vport,
 		       const struct compiled_vport *fit, struct compiled_changes *changes)
 {
-	struct compiler *compiler = compiled->compiler;
-	size_t nr_classes = compiler->addresses.classes.nr;
-	int r;
+	const struct difference difference = {.now = vport};
+	struct table_change change = {compiled, changes, .vports = &difference, .nr_vports = 1};
 
-	*changes = (struct compiled_changes){.v4.first_new = compiler->v4.nr};
-	r = change_compiled_vport(compiled, &(struct difference){.now = vport}, changes);
-	if (r == 0)
-		r = add_classes(compiled, nr_classes, &changes->rows);
-	return r < 0 ? r : insert_copy(compiler, vport, fit);
+	return arena_try(make_table_change, &change) ?: insert_copy(compiled->compiler, vport, fit);
 }

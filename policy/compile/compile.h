@@ -65,39 +65,40 @@ struct rule_list {
 	bool no_addresses;	 /* the vport has none: then each local address counts as its own */
 	const uint32_t *entries; /* index of the rule << ENTRY_SHIFT | ENTRY_* */
 	size_t nr;
+	size_t index; /* in compiled.rulesets */
 };
 
-/* Lists of numbers in one array: list i runs from items[begin[i]] up to items[begin[i + 1]]. */
-struct number_lists {
-	uint32_t *begin;
-	uint32_t *items;
+/* "This rule uses this set", or "this class is in this set". */
+struct set_use {
+	uint32_t set;
+	uint32_t user;
 };
+
+struct set_uses {
+	struct set_use *items;
+	size_t nr;
+	size_t capacity;
+	uint32_t *begin; /* by set, and one more: where its uses begin; NULL: unknown */
+};
+
+/* Sorts the uses by set into `arena`, and indexes them in `scratch`. Users keep their order. */
+void set_uses_sort(struct set_uses *uses, uint32_t nr_sets, struct arena *arena,
+		   struct arena *scratch);
 
 struct classes {
 	const struct address_space *addresses;
-	struct number_lists classes_of; /* by address set */
-	uint32_t capacity_addresses;	/* the maximum number of address classes */
+	struct set_uses classes_of;  /* the classes of each address set */
+	uint32_t capacity_addresses; /* the maximum number of address classes */
 	uint32_t nr_address_sets;
 	struct value_classes values[VALUE_DIMENSIONS];
 	uint32_t nr_value_sets[VALUE_DIMENSIONS];
 };
 
-/* "This rule uses this set." */
-struct rule_use {
-	uint32_t set;
-	uint32_t rule;
-};
-
-struct rule_uses {
-	struct rule_use *items; /* sorted by set */
-	size_t nr;
-};
-
 /* The data needed to build the row of a new class in an address dimension. */
 struct address_rows {
 	bool kept; /* rows depend on the class */
-	struct rule_uses in;
-	struct rule_uses out;
+	struct set_uses in;
+	struct set_uses out;
 	uint64_t *base; /* the rules that accept every class, exclusions aside */
 };
 
@@ -110,29 +111,22 @@ struct ruleset_rows {
 
 void ruleset_rows_free(struct ruleset_rows *rows);
 
-/* Returns 0 or -ENOMEM. The caller owns the contents of *ruleset in both cases. */
-int ruleset_build(const struct policy *policy, const struct rule_match *matches,
-		  const struct classes *classes, const struct rule_list *list,
-		  struct compiled_ruleset *ruleset);
+/* The caller owns the contents of *ruleset, also after out_of_memory(), and frees `scratch`. */
+void ruleset_build(const struct policy *policy, const struct rule_match *matches,
+		   const struct classes *classes, const struct rule_list *list,
+		   struct compiled_ruleset *ruleset, struct arena *scratch);
 
 /* Builds the rows of a new class and records them in *changes. `bits` is scratch for one row.
- * Returns 0, -ENOMEM, or -ENOSPC if the chunks do not fit. */
+ * Returns 0, or -ENOSPC if the chunks do not fit. */
 int ruleset_add_class(struct compiled_ruleset *ruleset, const struct address_class *class,
 		      uint64_t *bits, struct row_changes *changes);
 
 /* The set of addresses that one operand selects. */
 struct address_set {
-	uint32_t id;
 	const struct operand *operand;
 	bool with_vports; /* the addresses of its vports count too */
 	bool remote;	  /* some rule tests the remote address against it */
 	bool local;	  /* some rule tests the local address against it */
-};
-
-struct address_sets {
-	struct address_set **items;
-	size_t nr;
-	size_t capacity;
 };
 
 /* The addresses of a group. */
@@ -140,12 +134,6 @@ struct compiled_group {
 	bool has_addresses;	 /* addresses come from the policy, or at run time */
 	struct set_list sets;	 /* the sets that contain all its addresses */
 	struct set_list present; /* its members at run time, by index in compiler.members */
-};
-
-/* A list of rules, shared by one or more vports. */
-struct list {
-	struct rule_list rules;
-	size_t index; /* in compiled.rulesets */
 };
 
 struct vport_copy {
@@ -167,24 +155,19 @@ struct compiler {
 	size_t nr_members;
 	bool built_in_groups; /* they have members; otherwise their rules are left out */
 	struct policy_errors *errors;
-	struct arena arena;   /* lasts as long as the tables */
-	struct arena scratch; /* freed after the compile */
+	struct arena arena;	      /* lasts as long as the tables */
+	struct arena scratch;	      /* freed after the compile, and after each change */
+	struct arena ruleset_scratch; /* freed after each rule set */
 	struct vport_bitmaps vport_index;
 	struct rule_match *matches; /* one for each active rule, in order */
 	const struct rule **rules;  /* parallel to `matches` */
 	size_t nr_rules;
-	struct {
-		struct list **items;
-		size_t nr;
-		size_t capacity;
-	} lists;
+	LIST_OF(struct rule_list *) lists; /* each is shared by one or more vports */
 	struct hash_table list_by_entries;
-	struct address_sets address_sets;
+	LIST_OF(struct address_set) address_sets;
 	struct hash_table address_set_by_key;
-	struct hash_table address_set_by_text;
 	struct compiled_group *groups; /* by index */
 	struct value_sets values[VALUE_DIMENSIONS];
-	struct hash_table values_by_content; /* the dimensions have no value in common */
 	struct address_space addresses;
 	struct v4_tree v4;
 	struct classes classes;
@@ -193,28 +176,22 @@ struct compiler {
 	struct vport_copy **copies;
 	size_t nr_copies;
 	/* The prefixes of all of them. No change in place adds or removes one. */
-	struct {
-		struct policy_prefix *items;
-		size_t nr;
-		size_t capacity;
-	} vport_prefixes;
+	LIST_OF(struct policy_prefix) vport_prefixes;
 };
-
-void compiler_free(struct compiler *compiler);
 
 const struct operand_list *operands_of(const struct rule *rule, enum rule_end end);
 /* Whether the operand names addresses directly, rather than through vports. */
 bool operand_has_addresses(const struct compiler *compiler, const struct operand *operand);
 /* Returns the list with these entries, or NULL. `entries` needs space for one more word. */
-struct list *find_list(const struct compiler *compiler, uint32_t *entries, size_t nr,
-		       enum dfw_direction direction, bool no_addresses);
+struct rule_list *find_list(const struct compiler *compiler, uint32_t *entries, size_t nr,
+			    enum dfw_direction direction, bool no_addresses);
 /* Makes the compiled tables point to the current tree of IPv4 prefixes. */
 void show_v4_tree(struct compiler *compiler);
 /* Keeps copies of the vports, for compiled_change_vports(). */
-int copy_vports(struct compiler *compiler);
+void copy_vports(struct compiler *compiler);
 /* Returns a deep copy in one malloc'd block, or NULL if memory ran out. */
 struct vport_copy *copy_vport(const struct policy_vport *vport);
 /* Marks or unmarks the vport's addresses as owned in the address space. */
-int own_addresses(struct address_space *space, const struct policy_vport *vport, bool owned);
+void own_addresses(struct address_space *space, const struct policy_vport *vport, bool owned);
 
 #endif

@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0
-#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -74,49 +73,28 @@ static int compare_copies(const void *a, const void *b)
 	return strcmp(left->vport.name, right->vport.name);
 }
 
-int own_addresses(struct address_space *space, const struct policy_vport *vport, bool owned)
+void own_addresses(struct address_space *space, const struct policy_vport *vport, bool owned)
 {
-	int r = 0;
-
-	for (size_t i = 0; i < vport->nr_addresses && r == 0; i++)
-		r = address_space_own(space, &vport->addresses[i], owned);
-	return r;
+	for (size_t i = 0; i < vport->nr_addresses; i++)
+		address_space_own(space, &vport->addresses[i], owned);
 }
 
-static int note_prefixes(struct compiler *compiler, const struct policy_vport *vport)
-{
-	for (size_t i = 0; i < vport->nr_prefixes; i++) {
-		struct policy_prefix *prefix =
-			list_push(&compiler->arena, &compiler->vport_prefixes);
-
-		if (!prefix)
-			return -ENOMEM;
-		*prefix = vport->prefixes[i];
-	}
-	return 0;
-}
-
-int copy_vports(struct compiler *compiler)
+void copy_vports(struct compiler *compiler)
 {
 	size_t here = 0;
-	int r = 0;
 
-	compiler->copies = calloc(compiler->nr_vports + 1, sizeof(*compiler->copies));
-	if (!compiler->copies)
-		return -ENOMEM;
-	for (size_t i = 0; i < compiler->nr_vports && r == 0; i++) {
-		struct vport_copy *copy = copy_vport(&compiler->vports[i]);
+	compiler->copies = must_have(calloc(compiler->nr_vports + 1, sizeof(*compiler->copies)));
+	for (size_t i = 0; i < compiler->nr_vports; i++) {
+		struct vport_copy *copy = must_have(copy_vport(&compiler->vports[i]));
 
-		if (!copy)
-			return -ENOMEM;
 		compiler->copies[compiler->nr_copies++] = copy;
 		if (copy->vport.here)
 			memcpy(copy->ruleset, compiler->out->vports[here++].ruleset,
 			       sizeof(copy->ruleset));
-		r = own_addresses(&compiler->addresses, &copy->vport, true);
-		if (r == 0)
-			r = note_prefixes(compiler, &copy->vport);
+		own_addresses(&compiler->addresses, &copy->vport, true);
+		for (size_t j = 0; j < copy->vport.nr_prefixes; j++)
+			*list_push(&compiler->arena, &compiler->vport_prefixes) =
+				copy->vport.prefixes[j];
 	}
 	qsort(compiler->copies, compiler->nr_copies, sizeof(*compiler->copies), compare_copies);
-	return r;
 }

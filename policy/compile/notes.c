@@ -12,33 +12,22 @@ struct notes {
 	struct policy_errors *errors;
 	struct vport_bitmaps vports;
 	struct arena arena;
-	bool no_memory;
+	const struct policy_vport *given; /* NULL: the vports are not known */
+	size_t nr_given;
 };
 
 /* ---- Members --------------------------------------------------------------------------------- */
-
-static bool has_bit(const struct notes *notes, const uint64_t *bits)
-{
-	for (size_t word = 0; word < notes->vports.words; word++)
-		if (bits[word])
-			return true;
-	return false;
-}
 
 /* Whether the operand selects no vport and no address. An empty group does not count, since `group
  * add` can fill it. */
 static bool means_nobody(struct notes *notes, const struct operand *operand)
 {
-	const uint64_t *bits;
-
 	if (operand->kind == OPERAND_ANY || operand->kind == OPERAND_PREFIX || operand->negated)
 		return false;
 	if (operand->kind == OPERAND_GROUP &&
 	    (operand->group->has_addresses || !operand->group->members.nr))
 		return false;
-	bits = vport_bitmap_of(&notes->vports, operand);
-	notes->no_memory |= !bits;
-	return bits && !has_bit(notes, bits);
+	return !vport_bitmaps_any(&notes->vports, operand);
 }
 
 /* Notes each tag that no vport has, even if the rest of the expression matches. */
@@ -61,10 +50,7 @@ static void look_at_tag(struct notes *notes, const struct place *place, const st
 			const char *both =
 				arena_printf(&notes->arena, "%s=%s", other->key, other->value);
 
-			notes->no_memory |= !both;
-			if (both)
-				suggestion_offer(&suggestion,
-						 tag->kind == TAG_EQUALS ? both : other->key);
+			suggestion_offer(&suggestion, tag->kind == TAG_EQUALS ? both : other->key);
 		}
 	errors_add(notes->errors, place, "no vport has the tag %s%s", text,
 		   suggestion_text(&suggestion, mean));
@@ -131,13 +117,6 @@ static void look_at_end(struct notes *notes, const struct rule *rule)
 			   : "");
 }
 
-static const struct place *main_place(const struct policy *policy)
-{
-	static const struct place nowhere = {.file = ""};
-
-	return policy->tiers.nr ? &policy->tiers.items[0]->place : &nowhere;
-}
-
 bool policy_is_void(const struct policy *policy)
 {
 	return policy->nr_rules == 0 && !policy->defaults[DFW_IN].given &&
@@ -146,39 +125,47 @@ bool policy_is_void(const struct policy *policy)
 
 static void look_at_defaults(struct notes *notes)
 {
-	struct place place = *main_place(notes->policy);
+	const struct policy *policy = notes->policy;
+	const struct place place = {.file = policy->tiers.nr ? policy->tiers.items[0]->place.file
+							     : ""};
 
-	place.line = place.column = 0;
-	if (!notes->policy->defaults[DFW_OUT].given)
+	if (!policy->defaults[DFW_OUT].given)
 		errors_add(
 			notes->errors, &place,
 			"there is no line 'default out': traffic from VMs that no rule allows is "
 			"dropped without a log line");
-	if (!notes->policy->defaults[DFW_IN].given)
+	if (!policy->defaults[DFW_IN].given)
 		errors_add(notes->errors, &place,
 			   "there is no line 'default in': traffic to VMs that no rule allows is "
-			   "dropped "
-			   "without a log line");
+			   "dropped without a log line");
+}
+
+static int look_at_policy(void *data)
+{
+	struct notes *notes = data;
+	const struct policy *policy = notes->policy;
+
+	for (size_t i = 0; i < policy->nr_rules; i++)
+		look_at_end(notes, policy->rules[i]);
+	look_at_defaults(notes);
+	if (!notes->given)
+		return 0;
+	if (vport_bitmaps_init(&notes->vports, &notes->arena, policy, notes->given,
+			       notes->nr_given))
+		return -EEXIST;
+	for (size_t i = 0; i < policy->groups.nr; i++)
+		look_at_members(notes, &policy->groups.items[i]->members);
+	for (size_t i = 0; i < policy->nr_rules; i++)
+		look_at_rule(notes, policy->rules[i]);
+	return 0;
 }
 
 int policy_notes(const struct policy *policy, const struct policy_vport *vports, size_t nr,
 		 struct policy_errors *errors)
 {
-	struct notes notes = {.policy = policy, .errors = errors};
-	size_t again;
-	int r = 0;
+	struct notes notes = {.policy = policy, .errors = errors, .given = vports, .nr_given = nr};
+	int r = arena_try(look_at_policy, &notes);
 
-	for (size_t i = 0; i < policy->tiers.nr; i++)
-		for (size_t j = 0; j < policy->tiers.items[i]->rules.nr; j++)
-			look_at_end(&notes, policy->tiers.items[i]->rules.items[j]);
-	look_at_defaults(&notes);
-	if (vports)
-		r = vport_bitmaps_init(&notes.vports, &notes.arena, policy, vports, nr, &again);
-	for (size_t i = 0; vports && r == 0 && i < policy->groups.nr; i++)
-		look_at_members(&notes, &policy->groups.items[i]->members);
-	for (size_t i = 0; vports && r == 0 && i < policy->tiers.nr; i++)
-		for (size_t j = 0; j < policy->tiers.items[i]->rules.nr; j++)
-			look_at_rule(&notes, policy->tiers.items[i]->rules.items[j]);
 	arena_free(&notes.arena);
-	return notes.no_memory ? -ENOMEM : r;
+	return r;
 }

@@ -9,11 +9,6 @@
 
 #define COARSE_CAPACITY 1024
 
-void rows_free(struct rows *rows)
-{
-	free(rows->chunks);
-}
-
 /* Rounds up to one of eight sizes per power of two. Similar policies then have arrays of the same
  * size, and the next policy can reuse the memory. */
 static size_t round_up(size_t capacity)
@@ -23,19 +18,20 @@ static size_t round_up(size_t capacity)
 	return (capacity + step - 1) / step * step;
 }
 
-int rows_close(struct rows *rows, size_t spare)
+static void resize_rows(struct rows *rows, size_t capacity)
+{
+	rows->chunks = must_have(realloc(rows->chunks, (capacity + 1) * sizeof(*rows->chunks)));
+	rows->capacity = capacity;
+}
+
+void rows_close(struct rows *rows, size_t spare)
 {
 	size_t least = rows->nr_chunks + spare;
-	size_t capacity = least < COARSE_CAPACITY ? least : round_up(least);
-	struct dfw_row_chunk *moved = realloc(rows->chunks, (capacity + 1) * sizeof(*moved));
 
-	if (!moved)
-		return -ENOMEM;
-	memset(&moved[rows->nr_chunks], 0, (capacity - rows->nr_chunks) * sizeof(*moved));
-	rows->chunks = moved;
-	rows->capacity = capacity;
+	resize_rows(rows, least < COARSE_CAPACITY ? least : round_up(least));
+	memset(&rows->chunks[rows->nr_chunks], 0,
+	       (rows->capacity - rows->nr_chunks) * sizeof(*rows->chunks));
 	rows->closed = true;
-	return 0;
 }
 
 static bool words_zero(const uint64_t *words)
@@ -78,22 +74,14 @@ static uint64_t summary_of(const __u64 *words)
 static int store(struct rows *rows, uint64_t chunks, const uint64_t *bits, struct dfw_row_ref *ref)
 {
 	size_t needed = rows->nr_chunks + (size_t)__builtin_popcountll(chunks);
-	struct dfw_row_chunk *moved;
-	size_t capacity = rows->capacity ? rows->capacity : 1024;
 
 	if (needed > UINT32_MAX)
-		return -ENOMEM;
+		out_of_memory();
 	if (needed > rows->capacity && rows->closed)
 		return -ENOSPC;
-	if (needed > rows->capacity) {
-		while (capacity < needed)
-			capacity *= 4; /* rows_close() frees the excess */
-		moved = realloc(rows->chunks, capacity * sizeof(*moved));
-		if (!moved)
-			return -ENOMEM;
-		rows->chunks = moved;
-		rows->capacity = capacity;
-	}
+	/* A row has at most 64 chunks. rows_close() frees the excess. */
+	if (needed > rows->capacity)
+		resize_rows(rows, rows->capacity ? 4 * rows->capacity : 1024);
 	*ref = (struct dfw_row_ref){.chunks = chunks, .chunk = (uint32_t)rows->nr_chunks};
 	for (; chunks; chunks &= chunks - 1) {
 		struct dfw_row_chunk *chunk = &rows->chunks[rows->nr_chunks++];
@@ -119,24 +107,17 @@ static uint32_t *find_row_slot(const struct rows *rows, uint64_t hash, uint64_t 
 	}
 }
 
-static int grow_rows(struct rows *rows)
+static void grow_rows(struct rows *rows)
 {
-	size_t nr_slots = rows->nr_slots ? 4 * rows->nr_slots : 256;
-	uint32_t *slots = arena_alloc(rows->arena, nr_slots * sizeof(*slots));
-
-	if (!slots)
-		return -ENOMEM;
-	rows->slots = slots;
-	rows->nr_slots = nr_slots;
+	rows->nr_slots = rows->nr_slots ? 4 * rows->nr_slots : 256;
+	rows->slots = arena_new(rows->arena, uint32_t, rows->nr_slots);
 	for (uint32_t i = 0; i < rows->known.nr; i++)
 		*find_row_slot(rows, rows->known.items[i].hash, 0, NULL) = i + 1;
-	return 0;
 }
 
 int rows_add(struct rows *rows, const uint64_t *bits, size_t nr_chunks, struct dfw_row_ref *ref)
 {
 	uint64_t chunks = 0, hash = 0, other = 0;
-	struct row *row;
 	uint32_t *slot;
 	int r;
 
@@ -154,8 +135,8 @@ int rows_add(struct rows *rows, const uint64_t *bits, size_t nr_chunks, struct d
 	}
 	hash = hash_mix(hash_word(hash, other) ^ chunks);
 
-	if (2 * (rows->known.nr + 1) > rows->nr_slots && grow_rows(rows) < 0)
-		return -ENOMEM;
+	if (2 * (rows->known.nr + 1) > rows->nr_slots)
+		grow_rows(rows);
 	slot = find_row_slot(rows, hash, chunks, bits);
 	if (*slot) {
 		*ref = rows->known.items[*slot - 1].ref;
@@ -164,10 +145,7 @@ int rows_add(struct rows *rows, const uint64_t *bits, size_t nr_chunks, struct d
 	r = store(rows, chunks, bits, ref);
 	if (r < 0)
 		return r;
-	row = list_push(rows->arena, &rows->known);
-	if (!row)
-		return -ENOMEM;
-	*row = (struct row){.ref = *ref, .hash = hash};
+	*list_push(rows->arena, &rows->known) = (struct row){.ref = *ref, .hash = hash};
 	*slot = (uint32_t)rows->known.nr;
 	return 0;
 }

@@ -9,6 +9,11 @@
 #include "arena.h"
 #include "policy/policy.h"
 
+struct row {
+	struct dfw_row_ref ref;
+	uint64_t hash;
+};
+
 struct rows {
 	struct dfw_row_chunk *chunks; /* malloc'd */
 	size_t nr_chunks;
@@ -18,24 +23,15 @@ struct rows {
 	 * free. */
 	uint32_t *slots;
 	size_t nr_slots;
-	struct {
-		struct row {
-			struct dfw_row_ref ref;
-			uint64_t hash;
-		} *items;
-		size_t nr;
-		size_t capacity;
-	} known;
+	LIST_OF(struct row) known;
 	struct arena *arena;
 };
 
-void rows_free(struct rows *rows);
+/* Fixes the capacity, with at least `spare` zeroed chunks to spare. */
+void rows_close(struct rows *rows, size_t spare);
 
-/* Fixes the capacity, with at least `spare` zeroed chunks to spare. Returns 0 or -ENOMEM. */
-int rows_close(struct rows *rows, size_t spare);
-
-/* `bits` holds nr_chunks * DFW_CHUNK_WORDS words, rule 0 first. Returns 0, -ENOMEM, or
- * -ENOSPC when there is no space in closed rows. */
+/* `bits` holds nr_chunks * DFW_CHUNK_WORDS words, rule 0 first. Returns 0, or -ENOSPC when
+ * there is no space in closed rows. */
 int rows_add(struct rows *rows, const uint64_t *bits, size_t nr_chunks, struct dfw_row_ref *ref);
 
 #endif

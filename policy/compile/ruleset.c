@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0
-#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -8,22 +7,6 @@
 #include "rows.h"
 #include "util.h"
 #include "vport_bitmaps.h"
-
-#define NONE UINT32_MAX
-
-/* A rule that uses a set; those of one set form a chain. */
-struct use {
-	uint32_t rule;
-	uint32_t next;
-};
-
-/* The chains of uses, by set of values. */
-struct uses {
-	struct use *items;
-	size_t nr;
-	size_t capacity;
-	uint32_t *first; /* NONE: no rule uses it */
-};
 
 struct builder {
 	struct arena *arena; /* freed after the build */
@@ -34,7 +17,6 @@ struct builder {
 	uint64_t *base;		   /* the rules that accept every class of the dimension */
 	uint64_t *bits;		   /* the row being made */
 	struct compiled_ruleset *out;
-	size_t refs_capacity;
 };
 
 static const struct rule_match *match_of(const struct builder *builder, size_t rule)
@@ -52,49 +34,62 @@ static size_t row_bytes(const struct ruleset_rows *rows)
 	return row_words(rows) * sizeof(uint64_t);
 }
 
-/* ---- Which rules use a set of values --------------------------------------------------------- */
+/* ---- Which rules use a set ------------------------------------------------------------------- */
 
-static int uses_init(struct builder *builder, struct uses *uses, uint32_t nr_sets)
+void set_uses_sort(struct set_uses *uses, uint32_t nr_sets, struct arena *arena,
+		   struct arena *scratch)
 {
-	*uses = (struct uses){0};
-	uses->first = arena_alloc(builder->arena, (nr_sets + 1) * sizeof(*uses->first));
-	if (!uses->first)
-		return -ENOMEM;
-	for (uint32_t i = 0; i < nr_sets; i++)
-		uses->first[i] = NONE;
-	return 0;
+	struct set_use *sorted = arena_new(arena, struct set_use, uses->nr + 1);
+	uint32_t *begin = arena_new(scratch, uint32_t, nr_sets + 2);
+
+	if (uses->nr > UINT32_MAX)
+		out_of_memory();
+	for (size_t i = 0; i < uses->nr; i++)
+		begin[uses->items[i].set + 2]++;
+	for (uint32_t set = 0; set < nr_sets; set++)
+		begin[set + 2] += begin[set + 1];
+	/* begin[set + 1] is the write cursor of its set, and ends as the start of the next set. */
+	for (size_t i = 0; i < uses->nr; i++)
+		sorted[begin[uses->items[i].set + 1]++] = uses->items[i];
+	*uses = (struct set_uses){.items = sorted, .nr = uses->nr, .begin = begin};
 }
 
-static int uses_add(struct builder *builder, struct uses *uses, uint32_t set, size_t rule)
+/* Returns the first use of the set or of a later one. The uses are sorted. */
+static const struct set_use *first_use(const struct set_uses *uses, uint32_t set)
 {
-	struct use *use = list_push(builder->arena, uses);
+	size_t low = 0, high = uses->nr;
 
-	if (!use)
-		return -ENOMEM;
-	*use = (struct use){.rule = (uint32_t)rule, .next = uses->first[set]};
-	uses->first[set] = (uint32_t)uses->nr - 1;
-	return 0;
+	if (uses->begin)
+		return &uses->items[uses->begin[set]];
+	while (low < high) {
+		size_t middle = low + (high - low) / 2;
+
+		if (uses->items[middle].set < set)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return &uses->items[low];
 }
 
 /* ---- Dimensions ------------------------------------------------------------------------------ */
 
-/* Reserves the dimension's references for `nr` classes. Returns NULL if memory ran out. */
+/* The rows are not closed yet, so there is space. */
+static struct dfw_row_ref add_row(struct builder *builder, const uint64_t *bits)
+{
+	struct dfw_row_ref ref = {};
+
+	rows_add(&builder->rows->rows, bits, builder->rows->nr_chunks, &ref);
+	return ref;
+}
+
+/* Reserves the dimension's references for `nr` classes. */
 static struct dfw_row_ref *open_dimension(struct builder *builder, enum dfw_dimension dimension,
 					  size_t nr)
 {
 	struct compiled_ruleset *out = builder->out;
-	size_t capacity = builder->refs_capacity ? builder->refs_capacity : 64;
-	struct dfw_row_ref *moved;
 
-	if (out->nr_refs + nr > builder->refs_capacity) {
-		while (capacity < out->nr_refs + nr)
-			capacity *= 2;
-		moved = realloc(out->refs, capacity * sizeof(*moved));
-		if (!moved)
-			return NULL;
-		out->refs = moved;
-		builder->refs_capacity = capacity;
-	}
+	out->refs = must_have(realloc(out->refs, (out->nr_refs + nr) * sizeof(*out->refs)));
 	out->header.nr_classes[dimension] = (uint32_t)nr;
 	out->header.base[dimension] = (uint32_t)out->nr_refs;
 	out->nr_refs += nr;
@@ -130,248 +125,142 @@ static struct address_term address_term(const struct builder *builder, size_t ru
 
 /* ---- Addresses ------------------------------------------------------------------------------- */
 
-struct rule_range {
-	const struct rule_use *begin;
-	const struct rule_use *end;
-};
-
-/* Returns the rules that use the set. `begin` is an index by set; if it is NULL, a binary search is
- * used. */
-static struct rule_range rules_using(const struct rule_uses *uses, const uint32_t *begin,
-				     uint32_t set)
+/* Sets or clears in `bits` the rules that use the set. `bitmaps` is NULL, or from index_uses(). */
+static void mark_rules(const struct ruleset_rows *rows, const struct set_uses *uses,
+		       uint64_t *const *bitmaps, uint32_t set, bool in, uint64_t *bits)
 {
-	size_t low = 0, high = uses->nr, end;
+	const struct set_use *use = first_use(uses, set), *end = first_use(uses, set + 1);
+	const uint64_t *bitmap = bitmaps ? bitmaps[set] : NULL;
 
-	if (begin)
-		return (struct rule_range){&uses->items[begin[set]], &uses->items[begin[set + 1]]};
-	while (low < high) {
-		size_t middle = low + (high - low) / 2;
-
-		if (uses->items[middle].set < set)
-			low = middle + 1;
+	for (size_t word = 0, words = bitmap ? row_words(rows) : 0; word < words; word++)
+		bits[word] = in ? bits[word] | bitmap[word] : bits[word] & ~bitmap[word];
+	for (; !bitmap && use < end; use++)
+		if (in)
+			bitmap_set(bits, use->user);
 		else
-			high = middle;
-	}
-	for (end = low; end < uses->nr && uses->items[end].set == set;)
-		end++;
-	return (struct rule_range){&uses->items[low], &uses->items[end]};
+			bitmap_clear(bits, use->user);
 }
 
-/* An index that speeds up building many rows. */
-struct uses_index {
-	uint32_t *begin; /* by set: where its uses begin */
-	/* By set: its rules as a bitmap, or NULL if they are few. A set that thousands of rules use
-	 * (usually 0.0.0.0/0) is in most classes. Walking its uses for each class would dominate
-	 * the build. */
-	uint64_t **bitmaps;
-};
-
-static void let_in(const struct ruleset_rows *rows, const struct rule_uses *uses,
-		   const struct uses_index *index, uint32_t set, uint64_t *bits)
-{
-	const struct rule_range range = rules_using(uses, index ? index->begin : NULL, set);
-
-	if (index && index->bitmaps[set])
-		for (size_t word = 0; word < row_words(rows); word++)
-			bits[word] |= index->bitmaps[set][word];
-	else
-		for (const struct rule_use *use = range.begin; use < range.end; use++)
-			bitmap_set(bits, use->rule);
-}
-
-static void keep_out(const struct ruleset_rows *rows, const struct rule_uses *uses,
-		     const struct uses_index *index, uint32_t set, uint64_t *bits)
-{
-	const struct rule_range range = rules_using(uses, index ? index->begin : NULL, set);
-
-	if (index && index->bitmaps[set])
-		for (size_t word = 0; word < row_words(rows); word++)
-			bits[word] &= ~index->bitmaps[set][word];
-	else
-		for (const struct rule_use *use = range.begin; use < range.end; use++)
-			bitmap_clear(bits, use->rule);
-}
-
-/* Builds the row of a class. The indexes `in` and `out` are NULL when only one row is built. */
+/* Builds the row of a class. The bitmaps `in` and `out` are NULL when only one row is built. */
 static void make_row(const struct ruleset_rows *rows, const struct address_rows *dimension,
-		     const struct uses_index *in, const struct uses_index *out,
-		     const struct address_class *class, uint64_t *bits)
+		     uint64_t *const *in, uint64_t *const *out, const struct address_class *class,
+		     uint64_t *bits)
 {
 	memcpy(bits, dimension->base, row_bytes(rows));
 	for (uint32_t i = 0; i < class->nr; i++)
-		let_in(rows, &dimension->in, in, class->sets[i], bits);
+		mark_rules(rows, &dimension->in, in, class->sets[i], true, bits);
 	for (uint32_t i = 0; dimension->out.nr && i < class->nr; i++)
-		keep_out(rows, &dimension->out, out, class->sets[i], bits);
+		mark_rules(rows, &dimension->out, out, class->sets[i], false, bits);
 }
 
-/* Sorts the uses, which come rule by rule, by set. */
-static int index_uses(struct builder *builder, struct rule_uses *uses, struct uses_index *index)
+/* Sorts the uses. Returns for each set its rules as a bitmap, or NULL if they are few. A set that
+ * thousands of rules use (usually 0.0.0.0/0) is in most classes. Walking its uses for each class
+ * would dominate the build. */
+static uint64_t **index_uses(struct builder *builder, struct set_uses *uses)
 {
-	uint32_t nr_sets = builder->classes->nr_address_sets;
-	struct rule_use *sorted =
-		arena_alloc(&builder->rows->arena, (uses->nr + 1) * sizeof(*sorted));
-	uint32_t *begin = arena_alloc(builder->arena, (nr_sets + 2) * sizeof(*begin));
+	const uint32_t nr_sets = builder->classes->nr_address_sets;
+	uint64_t **bitmaps = arena_new(builder->arena, uint64_t *, nr_sets + 1);
 
-	index->bitmaps = arena_alloc(builder->arena, (nr_sets + 1) * sizeof(*index->bitmaps));
-	if (!sorted || !begin || !index->bitmaps)
-		return -ENOMEM;
-	/* begin[set + 1] is the write cursor of its list, and ends as the start of the next
-	 * list. */
-	for (size_t i = 0; i < uses->nr; i++)
-		begin[uses->items[i].set + 1]++;
-	for (uint32_t set = 0, before = 0, nr; set < nr_sets + 1; set++) {
-		nr = begin[set + 1];
-		begin[set + 1] = before;
-		before += nr;
-	}
-	for (size_t i = 0; i < uses->nr; i++)
-		sorted[begin[uses->items[i].set + 1]++] = uses->items[i];
-	uses->items = sorted;
-	index->begin = begin;
+	set_uses_sort(uses, nr_sets, &builder->rows->arena, builder->arena);
 	for (uint32_t set = 0; set < nr_sets; set++) {
-		const struct rule_range range = rules_using(uses, begin, set);
-
-		if ((size_t)(range.end - range.begin) <= row_words(builder->rows) / 4)
+		if (uses->begin[set + 1] - uses->begin[set] <= row_words(builder->rows) / 4)
 			continue;
-		index->bitmaps[set] = arena_alloc(builder->arena, row_bytes(builder->rows));
-		if (!index->bitmaps[set])
-			return -ENOMEM;
-		for (const struct rule_use *use = range.begin; use < range.end; use++)
-			bitmap_set(index->bitmaps[set], use->rule);
+		bitmaps[set] = arena_alloc(builder->arena, row_bytes(builder->rows));
+		mark_rules(builder->rows, uses, NULL, set, true, bitmaps[set]);
 	}
-	return 0;
+	return bitmaps;
 }
 
-/* The `in` or `out` uses of a dimension, before they are sorted. */
-struct uses_list {
-	struct rule_use *items;
-	size_t nr;
-	size_t capacity;
-};
-
-static int push_uses(struct builder *builder, struct uses_list *uses, const struct set_list *sets,
-		     size_t rule)
+static void push_uses(struct builder *builder, struct set_uses *uses, const struct set_list *sets,
+		      size_t rule)
 {
-	for (size_t i = 0; i < sets->nr; i++) {
-		struct rule_use *use = list_push(builder->arena, uses);
-
-		if (!use)
-			return -ENOMEM;
-		*use = (struct rule_use){.set = sets->items[i], .rule = (uint32_t)rule};
-	}
-	return 0;
+	for (size_t i = 0; i < sets->nr; i++)
+		*list_push(builder->arena, uses) = (struct set_use){sets->items[i], (uint32_t)rule};
 }
 
 /* Records the sets that the rules use, and marks in `base` the rules that accept every class.
- * *unused is true if all rules do. */
-static int address_terms(struct builder *builder, enum dfw_dimension dimension,
-			 struct uses_index *in, struct uses_index *out, bool *unused)
+ * Returns whether all rules do. */
+static bool address_terms(struct builder *builder, enum dfw_dimension dimension)
 {
 	struct address_rows *rows = &builder->rows->dimensions[dimension];
-	struct uses_list lists[2] = {};
-	int r = 0;
+	bool unused = true;
 
-	*unused = true;
 	rows->base = arena_alloc(&builder->rows->arena, row_bytes(builder->rows));
-	if (!rows->base)
-		return -ENOMEM;
-	for (size_t rule = 0; r == 0 && rule < builder->list->nr; rule++) {
+	for (size_t rule = 0; rule < builder->list->nr; rule++) {
 		const struct address_term term = address_term(builder, rule, dimension);
 
-		*unused &= term.all && !term.nothing && term.match->out.nr == 0;
+		unused &= term.all && !term.nothing && term.match->out.nr == 0;
 		if (term.nothing)
 			continue;
 		if (term.all)
 			bitmap_set(rows->base, rule);
 		else
-			r = push_uses(builder, &lists[0], &term.match->in, rule);
-		if (r == 0)
-			r = push_uses(builder, &lists[1], &term.match->out, rule);
+			push_uses(builder, &rows->in, &term.match->in, rule);
+		push_uses(builder, &rows->out, &term.match->out, rule);
 	}
-	rows->in = (struct rule_uses){lists[0].items, lists[0].nr};
-	rows->out = (struct rule_uses){lists[1].items, lists[1].nr};
-	if (r == 0)
-		r = index_uses(builder, &rows->in, in);
-	if (r == 0)
-		r = index_uses(builder, &rows->out, out);
-	return r;
+	return unused;
 }
 
-/* Makes the rows of all classes in the sets that `uses` names. */
-static int address_rows(struct builder *builder, const struct address_rows *dimension,
-			const struct rule_uses *uses, const struct uses_index *in,
-			const struct uses_index *out, struct dfw_row_ref *refs, bool *done)
+/* Makes the rows of all classes in the sets that the dimension's rules name. */
+static void address_rows(struct builder *builder, struct address_rows *dimension,
+			 struct dfw_row_ref *refs)
 {
-	const struct number_lists *classes_of = &builder->classes->classes_of;
-	struct address_class **classes = builder->classes->addresses->classes.items;
-	uint32_t last = NONE;
-	int r = 0;
+	const struct classes *classes = builder->classes;
+	uint64_t **in = index_uses(builder, &dimension->in);
+	uint64_t **out = index_uses(builder, &dimension->out);
+	bool *done = arena_new(builder->arena, bool, classes->capacity_addresses);
 
-	for (size_t use = 0; use < uses->nr; use++) {
-		uint32_t set = uses->items[use].set;
+	for (int side = 0; side < 2; side++) {
+		const struct set_uses *uses = side ? &dimension->out : &dimension->in;
 
-		if (set == last)
-			continue;
-		last = set;
-		for (uint32_t i = classes_of->begin[set]; r == 0 && i < classes_of->begin[set + 1];
-		     i++) {
-			uint32_t class = classes_of->items[i];
+		for (size_t use = 0; use < uses->nr; use = uses->begin[uses->items[use].set + 1]) {
+			const uint32_t *begin = &classes->classes_of.begin[uses->items[use].set];
 
-			if (done[class])
-				continue;
-			done[class] = true;
-			make_row(builder->rows, dimension, in, out, classes[class], builder->bits);
-			r = rows_add(&builder->rows->rows, builder->bits, builder->rows->nr_chunks,
-				     &refs[class]);
+			for (uint32_t i = begin[0]; i < begin[1]; i++) {
+				const uint32_t class = classes->classes_of.items[i].user;
+
+				if (done[class])
+					continue;
+				done[class] = true;
+				make_row(builder->rows, dimension, in, out,
+					 classes->addresses->classes.items[class], builder->bits);
+				refs[class] = add_row(builder, builder->bits);
+			}
 		}
 	}
-	return r;
+	dimension->in.begin = dimension->out.begin = NULL; /* they were in the scratch memory */
 }
 
-static int build_addresses(struct builder *builder, enum dfw_dimension dimension)
+static void build_addresses(struct builder *builder, enum dfw_dimension dimension)
 {
 	struct address_rows *rows = &builder->rows->dimensions[dimension];
 	uint32_t nr = builder->classes->capacity_addresses;
-	struct uses_index in = {}, out = {};
 	struct dfw_row_ref *refs, rest;
-	bool unused, *done;
-	int r = address_terms(builder, dimension, &in, &out, &unused);
 
-	if (r < 0)
-		return r;
-	if (unused) {
+	if (address_terms(builder, dimension)) {
 		builder->out->header.base[dimension] = DFW_DIM_UNUSED;
-		return 0;
+		return;
 	}
-	r = rows_add(&builder->rows->rows, rows->base, builder->rows->nr_chunks, &rest);
-	if (r < 0)
-		return r;
+	rest = add_row(builder, rows->base);
 	/* No rule accepts any class, present or future. */
 	if (rest.chunks == 0 && rows->in.nr == 0) {
 		builder->out->header.base[dimension] = DFW_DIM_NOTHING;
-		return 0;
+		return;
 	}
 	refs = open_dimension(builder, dimension, nr);
-	done = arena_alloc(builder->arena, nr * sizeof(*done));
-	if (!refs || !done)
-		return -ENOMEM;
 	rows->kept = true;
 	/* Most classes of a large policy are in none of this list's sets. Future classes start with
 	 * the same row, until ruleset_add_class() changes it. */
 	for (uint32_t i = 0; i < nr; i++)
 		refs[i] = rest;
-	r = address_rows(builder, rows, &rows->in, &in, &out, refs, done);
-	return r < 0 ? r : address_rows(builder, rows, &rows->out, &in, &out, refs, done);
+	address_rows(builder, rows, refs);
 }
 
-static bool uses_any(const struct rule_uses *uses, const struct address_class *class)
+static bool uses_any(const struct set_uses *uses, const struct address_class *class)
 {
-	for (uint32_t i = 0; i < class->nr; i++) {
-		const struct rule_range range = rules_using(uses, NULL, class->sets[i]);
-
-		if (range.begin < range.end)
+	for (uint32_t i = 0; i < class->nr; i++)
+		if (first_use(uses, class->sets[i]) < first_use(uses, class->sets[i] + 1))
 			return true;
-	}
 	return false;
 }
 
@@ -391,8 +280,6 @@ int ruleset_add_class(struct compiled_ruleset *ruleset, const struct address_cla
 			continue;
 		ref = ruleset->header.base[i] + class->id;
 		change = list_push(NULL, changes);
-		if (!change)
-			return -ENOMEM;
 		*change = (struct row_change){.ruleset = changes->ruleset,
 					      .ref = ref,
 					      .chunk = (uint32_t)rows->rows.nr_chunks};
@@ -406,43 +293,29 @@ int ruleset_add_class(struct compiled_ruleset *ruleset, const struct address_cla
 
 /* ---- Services -------------------------------------------------------------------------------- */
 
-static void toggle_rules(uint64_t *bits, const struct uses *uses, uint32_t set)
-{
-	for (uint32_t i = uses->first[set]; i != NONE; i = uses->items[i].next)
-		bits[uses->items[i].rule / 64] ^= 1ULL << (uses->items[i].rule % 64);
-}
-
 /* Enters the rows of all classes of a dimension. Classes at the end with no rule are left out. */
-static int enter_rows(struct builder *builder, enum dfw_dimension dimension,
-		      const struct dfw_row_ref *refs, size_t nr)
+static void enter_rows(struct builder *builder, enum dfw_dimension dimension,
+		       const struct dfw_row_ref *refs, size_t nr)
 {
-	struct dfw_row_ref *place;
-
 	while (nr && refs[nr - 1].chunks == 0)
 		nr--;
-	if (nr == 0) {
+	if (nr)
+		memcpy(open_dimension(builder, dimension, nr), refs, nr * sizeof(*refs));
+	else
 		builder->out->header.base[dimension] = DFW_DIM_NOTHING;
-		return 0;
-	}
-	place = open_dimension(builder, dimension, nr);
-	if (!place)
-		return -ENOMEM;
-	memcpy(place, refs, nr * sizeof(*refs));
-	return 0;
 }
 
-static int build_values(struct builder *builder, enum dfw_dimension dimension)
+static void build_values(struct builder *builder, enum dfw_dimension dimension)
 {
 	const size_t which = dimension - DFW_DIM_L4;
 	const struct value_classes *classes = &builder->classes->values[which];
 	bool unused = true, changed = true;
 	struct dfw_row_ref *refs, last = {0};
-	struct uses uses;
-	int r = uses_init(builder, &uses, builder->classes->nr_value_sets[which]);
+	struct set_uses uses = {};
 
 	memset(builder->base, 0, row_bytes(builder->rows));
 	memset(builder->bits, 0, row_bytes(builder->rows));
-	for (size_t rule = 0; r == 0 && rule < builder->list->nr; rule++) {
+	for (size_t rule = 0; rule < builder->list->nr; rule++) {
 		const struct rule_match *match = match_of(builder, rule);
 		uint32_t set = match->values[which];
 
@@ -450,53 +323,52 @@ static int build_values(struct builder *builder, enum dfw_dimension dimension)
 		if (set == ANY_SET)
 			bitmap_set(builder->base, rule);
 		else
-			r = uses_add(builder, &uses, set, rule);
+			*list_push(builder->arena, &uses) = (struct set_use){set, (uint32_t)rule};
 		if (set == ANY_SET || match->without_value[which])
 			bitmap_set(builder->bits, rule);
 	}
-	if (r < 0)
-		return r;
 	if (unused) {
 		builder->out->header.base[dimension] = DFW_DIM_UNUSED;
-		return 0;
+		return;
 	}
 
 	refs = arena_alloc(builder->arena, classes->nr * sizeof(*refs));
-	if (!refs)
-		return -ENOMEM;
-	r = rows_add(&builder->rows->rows, builder->bits, builder->rows->nr_chunks, &refs[0]);
+	set_uses_sort(&uses, builder->classes->nr_value_sets[which], builder->arena,
+		      builder->arena);
+	refs[0] = add_row(builder, builder->bits);
 	memcpy(builder->bits, builder->base, row_bytes(builder->rows));
-	for (size_t i = 0; r == 0 && i < classes->nr_steps; i++) {
+	for (size_t i = 0; i < classes->nr_steps; i++) {
 		const struct value_step *step = &classes->steps[i];
 
 		for (size_t j = 0; j < step->nr_events; j++) {
 			uint32_t set = classes->events[step->first_event + j].set;
 
-			changed |= uses.first[set] != NONE;
-			toggle_rules(builder->bits, &uses, set);
+			for (uint32_t use = uses.begin[set]; use < uses.begin[set + 1]; use++) {
+				const uint32_t rule = uses.items[use].user;
+
+				builder->bits[rule / 64] ^= 1ULL << rule % 64;
+				changed = true;
+			}
 		}
 		if (!step->first)
 			continue;
 		if (changed)
-			r = rows_add(&builder->rows->rows, builder->bits, builder->rows->nr_chunks,
-				     &last);
+			last = add_row(builder, builder->bits);
 		changed = false;
 		refs[step->class] = last;
 	}
-	return r < 0 ? r : enter_rows(builder, dimension, refs, classes->nr);
+	enter_rows(builder, dimension, refs, classes->nr);
 }
 
 /* ---- Rules ----------------------------------------------------------------------------------- */
 
-static int build_infos(struct builder *builder, const struct policy *policy)
+static void build_infos(struct builder *builder, const struct policy *policy)
 {
 	const struct default_rule *fallback = &policy->defaults[builder->list->direction];
 	const char *in_or_out = builder->list->direction == DFW_IN ? "in" : "out";
 	size_t nr = builder->list->nr, next = nr;
-	struct dfw_rule_info *infos = calloc(nr + 1, sizeof(*infos));
+	struct dfw_rule_info *infos = must_have(calloc(nr + 1, sizeof(*infos)));
 
-	if (!infos)
-		return -ENOMEM;
 	builder->out->rules = infos;
 	for (size_t i = nr; i-- > 0;) {
 		const struct rule *rule = match_of(builder, i)->rule;
@@ -531,7 +403,6 @@ static int build_infos(struct builder *builder, const struct policy *policy)
 	infos[nr].flags = (uint8_t)(DFW_RULE_DEFAULT | (fallback->log ? DFW_RULE_LOG : 0));
 	infos[nr].tier = (uint8_t)policy->tiers.nr;
 	snprintf(infos[nr].name, sizeof(infos[nr].name), "default %s", in_or_out);
-	return 0;
 }
 
 static void build_ruleset_hash(struct compiled_ruleset *ruleset)
@@ -556,29 +427,28 @@ static bool same_local_rows(const struct rule_list *list)
 	return list->no_addresses || flags == 0;
 }
 
-static int build_dimension(struct builder *builder, enum dfw_dimension dimension)
+static void build_dimension(struct builder *builder, enum dfw_dimension dimension)
 {
 	struct dfw_ruleset *header = &builder->out->header;
 
 	/* Without rules nothing needs looking up. */
 	if (builder->list->nr == 0) {
 		header->base[dimension] = DFW_DIM_NOTHING;
-		return 0;
-	}
-	if (dimension == DFW_DIM_LOCAL_FOREIGN && same_local_rows(builder->list)) {
+	} else if (dimension == DFW_DIM_LOCAL_FOREIGN && same_local_rows(builder->list)) {
 		header->base[dimension] = header->base[DFW_DIM_LOCAL_OWN];
 		header->nr_classes[dimension] = header->nr_classes[DFW_DIM_LOCAL_OWN];
-		return 0;
+	} else if (dimension < DFW_DIM_L4) {
+		build_addresses(builder, dimension);
+	} else {
+		build_values(builder, dimension);
 	}
-	return dimension < DFW_DIM_L4 ? build_addresses(builder, dimension)
-				      : build_values(builder, dimension);
 }
 
 void ruleset_rows_free(struct ruleset_rows *rows)
 {
 	if (!rows)
 		return;
-	rows_free(&rows->rows);
+	free(rows->rows.chunks);
 	arena_free(&rows->arena);
 	free(rows);
 }
@@ -586,47 +456,34 @@ void ruleset_rows_free(struct ruleset_rows *rows)
 /* Space for the rows of classes to come: each may need every chunk. */
 #define SPARE_ROWS 32
 
-static int build_all(struct builder *builder, const struct policy *policy)
+void ruleset_build(const struct policy *policy, const struct rule_match *matches,
+		   const struct classes *classes, const struct rule_list *list,
+		   struct compiled_ruleset *ruleset, struct arena *scratch)
 {
-	struct compiled_ruleset *out = builder->out;
-	struct rows *rows = &builder->rows->rows;
-	int r = build_infos(builder, policy);
-
-	for (int dimension = 0; r == 0 && dimension < DFW_DIMENSIONS; dimension++)
-		r = build_dimension(builder, (enum dfw_dimension)dimension);
-	if (r == 0)
-		r = rows_close(rows, SPARE_ROWS * builder->rows->nr_chunks + rows->nr_chunks / 8);
-	if (r < 0)
-		return r;
-	out->chunks = rows->chunks;
-	out->nr_chunks = rows->nr_chunks;
-	out->capacity_chunks = rows->capacity;
-	build_ruleset_hash(out);
-	return 0;
-}
-
-int ruleset_build(const struct policy *policy, const struct rule_match *matches,
-		  const struct classes *classes, const struct rule_list *list,
-		  struct compiled_ruleset *ruleset)
-{
-	_cleanup_(arena_free) struct arena arena = {0};
+	struct ruleset_rows *kept = must_have(calloc(1, sizeof(*kept)));
+	struct rows *rows = &kept->rows;
 	struct builder builder = {
-		.arena = &arena,
+		.arena = scratch,
 		.matches = matches,
 		.classes = classes,
 		.list = list,
-		.rows = calloc(1, sizeof(*builder.rows)),
+		.rows = kept,
 		.out = ruleset,
 	};
 
-	*ruleset = (struct compiled_ruleset){.rows = builder.rows};
-	if (!builder.rows)
-		return -ENOMEM;
-	builder.rows->nr_chunks = (list->nr + DFW_CHUNK_RULES - 1) / DFW_CHUNK_RULES;
-	builder.rows->rows.arena = &builder.rows->arena;
+	*ruleset = (struct compiled_ruleset){.rows = kept};
+	kept->nr_chunks = (list->nr + DFW_CHUNK_RULES - 1) / DFW_CHUNK_RULES;
+	rows->arena = &kept->arena;
 	ruleset->header.nr_rules = (uint32_t)list->nr;
 	ruleset->header.nr_tiers = (uint32_t)policy->tiers.nr;
-	builder.base = arena_alloc(&arena, row_bytes(builder.rows));
-	builder.bits = arena_alloc(&arena, row_bytes(builder.rows));
-	return builder.base && builder.bits ? build_all(&builder, policy) : -ENOMEM;
+	builder.base = arena_alloc(scratch, row_bytes(kept));
+	builder.bits = arena_alloc(scratch, row_bytes(kept));
+	build_infos(&builder, policy);
+	for (enum dfw_dimension dimension = 0; dimension < DFW_DIMENSIONS; dimension++)
+		build_dimension(&builder, dimension);
+	rows_close(rows, SPARE_ROWS * kept->nr_chunks + rows->nr_chunks / 8);
+	ruleset->chunks = rows->chunks;
+	ruleset->nr_chunks = rows->nr_chunks;
+	ruleset->capacity_chunks = rows->capacity;
+	build_ruleset_hash(ruleset);
 }

@@ -8,7 +8,8 @@
 #include "util.h"
 #include "v4_tree.h"
 
-#define V4_BITS 32
+#define V4_BITS	    32
+#define SPARE_NODES 1024 /* for changes of membership, besides half as many as there are */
 
 /* A prefix that has an element. */
 struct item {
@@ -21,6 +22,7 @@ struct items {
 	struct item *items; /* sorted, outer ones before those in them */
 	size_t nr;
 	size_t capacity;
+	struct arena *arena;
 };
 
 /* Writes entries into the tree, and records the changes to existing nodes. */
@@ -31,52 +33,32 @@ struct painter {
 
 /* ---- Entries --------------------------------------------------------------------------------- */
 
-static int note_tree_change(struct v4_changes *changes, uint32_t node, uint32_t entry,
-			    uint32_t previous, uint32_t value)
-{
-	struct v4_change *change = list_push(NULL, changes);
-
-	if (!change)
-		return -ENOMEM;
-	*change = (struct v4_change){node, entry, previous, value};
-	return 0;
-}
-
-static int set_entry(struct painter *painter, uint32_t node, uint32_t entry, uint32_t value)
+static void set_entry(struct painter *painter, uint32_t node, uint32_t entry, uint32_t value)
 {
 	uint32_t *place = &painter->tree->nodes[node].entries[entry], previous = *place;
 
 	if (previous == value)
-		return 0;
+		return;
 	*place = value;
 	/* New nodes are not visible yet. They are written whole, in their final state. */
-	if (!painter->changes || node >= painter->changes->first_new)
-		return 0;
-	return note_tree_change(painter->changes, node, entry, previous, value);
+	if (painter->changes && node < painter->changes->first_new)
+		*list_push(NULL, painter->changes) =
+			(struct v4_change){node, entry, previous, value};
 }
 
-static int grow_tree(struct v4_tree *tree)
+static void resize_tree(struct v4_tree *tree, size_t capacity)
 {
-	size_t capacity = tree->capacity ? 2 * tree->capacity : 2 * DFW_V4_ROOTS;
-	struct dfw_v4_node *moved;
-
-	if (tree->closed)
-		return -ENOSPC;
-	moved = realloc(tree->nodes, capacity * sizeof(*moved));
-	if (!moved)
-		return -ENOMEM;
-	tree->nodes = moved;
+	tree->nodes = must_have(realloc(tree->nodes, capacity * sizeof(*tree->nodes)));
 	tree->capacity = capacity;
-	return 0;
 }
 
 /* Creates a node whose entries all have `class`, the class of the entry that it replaces. */
 static int make_tree_node(struct v4_tree *tree, uint32_t class, uint32_t *node)
 {
-	int r = tree->nr == tree->capacity ? grow_tree(tree) : 0;
-
-	if (r < 0)
-		return r;
+	if (tree->nr == tree->capacity && tree->closed)
+		return -ENOSPC;
+	if (tree->nr == tree->capacity)
+		resize_tree(tree, 2 * tree->capacity);
 	*node = (uint32_t)tree->nr++;
 	for (size_t i = 0; i < DFW_V4_ENTRIES; i++)
 		tree->nodes[*node].entries[i] = class;
@@ -138,8 +120,10 @@ static int paint_entry(struct painter *painter, uint32_t node, uint32_t bits, ui
 	struct node_plan below;
 	int r = 0;
 
-	if (!has_child && plan->nr_deeper[entry] == 0)
-		return set_entry(painter, node, entry, plan->class[entry]);
+	if (!has_child && plan->nr_deeper[entry] == 0) {
+		set_entry(painter, node, entry, plan->class[entry]);
+		return 0;
+	}
 	child = value & ~DFW_V4_CHILD;
 	if (!has_child)
 		r = make_tree_node(painter->tree, value, &child);
@@ -148,7 +132,9 @@ static int paint_entry(struct painter *painter, uint32_t node, uint32_t bits, ui
 	make_plan(&below, bits + DFW_V4_NODE_BITS, plan->deeper[entry], plan->nr_deeper[entry],
 		  plan->class[entry]);
 	r = paint(painter, child, bits + DFW_V4_NODE_BITS, 0, DFW_V4_ENTRIES, &below);
-	return r < 0 ? r : set_entry(painter, node, entry, child | DFW_V4_CHILD);
+	if (r == 0)
+		set_entry(painter, node, entry, child | DFW_V4_CHILD);
+	return r;
 }
 
 static int paint(struct painter *painter, uint32_t node, uint32_t bits, uint32_t first, uint32_t nr,
@@ -177,12 +163,10 @@ static int paint_roots(struct painter *painter, uint32_t address, uint32_t bits,
 {
 	uint32_t first = address >> (V4_BITS - DFW_V4_ROOT_BITS);
 	uint32_t nr = 1U << (DFW_V4_ROOT_BITS - bits);
-	uint32_t *classes = malloc(nr * sizeof(*classes));
+	uint32_t *classes = arena_new(items->arena, uint32_t, nr);
 	size_t at = 0;
 	int r = 0;
 
-	if (!classes)
-		return -ENOMEM;
 	for (uint32_t i = 0; i < nr; i++)
 		classes[i] = class;
 	for (size_t i = 0; i < items->nr; i++) {
@@ -207,7 +191,6 @@ static int paint_roots(struct painter *painter, uint32_t address, uint32_t bits,
 		at += within;
 		r = paint(painter, first + i, DFW_V4_ROOT_BITS, 0, DFW_V4_ENTRIES, &plan);
 	}
-	free(classes);
 	return r;
 }
 
@@ -247,7 +230,7 @@ static int paint_prefix(struct painter *painter, uint32_t address, uint32_t pref
 	r = paint(painter, node, bits, entry_of_address(address, bits), span_of(prefix_bits, bits),
 		  &plan);
 	if (r == 0 && !hooked)
-		r = set_entry(painter, hook_node, hook_entry, hook_value);
+		set_entry(painter, hook_node, hook_entry, hook_value);
 	return r;
 }
 
@@ -264,63 +247,36 @@ static uint32_t v4_of(const struct dfw_addr *address)
 static int list_item(void *data, const struct dfw_addr *address, uint32_t bits, uint32_t class)
 {
 	struct items *items = data;
-	struct item *item;
 
-	if (bits == DFW_ADDR_BITS)
-		return 0;
-	item = list_push(NULL, items);
-	if (!item)
-		return -ENOMEM;
-	*item = (struct item){v4_of(address), bits - DFW_V4_PREFIX_BITS, class};
+	if (bits < DFW_ADDR_BITS)
+		*list_push(items->arena, items) =
+			(struct item){v4_of(address), bits - DFW_V4_PREFIX_BITS, class};
 	return 0;
 }
 
-static int paint_all(struct painter *painter, const struct address_space *space,
-		     const struct dfw_addr *address, uint32_t bits)
-{
-	struct items items = {};
-	uint32_t class, v4_bits = bits - DFW_V4_PREFIX_BITS;
-	int r = address_space_within(space, address, bits, list_item, &items, &class);
-
-	if (r == 0)
-		r = v4_bits <= DFW_V4_ROOT_BITS
-			    ? paint_roots(painter, v4_of(address), v4_bits, &items, class)
-			    : paint_prefix(painter, v4_of(address), v4_bits, &items, class);
-	free(items.items);
-	return r;
-}
-
-int v4_tree_build(struct v4_tree *tree, const struct address_space *space)
+void v4_tree_build(struct v4_tree *tree, const struct address_space *space, struct arena *scratch)
 {
 	static const struct dfw_addr all = {.bytes = {[10] = 0xff, 0xff}};
-	struct painter painter = {.tree = tree};
-	int r = grow_tree(tree);
 
-	if (r < 0)
-		return r;
+	resize_tree(tree, 2 * DFW_V4_ROOTS);
 	memset(tree->nodes, 0, DFW_V4_ROOTS * sizeof(*tree->nodes));
 	tree->nr = DFW_V4_ROOTS;
-	return paint_all(&painter, space, &all, DFW_V4_PREFIX_BITS);
-}
-
-int v4_tree_close(struct v4_tree *tree, size_t spare)
-{
-	size_t capacity = tree->nr + spare;
-	struct dfw_v4_node *moved = realloc(tree->nodes, capacity * sizeof(*moved));
-
-	if (!moved)
-		return -ENOMEM;
-	memset(&moved[tree->nr], 0, spare * sizeof(*moved));
-	tree->nodes = moved;
-	tree->capacity = capacity;
+	v4_tree_change(tree, space, &all, DFW_V4_PREFIX_BITS, NULL, scratch);
+	resize_tree(tree, tree->nr + tree->nr / 2 + SPARE_NODES);
+	memset(&tree->nodes[tree->nr], 0, (tree->capacity - tree->nr) * sizeof(*tree->nodes));
 	tree->closed = true;
-	return 0;
 }
 
 int v4_tree_change(struct v4_tree *tree, const struct address_space *space,
-		   const struct dfw_addr *address, uint32_t bits, struct v4_changes *changes)
+		   const struct dfw_addr *address, uint32_t bits, struct v4_changes *changes,
+		   struct arena *scratch)
 {
 	struct painter painter = {.tree = tree, .changes = changes};
+	struct items items = {.arena = scratch};
+	uint32_t class, v4_bits = bits - DFW_V4_PREFIX_BITS;
 
-	return paint_all(&painter, space, address, bits);
+	address_space_within(space, address, bits, list_item, &items, &class);
+	if (v4_bits <= DFW_V4_ROOT_BITS)
+		return paint_roots(&painter, v4_of(address), v4_bits, &items, class);
+	return paint_prefix(&painter, v4_of(address), v4_bits, &items, class);
 }

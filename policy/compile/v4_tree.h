@@ -15,15 +15,15 @@ struct v4_tree {
 	bool closed; /* `capacity` cannot grow any more */
 };
 
-/* Functions return 0, -ENOMEM, or -ENOSPC where a closed tree has no space. */
+/* Both functions may call out_of_memory(). Their temporary memory comes from `scratch`. */
 
-int v4_tree_build(struct v4_tree *tree, const struct address_space *space);
-/* Fixes the capacity, with `spare` zeroed nodes to spare. */
-int v4_tree_close(struct v4_tree *tree, size_t spare);
+/* Builds the tree and fixes its capacity, with zeroed nodes to spare. */
+void v4_tree_build(struct v4_tree *tree, const struct address_space *space, struct arena *scratch);
 
 /* Updates the tree after the class of a prefix (`bits` of 128) and of its inner prefixes has
- * changed. *changes receives the entries to write. */
+ * changed. *changes receives the entries to write. Returns 0 or -ENOSPC. */
 int v4_tree_change(struct v4_tree *tree, const struct address_space *space,
-		   const struct dfw_addr *address, uint32_t bits, struct v4_changes *changes);
+		   const struct dfw_addr *address, uint32_t bits, struct v4_changes *changes,
+		   struct arena *scratch);
 
 #endif

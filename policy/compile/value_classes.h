@@ -12,20 +12,16 @@
 #include "policy/language/model.h"
 #include "policy/policy.h"
 
-struct value_set {
-	struct range_list ranges; /* sorted, neither overlapping nor touching */
-};
-
 struct value_sets {
-	struct value_set *items;
+	struct range_list *items; /* sorted, neither overlapping nor touching */
 	size_t nr;
 	size_t capacity;
+	struct hash_table by_ranges; /* numbers them */
 };
 
 struct value_event {
 	uint32_t value;
-	uint32_t set;
-	bool begins;
+	uint32_t set; /* it begins or ends here */
 };
 
 /* From this value to the next step's all values are of one class. */
@@ -45,9 +41,9 @@ struct value_classes {
 };
 
 /* Builds *classes in the arena and writes the classes into `l4`, which must be zero for the values
- * of these sets. Returns 0 or -ENOMEM. */
-int value_classes_build(struct arena *arena, const struct value_sets *sets, struct dfw_l4_block *l4,
-			struct value_classes *classes);
+ * of these sets. */
+void value_classes_build(struct arena *arena, const struct value_sets *sets,
+			 struct dfw_l4_block *l4, struct value_classes *classes);
 
 /* Extends `hash` with the mapping from values to classes. */
 uint64_t value_classes_hash(const struct value_classes *classes, uint64_t hash);

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-#include <errno.h>
+#include <fnmatch.h>
 #include <string.h>
 
 #include "vport_bitmaps.h"
@@ -10,87 +10,45 @@ struct vport_indices {
 	size_t capacity;
 };
 
-static int index_tag(struct vport_bitmaps *vports, const char *key, size_t vport)
+static void index_tag(struct vport_bitmaps *vports, const char *key, size_t vport)
 {
 	struct vport_indices *list = table_find_name(&vports->by_tag, key);
-	size_t *slot;
 
-	if (!list) {
-		list = arena_alloc(vports->arena, sizeof(*list));
-		if (!list || !table_add_name(vports->arena, &vports->by_tag, key, list))
-			return -ENOMEM;
-	}
-	slot = list_push(vports->arena, list);
-	if (!slot)
-		return -ENOMEM;
-	*slot = vport;
-	return 0;
+	if (!list)
+		list = table_add_name(vports->arena, &vports->by_tag, key,
+				      arena_new(vports->arena, struct vport_indices, 1));
+	*list_push(vports->arena, list) = vport;
 }
 
-int vport_bitmaps_init(struct vport_bitmaps *vports, struct arena *arena,
-		       const struct policy *policy, const struct policy_vport *items, size_t nr,
-		       size_t *again)
+const struct policy_vport *vport_bitmaps_init(struct vport_bitmaps *vports, struct arena *arena,
+					      const struct policy *policy,
+					      const struct policy_vport *items, size_t nr)
 {
 	*vports = (struct vport_bitmaps){
 		.arena = arena,
 		.items = items,
 		.nr = nr,
 		.words = (nr + 63) / 64,
+		.groups = arena_new(arena, uint64_t *, policy->groups.nr),
 	};
-	vports->groups = arena_alloc(arena, policy->groups.nr * sizeof(*vports->groups));
-	if (!vports->groups)
-		return -ENOMEM;
 	for (size_t i = 0; i < nr; i++) {
-		const struct policy_vport *vport = &items[i], *first;
+		const struct policy_vport *vport = &items[i];
 
-		first = table_add_name(arena, &vports->by_name, vport->name, (void *)vport);
-		if (!first)
-			return -ENOMEM;
-		if (first != vport) {
-			*again = i;
-			return -EEXIST;
-		}
+		if (table_add_name(arena, &vports->by_name, vport->name, (void *)vport) != vport)
+			return vport;
 		for (size_t j = 0; j < vport->nr_tags; j++) {
-			char *both = arena_printf(arena, "%s=%s", vport->tags[j].key,
-						  vport->tags[j].value);
-			char *key = arena_printf(arena, "%s", vport->tags[j].key);
+			const struct policy_tag *tag = &vport->tags[j];
 
-			if (!both || !key || index_tag(vports, both, i) < 0 ||
-			    index_tag(vports, key, i) < 0)
-				return -ENOMEM;
+			index_tag(vports, arena_printf(arena, "%s=%s", tag->key, tag->value), i);
+			index_tag(vports, tag->key, i);
 		}
 	}
-	return 0;
+	return NULL;
 }
 
 static uint64_t *new_bitmap(struct vport_bitmaps *vports)
 {
 	return arena_alloc(vports->arena, vports->words * sizeof(uint64_t));
-}
-
-/* `*` matches any characters, `?` one. Only the last star is retried, so the cost is at most the
- * product of both lengths. */
-static bool glob_match(const char *pattern, const char *name)
-{
-	const char *star = NULL, *resume = NULL;
-
-	while (*name) {
-		if (*pattern == '*') {
-			star = pattern++;
-			resume = name;
-		} else if (*pattern == '?' || *pattern == *name) {
-			pattern++;
-			name++;
-		} else if (star) {
-			pattern = star + 1;
-			name = ++resume;
-		} else {
-			return false;
-		}
-	}
-	while (*pattern == '*')
-		pattern++;
-	return !*pattern;
 }
 
 static uint64_t *vports_of_pattern(struct vport_bitmaps *vports, const char *pattern)
@@ -101,118 +59,92 @@ static uint64_t *vports_of_pattern(struct vport_bitmaps *vports, const char *pat
 	if (bits)
 		return bits;
 	bits = new_bitmap(vports);
-	if (!bits)
-		return NULL;
 	if (!strpbrk(pattern, "*?")) {
 		vport = table_find_name(&vports->by_name, pattern);
 		if (vport)
 			bitmap_set(bits, (size_t)(vport - vports->items));
 	} else {
 		for (size_t i = 0; i < vports->nr; i++)
-			if (glob_match(pattern, vports->items[i].name))
+			if (fnmatch(pattern, vports->items[i].name, 0) == 0)
 				bitmap_set(bits, i);
 	}
 	return table_add_name(vports->arena, &vports->patterns, pattern, bits);
 }
 
-static uint64_t *all_vports(struct vport_bitmaps *vports)
+/* Evaluates the expression a whole word at a time. */
+static uint64_t *vports_of_tag(struct vport_bitmaps *vports, const struct tag_expr *expr)
 {
+	const struct vport_indices *list =
+		expr->text ? table_find_name(&vports->by_tag, expr->text) : NULL;
 	uint64_t *bits = new_bitmap(vports);
 
-	for (size_t i = 0; bits && i < vports->nr; i++)
-		bitmap_set(bits, i);
-	return bits;
-}
-
-/* Sets in `bits` the vports that the expression selects, a whole word at a time. */
-static int vports_of_tag(struct vport_bitmaps *vports, const struct tag_expr *expr, uint64_t *bits)
-{
-	const struct vport_indices *list = NULL;
-	const char *both;
-	uint64_t *child;
-	int r;
-
-	switch (expr->kind) {
-	case TAG_PRESENT:
-		list = table_find_name(&vports->by_tag, expr->key);
-		break;
-	case TAG_EQUALS:
-		both = arena_printf(vports->arena, "%s=%s", expr->key, expr->value);
-		if (!both)
-			return -ENOMEM;
-		list = table_find_name(&vports->by_tag, both);
-		break;
-	default:
-		child = new_bitmap(vports);
-		if (!child)
-			return -ENOMEM;
-		for (size_t i = 0; i < expr->children.nr; i++) {
-			memset(child, 0, vports->words * sizeof(*child));
-			r = vports_of_tag(vports, expr->children.items[i], child);
-			if (r < 0)
-				return r;
-			for (size_t word = 0; word < vports->words; word++) {
-				if (expr->kind == TAG_NOT)
-					bits[word] = ~child[word];
-				else if (expr->kind == TAG_OR || i == 0)
-					bits[word] |= child[word];
-				else
-					bits[word] &= child[word];
-			}
-		}
-		/* A NOT has set the bits behind the last vport too. */
-		if (vports->nr % 64)
-			bits[vports->words - 1] &= (1ULL << vports->nr % 64) - 1;
-	}
 	for (size_t i = 0; list && i < list->nr; i++)
 		bitmap_set(bits, list->items[i]);
-	return 0;
+	for (size_t i = 0; i < expr->children.nr; i++) {
+		const uint64_t *child = vports_of_tag(vports, expr->children.items[i]);
+
+		for (size_t word = 0; word < vports->words; word++) {
+			if (expr->kind == TAG_NOT)
+				bits[word] = ~child[word];
+			else if (expr->kind == TAG_OR || i == 0)
+				bits[word] |= child[word];
+			else
+				bits[word] &= child[word];
+		}
+	}
+	/* A NOT has set the bits behind the last vport too. */
+	if (vports->nr % 64)
+		bits[vports->words - 1] &= (1ULL << vports->nr % 64) - 1;
+	return bits;
 }
 
 static const uint64_t *vports_of_group(struct vport_bitmaps *vports, const struct group *group)
 {
-	uint64_t *bits = vports->groups[group->index];
+	uint64_t **bits = &vports->groups[group->index];
 
-	if (bits)
-		return bits;
-	bits = new_bitmap(vports);
-	if (!bits)
-		return NULL;
-	for (size_t i = 0; i < group->members.nr; i++) {
-		const struct operand *member = &group->members.items[i];
-		const uint64_t *more;
-
-		if (member->kind == OPERAND_PREFIX)
-			continue;
-		more = vport_bitmap_of(vports, member);
-		if (!more)
-			return NULL;
-		for (size_t word = 0; word < vports->words; word++)
-			bits[word] |= more[word];
-	}
-	vports->groups[group->index] = bits;
-	return bits;
+	if (*bits)
+		return *bits;
+	*bits = new_bitmap(vports);
+	for (size_t i = 0; i < group->members.nr; i++)
+		vport_bitmaps_add(vports, &group->members.items[i], *bits);
+	return *bits;
 }
 
 const uint64_t *vport_bitmap_of(struct vport_bitmaps *vports, const struct operand *operand)
 {
 	uint64_t *bits;
 
-	switch (operand->kind) {
-	case OPERAND_VPORT:
+	if (operand->kind == OPERAND_VPORT)
 		return vports_of_pattern(vports, operand->pattern);
-	case OPERAND_GROUP:
+	if (operand->kind == OPERAND_GROUP)
 		return vports_of_group(vports, operand->group);
-	case OPERAND_TAG:
-		bits = new_bitmap(vports);
-		return bits && vports_of_tag(vports, operand->tag, bits) == 0 ? bits : NULL;
-	case OPERAND_ANY:
-	case OPERAND_ANY_VPORT:
-		return all_vports(vports);
-	case OPERAND_PREFIX:
-		break;
+	if (operand->kind == OPERAND_TAG)
+		return vports_of_tag(vports, operand->tag);
+	bits = new_bitmap(vports);
+	vport_bitmaps_add(vports, operand, bits);
+	return bits;
+}
+
+void vport_bitmaps_add(struct vport_bitmaps *vports, const struct operand *operand, uint64_t *bits)
+{
+	if (operand->kind == OPERAND_ANY || operand->kind == OPERAND_ANY_VPORT) {
+		memset(bits, 0xff, vports->words * sizeof(*bits));
+	} else if (operand->kind != OPERAND_PREFIX) {
+		const uint64_t *more = vport_bitmap_of(vports, operand);
+
+		for (size_t word = 0; word < vports->words; word++)
+			bits[word] |= more[word];
 	}
-	return new_bitmap(vports);
+}
+
+bool vport_bitmaps_any(struct vport_bitmaps *vports, const struct operand *operand)
+{
+	const uint64_t *bits = vport_bitmap_of(vports, operand);
+
+	for (size_t word = 0; word < vports->words; word++)
+		if (bits[word])
+			return true;
+	return false;
 }
 
 /* ---- One vport ------------------------------------------------------------------------------- */
@@ -231,7 +163,6 @@ static bool tag_holds(const struct policy_vport *vport, const struct tag_expr *e
 {
 	switch (expr->kind) {
 	case TAG_PRESENT:
-		return has_tag(vport, expr->key, NULL);
 	case TAG_EQUALS:
 		return has_tag(vport, expr->key, expr->value);
 	case TAG_NOT:
@@ -268,7 +199,7 @@ bool vport_meant(const struct vport_query *query, const struct operand *operand)
 	case OPERAND_ANY_VPORT:
 		return true;
 	case OPERAND_VPORT:
-		return glob_match(operand->pattern, query->vport->name);
+		return fnmatch(operand->pattern, query->vport->name, 0) == 0;
 	case OPERAND_TAG:
 		return tag_holds(query->vport, operand->tag);
 	case OPERAND_GROUP:

@@ -20,13 +20,17 @@ struct vport_bitmaps {
 	uint64_t **groups;	    /* by group index: bitmap, NULL: not asked for yet */
 };
 
-/* Returns 0, -ENOMEM, or -EEXIST with *again set to the index of a vport with a duplicate name. */
-int vport_bitmaps_init(struct vport_bitmaps *vports, struct arena *arena,
-		       const struct policy *policy, const struct policy_vport *items, size_t nr,
-		       size_t *again);
+/* Returns the first vport that has the name of an earlier one, or NULL. */
+const struct policy_vport *vport_bitmaps_init(struct vport_bitmaps *vports, struct arena *arena,
+					      const struct policy *policy,
+					      const struct policy_vport *items, size_t nr);
 
-/* The vports an operand of kind any-vport, vport, tag or group means. NULL: no memory. */
+/* The vports that an operand means. A prefix means none. */
 const uint64_t *vport_bitmap_of(struct vport_bitmaps *vports, const struct operand *operand);
+/* Whether that is at least one vport. */
+bool vport_bitmaps_any(struct vport_bitmaps *vports, const struct operand *operand);
+/* Adds them to `bits`. */
+void vport_bitmaps_add(struct vport_bitmaps *vports, const struct operand *operand, uint64_t *bits);
 
 /* Asks whether an operand of kind any-vport, vport, tag or group selects one vport, without a list
  * of vports. `known` caches the answers for groups and must start zeroed. */

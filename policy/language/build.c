@@ -19,16 +19,15 @@
 /* Truncates an input word in a message: the word may be as long as a file. */
 #define SHORT_WORD "%.80s"
 
-static bool build_name(struct parser *parser, const struct place *place, const char *what,
+static void build_name(struct parser *parser, const struct place *place, const char *what,
 		       const char *name)
 {
-	if (name_valid(name))
-		return true;
-	parser_error(parser, place,
-		     "'" SHORT_WORD "' is not a name for a %s, it must be 1 to %d letters, digits, "
-		     "'_', '.' and '-', the last two not first",
-		     name, what, MODEL_MAX_NAME);
-	return false;
+	if (!name_valid(name))
+		parser_error(parser, place,
+			     "'" SHORT_WORD
+			     "' is not a name for a %s, it must be 1 to %d letters, digits, "
+			     "'_', '.' and '-', the last two not first",
+			     name, what, MODEL_MAX_NAME);
 }
 
 #define BUILD_DEFINITION(type, list)                                                \
@@ -36,16 +35,11 @@ static bool build_name(struct parser *parser, const struct place *place, const c
 				  const char *name)                                 \
 	{                                                                           \
 		struct policy *policy = parser->policy;                             \
-		struct type **slot = list_push(&policy->arena, &policy->list);      \
 		struct type *type = arena_alloc(&policy->arena, sizeof(*type));     \
                                                                                     \
-		if (!slot || !type) {                                               \
-			policy->list.nr -= slot != NULL;                            \
-			return parser_no_memory(parser);                            \
-		}                                                                   \
 		build_name(parser, place, #type, name);                             \
 		*type = (struct type){.name = name, .place = *place};               \
-		*slot = type;                                                       \
+		*list_push(&policy->arena, &policy->list) = type;                   \
 		return type;                                                        \
 	}
 
@@ -108,7 +102,7 @@ static void prefix_error(struct parser *parser, const struct place *place, const
 	}
 }
 
-bool build_prefix(struct parser *parser, const struct place *place, const char *text,
+void build_prefix(struct parser *parser, const struct place *place, const char *text,
 		  struct operand *operand)
 {
 	int r = prefix_parse(text, &operand->address, &operand->prefix_bits);
@@ -117,7 +111,6 @@ bool build_prefix(struct parser *parser, const struct place *place, const char *
 	operand->place = *place;
 	if (r < 0)
 		prefix_error(parser, place, text, r);
-	return r == 0;
 }
 
 /* Whether `name` is a valid DNS name (RFC 1035 2.3.4, RFC 2181 11). Underscores are allowed, since
@@ -150,7 +143,7 @@ struct dfw_addr policy_name_address(const char *name, bool below)
 	return address;
 }
 
-bool build_fqdn(struct parser *parser, const struct place *place, const char *text,
+void build_fqdn(struct parser *parser, const struct place *place, const char *text,
 		struct operand *operand)
 {
 	bool below = text[0] == '*' && text[1] == '.';
@@ -161,63 +154,45 @@ bool build_fqdn(struct parser *parser, const struct place *place, const char *te
 				    .prefix_bits = DFW_ADDR_BITS,
 				    .fqdn = text,
 				    .place = *place};
-	if (!policy_name_valid(name)) {
+	if (policy_name_valid(name))
+		operand->address = policy_name_address(name, below);
+	else
 		parser_error(parser, place,
 			     "'" SHORT_WORD
 			     "' is not the name of a host: that is www.example.org, or "
 			     "*.example.org for all below it",
 			     text);
-		return false;
-	}
-	operand->address = policy_name_address(name, below);
-	return true;
 }
 
-bool build_pattern(struct parser *parser, const struct place *place, const char *pattern,
+void build_pattern(struct parser *parser, const struct place *place, const char *pattern,
 		   struct operand *operand)
 {
 	operand->kind = OPERAND_VPORT;
 	operand->place = *place;
 	operand->pattern = pattern;
-	for (const char *c = pattern; *c; c++) {
-		if ((*c >= 'a' && *c <= 'z') || (*c >= 'A' && *c <= 'Z') ||
-		    (*c >= '0' && *c <= '9') || strchr("._-:*?", *c))
-			continue;
+	if (pattern[strspn(pattern, ALPHANUMERIC "._-:*?")])
 		parser_error(parser, place,
 			     "'" SHORT_WORD "' names no vport, it must be letters, digits and . _ "
 			     "- : with * for any letters and ? for one",
 			     pattern);
-		return false;
-	}
-	if (!*pattern || strlen(pattern) >= DFW_VPORT_NAME_LEN) {
+	else if (!*pattern || strlen(pattern) >= DFW_VPORT_NAME_LEN)
 		parser_error(parser, place, "the name of a vport is 1 to %d letters long",
 			     DFW_VPORT_NAME_LEN - 1);
-		return false;
-	}
-	return true;
 }
 
 static struct tag_expr *tag_new(struct parser *parser, enum tag_operator kind)
 {
 	struct tag_expr *expr = arena_alloc(&parser->policy->arena, sizeof(*expr));
 
-	if (!expr)
-		return parser_no_memory(parser);
 	expr->kind = kind;
 	expr->depth = 1;
 	return expr;
 }
 
-static bool tag_take(struct parser *parser, const struct place *place, struct tag_expr *parent,
+static void tag_take(struct parser *parser, const struct place *place, struct tag_expr *parent,
 		     struct tag_expr *child)
 {
-	struct tag_expr **slot = list_push(&parser->policy->arena, &parent->children);
-
-	if (!slot) {
-		parser_no_memory(parser);
-		return false;
-	}
-	*slot = child;
+	*list_push(&parser->policy->arena, &parent->children) = child;
 	if (parent->depth < child->depth + 1)
 		parent->depth = child->depth + 1;
 	if (parent->depth == MODEL_MAX_DEPTH + 1) {
@@ -227,7 +202,6 @@ static bool tag_take(struct parser *parser, const struct place *place, struct ta
 		parent->depth = 1;
 		parent->children.nr = 0;
 	}
-	return true;
 }
 
 struct tag_expr *build_tag(struct parser *parser, const struct place *place, const char *key,
@@ -235,8 +209,6 @@ struct tag_expr *build_tag(struct parser *parser, const struct place *place, con
 {
 	struct tag_expr *expr = tag_new(parser, value ? TAG_EQUALS : TAG_PRESENT);
 
-	if (!expr)
-		return NULL;
 	if (!*key)
 		parser_error(parser, place, "a tag needs a key of at least one letter");
 	/* A key with '=' would be confused with a shorter key that has a longer value. */
@@ -248,6 +220,7 @@ struct tag_expr *build_tag(struct parser *parser, const struct place *place, con
 			     key);
 	expr->key = key;
 	expr->value = value;
+	expr->text = value ? arena_printf(&parser->policy->arena, "%s=%s", key, value) : key;
 	return expr;
 }
 
@@ -256,8 +229,7 @@ struct tag_expr *build_tag_not(struct parser *parser, const struct place *place,
 {
 	struct tag_expr *expr = tag_new(parser, TAG_NOT);
 
-	if (!expr || !tag_take(parser, place, expr, child))
-		return NULL;
+	tag_take(parser, place, expr, child);
 	return expr;
 }
 
@@ -269,10 +241,10 @@ struct tag_expr *build_tag_join(struct parser *parser, const struct place *place
 
 	if (left->kind != kind) {
 		expr = tag_new(parser, kind);
-		if (!expr || !tag_take(parser, place, expr, left))
-			return NULL;
+		tag_take(parser, place, expr, left);
 	}
-	return tag_take(parser, place, expr, right) ? expr : NULL;
+	tag_take(parser, place, expr, right);
+	return expr;
 }
 
 bool build_number(struct parser *parser, const struct place *place, const char *what,
@@ -311,20 +283,13 @@ int build_word(struct parser *parser, const struct place *place, const char *wha
 	return value;
 }
 
-static bool add_range(struct parser *parser, struct range_list *list, uint32_t low, uint32_t high)
+static void add_range(struct parser *parser, struct range_list *list, uint32_t low, uint32_t high)
 {
-	struct range *range = list_push(&parser->policy->arena, list);
-
-	if (!range) {
-		parser_no_memory(parser);
-		return false;
-	}
-	*range = (struct range){.low = low, .high = high};
-	return true;
+	*list_push(&parser->policy->arena, list) = (struct range){.low = low, .high = high};
 }
 
 /* Adds a number or a range of numbers, up to `highest`. `what` names them in errors. */
-static bool build_numbers(struct parser *parser, const struct place *place, const char *what,
+static void build_numbers(struct parser *parser, const struct place *place, const char *what,
 			  const char *text, uint32_t highest, struct range_list *list)
 {
 	static const char digits[] = "0123456789";
@@ -334,9 +299,11 @@ static bool build_numbers(struct parser *parser, const struct place *place, cons
 	size_t behind;
 	char *first;
 
-	if (!dash)
-		return build_number(parser, place, what, text, 0, highest, &low) &&
-		       add_range(parser, list, low, low);
+	if (!dash) {
+		if (build_number(parser, place, what, text, 0, highest, &low))
+			add_range(parser, list, low, low);
+		return;
+	}
 
 	/* Check both halves here: build_number() would quote only one, which may be empty. */
 	behind = strspn(dash + 1, digits);
@@ -346,85 +313,75 @@ static bool build_numbers(struct parser *parser, const struct place *place, cons
 			highest == 65535
 				? "a port or a range of ports, write for example 80 or 8000-8080"
 				: "a number or a range, write for example 1 or 0-1");
-		return false;
+		return;
 	}
 	first = arena_copy(&parser->policy->arena, text, (size_t)(dash - text));
-	if (!first) {
-		parser_no_memory(parser);
-		return false;
-	}
 	if (!build_number(parser, place, what, first, 0, highest, &low) ||
 	    !build_number(parser, place, what, dash + 1, 0, highest, &high))
-		return false;
-	if (low > high) {
+		return;
+	if (low > high)
 		parser_error(parser, place,
 			     "%s range %s runs backwards, write %" PRIu32 "-%" PRIu32, what, text,
 			     high, low);
-		return false;
-	}
-	return add_range(parser, list, low, high);
+	else
+		add_range(parser, list, low, high);
 }
 
-bool build_ports(struct parser *parser, const struct place *place, const char *text,
+void build_ports(struct parser *parser, const struct place *place, const char *text,
 		 struct range_list *ports)
 {
-	return build_numbers(parser, place, "port", text, 65535, ports);
+	build_numbers(parser, place, "port", text, 65535, ports);
 }
 
-bool build_field(struct parser *parser, const struct place *place, const struct header_field *field,
+void build_field(struct parser *parser, const struct place *place, const struct header_field *field,
 		 const char *text, struct range_list *list)
 {
 	int value;
 
-	if (*text < 'A' || !field->names[0].name)
-		return build_numbers(parser, place, field->keyword, text, (1U << field->bits) - 1,
-				     list);
+	if (*text < 'A' || !field->names[0].name) {
+		build_numbers(parser, place, field->keyword, text, (1U << field->bits) - 1, list);
+		return;
+	}
 	value = build_word(parser, place, field->keyword, field->names, text);
-	return value >= 0 && add_range(parser, list, (uint32_t)value, (uint32_t)value);
+	if (value >= 0)
+		add_range(parser, list, (uint32_t)value, (uint32_t)value);
 }
 
-bool build_icmp(struct parser *parser, const struct place *place, uint8_t protocol,
+/* Returns a number up to 255 or a word's value, or -1. */
+static int build_byte(struct parser *parser, const struct place *place, const char *what,
+		      const struct word *words, const char *text)
+{
+	uint32_t number = 0;
+
+	if (*text < '0' || *text > '9')
+		return build_word(parser, place, what, words, text);
+	return build_number(parser, place, what, text, 0, 255, &number) ? (int)number : -1;
+}
+
+void build_icmp(struct parser *parser, const struct place *place, uint8_t protocol,
 		const char *type, const char *code, struct range_list *values)
 {
-	uint32_t type_number = 0, code_number = 0;
+	const bool v4 = protocol == IPPROTO_ICMP;
+	const int value = build_byte(
+		parser, place, v4 || isdigit((unsigned char)*type) ? "ICMP type" : "ICMPv6 type",
+		v4 ? icmp_words : icmp6_words, type);
+	const uint32_t first = (uint32_t)value << 8;
+	uint32_t number = 0;
 
-	if (*type >= '0' && *type <= '9') {
-		if (!build_number(parser, place, "ICMP type", type, 0, 255, &type_number))
-			return false;
-	} else {
-		int value = build_word(parser, place,
-				       protocol == IPPROTO_ICMP ? "ICMP type" : "ICMPv6 type",
-				       protocol == IPPROTO_ICMP ? icmp_words : icmp6_words, type);
-
-		if (value < 0)
-			return false;
-		type_number = (uint32_t)value;
-	}
-	if (!code)
-		return add_range(parser, values, type_number << 8, type_number << 8 | 255);
-	if (!build_number(parser, place, "ICMP code", code, 0, 255, &code_number))
-		return false;
-	return add_range(parser, values, type_number << 8 | code_number,
-			 type_number << 8 | code_number);
+	if (value >= 0 && !code)
+		add_range(parser, values, first, first | 255);
+	else if (value >= 0 && build_number(parser, place, "ICMP code", code, 0, 255, &number))
+		add_range(parser, values, first | number, first | number);
 }
 
 bool build_protocol(struct parser *parser, const struct place *place, const char *text,
 		    uint8_t *protocol)
 {
-	uint32_t number = 0;
-	int value;
+	int value = build_byte(parser, place, "protocol", protocol_words, text);
 
-	if (*text >= '0' && *text <= '9') {
-		if (!build_number(parser, place, "protocol", text, 0, 255, &number))
-			return false;
-		*protocol = (uint8_t)number;
-		return true;
-	}
-	value = build_word(parser, place, "protocol", protocol_words, text);
-	if (value < 0)
-		return false;
-	*protocol = (uint8_t)value;
-	return true;
+	if (value >= 0)
+		*protocol = (uint8_t)value;
+	return value >= 0;
 }
 
 void build_helper(struct parser *parser, const struct place *place, const char *text,
@@ -453,24 +410,17 @@ bool protocol_has_types(uint8_t protocol)
 	return protocol == IPPROTO_ICMP || protocol == IPPROTO_ICMPV6;
 }
 
-bool build_rule(struct parser *parser, struct tier *tier, struct rule *rule)
+void build_rule(struct parser *parser, struct tier *tier, struct rule *rule)
 {
 	struct policy *policy = parser->policy;
-	struct rule **slot;
 
 	if (!tier && !parser->implicit_tier)
 		parser->implicit_tier = build_tier(parser, &rule->place, "default");
 	if (!tier)
 		tier = parser->implicit_tier;
-	if (!tier)
-		return false;
 	build_name(parser, &rule->place, "rule", rule->name);
-	slot = list_push(&policy->arena, &tier->rules);
-	if (!slot)
-		return parser_no_memory(parser);
 	rule->tier = tier;
-	*slot = rule;
-	return true;
+	*list_push(&policy->arena, &tier->rules) = rule;
 }
 
 bool build_default(struct parser *parser, const struct place *place, enum dfw_direction direction,
@@ -502,20 +452,19 @@ static bool setting_twice(struct parser *parser, const struct place *place, cons
 	return twice;
 }
 
-bool build_flag(struct parser *parser, const struct place *place, struct profile *profile,
+void build_flag(struct parser *parser, const struct place *place, struct profile *profile,
 		const char *name, bool on)
 {
 	int bit = build_word(parser, place, "profile setting", profile_flag_words, name);
 	uint32_t flag;
 
 	if (bit < 0)
-		return false;
+		return;
 	flag = 1U << bit;
 	if (setting_twice(parser, place, name, profile->flags_given & flag))
-		return false;
+		return;
 	profile->flags_given |= flag;
 	profile->flags |= on ? flag : 0;
-	return true;
 }
 
 static const struct {
@@ -527,16 +476,16 @@ static const struct {
 #undef LIMIT_BOUNDS
 };
 
-bool build_limit(struct parser *parser, const struct place *place, struct profile *profile,
+void build_limit(struct parser *parser, const struct place *place, struct profile *profile,
 		 enum profile_limit limit, const char *text)
 {
 	const char *name = word_name(profile_limit_words, (int)limit);
 
 	if (setting_twice(parser, place, name, profile->limits_given & 1U << limit))
-		return false;
+		return;
 	profile->limits_given |= 1U << limit;
-	return build_number(parser, place, name, text, limit_bounds[limit].lowest,
-			    limit_bounds[limit].highest, &profile->limits[limit]);
+	build_number(parser, place, name, text, limit_bounds[limit].lowest,
+		     limit_bounds[limit].highest, &profile->limits[limit]);
 }
 
 static bool build_duration(struct parser *parser, const struct place *place, const char *text,
@@ -595,85 +544,80 @@ static int ethertype_number(struct parser *parser, const struct place *place, co
 	return (int)number;
 }
 
-bool build_ethertype(struct parser *parser, const struct place *place, struct profile *profile,
+void build_ethertype(struct parser *parser, const struct place *place, struct profile *profile,
 		     const char *text)
 {
 	int number;
 
 	profile->ethertypes_given = true;
 	if (strcmp(text, "none") == 0)
-		return true;
+		return;
 	number = ethertype_number(parser, place, text);
 	for (size_t i = 0; number >= 0 && i < DFW_PROFILE_ETHERTYPES; i++) {
 		if (profile->ethertypes[i] && profile->ethertypes[i] != number)
 			continue;
 		profile->ethertypes[i] = (uint16_t)number;
-		return true;
+		return;
 	}
 	if (number >= 0)
 		parser_error(parser, place, "a profile lets %d EtherTypes pass, not more",
 			     DFW_PROFILE_ETHERTYPES);
-	return false;
 }
 
-bool build_resync(struct parser *parser, const struct place *place, struct profile *profile,
+void build_resync(struct parser *parser, const struct place *place, struct profile *profile,
 		  const char *text)
 {
 	uint64_t ns = 0;
 
 	if (setting_twice(parser, place, "resync", profile->resync_given) ||
 	    !build_duration(parser, place, text, 0, LONGEST_RESYNC_NS, &ns))
-		return false;
+		return;
 	if (ns % NS_PER_SECOND) {
 		parser_error(parser, place, "resync is counted in whole seconds");
-		return false;
+		return;
 	}
 	profile->resync_given = true;
 	profile->resync_seconds = (uint32_t)(ns / NS_PER_SECOND);
-	return true;
 }
 
-bool build_timeout(struct parser *parser, const struct place *place, struct profile *profile,
+void build_timeout(struct parser *parser, const struct place *place, struct profile *profile,
 		   const char *state, const char *text)
 {
 	int index = build_word(parser, place, "flow state", state_words, state);
 
 	if (index < 0 || setting_twice(parser, place, state, profile->timeouts_given & 1U << index))
-		return false;
+		return;
 	profile->timeouts_given |= 1U << index;
 	/* A live state that lasts 0 s would make flows that never match. */
-	return build_duration(parser, place, text, index == DFW_FLOW_DEAD ? 0 : 1000000,
-			      LONGEST_TIMEOUT_NS, &profile->timeouts_ns[index]);
+	build_duration(parser, place, text, index == DFW_FLOW_DEAD ? 0 : 1000000,
+		       LONGEST_TIMEOUT_NS, &profile->timeouts_ns[index]);
 }
 
-bool build_setting(struct parser *parser, const struct place *place, struct profile *profile,
+void build_setting(struct parser *parser, const struct place *place, struct profile *profile,
 		   const char *name, const struct place *value_place, const char *value)
 {
+	const int limit = word_value(profile_limit_words, name),
+		  on = word_value(switch_words, value);
 	struct suggestion suggestion = {.wanted = name};
-	int limit = word_value(profile_limit_words, name);
 	char mean[SUGGESTION_TEXT_LEN];
-	int on;
 
-	if (limit >= 0)
-		return build_limit(parser, value_place, profile, (enum profile_limit)limit, value);
-	if (strcmp(name, "resync") == 0)
-		return build_resync(parser, value_place, profile, value);
-	if (strcmp(name, "ethertype") == 0)
-		return build_ethertype(parser, value_place, profile, value);
-	if (word_value(profile_flag_words, name) < 0) {
+	if (limit >= 0) {
+		build_limit(parser, value_place, profile, (enum profile_limit)limit, value);
+	} else if (strcmp(name, "resync") == 0) {
+		build_resync(parser, value_place, profile, value);
+	} else if (strcmp(name, "ethertype") == 0) {
+		build_ethertype(parser, value_place, profile, value);
+	} else if (word_value(profile_flag_words, name) < 0) {
 		suggestion_offer_words(&suggestion, profile_flag_words);
 		suggestion_offer_words(&suggestion, profile_limit_words);
 		suggestion_offer(&suggestion, "resync");
 		suggestion_offer(&suggestion, "ethertype");
 		parser_error(parser, place, "unknown profile setting '" SHORT_WORD "'%s", name,
 			     suggestion_text(&suggestion, mean));
-		return false;
-	}
-	on = word_value(switch_words, value);
-	if (on < 0) {
+	} else if (on < 0) {
 		parser_error(parser, value_place, "'%s' is on or off, not '" SHORT_WORD "'", name,
 			     value);
-		return false;
+	} else {
+		build_flag(parser, place, profile, name, on);
 	}
-	return build_flag(parser, place, profile, name, on);
 }

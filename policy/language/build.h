@@ -4,8 +4,7 @@
 
 /*
  * Builds parts of the model from the words of a policy, for both the text and the JSON form. Each
- * function reports its own error at `place`. A bool result is true on success. A pointer result is
- * NULL if memory ran out.
+ * function reports its own error at `place`. A bool result is true on success.
  */
 
 #include "parser.h"
@@ -17,12 +16,12 @@ struct tier *build_tier(struct parser *parser, const struct place *place, const 
 struct profile *build_profile(struct parser *parser, const struct place *place, const char *name);
 
 /* An address or a prefix. */
-bool build_prefix(struct parser *parser, const struct place *place, const char *text,
+void build_prefix(struct parser *parser, const struct place *place, const char *text,
 		  struct operand *operand);
 /* The operands `fqdn NAME` and `vport PATTERN`. */
-bool build_fqdn(struct parser *parser, const struct place *place, const char *text,
+void build_fqdn(struct parser *parser, const struct place *place, const char *text,
 		struct operand *operand);
-bool build_pattern(struct parser *parser, const struct place *place, const char *pattern,
+void build_pattern(struct parser *parser, const struct place *place, const char *pattern,
 		   struct operand *operand);
 
 struct tag_expr *build_tag(struct parser *parser, const struct place *place, const char *key,
@@ -35,13 +34,13 @@ struct tag_expr *build_tag_join(struct parser *parser, const struct place *place
 				struct tag_expr *right);
 
 /* "80", "80-90" */
-bool build_ports(struct parser *parser, const struct place *place, const char *text,
+void build_ports(struct parser *parser, const struct place *place, const char *text,
 		 struct range_list *ports);
 /* "46", "0-7" or a name, as a value of a match field. */
-bool build_field(struct parser *parser, const struct place *place, const struct header_field *field,
+void build_field(struct parser *parser, const struct place *place, const struct header_field *field,
 		 const char *text, struct range_list *list);
 /* A type and, unless it is NULL, a code: names or numbers. */
-bool build_icmp(struct parser *parser, const struct place *place, uint8_t protocol,
+void build_icmp(struct parser *parser, const struct place *place, uint8_t protocol,
 		const char *type, const char *code, struct range_list *values);
 /* A name or a number. */
 bool build_protocol(struct parser *parser, const struct place *place, const char *text,
@@ -59,33 +58,33 @@ int build_word(struct parser *parser, const struct place *place, const char *wha
 	       const struct word *words, const char *text);
 
 /* A rule's times. `until` is "2026-12-24 18:00", with optional seconds and zone (default UTC). */
-bool build_until(struct parser *parser, const struct place *place, const char *text,
+void build_until(struct parser *parser, const struct place *place, const char *text,
 		 struct rule *rule);
-bool build_for(struct parser *parser, const struct place *place, const char *text,
+void build_for(struct parser *parser, const struct place *place, const char *text,
 	       struct rule *rule);
 /* "mon-fri 08:00-18:00, sat 9:00-12:00 Europe/Berlin" */
-bool build_schedule(struct parser *parser, const struct place *place, const char *text,
+void build_schedule(struct parser *parser, const struct place *place, const char *text,
 		    struct rule *rule);
 
 /* Adds a finished rule to `tier`, or to the implicit tier if `tier` is NULL. */
-bool build_rule(struct parser *parser, struct tier *tier, struct rule *rule);
+void build_rule(struct parser *parser, struct tier *tier, struct rule *rule);
 bool build_default(struct parser *parser, const struct place *place, enum dfw_direction direction,
 		   int action, bool log);
 
 /* A line of a profile. */
-bool build_flag(struct parser *parser, const struct place *place, struct profile *profile,
+void build_flag(struct parser *parser, const struct place *place, struct profile *profile,
 		const char *name, bool on);
-bool build_limit(struct parser *parser, const struct place *place, struct profile *profile,
+void build_limit(struct parser *parser, const struct place *place, struct profile *profile,
 		 enum profile_limit limit, const char *text);
 /* An EtherType that passes, by name or number; "none": none does. */
-bool build_ethertype(struct parser *parser, const struct place *place, struct profile *profile,
+void build_ethertype(struct parser *parser, const struct place *place, struct profile *profile,
 		     const char *text);
-bool build_resync(struct parser *parser, const struct place *place, struct profile *profile,
+void build_resync(struct parser *parser, const struct place *place, struct profile *profile,
 		  const char *text);
-bool build_timeout(struct parser *parser, const struct place *place, struct profile *profile,
+void build_timeout(struct parser *parser, const struct place *place, struct profile *profile,
 		   const char *state, const char *text);
 /* Sets a flag, a limit or resync, depending on `name`. */
-bool build_setting(struct parser *parser, const struct place *place, struct profile *profile,
+void build_setting(struct parser *parser, const struct place *place, struct profile *profile,
 		   const char *name, const struct place *value_place, const char *value);
 
 #endif

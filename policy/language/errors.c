@@ -105,7 +105,7 @@ void parser_error(struct parser *parser, const struct place *place, const char *
 		text = NULL;
 	va_end(arguments);
 	if (!text)
-		parser->no_memory = true;
+		parser->errors->nr_unreported++;
 	else if (place->path && *place->path)
 		errors_add(parser->errors, place, "%s: %s", place->path, text);
 	else
@@ -115,18 +115,8 @@ void parser_error(struct parser *parser, const struct place *place, const char *
 const char *parser_place_text(struct parser *parser, const struct place *place)
 {
 	struct arena *arena = &parser->policy->arena;
-	const char *text = place->path ? arena_printf(arena, "%s %s", place->file, place->path)
-				       : arena_printf(arena, "%s:%u:%u", place->file, place->line,
-						      place->column);
 
-	if (text)
-		return text;
-	parser_no_memory(parser);
-	return place->file;
-}
-
-void *parser_no_memory(struct parser *parser)
-{
-	parser->no_memory = true;
-	return NULL;
+	if (place->path)
+		return arena_printf(arena, "%s %s", place->file, place->path);
+	return arena_printf(arena, "%s:%u:%u", place->file, place->line, place->column);
 }

@@ -55,26 +55,19 @@ static void policy_yyerror(const struct place *place, struct source *source, con
 	parser_error(PARSER, place, "this nests too deep");
 }
 
-static bool begin_rule(struct source *source, const struct place *place, const char *name,
+static void begin_rule(struct source *source, const struct place *place, const char *name,
 		       int action);
-static bool end_rule(struct source *source);
+static void end_rule(struct source *source);
 static void once(struct source *source, const struct place *place, enum clause clause,
 		 const char *word);
 static void read_unit(struct source *source, const struct place *place, const char *unit);
 
-/* Gives up: there is no memory. */
-#define NEED(condition)          \
-	do {                     \
-		if (!(condition)) \
-			YYNOMEM; \
-	} while (0)
+/* The stack grows in the arena, so that out_of_memory() loses nothing. */
+#define YYMALLOC(bytes) arena_alloc(ARENA, bytes)
+#define YYFREE(stack)	((void)(stack))
 
 /* Appends a value to a list. */
-#define PUSH(list, value)                              \
-	do {                                           \
-		NEED(list_push(ARENA, &(list)));       \
-		(list).items[(list).nr - 1] = (value); \
-	} while (0)
+#define PUSH(list, value) (*list_push(ARENA, &(list)) = (value))
 }
 
 %token END 0 "end of file"
@@ -164,13 +157,7 @@ reference:
 /* ---- Groups */
 
 group:
-  GROUP name '{' members '}'
-	{
-		struct group *group = build_group(PARSER, &@2, $2);
-
-		NEED(group);
-		group->members = $4;
-	}
+  GROUP name '{' members '}'	{ build_group(PARSER, &@2, $2)->members = $4; }
 ;
 
 members:
@@ -247,33 +234,27 @@ operand:
 
 tag:
   tag_and
-| tag OR tag_and	{ NEED($$ = build_tag_join(PARSER, &@2, TAG_OR, $1, $3)); }
+| tag OR tag_and	{ $$ = build_tag_join(PARSER, &@2, TAG_OR, $1, $3); }
 ;
 
 tag_and:
   tag_unary
-| tag_and AND tag_unary	{ NEED($$ = build_tag_join(PARSER, &@2, TAG_AND, $1, $3)); }
+| tag_and AND tag_unary	{ $$ = build_tag_join(PARSER, &@2, TAG_AND, $1, $3); }
 ;
 
 tag_unary:
-  NOT tag_unary		{ NEED($$ = build_tag_not(PARSER, &@1, $2)); }
+  NOT tag_unary		{ $$ = build_tag_not(PARSER, &@1, $2); }
 | TAG tag_unary		{ $$ = $2; }
 | '(' tag ')'		{ $$ = $2; }
-| TAG_KEY reference	{ NEED($$ = build_tag(PARSER, &@1, $1, $2)); }
-| STRING '=' reference	{ NEED($$ = build_tag(PARSER, &@1, $1, $3)); }
-| reference		{ NEED($$ = build_tag(PARSER, &@1, $1, NULL)); }
+| TAG_KEY reference	{ $$ = build_tag(PARSER, &@1, $1, $2); }
+| STRING '=' reference	{ $$ = build_tag(PARSER, &@1, $1, $3); }
+| reference		{ $$ = build_tag(PARSER, &@1, $1, NULL); }
 ;
 
 /* ---- Services */
 
 service:
-  SERVICE name '{' items '}'
-	{
-		struct service *service = build_service(PARSER, &@2, $2);
-
-		NEED(service);
-		service->items = $4;
-	}
+  SERVICE name '{' items '}'	{ build_service(PARSER, &@2, $2)->items = $4; }
 ;
 
 items:
@@ -435,7 +416,7 @@ tier:
 ;
 
 tier_head:
-  TIER name		{ NEED(source->tier = build_tier(PARSER, &@2, $2)); }
+  TIER name		{ source->tier = build_tier(PARSER, &@2, $2); }
 ;
 
 rules:
@@ -458,13 +439,13 @@ rule_or_error:
 ;
 
 rule:
-  rule_head clauses	{ NEED(end_rule(source)); }
+  rule_head clauses	{ end_rule(source); }
 | rule_head error	{ yyerrok; }
 | LABEL error		{ yyerrok; }
 ;
 
 rule_head:
-  LABEL action		{ NEED(begin_rule(source, &@1, $1, $2)); }
+  LABEL action		{ begin_rule(source, &@1, $1, $2); }
 ;
 
 action:
@@ -673,7 +654,7 @@ profile:
 ;
 
 profile_head:
-  PROFILE name		{ NEED(source->profile = build_profile(PARSER, &@2, $2)); }
+  PROFILE name		{ source->profile = build_profile(PARSER, &@2, $2); }
 ;
 
 settings:
@@ -705,25 +686,22 @@ setting_value:
 
 %%
 
-static bool begin_rule(struct source *source, const struct place *place, const char *name,
+static void begin_rule(struct source *source, const struct place *place, const char *name,
 		       int action)
 {
 	struct rule *rule = arena_alloc(ARENA, sizeof(*rule));
 
-	if (!rule)
-		return parser_no_memory(PARSER);
 	rule->name = name;
 	rule->place = *place;
 	rule->action = (enum dfw_action)action;
 	source->rule = rule;
 	source->clauses = 0;
-	return true;
 }
 
-static bool end_rule(struct source *source)
+static void end_rule(struct source *source)
 {
 	source->rule->end = source->given_place; /* the parser has looked one token ahead */
-	return build_rule(PARSER, source->tier, TAKE_PTR(source->rule));
+	build_rule(PARSER, source->tier, TAKE_PTR(source->rule));
 }
 
 static void once(struct source *source, const struct place *place, enum clause clause,

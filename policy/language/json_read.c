@@ -8,48 +8,47 @@
 #include "parser.h"
 #include "util.h"
 
-/* jansson does not record the positions of values, so semantic errors name the path:
- * "tiers[0].rules[3].from[1]". */
-
-struct json_reader {
+/* A value of the document. jansson does not record the positions of values, so semantic errors
+ * name the path: "tiers[0].rules[3].from[1]". */
+struct value {
 	struct parser *parser;
-	const char *file;
+	json_t *json; /* NULL: it is missing */
+	struct place place;
 };
 
-static struct arena *arena(struct json_reader *reader)
+#define value_error(value, ...) parser_error((value).parser, &(value).place, __VA_ARGS__)
+
+static struct arena *arena_of(struct value value)
 {
-	return &reader->parser->policy->arena;
+	return &value.parser->policy->arena;
 }
 
-/* Returns the place of a nested value. Without memory it returns the parent's place, which is still
- * roughly right. */
-static struct place member(struct json_reader *reader, const struct place *place, const char *key)
+static bool has(struct value object, const char *key)
 {
-	struct place inner = *place;
-	char *path = *place->path ? arena_printf(arena(reader), "%s.%s", place->path, key)
-				  : arena_printf(arena(reader), "%s", key);
+	return json_object_get(object.json, key);
+}
 
-	if (!path)
-		parser_no_memory(reader->parser);
-	else
-		inner.path = path;
+static struct value member(struct value object, const char *key)
+{
+	struct value inner = {object.parser, json_object_get(object.json, key), object.place};
+	const char *path = object.place.path;
+
+	if (inner.json)
+		inner.place.path =
+			arena_printf(arena_of(object), "%s%s%s", path, *path ? "." : "", key);
 	return inner;
 }
 
-static struct place element(struct json_reader *reader, const struct place *place, size_t index)
+static struct value element(struct value array, size_t index)
 {
-	struct place inner = *place;
-	char *path = arena_printf(arena(reader), "%s[%zu]", place->path, index);
+	struct value inner = {array.parser, json_array_get(array.json, index), array.place};
 
-	if (!path)
-		parser_no_memory(reader->parser);
-	else
-		inner.path = path;
+	inner.place.path = arena_printf(arena_of(array), "%s[%zu]", array.place.path, index);
 	return inner;
 }
 
-static bool is_a(struct json_reader *reader, const struct place *place, const json_t *json,
-		 json_type type)
+/* Whether the value is there and has this type. Another type is reported. */
+static bool is_a(struct value value, json_type type)
 {
 	static const char *const names[] = {
 		[JSON_OBJECT] = "an object", [JSON_ARRAY] = "an array",	 [JSON_STRING] = "a string",
@@ -57,21 +56,19 @@ static bool is_a(struct json_reader *reader, const struct place *place, const js
 		[JSON_FALSE] = "false",	     [JSON_NULL] = "null",
 	};
 
-	if (json_typeof(json) == type)
-		return true;
-	parser_error(reader->parser, place, "this is %s, not %s", names[type],
-		     names[json_typeof(json)]);
-	return false;
+	if (value.json && json_typeof(value.json) != type)
+		value_error(value, "this is %s, not %s", names[type],
+			    names[json_typeof(value.json)]);
+	return value.json && json_typeof(value.json) == type;
 }
 
 /* Reports each key that is not in the NULL-terminated `keys`, and suggests the nearest. */
-static void check_keys(struct json_reader *reader, const struct place *place, json_t *object,
-		       const char *const *keys)
+static void check_keys(struct value object, const char *const *keys)
 {
 	const char *key;
 	json_t *value;
 
-	json_object_foreach (object, key, value) {
+	json_object_foreach (object.json, key, value) {
 		struct suggestion suggestion = {.wanted = key};
 		char mean[SUGGESTION_TEXT_LEN];
 		const char *const *one = keys;
@@ -82,656 +79,501 @@ static void check_keys(struct json_reader *reader, const struct place *place, js
 			continue;
 		for (one = keys; *one; one++)
 			suggestion_offer(&suggestion, *one);
-		parser_error(reader->parser, place, "unknown field '%.80s'%s", key,
-			     suggestion_text(&suggestion, mean));
+		value_error(object, "unknown field '%.80s'%s", key,
+			    suggestion_text(&suggestion, mean));
 	}
 }
 
-#define CHECK_KEYS(reader, place, object, ...) \
-	check_keys(reader, place, object, (const char *const[]){__VA_ARGS__, NULL})
+#define CHECK_KEYS(object, ...) check_keys(object, (const char *const[]){__VA_ARGS__, NULL})
 
-/* Returns a copy of the string at `key`, or NULL. A value of another type is reported. */
-static const char *string_at(struct json_reader *reader, const struct place *place, json_t *object,
-			     const char *key)
+/* Returns a copy of the string, or NULL if it is missing or wrong. */
+static const char *string_of(struct value value)
 {
-	json_t *value = json_object_get(object, key);
-	struct place inner;
-	char *copy;
+	const char *text = json_string_value(value.json);
 
-	if (!value)
+	if (!is_a(value, JSON_STRING))
 		return NULL;
-	inner = member(reader, place, key);
-	if (!is_a(reader, &inner, value, JSON_STRING))
-		return NULL;
-	copy = arena_copy(arena(reader), json_string_value(value), json_string_length(value));
-	if (!copy)
-		return parser_no_memory(reader->parser);
 	/* The text form cannot hold control characters either. */
-	for (const char *c = copy; *c; c++) {
+	for (const char *c = text; *c; c++) {
 		if ((unsigned char)*c >= ' ' && *c != 0x7f)
 			continue;
-		parser_error(reader->parser, &inner, "this has a control character in it");
+		value_error(value, "this has a control character in it");
 		return NULL;
 	}
-	return copy;
+	return arena_strdup(arena_of(value), text);
 }
 
-static const char *required_string_at(struct json_reader *reader, const struct place *place,
-				      json_t *object, const char *key)
+static const char *required_string(struct value object, const char *key)
 {
-	const char *text = string_at(reader, place, object, key);
-
-	if (!text && !json_object_get(object, key))
-		parser_error(reader->parser, place, "'%s' is missing", key);
-	return text;
+	if (!has(object, key))
+		value_error(object, "'%s' is missing", key);
+	return string_of(member(object, key));
 }
 
-static bool true_at(struct json_reader *reader, const struct place *place, json_t *object,
-		    const char *key)
+static bool true_at(struct value object, const char *key)
 {
-	json_t *value = json_object_get(object, key);
-	struct place inner;
+	struct value value = member(object, key);
 
-	if (value && !json_is_boolean(value)) {
-		inner = member(reader, place, key);
-		parser_error(reader->parser, &inner, "this must be true or false");
-	}
-	return json_is_true(value);
+	if (value.json && !json_is_boolean(value.json))
+		value_error(value, "this must be true or false");
+	return json_is_true(value.json);
 }
 
-/* Returns an integer as decimal text, so that one check serves both forms. NULL on an error. */
-static const char *number_text(struct json_reader *reader, const struct place *place,
-			       const json_t *value)
+/* Returns an integer as decimal text, so that one check serves both forms, or NULL. */
+static const char *number_text(struct value value)
 {
-	char *text;
-
-	if (!is_a(reader, place, value, JSON_INTEGER))
+	if (!is_a(value, JSON_INTEGER))
 		return NULL;
-	text = arena_printf(arena(reader), "%" JSON_INTEGER_FORMAT, json_integer_value(value));
-	return text ? text : parser_no_memory(reader->parser);
+	return arena_printf(arena_of(value), "%" JSON_INTEGER_FORMAT,
+			    json_integer_value(value.json));
 }
 
-static void number_at(struct json_reader *reader, const struct place *place, json_t *object,
-		      const char *key, uint32_t *number)
+static const char *string_or_number(struct value value)
 {
-	json_t *value = json_object_get(object, key);
-	struct place inner;
-	const char *text;
+	return json_string_value(value.json) ?: number_text(value);
+}
 
-	if (!value)
-		return;
-	inner = member(reader, place, key);
-	text = number_text(reader, &inner, value);
+static void number_at(struct value object, const char *key, uint32_t *number)
+{
+	struct value value = member(object, key);
+	const char *text = number_text(value);
+
 	if (text)
-		build_number(reader->parser, &inner, key, text, 1, RULE_MAX_LIMIT, number);
+		build_number(value.parser, &value.place, key, text, 1, RULE_MAX_LIMIT, number);
 }
 
-/* Returns the value at `key` and its place *inner, or NULL. A value of another type is reported. */
-static json_t *value_at(struct json_reader *reader, const struct place *place, json_t *object,
-			const char *key, json_type type, struct place *inner)
+/* Looks up the string at `key` in `words`. Returns its value, or else `otherwise`. */
+static int word_at(struct value object, const char *key, const struct word *words, int otherwise)
 {
-	json_t *value = json_object_get(object, key);
+	struct value value = member(object, key);
+	const char *text = string_of(value);
+	int word = text ? build_word(value.parser, &value.place, key, words, text) : -1;
 
-	if (!value)
-		return NULL;
-	*inner = member(reader, place, key);
-	return is_a(reader, inner, value, type) ? value : NULL;
+	return word < 0 ? otherwise : word;
 }
 
-/* Like value_at(), for an array that must not be empty. */
-static json_t *list_at(struct json_reader *reader, const struct place *place, json_t *object,
-		       const char *key, struct place *inner)
+/* Returns the size of an array; 0 if it is missing or wrong. */
+static size_t array_size(struct value array)
 {
-	json_t *array = value_at(reader, place, object, key, JSON_ARRAY, inner);
+	return is_a(array, JSON_ARRAY) ? json_array_size(array.json) : 0;
+}
 
-	if (array && json_array_size(array) == 0)
-		parser_error(reader->parser, inner,
-			     "this list is empty, add an item or leave it out");
-	return array;
+/* Like array_size(), for an array that must not be empty. */
+static size_t list_size(struct value array)
+{
+	if (json_is_array(array.json) && json_array_size(array.json) == 0)
+		value_error(array, "this list is empty, add an item or leave it out");
+	return array_size(array);
+}
+
+/* Returns the one of the NULL-terminated `keys` that the object has; NULL: none or several. */
+static const char *only_key(struct value object, const char *const *keys)
+{
+	const char *found = NULL;
+
+	for (; *keys; keys++) {
+		if (found && has(object, *keys))
+			return NULL;
+		found = has(object, *keys) ? *keys : found;
+	}
+	return found;
 }
 
 /* ---- Groups ---------------------------------------------------------------------------------- */
 
-static struct tag_expr *read_tag(struct json_reader *reader, const struct place *place,
-				 json_t *json, unsigned int depth);
+static struct tag_expr *read_tag(struct value tag, unsigned int depth);
 
-static struct tag_expr *read_tags(struct json_reader *reader, const struct place *place,
-				  enum tag_operator kind, json_t *array, unsigned int depth)
+static struct tag_expr *read_tags(struct value array, enum tag_operator kind, unsigned int depth)
 {
-	struct tag_expr *expr = NULL, *child;
-	struct place inner;
+	struct tag_expr *expr = NULL;
 
-	if (!is_a(reader, place, array, JSON_ARRAY))
+	if (!is_a(array, JSON_ARRAY))
 		return NULL;
-	if (json_array_size(array) < 2)
-		parser_error(reader->parser, place, "this must join two expressions or more");
-	for (size_t i = 0; i < json_array_size(array); i++) {
-		inner = element(reader, place, i);
-		child = read_tag(reader, &inner, json_array_get(array, i), depth);
+	if (json_array_size(array.json) < 2)
+		value_error(array, "this must join two expressions or more");
+	for (size_t i = 0; i < json_array_size(array.json); i++) {
+		struct value tag = element(array, i);
+		struct tag_expr *child = read_tag(tag, depth);
+
 		if (!child)
 			return NULL;
-		expr = expr ? build_tag_join(reader->parser, &inner, kind, expr, child) : child;
-		if (!expr)
-			return NULL;
+		expr = expr ? build_tag_join(tag.parser, &tag.place, kind, expr, child) : child;
 	}
 	return expr;
 }
 
-static struct tag_expr *read_tag(struct json_reader *reader, const struct place *place,
-				 json_t *json, unsigned int depth)
+static struct tag_expr *read_tag(struct value tag, unsigned int depth)
 {
-	static const struct {
-		const char *key;
-		enum tag_operator kind;
-	} operators[] = {{"and", TAG_AND}, {"or", TAG_OR}, {"not", TAG_NOT}};
+	static const struct word operators[] = {{"and", TAG_AND}, {"or", TAG_OR}, {"not", TAG_NOT}};
 	const char *key, *value;
-	struct tag_expr *child;
-	struct place inner;
 
-	if (!is_a(reader, place, json, JSON_OBJECT))
+	if (!is_a(tag, JSON_OBJECT))
 		return NULL;
 	if (depth > MODEL_MAX_DEPTH) {
-		parser_error(reader->parser, place, "a tag expression nests at most %d deep",
-			     MODEL_MAX_DEPTH);
+		value_error(tag, "a tag expression nests at most %d deep", MODEL_MAX_DEPTH);
 		return NULL;
 	}
-	CHECK_KEYS(reader, place, json, "key", "value", "and", "or", "not");
+	CHECK_KEYS(tag, "key", "value", "and", "or", "not");
 	for (size_t i = 0; i < ARRAY_SIZE(operators); i++) {
-		json_t *operand = json_object_get(json, operators[i].key);
+		struct value operand = member(tag, operators[i].name);
+		struct tag_expr *child;
 
-		if (!operand)
+		if (!operand.json)
 			continue;
-		inner = member(reader, place, operators[i].key);
-		if (json_object_size(json) > 1)
-			parser_error(reader->parser, place, "'%s' must be alone in its object",
-				     operators[i].key);
-		if (operators[i].kind != TAG_NOT)
-			return read_tags(reader, &inner, operators[i].kind, operand, depth + 1);
-		child = read_tag(reader, &inner, operand, depth + 1);
-		return child ? build_tag_not(reader->parser, &inner, child) : NULL;
+		if (json_object_size(tag.json) > 1)
+			value_error(tag, "'%s' must be alone in its object", operators[i].name);
+		if (operators[i].value != TAG_NOT)
+			return read_tags(operand, (enum tag_operator)operators[i].value, depth + 1);
+		child = read_tag(operand, depth + 1);
+		return child ? build_tag_not(tag.parser, &operand.place, child) : NULL;
 	}
-	key = required_string_at(reader, place, json, "key");
-	value = string_at(reader, place, json, "value");
-	return key ? build_tag(reader->parser, place, key, value) : NULL;
+	key = required_string(tag, "key");
+	value = string_of(member(tag, "value"));
+	return key ? build_tag(tag.parser, &tag.place, key, value) : NULL;
 }
 
-static bool gives_one(const json_t *json, const char *const *fields, size_t nr)
+static void read_operand(struct value object, bool in_group, struct operand *operand)
 {
-	size_t given = 0;
+	static const char *const kinds[] = {"address", "fqdn", "vport",	    "group",
+					    "tag",     "any",  "any_vport", NULL};
+	const char *kind = only_key(object, kinds), *text;
 
-	for (size_t i = 0; i < nr; i++)
-		given += json_object_get(json, fields[i]) != NULL;
-	return given == 1;
-}
-
-static void read_operand(struct json_reader *reader, const struct place *place, json_t *json,
-			 bool in_group, struct operand *operand)
-{
-	static const char *const kinds[] = {"address", "fqdn", "vport",	   "group",
-					    "tag",     "any",  "any_vport"};
-	const char *text;
-
-	operand->place = *place;
-	if (!is_a(reader, place, json, JSON_OBJECT))
+	operand->place = object.place;
+	if (!is_a(object, JSON_OBJECT))
 		return;
-	CHECK_KEYS(reader, place, json, "address", "fqdn", "vport", "group", "tag", "any",
-		   "any_vport", "not");
-	if (!gives_one(json, kinds, ARRAY_SIZE(kinds))) {
-		parser_error(reader->parser, place,
-			     "this needs exactly one of address, fqdn, vport, group, tag, any and "
-			     "any_vport");
+	CHECK_KEYS(object, "address", "fqdn", "vport", "group", "tag", "any", "any_vport", "not");
+	if (!kind) {
+		value_error(object,
+			    "this needs exactly one of address, fqdn, vport, group, tag, any and "
+			    "any_vport");
 		return;
 	}
 
-	operand->negated = true_at(reader, place, json, "not");
-	if (json_object_get(json, "address")) {
-		text = string_at(reader, place, json, "address");
-		if (text)
-			build_prefix(reader->parser, place, text, operand);
-	} else if (json_object_get(json, "fqdn")) {
-		text = string_at(reader, place, json, "fqdn");
-		if (text)
-			build_fqdn(reader->parser, place, text, operand);
-	} else if (json_object_get(json, "vport")) {
-		text = string_at(reader, place, json, "vport");
-		if (text)
-			build_pattern(reader->parser, place, text, operand);
-	} else if (json_object_get(json, "group")) {
-		operand->kind = OPERAND_GROUP;
-		operand->name = string_at(reader, place, json, "group");
-		if (!operand->name)
-			operand->kind = OPERAND_ANY;
-	} else if (json_object_get(json, "tag")) {
-		struct place inner = member(reader, place, "tag");
-
+	operand->negated = true_at(object, "not");
+	if (has(object, "tag")) {
 		operand->kind = OPERAND_TAG;
-		operand->tag = read_tag(reader, &inner, json_object_get(json, "tag"), 1);
-	} else {
-		operand->kind = json_object_get(json, "any") ? OPERAND_ANY : OPERAND_ANY_VPORT;
-		if (in_group || operand->negated ||
-		    !true_at(reader, place, json,
-			     operand->kind == OPERAND_ANY ? "any" : "any_vport"))
-			parser_error(
-				reader->parser, place,
-				"any and any_vport must be true, in a rule, and without 'not'");
+		operand->tag = read_tag(member(object, kind), 1);
+	} else if (has(object, "any") || has(object, "any_vport")) {
+		operand->kind = has(object, "any") ? OPERAND_ANY : OPERAND_ANY_VPORT;
+		if (in_group || operand->negated || !true_at(object, kind))
+			value_error(object,
+				    "any and any_vport must be true, in a rule, and without 'not'");
+	} else if ((text = string_of(member(object, kind)))) {
+		if (has(object, "address")) {
+			build_prefix(object.parser, &object.place, text, operand);
+		} else if (has(object, "fqdn")) {
+			build_fqdn(object.parser, &object.place, text, operand);
+		} else if (has(object, "vport")) {
+			build_pattern(object.parser, &object.place, text, operand);
+		} else {
+			operand->kind = OPERAND_GROUP;
+			operand->name = text;
+		}
 	}
 	if (in_group && operand->negated)
-		parser_error(reader->parser, place, "a group cannot have members with 'not'");
+		value_error(object, "a group cannot have members with 'not'");
 }
 
-static void read_operands(struct json_reader *reader, const struct place *place, json_t *object,
-			  const char *key, bool in_group, struct operand_list *list)
+static void read_operands(struct value array, bool in_group, struct operand_list *list)
 {
-	struct place inner, at;
-	json_t *array = value_at(reader, place, object, key, JSON_ARRAY, &inner);
-
 	/* In a rule an empty list would read as any. */
-	if (array && json_array_size(array) == 0 && !in_group)
-		parser_error(reader->parser, &inner,
-			     "this list is empty, add an item or leave it out");
-	for (size_t i = 0; array && i < json_array_size(array); i++) {
-		struct operand *operand = list_push(arena(reader), list);
-
-		if (!operand) {
-			parser_no_memory(reader->parser);
-			return;
-		}
-		at = element(reader, &inner, i);
-		read_operand(reader, &at, json_array_get(array, i), in_group, operand);
-	}
+	for (size_t i = 0, nr = in_group ? array_size(array) : list_size(array); i < nr; i++)
+		read_operand(element(array, i), in_group, list_push(arena_of(array), list));
 }
 
-static void read_group(struct json_reader *reader, const struct place *place, json_t *json)
+static void read_group(struct value object, const char *name)
 {
-	const char *name = required_string_at(reader, place, json, "name");
-	struct group *group;
-
-	CHECK_KEYS(reader, place, json, "name", "members");
-	group = name ? build_group(reader->parser, place, name) : NULL;
-	if (group)
-		read_operands(reader, place, json, "members", true, &group->members);
+	CHECK_KEYS(object, "name", "members");
+	if (name)
+		read_operands(member(object, "members"), true,
+			      &build_group(object.parser, &object.place, name)->members);
 }
 
 /* ---- Services -------------------------------------------------------------------------------- */
 
 /* Reads ports, or the values of `field` if that is not NULL. */
-static void read_numbers(struct json_reader *reader, const struct place *place, json_t *object,
-			 const char *key, const struct header_field *field, struct range_list *list)
+static void read_numbers(struct value array, const struct header_field *field,
+			 struct range_list *list)
 {
-	struct place inner, at;
-	json_t *array = list_at(reader, place, object, key, &inner);
+	for (size_t i = 0, nr = list_size(array); i < nr; i++) {
+		struct value value = element(array, i);
+		const char *text = string_or_number(value);
 
-	for (size_t i = 0; array && i < json_array_size(array); i++) {
-		json_t *value = json_array_get(array, i);
-		const char *text;
-
-		at = element(reader, &inner, i);
-		text = json_is_string(value) ? json_string_value(value)
-					     : number_text(reader, &at, value);
 		if (text && field)
-			build_field(reader->parser, &at, field, text, list);
+			build_field(value.parser, &value.place, field, text, list);
 		else if (text)
-			build_ports(reader->parser, &at, text, list);
+			build_ports(value.parser, &value.place, text, list);
 	}
 }
 
-static void read_types(struct json_reader *reader, const struct place *place, json_t *object,
-		       uint8_t protocol, struct range_list *types)
+static void read_types(struct value array, uint8_t protocol, struct range_list *types)
 {
-	struct place inner, at;
-	json_t *array = list_at(reader, place, object, "types", &inner);
+	for (size_t i = 0, nr = list_size(array); i < nr; i++) {
+		struct value value = element(array, i);
+		const char *text = string_or_number(value),
+			   *slash = text ? strchr(text, '/') : NULL;
 
-	for (size_t i = 0; array && i < json_array_size(array); i++) {
-		json_t *value = json_array_get(array, i);
-		const char *text, *slash;
-
-		at = element(reader, &inner, i);
-		text = json_is_string(value) ? json_string_value(value)
-					     : number_text(reader, &at, value);
-		if (!text)
-			continue;
-		slash = strchr(text, '/');
-		if (slash == text || (slash && !slash[1])) {
-			parser_error(reader->parser, &at,
-				     "'%.80s' is not a type and code, write for example 3/4", text);
-			continue;
-		}
-		if (slash) {
-			text = arena_copy(arena(reader), text, (size_t)(slash - text));
-			if (!text) {
-				parser_no_memory(reader->parser);
-				return;
-			}
-		}
-		build_icmp(reader->parser, &at, protocol, text, slash ? slash + 1 : NULL, types);
+		if (slash && (slash == text || !slash[1]))
+			value_error(value, "'%.80s' is not a type and code, write for example 3/4",
+				    text);
+		else if (text)
+			build_icmp(value.parser, &value.place, protocol,
+				   arena_copy(arena_of(value), text, strcspn(text, "/")),
+				   slash ? slash + 1 : NULL, types);
 	}
 }
 
-static void read_protocol(struct json_reader *reader, const struct place *place, json_t *json,
-			  struct service_item *item)
+static void read_protocol(struct value object, struct service_item *item)
 {
-	json_t *value = json_object_get(json, "protocol");
-	struct place inner = member(reader, place, "protocol");
-	const char *text = json_is_string(value) ? json_string_value(value)
-						 : number_text(reader, &inner, value);
+	struct value protocol = member(object, "protocol"), helper = member(object, "helper");
+	const char *text = string_or_number(protocol);
 
 	item->kind = ITEM_PROTOCOL;
-	if (!text || !build_protocol(reader->parser, &inner, text, &item->protocol))
+	if (!text || !build_protocol(object.parser, &protocol.place, text, &item->protocol))
 		return;
 	if (!protocol_has_ports(item->protocol) &&
-	    (json_object_get(json, "ports") || json_object_get(json, "source_ports")))
-		parser_error(reader->parser, place, "tcp, udp and sctp have ports, not '%.80s'",
-			     text);
-	else if (!protocol_has_types(item->protocol) && json_object_get(json, "types"))
-		parser_error(reader->parser, place, "icmp and icmp6 have types, not '%.80s'", text);
+	    (has(object, "ports") || has(object, "source_ports")))
+		value_error(object, "tcp, udp and sctp have ports, not '%.80s'", text);
+	else if (!protocol_has_types(item->protocol) && has(object, "types"))
+		value_error(object, "icmp and icmp6 have types, not '%.80s'", text);
 	else if (protocol_has_types(item->protocol))
-		read_types(reader, place, json, item->protocol, &item->destinations);
+		read_types(member(object, "types"), item->protocol, &item->destinations);
 	else
-		read_numbers(reader, place, json, "ports", NULL, &item->destinations);
-	read_numbers(reader, place, json, "source_ports", NULL, &item->sources);
-	if (!json_object_get(json, "helper"))
-		return;
-	text = string_at(reader, place, json, "helper");
-	inner = member(reader, place, "helper");
-	if (item->destinations.nr == 0 || !protocol_has_ports(item->protocol))
-		parser_error(reader->parser, place, "'helper' goes with 'ports' only");
+		read_numbers(member(object, "ports"), NULL, &item->destinations);
+	read_numbers(member(object, "source_ports"), NULL, &item->sources);
+	text = string_of(helper);
+	if (helper.json && (item->destinations.nr == 0 || !protocol_has_ports(item->protocol)))
+		value_error(object, "'helper' goes with 'ports' only");
 	else if (text)
-		build_helper(reader->parser, &inner, text, item);
+		build_helper(object.parser, &helper.place, text, item);
 }
 
 /* No key of an item may be ignored: an author that writes ports expects no others to be opened. */
-static void read_policy_item(struct json_reader *reader, const struct place *place, json_t *json,
-			     struct service_item *item)
+static void read_policy_item(struct value object, struct service_item *item)
 {
-	static const char *const kinds[] = {"protocol", "service", "any"};
+	static const char *const kinds[] = {"protocol", "service", "any", NULL};
 	static const char *const of_protocol[] = {"ports", "source_ports", "types", "helper"};
+	const char *kind = only_key(object, kinds);
 
-	item->place = *place;
-	if (!is_a(reader, place, json, JSON_OBJECT))
+	item->place = object.place;
+	if (!is_a(object, JSON_OBJECT))
 		return;
-	CHECK_KEYS(reader, place, json, "any", "service", "protocol", "ports", "source_ports",
-		   "types", "helper");
-	if (!gives_one(json, kinds, ARRAY_SIZE(kinds))) {
-		parser_error(reader->parser, place,
-			     "this needs exactly one of 'protocol', 'service' and 'any': true");
-		return;
-	}
-	if (json_object_get(json, "protocol")) {
-		read_protocol(reader, place, json, item);
+	CHECK_KEYS(object, "any", "service", "protocol", "ports", "source_ports", "types",
+		   "helper");
+	if (kind && has(object, "protocol")) {
+		read_protocol(object, item);
 		return;
 	}
-	for (size_t i = 0; i < ARRAY_SIZE(of_protocol); i++)
-		if (json_object_get(json, of_protocol[i]))
-			parser_error(reader->parser, place, "'%s' goes with 'protocol' only",
-				     of_protocol[i]);
-	if (json_object_get(json, "service")) {
-		item->name = string_at(reader, place, json, "service");
+	for (size_t i = 0; kind && i < ARRAY_SIZE(of_protocol); i++)
+		if (has(object, of_protocol[i]))
+			value_error(object, "'%s' goes with 'protocol' only", of_protocol[i]);
+	if (kind && has(object, "service")) {
+		item->name = string_of(member(object, "service"));
 		item->kind = item->name ? ITEM_SERVICE : ITEM_ANY;
-	} else if (!true_at(reader, place, json, "any")) {
-		parser_error(reader->parser, place,
-			     "this needs exactly one of 'protocol', 'service' and 'any': true");
+	} else if (!kind || !true_at(object, "any")) {
+		value_error(object,
+			    "this needs exactly one of 'protocol', 'service' and 'any': true");
 	}
 }
 
-static void read_items(struct json_reader *reader, const struct place *place, json_t *object,
-		       const char *key, struct item_list *list)
+static void read_items(struct value array, struct item_list *list)
 {
-	struct place inner, at;
-	json_t *array = list_at(reader, place, object, key, &inner);
-
-	for (size_t i = 0; array && i < json_array_size(array); i++) {
-		struct service_item *item = list_push(arena(reader), list);
-
-		if (!item) {
-			parser_no_memory(reader->parser);
-			return;
-		}
-		at = element(reader, &inner, i);
-		read_policy_item(reader, &at, json_array_get(array, i), item);
-	}
+	for (size_t i = 0, nr = list_size(array); i < nr; i++)
+		read_policy_item(element(array, i), list_push(arena_of(array), list));
 }
 
-static void read_service(struct json_reader *reader, const struct place *place, json_t *json)
+static void read_service(struct value object, const char *name)
 {
-	const char *name = required_string_at(reader, place, json, "name");
-	struct service *service;
-
-	CHECK_KEYS(reader, place, json, "name", "items");
-	service = name ? build_service(reader->parser, place, name) : NULL;
-	if (service)
-		read_items(reader, place, json, "items", &service->items);
+	CHECK_KEYS(object, "name", "items");
+	if (name)
+		read_items(member(object, "items"),
+			   &build_service(object.parser, &object.place, name)->items);
 }
 
 /* ---- Tiers, rules, defaults ------------------------------------------------------------------ */
 
-/* Looks up the string at `key` in `words`. Returns its value, or -1. */
-static int word_at(struct json_reader *reader, const struct place *place, json_t *object,
-		   const char *key, const struct word *words)
+static void read_limit(struct value limit, struct rule *rule)
 {
-	const char *text = string_at(reader, place, object, key);
-	struct place inner = member(reader, place, key);
-
-	return text ? build_word(reader->parser, &inner, key, words, text) : -1;
-}
-
-static void read_limit(struct json_reader *reader, const struct place *place, json_t *json,
-		       struct rule *rule)
-{
-	if (!is_a(reader, place, json, JSON_OBJECT))
+	if (!is_a(limit, JSON_OBJECT))
 		return;
-	CHECK_KEYS(reader, place, json, "per_second", "per_minute", "per_hour", "burst",
-		   "per_source");
+	CHECK_KEYS(limit, "per_second", "per_minute", "per_hour", "burst", "per_source");
 	for (const struct word *unit = limit_unit_words; unit->name; unit++) {
 		char key[16];
 
 		snprintf(key, sizeof(key), "per_%s", unit->name);
-		if (!json_object_get(json, key))
+		if (!has(limit, key))
 			continue;
 		if (rule->limit_seconds)
-			parser_error(reader->parser, place,
-				     "only one of 'per_second', 'per_minute' and "
-				     "'per_hour' may be given");
-		number_at(reader, place, json, key, &rule->limit);
+			value_error(limit, "only one of 'per_second', 'per_minute' and "
+					   "'per_hour' may be given");
+		number_at(limit, key, &rule->limit);
 		rule->limit_seconds = (uint32_t)unit->value;
 	}
-	number_at(reader, place, json, "burst", &rule->burst);
-	rule->limit_per_source = true_at(reader, place, json, "per_source");
+	number_at(limit, "burst", &rule->burst);
+	rule->limit_per_source = true_at(limit, "per_source");
 	if (!rule->limit_seconds)
-		parser_error(reader->parser, place,
-			     "'per_second', 'per_minute' or 'per_hour' is missing");
+		value_error(limit, "'per_second', 'per_minute' or 'per_hour' is missing");
 }
 
-static void read_times(struct json_reader *reader, const struct place *place, json_t *json,
-		       struct rule *rule)
+static void read_rule_time(struct value value, __typeof__(build_until) *build, struct rule *rule)
 {
-	static const struct {
-		const char *key;
-		bool (*build)(struct parser *parser, const struct place *place, const char *text,
-			      struct rule *rule);
-	} times[] = {{"until", build_until}, {"for", build_for}, {"schedule", build_schedule}};
+	const char *text = string_of(value);
 
-	for (size_t i = 0; i < ARRAY_SIZE(times); i++) {
-		const char *text = string_at(reader, place, json, times[i].key);
-		struct place inner = member(reader, place, times[i].key);
-
-		if (text)
-			times[i].build(reader->parser, &inner, text, rule);
-	}
+	if (text)
+		build(value.parser, &value.place, text, rule);
 }
 
 #define FIELD_KEY(key, ...) #key,
 
-static void read_rule(struct json_reader *reader, const struct place *place, json_t *json,
-		      struct tier *tier)
+static void read_rule(struct value object, struct tier *tier)
 {
 	static const struct word directions[] = {{"in", RULE_IN}, {"out", RULE_OUT}, {NULL, 0}};
-	struct rule *rule = arena_alloc(arena(reader), sizeof(*rule));
-	struct place inner;
-	int value;
+	struct rule *rule = arena_alloc(arena_of(object), sizeof(*rule));
 
-	if (!rule) {
-		parser_no_memory(reader->parser);
+	if (!is_a(object, JSON_OBJECT))
 		return;
-	}
-	if (!is_a(reader, place, json, JSON_OBJECT))
-		return;
-	CHECK_KEYS(reader, place, json, "name", "action", "direction", "from", "to", "service",
-		   "applied_to", "log", "stateless", "on_change", "limit", "max_flows", "until",
-		   "for", "schedule", DFW_MATCH_FIELDS(FIELD_KEY) "comment");
-	rule->place = *place;
-	rule->name = required_string_at(reader, place, json, "name");
-	if (required_string_at(reader, place, json, "action")) {
-		value = word_at(reader, place, json, "action", action_words);
-		rule->action = value < 0 ? DFW_ACTION_ALLOW : (enum dfw_action)value;
-	}
-	value = word_at(reader, place, json, "direction", directions);
-	rule->direction = value < 0 ? RULE_BOTH : (enum rule_direction)value;
-	value = word_at(reader, place, json, "on_change", on_change_words);
-	rule->on_change = value < 0 ? DFW_ON_CHANGE_REVALIDATE : (enum dfw_on_change)value;
-	read_operands(reader, place, json, "from", false, &rule->from);
-	read_operands(reader, place, json, "to", false, &rule->to);
-	read_operands(reader, place, json, "applied_to", false, &rule->applied_to);
-	read_items(reader, place, json, "service", &rule->services);
+	CHECK_KEYS(object, "name", "action", "direction", "from", "to", "service", "applied_to",
+		   "log", "stateless", "on_change", "limit", "max_flows", "until", "for",
+		   "schedule", DFW_MATCH_FIELDS(FIELD_KEY) "comment");
+	rule->place = object.place;
+	rule->name = required_string(object, "name");
+	if (required_string(object, "action"))
+		rule->action = word_at(object, "action", action_words, DFW_ACTION_ALLOW);
+	rule->direction = word_at(object, "direction", directions, RULE_BOTH);
+	rule->on_change = word_at(object, "on_change", on_change_words, DFW_ON_CHANGE_REVALIDATE);
+	read_operands(member(object, "from"), false, &rule->from);
+	read_operands(member(object, "to"), false, &rule->to);
+	read_operands(member(object, "applied_to"), false, &rule->applied_to);
+	read_items(member(object, "service"), &rule->services);
 	for (int i = 0; i < DFW_FIELDS; i++)
-		read_numbers(reader, place, json, match_fields[i].key, &match_fields[i],
+		read_numbers(member(object, match_fields[i].key), &match_fields[i],
 			     &rule->fields[i]);
-	rule->log = true_at(reader, place, json, "log");
-	rule->stateless = true_at(reader, place, json, "stateless");
-	number_at(reader, place, json, "max_flows", &rule->max_flows);
-	if (json_object_get(json, "limit")) {
-		inner = member(reader, place, "limit");
-		read_limit(reader, &inner, json_object_get(json, "limit"), rule);
-	}
-	rule->comment = string_at(reader, place, json, "comment");
-	read_times(reader, place, json, rule);
+	rule->log = true_at(object, "log");
+	rule->stateless = true_at(object, "stateless");
+	number_at(object, "max_flows", &rule->max_flows);
+	read_limit(member(object, "limit"), rule);
+	rule->comment = string_of(member(object, "comment"));
+	read_rule_time(member(object, "until"), build_until, rule);
+	read_rule_time(member(object, "for"), build_for, rule);
+	read_rule_time(member(object, "schedule"), build_schedule, rule);
 	if (rule->name)
-		build_rule(reader->parser, tier, rule);
+		build_rule(object.parser, tier, rule);
 }
 
-static void read_tier(struct json_reader *reader, const struct place *place, json_t *json)
+static void read_tier(struct value object, const char *name)
 {
-	const char *name = required_string_at(reader, place, json, "name");
-	struct place inner, at;
+	struct value rules = member(object, "rules");
 	struct tier *tier;
-	json_t *rules;
 
-	CHECK_KEYS(reader, place, json, "name", "rules");
-	tier = name ? build_tier(reader->parser, place, name) : NULL;
-	if (!tier)
+	CHECK_KEYS(object, "name", "rules");
+	if (!name)
 		return;
-	rules = value_at(reader, place, json, "rules", JSON_ARRAY, &inner);
-	for (size_t i = 0; rules && i < json_array_size(rules); i++) {
-		at = element(reader, &inner, i);
-		read_rule(reader, &at, json_array_get(rules, i), tier);
-	}
+	tier = build_tier(object.parser, &object.place, name);
+	for (size_t i = 0, nr = array_size(rules); i < nr; i++)
+		read_rule(element(rules, i), tier);
 }
 
-static void read_defaults(struct json_reader *reader, const struct place *place, json_t *json)
+static void read_default(struct value object, enum dfw_direction direction)
 {
-	static const struct {
-		const char *key;
-		enum dfw_direction direction;
-	} directions[] = {{"in", DFW_IN}, {"out", DFW_OUT}};
+	int action;
 
-	CHECK_KEYS(reader, place, json, "in", "out");
-	for (size_t i = 0; i < ARRAY_SIZE(directions); i++) {
-		json_t *value = json_object_get(json, directions[i].key);
-		struct place inner;
-		int action;
-
-		if (!value)
-			continue;
-		inner = member(reader, place, directions[i].key);
-		if (!is_a(reader, &inner, value, JSON_OBJECT))
-			continue;
-		CHECK_KEYS(reader, &inner, value, "action", "log");
-		if (!required_string_at(reader, &inner, value, "action"))
-			continue;
-		action = word_at(reader, &inner, value, "action", action_words);
-		if (action >= 0)
-			build_default(reader->parser, &inner, directions[i].direction, action,
-				      true_at(reader, &inner, value, "log"));
-	}
+	if (!is_a(object, JSON_OBJECT))
+		return;
+	CHECK_KEYS(object, "action", "log");
+	action = required_string(object, "action") ? word_at(object, "action", action_words, -1)
+						   : -1;
+	if (action >= 0)
+		build_default(object.parser, &object.place, direction, action,
+			      true_at(object, "log"));
 }
 
 /* ---- Profiles -------------------------------------------------------------------------------- */
 
-static void read_ethertypes(struct json_reader *reader, const struct place *place, json_t *json,
-			    struct profile *profile)
+/* Returns an object's JSON; NULL if it is missing or wrong. */
+static json_t *settings_of(struct value object)
 {
-	json_t *array = json_object_get(json, "ethertypes"), *value;
-	struct place inner = member(reader, place, "ethertypes"), at;
-	size_t i;
-
-	if (!array || !is_a(reader, &inner, array, JSON_ARRAY))
-		return;
-	profile->ethertypes_given = true;
-	json_array_foreach (array, i, value) {
-		at = element(reader, &inner, i);
-		if (is_a(reader, &at, value, JSON_STRING))
-			build_ethertype(reader->parser, &at, profile, json_string_value(value));
-	}
+	return is_a(object, JSON_OBJECT) ? object.json : NULL;
 }
 
-static void read_profile(struct json_reader *reader, const struct place *place, json_t *json)
+static void read_profile(struct value object, const char *name)
 {
-	const char *name = required_string_at(reader, place, json, "name"), *key, *text;
-	struct parser *parser = reader->parser;
+	struct parser *parser = object.parser;
 	struct profile *profile;
-	struct place inner, at;
-	json_t *object, *value;
+	const char *key, *text;
+	struct value part, one;
+	json_t *settings, *json;
 
-	CHECK_KEYS(reader, place, json, "name", "flags", "limits", "ethertypes", "resync",
-		   "timeouts");
-	profile = name ? build_profile(parser, place, name) : NULL;
-	if (!profile)
+	CHECK_KEYS(object, "name", "flags", "limits", "ethertypes", "resync", "timeouts");
+	if (!name)
 		return;
-	object = value_at(reader, place, json, "flags", JSON_OBJECT, &inner);
-	json_object_foreach (object, key, value)
-		build_flag(parser, &inner, profile, key, true_at(reader, &inner, object, key));
+	profile = build_profile(parser, &object.place, name);
+	part = member(object, "flags");
+	settings = settings_of(part);
+	json_object_foreach (settings, key, json)
+		build_flag(parser, &part.place, profile, key, true_at(part, key));
 
-	object = value_at(reader, place, json, "limits", JSON_OBJECT, &inner);
-	json_object_foreach (object, key, value) {
-		int limit = build_word(parser, &inner, "limit", profile_limit_words, key);
+	part = member(object, "limits");
+	settings = settings_of(part);
+	json_object_foreach (settings, key, json) {
+		int limit = build_word(parser, &part.place, "limit", profile_limit_words, key);
 
-		at = member(reader, &inner, key);
-		text = number_text(reader, &at, value);
+		one = member(part, key);
+		text = number_text(one);
 		if (limit >= 0 && text)
-			build_limit(parser, &at, profile, (enum profile_limit)limit, text);
+			build_limit(parser, &one.place, profile, (enum profile_limit)limit, text);
 	}
 
-	read_ethertypes(reader, place, json, profile);
-	text = string_at(reader, place, json, "resync");
-	if (text) {
-		inner = member(reader, place, "resync");
-		build_resync(parser, &inner, profile, text);
+	part = member(object, "ethertypes");
+	profile->ethertypes_given = json_is_array(part.json);
+	for (size_t i = 0, nr = array_size(part); i < nr; i++) {
+		one = element(part, i);
+		if (is_a(one, JSON_STRING))
+			build_ethertype(parser, &one.place, profile, json_string_value(one.json));
 	}
 
-	object = value_at(reader, place, json, "timeouts", JSON_OBJECT, &inner);
-	json_object_foreach (object, key, value) {
-		text = string_at(reader, &inner, object, key);
-		if (text) {
-			at = member(reader, &inner, key);
-			build_timeout(parser, &at, profile, key, text);
-		}
+	one = member(object, "resync");
+	text = string_of(one);
+	if (text)
+		build_resync(parser, &one.place, profile, text);
+
+	part = member(object, "timeouts");
+	settings = settings_of(part);
+	json_object_foreach (settings, key, json) {
+		one = member(part, key);
+		text = string_of(one);
+		if (text)
+			build_timeout(parser, &one.place, profile, key, text);
 	}
 }
 
 /* ---- The document ---------------------------------------------------------------------------- */
 
-static void read_each(struct json_reader *reader, const struct place *place, json_t *root,
-		      const char *key,
-		      void (*read_one)(struct json_reader *reader, const struct place *place,
-				       json_t *json))
+/* Reads an array of definitions. `name` is NULL if one has no proper name. */
+static void read_each(struct value array, void (*read_one)(struct value object, const char *name))
 {
-	struct place inner, at;
-	json_t *array = value_at(reader, place, root, key, JSON_ARRAY, &inner);
+	for (size_t i = 0, nr = array_size(array); i < nr; i++) {
+		struct value object = element(array, i);
 
-	for (size_t i = 0; array && i < json_array_size(array); i++) {
-		at = element(reader, &inner, i);
-		if (is_a(reader, &at, json_array_get(array, i), JSON_OBJECT))
-			read_one(reader, &at, json_array_get(array, i));
+		if (is_a(object, JSON_OBJECT))
+			read_one(object, required_string(object, "name"));
 	}
+}
+
+static int read_document(void *data)
+{
+	const struct value root = *(const struct value *)data, defaults = member(root, "defaults");
+
+	CHECK_KEYS(root, "groups", "services", "profiles", "tiers", "defaults");
+	read_each(member(root, "groups"), read_group);
+	read_each(member(root, "services"), read_service);
+	read_each(member(root, "profiles"), read_profile);
+	read_each(member(root, "tiers"), read_tier);
+	if (is_a(defaults, JSON_OBJECT)) {
+		CHECK_KEYS(defaults, "in", "out");
+		read_default(member(defaults, "in"), DFW_IN);
+		read_default(member(defaults, "out"), DFW_OUT);
+	}
+	return 0;
 }
 
 /* Sets `place` to the last character read; some errors have no position. The column counts bytes,
@@ -752,25 +594,20 @@ static void place_syntax_error(struct place *place, const char *text, const json
 
 void json_read(struct parser *parser, const char *file, const char *text, size_t bytes)
 {
-	struct json_reader reader = {.parser = parser, .file = file};
-	struct place place = {.file = file, .path = ""}, inner;
 	json_error_t error;
-	_cleanup_(cleanup_json) json_t *root =
-		json_loadb(text, bytes, JSON_REJECT_DUPLICATES, &error);
-	json_t *defaults;
+	struct value root = {parser,
+			     json_loadb(text, bytes, JSON_REJECT_DUPLICATES, &error),
+			     {.file = file, .path = ""}};
+	int r;
 
-	if (!root) {
-		place_syntax_error(&place, text, &error);
+	if (!root.json) {
+		place_syntax_error(&root.place, text, &error);
 		parser->incomplete = true;
-		parser_error(parser, &place, "%s", error.text);
+		value_error(root, "%s", error.text);
 		return;
 	}
-	CHECK_KEYS(&reader, &place, root, "groups", "services", "profiles", "tiers", "defaults");
-	read_each(&reader, &place, root, "groups", read_group);
-	read_each(&reader, &place, root, "services", read_service);
-	read_each(&reader, &place, root, "profiles", read_profile);
-	read_each(&reader, &place, root, "tiers", read_tier);
-	defaults = value_at(&reader, &place, root, "defaults", JSON_OBJECT, &inner);
-	if (defaults)
-		read_defaults(&reader, &inner, defaults);
+	r = arena_try(read_document, &root);
+	json_decref(root.json);
+	if (r < 0)
+		out_of_memory();
 }

@@ -25,10 +25,7 @@
 static int text_token(struct source *source, int kind, const char *text, size_t bytes)
 {
 	source->token.text = arena_copy(&source->parser->policy->arena, text, bytes);
-	if (source->token.text)
-		return kind;
-	parser_no_memory(source->parser);
-	return T_END;
+	return kind;
 }
 
 static int string_token(struct source *source, const char *text, size_t bytes)
@@ -36,10 +33,6 @@ static int string_token(struct source *source, const char *text, size_t bytes)
 	char *copy = arena_alloc(&source->parser->policy->arena, bytes);
 	size_t length = 0;
 
-	if (!copy) {
-		parser_no_memory(source->parser);
-		return T_END;
-	}
 	for (size_t i = 1; i + 1 < bytes; i++) {
 		i += text[i] == '\\';
 		copy[length++] = text[i];

@@ -56,12 +56,9 @@ struct tag_expr {
 	enum tag_operator kind;
 	unsigned int depth;
 	const char *key;
-	const char *value;
-	struct {
-		struct tag_expr **items;
-		size_t nr;
-		size_t capacity;
-	} children;
+	const char *value; /* NULL: any */
+	const char *text;  /* "key" or "key=value"; NULL for an operator */
+	LIST_OF(struct tag_expr *) children;
 };
 
 enum operand_kind {
@@ -201,11 +198,7 @@ struct rule_times {
 	int64_t end;   /* by `for` or `until`, whichever is sooner; see policy_set_time() */
 	const char *schedule_text;
 	const char *schedule_zone;
-	struct {
-		struct hours *items;
-		size_t nr;
-		size_t capacity;
-	} schedule;
+	LIST_OF(struct hours) schedule;
 };
 
 enum rule_direction {
@@ -249,11 +242,7 @@ struct tier {
 	const char *name;
 	struct place place;
 	size_t index;
-	struct {
-		struct rule **items;
-		size_t nr;
-		size_t capacity;
-	} rules;
+	LIST_OF(struct rule *) rules;
 };
 
 struct default_rule {
@@ -298,29 +287,14 @@ struct profile {
 
 struct policy {
 	struct arena arena;
-	struct {
-		struct group **items;
-		size_t nr;
-		size_t capacity;
-	} groups;
+	LIST_OF(struct group *) groups;
 	struct hash_table groups_by_name;
-	struct {
-		struct service **items;
-		size_t nr;
-		size_t capacity;
-	} services;
-	struct {
-		struct tier **items;
-		size_t nr;
-		size_t capacity;
-	} tiers;
-	struct {
-		struct profile **items;
-		size_t nr;
-		size_t capacity;
-	} profiles;
+	LIST_OF(struct service *) services;
+	LIST_OF(struct tier *) tiers;
+	LIST_OF(struct profile *) profiles;
 	struct default_rule defaults[DFW_DIRECTIONS];
-	struct rule **rules_by_id; /* sorted */
+	struct rule **rules;	   /* in the order of evaluation, without the built-in ones */
+	struct rule **rules_by_id; /* the same, sorted */
 	size_t nr_rules;
 	struct tier *first;		  /* built in; comes before all others */
 	bool timed;			  /* some rules hold only at times, see policy_set_time() */

@@ -7,11 +7,6 @@
 #include "parser.h"
 #include "util.h"
 
-static void close_policy(struct policy **policy)
-{
-	policy_free(*policy);
-}
-
 void policy_free(struct policy *policy)
 {
 	if (!policy)
@@ -20,31 +15,9 @@ void policy_free(struct policy *policy)
 	free(policy);
 }
 
-/* Reads the file `name`. On failure, reports the error and returns NULL. */
-static char *read_source_text(struct parser *parser, const char *from, const char *name,
-			      const struct place *place, size_t *bytes, const char **resolved)
-{
-	_cleanup_free_ char *shown = NULL;
-	_cleanup_free_ char *text = NULL;
-	int r = parser->reader->read(parser->reader->data, from, name, &text, bytes, &shown);
-
-	if (r == -ENOMEM)
-		return parser_no_memory(parser);
-	if (r < 0) {
-		parser_error(parser, place, "cannot read '%s': %s", name, strerror(-r));
-		return NULL;
-	}
-	*resolved = arena_copy(&parser->policy->arena, shown, strlen(shown));
-	if (!*resolved)
-		return parser_no_memory(parser);
-	return TAKE_PTR(text);
-}
-
 /* A file is read once: twice would define all its names twice. */
 static bool open_file(struct parser *parser, const char *name, const struct place *place)
 {
-	struct parser_file *file;
-
 	for (size_t i = 0; i < parser->files.nr; i++) {
 		const struct parser_file *other = &parser->files.items[i];
 
@@ -57,12 +30,8 @@ static bool open_file(struct parser *parser, const char *name, const struct plac
 				     parser_place_text(parser, &other->included));
 		return false;
 	}
-	file = list_push(&parser->policy->arena, &parser->files);
-	if (!file) {
-		parser_no_memory(parser);
-		return false;
-	}
-	*file = (struct parser_file){.name = name, .included = *place, .open = true};
+	*list_push(&parser->policy->arena, &parser->files) =
+		(struct parser_file){.name = name, .included = *place, .open = true};
 	return true;
 }
 
@@ -84,16 +53,50 @@ static bool is_json(const char *text, size_t bytes)
 	return i < bytes && text[i] == '{';
 }
 
+/* A file that the reader has given. */
+struct source_text {
+	struct parser *parser;
+	const struct place *place;
+	char *text;
+	size_t bytes;
+	char *resolved;
+};
+
+static int parse_file(void *data)
+{
+	const struct source_text *file = data;
+	struct parser *parser = file->parser;
+	const char *name = arena_strdup(&parser->policy->arena, file->resolved);
+	const size_t index = parser->files.nr, left = POLICY_MAX_BYTES - parser->bytes;
+	const size_t mark = mark_length(file->text, file->bytes);
+
+	if (!open_file(parser, name, file->place))
+		return 0;
+	if (file->bytes > left) {
+		parser->incomplete = true;
+		parser_error(
+			parser, file->place,
+			"'%s' has %zu bytes, %zu too many: all texts of a policy together have "
+			"at most %u",
+			name, file->bytes, file->bytes - left, POLICY_MAX_BYTES);
+	} else {
+		parser->bytes += file->bytes;
+		if (is_json(file->text + mark, file->bytes - mark))
+			json_read(parser, name, file->text + mark, file->bytes - mark);
+		else
+			text_read(parser, name, file->text + mark, file->bytes - mark);
+	}
+	parser->files.items[index].open = false;
+	return 0;
+}
+
 void parser_file(struct parser *parser, const char *from, const char *name,
 		 const struct place *place)
 {
-	struct place start = {.file = name};
-	_cleanup_free_ char *text = NULL;
-	const char *resolved = NULL;
-	size_t bytes = 0, depth = 0, index, mark;
+	struct source_text file = {.parser = parser, .place = place};
+	size_t depth = 0;
+	int r;
 
-	if (!place)
-		place = &start;
 	for (size_t i = 0; i < parser->files.nr; i++)
 		depth += parser->files.items[i].open;
 	if (depth > POLICY_MAX_INCLUDE_DEPTH) {
@@ -101,49 +104,39 @@ void parser_file(struct parser *parser, const char *from, const char *name,
 			     POLICY_MAX_INCLUDE_DEPTH);
 		return;
 	}
-	text = read_source_text(parser, from, name, place, &bytes, &resolved);
-	if (!text)
+	r = parser->reader->read(parser->reader->data, from, name, &file.text, &file.bytes,
+				 &file.resolved);
+	if (r >= 0)
+		r = arena_try(parse_file, &file);
+	free(file.text);
+	free(file.resolved);
+	if (r == -ENOMEM)
+		out_of_memory();
+	if (r < 0) {
 		parser->incomplete = true;
-	if (!text || !open_file(parser, resolved, place))
-		return;
-	index = parser->files.nr - 1;
-
-	if (bytes > POLICY_MAX_BYTES - parser->bytes) {
-		parser->incomplete = true;
-		parser_error(
-			parser, place,
-			"'%s' has %zu bytes, %zu too many: all texts of a policy together have "
-			"at most %u",
-			resolved, bytes, bytes - (POLICY_MAX_BYTES - parser->bytes),
-			POLICY_MAX_BYTES);
-	} else {
-		parser->bytes += bytes;
-		mark = mark_length(text, bytes);
-		if (is_json(text + mark, bytes - mark))
-			json_read(parser, resolved, text + mark, bytes - mark);
-		else
-			text_read(parser, resolved, text + mark, bytes - mark);
+		parser_error(parser, place, "cannot read '%s': %s", name, strerror(-r));
 	}
-	parser->files.items[index].open = false;
+}
+
+static int parse_policy(void *data)
+{
+	struct parser *parser = data;
+
+	parser_file(parser, NULL, parser->name, &(struct place){.file = parser->name});
+	if (!parser->incomplete)
+		policy_resolve(parser);
+	return parser->errors->nr || parser->errors->nr_unreported ? -EINVAL : 0;
 }
 
 int policy_parse(const struct policy_reader *reader, const char *name, struct policy **policy,
 		 struct policy_errors *errors)
 {
-	_cleanup_(close_policy) struct policy *parsed = calloc(1, sizeof(*parsed));
-	struct parser parser = {.policy = parsed, .errors = errors, .reader = reader};
+	_cleanup_policy_ struct policy *parsed = calloc(1, sizeof(*parsed));
+	struct parser parser = {.policy = parsed, .errors = errors, .reader = reader, .name = name};
+	int r;
 
-	*policy = NULL;
 	*errors = (struct policy_errors){0};
-	if (!parsed)
-		return -ENOMEM;
-	parser_file(&parser, NULL, name, NULL);
-	if (!parser.no_memory && !parser.incomplete)
-		policy_resolve(&parser);
-	if (parser.no_memory)
-		return -ENOMEM;
-	if (errors->nr || errors->nr_unreported)
-		return -EINVAL;
-	*policy = TAKE_PTR(parsed);
-	return 0;
+	r = parsed ? arena_try(parse_policy, &parser) : -ENOMEM;
+	*policy = r == 0 ? TAKE_PTR(parsed) : NULL;
+	return r;
 }

@@ -2,7 +2,7 @@
 #ifndef POLICY_PARSER_H
 #define POLICY_PARSER_H
 
-/* One run of policy_parse, over all its files. */
+/* One run of policy_parse, over all its files. It runs within arena_try(). */
 
 #include <stdarg.h>
 
@@ -19,15 +19,11 @@ struct parser {
 	struct policy *policy;
 	struct policy_errors *errors;
 	const struct policy_reader *reader;
-	size_t bytes; /* the size of all texts so far */
-	bool no_memory;
-	bool incomplete; /* an error lost a definition, so unknown names may be defined */
+	const char *name; /* the main file's */
+	size_t bytes;	  /* the size of all texts so far */
+	bool incomplete;  /* an error lost a definition, so unknown names may be defined */
 	struct tier *implicit_tier; /* the tier for rules outside of tiers */
-	struct {
-		struct parser_file *items;
-		size_t nr;
-		size_t capacity;
-	} files;
+	LIST_OF(struct parser_file) files;
 };
 
 /* Records an error. The parser continues, to find more errors, and fails at the end. */
@@ -43,10 +39,7 @@ static inline bool parser_errors_full(const struct parser *parser)
 	return parser->errors->nr >= POLICY_MAX_ERRORS;
 }
 
-/* Notes that there is no memory and returns NULL, for `return parser_no_memory(parser)`. */
-void *parser_no_memory(struct parser *parser);
-
-/* Reads and parses a file. `place` is its `include`, or NULL for the main file. */
+/* Reads and parses a file. `place` is its `include`, or names the main file. */
 void parser_file(struct parser *parser, const char *from, const char *name,
 		 const struct place *place);
 

@@ -35,9 +35,7 @@ static void twice(struct resolver *resolver, const struct place *place, const ch
                                                                                                \
 		first = table_add_name(&(resolver)->policy->arena, (names), definition->name,  \
 				       definition);                                            \
-		if (!first)                                                                    \
-			parser_no_memory((resolver)->parser);                                  \
-		else if (first != definition)                                                  \
+		if (first != definition)                                                       \
 			twice((resolver), &definition->place, (what), definition->name,        \
 			      &first->place);                                                  \
 	}
@@ -74,17 +72,10 @@ static struct service *add_built_in_service(struct resolver *resolver, const cha
 	if (!known->name)
 		return NULL;
 	text = arena_printf(&policy->arena, "service %s { %s }", name, known->text);
-	if (text)
-		text_read(resolver->parser, "built-in", text, strlen(text));
-	else
-		parser_no_memory(resolver->parser);
-	if (policy->services.nr == nr)
-		return NULL;
+	text_read(resolver->parser, "built-in", text, strlen(text));
 	service = policy->services.items[nr];
 	service->built_in = true;
-	if (!table_add_name(&policy->arena, &resolver->services, service->name, service))
-		parser_no_memory(resolver->parser);
-	return service;
+	return table_add_name(&policy->arena, &resolver->services, service->name, service);
 }
 
 /* Adds the built-in tier and its groups, parsed like a user's file. A policy cannot override them
@@ -107,11 +98,10 @@ static void add_first_tier(struct resolver *resolver)
 		"blocked-vm-out: drop out from " POLICY_BLOCKED "\n"
 		"}\n";
 	struct policy *policy = resolver->policy;
-	size_t tiers = policy->tiers.nr, groups = policy->groups.nr;
+	size_t groups = policy->groups.nr;
 
 	text_read(resolver->parser, "built-in", text, strlen(text));
-	if (policy->tiers.nr > tiers)
-		policy->first = policy->tiers.items[--policy->tiers.nr];
+	policy->first = policy->tiers.items[--policy->tiers.nr];
 	for (size_t i = groups; i < policy->groups.nr; i++)
 		policy->groups.items[i]->built_in = true;
 }
@@ -289,9 +279,7 @@ static void add_traffic(struct resolver *resolver, struct traffic *traffic,
 {
 	int r = traffic_add(&resolver->policy->arena, traffic, item);
 
-	if (r == -ENOMEM)
-		parser_no_memory(resolver->parser);
-	else if (r == -E2BIG)
+	if (r == -E2BIG)
 		parser_error(resolver->parser, &item->place,
 			     "there are helpers for too many ports: a rule has %d such ranges at "
 			     "most, of 256 ports each",
@@ -300,12 +288,6 @@ static void add_traffic(struct resolver *resolver, struct traffic *traffic,
 		parser_error(resolver->parser, &item->place,
 			     "this pairs destination and source ports of its protocol differently "
 			     "from the earlier items; write a rule for each");
-}
-
-static void finish_traffic(struct resolver *resolver, struct traffic *traffic)
-{
-	if (traffic_finish(&resolver->policy->arena, traffic) < 0)
-		parser_no_memory(resolver->parser);
 }
 
 static void walk_service(struct resolver *resolver, struct service *service,
@@ -331,7 +313,7 @@ static void walk_service(struct resolver *resolver, struct service *service,
 		}
 		add_traffic(resolver, &service->traffic, item);
 	}
-	finish_traffic(resolver, &service->traffic);
+	traffic_finish(&resolver->policy->arena, &service->traffic);
 	service->nesting++;
 	leave_definition(resolver, "service", &service->walk, &service->place, service->nesting);
 }
@@ -419,14 +401,10 @@ static void resolve_services(struct resolver *resolver, struct rule *rule)
 		return;
 	}
 	traffic = arena_alloc(&resolver->policy->arena, sizeof(*traffic));
-	if (!traffic) {
-		parser_no_memory(resolver->parser);
-		return;
-	}
 	traffic->any = rule->services.nr == 0;
 	for (size_t i = 0; i < rule->services.nr; i++)
 		add_traffic(resolver, traffic, &rule->services.items[i]);
-	finish_traffic(resolver, traffic);
+	traffic_finish(&resolver->policy->arena, traffic);
 	rule->traffic = traffic;
 }
 
@@ -461,6 +439,24 @@ static int by_id_and_order(const void *a, const void *b)
 	return (left->order > right->order) - (left->order < right->order);
 }
 
+static int compare_id(const void *id, const void *rule)
+{
+	const uint32_t left = *(const uint32_t *)id, right = (*(struct rule *const *)rule)->id;
+
+	return (left > right) - (left < right);
+}
+
+struct rule *policy_rule_by_id(const struct policy *policy, uint32_t id)
+{
+	struct rule **found = bsearch(&id, policy->rules_by_id, policy->nr_rules,
+				      sizeof(struct rule *), compare_id);
+
+	for (size_t i = 0; !found && i < policy->first->rules.nr; i++)
+		if (policy->first->rules.items[i]->id == id)
+			return policy->first->rules.items[i];
+	return found ? *found : NULL;
+}
+
 static void check_ids(struct resolver *resolver, struct rule *const *rules, size_t nr)
 {
 	const uint32_t default_ids[] = {policy_rule_id("default", "in"),
@@ -493,30 +489,22 @@ static void check_ids(struct resolver *resolver, struct rule *const *rules, size
 static void resolve_rules(struct resolver *resolver)
 {
 	struct policy *policy = resolver->policy;
-	struct rule **rules;
-	size_t nr = 0;
+	LIST_OF(struct rule *) rules = {};
 
 	for (size_t i = 0; i < policy->tiers.nr; i++)
-		nr += policy->tiers.items[i]->rules.nr;
-	rules = arena_alloc(&policy->arena, (nr + 1) * sizeof(*rules));
-	if (!rules) {
-		parser_no_memory(resolver->parser);
-		return;
-	}
-	nr = 0;
-	for (size_t i = 0; i < policy->tiers.nr; i++) {
-		const struct tier *tier = policy->tiers.items[i];
+		for (size_t j = 0; j < policy->tiers.items[i]->rules.nr; j++) {
+			struct rule *rule = policy->tiers.items[i]->rules.items[j];
 
-		for (size_t j = 0; j < tier->rules.nr; j++) {
-			resolve_rule(resolver, tier->rules.items[j]);
-			tier->rules.items[j]->order = nr;
-			rules[nr++] = tier->rules.items[j];
+			resolve_rule(resolver, rule);
+			rule->order = rules.nr;
+			*list_push(&policy->arena, &rules) = rule;
 		}
-	}
-	qsort(rules, nr, sizeof(*rules), by_id_and_order);
-	check_ids(resolver, rules, nr);
-	policy->rules_by_id = rules;
-	policy->nr_rules = nr;
+	policy->rules = rules.items;
+	policy->nr_rules = rules.nr;
+	policy->rules_by_id =
+		arena_copy(&policy->arena, rules.items, rules.nr * sizeof(struct rule *));
+	qsort(policy->rules_by_id, rules.nr, sizeof(struct rule *), by_id_and_order);
+	check_ids(resolver, policy->rules_by_id, rules.nr);
 }
 
 static void check_tiers(struct resolver *resolver)
@@ -545,14 +533,13 @@ void policy_resolve(struct parser *parser)
 	add_first_tier(&resolver);
 	add_names(&resolver);
 	check_tiers(&resolver);
-	for (size_t i = 0; i < policy->groups.nr && !parser->no_memory; i++)
+	for (size_t i = 0; i < policy->groups.nr; i++)
 		walk_group(&resolver, policy->groups.items[i], &policy->groups.items[i]->place);
 	resolver.too_deep = false;
-	for (size_t i = 0; i < policy->services.nr && !parser->no_memory; i++)
+	for (size_t i = 0; i < policy->services.nr; i++)
 		walk_service(&resolver, policy->services.items[i],
 			     &policy->services.items[i]->place);
-	if (!parser->no_memory)
-		resolve_rules(&resolver);
-	for (size_t i = 0; policy->first && !parser->no_memory && i < policy->first->rules.nr; i++)
+	resolve_rules(&resolver);
+	for (size_t i = 0; i < policy->first->rules.nr; i++)
 		resolve_rule(&resolver, policy->first->rules.items[i]);
 }

@@ -249,8 +249,6 @@ int policy_yylex(union POLICY_YYSTYPE *value, struct place *place, struct source
 	}
 	if (kind == T_WORD)
 		kind = clause_or_name(source, &token);
-	if (source->parser->no_memory)
-		kind = T_END;
 
 	value->text = token.text;
 	*place = token.place;
@@ -290,26 +288,27 @@ static bool check_text(struct parser *parser, const char *file, const char *text
 	return true;
 }
 
-static void free_scanner(void **scanner)
+static int parse_source(void *data)
 {
-	if (*scanner)
-		policy_scan_lex_destroy(*scanner);
+	struct source *source = data;
+
+	/* Bison also says so of a full stack, but reports that first. */
+	return policy_yyparse(source) == 2 && source->parser->errors->nr == 0 ? -ENOMEM : 0;
 }
 
 void text_read(struct parser *parser, const char *file, const char *text, size_t bytes)
 {
 	struct source source = {.parser = parser, .file = file, .line = 1, .column = 1};
-	_cleanup_(free_scanner) void *scanner = NULL;
+	int r;
 
 	if (!check_text(parser, file, text, bytes))
 		return;
 	source.given = T_SEPARATOR;
-	if (policy_scan_lex_init_extra(&source, &scanner) != 0 ||
-	    !policy_scan__scan_bytes(text, (int)bytes, scanner)) {
-		parser_no_memory(parser);
-		return;
-	}
-	source.scanner = scanner;
-	if (policy_yyparse(&source) == 2 && parser->errors->nr == 0)
-		parser->no_memory = true;
+	if (policy_scan_lex_init_extra(&source, &source.scanner) != 0)
+		out_of_memory();
+	policy_scan__scan_bytes(text, (int)bytes, source.scanner);
+	r = arena_try(parse_source, &source);
+	policy_scan_lex_destroy(source.scanner);
+	if (r < 0)
+		out_of_memory();
 }

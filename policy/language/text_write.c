@@ -34,8 +34,7 @@ static void write_name(FILE *out, const char *name)
 /* Writes text so that the lexer reads it as one word after '=' or `vport`. */
 static void write_literal(FILE *out, const char *text)
 {
-	if (*text && text[strspn(text, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
-				       "0123456789._-:@/+")] == '\0')
+	if (*text && text[strspn(text, ALPHANUMERIC "._-:@/+")] == '\0')
 		fputs(text, out);
 	else
 		write_quoted(out, text);
@@ -43,9 +42,7 @@ static void write_literal(FILE *out, const char *text)
 
 static bool key_plain(const char *key)
 {
-	return *key && !strchr("./-", *key) &&
-	       key[strspn(key, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
-			       "0123456789_./-")] == '\0';
+	return *key && !strchr("./-", *key) && key[strspn(key, ALPHANUMERIC "_./-")] == '\0';
 }
 
 static void write_tag(FILE *out, const struct tag_expr *expr)
@@ -351,25 +348,20 @@ static void write_profiles(FILE *out, const struct policy *policy)
 	}
 }
 
-/* Ends an open_memstream and hands its text on. */
-static int finish_text(FILE *out, char **buffer, char **text)
+/* Ends an open_memstream() of *text. After an error *text is NULL. */
+static int finish_text(FILE *out, char **text)
 {
-	_cleanup_free_ char *written = NULL;
 	bool failed = ferror(out);
 
-	failed |= fclose(out) != 0;
-	written = TAKE_PTR(*buffer);
-	if (failed || !written)
-		return -ENOMEM;
-	*text = TAKE_PTR(written);
-	return 0;
+	if (fclose(out) != 0 || failed)
+		free(TAKE_PTR(*text));
+	return *text ? 0 : -ENOMEM;
 }
 
 int policy_to_text(const struct policy *policy, char **text)
 {
-	char *buffer = NULL;
 	size_t bytes = 0;
-	FILE *out = open_memstream(&buffer, &bytes);
+	FILE *out = open_memstream(text, &bytes);
 
 	if (!out)
 		return -ENOMEM;
@@ -383,7 +375,7 @@ int policy_to_text(const struct policy *policy, char **text)
 		write_default(out, (enum dfw_direction)direction, &policy->defaults[direction]);
 		fputc('\n', out);
 	}
-	return finish_text(out, &buffer, text);
+	return finish_text(out, text);
 }
 
 static void tell_rule(const struct rule *rule, struct policy_rule *told)
@@ -430,14 +422,9 @@ bool policy_find_rule(const struct policy *policy, uint32_t id, struct policy_ru
 
 bool policy_nth_rule(const struct policy *policy, size_t n, struct policy_rule *found)
 {
-	size_t tier = 0;
-
-	while (tier < policy->tiers.nr && n >= policy->tiers.items[tier]->rules.nr)
-		n -= policy->tiers.items[tier++]->rules.nr;
-	if (tier == policy->tiers.nr)
-		return false;
-	tell_rule(policy->tiers.items[tier]->rules.items[n], found);
-	return true;
+	if (n < policy->nr_rules)
+		tell_rule(policy->rules[n], found);
+	return n < policy->nr_rules;
 }
 
 /* The parts of the values of l4_classes. */
@@ -506,20 +493,19 @@ int policy_rule_text(const struct policy *policy, uint32_t rule_id, char **text)
 {
 	const struct rule *rule = policy_rule_by_id(policy, rule_id);
 	bool in = rule_id == policy_rule_id("default", "in");
-	char *buffer = NULL;
 	size_t bytes = 0;
 	FILE *out;
 
 	if (!rule && !in && rule_id != policy_rule_id("default", "out"))
 		return -ENOENT;
-	out = open_memstream(&buffer, &bytes);
+	out = open_memstream(text, &bytes);
 	if (!out)
 		return -ENOMEM;
 	if (rule)
 		write_rule(out, rule);
 	else
 		write_default(out, in ? DFW_IN : DFW_OUT, &policy->defaults[in ? DFW_IN : DFW_OUT]);
-	return finish_text(out, &buffer, text);
+	return finish_text(out, text);
 }
 
 static int fill_rule_text(const struct policy *policy, uint32_t id, struct dfw_rule_text *to)

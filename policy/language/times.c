@@ -21,8 +21,6 @@ static struct rule_times *times_of(struct parser *parser, struct rule *rule)
 {
 	if (!rule->times)
 		rule->times = arena_alloc(&parser->policy->arena, sizeof(*rule->times));
-	if (!rule->times)
-		return parser_no_memory(parser);
 	parser->policy->timed = true;
 	return rule->times;
 }
@@ -31,13 +29,7 @@ static struct rule_times *times_of(struct parser *parser, struct rule *rule)
 static bool zone_valid(const char *zone)
 {
 	return zone[0] && zone[0] != '/' && !strstr(zone, "..") &&
-	       zone[strspn(zone, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789"
-				 "_+-/")] == '\0';
-}
-
-static const char *copy_times_text(struct parser *parser, const char *text)
-{
-	return arena_copy(&parser->policy->arena, text, strlen(text));
+	       zone[strspn(zone, ALPHANUMERIC "_+-/")] == '\0';
 }
 
 static bool in_month(const struct tm *day)
@@ -50,15 +42,13 @@ static bool in_month(const struct tm *day)
 	       day->tm_mday <= lengths[day->tm_mon] + (leap && day->tm_mon == 1);
 }
 
-bool build_until(struct parser *parser, const struct place *place, const char *text,
+void build_until(struct parser *parser, const struct place *place, const char *text,
 		 struct rule *rule)
 {
 	struct rule_times *times = times_of(parser, rule);
 	struct tm at = {.tm_isdst = -1};
 	int end = 0, more = 0;
 
-	if (!times)
-		return false;
 	if (sscanf(text, "%4d-%2d-%2d%*1[ T]%2d:%2d%n", &at.tm_year, &at.tm_mon, &at.tm_mday,
 		   &at.tm_hour, &at.tm_min, &end) == 5 &&
 	    sscanf(text + end, ":%2d%n", &at.tm_sec, &more) == 1)
@@ -66,40 +56,31 @@ bool build_until(struct parser *parser, const struct place *place, const char *t
 	at.tm_year -= 1900;
 	at.tm_mon--;
 	text += end;
-	times->until_zone =
-		copy_times_text(parser, *text == ' ' ? text + strspn(text, " ") : "UTC");
-	times->until_text = copy_times_text(parser, text - end);
+	times->until_zone = arena_strdup(&parser->policy->arena,
+					 *text == ' ' ? text + strspn(text, " ") : "UTC");
+	times->until_text = arena_strdup(&parser->policy->arena, text - end);
 	times->until = at;
-	if (!times->until_zone || !times->until_text)
-		return parser_no_memory(parser);
 	if (end && (!*text || *text == ' ') && at.tm_year >= 70 && in_month(&at) &&
 	    at.tm_hour < 24 && at.tm_min < 60 && at.tm_sec < 60 && zone_valid(times->until_zone))
-		return true;
+		return;
 	parser_error(
 		parser, place,
 		"'%.80s' is not a time; write \"2026-12-24 18:00\" (UTC) or \"2026-12-24 18:00 "
 		"Europe/Berlin\"",
 		text - end);
-	return false;
 }
 
-bool build_for(struct parser *parser, const struct place *place, const char *text,
+void build_for(struct parser *parser, const struct place *place, const char *text,
 	       struct rule *rule)
 {
 	struct rule_times *times = times_of(parser, rule);
 
-	if (!times)
-		return false;
-	times->for_text = copy_times_text(parser, text);
-	if (!times->for_text)
-		return parser_no_memory(parser);
-	if (duration_parse(text, &times->for_ns) == 0 && times->for_ns >= NS_PER_SECOND)
-		return true;
-	parser_error(
-		parser, place,
-		"'%.80s' is not a time for a rule to hold; write for example 90s, 10m, 2h or 3d",
-		text);
-	return false;
+	times->for_text = arena_strdup(&parser->policy->arena, text);
+	if (duration_parse(text, &times->for_ns) < 0 || times->for_ns < NS_PER_SECOND)
+		parser_error(parser, place,
+			     "'%.80s' is not a time for a rule to hold; write for example 90s, "
+			     "10m, 2h or 3d",
+			     text);
 }
 
 static bool read_minute(const char *text, int *minute, int *end)
@@ -166,9 +147,6 @@ static bool read_times_part(struct parser *parser, char *part, bool last, struct
 	char *rest = NULL;
 	bool any = false;
 
-	if (!hours)
-		return parser_no_memory(parser);
-	*hours = (struct hours){0};
 	for (char *word = strtok_r(part, " ", &rest); word; word = strtok_r(NULL, " ", &rest)) {
 		if (times->schedule_zone)
 			return false;
@@ -177,7 +155,7 @@ static bool read_times_part(struct parser *parser, char *part, bool last, struct
 		else if (!hours->to && read_hours(word, hours))
 			any = true;
 		else if (any && last && zone_valid(word))
-			times->schedule_zone = copy_times_text(parser, word);
+			times->schedule_zone = arena_strdup(&parser->policy->arena, word);
 		else
 			return false;
 	}
@@ -188,17 +166,15 @@ static bool read_times_part(struct parser *parser, char *part, bool last, struct
 	return any;
 }
 
-bool build_schedule(struct parser *parser, const struct place *place, const char *text,
+void build_schedule(struct parser *parser, const struct place *place, const char *text,
 		    struct rule *rule)
 {
 	struct rule_times *times = times_of(parser, rule);
 	char parts[LONGEST_TEXT], *rest = parts, *part;
 	bool good = strlen(text) < sizeof(parts);
 
-	if (!times)
-		return false;
 	snprintf(parts, sizeof(parts), "%s", text);
-	times->schedule_text = copy_times_text(parser, text);
+	times->schedule_text = arena_strdup(&parser->policy->arena, text);
 	while (good && (part = strsep(&rest, ",")))
 		good = read_times_part(parser, part, !rest, times);
 	for (size_t i = 0; i < times->schedule.nr; i++)
@@ -212,7 +188,6 @@ bool build_schedule(struct parser *parser, const struct place *place, const char
 			"'%.80s' is not a schedule; write \"mon-fri 08:00-18:00 Europe/Berlin\" "
 			"or \"sat, sun\" (UTC)",
 			text);
-	return good;
 }
 
 /* ---- Holding --------------------------------------------------------------------------------- */
@@ -227,12 +202,6 @@ static bool in_hours(const struct hours *hours, const struct tm *local)
 		       minute < hours->to;
 	return (hours->days & 1U << local->tm_wday && minute >= hours->from) ||
 	       (hours->days & 1U << yesterday && minute < hours->to);
-}
-
-static void keep_sooner(int64_t *next, int64_t time)
-{
-	if (time < *next)
-		*next = time;
 }
 
 bool schedule_includes(const struct rule_times *times, const struct tm *local)
@@ -265,14 +234,15 @@ static bool holds_now(struct policy *policy, struct rule_times *times)
 	if (times->until_text)
 		times->end = policy->zones->time(times->until_zone, &times->until) ?: 1;
 	if (times->for_text)
-		keep_sooner(&times->end, times->start + (int64_t)(times->for_ns / NS_PER_SECOND));
+		times->end = sooner_of(times->end,
+				       times->start + (int64_t)(times->for_ns / NS_PER_SECOND));
 	if (policy->now >= times->end)
 		return false;
-	keep_sooner(&policy->next, times->end);
+	policy->next = sooner_of(policy->next, times->end);
 	if (!times->schedule.nr)
 		return true;
 	/* Clocks shift by whole minutes, so a check every minute is always right. */
-	keep_sooner(&policy->next, policy->now - policy->now % 60 + 60);
+	policy->next = sooner_of(policy->next, policy->now - policy->now % 60 + 60);
 	policy->zones->local(times->schedule_zone, policy->now, &local);
 	return schedule_includes(times, &local);
 }
@@ -350,14 +320,13 @@ int policy_check_zones(const struct policy *policy, const struct policy_zones *z
 {
 	struct parser parser = {.policy = (struct policy *)policy, .errors = errors};
 
-	for (size_t i = 0; policy->timed && i < policy->tiers.nr; i++)
-		for (size_t j = 0; j < policy->tiers.items[i]->rules.nr; j++) {
-			const struct rule *rule = policy->tiers.items[i]->rules.items[j];
+	for (size_t i = 0; policy->timed && i < policy->nr_rules; i++) {
+		const struct rule *rule = policy->rules[i];
 
-			if (!rule->times)
-				continue;
-			check_zone(rule, rule->times->until_zone, zones, &parser);
-			check_zone(rule, rule->times->schedule_zone, zones, &parser);
-		}
+		if (!rule->times)
+			continue;
+		check_zone(rule, rule->times->until_zone, zones, &parser);
+		check_zone(rule, rule->times->schedule_zone, zones, &parser);
+	}
 	return errors->nr || errors->nr_unreported ? -EINVAL : 0;
 }

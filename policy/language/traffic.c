@@ -49,18 +49,12 @@ void range_list_normalise(struct range_list *list)
 	list->nr = nr;
 }
 
-static int append_list(struct arena *arena, struct range_list *list, const struct range_list *more,
-		       uint32_t base)
+static void append_list(struct arena *arena, struct range_list *list, const struct range_list *more,
+			uint32_t base)
 {
-	for (size_t i = 0; i < more->nr; i++) {
-		struct range *range = list_push(arena, list);
-
-		if (!range)
-			return -ENOMEM;
-		range->low = base + more->items[i].low;
-		range->high = base + more->items[i].high;
-	}
-	return 0;
+	for (size_t i = 0; i < more->nr; i++)
+		*list_push(arena, list) =
+			(struct range){base + more->items[i].low, base + more->items[i].high};
 }
 
 static bool equal(struct range_list *a, bool *unsorted, const struct range_list *b)
@@ -76,23 +70,24 @@ static bool equal(struct range_list *a, bool *unsorted, const struct range_list 
 static int add_ports(struct arena *arena, struct port_pairs *pairs,
 		     const struct range_list *destinations, const struct range_list *sources)
 {
-	int r;
-
 	if (!pairs->given) {
 		pairs->given = true;
-		r = append_list(arena, &pairs->destinations, destinations, 0);
-		return r < 0 ? r : append_list(arena, &pairs->sources, sources, 0);
+		append_list(arena, &pairs->destinations, destinations, 0);
+		append_list(arena, &pairs->sources, sources, 0);
+		return 0;
 	}
 	for (int pass = 0; pass < 2; pass++) {
 		if ((pass || !pairs->unsorted_sources) &&
 		    equal(&pairs->sources, &pairs->unsorted_sources, sources)) {
 			pairs->unsorted_destinations = true;
-			return append_list(arena, &pairs->destinations, destinations, 0);
+			append_list(arena, &pairs->destinations, destinations, 0);
+			return 0;
 		}
 		if ((pass || !pairs->unsorted_destinations) &&
 		    equal(&pairs->destinations, &pairs->unsorted_destinations, destinations)) {
 			pairs->unsorted_sources = true;
-			return append_list(arena, &pairs->sources, sources, 0);
+			append_list(arena, &pairs->sources, sources, 0);
+			return 0;
 		}
 	}
 	return -EDOM;
@@ -144,8 +139,9 @@ static int add_helpers(struct traffic *traffic, const struct service_item *item,
 
 static int add_service(struct arena *arena, struct traffic *traffic, const struct traffic *more)
 {
-	int r = append_list(arena, &traffic->others, &more->others, 0);
+	int r = 0;
 
+	append_list(arena, &traffic->others, &more->others, 0);
 	traffic->any |= more->any;
 	for (size_t i = 0; r == 0 && i < DFW_HELPER_PORTS && more->helpers[i].kind; i++)
 		r = add_helper(traffic, more->helpers[i]);
@@ -157,57 +153,42 @@ static int add_service(struct arena *arena, struct traffic *traffic, const struc
 }
 
 /* A sorted copy, so that lists that mean the same are equal; an empty one means all. */
-static int sorted_copy(struct arena *arena, const struct range_list *list, struct range_list *copy)
+static struct range_list sorted_copy(struct arena *arena, const struct range_list *list)
 {
-	int r;
+	struct range_list copy = {};
 
-	if (list->nr == 0) {
-		*copy = all;
-		return 0;
-	}
-	r = append_list(arena, copy, list, 0);
-	range_list_normalise(copy);
-	return r;
+	append_list(arena, &copy, list, 0);
+	range_list_normalise(&copy);
+	return list->nr ? copy : all;
 }
 
 int traffic_add(struct arena *arena, struct traffic *traffic, const struct service_item *item)
 {
-	struct range_list destinations = {0}, sources = {0};
-	struct range number = {item->protocol, item->protocol};
-	const struct range_list other = {.items = &number, .nr = 1};
-	int r;
+	const struct range_list destinations = sorted_copy(arena, &item->destinations);
+	const struct range_list sources = sorted_copy(arena, &item->sources);
+	const uint32_t other = DFW_L4_OTHER + item->protocol;
 
-	switch (item->kind) {
-	case ITEM_ANY:
-		traffic->any = true;
-		return 0;
-	case ITEM_SERVICE:
+	if (item->kind == ITEM_SERVICE)
 		return add_service(arena, traffic, &item->service->traffic);
-	case ITEM_PROTOCOL:
-		break;
-	}
-
-	r = sorted_copy(arena, &item->destinations, &destinations);
-	if (r == 0)
-		r = sorted_copy(arena, &item->sources, &sources);
-	if (r == 0)
-		r = add_helpers(traffic, item, &destinations);
-	if (r < 0)
-		return r;
-	if (item->protocol == IPPROTO_ICMP)
-		return append_list(arena, &traffic->others, &destinations, DFW_L4_ICMP);
-	if (item->protocol == IPPROTO_ICMPV6)
-		return append_list(arena, &traffic->others, &destinations, DFW_L4_ICMP6);
 	for (size_t i = 0; i < PORT_PROTOCOLS; i++)
 		if (item->protocol == port_protocols[i].protocol)
-			return add_ports(arena, &traffic->ports[i], &destinations, &sources);
-	return append_list(arena, &traffic->others, &other, DFW_L4_OTHER);
+			return add_helpers(traffic, item, &destinations)
+				       ?: add_ports(arena, &traffic->ports[i], &destinations,
+						    &sources);
+	if (item->kind == ITEM_ANY)
+		traffic->any = true;
+	else if (item->protocol == IPPROTO_ICMP)
+		append_list(arena, &traffic->others, &destinations, DFW_L4_ICMP);
+	else if (item->protocol == IPPROTO_ICMPV6)
+		append_list(arena, &traffic->others, &destinations, DFW_L4_ICMP6);
+	else
+		*list_push(arena, &traffic->others) = (struct range){other, other};
+	return 0;
 }
 
-int traffic_finish(struct arena *arena, struct traffic *traffic)
+void traffic_finish(struct arena *arena, struct traffic *traffic)
 {
 	bool constrained = false;
-	int r;
 
 	for (size_t i = 0; i < PORT_PROTOCOLS; i++) {
 		struct port_pairs *pairs = &traffic->ports[i];
@@ -218,59 +199,54 @@ int traffic_finish(struct arena *arena, struct traffic *traffic)
 		range_list_normalise(&pairs->sources);
 		pairs->unsorted_destinations = false;
 		pairs->unsorted_sources = false;
-		r = append_list(arena, &traffic->values, &pairs->destinations,
-				port_protocols[i].destination_base);
-		if (r == 0)
-			r = append_list(arena, &traffic->sources, &pairs->sources,
-					port_protocols[i].source_base);
-		if (r < 0)
-			return r;
+		append_list(arena, &traffic->values, &pairs->destinations,
+			    port_protocols[i].destination_base);
+		append_list(arena, &traffic->sources, &pairs->sources,
+			    port_protocols[i].source_base);
 		constrained |=
 			pairs->sources.items[0].low != 0 || pairs->sources.items[0].high != 65535;
 	}
 	traffic->portless = traffic->others.nr > 0;
-	r = append_list(arena, &traffic->values, &traffic->others, 0);
+	append_list(arena, &traffic->values, &traffic->others, 0);
 	range_list_normalise(&traffic->values);
 	range_list_normalise(&traffic->sources);
 	traffic->any_source = traffic->any || !constrained;
-	return r;
 }
 
 /* Adds the accepted values among the `size` from `base` on. These agree in the fields before `row`.
  * The rule asks for no field from `end` on. */
-static int add_fields(struct arena *arena, const struct rule *rule, int row, int end, uint32_t base,
-		      uint32_t size, struct range_list *values)
+static void add_fields(struct arena *arena, const struct rule *rule, int row, int end,
+		       uint32_t base, uint32_t size, struct range_list *values)
 {
 	struct range *last = values->nr ? &values->items[values->nr - 1] : NULL;
 	const struct range_list *wanted;
-	int r = 0;
 
 	if (row == end && last && last->high + 1 == base) {
 		last->high += size;
-		return 0;
+		return;
 	}
-	if (row == end)
-		return append_list(arena, values,
-				   &(struct range_list){&(struct range){0, size - 1}, 1, 1}, base);
+	if (row == end) {
+		*list_push(arena, values) = (struct range){base, base + size - 1};
+		return;
+	}
 	wanted = &rule->fields[row];
 	size >>= match_fields[row].bits;
-	for (uint32_t value = 0; value < 1U << match_fields[row].bits && r == 0; value++) {
+	for (uint32_t value = 0; value < 1U << match_fields[row].bits; value++) {
 		bool in = wanted->nr == 0;
 
 		for (size_t i = 0; i < wanted->nr && !in; i++)
 			in = value >= wanted->items[i].low && value <= wanted->items[i].high;
 		if (in)
-			r = add_fields(arena, rule, row + 1, end, base + value * size, size,
-				       values);
+			add_fields(arena, rule, row + 1, end, base + value * size, size, values);
 	}
-	return r;
 }
 
-int traffic_fields(struct arena *arena, const struct rule *rule, struct range_list *values)
+void traffic_fields(struct arena *arena, const struct rule *rule, struct range_list *values)
 {
 	int end = DFW_FIELDS;
 
 	while (end && !rule->fields[end - 1].nr)
 		end--;
-	return end ? add_fields(arena, rule, 0, end, DFW_L4_FIELDS, DFW_FIELD_VALUES, values) : 0;
+	if (end)
+		add_fields(arena, rule, 0, end, DFW_L4_FIELDS, DFW_FIELD_VALUES, values);
 }

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
-#include <ctype.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <netinet/in.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "model.h"
 #include "util.h"
@@ -171,11 +171,6 @@ const char *word_name(const struct word *words, int value)
 /* Words longer than this get no suggestion. */
 #define SUGGESTION_MAX 32
 
-static size_t least(size_t a, size_t b)
-{
-	return a < b ? a : b;
-}
-
 size_t edit_distance(const char *a, const char *b)
 {
 	size_t rows[SUGGESTION_MAX + 1][SUGGESTION_MAX + 1];
@@ -191,9 +186,9 @@ size_t edit_distance(const char *a, const char *b)
 		for (size_t j = 1; j <= b_len; j++) {
 			size_t best = rows[i - 1][j - 1] + (a[i - 1] != b[j - 1]);
 
-			best = least(best, least(rows[i - 1][j], rows[i][j - 1]) + 1);
+			best = MIN(best, MIN(rows[i - 1][j], rows[i][j - 1]) + 1);
 			if (i > 1 && j > 1 && a[i - 1] == b[j - 2] && a[i - 2] == b[j - 1])
-				best = least(best, rows[i - 2][j - 2] + 1);
+				best = MIN(best, rows[i - 2][j - 2] + 1);
 			rows[i][j] = best;
 		}
 	}
@@ -299,37 +294,9 @@ const char *duration_format(uint64_t ns, char *text)
 	return text;
 }
 
-size_t character_length(const unsigned char *text, size_t bytes)
-{
-	static const uint32_t lowest[] = {0, 0, 0x80, 0x800, 0x10000};
-	uint32_t code;
-	size_t length;
-
-	if (*text < 0x80)
-		return 1;
-	length = *text >= 0xf0 ? 4 : *text >= 0xe0 ? 3 : 2;
-	if (*text < 0xc2 || *text > 0xf4 || length > bytes)
-		return 0;
-	code = *text & (0xffU >> (length + 1));
-	for (size_t i = 1; i < length; i++) {
-		if ((text[i] & 0xc0) != 0x80)
-			return 0;
-		code = code << 6 | (text[i] & 0x3f);
-	}
-	if (code < lowest[length] || code > 0x10ffff || (code >= 0xd800 && code <= 0xdfff))
-		return 0;
-	return length;
-}
-
 bool name_valid(const char *name)
 {
-	size_t length = 0;
+	size_t length = strspn(name, ALPHANUMERIC "_.-");
 
-	for (; name[length]; length++) {
-		unsigned char c = (unsigned char)name[length];
-
-		if (c >= 0x80 || (!isalnum(c) && c != '_' && (length == 0 || !strchr(".-", c))))
-			return false;
-	}
-	return length > 0 && length <= MODEL_MAX_NAME;
+	return !name[length] && !strchr(".-", *name) && length <= MODEL_MAX_NAME;
 }

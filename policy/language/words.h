@@ -9,6 +9,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "utf8.h"
+
+#define ALPHANUMERIC "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
+
 struct word {
 	const char *name;
 	int value;
@@ -84,9 +88,6 @@ const char *duration_format(uint64_t ns, char *text);
 
 /* Decimal digits and nothing else. Returns 0, -EINVAL, or -ERANGE when it is above `highest`. */
 int number_parse(const char *text, uint64_t highest, uint64_t *number);
-
-/* Returns the length of the UTF-8 character at `text`, or 0 if it is invalid (RFC 3629). */
-size_t character_length(const unsigned char *text, size_t bytes);
 
 /* Whether `name` is valid for a group, service, tier, rule or profile. */
 bool name_valid(const char *name);
