@@ -28,12 +28,7 @@ static int open_netlink_socket(int bus, unsigned int groups, struct mnl_socket *
 	return 0;
 }
 
-int netlink_watch(unsigned int groups, struct mnl_socket **socket)
-{
-	return netlink_watch_bus(NETLINK_ROUTE, groups, socket);
-}
-
-int netlink_watch_bus(int bus, unsigned int groups, struct mnl_socket **socket)
+int netlink_watch(int bus, unsigned int groups, struct mnl_socket **socket)
 {
 	const int bytes = RECEIVE_BYTES;
 	int r = open_netlink_socket(bus, groups, socket);
@@ -92,6 +87,15 @@ static int request_all(int bus, struct nlmsghdr *request, mnl_cb_t callback, voi
 	return 0;
 }
 
+struct nlmsghdr *netlink_request(void *buffer, uint16_t type, const void *header, size_t bytes)
+{
+	struct nlmsghdr *request = mnl_nlmsg_put_header(buffer);
+
+	request->nlmsg_type = type;
+	memcpy(mnl_nlmsg_put_extra_header(request, bytes), header, bytes);
+	return request;
+}
+
 int netlink_dump(int bus, struct nlmsghdr *request, mnl_cb_t callback, void *data)
 {
 	request->nlmsg_flags |= NLM_F_DUMP;
@@ -103,4 +107,56 @@ int netlink_ask(int bus, struct nlmsghdr *request, mnl_cb_t callback, void *data
 {
 	request->nlmsg_flags |= NLM_F_ACK;
 	return request_all(bus, request, callback, data);
+}
+
+/* ---- Attributes ------------------------------------------------------------------------------ */
+
+struct attributes netlink_attributes(const struct nlmsghdr *message, size_t header_bytes)
+{
+	return (struct attributes){mnl_nlmsg_get_payload_offset(message, header_bytes),
+				   mnl_nlmsg_get_payload_tail(message)};
+}
+
+const struct nlattr *netlink_find(struct attributes attributes, uint16_t type)
+{
+	for (const struct nlattr *one = (const void *)attributes.start;
+	     one && mnl_attr_ok(one, (int)(attributes.end - (const char *)one));
+	     one = mnl_attr_next(one))
+		if (mnl_attr_get_type(one) == type)
+			return one;
+	return NULL;
+}
+
+struct attributes netlink_nest(struct attributes attributes, uint16_t type)
+{
+	const struct nlattr *nest = netlink_find(attributes, type);
+
+	if (!nest)
+		return (struct attributes){};
+	return (struct attributes){mnl_attr_get_payload(nest), (const char *)nest + nest->nla_len};
+}
+
+uint32_t netlink_number(struct attributes attributes, uint16_t type)
+{
+	const struct nlattr *one = netlink_find(attributes, type);
+	const uint16_t bytes = one ? mnl_attr_get_payload_len(one) : 0;
+
+	return bytes >= 4   ? mnl_attr_get_u32(one)
+	       : bytes == 2 ? mnl_attr_get_u16(one)
+	       : bytes == 1 ? mnl_attr_get_u8(one)
+			    : 0;
+}
+
+const char *netlink_text(struct attributes attributes, uint16_t type)
+{
+	const struct nlattr *one = netlink_find(attributes, type);
+
+	return one ? mnl_attr_get_str(one) : "";
+}
+
+const void *netlink_value(struct attributes attributes, uint16_t type, size_t bytes)
+{
+	const struct nlattr *one = netlink_find(attributes, type);
+
+	return one && mnl_attr_get_payload_len(one) == bytes ? mnl_attr_get_payload(one) : NULL;
 }

@@ -17,7 +17,6 @@
 #include "loader/change/learn.h"
 #include "loader/change/moves.h"
 #include "loader/change/policies.h"
-#include "loader/change/discover.h"
 #include "loader/change/sweep.h"
 #include "loader/change/takeover.h"
 #include "loader/change/uplinks.h"
@@ -313,7 +312,7 @@ static void consume(struct dfwd *d)
 {
 	events_consume(&d->events);
 	if (learn_tick(&d->learn))
-		discover_addresses(&d->learn, &d->object, d->vports.list, d->vports.nr);
+		discover_addresses(&d->learn);
 }
 
 static void handle_tick(struct dfwd *d)
@@ -345,6 +344,11 @@ static void handle_tick(struct dfwd *d)
 	inspect_vports(&d->enforcer);
 }
 
+static int fd_of(const struct mnl_socket *socket)
+{
+	return socket ? mnl_socket_get_fd(socket) : -1;
+}
+
 struct watched {
 	struct dfwd *d;
 	int fd;
@@ -362,11 +366,11 @@ static void handle_ready(void *data, uint32_t events __attribute__((unused)))
 		return;
 	else if (fd == d->devices.links.fd)
 		devices_read(&d->devices);
-	else if (fd == d->repair.fd)
+	else if (fd == fd_of(d->repair.tc) || fd == fd_of(d->repair.nftables))
 		repair_read(&d->repair);
-	else if (fd == d->bridges.fd)
+	else if (fd == fd_of(d->bridges.socket))
 		bridges_read(&d->bridges);
-	else if (fd == d->bridges.netfilter.fd)
+	else if (fd == fd_of(d->bridges.netfilter.socket))
 		bridges_read_netfilter(&d->bridges);
 	else if (fd == events_fd(&d->events))
 		consume(d);
@@ -396,9 +400,13 @@ static void dfwd_turn(void *data)
 int daemon_run(struct dfwd *d)
 {
 	struct watched watched[] = {
-		{d, d->signals},    {d, d->devices.links.fd},
-		{d, d->bridges.fd}, {d, d->bridges.netfilter.socket ? d->bridges.netfilter.fd : -1},
-		{d, d->repair.fd},  {d, events_fd(&d->events)},
+		{d, d->signals},
+		{d, d->devices.links.fd},
+		{d, fd_of(d->bridges.socket)},
+		{d, fd_of(d->bridges.netfilter.socket)},
+		{d, fd_of(d->repair.tc)},
+		{d, fd_of(d->repair.nftables)},
+		{d, events_fd(&d->events)},
 		{d, control_fd(d)},
 	};
 	int r = loop_open(&d->loop);

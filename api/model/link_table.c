@@ -181,15 +181,12 @@ static int note_route(const struct nlmsghdr *header, void *data)
 
 static struct link_table *with_routes(struct link_table *table)
 {
-	char buffer[256] = {};
-	struct nlmsghdr *request = mnl_nlmsg_put_header(buffer);
+	struct nlmsghdr *request = NETLINK_REQUEST(RTM_GETROUTE, struct rtmsg);
 	int r = -EINTR;
 
 	if (table->has_routes)
 		return table;
 	table->has_routes = true;
-	request->nlmsg_type = RTM_GETROUTE;
-	mnl_nlmsg_put_extra_header(request, sizeof(struct rtmsg));
 	for (int i = 0; i < DUMP_TRIES && r == -EINTR; i++)
 		r = netlink_dump(NETLINK_ROUTE, request, note_route, table);
 	note_table_error(table, r);

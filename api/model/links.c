@@ -19,7 +19,7 @@
 
 int links_open(struct links *links)
 {
-	int r = netlink_watch(RTMGRP_LINK, &links->socket);
+	int r = netlink_watch(NETLINK_ROUTE, RTMGRP_LINK, &links->socket);
 
 	if (r < 0)
 		return fail_errno(r, "cannot watch devices by rtnetlink");
@@ -37,66 +37,28 @@ struct link_walk {
 	void *data;
 };
 
-static const struct nlattr *find_attribute(const struct nlmsghdr *header, uint16_t type)
+static const char *why_host(struct attributes link, const char *kind);
+
+static void read_wiring(struct attributes link, struct link_event *event)
 {
-	struct nlattr *attribute;
+	const char *kind = netlink_text(netlink_nest(link, IFLA_LINKINFO), IFLA_INFO_SLAVE_KIND);
 
-	mnl_attr_for_each(attribute, header, sizeof(struct ifinfomsg))
-	{
-		if (mnl_attr_get_type(attribute) == type)
-			return attribute;
-	}
-	return NULL;
-}
-
-static const struct nlattr *find_nested(const struct nlmsghdr *header, uint16_t nest, uint16_t type)
-{
-	const struct nlattr *outer = find_attribute(header, nest);
-	struct nlattr *attribute;
-
-	if (!outer)
-		return NULL;
-	mnl_attr_for_each_nested(attribute, outer)
-	{
-		if (mnl_attr_get_type(attribute) == type)
-			return attribute;
-	}
-	return NULL;
-}
-
-/* The kernel's name for the kind of a virtual device, or of its master. Empty: there is none. */
-static const char *kind_of_link(const struct nlmsghdr *header, uint16_t type)
-{
-	const struct nlattr *kind = find_nested(header, IFLA_LINKINFO, type);
-
-	return kind ? mnl_attr_get_str(kind) : "";
-}
-
-static const char *why_host(const struct nlmsghdr *header);
-
-static void read_wiring(const struct nlmsghdr *header, struct link_event *event)
-{
-	const struct nlattr *master = find_attribute(header, IFLA_MASTER),
-			    *lower = find_attribute(header, IFLA_LINK),
-			    *xdp = find_nested(header, IFLA_XDP, IFLA_XDP_ATTACHED);
-	const char *kind = kind_of_link(header, IFLA_INFO_SLAVE_KIND);
-
-	event->master = master ? mnl_attr_get_u32(master) : 0;
+	event->master = netlink_number(link, IFLA_MASTER);
 	/* A device in a VRF is routed like one without a master. */
-	event->on = !master || strcmp(kind, "vrf") == 0 ? LINK_ALONE
-		    : strcmp(kind, "bridge") == 0	? LINK_ON_BRIDGE
-		    : strcmp(kind, "openvswitch") == 0	? LINK_ON_OVS
-							: LINK_ON_OTHER;
+	event->on = !event->master || strcmp(kind, "vrf") == 0 ? LINK_ALONE
+		    : strcmp(kind, "bridge") == 0	       ? LINK_ON_BRIDGE
+		    : strcmp(kind, "openvswitch") == 0	       ? LINK_ON_OVS
+							       : LINK_ON_OTHER;
 	event->bridge = event->on == LINK_ON_BRIDGE ? event->master : 0;
-	if (lower && !find_attribute(header, IFLA_LINK_NETNSID))
-		event->lower = mnl_attr_get_u32(lower);
-	event->xdp = xdp && mnl_attr_get_u8(xdp) != XDP_ATTACHED_NONE;
-	event->switchdev = !event->kind[0] && find_attribute(header, IFLA_PHYS_SWITCH_ID);
+	if (!netlink_find(link, IFLA_LINK_NETNSID))
+		event->lower = netlink_number(link, IFLA_LINK);
+	event->xdp = netlink_number(netlink_nest(link, IFLA_XDP), IFLA_XDP_ATTACHED);
+	event->switchdev = !event->kind[0] && netlink_find(link, IFLA_PHYS_SWITCH_ID);
 }
 
-static uint64_t received_packets(const struct nlmsghdr *header, bool reversed)
+static uint64_t received_packets(struct attributes link, bool reversed)
 {
-	const struct nlattr *attribute = find_attribute(header, IFLA_STATS64);
+	const struct nlattr *attribute = netlink_find(link, IFLA_STATS64);
 	struct rtnl_link_stats64 stats = {};
 	const size_t bytes = offsetof(struct rtnl_link_stats64, rx_bytes);
 
@@ -108,16 +70,17 @@ static uint64_t received_packets(const struct nlmsghdr *header, bool reversed)
 static bool read_link(const struct nlmsghdr *header, struct link_event *event)
 {
 	const struct ifinfomsg *info = mnl_nlmsg_get_payload(header);
-	const struct nlattr *name = find_attribute(header, IFLA_IFNAME),
-			    *mac = find_attribute(header, IFLA_ADDRESS);
-	const char *kind = kind_of_link(header, IFLA_INFO_KIND);
+	const struct attributes link = netlink_attributes(header, sizeof(*info));
+	const char *name = netlink_text(link, IFLA_IFNAME);
+	const char *kind = netlink_text(netlink_nest(link, IFLA_LINKINFO), IFLA_INFO_KIND);
+	const void *mac = netlink_value(link, IFLA_ADDRESS, sizeof(event->mac));
 
 	/* Skip messages about bridge ports. They have their own family, and their RTM_DELLINK only
 	 * means that a device left the bridge. */
-	if (info->ifi_family != AF_UNSPEC || !name)
+	if (info->ifi_family != AF_UNSPEC || !name[0])
 		return false;
 	/* The veths of our detours belong to nobody else. */
-	if (info->ifi_index & DFW_DETOUR_INDEX && strncmp(mnl_attr_get_str(name), "dfw", 3) == 0)
+	if (info->ifi_index & DFW_DETOUR_INDEX && strncmp(name, "dfw", 3) == 0)
 		return false;
 	*event = (struct link_event){
 		.ifindex = (uint32_t)info->ifi_index,
@@ -127,20 +90,20 @@ static bool read_link(const struct nlmsghdr *header, struct link_event *event)
 		.reversed = strcmp(kind, "macvtap") == 0 || strcmp(kind, "macvlan") == 0,
 		.promiscuous = info->ifi_flags & IFF_PROMISC,
 	};
-	device_name_text(mnl_attr_get_str(name), event->name);
+	device_name_text(name, event->name);
 	snprintf(event->kind, sizeof(event->kind), "%s", kind);
 	if (!event->ethernet)
 		event->unfit = "has no Ethernet frames";
 	else if (strcmp(kind, "ipvlan") == 0 || strcmp(kind, "ipvtap") == 0)
 		event->unfit = "is an ipvlan or ipvtap, whose guests share one MAC";
-	if (mac && mnl_attr_get_payload_len(mac) == sizeof(event->mac))
-		memcpy(event->mac, mnl_attr_get_payload(mac), sizeof(event->mac));
-	event->host = why_host(header);
+	if (mac)
+		memcpy(event->mac, mac, sizeof(event->mac));
+	event->host = why_host(link, kind);
 	/* A veth whose peer is in this namespace only joins two bridges. */
 	event->guest = event->tap || strcmp(kind, "macvtap") == 0 || (!kind[0] && !event->host) ||
-		       (strcmp(kind, "veth") == 0 && find_attribute(header, IFLA_LINK_NETNSID));
-	event->received = received_packets(header, event->reversed);
-	read_wiring(header, event);
+		       (strcmp(kind, "veth") == 0 && netlink_find(link, IFLA_LINK_NETNSID));
+	event->received = received_packets(link, event->reversed);
+	read_wiring(link, event);
 	return true;
 }
 
@@ -164,12 +127,9 @@ int links_read(struct links *links, link_handler handler, void *data)
 
 int links_list(link_handler handler, void *data)
 {
-	char buffer[256] = {};
-	struct nlmsghdr *request = mnl_nlmsg_put_header(buffer);
+	struct nlmsghdr *request = NETLINK_REQUEST(RTM_GETLINK, struct ifinfomsg);
 	struct link_walk walk = {handler, data};
 
-	request->nlmsg_type = RTM_GETLINK;
-	mnl_nlmsg_put_extra_header(request, sizeof(struct ifinfomsg));
 	mnl_attr_put_u32(request, IFLA_EXT_MASK, RTEXT_FILTER_SKIP_STATS);
 	return netlink_dump(NETLINK_ROUTE, request, handle_message, &walk);
 }
@@ -212,15 +172,13 @@ static int read_one(const struct nlmsghdr *header, void *data)
 /* Asks for a device by its name or, if that is NULL, by its index. */
 static int request_link(uint32_t ifindex, const char *name, struct link_event *link)
 {
-	char buffer[256] = {}, bytes[IF_NAMESIZE];
-	struct nlmsghdr *request = mnl_nlmsg_put_header(buffer);
-	struct ifinfomsg *info = mnl_nlmsg_put_extra_header(request, sizeof(*info));
+	struct nlmsghdr *request =
+		NETLINK_REQUEST(RTM_GETLINK, struct ifinfomsg, .ifi_index = (int)ifindex);
+	char bytes[IF_NAMESIZE];
 
 	*link = (struct link_event){};
 	if (name && !*device_name_bytes(name, bytes))
 		return -ENODEV;
-	request->nlmsg_type = RTM_GETLINK;
-	info->ifi_index = (int)ifindex;
 	if (name)
 		mnl_attr_put_strz(request, IFLA_IFNAME, bytes);
 	return netlink_ask(NETLINK_ROUTE, request, read_one, link);
@@ -265,19 +223,15 @@ static const struct {
 
 /* The representor of a virtual function is a device of the hardware, too, and has a VM behind it:
  * "pf0vf3". */
-static bool is_representor(const struct nlmsghdr *header)
+static bool is_representor(struct attributes link)
 {
-	const struct nlattr *name = find_attribute(header, IFLA_PHYS_PORT_NAME);
-
-	return name && strstr(mnl_attr_get_str(name), "vf");
+	return strstr(netlink_text(link, IFLA_PHYS_PORT_NAME), "vf");
 }
 
-static const char *why_host(const struct nlmsghdr *header)
+static const char *why_host(struct attributes link, const char *kind)
 {
-	const char *kind = kind_of_link(header, IFLA_INFO_KIND);
-
 	if (!kind[0])
-		return is_representor(header) ? NULL : "is a network card of the host";
+		return is_representor(link) ? NULL : "is a network card of the host";
 	for (size_t i = 0; i < ARRAY_SIZE(host_kinds); i++)
 		if (strcmp(kind, host_kinds[i].kind) == 0)
 			return host_kinds[i].why;

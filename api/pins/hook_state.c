@@ -44,41 +44,6 @@ const char *hook_fault_text(enum hook_fault fault)
 	return hook_faults[fault].text;
 }
 
-/* Returns the attribute of that type in a range of attributes, or NULL. */
-static const struct nlattr *attribute_within(const void *start, const void *end, uint16_t type)
-{
-	for (const struct nlattr *one = start;
-	     mnl_attr_ok(one, (int)((const char *)end - (const char *)one));
-	     one = mnl_attr_next(one))
-		if (mnl_attr_get_type(one) == type)
-			return one;
-	return NULL;
-}
-
-static const struct nlattr *attribute_after(const struct nlmsghdr *message, size_t header_bytes,
-					    uint16_t type)
-{
-	return attribute_within(mnl_nlmsg_get_payload_offset(message, header_bytes),
-				mnl_nlmsg_get_payload_tail(message), type);
-}
-
-static const struct nlattr *attribute_below(const struct nlattr *nest, uint16_t type)
-{
-	return nest ? attribute_within(mnl_attr_get_payload(nest),
-				       (const char *)nest + nest->nla_len, type)
-		    : NULL;
-}
-
-static uint32_t attribute_number(const struct nlattr *attribute)
-{
-	return attribute ? mnl_attr_get_u32(attribute) : 0;
-}
-
-static bool attribute_says(const struct nlattr *attribute, const char *text)
-{
-	return attribute && strcmp(mnl_attr_get_str(attribute), text) == 0;
-}
-
 /* ---- tcx and filters ------------------------------------------------------------------------- */
 
 int tcx_list(uint32_t ifindex, bool egress, struct tcx_programs *programs)
@@ -104,18 +69,20 @@ static enum filter_role role_of_filter(uint32_t priority, uint32_t handle)
 }
 
 /* Each classifier nests its actions in its own way, but an action's kind is always this text. */
-static bool has_action(const struct nlattr *options, const char *kind)
+static bool has_action(struct attributes options, const char *kind)
 {
-	return options && memmem(options, options->nla_len, kind, strlen(kind) + 1);
+	return options.start &&
+	       memmem(options.start, (size_t)(options.end - options.start), kind, strlen(kind) + 1);
 }
 
 /* Returns false if frames do not meet the filter, unless another one sends them there. */
 static bool read_tc_filter(const struct nlmsghdr *message, struct tc_filter *filter)
 {
 	const struct tcmsg *tc = mnl_nlmsg_get_payload(message);
-	const struct nlattr *options = attribute_after(message, sizeof(*tc), TCA_OPTIONS);
-	const bool bpf = attribute_says(attribute_after(message, sizeof(*tc), TCA_KIND), "bpf");
-	const uint32_t chain = attribute_number(attribute_after(message, sizeof(*tc), TCA_CHAIN));
+	const struct attributes all = netlink_attributes(message, sizeof(*tc));
+	const struct attributes options = netlink_nest(all, TCA_OPTIONS);
+	const bool bpf = strcmp(netlink_text(all, TCA_KIND), "bpf") == 0;
+	const uint32_t chain = netlink_number(all, TCA_CHAIN);
 
 	*filter = (struct tc_filter){
 		.priority = TC_H_MAJ(tc->tcm_info) >> 16,
@@ -126,9 +93,8 @@ static bool read_tc_filter(const struct nlmsghdr *message, struct tc_filter *fil
 		return false; /* the heading of a priority */
 	if (filter->shares && !chain)
 		filter->role = role_of_filter(filter->priority, filter->handle);
-	if (filter->shares &&
-	    attribute_number(attribute_below(options, TCA_BPF_FLAGS)) & TCA_BPF_FLAG_ACT_DIRECT)
-		filter->program = attribute_number(attribute_below(options, TCA_BPF_ID));
+	if (filter->shares && netlink_number(options, TCA_BPF_FLAGS) & TCA_BPF_FLAG_ACT_DIRECT)
+		filter->program = netlink_number(options, TCA_BPF_ID);
 	filter->redirects = filter->role == FILTER_FOREIGN &&
 			    (bpf || has_action(options, "mirred") || has_action(options, "bpf"));
 	return !chain;
@@ -158,15 +124,12 @@ static int collect_tc_filter(const struct nlmsghdr *message, void *data)
 
 int filters_list(uint32_t ifindex, bool egress, struct tc_filters *filters)
 {
-	char buffer[256] = {};
-	struct nlmsghdr *request = mnl_nlmsg_put_header(buffer);
-	struct tcmsg *tc = mnl_nlmsg_put_extra_header(request, sizeof(*tc));
+	const uint32_t side = TC_H_MAKE(TC_H_CLSACT, egress ? TC_H_MIN_EGRESS : TC_H_MIN_INGRESS);
+	struct nlmsghdr *request = NETLINK_REQUEST(RTM_GETTFILTER, struct tcmsg,
+						   .tcm_ifindex = (int)ifindex, .tcm_parent = side);
 
 	filters->nr = 0;
 	filters->redirects = false;
-	request->nlmsg_type = RTM_GETTFILTER;
-	tc->tcm_ifindex = (int)ifindex;
-	tc->tcm_parent = TC_H_MAKE(TC_H_CLSACT, egress ? TC_H_MIN_EGRESS : TC_H_MIN_INGRESS);
 	return netlink_dump(NETLINK_ROUTE, request, collect_tc_filter, filters);
 }
 
@@ -180,25 +143,23 @@ const struct tc_filter *filters_find(const struct tc_filters *filters, enum filt
 
 static int read_qdisc_kind(const struct nlmsghdr *message, void *data)
 {
-	const struct nlattr *kind = attribute_after(message, sizeof(struct tcmsg), TCA_KIND);
+	const char *kind =
+		netlink_text(netlink_attributes(message, sizeof(struct tcmsg)), TCA_KIND);
 
-	*(int *)data = attribute_says(kind, "clsact")	 ? QDISC_CLSACT
-		       : attribute_says(kind, "ingress") ? QDISC_INGRESS
-							 : QDISC_NONE;
+	*(int *)data = strcmp(kind, "clsact") == 0    ? QDISC_CLSACT
+		       : strcmp(kind, "ingress") == 0 ? QDISC_INGRESS
+						      : QDISC_NONE;
 	return MNL_CB_OK;
 }
 
 int ingress_qdisc_of(uint32_t ifindex)
 {
-	char buffer[256] = {};
-	struct nlmsghdr *request = mnl_nlmsg_put_header(buffer);
-	struct tcmsg *tc = mnl_nlmsg_put_extra_header(request, sizeof(*tc));
+	struct nlmsghdr *request =
+		NETLINK_REQUEST(RTM_GETQDISC, struct tcmsg, .tcm_ifindex = (int)ifindex,
+				.tcm_handle = TC_H_MAJ(TC_H_INGRESS));
 	int kind = QDISC_NONE, r;
 
-	request->nlmsg_type = RTM_GETQDISC;
 	request->nlmsg_flags = NLM_F_ECHO;
-	tc->tcm_ifindex = (int)ifindex;
-	tc->tcm_handle = TC_H_MAJ(TC_H_INGRESS);
 	r = netlink_ask(NETLINK_ROUTE, request, read_qdisc_kind, &kind);
 	return r < 0 && r != -ENOENT ? r : kind;
 }
@@ -215,12 +176,11 @@ const char *detour_table(uint32_t ifindex, char name[DETOUR_TABLE_LEN])
 
 struct nlmsghdr *detour_request(void *buffer, uint16_t type, uint16_t flags)
 {
-	struct nlmsghdr *request = mnl_nlmsg_put_header(buffer);
-	struct nfgenmsg *header = mnl_nlmsg_put_extra_header(request, sizeof(*header));
+	const struct nfgenmsg header = {.nfgen_family = NFPROTO_NETDEV};
+	struct nlmsghdr *request =
+		netlink_request(buffer, NFNL_SUBSYS_NFTABLES << 8 | type, &header, sizeof(header));
 
-	request->nlmsg_type = NFNL_SUBSYS_NFTABLES << 8 | type;
 	request->nlmsg_flags = NLM_F_REQUEST | flags;
-	header->nfgen_family = NFPROTO_NETDEV;
 	return request;
 }
 
@@ -242,16 +202,11 @@ static int read_link_is_up(const struct nlmsghdr *message, void *data)
 /* Returns 1, 0 or a negative errno. A veth that is down drops all frames from the VM. */
 static int detour_is_up(uint32_t ifindex)
 {
-	char buffer[256] = {};
-	struct nlmsghdr *request = mnl_nlmsg_put_header(buffer);
-	struct ifinfomsg *info = mnl_nlmsg_put_extra_header(request, sizeof(*info));
+	struct nlmsghdr *request = NETLINK_REQUEST(RTM_GETLINK, struct ifinfomsg,
+						   .ifi_index = (int)(ifindex | DFW_DETOUR_INDEX));
 	bool up = false;
-	int r;
 
-	request->nlmsg_type = RTM_GETLINK;
-	info->ifi_index = (int)(ifindex | DFW_DETOUR_INDEX);
-	r = netlink_ask(NETLINK_ROUTE, request, read_link_is_up, &up);
-	return r < 0 ? r : up;
+	return netlink_ask(NETLINK_ROUTE, request, read_link_is_up, &up) ?: up;
 }
 
 /* Counts the parts of a table that are as they shall be. */
@@ -262,18 +217,16 @@ struct table_parts {
 
 static int count_table_part(const struct nlmsghdr *message, void *data)
 {
-	const size_t bytes = sizeof(struct nfgenmsg);
+	const struct attributes all = netlink_attributes(message, sizeof(struct nfgenmsg));
 	struct table_parts *parts = data;
 
 	switch (NFNL_MSG_TYPE(message->nlmsg_type)) {
 	case NFT_MSG_NEWTABLE:
-		parts->nr += !attribute_number(attribute_after(message, bytes, NFTA_TABLE_FLAGS));
+		parts->nr += !netlink_number(all, NFTA_TABLE_FLAGS);
 		break;
 	case NFT_MSG_NEWCHAIN:
-		parts->nr += attribute_says(
-			attribute_below(attribute_after(message, bytes, NFTA_CHAIN_HOOK),
-					NFTA_HOOK_DEV),
-			parts->device);
+		parts->nr += strcmp(netlink_text(netlink_nest(all, NFTA_CHAIN_HOOK), NFTA_HOOK_DEV),
+				    parts->device) == 0;
 		break;
 	default:
 		parts->nr++;

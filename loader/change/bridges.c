@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 #include <errno.h>
+#include <libmnl/libmnl.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -9,6 +10,7 @@
 #include <linux/genetlink.h>
 #include <linux/if_bridge.h>
 #include <linux/if_link.h>
+#include <linux/neighbour.h>
 #include <linux/pkt_sched.h>
 #include <linux/rtnetlink.h>
 
@@ -19,8 +21,6 @@
 #include "loader/kernel/uplink.h"
 #include "loader/state/vports.h"
 #include "log.h"
-#include "paths.h"
-#include "stations.h"
 #include "api/pins/view_pins.h"
 
 #define SECOND_NS 1000000000ULL
@@ -57,6 +57,38 @@ struct survey {
 	bool has_features; /* the kernel reports xdp_features */
 };
 
+/* A device as `devices` has it. */
+struct bridged_device {
+	uint32_t ifindex;
+	struct dfw_device value;
+	bool counted;	     /* `filters` holds until the kernel reports a change */
+	uint32_t filters[2]; /* the number of its tc filters, at ingress and egress */
+};
+
+/* Lists are sorted by ifindex, which is the first member of their elements. */
+static int compare_ifindex(const void *a, const void *b)
+{
+	uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
+
+	return x < y ? -1 : x > y;
+}
+
+static struct bridged_device *find_bridged(struct bridged_device *list, size_t nr, uint32_t ifindex)
+{
+	return nr ? bsearch(&ifindex, list, nr, sizeof(*list), compare_ifindex) : NULL;
+}
+
+static const struct bridged_device *known_device(const struct bridges *bridges, uint32_t ifindex)
+{
+	return find_bridged(bridges->known, bridges->nr_known, ifindex);
+}
+
+void paths_end(struct bridges *bridges)
+{
+	if (bridges->state)
+		__atomic_fetch_add(&bridges->state->epoch, 1, __ATOMIC_SEQ_CST);
+}
+
 static struct facts *facts_of(const struct survey *survey, uint32_t ifindex)
 {
 	return survey->nr ? bsearch(&ifindex, survey->facts, survey->nr, sizeof(*survey->facts),
@@ -66,92 +98,30 @@ static struct facts *facts_of(const struct survey *survey, uint32_t ifindex)
 
 /* ---- Links ----------------------------------------------------------------------------------- */
 
-static bool text_is(const struct nlattr *attribute, const char *text)
+static void read_bridge(struct attributes data, struct facts *facts)
 {
-	return strcmp(mnl_attr_get_str(attribute), text) == 0;
-}
-
-static void read_bridge(const struct nlattr *data, struct facts *facts)
-{
-	const struct nlattr *attribute;
-
-	mnl_attr_for_each_nested(attribute, data)
-	{
-		switch (mnl_attr_get_type(attribute)) {
-		case IFLA_BR_VLAN_FILTERING:
-			facts->filters_vlans = mnl_attr_get_u8(attribute);
-			break;
-		case IFLA_BR_NF_CALL_IPTABLES:
-			facts->calls |= mnl_attr_get_u8(attribute) ? NETFILTER_IP4 : 0;
-			break;
-		case IFLA_BR_NF_CALL_IP6TABLES:
-			facts->calls |= mnl_attr_get_u8(attribute) ? NETFILTER_IP6 : 0;
-			break;
-		case IFLA_BR_AGEING_TIME: /* hundredths of a second */
-			facts->ageing_ns = mnl_attr_get_u32(attribute) * (SECOND_NS / 100);
-			break;
-		}
-	}
+	facts->is_bridge = true;
+	facts->filters_vlans = netlink_number(data, IFLA_BR_VLAN_FILTERING);
+	facts->calls = (netlink_number(data, IFLA_BR_NF_CALL_IPTABLES) ? NETFILTER_IP4 : 0) |
+		       (netlink_number(data, IFLA_BR_NF_CALL_IP6TABLES) ? NETFILTER_IP6 : 0);
+	facts->ageing_ns = netlink_number(data, IFLA_BR_AGEING_TIME) * (SECOND_NS / 100);
 }
 
 /* A bridge port that does more than forward and learn is excluded from the fast path. */
-static void read_bridge_port(const struct nlattr *data, struct facts *facts)
+static bool only_forwards(struct attributes port)
 {
-	bool forwarding = false, learning = false, special = false;
-	const struct nlattr *attribute;
-
-	mnl_attr_for_each_nested(attribute, data)
-	{
-		switch (mnl_attr_get_type(attribute)) {
-		case IFLA_BRPORT_STATE:
-			forwarding = mnl_attr_get_u8(attribute) == BR_STATE_FORWARDING;
-			break;
-		case IFLA_BRPORT_LEARNING:
-			learning = mnl_attr_get_u8(attribute);
-			break;
-		case IFLA_BRPORT_MODE: /* hairpin */
-		case IFLA_BRPORT_VLAN_TUNNEL:
-		case IFLA_BRPORT_LOCKED:
-			special |= mnl_attr_get_u8(attribute) != 0;
-			break;
-		}
-	}
-	facts->forwards = forwarding && learning && !special;
-}
-
-static void read_info(const struct nlattr *info, struct facts *facts)
-{
-	const struct nlattr *attribute, *data = NULL, *vport = NULL;
-	bool bridged = false;
-
-	mnl_attr_for_each_nested(attribute, info)
-	{
-		switch (mnl_attr_get_type(attribute)) {
-		case IFLA_INFO_KIND:
-			facts->is_bridge = text_is(attribute, "bridge");
-			facts->is_tap = text_is(attribute, "tun");
-			break;
-		case IFLA_INFO_DATA:
-			data = attribute;
-			break;
-		case IFLA_INFO_SLAVE_KIND:
-			bridged = text_is(attribute, "bridge");
-			break;
-		case IFLA_INFO_SLAVE_DATA:
-			vport = attribute;
-			break;
-		}
-	}
-	if (facts->is_bridge && data)
-		read_bridge(data, facts);
-	if (bridged && vport)
-		read_bridge_port(vport, facts);
+	return netlink_number(port, IFLA_BRPORT_STATE) == BR_STATE_FORWARDING &&
+	       netlink_number(port, IFLA_BRPORT_LEARNING) &&
+	       !netlink_number(port, IFLA_BRPORT_MODE) /* hairpin */ &&
+	       !netlink_number(port, IFLA_BRPORT_VLAN_TUNNEL) &&
+	       !netlink_number(port, IFLA_BRPORT_LOCKED);
 }
 
 static int take_link(const struct nlmsghdr *header, void *data)
 {
 	const struct ifinfomsg *info = mnl_nlmsg_get_payload(header);
-	const struct nlattr *attribute;
+	const struct attributes link = netlink_attributes(header, sizeof(*info));
+	const struct attributes kind = netlink_nest(link, IFLA_LINKINFO);
 	struct survey *survey = data;
 	struct facts *facts;
 
@@ -163,79 +133,50 @@ static int take_link(const struct nlmsghdr *header, void *data)
 	}
 	facts = &survey->facts[survey->nr++];
 	*facts = (struct facts){.ifindex = (uint32_t)info->ifi_index,
-				.up = info->ifi_flags & IFF_UP && info->ifi_flags & IFF_RUNNING};
-	mnl_attr_for_each(attribute, header, sizeof(*info))
+				.master = netlink_number(link, IFLA_MASTER),
+				.up = info->ifi_flags & IFF_UP && info->ifi_flags & IFF_RUNNING,
+				.promiscuous = netlink_number(link, IFLA_PROMISCUITY),
+				.is_tap = strcmp(netlink_text(kind, IFLA_INFO_KIND), "tun") == 0};
+	snprintf(facts->name, sizeof(facts->name), "%s", netlink_text(link, IFLA_IFNAME));
+	if (strcmp(netlink_text(kind, IFLA_INFO_KIND), "bridge") == 0)
+		read_bridge(netlink_nest(kind, IFLA_INFO_DATA), facts);
+	if (strcmp(netlink_text(kind, IFLA_INFO_SLAVE_KIND), "bridge") == 0)
+		facts->forwards = only_forwards(netlink_nest(kind, IFLA_INFO_SLAVE_DATA));
+	return MNL_CB_OK;
+}
+
+static int take_vlans(const struct nlmsghdr *header, void *data)
+{
+	const struct ifinfomsg *info = mnl_nlmsg_get_payload(header);
+	const struct nlattr *vlans = netlink_find(netlink_attributes(header, sizeof(*info)),
+						  IFLA_AF_SPEC),
+			    *nested;
+	struct facts *facts = facts_of(data, (uint32_t)info->ifi_index);
+
+	if (!facts || !vlans || header->nlmsg_type != RTM_NEWLINK)
+		return MNL_CB_OK;
+	mnl_attr_for_each_nested(nested, vlans)
 	{
-		switch (mnl_attr_get_type(attribute)) {
-		case IFLA_MASTER:
-			facts->master = mnl_attr_get_u32(attribute);
-			break;
-		case IFLA_IFNAME:
-			snprintf(facts->name, sizeof(facts->name), "%s",
-				 mnl_attr_get_str(attribute));
-			break;
-		case IFLA_PROMISCUITY:
-			facts->promiscuous = mnl_attr_get_u32(attribute);
-			break;
-		case IFLA_LINKINFO:
-			read_info(attribute, facts);
-			break;
-		}
+		const struct bridge_vlan_info *vlan = mnl_attr_get_payload(nested);
+
+		if (mnl_attr_get_type(nested) == IFLA_BRIDGE_VLAN_INFO &&
+		    vlan->flags & BRIDGE_VLAN_INFO_PVID)
+			facts->pvid = vlan->vid;
 	}
 	return MNL_CB_OK;
 }
 
 static int survey_links(struct survey *survey)
 {
-	char buffer[256] = {};
-	struct nlmsghdr *request = mnl_nlmsg_put_header(buffer);
-	int r;
+	struct nlmsghdr *links = NETLINK_REQUEST(RTM_GETLINK, struct ifinfomsg);
+	struct nlmsghdr *vlans =
+		NETLINK_REQUEST(RTM_GETLINK, struct ifinfomsg, .ifi_family = AF_BRIDGE);
+	int r = netlink_dump(NETLINK_ROUTE, links, take_link, survey);
 
-	request->nlmsg_type = RTM_GETLINK;
-	mnl_nlmsg_put_extra_header(request, sizeof(struct ifinfomsg));
-	r = netlink_dump(NETLINK_ROUTE, request, take_link, survey);
 	if (survey->nr)
 		qsort(survey->facts, survey->nr, sizeof(*survey->facts), compare_ifindex);
-	return r;
-}
-
-/* ---- VLANs ----------------------------------------------------------------------------------- */
-
-static int take_vlans(const struct nlmsghdr *header, void *data)
-{
-	const struct ifinfomsg *info = mnl_nlmsg_get_payload(header);
-	const struct nlattr *attribute, *nested;
-	struct facts *facts = facts_of(data, (uint32_t)info->ifi_index);
-
-	if (!facts || header->nlmsg_type != RTM_NEWLINK)
-		return MNL_CB_OK;
-	mnl_attr_for_each(attribute, header, sizeof(*info))
-	{
-		if (mnl_attr_get_type(attribute) != IFLA_AF_SPEC)
-			continue;
-		mnl_attr_for_each_nested(nested, attribute)
-		{
-			const struct bridge_vlan_info *vlan = mnl_attr_get_payload(nested);
-
-			if (mnl_attr_get_type(nested) == IFLA_BRIDGE_VLAN_INFO &&
-			    vlan->flags & BRIDGE_VLAN_INFO_PVID)
-				facts->pvid = vlan->vid;
-		}
-	}
-	return MNL_CB_OK;
-}
-
-static int survey_vlans(struct survey *survey)
-{
-	char buffer[256] = {};
-	struct nlmsghdr *request = mnl_nlmsg_put_header(buffer);
-	struct ifinfomsg *info;
-
-	request->nlmsg_type = RTM_GETLINK;
-	info = mnl_nlmsg_put_extra_header(request, sizeof(*info));
-	info->ifi_family = AF_BRIDGE;
-	mnl_attr_put_u32(request, IFLA_EXT_MASK, RTEXT_FILTER_BRVLAN_COMPRESSED);
-	return netlink_dump(NETLINK_ROUTE, request, take_vlans, survey);
+	mnl_attr_put_u32(vlans, IFLA_EXT_MASK, RTEXT_FILTER_BRVLAN_COMPRESSED);
+	return r < 0 ? r : netlink_dump(NETLINK_ROUTE, vlans, take_vlans, survey);
 }
 
 /* ---- Traffic control ------------------------------------------------------------------------- */
@@ -245,31 +186,14 @@ static int take_discipline(const struct nlmsghdr *header, void *data)
 {
 	const struct tcmsg *discipline = mnl_nlmsg_get_payload(header);
 	struct facts *facts = facts_of(data, (uint32_t)discipline->tcm_ifindex);
-	const struct nlattr *attribute;
+	const char *kind = netlink_text(netlink_attributes(header, sizeof(*discipline)), TCA_KIND);
 
-	if (!facts)
-		return MNL_CB_OK;
-	if (discipline->tcm_parent == TC_H_CLSACT) {
+	if (facts && discipline->tcm_parent == TC_H_CLSACT)
 		facts->has_filters = true;
-		return MNL_CB_OK;
-	}
-	mnl_attr_for_each(attribute, header, sizeof(*discipline))
-	{
-		if (mnl_attr_get_type(attribute) == TCA_KIND && discipline->tcm_handle &&
-		    !text_is(attribute, "noqueue") && !text_is(attribute, "mq"))
-			facts->queues = true;
-	}
+	else if (facts && discipline->tcm_handle && strcmp(kind, "noqueue") != 0 &&
+		 strcmp(kind, "mq") != 0)
+		facts->queues = true;
 	return MNL_CB_OK;
-}
-
-static int survey_disciplines(struct survey *survey)
-{
-	char buffer[256] = {};
-	struct nlmsghdr *request = mnl_nlmsg_put_header(buffer);
-
-	request->nlmsg_type = RTM_GETQDISC;
-	mnl_nlmsg_put_extra_header(request, sizeof(struct tcmsg));
-	return netlink_dump(NETLINK_ROUTE, request, take_discipline, survey);
 }
 
 /* Whether a side of the device has more filters and programs than our own. The kernel reports each
@@ -304,67 +228,37 @@ static bool shares_hooks(const struct facts *facts, struct bridged_device *devic
 
 static int take_family(const struct nlmsghdr *header, void *data)
 {
-	const struct nlattr *attribute;
-
-	mnl_attr_for_each(attribute, header,
-			  sizeof(struct genlmsghdr)) if (mnl_attr_get_type(attribute) ==
-							 CTRL_ATTR_FAMILY_ID) *
-		(uint16_t *)data = mnl_attr_get_u16(attribute);
+	*(uint32_t *)data =
+		netlink_number(netlink_attributes(header, GENL_HDRLEN), CTRL_ATTR_FAMILY_ID);
 	return MNL_CB_OK;
-}
-
-static int find_family(uint16_t *family)
-{
-	char buffer[256] = {};
-	struct nlmsghdr *request = mnl_nlmsg_put_header(buffer);
-	struct genlmsghdr *general;
-
-	request->nlmsg_type = GENL_ID_CTRL;
-	general = mnl_nlmsg_put_extra_header(request, sizeof(*general));
-	general->cmd = CTRL_CMD_GETFAMILY;
-	general->version = 1;
-	mnl_attr_put_strz(request, CTRL_ATTR_FAMILY_NAME, NETDEV_FAMILY);
-	return netlink_ask(NETLINK_GENERIC, request, take_family, family);
 }
 
 static int take_features(const struct nlmsghdr *header, void *data)
 {
-	const struct nlattr *attribute;
-	uint64_t features = 0;
-	struct facts *facts;
-	uint32_t ifindex = 0;
+	const struct attributes all = netlink_attributes(header, GENL_HDRLEN);
+	const struct nlattr *features = netlink_find(all, NETDEV_DEV_XDP_FEATURES);
+	struct facts *facts = facts_of(data, netlink_number(all, NETDEV_DEV_IFINDEX));
 
-	mnl_attr_for_each(attribute, header, sizeof(struct genlmsghdr))
-	{
-		if (mnl_attr_get_type(attribute) == NETDEV_DEV_IFINDEX)
-			ifindex = mnl_attr_get_u32(attribute);
-		if (mnl_attr_get_type(attribute) == NETDEV_DEV_XDP_FEATURES)
-			features = mnl_attr_get_u64(attribute);
-	}
-	facts = facts_of(data, ifindex);
-	if (facts)
-		facts->xdp_features = features;
+	if (facts && features)
+		facts->xdp_features = mnl_attr_get_u64(features);
 	return MNL_CB_OK;
 }
 
 /* Kernels before 6.3 do not report features. We then assume that only taps take XDP frames. */
 static int survey_features(struct survey *survey)
 {
-	char buffer[256] = {};
-	struct nlmsghdr *request = mnl_nlmsg_put_header(buffer);
-	struct genlmsghdr *general;
-	uint16_t family = 0;
-	int r = find_family(&family);
+	struct nlmsghdr *request = NETLINK_REQUEST(GENL_ID_CTRL, struct genlmsghdr,
+						   .cmd = CTRL_CMD_GETFAMILY, .version = 1);
+	uint32_t family = 0;
+	int r;
 
-	if (r == -ENOENT)
-		return 0;
+	mnl_attr_put_strz(request, CTRL_ATTR_FAMILY_NAME, NETDEV_FAMILY);
+	r = netlink_ask(NETLINK_GENERIC, request, take_family, &family);
 	if (r < 0)
-		return r;
-	request->nlmsg_type = family;
-	general = mnl_nlmsg_put_extra_header(request, sizeof(*general));
-	general->cmd = NETDEV_DEV_GET;
-	general->version = 1;
+		return r == -ENOENT ? 0 : r;
 	survey->has_features = true;
+	request = NETLINK_REQUEST((uint16_t)family, struct genlmsghdr, .cmd = NETDEV_DEV_GET,
+				  .version = 1);
 	return netlink_dump(NETLINK_GENERIC, request, take_features, survey);
 }
 
@@ -522,8 +416,7 @@ static bool same_device(const struct dfw_device *a, const struct dfw_device *b)
 static struct bridged_device list_entry(const struct bridges *bridges, const struct survey *survey,
 					uint32_t ifindex, uint8_t index, uint64_t now_ns)
 {
-	const struct bridged_device *known =
-		bridged_device_find(bridges->known, bridges->nr_known, ifindex);
+	const struct bridged_device *known = known_device(bridges, ifindex);
 	struct bridged_device device = {.ifindex = ifindex};
 
 	if (known && !bridges->dirty)
@@ -571,14 +464,13 @@ static int write_devices(struct bridges *bridges, struct bridged_device *list, s
 	for (size_t i = 0; i < bridges->nr_known && r == 0; i++) {
 		uint32_t ifindex = bridges->known[i].ifindex;
 
-		if (bridged_device_find(list, nr, ifindex))
+		if (find_bridged(list, nr, ifindex))
 			continue;
 		r = map_remove(bridges->object->devices, &ifindex);
 		*changed = true;
 	}
 	for (size_t i = 0; i < nr && r == 0; i++) {
-		const struct bridged_device *known =
-			bridged_device_find(bridges->known, bridges->nr_known, list[i].ifindex);
+		const struct bridged_device *known = known_device(bridges, list[i].ifindex);
 
 		if (known && memcmp(&known->value, &list[i].value, sizeof(known->value)) == 0)
 			continue;
@@ -586,6 +478,99 @@ static int write_devices(struct bridges *bridges, struct bridged_device *list, s
 		*changed |= !known || !same_device(&known->value, &list[i].value);
 	}
 	return r;
+}
+
+/* ---- Stations -------------------------------------------------------------------------------- */
+
+/* Copies stations from the bridges' tables (FDB) to the datapath. The datapath learns stations
+ * itself, but misses those from before its start, static entries, and bridge ports without its
+ * hooks. */
+
+#define TICK_NS 10000000ULL /* a tick of nda_cacheinfo: the kernel's USER_HZ is 100 */
+
+/* An entry of a bridge's table. */
+struct fdb_entry {
+	struct dfw_station_key key;
+	uint32_t ifindex;
+	uint64_t age_ns;
+	bool fixed; /* static: it does not age */
+	bool ours;  /* the station is the host itself */
+};
+
+static bool read_fdb_entry(const struct nlmsghdr *header, struct fdb_entry *entry)
+{
+	const struct ndmsg *neighbour = mnl_nlmsg_get_payload(header);
+	const struct attributes all = netlink_attributes(header, sizeof(*neighbour));
+	const struct nda_cacheinfo *times = netlink_value(all, NDA_CACHEINFO, sizeof(*times));
+	const void *mac = netlink_value(all, NDA_LLADDR, sizeof(entry->key.mac));
+
+	*entry = (struct fdb_entry){
+		.key = {.bridge = netlink_number(all, NDA_MASTER),
+			.vlan = (uint16_t)netlink_number(all, NDA_VLAN)},
+		.ifindex = (uint32_t)neighbour->ndm_ifindex,
+		.age_ns = times ? times->ndm_updated * TICK_NS : 0,
+		.fixed = neighbour->ndm_state & NUD_NOARP,
+		.ours = neighbour->ndm_state & NUD_PERMANENT,
+	};
+	if (mac)
+		memcpy(entry->key.mac, mac, sizeof(entry->key.mac));
+	return neighbour->ndm_family == AF_BRIDGE && entry->key.bridge && mac;
+}
+
+static void put_station(struct bridges *bridges, const struct fdb_entry *entry)
+{
+	uint64_t now_ns = monotonic_ns();
+	const struct dfw_station station = {
+		.ifindex = entry->ifindex,
+		.epoch = __atomic_load_n(&bridges->state->stations_epoch, __ATOMIC_SEQ_CST),
+		.heard_ns = entry->fixed	     ? INT64_MAX
+			    : entry->age_ns < now_ns ? now_ns - entry->age_ns
+						     : 0,
+	};
+
+	map_put(bridges->object->stations, &entry->key, &station);
+}
+
+static int take_entry(const struct nlmsghdr *header, void *data)
+{
+	struct bridges *bridges = data;
+	struct fdb_entry entry;
+
+	if (header->nlmsg_type == RTM_NEWNEIGH && read_fdb_entry(header, &entry) && !entry.ours &&
+	    known_device(bridges, entry.ifindex))
+		put_station(bridges, &entry);
+	return MNL_CB_OK;
+}
+
+/* Copies all entries. Errors are only logged, since the datapath also learns by itself. */
+static void stations_survey(struct bridges *bridges)
+{
+	/* The kernel takes a struct ifinfomsg here, too, and tells them apart by their sizes. */
+	struct nlmsghdr *request =
+		NETLINK_REQUEST(RTM_GETNEIGH, struct ndmsg, .ndm_family = AF_BRIDGE);
+	int r = netlink_dump(NETLINK_ROUTE, request, take_entry, bridges);
+
+	if (r < 0)
+		log_errno(r, "cannot read the bridges' tables");
+}
+
+/* Handles an rtnetlink message about an entry. */
+static void stations_news(struct bridges *bridges, const struct nlmsghdr *header)
+{
+	bool gone = header->nlmsg_type == RTM_DELNEIGH, known, there;
+	struct dfw_station station;
+	struct fdb_entry entry;
+
+	if (!bridges->state || !read_fdb_entry(header, &entry))
+		return;
+	known = map_get(bridges->object->stations, &entry.key, &station) == 0;
+	there = known && station.ifindex == entry.ifindex;
+	if (known && (gone ? there : !there || entry.ours)) {
+		map_remove(bridges->object->stations, &entry.key);
+		paths_end(bridges);
+	}
+	if (!gone && !entry.ours && !there && known_device(bridges, entry.ifindex))
+		put_station(bridges, &entry);
 }
 
 /* ---- All of it ------------------------------------------------------------------------------- */
@@ -621,9 +606,8 @@ static int refresh_devices(struct bridges *bridges, bool *changed)
 	int r = survey_links(&survey);
 
 	if (r == 0)
-		r = survey_vlans(&survey);
-	if (r == 0)
-		r = survey_disciplines(&survey);
+		r = netlink_dump(NETLINK_ROUTE, NETLINK_REQUEST(RTM_GETQDISC, struct tcmsg),
+				 take_discipline, &survey);
 	if (r == 0)
 		r = survey_features(&survey);
 	if (r == 0 && bridges->dirty)
@@ -692,7 +676,7 @@ void bridges_tick(struct bridges *bridges)
 	if (changed) {
 		/* End the paths again: a packet in flight during the change may have added one. */
 		end_all(bridges);
-		stations_survey(bridges, bridges->object->stations);
+		stations_survey(bridges);
 	}
 	if (!bridges->dirty)
 		grant_paths(bridges, now_ns + LEASE_NS);
@@ -714,31 +698,30 @@ static bool concerns_us(const struct bridges *bridges, uint32_t ifindex)
 
 static int take_news(const struct nlmsghdr *header, void *data)
 {
+	const void *payload = mnl_nlmsg_get_payload(header);
 	struct bridges *bridges = data;
 	uint32_t ifindex = 0;
 
 	switch (header->nlmsg_type) {
 	case RTM_NEWNEIGH:
 	case RTM_DELNEIGH:
-		if (((const struct ndmsg *)mnl_nlmsg_get_payload(header))->ndm_family == AF_BRIDGE)
-			stations_news(bridges, bridges->object->stations, header);
+		if (((const struct ndmsg *)payload)->ndm_family == AF_BRIDGE)
+			stations_news(bridges, header);
 		return MNL_CB_OK;
 	case RTM_NEWLINK:
 	case RTM_DELLINK:
-		ifindex = (uint32_t)((const struct ifinfomsg *)mnl_nlmsg_get_payload(header))
-				  ->ifi_index;
+		ifindex = (uint32_t)((const struct ifinfomsg *)payload)->ifi_index;
 		break;
 	case RTM_NEWQDISC:
 	case RTM_DELQDISC:
 	case RTM_NEWTFILTER:
 	case RTM_DELTFILTER:
 	case RTM_DELCHAIN:
-		ifindex = (uint32_t)((const struct tcmsg *)mnl_nlmsg_get_payload(header))
-				  ->tcm_ifindex;
+		ifindex = (uint32_t)((const struct tcmsg *)payload)->tcm_ifindex;
 		break;
 	case RTM_NEWVLAN:
 	case RTM_DELVLAN:
-		ifindex = ((const struct br_vlan_msg *)mnl_nlmsg_get_payload(header))->ifindex;
+		ifindex = ((const struct br_vlan_msg *)payload)->ifindex;
 		break;
 	}
 	if (concerns_us(bridges, ifindex))
@@ -766,66 +749,46 @@ void bridges_read_netfilter(struct bridges *bridges)
 
 /* ---- Start and stop -------------------------------------------------------------------------- */
 
-static int map_state(struct bridges *bridges)
+static int note_known(const void *ifindex, const void *value, void *data)
 {
-	void *state = mmap(NULL, (size_t)getpagesize(), PROT_READ | PROT_WRITE, MAP_SHARED,
-			   bridges->object->path_state, 0);
+	struct bridges *bridges = data;
 
-	if (state == MAP_FAILED)
-		return -errno;
-	bridges->state = state;
+	if (bridges->nr_known < DFW_MAX_VPORTS + DFW_MAX_UPLINKS)
+		bridges->known[bridges->nr_known++] =
+			(struct bridged_device){.ifindex = *(const uint32_t *)ifindex,
+						.value = *(const struct dfw_device *)value};
 	return 0;
 }
 
 /* Reads the entries that the previous dfwd left in `devices`. */
 static int read_known(struct bridges *bridges)
 {
-	uint32_t ifindex, *from = NULL;
-	struct bridged_device *known =
-		calloc(DFW_MAX_VPORTS + DFW_MAX_UPLINKS, sizeof(struct bridged_device));
+	int r;
 
-	if (!known)
+	bridges->known = calloc(DFW_MAX_VPORTS + DFW_MAX_UPLINKS, sizeof(*bridges->known));
+	if (!bridges->known)
 		return -ENOMEM;
-	bridges->known = known;
-	while (bridges->nr_known < DFW_MAX_VPORTS + DFW_MAX_UPLINKS &&
-	       bpf_map_get_next_key(bridges->object->devices, from, &ifindex) == 0) {
-		struct bridged_device *device = &known[bridges->nr_known];
-
-		device->ifindex = ifindex;
-		from = &device->ifindex;
-		if (map_get(bridges->object->devices, from, &device->value) == 0)
-			bridges->nr_known++;
-	}
-	if (bridges->nr_known)
-		qsort(known, bridges->nr_known, sizeof(*known), compare_ifindex);
-	return 0;
-}
-
-static int join_vlans(const struct bridges *bridges)
-{
-	const int group = RTNLGRP_BRVLAN;
-
-	return mnl_socket_setsockopt(bridges->socket, NETLINK_ADD_MEMBERSHIP, (void *)&group,
-				     sizeof(group)) < 0
-		       ? -errno
-		       : 0;
+	r = map_each(bridges->object->devices, note_known, bridges);
+	qsort(bridges->known, bridges->nr_known, sizeof(*bridges->known), compare_ifindex);
+	return r;
 }
 
 int bridges_open(struct bridges *bridges)
 {
-	int r = map_state(bridges);
+	int vlans = RTNLGRP_BRVLAN, r;
 
+	bridges->state = map_mmap(bridges->object->path_state, sizeof(*bridges->state));
+	r = bridges->state ? read_known(bridges) : -errno;
 	if (r == 0)
-		r = read_known(bridges);
-	if (r == 0)
-		r = netlink_watch(RTMGRP_LINK | RTMGRP_NEIGH | RTMGRP_TC, &bridges->socket);
-	if (r == 0)
-		r = join_vlans(bridges);
+		r = netlink_watch(NETLINK_ROUTE, RTMGRP_LINK | RTMGRP_NEIGH | RTMGRP_TC,
+				  &bridges->socket);
+	if (r == 0 && mnl_socket_setsockopt(bridges->socket, NETLINK_ADD_MEMBERSHIP, &vlans,
+					    sizeof(vlans)) < 0)
+		r = -errno;
 	if (r == 0)
 		r = netfilter_open(&bridges->netfilter);
 	if (r < 0)
 		return fail_errno(r, "cannot watch the bridges");
-	bridges->fd = mnl_socket_get_fd(bridges->socket);
 	bridges_changed(bridges);
 	bridges_tick(bridges);
 	return 0;
@@ -837,9 +800,8 @@ void bridges_close(struct bridges *bridges)
 	paths_end(bridges);
 	netfilter_close(&bridges->netfilter);
 	if (bridges->state)
-		munmap(bridges->state, (size_t)getpagesize());
+		munmap(bridges->state, sizeof(*bridges->state));
 	bridges->state = NULL;
 	netlink_close(&bridges->socket);
-	free(bridges->known);
-	bridges->known = NULL;
+	free(TAKE_PTR(bridges->known));
 }

@@ -24,7 +24,6 @@ struct bridges {
 	const struct vports *vports;
 
 	struct mnl_socket *socket; /* rtnetlink: links, bridges' tables, queueing disciplines */
-	int fd;
 	struct netfilter netfilter;
 	struct dfw_path_state *state; /* the mapped value of `path_state` */
 	struct bridged_device *known; /* our copy of `devices` */
@@ -37,11 +36,13 @@ struct bridges {
 int bridges_open(struct bridges *bridges);
 void bridges_close(struct bridges *bridges);
 
+/* Ends all paths. */
+void paths_end(struct bridges *bridges);
 /* Ends all paths and schedules a full scan. */
 void bridges_changed(struct bridges *bridges);
 /* Handles the pending rtnetlink messages. */
 void bridges_read(struct bridges *bridges);
-/* Handles the pending messages of nftables, on `netfilter.fd`. */
+/* Handles the pending messages of nftables, on `netfilter.socket`. */
 void bridges_read_netfilter(struct bridges *bridges);
 /* Called many times a second. Runs the scan that bridges_changed has scheduled. */
 void bridges_tick(struct bridges *bridges);

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "api/model/link_table.h"
 #include "devices.h"
 #include "enforce.h"
 #include "early_block.h"
@@ -12,7 +13,6 @@
 #include "loader/state/vports.h"
 #include "loader/state/uplink_list.h"
 #include "log.h"
-#include "paths.h"
 #include "remote_vports.h"
 #include "uplinks.h"
 #include "vport_editor.h"
@@ -122,60 +122,34 @@ static void handle_link_event(const struct link_event *event, void *data)
 
 /* ---- All of them ----------------------------------------------------------------------------- */
 
-struct scan {
-	struct link_event *found;
-	size_t nr;
-	size_t capacity;
-	bool failed;
-};
-
-static void remember(const struct link_event *event, void *data)
+static bool has_lost(const struct hooks *hooks, const struct vport *vport,
+		     const struct link_table *table)
 {
-	struct scan *scan = data;
-
-	if (ARRAY_GROW(&scan->found, scan->nr, &scan->capacity, 64) < 0) {
-		scan->failed = true;
-		return;
-	}
-	scan->found[scan->nr++] = *event;
-}
-
-static bool is_in_scan(const struct scan *scan, uint32_t ifindex)
-{
-	return scan->nr &&
-	       bsearch(&ifindex, scan->found, scan->nr, sizeof(*scan->found), compare_ifindex);
-}
-
-static bool has_lost(const struct hooks *hooks, const struct vport *vport, const struct scan *scan)
-{
-	return vport->ifindex && (!is_in_scan(scan, vport->ifindex) || !attach_lives(hooks, vport));
+	return vport->ifindex &&
+	       (!link_table_find(table, vport->ifindex) || !attach_lives(hooks, vport));
 }
 
 /* Takes a snapshot first, since handling a device may change the list of vports. */
 int devices_scan(struct devices *devices)
 {
-	struct scan scan = {};
-	int r = links_list(remember, &scan);
+	const struct vports *vports = devices->vports;
+	struct uplink *const *uplinks = devices->uplinks->list;
+	_cleanup_link_table_ struct link_table table = {};
+	int r = link_table_read(&table);
 
 	early_block_catch_up(devices->early_block);
-	if (r == 0 && scan.failed)
-		r = -ENOMEM;
-	if (scan.nr)
-		qsort(scan.found, scan.nr, sizeof(*scan.found), compare_ifindex);
-	if (r == 0) {
-		for (size_t i = devices->vports->nr; i > 0; i--)
-			if (i <= devices->vports->nr &&
-			    has_lost(devices->vports->hooks, devices->vports->list[i - 1], &scan))
-				let_go(devices->editor, devices->vports->list[i - 1], "has gone");
-		for (size_t i = 0; i < DFW_MAX_UPLINKS; i++)
-			if (devices->uplinks->list[i] && devices->uplinks->list[i]->ifindex &&
-			    !is_in_scan(&scan, devices->uplinks->list[i]->ifindex))
-				gone(devices, devices->uplinks->list[i]->ifindex);
-		for (size_t i = 0; i < scan.nr; i++)
-			handle_link_event(&scan.found[i], devices);
-	}
-	free(scan.found);
-	return r < 0 ? fail_errno(r, "cannot list the devices") : 0;
+	if (r < 0)
+		return fail_errno(r, "cannot list the devices");
+	for (size_t i = vports->nr; i > 0; i--)
+		if (i <= vports->nr && has_lost(vports->hooks, vports->list[i - 1], &table))
+			let_go(devices->editor, vports->list[i - 1], "has gone");
+	for (size_t i = 0; i < DFW_MAX_UPLINKS; i++)
+		if (uplinks[i] && uplinks[i]->ifindex &&
+		    !link_table_find(&table, uplinks[i]->ifindex))
+			gone(devices, uplinks[i]->ifindex);
+	for (size_t i = 0; i < table.nr; i++)
+		handle_link_event(&table.links[i], devices);
+	return 0;
 }
 
 void devices_read(struct devices *devices)

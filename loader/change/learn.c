@@ -125,7 +125,7 @@ static struct address_probe probe_of(const struct vport *vport, const struct cla
 }
 
 /* Asks a vport's VM about one of its addresses, or about an address that it sends from. */
-static void ask_vport(struct learn *learn, const struct object *object, const struct vport *vport,
+static void ask_vport(struct learn *learn, const struct vport *vport,
 		      const struct dfw_addr *address, uint16_t vlan)
 {
 	struct address_probe probe = {.reversed = vport->config.flags & DFW_VPORT_REVERSED,
@@ -136,16 +136,15 @@ static void ask_vport(struct learn *learn, const struct object *object, const st
 	if (!vport->ifindex)
 		return;
 	probe.probes = may_probe(learn, address);
-	set_probe(object, vport->slot, address, DFW_PROBE_TO_VM, DFW_PROBE_OPEN);
+	set_probe(learn->object, vport->slot, address, DFW_PROBE_TO_VM, DFW_PROBE_OPEN);
 	if (ask_vm(&probe) < 0)
 		log_debug("vport %s: cannot ask its VM for an address", vport->spec->name);
 }
 
-void learn_ask(struct learn *learn, const struct object *object, const struct vport *vport,
-	       const struct dfw_addr *address)
+void learn_ask(struct learn *learn, const struct vport *vport, const struct dfw_addr *address)
 {
 	if (!spec_has(vport->spec, address))
-		ask_vport(learn, object, vport, address, vlans_next(&vport->spec->vlans, 0));
+		ask_vport(learn, vport, address, vlans_next(&vport->spec->vlans, 0));
 }
 
 /* ---- Learned addresses ----------------------------------------------------------------------- */
@@ -333,7 +332,7 @@ static void ask_others(struct learn *learn, const struct vport *vport, struct cl
 
 		claim->kept = is_probing(kept);
 		if (!claim->kept)
-			ask_vport(learn, learn->object, learner, &claim->address,
+			ask_vport(learn, learner, &claim->address,
 				  searched ? kept->vlan : claim->vlan);
 	}
 	if (claim->what == DFW_CLAIM_ASKED)
@@ -416,7 +415,7 @@ void learn_note(struct learn *learn, const struct dfw_event *event)
 		break;
 	case DFW_CLAIM_SENT:
 		/* A router sends from many addresses, but answers only for its own. */
-		ask_vport(learn, learn->object, vport, &event->key.local, event->key.vlan);
+		ask_vport(learn, vport, &event->key.local, event->key.vlan);
 		break;
 	case DFW_CLAIM_ANSWERED:
 	case DFW_CLAIM_TAKEN:
@@ -849,7 +848,7 @@ static bool has_ended(struct learn *learn, struct vport *vport, const struct dfw
 		return true;
 	}
 	kept->asked_ns = now;
-	ask_vport(learn, learn->object, vport, address, kept->vlan);
+	ask_vport(learn, vport, address, kept->vlan);
 	return false;
 }
 

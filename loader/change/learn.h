@@ -76,8 +76,12 @@ void learn_note(struct learn *learn, const struct dfw_event *event);
 bool learn_tick(struct learn *learn);
 
 /* Asks the vport's VM whether it has the address. If so, the vport learns it. */
-void learn_ask(struct learn *learn, const struct object *object, const struct vport *vport,
-	       const struct dfw_addr *address);
+void learn_ask(struct learn *learn, const struct vport *vport, const struct dfw_addr *address);
+
+/* A VM that already runs when its vport is created may stay silent for long. So for each learning
+ * vport, discover.c looks up likely addresses once in the neighbour and bridge tables, and asks the
+ * VM about them. */
+void discover_addresses(struct learn *learn);
 
 /* Called when remote vports change. Our vports forget addresses that a remote vport was given. Our
  * VMs must confirm addresses that a remote vport has learned. */

@@ -17,7 +17,6 @@
 #include "loader/state/uplink_list.h"
 #include "log.h"
 #include "netlink.h"
-#include "paths.h"
 #include "repair.h"
 #include "uplinks.h"
 #include "api/pins/view_pins.h"
@@ -377,14 +376,6 @@ void repair_configure(struct repair *repair)
 	look_for_redirection(repair);
 }
 
-static int watch_messages(struct repair *repair, const struct mnl_socket *socket)
-{
-	struct epoll_event event = {.events = EPOLLIN};
-
-	return epoll_ctl(repair->fd, EPOLL_CTL_ADD, mnl_socket_get_fd(socket), &event) < 0 ? -errno
-											   : 0;
-}
-
 int repair_open(struct repair *repair)
 {
 	int r;
@@ -392,17 +383,12 @@ int repair_open(struct repair *repair)
 	repair->health = calloc(DFW_MAX_VPORTS + DFW_MAX_UPLINKS, sizeof(*repair->health));
 	if (!repair->health)
 		return -ENOMEM;
-	repair->fd = epoll_create1(EPOLL_CLOEXEC);
-	r = repair->fd < 0 ? -errno : hook_probe_init(&repair->probe, repair->instance->name);
+	r = hook_probe_init(&repair->probe, repair->instance->name);
 	if (r == 0)
-		r = netlink_watch(RTMGRP_TC, &repair->tc);
-	if (r == 0)
-		r = watch_messages(repair, repair->tc);
+		r = netlink_watch(NETLINK_ROUTE, RTMGRP_TC, &repair->tc);
 	/* A kernel without nftables has no detours either. */
-	if (r == 0 && repair->hooks->hook == HOOK_CLSACT &&
-	    netlink_watch_bus(NETLINK_NETFILTER, 1U << (NFNLGRP_NFTABLES - 1), &repair->nftables) ==
-		    0)
-		r = watch_messages(repair, repair->nftables);
+	if (r == 0 && repair->hooks->hook == HOOK_CLSACT)
+		netlink_watch(NETLINK_NETFILTER, 1U << (NFNLGRP_NFTABLES - 1), &repair->nftables);
 	if (r < 0)
 		return fail_errno(r, "cannot watch the hooks of devices");
 	repair_configure(repair);
@@ -420,10 +406,7 @@ int repair_open(struct repair *repair)
 
 void repair_close(struct repair *repair)
 {
-	if (!repair->health)
-		return;
 	netlink_close(&repair->tc);
 	netlink_close(&repair->nftables);
-	cleanup_close(&repair->fd);
 	free(repair->health);
 }

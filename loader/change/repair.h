@@ -25,7 +25,6 @@ struct repair {
 	struct hook_probe probe;
 	struct mnl_socket *tc;
 	struct mnl_socket *nftables;   /* NULL with tcx */
-	int fd;			       /* readable if one of them is */
 	struct hook_health *health;    /* by slot, followed by the uplinks by number */
 	size_t next_hook, next_folder; /* places in the list of vports */
 	bool any_suspect;

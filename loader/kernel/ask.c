@@ -11,6 +11,7 @@
 #include <dfw/vport.h>
 
 #include "addr.h"
+#include "api/model/links.h"
 #include "ask.h"
 #include "util.h"
 
@@ -155,18 +156,6 @@ static int send_marked(const struct address_probe *probe, const struct probe_fra
 	return 0;
 }
 
-static int device_mac(uint32_t ifindex, uint8_t mac[6])
-{
-	_cleanup_close_ int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-	struct ifreq request = {};
-
-	if (fd < 0 || !if_indextoname(ifindex, request.ifr_name) ||
-	    ioctl(fd, SIOCGIFHWADDR, &request) < 0)
-		return -errno;
-	memcpy(mac, request.ifr_hwaddr.sa_data, 6);
-	return 0;
-}
-
 static int ask_arp(const struct address_probe *probe, const uint8_t mac[6], uint32_t mark)
 {
 	struct probe_frame frame = {};
@@ -214,8 +203,9 @@ int ask_vm(const struct address_probe *probe)
 	const struct dfw_addr group = solicited_group(&probe->address);
 	struct probe_frame frame = {};
 	struct dfw_addr from;
-	uint8_t mac[6];
-	int r = device_mac(probe->ifindex, mac);
+	struct link_event link;
+	uint8_t *mac = link.mac;
+	int r = links_get(probe->ifindex, &link);
 
 	if (r < 0)
 		return r;

@@ -83,14 +83,10 @@ int detour_make(uint32_t ifindex)
 
 static int delete_detour_veth(uint32_t ifindex)
 {
-	char buffer[256] = {};
-	struct nlmsghdr *request = mnl_nlmsg_put_header(buffer);
-	struct ifinfomsg *info = mnl_nlmsg_put_extra_header(request, sizeof(*info));
-	int r;
+	struct nlmsghdr *request = NETLINK_REQUEST(RTM_DELLINK, struct ifinfomsg,
+						   .ifi_index = (int)(ifindex | DFW_DETOUR_INDEX));
+	int r = netlink_ask(NETLINK_ROUTE, request, NULL, NULL);
 
-	request->nlmsg_type = RTM_DELLINK;
-	info->ifi_index = (int)(ifindex | DFW_DETOUR_INDEX);
-	r = netlink_ask(NETLINK_ROUTE, request, NULL, NULL);
 	return r == -ENODEV ? 0 : r;
 }
 
@@ -110,13 +106,11 @@ static void *batch_tail(struct table_batch *batch)
 
 static void put_batch_border(struct table_batch *batch, uint16_t type)
 {
-	struct nfgenmsg *header;
+	struct nfgenmsg header = {};
 
-	batch->last = detour_request(batch_tail(batch), 0, 0);
-	batch->last->nlmsg_type = type;
-	header = mnl_nlmsg_get_payload(batch->last);
-	*header = (struct nfgenmsg){};
-	memcpy(&header->res_id, &(uint16_t){htons(NFNL_SUBSYS_NFTABLES)}, sizeof(header->res_id));
+	memcpy(&header.res_id, &(uint16_t){htons(NFNL_SUBSYS_NFTABLES)}, sizeof(header.res_id));
+	batch->last = netlink_request(batch_tail(batch), type, &header, sizeof(header));
+	batch->last->nlmsg_flags = NLM_F_REQUEST;
 }
 
 /* The attribute for the table's name has the same number in all types of messages. */
@@ -172,64 +166,43 @@ static void put_chain(struct table_batch *batch, bool egress, const char *device
 	mnl_attr_nest_end(chain, hook);
 }
 
-/* An expression of a rule, with up to two numbers and a value of 32 bits or a verdict. */
+/* A rule of nftables is a list of expressions. Ours pass their values in one register. */
 struct expression {
+	enum { END, GET_MARK, SET_MARK, LOAD, EQUALS, FORWARD, ACCEPT } kind;
+	uint32_t value; /* for LOAD and EQUALS */
+};
+
+static const struct expression_form {
 	const char *name;
 	struct {
 		uint16_t attribute;
 		uint32_t value;
-	} numbers[2], data;
-	bool verdict;
+	} numbers[2];
+	uint16_t data; /* the attribute for the value or the verdict */
+} expression_forms[] = {
+	[GET_MARK] = {"meta", {{NFTA_META_KEY, NFT_META_MARK}, {NFTA_META_DREG, NFT_REG_1}}, 0},
+	[SET_MARK] = {"meta", {{NFTA_META_KEY, NFT_META_MARK}, {NFTA_META_SREG, NFT_REG_1}}, 0},
+	[LOAD] = {"immediate", {{NFTA_IMMEDIATE_DREG, NFT_REG_1}}, NFTA_IMMEDIATE_DATA},
+	[EQUALS] = {"cmp", {{NFTA_CMP_SREG, NFT_REG_1}, {NFTA_CMP_OP, NFT_CMP_EQ}}, NFTA_CMP_DATA},
+	[FORWARD] = {"fwd", {{NFTA_FWD_SREG_DEV, NFT_REG_1}}, 0},
+	[ACCEPT] = {"immediate", {{NFTA_IMMEDIATE_DREG, NFT_REG_VERDICT}}, NFTA_IMMEDIATE_DATA},
 };
-
-#define VALUE(v)                                                           \
-	{                                                                  \
-		"immediate", {{NFTA_IMMEDIATE_DREG, NFT_REG_1}}, .data = { \
-			NFTA_IMMEDIATE_DATA,                               \
-			v                                                  \
-		}                                                          \
-	}
-#define EQUALS(v)                                                                         \
-	{                                                                                 \
-		"cmp", {{NFTA_CMP_SREG, NFT_REG_1}, {NFTA_CMP_OP, NFT_CMP_EQ}}, .data = { \
-			NFTA_CMP_DATA,                                                    \
-			v                                                                 \
-		}                                                                         \
-	}
-#define GET_MARK                                                                                   \
-	{                                                                                          \
-		"meta", .numbers = { {NFTA_META_KEY, NFT_META_MARK}, {NFTA_META_DREG, NFT_REG_1} } \
-	}
-#define SET_MARK                                                                                   \
-	{                                                                                          \
-		"meta", .numbers = { {NFTA_META_KEY, NFT_META_MARK}, {NFTA_META_SREG, NFT_REG_1} } \
-	}
-#define FORWARD                                                      \
-	{                                                            \
-		"fwd", .numbers = { {NFTA_FWD_SREG_DEV, NFT_REG_1} } \
-	}
-#define ACCEPT                                     \
-	{"immediate",                              \
-	 {{NFTA_IMMEDIATE_DREG, NFT_REG_VERDICT}}, \
-	 {NFTA_IMMEDIATE_DATA, NF_ACCEPT},         \
-	 true}
 
 static void put_expression_data(struct nlmsghdr *rule, const struct expression *expression)
 {
-	struct nlattr *data = mnl_attr_nest_start(rule, expression->data.attribute);
+	struct nlattr *data = mnl_attr_nest_start(rule, expression_forms[expression->kind].data);
 
-	if (expression->verdict) {
+	if (expression->kind == ACCEPT) {
 		struct nlattr *verdict = mnl_attr_nest_start(rule, NFTA_DATA_VERDICT);
 
-		mnl_attr_put_u32(rule, NFTA_VERDICT_CODE, htonl(expression->data.value));
+		mnl_attr_put_u32(rule, NFTA_VERDICT_CODE, htonl(NF_ACCEPT));
 		mnl_attr_nest_end(rule, verdict);
 	} else {
-		mnl_attr_put_u32(rule, NFTA_DATA_VALUE, expression->data.value);
+		mnl_attr_put_u32(rule, NFTA_DATA_VALUE, expression->value);
 	}
 	mnl_attr_nest_end(rule, data);
 }
 
-/* The list ends with an expression without a name. */
 static void put_chain_rule(struct table_batch *batch, bool egress, const struct expression *one)
 {
 	struct nlmsghdr *rule =
@@ -238,15 +211,16 @@ static void put_chain_rule(struct table_batch *batch, bool egress, const struct 
 
 	mnl_attr_put_strz(rule, NFTA_RULE_CHAIN, detour_chains[egress]);
 	list = mnl_attr_nest_start(rule, NFTA_RULE_EXPRESSIONS);
-	for (; one->name; one++) {
+	for (; one->kind != END; one++) {
+		const struct expression_form *form = &expression_forms[one->kind];
 		struct nlattr *element = mnl_attr_nest_start(rule, NFTA_LIST_ELEM), *data;
 
-		mnl_attr_put_strz(rule, NFTA_EXPR_NAME, one->name);
+		mnl_attr_put_strz(rule, NFTA_EXPR_NAME, form->name);
 		data = mnl_attr_nest_start(rule, NFTA_EXPR_DATA);
-		for (size_t i = 0; i < ARRAY_SIZE(one->numbers) && one->numbers[i].attribute; i++)
-			mnl_attr_put_u32(rule, one->numbers[i].attribute,
-					 htonl(one->numbers[i].value));
-		if (one->data.attribute)
+		for (size_t i = 0; i < ARRAY_SIZE(form->numbers) && form->numbers[i].attribute; i++)
+			mnl_attr_put_u32(rule, form->numbers[i].attribute,
+					 htonl(form->numbers[i].value));
+		if (form->data)
 			put_expression_data(rule, one);
 		mnl_attr_nest_end(rule, data);
 		mnl_attr_nest_end(rule, element);
@@ -260,9 +234,9 @@ static int write_detour_table(uint32_t ifindex)
 {
 	const uint32_t veth = ifindex | DFW_DETOUR_INDEX;
 	const struct expression rules[DETOUR_RULES][6] = {
-		{GET_MARK, EQUALS(MARK_PASSED), VALUE(0), SET_MARK, ACCEPT},
-		{VALUE(DFW_MARK_TURN), SET_MARK, VALUE(veth), FORWARD},
-		{VALUE(veth), FORWARD},
+		{{GET_MARK, 0}, {EQUALS, MARK_PASSED}, {LOAD, 0}, {SET_MARK, 0}, {ACCEPT, 0}},
+		{{LOAD, DFW_MARK_TURN}, {SET_MARK, 0}, {LOAD, veth}, {FORWARD, 0}},
+		{{LOAD, veth}, {FORWARD, 0}},
 	};
 	struct table_batch batch;
 	char device[IF_NAMESIZE];

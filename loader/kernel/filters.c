@@ -48,14 +48,11 @@ int clsact_create(uint32_t ifindex)
 int ingress_qdisc_delete(uint32_t ifindex)
 {
 	TC_HOOK(hook, ifindex, BPF_TC_INGRESS | BPF_TC_EGRESS);
-	char buffer[256] = {};
-	struct nlmsghdr *request = mnl_nlmsg_put_header(buffer);
-	struct tcmsg *tc = mnl_nlmsg_put_extra_header(request, sizeof(*tc));
+	struct nlmsghdr *request =
+		NETLINK_REQUEST(RTM_DELQDISC, struct tcmsg, .tcm_ifindex = (int)ifindex,
+				.tcm_parent = TC_H_INGRESS);
 	int r = bpf_tc_hook_destroy(&hook);
 
-	request->nlmsg_type = RTM_DELQDISC;
-	tc->tcm_ifindex = (int)ifindex;
-	tc->tcm_parent = TC_H_INGRESS;
 	if (r == -EINVAL) /* libbpf deletes only clsact */
 		r = netlink_ask(NETLINK_ROUTE, request, NULL, NULL);
 	return r == -ENODEV || r == -ENOENT ? 0 : r;
@@ -200,14 +197,10 @@ static int look_for_redirects(const struct nlmsghdr *message, void *data)
 
 int filters_redirect_anywhere(void)
 {
-	char buffer[256] = {};
-	struct nlmsghdr *request = mnl_nlmsg_put_header(buffer);
-	int found = 0, r;
+	struct nlmsghdr *request = NETLINK_REQUEST(RTM_GETQDISC, struct tcmsg);
+	int found = 0;
 
-	request->nlmsg_type = RTM_GETQDISC;
-	mnl_nlmsg_put_extra_header(request, sizeof(struct tcmsg));
-	r = netlink_dump(NETLINK_ROUTE, request, look_for_redirects, &found);
-	return r < 0 ? r : found;
+	return netlink_dump(NETLINK_ROUTE, request, look_for_redirects, &found) ?: found;
 }
 
 /* ---- Foreign filters that change their qdisc ------------------------------------------------- */
@@ -256,28 +249,19 @@ static bool put_filter_copy(struct filter_copies *copies, const struct nlmsghdr 
 static int copy_tc_filter(const struct nlmsghdr *message, void *data)
 {
 	const struct tcmsg *tc = mnl_nlmsg_get_payload(message);
-	const struct nlattr *one, *options = NULL;
+	const struct attributes all = netlink_attributes(message, sizeof(*tc));
+	const struct nlattr *options = netlink_find(all, TCA_OPTIONS);
+	const char *kind = netlink_text(all, TCA_KIND);
+	const bool u32 = strcmp(kind, "u32") == 0;
 	struct filter_copies *copies = data;
-	const char *kind = "";
-	uint32_t chain = 0;
-	bool u32;
 
-	mnl_attr_for_each(one, message, sizeof(*tc))
-	{
-		if (mnl_attr_get_type(one) == TCA_KIND)
-			kind = mnl_attr_get_str(one);
-		else if (mnl_attr_get_type(one) == TCA_OPTIONS)
-			options = one;
-		else if (mnl_attr_get_type(one) == TCA_CHAIN)
-			chain = mnl_attr_get_u32(one);
-	}
-	u32 = strcmp(kind, "u32") == 0;
 	/* Headings of priorities, tables of u32 and our shortcut are not copied. */
 	if (!options || (u32 && !TC_U32_NODE(tc->tcm_handle)) ||
 	    (strcmp(kind, "bpf") == 0 && tc->tcm_handle >= FILTER_ENTER &&
 	     tc->tcm_handle <= FILTER_LEAVE))
 		return MNL_CB_OK;
-	if (chain || (u32 ? tc->tcm_handle < U32_ROOT_TABLES : strcmp(kind, "matchall") != 0) ||
+	if (netlink_number(all, TCA_CHAIN) ||
+	    (u32 ? tc->tcm_handle < U32_ROOT_TABLES : strcmp(kind, "matchall") != 0) ||
 	    message->nlmsg_len > sizeof(copies->requests) - copies->bytes ||
 	    !put_filter_copy(copies, message, kind, options)) {
 		errno = EOPNOTSUPP;
@@ -289,14 +273,11 @@ static int copy_tc_filter(const struct nlmsghdr *message, void *data)
 
 bool filters_copy_shaper(uint32_t ifindex, struct filter_copies *copies)
 {
-	char buffer[256] = {};
-	struct nlmsghdr *request = mnl_nlmsg_put_header(buffer);
-	struct tcmsg *tc = mnl_nlmsg_put_extra_header(request, sizeof(*tc));
+	struct nlmsghdr *request =
+		NETLINK_REQUEST(RTM_GETTFILTER, struct tcmsg, .tcm_ifindex = (int)ifindex,
+				.tcm_parent = TC_H_MAJ(TC_H_INGRESS));
 
 	*copies = (struct filter_copies){};
-	request->nlmsg_type = RTM_GETTFILTER;
-	tc->tcm_ifindex = (int)ifindex;
-	tc->tcm_parent = TC_H_MAJ(TC_H_INGRESS);
 	return netlink_dump(NETLINK_ROUTE, request, copy_tc_filter, copies) == 0 &&
 	       copies->redirects;
 }

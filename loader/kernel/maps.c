@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <unistd.h>
 
 #include <bpf/bpf.h>
@@ -127,6 +128,13 @@ int map_read_array(int map, uint32_t count, size_t value_bytes, void **values)
 		return -ENOENT;
 	*values = TAKE_PTR(read);
 	return 0;
+}
+
+void *map_mmap(int map, size_t bytes)
+{
+	void *memory = mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_SHARED, map, 0);
+
+	return memory == MAP_FAILED ? NULL : memory;
 }
 
 int map_info(int map, struct bpf_map_info *info)

@@ -26,6 +26,9 @@ int map_put_batch(int map, const uint32_t *keys, const void *values, size_t valu
 /* The first `count` values of an array, malloc'd. */
 int map_read_array(int map, uint32_t count, size_t value_bytes, void **values);
 
+/* Maps the first `bytes` of an array for reading and writing. NULL: errno says why. */
+void *map_mmap(int map, size_t bytes);
+
 int map_info(int map, struct bpf_map_info *info);
 uint32_t map_id(int map); /* 0 on an error */
 

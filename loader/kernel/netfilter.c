@@ -19,12 +19,9 @@
 
 int netfilter_open(struct netfilter *netfilter)
 {
-	netfilter->fd = -1;
-	netfilter->socket = mnl_socket_open2(NETLINK_NETFILTER, SOCK_CLOEXEC);
-	if (!netfilter->socket)
-		return errno == EPROTONOSUPPORT ? 0 : -errno;
-	netfilter->fd = mnl_socket_get_fd(netfilter->socket);
-	return mnl_socket_bind(netfilter->socket, 0, MNL_SOCKET_AUTOPID) < 0 ? -errno : 0;
+	int r = netlink_watch(NETLINK_NETFILTER, 0, &netfilter->socket);
+
+	return r == -EPROTONOSUPPORT ? 0 : r;
 }
 
 void netfilter_close(struct netfilter *netfilter)
@@ -126,23 +123,19 @@ static int add_device_chain(struct netfilter *netfilter, struct netfilter_chain 
 }
 
 static int read_hook_devices(struct netfilter *netfilter, const struct netfilter_chain *chain,
-			     const struct nlattr *hook)
+			     struct attributes hook)
 {
-	const struct nlattr *attribute, *name;
-	int r = 0;
+	const struct nlattr *name = netlink_find(hook, NFTA_HOOK_DEV);
+	const struct nlattr *names = netlink_find(hook, NFTA_HOOK_DEVS);
+	int r = name ? add_device_chain(netfilter, *chain, name, false) : 0;
 
-	mnl_attr_for_each_nested(attribute, hook)
+	if (!names)
+		return r;
+	mnl_attr_for_each_nested(name, names)
 	{
-		if (mnl_attr_get_type(attribute) == NFTA_HOOK_DEV)
-			r = r ?: add_device_chain(netfilter, *chain, attribute, false);
-		if (mnl_attr_get_type(attribute) != NFTA_HOOK_DEVS)
-			continue;
-		mnl_attr_for_each_nested(name, attribute)
-		{
-			r = r
-				    ?: add_device_chain(netfilter, *chain, name,
-							mnl_attr_get_type(name) == DEVICE_PREFIX);
-		}
+		r = r
+			    ?: add_device_chain(netfilter, *chain, name,
+						mnl_attr_get_type(name) == DEVICE_PREFIX);
 	}
 	return r;
 }
@@ -150,7 +143,7 @@ static int read_hook_devices(struct netfilter *netfilter, const struct netfilter
 /* A chain for input or output counts, too: one rule about connections there makes conntrack follow
  * all bridged packets. */
 static int note_chain(struct netfilter *netfilter, uint8_t family, const char *table,
-		      const struct nlattr *hook)
+		      struct attributes hook)
 {
 	static const char *const families[NFPROTO_NUMPROTO] = {
 		[NFPROTO_INET] = "inet",     [NFPROTO_IPV4] = "ip",	  [NFPROTO_IPV6] = "ip6",
@@ -178,29 +171,15 @@ static int note_chain(struct netfilter *netfilter, uint8_t family, const char *t
 static int take_base_chain(const struct nlmsghdr *header, void *data)
 {
 	const struct nfgenmsg *message = mnl_nlmsg_get_payload(header);
-	const struct nlattr *attribute, *hook = NULL;
+	const struct attributes chain = netlink_attributes(header, sizeof(*message));
+	const struct attributes hook = netlink_nest(chain, NFTA_CHAIN_HOOK);
+	const char *table = netlink_text(chain, NFTA_CHAIN_TABLE);
 	const struct chain_walk *walk = data;
-	const char *table = "";
-	bool acts = false;
+	/* NFTA_CHAIN_USE is the number of its rules. */
+	const bool acts = netlink_number(chain, NFTA_CHAIN_USE) ||
+			  ntohl(netlink_number(chain, NFTA_CHAIN_POLICY)) != NF_ACCEPT;
 
-	mnl_attr_for_each(attribute, header, sizeof(*message))
-	{
-		switch (mnl_attr_get_type(attribute)) {
-		case NFTA_CHAIN_TABLE:
-			table = mnl_attr_get_str(attribute);
-			break;
-		case NFTA_CHAIN_HOOK:
-			hook = attribute;
-			break;
-		case NFTA_CHAIN_USE: /* the number of its rules */
-			acts |= mnl_attr_get_u32(attribute) != 0;
-			break;
-		case NFTA_CHAIN_POLICY:
-			acts |= ntohl(mnl_attr_get_u32(attribute)) != NF_ACCEPT;
-			break;
-		}
-	}
-	if (!hook || !acts || strcmp(table, walk->own_table) == 0)
+	if (!hook.start || !acts || strcmp(table, walk->own_table) == 0)
 		return MNL_CB_OK;
 	errno = -note_chain(walk->netfilter, message->nfgen_family, table, hook);
 	return errno ? MNL_CB_ERROR : MNL_CB_OK;
@@ -208,8 +187,8 @@ static int take_base_chain(const struct nlmsghdr *header, void *data)
 
 int netfilter_read_chains(struct netfilter *netfilter, const char *instance)
 {
-	char buffer[256] = {};
-	struct nlmsghdr *request = mnl_nlmsg_put_header(buffer);
+	struct nlmsghdr *request =
+		NETLINK_REQUEST(NFNL_SUBSYS_NFTABLES << 8 | NFT_MSG_GETCHAIN, struct nfgenmsg);
 	struct chain_walk walk = {.netfilter = netfilter};
 	int r;
 
@@ -218,8 +197,6 @@ int netfilter_read_chains(struct netfilter *netfilter, const char *instance)
 	if (!netfilter->socket)
 		return 0;
 	snprintf(walk.own_table, sizeof(walk.own_table), "dfw-%s", instance);
-	request->nlmsg_type = NFNL_SUBSYS_NFTABLES << 8 | NFT_MSG_GETCHAIN;
-	mnl_nlmsg_put_extra_header(request, sizeof(struct nfgenmsg));
 	r = netlink_dump(NETLINK_NETFILTER, request, take_base_chain, &walk);
 	return r == -EINVAL ? 0 : r; /* the kernel has no nftables */
 }

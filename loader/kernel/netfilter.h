@@ -33,7 +33,6 @@ struct netfilter_chain {
 
 struct netfilter {
 	struct mnl_socket *socket; /* changes of nftables; NULL: the kernel has no nfnetlink */
-	int fd;
 	bool listens;
 	struct netfilter_switches switches;
 	struct netfilter_chain bridge, ip4, ip6; /* the first chain of each; table "": none */
@@ -46,7 +45,7 @@ struct netfilter {
 int netfilter_open(struct netfilter *netfilter);
 void netfilter_close(struct netfilter *netfilter);
 
-/* Begins or ends the messages on `fd`. The kernel changes nftables faster without a listener. */
+/* Begins or ends the messages on `socket`. The kernel changes nftables faster without a listener. */
 int netfilter_listen(struct netfilter *netfilter, bool on);
 /* Reads the pending messages. Returns true if a chain or a rule may have changed. */
 bool netfilter_news(struct netfilter *netfilter);

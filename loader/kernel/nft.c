@@ -68,71 +68,54 @@ bool nft_can_match(const char *pattern)
 	return length && (!pattern[length] || strcmp(pattern + length, "*") == 0);
 }
 
-/* The first attribute of tables, rules and objects alike is the table's name. */
-static struct nlmsghdr *begin_nft_request(char *buffer, uint16_t type, uint8_t family,
-					  const char *table)
-{
-	struct nlmsghdr *request = mnl_nlmsg_put_header(buffer);
-	struct nfgenmsg *message = mnl_nlmsg_put_extra_header(request, sizeof(*message));
+struct nft_answer {
+	bool found;
+	uint64_t packets; /* of a counter */
+};
 
-	request->nlmsg_type = (uint16_t)(NFNL_SUBSYS_NFTABLES << 8 | type);
-	message->nfgen_family = family;
-	mnl_attr_put_strz(request, NFTA_TABLE_NAME, table);
-	return request;
+static int read_nft_answer(const struct nlmsghdr *header, void *data)
+{
+	const struct attributes all = netlink_attributes(header, sizeof(struct nfgenmsg));
+	const struct nlattr *packets =
+		NFNL_MSG_TYPE(header->nlmsg_type) == NFT_MSG_NEWOBJ
+			? netlink_find(netlink_nest(all, NFTA_OBJ_DATA), NFTA_COUNTER_PACKETS)
+			: NULL;
+
+	*(struct nft_answer *)data =
+		(struct nft_answer){true, packets ? be64toh(mnl_attr_get_u64(packets)) : 0};
+	return MNL_CB_OK;
 }
 
-static int note_nft_answer(const struct nlmsghdr *header, void *data)
+/* Asks for a table, for its rules, or for its `counter`. */
+static struct nft_answer ask_nft(uint8_t type, uint8_t family, const char *table,
+				 const char *counter)
 {
-	(void)header;
-	*(bool *)data = true;
-	return MNL_CB_OK;
+	struct nlmsghdr *request = NETLINK_REQUEST(NFNL_SUBSYS_NFTABLES << 8 | type,
+						   struct nfgenmsg, .nfgen_family = family);
+	struct nft_answer answer = {};
+
+	/* The first attribute of tables, rules and objects alike is the table's name. */
+	mnl_attr_put_strz(request, NFTA_TABLE_NAME, table);
+	if (counter) {
+		mnl_attr_put_strz(request, NFTA_OBJ_NAME, counter);
+		mnl_attr_put_u32(request, NFTA_OBJ_TYPE, htobe32(NFT_OBJECT_COUNTER));
+	}
+	(type == NFT_MSG_GETRULE ? netlink_dump : netlink_ask)(NETLINK_NETFILTER, request,
+							       read_nft_answer, &answer);
+	return answer;
 }
 
 bool nft_has_table(uint8_t family, const char *table)
 {
-	char buffer[256] = {};
-	bool found = false;
-
-	netlink_ask(NETLINK_NETFILTER, begin_nft_request(buffer, NFT_MSG_GETTABLE, family, table),
-		    note_nft_answer, &found);
-	return found;
+	return ask_nft(NFT_MSG_GETTABLE, family, table, NULL).found;
 }
 
 bool nft_has_rules(uint8_t family, const char *table)
 {
-	char buffer[256] = {};
-	bool found = false;
-
-	netlink_dump(NETLINK_NETFILTER, begin_nft_request(buffer, NFT_MSG_GETRULE, family, table),
-		     note_nft_answer, &found);
-	return found;
-}
-
-static int read_nft_counter(const struct nlmsghdr *header, void *data)
-{
-	struct nlattr *attribute, *inner;
-
-	mnl_attr_for_each(attribute, header, sizeof(struct nfgenmsg))
-	{
-		if (mnl_attr_get_type(attribute) != NFTA_OBJ_DATA)
-			continue;
-		mnl_attr_for_each_nested(inner, attribute)
-		{
-			if (mnl_attr_get_type(inner) == NFTA_COUNTER_PACKETS)
-				*(uint64_t *)data = be64toh(mnl_attr_get_u64(inner));
-		}
-	}
-	return MNL_CB_OK;
+	return ask_nft(NFT_MSG_GETRULE, family, table, NULL).found;
 }
 
 uint64_t nft_packets(uint8_t family, const char *table, const char *counter)
 {
-	char buffer[256] = {};
-	struct nlmsghdr *request = begin_nft_request(buffer, NFT_MSG_GETOBJ, family, table);
-	uint64_t packets = 0;
-
-	mnl_attr_put_strz(request, NFTA_OBJ_NAME, counter);
-	mnl_attr_put_u32(request, NFTA_OBJ_TYPE, htobe32(NFT_OBJECT_COUNTER));
-	netlink_ask(NETLINK_NETFILTER, request, read_nft_counter, &packets);
-	return packets;
+	return ask_nft(NFT_MSG_GETOBJ, family, table, counter).packets;
 }

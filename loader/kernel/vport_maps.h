@@ -56,7 +56,7 @@ struct vport {
 	uint64_t refused_ns; /* when a refused address was last logged */
 	uint32_t refused_untold; /* refusals since then */
 	struct kept_address kept[DFW_VPORT_ADDRESSES];
-	bool discoveries, discovered; /* in progress, done; see loader/change/discover.h */
+	bool discoveries, discovered; /* in progress, done; see loader/change/discover.c */
 };
 
 #define _cleanup_vport_ _cleanup_(vport_cleanup)
