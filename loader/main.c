@@ -119,10 +119,9 @@ static int parse_dfwd_arguments(int argc, char **argv, struct arguments *argumen
 			return -EINVAL;
 		}
 	}
-	if (optind < argc) {
+	if (optind < argc)
 		return fail(-EINVAL, "%s: dfwd takes options only; dfwd --help lists them",
 			    argv[optind]);
-	}
 	return instance_name_check(arguments->instance);
 }
 
@@ -262,6 +261,7 @@ static int detach_instance(const struct instance *instance)
 	_cleanup_close_ int lock = -1, pins = -1;
 	int r = daemon_lock(instance->run_dir, "dfwd", instance->name, &lock);
 
+	object_hear_libbpf();
 	if (r == -EBUSY)
 		log_error("--detach is for a dead dfwd; while one runs, `dfwctl -i %s shutdown "
 			  "--detach` ends it and all filtering",
@@ -281,7 +281,7 @@ static int detach_instance(const struct instance *instance)
 	if (r == -ENOENT)
 		r = 0;
 	if (r == 0)
-		r = attach_end_all(instance->name, instance->run_dir);
+		r = attach_end_all(instance->name, instance->run_dir, false);
 	if (r == 0)
 		r = uplinks_end_all(instance->name, instance->run_dir);
 	if (r == 0)

@@ -11,7 +11,6 @@
 #include "json.h"
 #include "loader/kernel/attach.h"
 #include "loader/state/vports.h"
-#include "loader/state/uplink_list.h"
 #include "log.h"
 #include "remote_vports.h"
 #include "uplinks.h"
@@ -168,9 +167,12 @@ void devices_read(struct devices *devices)
 
 void devices_forget_previous(const struct vports *vports)
 {
-	for (size_t i = 0; i < vports->nr; i++)
+	for (size_t i = 0; i < vports->nr; i++) {
+		const struct hook_owner owner = attach_owner(vports->list[i]);
+
 		if (!vports->list[i]->ifindex)
-			attach_forget(vports->hooks, vports->list[i]);
+			hooks_unpin(vports->hooks, &owner);
+	}
 }
 
 /* Whether a pattern vport's device went while no daemon ran, or now belongs to another vport. */

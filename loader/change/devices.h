@@ -29,7 +29,8 @@ void devices_read(struct devices *devices);
 /* Retries failed attachments, and removes pattern vports whose devices have gone unnoticed. */
 void devices_retry(struct devices *devices);
 
-/* Unpins the links of vports without a device. Call it at a start, after devices_scan. */
+/* Unpins the links of vports without a device. They remain if the previous dfwd died in
+ * attach_pass. Call it at a start, after devices_scan. */
 void devices_forget_previous(const struct vports *vports);
 
 #endif

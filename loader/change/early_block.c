@@ -17,7 +17,6 @@
 #include "api/model/links.h"
 #include "loader/kernel/filters.h"
 #include "loader/kernel/blocker.h"
-#include "loader/state/uplink_list.h"
 #include "loader/state/vports.h"
 #include "log.h"
 #include "vport_editor.h"
@@ -206,6 +205,13 @@ void early_block_dismiss(const struct instance *instance)
 
 /* ---- With a datapath ------------------------------------------------------------------------- */
 
+/* Whether there is an uplink of that name, or will be by the configuration. */
+static bool is_uplink(const struct vports *vports, const char *name)
+{
+	return uplinks_find(vports->uplinks, name) ||
+	       config_uplink(&vports->instance->config, name);
+}
+
 /* Whether a vport is meant for the device, and does not have it yet. */
 static bool waits(uint32_t ifindex, void *data)
 {
@@ -221,7 +227,7 @@ static bool waits(uint32_t ifindex, void *data)
 		return r != -ENODEV;
 	return vports_find_owner(early_block->vports, &link) ||
 	       (config_match(config, link.name) && !link.host &&
-		!uplinks_wanted(early_block->vports->uplinks, config, link.name));
+		!is_uplink(early_block->vports, link.name));
 }
 
 void early_block_lift(struct early_block *early_block)
@@ -307,8 +313,7 @@ static void early_block_unowned(const struct link_event *event, void *data)
 
 	if (!event->unfit && !vports_find_owner(early_block->vports, event) &&
 	    !vports_find_ifindex(early_block->vports, event->ifindex) &&
-	    !uplinks_wanted(early_block->vports->uplinks, &early_block->instance->config,
-			    event->name))
+	    !is_uplink(early_block->vports, event->name))
 		vport_guard_by_pattern(early_block->editor, event->name);
 }
 

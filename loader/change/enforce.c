@@ -9,7 +9,6 @@
 #include "loader/state/events.h"
 #include "loader/state/vports.h"
 #include "loader/state/switches.h"
-#include "loader/state/uplink_list.h"
 #include "log.h"
 #include "takeover.h"
 
@@ -206,10 +205,9 @@ int device_begin(const struct vports *vports, const struct vport *vport, const c
 	uint32_t ifindex = links_index(name);
 	int r;
 
-	if (ifindex && vports_find_ifindex(vports, ifindex)) {
+	if (ifindex && vports_find_ifindex(vports, ifindex))
 		return fail(-EBUSY, "dev: %s belonged to another vport a moment ago: try again",
 			    name);
-	}
 	r = attach_begin(vports->hooks, vport, ifindex, attaching);
 	return r < 0 ? fail(r, "vport %s: cannot attach to device %s: %s", vport->spec->name, name,
 			    hooks_strerror(r))

@@ -192,21 +192,19 @@ int groups_change(struct realised *realised, const char *group, const struct gro
 	int r;
 
 	*changed = 0;
-	if (!realised->policy || !policy_group(realised->policy, group)) {
+	if (!realised->policy || !policy_group(realised->policy, group))
 		return fail(-EINVAL, "there is no group \"%s\" in the active policy", group);
-	}
 	r = select_prefixes(realised, group, prefixes, nr, in, &selection);
 	if (r < 0 || (selection.nr == 0 && !in))
 		return r;
 	/* Existing members may get a new expiry time. */
 	r = members_change(&realised->members, group, in ? prefixes : selection.prefixes,
 			   in ? nr : selection.nr, in);
-	if (r == -ENOSPC && realised->members.nr + selection.nr > GROUP_MEMBERS_MAX) {
+	if (r == -ENOSPC && realised->members.nr + selection.nr > GROUP_MEMBERS_MAX)
 		return fail(
 			r,
 			"all groups together have at most %u members that were added at run time",
 			GROUP_MEMBERS_MAX);
-	}
 	if (r < 0)
 		return fail_errno(r, "cannot write %s", realised->members.path);
 	if (selection.nr == 0)

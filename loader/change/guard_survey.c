@@ -5,7 +5,6 @@
 #include "guard_survey.h"
 #include "json.h"
 #include "loader/kernel/nft.h"
-#include "loader/state/uplink_list.h"
 
 /* ---- Names ----------------------------------------------------------------------------------- */
 

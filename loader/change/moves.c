@@ -89,9 +89,8 @@ int run_vport_activate(struct vport_editor *editor, const struct link_packet *pa
 	(void)reply;
 	if (r < 0)
 		return r;
-	if (epoch < 1) {
+	if (epoch < 1)
 		return fail(-EINVAL, "vport %s: its epoch is missing", vport->spec->name);
-	}
 	if (json_is_true(json_object_get(packet->json, "quarantine"))) {
 		struct policy_errors errors = {};
 

@@ -292,9 +292,8 @@ int policies_flip(struct policies *policies, uint32_t generation, struct applied
 	int r;
 
 	*applied = (struct applied){};
-	if (!generation || policies->prepared.new.number != generation) {
+	if (!generation || policies->prepared.new.number != generation)
 		return fail(-ESTALE, "policy generation %u is not prepared here", generation);
-	}
 	include_all(policies->realised->vports);
 	policy_set_time(policies->prepared.policy, &host_zones, 0, time(NULL));
 	r = prepare_policy(policies->realised, policies->prepared.policy, generation, &revision,

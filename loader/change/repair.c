@@ -14,7 +14,6 @@
 #include "loader/kernel/filters.h"
 #include "loader/realise/realised.h"
 #include "loader/state/events.h"
-#include "loader/state/uplink_list.h"
 #include "log.h"
 #include "netlink.h"
 #include "repair.h"

@@ -16,9 +16,8 @@
 static bool has_flows(const struct vport *vport)
 {
 	struct dfw_vport_state state;
-	const uint32_t zero = 0;
 
-	return map_get(vport->state, &zero, &state) < 0 || state.flows > 0 || state.overflows;
+	return map_get(vport->state, ONLY_KEY, &state) < 0 || state.flows > 0 || state.overflows;
 }
 
 /* Half-open flows are not counted. They need the sweep only to report their ends. */

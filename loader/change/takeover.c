@@ -99,10 +99,8 @@ int takeover_meet(const struct vports *vports, struct vport *vport, uint32_t ifi
 {
 	bool joins = vports->object->joins && previous_find_device(vports->previous, ifindex);
 
-	if (joins == !!(vport->config.flags & DFW_VPORT_JOINING))
-		return 0;
-	return joins ? switches_set(vports->object, vport, DFW_VPORT_JOINING, 0)
-		     : switches_set(vports->object, vport, 0, DFW_VPORT_JOINING);
+	return switches_set(vports->object, vport, joins ? DFW_VPORT_JOINING : 0,
+			    joins ? 0 : DFW_VPORT_JOINING);
 }
 
 /* The time in the unit of struct dfw_flow's created_cs. */
@@ -185,19 +183,16 @@ static uint32_t keep_busy(struct carrying *carrying)
 
 static int carry(struct carrying *carrying)
 {
-	uint8_t packet[64] = {}; /* an Ethernet frame at least */
-	LIBBPF_OPTS(bpf_test_run_opts, options, .data_in = packet, .data_size_in = sizeof(packet),
-		    .repeat = 1);
-
 	for (int try = 0; carrying->nr && try < CARRY_TRIES; try++) {
 		const struct dfw_exchange_request request = {.slot = carrying->slot,
 							     .nr = carrying->nr};
+		uint32_t result;
 		int r;
 
 		if (try)
 			usleep(200U << try);
-		memcpy(packet, &request, sizeof(request));
-		r = bpf_prog_test_run_opts(carrying->object->programs.exchange, &options);
+		r = program_run(carrying->object->programs.exchange, &request, sizeof(request),
+				&result);
 		if (r < 0 && r != -EINTR && r != -EAGAIN)
 			return r;
 		if (r == 0)
@@ -326,9 +321,8 @@ static int carry_all(struct takeover *takeover)
 	if (r < 0)
 		return r;
 	before_cs = now_cs() + 1;
-	carrying.cells = mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_SHARED,
-			      takeover->object->exchange, 0);
-	if (carrying.cells == MAP_FAILED)
+	carrying.cells = map_mmap(takeover->object->exchange, bytes);
+	if (!carrying.cells)
 		return fail_errno(-errno, "cannot map the tables of flows");
 	for (size_t i = 0; i < takeover->vports->nr && r == 0; i++) {
 		const struct vport *theirs =
@@ -349,13 +343,12 @@ static int carry_all(struct takeover *takeover)
 static void take_counters(struct takeover *takeover, const struct vport *vport,
 			  const struct vport *theirs)
 {
-	int cpus = libbpf_num_possible_cpus(), r = cpus;
+	const int cpus = libbpf_num_possible_cpus();
 	_cleanup_free_ struct dfw_direction_counters *counters =
 		cpus > 0 ? calloc((size_t)cpus, sizeof(*counters)) : NULL;
 	_cleanup_close_ int map = vport_open_map(takeover->object, vport, "counters");
+	int r = !counters ? -ENOMEM : map < 0 ? map : 0;
 
-	if (cpus > 0)
-		r = !counters ? -ENOMEM : map < 0 ? map : 0;
 	for (uint32_t direction = 0; r == 0 && direction < DFW_DIRECTIONS; direction++) {
 		r = previous_counters(&takeover->previous, theirs, direction, counters, cpus);
 		if (r == 0)
@@ -369,8 +362,9 @@ static int unmark(const struct vports *vports)
 {
 	for (size_t i = 0; i < vports->nr; i++) {
 		const struct vport *vport = vports->list[i];
-		int r = vport->config.flags & DFW_VPORT_UPGRADING
-				? attach_unmark(vports->hooks, vport)
+		const struct hook_owner owner = attach_owner(vport);
+		int r = vport->ifindex && vport->config.flags & DFW_VPORT_UPGRADING
+				? hooks_unmark(vports->hooks, &owner, vport->ifindex)
 				: 0;
 
 		if (r < 0)
@@ -394,18 +388,9 @@ static int lead_vport(struct takeover *takeover, struct vport *vport)
 	return switches_write(takeover->object, vport, &next);
 }
 
-static int succeed_vport(struct takeover *takeover, struct vport *vport)
+static int run_alone(void *object, struct vport *vport)
 {
-	const struct vport *theirs = previous_find_device(&takeover->previous, vport->ifindex);
-	int r = 0;
-
-	if (theirs && vport->config.flags & DFW_VPORT_LEADING)
-		r = attach_succeed(takeover->hooks, vport, &takeover->previous.hooks, theirs);
-	if (r == 0 && vport->config.flags & DFW_VPORT_UPGRADING)
-		r = switches_set(takeover->object, vport, 0, DFW_VPORT_UPGRADING);
-	return r < 0 ? fail_errno(r, "vport %s: cannot detach the previous programs",
-				  vport->spec->name)
-		     : 0;
+	return switches_set(object, vport, 0, DFW_VPORT_UPGRADING);
 }
 
 /* The next start can repeat each step if this start is interrupted. */
@@ -420,16 +405,10 @@ static int lead(struct takeover *takeover)
 	takeover->object->joins = false;
 	for (size_t i = 0; i < takeover->vports->nr && r == 0; i++)
 		r = lead_vport(takeover, takeover->vports->list[i]);
-	/* Wait for the packets that the previous datapath has begun to decide. */
-	if (r == 0)
-		r = object_packets_end(takeover->object);
-	for (size_t i = 0; i < takeover->vports->nr && r == 0; i++)
-		r = succeed_vport(takeover, takeover->vports->list[i]);
-	if (r == 0)
-		r = object_packets_end(takeover->object);
-	for (size_t i = 0; i < takeover->vports->nr && r == 0; i++)
-		attach_unmark_end(takeover->hooks, takeover->vports->list[i]);
-	return r < 0 ? r : previous_remove(&takeover->previous);
+	return r < 0 ? r
+		     : previous_retire(takeover->object, &takeover->previous, takeover->hooks,
+				       takeover->vports->list, takeover->vports->nr, run_alone,
+				       takeover->object);
 }
 
 int takeover_finish(struct takeover *takeover)

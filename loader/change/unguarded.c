@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 #include "unguarded.h"
 #include "json.h"
-#include "loader/state/uplink_list.h"
 #include "log.h"
 
 /* Names the part of the host that takes the device's frames. NULL: a Linux bridge. */

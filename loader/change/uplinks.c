@@ -11,7 +11,6 @@
 #include "loader/state/events.h"
 #include "loader/state/vports.h"
 #include "api/model/state_file.h"
-#include "loader/state/uplink_list.h"
 #include "log.h"
 #include "uplinks.h"
 #include "api/pins/view.h"
@@ -121,9 +120,8 @@ int uplinks_restore(struct uplinks *uplinks)
 	if (r < 0)
 		return r;
 	list = json_object_get(json, "uplinks");
-	if (!json_is_array(list)) {
+	if (!json_is_array(list))
 		return fail(-EBADMSG, "%s: has no list \"uplinks\"", path);
-	}
 	json_array_foreach (list, i, entry) {
 		r = restore_uplink(uplinks, entry);
 		if (r < 0)
@@ -259,13 +257,11 @@ static int check_wish(const struct uplinks *uplinks, const struct uplink_wish *w
 {
 	const struct vport *vport = vports_find_device(uplinks->vports, wish->name);
 
-	if (uplinks_find(uplinks->list, wish->name)) {
+	if (uplinks_find(uplinks->list, wish->name))
 		return fail(-EEXIST, "there is an uplink %s already", wish->name);
-	}
-	if (vport) {
+	if (vport)
 		return fail(-EEXIST, "device %s belongs to vport %s", wish->name,
 			    vport->spec->name);
-	}
 	return links_check_name(wish->name);
 }
 
@@ -287,7 +283,7 @@ static void remove_uplink(struct uplinks *uplinks, struct uplink *uplink)
 
 	if (uplink->ifindex)
 		uplink_leave(uplinks->hooks, uplink);
-	uplink_unpublish(uplinks->object, uplink);
+	uplink_publish(uplinks->object, &(struct uplink){.number = uplink->number});
 	directory_remove(
 		pin_path(uplinks->instance->name, uplink_folder(uplink->name, folder), path));
 	uplinks->list[uplink->number] = NULL;

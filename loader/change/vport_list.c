@@ -193,9 +193,8 @@ static int make_plans(struct vport_editor *editor, const struct vport_list *list
 	const json_t *entry;
 	size_t i;
 
-	if (!json_is_array(list->entries)) {
+	if (!json_is_array(list->entries))
 		return fail(-EINVAL, "vports: must be a list");
-	}
 	if (json_array_size(list->entries) > DFW_MAX_VPORTS)
 		return fail(-ENOSPC, "a host can have at most %d vports: the list has %zu",
 			    DFW_MAX_VPORTS, json_array_size(list->entries));

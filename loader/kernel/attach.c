@@ -36,7 +36,7 @@ bool attach_is_reversed(uint32_t ifindex)
 	return ifindex && links_get(ifindex, &link) == 0 && link.reversed;
 }
 
-static struct hook_owner owner_of_vport(const struct vport *vport)
+struct hook_owner attach_owner(const struct vport *vport)
 {
 	struct hook_owner owner = {
 		.sides = vport->config.flags & DFW_VPORT_REVERSED ? reversed_sides : sides,
@@ -44,11 +44,6 @@ static struct hook_owner owner_of_vport(const struct vport *vport)
 
 	snprintf(owner.folder, sizeof(owner.folder), "vports/%s", vport->spec->name);
 	return owner;
-}
-
-struct hook_owner attach_owner(const struct vport *vport)
-{
-	return owner_of_vport(vport);
 }
 
 /* The datapath looks into near_slots first: it is written last and cleared first. */
@@ -91,7 +86,7 @@ static bool is_in_use(const char *device)
 int attach_adopts(const struct vport *vport)
 {
 	const struct vport_spec *spec = vport->spec;
-	uint32_t seconds = spec->adopt_seconds, zero = 0;
+	uint32_t seconds = spec->adopt_seconds;
 	struct dfw_vport_state state = {};
 
 	if (seconds == ADOPT_IF_BUSY)
@@ -102,7 +97,7 @@ int attach_adopts(const struct vport *vport)
 		   "if the policy allows them",
 		   spec->name, spec->dev, seconds);
 	state.adopts_until_ns = monotonic_ns() + seconds * 1000000000ULL;
-	return map_put(vport->state, &zero, &state);
+	return map_put(vport->state, ONLY_KEY, &state);
 }
 
 static uint32_t slot_of(const struct object *object, uint32_t ifindex)
@@ -112,26 +107,17 @@ static uint32_t slot_of(const struct object *object, uint32_t ifindex)
 	return map_get(object->port_slots, &ifindex, &slot) == 0 ? slot + 1 : 0;
 }
 
-static void slot_back(const struct object *object, uint32_t ifindex, uint32_t previous)
-{
-	if (previous)
-		slot_put(object, ifindex, previous - 1);
-	else
-		slot_remove(object, ifindex);
-}
-
 int attach_begin(const struct hooks *hooks, const struct vport *vport, uint32_t ifindex,
 		 struct attaching *attaching)
 {
-	struct hook_owner owner = owner_of_vport(vport);
+	struct hook_owner owner = attach_owner(vport);
 	int r;
 
 	/* The vport's flag may still describe its previous device. */
 	owner.sides = attach_is_reversed(ifindex) ? reversed_sides : sides;
-	*attaching = (struct attaching){.hooks = hooks, .owner = owner};
+	*attaching = (struct attaching){.hooks = hooks, .owner = owner, .ifindex = ifindex};
 	if (!ifindex)
 		return 0;
-	attaching->ifindex = ifindex;
 	attaching->previous = slot_of(hooks->object, ifindex);
 	r = slot_put(hooks->object, ifindex, vport->slot);
 	if (r == 0)
@@ -154,13 +140,16 @@ void attach_drop(struct attaching *attaching)
 	if (!hooks || !attaching->ifindex)
 		return;
 	hooks_drop(hooks, &attaching->owner, &attaching->hooked);
-	slot_back(hooks->object, attaching->ifindex, attaching->previous);
+	if (attaching->previous)
+		slot_put(hooks->object, attaching->ifindex, attaching->previous - 1);
+	else
+		slot_remove(hooks->object, attaching->ifindex);
 }
 
 int attach_keep(struct attaching *attaching, struct vport *vport)
 {
 	const struct hooks *hooks = attaching->hooks;
-	const struct hook_owner owner = owner_of_vport(vport);
+	const struct hook_owner owner = attach_owner(vport);
 	int r;
 
 	if (!attaching->ifindex) {
@@ -186,7 +175,7 @@ int attach_keep(struct attaching *attaching, struct vport *vport)
  * links. */
 static bool take_blocker_links(const struct hooks *hooks, struct vport *vport, uint32_t ifindex)
 {
-	const struct hook_owner owner = owner_of_vport(vport),
+	const struct hook_owner owner = attach_owner(vport),
 				blocked = blocker_owner(hooks, ifindex);
 	uint32_t found;
 
@@ -222,7 +211,7 @@ int attach_device(const struct hooks *hooks, struct vport *vport, uint32_t ifind
 
 int attach_pass(const struct hooks *hooks, struct vport *from, struct vport *to)
 {
-	const struct hook_owner old = owner_of_vport(from), new = owner_of_vport(to);
+	const struct hook_owner old = attach_owner(from), new = attach_owner(to);
 	uint32_t ifindex = from->ifindex;
 	int r = slot_put(hooks->object, ifindex, to->slot);
 
@@ -241,7 +230,7 @@ int attach_pass(const struct hooks *hooks, struct vport *from, struct vport *to)
 
 int detach_device(const struct hooks *hooks, struct vport *vport)
 {
-	const struct hook_owner owner = owner_of_vport(vport);
+	const struct hook_owner owner = attach_owner(vport);
 	uint32_t ifindex = vport->ifindex;
 	int r = hooks_detach(hooks, &owner, ifindex);
 	int one = slot_remove(hooks->object, ifindex);
@@ -277,7 +266,7 @@ int attach_read_devices(const struct hooks *hooks, struct slot_devices *devices)
 /* port_slots decides which vport has a device: a daemon may have died before it moved the links. */
 int attach_find(const struct hooks *hooks, const struct slot_devices *devices, struct vport *vport)
 {
-	const struct hook_owner owner = owner_of_vport(vport);
+	const struct hook_owner owner = attach_owner(vport);
 	uint32_t linked;
 	int r = hooks_find(hooks, &owner, 0, &linked);
 
@@ -293,17 +282,10 @@ int attach_find(const struct hooks *hooks, const struct slot_devices *devices, s
 
 bool attach_lives(const struct hooks *hooks, const struct vport *vport)
 {
-	const struct hook_owner owner = owner_of_vport(vport);
+	const struct hook_owner owner = attach_owner(vport);
 	uint32_t ifindex;
 
 	return hooks_find(hooks, &owner, vport->ifindex, &ifindex) < 0 || ifindex == vport->ifindex;
-}
-
-void attach_forget(const struct hooks *hooks, const struct vport *vport)
-{
-	const struct hook_owner owner = owner_of_vport(vport);
-
-	hooks_unpin(hooks, &owner);
 }
 
 /* ---- Upgrade --------------------------------------------------------------------------------- */
@@ -311,7 +293,7 @@ void attach_forget(const struct hooks *hooks, const struct vport *vport)
 static int update_vport(const struct hooks *hooks, const struct vport *vport,
 			const struct programs *programs)
 {
-	const struct hook_owner owner = owner_of_vport(vport);
+	const struct hook_owner owner = attach_owner(vport);
 
 	return vport->ifindex ? hooks_update(hooks, &owner, vport->ifindex, programs) : 0;
 }
@@ -340,83 +322,23 @@ int attach_upgrade(const struct hooks *hooks, struct vport *const *vports, size_
 	return 0;
 }
 
-/* ---- Another build's datapath beside ours ---------------------------------------------------- */
-
-int attach_unmark(const struct hooks *hooks, const struct vport *vport)
-{
-	const struct hook_owner owner = owner_of_vport(vport);
-
-	return vport->ifindex ? hooks_unmark(hooks, &owner, vport->ifindex) : 0;
-}
-
-void attach_unmark_end(const struct hooks *hooks, const struct vport *vport)
-{
-	const struct hook_owner owner = owner_of_vport(vport);
-
-	if (vport->ifindex)
-		hooks_unmark_end(hooks, &owner, vport->ifindex);
-}
-
-int attach_succeed(const struct hooks *hooks, const struct vport *vport,
-		   const struct hooks *previous, const struct vport *theirs)
-{
-	const struct hook_owner owner = owner_of_vport(vport), their_owner = owner_of_vport(theirs);
-
-	return vport->ifindex ? hooks_succeed(hooks, &owner, previous, &their_owner, vport->ifindex)
-			      : 0;
-}
-
 /* ---- After a daemon that is dead ------------------------------------------------------------- */
 
-static int end_vports(const char *instance)
+int attach_end_all(const char *instance, const char *run_dir, bool front)
 {
-	char path[PATH_MAX];
-	DIR *dir;
-	struct dirent *entry;
-	int r = pin_folder_open_optional(pin_path(instance, "vports", path), &dir);
-
-	while (dir && (entry = readdir(dir))) {
-		int one = entry->d_name[0] == '.'
-				  ? 0
-				  : hooks_end_links(
-					    pin_vport_path(instance, entry->d_name, NULL, path),
-					    sides);
-
-		r = r < 0 ? r : one;
-	}
-	if (dir)
-		closedir(dir);
-	return r;
-}
-
-int attach_end_front(const char *instance)
-{
-	char path[PATH_MAX];
 	_cleanup_close_ int port_slots = -1;
+	_cleanup_folder_ DIR *dir = NULL;
 	uint32_t ifindex, *from = NULL;
+	char path[PATH_MAX];
+	const char *name;
 	int r = pin_open_optional(pin_path(instance, "port_slots", path), &port_slots);
 
 	if (r == 0)
-		r = end_vports(instance);
+		r = pin_folder_open_optional(pin_path(instance, "vports", path), &dir);
+	while ((name = pin_folder_next(dir)))
+		r = hooks_end_links(pin_vport_path(instance, name, NULL, path), sides) ?: r;
 	while (r == 0 && port_slots >= 0 && bpf_map_get_next_key(port_slots, from, &ifindex) == 0) {
-		r = hooks_end_front(ifindex);
-		from = &ifindex;
-	}
-	return r;
-}
-
-int attach_end_all(const char *instance, const char *run_dir)
-{
-	char path[PATH_MAX];
-	_cleanup_close_ int port_slots = -1;
-	uint32_t ifindex, *from = NULL;
-	int r = pin_open_optional(pin_path(instance, "port_slots", path), &port_slots);
-
-	if (r == 0)
-		r = end_vports(instance);
-	libbpf_set_print(NULL); /* libbpf complains if there is no clsact qdisc */
-	while (r == 0 && port_slots >= 0 && bpf_map_get_next_key(port_slots, from, &ifindex) == 0) {
-		r = hooks_end_filters(run_dir, ifindex);
+		r = front ? hooks_end_front(ifindex) : hooks_end_filters(run_dir, ifindex);
 		from = &ifindex;
 	}
 	return r;

@@ -47,9 +47,6 @@ int attach_read_devices(const struct hooks *hooks, struct slot_devices *devices)
 int attach_find(const struct hooks *hooks, const struct slot_devices *devices, struct vport *vport);
 /* Whether the vport is still attached. Its ifindex may belong to another device by now. */
 bool attach_lives(const struct hooks *hooks, const struct vport *vport);
-/* Unpins the stale links of a vport without a device. They remain if the previous dfwd died in
- * attach_pass. */
-void attach_forget(const struct hooks *hooks, const struct vport *vport);
 
 /* Whether the device's ingress leads to the VM; see DFW_VPORT_REVERSED. */
 bool attach_is_reversed(uint32_t ifindex);
@@ -67,17 +64,8 @@ int attach_adopts(const struct vport *vport);
 int attach_upgrade(const struct hooks *hooks, struct vport *const *vports, size_t nr);
 void attach_go_back(const struct hooks *hooks, struct vport *const *vports, size_t nr);
 
-/* hooks_unmark and hooks_succeed for a vport during an upgrade; see previous.h. `theirs` is the
- * same vport in the previous build's pins. */
-int attach_unmark(const struct hooks *hooks, const struct vport *vport);
-void attach_unmark_end(const struct hooks *hooks, const struct vport *vport);
-int attach_succeed(const struct hooks *hooks, const struct vport *vport,
-		   const struct hooks *previous, const struct vport *theirs);
-/* Detaches our programs in front of another build's, and leaves that build's attached. */
-int attach_end_front(const char *instance);
-
 /* Detaches the vports of a previous dfwd of any version: all links pinned under vports/, and our
- * filters on the devices in port_slots. */
-int attach_end_all(const char *instance, const char *run_dir);
+ * filters on the devices in port_slots. With `front`, another build's filters behind ours stay. */
+int attach_end_all(const char *instance, const char *run_dir, bool front);
 
 #endif

@@ -10,6 +10,7 @@
 #include <bpf/bpf.h>
 
 #include "file.h"
+#include "instructions.h"
 #include "log.h"
 #include "maps.h"
 #include "blocker.h"
@@ -49,22 +50,14 @@ static int open_blocker_drops(const char *instance)
 static int load_program(int drops)
 {
 	const struct bpf_insn program[] = {
-		{.code = BPF_LD | BPF_DW, /* and BPF_IMM, which is 0, too */
-		 .dst_reg = BPF_REG_1,
-		 .src_reg = BPF_PSEUDO_MAP_VALUE,
-		 .imm = drops},
-		{},
-		{.code = BPF_ALU64 | BPF_MOV | BPF_K, .dst_reg = BPF_REG_2, .imm = 1},
-		{.code = BPF_STX | BPF_ATOMIC | BPF_DW,
-		 .dst_reg = BPF_REG_1,
-		 .src_reg = BPF_REG_2,
-		 .imm = BPF_ADD},
-		{.code = BPF_ALU64 | BPF_MOV | BPF_K, .dst_reg = BPF_REG_0, .imm = TC_ACT_SHOT},
-		{.code = BPF_JMP | BPF_EXIT},
+		INSN_SET_MAP(BPF_REG_1, BPF_PSEUDO_MAP_VALUE, drops),
+		INSN_SET(BPF_REG_2, 1),
+		{BPF_STX | BPF_ATOMIC | BPF_DW, BPF_REG_1, BPF_REG_2, .imm = BPF_ADD},
+		INSN_SET(BPF_REG_0, TC_ACT_SHOT),
+		INSN_EXIT,
 	};
 
-	return bpf_prog_load(BPF_PROG_TYPE_SCHED_CLS, BLOCKER_PROGRAM, "GPL", program,
-			     ARRAY_SIZE(program), NULL);
+	return LOAD_INSTRUCTIONS(BLOCKER_PROGRAM, program);
 }
 
 int blocker_program(const char *instance)
@@ -100,13 +93,13 @@ struct hook_owner blocker_owner(const struct hooks *hooks, uint32_t ifindex)
 int blocker_end(const char *instance, const char *run_dir,
 		bool (*stays)(uint32_t ifindex, void *data), void *data)
 {
-	char path[PATH_MAX], part[16];
-	DIR *dir;
-	struct dirent *entry;
+	char path[PATH_MAX];
+	_cleanup_folder_ DIR *dir = NULL;
+	const char *name;
 	int left = 0, r = pin_folder_open_optional(blocker_path(instance, NULL, path), &dir);
 
-	while (dir && (entry = readdir(dir))) {
-		uint32_t ifindex = (uint32_t)strtoul(entry->d_name, NULL, 10);
+	while ((name = pin_folder_next(dir))) {
+		uint32_t ifindex = (uint32_t)strtoul(name, NULL, 10);
 		int one;
 
 		if (!ifindex)
@@ -115,15 +108,12 @@ int blocker_end(const char *instance, const char *run_dir,
 			left++;
 			continue;
 		}
-		snprintf(part, sizeof(part), "%u", ifindex);
-		one = hooks_block_end(run_dir, blocker_path(instance, part, path), sides, ifindex);
+		one = hooks_block_end(run_dir, blocker_path(instance, name, path), sides, ifindex);
 		if (one == 0)
 			one = directory_remove(path);
 		if (one < 0)
 			r = fail_errno(one, "device %u stays blocked", ifindex);
 	}
-	if (dir)
-		closedir(dir);
 	if (r == 0 && !left)
 		r = directory_remove(blocker_path(instance, NULL, path));
 	return r < 0 ? r : left;

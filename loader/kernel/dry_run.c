@@ -26,31 +26,21 @@
 
 #define LOOPBACK 1 /* the device that BPF_PROG_RUN gives a frame */
 
-/* Maps that packets only read. The twin shares them with the instance. */
-#define READ_MAPS(X) X(active) X(secrets) X(rulesets) X(staged_rulesets)
-#define READ_OUTER_MAPS(X) \
-	X(configs)         \
-	X(rule_infos)      \
-	X(row_refs)        \
-	X(row_chunks)      \
-	X(addr_exact)      \
-	X(addr_prefix4)    \
-	X(addr_prefix)     \
-	X(l4_classes)
-
 /* Maps of a vport that packets change. `pin` is the name in the vport's folder. */
 enum dry_part { FLOWS, HALF_OPEN, MORE_FLOWS, FRAGMENTS, COUNTERS, STATE, HITS, PARTS };
 static const struct {
 	const char *pin;
 	const char *outer;
+	size_t offset; /* of the outer map in struct object */
 } parts[PARTS] = {
-	[FLOWS] = {"flows", "flows"},
-	[HALF_OPEN] = {"half_open", "half_open"},
-	[MORE_FLOWS] = {"more_flows", "more_flows"},
-	[FRAGMENTS] = {"fragments", "fragments"},
-	[COUNTERS] = {"counters", "counters"},
-	[STATE] = {"state", "states"},
-	[HITS] = {"hits", "hits"},
+#define PART(pin, outer) {pin, #outer, offsetof(struct object, outer)}
+	[FLOWS] = PART("flows", flows),
+	[HALF_OPEN] = PART("half_open", half_open),
+	[MORE_FLOWS] = PART("more_flows", more_flows),
+	[FRAGMENTS] = PART("fragments", fragments),
+	[COUNTERS] = PART("counters", counters),
+	[STATE] = PART("state", states),
+	[HITS] = PART("hits", hits),
 };
 
 /* The flows of a table before the next frame. */
@@ -88,27 +78,18 @@ static int twin_map(const struct dry_run *dry, const char *name)
 
 /* ---- The programs a second time -------------------------------------------------------------- */
 
-static int member_offset(const struct btf *btf, const char *type, const char *member,
-			 uint32_t *offset)
+/* The twin shares with the instance the maps that packets only read. */
+static bool is_only_read(const char *name)
 {
-	int id = btf__find_by_name_kind(btf, type, BTF_KIND_STRUCT);
-	const struct btf_type *found = id < 0 ? NULL : btf__type_by_id(btf, (uint32_t)id);
-	const struct btf_member *members = found ? btf_members(found) : NULL;
+	static const char *const names[] = {"active",	       "secrets",     "rulesets",
+					    "staged_rulesets", "configs",     "rule_infos",
+					    "row_refs",	       "row_chunks",  "addr_exact",
+					    "addr_prefix4",    "addr_prefix", "l4_classes"};
 
-	for (uint32_t i = 0; found && i < btf_vlen(found); i++) {
-		if (strcmp(btf__name_by_offset(btf, members[i].name_off), member) != 0)
-			continue;
-		*offset = btf_member_bit_offset(found, i) / 8;
-		return 0;
-	}
-	return -ENOENT;
-}
-
-static int share_map(const struct dry_run *dry, const char *name, int fd)
-{
-	struct bpf_map *map = bpf_object__find_map_by_name(dry->twin, name);
-
-	return map ? bpf_map__reuse_fd(map, fd) : -ENOENT;
+	for (size_t i = 0; i < ARRAY_SIZE(names); i++)
+		if (strcmp(name, names[i]) == 0)
+			return true;
+	return false;
 }
 
 /* Shrinks the maps that only other programs or listeners need. */
@@ -135,14 +116,8 @@ static int shrink_maps(const struct dry_run *dry)
 static int prepare_twin(const struct dry_run *dry)
 {
 	struct bpf_program *program;
-	int r = shrink_maps(dry);
+	int r = shrink_maps(dry) ?: object_share_maps(dry->object, dry->twin, is_only_read);
 
-#define SHARE_MAP(name) r = r < 0 ? r : share_map(dry, #name, dry->object->name);
-	READ_MAPS(SHARE_MAP)
-#undef SHARE_MAP
-#define SHARE_OUTER_MAP(name) r = r < 0 ? r : share_map(dry, #name, dry->object->name.fd);
-	READ_OUTER_MAPS(SHARE_OUTER_MAP)
-#undef SHARE_OUTER_MAP
 	bpf_object__for_each_program(program, dry->twin)
 	{
 		const char *name = bpf_program__name(program);
@@ -158,15 +133,18 @@ static int find_packets(struct dry_run *dry)
 {
 	const struct bpf_map *map = bpf_object__find_map_by_name(dry->twin, "packets");
 	const struct btf *btf = bpf_object__btf(dry->twin);
-	int r;
+	const int packet = btf__find_by_name_kind(btf, "packet", BTF_KIND_STRUCT);
+	const struct btf_member *key = btf_find_member(btf, packet, "key");
+	const struct btf_member *now = btf_find_member(btf, packet, "now_ns");
 
-	if (!map)
+	if (!map || !key || !now)
 		return -ENOENT;
 	dry->packets = bpf_map__fd(map);
 	dry->packet_bytes = (bpf_map__value_size(map) + 7) & ~7U;
 	dry->cpus = libbpf_num_possible_cpus();
-	r = member_offset(btf, "packet", "key", &dry->key_offset);
-	return r < 0 ? r : member_offset(btf, "packet", "now_ns", &dry->now_offset);
+	dry->key_offset = key->offset / 8;
+	dry->now_offset = now->offset / 8;
+	return 0;
 }
 
 /* A program's tag is a hash of its instructions, so equal tags mean equal behaviour. */
@@ -227,21 +205,6 @@ static void drop_maps(struct dry_run *dry)
 	dry->slot = DFW_MAX_VPORTS;
 }
 
-static const struct map_shape *part_shape(const struct object *object, size_t part)
-{
-	const struct outer_map *const outers[PARTS] = {
-		[FLOWS] = &object->flows,
-		[HALF_OPEN] = &object->half_open,
-		[MORE_FLOWS] = &object->more_flows,
-		[FRAGMENTS] = &object->fragments,
-		[COUNTERS] = &object->counters,
-		[STATE] = &object->states,
-		[HITS] = &object->hits,
-	};
-
-	return &outers[part]->inner;
-}
-
 /* Puts the map into the twin's outer map. dry->maps keeps its own descriptor. */
 static int install(struct dry_run *dry, struct outer_batch *batch, const struct vport *vport,
 		   size_t part)
@@ -264,8 +227,11 @@ static int make_maps(struct dry_run *dry, const struct vport *vport)
 
 	drop_maps(dry);
 	for (size_t i = 0; i < PARTS && r == 0; i++) {
-		dry->maps[i] = object_make_map(dry->object, part_shape(dry->object, i),
-					       parts[i].pin, dry->entries[i]);
+		const struct outer_map *outer =
+			(const void *)((const char *)dry->object + parts[i].offset);
+
+		dry->maps[i] =
+			object_make_map(dry->object, &outer->inner, parts[i].pin, dry->entries[i]);
 		r = dry->maps[i] < 0 ? dry->maps[i] : install(dry, &batch, vport, i);
 	}
 	if (r == 0)
@@ -343,30 +309,10 @@ static bool is_tombstone_of(const struct vport *vport, const void *key)
 	return memcmp(tombstone->vport, vport->config.uuid, sizeof(tombstone->vport)) == 0;
 }
 
-/* Copies the senders that have answered a challenge. They matter only during a flood. */
-static int copy_proven(const struct dry_run *dry, const struct dfw_vport_state *state)
-{
-	_cleanup_free_ struct dfw_proven *proven = NULL;
-	_cleanup_free_ uint32_t *cells = NULL;
-	int r;
-
-	if (state->bucket_syn_ns <= monotonic_ns())
-		return 0;
-	r = map_read_array(dry->object->proven, DFW_MAX_PROVEN, sizeof(*proven), (void **)&proven);
-	cells = calloc(DFW_MAX_PROVEN, sizeof(*cells));
-	if (r < 0 || !cells)
-		return r < 0 ? r : -ENOMEM;
-	for (uint32_t i = 0; i < DFW_MAX_PROVEN; i++)
-		cells[i] = i;
-	return map_put_batch(twin_map(dry, "proven"), cells, proven, sizeof(*proven),
-			     DFW_MAX_PROVEN);
-}
-
 static int copy_maps(struct dry_run *dry, const struct vport *vport, const int from[PARTS])
 {
 	static const enum dry_part order[] = {HALF_OPEN, MORE_FLOWS, FLOWS};
 	const struct object *object = dry->object;
-	const uint32_t zero = 0;
 	struct dfw_vport_state state;
 	int r = 0;
 
@@ -383,25 +329,22 @@ static int copy_maps(struct dry_run *dry, const struct vport *vport, const int f
 	if (r == 0)
 		r = copy_hash(twin_map(dry, "graves"), object->graves, vport, is_tombstone_of);
 	if (r == 0)
-		r = map_get(vport->state, &zero, &state);
+		r = map_get(vport->state, ONLY_KEY, &state);
 	if (r == 0)
-		r = map_put(dry->maps[STATE], &zero, &state);
-	return r < 0 ? r : copy_proven(dry, &state);
+		r = map_put(dry->maps[STATE], ONLY_KEY, &state);
+	/* The senders that have answered a challenge matter only during a flood. */
+	if (r == 0 && state.bucket_syn_ns > monotonic_ns())
+		r = map_each(object->proven, copy_map_entry,
+			     &(struct map_copying){.to = twin_map(dry, "proven")});
+	return r;
 }
 
 static int snapshot_add(const struct dfw_flow_entry *entry, void *data)
 {
 	struct snapshot *snapshot = data;
 
-	if (snapshot->nr == snapshot->capacity) {
-		size_t capacity = 2 * snapshot->capacity + FLOW_PAGE_ENTRIES;
-		void *grown = reallocarray(snapshot->entries, capacity, sizeof(*entry));
-
-		if (!grown)
-			return -ENOMEM;
-		snapshot->entries = grown;
-		snapshot->capacity = capacity;
-	}
+	if (ARRAY_GROW(&snapshot->entries, snapshot->nr, &snapshot->capacity, 64) < 0)
+		return -ENOMEM;
 	if (entry->flow.state != DFW_FLOW_DEAD)
 		snapshot->entries[snapshot->nr++] = *entry;
 	return 0;
@@ -485,8 +428,7 @@ static int end_loading(struct dry_run **dry)
 	r = (*dry)->error;
 	if (r == 0)
 		return 0;
-	dry_run_free(*dry);
-	*dry = NULL;
+	dry_run_free(TAKE_PTR(*dry));
 	return r == -ESTALE
 		       ? fail(r, "the active datapath is of another build of dfw: restart dfwd")
 		       : fail_errno(r, "cannot load the programs a second time");
@@ -564,8 +506,7 @@ static int read_matched_rule(const struct dry_run *dry, struct dry_result *resul
 static int read_key(const struct dry_run *dry, struct dfw_flow_key *key)
 {
 	_cleanup_free_ uint8_t *packets = calloc((size_t)dry->cpus, dry->packet_bytes);
-	const uint32_t zero = 0;
-	int r = packets ? map_get(dry->packets, &zero, packets) : -ENOMEM;
+	int r = packets ? map_get(dry->packets, ONLY_KEY, packets) : -ENOMEM;
 
 	for (int cpu = 0; cpu < dry->cpus && r == 0; cpu++) {
 		const uint8_t *packet = packets + (size_t)cpu * dry->packet_bytes;
@@ -649,23 +590,18 @@ int dry_run_learn(struct dry_run *dry, const struct dfw_addr names[DFW_LEGS],
 int dry_run_frame(struct dry_run *dry, enum dfw_direction direction, const uint8_t *frame,
 		  size_t bytes, struct dry_result *result)
 {
-	const uint8_t any[64] = {};
-	LIBBPF_OPTS(bpf_test_run_opts, options, .data_in = any, .data_size_in = sizeof(any),
-		    .repeat = 1);
-	struct dfw_dry_frame shape;
-	const uint32_t zero = 0;
+	struct dfw_dry_frame shape = {.bytes = (uint32_t)bytes, .direction = direction};
+	uint32_t verdict;
 	int r;
 
-	shape.bytes = (uint32_t)bytes;
-	shape.direction = direction;
 	memcpy(shape.frame, frame, bytes);
 	*result = (struct dry_result){};
-	r = map_clear_percpu(dry->packets, &zero, dry->packet_bytes);
+	r = map_clear_percpu(dry->packets, ONLY_KEY, dry->packet_bytes);
 	if (r == 0)
-		r = map_put(bpf_map__fd(dry->shaper->maps.frames), &zero, &shape);
+		r = map_put(bpf_map__fd(dry->shaper->maps.frames), ONLY_KEY, &shape);
 	if (r == 0)
-		r = bpf_prog_test_run_opts(bpf_program__fd(dry->shaper->progs.dfw_dry), &options);
-	if (r == 0 && options.retval == DFW_DRY_FAILED)
+		r = program_run(bpf_program__fd(dry->shaper->progs.dfw_dry), "", 0, &verdict);
+	if (r == 0 && verdict == DFW_DRY_FAILED)
 		r = -EINVAL;
 	if (r == 0)
 		r = read_reason(dry, direction, &result->reason);

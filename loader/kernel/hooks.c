@@ -191,22 +191,21 @@ static int tcx_keep_side(const struct hooks *hooks, const struct hook_owner *own
 	return r;
 }
 
-/* Detaches before unpinning, since a link's last reference may outlive its pin. */
+/* Detaches a pinned link, since its last reference may outlive its pin. The pin may be missing. */
+static int tcx_detach(const char *path)
+{
+	_cleanup_close_ int link = pin_open(path);
+	int r = link < 0 ? link : bpf_link_detach(link);
+
+	return r == -ENOENT || r == -ENOLINK ? 0 : r; /* -ENOLINK: the device has gone */
+}
+
 static int tcx_detach_side(const struct hooks *hooks, const struct hook_owner *owner,
 			   const struct hook_side *side)
 {
 	char path[PATH_MAX];
-	_cleanup_close_ int link = pin_open(side_path(hooks, owner, side, path));
-	int r;
 
-	if (link == -ENOENT)
-		return 0;
-	if (link < 0)
-		return link;
-	r = bpf_link_detach(link);
-	if (r < 0 && r != -ENOLINK) /* -ENOLINK: the device has gone */
-		return r;
-	return pin_remove(path);
+	return tcx_detach(side_path(hooks, owner, side, path)) ?: pin_remove(path);
 }
 
 /* A link goes with its device into another network namespace, where its index may be that of
@@ -244,20 +243,11 @@ static int tcx_find_side(const struct hooks *hooks, const struct hook_owner *own
 	return 0;
 }
 
-static int tcx_update_side(const struct hooks *hooks, const struct hook_owner *owner,
-			   const struct hook_side *side, int program)
-{
-	char path[PATH_MAX];
-	_cleanup_close_ int link = pin_open(side_path(hooks, owner, side, path));
-
-	return link < 0 ? link : bpf_link_update(link, program, NULL);
-}
-
 /* Loads a program that runs the one in the map `programs`. It drops once the map is closed. */
 static int load_stand_in(int programs)
 {
 	const struct bpf_insn stand_in[] = {
-		INSN_SET_MAP(BPF_REG_2, programs),
+		INSN_SET_MAP(BPF_REG_2, BPF_PSEUDO_MAP_FD, programs),
 		INSN_SET(BPF_REG_3, 0),
 		INSN_CALL(BPF_FUNC_tail_call),
 		INSN_SET(BPF_REG_0, TC_ACT_SHOT),
@@ -273,11 +263,10 @@ static int tcx_move_first(const struct hooks *hooks, const struct hook_owner *ow
 			  const struct hook_side *side, uint32_t ifindex)
 {
 	const int program = side_program(&hooks->object->programs, side);
-	const uint32_t zero = 0;
 	_cleanup_close_ int programs = bpf_map_create(BPF_MAP_TYPE_PROG_ARRAY, "stand_in",
-						      sizeof(zero), sizeof(program), 1, NULL);
+						      sizeof(uint32_t), sizeof(program), 1, NULL);
 	_cleanup_close_ int stand_in = -1, link = -1;
-	int r = programs < 0 ? programs : map_put(programs, &zero, &program);
+	int r = programs < 0 ? programs : map_put(programs, ONLY_KEY, &program);
 
 	if (r == 0)
 		r = stand_in = load_stand_in(programs);
@@ -612,13 +601,6 @@ int hooks_shorten(const struct hooks *hooks, const struct hook_owner *owner, uin
 
 /* ---- Both ------------------------------------------------------------------------------------ */
 
-static int clsact_begin(const struct hooks *hooks, const struct hook_owner *owner, uint32_t ifindex)
-{
-	const struct filter_pair pair = filters_of_owner(hooks, owner);
-
-	return attach_filters(hooks, ifindex, &pair);
-}
-
 /* No filter can precede a tcx program, so such a program overrules the configuration. */
 static enum hook hook_for_device(const struct hooks *hooks, const struct hook_owner *owner,
 				 uint32_t ifindex)
@@ -649,7 +631,9 @@ int hooks_repair(const struct hooks *hooks, const struct hook_owner *owner, uint
 	int r;
 
 	if (hook_for_device(hooks, owner, ifindex) == HOOK_CLSACT) {
-		r = clsact_begin(hooks, owner, ifindex);
+		const struct filter_pair pair = filters_of_owner(hooks, owner);
+
+		r = attach_filters(hooks, ifindex, &pair);
 		return r == 0 && is_first_taken(filtering_device(ifindex)) ? FIRST_TAKEN : r;
 	}
 	pin_path(hooks->object->instance, owner->folder, path);
@@ -674,12 +658,13 @@ int hooks_detach(const struct hooks *hooks, const struct hook_owner *owner, uint
 int hooks_begin(const struct hooks *hooks, const struct hook_owner *owner, uint32_t ifindex,
 		struct hooked *hooked)
 {
+	const struct filter_pair pair = filters_of_owner(hooks, owner);
 	int r;
 
 	*hooked = (struct hooked){.ifindex = ifindex, .links = {-1, -1}};
 	r = hook_for_device(hooks, owner, ifindex) == HOOK_TCX
 		    ? tcx_begin(hooks, owner, hooked)
-		    : clsact_begin(hooks, owner, ifindex);
+		    : attach_filters(hooks, ifindex, &pair);
 	if (r < 0)
 		hooks_drop(hooks, owner, hooked);
 	return r;
@@ -717,10 +702,8 @@ int hooks_keep(const struct hooks *hooks, const struct hook_owner *owner, struct
 int hooks_attach(const struct hooks *hooks, const struct hook_owner *owner, uint32_t ifindex)
 {
 	struct hooked hooked;
-	int r = hooks_begin(hooks, owner, ifindex, &hooked);
+	int r = hooks_begin(hooks, owner, ifindex, &hooked) ?: hooks_keep(hooks, owner, &hooked, 0);
 
-	if (r == 0)
-		r = hooks_keep(hooks, owner, &hooked, 0);
 	hooks_drop(hooks, owner, &hooked);
 	return r;
 }
@@ -730,15 +713,13 @@ int hooks_pass(const struct hooks *hooks, const struct hook_owner *from,
 {
 	for (size_t i = 0; i < HOOK_SIDES; i++) {
 		char old[PATH_MAX], new[PATH_MAX];
-		int r = rename(side_path(hooks, from, &from->sides[i], old),
-			       side_path(hooks, to, &to->sides[i], new)) < 0
-				? -errno
-				: 0;
+		int r;
 
+		side_path(hooks, from, &from->sides[i], old);
 		/* A clsact filter has neither a pin nor an owner. */
-		if (r == 0 || r == -ENOENT)
+		if (rename(old, side_path(hooks, to, &to->sides[i], new)) == 0 || errno == ENOENT)
 			continue;
-		for (; i > 0; i--)
+		for (r = -errno; i > 0; i--)
 			rename(side_path(hooks, to, &to->sides[i - 1], new),
 			       side_path(hooks, from, &from->sides[i - 1], old));
 		return r;
@@ -750,22 +731,20 @@ void hooks_gather(const struct hooks *hooks, const struct hook_owner *to, uint32
 {
 	const char *instance = hooks->object->instance;
 	char old[PATH_MAX], new[PATH_MAX];
-	DIR *vports = opendir(pin_path(instance, "vports", old));
-	const struct dirent *entry;
+	_cleanup_folder_ DIR *vports = opendir(pin_path(instance, "vports", old));
+	const char *name;
 
-	while (vports && (entry = readdir(vports))) {
+	while ((name = pin_folder_next(vports))) {
 		for (size_t i = 0; i < HOOK_SIDES; i++) {
 			const struct hook_side *side = &to->sides[i];
 			_cleanup_close_ int link =
-				pin_open(pin_vport_path(instance, entry->d_name, side->pin, old));
+				pin_open(pin_vport_path(instance, name, side->pin, old));
 
 			if (link >= 0 && tcx_link_info(link).xdp.ifindex == ifindex &&
 			    rename(old, side_path(hooks, to, side, new)) < 0)
 				log_errno(-errno, "cannot rename %s to %s", old, new);
 		}
 	}
-	if (vports)
-		closedir(vports);
 }
 
 void hooks_unpin(const struct hooks *hooks, const struct hook_owner *owner)
@@ -802,7 +781,9 @@ static int update_side(const struct hooks *hooks, const struct hook_owner *owner
 		       const struct programs *programs)
 {
 	int program = side_program(programs, side);
-	int r = tcx_update_side(hooks, owner, side, program);
+	char path[PATH_MAX];
+	_cleanup_close_ int link = pin_open(side_path(hooks, owner, side, path));
+	int r = link < 0 ? link : bpf_link_update(link, program, NULL);
 
 	if (r != -ENOENT)
 		return r;
@@ -831,10 +812,8 @@ int hooks_update(const struct hooks *hooks, const struct hook_owner *owner, uint
 static const char *unmark_path(const struct hooks *hooks, const struct hook_owner *owner,
 			       const struct hook_side *side, char *path)
 {
-	size_t length;
+	const size_t length = strlen(side_path(hooks, owner, side, path));
 
-	side_path(hooks, owner, side, path);
-	length = strlen(path);
 	snprintf(path + length, PATH_MAX - length, "_unmark");
 	return path;
 }
@@ -877,11 +856,8 @@ void hooks_unmark_end(const struct hooks *hooks, const struct hook_owner *owner,
 {
 	for (size_t i = 0; i < HOOK_SIDES; i++) {
 		char path[PATH_MAX];
-		_cleanup_close_ int link =
-			pin_open(unmark_path(hooks, owner, &owner->sides[i], path));
 
-		if (link >= 0)
-			bpf_link_detach(link);
+		tcx_detach(unmark_path(hooks, owner, &owner->sides[i], path));
 		pin_remove(path);
 		filter_remove(filtering_device(ifindex), owner->sides[i].egress, FILTER_BEHIND);
 	}
@@ -976,13 +952,11 @@ int hooks_end_links(const char *folder, const struct hook_side *sides)
 
 	for (size_t i = 0; i < HOOK_SIDES; i++) {
 		char path[PATH_MAX];
-		_cleanup_close_ int link = -1;
 		int one;
 
 		snprintf(path, sizeof(path), "%s/%s", folder, sides[i].pin);
-		link = pin_open(path);
-		one = link == -ENOENT ? 0 : link < 0 ? link : bpf_link_detach(link);
-		if (one < 0 && one != -ENOLINK)
+		one = tcx_detach(path);
+		if (one < 0)
 			r = fail_errno(one, "%s", path);
 	}
 	return r;

@@ -11,10 +11,10 @@
 /* For tc programs of a few instructions that need no BPF object. */
 
 #define INSN_SET(to, value) {BPF_ALU64 | BPF_MOV | BPF_K, .dst_reg = (to), .imm = (int)(value)}
-/* Two instructions. */
-#define INSN_SET_MAP(to, fd)                                                           \
-	{BPF_LD | BPF_DW, .dst_reg = (to), .src_reg = BPF_PSEUDO_MAP_FD, .imm = (fd)}, \
-	{                                                                              \
+/* Two instructions. `kind` is BPF_PSEUDO_MAP_FD, or BPF_PSEUDO_MAP_VALUE for the first value. */
+#define INSN_SET_MAP(to, kind, fd)                                          \
+	{BPF_LD | BPF_DW, .dst_reg = (to), .src_reg = (kind), .imm = (fd)}, \
+	{                                                                   \
 	}
 /* A member of struct __sk_buff, to which BPF_REG_1 points. */
 #define INSN_LOAD_FIELD(to, field) \

@@ -19,14 +19,9 @@
 #define TRIES	     10
 #define TRY_AGAIN_US 5000 /* doubled each time: 5 s in all */
 
-/* The kernel's internal "not supported". It leaks to user space, but no header defines it. */
-#define KERNEL_ENOTSUPP 524
-
 static bool again(int r, int *try)
 {
-	if (r != -EBUSY && r != -EAGAIN && r != -EINTR)
-		return false;
-	if (*try >= TRIES)
+	if ((r != -EBUSY && r != -EAGAIN && r != -EINTR) || *try >= TRIES)
 		return false;
 	usleep(TRY_AGAIN_US << (*try)++);
 	return true;
@@ -73,21 +68,8 @@ int map_clear_percpu(int map, const void *key, size_t value_bytes)
 	return values ? map_put(map, key, values) : -ENOMEM;
 }
 
-static int put_singly(int map, const uint32_t *keys, const char *values, size_t value_bytes,
-		      size_t nr)
-{
-	for (size_t i = 0; i < nr; i++) {
-		int r = map_put(map, &keys[i], values + i * value_bytes);
-
-		if (r < 0)
-			return r;
-	}
-	return 0;
-}
-
 int map_put_batch(int map, const uint32_t *keys, const void *values, size_t value_bytes, size_t nr)
 {
-	LIBBPF_OPTS(bpf_map_batch_opts, options);
 	const char *bytes = values;
 	size_t done = 0;
 	int try = 0;
@@ -95,15 +77,10 @@ int map_put_batch(int map, const uint32_t *keys, const void *values, size_t valu
 	while (done < nr) {
 		uint32_t count = (uint32_t)(nr - done);
 		int r = bpf_map_update_batch(map, keys + done, bytes + done * value_bytes, &count,
-					     &options);
+					     NULL);
 
-		if (r == -EINVAL || r == -EOPNOTSUPP || r == -KERNEL_ENOTSUPP)
-			return put_singly(map, keys + done, bytes + done * value_bytes, value_bytes,
-					  nr - done);
-		if (r < 0 && r != -EFAULT)
+		if (r != -EFAULT)
 			done += count;
-		else if (r == 0)
-			done = nr;
 		if (r < 0 && !again(r, &try))
 			return r;
 	}
@@ -112,7 +89,6 @@ int map_put_batch(int map, const uint32_t *keys, const void *values, size_t valu
 
 int map_read_array(int map, uint32_t count, size_t value_bytes, void **values)
 {
-	LIBBPF_OPTS(bpf_map_batch_opts, options);
 	_cleanup_free_ char *read = calloc(count, value_bytes);
 	_cleanup_free_ uint32_t *keys = calloc(count, sizeof(*keys));
 	uint32_t got = count, last;
@@ -120,7 +96,7 @@ int map_read_array(int map, uint32_t count, size_t value_bytes, void **values)
 
 	if (!read || !keys)
 		return -ENOMEM;
-	r = bpf_map_lookup_batch(map, NULL, &last, keys, read, &got, &options);
+	r = bpf_map_lookup_batch(map, NULL, &last, keys, read, &got, NULL);
 	/* -ENOENT only means that the end of the map was reached. */
 	if (r < 0 && r != -ENOENT)
 		return r;
@@ -167,6 +143,29 @@ int map_open_inner(int outer, uint32_t index)
 	return r < 0 ? r : bpf_map_get_fd_by_id(id);
 }
 
+int program_run(int program, const void *data, size_t bytes, uint32_t *result)
+{
+	uint8_t padded[64] = {}; /* an Ethernet frame at least */
+	const bool pads = bytes < sizeof(padded);
+	LIBBPF_OPTS(bpf_test_run_opts, options,
+		    .data_in = pads ? memcpy(padded, data, bytes) : data,
+		    .data_size_in = pads ? sizeof(padded) : bytes, .repeat = 1);
+	int r = bpf_prog_test_run_opts(program, &options);
+
+	*result = options.retval;
+	return r;
+}
+
+const struct btf_member *btf_find_member(const struct btf *btf, int id, const char *name)
+{
+	const struct btf_type *type = id < 0 ? NULL : btf__type_by_id(btf, (uint32_t)id);
+
+	for (int i = 0; type && btf_is_struct(type) && i < btf_vlen(type); i++)
+		if (strcmp(btf__name_by_offset(btf, btf_members(type)[i].name_off), name) == 0)
+			return &btf_members(type)[i];
+	return NULL;
+}
+
 int pin_open(const char *path)
 {
 	return bpf_obj_get(path);
@@ -184,6 +183,22 @@ int pin_folder_open_optional(const char *path, DIR **dir)
 	return *dir || errno == ENOENT ? 0 : fail_errno(-errno, "cannot open %s", path);
 }
 
+const char *pin_folder_next(DIR *dir)
+{
+	const struct dirent *entry;
+
+	while (dir && (entry = readdir(dir)))
+		if (entry->d_name[0] != '.')
+			return entry->d_name;
+	return NULL;
+}
+
+void pin_folder_close(DIR **dir)
+{
+	if (*dir)
+		closedir(*dir);
+}
+
 int pin_replace(int fd, const char *path)
 {
 	char temporary[PATH_MAX];
@@ -194,12 +209,9 @@ int pin_replace(int fd, const char *path)
 	    (int)sizeof(temporary))
 		return -ENAMETOOLONG;
 	r = pin_remove(temporary);
-	if (r < 0)
-		return r;
-	r = bpf_obj_pin(fd, temporary);
-	if (r < 0)
-		return r;
-	if (rename(temporary, path) < 0) {
+	if (r == 0)
+		r = bpf_obj_pin(fd, temporary);
+	if (r == 0 && rename(temporary, path) < 0) {
 		r = -errno;
 		unlink(temporary);
 	}

@@ -17,7 +17,7 @@
 #include "namespace.h"
 #include "uplink.h"
 #include "util.h"
-#include "api/pins/view.h"
+#include "api/pins/view_pins.h"
 
 int namespace_cookie(uint64_t *cookie)
 {
@@ -29,26 +29,13 @@ int namespace_cookie(uint64_t *cookie)
 	return 0;
 }
 
-/* Opens a pinned map of any version. -1: it is missing, or its values have another size. */
-static int open_map(const char *instance, const char *part, size_t value_bytes)
-{
-	char path[PATH_MAX];
-	_cleanup_close_ int map = pin_open(pin_path(instance, part, path));
-	struct bpf_map_info info;
-
-	return map >= 0 && map_info(map, &info) == 0 && info.value_size == value_bytes
-		       ? TAKE_FD(map)
-		       : -1;
-}
-
 /* 0: there are no pins, or they have no cookie. */
 static uint64_t pinned_cookie(const char *instance)
 {
 	struct dfw_layout layout;
-	_cleanup_close_ int map = open_map(instance, "layout", sizeof(layout));
-	const uint32_t zero = 0;
+	_cleanup_close_ int map = instance_map_open(instance, "layout", sizeof(layout));
 
-	return map_get(map, &zero, &layout) < 0 ? 0 : layout.netns;
+	return map_get(map, ONLY_KEY, &layout) < 0 ? 0 : layout.netns;
 }
 
 /* ---- Finding attachments --------------------------------------------------------------------- */
@@ -92,18 +79,13 @@ static enum attached folder_attached(const char *instance, const char *folder, b
 }
 
 /* Whether port_slots has a device for the vport. If its slot is unreadable, any device counts. */
-static bool has_slot(const char *instance, const char *folder, int port_slots)
+static bool has_slot(const char *instance, const char *name, int port_slots)
 {
-	char part[NAME_MAX + 32];
 	struct dfw_vport_config config;
+	_cleanup_close_ int map = vport_map_open(instance, name, "config", sizeof(config));
+	const bool readable = map_get(map, ONLY_KEY, &config) == 0;
 	uint32_t ifindex, *from = NULL, slot;
-	const uint32_t zero = 0;
-	_cleanup_close_ int map = -1;
-	bool readable;
 
-	snprintf(part, sizeof(part), "%s/config", folder);
-	map = open_map(instance, part, sizeof(config));
-	readable = map_get(map, &zero, &config) == 0;
 	while (bpf_map_get_next_key(port_slots, from, &ifindex) == 0) {
 		if (!readable || (map_get(port_slots, &ifindex, &slot) == 0 && slot == config.slot))
 			return true;
@@ -116,20 +98,16 @@ static enum attached vports_attached(const char *instance, int port_slots)
 {
 	enum attached max = ATTACHED_NOTHING;
 	char folder[NAME_MAX + 16], path[PATH_MAX];
-	DIR *dir = opendir(pin_path(instance, "vports", path));
-	struct dirent *entry;
+	_cleanup_folder_ DIR *dir = opendir(pin_path(instance, "vports", path));
+	const char *name;
 
-	while (dir && (entry = readdir(dir))) {
+	while ((name = pin_folder_next(dir))) {
 		enum attached one;
 
-		if (entry->d_name[0] == '.')
-			continue;
-		snprintf(folder, sizeof(folder), "vports/%s", entry->d_name);
-		one = folder_attached(instance, folder, has_slot(instance, folder, port_slots));
+		snprintf(folder, sizeof(folder), "vports/%s", name);
+		one = folder_attached(instance, folder, has_slot(instance, name, port_slots));
 		max = one > max ? one : max;
 	}
-	if (dir)
-		closedir(dir);
 	return max;
 }
 
@@ -191,17 +169,16 @@ static int refuse_namespace(const char *instance, enum attached attached)
 
 	pin_path(instance, NULL, path);
 	if (attached == ATTACHED_LINK)
-		fail(-ESTALE,
-		     "the pins of instance %s, %s, are part of another network namespace, where "
-		     "they enforce: start dfwd there, by `nsenter --net=FILE dfwd -i %s`",
-		     instance, path, instance);
-	else
-		fail(-ESTALE,
-		     "the pins of instance %s, %s, are part of another network namespace, where "
-		     "filters of its devices may enforce: start dfwd there, by `nsenter --net=FILE "
-		     "dfwd -i %s`, or if that namespace has gone, `rm -r %s`",
-		     instance, path, instance, path);
-	return -ESTALE;
+		return fail(
+			-ESTALE,
+			"the pins of instance %s, %s, are part of another network namespace, where "
+			"they enforce: start dfwd there, by `nsenter --net=FILE dfwd -i %s`",
+			instance, path, instance);
+	return fail(-ESTALE,
+		    "the pins of instance %s, %s, are part of another network namespace, where "
+		    "filters of its devices may enforce: start dfwd there, by `nsenter --net=FILE "
+		    "dfwd -i %s`, or if that namespace has gone, `rm -r %s`",
+		    instance, path, instance, path);
 }
 
 bool namespace_is_ours(const char *instance)
@@ -213,10 +190,12 @@ bool namespace_is_ours(const char *instance)
 
 int namespace_check(const char *instance)
 {
-	_cleanup_close_ int port_slots = open_map(instance, "port_slots", sizeof(uint32_t));
-	_cleanup_close_ int near_slots = open_map(instance, "near_slots", sizeof(uint32_t));
+	_cleanup_close_ int port_slots =
+		instance_map_open(instance, "port_slots", sizeof(uint32_t));
+	_cleanup_close_ int near_slots =
+		instance_map_open(instance, "near_slots", sizeof(uint32_t));
 	_cleanup_close_ int uplink_list =
-		open_map(instance, "uplink_list", sizeof(struct dfw_uplink));
+		instance_map_open(instance, "uplink_list", sizeof(struct dfw_uplink));
 	uint64_t pinned = pinned_cookie(instance), ours;
 	enum attached vports, uplinks;
 	int r = namespace_cookie(&ours);

@@ -17,7 +17,6 @@
 
 #include <dfw/ruleset.h>
 
-#include "cpus.h"
 #include "dfw_tc.skel.h"
 #include "file.h"
 #include "log.h"
@@ -28,7 +27,7 @@
 #include "hash.h"
 #include "preemption.h"
 #include "util.h"
-#include "api/pins/view.h"
+#include "api/pins/view_pins.h"
 
 /* The other maps belong to one load of the programs. */
 static bool is_instance_map(const struct bpf_map *map)
@@ -42,10 +41,9 @@ int object_check_bpffs(void)
 {
 	struct statfs stat;
 
-	if (statfs(DFW_BPFFS, &stat) < 0 || stat.f_type != BPF_FS_MAGIC) {
+	if (statfs(DFW_BPFFS, &stat) < 0 || stat.f_type != BPF_FS_MAGIC)
 		return fail(-ENODEV, "%s is not a mounted bpffs: `mount -t bpf bpf %s` mounts it",
 			    DFW_BPFFS, DFW_BPFFS);
-	}
 	return 0;
 }
 
@@ -92,24 +90,15 @@ static int refuse_pin(const char *pin, const char *why, const char *instance)
 
 static int read_layout(const char *instance, struct dfw_layout *layout)
 {
-	_cleanup_close_ int fd = -1;
-	struct bpf_map_info info;
 	char path[PATH_MAX];
-	uint32_t zero = 0;
-	int r;
+	_cleanup_close_ int fd = map_open(pin_path(instance, "layout", path), sizeof(*layout));
+	int r = fd < 0 ? fd : map_get(fd, ONLY_KEY, layout);
 
-	fd = pin_open(pin_path(instance, "layout", path));
 	if (fd == -ENOENT)
 		return refuse_pin(path, "is missing, so the build that made these pins is unknown",
 				  instance);
-	if (fd < 0)
-		return fail_errno(fd, "%s", path);
-	r = map_info(fd, &info);
-	if (r < 0)
-		return fail_errno(r, "%s", path);
-	if (info.value_size != sizeof(*layout))
+	if (fd == -ESTALE)
 		return refuse_pin(path, "has a layout that this build does not know", instance);
-	r = map_get(fd, &zero, layout);
 	return r < 0 ? fail_errno(r, "%s", path) : 0;
 }
 
@@ -166,8 +155,7 @@ static int choose_maps(struct object *object, bool (*fits)(const struct object *
 	if (layout.flows != DFW_FLOWS_SINCE) {
 		snprintf(why, sizeof(why),
 			 "is of layout version %u (dfwd %.44s), which this one, of version %u, "
-			 "cannot "
-			 "read",
+			 "cannot read",
 			 layout.version, layout.build, DFW_LAYOUT_VERSION);
 		return refuse_pin(pin_path(object->instance, "layout", path), why,
 				  object->instance);
@@ -183,35 +171,17 @@ static int choose_maps(struct object *object, bool (*fits)(const struct object *
 	return pins_lock_unfinished(object->instance, &object->lock);
 }
 
+/* choose_maps() has checked the map's shape. */
 static int reuse_map(struct bpf_map *map, const char *instance)
 {
-	_cleanup_close_ int fd = -1;
-	struct bpf_map_info info;
-	char path[PATH_MAX], why[192];
-	int r;
+	char path[PATH_MAX];
+	_cleanup_close_ int fd = pin_open(pin_path(instance, bpf_map__name(map), path));
+	int r = fd < 0 ? fd : bpf_map__reuse_fd(map, fd);
 
-	fd = pin_open(pin_path(instance, bpf_map__name(map), path));
 	if (fd == -ENOENT)
 		return refuse_pin(
 			path, "is missing: another build made these pins, or somebody removed it",
 			instance);
-	if (fd < 0)
-		return fail_errno(fd, "%s", path);
-	r = map_info(fd, &info);
-	if (r < 0)
-		return fail_errno(r, "%s", path);
-	if (!has_our_shape(map, &info)) {
-		snprintf(why, sizeof(why),
-			 "has another shape (type %u, key %u, value %u, entries %u, flags %#x) "
-			 "than this build's "
-			 "(%u, %u, %u, %u, %#x)",
-			 info.type, info.key_size, info.value_size, info.max_entries,
-			 info.map_flags, bpf_map__type(map), bpf_map__key_size(map),
-			 bpf_map__value_size(map), bpf_map__max_entries(map),
-			 bpf_map__map_flags(map));
-		return refuse_pin(path, why, instance);
-	}
-	r = bpf_map__reuse_fd(map, fd);
 	return r < 0 ? fail_errno(r, "%s", path) : 0;
 }
 
@@ -221,11 +191,8 @@ static int reuse_maps(struct object *object)
 
 	bpf_object__for_each_map(map, object->skeleton->obj)
 	{
-		int r;
+		int r = is_instance_map(map) ? reuse_map(map, object->instance) : 0;
 
-		if (!is_instance_map(map))
-			continue;
-		r = reuse_map(map, object->instance);
 		if (r < 0)
 			return r;
 	}
@@ -257,26 +224,11 @@ static int sign_layout(const struct object *object)
 					  .build = DFW_VERSION,
 					  .flows = DFW_FLOWS_SINCE,
 					  .netns = object->netns};
-	const uint32_t zero = 0;
 
-	return map_put(object->layout, &zero, &layout);
+	return map_put(object->layout, ONLY_KEY, &layout);
 }
 
 /* ---- The first start ------------------------------------------------------------------------- */
-
-static int init_maps(struct object *object)
-{
-	const struct dfw_revision revision = {.revision = 1};
-	const uint32_t zero = 0;
-	int r;
-
-	r = map_put(object->secrets, &zero, &object->secret_words);
-	if (r == 0)
-		r = sign_layout(object);
-	if (r == 0)
-		object_activate(object, revision);
-	return r;
-}
 
 static int pin_all(struct object *object)
 {
@@ -298,25 +250,19 @@ static int pin_all(struct object *object)
 
 static int pin_first(struct object *object, int (*finish_previous)(const struct object *object))
 {
+	static const char *const folders[] = {"programs", "vports", "uplinks", NULL};
 	char unfinished[PATH_MAX], path[PATH_MAX];
-	int r;
+	int r = map_put(object->secrets, ONLY_KEY, &object->secret_words) ?: sign_layout(object);
 
-	r = init_maps(object);
 	if (r < 0)
 		return fail_errno(r, "cannot write the first values of the maps");
-	r = directory_make(pins_unfinished_path(object->instance, "programs", path), 0700);
-	if (r == 0)
-		r = directory_make(pins_unfinished_path(object->instance, "vports", path), 0700);
-	if (r == 0)
-		r = directory_make(pins_unfinished_path(object->instance, "uplinks", path), 0700);
-	if (r == 0)
-		r = directory_make(pins_unfinished_path(object->instance, NULL, path), 0700);
+	object_activate(object, (struct dfw_revision){.revision = 1});
+	for (size_t i = 0; i < ARRAY_SIZE(folders) && r == 0; i++)
+		r = directory_make(pins_unfinished_path(object->instance, folders[i], path), 0700);
 	if (r < 0)
 		return fail_errno(r, "%s", path);
 	r = pin_all(object);
-	if (r < 0)
-		return r;
-	if (object->joins)
+	if (r == 0 && object->joins)
 		r = finish_previous(object);
 	if (r == 0 && object->joins)
 		r = pins_set_aside(object->instance);
@@ -335,20 +281,22 @@ static int pin_first(struct object *object, int (*finish_previous)(const struct 
  * errors that we expect. */
 static _Thread_local FILE *load_log;
 
+int log_library(const char *prefix, const char *format, va_list arguments)
+{
+	char *text;
+	int length = vasprintf(&text, format, arguments);
+
+	if (length < 0)
+		return length;
+	log_debug("%s%.*s", prefix, length - (length && text[length - 1] == '\n'), text);
+	free(text);
+	return length;
+}
+
 static int print_libbpf(enum libbpf_print_level level, const char *format, va_list arguments)
 {
-	_cleanup_free_ char *text = NULL;
-	int length;
-
-	if (load_log && level == LIBBPF_WARN)
-		return vfprintf(load_log, format, arguments);
-	length = vasprintf(&text, format, arguments);
-	if (length <= 0)
-		return length;
-	if (text[length - 1] == '\n')
-		text[length - 1] = '\0';
-	log_debug("%s", text);
-	return length;
+	return load_log && level == LIBBPF_WARN ? vfprintf(load_log, format, arguments)
+						: log_library("", format, arguments);
 }
 
 /* libbpf forgets the templates when it loads. */
@@ -425,17 +373,6 @@ static int keep_programs(struct object *object)
 	return programs_keep(object->skeleton->obj, pins, object->build, &object->programs);
 }
 
-static int map_active(struct object *object)
-{
-	void *current = mmap(NULL, sizeof(*object->current), PROT_READ | PROT_WRITE, MAP_SHARED,
-			     object->active, 0);
-
-	if (current == MAP_FAILED)
-		return -errno;
-	object->current = current;
-	return 0;
-}
-
 static int make_grace_maps(struct object *object)
 {
 	LIBBPF_OPTS(bpf_map_create_opts, options);
@@ -466,16 +403,15 @@ static int load_object(struct object *object)
 					     ? "cannot load the programs on the pinned maps; "
 					       "enforcement goes on with the previous ones"
 					     : "cannot load the programs");
-	free(object->load_log);
-	object->load_log = NULL;
+	free(TAKE_PTR(object->load_log));
 	object_find_maps(object, object->skeleton->obj);
 	object->unmark = bpf_program__fd(object->skeleton->progs.dfw_unmark);
 	r = keep_programs(object);
 	if (r < 0)
 		return r;
-	r = map_active(object);
-	if (r < 0)
-		return fail_errno(r, "cannot mmap the active revision");
+	object->current = map_mmap(object->active, sizeof(*object->current));
+	if (!object->current)
+		return fail_errno(-errno, "cannot mmap the active revision");
 	r = make_grace_maps(object);
 	return r < 0 ? fail_errno(r, "cannot make a map") : 0;
 }
@@ -491,16 +427,13 @@ static int find_secrets(struct object *object)
 {
 	struct dfw_secrets *secrets = &object->secret_words;
 	_cleanup_close_ int fd = -1;
-	const uint32_t zero = 0;
-	struct bpf_map_info info;
 	char path[PATH_MAX];
 	int r = 0;
 
 	if (object->reopened || object->joins)
-		fd = pin_open(pin_path(object->instance, "secrets", path));
-	if (object->reopened ||
-	    (fd >= 0 && map_info(fd, &info) == 0 && info.value_size == sizeof(*secrets)))
-		r = fd < 0 ? fd : map_get(fd, &zero, secrets);
+		fd = map_open(pin_path(object->instance, "secrets", path), sizeof(*secrets));
+	if (object->reopened || fd >= 0)
+		r = fd < 0 ? fd : map_get(fd, ONLY_KEY, secrets);
 	else if (getrandom(secrets, sizeof(*secrets), 0) != sizeof(*secrets))
 		return fail_errno(-errno, "no random numbers");
 	object_keep_secret(object, object->skeleton->rodata->flow_hash_secret);
@@ -592,12 +525,9 @@ void object_close(struct object *object)
 	cleanup_close(&object->grace);
 	cleanup_close(&object->grace_inner);
 	if (object->current)
-		munmap(object->current, sizeof(*object->current));
-	object->current = NULL;
-	dfw_tc__destroy(object->skeleton);
-	object->skeleton = NULL;
-	free(object->load_log);
-	object->load_log = NULL;
+		munmap(TAKE_PTR(object->current), sizeof(*object->current));
+	dfw_tc__destroy(TAKE_PTR(object->skeleton));
+	free(TAKE_PTR(object->load_log));
 }
 
 static int remove_other_builds(const struct object *object, const char *pins)
@@ -647,6 +577,23 @@ int object_restore_pins(const struct object *object)
 	if (access(pin_path(object->instance, "vports", path), F_OK) < 0)
 		nr += directory_make(path, 0700) == 0;
 	return nr;
+}
+
+int object_share_maps(const struct object *object, struct bpf_object *opened,
+		      bool (*shared)(const char *name))
+{
+	struct bpf_map *map;
+	int r = 0;
+
+	bpf_object__for_each_map(map, opened)
+	{
+		const char *name = bpf_map__name(map);
+
+		if (r == 0 && !bpf_map__is_internal(map) && (!shared || shared(name)))
+			r = bpf_map__reuse_fd(
+				map, bpf_object__find_map_fd_by_name(object->skeleton->obj, name));
+	}
+	return r;
 }
 
 int object_open_twin(const struct object *object, struct bpf_object **twin)
@@ -707,9 +654,7 @@ bool map_has_shape(int map, const struct map_shape *shape)
  * does too, but not with nohz_full CPUs, which are common on hosts of VMs. */
 int object_grace_period(const struct object *object)
 {
-	const uint32_t zero = 0;
-
-	return map_put(object->grace, &zero, &object->grace_inner);
+	return map_put(object->grace, ONLY_KEY, &object->grace_inner);
 }
 
 int object_packets_end(const struct object *object)
@@ -719,15 +664,10 @@ int object_packets_end(const struct object *object)
 
 static int run_sweep(const struct object *object, const struct dfw_sweep_request *request)
 {
-	uint8_t packet[64] = {}; /* an Ethernet frame at least */
-	LIBBPF_OPTS(bpf_test_run_opts, options, .data_in = packet, .data_size_in = sizeof(packet),
-		    .repeat = 1);
-	int r;
+	uint32_t result;
 
-	_Static_assert(sizeof(*request) <= sizeof(packet), "a request has to fit the frame");
-	memcpy(packet, request, sizeof(*request));
-	r = bpf_prog_test_run_opts(object->programs.sweep, &options);
-	return r < 0 ? r : (int)options.retval;
+	return program_run(object->programs.sweep, request, sizeof(*request), &result)
+		       ?: (int)result;
 }
 
 int object_sweep(const struct object *object, uint32_t slot, enum dfw_sweep_op op)
@@ -746,11 +686,8 @@ int object_kill_flow(const struct object *object, uint32_t slot, const struct df
 
 int object_reclass(const struct object *object, const struct dfw_reclass_request *request)
 {
-	LIBBPF_OPTS(bpf_test_run_opts, options, .data_in = request,
-		    .data_size_in = sizeof(*request), .repeat = 1);
-	int r = bpf_prog_test_run_opts(object->programs.reclass, &options);
+	uint32_t changed;
+	int r = program_run(object->programs.reclass, request, sizeof(*request), &changed);
 
-	if (r < 0)
-		return r;
-	return options.retval == request->nr ? 0 : -ENOENT;
+	return r == 0 && changed != request->nr ? -ENOENT : r;
 }

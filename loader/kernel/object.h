@@ -2,6 +2,7 @@
 #ifndef DFW_LOADER_OBJECT_H
 #define DFW_LOADER_OBJECT_H
 
+#include <stdarg.h>
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -104,6 +105,8 @@ struct object {
 
 /* Redirects libbpf's messages to our log. */
 void object_hear_libbpf(void);
+/* Logs a library's message as debug output. Returns as vprintf does. */
+int log_library(const char *prefix, const char *format, va_list arguments);
 
 /* Returns 0, or -ENODEV (logged) if no bpffs is mounted. */
 int object_check_bpffs(void);
@@ -129,6 +132,10 @@ struct bpf_object;
 /* Steps of object_open(), before and after the load: they fill in the maps' shapes and fds. */
 int object_read_shapes(struct object *object, const struct bpf_object *opened);
 void object_find_maps(struct object *object, const struct bpf_object *loaded);
+
+/* Makes another opened object use our maps: those for which `shared` is true, or with NULL all. */
+int object_share_maps(const struct object *object, struct bpf_object *opened,
+		      bool (*shared)(const char *name));
 
 /* The kind of kernel that the programs are loaded for. */
 enum dfw_preemption object_preemption(const struct object *object);

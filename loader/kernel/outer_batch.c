@@ -37,22 +37,6 @@ static void *put_queue(void *data)
 	return NULL;
 }
 
-/* The C library reuses small stacks. It would map and unmap those of the default size each time. */
-#define STACK_BYTES (256 << 10)
-
-static bool begin_thread(pthread_t *thread, struct outer_queue *queue)
-{
-	pthread_attr_t attributes;
-	bool begun;
-
-	if (pthread_attr_init(&attributes) != 0)
-		return false;
-	pthread_attr_setstacksize(&attributes, STACK_BYTES);
-	begun = pthread_create(thread, &attributes, put_queue, queue) == 0;
-	pthread_attr_destroy(&attributes);
-	return begun;
-}
-
 /* A thread for each outer map but the first, so that all wait at the same time. */
 int outer_batch_put(struct outer_batch *batch)
 {
@@ -61,7 +45,7 @@ int outer_batch_put(struct outer_batch *batch)
 	int r = 0;
 
 	for (size_t i = 1; i < batch->nr; i++)
-		begun[i] = begin_thread(&threads[i], &batch->queues[i]);
+		begun[i] = pthread_create(&threads[i], NULL, put_queue, &batch->queues[i]) == 0;
 	for (size_t i = 0; i < batch->nr; i++)
 		if (!begun[i])
 			put_queue(&batch->queues[i]);

@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
+#include <errno.h>
+#include <sched.h>
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
@@ -7,6 +9,8 @@
 
 #include <bpf/btf.h>
 
+#include "file.h"
+#include "maps.h"
 #include "preemption.h"
 
 /* Only real-time kernels have this file. */
@@ -18,12 +22,8 @@ static bool verifier_knows_sleepers(void)
 {
 	struct btf *btf = btf__load_vmlinux_btf();
 	int id = btf ? btf__find_by_name_kind(btf, "bpf_subprog_info", BTF_KIND_STRUCT) : -1;
-	const struct btf_type *type = id > 0 ? btf__type_by_id(btf, (__u32)id) : NULL;
-	bool knows = false;
+	const bool knows = btf_find_member(btf, id, "might_sleep");
 
-	for (int i = 0; type && i < btf_vlen(type) && !knows; i++)
-		knows = strcmp(btf__name_by_offset(btf, btf_members(type)[i].name_off),
-			       "might_sleep") == 0;
 	btf__free(btf);
 	return knows;
 }
@@ -40,4 +40,73 @@ enum dfw_preemption preemption_of_kernel(void)
 	return strverscmp(kernel.release, "6.15") >= 0 || verifier_knows_sleepers()
 		       ? DFW_PREEMPTION_NESTED
 		       : DFW_PREEMPTION_SERIAL;
+}
+
+/* ---- Waiting for packet handlers ------------------------------------------------------------- */
+
+#define ONLINE	     "/sys/devices/system/cpu/online"
+#define ONLINE_BYTES 4096
+#define MAX_CPUS     128
+
+/* Parses a CPU list such as "0-3,6". */
+static int read_cpu_list(const char *text, cpu_set_t *cpus)
+{
+	char *end;
+
+	CPU_ZERO(cpus);
+	do {
+		unsigned long first = strtoul(text, &end, 10), last = first;
+
+		if (end == text)
+			return -EBADMSG;
+		if (*end == '-')
+			last = strtoul(end + 1, &end, 10);
+		if (last >= CPU_SETSIZE)
+			return -E2BIG;
+		for (; first <= last; first++)
+			CPU_SET(first, cpus);
+		text = end + 1;
+	} while (*end == ',');
+	return CPU_COUNT(cpus) <= MAX_CPUS ? 0 : -E2BIG;
+}
+
+static int visit_cpus(const cpu_set_t *cpus)
+{
+	for (size_t cpu = 0; cpu < CPU_SETSIZE; cpu++) {
+		cpu_set_t one;
+
+		if (!CPU_ISSET(cpu, cpus))
+			continue;
+		CPU_ZERO(&one);
+		CPU_SET(cpu, &one);
+		/* The call returns on that CPU. */
+		if (sched_setaffinity(0, sizeof(one), &one) < 0)
+			return -errno;
+	}
+	return 0;
+}
+
+int cpus_visit(void)
+{
+	const struct sched_param first = {.sched_priority = 1};
+	_cleanup_free_ char *online = NULL;
+	struct sched_param usual;
+	size_t bytes;
+	cpu_set_t cpus, allowed;
+	int policy = sched_getscheduler(0), r;
+
+	if (preemption_of_kernel() != DFW_PREEMPTION_NONE)
+		return -EOPNOTSUPP;
+	r = file_read(ONLINE, ONLINE_BYTES, &online, &bytes) ?: read_cpu_list(online, &cpus);
+	if (r < 0)
+		return r;
+	if (policy < 0 || sched_getparam(0, &usual) < 0 ||
+	    sched_getaffinity(0, sizeof(allowed), &allowed) < 0)
+		return -errno;
+	/* Avoids waiting in each CPU's run queue. A failure only makes the visit slower. */
+	sched_setscheduler(0, SCHED_FIFO, &first);
+	r = visit_cpus(&cpus);
+	sched_setaffinity(0, sizeof(allowed), &allowed);
+	sched_setscheduler(0, policy, &usual);
+	return r;
 }

@@ -41,7 +41,7 @@ int previous_mark_led(const char *instance)
 /* Removes the joining datapath. The previous one has never stopped deciding. */
 static int undo_joining(const char *instance, const char *run_dir)
 {
-	int r = attach_end_front(instance);
+	int r = attach_end_all(instance, run_dir, true);
 
 	if (r == 0)
 		r = uplinks_end_all(instance, run_dir);
@@ -79,80 +79,85 @@ int previous_end(const char *instance, const char *run_dir)
 	pins_previous(instance, name);
 	if (r < 0 || access(pin_path(name, NULL, path), F_OK) < 0)
 		return r;
-	r = attach_end_all(name, run_dir);
+	r = attach_end_all(name, run_dir, false);
 	return r < 0 ? r : object_unpin(name);
 }
 
 /* ---- Reading by names ------------------------------------------------------------------------ */
 
-/* Returns the struct type of the map's values, from the BTF of the build that made the map. */
-static const struct btf_type *value_type(struct previous *previous, int map)
-{
-	const struct btf_type *type;
-	struct bpf_map_info info;
+/* An element of a vport's map, with its type in the BTF of the build that made the map. */
+struct element {
+	int map; /* starts at -1 */
+	const struct btf *btf;
+	int type;
+	size_t bytes; /* of one CPU's value */
+	char *values;
+};
 
-	if (map_info(map, &info) < 0 || !info.btf_id || !info.btf_value_type_id)
-		return NULL;
+static void element_free(struct element *element)
+{
+	cleanup_close(&element->map);
+	free(element->values);
+}
+#define _cleanup_element_ _cleanup_(element_free)
+
+/* -ESTALE: the map has no type. */
+static int read_element(struct previous *previous, const char *vport, const char *pin, uint32_t key,
+			int cpus, struct element *element)
+{
+	struct bpf_map_info info;
+	char path[PATH_MAX];
+
+	element->map = pin_open(pin_vport_path(previous->instance, vport, pin, path));
+	if (element->map < 0)
+		return element->map;
+	if (map_info(element->map, &info) < 0 || !info.btf_id || !info.btf_value_type_id)
+		return -ESTALE;
 	if (previous->btf_id != info.btf_id) {
 		btf__free(previous->btf);
 		previous->btf = btf__load_from_kernel_by_id(info.btf_id);
 		previous->btf_id = previous->btf ? info.btf_id : 0;
 	}
-	type = previous->btf ? btf__type_by_id(previous->btf, info.btf_value_type_id) : NULL;
-	return type && btf_is_struct(type) ? type : NULL;
+	element->btf = previous->btf;
+	element->type = (int)info.btf_value_type_id;
+	element->bytes = (info.value_size + 7) & ~7U;
+	element->values = calloc((size_t)cpus, element->bytes);
+	return element->btf && element->values ? map_get(element->map, &key, element->values)
+					       : -ESTALE;
 }
 
-/* Returns the address of a member of `value`, and its size in *bytes. NULL: no such member. */
-static char *find_member(const struct previous *previous, const struct btf_type *type,
-			 const char *name, char *value, size_t *bytes)
+/* Copies a member of a CPU's value, up to the smaller of the two builds' sizes. Returns the
+ * member's address, or NULL without such a member. */
+static char *take_member(const struct element *element, int cpu, const char *name, void *to,
+			 size_t bytes)
 {
-	const struct btf_member *member = btf_members(type);
+	const struct btf_member *member = btf_find_member(element->btf, element->type, name);
+	const int64_t has = member ? btf__resolve_size(element->btf, member->type) : 0;
+	char *from;
 
-	for (uint32_t i = 0; i < btf_vlen(type); i++, member++) {
-		int64_t has;
-
-		if (strcmp(btf__name_by_offset(previous->btf, member->name_off), name) != 0)
-			continue;
-		has = btf__resolve_size(previous->btf, member->type);
-		*bytes = has > 0 ? (size_t)has : 0;
-		return value + member->offset / 8;
-	}
-	return NULL;
+	if (has <= 0)
+		return NULL;
+	from = element->values + (size_t)cpu * element->bytes + member->offset / 8;
+	memcpy(to, from, (size_t)has < bytes ? (size_t)has : bytes);
+	return from;
 }
 
-/* Copies a member of `value`, up to the smaller of the two builds' sizes. */
-static void take_member(const struct previous *previous, const struct btf_type *type,
-			const char *name, char *value, void *to, size_t bytes)
-{
-	size_t has;
-	const char *from = find_member(previous, type, name, value, &has);
-
-	if (from)
-		memcpy(to, from, has < bytes ? has : bytes);
-}
-
-#define TAKE(member) \
-	take_member(previous, type, #member, value, &config->member, sizeof(config->member))
+#define TAKE(cpu, to, member) take_member(&element, cpu, #member, &(to).member, sizeof((to).member))
 
 static int read_previous_config(struct previous *previous, const char *name,
 				struct dfw_vport_config *config)
 {
-	char path[PATH_MAX];
-	_cleanup_close_ int map =
-		pin_open(pin_vport_path(previous->instance, name, "config", path));
-	const struct btf_type *type = map < 0 ? NULL : value_type(previous, map);
-	_cleanup_free_ char *value = type ? calloc(1, type->size) : NULL;
-	const uint32_t zero = 0;
-	int r = map < 0 ? map : !value ? -ESTALE : map_get(map, &zero, value);
+	_cleanup_element_ struct element element = {.map = -1};
+	int r = read_element(previous, name, "config", 0, 1, &element);
 
 	if (r < 0)
 		return r;
 	*config = (struct dfw_vport_config){};
-	TAKE(slot);
-	TAKE(flags);
-	TAKE(epoch);
-	TAKE(uuid);
-	TAKE(name);
+	TAKE(0, *config, slot);
+	TAKE(0, *config, flags);
+	TAKE(0, *config, epoch);
+	TAKE(0, *config, uuid);
+	TAKE(0, *config, name);
 	config->name[DFW_VPORT_NAME_LEN - 1] = '\0';
 	config->flags &= DFW_VPORT_READY | DFW_VPORT_HELD | DFW_VPORT_SHARED | DFW_VPORT_REVERSED;
 	return config->slot < DFW_MAX_VPORTS && strcmp(config->name, name) == 0 ? 0 : -ESTALE;
@@ -161,19 +166,11 @@ static int read_previous_config(struct previous *previous, const char *name,
 int previous_counters(struct previous *previous, const struct vport *vport, uint32_t direction,
 		      struct dfw_direction_counters *counters, int cpus)
 {
-	char path[PATH_MAX];
-	_cleanup_close_ int map =
-		pin_open(pin_vport_path(previous->instance, vport->spec->name, "counters", path));
-	const struct btf_type *type = map < 0 ? NULL : value_type(previous, map);
-	_cleanup_free_ char *values = type ? calloc((size_t)cpus, (type->size + 7) & ~7U) : NULL;
-	int r = map < 0 ? map : !values ? -ENOENT : map_get(map, &direction, values);
+	_cleanup_element_ struct element element = {.map = -1};
+	int r = read_element(previous, vport->spec->name, "counters", direction, cpus, &element);
 
 	for (int cpu = 0; cpu < cpus && r == 0; cpu++) {
-		char *value = values + (size_t)cpu * ((type->size + 7) & ~7U);
-
-#define TAKE_REASON(symbol, field, text, help, advice)                   \
-	take_member(previous, type, #field, value, &counters[cpu].field, \
-		    sizeof(counters[cpu].field));
+#define TAKE_REASON(symbol, field, text, help, advice) TAKE(cpu, counters[cpu], field);
 		DFW_REASONS(TAKE_REASON)
 #undef TAKE_REASON
 	}
@@ -209,25 +206,13 @@ static int list_previous_vport(struct previous *previous, const struct slot_devi
 	return r;
 }
 
-static int list_previous_vports(struct previous *previous)
-{
-	char path[PATH_MAX];
-	DIR *dir = opendir(pin_path(previous->instance, "vports", path));
-	struct dirent *entry;
-	struct slot_devices devices;
-	int r = attach_read_devices(&previous->hooks, &devices);
-
-	while (dir && r == 0 && (entry = readdir(dir)))
-		if (entry->d_name[0] != '.' && vport_name_valid(entry->d_name))
-			r = list_previous_vport(previous, &devices, entry->d_name);
-	if (dir)
-		closedir(dir);
-	return r;
-}
-
 static int open_vports(struct previous *previous, const struct hooks *hooks)
 {
 	char path[PATH_MAX];
+	_cleanup_folder_ DIR *dir = opendir(pin_path(previous->instance, "vports", path));
+	struct slot_devices devices;
+	const char *name;
+	int r;
 
 	previous->object.instance = previous->instance;
 	previous->object.port_slots = pin_open(pin_path(previous->instance, "port_slots", path));
@@ -235,7 +220,10 @@ static int open_vports(struct previous *previous, const struct hooks *hooks)
 		return fail_errno(previous->object.port_slots, "%s", path);
 	previous->hooks = *hooks;
 	previous->hooks.object = &previous->object;
-	return list_previous_vports(previous);
+	r = attach_read_devices(&previous->hooks, &devices);
+	while (r == 0 && (name = pin_folder_next(dir)))
+		r = vport_name_valid(name) ? list_previous_vport(previous, &devices, name) : 0;
+	return r;
 }
 
 int previous_open(struct previous *previous, const struct hooks *hooks)
@@ -308,94 +296,84 @@ int previous_flows(const struct previous *previous, const struct vport *vport, b
 /* ---- The fast path, and the end -------------------------------------------------------------- */
 
 /* One store, as the previous dfwd would do it. `on` has the same offset in all layouts so far. */
-static int switch_off(const char *instance)
-{
-	char path[PATH_MAX];
-	_cleanup_close_ int map = pin_open(pin_path(instance, "path_state", path));
-	struct dfw_path_state *state;
-
-	if (map < 0)
-		return map;
-	state = mmap(NULL, sizeof(*state), PROT_READ | PROT_WRITE, MAP_SHARED, map, 0);
-	if (state == MAP_FAILED)
-		return -errno;
-	__atomic_store_n(&state->on, 0, __ATOMIC_SEQ_CST);
-	munmap(state, sizeof(*state));
-	return 0;
-}
-
 int previous_end_fast_path(struct previous *previous)
 {
-	int r = switch_off(previous->instance);
+	char path[PATH_MAX];
+	_cleanup_close_ int map = pin_open(pin_path(previous->instance, "path_state", path));
+	struct dfw_path_state *state = map < 0 ? NULL : map_mmap(map, sizeof(*state));
 
-	if (r < 0)
-		return fail_errno(r, "cannot switch the previous fast path off");
+	if (!state)
+		return fail_errno(map < 0 ? map : -errno,
+				  "cannot switch the previous fast path off");
+	__atomic_store_n(&state->on, 0, __ATOMIC_SEQ_CST);
+	munmap(state, sizeof(*state));
 	return uplinks_end_all(previous->instance, previous->hooks.run_dir);
 }
 
-int previous_remove(struct previous *previous)
+static int succeed_previous(const struct previous *previous, const struct hooks *hooks,
+			    const struct vport *vport)
 {
-	return object_unpin(previous->instance);
+	const struct vport *theirs = previous_find_device(previous, vport->ifindex);
+	const struct hook_owner owner = attach_owner(vport),
+				their_owner = attach_owner(theirs ?: vport);
+
+	if (!theirs || !(vport->config.flags & DFW_VPORT_LEADING))
+		return 0;
+	return hooks_succeed(hooks, &owner, &previous->hooks, &their_owner, vport->ifindex);
+}
+
+int previous_retire(const struct object *object, struct previous *previous,
+		    const struct hooks *hooks, struct vport *const *vports, size_t nr,
+		    int (*alone)(void *data, struct vport *vport), void *data)
+{
+	/* Wait for the packets that the previous datapath has begun to decide. */
+	int r = object_packets_end(object);
+
+	for (size_t i = 0; i < nr && r == 0; i++) {
+		r = succeed_previous(previous, hooks, vports[i]) ?: alone(data, vports[i]);
+		if (r < 0)
+			fail_errno(r, "vport %s: cannot detach the previous programs",
+				   vports[i]->spec->name);
+	}
+	if (r == 0)
+		r = object_packets_end(object);
+	for (size_t i = 0; i < nr && r == 0; i++) {
+		const struct hook_owner owner = attach_owner(vports[i]);
+
+		if (vports[i]->ifindex)
+			hooks_unmark_end(hooks, &owner, vports[i]->ifindex);
+	}
+	return r < 0 ? r : object_unpin(previous->instance);
 }
 
 /* ---- Another build's interrupted upgrade ----------------------------------------------------- */
 
 /* With `lead`, a joining vport starts to lead. Without it, the vport is marked as running alone. */
-static int switch_vport(struct previous *led, const struct vport *vport, bool lead)
+static int switch_vport(struct previous *led, struct vport *vport, bool lead)
 {
-	char path[PATH_MAX];
-	_cleanup_close_ int map =
-		pin_open(pin_vport_path(led->instance, vport->spec->name, "config", path));
-	const struct btf_type *type = map < 0 ? NULL : value_type(led, map);
-	_cleanup_free_ char *value = type ? calloc(1, type->size) : NULL;
-	const uint32_t zero = 0, now_cs = (uint32_t)(monotonic_ns() / DFW_NS_PER_CS);
-	int r = map < 0 ? map : !value ? -ESTALE : map_get(map, &zero, value);
-	char *flags, *since;
-	uint32_t is;
-	size_t bytes;
+	_cleanup_element_ struct element element = {.map = -1};
+	const uint32_t now_cs = (uint32_t)(monotonic_ns() / DFW_NS_PER_CS);
+	int r = read_element(led, vport->spec->name, "config", 0, 1, &element);
+	struct dfw_vport_config is = {};
+	char *flags = r < 0 ? NULL : TAKE(0, is, flags);
+	char *since = r < 0 ? NULL : TAKE(0, is, led_since_cs);
 
-	if (r < 0)
-		return r;
-	flags = find_member(led, type, "flags", value, &bytes);
-	since = find_member(led, type, "led_since_cs", value, &bytes);
 	if (!flags || !since)
-		return -ESTALE;
-	memcpy(&is, flags, sizeof(is));
-	if (lead && !(is & DFW_VPORT_JOINING))
+		return r < 0 ? r : -ESTALE;
+	vport->config.flags |= DFW_VPORT_LEADING;
+	if (lead && !(is.flags & DFW_VPORT_JOINING))
 		return 0;
-	is = lead ? (is | DFW_VPORT_LEADING) & ~DFW_VPORT_JOINING : is & ~DFW_VPORT_UPGRADING;
-	memcpy(flags, &is, sizeof(is));
+	is.flags = lead ? (is.flags | DFW_VPORT_LEADING) & ~DFW_VPORT_JOINING
+			: is.flags & ~DFW_VPORT_UPGRADING;
+	memcpy(flags, &is.flags, sizeof(is.flags));
 	if (lead)
 		memcpy(since, &now_cs, sizeof(now_cs));
-	return map_put(map, &zero, value);
+	return map_put(element.map, ONLY_KEY, element.values);
 }
 
-static int succeed_previous(struct previous *led, const struct previous *previous,
-			    const struct vport *vport)
+static int leave_alone(void *led, struct vport *vport)
 {
-	const struct vport *theirs = previous_find_device(previous, vport->ifindex);
-	int r = theirs ? attach_succeed(&led->hooks, vport, &previous->hooks, theirs) : 0;
-
-	return r < 0 ? r : switch_vport(led, vport, false);
-}
-
-/* The steps that takeover.c takes for our own vports. */
-static int lead_on(const struct object *object, struct previous *led,
-		   const struct previous *previous)
-{
-	int r = 0;
-
-	for (size_t i = 0; i < led->nr_vports && r == 0; i++)
-		r = switch_vport(led, led->vports[i], true);
-	if (r == 0)
-		r = object_packets_end(object);
-	for (size_t i = 0; i < led->nr_vports && r == 0; i++)
-		r = succeed_previous(led, previous, led->vports[i]);
-	if (r == 0)
-		r = object_packets_end(object);
-	for (size_t i = 0; i < led->nr_vports && r == 0; i++)
-		attach_unmark_end(&led->hooks, led->vports[i]);
-	return r;
+	return switch_vport(led, vport, false);
 }
 
 int previous_finish(const struct object *object)
@@ -415,10 +393,11 @@ int previous_finish(const struct object *object)
 		r = open_vports(&led, &hooks);
 	led.object.programs.in = pin_open(pin_path(led.instance, "programs/in", path));
 	led.object.programs.out = pin_open(pin_path(led.instance, "programs/out", path));
+	for (size_t i = 0; i < led.nr_vports && r == 0; i++)
+		r = switch_vport(&led, led.vports[i], true);
 	if (r == 0)
-		r = lead_on(object, &led, &previous);
-	if (r == 0)
-		r = previous_remove(&previous);
+		r = previous_retire(object, &previous, &led.hooks, led.vports, led.nr_vports,
+				    leave_alone, &led);
 	cleanup_close(&led.object.programs.in);
 	cleanup_close(&led.object.programs.out);
 	previous_close(&led);

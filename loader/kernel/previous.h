@@ -10,6 +10,7 @@
 #include <dfw/reason.h>
 
 #include "hooks.h"
+#include "maps.h"
 #include "pins_lock.h"
 #include "vport_maps.h"
 
@@ -30,8 +31,6 @@
  * crash rolls the upgrade back. Afterwards, the next start completes it. The folder `joining` among
  * our pins distinguishes the two cases.
  */
-
-struct btf;
 
 struct previous {
 	struct object object; /* only instance (INSTANCE%former) and port_slots are set */
@@ -67,8 +66,11 @@ struct vport *previous_find_device(const struct previous *previous, uint32_t ifi
 
 /* Records that our datapath leads. The upgrade cannot be rolled back after this. */
 int previous_mark_led(const char *instance);
-/* Removes the rest of the previous datapath, with its pins. */
-int previous_remove(struct previous *previous);
+/* The last steps, once the vports lead: detaches the previous programs, has `alone` clear
+ * DFW_VPORT_UPGRADING in each vport, and removes the previous pins. `hooks` are the vports'. */
+int previous_retire(const struct object *object, struct previous *previous,
+		    const struct hooks *hooks, struct vport *const *vports, size_t nr,
+		    int (*alone)(void *data, struct vport *vport), void *data);
 
 /* Completes another build's interrupted upgrade. That build made the instance's pins, which we
  * cannot use, and was already leading when it stopped. Its predecessor may be our build. `object`

@@ -157,16 +157,14 @@ int programs_restore_pins(const char *pins, const char *build, const struct prog
 
 int programs_other_build(const char *pins, const char *build, char *path)
 {
-	DIR *builds = opendir(program_path(pins, "", "", path));
-	const struct dirent *entry;
-	int found = 0;
+	_cleanup_folder_ DIR *builds = opendir(program_path(pins, "", "", path));
+	const char *name;
 
 	if (!builds)
 		return -errno;
-	while (!found && (entry = readdir(builds))) {
-		found = entry->d_name[0] != '.' && strcmp(entry->d_name, build) != 0;
-		program_path(pins, entry->d_name, "", path);
-	}
-	closedir(builds);
-	return found;
+	while ((name = pin_folder_next(builds)) && strcmp(name, build) == 0)
+		continue;
+	if (name)
+		program_path(pins, name, "", path);
+	return name != NULL;
 }

@@ -19,38 +19,20 @@
 
 /* ---- Arrays ---------------------------------------------------------------------------------- */
 
-/* The keys 0, 1, 2 ..., malloc'd. */
-static uint32_t *count_keys(size_t nr)
-{
-	uint32_t *keys = calloc(nr ? nr : 1, sizeof(*keys));
-
-	for (size_t i = 0; keys && i < nr; i++)
-		keys[i] = (uint32_t)i;
-	return keys;
-}
-
-static int fill_mapped(int map, const void *values, size_t bytes)
-{
-	void *memory;
-
-	if (bytes == 0)
-		return 0;
-	memory = mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_SHARED, map, 0);
-	if (memory == MAP_FAILED)
-		return -errno;
-	memcpy(memory, values, bytes);
-	munmap(memory, bytes);
-	return 0;
-}
-
 static int fill_array(int map, const struct map_shape *shape, const void *values, size_t nr)
 {
+	const size_t bytes = nr * shape->value_bytes;
 	_cleanup_free_ uint32_t *keys = NULL;
 
 	/* Elements are 8-byte aligned, and values of mapped arrays are multiples of 8 bytes. */
-	if (shape->flags & BPF_F_MMAPABLE)
-		return fill_mapped(map, values, nr * shape->value_bytes);
-	keys = count_keys(nr);
+	if (nr && shape->flags & BPF_F_MMAPABLE) {
+		void *memory = map_mmap(map, bytes);
+
+		return memory ? munmap(memcpy(memory, values, bytes), bytes) : -errno;
+	}
+	keys = calloc(nr + 1, sizeof(*keys));
+	for (uint32_t i = 0; keys && i < nr; i++)
+		keys[i] = i;
 	return keys ? map_put_batch(map, keys, values, shape->value_bytes, nr) : -ENOMEM;
 }
 
@@ -65,44 +47,13 @@ static int make_array(const struct object *object, const struct outer_map *outer
 	return r < 0 ? r : TAKE_FD(map);
 }
 
-/* Returns 1 if the array at `index` has `capacity` elements and begins with these values. */
-static int array_equal(const struct outer_map *outer, uint32_t index, const void *values, size_t nr,
-		       size_t capacity)
-{
-	_cleanup_close_ int map = map_open_inner(outer->fd, index);
-	_cleanup_free_ void *read = NULL;
-	struct bpf_map_info info;
-	int r;
-
-	if (map < 0)
-		return map == -ENOENT ? 0 : map;
-	r = map_info(map, &info);
-	if (r < 0)
-		return r;
-	if (info.max_entries != (capacity ? capacity : 1))
-		return 0;
-	if (nr == 0)
-		return 1;
-	r = map_read_array(map, (uint32_t)nr, outer->inner.value_bytes, &read);
-	if (r < 0)
-		return r;
-	return memcmp(read, values, nr * outer->inner.value_bytes) == 0;
-}
-
 /* ---- Tables ---------------------------------------------------------------------------------- */
-
-static void prefix_key(const struct compiled_address *address, struct dfw_prefix_key *key)
-{
-	key->prefix_bits = address->prefix_bits;
-	memcpy(key->bytes, address->address.bytes, sizeof(key->bytes));
-}
 
 /* The keys are addresses, so map_put_batch does not fit. An LPM trie has no batch at all. */
 static int fill_exact(int map, const struct compiled *compiled)
 {
 	_cleanup_free_ struct dfw_addr *keys = calloc(compiled->nr_exact + 1, sizeof(*keys));
 	_cleanup_free_ uint32_t *classes = calloc(compiled->nr_exact + 1, sizeof(*classes));
-	LIBBPF_OPTS(bpf_map_batch_opts, options);
 	uint32_t count = (uint32_t)compiled->nr_exact;
 
 	if (!keys || !classes)
@@ -111,21 +62,21 @@ static int fill_exact(int map, const struct compiled *compiled)
 		keys[i] = compiled->exact[i].address;
 		classes[i] = compiled->exact[i].class;
 	}
-	return count ? bpf_map_update_batch(map, keys, classes, &count, &options) : 0;
+	return count ? bpf_map_update_batch(map, keys, classes, &count, NULL) : 0;
 }
 
 static int fill_table_prefixes(int map, const struct compiled *compiled)
 {
-	for (size_t i = 0; i < compiled->nr_prefixes; i++) {
-		struct dfw_prefix_key key;
-		int r;
+	int r = 0;
 
-		prefix_key(&compiled->prefixes[i], &key);
-		r = map_put(map, &key, &compiled->prefixes[i].class);
-		if (r < 0)
-			return r;
+	for (size_t i = 0; i < compiled->nr_prefixes && r == 0; i++) {
+		const struct compiled_address *prefix = &compiled->prefixes[i];
+		struct dfw_prefix_key key = {.prefix_bits = prefix->prefix_bits};
+
+		memcpy(key.bytes, prefix->address.bytes, sizeof(key.bytes));
+		r = map_put(map, &key, &prefix->class);
 	}
-	return 0;
+	return r;
 }
 
 static int make_filled(const struct object *object, const struct outer_map *outer, const char *name,
@@ -136,20 +87,6 @@ static int make_filled(const struct object *object, const struct outer_map *oute
 	int r = map < 0 ? map : fill(map, compiled);
 
 	return r < 0 ? r : TAKE_FD(map);
-}
-
-struct dfw_v4_node *v4_nodes_map(int map, size_t capacity)
-{
-	void *nodes = mmap(NULL, capacity * sizeof(struct dfw_v4_node), PROT_READ | PROT_WRITE,
-			   MAP_SHARED, map, 0);
-
-	return nodes == MAP_FAILED ? NULL : nodes;
-}
-
-void v4_nodes_unmap(struct dfw_v4_node *nodes, size_t capacity)
-{
-	if (nodes)
-		munmap(nodes, capacity * sizeof(*nodes));
 }
 
 int tables_make(const struct object *object, uint32_t index, const struct compiled *compiled,
@@ -177,114 +114,11 @@ int tables_make(const struct object *object, uint32_t index, const struct compil
 	return r < 0 ? fail_errno(r, "cannot make the tables of addresses and services") : 0;
 }
 
-static int compare_table_addresses(const void *a, const void *b)
-{
-	const struct compiled_address *left = a, *right = b;
-	int order = memcmp(&left->address, &right->address, sizeof(left->address));
-
-	if (order)
-		return order;
-	return (left->prefix_bits > right->prefix_bits) - (left->prefix_bits < right->prefix_bits);
-}
-
-/* Returns a sorted copy, malloc'd. */
-static struct compiled_address *sort_addresses(const struct compiled_address *list, size_t nr)
-{
-	struct compiled_address *sorted = calloc(nr ? nr : 1, sizeof(*sorted));
-
-	if (!sorted || nr == 0)
-		return sorted;
-	memcpy(sorted, list, nr * sizeof(*sorted));
-	qsort(sorted, nr, sizeof(*sorted), compare_table_addresses);
-	return sorted;
-}
-
-struct address_check {
-	const struct compiled_address *sorted;
-	size_t nr;
-	size_t nr_equal;
-};
-
-static int check_table_address(struct address_check *check, const struct compiled_address *address)
-{
-	const struct compiled_address *found =
-		bsearch(address, check->sorted, check->nr, sizeof(*found), compare_table_addresses);
-
-	if (!found || found->class != address->class)
-		return 1;
-	check->nr_equal++;
-	return 0;
-}
-
-static int check_exact(const void *key, const void *value, void *data)
-{
-	struct compiled_address address = {.prefix_bits = DFW_ADDR_BITS};
-
-	memcpy(&address.address, key, sizeof(address.address));
-	memcpy(&address.class, value, sizeof(address.class));
-	return check_table_address(data, &address);
-}
-
-static int check_table_prefix(const void *key, const void *value, void *data)
-{
-	const struct dfw_prefix_key *prefix = key;
-	struct compiled_address address = {.prefix_bits = prefix->prefix_bits};
-
-	memcpy(&address.address, prefix->bytes, sizeof(address.address));
-	memcpy(&address.class, value, sizeof(address.class));
-	return check_table_address(data, &address);
-}
-
-static int addresses_equal(const struct outer_map *outer, uint32_t index,
-			   const struct compiled_address *list, size_t nr,
-			   int (*check_one)(const void *key, const void *value, void *data))
-{
-	_cleanup_free_ struct compiled_address *sorted = sort_addresses(list, nr);
-	_cleanup_close_ int map = map_open_inner(outer->fd, index);
-	struct address_check check = {.sorted = sorted, .nr = nr};
-	int r;
-
-	if (!sorted)
-		return -ENOMEM;
-	if (map < 0)
-		return map == -ENOENT ? 0 : map;
-	r = map_each(map, check_one, &check);
-	if (r < 0)
-		return r;
-	return r == 0 && check.nr_equal == nr;
-}
-
-int tables_equal(const struct object *object, uint32_t index, const struct compiled *compiled)
-{
-	int equal = addresses_equal(&object->addr_exact, index, compiled->exact, compiled->nr_exact,
-				    check_exact);
-
-	if (equal > 0)
-		equal = array_equal(&object->addr_prefix4, index, compiled->v4_nodes,
-				    compiled->nr_v4_nodes, compiled->capacity_v4_nodes);
-	if (equal > 0)
-		equal = addresses_equal(&object->addr_prefix, index, compiled->prefixes,
-					compiled->nr_prefixes, check_table_prefix);
-	if (equal > 0)
-		equal = array_equal(&object->l4_classes, index, compiled->l4, DFW_L4_BLOCKS,
-				    DFW_L4_BLOCKS);
-	return equal < 0 ? fail_errno(equal, "cannot read the tables of addresses and services")
-			 : equal;
-}
-
 /* ---- Rule sets ------------------------------------------------------------------------------- */
 
+/* The headers of all rule sets, for map_mmap(). */
 #define HEADERS_BYTES	  (DFW_MAX_RULESETS * sizeof(struct dfw_ruleset))
 #define _cleanup_headers_ _cleanup_(headers_unmap)
-
-/* Maps the headers of all rule sets. On an error, returns NULL and sets errno. */
-static struct dfw_ruleset *headers_map(const struct object *object)
-{
-	void *headers =
-		mmap(NULL, HEADERS_BYTES, PROT_READ | PROT_WRITE, MAP_SHARED, object->rulesets, 0);
-
-	return headers == MAP_FAILED ? NULL : headers;
-}
 
 static void headers_unmap(struct dfw_ruleset **headers)
 {
@@ -292,34 +126,10 @@ static void headers_unmap(struct dfw_ruleset **headers)
 		munmap(*headers, HEADERS_BYTES);
 }
 
-int ruleset_equal(const struct object *object, uint32_t index,
-		  const struct compiled_ruleset *ruleset)
-{
-	struct dfw_ruleset header, wanted = ruleset->header;
-	int equal = map_get(object->rulesets, &index, &header);
-
-	if (equal == 0) {
-		wanted.tables = header.tables;
-		wanted.serial = header.serial;
-		equal = memcmp(&header, &wanted, sizeof(header)) == 0;
-	}
-	if (equal > 0)
-		equal = array_equal(&object->rule_infos, index, ruleset->rules,
-				    ruleset->header.nr_rules + 1, ruleset->header.nr_rules + 1);
-	if (equal > 0)
-		equal = array_equal(&object->row_refs, index, ruleset->refs, ruleset->nr_refs,
-				    ruleset->nr_refs);
-	if (equal > 0)
-		equal = array_equal(&object->row_chunks, index, ruleset->chunks, ruleset->nr_chunks,
-				    ruleset->capacity_chunks);
-	return equal < 0 ? fail_errno(equal, "cannot read the rule sets") : equal;
-}
-
 void row_maps_close(struct row_maps *maps)
 {
 	cleanup_close(&maps->refs);
 	cleanup_close(&maps->chunks);
-	*maps = (struct row_maps){-1, -1};
 }
 
 /* The map goes into the batch, and a second fd of it to *kept. */
@@ -573,22 +383,34 @@ uint64_t compiled_tables_hash(const struct compiled *compiled, uint64_t services
 	return hash_word(sum, services);
 }
 
+int tables_equal(const struct object *object, uint32_t index, const struct compiled *compiled)
+{
+	uint64_t found;
+	int r = tables_hash(object, index, compiled, &found);
+
+	if (r < 0 && r != -ENOENT)
+		return fail_errno(r, "cannot read the tables of addresses and services");
+	return r == 0 && found == compiled_tables_hash(compiled, services_hash(compiled->l4));
+}
+
+int ruleset_equal(const struct object *object, uint32_t index,
+		  const struct compiled_ruleset *ruleset, uint32_t tables)
+{
+	struct dfw_ruleset header;
+	uint64_t rules = 0, rows = 0;
+	int r = map_get(object->rulesets, &index, &header);
+
+	if (r == 0 && memcmp(header.hash, ruleset->header.hash, sizeof(header.hash)) != 0)
+		return 0;
+	if (r == 0)
+		r = ruleset_hash(object, index, &rules) ?: rows_hash(object, index, ruleset, &rows);
+	if (r < 0 && r != -ENOENT)
+		return fail_errno(r, "cannot read the rule sets");
+	return r == 0 && rules == compiled_ruleset_hash(ruleset) &&
+	       rows == compiled_rows_hash(ruleset, tables);
+}
+
 /* ---- Writing in place ------------------------------------------------------------------------ */
-
-int table_prefix4_open(const struct object *object, uint32_t index)
-{
-	return map_open_inner(object->addr_prefix4.fd, index);
-}
-
-int table_exact_open(const struct object *object, uint32_t index)
-{
-	return map_open_inner(object->addr_exact.fd, index);
-}
-
-int table_prefix_open(const struct object *object, uint32_t index)
-{
-	return map_open_inner(object->addr_prefix.fd, index);
-}
 
 int row_maps_open(const struct object *object, uint32_t index, struct row_maps *maps)
 {
@@ -616,7 +438,7 @@ int row_write(const struct row_maps *maps, const struct compiled_ruleset *rulese
 static int find_unused(const struct object *object, const bool *used, uint32_t *keys, size_t *nr)
 {
 	static const struct dfw_ruleset none;
-	_cleanup_headers_ struct dfw_ruleset *headers = headers_map(object);
+	_cleanup_headers_ struct dfw_ruleset *headers = map_mmap(object->rulesets, HEADERS_BYTES);
 
 	if (!headers)
 		return -errno;
@@ -634,25 +456,11 @@ static int find_unused(const struct object *object, const bool *used, uint32_t *
 static int replace_unused(const struct object *object, const struct outer_map *outer,
 			  const uint32_t *keys, size_t nr, struct outer_batch *batch)
 {
-	_cleanup_close_ int empty = object_make_map(object, &outer->inner, EMPTY, 1);
-	int r = empty < 0 ? empty : 0;
+	_cleanup_close_ int empty = nr ? object_make_map(object, &outer->inner, EMPTY, 1) : -1;
+	int r = nr && empty < 0 ? empty : 0;
 
 	for (size_t i = 0; i < nr && r == 0; i++)
 		r = outer_batch_add(batch, outer->fd, keys[i], fcntl(empty, F_DUPFD_CLOEXEC, 0));
-	return r;
-}
-
-static int collect_rulesets(const struct object *object, const uint32_t *keys, size_t nr,
-			    struct outer_batch *batch)
-{
-	int r = 0;
-
-	if (nr)
-		r = replace_unused(object, &object->rule_infos, keys, nr, batch);
-	if (nr && r == 0)
-		r = replace_unused(object, &object->row_refs, keys, nr, batch);
-	if (nr && r == 0)
-		r = replace_unused(object, &object->row_chunks, keys, nr, batch);
 	return r;
 }
 
@@ -694,7 +502,11 @@ int tables_collect(const struct object *object, const struct index_use *use)
 	int r = keys ? find_unused(object, use->rulesets, keys, &nr) : -ENOMEM;
 
 	if (r == 0)
-		r = collect_rulesets(object, keys, nr, &batch);
+		r = replace_unused(object, &object->rule_infos, keys, nr, &batch);
+	if (r == 0)
+		r = replace_unused(object, &object->row_refs, keys, nr, &batch);
+	if (r == 0)
+		r = replace_unused(object, &object->row_chunks, keys, nr, &batch);
 	if (r == 0)
 		r = collect_tables(object, use->tables, &batch);
 	if (r == 0)
@@ -707,24 +519,17 @@ int tables_collect(const struct object *object, const struct index_use *use)
 
 /* ---- Decisions ------------------------------------------------------------------------------- */
 
-static int last_serial_of_rulesets(const struct object *object, uint32_t *serial)
-{
-	_cleanup_headers_ struct dfw_ruleset *headers = headers_map(object);
-
-	if (!headers)
-		return -errno;
-	for (uint32_t i = 0; i < DFW_MAX_RULESETS; i++)
-		if (headers[i].serial > *serial)
-			*serial = headers[i].serial;
-	return 0;
-}
-
-static int last_serial_of_decisions(const struct object *object, uint32_t *serial)
+int decisions_last_serial(const struct object *object, uint32_t *serial)
 {
 	const size_t cpus = (size_t)libbpf_num_possible_cpus();
 	_cleanup_free_ struct dfw_decision_index *of_cpu = calloc(cpus, sizeof(*of_cpu));
-	int r = of_cpu ? 0 : -ENOMEM;
+	_cleanup_headers_ struct dfw_ruleset *headers = map_mmap(object->rulesets, HEADERS_BYTES);
+	int r = !headers ? -errno : of_cpu ? 0 : -ENOMEM;
 
+	*serial = 0;
+	for (uint32_t i = 0; headers && i < DFW_MAX_RULESETS; i++)
+		if (headers[i].serial > *serial)
+			*serial = headers[i].serial;
 	for (uint32_t i = 0; i < DFW_DECISION_INDICES && r == 0; i++) {
 		r = map_get(object->decisions, &i, of_cpu);
 		for (size_t j = 0; r == 0 && j < cpus * DFW_DECISION_WAYS; j++) {
@@ -738,18 +543,9 @@ static int last_serial_of_decisions(const struct object *object, uint32_t *seria
 	return r;
 }
 
-int decisions_last_serial(const struct object *object, uint32_t *serial)
-{
-	int r;
-
-	*serial = 0;
-	r = last_serial_of_rulesets(object, serial);
-	return r < 0 ? r : last_serial_of_decisions(object, serial);
-}
-
 int ruleset_renew(const struct object *object, uint32_t index, uint32_t serial)
 {
-	_cleanup_headers_ struct dfw_ruleset *headers = headers_map(object);
+	_cleanup_headers_ struct dfw_ruleset *headers = map_mmap(object->rulesets, HEADERS_BYTES);
 
 	if (!headers)
 		return -errno;

@@ -35,9 +35,9 @@ struct row_maps {
 
 void row_maps_close(struct row_maps *maps);
 
-/* Returns 1 if the kernel's rule set at `index` equals `ruleset`, 0 if not. Ignores its tables. */
+/* Returns 1 if the kernel's rule set at `index` equals `ruleset` and uses `tables`, 0 if not. */
 int ruleset_equal(const struct object *object, uint32_t index,
-		  const struct compiled_ruleset *ruleset);
+		  const struct compiled_ruleset *ruleset, uint32_t tables);
 
 /* Hash the rules of the kernel's rule set at `index`, and of a compiled rule set. */
 int ruleset_hash(const struct object *object, uint32_t index, uint64_t *hash);
@@ -76,13 +76,7 @@ int ruleset_rule_ids(const struct object *object, uint32_t index, uint32_t **ids
 /* A hash of the actions of `nr` rules, as in `actions` above. */
 uint64_t ruleset_actions(const struct dfw_rule_info *rules, uint32_t nr);
 
-/* Open the maps at an index, for changes in place. Each returns an fd. */
-int table_exact_open(const struct object *object, uint32_t index);
-int table_prefix4_open(const struct object *object, uint32_t index);
-int table_prefix_open(const struct object *object, uint32_t index);
-/* The nodes of an addr_prefix4, to be read and written. NULL: errno says why. */
-struct dfw_v4_node *v4_nodes_map(int map, size_t capacity);
-void v4_nodes_unmap(struct dfw_v4_node *nodes, size_t capacity);
+/* Opens the maps at an index, for changes in place, unless they are open. */
 int row_maps_open(const struct object *object, uint32_t index, struct row_maps *maps);
 /* Writes chunks, then the reference to them. */
 int row_write(const struct row_maps *maps, const struct compiled_ruleset *ruleset,

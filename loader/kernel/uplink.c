@@ -4,10 +4,13 @@
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/ioctl.h>
+#include <sys/socket.h>
 
 #include <bpf/libbpf.h>
+#include <linux/ethtool.h>
+#include <linux/sockios.h>
 
-#include "ethtool.h"
 #include "file.h"
 #include "filters.h"
 #include "api/model/links.h"
@@ -45,7 +48,23 @@ int uplink_mode_parse(const char *text, enum uplink_mode *mode)
 	return -EINVAL;
 }
 
-static struct hook_owner owner_of_uplink(const struct uplink *uplink)
+struct uplink *uplinks_find(struct uplink *const *uplinks, const char *name)
+{
+	for (size_t i = 0; i < DFW_MAX_UPLINKS; i++)
+		if (uplinks[i] && strcmp(uplinks[i]->name, name) == 0)
+			return uplinks[i];
+	return NULL;
+}
+
+struct uplink *uplinks_find_ifindex(struct uplink *const *uplinks, uint32_t ifindex)
+{
+	for (size_t i = 0; i < DFW_MAX_UPLINKS; i++)
+		if (uplinks[i] && uplinks[i]->ifindex == ifindex)
+			return uplinks[i];
+	return NULL;
+}
+
+struct hook_owner uplink_owner(const struct uplink *uplink)
 {
 	struct hook_owner owner = {.sides = sides};
 
@@ -65,6 +84,17 @@ static const char *pin_of(const struct hooks *hooks, const struct uplink *uplink
 
 /* ---- Native, or not -------------------------------------------------------------------------- */
 
+/* -EOPNOTSUPP: the driver lacks the command. */
+static int ethtool_ioctl(const char *device, void *command)
+{
+	/* Any family will do, and the unit file allows this one. */
+	_cleanup_close_ int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+	struct ifreq request = {.ifr_data = command};
+
+	device_name_bytes(device, request.ifr_name);
+	return fd < 0 || ioctl(fd, SIOCETHTOOL, &request) < 0 ? -errno : 0;
+}
+
 /* Drivers on which XDP costs more than it gains. Either it forces large packets to be segmented (on
  * a veth pair, between a VM and its host), or the lower devices are hidden. `auto` uses tc for
  * these. */
@@ -80,11 +110,11 @@ static const struct {
 
 static enum dfw_uplink_cause driver_cause(const char *device)
 {
-	char driver[DRIVER_NAME_LEN];
+	struct ethtool_drvinfo info = {.cmd = ETHTOOL_GDRVINFO};
 
-	if (ethtool_driver(device, driver) == 0)
+	if (ethtool_ioctl(device, &info) == 0)
 		for (size_t i = 0; i < ARRAY_SIZE(costly); i++)
-			if (strcmp(driver, costly[i].driver) == 0)
+			if (strcmp(info.driver, costly[i].driver) == 0)
 				return costly[i].cause;
 	return DFW_UPLINK_CAUSE_NONE;
 }
@@ -114,16 +144,18 @@ static enum dfw_uplink_cause error_cause(int r)
 /* XDP cannot see a tag that the device has stripped, and would treat the frame as untagged. */
 static int show_tags(struct uplink *uplink)
 {
-	bool strips = false;
-	int r = ethtool_strips_tags(uplink->name, &strips);
+	struct ethtool_value flags = {.cmd = ETHTOOL_GFLAGS};
+	int r = ethtool_ioctl(uplink->name, &flags);
 
-	if (r == -EOPNOTSUPP || (r == 0 && !strips))
+	if (r == -EOPNOTSUPP || (r == 0 && !(flags.data & ETH_FLAG_RXVLAN)))
 		return 0;
 	if (r == 0)
-		r = ethtool_strip_tags(uplink->name, false);
+		r = ethtool_ioctl(
+			uplink->name,
+			&(struct ethtool_value){ETHTOOL_SFLAGS, flags.data & ~ETH_FLAG_RXVLAN});
 	if (r == 0)
-		r = ethtool_strips_tags(uplink->name, &strips);
-	if (r == 0 && strips)
+		r = ethtool_ioctl(uplink->name, &flags);
+	if (r == 0 && flags.data & ETH_FLAG_RXVLAN)
 		return -EOPNOTSUPP;
 	uplink->strips = r == 0;
 	return r;
@@ -131,8 +163,12 @@ static int show_tags(struct uplink *uplink)
 
 static void hide_tags(struct uplink *uplink)
 {
-	if (uplink->strips && ethtool_strip_tags(uplink->name, true) == 0)
-		uplink->strips = false;
+	struct ethtool_value flags = {.cmd = ETHTOOL_GFLAGS};
+
+	if (!uplink->strips || ethtool_ioctl(uplink->name, &flags) < 0)
+		return;
+	flags = (struct ethtool_value){ETHTOOL_SFLAGS, flags.data | ETH_FLAG_RXVLAN};
+	uplink->strips = ethtool_ioctl(uplink->name, &flags) < 0;
 }
 
 static int attach_xdp(const struct hooks *hooks, struct uplink *uplink, uint32_t ifindex,
@@ -169,13 +205,12 @@ static int fail_xdp(const struct uplink *uplink, int r)
 {
 	if (uplink->attach_failed) /* already logged */
 		return r;
-	if (r == -ENOENT) {
+	if (r == -ENOENT)
 		return fail(
 			r,
 			"uplink %s: libxdp does not find its dispatcher, xdp-dispatcher.o, which "
 			"comes with it",
 			uplink->name);
-	}
 	if (!uplink->cause)
 		return fail_errno(r, "uplink %s: cannot attach the XDP program", uplink->name);
 	return fail(r, "uplink %s: no XDP in mode %s: %s", uplink->name,
@@ -215,7 +250,8 @@ static int choose_hook(const struct hooks *hooks, struct uplink *uplink, uint32_
 static int detach_xdp(const struct hooks *hooks, struct uplink *uplink, uint32_t ifindex)
 {
 	char path[PATH_MAX];
-	int r = xdp_detach(hooks->object, ifindex, pin_of(hooks, uplink, "xdp", path));
+	int r = xdp_end(hooks->object->paths, ifindex)
+			?: pin_remove(pin_of(hooks, uplink, "xdp", path));
 
 	if (r < 0)
 		return fail_errno(r, "uplink %s: cannot detach the XDP program", uplink->name);
@@ -223,14 +259,9 @@ static int detach_xdp(const struct hooks *hooks, struct uplink *uplink, uint32_t
 	return 0;
 }
 
-struct hook_owner uplink_owner(const struct uplink *uplink)
-{
-	return owner_of_uplink(uplink);
-}
-
 int uplink_attach(const struct hooks *hooks, struct uplink *uplink, uint32_t ifindex)
 {
-	const struct hook_owner owner = owner_of_uplink(uplink);
+	const struct hook_owner owner = uplink_owner(uplink);
 	char path[PATH_MAX];
 	int r = directory_make(pin_of(hooks, uplink, NULL, path), 0700);
 
@@ -263,7 +294,7 @@ static void has_no_device(const struct hooks *hooks, struct uplink *uplink)
 
 int uplink_detach(const struct hooks *hooks, struct uplink *uplink)
 {
-	const struct hook_owner owner = owner_of_uplink(uplink);
+	const struct hook_owner owner = uplink_owner(uplink);
 	int r = detach_xdp(hooks, uplink, uplink->ifindex);
 
 	/* libxdp may fail to read a foreign program. That must not keep an uplink in tc. */
@@ -278,7 +309,7 @@ int uplink_detach(const struct hooks *hooks, struct uplink *uplink)
 
 void uplink_leave(const struct hooks *hooks, struct uplink *uplink)
 {
-	const struct hook_owner owner = owner_of_uplink(uplink);
+	const struct hook_owner owner = uplink_owner(uplink);
 
 	if (uplink_detach(hooks, uplink) == 0)
 		return;
@@ -289,7 +320,7 @@ void uplink_leave(const struct hooks *hooks, struct uplink *uplink)
 
 void uplink_forget(const struct hooks *hooks, struct uplink *uplink)
 {
-	const struct hook_owner owner = owner_of_uplink(uplink);
+	const struct hook_owner owner = uplink_owner(uplink);
 	char path[PATH_MAX];
 
 	hooks_detach(hooks, &owner, uplink->ifindex);
@@ -302,7 +333,7 @@ void uplink_forget(const struct hooks *hooks, struct uplink *uplink)
 
 int uplink_find(const struct hooks *hooks, struct uplink *uplink)
 {
-	const struct hook_owner owner = owner_of_uplink(uplink);
+	const struct hook_owner owner = uplink_owner(uplink);
 	struct dfw_uplink known;
 	struct xdp_state state = {};
 	char bytes[IF_NAMESIZE];
@@ -343,7 +374,7 @@ static int upgrade_xdp(const struct hooks *hooks, struct uplink *uplink)
 
 int uplink_upgrade(const struct hooks *hooks, struct uplink *uplink)
 {
-	const struct hook_owner owner = owner_of_uplink(uplink);
+	const struct hook_owner owner = uplink_owner(uplink);
 	int r;
 
 	if (!uplink->ifindex)
@@ -358,7 +389,7 @@ int uplink_upgrade(const struct hooks *hooks, struct uplink *uplink)
 
 void uplink_go_back(const struct hooks *hooks, const struct uplink *uplink)
 {
-	const struct hook_owner owner = owner_of_uplink(uplink);
+	const struct hook_owner owner = uplink_owner(uplink);
 
 	if (uplink->ifindex &&
 	    hooks_update(hooks, &owner, uplink->ifindex, &hooks->object->previous) < 0)
@@ -385,14 +416,6 @@ int uplink_publish(const struct object *object, const struct uplink *uplink)
 	return r < 0 ? fail_errno(r, "uplink %s", uplink->name) : 0;
 }
 
-int uplink_unpublish(const struct object *object, const struct uplink *uplink)
-{
-	const struct dfw_uplink none = {};
-	int r = map_put(object->uplink_list, &uplink->number, &none);
-
-	return r < 0 ? fail_errno(r, "uplink %s", uplink->name) : 0;
-}
-
 /* ---- After a daemon that is dead ------------------------------------------------------------- */
 
 static int end_uplink(const char *instance, const char *run_dir, int paths,
@@ -415,21 +438,19 @@ static int end_uplink(const char *instance, const char *run_dir, int paths,
 static int end_unlisted(const char *instance, int paths)
 {
 	char path[PATH_MAX];
-	DIR *dir;
-	struct dirent *entry;
+	_cleanup_folder_ DIR *dir = NULL;
+	const char *folder;
 	int r = pin_folder_open_optional(pin_path(instance, "uplinks", path), &dir);
 
-	while (dir && r == 0 && (entry = readdir(dir))) {
+	while (r == 0 && (folder = pin_folder_next(dir))) {
 		char text[DEVICE_NAME_LEN];
-		const char *name = uplink_of_folder(entry->d_name, text);
+		const char *name = uplink_of_folder(folder, text);
 		const uint32_t ifindex = links_index(name);
 
 		r = ifindex ? xdp_end(paths, ifindex) : 0;
 		if (r < 0)
 			fail_errno(r, "uplink %s: cannot detach", name);
 	}
-	if (dir)
-		closedir(dir);
 	return r;
 }
 

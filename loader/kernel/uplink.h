@@ -50,6 +50,10 @@ const char *uplink_mode_name(enum uplink_mode mode);
 /* -EINVAL: no such mode. */
 int uplink_mode_parse(const char *text, enum uplink_mode *mode);
 
+/* `uplinks` has DFW_MAX_UPLINKS elements. Unused ones are NULL. */
+struct uplink *uplinks_find(struct uplink *const *uplinks, const char *name);
+struct uplink *uplinks_find_ifindex(struct uplink *const *uplinks, uint32_t ifindex);
+
 struct hook_owner uplink_owner(const struct uplink *uplink);
 
 /* Attaches to the device. After an error nothing is attached. Errors are logged, unless the
@@ -69,7 +73,6 @@ void uplink_go_back(const struct hooks *hooks, const struct uplink *uplink);
 
 /* Writes the uplink's state to `uplink_list`, for readers of the pins. */
 int uplink_publish(const struct object *object, const struct uplink *uplink);
-int uplink_unpublish(const struct object *object, const struct uplink *uplink);
 
 /* Detaches all uplinks of a previous dfwd of any version. */
 int uplinks_end_all(const char *instance, const char *run_dir);

@@ -13,7 +13,6 @@
 
 #include "file.h"
 #include "api/pins/flow_table.h"
-#include "flows_copy.h"
 #include "log.h"
 #include "maps.h"
 #include "outer_batch.h"
@@ -65,6 +64,12 @@ static uint32_t last_maps;
 static const struct outer_map *part_outer(const struct object *object, const struct part *part)
 {
 	return (const struct outer_map *)((const char *)object + part->outer);
+}
+
+/* The key of a vport's map in the outer map. */
+static uint32_t part_key(const struct part *part, uint32_t slot, uint32_t bank)
+{
+	return part->banked ? bank_index(slot, bank) : slot;
 }
 
 static const struct part *find_part(const char *pin)
@@ -137,12 +142,8 @@ int vport_make_config(const struct object *object, const struct dfw_vport_config
 {
 	_cleanup_close_ int map =
 		object_make_map(object, &object->configs.inner, "vport_config", 1);
-	const uint32_t zero = 0;
-	int r;
+	int r = map < 0 ? map : map_put(map, ONLY_KEY, config);
 
-	if (map < 0)
-		return map;
-	r = map_put(map, &zero, config);
 	return r < 0 ? r : TAKE_FD(map);
 }
 
@@ -215,20 +216,26 @@ struct dfw_vport_config vport_deny_config(const struct vport_spec *spec, uint32_
 	return config;
 }
 
-static int vport_new(struct vport_spec **spec, const struct dfw_vport_config *config,
-		     struct vport **vport)
+/* Takes the spec. NULL: no memory; that is logged. */
+static struct vport *vport_new(struct vport_spec **spec, const struct dfw_vport_config *config)
 {
-	struct vport *new = calloc(1, sizeof(*new));
+	struct vport *new = malloc(sizeof(*new));
 
-	if (!new)
-		return -ENOMEM;
-	new->state = -1;
-	new->maps = ++last_maps;
-	new->slot = config->slot;
-	new->config = *config;
-	new->spec = TAKE_PTR(*spec);
-	*vport = new;
-	return 0;
+	if (new)
+		*new = (struct vport){.spec = TAKE_PTR(*spec),
+				      .slot = config->slot,
+				      .maps = ++last_maps,
+				      .config = *config,
+				      .state = -1};
+	else
+		fail_errno(-ENOMEM, "vport %s", (*spec)->name);
+	return new;
+}
+
+static int open_state(const struct object *object, struct vport *vport)
+{
+	vport->state = vport_open_map(object, vport, "state");
+	return vport->state < 0 ? fail_errno(vport->state, "vport %s", vport->spec->name) : 0;
 }
 
 static int make_vport_folder(const struct object *object, const struct vport *vport)
@@ -259,18 +266,13 @@ int vport_create(const struct object *object, struct vport_spec **spec, uint32_t
 int vport_create_with(const struct object *object, struct vport_spec **spec,
 		      const struct dfw_vport_config *config, struct vport **vport)
 {
-	_cleanup_vport_ struct vport *new = NULL;
-	int r;
+	_cleanup_vport_ struct vport *new = vport_new(spec, config);
+	int r = 0;
 
-	r = vport_new(spec, config, &new);
-	if (r < 0)
-		return fail_errno(r, "vport %s", (*spec)->name);
+	if (!new)
+		return -ENOMEM;
 	new->made_ns = monotonic_ns();
-	r = make_vport_folder(object, new);
-	if (r == 0) {
-		new->state = vport_open_map(object, new, "state");
-		r = new->state < 0 ? fail_errno(new->state, "vport %s", new->spec->name) : 0;
-	}
+	r = make_vport_folder(object, new) ?: open_state(object, new);
 	if (r < 0) {
 		*spec = TAKE_PTR(new->spec);
 		return r;
@@ -314,7 +316,7 @@ static int install_parts(const struct object *object, const char *folder, uint32
 	for (const struct part *part = parts; part < parts + ARRAY_SIZE(parts); part++)
 		for (uint32_t bank = 0; bank < (part->banked ? DFW_BANKS : 1); bank++) {
 			int r = outer_batch_add(batch, part_outer(object, part)->fd,
-						part->banked ? bank_index(slot, bank) : slot,
+						part_key(part, slot, bank),
 						pin_open(part_path(folder, part->pin, path)));
 
 			if (r < 0)
@@ -344,6 +346,7 @@ int vports_install(const struct object *object, struct vport *const *vports, siz
 /* The three maps of flows fit only together. New ones are first pinned as NAME%next, in this order.
  * If the last of those pins exists, the change is finished, also after a crash. */
 static const char *const table_pins[] = {"flows", "half_open", "more_flows"};
+#define MORE_FLOWS 2
 
 static const char *next_path(const struct object *object, const struct vport *vport, size_t table,
 			     char *path)
@@ -359,7 +362,7 @@ static int install_next_tables(const struct object *object, struct vport *vport)
 	char next[PATH_MAX], path[PATH_MAX];
 	int r = 0;
 
-	if (access(next_path(object, vport, ARRAY_SIZE(table_pins) - 1, next), F_OK) < 0)
+	if (access(next_path(object, vport, MORE_FLOWS, next), F_OK) < 0)
 		return 0;
 	vport->maps = ++last_maps;
 	for (size_t i = 0; i < ARRAY_SIZE(table_pins) && r == 0; i++) {
@@ -385,56 +388,54 @@ static int check_part(const struct object *object, const struct vport *vport,
 	char path[PATH_MAX];
 
 	pin_vport_path(object->instance, vport->spec->name, pin, path);
-	if (map == -ENOENT) {
+	if (map == -ENOENT)
 		return fail(-ESTALE,
 			    "%s is missing: somebody removed it; enforcement goes on as it is. "
 			    "`dfwd -i %s --detach` ends it, so that you can start over",
 			    path, object->instance);
-	}
 	if (map < 0)
 		return fail_errno(map, "%s", path);
-	if (!map_has_shape(map, shape)) {
+	if (!map_has_shape(map, shape))
 		return fail(-ESTALE,
 			    "%s has another shape than this build's; enforcement goes on as it is. "
 			    "To start over, run `dfwctl -i %s shutdown --detach` with the version "
 			    "that made it, or `dfwd -i %s --detach`",
 			    path, object->instance, object->instance);
-	}
 	return 0;
 }
 
 int vport_open_pins(const struct object *object, struct vport_spec **spec,
 		    const struct dfw_vport_config *config, struct vport **vport)
 {
-	_cleanup_vport_ struct vport *new = NULL;
-	int r;
+	_cleanup_vport_ struct vport *new = vport_new(spec, config);
+	int r = 0;
 
-	r = vport_new(spec, config, &new);
-	if (r < 0)
-		return fail_errno(r, "vport %s", (*spec)->name);
-	for (size_t i = 0; i < ARRAY_SIZE(parts); i++) {
-		r = check_part(object, new, &part_outer(object, &parts[i])->inner, parts[i].pin);
-		if (r < 0)
-			return r;
-	}
+	if (!new)
+		return -ENOMEM;
+	for (size_t i = 0; i < ARRAY_SIZE(parts); i++)
+		r = r
+			    ?: check_part(object, new, &part_outer(object, &parts[i])->inner,
+					  parts[i].pin);
 	/* A dfwd that died while it installed the maps never made the vport ready. */
 	new->installed = config->flags & DFW_VPORT_READY;
-	r = check_part(object, new, &object->rule_totals, "rule_totals");
 	if (r == 0)
-		r = install_next_tables(object, new);
-	if (r < 0)
-		return r;
-	new->state = vport_open_map(object, new, "state");
-	if (new->state < 0)
-		return fail_errno(new->state, "vport %s", new->spec->name);
-	*vport = TAKE_PTR(new);
-	return 0;
+		r = check_part(object, new, &object->rule_totals, "rule_totals");
+	if (r == 0)
+		r = install_next_tables(object, new) ?: open_state(object, new);
+	if (r == 0)
+		*vport = TAKE_PTR(new);
+	return r;
 }
 
-static bool vport_fits(const struct object *object, const char *name)
+bool vports_fit(const struct object *object)
 {
-	for (size_t i = 0; i < ARRAY_SIZE(parts); i++) {
-		char path[PATH_MAX];
+	char path[PATH_MAX];
+	_cleanup_folder_ DIR *dir = opendir(pin_path(object->instance, "vports", path));
+	const char *name;
+
+	while ((name = pin_folder_next(dir)) && !vport_name_valid(name))
+		continue;
+	for (size_t i = 0; name && i < ARRAY_SIZE(parts); i++) {
 		_cleanup_close_ int map =
 			pin_open(pin_vport_path(object->instance, name, parts[i].pin, path));
 
@@ -442,23 +443,6 @@ static bool vport_fits(const struct object *object, const char *name)
 			return false;
 	}
 	return true;
-}
-
-bool vports_fit(const struct object *object)
-{
-	char path[PATH_MAX];
-	DIR *dir = opendir(pin_path(object->instance, "vports", path));
-	struct dirent *entry;
-	bool fit = true;
-
-	while (dir && (entry = readdir(dir)))
-		if (entry->d_name[0] != '.' && vport_name_valid(entry->d_name)) {
-			fit = vport_fits(object, entry->d_name);
-			break;
-		}
-	if (dir)
-		closedir(dir);
-	return fit;
 }
 
 /* ---- Removal --------------------------------------------------------------------------------- */
@@ -472,7 +456,7 @@ int vport_destroy(const struct object *object, const char *name, uint32_t slot)
 		int outer = part_outer(object, &parts[i])->fd;
 
 		for (uint32_t bank = 0; bank < (parts[i].banked ? DFW_BANKS : 1); bank++) {
-			uint32_t key = parts[i].banked ? bank_index(slot, bank) : slot;
+			uint32_t key = part_key(&parts[i], slot, bank);
 
 			one = map_inner_id(outer, key) ? map_remove(outer, &key) : 0;
 			r = r < 0 ? r : one;
@@ -520,8 +504,7 @@ int vport_restore_pins(const struct object *object, const struct vport *vport, u
 		/* Only its pin kept rule_totals alive. */
 		if (part)
 			map = map_open_inner(part_outer(object, part)->fd,
-					     part->banked ? bank_index(vport->slot, bank)
-							  : vport->slot);
+					     part_key(part, vport->slot, bank));
 		else
 			map = object_make_map(object, &object->rule_totals, "rule_totals",
 					      RULE_TOTALS);
@@ -530,43 +513,24 @@ int vport_restore_pins(const struct object *object, const struct vport *vport, u
 	return nr;
 }
 
-/* A map of a vport, and its replacement in another size. */
-struct resized {
-	const struct part *part;
-	int old;
-	int new;
-};
-
-static void resized_close(struct resized *resized)
+static int copy_one_flow(const struct dfw_flow_entry *entry, void *data)
 {
-	cleanup_close(&resized->old);
-	cleanup_close(&resized->new);
-}
-#define _cleanup_resized_ __attribute__((cleanup(resized_close)))
+	struct flow_filler *filler = data;
+	int r = entry->flow.state == DFW_FLOW_DEAD ? 0 : flow_filler_put(filler, entry);
 
-static int resize_begin(const struct object *object, const struct vport *vport, const char *pin,
-			const struct dfw_profile *profile, struct resized *resized)
-{
-	*resized = (struct resized){.part = find_part(pin), .old = -1, .new = -1};
-	resized->old = vport_open_map(object, vport, pin);
-	if (resized->old < 0)
-		return resized->old;
-	resized->new = part_make_map(object, resized->part, profile);
-	return resized->new < 0 ? resized->new : 0;
+	/* A half-open flow gives way in a full bucket, as it does to packets. */
+	return r == -E2BIG && filler->size.overflow.first == DFW_OVERFLOW_HALF_OPEN ? 0 : r;
 }
 
-static int resize_end(const struct object *object, struct vport *vport,
-		      const struct resized *resized)
+/* Copies the flows of a table into maps of other sizes. -E2BIG: they do not fit. */
+static int copy_flows(const struct object *object, const int *old, const int *new, size_t table)
 {
-	const char *pin = resized->part->pin;
-	char path[PATH_MAX];
-	int r = map_put(part_outer(object, resized->part)->fd, &vport->slot, &resized->new);
+	_cleanup_(flow_filler_end) struct flow_filler filler = {};
+	int r = flow_filler_begin(&filler, new[table], object->secret_words.flows);
 
-	if (r < 0)
-		return r;
-	vport->maps = ++last_maps;
-	return pin_replace(resized->new,
-			   pin_vport_path(object->instance, vport->spec->name, pin, path));
+	if (r == 0)
+		r = flow_table_each(old[table], old[MORE_FLOWS], copy_one_flow, &filler);
+	return r < 0 ? r : flow_filler_write(&filler, new[MORE_FLOWS]);
 }
 
 /* A flow's place depends on the size of its table, and both tables share `more_flows`. So all three
@@ -574,23 +538,23 @@ static int resize_end(const struct object *object, struct vport *vport,
 static int resize_flows(const struct object *object, struct vport *vport,
 			const struct dfw_profile *profile)
 {
-	_cleanup_resized_ struct resized table = {.old = -1, .new = -1}, half = table, more = table;
-	const struct resized *const all[] = {&table, &half, &more};
+	int old[] = {-1, -1, -1}, new[] = {-1, -1, -1}, r = 0;
 	char path[PATH_MAX];
-	int r = resize_begin(object, vport, "flows", profile, &table);
 
-	if (r == 0)
-		r = resize_begin(object, vport, "half_open", profile, &half);
-	if (r == 0)
-		r = resize_begin(object, vport, "more_flows", profile, &more);
-	if (r == 0)
-		r = flows_copy(object, (struct flow_maps){table.old, more.old},
-			       (struct flow_maps){table.new, more.new});
-	if (r == 0)
-		r = flows_copy(object, (struct flow_maps){half.old, more.old},
-			       (struct flow_maps){half.new, more.new});
-	for (size_t i = 0; i < ARRAY_SIZE(all) && r == 0; i++)
-		r = pin_replace(all[i]->new, next_path(object, vport, i, path));
+	for (size_t i = 0; i < ARRAY_SIZE(table_pins) && r == 0; i++) {
+		old[i] = vport_open_map(object, vport, table_pins[i]);
+		new[i] = old[i] < 0 ? old[i]
+				    : part_make_map(object, find_part(table_pins[i]), profile);
+		r = new[i] < 0 ? new[i] : 0;
+	}
+	for (size_t i = 0; i < MORE_FLOWS && r == 0; i++)
+		r = copy_flows(object, old, new, i);
+	for (size_t i = 0; i < ARRAY_SIZE(table_pins); i++) {
+		if (r == 0)
+			r = pin_replace(new[i], next_path(object, vport, i, path));
+		cleanup_close(&old[i]);
+		cleanup_close(&new[i]);
+	}
 	return r < 0 ? r : install_next_tables(object, vport);
 }
 
@@ -598,10 +562,15 @@ static int resize_flows(const struct object *object, struct vport *vport,
 static int resize_fragments(const struct object *object, struct vport *vport,
 			    const struct dfw_profile *profile)
 {
-	_cleanup_resized_ struct resized map = {.old = -1, .new = -1};
-	int r = resize_begin(object, vport, "fragments", profile, &map);
+	_cleanup_close_ int map = part_make_map(object, find_part("fragments"), profile);
+	char path[PATH_MAX];
+	int r = map < 0 ? map : map_put(object->fragments.fd, &vport->slot, &map);
 
-	return r < 0 ? r : resize_end(object, vport, &map);
+	if (r < 0)
+		return r;
+	vport->maps = ++last_maps;
+	return pin_replace(map,
+			   pin_vport_path(object->instance, vport->spec->name, "fragments", path));
 }
 
 /* Compares the map's size with the profile. Returns 1: equal; 2: different, but it cannot be
@@ -663,8 +632,7 @@ int vport_resize(const struct object *object, struct vport *vport,
 			r = sized[i].resize(object, vport, profile);
 		if (r == -E2BIG || r == -ENOSPC) {
 			log_notice("vport %s: its %s map keeps its size: more flows than the "
-				   "profile allows "
-				   "are in use",
+				   "profile allows are in use",
 				   vport->spec->name, sized[i].pins[0]);
 			continue;
 		}

@@ -8,7 +8,6 @@
 #include <linux/if_link.h>
 #include <xdp/libxdp.h>
 
-#include "dfw_tc.skel.h"
 #include "dfw_xdp.skel.h"
 #include "file.h"
 #include "log.h"
@@ -27,13 +26,6 @@ static void cleanup_programs(struct xdp_multiprog **programs)
 }
 #define _cleanup_programs_ _cleanup_(cleanup_programs)
 
-static void cleanup_program(struct xdp_program **program)
-{
-	if (*program)
-		xdp_program__close(*program);
-}
-#define _cleanup_program_ _cleanup_(cleanup_program)
-
 static void cleanup_skeleton(struct dfw_xdp **skeleton)
 {
 	dfw_xdp__destroy(*skeleton);
@@ -43,15 +35,8 @@ static void cleanup_skeleton(struct dfw_xdp **skeleton)
 /* libxdp reports each failed attempt. That is debug output: we report the outcome. */
 static int print_libxdp(enum libxdp_print_level level, const char *format, va_list arguments)
 {
-	_cleanup_free_ char *text = NULL;
-	int length = vasprintf(&text, format, arguments);
-
 	(void)level;
-	if (length > 0 && text[length - 1] == '\n')
-		text[length - 1] = '\0';
-	if (length > 0)
-		log_debug("libxdp: %s", text);
-	return length;
+	return log_library("libxdp: ", format, arguments);
 }
 
 /* ---- Attached programs ----------------------------------------------------------------------- */
@@ -69,16 +54,11 @@ static int programs_of(uint32_t ifindex, struct xdp_multiprog **programs)
 	return r == -ENOENT || r == -ENODEV ? 0 : (int)r;
 }
 
-static bool program_is_alone(const struct xdp_multiprog *programs)
-{
-	return xdp_multiprog__is_legacy(programs);
-}
-
 /* The next program of a device, whether it is alone or one of several. */
 static struct xdp_program *next_program(const struct xdp_multiprog *programs,
 					const struct xdp_program *program)
 {
-	if (program_is_alone(programs))
+	if (xdp_multiprog__is_legacy(programs))
 		return program ? NULL : xdp_multiprog__main_prog(programs);
 	return xdp_multiprog__next_prog(program, programs);
 }
@@ -128,7 +108,7 @@ int xdp_find(const struct object *object, uint32_t ifindex, struct xdp_state *st
 	state->attached = find_ours(object->paths, programs) != NULL;
 	if (state->attached) {
 		state->generic = xdp_multiprog__attach_mode(programs) == XDP_MODE_SKB;
-		if (!program_is_alone(programs))
+		if (!xdp_multiprog__is_legacy(programs))
 			state->dispatcher = xdp_program__id(xdp_multiprog__main_prog(programs));
 	}
 	return 0;
@@ -136,12 +116,12 @@ int xdp_find(const struct object *object, uint32_t ifindex, struct xdp_state *st
 
 /* ---- Attaching ------------------------------------------------------------------------------- */
 
-/* Opens our program without loading it: libxdp chooses the program type and loads it. */
+/* Opens our program without loading it: libxdp chooses the program type and loads it. The
+ * caller destroys *skeleton, also after an error. */
 static int open_xdp_skeleton(const struct object *object, const struct xdp_hook *hook,
 			     struct dfw_xdp **skeleton)
 {
-	_cleanup_skeleton_ struct dfw_xdp *new = dfw_xdp__open();
-	struct bpf_map *map;
+	struct dfw_xdp *new = *skeleton = dfw_xdp__open();
 
 	if (!new)
 		return -errno;
@@ -153,19 +133,7 @@ static int open_xdp_skeleton(const struct object *object, const struct xdp_hook 
 	new->rodata->uplink_index = hook->index;
 	new->rodata->preemption = object_preemption(object);
 	object_keep_secret(object, new->rodata->flow_hash_secret);
-	bpf_object__for_each_map(map, new->obj)
-	{
-		int fd, r;
-
-		if (bpf_map__is_internal(map))
-			continue;
-		fd = bpf_object__find_map_fd_by_name(object->skeleton->obj, bpf_map__name(map));
-		r = fd < 0 ? fd : bpf_map__reuse_fd(map, fd);
-		if (r < 0)
-			return r;
-	}
-	*skeleton = TAKE_PTR(new);
-	return 0;
+	return object_share_maps(object, new->obj, NULL);
 }
 
 static enum xdp_attach_mode mode_of(const struct xdp_hook *hook)
@@ -195,7 +163,7 @@ static int join_dispatcher(struct dfw_xdp *skeleton, const struct xdp_hook *hook
 {
 	DECLARE_LIBXDP_OPTS(xdp_program_opts, options, .obj = skeleton->obj,
 			    .prog_name = PROGRAM_NAME);
-	_cleanup_program_ struct xdp_program *program = xdp_program__create(&options);
+	struct xdp_program *program = xdp_program__create(&options);
 	int r;
 
 	if (!program)
@@ -203,11 +171,12 @@ static int join_dispatcher(struct dfw_xdp *skeleton, const struct xdp_hook *hook
 	r = xdp_program__set_run_prio(program, RUN_PRIORITY);
 	if (r == 0)
 		r = xdp_program__attach(program, (int)hook->ifindex, mode_of(hook), 0);
-	if (r < 0)
-		return r;
-	if (previous)
+	if (r == 0 && previous)
 		r = xdp_program__detach(previous, (int)hook->ifindex, mode_of(hook), 0);
-	return r < 0 ? r : pin_replace(xdp_program__fd(program), hook->pin);
+	if (r == 0)
+		r = pin_replace(xdp_program__fd(program), hook->pin);
+	xdp_program__close(program);
+	return r;
 }
 
 static int attach_to_hook(const struct object *object, const struct xdp_hook *hook)
@@ -228,12 +197,12 @@ static int attach_to_hook(const struct object *object, const struct xdp_hook *ho
 	}
 	if (r < 0)
 		return r;
-	r = previous && program_is_alone(programs) ? attach_alone(skeleton, hook, previous)
-						   : join_dispatcher(skeleton, hook, previous);
+	r = previous && xdp_multiprog__is_legacy(programs)
+		    ? attach_alone(skeleton, hook, previous)
+		    : join_dispatcher(skeleton, hook, previous);
 	/* Since Linux 6.12, libxdp 1.3's dispatcher cannot hold a program that changes packets. */
 	if (r == -EINVAL && !programs) {
 		dfw_xdp__destroy(skeleton);
-		skeleton = NULL;
 		r = open_xdp_skeleton(object, hook, &skeleton);
 		if (r == 0)
 			r = attach_alone(skeleton, hook, NULL);
@@ -266,13 +235,6 @@ int xdp_end(int paths, uint32_t ifindex)
 			    "`xdp-loader unload DEVICE --id %u`, and try again",
 			    ifindex, xdp_program__id(ours));
 	return ours ? detach_program(programs, ours, ifindex) : r;
-}
-
-int xdp_detach(const struct object *object, uint32_t ifindex, const char *pin)
-{
-	int r = xdp_end(object->paths, ifindex);
-
-	return r < 0 ? r : pin_remove(pin);
 }
 
 /* libxdp_clean_references would do it, but also for devices of that index in other network

@@ -34,13 +34,10 @@ int xdp_find(const struct object *object, uint32_t ifindex, struct xdp_state *st
  * These errors change nothing and are not logged. */
 int xdp_attach(const struct object *object, const struct xdp_hook *hook);
 
-/* Detaches and unpins our program. A missing program is not an error. */
-int xdp_detach(const struct object *object, uint32_t ifindex, const char *pin);
-
 /* Removes our pin and libxdp's pins after the device has gone. */
 void xdp_forget(uint32_t ifindex, uint32_t dispatcher, const char *pin);
 
-/* Detaches the program of the instance that has this map `paths`. Needs no loaded object.
+/* Detaches the program of the instance that has this map `paths`. The program may be missing.
  * -ESTALE: `paths` is not a map, and the device has a program of some instance. */
 int xdp_end(int paths, uint32_t ifindex);
 

@@ -35,11 +35,10 @@ static int read_vport_config(const struct drift *drift, const struct vport *vpor
 			     struct dfw_vport_config *config)
 {
 	const struct realised *realised = drift->realised;
-	const uint32_t zero = 0;
 	_cleanup_close_ int map = map_open_inner(realised->object->configs.fd,
 						 bank_index(vport->slot, realised->revision.bank));
 
-	return map < 0 ? map : map_get(map, &zero, config);
+	return map < 0 ? map : map_get(map, ONLY_KEY, config);
 }
 
 /* `r` is the result of the read. A missing map counts as a difference. */

@@ -131,7 +131,8 @@ static int find_revision_ruleset(struct revision *revision, const struct index_u
 		return live_find_ruleset(live, ruleset, i, index, &revision->maps[i]);
 	for (*index = 0; *index < DFW_MAX_RULESETS; (*index)++) {
 		int equal = current->rulesets[*index]
-				    ? ruleset_equal(revision->realised->object, *index, ruleset)
+				    ? ruleset_equal(revision->realised->object, *index, ruleset,
+						    revision->tables)
 				    : 0;
 
 		if (equal)

@@ -3,6 +3,7 @@
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 
 #include "live.h"
 #include "loader/kernel/maps.h"
@@ -25,7 +26,8 @@ void live_forget(struct live *live)
 		row_maps_close(&live->maps[i]);
 	cleanup_close(&live->exact);
 	cleanup_close(&live->prefix);
-	v4_nodes_unmap(live->v4, live->compiled->capacity_v4_nodes);
+	if (live->v4)
+		munmap(live->v4, live->compiled->capacity_v4_nodes * sizeof(*live->v4));
 	free(live->maps);
 	free(live->rulesets);
 	compiled_free(live->compiled);
@@ -112,9 +114,9 @@ uint32_t *live_rulesets(const struct live *live)
 static int open_tables(struct live *live, const struct object *object)
 {
 	if (live->exact < 0)
-		live->exact = table_exact_open(object, live->tables);
+		live->exact = map_open_inner(object->addr_exact.fd, live->tables);
 	if (live->prefix < 0)
-		live->prefix = table_prefix_open(object, live->tables);
+		live->prefix = map_open_inner(object->addr_prefix.fd, live->tables);
 	return live->exact < 0 ? live->exact : live->prefix < 0 ? live->prefix : 0;
 }
 
@@ -124,10 +126,10 @@ static int open_v4(struct live *live, const struct object *object)
 
 	if (live->v4)
 		return 0;
-	map = table_prefix4_open(object, live->tables);
+	map = map_open_inner(object->addr_prefix4.fd, live->tables);
 	if (map < 0)
 		return map;
-	live->v4 = v4_nodes_map(map, live->compiled->capacity_v4_nodes);
+	live->v4 = map_mmap(map, live->compiled->capacity_v4_nodes * sizeof(*live->v4));
 	return live->v4 ? 0 : -errno;
 }
 

@@ -20,8 +20,7 @@
 
 int realised_read(struct realised *realised)
 {
-	const uint32_t zero = 0;
-	int r = map_get(realised->object->active, &zero, &realised->revision);
+	int r = map_get(realised->object->active, ONLY_KEY, &realised->revision);
 
 	if (r == 0 && realised->revision.bank >= DFW_BANKS)
 		r = -EBADMSG;
@@ -99,7 +98,6 @@ static int fold_left_over(struct realised *realised, struct found *found, struct
 		realised->object->configs.fd, bank_index(vport->slot, !realised->revision.bank));
 	_cleanup_free_ struct dfw_rule_total_key *rules = NULL;
 	struct dfw_vport_config previous;
-	const uint32_t zero = 0;
 	uint32_t current = map_inner_id(realised->object->hits.fd,
 					bank_index(vport->slot, realised->revision.bank));
 	uint32_t other = map_inner_id(realised->object->hits.fd,
@@ -108,7 +106,7 @@ static int fold_left_over(struct realised *realised, struct found *found, struct
 
 	if (pinned < 0 || config_map < 0 || map_id(pinned) == current || map_id(pinned) != other)
 		return 0;
-	r = map_get(config_map, &zero, &previous);
+	r = map_get(config_map, ONLY_KEY, &previous);
 	if (r == 0)
 		r = read_found_rules(realised->object, found, &previous, &rules);
 	return r < 0 ? r : hits_fold(realised->object, vport, pinned, rules, previous.hits_count);
@@ -164,11 +162,10 @@ static int note_config(struct found *found, uint32_t slot, const struct dfw_vpor
 static int read_folder(const struct realised *realised, const char *name, struct found *found)
 {
 	struct dfw_vport_config config;
-	const uint32_t zero = 0;
 	char path[PATH_MAX];
 	_cleanup_close_ int pinned =
 		pin_open(pin_vport_path(realised->instance->name, name, "config", path));
-	int r = pinned < 0 ? pinned : map_get(pinned, &zero, &config);
+	int r = pinned < 0 ? pinned : map_get(pinned, ONLY_KEY, &config);
 	uint32_t slot;
 
 	if (r < 0)
@@ -181,7 +178,7 @@ static int read_folder(const struct realised *realised, const char *name, struct
 		_cleanup_close_ int active = map_open_inner(
 			realised->object->configs.fd, bank_index(slot, realised->revision.bank));
 
-		r = active < 0 ? active : map_get(active, &zero, &config);
+		r = active < 0 ? active : map_get(active, ONLY_KEY, &config);
 	}
 	/* The slot still has the maps of an earlier vport. */
 	if (r == 0 && strncmp(config.name, name, sizeof(config.name)) != 0)
@@ -194,21 +191,17 @@ static int read_folder(const struct realised *realised, const char *name, struct
 static int read_kernel_state(const struct realised *realised, struct found **found)
 {
 	_cleanup_found_ struct found *read = calloc(1, sizeof(*read));
-	struct dirent *entry;
 	char path[PATH_MAX];
-	DIR *dir;
+	_cleanup_folder_ DIR *dir = opendir(pin_path(realised->instance->name, "vports", path));
+	const char *name;
 	int r;
 
 	if (!read)
 		return fail_errno(-ENOMEM, "cannot read the vports in the kernel");
 	read->slots = json_object();
 	r = attach_read_devices(realised->vports->hooks, &read->devices);
-	dir = opendir(pin_path(realised->instance->name, "vports", path));
-	while (dir && r == 0 && (entry = readdir(dir))) {
-		const char *name = entry->d_name;
-
-		if (name[0] == '.' || !vport_name_valid(name) ||
-		    vports_find(realised->vports, name))
+	while (r == 0 && (name = pin_folder_next(dir))) {
+		if (!vport_name_valid(name) || vports_find(realised->vports, name))
 			continue;
 		r = read_folder(realised, name, read);
 		if (r == -ENOENT)
@@ -216,8 +209,6 @@ static int read_kernel_state(const struct realised *realised, struct found **fou
 		if (r < 0)
 			fail_errno(r, "cannot read the config of vport %s", name);
 	}
-	if (dir)
-		closedir(dir);
 	if (r == 0)
 		*found = TAKE_PTR(read);
 	return r;
@@ -255,7 +246,6 @@ static int restore_one(struct realised *realised, const json_t *entry, struct fo
 	_cleanup_spec_ struct vport_spec *spec = NULL;
 	_cleanup_vport_ struct vport *vport = NULL;
 	const struct dfw_vport_config *config;
-	struct dfw_profile profile;
 	uint32_t slot = 0;
 	int r = spec_from_json(entry, &spec);
 
@@ -277,11 +267,10 @@ static int restore_one(struct realised *realised, const json_t *entry, struct fo
 			slot = previous->slot;
 		if (slot == DFW_MAX_VPORTS)
 			return fail_errno(-ENOSPC, "vport %s: no slot is free", spec->name);
-		profile = *profile_default();
 		/* Unless a previous datapath has it, the vport was not active: its flows are lost,
 		 * and another host may own it by now. */
 		spec->epoch = previous ? previous->config.epoch : 1;
-		r = vport_create(realised->object, &spec, slot, &profile, &vport);
+		r = vport_create(realised->object, &spec, slot, profile_default(), &vport);
 		if (r == 0 && !previous)
 			r = attach_adopts(vport);
 	}
@@ -341,9 +330,8 @@ static int check_list(const struct vports *vports, const json_t *json, const str
 	size_t missing;
 
 	vports_file(vports->instance, path);
-	if (json && !json_is_array(list)) {
+	if (json && !json_is_array(list))
 		return fail(-EBADMSG, "%s: has no list \"vports\"", path);
-	}
 	missing = count_missing(vports->object->joins ? vports->previous->instance
 						      : vports->instance->name,
 				list, found, &name);
@@ -408,30 +396,21 @@ static void remove_stranger(const struct vports *vports, const struct found *fou
 	vport_remove(vports, vport);
 }
 
-/* Removes the folders of incomplete vports. */
-static void remove_folders(const struct vports *vports)
-{
-	char path[PATH_MAX];
-	DIR *dir = opendir(pin_path(vports->instance->name, "vports", path));
-	struct dirent *entry;
-
-	while (dir && (entry = readdir(dir))) {
-		if (entry->d_name[0] == '.' || vports_find(vports, entry->d_name))
-			continue;
-		directory_remove(pin_vport_path(vports->instance->name, entry->d_name, NULL, path));
-	}
-	if (dir)
-		closedir(dir);
-}
-
 void vports_remove_strangers(struct realised *realised)
 {
+	const char *instance = realised->instance->name, *name;
 	_cleanup_found_ struct found *found = NULL;
+	_cleanup_folder_ DIR *dir = NULL;
+	char path[PATH_MAX];
 
 	if (read_kernel_state(realised, &found) < 0)
 		return;
 	for (uint32_t slot = 0; slot < DFW_MAX_VPORTS; slot++)
 		if (found->taken[slot] && !vports_find(realised->vports, found->configs[slot].name))
 			remove_stranger(realised->vports, found, &found->configs[slot]);
-	remove_folders(realised->vports);
+	/* The other folders are those of incomplete vports. */
+	dir = opendir(pin_path(instance, "vports", path));
+	while ((name = pin_folder_next(dir)))
+		if (!vports_find(realised->vports, name))
+			directory_remove(pin_vport_path(instance, name, NULL, path));
 }

@@ -8,7 +8,6 @@
 
 #include "staged_tables.h"
 #include "dfw_judge.skel.h"
-#include "dfw_tc.skel.h"
 #include "loader/kernel/maps.h"
 #include "api/pins/view.h"
 #include "api/model/policy_members.h"
@@ -174,29 +173,16 @@ static inline void destroy_judge(struct dfw_judge **judge)
 #define _cleanup_judge_ _cleanup_(destroy_judge)
 
 /* The program has private copies of the maps that it writes while it classifies. */
-static bool is_shared(const struct bpf_map *map)
+static bool is_shared(const char *name)
 {
-	const char *name = bpf_map__name(map);
-
-	return !bpf_map__is_internal(map) && strcmp(name, "packets") != 0 &&
-	       strcmp(name, "queries") != 0 && strcmp(name, "decisions") != 0 &&
-	       strcmp(name, "living") != 0;
+	return strcmp(name, "packets") != 0 && strcmp(name, "queries") != 0 &&
+	       strcmp(name, "decisions") != 0 && strcmp(name, "living") != 0;
 }
 
 static int load_judge(const struct object *object, struct dfw_judge *judge)
 {
-	struct bpf_map *map;
-	int r = 0;
-
 	object_keep_secret(object, judge->rodata->flow_hash_secret);
-	bpf_object__for_each_map(map, judge->obj)
-	{
-		if (r == 0 && is_shared(map))
-			r = bpf_map__reuse_fd(map,
-					      bpf_object__find_map_fd_by_name(object->skeleton->obj,
-									      bpf_map__name(map)));
-	}
-	return r < 0 ? r : dfw_judge__load(judge);
+	return object_share_maps(object, judge->obj, is_shared) ?: dfw_judge__load(judge);
 }
 
 struct judging {
@@ -211,10 +197,9 @@ static int judge_flow(const struct view_flow *flow, void *data)
 {
 	const struct judging *judging = data;
 	const struct dfw_flow_entry entry = {flow->key, flow->flow};
-	LIBBPF_OPTS(bpf_test_run_opts, options, .data_in = &entry, .data_size_in = sizeof(entry),
-		    .repeat = 1);
-	int r = bpf_prog_test_run_opts(bpf_program__fd(judging->judge->progs.dfw_judge), &options);
-	const union dfw_judge_verdict verdict = {.word = options.retval};
+	union dfw_judge_verdict verdict;
+	int r = program_run(bpf_program__fd(judging->judge->progs.dfw_judge), &entry, sizeof(entry),
+			    &verdict.word);
 
 	if (r < 0 || verdict.reason == DFW_REASON_INTERNAL)
 		return r < 0 ? r : -EIO;
@@ -241,7 +226,7 @@ int staged_tables_judge(const struct realised *realised, const struct staged_tab
 			continue;
 		r = future_config(tables, judging.vport, &request.config);
 		if (r == 0)
-			r = map_put(bpf_map__fd(judge->maps.living), &(uint32_t){0}, &request);
+			r = map_put(bpf_map__fd(judge->maps.living), ONLY_KEY, &request);
 		if (r == 0)
 			r = view_flows(realised->instance->name, judging.vport->spec->name, NULL,
 				       judge_flow, &judging);

@@ -31,7 +31,6 @@
 #include "loader/state/listener.h"
 #include "loader/state/vports.h"
 #include "loader/state/commit_confirm.h"
-#include "loader/state/uplink_list.h"
 #include "loader/state/verdict_log.h"
 #include "log.h"
 #include "trace.h"
@@ -58,10 +57,9 @@ static void count_vports(const struct dfwd *d, json_int_t *attached, json_int_t 
 	*attached = *flows = 0;
 	for (size_t i = 0; i < d->vports.nr; i++) {
 		struct dfw_vport_state state;
-		const uint32_t zero = 0;
 
 		*attached += d->vports.list[i]->ifindex != 0;
-		if (map_get(d->vports.list[i]->state, &zero, &state) == 0)
+		if (map_get(d->vports.list[i]->state, ONLY_KEY, &state) == 0)
 			*flows += state.flows;
 	}
 }
@@ -356,9 +354,8 @@ static int read_wish(const json_t *arguments, struct uplink_wish *wish)
 	const json_t *fast = json_object_get(arguments, "fast_path");
 	const char *mode = json_text(arguments, "mode");
 
-	if (mode && uplink_mode_parse(mode, &wish->mode) < 0) {
+	if (mode && uplink_mode_parse(mode, &wish->mode) < 0)
 		return fail(-EINVAL, "mode: \"%s\" is unknown; use native, generic or auto", mode);
-	}
 	if (json_is_boolean(fast))
 		wish->fast = json_is_true(fast);
 	return 0;
@@ -370,10 +367,9 @@ static int serve_uplink_add(struct dfwd *d, const json_t *arguments, struct repl
 	const char *name = json_text(arguments, "name");
 	int r;
 
-	if (!device_name_valid(name)) {
+	if (!device_name_valid(name))
 		return fail(-EINVAL, "name: \"%s\" is not the name of a network device",
 			    name ? name : "");
-	}
 	strcpy(wish.name, name);
 	r = read_wish(arguments, &wish);
 	if (r == 0)
@@ -477,9 +473,8 @@ static int change_group(struct dfwd *d, const json_t *arguments, bool in, struct
 
 	if (!prefixes)
 		return fail_errno(-ENOMEM, "group");
-	if (!name || nr == 0) {
+	if (!name || nr == 0)
 		return fail(-EINVAL, "must name a group and have a list \"members\"");
-	}
 	r = read_prefixes(list, prefixes);
 	if (seconds > UINT32_MAX - time(NULL))
 		r = fail(-EINVAL, "seconds: the time is too long");

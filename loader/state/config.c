@@ -464,9 +464,8 @@ static void read_config_line(struct config_reader *reader, char *line)
 
 static int read_config_lines(struct config_reader *reader, char *text, size_t bytes)
 {
-	if (memchr(text, '\0', bytes)) {
+	if (memchr(text, '\0', bytes))
 		return fail(-EINVAL, "%s: holds a NUL byte: not a configuration", reader->path);
-	}
 	while (text) {
 		char *end = strchr(text, '\n');
 

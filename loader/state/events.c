@@ -150,12 +150,12 @@ static uint32_t heard_of_flows(const struct events *events)
 /* Tells the datapath which flow events are wanted: each costs more than the flow itself. */
 static void tell_datapath_heard(struct events *events)
 {
-	const uint32_t zero = 0, heard = heard_of_flows(events);
+	const uint32_t heard = heard_of_flows(events);
 	int r;
 
 	if (events->heard == heard && events->heard_reported)
 		return;
-	r = map_put(events->object->listeners, &zero, &heard);
+	r = map_put(events->object->listeners, ONLY_KEY, &heard);
 	events->heard = heard;
 	events->heard_reported = r == 0;
 	if (r < 0)
@@ -173,9 +173,8 @@ static uint64_t read_losses(const struct object *object)
 {
 	int cpus = libbpf_num_possible_cpus();
 	uint64_t sum = 0, *parts = cpus > 0 ? calloc((size_t)cpus, sizeof(*parts)) : NULL;
-	const uint32_t zero = 0;
 
-	if (parts && map_get(object->event_losses, &zero, parts) == 0)
+	if (parts && map_get(object->event_losses, ONLY_KEY, parts) == 0)
 		for (int i = 0; i < cpus; i++)
 			sum += parts[i];
 	free(parts);

@@ -82,15 +82,13 @@ int store_load(const struct policy_store *store, uint32_t generation, json_t **b
 	int r = file_read(generation_path(store, generation, path), CONTROL_MAX_BYTES, &text,
 			  &bytes);
 
-	if (r == -ENOENT) {
+	if (r == -ENOENT)
 		return fail(r, "there is no generation %u on disk (any more)", generation);
-	}
 	if (r < 0)
 		return fail_errno(r, "%s", path);
 	*bundle = json_loadb(text, bytes, JSON_ALLOW_NUL, &error);
-	if (!*bundle) {
+	if (!*bundle)
 		return fail(-EBADMSG, "%s:%d:%d: %s", path, error.line, error.column, error.text);
-	}
 	return 0;
 }
 

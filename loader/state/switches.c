@@ -15,8 +15,7 @@ int switches_write(const struct object *object, struct vport *vport,
 		   const struct dfw_vport_config *next)
 {
 	_cleanup_close_ int map = vport_open_map(object, vport, "config");
-	const uint32_t zero = 0;
-	int r = map < 0 ? map : map_put(map, &zero, next);
+	int r = map < 0 ? map : map_put(map, ONLY_KEY, next);
 
 	if (r < 0)
 		return fail_errno(r, "vport %s: cannot switch it", vport->spec->name);

@@ -10,7 +10,6 @@
 #include "log.h"
 #include "vports.h"
 #include "rule_history.h"
-#include "uplink_list.h"
 #include "api/pins/view.h"
 #include "api/pins/view_device.h"
 #include "wanted.h"

@@ -20,7 +20,7 @@ struct vports {
 	const struct object *object;
 	const struct hooks *hooks;
 	const struct previous *previous;
-	struct uplink *const *uplinks; /* see <uplink_list.h> */
+	struct uplink *const *uplinks; /* see uplinks_find() */
 
 	struct vport **list; /* sorted by name, so that equal input compiles to equal tables */
 	size_t nr;
