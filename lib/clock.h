@@ -5,6 +5,8 @@
 #include <stdint.h>
 #include <time.h>
 
+#define SECOND_NS 1000000000ULL
+
 /* CLOCK_MONOTONIC in nanoseconds: the clock of the datapath's times. */
 static inline uint64_t monotonic_ns(void)
 {

@@ -11,7 +11,6 @@
 
 #define LOG_LINE_BYTES 2048
 #define KINDS	       1024
-#define SECOND_NS      1000000000ULL
 
 static const char *log_ident = "dfw";
 static int log_level = LOG_INFO;

@@ -38,7 +38,7 @@ struct attributes netlink_attributes(const struct nlmsghdr *message, size_t head
 /* These look for the attribute of a type. Without it they return NULL, no attributes, 0 and "". */
 const struct nlattr *netlink_find(struct attributes attributes, uint16_t type);
 struct attributes netlink_nest(struct attributes attributes, uint16_t type);
-uint32_t netlink_number(struct attributes attributes, uint16_t type); /* of 8, 16 or 32 bits */
+uint32_t netlink_number(struct attributes attributes, uint16_t type); /* 8, 16 or 32 bits */
 const char *netlink_text(struct attributes attributes, uint16_t type);
 /* Returns the attribute's value if it has exactly `bytes`, or else NULL. */
 const void *netlink_value(struct attributes attributes, uint16_t type, size_t bytes);

@@ -7,16 +7,16 @@
 
 #include "daemon.h"
 #include "file.h"
-#include "listeners.h"
 #include "loader/change/bridge_guard.h"
 #include "loader/change/bridges.h"
 #include "loader/change/devices.h"
+#include "loader/change/enforce.h"
 #include "loader/change/groups.h"
 #include "loader/change/early_block.h"
-#include "loader/change/inspect.h"
 #include "loader/change/learn.h"
 #include "loader/change/moves.h"
 #include "loader/change/policies.h"
+#include "loader/change/staged_policy.h"
 #include "loader/change/sweep.h"
 #include "loader/change/takeover.h"
 #include "loader/change/uplinks.h"
@@ -27,17 +27,64 @@
 #include "loader/realise/live.h"
 #include "loader/realise/realise.h"
 #include "loader/serve/cluster_link.h"
-#include "loader/serve/control_socket.h"
+#include "loader/serve/commands.h"
+#include "loader/serve/dfwd.h"
 #include "loader/serve/trace.h"
-#include "loader/state/long_flows.h"
+#include "loader/state/events.h"
+#include "loader/state/listener.h"
 #include "loader/state/refusal.h"
 #include "loader/state/rule_history.h"
 #include "log.h"
+#include "netlink.h"
 #include "notify.h"
-#include "api/pins/view_pins.h"
+#include "clock.h"
 
 #define TICK_MS	  50 /* the datapath does not wake us for each event */
 #define SECOND_MS 1000
+
+/* ---- Listeners ------------------------------------------------------------------------------- */
+
+static void learn_from_event(void *learn, const struct event_view *view)
+{
+	learn_note(learn, view->event);
+}
+
+static void see(void *part, const struct event_view *view)
+{
+	struct vports *vports = part;
+	struct vport *vport = vports->slots[view->event->slot];
+
+	if (vport)
+		moves_seen(vports, vport);
+}
+
+static const struct listener learning = {
+	.types = HEARS(DFW_EVENT_ADDRESS),
+	.take = learn_from_event,
+};
+static const struct listener moves = {
+	.types = HEARS(DFW_EVENT_SEEN),
+	.take = see,
+};
+
+/* All listeners with their parts, in the order in which they get events. */
+static const struct listening *listeners_of(struct dfwd *d)
+{
+	static struct drop_history drop_history;
+	const struct listening table[] = {
+		{&listener_verdict_log, &d->instance},
+		{&listener_drop_log, &drop_history},
+		{&learning, &d->learn},
+		{&moves, &d->vports},
+		{&listener_staged_policy, &d->realised},
+		{&listener_subscribers, &d->instance},
+		{}, /* the end */
+	};
+	static struct listening kept[ARRAY_SIZE(table)];
+
+	drop_history = (struct drop_history){&d->vports, &d->realised.remote};
+	return memcpy(kept, table, sizeof(table));
+}
 
 /* ---- Start ----------------------------------------------------------------------------------- */
 
@@ -239,7 +286,7 @@ int daemon_start(struct dfwd *d)
 
 	d->started_ns = d->realised.active_since_ns = monotonic_ns();
 	d->realised.untidy = true; /* the previous dfwd may not have tidied up */
-	cluster_link_init(d);
+	d->cluster.link.fd = -1;
 	r = directory_make(d->instance.state_dir, 0711);
 	if (r < 0)
 		return fail_errno(r, "%s", d->instance.state_dir);
@@ -407,7 +454,7 @@ int daemon_run(struct dfwd *d)
 		{d, fd_of(d->repair.tc)},
 		{d, fd_of(d->repair.nftables)},
 		{d, events_fd(&d->events)},
-		{d, control_fd(d)},
+		{d, d->control.fd},
 	};
 	int r = loop_open(&d->loop);
 

@@ -4,7 +4,6 @@
 #include <getopt.h>
 #include <linux/capability.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
@@ -14,7 +13,6 @@
 #include "file.h"
 #include "loader/change/bridge_guard.h"
 #include "loader/change/early_block.h"
-#include "loader/change/guard_once.h"
 #include "loader/change/watchdog.h"
 #include "loader/kernel/attach.h"
 #include "loader/kernel/previous.h"
@@ -35,9 +33,7 @@ struct arguments {
 	const char *run_dir;
 	const char *state_dir;
 	const char *keep; /* see <watchdog.h> */
-	bool detach;
-	bool check;
-	bool guard;
+	int detach, check, guard;
 };
 
 static const char usage_text[] =
@@ -62,16 +58,16 @@ static const char usage_text[] =
 
 static int parse_dfwd_arguments(int argc, char **argv, struct arguments *arguments)
 {
-	enum { RUN_DIR = 256, STATE_DIR, CHECK, DETACH, GUARD, KEEP };
-	static const struct option options[] = {
+	enum { RUN_DIR = 256, STATE_DIR, KEEP };
+	const struct option options[] = {
 		{"instance", required_argument, NULL, 'i'},
 		{"config", required_argument, NULL, 'c'},
 		{"run-dir", required_argument, NULL, RUN_DIR},
 		{"state-dir", required_argument, NULL, STATE_DIR},
 		{"debug", no_argument, NULL, 'd'},
-		{"check", no_argument, NULL, CHECK},
-		{"detach", no_argument, NULL, DETACH},
-		{"guard", no_argument, NULL, GUARD},
+		{"check", no_argument, &arguments->check, true},
+		{"detach", no_argument, &arguments->detach, true},
+		{"guard", no_argument, &arguments->guard, true},
 		{WATCHDOG_OPTION, required_argument, NULL, KEEP},
 		{"version", no_argument, NULL, 'V'},
 		{"help", no_argument, NULL, 'h'},
@@ -96,17 +92,10 @@ static int parse_dfwd_arguments(int argc, char **argv, struct arguments *argumen
 		case 'd':
 			log_set_level(LOG_DEBUG);
 			break;
-		case CHECK:
-			arguments->check = true;
+		case 0: /* a flag */
 			break;
 		case KEEP:
 			arguments->keep = optarg;
-			break;
-		case DETACH:
-			arguments->detach = true;
-			break;
-		case GUARD:
-			arguments->guard = true;
 			break;
 		case 'V':
 			puts("dfwd " DFW_VERSION);
@@ -178,22 +167,17 @@ static bool has_run_before(const struct instance *instance)
 
 /* ---- Main ------------------------------------------------------------------------------------ */
 
-static int set_directories(struct instance *instance, const struct arguments *arguments)
+/* Writes the directory that the option gives, or else the instance's in `parent`. */
+static int set_directory(char *directory, size_t bytes, const char *given, const char *parent,
+			 const char *instance)
 {
-	int run, state;
+	const int length = given ? snprintf(directory, bytes, "%s", given)
+				 : snprintf(directory, bytes, "%s/%s", parent, instance);
 
-	run = arguments->run_dir ? snprintf(instance->run_dir, sizeof(instance->run_dir), "%s",
-					    arguments->run_dir)
-				 : snprintf(instance->run_dir, sizeof(instance->run_dir),
-					    CONTROL_RUN_DIR "/%s", instance->name);
-	state = arguments->state_dir ? snprintf(instance->state_dir, sizeof(instance->state_dir),
-						"%s", arguments->state_dir)
-				     : snprintf(instance->state_dir, sizeof(instance->state_dir),
-						CONTROL_STATE_DIR "/%s", instance->name);
-	if (run < (int)sizeof(instance->run_dir) && state < (int)sizeof(instance->state_dir))
-		return 0;
-	return fail(-ENAMETOOLONG, "--run-dir and --state-dir: at most %zu characters",
-		    sizeof(instance->run_dir) - 1);
+	return length < (int)bytes
+		       ? 0
+		       : fail(-ENAMETOOLONG, "--run-dir and --state-dir: at most %zu characters",
+			      bytes - 1);
 }
 
 /* Keeps new devices blocked after a start that has failed with `error`. */
@@ -317,7 +301,11 @@ int main(int argc, char **argv)
 				   &instance->config) < 0
 			       ? EXIT_FAILURE
 			       : EXIT_SUCCESS;
-	r = set_directories(instance, &arguments);
+	r = set_directory(instance->run_dir, sizeof(instance->run_dir), arguments.run_dir,
+			  CONTROL_RUN_DIR, instance->name);
+	if (r == 0)
+		r = set_directory(instance->state_dir, sizeof(instance->state_dir),
+				  arguments.state_dir, CONTROL_STATE_DIR, instance->name);
 	if (r == 0 && arguments.keep) {
 		if (!watchdog_wait(instance->name, instance->run_dir, instance->state_dir,
 				   arguments.keep))

@@ -2,16 +2,17 @@
 #include <errno.h>
 #include <poll.h>
 
+#include "api/pins/hook_state.h"
 #include "bridge_guard.h"
 #include "bridges.h"
-#include "api/control/control.h"
 #include "file.h"
 #include "json.h"
 #include "loader/kernel/nft.h"
 #include "loader/kernel/uplink.h"
 #include "api/model/state_file.h"
+#include "lock.h"
 #include "log.h"
-#include "api/pins/view_pins.h"
+#include "clock.h"
 
 #define LOOK_NS	  1000000000ULL	 /* check the rules so often: other tools may flush them */
 #define ANSWER_NS 10000000000ULL /* a command waits so long for Open vSwitch */
@@ -22,12 +23,6 @@ static const char *const kind_names[GUARD_KINDS] = {
 	[GUARD_OF_OVS] = "openvswitch",
 	[GUARD_OF_ROUTED] = "routed",
 };
-
-static const char *list_path(const struct instance *instance, char *path)
-{
-	snprintf(path, PATH_MAX, "%s/" BRIDGES_FILE, instance->state_dir);
-	return path;
-}
 
 static const char *guard_table_name(const char *instance, char *name)
 {
@@ -298,7 +293,7 @@ static int write_boot_file(struct bridge_guard *guard)
 
 	if (text && guard->boot_text && strcmp(text, guard->boot_text) == 0)
 		return 0;
-	snprintf(path, sizeof(path), "%s/guard.nft", guard->instance->state_dir);
+	state_dir_path(guard->instance, "guard.nft", path);
 	if (!json_object_size(guard->survey.guards))
 		unlink(path);
 	else if (text)
@@ -359,7 +354,7 @@ static void publish_drops(struct bridge_guard *guard)
 
 	if (json_equal(drops, guard->published_drops))
 		return;
-	snprintf(path, sizeof(path), "%s/" CONTROL_GUARD_DROPS_FILE, guard->instance->run_dir);
+	run_dir_path(guard->instance, CONTROL_GUARD_DROPS_FILE, path);
 	text = any ? json_dumps(drops, 0) : NULL;
 	if (!text)
 		unlink(path);
@@ -467,7 +462,8 @@ void bridge_guard_configure(struct bridge_guard *guard)
 	settle_guards(guard, LOOK_NS);
 }
 
-void bridge_guard_refresh(struct bridge_guard *guard)
+/* Brings the guards and the reports up to date with the devices and with nftables. */
+static void bridge_guard_refresh(struct bridge_guard *guard)
 {
 	if (!json_object_size(guard->survey.guards))
 		return;
@@ -497,14 +493,16 @@ static int add_all_switches(struct bridge_guard *guard, const char *instance)
 static int read_guarded(struct bridge_guard *guard)
 {
 	char path[PATH_MAX];
-	int r = state_file_read(list_path(guard->instance, path), &guard->guarded);
+	int r = state_file_read(state_dir_path(guard->instance, BRIDGES_FILE, path),
+				&guard->guarded);
 
 	if (r == -ENOENT)
 		guard->guarded = json_object();
 	return r == -ENOENT ? 0 : r;
 }
 
-int bridge_guard_lacks_rules(struct bridge_guard *guard)
+/* Returns 1 if a guarded bridge of Open vSwitch has no rules, else 0, or a negative errno. */
+static int bridge_guard_lacks_rules(struct bridge_guard *guard)
 {
 	int r = guard->guarded ? 0 : read_guarded(guard);
 
@@ -515,7 +513,7 @@ int bridge_guard_lacks_rules(struct bridge_guard *guard)
 	return r;
 }
 
-int bridge_guard_restore(struct bridge_guard *guard)
+static int bridge_guard_restore(struct bridge_guard *guard)
 {
 	int r = settle_guards(guard, ANSWER_NS);
 
@@ -585,7 +583,14 @@ static bool tables_active(const struct bridge_guard *guard, enum guard_kind kind
 	return true;
 }
 
-enum guard_verdict bridge_guard_verdict(struct bridge_guard *guard, uint32_t ifindex)
+enum guard_verdict {
+	GUARD_NONE,
+	GUARD_BLOCKS,
+	GUARD_TRUSTS,
+};
+
+/* The guard's effect on a device that has no vport. */
+static enum guard_verdict bridge_guard_verdict(struct bridge_guard *guard, uint32_t ifindex)
 {
 	const struct surveyed_device *device = guard_survey_find(&guard->survey, ifindex);
 	const struct link_event *link = link_table_find(&guard->survey.table, ifindex);
@@ -641,6 +646,64 @@ void bridge_guard_status(struct bridge_guard *guard, json_t *status)
 	json_object_set_new(status, "guard_drops", guard_drops(guard));
 }
 
+/* ---- Guests without a vport ------------------------------------------------------------------ */
+
+/* Names the part of the host that takes the device's frames. NULL: a Linux bridge. */
+static const char *wiring_name(struct link_table *table, const struct link_event *link)
+{
+	if (link->on == LINK_ON_BRIDGE)
+		return NULL;
+	if (link->on == LINK_ON_OVS)
+		return "openvswitch";
+	if (link_on_socket(table, link))
+		return table->ovs_in_user_space ? "openvswitch" : "socket";
+	return link->lower ? "macvtap" : "routed";
+}
+
+static json_t *unguarded_json(struct link_table *table, const struct link_event *link, bool blocked)
+{
+	const struct link_event *bridge = link_table_find(table, link->bridge);
+
+	return json_pack("{s:s, s:s*, s:s, s:b}", "device", link->name, "on",
+			 wiring_name(table, link), "bridge", bridge ? bridge->name : "", "shut",
+			 blocked);
+}
+
+json_t *unguarded_devices(struct bridge_guard *guard)
+{
+	_cleanup_link_table_ struct link_table table = {};
+	_cleanup_json_ json_t *list = json_array();
+
+	bridge_guard_refresh(guard);
+	link_table_read(&table);
+	for (size_t i = 0; i < table.nr; i++) {
+		const struct link_event *link = &table.links[i];
+		enum guard_verdict verdict;
+
+		if (vports_find_ifindex(guard->vports, link->ifindex) ||
+		    vports_find_owner(guard->vports, link) ||
+		    uplinks_find(guard->vports->uplinks, link->name) ||
+		    !link_is_guest(&table, link))
+			continue;
+		verdict = bridge_guard_verdict(guard, link->ifindex);
+		if (verdict != GUARD_TRUSTS)
+			json_array_append_new(
+				list, unguarded_json(&table, link, verdict == GUARD_BLOCKS));
+	}
+	if (!table.error)
+		return TAKE_PTR(list);
+	fail_errno(table.error, "cannot list the devices");
+	return NULL;
+}
+
+bool device_is_open(struct bridge_guard *guard, const char *device)
+{
+	const uint32_t ifindex = links_index(device);
+
+	bridge_guard_refresh(guard);
+	return ifindex && bridge_guard_verdict(guard, ifindex) != GUARD_BLOCKS;
+}
+
 /* ---- Commands -------------------------------------------------------------------------------- */
 
 /* Loads the rules first, so that a change that nft refuses is not saved. */
@@ -654,7 +717,8 @@ static int change_guarded(struct bridge_guard *guard, json_t *guarded)
 	guard->guarded = json_incref(guarded);
 	r = text ? settle_guards(guard, ANSWER_NS) : -ENOMEM;
 	if (r == 0) {
-		r = file_replace(list_path(guard->instance, path), text, strlen(text));
+		r = file_replace(state_dir_path(guard->instance, BRIDGES_FILE, path), text,
+				 strlen(text));
 		r = r < 0 ? fail_errno(r, "%s", path) : 0;
 	}
 	if (r == 0)
@@ -729,4 +793,78 @@ int bridge_open(struct bridge_guard *guard, const char *name, bool routed)
 	if (json_object_del(guarded, key) < 0)
 		return fail(-EINVAL, "%s \"%s\" is not guarded", sort, name);
 	return change_guarded(guard, guarded);
+}
+
+/* ---- Without a daemon ------------------------------------------------------------------------ */
+
+#define TRIES 30 /* a second each: so long may a dfwd that starts take to guard */
+
+/* The guard needs only the indices of filtered devices, and the names of uplinks. */
+struct stand_ins {
+	struct vports vports;
+	struct uplink named[DFW_MAX_UPLINKS], *uplinks[DFW_MAX_UPLINKS];
+	size_t capacity;
+	struct hook_probe probe;
+};
+
+static void stand_ins_free(struct stand_ins *all)
+{
+	for (size_t i = 0; i < all->vports.nr; i++)
+		free(all->vports.list[i]);
+	free(all->vports.list);
+}
+
+/* Without memory, a device stays blocked. */
+static void stand_in_vport(const struct link_event *link, void *data)
+{
+	struct stand_ins *all = data;
+	struct vport *vport;
+
+	if (hook_check(&all->probe, link->ifindex, HOOKS_VPORT) != HOOK_OK ||
+	    ARRAY_GROW(&all->vports.list, all->vports.nr, &all->capacity, 64) < 0 ||
+	    !(vport = calloc(1, sizeof(*vport))))
+		return;
+	vport->ifindex = link->ifindex;
+	all->vports.list[all->vports.nr++] = vport;
+}
+
+static int find_stand_ins(const struct instance *instance, struct stand_ins *all)
+{
+	_cleanup_json_ json_t *file = NULL;
+	char path[PATH_MAX];
+	int r = state_file_read(state_dir_path(instance, UPLINKS_FILE, path), &file);
+
+	if (r < 0 && r != -ENOENT)
+		return r;
+	for (size_t i = 0; i < DFW_MAX_UPLINKS; i++) {
+		const char *name =
+			json_text(json_array_get(json_object_get(file, "uplinks"), i), "name");
+
+		snprintf(all->named[i].name, DEVICE_NAME_LEN, "%s", name ?: "");
+		all->uplinks[i] = name ? &all->named[i] : NULL;
+	}
+	all->vports.uplinks = all->uplinks;
+	r = hook_probe_init(&all->probe, instance->name);
+	if (r == 0)
+		r = links_list(stand_in_vport, all);
+	return r < 0 && r != -ENOENT ? fail_errno(r, "cannot find the filtered devices") : 0;
+}
+
+int guard_once(const struct instance *instance)
+{
+	_cleanup_(stand_ins_free) struct stand_ins all = {};
+	_cleanup_(bridge_guard_close) struct bridge_guard guard = {.instance = instance,
+								   .vports = &all.vports};
+	_cleanup_close_ int lock = -1;
+	int r = find_stand_ins(instance, &all);
+
+	for (int i = 0; r == 0 && lock < 0; i++) {
+		r = bridge_guard_lacks_rules(&guard);
+		if (r <= 0)
+			return r;
+		r = daemon_lock(instance->run_dir, "dfwd", instance->name, &lock);
+		if (r == -EBUSY && i < TRIES)
+			r = (int)sleep(1);
+	}
+	return r < 0 ? r : bridge_guard_restore(&guard);
 }

@@ -3,6 +3,7 @@
 #define DFW_LOADER_BRIDGE_GUARD_H
 
 #include "guard_tables.h"
+#include "loader/state/instance.h"
 
 /*
  * A guard blocks each device that no vport filters and that is not trusted, even while dfwd is
@@ -43,8 +44,6 @@ int bridge_guard_open(struct bridge_guard *guard);
 void bridge_guard_close(struct bridge_guard *guard);
 /* Many times a second: tells the kernel which devices are open, if that has changed. */
 void bridge_guard_tick(struct bridge_guard *guard);
-/* Brings the guards and the reports below up to date with the devices and with nftables. */
-void bridge_guard_refresh(struct bridge_guard *guard);
 /* Updates the guards after the configuration or the uplinks have changed. */
 void bridge_guard_configure(struct bridge_guard *guard);
 /* Blocks a guarded device before its vport lets go of it. The next tick undoes that if the vport
@@ -60,24 +59,23 @@ int bridge_guard(struct bridge_guard *guard, const char *name, bool routed, cons
 /* Ends such a guard. */
 int bridge_open(struct bridge_guard *guard, const char *name, bool routed);
 
-enum guard_verdict {
-	GUARD_NONE,
-	GUARD_BLOCKS,
-	GUARD_TRUSTS,
-};
-/* The guard's effect on a device that has no vport. */
-enum guard_verdict bridge_guard_verdict(struct bridge_guard *guard, uint32_t ifindex);
 /* Adds "guards" and "guard_drops" to the result of `status`. */
 void bridge_guard_status(struct bridge_guard *guard, json_t *status);
-
-/* For guard_once.h, without bridge_guard_open(). The first returns 1 if a guarded bridge of Open
- * vSwitch has no rules, else 0. The second then activates all guards, and returns 0. Both
- * may return a negative errno, logged. */
-int bridge_guard_lacks_rules(struct bridge_guard *guard);
-int bridge_guard_restore(struct bridge_guard *guard);
 
 /* Takes all rules away until the next start, whether a daemon runs or not. 0 or a negative errno,
  * logged. */
 int bridge_guard_end(const char *instance, const char *run_dir);
+
+/* Lists the guests' devices that have no vport, and are neither uplinks nor trusted:
+ * [{"device","on","bridge","shut"}]. NULL: the devices cannot be read; that is logged. */
+json_t *unguarded_devices(struct bridge_guard *guard);
+
+/* Whether the device exists and is neither filtered nor blocked, now that its vport is gone.
+ * Updates the guard first, so that a guarded bridge blocks the device. */
+bool device_is_open(struct bridge_guard *guard, const char *device);
+
+/* `dfwd --guard`: gives the guarded bridges of Open vSwitch their rules while no dfwd does. Devices
+ * that the kernel still filters stay open. Returns 0 or a negative errno, logged. */
+int guard_once(const struct instance *instance);
 
 #endif

@@ -6,7 +6,6 @@
 #include <sys/mman.h>
 #include <sys/socket.h>
 
-#include <bpf/bpf.h>
 #include <linux/genetlink.h>
 #include <linux/if_bridge.h>
 #include <linux/if_link.h>
@@ -23,7 +22,6 @@
 #include "log.h"
 #include "api/pins/view_pins.h"
 
-#define SECOND_NS 1000000000ULL
 /* A lease outlives some missed renewals, and a dead dfwd by seconds only. */
 #define RENEW_NS    SECOND_NS
 #define LEASE_NS    (3 * SECOND_NS)

@@ -1,14 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
 #include <errno.h>
-#include <net/if.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "api/model/link_table.h"
 #include "devices.h"
 #include "enforce.h"
 #include "early_block.h"
-#include "json.h"
 #include "loader/kernel/attach.h"
 #include "loader/state/vports.h"
 #include "log.h"

@@ -5,7 +5,6 @@
 #include <linux/neighbour.h>
 #include <linux/rtnetlink.h>
 
-#include "addr.h"
 #include "learn.h"
 #include "netlink.h"
 #include "loader/kernel/vport_maps.h"

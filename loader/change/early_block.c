@@ -148,11 +148,7 @@ void early_block_stay(struct early_block *early_block, int signals)
 }
 
 /* The process lives as long as this file. It holds the file's lock while it blocks devices. */
-static const char *early_block_pid_path(const struct instance *instance, char *path)
-{
-	snprintf(path, PATH_MAX, "%s/guard.pid", instance->run_dir);
-	return path;
-}
+#define PID_FILE "guard.pid"
 
 static _Noreturn void stay_until_dismissed(struct early_block *early_block, int signals, int file)
 {
@@ -172,7 +168,7 @@ void early_block_leave_process(struct early_block *early_block, int signals, int
 {
 	char path[PATH_MAX];
 	_cleanup_close_ int opened =
-		open(early_block_pid_path(early_block->instance, path),
+		open(run_dir_path(early_block->instance, PID_FILE, path),
 		     O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);
 	/* daemon() replaces the first three descriptors. */
 	_cleanup_close_ int file = opened < 0 ? -1 : fcntl(opened, F_DUPFD_CLOEXEC, 3);
@@ -197,7 +193,8 @@ void early_block_leave_process(struct early_block *early_block, int signals, int
 void early_block_dismiss(const struct instance *instance)
 {
 	char path[PATH_MAX];
-	_cleanup_close_ int file = open(early_block_pid_path(instance, path), O_RDONLY | O_CLOEXEC);
+	_cleanup_close_ int file =
+		open(run_dir_path(instance, PID_FILE, path), O_RDONLY | O_CLOEXEC);
 
 	if (file >= 0 && flock(file, LOCK_EX) == 0)
 		unlink(path);

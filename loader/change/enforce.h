@@ -50,4 +50,12 @@ int device_refuse(const struct vport *vport, const char *unfit);
 /* Reports a change of the vport's device to the log, subscribers and dfwsyncd. */
 void device_tell(struct enforcer *enforcer, struct vport *vport, const char *change);
 
+/* Reads back from the devices whether their vports are open, and reports each change. It examines
+ * the vports whose devices have changed, and a few others in turn. The kernel announces neither a
+ * new packet socket nor a new tcx program. */
+void inspect_vports(struct enforcer *enforcer);
+
+/* Lists the vports that were open at their last inspection: [{"name","open"}]. */
+json_t *open_vports_json(const struct vports *vports);
+
 #endif

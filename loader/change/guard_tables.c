@@ -3,7 +3,6 @@
 
 #include "guard_tables.h"
 #include "loader/kernel/nft.h"
-#include "loader/kernel/uplink.h"
 
 #define DROP	      "counter name \"" GUARD_COUNTER "\" drop\n"
 #define CHAIN_DEVICES 255 /* the kernel's limit for one chain */

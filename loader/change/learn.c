@@ -12,11 +12,9 @@
 #include "loader/kernel/maps.h"
 #include "loader/realise/realise.h"
 #include "loader/state/vports.h"
-#include "loader/state/wanted.h"
 #include "log.h"
-#include "api/pins/view_pins.h"
+#include "clock.h"
 
-#define SECOND_NS   1000000000ULL
 #define WAIT_NS	    (10 * SECOND_NS) /* after a failure: each try compiles the policy */
 #define ANSWER_NS   (SECOND_NS / 4)  /* time for an address's owner to answer */
 #define CLAIMS_EACH 64		     /* per vport, so that no VM crowds out the others */
@@ -60,15 +58,10 @@ static bool same_address(const struct dfw_addr *a, const struct dfw_addr *b)
 
 /* ---- Probes ---------------------------------------------------------------------------------- */
 
-static struct dfw_limit_key probe_key(uint32_t slot, const struct dfw_addr *address, uint32_t which)
-{
-	return (struct dfw_limit_key){.source = *address, .slot = slot, .rule = which};
-}
-
 static void set_probe(const struct object *object, uint32_t slot, const struct dfw_addr *address,
 		      uint32_t which, uint64_t state)
 {
-	const struct dfw_limit_key key = probe_key(slot, address, which);
+	const struct dfw_limit_key key = {.source = *address, .slot = slot, .rule = which};
 	const struct dfw_limit probe = {.bucket_ns = state};
 	int r = map_put(object->limits, &key, &probe);
 
@@ -79,7 +72,8 @@ static void set_probe(const struct object *object, uint32_t slot, const struct d
 /* Returns the state of the VM's probe; 0: there is no probe. */
 static uint64_t read_probe(const struct object *object, const struct claim *claim)
 {
-	const struct dfw_limit_key key = probe_key(claim->slot, &claim->address, DFW_PROBE_OF_VM);
+	const struct dfw_limit_key key = {
+		.source = claim->address, .slot = claim->slot, .rule = DFW_PROBE_OF_VM};
 	struct dfw_limit probe;
 
 	return map_get(object->limits, &key, &probe) == 0 ? probe.bucket_ns : 0;
@@ -113,14 +107,17 @@ static bool may_probe(struct learn *learn, const struct dfw_addr *address)
 	return true;
 }
 
-static struct address_probe probe_of(const struct vport *vport, const struct claim *claim)
+/* `mac` is the VM's, or NULL for a question to the VM. */
+static struct address_probe probe_of(const struct vport *vport, const struct dfw_addr *address,
+				     uint16_t vlan, const uint8_t *mac)
 {
 	struct address_probe probe = {.reversed = vport->config.flags & DFW_VPORT_REVERSED,
 				      .ifindex = vport->ifindex,
-				      .vlan = claim->vlan,
-				      .address = claim->address};
+				      .vlan = vlan,
+				      .address = *address};
 
-	memcpy(probe.mac, claim->mac, sizeof(probe.mac));
+	if (mac)
+		memcpy(probe.mac, mac, sizeof(probe.mac));
 	return probe;
 }
 
@@ -128,10 +125,7 @@ static struct address_probe probe_of(const struct vport *vport, const struct cla
 static void ask_vport(struct learn *learn, const struct vport *vport,
 		      const struct dfw_addr *address, uint16_t vlan)
 {
-	struct address_probe probe = {.reversed = vport->config.flags & DFW_VPORT_REVERSED,
-				      .ifindex = vport->ifindex,
-				      .vlan = vlan,
-				      .address = *address};
+	struct address_probe probe = probe_of(vport, address, vlan, NULL);
 
 	if (!vport->ifindex)
 		return;
@@ -186,14 +180,12 @@ static bool is_probing(const struct kept_address *kept)
  * False: the VLAN is known, or the search is over. */
 static bool search_vlans(struct learn *learn, const struct vport *vport, struct kept_address *kept)
 {
-	struct address_probe probe = {.reversed = vport->config.flags & DFW_VPORT_REVERSED,
-				      .ifindex = vport->ifindex,
-				      .address = kept->address,
-				      .probes = kept->searches > 0};
+	struct address_probe probe = probe_of(vport, &kept->address, 0, NULL);
 
 	if (!vport->config.nr_vlans || !vport->ifindex || kept->searches == SEARCHES)
 		return false;
 	set_probe(learn->object, vport->slot, &kept->address, DFW_PROBE_TO_VM, DFW_PROBE_OPEN);
+	probe.probes = kept->searches > 0;
 	for (int i = 0; i < SEARCH_VLANS; i++) {
 		/* Untagged comes last. */
 		probe.vlan = kept->vlan = vlans_next(&vport->spec->vlans, kept->vlan);
@@ -238,7 +230,6 @@ static struct learned_here *list_learned(const struct vports *vports, size_t *nr
 	for (size_t i = 0; list && i < vports->nr; i++)
 		for (size_t k = 0; k < vports->list[i]->spec->nr_learned; k++) {
 			const struct dfw_addr *address = &vports->list[i]->spec->learned[k];
-
 			struct kept_address *kept = find_kept_address(vports->list[i], address);
 
 			list[(*nr)++] =
@@ -323,7 +314,7 @@ static void note_kept(struct learn *learn, struct vport *vport, const struct dfw
  * vport that has learned the address directly, since the network may not reach it. */
 static void ask_others(struct learn *learn, const struct vport *vport, struct claim *claim)
 {
-	struct address_probe probe = probe_of(vport, claim);
+	struct address_probe probe = probe_of(vport, &claim->address, claim->vlan, claim->mac);
 	struct vport *learner = find_learner(learn->vports, &claim->address);
 
 	if (learner && learner != vport) {
@@ -468,23 +459,14 @@ static bool has_by_prefix(const struct vport *vport, const struct dfw_addr *addr
 }
 
 /* Finds a vport other than the claimant that has the address. */
-static struct wanted_vport *find_address_owner(struct wanted_vport *wanted, size_t nr,
+static struct wanted_vport *find_address_owner(const struct wanted *wanted,
 					       const struct wanted_vport *claimant,
 					       const struct dfw_addr *address)
 {
-	for (size_t i = 0; i < nr; i++)
-		if (&wanted[i] != claimant &&
-		    (spec_has(wanted[i].spec, address) || has_by_prefix(wanted[i].vport, address)))
-			return &wanted[i];
-	return NULL;
-}
-
-static struct wanted_vport *find_wanted_by_vport(struct wanted_vport *wanted, size_t nr,
-						 const struct vport *vport)
-{
-	for (size_t i = 0; i < nr; i++)
-		if (wanted[i].vport == vport)
-			return &wanted[i];
+	for (struct wanted_vport *one = wanted->list; one < wanted->list + wanted->nr; one++)
+		if (one != claimant &&
+		    (spec_has(one->spec, address) || has_by_prefix(one->vport, address)))
+			return one;
 	return NULL;
 }
 
@@ -534,12 +516,11 @@ static bool is_answered_for(const struct learn *learn, const struct claim *claim
 				: state == DFW_PROBE_TAKEN || state == DFW_PROBE_ANSWERED);
 }
 
-static int decide(struct learn *learn, struct wanted_vport *wanted, size_t nr,
-		  const struct claim *claim, struct claim_decision *decision)
+static int decide(struct learn *learn, const struct wanted *wanted, const struct claim *claim,
+		  struct claim_decision *decision)
 {
 	struct vport *vport = learn->vports->slots[claim->slot];
-	struct wanted_vport *claimant = vport ? find_wanted_by_vport(wanted, nr, vport) : NULL,
-			    *owner;
+	struct wanted_vport *claimant = vport ? wanted_find(wanted, vport->spec) : NULL, *owner;
 	const struct remote_vport *elsewhere;
 	struct vport_spec *next;
 	bool taken;
@@ -550,7 +531,7 @@ static int decide(struct learn *learn, struct wanted_vport *wanted, size_t nr,
 	    !may_learn(vport, &claim->address))
 		return 0;
 	taken = is_answered_for(learn, claim);
-	owner = find_address_owner(wanted, nr, claimant, &claim->address);
+	owner = find_address_owner(wanted, claimant, &claim->address);
 	if (taken && !owner) {
 		decision->outcome = OUTCOME_IN_USE;
 		return 0;
@@ -662,28 +643,17 @@ static void report_claim(struct events *events, const struct claim *claim,
 /* ---- Applying -------------------------------------------------------------------------------- */
 
 /* Takes `wanted` over. */
-static int realise_learned(struct realised *realised, struct wanted_vport *wanted, size_t nr)
+static int realise_learned(struct realised *realised, struct wanted *wanted)
 {
 	_cleanup_revision_ struct revision *revision = NULL;
 	_cleanup_prepared_ struct prepared_file file = {};
 	struct policy_errors errors = {};
-	int r = vports_prepare_file(realised->instance, wanted, nr, &file);
+	int r = revision_prepare_vports(realised, wanted, &file, &revision, &errors);
 
-	if (r < 0) {
-		wanted_free(wanted, nr);
-		return r;
-	}
-	r = revision_prepare(realised, realised->policy, realised->revision.generation, wanted, nr,
-			     &revision, &errors);
-	for (size_t i = 0; i < errors.nr; i++)
-		log_error("%s: %s", errors.list[i].file ? errors.list[i].file : "policy",
-			  errors.list[i].text);
-	policy_errors_free(&errors);
+	log_policy_errors(&errors);
 	if (r == 0)
 		r = revision_commit(revision);
-	if (r == 0)
-		r = vports_commit_file(realised->vports, &file);
-	return r;
+	return r < 0 ? r : vports_commit_file(realised->vports, &file);
 }
 
 static void wait_after(struct learn *learn, int r)
@@ -705,12 +675,14 @@ static void set_free(struct realised *realised, const struct claim *claim)
 
 	if (!vport || claim->kept || read_probe(realised->object, claim) != DFW_PROBE_OPEN)
 		return;
-	for (size_t i = 0; i < realised->vports->nr; i++)
-		if (realised->vports->list[i] != vport &&
-		    (has_by_prefix(realised->vports->list[i], &claim->address) ||
-		     (spec_has(realised->vports->list[i]->spec, &claim->address) &&
-		      !spec_has_learned(realised->vports->list[i]->spec, &claim->address))))
+	for (size_t i = 0; i < realised->vports->nr; i++) {
+		const struct vport *other = realised->vports->list[i];
+
+		if (other != vport && (has_by_prefix(other, &claim->address) ||
+				       (spec_has(other->spec, &claim->address) &&
+					!spec_has_learned(other->spec, &claim->address))))
 			return;
+	}
 	if (remote_vports_owner(&realised->remote, &claim->address, vport->spec->uuid))
 		return;
 	set_probe(realised->object, claim->slot, &claim->address, DFW_PROBE_OF_VM, DFW_PROBE_FREE);
@@ -737,7 +709,7 @@ static void settle_claim(const struct vports *vports, const struct claim *claim,
 		.vlan = claim->vlan,
 		.searches = SEARCHES,
 	};
-	probe = probe_of(vport, claim);
+	probe = probe_of(vport, &claim->address, claim->vlan, claim->mac);
 	if (claim->what == DFW_CLAIM_USED && ask_announce(&probe) < 0)
 		log_debug("vport %s: cannot announce an address", vport->spec->name);
 }
@@ -745,21 +717,16 @@ static void settle_claim(const struct vports *vports, const struct claim *claim,
 static int decide_all(struct learn *learn, const struct claim *claims, size_t nr_claims,
 		      struct claim_decision *decisions)
 {
-	size_t nr, index;
-	struct wanted_vport *wanted =
-		wanted_list(learn->vports->list, learn->vports->nr, NULL, NULL, &nr, &index);
+	_cleanup_wanted_ struct wanted wanted = {};
 	bool learned = false;
-	int r = wanted ? 0 : -ENOMEM;
+	int r = wanted_list(learn->vports, 0, &wanted);
 
 	for (size_t i = 0; i < nr_claims && r == 0; i++) {
-		r = decide(learn, wanted, nr, &claims[i], &decisions[i]);
+		r = decide(learn, &wanted, &claims[i], &decisions[i]);
 		learned |= decisions[i].outcome == OUTCOME_LEARNED ||
 			   decisions[i].outcome == OUTCOME_MOVED;
 	}
-	if (r == 0 && learned)
-		return realise_learned(learn->realised, wanted, nr);
-	wanted_free(wanted, nr);
-	return r;
+	return r == 0 && learned ? realise_learned(learn->realised, &wanted) : r;
 }
 
 /* Asks the stations that the answers name, since a proxy's answer may be out of date or made up.
@@ -772,7 +739,7 @@ static bool check_stations(struct learn *learn, struct claim *claim)
 	if (!vport || claim->checking || claim->taken || !claim->nr_stations ||
 	    read_probe(learn->object, claim) == DFW_PROBE_TAKEN)
 		return false;
-	probe = probe_of(vport, claim);
+	probe = probe_of(vport, &claim->address, claim->vlan, claim->mac);
 	set_probe(learn->object, claim->slot, &claim->address, DFW_PROBE_OF_VM, DFW_PROBE_CHECKING);
 	for (size_t i = 0; i < claim->nr_stations; i++)
 		claim->taken |= ask_station(&probe, claim->stations[i]) < 0;
@@ -901,8 +868,7 @@ static int forget_ended(struct events *events, struct wanted_vport *wanted)
 
 static void end_silent(struct learn *learn)
 {
-	struct wanted_vport *wanted;
-	size_t nr, index;
+	_cleanup_wanted_ struct wanted wanted = {};
 	bool any = false;
 	int r;
 
@@ -911,15 +877,10 @@ static void end_silent(struct learn *learn)
 		       any_ended(learn, learn->vports->list[i]);
 	if (!any)
 		return;
-	wanted = wanted_list(learn->vports->list, learn->vports->nr, NULL, NULL, &nr, &index);
-	r = wanted ? 0 : -ENOMEM;
-	for (size_t i = 0; i < nr && r == 0; i++)
-		r = forget_ended(learn->realised->events, &wanted[i]);
-	if (r == 0)
-		r = realise_learned(learn->realised, wanted, nr);
-	else
-		wanted_free(wanted, nr);
-	wait_after(learn, r);
+	r = wanted_list(learn->vports, 0, &wanted);
+	for (size_t i = 0; i < wanted.nr && r == 0; i++)
+		r = forget_ended(learn->realised->events, &wanted.list[i]);
+	wait_after(learn, r ?: realise_learned(learn->realised, &wanted));
 }
 
 bool learn_tick(struct learn *learn)

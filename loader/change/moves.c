@@ -9,7 +9,6 @@
 #include "enforce.h"
 #include "json.h"
 #include "loader/state/vports.h"
-#include "loader/state/switches.h"
 #include "log.h"
 #include "moves.h"
 #include "remote_vports.h"

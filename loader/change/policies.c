@@ -5,11 +5,11 @@
 #include "api/model/bundle.h"
 #include "groups.h"
 #include "json.h"
+#include "loader/state/vports.h"
 #include "watchdog.h"
 #include "loader/realise/live.h"
 #include "loader/realise/realise.h"
 #include "loader/state/commit_confirm.h"
-#include "loader/state/wanted.h"
 #include "log.h"
 #include "hash.h"
 #include "policies.h"
@@ -132,17 +132,6 @@ static int settle_starts(const struct policies *policies, json_t *bundle, const 
 	return 0;
 }
 
-static int prepare_policy(struct realised *realised, const struct policy *policy,
-			  uint32_t generation, struct revision **revision,
-			  struct policy_errors *errors)
-{
-	size_t nr, index;
-	struct wanted_vport *wanted =
-		wanted_list(realised->vports->list, realised->vports->nr, NULL, NULL, &nr, &index);
-
-	return revision_prepare(realised, policy, generation, wanted, nr, revision, errors);
-}
-
 /* Never 0. */
 static uint64_t texts_hash(const json_t *bundle)
 {
@@ -177,7 +166,7 @@ int policies_apply(struct policies *policies, const json_t *given, const char *c
 	include_all(policies->realised->vports);
 	r = settle_starts(policies, bundle, cause, policy);
 	if (r == 0)
-		r = prepare_policy(policies->realised, policy, number, &revision, errors);
+		r = revision_prepare(policies->realised, policy, number, &revision, errors);
 	if (r == 0)
 		r = store_prepare(&policies->store, number, bundle, cause, &new);
 	if (r == 0)
@@ -247,7 +236,7 @@ int policies_check(struct policies *policies, json_t *bundle, struct policy_erro
 	    (!json_object_get(bundle, "started") && bundle_meant(bundle) == bundle))
 		r = settle_starts(policies, bundle, json_text(bundle, "cause"), policy);
 	if (r == 0)
-		r = prepare_policy(realised, policy, 0, &revision, errors);
+		r = revision_prepare(realised, policy, 0, &revision, errors);
 	leave_out_again(realised);
 	policy_free(policy);
 	return r;
@@ -296,8 +285,8 @@ int policies_flip(struct policies *policies, uint32_t generation, struct applied
 		return fail(-ESTALE, "policy generation %u is not prepared here", generation);
 	include_all(policies->realised->vports);
 	policy_set_time(policies->prepared.policy, &host_zones, 0, time(NULL));
-	r = prepare_policy(policies->realised, policies->prepared.policy, generation, &revision,
-			   errors);
+	r = revision_prepare(policies->realised, policies->prepared.policy, generation, &revision,
+			     errors);
 	if (r == 0)
 		r = activate_generation(policies, &policies->prepared.new, revision, applied);
 	policies->store.texts = 0;
@@ -325,14 +314,12 @@ static int go_back(struct policies *policies)
 		r = parse_bundle(saved, &policy, &errors);
 	if (r == 0) {
 		include_all(policies->realised->vports);
-		r = prepare_policy(policies->realised, policy, policies->store.active, &revision,
-				   &errors);
+		r = revision_prepare(policies->realised, policy, policies->store.active, &revision,
+				     &errors);
 	}
 	if (r == 0)
 		r = revision_commit(revision);
-	for (size_t i = 0; i < errors.nr; i++)
-		log_error("%s: %s", errors.list[i].file, errors.list[i].text);
-	policy_errors_free(&errors);
+	log_policy_errors(&errors);
 	if (r == 0) {
 		struct policy *previous = policies->realised->policy;
 

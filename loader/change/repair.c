@@ -2,8 +2,8 @@
 #include <errno.h>
 #include <limits.h>
 #include <string.h>
-#include <sys/epoll.h>
 
+#include <linux/netfilter/nf_tables.h>
 #include <linux/netfilter/nfnetlink.h>
 #include <linux/pkt_sched.h>
 #include <linux/rtnetlink.h>
@@ -18,7 +18,7 @@
 #include "netlink.h"
 #include "repair.h"
 #include "uplinks.h"
-#include "api/pins/view_pins.h"
+#include "clock.h"
 
 /* The devices that a tick checks without a cause. Filters cost more, and have their messages. */
 #define TCX_A_TICK     64
@@ -102,7 +102,7 @@ static void refuse_detours(struct repair *repair, const char *why)
 {
 	char path[PATH_MAX];
 
-	snprintf(path, sizeof(path), "%s/" REFUSAL_FILE, repair->instance->run_dir);
+	run_dir_path(repair->instance, REFUSAL_FILE, path);
 	if (why && file_replace(path, why, strlen(why)) < 0)
 		log_warning("cannot write %s", path);
 	if (!why && access(path, F_OK) == 0)
@@ -306,17 +306,17 @@ static int hear_tc_change(const struct nlmsghdr *message, void *data)
 	return MNL_CB_OK;
 }
 
-/* The first attribute of each message about a table or its contents is the table's name. */
+/* The attribute for the table's name has the same number in all messages about a table. */
 static int hear_nftables_change(const struct nlmsghdr *message, void *data)
 {
-	const struct nlattr *table = mnl_nlmsg_get_payload_offset(message, sizeof(struct nfgenmsg));
+	const struct attributes all = netlink_attributes(message, sizeof(struct nfgenmsg));
+	const char *table = NFNL_MSG_TYPE(message->nlmsg_type) == NFT_MSG_NEWGEN
+				    ? ""
+				    : netlink_text(all, NFTA_TABLE_NAME);
 	const size_t prefix = strlen(DETOUR_TABLE_PREFIX);
 
-	if (mnl_attr_ok(table,
-			(int)((char *)mnl_nlmsg_get_payload_tail(message) - (const char *)table)) &&
-	    mnl_attr_validate(table, MNL_TYPE_NUL_STRING) == 0 &&
-	    strncmp(mnl_attr_get_str(table), DETOUR_TABLE_PREFIX, prefix) == 0)
-		suspect_device(data, (uint32_t)strtoul(mnl_attr_get_str(table) + prefix, NULL, 10));
+	if (strncmp(table, DETOUR_TABLE_PREFIX, prefix) == 0)
+		suspect_device(data, (uint32_t)strtoul(table + prefix, NULL, 10));
 	return MNL_CB_OK;
 }
 

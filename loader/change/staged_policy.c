@@ -10,7 +10,6 @@
 
 #include "api/model/bundle.h"
 #include "staged_policy.h"
-#include "api/control/control.h"
 #include "addr.h"
 #include "api/pins/view_json.h"
 #include "file.h"
@@ -19,7 +18,6 @@
 #include "loader/realise/realise.h"
 #include "loader/realise/realised.h"
 #include "api/model/state_file.h"
-#include "loader/state/commit_confirm.h"
 #include "log.h"
 #include "loader/state/vports.h"
 #include "policies.h"
@@ -281,7 +279,7 @@ static void staged_policy_take(void *realised, const struct event_view *view)
 					 .direction = event->direction,
 					 .before = event->rule,
 					 .after = event->staged_policy_rule};
-	const struct dfw_rule_info *rule = staged_rule(&key);
+	const struct dfw_rule_info *rule = staged.policy ? staged_rule(&key) : NULL;
 	char text[EVENT_TEXT_LEN];
 	json_t *samples;
 
@@ -349,12 +347,6 @@ static int try(struct realised *realised, const json_t *bundle, time_t staged_at
 	return 0;
 }
 
-static const char *staged_policy_path(const struct instance *instance, char *path)
-{
-	snprintf(path, PATH_MAX, "%s/" STAGED_POLICY_FILE, instance->state_dir);
-	return path;
-}
-
 static int staged_policy_set(struct realised *realised, const json_t *bundle,
 			     struct policy_errors *errors)
 {
@@ -366,9 +358,9 @@ static int staged_policy_set(struct realised *realised, const json_t *bundle,
 		return r;
 	staged_tables_forget(realised->object, NULL);
 	text = json_dumps(bundle, JSON_INDENT(1));
-	r = text ? file_replace(staged_policy_path(realised->instance, path), text, strlen(text))
-		 : -ENOMEM;
-	return r < 0 ? fail_errno(r, "%s", staged_policy_path(realised->instance, path)) : 0;
+	state_dir_path(realised->instance, STAGED_POLICY_FILE, path);
+	r = text ? file_replace(path, text, strlen(text)) : -ENOMEM;
+	return r < 0 ? fail_errno(r, "%s", path) : 0;
 }
 
 /* ---- Policies that arrive in parts ----------------------------------------------------------- */
@@ -471,7 +463,8 @@ int staged_policy_discard(struct realised *realised)
 		return r;
 	staged_tables_forget(realised->object, NULL);
 	forget_staged_policy();
-	return unlink(staged_policy_path(realised->instance, path)) < 0 && errno != ENOENT
+	return unlink(state_dir_path(realised->instance, STAGED_POLICY_FILE, path)) < 0 &&
+			       errno != ENOENT
 		       ? fail_errno(-errno, "%s", path)
 		       : 1;
 }
@@ -483,7 +476,8 @@ static int go_on(struct realised *realised, struct policy_errors *errors)
 	struct stat stat_of_file;
 	char path[PATH_MAX];
 
-	if (state_file_read(staged_policy_path(realised->instance, path), &bundle) == 0 &&
+	if (state_file_read(state_dir_path(realised->instance, STAGED_POLICY_FILE, path),
+			    &bundle) == 0 &&
 	    stat(path, &stat_of_file) == 0)
 		return try(realised, bundle, stat_of_file.st_mtime, errors);
 	return staged_tables_end(realised);
@@ -568,22 +562,14 @@ int staged_policy_report(struct realised *realised, json_t **report, struct poli
 	return 0;
 }
 
-static bool staged_policy_is_there(void)
-{
-	return staged.policy;
-}
-
 static void close_staged_policy(void *realised)
 {
 	(void)realised;
 	forget_staged_policy();
 }
 
-/* staged_policy_tick() is called even while staged_policy_is_there() is false. */
 const struct listener listener_staged_policy = {
-	.name = "candidate",
 	.types = HEARS(DFW_EVENT_DIFFERS),
-	.is_there = staged_policy_is_there,
 	.take = staged_policy_take,
 	.tick = staged_policy_tick,
 	.close = close_staged_policy,

@@ -9,7 +9,6 @@
 #include "sweep.h"
 #include "api/pins/view_pins.h"
 
-#define SECOND_NS	1000000000ULL
 #define MAX_DEBT_VPORTS 64 /* at once, however late we are */
 
 /* Checking the count spares the sweep of an empty table. */

@@ -15,7 +15,7 @@
 #include "loader/kernel/attach.h"
 #include "loader/kernel/previous.h"
 #include "loader/kernel/maps.h"
-#include "loader/state/switches.h"
+#include "loader/state/vports.h"
 #include "log.h"
 #include "takeover.h"
 #include "api/pins/view.h"

@@ -1,10 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 #include <errno.h>
-#include <net/if.h>
 #include <string.h>
 
 #include "bridges.h"
-#include "api/control/control.h"
 #include "file.h"
 #include "json.h"
 #include "loader/kernel/maps.h"
@@ -16,12 +14,6 @@
 #include "api/pins/view.h"
 
 /* ---- uplinks.json ---------------------------------------------------------------------------- */
-
-static const char *uplinks_file(const struct instance *instance, char *path)
-{
-	snprintf(path, PATH_MAX, "%s/" UPLINKS_FILE, instance->state_dir);
-	return path;
-}
 
 /* Returns the list with `changed` replaced by `as`, or omitted if `as` is NULL. */
 static json_t *uplink_list_json(const struct uplinks *uplinks, const struct uplink *changed,
@@ -53,10 +45,11 @@ static int prepare_uplinks_file(const struct uplinks *uplinks, const struct upli
 	_cleanup_json_ json_t *json = uplink_list_json(uplinks, changed, as);
 	_cleanup_free_ char *text = json ? json_dumps(json, JSON_INDENT(1)) : NULL;
 	char path[PATH_MAX];
-	int r = text ? file_prepare(uplinks_file(uplinks->instance, path), text, strlen(text), file)
-		     : -ENOMEM;
+	int r;
 
-	return r < 0 ? fail_errno(r, "cannot write %s", uplinks_file(uplinks->instance, path)) : 0;
+	state_dir_path(uplinks->instance, UPLINKS_FILE, path);
+	r = text ? file_prepare(path, text, strlen(text), file) : -ENOMEM;
+	return r < 0 ? fail_errno(r, "cannot write %s", path) : 0;
 }
 
 static int commit_file(struct prepared_file *file)
@@ -99,11 +92,8 @@ static int restore_uplink(struct uplinks *uplinks, const json_t *json)
 		r = -EBADMSG;
 	if (r == 0)
 		r = uplink_find(uplinks->hooks, uplink);
-	if (r == 0) {
-		uint32_t number = uplink->number;
-
-		uplinks->list[number] = TAKE_PTR(uplink);
-	}
+	if (r == 0)
+		uplinks->list[json_number(json, "number")] = TAKE_PTR(uplink);
 	return r;
 }
 
@@ -113,12 +103,10 @@ int uplinks_restore(struct uplinks *uplinks)
 	const json_t *list, *entry;
 	char path[PATH_MAX];
 	size_t i;
-	int r = state_file_read(uplinks_file(uplinks->instance, path), &json);
+	int r = state_file_read(state_dir_path(uplinks->instance, UPLINKS_FILE, path), &json);
 
-	if (r == -ENOENT)
-		return 0;
 	if (r < 0)
-		return r;
+		return r == -ENOENT ? 0 : r;
 	list = json_object_get(json, "uplinks");
 	if (!json_is_array(list))
 		return fail(-EBADMSG, "%s: has no list \"uplinks\"", path);

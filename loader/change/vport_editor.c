@@ -7,29 +7,25 @@
 #include "bridge_guard.h"
 #include "bridges.h"
 #include "enforce.h"
-#include "json.h"
 #include "loader/kernel/attach.h"
 #include "loader/realise/addition.h"
-#include "loader/realise/realise.h"
+#include "loader/realise/revision.h"
 #include "loader/state/vports.h"
-#include "loader/state/switches.h"
-#include "loader/state/wanted.h"
 #include "log.h"
-#include "api/pins/view.h"
 #include "vport_editor.h"
 
 /* An address that the operator assigns overrides one learned from a VM. */
-static int unlearn(struct wanted_vport *wanted, size_t nr, const struct vport_spec *claims)
+static int unlearn(const struct wanted *wanted, const struct vport_spec *claims)
 {
-	for (size_t i = 0; i < nr; i++) {
+	for (struct wanted_vport *one = wanted->list; one < wanted->list + wanted->nr; one++) {
 		struct vport_spec *next;
 
-		if (wanted[i].spec == claims || !spec_must_unlearn(wanted[i].spec, claims))
+		if (one->spec == claims || !spec_must_unlearn(one->spec, claims))
 			continue;
 		log_notice("vport %s claims an address that vport %s has learned; the latter "
 			   "forgets it",
-			   claims->name, wanted[i].spec->name);
-		next = wanted_change(&wanted[i]);
+			   claims->name, one->spec->name);
+		next = wanted_change(one);
 		if (!next)
 			return fail_errno(-ENOMEM, "vport %s", claims->name);
 		spec_unlearn(next, claims);
@@ -37,37 +33,33 @@ static int unlearn(struct wanted_vport *wanted, size_t nr, const struct vport_sp
 	return 0;
 }
 
+/* Gives the vport another spec, or with NULL leaves it out. */
 static int prepare_change(struct realised *realised, const struct vport *changed,
-			  const struct vport_spec *spec, struct revision **revision, size_t *index,
+			  const struct vport_spec *spec, struct revision **revision,
 			  struct prepared_file *file, struct policy_errors *errors)
 {
-	size_t nr;
-	struct wanted_vport *wanted = wanted_list(realised->vports->list, realised->vports->nr,
-						  changed, spec, &nr, index);
-	int r = wanted ? 0 : fail_errno(-ENOMEM, "cannot list the vports");
+	_cleanup_wanted_ struct wanted wanted = {};
+	struct wanted_vport *entry;
+	int r = wanted_list(realised->vports, 0, &wanted);
 
-	if (r == 0 && spec)
-		r = unlearn(wanted, nr, spec);
-	if (r == 0)
-		r = vports_prepare_file(realised->instance, wanted, nr, file);
-	if (r < 0) {
-		wanted_free(wanted, nr);
+	if (r < 0)
 		return r;
+	entry = wanted_find(&wanted, changed->spec);
+	if (spec) {
+		entry->spec = spec;
+		r = unlearn(&wanted, spec);
+	} else {
+		memmove(entry, entry + 1,
+			(size_t)(&wanted.list[--wanted.nr] - entry) * sizeof(*entry));
 	}
-	return revision_prepare(realised, realised->policy, realised->revision.generation, wanted,
-				nr, revision, errors);
+	return r < 0 ? r : revision_prepare_vports(realised, &wanted, file, revision, errors);
 }
 
 static int prepare_all(struct realised *realised, struct revision **revision,
 		       struct policy_errors *errors)
 {
-	size_t nr, index;
-	struct wanted_vport *wanted =
-		wanted_list(realised->vports->list, realised->vports->nr, NULL, NULL, &nr, &index);
-
 	return revision_prepare(realised, realised->policy,
-				realised->policy ? realised->store->active : 0, wanted, nr,
-				revision, errors);
+				realised->policy ? realised->store->active : 0, revision, errors);
 }
 
 /* Without a policy, only the default profile is defined. */
@@ -99,63 +91,24 @@ struct new_vport {
 	size_t index;			  /* in the revision */
 };
 
-static int compare_wanted(const void *a, const void *b)
-{
-	const struct wanted_vport *left = a, *right = b;
-
-	return strcmp(left->spec->name, right->spec->name);
-}
-
-static size_t find_wanted_by_spec(const struct wanted_vport *wanted, size_t nr,
-				  const struct vport_spec *spec)
-{
-	const struct wanted_vport key = {.spec = spec};
-	const struct wanted_vport *found =
-		bsearch(&key, wanted, nr, sizeof(*wanted), compare_wanted);
-
-	return (size_t)(found - wanted);
-}
-
-/* Returns the list with the new vports added. NULL: no memory. */
-static struct wanted_vport *wanted_with(const struct vports *vports, struct new_vport *new,
-					size_t nr_new, size_t *nr)
-{
-	size_t index;
-	struct wanted_vport *list = wanted_list(vports->list, vports->nr, NULL, NULL, nr, &index);
-	struct wanted_vport *longer =
-		list ? realloc(list, (*nr + nr_new + 1) * sizeof(*list)) : NULL;
-
-	if (!longer) {
-		free(list);
-		return NULL;
-	}
-	for (size_t i = 0; i < nr_new; i++)
-		longer[(*nr)++] = (struct wanted_vport){.spec = *new[i].spec};
-	qsort(longer, *nr, sizeof(*longer), compare_wanted);
-	for (size_t i = 0; i < nr_new; i++)
-		new[i].index = find_wanted_by_spec(longer, *nr, *new[i].spec);
-	return longer;
-}
-
-static int prepare_new(struct realised *realised, struct new_vport *new, size_t nr_new,
+static int prepare_new(struct realised *realised, struct new_vport *new, size_t nr,
 		       struct revision **revision, struct prepared_file *file,
 		       struct policy_errors *errors)
 {
-	size_t nr;
-	struct wanted_vport *wanted = wanted_with(realised->vports, new, nr_new, &nr);
-	int r = wanted ? 0 : fail_errno(-ENOMEM, "cannot list the vports");
+	_cleanup_wanted_ struct wanted wanted = {};
+	int r = wanted_list(realised->vports, nr, &wanted);
 
-	for (size_t i = 0; i < nr_new && r == 0; i++)
-		if (vports_must_unlearn(realised->vports, *new[i].spec))
-			r = unlearn(wanted, nr, *new[i].spec);
-	if (r == 0)
-		r = vports_prepare_file(realised->instance, wanted, nr, file);
-	if (r < 0) {
-		wanted_free(wanted, nr);
+	if (r < 0)
 		return r;
+	for (size_t i = 0; i < nr; i++)
+		wanted.list[wanted.nr++].spec = *new[i].spec;
+	wanted_sort(&wanted);
+	for (size_t i = 0; i < nr && r == 0; i++) {
+		new[i].index = (size_t)(wanted_find(&wanted, *new[i].spec) - wanted.list);
+		if (vports_must_unlearn(realised->vports, *new[i].spec))
+			r = unlearn(&wanted, *new[i].spec);
 	}
-	return revision_prepare(realised, realised->policy, realised->revision.generation, wanted,
-				nr, revision, errors);
+	return r < 0 ? r : revision_prepare_vports(realised, &wanted, file, revision, errors);
 }
 
 static int create_vport(const struct realised *realised, struct new_vport *new,
@@ -169,11 +122,19 @@ static int create_vport(const struct realised *realised, struct new_vport *new,
 	if (new->fit)
 		return addition_create(realised, new->spec, slot, new->fit, &new->vport);
 	return vport_create(realised->object, new->spec, slot,
-			    revision ? revision_profile(revision, new->index) : profile_default(),
+			    revision ? revision_profile(revision, new->index) : &default_profile,
 			    &new->vport);
 }
 
-/* Creates the vports and enforces their devices. They still deny everything. */
+static void unmake_vports(struct vports *vports, struct new_vport *new, size_t nr)
+{
+	for (size_t i = 0; i < nr && new[i].vport; i++) {
+		vports_take(vports, new[i].vport);
+		vport_remove(vports, TAKE_PTR(new[i].vport));
+	}
+}
+
+/* Creates all the vports or none, and enforces their devices. They still deny everything. */
 static int make_vports(struct vport_editor *editor, struct new_vport *new, size_t nr,
 		       const struct revision *revision)
 {
@@ -193,17 +154,9 @@ static int make_vports(struct vport_editor *editor, struct new_vport *new, size_
 		r = vports_install(editor->object, vports, nr);
 	for (size_t i = 0; i < nr && r == 0; i++)
 		r = device_enforce(editor->enforcer, vports[i]);
+	if (r < 0)
+		unmake_vports(editor->vports, new, nr);
 	return r;
-}
-
-static void unmake_vports(struct vports *vports, const struct new_vport *new, size_t nr)
-{
-	for (size_t i = 0; i < nr; i++) {
-		if (!new[i].vport)
-			continue;
-		vports_take(vports, new[i].vport);
-		vport_remove(vports, new[i].vport);
-	}
 }
 
 static int check_new(const struct realised *realised, const struct vport_spec *spec)
@@ -227,7 +180,7 @@ static int add_new_vports(struct vport_editor *editor, struct new_vport *new, si
 	r = make_vports(editor, new, nr, revision);
 	for (size_t i = 0; i < nr && r == 0; i++) {
 		switches_hold_new(editor->object, editor->cluster_member, new[i].vport);
-		revision_set_vport(revision, new[i].index, new[i].vport);
+		revision->wanted.list[new[i].index].vport = new[i].vport;
 	}
 	if (r == 0)
 		r = revision_commit(revision);
@@ -262,10 +215,8 @@ static int add_one(struct vport_editor *editor, struct new_vport *new, struct po
 	    !vports_prepare_append(editor->vports, *new->spec, &append))
 		return add_new_vports(editor, new, 1, errors);
 	r = make_vports(editor, &one, 1, NULL);
-	if (r < 0) {
-		unmake_vports(editor->vports, &one, 1);
+	if (r < 0)
 		return r;
-	}
 	switches_hold_new(editor->object, editor->cluster_member, one.vport);
 	r = realise_new(editor->realised, &one, errors);
 	if (r == 0)
@@ -319,17 +270,14 @@ int vport_set(struct vport_editor *editor, struct vport *vport, struct vport_spe
 	_cleanup_prepared_ struct prepared_file file = {};
 	_cleanup_attaching_ struct attaching attaching = {};
 	bool moves = strcmp(vport->spec->dev, (*spec)->dev) != 0;
-	size_t index;
-	int r;
+	int r = vports_conflict(editor->vports, *spec, vport);
 
-	r = vports_conflict(editor->vports, *spec, vport);
 	if (r == 0 && moves)
 		r = device_check((*spec)->dev);
 	if (r == 0)
 		r = check_spec_profile(editor->realised, *spec);
 	if (r == 0)
-		r = prepare_change(editor->realised, vport, *spec, &revision, &index, &file,
-				   errors);
+		r = prepare_change(editor->realised, vport, *spec, &revision, &file, errors);
 	/* Both devices deny or decide by the old rules until the new ones are active. */
 	if (r == 0 && moves)
 		r = device_begin(editor->vports, vport, (*spec)->dev, &attaching);
@@ -366,10 +314,8 @@ int vport_del(struct vport_editor *editor, struct vport *vport, struct policy_er
 {
 	_cleanup_revision_ struct revision *revision = NULL;
 	_cleanup_prepared_ struct prepared_file file = {};
-	size_t index;
-	int r;
+	int r = prepare_change(editor->realised, vport, NULL, &revision, &file, errors);
 
-	r = prepare_change(editor->realised, vport, NULL, &revision, &index, &file, errors);
 	if (r == 0)
 		r = vport_set_listed(editor->object, vport, false);
 	if (r < 0)
@@ -390,31 +336,18 @@ int vport_del(struct vport_editor *editor, struct vport *vport, struct policy_er
 
 /* ---- By pattern ------------------------------------------------------------------------------ */
 
-/* The vport denies until a policy accepts it. */
-static int make_denying(struct vport_editor *editor, struct vport_spec **spec, struct vport **vport)
+/* Adds a vport that denies and does not affect the others. The next policy may accept it. */
+static int add_left_out(struct vport_editor *editor, struct vport_spec **spec)
 {
 	struct new_vport new = {.spec = spec};
 	int r = make_vports(editor, &new, 1, NULL);
 
 	if (r < 0)
-		unmake_vports(editor->vports, &new, 1);
-	else
-		*vport = new.vport;
-	return r;
-}
-
-/* Adds a vport that denies and does not affect the others. The next policy may accept it. */
-static int add_left_out(struct vport_editor *editor, struct vport_spec **spec)
-{
-	struct vport *vport = NULL;
-	int r = make_denying(editor, spec, &vport);
-
-	if (r < 0)
 		return r;
-	vport->left_out = true;
+	new.vport->left_out = true;
 	/* Save the vport, or a restart would remove it as the leftover of a crash. */
 	vports_save(editor->vports);
-	log_warning("vport %s: %s; it denies everything", vport->spec->name,
+	log_warning("vport %s: %s; it denies everything", new.vport->spec->name,
 		    editor->realised->policy ? "the policy does not accept it"
 					     : "there is no policy yet");
 	return 0;
@@ -482,10 +415,9 @@ int vport_add_by_pattern(struct vport_editor *editor, const char *device)
 void vport_guard_by_pattern(struct vport_editor *editor, const char *device)
 {
 	_cleanup_spec_ struct vport_spec *spec = NULL;
-	struct vport *vport = NULL;
 
 	if (spec_by_pattern(editor->vports, device, &spec) == 0 && spec)
-		make_denying(editor, &spec, &vport);
+		make_vports(editor, &(struct new_vport){.spec = &spec}, 1, NULL);
 }
 
 int vport_quarantine(struct vport_editor *editor, struct vport *vport, bool on,
@@ -566,9 +498,6 @@ int vports_realise(struct realised *realised)
 		leave_out(realised);
 		r = prepare_all(realised, &revision, &errors);
 	}
-	for (size_t i = 0; i < errors.nr; i++)
-		log_error("%s: %s", errors.list[i].file ? errors.list[i].file : "policy",
-			  errors.list[i].text);
-	policy_errors_free(&errors);
+	log_policy_errors(&errors);
 	return r < 0 ? r : revision_commit(revision);
 }

@@ -4,13 +4,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "bridge_guard.h"
 #include "devices.h"
 #include "enforce.h"
 #include "json.h"
 #include "loader/state/vports.h"
 #include "log.h"
 #include "remote_vports.h"
-#include "unguarded.h"
 #include "vport_list.h"
 #include "vport_editor.h"
 

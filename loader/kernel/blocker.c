@@ -5,7 +5,6 @@
 #include <linux/pkt_cls.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <unistd.h>
 
 #include <bpf/bpf.h>
 

@@ -4,7 +4,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include <bpf/bpf.h>
 #include <linux/if_ether.h>
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_tables.h>

@@ -31,7 +31,7 @@ enum dry_part { FLOWS, HALF_OPEN, MORE_FLOWS, FRAGMENTS, COUNTERS, STATE, HITS, 
 static const struct {
 	const char *pin;
 	const char *outer;
-	size_t offset; /* of the outer map in struct object */
+	size_t offset; /* the outer map's, in struct object */
 } parts[PARTS] = {
 #define PART(pin, outer) {pin, #outer, offsetof(struct object, outer)}
 	[FLOWS] = PART("flows", flows),
@@ -98,6 +98,7 @@ static int shrink_maps(const struct dry_run *dry)
 	static const struct {
 		const char *name;
 		uint32_t entries;
+
 	} small[] = {
 		{"events", 4096}, {"changes", 4096}, {"exchange", 1},
 		{"paths", 1},	  {"stations", 128}, {"uplink_list", 1},

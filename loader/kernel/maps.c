@@ -183,9 +183,9 @@ int pin_folder_open_optional(const char *path, DIR **dir)
 	return *dir || errno == ENOENT ? 0 : fail_errno(-errno, "cannot open %s", path);
 }
 
-const char *pin_folder_next(DIR *dir)
+char *pin_folder_next(DIR *dir)
 {
-	const struct dirent *entry;
+	struct dirent *entry;
 
 	while (dir && (entry = readdir(dir)))
 		if (entry->d_name[0] != '.')

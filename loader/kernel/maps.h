@@ -43,7 +43,7 @@ uint32_t map_inner_id(int outer, uint32_t index); /* 0: none */
 /* Runs a tc program once, with `data` as its frame. *result gets the program's. */
 int program_run(int program, const void *data, size_t bytes, uint32_t *result);
 
-/* Finds a member of the struct with this type id. NULL: the id is negative, or has no such member. */
+/* Finds a member of the struct with this type id. NULL: the id is negative, or it has none. */
 const struct btf_member *btf_find_member(const struct btf *btf, int id, const char *name);
 
 int pin_open(const char *path);
@@ -52,7 +52,7 @@ int pin_open(const char *path);
 int pin_open_optional(const char *path, int *fd);
 int pin_folder_open_optional(const char *path, DIR **dir);
 /* Returns the folder's next name that begins with no dot. NULL: there is none, or no folder. */
-const char *pin_folder_next(DIR *dir);
+char *pin_folder_next(DIR *dir);
 void pin_folder_close(DIR **dir);
 #define _cleanup_folder_ __attribute__((cleanup(pin_folder_close)))
 /* Pins `fd` at `path`, atomically replacing any pin there. */

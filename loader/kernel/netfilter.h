@@ -45,7 +45,7 @@ struct netfilter {
 int netfilter_open(struct netfilter *netfilter);
 void netfilter_close(struct netfilter *netfilter);
 
-/* Begins or ends the messages on `socket`. The kernel changes nftables faster without a listener. */
+/* Begins or ends the messages on `socket`. nftables changes faster without a listener. */
 int netfilter_listen(struct netfilter *netfilter, bool on);
 /* Reads the pending messages. Returns true if a chain or a rule may have changed. */
 bool netfilter_news(struct netfilter *netfilter);

@@ -13,7 +13,6 @@
 #include "log.h"
 #include "netlink.h"
 #include "nft.h"
-#include "util.h"
 
 static int spawn_nft(char *path, bool quiet)
 {
@@ -70,7 +69,7 @@ bool nft_can_match(const char *pattern)
 
 struct nft_answer {
 	bool found;
-	uint64_t packets; /* of a counter */
+	uint64_t packets; /* a counter's */
 };
 
 static int read_nft_answer(const struct nlmsghdr *header, void *data)

@@ -6,7 +6,6 @@
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/random.h>
-#include <sys/stat.h>
 #include <sys/statfs.h>
 #include <unistd.h>
 
@@ -281,7 +280,7 @@ static int pin_first(struct object *object, int (*finish_previous)(const struct 
  * errors that we expect. */
 static _Thread_local FILE *load_log;
 
-int log_library(const char *prefix, const char *format, va_list arguments)
+int log_from_library(const char *prefix, const char *format, va_list arguments)
 {
 	char *text;
 	int length = vasprintf(&text, format, arguments);
@@ -296,7 +295,7 @@ int log_library(const char *prefix, const char *format, va_list arguments)
 static int print_libbpf(enum libbpf_print_level level, const char *format, va_list arguments)
 {
 	return load_log && level == LIBBPF_WARN ? vfprintf(load_log, format, arguments)
-						: log_library("", format, arguments);
+						: log_from_library("", format, arguments);
 }
 
 /* libbpf forgets the templates when it loads. */

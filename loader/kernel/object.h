@@ -106,7 +106,7 @@ struct object {
 /* Redirects libbpf's messages to our log. */
 void object_hear_libbpf(void);
 /* Logs a library's message as debug output. Returns as vprintf does. */
-int log_library(const char *prefix, const char *format, va_list arguments);
+int log_from_library(const char *prefix, const char *format, va_list arguments);
 
 /* Returns 0, or -ENODEV (logged) if no bpffs is mounted. */
 int object_check_bpffs(void);

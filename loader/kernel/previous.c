@@ -6,7 +6,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include <bpf/bpf.h>
@@ -16,7 +15,6 @@
 #include <dfw/reason.h>
 
 #include "attach.h"
-#include "file.h"
 #include "previous.h"
 #include "log.h"
 #include "maps.h"
@@ -90,7 +88,7 @@ struct element {
 	int map; /* starts at -1 */
 	const struct btf *btf;
 	int type;
-	size_t bytes; /* of one CPU's value */
+	size_t bytes; /* the size of one CPU's value */
 	char *values;
 };
 

@@ -4,7 +4,6 @@
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 #include <bpf/bpf.h>
 #include <bpf/libbpf.h>
@@ -16,7 +15,7 @@
 #include "maps.h"
 #include "programs.h"
 #include "util.h"
-#include "api/pins/view_pins.h"
+#include "clock.h"
 
 #define PROGRAM(name) {"dfw_" #name, #name, offsetof(struct programs, name)}
 

@@ -7,7 +7,6 @@
 #include <sys/ioctl.h>
 #include <sys/socket.h>
 
-#include <bpf/libbpf.h>
 #include <linux/ethtool.h>
 #include <linux/sockios.h>
 
@@ -439,7 +438,7 @@ static int end_unlisted(const char *instance, int paths)
 {
 	char path[PATH_MAX];
 	_cleanup_folder_ DIR *dir = NULL;
-	const char *folder;
+	char *folder;
 	int r = pin_folder_open_optional(pin_path(instance, "uplinks", path), &dir);
 
 	while (r == 0 && (folder = pin_folder_next(dir))) {

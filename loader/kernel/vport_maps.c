@@ -127,7 +127,7 @@ int vport_open_map(const struct object *object, const struct vport *vport, const
 	return pin_open(pin_vport_path(object->instance, vport->spec->name, pin, path));
 }
 
-int vport_make_hits(const struct object *object, const char *name, uint32_t hits_count)
+static int vport_make_hits(const struct object *object, const char *name, uint32_t hits_count)
 {
 	int cpus = libbpf_num_possible_cpus();
 
@@ -138,7 +138,7 @@ int vport_make_hits(const struct object *object, const char *name, uint32_t hits
 			       hits_count ? (uint32_t)cpus * hits_count : 1);
 }
 
-int vport_make_config(const struct object *object, const struct dfw_vport_config *config)
+static int vport_make_config(const struct object *object, const struct dfw_vport_config *config)
 {
 	_cleanup_close_ int map =
 		object_make_map(object, &object->configs.inner, "vport_config", 1);

@@ -34,7 +34,7 @@ struct vport {
 	uint32_t maps;	    /* serial number; changes when the maps are replaced */
 	uint32_t ifindex;   /* the attached device; 0: the device does not exist */
 	bool attach_failed; /* the device exists but is not enforced; retried each second */
-	bool inspected;	    /* false: the next round of inspect.h takes it */
+	bool inspected;	    /* false: the next inspect_vports() takes it */
 	uint8_t open;	    /* enum open_reason; 0: it is not open */
 	bool seen;	    /* held, but its VM has sent a packet, so the VM runs here */
 	bool late;	    /* its VM sent before the device was enforced; not active since */
@@ -113,12 +113,9 @@ int vport_pin_bank(const struct object *object, const struct vport *vport, uint3
 /* Restores deleted pins of the vport's maps, with `bank` active. Returns their number. */
 int vport_restore_pins(const struct object *object, const struct vport *vport, uint32_t bank);
 
-/* Creates the map of a new vport that is pinned as `pin`. Returns its fd. */
+/* Creates, for this config, the vport's map that is pinned as `pin`. Returns its fd. */
 int vport_make_map(const struct object *object, const char *pin,
 		   const struct dfw_vport_config *config);
-/* Creates a `hits` map for hits_count rules. Returns its fd. */
-int vport_make_hits(const struct object *object, const char *name, uint32_t hits_count);
-int vport_make_config(const struct object *object, const struct dfw_vport_config *config);
 
 /* Opens a map of the vport by its pin's name. Returns its fd. */
 int vport_open_map(const struct object *object, const struct vport *vport, const char *pin);

@@ -36,7 +36,7 @@ static void cleanup_skeleton(struct dfw_xdp **skeleton)
 static int print_libxdp(enum libxdp_print_level level, const char *format, va_list arguments)
 {
 	(void)level;
-	return log_library("libxdp: ", format, arguments);
+	return log_from_library("libxdp: ", format, arguments);
 }
 
 /* ---- Attached programs ----------------------------------------------------------------------- */

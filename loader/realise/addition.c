@@ -1,11 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 #include <errno.h>
-#include <stdlib.h>
 
 #include "addition.h"
 #include "live.h"
 #include "loader/state/vports.h"
-#include "loader/state/switches.h"
 #include "log.h"
 #include "revision.h"
 

@@ -1,13 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0
 #include <errno.h>
 #include <inttypes.h>
-#include <string.h>
 
 #include "drift.h"
 #include "json.h"
 #include "live.h"
 #include "loader/kernel/maps.h"
-#include "loader/state/wanted.h"
+#include "loader/state/vports.h"
 #include "log.h"
 #include "hash.h"
 #include "realised.h"
@@ -113,7 +112,7 @@ static int compare_tables(struct drift *drift)
 static int compare_vport(struct drift *drift, size_t i)
 {
 	const struct revision *revision = drift->revision;
-	const struct vport *vport = revision->wanted[i].vport;
+	const struct vport *vport = revision->wanted.list[i].vport;
 	const struct compiled_vport *wanted = revision->of_vport[i];
 	struct dfw_vport_config config;
 	int r = read_vport_config(drift, vport, &config);
@@ -162,11 +161,9 @@ int drift_check(struct realised *realised, json_t **result)
 	_cleanup_probe_ struct device_probe probe = {};
 	struct drift drift = {.probe = &probe, .realised = realised, .drifted = drifted};
 	struct policy_errors errors = {};
-	size_t nr, index;
-	struct wanted_vport *wanted =
-		wanted_list(realised->vports->list, realised->vports->nr, NULL, NULL, &nr, &index);
-	int r = revision_prepare(realised, realised->policy, realised->revision.generation, wanted,
-				 nr, &revision, &errors);
+	const size_t nr = realised->vports->nr;
+	int r = revision_prepare(realised, realised->policy, realised->revision.generation,
+				 &revision, &errors);
 
 	policy_errors_free(&errors);
 	drift.revision = revision;

@@ -13,29 +13,21 @@
 
 /* ---- Tables and rule sets -------------------------------------------------------------------- */
 
-static int use_ruleset(const struct object *object, struct index_use *use, uint32_t index)
-{
-	struct dfw_ruleset header;
-	int r;
-
-	if (use->rulesets[index])
-		return 0;
-	r = map_get(object->rulesets, &index, &header);
-	if (r < 0)
-		return fail_errno(r, "cannot read rule set %u", index);
-	use->rulesets[index] = true;
-	use->tables[header.tables] = true;
-	return 0;
-}
-
 static int use_rulesets(const struct object *object, struct index_use *use,
 			const uint32_t rulesets[DFW_DIRECTIONS])
 {
-	int r = 0;
+	for (const uint32_t *index = rulesets; index < rulesets + DFW_DIRECTIONS; index++) {
+		struct dfw_ruleset header;
+		int r;
 
-	for (int direction = 0; direction < DFW_DIRECTIONS && r == 0; direction++)
-		r = use_ruleset(object, use, rulesets[direction]);
-	return r;
+		if (use->rulesets[*index])
+			continue;
+		r = map_get(object->rulesets, index, &header);
+		if (r < 0)
+			return fail_errno(r, "cannot read rule set %u", *index);
+		use->rulesets[*index] = use->tables[header.tables] = true;
+	}
+	return 0;
 }
 
 int install_find_use(const struct realised *realised, struct index_use *use)
@@ -58,12 +50,44 @@ int install_find_use(const struct realised *realised, struct index_use *use)
 	return 0;
 }
 
-int free_index(const bool *used, uint32_t nr, uint32_t *index)
+static bool take_index(bool *used, uint32_t nr, uint32_t *index)
 {
-	for (*index = 0; *index < nr; (*index)++)
-		if (!used[*index])
-			return 0;
-	return -ENOSPC;
+	const bool *unused = memchr(used, false, nr);
+
+	if (!unused)
+		return false;
+	*index = (uint32_t)(unused - used);
+	used[*index] = true;
+	return true;
+}
+
+/* Returns the serial for a new rule set. Once serials run out, returns 0: its decisions are not
+ * cached. */
+static uint32_t next_serial(struct realised *realised)
+{
+	return realised->serial < UINT32_MAX ? ++realised->serial : 0;
+}
+
+int install_new_tables(const struct object *object, const struct compiled *compiled,
+		       struct index_use *use, struct outer_batch *batch, uint32_t *index)
+{
+	if (!take_index(use->tables, DFW_MAX_TABLES, index))
+		return fail_errno(-ENOSPC, "no slot is free for another set of tables");
+	return tables_make(object, *index, compiled, batch);
+}
+
+int install_new_ruleset(struct realised *realised, const struct compiled_ruleset *ruleset,
+			uint32_t tables, struct index_use *use, struct outer_batch *batch,
+			uint32_t *index, struct row_maps *maps)
+{
+	if (!take_index(use->rulesets, DFW_MAX_RULESETS, index))
+		return fail_errno(-ENOSPC,
+				  "the vports have more than %d different rule sets, the active "
+				  "ones included",
+				  DFW_MAX_RULESETS);
+	return ruleset_make(realised->object, ruleset,
+			    &(struct ruleset_index){*index, tables, next_serial(realised)}, batch,
+			    maps);
 }
 
 /* Looks for active tables that equal the compiled ones. Returns 1 if found, 0 if not. */
@@ -86,27 +110,6 @@ static int find_tables(struct revision *revision)
 			return r;
 	}
 	return 0;
-}
-
-/* Sets revision->tables. Returns 1 if the active bank shares them; rule sets can then be shared
- * too. */
-static int install_tables(struct revision *revision)
-{
-	int r = find_tables(revision);
-
-	if (r != 0)
-		return r;
-	r = free_index(revision->use.tables, DFW_MAX_TABLES, &revision->tables);
-	if (r < 0)
-		return fail_errno(r, "no slot is free for another set of tables");
-	revision->use.tables[revision->tables] = true;
-	return tables_make(revision->realised->object, revision->tables, revision->compiled,
-			   &revision->batch);
-}
-
-uint32_t next_serial(struct realised *realised)
-{
-	return realised->serial < UINT32_MAX ? ++realised->serial : 0;
 }
 
 /* Gives a new serial to a rule set that we know only from the kernel. Its cached decisions may name
@@ -144,25 +147,13 @@ static int find_revision_ruleset(struct revision *revision, const struct index_u
 static int install_ruleset(struct revision *revision, const struct index_use *current, bool share,
 			   size_t i)
 {
-	uint32_t *index = &revision->rulesets[i];
 	int r = share ? find_revision_ruleset(revision, current, i) : 0;
 
 	if (r != 0)
 		return r < 0 ? r : 0;
-	r = free_index(revision->use.rulesets, DFW_MAX_RULESETS, index);
-	if (r < 0)
-		return fail_errno(r,
-				  "the vports have more than %d different rule sets, the active "
-				  "ones included",
-				  DFW_MAX_RULESETS);
-	revision->use.rulesets[*index] = true;
-	return ruleset_make(revision->realised->object, &revision->compiled->rulesets[i],
-			    &(struct ruleset_index){
-				    .index = *index,
-				    .tables = revision->tables,
-				    .serial = next_serial(revision->realised),
-			    },
-			    &revision->batch, &revision->maps[i]);
+	return install_new_ruleset(revision->realised, &revision->compiled->rulesets[i],
+				   revision->tables, &revision->use, &revision->batch,
+				   &revision->rulesets[i], &revision->maps[i]);
 }
 
 static int install_rulesets(struct revision *revision, bool share)
@@ -188,11 +179,39 @@ int install_compiled(struct revision *revision)
 
 	if (!revision->compiled || revision->compiled->nr_vports == 0)
 		return 0;
-	shared = install_tables(revision);
+	/* Rule sets can be shared with the active bank only if the tables are. */
+	shared = find_tables(revision)
+			 ?: install_new_tables(revision->realised->object, revision->compiled,
+					       &revision->use, &revision->batch, &revision->tables);
 	return shared < 0 ? shared : install_rulesets(revision, shared);
 }
 
 /* ---- Vports ---------------------------------------------------------------------------------- */
+
+const struct compiled *revision_tables(const struct revision *revision)
+{
+	return revision->compiled ? revision->compiled : revision->realised->live.compiled;
+}
+
+const struct dfw_profile *revision_profile(const struct revision *revision, size_t index)
+{
+	return revision->of_vport[index] ? &revision->of_vport[index]->profile : &default_profile;
+}
+
+/* Whether this prefix of the vport belongs to it alone. */
+static bool revision_has_prefix(const struct revision *revision, const struct vport_spec *spec,
+				const struct policy_prefix *prefix)
+{
+	for (size_t i = 0; i < revision->nr_vports; i++) {
+		const struct policy_vport *vport = &revision->vports[i];
+
+		for (size_t k = 0; strcmp(vport->name, spec->name) == 0 && k < vport->nr_prefixes;
+		     k++)
+			if (memcmp(&vport->prefixes[k], prefix, sizeof(*prefix)) == 0)
+				return true;
+	}
+	return false;
+}
 
 static void fill_identity(struct dfw_vport_config *config, const struct vport_spec *spec)
 {
@@ -264,7 +283,7 @@ int stage_fill_rules(const struct compiled *tables, const uint32_t *rulesets,
 
 static int fill_vport(struct revision *revision, size_t i)
 {
-	const struct vport *vport = revision->wanted[i].vport;
+	const struct vport *vport = revision->wanted.list[i].vport;
 	struct installed_vport *installed = &revision->installed[i];
 	struct dfw_vport_config *config = &installed->config;
 	int r = 0;
@@ -273,10 +292,12 @@ static int fill_vport(struct revision *revision, size_t i)
 	config->flags = vport->config.flags & DFW_VPORT_SWITCHES;
 	config->led_since_cs = vport->config.led_since_cs;
 	config->profile = *revision_profile(revision, i);
-	fill_identity(config, revision->wanted[i].spec);
-	fill_vport_prefixes(revision, config, revision->wanted[i].spec);
+	fill_identity(config, revision->wanted.list[i].spec);
+	fill_vport_prefixes(revision, config, revision->wanted.list[i].spec);
 	if (revision->of_vport[i])
-		r = stage_fill_rules(revision_tables(revision), revision->rulesets,
+		r = stage_fill_rules(revision_tables(revision),
+				     revision->in_place ? revision->realised->live.rulesets
+							: revision->rulesets,
 				     revision->of_vport[i], installed);
 	if (r < 0)
 		return fail_errno(r, "vport %s", vport->spec->name);
@@ -297,9 +318,9 @@ static int fill_vport(struct revision *revision, size_t i)
 
 int install_fill(struct revision *revision)
 {
-	revision->changed = revision->nr != revision->realised->vports->nr ||
+	revision->changed = revision->wanted.nr != revision->realised->vports->nr ||
 			    revision->generation != revision->realised->revision.generation;
-	for (size_t i = 0; i < revision->nr; i++) {
+	for (size_t i = 0; i < revision->wanted.nr; i++) {
 		int r = fill_vport(revision, i);
 
 		if (r < 0)
@@ -317,50 +338,34 @@ int install_fill_new(const struct live *live, const struct vport_spec *spec,
 	return stage_fill_rules(live->compiled, live->rulesets, fit, installed);
 }
 
-/* Returns an fd of the vport's map for the new bank: the active bank's map, or a new one. */
-static int open_config(const struct revision *revision, size_t i)
-{
-	const struct realised *realised = revision->realised;
-	const struct installed_vport *installed = &revision->installed[i];
-
-	if (installed->same_config)
-		return map_open_inner(realised->object->configs.fd,
-				      bank_index(installed->config.slot, realised->revision.bank));
-	return vport_make_config(realised->object, &installed->config);
-}
-
-static int open_hits(const struct revision *revision, size_t i)
-{
-	const struct realised *realised = revision->realised;
-	const struct installed_vport *installed = &revision->installed[i];
-
-	if (installed->same_rules)
-		return map_open_inner(realised->object->hits.fd,
-				      bank_index(installed->config.slot, realised->revision.bank));
-	return vport_make_hits(realised->object, "hits", installed->config.hits_count);
-}
-
+/* The inactive bank gets the active bank's map, or a new one. */
 int install_vports(struct revision *revision)
 {
 	const struct object *object = revision->realised->object;
+	const uint32_t bank = revision->realised->revision.bank;
 	int r = 0;
 
-	for (size_t i = 0; i < revision->nr && r == 0; i++) {
+	for (size_t i = 0; i < revision->wanted.nr && r == 0; i++) {
 		const struct installed_vport *installed = &revision->installed[i];
-		uint32_t key =
-			bank_index(installed->config.slot, !revision->realised->revision.bank);
+		const uint32_t active = bank_index(installed->config.slot, bank);
+		const uint32_t next = bank_index(installed->config.slot, !bank);
 
 		if (installed->same_config && installed->same_rules &&
-		    revision->wanted[i].vport->same_banks)
+		    revision->wanted.list[i].vport->same_banks)
 			continue;
-		r = outer_batch_add(&revision->batch, object->configs.fd, key,
-				    open_config(revision, i));
+		r = outer_batch_add(&revision->batch, object->configs.fd, next,
+				    installed->same_config
+					    ? map_open_inner(object->configs.fd, active)
+					    : vport_make_map(object, "config", &installed->config));
 		if (r == 0)
-			r = outer_batch_add(&revision->batch, object->hits.fd, key,
-					    open_hits(revision, i));
+			r = outer_batch_add(
+				&revision->batch, object->hits.fd, next,
+				installed->same_rules
+					? map_open_inner(object->hits.fd, active)
+					: vport_make_map(object, "hits", &installed->config));
 		if (r < 0)
 			fail_errno(r, "vport %s: cannot install its maps",
-				   revision->wanted[i].spec->name);
+				   revision->wanted.list[i].spec->name);
 	}
 	return r;
 }

@@ -10,9 +10,8 @@
 #include "loader/kernel/object.h"
 #include "log.h"
 #include "revision.h"
-#include "api/pins/view_pins.h"
+#include "clock.h"
 
-#define SECOND_NS	1000000000ULL
 #define MANY_TOMBSTONES 4096
 #define MAX_REMOVED	16384 /* per call of live_tidy */
 
@@ -44,12 +43,10 @@ void live_take(struct live *live, struct revision *revision)
 		return;
 	services = services_hash(compiled->l4);
 	/* The kernel has these tables now. */
-	free(compiled->exact);
-	free(compiled->prefixes);
-	free(compiled->prefixes4);
-	free(compiled->l4);
-	compiled->exact = compiled->prefixes = compiled->prefixes4 = NULL;
-	compiled->l4 = NULL;
+	free(TAKE_PTR(compiled->exact));
+	free(TAKE_PTR(compiled->prefixes));
+	free(TAKE_PTR(compiled->prefixes4));
+	free(TAKE_PTR(compiled->l4));
 	compiled->nr_exact = compiled->nr_prefixes = compiled->nr_prefixes4 = 0;
 	*live = (struct live){
 		.compiled = TAKE_PTR(revision->compiled),
@@ -97,16 +94,6 @@ int live_find_ruleset(const struct live *live, const struct compiled_ruleset *ru
 		return 1;
 	}
 	return 0;
-}
-
-uint32_t *live_rulesets(const struct live *live)
-{
-	size_t bytes = (live->compiled->nr_rulesets + 1) * sizeof(uint32_t);
-	uint32_t *copy = malloc(bytes);
-
-	if (copy)
-		memcpy(copy, live->rulesets, bytes - sizeof(uint32_t));
-	return copy;
 }
 
 /* ---- Writing --------------------------------------------------------------------------------- */
@@ -176,15 +163,6 @@ static void undo_v4(const struct live *live, const struct v4_changes *changes)
 		store_v4(live, &changes->items[i - 1], changes->items[i - 1].previous);
 }
 
-static int write_prefix(const struct live *live, const struct address_change *change)
-{
-	struct dfw_prefix_key key = {.prefix_bits = change->prefix_bits};
-
-	memcpy(key.bytes, change->address.bytes, sizeof(key.bytes));
-	return change->listed ? map_put(live->prefix, &key, &change->class)
-			      : map_remove(live->prefix, &key);
-}
-
 /* An existing element is never replaced: see struct dfw_reclass_request in <dfw/maps.h>. */
 static bool is_reclassed(const struct address_change *change)
 {
@@ -210,10 +188,13 @@ static int write_classes(struct live *live, const struct object *object,
 
 static int write_one(const struct live *live, const struct address_change *change)
 {
-	if (change->prefix_bits != DFW_ADDR_BITS)
-		return write_prefix(live, change);
-	return change->listed ? map_put(live->exact, &change->address, &change->class)
-			      : map_remove(live->exact, &change->address);
+	const bool exact = change->prefix_bits == DFW_ADDR_BITS;
+	struct dfw_prefix_key prefix = {.prefix_bits = change->prefix_bits};
+	const void *key = exact ? (const void *)&change->address : &prefix;
+	const int map = exact ? live->exact : live->prefix;
+
+	memcpy(prefix.bytes, change->address.bytes, sizeof(prefix.bytes));
+	return change->listed ? map_put(map, key, &change->class) : map_remove(map, key);
 }
 
 /* *done counts the changes written. After an error, some later ones may be written too. */
@@ -225,12 +206,10 @@ static int write_addresses(struct live *live, const struct object *object,
 	for (*done = 0; *done < changes->nr && r >= 0; *done += r > 0 ? (size_t)r : 0) {
 		const struct address_change *change = &changes->items[*done];
 
-		if (is_reclassed(change)) {
+		if (is_reclassed(change))
 			r = write_classes(live, object, change, changes->nr - *done);
-		} else {
-			r = write_one(live, change);
-			r = r < 0 ? r : 1;
-		}
+		else
+			r = write_one(live, change) ?: 1;
 	}
 	return r < 0 ? r : 0;
 }

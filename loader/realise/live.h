@@ -38,8 +38,6 @@ bool live_same_tables(const struct live *live, const struct compiled *compiled);
  * *maps, or returns 0. */
 int live_find_ruleset(const struct live *live, const struct compiled_ruleset *ruleset, size_t near,
 		      uint32_t *index, struct row_maps *maps);
-/* A copy of the indices, malloc'd. */
-uint32_t *live_rulesets(const struct live *live);
 
 /* After -ENOSPC or -ENOTSUP, the caller must compile and install. *changed: address entries were
  * written, so flows must be decided again. */

@@ -8,12 +8,11 @@
 #include "loader/kernel/maps.h"
 #include "api/model/policy_members.h"
 #include "loader/state/vports.h"
-#include "loader/state/wanted.h"
 #include "loader/state/rule_history.h"
 #include "log.h"
 #include "realise.h"
 #include "revision.h"
-#include "api/pins/view_pins.h"
+#include "clock.h"
 
 /* Adds the time elapsed since *since to *us, and restarts *since. */
 static void took(uint64_t *us, uint64_t *since)
@@ -26,25 +25,55 @@ static void took(uint64_t *us, uint64_t *since)
 
 /* ---- Prepare --------------------------------------------------------------------------------- */
 
-static bool takes_part(const struct wanted_vport *wanted)
+void revision_free(struct revision **pointer)
 {
-	return !wanted->vport || !wanted->vport->left_out;
+	struct revision *revision = *pointer;
+
+	if (!revision)
+		return;
+	for (size_t i = 0; revision->installed && i < revision->wanted.nr; i++)
+		free(revision->installed[i].rules);
+	for (size_t i = 0; revision->maps && i < revision->compiled->nr_rulesets; i++)
+		row_maps_close(&revision->maps[i]);
+	outer_batch_clear(&revision->batch);
+	compiled_free(revision->compiled);
+	free(revision->vports);
+	free(revision->wanted_of);
+	free(revision->fit);
+	free(revision->of_vport);
+	free(revision->installed);
+	wanted_free(&revision->wanted);
+	free(revision->rulesets);
+	free(revision->maps);
+	free(revision);
+}
+
+void log_policy_errors(struct policy_errors *errors)
+{
+	for (size_t i = 0; i < errors->nr; i++)
+		log_error("%s: %s", errors->list[i].file ?: "policy", errors->list[i].text);
+	policy_errors_free(errors);
+}
+
+const struct took *revision_took(const struct revision *revision)
+{
+	return &revision->took;
 }
 
 static int list_revision_vports(struct revision *revision)
 {
 	_cleanup_free_ const struct vport_spec **specs =
-		calloc(revision->nr + 1, sizeof(const struct vport_spec *));
+		calloc(revision->wanted.nr + 1, sizeof(const struct vport_spec *));
 	size_t nr = 0;
 
-	revision->wanted_of = calloc(revision->nr + 1, sizeof(*revision->wanted_of));
+	revision->wanted_of = calloc(revision->wanted.nr + 1, sizeof(*revision->wanted_of));
 	if (!specs || !revision->wanted_of)
 		return -ENOMEM;
-	for (size_t i = 0; i < revision->nr; i++) {
-		if (!takes_part(&revision->wanted[i]))
+	for (size_t i = 0; i < revision->wanted.nr; i++) {
+		if (revision->wanted.list[i].vport && revision->wanted.list[i].vport->left_out)
 			continue;
 		revision->wanted_of[nr] = i;
-		specs[nr++] = revision->wanted[i].spec;
+		specs[nr++] = revision->wanted.list[i].spec;
 	}
 	return inventory_list(specs, nr, &revision->realised->remote, &revision->vports,
 			      &revision->nr_vports, &revision->reserved);
@@ -53,15 +82,12 @@ static int list_revision_vports(struct revision *revision)
 int realised_vports(struct realised *realised, struct policy_vport **vports, size_t *nr)
 {
 	_cleanup_revision_ struct revision *all = calloc(1, sizeof(*all));
-	size_t index;
-	int r;
+	int r = all ? wanted_list(realised->vports, 0, &all->wanted) : -ENOMEM;
 
-	if (!all)
-		return -ENOMEM;
+	if (r < 0)
+		return r;
 	all->realised = realised;
-	all->wanted = wanted_list(realised->vports->list, realised->vports->nr, NULL, NULL,
-				  &all->nr, &index);
-	r = all->wanted ? list_revision_vports(all) : -ENOMEM;
+	r = list_revision_vports(all);
 	if (r < 0)
 		return r;
 	*vports = TAKE_PTR(all->vports);
@@ -75,18 +101,25 @@ static void note_vports(struct revision *revision, const struct compiled_vport *
 		revision->of_vport[revision->wanted_of[vports[i].vport]] = &vports[i];
 }
 
-static int compile_revision(struct revision *revision, struct policy_errors *errors)
+int realised_compile(const struct realised *realised, const struct policy *policy,
+		     const struct policy_vport *vports, size_t nr, struct compiled **compiled,
+		     struct policy_errors *errors)
 {
 	size_t nr_members = 0;
-	uint64_t since = monotonic_ns();
 	_cleanup_free_ struct policy_member *members = policy_members(
-		&revision->realised->members, revision->realised->instance->config.management,
-		revision->policy, &nr_members);
-	int r = members ? 0 : -ENOMEM;
+		&realised->members, realised->instance->config.management, policy, &nr_members);
 
-	if (r == 0)
-		r = policy_compile_with(revision->policy, revision->vports, revision->nr_vports,
-					members, nr_members, &revision->compiled, errors);
+	return members ? policy_compile_with(policy, vports, nr, members, nr_members, compiled,
+					     errors)
+		       : -ENOMEM;
+}
+
+static int compile_revision(struct revision *revision, struct policy_errors *errors)
+{
+	uint64_t since = monotonic_ns();
+	int r = realised_compile(revision->realised, revision->policy, revision->vports,
+				 revision->nr_vports, &revision->compiled, errors);
+
 	if (r == 0)
 		note_vports(revision, revision->compiled->vports, revision->compiled->nr_vports);
 	took(&revision->took.compile_us, &since);
@@ -112,46 +145,50 @@ static int fit(struct revision *revision)
 	return 0;
 }
 
-static int prepare_revision(struct revision *revision, struct policy_errors *errors)
+static int prepare_revision(struct realised *realised, const struct policy *policy,
+			    uint32_t generation, struct wanted *wanted, struct revision **revision,
+			    struct policy_errors *errors)
 {
-	int r;
+	_cleanup_revision_ struct revision *new = calloc(1, sizeof(*new));
+	int r = 0;
 
 	*errors = (struct policy_errors){};
-	if (!revision->policy)
-		return 0;
-	r = list_revision_vports(revision);
-	if (r == 0)
-		r = fit(revision);
+	if (!new)
+		return fail_errno(-ENOMEM, "cannot prepare a revision");
+	new->realised = realised;
+	new->policy = policy;
+	new->generation = generation;
+	new->wanted = *wanted;
+	*wanted = (struct wanted){};
+	new->of_vport = calloc(new->wanted.nr + 1, sizeof(*new->of_vport));
+	new->installed = calloc(new->wanted.nr + 1, sizeof(*new->installed));
+	if (!new->of_vport || !new->installed)
+		return fail_errno(-ENOMEM, "cannot prepare a revision");
+	if (policy)
+		r = list_revision_vports(new) ?: fit(new);
 	if (r == -ENOTSUP)
-		r = compile_revision(revision, errors);
+		r = compile_revision(new, errors);
+	if (r == 0)
+		*revision = TAKE_PTR(new);
 	return r == -ENOMEM ? fail_errno(r, "cannot compile the policy") : r;
 }
 
 int revision_prepare(struct realised *realised, const struct policy *policy, uint32_t generation,
-		     struct wanted_vport *wanted, size_t nr, struct revision **revision,
-		     struct policy_errors *errors)
+		     struct revision **revision, struct policy_errors *errors)
 {
-	_cleanup_revision_ struct revision *new = calloc(1, sizeof(*new));
-	int r;
+	_cleanup_wanted_ struct wanted wanted = {};
 
-	if (!new || !wanted) {
-		wanted_free(wanted, nr);
-		return fail_errno(-ENOMEM, "cannot prepare a revision");
-	}
-	new->realised = realised;
-	new->policy = policy;
-	new->generation = generation;
-	new->wanted = wanted;
-	new->nr = nr;
-	new->of_vport = calloc(nr + 1, sizeof(*new->of_vport));
-	new->installed = calloc(nr + 1, sizeof(*new->installed));
-	if (!new->of_vport || !new->installed)
-		return fail_errno(-ENOMEM, "cannot prepare a revision");
-	r = prepare_revision(new, errors);
-	if (r < 0)
-		return r;
-	*revision = TAKE_PTR(new);
-	return 0;
+	return wanted_list(realised->vports, 0, &wanted)
+		       ?: prepare_revision(realised, policy, generation, &wanted, revision, errors);
+}
+
+int revision_prepare_vports(struct realised *realised, struct wanted *wanted,
+			    struct prepared_file *file, struct revision **revision,
+			    struct policy_errors *errors)
+{
+	return vports_prepare_file(realised->instance, wanted, file)
+		       ?: prepare_revision(realised, realised->policy,
+					   realised->revision.generation, wanted, revision, errors);
 }
 
 /* ---- Flip ------------------------------------------------------------------------------------ */
@@ -236,7 +273,7 @@ static void settle_vport(struct realised *realised, struct vport *vport,
 
 static bool counts_move(const struct revision *revision)
 {
-	for (size_t i = 0; i < revision->nr; i++)
+	for (size_t i = 0; i < revision->wanted.nr; i++)
 		if (!revision->installed[i].same_rules)
 			return true;
 	return false;
@@ -249,8 +286,8 @@ static void settle(struct revision *revision)
 	/* Programs that began before the flip may still count in the previous maps. */
 	if (counts_move(revision))
 		realised->unwatched = object_grace_period(realised->object) == 0;
-	for (size_t i = 0; i < revision->nr; i++)
-		settle_vport(realised, revision->wanted[i].vport, &revision->installed[i]);
+	for (size_t i = 0; i < revision->wanted.nr; i++)
+		settle_vport(realised, revision->wanted.list[i].vport, &revision->installed[i]);
 	if (revision->compiled)
 		events_set_rules(realised->events, revision->compiled);
 	if (revision->policy != realised->policy)
@@ -260,8 +297,8 @@ static void settle(struct revision *revision)
 static void take_specs(struct revision *revision)
 {
 	revision->realised->vports->news.vports = true;
-	for (size_t i = 0; i < revision->nr; i++) {
-		struct wanted_vport *wanted = &revision->wanted[i];
+	for (size_t i = 0; i < revision->wanted.nr; i++) {
+		struct wanted_vport *wanted = &revision->wanted.list[i];
 
 		if (!wanted->next)
 			continue;
@@ -275,8 +312,8 @@ static void take_specs(struct revision *revision)
 
 static int resize_vports(struct revision *revision)
 {
-	for (size_t i = 0; i < revision->nr; i++) {
-		int r = vport_resize(revision->realised->object, revision->wanted[i].vport,
+	for (size_t i = 0; i < revision->wanted.nr; i++) {
+		int r = vport_resize(revision->realised->object, revision->wanted.list[i].vport,
 				     revision_profile(revision, i));
 
 		if (r < 0)
@@ -355,9 +392,7 @@ static int commit_in_place(struct revision *revision)
 	bool changed = false;
 	int r;
 
-	revision->rulesets = live_rulesets(&realised->live);
-	r = revision->rulesets ? install_fill(revision)
-			       : fail_errno(-ENOMEM, "cannot install the vports");
+	r = install_fill(revision);
 	if (r == 0 && revision->changed)
 		r = install_in_kernel(revision);
 	if (r == 0)
@@ -382,13 +417,11 @@ static int compile_after_all(struct revision *revision)
 	struct policy_errors errors;
 	int r;
 
-	for (size_t i = 0; i < revision->nr; i++) {
+	for (size_t i = 0; i < revision->wanted.nr; i++) {
 		free(revision->installed[i].rules);
 		revision->installed[i] = (struct installed_vport){};
 		revision->of_vport[i] = NULL;
 	}
-	free(revision->rulesets);
-	revision->rulesets = NULL;
 	revision->in_place = false;
 	r = compile_revision(revision, &errors);
 	for (size_t i = errors.nr; i-- > 0;)

@@ -6,7 +6,7 @@
 #include <stdint.h>
 
 #include "loader/kernel/vport_maps.h"
-#include "loader/state/wanted.h"
+#include "loader/state/vports.h"
 #include "policy/policy.h"
 #include "util.h"
 
@@ -40,23 +40,19 @@ struct took {
 	uint64_t settle_us; /* after the flip: another grace period, counters, pins */
 };
 
-void revision_free(struct revision *revision);
-static inline void revision_cleanup(struct revision **revision)
-{
-	revision_free(*revision);
-}
-#define _cleanup_revision_ _cleanup_(revision_cleanup)
+void revision_free(struct revision **revision);
+#define _cleanup_revision_ _cleanup_(revision_free)
 
-/* If `policy` is NULL, every vport denies. `wanted` is malloc'd and sorted by name; the call takes
- * ownership. -EINVAL: *errors is filled. */
+/* Prepares a policy for the present vports. If `policy` is NULL, every vport denies. -EINVAL:
+ * *errors is filled. */
 int revision_prepare(struct realised *realised, const struct policy *policy, uint32_t generation,
-		     struct wanted_vport *wanted, size_t nr, struct revision **revision,
-		     struct policy_errors *errors);
+		     struct revision **revision, struct policy_errors *errors);
+/* Prepares the active policy for other vports, and their vports.json. Takes the list. */
+int revision_prepare_vports(struct realised *realised, struct wanted *wanted,
+			    struct prepared_file *file, struct revision **revision,
+			    struct policy_errors *errors);
 
-/* The profile of wanted[index]. */
-const struct dfw_profile *revision_profile(const struct revision *revision, size_t index);
-/* Sets the vport of wanted[index], if it was created after revision_prepare. */
-void revision_set_vport(struct revision *revision, size_t index, struct vport *vport);
+/* Where the revision's time went. */
 const struct took *revision_took(const struct revision *revision);
 
 /* Leaves the kernel untouched if nothing differs. Errors are logged. */
@@ -70,5 +66,13 @@ int realise_tidy(struct realised *realised);
 /* Lists the policy's vports, local ones first. The caller frees the list, but not the names and
  * tags in it. */
 int realised_vports(struct realised *realised, struct policy_vport **vports, size_t *nr);
+
+/* Compiles a policy for these vports, with the members that groups got at run time. */
+int realised_compile(const struct realised *realised, const struct policy *policy,
+		     const struct policy_vport *vports, size_t nr, struct compiled **compiled,
+		     struct policy_errors *errors);
+
+/* Logs errors that no operator waits for, and frees them. */
+void log_policy_errors(struct policy_errors *errors);
 
 #endif

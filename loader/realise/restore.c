@@ -13,7 +13,6 @@
 #include "loader/kernel/tables.h"
 #include "loader/state/vports.h"
 #include "api/model/state_file.h"
-#include "loader/state/wanted.h"
 #include "log.h"
 #include "realised.h"
 #include "api/pins/view.h"
@@ -270,7 +269,7 @@ static int restore_one(struct realised *realised, const json_t *entry, struct fo
 		/* Unless a previous datapath has it, the vport was not active: its flows are lost,
 		 * and another host may own it by now. */
 		spec->epoch = previous ? previous->config.epoch : 1;
-		r = vport_create(realised->object, &spec, slot, profile_default(), &vport);
+		r = vport_create(realised->object, &spec, slot, &default_profile, &vport);
 		if (r == 0 && !previous)
 			r = attach_adopts(vport);
 	}
@@ -329,7 +328,7 @@ static int check_list(const struct vports *vports, const json_t *json, const str
 	const char *name = NULL;
 	size_t missing;
 
-	vports_file(vports->instance, path);
+	state_dir_path(vports->instance, VPORTS_FILE, path);
 	if (json && !json_is_array(list))
 		return fail(-EBADMSG, "%s: has no list \"vports\"", path);
 	missing = count_missing(vports->object->joins ? vports->previous->instance
@@ -365,14 +364,15 @@ int vports_restore(struct realised *realised)
 		r = note_config(found, realised->vports->previous->vports[n]->slot,
 				&realised->vports->previous->vports[n]->config);
 	if (r == 0)
-		r = state_file_read(vports_file(realised->instance, path), &json);
+		r = state_file_read(state_dir_path(realised->instance, VPORTS_FILE, path), &json);
 	if (r == 0 || r == -ENOENT)
 		r = check_list(realised->vports, json, found);
 	if (r < 0)
 		return r;
 	r = restore_all(realised, json_object_get(json, "vports"), found);
 	if (r < 0)
-		log_error("cannot restore the vports of %s", vports_file(realised->instance, path));
+		log_error("cannot restore the vports of %s",
+			  state_dir_path(realised->instance, VPORTS_FILE, path));
 	return r;
 }
 

@@ -6,7 +6,7 @@
 #include "realise.h"
 #include "realised.h"
 
-/* The inside of a revision, for the files that make one: realise.c and install.c. */
+/* The inside of a revision, for the files that make one. */
 
 /* A vport's state after the bank has flipped. */
 struct installed_vport {
@@ -21,17 +21,16 @@ struct revision {
 	struct realised *realised;
 	const struct policy *policy; /* NULL: none */
 	uint32_t generation;
-	struct wanted_vport *wanted;
-	size_t nr;
+	struct wanted wanted;
 	struct policy_vport *vports; /* the policy's vports, including other hosts' */
 	size_t nr_vports;
 	bool reserved;	   /* a vport has an address in 240.0.0.0/4 */
-	size_t *wanted_of; /* for each local entry of vports[], its index in wanted[] */
+	size_t *wanted_of; /* for each local entry of vports[], its index in `wanted` */
 
 	bool in_place;				/* the active tables can be changed in place */
 	struct compiled *compiled;		/* NULL: no policy, or in place */
 	struct compiled_vport *fit;		/* in place: stands in for the compiler's vports */
-	const struct compiled_vport **of_vport; /* indexed like wanted[]; NULL: denies */
+	const struct compiled_vport **of_vport; /* indexed like `wanted`; NULL: denies */
 	struct installed_vport *installed;
 
 	struct index_use use; /* indices used by the active bank or by this revision */
@@ -47,16 +46,17 @@ struct revision {
 /* Returns the tables that of_vport refers to. These are the active ones for a change in place, and
  * after the commit. */
 const struct compiled *revision_tables(const struct revision *revision);
-/* Whether this prefix of the vport belongs to it alone. */
-bool revision_has_prefix(const struct revision *revision, const struct vport_spec *spec,
-			 const struct policy_prefix *prefix);
+/* The profile of wanted.list[index]. */
+const struct dfw_profile *revision_profile(const struct revision *revision, size_t index);
 /* Marks the indices that the active bank and the live tables use. */
 int install_find_use(const struct realised *realised, struct index_use *use);
-/* -ENOSPC: all are used. */
-int free_index(const bool *used, uint32_t nr, uint32_t *index);
-/* Returns the serial for a new rule set. Once serials run out, returns 0: its decisions are not
- * cached. */
-uint32_t next_serial(struct realised *realised);
+/* Creates tables or a rule set at a free index, which they set and mark in `use`. A rule set also
+ * opens *maps. Errors are logged. */
+int install_new_tables(const struct object *object, const struct compiled *compiled,
+		       struct index_use *use, struct outer_batch *batch, uint32_t *index);
+int install_new_ruleset(struct realised *realised, const struct compiled_ruleset *ruleset,
+			uint32_t tables, struct index_use *use, struct outer_batch *batch,
+			uint32_t *index, struct row_maps *maps);
 /* Creates the tables and rule sets, or reuses equal active ones. */
 int install_compiled(struct revision *revision);
 /* Computes each vport's new state, and whether anything changes. */

@@ -6,35 +6,15 @@
 #include <bpf/bpf.h>
 #include <bpf/libbpf.h>
 
+#include "loader/state/vports.h"
 #include "staged_tables.h"
 #include "dfw_judge.skel.h"
 #include "loader/kernel/maps.h"
 #include "api/pins/view.h"
-#include "api/model/policy_members.h"
-#include "loader/state/switches.h"
 #include "log.h"
 #include "revision.h"
 
 /* ---- Tables ---------------------------------------------------------------------------------- */
-
-static int make_ruleset(struct realised *realised, const struct compiled_ruleset *ruleset,
-			struct index_use *use, uint32_t tables, struct outer_batch *batch,
-			uint32_t *index)
-{
-	struct row_maps maps = {-1, -1};
-	int r = free_index(use->rulesets, DFW_MAX_RULESETS, index);
-
-	if (r < 0)
-		return r;
-	use->rulesets[*index] = true;
-	r = ruleset_make(realised->object, ruleset,
-			 &(struct ruleset_index){.index = *index,
-						 .tables = tables,
-						 .serial = next_serial(realised)},
-			 batch, &maps);
-	row_maps_close(&maps);
-	return r;
-}
 
 /* `rulesets` gets the kernel's index of each compiled rule set. */
 static int make_tables(struct realised *realised, const struct compiled *compiled,
@@ -46,12 +26,14 @@ static int make_tables(struct realised *realised, const struct compiled *compile
 	int r = install_find_use(realised, &use);
 
 	if (r == 0)
-		r = free_index(use.tables, DFW_MAX_TABLES, &tables);
-	if (r == 0)
-		r = tables_make(realised->object, tables, compiled, &batch);
-	for (size_t i = 0; i < compiled->nr_rulesets && r == 0; i++)
-		r = make_ruleset(realised, &compiled->rulesets[i], &use, tables, &batch,
-				 &rulesets[i]);
+		r = install_new_tables(realised->object, compiled, &use, &batch, &tables);
+	for (size_t i = 0; i < compiled->nr_rulesets && r == 0; i++) {
+		struct row_maps maps = {-1, -1};
+
+		r = install_new_ruleset(realised, &compiled->rulesets[i], tables, &use, &batch,
+					&rulesets[i], &maps);
+		row_maps_close(&maps);
+	}
 	return r == 0 ? outer_batch_put(&batch) : r;
 }
 
@@ -103,14 +85,8 @@ int staged_tables_load(struct realised *realised, const struct policy *policy,
 		       const struct policy_vport *vports, size_t nr, struct staged_tables *tables,
 		       struct policy_errors *errors)
 {
-	size_t nr_members = 0;
-	_cleanup_free_ struct policy_member *members = policy_members(
-		&realised->members, realised->instance->config.management, policy, &nr_members);
-	int r = members ? 0 : -ENOMEM;
+	int r = realised_compile(realised, policy, vports, nr, &tables->compiled, errors);
 
-	if (r == 0)
-		r = policy_compile_with(policy, vports, nr, members, nr_members, &tables->compiled,
-					errors);
 	if (r < 0)
 		return r;
 	tables->of_slot = calloc(DFW_MAX_VPORTS, sizeof(const struct compiled_vport *));

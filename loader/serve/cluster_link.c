@@ -44,11 +44,6 @@ static void check_sent(struct dfwd *d, int r)
 	disconnect_dfwsyncd(d, "the link is closed");
 }
 
-void cluster_link_tell(struct dfwd *d, json_t *notice, const int *fds, size_t nr_fds)
-{
-	check_sent(d, sync_link_send(&d->cluster.link, notice, fds, nr_fds));
-}
-
 static json_t *vports_json(const struct dfwd *d)
 {
 	_cleanup_json_ json_t *list = json_array();
@@ -91,16 +86,19 @@ static void tell_hello(struct dfwd *d)
 {
 	int fds[HELLO_FDS], nr = moves_hello_fds(&d->object, fds);
 
-	cluster_link_tell(d,
-			  json_pack("{s:s, s:s, s:s, s:I, s:I, s:s}", "notice", "hello", "instance",
-				    d->instance.name, "version", DFW_VERSION, "generation",
-				    (json_int_t)d->realised.revision.generation, "last",
-				    (json_int_t)d->policies.store.last, "object",
-				    d->realised.policy_object),
-			  fds, (size_t)nr);
+	check_sent(d, sync_link_send(&d->cluster.link,
+				     json_pack("{s:s, s:s, s:s, s:I, s:I, s:s}", "notice", "hello",
+					       "instance", d->instance.name, "version", DFW_VERSION,
+					       "generation",
+					       (json_int_t)d->realised.revision.generation, "last",
+					       (json_int_t)d->policies.store.last, "object",
+					       d->realised.policy_object),
+				     fds, (size_t)nr));
 }
 
 /* ---- Connecting ------------------------------------------------------------------------------ */
+
+static loop_ready cluster_link_serve;
 
 static void try_connect(struct dfwd *d)
 {
@@ -164,11 +162,6 @@ void cluster_link_turn(struct dfwd *d)
 	}
 }
 
-void cluster_link_init(struct dfwd *d)
-{
-	d->cluster.link.fd = -1;
-}
-
 void cluster_link_close(struct dfwd *d)
 {
 	d->cluster.save_ns = 1;
@@ -191,7 +184,7 @@ static void serve_packet(struct dfwd *d, const struct link_packet *packet)
 	cluster_reply_clear(&reply);
 }
 
-void cluster_link_serve(void *data, uint32_t events __attribute__((unused)))
+static void cluster_link_serve(void *data, uint32_t events __attribute__((unused)))
 {
 	struct dfwd *d = data;
 	int r;

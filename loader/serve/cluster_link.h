@@ -19,15 +19,9 @@ struct cluster_link {
 	bool refused;	       /* a failure to connect has been logged */
 };
 
-void cluster_link_init(struct dfwd *d);
 void cluster_link_close(struct dfwd *d);
 
 /* Called in each turn of the loop. Reconnects when due, and reports changes. */
 void cluster_link_turn(struct dfwd *d);
-/* Serves the packets that have arrived on the link. */
-void cluster_link_serve(void *data, uint32_t events);
-
-/* Sends a notice, and takes the reference. Does nothing without a link. */
-void cluster_link_tell(struct dfwd *d, json_t *notice, const int *fds, size_t nr_fds);
 
 #endif

@@ -10,28 +10,28 @@
 #include "commands.h"
 #include "api/control/control.h"
 #include "api/model/bundle.h"
+#include "file.h"
 #include "flows.h"
 #include "json.h"
 #include "loader/change/bridge_guard.h"
 #include "loader/change/staged_policy.h"
-#include "loader/change/detach.h"
 #include "loader/change/devices.h"
 #include "loader/change/enforce.h"
 #include "loader/change/groups.h"
-#include "loader/change/inspect.h"
 #include "loader/change/moves.h"
 #include "loader/change/policies.h"
 #include "loader/change/remote_vports.h"
-#include "loader/change/unguarded.h"
 #include "loader/change/uplinks.h"
 #include "loader/change/vport_list.h"
 #include "loader/change/vport_editor.h"
+#include "loader/kernel/attach.h"
+#include "loader/kernel/blocker.h"
 #include "loader/kernel/maps.h"
 #include "loader/realise/drift.h"
 #include "loader/state/listener.h"
+#include "loader/state/rule_history.h"
 #include "loader/state/vports.h"
 #include "loader/state/commit_confirm.h"
-#include "loader/state/verdict_log.h"
 #include "log.h"
 #include "trace.h"
 #include "api/pins/view_pins.h"
@@ -516,8 +516,7 @@ static int refuse_in_cluster(const struct dfwd *d)
 {
 	char path[PATH_MAX];
 
-	snprintf(path, sizeof(path), "%s/" CONTROL_CLUSTER_FILE, d->instance.state_dir);
-	if (access(path, F_OK) < 0)
+	if (access(state_dir_path(&d->instance, CONTROL_CLUSTER_FILE, path), F_OK) < 0)
 		return 0;
 	return fail(-EINVAL,
 		    "this host is in a cluster: its policy comes from there, through dfwsyncd");
@@ -671,23 +670,47 @@ static int serve_events(struct dfwd *d, const json_t *arguments, struct reply *r
 
 static int serve_trace(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
-	/* A host of 0.2.0 asks all hosts, and takes the answer that is not empty. */
-	if (!vports_find(&d->vports, json_text_or(arguments, "vport", "")))
-		return 0;
 	return trace_run(&d->realised, arguments, &reply->result);
 }
 
 /* ---- shutdown -------------------------------------------------------------------------------- */
 
+/* Ends enforcement and removes every trace of the instance in the kernel, and its run directory. */
+static int instance_detach(struct dfwd *d)
+{
+	struct instance *instance = &d->instance;
+	const struct vports *vports = &d->vports;
+	int r = 0, one;
+
+	early_block_pause(&d->early_block);
+	rule_history_settle(vports, d->realised.policy);
+	for (size_t i = 0; i < vports->nr; i++) {
+		one = vports->list[i]->ifindex ? detach_device(vports->hooks, vports->list[i]) : 0;
+		r = r < 0 ? r : one;
+	}
+	one = uplinks_detach(&d->uplinks);
+	r = r < 0 ? r : one;
+	if (r == 0)
+		r = bridge_guard_end(instance->name, instance->run_dir);
+	if (r == 0)
+		r = blocker_end(instance->name, instance->run_dir, NULL, NULL);
+	if (r == 0)
+		r = object_unpin(instance->name);
+	if (r == 0)
+		r = directory_clear(instance->run_dir, "sync");
+	if (r < 0)
+		return r;
+	instance->detached = true;
+	instance->ready = false;
+	log_notice("detached: enforcement has ended");
+	return 0;
+}
+
 static int serve_dfwd_exit(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
-	int r = 0;
+	int r = json_is_true(json_object_get(arguments, "detach")) ? instance_detach(d) : 0;
 
 	(void)reply;
-	if (json_is_true(json_object_get(arguments, "detach"))) {
-		early_block_pause(&d->early_block);
-		r = instance_detach(&d->instance, &d->vports, &d->uplinks, d->realised.policy);
-	}
 	if (r < 0)
 		return r;
 	d->stop = true;

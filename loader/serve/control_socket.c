@@ -9,32 +9,24 @@
 
 #include "commands.h"
 #include "api/control/control.h"
-#include "control_socket.h"
 #include "json.h"
 #include "log.h"
 
 #define SEND_TIMEOUT_MS 1000
 #define SERVE_AT_ONCE	16 /* requests, before other things have their turn */
 
-struct control {
-	int socket;
-	int fd; /* readable when a request waits */
-};
-
 /* The socket is in the run directory, which has mode 0700, so only root can connect. */
 int control_open(struct dfwd *d)
 {
 	const int longest = CONTROL_MAX_BYTES, timeout = SEND_TIMEOUT_MS;
-	struct control *control = calloc(1, sizeof(*control));
+	struct control *control = &d->control;
 	size_t bytes = sizeof(control->fd);
 	char address[300];
 
-	if (!control)
-		return fail_errno(-ENOMEM, "cannot open the control socket");
-	d->control = control;
 	snprintf(address, sizeof(address), "ipc://%s/control.sock", d->instance.run_dir);
 	control->socket = nn_socket(AF_SP, NN_REP);
-	if (control->socket < 0 ||
+	control->open = control->socket >= 0;
+	if (!control->open ||
 	    nn_setsockopt(control->socket, NN_SOL_SOCKET, NN_RCVMAXSIZE, &longest,
 			  sizeof(longest)) < 0 ||
 	    nn_setsockopt(control->socket, NN_SOL_SOCKET, NN_SNDTIMEO, &timeout, sizeof(timeout)) <
@@ -49,15 +41,8 @@ void control_close(struct dfwd *d)
 {
 	/* After a detach another daemon may have taken the socket's place: closing would remove its
 	 * file. */
-	if (d->control && d->control->socket >= 0 && !d->instance.detached)
-		nn_close(d->control->socket);
-	free(d->control);
-	d->control = NULL;
-}
-
-int control_fd(const struct dfwd *d)
-{
-	return d->control->fd;
+	if (d->control.open && !d->instance.detached)
+		nn_close(d->control.socket);
 }
 
 static void reply_send(const struct control *control, json_t *reply)
@@ -86,7 +71,7 @@ void control_serve(struct dfwd *d)
 	for (int i = 0; i < SERVE_AT_ONCE && !d->instance.detached; i++) {
 		_cleanup_json_ json_t *reply = NULL;
 		void *message = NULL;
-		int bytes = nn_recv(d->control->socket, &message, NN_MSG, NN_DONTWAIT);
+		int bytes = nn_recv(d->control.socket, &message, NN_MSG, NN_DONTWAIT);
 
 		if (bytes < 0) {
 			if (errno != EAGAIN && errno != EINTR)
@@ -95,6 +80,6 @@ void control_serve(struct dfwd *d)
 		}
 		reply = answer_request(d, message, (size_t)bytes);
 		nn_freemsg(message);
-		reply_send(d->control, reply);
+		reply_send(&d->control, reply);
 	}
 }

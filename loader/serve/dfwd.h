@@ -39,7 +39,11 @@ struct dfwd {
 	struct devices devices;
 	struct repair repair;
 
-	struct control *control;
+	struct control {
+		bool open;
+		int socket; /* nanomsg's */
+		int fd;	    /* readable when a request waits */
+	} control;
 	struct cluster_link cluster;
 	uint64_t started_ns;
 	bool stop;

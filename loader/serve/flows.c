@@ -5,13 +5,16 @@
 #include <unistd.h>
 
 #include "api/ops/filter.h"
-#include "api/pins/flow_table.h"
 #include "flows.h"
 #include "json.h"
 #include "loader/state/vports.h"
 #include "log.h"
 #include "util.h"
-#include "api/pins/view_pins.h"
+
+struct kills {
+	size_t killed;
+	size_t busy; /* not killed: other CPUs held them at every try */
+};
 
 struct kill_list {
 	struct dfw_flow_key *keys;
@@ -52,8 +55,8 @@ static int kill_listed(const struct object *object, const struct vport *vport,
 	return 0;
 }
 
-int flows_kill(const struct object *object, const struct vport *vport,
-	       const struct flow_filter *filter, struct kills *kills)
+static int flows_kill(const struct object *object, const struct vport *vport,
+		      const struct flow_filter *filter, struct kills *kills)
 {
 	const char *name = vport->spec->name;
 	struct kill_list list = {};
@@ -73,10 +76,9 @@ int flows_kill(const struct object *object, const struct vport *vport,
 	return r < 0 ? fail_errno(r, "vport %s: cannot kill its flows", name) : 0;
 }
 
-/* ---- By a request ---------------------------------------------------------------------------- */
-
-static int kill_matching(const struct vports *vports, const json_t *arguments, struct kills *kills)
+int flows_kill_matching(const struct vports *vports, const json_t *arguments, json_t **result)
 {
+	struct kills kills = {};
 	const char *vport = json_text(arguments, "vport");
 	_cleanup_filter_ struct filter filter = {};
 	int r = filter_read(vports->object->instance, arguments, &filter);
@@ -85,15 +87,7 @@ static int kill_matching(const struct vports *vports, const json_t *arguments, s
 		r = fail(-EINVAL, "there is no vport \"%s\"", vport);
 	for (size_t i = 0; i < vports->nr && r == 0; i++)
 		if (!vport || strcmp(vports->list[i]->spec->name, vport) == 0)
-			r = flows_kill(vports->object, vports->list[i], &filter.flow, kills);
-	return r;
-}
-
-int flows_kill_matching(const struct vports *vports, const json_t *arguments, json_t **result)
-{
-	struct kills kills = {};
-	int r = kill_matching(vports, arguments, &kills);
-
+			r = flows_kill(vports->object, vports->list[i], &filter.flow, &kills);
 	if (r == 0)
 		*result = json_pack("{s:I, s:I}", "killed", (json_int_t)kills.killed, "busy",
 				    (json_int_t)kills.busy);

@@ -294,14 +294,10 @@ static enum dfw_direction direction_of(const struct vport *vport, const uint8_t 
 	return DFW_IN;
 }
 
-static int find_traced_vport(const struct vports *vports, const json_t *arguments,
-			     struct vport **vport, unsigned int *direction)
+static int read_traced_direction(const json_t *arguments, unsigned int *direction)
 {
-	const char *name = json_text(arguments, "vport"), *way = json_text(arguments, "direction");
+	const char *way = json_text(arguments, "direction");
 
-	*vport = name ? vports_find(vports, name) : NULL;
-	if (!*vport)
-		return fail(-EINVAL, "there is no vport \"%s\"", name ? name : "");
 	if (way && strcmp(way, "in") != 0 && strcmp(way, "out") != 0)
 		return fail(-EINVAL, "direction: must be \"in\" or \"out\"");
 	*direction = !way ? BY_MAC : strcmp(way, "in") == 0 ? DFW_IN : DFW_OUT;
@@ -317,10 +313,14 @@ int trace_run(struct realised *realised, const json_t *arguments, json_t **resul
 	_cleanup_probe_ struct device_probe probe = {};
 	unsigned int wanted = BY_MAC;
 	_cleanup_(trace_world_free) struct world world = {};
-	struct vport *vport;
+	const struct vport *vport =
+		vports_find(realised->vports, json_text_or(arguments, "vport", ""));
 	size_t i;
-	int r = find_traced_vport(realised->vports, arguments, &vport, &wanted);
+	int r = read_traced_direction(arguments, &wanted);
 
+	/* A host of 0.2.0 asks all hosts, and takes the answer that is not empty. */
+	if (!vport)
+		return 0;
 	if (r == 0 && json_array_size(frames) > MAX_FRAMES)
 		r = fail(-EINVAL, "frames: at most %d are allowed in one request", MAX_FRAMES);
 	if (r == 0)

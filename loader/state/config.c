@@ -36,15 +36,17 @@ struct config_reader {
 	bool failed;	    /* the rest is still read, for its errors */
 };
 
-#define complain(reader, at, ...)                            \
-	({                                                   \
-		char _text[512];                             \
-		snprintf(_text, sizeof(_text), __VA_ARGS__); \
-		complain_at(reader, at, _text);              \
-	})
-
-static int complain_at(struct config_reader *reader, const char *at, const char *text)
+__attribute__((format(printf, 3, 4))) static int complain_at(struct config_reader *reader,
+							     const char *at, const char *format,
+							     ...)
 {
+	char text[512];
+
+	va_list arguments;
+
+	va_start(arguments, format);
+	vsnprintf(text, sizeof(text), format, arguments);
+	va_end(arguments);
 	log_error("%s:%u:%d: %s", reader->path, reader->line, (int)(at - reader->line_start) + 1,
 		  text);
 	reader->failed = true;
@@ -73,8 +75,8 @@ static int read_config_number(struct config_reader *reader, const char *value, u
 	unsigned long read = isdigit((unsigned char)value[0]) ? strtoul(value, &end, 10) : 0;
 
 	if (!isdigit((unsigned char)value[0]) || *end || read < lowest || read > highest)
-		return complain(reader, value, "\"%s\": must be a number from %u to %u", value,
-				lowest, highest);
+		return complain_at(reader, value, "\"%s\": must be a number from %u to %u", value,
+				   lowest, highest);
 	*number = (unsigned int)read;
 	return 0;
 }
@@ -97,7 +99,7 @@ static int set_flow_interval(struct config_reader *reader, char *value)
 static int set_hook(struct config_reader *reader, char *value)
 {
 	if (strcmp(value, "auto") != 0 && strcmp(value, "clsact") != 0)
-		return complain(reader, value, "\"%s\": must be `auto` or `clsact`", value);
+		return complain_at(reader, value, "\"%s\": must be `auto` or `clsact`", value);
 	reader->config->clsact = strcmp(value, "clsact") == 0;
 	return 0;
 }
@@ -112,13 +114,13 @@ static int set_rate_limits(struct config_reader *reader, char *value)
 			reader->config->rate_limits = (enum rate_limits)i;
 			return 0;
 		}
-	return complain(reader, value, "\"%s\": must be `auto`, `on` or `off`", value);
+	return complain_at(reader, value, "\"%s\": must be `auto`, `on` or `off`", value);
 }
 
 static int read_switch(struct config_reader *reader, const char *value, bool *on)
 {
 	if (strcmp(value, "on") != 0 && strcmp(value, "off") != 0)
-		return complain(reader, value, "\"%s\": must be `on` or `off`", value);
+		return complain_at(reader, value, "\"%s\": must be `on` or `off`", value);
 	*on = strcmp(value, "on") == 0;
 	return 0;
 }
@@ -136,15 +138,15 @@ static int set_uplink_fast_path(struct config_reader *reader, char *value)
 static int set_mode(struct config_reader *reader, char *value)
 {
 	if (uplink_mode_parse(value, &reader->uplink->mode) < 0)
-		return complain(reader, value, "\"%s\": must be `auto`, `native` or `generic`",
-				value);
+		return complain_at(reader, value, "\"%s\": must be `auto`, `native` or `generic`",
+				   value);
 	return 0;
 }
 
 static int set_profile(struct config_reader *reader, char *value)
 {
 	if (spec_set_profile(reader->pattern->template, value) < 0)
-		return complain(reader, value, "\"%s\" is not the name of a profile", value);
+		return complain_at(reader, value, "\"%s\" is not the name of a profile", value);
 	return 0;
 }
 
@@ -154,22 +156,22 @@ static int add_tag(struct config_reader *reader, char *value)
 	char *tag = equals ? skip_blanks(equals + 1) : NULL;
 
 	if (!equals)
-		return complain(reader, value, "\"%s\": a tag is written KEY=VALUE", value);
+		return complain_at(reader, value, "\"%s\": a tag is written KEY=VALUE", value);
 	*equals = '\0';
 	cut_blanks(value);
 	for (size_t i = 0; i < reader->pattern->template->nr_tags; i++)
 		if (strcmp(reader->pattern->template->tags[i].key, value) == 0)
-			return complain(reader, value, "the tag \"%s\" is given already", value);
+			return complain_at(reader, value, "the tag \"%s\" is given already", value);
 	if (spec_add_tag(reader->pattern->template, value, tag) < 0)
-		return complain(reader, value, "not a tag, or one too many");
+		return complain_at(reader, value, "not a tag, or one too many");
 	return 0;
 }
 
 static int add_vlans(struct config_reader *reader, char *value)
 {
 	if (vlans_parse(value, true, &reader->pattern->template->vlans) < 0)
-		return complain(reader, value,
-				"\"%s\": VLANs from 1 to 4094 are written as 10,20-29", value);
+		return complain_at(reader, value,
+				   "\"%s\": VLANs from 1 to 4094 are written as 10,20-29", value);
 	return 0;
 }
 
@@ -179,9 +181,10 @@ static int add_trusted(struct config_reader *reader, char *value)
 	const char *name = device_name_text(value, text);
 
 	if (!device_name_valid(name))
-		return complain(reader, value, "\"%s\" is not the name of a network device", value);
+		return complain_at(reader, value, "\"%s\" is not the name of a network device",
+				   value);
 	return json_array_append_new(reader->trusted, json_string(name)) < 0
-		       ? complain(reader, value, "out of memory")
+		       ? complain_at(reader, value, "out of memory")
 		       : 0;
 }
 
@@ -191,11 +194,11 @@ static int add_management(struct config_reader *reader, char *value)
 	uint32_t bits;
 
 	if (prefix_parse(value, &address, &bits) < 0)
-		return complain(reader, value, "\"%s\" is not an address or prefix", value);
+		return complain_at(reader, value, "\"%s\" is not an address or prefix", value);
 	if (!reader->config->management)
 		reader->config->management = json_array();
 	return json_array_append_new(reader->config->management, json_string(value)) < 0
-		       ? complain(reader, value, "out of memory")
+		       ? complain_at(reader, value, "out of memory")
 		       : 0;
 }
 
@@ -251,21 +254,21 @@ static int read_setting(struct config_reader *reader, char *line)
 	unsigned int bit;
 
 	if (!equals)
-		return complain(reader, line, "neither [section] nor KEY = VALUE");
+		return complain_at(reader, line, "neither [section] nor KEY = VALUE");
 	if (reader->section == SECTION_FAULTY)
 		return 0;
 	if (!reader->section)
-		return complain(reader, line, "comes before the first section: " SECTIONS);
+		return complain_at(reader, line, "comes before the first section: " SECTIONS);
 	*equals = '\0';
 	value = skip_blanks(equals + 1);
 	cut_blanks(line);
 	setting = find_setting(reader, line);
 	if (!setting)
-		return complain(reader, line, "there is no setting \"%s\" in %s", line,
-				section_settings[reader->section]);
+		return complain_at(reader, line, "there is no setting \"%s\" in %s", line,
+				   section_settings[reader->section]);
 	bit = 1U << (setting - settings);
 	if (!setting->repeats && (reader->given & bit))
-		return complain(reader, line, "%s is given already", line);
+		return complain_at(reader, line, "%s is given already", line);
 	reader->given |= bit;
 	return setting->set(reader, value);
 }
@@ -338,20 +341,20 @@ static int add_pattern(struct config_reader *reader, const char *pattern, const 
 	char bytes[IF_NAMESIZE];
 
 	if (!*device_name_bytes(pattern, bytes))
-		return complain(reader, at, "\"%s\": a pattern has 1 to %zu characters", pattern,
-				sizeof(bytes) - 1);
+		return complain_at(reader, at, "\"%s\": a pattern has 1 to %zu characters", pattern,
+				   sizeof(bytes) - 1);
 	if (!pattern_matches_some(bytes))
-		return complain(reader, at, "\"%s\" matches no name that a device can have",
-				pattern);
+		return complain_at(reader, at, "\"%s\" matches no name that a device can have",
+				   pattern);
 	for (size_t i = 0; i < config->nr_patterns; i++)
 		if (strcmp(config->patterns[i].pattern, pattern) == 0)
-			return complain(reader, at, "there is a section [vports \"%s\"] already",
-					pattern);
+			return complain_at(reader, at, "there is a section [vports \"%s\"] already",
+					   pattern);
 	if (config->nr_patterns == CONFIG_PATTERNS)
-		return complain(reader, at, "more than %d [vports] sections", CONFIG_PATTERNS);
+		return complain_at(reader, at, "more than %d [vports] sections", CONFIG_PATTERNS);
 	new->template = spec_new();
 	if (!new->template)
-		return complain(reader, at, "out of memory");
+		return complain_at(reader, at, "out of memory");
 	strcpy(new->pattern, pattern);
 	config->nr_patterns++;
 	reader->pattern = new;
@@ -364,13 +367,11 @@ static int add_uplink(struct config_reader *reader, const char *name, const char
 	struct uplink_wish *new = &config->uplinks[config->nr_uplinks];
 
 	if (!device_name_valid(name))
-		return complain(reader, at, "\"%s\" is not the name of a network device", name);
-	for (size_t i = 0; i < config->nr_uplinks; i++)
-		if (strcmp(config->uplinks[i].name, name) == 0)
-			return complain(reader, at, "there is a section [uplinks \"%s\"] already",
-					name);
+		return complain_at(reader, at, "\"%s\" is not the name of a network device", name);
+	if (config_uplink(config, name))
+		return complain_at(reader, at, "there is a section [uplinks \"%s\"] already", name);
 	if (config->nr_uplinks == DFW_MAX_UPLINKS)
-		return complain(reader, at, "more than %d [uplinks] sections", DFW_MAX_UPLINKS);
+		return complain_at(reader, at, "more than %d [uplinks] sections", DFW_MAX_UPLINKS);
 	*new = (struct uplink_wish){.mode = UPLINK_AUTO, .fast = true};
 	strcpy(new->name, name);
 	config->nr_uplinks++;
@@ -389,19 +390,19 @@ static int add_guard(struct config_reader *reader, const char *name, bool routed
 	char key[sizeof(CONFIG_ROUTED) + DEVICE_NAME_LEN];
 
 	if (!device_name_valid(name))
-		return complain(reader, at, "\"%s\" is not the name of a network device", name);
+		return complain_at(reader, at, "\"%s\" is not the name of a network device", name);
 	if (routed && !config_routed_valid(name))
-		return complain(reader, at, "\"%s\" " CONFIG_ROUTED_ADVICE, name);
+		return complain_at(reader, at, "\"%s\" " CONFIG_ROUTED_ADVICE, name);
 	snprintf(key, sizeof(key), "%s%.*s", routed ? CONFIG_ROUTED : "", DEVICE_NAME_LEN - 1,
 		 name);
 	if (json_object_get(*bridges, key))
-		return complain(reader, at, "there is a section [%s \"%s\"] already",
-				routed ? "routed" : "bridges", name);
+		return complain_at(reader, at, "there is a section [%s \"%s\"] already",
+				   routed ? "routed" : "bridges", name);
 	if (!*bridges)
 		*bridges = json_object();
 	reader->trusted = json_array();
 	return json_object_set_new(*bridges, key, reader->trusted) < 0
-		       ? complain(reader, at, "out of memory")
+		       ? complain_at(reader, at, "out of memory")
 		       : 0;
 }
 
@@ -441,7 +442,7 @@ static int read_section(struct config_reader *reader, char *line)
 		r = add_guard(reader, name, true, line);
 		reader->section = SECTION_BRIDGES;
 	} else {
-		r = complain(reader, line, "%s: must be " SECTIONS, line);
+		r = complain_at(reader, line, "%s: must be " SECTIONS, line);
 	}
 	if (r < 0)
 		reader->section = SECTION_FAULTY;
@@ -466,14 +467,8 @@ static int read_config_lines(struct config_reader *reader, char *text, size_t by
 {
 	if (memchr(text, '\0', bytes))
 		return fail(-EINVAL, "%s: holds a NUL byte: not a configuration", reader->path);
-	while (text) {
-		char *end = strchr(text, '\n');
-
-		if (end)
-			*end = '\0';
-		read_config_line(reader, text);
-		text = end ? end + 1 : NULL;
-	}
+	while (text)
+		read_config_line(reader, strsep(&text, "\n"));
 	return reader->failed ? -EINVAL : 0;
 }
 
@@ -484,15 +479,11 @@ int config_read(const char *path, bool wanted, struct config *config)
 	struct config_reader reader = {.path = path, .config = &read};
 	_cleanup_free_ char *text = NULL;
 	size_t bytes;
-	int r;
+	int r = file_read(path, CONFIG_MAX_BYTES, &text, &bytes);
 
-	r = file_read(path, CONFIG_MAX_BYTES, &text, &bytes);
-	if (r == -ENOENT && !wanted)
-		r = 0;
-	else if (r < 0)
+	if (r < 0 && (r != -ENOENT || wanted))
 		return fail_errno(r, "%s", path);
-	if (text)
-		r = read_config_lines(&reader, text, bytes);
+	r = text ? read_config_lines(&reader, text, bytes) : 0;
 	if (r < 0) {
 		config_free(&read);
 		return r;
@@ -506,9 +497,8 @@ void config_free(struct config *config)
 	for (size_t i = 0; i < config->nr_patterns; i++)
 		spec_free(config->patterns[i].template);
 	config->nr_patterns = 0;
-	json_decref(config->bridges);
-	json_decref(config->management);
-	config->bridges = config->management = NULL;
+	json_decref(TAKE_PTR(config->bridges));
+	json_decref(TAKE_PTR(config->management));
 }
 
 const struct vport_pattern *config_match(const struct config *config, const char *device)

@@ -1,15 +1,146 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Keeps a history of dropped packets for `dfwctl drops`. */
 #include <limits.h>
+#include <netinet/icmp6.h>
+#include <netinet/in.h>
+#include <stdbool.h>
 #include <stdio.h>
+#include <string.h>
 
+#include <dfw/event.h>
+#include <dfw/reason.h>
+
+#include "addr.h"
+#include "api/model/vport.h"
 #include "api/pins/drop_log.h"
 #include "instance.h"
 #include "listener.h"
 #include "log.h"
 #include "api/model/remote_list.h"
-#include "start_up.h"
 #include "vports.h"
+
+#define ETHERTYPE_IP6	     0x86dd
+#define MLD2_LISTENER_REPORT 143
+#define DHCP6_SERVER_PORT    547
+
+enum start_up_kind {
+	START_UP_OTHER,
+	START_UP_CALL, /* for routers or servers: MLD, a router solicitation, DHCPv6 */
+	START_UP_SOLICITATION,
+	START_UP_ADVERTISEMENT,
+	START_UP_NAMES, /* mDNS, LLMNR and their like: other UDP to the link's groups */
+};
+
+struct start_up {
+	enum start_up_kind kind;
+	struct dfw_addr source;
+	struct dfw_addr target; /* in a solicitation or an advertisement */
+};
+
+static enum start_up_kind icmp6_start_up(uint8_t type, uint8_t hop_limit)
+{
+	switch (type) {
+	case MLD_LISTENER_REPORT:
+	case MLD_LISTENER_REDUCTION:
+	case MLD2_LISTENER_REPORT:
+		return hop_limit == 1 ? START_UP_CALL : START_UP_OTHER;
+	case ND_ROUTER_SOLICIT:
+		return hop_limit == 255 ? START_UP_CALL : START_UP_OTHER;
+	case ND_NEIGHBOR_SOLICIT:
+		return hop_limit == 255 ? START_UP_SOLICITATION : START_UP_OTHER;
+	case ND_NEIGHBOR_ADVERT:
+		return hop_limit == 255 ? START_UP_ADVERTISEMENT : START_UP_OTHER;
+	}
+	return START_UP_OTHER;
+}
+
+/* Reads a packet to a multicast group of the link. Any other is START_UP_OTHER. */
+static struct start_up read_start_up(const struct dfw_packet_event *packet)
+{
+	const uint8_t *ip = packet->frame + (packet->frame[12] == 0x81 ? 18 : 14), *l4 = ip + 40;
+	const uint8_t *end = packet->frame + packet->captured;
+	struct start_up read = {};
+	uint8_t protocol = ip[6];
+
+	if (packet->event.ethertype != ETHERTYPE_IP6 || ip[24] != 0xff || ip[25] != 2)
+		return read;
+	if (protocol == IPPROTO_HOPOPTS && l4[1] == 0) {
+		protocol = l4[0];
+		l4 += 8;
+	}
+	if (l4 + 8 > end)
+		return read;
+	memcpy(&read.source, ip + 8, sizeof(read.source));
+	memcpy(&read.target, l4 + 8, sizeof(read.target));
+	if (protocol == IPPROTO_ICMPV6)
+		read.kind = icmp6_start_up(l4[0], ip[7]);
+	else if (protocol == IPPROTO_UDP)
+		read.kind =
+			(l4[2] << 8 | l4[3]) == DHCP6_SERVER_PORT ? START_UP_CALL : START_UP_NAMES;
+	return read;
+}
+
+static bool was_given_ipv6(const struct vport_spec *spec)
+{
+	for (size_t i = 0; i < spec->nr_ips; i++)
+		if (!addr_is_v4(&spec->ips[i].address))
+			return true;
+	return false;
+}
+
+/* Is this the link-local address that the frame's source MAC makes? */
+static bool is_of_sender(const struct dfw_packet_event *packet, const struct dfw_addr *address)
+{
+	const struct dfw_addr own = addr_of_mac(packet->event.mac);
+
+	return memcmp(&own, address, sizeof(own)) == 0;
+}
+
+static bool vm_starts_up(const struct dfw_packet_event *packet, const struct start_up *read,
+			 struct dfw_addr *used)
+{
+	static const struct dfw_addr none;
+	const bool unspecified = memcmp(&read->source, &none, sizeof(none)) == 0;
+
+	*used = read->kind == START_UP_SOLICITATION && unspecified ? read->target : read->source;
+	switch (read->kind) {
+	case START_UP_CALL: /* the address may be a random one (RFC 7217) */
+		return unspecified || addr_is_link_local6(&read->source);
+	case START_UP_SOLICITATION:
+		return unspecified || is_of_sender(packet, &read->source);
+	case START_UP_ADVERTISEMENT:
+		return is_of_sender(packet, &read->source) && is_of_sender(packet, &read->target);
+	case START_UP_NAMES:
+		return is_of_sender(packet, &read->source);
+	default:
+		return false;
+	}
+}
+
+/*
+ * Is the dropped packet part of IPv6's ordinary start-up, which every guest runs unasked? These
+ * are the messages of a VM whose vport has no IPv6 address, and the multicast of a VM's neighbours
+ * that only routers or other stations need. `spec` is the packet's vport.
+ *
+ * *used gets the address that the VM uses or asks for; for a neighbour's packet it is ::. The
+ * packet is not harmless if another vport has that address.
+ */
+static bool is_ipv6_start_up(const struct dfw_packet_event *packet, const struct vport_spec *spec,
+			     struct dfw_addr *used)
+{
+	const uint8_t reason = packet->event.reason;
+	const bool moving = reason == DFW_REASON_MOVING;
+	const struct start_up read = read_start_up(packet);
+
+	*used = (struct dfw_addr){};
+	if (packet->event.direction == DFW_OUT)
+		return (moving ||
+			(!was_given_ipv6(spec) &&
+			 (reason == DFW_REASON_ND_SPOOF || reason == DFW_REASON_SOURCE_ADDRESS))) &&
+		       vm_starts_up(packet, &read, used);
+	return (moving || reason == DFW_REASON_ND) &&
+	       (read.kind == START_UP_CALL || read.kind == START_UP_SOLICITATION);
+}
 
 static struct drop_log *drops;
 
@@ -62,7 +193,6 @@ static void close_drops(void *watchdog)
 }
 
 const struct listener listener_drop_log = {
-	.name = "drops",
 	.types = HEARS(DFW_EVENT_DROP) | HEARS(DFW_EVENT_VERDICT),
 	.open = open_drops,
 	.take = take_drop,

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
 #include <errno.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -25,21 +24,15 @@ static int compare_rule_ids(const void *a, const void *b)
 	return (left->id > right->id) - (left->id < right->id);
 }
 
-static size_t count_rules(const struct compiled *compiled)
-{
-	size_t nr = 0;
-
-	for (size_t i = 0; i < compiled->nr_rulesets; i++)
-		nr += compiled->rulesets[i].header.nr_rules + 1;
-	return nr;
-}
-
 /* Many rule sets hold the same rules: one name of each is kept. */
 void events_set_rules(struct events *events, const struct compiled *compiled)
 {
-	size_t capacity = count_rules(compiled), nr = 0;
-	struct rule_name *rules = calloc(capacity + 1, sizeof(*rules)), *smaller;
+	size_t capacity = 0, nr = 0;
+	struct rule_name *rules, *smaller;
 
+	for (size_t i = 0; i < compiled->nr_rulesets; i++)
+		capacity += compiled->rulesets[i].header.nr_rules + 1;
+	rules = calloc(capacity + 1, sizeof(*rules));
 	if (!rules) {
 		log_warning("no memory for the names of rules: events show their numbers");
 		return;
@@ -82,11 +75,6 @@ const char *events_rule_name(const struct events *events, uint32_t id)
 #define EACH_LISTENER(events, at) \
 	for (const struct listening *at = (events)->listeners; at && at->listener; at++)
 
-static bool listener_is_there(const struct listener *listener)
-{
-	return !listener->is_there || listener->is_there();
-}
-
 void events_tell(struct events *events, const struct dfw_event *event, size_t bytes)
 {
 	const struct vport *vport = events->vports->slots[event->slot];
@@ -101,7 +89,7 @@ void events_tell(struct events *events, const struct dfw_event *event, size_t by
 	};
 
 	EACH_LISTENER(events, at)
-	if (at->listener->types & HEARS(event->type) && listener_is_there(at->listener))
+	if (at->listener->types & HEARS(event->type))
 		at->listener->take(at->part, &view);
 }
 
@@ -113,28 +101,23 @@ void events_publish(struct events *events, char topic, const char *name, json_t 
 	json_object_set_new(json, "time", json_string(time));
 	json_object_set_new(json, "event", json_string(name));
 	EACH_LISTENER(events, at)
-	if (at->listener->take_own && listener_is_there(at->listener))
+	if (at->listener->take_own)
 		at->listener->take_own(at->part, topic, json);
 	json_decref(json);
 }
 
 /* ---- From the datapath ----------------------------------------------------------------------- */
 
-static struct consumer {
-	struct events *events;
-	unsigned int left;
-} consumer; /* libbpf fixes the callback's context when the ring is opened */
-
 static int consume_one(void *data, void *record, size_t bytes)
 {
 	const struct dfw_event *event = record;
+	struct events *events = data;
 
-	(void)data;
 	if (bytes < sizeof(*event) || event->slot >= DFW_MAX_VPORTS || event->type >= 32)
 		return 0;
-	events_tell(consumer.events, event, bytes);
+	events_tell(events, event, bytes);
 	/* An error ends the round; this event counts as taken. */
-	return --consumer.left ? 0 : -EAGAIN;
+	return --events->left ? 0 : -EAGAIN;
 }
 
 static uint32_t heard_of_flows(const struct events *events)
@@ -142,9 +125,8 @@ static uint32_t heard_of_flows(const struct events *events)
 	uint32_t types = 0;
 
 	EACH_LISTENER(events, at)
-	if (at->listener->types & FLOW_EVENTS && listener_is_there(at->listener))
-		types |= at->listener->types & FLOW_EVENTS;
-	return types;
+	types |= at->listener->wants ? at->listener->wants() : at->listener->types;
+	return types & FLOW_EVENTS;
 }
 
 /* Tells the datapath which flow events are wanted: each costs more than the flow itself. */
@@ -164,21 +146,16 @@ static void tell_datapath_heard(struct events *events)
 
 void events_consume(struct events *events)
 {
-	consumer.left = CONSUME_AT_ONCE;
+	events->left = CONSUME_AT_ONCE;
 	tell_datapath_heard(events);
 	ring_buffer__consume(events->ring);
 }
 
 static uint64_t read_losses(const struct object *object)
 {
-	int cpus = libbpf_num_possible_cpus();
-	uint64_t sum = 0, *parts = cpus > 0 ? calloc((size_t)cpus, sizeof(*parts)) : NULL;
+	uint64_t sum;
 
-	if (parts && map_get(object->event_losses, ONLY_KEY, parts) == 0)
-		for (int i = 0; i < cpus; i++)
-			sum += parts[i];
-	free(parts);
-	return sum;
+	return percpu_sum(object->event_losses, 0, &sum, sizeof(sum)) < 0 ? 0 : sum;
 }
 
 void events_tick(struct events *events)
@@ -209,11 +186,10 @@ int events_open(struct events *events, const struct listening *listeners)
 	int r = 0;
 
 	events->listeners = listeners;
-	consumer.events = events;
-	events->ring = ring_buffer__new(events->object->events, consume_one, NULL, NULL);
+	events->ring = ring_buffer__new(events->object->events, consume_one, events, NULL);
 	if (!events->ring)
 		return fail_errno(-errno, "cannot read the datapath's events");
-	events->losses = events->losses_first = read_losses(events->object);
+	events->losses = read_losses(events->object);
 	EACH_LISTENER(events, at)
 	if (r == 0 && at->listener->open)
 		r = at->listener->open(at->part);
@@ -224,13 +200,11 @@ void events_close(struct events *events)
 {
 	if (!events->ring)
 		return;
-	ring_buffer__free(events->ring);
+	ring_buffer__free(TAKE_PTR(events->ring));
 	EACH_LISTENER(events, at)
 	if (at->listener->close)
 		at->listener->close(at->part);
-	free(events->rules);
-	events->ring = NULL;
+	free(TAKE_PTR(events->rules));
 	events->listeners = NULL;
-	events->rules = NULL;
 	events->nr_rules = 0;
 }

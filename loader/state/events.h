@@ -33,10 +33,10 @@ struct events {
 	const struct listening *listeners; /* ends with an empty entry */
 	struct rule_name *rules;	   /* the active revision's, sorted by id */
 	size_t nr_rules;
-	uint64_t losses;       /* the datapath's count of lost events at the last tick */
-	uint64_t losses_first; /* ... and at our start */
-	uint32_t heard;	       /* flow events that a listener wants: HEARS(..) | .. */
-	bool heard_reported;   /* the datapath has the current `heard` */
+	uint64_t losses;     /* the datapath's count of lost events at the last tick */
+	unsigned int left;   /* events that this call of events_consume() may still take */
+	uint32_t heard;	     /* flow events that a listener wants: HEARS(..) | .. */
+	bool heard_reported; /* the datapath has the current `heard` */
 };
 
 int events_open(struct events *events, const struct listening *listeners);
@@ -58,5 +58,10 @@ const char *events_rule_name(const struct events *events, uint32_t id);
 
 /* Publishes one of dfwd's own events, {"time", "event": name, ...}. Takes ownership of `json`. */
 void events_publish(struct events *events, char topic, const char *name, json_t *json);
+
+/* Reports each long-lived flow once per `flow-interval` as DFW_EVENT_FLOW_ACTIVE, so that
+ * accounting need not wait for days. Called each second; each call handles some of the flows. */
+void long_flows_tell(struct events *events);
+void long_flows_close(void);
 
 #endif

@@ -2,7 +2,6 @@
 #include <errno.h>
 #include <string.h>
 
-#include "api/control/control.h"
 #include "guest_devices.h"
 #include "json.h"
 #include "log.h"
@@ -118,7 +117,7 @@ static bool read_device_keys(struct guest_devices *list, const struct instance *
 	char path[PATH_MAX];
 	size_t i;
 
-	if (state_file_read(vports_file(instance, path), &file) == -ENOENT)
+	if (state_file_read(state_dir_path(instance, VPORTS_FILE, path), &file) == -ENOENT)
 		return !vports_were_saved(instance);
 	vports = json_object_get(file, "vports");
 	keys = reallocarray(list->keys, list->nr_keys + json_array_size(vports) + 1, sizeof(*keys));
@@ -140,8 +139,7 @@ static json_t *read_optional_state(const struct instance *instance, const char *
 {
 	char path[PATH_MAX];
 
-	snprintf(path, sizeof(path), "%s/%s", instance->state_dir, name);
-	return json_load_file(path, 0, NULL);
+	return json_load_file(state_dir_path(instance, name, path), 0, NULL);
 }
 
 static void gather_trusted(json_t *trusted, const json_t *bridges)

@@ -2,6 +2,9 @@
 #ifndef DFW_LOADER_INSTANCE_H
 #define DFW_LOADER_INSTANCE_H
 
+#include <limits.h>
+#include <stdio.h>
+
 #include "config.h"
 
 /* The instance's name, paths and configuration. */
@@ -15,5 +18,20 @@ struct instance {
 	bool ready;
 	bool detached; /* enforcement was taken away: nothing is left to be done */
 };
+
+/* These write the path of one of the instance's files into `path`, and return it. */
+static inline const char *state_dir_path(const struct instance *instance, const char *file,
+					 char path[PATH_MAX])
+{
+	snprintf(path, PATH_MAX, "%s/%s", instance->state_dir, file);
+	return path;
+}
+
+static inline const char *run_dir_path(const struct instance *instance, const char *file,
+				       char path[PATH_MAX])
+{
+	snprintf(path, PATH_MAX, "%s/%s", instance->run_dir, file);
+	return path;
+}
 
 #endif

@@ -8,7 +8,6 @@
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 
-#include "json.h"
 #include "list_file.h"
 
 #define END	  "\n]}\n"

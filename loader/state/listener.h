@@ -11,7 +11,7 @@
 
 /*
  * A listener receives the stream of events. To add one, write a file with a struct listener, and
- * name it in the table of loader/listeners.c.
+ * name it in the table of loader/daemon.c.
  *
  * Listeners run in dfwd's main thread and must not block. Slow work and network I/O belong in a
  * separate process that subscribes to events.sock.
@@ -21,12 +21,11 @@
 
 /* Callbacks that are NULL are skipped. `part` is the part of dfwd that the table gives it. */
 struct listener {
-	const char *name;
 	uint32_t types;		 /* which events it hears: HEARS(..) | .. */
 	int (*open)(void *part); /* at the start; an error from fail() ends dfwd */
-	/* Whether the listener wants events now; NULL: always. The datapath reports the start and
-	 * end of flows only while a listener wants them. */
-	bool (*is_there)(void);
+	/* Returns the types that it wants now; NULL: all of `types`. The datapath reports the start
+	 * and end of flows only while a listener wants them. */
+	uint32_t (*wants)(void);
 	void (*take)(void *part,
 		     const struct event_view *view); /* `view` is valid only during the call. */
 	/* Takes dfwd's own events. `event` has "time", "event" and more; events.h has the
@@ -52,7 +51,9 @@ extern const struct listener listener_drop_log;
 /* Their part is the instance. */
 extern const struct listener listener_verdict_log;
 extern const struct listener listener_subscribers;
-extern const struct listener listener_exporters;
+
+/* Logged verdicts that were left out, since they came faster than `log-limit`. */
+uint64_t verdict_log_suppressed(void);
 
 /* Answers a host that polls for events: {"id", "last", "missed", "events"}. "id" names this run of
  * dfwd, and "last" is the number of its newest event. The events are those of the "topics" since

@@ -1,17 +1,15 @@
 // SPDX-License-Identifier: GPL-2.0
 #include <stdint.h>
-#include <unistd.h>
+
+#include <dfw/event.h>
 
 #include "events.h"
 #include "api/pins/flow_table.h"
-#include "listener.h"
 #include "log.h"
-#include "long_flows.h"
 #include "vports.h"
-#include "api/pins/view_pins.h"
+#include "clock.h"
 
 #define PARTS_AT_ONCE 64 /* parts of FLOW_WALK_PART flows per call */
-#define SECOND_NS     1000000000ULL
 
 /* A round visits the vports by slot, and reports flows that were an interval old when it began. */
 static struct {

@@ -3,7 +3,6 @@
 #include <errno.h>
 #include <limits.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/utsname.h>
 #include <unistd.h>
@@ -20,12 +19,6 @@
 #define VERIFIER_LOG	 "verifier.log"
 #define LOG_BYTES_MAX	 (1U << 20) /* we keep the end, which has the cause */
 #define PROGRAM_NAME_LEN 32
-
-static const char *state_file_path(const char *state_dir, const char *file, char *path)
-{
-	snprintf(path, PATH_MAX, "%s/%s", state_dir, file);
-	return path;
-}
 
 /* libbpf says "prog 'NAME': BPF program load failed: ...". */
 static void find_program(const char *text, char name[PROGRAM_NAME_LEN])
@@ -73,10 +66,10 @@ static const char *error_remedy(const char *text, int error)
 	       "and send its developers";
 }
 
-static void write_log(const char *state_dir, const char *text, char *path)
+static void write_log(const struct instance *instance, const char *text, char *path)
 {
 	size_t bytes = strlen(text), max = LOG_BYTES_MAX;
-	int r = file_replace(state_file_path(state_dir, VERIFIER_LOG, path),
+	int r = file_replace(state_dir_path(instance, VERIFIER_LOG, path),
 			     bytes > max ? text + bytes - max : text, bytes > max ? max : bytes);
 
 	if (r < 0)
@@ -90,7 +83,7 @@ static void write_refusal(const struct instance *instance, const char *sentence,
 	char path[PATH_MAX];
 
 	log_error("%s", sentence);
-	state_file_path(instance->run_dir, CONTROL_REFUSAL_FILE, path);
+	run_dir_path(instance, CONTROL_REFUSAL_FILE, path);
 	if (!text || file_replace(path, text, strlen(text)) < 0)
 		log_error("cannot write %s", path);
 }
@@ -125,7 +118,7 @@ void refusal_tell(const struct object *object, const struct instance *instance, 
 	struct utsname kernel = {};
 
 	find_program(object->load_log, program);
-	write_log(instance->state_dir, object->load_log, log);
+	write_log(instance, object->load_log, log);
 	uname(&kernel);
 	snprintf(sentence, sizeof(sentence), "kernel %s refuses %s, since %s; %s: %s %s",
 		 kernel.release, program, error_meaning(object->load_log, error), state,
@@ -142,6 +135,6 @@ void refusal_forget(const struct instance *instance)
 {
 	char path[PATH_MAX];
 
-	unlink(state_file_path(instance->run_dir, CONTROL_REFUSAL_FILE, path));
-	unlink(state_file_path(instance->state_dir, VERIFIER_LOG, path));
+	unlink(run_dir_path(instance, CONTROL_REFUSAL_FILE, path));
+	unlink(state_dir_path(instance, VERIFIER_LOG, path));
 }

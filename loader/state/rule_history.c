@@ -6,7 +6,6 @@
 #include <string.h>
 #include <time.h>
 
-#include "api/control/control.h"
 #include "file.h"
 #include "json.h"
 #include "loader/kernel/maps.h"
@@ -39,9 +38,8 @@ struct history_entry {
 };
 
 static struct {
-	bool open;
 	struct history_entry *entries;
-	uint32_t *cells; /* hash table of entry numbers, from 1; twice as large as `capacity` */
+	json_t *places; /* each entry's index, by the bytes of its `rule`; NULL: not open */
 	size_t nr;
 	size_t capacity;
 	size_t next;	    /* index of the next vport to read */
@@ -57,58 +55,25 @@ static int64_t now_ms(void)
 	return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
 }
 
-/* Returns the rule's cell in `indices`, or the free cell (0) where it belongs. */
-static uint32_t *index_of_history(const struct dfw_rule_total_key *rule)
+static bool note_place(const struct dfw_rule_total_key *rule, size_t index)
 {
-	size_t i = (rule->rule * 0x9e3779b1U) ^ rule->direction;
-
-	for (;; i++) {
-		uint32_t *cell = &history.cells[i & (2 * history.capacity - 1)];
-
-		if (!*cell || memcmp(&history.entries[*cell - 1].rule, rule, sizeof(*rule)) == 0)
-			return cell;
-	}
-}
-
-static void fill_indices(void)
-{
-	memset(history.cells, 0, 2 * history.capacity * sizeof(*history.cells));
-	for (size_t i = 0; i < history.nr; i++)
-		*index_of_history(&history.entries[i].rule) = (uint32_t)i + 1;
-}
-
-static bool make_history_capacity(void)
-{
-	size_t capacity = history.capacity ? 2 * history.capacity : 64;
-	struct history_entry *entries = realloc(history.entries, capacity * sizeof(*entries));
-	uint32_t *cells = malloc(2 * capacity * sizeof(*cells));
-
-	if (entries)
-		history.entries = entries;
-	if (!entries || !cells) {
-		free(cells);
-		return false;
-	}
-	free(history.cells);
-	history.cells = cells;
-	history.capacity = capacity;
-	fill_indices();
-	return true;
+	return json_object_setn_new_nocheck(history.places, (const char *)rule, sizeof(*rule),
+					    json_integer((json_int_t)index)) == 0;
 }
 
 /* Finds the entry, or makes it. NULL: no memory, or too many. */
 static struct history_entry *entry_of_rule(const struct dfw_rule_total_key *rule)
 {
-	uint32_t *cell = history.capacity ? index_of_history(rule) : NULL;
+	const json_t *place = json_object_getn(history.places, (const char *)rule, sizeof(*rule));
 
-	if (cell && *cell)
-		return &history.entries[*cell - 1];
+	if (place)
+		return &history.entries[json_integer_value(place)];
 	if (history.nr == MAX_ENTRIES ||
-	    (history.nr == history.capacity && !make_history_capacity()))
+	    ARRAY_GROW(&history.entries, history.nr, &history.capacity, 64) < 0 ||
+	    !note_place(rule, history.nr))
 		return NULL;
-	history.entries[history.nr++] = (struct history_entry){.rule = *rule, .since = now_ms()};
-	*index_of_history(rule) = (uint32_t)history.nr;
-	return &history.entries[history.nr - 1];
+	history.entries[history.nr] = (struct history_entry){.rule = *rule, .since = now_ms()};
+	return &history.entries[history.nr++];
 }
 
 static void add_counts(struct counts *sum, const struct counts *more)
@@ -126,12 +91,6 @@ static void subtract_count(uint64_t *from, uint64_t number)
 }
 
 /* ---- The file -------------------------------------------------------------------------------- */
-
-static const char *history_path(const struct instance *instance, char path[PATH_MAX])
-{
-	snprintf(path, PATH_MAX, "%s/" CONTROL_RULE_HITS_FILE, instance->state_dir);
-	return path;
-}
 
 /* NULL: nothing has been counted. */
 static json_t *counts_json(const struct counts *counts)
@@ -173,9 +132,10 @@ static void save(const struct instance *instance)
 	}
 	json = json_pack("{s:O}", "rules", rules);
 	text = json ? json_dumps(json, JSON_COMPACT) : NULL;
-	r = text ? file_replace(history_path(instance, path), text, strlen(text)) : -ENOMEM;
+	state_dir_path(instance, CONTROL_RULE_HITS_FILE, path);
+	r = text ? file_replace(path, text, strlen(text)) : -ENOMEM;
 	if (r < 0)
-		log_errno(r, "%s: the hits of rules are not kept", history_path(instance, path));
+		log_errno(r, "%s: the hits of rules are not kept", path);
 	history.unsaved = false;
 }
 
@@ -205,10 +165,7 @@ static void look_at_rule_hits(const struct look *look, const struct dfw_rule_tot
 
 static int look_at_total(const void *key, const void *value, void *data)
 {
-	struct dfw_rule_hits hits;
-
-	memcpy(&hits, value, sizeof(hits));
-	look_at_rule_hits(data, key, &hits);
+	look_at_rule_hits(data, key, value);
 	return 0;
 }
 
@@ -274,11 +231,14 @@ static void forget_previous(void)
 {
 	size_t kept = 0;
 
-	for (size_t i = 0; i < history.nr; i++)
-		if (history.entries[i].wanted || history.entries[i].coming.packets)
-			history.entries[kept++] = history.entries[i];
+	json_object_clear(history.places);
+	for (size_t i = 0; i < history.nr; i++) {
+		const struct history_entry *entry = &history.entries[i];
+
+		if ((entry->wanted || entry->coming.packets) && note_place(&entry->rule, kept))
+			history.entries[kept++] = *entry;
+	}
 	history.nr = kept;
-	fill_indices();
 }
 
 static void end_round(const struct instance *instance, const struct policy *policy)
@@ -301,7 +261,7 @@ void rule_history_follow(const struct vports *vports, const struct policy *polic
 	_cleanup_free_ struct dfw_rule_total_key *changed = NULL;
 	size_t nr = 0;
 
-	if (!history.open || !policy)
+	if (!history.places || !policy)
 		return;
 	want_rules(policy);
 	entry_of_rule(&(struct dfw_rule_total_key){policy_rule_id("default", "in"), DFW_IN});
@@ -333,7 +293,7 @@ void rule_history_follow(const struct vports *vports, const struct policy *polic
 
 void rule_history_take(const struct object *object, const struct vport *vport)
 {
-	if (!history.open)
+	if (!history.places)
 		return;
 	look_at_vport(object, vport, take_for_good);
 	begin_round();
@@ -345,7 +305,7 @@ void rule_history_tick(const struct vports *vports, const struct policy *policy)
 {
 	size_t some = vports->nr / ROUND_SECONDS + 1;
 
-	if (!history.open)
+	if (!history.places)
 		return;
 	if (history.unsaved)
 		save(vports->instance);
@@ -370,13 +330,13 @@ void rule_history_open(const struct vports *vports)
 	const json_t *rule;
 	size_t i;
 
-	history.open = true;
-	state_file_read(history_path(vports->instance, path), &json);
+	history.places = json_object();
+	state_file_read(state_dir_path(vports->instance, CONTROL_RULE_HITS_FILE, path), &json);
 	json_array_foreach (json_object_get(json, "rules"), i, rule) {
-		const char *way = json_text(rule, "direction");
+		const char *way = json_text_or(rule, "direction", "");
 		const struct dfw_rule_total_key key = {
 			.rule = (uint32_t)json_number(rule, "id"),
-			.direction = way && strcmp(way, "out") == 0 ? DFW_OUT : DFW_IN,
+			.direction = strcmp(way, "out") == 0 ? DFW_OUT : DFW_IN,
 		};
 		struct history_entry *entry = entry_of_rule(&key);
 
@@ -397,7 +357,7 @@ void rule_history_open(const struct vports *vports)
 
 void rule_history_settle(const struct vports *vports, const struct policy *policy)
 {
-	if (!history.open)
+	if (!history.places)
 		return;
 	begin_round();
 	for (size_t i = 0; i < vports->nr; i++)
@@ -410,6 +370,6 @@ void rule_history_close(const struct vports *vports, const struct policy *policy
 	if (!vports->instance->detached)
 		rule_history_settle(vports, policy);
 	free(history.entries);
-	free(history.cells);
+	json_decref(history.places);
 	memset(&history, 0, sizeof(history));
 }

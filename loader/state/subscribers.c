@@ -10,13 +10,17 @@
 #include <nanomsg/pubsub.h>
 
 #include "api/pins/event_text.h"
-#include "api/pins/view_pins.h"
+#include "clock.h"
 #include "instance.h"
 #include "json.h"
 #include "listener.h"
 #include "log.h"
 
 #define QUEUE_BYTES (4 << 20) /* per subscriber */
+#define ENDS                                                                                      \
+	(HEARS(DFW_EVENT_FLOW_ACTIVE) | HEARS(DFW_EVENT_FLOW_CLOSED) | HEARS(DFW_EVENT_VERDICT) | \
+	 HEARS(DFW_EVENT_DROP))
+#define ALL (ENDS | HEARS(DFW_EVENT_FLOW_NEW) | HEARS(DFW_EVENT_FLOW_CONFIRMED))
 
 struct publisher {
 	const char *file; /* in the run directory */
@@ -90,16 +94,19 @@ static void close_publisher(const struct instance *instance, struct publisher *p
 	publisher->socket = -1;
 }
 
-/* ---- Everything ------------------------------------------------------------------------------ */
-
 static int open_all(void *instance)
 {
-	return open_publisher(instance, &all);
+	return open_publisher(instance, &all) ?: open_publisher(instance, &ends);
 }
 
 static bool hears_all(void)
 {
 	return backlog.until_ns || is_subscribed(&all);
+}
+
+static uint32_t wanted_types(void)
+{
+	return hears_all() ? ALL : is_subscribed(&ends) ? ENDS : 0;
 }
 
 static void expire_backlog(void *instance)
@@ -142,16 +149,21 @@ int subscribers_backlog(const json_t *arguments, json_t **result)
 static void take_all(void *instance, const struct event_view *view)
 {
 	(void)instance;
-	publish_event(&all, view);
+	if (hears_all())
+		publish_event(&all, view);
+	if (HEARS(view->event->type) & ENDS && is_subscribed(&ends))
+		publish_event(&ends, view);
 }
 
 static void take_own(void *instance, char topic, const json_t *event)
 {
-	_cleanup_json_ json_t *numbered = json_copy((json_t *)event);
+	_cleanup_json_ json_t *numbered = hears_all() ? json_copy((json_t *)event) : NULL;
 	_cleanup_free_ char *text = NULL;
 	char *message;
 
 	(void)instance;
+	if (!numbered)
+		return;
 	json_object_set_new(numbered, "seq", json_integer((json_int_t)++all.sequence));
 	text = json_dumps(numbered, JSON_COMPACT);
 	if (!text || asprintf(&message, "%c %s", topic, text) < 0)
@@ -165,50 +177,15 @@ static void close_all(void *instance)
 	backlog.until_ns = 1;
 	expire_backlog(instance);
 	close_publisher(instance, &all);
+	close_publisher(instance, &ends);
 }
 
 const struct listener listener_subscribers = {
-	.name = "subscribers",
-	.types = HEARS(DFW_EVENT_FLOW_NEW) | HEARS(DFW_EVENT_FLOW_CONFIRMED) |
-		 HEARS(DFW_EVENT_FLOW_ACTIVE) | HEARS(DFW_EVENT_FLOW_CLOSED) |
-		 HEARS(DFW_EVENT_VERDICT) | HEARS(DFW_EVENT_DROP),
+	.types = ALL,
 	.open = open_all,
-	.is_there = hears_all,
+	.wants = wanted_types,
 	.take = take_all,
 	.take_own = take_own,
 	.tick = expire_backlog,
 	.close = close_all,
-};
-
-/* ---- Ends of flows --------------------------------------------------------------------------- */
-
-static int open_ends(void *instance)
-{
-	return open_publisher(instance, &ends);
-}
-
-static bool hears_ends(void)
-{
-	return is_subscribed(&ends);
-}
-
-static void take_end(void *instance, const struct event_view *view)
-{
-	(void)instance;
-	publish_event(&ends, view);
-}
-
-static void close_ends(void *instance)
-{
-	close_publisher(instance, &ends);
-}
-
-const struct listener listener_exporters = {
-	.name = "exporters",
-	.types = HEARS(DFW_EVENT_FLOW_ACTIVE) | HEARS(DFW_EVENT_FLOW_CLOSED) |
-		 HEARS(DFW_EVENT_VERDICT) | HEARS(DFW_EVENT_DROP),
-	.open = open_ends,
-	.is_there = hears_ends,
-	.take = take_end,
-	.close = close_ends,
 };

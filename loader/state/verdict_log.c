@@ -5,8 +5,7 @@
 #include "listener.h"
 #include "log.h"
 #include "rate.h"
-#include "verdict_log.h"
-#include "api/pins/view_pins.h"
+#include "clock.h"
 
 static struct rate rate;
 static uint64_t suppressed, reported;
@@ -41,7 +40,6 @@ static void verdict_log_tick(void *part)
 }
 
 const struct listener listener_verdict_log = {
-	.name = "log",
 	.types = HEARS(DFW_EVENT_VERDICT),
 	.take = verdict_log_take,
 	.tick = verdict_log_tick,

@@ -3,16 +3,17 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/control/control.h"
+#include "api/pins/view_pins.h"
 #include "file.h"
 #include "json.h"
 #include "loader/kernel/attach.h"
+#include "loader/kernel/maps.h"
+#include "loader/kernel/vport_maps.h"
 #include "log.h"
 #include "vports.h"
 #include "rule_history.h"
 #include "api/pins/view.h"
 #include "api/pins/view_device.h"
-#include "wanted.h"
 
 /* ---- The list -------------------------------------------------------------------------------- */
 
@@ -226,25 +227,81 @@ void vport_remove(const struct vports *vports, struct vport *vport)
 	vport_free(vport);
 }
 
+/* ---- The vports after a change --------------------------------------------------------------- */
+
+const struct dfw_profile default_profile = {
+#define PROFILE_FLAG(symbol, name, on, help) ((on) ? DFW_PROFILE_##symbol : 0) |
+	.flags = DFW_PROFILE_FLAGS(PROFILE_FLAG) 0,
+#undef PROFILE_FLAG
+	.max_flows = DFW_DEFAULT_MAX_FLOWS,
+	.max_half_open = DFW_DEFAULT_MAX_HALF_OPEN,
+	.flow_table = DFW_DEFAULT_FLOW_TABLE,
+	.reject_per_second = DFW_DEFAULT_REJECT_PER_SECOND,
+	.max_fragments = DFW_DEFAULT_MAX_FRAGMENTS,
+	.max_learned = DFW_DEFAULT_MAX_LEARNED,
+	.learned_seconds = DFW_DEFAULT_LEARNED_SECONDS,
+	.resync_seconds = DFW_DEFAULT_RESYNC_SECONDS,
+	.timeouts_ns =
+		{
+#define STATE_TIMEOUT(symbol, name, seconds) [DFW_FLOW_##symbol] = (seconds) * 1000000000ULL,
+			DFW_FLOW_STATES_LIST(STATE_TIMEOUT)
+#undef STATE_TIMEOUT
+		},
+};
+
+void wanted_free(struct wanted *wanted)
+{
+	for (size_t i = 0; i < wanted->nr; i++)
+		spec_free(wanted->list[i].next);
+	free(wanted->list);
+}
+
+int wanted_list(const struct vports *vports, size_t more, struct wanted *wanted)
+{
+	*wanted = (struct wanted){.list = calloc(vports->nr + more + 1, sizeof(*wanted->list))};
+	if (!wanted->list)
+		return fail_errno(-ENOMEM, "cannot list the vports");
+	for (size_t i = 0; i < vports->nr; i++)
+		wanted->list[wanted->nr++] = (struct wanted_vport){.vport = vports->list[i],
+								   .spec = vports->list[i]->spec};
+	return 0;
+}
+
+static int compare_wanted(const void *a, const void *b)
+{
+	const struct wanted_vport *left = a, *right = b;
+
+	return strcmp(left->spec->name, right->spec->name);
+}
+
+void wanted_sort(struct wanted *wanted)
+{
+	qsort(wanted->list, wanted->nr, sizeof(*wanted->list), compare_wanted);
+}
+
+struct wanted_vport *wanted_find(const struct wanted *wanted, const struct vport_spec *spec)
+{
+	return bsearch(&(struct wanted_vport){.spec = spec}, wanted->list, wanted->nr,
+		       sizeof(*wanted->list), compare_wanted);
+}
+
+struct vport_spec *wanted_change(struct wanted_vport *wanted)
+{
+	if (!wanted->next)
+		wanted->next = spec_copy(wanted->spec);
+	if (wanted->next)
+		wanted->spec = wanted->next;
+	return wanted->next;
+}
+
 /* ---- vports.json ----------------------------------------------------------------------------- */
-
-const char *vports_file(const struct instance *instance, char *path)
-{
-	snprintf(path, PATH_MAX, "%s/vports.json", instance->state_dir);
-	return path;
-}
-
-static const char *saved_path(const struct instance *instance, char *path)
-{
-	snprintf(path, PATH_MAX, "%s/" VPORTS_SAVED_FILE, instance->state_dir);
-	return path;
-}
 
 bool vports_were_saved(const struct instance *instance)
 {
 	char path[PATH_MAX];
 
-	return access(saved_path(instance, path), F_OK) == 0 || errno != ENOENT;
+	return access(state_dir_path(instance, VPORTS_SAVED_FILE, path), F_OK) == 0 ||
+	       errno != ENOENT;
 }
 
 void vports_note_saved(const struct instance *instance)
@@ -252,33 +309,30 @@ void vports_note_saved(const struct instance *instance)
 	char path[PATH_MAX];
 	int r;
 
-	if (vports_were_saved(instance) || access(vports_file(instance, path), F_OK) < 0)
+	if (vports_were_saved(instance) ||
+	    access(state_dir_path(instance, VPORTS_FILE, path), F_OK) < 0)
 		return;
-	r = file_replace(saved_path(instance, path), "", 0);
+	r = file_replace(state_dir_path(instance, VPORTS_SAVED_FILE, path), "", 0);
 	if (r < 0)
 		log_errno(r, "cannot write %s", path);
 }
 
-static json_t *wanted_list_json(const struct wanted_vport *wanted, size_t nr)
+int vports_prepare_file(const struct instance *instance, const struct wanted *wanted,
+			struct prepared_file *prepared)
 {
 	_cleanup_json_ json_t *list = json_array();
-
-	for (size_t i = 0; i < nr; i++)
-		if (json_array_append_new(list, spec_to_json(wanted[i].spec)) < 0)
-			return NULL;
-	return TAKE_PTR(list);
-}
-
-int vports_prepare_file(const struct instance *instance, const struct wanted_vport *wanted,
-			size_t nr, struct prepared_file *prepared)
-{
-	_cleanup_json_ json_t *json = wanted_list_json(wanted, nr);
-	size_t bytes = 0;
-	_cleanup_free_ char *text = json ? list_file_text("vports", json, &bytes) : NULL;
+	_cleanup_free_ char *text = NULL;
 	char path[PATH_MAX];
-	int r = text ? file_prepare(vports_file(instance, path), text, bytes, prepared) : -ENOMEM;
+	size_t bytes = 0;
+	int r;
 
-	return r < 0 ? fail_errno(r, "cannot write %s", vports_file(instance, path)) : 0;
+	for (size_t i = 0; i < wanted->nr; i++)
+		json_array_append_new(list, spec_to_json(wanted->list[i].spec));
+	if (list && json_array_size(list) == wanted->nr)
+		text = list_file_text("vports", list, &bytes);
+	state_dir_path(instance, VPORTS_FILE, path);
+	r = text ? file_prepare(path, text, bytes, prepared) : -ENOMEM;
+	return r < 0 ? fail_errno(r, "cannot write %s", path) : 0;
 }
 
 int vports_commit_file(struct vports *vports, struct prepared_file *prepared)
@@ -298,7 +352,8 @@ bool vports_prepare_append(const struct vports *vports, const struct vport_spec 
 	/* An outdated entry could conflict with the new one, and stop the next start. */
 	if (vports->unsaved || vports->news.save_vports)
 		return false;
-	return entry && list_append_prepare(vports_file(vports->instance, path), entry, append);
+	return entry && list_append_prepare(state_dir_path(vports->instance, VPORTS_FILE, path),
+					    entry, append);
 }
 
 int vports_commit_append(struct vports *vports, const struct list_append *append)
@@ -307,16 +362,17 @@ int vports_commit_append(struct vports *vports, const struct list_append *append
 	int r = list_append_commit(append);
 
 	vports->unsaved = r < 0;
-	return r < 0 ? fail_errno(r, "cannot write %s", vports_file(vports->instance, path)) : 0;
+	return r < 0 ? fail_errno(r, "cannot write %s",
+				  state_dir_path(vports->instance, VPORTS_FILE, path))
+		     : 0;
 }
 
 void vports_save(struct vports *vports)
 {
 	_cleanup_prepared_ struct prepared_file file = {};
-	size_t nr, index;
-	_cleanup_free_ struct wanted_vport *wanted =
-		wanted_list(vports->list, vports->nr, NULL, NULL, &nr, &index);
-	int r = wanted ? vports_prepare_file(vports->instance, wanted, nr, &file) : -ENOMEM;
+	_cleanup_wanted_ struct wanted wanted = {};
+	int r = wanted_list(vports, 0, &wanted)
+			?: vports_prepare_file(vports->instance, &wanted, &file);
 
 	if (r == 0)
 		r = file_commit(&file);
@@ -326,4 +382,52 @@ void vports_save(struct vports *vports)
 			r = vport_set_listed(vports->object, vports->list[i], true);
 	if (r < 0)
 		log_errno(r, "the list of vports on disk differs from the vports in the kernel");
+}
+
+/* ---- Switches -------------------------------------------------------------------------------- */
+
+#define ANSWER_NS 3000000000ULL /* time for dfwsyncd to name a new vport's owner */
+
+/* Changes the active bank's config in place. The next revision inherits the switches
+ * (install.c). */
+int switches_write(const struct object *object, struct vport *vport,
+		   const struct dfw_vport_config *next)
+{
+	_cleanup_close_ int map = vport_open_map(object, vport, "config");
+	int r = map < 0 ? map : map_put(map, ONLY_KEY, next);
+
+	if (r < 0)
+		return fail_errno(r, "vport %s: cannot switch it", vport->spec->name);
+	if (!(next->flags & DFW_VPORT_HELD)) {
+		vport->held_ns = 0;
+		vport->pulled = false;
+	} else if (!(vport->config.flags & DFW_VPORT_HELD)) {
+		vport->held_ns = monotonic_ns();
+	}
+	vport->config = *next;
+	return 0;
+}
+
+int switches_set(const struct object *object, struct vport *vport, uint32_t on, uint32_t off)
+{
+	struct dfw_vport_config next = vport->config;
+
+	next.flags = (next.flags | on) & ~off;
+	return next.flags == vport->config.flags ? 0 : switches_write(object, vport, &next);
+}
+
+void switches_hold_new(const struct object *object, bool cluster_member, struct vport *vport)
+{
+	if (!cluster_member || vport->spec->arriving ||
+	    switches_set(object, vport, DFW_VPORT_HELD, 0) < 0)
+		return;
+	vport->answer_ns = monotonic_ns() + ANSWER_NS;
+}
+
+int switches_share(const struct object *object, struct vport *vport)
+{
+	bool shares = vport->spec->share[0];
+
+	return switches_set(object, vport, shares ? DFW_VPORT_SHARED : 0,
+			    shares ? 0 : DFW_VPORT_SHARED);
 }

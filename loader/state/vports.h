@@ -2,6 +2,12 @@
 #ifndef DFW_LOADER_VPORTS_H
 #define DFW_LOADER_VPORTS_H
 
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <dfw/vport.h>
+
 #include "file.h"
 #include "instance.h"
 #include "list_file.h"
@@ -9,9 +15,7 @@
 #include "loader/kernel/hooks.h"
 #include "api/model/links.h"
 #include "loader/kernel/vport_maps.h"
-#include "news.h"
 #include "vport_index.h"
-#include "wanted.h"
 
 /* The vports of an instance: the list, its file vports.json, and their state in the kernel. */
 
@@ -28,7 +32,12 @@ struct vports {
 	struct vport_index index; /* the index of `slots`: see vports_reindex() */
 	uint64_t changes;	  /* counts the changes of `index` */
 	bool unsaved;		  /* the last write of vports.json has failed */
-	struct news news;
+	/* Work that is deferred until a request has been answered. Code that changes state sets a
+	 * flag; cluster_link.c acts on it at the end of each turn of the loop. */
+	struct {
+		bool vports; /* a vport has changed: tell dfwsyncd, for the other hosts */
+		bool save_vports, save_remote; /* vports.json, remote-vports.json */
+	} news;
 };
 
 struct vport *vports_find(const struct vports *vports, const char *name);
@@ -64,16 +73,16 @@ void vports_take(struct vports *vports, struct vport *vport);
  * searches above miss the new value. A value that is only taken away needs no call. */
 void vports_reindex(struct vports *vports, const struct vport *vport);
 
-/* The path of vports.json, in `path` of PATH_MAX bytes. */
-const char *vports_file(const struct instance *instance, char *path);
+#define VPORTS_FILE "vports.json"
 /* An empty file beside vports.json tells a lost list from one that was never written.
  * vports_note_saved() makes it, if there is a list. */
 #define VPORTS_SAVED_FILE "vports.saved"
 void vports_note_saved(const struct instance *instance);
 bool vports_were_saved(const struct instance *instance);
+struct wanted;
 /* Writes `wanted` to a temporary file, which file_commit renames to vports.json. */
-int vports_prepare_file(const struct instance *instance, const struct wanted_vport *wanted,
-			size_t nr, struct prepared_file *prepared);
+int vports_prepare_file(const struct instance *instance, const struct wanted *wanted,
+			struct prepared_file *prepared);
 /* Puts the prepared file in its place. An error (logged) means a broken disk, not a full one. */
 int vports_commit_file(struct vports *vports, struct prepared_file *prepared);
 
@@ -88,5 +97,49 @@ void vports_save(struct vports *vports);
 /* Detaches the vport, removes it from the kernel and frees it. It must be in neither the list nor
  * the active revision. */
 void vport_remove(const struct vports *vports, struct vport *vport);
+
+/* The vports as they will be after a change: the input of the compiler and of vports.json. */
+
+struct wanted_vport {
+	struct vport *vport; /* for a new vport, may be NULL until the commit */
+	const struct vport_spec *spec;
+	/* Owned until the commit gives it to the vport. If set, `spec` points to it. */
+	struct vport_spec *next;
+};
+
+struct wanted {
+	struct wanted_vport *list; /* sorted by name */
+	size_t nr;
+};
+
+void wanted_free(struct wanted *wanted);
+#define _cleanup_wanted_ _cleanup_(wanted_free)
+
+/* Lists the vports as they are, with space for `more`. Returns 0, or -ENOMEM (logged). */
+int wanted_list(const struct vports *vports, size_t more, struct wanted *wanted);
+/* Sorts the list after entries were appended. */
+void wanted_sort(struct wanted *wanted);
+/* Finds the entry with the spec's name. */
+struct wanted_vport *wanted_find(const struct wanted *wanted, const struct vport_spec *spec);
+/* Returns a private copy of the entry's spec, for the caller to change. NULL: no memory. */
+struct vport_spec *wanted_change(struct wanted_vport *wanted);
+
+/* The profile of a vport without a policy. */
+extern const struct dfw_profile default_profile;
+
+/* Switches of an active vport (DFW_VPORT_HELD, ...). A switch changes one word of the config
+ * immediately, without a revision. */
+
+/* Sets and clears flags. Errors are logged. */
+int switches_set(const struct object *object, struct vport *vport, uint32_t on, uint32_t off);
+int switches_write(const struct object *object, struct vport *vport,
+		   const struct dfw_vport_config *next);
+
+/* In a cluster, a new vport may still run on another host. Holds it until dfwsyncd has checked,
+ * with a short timeout. */
+void switches_hold_new(const struct object *object, bool cluster_member, struct vport *vport);
+
+/* Sets DFW_VPORT_SHARED if the spec names a share group, and clears it otherwise. */
+int switches_share(const struct object *object, struct vport *vport);
 
 #endif
