@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 #include <errno.h>
+#include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -92,14 +93,30 @@ static void subtract_count(uint64_t *from, uint64_t number)
 
 /* ---- The file -------------------------------------------------------------------------------- */
 
-/* NULL: nothing has been counted. */
-static json_t *counts_json(const struct counts *counts)
+/* Writes nothing if nothing has been counted. */
+static void write_counts(FILE *file, const char *name, const struct counts *counts)
 {
-	if (!counts->packets && !counts->last_hit)
-		return NULL;
-	return json_pack("{s:I, s:I, s:I, s:I}", "packets", (json_int_t)counts->packets, "bytes",
-			 (json_int_t)counts->bytes, "flows", (json_int_t)counts->flows, "last_hit",
-			 (json_int_t)counts->last_hit);
+	if (counts->packets || counts->last_hit)
+		fprintf(file,
+			",\"%s\":{\"packets\":%" PRIu64 ",\"bytes\":%" PRIu64 ",\"flows\":%" PRIu64
+			",\"last_hit\":%" PRId64 "}",
+			name, counts->packets, counts->bytes, counts->flows, counts->last_hit);
+}
+
+static void write_history(FILE *file)
+{
+	fputs("{\"rules\":[", file);
+	for (size_t i = 0; i < history.nr; i++) {
+		const struct history_entry *entry = &history.entries[i];
+
+		fprintf(file, "%s{\"id\":%u,\"direction\":\"%s\",\"action\":%u,\"since\":%" PRId64,
+			i ? "," : "", entry->rule.rule, direction_name(entry->rule.direction),
+			entry->action, entry->since);
+		write_counts(file, "gone", &entry->gone);
+		write_counts(file, "now", &entry->now);
+		fputc('}', file);
+	}
+	fputs("]}", file);
 }
 
 static struct counts read_counts(const json_t *json)
@@ -112,28 +129,19 @@ static struct counts read_counts(const json_t *json)
 	};
 }
 
+/* Each removal of a vport saves the file. jansson would take ten times as long to write it. */
 static void save(const struct instance *instance)
 {
-	_cleanup_json_ json_t *rules = json_array(), *json = NULL;
 	_cleanup_free_ char *text = NULL;
 	char path[PATH_MAX];
+	size_t bytes;
+	FILE *file = open_memstream(&text, &bytes);
 	int r;
 
-	for (size_t i = 0; i < history.nr; i++) {
-		const struct history_entry *entry = &history.entries[i];
-
-		json_array_append_new(rules,
-				      json_pack("{s:I, s:s, s:i, s:I, s:o*, s:o*}", "id",
-						(json_int_t)entry->rule.rule, "direction",
-						direction_name(entry->rule.direction), "action",
-						entry->action, "since", (json_int_t)entry->since,
-						"gone", counts_json(&entry->gone), "now",
-						counts_json(&entry->now)));
-	}
-	json = json_pack("{s:O}", "rules", rules);
-	text = json ? json_dumps(json, JSON_COMPACT) : NULL;
+	if (file)
+		write_history(file);
 	state_dir_path(instance, CONTROL_RULE_HITS_FILE, path);
-	r = text ? file_replace(path, text, strlen(text)) : -ENOMEM;
+	r = file && fclose(file) == 0 ? file_replace(path, text, bytes) : -ENOMEM;
 	if (r < 0)
 		log_errno(r, "%s: the hits of rules are not kept", path);
 	history.unsaved = false;
