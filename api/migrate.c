@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include <dfw/api.h>
 #include <dfw/maps.h>
 #include <dfw/migrate.h>
 
@@ -12,52 +13,36 @@
 /* The longest wait for one answer, so that a hanging dfwsyncd is noticed. */
 #define WAIT_SLICE_MS 10000
 
-static void take_move_text(char text[DFW_MOVE_TEXT_LEN], const char *from)
+/* Sends a request to dfwsyncd, and takes its reply into *move. Errors: see <dfw/migrate.h>. */
+static int request_move(const char *instance, const char *command, json_t *arguments,
+			struct dfw_move *move)
 {
-	snprintf(text, DFW_MOVE_TEXT_LEN, "%s", from ? from : "");
-}
+	_cleanup_json_ json_t *reply = NULL;
+	int r = daemon_request(instance ?: DFW_DEFAULT_INSTANCE, DFWSYNCD, command, arguments,
+			       &reply);
+	const json_t *result = json_object_get(reply, "result");
+	const bool wrong = json_number(reply, "status") == DFW_WRONG_INPUT;
 
-static void take_result(struct dfw_move *move, const json_t *result)
-{
-	take_move_text(move->role, json_text(result, "role"));
-	take_move_text(move->phase, json_text(result, "phase"));
-	take_move_text(move->peer, json_text(result, "peer"));
+	if (r < 0) {
+		snprintf(move->error, sizeof(move->error), "no answer from dfwsyncd: %s",
+			 strerror(-r));
+		return r;
+	}
+	if (json_number(reply, "status") != DFW_DONE) {
+		snprintf(move->error, sizeof(move->error), "%s",
+			 json_text_or(reply, "error",
+				      wrong ? "wrong input" : "dfwsyncd gave no reason"));
+		return wrong ? -EINVAL : -EIO;
+	}
+	snprintf(move->role, sizeof(move->role), "%s", json_text_or(result, "role", ""));
+	snprintf(move->phase, sizeof(move->phase), "%s", json_text_or(result, "phase", ""));
+	snprintf(move->peer, sizeof(move->peer), "%s", json_text_or(result, "peer", ""));
 	move->safe = json_is_true(json_object_get(result, "safe"));
 	move->flows = (uint64_t)json_number(result, "flows");
 	move->behind = (uint64_t)json_number(result, "behind");
 	move->behind_ms = json_number(result, "behind_ms");
 	move->took_us += json_number(result, "took_us");
-}
-
-static int take_reply(struct dfw_move *move, const json_t *reply)
-{
-	const char *error = json_text(reply, "error");
-
-	switch (json_number(reply, "status")) {
-	case 0:
-		take_result(move, json_object_get(reply, "result"));
-		return 0;
-	case 2:
-		snprintf(move->error, sizeof(move->error), "%s", error ? error : "wrong input");
-		return -EINVAL;
-	default:
-		snprintf(move->error, sizeof(move->error), "%s",
-			 error ? error : "dfwsyncd gave no reason");
-		return -EIO;
-	}
-}
-
-static int request_move(const char *instance, const char *command, json_t *arguments,
-			struct dfw_move *move)
-{
-	_cleanup_json_ json_t *reply = NULL;
-	int r = daemon_request(instance ? instance : DFW_DEFAULT_INSTANCE, DFWSYNCD, command,
-			       arguments, &reply);
-
-	if (r == 0)
-		return take_reply(move, reply);
-	snprintf(move->error, sizeof(move->error), "no answer from dfwsyncd: %s", strerror(-r));
-	return r;
+	return 0;
 }
 
 int dfw_move_prepare(const char *instance, const char *vport, const char *to, unsigned int flags,
@@ -81,21 +66,20 @@ int dfw_move_prepare(const char *instance, const char *vport, const char *to, un
 					   (int)(left < WAIT_SLICE_MS ? left : WAIT_SLICE_MS)),
 				 move);
 	}
-	if (r == 0 && wait_ms && !move->safe && !move->behind) {
-		snprintf(move->error, sizeof(move->error),
-			 "the destination is not ready, and may have an older policy: see `dfwctl "
-			 "cluster status`");
-		return -EAGAIN;
-	}
-	if (r == 0 && wait_ms && !move->safe) {
+	if (r < 0 || !wait_ms || move->safe)
+		return r;
+	if (move->behind)
 		snprintf(move->error, sizeof(move->error),
 			 "%llu changes of flows are still to be copied, the oldest %lld ms old",
 			 (unsigned long long)move->behind, (long long)move->behind_ms);
-		return -EAGAIN;
-	}
-	return r;
+	else
+		snprintf(move->error, sizeof(move->error),
+			 "the destination is not ready, and may have an older policy: see `dfwctl "
+			 "cluster status`");
+	return -EAGAIN;
 }
 
+/* Sends a request whose only argument is the vport. `move` may be NULL. */
 static int simple(const char *instance, const char *command, const char *vport,
 		  struct dfw_move *move)
 {

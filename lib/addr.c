@@ -139,3 +139,21 @@ const char *mac_format(const uint8_t mac[6], char *text)
 		 mac[3], mac[4], mac[5]);
 	return text;
 }
+
+const char *hex_format(const uint8_t *bytes, size_t nr, char *text)
+{
+	for (size_t i = 0; i < 2 * nr; i++)
+		text[i] = "0123456789abcdef"[i % 2 ? bytes[i / 2] & 15 : bytes[i / 2] >> 4];
+	text[2 * nr] = '\0';
+	return text;
+}
+
+size_t hex_parse(const char *text, uint8_t *bytes, size_t capacity)
+{
+	size_t nr = 0;
+
+	while (text && nr < capacity && text[2 * nr] && text[2 * nr + 1] &&
+	       sscanf(text + 2 * nr, "%2hhx", &bytes[nr]) == 1)
+		nr++;
+	return nr;
+}

@@ -3,6 +3,7 @@
 #define DFW_ADDR_H
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 #include <dfw/types.h>
@@ -39,5 +40,10 @@ bool prefix_has(const struct dfw_addr *prefix, uint32_t bits, const struct dfw_a
 const char *addr_format(const struct dfw_addr *addr, char *text);
 const char *prefix_format(const struct dfw_addr *addr, uint32_t bits, char *text);
 const char *mac_format(const uint8_t mac[6], char *text);
+
+/* Writes two hexadecimal digits for each byte, and a NUL. Returns `text`. */
+const char *hex_format(const uint8_t *bytes, size_t nr, char *text);
+/* Reads up to `capacity` bytes from their digits, and returns their number. `text` may be NULL. */
+size_t hex_parse(const char *text, uint8_t *bytes, size_t capacity);
 
 #endif

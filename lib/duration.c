@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 #include <inttypes.h>
 #include <stdio.h>
+#include <time.h>
 
 #include "duration.h"
 
@@ -21,4 +22,16 @@ const char *duration_text(int64_t ms, char *text)
 	else
 		snprintf(text, DURATION_TEXT_LEN, "%" PRId64 "d%02" PRId64 "h", d, h % 24);
 	return text;
+}
+
+int64_t time_parse_us(const char *text)
+{
+	unsigned int us = 0;
+	struct tm tm = {};
+	const char *rest = text ? strptime(text, "%Y-%m-%dT%H:%M:%S", &tm) : NULL;
+
+	if (!rest)
+		return 0;
+	sscanf(rest, ".%6u", &us);
+	return (int64_t)timegm(&tm) * 1000000 + us;
 }

@@ -12,7 +12,7 @@
 
 #define PROC_BYTES 4096
 
-static int write_all(int fd, const char *data, size_t bytes)
+int write_all(int fd, const char *data, size_t bytes)
 {
 	while (bytes > 0) {
 		ssize_t written = write(fd, data, bytes);

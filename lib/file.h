@@ -25,6 +25,9 @@ int file_commit(struct prepared_file *prepared);
 /* Removes the prepared file unless it was committed. */
 void file_discard(struct prepared_file *prepared);
 
+/* Writes all bytes, also if that takes several calls. */
+int write_all(int fd, const char *data, size_t bytes);
+
 /* file_prepare and file_commit. */
 int file_replace(const char *path, const void *data, size_t bytes);
 

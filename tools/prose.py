@@ -3,7 +3,7 @@
 """prose.py words|columns|comments FILE...: checks the rules of "Prose" in CONTRIBUTING.md.
 
 `words` reads documents, comments, and strings that contain a space. `columns` measures lines.
-`comments` looks for functions in headers that have no comment of their own.
+`comments` looks for functions in headers, and static ones, that have no comment of their own.
 All print FILE:LINE and the rule for each violation, and exit with 1 if there is any.
 """
 import os
@@ -64,7 +64,6 @@ SUFFIXES = {
     "document": ".md .5 .7 .8 .html .in",
 }
 
-
 def language_of(path, text):
     """Returns None for a file that is not checked, such as data."""
     for language, suffixes in SUFFIXES.items():
@@ -74,14 +73,12 @@ def language_of(path, text):
         return "python" if "python" in text.partition("\n")[0] else "shell"
     return None
 
-
 def continues_comment(text, start):
     """Is the comment at `start` alone on its line, below a line of the same kind?"""
     *_, above, before = ["", *text[:start].rsplit("\n", 2)]
     marker = "#" if text[start] == "#" else "//"
     return (text.startswith(marker, start) and not before.strip()
             and above.lstrip().startswith(marker + " "))
-
 
 def check_words(path, text):
     language = language_of(path, text)
@@ -101,7 +98,6 @@ def check_words(path, text):
                 line = text.count("\n", 0, part.start(group) + word.start()) + 1
                 yield line, rule.format(word[0])
 
-
 def check_columns(path, text):
     for number, line in enumerate(text.split("\n"), 1):
         columns = len(line.expandtabs(8))
@@ -109,14 +105,13 @@ def check_columns(path, text):
         if columns > MAX_COLUMNS and not table_or_output:
             yield number, f"has {columns} columns, the limit is {MAX_COLUMNS} (a tab counts as 8)"
 
-
-def check_comments(_, text):
+def check_comments(path, text):
     lines = text.split("\n")
+    start = "(?=static)" if path.endswith(".c") else "(?!typedef|extern)"
     for number, (above, line) in enumerate(zip(lines, lines[1:]), 2):
-        function = re.match(r"(?!typedef|extern)[a-z][\w *]*?[ *](\w+)\(", line)
+        function = re.match(start + r"[a-z][\w *]*?[ *](\w+)\(", line)
         if function and not re.fullmatch(r"(/\*| \*).*(?<=\*)/| \*/", above):
             yield number, f"{function[1]}() has no comment"
-
 
 def main():
     checks = {"words": check_words, "columns": check_columns, "comments": check_comments}
@@ -133,7 +128,6 @@ def main():
             print(f"{path}:{line}: {rule}")
             status = 1
     return status
-
 
 if __name__ == "__main__":
     sys.exit(main())

@@ -13,7 +13,6 @@
 #include <time.h>
 
 #include <nanomsg/nn.h>
-#include <nanomsg/pubsub.h>
 #include <nanomsg/reqrep.h>
 
 #include "request.h"
@@ -26,15 +25,7 @@
 #define REPLY_SLICE_MS 200 /* the interval of checks that dfwd still runs */
 #define BUSY_US	       200 /* CPU time per slice above which dfwd counts as busy */
 
-#define _cleanup_socket_ _cleanup_(cleanup_socket)
-
-static void cleanup_socket(int *nn)
-{
-	if (*nn >= 0)
-		nn_close(*nn);
-}
-
-static const char *run_path(const char *instance, const char *file, char *path)
+const char *run_path(const char *instance, const char *file, char *path)
 {
 	snprintf(path, PATH_MAX, CONTROL_RUN_DIR "/%s/%s", instance, file);
 	return path;
@@ -46,13 +37,6 @@ static pid_t owner(int lock_fd)
 	char text[32] = "";
 
 	return pread(lock_fd, text, sizeof(text) - 1, 0) <= 0 ? 0 : (pid_t)strtol(text, NULL, 10);
-}
-
-static bool owner_gone(int lock_fd)
-{
-	pid_t pid = owner(lock_fd);
-
-	return pid <= 0 || (kill(pid, 0) < 0 && errno == ESRCH);
 }
 
 static const struct daemon {
@@ -69,11 +53,13 @@ int daemon_running(const char *instance, enum daemon_id daemon)
 	char path[PATH_MAX];
 	_cleanup_close_ int fd =
 		open(run_path(instance, daemons[daemon].lock, path), O_RDONLY | O_CLOEXEC);
+	pid_t pid;
 
 	if (fd < 0)
 		return errno == ENOENT || errno == ENOTDIR ? 0 : errno == EACCES ? -EPERM : -errno;
 	/* Check the pid first: probing the lock could make a starting daemon give up. */
-	if (owner_gone(fd))
+	pid = owner(fd);
+	if (pid <= 0 || (kill(pid, 0) < 0 && errno == ESRCH))
 		return 0;
 	if (flock(fd, LOCK_SH | LOCK_NB) < 0)
 		return errno == EWOULDBLOCK ? 1 : -errno;
@@ -113,11 +99,7 @@ void sleep_ms(long ms)
 	nanosleep(&time, NULL);
 }
 
-static int set_request_option(int nn, int level, int option, int value)
-{
-	return nn_setsockopt(nn, level, option, &value, sizeof(value)) < 0 ? -nn_errno() : 0;
-}
-
+/* Waits until nanomsg has connected the socket. Errors are those of daemon_request(). */
 static int wait_connected(int nn, const char *instance, enum daemon_id daemon)
 {
 	/* Poll quickly at first: connecting mostly takes under 1 ms. */
@@ -132,29 +114,28 @@ static int wait_connected(int nn, const char *instance, enum daemon_id daemon)
 
 int daemon_socket(const char *instance, enum daemon_id daemon, int protocol, const char *file)
 {
-	_cleanup_socket_ int nn = -1;
+	static const struct {
+		int name, value;
+	} options[] = {
+		{NN_RCVMAXSIZE, CONTROL_MAX_BYTES},
+		{NN_RECONNECT_IVL, POLL_MS},
+		{NN_RECONNECT_IVL_MAX, RECONNECT_MS},
+		{NN_RCVTIMEO, REPLY_SLICE_MS},
+	};
 	char path[PATH_MAX], url[PATH_MAX + 8];
-	int r = daemon_running(instance, daemon);
+	int nn, r = daemon_running(instance, daemon);
 
 	if (r <= 0)
 		return r < 0 ? r : -ECONNREFUSED;
-	nn = nn_socket(AF_SP, protocol);
-	if (nn < 0)
-		return -nn_errno();
-	r = set_request_option(nn, NN_SOL_SOCKET, NN_RCVMAXSIZE, CONTROL_MAX_BYTES);
-	if (r == 0)
-		r = set_request_option(nn, NN_SOL_SOCKET, NN_RECONNECT_IVL, POLL_MS);
-	if (r == 0)
-		r = set_request_option(nn, NN_SOL_SOCKET, NN_RECONNECT_IVL_MAX, RECONNECT_MS);
-	if (r == 0)
-		r = set_request_option(nn, NN_SOL_SOCKET, NN_RCVTIMEO, REPLY_SLICE_MS);
-	if (r < 0)
-		return r;
+	r = nn = nn_socket(AF_SP, protocol);
+	for (size_t i = 0; i < ARRAY_SIZE(options) && r >= 0; i++)
+		r = nn_setsockopt(nn, NN_SOL_SOCKET, options[i].name, &options[i].value,
+				  sizeof(int));
 	snprintf(url, sizeof(url), "ipc://%s", run_path(instance, file, path));
-	if (nn_connect(nn, url) < 0)
-		return -nn_errno();
-	r = wait_connected(nn, instance, daemon);
-	return r < 0 ? r : TAKE_FD(nn);
+	r = r < 0 || nn_connect(nn, url) < 0 ? -nn_errno() : wait_connected(nn, instance, daemon);
+	if (r < 0 && nn >= 0)
+		nn_close(nn);
+	return r < 0 ? r : nn;
 }
 
 /*
@@ -270,6 +251,7 @@ static int connect_daemon(const char *instance, enum daemon_id daemon)
 	return -ENOTCONN;
 }
 
+/* Receives one message, which must be an object with a "status". */
 static int receive_reply(const struct connection *to, json_t **reply)
 {
 	_cleanup_free_ char *text = NULL;
@@ -289,11 +271,11 @@ static int receive_reply(const struct connection *to, json_t **reply)
 	*reply = json_loadb(text, bytes, JSON_ALLOW_NUL, NULL);
 	if (json_is_integer(json_object_get(*reply, "status")))
 		return 0;
-	json_decref(*reply);
-	*reply = NULL;
+	json_decref(TAKE_PTR(*reply));
 	return -EBADMSG;
 }
 
+/* Sends the request as one message. */
 static int send_request(const struct connection *to, const json_t *request)
 {
 	size_t bytes = json_dumpb(request, NULL, 0, JSON_COMPACT);

@@ -15,6 +15,9 @@ enum daemon_id {
 	DFWSYNCD,
 };
 
+/* Writes "/run/dfw/INSTANCE/FILE" to `path`, which has PATH_MAX bytes, and returns it. */
+const char *run_path(const char *instance, const char *file, char *path);
+
 /* "dfwd" or "dfwsyncd". */
 const char *daemon_name(enum daemon_id daemon);
 

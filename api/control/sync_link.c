@@ -9,75 +9,80 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "file.h"
 #include "json.h"
 #include "sync_link.h"
 #include "util.h"
 
+/* Space for the descriptors of a packet, as SCM_RIGHTS carries them. */
+union fds_message {
+	char bytes[CMSG_SPACE(sizeof(int) * SYNC_LINK_FDS)];
+	struct cmsghdr align;
+};
+
 /* ---- Connecting ------------------------------------------------------------------------------ */
 
-static int link_socket(const char *run_dir, struct sockaddr_un *address, int *fd)
+/* Sets *fd to a socket that listens in the run directory, or that is connected there. */
+static int link_socket(const char *run_dir, bool listens, int *fd)
 {
-	*address = (struct sockaddr_un){.sun_family = AF_UNIX};
-	if (snprintf(address->sun_path, sizeof(address->sun_path), "%s/" SYNC_LINK_SOCKET,
-		     run_dir) >= (int)sizeof(address->sun_path))
+	_cleanup_close_ int new = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+	struct sockaddr_un address = {.sun_family = AF_UNIX};
+
+	if (new < 0)
+		return -errno;
+	if (snprintf(address.sun_path, sizeof(address.sun_path), "%s/" SYNC_LINK_SOCKET, run_dir) >=
+	    (int)sizeof(address.sun_path))
 		return -ENAMETOOLONG;
-	*fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-	return *fd < 0 ? -errno : 0;
+	if (listens) {
+		/* The caller holds the instance's lock, so an existing socket is stale. */
+		unlink(address.sun_path);
+		if (bind(new, (struct sockaddr *)&address, sizeof(address)) < 0 ||
+		    chmod(address.sun_path, 0600) < 0 || listen(new, 4) < 0)
+			return -errno;
+	} else if (connect(new, (struct sockaddr *)&address, sizeof(address)) < 0) {
+		return -errno;
+	}
+	*fd = TAKE_FD(new);
+	return 0;
 }
 
 int sync_link_listen(const char *run_dir, int *fd)
 {
-	_cleanup_close_ int new = -1;
-	struct sockaddr_un address;
-	int r = link_socket(run_dir, &address, &new);
-
-	if (r < 0)
-		return r;
-	/* The caller holds the instance's lock, so an existing socket is stale. */
-	unlink(address.sun_path);
-	if (bind(new, (struct sockaddr *)&address, sizeof(address)) < 0 ||
-	    chmod(address.sun_path, 0600) < 0 || listen(new, 4) < 0)
-		return -errno;
-	*fd = TAKE_FD(new);
-	return 0;
+	return link_socket(run_dir, true, fd);
 }
 
 int sync_link_connect(const char *run_dir, int *fd)
 {
-	_cleanup_close_ int new = -1;
-	struct sockaddr_un address;
-	int r = link_socket(run_dir, &address, &new);
+	return link_socket(run_dir, false, fd);
+}
 
-	if (r < 0)
-		return r;
-	if (connect(new, (struct sockaddr *)&address, sizeof(address)) < 0)
-		return -errno;
-	*fd = TAKE_FD(new);
-	return 0;
+/* Removes the first of the queued packets. */
+static void dequeue_packet(struct sync_link *link)
+{
+	struct link_packet *packet = link->first;
+
+	link->first = packet->next;
+	if (!link->first)
+		link->last = NULL;
+	link->nr_waiting--;
+	link_packet_clear(packet);
+	free(packet);
 }
 
 void sync_link_close(struct sync_link *link)
 {
-	while (link->first) {
-		struct link_packet *packet = link->first;
-
-		link->first = packet->next;
-		link_packet_clear(packet);
-		free(packet);
-	}
+	while (link->first)
+		dequeue_packet(link);
 	cleanup_close(&link->fd);
-	*link = (struct sync_link){.fd = -1};
 }
 
 /* ---- Sending --------------------------------------------------------------------------------- */
 
+/* Sends one packet. -EAGAIN: the socket is full. */
 static int send_now(const struct sync_link *link, const json_t *json, const int *fds, size_t nr_fds)
 {
 	_cleanup_free_ char *text = json_dumps(json, JSON_COMPACT);
-	union {
-		char bytes[CMSG_SPACE(sizeof(int) * SYNC_LINK_FDS)];
-		struct cmsghdr align;
-	} control = {};
+	union fds_message control = {};
 	struct iovec iov = {.iov_base = text};
 	struct msghdr message = {.msg_iov = &iov, .msg_iovlen = 1};
 	struct cmsghdr *rights;
@@ -101,6 +106,7 @@ static int send_now(const struct sync_link *link, const json_t *json, const int 
 	return 0;
 }
 
+/* Appends a packet to the queue, with copies of the descriptors. */
 static int queue_packet(struct sync_link *link, json_t *json, const int *fds, size_t nr_fds)
 {
 	struct link_packet *packet;
@@ -159,25 +165,18 @@ int sync_link_send_text(struct sync_link *link, json_t *json, const json_t *text
 int sync_link_flush(struct sync_link *link)
 {
 	while (link->first) {
-		struct link_packet *packet = link->first;
-		int r = send_now(link, packet->json, packet->fds, packet->nr_fds);
+		int r = send_now(link, link->first->json, link->first->fds, link->first->nr_fds);
 
-		if (r == -EAGAIN)
-			return 0;
 		if (r < 0)
-			return r;
-		link->first = packet->next;
-		if (!link->first)
-			link->last = NULL;
-		link->nr_waiting--;
-		link_packet_clear(packet);
-		free(packet);
+			return r == -EAGAIN ? 0 : r;
+		dequeue_packet(link);
 	}
 	return 0;
 }
 
 /* ---- Receiving ------------------------------------------------------------------------------- */
 
+/* Gives the packet the descriptors that came with the message. */
 static void take_fds(struct msghdr *message, struct link_packet *packet)
 {
 	for (struct cmsghdr *header = CMSG_FIRSTHDR(message); header;
@@ -191,10 +190,7 @@ static void take_fds(struct msghdr *message, struct link_packet *packet)
 
 int sync_link_receive(const struct sync_link *link, struct link_packet *packet)
 {
-	union {
-		char bytes[CMSG_SPACE(sizeof(int) * SYNC_LINK_FDS)];
-		struct cmsghdr align;
-	} control;
+	union fds_message control;
 	_cleanup_free_ char *bytes = malloc(SYNC_LINK_BYTES);
 	struct iovec iov = {.iov_base = bytes, .iov_len = SYNC_LINK_BYTES};
 	struct msghdr message = {.msg_iov = &iov,
@@ -212,16 +208,12 @@ int sync_link_receive(const struct sync_link *link, struct link_packet *packet)
 	if (nr < 0)
 		return errno == EINTR ? -EAGAIN : -errno;
 	take_fds(&message, packet);
-	if (nr == 0) {
-		link_packet_clear(packet);
-		return -ECONNRESET;
-	}
-	if (!(message.msg_flags & (MSG_TRUNC | MSG_CTRUNC)))
+	if (nr > 0 && !(message.msg_flags & (MSG_TRUNC | MSG_CTRUNC)))
 		packet->json = json_loadb(bytes, (size_t)nr, 0, NULL);
 	if (json_is_object(packet->json))
 		return 0;
 	link_packet_clear(packet);
-	return -EBADMSG;
+	return nr == 0 ? -ECONNRESET : -EBADMSG;
 }
 
 void link_packet_clear(struct link_packet *packet)
@@ -234,30 +226,14 @@ void link_packet_clear(struct link_packet *packet)
 
 /* ---- Texts ----------------------------------------------------------------------------------- */
 
-static int write_fd(const char *buffer, size_t bytes, void *data)
-{
-	const int *fd = data;
-
-	while (bytes > 0) {
-		ssize_t written = write(*fd, buffer, bytes);
-
-		if (written < 0 && errno != EINTR)
-			return -1;
-		if (written > 0) {
-			buffer += written;
-			bytes -= (size_t)written;
-		}
-	}
-	return 0;
-}
-
 int json_memfd(const json_t *json, int *fd)
 {
+	_cleanup_free_ char *text = json_dumps(json, JSON_COMPACT);
 	_cleanup_close_ int new = memfd_create("dfw", MFD_CLOEXEC | MFD_ALLOW_SEALING);
 
 	if (new < 0)
 		return -errno;
-	if (json_dump_callback(json, write_fd, &new, JSON_COMPACT) < 0)
+	if (!text || write_all(new, text, strlen(text)) < 0)
 		return -ENOMEM;
 	/* The seals let the reader rely on the length. */
 	if (fcntl(new, F_ADD_SEALS, F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_WRITE | F_SEAL_SEAL) < 0)

@@ -7,58 +7,26 @@
 #include <time.h>
 
 #include "bundle.h"
+#include "duration.h"
 #include "json.h"
 #include "log.h"
 #include "util.h"
 #include "zones.h"
 
-/* Skips "//" and "./" up to the path's next component and returns its length. ".." stays, because
- * the component before it may be a link. */
-static size_t next_path_part(const char **path)
-{
-	for (;;) {
-		*path += strspn(*path, "/");
-		if ((*path)[0] != '.' || (*path)[1] != '/')
-			return strcspn(*path, "/");
-		*path += 2;
-	}
-}
-
-/* Removes "//" and "./" in place. */
+/* Removes "//" and "./" in place. ".." stays, because the component before it may be a link. */
 static void shorten(char *path)
 {
-	const char *from = path;
-	char *to = path + (*path == '/');
-	size_t part;
+	char *to = path;
 
-	for (;;) {
-		part = next_path_part(&from);
-		memmove(to, from, part);
-		to += part;
-		from += part;
-		if (!*from)
-			break;
-		*to++ = '/';
+	for (const char *from = path; *from; from++) {
+		const bool begins_part = from == path || from[-1] == '/';
+
+		if (begins_part && from[0] == '.' && from[1] == '/')
+			from++;
+		else if (*from != '/' || from == path || !begins_part)
+			*to++ = *from;
 	}
 	*to = '\0';
-}
-
-/* Whether `path` shortened is `short_path`. */
-static bool shortens_to(const char *path, const char *short_path)
-{
-	size_t part, short_part;
-
-	if ((*path == '/') != (*short_path == '/'))
-		return false;
-	do {
-		part = next_path_part(&path);
-		short_part = next_path_part(&short_path);
-		if (part != short_part || memcmp(path, short_path, part) != 0)
-			return false;
-		path += part;
-		short_path += part;
-	} while (*path && *short_path);
-	return *path == *short_path;
 }
 
 char *bundle_resolve(const char *from, const char *name)
@@ -82,8 +50,9 @@ const json_t *bundle_text(const json_t *files, const char *name)
 
 	json_array_foreach (files, i, file) {
 		const char *known = json_text(file, "name");
+		_cleanup_free_ char *path = known ? bundle_resolve(NULL, known) : NULL;
 
-		if (known && shortens_to(known, name))
+		if (path && strcmp(path, name) == 0)
 			return json_object_get(file, "text");
 	}
 	return NULL;
@@ -129,10 +98,7 @@ static int read_bundled(void *data, const char *from, const char *name, char **t
 
 int64_t bundle_applied_at(const json_t *bundle)
 {
-	const char *text = json_text(bundle, "applied_at");
-	struct tm tm = {};
-
-	return text && strptime(text, "%Y-%m-%dT%H:%M:%SZ", &tm) ? timegm(&tm) : time(NULL);
+	return time_parse_us(json_text(bundle, "applied_at")) / 1000000 ?: time(NULL);
 }
 
 #define START_KEY_LEN 160
@@ -158,6 +124,7 @@ json_t *bundle_starts(const struct policy *policy)
 	return TAKE_PTR(starts);
 }
 
+/* Lets each `for` of the policy count from its entry in a bundle's "started". */
 static void read_starts(const json_t *starts, struct policy *policy)
 {
 	char key[START_KEY_LEN];
@@ -202,6 +169,7 @@ int bundle_parse(const json_t *bundle, struct policy **policy, struct policy_err
 	return r < 0 ? r : bundle_set_time(bundle, policy, errors);
 }
 
+/* Returns the bundle's "confirm" if its state is `ended`, else NULL. */
 static const json_t *confirm_of(const json_t *saved, bool ended)
 {
 	const json_t *confirm = json_object_get(saved, "confirm");

@@ -24,6 +24,7 @@ struct member_slot {
 
 /* ---- The table ------------------------------------------------------------------------------- */
 
+/* Returns the slot where the search for the member begins. */
 static size_t index_of_member(const struct group_members *members, uint32_t group,
 			      const struct group_prefix *prefix)
 {
@@ -32,6 +33,7 @@ static size_t index_of_member(const struct group_members *members, uint32_t grou
 	return hash_mix(hash_word(hash, prefix->bits)) & (members->capacity - 1);
 }
 
+/* Whether the slot holds this member of this group. */
 static bool same_member(const struct member_slot *slot, uint32_t group,
 			const struct group_prefix *prefix)
 {
@@ -90,6 +92,7 @@ static void empty_slot(struct group_members *members, struct member_slot *slot)
 	members->slots[gap].group = 0;
 }
 
+/* Sets *group to the group's index. If it has none, to the next free one. */
 static bool find_group_number(const struct group_members *members, const char *name,
 			      uint32_t *group)
 {
@@ -99,6 +102,7 @@ static bool find_group_number(const struct group_members *members, const char *n
 	return false;
 }
 
+/* Like find_group_number(), and adds a missing group. Returns 0 or -ENOMEM. */
 static int make_group(struct group_members *members, const char *name, uint32_t *group)
 {
 	void *moved;
@@ -206,6 +210,7 @@ int members_ended(struct group_members *members, uint32_t now, const char **name
 
 /* ---- Reading --------------------------------------------------------------------------------- */
 
+/* Makes the change that a line of the journal names. -EBADMSG: it names none. */
 static int read_journal_line(struct group_members *members, char *line)
 {
 	struct group_prefix prefix = {};
@@ -284,19 +289,12 @@ void members_close(struct group_members *members)
 /* Truncates any partial line that a crash or failure has left. */
 static int open_members_journal(struct group_members *members)
 {
-	int fd = open(members->path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
-	int r = 0;
+	_cleanup_close_ int fd = open(members->path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
 
-	if (fd < 0)
-		return -errno;
-	if (ftruncate(fd, (off_t)members->journal_bytes) < 0 ||
+	if (fd < 0 || ftruncate(fd, (off_t)members->journal_bytes) < 0 ||
 	    lseek(fd, (off_t)members->journal_bytes, SEEK_SET) < 0)
-		r = -errno;
-	if (r < 0) {
-		close(fd);
-		return r;
-	}
-	members->journal = fd;
+		return -errno;
+	members->journal = TAKE_FD(fd);
 	return 0;
 }
 
@@ -311,26 +309,38 @@ int members_open(struct group_members *members, const char *path)
 	return r < 0 ? fail_errno(r, "%s", path) : 0;
 }
 
-static int write_whole(int fd, const char *text, size_t bytes)
+/* Writes a line of the journal. Returns 0 or -ENOMEM. */
+static int write_change(FILE *out, bool in, const char *group, const struct group_prefix *prefix)
 {
-	while (bytes > 0) {
-		ssize_t written = write(fd, text, bytes);
+	char text[PREFIX_TEXT_LEN];
 
-		if (written < 0 && errno == EINTR)
-			continue;
-		if (written < 0)
-			return -errno;
-		text += written;
-		bytes -= (size_t)written;
-	}
-	return 0;
+	fprintf(out, "%c %s %s", in ? '+' : '-',
+		prefix_format(&prefix->address, prefix->bits, text), group);
+	if (in && prefix->until)
+		fprintf(out, "\t%u", prefix->until);
+	return fputc('\n', out) < 0 ? -ENOMEM : 0;
 }
 
-static int append_to_journal(struct group_members *members, const char *text, size_t bytes,
-			     size_t lines)
+/* Appends a line for each prefix that changes something. An error leaves the journal as it was. */
+static int append_to_journal(struct group_members *members, uint32_t group,
+			     const struct group_prefix *prefixes, size_t nr, bool in)
 {
-	int r = write_whole(members->journal, text, bytes);
+	_cleanup_free_ char *text = NULL;
+	size_t bytes = 0, lines = 0;
+	FILE *out = open_memstream(&text, &bytes);
+	int r;
 
+	for (size_t i = 0; out && i < nr; i++) {
+		const struct member_slot *slot = find_membership(members, group, &prefixes[i]);
+
+		if (in == (slot->group != 0) && (!in || slot->prefix.until == prefixes[i].until))
+			continue;
+		write_change(out, in, members->groups[group].name, &prefixes[i]);
+		lines++;
+	}
+	if (!out || fclose(out) != 0)
+		return -ENOMEM;
+	r = write_all(members->journal, text, bytes);
 	if (r < 0) {
 		if (ftruncate(members->journal, (off_t)members->journal_bytes) == 0)
 			lseek(members->journal, (off_t)members->journal_bytes, SEEK_SET);
@@ -342,83 +352,34 @@ static int append_to_journal(struct group_members *members, const char *text, si
 	return 0;
 }
 
-static int write_end(FILE *out, uint32_t until)
-{
-	return until ? fprintf(out, "\t%u\n", until) : fputc('\n', out);
-}
-
-/* Writes a line for each prefix that changes something, and counts them in *lines. */
-static char *journal_text(const struct group_members *members, uint32_t group,
-			  const struct group_prefix *prefixes, size_t nr, bool in, size_t *bytes,
-			  size_t *lines)
-{
-	char *text = NULL, prefix[PREFIX_TEXT_LEN];
-	FILE *out = open_memstream(&text, bytes);
-
-	*lines = 0;
-	for (size_t i = 0; out && i < nr; i++) {
-		const struct member_slot *slot = find_membership(members, group, &prefixes[i]);
-
-		if (in == (slot->group != 0) && (!in || slot->prefix.until == prefixes[i].until))
-			continue;
-		fprintf(out, "%c %s %s", in ? '+' : '-',
-			prefix_format(&prefixes[i].address, prefixes[i].bits, prefix),
-			members->groups[group].name);
-		write_end(out, in ? prefixes[i].until : 0);
-		(*lines)++;
-	}
-	if (!out || fclose(out) != 0) {
-		free(text);
-		return NULL;
-	}
-	return text;
-}
-
 int members_change(struct group_members *members, const char *group,
 		   const struct group_prefix *prefixes, size_t nr, bool in)
 {
-	_cleanup_free_ char *text = NULL;
-	size_t bytes = 0, lines;
 	uint32_t index;
 	int r = make_group(members, group, &index);
 
 	if (r == 0)
 		r = reserve(members, in ? nr : 1);
-	if (r < 0)
-		return r;
-	text = journal_text(members, index, prefixes, nr, in, &bytes, &lines);
-	if (!text)
-		return -ENOMEM;
-	r = append_to_journal(members, text, bytes, lines);
+	if (r == 0)
+		r = append_to_journal(members, index, prefixes, nr, in);
 	for (size_t i = 0; i < nr && r == 0; i++)
 		change_membership(members, index, &prefixes[i], in);
 	return r;
 }
 
-struct prefix_listing {
-	struct group_prefix *prefixes;
-	size_t nr;
-};
-
-static int list_prefix(void *data, const char *group, const struct group_prefix *prefix)
-{
-	struct prefix_listing *listing = data;
-
-	(void)group;
-	listing->prefixes[listing->nr++] = *prefix;
-	return 0;
-}
-
 struct group_prefix *members_list(const struct group_members *members, const char *group,
 				  size_t *nr)
 {
-	struct prefix_listing listing = {
-		.prefixes = calloc(members_count(members, group) + 1, sizeof(*listing.prefixes))};
+	struct group_prefix *prefixes =
+		calloc(members_count(members, group) + 1, sizeof(*prefixes));
+	uint32_t index;
 
-	if (listing.prefixes)
-		members_each(members, group, list_prefix, &listing);
-	*nr = listing.nr;
-	return listing.prefixes;
+	*nr = 0;
+	if (prefixes && find_group_number(members, group, &index))
+		for (size_t i = 0; i < members->capacity; i++)
+			if (members->slots[i].group == index + 1)
+				prefixes[(*nr)++] = members->slots[i].prefix;
+	return prefixes;
 }
 
 int members_remove_group(struct group_members *members, const char *group)
@@ -431,12 +392,10 @@ int members_remove_group(struct group_members *members, const char *group)
 	return nr ? members_change(members, group, prefixes, nr, false) : 0;
 }
 
+/* Writes the line that adds the member to the FILE `data`. */
 static int write_member(void *data, const char *group, const struct group_prefix *prefix)
 {
-	char text[PREFIX_TEXT_LEN];
-
-	fprintf(data, "+ %s %s", prefix_format(&prefix->address, prefix->bits, text), group);
-	return write_end(data, prefix->until) < 0 ? -ENOMEM : 0;
+	return write_change(data, true, group, prefix);
 }
 
 /* Rewrites the journal with only the current members. */
@@ -454,7 +413,6 @@ static int compact(struct group_members *members)
 	if (r < 0)
 		return r;
 	cleanup_close(&members->journal);
-	members->journal = -1;
 	members->journal_bytes = bytes;
 	members->journal_lines = members->nr;
 	return open_members_journal(members);
@@ -477,9 +435,7 @@ int members_sync(struct group_members *members)
 int group_prefix_compare(const void *a, const void *b)
 {
 	const struct group_prefix *left = a, *right = b;
-	int order = memcmp(&left->address, &right->address, sizeof(left->address));
 
-	if (order)
-		return order;
-	return (left->bits > right->bits) - (left->bits < right->bits);
+	return memcmp(&left->address, &right->address, sizeof(left->address))
+		       ?: (int)left->bits - (int)right->bits;
 }

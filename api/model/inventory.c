@@ -42,24 +42,16 @@ bool vport_has_reserved(const struct policy_vport *vport)
 	return reserved;
 }
 
-/* Whether the prefix holds the address. */
-static bool within_prefix(const struct policy_prefix *prefix, const struct dfw_addr *address)
-{
-	struct dfw_addr masked = *address;
-
-	addr_mask(&masked, prefix->bits);
-	return memcmp(&masked, &prefix->address, sizeof(masked)) == 0;
-}
-
 /* Whether an address or a prefix of the vport overlaps this prefix. */
 static bool reaches_into(const struct policy_vport *vport, const struct policy_prefix *prefix)
 {
 	for (size_t i = 0; i < vport->nr_addresses; i++)
-		if (within_prefix(prefix, &vport->addresses[i]))
+		if (prefix_has(&prefix->address, prefix->bits, &vport->addresses[i]))
 			return true;
 	for (size_t i = 0; i < vport->nr_prefixes; i++)
-		if (within_prefix(prefix, &vport->prefixes[i].address) ||
-		    within_prefix(&vport->prefixes[i], &prefix->address))
+		if (prefix_has(&prefix->address, prefix->bits, &vport->prefixes[i].address) ||
+		    prefix_has(&vport->prefixes[i].address, vport->prefixes[i].bits,
+			       &prefix->address))
 			return true;
 	return false;
 }

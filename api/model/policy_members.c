@@ -10,6 +10,7 @@ struct member_listing {
 	size_t nr;
 };
 
+/* Appends the member to the struct member_listing, if the policy has its group. */
 static int list_member(void *data, const char *group, const struct group_prefix *prefix)
 {
 	struct member_listing *listing = data;

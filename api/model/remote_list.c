@@ -10,6 +10,7 @@
 #include "state_file.h"
 #include "vport.h"
 
+/* Frees the vport's contents. */
 static void clear_vport(struct remote_vport *vport)
 {
 	for (size_t i = 0; i < vport->nr_tags; i++) {
@@ -47,6 +48,7 @@ static int take_spec(struct remote_vport *vport, struct vport_spec *spec)
 	return 0;
 }
 
+/* Reads an entry of the list. Returns 0, -ENOMEM, or -EINVAL by fail(). */
 static int read_remote_vport(const json_t *json, struct remote_vport *vport)
 {
 	_cleanup_spec_ struct vport_spec *spec = NULL;
@@ -104,6 +106,7 @@ int remote_vports_read(json_t *json, struct remote_vports *remote)
 	return 0;
 }
 
+/* Writes the path of the list's file into PATH_MAX bytes, and returns it. */
 static const char *remote_file_path(const char *state_dir, char *path)
 {
 	snprintf(path, PATH_MAX, "%s/remote-vports.json", state_dir);
@@ -141,11 +144,13 @@ struct claims {
 	size_t nr;
 };
 
+/* For qsort() and bsearch(). */
 static int compare_remote_addresses(const void *a, const void *b)
 {
 	return memcmp(a, b, sizeof(struct dfw_addr));
 }
 
+/* Collects the addresses of this host's vports. Returns 0 or -ENOMEM. */
 static int local_addresses(const struct policy_vport *vports, size_t nr, struct claims *claims)
 {
 	size_t capacity = 0;
@@ -162,17 +167,20 @@ static int local_addresses(const struct policy_vport *vports, size_t nr, struct 
 	return 0;
 }
 
+/* Whether a vport of this host has the address. */
 static bool is_claimed_here(const struct claims *claims, const struct dfw_addr *address)
 {
 	return bsearch(address, claims->list, claims->nr, sizeof(*claims->list),
 		       compare_remote_addresses);
 }
 
+/* Returns the number of addresses that the vport has not learned. They come first. */
 static size_t nr_given(const struct remote_vport *vport)
 {
 	return vport->nr_addresses - vport->nr_learned;
 }
 
+/* Whether a vport of this host has an address that the remote vport was given. */
 static bool has_claim(const struct remote_vport *vport, const struct claims *claims)
 {
 	for (size_t i = 0; i < nr_given(vport); i++)
@@ -181,6 +189,7 @@ static bool has_claim(const struct remote_vport *vport, const struct claims *cla
 	return false;
 }
 
+/* Whether the vport has the address, given or learned. */
 static bool remote_has_address(const struct remote_vport *vport, const struct dfw_addr *address)
 {
 	for (size_t i = 0; i < vport->nr_addresses; i++)
@@ -189,6 +198,7 @@ static bool remote_has_address(const struct remote_vport *vport, const struct df
 	return false;
 }
 
+/* Whether the vport was given the address, alone or shared. */
 static bool has_given(const struct remote_vport *vport, const struct dfw_addr *address)
 {
 	for (size_t i = 0; i < nr_given(vport); i++)

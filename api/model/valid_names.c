@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0
-#include <ctype.h>
 #include <errno.h>
 #include <string.h>
 
@@ -8,21 +7,17 @@
 #include "log.h"
 #include "valid_names.h"
 
+/* isalnum() would ask the locale. */
+#define LETTERS_AND_DIGITS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
+
+/* Whether the name fits into `capacity`, and has only letters, digits and `marks`. */
 static bool name_valid_with(const char *name, const char *marks, size_t capacity)
 {
-	size_t len = strlen(name);
+	size_t len = 0;
 
-	if (len == 0 || len >= capacity)
-		return false;
-	for (size_t i = 0; i < len; i++) {
-		unsigned char c = (unsigned char)name[i];
-
-		/* isalnum() would ask the locale. */
-		if (!((c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
-		      strchr(marks, c)))
-			return false;
-	}
-	return true;
+	while (name[len] && (strchr(LETTERS_AND_DIGITS, name[len]) || strchr(marks, name[len])))
+		len++;
+	return len > 0 && len < capacity && !name[len];
 }
 
 bool instance_name_valid(const char *name)

@@ -17,6 +17,7 @@
 /* Fails with a message for the operator about wrong input. */
 #define wrong(...) fail(-EINVAL, __VA_ARGS__)
 
+/* Removes all tags. */
 static void free_tags(struct vport_spec *spec)
 {
 	for (size_t i = 0; i < spec->nr_tags; i++) {
@@ -72,14 +73,13 @@ int spec_set_name(struct vport_spec *spec, const char *name)
 		return wrong("name \"%s\": 1 to %d letters, digits, '_', '-' and ':' make the name "
 			     "of a vport",
 			     name ? name : "", DFW_VPORT_NAME_LEN - 1);
-	if (strchr(name, '.'))
-		return wrong("name \"%s\": bpffs takes no names with a dot", name);
 	strcpy(spec->name, name);
 	return 0;
 }
 
 /* ---- Kinds of values ------------------------------------------------------------------------- */
 
+/* Reads a device's name. An empty one means that the MACs find the device. */
 static int read_device(const json_t *json, void *cell)
 {
 	const char *dev = json_string_value(json);
@@ -100,6 +100,7 @@ static int read_device(const json_t *json, void *cell)
 	return 0;
 }
 
+/* Reads a profile's name. Only the policy knows whether it exists. */
 static int read_spec_profile(const json_t *json, void *cell)
 {
 	const char *profile = json_string_value(json);
@@ -111,6 +112,7 @@ static int read_spec_profile(const json_t *json, void *cell)
 	return 0;
 }
 
+/* Reads a share group's name, which may be empty. */
 static int read_share(const json_t *json, void *cell)
 {
 	const char *share = json_string_value(json);
@@ -124,11 +126,13 @@ static int read_share(const json_t *json, void *cell)
 	return 0;
 }
 
+/* Returns a member that is a text. */
 static json_t *text_json(const void *text)
 {
 	return json_string(text);
 }
 
+/* Reads a MAC that a VM can have. */
 static int read_mac(const json_t *json, void *cell)
 {
 	static const uint8_t none[6];
@@ -145,6 +149,7 @@ static int read_mac(const json_t *json, void *cell)
 	return 0;
 }
 
+/* Returns a struct dfw_vport_mac as a text. */
 static json_t *mac_json(const void *mac)
 {
 	char text[MAC_TEXT_LEN];
@@ -152,6 +157,7 @@ static json_t *mac_json(const void *mac)
 	return json_string(mac_format(((const struct dfw_vport_mac *)mac)->bytes, text));
 }
 
+/* Whether one machine can have the address. */
 static bool addr_is_unicast(const struct dfw_addr *addr)
 {
 	static const uint8_t all[4] = {0xff, 0xff, 0xff, 0xff};
@@ -164,6 +170,7 @@ static bool addr_is_unicast(const struct dfw_addr *addr)
 	return memcmp(addr, &none, sizeof(none)) != 0 && addr->bytes[0] != 0xff;
 }
 
+/* Reads a unicast address or prefix into a struct vport_address. */
 static int read_spec_address(const json_t *json, void *cell)
 {
 	const char *text = json_string_value(json);
@@ -182,6 +189,7 @@ static int read_spec_address(const json_t *json, void *cell)
 	return 0;
 }
 
+/* Returns a struct vport_address as a text. */
 static json_t *address_json(const void *cell)
 {
 	const struct vport_address *address = cell;
@@ -194,6 +202,7 @@ static json_t *address_json(const void *cell)
 					 address->bits ? address->bits : DFW_ADDR_BITS, text));
 }
 
+/* Reads a single unicast address into a struct dfw_addr. */
 static int read_learned_address(const json_t *json, void *cell)
 {
 	struct vport_address address;
@@ -206,6 +215,7 @@ static int read_learned_address(const json_t *json, void *cell)
 	return r;
 }
 
+/* Returns a struct dfw_addr as a text. */
 static json_t *learned_json(const void *address)
 {
 	char text[ADDR_TEXT_LEN];
@@ -213,11 +223,13 @@ static json_t *learned_json(const void *address)
 	return json_string(addr_format(address, text));
 }
 
+/* Is vlans_read(), with the type that struct vport_kind needs. */
 static int read_spec_vlans(const json_t *json, void *cell)
 {
 	return vlans_read(json, cell);
 }
 
+/* Is vlans_to_json(), with the type that struct vport_kind needs. */
 static json_t *spec_vlans_json(const void *vlans)
 {
 	return vlans_to_json(vlans);
@@ -277,6 +289,7 @@ const struct vport_field vport_fields[] = {
 		LIST_FIELD(learned, learned, "learned", 9, NULL)};
 const size_t nr_vport_fields = ARRAY_SIZE(vport_fields);
 
+/* Whether one of the `nr` addresses is `addr`. */
 static bool list_has(const struct dfw_addr *list, size_t nr, const struct dfw_addr *addr)
 {
 	for (size_t i = 0; i < nr; i++)
@@ -303,6 +316,7 @@ bool spec_is_named(const struct vport_spec *spec, const struct link_event *link)
 	return spec_names_device(spec) || !link_shows_guest(link);
 }
 
+/* Whether the device's name is the prefix and a number. */
 static bool is_numbered(const char *device, const char *prefix)
 {
 	const size_t length = strlen(prefix);
@@ -327,13 +341,9 @@ bool spec_has(const struct vport_spec *spec, const struct dfw_addr *addr)
 
 bool spec_has_within(const struct vport_spec *spec, const struct dfw_addr *addr)
 {
-	for (size_t i = 0; i < spec->nr_prefixes; i++) {
-		struct dfw_addr masked = *addr;
-
-		addr_mask(&masked, spec->prefixes[i].bits);
-		if (memcmp(&masked, &spec->prefixes[i].address, sizeof(masked)) == 0)
+	for (size_t i = 0; i < spec->nr_prefixes; i++)
+		if (prefix_has(&spec->prefixes[i].address, spec->prefixes[i].bits, addr))
 			return true;
-	}
 	return false;
 }
 
@@ -352,6 +362,7 @@ static bool add_spec_address(struct vport_spec *spec, const struct dfw_addr *add
 	return true;
 }
 
+/* Adds to the addresses that others may share, if space is left. */
 static void add_prefix(struct vport_spec *spec, const struct vport_address *address)
 {
 	if (spec->nr_prefixes == DFW_VPORT_ADDRESSES)
@@ -374,16 +385,6 @@ bool spec_takes_link_local(const struct vport_spec *spec)
 	return v6;
 }
 
-static void derive(struct vport_spec *spec)
-{
-	for (size_t i = 0; i < spec->nr_macs && spec_takes_link_local(spec); i++) {
-		struct dfw_addr addr = addr_of_mac(spec->macs[i].bytes);
-
-		if (!mac_shared(spec->macs[i].bytes))
-			add_spec_address(spec, &addr);
-	}
-}
-
 void spec_settle(struct vport_spec *spec)
 {
 	size_t kept = 0;
@@ -398,7 +399,12 @@ void spec_settle(struct vport_spec *spec)
 	for (size_t i = 0; i < spec->nr_ips; i++)
 		if (!spec->ips[i].bits)
 			add_spec_address(spec, &spec->ips[i].address);
-	derive(spec);
+	for (size_t i = 0; i < spec->nr_macs && spec_takes_link_local(spec); i++) {
+		const struct dfw_addr derived = addr_of_mac(spec->macs[i].bytes);
+
+		if (!mac_shared(spec->macs[i].bytes))
+			add_spec_address(spec, &derived);
+	}
 	for (size_t i = 0; i < spec->nr_learned; i++)
 		if (add_spec_address(spec, &spec->learned[i]))
 			spec->learned[kept++] = spec->learned[i];
@@ -452,6 +458,7 @@ void spec_unlearn(struct vport_spec *spec, const struct vport_spec *other)
 
 /* ---- Tags ------------------------------------------------------------------------------------ */
 
+/* Whether a tag can have the text as its key or its value. */
 static bool tag_text_valid(const char *text)
 {
 	if (!text || !text[0] || strlen(text) >= SPEC_TAG_BYTES)
@@ -491,23 +498,7 @@ bool spec_is_quarantined(const struct vport_spec *spec)
 	return false;
 }
 
-static int read_spec_tags(struct vport_spec *spec, json_t *tags)
-{
-	const char *key;
-	json_t *value;
-
-	if (!json_is_object(tags))
-		return wrong("tags: must be an object of texts");
-	free_tags(spec);
-	json_object_foreach (tags, key, value) {
-		int r = spec_add_tag(spec, key, json_string_value(value));
-
-		if (r < 0)
-			return r;
-	}
-	return 0;
-}
-
+/* Removes the tag of that key, if there is one. The last tag takes its place. */
 static void remove_tag(struct vport_spec *spec, const char *key)
 {
 	for (size_t i = 0; i < spec->nr_tags; i++)
@@ -526,27 +517,30 @@ int spec_quarantine(struct vport_spec *spec, bool on)
 	return on && !spec_is_quarantined(spec) ? spec_add_tag(spec, POLICY_QUARANTINE, "yes") : 0;
 }
 
-/* A text sets the tag of that key, null removes it; the others stay. */
-static int change_tags(struct vport_spec *spec, json_t *changes)
+/* Reads "tags", which replace all tags. Or reads "tag_changes": a text sets the tag of that key,
+ * null removes it, and the others stay. */
+static int read_spec_tags(struct vport_spec *spec, json_t *tags, bool changes)
 {
 	const char *key;
 	json_t *value;
+	int r = 0;
 
-	if (!json_is_object(changes))
-		return wrong("tag_changes: must be an object of texts and nulls");
-	json_object_foreach (changes, key, value) {
-		int r;
-
+	if (!json_is_object(tags))
+		return wrong("%s", changes ? "tag_changes: must be an object of texts and nulls"
+					   : "tags: must be an object of texts");
+	if (!changes)
+		free_tags(spec);
+	json_object_foreach (tags, key, value) {
 		remove_tag(spec, key);
-		r = json_is_null(value) ? 0 : spec_add_tag(spec, key, json_string_value(value));
-		if (r < 0)
-			return r;
+		if (r == 0 && !(changes && json_is_null(value)))
+			r = spec_add_tag(spec, key, json_string_value(value));
 	}
-	return 0;
+	return r;
 }
 
 /* ---- By the table of fields ------------------------------------------------------------------ */
 
+/* Returns a field that is a list. */
 static json_t *field_list_json(const struct vport_spec *spec, const struct vport_field *field)
 {
 	const uint8_t *elements = (const uint8_t *)spec + field->at;
@@ -566,6 +560,7 @@ static bool is_change_entry(const json_t *entry)
 	return text && (text[0] == '+' || text[0] == '-');
 }
 
+/* Applies one "+VALUE" or "-VALUE" to the field's JSON `list`. */
 static int change_list(const struct vport_field *field, const json_t *entry, json_t *list)
 {
 	const char *text = is_change_entry(entry) ? json_string_value(entry) : NULL;
@@ -590,6 +585,7 @@ static int change_list(const struct vport_field *field, const json_t *entry, jso
 	return 0;
 }
 
+/* Replaces a field that is a list. */
 static int read_spec_list(struct vport_spec *spec, const struct vport_field *field,
 			  const json_t *list)
 {
@@ -618,6 +614,7 @@ static int read_spec_list(struct vport_spec *spec, const struct vport_field *fie
 	return 0;
 }
 
+/* Applies an array of "+VALUE" and "-VALUE" to a field that is a list. */
 static int read_changes(struct vport_spec *spec, const struct vport_field *field,
 			const json_t *changes)
 {
@@ -633,16 +630,18 @@ static int read_changes(struct vport_spec *spec, const struct vport_field *field
 	return r < 0 ? r : read_spec_list(spec, field, list);
 }
 
+/* Reads the value of any field. Returns as spec_read(). */
 static int read_field(struct vport_spec *spec, const struct vport_field *field, json_t *value)
 {
 	if (!field->kind)
-		return read_spec_tags(spec, value);
+		return read_spec_tags(spec, value, false);
 	if (!field->max)
 		return field->kind->read(value, (uint8_t *)spec + field->at);
 	return is_change_entry(json_array_get(value, 0)) ? read_changes(spec, field, value)
 							 : read_spec_list(spec, field, value);
 }
 
+/* Whether the vport has a MAC that no other vport may share. */
 static bool has_own_mac(const struct vport_spec *spec)
 {
 	for (size_t i = 0; i < spec->nr_macs; i++)
@@ -666,7 +665,7 @@ int spec_read(struct vport_spec *spec, const json_t *json)
 			r = read_field(spec, &vport_fields[i], value);
 	}
 	if (r == 0 && changes)
-		r = change_tags(spec, changes);
+		r = read_spec_tags(spec, changes, true);
 	/* A script that sets the tags must not end a quarantine. */
 	if (r == 0 && quarantined)
 		r = spec_quarantine(spec, true);
@@ -686,21 +685,18 @@ int spec_set_profile(struct vport_spec *spec, const char *profile)
 	return read_spec_profile(json, spec->profile);
 }
 
-static json_t *tags_json(const struct vport_spec *spec)
+/* Returns the field's value. The field without a kind has the tags. */
+static json_t *field_json(const struct vport_spec *spec, const struct vport_field *field)
 {
-	json_t *tags = json_object();
+	json_t *tags;
 
+	if (field->kind)
+		return field->max ? field_list_json(spec, field)
+				  : field->kind->json((const uint8_t *)spec + field->at);
+	tags = json_object();
 	for (size_t i = 0; i < spec->nr_tags; i++)
 		json_object_set_new(tags, spec->tags[i].key, json_string(spec->tags[i].value));
 	return tags;
-}
-
-static json_t *field_json(const struct vport_spec *spec, const struct vport_field *field)
-{
-	if (!field->kind)
-		return tags_json(spec);
-	return field->max ? field_list_json(spec, field)
-			  : field->kind->json((const uint8_t *)spec + field->at);
 }
 
 json_t *spec_to_json(const struct vport_spec *spec)
@@ -719,19 +715,11 @@ json_t *spec_to_json(const struct vport_spec *spec)
 	return r < 0 ? NULL : json_incref(json);
 }
 
-static int read_learned(struct vport_spec *spec, json_t *list)
-{
-	const struct vport_field *learned = &vport_fields[nr_vport_fields - 1];
-	int r = list ? read_spec_list(spec, learned, list) : 0;
-
-	spec_settle(spec);
-	return r;
-}
-
 int spec_from_json(const json_t *json, struct vport_spec **spec)
 {
 	_cleanup_spec_ struct vport_spec *read = spec_new();
 	const char *pattern = json_text(json, "pattern");
+	const json_t *learned = json_object_get(json, "learned");
 	int r;
 
 	if (!read)
@@ -739,10 +727,11 @@ int spec_from_json(const json_t *json, struct vport_spec **spec)
 	r = spec_set_name(read, json_text(json, "name"));
 	if (r == 0)
 		r = spec_read(read, json);
-	if (r == 0)
-		r = read_learned(read, json_object_get(json, "learned"));
+	if (r == 0 && learned)
+		r = read_spec_list(read, &vport_fields[nr_vport_fields - 1], learned);
 	if (r < 0)
 		return r;
+	spec_settle(read);
 	if (!read->dev[0] && !read->nr_macs)
 		return wrong("vport %s: has neither \"dev\" nor \"macs\"", read->name);
 	if (uuid_parse(json_text(json, "uuid"), read->uuid) < 0)
@@ -762,6 +751,7 @@ int spec_from_json(const json_t *json, struct vport_spec **spec)
 
 #define taken(...) fail(-EEXIST, __VA_ARGS__)
 
+/* Whether the vport has this single address as a shared one. */
 static bool shares(const struct vport_spec *spec, const struct dfw_addr *addr)
 {
 	for (size_t i = 0; i < spec->nr_shared_ips; i++)

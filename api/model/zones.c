@@ -8,6 +8,7 @@
 
 #define ZONES_DIR "/usr/share/zoneinfo"
 
+/* Whether tzdata has the zone. */
 static bool known(const char *zone)
 {
 	char path[PATH_MAX];
@@ -27,6 +28,7 @@ static char *enter_zone(const char *zone)
 	return previous;
 }
 
+/* Returns to the zone before enter_zone(), and frees its name. */
 static void leave_zone(char *previous)
 {
 	if (previous)
@@ -37,6 +39,7 @@ static void leave_zone(char *previous)
 	free(previous);
 }
 
+/* Converts seconds since 1970 to the zone's local time. */
 static void local(const char *zone, int64_t time, struct tm *local)
 {
 	const time_t at = time;
@@ -51,6 +54,7 @@ static void local(const char *zone, int64_t time, struct tm *local)
 	leave_zone(previous);
 }
 
+/* Converts the zone's local time to seconds since 1970. */
 static int64_t time_there(const char *zone, const struct tm *local)
 {
 	struct tm copy = *local;

@@ -3,7 +3,7 @@
 #include <limits.h>
 
 #include "advice.h"
-#include "api/control/control.h"
+#include "api/control/request.h"
 #include "api/pins/drop_log.h"
 #include "api/pins/event_text.h"
 #include "api/pins/view_pins.h"
@@ -43,8 +43,8 @@ static int read_host_drops(const struct dfw_context *context, const json_t *argu
 
 	if (r < 0)
 		return r;
-	snprintf(path, sizeof(path), CONTROL_RUN_DIR "/%s/" DROP_LOG_FILE, context->instance);
-	r = drop_log_read(path, &filter, add_logged_drop, drops, &unlisted);
+	r = drop_log_read(run_path(context->instance, DROP_LOG_FILE, path), &filter,
+			  add_logged_drop, drops, &unlisted);
 	if (r == -ENOENT && instance_exists(context->instance))
 		return fail(-ECONNREFUSED,
 			    "drops: nothing was recorded since this machine started: dfwd of "

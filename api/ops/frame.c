@@ -11,6 +11,7 @@
 #define IP4_BYTES 20
 #define IP6_BYTES 40
 
+/* Writes 16 bits in network byte order. */
 static void put16(uint8_t *at, uint32_t value)
 {
 	at[0] = (uint8_t)(value >> 8);
@@ -40,7 +41,7 @@ static uint32_t crc32c(const uint8_t *bytes, size_t nr)
 	return ~crc;
 }
 
-/* These write transport headers without checksums. Each returns the header's length. */
+/* Writes the TCP header behind the ports, and returns its whole length. */
 static size_t write_tcp(uint8_t *l4, const struct frame_spec *spec)
 {
 	static const uint8_t options[] = {2, 4, 5, 0xb4}; /* for a SYN: MSS 1460 */
@@ -56,17 +57,11 @@ static size_t write_tcp(uint8_t *l4, const struct frame_spec *spec)
 	return syn ? 24 : 20;
 }
 
-static size_t write_sctp(uint8_t *l4)
-{
-	/* INIT: a tag, space for 64 KiB, one stream each way. */
-	static const uint8_t init[] = {1, 0, 0, 20, 0, 0, 0, 1, 0, 1, 0, 0, 0, 1, 0, 1, 0, 0, 0, 1};
-
-	memcpy(l4 + 12, init, sizeof(init));
-	return 12 + sizeof(init);
-}
-
+/* Writes the transport header without its checksum, and returns its length. */
 static size_t write_transport(uint8_t *l4, const struct frame_spec *spec)
 {
+	/* SCTP's INIT: a tag, space for 64 KiB, one stream each way. */
+	static const uint8_t init[] = {1, 0, 0, 20, 0, 0, 0, 1, 0, 1, 0, 0, 0, 1, 0, 1, 0, 0, 0, 1};
 	const struct policy_packet *service = &spec->service;
 
 	switch (service->protocol) {
@@ -75,9 +70,10 @@ static size_t write_transport(uint8_t *l4, const struct frame_spec *spec)
 	case IPPROTO_SCTP:
 		put16(l4, service->source_port);
 		put16(l4 + 2, service->destination_port);
-		return service->protocol == IPPROTO_TCP	   ? write_tcp(l4, spec)
-		       : service->protocol == IPPROTO_SCTP ? write_sctp(l4)
-							   : 8;
+		if (service->protocol != IPPROTO_SCTP)
+			return service->protocol == IPPROTO_TCP ? write_tcp(l4, spec) : 8;
+		memcpy(l4 + 12, init, sizeof(init));
+		return 12 + sizeof(init);
 	case IPPROTO_ICMP:
 	case IPPROTO_ICMPV6:
 		l4[0] = service->icmp_type;
@@ -89,6 +85,7 @@ static size_t write_transport(uint8_t *l4, const struct frame_spec *spec)
 	return 16;
 }
 
+/* Writes the checksum of the `bytes` behind the IP header. */
 static void write_sum(uint8_t *l4, size_t bytes, const struct frame_spec *spec, bool v6)
 {
 	static const uint8_t places[256] = {
@@ -110,6 +107,7 @@ static void write_sum(uint8_t *l4, size_t bytes, const struct frame_spec *spec, 
 	put16(l4 + place, protocol == IPPROTO_UDP && sum == 0 ? 0xffff : sum);
 }
 
+/* Puts the match fields that are packed into `word` into the IP header. */
 static void write_match_fields(uint8_t *ip, bool v6, uint16_t word)
 {
 	for (const struct header_field *field = match_fields; field->key; field++) {
@@ -188,9 +186,7 @@ void frame_finish_sum(uint8_t *frame, size_t bytes)
 
 json_t *frame_hex(const uint8_t *frame, size_t bytes)
 {
-	char text[2 * FRAME_MAX + 1] = "";
+	char text[2 * FRAME_MAX + 1];
 
-	for (size_t i = 0; i < bytes && i < FRAME_MAX; i++)
-		snprintf(text + 2 * i, 3, "%02x", frame[i]);
-	return json_string(text);
+	return json_string(hex_format(frame, bytes < FRAME_MAX ? bytes : FRAME_MAX, text));
 }

@@ -3,17 +3,13 @@
 #include <linux/magic.h>
 #include <sys/vfs.h>
 
-#include "api/control/control.h"
+#include "api/control/request.h"
 #include "api/model/bundle.h"
-#include "api/pins/view.h"
+#include "api/model/state_file.h"
 #include "api/pins/view_pins.h"
 #include "instance.h"
 #include "json.h"
 #include "log.h"
-
-#ifndef BPF_FS_MAGIC
-#define BPF_FS_MAGIC 0xcafe4a11
-#endif
 
 const char *state_path(const char *instance, const char *file, char *path)
 {
@@ -59,6 +55,9 @@ int state_json(const char *instance, const char *file, json_t **json)
 	if (!in)
 		return errno == EACCES ? -EPERM : -errno;
 	*json = json_loadf(in, JSON_ALLOW_NUL | JSON_DECODE_ANY, NULL);
+	/* dfwd adds a vport to its file in place, and may have done so just now. */
+	if (!*json && fseek(in, 0, SEEK_SET) == 0)
+		*json = json_loadf(in, JSON_ALLOW_NUL | JSON_DECODE_ANY, NULL);
 	return *json ? 0 : -EBADMSG;
 }
 
@@ -154,22 +153,18 @@ static uint64_t shut_drops(const char *instance)
 {
 	char name[NAME_MAX + 1];
 	uint64_t drops = 0;
-	_cleanup_close_ int map = -1;
 
 	snprintf(name, sizeof(name), "%s%s", instance, DFW_BLOCKER_SUFFIX);
-	map = instance_map_open(name, "drops", sizeof(drops));
-	if (map >= 0)
-		array_read(map, 0, &drops);
+	instance_map_read(name, "drops", 0, &drops, sizeof(drops));
 	return drops;
 }
 
 bool refusal_fail(const char *instance, int r)
 {
-	_cleanup_json_ json_t *refusal = NULL;
 	char path[PATH_MAX];
+	_cleanup_json_ json_t *refusal =
+		json_load_file(run_path(instance, CONTROL_REFUSAL_FILE, path), 0, NULL);
 
-	snprintf(path, sizeof(path), CONTROL_RUN_DIR "/%s/" CONTROL_REFUSAL_FILE, instance);
-	refusal = json_load_file(path, 0, NULL);
 	if (!refusal)
 		return false;
 	fail(r, "%s", json_text_or(refusal, "why", "dfwd cannot start"));

@@ -31,9 +31,6 @@ int naming_each_vport(const char *instance, int (*each)(const struct vport_spec 
 		size_t k;
 
 		r = state_json(instance, files[i], &file);
-		/* dfwd adds a vport to its file in place, and may have done so just now. */
-		if (r == -EBADMSG)
-			r = state_json(instance, files[i], &file);
 		if (r == -ENOENT)
 			r = 0;
 		json_array_foreach (json_object_get(file, "vports"), k, entry) {

@@ -29,9 +29,6 @@ int vports_stored(const char *instance, json_t **stored)
 	_cleanup_json_ json_t *file = NULL;
 	int r = state_json(instance, "vports.json", &file);
 
-	/* dfwd adds a vport to the file in place, and may have done so just now. */
-	if (r == -EBADMSG)
-		r = state_json(instance, "vports.json", &file);
 	if (r < 0 && r != -ENOENT)
 		return state_json_or_fail(instance, "vports.json", "", &file);
 	if (r == 0 && !json_is_array(json_object_get(file, "vports")))

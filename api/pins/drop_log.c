@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "addr.h"
 #include "drop_log.h"
 #include "event_text.h"
 #include "util.h"
@@ -15,33 +16,24 @@
 /* "dfwdrop" and the version of the file format. */
 #define MAGIC 0x01706f7264776664ULL
 
-struct drop_file {
-	uint64_t magic;
-	uint32_t record_bytes;
-	uint32_t nr_records;
+/* The file, which is mapped whole. */
+struct drop_log {
+	struct drop_log_head {
+		uint64_t magic;
+		uint32_t record_bytes;
+		uint32_t nr_records;
+	} head;
 	_Atomic uint64_t last; /* the newest record's number, 0: none yet */
 	struct drop_record records[DROP_LOG_RECORDS];
 };
 
-struct drop_log {
-	struct drop_file *file;
-};
-
-static bool is_ours(const struct drop_file *file)
-{
-	return file->magic == MAGIC && file->record_bytes == sizeof(struct drop_record) &&
-	       file->nr_records == DROP_LOG_RECORDS;
-}
+static const struct drop_log_head our_head = {MAGIC, sizeof(struct drop_record), DROP_LOG_RECORDS};
 
 /* ---- Writing --------------------------------------------------------------------------------- */
 
 /* Replaces the file by an empty one. Readers of the old file keep their mapping. */
 static int make_file(const char *path)
 {
-	const struct {
-		uint64_t magic;
-		uint32_t record_bytes, nr_records;
-	} head = {MAGIC, sizeof(struct drop_record), DROP_LOG_RECORDS};
 	_cleanup_close_ int fd = -1;
 	int r;
 
@@ -51,75 +43,57 @@ static int make_file(const char *path)
 	if (fd < 0)
 		return -errno;
 	/* Without preallocation, a full disk would raise a signal when a record is written. */
-	r = -posix_fallocate(fd, 0, sizeof(struct drop_file));
-	if (r == 0 && pwrite(fd, &head, sizeof(head), 0) < 0)
+	r = -posix_fallocate(fd, 0, sizeof(struct drop_log));
+	if (r == 0 && pwrite(fd, &our_head, sizeof(our_head), 0) < 0)
 		r = -errno;
 	if (r < 0)
 		unlink(path);
 	return r;
 }
 
-/* The mapped file, or NULL and a negative errno in *error. */
-static struct drop_file *map_file(const char *path, int flags, int protection, int *error)
+/* Maps the file. Returns 0; -EBADMSG: it has another layout; or another negative errno. */
+static int map_file(const char *path, int flags, int protection, struct drop_log **log)
 {
 	_cleanup_close_ int fd = open(path, flags | O_CLOEXEC | O_NOFOLLOW);
-	struct drop_file *file;
+	struct drop_log_head head;
 	struct stat stat;
+	void *file;
 
-	*error = fd < 0 || fstat(fd, &stat) < 0 ? -errno : 0;
-	if (*error == 0 && (size_t)stat.st_size != sizeof(*file))
-		*error = -EBADMSG;
-	if (*error < 0)
-		return NULL;
-	file = mmap(NULL, sizeof(*file), protection, MAP_SHARED, fd, 0);
-	if (file == MAP_FAILED) {
-		*error = -errno;
-		return NULL;
-	}
-	if (is_ours(file))
-		return file;
-	munmap(file, sizeof(*file));
-	*error = -EBADMSG;
-	return NULL;
+	*log = NULL;
+	if (fd < 0 || fstat(fd, &stat) < 0)
+		return -errno;
+	if ((size_t)stat.st_size != sizeof(**log) ||
+	    pread(fd, &head, sizeof(head), 0) != sizeof(head) ||
+	    memcmp(&head, &our_head, sizeof(head)) != 0)
+		return -EBADMSG;
+	file = mmap(NULL, sizeof(**log), protection, MAP_SHARED, fd, 0);
+	if (file == MAP_FAILED)
+		return -errno;
+	*log = file;
+	return 0;
 }
 
 int drop_log_create(const char *path, struct drop_log **log)
 {
-	struct drop_file *file;
-	int r;
+	int r = map_file(path, O_RDWR, PROT_READ | PROT_WRITE, log);
 
-	*log = NULL;
-	file = map_file(path, O_RDWR, PROT_READ | PROT_WRITE, &r);
-	if (!file && (r == -ENOENT || r == -EBADMSG)) {
-		r = make_file(path);
-		if (r == 0)
-			file = map_file(path, O_RDWR, PROT_READ | PROT_WRITE, &r);
-	}
-	if (!file)
+	if (r != -ENOENT && r != -EBADMSG)
 		return r;
-	*log = malloc(sizeof(**log));
-	if (!*log) {
-		munmap(file, sizeof(*file));
-		return -ENOMEM;
-	}
-	(*log)->file = file;
-	return 0;
+	return make_file(path) ?: map_file(path, O_RDWR, PROT_READ | PROT_WRITE, log);
 }
 
 void drop_log_close(struct drop_log *log)
 {
-	if (!log)
-		return;
-	munmap(log->file, sizeof(*log->file));
-	free(log);
+	if (log)
+		munmap(log, sizeof(*log));
 }
 
 /* `sequence` is 0 during the write, so a reader can detect a torn copy. */
 void drop_log_add(struct drop_log *log, int64_t time_us, const char *vport, const char *rule,
 		  const struct dfw_packet_event *packet, bool harmless)
 {
-	uint64_t sequence = atomic_load_explicit(&log->file->last, memory_order_relaxed) + 1;
-	struct drop_record *record = &log->file->records[sequence % DROP_LOG_RECORDS];
+	uint64_t sequence = atomic_load_explicit(&log->last, memory_order_relaxed) + 1;
+	struct drop_record *record = &log->records[sequence % DROP_LOG_RECORDS];
 
 	__atomic_store_n(&record->sequence, 0, __ATOMIC_RELAXED);
 	atomic_thread_fence(memory_order_release);
@@ -129,13 +103,13 @@ void drop_log_add(struct drop_log *log, int64_t time_us, const char *vport, cons
 	record->packet = *packet;
 	record->packet.event.harmless = harmless;
 	__atomic_store_n(&record->sequence, sequence, __ATOMIC_RELEASE);
-	atomic_store_explicit(&log->file->last, sequence, memory_order_release);
+	atomic_store_explicit(&log->last, sequence, memory_order_release);
 }
 
 /* ---- Reading --------------------------------------------------------------------------------- */
 
 /* Returns false if the record was overwritten. */
-static bool copy_record(const struct drop_file *file, uint64_t sequence, struct drop_record *copy)
+static bool copy_record(const struct drop_log *file, uint64_t sequence, struct drop_record *copy)
 {
 	const struct drop_record *record = &file->records[sequence % DROP_LOG_RECORDS];
 	uint64_t before = __atomic_load_n(&record->sequence, __ATOMIC_ACQUIRE);
@@ -153,6 +127,7 @@ bool rule_name_matches(const char *rule, const char *wanted)
 	return strcmp(rule, wanted) == 0 || (slash && strcmp(slash + 1, wanted) == 0);
 }
 
+/* Whether the filter selects the record, apart from its time and harmlessness. */
 static bool record_matches(const struct drop_record *record, const struct drop_filter *filter)
 {
 	const struct dfw_event *event = &record->packet.event;
@@ -167,13 +142,8 @@ static bool record_matches(const struct drop_record *record, const struct drop_f
 	       view_flow_matches(record->vport, &event->key, event->direction, filter->flow);
 }
 
-static bool record_is_hidden(const struct drop_record *record, const struct drop_filter *filter)
-{
-	return filter->hides && record->packet.event.harmless;
-}
-
 /* Returns the number of the oldest wanted record. Searches backwards until it has enough. */
-static uint64_t find_first(const struct drop_file *file, const struct drop_filter *filter,
+static uint64_t find_first(const struct drop_log *file, const struct drop_filter *filter,
 			   uint64_t last, struct unlisted_drops *unlisted)
 {
 	uint64_t oldest = last > DROP_LOG_RECORDS ? last - DROP_LOG_RECORDS + 1 : 1;
@@ -189,7 +159,7 @@ static uint64_t find_first(const struct drop_file *file, const struct drop_filte
 		unlisted->left_out += record.packet.event.suppressed;
 		if (!record_matches(&record, filter))
 			continue;
-		if (record_is_hidden(&record, filter)) {
+		if (filter->hides && record.packet.event.harmless) {
 			unlisted->hidden++;
 			continue;
 		}
@@ -205,33 +175,21 @@ int drop_log_read(const char *path, const struct drop_filter *filter,
 {
 	uint64_t last;
 	struct drop_record record;
-	struct drop_file *file;
-	int r;
+	struct drop_log *file;
+	int r = map_file(path, O_RDONLY, PROT_READ, &file);
 
-	file = map_file(path, O_RDONLY, PROT_READ, &r);
 	if (!file)
 		return r;
 	last = atomic_load_explicit(&file->last, memory_order_acquire);
 	for (uint64_t i = find_first(file, filter, last, unlisted); i <= last && r == 0; i++)
 		if (copy_record(file, i, &record) && record_matches(&record, filter) &&
-		    !record_is_hidden(&record, filter))
+		    !(filter->hides && record.packet.event.harmless))
 			r = each(&record, data);
 	munmap(file, sizeof(*file));
 	return r;
 }
 
 /* ---- As JSON --------------------------------------------------------------------------------- */
-
-static void write_hex(const uint8_t *bytes, size_t nr, char *text)
-{
-	static const char digits[] = "0123456789abcdef";
-
-	for (size_t i = 0; i < nr; i++) {
-		*text++ = digits[bytes[i] >> 4];
-		*text++ = digits[bytes[i] & 15];
-	}
-	*text = '\0';
-}
 
 json_t *drop_json(const struct drop_record *record)
 {
@@ -249,11 +207,9 @@ json_t *drop_json(const struct drop_record *record)
 	size_t bytes = event_json(&view, text);
 	json_t *json = json_loadb(text + EVENT_TOPIC_BYTES, bytes - EVENT_TOPIC_BYTES, 0, NULL);
 
-	if (!json)
-		return NULL;
-	write_hex(packet->frame, captured, hex);
-	json_object_set_new(json, "frame_bytes", json_integer(packet->frame_bytes));
-	json_object_set_new(json, "frame", json_string(hex));
-	json_object_set_new(json, "harmless", json_boolean(packet->event.harmless));
+	json_object_update_new(json, json_pack("{s:I, s:s, s:b}", "frame_bytes",
+					       (json_int_t)packet->frame_bytes, "frame",
+					       hex_format(packet->frame, captured, hex), "harmless",
+					       !!packet->event.harmless));
 	return json;
 }

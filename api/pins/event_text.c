@@ -12,8 +12,7 @@
 #include "util.h"
 #include "view_pins.h"
 
-#define ETHERTYPE_IPV4 ETH_P_IP
-#define VLAN_BYTES     4
+#define VLAN_BYTES 4
 
 /* Names and topics, by enum dfw_event_type. */
 static const struct {
@@ -37,9 +36,9 @@ struct text_buffer {
 	size_t used;
 };
 
-static void append_text(struct text_buffer *text, const char *format, ...)
-	__attribute__((format(printf, 2, 3)));
-static void append_text(struct text_buffer *text, const char *format, ...)
+/* Appends to the text, and cuts it at EVENT_TEXT_LEN. */
+__attribute__((format(printf, 2, 3))) static void append_text(struct text_buffer *text,
+							      const char *format, ...)
 {
 	size_t capacity = EVENT_TEXT_LEN - text->used;
 	va_list arguments;
@@ -76,6 +75,7 @@ const char *event_time(int64_t time_us, char text[EVENT_TIME_LEN])
 
 /* ---- The fields of an event ------------------------------------------------------------------ */
 
+/* Whether the event is about a whole flow, not about one packet. */
 static bool is_flow(const struct dfw_event *event)
 {
 	return event->type == DFW_EVENT_FLOW_NEW || event->type == DFW_EVENT_FLOW_CONFIRMED ||
@@ -88,19 +88,16 @@ static uint16_t ethertype(const struct dfw_event *event)
 {
 	if (!is_flow(event))
 		return event->ethertype;
-	return addr_is_v4(&event->key.local) ? ETHERTYPE_IPV4 : ETHERTYPE_IPV6;
+	return addr_is_v4(&event->key.local) ? ETH_P_IP : ETHERTYPE_IPV6;
 }
 
-static bool has_packet(const struct dfw_event *event)
-{
-	return event->ethertype != 0;
-}
-
+/* Whether the event's key has addresses. */
 static bool is_ip(const struct dfw_event *event)
 {
-	return ethertype(event) == ETHERTYPE_IPV4 || ethertype(event) == ETHERTYPE_IPV6;
+	return ethertype(event) == ETH_P_IP || ethertype(event) == ETHERTYPE_IPV6;
 }
 
+/* Whether the key of such a flow has a type and an identifier in place of ports. */
 static bool is_icmp(uint8_t protocol)
 {
 	return protocol == IPPROTO_ICMP || protocol == IPPROTO_ICMPV6;
@@ -112,7 +109,6 @@ static unsigned int icmp_type(const struct dfw_flow_key *key)
 	return key->remote_port & 0xff;
 }
 
-/* The ends as the packet had them; those of a flow as its first packet had them. */
 struct endpoint_texts {
 	char src[ADDR_TEXT_LEN];
 	char dst[ADDR_TEXT_LEN];
@@ -121,22 +117,18 @@ struct endpoint_texts {
 	uint8_t direction;
 };
 
+/* Gives the ends as the packet had them; those of a flow as its first packet had them. */
 static void event_ends(const struct dfw_event *event, struct endpoint_texts *ends)
 {
 	const struct dfw_flow_key *key = &event->key;
+	bool out;
 
 	ends->direction = is_flow(event) ? event->initiator : event->direction;
-	if (ends->direction == DFW_OUT) {
-		addr_format(&key->local, ends->src);
-		addr_format(&key->remote, ends->dst);
-		ends->sport = key->local_port;
-		ends->dport = key->remote_port;
-	} else {
-		addr_format(&key->remote, ends->src);
-		addr_format(&key->local, ends->dst);
-		ends->sport = key->remote_port;
-		ends->dport = key->local_port;
-	}
+	out = ends->direction == DFW_OUT;
+	addr_format(out ? &key->local : &key->remote, ends->src);
+	addr_format(out ? &key->remote : &key->local, ends->dst);
+	ends->sport = out ? key->local_port : key->remote_port;
+	ends->dport = out ? key->remote_port : key->local_port;
 }
 
 /* ---- JSON ------------------------------------------------------------------------------------ */
@@ -156,6 +148,7 @@ static void append_quoted(struct text_buffer *text, const char *value)
 	append_text(text, "\"");
 }
 
+/* Appends protocol, addresses, ports and VLAN. */
 static void append_ends(struct text_buffer *text, const struct dfw_event *event,
 			const struct endpoint_texts *ends)
 {
@@ -173,6 +166,7 @@ static void append_ends(struct text_buffer *text, const struct dfw_event *event,
 		append_text(text, ",\"vlan\":%u", key->vlan);
 }
 
+/* Appends the action with its reason and its rule. */
 static void append_verdict(struct text_buffer *text, const struct event_view *view)
 {
 	const struct dfw_event *event = view->event;
@@ -194,6 +188,7 @@ static unsigned long long ms_before(const struct dfw_event *event, uint32_t time
 	return (int32_t)ago_cs > 0 ? ago_cs * 10ULL : 0;
 }
 
+/* Appends a flow's state, times and counters. */
 static void append_flow(struct text_buffer *text, const struct dfw_event *event)
 {
 	append_text(text, ",\"state\":\"%s\",\"age_ms\":%llu,\"idle_ms\":%llu",
@@ -234,7 +229,7 @@ size_t event_json(const struct event_view *view, char bytes[EVENT_TEXT_LEN])
 		    kinds[type].topic, event_time(view->time_us, time), kinds[type].name,
 		    (unsigned long long)view->sequence, view->vport);
 	append_text(&text, ",\"direction\":\"%s\"", direction_name(ends.direction));
-	if (has_packet(event))
+	if (event->ethertype)
 		append_text(&text, ",\"mac\":\"%s\"", mac_format(event->mac, mac));
 	append_text(&text, ",\"ethertype\":%u", ethertype(event));
 	if (is_ip(event))

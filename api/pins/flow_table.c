@@ -16,6 +16,7 @@
 /* A batch must hold a whole bucket of the kernel's hash map, which has one page on average. */
 #define WALK_PAGES (FLOW_WALK_PART / FLOW_PAGE_ENTRIES)
 
+/* Divides and rounds up. The result is at least 1. */
 static uint32_t divide_up(uint32_t number, uint32_t by)
 {
 	return number > by ? (number + by - 1) / by : 1;
@@ -119,6 +120,7 @@ struct table_walk {
 	struct flow_table_size size;
 };
 
+/* Gives the page's entries to the walk's function. */
 static int walk_page(const struct dfw_flow_page *page, const struct table_walk *walk)
 {
 	const struct dfw_flow_entry *entries[FLOW_PAGE_ENTRIES];
@@ -150,6 +152,7 @@ static int walk_owned(int more, uint32_t owner, const struct table_walk *walk)
 	return r;
 }
 
+/* Walks a table of half-open flows, page by page. */
 static int walk_half_open(int table, int more, const struct table_walk *walk)
 {
 	struct dfw_flow_page page;
@@ -291,6 +294,7 @@ static int fill_bucket(struct dfw_flow_page *page, uint32_t bucket, uint64_t has
 	return -1;
 }
 
+/* Tries the home bucket, the page's other buckets, and then the overflow pages. */
 static int fill_confirmed(struct flow_filler *filler, struct dfw_flow_page *page, uint32_t home,
 			  uint64_t hash, const struct dfw_flow_entry *entry)
 {
@@ -310,6 +314,7 @@ static int fill_confirmed(struct flow_filler *filler, struct dfw_flow_page *page
 	return -ENOMEM;
 }
 
+/* Tries the flow's bucket in the array, and then its one in the overflow pages. */
 static int fill_half_open(struct flow_filler *filler, struct dfw_flow_page *page, uint32_t bucket,
 			  uint64_t hash, const struct dfw_flow_entry *entry)
 {

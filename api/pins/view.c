@@ -5,16 +5,8 @@
 #include <limits.h>
 #include <string.h>
 
-#include <bpf/bpf.h>
-
 #include "util.h"
 #include "view_pins.h"
-
-static void cleanup_closedir(DIR **dir)
-{
-	if (*dir)
-		closedir(*dir);
-}
 
 void names_free(char **names, size_t nr)
 {
@@ -23,43 +15,43 @@ void names_free(char **names, size_t nr)
 	free(names);
 }
 
-static int compare_names(const void *a, const void *b)
+/* For scandir(). dfwd makes a vport's folder under a name that begins with '.', and renames it. */
+static int is_vport_folder(const struct dirent *entry)
 {
-	return strcmp(*(char *const *)a, *(char *const *)b);
+	return vport_name_valid(entry->d_name);
+}
+
+/* For scandir(): alphasort() would ask the locale. */
+static int compare_names(const struct dirent **a, const struct dirent **b)
+{
+	return strcmp((*a)->d_name, (*b)->d_name);
 }
 
 int view_vports(const char *instance, char ***names, size_t *nr)
 {
-	_cleanup_(cleanup_closedir) DIR *dir = NULL;
-	const struct dirent *entry;
+	_cleanup_free_ struct dirent **entries = NULL;
 	struct dfw_revision revision;
 	struct dfw_layout layout;
-	char path[PATH_MAX], **found = NULL;
-	size_t nr_found = 0, capacity = 0;
-	int r = view_active(instance, &layout, &revision);
+	char path[PATH_MAX];
+	int found, r = view_active(instance, &layout, &revision);
 
 	if (r < 0)
 		return r;
+	found = scandir(pin_path(instance, "vports", path), &entries, is_vport_folder,
+			compare_names);
 	/* A missing folder means an instance without vports. */
-	dir = opendir(pin_path(instance, "vports", path));
-	if (!dir && errno != ENOENT)
+	if (found < 0 && errno != ENOENT)
 		return errno == EACCES ? -EPERM : -errno;
-	while (dir && (entry = readdir(dir))) {
-		/* dfwd makes a vport's folder under a name that begins with '.' and renames it. */
-		if (!vport_name_valid(entry->d_name))
-			continue;
-		if (ARRAY_GROW(&found, nr_found, &capacity, 64) < 0 ||
-		    !(found[nr_found] = strdup(entry->d_name))) {
-			names_free(found, nr_found);
-			return -ENOMEM;
-		}
-		nr_found++;
+	*nr = 0;
+	*names = found > 0 ? calloc((size_t)found, sizeof(**names)) : NULL;
+	for (int i = 0; i < found; i++) {
+		if (!*names || !((*names)[(*nr)++] = strdup(entries[i]->d_name)))
+			r = -ENOMEM;
+		free(entries[i]);
 	}
-	if (nr_found)
-		qsort(found, nr_found, sizeof(*found), compare_names);
-	*names = found;
-	*nr = nr_found;
-	return 0;
+	if (r < 0)
+		names_free(TAKE_PTR(*names), *nr);
+	return r;
 }
 
 int view_vport(const char *instance, const char *name, struct view_vport *vport)
@@ -75,12 +67,11 @@ int view_vport(const char *instance, const char *name, struct view_vport *vport)
 
 int view_device(const char *instance, uint32_t ifindex, char name[DFW_VPORT_NAME_LEN])
 {
-	_cleanup_close_ int fd = instance_map_open(instance, "port_slots", sizeof(uint32_t));
 	struct dfw_vport_config config = {};
 	struct dfw_revision revision;
 	struct dfw_layout layout;
 	uint32_t slot;
-	int r = fd < 0 ? fd : bpf_map_lookup_elem(fd, &ifindex, &slot);
+	int r = instance_map_read(instance, "port_slots", ifindex, &slot, sizeof(slot));
 
 	if (r == 0)
 		r = view_active(instance, &layout, &revision);

@@ -15,6 +15,7 @@
 
 /* ---- The instance's namespace ---------------------------------------------------------------- */
 
+/* Whether this thread's network namespace has that cookie. */
 static bool is_in_namespace(uint64_t wanted)
 {
 	_cleanup_close_ int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
@@ -45,10 +46,9 @@ static bool enter_one_of(const char *pattern, uint64_t cookie)
 static int enter_namespace(struct device_probe *probe)
 {
 	struct dfw_layout layout = {};
-	_cleanup_close_ int map = instance_map_open(probe->instance, "layout", sizeof(layout));
 
-	if (map < 0 || array_read(map, 0, &layout) < 0 || !layout.netns ||
-	    is_in_namespace(layout.netns))
+	if (instance_map_read(probe->instance, "layout", 0, &layout, sizeof(layout)) < 0 ||
+	    !layout.netns || is_in_namespace(layout.netns))
 		return 0;
 	probe->home = open("/proc/thread-self/ns/net", O_RDONLY | O_CLOEXEC);
 	if (probe->home < 0)
@@ -85,6 +85,7 @@ void device_probe_close(struct device_probe *probe)
 
 /* ---- One device ------------------------------------------------------------------------------ */
 
+/* Returns the answer for an open device. */
 static struct view_device open_because(enum open_reason reason)
 {
 	return (struct view_device){DEVICE_OPEN, reason};
@@ -113,22 +114,10 @@ static enum open_reason find_bypass(struct device_probe *probe, const struct lin
 	return probe->table.error ? OPEN_UNKNOWN : OPEN_NOT;
 }
 
+/* Returns the reason for a result of hook_check(). Both have the same names. */
 static enum open_reason reason_of_fault(int fault)
 {
-	switch (fault) {
-	case HOOK_MISSING:
-		return OPEN_MISSING;
-	case HOOK_REPLACED:
-		return OPEN_REPLACED;
-	case HOOK_NOT_FIRST:
-		return OPEN_NOT_FIRST;
-	case HOOK_WRONG_QDISC:
-		return OPEN_WRONG_QDISC;
-	case HOOK_NO_FORWARDING:
-		return OPEN_NO_FORWARDING;
-	default:
-		return OPEN_UNKNOWN;
-	}
+	return fault < 0 ? OPEN_UNKNOWN : open_reason_parse(hook_fault_name(fault));
 }
 
 struct view_device device_probe_link(struct device_probe *probe, const struct link_event *link)
@@ -151,6 +140,7 @@ struct view_device device_probe_link(struct device_probe *probe, const struct li
 
 /* ---- A vport's device ------------------------------------------------------------------------ */
 
+/* Enters an element of `port_slots` into the array of devices by slot. */
 static int note_slot_device(const void *key, const void *value, void *data)
 {
 	const uint32_t ifindex = *(const uint32_t *)key, slot = *(const uint32_t *)value;
@@ -198,6 +188,7 @@ static const json_t *stored_entry(struct device_probe *probe, const char *name)
 	return json_object_get(probe->stored, name);
 }
 
+/* Whether no vport but that of `slot` has the device. */
 static bool is_unclaimed(const struct device_probe *probe, uint32_t slot,
 			 const struct link_event *link)
 {

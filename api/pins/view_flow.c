@@ -37,15 +37,10 @@ bool view_flow_matches(const char *vport, const struct dfw_flow_key *key,
 	return !filter->selects || filter->selects(filter, vport, key, direction);
 }
 
+/* Returns the milliseconds between two times in nanoseconds. They may be negative. */
 static int64_t ms_between(uint64_t later, uint64_t earlier)
 {
 	return ((int64_t)later - (int64_t)earlier) / 1000000;
-}
-
-/* How long ago, never below 0: another CPU may have written after we read the clock. */
-static int64_t flow_ago_ms(uint64_t now, uint64_t then)
-{
-	return then < now ? ms_between(now, then) : 0;
 }
 
 /* Whether the key is that of an address from a DNS answer, see known_key() in bpf/flow.h. */
@@ -55,6 +50,7 @@ static bool is_learned_address(const struct dfw_flow_key *key)
 	       !key->remote_port;
 }
 
+/* Gives a table's entry to the walk's function, if the filter selects it. */
 static int visit_flow(const struct dfw_flow_entry *entry, void *data)
 {
 	const struct filtered_walk *walk = data;
@@ -63,23 +59,25 @@ static int visit_flow(const struct dfw_flow_entry *entry, void *data)
 	uint64_t expires_ns;
 
 	if (flow.flow.state == DFW_FLOW_DEAD || flow.flow.state >= DFW_FLOW_STATES ||
-	    (walk->filter && walk->filter->learned ? !is_learned_address(&flow.key)
-						   : flow.key.vlan & DFW_KEY_EXPECTED))
+	    (walk->filter->learned ? !is_learned_address(&flow.key)
+				   : flow.key.vlan & DFW_KEY_EXPECTED))
 		return 0;
-	if (walk->filter &&
-	    !view_flow_matches(walk->vport, &flow.key, flow.flow.initiator, walk->filter))
+	if (!view_flow_matches(walk->vport, &flow.key, flow.flow.initiator, walk->filter))
 		return 0;
 	expires_ns = flow.flow.last_seen_ns + walk->profile->timeouts_ns[flow.flow.state];
 	/* An expired flow stays until the next sweep, but matches no packet. */
-	if (expires_ns <= walk->now_ns && !(walk->filter && walk->filter->expired))
+	if (expires_ns <= walk->now_ns && !walk->filter->expired)
 		return 0;
 	flow.age_ms =
 		10 * (int64_t)((uint32_t)(walk->now_ns / DFW_NS_PER_CS) - flow.flow.created_cs);
-	flow.idle_ms = flow_ago_ms(walk->now_ns, flow.flow.last_seen_ns);
+	/* Another CPU may have written after we read the clock. */
+	if (flow.flow.last_seen_ns < walk->now_ns)
+		flow.idle_ms = ms_between(walk->now_ns, flow.flow.last_seen_ns);
 	flow.expires_ms = ms_between(expires_ns, walk->now_ns);
 	return walk->each(&flow, walk->data);
 }
 
+/* Walks the vport's table `pin`, with its overflow pages. */
 static int walk_table(const char *instance, const char *vport, const char *pin,
 		      struct filtered_walk *walk)
 {
@@ -95,11 +93,12 @@ static int walk_table(const char *instance, const char *vport, const char *pin,
 int view_flows(const char *instance, const char *vport, const struct flow_filter *filter,
 	       int (*each)(const struct view_flow *flow, void *data), void *data)
 {
+	static const struct flow_filter all;
 	struct dfw_vport_config config;
 	uint32_t bank;
 	struct filtered_walk walk = {
 		.vport = vport,
-		.filter = filter,
+		.filter = filter ?: &all,
 		.profile = &config.profile,
 		.each = each,
 		.data = data,
@@ -109,7 +108,7 @@ int view_flows(const char *instance, const char *vport, const struct flow_filter
 	if (r < 0)
 		return r;
 	walk.now_ns = monotonic_ns();
-	r = filter && filter->learned ? 0 : walk_table(instance, vport, "flows", &walk);
+	r = walk.filter->learned ? 0 : walk_table(instance, vport, "flows", &walk);
 	if (r)
 		return r;
 	walk.half_open = true;

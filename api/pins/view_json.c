@@ -28,6 +28,7 @@ static void add_helper_json(json_t *json, const struct view_flow *flow, const ch
 	json_object_set_new(json, "asked_port", json_integer(dfw_asked_port(&flow->flow)));
 }
 
+/* Returns the match fields that are packed into `word`, by their keys. */
 static json_t *match_fields_json(uint16_t word)
 {
 	json_t *json = json_object();

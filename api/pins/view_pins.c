@@ -13,9 +13,6 @@
 
 #define BATCH_ELEMENTS 1024U
 
-/* bpf() says ENOTSUPP, a number that user space has no name for, for a map type without batches. */
-#define KERNEL_ENOTSUPP 524
-
 const char *pin_path(const char *instance, const char *part, char *path)
 {
 	snprintf(path, PATH_MAX, DFW_PIN_ROOT "/%s%s%s", instance, part ? "/" : "",
@@ -83,164 +80,63 @@ int percpu_sum(int fd, uint32_t index, void *sum, size_t bytes)
 	return r;
 }
 
-int inner_map_open(int outer_fd, uint32_t index, size_t value_size)
+int instance_map_read(const char *instance, const char *part, uint32_t key, void *value,
+		      size_t value_size)
+{
+	_cleanup_close_ int fd = instance_map_open(instance, part, value_size);
+
+	return fd < 0 ? fd : array_read(fd, key, value);
+}
+
+int inner_map_open(const char *instance, const char *part, uint32_t index, size_t value_size)
 {
 	uint32_t id;
-	int r = array_read(outer_fd, index, &id);
+	int r = instance_map_read(instance, part, index, &id, sizeof(id));
 
 	return r < 0 ? r : with_value_size(bpf_map_get_fd_by_id(id), value_size);
 }
 
-struct elements {
-	int fd;
-	uint32_t key_size;
-	uint32_t value_size;
-	uint32_t max_entries;
-	int (*each)(const void *key, const void *value, void *data);
-	void *data;
-};
-
-/* The slow walk, for map types without batches. The kernel restarts if the current key is deleted,
- * so the number of steps is bounded. */
-static int each_by_key(const struct elements *map)
-{
-	_cleanup_free_ uint8_t *key = malloc(map->key_size);
-	_cleanup_free_ uint8_t *value = malloc(map->value_size);
-	uint64_t steps = 2 * (uint64_t)map->max_entries + 1;
-	void *cell = NULL;
-	int r;
-
-	if (!key || !value)
-		return -ENOMEM;
-	while (steps-- > 0) {
-		r = bpf_map_get_next_key(map->fd, cell, key);
-		if (r < 0)
-			return r == -ENOENT ? 0 : r;
-		cell = key;
-		r = bpf_map_lookup_elem(map->fd, key, value);
-		if (r == -ENOENT)
-			continue;
-		if (r < 0)
-			return r;
-		r = map->each(key, value, map->data);
-		if (r)
-			return r;
-	}
-	return 0;
-}
-
-static int each_of_batch(const struct elements *map, const uint8_t *keys, const uint8_t *values,
-			 uint32_t nr)
-{
-	for (uint32_t i = 0; i < nr; i++) {
-		int r = map->each(keys + (size_t)i * map->key_size,
-				  values + (size_t)i * map->value_size, map->data);
-
-		if (r)
-			return r;
-	}
-	return 0;
-}
-
-static int grow_batch(const struct elements *map, uint32_t capacity, uint8_t **keys,
-		      uint8_t **values)
-{
-	uint8_t *more_keys = realloc(*keys, (size_t)capacity * map->key_size);
-	uint8_t *more_values;
-
-	if (!more_keys)
-		return -ENOMEM;
-	*keys = more_keys;
-	more_values = realloc(*values, (size_t)capacity * map->value_size);
-	if (!more_values)
-		return -ENOMEM;
-	*values = more_values;
-	return 0;
-}
-
-static bool batch_unsupported(int error)
-{
-	return error == -KERNEL_ENOTSUPP || error == -EOPNOTSUPP || error == -EINVAL;
-}
-
-static int each_by_batch(const struct elements *map)
-{
-	_cleanup_free_ uint8_t *keys = NULL, *values = NULL;
-	/* The batch cursor: a bucket of a hash, or a key of an array. */
-	uint64_t index[8];
-	void *from = NULL;
-	uint32_t capacity = BATCH_ELEMENTS, nr;
-	int r, last;
-
-	if (map->key_size > sizeof(index))
-		return -KERNEL_ENOTSUPP;
-	r = grow_batch(map, capacity, &keys, &values);
-	if (r < 0)
-		return r;
-	do {
-		nr = capacity;
-		last = bpf_map_lookup_batch(map->fd, from, index, keys, values, &nr, NULL);
-		if (last == -ENOSPC) {
-			/* One bucket of the hash has more than `capacity` elements. */
-			capacity *= 2;
-			r = grow_batch(map, capacity, &keys, &values);
-			if (r < 0)
-				return r;
-			continue;
-		}
-		if (!from && batch_unsupported(last))
-			return -KERNEL_ENOTSUPP;
-		if (last < 0 && last != -ENOENT)
-			return last;
-		r = each_of_batch(map, keys, values, nr);
-		if (r)
-			return r;
-		from = index;
-	} while (last != -ENOENT);
-	return 0;
-}
-
 int map_each(int fd, int (*each)(const void *key, const void *value, void *data), void *data)
 {
+	_cleanup_free_ uint8_t *keys = NULL, *values = NULL, *cursor = NULL;
 	struct bpf_map_info info = {};
 	uint32_t len = sizeof(info);
-	struct elements map;
-	int r = bpf_obj_get_info_by_fd(fd, &info, &len);
+	int last = 0, r = bpf_obj_get_info_by_fd(fd, &info, &len);
 
 	if (r < 0)
 		return r;
-	map = (struct elements){
-		.fd = fd,
-		.key_size = info.key_size,
-		.value_size = info.value_size,
-		.max_entries = info.max_entries,
-		.each = each,
-		.data = data,
-	};
-	r = each_by_batch(&map);
-	return r == -KERNEL_ENOTSUPP ? each_by_key(&map) : r;
+	keys = reallocarray(NULL, BATCH_ELEMENTS, info.key_size);
+	values = reallocarray(NULL, BATCH_ELEMENTS, info.value_size);
+	/* The cursor is a key, or the number of a hash's bucket. */
+	cursor = calloc(1, info.key_size + sizeof(uint32_t));
+	if (!keys || !values || !cursor)
+		return -ENOMEM;
+	for (void *from = NULL; r == 0 && last != -ENOENT; from = cursor) {
+		uint32_t nr = BATCH_ELEMENTS;
+
+		last = bpf_map_lookup_batch(fd, from, cursor, keys, values, &nr, NULL);
+		if (last < 0 && last != -ENOENT)
+			return last;
+		for (size_t i = 0; i < nr && r == 0; i++)
+			r = each(keys + i * info.key_size, values + i * info.value_size, data);
+	}
+	return r;
 }
 
+/* Reads the revision that the datapath uses. */
 static int revision_active(const char *instance, struct dfw_revision *revision)
 {
-	_cleanup_close_ int fd = instance_map_open(instance, "active", sizeof(*revision));
-	int r;
+	int r = instance_map_read(instance, "active", 0, revision, sizeof(*revision));
 
-	if (fd < 0)
-		return fd;
-	r = array_read(fd, 0, revision);
 	return r == 0 && revision->bank >= DFW_BANKS ? -ESTALE : r;
 }
 
 int config_active(const char *instance, uint32_t slot, uint32_t bank,
 		  struct dfw_vport_config *config)
 {
-	_cleanup_close_ int outer = instance_map_open(instance, "configs", sizeof(uint32_t));
-	_cleanup_close_ int fd = -1;
+	_cleanup_close_ int fd =
+		inner_map_open(instance, "configs", slot * DFW_BANKS + bank, sizeof(*config));
 
-	if (outer < 0)
-		return outer;
-	fd = inner_map_open(outer, slot * DFW_BANKS + bank, sizeof(*config));
 	return fd < 0 ? fd : array_read(fd, 0, config);
 }
 
@@ -250,18 +146,13 @@ int vport_read_config(const char *instance, const char *vport, struct dfw_vport_
 	_cleanup_close_ int fd = -1;
 	struct dfw_vport_config active;
 	struct dfw_revision revision;
-	int r;
+	int r = vport_name_valid(vport) ? revision_active(instance, &revision) : -ENOENT;
 
-	if (!vport_name_valid(vport))
-		return -ENOENT;
-	r = revision_active(instance, &revision);
 	if (r < 0)
 		return r;
 	*bank = revision.bank;
 	fd = vport_map_open(instance, vport, "config", sizeof(*config));
-	if (fd < 0)
-		return fd;
-	r = array_read(fd, 0, config);
+	r = fd < 0 ? fd : array_read(fd, 0, config);
 	if (r < 0)
 		return r;
 	r = config_active(instance, config->slot, *bank, &active);
@@ -273,15 +164,10 @@ int vport_read_config(const char *instance, const char *vport, struct dfw_vport_
 
 int view_active(const char *instance, struct dfw_layout *layout, struct dfw_revision *revision)
 {
-	_cleanup_close_ int fd = -1;
-	int r;
+	int r = instance_name_valid(instance)
+			? instance_map_read(instance, "layout", 0, layout, sizeof(*layout))
+			: -ENOENT;
 
-	if (!instance_name_valid(instance))
-		return -ENOENT;
-	fd = instance_map_open(instance, "layout", sizeof(*layout));
-	if (fd < 0)
-		return fd;
-	r = array_read(fd, 0, layout);
 	if (r < 0)
 		return r;
 	return layout->version == DFW_LAYOUT_VERSION ? revision_active(instance, revision)

@@ -19,8 +19,11 @@ int instance_map_open(const char *instance, const char *part, size_t value_size)
 /* Like map_open, for the vport's map `part`. */
 int vport_map_open(const char *instance, const char *vport, const char *part, size_t value_size);
 
-/* The map that an ARRAY_OF_MAPS holds at `index`. */
-int inner_map_open(int outer_fd, uint32_t index, size_t value_size);
+/* Like map_open, for the map that the instance's ARRAY_OF_MAPS `part` holds at `index`. */
+int inner_map_open(const char *instance, const char *part, uint32_t index, size_t value_size);
+/* Reads one element of the instance's map `part`. Returns 0, or an error as map_open does. */
+int instance_map_read(const char *instance, const char *part, uint32_t key, void *value,
+		      size_t value_size);
 
 /* Element `index` of an ARRAY. 0 or a negative errno. */
 int array_read(int fd, uint32_t index, void *value);
@@ -28,8 +31,7 @@ int array_read(int fd, uint32_t index, void *value);
 /* Sums element `index` of a PERCPU_ARRAY, whose `bytes` are all u64, over the CPUs. */
 int percpu_sum(int fd, uint32_t index, void *sum, size_t bytes);
 
-/* Calls `each` for every element, in batches if possible. Stops at a nonzero result and returns
- * it. */
+/* Calls `each` for every element. Stops at a nonzero result and returns it. */
 int map_each(int fd, int (*each)(const void *key, const void *value, void *data), void *data);
 
 /* Reads the configuration that the datapath uses. A vport's own pin may lag behind a flip. */

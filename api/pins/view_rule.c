@@ -10,6 +10,7 @@
 
 #define TRIES 5 /* a policy may become active while we read */
 
+/* Adds the counters, and keeps the later of the last hits. */
 static void hits_add(struct dfw_rule_hits *sum, const struct dfw_rule_hits *part)
 {
 	sum->packets += part->packets;
@@ -26,55 +27,36 @@ struct rules_reader {
 	uint32_t hits_count;
 };
 
+/* Takes an element of the map of a rule set's descriptions. */
 static int take_info(const void *key, const void *value, void *data)
 {
+	const uint32_t index = *(const uint32_t *)key;
 	struct rules_reader *reader = data;
-	uint32_t index;
 
-	memcpy(&index, key, sizeof(index));
 	if (index < reader->nr)
-		memcpy(&reader->rules[index].info, value, sizeof(reader->rules->info));
+		reader->rules[index].info = *(const struct dfw_rule_info *)value;
 	return 0;
 }
 
+/* Takes an element of the vport's `hits` map. Each CPU has its own part; see <dfw/ruleset.h>. */
 static int take_hits(const void *key, const void *value, void *data)
 {
 	struct rules_reader *reader = data;
-	struct dfw_rule_hits hits;
-	uint32_t index;
+	const uint32_t index = *(const uint32_t *)key % reader->hits_count;
 
-	memcpy(&index, key, sizeof(index));
-	memcpy(&hits, value, sizeof(hits));
-	index %= reader->hits_count;
 	if (index >= reader->hits_base && index - reader->hits_base < reader->nr)
-		hits_add(&reader->rules[index - reader->hits_base].hits, &hits);
+		hits_add(&reader->rules[index - reader->hits_base].hits, value);
 	return 0;
 }
 
-static int read_rule_infos(const char *instance, uint32_t ruleset, struct rules_reader *reader)
+/* Gives `take` each element of a map that inner_map_open() opens. */
+static int read_inner_map(const char *instance, const char *part, uint32_t index, size_t value_size,
+			  int (*take)(const void *key, const void *value, void *data),
+			  struct rules_reader *reader)
 {
-	_cleanup_close_ int outer = instance_map_open(instance, "rule_infos", sizeof(uint32_t));
-	_cleanup_close_ int fd = -1;
+	_cleanup_close_ int fd = inner_map_open(instance, part, index, value_size);
 
-	if (outer < 0)
-		return outer;
-	fd = inner_map_open(outer, ruleset, sizeof(struct dfw_rule_info));
-	return fd < 0 ? fd : map_each(fd, take_info, reader);
-}
-
-/* Each CPU has its own part of the vport's `hits` map; see <dfw/ruleset.h>. */
-static int read_hits(const char *instance, uint32_t slot, uint32_t bank,
-		     struct rules_reader *reader)
-{
-	_cleanup_close_ int outer = instance_map_open(instance, "hits", sizeof(uint32_t));
-	_cleanup_close_ int fd = -1;
-
-	if (outer < 0)
-		return outer;
-	if (reader->hits_count == 0)
-		return 0;
-	fd = inner_map_open(outer, slot * DFW_BANKS + bank, sizeof(struct dfw_rule_hits));
-	return fd < 0 ? fd : map_each(fd, take_hits, reader);
+	return fd < 0 ? fd : map_each(fd, take, reader);
 }
 
 /* Adds the hits that rules with the same id and direction had in earlier revisions. */
@@ -100,13 +82,7 @@ static int add_totals(const char *instance, const char *vport, enum dfw_directio
 	return 0;
 }
 
-static int read_header(const char *instance, uint32_t ruleset, struct dfw_ruleset *header)
-{
-	_cleanup_close_ int fd = instance_map_open(instance, "rulesets", sizeof(*header));
-
-	return fd < 0 ? fd : array_read(fd, ruleset, header);
-}
-
+/* Reads once for view_rules(). A flip meanwhile makes the result worthless. */
 static int read_vport_rules(const char *instance, const char *vport, enum dfw_direction direction,
 			    struct view_rule **rules, size_t *nr, struct dfw_ruleset *header)
 {
@@ -124,7 +100,8 @@ static int read_vport_rules(const char *instance, const char *vport, enum dfw_di
 	/* No policy yet: everything drops, and no rule did it. */
 	if (!(config.flags & DFW_VPORT_READY))
 		return 0;
-	r = read_header(instance, config.ruleset[direction], header);
+	r = instance_map_read(instance, "rulesets", config.ruleset[direction], header,
+			      sizeof(*header));
 	if (r < 0)
 		return r;
 	if (header->nr_rules > DFW_MAX_RULES)
@@ -138,9 +115,11 @@ static int read_vport_rules(const char *instance, const char *vport, enum dfw_di
 		.hits_base = config.hits_base[direction],
 		.hits_count = config.hits_count,
 	};
-	r = read_rule_infos(instance, config.ruleset[direction], &reader);
-	if (r == 0)
-		r = read_hits(instance, config.slot, bank, &reader);
+	r = read_inner_map(instance, "rule_infos", config.ruleset[direction], sizeof(read->info),
+			   take_info, &reader);
+	if (r == 0 && reader.hits_count)
+		r = read_inner_map(instance, "hits", config.slot * DFW_BANKS + bank,
+				   sizeof(read->hits), take_hits, &reader);
 	if (r == 0)
 		r = add_totals(instance, vport, direction, &reader);
 	if (r < 0)

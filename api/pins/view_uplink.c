@@ -9,18 +9,12 @@
 
 int view_uplinks(const char *instance, struct dfw_uplink uplinks[DFW_MAX_UPLINKS])
 {
-	_cleanup_close_ int fd = -1;
 	struct dfw_revision revision;
 	struct dfw_layout layout;
 	int r = view_active(instance, &layout, &revision);
 
-	if (r < 0)
-		return r;
-	fd = instance_map_open(instance, "uplink_list", sizeof(*uplinks));
-	if (fd < 0)
-		return fd;
 	for (uint32_t i = 0; i < DFW_MAX_UPLINKS && r == 0; i++) {
-		r = array_read(fd, i, &uplinks[i]);
+		r = instance_map_read(instance, "uplink_list", i, &uplinks[i], sizeof(*uplinks));
 		uplinks[i].name[DFW_DEVICE_NAME_LEN - 1] = '\0';
 		uplinks[i].table[DFW_TABLE_NAME_LEN - 1] = '\0';
 	}
@@ -46,11 +40,10 @@ const char *obstacle_text(enum dfw_obstacle obstacle)
 	return obstacle < DFW_OBSTACLE_COUNT ? obstacles[obstacle].text : "?";
 }
 
+/* Reads whether dfwd has granted the fast path. */
 static int read_path_state(const char *instance, struct dfw_path_state *state)
 {
-	_cleanup_close_ int fd = instance_map_open(instance, "path_state", sizeof(*state));
-
-	return fd < 0 ? fd : array_read(fd, 0, state);
+	return instance_map_read(instance, "path_state", 0, state, sizeof(*state));
 }
 
 void view_await_obstacles(const char *instance)
@@ -84,6 +77,7 @@ struct excluded_walk {
 	void *data;
 };
 
+/* Takes an element of the map `devices` for view_excluded(). */
 static int tell_excluded(const void *key, const void *value, void *data)
 {
 	const struct excluded_walk *walk = data;
