@@ -40,7 +40,8 @@ static enum exit_status run_invocation(const struct invocation *call)
 			return print_bash_completion();
 	}
 	if (call->command->print)
-		status = run_operation(call, NULL, call->command->print);
+		status = run_operation(call, given_arguments(call, call->command->operation),
+				       call->command->print);
 	else
 		status = call->command->run ? call->command->run(call) : run_help(call);
 	return status == EXIT_DONE ? tell_open_vports(call) : status;
@@ -55,10 +56,8 @@ int main(int argc, char **argv)
 	status = parse_command_line(argc, argv, &call);
 	call.parse = parse_command_line;
 	libbpf_set_print(NULL); /* dfwctl reports errors of pins and maps itself */
-	if (sodium_init() < 0) {
-		complain("libsodium does not work on this machine");
-		status = EXIT_FAILED;
-	}
+	if (sodium_init() < 0)
+		status = complain_failure("libsodium does not work on this machine");
 	if (status == EXIT_DONE)
 		status = run_invocation(&call);
 	if (status != EXIT_DONE && call.json)

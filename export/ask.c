@@ -38,47 +38,36 @@ static int receive_all(int fd, void *data, size_t bytes)
 	return 0;
 }
 
-static int find_answer(const char *instance, const struct monitor_request *requests, char *line,
-		       char **text, size_t *bytes)
-{
-	char *rest = strchr(line, ' ');
-
-	if (rest)
-		*rest++ = '\0';
-	for (; requests->name; requests++)
-		if (strcmp(requests->name, line) == 0)
-			return requests->answer(instance, rest ? rest : "", text, bytes);
-	return -EINVAL;
-}
-
-static int answer_requests(int fd, const char *instance, const struct monitor_request *requests,
-			   char *line)
+/* Answers one request. Returns 0 or the socket's negative errno. */
+static int answer_request(int fd, const char *instance, const struct monitor_request *request)
 {
 	_cleanup_free_ char *text = NULL;
+	struct answer_head head = {.status = -EINVAL};
+	char line[ASK_REQUEST_LEN], *rest = line;
 	size_t bytes = 0;
-	struct answer_head head = {.status = find_answer(instance, requests, line, &text, &bytes)};
-	int r;
+	int r = receive_all(fd, line, sizeof(line));
 
+	if (r < 0)
+		return r;
+	line[sizeof(line) - 1] = '\0';
+	strsep(&rest, " ");
+	while (request->name && strcmp(request->name, line) != 0)
+		request++;
+	if (request->name)
+		head.status = request->answer(instance, rest ?: "", &text, &bytes);
 	if (head.status == 0 && bytes > ASK_ANSWER_BYTES)
 		head.status = -EFBIG;
 	if (head.status == 0)
 		head.bytes = (uint32_t)bytes;
-	r = send_all(fd, &head, sizeof(head));
-	return r < 0 ? r : send_all(fd, text, head.bytes);
+	return send_all(fd, &head, sizeof(head)) ?: send_all(fd, text, head.bytes);
 }
 
 int ask_serve(int fd, const char *instance, const struct monitor_request *requests)
 {
-	char line[ASK_REQUEST_LEN];
 	int r = 0;
 
-	while (r == 0) {
-		r = receive_all(fd, line, sizeof(line));
-		if (r == 0) {
-			line[sizeof(line) - 1] = '\0';
-			r = answer_requests(fd, instance, requests, line);
-		}
-	}
+	while (r == 0)
+		r = answer_request(fd, instance, requests);
 	return r == -EPIPE || r == -ECONNRESET ? 0 : r;
 }
 
@@ -92,9 +81,7 @@ int ask(int fd, const char *request, char **text, size_t *bytes)
 	if (strlen(request) >= sizeof(line))
 		return -EMSGSIZE;
 	strcpy(line, request);
-	r = send_all(fd, line, sizeof(line));
-	if (r == 0)
-		r = receive_all(fd, &head, sizeof(head));
+	r = send_all(fd, line, sizeof(line)) ?: receive_all(fd, &head, sizeof(head));
 	if (r < 0)
 		return r;
 	data = malloc((size_t)head.bytes + 1);

@@ -12,81 +12,57 @@
 
 #define BACKLOG 64
 
-static void cleanup_addresses(struct addrinfo **list)
-{
-	if (*list)
-		freeaddrinfo(*list);
-}
-
-static int split(const char *text, char host[ENDPOINT_HOST_LEN], const char **port)
+int endpoint_split(const char *text, char host[ENDPOINT_HOST_LEN], const char **port)
 {
 	const char *colon = strrchr(text, ':');
-	size_t bytes = colon ? (size_t)(colon - text) : 0;
+	const int bytes = colon ? (int)(colon - text) : 0;
+	const bool brackets = bytes >= 2 && text[0] == '[' && text[bytes - 1] == ']';
 
-	if (!colon || !colon[1] || bytes >= ENDPOINT_HOST_LEN)
-		return -EINVAL;
+	if (!colon || !colon[1] || bytes >= ENDPOINT_HOST_LEN ||
+	    (!brackets && strchr(text, ':') != colon))
+		return fail(-EINVAL,
+			    "\"%s\": must be an address and a port, such as 127.0.0.1:9479 or "
+			    "[::1]:9479",
+			    text);
 	*port = colon + 1;
-	if (bytes >= 2 && text[0] == '[' && text[bytes - 1] == ']') {
-		text++;
-		bytes -= 2;
-	} else if (memchr(text, ':', bytes)) {
-		return -EINVAL;
-	}
-	memcpy(host, text, bytes);
-	host[bytes] = '\0';
+	snprintf(host, ENDPOINT_HOST_LEN, "%.*s", bytes - 2 * brackets, text + brackets);
 	return 0;
 }
 
-int endpoint_split(const char *text, char host[ENDPOINT_HOST_LEN], const char **port)
+/* Returns a socket that listens there by TCP, or that sends there by UDP. */
+static int endpoint_open(const char *text, bool listens)
 {
-	int r = split(text, host, port);
-
-	return r == 0 ? 0
-		      : fail(r,
-			     "\"%s\": must be an address and a port, such as 127.0.0.1:9479 or "
-			     "[::1]:9479",
-			     text);
-}
-
-static int resolve(const char *text, int type, int flags, struct addrinfo **list)
-{
-	const struct addrinfo hints = {.ai_socktype = type, .ai_flags = flags};
+	const struct addrinfo hints = {.ai_socktype = listens ? SOCK_STREAM : SOCK_DGRAM,
+				       .ai_flags = listens ? AI_PASSIVE : 0};
+	_cleanup_close_ int fd = -1;
 	char host[ENDPOINT_HOST_LEN];
-	const char *port;
+	struct addrinfo *at;
+	const char *port = NULL;
+	const int on = 1;
 	int r = endpoint_split(text, host, &port);
 
 	if (r < 0)
 		return r;
-	r = getaddrinfo(host[0] ? host : NULL, port, &hints, list);
-	return r == 0 ? 0 : fail(-EHOSTUNREACH, "\"%s\": %s", text, gai_strerror(r));
+	r = getaddrinfo(host[0] ? host : NULL, port, &hints, &at);
+	if (r != 0)
+		return fail(-EHOSTUNREACH, "\"%s\": %s", text, gai_strerror(r));
+	fd = socket(at->ai_family, hints.ai_socktype | SOCK_CLOEXEC | (listens ? SOCK_NONBLOCK : 0),
+		    0);
+	if (listens && (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) < 0 ||
+			bind(fd, at->ai_addr, at->ai_addrlen) < 0 || listen(fd, BACKLOG) < 0))
+		r = fail_errno(-errno, "cannot listen at %s", text);
+	if (!listens && (fd < 0 || connect(fd, at->ai_addr, at->ai_addrlen) < 0))
+		r = fail_errno(-errno, "cannot send to %s", text);
+	freeaddrinfo(at);
+	return r < 0 ? r : TAKE_FD(fd);
 }
 
 int endpoint_listen(const char *text)
 {
-	_cleanup_(cleanup_addresses) struct addrinfo *list = NULL;
-	_cleanup_close_ int fd = -1;
-	const int on = 1;
-	int r = resolve(text, SOCK_STREAM, AI_PASSIVE, &list);
-
-	if (r < 0)
-		return r;
-	fd = socket(list->ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-	if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) < 0 ||
-	    bind(fd, list->ai_addr, list->ai_addrlen) < 0 || listen(fd, BACKLOG) < 0)
-		return fail_errno(-errno, "cannot listen at %s", text);
-	return TAKE_FD(fd);
+	return endpoint_open(text, true);
 }
 
 int endpoint_connect_udp(const char *text)
 {
-	_cleanup_(cleanup_addresses) struct addrinfo *list = NULL;
-	_cleanup_close_ int fd = -1;
-	int r = resolve(text, SOCK_DGRAM, 0, &list);
-
-	if (r < 0)
-		return r;
-	fd = socket(list->ai_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-	if (fd < 0 || connect(fd, list->ai_addr, list->ai_addrlen) < 0)
-		return fail_errno(-errno, "cannot send to %s", text);
-	return TAKE_FD(fd);
+	return endpoint_open(text, false);
 }

@@ -29,10 +29,10 @@ static int subscribe_to_events(const char *instance)
 	if (nn < 0)
 		return nn;
 	if (nn_setsockopt(nn, NN_SOL_SOCKET, NN_RCVBUF, &queue, sizeof(queue)) < 0 ||
-	    nn_setsockopt(nn, NN_SUB, NN_SUB_SUBSCRIBE, "", 0) < 0)
+	    nn_setsockopt(nn, NN_SUB, NN_SUB_SUBSCRIBE, "", 0) < 0) {
 		r = -nn_errno();
-	if (r < 0)
 		nn_close(nn);
+	}
 	return r < 0 ? r : nn;
 }
 
@@ -54,7 +54,8 @@ static void write_events(FILE *out)
 	}
 }
 
-int events_answer(const char *instance, const char *rest, char **text, size_t *bytes)
+/* Answers with the queued events, one a line. Waits briefly for the first. */
+static int events_answer(const char *instance, const char *rest, char **text, size_t *bytes)
 {
 	FILE *out = open_memstream(text, bytes);
 
@@ -70,6 +71,8 @@ int events_answer(const char *instance, const char *rest, char **text, size_t *b
 	return fclose(out) == 0 ? 0 : -ENOMEM;
 }
 
+const struct monitor_request events_requests[] = {{"events", events_answer}, {}};
+
 /* ---- The worker ------------------------------------------------------------------------------ */
 
 /* A new dfwd restarts the numbering, so a lower number is not a gap. */
@@ -79,8 +82,7 @@ static void look_for_gap(const json_t *event)
 	const json_int_t sequence = json_number(event, "seq");
 
 	if (last && sequence > last + 1)
-		log_warning("%" JSON_INTEGER_FORMAT
-			    " events were missed: they came faster than they were read",
+		log_warning("%lld events were missed: they came faster than they were read",
 			    sequence - last - 1);
 	last = sequence;
 }

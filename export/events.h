@@ -8,9 +8,8 @@
 
 /* The events of exports.sock, see dfwd(8): flows that live on or have ended, verdicts and drops. */
 
-/* Answers with the queued events, one a line. Waits briefly for the first. */
-#define EVENTS_REQUEST {"events", events_answer}
-int events_answer(const char *instance, const char *rest, char **text, size_t *bytes);
+/* The monitor's table for an exporter that calls events_take(). */
+extern const struct monitor_request events_requests[];
 
 /* For the worker: calls `take` for each queued event. Returns after a short wait if there is none.
  * Logs events that were lost because this process was too slow. Returns 0, or a negative errno if

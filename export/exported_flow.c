@@ -6,21 +6,12 @@
 #include <glib.h>
 
 #include "lib/addr.h"
+#include "lib/duration.h"
 #include "lib/json.h"
-#include "lib/log.h"
 #include "api/pins/view.h"
 #include "exported_flow.h"
 
 /* ---- Reading --------------------------------------------------------------------------------- */
-
-/* "2026-01-31T12:34:56.789012Z", in milliseconds since 1970. */
-static int64_t read_time(const char *text)
-{
-	struct tm tm = {};
-	const char *rest = text ? strptime(text, "%Y-%m-%dT%H:%M:%S", &tm) : NULL;
-
-	return rest ? (int64_t)timegm(&tm) * 1000 + (int64_t)(strtod(rest, NULL) * 1000) : 0;
-}
 
 static void read_legs(const json_t *event, const char *key, uint64_t legs[DFW_LEGS])
 {
@@ -32,12 +23,10 @@ static void read_legs(const json_t *event, const char *key, uint64_t legs[DFW_LE
 
 static bool read_ends(const json_t *event, struct exported_flow *flow)
 {
-	const char *source = json_text(event, "src"), *destination = json_text(event, "dst");
-	const char *protocol = json_text(event, "proto");
-	int number = protocol ? protocol_parse(protocol) : -1;
+	const int number = protocol_parse(json_text_or(event, "proto", ""));
 
-	if (!source || !destination || number < 0 || addr_parse(source, &flow->source) < 0 ||
-	    addr_parse(destination, &flow->destination) < 0)
+	if (number < 0 || addr_parse(json_text_or(event, "src", ""), &flow->source) < 0 ||
+	    addr_parse(json_text_or(event, "dst", ""), &flow->destination) < 0)
 		return false;
 	flow->protocol = (uint8_t)number;
 	flow->source_port = (uint16_t)(json_number(event, "sport") + json_number(event, "icmp_id"));
@@ -50,7 +39,7 @@ static bool read_ends(const json_t *event, struct exported_flow *flow)
 bool exported_flow_read(const json_t *event, struct exported_flow *flow)
 {
 	const char *name = json_text_or(event, "event", "");
-	const int64_t time = read_time(json_text(event, "time"));
+	const int64_t time = time_parse_us(json_text(event, "time")) / 1000;
 
 	*flow = (struct exported_flow){
 		.vport = json_text_or(event, "vport", ""),
@@ -96,12 +85,6 @@ static gboolean is_old(gpointer key, gpointer value, gpointer now_ms)
 	return *(const int64_t *)now_ms - reported->end_ms > FORGET_MS;
 }
 
-static void init_exported_flows(void)
-{
-	begin_ms = (int64_t)time(NULL) * 1000;
-	exported_flows = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
-}
-
 /* The key of a flow is its ends, which are the same in each report. */
 static char *key_of_flow(const struct exported_flow *flow)
 {
@@ -139,31 +122,26 @@ bool exported_flow_since(struct exported_flow *flow)
 {
 	const struct exported_flow whole = *flow;
 	const struct reported *before;
-	bool first;
-	char *key;
+	g_autofree char *key = NULL;
 
-	if (!exported_flows)
-		init_exported_flows();
+	if (!exported_flows) {
+		begin_ms = (int64_t)time(NULL) * 1000;
+		exported_flows = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
+	}
 	if (flow->denied)
 		return true;
 	key = key_of_flow(flow);
 	before = g_hash_table_lookup(exported_flows, key);
-	first = !before;
 	if (before)
 		take_off(flow, before);
-	if (flow->active && first && g_hash_table_size(exported_flows) >= MAX_FLOWS) {
-		g_hash_table_foreach_remove(exported_flows, is_old, &flow->end_ms);
-		if (g_hash_table_size(exported_flows) >= MAX_FLOWS) {
-			g_free(key);
-			return false;
-		}
-	}
+	if (flow->active && !before && g_hash_table_size(exported_flows) >= MAX_FLOWS &&
+	    !g_hash_table_foreach_remove(exported_flows, is_old, &flow->end_ms))
+		return false;
 	if (flow->active) {
-		remember_flow(key, &whole);
+		remember_flow(TAKE_PTR(key), &whole);
 		return flow->packets[DFW_ORIG] + flow->packets[DFW_REPLY] &&
-		       (!first || flow->start_ms >= begin_ms);
+		       (before || flow->start_ms >= begin_ms);
 	}
 	g_hash_table_remove(exported_flows, key);
-	g_free(key);
-	return first || flow->packets[DFW_ORIG] + flow->packets[DFW_REPLY];
+	return !before || flow->packets[DFW_ORIG] + flow->packets[DFW_REPLY];
 }

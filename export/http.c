@@ -8,6 +8,7 @@
 #include <microhttpd.h>
 
 #include "http.h"
+#include "lib/hash.h"
 #include "lib/log.h"
 #include "lib/util.h"
 
@@ -39,16 +40,6 @@ static const char *word_of(unsigned int status)
 
 #define TAG_LEN 20
 
-/* FNV-1a. After a collision, the client keeps the old answer until the next change. */
-static void tag_of(const struct http_answer *answer, char tag[TAG_LEN])
-{
-	uint64_t hash = 0xcbf29ce484222325;
-
-	for (size_t i = 0; i < answer->bytes; i++)
-		hash = (hash ^ (unsigned char)answer->text[i]) * 0x100000001b3;
-	snprintf(tag, TAG_LEN, "\"%016" PRIx64 "\"", hash);
-}
-
 /* Replaces the answer by 304 if the client has it. */
 static unsigned int compare_tags(struct MHD_Connection *connection, unsigned int status,
 				 struct http_answer *answer, char tag[TAG_LEN])
@@ -59,11 +50,11 @@ static unsigned int compare_tags(struct MHD_Connection *connection, unsigned int
 	tag[0] = '\0';
 	if (status != MHD_HTTP_OK || !answer->text)
 		return status;
-	tag_of(answer, tag);
+	/* After a collision, the client keeps the old answer until the next change. */
+	snprintf(tag, TAG_LEN, "\"%016" PRIx64 "\"", hash_bytes(0, answer->text, answer->bytes));
 	if (!theirs || strcmp(theirs, tag) != 0)
 		return status;
-	free(answer->text);
-	answer->text = NULL;
+	free(TAKE_PTR(answer->text));
 	return MHD_HTTP_NOT_MODIFIED;
 }
 

@@ -8,14 +8,13 @@
 
 #include <fixbuf/public.h>
 
-#include "api/control/request.h"
 #include "endpoint.h"
 #include "events.h"
 #include "exporter.h"
 #include "lib/addr.h"
 #include "lib/log.h"
 #include "lib/util.h"
-#include "api/pins/view_pins.h"
+#include "lib/clock.h"
 #include "exported_flow.h"
 
 #define TEMPLATES_NS 60000000000ULL /* interval for resending templates */
@@ -134,15 +133,6 @@ static bool add_template(struct ipfix *ipfix, bool internal, uint16_t number, ui
 	return false;
 }
 
-static bool add_templates(struct ipfix *ipfix, GError **error)
-{
-	bool done = add_template(ipfix, true, WHOLE_TEMPLATE, UINT32_MAX, error);
-
-	for (size_t i = 0; i < ARRAY_SIZE(shapes) && done; i++)
-		done = add_template(ipfix, false, (uint16_t)(FIRST_TEMPLATE + i), shapes[i], error);
-	return done;
-}
-
 static bool tell_templates(struct ipfix *ipfix, GError **error)
 {
 	ipfix->templates_ns = monotonic_ns();
@@ -153,12 +143,17 @@ static void connect_collector(struct ipfix *ipfix)
 {
 	const uint64_t now = monotonic_ns();
 	GError *error = NULL;
+	bool added;
 
 	if (ipfix->tried_ns && now - ipfix->tried_ns < RETRY_NS)
 		return;
 	ipfix->tried_ns = now;
 	ipfix->session = fbSessionAlloc(ipfix->model);
-	if (!add_templates(ipfix, &error)) {
+	added = add_template(ipfix, true, WHOLE_TEMPLATE, UINT32_MAX, &error);
+	for (size_t i = 0; i < ARRAY_SIZE(shapes) && added; i++)
+		added = add_template(ipfix, false, (uint16_t)(FIRST_TEMPLATE + i), shapes[i],
+				     &error);
+	if (!added) {
 		fbSessionFree(ipfix->session);
 		disconnect_collector(ipfix, error);
 		return;
@@ -176,13 +171,6 @@ static fbVarfield_t ipfix_text_field(const char *text)
 	return (fbVarfield_t){.len = strlen(text), .buf = (uint8_t *)text};
 }
 
-static uint8_t icmp_reply(const struct exported_flow *flow)
-{
-	if (flow->protocol == IPPROTO_ICMPV6)
-		return (uint8_t)(flow->icmp_type + 1);
-	return flow->icmp_type == 8 ? 0 : (uint8_t)(flow->icmp_type + 1);
-}
-
 static uint32_t ip4_of(const struct dfw_addr *address)
 {
 	uint32_t ip4;
@@ -196,7 +184,9 @@ static void fill_record(struct ipfix_record *record, const struct exported_flow 
 	const bool reply = leg == DFW_REPLY;
 	const struct dfw_addr *source = reply ? &flow->destination : &flow->source;
 	const struct dfw_addr *destination = reply ? &flow->source : &flow->destination;
-	const uint8_t icmp = reply ? icmp_reply(flow) : flow->icmp_type;
+	/* A reply's type follows that of its request, but for IPv4's echo. */
+	const bool echo4 = flow->protocol != IPPROTO_ICMPV6 && flow->icmp_type == 8;
+	const uint8_t icmp = reply && echo4 ? 0 : (uint8_t)(flow->icmp_type + reply);
 
 	*record = (struct ipfix_record){
 		.start_ms = (uint64_t)flow->start_ms,
@@ -270,11 +260,11 @@ static void send_out(struct ipfix *ipfix)
 
 	if (!ipfix->buffer)
 		return;
-	if (monotonic_ns() - ipfix->templates_ns > TEMPLATES_NS && !tell_templates(ipfix, &error))
+	if ((monotonic_ns() - ipfix->templates_ns > TEMPLATES_NS &&
+	     !tell_templates(ipfix, &error)) ||
+	    !fBufEmit(ipfix->buffer, &error)) {
 		disconnect_collector(ipfix, error);
-	else if (!fBufEmit(ipfix->buffer, &error))
-		disconnect_collector(ipfix, error);
-	else if (ipfix->lost) {
+	} else if (ipfix->lost) {
 		log_notice("%s:%s accepts flows again; it has missed %" PRIu64 " records",
 			   ipfix->collector.host, ipfix->collector.svc, ipfix->lost);
 		ipfix->lost = 0;
@@ -319,11 +309,9 @@ static int speak_ipfix(const char *address, int fd, int monitor)
 	return fail_errno(r, "cannot read the events of dfwd");
 }
 
-static const struct monitor_request requests[] = {EVENTS_REQUEST, {}};
-
 const struct exporter exporter_ipfix = {
 	.name = "ipfix",
 	.help = "send flows and drops to a collector, at HOST:PORT or tcp:HOST:PORT",
 	.speak = speak_ipfix,
-	.requests = requests,
+	.requests = events_requests,
 };

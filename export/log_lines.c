@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Logs a line for each denied packet: to a syslog server (RFC 5424 over UDP, RFC 5426), or to
  * systemd's journal, with fields. */
-#include <errno.h>
+#include <ctype.h>
 #include <netinet/in.h>
 #include <stdio.h>
 #include <string.h>
@@ -41,7 +41,7 @@ static void write_line(const struct exported_flow *flow, FILE *out)
 	addr_format(&flow->destination, destination);
 	protocol_name(flow->protocol, protocol);
 	for (char *letter = protocol; *letter; letter++)
-		*letter -= *letter >= 'a' && *letter <= 'z' ? 'a' - 'A' : 0;
+		*letter = (char)toupper(*letter);
 	fprintf(out, "IN=%s OUT=%s SRC=%s DST=%s LEN=%llu PROTO=%s", flow->to_vm ? "" : flow->vport,
 		flow->to_vm ? flow->vport : "", source, destination,
 		(unsigned long long)flow->bytes[DFW_ORIG], protocol);
@@ -123,18 +123,14 @@ static int write_lines(struct target *target, int monitor)
 
 static int speak_syslog(const char *address, int fd, int monitor)
 {
-	struct target target = {.fd = fd, .write = write_syslog};
-
 	(void)address;
-	return write_lines(&target, monitor);
+	return write_lines(&(struct target){.fd = fd, .write = write_syslog}, monitor);
 }
 
 static int speak_journal(const char *address, int fd, int monitor)
 {
-	struct target target = {.fd = fd, .write = write_journal};
-
 	(void)address;
-	return write_lines(&target, monitor);
+	return write_lines(&(struct target){.fd = fd, .write = write_journal}, monitor);
 }
 
 static int open_journal(const char *path)
@@ -150,14 +146,12 @@ static int open_journal(const char *path)
 	return fd;
 }
 
-static const struct monitor_request requests[] = {EVENTS_REQUEST, {}};
-
 const struct exporter exporter_syslog = {
 	.name = "syslog",
 	.help = "send denied packets to a syslog server, at HOST:PORT",
 	.open = endpoint_connect_udp,
 	.speak = speak_syslog,
-	.requests = requests,
+	.requests = events_requests,
 };
 
 const struct exporter exporter_journal = {
@@ -166,5 +160,5 @@ const struct exporter exporter_journal = {
 	.address = "/run/systemd/journal/socket",
 	.open = open_journal,
 	.speak = speak_journal,
-	.requests = requests,
+	.requests = events_requests,
 };

@@ -6,7 +6,6 @@
 #include <string.h>
 
 #include "exporter.h"
-#include "privsep.h"
 #include "lib/log.h"
 #include "lib/notify.h"
 #include "lib/util.h"
@@ -75,17 +74,15 @@ static const struct exporter *find_exporter(const char *name)
 static int export(const struct exporter *exporter, const char *instance, const char *address)
 {
 	bool worker;
-	int fd = -1, monitor, r;
+	int fd, monitor, r;
 
 	if (!address || !address[0])
 		address = exporter->address;
 	if (!address)
 		return fail(-EINVAL, "%s: the address is missing", exporter->name);
-	if (exporter->open) {
-		fd = exporter->open(address);
-		if (fd < 0)
-			return fd;
-	}
+	fd = exporter->open ? exporter->open(address) : -1;
+	if (exporter->open && fd < 0)
+		return fd;
 	r = privsep_fork(&worker, &monitor);
 	if (r < 0)
 		return r;
@@ -106,9 +103,7 @@ int main(int argc, char **argv)
 
 	log_init("dfw-export");
 	log_limit();
-	if (parse_options(argc, argv, &instance) < 0)
-		return EXIT_USAGE;
-	exporter = find_exporter(argv[optind]);
+	exporter = parse_options(argc, argv, &instance) < 0 ? NULL : find_exporter(argv[optind]);
 	if (!exporter)
 		return EXIT_USAGE;
 	if (argc - optind > 2) {

@@ -141,8 +141,7 @@ static void print_guard_drops(FILE *out, const char *instance)
 	const char *kind;
 	json_t *packets;
 
-	snprintf(path, sizeof(path), CONTROL_RUN_DIR "/%s/" CONTROL_GUARD_DROPS_FILE, instance);
-	drops = json_load_file(path, 0, NULL);
+	drops = json_load_file(run_path(instance, CONTROL_GUARD_DROPS_FILE, path), 0, NULL);
 	print_head(
 		out, "dfw_guard_dropped_packets_total", "counter",
 		"Packets that guards dropped at devices without a vport, as dfwd last read them.");
@@ -187,13 +186,16 @@ static void print_instance(FILE *out, const char *instance, const struct dfw_rev
 static int print_vport_metrics(FILE *out, const char *instance)
 {
 	struct samples samples = {.instance = instance};
+	_cleanup_json_ json_t *stored = NULL;
 	const json_t *line;
 	size_t k;
 	int r;
 
 	for (size_t i = 0; i < FAMILIES; i++)
 		samples.lines[i] = json_array();
-	r = vports_each_shown(instance, NULL, sample_vport, &samples);
+	/* The kernel's vports can be examined even if the file is damaged. */
+	vports_stored(instance, &stored);
+	r = vports_each_shown(instance, stored, sample_vport, &samples);
 	for (size_t i = 0; i < FAMILIES; i++) {
 		print_head(out, families[i].name, families[i].type, families[i].help);
 		json_array_foreach (samples.lines[i], k, line)

@@ -8,19 +8,8 @@
 #include <sys/types.h>
 #include <unistd.h>
 
-#include "privsep.h"
+#include "ask.h"
 #include "lib/log.h"
-
-static const struct passwd *find_user(void)
-{
-	const struct passwd *user = getpwnam(EXPORT_USER);
-
-	if (!user)
-		user = getpwnam(EXPORT_USER_ELSE);
-	if (!user)
-		fail(-EINVAL, "there is no user \"%s\"", EXPORT_USER);
-	return user;
-}
 
 /* Leaving root drops all capabilities, and no_new_privs keeps exec from regaining any. */
 static int drop_rights(const struct passwd *user, pid_t monitor)
@@ -38,15 +27,13 @@ static int drop_rights(const struct passwd *user, pid_t monitor)
 int privsep_fork(bool *worker, int *fd)
 {
 	const pid_t monitor = getpid();
-	const struct passwd *user = find_user();
+	const struct passwd *user = getpwnam(EXPORT_USER) ?: getpwnam(EXPORT_USER_ELSE);
 	int ends[2];
 	pid_t child;
 
 	if (!user)
-		return -EINVAL;
-	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) < 0)
-		return fail_errno(-errno, "cannot split into two processes");
-	child = fork();
+		return fail(-EINVAL, "there is no user \"%s\"", EXPORT_USER);
+	child = socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) < 0 ? -1 : fork();
 	if (child < 0)
 		return fail_errno(-errno, "cannot split into two processes");
 	*worker = child == 0;

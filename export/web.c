@@ -7,9 +7,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include <dfw/api.h>
-
 #include "api/control/request.h"
+#include "api/ops/operation.h"
 #include "endpoint.h"
 #include "exporter.h"
 #include "http.h"
@@ -23,14 +22,8 @@
 #define MAX_FLOWS   20000 /* as many as the page draws */
 #define PATIENCE_MS 20000 /* for a daemon's reply */
 
-/* An answer consists of notes, a NUL, and the result ("" on failure). Both are present if some
- * hosts of the cluster do not answer. */
-static const char *json_of(const char *answer)
-{
-	return answer + strlen(answer) + 1;
-}
-
-/* Writes the answer for a reply of dfw_call(). The page reads the start of the note on drops. */
+/* Writes the answer for a reply of dfw_call(): notes, a NUL, and the result ("" on failure). Both
+ * are present if some hosts do not answer. The page reads the start of the note on drops. */
 static int write_answer(const json_t *reply, char **text, size_t *bytes)
 {
 	const json_t *result = json_object_get(reply, "result"), *missing;
@@ -44,7 +37,7 @@ static int write_answer(const json_t *reply, char **text, size_t *bytes)
 			json_text_or(missing, "host", "the other hosts are missing"),
 			json_text(missing, "error"));
 	if (json_number(reply, "hidden"))
-		fprintf(out, "%" JSON_INTEGER_FORMAT " hidden as harmless IPv6 start-up.\n",
+		fprintf(out, "%lld hidden as harmless IPv6 start-up.\n",
 			json_number(reply, "hidden"));
 	fprintf(out, "%s%c", json_text_or(reply, "error", ""), '\0');
 	if (result)
@@ -54,7 +47,7 @@ static int write_answer(const json_t *reply, char **text, size_t *bytes)
 
 /* Runs an operation, and takes the reference of `arguments`. The words of `rest`, which '/'
  * separates, become the further arguments of `keys`. NULL ends those. */
-static int query_library(const char *instance, const char *operation, json_t *arguments,
+static int query_library(const char *instance, const struct operation *operation, json_t *arguments,
 			 const char *const *keys, const char *rest, char **text, size_t *bytes)
 {
 	_cleanup_json_ json_t *owned = arguments, *reply = NULL;
@@ -68,14 +61,14 @@ static int query_library(const char *instance, const char *operation, json_t *ar
 	if (rest[0])
 		return -EINVAL;
 	daemon_hurry_ms = PATIENCE_MS;
-	dfw_call(&(struct dfw_context){.instance = instance}, operation, json_incref(owned),
-		 &reply);
+	operation_call(&(struct dfw_context){.instance = instance}, operation, json_incref(owned),
+		       &reply);
 	return write_answer(reply, text, bytes);
 }
 
 static int answer_vports(const char *instance, const char *rest, char **text, size_t *bytes)
 {
-	return query_library(instance, "vport-list", NULL, NULL, rest, text, bytes);
+	return query_library(instance, OPERATION(vport_list), NULL, NULL, rest, text, bytes);
 }
 
 static int answer_flows(const char *instance, const char *rest, char **text, size_t *bytes)
@@ -85,7 +78,7 @@ static int answer_flows(const char *instance, const char *rest, char **text, siz
 
 	if (max < 1 || max > MAX_FLOWS)
 		return -EINVAL;
-	return query_library(instance, "flow-find",
+	return query_library(instance, OPERATION(flow_find),
 			     json_pack("{s:i, s:b}", "most", (int)max, "numeric", true), NULL, end,
 			     text, bytes);
 }
@@ -93,20 +86,20 @@ static int answer_flows(const char *instance, const char *rest, char **text, siz
 static int answer_drops(const char *instance, const char *rest, char **text, size_t *bytes)
 {
 	return query_library(
-		instance, "drops",
+		instance, OPERATION(drops),
 		json_pack("{s:i, s:b, s:b}", "last", 1000, "hides", true, "numeric", true), NULL,
 		rest, text, bytes);
 }
 
 static int answer_rules(const char *instance, const char *rest, char **text, size_t *bytes)
 {
-	return query_library(instance, "rules", json_object(), (const char *[]){"vport", NULL},
-			     rest, text, bytes);
+	return query_library(instance, OPERATION(rules), json_object(),
+			     (const char *[]){"vport", NULL}, rest, text, bytes);
 }
 
 static int answer_trace(const char *instance, const char *rest, char **text, size_t *bytes)
 {
-	return query_library(instance, "trace", json_object(),
+	return query_library(instance, OPERATION(trace_packet), json_object(),
 			     (const char *[]){"from", "to", "service", NULL}, rest, text, bytes);
 }
 
@@ -183,17 +176,14 @@ static uint64_t keep_ns(const char *request, uint64_t took_ns)
 static int refresh_kept(struct web *web, struct kept *kept, const char *request)
 {
 	const uint64_t begin = monotonic_ns();
-	char *text;
 	int r;
 
 	if (kept->text && strcmp(kept->request, request) == 0 && begin < kept->until_ns)
 		return 0;
-	free(kept->text);
-	kept->text = NULL;
-	r = ask(web->monitor, request, &text, &kept->bytes);
+	free(TAKE_PTR(kept->text));
+	r = ask(web->monitor, request, &kept->text, &kept->bytes);
 	if (r < 0)
 		return r;
-	kept->text = text;
 	kept->until_ns = monotonic_ns() + keep_ns(request, monotonic_ns() - begin);
 	strcpy(kept->request, request);
 	return 0;
@@ -229,7 +219,7 @@ static unsigned int answer_page_request(struct web *web, const char *path,
 	r = refresh_kept(web, kept, request);
 	if (r < 0)
 		return r == -EINVAL ? 404 : 503;
-	json = json_of(kept->text);
+	json = kept->text + strlen(kept->text) + 1;
 	if (json == kept->text + kept->bytes)
 		return http_respond(answer, "text/plain; charset=utf-8", kept->text,
 				    strlen(kept->text), 502);

@@ -64,6 +64,7 @@ SUFFIXES = {
     "document": ".md .5 .7 .8 .html .in",
 }
 
+
 def language_of(path, text):
     """Returns None for a file that is not checked, such as data."""
     for language, suffixes in SUFFIXES.items():
@@ -73,12 +74,14 @@ def language_of(path, text):
         return "python" if "python" in text.partition("\n")[0] else "shell"
     return None
 
+
 def continues_comment(text, start):
     """Is the comment at `start` alone on its line, below a line of the same kind?"""
     *_, above, before = ["", *text[:start].rsplit("\n", 2)]
     marker = "#" if text[start] == "#" else "//"
     return (text.startswith(marker, start) and not before.strip()
             and above.lstrip().startswith(marker + " "))
+
 
 def check_words(path, text):
     language = language_of(path, text)
@@ -98,12 +101,14 @@ def check_words(path, text):
                 line = text.count("\n", 0, part.start(group) + word.start()) + 1
                 yield line, rule.format(word[0])
 
+
 def check_columns(path, text):
     for number, line in enumerate(text.split("\n"), 1):
         columns = len(line.expandtabs(8))
         table_or_output = path.endswith(".md") and line.startswith(("|", "    "))
         if columns > MAX_COLUMNS and not table_or_output:
             yield number, f"has {columns} columns, the limit is {MAX_COLUMNS} (a tab counts as 8)"
+
 
 def check_comments(path, text):
     lines = text.split("\n")
@@ -112,6 +117,7 @@ def check_comments(path, text):
         function = re.match(start + r"[a-z][\w *]*?[ *](\w+)\(", line)
         if function and not re.fullmatch(r"(/\*| \*).*(?<=\*)/| \*/", above):
             yield number, f"{function[1]}() has no comment"
+
 
 def main():
     checks = {"words": check_words, "columns": check_columns, "comments": check_comments}
@@ -128,6 +134,7 @@ def main():
             print(f"{path}:{line}: {rule}")
             status = 1
     return status
+
 
 if __name__ == "__main__":
     sys.exit(main())

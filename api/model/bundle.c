@@ -58,6 +58,12 @@ const json_t *bundle_text(const json_t *files, const char *name)
 	return NULL;
 }
 
+json_t *bundle_of_text(const char *name, json_t *text)
+{
+	return json_pack("{s:s, s:[{s:s, s:o}]}", "main", name, "files", "name", name, "text",
+			 text);
+}
+
 bool bundle_equal(const json_t *a, const json_t *b)
 {
 	return json_equal(json_object_get(a, "main"), json_object_get(b, "main")) &&

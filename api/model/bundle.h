@@ -14,6 +14,9 @@
 /* The error message for a malformed bundle. */
 #define BUNDLE_FORM_TEXT "a policy must be {\"main\": NAME, \"files\": [{\"name\", \"text\"}]}"
 
+/* Returns a bundle of one file, and takes the reference of `text`. NULL: no memory, or no text. */
+json_t *bundle_of_text(const char *name, json_t *text);
+
 /* Parses a bundle like policy_parse(); -EBADMSG: the bundle is malformed. Timed rules are evaluated
  * for the current time. A `for` counts from its entry in "started", or else from "applied_at", or
  * else from now. */

@@ -6,7 +6,6 @@
 #include "addr.h"
 #include "inventory.h"
 #include "json.h"
-#include "policy_members.h"
 
 /* ---- The list of vports ---------------------------------------------------------------------- */
 
@@ -155,16 +154,4 @@ void inventory_free(struct inventory *inventory)
 	remote_vports_free(&inventory->remote);
 	json_decref(inventory->management);
 	members_close(&inventory->members);
-}
-
-int inventory_compile(const struct inventory *inventory, const struct policy *policy,
-		      struct compiled **compiled, struct policy_errors *errors)
-{
-	size_t nr;
-	_cleanup_free_ struct policy_member *members =
-		policy_members(&inventory->members, inventory->management, policy, &nr);
-
-	return members ? policy_compile_with(policy, inventory->vports, inventory->nr, members, nr,
-					     compiled, errors)
-		       : -ENOMEM;
 }

@@ -44,9 +44,4 @@ int inventory_read(struct inventory *inventory, const json_t *answer, const char
 void inventory_free(struct inventory *inventory);
 #define _cleanup_inventory_ _cleanup_(inventory_free)
 
-/* Compiles a policy for all vports: vports[i] gets (*compiled)->vports[i]. Errors are those of
- * policy_compile_with(). */
-int inventory_compile(const struct inventory *inventory, const struct policy *policy,
-		      struct compiled **compiled, struct policy_errors *errors);
-
 #endif

@@ -85,8 +85,7 @@ static int parse_alone(struct policy *policy, const char *label, const char *rul
 	policy->tiers.nr = tiers;
 	if (r < 0)
 		return r;
-	bundle = json_pack("{s:s, s:[{s:s, s:s+++}]}", "main", "rule", "files", "name", "rule",
-			   "text", definitions, "\n", label, rule);
+	bundle = bundle_of_text("rule", json_sprintf("%s\n%s%s", definitions, label, rule));
 	r = bundle ? bundle_parse(bundle, alone, errors) : -ENOMEM;
 	for (size_t i = 0; i < errors->nr; i++) {
 		struct policy_error *error = &errors->list[i];

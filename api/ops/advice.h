@@ -9,4 +9,8 @@
  * malloc'd; NULL: no memory. */
 char *drop_advice(const json_t *drop);
 
+/* Returns the steps of a traced frame at the vport `hop`: {"step", "said"}, in the order in which
+ * the datapath takes them. */
+json_t *trace_steps(const json_t *hop, const json_t *frame);
+
 #endif

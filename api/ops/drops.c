@@ -153,7 +153,6 @@ const struct operation operation_drops = {
 	.help = "packets that were blocked, and why",
 	ARGUMENTS(drops_arguments),
 	.returns = "An array of objects, the oldest first:",
-	.returns_array = true,
-	RESULT(drop_fields),
+	RESULT_ARRAY(drop_fields),
 	.run = list_drops,
 };

@@ -445,9 +445,7 @@ const struct operation operation_flow_list = {
 	.name = "flow-list",
 	.help = "active flows",
 	ARGUMENTS(list_arguments),
-	.returns = "An array of objects:",
-	.returns_array = true,
-	RESULT(flow_fields),
+	RESULT_ARRAY(flow_fields),
 	.run = list_flows,
 };
 
@@ -455,9 +453,7 @@ const struct operation operation_flow_find = {
 	.name = "flow-find",
 	.help = "flows with both of their ends",
 	ARGUMENTS(find_arguments),
-	.returns = "An array of objects:",
-	.returns_array = true,
-	RESULT(find_fields),
+	RESULT_ARRAY(find_fields),
 	.run = find_flows,
 };
 
@@ -477,7 +473,6 @@ const struct operation operation_kill_flows = {
 	.name = "flow-kill",
 	.help = "end flows; those of other hosts only for an operator's host",
 	ARGUMENTS(kill_arguments),
-	.returns = "An object:",
 	RESULT(kill_fields),
 	.writes = true,
 	.run = kill_flows,

@@ -40,12 +40,15 @@ struct side {
 	json_t *bundle;
 	struct policy *policy;
 	struct compiled *compiled;
+	struct policy_member *members; /* those that the texts do not name */
+	size_t nr_members;
 };
 
 /* Frees the contents. */
 static void side_free(struct side *side)
 {
 	compiled_free(side->compiled);
+	free(side->members);
 	policy_free(side->policy);
 	json_decref(side->bundle);
 }
@@ -86,8 +89,7 @@ static int find_texts(const char *instance, const json_t *which, json_t **bundle
 	r = history_read(instance, (unsigned int)generation, bundle);
 	if (r != -ENOENT)
 		return r;
-	*bundle = json_pack("{s:s, s:[{s:s, s:s}]}", "main", "nothing", "files", "name", "nothing",
-			    "text", "");
+	*bundle = bundle_of_text("nothing", json_string(""));
 	return *bundle ? 0 : -ENOMEM;
 }
 
@@ -105,7 +107,12 @@ static int read_side(const struct dfw_context *context, const struct inventory *
 	if (r == 0) {
 		policy_inherit_starts(side->policy, previous, 0);
 		policy_select_all(side->policy);
-		r = inventory_compile(inventory, side->policy, &side->compiled, &errors);
+		side->members = policy_members(&inventory->members, inventory->management,
+					       side->policy, &side->nr_members);
+		if (!side->members)
+			return -ENOMEM;
+		r = policy_compile_with(side->policy, inventory->vports, inventory->nr,
+					side->members, side->nr_members, &side->compiled, &errors);
 	}
 	if (!errors.nr)
 		return r == -EBADMSG ? fail(-EINVAL, BUNDLE_FORM_TEXT) : r;
@@ -127,11 +134,8 @@ static int merge_endings(const struct dfw_context *context, const json_t *argume
 
 	json_array_foreach (answers, i, entry)
 		json_array_foreach (json_object_get(json_object_get(entry, "answer"), "flows"), k,
-				    flow) {
-			if (json_text(entry, "host"))
-				json_object_set(flow, "host", json_object_get(entry, "host"));
-			naming_add(&naming, flow);
-		}
+				    flow)
+			naming_add(&naming, with_host(flow, entry));
 	return merge_sums(context, arguments, answers, result)
 		       ?: json_sort_by(json_object_get(*result, "flows"), "vport");
 }
@@ -349,19 +353,16 @@ static int run_lint(const struct dfw_context *context, const json_t *arguments, 
 {
 	_cleanup_inventory_ struct inventory inventory = {};
 	_cleanup_(side_free) struct side side = {};
-	_cleanup_free_ struct policy_member *members = NULL;
 	_cleanup_policy_ struct policy *active = policy_enforced(context->instance, 0);
 	struct policy_lint *lint = NULL;
-	size_t nr;
 	int r = ask_inventory(context, &inventory)
 			?: read_side(context, &inventory, json_object_get(arguments, "policy"),
 				     active, &side);
 
 	if (r < 0)
 		return r;
-	members = policy_members(&inventory.members, inventory.management, side.policy, &nr);
-	if (!members || policy_lint(side.policy, side.compiled, inventory.vports, inventory.nr,
-				    members, nr, &lint) < 0)
+	if (policy_lint(side.policy, side.compiled, inventory.vports, inventory.nr, side.members,
+			side.nr_members, &lint) < 0)
 		return -ENOMEM;
 	*result = lint_json(lint);
 	policy_lint_free(lint);
@@ -387,7 +388,6 @@ const struct operation operation_policy_lint = {
 	.name = "policy-lint",
 	.help = "rules that have no effect, or are probably mistakes",
 	ARGUMENTS(lint_arguments),
-	.returns = "An object:",
 	RESULT(lint_fields),
 	.run = run_lint,
 };
@@ -454,7 +454,6 @@ static const struct field report_fields[] = {
 const struct operation operation_stage_report = {
 	.name = "stage-report",
 	.help = "the packets and active flows that the staged policy decides differently",
-	.returns = "An object:",
 	RESULT(report_fields),
 	.route = ROUTE_ALL,
 	.asker = ANY_HOST,

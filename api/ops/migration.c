@@ -65,7 +65,6 @@ const struct operation operation_migrate_prepare = {
 	.name = "migrate-prepare",
 	.help = "begin to migrate a vport, while its VM runs",
 	ARGUMENTS(migrate_arguments),
-	.returns = "An object:",
 	RESULT(migrate_fields),
 	.writes = true,
 	.run = prepare_migration,
@@ -109,9 +108,8 @@ static int merge_arrival(const struct dfw_context *context, const json_t *argume
 	 .vport = "vport",               \
 	 .runner = IN_DFWSYNCD,          \
 	 __VA_ARGS__}
-#define AT_OWNER .route = ROUTE_OWNER, .asker = MOVE_PEER
-#define MIGRATE_STEP(text) \
-	.help = text, .returns = "An object:", RESULT(migrate_fields), .writes = true
+#define AT_OWNER	   .route = ROUTE_OWNER, .asker = MOVE_PEER
+#define MIGRATE_STEP(text) .help = text, RESULT(migrate_fields), .writes = true
 
 const struct operation operation_migrate_begin =
 	MIGRATE_ROW("migrate-begin", 4, .request = "migrate-prepare", .writes = true, AT_OWNER);
@@ -152,7 +150,6 @@ static const struct field sync_status_fields[] = {
 const struct operation operation_sync_status = {
 	.name = "sync-status",
 	.help = "state of the replicas of a host's flows",
-	.returns = "An object:",
 	RESULT(sync_status_fields),
 	.asker = ANY_HOST,
 	.runner = IN_DFWSYNCD,

@@ -75,8 +75,7 @@ const char *naming_address(struct naming *naming, const char *address)
 /* Parses a policy of one text. Returns as bundle_parse() does. */
 static int parse_one_text(const char *text, struct policy **policy, struct policy_errors *errors)
 {
-	_cleanup_json_ json_t *bundle = json_pack("{s:s, s:[{s:s, s:s}]}", "main", "service",
-						  "files", "name", "service", "text", text);
+	_cleanup_json_ json_t *bundle = bundle_of_text("service", json_string(text));
 
 	return bundle_parse(bundle, policy, errors);
 }
@@ -160,7 +159,7 @@ const char *naming_port(struct naming *naming, const char *protocol, json_int_t 
 		name_ports(active, false, naming->services);
 		name_ports(built_in, true, naming->services);
 	}
-	snprintf(key, sizeof(key), "%s %" JSON_INTEGER_FORMAT, protocol, port);
+	snprintf(key, sizeof(key), "%s %lld", protocol, port);
 	return json_text(naming->services, key);
 }
 

@@ -7,8 +7,14 @@ const char *operation_request(const struct operation *operation)
 	return operation->request ?: operation->name;
 }
 
-/* Returns the argument of this name, or NULL. */
-static const struct field *find_argument(const struct operation *operation, const char *name)
+const char *operation_returns(const struct operation *operation)
+{
+	return operation->returns
+		       ?: operation->returns_array ? "An array of objects:"
+						   : "An object:";
+}
+
+const struct field *operation_argument(const struct operation *operation, const char *name)
 {
 	for (size_t i = 0; i < operation->nr_arguments; i++)
 		if (strcmp(operation->arguments[i].name, name) == 0)
@@ -37,7 +43,7 @@ int operation_check(const struct operation *operation, const json_t *arguments)
 	if (arguments && !json_is_object(arguments))
 		return fail(-EINVAL, "the arguments must be an object");
 	json_object_foreach ((json_t *)arguments, name, value) {
-		const struct field *field = find_argument(operation, name);
+		const struct field *field = operation_argument(operation, name);
 
 		if (!field)
 			return fail(-EINVAL, "%s has no argument \"%s\"", operation->name, name);
@@ -59,7 +65,7 @@ json_t *operation_arguments(const struct operation *operation, const json_t *mem
 	const char *name;
 
 	json_object_foreach ((json_t *)members, name, value)
-		if (find_argument(operation, name) && !json_is_null(value))
+		if (operation_argument(operation, name) && !json_is_null(value))
 			json_object_set(arguments, name, value);
 	return arguments;
 }

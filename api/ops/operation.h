@@ -33,8 +33,9 @@ struct field {
 	const char *help;
 };
 
-#define ARGUMENTS(list) .arguments = (list), .nr_arguments = ARRAY_SIZE(list)
-#define RESULT(list)	.result = (list), .nr_result = ARRAY_SIZE(list)
+#define ARGUMENTS(list)	   .arguments = (list), .nr_arguments = ARRAY_SIZE(list)
+#define RESULT(list)	   .result = (list), .nr_result = ARRAY_SIZE(list)
+#define RESULT_ARRAY(list) RESULT(list), .returns_array = true
 
 /* The hosts that an operation goes to, unless the context names one. */
 enum route {
@@ -76,7 +77,7 @@ struct operation {
 	const char *help;    /* one line; NULL: a part of other operations, and not in the schema */
 	const struct field *arguments;
 	size_t nr_arguments;
-	const char *returns; /* describes the result, for the schema and for -j in dfwctl(8) */
+	const char *returns; /* optional; see operation_returns() */
 	bool returns_array;  /* `result` describes each element */
 	const struct field *result;
 	size_t nr_result;
@@ -109,6 +110,9 @@ void schema_add(json_t *schema, const struct operation *row);
 
 /* ---- route.c --------------------------------------------------------------------------------- */
 
+/* Like dfw_call(), for a row. A program that calls only this links only the rows that it names. */
+enum dfw_status operation_call(const struct dfw_context *context, const struct operation *operation,
+			       json_t *arguments, json_t **reply);
 /* Runs an operation as a part of another: like dfw_call(), and takes the reference of `arguments`.
  * Missing hosts are added to the context's reply. To ask one host, pass a copy of the context.
  * Returns 0 and sets *result, or returns fail(): -EINVAL, wrong input; -EHOSTUNREACH, no host has
@@ -132,6 +136,10 @@ struct dfw_context context_at(const struct dfw_context *context, const json_t *a
 
 /* Returns the name of the operation for daemons and other hosts. */
 const char *operation_request(const struct operation *operation);
+/* Returns the description of the result, for the schema and for -j in dfwctl(8). */
+const char *operation_returns(const struct operation *operation);
+/* Returns the argument of this name, or NULL. */
+const struct field *operation_argument(const struct operation *operation, const char *name);
 /* Returns 0, or -EINVAL by fail() if an argument is unknown, missing or of a wrong type. */
 int operation_check(const struct operation *operation, const json_t *arguments);
 /* Returns a new object with only those `members` that are arguments of the row and not null. */

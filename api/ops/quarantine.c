@@ -16,7 +16,6 @@ static const struct field quarantine_fields[] = {
 	{.name = name_,                   \
 	 .help = help_,                   \
 	 ARGUMENTS(quarantine_arguments), \
-	 .returns = "An object:",         \
 	 RESULT(quarantine_fields),       \
 	 .writes = true,                  \
 	 .route = ROUTE_OWNER,            \

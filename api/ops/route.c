@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Takes an operation to the hosts that its row names, and merges their answers. */
-#include <limits.h>
 
 #include "api/control/control.h"
 #include "api/control/request.h"
@@ -330,4 +329,37 @@ int dfw_run(const struct dfw_context *context, const struct operation *operation
 				      ? answers
 				      : json_object_get(json_array_get(answers, 0), "answer"));
 	return 0;
+}
+
+enum dfw_status operation_call(const struct dfw_context *context, const struct operation *operation,
+			       json_t *arguments, json_t **reply)
+{
+	const struct dfw_context own = {.instance = context->instance ?: DFW_DEFAULT_INSTANCE,
+					.host = context->host,
+					.local = context->local,
+					.each = context->each,
+					.data = context->data,
+					.reply = *reply = json_object()};
+	_cleanup_json_ json_t *given = arguments, *result = NULL;
+	enum dfw_status status;
+	int r;
+
+	log_set_level(LOG_CRIT); /* fail() would print */
+	failure_forget();
+	if (!own.reply)
+		r = -ENOMEM;
+	else if (own.local && own.host)
+		r = fail(-EINVAL, "--local and --host exclude each other");
+	else if (operation->runner == IN_CALLER && !operation->run)
+		r = fail(-EINVAL, "there is no operation \"%s\"", operation->name);
+	else
+		r = dfw_run(&own, operation, json_incref(given), &result);
+	log_set_level(LOG_INFO);
+	status = r == 0 && json_object_get(own.reply, "missing") ? DFW_INCOMPLETE : status_of(r);
+	json_object_set_new(own.reply, "status", json_integer(status));
+	if (r == 0)
+		json_object_set_new(own.reply, "result", result ? TAKE_PTR(result) : json_object());
+	else
+		json_object_set_new(own.reply, "error", json_string_nocheck(failure_text(r)));
+	return status;
 }

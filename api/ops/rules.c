@@ -20,8 +20,8 @@
 /* Returns `key`, the rule's key in an object of sums. */
 static const char *sum_key(const json_t *rule, char key[SUM_KEY_LEN])
 {
-	snprintf(key, SUM_KEY_LEN, "%.3s %" JSON_INTEGER_FORMAT,
-		 json_text_or(rule, "direction", ""), json_number(rule, "id"));
+	snprintf(key, SUM_KEY_LEN, "%.3s %lld", json_text_or(rule, "direction", ""),
+		 json_number(rule, "id"));
 	return key;
 }
 
@@ -393,7 +393,6 @@ const struct operation operation_rules = {
 	.returns =
 		"An array of objects. Without VPORT, or with --hits, they have the field vports, "
 		"and lack slot, on_change, log, stateless and the limits:",
-	.returns_array = true,
-	RESULT(rules_fields),
+	RESULT_ARRAY(rules_fields),
 	.run = list_active_rules,
 };

@@ -45,7 +45,7 @@ static json_t *describe_operation(const struct operation *operation)
 				      "additionalProperties", false);
 	json_t *result =
 		json_pack("{s:s, s:s*}", "type", operation->returns_array ? "array" : "object",
-			  "description", operation->returns);
+			  "description", operation_returns(operation));
 	json_t *element =
 		operation->returns_array ? schema_member(result, "items", strlen("items")) : result;
 

@@ -31,8 +31,6 @@ const struct operation operation_service_list = {
 	.name = "service-list",
 	.help = "the services that every policy knows by name",
 	ARGUMENTS(service_arguments),
-	.returns = "An array of objects:",
-	.returns_array = true,
-	RESULT(service_fields),
+	RESULT_ARRAY(service_fields),
 	.run = list_known_services,
 };

@@ -73,7 +73,6 @@ const struct operation operation_shutdown = {
 	.name = "shutdown",
 	.help = "end dfwd",
 	ARGUMENTS(shutdown_arguments),
-	.returns = "An object:",
 	RESULT(shutdown_fields),
 	.writes = true,
 	.run = shut_down,

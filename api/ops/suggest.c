@@ -79,10 +79,9 @@ static void service_text(const json_t *flow, char text[48])
 	json_int_t port = json_number(flow, "dport");
 
 	if (json_object_get(flow, "icmp_type"))
-		snprintf(text, 48, "%s %" JSON_INTEGER_FORMAT, protocol,
-			 json_number(flow, "icmp_type"));
+		snprintf(text, 48, "%s %lld", protocol, json_number(flow, "icmp_type"));
 	else if (port)
-		snprintf(text, 48, "%s %" JSON_INTEGER_FORMAT, protocol, port);
+		snprintf(text, 48, "%s %lld", protocol, port);
 	else
 		snprintf(text, 48, "protocol %s", protocol);
 }
@@ -236,7 +235,7 @@ static void write_suggested_rules(FILE *out, const json_t *rule, size_t *number)
 		json_t *ends = json_object_get(seen, "ends");
 		const char *example = json_object_iter_key(json_object_iter(ends));
 
-		fprintf(out, "\t# %" JSON_INTEGER_FORMAT " flow%s between %zu pair%s, as %s\n",
+		fprintf(out, "\t# %lld flow%s between %zu pair%s, as %s\n",
 			json_number(seen, "flows"), json_number(seen, "flows") == 1 ? "" : "s",
 			json_object_size(ends), json_object_size(ends) == 1 ? "" : "s", example);
 		fprintf(out, "\tseen-%zu: allow", ++*number);
@@ -333,7 +332,6 @@ const struct operation operation_policy_suggest = {
 	.name = "policy-suggest",
 	.help = "a policy that allows the observed flows",
 	ARGUMENTS(suggest_arguments),
-	.returns = "An object:",
 	RESULT(suggest_fields),
 	.run = suggest_policy,
 };

@@ -4,11 +4,11 @@
 #include <netinet/in.h>
 
 #include "addr.h"
+#include "advice.h"
 #include "api/control/request.h"
 #include "frame.h"
 #include "instance.h"
 #include "naming.h"
-#include "trace_steps.h"
 
 #define USUAL_PORT    50000 /* default source port */
 #define LOADING_MS    50
@@ -253,8 +253,8 @@ static int follow_frame(const struct dfw_context *context, const struct end *end
 	return json_array_size(hops) ? 0 : r ?: fail(-EINVAL, "trace: neither end is on this host");
 }
 
-/* Adds the service to each frame's destination. */
-static void name_traced_ports(const char *instance, json_t *hops)
+/* Adds to each frame its steps, and the service of its destination. */
+static void explain_hops(const char *instance, json_t *hops)
 {
 	_cleanup_naming_ struct naming naming = {.instance = instance};
 	json_t *hop, *frame;
@@ -264,6 +264,7 @@ static void name_traced_ports(const char *instance, json_t *hops)
 		json_array_foreach (json_object_get(hop, "frames"), k, frame) {
 			json_t *end = json_object_get(frame, "destination");
 
+			json_object_set_new(frame, "steps", trace_steps(hop, frame));
 			json_object_set_new(
 				end, "service",
 				json_string(naming_port(&naming, json_text(frame, "proto"),
@@ -299,8 +300,7 @@ static int trace_packet(const struct dfw_context *context, const json_t *argumen
 	else
 		r = craft_frame(context->instance, arguments, &ends[0], &ends[1], frames)
 			    ?: follow_frame(context, ends, frames, *result);
-	trace_explain(*result);
-	name_traced_ports(context->instance, *result);
+	explain_hops(context->instance, *result);
 	return r;
 }
 
@@ -368,7 +368,6 @@ const struct operation operation_trace_packet = {
 	.help = "how a packet would be decided, and why",
 	ARGUMENTS(trace_arguments),
 	.returns = "An array of objects, one for each vport on the way:",
-	.returns_array = true,
-	RESULT(trace_fields),
+	RESULT_ARRAY(trace_fields),
 	.run = trace_packet,
 };

@@ -11,7 +11,6 @@
 #include "api/model/open_reason.h"
 #include "duration.h"
 #include "api/model/reasons.h"
-#include "trace_steps.h"
 
 /* The steps of the datapath. Steps after the deciding one have not run. */
 enum trace_step {
@@ -91,8 +90,7 @@ static json_t *said_of_flow(const json_t *frame)
 
 	if (json_is_object(before))
 		return json_sprintf(
-			"known: %s, begun %s ago by %s, %" JSON_INTEGER_FORMAT " packets",
-			json_text(before, "state"),
+			"known: %s, begun %s ago by %s, %lld packets", json_text(before, "state"),
 			duration_text(json_number(before, "age_ms"), age),
 			strcmp(json_text_or(before, "initiator", ""), "out") == 0 ? "the vport"
 										  : "the other end",
@@ -134,9 +132,11 @@ static json_t *said_of_rule(const json_t *frame)
 {
 	const char *file = json_text(frame, "file");
 
+	if (!json_text(frame, "rule"))
+		return json_string("no rule is consulted");
 	if (file && json_number(frame, "line"))
-		return json_sprintf("%s, %s:%" JSON_INTEGER_FORMAT ": %s", json_text(frame, "rule"),
-				    file, json_number(frame, "line"), json_text(frame, "text"));
+		return json_sprintf("%s, %s:%lld: %s", json_text(frame, "rule"), file,
+				    json_number(frame, "line"), json_text(frame, "text"));
 	return json_sprintf("%s: %s", json_text(frame, "rule"), json_text(frame, "text"));
 }
 
@@ -182,69 +182,48 @@ static json_t *said_of_name(const json_t *name)
 			    json_text_or(name, "name", "?"));
 }
 
-/* Returns the steps of one frame at a vport. */
-static json_t *explain_hop(const json_t *hop, const json_t *frame)
+json_t *trace_steps(const json_t *hop, const json_t *frame)
 {
-	uint32_t reason = reason_parse(json_text(frame, "reason"));
-	enum trace_step reached = step_of_reason(reason);
+	const uint32_t reason = reason_parse(json_text(frame, "reason"));
+	const enum trace_step reached = step_of_reason(reason);
+	const char *why = reason_texts[reason].help;
 	json_t *steps = json_array();
-	const struct {
-		enum trace_step step;
-		const char *name;
-		json_t *said; /* the text if the packet passed this step */
-	} table[] = {
-		{TRACE_VPORT, "vport",
-		 json_sprintf("policy generation %" JSON_INTEGER_FORMAT " is active",
-			      json_number(hop, "generation"))},
-		{TRACE_HEADERS, "headers", json_string("valid")},
-		{TRACE_SPOOFGUARD, "SpoofGuard", json_string("no MAC or address is forged")},
-		{TRACE_RULE, "rule",
-		 json_text(frame, "rule") ? said_of_rule(frame)
-					  : json_string("no rule is consulted")},
-		{TRACE_STATE, "state", said_of_state(frame)},
-	};
 
-	for (size_t i = 0; i < ARRAY_SIZE(table); i++) {
-		json_t *said = table[i].said;
-
-		if (table[i].step == TRACE_RULE && reached >= TRACE_RULE) {
-			append_step(steps, "flow", said_of_flow(frame));
-			if (json_object_get(hop, "name"))
-				append_step(steps, "name",
-					    said_of_name(json_object_get(hop, "name")));
-			if (json_object_get(frame, "source"))
-				append_step(steps, "groups", said_of_ends(frame));
-		}
-		if (table[i].step == reached && reached != TRACE_RULE) {
-			json_decref(said);
-			said = json_string(reason_texts[reason].help);
-		}
-		if (table[i].step <= reached)
-			append_step(steps, table[i].name, said);
-		else
-			json_decref(said);
+	append_step(steps, "vport",
+		    reached == TRACE_VPORT ? json_string(why)
+					   : json_sprintf("policy generation %lld is active",
+							  json_number(hop, "generation")));
+	if (reached >= TRACE_HEADERS)
+		append_step(steps, "headers",
+			    json_string(reached == TRACE_HEADERS ? why : "valid"));
+	if (reached >= TRACE_SPOOFGUARD)
+		append_step(steps, "SpoofGuard",
+			    json_string(reached == TRACE_SPOOFGUARD
+						? why
+						: "no MAC or address is forged"));
+	if (reached >= TRACE_RULE) {
+		append_step(steps, "flow", said_of_flow(frame));
+		if (json_object_get(hop, "name"))
+			append_step(steps, "name", said_of_name(json_object_get(hop, "name")));
+		if (json_object_get(frame, "source"))
+			append_step(steps, "groups", said_of_ends(frame));
+		append_step(steps, "rule", said_of_rule(frame));
 	}
-	append_step(steps, "verdict",
-		    reason == DFW_REASON_PASSED
-			    ? json_string("pass")
-			    : json_sprintf("%s: %s: %s", json_text(frame, "verdict"),
-					   reason_texts[reason].name, reason_texts[reason].help));
-	if (reason != DFW_REASON_PASSED)
+	if (reached >= TRACE_STATE)
+		append_step(steps, "state",
+			    reached == TRACE_STATE ? json_string(why) : said_of_state(frame));
+	if (reason == DFW_REASON_PASSED) {
+		append_step(steps, "verdict", json_string("pass"));
+	} else {
+		append_step(steps, "verdict",
+			    json_sprintf("%s: %s: %s", json_text(frame, "verdict"),
+					 reason_texts[reason].name, why));
 		append_step(steps, "advice", advice(hop, frame));
+	}
 	if (json_text(hop, "open"))
 		append_step(
 			steps, "open",
 			json_sprintf("the vport is open, so the packet may pass regardless: %s",
 				     open_reason_text(open_reason_parse(json_text(hop, "open")))));
 	return steps;
-}
-
-void trace_explain(json_t *hops)
-{
-	json_t *hop, *frame;
-	size_t i, k;
-
-	json_array_foreach (hops, i, hop)
-		json_array_foreach (json_object_get(hop, "frames"), k, frame)
-			json_object_set_new(frame, "steps", explain_hop(hop, frame));
 }

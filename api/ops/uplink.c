@@ -70,7 +70,6 @@ static const struct field uplink_del_fields[] = {
 	 .help = text,                      \
 	 .arguments = uplink_arguments,     \
 	 .nr_arguments = nr,                \
-	 .returns = "An object:",           \
 	 RESULT(fields),                    \
 	 .writes = true,                    \
 	 .asker = OPERATOR_HOST,            \
@@ -171,9 +170,7 @@ static const struct field uplink_fields[] = {
 const struct operation operation_uplink_list = {
 	.name = "uplink-list",
 	.help = "the uplinks of all hosts",
-	.returns = "An array of objects:",
-	.returns_array = true,
-	RESULT(uplink_fields),
+	RESULT_ARRAY(uplink_fields),
 	.route = ROUTE_ALL,
 	.asker = ANY_HOST,
 	.run = list_uplinks,
@@ -259,9 +256,7 @@ const struct operation operation_uplink_stats = {
 	.name = "uplink-stats",
 	.help = "frames by the path that they took",
 	ARGUMENTS(uplink_stats_arguments),
-	.returns = "An array of objects:",
-	.returns_array = true,
-	RESULT(uplink_stats_fields),
+	RESULT_ARRAY(uplink_stats_fields),
 	.route = ROUTE_ALL,
 	.asker = ANY_HOST,
 	.run = read_ways,

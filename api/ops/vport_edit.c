@@ -16,26 +16,15 @@ static int read_back_vport(const struct dfw_context *context, const json_t *argu
 			   json_t **result)
 {
 	const char *name = json_text(arguments, "name");
-	_cleanup_json_ json_t *stored = NULL;
-	_cleanup_probe_ struct device_probe probe = {};
-	struct shown_vport vport;
-	int r = 0;
+	const json_t *entry = context->remote ? NULL : json_object_get(arguments, "stored");
+	json_int_t adopts_s = 0;
+	int r;
 
 	if (!vport_name_valid(name))
 		return fail(-EINVAL, "\"%s\" is not the name of a vport", name);
-	if (json_object_get(arguments, "stored") && !context->remote)
-		stored = json_pack("{s:O}", name, json_object_get(arguments, "stored"));
-	else
-		r = vports_stored(context->instance, &stored);
-	if (r < 0)
-		return r;
-	device_probe_open(&probe, context->instance);
-	r = vport_read(&probe, name, stored, &vport);
-	if (r < 0)
-		return pins_fail(context->instance, name, r);
-	*result = vport_json(&vport);
-	json_object_set_new(*result, "adopts_s", json_integer(vport_adopts_seconds(&vport)));
-	return 0;
+	r = vport_read_json(context->instance, name, entry, result, &adopts_s);
+	json_object_set_new(*result, "adopts_s", json_integer(adopts_s));
+	return r;
 }
 
 static const struct field read_back_arguments[] = {
@@ -141,7 +130,6 @@ const struct operation operation_vport_del = {
 	.help = "remove a vport and its flows",
 	.arguments = vport_arguments,
 	.nr_arguments = 1,
-	.returns = "An object:",
 	RESULT(vport_del_fields),
 	.writes = true,
 	.route = ROUTE_OWNER,
@@ -295,7 +283,6 @@ const struct operation operation_vport_apply = {
 	.name = "vport-apply",
 	.help = "make the vports match a list",
 	ARGUMENTS(vport_apply_arguments),
-	.returns = "An object:",
 	RESULT(vport_apply_fields),
 	.writes = true,
 	.run = apply_vports,

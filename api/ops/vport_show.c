@@ -102,20 +102,10 @@ static int list_cluster_vports(const struct dfw_context *context, const json_t *
 static int read_host_vport(const struct dfw_context *context, const json_t *arguments,
 			   json_t **result)
 {
-	const char *name = json_text(arguments, "vport");
-	_cleanup_probe_ struct device_probe probe = {};
-	_cleanup_json_ json_t *stored = NULL;
-	struct shown_vport vport;
-	int r = vports_stored(context->instance, &stored);
+	json_int_t adopts_s;
 
-	if (r < 0)
-		return r;
-	device_probe_open(&probe, context->instance);
-	r = vport_read(&probe, name, stored, &vport);
-	if (r < 0)
-		return pins_fail(context->instance, name, r);
-	*result = vport_json(&vport);
-	return 0;
+	return vport_read_json(context->instance, json_text(arguments, "vport"), NULL, result,
+			       &adopts_s);
 }
 
 /* Reads a vport at its owner. Only the owner's dfwd knows why a vport is held. */
@@ -294,7 +284,6 @@ const struct operation operation_vport_show = {
 	.name = "vport-show",
 	.help = "one vport, of any host",
 	ARGUMENTS(show_arguments),
-	.returns = "An object:",
 	RESULT(vport_show_fields),
 	.run = show_vport,
 };
@@ -304,7 +293,6 @@ const struct operation operation_vport_on = {
 	.help = "which vport is enforced on a device",
 	ARGUMENTS(on_arguments),
 	.returns = "An array of objects, in the order of the arguments:",
-	.returns_array = true,
-	RESULT(vport_on_fields),
+	RESULT_ARRAY(vport_on_fields),
 	.run = find_vports_on,
 };

@@ -12,22 +12,12 @@
 #include "policy/policy.h"
 #include "vport_view.h"
 
-/* Returns {name: vport}, because callers look up thousands of vports. */
-static json_t *index_by_name(const json_t *list)
-{
-	json_t *named = json_object(), *entry;
-	size_t i;
-
-	json_array_foreach (list, i, entry)
-		if (json_text(entry, "name"))
-			json_object_set(named, json_text(entry, "name"), entry);
-	return named;
-}
-
 int vports_stored(const char *instance, json_t **stored)
 {
 	_cleanup_json_ json_t *file = NULL;
 	int r = state_json(instance, "vports.json", &file);
+	json_t *entry;
+	size_t i;
 
 	if (r < 0 && r != -ENOENT)
 		return state_json_or_fail(instance, "vports.json", "", &file);
@@ -35,7 +25,9 @@ int vports_stored(const char *instance, json_t **stored)
 		return fail(-EIO,
 			    "vports.json of instance '%s' is damaged: it has no list of vports",
 			    instance);
-	*stored = index_by_name(json_object_get(file, "vports"));
+	*stored = json_object();
+	json_array_foreach (json_object_get(file, "vports"), i, entry)
+		json_object_set(*stored, json_text(entry, "name"), entry);
 	return *stored ? 0 : -ENOMEM;
 }
 
@@ -50,8 +42,7 @@ int vport_read(struct device_probe *probe, const char *name, const json_t *store
 	if (r < 0 && (r != -ENOENT || !vport->stored || !bpffs_mounted()))
 		return r;
 	vport->device = device_probe_vport(
-		probe, name, vport->realised ? vport->view.config.slot : DFW_MAX_VPORTS,
-		vport->stored);
+		probe, vport->realised ? vport->view.config.slot : DFW_MAX_VPORTS, vport->stored);
 	return 0;
 }
 
@@ -107,7 +98,8 @@ const char *vport_state_text(const json_t *vport, enum device_state device, bool
 	return vport_json_quarantined(vport) ? "quarantined" : "enforcing";
 }
 
-json_int_t vport_adopts_seconds(const struct shown_vport *vport)
+/* Returns the seconds for which the vport still picks up connections older than itself. */
+static json_int_t vport_adopts_seconds(const struct shown_vport *vport)
 {
 	const uint64_t until = vport->view.state.adopts_until_ns, now = monotonic_ns();
 
@@ -216,4 +208,23 @@ json_t *vport_json(const struct shown_vport *vport)
 					json_object_get(vport->stored, key) ?: json_null());
 	}
 	return json;
+}
+
+int vport_read_json(const char *instance, const char *name, const json_t *entry, json_t **json,
+		    json_int_t *adopts_s)
+{
+	_cleanup_json_ json_t *stored = entry ? json_pack("{s:O}", name, entry) : NULL;
+	_cleanup_probe_ struct device_probe probe = {};
+	struct shown_vport vport;
+	int r = entry ? 0 : vports_stored(instance, &stored);
+
+	if (r < 0)
+		return r;
+	device_probe_open(&probe, instance);
+	r = vport_read(&probe, name, stored, &vport);
+	if (r < 0)
+		return pins_fail(instance, name, r);
+	*json = vport_json(&vport);
+	*adopts_s = vport_adopts_seconds(&vport);
+	return 0;
 }

@@ -26,8 +26,10 @@ int vports_stored(const char *instance, json_t **stored);
 int vport_read(struct device_probe *probe, const char *name, const json_t *stored,
 	       struct shown_vport *vport);
 
-/* Seconds for which the vport still picks up connections older than itself. */
-json_int_t vport_adopts_seconds(const struct shown_vport *vport);
+/* Sets *json to vport_json() of one vport. `entry` is its entry of vports.json; NULL: that file is
+ * read. It still picks up older connections for *adopts_s. Returns 0 or fail(). */
+int vport_read_json(const char *instance, const char *name, const json_t *entry, json_t **json,
+		    json_int_t *adopts_s);
 
 /* Whether the "tags" of a vport's JSON put it in quarantine. */
 bool vport_json_quarantined(const json_t *vport);

@@ -81,9 +81,8 @@ static int hear_own_event(struct watching *watching)
 	/* If all topics are subscribed, a gap in the numbers means that events were missed. */
 	r = watching->topics[0] || !last || watching->sequence <= last + 1
 		    ? 0
-		    : add_watch_note(watching,
-				     json_sprintf("%" JSON_INTEGER_FORMAT " events were missed",
-						  watching->sequence - last - 1));
+		    : add_watch_note(watching, json_sprintf("%lld events were missed",
+							    watching->sequence - last - 1));
 	return r ?: add_watched(watching, event);
 }
 
@@ -135,10 +134,10 @@ static int poll_other_hosts(struct watching *watching)
 		json_object_set(watching->after, json_text(answer, "id"),
 				json_object_get(answer, "last"));
 		if (json_number(answer, "missed") && r == 0)
-			r = add_watch_note(watching, json_sprintf("host %s: %" JSON_INTEGER_FORMAT
-								  " events were missed",
-								  json_text(entry, "host"),
-								  json_number(answer, "missed")));
+			r = add_watch_note(watching,
+					   json_sprintf("host %s: %lld events were missed",
+							json_text(entry, "host"),
+							json_number(answer, "missed")));
 	}
 	json_array_foreach (json_object_get(others.reply, "missing"), i, entry)
 		if (i >= known && r == 0)
@@ -269,7 +268,6 @@ const struct operation operation_watch = {
 	.help = "events as they come",
 	ARGUMENTS(watch_arguments),
 	.returns = "One object a line, with the fields of EVENTS and these:",
-	.returns_array = true,
-	RESULT(watch_fields),
+	RESULT_ARRAY(watch_fields),
 	.run = watch_hosts,
 };

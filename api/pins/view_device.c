@@ -1,13 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
 #include <fcntl.h>
 #include <glob.h>
-#include <limits.h>
 #include <sched.h>
 #include <sys/socket.h>
 
 #include <bpf/bpf.h>
 
-#include "api/model/state_file.h"
 #include "json.h"
 #include "view_device.h"
 #include "view_pins.h"
@@ -79,7 +77,6 @@ void device_probe_close(struct device_probe *probe)
 	cleanup_close(&probe->port_slots);
 	link_table_free(&probe->table);
 	free(probe->devices);
-	json_decref(probe->stored);
 	*probe = (struct device_probe){};
 }
 
@@ -170,24 +167,6 @@ static int find_attached(struct device_probe *probe, uint32_t slot, const char *
 	return probe->devices[slot] ? links_get(probe->devices[slot], link) : -ENODEV;
 }
 
-/* A missing or damaged file has no entries. */
-static const json_t *stored_entry(struct device_probe *probe, const char *name)
-{
-	_cleanup_json_ json_t *file = NULL;
-	char path[PATH_MAX];
-	json_t *entry;
-	size_t i;
-
-	if (probe->stored)
-		return json_object_get(probe->stored, name);
-	snprintf(path, sizeof(path), CONTROL_STATE_DIR "/%s/vports.json", probe->instance);
-	file = json_load_file(path, 0, NULL);
-	probe->stored = json_object();
-	json_array_foreach (json_object_get(file, "vports"), i, entry)
-		json_object_set(probe->stored, json_text(entry, "name"), entry);
-	return json_object_get(probe->stored, name);
-}
-
 /* Whether no vport but that of `slot` has the device. */
 static bool is_unclaimed(const struct device_probe *probe, uint32_t slot,
 			 const struct link_event *link)
@@ -227,14 +206,14 @@ static int find_wanted_device(struct device_probe *probe, uint32_t slot, const j
 	return probe->table.error ?: -ENODEV;
 }
 
-struct view_device device_probe_vport(struct device_probe *probe, const char *name, uint32_t slot,
+struct view_device device_probe_vport(struct device_probe *probe, uint32_t slot,
 				      const json_t *stored)
 {
 	struct link_event link;
 	int r = probe->error ?: find_attached(probe, slot, json_text(stored, "dev"), &link);
 
 	if (r == -ENODEV)
-		r = find_wanted_device(probe, slot, stored ?: stored_entry(probe, name), &link);
+		r = find_wanted_device(probe, slot, stored, &link);
 	if (r == -ENODEV)
 		return (struct view_device){DEVICE_ABSENT, OPEN_NOT};
 	return r < 0 ? open_because(OPEN_UNKNOWN) : device_probe_link(probe, &link);

@@ -32,7 +32,6 @@ struct device_probe {
 	struct link_table table;
 	bool has_links;
 	uint32_t *devices; /* by slot; NULL: not read yet */
-	json_t *stored;	   /* the vports of vports.json by name; NULL: not read yet */
 };
 
 /* Enters the network namespace of the instance's devices until device_probe_close(). If that or a
@@ -46,9 +45,8 @@ void device_probe_close(struct device_probe *probe);
 struct view_device device_probe_link(struct device_probe *probe, const struct link_event *link);
 
 /* Finds a vport's device, also one that dfwd has not seen, and examines it. `slot` is
- * DFW_MAX_VPORTS if the kernel lacks the vport. `stored` is its entry of vports.json, or NULL: then
- * the file is read if necessary. */
-struct view_device device_probe_vport(struct device_probe *probe, const char *name, uint32_t slot,
+ * DFW_MAX_VPORTS if the kernel lacks the vport. `stored` is its entry of vports.json, or NULL. */
+struct view_device device_probe_vport(struct device_probe *probe, uint32_t slot,
 				      const json_t *stored);
 
 #endif

@@ -1,8 +1,69 @@
 // SPDX-License-Identifier: GPL-2.0
 #include "client.h"
+#include "api/ops/operation.h"
 #include "complain.h"
-#include "json.h"
 #include "output.h"
+#include "value.h"
+
+/* Sets an argument, if the row has it, to a word that has passed `check`. NULL: a switch. */
+static void set_argument(json_t *arguments, const struct field *field, value_check *check,
+			 const char *word)
+{
+	const bool ms = field && strcmp(field->name + strlen(field->name) - 2, "ms") == 0;
+	json_t *value;
+
+	if (!field)
+		return;
+	if (field->type & IS_BOOLEAN)
+		value = json_boolean(!word || strcmp(word, "on") == 0);
+	else if (check == check_duration)
+		value = json_integer(duration_value_ms(word) / (ms ? 1 : 1000));
+	else if (check == check_seconds)
+		value = json_integer((json_int_t)(seconds_value(word) * (ms ? 1000 : 1)));
+	else if (field->type & IS_INTEGER && is_number(word))
+		value = json_integer((json_int_t)number_value(word));
+	else
+		value = json_string_nocheck(word);
+	if (!(field->type & IS_ARRAY))
+		json_object_set_new(arguments, field->name, value);
+	else if (json_object_get(arguments, field->name))
+		json_array_append_new(json_object_get(arguments, field->name), value);
+	else
+		json_object_set_new(arguments, field->name, json_pack("[o]", value));
+}
+
+/* Returns the argument that an option sets, or NULL. */
+static const struct field *argument_of_option(const struct operation *row,
+					      const struct option_spec *spec)
+{
+	static const char *const units[] = {"", "_ms", "_s"};
+	const struct field *field = NULL;
+	char name[64];
+
+	for (size_t i = 0; i < ARRAY_SIZE(units) && !field; i++) {
+		snprintf(name, sizeof(name), "%s%s", spec->key ?: spec->name + 2, units[i]);
+		for (char *dash = name; (dash = strchr(dash, '-'));)
+			*dash = '_';
+		field = operation_argument(row, name);
+	}
+	return field;
+}
+
+json_t *given_arguments(const struct invocation *call, const char *operation)
+{
+	const struct operation *row = operation_find(operation);
+	const struct argument_spec *own = &call->command->argument;
+	json_t *arguments = json_object();
+
+	for (size_t i = 0; i < call->nr_options; i++)
+		set_argument(arguments, argument_of_option(row, call->options[i].spec),
+			     call->options[i].spec->check, call->options[i].value);
+	for (size_t i = 0; i < call->nr_arguments; i++)
+		set_argument(arguments,
+			     own->key ? operation_argument(row, own->key) : row->arguments,
+			     own->check, call->arguments[i]);
+	return arguments;
+}
 
 /* Prints each line of a failure's text. `command` is its prefix, or NULL. */
 static void complain_lines(const char *command, const char *text)
@@ -79,6 +140,13 @@ enum exit_status call_operation(const struct invocation *call, const char *name,
 
 	dfw_call(&context, name, arguments, &reply);
 	return take_call_reply(call, reply, result);
+}
+
+enum exit_status call_command(const struct invocation *call, json_t **result)
+{
+	const char *name = call->command->operation;
+
+	return call_operation(call, name, given_arguments(call, name), result);
 }
 
 enum exit_status run_operation(const struct invocation *call, json_t *arguments,

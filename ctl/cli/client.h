@@ -8,11 +8,18 @@
 
 #include "command.h"
 
+/* Returns the arguments of an operation that the command line gives. An option sets the argument of
+ * its name: --min-rate sets "min_rate", and --wait "wait_ms" or "wait_s". The command's own
+ * argument sets the first one. The row gives the types, and other options are left out. */
+json_t *given_arguments(const struct invocation *call, const char *operation);
+
 /* Runs an operation, with --local and --host of the command line. Takes the reference of
  * `arguments`. Names the missing hosts on stderr. Returns EXIT_DONE if there is a *result, even if
  * it lacks a host: main() then exits with EXIT_INCOMPLETE. Else complains. */
 enum exit_status call_operation(const struct invocation *call, const char *name, json_t *arguments,
 				json_t **result);
+/* Like call_operation(), for the command's operation and given_arguments(). */
+enum exit_status call_command(const struct invocation *call, json_t **result);
 /* Runs the command's operation, and prints the result: as it is for -j, else by `print`. */
 typedef enum exit_status result_printer(const struct invocation *call, const json_t *result);
 enum exit_status run_operation(const struct invocation *call, json_t *arguments,

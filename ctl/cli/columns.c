@@ -10,7 +10,7 @@ const char *end_text(const json_t *item, const char *end, char text[END_TEXT_LEN
 	const json_int_t port = json_number(item, source ? "sport" : "dport");
 	char number[24];
 
-	snprintf(number, sizeof(number), "%" JSON_INTEGER_FORMAT, port);
+	snprintf(number, sizeof(number), "%lld", port);
 	if (!port)
 		snprintf(text, END_TEXT_LEN, "%s", address);
 	else
@@ -38,17 +38,10 @@ void cell_bold(struct table *table, const json_t *row, const char *key)
 	table_cell(table, COLOR_BOLD, "%s", json_text_or(row, key, "-"));
 }
 
-void cell_action(struct table *table, const json_t *row, const char *key)
-{
-	const char *action = json_text_or(row, key, "-");
-
-	table_cell(table, action_color(action), "%s", action);
-}
-
 void cell_number(struct table *table, const json_t *row, const char *key)
 {
 	if (json_is_integer(json_object_get(row, key)))
-		table_cell(table, COLOR_NONE, "%" JSON_INTEGER_FORMAT, json_number(row, key));
+		table_cell(table, COLOR_NONE, "%lld", json_number(row, key));
 	else
 		table_cell(table, COLOR_NONE, "-");
 }
@@ -91,13 +84,12 @@ int print_row_of(json_t *row, void *data)
 	struct rows *rows = data;
 
 	if (rows->call->json) {
-		json_stream_add(&rows->stream, json_incref(row));
-		return rows->stream.failed;
+		rows->failed |= !print_json_element(row, rows->nr++);
+		return rows->failed;
 	}
-	if (!rows->heads[0].header)
+	if (rows->nr++ == 0)
 		rows_begin(rows, row);
-	for (const struct json_column *column = rows->columns; rows->table && column->header;
-	     column++)
+	for (const struct json_column *column = rows->columns; column->header; column++)
 		if (column_is_shown(column, rows))
 			column->cell(rows->table, row, column->key);
 	return !rows->table || ferror(stdout);
@@ -108,21 +100,19 @@ enum exit_status rows_end(struct rows *rows)
 	_cleanup_table_ struct table *table = NULL;
 
 	if (rows->call->json)
-		return json_stream_end(&rows->stream);
-	if (!rows->heads[0].header)
+		return end_json_array(rows->nr, rows->failed);
+	if (!rows->nr)
 		rows_begin(rows, NULL);
 	table = rows->table;
-	return table ? finish_table(table) : no_memory();
+	return finish_table(table);
 }
 
 enum exit_status print_rows_of(const struct invocation *call, const struct json_column *columns,
 			       const json_t *array)
 {
 	struct rows rows = {.call = call, .columns = columns};
-	json_t *row;
-	size_t i;
 
-	json_array_foreach (array, i, row)
-		print_row_of(row, &rows);
+	for (size_t i = 0; i < json_array_size(array); i++)
+		print_row_of(json_array_get(array, i), &rows);
 	return rows_end(&rows);
 }

@@ -9,7 +9,7 @@
 
 /* Adds the cell for the member `key` of the row. */
 typedef void cell_printer(struct table *table, const json_t *row, const char *key);
-cell_printer cell_text, cell_bold, cell_number, cell_quantity, cell_duration, cell_action;
+cell_printer cell_text, cell_bold, cell_number, cell_quantity, cell_duration;
 cell_printer cell_end; /* "src" or "dst", see end_text() */
 
 struct json_column {
@@ -24,8 +24,6 @@ struct json_column {
 #define LEFT_COLUMN(header, key, cell)	{header, key, cell, false}
 #define RIGHT_COLUMN(header, key, cell) {header, key, cell, true}
 
-#define MAX_COLUMNS 16
-
 /* Rows that are printed as they come, as a table or with -j as an array. Zero all but the first two
  * members. */
 struct rows {
@@ -34,7 +32,8 @@ struct rows {
 	struct column heads[MAX_COLUMNS];
 	bool hosts;
 	struct table *table;
-	struct json_stream stream;
+	size_t nr;   /* rows so far */
+	bool failed; /* one of them could not be printed as JSON */
 };
 
 /* Prints a row of the struct rows `rows`. Returns 1 if the output has failed, as dfw_context's

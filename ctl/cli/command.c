@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 #include <string.h>
 
+#include "api/ops/operation.h"
 #include "options.h"
 
 const struct command *const *commands;
@@ -34,12 +35,57 @@ const struct command *command_find(const char *name)
 	return NULL;
 }
 
+const char *command_help(const struct command *command)
+{
+	return command->help ?: operation_find(command->operation)->help;
+}
+
+bool command_in_group(const struct command *command, const char *group)
+{
+	const size_t len = strlen(group);
+
+	return strncmp(command->name, group, len) == 0 && command->name[len] == ' ';
+}
+
 bool is_command_group(const char *word)
 {
-	size_t len = strlen(word);
-
 	for (size_t i = 0; i < nr_commands; i++)
-		if (strncmp(commands[i]->name, word, len) == 0 && commands[i]->name[len] == ' ')
+		if (command_in_group(commands[i], word))
 			return true;
 	return false;
+}
+
+/* ---- The parsed command line ----------------------------------------------------------------- */
+
+const char *given_argument(const struct invocation *call)
+{
+	return call->nr_arguments ? call->arguments[0] : NULL;
+}
+
+const char *given_nth(const struct invocation *call, const char *option, size_t n)
+{
+	for (size_t i = 0; i < call->nr_options; i++)
+		if (strcmp(call->options[i].spec->name, option) == 0 && n-- == 0)
+			return call->options[i].value;
+	return NULL;
+}
+
+const char *given_value(const struct invocation *call, const char *option)
+{
+	return given_nth(call, option, 0);
+}
+
+bool given(const struct invocation *call, const char *option)
+{
+	for (size_t i = 0; i < call->nr_options; i++)
+		if (strcmp(call->options[i].spec->name, option) == 0)
+			return true;
+	return false;
+}
+
+void invocation_free(struct invocation *call)
+{
+	free(call->options);
+	free(call->arguments);
+	free(call->device_names);
 }

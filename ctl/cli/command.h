@@ -48,9 +48,12 @@ struct option_spec {
 	value_check *check;
 	enum completion completion;
 	char letter; /* 'i' for -i */
+	const char
+		*key; /* the operation's argument, if it has another name: see given_arguments() */
+	const char
+		*open; /* the value if it is omitted; the next word counts if it passes the check */
 	bool repeats;
 	bool required;
-	bool open; /* the number may be omitted; the next word is taken if it passes the check */
 	bool rare; /* in the man page only */
 };
 
@@ -60,6 +63,7 @@ struct argument_spec {
 	const char *help;
 	value_check *check;
 	enum completion completion;
+	const char *key; /* the operation's argument; NULL: its first one */
 	bool optional;
 	bool repeats;
 };
@@ -79,7 +83,7 @@ struct command {
 	struct argument_spec more; /* further arguments; name NULL: none */
 	const struct option_spec *options;
 	size_t nr_options;
-	const char *help;      /* one line */
+	const char *help;      /* one line; NULL: that of the operation */
 	const char *details;   /* for the man page; a newline separates paragraphs */
 	const char *operation; /* its row describes the output of -j */
 	const char *json;      /* with `fields`: the same for a command that runs in dfwctl alone */
@@ -87,7 +91,7 @@ struct command {
 	size_t nr_fields;
 	enum if_open if_open;
 	enum exit_status (*run)(const struct invocation *call); /* NULL: `help`, or `print` */
-	/* Instead of `run`, if the operation needs no arguments: prints its result as text. */
+	/* Instead of `run`: prints as text the operation's result for given_arguments(). */
 	enum exit_status (*print)(const struct invocation *call, const json_t *result);
 };
 
@@ -110,7 +114,6 @@ struct invocation {
 	const char *instance;
 	bool json;
 	bool color; /* stdout gets colours */
-	bool help;
 	struct given_option *options;
 	size_t nr_options;
 	const char **arguments;
@@ -133,11 +136,19 @@ const char *given_nth(const struct invocation *call, const char *option, size_t 
 
 /* Returns NULL if no command has this name. */
 const struct command *command_find(const char *name);
+/* Returns the command's line of help. */
+const char *command_help(const struct command *command);
+/* Whether `group` is the first of the command's two words. */
+bool command_in_group(const struct command *command, const char *group);
 /* Whether `word` is the first word of a two-word command. */
 bool is_command_group(const char *word);
 
 /* "dfwctl: ...\n" on stderr. */
 void complain(const char *format, ...) __attribute__((format(printf, 1, 2)));
+/* These complain, and have the exit status as their value. */
+#define complain_input(...)   (complain(__VA_ARGS__), EXIT_INPUT)
+#define complain_failure(...) (complain(__VA_ARGS__), EXIT_FAILED)
+#define no_memory()	      complain_failure("no memory")
 
 enum exit_status print_usage(const struct invocation *call);
 enum exit_status print_man_page(void);

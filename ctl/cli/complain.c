@@ -20,8 +20,7 @@ static void remember_complaint(const char *text)
 
 	if (complaints && strlen(complaints) + strlen(text) > COMPLAINTS_MAX)
 		return;
-	if (asprintf(&all, "%s%s%s", complaints ? complaints : "", complaints ? "\n" : "", text) <
-	    0)
+	if (asprintf(&all, "%s%s%s", complaints ?: "", complaints ? "\n" : "", text) < 0)
 		return;
 	free(complaints);
 	complaints = all;
@@ -61,14 +60,11 @@ char *complaints_take(void)
 
 json_t *complaints_json(int status)
 {
-	json_t *error = complaints ? json_string(complaints) : NULL;
-
-	return json_pack("{s:o, s:i}", "error", error ? error : json_string("failed"), "status",
-			 status);
+	return json_pack("{s:o, s:i}", "error", json_string(complaints) ?: json_string("failed"),
+			 "status", status);
 }
 
 void complaints_free(void)
 {
-	free(complaints);
-	complaints = NULL;
+	free(complaints_take());
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The completion script of bash, from the command table. */
+#include <ctype.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -102,83 +103,34 @@ static const char script_body[] =
 	"		fi\n"
 	"	fi\n";
 
-static const char script_tail[] = "\tesac\n"
-				  "}\n"
-				  "complete -F _dfwctl dfwctl\n";
-
-static void offer_reasons(void)
-{
-	printf("_dfwctl_offer '");
-	for (int reason = 1; reason < DFW_REASON_COUNT; reason++)
-		printf("%s%s", reason > 1 ? " " : "", reason_name((uint8_t)reason));
-	printf("'");
-}
-
-static void offer_protocols(void)
-{
-	char text[16];
-
-	printf("_dfwctl_offer '");
-	for (int number = 1; number <= UINT8_MAX; number++) {
-		protocol_name((uint8_t)number, text);
-		if (text[0] < '0' || text[0] > '9')
-			printf("%s ", text);
-	}
-	printf("'");
-}
-
-static void offer_commands(void)
-{
-	printf("_dfwctl_offer '");
-	for (size_t i = 0; i < nr_commands; i++)
-		printf("%s ", commands[i]->name);
-	printf("'");
-}
-
+/* Prints the shell's command that offers the words of this kind. */
 static void offer_completions(enum completion completion)
 {
-	switch (completion) {
-	case COMPLETE_NOTHING:
-		printf(":");
-		break;
-	case COMPLETE_FILE:
-		printf("_dfwctl_files");
-		break;
-	case COMPLETE_VPORT:
-		printf("_dfwctl_names_in \"" DFW_PIN_ROOT "/$instance/vports\"");
-		break;
-	case COMPLETE_DEVICE:
-		printf("_dfwctl_names_in /sys/class/net");
-		break;
-	case COMPLETE_REASON:
-		offer_reasons();
-		break;
-	case COMPLETE_PROTOCOL:
-		offer_protocols();
-		break;
-	case COMPLETE_INSTANCE:
-		printf("_dfwctl_names_in " DFW_PIN_ROOT);
-		break;
-	case COMPLETE_COMMAND:
-		offer_commands();
-		break;
-	case COMPLETE_GROUP:
-		printf("_dfwctl_groups");
-		break;
-	case COMPLETE_PROFILE:
-		printf("_dfwctl_profiles");
-		break;
-	case COMPLETE_MODE:
-		printf("_dfwctl_offer 'auto native generic'");
-		break;
-	case COMPLETE_SWITCH:
-		printf("_dfwctl_offer 'on off'");
-		break;
-	case COMPLETE_FORMAT:
-		printf("[[ ${COMP_WORDS[COMP_CWORD - 1]} == import ]] && "
-		       "_dfwctl_offer 'nft iptables ufw proxmox openstack' || _dfwctl_files");
-		break;
-	}
+	static const char *const fixed[] = {
+		[COMPLETE_NOTHING] = ":",
+		[COMPLETE_FILE] = "_dfwctl_files",
+		[COMPLETE_VPORT] = "_dfwctl_names_in \"" DFW_PIN_ROOT "/$instance/vports\"",
+		[COMPLETE_DEVICE] = "_dfwctl_names_in /sys/class/net",
+		[COMPLETE_INSTANCE] = "_dfwctl_names_in " DFW_PIN_ROOT,
+		[COMPLETE_GROUP] = "_dfwctl_groups",
+		[COMPLETE_PROFILE] = "_dfwctl_profiles",
+		[COMPLETE_MODE] = "_dfwctl_offer 'auto native generic'",
+		[COMPLETE_SWITCH] = "_dfwctl_offer 'on off'",
+		[COMPLETE_FORMAT] =
+			"[[ ${COMP_WORDS[COMP_CWORD - 1]} == import ]] && _dfwctl_offer "
+			"'nft iptables ufw proxmox openstack' || _dfwctl_files",
+	};
+	char text[16];
+
+	fputs(fixed[completion] ?: "_dfwctl_offer '", stdout);
+	for (int i = 1; completion == COMPLETE_REASON && i < DFW_REASON_COUNT; i++)
+		printf("%s%s", i > 1 ? " " : "", reason_name((uint8_t)i));
+	for (int i = 1; completion == COMPLETE_PROTOCOL && i <= UINT8_MAX; i++)
+		if (!isdigit((unsigned char)*protocol_name((uint8_t)i, text)))
+			printf("%s ", text);
+	for (size_t i = 0; completion == COMPLETE_COMMAND && i < nr_commands; i++)
+		printf("%s ", commands[i]->name);
+	puts(fixed[completion] ? " ;;" : "' ;;");
 }
 
 /* Whether an earlier command has this option. A name means the same in all commands. */
@@ -221,7 +173,6 @@ static void print_value_case(const struct option_spec *spec)
 {
 	printf("\t\t%s) ", spec->name);
 	offer_completions(spec->completion);
-	printf(" ;;\n");
 }
 
 /* Follows parse.c: "--name VALUE", "--name=VALUE", "-nVALUE", and "-sn VALUE" with a switch -s. */
@@ -287,20 +238,16 @@ static void print_option_names(const struct option_spec *options, size_t nr)
 			printf("%s ", options[i].name);
 }
 
-static void print_options_case(const struct command *command)
-{
-	printf("\t\t'%s'*) _dfwctl_offer '", command->name);
-	print_option_names(command->options, command->nr_options);
-	print_option_names(global_options, nr_global_options);
-	printf("'; return ;;\n");
-}
-
 static void print_option_words(void)
 {
 	printf("\tif [[ $cur == -* ]]; then\n"
 	       "\t\tcase $command in\n");
-	for (size_t i = 0; i < nr_commands; i++)
-		print_options_case(commands[i]);
+	for (size_t i = 0; i < nr_commands; i++) {
+		printf("\t\t'%s'*) _dfwctl_offer '", commands[i]->name);
+		print_option_names(commands[i]->options, commands[i]->nr_options);
+		print_option_names(global_options, nr_global_options);
+		printf("'; return ;;\n");
+	}
 	printf("\t\t*) _dfwctl_offer '");
 	print_option_names(global_options, nr_global_options);
 	printf("'; return ;;\n"
@@ -353,12 +300,10 @@ static void print_second_words(void)
 static void print_arguments(void)
 {
 	for (size_t i = 0; i < nr_commands; i++) {
-		if (!commands[i]->argument.name ||
-		    commands[i]->argument.completion == COMPLETE_NOTHING)
+		if (commands[i]->argument.completion == COMPLETE_NOTHING)
 			continue;
 		printf("\t'%s') ", commands[i]->name);
 		offer_completions(commands[i]->argument.completion);
-		printf(" ;;\n");
 	}
 }
 
@@ -373,6 +318,6 @@ enum exit_status print_bash_completion(void)
 	print_first_words();
 	print_second_words();
 	print_arguments();
-	fputs(script_tail, stdout);
+	puts("\tesac\n}\ncomplete -F _dfwctl dfwctl");
 	return EXIT_DONE;
 }

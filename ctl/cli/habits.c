@@ -60,26 +60,19 @@ static const struct {
 	{"logs", "`dfwctl watch` shows events as they come; `journalctl -u dfwd` shows the log"},
 };
 
-static const struct command *command_of(const char *group, const char *word)
+const struct command *habit_command(const char *group, const char *word)
 {
 	char name[COMMAND_LEN];
 
-	if (snprintf(name, sizeof(name), "%s %s", group, word) >= (int)sizeof(name))
-		return NULL;
-	return command_find(name);
-}
-
-const struct command *habit_command(const char *group, const char *word)
-{
-	const struct command *found = NULL;
-
-	for (size_t i = 0; group[0] && !found && i < ARRAY_SIZE(synonyms); i++)
+	for (size_t i = 0; group[0] && i < ARRAY_SIZE(synonyms); i++) {
+		snprintf(name, sizeof(name), "%s %s", group, synonyms[i].word);
 		if (strcmp(word, synonyms[i].typed) == 0)
-			found = command_of(group, synonyms[i].word);
-	for (size_t i = 0; !group[0] && !found && i < ARRAY_SIZE(whole); i++)
+			return command_find(name);
+	}
+	for (size_t i = 0; !group[0] && i < ARRAY_SIZE(whole); i++)
 		if (strcmp(word, whole[i].typed) == 0)
-			found = command_find(whole[i].command);
-	return found;
+			return command_find(whole[i].command);
+	return NULL;
 }
 
 const char *habit_advice(const char *word)

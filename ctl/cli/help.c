@@ -36,16 +36,15 @@ static void print_argument_synopsis(const struct argument_spec *argument)
 		printf(argument->optional ? " [%s%s]" : " %s%s", argument->name, more);
 }
 
-static void print_synopsis(const struct command *command, const char *before, const char *between,
-			   const char *after)
+static void print_synopsis(const struct command *command)
 {
-	printf("%s%s%s", before, command->name, between);
+	printf("dfwctl %s", command->name);
 	print_argument_synopsis(&command->argument);
 	print_argument_synopsis(&command->more);
 	for (size_t i = 0; i < command->nr_options; i++)
 		if (!command->options[i].rare)
 			print_option_synopsis(&command->options[i]);
-	fputs(after, stdout);
+	printf("\n    %s\n", command_help(command));
 }
 
 static void print_options(const struct option_spec *options, size_t nr)
@@ -81,8 +80,7 @@ static void print_command_usage(const struct command *command)
 {
 	const struct argument_spec *argument = &command->argument;
 
-	print_synopsis(command, "dfwctl ", "", "\n");
-	printf("    %s\n", command->help);
+	print_synopsis(command);
 	if (command->details) {
 		putchar('\n');
 		print_wrapped(command->details);
@@ -100,21 +98,16 @@ static void print_command_usage(const struct command *command)
 
 static void print_group_usage(const char *group)
 {
-	size_t len = strlen(group);
-
-	for (size_t i = 0; i < nr_commands; i++) {
-		if (strncmp(commands[i]->name, group, len) == 0 && commands[i]->name[len] == ' ') {
-			print_synopsis(commands[i], "dfwctl ", "", "\n");
-			printf("    %s\n", commands[i]->help);
-		}
-	}
+	for (size_t i = 0; i < nr_commands; i++)
+		if (command_in_group(commands[i], group))
+			print_synopsis(commands[i]);
 }
 
 static void print_general_usage(void)
 {
 	puts("dfwctl [OPTION ..] COMMAND ..\n");
 	for (size_t i = 0; i < nr_commands; i++)
-		printf("  %-16s %s\n", commands[i]->name, commands[i]->help);
+		printf("  %-16s %s\n", commands[i]->name, command_help(commands[i]));
 	puts("\nOptions of all commands:");
 	print_options(global_options, nr_global_options);
 	puts("\nExit status: 0 done, 1 failed, 2 wrong usage or input, 3 dfwd is not reachable,\n"
@@ -139,17 +132,13 @@ enum exit_status run_help(const struct invocation *call)
 	_cleanup_free_ char **words = calloc(call->nr_arguments + 3, sizeof(*words));
 	struct invocation about;
 	enum exit_status status;
-	int nr = 0;
 
-	if (!words) {
-		complain("no memory");
-		return EXIT_FAILED;
-	}
-	words[nr++] = "dfwctl";
-	words[nr++] = "--help";
-	for (size_t i = 0; i < call->nr_arguments; i++)
-		words[nr++] = (char *)call->arguments[i];
-	status = parse_command_line(nr, words, &about);
+	if (!words)
+		return no_memory();
+	words[0] = "dfwctl";
+	words[1] = "--help";
+	memcpy(words + 2, call->arguments, call->nr_arguments * sizeof(*words));
+	status = parse_command_line((int)call->nr_arguments + 2, words, &about);
 	if (status == EXIT_DONE)
 		status = print_usage(&about);
 	invocation_free(&about);

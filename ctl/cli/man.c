@@ -59,11 +59,25 @@ static void print_man_line(const char *text)
 	putchar('\n');
 }
 
-static void print_tagged(const char *request, const char *tag)
+/* An entry of a list: the `tag` in the font of the request `font`, and its text. */
+static void print_tagged(const char *font, const char *tag, const char *text)
 {
-	printf(".TP\n%s ", request);
+	printf(".TP\n%s ", font);
 	print_man_text(tag);
 	putchar('\n');
+	if (text)
+		print_man_line(text);
+}
+
+/* "--dev IF", and then a return to the `font`. */
+static void print_option_form(const struct option_spec *spec, const char *font)
+{
+	print_man_text(spec->name);
+	if (spec->argument) {
+		fputs(" \\fI", stdout);
+		print_man_text(spec->argument);
+		fputs(font, stdout);
+	}
 }
 
 static void print_option(const struct option_spec *spec)
@@ -71,12 +85,7 @@ static void print_option(const struct option_spec *spec)
 	printf(".TP\n.B ");
 	if (spec->letter)
 		printf("\\-%c, ", spec->letter);
-	print_man_text(spec->name);
-	if (spec->argument) {
-		fputs(" \\fI", stdout);
-		print_man_text(spec->argument);
-		fputs("\\fR", stdout);
-	}
+	print_option_form(spec, "\\fR");
 	putchar('\n');
 	print_man_text(spec->help);
 	puts(spec->required && spec->repeats ? "; needed, may be repeated"
@@ -85,7 +94,7 @@ static void print_option(const struct option_spec *spec)
 					     : "");
 }
 
-/* Returns the row that describes the output of -j. Without any, its `returns` is NULL. */
+/* Returns the row that describes the output of -j. Without any, it has no result. */
 static struct operation command_row(const struct command *command)
 {
 	const struct operation *row = operation_find(command->operation);
@@ -120,33 +129,23 @@ static void print_json_fields(const struct command *command)
 {
 	const struct operation row = command_row(command);
 
-	if (!row.returns)
+	if (!row.returns && !row.nr_result)
 		return;
 	puts(".PP\nWith\n.BR \\-j :");
-	print_man_line(row.returns);
+	print_man_line(operation_returns(&row));
 	if (!row.nr_result)
 		return;
 	puts(".RS");
-	for (size_t i = 0; i < row.nr_result; i++) {
-		print_tagged(".B", row.result[i].name);
-		print_man_line(row.result[i].help);
-	}
+	for (size_t i = 0; i < row.nr_result; i++)
+		print_tagged(".B", row.result[i].name, row.result[i].help);
 	puts(".RE");
 }
 
 static void man_option_synopsis(const struct option_spec *spec)
 {
 	printf(spec->required ? " " : " [");
-	print_man_text(spec->name);
-	if (spec->argument) {
-		fputs(" \\fI", stdout);
-		print_man_text(spec->argument);
-		fputs("\\fB", stdout);
-	}
-	if (spec->repeats)
-		fputs(" ..", stdout);
-	if (!spec->required)
-		putchar(']');
+	print_option_form(spec, "\\fB");
+	printf("%s%s", spec->repeats ? " .." : "", spec->required ? "" : "]");
 }
 
 static void man_argument_synopsis(const struct argument_spec *argument)
@@ -160,10 +159,8 @@ static void man_argument_synopsis(const struct argument_spec *argument)
 
 static void print_argument(const struct argument_spec *argument)
 {
-	if (!argument->name)
-		return;
-	print_tagged(".I", argument->name);
-	print_man_line(argument->help);
+	if (argument->name)
+		print_tagged(".I", argument->name, argument->help);
 }
 
 static void print_command(const struct command *command)
@@ -175,7 +172,7 @@ static void print_command(const struct command *command)
 		if (!command->options[i].rare)
 			man_option_synopsis(&command->options[i]);
 	puts("\"");
-	print_man_text(command->help);
+	print_man_text(command_help(command));
 	puts(".");
 	if (command->details)
 		print_man_line(command->details);
@@ -190,10 +187,8 @@ static void print_reasons(void)
 {
 	puts(".SH REASONS\nWhy a packet was dropped, in\n.BR stats ,\nevents and dfwd's log.");
 	for (size_t i = DFW_REASON_PASSED + 1; i < DFW_REASON_COUNT; i++) {
-		print_tagged(".B", reason_texts[i].name);
-		printf("%s.\n"
-		       "Advice: ",
-		       reason_texts[i].help);
+		print_tagged(".B", reason_texts[i].name, NULL);
+		printf("%s.\nAdvice: ", reason_texts[i].help);
 		print_man_line(reason_texts[i].advice);
 	}
 }
@@ -201,56 +196,31 @@ static void print_reasons(void)
 static void print_open_vports(void)
 {
 	fputs(man_open_vports, stdout);
-#define OPEN_ENTRY(symbol, name, text) \
-	print_tagged(".B", name);      \
-	print_man_line(text);
+#define OPEN_ENTRY(symbol, name, text) print_tagged(".B", name, text);
 	OPEN_REASONS(OPEN_ENTRY)
-#undef OPEN_ENTRY
 }
 
 static void print_man_uplinks(void)
 {
-	static const struct {
-		const char *name;
-		const char *help;
-	} ways[] =
-		{
-#define WAY(symbol, field, name, kind, help) {name, help},
-			DFW_WAYS(WAY)
-#undef WAY
-		},
-	  causes[] = {
-#define CAUSE(symbol, name, help) {name, help},
-		  DFW_UPLINK_CAUSES(CAUSE)
-#undef CAUSE
-	  };
-
 	fputs(man_uplinks, stdout);
 	puts(".SS Ways");
-	for (size_t i = 0; i < ARRAY_SIZE(ways); i++) {
-		print_tagged(".B", ways[i].name);
-		print_man_line(ways[i].help);
-	}
+#define WAY_ENTRY(symbol, field, name, kind, help) print_tagged(".B", name, help);
+	DFW_WAYS(WAY_ENTRY)
 	puts(".SS \"Obstacles to the fast path\"");
-	for (enum dfw_obstacle i = DFW_OBSTACLE_NONE + 1; i < DFW_OBSTACLE_COUNT; i++) {
-		print_tagged(".B", obstacle_name(i));
-		print_man_line(obstacle_text(i));
-	}
+	for (enum dfw_obstacle i = DFW_OBSTACLE_NONE + 1; i < DFW_OBSTACLE_COUNT; i++)
+		print_tagged(".B", obstacle_name(i), obstacle_text(i));
 	puts(".SS \"Why auto does without XDP\"");
-	for (size_t i = 0; i < ARRAY_SIZE(causes); i++) {
-		if (i == DFW_UPLINK_CAUSE_NONE)
-			continue;
-		print_tagged(".B", causes[i].name);
-		print_man_line(causes[i].help);
-	}
+#define CAUSE_ENTRY(symbol, name, help)                         \
+	if (DFW_UPLINK_CAUSE_##symbol != DFW_UPLINK_CAUSE_NONE) \
+		print_tagged(".B", name, help);
+	DFW_UPLINK_CAUSES(CAUSE_ENTRY)
 }
 
 enum exit_status print_man_page(void)
 {
 	puts(".\\\" SPDX-License-Identifier: GPL-2.0\n"
 	     ".\\\" Generated by `dfwctl --man` from ctl/commands/commands.c and "
-	     "ctl/cli/man_text.c: do not "
-	     "edit.\n"
+	     "ctl/cli/man_text.c: do not edit.\n"
 	     ".TH DFWCTL 8 \"" MAN_DATE "\" \"dfw " DFW_VERSION "\" \"System Administration\"");
 	fputs(man_introduction, stdout);
 	puts(".SH OPTIONS\n"

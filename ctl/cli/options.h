@@ -11,11 +11,19 @@
 #define OPTIONS(list) .options = (list), .nr_options = ARRAY_SIZE(list)
 #define FIELDS(list)  .fields = (list), .nr_fields = ARRAY_SIZE(list)
 
-#define HOST_OPTION                                  \
-	{.name = "--host",                           \
-	 .argument = "HOST",                         \
-	 .help = "only on that host of the cluster", \
-	 .check = check_vport}
+/* Options by the kind of their value. `word` stands for it in the help. Members may follow. */
+#define VALUE_OPTION(option, word, test, text, ...) \
+	{.name = option, .argument = word, .check = test, .help = text, __VA_ARGS__}
+#define TEXT_OPTION(option, word, ...)	   VALUE_OPTION(option, word, check_text, __VA_ARGS__)
+#define COUNT_OPTION(option, ...)	   VALUE_OPTION(option, "N", check_count, __VA_ARGS__)
+#define SECONDS_OPTION(option, word, ...)  VALUE_OPTION(option, word, check_seconds, __VA_ARGS__)
+#define DURATION_OPTION(option, word, ...) VALUE_OPTION(option, word, check_duration, __VA_ARGS__)
+#define FILE_OPTION(option, text) \
+	VALUE_OPTION(option, "FILE", check_file, text, .completion = COMPLETE_FILE)
+#define END_OPTION(option, test, text) \
+	VALUE_OPTION(option, "VPORT|ADDR", test, text, .completion = COMPLETE_VPORT)
+
+#define HOST_OPTION VALUE_OPTION("--host", "HOST", check_vport, "only on that host of the cluster")
 static const struct option_spec host_options[] = {HOST_OPTION};
 
 #define NUMERIC_OPTION \
@@ -23,6 +31,24 @@ static const struct option_spec host_options[] = {HOST_OPTION};
 /* Accepted because people type it by habit. */
 #define IDLE_NUMERIC_OPTION \
 	{.name = "--numeric", .letter = 'n', .help = "has no effect here", .rare = true}
+
+/* The options of the commands that select flows, drops and events. */
+/* clang-format off */
+#define FILTER_OPTIONS                                                                             \
+	VALUE_OPTION("--vport", "V", check_vport, "only this vport",                               \
+		     .completion = COMPLETE_VPORT),                                                \
+	VALUE_OPTION("--proto", "P", check_protocol, "only this IP protocol: a name or a number",  \
+		     .completion = COMPLETE_PROTOCOL),                                             \
+	END_OPTION("--addr", check_end, "only with this vport, address or prefix at either end"),  \
+	END_OPTION("--from", check_end, "only from this vport, address or prefix"),                \
+	END_OPTION("--to", check_end, "only to this vport, address or prefix"),                    \
+	VALUE_OPTION("--tag", "K=V", check_tag,                                                    \
+		     "only with a vport of this tag at either end; commas join several tags"),     \
+	VALUE_OPTION("--port", "PORT", check_named_port,                                           \
+		     "only with this port at either end: a number, or a service such as https"),   \
+	TEXT_OPTION("--service", "SERVICE",                                                        \
+		    "only to this service, as in a rule: https, \"tcp 5432\", ping")
+/* clang-format on */
 
 #define OWN_ADDRESS(needed)                                                               \
 	{.name = "--address",                                                             \
@@ -40,6 +66,14 @@ static const struct option_spec host_options[] = {HOST_OPTION};
 #define OWN_STORE(words) \
 	{.name = "--store", .argument = "STORE", .help = words, .check = check_store}
 
+#define DEVICE_ARGUMENT(word, text, ...) \
+	{.name = word,                   \
+	 .help = text,                   \
+	 .check = check_device,          \
+	 .completion = COMPLETE_DEVICE,  \
+	 __VA_ARGS__}
+#define FILE_ARGUMENT(text) \
+	{.name = "FILE", .help = text, .check = check_file, .completion = COMPLETE_FILE}
 #define VPORT_ARGUMENT(described) \
 	{.name = "NAME", .help = described, .check = check_vport, .completion = COMPLETE_VPORT}
 

@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "complain.h"
+#include "json.h"
 #include "output.h"
-#include "util.h"
 
 #define EXACT_BELOW 100000U
 
@@ -32,28 +32,12 @@ const char *held_for(const json_t *held, char *text)
 
 	if (json_is_integer(ms))
 		return duration_text(json_integer_value(ms), text);
-	snprintf(text, DURATION_TEXT_LEN, "longer than dfwd runs");
-	return text;
+	return "longer than dfwd runs";
 }
 
 const char *plural(int64_t number)
 {
 	return number == 1 ? "" : "s";
-}
-
-enum color action_color(const char *action)
-{
-	if (strcmp(action, "allow") == 0)
-		return COLOR_GREEN;
-	if (strcmp(action, "drop") == 0)
-		return COLOR_RED;
-	return strcmp(action, "reject") == 0 ? COLOR_YELLOW : COLOR_NONE;
-}
-
-enum exit_status no_memory(void)
-{
-	complain("no memory");
-	return EXIT_FAILED;
 }
 
 /* A write error is not a lack of memory: flush_output() reports it, with its cause. */
@@ -67,54 +51,40 @@ static bool printed_json;
 
 enum exit_status print_json(json_t *json)
 {
-	int r;
+	_cleanup_json_ json_t *owned = json;
 
-	if (!json)
-		return no_memory();
-	printed_json = true;
-	r = json_dumpf(json, stdout, JSON_INDENT(2) | JSON_ENCODE_ANY);
-	json_decref(json);
-	if (r < 0)
+	printed_json |= json != NULL;
+	if (json_dumpf(owned, stdout, JSON_INDENT(2) | JSON_ENCODE_ANY) < 0)
 		return unprinted();
 	putchar('\n');
 	return EXIT_DONE;
 }
 
-void json_stream_add(struct json_stream *stream, json_t *item)
+bool print_json_element(const json_t *element, size_t nr)
 {
 	printed_json = true;
-	fputs(stream->begun ? ",\n  " : "[\n  ", stdout);
-	stream->begun = true;
-	if (!item || json_dumpf(item, stdout, JSON_COMPACT) < 0)
-		stream->failed = true;
-	json_decref(item);
+	fputs(nr ? ",\n  " : "[\n  ", stdout);
+	return json_dumpf(element, stdout, JSON_COMPACT) == 0;
 }
 
-enum exit_status json_stream_end(struct json_stream *stream)
+enum exit_status end_json_array(size_t nr, bool failed)
 {
 	printed_json = true;
-	puts(stream->begun ? "\n]" : "[]");
-	return stream->failed ? unprinted() : EXIT_DONE;
+	puts(nr ? "\n]" : "[]");
+	return failed ? unprinted() : EXIT_DONE;
 }
 
 enum exit_status print_json_array(const json_t *array)
 {
-	struct json_stream stream = {};
-	json_t *element;
-	size_t i;
+	bool failed = false;
 
-	json_array_foreach (array, i, element)
-		json_stream_add(&stream, json_incref(element));
-	return json_stream_end(&stream);
+	for (size_t i = 0; i < json_array_size(array); i++)
+		failed |= !print_json_element(json_array_get(array, i), i);
+	return end_json_array(json_array_size(array), failed);
 }
 
 void print_failure(enum exit_status status)
 {
 	if (!printed_json)
 		print_json(complaints_json(status));
-}
-
-enum exit_status finish_table(struct table *table)
-{
-	return table_end(table) < 0 ? no_memory() : EXIT_DONE;
 }

@@ -7,9 +7,8 @@
 #include <unistd.h>
 
 #include "command.h"
-#include "device_name.h"
 #include "habits.h"
-#include "suggest.h"
+#include "policy/language/words.h"
 #include "util.h"
 #include "value.h"
 
@@ -22,19 +21,36 @@ struct argv_parser {
 	int argc;
 	int next;
 	bool options_ended; /* by "--" */
-	char group[WORD_LEN];
 	struct invocation *call;
 };
 
 /* ---- Did you mean ---------------------------------------------------------------------------- */
 
+/* The nearest of the words that would have been right. Begin with {word, NULL, SIZE_MAX}. */
+struct guess {
+	const char *word; /* as typed */
+	const char *best;
+	size_t distance;
+};
+
+/* Remembers the candidate if it is near to the word, and nearer than those before. */
+static void guess_try(struct guess *guess, const char *candidate)
+{
+	const size_t len = strlen(guess->word);
+	/* A prefix such as "--prof" counts as near, too. */
+	const bool begun = len >= 2 && strncmp(candidate, guess->word, len) == 0;
+	const size_t distance = begun ? 1 : edit_distance(guess->word, candidate);
+
+	if (distance <= (len < 4 ? 1 : len / 3 + 1) && distance < guess->distance)
+		*guess = (struct guess){guess->word, candidate, distance};
+}
+
 static enum exit_status complain_unknown(const char *what, const struct guess *guess)
 {
 	if (guess->best)
-		complain("unknown %s '%s'; did you mean '%s'?", what, guess->word, guess->best);
-	else
-		complain("unknown %s '%s'; see `dfwctl --help`", what, guess->word);
-	return EXIT_INPUT;
+		return complain_input("unknown %s '%s'; did you mean '%s'?", what, guess->word,
+				      guess->best);
+	return complain_input("unknown %s '%s'; see `dfwctl --help`", what, guess->word);
 }
 
 /* For a word that no command begins with: a whole command, or its second word alone ("add"). */
@@ -49,10 +65,8 @@ static void guess_first_word(struct guess *guess, const char *name)
 		return;
 	memcpy(word, name, (size_t)(space - name));
 	guess_try(&first, word);
-	if (first.best) {
-		guess->best = name;
-		guess->distance = first.distance;
-	}
+	if (first.best)
+		*guess = (struct guess){guess->word, name, first.distance};
 	if (!guess->best && strcmp(space + 1, guess->word) == 0)
 		guess->best = name;
 }
@@ -60,60 +74,22 @@ static void guess_first_word(struct guess *guess, const char *name)
 static enum exit_status unknown_command(const char *word, const char *group)
 {
 	const char *advice = group[0] ? NULL : habit_advice(word);
-	size_t len = strlen(group);
 	char text[2 * WORD_LEN];
 	struct guess guess = {.word = word, .distance = SIZE_MAX};
 
-	if (advice) {
-		complain("unknown command '%s': %s", word, advice);
-		return EXIT_INPUT;
-	}
-	if (len) {
+	if (advice)
+		return complain_input("unknown command '%s': %s", word, advice);
+	if (group[0]) {
 		snprintf(text, sizeof(text), "%s %s", group, word);
 		guess.word = text;
 	}
 	for (size_t i = 0; i < nr_commands; i++) {
-		const char *name = commands[i]->name;
-
-		if (!len)
-			guess_first_word(&guess, name);
-		else if (strncmp(name, group, len) == 0 && name[len] == ' ')
-			guess_try(&guess, name);
+		if (!group[0])
+			guess_first_word(&guess, commands[i]->name);
+		else if (command_in_group(commands[i], group))
+			guess_try(&guess, commands[i]->name);
 	}
 	return complain_unknown("command", &guess);
-}
-
-/* A command's options are known only after its name. Recognises one that is given too early. */
-static bool complain_too_early(const char *word)
-{
-	size_t len = strcspn(word, "=");
-
-	for (size_t i = 0; i < nr_commands; i++)
-		for (size_t j = 0; j < commands[i]->nr_options; j++) {
-			const char *name = commands[i]->options[j].name;
-
-			if (strlen(name) == len && strncmp(name, word, len) == 0) {
-				complain("%s belongs after its command: dfwctl %s %s ..", name,
-					 commands[i]->name, name);
-				return true;
-			}
-		}
-	return false;
-}
-
-static enum exit_status unknown_option(const struct argv_parser *parser, const char *word)
-{
-	const struct command *command = parser->call->command;
-	struct guess guess = {.word = word, .distance = SIZE_MAX};
-
-	if (!command && complain_too_early(word))
-		return EXIT_INPUT;
-	for (size_t i = 0; command && i < command->nr_options; i++)
-		guess_try(&guess, command->options[i].name);
-	for (size_t i = 0; i < nr_global_options; i++)
-		if (!global_options[i].rare)
-			guess_try(&guess, global_options[i].name);
-	return complain_unknown("option", &guess);
 }
 
 /* ---- Options --------------------------------------------------------------------------------- */
@@ -128,6 +104,29 @@ static const struct option_spec *find_option(const struct option_spec *options, 
 			return &options[i];
 	}
 	return NULL;
+}
+
+static enum exit_status unknown_option(const struct argv_parser *parser, const char *word)
+{
+	const struct command *command = parser->call->command;
+	struct guess guess = {.word = word, .distance = SIZE_MAX};
+
+	/* A command's options are known only after its name. */
+	for (size_t i = 0; !command && i < nr_commands; i++) {
+		const struct option_spec *spec =
+			find_option(commands[i]->options, commands[i]->nr_options, word,
+				    strcspn(word, "="), '\0');
+
+		if (spec)
+			return complain_input("%s belongs after its command: dfwctl %s %s ..",
+					      spec->name, commands[i]->name, spec->name);
+	}
+	for (size_t i = 0; command && i < command->nr_options; i++)
+		guess_try(&guess, command->options[i].name);
+	for (size_t i = 0; i < nr_global_options; i++)
+		if (!global_options[i].rare)
+			guess_try(&guess, global_options[i].name);
+	return complain_unknown("option", &guess);
 }
 
 static const struct option_spec *known_option(const struct argv_parser *parser, const char *name,
@@ -145,10 +144,7 @@ static enum exit_status check_value(const char *where, value_check *check, const
 {
 	const char *wrong = check ? check(value) : NULL;
 
-	if (!wrong)
-		return EXIT_DONE;
-	complain("%s: '%s' %s", where, value, wrong);
-	return EXIT_INPUT;
+	return wrong ? complain_input("%s: '%s' %s", where, value, wrong) : EXIT_DONE;
 }
 
 /* Returns a device's name in dfw's spelling, and any other word as it is. */
@@ -164,22 +160,19 @@ static enum exit_status take_option(struct argv_parser *parser, const struct opt
 {
 	struct invocation *call = parser->call;
 
-	if (spec->open && !value) {
-		const char *next = parser->argv[parser->next];
+	if (spec->argument && !value) {
+		const char *next = parser->next < parser->argc ? parser->argv[parser->next] : NULL;
 
-		if (parser->next < parser->argc && !spec->check(next))
+		if (spec->open && (!next || spec->check(next)))
+			value = spec->open;
+		else if (next)
 			value = parser->argv[parser->next++];
-	} else if (spec->argument && !value) {
-		if (parser->next >= parser->argc) {
-			complain("%s needs a value: %s %s", spec->name, spec->name, spec->argument);
-			return EXIT_INPUT;
-		}
-		value = parser->argv[parser->next++];
+		else
+			return complain_input("%s needs a value: %s %s", spec->name, spec->name,
+					      spec->argument);
 	}
-	if (!spec->repeats && given(call, spec->name)) {
-		complain("%s is given twice", spec->name);
-		return EXIT_INPUT;
-	}
+	if (!spec->repeats && given(call, spec->name))
+		return complain_input("%s is given twice", spec->name);
 	value = spell_word(parser, spec->completion, value);
 	call->options[call->nr_options++] = (struct given_option){.spec = spec, .value = value};
 	return value ? check_value(spec->name, spec->check, value) : EXIT_DONE;
@@ -194,10 +187,8 @@ static enum exit_status take_long(struct argv_parser *parser, const char *word)
 
 	if (!spec)
 		return unknown_option(parser, word);
-	if (equals && !spec->argument) {
-		complain("%s takes no value", spec->name);
-		return EXIT_INPUT;
-	}
+	if (equals && !spec->argument)
+		return complain_input("%s takes no value", spec->name);
 	return take_option(parser, spec, equals ? equals + 1 : NULL);
 }
 
@@ -229,14 +220,11 @@ static enum exit_status unexpected_argument(const struct command *command, const
 		const struct option_spec *spec = find_option(command->options, command->nr_options,
 							     usual[i], strlen(usual[i]), '\0');
 
-		if (spec && spec->check && !spec->check(word)) {
-			complain("%s: unexpected argument '%s'; did you mean '%s %s'?",
-				 command->name, word, spec->name, word);
-			return EXIT_INPUT;
-		}
+		if (spec && spec->check && !spec->check(word))
+			return complain_input("%s: unexpected argument '%s'; did you mean '%s %s'?",
+					      command->name, word, spec->name, word);
 	}
-	complain("%s: unexpected argument '%s'", command->name, word);
-	return EXIT_INPUT;
+	return complain_input("%s: unexpected argument '%s'", command->name, word);
 }
 
 static enum exit_status take_argument(struct argv_parser *parser, const char *word)
@@ -259,24 +247,21 @@ static enum exit_status take_argument(struct argv_parser *parser, const char *wo
 static enum exit_status take_word(struct argv_parser *parser, const char *word)
 {
 	struct invocation *call = parser->call;
+	const char *group = call->group ?: "";
 	char name[2 * WORD_LEN];
 
 	if (call->command)
 		return take_argument(parser, word);
 	if (strlen(word) >= WORD_LEN)
 		return unknown_command(word, "");
-	if (parser->group[0])
-		snprintf(name, sizeof(name), "%s %s", parser->group, word);
-	else
-		snprintf(name, sizeof(name), "%s", word);
+	snprintf(name, sizeof(name), "%s%s%s", group, group[0] ? " " : "", word);
 	call->command = command_find(name);
 	if (!call->command && !is_command_group(name))
-		call->command = habit_command(parser->group, word);
+		call->command = habit_command(group, word);
 	if (call->command)
 		return EXIT_DONE;
-	if (parser->group[0] || !is_command_group(word))
-		return unknown_command(word, parser->group);
-	strcpy(parser->group, word);
+	if (group[0] || !is_command_group(word))
+		return unknown_command(word, group);
 	call->group = word;
 	return EXIT_DONE;
 }
@@ -300,46 +285,34 @@ static enum exit_status parse_words(struct argv_parser *parser)
 	return status;
 }
 
-static void complain_incomplete_group(const char *group)
+static enum exit_status complain_incomplete_group(const char *group)
 {
-	size_t len = strlen(group);
-
 	fprintf(stderr, "dfwctl: %s: which command?", group);
 	for (size_t i = 0; i < nr_commands; i++)
-		if (strncmp(commands[i]->name, group, len) == 0 && commands[i]->name[len] == ' ')
-			fprintf(stderr, " %s", commands[i]->name + len + 1);
+		if (command_in_group(commands[i], group))
+			fputs(commands[i]->name + strlen(group), stderr);
 	fputc('\n', stderr);
+	return EXIT_INPUT;
 }
 
 static enum exit_status check_complete(const struct invocation *call)
 {
 	const struct command *command = call->command;
+	const struct argument_spec *next;
 
-	if (!command) {
-		if (call->group)
-			complain_incomplete_group(call->group);
-		else
-			complain("no command; see `dfwctl --help`");
-		return EXIT_INPUT;
-	}
-	if (command->argument.name && !command->argument.optional && !call->nr_arguments) {
-		complain("%s: %s is missing: %s", command->name, command->argument.name,
-			 command->argument.help);
-		return EXIT_INPUT;
-	}
-	if (command->more.name && !command->more.optional && call->nr_arguments < 2) {
-		complain("%s: %s is missing: %s", command->name, command->more.name,
-			 command->more.help);
-		return EXIT_INPUT;
-	}
+	if (!command)
+		return call->group ? complain_incomplete_group(call->group)
+				   : complain_input("no command; see `dfwctl --help`");
+	next = call->nr_arguments ? &command->more : &command->argument;
+	if (call->nr_arguments < 2 && next->name && !next->optional)
+		return complain_input("%s: %s is missing: %s", command->name, next->name,
+				      next->help);
 	for (size_t i = 0; i < command->nr_options; i++) {
 		const struct option_spec *spec = &command->options[i];
 
-		if (spec->required && !given(call, spec->name)) {
-			complain("%s: %s %s is missing: %s", command->name, spec->name,
-				 spec->argument, spec->help);
-			return EXIT_INPUT;
-		}
+		if (spec->required && !given(call, spec->name))
+			return complain_input("%s: %s %s is missing: %s", command->name, spec->name,
+					      spec->argument, spec->help);
 	}
 	return EXIT_DONE;
 }
@@ -383,17 +356,12 @@ enum exit_status parse_command_line(int argc, char **argv, struct invocation *ca
 		.arguments = calloc((size_t)argc + 1, sizeof(*call->arguments)),
 		.device_names = calloc((size_t)argc, sizeof(*call->device_names)),
 	};
-	if (!call->options || !call->arguments || !call->device_names) {
-		complain("no memory");
-		return EXIT_FAILED;
-	}
+	if (!call->options || !call->arguments || !call->device_names)
+		return no_memory();
 	status = parse_words(&parser);
-	call->instance = given_value(call, "--instance");
-	if (!call->instance)
-		call->instance = DFW_DEFAULT_INSTANCE;
+	call->instance = given_value(call, "--instance") ?: DFW_DEFAULT_INSTANCE;
 	call->json = given(call, "--json") || (status != EXIT_DONE && json_follows(&parser));
 	call->color = want_color(call);
-	call->help = given(call, "--help");
 	if (status == EXIT_DONE && !wants_no_command(call))
 		status = check_complete(call);
 	return status;

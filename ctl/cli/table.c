@@ -18,12 +18,12 @@ struct cell {
 struct table {
 	const struct column *columns;
 	size_t nr_columns;
-	size_t *widths;
-	struct cell *cells;
-	size_t nr_cells;
+	size_t widths[MAX_COLUMNS];
 	bool color;
 	bool header_printed;
-	int error;
+	bool lost; /* a cell, for lack of memory */
+	size_t nr_cells;
+	struct cell cells[]; /* of ROWS_AT_ONCE rows */
 };
 
 static const char *const color_codes[] = {
@@ -43,47 +43,35 @@ static size_t screen_width(const char *text)
 
 struct table *table_new(const struct column *columns, size_t nr, bool color)
 {
-	struct table *table = calloc(1, sizeof(*table));
+	struct table *table = calloc(1, sizeof(*table) + nr * ROWS_AT_ONCE * sizeof(struct cell));
 
 	if (!table)
 		return NULL;
 	*table = (struct table){
 		.columns = columns,
 		.nr_columns = nr,
-		.widths = calloc(nr, sizeof(*table->widths)),
-		.cells = calloc(nr * ROWS_AT_ONCE, sizeof(*table->cells)),
 		.color = color,
 		.header_printed = !columns[0].header,
 	};
-	if (!table->widths || !table->cells) {
-		table_free(table);
-		return NULL;
-	}
 	for (size_t i = 0; i < nr; i++)
 		table->widths[i] = columns[i].header ? screen_width(columns[i].header) : 0;
 	return table;
 }
 
-static void print_spaces(size_t nr)
-{
-	printf("%*s", (int)nr, "");
-}
-
 static void print_cell(const struct table *table, size_t column, const char *text, enum color color)
 {
-	size_t padding = table->widths[column] - screen_width(text);
-	bool last = column + 1 == table->nr_columns;
+	const int padding = (int)(table->widths[column] - screen_width(text));
+	const bool right = table->columns[column].right;
 
-	if (table->columns[column].right)
-		print_spaces(padding);
+	printf("%*s", right ? padding : 0, "");
 	if (table->color && color != COLOR_NONE)
 		printf("%s%s\033[0m", color_codes[color], text);
 	else
 		fputs(text, stdout);
-	if (last)
+	if (column + 1 == table->nr_columns)
 		putchar('\n');
 	else
-		print_spaces((table->columns[column].right ? 0 : padding) + GAP);
+		printf("%*s", (right ? 0 : padding) + GAP, "");
 }
 
 static void print_rows(struct table *table)
@@ -101,23 +89,28 @@ static void print_rows(struct table *table)
 	table->nr_cells = 0;
 }
 
+void hide_controls(char *text)
+{
+	for (; text && *text; text++)
+		if ((unsigned char)*text < ' ' || *text == 0x7f)
+			*text = '?';
+}
+
 void table_cell(struct table *table, enum color color, const char *format, ...)
 {
-	size_t column = table->nr_cells % table->nr_columns, width;
-	char *text = NULL;
+	size_t column, width;
 	va_list args;
-	int len;
+	char *text;
 
+	if (!table)
+		return;
+	column = table->nr_cells % table->nr_columns;
 	va_start(args, format);
-	len = vasprintf(&text, format, args);
-	va_end(args);
-	if (len < 0) {
+	if (vasprintf(&text, format, args) < 0)
 		text = NULL;
-		table->error = -ENOMEM;
-	}
-	for (char *c = text; c && *c; c++)
-		if ((unsigned char)*c < ' ' || *c == 0x7f)
-			*c = '?';
+	va_end(args);
+	table->lost |= !text;
+	hide_controls(text);
 	width = text ? screen_width(text) : 0;
 	if (width > table->widths[column])
 		table->widths[column] = width;
@@ -126,19 +119,16 @@ void table_cell(struct table *table, enum color color, const char *format, ...)
 		print_rows(table);
 }
 
-int table_end(struct table *table)
+enum exit_status finish_table(struct table *table)
 {
-	print_rows(table);
-	return table->error;
+	if (table)
+		print_rows(table);
+	return !table || table->lost ? no_memory() : EXIT_DONE;
 }
 
 void table_free(struct table *table)
 {
-	if (!table)
-		return;
-	for (size_t i = 0; i < table->nr_cells; i++)
+	for (size_t i = 0; table && i < table->nr_cells; i++)
 		free(table->cells[i].text);
-	free(table->cells);
-	free(table->widths);
 	free(table);
 }

@@ -8,7 +8,10 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+#include "command.h"
 #include "util.h"
+
+#define MAX_COLUMNS 16
 
 enum color {
 	COLOR_NONE,
@@ -27,11 +30,14 @@ struct column {
 
 struct table;
 
-/* NULL: no memory. `columns` must outlive the table. */
+/* `columns` must outlive the table. NULL, for lack of memory, is a table that loses its cells. */
 struct table *table_new(const struct column *columns, size_t nr, bool color);
 
-/* Adds the next cell; a row ends with its last column. Control characters become '?', because names
- * and tags are untrusted and could hold terminal escapes. */
+/* Replaces control characters by '?': names and tags are untrusted, and could hold terminal
+ * escapes. `text` may be NULL. */
+void hide_controls(char *text);
+
+/* Adds the next cell, after hide_controls(). A row ends with its last column. */
 void table_cell(struct table *table, enum color color, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
 
@@ -39,8 +45,8 @@ void table_cell(struct table *table, enum color color, const char *format, ...)
 #define table_line(table, label, ...) \
 	(table_cell(table, COLOR_NONE, "%s", label), table_cell(table, __VA_ARGS__))
 
-/* Prints the remaining rows. Returns 0, or -ENOMEM if a cell was lost. */
-int table_end(struct table *table);
+/* Prints the remaining rows. Complains if a cell was lost. */
+enum exit_status finish_table(struct table *table);
 
 void table_free(struct table *table);
 

@@ -1,20 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0
-#include <ctype.h>
-#include <errno.h>
-#include <net/if.h>
-#include <stdbool.h>
-#include <stdint.h>
-#include <stdlib.h>
-#include <string.h>
-
 #include <dfw/mac.h>
-#include <dfw/reason.h>
 
 #include "addr.h"
-#include "device_name.h"
-#include "value.h"
+#include "api/model/reasons.h"
 #include "api/model/vlans.h"
 #include "api/pins/view.h"
+#include "device_name.h"
+#include "json.h"
+#include "policy/language/words.h"
+#include "value.h"
 
 #define MAX_SECONDS 1e9
 #define MAX_NAME    64
@@ -184,24 +178,17 @@ const char *check_protocol(const char *value)
 	       "from 1 to 255";
 }
 
-/* Digits only: strtoul alone would take "+1", " 1", "-1" and "0x1". */
-static bool parse_number(const char *value, unsigned long max, unsigned long *number)
+bool is_number(const char *value)
 {
-	char *end;
-
-	if (!isdigit((unsigned char)value[0]))
-		return false;
-	errno = 0;
-	*number = strtoul(value, &end, 10);
-	return errno == 0 && *end == '\0' && *number <= max;
+	return value[0] && !value[strspn(value, "0123456789")];
 }
 
+/* Returns 0 for any other text than a number of 32 bits. */
 unsigned long number_value(const char *value)
 {
-	unsigned long number = 0;
+	uint64_t number;
 
-	parse_number(value, UINT32_MAX, &number);
-	return number;
+	return number_parse(value, UINT32_MAX, &number) == 0 ? number : 0;
 }
 
 const char *check_vlan(const char *value)
@@ -215,27 +202,36 @@ const char *check_vlan(const char *value)
 
 const char *check_port(const char *value)
 {
-	unsigned long port;
+	if (number_value(value) > 0 && number_value(value) <= UINT16_MAX)
+		return NULL;
+	return "is not a port: a number from 1 to 65535";
+}
 
-	return parse_number(value, UINT16_MAX, &port) && port > 0
-		       ? NULL
-		       : "is not a port: a number from 1 to 65535";
+const char *check_named_port(const char *value)
+{
+	return !value[0] || value[0] == '-' || is_number(value) ? check_port(value) : NULL;
+}
+
+const char *check_end(const char *value)
+{
+	return vport_name_valid(value) ? NULL : check_prefix(value);
+}
+
+const char *check_text(const char *value)
+{
+	_cleanup_json_ json_t *text = json_string(value);
+
+	return text ? NULL : "is not UTF-8 text";
 }
 
 const char *check_count(const char *value)
 {
-	unsigned long count;
-
-	return parse_number(value, UINT32_MAX, &count) && count > 0
-		       ? NULL
-		       : "is not a count: a number from 1 to 4294967295";
+	return number_value(value) ? NULL : "is not a count: a number from 1 to 4294967295";
 }
 
 const char *check_generation(const char *value)
 {
-	unsigned long generation;
-
-	return parse_number(value, UINT32_MAX, &generation) && generation > 0
+	return number_value(value)
 		       ? NULL
 		       : "is not a generation: a number, as `dfwctl policy history` shows";
 }
@@ -255,21 +251,13 @@ const char *check_seconds(const char *value)
 	return NULL;
 }
 
+/* Returns 0 for an unknown unit. A number alone is in seconds. */
 static int64_t unit_ms(char unit)
 {
-	switch (unit) {
-	case '\0':
-	case 's':
-		return 1000;
-	case 'm':
-		return 60 * 1000;
-	case 'h':
-		return 3600 * 1000;
-	case 'd':
-		return 24 * 3600 * 1000;
-	default:
-		return 0;
-	}
+	static const int seconds[UINT8_MAX + 1] = {
+		['\0'] = 1, ['s'] = 1, ['m'] = 60, ['h'] = 3600, ['d'] = 86400};
+
+	return seconds[(uint8_t)unit] * 1000LL;
 }
 
 int64_t duration_value_ms(const char *value)
@@ -292,9 +280,8 @@ const char *check_duration(const char *value)
 
 const char *check_reason(const char *value)
 {
-	for (int reason = 1; reason < DFW_REASON_COUNT; reason++)
-		if (strcmp(reason_name((uint8_t)reason), value) == 0)
-			return NULL;
+	if (reason_parse(value) != DFW_REASON_PASSED && reason_parse(value) < DFW_REASON_COUNT)
+		return NULL;
 	return "is not a reason for a drop: `dfwctl stats` and the man page name them";
 }
 

@@ -4,6 +4,7 @@
 
 /* Checks of command line values; see value_check in command.h. */
 
+#include <stdbool.h>
 #include <stdint.h>
 
 const char *check_instance(const char *value);
@@ -27,6 +28,10 @@ const char *check_profile(const char *value);
 const char *check_share(const char *value); /* "" is none */
 const char *check_protocol(const char *value);
 const char *check_port(const char *value);
+const char *check_named_port(const char *value); /* a port, or a service */
+const char *check_end(const char *value);	 /* a vport, an address or a prefix */
+const char *check_text(const char *value);	 /* any UTF-8 */
+bool is_number(const char *value);
 const char *check_seconds(const char *value);
 const char *check_count(const char *value);
 const char *check_duration(const char *value);

@@ -29,25 +29,18 @@ static void print_guarantee(const char *name, const json_t *guard)
 static enum exit_status run_guard(const struct invocation *call)
 {
 	_cleanup_json_ json_t *result = NULL;
-	json_t *trusted = json_array();
-	enum exit_status status;
-	const char *name;
+	enum exit_status status = call_command(call, &result);
 
-	for (size_t i = 0; (name = given_nth(call, "--trust", i)); i++)
-		json_array_append_new(trusted, json_string(name));
-	name = given_argument(call);
-	status = call_operation(call, call->command->operation,
-				json_pack("{s:s, s:o}", "name", name, "trust", trusted), &result);
 	if (status != EXIT_DONE)
 		return status;
 	if (call->json)
 		status = print_json(json_incref(result));
 	else if (!json_text(result, "fault"))
-		print_guarantee(name, result);
+		print_guarantee(given_argument(call), result);
 	if (!json_text(result, "fault"))
 		return status;
-	complain("the guard is saved, but not active: %s", json_text(result, "fault"));
-	return EXIT_FAILED;
+	return complain_failure("the guard is saved, but not active: %s",
+				json_text(result, "fault"));
 }
 
 static enum exit_status print_guard_end(const struct invocation *call, const json_t *result)
@@ -57,12 +50,6 @@ static enum exit_status print_guard_end(const struct invocation *call, const jso
 	       strcmp(call->command->name, "bridge open") == 0 ? "bridge" : "routed device",
 	       given_argument(call));
 	return EXIT_DONE;
-}
-
-static enum exit_status run_guard_end(const struct invocation *call)
-{
-	return run_operation(call, json_pack("{s:s}", "name", given_argument(call)),
-			     print_guard_end);
 }
 
 void guard_lines(struct table *table, const json_t *status)
@@ -78,8 +65,7 @@ void guard_lines(struct table *table, const json_t *status)
 		const bool awaited = !guard_is(guard, "routed") &&
 				     json_is_false(json_object_get(guard, "exists"));
 
-		table_cell(table, COLOR_NONE, "guard");
-		table_cell(table, fault ? COLOR_RED : COLOR_NONE, "%s %s%s%s",
+		table_line(table, "guard", fault ? COLOR_RED : COLOR_NONE, "%s %s%s%s",
 			   json_text_or(guard, "kind", "?"), json_text_or(guard, "name", "?"),
 			   fault || awaited ? ": " : "",
 			   fault     ? fault
@@ -88,10 +74,8 @@ void guard_lines(struct table *table, const json_t *status)
 	}
 	json_object_foreach (json_object_get(status, "guard_drops"), kind, packets)
 		dropped += json_integer_value(packets);
-	if (!json_array_size(guards))
-		return;
-	table_cell(table, COLOR_NONE, "dropped by guards");
-	table_cell(table, COLOR_NONE, "%lld", (long long)dropped);
+	if (json_array_size(guards))
+		table_line(table, "dropped by guards", COLOR_NONE, "%lld", dropped);
 }
 
 static const struct option_spec bridge_options[] = {
@@ -104,23 +88,13 @@ static const struct option_spec bridge_options[] = {
 	HOST_OPTION,
 };
 
-#define BRIDGE_ARGUMENT                                              \
-	{.name = "BR",                                               \
-	 .help = "the bridge, or a prefix and an asterisk: 'vmbr*'", \
-	 .check = check_device,                                      \
-	 .completion = COMPLETE_DEVICE}
-
-#define ROUTED_ARGUMENT                                             \
-	{.name = "IF",                                              \
-	 .help = "the device, or a prefix and an asterisk: 'tap*'", \
-	 .check = check_device,                                     \
-	 .completion = COMPLETE_DEVICE}
+#define BRIDGE_ARGUMENT DEVICE_ARGUMENT("BR", "the bridge, or a prefix and an asterisk: 'vmbr*'")
+#define ROUTED_ARGUMENT DEVICE_ARGUMENT("IF", "the device, or a prefix and an asterisk: 'tap*'")
 
 const struct command bridge_guard_command = {
 	.name = "bridge guard",
 	.argument = BRIDGE_ARGUMENT,
 	OPTIONS(bridge_options),
-	.help = "block bridge ports that are neither enforced nor trusted",
 	.details =
 		"The bridge forwards no frame from or to a bridge port until a vport filters it. "
 		"BR is a Linux bridge, or a bridge of Open vSwitch's kernel datapath. It need not "
@@ -137,16 +111,14 @@ const struct command bridge_open_command = {
 	.name = "bridge open",
 	.argument = BRIDGE_ARGUMENT,
 	OPTIONS(host_options),
-	.help = "stop guarding a bridge",
 	.operation = "bridge-open",
-	.run = run_guard_end,
+	.print = print_guard_end,
 };
 
 const struct command routed_guard_command = {
 	.name = "routed guard",
 	.argument = ROUTED_ARGUMENT,
 	OPTIONS(bridge_options),
-	.help = "block routed devices that are neither enforced nor trusted",
 	.details = "The equal of `bridge guard` for guests' devices that are on no switch. The "
 		   "host neither takes nor sends IP or ARP packets by a device of that name until "
 		   "a vport filters it. See dfwctl(8), GUARDS.",
@@ -158,7 +130,6 @@ const struct command routed_open_command = {
 	.name = "routed open",
 	.argument = ROUTED_ARGUMENT,
 	OPTIONS(host_options),
-	.help = "stop guarding routed devices",
 	.operation = "routed-open",
-	.run = run_guard_end,
+	.print = print_guard_end,
 };

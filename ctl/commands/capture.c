@@ -5,11 +5,12 @@
 #include <stdint.h>
 #include <stdio.h>
 #include <string.h>
-#include <time.h>
 
 #include <pcap/pcap.h>
 
+#include "addr.h"
 #include "capture.h"
+#include "duration.h"
 #include "json.h"
 #include "util.h"
 
@@ -79,39 +80,17 @@ static void write_capture_head(FILE *file)
 	write_block(file, INTERFACE, &interface);
 }
 
-static uint64_t time_us(const char *text)
-{
-	unsigned int us = 0;
-	struct tm tm = {};
-	const char *rest = text ? strptime(text, "%Y-%m-%dT%H:%M:%S", &tm) : NULL;
-
-	if (!rest)
-		return 0;
-	sscanf(rest, ".%6u", &us);
-	return (uint64_t)timegm(&tm) * 1000000 + us;
-}
-
-static size_t read_hex(const char *text, uint8_t *bytes, size_t capacity)
-{
-	size_t nr = 0;
-
-	while (text && nr < capacity && sscanf(text + 2 * nr, "%2hhx", &bytes[nr]) == 1)
-		nr++;
-	return nr;
-}
-
 static void write_packet(FILE *file, const json_t *drop)
 {
-	uint64_t time = time_us(json_text(drop, "time"));
-	const char *rule = json_text(drop, "rule");
+	const uint64_t time = (uint64_t)time_parse_us(json_text(drop, "time"));
 	uint8_t frame[DFW_EVENT_FRAME_BYTES];
-	size_t captured = read_hex(json_text(drop, "frame"), frame, sizeof(frame));
+	size_t captured = hex_parse(json_text(drop, "frame"), frame, sizeof(frame));
 	struct block block = {};
 	char comment[300];
 
 	snprintf(comment, sizeof(comment), "vport=%s direction=%s reason=%s rule=\"%s\"",
 		 json_text(drop, "vport"), json_text(drop, "direction"), json_text(drop, "reason"),
-		 rule ? rule : "");
+		 json_text_or(drop, "rule", ""));
 	put32(&block, 0); /* the interface */
 	put32(&block, (uint32_t)(time >> 32));
 	put32(&block, (uint32_t)time);
@@ -130,19 +109,15 @@ enum exit_status capture_write(const char *path, const json_t *drops)
 	bool failed;
 	size_t i;
 
-	if (!file) {
-		complain("%s: %s", path, strerror(errno));
-		return EXIT_FAILED;
-	}
+	if (!file)
+		return complain_failure("%s: %s", path, strerror(errno));
 	write_capture_head(file);
 	json_array_foreach (drops, i, drop)
 		write_packet(file, drop);
 	failed = fflush(file) != 0 || ferror(file);
 	if (!standard)
 		failed |= fclose(file) != 0;
-	if (failed)
-		complain("cannot write %s", path);
-	return failed ? EXIT_FAILED : EXIT_DONE;
+	return failed ? complain_failure("cannot write %s", path) : EXIT_DONE;
 }
 
 enum exit_status capture_read(const char *path, capture_each *each, void *data)
@@ -155,10 +130,8 @@ enum exit_status capture_read(const char *path, capture_each *each, void *data)
 	const u_char *frame;
 	int r = PCAP_ERROR;
 
-	if (!file) {
-		complain("%s: %s", path, strerror(errno));
-		return EXIT_INPUT;
-	}
+	if (!file)
+		return complain_input("%s: %s", path, strerror(errno));
 	while (ethernet && (r = pcap_next_ex(capture, &head, &frame)) == 1)
 		if (each(frame, head->caplen, head->caplen < head->len, data))
 			break;

@@ -34,8 +34,6 @@ static enum exit_status print_sync_counters(const struct invocation *call, const
 	};
 	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);
 
-	if (!table)
-		return no_memory();
 	for (size_t i = 0; i < ARRAY_SIZE(texts); i++) {
 		json_int_t count =
 			json_number(json_object_get(result, texts[i].part), texts[i].name);
@@ -44,7 +42,7 @@ static enum exit_status print_sync_counters(const struct invocation *call, const
 			continue;
 		table_cell(table, COLOR_NONE, "%s", texts[i].part);
 		table_cell(table, COLOR_BOLD, "%s", texts[i].name);
-		table_cell(table, COLOR_NONE, "%" JSON_INTEGER_FORMAT, count);
+		table_cell(table, COLOR_NONE, "%lld", count);
 		table_cell(table, COLOR_NONE, "%s", texts[i].help);
 	}
 	return finish_table(table);

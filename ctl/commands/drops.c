@@ -6,22 +6,20 @@
 #include "capture.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
-#include "filter.h"
+#include "ctl/cli/options.h"
 
 #define USUAL_LAST 20
 
 static void cell_time(struct table *table, const json_t *drop, const char *key)
 {
-	struct tm tm = {};
+	const time_t then = time_parse_us(json_text(drop, key)) / 1000000;
 	char text[32] = "?";
-	time_t then;
+	struct tm tm;
 
-	if (strptime(json_text(drop, key), "%Y-%m-%dT%H:%M:%S", &tm)) {
-		then = timegm(&tm);
-		localtime_r(&then, &tm);
+	if (then)
 		strftime(text, sizeof(text),
-			 time(NULL) - then < 12 * 3600 ? "%H:%M:%S" : "%b %d %H:%M:%S", &tm);
-	}
+			 time(NULL) - then < 12 * 3600 ? "%H:%M:%S" : "%b %d %H:%M:%S",
+			 localtime_r(&then, &tm));
 	table_cell(table, COLOR_NONE, "%s", text);
 }
 
@@ -106,7 +104,7 @@ static enum exit_status run_drops(const struct invocation *call)
 	const char *pcap = given_value(call, "--pcap");
 	const bool text = !pcap && !call->json;
 	_cleanup_json_ json_t *reply = NULL, *drops = NULL;
-	json_t *arguments = filter_arguments(call);
+	json_t *arguments = given_arguments(call, "drops");
 	enum exit_status status;
 
 	if (!given(call, "--last") && !given(call, "--since") && !pcap)
@@ -122,12 +120,10 @@ static enum exit_status run_drops(const struct invocation *call)
 			: print_json(json_incref(drops));
 	if (json_number(reply, "hidden"))
 		fprintf(text ? stdout : stderr,
-			"%" JSON_INTEGER_FORMAT
-			" hidden as harmless IPv6 start-up; --all shows them.\n",
+			"%lld hidden as harmless IPv6 start-up; --all shows them.\n",
 			json_number(reply, "hidden"));
 	if (text && json_number(reply, "left_out"))
-		printf("%" JSON_INTEGER_FORMAT
-		       " more came too fast to be recorded; `dfwctl stats` counts them all.\n",
+		printf("%lld more came too fast to be recorded; `dfwctl stats` counts them all.\n",
 		       json_number(reply, "left_out"));
 	if (text && given(call, "--verbose"))
 		explain_drops(drops);
@@ -137,35 +133,26 @@ static enum exit_status run_drops(const struct invocation *call)
 static const struct option_spec drops_options[] = {
 	NUMERIC_OPTION,
 	{.name = "--all", .help = "also the harmless drops of IPv6's start-up"},
-	{.name = "--last",
-	 .argument = "N",
-	 .help = "only the newest N (20; with --since all)",
-	 .check = check_count},
-	{.name = "--since",
-	 .argument = "TIME",
-	 .help = "only drops not older than this: 90s, 10m, 2h, 3d",
-	 .check = check_duration},
+	COUNT_OPTION("--last", "only the newest N (20; with --since all)"),
+	DURATION_OPTION("--since", "TIME", "only drops not older than this: 90s, 10m, 2h, 3d",
+			.key = "ago_ms"),
 	FILTER_OPTIONS,
-	{.name = "--rule",
-	 .argument = "RULE",
-	 .help = "only drops by this rule: \"tier/name\", or its name"},
+	TEXT_OPTION("--rule", "RULE", "only drops by this rule: \"tier/name\", or its name"),
 	{.name = "--reason",
 	 .argument = "REASON",
 	 .help = "only for this reason",
 	 .check = check_reason,
 	 .completion = COMPLETE_REASON},
-	{.name = "--verbose", .letter = 'v', .help = "explain each reason, and give advice"},
-	{.name = "--pcap",
-	 .argument = "FILE",
-	 .help = "write the start of each packet to a file for Wireshark and tcpdump",
-	 .check = check_file,
-	 .completion = COMPLETE_FILE},
+	{.name = "--verbose",
+	 .letter = 'v',
+	 .help = "explain each reason, and give advice",
+	 .key = "advice"},
+	FILE_OPTION("--pcap", "write the start of each packet to a file for Wireshark and tcpdump"),
 };
 
 const struct command drops_command = {
 	.name = "drops",
 	OPTIONS(drops_options),
-	.help = "packets that were blocked, and why",
 	.details =
 		"In a cluster all hosts are asked. A host keeps the last 16384 drops, also across "
 		"a restart of dfwd. In a flood it keeps some drops and counts the others. "

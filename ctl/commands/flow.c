@@ -3,7 +3,7 @@
 #include "api/ops/filter.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
-#include "filter.h"
+#include "ctl/cli/options.h"
 
 /* ---- flow list ------------------------------------------------------------------------------- */
 
@@ -93,7 +93,7 @@ static enum exit_status run_flow_list(const struct invocation *call)
 
 	context.each = chosen && call->json ? NULL : print_row_of;
 	context.data = &rows;
-	dfw_call(&context, "flow-list", filter_arguments(call), &reply);
+	dfw_call(&context, "flow-list", given_arguments(call, "flow-list"), &reply);
 	status = take_call_reply(call, reply, &flows);
 	if (status == EXIT_DONE)
 		return context.each ? rows_end(&rows) : print_json(json_incref(flows));
@@ -155,7 +155,7 @@ static enum exit_status run_flow_find(const struct invocation *call)
 	};
 	_cleanup_json_ json_t *pairs = NULL;
 
-	return call_operation(call, "flow-find", filter_arguments(call), &pairs)
+	return call_command(call, &pairs)
 		       ?: call->json ? print_json(json_incref(pairs))
 				     : print_rows_of(call, columns, pairs);
 }
@@ -165,8 +165,7 @@ static enum exit_status run_flow_find(const struct invocation *call)
 static enum exit_status run_flow_kill(const struct invocation *call)
 {
 	_cleanup_json_ json_t *kills = NULL;
-	const enum exit_status status =
-		call_operation(call, "flow-kill", filter_arguments(call), &kills);
+	const enum exit_status status = call_command(call, &kills);
 	const json_int_t killed = json_number(kills, "killed"), busy = json_number(kills, "busy");
 
 	if (status != EXIT_DONE)
@@ -174,13 +173,12 @@ static enum exit_status run_flow_kill(const struct invocation *call)
 	if (call->json)
 		print_json(json_incref(kills));
 	else
-		printf("%" JSON_INTEGER_FORMAT " flow%s killed\n", killed, plural(killed));
+		printf("%lld flow%s killed\n", killed, plural(killed));
 	if (!busy)
 		return EXIT_DONE;
-	complain("%" JSON_INTEGER_FORMAT
-		 " flow%s could not be killed, because other CPUs kept %s locked: try again",
-		 busy, plural(busy), busy == 1 ? "it" : "them");
-	return EXIT_FAILED;
+	return complain_failure(
+		"%lld flow%s could not be killed, because other CPUs kept %s locked: try again",
+		busy, plural(busy), busy == 1 ? "it" : "them");
 }
 
 static const struct option_spec flow_options[] = {
@@ -190,39 +188,28 @@ static const struct option_spec flow_options[] = {
 	 .argument = "STATE",
 	 .help = "only in this state: tcp-established, or tcp for all TCP states",
 	 .check = check_flow_state},
-	{.name = "--rule",
-	 .argument = "RULE",
-	 .help = "only flows allowed by this rule: \"tier/name\", or its name"},
-	{.name = "--older",
-	 .argument = "TIME",
-	 .help = "only flows older than this: 90s, 10m, 2h, 3d",
-	 .check = check_duration},
-	{.name = "--younger",
-	 .argument = "TIME",
-	 .help = "only flows younger than this",
-	 .check = check_duration},
+	TEXT_OPTION("--rule", "RULE",
+		    "only flows allowed by this rule: \"tier/name\", or its name"),
+	DURATION_OPTION("--older", "TIME", "only flows older than this: 90s, 10m, 2h, 3d"),
+	DURATION_OPTION("--younger", "TIME", "only flows younger than this"),
 	{.name = "--min-rate",
 	 .argument = "BITS",
 	 .help = "only flows that average at least this many bits a second, both directions "
 		 "together",
 	 .check = check_count},
-	{.name = "--host",
-	 .argument = "HOST",
-	 .help = "only the flows of this host, or of all; adds the column HOST"},
+	TEXT_OPTION("--host", "HOST",
+		    "only the flows of this host, or of all; adds the column HOST"),
 	{.name = "--sort",
 	 .argument = "KEY",
 	 .help = "by rate, bytes, age, idle, state, rule, vport, host, src or dst",
 	 .check = check_flow_order},
-	{.name = "--most", .argument = "N", .help = "only the first N", .check = check_count},
+	COUNT_OPTION("--most", "only the first N"),
 };
 
 static const struct option_spec flow_find_options[] = {
 	NUMERIC_OPTION,
 	FILTER_OPTIONS,
-	{.name = "--most",
-	 .argument = "N",
-	 .help = "at most N flows of each host (5000)",
-	 .check = check_count},
+	COUNT_OPTION("--most", "at most N flows of each host (5000)"),
 };
 
 static const struct option_spec flow_kill_options[] = {

@@ -1,26 +1,21 @@
 // SPDX-License-Identifier: GPL-2.0
 /* migrate and sync status: move a vport, and show which hosts have its flows. */
 #include "ctl/cli/client.h"
-#include "json.h"
-#include "ctl/cli/output.h"
+#include "ctl/cli/columns.h"
 #include "vport.h"
 #include "ctl/cli/options.h"
 
 /* ---- migrate --------------------------------------------------------------------------------- */
 
-/* Runs a step of a migration. Takes the reference of `arguments`, and adds the vport to them. */
-static enum exit_status migration_step(const struct invocation *call, json_t *arguments,
-				       const char *done)
+/* Runs a step of a migration. `done` describes the vport after it; NULL: the step prepares. */
+static enum exit_status migration_step(const struct invocation *call, const char *done)
 {
 	_cleanup_json_ json_t *move = NULL;
-	enum exit_status status;
-	const char *open;
+	enum exit_status status = call_command(call, &move);
+	const char *open = json_text(move, "open");
 
-	json_object_set_new(arguments, "vport", json_string(given_argument(call)));
-	status = call_operation(call, call->command->operation, arguments, &move);
 	if (status != EXIT_DONE)
 		return status;
-	open = json_text(move, "open");
 	if (!done)
 		done = json_is_true(json_object_get(move, "safe")) ? "is ready to be moved"
 								   : "is being prepared";
@@ -29,82 +24,57 @@ static enum exit_status migration_step(const struct invocation *call, json_t *ar
 	if (call->json)
 		status = print_json(json_incref(move));
 	else
-		printf("%s %s, %" JSON_INTEGER_FORMAT " flow%s, %" JSON_INTEGER_FORMAT " ms\n",
-		       given_argument(call), open ? "is here, but open" : done,
-		       json_number(move, "flows"), plural(json_number(move, "flows")),
-		       json_number(move, "took_us") / 1000);
+		printf("%s %s, %lld flow%s, %lld ms\n", given_argument(call),
+		       open ? "is here, but open" : done, json_number(move, "flows"),
+		       plural(json_number(move, "flows")), json_number(move, "took_us") / 1000);
 	return open ? EXIT_FAILED : status;
 }
 
 static enum exit_status run_migrate_prepare(const struct invocation *call)
 {
-	const char *wait = given_value(call, "--wait");
-
-	return migration_step(call,
-			      json_pack("{s:s, s:b, s:o*}", "to", given_value(call, "--to"),
-					"strict", given(call, "--strict"), "wait_ms",
-					wait ? json_integer(strtol(wait, NULL, 10) * 1000) : NULL),
-			      NULL);
+	return migration_step(call, NULL);
 }
 
 static enum exit_status run_migrate_start(const struct invocation *call)
 {
-	return migration_step(call, json_object(), "is handed over");
+	return migration_step(call, "is handed over");
 }
 
 static enum exit_status run_migrate_activate(const struct invocation *call)
 {
-	return migration_step(call, json_object(), "is active here");
+	return migration_step(call, "is active here");
 }
 
 static enum exit_status run_migrate_rollback(const struct invocation *call)
 {
-	return migration_step(call, json_object(), "stays where it was");
+	return migration_step(call, "stays where it was");
 }
 
 /* ---- migrate status, sync status ------------------------------------------------------------- */
 
-static const char *nonempty_text_or(const json_t *object, const char *key, const char *other)
-{
-	const char *text = json_text(object, key);
-
-	return text && text[0] ? text : other;
-}
-
-static const char *verdict_of(const json_t *peer)
-{
-	if (!json_is_true(json_object_get(peer, "room")))
-		return "no space";
-	return json_is_true(json_object_get(peer, "safe")) ? "safe" : "behind";
-}
-
-static void peer_cells(struct table *table, const json_t *peer)
-{
-	bool safe = json_is_true(json_object_get(peer, "safe"));
-
-	table_cell(table, COLOR_NONE, "%s", nonempty_text_or(peer, "host", "-"));
-	if (!peer) {
-		for (int i = 0; i < 3; i++)
-			table_cell(table, COLOR_NONE, "-");
-		return;
-	}
-	table_cell(table, COLOR_NONE, "%" JSON_INTEGER_FORMAT, json_number(peer, "changes"));
-	table_cell(table, COLOR_NONE, "%" JSON_INTEGER_FORMAT, json_number(peer, "ms"));
-	table_cell(table, safe ? COLOR_GREEN : COLOR_YELLOW, "%s", verdict_of(peer));
-}
-
+/* `peer` is NULL if no other host has the vport's flows. */
 static void vport_row(struct table *table, const json_t *vport, const json_t *peer)
 {
-	table_cell(table, COLOR_BOLD, "%s", nonempty_text_or(vport, "vport", "?"));
-	table_cell(table, COLOR_NONE, "%s", nonempty_text_or(vport, "role", "?"));
-	table_cell(table, COLOR_NONE, "%s", nonempty_text_or(vport, "phase", "?"));
-	table_cell(table, COLOR_NONE, "%" JSON_INTEGER_FORMAT, json_number(vport, "flows"));
-	table_cell(table, COLOR_NONE, "%s",
-		   !peer || json_is_true(json_object_get(peer, "shares"))
-			   ? nonempty_text_or(vport, "share", "-")
-			   : "-");
-	peer_cells(table, peer);
-	table_cell(table, COLOR_NONE, "%s", nonempty_text_or(vport, "result", ""));
+	const bool safe = json_is_true(json_object_get(peer, "safe"));
+	const bool fits = json_is_true(json_object_get(peer, "room"));
+
+	cell_bold(table, vport, "vport");
+	cell_text(table, vport, "role");
+	cell_text(table, vport, "phase");
+	cell_number(table, vport, "flows");
+	cell_text(table, !peer || json_is_true(json_object_get(peer, "shares")) ? vport : NULL,
+		  "share");
+	cell_text(table, peer, "host");
+	cell_number(table, peer, "changes");
+	cell_number(table, peer, "ms");
+	if (peer)
+		table_cell(table, safe ? COLOR_GREEN : COLOR_YELLOW,
+			   !fits  ? "no space"
+			   : safe ? "safe"
+				  : "behind");
+	else
+		table_cell(table, COLOR_NONE, "-");
+	table_cell(table, COLOR_NONE, "%s", json_text_or(vport, "result", ""));
 }
 
 static enum exit_status print_replicas(const struct invocation *call, const json_t *result)
@@ -120,8 +90,6 @@ static enum exit_status print_replicas(const struct invocation *call, const json
 	const json_t *vports = json_object_get(result, "vports") ?: one, *vport, *peer;
 	size_t i, k;
 
-	if (!table)
-		return no_memory();
 	json_array_foreach (vports, i, vport) {
 		const json_t *peers = json_object_get(vport, "peers");
 
@@ -133,12 +101,6 @@ static enum exit_status print_replicas(const struct invocation *call, const json
 	return finish_table(table);
 }
 
-static enum exit_status run_migrate_status(const struct invocation *call)
-{
-	return run_operation(call, json_pack("{s:s}", "vport", given_argument(call)),
-			     print_replicas);
-}
-
 static const struct option_spec migrate_prepare_options[] = {
 	{.name = "--to",
 	 .argument = "HOST",
@@ -146,10 +108,8 @@ static const struct option_spec migrate_prepare_options[] = {
 	 .check = check_vport,
 	 .required = true},
 	{.name = "--strict", .help = "refuse the move if a flow would be lost"},
-	{.name = "--wait",
-	 .argument = "SECONDS",
-	 .help = "wait up to this long (60) until the VM could be paused; 0: only begin",
-	 .check = check_seconds},
+	SECONDS_OPTION("--wait", "SECONDS",
+		       "wait up to this long (60) until the VM could be paused; 0: only begin"),
 };
 
 const struct command sync_status_command = {
@@ -213,5 +173,5 @@ const struct command migrate_status_command = {
 	.argument = VPORT_ARGUMENT("name of the vport"),
 	.help = "state of a move",
 	.operation = "migrate-status",
-	.run = run_migrate_status,
+	.print = print_replicas,
 };

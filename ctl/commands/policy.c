@@ -1,14 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 #include <stdio.h>
 
-#include "api/ops/policy.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/output.h"
 #include "policy.h"
-#include "policy_diff.h"
-#include "policy_file.h"
-
-#define WAIT_SECONDS 30 /* --wait alone */
 
 /* ---- Printing a new generation --------------------------------------------------------------- */
 
@@ -88,14 +83,6 @@ static void print_refusal(const json_t *lines, const char *file)
 			     (json_int_t)unreported));
 }
 
-/* Prints the errors of a policy on stderr, and with -j as JSON, too. */
-static void print_policy_errors(const struct invocation *call, const struct policy_errors *errors)
-{
-	policy_errors_print(errors, stderr);
-	if (call->json && errors->nr)
-		print_json(policy_check_result(errors));
-}
-
 /* Whether the texts have errors of their own. Prints them. */
 static bool has_own_errors(const struct invocation *call, const json_t *bundle)
 {
@@ -103,29 +90,20 @@ static bool has_own_errors(const struct invocation *call, const json_t *bundle)
 	_cleanup_policy_ struct policy *policy = NULL;
 
 	bundle_parse(bundle, &policy, &errors);
-	print_policy_errors(call, &errors);
+	print_policy_errors(&errors, call->json);
 	return errors.nr;
 }
 
-enum exit_status change_policy(const struct invocation *call, const char *operation,
-			       json_t *arguments)
+enum exit_status change_policy(const struct invocation *call, json_t *more)
 {
-	const char *confirm = given_value(call, "--confirm"), *wait = given_value(call, "--wait");
+	const char *confirm = given_value(call, "--confirm"), *operation = call->command->operation;
 	const struct dfw_context context = context_of(call);
-	_cleanup_json_ json_t *own = arguments ?: json_object(), *reply = NULL, *result = NULL;
+	_cleanup_json_ json_t *own = given_arguments(call, operation), *reply = NULL,
+			      *result = NULL;
 	enum exit_status status;
 	size_t hosts;
 
-	if (confirm)
-		json_object_set_new(own, "confirm_s",
-				    json_integer(duration_value_ms(confirm) / 1000));
-	if (given(call, "--wait"))
-		json_object_set_new(own, "wait_ms",
-				    json_integer((json_int_t)(1000 * (wait ? seconds_value(wait)
-									   : WAIT_SECONDS))));
-	if (given(call, "--force"))
-		json_object_set_new(own, "force", json_true());
-	json_object_set_new(own, "comment", json_string(given_value(call, "--comment")));
+	json_object_update(own, more);
 	dfw_call(&context, operation, json_incref(own), &reply);
 	if (!json_object_get(reply, "result") && has_own_errors(call, own))
 		return EXIT_INPUT;
@@ -159,48 +137,35 @@ void policy_status_lines(struct table *table, const json_t *status)
 	char time[DURATION_TEXT_LEN];
 
 	if (json_number(status, "trial_s")) {
-		table_cell(table, COLOR_NONE, "unconfirmed");
-		table_cell(table, COLOR_YELLOW,
+		table_line(table, "unconfirmed", COLOR_YELLOW,
 			   "generation %lld is rolled back in %s unless you run `dfwctl policy "
 			   "confirm`",
 			   generation, duration_text(json_number(status, "trial_s") * 1000, time));
 	}
 	if (json_number(status, "went_back_to")) {
-		table_cell(table, COLOR_NONE, "rolled back");
-		table_cell(table, COLOR_YELLOW,
+		table_line(table, "rolled back", COLOR_YELLOW,
 			   "generation %lld was not confirmed: the policy of generation %lld is "
 			   "active",
 			   generation, json_number(status, "went_back_to"));
 	}
 	if (json_is_object(staged)) {
-		table_cell(table, COLOR_NONE, "staged policy");
-		table_cell(table, COLOR_NONE, "%s, since %s; see `dfwctl stage report`",
-			   json_text(staged, "main"), json_text(staged, "staged_at"));
+		table_line(table, "staged policy", COLOR_NONE,
+			   "%s, since %s; see `dfwctl stage report`", json_text(staged, "main"),
+			   json_text(staged, "staged_at"));
 	}
 }
 
 /* ---- check, apply, stage --------------------------------------------------------------------- */
-
-/* Reads the command's FILE with its includes, and shows their errors. */
-static enum exit_status read_given_policy(const struct invocation *call, json_t **bundle)
-{
-	_cleanup_(policy_errors_free) struct policy_errors errors = {};
-	_cleanup_policy_ struct policy *policy = NULL;
-	enum exit_status status = bundle_read(given_argument(call), bundle, &policy, &errors);
-
-	print_policy_errors(call, &errors);
-	if (given(call, "--force"))
-		json_object_set_new(*bundle, "force", json_true());
-	return status;
-}
 
 /* Runs an operation on the command's FILE. Prints `text` after `name`, or the result with -j. */
 static enum exit_status send_given_policy(const struct invocation *call, bool name,
 					  const char *text)
 {
 	_cleanup_json_ json_t *bundle = NULL, *result = NULL;
-	enum exit_status status = read_given_policy(call, &bundle);
+	enum exit_status status = bundle_read(given_argument(call), NULL, call->json, &bundle);
 
+	if (given(call, "--force"))
+		json_object_set_new(bundle, "force", json_true());
 	status = status
 			 ?: call_operation(call, call->command->operation, json_incref(bundle),
 					   &result);
@@ -233,24 +198,20 @@ static enum exit_status run_policy_apply(const struct invocation *call)
 		return diff_policies(call, "active", given_argument(call), true);
 	/* dfwd parses the policy anyway, so parsing it here first would only add to the wait. */
 	bundle = bundle_read_alone(given_argument(call));
-	return (bundle ? EXIT_DONE : read_given_policy(call, &bundle))
-		       ?: change_policy(call, "policy-apply", json_incref(bundle));
+	return (bundle ? EXIT_DONE : bundle_read(given_argument(call), NULL, call->json, &bundle))
+		       ?: change_policy(call, bundle);
 }
 
-static enum exit_status run_stage_promote(const struct invocation *call)
+/* For a command whose operation has all that it needs from the command line. */
+static enum exit_status run_policy_change(const struct invocation *call)
 {
-	return change_policy(call, "stage-promote", NULL);
-}
-
-static enum exit_status run_policy_confirm(const struct invocation *call)
-{
-	return change_policy(call, "policy-confirm", NULL);
+	return change_policy(call, NULL);
 }
 
 static enum exit_status run_stage_discard(const struct invocation *call)
 {
 	_cleanup_json_ json_t *hosts = NULL;
-	enum exit_status status = call_operation(call, "stage-discard", NULL, &hosts);
+	enum exit_status status = call_command(call, &hosts);
 	const json_t *host;
 	bool any = false;
 	size_t i;
@@ -265,26 +226,18 @@ static enum exit_status run_stage_discard(const struct invocation *call)
 
 /* ---- show, history, rollback, suggest -------------------------------------------------------- */
 
-/* Returns {"generation"} if the command line names one, else {}. */
-static json_t *given_generation(const struct invocation *call)
-{
-	const char *number = given_argument(call);
-
-	return json_pack("{s:o*}", "generation",
-			 number ? json_integer((json_int_t)number_value(number)) : NULL);
-}
-
-static enum exit_status show_policy(const struct invocation *call, bool staged)
+static enum exit_status run_policy_show(const struct invocation *call)
 {
 	const bool model = call->json || given(call, "--json-model");
 	const char *name = given_value(call, "--file");
-	json_t *arguments = given_generation(call);
+	json_t *arguments = given_arguments(call, "policy-show");
 	_cleanup_json_ json_t *result = NULL;
 	const json_t *files, *file;
 	enum exit_status status;
 	size_t i;
 
-	json_object_set_new(arguments, "staged", json_boolean(staged));
+	if (strcmp(call->command->name, "stage show") == 0)
+		json_object_set_new(arguments, "staged", json_true());
 	status = call_operation(call, model ? "policy-show" : "policy-text", arguments, &result);
 	if (status != EXIT_DONE || model)
 		return status ?: print_json(json_incref(result));
@@ -299,16 +252,6 @@ static enum exit_status show_policy(const struct invocation *call, bool staged)
 	if (file)
 		fputs(json_text(file, "text"), stdout);
 	return file ? EXIT_DONE : EXIT_INPUT;
-}
-
-static enum exit_status run_policy_show(const struct invocation *call)
-{
-	return show_policy(call, given(call, "--staged"));
-}
-
-static enum exit_status run_stage_show(const struct invocation *call)
-{
-	return show_policy(call, true);
 }
 
 /* `marked` is the generation whose policy is active. */
@@ -343,8 +286,6 @@ static enum exit_status print_history(const struct invocation *call, const json_
 	const json_t *entry;
 	size_t i;
 
-	if (!table)
-		return no_memory();
 	json_array_foreach (history, i, entry) {
 		if (json_is_true(json_object_get(entry, "active")))
 			marked = json_number(entry, "went_back_to")
@@ -357,8 +298,7 @@ static enum exit_status print_history(const struct invocation *call, const json_
 static enum exit_status run_policy_history(const struct invocation *call)
 {
 	_cleanup_json_ json_t *history = NULL;
-	enum exit_status status =
-		call_operation(call, "policy-history", given_generation(call), &history);
+	enum exit_status status = call_command(call, &history);
 	const json_int_t previous =
 		given_argument(call) ? json_number(json_array_get(history, 0), "previous") : 0;
 	char number[24];
@@ -375,27 +315,21 @@ static enum exit_status run_policy_history(const struct invocation *call)
 
 static enum exit_status run_policy_rollback(const struct invocation *call)
 {
-	json_t *arguments = given_generation(call);
 	_cleanup_json_ json_t *result = NULL;
 	enum exit_status status;
 	char number[24];
 
 	if (!given(call, "--dry-run"))
-		return change_policy(call, "policy-rollback", arguments);
-	json_object_set_new(arguments, "dry_run", json_true());
-	status = call_operation(call, "policy-rollback", arguments, &result);
+		return change_policy(call, NULL);
+	status = call_command(call, &result);
 	snprintf(number, sizeof(number), "%lld", json_number(result, "from"));
 	return status ?: diff_policies(call, "active", number, false);
 }
 
 static enum exit_status run_policy_suggest(const struct invocation *call)
 {
-	const char *time = given_value(call, "--for");
 	_cleanup_json_ json_t *result = NULL;
-	enum exit_status status = call_operation(
-		call, "policy-suggest",
-		json_pack("{s:o*}", "for_ms", time ? json_integer(duration_value_ms(time)) : NULL),
-		&result);
+	const enum exit_status status = call_command(call, &result);
 
 	print_notes(result);
 	if (status != EXIT_DONE || call->json)
@@ -421,17 +355,14 @@ static const struct option_spec policy_show_options[] = {
 	 .help = "only this file of the policy, as it was written"},
 };
 
-#define POLICY_FILE                                   \
-	{.name = "FILE",                              \
-	 .help = "a policy; - is the standard input", \
-	 .check = check_file,                         \
-	 .completion = COMPLETE_FILE}
+#define POLICY_FILE FILE_ARGUMENT("a policy; - is the standard input")
+#define GENERATION_ARGUMENT(text) \
+	{.name = "GENERATION", .help = text, .check = check_generation, .optional = true}
 
 const struct command policy_check_command = {
 	.name = "policy check",
 	.argument = POLICY_FILE,
 	OPTIONS(policy_check_options),
-	.help = "check a policy",
 	.details = "Needs neither dfwd nor privileges. Errors are printed on stderr as "
 		   "file:line:column: followed by the error and how to correct it. Notes point "
 		   "out text that is valid but probably unintended. `policy apply` also notes "
@@ -458,11 +389,8 @@ const struct command policy_apply_command = {
 
 const struct command policy_show_command = {
 	.name = "policy show",
-	.argument =
-		{.name = "GENERATION",
-		 .help = "an earlier generation, as `policy history` lists them (the active one)",
-		 .check = check_generation,
-		 .optional = true},
+	.argument = GENERATION_ARGUMENT(
+		"an earlier generation, as `policy history` lists them (the active one)"),
 	OPTIONS(policy_show_options),
 	.help = "the active policy, or an earlier one",
 	.details = "Prints the text as it was applied. A policy in several files is printed with "
@@ -475,7 +403,6 @@ const struct command policy_stage_command = {
 	.name = "policy stage",
 	.argument = POLICY_FILE,
 	OPTIONS(policy_check_options),
-	.help = "try a policy beside the active one",
 	.details = "The staged policy decides nothing. The kernel checks each packet that may "
 		   "begin a flow against both policies, also after a restart. `stage report` shows "
 		   "the differences, `stage promote` activates the policy, and `stage discard` "
@@ -489,7 +416,7 @@ const struct command stage_show_command = {
 	.name = "stage show",
 	.help = "the text of the staged policy, as `policy show --staged`",
 	.operation = "policy-show",
-	.run = run_stage_show,
+	.run = run_policy_show,
 };
 
 const struct command stage_promote_command = {
@@ -498,12 +425,11 @@ const struct command stage_promote_command = {
 	.help = "activate the staged policy",
 	.if_open = IF_OPEN_WARNS,
 	.operation = "stage-promote",
-	.run = run_stage_promote,
+	.run = run_policy_change,
 };
 
 const struct command stage_discard_command = {
 	.name = "stage discard",
-	.help = "forget the staged policy",
 	.details = "In a cluster each host reports its result. It is not an error if no policy "
 		   "was staged.",
 	.operation = "stage-discard",
@@ -517,16 +443,12 @@ const struct command policy_confirm_command = {
 	.details = "The policy becomes a new generation, which is not rolled back.",
 	.if_open = IF_OPEN_WARNS,
 	.operation = "policy-confirm",
-	.run = run_policy_confirm,
+	.run = run_policy_change,
 };
 
 const struct command policy_history_command = {
 	.name = "policy history",
-	.argument = {.name = "GENERATION",
-		     .help = "show this generation and its changes (all, in a table)",
-		     .check = check_generation,
-		     .optional = true},
-	.help = "the generations that can be rolled back to",
+	.argument = GENERATION_ARGUMENT("show this generation and its changes (all, in a table)"),
 	.details = "The newest comes first; * marks the active one. With GENERATION, its changes "
 		   "are shown as by `policy diff`. `policy show GENERATION` prints its text, which "
 		   "can be applied again.",
@@ -536,10 +458,7 @@ const struct command policy_history_command = {
 
 const struct command policy_rollback_command = {
 	.name = "policy rollback",
-	.argument = {.name = "GENERATION",
-		     .help = "the generation to return to (the previous one)",
-		     .check = check_generation,
-		     .optional = true},
+	.argument = GENERATION_ARGUMENT("the generation to return to (the previous one)"),
 	OPTIONS(policy_rollback_options),
 	.help = "activate the policy of an earlier generation",
 	.details =
@@ -554,16 +473,13 @@ const struct command policy_rollback_command = {
 static const struct option_spec policy_suggest_options[] = {
 	{.name = "--from-flows",
 	 .help = "use the active flows of all hosts; there is no other source yet"},
-	{.name = "--for",
-	 .argument = "DURATION",
-	 .help = "also use flows of all hosts that end within this time from now (10m)",
-	 .check = check_duration},
+	DURATION_OPTION("--for", "DURATION",
+			"also use flows of all hosts that end within this time from now (10m)"),
 };
 
 const struct command policy_suggest_command = {
 	.name = "policy suggest",
 	OPTIONS(policy_suggest_options),
-	.help = "a policy that allows the observed flows",
 	.details = "Groups the vports by the first letters of their names. Prints a rule for each "
 		   "service that the groups used or offered, with the evidence in comments. Only "
 		   "flows with an answer count. All else is dropped, so `policy stage` should "

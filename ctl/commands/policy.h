@@ -4,26 +4,23 @@
 
 /* The parts that the commands which change the policy share. */
 
+#include "api/model/bundle.h"
 #include "ctl/cli/table.h"
 #include "json.h"
 #include "ctl/cli/options.h"
 
-#define WAIT_OPTION                                                                             \
-	{.name = "--wait",                                                                      \
-	 .argument = "[SECONDS]",                                                               \
-	 .help = "in a cluster: wait up to this long (30) until every active host enforces it", \
-	 .check = check_seconds,                                                                \
-	 .open = true}
+#define WAIT_OPTION                                                                            \
+	SECONDS_OPTION(                                                                        \
+		"--wait", "[SECONDS]",                                                         \
+		"in a cluster: wait up to this long (30) until every active host enforces it", \
+		.open = "30")
 
 #define WRITE_OPTIONS                                                                          \
 	WAIT_OPTION,                                                                           \
-		{.name = "--confirm",                                                          \
-		 .argument = "DURATION",                                                       \
-		 .help = "roll back after this time (60s, 5m) unless `policy confirm` is run", \
-		 .check = check_duration},                                                     \
-		{.name = "--comment",                                                          \
-		 .argument = "TEXT",                                                           \
-		 .help = "the reason, shown by `policy history`"}
+		DURATION_OPTION(                                                               \
+			"--confirm", "DURATION",                                               \
+			"roll back after this time (60s, 5m) unless `policy confirm` is run"), \
+		TEXT_OPTION("--comment", "TEXT", "the reason, shown by `policy history`")
 
 #define FORCE_OPTION {.name = "--force", .help = "accept a policy without any rule or default"}
 
@@ -32,12 +29,30 @@
 	 .help = "change nothing; say which packets and active flows would be decided " \
 		 "differently"}
 
-/* Runs an operation that makes a generation, and prints its result. Adds WRITE_OPTIONS and --force
- * to `arguments`, and takes their reference. */
-enum exit_status change_policy(const struct invocation *call, const char *operation,
-			       json_t *arguments);
+/* Runs the command's operation, which makes a generation, and prints its result. It gets the given
+ * arguments, and the members of `more`, which may be NULL. */
+enum exit_status change_policy(const struct invocation *call, json_t *more);
 
 /* Adds the lines about a commit-confirm and a staged policy, from the result of a status. */
 void policy_status_lines(struct table *table, const json_t *status);
+
+/* Prints the differences between two policies, and takes the references of both. Each is an
+ * argument of the operation policy-diff. */
+enum exit_status print_policy_diff(const struct invocation *call, json_t *before, json_t *after);
+/* The same for policies that an operator names: a file, a generation's number, or "active". `file`
+ * forces `after` to be a file. */
+enum exit_status diff_policies(const struct invocation *call, const char *before, const char *after,
+			       bool file);
+
+/* Prints the errors of a policy on stderr, and with `json` as `policy check -j` does, too. */
+void print_policy_errors(const struct policy_errors *errors, bool json);
+/* Reads and checks `file` ("-": the standard input) with its includes. Files that the bundle
+ * `known` has come from there. Returns EXIT_INPUT after print_policy_errors(). */
+enum exit_status bundle_read(const char *file, const json_t *known, bool json, json_t **bundle);
+/* Reads a file without includes, and does not parse it. Returns NULL if the file may have includes
+ * or cannot be read: use bundle_read() then. */
+json_t *bundle_read_alone(const char *file);
+/* Returns the bundle's file of this name, whose folder may be left out. Else complains. */
+json_t *bundle_file_named(const json_t *bundle, const char *name);
 
 #endif

@@ -4,31 +4,19 @@
 #include <string.h>
 
 #include "ctl/cli/client.h"
-#include "ctl/cli/output.h"
 #include "ctl/cli/columns.h"
-#include "ctl/cli/value.h"
-#include "json.h"
-#include "ctl/cli/options.h"
-#include "policy_diff.h"
-#include "policy_file.h"
+#include "policy.h"
 
 #define MAX_NAMES 8 /* vports in a line; -j lists all */
 
 /* Turns the name of a policy into an argument of the operations. Shows a file's errors. */
 static enum exit_status policy_argument(const char *name, bool file, json_t **argument)
 {
-	_cleanup_(policy_errors_free) struct policy_errors errors = {};
-	_cleanup_policy_ struct policy *policy = NULL;
-	enum exit_status status = EXIT_DONE;
-
-	if (!file && strcmp(name, "active") == 0)
-		*argument = json_string(name);
-	else if (!file && name[0] && !name[strspn(name, "0123456789")])
-		*argument = json_integer((json_int_t)number_value(name));
-	else
-		status = bundle_read(name, argument, &policy, &errors);
-	policy_errors_print(&errors, stderr);
-	return status;
+	if (file || (strcmp(name, "active") != 0 && !is_number(name)))
+		return bundle_read(name, NULL, false, argument);
+	*argument =
+		is_number(name) ? json_integer((json_int_t)number_value(name)) : json_string(name);
+	return EXIT_DONE;
 }
 
 /* ---- Flows that would end -------------------------------------------------------------------- */
@@ -45,13 +33,11 @@ static enum exit_status print_endings(const struct invocation *call, const json_
 	const json_int_t nr = json_number(result, "ends");
 	size_t i;
 
-	if (!table)
-		return no_memory();
 	if (!nr) {
 		printf("\nno active flow would end%s\n", where);
 		return EXIT_DONE;
 	}
-	printf("\n%" JSON_INTEGER_FORMAT " active flow%s would end%s%s:\n", nr, plural(nr), where,
+	printf("\n%lld active flow%s would end%s%s:\n", nr, plural(nr), where,
 	       nr > (json_int_t)json_array_size(flows) ? ", among them" : "");
 	json_array_foreach (flows, i, flow) {
 		const json_t *after = json_object_get(flow, "after");
@@ -197,32 +183,32 @@ const struct command policy_diff_command = {
 
 /* ---- policy lint ----------------------------------------------------------------------------- */
 
-static enum exit_status run_policy_lint(const struct invocation *call)
+static enum exit_status print_lint(const struct invocation *call, const json_t *lint)
 {
-	_cleanup_json_ json_t *policy = NULL, *lint = NULL;
-	enum exit_status status = policy_argument(given_argument(call) ?: "active", false, &policy);
+	const json_int_t unsure = json_number(lint, "unsure");
 	const json_t *finding;
-	json_int_t unsure;
 	size_t i;
 
-	if (status == EXIT_DONE)
-		status = call_operation(call, "policy-lint", json_pack("{s:O}", "policy", policy),
-					&lint);
-	if (status != EXIT_DONE || call->json)
-		return status ?: print_json(json_incref(lint));
+	(void)call;
 	json_array_foreach (json_object_get(lint, "findings"), i, finding)
 		printf("%s:%u:%u: %s: %s: %s\n", json_text_or(finding, "file", "policy"),
 		       (unsigned int)json_number(finding, "line"),
 		       (unsigned int)json_number(finding, "column"), json_text(finding, "kind"),
 		       json_text(finding, "name"), json_text(finding, "text"));
-	unsure = json_number(lint, "unsure");
-	if (!i && !unsure)
-		printf("nothing found\n");
 	if (unsure)
-		printf("%" JSON_INTEGER_FORMAT
-		       " rule%s could not be judged: too many others overlap %s\n",
-		       unsure, plural(unsure), unsure == 1 ? "it" : "them");
+		printf("%lld rule%s could not be judged: too many others overlap %s\n", unsure,
+		       plural(unsure), unsure == 1 ? "it" : "them");
+	else if (!i)
+		puts("nothing found");
 	return EXIT_DONE;
+}
+
+static enum exit_status run_policy_lint(const struct invocation *call)
+{
+	_cleanup_json_ json_t *policy = NULL;
+
+	return policy_argument(given_argument(call) ?: "active", false, &policy)
+		       ?: run_operation(call, json_pack("{s:O}", "policy", policy), print_lint);
 }
 
 const struct command policy_lint_command = {
@@ -233,7 +219,6 @@ const struct command policy_lint_command = {
 		 .check = check_policy,
 		 .completion = COMPLETE_FILE,
 		 .optional = true},
-	.help = "rules that have no effect, or are probably mistakes",
 	.details = "Each rule is checked against the packets that reach it on any vport of any "
 		   "host, at all times from now on. "
 		   "never: no packet matches it, or it has ended. shadowed: rules before it decide "
@@ -272,26 +257,20 @@ static void service_cell(struct table *table, const json_t *row)
 		table_cell(table, COLOR_NONE, "%s", protocol);
 }
 
-static enum exit_status run_stage_report(const struct invocation *call)
+static enum exit_status print_stage_report(const struct invocation *call, const json_t *report)
 {
 	static const struct column columns[] = {
 		COLUMN("VPORT"), COLUMN("DIR"),	 COLUMN("PEER"),     COLUMN("SERVICE"),
 		COLUMN("NOW"),	 COLUMN("THEN"), NUMBERS("PACKETS"), NUMBERS("FLOWS"),
 	};
 	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);
-	_cleanup_json_ json_t *report = NULL;
-	enum exit_status status = call_operation(call, "stage-report", NULL, &report);
 	const json_t *rows = json_object_get(report, "differences"), *row;
 	size_t i;
 
-	if (status != EXIT_DONE || call->json)
-		return status ?: print_json(json_incref(report));
-	if (!table)
-		return no_memory();
-	printf("%" JSON_INTEGER_FORMAT " packets without a flow were decided by both since %s",
+	printf("%lld packets without a flow were decided by both since %s",
 	       json_number(report, "decided"), json_text_or(report, "staged_at", "?"));
 	if (json_number(report, "missed"))
-		printf(" (%" JSON_INTEGER_FORMAT " are in no row: there are too many differences)",
+		printf(" (%lld are in no row: there are too many differences)",
 		       json_number(report, "missed"));
 	puts(json_array_size(rows) ? ":" : ": no difference");
 	json_array_foreach (rows, i, row) {
@@ -302,8 +281,8 @@ static enum exit_status run_stage_report(const struct invocation *call)
 		service_cell(table, row);
 		side_cell(table, json_object_get(row, "before"));
 		side_cell(table, json_object_get(row, "after"));
-		table_cell(table, COLOR_NONE, "%" JSON_INTEGER_FORMAT, json_number(row, "packets"));
-		table_cell(table, COLOR_NONE, "%" JSON_INTEGER_FORMAT, json_number(row, "flows"));
+		table_cell(table, COLOR_NONE, "%lld", json_number(row, "packets"));
+		table_cell(table, COLOR_NONE, "%lld", json_number(row, "flows"));
 	}
 	return (i ? finish_table(table) : EXIT_DONE) ?: print_endings(call, report);
 }
@@ -316,5 +295,5 @@ const struct command stage_report_command = {
 		   "Also lists the active flows of all hosts that would end, as `policy apply "
 		   "--dry-run` does.",
 	.operation = "stage-report",
-	.run = run_stage_report,
+	.print = print_stage_report,
 };

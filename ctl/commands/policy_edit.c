@@ -9,8 +9,6 @@
 #include "ctl/cli/output.h"
 #include "file.h"
 #include "policy.h"
-#include "policy_diff.h"
-#include "policy_file.h"
 
 /* ---- rule add, rule del ---------------------------------------------------------------------- */
 
@@ -41,26 +39,18 @@ static json_t *given_rule(const struct invocation *call)
 
 static enum exit_status run_rule_change(const struct invocation *call)
 {
+	_cleanup_json_ json_t *arguments = given_arguments(call, call->command->operation);
 	_cleanup_json_ json_t *result = NULL;
-	enum exit_status status;
-	json_t *arguments = json_pack(
-		"{s:o, s:s*, s:s*, s:s*, s:o*, s:b}", "rule", given_rule(call), "tier",
-		given_value(call, "--tier"), "before", given_value(call, "--before"), "after",
-		given_value(call, "--after"), "first", given(call, "--first") ? json_true() : NULL,
-		"dry_run", given(call, "--dry-run"));
 
-	if (!arguments) {
-		complain("%s: the rule is not UTF-8 text", call->command->name);
-		return EXIT_INPUT;
-	}
+	if (json_object_set_new(arguments, "rule", given_rule(call)) < 0)
+		return complain_input("%s: the rule is not UTF-8 text", call->command->name);
 	if (!given(call, "--dry-run"))
-		return change_policy(call, call->command->operation, arguments);
-	status = call_operation(call, call->command->operation, arguments, &result);
-	if (status != EXIT_DONE)
-		return status;
-	return print_policy_diff(call, json_string("active"),
-				 json_pack("{s:O, s:O}", "main", json_object_get(result, "main"),
-					   "files", json_object_get(result, "files")));
+		return change_policy(call, arguments);
+	return call_operation(call, call->command->operation, json_incref(arguments), &result)
+		       ?: print_policy_diff(call, json_string("active"),
+					    json_pack("{s:O, s:O}", "main",
+						      json_object_get(result, "main"), "files",
+						      json_object_get(result, "files")));
 }
 
 /* ---- policy edit ----------------------------------------------------------------------------- */
@@ -79,33 +69,27 @@ static enum exit_status run_editor(const char *path, json_t *file)
 		      path, NULL);
 		_exit(127);
 	}
-	if (child < 0 || waitpid(child, &status, 0) < 0 || status != 0) {
-		complain("policy edit: the editor has failed; nothing was changed");
-		return EXIT_FAILED;
-	}
+	if (child < 0 || waitpid(child, &status, 0) < 0 || status != 0)
+		return complain_failure("policy edit: the editor has failed; nothing was changed");
 	r = file_read(path, POLICY_MAX_BYTES, &text, &bytes);
 	if (r == 0 && json_object_set_new(file, "text", json_stringn(text, bytes)) == 0)
 		return EXIT_DONE;
-	complain("%s: %s", path, r < 0 ? strerror(-r) : "this is not UTF-8 text");
-	return EXIT_INPUT;
+	return complain_input("%s: %s", path, r < 0 ? strerror(-r) : "this is not UTF-8 text");
 }
 
 /* Applies the texts of `edited`, and files on disk that they newly include. */
 static enum exit_status apply_edited(const struct invocation *call, const json_t *edited)
 {
-	_cleanup_(policy_errors_free) struct policy_errors errors = {};
-	_cleanup_policy_ struct policy *policy = NULL;
 	_cleanup_json_ json_t *bundle = NULL;
-	enum exit_status status =
-		bundle_read_over(json_text(edited, "main"), edited, &bundle, &policy, &errors);
+	const enum exit_status status =
+		bundle_read(json_text(edited, "main"), edited, false, &bundle);
 
-	policy_errors_print(&errors, stderr);
 	if (status != EXIT_DONE)
 		return status;
 	if (given(call, "--dry-run"))
 		return print_policy_diff(call, json_string("active"), json_incref(bundle));
 	json_object_set(bundle, "base", json_object_get(edited, "generation"));
-	return change_policy(call, "policy-edit", json_incref(bundle));
+	return change_policy(call, bundle);
 }
 
 /* Asks on stderr. The end of the input means no. */
@@ -174,20 +158,16 @@ static enum exit_status run_policy_edit(const struct invocation *call)
 /* ---- The commands ---------------------------------------------------------------------------- */
 
 static const struct option_spec rule_add_options[] = {
-	{.name = "--tier",
-	 .argument = "TIER",
-	 .help = "put the rule into this tier (the last one)"},
-	{.name = "--before",
-	 .argument = "RULE",
-	 .help = "put it before this rule: NAME or TIER/NAME"},
-	{.name = "--after", .argument = "RULE", .help = "put it after this rule"},
+	TEXT_OPTION("--tier", "TIER", "put the rule into this tier (the last one)"),
+	TEXT_OPTION("--before", "RULE", "put it before this rule: NAME or TIER/NAME"),
+	TEXT_OPTION("--after", "RULE", "put it after this rule"),
 	{.name = "--first", .help = "put it at the start of its tier (the first one)"},
 	WRITE_OPTIONS,
 	DRY_RUN_OPTION,
 };
 
 static const struct option_spec rule_del_options[] = {
-	{.name = "--tier", .argument = "TIER", .help = "look only in this tier"},
+	TEXT_OPTION("--tier", "TIER", "look only in this tier"),
 	WRITE_OPTIONS,
 	DRY_RUN_OPTION,
 };
@@ -201,7 +181,6 @@ const struct command rule_add_command = {
 		     .help = "a rule as in dfw-policy(5), such as: allow in to web service ssh",
 		     .repeats = true},
 	OPTIONS(rule_add_options),
-	.help = "add one rule to the active policy",
 	.details =
 		"The rule goes to the end of the last tier, unless an option gives its position. "
 		"The first rule that matches decides. A rule without NAME: is named rule-N. If "
@@ -221,7 +200,6 @@ const struct command rule_del_command = {
 		     .help = "NAME or TIER/NAME, as `rules` shows it, or the words of `rule add`",
 		     .repeats = true},
 	OPTIONS(rule_del_options),
-	.help = "delete one rule of the active policy",
 	.details = "A comment at the end of the rule's line goes with it. All other text stays.",
 	.operation = "rule-del",
 	.if_open = IF_OPEN_WARNS,

@@ -4,11 +4,12 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "api/ops/policy.h"
 #include "ctl/cli/complain.h"
 #include "ctl/cli/input.h"
+#include "ctl/cli/output.h"
 #include "file.h"
-#include "json.h"
-#include "policy_file.h"
+#include "policy.h"
 
 #define STDIN_NAME "<stdin>"
 
@@ -60,9 +61,17 @@ static int read_policy_file(void *data, const char *from, const char *name, char
 	return 0;
 }
 
-enum exit_status bundle_read_over(const char *file, const json_t *known, json_t **bundle,
-				  struct policy **policy, struct policy_errors *errors)
+void print_policy_errors(const struct policy_errors *errors, bool json)
 {
+	policy_errors_print(errors, stderr);
+	if (json && errors->nr)
+		print_json(policy_check_result(errors));
+}
+
+enum exit_status bundle_read(const char *file, const json_t *known, bool json, json_t **bundle)
+{
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
+	_cleanup_policy_ struct policy *policy = NULL;
 	json_t *files = json_array();
 	struct file_reading reading = {files, json_object_get(known, "files")};
 	struct policy_reader reader = {.read = read_policy_file, .data = &reading};
@@ -70,25 +79,14 @@ enum exit_status bundle_read_over(const char *file, const json_t *known, json_t 
 
 	*bundle = json_pack("{s:s, s:o}", "main", strcmp(file, "-") == 0 ? STDIN_NAME : file,
 			    "files", files);
-	if (!*bundle) {
-		complain("FILE: '%s' is not UTF-8 text", file);
-		return EXIT_INPUT;
-	}
-	r = policy_parse(&reader, file, policy, errors);
-	if (r == 0)
-		r = bundle_set_time(*bundle, policy, errors);
-	if (r == 0)
-		return EXIT_DONE;
-	if (r == -EINVAL)
-		return EXIT_INPUT;
-	complain("%s: %s", file, strerror(-r));
-	return EXIT_FAILED;
-}
-
-enum exit_status bundle_read(const char *file, json_t **bundle, struct policy **policy,
-			     struct policy_errors *errors)
-{
-	return bundle_read_over(file, NULL, bundle, policy, errors);
+	if (!*bundle)
+		return complain_input("FILE: '%s' is not UTF-8 text", file);
+	r = policy_parse(&reader, file, &policy, &errors)
+		    ?: bundle_set_time(*bundle, &policy, &errors);
+	if (r < 0 && r != -EINVAL)
+		return complain_failure("%s: %s", file, strerror(-r));
+	print_policy_errors(&errors, json);
+	return r < 0 ? EXIT_INPUT : EXIT_DONE;
 }
 
 /* Accepts only regular files: a pipe could not be read again. */
@@ -100,8 +98,7 @@ json_t *bundle_read_alone(const char *file)
 	if (strcmp(file, "-") == 0 || file_read(file, POLICY_MAX_BYTES, &text, &bytes) < 0 ||
 	    memmem(text, bytes, "include", strlen("include")))
 		return NULL;
-	return json_pack("{s:s, s:[{s:s, s:s%}]}", "main", file, "files", "name", file, "text",
-			 text, bytes);
+	return bundle_of_text(file, json_stringn(text, bytes));
 }
 
 json_t *bundle_file_named(const json_t *bundle, const char *name)

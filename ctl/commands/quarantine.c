@@ -16,12 +16,6 @@ static enum exit_status print_quarantine(const struct invocation *call, const js
 	return EXIT_DONE;
 }
 
-static enum exit_status run_quarantine(const struct invocation *call)
-{
-	return run_operation(call, json_pack("{s:s}", "name", given_argument(call)),
-			     print_quarantine);
-}
-
 const struct command quarantine_command = {
 	.name = "quarantine",
 	.argument = VPORT_ARGUMENT("name of the vport"),
@@ -38,13 +32,12 @@ const struct command quarantine_command = {
 		"them.",
 	.if_open = IF_OPEN_WARNS,
 	.operation = "quarantine",
-	.run = run_quarantine,
+	.print = print_quarantine,
 };
 
 const struct command unquarantine_command = {
 	.name = "unquarantine",
 	.argument = VPORT_ARGUMENT("name of the vport"),
-	.help = "undo `quarantine`",
 	.operation = "unquarantine",
-	.run = run_quarantine,
+	.print = print_quarantine,
 };

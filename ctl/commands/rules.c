@@ -10,6 +10,18 @@
 		RIGHT_COLUMN("FLOWS", "flows", cell_quantity),                                \
 		RIGHT_COLUMN("LAST HIT", "last_hit_ms", cell_duration)
 
+static void cell_action(struct table *table, const json_t *rule, const char *key)
+{
+	const char *action = json_text_or(rule, key, "-");
+
+	table_cell(table,
+		   strcmp(action, "allow") == 0	   ? COLOR_GREEN
+		   : strcmp(action, "drop") == 0   ? COLOR_RED
+		   : strcmp(action, "reject") == 0 ? COLOR_YELLOW
+						   : COLOR_NONE,
+		   "%s", action);
+}
+
 /* The time left follows the text as a comment. */
 static void cell_rule_text(struct table *table, const json_t *rule, const char *key)
 {
@@ -41,15 +53,10 @@ static enum exit_status run_rules(const struct invocation *call)
 		LEFT_COLUMN("TEXT", "text", cell_rule_text),
 		{},
 	};
-	const char *vport = given_argument(call), *unused = given_value(call, "--unused");
 	_cleanup_json_ json_t *rules = NULL;
-	const enum exit_status status = call_operation(
-		call, "rules",
-		json_pack("{s:s?, s:b, s:o?}", "vport", vport, "hits", given(call, "--hits"),
-			  "unused_ms", unused ? json_integer(duration_value_ms(unused)) : NULL),
-		&rules);
+	const enum exit_status status = call_command(call, &rules);
 
-	if (status != EXIT_DONE || (vport && !given(call, "--hits")))
+	if (status != EXIT_DONE || (given_argument(call) && !given(call, "--hits")))
 		return status ?: print_rows_of(call, of_vport, rules);
 	return call->json ? print_json(json_incref(rules)) : print_rows_of(call, of_sums, rules);
 }
@@ -58,11 +65,10 @@ static const struct option_spec rules_options[] = {
 	IDLE_NUMERIC_OPTION,
 	{.name = "--hits",
 	 .help = "with VPORT: add the hits on all hosts where the vport has been"},
-	{.name = "--unused",
-	 .argument = "TIME",
-	 .help = "without VPORT: only rules that are at least this old, and that no packet has "
-		 "hit since (30d)",
-	 .check = check_duration},
+	DURATION_OPTION(
+		"--unused", "TIME",
+		"without VPORT: only rules that are at least this old, and that no packet has "
+		"hit since (30d)"),
 };
 
 const struct command rules_command = {
@@ -73,7 +79,6 @@ const struct command rules_command = {
 		     .completion = COMPLETE_VPORT,
 		     .optional = true},
 	OPTIONS(rules_options),
-	.help = "the active rules, read back from the kernel, with hits",
 	.details =
 		"Rules are listed in the order of evaluation, the default last. Hits of previous "
 		"generations of the same rule and action are included. A rule that ends has its "

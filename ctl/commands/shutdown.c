@@ -12,12 +12,6 @@ static enum exit_status print_shutdown(const struct invocation *call, const json
 	return EXIT_DONE;
 }
 
-static enum exit_status run_shutdown(const struct invocation *call)
-{
-	return run_operation(call, json_pack("{s:b}", "detach", given(call, "--detach")),
-			     print_shutdown);
-}
-
 static const struct option_spec shutdown_options[] = {
 	{.name = "--detach",
 	 .help = "remove everything from the kernel: nothing is filtered any more"},
@@ -34,5 +28,5 @@ const struct command shutdown_command = {
 		   "time. dfwctl waits until dfwd has finished. If dfwd does not run, "
 		   "`dfwd --detach` ends the enforcement.",
 	.operation = "shutdown",
-	.run = run_shutdown,
+	.print = print_shutdown,
 };

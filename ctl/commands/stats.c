@@ -47,16 +47,9 @@ static enum exit_status print_stats(const struct invocation *call, const json_t 
 	const json_t *vport;
 	size_t i;
 
-	if (!table)
-		return no_memory();
 	json_array_foreach (vports, i, vport)
 		vport_rows(table, vport);
 	return finish_table(table);
-}
-
-static enum exit_status run_stats(const struct invocation *call)
-{
-	return run_operation(call, json_pack("{s:s?}", "vport", given_argument(call)), print_stats);
 }
 
 const struct command stats_command = {
@@ -66,7 +59,6 @@ const struct command stats_command = {
 		     .check = check_vport,
 		     .completion = COMPLETE_VPORT,
 		     .optional = true},
-	.help = "packets passed, and dropped by reason",
 	.operation = "stats",
-	.run = run_stats,
+	.print = print_stats,
 };

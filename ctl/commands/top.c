@@ -3,16 +3,15 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
+#include <sys/param.h>
 
 #include "ctl/cli/complain.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/output.h"
 #include "json.h"
 #include "top_sample.h"
-#include "ctl/cli/value.h"
-#include "api/pins/view_pins.h"
-#include "filter.h"
+#include "clock.h"
+#include "ctl/cli/options.h"
 
 /* Must come after table.h: its macros clash with names there. */
 #define NCURSES_NOMACROS
@@ -45,24 +44,6 @@ struct top {
 	int wait_ms;
 };
 
-static unsigned int count_texts(const struct top_view *view)
-{
-	unsigned int nr = 0;
-
-	while (nr < TOP_TEXTS && view->texts[nr].title)
-		nr++;
-	return nr;
-}
-
-static unsigned int count_columns(const struct top_view *view)
-{
-	unsigned int nr = 0;
-
-	while (nr < TOP_NUMBERS && view->numbers[nr].title)
-		nr++;
-	return count_texts(view) + nr;
-}
-
 /* ---- The screen ------------------------------------------------------------------------------ */
 
 __attribute__((format(printf, 4, 5))) static void print_at(const struct top *top, int y, int x,
@@ -76,17 +57,14 @@ __attribute__((format(printf, 4, 5))) static void print_at(const struct top *top
 	va_end(list);
 }
 
-static void number_cell_text(const struct top_row *row, const struct top_view *view, unsigned int i,
-			     char *text, size_t capacity)
+/* Returns `text`, the row's number `i`. */
+static const char *number_cell_text(const struct top_row *row, const struct top_view *view,
+				    unsigned int i, char text[DURATION_TEXT_LEN])
 {
-	char quantity[DURATION_TEXT_LEN];
-
 	if (view->numbers[i].unit == TOP_AGO_MS)
-		duration_text(row->numbers[i] == UINT64_MAX ? -1 : (int64_t)row->numbers[i],
-			      quantity);
-	else
-		quantity_text((uint64_t)(2 * row->values[i] + 1) / 2, quantity);
-	snprintf(text, capacity, "%s", quantity);
+		return duration_text(row->numbers[i] == UINT64_MAX ? -1 : (int64_t)row->numbers[i],
+				     text);
+	return quantity_text((uint64_t)(2 * row->values[i] + 1) / 2, text);
 }
 
 /* Returns how well the column can lose a letter. Addresses stay whole as long as possible. */
@@ -100,18 +78,15 @@ static int width_to_spare(const struct top *top, unsigned int i)
 static void choose_widths(struct top *top, size_t first, size_t nr)
 {
 	const struct top_view *view = &top->shown;
-	unsigned int texts = count_texts(view), widest;
-	int capacity = getmaxx(top->window) -
-		       (int)(count_columns(view) - texts) * (NUMBER_WIDTH + 1) - (int)texts;
+	unsigned int texts = view->nr_texts, widest;
+	int capacity = getmaxx(top->window) - (int)(view->nr_columns - texts) * (NUMBER_WIDTH + 1) -
+		       (int)texts;
 
 	for (unsigned int i = 0; i < texts; i++) {
 		size_t width = strlen(view->texts[i].title);
 
-		for (size_t k = first; k < first + nr; k++) {
-			const char *text = top->sample.rows[k].texts[i];
-
-			width = text && strlen(text) > width ? strlen(text) : width;
-		}
+		for (size_t k = first; k < first + nr; k++)
+			width = MAX(width, strlen(top->sample.rows[k].texts[i]));
 		top->widths[i] = (int)width;
 		capacity -= (int)width;
 	}
@@ -132,28 +107,25 @@ static void choose_widths(struct top *top, size_t first, size_t nr)
 static void draw_row(const struct top *top, int line, const struct top_row *row)
 {
 	const struct top_view *view = &top->shown;
-	unsigned int texts = count_texts(view);
+	unsigned int texts = view->nr_texts;
 	int x = 0;
 
-	for (unsigned int i = 0; i < count_columns(view) && x < getmaxx(top->window); i++) {
-		int width = i < texts ? top->widths[i] : NUMBER_WIDTH;
-		char number[32];
-		const char *text = number;
+	for (unsigned int i = 0; i < view->nr_columns && x < getmaxx(top->window); i++) {
+		const int width =
+			MIN(i < texts ? top->widths[i] : NUMBER_WIDTH, getmaxx(top->window) - x);
+		char number[DURATION_TEXT_LEN];
+		const char *text;
 
 		if (i < texts)
 			text = row ? row->texts[i] : view->texts[i].title;
-		else if (row)
-			number_cell_text(row, view, i - texts, number, sizeof(number));
 		else
-			text = view->numbers[i - texts].title;
-		if (width > getmaxx(top->window) - x)
-			width = getmaxx(top->window) - x;
+			text = row ? number_cell_text(row, view, i - texts, number)
+				   : view->numbers[i - texts].title;
 		if (!row && i == top->column)
 			wattron(top->window, A_REVERSE);
-		print_at(top, line, x, i < texts ? "%-*.*s" : "%*.*s", width, width,
-			 text ? text : "-");
+		print_at(top, line, x, i < texts ? "%-*.*s" : "%*.*s", width, width, text);
 		/* A cut address or name could be taken for another. */
-		if (row && text && (int)strlen(text) > width)
+		if (row && (int)strlen(text) > width)
 			print_at(top, line, x + width - 1, "~");
 		if (!row && i == top->column)
 			wattroff(top->window, A_REVERSE);
@@ -211,7 +183,7 @@ static void choose_view(struct top *top, size_t view)
 {
 	top->view = view;
 	top->shown = top_view_for(view, top->hosts);
-	top->column = count_texts(&top->shown) + (view == 0);
+	top->column = top->shown.nr_texts + (view == 0);
 	top->reverse = false;
 	top->first = 0;
 	top_sample_free(&top->sample);
@@ -239,7 +211,7 @@ static void scroll_by(struct top *top, int rows)
 /* Returns false to quit. */
 static bool take_pressed_key(struct top *top, int key)
 {
-	unsigned int columns = count_columns(&top->shown);
+	unsigned int columns = top->shown.nr_columns;
 
 	if (top->typing && key != KEY_RESIZE) {
 		type_filter(top, key);
@@ -303,11 +275,7 @@ static bool take_pressed_key(struct top *top, int key)
 
 static void read_again(struct top *top)
 {
-	struct top_sample next;
-
-	top_read(&top->shown, top->call, top->hosts, &top->sample, &next);
-	top_sample_free(&top->sample);
-	top->sample = next;
+	top_read(&top->shown, top->call, top->hosts, &top->sample);
 	free(top->missing);
 	top->missing = complaints_take();
 	for (char *end = top->missing; end && (end = strchr(end, '\n'));)
@@ -353,53 +321,47 @@ const char *check_view(const char *value)
 /* Reads the counters once, which tell whether there is a cluster, and then the first view. */
 static enum exit_status begin_top(struct top *top)
 {
-	_cleanup_json_ json_t *filter = filter_arguments(top->call);
+	_cleanup_json_ json_t *filter = given_arguments(top->call, "flow-list");
 	const char *view = given_value(top->call, "--view");
-	struct top_sample first;
 	enum exit_status status;
 
 	json_object_del(filter, "numeric");
 	top->hosts = !given(top->call, "--local");
-	status = top_read(&top_views[0], top->call, top->hosts, &top->sample, &first);
-	top->clustered = first.clustered;
+	status = top_read(&top_views[0], top->call, top->hosts, &top->sample);
+	top->clustered = top->sample.clustered;
 	top->hosts &= top->clustered;
-	top_sample_free(&first);
-	choose_view(top, find_view(view ?: json_object_size(filter) ? "flows" : "vports"));
 	if (status == EXIT_DONE && json_object_size(filter)) {
+		top_sample_free(&top->sample);
 		status = top_read(&top_views[find_view("flows")], top->call, top->hosts,
-				  &top->sample, &first);
-		top_sample_free(&first);
+				  &top->sample);
 	}
+	choose_view(top, find_view(view ?: json_object_size(filter) ? "flows" : "vports"));
 	return status;
 }
 
 static enum exit_status run_top(const struct invocation *call)
 {
 	const char *interval = given_value(call, "--interval");
-	const char *filter = given_value(call, "--filter");
 	struct top top = {.call = call,
 			  .wait_ms = interval ? (int)(seconds_value(interval) * 1000) : 2000};
 	enum exit_status status;
 	SCREEN *screen;
 
-	if (call->json || !isatty(STDIN_FILENO) || !isatty(STDOUT_FILENO)) {
-		complain("top: needs a terminal; `dfwctl -j stats` and `dfwctl -j flow list` give "
-			 "programs the same data");
-		return EXIT_INPUT;
-	}
-	if (filter)
-		snprintf(top.filter, sizeof(top.filter), "%s", filter);
+	if (call->json || !isatty(STDIN_FILENO) || !isatty(STDOUT_FILENO))
+		return complain_input(
+			"top: needs a terminal; `dfwctl -j stats` and `dfwctl -j flow list` give "
+			"programs the same data");
+	snprintf(top.filter, sizeof(top.filter), "%s", given_value(call, "--filter") ?: "");
 	status = begin_top(&top);
 	if (status != EXIT_DONE)
 		return status;
 	complaints_free();
 	screen = newterm(NULL, stdout, stdin);
 	top.window = screen ? newwin(0, 0, 0, 0) : NULL;
-	if (!top.window) {
-		complain("top: the terminal \"%s\" is not known here: try TERM=xterm",
-			 getenv("TERM") ? getenv("TERM") : "");
-		return EXIT_FAILED;
-	}
+	if (!top.window)
+		return complain_failure(
+			"top: the terminal \"%s\" is not known here: try TERM=xterm",
+			getenv("TERM") ? getenv("TERM") : "");
 	cbreak();
 	noecho();
 	keypad(top.window, true);
@@ -421,14 +383,11 @@ static const struct option_spec top_options[] = {
 	 .argument = "VIEW",
 	 .help = "begin with vports, flows, rules or drops (vports)",
 	 .check = check_view},
-	{.name = "--host", .argument = "HOST", .help = "only that host, or all"},
+	TEXT_OPTION("--host", "HOST", "only that host, or all"),
 	NUMERIC_OPTION,
 	FILTER_OPTIONS,
-	{.name = "--filter", .argument = "TEXT", .help = "only lines that contain this text"},
-	{.name = "--interval",
-	 .argument = "S",
-	 .help = "seconds between updates (2)",
-	 .check = check_seconds},
+	TEXT_OPTION("--filter", "TEXT", "only lines that contain this text"),
+	SECONDS_OPTION("--interval", "S", "seconds between updates (2)"),
 };
 
 const struct command top_command = {

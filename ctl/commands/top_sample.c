@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 #include "api/model/reasons.h"
-#include "api/pins/view_pins.h"
+#include "clock.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
-#include "filter.h"
 #include "top_sample.h"
 
 #define NS_PER_SECOND 1000000000.0
@@ -19,42 +18,34 @@ void top_sample_free(struct top_sample *sample)
 	*sample = (struct top_sample){};
 }
 
-/* The new row, whose texts are to be set; NULL: no memory, or too many. */
-static struct top_row *new_row(struct top_sample *sample)
-{
-	if (sample->nr == TOP_MAX_ROWS) {
-		sample->more = true;
-		return NULL;
-	}
-	if (ARRAY_GROW(&sample->rows, sample->nr, &sample->capacity, 64) < 0)
-		return NULL;
-	sample->rows[sample->nr] = (struct top_row){.time_ns = sample->time_ns};
-	return &sample->rows[sample->nr++];
-}
-
 /* Adds a row for the item, with the view's texts. They are untrusted, and could hold terminal
  * escapes. Returns 1 if the sample is full. */
 static int add_top_row(struct top_sample *sample, const json_t *item,
 		       const uint64_t numbers[TOP_NUMBERS])
 {
-	struct top_row *row = new_row(sample);
+	struct top_row row = {.time_ns = sample->time_ns};
+	bool whole = true;
 	char end[END_TEXT_LEN];
 
-	if (!row)
+	sample->more = sample->nr == TOP_MAX_ROWS;
+	if (sample->more || ARRAY_GROW(&sample->rows, sample->nr, &sample->capacity, 64) < 0)
 		return 1;
-	memcpy(row->numbers, numbers, sizeof(row->numbers));
+	memcpy(row.numbers, numbers, sizeof(row.numbers));
 	for (size_t i = 0; i < TOP_TEXTS && sample->view->texts[i].title; i++) {
 		const char *key = sample->view->texts[i].key;
 
-		row->texts[i] = strdup(sample->view->texts[i].address ? end_text(item, key, end)
+		row.texts[i] = strdup(sample->view->texts[i].address ? end_text(item, key, end)
 				       : json_text(item, key)
 					       ?: json_text(sample->part, key)
 					       ?: json_text_or(sample->entry, key, "-"));
-		for (char *letter = row->texts[i]; letter && *letter; letter++)
-			if ((unsigned char)*letter < ' ' || *letter == 127)
-				*letter = '?';
+		whole &= row.texts[i] != NULL;
+		hide_controls(row.texts[i]);
 	}
-	return 0;
+	for (size_t i = 0; !whole && i < TOP_TEXTS; i++)
+		free(row.texts[i]);
+	if (whole)
+		sample->rows[sample->nr++] = row;
+	return !whole;
 }
 
 /* ---- Views ----------------------------------------------------------------------------------- */
@@ -133,22 +124,22 @@ static int take_flow_row(json_t *flow, void *data)
 const struct top_view top_views[TOP_VIEWS] = {
 	{"vports", {HOST, TEXT("VPORT", "vport")}, 2,
 	 {{"FLOWS", TOP_COUNT}, {"PKT/S", TOP_PER_S}, {"BIT/S", TOP_BITS}, {"DROP/S", TOP_PER_S}},
-	 "host-counters", take_vport_row},
+	 "host-counters", .take = take_vport_row},
 	{"flows",
 	 {HOST, TEXT("VPORT", "vport"), TEXT("PROTO", "proto"), {"SOURCE", "src", true},
 	  {"DESTINATION", "dst", true}, TEXT("STATE", "state"), TEXT("RULE", "rule")}, 5,
 	 {{"PKT/S", TOP_PER_S}, {"BIT/S", TOP_BITS}, {"AGE", TOP_AGO_MS}},
-	 "flow-list", take_flow_row},
+	 "flow-list", .take = take_flow_row},
 	{"rules",
 	 {HOST, TEXT("RULE", "name"), TEXT("ACTION", "action"), TEXT("DIR", "direction"),
 	  TEXT("VPORT", "vport")}, 5,
 	 {{"PKT/S", TOP_PER_S}, {"BIT/S", TOP_BITS}, {"PACKETS", TOP_COUNT}, {"LAST", TOP_AGO_MS}},
-	 "host-rules", take_rule_rows},
+	 "host-rules", .take = take_rule_rows},
 	{"drops",
 	 {HOST, TEXT("VPORT", "vport"), TEXT("DIR", "direction"), TEXT("REASON", "reason"),
 	  TEXT("MEANING", "meaning")}, 4,
 	 {{"DROP/S", TOP_PER_S}, {"DROPS", TOP_COUNT}},
-	 "host-counters", take_drop_rows},
+	 "host-counters", .take = take_drop_rows},
 };
 /* clang-format on */
 
@@ -164,6 +155,11 @@ struct top_view top_view_for(size_t index, bool hosts)
 		view.texts[TOP_TEXTS - 1].title = NULL;
 		view.names--;
 	}
+	while (view.nr_texts < TOP_TEXTS && view.texts[view.nr_texts].title)
+		view.nr_texts++;
+	view.nr_columns = view.nr_texts;
+	for (size_t i = 0; i < TOP_NUMBERS; i++)
+		view.nr_columns += view.numbers[i].title != NULL;
 	return view;
 }
 
@@ -179,7 +175,7 @@ static enum exit_status read_top_rows(const struct invocation *call, bool hosts,
 	size_t i, k;
 
 	if (view->take == take_flow_row)
-		arguments = filter_arguments(call);
+		arguments = given_arguments(call, view->operation);
 	else if (view->take == take_rule_rows)
 		arguments = json_pack("{s:b, s:b}", "sum", hosts, "brief", true);
 	context.local = !hosts;
@@ -199,8 +195,7 @@ static enum exit_status read_top_rows(const struct invocation *call, bool hosts,
 
 static struct {
 	const char *filter;
-	unsigned int names; /* the number of the view's name columns */
-	unsigned int texts;
+	const struct top_view *view;
 	unsigned int column;
 	int sign;
 } order; /* qsort() and bsearch() pass no context */
@@ -210,15 +205,11 @@ static struct {
 static int compare_row_names(const void *a, const void *b)
 {
 	const struct top_row *left = a, *right = b;
+	int by_text = 0;
 
-	for (unsigned int i = 0; i < order.names; i++) {
-		int by_text = strcmp(left->texts[i] ? left->texts[i] : "",
-				     right->texts[i] ? right->texts[i] : "");
-
-		if (by_text)
-			return by_text;
-	}
-	return 0;
+	for (unsigned int i = 0; i < order.view->names && !by_text; i++)
+		by_text = strcmp(left->texts[i], right->texts[i]);
+	return by_text;
 }
 
 static void rate_row(const struct top_view *view, struct top_row *row,
@@ -227,40 +218,29 @@ static void rate_row(const struct top_view *view, struct top_row *row,
 	double seconds = previous ? (double)(row->time_ns - previous->time_ns) / NS_PER_SECOND : 0;
 
 	for (size_t i = 0; i < TOP_NUMBERS; i++) {
+		const enum top_unit unit = view->numbers[i].unit;
 		double now = (double)row->numbers[i],
 		       then = previous ? (double)previous->numbers[i] : now;
 
-		switch (view->numbers[i].unit) {
-		case TOP_PER_S:
-		case TOP_BITS:
-			/* A row that is new in this sample counts from 0. */
-			row->values[i] = seconds > 0 && now > then ? (now - then) / seconds : 0;
-			if (view->numbers[i].unit == TOP_BITS)
-				row->values[i] *= 8;
-			break;
-		default:
-			row->values[i] = now;
-		}
+		/* A row that is new in this sample counts from 0. */
+		if (unit == TOP_PER_S || unit == TOP_BITS)
+			now = seconds > 0 && now > then ? (now - then) / seconds : 0;
+		row->values[i] = unit == TOP_BITS ? now * 8 : now;
 	}
 }
 
-static void sort_names(struct top_sample *sample)
-{
-	if (sample->nr)
-		qsort(sample->rows, sample->nr, sizeof(*sample->rows), compare_row_names);
-}
-
 enum exit_status top_read(const struct top_view *view, const struct invocation *call, bool hosts,
-			  const struct top_sample *before, struct top_sample *sample)
+			  struct top_sample *sample)
 {
-	struct top_sample previous = *before;
+	_cleanup_(top_sample_free) struct top_sample previous = *sample;
 	enum exit_status status;
 
 	*sample = (struct top_sample){.view = view, .time_ns = monotonic_ns()};
 	status = read_top_rows(call, hosts, sample);
 	sample->time_ns = monotonic_ns();
-	order.names = view->names;
-	sort_names(&previous);
+	order.view = view;
+	if (previous.nr)
+		qsort(previous.rows, previous.nr, sizeof(*previous.rows), compare_row_names);
 	for (size_t i = 0; i < sample->nr; i++)
 		rate_row(view, &sample->rows[i],
 			 previous.nr ? bsearch(&sample->rows[i], previous.rows, previous.nr,
@@ -273,10 +253,8 @@ enum exit_status top_read(const struct top_view *view, const struct invocation *
 
 static bool row_holds(const struct top_row *row)
 {
-	if (!order.filter || !order.filter[0])
-		return true;
-	for (size_t i = 0; i < TOP_TEXTS; i++)
-		if (row->texts[i] && strcasestr(row->texts[i], order.filter))
+	for (size_t i = 0; i < order.view->nr_texts; i++)
+		if (strcasestr(row->texts[i], order.filter))
 			return true;
 	return false;
 }
@@ -289,15 +267,14 @@ static int compare_top_rows(const void *a, const void *b)
 
 	if (left_holds != right_holds)
 		return left_holds ? -1 : 1;
-	if (order.column < order.texts) {
-		int by_text = strcmp(left->texts[order.column] ? left->texts[order.column] : "",
-				     right->texts[order.column] ? right->texts[order.column] : "");
+	if (order.column < order.view->nr_texts) {
+		int by_text = strcmp(left->texts[order.column], right->texts[order.column]);
 
 		return by_text ? order.sign * by_text : compare_row_names(a, b);
 	}
 	/* The largest first. */
-	difference = right->values[order.column - order.texts] -
-		     left->values[order.column - order.texts];
+	difference = right->values[order.column - order.view->nr_texts] -
+		     left->values[order.column - order.view->nr_texts];
 	return difference > 0 ? order.sign : difference < 0 ? -order.sign : compare_row_names(a, b);
 }
 
@@ -307,13 +284,11 @@ size_t top_arrange(const struct top_view *view, struct top_sample *sample, const
 	size_t nr = 0;
 
 	order.filter = filter;
-	order.names = view->names;
-	order.texts = 0;
-	while (order.texts < TOP_TEXTS && view->texts[order.texts].title)
-		order.texts++;
+	order.view = view;
 	order.column = column;
 	order.sign = reverse ? -1 : 1;
-	if (column >= order.texts && view->numbers[column - order.texts].unit == TOP_AGO_MS)
+	if (column >= order.view->nr_texts &&
+	    view->numbers[column - order.view->nr_texts].unit == TOP_AGO_MS)
 		order.sign = -order.sign;
 	if (sample->nr)
 		qsort(sample->rows, sample->nr, sizeof(*sample->rows), compare_top_rows);

@@ -37,6 +37,7 @@ struct top_view {
 	} numbers[TOP_NUMBERS];
 	const char *operation;
 	int (*take)(json_t *part, void *sample); /* adds the rows of a part of the result */
+	unsigned int nr_texts, nr_columns;	 /* set by top_view_for() */
 };
 
 struct top_row {
@@ -63,13 +64,13 @@ extern const struct top_view top_views[TOP_VIEWS];
 /* Returns a view with the columns for several hosts, or for this one. */
 struct top_view top_view_for(size_t index, bool hosts);
 
-/* Reads a sample of the view, with rates since *before, which may be empty. Without `hosts` only
- * this host is read. Complains about failures, and about hosts that do not answer. */
+/* Replaces *sample, which may be empty, by a new one with the rates since then. Without `hosts`
+ * only this host is read. Complains about failures, and about hosts that do not answer. */
 enum exit_status top_read(const struct top_view *view, const struct invocation *call, bool hosts,
-			  const struct top_sample *before, struct top_sample *sample);
+			  struct top_sample *sample);
 void top_sample_free(struct top_sample *sample);
 
-/* Moves rows with `filter` in any text (NULL: all rows) to the front, sorted by `column`. Text
+/* Moves rows with `filter` in any text to the front, sorted by `column`. Text
  * columns are counted before number columns. Returns the number of matching rows. */
 size_t top_arrange(const struct top_view *view, struct top_sample *sample, const char *filter,
 		   unsigned int column, bool reverse);

@@ -26,10 +26,7 @@ const char *check_tcp_flags(const char *value)
 			       : NULL;                                              \
 	}
 #define FIELD_OPTION(key, keyword, bits, ip4_bit, ip6_bit, usual, text, ...) \
-	{.name = "--" keyword,                                               \
-	 .argument = "N",                                                    \
-	 .help = text " (" #usual ")",                                       \
-	 .check = check_field_##key},
+	VALUE_OPTION("--" keyword, "N", check_field_##key, text " (" #usual ")"),
 #define FIELD_GIVEN(key, keyword, ...) \
 	if (given(call, "--" keyword)) \
 		fprintf(out, " " keyword " %s", given_value(call, "--" keyword));
@@ -47,7 +44,7 @@ static char *service_given(const struct invocation *call)
 
 	if (!out)
 		return NULL;
-	if (first[0] && !first[strspn(first, "0123456789")])
+	if (is_number(first))
 		fputs("tcp ", out);
 	fputs(first, out);
 	for (size_t i = call->nr_arguments == 1; i < call->nr_arguments; i++)
@@ -146,8 +143,8 @@ static enum exit_status print_capture(const struct invocation *call, json_t *hop
 			json_object_set_new(frame, "numeric", json_true());
 	}
 	if (capture->left_out)
-		complain("trace: %" JSON_INTEGER_FORMAT
-			 " packets are left out: cut by the capture, longer than %d bytes, or "
+		complain("trace: %lld packets are left out: cut by the capture, longer than %d "
+			 "bytes, or "
 			 "after the first %d",
 			 capture->left_out, FRAME_MAX, MAX_PACKETS);
 	if (json_text(hop, "open"))
@@ -159,22 +156,17 @@ static enum exit_status print_capture(const struct invocation *call, json_t *hop
 
 static enum exit_status run_trace(const struct invocation *call)
 {
-	const char *file = given_value(call, "--pcap"), *size = given_value(call, "--size");
+	const char *file = given_value(call, "--pcap");
 	_cleanup_free_ char *service =
 		call->nr_arguments || given(call, "--service") ? service_given(call) : NULL;
 	_cleanup_json_ json_t *frames = file ? json_array() : NULL, *numbers = json_array();
-	_cleanup_json_ json_t *hops = NULL;
+	_cleanup_json_ json_t *hops = NULL, *arguments = given_arguments(call, "trace");
 	struct capture capture = {.frames = frames, .numbers = numbers};
 	enum exit_status status = file ? capture_read(file, take_packet, &capture) : EXIT_DONE;
 
-	if (status == EXIT_DONE)
-		status = call_operation(
-			call, "trace",
-			json_pack("{s:s?, s:s?, s:s?, s:s?, s:I, s:O?}", "from",
-				  given_value(call, "--from"), "to", given_value(call, "--to"),
-				  "service", service, "flags", given_value(call, "--flags"), "size",
-				  (json_int_t)(size ? number_value(size) : 0), "frames", frames),
-			&hops);
+	json_object_set_new(arguments, "service", json_string_nocheck(service));
+	json_object_set(arguments, "frames", frames);
+	status = status ?: call_operation(call, "trace", json_incref(arguments), &hops);
 	if (status != EXIT_DONE || file)
 		return status ?: print_capture(call, hops, &capture);
 	if (call->json)
@@ -185,35 +177,21 @@ static enum exit_status run_trace(const struct invocation *call)
 
 static const struct option_spec trace_options[] = {
 	NUMERIC_OPTION,
-	{.name = "--from",
-	 .argument = "VPORT|ADDR",
-	 .help = "the sender",
-	 .completion = COMPLETE_VPORT},
-	{.name = "--to",
-	 .argument = "VPORT|ADDR",
-	 .help = "the receiver; either end may be a host name",
-	 .completion = COMPLETE_VPORT},
-	{.name = "--service",
-	 .argument = "SERVICE",
-	 .help = "the same as the argument",
-	 .rare = true},
+	END_OPTION("--from", check_text, "the sender"),
+	END_OPTION("--to", check_text, "the receiver; either end may be a host name"),
+	TEXT_OPTION("--service", "SERVICE", "the same as the argument", .rare = true),
 	{.name = "--flags",
 	 .argument = "FLAGS",
 	 .help = "TCP flags, as tcpdump writes them: S, SA, A, FA, R (S)",
 	 .check = check_tcp_flags},
-	{.name = "--size",
-	 .argument = "N",
-	 .help = "length of the packet in bytes, IP header included",
-	 .check = check_count},
+	COUNT_OPTION("--size", "length of the packet in bytes, IP header included"),
 	/* clang-format off */
 	DFW_MATCH_FIELDS(FIELD_OPTION)
 	/* clang-format on */
-	{.name = "--pcap",
-	 .argument = "FILE",
-	 .help = "trace the packets of a capture, one after the other, at the vport that --from or "
-		 "--to names",
-	 .check = check_file,
-	 .completion = COMPLETE_FILE},
+	FILE_OPTION(
+		"--pcap",
+		"trace the packets of a capture, one after the other, at the vport that --from or "
+		"--to names"),
 };
 
 const struct command trace_command = {
@@ -221,10 +199,10 @@ const struct command trace_command = {
 	.argument = {.name = "SERVICE",
 		     .help = "the packet's service, as in a rule: http, \"tcp 5432\", ping; a "
 			     "number alone is a TCP port",
+		     .key = "service",
 		     .optional = true,
 		     .repeats = true},
 	OPTIONS(trace_options),
-	.help = "how a packet would be decided, and why",
 	.details = "Runs the active programs on the current state. Nothing changes: no flow begins "
 		   "and nothing is counted. If the other end is a vport too, its host traces the "
 		   "packet as well.",

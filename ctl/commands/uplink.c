@@ -23,23 +23,12 @@ static enum exit_status print_uplink_change(const struct invocation *call, const
 	return EXIT_DONE;
 }
 
-static enum exit_status run_uplink_change(const struct invocation *call)
-{
-	const char *fast = given_value(call, "--fast-path");
-
-	return run_operation(call,
-			     json_pack("{s:s, s:s*, s:o*}", "name", given_argument(call), "mode",
-				       given_value(call, "--mode"), "fast_path",
-				       fast ? json_boolean(strcmp(fast, "on") == 0) : NULL),
-			     print_uplink_change);
-}
-
 static enum exit_status run_uplink_set(const struct invocation *call)
 {
 	if (given(call, "--mode") || given(call, "--fast-path"))
-		return run_uplink_change(call);
-	complain("uplink set: nothing to set; see `dfwctl uplink set --help`");
-	return EXIT_INPUT;
+		return run_operation(call, given_arguments(call, "uplink-set"),
+				     print_uplink_change);
+	return complain_input("uplink set: nothing to set; see `dfwctl uplink set --help`");
 }
 
 /* ---- Looking --------------------------------------------------------------------------------- */
@@ -101,7 +90,7 @@ static void cell_cause(struct table *table, const json_t *uplink, const char *ke
 	table_cell(table, COLOR_NONE, "%s", json_text_or(uplink, key, ""));
 }
 
-static enum exit_status run_uplink_list(const struct invocation *call)
+static enum exit_status print_uplinks(const struct invocation *call, const json_t *uplinks)
 {
 	static const struct json_column columns[] = {
 		HOST_COLUMN,
@@ -115,12 +104,9 @@ static enum exit_status run_uplink_list(const struct invocation *call)
 		LEFT_COLUMN("WHY NO XDP", "cause_text", cell_cause),
 		{},
 	};
-	_cleanup_json_ json_t *uplinks = NULL;
-	const enum exit_status status = call_operation(call, "uplink-list", NULL, &uplinks)
-						?: print_rows_of(call, columns, uplinks);
+	const enum exit_status status = print_rows_of(call, columns, uplinks);
 
-	if (!call->json)
-		print_excluded(uplinks);
+	print_excluded(uplinks);
 	return status;
 }
 
@@ -140,7 +126,7 @@ static void cell_way(struct table *table, const json_t *way, const char *key)
 		   "%s", json_text_or(way, key, "?"));
 }
 
-static enum exit_status run_uplink_stats(const struct invocation *call)
+static enum exit_status print_ways(const struct invocation *call, const json_t *hooks)
 {
 	static const struct json_column columns[] = {
 		HOST_COLUMN,
@@ -153,14 +139,9 @@ static enum exit_status run_uplink_stats(const struct invocation *call)
 		{},
 	};
 	struct rows rows = {.call = call, .columns = columns};
-	_cleanup_json_ json_t *hooks = NULL;
-	const enum exit_status status = call_operation(
-		call, "uplink-stats", json_pack("{s:s?}", "name", given_argument(call)), &hooks);
 	json_t *hook, *way;
 	size_t i, k;
 
-	if (status != EXIT_DONE || call->json)
-		return status ?: print_json_array(hooks);
 	json_array_foreach (hooks, i, hook) {
 		json_array_foreach (json_object_get(hook, "ways"), k, way) {
 			_cleanup_json_ json_t *row = json_copy(hook);
@@ -189,26 +170,22 @@ static const struct option_spec uplink_options[] = {
 	HOST_OPTION,
 };
 
-#define UPLINK_ARGUMENT(described) \
-	{.name = "IF", .help = described, .check = check_device, .completion = COMPLETE_DEVICE}
-
 const struct command uplink_add_command = {
 	.name = "uplink add",
-	.argument = UPLINK_ARGUMENT("the device that leads to the wire"),
+	.argument = DEVICE_ARGUMENT("IF", "the device that leads to the wire"),
 	OPTIONS(uplink_options),
 	.help = "filter frames at the wire, and let packets bypass the bridge",
 	.details = "The device need not exist yet. An uplink enforces only the policy of the "
 		   "vports, and never changes a verdict. It has no fast path where other software "
 		   "would miss packets, and the command says so: see UPLINKS.",
 	.operation = "uplink-add",
-	.run = run_uplink_change,
+	.print = print_uplink_change,
 };
 
 const struct command uplink_set_command = {
 	.name = "uplink set",
-	.argument = UPLINK_ARGUMENT("the uplink"),
+	.argument = DEVICE_ARGUMENT("IF", "the uplink"),
 	OPTIONS(uplink_options),
-	.help = "change an uplink",
 	.details = "Options that are not given keep their values. If dfwd's configuration defines "
 		   "the uplink, change it there.",
 	.operation = "uplink-set",
@@ -217,11 +194,11 @@ const struct command uplink_set_command = {
 
 const struct command uplink_del_command = {
 	.name = "uplink del",
-	.argument = UPLINK_ARGUMENT("the uplink"),
+	.argument = DEVICE_ARGUMENT("IF", "the uplink"),
 	OPTIONS(host_options),
 	.help = "let all packets take the bridge again",
 	.operation = "uplink-del",
-	.run = run_uplink_change,
+	.print = print_uplink_change,
 };
 
 const struct command uplink_list_command = {
@@ -229,18 +206,15 @@ const struct command uplink_list_command = {
 	OPTIONS(host_options),
 	.help = "uplinks, and how much traffic bypasses the bridge, or why none does",
 	.operation = "uplink-list",
-	.run = run_uplink_list,
+	.print = print_uplinks,
 };
 
 const struct command uplink_stats_command = {
 	.name = "uplink stats",
-	.argument = {.name = "IF",
-		     .help = "the uplink (all uplinks, and the frames from vports)",
-		     .check = check_device,
-		     .completion = COMPLETE_DEVICE,
-		     .optional = true},
+	.argument = DEVICE_ARGUMENT("IF", "the uplink (all uplinks, and the frames from vports)",
+				    .optional = true),
 	OPTIONS(host_options),
 	.help = "frames by the path that they took, and why",
 	.operation = "uplink-stats",
-	.run = run_uplink_stats,
+	.print = print_ways,
 };

@@ -73,15 +73,13 @@ static enum exit_status ask_managers(const struct invocation *call, json_t *vpor
 
 	if (!copy)
 		return no_memory();
-	if (r < 0) {
-		complain("vport adopt: the hooks, /usr/share/dfw/hooks, are missing: %s",
-			 strerror(-r));
-		return EXIT_FAILED;
-	}
-	if (access("/usr/bin/python3", X_OK) < 0) {
-		complain("vport adopt: the hooks are written in Python: install python3");
-		return EXIT_FAILED;
-	}
+	if (r < 0)
+		return complain_failure(
+			"vport adopt: the hooks, /usr/share/dfw/hooks, are missing: %s",
+			strerror(-r));
+	if (access("/usr/bin/python3", X_OK) < 0)
+		return complain_failure(
+			"vport adopt: the hooks are written in Python: install python3");
 	for (size_t i = 0; i < ARRAY_SIZE(managers); i++) {
 		_cleanup_free_ char *text = ask_manager(folder, managers[i]);
 
@@ -96,19 +94,6 @@ static enum exit_status ask_managers(const struct invocation *call, json_t *vpor
 }
 
 /* ---- Adding them ----------------------------------------------------------------------------- */
-
-/* Without a policy, the new vports would cut off running machines. */
-static enum exit_status check_policy_for_adoption(const struct invocation *call)
-{
-	_cleanup_json_ json_t *status = NULL;
-	enum exit_status exit = call_operation(call, "dfwd-status", NULL, &status);
-
-	if (exit != EXIT_DONE || json_number(status, "generation") || given(call, "--force"))
-		return exit;
-	complain("vport adopt: there is no policy yet, so these machines would be cut off; run "
-		 "`dfwctl policy apply` first, or give --force");
-	return EXIT_INPUT;
-}
 
 static bool wanted(const struct invocation *call, size_t nr)
 {
@@ -125,11 +110,15 @@ static enum exit_status add_adopted_vports(const struct invocation *call, json_t
 {
 	/* The machines run here, so another host's vport of the same name is not theirs. */
 	const struct dfw_context here = {.instance = call->instance, .local = true};
-	enum exit_status status = check_policy_for_adoption(call);
-	_cleanup_json_ json_t *reply = NULL;
+	_cleanup_json_ json_t *dfwd = NULL, *reply = NULL;
+	const enum exit_status status = call_operation(call, "dfwd-status", NULL, &dfwd);
 
 	if (status != EXIT_DONE)
 		return status;
+	if (!json_number(dfwd, "generation") && !given(call, "--force"))
+		return complain_input("vport adopt: there is no policy yet, so these machines "
+				      "would be cut off; run "
+				      "`dfwctl policy apply` first, or give --force");
 	dfw_call(&here, "vport-apply", json_pack("{s:O}", "vports", vports), &reply);
 	return take_call_reply(call, reply, result);
 }

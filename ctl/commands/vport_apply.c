@@ -41,27 +41,27 @@ static char *cut_word(char **rest)
 	return word;
 }
 
-/* A line without words gives NULL and EXIT_DONE. */
-static enum exit_status read_vport_line(const struct invocation *apply, char *line, json_t **vport)
+/* Appends the line's vport to `vports`, unless the line has no words. */
+static enum exit_status read_vport_line(const struct invocation *apply, char *line, json_t *vports)
 {
 	char *words[LINE_MAX_WORDS + 1] = {"dfwctl", "vport", "add"};
-	struct invocation call = {};
+	_cleanup_(invocation_free) struct invocation call = {};
+	_cleanup_json_ json_t *vport = NULL;
 	enum exit_status status;
 	int nr = 3;
 
-	*vport = NULL;
 	while (nr < LINE_MAX_WORDS && (words[nr] = cut_word(&line)))
 		nr++;
 	if (nr == 3)
 		return EXIT_DONE;
 	status = apply->parse(nr, words, &call);
-	call.instance = apply->instance;
-	if (status == EXIT_DONE) {
-		*vport = json_pack("{s:s, s:s*}", "name", given_argument(&call), "host",
-				   given_value(&call, "--host"));
-		status = *vport ? vport_arguments(&call, *vport) : no_memory();
-	}
-	invocation_free(&call);
+	if (status != EXIT_DONE)
+		return status;
+	vport = json_pack("{s:s, s:s*}", "name", given_argument(&call), "host",
+			  given_value(&call, "--host"));
+	status = vport ? vport_arguments(&call, vport) : no_memory();
+	if (status == EXIT_DONE)
+		json_array_append(vports, vport);
 	return status;
 }
 
@@ -72,15 +72,10 @@ enum exit_status vport_lines(const struct invocation *call, const char *file, ch
 	char *line;
 
 	for (unsigned int number = 1; (line = strsep(&text, "\n")); number++) {
-		json_t *vport;
-		enum exit_status status = read_vport_line(call, line, &vport);
+		const enum exit_status status = read_vport_line(call, line, vports);
 
 		if (status != EXIT_DONE)
 			complain("%s:%u: this line is not valid for `vport add`", file, number);
-		if (status != EXIT_DONE || !vport)
-			json_decref(vport);
-		else
-			json_array_append_new(vports, vport);
 		all = status != EXIT_DONE ? status : all;
 	}
 	return all;
@@ -91,19 +86,11 @@ enum exit_status vport_lines(const struct invocation *call, const char *file, ch
 static enum exit_status read_json(const char *file, const char *text, size_t bytes, json_t **vports)
 {
 	json_error_t error;
-	json_t *json = json_loadb(text, bytes, JSON_REJECT_DUPLICATES, &error);
 
-	if (json_is_array(json)) {
-		*vports = json;
-		return EXIT_DONE;
-	}
-	if (json)
-		complain("%s: must be an array of vports, as `dfwctl -j vport list` prints it",
-			 file);
-	else
-		complain("%s:%d:%d: %s", file, error.line, error.column, error.text);
-	json_decref(json);
-	return EXIT_INPUT;
+	/* The text begins with '[', so any result is an array. */
+	*vports = json_loadb(text, bytes, JSON_REJECT_DUPLICATES, &error);
+	return *vports ? EXIT_DONE
+		       : complain_input("%s:%d:%d: %s", file, error.line, error.column, error.text);
 }
 
 static enum exit_status read_vports_file(const struct invocation *call, const char *file,
@@ -140,7 +127,7 @@ enum exit_status vports_tell_applied(const struct invocation *call, const json_t
 	       changed = tell_names(result, "changed", "~");
 	size_t removed = tell_names(result, "removed", "-"), i;
 
-	printf("%s%zu added, %zu changed, %zu removed, %" JSON_INTEGER_FORMAT " unchanged\n",
+	printf("%s%zu added, %zu changed, %zu removed, %lld unchanged\n",
 	       given(call, "--dry-run") ? "would be: " : "", added, changed, removed,
 	       json_number(result, "unchanged"));
 	json_array_foreach (json_object_get(result, "opened"), i, device)
@@ -150,15 +137,11 @@ enum exit_status vports_tell_applied(const struct invocation *call, const json_t
 
 static enum exit_status run_vport_apply(const struct invocation *call)
 {
-	_cleanup_json_ json_t *vports = NULL;
+	_cleanup_json_ json_t *vports = NULL, *arguments = given_arguments(call, "vport-apply");
+	const enum exit_status status = read_vports_file(call, given_argument(call), &vports);
 
-	return read_vports_file(call, given_argument(call), &vports)
-		       ?: run_operation(call,
-					json_pack("{s:O, s:b, s:b, s:b}", "vports", vports, "prune",
-						  given(call, "--prune"), "dry_run",
-						  given(call, "--dry-run"), "force",
-						  given(call, "--force")),
-					vports_tell_applied);
+	json_object_set(arguments, "vports", vports);
+	return status ?: run_operation(call, json_incref(arguments), vports_tell_applied);
 }
 
 static const struct option_spec vport_apply_options[] = {
@@ -170,10 +153,7 @@ static const struct option_spec vport_apply_options[] = {
 
 const struct command vport_apply_command = {
 	.name = "vport apply",
-	.argument = {.name = "FILE",
-		     .help = "the file; - is the standard input",
-		     .check = check_file,
-		     .completion = COMPLETE_FILE},
+	.argument = FILE_ARGUMENT("the file; - is the standard input"),
 	OPTIONS(vport_apply_options),
 	.help = "make the vports match a file",
 	.details =

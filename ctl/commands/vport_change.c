@@ -3,8 +3,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include <bpf/libbpf.h>
-
 #include "ctl/cli/client.h"
 #include "ctl/cli/input.h"
 #include "json.h"
@@ -47,25 +45,18 @@ static enum exit_status take_list(const struct invocation *call, const struct vp
 	for (size_t n = 0; (text = given_nth(call, field->option, n)); n++) {
 		_cleanup_json_ json_t *value = text[0] ? value_json(field, text) : NULL;
 
-		if (value && has_value(list, value)) {
-			complain("%s: '%s' is given twice", field->option, text);
-			return EXIT_INPUT;
-		}
+		if (value && has_value(list, value))
+			return complain_input("%s: '%s' is given twice", field->option, text);
 		if (value)
 			json_array_append(list, value);
 	}
 	if (field->kind->set || json_array_size(list) <= field->max)
 		return EXIT_DONE;
-	complain("%s: a vport has at most %u %s", field->option, field->max, field->kind->plural);
-	return EXIT_INPUT;
+	return complain_input("%s: a vport has at most %u %s", field->option, field->max,
+			      field->kind->plural);
 }
 
-enum tag_kind {
-	TAG_PLAIN,  /* "k=v": these tags replace all others */
-	TAG_CHANGE, /* "+k=v", "-k": the others stay */
-};
-
-/* One tag of --tag into `tags`: null for "-k". */
+/* One tag of --tag into `tags`: "k=v" or "+k=v", and null for "-k". */
 static enum exit_status take_tag(const char *text, json_t *tags)
 {
 	const char *key = text + (text[0] == '+' || text[0] == '-');
@@ -74,47 +65,35 @@ static enum exit_status take_tag(const char *text, json_t *tags)
 
 	if (!name)
 		return no_memory();
-	if (json_object_get(tags, name)) {
-		complain("--tag: '%s' is given twice", name);
-		return EXIT_INPUT;
-	}
+	if (json_object_get(tags, name))
+		return complain_input("--tag: '%s' is given twice", name);
 	if (json_object_set_new(tags, name, equals ? json_string(equals + 1) : json_null()) == 0)
 		return EXIT_DONE;
-	complain("--tag: '%s' is not UTF-8 text", text);
-	return EXIT_INPUT;
-}
-
-/* "a=b,c=d" is two tags, as lists print them. */
-static enum exit_status take_tag_list(const char *value, json_t *tags[2])
-{
-	_cleanup_free_ char *copy = strdup(value);
-	enum exit_status status = EXIT_DONE;
-	char *rest = copy, *text;
-
-	if (!copy)
-		return no_memory();
-	while (status == EXIT_DONE && (text = strsep(&rest, ",")))
-		status = take_tag(text,
-				  tags[text[0] == '+' || text[0] == '-' ? TAG_CHANGE : TAG_PLAIN]);
-	return status;
+	return complain_input("--tag: '%s' is not UTF-8 text", text);
 }
 
 static enum exit_status take_tags(const struct invocation *call, json_t *arguments)
 {
 	_cleanup_json_ json_t *plain = json_object(), *changes = json_object();
-	json_t *tags[2] = {[TAG_PLAIN] = plain, [TAG_CHANGE] = changes};
 	enum exit_status status = EXIT_DONE;
 	const char *value;
 
-	for (size_t n = 0; status == EXIT_DONE && (value = given_nth(call, "--tag", n)); n++)
-		status = take_tag_list(value, tags);
+	for (size_t n = 0; status == EXIT_DONE && (value = given_nth(call, "--tag", n)); n++) {
+		_cleanup_free_ char *copy = strdup(value);
+		char *rest = copy, *text;
+
+		if (!copy)
+			return no_memory();
+		/* "a=b,c=d" is two tags, as lists print them. */
+		while (status == EXIT_DONE && (text = strsep(&rest, ",")))
+			status = take_tag(text, text[0] == '+' || text[0] == '-' ? changes : plain);
+	}
 	if (status != EXIT_DONE)
 		return status;
-	if (json_object_size(plain) && json_object_size(changes)) {
-		complain("--tag: KEY=VALUE names all tags of the vport, +KEY=VALUE and -KEY change "
-			 "single ones: use one of the two");
-		return EXIT_INPUT;
-	}
+	if (json_object_size(plain) && json_object_size(changes))
+		return complain_input(
+			"--tag: KEY=VALUE names all tags of the vport, +KEY=VALUE and -KEY change "
+			"single ones: use one of the two");
 	if (json_object_size(plain))
 		json_object_set(arguments, "tags", plain);
 	if (json_object_size(changes))
@@ -122,54 +101,32 @@ static enum exit_status take_tags(const struct invocation *call, json_t *argumen
 	return EXIT_DONE;
 }
 
-static enum exit_status take_field_text(const struct invocation *call,
-					const struct vport_field *field, json_t *arguments)
-{
-	const char *text = given_value(call, field->option);
-
-	if (json_object_set_new(arguments, field->key, value_json(field, text)) == 0)
-		return EXIT_DONE;
-	complain("%s: '%s' is not UTF-8 text", field->option, text);
-	return EXIT_INPUT;
-}
-
 static enum exit_status take_field(const struct invocation *call, const struct vport_field *field,
 				   json_t *arguments)
 {
-	if (!field->option || !given(call, field->option))
+	const char *text = field->option ? given_value(call, field->option) : NULL;
+
+	if (!text)
 		return EXIT_DONE;
 	if (!field->kind)
 		return take_tags(call, arguments);
-	return (field->max || field->kind->set ? take_list : take_field_text)(call, field,
-									      arguments);
-}
-
-static json_t *all_given(const struct invocation *call, const char *option)
-{
-	json_t *list = json_array();
-	const char *text;
-
-	for (size_t n = 0; (text = given_nth(call, option, n)); n++)
-		json_array_append_new(list, json_string(text));
-	return list;
+	if (field->max || field->kind->set)
+		return take_list(call, field, arguments);
+	if (json_object_set_new(arguments, field->key, value_json(field, text)) == 0)
+		return EXIT_DONE;
+	return complain_input("%s: '%s' is not UTF-8 text", field->option, text);
 }
 
 enum exit_status vport_arguments(const struct invocation *call, json_t *arguments)
 {
+	json_t *others = given_arguments(call, call->command->operation);
 	enum exit_status status = EXIT_DONE;
 
-	for (size_t i = 0; i < nr_vport_fields && status == EXIT_DONE; i++)
+	for (size_t i = 0; i < nr_vport_fields && status == EXIT_DONE; i++) {
 		status = take_field(call, &vport_fields[i], arguments);
-	if (given(call, "--adopt"))
-		json_object_set_new(
-			arguments, "adopt",
-			json_integer((json_int_t)number_value(given_value(call, "--adopt"))));
-	if (given(call, "--forget"))
-		json_object_set_new(arguments, "forget", all_given(call, "--forget"));
-	if (given(call, "--moved"))
-		json_object_set_new(arguments, "moved", json_true());
-	if (given(call, "--force"))
-		json_object_set_new(arguments, "force", json_true());
+		json_object_del(others, vport_fields[i].key);
+	}
+	json_object_update_missing_new(arguments, others);
 	return status;
 }
 
@@ -194,8 +151,7 @@ static void print_changed_vport(const char *name, const char *done, const json_t
 		state = "it is filtered as soon as its device appears";
 	printf("vport %s %s: %s\n", name, changed ? done : "unchanged", state);
 	if (changed && strcmp(done, "added") == 0 && json_number(vport, "adopts_s"))
-		printf("its VM runs already: for %" JSON_INTEGER_FORMAT
-		       " s the vport adopts connections that the "
+		printf("its VM runs already: for %lld s the vport adopts connections that the "
 		       "policy allows%s\n",
 		       json_number(vport, "adopts_s"),
 		       json_is_true(json_object_get(vport, "ready"))
@@ -215,7 +171,7 @@ static void print_changed_vport(const char *name, const char *done, const json_t
 static enum exit_status change_vport(const struct invocation *call, const char *done)
 {
 	const char *name = given_argument(call);
-	_cleanup_json_ json_t *arguments = json_pack("{s:s}", "name", name), *vport = NULL;
+	_cleanup_json_ json_t *arguments = json_object(), *vport = NULL;
 	enum exit_status status = arguments ? vport_arguments(call, arguments) : no_memory();
 
 	if (status == EXIT_DONE)
@@ -273,8 +229,7 @@ static enum exit_status run_vport_add(const struct invocation *call)
 {
 	if (may_cut_off(call))
 		return change_vport(call, "added");
-	complain("vport add: nothing has changed; apply a policy first");
-	return EXIT_INPUT;
+	return complain_input("vport add: nothing has changed; apply a policy first");
 }
 
 static enum exit_status run_vport_set(const struct invocation *call)
@@ -282,8 +237,7 @@ static enum exit_status run_vport_set(const struct invocation *call)
 	for (size_t i = 0; i < call->command->nr_options; i++)
 		if (given(call, call->command->options[i].name))
 			return change_vport(call, "changed");
-	complain("vport set: nothing to set; see `dfwctl vport set --help`");
-	return EXIT_INPUT;
+	return complain_input("vport set: nothing to set; see `dfwctl vport set --help`");
 }
 
 static enum exit_status print_deleted_vport(const struct invocation *call, const json_t *result)
@@ -298,12 +252,6 @@ static enum exit_status print_deleted_vport(const struct invocation *call, const
 		printf(": its VM is blocked now, since the bridge of %s is guarded", device);
 	putchar('\n');
 	return EXIT_DONE;
-}
-
-static enum exit_status run_vport_del(const struct invocation *call)
-{
-	return run_operation(call, json_pack("{s:s}", "name", given_argument(call)),
-			     print_deleted_vport);
 }
 
 /* The fields of api/model/vport.h. */
@@ -338,11 +286,10 @@ static const struct option_spec vport_add_options[] = {
 		     VPORT_LIST_ADD){.name = "--moved",
 				     .help = "in a cluster: the VM has come here from the host "
 					     "that still has the vport"},
-	{.name = "--adopt",
-	 .argument = "SECONDS",
-	 .help = "how long to pick up existing connections that the policy allows; 0: never (600 "
-		 "if the device is in use already, else 0)",
-	 .check = check_seconds},
+	SECONDS_OPTION(
+		"--adopt", "SECONDS",
+		"how long to pick up existing connections that the policy allows; 0: never (600 "
+		"if the device is in use already, else 0)"),
 	FORCE_DEVICE,
 	HOST_OPTION,
 };
@@ -360,7 +307,6 @@ const struct command vport_add_command = {
 	.name = "vport add",
 	.argument = {.name = "NAME", .help = "name of the new vport", .check = check_vport},
 	OPTIONS(vport_add_options),
-	.help = "add the vport of a VM",
 	.details = "Without --dev the vport finds the tap that libvirt makes for the VM. The tap "
 		   "has the MAC of the VM, but with fe as its first byte. So its name, such as "
 		   "vnet3, may change at each start of the VM. Other devices need --dev.\n"
@@ -387,7 +333,6 @@ const struct command vport_set_command = {
 	.name = "vport set",
 	.argument = VPORT_ARGUMENT("name of the vport"),
 	OPTIONS(vport_set_options),
-	.help = "change a vport",
 	.details = "Only the given options change. --mac, --ip, --shared-ip, --vlan and --tag K=V "
 		   "replace all values of their kind. With a + before the value they add one, and "
 		   "with a - they remove one: --ip +10.0.0.7, --tag +K=V, --tag -K. The others "
@@ -400,12 +345,11 @@ const struct command vport_set_command = {
 const struct command vport_del_command = {
 	.name = "vport del",
 	.argument = VPORT_ARGUMENT("name of the vport"),
-	.help = "remove a vport and its flows",
 	.details = "Its device is not filtered any more. A vport that a [vports] section of the "
 		   "configuration made stays while its device exists, see dfwd(8).\nIn a cluster "
 		   "the command goes to the "
 		   "vport's host, as `vport set` does. A script that cleans up after a VM has left "
 		   "this host must give --local.",
 	.operation = "vport-del",
-	.run = run_vport_del,
+	.print = print_deleted_vport,
 };

@@ -18,20 +18,13 @@ static enum exit_status run_vport_on(const struct invocation *call)
 {
 	static const struct json_column columns[] = {
 		TEXT_COLUMN("DEVICE", "dev"), LEFT_COLUMN("VPORT", "vport", cell_found), {}};
-	const char *wait = given_value(call, "--wait");
 	_cleanup_json_ json_t *list = NULL;
-	json_t *devices = json_array(), *found;
-	enum exit_status status;
+	enum exit_status status = call_command(call, &list)
+					  ?: call->json ? print_json(json_incref(list))
+							: print_rows_of(call, columns, list);
+	const json_t *found;
 	size_t i;
 
-	for (i = 0; i < call->nr_arguments; i++)
-		json_array_append_new(devices, json_string(call->arguments[i]));
-	status = call_operation(call, "vport-on",
-				json_pack("{s:o, s:I}", "devices", devices, "wait_ms",
-					  (json_int_t)(wait ? seconds_value(wait) * 1000 : 0)),
-				&list)
-			 ?: call->json ? print_json(json_incref(list))
-				       : print_rows_of(call, columns, list);
 	json_array_foreach (list, i, found) {
 		if (json_text(found, "open"))
 			complain_open(json_text(found, "name"), NULL,
@@ -43,21 +36,14 @@ static enum exit_status run_vport_on(const struct invocation *call)
 }
 
 static const struct option_spec vport_on_options[] = {
-	{.name = "--wait",
-	 .argument = "SECONDS",
-	 .help = "wait until each device has a vport, but no longer than this",
-	 .check = check_seconds},
+	SECONDS_OPTION("--wait", "SECONDS",
+		       "wait until each device has a vport, but no longer than this"),
 };
 
 const struct command vport_on_command = {
 	.name = "vport on",
-	.argument = {.name = "IF",
-		     .help = "a device of this host",
-		     .check = check_device,
-		     .completion = COMPLETE_DEVICE,
-		     .repeats = true},
+	.argument = DEVICE_ARGUMENT("IF", "a device of this host", .repeats = true),
 	OPTIONS(vport_on_options),
-	.help = "which vport is enforced on a device",
 	.details = "The kernel is asked, so this works without dfwd. Exits with 1 when a device "
 		   "has no vport, or its vport is open or blocked. A program that starts VMs can "
 		   "use --wait before it lets a VM run, as the hooks in share/dfw do.",

@@ -16,7 +16,7 @@ static void cell_values(struct table *table, const json_t *vport, const char *ke
 
 	json_array_foreach (out ? values : NULL, i, value) {
 		if (json_is_integer(value))
-			fprintf(out, ", %" JSON_INTEGER_FORMAT, json_integer_value(value));
+			fprintf(out, ", %lld", json_integer_value(value));
 		else
 			fprintf(out, ", %s", json_string_value(value) ?: "?");
 	}
@@ -95,8 +95,6 @@ static enum exit_status print_details(const struct invocation *call, const json_
 	_cleanup_json_ json_t *held = json_pack("{s:O?}", "ms", json_object_get(vport, "held_ms"));
 	char time[DURATION_TEXT_LEN];
 
-	if (!table)
-		return no_memory();
 	table_line(table, "vport", COLOR_BOLD, "%s", json_text_or(vport, "name", "?"));
 	table_cell(table, COLOR_NONE, "state");
 	cell_vport_state(table, vport, "state");
@@ -114,21 +112,10 @@ static enum exit_status print_details(const struct invocation *call, const json_
 	if (json_is_integer(json_object_get(vport, "slot"))) {
 		table_cell(table, COLOR_NONE, "slot");
 		cell_number(table, vport, "slot");
-		table_line(table, "flows", COLOR_NONE,
-			   "%" JSON_INTEGER_FORMAT " of at most %" JSON_INTEGER_FORMAT,
+		table_line(table, "flows", COLOR_NONE, "%lld of at most %lld",
 			   json_number(vport, "flows"), json_number(vport, "max_flows"));
 	}
 	return finish_table(table);
-}
-
-static enum exit_status run_vport_show(const struct invocation *call)
-{
-	_cleanup_json_ json_t *vport = NULL;
-
-	return call_operation(call, "vport-show", json_pack("{s:s}", "vport", given_argument(call)),
-			      &vport)
-		       ?: call->json ? print_json(json_incref(vport))
-				     : print_details(call, vport);
 }
 
 static const struct option_spec vport_list_options[] = {
@@ -138,7 +125,6 @@ static const struct option_spec vport_list_options[] = {
 const struct command vport_list_command = {
 	.name = "vport list",
 	OPTIONS(vport_list_options),
-	.help = "all vports, of all hosts",
 	.details =
 		"In a cluster, each vport has its host. --local adds the number of flows. STATE is "
 		"\"enforcing\"; \"quarantined\" (see `quarantine`); \"open\" (see OPEN VPORTS); "
@@ -155,7 +141,6 @@ const struct command vport_list_command = {
 const struct command vport_show_command = {
 	.name = "vport show",
 	.argument = VPORT_ARGUMENT("name of the vport"),
-	.help = "one vport, of any host",
 	.operation = "vport-show",
-	.run = run_vport_show,
+	.print = print_details,
 };

@@ -3,7 +3,7 @@
 
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
-#include "filter.h"
+#include "ctl/cli/options.h"
 
 static volatile sig_atomic_t interrupted;
 
@@ -39,7 +39,7 @@ static void print_value(const char *prefix, const char *key, const json_t *value
 	const char *text = json_string_value(value);
 
 	if (json_is_integer(value))
-		printf(" %s%s=%" JSON_INTEGER_FORMAT, prefix, key, json_integer_value(value));
+		printf(" %s%s=%lld", prefix, key, json_integer_value(value));
 	else if (json_is_boolean(value))
 		printf(" %s%s=%s", prefix, key, json_is_true(value) ? "yes" : "no");
 	else if (text && text[0])
@@ -64,19 +64,13 @@ static void print_rest(const json_t *event)
 	}
 }
 
-/* "12:34:56.789" of "2026-01-31T12:34:56.789012Z". */
-static void print_time(const json_t *event)
-{
-	const char *time = strchr(json_text_or(event, "time", ""), 'T');
-
-	printf("%-12.12s", time ? time + 1 : "");
-}
-
 static void print_event(const struct invocation *call, const json_t *event)
 {
+	const char *time = strchr(json_text_or(event, "time", ""), 'T');
 	char source[END_TEXT_LEN], destination[END_TEXT_LEN];
 
-	print_time(event);
+	/* "12:34:56.789" of "2026-01-31T12:34:56.789012Z". */
+	printf("%-12.12s", time ? time + 1 : "");
 	printf(call->color ? "  \033[1m%-14s\033[0m" : "  %-14s",
 	       json_text_or(event, "event", "?"));
 	printf("  %-12s  %-3s  %-5s", json_text_or(event, "vport", "-"),
@@ -114,7 +108,7 @@ static enum exit_status run_watch(const struct invocation *call)
 	sigaction(SIGTERM, &action, NULL);
 	context.each = show_event;
 	context.data = (void *)call;
-	dfw_call(&context, "watch", filter_arguments(call), &reply);
+	dfw_call(&context, "watch", given_arguments(call, "watch"), &reply);
 	return take_call_reply(call, reply, &none);
 }
 
@@ -124,12 +118,9 @@ static const struct option_spec watch_options[] = {
 	{.name = "--verdicts", .help = "verdicts of rules with `log`"},
 	{.name = "--drops", .help = "blocked packets"},
 	FILTER_OPTIONS,
-	{.name = "--host", .argument = "HOST", .help = "only the events of that host"},
-	{.name = "--count", .argument = "N", .help = "end after N events", .check = check_count},
-	{.name = "--seconds",
-	 .argument = "N",
-	 .help = "end after N seconds",
-	 .check = check_seconds},
+	TEXT_OPTION("--host", "HOST", "only the events of that host"),
+	COUNT_OPTION("--count", "end after N events"),
+	SECONDS_OPTION("--seconds", "N", "end after N seconds", .key = "ms"),
 };
 
 const struct command watch_command = {

@@ -20,8 +20,8 @@ static enum exit_status run_web(const struct invocation *call)
 	path[length] = '\0';
 	strcpy(strrchr(path, '/') ? strrchr(path, '/') + 1 : path, "dfw-export");
 	execl(path, "dfw-export", "-i", call->instance, "web", address, (char *)NULL);
-	complain("web: %s: %s; it is in the package dfw-export", path, strerror(errno));
-	return EXIT_FAILED;
+	return complain_failure("web: %s: %s; it is in the package dfw-export", path,
+				strerror(errno));
 }
 
 const struct command web_command = {

@@ -65,7 +65,7 @@ int main(void)
 	}
 	TEST("a row of the schema describes its result")
 	{
-		EACH_ROW(!row->help || row->returns);
+		EACH_ROW(!row->help || row->returns || row->nr_result);
 	}
 	TEST("wrong arguments are refused before any daemon is asked")
 	{

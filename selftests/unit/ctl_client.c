@@ -57,7 +57,7 @@ struct server {
 static int lock_take(long pid)
 {
 	char path[PATH_MAX];
-	int fd = open(test_run_path(instance, "dfwd.lock", path), O_RDWR | O_CREAT | O_TRUNC, 0600);
+	int fd = open(run_path(instance, "dfwd.lock", path), O_RDWR | O_CREAT | O_TRUNC, 0600);
 
 	if (pid)
 		dprintf(fd, "%ld\n", pid);
@@ -97,7 +97,7 @@ static void server_start(struct server *server)
 {
 	char path[PATH_MAX], url[PATH_MAX + 8];
 
-	snprintf(url, sizeof(url), "ipc://%s", test_run_path(instance, "control.sock", path));
+	snprintf(url, sizeof(url), "ipc://%s", run_path(instance, "control.sock", path));
 	server->lock = lock_take(getpid());
 	server->nn = nn_socket(AF_SP, NN_REP);
 	nn_setsockopt(server->nn, NN_SOL_SOCKET, NN_RCVTIMEO, &(int){3000}, sizeof(int));
@@ -112,7 +112,7 @@ static void server_stop(struct server *server)
 	pthread_join(server->thread, NULL);
 	nn_close(server->nn);
 	close(server->lock);
-	unlink(test_run_path(instance, "control.sock", path));
+	unlink(run_path(instance, "control.sock", path));
 }
 
 /* ---- The tests ------------------------------------------------------------------------------- */
@@ -153,7 +153,7 @@ static void test_absent(void)
 	      "an unused pid: dfwd is gone, and the lock is not touched");
 	close(lock);
 	check(now_ms() - begin < CLIENT_CONNECT_MS, "absence is seen at once");
-	unlink(test_run_path(instance, "dfwd.lock", path));
+	unlink(run_path(instance, "dfwd.lock", path));
 }
 
 static void test_no_socket(void)
@@ -215,7 +215,7 @@ int main(void)
 
 	snprintf(instance, sizeof(instance), "unit-client-%d", getpid());
 	mkdir(CONTROL_RUN_DIR, 0755);
-	if (mkdir(test_run_path(instance, "", path), 0700) < 0) {
+	if (mkdir(run_path(instance, "", path), 0700) < 0) {
 		puts("1..0 # SKIP needs root");
 		return 0;
 	}
@@ -223,7 +223,7 @@ int main(void)
 	test_no_socket();
 	test_replies();
 	test_silence();
-	unlink(test_run_path(instance, "dfwd.lock", path));
-	rmdir(test_run_path(instance, "", path));
+	unlink(run_path(instance, "dfwd.lock", path));
+	rmdir(run_path(instance, "", path));
 	return check_done();
 }
