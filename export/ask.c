@@ -1,7 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0
-#include <errno.h>
-#include <stdint.h>
-#include <string.h>
 #include <sys/socket.h>
 
 #include "ask.h"

@@ -1,8 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0
-#include <errno.h>
-#include <stdio.h>
-#include <string.h>
-
 #include <nanomsg/nn.h>
 #include <nanomsg/pubsub.h>
 

@@ -1,10 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* IPFIX (RFC 7011): a record for each direction of a flow, since not every collector takes both in
  * one (RFC 5103). */
-#include <errno.h>
 #include <netinet/in.h>
-#include <stddef.h>
-#include <string.h>
 
 #include <fixbuf/public.h>
 

@@ -3,11 +3,8 @@
  * systemd's journal, with fields. */
 #include <ctype.h>
 #include <netinet/in.h>
-#include <stdio.h>
-#include <string.h>
 #include <sys/socket.h>
 #include <sys/un.h>
-#include <unistd.h>
 
 #include "endpoint.h"
 #include "events.h"

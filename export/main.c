@@ -1,9 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* dfw-export: reports the firewall's activity to other systems. */
-#include <errno.h>
 #include <getopt.h>
-#include <stdlib.h>
-#include <string.h>
 
 #include "exporter.h"
 #include "lib/log.h"

@@ -1,11 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The web page. Its requests are reading operations of libdfw, and the page shows their JSON. */
 #include <arpa/inet.h>
-#include <errno.h>
-#include <stdio.h>
-#include <string.h>
 #include <sys/socket.h>
-#include <unistd.h>
 
 #include "api/control/request.h"
 #include "api/ops/operation.h"

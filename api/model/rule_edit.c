@@ -1,7 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0
-#include <errno.h>
-#include <string.h>
-
 #include "json.h"
 #include "log.h"
 #include "policy/language/model.h"

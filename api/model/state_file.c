@@ -1,6 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0
-#include <errno.h>
-
 #include "file.h"
 #include "log.h"
 #include "state_file.h"

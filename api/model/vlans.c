@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
 #include <ctype.h>
-#include <errno.h>
-#include <stdio.h>
 
 #include "log.h"
 #include "util.h"

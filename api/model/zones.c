@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
 #include <limits.h>
-#include <stdlib.h>
-#include <string.h>
 
 #include "util.h"
 #include "zones.h"

@@ -3,7 +3,6 @@
  * Operations that tell the effect of a policy without applying it. Diff and lint analyse the tables
  * that the compiler makes from dfwd's inventory. The kernel of each host judges its own flows.
  */
-#include <errno.h>
 #include <limits.h>
 
 #include "api/model/bundle.h"

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Takes an operation to the hosts that its row names, and merges their answers. */
-
 #include "api/control/control.h"
 #include "api/control/request.h"
 #include "api/pins/view_pins.h"

@@ -1,9 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0
-#include <stdbool.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
 #include <dfw/reason.h>
 
 #include "advice.h"

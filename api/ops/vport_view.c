@@ -1,8 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0
-#include <errno.h>
-#include <stdio.h>
-#include <string.h>
-
 #include "addr.h"
 #include "api/model/vport.h"
 #include "api/pins/view_pins.h"

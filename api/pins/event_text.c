@@ -3,8 +3,6 @@
 #include <netinet/in.h>
 #include <netinet/ip6.h>
 #include <stdarg.h>
-#include <stdio.h>
-#include <string.h>
 #include <time.h>
 
 #include "addr.h"

@@ -1,9 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The names of the numbers in maps, for tables, JSON and filters. */
-#include <errno.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <strings.h>
 
 #include "api/model/reasons.h"

@@ -1,9 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Vports and their counters. view_rule.c and view_flow.c have the rest, view_pins.c shared code. */
 #include <dirent.h>
-#include <errno.h>
 #include <limits.h>
-#include <string.h>
 
 #include "util.h"
 #include "view_pins.h"

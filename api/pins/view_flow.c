@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The flows of a vport. */
-#include <errno.h>
 #include <netinet/in.h>
-#include <string.h>
 
 #include "flow_table.h"
 #include "util.h"

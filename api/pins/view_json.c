@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
 #include <netinet/in.h>
-#include <string.h>
 
 #include "addr.h"
 #include "util.h"

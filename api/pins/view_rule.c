@@ -1,8 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The realised rules of a vport, and how often they decided. */
-#include <errno.h>
-#include <string.h>
-
 #include <bpf/bpf.h>
 
 #include "util.h"

@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
 /* dfwctl(8) and the JSON schema, from the command table and the sections in man_text.c. */
-#include <stdio.h>
-#include <string.h>
 
 #include "command.h"
 #include "man_text.h"

@@ -1,11 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
 /* From argv to an invocation, by the command table. */
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <unistd.h>
-
 #include "command.h"
 #include "habits.h"
 #include "policy/language/words.h"

@@ -1,11 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Writes pcapng (draft-ietf-opsawg-pcapng, sections 3 and 4), because libpcap cannot write
  * comments. Numbers are in host byte order, which the first block declares. */
-#include <errno.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <string.h>
-
 #include <pcap/pcap.h>
 
 #include "addr.h"

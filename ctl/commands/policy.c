@@ -1,6 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0
-#include <stdio.h>
-
 #include "ctl/cli/client.h"
 #include "ctl/cli/output.h"
 #include "policy.h"

@@ -1,8 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
 /* policy diff, policy apply --dry-run, policy lint, stage report */
-#include <stdio.h>
-#include <string.h>
-
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
 #include "policy.h"

@@ -1,8 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
 /* rule add, rule del and policy edit: changes to the texts of the active policy. */
-#include <errno.h>
-#include <stdio.h>
-#include <string.h>
 #include <sys/wait.h>
 
 #include "ctl/cli/client.h"

@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
 /* quarantine, unquarantine */
-#include <stdio.h>
-
 #include "ctl/cli/client.h"
 #include "ctl/cli/value.h"
 #include "json.h"

@@ -1,8 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
 /* top: a live view of vports, flows, rules and drops. */
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/param.h>
 
 #include "ctl/cli/complain.h"

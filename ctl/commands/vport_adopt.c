@@ -1,10 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* vport adopt: the hooks know the machines of their managers; `HOOK list` proposes a line for each
  * that has no vport. */
-#include <errno.h>
 #include <limits.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/wait.h>
 
 #include "ctl/cli/client.h"

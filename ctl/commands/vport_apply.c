@@ -1,9 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
 /* vport apply: makes the vports match a file. */
-#include <errno.h>
-#include <stdlib.h>
-#include <string.h>
-
 #include "ctl/cli/client.h"
 #include "ctl/cli/complain.h"
 #include "ctl/cli/input.h"

@@ -1,8 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
 /* vport add, vport set, vport del */
-#include <stdio.h>
-#include <string.h>
-
 #include "ctl/cli/client.h"
 #include "ctl/cli/input.h"
 #include "json.h"

@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Open vports: `status` lists them, and commands that miss them say so. */
-#include <errno.h>
-
 #include "ctl/cli/client.h"
 #include "json.h"
 #include "ctl/cli/output.h"
