@@ -13,42 +13,40 @@ void names_free(char **names, size_t nr)
 	free(names);
 }
 
-/* For scandir(). dfwd makes a vport's folder under a name that begins with '.', and renames it. */
-static int is_vport_folder(const struct dirent *entry)
+/* For qsort(). */
+static int compare_names(const void *a, const void *b)
 {
-	return vport_name_valid(entry->d_name);
-}
-
-/* For scandir(): alphasort() would ask the locale. */
-static int compare_names(const struct dirent **a, const struct dirent **b)
-{
-	return strcmp((*a)->d_name, (*b)->d_name);
+	return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
 int view_vports(const char *instance, char ***names, size_t *nr)
 {
-	_cleanup_free_ struct dirent **entries = NULL;
+	const struct dirent *entry;
 	struct dfw_revision revision;
 	struct dfw_layout layout;
 	char path[PATH_MAX];
-	int found, r = view_active(instance, &layout, &revision);
+	size_t capacity = 0;
+	int r = view_active(instance, &layout, &revision);
+	DIR *dir = r == 0 ? opendir(pin_path(instance, "vports", path)) : NULL;
 
-	if (r < 0)
-		return r;
-	found = scandir(pin_path(instance, "vports", path), &entries, is_vport_folder,
-			compare_names);
-	/* A missing folder means an instance without vports. */
-	if (found < 0 && errno != ENOENT)
-		return errno == EACCES ? -EPERM : -errno;
+	*names = NULL;
 	*nr = 0;
-	*names = found > 0 ? calloc((size_t)found, sizeof(**names)) : NULL;
-	for (int i = 0; i < found; i++) {
-		if (!*names || !((*names)[(*nr)++] = strdup(entries[i]->d_name)))
+	/* A missing folder means an instance without vports. */
+	if (!dir)
+		return r < 0 || errno == ENOENT ? r : errno == EACCES ? -EPERM : -errno;
+	/* dfwd makes a vport's folder under a name that begins with '.' and renames it. */
+	while (r == 0 && (entry = readdir(dir)))
+		if (vport_name_valid(entry->d_name) &&
+		    (ARRAY_GROW(names, *nr, &capacity, 64) < 0 ||
+		     !((*names)[(*nr)++] = strdup(entry->d_name))))
 			r = -ENOMEM;
-		free(entries[i]);
-	}
-	if (r < 0)
+	closedir(dir);
+	if (r < 0) {
 		names_free(TAKE_PTR(*names), *nr);
+		*nr = 0;
+	}
+	if (*nr)
+		qsort(*names, *nr, sizeof(**names), compare_names);
 	return r;
 }
 

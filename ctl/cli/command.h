@@ -143,6 +143,12 @@ bool command_in_group(const struct command *command, const char *group);
 /* Whether `word` is the first word of a two-word command. */
 bool is_command_group(const char *word);
 
+/* Returns the command that a synonym stands for, or NULL: "vport", "rm" gives `vport del`. `group`
+ * is "" for a first word. */
+const struct command *habit_command(const char *group, const char *word);
+/* Returns advice for a first word that is not a command of dfwctl, or NULL. */
+const char *habit_advice(const char *word);
+
 /* "dfwctl: ...\n" on stderr. */
 void complain(const char *format, ...) __attribute__((format(printf, 1, 2)));
 /* These complain, and have the exit status as their value. */

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Words that operators type out of habit with other tools. */
 #include "command.h"
-#include "habits.h"
 #include "util.h"
 
 #define COMMAND_LEN 64

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* From argv to an invocation, by the command table. */
 #include "command.h"
-#include "habits.h"
 #include "policy/language/words.h"
 #include "util.h"
 #include "value.h"

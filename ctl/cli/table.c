@@ -19,7 +19,7 @@ struct table {
 	bool header_printed;
 	bool lost; /* a cell, for lack of memory */
 	size_t nr_cells;
-	struct cell cells[]; /* of ROWS_AT_ONCE rows */
+	struct cell cells[]; /* space for ROWS_AT_ONCE rows */
 };
 
 static const char *const color_codes[] = {

@@ -18,82 +18,58 @@
 #define LINKTYPE_ETHERNET 1
 #define OPTION_COMMENT	  1
 
-#define BLOCK_BYTES 1024
+#define PADDED(bytes) (((bytes) + 3) & ~(size_t)3)
 
-/* The body of a block. write_block() adds the type and the two lengths. */
-struct block {
-	size_t bytes;
-	uint8_t body[BLOCK_BYTES];
-};
-
-static void block_append(struct block *block, const void *data, size_t bytes)
+/* Writes a block. The `bytes` of its body are a multiple of 4. */
+static void write_block(FILE *file, uint32_t type, const void *body, size_t bytes)
 {
-	size_t padded = (bytes + 3) & ~(size_t)3;
-
-	if (block->bytes + padded > sizeof(block->body))
-		return;
-	memset(block->body + block->bytes, 0, padded);
-	memcpy(block->body + block->bytes, data, bytes);
-	block->bytes += padded;
-}
-
-static void put32(struct block *block, uint32_t value)
-{
-	block_append(block, &value, sizeof(value));
-}
-
-static void put_option(struct block *block, uint16_t code, const char *text)
-{
-	const uint16_t head[2] = {code, (uint16_t)strlen(text)};
-
-	block_append(block, head, sizeof(head));
-	block_append(block, text, head[1]);
-	put32(block, 0); /* the end of the options */
-}
-
-static void write_block(FILE *file, uint32_t type, const struct block *block)
-{
-	const uint32_t bytes = (uint32_t)block->bytes + 12, head[2] = {type, bytes};
+	const uint32_t head[2] = {type, (uint32_t)bytes + 12};
 
 	fwrite(head, sizeof(head), 1, file);
-	fwrite(block->body, 1, block->bytes, file);
-	fwrite(&bytes, sizeof(bytes), 1, file);
+	fwrite(body, 1, bytes, file);
+	fwrite(&head[1], sizeof(head[1]), 1, file);
 }
 
 static void write_capture_head(FILE *file)
 {
-	const uint16_t version[2] = {1, 0}, link[2] = {LINKTYPE_ETHERNET, 0};
-	const int64_t unknown = -1;
-	struct block section = {}, interface = {};
+	const struct {
+		uint32_t magic;
+		uint16_t version[2];
+		int64_t bytes; /* -1: unknown */
+	} section = {BYTE_ORDER_MAGIC, {1, 0}, -1};
+	const struct {
+		uint16_t link_type, reserved;
+		uint32_t snap_bytes;
+	} interface = {LINKTYPE_ETHERNET, 0, DFW_EVENT_FRAME_BYTES};
 
-	put32(&section, BYTE_ORDER_MAGIC);
-	block_append(&section, version, sizeof(version));
-	block_append(&section, &unknown, sizeof(unknown));
-	write_block(file, SECTION_HEADER, &section);
-	block_append(&interface, link, sizeof(link));
-	put32(&interface, DFW_EVENT_FRAME_BYTES);
-	write_block(file, INTERFACE, &interface);
+	write_block(file, SECTION_HEADER, &section, sizeof(section));
+	write_block(file, INTERFACE, &interface, sizeof(interface));
 }
 
+/* The frame is followed by its comment, and by the option 0, which ends the options. */
 static void write_packet(FILE *file, const json_t *drop)
 {
 	const uint64_t time = (uint64_t)time_parse_us(json_text(drop, "time"));
-	uint8_t frame[DFW_EVENT_FRAME_BYTES];
-	size_t captured = hex_parse(json_text(drop, "frame"), frame, sizeof(frame));
-	struct block block = {};
 	char comment[300];
+	struct {
+		uint32_t interface, time_high, time_low, captured, bytes;
+		uint8_t rest[PADDED(DFW_EVENT_FRAME_BYTES) + 4 + PADDED(sizeof(comment)) + 4];
+	} body = {.time_high = (uint32_t)(time >> 32),
+		  .time_low = (uint32_t)time,
+		  .bytes = (uint32_t)json_number(drop, "frame_bytes")};
+	uint16_t option[2] = {OPTION_COMMENT};
+	uint8_t *at;
 
 	snprintf(comment, sizeof(comment), "vport=%s direction=%s reason=%s rule=\"%s\"",
 		 json_text(drop, "vport"), json_text(drop, "direction"), json_text(drop, "reason"),
 		 json_text_or(drop, "rule", ""));
-	put32(&block, 0); /* the interface */
-	put32(&block, (uint32_t)(time >> 32));
-	put32(&block, (uint32_t)time);
-	put32(&block, (uint32_t)captured);
-	put32(&block, (uint32_t)json_number(drop, "frame_bytes"));
-	block_append(&block, frame, captured);
-	put_option(&block, OPTION_COMMENT, comment);
-	write_block(file, ENHANCED_PACKET, &block);
+	option[1] = (uint16_t)strlen(comment);
+	body.captured =
+		(uint32_t)hex_parse(json_text(drop, "frame"), body.rest, DFW_EVENT_FRAME_BYTES);
+	at = mempcpy(body.rest + PADDED(body.captured), option, sizeof(option));
+	memcpy(at, comment, option[1]);
+	write_block(file, ENHANCED_PACKET, &body,
+		    (size_t)(at - (uint8_t *)&body) + PADDED(option[1]) + 4);
 }
 
 enum exit_status capture_write(const char *path, const json_t *drops)
