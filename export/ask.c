@@ -36,7 +36,7 @@ static int receive_all(int fd, void *data, size_t bytes)
 }
 
 /* Answers one request. Returns 0 or the socket's negative errno. */
-static int answer_request(int fd, const char *instance, const struct monitor_request *request)
+static int answer_worker(int fd, const char *instance, const struct monitor_request *request)
 {
 	_cleanup_free_ char *text = NULL;
 	struct answer_head head = {.status = -EINVAL};
@@ -64,7 +64,7 @@ int ask_serve(int fd, const char *instance, const struct monitor_request *reques
 	int r = 0;
 
 	while (r == 0)
-		r = answer_request(fd, instance, requests);
+		r = answer_worker(fd, instance, requests);
 	return r == -EPIPE || r == -ECONNRESET ? 0 : r;
 }
 

@@ -14,7 +14,7 @@
 /* Options by the kind of their value. `word` stands for it in the help. Members may follow. */
 #define VALUE_OPTION(option, word, test, text, ...) \
 	{.name = option, .argument = word, .check = test, .help = text, __VA_ARGS__}
-#define TEXT_OPTION(option, word, ...)	   VALUE_OPTION(option, word, check_text, __VA_ARGS__)
+#define TEXT_OPTION(option, word, ...)	   VALUE_OPTION(option, word, check_utf8, __VA_ARGS__)
 #define COUNT_OPTION(option, ...)	   VALUE_OPTION(option, "N", check_count, __VA_ARGS__)
 #define SECONDS_OPTION(option, word, ...)  VALUE_OPTION(option, word, check_seconds, __VA_ARGS__)
 #define DURATION_OPTION(option, word, ...) VALUE_OPTION(option, word, check_duration, __VA_ARGS__)

@@ -217,7 +217,7 @@ const char *check_end(const char *value)
 	return vport_name_valid(value) ? NULL : check_prefix(value);
 }
 
-const char *check_text(const char *value)
+const char *check_utf8(const char *value)
 {
 	_cleanup_json_ json_t *text = json_string(value);
 

@@ -177,8 +177,8 @@ static enum exit_status run_trace(const struct invocation *call)
 
 static const struct option_spec trace_options[] = {
 	NUMERIC_OPTION,
-	END_OPTION("--from", check_text, "the sender"),
-	END_OPTION("--to", check_text, "the receiver; either end may be a host name"),
+	END_OPTION("--from", check_utf8, "the sender"),
+	END_OPTION("--to", check_utf8, "the receiver; either end may be a host name"),
 	TEXT_OPTION("--service", "SERVICE", "the same as the argument", .rare = true),
 	{.name = "--flags",
 	 .argument = "FLAGS",
