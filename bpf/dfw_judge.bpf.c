@@ -22,7 +22,7 @@ struct {
 
 /* A stateless rule passes the packets of the flow's initiator. The answers need a rule, too. */
 static __always_inline bool answers_pass(struct packet *p, const struct dfw_vport_config *config,
-					 union dfw_judge_verdict *verdict)
+					 __u16 fields, union dfw_judge_verdict *verdict)
 {
 	const bool strict =
 		p->key.protocol == PROTOCOL_SCTP ||
@@ -31,9 +31,10 @@ static __always_inline bool answers_pass(struct packet *p, const struct dfw_vpor
 	const struct dfw_rule_info *info;
 
 	packet_view_from(p, !p->direction);
-	p->fields = DFW_FIELDS_UNKNOWN; /* no flow keeps those of its answers */
+	p->fields = fields;
 	/* The type of a reply follows that of its request, except for echo in ICMP (RFC 792). */
 	p->icmp_type = p->icmp_type == 8 ? 0 : p->icmp_type + 1;
+	verdict->of_answers = 1;
 	verdict->direction = p->direction;
 	verdict->slot = classify_named(p, config, local_is_own(p, config));
 	info = rule_info(config->ruleset[p->direction & 1], verdict->slot);
@@ -41,7 +42,7 @@ static __always_inline bool answers_pass(struct packet *p, const struct dfw_vpor
 	       (info->flags & DFW_RULE_STATELESS || !(strict || icmp));
 }
 
-/* Run through BPF_PROG_RUN. The packet is a struct dfw_flow_entry, and the return value a union
+/* Run through BPF_PROG_RUN. The packet is a struct dfw_judge_query, and the return value a union
  * dfw_judge_verdict. */
 SEC("tc")
 int dfw_judge(struct __sk_buff *skb)
@@ -57,17 +58,17 @@ int dfw_judge(struct __sk_buff *skb)
 	__u16 port;
 	int reason;
 
-	if (!request || context_load_bytes(skb, 0, &request->entry, sizeof(request->entry)) < 0)
+	if (!request || context_load_bytes(skb, 0, &request->query, sizeof(request->query)) < 0)
 		return verdict.word;
 	config = &request->config;
-	flow = &request->entry.flow;
+	flow = &request->query.entry.flow;
 	p = packet_enter(PACKET_INDEX_SWEEP, DFW_IN, config->slot);
 	if (!p)
 		return verdict.word;
 	if (flow_is_over(flow))
 		return 0;
 	packet_clear(p);
-	p->key = request->entry.key;
+	p->key = request->query.entry.key;
 	if (!addr_v4(&p->key.local))
 		p->flags |= PACKET_V6;
 	reason = revalidate_view(p, config, flow);
@@ -83,14 +84,16 @@ int dfw_judge(struct __sk_buff *skb)
 	else if (flow->on_change == DFW_ON_CHANGE_KILL)
 		reason = DFW_REASON_FLOW_KILLED;
 	else if (reason == STEP_PASS)
-		reason =
-			revalidate_verdict(&request->entry.key, config, flow, info, &helper, &port);
+		reason = revalidate_verdict(&request->query.entry.key, config, flow, info, &helper,
+					    &port);
 	if (reason == TRACK_RETRY)
-		reason = !flow->legs[DFW_REPLY].packets || answers_pass(p, config, &verdict)
+		reason = !flow->legs[DFW_REPLY].packets ||
+					 answers_pass(p, config, request->query.answer_fields,
+						      &verdict)
 				 ? STEP_PASS
 				 : DFW_REASON_RULE;
 	verdict.reason = reason;
-	return reason == STEP_PASS ? 0 : verdict.word;
+	return verdict.word;
 }
 
 char LICENSE[] SEC("license") = "GPL";

@@ -25,11 +25,12 @@
 	 role ": \"active\", a generation, or texts as "                                         \
 	      "{\"main\", \"files\": [{\"name\", \"text\"}]}"}
 #define ENDING_FIELDS                                                                           \
-	{"ends", IS_INTEGER, "number of the active flows that would end"},                       \
+	{"ends", IS_INTEGER, "number of the active flows that would or may end"},                \
 	{"flows", IS_ARRAY | OR_NULL, "up to 10000 of them for each host, as in `flow list`"},   \
 	{"flows[].after.rule", IS_STRING, "name of the rule that would decide it"},              \
 	{"flows[].after.action", IS_STRING, "action of that rule"},                              \
 	{"flows[].after.killed", IS_BOOLEAN, "true: it ends at any change, by on-change kill"},  \
+	{"flows[].after.uncertain", IS_BOOLEAN, "true: it depends on the DSCP of the answers"},  \
 	{"flows[].after.cause", IS_STRING, "why it ends, unless that is the rule's action"}
 /* clang-format on */
 

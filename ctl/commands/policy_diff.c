@@ -28,14 +28,20 @@ static enum exit_status print_endings(const struct invocation *call, const json_
 	const json_t *flows = json_object_get(result, "flows"), *flow;
 	const char *where = answer_was_incomplete() ? " on the hosts that answered" : "";
 	const json_int_t nr = json_number(result, "ends");
+	json_int_t uncertain = 0;
 	size_t i;
 
 	if (!nr) {
 		printf("\nno active flow would end%s\n", where);
 		return EXIT_DONE;
 	}
-	printf("\n%lld active flow%s would end%s%s:\n", nr, plural(nr), where,
-	       nr > (json_int_t)json_array_size(flows) ? ", among them" : "");
+	json_array_foreach (flows, i, flow)
+		uncertain += json_object_get(json_object_get(flow, "after"), "uncertain") != NULL;
+	printf("\n%lld active flow%s %s end%s%s:\n", nr, plural(nr),
+	       uncertain == nr ? "may"
+	       : uncertain     ? "would or may"
+			       : "would",
+	       where, nr > (json_int_t)json_array_size(flows) ? ", among them" : "");
 	json_array_foreach (flows, i, flow) {
 		const json_t *after = json_object_get(flow, "after");
 
@@ -47,6 +53,8 @@ static enum exit_status print_endings(const struct invocation *call, const json_
 		table_cell(table, COLOR_NONE, "%s", json_text_or(flow, "rule", "?"));
 		if (json_is_true(json_object_get(after, "killed")))
 			table_cell(table, COLOR_RED, "on-change kill");
+		else if (json_object_get(after, "uncertain"))
+			table_cell(table, COLOR_RED, "may end: the DSCP of the answers decides");
 		else if (json_text(after, "cause"))
 			table_cell(table, COLOR_RED, "end: %s", json_text(after, "cause"));
 		else

@@ -95,6 +95,8 @@ static void take_ending(void *data, const struct vport *vport, const struct view
 	json_t *json;
 	char id[16];
 
+	if (verdict.uncertain)
+		json_object_set_new(after, "uncertain", json_true());
 	if (endings->rows_of_pair)
 		count_in_row(endings,
 			     (struct dfw_difference_key){.slot = (uint16_t)vport->slot,

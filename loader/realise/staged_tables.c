@@ -163,25 +163,53 @@ static int load_judge(const struct object *object, struct dfw_judge *judge)
 
 struct judging {
 	const struct dfw_judge *judge;
+	const struct compiled *compiled;
 	const struct vport *vport;
 	void (*each)(void *data, const struct vport *vport, const struct view_flow *flow,
 		     union dfw_judge_verdict verdict);
 	void *data;
 };
 
+/* Judges the flow as if its answers had these match fields, see dfw_fields_word(). */
+static int run_judge(const struct judging *judging, const struct view_flow *flow, uint32_t packed,
+		     union dfw_judge_verdict *verdict)
+{
+	const struct dfw_judge_query query = {{flow->key, flow->flow}, dfw_fields_word(packed)};
+	int r = program_run(bpf_program__fd(judging->judge->progs.dfw_judge), &query, sizeof(query),
+			    &verdict->word);
+
+	return r == 0 && verdict->reason == DFW_REASON_INTERNAL ? -EIO : r;
+}
+
+static uint32_t class_of_fields(const struct compiled *compiled, uint32_t packed)
+{
+	const uint32_t value = DFW_L4_FIELDS + dfw_fields_value(dfw_fields_word(packed));
+
+	return compiled->l4[value / DFW_L4_BLOCK].classes[value % DFW_L4_BLOCK];
+}
+
+/* The match fields of a flow's answers are unknown. If a rule must allow the answers, this tries
+ * all values that the policy tells apart. */
 static int judge_flow(const struct view_flow *flow, void *data)
 {
 	const struct judging *judging = data;
-	const struct dfw_flow_entry entry = {flow->key, flow->flow};
-	union dfw_judge_verdict verdict;
-	int r = program_run(bpf_program__fd(judging->judge->progs.dfw_judge), &entry, sizeof(entry),
-			    &verdict.word);
+	union dfw_judge_verdict verdict = {}, other = {};
+	int r = run_judge(judging, flow, 0, &verdict);
+	bool may_stay = verdict.reason == DFW_REASON_PASSED;
 
-	if (r < 0 || verdict.reason == DFW_REASON_INTERNAL)
-		return r < 0 ? r : -EIO;
-	if (verdict.word)
+	for (uint32_t i = 1; r == 0 && verdict.of_answers && i < 1U << DFW_FIELD_BITS; i++) {
+		if (class_of_fields(judging->compiled, i) ==
+		    class_of_fields(judging->compiled, i - 1))
+			continue;
+		r = run_judge(judging, flow, i, &other);
+		may_stay |= other.reason == DFW_REASON_PASSED;
+		if (verdict.reason == DFW_REASON_PASSED)
+			verdict = other;
+	}
+	verdict.uncertain = may_stay;
+	if (r == 0 && verdict.reason != DFW_REASON_PASSED)
 		judging->each(judging->data, judging->vport, flow, verdict);
-	return 0;
+	return r;
 }
 
 int staged_tables_judge(const struct realised *realised, const struct staged_tables *tables,
@@ -190,7 +218,8 @@ int staged_tables_judge(const struct realised *realised, const struct staged_tab
 			void *data)
 {
 	_cleanup_judge_ struct dfw_judge *judge = dfw_judge__open();
-	struct judging judging = {.judge = judge, .each = each, .data = data};
+	struct judging judging = {
+		.judge = judge, .compiled = tables->compiled, .each = each, .data = data};
 	struct dfw_judge_request request = {};
 	int r = judge ? load_judge(realised->object, judge) : -errno;
 

@@ -238,6 +238,31 @@ static void test_trace(void)
 	}
 }
 
+/* A stateless rule allows the requests to port 80, and these rules their answers. */
+#define ANSWERS(rules)                                                  \
+	"default allow\nask: allow in service tcp 80 stateless\n" rules \
+	"rest: drop out service tcp from-port 80\n"
+
+static void test_unknown_answers(void)
+{
+	TEST("the dry run says that a flow may end if the DSCP of its answers decides")
+	{
+		CHECK(writes(OTHER, ANSWERS("low: allow out dscp 0-9 stateless\n")));
+		CHECK(shows("-j policy apply --dry-run " OTHER,
+			    "{'flows':[{'dport':80,'after':{'uncertain':true}}]}"));
+		CHECK(shows("policy apply --dry-run " OTHER, "1 active flow may end"));
+	}
+	TEST("...and is certain if every DSCP has the same result")
+	{
+		CHECK(writes(OTHER, ANSWERS("low: allow out dscp 0-9 stateless\n"
+					    "high: allow out dscp 10-63 stateless\n")));
+		CHECK(shows("policy apply --dry-run " OTHER, "no active flow would end"));
+		CHECK(writes(OTHER,
+			     ANSWERS("low: reject out service tcp from-port 80 dscp 0-9\n")));
+		CHECK(shows("policy apply --dry-run " OTHER, "1 active flow would end"));
+	}
+}
+
 static void test_policies(void)
 {
 	TEST("the dry run names the flows that would end, and ends none")
@@ -364,6 +389,7 @@ int main(void)
 	test_flows();
 	test_counts();
 	test_trace();
+	test_unknown_answers();
 	test_policies();
 	test_uplink();
 	test_end();

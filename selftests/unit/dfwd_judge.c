@@ -235,8 +235,7 @@ static void make_rule(struct plan *plan, size_t index)
 	const char *action = PICK(actions), *service = PICK(services);
 	const bool named = strcmp(action, "pass") != 0 && one_in(5);
 	const char *clause = strcmp(action, "allow") == 0 ? PICK(clauses) : "";
-	/* The DSCP of answers is unknown, so the dry run warns of such a stateless rule. */
-	const char *field = strcmp(clause, "stateless") == 0 ? "" : PICK(fields);
+	const char *field = PICK(fields);
 	char schedule[48] = "";
 
 	if (strcmp(service, "tftp") == 0 && (strcmp(action, "allow") != 0 || clause[0] == 's'))
@@ -664,7 +663,7 @@ static void find_tracked(const struct talk *talks, bool *tracked)
 }
 
 static void check_endings(struct talk *talks, const bool *tracked, const json_t *dry_run,
-			  const json_t *report, bool fields)
+			  const json_t *report)
 {
 	if (json_number(dry_run, "ends") != json_number(report, "ends"))
 		fault("the dry run and the stage report count different numbers of flows");
@@ -675,10 +674,13 @@ static void check_endings(struct talk *talks, const bool *tracked, const json_t 
 		const bool ends = tracked[talk - talks] && !talk->finished &&
 				  !(sends(talk, false, TH_ACK) && sends(talk, true, TH_ACK));
 
-		/* The answers' DSCP is unknown, so their rule may be another than foretold. */
-		if (told && !ends && strstr(json_text_or(after, "cause", ""), "stateless") &&
-		    fields)
+		/* The answers' DSCP is unknown. Only that may leave the end open. */
+		if (json_is_true(json_object_get(after, "uncertain"))) {
+			if (!file_has(NEXT_FILE, "dscp") || !file_has(NEXT_FILE, "stateless"))
+				fault("the dry run is uncertain for no reason: %s",
+				      talk_text(talk));
 			continue;
+		}
 		if (told != ends)
 			fault("the dry run says that a flow %s, but it %s: %s",
 			      told ? "ends" : "stays",
@@ -941,7 +943,7 @@ static void play_round(struct plan *plan)
 	lint = answer_of("-j policy lint " NEXT_FILE);
 
 	CHECK(apply_next());
-	check_endings(talks, tracked, dry_run, report, file_has(NEXT_FILE, "dscp"));
+	check_endings(talks, tracked, dry_run, report);
 	for (size_t i = 0; i < PROBES; i++) {
 		probes[i].talk.client_port = new_port();
 		probes[i].staged = first_reason(probes[i].talk);
