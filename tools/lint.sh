@@ -66,10 +66,10 @@ check_columns() {
 }
 
 # Comments, messages and documents name their nouns, and put the subject first, and use the field's
-# words. Each function that a header of api/ declares has its comment.
+# words. Each function of api/ has its comment: in its header, or above a static one.
 check_prose() {
     tools/prose.py words "${FILES[@]}" &&
-        named 'api/*.h' include/dfw/api.h | xargs tools/prose.py comments
+        named 'api/*.[ch]' include/dfw/api.h | xargs tools/prose.py comments
 }
 
 # A folder uses only those below it.

@@ -20,6 +20,7 @@ static int compare_first_index(const void *a, const void *b)
 	return (x > y) - (x < y);
 }
 
+/* Keeps `r` if it is the first error. */
 static void note_table_error(struct link_table *table, int r)
 {
 	if (r < 0 && !table->error)
@@ -42,6 +43,7 @@ static size_t ifindex_index(const struct ifindex_set *set, uint32_t ifindex)
 	return low;
 }
 
+/* Whether the set has the index. */
 static bool ifindex_in(const struct ifindex_set *set, uint32_t ifindex)
 {
 	const size_t index = ifindex_index(set, ifindex);
@@ -49,6 +51,7 @@ static bool ifindex_in(const struct ifindex_set *set, uint32_t ifindex)
 	return index < set->nr && set->list[index] == ifindex;
 }
 
+/* Adds the index to one of the table's sets. */
 static void ifindex_add(struct link_table *table, struct ifindex_set *set, uint32_t ifindex)
 {
 	const size_t index = ifindex_index(set, ifindex);
@@ -65,6 +68,7 @@ static void ifindex_add(struct link_table *table, struct ifindex_set *set, uint3
 
 /* ---- Devices --------------------------------------------------------------------------------- */
 
+/* Appends a device of the dump. */
 static void add_to_link_table(const struct link_event *link, void *data)
 {
 	struct link_table *table = data;
@@ -108,6 +112,7 @@ const struct link_event *link_table_find(const struct link_table *table, uint32_
 
 /* ---- Sockets and routes ---------------------------------------------------------------------- */
 
+/* Returns table->sockets, which it reads at the first call. */
 static const struct ifindex_set *devices_with_sockets(struct link_table *table)
 {
 	_cleanup_fclose_ FILE *file = NULL;
@@ -128,6 +133,7 @@ static const struct ifindex_set *devices_with_sockets(struct link_table *table)
 	return &table->sockets;
 }
 
+/* Notes that a route leads through the device. */
 static void note_next_hop(struct link_table *table, const struct rtmsg *route, uint32_t ifindex)
 {
 	ifindex_add(table, &table->routed, ifindex);
@@ -136,6 +142,7 @@ static void note_next_hop(struct link_table *table, const struct rtmsg *route, u
 		ifindex_add(table, &table->gateways, ifindex);
 }
 
+/* Notes each device of a multipath route. */
 static void note_next_hops(struct link_table *table, const struct rtmsg *route,
 			   const struct nlattr *attribute)
 {
@@ -157,6 +164,7 @@ static bool is_link_route(const struct rtmsg *route, const struct nlattr *destin
 	       (bytes[0] == 0xff || (bytes[0] == 0xfe && (bytes[1] & 0xc0) == 0x80));
 }
 
+/* Notes the devices of a route of the dump. */
 static int note_route(const struct nlmsghdr *header, void *data)
 {
 	const struct rtmsg *route = mnl_nlmsg_get_payload(header);
@@ -179,6 +187,7 @@ static int note_route(const struct nlmsghdr *header, void *data)
 	return MNL_CB_OK;
 }
 
+/* Returns the table, and reads its routes at the first call. */
 static struct link_table *with_routes(struct link_table *table)
 {
 	struct nlmsghdr *request = NETLINK_REQUEST(RTM_GETROUTE, struct rtmsg);
@@ -206,11 +215,13 @@ bool link_on_socket(struct link_table *table, const struct link_event *link)
 	       !ifindex_in(&with_routes(table)->routed, link->ifindex);
 }
 
+/* Whether a bridge or a switch of any kind forwards the device's frames. */
 static bool is_on_switch(struct link_table *table, const struct link_event *link)
 {
 	return link->on == LINK_ON_BRIDGE || link->on == LINK_ON_OVS || link_on_socket(table, link);
 }
 
+/* Returns the other end of a veth pair, if it is in this namespace; else NULL. */
 static const struct link_event *veth_peer(const struct link_table *table,
 					  const struct link_event *link)
 {

@@ -37,8 +37,46 @@ struct link_walk {
 	void *data;
 };
 
-static const char *why_host(struct attributes link, const char *kind);
+/* Devices whose frames are the host's own, by the kernel's name of their kind. */
+static const struct {
+	const char *kind;
+	const char *why;
+} host_kinds[] = {
+	{"bridge", "is a bridge, which carries the traffic of the host and all VMs"},
+	{"bond", "is a bond of network cards"},
+	{"team", "is a team of network cards"},
+	{"openvswitch", "is a switch, which carries the traffic of the host and all VMs"},
+	{"vrf", "is a routing domain of the host"},
+	{"vxlan", "is a tunnel between hosts"},
+	{"geneve", "is a tunnel between hosts"},
+	{"gretap", "is a tunnel between hosts"},
+	{"ip6gretap", "is a tunnel between hosts"},
+	{"erspan", "is a tunnel between hosts"},
+	{"ip6erspan", "is a tunnel between hosts"},
+	{"vlan", "is a VLAN device of the host"},
+	{"macsec", "is an encrypting device of the host"},
+	{"macvlan", "is a macvlan in the host's own namespace"},
+	{"ipvlan", "is an ipvlan in the host's own namespace"},
+	{"dsa", "is a network card of the host"},
+	{"ifb", "has no VM behind it"},
+	{"dummy", "has no VM behind it"},
+};
 
+/* Returns why a device of that kind carries the host's own frames, or NULL. */
+static const char *why_host(struct attributes link, const char *kind)
+{
+	/* The representor of a virtual function, "pf0vf3", is hardware with a VM behind it. */
+	if (!kind[0])
+		return strstr(netlink_text(link, IFLA_PHYS_PORT_NAME), "vf")
+			       ? NULL
+			       : "is a network card of the host";
+	for (size_t i = 0; i < ARRAY_SIZE(host_kinds); i++)
+		if (strcmp(kind, host_kinds[i].kind) == 0)
+			return host_kinds[i].why;
+	return NULL;
+}
+
+/* Sets the device's master and lower device, and the things that may take its frames. */
 static void read_wiring(struct attributes link, struct link_event *event)
 {
 	const char *kind = netlink_text(netlink_nest(link, IFLA_LINKINFO), IFLA_INFO_SLAVE_KIND);
@@ -56,6 +94,7 @@ static void read_wiring(struct attributes link, struct link_event *event)
 	event->switchdev = !event->kind[0] && netlink_find(link, IFLA_PHYS_SWITCH_ID);
 }
 
+/* Returns the packets that have come from the guest. */
 static uint64_t received_packets(struct attributes link, bool reversed)
 {
 	const struct nlattr *attribute = netlink_find(link, IFLA_STATS64);
@@ -67,6 +106,7 @@ static uint64_t received_packets(struct attributes link, bool reversed)
 	return reversed ? stats.tx_packets : stats.rx_packets;
 }
 
+/* Fills in *event. Returns false for a message that dfw ignores. */
 static bool read_link(const struct nlmsghdr *header, struct link_event *event)
 {
 	const struct ifinfomsg *info = mnl_nlmsg_get_payload(header);
@@ -107,6 +147,7 @@ static bool read_link(const struct nlmsghdr *header, struct link_event *event)
 	return true;
 }
 
+/* Gives a message about a device to the struct link_walk. */
 static int handle_message(const struct nlmsghdr *header, void *data)
 {
 	const struct link_walk *walk = data;
@@ -163,6 +204,7 @@ int links_check_name(const char *name)
 		    name, now);
 }
 
+/* Reads the answer about one device into the struct link_event. */
 static int read_one(const struct nlmsghdr *header, void *data)
 {
 	read_link(header, data);
@@ -194,46 +236,4 @@ int links_find(const char *name, struct link_event *link)
 	int r = request_link(0, name, link);
 
 	return r == 0 && strcmp(link->name, name) != 0 ? -ENODEV : r;
-}
-
-/* Devices whose frames are the host's own, by the kernel's name of their kind. */
-static const struct {
-	const char *kind;
-	const char *why;
-} host_kinds[] = {
-	{"bridge", "is a bridge, which carries the traffic of the host and all VMs"},
-	{"bond", "is a bond of network cards"},
-	{"team", "is a team of network cards"},
-	{"openvswitch", "is a switch, which carries the traffic of the host and all VMs"},
-	{"vrf", "is a routing domain of the host"},
-	{"vxlan", "is a tunnel between hosts"},
-	{"geneve", "is a tunnel between hosts"},
-	{"gretap", "is a tunnel between hosts"},
-	{"ip6gretap", "is a tunnel between hosts"},
-	{"erspan", "is a tunnel between hosts"},
-	{"ip6erspan", "is a tunnel between hosts"},
-	{"vlan", "is a VLAN device of the host"},
-	{"macsec", "is an encrypting device of the host"},
-	{"macvlan", "is a macvlan in the host's own namespace"},
-	{"ipvlan", "is an ipvlan in the host's own namespace"},
-	{"dsa", "is a network card of the host"},
-	{"ifb", "has no VM behind it"},
-	{"dummy", "has no VM behind it"},
-};
-
-/* The representor of a virtual function is a device of the hardware, too, and has a VM behind it:
- * "pf0vf3". */
-static bool is_representor(struct attributes link)
-{
-	return strstr(netlink_text(link, IFLA_PHYS_PORT_NAME), "vf");
-}
-
-static const char *why_host(struct attributes link, const char *kind)
-{
-	if (!kind[0])
-		return is_representor(link) ? NULL : "is a network card of the host";
-	for (size_t i = 0; i < ARRAY_SIZE(host_kinds); i++)
-		if (strcmp(kind, host_kinds[i].kind) == 0)
-			return host_kinds[i].why;
-	return NULL;
 }

@@ -57,6 +57,7 @@ int tcx_list(uint32_t ifindex, bool egress, struct tcx_programs *programs)
 	return r == -EINVAL || r == -EOPNOTSUPP ? 0 : r;
 }
 
+/* Tells by these two numbers whether a filter is ours, and which one. */
 static enum filter_role role_of_filter(uint32_t priority, uint32_t handle)
 {
 	/* Up to release 0.2.0, all filters have one handle, and the priority tells them apart. */
@@ -108,6 +109,7 @@ bool filter_redirects(const struct nlmsghdr *message)
 	return filter.redirects;
 }
 
+/* Adds a filter of the dump to the struct tc_filters. */
 static int collect_tc_filter(const struct nlmsghdr *message, void *data)
 {
 	struct tc_filters *filters = data;
@@ -141,6 +143,7 @@ const struct tc_filter *filters_find(const struct tc_filters *filters, enum filt
 	return NULL;
 }
 
+/* Sets the int at `data` to the qdisc's enum ingress_qdisc. */
 static int read_qdisc_kind(const struct nlmsghdr *message, void *data)
 {
 	const char *kind =
@@ -191,6 +194,7 @@ bool detour_exists(uint32_t ifindex)
 	return ifindex && if_indextoname(ifindex | DFW_DETOUR_INDEX, name);
 }
 
+/* Sets the bool at `data` to the device's IFF_UP. */
 static int read_link_is_up(const struct nlmsghdr *message, void *data)
 {
 	const struct ifinfomsg *info = mnl_nlmsg_get_payload(message);
@@ -215,6 +219,7 @@ struct table_parts {
 	unsigned int nr;
 };
 
+/* Counts an active table, a chain on the right device, or any rule. */
 static int count_table_part(const struct nlmsghdr *message, void *data)
 {
 	const struct attributes all = netlink_attributes(message, sizeof(struct nfgenmsg));
@@ -313,18 +318,14 @@ static int read_program_facts(uint32_t id, struct program_facts *facts)
 	return r == -ENOENT ? 0 : r;
 }
 
-static bool has_prefix(const char *text, const char *prefix)
-{
-	return strncmp(text, prefix, strlen(prefix)) == 0;
-}
-
 bool program_is_named(uint32_t id, const char *prefix)
 {
 	struct program_facts facts;
 
-	return read_program_facts(id, &facts) == 0 && has_prefix(facts.name, prefix);
+	return read_program_facts(id, &facts) == 0 && !strncmp(facts.name, prefix, strlen(prefix));
 }
 
+/* Whether the program uses one of the instance's maps. */
 static bool uses_instance(const struct hook_probe *probe, const struct program_facts *facts)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(facts->maps) && facts->maps[i]; i++)
@@ -363,10 +364,11 @@ static int meet_program(struct side_walk *walk, uint32_t id)
 		return walk->behind ? HOOK_NOT_FIRST : HOOK_OK;
 	if (!walk->behind && strcmp(facts.name, BLOCKER_PROGRAM) == 0)
 		return HOOK_BLOCKER;
-	walk->behind |= !has_prefix(facts.name, OWN_PROGRAMS);
+	walk->behind |= strncmp(facts.name, OWN_PROGRAMS, strlen(OWN_PROGRAMS)) != 0;
 	return HOOK_MISSING;
 }
 
+/* Meets the side's tcx programs. Returns as meet_program(). */
 static int walk_tcx(struct side_walk *walk, uint32_t ifindex)
 {
 	struct tcx_programs programs;
@@ -377,6 +379,7 @@ static int walk_tcx(struct side_walk *walk, uint32_t ifindex)
 	return r < 0 ? r : fault;
 }
 
+/* Meets the side's filters, and leaves them in *filters. Returns as meet_program(). */
 static int walk_filters(struct side_walk *walk, uint32_t ifindex, struct tc_filters *filters)
 {
 	int r = filters_list(ifindex, walk->egress, filters), fault = HOOK_MISSING;
@@ -403,6 +406,7 @@ static int check_shortcut(struct side_walk *walk, uint32_t ifindex)
 	return leave == filters.list ? HOOK_MISSING : meet_program(walk, leave[-1].program);
 }
 
+/* Meets the filters of the device's detour, and checks the way there and back. */
 static int walk_detour(struct side_walk *walk, uint32_t ifindex)
 {
 	struct tc_filters filters;
@@ -420,6 +424,7 @@ static int walk_detour(struct side_walk *walk, uint32_t ifindex)
 	return r < 0 ? r : r ? HOOK_OK : HOOK_NO_FORWARDING;
 }
 
+/* Returns the enum hook_fault of one side, or a negative errno. */
 static int check_hook_side(struct side_walk *walk, uint32_t ifindex)
 {
 	struct tc_filters filters;
