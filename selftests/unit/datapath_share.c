@@ -132,6 +132,18 @@ static void join_in_any_order(void)
 	}
 }
 
+static void join_across_the_wrap(void)
+{
+	TEST("the join takes the later sequence number where the numbers wrap")
+	{
+		connect_halves();
+		CHECK(pass(&a, DFW_ORIG, TCP_ACK, ISS + 1, IRS + 1, 1000, true) == TCP_PASS);
+		CHECK(a.legs[DFW_ORIG].end == ISS + 1001 && b.legs[DFW_ORIG].end == ISS + 1);
+		tell();
+		CHECK(a.legs[DFW_ORIG].end == ISS + 1001 && b.legs[DFW_ORIG].end == ISS + 1001);
+	}
+}
+
 static void answer_after_the_news(void)
 {
 	TEST("the answer passes only a member that has learned of the SYN")
@@ -247,6 +259,7 @@ static void closes_on_both(void)
 int main(void)
 {
 	join_in_any_order();
+	join_across_the_wrap();
 	answer_after_the_news();
 	initiator_before_the_answer();
 	both_established();

@@ -5,6 +5,9 @@
 #include <poll.h>
 #include <time.h>
 
+#include <nanomsg/nn.h>
+#include <nanomsg/survey.h>
+
 #include "check.h"
 #include "secure_cluster.h"
 #include "sync/daemon/xport.h"
@@ -266,6 +269,43 @@ static void frames_in_order(void)
 	}
 }
 
+/* A third party, which a has dialled, sends b's hello. */
+static void hello_from_elsewhere(void)
+{
+	TEST("a hello that comes over another connection does not take over a working one")
+	{
+		const int ear = nn_socket(AF_SP, NN_RESPONDENT);
+		const int mouth = nn_socket(AF_SP, NN_SURVEYOR);
+		char hello[512], url[WIRE_TEXT_LEN + 8];
+		uint64_t taken, forged;
+		int nr = -1;
+
+		snprintf(url, sizeof(url), "tcp://%s", b->address);
+		CHECK(nn_connect(ear, url) >= 0);
+		CHECK(SERVE_UNTIL(nr > 0 || (nr = nn_recv(ear, hello, sizeof(hello), NN_DONTWAIT)) >
+						    0,
+				  30000));
+		snprintf(url, sizeof(url), "tcp://127.0.0.1:%u", BASE_PORT);
+		CHECK(nn_bind(mouth, url) >= 0 && xport_peer(a->xport, 9, url + 6) == 0);
+		xport_send(a->xport, 9, "?", 1);
+		CHECK(SERVE_UNTIL(nn_get_statistic(mouth, NN_STAT_CURRENT_CONNECTIONS), 30000));
+		CHECK(reaches(a, b, "before", 30000) && reaches(b, a, "back", 30000));
+		taken = COUNTER(a, hellos_taken);
+		forged = COUNTER(a, forged);
+		/* Each spoilt hello follows a whole one, and shows that a has read that. */
+		for (int i = 0; nr > 0 && i < 300 && COUNTER(a, forged) == forged; i++) {
+			for (int spoilt = 0; spoilt < 2; spoilt++, hello[nr - 1] ^= 1) {
+				nn_send(mouth, hello, (size_t)nr, 0);
+				SERVE_UNTIL(COUNTER(a, forged) > forged, 50);
+			}
+		}
+		CHECK(COUNTER(a, forged) > forged);
+		CHECK(COUNTER(a, hellos_taken) == taken);
+		nn_close(ear);
+		nn_close(mouth);
+	}
+}
+
 static void restart_of_one(void)
 {
 	TEST("a host that restarts is reached again, and its frames start over")
@@ -364,6 +404,7 @@ int main(void)
 	answer_comes_back();
 	known_and_unknown_addresses();
 	frames_in_order();
+	hello_from_elsewhere();
 	restart_of_one();
 	restart_of_both();
 	another_cluster();
