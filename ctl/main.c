@@ -1,8 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0
-#include <errno.h>
-#include <stdio.h>
-#include <string.h>
-
 #include <bpf/libbpf.h>
 #include <sodium.h>
 
@@ -35,12 +31,13 @@ static enum exit_status run_invocation(const struct invocation *call)
 		if (strcmp(name, "--man") == 0)
 			return print_man_page();
 		if (strcmp(name, "--schema") == 0)
-			return print_json(dfw_schema());
+			return print_schema();
 		if (strcmp(name, "--bash-completion") == 0)
 			return print_bash_completion();
 	}
 	if (call->command->print)
-		status = run_operation(call, NULL, call->command->print);
+		status = run_operation(call, given_arguments(call, call->command->operation),
+				       call->command->print);
 	else
 		status = call->command->run ? call->command->run(call) : run_help(call);
 	return status == EXIT_DONE ? tell_open_vports(call) : status;
@@ -55,10 +52,8 @@ int main(int argc, char **argv)
 	status = parse_command_line(argc, argv, &call);
 	call.parse = parse_command_line;
 	libbpf_set_print(NULL); /* dfwctl reports errors of pins and maps itself */
-	if (sodium_init() < 0) {
-		complain("libsodium does not work on this machine");
-		status = EXIT_FAILED;
-	}
+	if (sodium_init() < 0)
+		status = complain_failure("libsodium does not work on this machine");
 	if (status == EXIT_DONE)
 		status = run_invocation(&call);
 	if (status != EXIT_DONE && call.json)

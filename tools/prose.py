@@ -3,7 +3,7 @@
 """prose.py words|columns|comments FILE...: checks the rules of "Prose" in CONTRIBUTING.md.
 
 `words` reads documents, comments, and strings that contain a space. `columns` measures lines.
-`comments` looks for functions in headers that have no comment of their own.
+`comments` looks for functions in headers, and static ones, that have no comment of their own.
 All print FILE:LINE and the rule for each violation, and exit with 1 if there is any.
 """
 import os
@@ -110,10 +110,11 @@ def check_columns(path, text):
             yield number, f"has {columns} columns, the limit is {MAX_COLUMNS} (a tab counts as 8)"
 
 
-def check_comments(_, text):
+def check_comments(path, text):
     lines = text.split("\n")
+    start = "(?=static)" if path.endswith(".c") else "(?!typedef|extern)"
     for number, (above, line) in enumerate(zip(lines, lines[1:]), 2):
-        function = re.match(r"(?!typedef|extern)[a-z][\w *]*?[ *](\w+)\(", line)
+        function = re.match(start + r"[a-z][\w *]*?[ *](\w+)\(", line)
         if function and not re.fullmatch(r"(/\*| \*).*(?<=\*)/| \*/", above):
             yield number, f"{function[1]}() has no comment"
 

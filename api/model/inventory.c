@@ -1,12 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-#include <errno.h>
-#include <stdlib.h>
-#include <string.h>
-
 #include "addr.h"
 #include "inventory.h"
 #include "json.h"
-#include "policy_members.h"
 
 /* ---- The list of vports ---------------------------------------------------------------------- */
 
@@ -42,24 +37,16 @@ bool vport_has_reserved(const struct policy_vport *vport)
 	return reserved;
 }
 
-/* Whether the prefix holds the address. */
-static bool within_prefix(const struct policy_prefix *prefix, const struct dfw_addr *address)
-{
-	struct dfw_addr masked = *address;
-
-	addr_mask(&masked, prefix->bits);
-	return memcmp(&masked, &prefix->address, sizeof(masked)) == 0;
-}
-
 /* Whether an address or a prefix of the vport overlaps this prefix. */
 static bool reaches_into(const struct policy_vport *vport, const struct policy_prefix *prefix)
 {
 	for (size_t i = 0; i < vport->nr_addresses; i++)
-		if (within_prefix(prefix, &vport->addresses[i]))
+		if (prefix_has(&prefix->address, prefix->bits, &vport->addresses[i]))
 			return true;
 	for (size_t i = 0; i < vport->nr_prefixes; i++)
-		if (within_prefix(prefix, &vport->prefixes[i].address) ||
-		    within_prefix(&vport->prefixes[i], &prefix->address))
+		if (prefix_has(&prefix->address, prefix->bits, &vport->prefixes[i].address) ||
+		    prefix_has(&vport->prefixes[i].address, vport->prefixes[i].bits,
+			       &prefix->address))
 			return true;
 	return false;
 }
@@ -163,16 +150,4 @@ void inventory_free(struct inventory *inventory)
 	remote_vports_free(&inventory->remote);
 	json_decref(inventory->management);
 	members_close(&inventory->members);
-}
-
-int inventory_compile(const struct inventory *inventory, const struct policy *policy,
-		      struct compiled **compiled, struct policy_errors *errors)
-{
-	size_t nr;
-	_cleanup_free_ struct policy_member *members =
-		policy_members(&inventory->members, inventory->management, policy, &nr);
-
-	return members ? policy_compile_with(policy, inventory->vports, inventory->nr, members, nr,
-					     compiled, errors)
-		       : -ENOMEM;
 }

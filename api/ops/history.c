@@ -83,6 +83,7 @@ static unsigned int saved_below(const char *instance, unsigned int above)
 	return 0;
 }
 
+/* Whether the saved generation is the losing side of a fork. */
 static bool is_lost(const char *instance, unsigned int generation)
 {
 	_cleanup_json_ json_t *saved = NULL;

@@ -98,6 +98,7 @@ static int change_in_pieces(const struct dfw_context *context, const struct oper
 	return 0;
 }
 
+/* Puts the change into the cluster's history. A failure makes the answer incomplete. */
 static void record_change(const struct dfw_context *context, const struct operation *part,
 			  const json_t *arguments, bool applied)
 {

@@ -44,41 +44,6 @@ const char *hook_fault_text(enum hook_fault fault)
 	return hook_faults[fault].text;
 }
 
-/* Returns the attribute of that type in a range of attributes, or NULL. */
-static const struct nlattr *attribute_within(const void *start, const void *end, uint16_t type)
-{
-	for (const struct nlattr *one = start;
-	     mnl_attr_ok(one, (int)((const char *)end - (const char *)one));
-	     one = mnl_attr_next(one))
-		if (mnl_attr_get_type(one) == type)
-			return one;
-	return NULL;
-}
-
-static const struct nlattr *attribute_after(const struct nlmsghdr *message, size_t header_bytes,
-					    uint16_t type)
-{
-	return attribute_within(mnl_nlmsg_get_payload_offset(message, header_bytes),
-				mnl_nlmsg_get_payload_tail(message), type);
-}
-
-static const struct nlattr *attribute_below(const struct nlattr *nest, uint16_t type)
-{
-	return nest ? attribute_within(mnl_attr_get_payload(nest),
-				       (const char *)nest + nest->nla_len, type)
-		    : NULL;
-}
-
-static uint32_t attribute_number(const struct nlattr *attribute)
-{
-	return attribute ? mnl_attr_get_u32(attribute) : 0;
-}
-
-static bool attribute_says(const struct nlattr *attribute, const char *text)
-{
-	return attribute && strcmp(mnl_attr_get_str(attribute), text) == 0;
-}
-
 /* ---- tcx and filters ------------------------------------------------------------------------- */
 
 int tcx_list(uint32_t ifindex, bool egress, struct tcx_programs *programs)
@@ -92,6 +57,7 @@ int tcx_list(uint32_t ifindex, bool egress, struct tcx_programs *programs)
 	return r == -EINVAL || r == -EOPNOTSUPP ? 0 : r;
 }
 
+/* Tells by these two numbers whether a filter is ours, and which one. */
 static enum filter_role role_of_filter(uint32_t priority, uint32_t handle)
 {
 	/* Up to release 0.2.0, all filters have one handle, and the priority tells them apart. */
@@ -104,18 +70,20 @@ static enum filter_role role_of_filter(uint32_t priority, uint32_t handle)
 }
 
 /* Each classifier nests its actions in its own way, but an action's kind is always this text. */
-static bool has_action(const struct nlattr *options, const char *kind)
+static bool has_action(struct attributes options, const char *kind)
 {
-	return options && memmem(options, options->nla_len, kind, strlen(kind) + 1);
+	return options.start &&
+	       memmem(options.start, (size_t)(options.end - options.start), kind, strlen(kind) + 1);
 }
 
 /* Returns false if frames do not meet the filter, unless another one sends them there. */
 static bool read_tc_filter(const struct nlmsghdr *message, struct tc_filter *filter)
 {
 	const struct tcmsg *tc = mnl_nlmsg_get_payload(message);
-	const struct nlattr *options = attribute_after(message, sizeof(*tc), TCA_OPTIONS);
-	const bool bpf = attribute_says(attribute_after(message, sizeof(*tc), TCA_KIND), "bpf");
-	const uint32_t chain = attribute_number(attribute_after(message, sizeof(*tc), TCA_CHAIN));
+	const struct attributes all = netlink_attributes(message, sizeof(*tc));
+	const struct attributes options = netlink_nest(all, TCA_OPTIONS);
+	const bool bpf = strcmp(netlink_text(all, TCA_KIND), "bpf") == 0;
+	const uint32_t chain = netlink_number(all, TCA_CHAIN);
 
 	*filter = (struct tc_filter){
 		.priority = TC_H_MAJ(tc->tcm_info) >> 16,
@@ -126,9 +94,8 @@ static bool read_tc_filter(const struct nlmsghdr *message, struct tc_filter *fil
 		return false; /* the heading of a priority */
 	if (filter->shares && !chain)
 		filter->role = role_of_filter(filter->priority, filter->handle);
-	if (filter->shares &&
-	    attribute_number(attribute_below(options, TCA_BPF_FLAGS)) & TCA_BPF_FLAG_ACT_DIRECT)
-		filter->program = attribute_number(attribute_below(options, TCA_BPF_ID));
+	if (filter->shares && netlink_number(options, TCA_BPF_FLAGS) & TCA_BPF_FLAG_ACT_DIRECT)
+		filter->program = netlink_number(options, TCA_BPF_ID);
 	filter->redirects = filter->role == FILTER_FOREIGN &&
 			    (bpf || has_action(options, "mirred") || has_action(options, "bpf"));
 	return !chain;
@@ -142,6 +109,7 @@ bool filter_redirects(const struct nlmsghdr *message)
 	return filter.redirects;
 }
 
+/* Adds a filter of the dump to the struct tc_filters. */
 static int collect_tc_filter(const struct nlmsghdr *message, void *data)
 {
 	struct tc_filters *filters = data;
@@ -158,15 +126,12 @@ static int collect_tc_filter(const struct nlmsghdr *message, void *data)
 
 int filters_list(uint32_t ifindex, bool egress, struct tc_filters *filters)
 {
-	char buffer[256] = {};
-	struct nlmsghdr *request = mnl_nlmsg_put_header(buffer);
-	struct tcmsg *tc = mnl_nlmsg_put_extra_header(request, sizeof(*tc));
+	const uint32_t side = TC_H_MAKE(TC_H_CLSACT, egress ? TC_H_MIN_EGRESS : TC_H_MIN_INGRESS);
+	struct nlmsghdr *request = NETLINK_REQUEST(RTM_GETTFILTER, struct tcmsg,
+						   .tcm_ifindex = (int)ifindex, .tcm_parent = side);
 
 	filters->nr = 0;
 	filters->redirects = false;
-	request->nlmsg_type = RTM_GETTFILTER;
-	tc->tcm_ifindex = (int)ifindex;
-	tc->tcm_parent = TC_H_MAKE(TC_H_CLSACT, egress ? TC_H_MIN_EGRESS : TC_H_MIN_INGRESS);
 	return netlink_dump(NETLINK_ROUTE, request, collect_tc_filter, filters);
 }
 
@@ -178,27 +143,26 @@ const struct tc_filter *filters_find(const struct tc_filters *filters, enum filt
 	return NULL;
 }
 
+/* Sets the int at `data` to the qdisc's enum ingress_qdisc. */
 static int read_qdisc_kind(const struct nlmsghdr *message, void *data)
 {
-	const struct nlattr *kind = attribute_after(message, sizeof(struct tcmsg), TCA_KIND);
+	const char *kind =
+		netlink_text(netlink_attributes(message, sizeof(struct tcmsg)), TCA_KIND);
 
-	*(int *)data = attribute_says(kind, "clsact")	 ? QDISC_CLSACT
-		       : attribute_says(kind, "ingress") ? QDISC_INGRESS
-							 : QDISC_NONE;
+	*(int *)data = strcmp(kind, "clsact") == 0    ? QDISC_CLSACT
+		       : strcmp(kind, "ingress") == 0 ? QDISC_INGRESS
+						      : QDISC_NONE;
 	return MNL_CB_OK;
 }
 
 int ingress_qdisc_of(uint32_t ifindex)
 {
-	char buffer[256] = {};
-	struct nlmsghdr *request = mnl_nlmsg_put_header(buffer);
-	struct tcmsg *tc = mnl_nlmsg_put_extra_header(request, sizeof(*tc));
+	struct nlmsghdr *request =
+		NETLINK_REQUEST(RTM_GETQDISC, struct tcmsg, .tcm_ifindex = (int)ifindex,
+				.tcm_handle = TC_H_MAJ(TC_H_INGRESS));
 	int kind = QDISC_NONE, r;
 
-	request->nlmsg_type = RTM_GETQDISC;
 	request->nlmsg_flags = NLM_F_ECHO;
-	tc->tcm_ifindex = (int)ifindex;
-	tc->tcm_handle = TC_H_MAJ(TC_H_INGRESS);
 	r = netlink_ask(NETLINK_ROUTE, request, read_qdisc_kind, &kind);
 	return r < 0 && r != -ENOENT ? r : kind;
 }
@@ -215,12 +179,11 @@ const char *detour_table(uint32_t ifindex, char name[DETOUR_TABLE_LEN])
 
 struct nlmsghdr *detour_request(void *buffer, uint16_t type, uint16_t flags)
 {
-	struct nlmsghdr *request = mnl_nlmsg_put_header(buffer);
-	struct nfgenmsg *header = mnl_nlmsg_put_extra_header(request, sizeof(*header));
+	const struct nfgenmsg header = {.nfgen_family = NFPROTO_NETDEV};
+	struct nlmsghdr *request =
+		netlink_request(buffer, NFNL_SUBSYS_NFTABLES << 8 | type, &header, sizeof(header));
 
-	request->nlmsg_type = NFNL_SUBSYS_NFTABLES << 8 | type;
 	request->nlmsg_flags = NLM_F_REQUEST | flags;
-	header->nfgen_family = NFPROTO_NETDEV;
 	return request;
 }
 
@@ -231,6 +194,7 @@ bool detour_exists(uint32_t ifindex)
 	return ifindex && if_indextoname(ifindex | DFW_DETOUR_INDEX, name);
 }
 
+/* Sets the bool at `data` to the device's IFF_UP. */
 static int read_link_is_up(const struct nlmsghdr *message, void *data)
 {
 	const struct ifinfomsg *info = mnl_nlmsg_get_payload(message);
@@ -242,16 +206,11 @@ static int read_link_is_up(const struct nlmsghdr *message, void *data)
 /* Returns 1, 0 or a negative errno. A veth that is down drops all frames from the VM. */
 static int detour_is_up(uint32_t ifindex)
 {
-	char buffer[256] = {};
-	struct nlmsghdr *request = mnl_nlmsg_put_header(buffer);
-	struct ifinfomsg *info = mnl_nlmsg_put_extra_header(request, sizeof(*info));
+	struct nlmsghdr *request = NETLINK_REQUEST(RTM_GETLINK, struct ifinfomsg,
+						   .ifi_index = (int)(ifindex | DFW_DETOUR_INDEX));
 	bool up = false;
-	int r;
 
-	request->nlmsg_type = RTM_GETLINK;
-	info->ifi_index = (int)(ifindex | DFW_DETOUR_INDEX);
-	r = netlink_ask(NETLINK_ROUTE, request, read_link_is_up, &up);
-	return r < 0 ? r : up;
+	return netlink_ask(NETLINK_ROUTE, request, read_link_is_up, &up) ?: up;
 }
 
 /* Counts the parts of a table that are as they shall be. */
@@ -260,20 +219,19 @@ struct table_parts {
 	unsigned int nr;
 };
 
+/* Counts an active table, a chain on the right device, or any rule. */
 static int count_table_part(const struct nlmsghdr *message, void *data)
 {
-	const size_t bytes = sizeof(struct nfgenmsg);
+	const struct attributes all = netlink_attributes(message, sizeof(struct nfgenmsg));
 	struct table_parts *parts = data;
 
 	switch (NFNL_MSG_TYPE(message->nlmsg_type)) {
 	case NFT_MSG_NEWTABLE:
-		parts->nr += !attribute_number(attribute_after(message, bytes, NFTA_TABLE_FLAGS));
+		parts->nr += !netlink_number(all, NFTA_TABLE_FLAGS);
 		break;
 	case NFT_MSG_NEWCHAIN:
-		parts->nr += attribute_says(
-			attribute_below(attribute_after(message, bytes, NFTA_CHAIN_HOOK),
-					NFTA_HOOK_DEV),
-			parts->device);
+		parts->nr += strcmp(netlink_text(netlink_nest(all, NFTA_CHAIN_HOOK), NFTA_HOOK_DEV),
+				    parts->device) == 0;
 		break;
 	default:
 		parts->nr++;
@@ -360,18 +318,14 @@ static int read_program_facts(uint32_t id, struct program_facts *facts)
 	return r == -ENOENT ? 0 : r;
 }
 
-static bool has_prefix(const char *text, const char *prefix)
-{
-	return strncmp(text, prefix, strlen(prefix)) == 0;
-}
-
 bool program_is_named(uint32_t id, const char *prefix)
 {
 	struct program_facts facts;
 
-	return read_program_facts(id, &facts) == 0 && has_prefix(facts.name, prefix);
+	return read_program_facts(id, &facts) == 0 && !strncmp(facts.name, prefix, strlen(prefix));
 }
 
+/* Whether the program uses one of the instance's maps. */
 static bool uses_instance(const struct hook_probe *probe, const struct program_facts *facts)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(facts->maps) && facts->maps[i]; i++)
@@ -410,10 +364,11 @@ static int meet_program(struct side_walk *walk, uint32_t id)
 		return walk->behind ? HOOK_NOT_FIRST : HOOK_OK;
 	if (!walk->behind && strcmp(facts.name, BLOCKER_PROGRAM) == 0)
 		return HOOK_BLOCKER;
-	walk->behind |= !has_prefix(facts.name, OWN_PROGRAMS);
+	walk->behind |= strncmp(facts.name, OWN_PROGRAMS, strlen(OWN_PROGRAMS)) != 0;
 	return HOOK_MISSING;
 }
 
+/* Meets the side's tcx programs. Returns as meet_program(). */
 static int walk_tcx(struct side_walk *walk, uint32_t ifindex)
 {
 	struct tcx_programs programs;
@@ -424,6 +379,7 @@ static int walk_tcx(struct side_walk *walk, uint32_t ifindex)
 	return r < 0 ? r : fault;
 }
 
+/* Meets the side's filters, and leaves them in *filters. Returns as meet_program(). */
 static int walk_filters(struct side_walk *walk, uint32_t ifindex, struct tc_filters *filters)
 {
 	int r = filters_list(ifindex, walk->egress, filters), fault = HOOK_MISSING;
@@ -450,6 +406,7 @@ static int check_shortcut(struct side_walk *walk, uint32_t ifindex)
 	return leave == filters.list ? HOOK_MISSING : meet_program(walk, leave[-1].program);
 }
 
+/* Meets the filters of the device's detour, and checks the way there and back. */
 static int walk_detour(struct side_walk *walk, uint32_t ifindex)
 {
 	struct tc_filters filters;
@@ -467,6 +424,7 @@ static int walk_detour(struct side_walk *walk, uint32_t ifindex)
 	return r < 0 ? r : r ? HOOK_OK : HOOK_NO_FORWARDING;
 }
 
+/* Returns the enum hook_fault of one side, or a negative errno. */
 static int check_hook_side(struct side_walk *walk, uint32_t ifindex)
 {
 	struct tc_filters filters;

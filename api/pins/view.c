@@ -1,20 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Vports and their counters. view_rule.c and view_flow.c have the rest, view_pins.c shared code. */
 #include <dirent.h>
-#include <errno.h>
 #include <limits.h>
-#include <string.h>
-
-#include <bpf/bpf.h>
 
 #include "util.h"
 #include "view_pins.h"
-
-static void cleanup_closedir(DIR **dir)
-{
-	if (*dir)
-		closedir(*dir);
-}
 
 void names_free(char **names, size_t nr)
 {
@@ -23,6 +13,7 @@ void names_free(char **names, size_t nr)
 	free(names);
 }
 
+/* For qsort(). */
 static int compare_names(const void *a, const void *b)
 {
 	return strcmp(*(char *const *)a, *(char *const *)b);
@@ -30,36 +21,33 @@ static int compare_names(const void *a, const void *b)
 
 int view_vports(const char *instance, char ***names, size_t *nr)
 {
-	_cleanup_(cleanup_closedir) DIR *dir = NULL;
 	const struct dirent *entry;
 	struct dfw_revision revision;
 	struct dfw_layout layout;
-	char path[PATH_MAX], **found = NULL;
-	size_t nr_found = 0, capacity = 0;
+	char path[PATH_MAX];
+	size_t capacity = 0;
 	int r = view_active(instance, &layout, &revision);
+	DIR *dir = r == 0 ? opendir(pin_path(instance, "vports", path)) : NULL;
 
-	if (r < 0)
-		return r;
+	*names = NULL;
+	*nr = 0;
 	/* A missing folder means an instance without vports. */
-	dir = opendir(pin_path(instance, "vports", path));
-	if (!dir && errno != ENOENT)
-		return errno == EACCES ? -EPERM : -errno;
-	while (dir && (entry = readdir(dir))) {
-		/* dfwd makes a vport's folder under a name that begins with '.' and renames it. */
-		if (!vport_name_valid(entry->d_name))
-			continue;
-		if (ARRAY_GROW(&found, nr_found, &capacity, 64) < 0 ||
-		    !(found[nr_found] = strdup(entry->d_name))) {
-			names_free(found, nr_found);
-			return -ENOMEM;
-		}
-		nr_found++;
+	if (!dir)
+		return r < 0 || errno == ENOENT ? r : errno == EACCES ? -EPERM : -errno;
+	/* dfwd makes a vport's folder under a name that begins with '.' and renames it. */
+	while (r == 0 && (entry = readdir(dir)))
+		if (vport_name_valid(entry->d_name) &&
+		    (ARRAY_GROW(names, *nr, &capacity, 64) < 0 ||
+		     !((*names)[(*nr)++] = strdup(entry->d_name))))
+			r = -ENOMEM;
+	closedir(dir);
+	if (r < 0) {
+		names_free(TAKE_PTR(*names), *nr);
+		*nr = 0;
 	}
-	if (nr_found)
-		qsort(found, nr_found, sizeof(*found), compare_names);
-	*names = found;
-	*nr = nr_found;
-	return 0;
+	if (*nr)
+		qsort(*names, *nr, sizeof(**names), compare_names);
+	return r;
 }
 
 int view_vport(const char *instance, const char *name, struct view_vport *vport)
@@ -75,12 +63,11 @@ int view_vport(const char *instance, const char *name, struct view_vport *vport)
 
 int view_device(const char *instance, uint32_t ifindex, char name[DFW_VPORT_NAME_LEN])
 {
-	_cleanup_close_ int fd = instance_map_open(instance, "port_slots", sizeof(uint32_t));
 	struct dfw_vport_config config = {};
 	struct dfw_revision revision;
 	struct dfw_layout layout;
 	uint32_t slot;
-	int r = fd < 0 ? fd : bpf_map_lookup_elem(fd, &ifindex, &slot);
+	int r = instance_map_read(instance, "port_slots", ifindex, &slot, sizeof(slot));
 
 	if (r == 0)
 		r = view_active(instance, &layout, &revision);

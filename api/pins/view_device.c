@@ -1,13 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
 #include <fcntl.h>
 #include <glob.h>
-#include <limits.h>
 #include <sched.h>
 #include <sys/socket.h>
 
 #include <bpf/bpf.h>
 
-#include "api/model/state_file.h"
 #include "json.h"
 #include "view_device.h"
 #include "view_pins.h"
@@ -15,6 +13,7 @@
 
 /* ---- The instance's namespace ---------------------------------------------------------------- */
 
+/* Whether this thread's network namespace has that cookie. */
 static bool is_in_namespace(uint64_t wanted)
 {
 	_cleanup_close_ int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
@@ -45,10 +44,9 @@ static bool enter_one_of(const char *pattern, uint64_t cookie)
 static int enter_namespace(struct device_probe *probe)
 {
 	struct dfw_layout layout = {};
-	_cleanup_close_ int map = instance_map_open(probe->instance, "layout", sizeof(layout));
 
-	if (map < 0 || array_read(map, 0, &layout) < 0 || !layout.netns ||
-	    is_in_namespace(layout.netns))
+	if (instance_map_read(probe->instance, "layout", 0, &layout, sizeof(layout)) < 0 ||
+	    !layout.netns || is_in_namespace(layout.netns))
 		return 0;
 	probe->home = open("/proc/thread-self/ns/net", O_RDONLY | O_CLOEXEC);
 	if (probe->home < 0)
@@ -79,12 +77,12 @@ void device_probe_close(struct device_probe *probe)
 	cleanup_close(&probe->port_slots);
 	link_table_free(&probe->table);
 	free(probe->devices);
-	json_decref(probe->stored);
 	*probe = (struct device_probe){};
 }
 
 /* ---- One device ------------------------------------------------------------------------------ */
 
+/* Returns the answer for an open device. */
 static struct view_device open_because(enum open_reason reason)
 {
 	return (struct view_device){DEVICE_OPEN, reason};
@@ -113,22 +111,10 @@ static enum open_reason find_bypass(struct device_probe *probe, const struct lin
 	return probe->table.error ? OPEN_UNKNOWN : OPEN_NOT;
 }
 
+/* Returns the reason for a result of hook_check(). Both have the same names. */
 static enum open_reason reason_of_fault(int fault)
 {
-	switch (fault) {
-	case HOOK_MISSING:
-		return OPEN_MISSING;
-	case HOOK_REPLACED:
-		return OPEN_REPLACED;
-	case HOOK_NOT_FIRST:
-		return OPEN_NOT_FIRST;
-	case HOOK_WRONG_QDISC:
-		return OPEN_WRONG_QDISC;
-	case HOOK_NO_FORWARDING:
-		return OPEN_NO_FORWARDING;
-	default:
-		return OPEN_UNKNOWN;
-	}
+	return fault < 0 ? OPEN_UNKNOWN : open_reason_parse(hook_fault_name(fault));
 }
 
 struct view_device device_probe_link(struct device_probe *probe, const struct link_event *link)
@@ -151,6 +137,7 @@ struct view_device device_probe_link(struct device_probe *probe, const struct li
 
 /* ---- A vport's device ------------------------------------------------------------------------ */
 
+/* Enters an element of `port_slots` into the array of devices by slot. */
 static int note_slot_device(const void *key, const void *value, void *data)
 {
 	const uint32_t ifindex = *(const uint32_t *)key, slot = *(const uint32_t *)value;
@@ -180,24 +167,7 @@ static int find_attached(struct device_probe *probe, uint32_t slot, const char *
 	return probe->devices[slot] ? links_get(probe->devices[slot], link) : -ENODEV;
 }
 
-/* A missing or damaged file has no entries. */
-static const json_t *stored_entry(struct device_probe *probe, const char *name)
-{
-	_cleanup_json_ json_t *file = NULL;
-	char path[PATH_MAX];
-	json_t *entry;
-	size_t i;
-
-	if (probe->stored)
-		return json_object_get(probe->stored, name);
-	snprintf(path, sizeof(path), CONTROL_STATE_DIR "/%s/vports.json", probe->instance);
-	file = json_load_file(path, 0, NULL);
-	probe->stored = json_object();
-	json_array_foreach (json_object_get(file, "vports"), i, entry)
-		json_object_set(probe->stored, json_text(entry, "name"), entry);
-	return json_object_get(probe->stored, name);
-}
-
+/* Whether no vport but that of `slot` has the device. */
 static bool is_unclaimed(const struct device_probe *probe, uint32_t slot,
 			 const struct link_event *link)
 {
@@ -236,14 +206,14 @@ static int find_wanted_device(struct device_probe *probe, uint32_t slot, const j
 	return probe->table.error ?: -ENODEV;
 }
 
-struct view_device device_probe_vport(struct device_probe *probe, const char *name, uint32_t slot,
+struct view_device device_probe_vport(struct device_probe *probe, uint32_t slot,
 				      const json_t *stored)
 {
 	struct link_event link;
 	int r = probe->error ?: find_attached(probe, slot, json_text(stored, "dev"), &link);
 
 	if (r == -ENODEV)
-		r = find_wanted_device(probe, slot, stored ?: stored_entry(probe, name), &link);
+		r = find_wanted_device(probe, slot, stored, &link);
 	if (r == -ENODEV)
 		return (struct view_device){DEVICE_ABSENT, OPEN_NOT};
 	return r < 0 ? open_because(OPEN_UNKNOWN) : device_probe_link(probe, &link);

@@ -73,12 +73,12 @@ static int write_archive(const char *instance, const char *state, int fd)
 
 	if (ftruncate(fd, 0) < 0 || lseek(fd, 0, SEEK_SET) < 0)
 		return -errno;
-	return program_run(WORDS("tar", "--create", "--gzip", "--file=-", "--absolute-names",
-				 "--hard-dereference", "--warning=no-file-changed",
-				 "--warning=no-file-removed", "--exclude=./" FORMER,
-				 "--transform=s,^/.*,dfwd.conf,;s,^\\.,state,", "--directory",
-				 state, ".", real),
-			   -1, fd);
+	return tool_run(WORDS("tar", "--create", "--gzip", "--file=-", "--absolute-names",
+			      "--hard-dereference", "--warning=no-file-changed",
+			      "--warning=no-file-removed", "--exclude=./" FORMER,
+			      "--transform=s,^/.*,dfwd.conf,;s,^\\.,state,", "--directory", state,
+			      ".", real),
+			-1, fd);
 }
 
 static enum exit_status run_backup(const struct invocation *call)
@@ -153,9 +153,9 @@ static enum exit_status unpack(const struct invocation *call, const char *folder
 		complain("%s: %s", name, strerror(errno));
 		return EXIT_INPUT;
 	}
-	r = program_run(WORDS("tar", "--extract", "--gzip", "--file=-", "--no-same-owner",
-			      "--warning=no-timestamp", "--directory", folder),
-			fd, -1);
+	r = tool_run(WORDS("tar", "--extract", "--gzip", "--file=-", "--no-same-owner",
+			   "--warning=no-timestamp", "--directory", folder),
+		     fd, -1);
 	if (r < 0)
 		return EXIT_FAILED;
 	fault = r ? "tar cannot unpack it"
@@ -405,9 +405,9 @@ static const struct option_spec restore_options[] = {
 	{.name = "--ca", .help = "take only the cluster's CA, onto another member"},
 };
 
-static const struct field_spec backup_fields[] = {
-	{"file", "the backup"},
-	{"ca", "true: it has the cluster's CA"},
+static const struct field backup_fields[] = {
+	{"file", IS_STRING, "the backup"},
+	{"ca", IS_BOOLEAN, "true: it has the cluster's CA"},
 };
 
 const struct command backup_command = {

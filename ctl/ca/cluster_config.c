@@ -202,7 +202,7 @@ static enum exit_status run_cluster_address(const struct invocation *call)
 	return EXIT_DONE;
 }
 
-static const struct field_spec cluster_address_fields[] = {{"address", "the new address"}};
+static const struct field cluster_address_fields[] = {{"address", IS_STRING, "the new address"}};
 
 const struct command cluster_address_command = {
 	.name = "cluster address",

@@ -185,9 +185,9 @@ static enum exit_status run_cluster_renew(const struct invocation *call)
 	return EXIT_DONE;
 }
 
-static const struct field_spec cluster_renew_fields[] = {
-	{"renewed", "array: the hosts that get a new certificate"},
-	{"expired", "array: the hosts whose certificate or invitation has expired now"},
+static const struct field cluster_renew_fields[] = {
+	{"renewed", IS_ARRAY, "the hosts that get a new certificate"},
+	{"expired", IS_ARRAY, "the hosts whose certificate or invitation has expired now"},
 };
 
 const struct command cluster_renew_command = {

@@ -136,9 +136,8 @@ static enum exit_status start_member(const json_t *part, const char *host, const
 		return EXIT_DONE;
 	}
 	/* etcd is ready only when a second member runs. */
-	return program_run(WORDS("systemctl", "--quiet", "enable", "etcd"), -1, -1) ||
-			       program_run(WORDS("systemctl", "--no-block", "restart", "etcd"), -1,
-					   -1)
+	return tool_run(WORDS("systemctl", "--quiet", "enable", "etcd"), -1, -1) ||
+			       tool_run(WORDS("systemctl", "--no-block", "restart", "etcd"), -1, -1)
 		       ? EXIT_FAILED
 		       : EXIT_DONE;
 }
@@ -221,21 +220,21 @@ static bool make_pair(const struct authority *authority, const char *name, const
 
 	snprintf(names, sizeof(names), "subjectAltName=IP:%.*s",
 		 ip ? (int)strcspn(ip + (*ip == '['), "]") : 0, ip ? ip + (*ip == '[') : "");
-	if (program_run(WORDS("openssl", "genpkey", "-algorithm", "EC", "-pkeyopt",
-			      "ec_paramgen_curve:P-256", "-out",
-			      pem_path(authority, name, "key", key)),
-			-1, -1))
+	if (tool_run(WORDS("openssl", "genpkey", "-algorithm", "EC", "-pkeyopt",
+			   "ec_paramgen_curve:P-256", "-out",
+			   pem_path(authority, name, "key", key)),
+		     -1, -1))
 		return false;
 	/* The CA's own words end at the NULL. */
-	return program_run(WORDS("openssl", "req", "-x509", "-config", "/dev/null", "-days", DAYS,
-				 "-key", key, "-subj", subject, "-out",
-				 pem_path(authority, name, "pem", pem), "-addext",
-				 is_ca ? "basicConstraints=critical,CA:TRUE"
-				       : "basicConstraints=CA:FALSE",
-				 is_ca ? NULL : "-CA", pem_path(authority, "ca", "pem", ca_pem),
-				 "-CAkey", pem_path(authority, "ca", "key", ca_key), "-addext",
-				 ip ? names : "extendedKeyUsage=clientAuth"),
-			   -1, -1) == 0;
+	return tool_run(WORDS("openssl", "req", "-x509", "-config", "/dev/null", "-days", DAYS,
+			      "-key", key, "-subj", subject, "-out",
+			      pem_path(authority, name, "pem", pem), "-addext",
+			      is_ca ? "basicConstraints=critical,CA:TRUE"
+				    : "basicConstraints=CA:FALSE",
+			      is_ca ? NULL : "-CA", pem_path(authority, "ca", "pem", ca_pem),
+			      "-CAkey", pem_path(authority, "ca", "key", ca_key), "-addext",
+			      ip ? names : "extendedKeyUsage=clientAuth"),
+			-1, -1) == 0;
 }
 
 /* Sets a member of `part` to the text of a file. Only the CA's own files stay on disk. */

@@ -9,7 +9,7 @@
 #include "program.h"
 #include "util.h"
 
-int program_run(const char *const *words, int in, int out)
+int tool_run(const char *const *words, int in, int out)
 {
 	_cleanup_close_ int nothing = open("/dev/null", O_RDWR | O_CLOEXEC);
 	posix_spawn_file_actions_t actions;

@@ -10,6 +10,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+#include "api/ops/operation.h"
 #include "device_name.h"
 
 enum exit_status {
@@ -47,9 +48,12 @@ struct option_spec {
 	value_check *check;
 	enum completion completion;
 	char letter; /* 'i' for -i */
+	const char
+		*key; /* the operation's argument, if it has another name: see given_arguments() */
+	const char
+		*open; /* the value if it is omitted; the next word counts if it passes the check */
 	bool repeats;
 	bool required;
-	bool open; /* the number may be omitted; the next word is taken if it passes the check */
 	bool rare; /* in the man page only */
 };
 
@@ -59,18 +63,12 @@ struct argument_spec {
 	const char *help;
 	value_check *check;
 	enum completion completion;
+	const char *key; /* the operation's argument; NULL: its first one */
 	bool optional;
 	bool repeats;
 };
 
-/* A member of the JSON that -j prints. Names are stable. */
-struct field_spec {
-	const char *name;
-	const char *help;
-};
-
 struct invocation;
-struct json_t;
 
 /* The reaction of a command that has no effect at open vports. */
 enum if_open {
@@ -85,16 +83,16 @@ struct command {
 	struct argument_spec more; /* further arguments; name NULL: none */
 	const struct option_spec *options;
 	size_t nr_options;
-	const char *help;      /* one line */
+	const char *help;      /* one line; NULL: that of the operation */
 	const char *details;   /* for the man page; a newline separates paragraphs */
-	const char *operation; /* its row describes the output of -j, unless `json` does */
-	const char *json;      /* describes the output of -j; NULL: only the fields do */
-	const struct field_spec *fields;
+	const char *operation; /* its row describes the output of -j */
+	const char *json;      /* with `fields`: the same for a command that runs in dfwctl alone */
+	const struct field *fields;
 	size_t nr_fields;
 	enum if_open if_open;
 	enum exit_status (*run)(const struct invocation *call); /* NULL: `help`, or `print` */
-	/* Instead of `run`, if the operation needs no arguments: prints its result as text. */
-	enum exit_status (*print)(const struct invocation *call, const struct json_t *result);
+	/* Instead of `run`: prints as text the operation's result for given_arguments(). */
+	enum exit_status (*print)(const struct invocation *call, const json_t *result);
 };
 
 /* Gives the parser, the help and the man page the table of ctl/commands/commands.c. */
@@ -116,7 +114,6 @@ struct invocation {
 	const char *instance;
 	bool json;
 	bool color; /* stdout gets colours */
-	bool help;
 	struct given_option *options;
 	size_t nr_options;
 	const char **arguments;
@@ -139,14 +136,29 @@ const char *given_nth(const struct invocation *call, const char *option, size_t 
 
 /* Returns NULL if no command has this name. */
 const struct command *command_find(const char *name);
+/* Returns the command's line of help. */
+const char *command_help(const struct command *command);
+/* Whether `group` is the first of the command's two words. */
+bool command_in_group(const struct command *command, const char *group);
 /* Whether `word` is the first word of a two-word command. */
 bool is_command_group(const char *word);
 
+/* Returns the command that a synonym stands for, or NULL: "vport", "rm" gives `vport del`. `group`
+ * is "" for a first word. */
+const struct command *habit_command(const char *group, const char *word);
+/* Returns advice for a first word that is not a command of dfwctl, or NULL. */
+const char *habit_advice(const char *word);
+
 /* "dfwctl: ...\n" on stderr. */
 void complain(const char *format, ...) __attribute__((format(printf, 1, 2)));
+/* These complain, and have the exit status as their value. */
+#define complain_input(...)   (complain(__VA_ARGS__), EXIT_INPUT)
+#define complain_failure(...) (complain(__VA_ARGS__), EXIT_FAILED)
+#define no_memory()	      complain_failure("no memory")
 
 enum exit_status print_usage(const struct invocation *call);
 enum exit_status print_man_page(void);
+enum exit_status print_schema(void);
 enum exit_status print_bash_completion(void);
 
 enum exit_status run_version(const struct invocation *call);

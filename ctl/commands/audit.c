@@ -2,7 +2,7 @@
 /* audit: the changes on all hosts. */
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
-#include "filter.h"
+#include "ctl/cli/options.h"
 
 #define USUAL_ENTRIES 50
 
@@ -40,34 +40,21 @@ static enum exit_status print_audit(const struct invocation *call, const json_t 
 
 static enum exit_status run_audit(const struct invocation *call)
 {
-	json_t *arguments = filter_arguments(call);
+	json_t *arguments = given_arguments(call, "audit");
 
 	if (!given(call, "--last") && !given(call, "--since"))
 		json_object_set_new(arguments, "last", json_integer(USUAL_ENTRIES));
-	json_object_update_new(arguments, json_pack("{s:s*, s:s*, s:s*, s:b}", "who",
-						    given_value(call, "--user"), "operation",
-						    given_value(call, "--operation"), "match",
-						    given_value(call, "--match"), "failed",
-						    given(call, "--failed")));
 	return run_operation(call, arguments, print_audit);
 }
 
 static const struct option_spec audit_options[] = {
-	{.name = "--last",
-	 .argument = "N",
-	 .help = "only the newest N (50; with --since all)",
-	 .check = check_count},
-	{.name = "--since",
-	 .argument = "TIME",
-	 .help = "only entries not older than this: 90s, 10m, 2h, 3d",
-	 .check = check_duration},
-	{.name = "--user", .argument = "NAME", .help = "only users whose name begins so: ann@"},
-	{.name = "--operation",
-	 .argument = "NAME",
-	 .help = "only operations whose name begins so: vport, policy"},
-	{.name = "--match",
-	 .argument = "TEXT",
-	 .help = "only entries with this text, such as a vport or an address"},
+	COUNT_OPTION("--last", "only the newest N (50; with --since all)"),
+	DURATION_OPTION("--since", "TIME", "only entries not older than this: 90s, 10m, 2h, 3d",
+			.key = "ago"),
+	TEXT_OPTION("--user", "NAME", "only users whose name begins so: ann@", .key = "who"),
+	TEXT_OPTION("--operation", "NAME", "only operations whose name begins so: vport, policy"),
+	TEXT_OPTION("--match", "TEXT",
+		    "only entries with this text, such as a vport or an address"),
 	{.name = "--failed", .help = "only requests that failed or were refused"},
 	HOST_OPTION,
 };
@@ -75,7 +62,6 @@ static const struct option_spec audit_options[] = {
 const struct command audit_command = {
 	.name = "audit",
 	OPTIONS(audit_options),
-	.help = "the changes on all hosts, with their users and times",
 	.details =
 		"Each host records the requests for changes that it carries out or refuses. This "
 		"command joins the hosts' records by time. FROM is proven by a certificate; USER "

@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
 /* quarantine, unquarantine */
-#include <stdio.h>
-
 #include "ctl/cli/client.h"
 #include "ctl/cli/value.h"
 #include "json.h"
@@ -14,12 +12,6 @@ static enum exit_status print_quarantine(const struct invocation *call, const js
 								    : "not quarantined",
 	       json_is_true(json_object_get(result, "changed")) ? "" : ", unchanged");
 	return EXIT_DONE;
-}
-
-static enum exit_status run_quarantine(const struct invocation *call)
-{
-	return run_operation(call, json_pack("{s:s}", "name", given_argument(call)),
-			     print_quarantine);
 }
 
 const struct command quarantine_command = {
@@ -38,13 +30,12 @@ const struct command quarantine_command = {
 		"them.",
 	.if_open = IF_OPEN_WARNS,
 	.operation = "quarantine",
-	.run = run_quarantine,
+	.print = print_quarantine,
 };
 
 const struct command unquarantine_command = {
 	.name = "unquarantine",
 	.argument = VPORT_ARGUMENT("name of the vport"),
-	.help = "undo `quarantine`",
 	.operation = "unquarantine",
-	.run = run_quarantine,
+	.print = print_quarantine,
 };

@@ -17,7 +17,6 @@
 #include "api/model/links.h"
 #include "loader/kernel/filters.h"
 #include "loader/kernel/blocker.h"
-#include "loader/state/uplink_list.h"
 #include "loader/state/vports.h"
 #include "log.h"
 #include "vport_editor.h"
@@ -149,11 +148,7 @@ void early_block_stay(struct early_block *early_block, int signals)
 }
 
 /* The process lives as long as this file. It holds the file's lock while it blocks devices. */
-static const char *early_block_pid_path(const struct instance *instance, char *path)
-{
-	snprintf(path, PATH_MAX, "%s/guard.pid", instance->run_dir);
-	return path;
-}
+#define PID_FILE "guard.pid"
 
 static _Noreturn void stay_until_dismissed(struct early_block *early_block, int signals, int file)
 {
@@ -173,7 +168,7 @@ void early_block_leave_process(struct early_block *early_block, int signals, int
 {
 	char path[PATH_MAX];
 	_cleanup_close_ int opened =
-		open(early_block_pid_path(early_block->instance, path),
+		open(run_dir_path(early_block->instance, PID_FILE, path),
 		     O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);
 	/* daemon() replaces the first three descriptors. */
 	_cleanup_close_ int file = opened < 0 ? -1 : fcntl(opened, F_DUPFD_CLOEXEC, 3);
@@ -198,13 +193,21 @@ void early_block_leave_process(struct early_block *early_block, int signals, int
 void early_block_dismiss(const struct instance *instance)
 {
 	char path[PATH_MAX];
-	_cleanup_close_ int file = open(early_block_pid_path(instance, path), O_RDONLY | O_CLOEXEC);
+	_cleanup_close_ int file =
+		open(run_dir_path(instance, PID_FILE, path), O_RDONLY | O_CLOEXEC);
 
 	if (file >= 0 && flock(file, LOCK_EX) == 0)
 		unlink(path);
 }
 
 /* ---- With a datapath ------------------------------------------------------------------------- */
+
+/* Whether there is an uplink of that name, or will be by the configuration. */
+static bool is_uplink(const struct vports *vports, const char *name)
+{
+	return uplinks_find(vports->uplinks, name) ||
+	       config_uplink(&vports->instance->config, name);
+}
 
 /* Whether a vport is meant for the device, and does not have it yet. */
 static bool waits(uint32_t ifindex, void *data)
@@ -221,7 +224,7 @@ static bool waits(uint32_t ifindex, void *data)
 		return r != -ENODEV;
 	return vports_find_owner(early_block->vports, &link) ||
 	       (config_match(config, link.name) && !link.host &&
-		!uplinks_wanted(early_block->vports->uplinks, config, link.name));
+		!is_uplink(early_block->vports, link.name));
 }
 
 void early_block_lift(struct early_block *early_block)
@@ -307,8 +310,7 @@ static void early_block_unowned(const struct link_event *event, void *data)
 
 	if (!event->unfit && !vports_find_owner(early_block->vports, event) &&
 	    !vports_find_ifindex(early_block->vports, event->ifindex) &&
-	    !uplinks_wanted(early_block->vports->uplinks, &early_block->instance->config,
-			    event->name))
+	    !is_uplink(early_block->vports, event->name))
 		vport_guard_by_pattern(early_block->editor, event->name);
 }
 

@@ -9,7 +9,6 @@
 #include "enforce.h"
 #include "json.h"
 #include "loader/state/vports.h"
-#include "loader/state/switches.h"
 #include "log.h"
 #include "moves.h"
 #include "remote_vports.h"
@@ -154,9 +153,8 @@ int run_vport_activate(struct vport_editor *editor, const struct link_packet *pa
 	(void)reply;
 	if (r < 0)
 		return r;
-	if (epoch < 1) {
+	if (epoch < 1)
 		return fail(-EINVAL, "vport %s: its epoch is missing", vport->spec->name);
-	}
 	r = follow(editor, vport, json_object_get(packet->json, "vport"));
 	if (r < 0)
 		return r;

@@ -2,8 +2,8 @@
 #include <errno.h>
 #include <limits.h>
 #include <string.h>
-#include <sys/epoll.h>
 
+#include <linux/netfilter/nf_tables.h>
 #include <linux/netfilter/nfnetlink.h>
 #include <linux/pkt_sched.h>
 #include <linux/rtnetlink.h>
@@ -14,13 +14,11 @@
 #include "loader/kernel/filters.h"
 #include "loader/realise/realised.h"
 #include "loader/state/events.h"
-#include "loader/state/uplink_list.h"
 #include "log.h"
 #include "netlink.h"
-#include "paths.h"
 #include "repair.h"
 #include "uplinks.h"
-#include "api/pins/view_pins.h"
+#include "clock.h"
 
 /* The devices that a tick checks without a cause. Filters cost more, and have their messages. */
 #define TCX_A_TICK     64
@@ -104,7 +102,7 @@ static void refuse_detours(struct repair *repair, const char *why)
 {
 	char path[PATH_MAX];
 
-	snprintf(path, sizeof(path), "%s/" REFUSAL_FILE, repair->instance->run_dir);
+	run_dir_path(repair->instance, REFUSAL_FILE, path);
 	if (why && file_replace(path, why, strlen(why)) < 0)
 		log_warning("cannot write %s", path);
 	if (!why && access(path, F_OK) == 0)
@@ -308,17 +306,17 @@ static int hear_tc_change(const struct nlmsghdr *message, void *data)
 	return MNL_CB_OK;
 }
 
-/* The first attribute of each message about a table or its contents is the table's name. */
+/* The attribute for the table's name has the same number in all messages about a table. */
 static int hear_nftables_change(const struct nlmsghdr *message, void *data)
 {
-	const struct nlattr *table = mnl_nlmsg_get_payload_offset(message, sizeof(struct nfgenmsg));
+	const struct attributes all = netlink_attributes(message, sizeof(struct nfgenmsg));
+	const char *table = NFNL_MSG_TYPE(message->nlmsg_type) == NFT_MSG_NEWGEN
+				    ? ""
+				    : netlink_text(all, NFTA_TABLE_NAME);
 	const size_t prefix = strlen(DETOUR_TABLE_PREFIX);
 
-	if (mnl_attr_ok(table,
-			(int)((char *)mnl_nlmsg_get_payload_tail(message) - (const char *)table)) &&
-	    mnl_attr_validate(table, MNL_TYPE_NUL_STRING) == 0 &&
-	    strncmp(mnl_attr_get_str(table), DETOUR_TABLE_PREFIX, prefix) == 0)
-		suspect_device(data, (uint32_t)strtoul(mnl_attr_get_str(table) + prefix, NULL, 10));
+	if (strncmp(table, DETOUR_TABLE_PREFIX, prefix) == 0)
+		suspect_device(data, (uint32_t)strtoul(table + prefix, NULL, 10));
 	return MNL_CB_OK;
 }
 
@@ -377,14 +375,6 @@ void repair_configure(struct repair *repair)
 	look_for_redirection(repair);
 }
 
-static int watch_messages(struct repair *repair, const struct mnl_socket *socket)
-{
-	struct epoll_event event = {.events = EPOLLIN};
-
-	return epoll_ctl(repair->fd, EPOLL_CTL_ADD, mnl_socket_get_fd(socket), &event) < 0 ? -errno
-											   : 0;
-}
-
 int repair_open(struct repair *repair)
 {
 	int r;
@@ -392,17 +382,12 @@ int repair_open(struct repair *repair)
 	repair->health = calloc(DFW_MAX_VPORTS + DFW_MAX_UPLINKS, sizeof(*repair->health));
 	if (!repair->health)
 		return -ENOMEM;
-	repair->fd = epoll_create1(EPOLL_CLOEXEC);
-	r = repair->fd < 0 ? -errno : hook_probe_init(&repair->probe, repair->instance->name);
+	r = hook_probe_init(&repair->probe, repair->instance->name);
 	if (r == 0)
-		r = netlink_watch(RTMGRP_TC, &repair->tc);
-	if (r == 0)
-		r = watch_messages(repair, repair->tc);
+		r = netlink_watch(NETLINK_ROUTE, RTMGRP_TC, &repair->tc);
 	/* A kernel without nftables has no detours either. */
-	if (r == 0 && repair->hooks->hook == HOOK_CLSACT &&
-	    netlink_watch_bus(NETLINK_NETFILTER, 1U << (NFNLGRP_NFTABLES - 1), &repair->nftables) ==
-		    0)
-		r = watch_messages(repair, repair->nftables);
+	if (r == 0 && repair->hooks->hook == HOOK_CLSACT)
+		netlink_watch(NETLINK_NETFILTER, 1U << (NFNLGRP_NFTABLES - 1), &repair->nftables);
 	if (r < 0)
 		return fail_errno(r, "cannot watch the hooks of devices");
 	repair_configure(repair);
@@ -420,10 +405,7 @@ int repair_open(struct repair *repair)
 
 void repair_close(struct repair *repair)
 {
-	if (!repair->health)
-		return;
 	netlink_close(&repair->tc);
 	netlink_close(&repair->nftables);
-	cleanup_close(&repair->fd);
 	free(repair->health);
 }

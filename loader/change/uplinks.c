@@ -1,28 +1,19 @@
 // SPDX-License-Identifier: GPL-2.0
 #include <errno.h>
-#include <net/if.h>
 #include <string.h>
 
 #include "bridges.h"
-#include "api/control/control.h"
 #include "file.h"
 #include "json.h"
 #include "loader/kernel/maps.h"
 #include "loader/state/events.h"
 #include "loader/state/vports.h"
 #include "api/model/state_file.h"
-#include "loader/state/uplink_list.h"
 #include "log.h"
 #include "uplinks.h"
 #include "api/pins/view.h"
 
 /* ---- uplinks.json ---------------------------------------------------------------------------- */
-
-static const char *uplinks_file(const struct instance *instance, char *path)
-{
-	snprintf(path, PATH_MAX, "%s/" UPLINKS_FILE, instance->state_dir);
-	return path;
-}
 
 /* Returns the list with `changed` replaced by `as`, or omitted if `as` is NULL. */
 static json_t *uplink_list_json(const struct uplinks *uplinks, const struct uplink *changed,
@@ -54,10 +45,11 @@ static int prepare_uplinks_file(const struct uplinks *uplinks, const struct upli
 	_cleanup_json_ json_t *json = uplink_list_json(uplinks, changed, as);
 	_cleanup_free_ char *text = json ? json_dumps(json, JSON_INDENT(1)) : NULL;
 	char path[PATH_MAX];
-	int r = text ? file_prepare(uplinks_file(uplinks->instance, path), text, strlen(text), file)
-		     : -ENOMEM;
+	int r;
 
-	return r < 0 ? fail_errno(r, "cannot write %s", uplinks_file(uplinks->instance, path)) : 0;
+	state_dir_path(uplinks->instance, UPLINKS_FILE, path);
+	r = text ? file_prepare(path, text, strlen(text), file) : -ENOMEM;
+	return r < 0 ? fail_errno(r, "cannot write %s", path) : 0;
 }
 
 static int commit_file(struct prepared_file *file)
@@ -100,11 +92,8 @@ static int restore_uplink(struct uplinks *uplinks, const json_t *json)
 		r = -EBADMSG;
 	if (r == 0)
 		r = uplink_find(uplinks->hooks, uplink);
-	if (r == 0) {
-		uint32_t number = uplink->number;
-
-		uplinks->list[number] = TAKE_PTR(uplink);
-	}
+	if (r == 0)
+		uplinks->list[json_number(json, "number")] = TAKE_PTR(uplink);
 	return r;
 }
 
@@ -114,16 +103,13 @@ int uplinks_restore(struct uplinks *uplinks)
 	const json_t *list, *entry;
 	char path[PATH_MAX];
 	size_t i;
-	int r = state_file_read(uplinks_file(uplinks->instance, path), &json);
+	int r = state_file_read(state_dir_path(uplinks->instance, UPLINKS_FILE, path), &json);
 
-	if (r == -ENOENT)
-		return 0;
 	if (r < 0)
-		return r;
+		return r == -ENOENT ? 0 : r;
 	list = json_object_get(json, "uplinks");
-	if (!json_is_array(list)) {
+	if (!json_is_array(list))
 		return fail(-EBADMSG, "%s: has no list \"uplinks\"", path);
-	}
 	json_array_foreach (list, i, entry) {
 		r = restore_uplink(uplinks, entry);
 		if (r < 0)
@@ -259,13 +245,11 @@ static int check_wish(const struct uplinks *uplinks, const struct uplink_wish *w
 {
 	const struct vport *vport = vports_find_device(uplinks->vports, wish->name);
 
-	if (uplinks_find(uplinks->list, wish->name)) {
+	if (uplinks_find(uplinks->list, wish->name))
 		return fail(-EEXIST, "there is an uplink %s already", wish->name);
-	}
-	if (vport) {
+	if (vport)
 		return fail(-EEXIST, "device %s belongs to vport %s", wish->name,
 			    vport->spec->name);
-	}
 	return links_check_name(wish->name);
 }
 
@@ -287,7 +271,7 @@ static void remove_uplink(struct uplinks *uplinks, struct uplink *uplink)
 
 	if (uplink->ifindex)
 		uplink_leave(uplinks->hooks, uplink);
-	uplink_unpublish(uplinks->object, uplink);
+	uplink_publish(uplinks->object, &(struct uplink){.number = uplink->number});
 	directory_remove(
 		pin_path(uplinks->instance->name, uplink_folder(uplink->name, folder), path));
 	uplinks->list[uplink->number] = NULL;

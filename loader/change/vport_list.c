@@ -4,13 +4,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "bridge_guard.h"
 #include "devices.h"
 #include "enforce.h"
 #include "json.h"
 #include "loader/state/vports.h"
 #include "log.h"
 #include "remote_vports.h"
-#include "unguarded.h"
 #include "vport_list.h"
 #include "vport_editor.h"
 
@@ -190,9 +190,8 @@ static int make_plans(struct vport_editor *editor, const struct vport_list *list
 	const json_t *entry;
 	size_t i;
 
-	if (!json_is_array(list->entries)) {
+	if (!json_is_array(list->entries))
 		return fail(-EINVAL, "vports: must be a list");
-	}
 	if (json_array_size(list->entries) > DFW_MAX_VPORTS)
 		return fail(-ENOSPC, "a host can have at most %d vports: the list has %zu",
 			    DFW_MAX_VPORTS, json_array_size(list->entries));

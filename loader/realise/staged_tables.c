@@ -6,36 +6,15 @@
 #include <bpf/bpf.h>
 #include <bpf/libbpf.h>
 
+#include "loader/state/vports.h"
 #include "staged_tables.h"
 #include "dfw_judge.skel.h"
-#include "dfw_tc.skel.h"
 #include "loader/kernel/maps.h"
 #include "api/pins/view.h"
-#include "api/model/policy_members.h"
-#include "loader/state/switches.h"
 #include "log.h"
 #include "revision.h"
 
 /* ---- Tables ---------------------------------------------------------------------------------- */
-
-static int make_ruleset(struct realised *realised, const struct compiled_ruleset *ruleset,
-			struct index_use *use, uint32_t tables, struct outer_batch *batch,
-			uint32_t *index)
-{
-	struct row_maps maps = {-1, -1};
-	int r = free_index(use->rulesets, DFW_MAX_RULESETS, index);
-
-	if (r < 0)
-		return r;
-	use->rulesets[*index] = true;
-	r = ruleset_make(realised->object, ruleset,
-			 &(struct ruleset_index){.index = *index,
-						 .tables = tables,
-						 .serial = next_serial(realised)},
-			 batch, &maps);
-	row_maps_close(&maps);
-	return r;
-}
 
 /* `rulesets` gets the kernel's index of each compiled rule set. */
 static int make_tables(struct realised *realised, const struct compiled *compiled,
@@ -47,12 +26,14 @@ static int make_tables(struct realised *realised, const struct compiled *compile
 	int r = install_find_use(realised, &use);
 
 	if (r == 0)
-		r = free_index(use.tables, DFW_MAX_TABLES, &tables);
-	if (r == 0)
-		r = tables_make(realised->object, tables, compiled, &batch);
-	for (size_t i = 0; i < compiled->nr_rulesets && r == 0; i++)
-		r = make_ruleset(realised, &compiled->rulesets[i], &use, tables, &batch,
-				 &rulesets[i]);
+		r = install_new_tables(realised->object, compiled, &use, &batch, &tables);
+	for (size_t i = 0; i < compiled->nr_rulesets && r == 0; i++) {
+		struct row_maps maps = {-1, -1};
+
+		r = install_new_ruleset(realised, &compiled->rulesets[i], tables, &use, &batch,
+					&rulesets[i], &maps);
+		row_maps_close(&maps);
+	}
 	return r == 0 ? outer_batch_put(&batch) : r;
 }
 
@@ -104,14 +85,8 @@ int staged_tables_load(struct realised *realised, const struct policy *policy,
 		       const struct policy_vport *vports, size_t nr, struct staged_tables *tables,
 		       struct policy_errors *errors)
 {
-	size_t nr_members = 0;
-	_cleanup_free_ struct policy_member *members = policy_members(
-		&realised->members, realised->instance->config.management, policy, &nr_members);
-	int r = members ? 0 : -ENOMEM;
+	int r = realised_compile(realised, policy, vports, nr, &tables->compiled, errors);
 
-	if (r == 0)
-		r = policy_compile_with(policy, vports, nr, members, nr_members, &tables->compiled,
-					errors);
 	if (r < 0)
 		return r;
 	tables->of_slot = calloc(DFW_MAX_VPORTS, sizeof(const struct compiled_vport *));
@@ -174,53 +149,67 @@ static inline void destroy_judge(struct dfw_judge **judge)
 #define _cleanup_judge_ _cleanup_(destroy_judge)
 
 /* The program has private copies of the maps that it writes while it classifies. */
-static bool is_shared(const struct bpf_map *map)
+static bool is_shared(const char *name)
 {
-	const char *name = bpf_map__name(map);
-
-	return !bpf_map__is_internal(map) && strcmp(name, "packets") != 0 &&
-	       strcmp(name, "queries") != 0 && strcmp(name, "decisions") != 0 &&
-	       strcmp(name, "living") != 0;
+	return strcmp(name, "packets") != 0 && strcmp(name, "queries") != 0 &&
+	       strcmp(name, "decisions") != 0 && strcmp(name, "living") != 0;
 }
 
 static int load_judge(const struct object *object, struct dfw_judge *judge)
 {
-	struct bpf_map *map;
-	int r = 0;
-
 	object_keep_secret(object, judge->rodata->flow_hash_secret);
-	bpf_object__for_each_map(map, judge->obj)
-	{
-		if (r == 0 && is_shared(map))
-			r = bpf_map__reuse_fd(map,
-					      bpf_object__find_map_fd_by_name(object->skeleton->obj,
-									      bpf_map__name(map)));
-	}
-	return r < 0 ? r : dfw_judge__load(judge);
+	return object_share_maps(object, judge->obj, is_shared) ?: dfw_judge__load(judge);
 }
 
 struct judging {
 	const struct dfw_judge *judge;
+	const struct compiled *compiled;
 	const struct vport *vport;
 	void (*each)(void *data, const struct vport *vport, const struct view_flow *flow,
 		     union dfw_judge_verdict verdict);
 	void *data;
 };
 
+/* Judges the flow as if its answers had these match fields, see dfw_fields_word(). */
+static int run_judge(const struct judging *judging, const struct view_flow *flow, uint32_t packed,
+		     union dfw_judge_verdict *verdict)
+{
+	const struct dfw_judge_query query = {{flow->key, flow->flow}, dfw_fields_word(packed)};
+	int r = program_run(bpf_program__fd(judging->judge->progs.dfw_judge), &query, sizeof(query),
+			    &verdict->word);
+
+	return r == 0 && verdict->reason == DFW_REASON_INTERNAL ? -EIO : r;
+}
+
+static uint32_t class_of_fields(const struct compiled *compiled, uint32_t packed)
+{
+	const uint32_t value = DFW_L4_FIELDS + dfw_fields_value(dfw_fields_word(packed));
+
+	return compiled->l4[value / DFW_L4_BLOCK].classes[value % DFW_L4_BLOCK];
+}
+
+/* The match fields of a flow's answers are unknown. If a rule must allow the answers, this tries
+ * all values that the policy tells apart. */
 static int judge_flow(const struct view_flow *flow, void *data)
 {
 	const struct judging *judging = data;
-	const struct dfw_flow_entry entry = {flow->key, flow->flow};
-	LIBBPF_OPTS(bpf_test_run_opts, options, .data_in = &entry, .data_size_in = sizeof(entry),
-		    .repeat = 1);
-	int r = bpf_prog_test_run_opts(bpf_program__fd(judging->judge->progs.dfw_judge), &options);
-	const union dfw_judge_verdict verdict = {.word = options.retval};
+	union dfw_judge_verdict verdict = {}, other = {};
+	int r = run_judge(judging, flow, 0, &verdict);
+	bool may_stay = verdict.reason == DFW_REASON_PASSED;
 
-	if (r < 0 || verdict.reason == DFW_REASON_INTERNAL)
-		return r < 0 ? r : -EIO;
-	if (verdict.word)
+	for (uint32_t i = 1; r == 0 && verdict.of_answers && i < 1U << DFW_FIELD_BITS; i++) {
+		if (class_of_fields(judging->compiled, i) ==
+		    class_of_fields(judging->compiled, i - 1))
+			continue;
+		r = run_judge(judging, flow, i, &other);
+		may_stay |= other.reason == DFW_REASON_PASSED;
+		if (verdict.reason == DFW_REASON_PASSED)
+			verdict = other;
+	}
+	verdict.uncertain = may_stay;
+	if (r == 0 && verdict.reason != DFW_REASON_PASSED)
 		judging->each(judging->data, judging->vport, flow, verdict);
-	return 0;
+	return r;
 }
 
 int staged_tables_judge(const struct realised *realised, const struct staged_tables *tables,
@@ -229,7 +218,8 @@ int staged_tables_judge(const struct realised *realised, const struct staged_tab
 			void *data)
 {
 	_cleanup_judge_ struct dfw_judge *judge = dfw_judge__open();
-	struct judging judging = {.judge = judge, .each = each, .data = data};
+	struct judging judging = {
+		.judge = judge, .compiled = tables->compiled, .each = each, .data = data};
 	struct dfw_judge_request request = {};
 	int r = judge ? load_judge(realised->object, judge) : -errno;
 
@@ -241,7 +231,7 @@ int staged_tables_judge(const struct realised *realised, const struct staged_tab
 			continue;
 		r = future_config(tables, judging.vport, &request.config);
 		if (r == 0)
-			r = map_put(bpf_map__fd(judge->maps.living), &(uint32_t){0}, &request);
+			r = map_put(bpf_map__fd(judge->maps.living), ONLY_KEY, &request);
 		if (r == 0)
 			r = view_flows(realised->instance->name, judging.vport->spec->name, NULL,
 				       judge_flow, &judging);

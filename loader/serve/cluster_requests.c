@@ -115,14 +115,15 @@ static int serve_remote_vports(struct vport_editor *editor, const struct link_pa
 static int serve_release(struct dfwd *d, const struct link_packet *packet,
 			 struct cluster_reply *reply)
 {
-	const struct flow_filter all = {.expired = true};
+	_cleanup_json_ json_t *filter = NULL, *killed = NULL;
 	const struct vport *vport = NULL;
 	uint8_t uuid[16];
 	int r = run_vport_release(&d->editor, packet, reply);
 
 	if (r == 0 && uuid_parse(json_text(packet->json, "uuid"), uuid) == 0)
 		vport = vports_find_uuid(&d->vports, uuid);
-	return vport ? flows_kill(&d->object, vport, &all, &(struct kills){}) : r;
+	filter = vport ? json_pack("{s:s}", "vport", vport->spec->name) : NULL;
+	return filter ? flows_kill_matching(&d->vports, filter, &killed) : r;
 }
 
 /* ---- Commands -------------------------------------------------------------------------------- */

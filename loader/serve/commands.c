@@ -18,25 +18,23 @@
 #include "json.h"
 #include "loader/change/bridge_guard.h"
 #include "loader/change/staged_policy.h"
-#include "loader/change/detach.h"
 #include "loader/change/devices.h"
 #include "loader/change/enforce.h"
 #include "loader/change/groups.h"
-#include "loader/change/inspect.h"
 #include "loader/change/moves.h"
 #include "loader/change/policies.h"
 #include "loader/change/remote_vports.h"
-#include "loader/change/unguarded.h"
 #include "loader/change/uplinks.h"
 #include "loader/change/vport_list.h"
 #include "loader/change/vport_editor.h"
+#include "loader/kernel/attach.h"
+#include "loader/kernel/blocker.h"
 #include "loader/kernel/maps.h"
 #include "loader/realise/drift.h"
 #include "loader/state/listener.h"
+#include "loader/state/rule_history.h"
 #include "loader/state/vports.h"
 #include "loader/state/commit_confirm.h"
-#include "loader/state/uplink_list.h"
-#include "loader/state/verdict_log.h"
 #include "log.h"
 #include "trace.h"
 #include "api/pins/view_pins.h"
@@ -63,10 +61,9 @@ static void count_vports(const struct dfwd *d, json_int_t *attached, json_int_t 
 	*attached = *flows = 0;
 	for (size_t i = 0; i < d->vports.nr; i++) {
 		struct dfw_vport_state state;
-		const uint32_t zero = 0;
 
 		*attached += d->vports.list[i]->ifindex != 0;
-		if (map_get(d->vports.list[i]->state, &zero, &state) == 0)
+		if (map_get(d->vports.list[i]->state, ONLY_KEY, &state) == 0)
 			*flows += state.flows;
 	}
 }
@@ -373,9 +370,8 @@ static int read_wish(const json_t *arguments, struct uplink_wish *wish)
 	const json_t *fast = json_object_get(arguments, "fast_path");
 	const char *mode = json_text(arguments, "mode");
 
-	if (mode && uplink_mode_parse(mode, &wish->mode) < 0) {
+	if (mode && uplink_mode_parse(mode, &wish->mode) < 0)
 		return fail(-EINVAL, "mode: \"%s\" is unknown; use native, generic or auto", mode);
-	}
 	if (json_is_boolean(fast))
 		wish->fast = json_is_true(fast);
 	return 0;
@@ -387,10 +383,9 @@ static int serve_uplink_add(struct dfwd *d, const json_t *arguments, struct repl
 	const char *name = json_text(arguments, "name");
 	int r;
 
-	if (!device_name_valid(name)) {
+	if (!device_name_valid(name))
 		return fail(-EINVAL, "name: \"%s\" is not the name of a network device",
 			    name ? name : "");
-	}
 	strcpy(wish.name, name);
 	r = read_wish(arguments, &wish);
 	if (r == 0)
@@ -494,9 +489,8 @@ static int change_group(struct dfwd *d, const json_t *arguments, bool in, struct
 
 	if (!prefixes)
 		return fail_errno(-ENOMEM, "group");
-	if (!name || nr == 0) {
+	if (!name || nr == 0)
 		return fail(-EINVAL, "must name a group and have a list \"members\"");
-	}
 	r = read_prefixes(list, prefixes);
 	if (seconds > UINT32_MAX - time(NULL))
 		r = fail(-EINVAL, "seconds: the time is too long");
@@ -542,8 +536,7 @@ static int refuse_in_cluster(const struct dfwd *d)
 {
 	char path[PATH_MAX];
 
-	snprintf(path, sizeof(path), "%s/" CONTROL_CLUSTER_FILE, d->instance.state_dir);
-	if (access(path, F_OK) < 0)
+	if (access(state_dir_path(&d->instance, CONTROL_CLUSTER_FILE, path), F_OK) < 0)
 		return 0;
 	return fail(-EINVAL,
 		    "this host is in a cluster: its policy comes from there, through dfwsyncd");
@@ -601,7 +594,6 @@ static int serve_policy_write(struct dfwd *d, const json_t *arguments, struct re
 	if (r == 0 && policies_active(&d->policies, arguments, &applied)) {
 		reply->result = json_pack("{s:I, s:b}", "generation",
 					  (json_int_t)applied.generation, "changed", false);
-		add_notes(d, reply->result);
 		return 0;
 	}
 	if (r == 0)
@@ -619,8 +611,12 @@ static int serve_policy_write(struct dfwd *d, const json_t *arguments, struct re
 
 static int serve_policy_notes(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
+	const struct realised *now = &d->realised;
+
 	(void)arguments;
-	reply->result = json_object();
+	reply->result =
+		json_pack("{s:I, s:I}", "vports", (json_int_t)(d->vports.nr + now->remote.nr),
+			  "rules", (json_int_t)(now->policy ? policy_nr_rules(now->policy) : 0));
 	add_notes(d, reply->result);
 	return 0;
 }
@@ -710,23 +706,47 @@ static int serve_events(struct dfwd *d, const json_t *arguments, struct reply *r
 
 static int serve_trace(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
-	/* A host of 0.2.0 asks all hosts, and takes the answer that is not empty. */
-	if (!vports_find(&d->vports, json_text_or(arguments, "vport", "")))
-		return 0;
 	return trace_run(&d->realised, arguments, &reply->result);
 }
 
 /* ---- shutdown -------------------------------------------------------------------------------- */
 
+/* Ends enforcement and removes every trace of the instance in the kernel, and its run directory. */
+static int instance_detach(struct dfwd *d)
+{
+	struct instance *instance = &d->instance;
+	const struct vports *vports = &d->vports;
+	int r = 0, one;
+
+	early_block_pause(&d->early_block);
+	rule_history_settle(vports, d->realised.policy);
+	for (size_t i = 0; i < vports->nr; i++) {
+		one = vports->list[i]->ifindex ? detach_device(vports->hooks, vports->list[i]) : 0;
+		r = r < 0 ? r : one;
+	}
+	one = uplinks_detach(&d->uplinks);
+	r = r < 0 ? r : one;
+	if (r == 0)
+		r = bridge_guard_end(instance->name, instance->run_dir);
+	if (r == 0)
+		r = blocker_end(instance->name, instance->run_dir, NULL, NULL);
+	if (r == 0)
+		r = object_unpin(instance->name);
+	if (r == 0)
+		r = directory_clear(instance->run_dir, "sync");
+	if (r < 0)
+		return r;
+	instance->detached = true;
+	instance->ready = false;
+	log_notice("detached: enforcement has ended");
+	return 0;
+}
+
 static int serve_dfwd_exit(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
-	int r = 0;
+	int r = json_is_true(json_object_get(arguments, "detach")) ? instance_detach(d) : 0;
 
 	(void)reply;
-	if (json_is_true(json_object_get(arguments, "detach"))) {
-		early_block_pause(&d->early_block);
-		r = instance_detach(&d->instance, &d->vports, &d->uplinks, d->realised.policy);
-	}
 	if (r < 0)
 		return r;
 	d->stop = true;

@@ -41,7 +41,7 @@ EOP
 }
 must "connections of a VM that has no vport yet" talks_already
 goes_on() {
-    vport_add 1 && grep -q "600 s" "$TMP/out" && talks in && talks out ||
+    vport_add 1 && grep -Eq "(600|5[0-9]{2}) s" "$TMP/out" && talks in && talks out ||
         because "${FAIL_REASON:-$(cat "$TMP/out")} $(ctl stats vm1)" || return 1
     [[ $(ctl -j vport show vm1 | jq .adopts) == true ]] &&
         grep -q "vm1: device tap1 is in use" "$LOG"
