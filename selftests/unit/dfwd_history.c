@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks that hosts catch up on the cluster's decisions after an absence, a restore, a fork or a
  * damaged file. h0 and h1 are operators. This test is built only as world_history. */
+#include <sodium.h>
+
 #include "dfwd_cluster.h"
 #include "dfwd_ctl.h"
 
@@ -243,6 +245,57 @@ static void test_damage(void)
 	}
 }
 
+/* Appends a chain of entries to the file of a stopped dfwsyncd. Each blocks the peer, and has the
+ * right name but no signature. */
+static bool plants_blocks(int nr, int peer)
+{
+	_cleanup_fclose_ FILE *file = fopen("/var/lib/dfw/t/sync/history", "ae");
+	char name[2 * crypto_generichash_BYTES + 1];
+
+	snprintf(name, sizeof(name), "%064d", 0);
+	for (int i = 0; file && i < nr; i++) {
+		_cleanup_free_ char *text = host_text(
+			"%0400d {\"parents\":[\"%s\"],\"clock\":%d,\"host\":1,\"kind\":\"members\","
+			"\"content\":{\"group\":\"dfw-blocked\",\"in\":true,"
+			"\"members\":\"10.77.0.%d\"}}",
+			0, name, i + 1, peer);
+		uint8_t hash[crypto_generichash_BYTES];
+
+		crypto_generichash(hash, sizeof(hash), (uint8_t *)text, strlen(text), NULL, 0);
+		fprintf(file, "%s %s\n", sodium_bin2hex(name, sizeof(name), hash, sizeof(hash)),
+			text);
+	}
+	return file;
+}
+
+static void test_planted(void)
+{
+	TEST("other hosts refuse the entries that a host without the operator's role has made up")
+	{
+		stop_on(2);
+		CHECK(plants_blocks(1, 27));
+		start_on(2);
+		CHECK(passes_on(2, 27, 7000, false));
+		CHECK(soon_shows_on(0,
+				    "{'entries_refused':1,'hosts':[{},{},{'history_lags':true}]}"));
+		CHECK(passes_on(0, 27, 7000, true) && passes_on(1, 27, 7000, true));
+		stop_on(2);
+		CHECK(unlink("/var/lib/dfw/t/sync/history") == 0);
+		start_on(2);
+		CHECK(in_step());
+	}
+	TEST("a long history gets a checkpoint on all hosts, and keeps its blocks")
+	{
+		stop_on(0);
+		CHECK(plants_blocks(4096, 28));
+		start_on(0);
+		CHECK(all_decide(28, 7000, false));
+		for (int i = 0; i < HOSTS; i++)
+			CHECK(soon_shows_on(i, "{'entries':2049,'generation':16}"));
+		CHECK(in_step() && all_decide(22, 7000, false) && all_decide(20, 7013, true));
+	}
+}
+
 static void test_revocation(void)
 {
 	TEST("the decisions of a revoked operator still reach a host that has lost its history")
@@ -271,6 +324,7 @@ int main(void)
 	test_forks();
 	test_members();
 	test_damage();
+	test_planted();
 	test_revocation();
 	return cluster_end();
 }

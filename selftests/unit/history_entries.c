@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <time.h>
 
+#include "api/ops/operation.h"
 #include "check.h"
 #include "json.h"
 #include "sync/daemon/entries.h"
@@ -105,6 +106,19 @@ static const json_t *record(int host, const char *key)
 	return json_object_get(json_object_get(sets[host].records, "host"), key);
 }
 
+/* Returns the drift of a host with this object, beside a host that has "aa". */
+static size_t drifted_with(const char *object)
+{
+	_cleanup_json_ json_t *result = NULL, *answers = json_array();
+
+	for (int i = 0; i < 2; i++)
+		json_array_append_new(answers, json_pack("{s:s, s:{s:i, s:s, s:[]}}", "host",
+							 i ? "b" : "a", "answer", "generation", 2,
+							 "object", i ? object : "aa", "drifted"));
+	OPERATION(drift)->merge(NULL, NULL, answers, &result);
+	return json_array_size(json_object_get(json_array_get(result, 1), "drifted"));
+}
+
 int main(void)
 {
 	TEST("two hosts that append apart end with the same members")
@@ -155,6 +169,10 @@ int main(void)
 		}
 		CHECK(history_entry_read(line, bytes, &entry) == 0);
 		history_entry_free(&entry);
+	}
+	TEST("two policies of one number are drift")
+	{
+		CHECK(drifted_with("aa") == 0 && drifted_with("bb") == 1);
 	}
 	entries_free(&sets[0]);
 	entries_free(&sets[1]);
