@@ -137,7 +137,8 @@ int policy_write(const struct dfw_context *context, const json_t *arguments, con
 		r = wait_for_hosts(context, json_integer_value(wait), written);
 	if (r < 0)
 		return r;
-	if (wait && seconds && json_object_get(written, "hosts"))
+	if (wait && seconds && json_object_get(written, "hosts") &&
+	    json_is_true(json_object_get(written, "changed")))
 		preflight_trial(context, end_ns, written);
 	if (json_array_size(obstacles))
 		json_object_set(written, "obstacles", obstacles);
