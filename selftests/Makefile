@@ -172,7 +172,7 @@ bench-tools: $(BENCH_TOOLS)
 # `make test` runs every unit test but these. None needs a package beyond those of the build.
 ROOT_TESTS := bpf_% ctl_client view_pins
 SLOW_TESTS := datapath_soak datapath_table dfwd_hosts dfwd_judge dfwd_moves policy_classbench \
-	world_moves world_year
+	world_history world_moves world_year
 # `make check` leaves these to selftests/long/simulated_cluster.sh. world_* runs the same sources.
 LONG_TESTS := $(call unit,dfwd_hosts dfwd_judge dfwd_moves)
 QUICK_TESTS := $(filter-out $(ROOT_TESTS) $(SLOW_TESTS),$(notdir $(UNIT_TESTS)))
