@@ -39,10 +39,12 @@ $(B)/san/tests.a: $(call san,$(TESTLIB))
 # selftests/unit/NAME.c becomes the test NAME, selftests/bpf/NAME.c the test bpf_NAME.
 names = $(basename $(notdir $(wildcard selftests/$(1)/*.c)))
 unit = $(addprefix $(T)/unit/,$(1))
-PLAIN_TESTS := $(call unit,$(filter-out $(addprefix dfwd_,history remote times watched year), \
+PLAIN_TESTS := $(call unit,$(filter-out \
+	$(addprefix dfwd_,certificates history remote times watched year), \
 	$(call names,unit)))
 BPF_TESTS := $(call unit,$(addprefix bpf_,$(call names,bpf)))
-WORLD_TESTS := $(call unit,$(addprefix world_,history hosts judge moves remote times watched year))
+WORLD_TESTS := $(call unit,\
+	$(addprefix world_,certificates history hosts judge moves remote times watched year))
 UNIT_TESTS := $(PLAIN_TESTS) $(BPF_TESTS) $(WORLD_TESTS)
 tests = $(filter $(call unit,$(1)),$(UNIT_TESTS))
 

@@ -168,6 +168,15 @@ const struct operation operation_cluster_reload = {
 const struct operation operation_cluster_certificates = {.name = "cluster-certificates",
 							 .runner = IN_DFWSYNCD};
 
+static const struct field inherit_arguments[] = {
+	{"generation", IS_INTEGER | REQUIRED, "its number, below all that the cluster has"},
+	{"bundle", IS_OBJECT | REQUIRED, "the generation as dfwd has saved it"},
+};
+
+/* For `cluster init`. It changes no policy. */
+const struct operation operation_policy_inherit = {
+	.name = "policy-inherit", ARGUMENTS(inherit_arguments), .runner = IN_DFWSYNCD};
+
 static const struct field sync_counters_fields[] = {
 	{"network", IS_OBJECT, "object: counters of sessions and messages between hosts"},
 	{"core", IS_OBJECT,

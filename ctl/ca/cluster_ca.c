@@ -8,8 +8,6 @@
 #include <sys/stat.h>
 #include <time.h>
 
-#include "api/control/request.h"
-#include "api/ops/history.h"
 #include "authority.h"
 #include "ctl/cli/client.h"
 #include "cluster_config.h"
@@ -18,12 +16,12 @@
 #include "api/ops/instance.h"
 #include "ctl/cli/input.h"
 #include "json.h"
-#include "log.h"
 #include "ctl/cli/output.h"
 #include "sync/secure/invitation.h"
 #include "ctl/cli/options.h"
 #include "private_file.h"
 #include "store.h"
+#include "takealong.h"
 
 #define INVITATION_LIFE "24h"
 
@@ -79,62 +77,12 @@ static enum exit_status refuse_member(const char *directory)
 	return EXIT_FAILED;
 }
 
-/* Sets *policy to the active texts, or leaves it NULL. Fails if they could not be taken along. */
-static enum exit_status policy_to_take(const struct invocation *call, json_t **policy)
-{
-	unsigned int active = 0;
-	_cleanup_json_ json_t *base = NULL;
-	int r = 0;
-
-	log_set_level(LOG_CRIT); /* fail() would print */
-	if (instance_exists(call->instance))
-		r = history_active(call->instance, &active);
-	if (r == 0 && active)
-		r = history_base(call->instance, &base) ?: history_read(call->instance, 0, policy);
-	if (r == 0 && active && bundle_unconfirmed(base))
-		r = fail(-EINVAL, "it waits for `dfwctl policy confirm`");
-	if (r == 0 && active && daemon_running(call->instance, DFWD) <= 0)
-		r = fail(-ENOTCONN, "dfwd does not run");
-	if (r == 0 && active && daemon_running(call->instance, DFWSYNCD) <= 0)
-		r = fail(-ENOTCONN, "dfwsyncd does not run: " START_SYNCD);
-	log_set_level(LOG_INFO);
-	if (r < 0)
-		complain(
-			"the cluster cannot take this host's policy along: %s; nothing was changed",
-			failure_text(r));
-	return r < 0 ? EXIT_FAILED : EXIT_DONE;
-}
-
-/* Returns the generation that the policy has in the cluster, or 0 after a complaint. */
-static json_int_t bring_policy(const struct invocation *call, json_t *policy)
-{
-	const struct dfw_context context = {.instance = call->instance};
-	_cleanup_json_ json_t *reply = NULL, *result = NULL;
-
-	/* dfwsyncd joins only after dfwd has reported to it. */
-	for (int tries = 0; tries < 50; tries++) {
-		json_decref(TAKE_PTR(reply));
-		dfw_call(&context, "cluster-certificates", NULL, &reply);
-		if (json_object_get(reply, "result"))
-			break;
-		usleep(100000);
-	}
-	if (call_operation(call, "policy-apply",
-			   json_pack("{s:O, s:O, s:b, s:s}", "main",
-				     json_object_get(policy, "main"), "files",
-				     json_object_get(policy, "files"), "force", true, "comment",
-				     "taken into the cluster"),
-			   &result) != EXIT_DONE)
-		complain("the cluster is made, but has no policy: run `dfwctl policy apply`");
-	return json_number(result, "generation");
-}
-
 static enum exit_status run_cluster_init(const struct invocation *call)
 {
 	_cleanup_authority_ struct authority *authority = NULL;
 	_cleanup_json_ json_t *policy = NULL;
 	char directory[PATH_MAX], name[WIRE_TEXT_LEN];
-	json_int_t generation;
+	json_int_t generation = 0;
 	enum exit_status status = own_name(call, name);
 
 	cluster_folder(call->instance, directory);
@@ -143,7 +91,7 @@ static enum exit_status run_cluster_init(const struct invocation *call)
 	if (status == EXIT_DONE)
 		status = cluster_config_check(call, directory, NULL);
 	if (status == EXIT_DONE)
-		status = policy_to_take(call, &policy);
+		status = takealong_check(call, &policy);
 	if (status == EXIT_DONE)
 		status = cluster_folder_make(directory);
 	if (status == EXIT_DONE)
@@ -155,8 +103,7 @@ static enum exit_status run_cluster_init(const struct invocation *call)
 	if (status != EXIT_DONE)
 		return status;
 	cluster_folder_changed(call);
-	generation = policy ? bring_policy(call, policy) : 0;
-	status = policy && !generation ? EXIT_FAILED : EXIT_DONE;
+	status = takealong(call, policy, &generation);
 	cluster_folder_check_daemon(call);
 	if (call->json)
 		return print_json(json_pack("{s:s, s:i, s:s, s:I}", "host", name, "id", 1,

@@ -45,17 +45,22 @@ loses_disk() {
 
 alone() {
     cluster_hosts a b c d && HOSTS=(a b c) && dfwd_on a && applies a 7000 && applies a 7001 &&
+        runs a block 192.0.2.7 && runs a block 192.0.2.8 --for 1h &&
         vm_on a 1 && refuses 1 "dfw-sync" ctl_on a cluster init --address "${HOST_ADDRESS[a]}" &&
         [[ ! -e ${HOST_STATE[a]}/ca ]]
 }
 must "cluster init names a missing dfwsyncd, and changes nothing" alone
+has_blocks() {
+    ctl_on "$1" -j group show dfw-blocked --local | jq -e 'map(.left_s | type) | sort ==
+        ["null", "number"]'
+}
 begin() {
     syncd_on a && host_rise b && host_rise c && host_rise d && cluster_init a &&
         INVITE=--operator cluster_join a b && cluster_join a c && cluster_whole &&
         all_have 7001 b c &&
-        runs a policy show 1 && grep -q 7000 out
+        until_true 60 runs c policy show 1 && grep -q 7000 out && until_true 60 has_blocks c
 }
-must "cluster init takes the policy along, and keeps its history" begin
+must "cluster init takes the policy, its history and the blocks along" begin
 secret() {
     [[ $(stat -c %a invitation-b) == 600 ]] || because "the invitation can be read by others" ||
         return 1

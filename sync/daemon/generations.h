@@ -62,6 +62,8 @@ uint32_t generations_behind(const struct syncd *d, const struct host_info *info)
 int syncd_cluster_takeover(struct syncd *d, struct control_call *call, const json_t *arguments);
 /* Returns the host that writes the next generation. With etcd each host writes for itself. */
 uint32_t generations_writer(const struct syncd *d);
+/* The operation policy-inherit: a generation from before the cluster enters its history. */
+int syncd_policy_inherit(struct syncd *d, struct control_call *call, const json_t *arguments);
 /* The operation policy-write: its texts become a generation of all hosts. The call is answered when
  * that is active here. An error is logged and returned, and leaves the call unanswered. */
 int syncd_policy_write(struct syncd *d, struct control_call *call, const json_t *arguments);

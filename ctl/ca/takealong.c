@@ -1,0 +1,145 @@
+// SPDX-License-Identifier: GPL-2.0
+#include <errno.h>
+#include <unistd.h>
+
+#include "api/control/request.h"
+#include "api/ops/history.h"
+#include "api/ops/instance.h"
+#include "cluster_folder.h"
+#include "ctl/cli/client.h"
+#include "json.h"
+#include "log.h"
+#include "takealong.h"
+
+#define GENERATIONS 11 /* other hosts fetch no older ones (P9) */
+
+enum exit_status takealong_check(const struct invocation *call, json_t **policy)
+{
+	unsigned int active = 0;
+	_cleanup_json_ json_t *base = NULL;
+	int r = 0;
+
+	log_set_level(LOG_CRIT); /* fail() would print */
+	if (instance_exists(call->instance))
+		r = history_active(call->instance, &active);
+	if (r == 0 && active)
+		r = history_base(call->instance, &base) ?: history_read(call->instance, 0, policy);
+	if (r == 0 && active && bundle_unconfirmed(base))
+		r = fail(-EINVAL, "it waits for `dfwctl policy confirm`");
+	if (r == 0 && active && daemon_running(call->instance, DFWD) <= 0)
+		r = fail(-ENOTCONN, "dfwd does not run");
+	if (r == 0 && active && daemon_running(call->instance, DFWSYNCD) <= 0)
+		r = fail(-ENOTCONN, "dfwsyncd does not run: " START_SYNCD);
+	log_set_level(LOG_INFO);
+	if (r < 0)
+		complain(
+			"the cluster cannot take this host's policy along: %s; nothing was changed",
+			failure_text(r));
+	return r < 0 ? EXIT_FAILED : EXIT_DONE;
+}
+
+/* dfwsyncd joins only after dfwd has reported to it. */
+static void await_cluster(const struct invocation *call)
+{
+	for (int tries = 0; tries < 50; tries++) {
+		_cleanup_json_ json_t *reply = NULL;
+
+		dfw_call(&(struct dfw_context){.instance = call->instance}, "cluster-certificates",
+			 NULL, &reply);
+		if (json_object_get(reply, "result"))
+			return;
+		usleep(100000);
+	}
+}
+
+/* Runs an operation whose result is of no use. */
+static enum exit_status call_for_effect(const struct invocation *call, const char *name,
+					json_t *arguments)
+{
+	_cleanup_json_ json_t *result = NULL;
+
+	return call_operation(call, name, arguments, &result);
+}
+
+static enum exit_status bring_generations(const struct invocation *call, json_int_t first)
+{
+	enum exit_status status = EXIT_DONE;
+
+	for (json_int_t at = first - 1; status == EXIT_DONE && at > 0 && at >= first - GENERATIONS;
+	     at--) {
+		_cleanup_json_ json_t *bundle = NULL;
+		char file[48];
+
+		snprintf(file, sizeof(file), "policy/%lld.json", at);
+		if (state_json(call->instance, file, &bundle) == 0)
+			status = call_for_effect(
+				call, "policy-inherit",
+				json_pack("{s:I, s:O}", "generation", at, "bundle", bundle));
+	}
+	return status;
+}
+
+/* Adds the group's added members again, which records them. Those with one end go together. */
+static enum exit_status bring_members(const struct invocation *call, const char *group)
+{
+	_cleanup_json_ json_t *members = NULL, *by_end = json_object();
+	enum exit_status status =
+		call_operation(call, "group-show", json_pack("{s:s}", "name", group), &members);
+	const char *key;
+	json_t *one;
+	size_t i;
+
+	json_array_foreach (members, i, one) {
+		json_t *left = json_object_get(one, "left_s");
+		char end[24];
+
+		if (!json_is_true(json_object_get(one, "added")) ||
+		    (json_is_integer(left) && !json_integer_value(left)))
+			continue;
+		snprintf(end, sizeof(end), "%lld", json_integer_value(left));
+		if (!json_object_get(by_end, end))
+			json_object_set_new(by_end, end,
+					    json_pack("{s:s, s:[], s:O*}", "name", group, "members",
+						      "seconds",
+						      json_is_integer(left) ? left : NULL));
+		json_array_append(json_object_get(json_object_get(by_end, end), "members"),
+				  json_object_get(one, "member"));
+	}
+	json_object_foreach (by_end, key, one)
+		status = status ?: call_for_effect(call, "group-add", json_incref(one));
+	return status;
+}
+
+enum exit_status takealong(const struct invocation *call, json_t *policy, json_int_t *generation)
+{
+	_cleanup_json_ json_t *result = NULL, *groups = NULL;
+	enum exit_status status;
+	const json_t *group;
+	size_t i;
+
+	if (!policy)
+		return EXIT_DONE;
+	await_cluster(call);
+	status = call_operation(call, "policy-apply",
+				json_pack("{s:O, s:O, s:b, s:s}", "main",
+					  json_object_get(policy, "main"), "files",
+					  json_object_get(policy, "files"), "force", true,
+					  "comment", "taken into the cluster"),
+				&result);
+	if (status != EXIT_DONE) {
+		complain("the cluster is made, but has no policy: run `dfwctl policy apply`");
+		return status;
+	}
+	*generation = json_number(result, "generation");
+	status = call_operation(call, "group-list", NULL, &groups);
+	json_array_foreach (groups, i, group)
+		if (status == EXIT_DONE && json_number(group, "added"))
+			status = bring_members(call, json_text(group, "name"));
+	if (status != EXIT_DONE)
+		complain("other hosts may lack this host's blocks and added members: add them "
+			 "again");
+	if (bring_generations(call, *generation) == EXIT_DONE)
+		return status;
+	complain("other hosts may lack this host's earlier generations");
+	return EXIT_FAILED;
+}

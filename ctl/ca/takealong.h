@@ -1,0 +1,18 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFWCTL_TAKEALONG_H
+#define DFWCTL_TAKEALONG_H
+
+#include <jansson.h>
+
+#include "ctl/cli/command.h"
+
+/* The decisions that a host takes into the cluster that it makes. The functions complain. */
+
+/* Before the cluster is made: sets *policy to the active texts, or leaves it NULL. Fails if they
+ * could not be taken along. */
+enum exit_status takealong_check(const struct invocation *call, json_t **policy);
+/* Afterwards: makes `policy`, which may be NULL, the cluster's *generation. Adds the newest earlier
+ * generations, the blocked addresses and the added members of groups to the cluster's history. */
+enum exit_status takealong(const struct invocation *call, json_t *policy, json_int_t *generation);
+
+#endif
