@@ -3,7 +3,6 @@
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
-#include <netdb.h>
 
 #include "cluster_config.h"
 #include "cluster_folder.h"
@@ -150,27 +149,6 @@ enum exit_status cluster_config_seeds(const struct invocation *call, struct invi
 }
 
 /* ---- cluster address ------------------------------------------------------------------------- */
-
-/* Returns 0 if the address is one of this machine's, or a negative errno. */
-static int address_is_here(const char *address)
-{
-	const struct addrinfo hints = {.ai_flags = AI_NUMERICHOST, .ai_socktype = SOCK_STREAM};
-	_cleanup_close_ int fd = -1;
-	char host[WIRE_TEXT_LEN];
-	struct addrinfo *found;
-	unsigned int port;
-	int r = address_split(address, host, &port);
-
-	if (r < 0)
-		return r;
-	host[strcspn(host, "]")] = '\0';
-	if (getaddrinfo(host + (host[0] == '['), NULL, &hints, &found))
-		return -EINVAL;
-	fd = socket(found->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
-	r = fd < 0 || bind(fd, found->ai_addr, found->ai_addrlen) < 0 ? -errno : 0;
-	freeaddrinfo(found);
-	return r;
-}
 
 static enum exit_status run_cluster_address(const struct invocation *call)
 {

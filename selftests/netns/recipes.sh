@@ -124,12 +124,13 @@ it "a host whose count of starts is damaged learns it from the others" counts_ag
 moved() {
     refuses 2 "no address of this machine" ctl_on c cluster address 10.99.0.53 &&
         ip -n "${HOST_SPACE[c]}" addr del "${HOST_ADDRESS[c]}/24" dev m0 &&
+        until_true 60 sees a c dead && refuses 1,3 "listen on|lost its" ctl_on c cluster status &&
         HOST_ADDRESS[c]=10.99.0.53 && ip -n "${HOST_SPACE[c]}" addr add 10.99.0.53/24 dev m0 &&
         types "A host gets a new address" &&
         soon a 'any(.hosts[]; .address == "10.99.0.53:7472" and .state == "alive" and .version)' &&
         cluster_whole && applies a 7004 && all_have 7004 c
 }
-must "a host gets a new address" moved
+must "a host outlives the loss of its address, and gets a new one" moved
 
 split() {
     policy urgent 7005 && part a "b c" && until_true 60 sees b a dead &&

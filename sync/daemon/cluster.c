@@ -10,9 +10,11 @@
 #include "sync/daemon/control.h"
 #include "sync/daemon/daemon.h"
 #include "sync/daemon/shared_store.h"
+#include "sync/secure/address.h"
 #include "util.h"
 
 #define LOOK_MS		 1000
+#define ADDRESS_MS	 200
 #define LEAVE_MS	 1200 /* how long others are told that we leave */
 #define MIN_AGE_MS	 2000
 #define REPLICA_CAPACITY 4000000 /* flows kept for other hosts */
@@ -151,6 +153,7 @@ static int open_xport(struct syncd *d, struct identity *identity)
 
 	if (r < 0)
 		return fail_errno(r, "cannot listen on %s and the next port", config.address);
+	cluster->address_ms = address_is_here(config.address) == 0 ? d->loop.now_ms : 0;
 	r = loop_add(&d->loop, xport_fd(cluster->xport), EPOLLIN, on_xport, d);
 	return r < 0 ? fail_errno(r, "cannot watch the network") : 0;
 }
@@ -449,12 +452,28 @@ void cluster_close(struct syncd *d)
 	stop(d);
 }
 
+/* nanomsg aborts when it has twice failed to dial from an address that is gone, a second apart. */
+static void watch_own_address(struct syncd *d)
+{
+	struct cluster *cluster = &d->cluster;
+
+	if (!cluster->sync || !cluster->address_ms || d->loop.now_ms < cluster->address_ms)
+		return;
+	cluster->address_ms = d->loop.now_ms + ADDRESS_MS;
+	if (address_is_here(cluster->config.address) != -EADDRNOTAVAIL)
+		return;
+	say_waiting_for(d, "this machine has lost its address %s: see `dfwctl cluster address`",
+			cluster->config.address);
+	stop(d);
+}
+
 void cluster_turn(struct syncd *d)
 {
 	struct cluster *cluster = &d->cluster;
 
 	if (cluster->leave_ms && d->loop.now_ms >= cluster->leave_ms)
 		finish_leaving(d);
+	watch_own_address(d);
 	if (d->loop.now_ms >= cluster->look_ms)
 		check_cluster_files(d);
 	loop_wake(&d->loop, cluster->look_ms);

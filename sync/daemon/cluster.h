@@ -26,8 +26,9 @@ struct cluster {
 	char dir[PATH_MAX / 2];
 	char waits_for[128]; /* why there is no core; "" when there is, or no cluster */
 	uint64_t config_stamp, identity_stamp;
-	int64_t look_ms;  /* when to look at the files again */
-	int64_t leave_ms; /* when leaving is complete; 0: not leaving */
+	int64_t address_ms; /* when to check that the machine still has its address; 0: never */
+	int64_t look_ms;    /* when to look at the files again */
+	int64_t leave_ms;   /* when leaving is complete; 0: not leaving */
 	struct control_call *leave_call;
 };
 

@@ -2,6 +2,9 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <stdio.h>
+#include <sys/socket.h>
+
+#include <util.h>
 
 #include "sync/secure/address.h"
 
@@ -52,4 +55,26 @@ int address_canonical(const char *text, char *canonical)
 		return r;
 	return snprintf(canonical, WIRE_TEXT_LEN, "%s:%u", host, port) < WIRE_TEXT_LEN ? 0
 										       : -EINVAL;
+}
+
+int address_is_here(const char *text)
+{
+	struct sockaddr_in6 six = {.sin6_family = AF_INET6};
+	struct sockaddr_in four = {.sin_family = AF_INET};
+	_cleanup_close_ int fd = -1;
+	char host[WIRE_TEXT_LEN];
+	unsigned int port;
+	int r = address_split(text, host, &port);
+
+	if (r < 0)
+		return r;
+	host[strcspn(host, "]")] = '\0';
+	fd = socket(host[0] == '[' ? AF_INET6 : AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+	if (fd < 0)
+		return -errno;
+	if (inet_pton(AF_INET, host, &four.sin_addr) == 1)
+		r = bind(fd, (struct sockaddr *)&four, sizeof(four));
+	else if (inet_pton(AF_INET6, host + 1, &six.sin6_addr) == 1)
+		r = bind(fd, (struct sockaddr *)&six, sizeof(six));
+	return r < 0 ? -errno : 0;
 }

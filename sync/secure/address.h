@@ -15,5 +15,7 @@
 /* `host` keeps the brackets. Both outputs need space for WIRE_TEXT_LEN. Error: -EINVAL. */
 int address_split(const char *text, char *host, unsigned int *port);
 int address_canonical(const char *text, char *canonical);
+/* Returns 0 if this machine has the address, else -EADDRNOTAVAIL or another negative errno. */
+int address_is_here(const char *text);
 
 #endif
