@@ -46,26 +46,37 @@ static struct program *program_named(const char *name)
 	return NULL;
 }
 
+static size_t statics_bytes(const struct program *program)
+{
+	return (size_t)(program->end - program->statics);
+}
+
 static void *fresh_statics(struct program *program)
 {
-	const size_t bytes = (size_t)(program->end - program->statics);
+	const size_t bytes = statics_bytes(program);
+	void *pages = mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
 
 	if (!program->initial)
 		program->initial = memcpy(must(malloc(bytes)), program->statics, bytes);
-	return memcpy(must(malloc(bytes)), program->initial, bytes);
+	return memcpy(must(pages == MAP_FAILED ? NULL : pages), program->initial, bytes);
+}
+
+/* dfwd has megabytes of variables, and a copy at each turn would take most of a test's time. */
+static void move_pages(void *to, void *from, size_t bytes)
+{
+	if (mremap(from, bytes, bytes, MREMAP_MAYMOVE | MREMAP_FIXED | MREMAP_DONTUNMAP, to) != to)
+		world_fail("cannot move the variables of a process");
 }
 
 void process_load_statics(void)
 {
 	struct program *program = self->program;
-	size_t bytes;
 
 	if (!program || program->loaded == self)
 		return;
-	bytes = (size_t)(program->end - program->statics);
 	if (program->loaded)
-		memcpy(program->loaded->statics, program->statics, bytes);
-	memcpy(program->statics, self->statics, bytes);
+		move_pages(program->loaded->statics, program->statics, statics_bytes(program));
+	move_pages(program->statics, self->statics, statics_bytes(program));
 	program->loaded = self;
 }
 
@@ -230,7 +241,7 @@ static void reap(struct process *child)
 		free(child->environment[i]);
 	}
 	free(child->output);
-	free(child->statics);
+	munmap(child->statics, statics_bytes(child->program));
 	*child = (struct process){};
 }
 

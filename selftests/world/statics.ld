@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: GPL-2.0 */
-/* Gathers the variables of a program in one section, so that each process can have a copy. */
+/* Gathers the variables of a program in one section, so that each process can have a copy. The
+ * section is made of whole pages, of any machine's size. */
 SECTIONS
 {
 	.data.rel.ro 0 : { *(.data.rel.ro .data.rel.ro.*) }
-	statics 0 : { *(.data .data.* .bss .bss.*) }
+	statics 0 : ALIGN(65536) { *(.data .data.* .bss .bss.*) . = ALIGN(65536); }
 }
