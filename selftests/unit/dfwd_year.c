@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * An operator's year in a cluster: hosts are cut off, lose power and come back, and VMs move, stop
- * and start elsewhere. It is built as world_year only. A story is a list of steps, written down or
- * drawn by the seed. These must hold:
+ * An operator's year in a cluster: hosts are cut off, lose power or their disks, are restored and
+ * take over. VMs move, stop, start elsewhere and get old addresses. It is built as world_year only.
+ * A story is a list of steps, written down or drawn by the seed. These must hold:
  *
  *   - No running VM is open, at any second.
  *   - A connected host follows a change within 5 s.
@@ -12,6 +12,7 @@
  * Usage: world_year [SEED [STORIES]]. With STORIES, or DFW_STORIES, only that many drawn stories
  * run. A new kind of event is a function and a row of `steps`.
  */
+#define PER_PROCESS _Thread_local
 #include "dfwd_cluster.h"
 #include "random.h"
 #include "selftests/world/world.h"
@@ -23,6 +24,7 @@
 #define FROM_WEB   7004 /* open to them */
 #define FIRST_PORT 7100 /* each policy opens one port of its own, from this one on */
 #define STORY_MAX  8
+#define OPERATORS  2 /* the first hosts */
 
 /* The first VMs wander. Each host also has a witness, which stays and starts with the host. */
 #define WANDERERS     2
@@ -36,7 +38,8 @@ static struct {
 
 static bool cut[HOSTS][HOSTS];
 static bool troubled[HOSTS]; /* a fault has hit it since all was green */
-static int policies, writer;
+static int policies;	     /* that were written */
+static bool last_holds;	     /* the last one was accepted, and no fault excuses its loss */
 
 #define EACH_HOST(h) for (int h = 0; h < HOSTS; h++)
 #define EACH_VM(vm)  for (int vm = 0; vm < VMS; vm++)
@@ -209,12 +212,14 @@ static const char *const decisions[] = {"duplicates", "conflicts", "forks"};
 /* Does the host report no trouble? With `or_decided`, an operator's decision may be open. */
 static bool host_is_green(int h, bool or_decided)
 {
-	_cleanup_json_ json_t *cluster = ask(h, "cluster status"), *status = ask(h, "status");
+	_cleanup_json_ json_t *cluster = ask(h, "cluster status"),
+			      *status = ask(h, "status --local");
 	const json_t *one;
 	size_t i;
 
 	json_array_foreach (json_object_get(cluster, "hosts"), i, one)
-		if (strcmp(json_text(one, "state"), "alive") != 0 || json_number(one, "behind"))
+		if (strcmp(json_text(one, "state"), "alive") != 0 || json_number(one, "behind") ||
+		    json_is_true(json_object_get(one, "history_lags")))
 			return because("h%d: %s is %s or lags", h, json_text(one, "host"),
 				       json_text(one, "state"));
 	if (i != HOSTS)
@@ -228,12 +233,13 @@ static bool host_is_green(int h, bool or_decided)
 static bool is_green(void)
 {
 	EACH_HOST (h)
-		if (!host_is_green(h, false))
+		if (!host_is_green(h, false) || !ctl("status"))
 			return false;
 	return true;
 }
 
-/* Is each VM that runs twice named, as a duplicate on all hosts or as held on one of its own? */
+/* Is a VM that runs twice named: on all hosts, or as held on one of its own? A VM that got a second
+ * vport in a partition is a conflict. */
 static bool is_named(int vm)
 {
 	int duplicate = 0;
@@ -242,13 +248,15 @@ static bool is_named(int vm)
 
 	EACH_HOST (h) {
 		_cleanup_json_ json_t *cluster = ask(h, "cluster status");
-		_cleanup_json_ json_t *status = ask(h, "status");
+		_cleanup_json_ json_t *status = ask(h, "status --local");
+		bool named = has_members(cluster, "conflicts");
 
 		json_array_foreach (json_object_get(status, "held"), i, one)
 			if (vms[vm].devices[h] && strcmp(json_text(one, "vport"), name_of(vm)) == 0)
 				return true;
 		json_array_foreach (json_object_get(cluster, "duplicates"), i, one)
-			duplicate += strcmp(json_text(one, "vport"), name_of(vm)) == 0;
+			named |= strcmp(json_text(one, "vport"), name_of(vm)) == 0;
+		duplicate += named;
 	}
 	return duplicate == HOSTS || because("%s runs twice, unreported", name_of(vm));
 }
@@ -285,8 +293,18 @@ static bool knows_tag(int h, int vm, bool web)
 	       because("h%d %s %s for a web VM", h, web ? "does not take" : "takes", name_of(vm));
 }
 
+static bool has_last_policy(int h)
+{
+	for (int i = 0; i < policies; i++)
+		if (is_reached(WITNESS(h), h, FIRST_PORT + i) != (i == policies - 1))
+			return because("h%d lacks the last policy", h);
+	return true;
+}
+
 static bool all_decide_alike(void)
 {
+	if (last_holds && !has_last_policy(0))
+		return false;
 	for (int port = FIRST_PORT; port < FIRST_PORT + policies; port++)
 		EACH_HOST (h)
 			if (is_reached(WITNESS(h), h, port) != is_reached(WITNESS(0), 0, port))
@@ -394,12 +412,13 @@ static void remove_taps(void)
 	}
 }
 
-/* Starts a VM as the hooks do: not without a vport. */
+/* Starts a VM as the hooks do: with the vport that it has had, or a new one, but not without. */
 static bool start_vm(struct cast cast)
 {
-	if (hosts[cast.host].off || vms[cast.vm].devices[cast.host] ||
-	    !(has_vport(cast.vm, cast.host) || add_vport(cast.vm, cast.host, "--moved")))
+	if (hosts[cast.host].off || vms[cast.vm].devices[cast.host])
 		return false;
+	if (!has_vport(cast.vm, cast.host) && !add_vport(cast.vm, cast.host, "--moved"))
+		return create_vm(cast.vm, cast.host, "guest");
 	plug(cast.vm, cast.host);
 	/* The vport may have gone to another host just before the device came. */
 	poll(NULL, 0, 100);
@@ -410,22 +429,82 @@ static bool start_vm(struct cast cast)
 }
 
 /* Boots a new kernel with the host's disk. */
-static bool power_on(struct cast cast)
+static void boot(int h)
 {
 	static const char *const lost[] = {"sys", "run", "objects", "state"};
 
-	if (!hosts[cast.host].off)
-		return false;
-	on(cast.host);
+	on(h);
 	for (size_t i = 0; i < ARRAY_SIZE(lost); i++)
 		remove_part(lost[i]);
 	host_make_kernel();
 	remove_taps();
 	host->off = false;
 	CHECK(dfwd_start());
-	syncd_start(cast.host);
+	syncd_start(h);
+}
+
+static bool power_on(struct cast cast)
+{
+	if (!hosts[cast.host].off)
+		return false;
+	boot(cast.host);
 	CHECK(say(start_vm((struct cast){cast.host, WITNESS(cast.host)})));
 	return true;
+}
+
+static bool jump_clock(struct cast cast)
+{
+	on(cast.host);
+	world->clock_offset_s += below(2) ? 7200 : -7200;
+	return true;
+}
+
+static bool fill_disk(struct cast cast)
+{
+	on(cast.host);
+	world->disk_full = troubled[cast.host] = true;
+	return true;
+}
+
+static bool copy_disk(int h, const char *from, const char *to)
+{
+	_cleanup_free_ char *command =
+		host_text("cd %s && rm -rf %s && cp -a %s %s", hosts[h].folder, to, from, to);
+
+	return CHECK(system(command) == 0);
+}
+
+static bool back_up(struct cast cast)
+{
+	return copy_disk(cast.host, "var", "backup");
+}
+
+static bool restore(struct cast cast)
+{
+	power_off(cast);
+	last_holds = false;
+	copy_disk(cast.host, "backup", "var");
+	power_on(cast);
+	live(1);
+	return true;
+}
+
+/* The first host has the CA. It forgets the host, and invites the new installation. */
+static bool lose_disk(struct cast cast)
+{
+	if (cast.host < OPERATORS || troubled[0] || cut[0][cast.host])
+		return false;
+	power_off(cast);
+	live(15);
+	on(0);
+	CHECK(say(ctl("cluster forget h%d", cast.host)));
+	on(cast.host);
+	remove_part("var");
+	boot(cast.host);
+	CHECK(say(joins(cast.host)));
+	live(FOLLOWS_S);
+	CHECK(say(create_vm(WITNESS(cast.host), cast.host, "witness")));
+	return back_up(cast);
 }
 
 static bool restart_syncds(struct cast cast UNUSED)
@@ -564,7 +643,7 @@ static bool claim(struct cast cast)
 	       add_vport(cast.vm, cast.host, "--moved");
 }
 
-static bool write_policy(void)
+static bool write_policy(int h)
 {
 	_cleanup_free_ char *text = host_text("group web { tag app=web }\n"
 					      "default in drop\ndefault out allow\n"
@@ -573,51 +652,58 @@ static bool write_policy(void)
 					      "from-web: allow in from web service tcp %d\n",
 					      FIRST_PORT + policies++, TO_WEB, FROM_WEB);
 
-	on(writer);
-	return file_replace("/etc/dfw/p.dfw", text, strlen(text)) == 0 &&
-	       ctl("policy apply /etc/dfw/p.dfw");
+	on(h);
+	last_holds = file_replace("/etc/dfw/p.dfw", text, strlen(text)) == 0 &&
+		     ctl("policy apply /etc/dfw/p.dfw");
+	return last_holds;
 }
 
-static bool has_last_policy(int h)
-{
-	for (int i = 0; i < policies; i++)
-		if (is_reached(WITNESS(h), h, FIRST_PORT + i) != (i == policies - 1))
-			return because("h%d lacks the last policy", h);
-	return true;
-}
-
-static bool apply(struct cast cast UNUSED)
+static bool apply(struct cast cast)
 {
 	bool waits = false;
 
-	if (hosts[writer].off || !write_policy())
+	if (cast.host >= OPERATORS || hosts[cast.host].off || !write_policy(cast.host))
 		return false;
 	EACH_HOST (h)
 		waits |= troubled[h];
 	live(FOLLOWS_S + (waits ? FLIP_S : 0));
 	EACH_HOST (h)
-		if (are_connected(writer, h))
+		if (are_connected(cast.host, h))
 			CHECK(say(has_last_policy(h)));
 	return true;
 }
 
+static bool take_over(struct cast cast)
+{
+	if (cast.host >= OPERATORS || hosts[cast.host].off)
+		return false;
+	on(cast.host);
+	return ctl("cluster takeover");
+}
+
 /* X(function, its weight in a drawn story, its description) */
-#define STEPS(X)                                                         \
-	X(isolate, 3, "the host is cut off")                             \
-	X(cut_link, 1, "the host is cut off from the next")              \
-	X(heal, 1, "the network is whole")                               \
-	X(linger, 3, "time passes")                                      \
-	X(power_off, 2, "the host loses power")                          \
-	X(power_on, 2, "the host boots")                                 \
-	X(restart_syncds, 1, "each dfwsyncd restarts")                   \
-	X(start_vm, 5, "the VM starts on the host")                      \
-	X(stop_vm, 2, "the VM stops")                                    \
-	X(retag, 1, "the VM gets another tag")                           \
-	X(migrate, 2, "the VM migrates to the host")                     \
-	X(roll_back_late, 2, "its move to the host is rolled back late") \
-	X(abort_move, 1, "its move to the host is given up")             \
-	X(claim, 2, "the host claims the VM's vport")                    \
-	X(apply, 2, "a policy is applied")
+#define STEPS(X)                                                           \
+	X(isolate, 3, "the host is cut off")                               \
+	X(cut_link, 1, "the host is cut off from the next")                \
+	X(heal, 1, "the network is whole")                                 \
+	X(linger, 3, "time passes")                                        \
+	X(power_off, 2, "the host loses power")                            \
+	X(power_on, 2, "the host boots")                                   \
+	X(restart_syncds, 1, "each dfwsyncd restarts")                     \
+	X(start_vm, 5, "the VM starts on the host")                        \
+	X(stop_vm, 2, "the VM stops")                                      \
+	X(retag, 1, "the VM gets another tag")                             \
+	X(migrate, 2, "the VM migrates to the host")                       \
+	X(roll_back_late, 2, "its move to the host is rolled back late")   \
+	X(abort_move, 1, "its move to the host is given up")               \
+	X(claim, 2, "the host claims the VM's vport")                      \
+	X(jump_clock, 1, "the host's clock jumps by two hours")            \
+	X(fill_disk, 1, "the host's disk is full")                         \
+	X(back_up, 1, "the host's disk is backed up")                      \
+	X(restore, 1, "the host is restored from its backup")              \
+	X(lose_disk, 2, "the host loses its disk, and is installed again") \
+	X(take_over, 2, "the host becomes the writer")                     \
+	X(apply, 4, "a policy is applied on the host")
 
 #define STEP_ROW(function, weight, text) {function, weight, text},
 static const struct step {
@@ -640,7 +726,18 @@ static bool happens(const struct step *step, struct cast cast)
 
 /* ---- The end of a story ---------------------------------------------------------------------- */
 
-/* The operator stops all copies of a VM but one, and removes the vports that wait in vain. */
+static void remove_idle_vports(int h)
+{
+	_cleanup_json_ json_t *list = ask(h, "vport list --local");
+	const json_t *one;
+	size_t i;
+
+	json_array_foreach (list, i, one)
+		if (!json_is_true(json_object_get(one, "attached")))
+			CHECK(say(ctl("vport del %s", json_text(one, "name"))));
+}
+
+/* The operator stops all copies of a VM but one, and answers each report. */
 static void decide(void)
 {
 	EACH_VM (vm) {
@@ -653,15 +750,13 @@ static void decide(void)
 	}
 	live(FOLLOWS_S);
 	EACH_HOST (h) {
-		_cleanup_json_ json_t *status = ask(h, "status");
-		const json_t *one;
-		size_t i;
+		_cleanup_json_ json_t *cluster = ask(h, "cluster status");
+		_cleanup_json_ json_t *status = ask(h, "status --local");
 
-		json_array_foreach (json_object_get(status, "held"), i, one)
-			EACH_VM (vm)
-				if (!vms[vm].devices[h] && copies_of(vm) &&
-				    strcmp(json_text(one, "vport"), name_of(vm)) == 0)
-					ctl("vport del %s", name_of(vm));
+		if (has_members(status, "held") || has_members(cluster, "conflicts"))
+			remove_idle_vports(h);
+		if (h == 0 && has_members(cluster, "forks"))
+			CHECK(say(write_policy(h)));
 	}
 }
 
@@ -669,8 +764,12 @@ static void decide(void)
 static bool repair(void)
 {
 	heal((struct cast){});
-	EACH_HOST (h)
+	EACH_HOST (h) {
+		on(h);
+		world->clock_offset_s = 0;
+		world->disk_full = false;
 		power_on((struct cast){.host = h});
+	}
 	return CHECK(say(within(SETTLES_S, is_green_or_named)));
 }
 
@@ -687,15 +786,17 @@ static void settle(void)
 
 /* ---- Stories --------------------------------------------------------------------------------- */
 
-static void tell(bool (*function)(struct cast cast), int h)
+static void tell_of(int vm, bool (*function)(struct cast cast), int h)
 {
 	const struct step *step = steps;
 
 	while (step->happens != function)
 		step++;
-	if (check_state.ok && !CHECK(happens(step, (struct cast){.host = h})))
+	if (check_state.ok && !CHECK(happens(step, (struct cast){h, vm})))
 		printf("# it cannot happen that %s: %s\n", step->text, said);
 }
+
+#define tell(function, h) tell_of(0, function, h)
 
 static bool is_owned_right(void)
 {
@@ -717,10 +818,21 @@ static void test_ownership(void)
 	}
 	TEST("a repaired host does not win a VM back that runs elsewhere")
 	{
-		tell(migrate, 2);
 		tell(power_off, 2);
 		tell(restart_syncds, 0);
+		tell_of(1, start_vm, 1);
+		tell(linger, 0);
+		CHECK(is_reached(1, 1, 7000));
+		settle();
+	}
+	TEST("...also if the VM's new host had missed its last moves")
+	{
+		tell(migrate, 0);
+		tell(isolate, 1);
+		tell(migrate, 2);
+		tell(power_off, 2);
 		tell(start_vm, 1);
+		tell(linger, 0);
 		tell(linger, 0);
 		CHECK(is_reached(0, 1, 7000));
 		settle();
@@ -801,6 +913,54 @@ static void test_restart(void)
 	}
 }
 
+static void test_decisions(void)
+{
+	TEST("a host that has lost its disk joins again, and its VM starts elsewhere")
+	{
+		tell(lose_disk, 2);
+		tell(start_vm, 1);
+		settle();
+	}
+	TEST("the policy of a restored writer holds")
+	{
+		tell(apply, 0);
+		tell(restore, 0);
+		tell(apply, 0);
+		settle();
+	}
+	TEST("two writers in a partition end with one policy")
+	{
+		tell(isolate, 0);
+		tell(linger, 0);
+		tell(apply, 0);
+		tell(take_over, 1);
+		tell(apply, 1);
+		settle();
+	}
+	TEST("a takeover by a host that was away takes no host back")
+	{
+		tell(power_off, 0);
+		tell(apply, 1);
+		tell(power_off, 1);
+		tell(restart_syncds, 0);
+		tell(power_on, 0);
+		tell(linger, 0);
+		tell(take_over, 0);
+		settle();
+	}
+}
+
+static bool becomes_operator(int h)
+{
+	_cleanup_free_ char *invitation = host_text("%s/invitation", hosts[h].folder);
+
+	on(0);
+	if (!ctl_to(invitation, host_text("cluster invite h%d --operator", h)))
+		return false;
+	on(h);
+	return ctl("cluster join %s --address %s", invitation, address(h));
+}
+
 static const struct step *draw_step(void)
 {
 	uint32_t sum = 0, draw;
@@ -826,13 +986,14 @@ static void test_drawn(void)
 
 int main(int argc, char **argv)
 {
+	static void (*const written[])(void) = {test_ownership, test_restart, test_decisions};
 	const char *seed = argc > 1 ? argv[1] : getenv("DFW_SEED");
 	const char *stories = argc > 2 ? argv[2] : getenv("DFW_STORIES");
 
 	random_state = (seed ? strtoull(seed, NULL, 0) : 1) * 0x9e3779b97f4a7c15ULL + 1;
 	TEST("three hosts make a cluster, with VMs and a policy")
 	{
-		CHECK(say(make_cluster()) && say(write_policy()));
+		CHECK(say(make_cluster() && becomes_operator(1) && write_policy(0)));
 		world_parts = parts;
 		EACH_HOST (h) {
 			on(h);
@@ -841,12 +1002,12 @@ int main(int argc, char **argv)
 		}
 		CHECK(say(create_vm(0, 1, "web")) && say(create_vm(1, 2, "guest")));
 		settle();
+		EACH_HOST (h)
+			back_up((struct cast){.host = h});
 	}
-	if (!stories && !check_state.failed) {
-		test_ownership();
-		test_restart();
-	}
-	for (int i = stories ? atoi(stories) : 3; i > 0 && !check_state.failed; i--)
+	for (size_t i = 0; i < ARRAY_SIZE(written) && !stories && !check_state.failed; i++)
+		written[i]();
+	for (int i = stories ? atoi(stories) : 2; i > 0 && !check_state.failed; i--)
 		test_drawn();
 	EACH_HOST (h)
 		power_on((struct cast){.host = h});
