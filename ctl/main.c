@@ -1,12 +1,17 @@
 // SPDX-License-Identifier: GPL-2.0
+#include <limits.h>
+
 #include <bpf/libbpf.h>
 #include <sodium.h>
 
+#include "api/control/audit_log.h"
+#include "api/ops/instance.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/command.h"
 #include "ctl/cli/complain.h"
 #include "ctl/cli/output.h"
 #include "ctl/commands/vport.h"
+#include "json.h"
 
 /* Fails if the output could not be written, for example to a full disk. */
 static enum exit_status flush_output(enum exit_status status)
@@ -15,6 +20,32 @@ static enum exit_status flush_output(enum exit_status status)
 		return status;
 	complain("cannot write the output: %s", strerror(errno));
 	return status == EXIT_DONE ? EXIT_FAILED : status;
+}
+
+/* Records the command with its words. Secrets are in files, never among those. */
+static void audit_command_line(const struct invocation *call, enum exit_status status)
+{
+	json_t *words = json_object();
+	_cleanup_json_ json_t *request =
+		json_pack("{s:o, s:s}", "arguments", words, "by", audit_user());
+	_cleanup_json_ json_t *reply =
+		status == EXIT_DONE ? json_pack("{s:{}}", "result") : complaints_json(status);
+	_cleanup_json_ json_t *entry = NULL;
+	char name[32], path[PATH_MAX];
+
+	if (!request || access(state_path(call->instance, NULL, path), W_OK) < 0)
+		return;
+	json_object_set_new(words, "argument", json_string(given_argument(call)));
+	for (size_t i = 0; i < call->nr_options; i++)
+		json_object_set_new(words, call->options[i].spec->name + 2,
+				    call->options[i].value ? json_string(call->options[i].value)
+							   : json_true());
+	snprintf(name, sizeof(name), "%s", call->command->name);
+	if (strchr(name, ' '))
+		*strchr(name, ' ') = '-';
+	entry = audit_begin(name, request);
+	if (audit_end(entry, reply))
+		audit_append(call->instance, entry);
 }
 
 static enum exit_status run_invocation(const struct invocation *call)
@@ -40,6 +71,8 @@ static enum exit_status run_invocation(const struct invocation *call)
 				       call->command->print);
 	else
 		status = call->command->run ? call->command->run(call) : run_help(call);
+	if (call->command->audited)
+		audit_command_line(call, status);
 	return status == EXIT_DONE ? tell_open_vports(call) : status;
 }
 

@@ -37,8 +37,8 @@
  *   policy-flip    {"generation"} -> {"vports", "rules", "ago_us": the time since the flip}
  *   policy-save    {"generation"}, memfd: the bundle of a generation that is not active
  *   members        memfd: {GROUP: {PREFIX: null to remove it, or [until: 0 or seconds since 1970,
- *                  whether that ends a permanent member]}} -> memfd: {GROUP: the number of its
- *                  members, or null if the policy lacks it}
+ *                  whether that ends a permanent member, the time of the decision]}} -> memfd:
+ *                  {GROUP: the number of its members, or null if the policy lacks it}
  *   member         {"member"}: the host is in a cluster. A new vport is then held until
  *                  port-activate, or for 3 s if no request names it
  *   port-watch     {"uuid", "on"}: the vport's changes go to the ring, until the link closes
@@ -58,6 +58,7 @@
  *   port-release   {"uuid", "host"}: removes the vport. "host" is its new owner; the vport stays
  *                  in its groups as a vport of that host. While its device exists, the vport is
  *                  only held, emptied and marked "released"
+ *   audit          memfd: {"entries"}, for the audit log
  *   operation      memfd: a request as in <control.h>, of another host -> memfd: the reply
  */
 

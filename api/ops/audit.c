@@ -88,15 +88,63 @@ static int read_host_audit(const struct dfw_context *context, const json_t *argu
 	return *result ? json_sort_by(entries, "time") : -ENOMEM;
 }
 
+/* Returns the element of `answers` for the host, or NULL. */
+static const json_t *answer_of_host(const json_t *answers, const char *host)
+{
+	const json_t *entry;
+	size_t i;
+
+	json_array_foreach (answers, i, entry)
+		if (strcmp(json_text_or(entry, "host", ""), host) == 0)
+			return entry;
+	return NULL;
+}
+
+/* Every host has the history of decisions. It stands in for the logs of hosts that are away or gone.
+ * Returns those decisions as an answer without a host. */
+static json_t *absent_decisions(const struct dfw_context *context, const json_t *arguments,
+				const json_t *answers)
+{
+	_cleanup_json_ json_t *unused = json_object(), *history = NULL, *found = json_array();
+	const struct dfw_context own = {.instance = context->instance, .reply = unused};
+	struct audit_search search = begin_audit_search(arguments, false, found);
+	bool enough = context->local || context->host || !in_cluster(context->instance) ||
+		      json_is_true(json_object_get(arguments, "failed")) ||
+		      dfw_run(&own, OPERATION(history_list), NULL, &history) < 0;
+
+	for (size_t i = json_array_size(history); !enough && i--;) {
+		const json_t *decision = json_array_get(history, i);
+		const char *host = json_text_or(decision, "where", "?");
+		_cleanup_json_ json_t *entry = NULL;
+
+		/* Entries that only tidy the history up have no author. */
+		if (answer_of_host(answers, host) || !json_text(decision, "who"))
+			continue;
+		entry = json_pack("{s:o, s:O, s:n, s:s+, s:o, s:s, s:s}", "time",
+				  json_sprintf("%.19s.000000Z", json_text_or(decision, "at", "")),
+				  "who", json_object_get(decision, "who"), "from", "operation",
+				  "history-", json_text_or(decision, "kind", "?"), "arguments",
+				  json_copy(json_object_get(decision, "content")) ?: json_object(),
+				  "outcome", "done", "host", host);
+		json_object_set(json_object_get(entry, "arguments"), "key",
+				json_object_get(decision, "key"));
+		enough = entry && consider_audited(entry, &search);
+	}
+	json_sort_by(found, "time");
+	return json_pack("{s:{s:O}}", "answer", "entries", found);
+}
+
 /* Joins the hosts' entries by time, and keeps the newest. */
 static int merge_audits(const struct dfw_context *context, const json_t *arguments, json_t *answers,
 			json_t **result)
 {
 	const size_t last = (size_t)json_number(arguments, "last") ?: SIZE_MAX;
-	_cleanup_json_ json_t *all = join_by_time(answers, "entries");
+	_cleanup_json_ json_t *all = NULL;
 	json_t *entry;
 	size_t i;
 
+	json_array_append_new(answers, absent_decisions(context, arguments, answers));
+	all = join_by_time(answers, "entries");
 	json_array_foreach (answers, i, entry)
 		if (json_is_true(json_object_get(json_object_get(entry, "answer"), "more")))
 			reply_lacks(context, json_text(entry, "host"),
@@ -123,7 +171,8 @@ static const struct field audit_fields[] = {
 	{"who", IS_STRING | OR_NULL,
 	 "the user as USER@HOST, as the asking host names it; null: dfw itself, or not known"},
 	{"from", IS_STRING | OR_NULL, "the asking host, by its certificate; null: the same host"},
-	{"operation", IS_STRING, "name of the operation"},
+	{"operation", IS_STRING,
+	 "name of the operation; history-KIND for a decision of a host that does not answer"},
 	{"arguments", IS_OBJECT, "its arguments, each cut to 1 KiB, without the texts of a policy"},
 	{"outcome", IS_STRING, "\"done\", \"refused\" or \"failed\""},
 	{"error", IS_STRING | OR_NULL, "unless it was done: the reason"},

@@ -412,6 +412,7 @@ static const struct field backup_fields[] = {
 
 const struct command backup_command = {
 	.name = "backup",
+	.audited = true,
 	.argument = BACKUP_ARGUMENT,
 	.help = "save all that this host needs into one file",
 	.details = "The file is a compressed tar archive of mode 0600. It has dfwd's configuration "
@@ -424,6 +425,7 @@ const struct command backup_command = {
 
 const struct command restore_command = {
 	.name = "restore",
+	.audited = true,
 	.argument = BACKUP_ARGUMENT,
 	OPTIONS(restore_options),
 	.help = "put a backup in the place of this host's state",

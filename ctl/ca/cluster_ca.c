@@ -575,6 +575,7 @@ static const struct field trust_bundle_fields[] = {
 
 const struct command cluster_init_command = {
 	.name = "cluster init",
+	.audited = true,
 	OPTIONS(cluster_init_options),
 	.help = "make a cluster, with this host as its first member",
 	.details = "This host gets the cluster's CA, and a certificate as operator and writer of "
@@ -587,6 +588,7 @@ const struct command cluster_init_command = {
 
 const struct command cluster_invite_command = {
 	.name = "cluster invite",
+	.audited = true,
 	.argument = {.name = "NAME", .help = "name of the new host", .check = check_host_name},
 	OPTIONS(cluster_invite_options),
 	.help = "on the CA's host: make an invitation for a new host",
@@ -600,6 +602,7 @@ const struct command cluster_invite_command = {
 
 const struct command cluster_revoke_command = {
 	.name = "cluster revoke",
+	.audited = true,
 	.argument = {.name = "NAME", .help = "name or id of the host", .check = check_host_name},
 	OPTIONS(cluster_revoke_options),
 	.help = "on the CA's host: remove a host from the cluster",
@@ -613,6 +616,7 @@ const struct command cluster_revoke_command = {
 
 const struct command cluster_forget_command = {
 	.name = "cluster forget",
+	.audited = true,
 	.argument = {.name = "NAME", .help = "name or id of the host", .check = check_host_name},
 	OPTIONS(cluster_forget_options),
 	.help = "on the CA's host: revoke a host, and take it out of all lists",
@@ -626,6 +630,7 @@ const struct command cluster_forget_command = {
 
 const struct command cluster_rotate_command = {
 	.name = "cluster rotate",
+	.audited = true,
 	OPTIONS(cluster_rotate_options),
 	.help = "replace keys without downtime",
 	.details = "Without --ca this host gets a new key. If the CA is on another host, the "

@@ -184,6 +184,7 @@ static const struct field cluster_address_fields[] = {{"address", IS_STRING, "th
 
 const struct command cluster_address_command = {
 	.name = "cluster address",
+	.audited = true,
 	.argument = {.name = "ADDR[:PORT]",
 		     .help = "where this host listens for other hosts from now on",
 		     .check = check_cluster_address},

@@ -228,6 +228,7 @@ const struct command cluster_request_command = {
 
 const struct command cluster_join_command = {
 	.name = "cluster join",
+	.audited = true,
 	.argument = {.name = "FILE",
 		     .help = "the invitation; - is the standard input",
 		     .check = check_file,

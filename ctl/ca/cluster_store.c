@@ -87,6 +87,7 @@ static const struct field store_fields[] = {
 
 const struct command cluster_store_command = {
 	.name = "cluster store",
+	.audited = true,
 	.argument = {.name = "STORE",
 		     .help = "local, or etcd=URL[,URL].. (shows it)",
 		     .check = check_store,

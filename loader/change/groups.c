@@ -244,7 +244,12 @@ int groups_change(struct realised *realised, const char *group, const struct gro
 static bool change_adds(const struct group_prefix *there, const json_t *change,
 			struct group_prefix *prefix)
 {
+	const int64_t ahead = json_integer_value(json_array_get(change, 2)) - time(NULL);
+
 	prefix->until = (uint32_t)json_integer_value(json_array_get(change, 0));
+	/* A clock that is behind that of the decision does not prolong the member's time. */
+	if (ahead > 0 && prefix->until > ahead)
+		prefix->until -= (uint32_t)ahead;
 	if (!there)
 		return !prefix->until || prefix->until > time(NULL);
 	if (!there->until)

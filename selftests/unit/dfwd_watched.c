@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 
 #include "api/control/audit_log.h"
+#include "api/control/request.h"
 #include "dfwd_cluster.h"
 #include "dfwd_ctl.h"
 
@@ -128,6 +129,14 @@ static void test_clocks(void)
 		passes_seconds(8);
 		CHECK(!is_open(1, 23));
 	}
+	TEST("nor does it prolong a `block --for`")
+	{
+		on(0);
+		CHECK(does("block 10.77.0.23 --for 5s") && is_open(1, 7000) &&
+		      !reaches(23, 2, 7000));
+		passes_seconds(8);
+		CHECK(reaches(23, 2, 7000));
+	}
 	TEST("--wait fails for a host that skips a commit-confirm by its clock")
 	{
 		set_clock(1, 120);
@@ -156,6 +165,22 @@ static void test_zones(void)
 	}
 }
 
+/* A host sends h1 one byte of the policy of a dry run. Does the answer have the text? */
+static bool asks_h1(int number, int sender, int bytes, int offset, const char *wanted)
+{
+	_cleanup_json_ json_t *reply = NULL;
+	_cleanup_free_ char *text = NULL;
+
+	on(number);
+	daemon_request("t", DFWSYNCD, "ask",
+		       json_pack("{s:s, s:s, s:i, s:i, s:i, s:s}", "what", "policy-flows", "host",
+				 "h1", "sender", sender, "bytes", bytes, "offset", offset, "text",
+				 " "),
+		       &reply);
+	text = json_dumps(reply, 0);
+	return text && strstr(text, wanted);
+}
+
 static void test_members(void)
 {
 	TEST("only an operator's host reads the bytes of another host's packets")
@@ -168,16 +193,14 @@ static void test_members(void)
 	}
 	TEST("only an operator's host makes others compile a large policy")
 	{
-		const size_t bytes = 5 << 20;
-		_cleanup_free_ char *text = calloc(1, bytes + 1);
-
-		for (size_t i = 0; i < bytes; i++)
-			text[i] = i % 1000 ? '#' : '\n';
-		memcpy(text, BASE, strlen(BASE));
-		on(2);
-		CHECK(writes(POLICY_FILE, text));
-		CHECK(fails("policy apply --dry-run " POLICY_FILE, 4, "only operators' hosts"));
-		CHECK(writes(POLICY_FILE, BASE) && does("policy apply --dry-run " POLICY_FILE));
+		CHECK(asks_h1(2, 1, 5 << 20, 0, "only operators' hosts"));
+		CHECK(asks_h1(0, 1, 5 << 20, 0, "\"ends\""));
+	}
+	TEST("other hosts do not displace the parts of an operator's request")
+	{
+		for (int sender = 2; sender < 12; sender++)
+			CHECK(asks_h1(2, sender, 100, 0, "\"ends\""));
+		CHECK(asks_h1(0, 1, 5 << 20, 1, "\"ends\""));
 	}
 }
 
@@ -200,6 +223,18 @@ static void test_audit(void)
 		on(2);
 		CHECK(does("-j audit --since 1d") && first && strcmp(first, printed) == 0);
 		CHECK(shows("-j audit --user nobody@", "[]"));
+	}
+	TEST("so are invitations, and the decisions of a host that is down")
+	{
+		CHECK(shows("-j audit --operation cluster-invite --last 1",
+			    "[{'host':'h0','arguments':{'argument':'h2'}}]"));
+		on(0);
+		syncd_end(0, SIGKILL);
+		on(2);
+		CHECK(fails("audit --match 10.77.0.23", 4, "h0 *@* history-members done"));
+		on(0);
+		syncd_start(0);
+		CHECK(until(sees_all));
 	}
 	TEST("so is a refused one")
 	{

@@ -157,6 +157,14 @@ static void on_members_changed(void *data, int status, const struct link_packet 
 	changes->again_ms = d->loop.now_ms + (packet ? RETRY_MS : 0);
 }
 
+/* Returns the time of the entry by its author's clock, in seconds since 1970; 0: unknown. */
+static int64_t decided_at(const json_t *entry)
+{
+	struct tm tm = {};
+
+	return strptime(json_text_or(entry, "at", ""), "%Y-%m-%dT%H:%M:%SZ", &tm) ? timegm(&tm) : 0;
+}
+
 /* Moves up to MEMBERS_MOST changes into `sent`, and returns them as dfwd reads them. */
 static json_t *take_changes(struct entries *set, json_t *sent)
 {
@@ -173,12 +181,12 @@ static json_t *take_changes(struct entries *set, json_t *sent)
 
 			if (nr++ == MEMBERS_MOST)
 				return request;
-			json_object_set_new(json_branch(request, group), member,
-					    json_is_true(json_object_get(content, "in"))
-						    ? json_pack("[I, O]",
-								json_number(content, "until"),
-								permanent)
-						    : json_null());
+			json_object_set_new(
+				json_branch(request, group), member,
+				json_is_true(json_object_get(content, "in"))
+					? json_pack("[I, O, I]", json_number(content, "until"),
+						    permanent, (json_int_t)decided_at(entry))
+					: json_null());
 			json_object_set(json_branch(sent, group), member, permanent);
 			json_object_del(members, member);
 		}
