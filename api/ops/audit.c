@@ -100,7 +100,7 @@ static const json_t *answer_of_host(const json_t *answers, const char *host)
 	return NULL;
 }
 
-/* Every host has the history of decisions. It stands in for the logs of hosts that are away or gone.
+/* Every host has the history of decisions. It stands in for the logs of absent hosts.
  * Returns those decisions as an answer without a host. */
 static json_t *absent_decisions(const struct dfw_context *context, const json_t *arguments,
 				const json_t *answers)

@@ -136,7 +136,7 @@ static void judge_living_host(struct findings at, const json_t *host)
 	else if (json_is_true(json_object_get(host, "history_lags")))
 		add_problem(at, PROBLEM_LAG, "it lacks decisions of the cluster, such as blocks");
 	else if (error && json_object_get(host, "version"))
-		add_problem(at, PROBLEM_LAG, "it cannot prepare the next policy: %s", error);
+		add_problem(at, PROBLEM_LAG, "it cannot follow the cluster: %s", error);
 	if (!json_object_get(host, "version"))
 		add_problem(at, PROBLEM_HOST_SILENT,
 			    "it has not answered, so its state is unknown");

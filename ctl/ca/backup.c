@@ -253,6 +253,18 @@ static void outrank_kernel(const char *state, const char *policy, uint32_t gener
 		unlink(path_in(state, policy, path));
 }
 
+/* A restore does not take the audit log back. A host that has none gets that of the backup. */
+static int keep_audit_log(const char *live, const char *state)
+{
+	static const char *const files[] = {"audit.log", "audit.log.1", "audit-failed.log",
+					    "audit-failed.log.1"};
+	int r = 0;
+
+	for (size_t i = 0; i < ARRAY_SIZE(files) && r == 0 && has_entry(live, files[0]); i++)
+		r = keep_present(live, state, files[i]);
+	return r;
+}
+
 /* dfwd does not start from a state that lacks a vport or the policy of the kernel. So those parts
  * of the present state stay. */
 static enum exit_status keep_enforced(const char *instance, const char *live, const char *state)
@@ -290,6 +302,7 @@ static enum exit_status keep_enforced(const char *instance, const char *live, co
 		r = keep_present_policies(live, state);
 	}
 	names_free(names, nr);
+	r = r ?: keep_audit_log(live, state);
 	return lost ? EXIT_FAILED : r < 0 ? failed_at(live, r) : EXIT_DONE;
 }
 

@@ -192,7 +192,6 @@ static const struct field cluster_renew_fields[] = {
 
 const struct command cluster_renew_command = {
 	.name = "cluster renew",
-	.audited = true,
 	.argument =
 		{.name = "NAME",
 		 .help = "renew this host's, even if it is away or has expired (all that are due)",

@@ -2,13 +2,12 @@
 #include <errno.h>
 
 #include "allowance.h"
-#include "api/pins/view_pins.h"
+#include "clock.h"
 #include "log.h"
 
-#define SECOND_NS 1000000000ULL
-#define FACTOR	  10
-#define BURST_NS  (30 * SECOND_NS) /* so 3 s of work */
-#define LEAST_NS  2000000ULL	   /* for reading a request and sending its answer */
+#define FACTOR	 10
+#define BURST_NS (30 * SECOND_NS) /* so 3 s of work */
+#define LEAST_NS 2000000ULL	  /* for reading a request and sending its answer */
 
 int allowance_check(const struct allowance *allowance)
 {

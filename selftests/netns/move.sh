@@ -269,8 +269,9 @@ held_alone() {
         jq -c '[.dfwsyncd, (.held | map([.vport, .ms > 4000, .why]))]') == \
         "[false,[[\"vm1\",true,\"$why\"]]]" ]] ||
         because "$(ctl_on c -j status)" || return 1
-    ctl_on c status |
-            grep -q 'vm1 denies everything for .*only dfwsyncd can release the vport.*not run' ||
+    not ctl_on c status >"$TMP/out" && grep -q dfwsyncd-down "$TMP/out" &&
+        grep -q 'vm1 denies everything for .*only dfwsyncd can release the vport.*not run' \
+            "$TMP/out" ||
         because "$(ctl_on c status)" || return 1
     [[ $(ctl_on c -j vport show vm1 |
         jq -c '[.held, .held_ms > 4000, .held_why]') == "[true,true,\"$why\"]" ]] &&

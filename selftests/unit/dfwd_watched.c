@@ -73,7 +73,7 @@ static void test_disks(void)
 	TEST("a host with a full disk is named before a policy is written, and while it is behind")
 	{
 		CHECK(applies_as(BASE, "--wait 3", 1, "warning: host h1: its disk is full"));
-		CHECK(shows("cluster status", "h1*its disk is full*h2") && is_open(1, 22));
+		CHECK(shows("cluster status", "h1*No space left*h2") && is_open(1, 22));
 		set_disk(1, false, false);
 		CHECK(soon_reaches(20, 2, 22, false));
 	}
@@ -315,7 +315,7 @@ static void test_problems(void)
 	{
 		set_disk(1, true, false);
 		CHECK(soon_reports(2, "disk-full: host h1") && applies_as(SSH, "", 0, ""));
-		CHECK(soon_reports(1, "disk-full: host h1*lag: host h1*disk is full"));
+		CHECK(soon_reports(1, "disk-full: host h1*lag: host h1*No space left"));
 		set_disk(1, false, false);
 		CHECK(is_soon_green());
 	}
