@@ -574,7 +574,8 @@ static int keep_own_renewal(const char *directory, const struct certificate *cer
 	_cleanup_identity_ struct identity *self = NULL;
 	int r = identity_load(directory, &self);
 
-	if (r < 0 || !public_key_equal(&self->certificate.key, &certificate->key))
+	if (r < 0 || self->certificate.serial >= certificate->serial ||
+	    !public_key_equal(&self->certificate.key, &certificate->key))
 		return r;
 	return identity_keep_certificate(directory, certificate);
 }
@@ -609,16 +610,18 @@ enum exit_status authority_publish(struct authority *authority)
 {
 	enum exit_status status = keep_hosts(authority);
 	char directory[PATH_MAX];
+	uint64_t stamp;
 	int r;
 
 	if (status != EXIT_DONE)
 		return status;
-	cluster_folder(authority->call->instance, directory);
+	stamp = identity_stamp(cluster_folder(authority->call->instance, directory));
 	r = cluster_folder_trust(directory, &authority->trust_bundle)
 		    ?: keep_renewals(authority, directory);
 	if (r < 0)
 		return cluster_folder_failed(directory, r);
-	cluster_folder_changed(authority->call);
+	if (identity_stamp(directory) != stamp)
+		cluster_folder_changed(authority->call);
 	return EXIT_DONE;
 }
 

@@ -69,6 +69,8 @@ static void test_expiry(void)
 	{
 		on(2);
 		CHECK(adds_vport(3, ""));
+		on(1);
+		CHECK(soon_shows("vport list", "vm3"));
 		syncd_falls(2);
 		set_days(0, 500);
 		CHECK(shows("-j cluster renew", "{'renewed':['h0','h1'],'expired':[]}"));

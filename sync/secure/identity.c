@@ -182,6 +182,13 @@ int identity_take_next_secret(const char *directory)
 
 int identity_keep_renewals(const char *directory, const void *certificates, size_t nr)
 {
+	_cleanup_free_ char *kept = NULL;
+	size_t nr_kept = 0;
+	int r = read_identity_file(directory, RENEWALS_FILE, RENEWALS_MAX, &kept, &nr_kept);
+
+	/* A new file makes dfwsyncd sign all its entries again. */
+	if (r == 0 ? nr == nr_kept && memcmp(kept, certificates, nr) == 0 : r == -ENOENT && !nr)
+		return 0;
 	return keep_identity_file(directory, RENEWALS_FILE, certificates, nr);
 }
 
