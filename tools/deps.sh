@@ -28,7 +28,7 @@ declare -A PACKAGES=(
         dhcpcd-base dnsmasq-base ipxe isc-dhcp-client keepalived libusrsctp-dev ovmf
         busybox-static cpio debian-archive-keyring qemu-system-arm qemu-system-x86 xdp-tools
         bc dpkg-dev libssl-dev pahole
-        mmdebstrap systemd-container
+        mmdebstrap openssl systemd-container
         ipset iptables ufw libvirt-clients libvirt-daemon libvirt-daemon-driver-qemu lxc rpm
         chromium fail2ban knot-resolver libfixbuf-tools nfdump pmacct prometheus unbound vsftpd"
     [lint]="clang-format-19 clang-tidy-19 lintian mandoc shellcheck sparse"

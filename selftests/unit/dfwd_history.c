@@ -245,6 +245,46 @@ static void test_damage(void)
 	}
 }
 
+/* Appends a copy of the first entry, with a byte after its signature and so a new name. */
+static bool copies_entry(const char *path)
+{
+	const int base64 = sodium_base64_VARIANT_ORIGINAL;
+	_cleanup_free_ char *text = NULL, *rest = NULL, *all = NULL;
+	char name[65], signature[2048];
+	uint8_t bytes[1024] = {}, hash[32];
+	const char *json;
+	size_t nr;
+
+	if (file_read(path, 1 << 24, &text, &nr) < 0 || nr <= sizeof(name) ||
+	    sodium_base642bin(bytes, sizeof(bytes) - 1, text + sizeof(name), nr - sizeof(name),
+			      NULL, &nr, &json, base64) < 0)
+		return false;
+	sodium_bin2base64(signature, sizeof(signature), bytes, nr + 1, base64);
+	rest = host_text("%s%.*s", signature, (int)strcspn(json, "\n"), json);
+	crypto_generichash(hash, sizeof(hash), (uint8_t *)rest, strlen(rest), NULL, 0);
+	all = host_text("%s%s %s\n", text, sodium_bin2hex(name, sizeof(name), hash, sizeof(hash)),
+			rest);
+	return file_replace(path, all, strlen(all)) == 0;
+}
+
+static void test_theft(void)
+{
+	TEST("a host that is no operator cannot fill the history with copies of an entry")
+	{
+		CHECK(soon_shows_on(0, "{'entries_refused':0}"));
+		stop_on(2);
+		CHECK(copies_entry("/var/lib/dfw/t/sync/history"));
+		start_on(2);
+		CHECK(soon_shows_on(0, "{'entries_refused':1}"));
+		stop_on(2);
+		CHECK(unlink("/var/lib/dfw/t/sync/history") == 0);
+		stop_on(0);
+		start_on(0);
+		start_on(2);
+		CHECK(in_step());
+	}
+}
+
 /* Appends a chain of entries to the file of a stopped dfwsyncd. Each blocks the peer, and has the
  * right name but no signature. */
 static bool plants_blocks(int nr, int peer)
@@ -324,6 +364,7 @@ int main(void)
 	test_forks();
 	test_members();
 	test_damage();
+	test_theft();
 	test_planted();
 	test_revocation();
 	return cluster_end();

@@ -14,11 +14,13 @@
 
 #define LOOK_MS	     1000
 #define PULL_MS	     5000  /* the timeout for one page */
+#define PAGES_MS     60000 /* and for all pages: only one host is asked at a time */
 #define REPULL_MS    10000 /* a host whose head stays different is asked again after this */
 #define ALONE_MS     15000 /* longer than other hosts take to find one that was dead (M4) */
 #define MEET_MS	     500   /* from meeting one host until the others are known */
 #define REWRITE_MS   5000
 #define PAGE_BYTES   (1U << 20)
+#define REFUSED_MOST 64 /* lines of a pull; after these no signature is checked */
 #define LISTED_MOST  10 /* members of an entry in history-list */
 #define APPLIED_LINE "applied"
 #define BASE64	     sodium_base64_VARIANT_ORIGINAL
@@ -254,28 +256,32 @@ static void take_lines(struct syncd *d, const json_t *lines)
 	struct history *history = &d->history;
 	const size_t nr = json_array_size(lines);
 	_cleanup_free_ struct history_entry *entries = calloc(nr + 1, sizeof(*entries));
-	_cleanup_json_ json_t *vouched = json_object();
+	_cleanup_json_ json_t *vouched = json_object(), *taken = json_object();
+	size_t refused = 0;
 
 	for (size_t i = entries ? nr : 0; i-- > 0;) {
 		const json_t *line = json_array_get(lines, i), *parent;
 		const char *text = json_string_value(line);
+		const size_t name = json_string_length(line) > ENTRY_NAME_LEN ? ENTRY_NAME_LEN : 0;
+		const bool ancestor = json_object_getn(vouched, text, name) ||
+				      json_object_getn(history->set.parents, text, name);
 		size_t k;
 
-		if (json_string_length(line) > ENTRY_NAME_LEN &&
-		    json_object_getn(history->set.names, text, ENTRY_NAME_LEN))
+		if (json_object_getn(history->set.names, text, name) ||
+		    json_object_getn(taken, text, name))
 			continue;
-		if (history_entry_read(text, json_string_length(line), &entries[i]) < 0 ||
-		    !(json_object_getn(vouched, text, ENTRY_NAME_LEN) ||
-		      json_object_getn(history->set.parents, text, ENTRY_NAME_LEN) ||
-		      is_signed_entry(d, &entries[i]))) {
+		if ((!ancestor && refused >= REFUSED_MOST) ||
+		    history_entry_read(text, json_string_length(line), &entries[i]) < 0 ||
+		    !(ancestor || is_signed_entry(d, &entries[i]))) {
 			history_entry_free(&entries[i]);
-			history->refused++;
+			refused++;
+			continue;
 		}
+		json_object_setn_new(taken, text, name, json_true());
 		json_array_foreach (json_object_get(entries[i].json, "parents"), k, parent)
 			json_object_set_new(vouched, json_string_value(parent), json_true());
 	}
-	if (entries && keep_entries(d, entries, nr) < 0)
-		history->refused++;
+	history->refused += refused + (entries && keep_entries(d, entries, nr) < 0);
 }
 
 static const char *host_key(uint32_t host, char key[16])
@@ -324,12 +330,15 @@ static void on_page(void *data, const struct query *query, json_t *answer)
 	json_t *lines = json_object_get(answer, "lines"), *line;
 	const char *after = json_text(answer, "more_after");
 	size_t i, bytes = 0;
+	bool texts = true; /* other values would escape the count of bytes */
 
-	json_array_foreach (lines, i, line)
+	json_array_foreach (lines, i, line) {
 		bytes += json_string_length(line) + 1;
+		texts &= json_is_string(line);
+	}
 	history->lines_bytes += bytes;
-	if (query_status(query) < 0 || json_array_extend(history->lines, lines) < 0 ||
-	    (after && bytes < PAGE_BYTES) ||
+	if (query_status(query) < 0 || !texts || json_array_extend(history->lines, lines) < 0 ||
+	    (after && (bytes < PAGE_BYTES || d->loop.now_ms > history->pull_ends_ms)) ||
 	    json_array_size(history->lines) > (size_t)2 * ENTRIES_MOST ||
 	    history->lines_bytes > (size_t)2 * ENTRIES_BYTES)
 		end_pull(d, false);
@@ -429,6 +438,7 @@ static void compare_heads(struct syncd *d)
 	history->awaits = history->expected;
 	history->expected = 0;
 	history->lines = json_array();
+	history->pull_ends_ms = d->loop.now_ms + PAGES_MS;
 	sync_host_info(d->cluster.sync, history->pulling, &info);
 	history->pulling_head = info.head;
 	ask_page(d, NULL);

@@ -29,6 +29,7 @@ struct history {
 	struct digest pulling_head;
 	json_t *lines; /* its answers so far */
 	size_t lines_bytes;
+	int64_t pull_ends_ms;
 	uint32_t expected; /* the host to ask next, see history_expect() */
 	bool awaits;	   /* the pull under way is from an expected host */
 	uint64_t vouched;  /* the trust bundle and certificate by which the heads were checked */

@@ -151,8 +151,9 @@ int operator_verify(const struct syncd *d, enum signed_thing thing, uint32_t aut
 	reader_init(&reader, signature.bytes, signature.nr);
 	get_slice(&reader, &text);
 	get_bytes(&reader, made, sizeof(made));
-	if (reader.bad || certificate_open(&certificate, text.bytes, text.nr) < 0 ||
-	    certificate.host != author)
+	/* With bytes after it, any host could give a signed entry ever new names. */
+	if (reader.bad || reader_left(&reader) ||
+	    certificate_open(&certificate, text.bytes, text.nr) < 0 || certificate.host != author)
 		return -EKEYREJECTED;
 	r = trust_bundle_admits(&identity_of(d)->trust_bundle, &certificate);
 	/* A CA key that is not trusted may be one that the next trust bundle brings. */
