@@ -18,6 +18,7 @@
 #include "loader/change/learn.h"
 #include "loader/change/moves.h"
 #include "loader/change/policies.h"
+#include "loader/change/remote_vports.h"
 #include "loader/change/staged_policy.h"
 #include "loader/change/sweep.h"
 #include "loader/change/takeover.h"
@@ -234,7 +235,7 @@ static int start_policy(struct dfwd *d)
 		r = 0;
 	}
 	if (r == 0)
-		r = remote_vports_restore(&d->realised.remote, d->instance.state_dir);
+		r = remote_vports_open(&d->realised);
 	return r < 0 ? r : groups_restore(&d->realised);
 }
 
@@ -248,10 +249,11 @@ static int start_devices(struct dfwd *d)
 		uplinks_configure(&d->uplinks);
 	if (r == 0)
 		r = devices_scan(&d->devices);
-	if (r == 0)
+	if (r == 0) {
 		devices_forget_previous(&d->vports);
-	if (r == 0)
+		remote_vports_note_devices(&d->realised);
 		r = vports_realise(&d->realised);
+	}
 	if (r == 0)
 		r = takeover_finish(&d->takeover);
 	if (r == 0)

@@ -188,6 +188,8 @@ const char *group_name(const struct group *group);
 #define POLICY_MANAGEMENT "dfw-management"
 #define POLICY_BLOCKED	  "dfw-blocked"
 #define POLICY_FIRST_TIER "dfw"
+/* A policy may define this group. Only an operator assigns the names, tags and addresses in it. */
+#define POLICY_RESERVED "dfw-reserved"
 bool group_built_in(const struct group *group);
 /* The number of members that the policy gives the group, and the malloc'd text of member n. */
 size_t group_size(const struct group *group);
@@ -213,6 +215,9 @@ struct policy_prefix {
 	uint8_t zero[7];
 };
 
+/* Patterns ignore a name from this character on, so it can tell two vports of one name apart. */
+#define POLICY_ALIAS '@'
+
 /* A vport on any host. */
 struct policy_vport {
 	const char *name;
@@ -224,7 +229,17 @@ struct policy_vport {
 	size_t nr_prefixes;
 	const char *profile; /* NULL: "default" */
 	bool here;	     /* on this host: rule sets are wanted for it */
+	/* These two concern only the rules of other vports. An address in doubt is in no group. It
+	 * matches every denial that names vports, and no allowance that excludes vports. */
+	bool doubted;
+	uint32_t ceded; /* bit i: addresses[i] is another vport's after all */
 };
+
+/* Whether vport->addresses[i] counts for the vport. */
+static inline bool vport_keeps(const struct policy_vport *vport, size_t i)
+{
+	return i >= 32 || !(vport->ceded >> i & 1);
+}
 
 /* Whether the text is a host name, such as www.example.org. */
 bool policy_name_valid(const char *name);
@@ -244,6 +259,9 @@ struct group_query {
 /* Returns the answer for each group, in the order of policy_nth_group(). It is malloc'd; NULL: no
  * memory. */
 bool *policy_groups_of(const struct policy *policy, const struct group_query *query);
+/* Like policy_groups_of(), for one group and without the members at run time: 0, 1 or -ENOMEM. */
+int policy_group_holds(const struct policy *policy, const struct group *group,
+		       const struct group_query *query);
 /* Whether the rule's local end includes the query's vport or overlaps its prefixes. `groups` is
  * from policy_groups_of(). True for a default. */
 bool policy_rule_concerns(const struct policy *policy, uint32_t id, enum dfw_direction direction,

@@ -40,11 +40,12 @@ $(B)/san/tests.a: $(call san,$(TESTLIB))
 names = $(basename $(notdir $(wildcard selftests/$(1)/*.c)))
 unit = $(addprefix $(T)/unit/,$(1))
 PLAIN_TESTS := $(call unit,$(filter-out \
-	$(addprefix dfwd_,certificates history remote times watched year), \
+	$(addprefix dfwd_,certificates history registry remote times watched year), \
 	$(call names,unit)))
 BPF_TESTS := $(call unit,$(addprefix bpf_,$(call names,bpf)))
 WORLD_TESTS := $(call unit,\
-	$(addprefix world_,certificates history hosts judge moves remote times watched year))
+	$(addprefix world_,certificates history hosts judge moves \
+	registry remote times watched year))
 UNIT_TESTS := $(PLAIN_TESTS) $(BPF_TESTS) $(WORLD_TESTS)
 tests = $(filter $(call unit,$(1)),$(UNIT_TESTS))
 
@@ -173,7 +174,8 @@ bench-tools: $(BENCH_TOOLS)
 .PHONY: test check check-long kernels unit-tests conformance sim fuzz lint
 # `make test` runs every unit test but these. None needs a package beyond those of the build.
 ROOT_TESTS := bpf_% ctl_client view_pins
-SLOW_TESTS := datapath_soak datapath_table dfwd_hosts dfwd_judge dfwd_moves policy_classbench \
+SLOW_TESTS := world_registry \
+	datapath_soak datapath_table dfwd_hosts dfwd_judge dfwd_moves policy_classbench \
 	world_history world_moves world_year
 # `make check` leaves these to selftests/long/simulated_cluster.sh. world_* runs the same sources.
 LONG_TESTS := $(call unit,dfwd_hosts dfwd_judge dfwd_moves)

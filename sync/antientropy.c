@@ -72,8 +72,15 @@ static void pack_entries(struct packer *packer, const struct origin *origin, uin
 		if (!registry_put_delta(origin, &known, &packer->writer)) {
 			/* The entry exceeds an empty packet. No such entry is ever accepted. */
 			if (writer_used(&packer->writer) <= WIRE_HEADER)
-				return;
+				break;
 			packer_flush(packer);
+		}
+	/* An early entry has replaced one of the delta. A lost origin never fills the gap. */
+	for (size_t i = origin->nr;
+	     i > 0 && origin->entries[i - 1]->version > origin->known && packer_open(packer); i--)
+		if (!registry_put_single(&packer->writer, origin->entries[i - 1], false)) {
+			packer_flush(packer);
+			registry_put_single(&packer->writer, origin->entries[i - 1], false);
 		}
 }
 
@@ -206,6 +213,7 @@ void antientropy_on_compare(struct sync *sync, uint32_t from, const struct compa
 		return;
 	}
 	sync->ready_ms = earlier(sync->ready_ms, sync->now);
+	sync->in_step = true;
 	if (compare->answer) {
 		sync->agree -= sync->agree > 0;
 		if (sync->agree)

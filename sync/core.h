@@ -218,6 +218,8 @@ struct sync {
 	struct registry registry;
 	int64_t compare_ms;
 	uint32_t compared; /* the host of the last comparison */
+	bool in_step;	   /* another host has had the same registry since this start */
+	bool unsaved;	   /* sync_save() may have something to write */
 	uint32_t agree;	   /* "equal" answers still needed before the long interval */
 	/* From this time on, a vport without an owner in the registry counts as new. */
 	int64_t ready_ms;

@@ -28,6 +28,8 @@
 	X(ended_late, datapath.ended_late, "retries to end a flow that another CPU held")  \
 	X(not_shared, datapath.not_shared,                                                 \
 	  "flows from other members of share groups that the kernel did not take")         \
+	X(registry_errors, registry_file.errors,                                           \
+	  "failed writes and damaged copies of the registry on disk")                      \
 	X(questions_unanswered, queries.timeouts, "requests to hosts that did not answer") \
 	X(questions_refused, queries.refused,                                              \
 	  "requests refused because the host may not ask them, or asks too many")

@@ -122,12 +122,9 @@ void sync_each_vport(const struct sync *sync,
 	}
 }
 
-bool sync_host_complete(const struct sync *sync, uint32_t host)
+bool sync_in_step(const struct sync *sync)
 {
-	const struct entry *entry =
-		registry_get(&sync->registry, host, ENTRY_HOST, (struct uuid){0});
-
-	return entry && entry->origin->known >= entry->version;
+	return sync->in_step;
 }
 
 int sync_host_info(const struct sync *sync, uint32_t host, struct host_info *info)
@@ -136,4 +133,59 @@ int sync_host_info(const struct sync *sync, uint32_t host, struct host_info *inf
 		registry_get(&sync->registry, host, ENTRY_HOST, (struct uuid){0});
 
 	return entry ? host_info_decode(entry_value(entry), info) : -ENOENT;
+}
+
+/* ---- Across restarts (R9) -------------------------------------------------------------------- */
+
+/* Returns false if the packet is full. An invented host has no entries, and is left out. */
+static bool save_members(struct sync *sync, struct writer *packet)
+{
+	for (size_t i = 0; i < sync->members.map.nr; i++) {
+		struct member *member = sync->members.map.things[i];
+		const struct origin *origin = registry_origin(&sync->registry, member->host);
+		const struct member_record record = member_to_record(member);
+
+		if (member->saved || !origin || !origin->nr)
+			continue;
+		member->saved = put_member_record(packet, &record);
+		if (!member->saved)
+			return false;
+	}
+	return true;
+}
+
+size_t sync_save(struct sync *sync, bool anew, uint8_t bytes[WIRE_FRAME])
+{
+	struct writer packet;
+
+	if (!anew && !sync->unsaved)
+		return 0;
+	for (size_t i = 0; anew && i < sync->members.map.nr; i++)
+		((struct member *)sync->members.map.things[i])->saved = false;
+	packet_begin(&packet, bytes, WIRE_FRAME);
+	sync->unsaved = !registry_put_unsaved(&sync->registry, anew, &packet) ||
+			!save_members(sync, &packet);
+	return writer_used(&packet) > WIRE_HEADER ? writer_used(&packet) : 0;
+}
+
+int sync_load(struct sync *sync, const void *bytes, size_t nr)
+{
+	struct reader reader, value;
+	struct member_record record;
+	int first = packet_open(&reader, bytes, nr);
+	uint16_t type;
+
+	if (first < 0)
+		return first;
+	while (tlv_next(&reader, &type, &value)) {
+		int r = 0;
+
+		if (type == MESSAGE_ENTRIES)
+			r = registry_on_entries(&sync->registry, value);
+		else if (type == MESSAGE_MEMBER)
+			r = get_member_record(value, &record)
+				    ?: members_restore(&sync->members, sync->now, &record);
+		first = first ?: r;
+	}
+	return reader.bad ? -EBADMSG : first;
 }

@@ -288,12 +288,32 @@ int members_learn(struct members *members, int64_t now, const struct member_reco
 	}
 
 	member->incarnation = record->incarnation;
+	member->saved &= strcmp(member->address, record->address) == 0 &&
+			 (member->state == MEMBER_LEFT) == (record->state == MEMBER_LEFT);
 	member->nr_accusers = 0;
 	if (record->state == MEMBER_SUSPECT)
 		accuse(members, member, record->by);
 	memcpy(member->address, record->address, sizeof(member->address));
 	set_state(members, now, member, record->state);
 	gossip_tell(members->gossip, &member->rumour);
+	members->changed(members->data, member);
+	return 0;
+}
+
+int members_restore(struct members *members, int64_t now, const struct member_record *record)
+{
+	struct member *member = hostmap_find(&members->map, record->host);
+
+	if (!record->host || record->host == members->self.host)
+		return 0;
+	if (!member && members->map.nr >= MEMBERS_MAX)
+		return -ENOSPC;
+	member = member ?: add_new_member(members, now, record->host);
+	if (!member)
+		return -ENOMEM;
+	member->incarnation = 1;
+	memcpy(member->address, record->address, sizeof(member->address));
+	set_state(members, now, member, record->state == MEMBER_LEFT ? MEMBER_LEFT : MEMBER_DEAD);
 	members->changed(members->data, member);
 	return 0;
 }

@@ -41,6 +41,7 @@ struct member {
 	uint8_t nr_accusers;
 	uint32_t accusers[SUSPICION_ACCUSERS + 1];
 	uint64_t incarnation;
+	bool saved;	  /* sync_save() has written this record */
 	int64_t since_ms; /* in this state */
 	struct rumour rumour;
 	char address[WIRE_TEXT_LEN];
@@ -123,6 +124,10 @@ void members_on_ping_request(struct members *members, int64_t now, uint32_t from
 			     const struct ping_request *request);
 /* Returns 0, or -ENOMEM or -ENOSPC if a new member could not be stored. */
 int members_learn(struct members *members, int64_t now, const struct member_record *record);
+
+/* Makes a host of an earlier start known, as dead or as left, and tells no other host. Any record
+ * of the host itself supersedes this one. Returns 0, -ENOMEM or -ENOSPC. */
+int members_restore(struct members *members, int64_t now, const struct member_record *record);
 
 /* NULL when unknown. This host is a member too. */
 const struct member *members_find(const struct members *members, uint32_t host);

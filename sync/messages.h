@@ -296,8 +296,9 @@ bool next_value(struct reader *reader, uint8_t *number, struct reader *value);
  * that are not listed here. */
 enum vport_number {
 	VPORT_NAME = 1,
-	VPORT_STATE = 6,  /* one byte, enum vport_state_bit */
-	VPORT_SHARE = 10, /* as in <vport.h>: members of a share group find each other by it */
+	VPORT_STATE = 6,   /* one byte, enum vport_state_bit */
+	VPORT_SHARE = 10,  /* as in <vport.h>: members of a share group find each other by it */
+	VPORT_VACANT = 20, /* no bytes: the VM has ended, so the addresses are in doubt (A2) */
 };
 
 enum vport_state_bit {

@@ -21,17 +21,22 @@ static void put_entry(struct writer *writer, const struct entry *entry)
 							.signature = entry_signature(entry)});
 }
 
-static bool put_registry_rumour(struct writer *writer, const struct rumour *rumour)
+bool registry_put_single(struct writer *writer, const struct entry *entry, bool rumour)
 {
-	const struct entry *entry =
-		(const void *)((const char *)rumour - offsetof(struct entry, rumour));
 	uint8_t *begin = tlv_begin(writer, MESSAGE_ENTRIES);
 
 	put_entries_head(writer, &(struct entries_head){.origin = entry->origin->host,
 							.from = entry->previous,
-							.rumour = 1});
+							.rumour = rumour});
 	put_entry(writer, entry);
 	return tlv_end(writer, begin);
+}
+
+static bool put_registry_rumour(struct writer *writer, const struct rumour *rumour)
+{
+	return registry_put_single(
+		writer, (const void *)((const char *)rumour - offsetof(struct entry, rumour)),
+		true);
 }
 
 /* ---- Entries by vport ------------------------------------------------------------------------ */
@@ -391,6 +396,38 @@ bool registry_put_delta(const struct origin *origin, uint64_t *known, struct wri
 	}
 	*known = sent;
 	return tlv_end(writer, begin);
+}
+
+/* Entries that came early are used, so they are saved too. False: the packet is full. */
+static bool put_unsaved(struct origin *origin, struct writer *packet)
+{
+	while (upper(origin, origin->saved) < upper(origin, origin->known))
+		if (!registry_put_delta(origin, &origin->saved, packet))
+			return false;
+	for (size_t at = upper(origin, origin->known); at < origin->nr; at++) {
+		struct entry *entry = origin->entries[at];
+
+		if (!entry->saved_early && !registry_put_single(packet, entry, false))
+			return false;
+		entry->saved_early = true;
+	}
+	return true;
+}
+
+bool registry_put_unsaved(struct registry *registry, bool anew, struct writer *packet)
+{
+	for (size_t i = 0; anew && i < registry->origins.nr; i++) {
+		struct origin *origin = registry->origins.things[i];
+
+		origin->saved = 0;
+		for (size_t at = 0; at < origin->nr; at++)
+			origin->entries[at]->saved_early = false;
+	}
+	for (size_t i = 0; i < registry->origins.nr; i++)
+		if (registry->origins.things[i] != registry->own &&
+		    !put_unsaved(registry->origins.things[i], packet))
+			return false;
+	return true;
 }
 
 const struct entry *registry_get(const struct registry *registry, uint32_t host,

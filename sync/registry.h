@@ -25,6 +25,7 @@ struct entry {
 	uint8_t kind;
 	bool deleted;
 	bool has_signature;
+	bool saved_early; /* registry_put_unsaved() has written it before it was in order */
 	uint16_t nr;
 	uint8_t value[]; /* followed by the signature */
 };
@@ -32,6 +33,7 @@ struct entry {
 struct origin {
 	uint32_t host;
 	uint64_t known;
+	uint64_t saved; /* the version up to which registry_put_unsaved() has written the entries */
 	size_t nr_deleted;
 	struct entry **entries; /* by version */
 	size_t nr;
@@ -89,6 +91,13 @@ int registry_on_entries(struct registry *registry, struct reader reader);
 /* Writes as many entries of `origin` after version *known as fit into one TLV, and advances *known.
  * Returns false if none fits. */
 bool registry_put_delta(const struct origin *origin, uint64_t *known, struct writer *writer);
+
+/* Writes one entry as a TLV of its own. Returns false if it does not fit. */
+bool registry_put_single(struct writer *writer, const struct entry *entry, bool rumour);
+
+/* Writes the entries of other hosts that no earlier call has written, or all with `anew`. Returns
+ * false if the packet is full; then call it again with an empty one. */
+bool registry_put_unsaved(struct registry *registry, bool anew, struct writer *packet);
 
 /* Creates the origin of a host that has sent no entry yet. Returns 0 or -ENOMEM. */
 int registry_know(struct registry *registry, uint32_t host);

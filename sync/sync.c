@@ -399,7 +399,7 @@ static void member_changed(void *data, const struct member *member)
 
 	if (registry_know(&sync->registry, member->host))
 		sync->counters.no_memory++;
-	sync->members_changed = true;
+	sync->members_changed = sync->unsaved = true;
 	wake(sync, sync->now);
 	if (sync->env->member_changed) {
 		struct member_record record = member_to_record(member);
@@ -478,6 +478,7 @@ static int on_entries(struct sync *sync, struct reader reader)
 {
 	int r = registry_on_entries(&sync->registry, reader);
 
+	sync->unsaved = true;
 	sync->counters.forged_entries += r == -EKEYREJECTED;
 	sync->counters.unknown_origins += r == -ENOKEY;
 	return r == -EKEYREJECTED || r == -ENOKEY ? 0 : r;

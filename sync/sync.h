@@ -116,15 +116,21 @@ int sync_vport_find(const struct sync *sync, struct uuid vport, struct sync_vpor
 /* Calls `each` with the owner's entry of every vport in the registry, local ones too. */
 void sync_each_vport(const struct sync *sync,
 		     void (*each)(void *data, const struct sync_vport *vport), void *data);
-/* Have all entries of the host arrived, up to its last host entry? Then a vport that is missing
- * here does not exist there. */
-bool sync_host_complete(const struct sync *sync, uint32_t host);
+/* Has another host had the same members and registry since this start? */
+bool sync_in_step(const struct sync *sync);
 /* -ENOENT: the host's entry has not arrived. */
 int sync_host_info(const struct sync *sync, uint32_t host, struct host_info *info);
 /* Returns this host's own entry. */
 const struct host_info *sync_own_info(const struct sync *sync);
 /* Tells the other hosts the head of this host's history. */
 void sync_history_head(struct sync *sync, const struct digest *head);
+
+/* Writes members and entries of other hosts that no earlier call has written. Returns the length;
+ * 0 if none is left. With `anew` it begins from the start. */
+size_t sync_save(struct sync *sync, bool anew, uint8_t bytes[WIRE_FRAME]);
+/* Takes back the bytes of one sync_save() of an earlier start. Call it for each in order, right
+ * after sync_start. Returns 0, or the error of the first part that was refused. */
+int sync_load(struct sync *sync, const void *bytes, size_t nr);
 
 /* ---- Vports and flows ------------------------------------------------------------------------ */
 

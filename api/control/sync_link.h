@@ -27,9 +27,10 @@
  *                  enforced; "asks": new, held until port-activate says that no other host has it;
  *                  "arriving": made by port-prepare, or released; "released": see port-release
  * Requests of dfwsyncd:
- *   remote-vports  memfd: {"vports": [{"name", "uuid", "host", "macs", "ips", "learned", "tags"}],
- *                  "hosts": ["b", ..], "whole": bool}. Vports of other hosts, for groups. dfwd
- *                  keeps the vports of hosts that are not in "hosts", unless "whole" is true.
+ *   remote-vports  memfd: {"vports": [as in the notice, with "host", "ended" and "lost"], "gone":
+ *                  [uuid], "whole": bool, "vacant": [uuid]}. The vports of other hosts that are new
+ *                  or changed, and those that are gone. "whole": there are no others. "vacant":
+ *                  vports of this host whose VM has ended.
  *   policy-check   memfd: the bundle -> memfd: {"started", "generation": the active one}.
  *                  -EINVAL: "errors", lines
  *   policy-stage   {"generation"}, memfd: the bundle as in policy/GENERATION.json. "errors" as

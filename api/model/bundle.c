@@ -159,14 +159,19 @@ int bundle_set_time(const json_t *bundle, struct policy **policy, struct policy_
 	return r;
 }
 
-int bundle_parse(const json_t *bundle, struct policy **policy, struct policy_errors *errors)
+int bundle_parse_texts(const json_t *bundle, struct policy **policy, struct policy_errors *errors)
 {
 	const char *name = json_text(bundle, "main");
 	json_t *files = json_object_get(bundle, "files");
 	struct policy_reader reader = {.read = read_bundled, .data = files};
 
-	int r = name && json_is_array(files) ? policy_parse(&reader, name, policy, errors)
-					     : -EBADMSG;
+	return name && json_is_array(files) ? policy_parse(&reader, name, policy, errors)
+					    : -EBADMSG;
+}
+
+int bundle_parse(const json_t *bundle, struct policy **policy, struct policy_errors *errors)
+{
+	int r = bundle_parse_texts(bundle, policy, errors);
 
 	return r < 0 ? r : bundle_set_time(bundle, policy, errors);
 }

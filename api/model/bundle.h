@@ -21,6 +21,8 @@ json_t *bundle_of_text(const char *name, json_t *text);
  * for the current time. A `for` counts from its entry in "started", or else from "applied_at", or
  * else from now. */
 int bundle_parse(const json_t *bundle, struct policy **policy, struct policy_errors *errors);
+/* Like bundle_parse(), but reads no clock and no time zone. */
+int bundle_parse_texts(const json_t *bundle, struct policy **policy, struct policy_errors *errors);
 
 /* Returns "applied_at" in seconds since 1970, or the current time if the bundle has none. */
 int64_t bundle_applied_at(const json_t *bundle);

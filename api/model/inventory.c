@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 #include "addr.h"
+#include "claims.h"
 #include "inventory.h"
 #include "json.h"
 
@@ -17,6 +18,7 @@ struct policy_vport vport_of_spec(const struct vport_spec *spec)
 		.nr_prefixes = spec->nr_prefixes,
 		.profile = spec->profile,
 		.here = true,
+		.doubted = spec->vacant,
 	};
 }
 
@@ -37,12 +39,20 @@ bool vport_has_reserved(const struct policy_vport *vport)
 	return reserved;
 }
 
-/* Whether an address or a prefix of the vport overlaps this prefix. */
-static bool reaches_into(const struct policy_vport *vport, const struct policy_prefix *prefix)
+/* Whether an address or a prefix of `other` overlaps this prefix. The prefixes of an ended VM yield
+ * to those of a `living` one. */
+static bool reaches_into(const struct claimant *other, const struct policy_prefix *prefix,
+			 bool living)
 {
+	const struct policy_vport *vport = other->vport;
+
+	if (other->standing == STANDING_ENDED)
+		return false;
 	for (size_t i = 0; i < vport->nr_addresses; i++)
 		if (prefix_has(&prefix->address, prefix->bits, &vport->addresses[i]))
 			return true;
+	if (living && other->standing < STANDING_NO_DEVICE)
+		return false;
 	for (size_t i = 0; i < vport->nr_prefixes; i++)
 		if (prefix_has(&prefix->address, prefix->bits, &vport->prefixes[i].address) ||
 		    prefix_has(&vport->prefixes[i].address, vport->prefixes[i].bits,
@@ -51,18 +61,24 @@ static bool reaches_into(const struct policy_vport *vport, const struct policy_p
 	return false;
 }
 
-/* Whether no vport but `owner` has an address of the prefix. */
-static bool prefix_is_alone(const struct policy_vport *vports, size_t nr, size_t owner,
-			    const struct policy_prefix *prefix)
+/* Whether the vport's prefix k counts for it: a shared address that it has not ceded, or a prefix
+ * that no other vport reaches into. */
+static bool keeps_prefix(const struct claimant *all, size_t nr, const struct claimant *owner,
+			 size_t k)
 {
-	for (size_t i = 0; i < nr; i++)
-		if (i != owner && reaches_into(&vports[i], prefix))
+	const struct policy_prefix *prefix = &owner->vport->prefixes[k];
+
+	if (prefix->bits == DFW_ADDR_BITS)
+		return !(owner->ceded_prefixes >> k & 1);
+	for (const struct claimant *other = all; other < all + nr; other++)
+		if (other != owner &&
+		    reaches_into(other, prefix, owner->standing >= STANDING_NO_DEVICE))
 			return false;
 	return true;
 }
 
-/* Removes the prefixes that overlap other vports. `kept` must have space for all prefixes. */
-static int settle_prefixes(struct policy_vport *vports, size_t nr, struct policy_prefix *kept)
+/* Removes the prefixes that do not count. `kept` must have space for all prefixes. */
+static int settle_prefixes(const struct claimant *all, size_t nr, struct policy_prefix *kept)
 {
 	_cleanup_free_ size_t *counts = calloc(nr + 1, sizeof(*counts));
 	struct policy_prefix *next = kept;
@@ -70,45 +86,179 @@ static int settle_prefixes(struct policy_vport *vports, size_t nr, struct policy
 	if (!counts)
 		return -ENOMEM;
 	for (size_t i = 0; i < nr; i++)
-		for (size_t k = 0; k < vports[i].nr_prefixes; k++)
-			if (vports[i].prefixes[k].bits == DFW_ADDR_BITS ||
-			    prefix_is_alone(vports, nr, i, &vports[i].prefixes[k])) {
-				*next++ = vports[i].prefixes[k];
+		for (size_t k = 0; k < all[i].vport->nr_prefixes; k++)
+			if (keeps_prefix(all, nr, &all[i], k)) {
+				*next++ = all[i].vport->prefixes[k];
 				counts[i]++;
 			}
 	for (size_t i = 0; i < nr; kept += counts[i++]) {
-		vports[i].prefixes = kept;
-		vports[i].nr_prefixes = counts[i];
+		all[i].vport->prefixes = kept;
+		all[i].vport->nr_prefixes = counts[i];
 	}
 	return 0;
 }
 
-int inventory_list(const struct vport_spec *const *specs, size_t nr_specs,
-		   struct remote_vports *remote, struct policy_vport **vports, size_t *nr,
-		   bool *reserved)
+/* A vport that moves is here and in the remote list. It has a device if either host has one. */
+static struct claimant local_claimant(const struct vport_spec *spec,
+				      const struct remote_vport *twin)
+{
+	struct claimant claimant = {.uuid = spec->uuid,
+				    .share = spec->share,
+				    .epoch = twin ? twin->epoch : spec->epoch,
+				    .nr_learned = spec->nr_learned,
+				    .standing =
+					    spec->vacant ? STANDING_VACANT : STANDING_NO_DEVICE};
+
+	if (spec->attached)
+		claimant.standing = STANDING_DEVICE;
+	else if (twin && twin->standing != STANDING_ENDED)
+		claimant.standing = twin->standing;
+	return claimant;
+}
+
+/* Fills `vports` and `claimants` in parallel, and returns their number, or -ENOMEM. */
+static ssize_t list_claimants(const struct vport_spec *const *specs, size_t nr_specs,
+			      const struct remote_vports *remote, struct policy_vport *vports,
+			      struct claimant *claimants)
+{
+	_cleanup_free_ bool *moves = calloc(remote->nr + 1, sizeof(*moves));
+	size_t nr;
+
+	if (!moves)
+		return -ENOMEM;
+	for (nr = 0; nr < nr_specs; nr++) {
+		const struct remote_vport *twin = remote_vports_find(remote, specs[nr]->uuid);
+
+		if (twin)
+			moves[remote_vports_place(remote, twin->uuid)] = true;
+		vports[nr] = vport_of_spec(specs[nr]);
+		claimants[nr] = local_claimant(specs[nr], twin);
+	}
+	for (size_t i = 0; i < remote->nr; i++) {
+		struct remote_vport *vport = remote->list[i];
+
+		if (moves[i])
+			continue;
+		vports[nr] = vport->vport;
+		claimants[nr++] = (struct claimant){.remote = vport,
+						    .uuid = vport->uuid,
+						    .share = vport->share,
+						    .epoch = vport->epoch,
+						    .nr_learned = vport->nr_learned,
+						    .standing = vport->standing};
+	}
+	return (ssize_t)nr;
+}
+
+struct listing {
+	struct policy_vport *vports; /* one block, with their prefixes and the doubted addresses */
+	struct claimant *claimants;  /* parallel to `vports`, but without the last one in doubt */
+	size_t nr_claimants;
+	size_t nr;
+};
+
+/* Frees the contents. */
+static void listing_free(struct listing *listing)
+{
+	free(listing->vports);
+	free(listing->claimants);
+}
+
+/* Appends a vport that stands for the addresses which count for no vport. */
+static void add_doubted(struct listing *listing, const struct dfw_addr *addresses, size_t nr,
+			bool all)
+{
+	static const struct policy_prefix everything[] = {
+		{.bits = 0}, {.address.bytes = {[10] = 0xff, 0xff}, .bits = DFW_V4_PREFIX_BITS}};
+
+	if (nr || all)
+		listing->vports[listing->nr++] =
+			(struct policy_vport){.name = "(in doubt)",
+					      .addresses = addresses,
+					      .nr_addresses = nr,
+					      .prefixes = everything,
+					      .nr_prefixes = all ? ARRAY_SIZE(everything) : 0,
+					      .doubted = true};
+}
+
+/* The addresses of a vport are in doubt if its standing is below `least`. */
+static int listing_make(struct listing *listing, const struct policy *policy,
+			const struct vport_spec *const *specs, size_t nr_specs,
+			struct remote_vports *remote, enum standing least)
 {
 	const size_t capacity = nr_specs + remote->nr + 1;
-	size_t nr_prefixes = 0;
-	int r;
+	size_t nr_prefixes = 0, nr_addresses = 0, nr_doubted = 0;
+	struct policy_prefix *prefixes;
+	struct dfw_addr *doubted;
+	ssize_t r;
 
 	for (size_t i = 0; i < nr_specs; i++)
 		nr_prefixes += specs[i]->nr_prefixes;
-	for (size_t i = 0; i < remote->nr; i++)
-		nr_prefixes += remote->list[i].nr_prefixes;
-	/* One allocation holds the vports, and then their prefixes. */
-	*vports =
-		calloc(1, capacity * sizeof(**vports) + nr_prefixes * sizeof(struct policy_prefix));
-	if (!*vports)
-		return -ENOMEM;
-	for (*nr = 0; *nr < nr_specs; ++*nr)
-		(*vports)[*nr] = vport_of_spec(specs[*nr]);
-	r = remote_vports_append(remote, *vports, nr);
-	for (size_t i = 0; reserved && i < *nr; i++)
-		*reserved |= vport_has_reserved(&(*vports)[i]);
-	return r < 0 || !nr_prefixes
-		       ? r
-		       : settle_prefixes(*vports, *nr,
-					 (struct policy_prefix *)(*vports + capacity));
+	for (size_t i = 0; i < remote->nr; i++) {
+		nr_prefixes += remote->list[i]->vport.nr_prefixes;
+		nr_addresses += remote->list[i]->vport.nr_addresses;
+	}
+	/* The vports of one host never contest an address. */
+	listing->vports =
+		calloc(1, capacity * sizeof(*listing->vports) + nr_prefixes * sizeof(*prefixes) +
+				  (nr_addresses + nr_prefixes) * sizeof(*doubted));
+	listing->claimants = calloc(capacity, sizeof(*listing->claimants));
+	r = listing->vports && listing->claimants
+		    ? list_claimants(specs, nr_specs, remote, listing->vports, listing->claimants)
+		    : -ENOMEM;
+	if (r < 0)
+		return (int)r;
+	listing->nr = listing->nr_claimants = (size_t)r;
+	prefixes = (struct policy_prefix *)(listing->vports + capacity);
+	doubted = (struct dfw_addr *)(prefixes + nr_prefixes);
+	for (size_t i = 0; i < listing->nr; i++) {
+		listing->claimants[i].vport = &listing->vports[i];
+		if (claimant_check_grant(&listing->claimants[i], policy) < 0)
+			return -ENOMEM;
+		listing->vports[i].doubted = listing->claimants[i].standing < least;
+	}
+	r = remote->nr ? claims_settle(listing->claimants, listing->nr, doubted, &nr_doubted) : 0;
+	remote->contested = r != 0;
+	if (r >= 0 && nr_prefixes)
+		r = settle_prefixes(listing->claimants, listing->nr, prefixes);
+	add_doubted(listing, doubted, nr_doubted, remote->unknown);
+	return r < 0 ? (int)r : 0;
+}
+
+int inventory_list(const struct policy *policy, const struct vport_spec *const *specs,
+		   size_t nr_specs, struct remote_vports *remote, struct policy_vport **vports,
+		   size_t *nr, bool *reserved)
+{
+	_cleanup_(listing_free) struct listing listing = {};
+	int r = listing_make(&listing, policy, specs, nr_specs, remote, STANDING_NO_DEVICE);
+
+	if (r < 0)
+		return r;
+	for (size_t i = 0; i < listing.nr_claimants; i++)
+		*reserved |= vport_has_reserved(&listing.vports[i]);
+	*vports = TAKE_PTR(listing.vports);
+	*nr = listing.nr;
+	return 0;
+}
+
+int inventory_name_conflicts(const json_t *vports, const struct policy *policy)
+{
+	_cleanup_(remote_vports_free) struct remote_vports all = {};
+	_cleanup_(listing_free) struct listing listing = {};
+	int r = remote_vports_put(&all, vports);
+
+	if (r >= 0)
+		r = listing_make(&listing, policy, NULL, 0, &all, STANDING_NO_DEVICE);
+	for (size_t i = 0; r >= 0 && i < listing.nr_claimants; i++) {
+		const struct claimant *claimant = &listing.claimants[i];
+
+		if (claimant->loss)
+			r = json_object_update_new(
+				claimant->remote->json,
+				json_pack("{s:s, s:o}", "conflict", claimant->rival->remote->host,
+					  "conflict_text", claimant_loss_text(claimant)));
+	}
+	return r < 0 ? -ENOMEM : 0;
 }
 
 /* ---- Outside dfwd ---------------------------------------------------------------------------- */
@@ -116,6 +266,7 @@ int inventory_list(const struct vport_spec *const *specs, size_t nr_specs,
 int inventory_read(struct inventory *inventory, const json_t *answer, const char *members_path)
 {
 	const json_t *specs = json_object_get(answer, "vports");
+	_cleanup_(listing_free) struct listing listing = {};
 	int r = 0;
 
 	*inventory = (struct inventory){
@@ -129,11 +280,12 @@ int inventory_read(struct inventory *inventory, const json_t *answer, const char
 		r = spec_from_json(json_array_get(specs, i),
 				   &inventory->specs[inventory->nr_specs++]);
 	if (r == 0)
-		r = remote_vports_read(json_object_get(answer, "remote"), &inventory->remote);
-	if (r == 0)
-		r = inventory_list((const struct vport_spec *const *)inventory->specs,
-				   inventory->nr_specs, &inventory->remote, &inventory->vports,
-				   &inventory->nr, NULL);
+		r = remote_vports_put(&inventory->remote, json_object_get(answer, "remote"));
+	if (r >= 0)
+		r = listing_make(&listing, NULL, (const struct vport_spec *const *)inventory->specs,
+				 inventory->nr_specs, &inventory->remote, STANDING_VACANT);
+	inventory->vports = TAKE_PTR(listing.vports);
+	inventory->nr = listing.nr_claimants;
 	for (size_t i = 0; i < inventory->nr; i++)
 		inventory->vports[i].here = true;
 	return r < 0 ? r : members_read(&inventory->members, members_path);
@@ -150,4 +302,19 @@ void inventory_free(struct inventory *inventory)
 	remote_vports_free(&inventory->remote);
 	json_decref(inventory->management);
 	members_close(&inventory->members);
+}
+
+int inventory_for(const struct inventory *inventory, const struct policy *policy,
+		  struct policy_vport **vports, size_t *nr)
+{
+	_cleanup_(listing_free) struct listing listing = {};
+	struct remote_vports remote = inventory->remote;
+	int r = listing_make(&listing, policy, (const struct vport_spec *const *)inventory->specs,
+			     inventory->nr_specs, &remote, STANDING_VACANT);
+
+	for (size_t i = 0; i < listing.nr_claimants; i++)
+		listing.vports[i].here = true;
+	*vports = TAKE_PTR(listing.vports);
+	*nr = listing.nr;
+	return r;
 }

@@ -19,14 +19,20 @@ struct policy_vport vport_of_spec(const struct vport_spec *spec);
 /* Whether the vport has an address in 240.0.0.0/4. */
 bool vport_has_reserved(const struct policy_vport *vport);
 
-/* Lists the vports of a policy: the `nr_specs` of this host, which are sorted by name, and then
- * those of other hosts. A vport keeps a prefix only if no other vport overlaps it. *vports is
- * malloc'd, and points into the specs and into `remote`. *reserved, if given, is set if
- * vport_has_reserved() holds for one. Returns 0 or -ENOMEM. */
-int inventory_list(const struct vport_spec *const *specs, size_t nr_specs,
-		   struct remote_vports *remote, struct policy_vport **vports, size_t *nr,
-		   bool *reserved);
+/* Lists the vports of a policy: the `nr_specs` of this host, then those of other hosts, and last a
+ * vport for the addresses in doubt, if there are any (claims.h). A vport keeps a prefix only if no
+ * other vport overlaps it. *vports is malloc'd, and points into the specs and into `remote`.
+ * *reserved is set if vport_has_reserved() holds for one. Returns 0 or -ENOMEM. */
+int inventory_list(const struct policy *policy, const struct vport_spec *const *specs,
+		   size_t nr_specs, struct remote_vports *remote, struct policy_vport **vports,
+		   size_t *nr, bool *reserved);
 
+/* Sets "conflict" (the rival's host) and "conflict_text" in each vport that has lost a name or an
+ * address. `vports` is an array of all vports of a cluster. `policy` may be NULL.
+ * Returns 0 or -ENOMEM. */
+int inventory_name_conflicts(const json_t *vports, const struct policy *policy);
+
+/* It takes a stopped VM as running, since a policy is judged for the time to come. */
 struct inventory {
 	struct policy_vport *vports; /* each is `here`, so that it gets rule sets */
 	size_t nr;
@@ -43,5 +49,11 @@ int inventory_read(struct inventory *inventory, const json_t *answer, const char
 /* Frees the contents. They may be all zero. */
 void inventory_free(struct inventory *inventory);
 #define _cleanup_inventory_ _cleanup_(inventory_free)
+
+/* Lists the vports to compile this policy for: those of the inventory in their order, with the
+ * claims that the policy's reserved group leaves them, and then the addresses in doubt. The caller
+ * frees *vports. Returns 0 or -ENOMEM. */
+int inventory_for(const struct inventory *inventory, const struct policy *policy,
+		  struct policy_vport **vports, size_t *nr);
 
 #endif

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "addr.h"
 #include "file.h"
 #include "json.h"
 #include "log.h"
@@ -10,113 +11,190 @@
 #include "state_file.h"
 #include "vport.h"
 
-/* Frees the vport's contents. */
-static void clear_vport(struct remote_vport *vport)
+/* ---- One vport ------------------------------------------------------------------------------- */
+
+/* Frees the vport. */
+static void remote_vport_free(struct remote_vport *vport)
 {
-	for (size_t i = 0; i < vport->nr_tags; i++) {
-		free((char *)vport->tags[i].key);
-		free((char *)vport->tags[i].value);
+	json_decref(vport->json);
+	free(vport);
+}
+
+/* Reads the standing from a vport's JSON. */
+static enum standing standing_of(const json_t *json)
+{
+	if (json_is_true(json_object_get(json, "ended")))
+		return STANDING_ENDED;
+	if (json_is_true(json_object_get(json, "attached")) || json_text(json, "open"))
+		return STANDING_DEVICE;
+	return json_is_true(json_object_get(json, "vacant")) ? STANDING_VACANT : STANDING_NO_DEVICE;
+}
+
+/* Makes the vport and its arrays in one block. `spec` was read from `json`. NULL: no memory. */
+static struct remote_vport *remote_vport_new(json_t *json, const struct vport_spec *spec)
+{
+	json_t *tags = json_object_get(json, "tags"), *value;
+	const size_t address_bytes = spec->nr_addresses * sizeof(*spec->addresses);
+	const size_t prefix_bytes = spec->nr_prefixes * sizeof(*spec->prefixes);
+	struct remote_vport *new = malloc(sizeof(*new) + address_bytes + prefix_bytes +
+					  json_object_size(tags) * sizeof(struct policy_tag));
+	struct policy_tag *tag;
+	const char *key;
+	char *addresses;
+
+	if (!new)
+		return NULL;
+	tag = (struct policy_tag *)(new + 1);
+	addresses = (char *)(tag + json_object_size(tags));
+	*new = (struct remote_vport){
+		.json = json_incref(json),
+		.host = json_text(json, "host"),
+		.share = json_text_or(json, "share", ""),
+		.epoch = spec->epoch,
+		.standing = standing_of(json),
+		.lost = json_is_true(json_object_get(json, "lost")),
+		.nr_learned = spec->nr_learned,
+		.vport = {.name = json_text(json, "name"),
+			  .tags = tag,
+			  .addresses = memcpy(addresses, spec->addresses, address_bytes),
+			  .nr_addresses = spec->nr_addresses,
+			  .prefixes =
+				  memcpy(addresses + address_bytes, spec->prefixes, prefix_bytes),
+			  .nr_prefixes = spec->nr_prefixes,
+			  .profile = json_text_or(json, "profile", DEFAULT_PROFILE)},
+	};
+	memcpy(new->uuid, spec->uuid, sizeof(new->uuid));
+	json_object_foreach (tags, key, value)
+		if (json_is_string(value))
+			tag[new->vport.nr_tags++] =
+				(struct policy_tag){key, json_string_value(value)};
+	return new;
+}
+
+/* ---- The list -------------------------------------------------------------------------------- */
+
+size_t remote_vports_place(const struct remote_vports *remote, const uint8_t uuid[16])
+{
+	size_t low = 0, high = remote->nr;
+
+	while (low < high) {
+		size_t middle = (low + high) / 2;
+
+		if (memcmp(remote->list[middle]->uuid, uuid, 16) < 0)
+			low = middle + 1;
+		else
+			high = middle;
 	}
-	free(vport->tags);
-	free(vport->addresses);
-	free(vport->prefixes);
-	free(vport->own);
-	free(vport->profile);
+	return low;
 }
 
-/* Moves ownership of the tags' strings from the spec to the vport. */
-static int take_spec(struct remote_vport *vport, struct vport_spec *spec)
+struct remote_vport *remote_vports_find(const struct remote_vports *remote, const uint8_t uuid[16])
 {
-	vport->tags = calloc(spec->nr_tags + 1, sizeof(*vport->tags));
-	vport->addresses = calloc(spec->nr_addresses + 1, sizeof(*vport->addresses));
-	vport->prefixes = calloc(spec->nr_prefixes + 1, sizeof(*vport->prefixes));
-	vport->own = calloc(spec->nr_addresses + 1, sizeof(*vport->own));
-	vport->profile = strdup(spec->profile);
-	if (!vport->tags || !vport->addresses || !vport->prefixes || !vport->own || !vport->profile)
-		return -ENOMEM;
-	memcpy(vport->name, spec->name, sizeof(vport->name));
-	memcpy(vport->uuid, spec->uuid, sizeof(vport->uuid));
-	memcpy(vport->share, spec->share, sizeof(vport->share));
-	memcpy(vport->tags, spec->tags, spec->nr_tags * sizeof(*vport->tags));
-	memcpy(vport->addresses, spec->addresses, spec->nr_addresses * sizeof(*vport->addresses));
-	vport->nr_tags = spec->nr_tags;
-	memcpy(vport->prefixes, spec->prefixes, spec->nr_prefixes * sizeof(*vport->prefixes));
-	vport->nr_addresses = spec->nr_addresses;
-	vport->nr_learned = spec->nr_learned;
-	vport->nr_prefixes = spec->nr_prefixes;
-	spec->nr_tags = 0;
-	return 0;
+	const size_t at = remote_vports_place(remote, uuid);
+
+	return at < remote->nr && memcmp(remote->list[at]->uuid, uuid, 16) == 0 ? remote->list[at]
+										: NULL;
 }
 
-/* Reads an entry of the list. Returns 0, -ENOMEM, or -EINVAL by fail(). */
-static int read_remote_vport(const json_t *json, struct remote_vport *vport)
+bool remote_vports_drop(struct remote_vports *remote, const uint8_t uuid[16])
+{
+	struct remote_vport *vport = remote_vports_find(remote, uuid);
+	const size_t at = remote_vports_place(remote, uuid);
+
+	if (!vport)
+		return false;
+	remote_vport_free(vport);
+	memmove(remote->list + at, remote->list + at + 1,
+		(--remote->nr - at) * sizeof(struct remote_vport *));
+	return true;
+}
+
+/* Returns whether the list has changed, or -ENOMEM. An invalid entry comes from a faulty host. Only
+ * that entry is left out: otherwise one such host would keep all others from learning each other's
+ * vports. */
+static int put_remote_vport(struct remote_vports *remote, json_t *json, size_t *left_out)
 {
 	_cleanup_spec_ struct vport_spec *spec = NULL;
-	const char *host = json_text(json, "host");
-	int r = spec_from_json(json, &spec);
+	uint8_t uuid[16] = {};
+	struct remote_vport *vport = uuid_parse(json_text(json, "uuid"), uuid) == 0
+					     ? remote_vports_find(remote, uuid)
+					     : NULL;
+	size_t at;
+	int r;
 
-	*vport = (struct remote_vport){};
-	if (r < 0)
+	if (vport && json_equal(vport->json, json))
+		return 0;
+	r = spec_from_json(json, &spec);
+	if (r == -ENOMEM)
 		return r;
-	if (!host || !host[0] || strlen(host) >= sizeof(vport->host)) {
-		return fail(-EINVAL, "vport %s: \"host\" is missing or too long", spec->name);
+	if (r < 0 || !json_text(json, "host")) {
+		++*left_out;
+		return vport && remote_vports_drop(remote, uuid);
 	}
-	strcpy(vport->host, host);
-	vport->ended = json_is_true(json_object_get(json, "ended"));
-	r = take_spec(vport, spec);
-	if (r < 0)
-		clear_vport(vport);
-	return r;
+	if (ARRAY_GROW(&remote->list, remote->nr, &remote->capacity, 64) < 0)
+		return -ENOMEM;
+	vport = remote_vport_new(json, spec);
+	if (!vport)
+		return -ENOMEM;
+	remote_vports_drop(remote, uuid);
+	at = remote_vports_place(remote, uuid);
+	memmove(remote->list + at + 1, remote->list + at,
+		(remote->nr++ - at) * sizeof(struct remote_vport *));
+	remote->list[at] = vport;
+	return 1;
+}
+
+int remote_vports_put(struct remote_vports *remote, const json_t *vports)
+{
+	size_t i, left_out = 0;
+	int changes = 0;
+	json_t *entry;
+
+	json_array_foreach (vports, i, entry) {
+		int r = put_remote_vport(remote, entry, &left_out);
+
+		if (r < 0)
+			return fail_errno(r, "cannot keep the vports of other hosts");
+		changes += r;
+	}
+	if (left_out)
+		log_notice("vports of other hosts: %zu of %zu are invalid and left out", left_out,
+			   json_array_size(vports));
+	return changes;
 }
 
 void remote_vports_free(struct remote_vports *remote)
 {
 	for (size_t i = 0; i < remote->nr; i++)
-		clear_vport(&remote->list[i]);
+		remote_vport_free(remote->list[i]);
 	free(remote->list);
-	json_decref(remote->json);
 	*remote = (struct remote_vports){};
 }
 
-/* An invalid entry comes from a faulty host. Only that entry is skipped: otherwise one such host
- * would keep all others from learning each other's vports. */
-int remote_vports_read(json_t *json, struct remote_vports *remote)
+json_t *remote_vports_json(const struct remote_vports *remote)
 {
-	const json_t *entry;
-	size_t i, left_out = 0;
+	_cleanup_json_ json_t *list = json_array();
 
-	*remote = (struct remote_vports){};
-	remote->list = calloc(json_array_size(json) + 1, sizeof(*remote->list));
-	if (!remote->list)
-		return fail_errno(-ENOMEM, "cannot save the vports of other hosts");
-	remote->json = json_incref(json);
-	json_array_foreach (json, i, entry) {
-		int r = read_remote_vport(entry, &remote->list[remote->nr]);
-
-		if (r == -ENOMEM) {
-			remote_vports_free(remote);
-			return r;
-		}
-		left_out += r < 0;
-		remote->nr += r == 0;
-	}
-	if (left_out)
-		log_notice("vports of other hosts: %zu of %zu are invalid and left out", left_out,
-			   json_array_size(json));
-	return 0;
+	for (size_t i = 0; i < remote->nr; i++)
+		if (json_array_append(list, remote->list[i]->json) < 0)
+			return NULL;
+	return json_incref(list);
 }
+
+/* ---- The file -------------------------------------------------------------------------------- */
 
 /* Writes the path of the list's file into PATH_MAX bytes, and returns it. */
 static const char *remote_file_path(const char *state_dir, char *path)
 {
-	snprintf(path, PATH_MAX, "%s/remote-vports.json", state_dir);
+	snprintf(path, PATH_MAX, "%s/" REMOTE_VPORTS_FILE, state_dir);
 	return path;
 }
 
 /* A failure affects only the next start, which would use an outdated list. */
 void remote_vports_save(const struct remote_vports *remote, const char *state_dir)
 {
-	_cleanup_json_ json_t *json = json_pack("{s:O}", "vports", remote->json);
+	_cleanup_json_ json_t *json = json_pack("{s:o, s:o*}", "vports", remote_vports_json(remote),
+						"unknown", remote->unknown ? json_true() : NULL);
 	_cleanup_free_ char *text = json ? json_dumps(json, JSON_INDENT(1)) : NULL;
 	char path[PATH_MAX];
 	int r = text ? file_replace(remote_file_path(state_dir, path), text, strlen(text))
@@ -131,151 +209,44 @@ int remote_vports_restore(struct remote_vports *remote, const char *state_dir)
 	_cleanup_json_ json_t *json = NULL;
 	char path[PATH_MAX];
 	int r = state_file_read(remote_file_path(state_dir, path), &json);
+	const json_t *vports = json_object_get(json, "vports");
 
-	if (r == -ENOENT)
-		return 0;
-	return r < 0 ? r : remote_vports_read(json_object_get(json, "vports"), remote);
+	if (r < 0)
+		return r == -ENOENT ? 0 : r;
+	remote->unknown = json_is_true(json_object_get(json, "unknown"));
+	r = remote_vports_put(remote, vports);
+	if (r >= 0 && !json_is_array(vports))
+		return fail(-EBADMSG, "%s: has no list of vports", path);
+	return r < 0 ? r : 0;
 }
 
-/* ---- For policies ---------------------------------------------------------------------------- */
+/* ---- Questions ------------------------------------------------------------------------------- */
 
-struct claims {
-	struct dfw_addr *list; /* sorted */
-	size_t nr;
-};
-
-/* For qsort() and bsearch(). */
-static int compare_remote_addresses(const void *a, const void *b)
+/* Whether the vport was given the address for itself alone. */
+static bool has_given(const struct remote_vport *remote, const struct dfw_addr *address)
 {
-	return memcmp(a, b, sizeof(struct dfw_addr));
-}
-
-/* Collects the addresses of this host's vports. Returns 0 or -ENOMEM. */
-static int local_addresses(const struct policy_vport *vports, size_t nr, struct claims *claims)
-{
-	size_t capacity = 0;
-
-	for (size_t i = 0; i < nr; i++)
-		capacity += vports[i].nr_addresses;
-	*claims = (struct claims){.list = calloc(capacity + 1, sizeof(struct dfw_addr))};
-	if (!claims->list)
-		return -ENOMEM;
-	for (size_t i = 0; i < nr; i++)
-		for (size_t j = 0; j < vports[i].nr_addresses; j++)
-			claims->list[claims->nr++] = vports[i].addresses[j];
-	qsort(claims->list, claims->nr, sizeof(*claims->list), compare_remote_addresses);
-	return 0;
-}
-
-/* Whether a vport of this host has the address. */
-static bool is_claimed_here(const struct claims *claims, const struct dfw_addr *address)
-{
-	return bsearch(address, claims->list, claims->nr, sizeof(*claims->list),
-		       compare_remote_addresses);
-}
-
-/* Returns the number of addresses that the vport has not learned. They come first. */
-static size_t nr_given(const struct remote_vport *vport)
-{
-	return vport->nr_addresses - vport->nr_learned;
-}
-
-/* Whether a vport of this host has an address that the remote vport was given. */
-static bool has_claim(const struct remote_vport *vport, const struct claims *claims)
-{
-	for (size_t i = 0; i < nr_given(vport); i++)
-		if (is_claimed_here(claims, &vport->addresses[i]))
+	for (size_t i = 0; i < remote->vport.nr_addresses - remote->nr_learned; i++)
+		if (memcmp(&remote->vport.addresses[i], address, sizeof(*address)) == 0)
 			return true;
 	return false;
 }
 
-/* Whether the vport has the address, given or learned. */
-static bool remote_has_address(const struct remote_vport *vport, const struct dfw_addr *address)
+/* Whether one of the prefixes is just this address. */
+static bool has_shared(const struct policy_prefix *prefixes, size_t nr,
+		       const struct dfw_addr *address)
 {
-	for (size_t i = 0; i < vport->nr_addresses; i++)
-		if (memcmp(&vport->addresses[i], address, sizeof(*address)) == 0)
+	for (size_t i = 0; i < nr; i++)
+		if (prefixes[i].bits == DFW_ADDR_BITS &&
+		    memcmp(&prefixes[i].address, address, sizeof(*address)) == 0)
 			return true;
 	return false;
 }
 
 /* Whether the vport was given the address, alone or shared. */
-static bool has_given(const struct remote_vport *vport, const struct dfw_addr *address)
+static bool has_given_or_shared(const struct remote_vport *remote, const struct dfw_addr *address)
 {
-	for (size_t i = 0; i < nr_given(vport); i++)
-		if (memcmp(&vport->addresses[i], address, sizeof(*address)) == 0)
-			return true;
-	for (size_t i = 0; i < vport->nr_prefixes; i++)
-		if (vport->prefixes[i].bits == DFW_ADDR_BITS &&
-		    memcmp(&vport->prefixes[i].address, address, sizeof(*address)) == 0)
-			return true;
-	return false;
-}
-
-/* Members of a share group may have the same address. So may two VMs, briefly, while a learned
- * address moves between them. The policy assigns it to the first vport, local ones first. The other
- * vport keeps its other addresses. Without them, keepalived's VMs could not hear each other, and
- * neither would give up the address. */
-static void leave_claimed(struct remote_vports *remote, size_t index, const struct claims *claims)
-{
-	struct remote_vport *vport = &remote->list[index];
-
-	vport->nr_own = 0;
-	for (size_t i = 0; i < vport->nr_addresses; i++) {
-		bool taken = is_claimed_here(claims, &vport->addresses[i]);
-
-		for (size_t k = 0; k < index && vport->share[0] && !taken; k++)
-			taken = strcmp(remote->list[k].share, vport->share) == 0 &&
-				remote_has_address(&remote->list[k], &vport->addresses[i]);
-		if (!taken)
-			vport->own[vport->nr_own++] = vport->addresses[i];
-	}
-}
-
-/* `vports` are sorted by name. */
-static bool remote_has_name(const struct policy_vport *vports, size_t nr, const char *name)
-{
-	size_t low = 0, high = nr;
-
-	while (low < high) {
-		size_t middle = (low + high) / 2;
-		int order = strcmp(vports[middle].name, name);
-
-		if (order == 0)
-			return true;
-		if (order < 0)
-			low = middle + 1;
-		else
-			high = middle;
-	}
-	return false;
-}
-
-int remote_vports_append(struct remote_vports *remote, struct policy_vport *vports, size_t *nr)
-{
-	const size_t nr_local = *nr;
-	struct claims claims;
-	int r = local_addresses(vports, nr_local, &claims);
-
-	for (size_t i = 0; i < remote->nr && r == 0; i++) {
-		const struct remote_vport *vport = &remote->list[i];
-
-		if (remote_has_name(vports, nr_local, vport->name) ||
-		    (!vport->share[0] && has_claim(vport, &claims)))
-			continue;
-		leave_claimed(remote, i, &claims);
-		vports[(*nr)++] = (struct policy_vport){
-			.name = vport->name,
-			.tags = vport->tags,
-			.nr_tags = vport->nr_tags,
-			.addresses = vport->own,
-			.nr_addresses = vport->nr_own,
-			.prefixes = vport->prefixes,
-			.nr_prefixes = vport->nr_prefixes,
-			.profile = vport->profile,
-		};
-	}
-	free(claims.list);
-	return r;
+	return has_given(remote, address) ||
+	       has_shared(remote->vport.prefixes, remote->vport.nr_prefixes, address);
 }
 
 const struct remote_vport *remote_vports_owner(const struct remote_vports *remote,
@@ -283,36 +254,72 @@ const struct remote_vport *remote_vports_owner(const struct remote_vports *remot
 					       const uint8_t uuid[16])
 {
 	for (size_t i = 0; i < remote->nr; i++) {
-		const struct remote_vport *vport = &remote->list[i];
+		const struct remote_vport *vport = remote->list[i];
 
-		if (!vport->ended && has_given(vport, address) &&
+		if (vport->standing != STANDING_ENDED && has_given_or_shared(vport, address) &&
 		    memcmp(vport->uuid, uuid, sizeof(vport->uuid)) != 0)
 			return vport;
 	}
 	return NULL;
 }
 
-int remote_vports_conflict(const struct remote_vports *remote, const struct vport_spec *spec)
+/* Returns an address of `other` that the spec may not have, or NULL. */
+static const struct dfw_addr *taken_address(const struct remote_vport *other,
+					    const struct vport_spec *spec,
+					    const struct vport_spec *previous)
 {
-	for (size_t i = 0; i < remote->nr; i++) {
-		const struct remote_vport *vport = &remote->list[i];
+	if (other->standing != STANDING_DEVICE || other->lost ||
+	    (spec->share[0] && strcmp(spec->share, other->share) == 0))
+		return NULL;
+	for (size_t i = 0; i < spec->nr_ips; i++) {
+		const struct dfw_addr *address = &spec->ips[i].address;
 
-		if (vport->ended || strcmp(vport->name, spec->name) != 0 ||
-		    memcmp(vport->uuid, spec->uuid, sizeof(vport->uuid)) == 0)
+		if (!spec->ips[i].bits && has_given_or_shared(other, address) &&
+		    !(previous && spec_has(previous, address)))
+			return address;
+	}
+	for (size_t i = 0; i < spec->nr_shared_ips; i++) {
+		const struct dfw_addr *address = &spec->shared_ips[i].address;
+
+		if (!spec->shared_ips[i].bits && has_given(other, address) &&
+		    !(previous && has_shared(previous->prefixes, previous->nr_prefixes, address)))
+			return address;
+	}
+	return NULL;
+}
+
+int remote_vports_conflict(const struct remote_vports *remote, const struct vport_spec *spec,
+			   const struct vport_spec *previous)
+{
+	char text[ADDR_TEXT_LEN];
+
+	for (size_t i = 0; i < remote->nr; i++) {
+		const struct remote_vport *other = remote->list[i];
+		const struct dfw_addr *address;
+
+		if (other->standing == STANDING_ENDED ||
+		    memcmp(other->uuid, spec->uuid, sizeof(other->uuid)) == 0)
 			continue;
-		return fail(-EEXIST, "there is a vport %s already, on host %s", vport->name,
-			    vport->host);
+		if (!previous && strcmp(other->vport.name, spec->name) == 0)
+			return fail(-EEXIST, "there is a vport %s already, on host %s", spec->name,
+				    other->host);
+		address = taken_address(other, spec, previous);
+		if (address)
+			return fail(-EEXIST,
+				    "address %s belongs to vport %s, whose VM runs on host %s; if "
+				    "both VMs use it, give it to both with --shared-ip",
+				    addr_format(address, text), other->vport.name, other->host);
 	}
 	return 0;
 }
 
 json_t *remote_vports_entry(const struct remote_vports *remote, const char *key, const char *value)
 {
-	json_t *entry;
-	size_t i;
+	const struct remote_vport *best = NULL;
 
-	json_array_foreach (remote->json, i, entry)
-		if (strcmp(json_text_or(entry, key, ""), value) == 0)
-			return entry;
-	return NULL;
+	for (size_t i = 0; i < remote->nr; i++)
+		if (strcmp(json_text_or(remote->list[i]->json, key, ""), value) == 0 &&
+		    (!best || remote->list[i]->standing > best->standing))
+			best = remote->list[i];
+	return best ? best->json : NULL;
 }

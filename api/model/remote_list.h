@@ -11,51 +11,64 @@
 #include <dfw/vport.h>
 
 #include "policy/policy.h"
+#include "uuid.h"
 
 struct vport_spec;
 
-#define REMOTE_HOST_LEN 64
+#define REMOTE_VPORTS_FILE "remote-vports.json"
+
+/* How well a vport stands for a running VM. A higher one has the better claim to an address. */
+enum standing {
+	STANDING_ENDED,	    /* it was removed, and its host does not know or still runs the VM */
+	STANDING_VACANT,    /* its device has been missing for seconds, outside a migration */
+	STANDING_NO_DEVICE, /* its device has just gone, or its host runs 0.2.0 */
+	STANDING_DEVICE,
+};
 
 /* Another host's vport, with the fields that the policy's groups need. */
 struct remote_vport {
-	char name[DFW_VPORT_NAME_LEN];
-	char host[REMOTE_HOST_LEN];
+	json_t *json; /* owned; the source of the other members, and the owner of their strings */
+	const char *host;
+	const char *share;
 	uint8_t uuid[16];
-	char share[DFW_VPORT_NAME_LEN];
-	char *profile;		 /* owned */
-	bool ended;		 /* its last owner has removed it; `host` does not know yet */
-	struct policy_tag *tags; /* owned, with their strings */
-	size_t nr_tags;
-	struct dfw_addr *addresses; /* owned; the learned ones last */
-	size_t nr_addresses;
+	uint64_t epoch;
+	enum standing standing;
+	bool lost; /* its host is dead; that changes no verdict */
+	/* The learned addresses come last. */
+	struct policy_vport vport;
 	size_t nr_learned;
-	struct policy_prefix *prefixes; /* owned */
-	size_t nr_prefixes;
-	struct dfw_addr *own; /* owned; addresses unique to it, see remote_vports_append */
-	size_t nr_own;
+	char alias[DFW_VPORT_NAME_LEN + UUID_TEXT_LEN]; /* its name for the compiler, if taken */
 };
 
-/* The last list from dfwsyncd. It is saved in remote-vports.json, so that groups keep their meaning
- * while dfwsyncd is down. */
+/* The vports that dfwsyncd has reported. They are saved in REMOTE_VPORTS_FILE, so that groups keep
+ * their meaning while dfwsyncd is down. */
 struct remote_vports {
-	struct remote_vport *list;
+	struct remote_vport **list; /* sorted by uuid */
 	size_t nr;
-	json_t *json; /* the source of the list */
+	size_t capacity;
+	bool unknown;	 /* the file was damaged: any address may be a vport's */
+	bool unrealised; /* the kernel lacks a change */
+	bool contested;	 /* two vports of the cluster claim one name or address */
 };
 
-/* Reads the file. Errors are logged. */
+/* Reads the file. Returns 0, -EBADMSG if it is damaged, or another error of fail(). */
 int remote_vports_restore(struct remote_vports *remote, const char *state_dir);
 /* Frees the list's contents. The file stays. */
 void remote_vports_free(struct remote_vports *remote);
-/* Writes the file. */
+/* Writes the file. Errors are logged. */
 void remote_vports_save(const struct remote_vports *remote, const char *state_dir);
-/* Builds the list from dfwsyncd's JSON. Errors are logged. */
-int remote_vports_read(json_t *json, struct remote_vports *remote);
+/* Returns the array of all vports. NULL: no memory. */
+json_t *remote_vports_json(const struct remote_vports *remote);
 
-/* Appends the remote vports to the *nr local ones; `vports` needs space for remote.nr more. Omits a
- * vport whose name or given address a local vport has. If the conflicting address is learned or
- * shared, omits only that address. */
-int remote_vports_append(struct remote_vports *remote, struct policy_vport *vports, size_t *nr);
+/* Adds or replaces the vports of an array in dfwsyncd's form, and keeps references to them. An
+ * invalid one is logged and left out. Returns the number of changes, or -ENOMEM. */
+int remote_vports_put(struct remote_vports *remote, const json_t *vports);
+/* Removes the vport. Returns whether it was there. */
+bool remote_vports_drop(struct remote_vports *remote, const uint8_t uuid[16]);
+/* Returns the place of the first vport that does not sort before the uuid. */
+size_t remote_vports_place(const struct remote_vports *remote, const uint8_t uuid[16]);
+/* Returns the vport with this uuid, or NULL. */
+struct remote_vport *remote_vports_find(const struct remote_vports *remote, const uint8_t uuid[16]);
 
 /* Returns the remote vport that was given the address, or NULL. Skips the vport `uuid`, which may
  * be moving here. */
@@ -63,8 +76,11 @@ const struct remote_vport *remote_vports_owner(const struct remote_vports *remot
 					       const struct dfw_addr *address,
 					       const uint8_t uuid[16]);
 
-/* Returns -EEXIST (logged) if a remote vport has the name. */
-int remote_vports_conflict(const struct remote_vports *remote, const struct vport_spec *spec);
+/* Returns -EEXIST, by fail(), if the spec takes the name of a remote vport, or an address that was
+ * given to a running VM of a live host. The addresses of `previous` are not checked; it is NULL
+ * for a new vport. */
+int remote_vports_conflict(const struct remote_vports *remote, const struct vport_spec *spec,
+			   const struct vport_spec *previous);
 
 /* Returns the description of the remote vport whose `key`, "name" or "uuid", has the value; or
  * NULL. The list owns it. */

@@ -711,6 +711,8 @@ json_t *spec_to_json(const struct vport_spec *spec)
 				"arriving", spec->arriving, "found", spec->found));
 	if (spec->released)
 		r |= json_object_set_new(json, "released", json_true());
+	if (spec->vacant)
+		r |= json_object_set_new(json, "vacant", json_true());
 	return r < 0 ? NULL : json_incref(json);
 }
 
@@ -778,6 +780,8 @@ int spec_from_json(const json_t *json, struct vport_spec **spec)
 	read->epoch = (uint64_t)json_number(json, "epoch");
 	read->arriving = json_is_true(json_object_get(json, "arriving"));
 	read->released = json_is_true(json_object_get(json, "released"));
+	read->vacant = json_is_true(json_object_get(json, "vacant"));
+	read->attached = json_is_true(json_object_get(json, "attached"));
 	read->found = json_is_true(json_object_get(json, "found"));
 	if (pattern && strlen(pattern) < sizeof(read->pattern))
 		strcpy(read->pattern, pattern);

@@ -105,14 +105,17 @@ static int read_side(const struct dfw_context *context, const struct inventory *
 		return r;
 	r = bundle_parse(side->bundle, &side->policy, &errors);
 	if (r == 0) {
+		_cleanup_free_ struct policy_vport *vports = NULL;
+		size_t nr;
+
 		policy_inherit_starts(side->policy, previous, 0);
 		policy_select_all(side->policy);
 		side->members = policy_members(&inventory->members, inventory->management,
 					       side->policy, &side->nr_members);
-		if (!side->members)
+		if (!side->members || inventory_for(inventory, side->policy, &vports, &nr) < 0)
 			return -ENOMEM;
-		r = policy_compile_with(side->policy, inventory->vports, inventory->nr,
-					side->members, side->nr_members, &side->compiled, &errors);
+		r = policy_compile_with(side->policy, vports, nr, side->members, side->nr_members,
+					&side->compiled, &errors);
 	}
 	if (!errors.nr)
 		return r == -EBADMSG ? fail(-EINVAL, BUNDLE_FORM_TEXT) : r;

@@ -277,6 +277,15 @@ static int answer_at_owner(const struct routing *call, const char *vport)
 		return fail(r, "vport %s is not on this host, and %s", vport, failure_text(r));
 	if (r < 0)
 		return r;
+	/* A lost host cannot delete its vport, so this host does that for all. */
+	if (json_is_true(json_object_get(found, "lost")) &&
+	    strcmp(call->operation->name, "vport-del") == 0) {
+		struct routing removal = *call;
+
+		removal.operation =
+			&(struct operation){.name = "vport-remove", .runner = IN_DFWSYNCD};
+		return answer_here(&removal);
+	}
 	return json_text(found, "host") ? answer_there(call, json_text(found, "host"))
 					: answer_here(call);
 }

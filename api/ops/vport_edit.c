@@ -123,6 +123,7 @@ static const struct field vport_del_fields[] = {
 	{"device", IS_STRING | OR_NULL, "its network device; null: it was not there"},
 	{"open", IS_BOOLEAN,
 	 "true: nothing filters the device any more; false: its bridge is guarded"},
+	{"lost_host", IS_STRING, "its host, if that is dead: it deletes the vport when it is back"},
 };
 
 const struct operation operation_vport_del = {
@@ -136,6 +137,35 @@ const struct operation operation_vport_del = {
 	.vport = "name",
 	.asker = OPERATOR_HOST,
 	.runner = IN_DFWD,
+};
+
+/* Removes the vport of a dead host from the whole cluster. vport-del runs it. */
+const struct operation operation_vport_remove = {
+	.name = "vport-remove",
+	.arguments = vport_arguments,
+	.nr_arguments = 1,
+	.writes = true,
+	.runner = IN_DFWSYNCD,
+};
+
+static const struct field vport_grant_fields[] = {
+	{"name", IS_STRING, "name of the vport"},
+	{"tags", IS_OBJECT, "the tags that it may have"},
+	{"macs", IS_ARRAY, "its MAC addresses"},
+	{"ips", IS_ARRAY, "its IP addresses and prefixes"},
+	{"shared_ips", IS_ARRAY, "its shared addresses"},
+	{"learned", IS_ARRAY, "the addresses that it has learned"},
+};
+
+const struct operation operation_vport_grant = {
+	.name = "vport-grant",
+	.help = "let a vport have its reserved tags and addresses",
+	.arguments = vport_arguments,
+	.nr_arguments = 1,
+	.returns = "An object with all that is granted:",
+	RESULT(vport_grant_fields),
+	.writes = true,
+	.runner = IN_DFWSYNCD,
 };
 
 /* ---- vport-apply ----------------------------------------------------------------------------- */

@@ -265,6 +265,10 @@ const struct operation operation_vport_list = {
 	.returns = "An array of objects as in `vport show`, sorted by name. In a cluster each also "
 		   "has conflict (the host of the vport that it is in conflict with, or null), "
 		   "duplicate (another host on which the VM runs too, if there is one), "
+		   "conflict_text (the consequence), vacant (true: its VM has ended, and so "
+		   "have the rights of its addresses), lost (true: its host is dead), "
+		   "plain (true: its host is no operator), grant (see `vport grant`), removed "
+		   "(true: an operator has removed it, but its VM runs), "
 		   "ended (true: removed where it was last, and that host has not heard of it yet) "
 		   "and learned, but lacks the fields that only its own host knows.",
 	.returns_array = true,

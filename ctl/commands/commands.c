@@ -12,6 +12,7 @@
 	X(vport_apply)      \
 	X(vport_adopt)      \
 	X(vport_del)        \
+	X(vport_grant)      \
 	X(vport_list)       \
 	X(vport_show)       \
 	X(vport_on)         \

@@ -247,6 +247,9 @@ static enum exit_status print_deleted_vport(const struct invocation *call, const
 		printf(": its VM is open now, nothing filters %s", device);
 	else if (device)
 		printf(": its VM is blocked now, since the bridge of %s is guarded", device);
+	if (json_text(result, "lost_host"))
+		printf(" on all hosts; host %s is dead, and deletes it when it is back",
+		       json_text(result, "lost_host"));
 	putchar('\n');
 	return EXIT_DONE;
 }
@@ -347,7 +350,30 @@ const struct command vport_del_command = {
 		   "configuration made stays while its device exists, see dfwd(8).\nIn a cluster "
 		   "the command goes to the "
 		   "vport's host, as `vport set` does. A script that cleans up after a VM has left "
-		   "this host must give --local.",
+		   "this host must give --local.\nIf the vport's host is dead, an operator's host "
+		   "removes the vport for all hosts, also for those that are away. Its own host "
+		   "deletes it when it is back, unless the VM runs there.",
 	.operation = "vport-del",
 	.print = print_deleted_vport,
+};
+
+static enum exit_status print_grant(const struct invocation *call, const json_t *result)
+{
+	_cleanup_free_ char *text = json_dumps(result, JSON_PRESERVE_ORDER);
+
+	printf("vport %s is granted %s\n", given_argument(call), text ?: "?");
+	return EXIT_DONE;
+}
+
+const struct command vport_grant_command = {
+	.name = "vport grant",
+	.argument = VPORT_ARGUMENT("name of the vport"),
+	.details = "The policy's group dfw-reserved names the tags and addresses that only an "
+		   "operator assigns, see dfw-policy(5). Run this on an operator's host, for a "
+		   "vport of a host that is no operator. It grants the name, the tags and the "
+		   "addresses that the vport has now, and prints them. It replaces an earlier "
+		   "grant. An operator's host grants its own vports by itself, and a grant follows "
+		   "its VM to any host.",
+	.operation = "vport-grant",
+	.print = print_grant,
 };

@@ -74,10 +74,14 @@ static enum exit_status run_vport_list(const struct invocation *call)
 	/* The cluster's registry counts no flows. */
 	if (!given(call, "--local"))
 		columns[ARRAY_SIZE(columns) - 2].header = NULL;
-	json_array_foreach (call->json ? NULL : vports, i, vport)
+	json_array_foreach (call->json ? NULL : vports, i, vport) {
 		if (json_text(vport, "open"))
 			complain_open(json_text(vport, "name"), json_text(vport, "host"),
 				      open_reason_parse(json_text(vport, "open")));
+		if (json_text(vport, "conflict_text"))
+			complain("vport %s: %s", json_text_or(vport, "name", "?"),
+				 json_text(vport, "conflict_text"));
+	}
 	return print_rows_of(call, columns, vports);
 }
 
@@ -133,8 +137,10 @@ const struct command vport_list_command = {
 		"waits for its device); \"not active\" (in JSON \"not realised\": known on "
 		"disk, not in the kernel); \"moving\" (everything is dropped until it has "
 		"moved); \"duplicate\" (the VM runs on two hosts, see `cluster status`); "
-		"\"conflict\" (another vport has a better claim to the name or an "
-		"address, so groups on other hosts ignore this vport).",
+		"\"conflict\" (another vport has its name or an address too; a warning names the "
+		"consequence).\nIn a cluster an address counts for the vport that has a device. If "
+		"it has none for 4 s, or two running VMs have it, the address gets no group's "
+		"allowance and every group's denial.",
 	.operation = "vport-list",
 	.run = run_vport_list,
 };

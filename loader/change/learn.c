@@ -245,16 +245,16 @@ static struct learned_here *list_learned(const struct vports *vports, size_t *nr
 static void compare_remote_vport(const struct remote_vport *remote, struct learned_here *list,
 				 size_t nr)
 {
-	for (size_t i = 0; i < remote->nr_addresses; i++) {
-		const struct learned_here *here =
-			bsearch(&remote->addresses[i], list, nr, sizeof(*list), compare_learned);
+	for (size_t i = 0; i < remote->vport.nr_addresses; i++) {
+		const struct learned_here *here = bsearch(&remote->vport.addresses[i], list, nr,
+							  sizeof(*list), compare_learned);
 		struct kept_address *kept;
 
 		if (!here ||
 		    memcmp(here->vport->spec->uuid, remote->uuid, sizeof(remote->uuid)) == 0)
 			continue;
 		kept = find_kept_address(here->vport, &here->address);
-		if (i < remote->nr_addresses - remote->nr_learned) {
+		if (i < remote->vport.nr_addresses - remote->nr_learned) {
 			kept->overruled = true;
 			continue;
 		}
@@ -270,7 +270,7 @@ void learn_compare(struct realised *realised)
 	_cleanup_free_ struct learned_here *list = list_learned(realised->vports, &nr);
 
 	for (size_t i = 0; i < realised->remote.nr && list; i++)
-		compare_remote_vport(&realised->remote.list[i], list, nr);
+		compare_remote_vport(realised->remote.list[i], list, nr);
 }
 
 /* ---- Noting ---------------------------------------------------------------------------------- */
@@ -539,7 +539,7 @@ static int decide(struct learn *learn, const struct wanted *wanted, const struct
 	elsewhere = remote_vports_owner(&learn->realised->remote, &claim->address,
 					claimant->spec->uuid);
 	if (elsewhere) {
-		strcpy(decision->owner, elsewhere->name);
+		strcpy(decision->owner, elsewhere->vport.name);
 		decision->outcome = OUTCOME_TAKEN;
 		return 0;
 	}

@@ -189,17 +189,18 @@ int policies_notes(struct realised *realised, struct policy_errors *notes)
 {
 	_cleanup_free_ struct policy_vport *vports = NULL;
 	size_t nr;
-	int r = realised->policy ? realised_vports(realised, &vports, &nr) : 0;
+	int r = realised->policy ? realised_vports(realised, realised->policy, &vports, &nr) : 0;
 
 	return r == 0 && realised->policy ? policy_notes(realised->policy, vports, nr, notes) : r;
 }
 
-int policies_vports(struct realised *realised, struct policy_vport **vports, size_t *nr)
+int policies_vports(struct realised *realised, const struct policy *policy,
+		    struct policy_vport **vports, size_t *nr)
 {
 	int r;
 
 	include_all(realised->vports);
-	r = realised_vports(realised, vports, nr);
+	r = realised_vports(realised, policy, vports, nr);
 	leave_out_again(realised);
 	return r;
 }

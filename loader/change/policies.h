@@ -40,7 +40,8 @@ int policies_apply(struct policies *policies, const json_t *bundle, const char *
 /* Lists valid but probably unintended parts of the active policy; see policy_notes(). */
 int policies_notes(struct realised *realised, struct policy_errors *notes);
 /* The vports that a new policy would be for, as realised_vports(). */
-int policies_vports(struct realised *realised, struct policy_vport **vports, size_t *nr);
+int policies_vports(struct realised *realised, const struct policy *policy,
+		    struct policy_vport **vports, size_t *nr);
 /* Whether the same texts are already active on every vport. Sets applied->generation. */
 bool policies_active(const struct policies *policies, const json_t *bundle,
 		     struct applied *applied);

@@ -2,9 +2,11 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "cluster_reply.h"
 #include "api/control/control.h"
+#include "api/model/state_file.h"
 #include "file.h"
 #include "json.h"
 #include "learn.h"
@@ -15,179 +17,184 @@
 
 /* ---- From dfwsyncd --------------------------------------------------------------------------- */
 
-static bool has_text(const json_t *list, const char *text)
+/* Drops the vports that a complete list lacks. A dfwsyncd of 0.2.0 names the hosts whose part is
+ * complete. Returns whether any was dropped, or -ENOMEM. */
+static int drop_unlisted(struct remote_vports *remote, const json_t *message)
 {
-	const json_t *entry;
-	size_t i;
-
-	json_array_foreach (list, i, entry)
-		if (json_is_string(entry) && strcmp(json_string_value(entry), text) == 0)
-			return true;
-	return false;
-}
-
-static void take_claims(json_t *claims, const json_t *vport)
-{
-	static const char *const keys[] = {"uuid", "name"};
-	const json_t *address;
-	size_t i;
-
-	for (i = 0; i < ARRAY_SIZE(keys); i++)
-		if (json_text(vport, keys[i]))
-			json_object_set_new(claims, json_text(vport, keys[i]), json_true());
-	json_array_foreach (json_object_get(vport, "ips"), i, address)
-		if (json_is_string(address) && !strchr(json_string_value(address), '/'))
-			json_object_set_new(claims, json_string_value(address), json_true());
-}
-
-static bool is_claimed(const json_t *claims, const json_t *vport)
-{
-	const json_t *address;
-	size_t i;
-
-	if (json_object_get(claims, json_text(vport, "uuid")) ||
-	    json_object_get(claims, json_text(vport, "name")))
-		return true;
-	json_array_foreach (json_object_get(vport, "ips"), i, address)
-		if (json_object_get(claims, json_string_value(address)))
-			return true;
-	return false;
-}
-
-/* Keeps the vports of hosts that dfwsyncd has not heard from since its start, unless another vport
- * has taken their name or address. */
-static int keep_others(const struct realised *realised, const json_t *response, json_t *list)
-{
-	const json_t *hosts = json_object_get(response, "hosts");
-	_cleanup_json_ json_t *claims = json_object();
+	const bool whole = json_is_true(json_object_get(message, "whole"));
+	_cleanup_json_ json_t *listed = json_object(), *hosts = json_object();
+	const size_t nr = remote->nr;
 	json_t *entry;
 	size_t i;
+	int r = 0;
 
-	json_array_foreach (list, i, entry)
-		take_claims(claims, entry);
-	json_array_foreach (realised->remote.json, i, entry)
-		if (!has_text(hosts, json_text(entry, "host")) && !is_claimed(claims, entry) &&
-		    json_array_append(list, entry) < 0)
-			return -ENOMEM;
-	return 0;
+	json_array_foreach (json_object_get(message, "vports"), i, entry)
+		r |= json_object_set(listed, json_text_or(entry, "uuid", ""), entry);
+	json_array_foreach (json_object_get(message, "hosts"), i, entry)
+		r |= json_object_set(hosts, json_string_value(entry), entry);
+	for (i = nr; i > 0 && r == 0 && (whole || json_object_size(hosts)); i--) {
+		const struct remote_vport *vport = remote->list[i - 1];
+
+		if ((whole || json_object_get(hosts, vport->host)) &&
+		    !json_object_get(listed, json_text(vport->json, "uuid")))
+			remote_vports_drop(remote, vport->uuid);
+	}
+	return r < 0 ? -ENOMEM : remote->nr != nr;
 }
 
-/* Keeps the new list if `r` says that the kernel took it; else restores `previous`. Returns
- * r. */
-static int keep_or_restore(struct realised *realised, struct remote_vports *previous, int r)
+/* Applies a message of dfwsyncd to the list. Returns whether that has changed, or -ENOMEM. */
+static int take_remote_changes(struct remote_vports *remote, const json_t *message)
 {
-	if (r < 0) {
-		remote_vports_free(&realised->remote);
-		realised->remote = *previous;
-		return r;
+	int changes = remote_vports_put(remote, json_object_get(message, "vports"));
+	const int dropped = changes < 0 ? changes : drop_unlisted(remote, message);
+	const json_t *entry;
+	uint8_t uuid[16];
+	size_t i;
+
+	if (dropped < 0)
+		return dropped;
+	json_array_foreach (json_object_get(message, "gone"), i, entry)
+		if (uuid_parse(json_string_value(entry), uuid) == 0)
+			changes += remote_vports_drop(remote, uuid);
+	if (remote->unknown && json_is_true(json_object_get(message, "whole"))) {
+		log_notice("the vports of other hosts are known again");
+		remote->unknown = false;
+		changes++;
 	}
-	remote_vports_free(previous);
-	realised->vports->news.save_remote = true;
-	return 0;
+	return changes || dropped;
+}
+
+/* Marks the listed vports of this host as vacant, unless their VM has come meanwhile. */
+static bool take_vacant(struct vports *vports, const json_t *uuids)
+{
+	const json_t *entry;
+	bool any = false;
+	uint8_t uuid[16];
+	size_t i;
+
+	json_array_foreach (uuids, i, entry) {
+		struct vport *vport = uuid_parse(json_string_value(entry), uuid) == 0
+					      ? vports_find_uuid(vports, uuid)
+					      : NULL;
+
+		if (!vport || vport->ifindex || vport->config.flags & DFW_VPORT_HELD)
+			continue;
+		vport->spec->vacant = any = true;
+		vports->news.vports = vports->news.save_vports = true;
+	}
+	return any;
+}
+
+/* Brings a change to the kernel, and any earlier one that has failed. */
+static int realise_claims(struct realised *realised, bool changed)
+{
+	int r = changed || realised->remote.unrealised ? vports_realise(realised) : 0;
+
+	realised->remote.unrealised = r < 0;
+	return r;
 }
 
 int remote_vports_set(struct vport_editor *editor, const struct link_packet *packet,
 		      struct cluster_reply *reply)
 {
-	_cleanup_json_ json_t *response = NULL, *list = NULL;
-	struct remote_vports previous = editor->realised->remote, next;
-	int r = link_packet_text(packet, &response);
+	_cleanup_json_ json_t *message = NULL;
+	struct realised *realised = editor->realised;
+	int r = link_packet_text(packet, &message);
 
 	(void)reply;
-	list = json_array();
-	if (r == 0 && json_array_extend(list, json_object_get(response, "vports")) < 0)
-		r = -EBADMSG;
-	if (r == 0 && !json_is_true(json_object_get(response, "whole")))
-		r = keep_others(editor->realised, response, list);
 	if (r < 0)
 		return fail_errno(r, "cannot read the vports of other hosts");
-	if (json_equal(list, editor->realised->remote.json)) {
-		learn_compare(editor->realised);
-		return 0;
-	}
-	r = remote_vports_read(list, &next);
+	r = take_remote_changes(&realised->remote, message);
+	editor->vports->news.save_remote |= r != 0;
+	realised->remote.unrealised |= r != 0;
 	if (r < 0)
-		return r;
-	editor->realised->remote = next;
-	r = keep_or_restore(editor->realised, &previous, vports_realise(editor->realised));
-	learn_compare(editor->realised);
+		return fail_errno(r, "cannot keep the vports of other hosts");
+	r = realise_claims(realised,
+			   take_vacant(editor->vports, json_object_get(message, "vacant")));
+	learn_compare(realised);
 	return r;
+}
+
+/* ---- This host's own claims ------------------------------------------------------------------ */
+
+bool remote_vports_note_devices(struct realised *realised)
+{
+	bool changed = false;
+
+	for (size_t i = 0; i < realised->vports->nr; i++) {
+		const struct vport *vport = realised->vports->list[i];
+		struct vport_spec *spec = vport->spec;
+
+		changed |= realised->remote.contested && spec->attached != (vport->ifindex != 0);
+		spec->attached = vport->ifindex != 0;
+		if (spec->attached && spec->vacant) {
+			spec->vacant = false;
+			changed = realised->vports->news.save_vports = true;
+		}
+	}
+	return changed;
+}
+
+void remote_vports_follow_devices(struct realised *realised)
+{
+	if (remote_vports_note_devices(realised))
+		realise_claims(realised, true);
+}
+
+/* ---- The start ------------------------------------------------------------------------------- */
+
+int remote_vports_open(struct realised *realised)
+{
+	const char *state_dir = realised->instance->state_dir;
+	_cleanup_free_ char *bytes = NULL;
+	char path[PATH_MAX], aside[PATH_MAX];
+	size_t nr;
+	int r = remote_vports_restore(&realised->remote, state_dir);
+
+	if (r != -EBADMSG)
+		return r;
+	snprintf(path, sizeof(path), "%s/" CONTROL_CLUSTER_FILE, state_dir);
+	realised->remote.unknown = access(path, F_OK) == 0;
+	snprintf(path, sizeof(path), "%s/" REMOTE_VPORTS_FILE, state_dir);
+	snprintf(aside, sizeof(aside), "%s/" REMOTE_VPORTS_FILE ".damaged", state_dir);
+	/* A copy, since a start without the file would take the list for empty. */
+	r = file_read(path, CONTROL_MAX_BYTES, &bytes, &nr) ?: file_replace(aside, bytes, nr);
+	if (r < 0)
+		log_errno(r, "cannot keep %s", aside);
+	log_error("%s is damaged and set aside%s", path,
+		  realised->remote.unknown
+			  ? "; until dfwsyncd has sent the list again, every address gets the "
+			    "denials of every group"
+			  : "");
+	realised->vports->news.save_remote = true;
+	return 0;
 }
 
 /* ---- A vport moves to another host ----------------------------------------------------------- */
 
-static bool is_known(const struct realised *realised, const struct vport_spec *spec)
-{
-	for (size_t i = 0; i < realised->remote.nr; i++)
-		if (memcmp(realised->remote.list[i].uuid, spec->uuid, sizeof(spec->uuid)) == 0)
-			return true;
-	return false;
-}
-
-/* Builds the list with `spec` as a vport of `host`. */
-static int read_with(const struct realised *realised, const struct vport_spec *spec,
-		     const char *host, struct remote_vports *next)
-{
-	_cleanup_json_ json_t *list =
-		realised->remote.json ? json_copy(realised->remote.json) : json_array();
-	json_t *vport = spec_to_json(spec);
-
-	if (!list || !vport || json_object_set_new(vport, "host", json_string(host)) < 0 ||
-	    json_array_append(list, vport) < 0) {
-		json_decref(vport);
-		return fail_errno(-ENOMEM, "cannot save a vport that moves to another host");
-	}
-	json_decref(vport);
-	return remote_vports_read(list, next);
-}
-
 int remote_vports_give(struct vport_editor *editor, struct vport *vport, const char *host,
 		       struct policy_errors *errors)
 {
-	struct remote_vports previous = editor->realised->remote, next;
-	int r;
+	struct remote_vports *remote = &editor->realised->remote;
 
-	if (is_known(editor->realised, vport->spec))
-		return vport_del(editor, vport, errors);
-	r = read_with(editor->realised, vport->spec, host, &next);
-	if (r < 0)
-		return r;
-	editor->realised->remote = next;
-	return keep_or_restore(editor->realised, &previous, vport_del(editor, vport, errors));
-}
+	if (!remote_vports_find(remote, vport->spec->uuid)) {
+		_cleanup_json_ json_t *list = json_pack("[o]", spec_to_json(vport->spec));
 
-/* Builds the list without this vport. */
-static int read_without(const struct realised *realised, const struct vport_spec *spec,
-			struct remote_vports *next)
-{
-	_cleanup_json_ json_t *list = json_array();
-	json_t *entry;
-	size_t i;
-
-	json_array_foreach (realised->remote.json, i, entry) {
-		uint8_t uuid[16];
-
-		if (uuid_parse(json_text(entry, "uuid"), uuid) == 0 &&
-		    memcmp(uuid, spec->uuid, sizeof(uuid)) == 0)
-			continue;
-		if (json_array_append(list, entry) < 0)
-			return fail_errno(-ENOMEM, "cannot save the vports of other hosts");
+		if (json_object_set_new(json_array_get(list, 0), "host", json_string(host)) < 0 ||
+		    remote_vports_put(remote, list) < 0)
+			return fail_errno(-ENOMEM,
+					  "cannot save a vport that moves to another host");
+		editor->vports->news.save_remote = true;
 	}
-	return remote_vports_read(list, next);
+	return vport_del(editor, vport, errors);
 }
 
 int remote_vports_end(struct vport_editor *editor, struct vport *vport,
 		      struct policy_errors *errors)
 {
-	struct remote_vports previous = editor->realised->remote, next;
-	int r;
-
 	/* A held vport still belongs to another host. */
-	if (!is_known(editor->realised, vport->spec) || vport->config.flags & DFW_VPORT_HELD)
-		return vport_del(editor, vport, errors);
-	r = read_without(editor->realised, vport->spec, &next);
-	if (r < 0)
-		return r;
-	editor->realised->remote = next;
-	return keep_or_restore(editor->realised, &previous, vport_del(editor, vport, errors));
+	if (!(vport->config.flags & DFW_VPORT_HELD) &&
+	    remote_vports_drop(&editor->realised->remote, vport->spec->uuid))
+		editor->vports->news.save_remote = true;
+	return vport_del(editor, vport, errors);
 }

@@ -136,7 +136,7 @@ static int load_for_vports(struct realised *realised, const struct policy *polic
 {
 	_cleanup_free_ struct policy_vport *vports = NULL;
 	size_t nr = 0;
-	int r = policies_vports(realised, &vports, &nr);
+	int r = policies_vports(realised, policy, &vports, &nr);
 
 	return r < 0 ? r : staged_tables_load(realised, policy, vports, nr, tables, errors);
 }

@@ -46,6 +46,8 @@ static int inherit(struct vport_spec *spec, const struct vport_spec *from)
 	spec->epoch = from->epoch;
 	spec->arriving = from->arriving;
 	spec->released = from->released;
+	spec->vacant = from->vacant;
+	spec->attached = from->attached;
 	/* The tap may have gone since it was found. */
 	if (from->found && !spec_names_device(spec)) {
 		strcpy(spec->dev, from->dev);
@@ -98,9 +100,11 @@ static bool is_same_guest(const struct vport_spec *spec, const struct vport_spec
 static int check_entry(struct realised *realised, const struct vport_list *list,
 		       const struct plan *plan)
 {
-	int r = plan->vport ? vport_must_be_ours(realised->instance, plan->vport)
-			    : remote_vports_conflict(&realised->remote, plan->spec);
+	int r = remote_vports_conflict(&realised->remote, plan->spec,
+				       plan->vport ? plan->vport->spec : NULL);
 
+	if (r == 0 && plan->vport)
+		r = vport_must_be_ours(realised->instance, plan->vport);
 	/* Another host's list may be older than a migration, or mean its own VM of that name. */
 	if (r == 0 && list->forwarded && !list->force && plan->vport && plan->vport->ifindex &&
 	    !is_same_guest(plan->spec, plan->vport->spec))

@@ -75,11 +75,12 @@ static int list_revision_vports(struct revision *revision)
 		revision->wanted_of[nr] = i;
 		specs[nr++] = revision->wanted.list[i].spec;
 	}
-	return inventory_list(specs, nr, &revision->realised->remote, &revision->vports,
-			      &revision->nr_vports, &revision->reserved);
+	return inventory_list(revision->policy, specs, nr, &revision->realised->remote,
+			      &revision->vports, &revision->nr_vports, &revision->reserved);
 }
 
-int realised_vports(struct realised *realised, struct policy_vport **vports, size_t *nr)
+int realised_vports(struct realised *realised, const struct policy *policy,
+		    struct policy_vport **vports, size_t *nr)
 {
 	_cleanup_revision_ struct revision *all = calloc(1, sizeof(*all));
 	int r = all ? wanted_list(realised->vports, 0, &all->wanted) : -ENOMEM;
@@ -87,6 +88,7 @@ int realised_vports(struct realised *realised, struct policy_vport **vports, siz
 	if (r < 0)
 		return r;
 	all->realised = realised;
+	all->policy = policy;
 	r = list_revision_vports(all);
 	if (r < 0)
 		return r;

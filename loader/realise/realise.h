@@ -65,7 +65,8 @@ int realise_tidy(struct realised *realised);
 
 /* Lists the policy's vports, local ones first. The caller frees the list, but not the names and
  * tags in it. */
-int realised_vports(struct realised *realised, struct policy_vport **vports, size_t *nr);
+int realised_vports(struct realised *realised, const struct policy *policy,
+		    struct policy_vport **vports, size_t *nr);
 
 /* Compiles a policy for these vports, with the members that groups got at run time. */
 int realised_compile(const struct realised *realised, const struct policy *policy,

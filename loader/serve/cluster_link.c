@@ -151,8 +151,11 @@ void cluster_link_turn(struct dfwd *d)
 {
 	if (d->cluster.link.fd < 0 && monotonic_ns() >= d->cluster.retry_ns)
 		try_connect(d);
+	if (d->vports.news.vports)
+		remote_vports_follow_devices(&d->realised);
 	if (d->cluster.link.fd >= 0 && d->vports.news.vports)
 		tell_vports(d);
+	d->vports.news.vports = false; /* a new link gets all vports anyway */
 	save_lists(d);
 	if (d->cluster.link.fd >= 0 &&
 	    sync_link_waits(&d->cluster.link) != d->cluster.watches_capacity) {

@@ -184,7 +184,7 @@ static int serve_vport_add(struct dfwd *d, const json_t *arguments, struct reply
 	changed = !vport_equal(&d->vports, spec);
 	if (changed)
 		r = check_guest(d, spec, arguments)
-			    ?: remote_vports_conflict(&d->realised.remote, spec)
+			    ?: remote_vports_conflict(&d->realised.remote, spec, NULL)
 			    ?: vport_add(&d->editor, &spec, &reply->errors);
 	if (r < 0)
 		return r;
@@ -270,6 +270,8 @@ static int serve_vport_set(struct dfwd *d, const json_t *arguments, struct reply
 	}
 	if (r == 0)
 		r = vport_may_change(vport, spec) ?: check_guest(d, spec, arguments);
+	if (r == 0)
+		r = remote_vports_conflict(&d->realised.remote, spec, vport->spec);
 	if (r == 0)
 		r = vport_set(&d->editor, vport, &spec, &reply->errors);
 	if (r < 0)
@@ -642,11 +644,15 @@ static int serve_inventory(struct dfwd *d, const json_t *arguments, struct reply
 	json_t *specs = json_array();
 
 	(void)arguments;
-	for (size_t i = 0; i < d->vports.nr; i++)
-		json_array_append_new(specs, spec_to_json(d->vports.list[i]->spec));
-	reply->result =
-		json_pack("{s:o, s:O*, s:O*}", "vports", specs, "remote", d->realised.remote.json,
-			  "management", d->instance.config.management);
+	for (size_t i = 0; i < d->vports.nr; i++) {
+		json_t *spec = spec_to_json(d->vports.list[i]->spec);
+
+		json_object_set_new(spec, "attached", json_boolean(d->vports.list[i]->ifindex));
+		json_array_append_new(specs, spec);
+	}
+	reply->result = json_pack("{s:o, s:o*, s:O*}", "vports", specs, "remote",
+				  remote_vports_json(&d->realised.remote), "management",
+				  d->instance.config.management);
 	return json_array_size(specs) == d->vports.nr ? 0 : -ENOMEM;
 }
 

@@ -146,7 +146,8 @@ static void trace_world_free(struct world *world)
 static bool vport_holds(const struct policy_vport *vport, const struct dfw_addr *address)
 {
 	for (size_t i = 0; i < vport->nr_addresses; i++)
-		if (memcmp(&vport->addresses[i], address, sizeof(*address)) == 0)
+		if (vport_keeps(vport, i) &&
+		    memcmp(&vport->addresses[i], address, sizeof(*address)) == 0)
 			return true;
 	for (size_t i = 0; i < vport->nr_prefixes; i++)
 		if (prefix_has(&vport->prefixes[i].address, vport->prefixes[i].bits, address))
@@ -171,8 +172,7 @@ static json_t *groups_json(const struct realised *realised, const struct world *
 			   const struct dfw_addr *address, const struct dfw_addr *names)
 {
 	struct policy_prefix prefixes[1 + DFW_LEGS] = {{*address, DFW_ADDR_BITS, {}}};
-	struct group_query query = {next_owner(world, NULL, address), prefixes, 1, world->members,
-				    world->nr_members};
+	struct group_query query = {NULL, prefixes, 1, world->members, world->nr_members};
 	_cleanup_free_ bool *all = NULL;
 	json_t *list = json_array();
 	const struct group *group;
@@ -182,8 +182,9 @@ static json_t *groups_json(const struct realised *realised, const struct world *
 			prefixes[query.nr_prefixes++] =
 				(struct policy_prefix){names[i], DFW_ADDR_BITS, {}};
 	all = realised->policy ? policy_groups_of(realised->policy, &query) : NULL;
-	while (all && query.vport && (query.vport = next_owner(world, query.vport, address))) {
-		_cleanup_free_ bool *more = policy_groups_of(realised->policy, &query);
+	while (all && (query.vport = next_owner(world, query.vport, address))) {
+		_cleanup_free_ bool *more =
+			query.vport->doubted ? NULL : policy_groups_of(realised->policy, &query);
 
 		for (size_t i = 0; more && policy_nth_group(realised->policy, i); i++)
 			all[i] |= more[i];
@@ -324,7 +325,7 @@ int trace_run(struct realised *realised, const json_t *arguments, json_t **resul
 	if (r == 0 && json_array_size(frames) > MAX_FRAMES)
 		r = fail(-EINVAL, "frames: at most %d are allowed in one request", MAX_FRAMES);
 	if (r == 0)
-		r = policies_vports(realised, &world.vports, &world.nr);
+		r = policies_vports(realised, realised->policy, &world.vports, &world.nr);
 	if (r == 0 && realised->policy)
 		world.members =
 			policy_members(&realised->members, realised->instance->config.management,

@@ -128,7 +128,8 @@ static bool same_text(const char *a, const char *b)
 
 static bool same_vport(const struct policy_vport *a, const struct policy_vport *b)
 {
-	if (a->here != b->here || a->nr_tags != b->nr_tags || a->nr_addresses != b->nr_addresses ||
+	if (a->here != b->here || a->doubted != b->doubted || a->ceded != b->ceded ||
+	    a->nr_tags != b->nr_tags || a->nr_addresses != b->nr_addresses ||
 	    a->nr_prefixes != b->nr_prefixes || !same_text(a->profile, b->profile) ||
 	    (a->nr_prefixes &&
 	     memcmp(a->prefixes, b->prefixes, a->nr_prefixes * sizeof(*a->prefixes)) != 0))
@@ -196,9 +197,11 @@ static int note_difference(struct differences *differences, struct vport_copy *w
 {
 	if (was && now && same_vport(&was->vport, now))
 		return 0;
-	/* A vport's prefix affects the addresses inside it, which needs a full compile. */
-	if (differences->nr == MAX_VPORTS || (was && was->vport.nr_prefixes) ||
-	    (now && now->nr_prefixes))
+	/* A vport's prefix affects the addresses inside it, which needs a full compile. So does an
+	 * address of several vports. */
+	if (differences->nr == MAX_VPORTS ||
+	    (was && (was->vport.nr_prefixes || was->vport.ceded)) ||
+	    (now && (now->nr_prefixes || now->ceded)))
 		return -ENOTSUP;
 	differences->items[differences->nr++] = (struct difference){.was = was, .now = now};
 	return 0;
@@ -424,7 +427,8 @@ static struct set_list find_sets(struct compiler *compiler, const struct policy_
 	for (uint32_t i = 0; vport && i < compiler->address_sets.nr; i++) {
 		const struct address_set *set = &compiler->address_sets.items[i];
 
-		if (set->with_vports && vport_meant(&query, set->operand))
+		if (set->with_vports && set->doubt == vport->doubted &&
+		    vport_meant(&query, set->operand))
 			*list_push(&compiler->scratch, &sets) = i;
 	}
 	return sets;

@@ -35,6 +35,8 @@ static void check_vports(struct compiler *compiler)
 		for (size_t j = 0; j < vport->nr_addresses; j++) {
 			char text[ADDR_TEXT_LEN];
 
+			if (!vport_keeps(vport, j))
+				continue;
 			first = table_add(&compiler->scratch, &by_address, &vport->addresses[j],
 					  sizeof(vport->addresses[j]), (void *)vport);
 			if (first != vport)
@@ -297,6 +299,30 @@ static void match_addresses(struct compiler *compiler, const struct operand_list
 	match->any |= all;
 }
 
+/* Builds the sets of a rule's remote end. An address in doubt may be any vport's, so it takes the
+ * side of each group that is worse for it. `pass` exempts from later rules, as `allow` does. */
+static void match_remote(struct compiler *compiler, const struct rule *rule, enum rule_end end,
+			 struct address_match *match)
+{
+	static const struct operand any_vport = {.kind = OPERAND_ANY_VPORT};
+	const bool denies = rule->action == DFW_ACTION_DROP || rule->action == DFW_ACTION_REJECT;
+	struct set_list *worse = denies ? &match->in : &match->out;
+	bool names_vports = false;
+	uint32_t id;
+
+	if (match->known)
+		return;
+	match_addresses(compiler, operands_of(rule, end), true, match);
+	for (size_t i = 0; i < worse->nr; i++)
+		names_vports |= compiler->address_sets.items[worse->items[i]].with_vports;
+	if (!names_vports)
+		return;
+	if (table_number(&compiler->scratch, &compiler->address_set_by_key, "?", 1, &id))
+		*list_push(&compiler->arena, &compiler->address_sets) = (struct address_set){
+			.operand = &any_vport, .with_vports = true, .doubt = true, .remote = true};
+	*list_push(&compiler->scratch, worse) = id;
+}
+
 /* Finds or creates the set of these ranges, which must last as long as the scratch memory. */
 static uint32_t value_set(struct compiler *compiler, enum value_dimension dimension,
 			  const struct range_list *ranges)
@@ -349,8 +375,7 @@ static void build_sets(struct compiler *compiler)
 			struct rule_match *match =
 				&compiler->matches[list->entries[j] >> ENTRY_SHIFT];
 
-			match_addresses(compiler, operands_of(match->rule, remote), true,
-					&match->remote[remote]);
+			match_remote(compiler, match->rule, remote, &match->remote[remote]);
 			match_addresses(compiler, operands_of(match->rule, local), false,
 					&match->local[local]);
 			match_values(compiler, match);
@@ -410,11 +435,13 @@ static void add_vports(struct compiler *compiler, const struct operand *operand,
 	for (size_t i = 0; i < compiler->nr_vports; i++) {
 		const struct policy_vport *vport = &compiler->vports[i];
 
-		if (!bitmap_test(vports, i))
+		if (!bitmap_test(vports, i) ||
+		    vport->doubted != compiler->address_sets.items[set].doubt)
 			continue;
 		for (size_t j = 0; j < vport->nr_addresses; j++)
-			address_space_add(&compiler->addresses, &vport->addresses[j], DFW_ADDR_BITS,
-					  set);
+			if (vport_keeps(vport, j))
+				address_space_add(&compiler->addresses, &vport->addresses[j],
+						  DFW_ADDR_BITS, set);
 		for (size_t j = 0; j < vport->nr_prefixes; j++)
 			address_space_add(&compiler->addresses, &vport->prefixes[j].address,
 					  vport->prefixes[j].bits, set);

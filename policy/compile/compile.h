@@ -125,6 +125,7 @@ int ruleset_add_class(struct compiled_ruleset *ruleset, const struct address_cla
 struct address_set {
 	const struct operand *operand;
 	bool with_vports; /* the addresses of its vports count too */
+	bool doubt;	  /* it has the vports in doubt, which no other set has */
 	bool remote;	  /* some rule tests the remote address against it */
 	bool local;	  /* some rule tests the local address against it */
 };

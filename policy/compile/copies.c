@@ -61,6 +61,8 @@ struct vport_copy *copy_vport(const struct policy_vport *vport)
 		.nr_prefixes = vport->nr_prefixes,
 		.profile = copy_text(&at, vport->profile),
 		.here = vport->here,
+		.doubted = vport->doubted,
+		.ceded = vport->ceded,
 	};
 	return copy;
 }
@@ -76,7 +78,8 @@ static int compare_copies(const void *a, const void *b)
 void own_addresses(struct address_space *space, const struct policy_vport *vport, bool owned)
 {
 	for (size_t i = 0; i < vport->nr_addresses; i++)
-		address_space_own(space, &vport->addresses[i], owned);
+		if (vport_keeps(vport, i))
+			address_space_own(space, &vport->addresses[i], owned);
 }
 
 void copy_vports(struct compiler *compiler)

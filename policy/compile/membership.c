@@ -68,6 +68,17 @@ bool *policy_groups_of(const struct policy *policy, const struct group_query *qu
 	return groups;
 }
 
+int policy_group_holds(const struct policy *policy, const struct group *group,
+		       const struct group_query *query)
+{
+	_cleanup_free_ bool *groups = calloc(2 * policy->groups.nr, sizeof(*groups));
+
+	if (!groups)
+		return -ENOMEM;
+	settle_group(query, group, groups, groups + policy->groups.nr);
+	return groups[group->index];
+}
+
 bool policy_rule_concerns(const struct policy *policy, uint32_t id, enum dfw_direction direction,
 			  const struct group_query *query, const bool *groups)
 {

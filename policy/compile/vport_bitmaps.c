@@ -36,6 +36,7 @@ const struct policy_vport *vport_bitmaps_init(struct vport_bitmaps *vports, stru
 
 		if (table_add_name(arena, &vports->by_name, vport->name, (void *)vport) != vport)
 			return vport;
+		vports->aliases |= strchr(vport->name, POLICY_ALIAS) != NULL;
 		for (size_t j = 0; j < vport->nr_tags; j++) {
 			const struct policy_tag *tag = &vport->tags[j];
 
@@ -51,6 +52,17 @@ static uint64_t *new_bitmap(struct vport_bitmaps *vports)
 	return arena_alloc(vports->arena, vports->words * sizeof(uint64_t));
 }
 
+/* Matches the name without its alias. */
+static bool name_matches(const char *pattern, const char *name)
+{
+	const char *alias = strchr(name, POLICY_ALIAS);
+	char plain[DFW_VPORT_NAME_LEN];
+
+	if (alias)
+		snprintf(plain, sizeof(plain), "%.*s", (int)(alias - name), name);
+	return fnmatch(pattern, alias ? plain : name, 0) == 0;
+}
+
 static uint64_t *vports_of_pattern(struct vport_bitmaps *vports, const char *pattern)
 {
 	uint64_t *bits = table_find_name(&vports->patterns, pattern);
@@ -59,13 +71,13 @@ static uint64_t *vports_of_pattern(struct vport_bitmaps *vports, const char *pat
 	if (bits)
 		return bits;
 	bits = new_bitmap(vports);
-	if (!strpbrk(pattern, "*?")) {
+	if (!strpbrk(pattern, "*?") && !vports->aliases) {
 		vport = table_find_name(&vports->by_name, pattern);
 		if (vport)
 			bitmap_set(bits, (size_t)(vport - vports->items));
 	} else {
 		for (size_t i = 0; i < vports->nr; i++)
-			if (fnmatch(pattern, vports->items[i].name, 0) == 0)
+			if (name_matches(pattern, vports->items[i].name))
 				bitmap_set(bits, i);
 	}
 	return table_add_name(vports->arena, &vports->patterns, pattern, bits);
@@ -199,7 +211,7 @@ bool vport_meant(const struct vport_query *query, const struct operand *operand)
 	case OPERAND_ANY_VPORT:
 		return true;
 	case OPERAND_VPORT:
-		return fnmatch(operand->pattern, query->vport->name, 0) == 0;
+		return name_matches(operand->pattern, query->vport->name);
 	case OPERAND_TAG:
 		return tag_holds(query->vport, operand->tag);
 	case OPERAND_GROUP:

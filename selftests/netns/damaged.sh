@@ -90,7 +90,7 @@ vports_shut() {
     reboot && "$1" "$STATE/$2" && start_fails "$2" "all others are blocked" && are_shut 1 3 &&
         come_shut 1 3 && is_open 2
 }
-for file in uplinks.json policy/active remote-vports.json; do
+for file in uplinks.json policy/active; do
     it "$file at boot: only the devices of vports and patterns are blocked" vports_shut junk $file
 done
 read_only() {

@@ -32,7 +32,9 @@ pair() {
     cluster_up a b || return 1
     space_add "$CLIENT"
     bridge_up "$CLIENT" inside && ip -n "$CLIENT" addr add "$CLIENT_IP/24" dev inside || return 1
-    vm_on a 1 --ip "$CLIENT_IP" && router 1 && vm_on b 2 --ip "$CLIENT_IP" && router 2 && ways 1 2
+    # Only a member of the same share group is given the address of a running VM.
+    vm_on a 1 --ip "$CLIENT_IP" --share edge && router 1 &&
+        vm_on b 2 --ip "$CLIENT_IP" --share edge && router 2 && share '' && ways 1 2
 }
 policy() {
     apply_on a --wait 60 <<EOP

@@ -214,9 +214,12 @@ static int start_core(struct syncd *d)
 		r = shared_store_open(d);
 	if (r == 0)
 		r = sync_start(cluster->sync);
-	if (r == 0)
-		generations_start(d);
-	return r;
+	if (r < 0)
+		return r;
+	generations_start(d);
+	registry_file_open(d);
+	remote_start(d);
+	return 0;
 }
 
 static void say_waiting_for(struct syncd *d, const char *format, ...)
@@ -249,6 +252,8 @@ static void stop(struct syncd *d)
 		history_stop(d);
 		moves_stop(d);
 		datapath_stop(d);
+		registry_file_close(d);
+		vport_records_free(&d->vport_records);
 	}
 	shared_store_close(d);
 	sync_free(cluster->sync);

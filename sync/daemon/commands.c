@@ -102,7 +102,7 @@ static int run_ask(struct syncd *d, struct control_call *call, const json_t *arg
 	return r < 0 ? fail_errno(r, "cannot ask the hosts") : 0;
 }
 
-/* Replies {"host"}: the owner of "vport"; null for this host, or if there is none. */
+/* Replies {"host", "lost"}: the owner of "vport"; null for this host, or if there is none. */
 static int run_locate(struct syncd *d, struct control_call *call, const json_t *arguments)
 {
 	const uint32_t host = forward_owner(d, arguments);
@@ -110,8 +110,9 @@ static int run_locate(struct syncd *d, struct control_call *call, const json_t *
 	int r = cluster_ready(d);
 
 	if (r == 0)
-		control_done(call, json_pack("{s:s?}", "host",
-					     host ? cluster_host_name(d, host, name) : NULL));
+		control_done(call, json_pack("{s:s?, s:b}", "host",
+					     host ? cluster_host_name(d, host, name) : NULL, "lost",
+					     host && remote_host_lost(d, host)));
 	return r;
 }
 

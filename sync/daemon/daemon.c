@@ -45,7 +45,7 @@ static void on_dfwd_hello(struct syncd *d, const struct link_packet *packet)
 
 	datapath_on_hello(d, packet);
 	generations_on_hello(d, packet);
-	remote_changed(d);
+	remote_resend(d);
 	log_info("dfwd %s is here, policy generation %" JSON_INTEGER_FORMAT,
 		 version ? version : "?", json_number(packet->json, "generation"));
 }
@@ -99,6 +99,8 @@ static void turn(void *data)
 	lineage_turn(d);
 	generations_turn(d);
 	group_changes_turn(d);
+	registry_file_turn(d);
+	vport_records_turn(d);
 	remote_turn(d);
 	audit_turn(d);
 	dfwd_link_turn(d);

@@ -20,8 +20,10 @@
 #include "sync/daemon/peers.h"
 #include "sync/daemon/moves.h"
 #include "sync/daemon/queries.h"
+#include "sync/daemon/registry_file.h"
 #include "sync/daemon/remote.h"
 #include "sync/daemon/signatures.h"
+#include "sync/daemon/vport_records.h"
 #include "sync/daemon/vports.h"
 
 struct syncd_control;
@@ -39,7 +41,9 @@ struct syncd {
 	struct disk disk;
 	struct cluster cluster;
 	struct local_vports vports;
+	struct registry_file registry_file;
 	struct remote remote;
+	struct vport_records vport_records;
 	struct peers peers;
 	struct generations generations;
 	struct history history;

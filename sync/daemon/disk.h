@@ -18,6 +18,7 @@ struct syncd;
  *	manifest	the last manifest that was followed, and its writer
  *	objects/HASH	policy objects: the bundle of each generation
  *	peers		addresses of other hosts, see peers.h
+ *	registry	the other hosts and their entries, see registry_file.h
  */
 
 #define DISK_OBJECTS 16 /* the newest are kept, which include the manifest's */

@@ -13,32 +13,15 @@
 
 /* ---- Finding the owner ----------------------------------------------------------------------- */
 
-struct owner_search {
-	const char *name;
-	uint32_t owner;
-	uint64_t epoch;
-};
-
-static void match_forwarded(void *data, const struct sync_vport *found)
-{
-	struct owner_search *search = data;
-	char name[WIRE_TEXT_LEN];
-
-	if (vport_text(found->description, VPORT_NAME, name) == 0 &&
-	    strcmp(name, search->name) == 0 && found->epoch >= search->epoch) {
-		search->owner = found->host;
-		search->epoch = found->epoch;
-	}
-}
-
 uint32_t forward_owner(const struct syncd *d, const json_t *arguments)
 {
-	struct owner_search search = {.name = json_text(arguments, "vport")};
+	const char *name = json_text(arguments, "vport");
+	struct sync_vport vport;
 
-	if (!d->cluster.sync || !search.name)
-		return 0;
-	sync_each_vport(d->cluster.sync, match_forwarded, &search);
-	return search.owner == d->cluster.host ? 0 : search.owner;
+	return d->cluster.sync && name && remote_find(d, name, &vport) &&
+			       vport.host != d->cluster.host
+		       ? vport.host
+		       : 0;
 }
 
 /* ---- Asking ---------------------------------------------------------------------------------- */

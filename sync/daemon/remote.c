@@ -3,242 +3,315 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "api/model/claims.h"
+#include "api/model/inventory.h"
+#include "api/ops/operation.h"
 #include "json.h"
 #include "log.h"
 #include "sync/daemon/daemon.h"
 #include "sync/daemon/vport_text.h"
+#include "sync/hash.h"
 
-#define QUIET_MS   20	/* changes wait this long to be batched */
-#define SHARE	   10	/* updates take at most 1/SHARE of our time and dfwd's */
-#define LONGEST_MS 5000 /* longest pause between two updates */
+#define QUIET_MS   5	/* changes wait this long to be batched */
+#define SHARE	   4	/* updates take at most 1/SHARE of our time and dfwd's */
+#define LONGEST_MS 2000 /* longest pause between two updates */
 #define RETRY_MS   1000
-#define SETTLED_MS 3000 /* from a host's first complete list until it counts as whole */
+
+/* ---- Operators' records ---------------------------------------------------------------------- */
+
+static json_t *record_of_vport(const struct syncd *d, const char *kind, struct uuid vport)
+{
+	const json_t *records = history_records(d, kind);
+	char text[UUID_TEXT_LEN];
+	json_t *content =
+		records ? json_object_get(json_object_get(records, uuid_format(vport.bytes, text)),
+					  "content")
+			: NULL;
+
+	return json_is_object(content) ? content : NULL;
+}
+
+bool vport_is_removed(const struct syncd *d, const struct sync_vport *vport)
+{
+	const json_t *removal = record_of_vport(d, RECORD_REMOVAL, vport->vport);
+
+	return removal && (uint64_t)json_number(removal, "epoch") >= vport->epoch;
+}
+
+json_t *vport_granted(const struct syncd *d, struct uuid vport)
+{
+	return record_of_vport(d, RECORD_GRANT, vport);
+}
 
 /* ---- All vports of the cluster --------------------------------------------------------------- */
 
-struct remote_found {
-	uint32_t host;
-	bool ended;
-	json_t *json;
+struct host_view {
+	char name[WIRE_TEXT_LEN];
+	bool revoked;
+	bool plain; /* no operator */
+	bool dead;
 };
 
+struct found_vport {
+	struct sync_vport entry;
+	const struct host_view *host;
+	json_t *grant;
+	bool removed; /* by an operator, but its VM runs */
+};
+
+/* The registry's vports. It points into the core, so it lasts only until the core runs again. */
 struct collection {
 	const struct syncd *d;
-	struct remote_found *list;
+	struct hostmap hosts; /* holds struct host_view */
+	struct found_vport *list;
 	size_t nr;
 	size_t capacity;
 	bool failed;
 };
 
-static void collect_remote(void *data, const struct sync_vport *found)
+static void collection_free(struct collection *collection)
+{
+	for (size_t i = 0; i < collection->hosts.nr; i++)
+		free(collection->hosts.things[i]);
+	hostmap_free(&collection->hosts);
+	free(collection->list);
+}
+
+/* NULL: no memory. */
+static const struct host_view *view_of_host(struct collection *collection, uint32_t host)
+{
+	struct host_view *view = hostmap_find(&collection->hosts, host);
+	const struct syncd *d = collection->d;
+	struct member_record member;
+
+	if (view)
+		return view;
+	view = calloc(1, sizeof(*view));
+	if (!view || hostmap_insert(&collection->hosts, host, view)) {
+		free(view);
+		return NULL;
+	}
+	cluster_host_name(d, host, view->name);
+	view->revoked = signatures_revoked(d, host);
+	view->plain = !signatures_operator((struct syncd *)d, host);
+	view->dead =
+		sync_member(d->cluster.sync, host, &member) == 0 && member.state == MEMBER_DEAD;
+	return view;
+}
+
+static void collect_remote(void *data, const struct sync_vport *entry)
 {
 	struct collection *collection = data;
-	const struct syncd *d = collection->d;
-	char host[WIRE_TEXT_LEN];
-	json_t *json;
-	int r;
+	const struct host_view *host = view_of_host(collection, entry->host);
+	const bool removed = vport_is_removed(collection->d, entry);
+	struct found_vport *found;
 
-	if (signatures_revoked(d, found->host))
-		return;
-	if (ARRAY_GROW(&collection->list, collection->nr, &collection->capacity, 64) < 0) {
+	if (!host || ARRAY_GROW(&collection->list, collection->nr, &collection->capacity, 64) < 0) {
 		collection->failed = true;
 		return;
 	}
-	r = vport_to_json(found->vport, found->epoch, found->description, &json);
-	collection->failed |= r == -ENOMEM;
-	if (r < 0)
+	if (host->revoked || (removed && (host->dead || vport_device_of(entry->description) !=
+								VPORT_DEVICE_PRESENT)))
 		return;
-	json_object_set_new(json, "host", json_string(cluster_host_name(d, found->host, host)));
-	if (found->duplicate)
+	found = &collection->list[collection->nr++];
+	*found = (struct found_vport){*entry, host, NULL, removed};
+	found->entry.ended |= removed;
+	if (host->plain)
+		found->grant = vport_granted(collection->d, entry->vport);
+}
+
+/* Both struct found_vport and struct told_vport begin with the id. */
+static int by_vport_id(const void *a, const void *b)
+{
+	return memcmp(a, b, sizeof(struct uuid));
+}
+
+/* Collects the vports, sorted by id. Returns 0 or -ENOMEM. */
+static int collect_vports(struct collection *collection)
+{
+	sync_each_vport(collection->d->cluster.sync, collect_remote, collection);
+	if (collection->nr)
+		qsort(collection->list, collection->nr, sizeof(*collection->list), by_vport_id);
+	return collection->failed ? -ENOMEM : 0;
+}
+
+/* Returns 0, -EBADMSG for the entry of a faulty host, or -ENOMEM. */
+static int append_found(const struct syncd *d, json_t *list, const struct found_vport *found)
+{
+	const struct sync_vport *entry = &found->entry;
+	char other[WIRE_TEXT_LEN];
+	json_t *json;
+	int r = vport_to_json(entry->vport, entry->epoch, entry->description, &json);
+
+	if (r < 0)
+		return r;
+	if (entry->duplicate)
 		json_object_set_new(json, "duplicate",
-				    json_string(cluster_host_name(d, found->duplicate, host)));
-	if (found->ended)
-		json_object_set_new(json, "ended", json_true());
-	collection->list[collection->nr++] =
-		(struct remote_found){.host = found->host, .ended = found->ended, .json = json};
+				    json_string(cluster_host_name(d, entry->duplicate, other)));
+	r = json_object_update_new(
+		json, json_pack("{s:s, s:o*, s:o*, s:o*, s:O*}", "host", found->host->name, "ended",
+				entry->ended ? json_true() : NULL, "lost",
+				found->host->dead ? json_true() : NULL, "plain",
+				found->host->plain ? json_true() : NULL, "grant", found->grant));
+	if (found->removed)
+		json_object_set_new(json, "removed", json_true());
+	return json_array_append_new(list, json) < 0 || r < 0 ? -ENOMEM : 0;
 }
 
-static const char *name_of_found(const struct remote_found *found)
+static json_t *list_vports_of_cluster(const struct syncd *d, bool only_open)
 {
-	return json_text(found->json, "name");
-}
-
-/* The host that was certified first has the better right. A vport that its last owner has removed
- * comes last. */
-static int by_right(const void *a, const void *b)
-{
-	const struct remote_found *left = a, *right = b;
-
-	if (left->ended != right->ended)
-		return left->ended ? 1 : -1;
-	if (left->host != right->host)
-		return left->host < right->host ? -1 : 1;
-	return strcmp(json_text(left->json, "uuid"), json_text(right->json, "uuid"));
-}
-
-static int remote_by_name(const void *a, const void *b)
-{
-	int order = strcmp(name_of_found(a), name_of_found(b));
-
-	return order ? order : by_right(a, b);
-}
-
-/* Claims a name or an address for the vport. Returns NULL, or the host that already holds it.
- * Members of a share group may have the same addresses. */
-static const char *add_claim(json_t *claims, const char *what, json_t *vport, bool may_share)
-{
-	const json_t *holder = json_object_get(claims, what);
-	const char *share = json_text(vport, "share");
-
-	if (!holder)
-		json_object_set(claims, what, vport);
-	if (!holder || (may_share && share[0] && strcmp(share, json_text(holder, "share")) == 0))
-		return NULL;
-	return json_text(holder, "host");
-}
-
-static const char *claim_all(json_t *claims, json_t *vport)
-{
-	const char *holder = add_claim(claims, json_text(vport, "name"), vport, false);
-	const json_t *address;
+	_cleanup_(collection_free) struct collection collection = {.d = d};
+	_cleanup_json_ json_t *list = json_array();
+	int r = collect_vports(&collection);
+	json_t *vport;
 	size_t i;
 
-	json_array_foreach (json_object_get(vport, "ips"), i, address) {
-		const char *text = json_string_value(address), *other;
-
-		/* Several vports may be given the same prefix. */
-		other = holder || strchr(text, '/') ? NULL : add_claim(claims, text, vport, true);
-
-		holder = other ? other : holder;
+	for (i = 0; i < collection.nr && r != -ENOMEM; i++)
+		if (!only_open || vport_value_is_open(collection.list[i].entry.description))
+			r = append_found(d, list, &collection.list[i]);
+	json_array_foreach (list, i, vport) {
+		json_object_set_new(vport, "conflict", json_null());
+		if (json_object_get(vport, "removed"))
+			json_object_update_new(
+				vport,
+				json_pack("{s:O, s:s}", "conflict", json_object_get(vport, "host"),
+					  "conflict_text",
+					  "an operator has removed it while its host was away, but "
+					  "its VM runs, so its "
+					  "addresses get " DOUBT_TEXT
+					  "; stop the VM, or remove the vport and add it again"));
 	}
-	return holder;
-}
-
-static void find_conflicts(struct collection *collection)
-{
-	_cleanup_json_ json_t *claims = json_object();
-
-	if (collection->nr)
-		qsort(collection->list, collection->nr, sizeof(*collection->list), by_right);
-	for (size_t i = 0; i < collection->nr; i++) {
-		const char *holder = claim_all(claims, collection->list[i].json);
-
-		json_object_set_new(collection->list[i].json, "conflict",
-				    holder ? json_string(holder) : json_null());
-	}
-}
-
-static json_t *list_collected(const struct syncd *d,
-			      void (*collect)(void *data, const struct sync_vport *found))
-{
-	struct collection collection = {.d = d};
-	json_t *list = json_array();
-
-	sync_each_vport(d->cluster.sync, collect, &collection);
-	find_conflicts(&collection);
-	if (collection.nr)
-		qsort(collection.list, collection.nr, sizeof(*collection.list), remote_by_name);
-	for (size_t i = 0; i < collection.nr; i++)
-		json_array_append_new(list, collection.list[i].json);
-	free(collection.list);
-	if (!collection.failed)
-		return list;
-	json_decref(list);
-	return NULL;
+	if (r == -ENOMEM || inventory_name_conflicts(list, d->vport_records.policy) < 0 ||
+	    json_sort_by(list, "host") < 0 || json_sort_by(list, "name") < 0)
+		return NULL;
+	return json_incref(list);
 }
 
 json_t *remote_all(const struct syncd *d)
 {
-	return list_collected(d, collect_remote);
-}
-
-static void collect_open(void *data, const struct sync_vport *found)
-{
-	if (vport_value_is_open(found->description))
-		collect_remote(data, found);
+	return list_vports_of_cluster(d, false);
 }
 
 json_t *remote_open(const struct syncd *d)
 {
-	return list_collected(d, collect_open);
+	return list_vports_of_cluster(d, true);
 }
 
-/* ---- Hosts whose list is whole --------------------------------------------------------------- */
-
-struct settling {
-	uint32_t host;
-	int64_t since_ms;
-};
-
-struct settled {
-	struct syncd *d;
-	json_t *hosts;
-	int64_t next_ms; /* when the next host settles */
-};
-
-/* Returns when the host's list was first complete, or -ENOENT. */
-static int64_t complete_since(struct syncd *d, uint32_t host)
+bool remote_find(const struct syncd *d, const char *name, struct sync_vport *vport)
 {
-	struct remote *remote = &d->remote;
-	struct settling *more;
+	_cleanup_(collection_free) struct collection all = {.d = d};
+	const struct sync_vport *best = NULL;
+	char text[WIRE_TEXT_LEN];
 
-	for (size_t i = 0; i < remote->nr_settling; i++)
-		if (remote->settling[i].host == host)
-			return remote->settling[i].since_ms;
-	if (!sync_host_complete(d->cluster.sync, host))
-		return -ENOENT;
-	more = realloc(remote->settling, (remote->nr_settling + 1) * sizeof(*more));
-	if (!more)
-		return -ENOENT;
-	remote->settling = more;
-	more[remote->nr_settling++] = (struct settling){host, d->loop.now_ms};
-	return d->loop.now_ms;
-}
+	sync_each_vport(d->cluster.sync, collect_remote, &all);
+	for (size_t i = 0; i < all.nr; i++) {
+		const struct sync_vport *entry = &all.list[i].entry;
 
-static void add_settled(void *data, const struct member_record *member)
-{
-	struct settled *settled = data;
-	struct syncd *d = settled->d;
-	int64_t since = complete_since(d, member->host);
-	char name[WIRE_TEXT_LEN];
-
-	if (member->state != MEMBER_LEFT && since < 0)
-		return;
-	if (member->state != MEMBER_LEFT && since + SETTLED_MS > d->loop.now_ms) {
-		if (since + SETTLED_MS < settled->next_ms)
-			settled->next_ms = since + SETTLED_MS;
-		return;
+		if (vport_text(entry->description, VPORT_NAME, text) == 0 &&
+		    strcmp(text, name) == 0 &&
+		    (!best ||
+		     (best->ended == entry->ended ? entry->epoch >= best->epoch : best->ended)))
+			best = entry;
 	}
-	json_array_append_new(settled->hosts,
-			      json_string(cluster_host_name(d, member->host, name)));
+	if (best)
+		*vport = *best;
+	return best;
+}
+
+bool remote_host_lost(const struct syncd *d, uint32_t host)
+{
+	struct member_record member;
+
+	return sync_member(d->cluster.sync, host, &member) == 0 && member.state >= MEMBER_DEAD &&
+	       (sync_in_step(d->cluster.sync) || d->loop.now_ms >= d->registry_file.whole_ms);
+}
+
+void remote_count(const struct syncd *d, json_t *status)
+{
+	_cleanup_json_ json_t *all = remote_all(d);
+	json_int_t conflicts = 0, lost = 0;
+	const json_t *vport;
+	size_t i;
+
+	json_array_foreach (all, i, vport) {
+		conflicts += json_text(vport, "conflict") != NULL;
+		lost += json_is_true(json_object_get(vport, "lost"));
+	}
+	json_object_update_new(
+		status, json_pack("{s:I, s:I}", "conflicts", conflicts, "lost_vports", lost));
 }
 
 /* ---- Telling dfwd ---------------------------------------------------------------------------- */
 
-static json_t *others(const struct syncd *d, uint64_t *conflicts)
+/* This host's vports are here too: dfwd makes one a remote vport by itself when it moves away. */
+struct told_vport {
+	struct uuid id;
+	uint64_t hash;
+};
+
+static int hash_text(const char *text, size_t nr, void *hash)
 {
-	_cleanup_json_ json_t *all = remote_all(d);
-	json_t *list = all ? json_array() : NULL, *vport;
-	size_t i;
-
-	*conflicts = 0;
-	json_array_foreach (all, i, vport) {
-		bool conflict = json_is_string(json_object_get(vport, "conflict"));
-
-		*conflicts += conflict;
-		if (!conflict && strcmp(json_text(vport, "host"), d->cluster.config.name) != 0)
-			json_array_append(list, vport);
-	}
-	return list;
+	*(uint64_t *)hash = sync_hash_bytes(text, nr, *(uint64_t *)hash);
+	return 0;
 }
 
-static void tell_conflicts(struct syncd *d, uint64_t conflicts)
+static uint64_t hash_of_found(const struct found_vport *found)
 {
-	if (conflicts > d->remote.conflicts)
-		log_warning("%llu vports of the cluster claim a name or an address that another "
-			    "one has: `dfwctl vport list` shows them",
-			    (unsigned long long)conflicts);
-	d->remote.conflicts = conflicts;
+	const struct sync_vport *entry = &found->entry;
+	uint64_t hash = sync_hash_bytes(found->host, sizeof(*found->host),
+					sync_hash_mix(entry->epoch) ^
+						(entry->duplicate << 1 | entry->ended));
+
+	if (found->grant)
+		json_dump_callback(found->grant, hash_text, &hash, JSON_COMPACT);
+	return sync_hash_bytes(entry->description.bytes, entry->description.nr, hash);
+}
+
+static int append_gone(json_t *gone, struct uuid id)
+{
+	char text[UUID_TEXT_LEN];
+
+	return json_array_append_new(gone, json_string(uuid_format(id.bytes, text))) < 0 ? -ENOMEM
+											 : 0;
+}
+
+/* Lists the differences between the registry and dfwd's list, and notes them as told.
+ * With `all` every vport counts as changed. */
+static int list_changes(struct syncd *d, bool all, json_t *vports, json_t *gone)
+{
+	_cleanup_(collection_free) struct collection now = {.d = d};
+	struct remote *remote = &d->remote;
+	int r = remote->left ? 0 : collect_vports(&now);
+	_cleanup_free_ struct told_vport *told = calloc(now.nr + 1, sizeof(*told));
+	size_t was = 0, is = 0;
+
+	r = told ? r : -ENOMEM;
+	while (r == 0 && (was < remote->nr_told || is < now.nr)) {
+		const int order = was == remote->nr_told ? 1
+				  : is == now.nr	 ? -1
+						 : by_vport_id(&remote->told[was], &now.list[is]);
+		const struct found_vport *found;
+
+		if (order < 0) {
+			r = append_gone(gone, remote->told[was++].id);
+			continue;
+		}
+		found = &now.list[is];
+		told[is] = (struct told_vport){found->entry.vport, hash_of_found(found)};
+		if (order > 0 || all || remote->told[was].hash != told[is].hash)
+			r = found->entry.host == d->cluster.host ? -EBADMSG
+								 : append_found(d, vports, found);
+		if (r == -EBADMSG)
+			r = append_gone(gone, found->entry.vport);
+		was += order == 0;
+		is++;
+	}
+	if (r < 0)
+		return r;
+	free(remote->told);
+	remote->told = TAKE_PTR(told);
+	remote->nr_told = now.nr;
+	return 0;
 }
 
 /* The longer an update takes, the longer the pause before the next. */
@@ -246,7 +319,7 @@ static void on_remote_answer(void *data, int status, const struct link_packet *p
 {
 	struct syncd *d = data;
 	struct remote *remote = &d->remote;
-	int64_t pause = SHARE * (d->loop.now_ms - remote->sent_ms);
+	int64_t pause = (SHARE - 1) * (d->loop.now_ms - remote->sent_ms);
 	const char *error = packet ? json_text(packet->json, "error") : NULL;
 
 	remote->under_way = false;
@@ -254,43 +327,36 @@ static void on_remote_answer(void *data, int status, const struct link_packet *p
 	if (status == 0)
 		return;
 	remote->pause_ms = d->loop.now_ms + RETRY_MS;
-	remote_changed(d);
+	remote_resend(d);
 	if (packet)
 		log_error("dfwd does not accept the vports of other hosts: %s",
 			  error ? error : "?");
 }
 
-static json_t *message(struct syncd *d, struct settled *settled)
-{
-	uint64_t conflicts = 0;
-	json_t *list;
-
-	if (d->remote.left)
-		return json_pack("{s:[], s:[], s:b}", "vports", "hosts", "whole", true);
-	list = others(d, &conflicts);
-	tell_conflicts(d, conflicts);
-	sync_each_member(d->cluster.sync, add_settled, settled);
-	/* The list is never "whole": a host that we have not heard of since our start may exist. */
-	return json_pack("{s:o, s:O, s:b}", "vports", list, "hosts", settled->hosts, "whole",
-			 false);
-}
-
 static void send_remote_vports(struct syncd *d)
 {
-	struct settled settled = {.d = d, .hosts = json_array(), .next_ms = INT64_MAX};
-	_cleanup_json_ json_t *json = message(d, &settled);
 	struct remote *remote = &d->remote;
-	int r = json ? dfwd_request_text(d, json_pack("{s:s}", "request", "remote-vports"), json,
-					 on_remote_answer, d)
-		     : -ENOMEM;
+	const bool whole = remote->left || (remote->resend && d->registry_file.whole);
+	_cleanup_json_ json_t *json =
+		json_pack("{s:[], s:[], s:[], s:b}", "vports", "gone", "vacant", "whole", whole);
+	json_t *vports = json_object_get(json, "vports"), *gone = json_object_get(json, "gone");
+	json_t *vacant = json_object_get(json, "vacant");
+	const bool all = whole || (remote->resend && sync_in_step(d->cluster.sync));
+	int r = json ? list_changes(d, all, vports, gone) : -ENOMEM;
 
-	json_decref(settled.hosts);
-	remote->changed = false;
-	remote->settle_ms = settled.next_ms;
+	remote->vacant_ms = remote->left ? INT64_MAX : vports_vacant(d, vacant);
+	remote->changed = remote->resend = false;
+	d->vport_records.due = true;
+	if (r == 0 && !whole &&
+	    !(json_array_size(vports) + json_array_size(gone) + json_array_size(vacant)))
+		return;
+	if (r == 0)
+		r = dfwd_request_text(d, json_pack("{s:s}", "request", "remote-vports"), json,
+				      on_remote_answer, d);
 	remote->sent_ms = d->loop.now_ms;
 	remote->under_way = r == 0;
 	if (r < 0)
-		remote_changed(d);
+		remote_resend(d);
 	if (r < 0 && r != -ENOTCONN)
 		log_errno(r, "cannot tell dfwd about the vports of other hosts");
 }
@@ -303,17 +369,26 @@ void remote_changed(struct syncd *d)
 	d->remote.due_ms = d->loop.now_ms + QUIET_MS;
 }
 
-void remote_left(struct syncd *d)
+void remote_resend(struct syncd *d)
 {
-	d->remote.left = true;
-	d->remote.nr_settling = 0;
+	d->remote.resend = true;
 	remote_changed(d);
 }
 
-/* Has a host's list become whole? Then dfwd must drop the vports that are not in it. */
-static bool has_settled(const struct syncd *d)
+void remote_start(struct syncd *d)
 {
-	return d->cluster.sync && d->loop.now_ms >= d->remote.settle_ms;
+	_cleanup_json_ json_t *unsent = json_array();
+
+	/* The rest of a damaged registry may be older than dfwd's list. */
+	if (!d->registry_file.whole)
+		list_changes(d, false, unsent, unsent);
+	remote_resend(d);
+}
+
+void remote_left(struct syncd *d)
+{
+	d->remote.left = true;
+	remote_changed(d);
 }
 
 void remote_turn(struct syncd *d)
@@ -324,19 +399,18 @@ void remote_turn(struct syncd *d)
 	remote->left &= !d->cluster.sync;
 	if (remote->under_way || !dfwd_connected(d) || !(d->cluster.sync || remote->left))
 		return;
-	if (has_settled(d))
+	if (d->loop.now_ms >= remote->vacant_ms)
 		remote_changed(d);
 	due = remote->due_ms > remote->pause_ms ? remote->due_ms : remote->pause_ms;
-	if (remote->changed && d->loop.now_ms >= due)
+	if (remote->changed && d->loop.now_ms >= due) {
 		send_remote_vports(d);
-	else if (remote->changed)
-		loop_wake(&d->loop, due);
-	if (d->cluster.sync)
-		loop_wake(&d->loop, remote->settle_ms);
+		due = remote->due_ms;
+	}
+	loop_wake(&d->loop, remote->changed ? due : remote->vacant_ms);
 }
 
 void remote_free(struct remote *remote)
 {
-	free(remote->settling);
+	free(remote->told);
 	*remote = (struct remote){};
 }

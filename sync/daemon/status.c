@@ -187,6 +187,7 @@ static void on_status_answers(void *data, json_t *answers)
 	struct syncd *d = status->d;
 	struct flips flips = {};
 	char writer[WIRE_TEXT_LEN];
+	json_t *result;
 
 	if (!d->cluster.sync) {
 		control_failed(status->call, DFW_FAILED, "this host has left the cluster", NULL);
@@ -195,24 +196,23 @@ static void on_status_answers(void *data, json_t *answers)
 	}
 	merge_answers(status, owned, &flips);
 	health_merge(status->hosts, health);
-	control_done(status->call,
-		     json_pack("{s:s, s:s, s:s?, s:s, s:o, s:I, s:I, s:I, s:o, s:o, s:I, s:o, "
-			       "s:o, s:o, s:I, s:I, s:o, s:s?, s:o}",
-			       "instance", d->instance, "host", d->cluster.config.name, "writer",
-			       status->writer ? cluster_host_name(d, status->writer, writer) : NULL,
-			       "store", d->cluster.config.etcd ? "etcd" : "local", "etcd",
-			       shared_store_json(d), "term", (json_int_t)status->manifest.term,
-			       "generation", (json_int_t)status->manifest.active.number, "staged",
-			       (json_int_t)status->manifest.prepared.number, "skew_ms",
-			       flip_ms(&flips, flips.last - flips.first), "skew_error_ms",
-			       flip_ms(&flips, flips.error), "conflicts",
-			       (json_int_t)d->remote.conflicts, "duplicates", moves_duplicates(d),
-			       "object", digest_json(&status->manifest.active.objects[0]), "head",
-			       digest_json(&d->history.heads[0]), "entries",
-			       (json_int_t)d->history.set.nr, "entries_refused",
-			       (json_int_t)d->history.refused, "forks", forks_json(d), "clone_of",
-			       xport_clone(d->cluster.xport, d->cluster.host), "hosts",
-			       status->hosts));
+	result = json_pack("{s:s, s:s, s:s?, s:s, s:o, s:I, s:I, s:I, s:o, s:o, s:o, "
+			   "s:o, s:o, s:I, s:I, s:o, s:s?, s:o}",
+			   "instance", d->instance, "host", d->cluster.config.name, "writer",
+			   status->writer ? cluster_host_name(d, status->writer, writer) : NULL,
+			   "store", d->cluster.config.etcd ? "etcd" : "local", "etcd",
+			   shared_store_json(d), "term", (json_int_t)status->manifest.term,
+			   "generation", (json_int_t)status->manifest.active.number, "staged",
+			   (json_int_t)status->manifest.prepared.number, "skew_ms",
+			   flip_ms(&flips, flips.last - flips.first), "skew_error_ms",
+			   flip_ms(&flips, flips.error), "duplicates", moves_duplicates(d),
+			   "object", digest_json(&status->manifest.active.objects[0]), "head",
+			   digest_json(&d->history.heads[0]), "entries",
+			   (json_int_t)d->history.set.nr, "entries_refused",
+			   (json_int_t)d->history.refused, "forks", forks_json(d), "clone_of",
+			   xport_clone(d->cluster.xport, d->cluster.host), "hosts", status->hosts);
+	remote_count(d, result);
+	control_done(status->call, result);
 }
 
 /* Both daemons of each host are asked at once. The later gathering ends the call. */

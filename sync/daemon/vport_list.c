@@ -93,3 +93,53 @@ int vports_read(json_t *json, struct local_vports *vports)
 	qsort(vports->list, vports->nr, sizeof(*vports->list), compare_ids);
 	return 0;
 }
+
+/* ---- Vports without a device ----------------------------------------------------------------- */
+
+/* How long a vport keeps its rights without a device (A2). A VM that moves unannounced has none for
+ * a moment, and a new vport's VM may be about to start. */
+#define LINGER_MS 4000
+#define AWAIT_MS  1000
+
+void vports_await_devices(struct syncd *d, const struct local_vports *previous)
+{
+	for (size_t i = 0; i < d->vports.nr; i++) {
+		struct local_vport *vport = &d->vports.list[i];
+		const struct local_vport *old = vports_find_in(previous, vport->id);
+		/* The VM has run here, or has come from another host, or nothing is known. */
+		const bool ran = (old && !old->vacant_ms) || !previous->known ||
+				 json_number(vport->json, "epoch") >> EPOCH_HOST_BITS > 1;
+
+		if (json_is_true(json_object_get(vport->json, "attached")) ||
+		    json_text(vport->json, "open") ||
+		    json_is_true(json_object_get(vport->json, "vacant")))
+			continue;
+		if (old && old->vacant_ms && !json_is_true(json_object_get(old->json, "held")))
+			vport->vacant_ms = old->vacant_ms;
+		else
+			vport->vacant_ms = d->loop.now_ms + (ran ? LINGER_MS : AWAIT_MS);
+	}
+}
+
+int64_t vports_vacant(struct syncd *d, json_t *uuids)
+{
+	int64_t next = INT64_MAX;
+
+	for (size_t i = 0; i < d->vports.nr; i++) {
+		struct local_vport *vport = &d->vports.list[i];
+		struct sync_move move;
+
+		if (!vport->vacant_ms)
+			continue;
+		if (sync_move_status(d->cluster.sync, vport->id, &move) == 0 &&
+		    move.phase != PHASE_NONE)
+			vport->vacant_ms = d->loop.now_ms + LINGER_MS;
+		/* dfwd refuses while the vport is held, so ask again until it agrees. */
+		if (vport->vacant_ms <= d->loop.now_ms) {
+			json_array_append(uuids, json_object_get(vport->json, "uuid"));
+			vport->vacant_ms = d->loop.now_ms + LINGER_MS;
+		}
+		next = earlier(next, vport->vacant_ms);
+	}
+	return next;
+}

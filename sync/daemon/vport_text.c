@@ -139,6 +139,8 @@ int vport_from_json(const json_t *json, uint8_t value[ENTRY_VALUE_MAX], uint16_t
 	if (open)
 		state = (uint8_t)((state & ~VPORT_ATTACHED) | open << VPORT_OPEN_SHIFT);
 	put_value(&writer, VPORT_STATE, &state, sizeof(state));
+	if (json_is_true(json_object_get(json, "vacant")))
+		put_value(&writer, VPORT_VACANT, NULL, 0);
 	for (size_t i = 0; i < nr_vport_fields && r == 0; i++)
 		r = put_field(&writer, &vport_fields[i],
 			      json_object_get(json, vport_fields[i].key));
@@ -290,6 +292,8 @@ int vport_to_json(struct uuid vport, uint64_t epoch, struct slice slice, json_t 
 			r = get_text_field(&value, "name", read);
 		else if (number == VPORT_STATE)
 			get_state(&value, read);
+		else if (number == VPORT_VACANT)
+			r = json_object_set_new(read, "vacant", json_true());
 		if (r < 0 || value.bad)
 			return -EBADMSG;
 	}

@@ -66,6 +66,7 @@ void vports_on_notice(struct syncd *d, const struct link_packet *packet)
 		return;
 	}
 	d->vports = next;
+	vports_await_devices(d, &previous);
 	if (d->cluster.sync) {
 		datapath_on_vports(d);
 		tell_differences(d, &previous);

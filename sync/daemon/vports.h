@@ -14,8 +14,9 @@ struct syncd;
 struct local_vport {
 	struct uuid id;
 	char name[DFW_VPORT_NAME_LEN];
-	json_t *json; /* as dfwd reported it */
-	bool seen;    /* held, and its VM sends */
+	json_t *json;	   /* as dfwd reported it */
+	bool seen;	   /* held, and its VM sends */
+	int64_t vacant_ms; /* when its VM counts as ended; 0: it has a device, or is vacant */
 	uint8_t value[ENTRY_VALUE_MAX];
 	uint16_t nr; /* 0: it does not fit into the registry */
 };
@@ -44,5 +45,11 @@ const struct local_vport *vports_find_in(const struct local_vports *vports, stru
 /* Like vports_find_in, in this host's current list. */
 const struct local_vport *find_local_vport(const struct syncd *d, struct uuid id);
 const struct local_vport *vports_find_name(const struct syncd *d, const char *name);
+
+/* Starts the clock of each vport that is now without a device. */
+void vports_await_devices(struct syncd *d, const struct local_vports *previous);
+/* Appends to `uuids` the vports whose VM counts as ended by now. Returns when to look again, or
+ * INT64_MAX. */
+int64_t vports_vacant(struct syncd *d, json_t *uuids);
 
 #endif

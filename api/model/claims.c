@@ -1,0 +1,317 @@
+// SPDX-License-Identifier: GPL-2.0
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "addr.h"
+#include "claims.h"
+#include "json.h"
+#include "util.h"
+#include "vport.h"
+
+#define EPOCH_HOST_MASK 0xffffff /* an epoch ends with its owner's id */
+
+_Static_assert(DFW_VPORT_ADDRESSES <= 32, "`ceded` has a bit for each address");
+
+/* Records a loss, unless the vport has a worse one. */
+static void note_loss(struct claimant *loser, enum loss loss, const struct claimant *rival,
+		      const struct dfw_addr *address)
+{
+	if (loss <= loser->loss)
+		return;
+	loser->loss = loss;
+	loser->rival = rival;
+	loser->address = address;
+}
+
+/* ---- Reserved tags and addresses ------------------------------------------------------------- */
+
+/* The members of a vport's JSON that its addresses come from. */
+static const char *const address_keys[] = {"macs", "ips", "shared_ips", "learned"};
+
+int vport_is_reserved(const struct policy *policy, const struct policy_vport *vport)
+{
+	const struct group *group = policy ? policy_group(policy, POLICY_RESERVED) : NULL;
+	struct policy_prefix prefixes[2 * DFW_VPORT_ADDRESSES];
+	struct group_query query = {.vport = vport, .prefixes = prefixes};
+
+	if (!group)
+		return 0;
+	for (size_t i = 0; i < vport->nr_addresses; i++)
+		prefixes[query.nr_prefixes++] =
+			(struct policy_prefix){vport->addresses[i], DFW_ADDR_BITS, {}};
+	for (size_t i = 0; i < vport->nr_prefixes; i++)
+		prefixes[query.nr_prefixes++] = vport->prefixes[i];
+	return policy_group_holds(policy, group, &query);
+}
+
+json_t *vport_grant(const json_t *vport)
+{
+	_cleanup_json_ json_t *grant =
+		json_pack("{s:O, s:O}", "name", json_object_get(vport, "name"), "tags",
+			  json_object_get(vport, "tags"));
+
+	for (size_t i = 0; i < ARRAY_SIZE(address_keys); i++)
+		if (json_object_set(grant, address_keys[i],
+				    json_object_get(vport, address_keys[i])))
+			return NULL;
+	return json_incref(grant);
+}
+
+/* Whether the array `whole` has each element of the array `part`. */
+static bool is_subset(const json_t *part, const json_t *whole)
+{
+	const json_t *wanted, *entry;
+	size_t i, k, found = 0;
+
+	json_array_foreach (part, i, wanted)
+		json_array_foreach (whole, k, entry)
+			if (json_equal(wanted, entry)) {
+				found++;
+				break;
+			}
+	return found == json_array_size(part);
+}
+
+/* Returns whether the vport exceeds its grant, or -ENOMEM. Its host may drop addresses, and set
+ * tags that are not reserved by themselves. */
+static int exceeds_grant(const struct remote_vport *remote, const struct policy *policy)
+{
+	const json_t *grant = json_object_get(remote->json, "grant");
+	const json_t *tags = json_object_get(grant, "tags");
+	struct policy_tag more[SPEC_TAGS];
+	struct policy_vport rest = {.name = "", .tags = more};
+
+	if (strcmp(json_text_or(grant, "name", ""), remote->vport.name) != 0)
+		return true;
+	for (size_t i = 0; i < ARRAY_SIZE(address_keys); i++)
+		if (!is_subset(json_object_get(remote->json, address_keys[i]),
+			       json_object_get(grant, address_keys[i])))
+			return true;
+	for (size_t i = 0; i < remote->vport.nr_tags && i < SPEC_TAGS; i++) {
+		const struct policy_tag *tag = &remote->vport.tags[i];
+		const char *granted = json_text(tags, tag->key);
+
+		if (!granted || strcmp(granted, tag->value) != 0)
+			more[rest.nr_tags++] = *tag;
+	}
+	return rest.nr_tags ? vport_is_reserved(policy, &rest) : 0;
+}
+
+int claimant_check_grant(struct claimant *claimant, const struct policy *policy)
+{
+	const struct remote_vport *remote = claimant->remote;
+	int r = remote && json_is_true(json_object_get(remote->json, "plain"))
+			? vport_is_reserved(policy, &remote->vport)
+			: 0;
+
+	if (r > 0)
+		r = exceeds_grant(remote, policy);
+	if (r <= 0)
+		return r;
+	claimant->standing = STANDING_ENDED;
+	claimant->loss = LOSS_RESERVED;
+	claimant->rival = claimant;
+	return 0;
+}
+
+/* ---- Names ----------------------------------------------------------------------------------- */
+
+/* Among equal names the better standing comes first, and then the host that was certified first. */
+static int by_name_and_right(const void *a, const void *b)
+{
+	const struct claimant *left = *(struct claimant *const *)a;
+	const struct claimant *right = *(struct claimant *const *)b;
+	const int order = strcmp(left->vport->name, right->vport->name);
+
+	if (order || left->standing != right->standing)
+		return order ?: (int)right->standing - (int)left->standing;
+	return (int)(left->epoch & EPOCH_HOST_MASK) - (int)(right->epoch & EPOCH_HOST_MASK)
+		       ?: memcmp(left->uuid, right->uuid, 16);
+}
+
+/* The compiler needs unique names. */
+static void give_alias(struct claimant *claimant)
+{
+	struct remote_vport *remote = claimant->remote;
+	char uuid[UUID_TEXT_LEN];
+
+	if (!remote)
+		return;
+	snprintf(remote->alias, sizeof(remote->alias), "%s%c%s", remote->vport.name, POLICY_ALIAS,
+		 uuid_format(remote->uuid, uuid));
+	claimant->vport->name = remote->alias;
+}
+
+/* `sorted` is in the order of by_name_and_right(). Returns the number of rivals. */
+static int settle_names(struct claimant **sorted, size_t nr)
+{
+	int rivals = 0;
+
+	for (size_t first = 0, end; first < nr; first = end) {
+		for (end = first + 1;
+		     end < nr && strcmp(sorted[first]->vport->name, sorted[end]->vport->name) == 0;
+		     end++) {
+			sorted[end]->vport->doubted = true;
+			note_loss(sorted[end], LOSS_NAME, sorted[first], NULL);
+		}
+		for (size_t i = first; end - first > 1 && i < end; i++, rivals++)
+			give_alias(sorted[i]);
+	}
+	return rivals;
+}
+
+/* ---- Addresses ------------------------------------------------------------------------------- */
+
+/* All that tells one address from another. */
+struct address_key {
+	struct dfw_addr address;
+};
+
+struct address_claim {
+	struct address_key key;
+	struct claimant *claimant;
+	uint32_t order; /* the claimant's, by name */
+	uint8_t rank;
+	uint8_t index; /* among the vport's addresses, or among its prefixes if `shared` */
+	bool shared;
+};
+
+/* Sorts claims by address, and the best first. */
+static int by_key_and_rank(const void *a, const void *b)
+{
+	const struct address_claim *left = a, *right = b;
+
+	return memcmp(&left->key, &right->key, sizeof(left->key))
+		       ?: right->rank - left->rank
+		       ?: (int)left->order - (int)right->order;
+}
+
+/* Appends the vport's claims, and returns their end. Between running VMs an address that was given
+ * outranks one that was learned. */
+static struct address_claim *list_claims(struct claimant *claimant, uint32_t order,
+					 struct address_claim *next)
+{
+	const struct policy_vport *vport = claimant->vport;
+	const uint8_t given =
+		(uint8_t)(claimant->standing + (claimant->standing == STANDING_DEVICE));
+
+	for (uint8_t i = 0; i < vport->nr_addresses; i++)
+		*next++ = (struct address_claim){
+			{vport->addresses[i]},
+			claimant,
+			order,
+			i < vport->nr_addresses - claimant->nr_learned ? given : claimant->standing,
+			i,
+			false};
+	for (uint8_t i = 0; i < vport->nr_prefixes; i++)
+		if (vport->prefixes[i].bits == DFW_ADDR_BITS)
+			*next++ = (struct address_claim){
+				{vport->prefixes[i].address}, claimant, order, given, i, true};
+	return next;
+}
+
+/* Whether the two may have the same address. */
+static bool claims_agree(const struct address_claim *a, const struct address_claim *b)
+{
+	return a->claimant == b->claimant || (a->shared && b->shared) ||
+	       (a->claimant->share[0] && strcmp(a->claimant->share, b->claimant->share) == 0);
+}
+
+/* Returns the address within the claim's vport. */
+static const struct dfw_addr *claimed_address(const struct address_claim *claim)
+{
+	const struct policy_vport *vport = claim->claimant->vport;
+
+	return claim->shared ? &vport->prefixes[claim->index].address
+			     : &vport->addresses[claim->index];
+}
+
+/* Settles the claims to one address, the best first. Returns whether the address is in doubt. */
+static bool settle_address(const struct address_claim *best, const struct address_claim *end)
+{
+	const struct address_claim *equal = NULL;
+
+	for (const struct address_claim *at = best + 1; at < end && !equal; at++)
+		if (at->rank == best->rank && !claims_agree(best, at))
+			equal = at;
+	for (const struct address_claim *at = equal ? best : best + 1; at < end; at++) {
+		struct claimant *claimant = at->claimant;
+		const bool agrees = claims_agree(best, at);
+
+		if (equal || !agrees)
+			note_loss(claimant, equal ? LOSS_DOUBT : LOSS_ADDRESS,
+				  (agrees ? equal : best)->claimant, claimed_address(at));
+		/* A shared address stays in the groups of all VMs that may use it. */
+		if (at->shared && (equal || !agrees || claimant->standing < STANDING_NO_DEVICE))
+			claimant->ceded_prefixes |= 1U << at->index;
+		else if (!at->shared)
+			claimant->vport->ceded |= 1U << at->index;
+	}
+	return equal;
+}
+
+int claims_settle(struct claimant *claimants, size_t nr, struct dfw_addr *doubted,
+		  size_t *nr_doubted)
+{
+	_cleanup_free_ struct claimant **sorted = calloc(nr + 1, sizeof(struct claimant *));
+	_cleanup_free_ struct address_claim *claims = NULL;
+	struct address_claim *last;
+	size_t capacity = 1;
+	int rivals;
+
+	for (size_t i = 0; sorted && i < nr; i++) {
+		sorted[i] = &claimants[i];
+		capacity += claimants[i].vport->nr_addresses + claimants[i].vport->nr_prefixes;
+	}
+	last = claims = calloc(capacity, sizeof(*claims));
+	if (!sorted || !claims)
+		return -ENOMEM;
+	qsort(sorted, nr, sizeof(struct claimant *), by_name_and_right);
+	rivals = settle_names(sorted, nr);
+	for (uint32_t i = 0; i < nr; i++)
+		last = list_claims(sorted[i], i, last);
+	qsort(claims, (size_t)(last - claims), sizeof(*claims), by_key_and_rank);
+	for (const struct address_claim *first = claims, *end; first < last; first = end) {
+		for (end = first + 1;
+		     end < last && memcmp(&first->key, &end->key, sizeof(end->key)) == 0;)
+			end++;
+		if (end - first == 1)
+			continue;
+		rivals += (int)(end - first);
+		if (settle_address(first, end))
+			doubted[(*nr_doubted)++] = first->key.address;
+	}
+	return rivals;
+}
+
+/* ---- In words -------------------------------------------------------------------------------- */
+
+json_t *claimant_loss_text(const struct claimant *claimant)
+{
+	const struct remote_vport *rival = claimant->loss ? claimant->rival->remote : NULL;
+	char text[ADDR_TEXT_LEN];
+
+	if (!rival)
+		return NULL;
+	if (claimant->loss == LOSS_RESERVED)
+		return json_sprintf(
+			"it has a name, a tag or an address of the group " POLICY_RESERVED
+			" that no operator has granted, so its addresses get " DOUBT_TEXT
+			"; check it, and give `dfwctl vport grant %s` on an operator's host",
+			rival->vport.name);
+	if (claimant->loss == LOSS_NAME)
+		return json_sprintf(
+			"a vport of host %s has this name, so the addresses of this one "
+			"get " DOUBT_TEXT "; remove one of the two",
+			rival->host);
+	addr_format(claimant->address, text);
+	if (claimant->loss == LOSS_DOUBT)
+		return json_sprintf(
+			"vport %s of host %s has %s too, so the address gets " DOUBT_TEXT
+			"; change or remove one of the two",
+			rival->vport.name, rival->host, text);
+	return json_sprintf("%s counts for vport %s of host %s, and not for this one; change or "
+			    "remove this vport",
+			    text, rival->vport.name, rival->host);
+}

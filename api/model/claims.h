@@ -1,0 +1,62 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_CLAIMS_H
+#define DFW_CLAIMS_H
+
+/*
+ * Decides which vport a name or an address counts for, if several vports of a cluster claim it. The
+ * result depends on the vports alone, so all hosts reach the same. See A1-A5 in
+ * docs/sync-design.md.
+ */
+
+#include "remote_list.h"
+
+#define DOUBT_TEXT "no group's allowance and every group's denial"
+
+/* A vport's loss against another one. */
+enum loss {
+	LOSS_NONE,
+	LOSS_ADDRESS,  /* the address counts for the rival */
+	LOSS_DOUBT,    /* the address counts for neither */
+	LOSS_NAME,     /* the rival has the name, and all addresses of this vport are in doubt */
+	LOSS_RESERVED, /* no operator has granted its claims; it is its own rival */
+};
+
+struct claimant {
+	/* claims_settle() sets `doubted` and `ceded`. */
+	struct policy_vport *vport;
+	struct remote_vport *remote; /* NULL: a vport of this host */
+	const uint8_t *uuid;
+	const char *share;
+	uint64_t epoch;
+	size_t nr_learned;
+	enum standing standing;
+
+	uint32_t ceded_prefixes; /* like vport->ceded, for shared addresses */
+	/* The worst loss. `address` is not set for LOSS_NAME. */
+	enum loss loss;
+	const struct claimant *rival;
+	const struct dfw_addr *address;
+};
+
+/* Returns whether the vport has a name, a tag or an address of the group POLICY_RESERVED, or
+ * -ENOMEM. The policy may be NULL. */
+int vport_is_reserved(const struct policy *policy, const struct policy_vport *vport);
+
+/* Returns the grant that covers the vport of this JSON form. NULL: no memory. */
+json_t *vport_grant(const json_t *vport);
+
+/* Lets a vport of another host lose all its claims if it has anything reserved without a grant.
+ * Call it before claims_settle(). Returns 0 or -ENOMEM. */
+int claimant_check_grant(struct claimant *claimant, const struct policy *policy);
+
+/* Settles all claims. Addresses that count for no claimant are appended to `doubted`, which needs
+ * space for all addresses and prefixes. A remote vport whose name is taken gets its alias. Returns
+ * the number of claims that meet another one, or -ENOMEM. */
+int claims_settle(struct claimant *claimants, size_t nr, struct dfw_addr *doubted,
+		  size_t *nr_doubted);
+
+/* Returns a sentence that names the vport's loss and its consequence; NULL: nothing. Its rival
+ * must be remote. */
+json_t *claimant_loss_text(const struct claimant *claimant);
+
+#endif

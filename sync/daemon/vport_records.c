@@ -1,0 +1,189 @@
+// SPDX-License-Identifier: GPL-2.0
+#include <errno.h>
+#include <string.h>
+
+#include "api/model/bundle.h"
+#include "api/model/claims.h"
+#include "api/model/inventory.h"
+#include "json.h"
+#include "log.h"
+#include "sync/daemon/control.h"
+#include "sync/daemon/daemon.h"
+#include "sync/daemon/vport_text.h"
+
+/* ---- Commands -------------------------------------------------------------------------------- */
+
+/* Finds the vport that "name" means, on an operator's host. Returns 0 or fail(). */
+static int find_decided(struct syncd *d, const json_t *arguments, struct sync_vport *vport)
+{
+	const char *name = json_text(arguments, "name");
+	int r = cluster_ready(d);
+
+	if (r < 0)
+		return r;
+	if (!remote_find(d, name, vport))
+		return fail(-EINVAL, "there is no vport \"%s\" in the cluster", name);
+	if (!signatures_operator(d, d->cluster.host))
+		return fail(-EPERM, "vport %s: only an operator's host may decide that", name);
+	return 0;
+}
+
+int syncd_vport_remove(struct syncd *d, struct control_call *call, const json_t *arguments)
+{
+	char uuid[UUID_TEXT_LEN], host[WIRE_TEXT_LEN];
+	const char *name = json_text(arguments, "name");
+	struct sync_vport vport;
+	int r = find_decided(d, arguments, &vport);
+
+	if (r < 0)
+		return r;
+	cluster_host_name(d, vport.host, host);
+	if (!remote_host_lost(d, vport.host))
+		return fail(-EBUSY, "vport %s: host %s is not known to be lost; try again", name,
+			    host);
+	r = history_append(d, RECORD_REMOVAL, uuid_format(vport.vport.bytes, uuid), NULL,
+			   json_pack("{s:s, s:s, s:I}", "name", name, "host", host, "epoch",
+				     (json_int_t)vport.epoch));
+	if (r == 0)
+		control_done(call, json_pack("{s:s, s:n, s:b, s:s}", "deleted", name, "device",
+					     "open", false, "lost_host", host));
+	return r;
+}
+
+/* Records the grant of a vport in its JSON form, unless it has that grant. NULL ends the grant. */
+static int record_grant(struct syncd *d, struct uuid id, const json_t *vport)
+{
+	_cleanup_json_ json_t *grant = vport ? vport_grant(vport) : NULL;
+	const json_t *old = vport_granted(d, id);
+	char uuid[UUID_TEXT_LEN];
+
+	if (vport && !grant)
+		return fail_errno(-ENOMEM, "cannot record a grant");
+	if (grant ? json_equal(grant, old) : !old)
+		return 0;
+	return history_append(d, RECORD_GRANT, uuid_format(id.bytes, uuid), NULL,
+			      json_incref(grant));
+}
+
+int syncd_vport_grant(struct syncd *d, struct control_call *call, const json_t *arguments)
+{
+	_cleanup_json_ json_t *json = NULL;
+	struct sync_vport vport;
+	int r = find_decided(d, arguments, &vport);
+
+	if (r < 0)
+		return r;
+	r = vport_to_json(vport.vport, vport.epoch, vport.description, &json);
+	r = r < 0 ? fail_errno(r, "cannot read the vport's entry")
+		  : record_grant(d, vport.vport, json);
+	if (r == 0)
+		control_done(call, json_incref(vport_granted(d, vport.vport)));
+	return r;
+}
+
+/* ---- This host's vports ---------------------------------------------------------------------- */
+
+/* An operator's host grants its own vports, so that the VM may move to any host. */
+static void grant_own(struct syncd *d, const struct local_vport *local)
+{
+	_cleanup_spec_ struct vport_spec *spec = NULL;
+	struct policy_vport vport;
+	int r = d->vport_records.policy ? spec_from_json(local->json, &spec) : -ENOENT;
+
+	if (r < 0)
+		return;
+	vport = vport_of_spec(spec);
+	r = vport_is_reserved(d->vport_records.policy, &vport);
+	if (r >= 0)
+		record_grant(d, local->id, r ? local->json : NULL);
+}
+
+/* Ends this host's grants of vports that are gone, so that no host can revive one. */
+static void end_stale_grants(struct syncd *d)
+{
+	_cleanup_json_ json_t *grants = json_copy((json_t *)history_records(d, RECORD_GRANT));
+	struct sync_vport vport;
+	const json_t *record;
+	const char *key;
+	struct uuid id;
+
+	json_object_foreach (grants, key, record)
+		if (json_number(record, "host") == d->cluster.host &&
+		    uuid_parse(key, id.bytes) == 0 && !find_local_vport(d, id) &&
+		    sync_vport_find(d->cluster.sync, id, &vport) == -ENOENT)
+			record_grant(d, id, NULL);
+}
+
+/* A removed vport stays while its VM runs, since the VM would be open without it. */
+static void follow_records(struct syncd *d)
+{
+	const bool decides = signatures_operator(d, d->cluster.host) && history_caught_up(d);
+
+	for (size_t i = 0; i < d->vports.nr; i++) {
+		const struct local_vport *local = &d->vports.list[i];
+		struct sync_vport vport;
+
+		if (sync_vport_role(d->cluster.sync, local->id, NULL) != VPORT_ACTIVE ||
+		    sync_vport_find(d->cluster.sync, local->id, &vport) < 0)
+			continue;
+		if (!vport_is_removed(d, &vport)) {
+			if (decides)
+				grant_own(d, local);
+		} else if (json_is_true(json_object_get(local->json, "vacant"))) {
+			log_notice("vport %s: an operator has removed it while this host was away",
+				   local->name);
+			sync_vport_remove(d->cluster.sync, local->id);
+		}
+	}
+	if (decides && d->registry_file.whole && sync_in_step(d->cluster.sync))
+		end_stale_grants(d);
+}
+
+/* Parses the active policy if it has changed. Returns whether it has. */
+static bool follow_policy(struct syncd *d)
+{
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
+	struct vport_records *records = &d->vport_records;
+	_cleanup_json_ json_t *bundle = NULL;
+	struct manifest manifest;
+	const json_t *file;
+	bool reserves = false;
+	uint32_t writer;
+	size_t i;
+
+	sync_policy_manifest(d->cluster.sync, &manifest, &writer);
+	if (manifest.active.number != sync_policy_active(d->cluster.sync) ||
+	    memcmp(&manifest.active.objects[0], &records->object, sizeof(records->object)) == 0)
+		return false;
+	records->object = manifest.active.objects[0];
+	policy_free(TAKE_PTR(records->policy));
+	bundle = stored_bundle(d, &manifest.active);
+	json_array_foreach (json_object_get(bundle, "files"), i, file)
+		reserves |= strstr(json_text_or(file, "text", POLICY_RESERVED), POLICY_RESERVED) !=
+			    NULL;
+	if (reserves && bundle_parse_texts(bundle, &records->policy, &errors) < 0)
+		log_error("cannot read which tags and addresses the policy reserves");
+	return true;
+}
+
+void vport_records_turn(struct syncd *d)
+{
+	struct vport_records *records = &d->vport_records;
+
+	if (!d->cluster.sync)
+		return;
+	if (records->changes != d->history.set.changes)
+		remote_changed(d);
+	records->changes = d->history.set.changes;
+	records->due |= follow_policy(d);
+	if (!records->due)
+		return;
+	follow_records(d);
+	records->due = !history_caught_up(d) && records->policy;
+}
+
+void vport_records_free(struct vport_records *records)
+{
+	policy_free(records->policy);
+	*records = (struct vport_records){};
+}

@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef SYNC_DAEMON_VPORT_RECORDS_H
+#define SYNC_DAEMON_VPORT_RECORDS_H
+
+#include <jansson.h>
+
+#include "sync/sync.h"
+
+struct control_call;
+struct policy;
+struct syncd;
+
+#define RECORD_REMOVAL "vport-removal" /* {"name", "host", "epoch"} */
+#define RECORD_GRANT   "vport-grant"   /* see vport_grant() */
+
+/* Operators' decisions about vports, as records of the history: removals (R12) and grants (A6). */
+struct vport_records {
+	uint64_t changes;      /* the history's counter when remote.c was last told */
+	struct digest object;  /* the active generation's */
+	struct policy *policy; /* that generation; NULL: it reserves nothing */
+	bool due;	       /* this host's vports must be compared with the records */
+};
+
+/* Once in each turn of the loop. */
+void vport_records_turn(struct syncd *d);
+void vport_records_free(struct vport_records *records);
+
+/* The operations of these names. */
+int syncd_vport_remove(struct syncd *d, struct control_call *call, const json_t *arguments);
+int syncd_vport_grant(struct syncd *d, struct control_call *call, const json_t *arguments);
+
+#endif
