@@ -428,7 +428,7 @@ const struct command stage_promote_command = {
 
 const struct command stage_discard_command = {
 	.name = "stage discard",
-	.details = "In a cluster each host reports its result. It is not an error if no policy "
+	.details = "In a cluster all hosts forget it. It is not an error if no policy "
 		   "was staged.",
 	.operation = "stage-discard",
 	.run = run_stage_discard,
