@@ -32,8 +32,10 @@ int view_vports(const char *instance, char ***names, size_t *nr)
 	*names = NULL;
 	*nr = 0;
 	/* A missing folder means an instance without vports. */
+	if (!dir && (r < 0 || errno == ENOENT))
+		return r;
 	if (!dir)
-		return r < 0 || errno == ENOENT ? r : errno == EACCES ? -EPERM : -errno;
+		return errno == EACCES ? -EPERM : -errno;
 	/* dfwd makes a vport's folder under a name that begins with '.' and renames it. */
 	while (r == 0 && (entry = readdir(dir)))
 		if (vport_name_valid(entry->d_name) &&

@@ -48,10 +48,10 @@ struct option_spec {
 	value_check *check;
 	enum completion completion;
 	char letter; /* 'i' for -i */
-	const char
-		*key; /* the operation's argument, if it has another name: see given_arguments() */
-	const char
-		*open; /* the value if it is omitted; the next word counts if it passes the check */
+	/* The operation's argument, if it has another name: see given_arguments(). */
+	const char *key;
+	/* The value if it is omitted. The next word counts only if it passes the check. */
+	const char *open;
 	bool repeats;
 	bool required;
 	bool rare; /* in the man page only */

@@ -144,8 +144,7 @@ static enum exit_status print_capture(const struct invocation *call, json_t *hop
 	}
 	if (capture->left_out)
 		complain("trace: %lld packets are left out: cut by the capture, longer than %d "
-			 "bytes, or "
-			 "after the first %d",
+			 "bytes, or after the first %d",
 			 capture->left_out, FRAME_MAX, MAX_PACKETS);
 	if (json_text(hop, "open"))
 		complain_open(json_text(hop, "vport"), json_text(hop, "host"),

@@ -146,9 +146,8 @@ static int take_link(const struct nlmsghdr *header, void *data)
 static int take_vlans(const struct nlmsghdr *header, void *data)
 {
 	const struct ifinfomsg *info = mnl_nlmsg_get_payload(header);
-	const struct nlattr *vlans = netlink_find(netlink_attributes(header, sizeof(*info)),
-						  IFLA_AF_SPEC),
-			    *nested;
+	const struct attributes link = netlink_attributes(header, sizeof(*info));
+	const struct nlattr *vlans = netlink_find(link, IFLA_AF_SPEC), *nested;
 	struct facts *facts = facts_of(data, (uint32_t)info->ifi_index);
 
 	if (!facts || !vlans || header->nlmsg_type != RTM_NEWLINK)

@@ -49,8 +49,9 @@ static int prepare_change(struct realised *realised, const struct vport *changed
 		entry->spec = spec;
 		r = unlearn(&wanted, spec);
 	} else {
+		wanted.nr--;
 		memmove(entry, entry + 1,
-			(size_t)(&wanted.list[--wanted.nr] - entry) * sizeof(*entry));
+			(size_t)(wanted.list + wanted.nr - entry) * sizeof(*entry));
 	}
 	return r < 0 ? r : revision_prepare_vports(realised, &wanted, file, revision, errors);
 }

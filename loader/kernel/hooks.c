@@ -719,7 +719,8 @@ int hooks_pass(const struct hooks *hooks, const struct hook_owner *from,
 		/* A clsact filter has neither a pin nor an owner. */
 		if (rename(old, side_path(hooks, to, &to->sides[i], new)) == 0 || errno == ENOENT)
 			continue;
-		for (r = -errno; i > 0; i--)
+		r = -errno;
+		for (; i > 0; i--)
 			rename(side_path(hooks, to, &to->sides[i - 1], new),
 			       side_path(hooks, from, &from->sides[i - 1], old));
 		return r;

@@ -132,9 +132,9 @@ static int read_hook_devices(struct netfilter *netfilter, const struct netfilter
 		return r;
 	mnl_attr_for_each_nested(name, names)
 	{
-		r = r
-			    ?: add_device_chain(netfilter, *chain, name,
-						mnl_attr_get_type(name) == DEVICE_PREFIX);
+		if (r == 0)
+			r = add_device_chain(netfilter, *chain, name,
+					     mnl_attr_get_type(name) == DEVICE_PREFIX);
 	}
 	return r;
 }

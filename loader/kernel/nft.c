@@ -99,8 +99,10 @@ static struct nft_answer ask_nft(uint8_t type, uint8_t family, const char *table
 		mnl_attr_put_strz(request, NFTA_OBJ_NAME, counter);
 		mnl_attr_put_u32(request, NFTA_OBJ_TYPE, htobe32(NFT_OBJECT_COUNTER));
 	}
-	(type == NFT_MSG_GETRULE ? netlink_dump : netlink_ask)(NETLINK_NETFILTER, request,
-							       read_nft_answer, &answer);
+	if (type == NFT_MSG_GETRULE)
+		netlink_dump(NETLINK_NETFILTER, request, read_nft_answer, &answer);
+	else
+		netlink_ask(NETLINK_NETFILTER, request, read_nft_answer, &answer);
 	return answer;
 }
 

@@ -28,7 +28,11 @@ static int fill_array(int map, const struct map_shape *shape, const void *values
 	if (nr && shape->flags & BPF_F_MMAPABLE) {
 		void *memory = map_mmap(map, bytes);
 
-		return memory ? munmap(memcpy(memory, values, bytes), bytes) : -errno;
+		if (!memory)
+			return -errno;
+		memcpy(memory, values, bytes);
+		munmap(memory, bytes);
+		return 0;
 	}
 	keys = calloc(nr + 1, sizeof(*keys));
 	for (uint32_t i = 0; keys && i < nr; i++)

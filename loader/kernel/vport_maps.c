@@ -412,10 +412,8 @@ int vport_open_pins(const struct object *object, struct vport_spec **spec,
 
 	if (!new)
 		return -ENOMEM;
-	for (size_t i = 0; i < ARRAY_SIZE(parts); i++)
-		r = r
-			    ?: check_part(object, new, &part_outer(object, &parts[i])->inner,
-					  parts[i].pin);
+	for (size_t i = 0; i < ARRAY_SIZE(parts) && r == 0; i++)
+		r = check_part(object, new, &part_outer(object, &parts[i])->inner, parts[i].pin);
 	/* A dfwd that died while it installed the maps never made the vport ready. */
 	new->installed = config->flags & DFW_VPORT_READY;
 	if (r == 0)
