@@ -561,6 +561,27 @@ static bool retag(struct cast cast)
 	return true;
 }
 
+/* The VM is deleted, but its vport stays. A guest on the host gets the address. */
+static bool reuse_address(struct cast cast)
+{
+	const int from = host_of(cast.vm);
+
+	if (!is_calm(cast.vm) || from == cast.host || hosts[cast.host].off)
+		return false;
+	if (!is_web(cast.vm, from))
+		change_tag(cast.vm, from);
+	live(1);
+	pull_plug(cast.vm, from);
+	vms[cast.vm].life++;
+	if (!create_vm(cast.vm, cast.host, "guest"))
+		return true;
+	live(FOLLOWS_S);
+	EACH_HOST (h)
+		if (are_connected(from, h))
+			CHECK(say(knows_tag(h, cast.vm, false)));
+	return true;
+}
+
 /* Prepares a move and hands the vport over. The tag changes in between, and again after that. */
 static bool hand_over(struct cast cast, bool *web)
 {
@@ -697,6 +718,7 @@ static bool take_over(struct cast cast)
 	X(roll_back_late, 2, "its move to the host is rolled back late")   \
 	X(abort_move, 1, "its move to the host is given up")               \
 	X(claim, 2, "the host claims the VM's vport")                      \
+	X(reuse_address, 1, "a guest on the host gets the VM's address")   \
 	X(jump_clock, 1, "the host's clock jumps by two hours")            \
 	X(fill_disk, 1, "the host's disk is full")                         \
 	X(back_up, 1, "the host's disk is backed up")                      \
@@ -915,6 +937,11 @@ static void test_restart(void)
 
 static void test_decisions(void)
 {
+	TEST("a guest at a deleted VM's address does not get its rights")
+	{
+		tell(reuse_address, 2);
+		settle();
+	}
 	TEST("a host that has lost its disk joins again, and its VM starts elsewhere")
 	{
 		tell(lose_disk, 2);
