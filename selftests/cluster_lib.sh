@@ -225,7 +225,7 @@ cluster_up() {
     cluster_whole
 }
 
-generation_of() { ctl_on "$1" -j status | jq -r .generation; }
+generation_of() { { ctl_on "$1" -j status --local || (($? == 1)); } | jq -r .generation; }
 
 # apply_on HOST [options]: applies the policy on stdin
 apply_on() {

@@ -346,7 +346,7 @@ apply_open() {
 }
 
 generation() {
-    ctl -j status | jq -r .generation | as_number
+    { ctl -j status || (($? == 1)); } | jq -r .generation | as_number
 }
 
 # dropped VPORT REASON: prints the number of dropped packets, of both directions
