@@ -46,6 +46,12 @@ again() {
 }
 it "a second cluster init is refused; only root can read the CA's key" again
 
+visible() {
+    setpriv --bounding-set -all test -e "$(folder a)/cluster.json" &&
+        not setpriv --reuid 4711 --regid 4711 --clear-groups test -e "$(folder a)/cluster.json"
+}
+it "root without capabilities, like dfwd's unit, sees that the host is in a cluster" visible
+
 must "b joins by an invitation" cluster_join a b
 asks() {
     ctl_on c cluster request c >"$TMP/request" 2>"$TMP/err" || because "$(cat "$TMP/err")" ||

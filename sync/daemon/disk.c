@@ -35,7 +35,8 @@ static int give_folder(const struct syncd *d, int dir_fd)
 
 	if (!dir)
 		return -errno;
-	if (fchown(dir_fd, d->uid, d->gid) < 0 || fchmod(dir_fd, 0700) < 0)
+	/* dfwd is root without CAP_DAC_READ_SEARCH, and must see whether cluster.json exists. */
+	if (fchown(dir_fd, d->uid, getgid()) < 0 || fchmod(dir_fd, 0710) < 0)
 		r = -errno;
 	while (r == 0 && (entry = readdir(dir))) {
 		if (entry->d_name[0] != '.' &&
