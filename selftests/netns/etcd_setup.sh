@@ -58,7 +58,8 @@ set_up() {
 }
 must "one command on each host sets up etcd, and the policy moves there" set_up
 health() {
-    on b curl -sf -m 20 --cacert "$PEM-ca.pem" "${@:2}" "https://${HOST_ADDRESS[a]}:$1/version"
+    on b curl -sf -m 20 --http1.1 --cacert "$PEM-ca.pem" "${@:2}" \
+        "https://${HOST_ADDRESS[a]}:$1/version"
 }
 guarded() {
     PEM=${HOST_STATE[d]}/cluster/etcd
