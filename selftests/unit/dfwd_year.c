@@ -542,7 +542,9 @@ static bool change_tag(int vm, int h)
 /* Is the VM the only copy, and on a host that has had no fault since all was green? */
 static bool is_calm(int vm)
 {
-	return copies_of(vm) == 1 && !troubled[host_of(vm)] && is_reached(vm, host_of(vm), 7000) &&
+	const int at = host_of(vm);
+
+	return at >= 0 && copies_of(vm) == 1 && !troubled[at] && is_reached(vm, at, 7000) &&
 	       is_listed_right(vm, host_of(vm));
 }
 
