@@ -167,8 +167,10 @@ int drop_log_create(const char *path, struct drop_log **log)
 
 void drop_log_close(struct drop_log *log)
 {
-	if (log)
-		munmap(log, sizeof(*log));
+	if (!log)
+		return;
+	munmap(log->file, sizeof(*log->file));
+	free(log);
 }
 
 /* `sequence` is 0 during the write, so a reader can detect a torn copy. */

@@ -45,6 +45,17 @@ static size_t kept(const char *vport)
 	return tally.disordered ? 0 : tally.nr;
 }
 
+static bool is_mapped(void)
+{
+	_cleanup_(cleanup_fclose) FILE *maps = fopen("/proc/self/maps", "re");
+	char line[512];
+
+	while (maps && fgets(line, sizeof(line), maps))
+		if (strstr(line, path))
+			return true;
+	return false;
+}
+
 int main(void)
 {
 	close(mkstemp(path));
@@ -66,7 +77,12 @@ int main(void)
 			add(slot, 2000);
 		CHECK(kept("vm1") == 105 && kept("vm2") > 300 && kept("vm41") > 300);
 	}
-	drop_log_close(drops);
+	TEST("closing the log unmaps its file")
+	{
+		CHECK(is_mapped());
+		drop_log_close(drops);
+		CHECK(!is_mapped());
+	}
 	unlink(path);
 	return check_done();
 }
