@@ -30,7 +30,7 @@
 	{"flows[].after.rule", IS_STRING, "name of the rule that would decide it"},              \
 	{"flows[].after.action", IS_STRING, "action of that rule"},                              \
 	{"flows[].after.killed", IS_BOOLEAN, "true: it ends at any change, by on-change kill"},  \
-	{"flows[].after.uncertain", IS_BOOLEAN, "true: it depends on the DSCP of the answers"},  \
+	{"flows[].after.uncertain", IS_BOOLEAN, "true: a match field of the answers decides"},   \
 	{"flows[].after.cause", IS_STRING, "why it ends, unless that is the rule's action"}
 /* clang-format on */
 

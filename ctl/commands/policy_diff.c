@@ -54,7 +54,8 @@ static enum exit_status print_endings(const struct invocation *call, const json_
 		if (json_is_true(json_object_get(after, "killed")))
 			table_cell(table, COLOR_RED, "on-change kill");
 		else if (json_object_get(after, "uncertain"))
-			table_cell(table, COLOR_RED, "may end: the DSCP of the answers decides");
+			table_cell(table, COLOR_RED,
+				   "may end: a match field of the answers decides");
 		else if (json_text(after, "cause"))
 			table_cell(table, COLOR_RED, "end: %s", json_text(after, "cause"));
 		else
