@@ -31,7 +31,7 @@ END
 # `vport list` asks no other host, so it lacks the owner's counters. It has the cluster's conflicts.
 OF_OWNER='.flows, .max_flows, .flows_unreported, .graves_lost, .adopts, .derived_ips, .learned_ips'
 OF_OWNER+=', .pattern'
-OF_CLUSTER='.conflict, .ended, .learned, .by_pattern'
+OF_CLUSTER='.conflict, .ended, .learned, .by_pattern, .plain'
 printf '#!/bin/sh\necho "# edited" >>"$1"\n' >editor && chmod +x editor
 echo -e '*filter\n:INPUT DROP [0:0]\n-A INPUT -p tcp --dport 22 -j ACCEPT\nCOMMIT' >rules.v4
 
@@ -327,8 +327,8 @@ migrate start vm3
 migrate rollback vm3
 migrate activate vm3
 END
-    RUN[cluster takeover]=1
-    works a cluster takeover --host b
+    RUN[cluster takeover]=1 RUN[vport grant]=1
+    works a vport grant vm3 && works a cluster takeover --host b
 }
 it "the commands of a cluster work" of_cluster
 

@@ -104,7 +104,7 @@ it "flow kill ends the flows of a VM at both ends" kills
 
 alone() {
     says a ready status && ! grep -q dfwsyncd "$TMP/out" && syncd_end_on a KILL &&
-        says a '^dfwsyncd +does not run' status &&
+        ! ctl_on a status >"$TMP/out" && grep -q 'dfwsyncd-down: .*does not run' "$TMP/out" &&
         says a '^vm1 .* vm2:shop ' flow list --vport vm1 || return 1
     for command in "vport list" "flow list" "flow find" "drops --all" rules "status --drift" \
         "trace --from vm1 --to vm2 shop"; do
