@@ -196,7 +196,7 @@ static struct address_claim *list_claims(struct claimant *claimant, uint32_t ord
 	const uint8_t given =
 		(uint8_t)(claimant->standing + (claimant->standing == STANDING_DEVICE));
 
-	for (uint8_t i = 0; i < vport->nr_addresses; i++)
+	for (size_t i = 0; i < vport->nr_addresses; i++)
 		*next++ = (struct address_claim){
 			{vport->addresses[i]},
 			claimant,
@@ -204,7 +204,7 @@ static struct address_claim *list_claims(struct claimant *claimant, uint32_t ord
 			i < vport->nr_addresses - claimant->nr_learned ? given : claimant->standing,
 			i,
 			false};
-	for (uint8_t i = 0; i < vport->nr_prefixes; i++)
+	for (size_t i = 0; i < vport->nr_prefixes; i++)
 		if (vport->prefixes[i].bits == DFW_ADDR_BITS)
 			*next++ = (struct address_claim){
 				{vport->prefixes[i].address}, claimant, order, given, i, true};

@@ -237,7 +237,8 @@ static int merge_drift(const struct dfw_context *context, const json_t *argument
 		    json_number(host, "generation") > json_number(newest, "generation"))
 			newest = host;
 	json_array_foreach (*result, i, host)
-		if (newest && strcmp(json_text_or(host, "object", ""), json_text(newest, "object")))
+		if (newest &&
+		    strcmp(json_text_or(host, "object", ""), json_text(newest, "object")) != 0)
 			json_array_append_new(
 				json_object_get(host, "drifted"),
 				json_pack(

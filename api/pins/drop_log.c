@@ -239,8 +239,9 @@ static size_t find_first(const struct drop_file *file, const struct drop_filter 
 	struct drop_record record;
 	size_t nr = 0;
 
-	for (size_t i = DROP_LOG_RECORDS;
-	     i-- && places[i].sequence && (!filter->last || nr < filter->last);) {
+	for (size_t i = DROP_LOG_RECORDS; i-- > 0;) {
+		if (!places[i].sequence || (filter->last && nr >= filter->last))
+			break;
 		if (!copy_record(file, &places[i], &record))
 			continue;
 		if (record.time_us < filter->since_us)

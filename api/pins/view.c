@@ -37,11 +37,15 @@ int view_vports(const char *instance, char ***names, size_t *nr)
 	if (!dir)
 		return errno == EACCES ? -EPERM : -errno;
 	/* dfwd makes a vport's folder under a name that begins with '.' and renames it. */
-	while (r == 0 && (entry = readdir(dir)))
-		if (vport_name_valid(entry->d_name) &&
-		    (ARRAY_GROW(names, *nr, &capacity, 64) < 0 ||
-		     !((*names)[(*nr)++] = strdup(entry->d_name))))
+	while (r == 0 && (entry = readdir(dir))) {
+		if (!vport_name_valid(entry->d_name))
+			continue;
+		if (ARRAY_GROW(names, *nr, &capacity, 64) < 0 ||
+		    !((*names)[*nr] = strdup(entry->d_name)))
 			r = -ENOMEM;
+		else
+			++*nr;
+	}
 	closedir(dir);
 	if (r < 0) {
 		names_free(TAKE_PTR(*names), *nr);

@@ -75,7 +75,7 @@ static int write_archive(const char *instance, const char *state, int fd)
 		return -errno;
 	return tool_run(WORDS("tar", "--create", "--gzip", "--file=-", "--absolute-names",
 			      "--hard-dereference", "--warning=no-file-changed",
-			      "--warning=no-file-removed", "--exclude=./" FORMER,
+			      "--warning=no-file-removed", ("--exclude=./" FORMER),
 			      "--transform=s,^/.*,dfwd.conf,;s,^\\.,state,", "--directory", state,
 			      ".", real),
 			-1, fd);

@@ -616,9 +616,9 @@ static int serve_policy_notes(struct dfwd *d, const json_t *arguments, struct re
 	const struct realised *now = &d->realised;
 
 	(void)arguments;
-	reply->result =
-		json_pack("{s:I, s:I}", "vports", (json_int_t)(d->vports.nr + now->remote.nr),
-			  "rules", (json_int_t)(now->policy ? policy_nr_rules(now->policy) : 0));
+	reply->result = json_pack("{s:I, s:I}", "vports",
+				  (json_int_t)d->vports.nr + (json_int_t)now->remote.nr, "rules",
+				  (json_int_t)(now->policy ? policy_nr_rules(now->policy) : 0));
 	add_notes(d, reply->result);
 	return 0;
 }

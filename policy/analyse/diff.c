@@ -377,7 +377,7 @@ static int compare_policies(void *data)
 	for (uint32_t i = 0; i < before->nr_vports; i++) {
 		regions_own(&differ->regions, &differ->vports[before->vports[i].vport],
 			    &differ->arena, &differ->own[i]);
-		for (enum dfw_direction direction = 0; direction < DFW_DIRECTIONS; direction++)
+		for (int direction = 0; direction < DFW_DIRECTIONS; direction++)
 			add_to_pair(differ, i, direction);
 	}
 	for (size_t i = 0; i < differ->pairs.nr; i++)

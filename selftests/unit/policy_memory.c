@@ -13,14 +13,21 @@ static long until_failure; /* 0: nothing fails, or it has failed */
 void *__real_calloc(size_t nr, size_t bytes);
 void *__real_realloc(void *memory, size_t bytes);
 
+static bool fails_now(void)
+{
+	if (!until_failure)
+		return false;
+	return --until_failure == 0;
+}
+
 void *__wrap_calloc(size_t nr, size_t bytes)
 {
-	return until_failure && --until_failure == 0 ? NULL : __real_calloc(nr, bytes);
+	return fails_now() ? NULL : __real_calloc(nr, bytes);
 }
 
 void *__wrap_realloc(void *memory, size_t bytes)
 {
-	return until_failure && --until_failure == 0 ? NULL : __real_realloc(memory, bytes);
+	return fails_now() ? NULL : __real_realloc(memory, bytes);
 }
 
 static const struct policy_file files[] = {

@@ -28,7 +28,8 @@ static int record_members(struct syncd *d, const char *group, json_t *members, b
 		return fail_errno(-ENOMEM, "group %s", group);
 	json_object_foreach (members, member, value) {
 		used += (size_t)sprintf(text + used, " %.*s", PREFIX_TEXT_LEN, member);
-		if (++nr % MEMBERS_MOST && nr < json_object_size(members))
+		nr++;
+		if (nr % MEMBERS_MOST && nr < json_object_size(members))
 			continue;
 		r = r
 			    ?: history_append(d, "members", NULL, who,
