@@ -79,17 +79,19 @@ repair() {
 }
 must "a host is in repair: the old one leaves all lists, and answers are whole" repair
 
+# The audit log records a refused restore.
+files_of() { find "${HOST_STATE[$1]}" ! -name 'audit*' -printf '%p %i %s\n'; }
 bad_backups() {
     local file before
     head -c "$(($(stat -c %s a.backup) - 9))" a.backup >short && mkdir -p linked/state/policy &&
         ln -s /etc/shadow linked/state/vports.json && tar czf link -C linked state &&
         tar czf other site.dfw && refuses 1 "stop the daemons" ctl_on d restore a.backup &&
         host_die d || return 1
-    before=$(find "${HOST_STATE[d]}" -printf '%p %i %s\n')
+    before=$(files_of d)
     for file in short link other site.dfw; do
         refuses 2 "no usable backup" ctl_on d restore "$file" || return 1
     done
-    [[ $(find "${HOST_STATE[d]}" -printf '%p %i %s\n') == "$before" ]] && host_rise d
+    [[ $(files_of d) == "$before" ]] && host_rise d
 }
 it "a damaged or foreign file is not restored, and changes nothing" bad_backups
 restored() {
