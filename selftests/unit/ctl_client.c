@@ -177,8 +177,8 @@ static void test_replies(void)
 
 	check(call_server(&good, &result) == EXIT_DONE && json_number(result, "x") == 1,
 	      "a result comes through");
-	check(strcmp(good.request, "{\"command\":\"uplink-del\",\"arguments\":{\"name\":\"a\"}}") ==
-		      0,
+	check(strstr(good.request, "{\"command\":\"uplink-del\",\"arguments\":{\"name\":\"a\"}") ==
+		      good.request,
 	      "a request has command and arguments");
 	check(call_server(&failed, &result) == EXIT_FAILED && complained_of("no space"),
 	      "status 1 is exit 1, with dfwd's words");

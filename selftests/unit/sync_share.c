@@ -182,6 +182,7 @@ static void begin(void)
 			.vport_release = idle_on_vport,
 			.vport_flows = idle_none,
 			.vport_stranded = idle_no,
+			.vport_gone = idle_no,
 			.vport_epoch = vport_epoch,
 			.move_event = idle_move_event,
 			.flow_share = flow_share,
