@@ -32,7 +32,6 @@ END
 OF_OWNER='.flows, .max_flows, .flows_unreported, .graves_lost, .adopts, .derived_ips, .learned_ips'
 OF_OWNER+=', .pattern'
 OF_CLUSTER='.conflict, .ended, .learned, .by_pattern, .plain'
-printf '#!/bin/sh\necho "# edited" >>"$1"\n' >editor && chmod +x editor
 echo -e '*filter\n:INPUT DROP [0:0]\n-A INPUT -p tcp --dport 22 -j ACCEPT\nCOMMIT' >rules.v4
 
 # "@N" stands for the option --host with the host of VM N. The scenario ends as it began, but for
@@ -93,7 +92,7 @@ scenario() {
     applies stage promote --confirm 10m
     applies policy confirm
     applies policy rollback --wait
-    VISUAL=$TMP/editor applies policy edit
+    VISUAL="sed -i '1i# edited'" applies policy edit
     applies rule add 'extra: allow in to web service tcp 8080'
     applies rule del extra
     applies quarantine vm3
