@@ -276,18 +276,19 @@ static int receive_reply(const struct connection *to, json_t **reply)
 /* Sends the request as one message. */
 static int send_request(const struct connection *to, const json_t *request)
 {
-	size_t bytes = json_dumpb(request, NULL, 0, JSON_COMPACT);
+	size_t bytes;
+	_cleanup_free_ char *text = json_compact(request, &bytes);
 	_cleanup_free_ struct message_head *head = NULL;
 
 	if (bytes + sizeof(head->request) > CONTROL_MAX_BYTES)
 		return -EMSGSIZE;
-	head = malloc(sizeof(*head) + bytes);
+	head = text ? malloc(sizeof(*head) + bytes) : NULL;
 	if (!head)
 		return -ENOMEM;
 	head->kind = MESSAGE_IN_BAND;
 	head->bytes = htobe64(bytes + sizeof(head->request));
 	head->request = htobe32(FIRST_REQUEST);
-	json_dumpb(request, (char *)(head + 1), bytes, JSON_COMPACT);
+	memcpy(head + 1, text, bytes);
 	return transfer(to, POLLOUT, head, sizeof(*head) + bytes, CLIENT_REPLY_MS);
 }
 

@@ -508,19 +508,20 @@ int policy_rule_text(const struct policy *policy, uint32_t rule_id, char **text)
 	return finish_text(out, text);
 }
 
-static int fill_rule_text(const struct policy *policy, uint32_t id, struct dfw_rule_text *to)
+/* Copies the text of the memory stream `out` from *line, and rewinds it. Returns 0 or -ENOMEM. */
+static int take_rule_text(FILE *out, char *const *line, struct dfw_rule_text *to)
 {
-	_cleanup_free_ char *text = NULL;
-	int r = policy_rule_text(policy, id, &text);
+	const size_t bytes = (size_t)ftell(out);
 
-	to->id = id;
-	if (r == 0 && snprintf(to->text, sizeof(to->text), "%s", text) >= (int)sizeof(to->text))
-		memset(&to->text[sizeof(to->text) - 4], '.', 3);
+	if (fflush(out) != 0 || ferror(out))
+		return -ENOMEM;
+	rewind(out);
 	/* bpftool prints anything but ASCII as a list of bytes. */
-	for (char *c = to->text; *c; c++)
-		if (!isprint((unsigned char)*c))
-			*c = '?';
-	return r;
+	for (size_t i = 0; i < bytes && i < sizeof(to->text) - 1; i++)
+		to->text[i] = isprint((unsigned char)(*line)[i]) ? (*line)[i] : '?';
+	if (bytes >= sizeof(to->text))
+		memset(&to->text[sizeof(to->text) - 4], '.', 3);
+	return 0;
 }
 
 int policy_rule_texts(const struct policy *policy, uint32_t generation,
@@ -528,7 +529,11 @@ int policy_rule_texts(const struct policy *policy, uint32_t generation,
 {
 	struct dfw_rule_text *to =
 		calloc(policy->first->rules.nr + policy->nr_rules + DFW_DIRECTIONS, sizeof(*to));
-	int r = to ? 0 : -ENOMEM;
+	_cleanup_free_ char *line = NULL;
+	size_t bytes;
+	/* One stream serves all rules: opening it takes as long as writing a rule. */
+	_cleanup_fclose_ FILE *out = to ? open_memstream(&line, &bytes) : NULL;
+	int r = out ? 0 : -ENOMEM;
 
 	*texts = to;
 	for (size_t i = 0; i <= policy->tiers.nr; i++) {
@@ -537,13 +542,16 @@ int policy_rule_texts(const struct policy *policy, uint32_t generation,
 		for (size_t j = 0; j < tier->rules.nr && r == 0; j++, to++) {
 			snprintf(to->name, sizeof(to->name), "%s/%s", tier->name,
 				 tier->rules.items[j]->name);
-			r = fill_rule_text(policy, tier->rules.items[j]->id, to);
+			to->id = tier->rules.items[j]->id;
+			write_rule(out, tier->rules.items[j]);
+			r = take_rule_text(out, &line, to);
 		}
 	}
 	for (int i = 0; i < DFW_DIRECTIONS && r == 0; i++, to++) {
 		snprintf(to->name, sizeof(to->name), "default %s", i == DFW_IN ? "in" : "out");
-		r = fill_rule_text(policy, policy_rule_id("default", i == DFW_IN ? "in" : "out"),
-				   to);
+		to->id = policy_rule_id("default", i == DFW_IN ? "in" : "out");
+		write_default(out, (enum dfw_direction)i, &policy->defaults[i]);
+		r = take_rule_text(out, &line, to);
 	}
 	*nr = (size_t)(to - *texts);
 	for (size_t i = 0; i < *nr; i++)
