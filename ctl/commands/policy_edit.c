@@ -15,6 +15,27 @@ static bool takes_string(const char *word)
 	return !strcmp(word, "comment") || !strcmp(word, "schedule") || !strcmp(word, "until");
 }
 
+/* Translates ufw's short form, "ACTION [in|out] PORT[:PORT][/PROTOCOL]". NULL: it is another. */
+static json_t *short_rule(const char *const *words, size_t nr)
+{
+	const char *direction = nr == 3 ? words[1] : "in", *action, *protocol;
+	char ports[sizeof("65535:65535")];
+	int end = 0;
+
+	if (nr < 2 || nr > 3 || (strcmp(direction, "in") != 0 && strcmp(direction, "out") != 0) ||
+	    sscanf(words[nr - 1], "%11[0-9:]%n", ports, &end) != 1)
+		return NULL;
+	action = strcmp(words[0], "deny") == 0 ? "drop" : words[0];
+	protocol = words[nr - 1] + end;
+	if (strchr(ports, ':'))
+		*strchr(ports, ':') = '-';
+	if (*protocol == '/')
+		return json_sprintf("%s %s service %s %s", action, direction, protocol + 1, ports);
+	return *protocol ? NULL
+			 : json_sprintf("%s %s service tcp %s, udp %s", action, direction, ports,
+					ports);
+}
+
 /* Joins the command's words to one line. */
 static json_t *given_rule(const struct invocation *call)
 {
@@ -39,7 +60,9 @@ static enum exit_status run_rule_change(const struct invocation *call)
 	_cleanup_json_ json_t *arguments = given_arguments(call, call->command->operation);
 	_cleanup_json_ json_t *result = NULL;
 
-	if (json_object_set_new(arguments, "rule", given_rule(call)) < 0)
+	if (json_object_set_new(arguments, "rule",
+				short_rule(call->arguments, call->nr_arguments)
+					?: given_rule(call)) < 0)
 		return complain_input("%s: the rule is not UTF-8 text", call->command->name);
 	if (!given(call, "--dry-run"))
 		return change_policy(call, arguments);
@@ -180,7 +203,8 @@ const struct command rule_add_command = {
 	OPTIONS(rule_add_options),
 	.details =
 		"The rule goes to the end of the last tier, unless an option gives its position. "
-		"The first rule that matches decides. A rule without NAME: is named rule-N. If "
+		"The first rule that matches decides. Ports may be given as in ufw, for all "
+		"vports: allow 22/tcp, deny out 25. A rule without NAME: is named rule-N. If "
 		"the tier has the same rule already, nothing changes. Without a policy, one is "
 		"made that drops all other traffic.\nThe changed text becomes a new generation, "
 		"with all its comments and its layout. The file from which the policy was once "

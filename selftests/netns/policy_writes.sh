@@ -58,6 +58,9 @@ one_rule() {
         holds '.changed == false' rule add allow in service tcp 7001 comment 'a "b"' &&
         says . rule add --before q drop in service tcp 7001 && closed "$WIRE" "${VM_IP[1]}" 7001 &&
         says "^deleted" rule del drop in service tcp 7001 && opens "$WIRE" "${VM_IP[1]}" 7001 &&
+        says "allow in service tcp 6000-6007$" rule add allow 6000:6007/tcp &&
+        says "drop out service tcp 25, udp 25$" rule add deny out 25 &&
+        says . rule del allow 6000:6007/tcp && says . rule del deny out 25 &&
         refuses 2 "rule:1:12: .*nobody" ctl_on b rule add allow from nobody &&
         says "^deleted t/q" rule del q && shows "$TMP/7000"
 }
