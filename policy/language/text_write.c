@@ -513,9 +513,8 @@ static int take_rule_text(FILE *out, char *const *line, struct dfw_rule_text *to
 {
 	const size_t bytes = (size_t)ftell(out);
 
-	if (fflush(out) != 0 || ferror(out))
+	if (fflush(out) != 0 || ferror(out) || fseek(out, 0, SEEK_SET) != 0)
 		return -ENOMEM;
-	rewind(out);
 	/* bpftool prints anything but ASCII as a list of bytes. */
 	for (size_t i = 0; i < bytes && i < sizeof(to->text) - 1; i++)
 		to->text[i] = isprint((unsigned char)(*line)[i]) ? (*line)[i] : '?';
