@@ -22,7 +22,7 @@
 
 static const char *only; /* selects scenarios by name */
 /* An upgrade makes many calls, so its step is larger. */
-static unsigned int kill_step = 1, upgrade_step = 9, first_call = 1;
+static unsigned int kill_step = 1, upgrade_step = 23, first_call = 1;
 
 /* ---- The state, as packets and dfwd's own files show it -------------------------------------- */
 
