@@ -403,6 +403,7 @@ static void handle_tick(struct dfwd *d)
 	trace_tick();
 	log_tell_left_out();
 	moves_tick(&d->vports);
+	remote_vports_tick(&d->editor);
 	groups_tick(&d->realised);
 	policies_follow_time(&d->policies);
 	link_macs_update(&d->enforcer.link_macs);

@@ -30,7 +30,8 @@
  *   remote-vports  memfd: {"vports": [as in the notice, with "host", "ended" and "lost"], "gone":
  *                  [uuid], "whole": bool, "vacant": [uuid]}. The vports of other hosts that are new
  *                  or changed, and those that are gone. "whole": there are no others. "vacant":
- *                  vports of this host whose VM has ended.
+ *                  vports of this host whose VM has ended. A vport of this host is listed only if
+ *                  it is "late". -> "late": {uuid: true}, the vports that need that mark (A7)
  *   policy-check   memfd: the bundle -> memfd: {"started", "generation": the active one}.
  *                  -EINVAL: "errors", lines
  *   policy-stage   {"generation"}, memfd: the bundle as in policy/GENERATION.json. "errors" as

@@ -24,6 +24,44 @@ static void note_loss(struct claimant *loser, enum loss loss, const struct claim
 	loser->address = address;
 }
 
+/* ---- Ranks ----------------------------------------------------------------------------------- */
+
+enum rank {
+	RANK_ENDED,
+	RANK_VACANT,
+	RANK_LATE,
+	RANK_NO_DEVICE,
+	RANK_LEARNED,
+	RANK_FRESH,
+	RANK_SETTLED,
+};
+
+/* Returns the rank of the vport's name and given addresses, or of its learned addresses. */
+static enum rank rank_of(const struct claimant *claimant, bool learned)
+{
+	if (claimant->standing < STANDING_NO_DEVICE)
+		return claimant->standing == STANDING_ENDED ? RANK_ENDED : RANK_VACANT;
+	if (claimant->entry && claimant->entry->late)
+		return RANK_LATE;
+	if (claimant->standing == STANDING_NO_DEVICE)
+		return RANK_NO_DEVICE;
+	if (learned)
+		return RANK_LEARNED;
+	return claimant->remote && claimant->remote->fresh_ns ? RANK_FRESH : RANK_SETTLED;
+}
+
+/* Notes which of two rivals is late (A7). A vport stays late as long as it has any rival. */
+static void note_rivals(const struct claimant *winner, enum rank won, const struct claimant *loser,
+			enum rank lost)
+{
+	if (winner->entry)
+		winner->entry->seems_late |= winner->entry->late;
+	if (loser->entry)
+		loser->entry->seems_late |=
+			loser->entry->late || (won == RANK_SETTLED && lost == RANK_FRESH &&
+					       !(winner->remote && winner->remote->lost));
+}
+
 /* ---- Reserved tags and addresses ------------------------------------------------------------- */
 
 /* The members of a vport's JSON that its addresses come from. */
@@ -117,15 +155,16 @@ int claimant_check_grant(struct claimant *claimant, const struct policy *policy)
 
 /* ---- Names ----------------------------------------------------------------------------------- */
 
-/* Among equal names the better standing comes first, and then the host that was certified first. */
+/* Among equal names the better rank comes first, and then the host that was certified first. */
 static int by_name_and_right(const void *a, const void *b)
 {
 	const struct claimant *left = *(struct claimant *const *)a;
 	const struct claimant *right = *(struct claimant *const *)b;
-	const int order = strcmp(left->vport->name, right->vport->name);
+	const int order = strcmp(left->vport->name, right->vport->name)
+				  ?: (int)rank_of(right, false) - (int)rank_of(left, false);
 
-	if (order || left->standing != right->standing)
-		return order ?: (int)right->standing - (int)left->standing;
+	if (order)
+		return order;
 	return (int)(left->epoch & EPOCH_HOST_MASK) - (int)(right->epoch & EPOCH_HOST_MASK)
 		       ?: memcmp(left->uuid, right->uuid, 16);
 }
@@ -154,6 +193,8 @@ static int settle_names(struct claimant **sorted, size_t nr)
 		     end++) {
 			sorted[end]->vport->doubted = true;
 			note_loss(sorted[end], LOSS_NAME, sorted[first], NULL);
+			note_rivals(sorted[first], rank_of(sorted[first], false), sorted[end],
+				    rank_of(sorted[end], false));
 		}
 		for (size_t i = first; end - first > 1 && i < end; i++, rivals++)
 			give_alias(sorted[i]);
@@ -187,27 +228,25 @@ static int by_key_and_rank(const void *a, const void *b)
 		       ?: (int)left->order - (int)right->order;
 }
 
-/* Appends the vport's claims, and returns their end. Between running VMs an address that was given
- * outranks one that was learned. */
+/* Appends the vport's claims, and returns their end. */
 static struct address_claim *list_claims(struct claimant *claimant, uint32_t order,
 					 struct address_claim *next)
 {
 	const struct policy_vport *vport = claimant->vport;
-	const uint8_t given =
-		(uint8_t)(claimant->standing + (claimant->standing == STANDING_DEVICE));
 
 	for (size_t i = 0; i < vport->nr_addresses; i++)
 		*next++ = (struct address_claim){
 			{vport->addresses[i]},
 			claimant,
 			order,
-			i < vport->nr_addresses - claimant->nr_learned ? given : claimant->standing,
+			rank_of(claimant, i >= vport->nr_addresses - claimant->nr_learned),
 			i,
 			false};
 	for (size_t i = 0; i < vport->nr_prefixes; i++)
 		if (vport->prefixes[i].bits == DFW_ADDR_BITS)
 			*next++ = (struct address_claim){
-				{vport->prefixes[i].address}, claimant, order, given, i, true};
+				{vport->prefixes[i].address}, claimant, order,
+				rank_of(claimant, false),     i,	true};
 	return next;
 }
 
@@ -238,9 +277,17 @@ static bool settle_address(const struct address_claim *best, const struct addres
 	for (const struct address_claim *at = equal ? best : best + 1; at < end; at++) {
 		struct claimant *claimant = at->claimant;
 		const bool agrees = claims_agree(best, at);
+		/* Its packets would have the winner's rights. */
+		const bool shut = !equal && !agrees && at->rank == RANK_LATE;
 
+		claimant->shut |= shut;
+		if (!agrees)
+			note_rivals(best->claimant, best->rank, claimant, at->rank);
 		if (equal || !agrees)
-			note_loss(claimant, equal ? LOSS_DOUBT : LOSS_ADDRESS,
+			note_loss(claimant,
+				  equal	 ? LOSS_DOUBT
+				  : shut ? LOSS_LATE
+					 : LOSS_ADDRESS,
 				  (agrees ? equal : best)->claimant, claimed_address(at));
 		/* A shared address stays in the groups of all VMs that may use it. */
 		if (at->shared && (equal || !agrees || claimant->standing < STANDING_NO_DEVICE))
@@ -262,6 +309,8 @@ int claims_settle(struct claimant *claimants, size_t nr, struct dfw_addr *doubte
 
 	for (size_t i = 0; sorted && i < nr; i++) {
 		sorted[i] = &claimants[i];
+		if (claimants[i].entry)
+			claimants[i].entry->seems_late = false;
 		capacity += claimants[i].vport->nr_addresses + claimants[i].vport->nr_prefixes;
 	}
 	last = claims = calloc(capacity, sizeof(*claims));
@@ -306,6 +355,11 @@ json_t *claimant_loss_text(const struct claimant *claimant)
 			"get " DOUBT_TEXT "; remove one of the two",
 			rival->host);
 	addr_format(claimant->address, text);
+	if (claimant->loss == LOSS_LATE)
+		return json_sprintf(
+			"the VM of vport %s on host %s had %s first and keeps it, so this "
+			"VM is in quarantine; change or remove one of the two",
+			rival->vport.name, rival->host, text);
 	if (claimant->loss == LOSS_DOUBT)
 		return json_sprintf(
 			"vport %s of host %s has %s too, so the address gets " DOUBT_TEXT

@@ -4,8 +4,8 @@
 
 /*
  * Decides which vport a name or an address counts for, if several vports of a cluster claim it. The
- * result depends on the vports alone, so all hosts reach the same. See A1-A5 in
- * docs/sync-design.md.
+ * result depends on the vports alone, so all hosts reach the same once no claim is fresh. See A1-A7
+ * in docs/sync-design.md.
  */
 
 #include "remote_list.h"
@@ -17,6 +17,7 @@ enum loss {
 	LOSS_NONE,
 	LOSS_ADDRESS,  /* the address counts for the rival */
 	LOSS_DOUBT,    /* the address counts for neither */
+	LOSS_LATE,     /* the rival's VM had the address first, and this VM is blocked */
 	LOSS_NAME,     /* the rival has the name, and all addresses of this vport are in doubt */
 	LOSS_RESERVED, /* no operator has granted its claims; it is its own rival */
 };
@@ -25,12 +26,14 @@ struct claimant {
 	/* claims_settle() sets `doubted` and `ceded`. */
 	struct policy_vport *vport;
 	struct remote_vport *remote; /* NULL: a vport of this host */
+	struct remote_vport *entry;  /* `remote`, or the list's entry for a vport of this host */
 	const uint8_t *uuid;
 	const char *share;
 	uint64_t epoch;
 	size_t nr_learned;
 	enum standing standing;
 
+	bool shut;		 /* it has LOSS_LATE, perhaps beside a worse loss */
 	uint32_t ceded_prefixes; /* like vport->ceded, for shared addresses */
 	/* The worst loss. `address` is not set for LOSS_NAME. */
 	enum loss loss;

@@ -46,7 +46,7 @@ static bool reaches_into(const struct claimant *other, const struct policy_prefi
 {
 	const struct policy_vport *vport = other->vport;
 
-	if (other->standing == STANDING_ENDED)
+	if (other->standing == STANDING_ENDED || other->shut)
 		return false;
 	for (size_t i = 0; i < vport->nr_addresses; i++)
 		if (prefix_has(&prefix->address, prefix->bits, &vport->addresses[i]))
@@ -99,10 +99,10 @@ static int settle_prefixes(const struct claimant *all, size_t nr, struct policy_
 }
 
 /* A vport that moves is here and in the remote list. It has a device if either host has one. */
-static struct claimant local_claimant(const struct vport_spec *spec,
-				      const struct remote_vport *twin)
+static struct claimant local_claimant(const struct vport_spec *spec, struct remote_vport *twin)
 {
-	struct claimant claimant = {.uuid = spec->uuid,
+	struct claimant claimant = {.entry = twin,
+				    .uuid = spec->uuid,
 				    .share = spec->share,
 				    .epoch = twin ? twin->epoch : spec->epoch,
 				    .nr_learned = spec->nr_learned,
@@ -127,7 +127,7 @@ static ssize_t list_claimants(const struct vport_spec *const *specs, size_t nr_s
 	if (!moves)
 		return -ENOMEM;
 	for (nr = 0; nr < nr_specs; nr++) {
-		const struct remote_vport *twin = remote_vports_find(remote, specs[nr]->uuid);
+		struct remote_vport *twin = remote_vports_find(remote, specs[nr]->uuid);
 
 		if (twin)
 			moves[remote_vports_place(remote, twin->uuid)] = true;
@@ -141,6 +141,7 @@ static ssize_t list_claimants(const struct vport_spec *const *specs, size_t nr_s
 			continue;
 		vports[nr] = vport->vport;
 		claimants[nr++] = (struct claimant){.remote = vport,
+						    .entry = vport,
 						    .uuid = vport->uuid,
 						    .share = vport->share,
 						    .epoch = vport->epoch,
@@ -186,6 +187,7 @@ static int listing_make(struct listing *listing, const struct policy *policy,
 			const struct vport_spec *const *specs, size_t nr_specs,
 			struct remote_vports *remote, enum standing least)
 {
+	static const struct policy_tag quarantine = {POLICY_QUARANTINE, "yes"};
 	const size_t capacity = nr_specs + remote->nr + 1;
 	size_t nr_prefixes = 0, nr_addresses = 0, nr_doubted = 0;
 	struct policy_prefix *prefixes;
@@ -219,6 +221,11 @@ static int listing_make(struct listing *listing, const struct policy *policy,
 	}
 	r = remote->nr ? claims_settle(listing->claimants, listing->nr, doubted, &nr_doubted) : 0;
 	remote->contested = r != 0;
+	for (size_t i = 0; i < nr_specs; i++)
+		if (listing->claimants[i].shut) {
+			listing->vports[i].tags = &quarantine;
+			listing->vports[i].nr_tags = 1;
+		}
 	if (r >= 0 && nr_prefixes)
 		r = settle_prefixes(listing->claimants, listing->nr, prefixes);
 	add_doubted(listing, doubted, nr_doubted, remote->unknown);

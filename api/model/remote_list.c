@@ -53,6 +53,7 @@ static struct remote_vport *remote_vport_new(json_t *json, const struct vport_sp
 		.epoch = spec->epoch,
 		.standing = standing_of(json),
 		.lost = json_is_true(json_object_get(json, "lost")),
+		.late = json_is_true(json_object_get(json, "late")),
 		.nr_learned = spec->nr_learned,
 		.vport = {.name = json_text(json, "name"),
 			  .tags = tag,
@@ -69,6 +70,53 @@ static struct remote_vport *remote_vport_new(json_t *json, const struct vport_sp
 			tag[new->vport.nr_tags++] =
 				(struct policy_tag){key, json_string_value(value)};
 	return new;
+}
+
+/* Whether the vport was given the address for itself alone. */
+static bool has_given(const struct remote_vport *remote, const struct dfw_addr *address)
+{
+	for (size_t i = 0; i < remote->vport.nr_addresses - remote->nr_learned; i++)
+		if (memcmp(&remote->vport.addresses[i], address, sizeof(*address)) == 0)
+			return true;
+	return false;
+}
+
+/* Whether one of the prefixes is just this address. */
+static bool has_shared(const struct policy_prefix *prefixes, size_t nr,
+		       const struct dfw_addr *address)
+{
+	for (size_t i = 0; i < nr; i++)
+		if (prefixes[i].bits == DFW_ADDR_BITS &&
+		    memcmp(&prefixes[i].address, address, sizeof(*address)) == 0)
+			return true;
+	return false;
+}
+
+/* Whether the vport has a name or a given address that its previous version lacks. */
+static bool claims_more(const struct remote_vport *new, const struct remote_vport *old)
+{
+	const struct policy_vport *vport = &new->vport;
+	bool more =
+		strcmp(vport->name, old->vport.name) != 0 || strcmp(new->share, old->share) != 0;
+
+	for (size_t i = 0; i < vport->nr_addresses - new->nr_learned; i++)
+		more |= !has_given(old, &vport->addresses[i]);
+	for (size_t i = 0; i < vport->nr_prefixes; i++)
+		more |= vport->prefixes[i].bits == DFW_ADDR_BITS &&
+			!has_shared(old->vport.prefixes, old->vport.nr_prefixes,
+				    &vport->prefixes[i].address);
+	return more;
+}
+
+/* Notes whether a plain host's VM has just begun to use its claims. `old` may be NULL. */
+static void note_fresh(struct remote_vport *new, const struct remote_vport *old, uint64_t fresh_ns)
+{
+	const bool goes_on = old && old->ran && !claims_more(new, old);
+
+	new->ran = new->standing == STANDING_DEVICE ||
+		   (goes_on && new->standing == STANDING_NO_DEVICE);
+	if (new->ran && json_is_true(json_object_get(new->json, "plain")))
+		new->fresh_ns = goes_on ? old->fresh_ns : fresh_ns;
 }
 
 /* ---- The list -------------------------------------------------------------------------------- */
@@ -136,6 +184,7 @@ static int put_remote_vport(struct remote_vports *remote, json_t *json, size_t *
 	vport = remote_vport_new(json, spec);
 	if (!vport)
 		return -ENOMEM;
+	note_fresh(vport, remote_vports_find(remote, uuid), remote->fresh_ns);
 	remote_vports_drop(remote, uuid);
 	at = remote_vports_place(remote, uuid);
 	memmove(remote->list + at + 1, remote->list + at,
@@ -221,26 +270,6 @@ int remote_vports_restore(struct remote_vports *remote, const char *state_dir)
 }
 
 /* ---- Questions ------------------------------------------------------------------------------- */
-
-/* Whether the vport was given the address for itself alone. */
-static bool has_given(const struct remote_vport *remote, const struct dfw_addr *address)
-{
-	for (size_t i = 0; i < remote->vport.nr_addresses - remote->nr_learned; i++)
-		if (memcmp(&remote->vport.addresses[i], address, sizeof(*address)) == 0)
-			return true;
-	return false;
-}
-
-/* Whether one of the prefixes is just this address. */
-static bool has_shared(const struct policy_prefix *prefixes, size_t nr,
-		       const struct dfw_addr *address)
-{
-	for (size_t i = 0; i < nr; i++)
-		if (prefixes[i].bits == DFW_ADDR_BITS &&
-		    memcmp(&prefixes[i].address, address, sizeof(*address)) == 0)
-			return true;
-	return false;
-}
 
 /* Whether the vport was given the address, alone or shared. */
 static bool has_given_or_shared(const struct remote_vport *remote, const struct dfw_addr *address)

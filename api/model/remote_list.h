@@ -34,6 +34,11 @@ struct remote_vport {
 	uint64_t epoch;
 	enum standing standing;
 	bool lost; /* its host is dead; that changes no verdict */
+	/* See A7 in docs/sync-design.md. */
+	bool ran;	   /* its VM has run since the vport was last vacant */
+	bool late;	   /* an operator's host has recorded that */
+	bool seems_late;   /* claims_settle() finds that it needs this record */
+	uint64_t fresh_ns; /* when its claims count as settled; 0: they do */
 	/* The learned addresses come last. */
 	struct policy_vport vport;
 	size_t nr_learned;
@@ -46,9 +51,10 @@ struct remote_vports {
 	struct remote_vport **list; /* sorted by uuid */
 	size_t nr;
 	size_t capacity;
-	bool unknown;	 /* the file was damaged: any address may be a vport's */
-	bool unrealised; /* the kernel lacks a change */
-	bool contested;	 /* two vports of the cluster claim one name or address */
+	uint64_t fresh_ns; /* the time for a vport that is put with new claims */
+	bool unknown;	   /* the file was damaged: any address may be a vport's */
+	bool unrealised;   /* the kernel lacks a change */
+	bool contested;	   /* two vports of the cluster claim one name or address */
 };
 
 /* Reads the file. Returns 0, -EBADMSG if it is damaged, or another error of fail(). */

@@ -267,6 +267,7 @@ const struct operation operation_vport_list = {
 		   "duplicate (another host on which the VM runs too, if there is one), "
 		   "conflict_text (the consequence), vacant (true: its VM has ended, and so "
 		   "have the rights of its addresses), lost (true: its host is dead), "
+		   "late (true: another VM had its address or name first), "
 		   "plain (true: its host is no operator), grant (see `vport grant`), removed "
 		   "(true: an operator has removed it, but its VM runs), "
 		   "ended (true: removed where it was last, and that host has not heard of it yet) "

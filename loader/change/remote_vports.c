@@ -12,8 +12,13 @@
 #include "learn.h"
 #include "log.h"
 #include "remote_vports.h"
+#include "clock.h"
 #include "uuid.h"
 #include "vport_editor.h"
+
+/* Time for an operator's host to record that a claim is late (A7). */
+#define FRESH_NS 3000000000ULL
+#define LATE_MAX 256 /* most of these records by one host, so that no member fills the history */
 
 /* ---- From dfwsyncd --------------------------------------------------------------------------- */
 
@@ -94,6 +99,18 @@ static int realise_claims(struct realised *realised, bool changed)
 	return r;
 }
 
+/* Returns an object whose keys are the uuids of the vports that are late. */
+static json_t *late_json(const struct remote_vports *remote)
+{
+	json_t *late = json_object();
+
+	for (size_t i = 0; remote->contested && i < remote->nr; i++)
+		if (remote->list[i]->seems_late && json_object_size(late) < LATE_MAX)
+			json_object_set_new(late, json_text(remote->list[i]->json, "uuid"),
+					    json_true());
+	return late;
+}
+
 int remote_vports_set(struct vport_editor *editor, const struct link_packet *packet,
 		      struct cluster_reply *reply)
 {
@@ -101,9 +118,9 @@ int remote_vports_set(struct vport_editor *editor, const struct link_packet *pac
 	struct realised *realised = editor->realised;
 	int r = link_packet_text(packet, &message);
 
-	(void)reply;
 	if (r < 0)
 		return fail_errno(r, "cannot read the vports of other hosts");
+	realised->remote.fresh_ns = monotonic_ns() + FRESH_NS;
 	r = take_remote_changes(&realised->remote, message);
 	editor->vports->news.save_remote |= r != 0;
 	realised->remote.unrealised |= r != 0;
@@ -112,6 +129,7 @@ int remote_vports_set(struct vport_editor *editor, const struct link_packet *pac
 	r = realise_claims(realised,
 			   take_vacant(editor->vports, json_object_get(message, "vacant")));
 	learn_compare(realised);
+	reply->result = json_pack("{s:o}", "late", late_json(&realised->remote));
 	return r;
 }
 
@@ -139,6 +157,28 @@ void remote_vports_follow_devices(struct realised *realised)
 {
 	if (remote_vports_note_devices(realised))
 		realise_claims(realised, true);
+}
+
+/* Ends the time of the fresh claims that are due. Returns whether that may change a verdict. */
+static bool settle_fresh(struct remote_vports *remote)
+{
+	const uint64_t now = monotonic_ns();
+	bool any = false;
+
+	for (size_t i = 0; remote->fresh_ns && i < remote->nr; i++)
+		if (remote->list[i]->fresh_ns && remote->list[i]->fresh_ns <= now) {
+			remote->list[i]->fresh_ns = 0;
+			any = true;
+		}
+	if (remote->fresh_ns <= now)
+		remote->fresh_ns = 0;
+	return any && remote->contested;
+}
+
+void remote_vports_tick(struct vport_editor *editor)
+{
+	if (settle_fresh(&editor->realised->remote))
+		realise_claims(editor->realised, true);
 }
 
 /* ---- The start ------------------------------------------------------------------------------- */

@@ -27,6 +27,9 @@ bool remote_vports_note_devices(struct realised *realised);
 /* Like remote_vports_note_devices(), and realises the policy. Errors are logged. */
 void remote_vports_follow_devices(struct realised *realised);
 
+/* Applies the changes that time alone brings. Call it once a second. */
+void remote_vports_tick(struct vport_editor *editor);
+
 /* Serves the request remote-vports: changes the list and realises the policy. After a failure the
  * next request realises it again. */
 int remote_vports_set(struct vport_editor *editor, const struct link_packet *packet,

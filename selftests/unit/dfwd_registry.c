@@ -99,6 +99,14 @@ static bool cut_short(const char *file)
 	return file_read(file, 1 << 20, &bytes, &nr) == 0 && file_replace(file, bytes, nr / 2) == 0;
 }
 
+/* Ends dfwsyncd, and makes dfwd forget the other hosts' vports, as a thief can. */
+static bool forgets(int number)
+{
+	syncd(number, false);
+	dfwd_end(SIGKILL);
+	return unlink(STATE "remote-vports.json") == 0 && dfwd_start();
+}
+
 #define GUEST "vport add vm3 --dev tap3 --mac 02:00:00:00:77:03 --tag app=guest "
 
 static void test_end_of_a_vm(void)
@@ -150,10 +158,52 @@ static void test_end_of_a_vm(void)
 
 static void test_doubt(void)
 {
-	TEST("an address of two running VMs is in doubt, also on their own hosts")
+	TEST("a running VM keeps its address at every moment, and the later VM is blocked")
 	{
+		CHECK(stays(is_guest));
 		plug(1, 2, true);
+		CHECK(stays(is_guest) && shows("vport list", "vm2: the VM of vport vm3 *first"));
+		on(1);
+		CHECK(!reaches(20, 2, ANYONE) && dfwd_restarts() && !reaches(20, 2, ANYONE));
+	}
+	TEST("the later VM has the address while the first is stopped, and no longer")
+	{
+		plug(2, 3, false);
+		CHECK(soon(is_web) && stays(is_web));
+		on(1);
+		CHECK(reaches(20, 2, ANYONE));
+		plug(2, 3, true);
+		CHECK(soon(is_guest) && stays(is_guest));
+	}
+	TEST("a vport is late no more when its rival is gone")
+	{
+		CHECK(does_on(2, "vport del vm3") && soon(is_web) && stays(is_web));
+		CHECK(does("-j vport list") && !strstr(printed, "late"));
+	}
+	TEST("a host that skips the check takes neither an address nor a name")
+	{
+		CHECK(forgets(2) && does(GUEST "--ip 10.77.0.2"));
+		syncd(2, true);
+		CHECK(stays(is_web) && stays(is_web) && does_on(2, "vport del vm3"));
+		CHECK(does_on(2, "vport add vm4 --dev tap3 --mac 02:00:00:00:77:04 --ip 10.77.0.4 "
+				 "--tag app=web"));
+		on(0);
+		CHECK(soon_reaches(4, VM, WEB_ONLY, true) && stays(is_web) && forgets(1));
+		CHECK(does("vport add vm4 --dev tap3 --mac 02:00:00:00:77:05 --ip 10.77.0.5"));
+		syncd(1, true);
+		CHECK(stays(is_web) && reaches(4, VM, WEB_ONLY) && !reaches(5, VM, GUEST_DENIED));
+		CHECK(does_on(1, "vport del vm4") && does_on(2, "vport del vm4"));
+	}
+	TEST("an address of two VMs is in doubt if no operator's host saw which ran first")
+	{
+		plug(1, 2, false);
 		CHECK(soon(is_in_doubt));
+		syncd(0, false);
+		CHECK(does_on(2, GUEST "--ip 10.77.0.2"));
+		plug(1, 2, true);
+		poll(NULL, 0, 1000);
+		syncd(0, true);
+		CHECK(soon(is_in_doubt) && stays(is_in_doubt));
 		CHECK(shows("-j vport list", "[{},{'conflict':'h2'},{'conflict':'h1'}]"));
 		CHECK(shows("vport list", "vm2: vport vm3 of host h2 has 10.77.0.2 too"));
 		CHECK(shows("-j cluster status", "{'conflicts':2}"));
@@ -253,10 +303,7 @@ static void test_reserved(void)
 	{
 		on(0);
 		CHECK(does("vport set vm1 --tag app=guest") && writes(POLICY_FILE, RULES));
-		syncd(1, false);
-		dfwd_end(SIGKILL);
-		CHECK(unlink(STATE "remote-vports.json") == 0 && dfwd_start());
-		CHECK(does(GUEST "--ip 10.77.0.1"));
+		CHECK(forgets(1) && does(GUEST "--ip 10.77.0.1"));
 		syncd(1, true);
 		on(2);
 		CHECK(soon_shows("-j vport list", "[{'conflict':null},{},{'conflict':'h1'}]"));

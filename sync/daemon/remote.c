@@ -43,6 +43,26 @@ json_t *vport_granted(const struct syncd *d, struct uuid vport)
 	return record_of_vport(d, RECORD_GRANT, vport);
 }
 
+/* On an operator's host: records that the vports are late whose uuids are the keys of `late`, and
+ * ends this host's other records of that kind. NULL changes nothing. */
+static void record_late(struct syncd *d, json_t *late)
+{
+	_cleanup_json_ json_t *records = NULL;
+	const json_t *record;
+	const char *key;
+
+	if (!late || !d->cluster.sync || !signatures_operator(d, d->cluster.host))
+		return;
+	records = json_copy((json_t *)history_records(d, RECORD_LATE));
+	json_object_foreach (late, key, record)
+		if (!json_is_object(json_object_get(json_object_get(records, key), "content")))
+			history_append(d, RECORD_LATE, key, NULL, json_object());
+	json_object_foreach (records, key, record)
+		if (json_number(record, "host") == d->cluster.host && !json_object_get(late, key) &&
+		    json_is_object(json_object_get(record, "content")))
+			history_append(d, RECORD_LATE, key, NULL, NULL);
+}
+
 /* ---- All vports of the cluster --------------------------------------------------------------- */
 
 struct host_view {
@@ -50,6 +70,7 @@ struct host_view {
 	bool revoked;
 	bool plain; /* no operator */
 	bool dead;
+	bool shuts; /* it puts a late vport in quarantine, which release 0.2 does not */
 };
 
 struct found_vport {
@@ -57,6 +78,7 @@ struct found_vport {
 	const struct host_view *host;
 	json_t *grant;
 	bool removed; /* by an operator, but its VM runs */
+	bool late;
 };
 
 /* The registry's vports. It points into the core, so it lasts only until the core runs again. */
@@ -83,6 +105,7 @@ static const struct host_view *view_of_host(struct collection *collection, uint3
 	struct host_view *view = hostmap_find(&collection->hosts, host);
 	const struct syncd *d = collection->d;
 	struct member_record member;
+	struct host_info info;
 
 	if (view)
 		return view;
@@ -96,6 +119,8 @@ static const struct host_view *view_of_host(struct collection *collection, uint3
 	view->plain = !signatures_operator((struct syncd *)d, host);
 	view->dead =
 		sync_member(d->cluster.sync, host, &member) == 0 && member.state == MEMBER_DEAD;
+	view->shuts = sync_host_info(d->cluster.sync, host, &info) == 0 &&
+		      info.features & HOST_SHUTS_LATE;
 	return view;
 }
 
@@ -114,7 +139,9 @@ static void collect_remote(void *data, const struct sync_vport *entry)
 								VPORT_DEVICE_PRESENT)))
 		return;
 	found = &collection->list[collection->nr++];
-	*found = (struct found_vport){*entry, host, NULL, removed};
+	*found = (struct found_vport){
+		*entry, host, NULL, removed,
+		host->shuts && record_of_vport(collection->d, RECORD_LATE, entry->vport)};
 	found->entry.ended |= removed;
 	if (host->plain)
 		found->grant = vport_granted(collection->d, entry->vport);
@@ -153,6 +180,8 @@ static int append_found(const struct syncd *d, json_t *list, const struct found_
 				entry->ended ? json_true() : NULL, "lost",
 				found->host->dead ? json_true() : NULL, "plain",
 				found->host->plain ? json_true() : NULL, "grant", found->grant));
+	if (found->late)
+		json_object_set_new(json, "late", json_true());
 	if (found->removed)
 		json_object_set_new(json, "removed", json_true());
 	return json_array_append_new(list, json) < 0 || r < 0 ? -ENOMEM : 0;
@@ -258,9 +287,10 @@ static int hash_text(const char *text, size_t nr, void *hash)
 static uint64_t hash_of_found(const struct found_vport *found)
 {
 	const struct sync_vport *entry = &found->entry;
-	uint64_t hash = sync_hash_bytes(found->host, sizeof(*found->host),
-					sync_hash_mix(entry->epoch) ^
-						(entry->duplicate << 1 | entry->ended));
+	uint64_t hash =
+		sync_hash_bytes(found->host, sizeof(*found->host),
+				sync_hash_mix(entry->epoch) ^
+					(entry->duplicate << 2 | found->late << 1 | entry->ended));
 
 	if (found->grant)
 		json_dump_callback(found->grant, hash_text, &hash, JSON_COMPACT);
@@ -299,8 +329,9 @@ static int list_changes(struct syncd *d, bool all, json_t *vports, json_t *gone)
 		found = &now.list[is];
 		told[is] = (struct told_vport){found->entry.vport, hash_of_found(found)};
 		if (order > 0 || all || remote->told[was].hash != told[is].hash)
-			r = found->entry.host == d->cluster.host ? -EBADMSG
-								 : append_found(d, vports, found);
+			r = found->entry.host == d->cluster.host && !found->late
+				    ? -EBADMSG
+				    : append_found(d, vports, found);
 		if (r == -EBADMSG)
 			r = append_gone(gone, found->entry.vport);
 		was += order == 0;
@@ -324,8 +355,10 @@ static void on_remote_answer(void *data, int status, const struct link_packet *p
 
 	remote->under_way = false;
 	remote->pause_ms = d->loop.now_ms + (pause < LONGEST_MS ? pause : LONGEST_MS);
-	if (status == 0)
+	if (status == 0) {
+		record_late(d, json_object_get(packet->json, "late"));
 		return;
+	}
 	remote->pause_ms = d->loop.now_ms + RETRY_MS;
 	remote_resend(d);
 	if (packet)

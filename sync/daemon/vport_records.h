@@ -12,8 +12,10 @@ struct syncd;
 
 #define RECORD_REMOVAL "vport-removal" /* {"name", "host", "epoch"} */
 #define RECORD_GRANT   "vport-grant"   /* see vport_grant() */
+#define RECORD_LATE    "vport-late"    /* {} */
 
-/* Operators' decisions about vports, as records of the history: removals (R12) and grants (A6). */
+/* Operators' decisions about vports, as records of the history: removals (R12), grants (A6) and
+ * late claims (A7). */
 struct vport_records {
 	uint64_t changes;      /* the history's counter when remote.c was last told */
 	struct digest object;  /* the active generation's */
