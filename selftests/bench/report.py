@@ -47,7 +47,7 @@ def table(out):
             f"{one['ns']:8.1f} ns a decision"
         )
     for row in out["rows"]:
-        against = f"{row['release']:8.1f} in 0.2.0 {row['ratio']:8.2f}" if "ratio" in row else ""
+        against = f"{row['release']:8.1f} in 0.2.0 {row['ratio']:8.3f}" if "ratio" in row else ""
         print(f"{row['name']:46} {row['figure']:8.1f} {row['unit']:3} {against}".rstrip())
     for name, why in out["skipped"]:
         print(f"skipped: {name}: {why}")
@@ -109,7 +109,7 @@ def targets(out):
             {"target": what, "figure": round(figure, 3), "limit": limit, "reached": reached}
         )
         print(
-            f"{'reached' if reached else 'NOT YET'}  {what:60} {figure:9.2f}  "
+            f"{'reached' if reached else 'NOT YET'}  {what:60} {figure:9.3f}  "
             f"({'at most' if less else 'at least'} {limit})"
         )
 

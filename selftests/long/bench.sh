@@ -5,10 +5,12 @@
 . "$(dirname "$0")/../lib.sh"
 need_root
 
-# has_rows PART ROW...
+# has_rows "PART [OPTION]..." ROW...
 has_rows() {
-    local row
-    "$HERE/bench/run" --quick --against "$BUILD" --json "$TMP/json" "$1" >"$TMP/rows" 2>&1 ||
+    local row words
+    read -ra words <<<"$1"
+    "$HERE/bench/run" --quick --against "$BUILD" --json "$TMP/json" "${words[@]}" \
+        >"$TMP/rows" 2>&1 ||
         because "$(tail -n 5 "$TMP/rows")" || return 1
     for row in "${@:2}"; do
         grep -q "^$row  *[0-9]" "$TMP/rows" || because "no figure for $row" || return 1
@@ -17,3 +19,6 @@ has_rows() {
 it "the bench measures commands, starts and frames in turns with another build" \
     has_rows release "vport add" "a restart" "policy apply, 200 rules" "established, in"
 it "the bench measures changes of a group" has_rows groups "group, pings lost meanwhile"
+it "the bench measures a small fleet" has_rows "fleet --shrink 50 --changes 6" \
+    "fleet, idle with 10 vports, sent" "fleet, 50: a host's work, tag" \
+    "fleet, 200 / 100: enforced, p99" "fleet, the same / one change"

@@ -1,0 +1,394 @@
+# SPDX-License-Identifier: GPL-2.0
+"""Rows of a cluster with thousands of vports: the costs of one change, and of an idle host.
+
+Each host is a namespace with a dfwd and a dfwsyncd, and each vport has a tap. The daemons use
+clsact, since the kernel needs minutes to remove 10,000 tcx links. The bench is the VM behind ten
+taps of each host. It sends frames to them, and a change is enforced on a host when a frame arrives
+that only the change allows. Times count from the start of the command."""
+import contextlib
+import fcntl
+import itertools
+import json
+import math
+import os
+import shutil
+import socket
+import statistics
+import struct
+import subprocess
+import time
+import place
+from changes import release_build
+from frames import progress
+
+ROWS = ("idle", "changes", "large", "starts")
+LIVE = 10      # vports of each host that get packets
+GROUPS = 50
+RULES = 200
+PACE = 0.5     # seconds from one change to the next
+PATIENCE = 120
+# The UDP port that an address reaches, by the role of its vport. None: it has no vport.
+PORTS = {"red": 7001, "blue": 7002, None: 7003}
+TUNSETIFF, TUNSETPERSIST, TAP = 0x400454CA, 0x400454CB, 0x1002
+SERIALS = itertools.count()
+
+
+def policy_text():
+    lines = [f"group g{i} {{ tag app=a{i} }}" for i in range(GROUPS)]
+    lines += ["group red { tag role=red }", "group blue { tag role=blue }", "default in drop",
+              "default out allow", "tier fleet {"]
+    lines += [f"r{i}: allow in from g{i % GROUPS} to g{(7 * i + i // GROUPS) % GROUPS} "
+              f"service tcp {1000 + i}" for i in range(RULES - 4)]
+    lines += [f"{role}: allow in from {role} service udp {PORTS[role]}" for role in ("red", "blue")]
+    lines += [f"known: drop in from red, blue service udp {PORTS[None]}",
+              f"unknown: allow in service udp {PORTS[None]}", "}", ""]
+    return "\n".join(lines)
+
+
+def until(what, holds):
+    end = time.monotonic() + PATIENCE
+    while not holds():
+        if time.monotonic() > end:
+            raise RuntimeError(f"after {PATIENCE} s it is not true that {what}")
+        time.sleep(0.3)
+
+
+def finish(child):
+    out, errors = child.communicate()
+    place.CHILDREN.remove(child)
+    if child.returncode:
+        raise RuntimeError(f"{' '.join(child.args)}: {(errors or out).strip()[-500:]}")
+    return out
+
+
+class Vport:
+    def __init__(self, host, number):
+        self.host, self.number, self.role = host, number, "red"
+        self.name, self.device = f"{host.name}-{number}", f"p{number}"
+        self.ip = bytes((10, 100 + host.number, number // 250, number % 250 + 1))
+        self.mac = b"\2\0" + self.ip
+
+    def tags(self):
+        return ["--tag", f"app=a{self.number % GROUPS}", "--tag", "role=" + self.role]
+
+    def words(self):
+        return [self.name, "--dev", self.device, "--mac", self.mac.hex(":"), "--ip",
+                socket.inet_ntoa(self.ip), *self.tags()]
+
+
+class Member:
+    """A host of a fleet."""
+
+    def __init__(self, fleet, number, vports):
+        self.number, self.build, self.name = number, fleet.build, f"{fleet.name}{number}"
+        self.space = self.instance = place.ID + self.name
+        self.work, self.address = f"/tmp/dfw-bench-{self.instance}", f"10.99.0.{number + 1}"
+        self.vports = [Vport(self, i) for i in range(vports)]
+        self.daemons, self.taps = {}, {}
+        place.DAEMONS.append(self)
+        os.makedirs(self.work)
+        place.space_make(self.space)
+        place.sh(f"ip link add m0 netns {self.space} type veth peer name m{number} "
+                 f"netns {fleet.switch} && ip -n {fleet.switch} link set m{number} master br0 up "
+                 f"&& ip -n {self.space} addr add {self.address}/24 dev m0 && "
+                 f"ip -n {self.space} link set m0 up")
+        with self.inside():
+            self.wire = socket.socket(socket.AF_PACKET, socket.SOCK_RAW)
+        self.start()
+
+    @contextlib.contextmanager
+    def inside(self):
+        place.enter("/run/netns/" + self.space)
+        try:
+            yield
+        finally:
+            place.enter(f"/proc/self/fd/{place.HOME}")
+
+    def file(self, name, text):
+        with open(f"{self.work}/{name}", "w", encoding="ascii") as file:
+            file.write(text)
+        return file.name
+
+    def start(self):
+        """Starts both daemons. dfwsyncd is first, so that dfwd connects at once."""
+        config = self.file("dfwd.conf", "[daemon]\nhook = clsact\n")
+        for name, words in (("dfwsyncd", []), ("dfwd", ["-c", config])):
+            with self.inside(), socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as ready, \
+                    open(f"{self.work}/{name}.log", "ab") as log:
+                ready.bind("\0ready")
+                ready.settimeout(PATIENCE)
+                self.daemons[name] = subprocess.Popen(
+                    [f"{self.build}/{name}", "-i", self.instance, *words],
+                    env=os.environ | {"NOTIFY_SOCKET": "@ready"}, stdin=subprocess.DEVNULL,
+                    stdout=log, stderr=log)
+                ready.recv(4096)
+
+    def stop(self):
+        for daemon in self.daemons.values():
+            daemon.kill()
+            daemon.wait()
+
+    def end(self):
+        self.stop()
+        while self.taps:
+            os.close(self.taps.popitem()[1])
+        for folder in (self.work, *(f"{top}/dfw/{self.instance}"
+                                    for top in ("/run", "/var/lib", "/sys/fs/bpf"))):
+            shutil.rmtree(folder, ignore_errors=True)
+
+    def begin(self, *words):
+        with self.inside():
+            child = subprocess.Popen([self.build + "/dfwctl", "-i", self.instance, *words],
+                                     stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+        place.CHILDREN.append(child)
+        return child
+
+    def ctl(self, *words):
+        return finish(self.begin(*words))
+
+    def plug(self, vport):
+        """Makes the vport's tap."""
+        with self.inside():
+            tap = os.open("/dev/net/tun", os.O_RDWR | os.O_NONBLOCK)
+        fcntl.ioctl(tap, TUNSETIFF, struct.pack("16sH22x", vport.device.encode(), TAP))
+        fcntl.ioctl(tap, TUNSETPERSIST, 1)
+        if vport.number >= LIVE:
+            os.close(tap)
+            return
+        self.taps[vport.number] = tap
+        place.sh(f"ip -n {self.space} link set {vport.device} up")
+
+    def passes(self, source, role):
+        """Does a new flow from the source's address reach a VM here, at the role's port?"""
+        target = self.vports[(source.number + 1) % LIVE]
+        serial = next(SERIALS)
+        head = struct.pack("!BBHIBB", 0x45, 0, 36, 0, 64, socket.IPPROTO_UDP)
+        checksum = -int.from_bytes(head + source.ip + target.ip, "big") % 0xFFFF
+        frame = target.mac + source.mac + b"\x08\0" + head + struct.pack(
+            "!H4s4sHHHHQ", checksum, source.ip, target.ip, 1024 + serial % 60000, PORTS[role], 16,
+            0, serial)
+        try:
+            self.wire.sendto(frame, (target.device, 0))
+            while os.read(self.taps[target.number], 2048) != frame:
+                pass
+        except OSError:  # dropped, so there is nothing to send or to read
+            return False
+        return True
+
+    def cpu_ms(self, names=("dfwd", "dfwsyncd")):
+        return 1000 * sum(time.clock_gettime(~self.daemons[name].pid << 3 | 2) for name in names)
+
+    def bytes_sent(self):
+        with open(f"/proc/{self.daemons['dfwd'].pid}/net/dev", encoding="ascii") as file:
+            return next(int(line.split()[9]) for line in file if line.split()[0] == "m0:")
+
+
+def enforced(wanted):
+    """Waits until each (host, source) passes by the source's role. Returns that time."""
+    begin = time.monotonic()
+    while wanted := [(host, one) for host, one in wanted if not host.passes(one, one.role)]:
+        waited = time.monotonic() - begin
+        if waited > PATIENCE:
+            raise RuntimeError(f"host {wanted[0][0].name} does not enforce a change of "
+                               f"{wanted[0][1].name} after {PATIENCE} s")
+        time.sleep(max(0.001, waited / 50))
+    return time.monotonic()
+
+
+class Fleet:
+    """A cluster. The last `stopped` vports of each host have no device yet."""
+
+    def __init__(self, name, build, hosts, vports, stopped=0):
+        progress(f"a fleet of {vports:,} vports on {hosts} hosts")
+        self.name, self.build, self.switch = name, build, f"{place.ID}{name}s"
+        self.size, self.turns, self.idle_cpu = vports, itertools.count(), 0
+        self.delays, self.costs = [], {"tag": [], "vport": []}
+        place.space_make(self.switch)
+        place.sh(f"ip -n {self.switch} link add br0 up type bridge mcast_snooping 0")
+        self.hosts = [Member(self, i, vports // hosts) for i in range(hosts)]
+        self.stopped = [host.vports[-1 - i] for i in range(stopped) for host in self.hosts]
+        self.join()
+        self.fill()
+
+    def join(self):
+        first = self.hosts[0]
+        first.ctl("cluster", "init", "--name", first.name, "--address", first.address)
+        for host in self.hosts[1:]:
+            invitation = host.file("invitation", first.ctl("cluster", "invite", host.name))
+            host.ctl("cluster", "join", invitation, "--address", host.address)
+        until("all hosts are alive", lambda: first.ctl("-j", "cluster", "status").count('"alive"')
+              >= len(self.hosts))
+        first.ctl("policy", "apply", first.file("policy.dfw", policy_text()), "--wait", "60")
+
+    def fill(self):
+        stopped = set(self.stopped)
+        running = [one for host in self.hosts for one in host.vports if one not in stopped]
+        for vport in running:
+            vport.host.plug(vport)
+        for host in self.hosts:
+            lines = "".join(" ".join(vport.words()) + "\n" for vport in host.vports)
+            host.ctl("vport", "apply", host.file("vports", lines))
+        enforced([(host, vport) for host in self.hosts for vport in running])
+        until("the vports without a device have left their groups", lambda: not any(
+            host.passes(vport, vport.role) for host in self.hosts for vport in self.stopped))
+
+    def totals(self):
+        """The mean host's counters: the time, bytes sent, ms of dfwsyncd, ms of both daemons."""
+        return [time.monotonic()] + [statistics.mean(map(counter, self.hosts)) for counter in (
+            Member.bytes_sent, lambda host: host.cpu_ms(["dfwsyncd"]), Member.cpu_ms)]
+
+    def change(self, quiet):
+        """Makes the next change: a vport gets another tag, then goes, then comes again. The other
+        hosts' work counts until `quiet` seconds after they all enforce it."""
+        cycle, step = divmod(next(self.turns), 3)
+        owner = self.hosts[cycle % len(self.hosts)]
+        vport = owner.vports[cycle // len(self.hosts) % LIVE]
+        others = [host for host in self.hosts if host is not owner]
+        vport.role = ("blue", None, "red")[step]
+        if any(host.passes(vport, vport.role) for host in self.hosts):
+            raise RuntimeError(f"a frame of {vport.name} passes before the change that allows it")
+        words = (["del", vport.name] if step == 1 else ["add", *vport.words()] if step
+                 else ["set", vport.name, *vport.tags()])
+        before, begin = sum(host.cpu_ms() for host in others), time.monotonic()
+        command = owner.begin("vport", *words)
+        self.delays.append(1000 * (enforced([(host, vport) for host in self.hosts]) - begin))
+        finish(command)
+        time.sleep(max(quiet, begin + PACE - time.monotonic()))
+        work = (sum(host.cpu_ms() for host in others) - before) / len(others)
+        self.costs["vport" if step else "tag"].append(
+            work - self.idle_cpu * (time.monotonic() - begin))
+
+    def cost(self, kind):
+        return statistics.mean(self.costs[kind])
+
+    def p99(self):
+        return sorted(self.delays)[math.ceil(0.99 * len(self.delays)) - 1]
+
+    def start_vms(self, seconds):
+        """Gives the stopped vports their devices. Returns the ms from the last start until all
+        hosts enforce them all."""
+        begin = time.monotonic()
+        for i, vport in enumerate(self.stopped):
+            time.sleep(max(0, begin + seconds * i / len(self.stopped) - time.monotonic()))
+            vport.host.plug(vport)
+        last = time.monotonic()
+        wanted = [(host, vport) for vport in reversed(self.stopped) for host in self.hosts]
+        end = enforced(wanted[:len(self.hosts) ** 2])
+        late = [(host, vport) for host, vport in wanted if not host.passes(vport, vport.role)]
+        return 1000 * ((enforced(late) if late else end) - last), last - begin
+
+    def end(self):
+        for host in self.hosts:
+            host.end()
+            host.wire.close()
+            place.sh(f"ip netns del {host.space}")
+
+
+def rest(fleets, seconds):
+    """Lets the fleets idle. Returns each one's bytes, and ms of dfwsyncd, a second and host."""
+    progress("the fleets are idle")
+    time.sleep(seconds / 2)
+    before = [fleet.totals() for fleet in fleets]
+    time.sleep(seconds)
+    rates = []
+    for fleet, then in zip(fleets, before):
+        clock, sent, syncd, both = (a - b for a, b in zip(fleet.totals(), then))
+        fleet.idle_cpu = both / clock
+        rates.append((sent / clock, syncd / clock))
+    return rates
+
+
+def row(name, figure, unit, limit=None, release=None):
+    against = {} if release is None else {"release": release, "ratio": figure / release}
+    return {"name": "fleet, " + name, "figure": figure, "unit": unit, "limit": limit} | against
+
+
+def against_release(options, wanted, changes):
+    vports = max(2000 // options.shrink, 5 * LIVE)
+    old = Fleet("o", options.against or release_build(), 5, vports)
+    new = Fleet("n", place.BUILD, 5, vports)
+    then, now = rest([old, new], 20 if "idle" in wanted else 10 / options.shrink)
+    rows = []
+    if "idle" in wanted:
+        rows += [row(f"idle with {vports // 5} vports, sent", now[0], "B/s", 0.1, then[0]),
+                 row(f"idle with {vports // 5} vports, dfwsyncd", now[1], "ms/s", 0.1, then[1])]
+    if "changes" in wanted:
+        rounds = 3 if changes < 100 else 9
+        for turn in range(rounds):
+            progress(f"changes against the release, round {turn + 1} of {rounds}")
+            # The release pauses after a change, so the second of a pair shows its pace.
+            old.change(0.2)
+            old.change(1)
+            for _ in range(math.ceil(changes / rounds)):
+                new.change(0.1)
+        rows += [row(f"{vports:,}: a host's work, {kind}", new.cost(kind), "ms", 0.01,
+                     old.cost(kind)) for kind in new.costs]
+        rows += [row(f"{vports:,}: enforced, median", statistics.median(new.delays), "ms"),
+                 row(f"{vports:,}: enforced, p99 / median", new.p99(), "ms", 0.04,
+                     statistics.median(old.delays))]
+    old.end()
+    new.end()
+    return rows
+
+
+def commands(fleet):
+    """Rows of the commands of an operator. Each command must answer for the whole fleet."""
+    host, rows = fleet.hosts[-1], []
+
+    def listed():
+        return len(json.loads(host.ctl("-j", "vport", "list"))) == fleet.size
+
+    def restart():
+        vport = fleet.hosts[0].vports[LIVE - 1]
+        host.stop()
+        vport.role = "blue" if vport.role == "red" else "red"
+        vport.host.ctl("vport", "set", vport.name, *vport.tags())
+        host.start()
+        return enforced([(host, vport)])
+
+    for name, work in (("vport list", listed), ("status", lambda: host.ctl("status")),
+                       ("cluster status", lambda: host.ctl("cluster", "status")),
+                       ("a restart, until in step", restart), ("vport list after it", listed)):
+        begin = time.monotonic()
+        if not work():
+            raise RuntimeError(f"{name}: vports are missing")
+        rows.append(row(f"{fleet.size:,}: {name}", 1000 * (time.monotonic() - begin), "ms"))
+    return rows
+
+
+def at_scale(options, wanted, changes):
+    each = max(1000 // options.shrink, 2 * LIVE)
+    large = Fleet("l", place.BUILD, 10, 10 * each, each // 10)
+    fleets = [large] + ([Fleet("s", place.BUILD, 10, 10 * LIVE)] if "large" in wanted else [])
+    rest(fleets, 10 / options.shrink)
+    for turn in range(math.ceil(changes / 6)):
+        progress(f"changes at {large.size:,} vports, round {turn + 1}")
+        for fleet in fleets:
+            for _ in range(6):
+                fleet.change(0.1)
+    rows = []
+    if "large" in wanted:
+        for name, figure in (("a host's work, tag", lambda fleet: fleet.cost("tag")),
+                             ("a host's work, vport", lambda fleet: fleet.cost("vport")),
+                             ("enforced, p99", Fleet.p99)):
+            rows += [row(f"{fleet.size:,}: {name}", figure(fleet), "ms") for fleet in fleets]
+            rows.append(row(f"{large.size:,} / 100: {name}", figure(large) / figure(fleets[1]),
+                            "times", 2))
+        fleets[1].end()
+    if "starts" in wanted:
+        single = statistics.median(large.delays)
+        delay, seconds = large.start_vms(10 / options.shrink)
+        rows += [row(f"{large.size:,}: enforced, median", single, "ms"),
+                 row(f"{len(large.stopped):,} VMs start within", seconds, "s"),
+                 row("all enforced after the last start", delay, "ms"),
+                 row("the same / one change", delay / single, "times", 10)]
+    rows += commands(large) if "large" in wanted else []
+    large.end()
+    return rows
+
+
+def fleet_rows(options):
+    wanted = {options.only} & set(ROWS) or set(ROWS)
+    changes = options.changes or (36 if options.quick else 200)
+    return ((against_release(options, wanted, changes) if wanted & {"idle", "changes"} else []) +
+            (at_scale(options, wanted, changes) if wanted & {"large", "starts"} else []))
