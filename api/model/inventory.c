@@ -174,7 +174,7 @@ static void add_doubted(struct listing *listing, const struct dfw_addr *addresse
 
 	if (nr || all)
 		listing->vports[listing->nr++] =
-			(struct policy_vport){.name = "(in doubt)",
+			(struct policy_vport){.name = DOUBT_NAME,
 					      .addresses = addresses,
 					      .nr_addresses = nr,
 					      .prefixes = everything,
@@ -248,6 +248,16 @@ int inventory_list(const struct policy *policy, const struct vport_spec *const *
 	return 0;
 }
 
+/* Sets "conflict" and "conflict_text" in `json`, if the claimant has lost anything. */
+static int name_conflict(const struct claimant *claimant, json_t *json)
+{
+	if (!claimant->loss || !claimant->rival->remote)
+		return 0;
+	return json_object_update_new(
+		json, json_pack("{s:s, s:o}", "conflict", claimant->rival->remote->host,
+				"conflict_text", claimant_loss_text(claimant)));
+}
+
 int inventory_name_conflicts(const json_t *vports, const struct policy *policy)
 {
 	_cleanup_(remote_vports_free) struct remote_vports all = {};
@@ -256,15 +266,8 @@ int inventory_name_conflicts(const json_t *vports, const struct policy *policy)
 
 	if (r >= 0)
 		r = listing_make(&listing, policy, NULL, 0, &all, STANDING_NO_DEVICE);
-	for (size_t i = 0; r >= 0 && i < listing.nr_claimants; i++) {
-		const struct claimant *claimant = &listing.claimants[i];
-
-		if (claimant->loss)
-			r = json_object_update_new(
-				claimant->remote->json,
-				json_pack("{s:s, s:o}", "conflict", claimant->rival->remote->host,
-					  "conflict_text", claimant_loss_text(claimant)));
-	}
+	for (size_t i = 0; r >= 0 && i < listing.nr_claimants; i++)
+		r = name_conflict(&listing.claimants[i], listing.claimants[i].remote->json);
 	return r < 0 ? -ENOMEM : 0;
 }
 
@@ -283,9 +286,16 @@ int inventory_read(struct inventory *inventory, const json_t *answer, const char
 	};
 	if (!inventory->specs)
 		return -ENOMEM;
-	for (size_t i = 0; i < json_array_size(specs) && r == 0; i++)
-		r = spec_from_json(json_array_get(specs, i),
-				   &inventory->specs[inventory->nr_specs++]);
+	for (size_t i = 0; i < json_array_size(specs) && r == 0; i++) {
+		const json_t *json = json_array_get(specs, i);
+
+		r = spec_from_json(json, &inventory->specs[inventory->nr_specs++]);
+		/* dfwd's file does not say "attached". */
+		if (r == 0)
+			inventory->specs[i]->attached =
+				!inventory->specs[i]->vacant &&
+				!json_is_false(json_object_get(json, "attached"));
+	}
 	if (r == 0)
 		r = remote_vports_put(&inventory->remote, json_object_get(answer, "remote"));
 	if (r >= 0)
@@ -293,8 +303,10 @@ int inventory_read(struct inventory *inventory, const json_t *answer, const char
 				 inventory->nr_specs, &inventory->remote, STANDING_VACANT);
 	inventory->vports = TAKE_PTR(listing.vports);
 	inventory->nr = listing.nr_claimants;
-	for (size_t i = 0; i < inventory->nr; i++)
+	for (size_t i = 0; i < inventory->nr; i++) {
 		inventory->vports[i].here = true;
+		inventory->any_stopped |= listing.claimants[i].standing == STANDING_VACANT;
+	}
 	return r < 0 ? r : members_read(&inventory->members, members_path);
 }
 
@@ -317,11 +329,29 @@ int inventory_for(const struct inventory *inventory, const struct policy *policy
 	_cleanup_(listing_free) struct listing listing = {};
 	struct remote_vports remote = inventory->remote;
 	int r = listing_make(&listing, policy, (const struct vport_spec *const *)inventory->specs,
-			     inventory->nr_specs, &remote, STANDING_VACANT);
+			     inventory->nr_specs, &remote,
+			     inventory->as_is ? STANDING_NO_DEVICE : STANDING_VACANT);
 
 	for (size_t i = 0; i < listing.nr_claimants; i++)
 		listing.vports[i].here = true;
 	*vports = TAKE_PTR(listing.vports);
 	*nr = listing.nr;
+	return r;
+}
+
+int inventory_mark_conflicts(struct inventory *inventory, const struct policy *policy,
+			     const json_t *by_uuid)
+{
+	_cleanup_(listing_free) struct listing listing = {};
+	char uuid[UUID_TEXT_LEN];
+	int r = listing_make(&listing, policy, (const struct vport_spec *const *)inventory->specs,
+			     inventory->nr_specs, &inventory->remote, STANDING_NO_DEVICE);
+
+	for (size_t i = 0; r == 0 && i < listing.nr_claimants; i++) {
+		json_t *json =
+			json_object_get(by_uuid, uuid_format(listing.claimants[i].uuid, uuid));
+
+		r = json && name_conflict(&listing.claimants[i], json) < 0 ? -ENOMEM : 0;
+	}
 	return r;
 }

@@ -14,6 +14,8 @@
 #include "remote_list.h"
 #include "vport.h"
 
+#define DOUBT_NAME "(in doubt)" /* the vport for the addresses that count for no vport */
+
 /* Returns a vport of this host as the compiler sees it. The result points into the spec. */
 struct policy_vport vport_of_spec(const struct vport_spec *spec);
 /* Whether the vport has an address in 240.0.0.0/4. */
@@ -36,6 +38,8 @@ int inventory_name_conflicts(const json_t *vports, const struct policy *policy);
 struct inventory {
 	struct policy_vport *vports; /* each is `here`, so that it gets rule sets */
 	size_t nr;
+	bool any_stopped;
+	bool as_is; /* inventory_for() has the addresses of stopped VMs in doubt, as dfwd does */
 	struct group_members members;
 	json_t *management; /* the addresses of POLICY_MANAGEMENT: an array of strings, or NULL */
 	struct vport_spec **specs;
@@ -55,5 +59,8 @@ void inventory_free(struct inventory *inventory);
  * frees *vports. Returns 0 or -ENOMEM. */
 int inventory_for(const struct inventory *inventory, const struct policy *policy,
 		  struct policy_vport **vports, size_t *nr);
+/* Like inventory_name_conflicts(), for the values of an object whose keys are uuids. */
+int inventory_mark_conflicts(struct inventory *inventory, const struct policy *policy,
+			     const json_t *by_uuid);
 
 #endif

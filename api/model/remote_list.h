@@ -17,6 +17,11 @@ struct vport_spec;
 
 #define REMOTE_VPORTS_FILE "remote-vports.json"
 
+/* How long a vport keeps its rights without a device (A2). A VM that moves unannounced has none for
+ * a moment, and a new vport's VM may be about to start. */
+#define VPORT_LINGER_MS 4000
+#define VPORT_AWAIT_MS	1000
+
 /* How well a vport stands for a running VM. A higher one has the better claim to an address. */
 enum standing {
 	STANDING_ENDED,	    /* it was removed, and its host does not know or still runs the VM */

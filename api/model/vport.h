@@ -91,7 +91,7 @@ struct vport_spec {
 	bool arriving; /* made for an unfinished move; denies until the move ends */
 	bool released; /* `arriving`, but no move is under way: it ends with its device */
 	bool found;    /* `dev` is the last name of the guest's tap, not configured */
-	bool vacant;   /* in a cluster: its VM has ended, so its addresses are in doubt */
+	bool vacant;   /* its VM has ended, so its addresses are in doubt */
 	bool attached; /* its device exists, as far as the policy knows. Not in JSON. */
 	/* How long a new vport adopts older connections, or ADOPT_IF_BUSY. Not in JSON. */
 	uint32_t adopt_seconds;

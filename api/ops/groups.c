@@ -5,6 +5,7 @@
 
 #include "addr.h"
 #include "api/model/bundle.h"
+#include "api/model/claims.h"
 #include "api/pins/view.h"
 #include "groups.h"
 #include "history.h"
@@ -32,6 +33,8 @@ struct group_reading {
 	const struct dfw_context *context;
 	struct policy *policy;
 	struct inventory inventory;
+	struct policy_vport *vports; /* from inventory_for() */
+	size_t nr_vports;
 	json_t *learned;  /* by a host name's address: its rows; NULL: not read yet */
 	json_t *contents; /* the rows of the current member */
 	const char *vport;
@@ -44,6 +47,7 @@ static void group_reading_free(struct group_reading *reading)
 {
 	policy_free(reading->policy);
 	inventory_free(&reading->inventory);
+	free(reading->vports);
 	json_decref(reading->learned);
 }
 
@@ -204,23 +208,47 @@ static int add_learned_rows(struct group_reading *reading, const struct member_p
 	return r;
 }
 
-/* Adds a row for each address and prefix of the vport, or one row if it has none. */
+/* Whether two VMs of the same rank have the address. */
+static bool is_disputed(const struct group_reading *reading, const struct dfw_addr *address)
+{
+	const struct policy_vport *last = &reading->vports[reading->nr_vports - 1];
+
+	for (size_t i = 0; strcmp(last->name, DOUBT_NAME) == 0 && i < last->nr_addresses; i++)
+		if (memcmp(&last->addresses[i], address, sizeof(*address)) == 0)
+			return true;
+	return false;
+}
+
+/* Adds a row for a prefix of the vport. `address` may be NULL. */
+static int add_vport_row(struct group_reading *reading, const struct policy_vport *vport,
+			 const struct dfw_addr *address, uint32_t bits, bool doubted)
+{
+	json_t *row = content_json(address, bits, NULL, -1);
+
+	json_object_set_new(
+		row, "vport",
+		json_stringn(vport->name,
+			     (size_t)(strchrnul(vport->name, POLICY_ALIAS) - vport->name)));
+	if (doubted)
+		json_object_set_new(row, "in_doubt", json_true());
+	return add_group_row(reading, reading->contents, row);
+}
+
+/* Adds a row for each address and prefix that counts for the vport or is in doubt, or one row if it
+ * has none. */
 static int add_vport_rows(struct group_reading *reading, const struct policy_vport *vport)
 {
+	const size_t before = reading->nr_rows;
 	int r = 0;
 
 	for (size_t i = 0; i < vport->nr_addresses && r == 0; i++)
-		r = add_group_row(
-			reading, reading->contents,
-			content_json(&vport->addresses[i], DFW_ADDR_BITS, vport->name, -1));
+		if (vport_keeps(vport, i) || is_disputed(reading, &vport->addresses[i]))
+			r = add_vport_row(reading, vport, &vport->addresses[i], DFW_ADDR_BITS,
+					  vport->doubted || !vport_keeps(vport, i));
 	for (size_t i = 0; i < vport->nr_prefixes && r == 0; i++)
-		r = add_group_row(reading, reading->contents,
-				  content_json(&vport->prefixes[i].address, vport->prefixes[i].bits,
-					       vport->name, -1));
-	if (!vport->nr_addresses && !vport->nr_prefixes)
-		r = add_group_row(reading, reading->contents,
-				  content_json(NULL, 0, vport->name, -1));
-	return r;
+		r = add_vport_row(reading, vport, &vport->prefixes[i].address,
+				  vport->prefixes[i].bits, vport->doubted);
+	return r || reading->nr_rows > before ? r : add_vport_row(reading, vport, NULL, 0, false);
 }
 
 /* Adds the members that a group got at run time, sorted: as members to `members`, or else as
@@ -271,18 +299,40 @@ static int add_part_rows(const struct member_part *part, void *data)
 		       : 0;
 }
 
+/* Lists the vports that `walk` looks at. Another host's question costs no reading of all vports. */
+static int list_walked_vports(struct group_reading *reading, struct member_walk *walk)
+{
+	const struct dfw_context *context = reading->context;
+	struct inventory *inventory = &reading->inventory;
+	char path[PATH_MAX];
+	int r = context->remote ? 0
+				: remote_vports_restore(&inventory->remote,
+							state_path(context->instance, "", path));
+
+	inventory->as_is = true;
+	r = r ?: inventory_for(inventory, reading->policy, &reading->vports, &reading->nr_vports);
+	walk->vports = reading->vports;
+	walk->nr_vports = reading->nr_vports;
+	if (context->local || context->host)
+		walk->nr_vports = inventory->nr_specs;
+	else if (r == 0 && walk->nr_vports &&
+		 strcmp(walk->vports[walk->nr_vports - 1].name, DOUBT_NAME) == 0)
+		walk->nr_vports--;
+	return r;
+}
+
 /* Lists the policy's members in its order, and then the added ones. */
 static int show_group(const struct dfw_context *context, const json_t *arguments, json_t **result)
 {
 	_cleanup_(group_reading_free) struct group_reading reading = {.context = context};
 	const char *name = json_text(arguments, "name");
 	int r = group_reading_begin(&reading);
-	const struct member_walk walk = {reading.inventory.vports, reading.inventory.nr,
-					 add_part_rows, &reading};
+	struct member_walk walk = {.each = add_part_rows, .data = &reading};
 	const struct group *group = r == 0 ? policy_group(reading.policy, name) : NULL;
 
 	if (!group)
 		return r ?: fail(-EINVAL, "there is no group '%s' in the active policy", name);
+	r = group_size(group) ? list_walked_vports(&reading, &walk) : 0;
 	*result = json_array();
 	for (size_t i = 0; i < group_size(group) && r == 0; i++) {
 		_cleanup_json_ json_t *contents = json_array();
@@ -306,15 +356,35 @@ static void join_members(json_t *first, json_t *row)
 	json_array_extend(json_object_get(first, "contents"), json_object_get(row, "contents"));
 }
 
+/* Removes the rows of vports from another host's answer. This host knows which of them count. */
+static void drop_vport_rows(const json_t *members)
+{
+	const json_t *member;
+	size_t i;
+
+	json_array_foreach (members, i, member) {
+		json_t *rows = json_object_get(member, "contents");
+
+		for (size_t k = json_array_size(rows); k > 0; k--)
+			if (json_text(json_array_get(rows, k - 1), "vport") &&
+			    !json_text(json_array_get(rows, k - 1), "name"))
+				json_array_remove(rows, k - 1);
+	}
+}
+
 /* Lists each member once, and its contents once each, by vport. */
 static int merge_group(const struct dfw_context *context, const json_t *arguments, json_t *answers,
 		       json_t **result)
 {
+	_cleanup_free_ char *own = context->host ? NULL : own_host_name(context->instance);
 	json_t *member;
 	size_t i;
 	int r = 0;
 
-	(void)context, (void)arguments;
+	(void)arguments;
+	json_array_foreach (answers, i, member)
+		if (own && strcmp(json_text_or(member, "host", own), own) != 0)
+			drop_vport_rows(json_object_get(member, "answer"));
 	*result = unite_answers(answers, (const char *const[]){"member", "added", NULL},
 				join_members);
 	json_array_foreach (*result, i, member) {
@@ -360,6 +430,8 @@ static const struct field group_show_fields[] = {
 	 "an address or a prefix; null: the vport has none"},
 	{"contents[].vport", IS_STRING | OR_NULL,
 	 "the vport that has it; with name, the vport that has learned it"},
+	{"contents[].in_doubt", IS_BOOLEAN,
+	 "true: the address gets " DOUBT_TEXT "; otherwise the field is missing"},
 	{"contents[].name", IS_STRING | OR_NULL, "the host name that it was learned for"},
 	{"contents[].left_s", IS_INTEGER | OR_NULL, "seconds until it expires; null: it stays"},
 };

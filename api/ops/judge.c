@@ -262,6 +262,64 @@ static int compare_sides(const char *instance, const struct inventory *inventory
 	return r == 0 && *result ? 0 : -ENOMEM;
 }
 
+/* Reads the two policies of the arguments into `sides`, and compares them. */
+static int diff_of_sides(const struct dfw_context *context, const json_t *arguments,
+			 const struct inventory *inventory, struct side sides[2], json_t **found)
+{
+	const json_t *before = json_object_get(arguments, "before");
+	const json_t *after = json_object_get(arguments, "after");
+	int r = read_side(context, inventory, before, NULL, &sides[0]);
+
+	if (r == 0)
+		r = read_side(context, inventory, after, sides[0].policy, &sides[1]);
+	/* Two saved generations are judged from the time of the second, as the history needs. */
+	for (int i = 0; i < 2 && r == 0 && json_is_integer(before) && json_is_integer(after); i++)
+		policy_set_time(sides[i].policy, &host_zones, 0,
+				bundle_applied_at(sides[1].bundle));
+	return r ?: compare_sides(context->instance, inventory, sides, found);
+}
+
+/* Whether one of the changes is between the same two rules as `change`. */
+static bool has_same_rules(const json_t *changes, size_t nr, const json_t *change)
+{
+	bool same = false;
+
+	for (size_t i = 0; i < nr && !same; i++) {
+		const json_t *other = json_array_get(changes, i);
+
+		same = json_equal(json_object_get(other, "before"),
+				  json_object_get(change, "before")) &&
+		       json_equal(json_object_get(other, "after"),
+				  json_object_get(change, "after"));
+	}
+	return same;
+}
+
+/* Adds the changes that exist only while the addresses of stopped VMs are in doubt. */
+static int add_changes_of_doubt(const struct dfw_context *context, const json_t *arguments,
+				struct inventory *inventory, json_t *found)
+{
+	json_t *changes = json_object_get(found, "changes"), *change;
+	const size_t nr = json_array_size(changes);
+	_cleanup_json_ json_t *now = NULL;
+	struct side sides[2] = {};
+	size_t i;
+	int r;
+
+	inventory->as_is = true;
+	r = diff_of_sides(context, arguments, inventory, sides, &now);
+	json_array_foreach (json_object_get(now, "changes"), i, change)
+		if (!has_same_rules(changes, nr, change)) {
+			json_object_set_new(change, "text",
+					    json_sprintf("%s, while VMs are stopped",
+							 json_text(change, "text")));
+			json_array_append(changes, change);
+		}
+	side_free(&sides[0]);
+	side_free(&sides[1]);
+	return r;
+}
+
 /* Compares two policies. Only the active policy has flows that another can end. */
 static int run_diff(const struct dfw_context *context, const json_t *arguments, json_t **result)
 {
@@ -272,18 +330,9 @@ static int run_diff(const struct dfw_context *context, const json_t *arguments, 
 	int r = ask_inventory(context, &inventory);
 
 	if (r == 0)
-		r = read_side(context, &inventory, before, NULL, &sides[0]);
-	if (r == 0)
-		r = read_side(context, &inventory, json_object_get(arguments, "after"),
-			      sides[0].policy, &sides[1]);
-	/* Two saved generations are judged from the time of the second, as the history needs. */
-	for (int i = 0; i < 2 && r == 0 && json_is_integer(before) &&
-			json_is_integer(json_object_get(arguments, "after"));
-	     i++)
-		policy_set_time(sides[i].policy, &host_zones, 0,
-				bundle_applied_at(sides[1].bundle));
-	if (r == 0)
-		r = compare_sides(context->instance, &inventory, sides, &found);
+		r = diff_of_sides(context, arguments, &inventory, sides, &found);
+	if (r == 0 && inventory.any_stopped)
+		r = add_changes_of_doubt(context, arguments, &inventory, found);
 	if (r == 0 && names_active(before))
 		r = add_ending_flows(context, sides[1].bundle, found);
 	side_free(&sides[0]);

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
 /* vport-list, vport-show and vport-on. */
+#include <limits.h>
 #include <net/if.h>
 
 #include "api/control/request.h"
 #include "api/pins/view_pins.h"
+#include "groups.h"
 #include "instance.h"
 #include "operation.h"
 #include "vport_view.h"
@@ -18,6 +20,32 @@ static int add_shown_vport(const struct shown_vport *vport, void *list)
 	return json_array_append_new(list, vport_json(vport)) < 0 ? -ENOMEM : 0;
 }
 
+/* Adds the conflicts that this host's dfwd knows to an array of vports. Returns 0 or fail(). */
+static int add_conflicts(const char *instance, const json_t *vports)
+{
+	_cleanup_inventory_ struct inventory inventory = {};
+	_cleanup_policy_ struct policy *policy = NULL;
+	_cleanup_json_ json_t *by_uuid = json_object();
+	char path[PATH_MAX];
+	json_t *vport;
+	size_t i;
+
+	/* The vports are listed even if a file is damaged. */
+	if (!in_cluster(instance) || inventory_of_host(instance, &inventory) < 0 ||
+	    remote_vports_restore(&inventory.remote, state_path(instance, "", path)) < 0)
+		return 0;
+	json_array_foreach (vports, i, vport)
+		json_object_set(by_uuid, json_text(vport, "uuid"), vport);
+	policy = policy_enforced(instance, 0);
+	if (inventory_mark_conflicts(&inventory, policy, by_uuid) < 0)
+		return -ENOMEM;
+	json_array_foreach (vports, i, vport)
+		if (json_text(vport, "conflict") && !json_text(vport, "open") &&
+		    strcmp(json_text_or(vport, "state", ""), "shut") != 0)
+			json_object_set_new(vport, "state", json_string("conflict"));
+	return 0;
+}
+
 /* Lists the vports of this host. Returns 0 or fail(). */
 static int list_own_vports(const char *instance, json_t **result)
 {
@@ -28,7 +56,7 @@ static int list_own_vports(const char *instance, json_t **result)
 		return r;
 	*result = json_array();
 	r = vports_each_shown(instance, stored, add_shown_vport, *result);
-	return r < 0 ? pins_fail(instance, NULL, r) : 0;
+	return r < 0 ? pins_fail(instance, NULL, r) : add_conflicts(instance, *result);
 }
 
 /* Sets each vport's state. The registry knows only dfwd's last report, so the devices of `own`,
@@ -130,7 +158,7 @@ static int show_vport(const struct dfw_context *context, const json_t *arguments
 					       json_pack("{s:O?, s:O?}", "held_ms",
 							 json_object_get(held, "ms"), "held_why",
 							 json_object_get(held, "why")));
-	return 0;
+	return add_conflicts(context->instance, found);
 }
 
 /* ---- vport-on -------------------------------------------------------------------------------- */

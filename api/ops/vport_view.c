@@ -193,6 +193,8 @@ json_t *vport_json(const struct shown_vport *vport)
 				    value ?: json_pack(stored_members[i][2]));
 	}
 	json_object_update_new(json, unrealised);
+	if (json_is_true(json_object_get(vport->stored, "vacant")))
+		json_object_set_new(json, "vacant", json_true());
 	if (vport->realised)
 		add_kernel(json, vport);
 	json_object_set_new(json, "state",

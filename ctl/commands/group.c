@@ -67,8 +67,9 @@ static enum exit_status print_group(const struct invocation *call, const json_t 
 			if (vport && name)
 				table_cell(table, COLOR_NONE, "%s, learned by %s", name, vport);
 			else
-				table_cell(table, COLOR_NONE, "%s%s", vport ? "vport " : "",
-					   vport ?: "group");
+				table_cell(table, COLOR_NONE, "%s%s%s", vport ? "vport " : "",
+					   vport ?: "group",
+					   json_object_get(row, "in_doubt") ? ", in doubt" : "");
 			left_cell(table, row);
 		}
 	}

@@ -105,6 +105,8 @@ static enum exit_status print_details(const struct invocation *call, const json_
 	if (json_text(vport, "open"))
 		table_line(table, "  since", COLOR_RED, "%s",
 			   open_reason_text(open_reason_parse(json_text(vport, "open"))));
+	if (json_text(vport, "conflict_text"))
+		table_line(table, "  since", COLOR_RED, "%s", json_text(vport, "conflict_text"));
 	if (json_text(vport, "held_why")) {
 		table_line(table, "denies for", COLOR_YELLOW, "%s", held_for(held, time));
 		table_line(table, "  since", COLOR_NONE, "%s", json_text(vport, "held_why"));

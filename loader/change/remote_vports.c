@@ -69,7 +69,16 @@ static int take_remote_changes(struct remote_vports *remote, const json_t *messa
 	return changes || dropped;
 }
 
-/* Marks the listed vports of this host as vacant, unless their VM has come meanwhile. */
+/* Marks the vport as vacant, unless its VM has come meanwhile. Returns whether that is news. */
+static bool mark_vacant(struct vports *vports, struct vport *vport)
+{
+	if (!vport || vport->ifindex || vport->config.flags & DFW_VPORT_HELD || vport->spec->vacant)
+		return false;
+	vport->spec->vacant = vports->news.vports = vports->news.save_vports = true;
+	return true;
+}
+
+/* Marks the listed vports of this host as vacant. */
 static bool take_vacant(struct vports *vports, const json_t *uuids)
 {
 	const json_t *entry;
@@ -77,16 +86,9 @@ static bool take_vacant(struct vports *vports, const json_t *uuids)
 	uint8_t uuid[16];
 	size_t i;
 
-	json_array_foreach (uuids, i, entry) {
-		struct vport *vport = uuid_parse(json_string_value(entry), uuid) == 0
-					      ? vports_find_uuid(vports, uuid)
-					      : NULL;
-
-		if (!vport || vport->ifindex || vport->config.flags & DFW_VPORT_HELD)
-			continue;
-		vport->spec->vacant = any = true;
-		vports->news.vports = vports->news.save_vports = true;
-	}
+	json_array_foreach (uuids, i, entry)
+		if (uuid_parse(json_string_value(entry), uuid) == 0)
+			any |= mark_vacant(vports, vports_find_uuid(vports, uuid));
 	return any;
 }
 
@@ -140,10 +142,12 @@ bool remote_vports_note_devices(struct realised *realised)
 	bool changed = false;
 
 	for (size_t i = 0; i < realised->vports->nr; i++) {
-		const struct vport *vport = realised->vports->list[i];
+		struct vport *vport = realised->vports->list[i];
 		struct vport_spec *spec = vport->spec;
 
 		changed |= realised->remote.contested && spec->attached != (vport->ifindex != 0);
+		if (spec->attached && !vport->ifindex)
+			vport->vacant_ns = monotonic_ns() + VPORT_LINGER_MS * 1000000ULL;
 		spec->attached = vport->ifindex != 0;
 		if (spec->attached && spec->vacant) {
 			spec->vacant = false;
@@ -175,9 +179,29 @@ static bool settle_fresh(struct remote_vports *remote)
 	return any && remote->contested;
 }
 
+/* A2. Only dfwsyncd knows the moves, so it names the vacant vports while it runs in a cluster. */
+static bool find_vacant(const struct vport_editor *editor)
+{
+	const uint64_t now = monotonic_ns();
+	bool any = false;
+
+	for (size_t i = 0; i < editor->vports->nr; i++) {
+		struct vport *vport = editor->vports->list[i];
+
+		if (editor->cluster_member || vport->ifindex || vport->attach_failed ||
+		    vport->config.flags & DFW_VPORT_HELD || (!vport->vacant_ns && !vport->made_ns))
+			vport->vacant_ns = now + VPORT_LINGER_MS * 1000000ULL;
+		else if (now >= (vport->vacant_ns ?: vport->made_ns + VPORT_AWAIT_MS * 1000000ULL))
+			any |= mark_vacant(editor->vports, vport);
+	}
+	return any;
+}
+
 void remote_vports_tick(struct vport_editor *editor)
 {
-	if (settle_fresh(&editor->realised->remote))
+	const bool vacated = find_vacant(editor);
+
+	if (settle_fresh(&editor->realised->remote) || vacated)
 		realise_claims(editor->realised, true);
 }
 

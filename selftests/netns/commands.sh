@@ -31,7 +31,7 @@ END
 # `vport list` asks no other host, so it lacks the owner's counters. It has the cluster's conflicts.
 OF_OWNER='.flows, .max_flows, .flows_unreported, .graves_lost, .adopts, .derived_ips, .learned_ips'
 OF_OWNER+=', .pattern'
-OF_CLUSTER='.conflict, .ended, .learned, .by_pattern, .plain'
+OF_CLUSTER='.conflict, .ended, .learned, .by_pattern, .plain, .vacant'
 echo -e '*filter\n:INPUT DROP [0:0]\n-A INPUT -p tcp --dport 22 -j ACCEPT\nCOMMIT' >rules.v4
 
 # "@N" stands for the option --host with the host of VM N. The scenario ends as it began, but for

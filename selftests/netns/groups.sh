@@ -112,6 +112,7 @@ untagged() {
 }
 it "...and the one that takes it out" untagged
 third() {
+    in_host ip link add none9 type veth peer name none9p || return 1
     quietly ctl vport add late --dev none9 --mac 02:00:00:00:99:09 --ip 10.77.0.204 --tag role=web \
             >/dev/null ||
         return 1

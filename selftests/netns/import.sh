@@ -267,7 +267,8 @@ openstack() {
     } | jq -s . >"$TMP/groups.json"
     { cat "$TMP/groups.json" && echo 10.6.0.8; } >"$RULES"
     import openstack "$TMP/groups.json" && ctl vport set vm1 --tag +sg-db=yes >/dev/null &&
-        ctl vport add vm2 --mac "${VM_MAC[2]}" --ip 10.6.0.9 --tag sg-web=yes >/dev/null
+        in_host ip link add web0 type veth peer name web0p &&
+        ctl vport add vm2 --dev web0 --mac "${VM_MAC[2]}" --ip 10.6.0.9 --tag sg-web=yes >/dev/null
 }
 it "a policy is made of OpenStack's security groups" openstack
 it "dfw lets in exactly the same packets as OpenStack" judged_in openstack "$TMP/groups.json"

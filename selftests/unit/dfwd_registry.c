@@ -121,6 +121,15 @@ static void test_end_of_a_vm(void)
 		plug(1, 2, false);
 		CHECK(soon(is_in_doubt));
 	}
+	TEST("listings and diff show the doubt")
+	{
+		CHECK(shows("group show web", "10.77.0.2 vport vm2, in doubt"));
+		CHECK(writes(POLICY_FILE, "group none { tag app=none }\n"
+					  "new: drop in from none service tcp 7000\n" RULES));
+		CHECK(shows("policy diff active " POLICY_FILE, "10.77.0.2*while VMs are stopped"));
+		on(1);
+		CHECK(shows("-j vport list --local", "[{'vacant':true}]"));
+	}
 	TEST("the rights do not come back with the daemons, but with the VM")
 	{
 		syncd(1, false);
@@ -165,6 +174,11 @@ static void test_doubt(void)
 		CHECK(stays(is_guest) && shows("vport list", "vm2: the VM of vport vm3 *first"));
 		on(1);
 		CHECK(!reaches(20, 2, ANYONE) && dfwd_restarts() && !reaches(20, 2, ANYONE));
+		CHECK(shows("-j vport list --local", "[{'state':'conflict','conflict':'h2'}]"));
+		CHECK(shows("vport show vm2", "conflict*quarantine"));
+		on(0);
+		CHECK(shows("group show web", "fd77::2") && !strstr(printed, "10.77.0.2"));
+		CHECK(shows("group show guests", "10.77.0.2") && !strstr(printed, "doubt"));
 	}
 	TEST("the later VM has the address while the first is stopped, and no longer")
 	{
@@ -207,7 +221,9 @@ static void test_doubt(void)
 		CHECK(shows("-j vport list", "[{},{'conflict':'h2'},{'conflict':'h1'}]"));
 		CHECK(shows("vport list", "vm2: vport vm3 of host h2 has 10.77.0.2 too"));
 		CHECK(shows("-j cluster status", "{'conflicts':2}"));
+		CHECK(shows("group show guests", "10.77.0.2 vport vm3, in doubt"));
 		on(1);
+		CHECK(shows("group show web --local", "10.77.0.2 vport vm2, in doubt"));
 		CHECK(does("vport add near --dev tap3 --mac 02:00:00:00:77:03 --ip 10.77.0.3"));
 		CHECK(soon_reaches(2, 3, ANYONE, true));
 		CHECK(!reaches(2, 3, WEB_ONLY) && !reaches(2, 3, GUEST_DENIED));
@@ -324,6 +340,7 @@ static void test_restarts(void)
 		syncd(1, true);
 		CHECK(stays(is_web));
 		CHECK(shows("-j vport list", "[{},{'name':'vm2','host':'h2','lost':true}]"));
+		CHECK(dfwctl("group show web") >= 0 && strstr(printed, "10.77.0.2"));
 		CHECK(shows("-j cluster status",
 			    "{'lost_vports':1,'hosts':[{},{'state':'alive'},"
 			    "{'host':'h2','state':'dead','certificate':{'name':'h2'}}]}"));
@@ -383,6 +400,31 @@ static void test_restarts(void)
 	}
 }
 
+static bool vm3_is_web(void)
+{
+	return reaches(3, VM, WEB_ONLY) && reaches(3, VM, GUEST_DENIED);
+}
+
+static bool vm3_is_in_doubt(void)
+{
+	return reaches(3, VM, ANYONE) && !reaches(3, VM, WEB_ONLY) && !reaches(3, VM, GUEST_DENIED);
+}
+
+static void test_lone_host(void)
+{
+	TEST("on a lone host, too, rights end with the VM and come back with it")
+	{
+		CHECK(does_on(0, "cluster leave"));
+		CHECK(adds_vport(3, "--tag app=web") && stays(vm3_is_web));
+		plug(0, 3, false);
+		CHECK(soon(vm3_is_in_doubt) && dfwd_restarts() && vm3_is_in_doubt());
+		plug(0, 3, true);
+		CHECK(soon(vm3_is_web) && does("vport del vm3"));
+		plug(0, 3, false);
+		CHECK(adds_vport(3, "--tag app=web") && soon(vm3_is_in_doubt));
+	}
+}
+
 int main(void)
 {
 	cluster_begin();
@@ -391,5 +433,6 @@ int main(void)
 	collect();
 	test_reserved();
 	test_restarts();
+	test_lone_host();
 	return cluster_end();
 }

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "api/model/remote_list.h"
 #include "json.h"
 #include "log.h"
 #include "sync/daemon/daemon.h"
@@ -96,11 +97,6 @@ int vports_read(json_t *json, struct local_vports *vports)
 
 /* ---- Vports without a device ----------------------------------------------------------------- */
 
-/* How long a vport keeps its rights without a device (A2). A VM that moves unannounced has none for
- * a moment, and a new vport's VM may be about to start. */
-#define LINGER_MS 4000
-#define AWAIT_MS  1000
-
 void vports_await_devices(struct syncd *d, const struct local_vports *previous)
 {
 	for (size_t i = 0; i < d->vports.nr; i++) {
@@ -117,7 +113,8 @@ void vports_await_devices(struct syncd *d, const struct local_vports *previous)
 		if (old && old->vacant_ms && !json_is_true(json_object_get(old->json, "held")))
 			vport->vacant_ms = old->vacant_ms;
 		else
-			vport->vacant_ms = d->loop.now_ms + (ran ? LINGER_MS : AWAIT_MS);
+			vport->vacant_ms =
+				d->loop.now_ms + (ran ? VPORT_LINGER_MS : VPORT_AWAIT_MS);
 	}
 }
 
@@ -133,11 +130,11 @@ int64_t vports_vacant(struct syncd *d, json_t *uuids)
 			continue;
 		if (sync_move_status(d->cluster.sync, vport->id, &move) == 0 &&
 		    move.phase != PHASE_NONE)
-			vport->vacant_ms = d->loop.now_ms + LINGER_MS;
+			vport->vacant_ms = d->loop.now_ms + VPORT_LINGER_MS;
 		/* dfwd refuses while the vport is held, so ask again until it agrees. */
 		if (vport->vacant_ms <= d->loop.now_ms) {
 			json_array_append(uuids, json_object_get(vport->json, "uuid"));
-			vport->vacant_ms = d->loop.now_ms + LINGER_MS;
+			vport->vacant_ms = d->loop.now_ms + VPORT_LINGER_MS;
 		}
 		next = earlier(next, vport->vacant_ms);
 	}
