@@ -251,7 +251,7 @@ static int start_devices(struct dfwd *d)
 		r = devices_scan(&d->devices);
 	if (r == 0) {
 		devices_forget_previous(&d->vports);
-		remote_vports_note_devices(&d->realised);
+		remote_vports_note_devices(&d->vports);
 		r = vports_realise(&d->realised);
 	}
 	if (r == 0)
@@ -516,6 +516,8 @@ void daemon_stop(struct dfwd *d)
 	for (size_t i = 0; i < d->vports.nr; i++)
 		vport_free(d->vports.list[i]);
 	free(d->vports.list);
+	list_file_forget(&d->vports.file);
+	json_decref(d->vports.news.gone);
 	members_sync(&d->realised.members);
 	members_close(&d->realised.members);
 	live_forget(&d->realised.live);

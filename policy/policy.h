@@ -427,21 +427,23 @@ int compiled_change_members(struct compiled *compiled, const struct policy_membe
  * compile time. */
 bool compiled_knows(const struct compiled *compiled, const struct group *group);
 
-/* Checks whether these vports can replace the compiled vports, and changes nothing. Names, tags and
- * addresses may differ, as long as each vport fits existing rule sets. Returns 0 with the would-be
- * compiled->vports in *fit (malloc'd), -ENOTSUP, or -ENOMEM. */
-int compiled_fit_vports(const struct compiled *compiled, const struct policy_vport *vports,
-			size_t nr, struct compiled_vport **fit, size_t *nr_fit);
-/* Replaces the vports. Call it only after compiled_fit_vports() has returned 0. */
-int compiled_change_vports(struct compiled *compiled, const struct policy_vport *vports, size_t nr,
-			   struct compiled_changes *changes);
+/* Finds the profile and the existing rule sets of a vport, and changes nothing. fit->vport stays.
+ * Returns 0, -ENOMEM, or -ENOTSUP if the vport needs a full compile. */
+int compiled_fit_vport(const struct compiled *compiled, const struct policy_vport *vport,
+		       struct compiled_vport *fit);
 
-/* These check and add one new vport of this host, without visiting the other vports. The check
- * also returns -ENOTSUP if an address of the vport is in another vport's prefix. */
-int compiled_fit_new_vport(const struct compiled *compiled, const struct policy_vport *vport,
-			   struct compiled_vport *fit);
-int compiled_add_vport(struct compiled *compiled, const struct policy_vport *vport,
-		       const struct compiled_vport *fit, struct compiled_changes *changes);
+/* Some vports as the tables have them, and those that take their place. */
+struct vports_change {
+	const struct policy_vport *before;
+	size_t nr_before;
+	const struct policy_vport *after;
+	size_t nr_after;
+};
+
+/* Changes the sets of these vports' addresses. compiled->vports stays. The caller sees to it that
+ * no address counts for two vports. */
+int compiled_change_vports(struct compiled *compiled, const struct vports_change *vports,
+			   struct compiled_changes *changes);
 
 /* Removes up to `max` elements of addresses that are no longer in any group, and lists them in
  * changes->addresses. No lookup changes: they have the class of their enclosing prefix. */

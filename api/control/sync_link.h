@@ -18,7 +18,7 @@
  *                  hash). Descriptors: the maps changes and change_losses, the program exchange,
  *                  the maps exchange and tombstones (see <dfw/change.h>, <dfw/exchange.h>,
  *                  <dfw/tombstone.h>). This is the first packet.
- *   vports         memfd: an array of all vports, at hello and after each change. Each has the
+ *   vports         memfd: an array of all vports, at hello. Each has the
  *                  keys of VPORT_FIELDS (api/model/vport.h), and "name", "uuid", "epoch",
  *                  "learned", "slot", "maps", "attached", "ready", "held", "seen", "late", "asks",
  *                  "arriving", and "open" and "released" if it is.
@@ -26,6 +26,8 @@
  *                  and its VM sends, so it runs here; "late": its VM had sent before the device was
  *                  enforced; "asks": new, held until port-activate says that no other host has it;
  *                  "arriving": made by port-prepare, or released; "released": see port-release
+ *   vport-changes  memfd: {"vports": [those that are new or may have changed], "gone": [uuid]};
+ *                  "gone" comes first. A dfwsyncd that has not asked for it gets "vports" instead.
  * Requests of dfwsyncd:
  *   remote-vports  memfd: {"vports": [as in the notice, with "host", "ended" and "lost"], "gone":
  *                  [uuid], "whole": bool, "vacant": [uuid]}. The vports of other hosts that are new
@@ -41,8 +43,9 @@
  *   members        memfd: {GROUP: {PREFIX: null to remove it, or [until: 0 or seconds since 1970,
  *                  whether that ends a permanent member, the time of the decision]}} -> memfd:
  *                  {GROUP: the number of its members, or null if the policy lacks it}
- *   member         {"member"}: the host is in a cluster. A new vport is then held until
- *                  port-activate, or for 3 s if no request names it
+ *   member         {"member", "changes"}: the host is in a cluster. A new vport is then held until
+ *                  port-activate, or for 3 s if no request names it. "changes" asks for
+ *                  vport-changes
  *   port-watch     {"uuid", "on"}: the vport's changes go to the ring, until the link closes
  *   port-maps      {"uuid", "layout": DFW_FLOWS_SINCE} -> {"slot"}, descriptors to read: flows,
  *                  more_flows, half_open, state

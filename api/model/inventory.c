@@ -6,22 +6,6 @@
 
 /* ---- The list of vports ---------------------------------------------------------------------- */
 
-struct policy_vport vport_of_spec(const struct vport_spec *spec)
-{
-	return (struct policy_vport){
-		.name = spec->name,
-		.tags = spec->tags,
-		.nr_tags = spec->nr_tags,
-		.addresses = spec->addresses,
-		.nr_addresses = spec->nr_addresses,
-		.prefixes = spec->prefixes,
-		.nr_prefixes = spec->nr_prefixes,
-		.profile = spec->profile,
-		.here = true,
-		.doubted = spec->vacant,
-	};
-}
-
 /* Whether the address is in 240.0.0.0/4. */
 static bool is_reserved(const struct dfw_addr *address)
 {
@@ -151,15 +135,7 @@ static ssize_t list_claimants(const struct vport_spec *const *specs, size_t nr_s
 	return (ssize_t)nr;
 }
 
-struct listing {
-	struct policy_vport *vports; /* one block, with their prefixes and the doubted addresses */
-	struct claimant *claimants;  /* parallel to `vports`, but without the last one in doubt */
-	size_t nr_claimants;
-	size_t nr;
-};
-
-/* Frees the contents. */
-static void listing_free(struct listing *listing)
+void listing_free(struct listing *listing)
 {
 	free(listing->vports);
 	free(listing->claimants);
@@ -194,13 +170,14 @@ static int listing_make(struct listing *listing, const struct policy *policy,
 	struct dfw_addr *doubted;
 	ssize_t r;
 
-	for (size_t i = 0; i < nr_specs; i++)
+	for (size_t i = 0; i < nr_specs; i++) {
 		nr_prefixes += specs[i]->nr_prefixes;
+		nr_addresses += specs[i]->nr_addresses;
+	}
 	for (size_t i = 0; i < remote->nr; i++) {
 		nr_prefixes += remote->list[i]->vport.nr_prefixes;
 		nr_addresses += remote->list[i]->vport.nr_addresses;
 	}
-	/* The vports of one host never contest an address. */
 	listing->vports =
 		calloc(1, capacity * sizeof(*listing->vports) + nr_prefixes * sizeof(*prefixes) +
 				  (nr_addresses + nr_prefixes) * sizeof(*doubted));
@@ -219,8 +196,7 @@ static int listing_make(struct listing *listing, const struct policy *policy,
 			return -ENOMEM;
 		listing->vports[i].doubted = listing->claimants[i].standing < least;
 	}
-	r = remote->nr ? claims_settle(listing->claimants, listing->nr, doubted, &nr_doubted) : 0;
-	remote->contested = r != 0;
+	r = claims_settle(listing->claimants, listing->nr, doubted, &nr_doubted);
 	for (size_t i = 0; i < nr_specs; i++)
 		if (listing->claimants[i].shut) {
 			listing->vports[i].tags = &quarantine;
@@ -232,20 +208,11 @@ static int listing_make(struct listing *listing, const struct policy *policy,
 	return r < 0 ? (int)r : 0;
 }
 
-int inventory_list(const struct policy *policy, const struct vport_spec *const *specs,
-		   size_t nr_specs, struct remote_vports *remote, struct policy_vport **vports,
-		   size_t *nr, bool *reserved)
+int inventory_list(struct listing *listing, const struct policy *policy,
+		   const struct vport_spec *const *specs, size_t nr_specs,
+		   struct remote_vports *remote)
 {
-	_cleanup_(listing_free) struct listing listing = {};
-	int r = listing_make(&listing, policy, specs, nr_specs, remote, STANDING_NO_DEVICE);
-
-	if (r < 0)
-		return r;
-	for (size_t i = 0; i < listing.nr_claimants; i++)
-		*reserved |= vport_has_reserved(&listing.vports[i]);
-	*vports = TAKE_PTR(listing.vports);
-	*nr = listing.nr;
-	return 0;
+	return listing_make(listing, policy, specs, nr_specs, remote, STANDING_NO_DEVICE);
 }
 
 /* Sets "conflict" and "conflict_text" in `json`, if the claimant has lost anything. */

@@ -16,18 +16,27 @@
 
 #define DOUBT_NAME "(in doubt)" /* the vport for the addresses that count for no vport */
 
-/* Returns a vport of this host as the compiler sees it. The result points into the spec. */
-struct policy_vport vport_of_spec(const struct vport_spec *spec);
 /* Whether the vport has an address in 240.0.0.0/4. */
 bool vport_has_reserved(const struct policy_vport *vport);
 
+/* Vports with their claims settled. */
+struct listing {
+	struct policy_vport *vports; /* one block, with their prefixes and the doubted addresses */
+	struct claimant *claimants;  /* parallel to `vports`, but without the last one in doubt */
+	size_t nr_claimants;
+	size_t nr;
+};
+
+/* Frees the contents. They may be all zero. */
+void listing_free(struct listing *listing);
+
 /* Lists the vports of a policy: the `nr_specs` of this host, then those of other hosts, and last a
  * vport for the addresses in doubt, if there are any (claims.h). A vport keeps a prefix only if no
- * other vport overlaps it. *vports is malloc'd, and points into the specs and into `remote`.
- * *reserved is set if vport_has_reserved() holds for one. Returns 0 or -ENOMEM. */
-int inventory_list(const struct policy *policy, const struct vport_spec *const *specs,
-		   size_t nr_specs, struct remote_vports *remote, struct policy_vport **vports,
-		   size_t *nr, bool *reserved);
+ * other vport overlaps it. The listing points into the specs and into `remote`. Returns 0 or
+ * -ENOMEM. Call listing_free() in both cases. */
+int inventory_list(struct listing *listing, const struct policy *policy,
+		   const struct vport_spec *const *specs, size_t nr_specs,
+		   struct remote_vports *remote);
 
 /* Sets "conflict" (the rival's host) and "conflict_text" in each vport that has lost a name or an
  * address. `vports` is an array of all vports of a cluster. `policy` may be NULL.

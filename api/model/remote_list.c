@@ -4,18 +4,17 @@
 #include <string.h>
 
 #include "addr.h"
-#include "file.h"
 #include "json.h"
 #include "log.h"
 #include "remote_list.h"
-#include "state_file.h"
 #include "vport.h"
 
 /* ---- One vport ------------------------------------------------------------------------------- */
 
-/* Frees the vport. */
-static void remote_vport_free(struct remote_vport *vport)
+/* Frees a vport that is in the index. */
+static void remote_vport_free(struct remote_vports *remote, struct remote_vport *vport)
 {
+	claim_index_remove(&remote->index, vport->keys, nr_claims(&vport->vport));
 	json_decref(vport->json);
 	free(vport);
 }
@@ -36,15 +35,18 @@ static struct remote_vport *remote_vport_new(json_t *json, const struct vport_sp
 	json_t *tags = json_object_get(json, "tags"), *value;
 	const size_t address_bytes = spec->nr_addresses * sizeof(*spec->addresses);
 	const size_t prefix_bytes = spec->nr_prefixes * sizeof(*spec->prefixes);
-	struct remote_vport *new = malloc(sizeof(*new) + address_bytes + prefix_bytes +
-					  json_object_size(tags) * sizeof(struct policy_tag));
+	const size_t nr_keys = nr_claims(&(struct policy_vport){.nr_addresses = spec->nr_addresses,
+								.nr_prefixes = spec->nr_prefixes});
+	struct remote_vport *new =
+		malloc(sizeof(*new) + nr_keys * sizeof(*new->keys) + address_bytes + prefix_bytes +
+		       json_object_size(tags) * sizeof(struct policy_tag));
 	struct policy_tag *tag;
 	const char *key;
 	char *addresses;
 
 	if (!new)
 		return NULL;
-	tag = (struct policy_tag *)(new + 1);
+	tag = (struct policy_tag *)(new->keys + nr_keys);
 	addresses = (char *)(tag + json_object_size(tags));
 	*new = (struct remote_vport){
 		.json = json_incref(json),
@@ -69,6 +71,7 @@ static struct remote_vport *remote_vport_new(json_t *json, const struct vport_sp
 		if (json_is_string(value))
 			tag[new->vport.nr_tags++] =
 				(struct policy_tag){key, json_string_value(value)};
+	claims_of_vport(&new->vport, new->uuid, new, new->keys);
 	return new;
 }
 
@@ -144,6 +147,21 @@ struct remote_vport *remote_vports_find(const struct remote_vports *remote, cons
 										: NULL;
 }
 
+void remote_vport_note(const struct remote_vport *vport, json_t **changes)
+{
+	char uuid[UUID_TEXT_LEN];
+
+	if (*changes && json_object_set(*changes, uuid_format(vport->uuid, uuid), json_true()) < 0)
+		json_decref(TAKE_PTR(*changes));
+}
+
+/* Notes that the kernel and the disk lack a change of the vport. */
+static void note_change(struct remote_vports *remote, const struct remote_vport *vport)
+{
+	remote_vport_note(vport, &remote->unsettled);
+	remote_vport_note(vport, &remote->unsaved);
+}
+
 bool remote_vports_drop(struct remote_vports *remote, const uint8_t uuid[16])
 {
 	struct remote_vport *vport = remote_vports_find(remote, uuid);
@@ -151,7 +169,8 @@ bool remote_vports_drop(struct remote_vports *remote, const uint8_t uuid[16])
 
 	if (!vport)
 		return false;
-	remote_vport_free(vport);
+	note_change(remote, vport);
+	remote_vport_free(remote, vport);
 	memmove(remote->list + at, remote->list + at + 1,
 		(--remote->nr - at) * sizeof(struct remote_vport *));
 	return true;
@@ -185,10 +204,18 @@ static int put_remote_vport(struct remote_vports *remote, json_t *json, size_t *
 	if (!vport)
 		return -ENOMEM;
 	note_fresh(vport, remote_vports_find(remote, uuid), remote->fresh_ns);
-	remote_vports_drop(remote, uuid);
+	if (claim_index_add(&remote->index, vport->keys, nr_claims(&vport->vport)) < 0) {
+		json_decref(vport->json);
+		free(vport);
+		return -ENOMEM;
+	}
+	note_change(remote, vport);
 	at = remote_vports_place(remote, uuid);
-	memmove(remote->list + at + 1, remote->list + at,
-		(remote->nr++ - at) * sizeof(struct remote_vport *));
+	if (remote_vports_find(remote, uuid))
+		remote_vport_free(remote, remote->list[at]);
+	else
+		memmove(remote->list + at + 1, remote->list + at,
+			(remote->nr++ - at) * sizeof(struct remote_vport *));
 	remote->list[at] = vport;
 	return 1;
 }
@@ -215,7 +242,9 @@ int remote_vports_put(struct remote_vports *remote, const json_t *vports)
 void remote_vports_free(struct remote_vports *remote)
 {
 	for (size_t i = 0; i < remote->nr; i++)
-		remote_vport_free(remote->list[i]);
+		remote_vport_free(remote, remote->list[i]);
+	json_decref(remote->unsettled);
+	json_decref(remote->unsaved);
 	free(remote->list);
 	*remote = (struct remote_vports){};
 }
@@ -228,45 +257,6 @@ json_t *remote_vports_json(const struct remote_vports *remote)
 		if (json_array_append(list, remote->list[i]->json) < 0)
 			return NULL;
 	return json_incref(list);
-}
-
-/* ---- The file -------------------------------------------------------------------------------- */
-
-/* Writes the path of the list's file into PATH_MAX bytes, and returns it. */
-static const char *remote_file_path(const char *state_dir, char *path)
-{
-	snprintf(path, PATH_MAX, "%s/" REMOTE_VPORTS_FILE, state_dir);
-	return path;
-}
-
-/* A failure affects only the next start, which would use an outdated list. */
-void remote_vports_save(const struct remote_vports *remote, const char *state_dir)
-{
-	_cleanup_json_ json_t *json = json_pack("{s:o, s:o*}", "vports", remote_vports_json(remote),
-						"unknown", remote->unknown ? json_true() : NULL);
-	_cleanup_free_ char *text = json ? json_dumps(json, JSON_INDENT(1)) : NULL;
-	char path[PATH_MAX];
-	int r = text ? file_replace(remote_file_path(state_dir, path), text, strlen(text))
-		     : -ENOMEM;
-
-	if (r < 0)
-		log_errno(r, "cannot write %s", remote_file_path(state_dir, path));
-}
-
-int remote_vports_restore(struct remote_vports *remote, const char *state_dir)
-{
-	_cleanup_json_ json_t *json = NULL;
-	char path[PATH_MAX];
-	int r = state_file_read(remote_file_path(state_dir, path), &json);
-	const json_t *vports = json_object_get(json, "vports");
-
-	if (r < 0)
-		return r == -ENOENT ? 0 : r;
-	remote->unknown = json_is_true(json_object_get(json, "unknown"));
-	r = remote_vports_put(remote, vports);
-	if (r >= 0 && !json_is_array(vports))
-		return fail(-EBADMSG, "%s: has no list of vports", path);
-	return r < 0 ? r : 0;
 }
 
 /* ---- Questions ------------------------------------------------------------------------------- */
@@ -282,13 +272,13 @@ const struct remote_vport *remote_vports_owner(const struct remote_vports *remot
 					       const struct dfw_addr *address,
 					       const uint8_t uuid[16])
 {
-	for (size_t i = 0; i < remote->nr; i++) {
-		const struct remote_vport *vport = remote->list[i];
+	struct claim_search search = {.key = claim_of_prefix(address, DFW_ADDR_BITS)};
+	const struct remote_vport *vport;
 
+	while ((vport = claim_index_next(&remote->index, &search)))
 		if (vport->standing != STANDING_ENDED && has_given_or_shared(vport, address) &&
 		    memcmp(vport->uuid, uuid, sizeof(vport->uuid)) != 0)
 			return vport;
-	}
 	return NULL;
 }
 
@@ -317,38 +307,55 @@ static const struct dfw_addr *taken_address(const struct remote_vport *other,
 	return NULL;
 }
 
+/* Like remote_vports_conflict(), for one remote vport. */
+static int conflict_with(const struct remote_vport *other, const struct vport_spec *spec,
+			 const struct vport_spec *previous)
+{
+	const struct dfw_addr *address;
+	char text[ADDR_TEXT_LEN];
+
+	if (other->standing == STANDING_ENDED ||
+	    memcmp(other->uuid, spec->uuid, sizeof(other->uuid)) == 0)
+		return 0;
+	if (!previous && strcmp(other->vport.name, spec->name) == 0)
+		return fail(-EEXIST, "there is a vport %s already, on host %s", spec->name,
+			    other->host);
+	address = taken_address(other, spec, previous);
+	if (!address)
+		return 0;
+	return fail(-EEXIST,
+		    "address %s belongs to vport %s, whose VM runs on host %s; if both VMs use it, "
+		    "give it to both with --shared-ip",
+		    addr_format(address, text), other->vport.name, other->host);
+}
+
 int remote_vports_conflict(const struct remote_vports *remote, const struct vport_spec *spec,
 			   const struct vport_spec *previous)
 {
-	char text[ADDR_TEXT_LEN];
+	const struct policy_vport vport = vport_of_spec(spec);
+	struct claim_key keys[CLAIM_KEYS_MAX];
+	const size_t nr = claims_of_vport(&vport, spec->uuid, NULL, keys);
+	int r = 0;
 
-	for (size_t i = 0; i < remote->nr; i++) {
-		const struct remote_vport *other = remote->list[i];
-		const struct dfw_addr *address;
+	for (size_t i = 0; i < nr; i++) {
+		struct claim_search search = {.key = keys[i]};
+		const struct remote_vport *other;
 
-		if (other->standing == STANDING_ENDED ||
-		    memcmp(other->uuid, spec->uuid, sizeof(other->uuid)) == 0)
-			continue;
-		if (!previous && strcmp(other->vport.name, spec->name) == 0)
-			return fail(-EEXIST, "there is a vport %s already, on host %s", spec->name,
-				    other->host);
-		address = taken_address(other, spec, previous);
-		if (address)
-			return fail(-EEXIST,
-				    "address %s belongs to vport %s, whose VM runs on host %s; if "
-				    "both VMs use it, give it to both with --shared-ip",
-				    addr_format(address, text), other->vport.name, other->host);
+		while (r == 0 && keys[i].bits == DFW_ADDR_BITS &&
+		       (other = claim_index_next(&remote->index, &search)))
+			r = conflict_with(other, spec, previous);
 	}
-	return 0;
+	return r;
 }
 
-json_t *remote_vports_entry(const struct remote_vports *remote, const char *key, const char *value)
+json_t *remote_vports_named(const struct remote_vports *remote, const char *name)
 {
-	const struct remote_vport *best = NULL;
+	struct claim_search search = {.key = claim_of_name(name)};
+	const struct remote_vport *vport, *best = NULL;
 
-	for (size_t i = 0; i < remote->nr; i++)
-		if (strcmp(json_text_or(remote->list[i]->json, key, ""), value) == 0 &&
-		    (!best || remote->list[i]->standing > best->standing))
-			best = remote->list[i];
+	while ((vport = claim_index_next(&remote->index, &search)))
+		if (strcmp(vport->vport.name, name) == 0 &&
+		    (!best || vport->standing > best->standing))
+			best = vport;
 	return best ? best->json : NULL;
 }

@@ -10,12 +10,11 @@
 
 #include <dfw/vport.h>
 
+#include "claim_index.h"
 #include "policy/policy.h"
 #include "uuid.h"
 
 struct vport_spec;
-
-#define REMOTE_VPORTS_FILE "remote-vports.json"
 
 /* How long a vport keeps its rights without a device (A2). A VM that moves unannounced has none for
  * a moment, and a new vport's VM may be about to start. */
@@ -48,26 +47,26 @@ struct remote_vport {
 	struct policy_vport vport;
 	size_t nr_learned;
 	char alias[DFW_VPORT_NAME_LEN + UUID_TEXT_LEN]; /* its name for the compiler, if taken */
+	struct claim_key keys[];			/* nr_claims() */
 };
 
-/* The vports that dfwsyncd has reported. They are saved in REMOTE_VPORTS_FILE, so that groups keep
- * their meaning while dfwsyncd is down. */
+/* The vports that dfwsyncd has reported. remote_file.h saves them. */
 struct remote_vports {
 	struct remote_vport **list; /* sorted by uuid */
 	size_t nr;
 	size_t capacity;
 	uint64_t fresh_ns; /* the time for a vport that is put with new claims */
-	bool unknown;	   /* the file was damaged: any address may be a vport's */
-	bool unrealised;   /* the kernel lacks a change */
-	bool contested;	   /* two vports of the cluster claim one name or address */
+	bool any_late;	   /* a vport may have `seems_late` */
+	struct claim_index index;
+	bool unknown; /* the file was damaged: any address may be a vport's */
+	/* The changes that the kernel and the disk lack, as objects whose keys are uuids.
+	 * NULL: they are not tracked, so any vport may have changed. */
+	json_t *unsettled;
+	json_t *unsaved;
 };
 
-/* Reads the file. Returns 0, -EBADMSG if it is damaged, or another error of fail(). */
-int remote_vports_restore(struct remote_vports *remote, const char *state_dir);
 /* Frees the list's contents. The file stays. */
 void remote_vports_free(struct remote_vports *remote);
-/* Writes the file. Errors are logged. */
-void remote_vports_save(const struct remote_vports *remote, const char *state_dir);
 /* Returns the array of all vports. NULL: no memory. */
 json_t *remote_vports_json(const struct remote_vports *remote);
 
@@ -76,6 +75,9 @@ json_t *remote_vports_json(const struct remote_vports *remote);
 int remote_vports_put(struct remote_vports *remote, const json_t *vports);
 /* Removes the vport. Returns whether it was there. */
 bool remote_vports_drop(struct remote_vports *remote, const uint8_t uuid[16]);
+/* Adds the vport to the changes, as an object whose keys are uuids. Without memory, *changes
+ * becomes NULL. */
+void remote_vport_note(const struct remote_vport *vport, json_t **changes);
 /* Returns the place of the first vport that does not sort before the uuid. */
 size_t remote_vports_place(const struct remote_vports *remote, const uint8_t uuid[16]);
 /* Returns the vport with this uuid, or NULL. */
@@ -93,8 +95,7 @@ const struct remote_vport *remote_vports_owner(const struct remote_vports *remot
 int remote_vports_conflict(const struct remote_vports *remote, const struct vport_spec *spec,
 			   const struct vport_spec *previous);
 
-/* Returns the description of the remote vport whose `key`, "name" or "uuid", has the value; or
- * NULL. The list owns it. */
-json_t *remote_vports_entry(const struct remote_vports *remote, const char *key, const char *value);
+/* Returns the description of the remote vport of this name, or NULL. The list owns it. */
+json_t *remote_vports_named(const struct remote_vports *remote, const char *name);
 
 #endif

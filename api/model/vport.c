@@ -747,6 +747,22 @@ int spec_follow(struct vport_spec *spec, const json_t *before, const json_t *now
 	return r ?: read_learned(spec, json_object_get(changes, "learned"));
 }
 
+struct policy_vport vport_of_spec(const struct vport_spec *spec)
+{
+	return (struct policy_vport){
+		.name = spec->name,
+		.tags = spec->tags,
+		.nr_tags = spec->nr_tags,
+		.addresses = spec->addresses,
+		.nr_addresses = spec->nr_addresses,
+		.prefixes = spec->prefixes,
+		.nr_prefixes = spec->nr_prefixes,
+		.profile = spec->profile,
+		.here = true,
+		.doubted = spec->vacant,
+	};
+}
+
 bool spec_equal(const struct vport_spec *a, const struct vport_spec *b)
 {
 	_cleanup_json_ json_t *left = spec_to_json(a), *right = spec_to_json(b);

@@ -205,6 +205,8 @@ json_t *spec_to_json(const struct vport_spec *spec);
  * vport on another host, in the form of spec_to_json(). The device stays. A quarantine begins and
  * ends with the tags. Returns as spec_read(). */
 int spec_follow(struct vport_spec *spec, const json_t *before, const json_t *now);
+/* Returns a vport of this host as the compiler sees it. The result points into the spec. */
+struct policy_vport vport_of_spec(const struct vport_spec *spec);
 /* Whether spec_to_json() gives the same for both. */
 bool spec_equal(const struct vport_spec *a, const struct vport_spec *b);
 /* Reads the form of spec_to_json(). The caller frees *spec. -EINVAL, by fail(); -ENOMEM. */

@@ -6,6 +6,7 @@
 #include "addr.h"
 #include "api/model/bundle.h"
 #include "api/model/claims.h"
+#include "api/model/remote_file.h"
 #include "api/pins/view.h"
 #include "groups.h"
 #include "history.h"
@@ -306,8 +307,8 @@ static int list_walked_vports(struct group_reading *reading, struct member_walk 
 	struct inventory *inventory = &reading->inventory;
 	char path[PATH_MAX];
 	int r = context->remote ? 0
-				: remote_vports_restore(&inventory->remote,
-							state_path(context->instance, "", path));
+				: remote_file_restore(&inventory->remote,
+						      state_path(context->instance, "", path));
 
 	inventory->as_is = true;
 	r = r ?: inventory_for(inventory, reading->policy, &reading->vports, &reading->nr_vports);

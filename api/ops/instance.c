@@ -3,6 +3,7 @@
 #include <linux/magic.h>
 #include <sys/vfs.h>
 
+#include "api/model/remote_file.h"
 #include "api/control/request.h"
 #include "api/model/bundle.h"
 #include "api/model/state_file.h"
@@ -55,10 +56,21 @@ int state_json(const char *instance, const char *file, json_t **json)
 	if (!in)
 		return errno == EACCES ? -EPERM : -errno;
 	*json = json_loadf(in, JSON_ALLOW_NUL | JSON_DECODE_ANY, NULL);
-	/* dfwd adds a vport to its file in place, and may have done so just now. */
+	/* dfwd changes a vport in its file in place, and may have done so just now. */
 	if (!*json && fseek(in, 0, SEEK_SET) == 0)
 		*json = json_loadf(in, JSON_ALLOW_NUL | JSON_DECODE_ANY, NULL);
 	return *json ? 0 : -EBADMSG;
+}
+
+int state_vports(const char *instance, bool remote, json_t **json)
+{
+	char path[PATH_MAX];
+	int r;
+
+	if (!remote)
+		return state_json(instance, "vports.json", json);
+	r = remote_file_read(state_path(instance, NULL, path), json);
+	return r == -EACCES ? -EPERM : r;
 }
 
 int state_json_or_fail(const char *instance, const char *file, const char *missing, json_t **json)

@@ -22,15 +22,14 @@ void naming_close(struct naming *naming)
 int naming_each_vport(const char *instance, int (*each)(const struct vport_spec *spec, void *data),
 		      void *data)
 {
-	static const char *const files[] = {"vports.json", "remote-vports.json"};
 	int r = 0;
 
-	for (size_t i = 0; i < ARRAY_SIZE(files) && r == 0; i++) {
+	for (int remote = 0; remote <= 1 && r == 0; remote++) {
 		_cleanup_json_ json_t *file = NULL;
 		const json_t *entry;
 		size_t k;
 
-		r = state_json(instance, files[i], &file);
+		r = state_vports(instance, remote, &file);
 		if (r == -ENOENT)
 			r = 0;
 		json_array_foreach (json_object_get(file, "vports"), k, entry) {

@@ -197,13 +197,13 @@ const struct operation operation_apply_part = {
 };
 
 /* Adds the vports of a state file to `owners`, {name: host}. `host` stands for a missing one. */
-static void add_owners(const char *instance, const char *file, const char *host, json_t *owners)
+static void add_owners(const char *instance, bool remote, const char *host, json_t *owners)
 {
 	_cleanup_json_ json_t *stored = NULL;
 	const json_t *vport;
 	size_t i;
 
-	state_json(instance, file, &stored);
+	state_vports(instance, remote, &stored);
 	json_array_foreach (json_object_get(stored, "vports"), i, vport)
 		json_object_set_new(owners, json_text(vport, "name"),
 				    json_string(json_text_or(vport, "host", host)));
@@ -219,8 +219,8 @@ static json_t *vports_by_host(const char *instance, const char *own, const char 
 	size_t i;
 
 	if (own) {
-		add_owners(instance, "remote-vports.json", own, owners);
-		add_owners(instance, "vports.json", own, owners);
+		add_owners(instance, true, own, owners);
+		add_owners(instance, false, own, owners);
 	}
 	json_array_foreach (vports, i, vport) {
 		const char *host = json_text_or(owners, json_text_or(vport, "name", ""),

@@ -3,6 +3,7 @@
 #include <limits.h>
 #include <net/if.h>
 
+#include "api/model/remote_file.h"
 #include "api/control/request.h"
 #include "api/pins/view_pins.h"
 #include "groups.h"
@@ -32,7 +33,7 @@ static int add_conflicts(const char *instance, const json_t *vports)
 
 	/* The vports are listed even if a file is damaged. */
 	if (!in_cluster(instance) || inventory_of_host(instance, &inventory) < 0 ||
-	    remote_vports_restore(&inventory.remote, state_path(instance, "", path)) < 0)
+	    remote_file_restore(&inventory.remote, state_path(instance, "", path)) < 0)
 		return 0;
 	json_array_foreach (vports, i, vport)
 		json_object_set(by_uuid, json_text(vport, "uuid"), vport);

@@ -18,7 +18,7 @@ void device_tell(struct enforcer *enforcer, struct vport *vport, const char *cha
 	log_info("vport %s: device %s %s", vport->spec->name, vport->spec->dev, change);
 	vport->inspected = false;
 	bridges_changed(enforcer->bridges);
-	enforcer->vports->news.vports = true;
+	vports_touch(enforcer->vports, vport, false);
 	events_publish(enforcer->events, EVENT_TOPIC_DAEMON, "device",
 		       json_pack("{s:s, s:s, s:s}", "change", change, "vport", vport->spec->name,
 				 "dev", vport->spec->dev));
@@ -86,7 +86,7 @@ void device_note_name(struct vports *vports, struct vport *vport, const char *na
 	strcpy(vport->spec->dev, name);
 	vport->spec->found = true;
 	vports_reindex(vports, vport);
-	vports->news.vports = vports->news.save_vports = true;
+	vports_touch(vports, vport, true);
 }
 
 /* Hands on the devices that may have one of the vport's MACs, or be the tap of its guest. */
@@ -230,7 +230,7 @@ static void tell_open(struct enforcer *enforcer, const struct vport *vport)
 	else
 		log_notice("vport %s is no longer open", spec->name);
 	bridges_changed(enforcer->bridges);
-	enforcer->vports->news.vports = true;
+	vports_touch(enforcer->vports, vport, false);
 	events_publish(enforcer->events, EVENT_TOPIC_DAEMON, "device",
 		       json_pack("{s:s, s:s, s:s, s:s*}", "change",
 				 vport->open ? "is open" : "is no longer open", "vport", spec->name,

@@ -205,72 +205,31 @@ static void doubt(struct kept_address *kept)
 		kept->doubted_ns = monotonic_ns();
 }
 
-/* One of our learned addresses. */
-struct learned_here {
-	struct dfw_addr address;
-	struct vport *vport;
-	bool contested; /* before this comparison */
-};
-
-static int compare_learned(const void *a, const void *b)
+/* Our vport forgets an address that a remote vport was given. Its VM must confirm one that a remote
+ * vport has learned. A moving vport is in the remote list too, but is not its own rival. */
+static void compare_with_remote(const struct remote_vports *remote, const struct vport *vport,
+				struct kept_address *kept)
 {
-	return memcmp(a, b, sizeof(struct dfw_addr));
-}
+	struct claim_search search = {.key = claim_of_prefix(&kept->address, DFW_ADDR_BITS)};
+	const struct remote_vport *other;
+	bool contested = false;
 
-/* Lists all learned addresses, sorted. NULL: there are none, or no memory. */
-static struct learned_here *list_learned(const struct vports *vports, size_t *nr)
-{
-	struct learned_here *list;
-	size_t capacity = 0;
-
-	*nr = 0;
-	for (size_t i = 0; i < vports->nr; i++)
-		capacity += vports->list[i]->spec->nr_learned;
-	list = capacity ? calloc(capacity, sizeof(*list)) : NULL;
-	for (size_t i = 0; list && i < vports->nr; i++)
-		for (size_t k = 0; k < vports->list[i]->spec->nr_learned; k++) {
-			const struct dfw_addr *address = &vports->list[i]->spec->learned[k];
-			struct kept_address *kept = find_kept_address(vports->list[i], address);
-
-			list[(*nr)++] =
-				(struct learned_here){*address, vports->list[i], kept->contested};
-			kept->contested = kept->overruled = false;
-		}
-	if (list)
-		qsort(list, *nr, sizeof(*list), compare_learned);
-	return list;
-}
-
-/* A moving vport is also in the remote list, but does not conflict with itself. */
-static void compare_remote_vport(const struct remote_vport *remote, struct learned_here *list,
-				 size_t nr)
-{
-	for (size_t i = 0; i < remote->vport.nr_addresses; i++) {
-		const struct learned_here *here = bsearch(&remote->vport.addresses[i], list, nr,
-							  sizeof(*list), compare_learned);
-		struct kept_address *kept;
-
-		if (!here ||
-		    memcmp(here->vport->spec->uuid, remote->uuid, sizeof(remote->uuid)) == 0)
+	kept->overruled = false;
+	while ((other = claim_index_next(&remote->index, &search))) {
+		if (memcmp(other->uuid, vport->spec->uuid, sizeof(other->uuid)) == 0)
 			continue;
-		kept = find_kept_address(here->vport, &here->address);
-		if (i < remote->vport.nr_addresses - remote->nr_learned) {
-			kept->overruled = true;
-			continue;
+		for (size_t i = 0; i < other->vport.nr_addresses; i++) {
+			const bool given = i < other->vport.nr_addresses - other->nr_learned;
+
+			if (!same_address(&other->vport.addresses[i], &kept->address))
+				continue;
+			kept->overruled |= given;
+			contested |= !given;
 		}
-		if (!here->contested)
-			doubt(kept);
-		kept->contested = true;
 	}
-}
-
-void learn_compare(struct realised *realised)
-{
-	size_t nr;
-	_cleanup_free_ struct learned_here *list = list_learned(realised->vports, &nr);
-
-	for (size_t i = 0; i < realised->remote.nr && list; i++)
-		compare_remote_vport(realised->remote.list[i], list, nr);
+	if (contested && !kept->contested)
+		doubt(kept);
+	kept->contested = contested;
 }
 
 /* ---- Noting ---------------------------------------------------------------------------------- */
@@ -520,7 +479,8 @@ static int decide(struct learn *learn, const struct wanted *wanted, const struct
 		  struct claim_decision *decision)
 {
 	struct vport *vport = learn->vports->slots[claim->slot];
-	struct wanted_vport *claimant = vport ? wanted_find(wanted, vport->spec) : NULL, *owner;
+	struct wanted_vport *claimant = vport ? wanted_find(wanted, vport->spec->name) : NULL,
+			    *owner;
 	const struct remote_vport *elsewhere;
 	struct vport_spec *next;
 	bool taken;
@@ -646,7 +606,7 @@ static void report_claim(struct events *events, const struct claim *claim,
 static int realise_learned(struct realised *realised, struct wanted *wanted)
 {
 	_cleanup_revision_ struct revision *revision = NULL;
-	_cleanup_prepared_ struct prepared_file file = {};
+	_cleanup_vports_write_ struct vports_write file = {};
 	struct policy_errors errors = {};
 	int r = revision_prepare_vports(realised, wanted, &file, &revision, &errors);
 
@@ -719,7 +679,7 @@ static int decide_all(struct learn *learn, const struct claim *claims, size_t nr
 {
 	_cleanup_wanted_ struct wanted wanted = {};
 	bool learned = false;
-	int r = wanted_list(learn->vports, 0, &wanted);
+	int r = wanted_extend(&wanted, learn->vports, NULL);
 
 	for (size_t i = 0; i < nr_claims && r == 0; i++) {
 		r = decide(learn, &wanted, &claims[i], &decisions[i]);
@@ -785,8 +745,6 @@ static void decide_due(struct learn *learn)
 		settle_claim(learn->vports, &due[i], &decisions[i]);
 		report_claim(learn->realised->events, &due[i], &decisions[i]);
 	}
-	if (r == 0 && learn->realised->remote.nr)
-		learn_compare(learn->realised);
 }
 
 /* ---- Expiry ---------------------------------------------------------------------------------- */
@@ -841,6 +799,7 @@ static bool any_ended(struct learn *learn, struct vport *vport)
 		const struct dfw_addr *address = &vport->spec->learned[i];
 		struct kept_address *kept = find_kept_address(vport, address);
 
+		compare_with_remote(&learn->realised->remote, vport, kept);
 		kept->ended = has_ended(learn, vport, address);
 		any |= kept->ended;
 	}
@@ -877,7 +836,7 @@ static void end_silent(struct learn *learn)
 		       any_ended(learn, learn->vports->list[i]);
 	if (!any)
 		return;
-	r = wanted_list(learn->vports, 0, &wanted);
+	r = wanted_extend(&wanted, learn->vports, NULL);
 	for (size_t i = 0; i < wanted.nr && r == 0; i++)
 		r = forget_ended(learn->realised->events, &wanted.list[i]);
 	wait_after(learn, r ?: realise_learned(learn->realised, &wanted));

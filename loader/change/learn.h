@@ -83,8 +83,4 @@ void learn_ask(struct learn *learn, const struct vport *vport, const struct dfw_
  * VM about them. */
 void discover_addresses(struct learn *learn);
 
-/* Called when remote vports change. Our vports forget addresses that a remote vport was given. Our
- * VMs must confirm addresses that a remote vport has learned. */
-void learn_compare(struct realised *realised);
-
 #endif

@@ -59,25 +59,30 @@ static int follow(struct vport_editor *editor, struct vport *vport, json_t *desc
 	return r;
 }
 
-void moves_follow_owners(struct vport_editor *editor)
+void moves_follow_owners(struct vport_editor *editor, const json_t *changed)
 {
-	for (size_t i = 0; i < editor->vports->nr; i++) {
-		struct vport *vport = editor->vports->list[i];
-		char uuid[UUID_TEXT_LEN];
+	const json_t *entry;
+	uint8_t uuid[16];
+	size_t i;
 
-		if (vport->spec->arriving || vport->pulled)
-			follow(editor, vport,
-			       remote_vports_entry(&editor->realised->remote, "uuid",
-						   uuid_format(vport->spec->uuid, uuid)));
+	json_array_foreach (changed, i, entry) {
+		const struct remote_vport *owners =
+			uuid_parse(json_text(entry, "uuid"), uuid) == 0
+				? remote_vports_find(&editor->realised->remote, uuid)
+				: NULL;
+		struct vport *vport = owners ? vports_find_uuid(editor->vports, uuid) : NULL;
+
+		if (vport && (vport->spec->arriving || vport->pulled))
+			follow(editor, vport, owners->json);
 	}
 }
 
 int moves_inherit(const struct vport_editor *editor, struct vport_spec *spec)
 {
 	const struct vport *own = vports_find(editor->vports, spec->name);
-	_cleanup_json_ json_t *json = own ? spec_to_json(own->spec)
-					  : json_incref(remote_vports_entry(
-						    &editor->realised->remote, "name", spec->name));
+	_cleanup_json_ json_t *json =
+		own ? spec_to_json(own->spec)
+		    : json_incref(remote_vports_named(&editor->realised->remote, spec->name));
 
 	if (!json || uuid_parse(json_text(json, "uuid"), spec->uuid) < 0)
 		return fail(-EINVAL, "no other host of the cluster has a vport %s", spec->name);
@@ -87,8 +92,8 @@ int moves_inherit(const struct vport_editor *editor, struct vport_spec *spec)
 void moves_vm_came(struct vport_editor *editor, struct vport *vport)
 {
 	if (!vport->followed && vport->config.flags & DFW_VPORT_HELD)
-		note_followed(vport, remote_vports_entry(&editor->realised->remote, "name",
-							 vport->spec->name));
+		note_followed(vport,
+			      remote_vports_named(&editor->realised->remote, vport->spec->name));
 	if (vport->spec->released)
 		moves_seen(editor->vports, vport);
 }
@@ -113,7 +118,7 @@ int run_vport_hold(struct vport_editor *editor, const struct link_packet *packet
 		vport->pulled = json_is_true(json_object_get(packet->json, "pull"));
 	if (r == 0 && !held)
 		log_info("vport %s: is held", vport->spec->name);
-	editor->vports->news.vports = true;
+	vports_touch(editor->vports, vport, false);
 	return r;
 }
 
@@ -172,12 +177,12 @@ int run_vport_activate(struct vport_editor *editor, const struct link_packet *pa
 	if (vport->spec->arriving || vport->spec->epoch != (uint64_t)epoch) {
 		vport->spec->arriving = vport->spec->released = false;
 		vport->spec->epoch = (uint64_t)epoch;
-		editor->vports->news.save_vports = true;
+		vports_touch(editor->vports, vport, true);
 	}
 	if (held)
 		log_info("vport %s: is active here, epoch %" JSON_INTEGER_FORMAT, vport->spec->name,
 			 epoch);
-	editor->vports->news.vports = true;
+	vports_touch(editor->vports, vport, false);
 	return 0;
 }
 
@@ -256,7 +261,7 @@ static void keep_held(struct vport_editor *editor, struct vport *vport)
 	vport->seen = vport->pulled = false;
 	note_followed(vport, NULL);
 	vport->answer_ns = 0;
-	editor->vports->news.vports = editor->vports->news.save_vports = true;
+	vports_touch(editor->vports, vport, true);
 }
 
 /* Gives the vport up. `host` is its new owner, or NULL. */
@@ -311,11 +316,10 @@ int run_vport_prepare(struct vport_editor *editor, const struct link_packet *pac
 	if (r < 0)
 		return r;
 	vport->answer_ns = 0;
-	editor->vports->news.save_vports |= vport->spec->released;
+	vports_touch(editor->vports, vport, vport->spec->released);
 	vport->spec->released = false;
 	note_followed(vport, description);
 	reply->result = json_pack("{s:I}", "slot", (json_int_t)vport->slot);
-	editor->vports->news.vports = true;
 	return 0;
 }
 
@@ -381,6 +385,7 @@ int run_member(struct vport_editor *editor, const struct link_packet *packet,
 {
 	(void)reply;
 	editor->cluster_member = json_is_true(json_object_get(packet->json, "member"));
+	editor->tell_changes = json_is_true(json_object_get(packet->json, "changes"));
 	return 0;
 }
 
@@ -391,7 +396,7 @@ static void give_up_vport(struct vports *vports, struct vport *vport)
 		log_notice("vport %s: dfwsyncd has not reported whether another host has the "
 			   "vport, so the vport becomes active here",
 			   vport->spec->name);
-	vports->news.vports = true;
+	vports_touch(vports, vport, false);
 }
 
 void moves_tick(struct vports *vports)
@@ -405,7 +410,7 @@ void moves_tick(struct vports *vports)
 
 void moves_link_lost(struct vport_editor *editor)
 {
-	editor->cluster_member = false;
+	editor->cluster_member = editor->tell_changes = false;
 	for (size_t i = 0; i < editor->vports->nr; i++) {
 		struct vport *vport = editor->vports->list[i];
 
@@ -454,5 +459,5 @@ void moves_seen(struct vports *vports, struct vport *vport)
 	if (vport->seen || !(vport->config.flags & DFW_VPORT_HELD))
 		return;
 	vport->seen = true;
-	vports->news.vports = true;
+	vports_touch(vports, vport, false);
 }

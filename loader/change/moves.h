@@ -31,8 +31,9 @@ int run_member(struct vport_editor *editor, const struct link_packet *packet,
 #define HELLO_FDS 5
 int moves_hello_fds(const struct object *object, int fds[HELLO_FDS]);
 
-/* Gives the vports that are held for other hosts their owners' changes. Errors are logged. */
-void moves_follow_owners(struct vport_editor *editor);
+/* Gives the vports that are held for other hosts their owners' changes. `changed` is an array of
+ * remote vports. Errors are logged. */
+void moves_follow_owners(struct vport_editor *editor, const json_t *changed);
 /* For a VM that has moved here unannounced: gives the named spec the uuid and the fields of the
  * vport that it has had. -EINVAL (logged): no host has a vport of that name. */
 int moves_inherit(const struct vport_editor *editor, struct vport_spec *spec);

@@ -6,10 +6,10 @@
 
 #include "cluster_reply.h"
 #include "api/control/control.h"
+#include "api/model/remote_file.h"
 #include "api/model/state_file.h"
 #include "file.h"
 #include "json.h"
-#include "learn.h"
 #include "log.h"
 #include "remote_vports.h"
 #include "clock.h"
@@ -33,6 +33,8 @@ static int drop_unlisted(struct remote_vports *remote, const json_t *message)
 	size_t i;
 	int r = 0;
 
+	if (!whole && !json_object_get(message, "hosts"))
+		return false;
 	json_array_foreach (json_object_get(message, "vports"), i, entry)
 		r |= json_object_set(listed, json_text_or(entry, "uuid", ""), entry);
 	json_array_foreach (json_object_get(message, "hosts"), i, entry)
@@ -64,106 +66,83 @@ static int take_remote_changes(struct remote_vports *remote, const json_t *messa
 	if (remote->unknown && json_is_true(json_object_get(message, "whole"))) {
 		log_notice("the vports of other hosts are known again");
 		remote->unknown = false;
+		json_decref(TAKE_PTR(remote->unsettled));
+		json_decref(TAKE_PTR(remote->unsaved));
 		changes++;
 	}
 	return changes || dropped;
 }
 
-/* Marks the vport as vacant, unless its VM has come meanwhile. Returns whether that is news. */
-static bool mark_vacant(struct vports *vports, struct vport *vport)
+/* Marks the vport as vacant, unless its VM has come meanwhile. */
+static void mark_vacant(struct vports *vports, struct vport *vport)
 {
 	if (!vport || vport->ifindex || vport->config.flags & DFW_VPORT_HELD || vport->spec->vacant)
-		return false;
-	vport->spec->vacant = vports->news.vports = vports->news.save_vports = true;
-	return true;
+		return;
+	vport->spec->vacant = true;
+	vports_touch(vports, vport, true);
 }
 
 /* Marks the listed vports of this host as vacant. */
-static bool take_vacant(struct vports *vports, const json_t *uuids)
+static void take_vacant(struct vports *vports, const json_t *uuids)
 {
 	const json_t *entry;
-	bool any = false;
 	uint8_t uuid[16];
 	size_t i;
 
 	json_array_foreach (uuids, i, entry)
 		if (uuid_parse(json_string_value(entry), uuid) == 0)
-			any |= mark_vacant(vports, vports_find_uuid(vports, uuid));
-	return any;
-}
-
-/* Brings a change to the kernel, and any earlier one that has failed. */
-static int realise_claims(struct realised *realised, bool changed)
-{
-	int r = changed || realised->remote.unrealised ? vports_realise(realised) : 0;
-
-	realised->remote.unrealised = r < 0;
-	return r;
+			mark_vacant(vports, vports_find_uuid(vports, uuid));
 }
 
 /* Returns an object whose keys are the uuids of the vports that are late. */
-static json_t *late_json(const struct remote_vports *remote)
+static json_t *late_json(struct remote_vports *remote)
 {
 	json_t *late = json_object();
 
-	for (size_t i = 0; remote->contested && i < remote->nr; i++)
+	for (size_t i = 0; remote->any_late && i < remote->nr; i++)
 		if (remote->list[i]->seems_late && json_object_size(late) < LATE_MAX)
 			json_object_set_new(late, json_text(remote->list[i]->json, "uuid"),
 					    json_true());
+	remote->any_late = json_object_size(late);
 	return late;
 }
 
-int remote_vports_set(struct vport_editor *editor, const struct link_packet *packet,
+int remote_vports_set(struct vport_editor *editor, const json_t *message,
 		      struct cluster_reply *reply)
 {
-	_cleanup_json_ json_t *message = NULL;
 	struct realised *realised = editor->realised;
-	int r = link_packet_text(packet, &message);
+	int r;
 
-	if (r < 0)
-		return fail_errno(r, "cannot read the vports of other hosts");
 	realised->remote.fresh_ns = monotonic_ns() + FRESH_NS;
 	r = take_remote_changes(&realised->remote, message);
 	editor->vports->news.save_remote |= r != 0;
-	realised->remote.unrealised |= r != 0;
 	if (r < 0)
 		return fail_errno(r, "cannot keep the vports of other hosts");
-	r = realise_claims(realised,
-			   take_vacant(editor->vports, json_object_get(message, "vacant")));
-	learn_compare(realised);
+	take_vacant(editor->vports, json_object_get(message, "vacant"));
+	r = vports_settle(realised);
 	reply->result = json_pack("{s:o}", "late", late_json(&realised->remote));
 	return r;
 }
 
 /* ---- This host's own claims ------------------------------------------------------------------ */
 
-bool remote_vports_note_devices(struct realised *realised)
+void remote_vports_note_devices(struct vports *vports)
 {
-	bool changed = false;
-
-	for (size_t i = 0; i < realised->vports->nr; i++) {
-		struct vport *vport = realised->vports->list[i];
+	slot_set_foreach (&vports->news.untold, slot) {
+		struct vport *vport = vports->slots[slot];
 		struct vport_spec *spec = vport->spec;
+		const bool attached = vport->ifindex != 0;
 
-		changed |= realised->remote.contested && spec->attached != (vport->ifindex != 0);
-		if (spec->attached && !vport->ifindex)
+		if (spec->attached && !attached)
 			vport->vacant_ns = monotonic_ns() + VPORT_LINGER_MS * 1000000ULL;
-		spec->attached = vport->ifindex != 0;
-		if (spec->attached && spec->vacant) {
-			spec->vacant = false;
-			changed = realised->vports->news.save_vports = true;
-		}
+		if (spec->attached != attached || (attached && spec->vacant))
+			vports_touch(vports, vport, attached && spec->vacant);
+		spec->attached = attached;
+		spec->vacant &= !attached;
 	}
-	return changed;
 }
 
-void remote_vports_follow_devices(struct realised *realised)
-{
-	if (remote_vports_note_devices(realised))
-		realise_claims(realised, true);
-}
-
-/* Ends the time of the fresh claims that are due. Returns whether that may change a verdict. */
+/* Ends the time of the fresh claims that are due. Returns whether there were any. */
 static bool settle_fresh(struct remote_vports *remote)
 {
 	const uint64_t now = monotonic_ns();
@@ -172,18 +151,18 @@ static bool settle_fresh(struct remote_vports *remote)
 	for (size_t i = 0; remote->fresh_ns && i < remote->nr; i++)
 		if (remote->list[i]->fresh_ns && remote->list[i]->fresh_ns <= now) {
 			remote->list[i]->fresh_ns = 0;
+			remote_vport_note(remote->list[i], &remote->unsettled);
 			any = true;
 		}
 	if (remote->fresh_ns <= now)
 		remote->fresh_ns = 0;
-	return any && remote->contested;
+	return any;
 }
 
 /* A2. Only dfwsyncd knows the moves, so it names the vacant vports while it runs in a cluster. */
-static bool find_vacant(const struct vport_editor *editor)
+static void find_vacant(const struct vport_editor *editor)
 {
 	const uint64_t now = monotonic_ns();
-	bool any = false;
 
 	for (size_t i = 0; i < editor->vports->nr; i++) {
 		struct vport *vport = editor->vports->list[i];
@@ -192,17 +171,15 @@ static bool find_vacant(const struct vport_editor *editor)
 		    vport->config.flags & DFW_VPORT_HELD || (!vport->vacant_ns && !vport->made_ns))
 			vport->vacant_ns = now + VPORT_LINGER_MS * 1000000ULL;
 		else if (now >= (vport->vacant_ns ?: vport->made_ns + VPORT_AWAIT_MS * 1000000ULL))
-			any |= mark_vacant(editor->vports, vport);
+			mark_vacant(editor->vports, vport);
 	}
-	return any;
 }
 
 void remote_vports_tick(struct vport_editor *editor)
 {
-	const bool vacated = find_vacant(editor);
-
-	if (settle_fresh(&editor->realised->remote) || vacated)
-		realise_claims(editor->realised, true);
+	find_vacant(editor);
+	if (settle_fresh(&editor->realised->remote))
+		vports_settle(editor->realised);
 }
 
 /* ---- The start ------------------------------------------------------------------------------- */
@@ -213,7 +190,7 @@ int remote_vports_open(struct realised *realised)
 	_cleanup_free_ char *bytes = NULL;
 	char path[PATH_MAX], aside[PATH_MAX];
 	size_t nr;
-	int r = remote_vports_restore(&realised->remote, state_dir);
+	int r = remote_file_restore(&realised->remote, state_dir);
 
 	if (r != -EBADMSG)
 		return r;

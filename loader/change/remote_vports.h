@@ -11,28 +11,26 @@
 #include "policy/policy.h"
 
 struct cluster_reply;
-struct link_packet;
 struct policy_errors;
 struct realised;
 struct vport;
 struct vport_editor;
 struct vport_spec;
+struct vports;
 
 /* Reads the saved list. A damaged one is set aside, and all addresses are in doubt until dfwsyncd
  * has sent the whole list. Returns 0 or fail(). */
 int remote_vports_open(struct realised *realised);
 
-/* Notes which vports of this host have a device. Returns whether the policy must be realised. */
-bool remote_vports_note_devices(struct realised *realised);
-/* Like remote_vports_note_devices(), and realises the policy. Errors are logged. */
-void remote_vports_follow_devices(struct realised *realised);
+/* Notes which of the touched vports have a device. */
+void remote_vports_note_devices(struct vports *vports);
 
 /* Applies the changes that time alone brings. Call it once a second. */
 void remote_vports_tick(struct vport_editor *editor);
 
 /* Serves the request remote-vports: changes the list and realises the policy. After a failure the
  * next request realises it again. */
-int remote_vports_set(struct vport_editor *editor, const struct link_packet *packet,
+int remote_vports_set(struct vport_editor *editor, const json_t *message,
 		      struct cluster_reply *reply);
 
 /* Hands a local vport over to `host`. One revision removes it here and makes it a remote vport, so

@@ -8,15 +8,22 @@
 #include "bridges.h"
 #include "enforce.h"
 #include "loader/kernel/attach.h"
-#include "loader/realise/addition.h"
-#include "loader/realise/revision.h"
+#include "loader/realise/realise.h"
 #include "loader/state/vports.h"
 #include "log.h"
 #include "vport_editor.h"
 
 /* An address that the operator assigns overrides one learned from a VM. */
-static int unlearn(const struct wanted *wanted, const struct vport_spec *claims)
+static int unlearn(const struct vports *vports, struct wanted *wanted,
+		   const struct vport_spec *claims)
 {
+	int r;
+
+	if (!vports_must_unlearn(vports, claims))
+		return 0;
+	r = wanted_extend(wanted, vports, NULL);
+	if (r < 0)
+		return r;
 	for (struct wanted_vport *one = wanted->list; one < wanted->list + wanted->nr; one++) {
 		struct vport_spec *next;
 
@@ -33,25 +40,18 @@ static int unlearn(const struct wanted *wanted, const struct vport_spec *claims)
 	return 0;
 }
 
-/* Gives the vport another spec, or with NULL leaves it out. */
-static int prepare_change(struct realised *realised, const struct vport *changed,
+/* Gives the vport another spec, or with NULL removes it. */
+static int prepare_change(struct realised *realised, struct vport *changed,
 			  const struct vport_spec *spec, struct revision **revision,
-			  struct prepared_file *file, struct policy_errors *errors)
+			  struct vports_write *file, struct policy_errors *errors)
 {
-	_cleanup_wanted_ struct wanted wanted = {};
-	struct wanted_vport *entry;
-	int r = wanted_list(realised->vports, 0, &wanted);
+	_cleanup_wanted_ struct wanted wanted = {calloc(1, sizeof(*wanted.list)),
+						 .gone = spec ? NULL : changed};
+	int r = wanted.list ? 0 : fail_errno(-ENOMEM, "vport %s", changed->spec->name);
 
-	if (r < 0)
-		return r;
-	entry = wanted_find(&wanted, changed->spec);
-	if (spec) {
-		entry->spec = spec;
-		r = unlearn(&wanted, spec);
-	} else {
-		wanted.nr--;
-		memmove(entry, entry + 1,
-			(size_t)(wanted.list + wanted.nr - entry) * sizeof(*entry));
+	if (r == 0 && spec) {
+		wanted.list[wanted.nr++] = (struct wanted_vport){.vport = changed, .spec = spec};
+		r = unlearn(realised->vports, &wanted, spec);
 	}
 	return r < 0 ? r : revision_prepare_vports(realised, &wanted, file, revision, errors);
 }
@@ -88,43 +88,36 @@ static void tell_of_vport(struct vport_editor *editor, const char *what, const s
 struct new_vport {
 	struct vport_spec **spec;
 	struct vport *vport;
-	const struct compiled_vport *fit; /* NULL: it comes with a whole revision */
-	size_t index;			  /* in the revision */
 };
 
 static int prepare_new(struct realised *realised, struct new_vport *new, size_t nr,
-		       struct revision **revision, struct prepared_file *file,
+		       struct revision **revision, struct vports_write *file,
 		       struct policy_errors *errors)
 {
-	_cleanup_wanted_ struct wanted wanted = {};
-	int r = wanted_list(realised->vports, nr, &wanted);
+	_cleanup_wanted_ struct wanted wanted = {.list = calloc(nr, sizeof(*wanted.list))};
+	int r = 0;
 
-	if (r < 0)
-		return r;
+	if (!wanted.list)
+		return fail_errno(-ENOMEM, "cannot add %zu vports", nr);
 	for (size_t i = 0; i < nr; i++)
 		wanted.list[wanted.nr++].spec = *new[i].spec;
 	wanted_sort(&wanted);
-	for (size_t i = 0; i < nr && r == 0; i++) {
-		new[i].index = (size_t)(wanted_find(&wanted, *new[i].spec) - wanted.list);
-		if (vports_must_unlearn(realised->vports, *new[i].spec))
-			r = unlearn(&wanted, *new[i].spec);
-	}
+	for (size_t i = 0; i < nr && r == 0; i++)
+		r = unlearn(realised->vports, &wanted, *new[i].spec);
 	return r < 0 ? r : revision_prepare_vports(realised, &wanted, file, revision, errors);
 }
 
 static int create_vport(const struct realised *realised, struct new_vport *new,
-			const struct revision *revision)
+			struct revision *revision)
 {
 	uint32_t slot;
 	int r = vports_free_slot(realised->vports, &slot);
 
 	if (r < 0)
 		return r;
-	if (new->fit)
-		return addition_create(realised, new->spec, slot, new->fit, &new->vport);
-	return vport_create(realised->object, new->spec, slot,
-			    revision ? revision_profile(revision, new->index) : &default_profile,
-			    &new->vport);
+	if (revision)
+		return revision_create_vport(revision, new->spec, slot, &new->vport);
+	return vport_create(realised->object, new->spec, slot, &default_profile, &new->vport);
 }
 
 static void unmake_vports(struct vports *vports, struct new_vport *new, size_t nr)
@@ -137,7 +130,7 @@ static void unmake_vports(struct vports *vports, struct new_vport *new, size_t n
 
 /* Creates all the vports or none, and enforces their devices. They still deny everything. */
 static int make_vports(struct vport_editor *editor, struct new_vport *new, size_t nr,
-		       const struct revision *revision)
+		       struct revision *revision)
 {
 	_cleanup_free_ struct vport **vports = calloc(nr, sizeof(struct vport *));
 	int r = vports ? 0 : fail_errno(-ENOMEM, "cannot make %zu vports", nr);
@@ -173,64 +166,26 @@ static int add_new_vports(struct vport_editor *editor, struct new_vport *new, si
 			  struct policy_errors *errors)
 {
 	_cleanup_revision_ struct revision *revision = NULL;
-	_cleanup_prepared_ struct prepared_file file = {};
+	_cleanup_vports_write_ struct vports_write file = {};
 	int r = prepare_new(editor->realised, new, nr, &revision, &file, errors);
 
 	if (r < 0)
 		return r;
 	r = make_vports(editor, new, nr, revision);
-	for (size_t i = 0; i < nr && r == 0; i++) {
+	if (r < 0)
+		return r;
+	for (size_t i = 0; i < nr; i++)
 		switches_hold_new(editor->object, editor->cluster_member, new[i].vport);
-		revision->wanted.list[new[i].index].vport = new[i].vport;
-	}
+	r = revision_commit(revision) ?: vports_commit_file(editor->vports, &file);
 	if (r == 0)
-		r = revision_commit(revision);
-	if (r == 0)
-		r = vports_commit_file(editor->vports, &file);
-	if (r < 0)
-		unmake_vports(editor->vports, new, nr);
-	return r;
-}
-
-static int realise_new(struct realised *realised, const struct new_vport *new,
-		       struct policy_errors *errors)
-{
-	_cleanup_revision_ struct revision *revision = NULL;
-	int r = addition_commit(realised, new->vport, new->fit);
-
-	if (r != -ENOSPC && r != -ENOTSUP)
-		return r;
-	r = prepare_all(realised, &revision, errors);
-	return r < 0 ? r : revision_commit(revision);
-}
-
-/* Takes the steps of add_new_vports() in the same order, but no step looks at another vport. */
-static int add_one(struct vport_editor *editor, struct new_vport *new, struct policy_errors *errors)
-{
-	_cleanup_append_ struct list_append append = {.fd = -1};
-	struct compiled_vport fit;
-	struct new_vport one = {.spec = new->spec, .fit = &fit};
-	int r;
-
-	if (!addition_fits(editor->realised, *new->spec, &fit) ||
-	    !vports_prepare_append(editor->vports, *new->spec, &append))
-		return add_new_vports(editor, new, 1, errors);
-	r = make_vports(editor, &one, 1, NULL);
-	if (r < 0)
-		return r;
-	switches_hold_new(editor->object, editor->cluster_member, one.vport);
-	r = realise_new(editor->realised, &one, errors);
-	if (r == 0)
-		r = vports_commit_append(editor->vports, &append);
-	if (r < 0) {
-		/* The tables and the file may have the vport already. */
-		unmake_vports(editor->vports, &one, 1);
-		vports_realise(editor->realised);
+		return 0;
+	/* The tables and the file may have the vports already. */
+	unmake_vports(editor->vports, new, nr);
+	vports_realise(editor->realised);
+	vports_write_discard(&file);
+	if (editor->vports->unsaved)
 		vports_save(editor->vports);
-		return r;
-	}
-	new->vport = one.vport;
-	return 0;
+	return r;
 }
 
 int vports_add(struct vport_editor *editor, struct vport_spec **specs, size_t nr,
@@ -246,7 +201,7 @@ int vports_add(struct vport_editor *editor, struct vport_spec **specs, size_t nr
 	}
 	if (r < 0 || nr == 0)
 		return r;
-	r = nr == 1 ? add_one(editor, new, errors) : add_new_vports(editor, new, nr, errors);
+	r = add_new_vports(editor, new, nr, errors);
 	for (size_t i = 0; i < nr && r == 0; i++) {
 		vport_set_listed(editor->object, new[i].vport, true);
 		tell_of_vport(editor, "added", new[i].vport);
@@ -265,7 +220,7 @@ int vport_set(struct vport_editor *editor, struct vport *vport, struct vport_spe
 	      struct policy_errors *errors)
 {
 	_cleanup_revision_ struct revision *revision = NULL;
-	_cleanup_prepared_ struct prepared_file file = {};
+	_cleanup_vports_write_ struct vports_write file = {};
 	_cleanup_attaching_ struct attaching attaching = {};
 	bool moves = strcmp(vport->spec->dev, (*spec)->dev) != 0;
 	int r = vports_conflict(editor->vports, *spec, vport);
@@ -279,10 +234,13 @@ int vport_set(struct vport_editor *editor, struct vport *vport, struct vport_spe
 	/* Both devices deny or decide by the old rules until the new ones are active. */
 	if (r == 0 && moves)
 		r = device_begin(editor->vports, vport, (*spec)->dev, &attaching);
-	if (r == 0)
-		r = revision_commit(revision);
 	if (r < 0)
 		return r;
+	r = revision_commit(revision);
+	if (r < 0) {
+		vports_touch(editor->vports, vport, false);
+		return r;
+	}
 	spec_free(vport->spec);
 	vport->spec = TAKE_PTR(*spec);
 	r = vports_commit_file(editor->vports, &file);
@@ -311,7 +269,7 @@ int vport_set(struct vport_editor *editor, struct vport *vport, struct vport_spe
 int vport_del(struct vport_editor *editor, struct vport *vport, struct policy_errors *errors)
 {
 	_cleanup_revision_ struct revision *revision = NULL;
-	_cleanup_prepared_ struct prepared_file file = {};
+	_cleanup_vports_write_ struct vports_write file = {};
 	int r = prepare_change(editor->realised, vport, NULL, &revision, &file, errors);
 
 	if (r == 0)
@@ -323,6 +281,7 @@ int vport_del(struct vport_editor *editor, struct vport *vport, struct policy_er
 		r = vports_commit_file(editor->vports, &file);
 	if (r < 0) {
 		vport_set_listed(editor->object, vport, true);
+		vports_touch(editor->vports, vport, false);
 		return r;
 	}
 	tell_of_vport(editor, "removed", vport);
@@ -519,4 +478,24 @@ int vports_realise(struct realised *realised)
 	}
 	log_policy_errors(&errors);
 	return r < 0 ? r : revision_commit(revision);
+}
+
+int vports_settle(struct realised *realised)
+{
+	struct remote_vports *remote = &realised->remote;
+	_cleanup_revision_ struct revision *revision = NULL;
+	struct policy_errors errors = {};
+	int r;
+
+	if (remote->unsettled && !json_object_size(remote->unsettled) &&
+	    !realised->vports->news.unsettled.nr)
+		return 0;
+	r = revision_prepare_vports(realised, &(struct wanted){}, NULL, &revision, &errors);
+	policy_errors_free(&errors);
+	r = r < 0 ? vports_realise(realised) : revision_commit(revision);
+	if (r == 0)
+		return 0;
+	realised->vports->news.unsettled = (struct slot_set){};
+	json_decref(TAKE_PTR(remote->unsettled));
+	return r;
 }

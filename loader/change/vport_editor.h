@@ -20,6 +20,7 @@ struct vport_editor {
 	struct enforcer *enforcer;
 
 	bool cluster_member; /* dfwsyncd says that this host is in a cluster */
+	bool tell_changes;   /* it takes the notice vport-changes */
 };
 
 /* Takes ownership of the spec and sets *spec to NULL. After an error, *spec may still be set. */
@@ -47,7 +48,10 @@ int vport_may_change(const struct vport *vport, const struct vport_spec *spec);
  * exists. */
 int vport_must_be_ours(const struct instance *instance, const struct vport *vport);
 
-/* Applies the active policy to all current vports. Does nothing if nothing differs. */
+/* Compiles the active policy for all current vports. The kernel gets only differences. */
 int vports_realise(struct realised *realised);
+/* Brings to the kernel the changes of other hosts' vports, and those that vports_touch() has noted.
+ * Errors are logged. The next call then makes up for them. */
+int vports_settle(struct realised *realised);
 
 #endif

@@ -448,19 +448,21 @@ bool vports_fit(const struct object *object)
 
 int vport_destroy(const struct object *object, const char *name, uint32_t slot)
 {
+	_cleanup_outer_batch_ struct outer_batch batch = {};
 	char path[PATH_MAX];
 	int r = 0, one;
 
+	/* Each removal waits for a grace period. In a batch, the outer maps wait together. */
 	for (size_t i = 0; i < ARRAY_SIZE(parts); i++) {
 		int outer = part_outer(object, &parts[i])->fd;
 
 		for (uint32_t bank = 0; bank < (parts[i].banked ? DFW_BANKS : 1); bank++) {
-			uint32_t key = part_key(&parts[i], slot, bank);
-
-			one = map_inner_id(outer, key) ? map_remove(outer, &key) : 0;
+			one = outer_batch_remove(&batch, outer, part_key(&parts[i], slot, bank));
 			r = r < 0 ? r : one;
 		}
 	}
+	one = outer_batch_put(&batch);
+	r = r < 0 ? r : one;
 	one = directory_remove(pin_vport_path(object->instance, name, NULL, path));
 	r = r < 0 ? r : one;
 	return r < 0 ? fail_errno(r, "vport %s: cannot remove all of its maps", name) : 0;

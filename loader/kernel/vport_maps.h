@@ -38,11 +38,10 @@ struct vport {
 	uint8_t open;	    /* enum open_reason; 0: it is not open */
 	bool seen;	    /* held, but its VM has sent a packet, so the VM runs here */
 	bool late;	    /* its VM sent before the device was enforced; not active since */
-	bool left_out;	 /* made by a pattern, refused by the policy: denies until the next one */
-	bool listed;	 /* see vport_set_listed */
-	bool installed;	 /* its maps are in the outer maps */
-	bool same_banks; /* both banks have the same config and rules */
-	bool sized;	 /* its maps have the sizes that its profile gives them */
+	bool left_out;	/* made by a pattern, refused by the policy: denies until the next one */
+	bool listed;	/* see vport_set_listed */
+	bool installed; /* its maps are in the outer maps */
+	bool sized;	/* its maps have the sizes that its profile gives them */
 	struct dfw_vport_config config;	  /* the active bank's */
 	struct dfw_rule_total_key *rules; /* config.hits_count, ordered as the `hits` map */
 	uint64_t actions[DFW_DIRECTIONS]; /* see ruleset_actions() */

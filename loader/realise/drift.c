@@ -98,13 +98,16 @@ static int compare_vport_rows(struct drift *drift, const struct vport *vport,
 	return r;
 }
 
-/* All vports share these tables. */
+/* All vports share these tables. Their holdings must equal a settlement of all vports. */
 static int compare_tables(struct drift *drift)
 {
 	const struct live *live = &drift->realised->live;
 	uint64_t found = 0;
 	int r = tables_hash(drift->realised->object, live->tables, live->compiled, &found);
 
+	/* A change that waits for the end of this turn of the loop is no drift. */
+	drift->tables_differ = !drift->realised->vports->news.unsettled.nr &&
+			       !holdings_match(&live->holdings, &drift->revision->settlement);
 	return compare_hashes(drift, r, found, compiled_tables_hash(live->compiled, live->services),
 			      &drift->tables_differ);
 }
@@ -162,8 +165,7 @@ int drift_check(struct realised *realised, json_t **result)
 	struct drift drift = {.probe = &probe, .realised = realised, .drifted = drifted};
 	struct policy_errors errors = {};
 	const size_t nr = realised->vports->nr;
-	int r = revision_prepare(realised, realised->policy, realised->revision.generation,
-				 &revision, &errors);
+	int r = revision_prepare_check(realised, &revision, &errors);
 
 	policy_errors_free(&errors);
 	drift.revision = revision;

@@ -198,18 +198,17 @@ const struct dfw_profile *revision_profile(const struct revision *revision, size
 	return revision->of_vport[index] ? &revision->of_vport[index]->profile : &default_profile;
 }
 
-/* Whether this prefix of the vport belongs to it alone. */
-static bool revision_has_prefix(const struct revision *revision, const struct vport_spec *spec,
+/* Whether this prefix of wanted.list[index] belongs to that vport alone. */
+static bool revision_has_prefix(const struct revision *revision, size_t index,
 				const struct policy_prefix *prefix)
 {
-	for (size_t i = 0; i < revision->nr_vports; i++) {
-		const struct policy_vport *vport = &revision->vports[i];
+	const struct compiled_vport *compiled = revision->of_vport[index];
+	const struct policy_vport *vport =
+		compiled ? &revision->settlement.now.vports[compiled->vport] : NULL;
 
-		for (size_t k = 0; strcmp(vport->name, spec->name) == 0 && k < vport->nr_prefixes;
-		     k++)
-			if (memcmp(&vport->prefixes[k], prefix, sizeof(*prefix)) == 0)
-				return true;
-	}
+	for (size_t k = 0; vport && k < vport->nr_prefixes; k++)
+		if (memcmp(&vport->prefixes[k], prefix, sizeof(*prefix)) == 0)
+			return true;
 	return false;
 }
 
@@ -231,10 +230,12 @@ static void fill_identity(struct dfw_vport_config *config, const struct vport_sp
 	config->vlans = spec->vlans;
 }
 
-static void fill_vport_prefixes(const struct revision *revision, struct dfw_vport_config *config,
-				const struct vport_spec *spec)
+static void fill_vport_prefixes(const struct revision *revision, size_t of,
+				struct dfw_vport_config *config)
 {
-	if (revision->reserved)
+	const struct vport_spec *spec = revision->wanted.list[of].spec;
+
+	if (revision->settlement.nr_reserved)
 		config->flags |= DFW_VPORT_RESERVED;
 	for (size_t i = 0; i < spec->nr_prefixes; i++) {
 		const struct policy_prefix *prefix = &spec->prefixes[i];
@@ -242,7 +243,7 @@ static void fill_vport_prefixes(const struct revision *revision, struct dfw_vpor
 
 		config->addresses[index] = prefix->address;
 		config->address_bits[index] = prefix->bits;
-		if (!revision_has_prefix(revision, spec, prefix))
+		if (!revision_has_prefix(revision, of, prefix))
 			config->address_flags[index] = DFW_ADDRESS_ONCE_USED;
 	}
 }
@@ -281,27 +282,66 @@ int stage_fill_rules(const struct compiled *tables, const uint32_t *rulesets,
 	return 0;
 }
 
-static int fill_vport(struct revision *revision, size_t i)
+/* Computes the state of wanted.list[i]. It keeps the slot and the switches of `active`. */
+static int fill_config(const struct revision *revision, size_t i,
+		       const struct dfw_vport_config *active, struct installed_vport *installed)
 {
-	const struct vport *vport = revision->wanted.list[i].vport;
-	struct installed_vport *installed = &revision->installed[i];
+	const struct vport_spec *spec = revision->wanted.list[i].spec;
 	struct dfw_vport_config *config = &installed->config;
 	int r = 0;
 
-	config->slot = vport->slot;
-	config->flags = vport->config.flags & DFW_VPORT_SWITCHES;
-	config->led_since_cs = vport->config.led_since_cs;
+	config->slot = active->slot;
+	config->flags = active->flags & DFW_VPORT_SWITCHES;
+	config->led_since_cs = active->led_since_cs;
 	config->profile = *revision_profile(revision, i);
-	fill_identity(config, revision->wanted.list[i].spec);
-	fill_vport_prefixes(revision, config, revision->wanted.list[i].spec);
+	fill_identity(config, spec);
+	fill_vport_prefixes(revision, i, config);
 	if (revision->of_vport[i])
 		r = stage_fill_rules(revision_tables(revision),
 				     revision->in_place ? revision->realised->live.rulesets
 							: revision->rulesets,
 				     revision->of_vport[i], installed);
-	if (r < 0)
-		return fail_errno(r, "vport %s", vport->spec->name);
+	return r < 0 ? fail_errno(r, "vport %s", spec->name) : 0;
+}
 
+/* A starting VM waits for its vport. So in place the vport gets its final maps at once, the same
+ * ones in both banks, and no bank flips for it. */
+int revision_create_vport(struct revision *revision, struct vport_spec **spec, uint32_t slot,
+			  struct vport **vport)
+{
+	struct wanted_vport *wanted = wanted_find(&revision->wanted, (*spec)->name);
+	const size_t i = (size_t)(wanted - revision->wanted.list);
+	const struct dfw_vport_config deny =
+		vport_deny_config(*spec, slot, revision_profile(revision, i));
+	struct installed_vport installed = {};
+	int r = revision->in_place ? fill_config(revision, i, &deny, &installed) : 0;
+	_cleanup_free_ struct dfw_rule_total_key *rules = installed.rules;
+
+	installed.config.flags &= ~DFW_VPORT_READY;
+	if (r == 0)
+		r = vport_create_with(revision->realised->object, spec,
+				      revision->in_place ? &installed.config : &deny, vport);
+	if (r < 0)
+		return r;
+	(*vport)->rules = TAKE_PTR(rules);
+	memcpy((*vport)->actions, installed.actions, sizeof(installed.actions));
+	wanted->vport = *vport;
+	return 0;
+}
+
+static int fill_vport(struct revision *revision, size_t i)
+{
+	const struct vport *vport = revision->wanted.list[i].vport;
+	struct installed_vport *installed = &revision->installed[i];
+	struct dfw_vport_config *config = &installed->config;
+	int r = fill_config(revision, i, &vport->config, installed);
+
+	if (r < 0)
+		return r;
+	installed->opens =
+		revision->in_place && config->flags & ~vport->config.flags & DFW_VPORT_READY;
+	if (installed->opens)
+		config->flags &= ~DFW_VPORT_READY;
 	installed->same_config = memcmp(config, &vport->config, sizeof(*config)) == 0;
 	installed->same_rules =
 		vport->config.hits_count == config->hits_count &&
@@ -318,7 +358,7 @@ static int fill_vport(struct revision *revision, size_t i)
 
 int install_fill(struct revision *revision)
 {
-	revision->changed = revision->wanted.nr != revision->realised->vports->nr ||
+	revision->changed = (revision->wanted.gone && !revision->in_place) ||
 			    revision->generation != revision->realised->revision.generation;
 	for (size_t i = 0; i < revision->wanted.nr; i++) {
 		int r = fill_vport(revision, i);
@@ -329,43 +369,43 @@ int install_fill(struct revision *revision)
 	return 0;
 }
 
-int install_fill_new(const struct live *live, const struct vport_spec *spec,
-		     const struct compiled_vport *fit, struct installed_vport *installed)
-{
-	fill_identity(&installed->config, spec);
-	if (live->reserved)
-		installed->config.flags |= DFW_VPORT_RESERVED;
-	return stage_fill_rules(live->compiled, live->rulesets, fit, installed);
-}
-
-/* The inactive bank gets the active bank's map, or a new one. */
-int install_vports(struct revision *revision)
+/* The inactive bank gets a new map, or the active bank's. `installed` may be NULL. */
+static int install_bank(struct revision *revision, const struct vport *vport,
+			const struct installed_vport *installed)
 {
 	const struct object *object = revision->realised->object;
-	const uint32_t bank = revision->realised->revision.bank;
-	int r = 0;
+	const uint32_t active = bank_index(vport->slot, revision->realised->revision.bank);
+	const uint32_t next = bank_index(vport->slot, !revision->realised->revision.bank);
+	int r = outer_batch_add(&revision->batch, object->configs.fd, next,
+				!installed || installed->same_config
+					? map_open_inner(object->configs.fd, active)
+					: vport_make_map(object, "config", &installed->config));
 
-	for (size_t i = 0; i < revision->wanted.nr && r == 0; i++) {
-		const struct installed_vport *installed = &revision->installed[i];
-		const uint32_t active = bank_index(installed->config.slot, bank);
-		const uint32_t next = bank_index(installed->config.slot, !bank);
+	if (r == 0)
+		r = outer_batch_add(&revision->batch, object->hits.fd, next,
+				    !installed || installed->same_rules
+					    ? map_open_inner(object->hits.fd, active)
+					    : vport_make_map(object, "hits", &installed->config));
+	return r < 0 ? fail_errno(r, "vport %s: cannot install its maps", vport->spec->name) : 0;
+}
 
-		if (installed->same_config && installed->same_rules &&
-		    revision->wanted.list[i].vport->same_banks)
-			continue;
-		r = outer_batch_add(&revision->batch, object->configs.fd, next,
-				    installed->same_config
-					    ? map_open_inner(object->configs.fd, active)
-					    : vport_make_map(object, "config", &installed->config));
-		if (r == 0)
-			r = outer_batch_add(
-				&revision->batch, object->hits.fd, next,
-				installed->same_rules
-					? map_open_inner(object->hits.fd, active)
-					: vport_make_map(object, "hits", &installed->config));
+int install_vports(struct revision *revision)
+{
+	struct vports *vports = revision->realised->vports;
+
+	for (size_t i = 0; i < revision->wanted.nr; i++)
+		if (!revision->installed[i].same_config || !revision->installed[i].same_rules)
+			slot_set_put(&vports->uneven, revision->wanted.list[i].vport->slot, true);
+	slot_set_foreach (&vports->uneven, slot) {
+		const struct vport *vport = vports->slots[slot];
+		const struct wanted_vport *wanted =
+			wanted_find(&revision->wanted, vport->spec->name);
+		int r = install_bank(revision, vport,
+				     wanted ? &revision->installed[wanted - revision->wanted.list]
+					    : NULL);
+
 		if (r < 0)
-			fail_errno(r, "vport %s: cannot install its maps",
-				   revision->wanted.list[i].spec->name);
+			return r;
 	}
-	return r;
+	return 0;
 }

@@ -19,6 +19,8 @@
 
 void live_forget(struct live *live)
 {
+	holdings_free(&live->holdings);
+	live->settled = false;
 	if (!live->compiled)
 		return;
 	for (size_t i = 0; i < live->compiled->nr_rulesets; i++)
@@ -33,14 +35,11 @@ void live_forget(struct live *live)
 	*live = (struct live){};
 }
 
-void live_take(struct live *live, struct revision *revision)
+static void take_tables(struct live *live, struct revision *revision)
 {
 	struct compiled *compiled = revision->compiled;
 	uint64_t services;
 
-	live_forget(live);
-	if (!compiled || compiled->nr_vports == 0)
-		return;
 	services = services_hash(compiled->l4);
 	/* The kernel has these tables now. */
 	free(TAKE_PTR(compiled->exact));
@@ -56,8 +55,19 @@ void live_take(struct live *live, struct revision *revision)
 		.exact = -1,
 		.prefix = -1,
 		.services = services,
-		.reserved = revision->reserved,
 	};
+}
+
+void live_take(struct live *live, struct revision *revision)
+{
+	live_forget(live);
+	if (!revision->compiled)
+		return;
+	if (revision->compiled->nr_vports)
+		take_tables(live, revision);
+	live->settled = holdings_take(&live->holdings, &revision->settlement) == 0;
+	if (!live->settled)
+		live_forget(live);
 }
 
 void live_find_use(const struct live *live, struct index_use *use)
@@ -265,7 +275,7 @@ static int write_changes(struct live *live, const struct object *object,
 static int finish(struct live *live, const struct object *object, struct compiled_changes *changes,
 		  int r, bool *changed)
 {
-	if (r == 0)
+	if (r == 0 && live->compiled)
 		r = write_changes(live, object, changes);
 	*changed = r == 0 && (changes->addresses.nr || changes->v4.nr);
 	compiled_changes_free(changes);
@@ -288,22 +298,16 @@ int live_change_members(struct live *live, const struct object *object,
 }
 
 int live_change_vports(struct live *live, const struct object *object,
-		       const struct policy_vport *vports, size_t nr, bool *changed)
+		       struct settlement *settlement, bool *changed)
 {
-	struct compiled_changes changes;
-	int r = compiled_change_vports(live->compiled, vports, nr, &changes);
+	const struct vports_change vports = {settlement->before, settlement->was.nr,
+					     settlement->now.vports, settlement->now.nr};
+	struct compiled_changes changes = {};
+	int r = live->compiled ? compiled_change_vports(live->compiled, &vports, &changes) : 0;
 
+	if (r == 0)
+		r = holdings_take(&live->holdings, settlement);
 	return finish(live, object, &changes, r, changed);
-}
-
-int live_add_vport(struct live *live, const struct object *object, const struct policy_vport *vport,
-		   const struct compiled_vport *fit)
-{
-	struct compiled_changes changes;
-	int r = compiled_add_vport(live->compiled, vport, fit, &changes);
-	bool changed;
-
-	return finish(live, object, &changes, r, &changed);
 }
 
 /* ---- Freeing memory -------------------------------------------------------------------------- */

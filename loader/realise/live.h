@@ -2,6 +2,7 @@
 #ifndef DFW_LOADER_LIVE_H
 #define DFW_LOADER_LIVE_H
 
+#include "api/model/holdings.h"
 #include "loader/kernel/tables.h"
 
 /*
@@ -21,11 +22,12 @@ struct live {
 	struct row_maps *maps; /* ... and its maps */
 	int exact;	       /* fds, -1: not open */
 	int prefix;
-	uint64_t services;	/* hash of the service classes */
-	struct dfw_v4_node *v4; /* mapped; NULL: not open */
-	bool reserved;		/* as in struct revision */
-	bool touched;		/* changed in place since they were installed */
-	uint64_t changed_ns;	/* time of the last change */
+	uint64_t services;	  /* hash of the service classes */
+	struct dfw_v4_node *v4;	  /* mapped; NULL: not open */
+	struct holdings holdings; /* each vport's part in the tables */
+	bool settled;		  /* `holdings` is known; a host without vports has no tables */
+	bool touched;		  /* changed in place since they were installed */
+	uint64_t changed_ns;	  /* time of the last change */
 };
 
 /* Takes ownership of the tables that the revision has activated. */
@@ -44,9 +46,7 @@ int live_find_ruleset(const struct live *live, const struct compiled_ruleset *ru
 int live_change_members(struct live *live, const struct object *object,
 			const struct policy_member *members, size_t nr, bool in, bool *changed);
 int live_change_vports(struct live *live, const struct object *object,
-		       const struct policy_vport *vports, size_t nr, bool *changed);
-int live_add_vport(struct live *live, const struct object *object, const struct policy_vport *vport,
-		   const struct compiled_vport *fit);
+		       struct settlement *settlement, bool *changed);
 
 /* Frees the entries of addresses that are in no group, once there are many or changes pause. */
 void live_tidy(struct live *live, const struct object *object);

@@ -25,23 +25,32 @@ static void took(uint64_t *us, uint64_t *since)
 
 /* ---- Prepare --------------------------------------------------------------------------------- */
 
+/* If a change concerns more vports than these and a quarter of all, compiling is cheaper. */
+#define FEW_VPORTS 256
+
+/* Frees the results for the vports, but not the list of them. */
+static void revision_clear(struct revision *revision)
+{
+	for (size_t i = 0; revision->installed && i < revision->wanted.nr; i++)
+		free(revision->installed[i].rules);
+	free(TAKE_PTR(revision->installed));
+	free(TAKE_PTR(revision->of_vport));
+	free(TAKE_PTR(revision->fit));
+	settlement_free(&revision->settlement);
+	revision->in_place = false;
+}
+
 void revision_free(struct revision **pointer)
 {
 	struct revision *revision = *pointer;
 
 	if (!revision)
 		return;
-	for (size_t i = 0; revision->installed && i < revision->wanted.nr; i++)
-		free(revision->installed[i].rules);
+	revision_clear(revision);
 	for (size_t i = 0; revision->maps && i < revision->compiled->nr_rulesets; i++)
 		row_maps_close(&revision->maps[i]);
 	outer_batch_clear(&revision->batch);
 	compiled_free(revision->compiled);
-	free(revision->vports);
-	free(revision->wanted_of);
-	free(revision->fit);
-	free(revision->of_vport);
-	free(revision->installed);
 	wanted_free(&revision->wanted);
 	free(revision->rulesets);
 	free(revision->maps);
@@ -60,47 +69,91 @@ const struct took *revision_took(const struct revision *revision)
 	return &revision->took;
 }
 
-static int list_revision_vports(struct revision *revision)
+static const struct vport_spec *find_local(const void *data, const char *name)
 {
-	_cleanup_free_ const struct vport_spec **specs =
-		calloc(revision->wanted.nr + 1, sizeof(const struct vport_spec *));
-	size_t nr = 0;
+	const struct revision *revision = data;
+	const struct wanted_vport *wanted = wanted_find(&revision->wanted, name);
+	const struct vport *vport =
+		wanted ? wanted->vport : vports_find(revision->realised->vports, name);
 
-	revision->wanted_of = calloc(revision->wanted.nr + 1, sizeof(*revision->wanted_of));
-	if (!specs || !revision->wanted_of)
+	if (vport && (vport->left_out || vport == revision->wanted.gone))
+		return NULL;
+	return wanted ? wanted->spec : vport ? vport->spec : NULL;
+}
+
+/* Settles the claims of the wanted vports, as a change or as all of the cluster's. */
+static int settle_wanted(struct revision *revision, bool all)
+{
+	const struct wanted *wanted = &revision->wanted;
+	_cleanup_free_ const struct vport_spec **specs =
+		calloc(wanted->nr + 1, sizeof(const struct vport_spec *));
+	struct vport_change change = {
+		revision->policy, &revision->realised->remote, find_local, revision, specs, 0};
+
+	if (!specs)
 		return -ENOMEM;
-	for (size_t i = 0; i < revision->wanted.nr; i++) {
-		if (revision->wanted.list[i].vport && revision->wanted.list[i].vport->left_out)
-			continue;
-		revision->wanted_of[nr] = i;
-		specs[nr++] = revision->wanted.list[i].spec;
+	for (size_t i = 0; i < wanted->nr; i++)
+		if (!wanted->list[i].vport || !wanted->list[i].vport->left_out)
+			specs[change.nr_changed++] = wanted->list[i].spec;
+	if (all)
+		return settle_all(&revision->settlement, &change);
+	if (wanted->gone)
+		specs[change.nr_changed++] = wanted->gone->spec;
+	return settle_change(&revision->settlement, &revision->realised->live.holdings, &change);
+}
+
+/* Makes the settlement, and lets `wanted` have each vport of this host that is in it. */
+static int list_revision_vports(struct revision *revision, bool all)
+{
+	const struct vports *vports = revision->realised->vports;
+	struct wanted *wanted = &revision->wanted;
+	struct slot_set rivals = {};
+	int r = wanted_extend(wanted, vports, all ? NULL : &vports->news.unsettled);
+
+	if (r == 0 && revision->policy)
+		r = settle_wanted(revision, all);
+	for (size_t i = 0; r == 0 && !all && i < revision->settlement.specs.nr; i++) {
+		const struct vport *vport =
+			vports_find(vports, revision->settlement.specs.items[i]->name);
+
+		if (vport)
+			slot_set_put(&rivals, vport->slot, true);
 	}
-	return inventory_list(revision->policy, specs, nr, &revision->realised->remote,
-			      &revision->vports, &revision->nr_vports, &revision->reserved);
+	if (rivals.nr)
+		r = wanted_extend(wanted, vports, &rivals);
+	if (r < 0)
+		return r;
+	revision->of_vport = calloc(wanted->nr + 1, sizeof(*revision->of_vport));
+	revision->installed = calloc(wanted->nr + 1, sizeof(*revision->installed));
+	return revision->of_vport && revision->installed ? 0 : -ENOMEM;
 }
 
 int realised_vports(struct realised *realised, const struct policy *policy,
 		    struct policy_vport **vports, size_t *nr)
 {
 	_cleanup_revision_ struct revision *all = calloc(1, sizeof(*all));
-	int r = all ? wanted_list(realised->vports, 0, &all->wanted) : -ENOMEM;
+	int r = all ? wanted_extend(&all->wanted, realised->vports, NULL) : -ENOMEM;
 
 	if (r < 0)
 		return r;
 	all->realised = realised;
 	all->policy = policy;
-	r = list_revision_vports(all);
+	r = settle_wanted(all, true);
 	if (r < 0)
 		return r;
-	*vports = TAKE_PTR(all->vports);
-	*nr = all->nr_vports;
+	*vports = TAKE_PTR(all->settlement.now.vports);
+	*nr = all->settlement.now.nr;
 	return 0;
 }
 
 static void note_vports(struct revision *revision, const struct compiled_vport *vports, size_t nr)
 {
-	for (size_t i = 0; i < nr; i++)
-		revision->of_vport[revision->wanted_of[vports[i].vport]] = &vports[i];
+	for (size_t i = 0; i < nr; i++) {
+		const char *name = revision->settlement.specs.items[vports[i].vport]->name;
+
+		revision->of_vport[wanted_find(&revision->wanted, name) - revision->wanted.list] =
+			&vports[i];
+	}
 }
 
 int realised_compile(const struct realised *realised, const struct policy *policy,
@@ -116,58 +169,76 @@ int realised_compile(const struct realised *realised, const struct policy *polic
 		       : -ENOMEM;
 }
 
+/* Starts over with all vports, and compiles them. */
 static int compile_revision(struct revision *revision, struct policy_errors *errors)
 {
-	uint64_t since = monotonic_ns();
-	int r = realised_compile(revision->realised, revision->policy, revision->vports,
-				 revision->nr_vports, &revision->compiled, errors);
+	const struct listing *now = &revision->settlement.now;
+	uint64_t since;
+	int r;
 
+	revision_clear(revision);
+	r = list_revision_vports(revision, true);
+	if (r < 0 || !revision->policy)
+		return r;
+	since = monotonic_ns();
+	r = realised_compile(revision->realised, revision->policy, now->vports, now->nr,
+			     &revision->compiled, errors);
 	if (r == 0)
 		note_vports(revision, revision->compiled->vports, revision->compiled->nr_vports);
 	took(&revision->took.compile_us, &since);
 	return r;
 }
 
-/* Returns 0 if the active tables can be changed in place, -ENOTSUP if not. */
-static int fit(struct revision *revision)
+/* How many vports a revision looks at. */
+enum scope {
+	SCOPE_CHANGE,  /* those that have changed, and their rivals */
+	SCOPE_ALL,     /* all, with the active tables */
+	SCOPE_COMPILE, /* all, with new tables */
+};
+
+/* Returns 0 if the vports fit the active tables, -ENOTSUP if not. */
+static int fit(struct revision *revision, enum scope scope)
 {
 	const struct realised *realised = revision->realised;
-	size_t nr = 0;
+	const struct settlement *settlement = &revision->settlement;
+	const struct live *live = &realised->live;
 	int r;
 
-	if (!realised->live.compiled || revision->policy != realised->policy ||
-	    revision->generation != realised->revision.generation)
+	if (scope == SCOPE_COMPILE || (scope == SCOPE_ALL && !live->compiled))
 		return -ENOTSUP;
-	r = compiled_fit_vports(realised->live.compiled, revision->vports, revision->nr_vports,
-				&revision->fit, &nr);
+	if (revision->policy ? !live->settled || !realised->remote.unsettled : revision->generation)
+		return -ENOTSUP;
+	r = list_revision_vports(revision, scope == SCOPE_ALL);
+	if (r < 0)
+		return r;
+	if (settlement->specs.nr && !live->compiled)
+		return -ENOTSUP;
+	/* Whether any vport has a reserved address is a flag in the configs of all. */
+	if (!settlement->nr_reserved != !live->holdings.nr_reserved ||
+	    (scope == SCOPE_CHANGE && settlement->now.nr > FEW_VPORTS + live->holdings.nr / 4))
+		return -ENOTSUP;
+	revision->fit = calloc(settlement->specs.nr + 1, sizeof(*revision->fit));
+	r = revision->fit ? 0 : -ENOMEM;
+	for (size_t i = 0; i < settlement->specs.nr && r == 0; i++) {
+		revision->fit[i].vport = i;
+		r = compiled_fit_vport(live->compiled, &settlement->now.vports[i],
+				       &revision->fit[i]);
+	}
 	if (r < 0)
 		return r;
 	revision->in_place = true;
-	note_vports(revision, revision->fit, nr);
+	note_vports(revision, revision->fit, settlement->specs.nr);
 	return 0;
 }
 
-static int prepare_revision(struct realised *realised, const struct policy *policy,
-			    uint32_t generation, struct wanted *wanted, struct revision **revision,
+/* Takes ownership of `begun`, which is NULL without memory. */
+static int prepare_revision(struct revision *begun, enum scope scope, struct revision **revision,
 			    struct policy_errors *errors)
 {
-	_cleanup_revision_ struct revision *new = calloc(1, sizeof(*new));
-	int r = 0;
+	_cleanup_revision_ struct revision *new = begun;
+	int r = new ? fit(new, scope) : -ENOMEM;
 
 	*errors = (struct policy_errors){};
-	if (!new)
-		return fail_errno(-ENOMEM, "cannot prepare a revision");
-	new->realised = realised;
-	new->policy = policy;
-	new->generation = generation;
-	new->wanted = *wanted;
-	*wanted = (struct wanted){};
-	new->of_vport = calloc(new->wanted.nr + 1, sizeof(*new->of_vport));
-	new->installed = calloc(new->wanted.nr + 1, sizeof(*new->installed));
-	if (!new->of_vport || !new->installed)
-		return fail_errno(-ENOMEM, "cannot prepare a revision");
-	if (policy)
-		r = list_revision_vports(new) ?: fit(new);
 	if (r == -ENOTSUP)
 		r = compile_revision(new, errors);
 	if (r == 0)
@@ -175,22 +246,52 @@ static int prepare_revision(struct realised *realised, const struct policy *poli
 	return r == -ENOMEM ? fail_errno(r, "cannot compile the policy") : r;
 }
 
+/* NULL: no memory. */
+static struct revision *revision_new(struct realised *realised, const struct policy *policy,
+				     uint32_t generation)
+{
+	struct revision *new = calloc(1, sizeof(*new));
+
+	if (new) {
+		new->realised = realised;
+		new->policy = policy;
+		new->generation = generation;
+	}
+	return new;
+}
+
 int revision_prepare(struct realised *realised, const struct policy *policy, uint32_t generation,
 		     struct revision **revision, struct policy_errors *errors)
 {
-	_cleanup_wanted_ struct wanted wanted = {};
+	return prepare_revision(revision_new(realised, policy, generation), SCOPE_COMPILE, revision,
+				errors);
+}
 
-	return wanted_list(realised->vports, 0, &wanted)
-		       ?: prepare_revision(realised, policy, generation, &wanted, revision, errors);
+int revision_prepare_check(struct realised *realised, struct revision **revision,
+			   struct policy_errors *errors)
+{
+	return prepare_revision(
+		revision_new(realised, realised->policy, realised->revision.generation), SCOPE_ALL,
+		revision, errors);
 }
 
 int revision_prepare_vports(struct realised *realised, struct wanted *wanted,
-			    struct prepared_file *file, struct revision **revision,
+			    struct vports_write *file, struct revision **revision,
 			    struct policy_errors *errors)
 {
-	return vports_prepare_file(realised->instance, wanted, file)
-		       ?: prepare_revision(realised, realised->policy,
-					   realised->revision.generation, wanted, revision, errors);
+	struct revision *new;
+	int r;
+
+	wanted_reduce(wanted);
+	r = file ? vports_prepare_file(realised->vports, wanted, file) : 0;
+	if (r < 0)
+		return r;
+	new = revision_new(realised, realised->policy, realised->revision.generation);
+	if (new) {
+		new->wanted = *wanted;
+		*wanted = (struct wanted){};
+	}
+	return prepare_revision(new, SCOPE_CHANGE, revision, errors);
 }
 
 /* ---- Flip ------------------------------------------------------------------------------------ */
@@ -236,8 +337,9 @@ static int flip_revision(struct revision *revision)
 
 	if (r < 0)
 		return fail_errno(r, "cannot activate the revision");
-	realised->untidy = true;
+	realised->untidy |= !revision->in_place;
 	realised->unwatched = false;
+	realised->vports->uneven = (struct slot_set){};
 	return 0;
 }
 
@@ -255,7 +357,8 @@ static void settle_vport(struct realised *realised, struct vport *vport,
 {
 	struct vport previous = *vport;
 
-	vport->same_banks = installed->same_config && installed->same_rules;
+	slot_set_put(&realised->vports->uneven, vport->slot,
+		     !installed->same_config || !installed->same_rules);
 	vport->config = installed->config;
 	vport->rules = TAKE_PTR(installed->rules);
 	memcpy(vport->actions, installed->actions, sizeof(vport->actions));
@@ -296,17 +399,25 @@ static void settle(struct revision *revision)
 		rule_history_follow(realised->vports, revision->policy);
 }
 
+/* The kernel has all changes now. */
 static void take_specs(struct revision *revision)
 {
-	revision->realised->vports->news.vports = true;
+	struct vports *vports = revision->realised->vports;
+	struct remote_vports *remote = &revision->realised->remote;
+
+	vports->news.unsettled = (struct slot_set){};
+	json_decref(remote->unsettled);
+	remote->unsettled = json_object();
 	for (size_t i = 0; i < revision->wanted.nr; i++) {
 		struct wanted_vport *wanted = &revision->wanted.list[i];
 
+		if (revision->changed || wanted->spec != wanted->vport->spec)
+			slot_set_put(&vports->news.untold, wanted->vport->slot, true);
 		if (!wanted->next)
 			continue;
 		spec_free(wanted->vport->spec);
 		wanted->vport->spec = TAKE_PTR(wanted->next);
-		vports_reindex(revision->realised->vports, wanted->vport);
+		vports_reindex(vports, wanted->vport);
 	}
 }
 
@@ -385,6 +496,26 @@ static int commit_rebuilt(struct revision *revision)
 	return 0;
 }
 
+static bool any_opens(const struct revision *revision)
+{
+	for (size_t i = 0; i < revision->wanted.nr; i++)
+		if (revision->installed[i].opens)
+			return true;
+	return false;
+}
+
+/* Lets the new vports use their rules. */
+static int open_new_vports(const struct revision *revision)
+{
+	int r = 0;
+
+	for (size_t i = 0; i < revision->wanted.nr && r == 0; i++)
+		if (revision->installed[i].opens)
+			r = switches_set(revision->realised->object, revision->wanted.list[i].vport,
+					 DFW_VPORT_READY, 0);
+	return r;
+}
+
 /* Changes the active tables in place, and installs only the vport configs that differ. The configs
  * take effect later, at the flip. That is safe: no decision reads both a vport's config and other
  * vports' rules about its addresses. */
@@ -397,35 +528,33 @@ static int commit_in_place(struct revision *revision)
 	r = install_fill(revision);
 	if (r == 0 && revision->changed)
 		r = install_in_kernel(revision);
-	if (r == 0)
-		r = live_change_vports(&realised->live, realised->object, revision->vports,
-				       revision->nr_vports, &changed);
+	if (r == 0 && revision->policy)
+		r = live_change_vports(&realised->live, realised->object, &revision->settlement,
+				       &changed);
 	if (r < 0)
 		return r;
+	changed |= any_opens(revision);
 	r = revision->changed ? flip_revision(revision) : changed ? revision_bump(realised) : 0;
-	if (r < 0)
-		return r;
-	if (revision->changed)
+	if (r == 0 && revision->changed)
 		settle(revision);
+	if (r == 0)
+		r = open_new_vports(revision);
+	if (r < 0) {
+		/* The tables are ahead of the vports. */
+		live_forget(&realised->live);
+		return r;
+	}
 	take_specs(revision);
-	realised->live.reserved = revision->reserved;
-	realised->changes.in_place++;
+	realised->changes.in_place += revision->policy && (changed || revision->changed);
 	return 0;
 }
 
 /* The fallback when a change in place does not fit, or would not be atomic for packets. */
 static int compile_after_all(struct revision *revision)
 {
-	struct policy_errors errors;
-	int r;
+	struct policy_errors errors = {};
+	int r = compile_revision(revision, &errors);
 
-	for (size_t i = 0; i < revision->wanted.nr; i++) {
-		free(revision->installed[i].rules);
-		revision->installed[i] = (struct installed_vport){};
-		revision->of_vport[i] = NULL;
-	}
-	revision->in_place = false;
-	r = compile_revision(revision, &errors);
 	for (size_t i = errors.nr; i-- > 0;)
 		fail(r, "%s: %s", errors.list[i].file, errors.list[i].text);
 	policy_errors_free(&errors);

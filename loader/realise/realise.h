@@ -21,9 +21,9 @@
  * An error before the flip leaves the active revision unchanged. Nothing fails after the flip: a
  * failed cleanup is logged, and the next start or revision repeats it.
  *
- * Some changes affect only membership: a vport's addresses or tags change, and its rule sets exist
- * already. Then only configs are installed, and the active tables change in place; see live.h. If
- * that is impossible, commit compiles and installs.
+ * A change of vports mostly fits the active rule sets. Then the revision looks only at the vports
+ * that the change concerns (api/model/holdings.h). It installs those of their configs that differ,
+ * and changes the active tables in place (live.h). If that is impossible, it compiles and installs.
  *
  * realise_tidy() frees the previous bank's tables soon after the flip. Memory holds two revisions
  * only from the installation until then.
@@ -43,14 +43,22 @@ struct took {
 void revision_free(struct revision **revision);
 #define _cleanup_revision_ _cleanup_(revision_free)
 
-/* Prepares a policy for the present vports. If `policy` is NULL, every vport denies. -EINVAL:
+/* Compiles a policy for the present vports. If `policy` is NULL, every vport denies. -EINVAL:
  * *errors is filled. */
 int revision_prepare(struct realised *realised, const struct policy *policy, uint32_t generation,
 		     struct revision **revision, struct policy_errors *errors);
-/* Prepares the active policy for other vports, and their vports.json. Takes the list. */
+/* Prepares the active policy for a change of vports, and for all changes that were noted since the
+ * last revision. Takes `wanted`. Prepares vports.json too, unless `file` is NULL. */
 int revision_prepare_vports(struct realised *realised, struct wanted *wanted,
-			    struct prepared_file *file, struct revision **revision,
+			    struct vports_write *file, struct revision **revision,
 			    struct policy_errors *errors);
+/* Finds each vport's rules under the active policy. Do not commit the revision. */
+int revision_prepare_check(struct realised *realised, struct revision **revision,
+			   struct policy_errors *errors);
+
+/* Like vport_create(), for a new vport of the revision. The vport denies until the commit. */
+int revision_create_vport(struct revision *revision, struct vport_spec **spec, uint32_t slot,
+			  struct vport **vport);
 
 /* Where the revision's time went. */
 const struct took *revision_took(const struct revision *revision);

@@ -278,9 +278,14 @@ static int restore_one(struct realised *realised, const json_t *entry, struct fo
 		r = vport_set_listed(realised->object, vport, true);
 	if (r == 0)
 		r = vports_insert(realised->vports, vport);
-	if (r == 0)
-		TAKE_PTR(vport);
-	return r;
+	if (r < 0)
+		return r;
+	slot_set_put(&realised->vports->uneven, vport->slot, true);
+	/* A move has ended, and the file does not know yet. */
+	if (json_is_true(json_object_get(entry, "arriving")) && !vport->spec->arriving)
+		vports_touch(realised->vports, vport, true);
+	TAKE_PTR(vport);
+	return 0;
 }
 
 static int restore_all(struct realised *realised, const json_t *list, struct found *found)

@@ -15,22 +15,22 @@ struct installed_vport {
 	uint64_t actions[DFW_DIRECTIONS];
 	bool same_config; /* the active config map is reused */
 	bool same_rules;  /* the active `hits` map is reused, with its counts */
+	bool opens;	  /* `config` only lacks DFW_VPORT_READY, which is set without a flip */
 };
 
 struct revision {
 	struct realised *realised;
 	const struct policy *policy; /* NULL: none */
 	uint32_t generation;
+	/* In place, these two have only the vports that the change concerns. */
 	struct wanted wanted;
-	struct policy_vport *vports; /* the policy's vports, including other hosts' */
-	size_t nr_vports;
-	bool reserved;	   /* a vport has an address in 240.0.0.0/4 */
-	size_t *wanted_of; /* for each local entry of vports[], its index in `wanted` */
+	struct settlement settlement; /* empty without a policy */
 
-	bool in_place;				/* the active tables can be changed in place */
-	struct compiled *compiled;		/* NULL: no policy, or in place */
-	struct compiled_vport *fit;		/* in place: stands in for the compiler's vports */
-	const struct compiled_vport **of_vport; /* indexed like `wanted`; NULL: denies */
+	bool in_place;		    /* the active tables can be changed in place */
+	struct compiled *compiled;  /* NULL: no policy, or in place */
+	struct compiled_vport *fit; /* in place: stands in for the compiler's vports */
+	/* These are indexed like `wanted`. */
+	const struct compiled_vport **of_vport; /* NULL: denies */
 	struct installed_vport *installed;
 
 	struct index_use use; /* indices used by the active bank or by this revision */
@@ -65,10 +65,6 @@ int install_fill(struct revision *revision);
  * kernel's index of each compiled rule set. Returns 0 or -ENOMEM. */
 int stage_fill_rules(const struct compiled *tables, const uint32_t *rulesets,
 		     const struct compiled_vport *vport, struct installed_vport *installed);
-/* Like install_fill(), for a new vport without prefixes that fits the active tables. Adds to
- * installed->config, and allocates installed->rules. Returns 0 or -ENOMEM. */
-int install_fill_new(const struct live *live, const struct vport_spec *spec,
-		     const struct compiled_vport *fit, struct installed_vport *installed);
 /* Queues the maps that the inactive bank lacks. */
 int install_vports(struct revision *revision);
 

@@ -44,42 +44,43 @@ static void check_sent(struct dfwd *d, int r)
 	disconnect_dfwsyncd(d, "the link is closed");
 }
 
-static json_t *vports_json(const struct dfwd *d)
+/* NULL: no memory. */
+static json_t *vport_notice_json(const struct vport *vport)
 {
-	_cleanup_json_ json_t *list = json_array();
+	_cleanup_json_ json_t *json = spec_to_json(vport->spec);
+	json_t *state = json_pack("{s:I, s:I, s:b, s:s*, s:b, s:b, s:b, s:b, s:b, s:b}", "slot",
+				  (json_int_t)vport->slot, "maps", (json_int_t)vport->maps,
+				  "attached", vport->ifindex != 0, "open",
+				  vport->open ? open_reason_name(vport->open) : NULL, "seen",
+				  vport->seen, "late", vport->late, "asks", vport->answer_ns != 0,
+				  "held", (vport->config.flags & DFW_VPORT_HELD) != 0, "by_pattern",
+				  vport->spec->pattern[0] != 0, "ready",
+				  (vport->config.flags & DFW_VPORT_READY) != 0);
 
-	for (size_t i = 0; i < d->vports.nr; i++) {
-		const struct vport *vport = d->vports.list[i];
-		json_t *json = spec_to_json(vport->spec);
-
-		json_object_set_new(json, "slot", json_integer(vport->slot));
-		json_object_set_new(json, "maps", json_integer(vport->maps));
-		json_object_set_new(json, "attached", json_boolean(vport->ifindex));
-		if (vport->open)
-			json_object_set_new(json, "open",
-					    json_string(open_reason_name(vport->open)));
-		json_object_set_new(json, "seen", json_boolean(vport->seen));
-		json_object_set_new(json, "late", json_boolean(vport->late));
-		json_object_set_new(json, "asks", json_boolean(vport->answer_ns));
-		json_object_set_new(json, "held",
-				    json_boolean(vport->config.flags & DFW_VPORT_HELD));
-		json_object_set_new(json, "by_pattern", json_boolean(vport->spec->pattern[0]));
-		json_object_set_new(json, "ready",
-				    json_boolean(vport->config.flags & DFW_VPORT_READY));
-		if (json_array_append_new(list, json) < 0)
-			return NULL;
-	}
-	return json_incref(list);
+	return json_object_update_new(json, state) < 0 ? NULL : json_incref(json);
 }
 
 static void tell_vports(struct dfwd *d)
 {
-	_cleanup_json_ json_t *list = vports_json(d);
+	const struct vports *vports = &d->vports;
+	const bool all = vports->news.all || !d->editor.tell_changes;
+	_cleanup_json_ json_t *list = json_array(), *text = NULL;
+	int r = 0;
 
-	d->vports.news.vports = false;
-	check_sent(d, list ? sync_link_send_text(&d->cluster.link,
-						 json_pack("{s:s}", "notice", "vports"), list)
-			   : -ENOMEM);
+	for (size_t i = 0; all && i < vports->nr; i++)
+		r |= json_array_append_new(list, vport_notice_json(vports->list[i]));
+	slot_set_foreach (&vports->news.untold, slot)
+		if (!all)
+			r |= json_array_append_new(list, vport_notice_json(vports->slots[slot]));
+	text = all ? json_incref(list)
+		   : json_pack("{s:O, s:o}", "vports", list, "gone",
+			       json_incref(vports->news.gone) ?: json_array());
+	check_sent(d, text && r == 0
+			      ? sync_link_send_text(&d->cluster.link,
+						    json_pack("{s:s}", "notice",
+							      all ? "vports" : "vport-changes"),
+						    text)
+			      : -ENOMEM);
 }
 
 static void tell_hello(struct dfwd *d)
@@ -115,7 +116,7 @@ static void try_connect(struct dfwd *d)
 	check_watched(loop_add(&d->loop, d->cluster.link.fd, EPOLLIN, cluster_link_serve, d));
 	log_info("connected to dfwsyncd");
 	tell_hello(d);
-	d->vports.news.vports = true;
+	d->vports.news.all = true;
 }
 
 static bool any_is_held(const struct dfwd *d)
@@ -133,29 +134,37 @@ static void save_lists(struct dfwd *d)
 {
 	struct cluster_link *cluster = &d->cluster;
 
-	if (!d->vports.news.save_vports && !d->vports.news.save_remote)
+	if (!d->vports.news.unsaved.nr && !d->vports.news.save_remote)
 		return;
 	if (!cluster->save_ns)
 		cluster->save_ns = monotonic_ns() + SAVE_NS;
 	if (any_is_held(d) && monotonic_ns() < cluster->save_ns)
 		return;
-	if (d->vports.news.save_vports)
-		vports_save(&d->vports);
+	vports_save_touched(&d->vports);
 	if (d->vports.news.save_remote)
-		remote_vports_save(&d->realised.remote, d->instance.state_dir);
-	d->vports.news.save_vports = d->vports.news.save_remote = false;
+		remote_file_save(&cluster->remote_file, &d->realised.remote, d->instance.state_dir,
+				 false);
+	d->vports.news.save_remote = false;
 	cluster->save_ns = 0;
 }
 
 void cluster_link_turn(struct dfwd *d)
 {
+	struct vports *vports = &d->vports;
+
 	if (d->cluster.link.fd < 0 && monotonic_ns() >= d->cluster.retry_ns)
 		try_connect(d);
-	if (d->vports.news.vports)
-		remote_vports_follow_devices(&d->realised);
-	if (d->cluster.link.fd >= 0 && d->vports.news.vports)
+	remote_vports_note_devices(vports);
+	if (vports->news.unsettled.nr)
+		vports_settle(&d->realised);
+	if (d->cluster.link.fd >= 0 &&
+	    (vports->news.all || vports->news.untold.nr || vports->news.gone))
 		tell_vports(d);
-	d->vports.news.vports = false; /* a new link gets all vports anyway */
+	/* A new link gets all vports anyway. */
+	vports->news.all = false;
+	if (vports->news.untold.nr)
+		vports->news.untold = (struct slot_set){};
+	json_decref(TAKE_PTR(vports->news.gone));
 	save_lists(d);
 	if (d->cluster.link.fd >= 0 &&
 	    sync_link_waits(&d->cluster.link) != d->cluster.watches_capacity) {
@@ -170,6 +179,10 @@ void cluster_link_close(struct dfwd *d)
 	d->cluster.save_ns = 1;
 	if (!d->instance.detached)
 		save_lists(d);
+	/* A previous version would not read the journal. */
+	if (!d->instance.detached && d->cluster.remote_file.changes)
+		remote_file_save(&d->cluster.remote_file, &d->realised.remote,
+				 d->instance.state_dir, true);
 	sync_link_close(&d->cluster.link);
 }
 

@@ -5,6 +5,7 @@
 #include <stdint.h>
 
 #include "api/control/sync_link.h"
+#include "api/model/remote_file.h"
 
 struct dfwd;
 
@@ -15,6 +16,7 @@ struct cluster_link {
 	uint64_t retry_ns; /* when to try to connect again */
 	/* when the lists are written at the latest; 0: nothing is to be written */
 	uint64_t save_ns;
+	struct remote_file remote_file;
 	bool watches_capacity; /* packets wait until the socket takes more */
 	bool refused;	       /* a failure to connect has been logged */
 };

@@ -103,10 +103,14 @@ static int serve_cluster_members(struct dfwd *d, const struct link_packet *packe
 static int serve_remote_vports(struct vport_editor *editor, const struct link_packet *packet,
 			       struct cluster_reply *reply)
 {
-	int r = remote_vports_set(editor, packet, reply);
+	_cleanup_json_ json_t *message = NULL;
+	int r = link_packet_text(packet, &message);
 
+	if (r < 0)
+		return fail_errno(r, "cannot read the vports of other hosts");
+	r = remote_vports_set(editor, message, reply);
 	if (r == 0)
-		moves_follow_owners(editor);
+		moves_follow_owners(editor, json_object_get(message, "vports"));
 	return r;
 }
 

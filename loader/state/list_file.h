@@ -11,13 +11,14 @@
 #include "util.h"
 
 /*
- * A file with a JSON list of objects, which takes one more entry without being rewritten:
+ * A file with a JSON list of objects, whose entries come, change and go without a rewrite:
  *
- *	{"NAME": [ENTRY, ENTRY, ...   blank sectors   ]}
+ *	{"NAME": [   | ENTRY   |,ENTRY   |  blank  |,ENTRY   |  blank  |]}
  *
- * A new entry and its comma replace the first blank sector. A disk writes a sector whole or not at
- * all, and the file's size does not change. So the file is plain JSON after any crash, and a reader
- * needs to know nothing of this layout. A reader that meets the write itself must read again.
+ * Each entry begins with its member "name", and has a sector of its own. A disk writes a sector
+ * whole or not at all, and the file's size does not change. So the file is plain JSON after any
+ * crash, and a reader needs to know nothing of this layout. A reader that meets the write itself
+ * must read again.
  */
 
 #define SECTOR_BYTES 512
@@ -25,22 +26,27 @@
 /* The whole text of such a file, malloc'd, or NULL without memory. */
 char *list_file_text(const char *name, const json_t *list, size_t *bytes);
 
-/* An entry that is ready to be written. */
-struct list_append {
-	int fd; /* starts at -1 */
-	off_t offset;
-	char sector[SECTOR_BYTES];
+/* Where a file has its entries. It is zeroed until the file has been read. */
+struct list_file {
+	json_t *sectors; /* by the entries' names; 0: the entry is longer than a sector */
+	json_t *blanks;	 /* an array of sectors, the first one last */
 };
 
-static inline void list_append_close(struct list_append *append)
-{
-	cleanup_close(&append->fd);
-}
-#define _cleanup_append_ _cleanup_(list_append_close)
+/* Call it when the file is replaced, and at the end. */
+void list_file_forget(struct list_file *file);
 
-/* Finds a sector for the entry, and writes nothing. False: the caller must write the whole file. */
-bool list_append_prepare(const char *path, const json_t *entry, struct list_append *append);
-/* Writes and syncs the entry. After a negative errno the file may or may not have the entry. */
-int list_append_commit(const struct list_append *append);
+/* A sector that is ready to be written. */
+struct list_write {
+	int fd; /* starts at -1 */
+	json_int_t sector;
+	char text[SECTOR_BYTES];
+};
+
+/* Prepares to add or replace the entry of this name, or with NULL to remove it. Writes nothing.
+ * False: the caller must write the whole file. */
+bool list_write_prepare(struct list_file *file, const char *path, const char *name,
+			const json_t *entry, struct list_write *write);
+/* Writes and syncs the sector. After a negative errno the file may have the change or not. */
+int list_write_commit(struct list_file *file, const char *name, const struct list_write *write);
 
 #endif

@@ -9,6 +9,11 @@ uint32_t key_of_name(const char *name)
 	return (uint32_t)hash_bytes(0, name, strlen(name));
 }
 
+uint32_t key_of_uuid(const uint8_t uuid[16])
+{
+	return (uint32_t)hash_bytes(0, uuid, 16);
+}
+
 uint32_t key_of_ifindex(uint32_t ifindex)
 {
 	return (uint32_t)hash_mix(ifindex);
@@ -66,6 +71,7 @@ void vport_index_set(struct vport_index *index, uint32_t number, const struct vp
 	uint32_t keys[VPORT_KEYS];
 	size_t nr = keys_of_spec(spec, keys);
 
+	keys[nr++] = key_of_uuid(spec->uuid);
 	if (ifindex)
 		keys[nr++] = key_of_ifindex(ifindex);
 	vport_index_remove(index, number);

@@ -10,15 +10,15 @@
 #include "api/model/vport.h"
 
 /*
- * Finds vports by name, device, MAC or address, in a time that does not depend on their number.
+ * Finds vports by name, uuid, device, MAC or address, in a time independent of their number.
  *
  * The index knows a vport by a number below DFW_MAX_VPORTS, and stores only hashes. So a search
  * yields every vport that has the key, and possibly others: the caller checks each one. A zeroed
  * index is empty. No function allocates memory or fails.
  */
 
-/* The name, the device's name and index, the MACs and the addresses. */
-#define VPORT_KEYS	    (3 + DFW_VPORT_MACS + DFW_VPORT_ADDRESSES)
+/* The name, the uuid, the device's name and index, the MACs and the addresses. */
+#define VPORT_KEYS	    (4 + DFW_VPORT_MACS + DFW_VPORT_ADDRESSES)
 #define VPORT_INDEX_BUCKETS 32768
 
 struct vport_index {
@@ -31,6 +31,7 @@ struct vport_index {
 };
 
 uint32_t key_of_name(const char *name); /* the name of a vport or a device */
+uint32_t key_of_uuid(const uint8_t uuid[16]);
 uint32_t key_of_ifindex(uint32_t ifindex);
 /* A guest and its tap have the same key: see spec_is_tap(). */
 uint32_t key_of_mac(const uint8_t mac[6]);

@@ -10,6 +10,7 @@
 #include "loader/kernel/maps.h"
 #include "loader/kernel/vport_maps.h"
 #include "log.h"
+#include "uuid.h"
 #include "vports.h"
 #include "rule_history.h"
 #include "api/pins/view.h"
@@ -35,9 +36,12 @@ struct vport *vports_find(const struct vports *vports, const char *name)
 
 struct vport *vports_find_uuid(const struct vports *vports, const uint8_t uuid[16])
 {
-	for (size_t i = 0; i < vports->nr; i++)
-		if (memcmp(vports->list[i]->spec->uuid, uuid, 16) == 0)
-			return vports->list[i];
+	struct vport_search search = {.key = key_of_uuid(uuid)};
+	struct vport *vport;
+
+	while ((vport = next_vport(vports, &search)))
+		if (memcmp(vport->spec->uuid, uuid, 16) == 0)
+			return vport;
 	return NULL;
 }
 
@@ -168,6 +172,14 @@ void vports_reindex(struct vports *vports, const struct vport *vport)
 	vports->changes++;
 }
 
+void vports_touch(struct vports *vports, const struct vport *vport, bool save)
+{
+	slot_set_put(&vports->news.untold, vport->slot, true);
+	slot_set_put(&vports->news.unsettled, vport->slot, true);
+	if (save)
+		slot_set_put(&vports->news.unsaved, vport->slot, true);
+}
+
 /* Where the name belongs in the sorted list. */
 static size_t index_of_vport(const struct vports *vports, const char *name)
 {
@@ -198,24 +210,31 @@ int vports_insert(struct vports *vports, struct vport *vport)
 	vports->nr++;
 	vports->slots[vport->slot] = vport;
 	vports_reindex(vports, vport);
-	vports->news.vports = true;
+	vports_touch(vports, vport, false);
 	return 0;
 }
 
 void vports_take(struct vports *vports, struct vport *vport)
 {
-	size_t kept = 0;
+	const size_t index = index_of_vport(vports, vport->spec->name);
+	char uuid[UUID_TEXT_LEN];
 
-	for (size_t i = 0; i < vports->nr; i++)
-		if (vports->list[i] != vport)
-			vports->list[kept++] = vports->list[i];
-	vports->nr = kept;
-	if (vports->slots[vport->slot] == vport) {
-		vports->slots[vport->slot] = NULL;
-		vport_index_remove(&vports->index, vport->slot);
-		vports->changes++;
-	}
-	vports->news.vports = true;
+	if (vports->slots[vport->slot] != vport)
+		return;
+	memmove(&vports->list[index], &vports->list[index + 1],
+		(--vports->nr - index) * sizeof(struct vport *));
+	vports->slots[vport->slot] = NULL;
+	vport_index_remove(&vports->index, vport->slot);
+	vports->changes++;
+	slot_set_put(&vports->uneven, vport->slot, false);
+	slot_set_put(&vports->news.untold, vport->slot, false);
+	slot_set_put(&vports->news.unsettled, vport->slot, false);
+	slot_set_put(&vports->news.unsaved, vport->slot, false);
+	if (!vports->news.gone)
+		vports->news.gone = json_array();
+	if (json_array_append_new(vports->news.gone,
+				  json_string(uuid_format(vport->spec->uuid, uuid))) < 0)
+		vports->news.all = true;
 }
 
 void vport_remove(const struct vports *vports, struct vport *vport)
@@ -256,15 +275,36 @@ void wanted_free(struct wanted *wanted)
 	free(wanted->list);
 }
 
-int wanted_list(const struct vports *vports, size_t more, struct wanted *wanted)
+int wanted_extend(struct wanted *wanted, const struct vports *vports, const struct slot_set *slots)
 {
-	*wanted = (struct wanted){.list = calloc(vports->nr + more + 1, sizeof(*wanted->list))};
-	if (!wanted->list)
+	struct wanted_vport *list = reallocarray(
+		wanted->list, wanted->nr + (slots ? slots->nr : vports->nr) + 1, sizeof(*list));
+	size_t nr = wanted->nr;
+
+	if (!list)
 		return fail_errno(-ENOMEM, "cannot list the vports");
-	for (size_t i = 0; i < vports->nr; i++)
-		wanted->list[wanted->nr++] = (struct wanted_vport){.vport = vports->list[i],
-								   .spec = vports->list[i]->spec};
+	wanted->list = list;
+	for (uint32_t i = slots ? slot_set_next(slots, 0) : 0;
+	     i < (slots ? DFW_MAX_VPORTS : vports->nr);
+	     i = slots ? slot_set_next(slots, i + 1) : i + 1) {
+		struct vport *vport = slots ? vports->slots[i] : vports->list[i];
+
+		if (vport != wanted->gone && !wanted_find(wanted, vport->spec->name))
+			list[nr++] = (struct wanted_vport){.vport = vport, .spec = vport->spec};
+	}
+	wanted->nr = nr;
+	wanted_sort(wanted);
 	return 0;
+}
+
+void wanted_reduce(struct wanted *wanted)
+{
+	size_t kept = 0;
+
+	for (size_t i = 0; i < wanted->nr; i++)
+		if (!wanted->list[i].vport || wanted->list[i].spec != wanted->list[i].vport->spec)
+			wanted->list[kept++] = wanted->list[i];
+	wanted->nr = kept;
 }
 
 static int compare_wanted(const void *a, const void *b)
@@ -279,10 +319,16 @@ void wanted_sort(struct wanted *wanted)
 	qsort(wanted->list, wanted->nr, sizeof(*wanted->list), compare_wanted);
 }
 
-struct wanted_vport *wanted_find(const struct wanted *wanted, const struct vport_spec *spec)
+static int compare_name(const void *name, const void *entry)
 {
-	return bsearch(&(struct wanted_vport){.spec = spec}, wanted->list, wanted->nr,
-		       sizeof(*wanted->list), compare_wanted);
+	return strcmp(name, ((const struct wanted_vport *)entry)->spec->name);
+}
+
+struct wanted_vport *wanted_find(const struct wanted *wanted, const char *name)
+{
+	return wanted->nr ? bsearch(name, wanted->list, wanted->nr, sizeof(*wanted->list),
+				    compare_name)
+			  : NULL;
 }
 
 struct vport_spec *wanted_change(struct wanted_vport *wanted)
@@ -317,71 +363,115 @@ void vports_note_saved(const struct instance *instance)
 		log_errno(r, "cannot write %s", path);
 }
 
-int vports_prepare_file(const struct instance *instance, const struct wanted *wanted,
-			struct prepared_file *prepared)
+void vports_write_discard(struct vports_write *write)
 {
+	if (write->name[0])
+		cleanup_close(&write->sector.fd);
+	write->name[0] = '\0';
+	file_discard(&write->file);
+}
+
+static int prepare_whole(const struct vports *vports, const struct wanted *wanted,
+			 struct prepared_file *prepared)
+{
+	_cleanup_wanted_ struct wanted all = {calloc(wanted->nr + 1, sizeof(*all.list)),
+					      .gone = wanted->gone};
 	_cleanup_json_ json_t *list = json_array();
 	_cleanup_free_ char *text = NULL;
 	char path[PATH_MAX];
 	size_t bytes = 0;
 	int r;
 
-	for (size_t i = 0; i < wanted->nr; i++)
-		json_array_append_new(list, spec_to_json(wanted->list[i].spec));
-	if (list && json_array_size(list) == wanted->nr)
+	for (; all.list && all.nr < wanted->nr; all.nr++)
+		all.list[all.nr].spec = wanted->list[all.nr].spec;
+	r = all.list ? wanted_extend(&all, vports, NULL) : -ENOMEM;
+	for (size_t i = 0; i < all.nr; i++)
+		json_array_append_new(list, spec_to_json(all.list[i].spec));
+	if (r == 0 && list && json_array_size(list) == all.nr)
 		text = list_file_text("vports", list, &bytes);
-	state_dir_path(instance, VPORTS_FILE, path);
+	state_dir_path(vports->instance, VPORTS_FILE, path);
 	r = text ? file_prepare(path, text, bytes, prepared) : -ENOMEM;
 	return r < 0 ? fail_errno(r, "cannot write %s", path) : 0;
 }
 
-int vports_commit_file(struct vports *vports, struct prepared_file *prepared)
+/* False: the whole file must be written. */
+static bool prepare_sector(struct vports *vports, const struct vport_spec *spec, bool gone,
+			   struct vports_write *write)
 {
-	int r = file_commit(prepared);
-
-	vports->unsaved = r < 0;
-	return r < 0 ? fail_errno(r, "cannot replace %s", prepared->path) : 0;
-}
-
-bool vports_prepare_append(const struct vports *vports, const struct vport_spec *spec,
-			   struct list_append *append)
-{
-	_cleanup_json_ json_t *entry = spec_to_json(spec);
+	_cleanup_json_ json_t *entry = gone ? NULL : spec_to_json(spec);
 	char path[PATH_MAX];
 
+	strcpy(write->name, spec->name);
+	write->sector.fd = -1;
+	if (!vports->unsaved && (gone || entry) &&
+	    list_write_prepare(&vports->file, state_dir_path(vports->instance, VPORTS_FILE, path),
+			       spec->name, entry, &write->sector))
+		return true;
+	vports_write_discard(write);
+	return false;
+}
+
+int vports_prepare_file(struct vports *vports, const struct wanted *wanted,
+			struct vports_write *write)
+{
+	const struct vport *gone = wanted->gone;
+
+	if (wanted->nr + (gone != NULL) != 1)
+		return prepare_whole(vports, wanted, &write->file);
 	/* An outdated entry could conflict with the new one, and stop the next start. */
-	if (vports->unsaved || vports->news.save_vports)
-		return false;
-	return entry && list_append_prepare(state_dir_path(vports->instance, VPORTS_FILE, path),
-					    entry, append);
+	vports_save_touched(vports);
+	if (prepare_sector(vports, gone ? gone->spec : wanted->list[0].spec, gone, write))
+		return 0;
+	return prepare_whole(vports, wanted, &write->file);
 }
 
-int vports_commit_append(struct vports *vports, const struct list_append *append)
+int vports_commit_file(struct vports *vports, struct vports_write *write)
 {
+	const bool whole = !write->name[0];
 	char path[PATH_MAX];
-	int r = list_append_commit(append);
+	int r;
 
+	if (whole)
+		list_file_forget(&vports->file);
+	r = whole ? file_commit(&write->file)
+		  : list_write_commit(&vports->file, write->name, &write->sector);
 	vports->unsaved = r < 0;
-	return r < 0 ? fail_errno(r, "cannot write %s",
+	return r < 0 ? fail_errno(r, "cannot %s %s", whole ? "replace" : "write",
 				  state_dir_path(vports->instance, VPORTS_FILE, path))
 		     : 0;
 }
 
 void vports_save(struct vports *vports)
 {
-	_cleanup_prepared_ struct prepared_file file = {};
-	_cleanup_wanted_ struct wanted wanted = {};
-	int r = wanted_list(vports, 0, &wanted)
-			?: vports_prepare_file(vports->instance, &wanted, &file);
+	_cleanup_vports_write_ struct vports_write write = {};
+	int r = prepare_whole(vports, &(struct wanted){}, &write.file)
+			?: vports_commit_file(vports, &write);
 
-	if (r == 0)
-		r = file_commit(&file);
 	vports->unsaved = r < 0;
+	vports->news.unsaved = (struct slot_set){};
 	for (size_t i = 0; i < vports->nr && r == 0; i++)
 		if (!vports->list[i]->listed)
 			r = vport_set_listed(vports->object, vports->list[i], true);
 	if (r < 0)
 		log_errno(r, "the list of vports on disk differs from the vports in the kernel");
+}
+
+/* Each sector takes a sync, so many vports are saved sooner in a whole file. */
+#define SECTORS_AT_ONCE 16
+
+void vports_save_touched(struct vports *vports)
+{
+	struct slot_set *unsaved = &vports->news.unsaved;
+
+	slot_set_foreach (unsaved, slot) {
+		_cleanup_vports_write_ struct vports_write write = {};
+
+		if (unsaved->nr > SECTORS_AT_ONCE || !vports->slots[slot]->listed ||
+		    !prepare_sector(vports, vports->slots[slot]->spec, false, &write) ||
+		    vports_commit_file(vports, &write) < 0)
+			vports_save(vports);
+		slot_set_put(unsaved, slot, false);
+	}
 }
 
 /* ---- Switches -------------------------------------------------------------------------------- */

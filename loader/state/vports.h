@@ -15,6 +15,7 @@
 #include "loader/kernel/hooks.h"
 #include "api/model/links.h"
 #include "loader/kernel/vport_maps.h"
+#include "slot_set.h"
 #include "vport_index.h"
 
 /* The vports of an instance: the list, its file vports.json, and their state in the kernel. */
@@ -31,14 +32,25 @@ struct vports {
 	struct vport *slots[DFW_MAX_VPORTS];
 	struct vport_index index; /* the index of `slots`: see vports_reindex() */
 	uint64_t changes;	  /* counts the changes of `index` */
-	bool unsaved;		  /* the last write of vports.json has failed */
-	/* Work that is deferred until a request has been answered. Code that changes state sets a
-	 * flag; cluster_link.c acts on it at the end of each turn of the loop. */
+	struct list_file file;	  /* vports.json */
+	bool unsaved;		  /* its last write has failed */
+	/* The vports whose inactive bank may have another config or other rules. */
+	struct slot_set uneven;
+	/* Work that is deferred until a request has been answered. vports_touch() notes it, and
+	 * cluster_link.c does it at the end of each turn of the loop. */
 	struct {
-		bool vports; /* a vport has changed: tell dfwsyncd, for the other hosts */
-		bool save_vports, save_remote; /* vports.json, remote-vports.json */
+		struct slot_set untold;	   /* to dfwsyncd, for the other hosts */
+		struct slot_set unsettled; /* the active tables may lack a change */
+		struct slot_set unsaved;   /* vports.json lacks a change */
+		json_t *gone;		   /* the uuids of removed vports, or NULL */
+		bool all;		   /* dfwsyncd needs the whole list */
+		bool save_remote;
 	} news;
 };
+
+/* Must follow each change of a listed vport outside a revision, if dfwsyncd or the policy can see
+ * it. With `save`, vports.json has to get the change, too. */
+void vports_touch(struct vports *vports, const struct vport *vport, bool save);
 
 struct vport *vports_find(const struct vports *vports, const char *name);
 struct vport *vports_find_uuid(const struct vports *vports, const uint8_t uuid[16]);
@@ -80,25 +92,34 @@ void vports_reindex(struct vports *vports, const struct vport *vport);
 void vports_note_saved(const struct instance *instance);
 bool vports_were_saved(const struct instance *instance);
 struct wanted;
-/* Writes `wanted` to a temporary file, which file_commit renames to vports.json. */
-int vports_prepare_file(const struct instance *instance, const struct wanted *wanted,
-			struct prepared_file *prepared);
-/* Puts the prepared file in its place. An error (logged) means a broken disk, not a full one. */
-int vports_commit_file(struct vports *vports, struct prepared_file *prepared);
 
-/* These append one vport to vports.json, in two steps. False: the whole file must be written. */
-bool vports_prepare_append(const struct vports *vports, const struct vport_spec *spec,
-			   struct list_append *append);
-int vports_commit_append(struct vports *vports, const struct list_append *append);
+/* A write of vports.json that is ready: one sector if one vport changes, or else a whole file. */
+struct vports_write {
+	char name[DFW_VPORT_NAME_LEN]; /* the vport's; "": there is no sector */
+	struct list_write sector;
+	struct prepared_file file;
+};
 
-/* Writes the current list to vports.json after a change in the kernel. Errors are only logged. */
+void vports_write_discard(struct vports_write *write);
+#define _cleanup_vports_write_ _cleanup_(vports_write_discard)
+
+/* Prepares the file for a change. `write` starts as zeros. Errors are logged. */
+int vports_prepare_file(struct vports *vports, const struct wanted *wanted,
+			struct vports_write *write);
+/* Makes the prepared change. An error (logged) means a broken disk, not a full one. */
+int vports_commit_file(struct vports *vports, struct vports_write *write);
+
+/* These write vports.json after a change in the kernel: all of the list, or the vports that were
+ * touched for it. Errors are only logged. */
 void vports_save(struct vports *vports);
+void vports_save_touched(struct vports *vports);
 
 /* Detaches the vport, removes it from the kernel and frees it. It must be in neither the list nor
  * the active revision. */
 void vport_remove(const struct vports *vports, struct vport *vport);
 
-/* The vports as they will be after a change: the input of the compiler and of vports.json. */
+/* Some vports as they will be after a change; the others stay as they are. This is the input of a
+ * revision and of vports.json. */
 
 struct wanted_vport {
 	struct vport *vport; /* for a new vport, may be NULL until the commit */
@@ -110,17 +131,21 @@ struct wanted_vport {
 struct wanted {
 	struct wanted_vport *list; /* sorted by name */
 	size_t nr;
+	const struct vport *gone; /* a vport to remove, or NULL */
 };
 
 void wanted_free(struct wanted *wanted);
 #define _cleanup_wanted_ _cleanup_(wanted_free)
 
-/* Lists the vports as they are, with space for `more`. Returns 0, or -ENOMEM (logged). */
-int wanted_list(const struct vports *vports, size_t more, struct wanted *wanted);
+/* Adds the listed vports that `wanted` lacks, as they are: those in `slots`, or all with NULL.
+ * Entries move. Returns 0, or -ENOMEM (logged). */
+int wanted_extend(struct wanted *wanted, const struct vports *vports, const struct slot_set *slots);
+/* Removes the entries that change nothing. */
+void wanted_reduce(struct wanted *wanted);
 /* Sorts the list after entries were appended. */
 void wanted_sort(struct wanted *wanted);
-/* Finds the entry with the spec's name. */
-struct wanted_vport *wanted_find(const struct wanted *wanted, const struct vport_spec *spec);
+/* Finds the entry of this name, or returns NULL. */
+struct wanted_vport *wanted_find(const struct wanted *wanted, const char *name);
 /* Returns a private copy of the entry's spec, for the caller to change. NULL: no memory. */
 struct vport_spec *wanted_change(struct wanted_vport *wanted);
 

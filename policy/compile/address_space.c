@@ -26,7 +26,6 @@ struct own_set {
 struct address_node {
 	struct prefix prefix;
 	bool listed; /* has an element */
-	bool owned;  /* is a vport's own address */
 	uint32_t nr_own;
 	uint32_t capacity_own; /* capacity of `many`; 0: `one` is in use */
 	union {
@@ -201,8 +200,7 @@ static void node_remove(struct address_space *space, const struct prefix *prefix
 		break;
 	}
 	gone = above ? *above : NULL;
-	if (!gone || gone->nr_own || gone->listed || gone->owned ||
-	    (gone->children[0] && gone->children[1]))
+	if (!gone || gone->nr_own || gone->listed || (gone->children[0] && gone->children[1]))
 		return;
 	*above = gone->children[0] ? gone->children[0] : gone->children[1];
 	node_free(gone);
@@ -422,7 +420,7 @@ int address_space_change(struct address_space *space, const struct dfw_addr *add
 		return r;
 	if (node->listed && bits == DFW_ADDR_BITS && changed)
 		*list_push(NULL, &space->graves) = *address;
-	if (!node->listed && !node->owned)
+	if (!node->listed)
 		node_remove(space, &prefix);
 	return 0;
 }
@@ -439,29 +437,9 @@ int address_space_purge(struct address_space *space, size_t max, struct address_
 		if (!node || node->nr_own || !node->listed)
 			continue;
 		r = node_list(space, node, NULL, changes);
-		if (!node->owned)
-			node_remove(space, &prefix);
+		node_remove(space, &prefix);
 	}
 	return r;
-}
-
-void address_space_own(struct address_space *space, const struct dfw_addr *address, bool owned)
-{
-	const struct prefix prefix = prefix_of(address, DFW_ADDR_BITS);
-	const struct address_node *around;
-	struct address_node *node = node_make(space, &prefix, &around);
-
-	node->owned = owned;
-	if (!owned && !node->listed)
-		node_remove(space, &prefix);
-}
-
-bool address_space_owned(const struct address_space *space, const struct dfw_addr *address)
-{
-	const struct prefix prefix = prefix_of(address, DFW_ADDR_BITS);
-	const struct address_node *node = node_find(space, &prefix);
-
-	return node && node->owned;
 }
 
 /* The innermost listed node of the tree that holds the prefix. */

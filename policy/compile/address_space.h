@@ -80,10 +80,6 @@ int address_space_change(struct address_space *space, const struct dfw_addr *add
 /* Removes the elements of up to `max` addresses that are in no set. */
 int address_space_purge(struct address_space *space, size_t max, struct address_changes *changes);
 
-/* Marks or unmarks the address as a vport's own. */
-void address_space_own(struct address_space *space, const struct dfw_addr *address, bool owned);
-bool address_space_owned(const struct address_space *space, const struct dfw_addr *address);
-
 /* The class of the innermost prefix, of its family, that holds the address; 0: none. */
 uint32_t address_space_class(const struct address_space *space, const struct dfw_addr *address);
 

@@ -677,7 +677,6 @@ static int compile_policy(void *data)
 	build_classes(compiler);
 	build_rulesets(compiler);
 	build_compiled_hash(compiler);
-	copy_vports(compiler);
 	return 0;
 }
 
@@ -746,9 +745,6 @@ void compiled_free(struct compiled *compiled)
 	free(compiled->prefixes4);
 	free(compiled->l4);
 	free(compiled->vports);
-	for (size_t i = 0; i < compiler->nr_copies; i++)
-		free(compiler->copies[i]);
-	free(compiler->copies);
 	address_space_free(&compiler->addresses);
 	free(compiler->v4.nodes);
 	arena_free(&compiler->ruleset_scratch);

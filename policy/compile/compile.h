@@ -137,11 +137,6 @@ struct compiled_group {
 	struct set_list present; /* its members at run time, by index in compiler.members */
 };
 
-struct vport_copy {
-	struct policy_vport vport;
-	size_t ruleset[DFW_DIRECTIONS];
-};
-
 /* Are the vport's addresses known? */
 static inline bool vport_has_addresses(const struct policy_vport *vport)
 {
@@ -173,11 +168,6 @@ struct compiler {
 	struct v4_tree v4;
 	struct classes classes;
 	struct compiled *out;
-	/* Copies of the compiled vports, sorted by name. They outlast the compile. */
-	struct vport_copy **copies;
-	size_t nr_copies;
-	/* The prefixes of all of them. No change in place adds or removes one. */
-	LIST_OF(struct policy_prefix) vport_prefixes;
 };
 
 const struct operand_list *operands_of(const struct rule *rule, enum rule_end end);
@@ -188,11 +178,5 @@ struct rule_list *find_list(const struct compiler *compiler, uint32_t *entries, 
 			    enum dfw_direction direction, bool no_addresses);
 /* Makes the compiled tables point to the current tree of IPv4 prefixes. */
 void show_v4_tree(struct compiler *compiler);
-/* Keeps copies of the vports, for compiled_change_vports(). */
-void copy_vports(struct compiler *compiler);
-/* Returns a deep copy in one malloc'd block, or NULL if memory ran out. */
-struct vport_copy *copy_vport(const struct policy_vport *vport);
-/* Marks or unmarks the vport's addresses as owned in the address space. */
-void own_addresses(struct address_space *space, const struct policy_vport *vport, bool owned);
 
 #endif

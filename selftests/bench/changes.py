@@ -1,15 +1,16 @@
 # SPDX-License-Identifier: GPL-2.0
-"""Rows in turns with the first release, and rows of changes to a large group."""
+"""Rows in turns with the first release, and rows of changes to a large group or host."""
 import json
 import resource
 import statistics
 import subprocess
 import time
 from frames import DENIED, DRAWS, FLOWS, NEW_SOURCE, Row, progress
-from place import BUILD, HERE, TOOLS, Dfw, Host, RealHost, inside, rules_of
+from place import BUILD, DAEMONS, HERE, TOOLS, Dfw, Host, RealHost, inside, rules_of
 
 TIME_LIMIT = 2      # a command or a start may take twice its time in the release
 FRAME_LIMIT = 1.05  # a frame may take no longer; this much is noise
+EDIT_LIMIT = 3      # `vport set` and `vport del` may take three times as long as `vport add`
 MANY = FLOWS["1k"]
 
 
@@ -154,3 +155,36 @@ def groups(options):
                 ("round trip of a change, 99 %", told["p99_us"], "us", None),
                 ("work of dfwd for a change", work, "us", 1000),
                 ("pings lost meanwhile", lost, "pings", 0))]
+
+
+def full_host(options):
+    """One VM's vport comes, changes its tag and its rules, and goes, on a full host."""
+    nr = 1000 if options.quick else 10000
+    host = Host("fh", ["a"])
+    daemon = Dfw(host, {})
+    files = {
+        "policy.dfw": "".join(f"r{i}: allow in from tag app=a{i % 20} to tag app=a{i // 10} "
+                              f"service tcp {1000 + i}\n" for i in range(200)),
+        "vports": "".join(f"p{i} --dev none{i} --mac 02:00:00:01:{i >> 8:02x}:{i & 255:02x} "
+                          f"--ip 10.100.{i // 250}.{i % 250 + 1} --tag app=a{i % 20}\n"
+                          for i in range(1, nr))}
+    for name, text in files.items():
+        with open(f"{daemon.work}/{name}", "w", encoding="ascii") as file:
+            file.write(text)
+    daemon.ctl("policy", "apply", daemon.work + "/policy.dfw")
+    daemon.ctl("vport", "apply", daemon.work + "/vports")
+    steps = {"del": lambda: daemon.ctl("vport", "del", "a"),
+             "add": lambda: daemon.ctl("vport", "add", "a", "--dev", "tapa", "--mac", host.mac("a"),
+                                       "--ip", host.ip("a"), "--tag", "app=a1"),
+             "set": lambda: daemon.ctl("vport", "set", "a", "--tag", "app=a2")}
+    # The first round warms up.
+    rounds = [{name: timed(daemon, step)[""] for name, step in steps.items()}
+              for _ in range(options.rounds + 1)][1:]
+    ms = {name: statistics.median(one[name] for one in rounds) for name in steps}
+    # Later parts shall not run beside so many vports.
+    daemon.end()
+    DAEMONS.remove(daemon)
+    return [{"name": f"vport {name} beside {nr:,} vports", "figure": ms[name], "unit": "ms",
+             "limit": None} for name in ("add", "set", "del")] + [
+        {"name": f"vport {name} / vport add, beside {nr:,}", "figure": ms[name] / ms["add"],
+         "unit": "times", "limit": EDIT_LIMIT} for name in ("set", "del")]

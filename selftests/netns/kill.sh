@@ -59,8 +59,8 @@ interrupted_add() {
         lists "vm1 vm2 vm3" && decided
 }
 interrupted_del() {
-    killed_at rename "$STATE/vports.json.new" ctl vport del vm3 && lists "vm1 vm2 vm3" &&
-        killed_at fsync "$STATE" ctl vport del vm3 && lists "vm1 vm2" && decided
+    killed_at pwrite64 "$STATE/vports.json" ctl vport del vm3 && lists "vm1 vm2 vm3" &&
+        killed_at fdatasync "$STATE/vports.json" ctl vport del vm3 && lists "vm1 vm2" && decided
 }
 if command -v strace >/dev/null; then
     it "killed between kernel and disk: a vport that was being added is removed, and can be added" \

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * dfwd adds most vports by a short way: see loader/realise/addition.h. A start compiles all vports
- * from vports.json, which is the long way. So a restart must change no config and no verdict.
+ * dfwd adds, changes and removes most vports in place, in the kernel and in vports.json. A start
+ * compiles all vports from that file. So a restart must change no config and no verdict.
  */
 #include <sys/stat.h>
 
@@ -27,7 +27,8 @@
 #define TEN(text) text text text text text text text text text text
 #define LONG_TEXT TEN(TEN("xy"))
 
-enum way { SHORT, LONG };
+/* A change's work for all vports. */
+enum way { SHORT = 0, COMPILES = 1, REWRITES = 2 };
 
 /* VM 2 and the following ones. Each has these fields instead of those of host_vport(). */
 static const struct {
@@ -36,15 +37,15 @@ static const struct {
 	const char *fields;
 } cases[] = {
 	{"a member of a group", SHORT, "{\"tags\": {\"role\": \"web\"}}"},
-	{"a vport with rules that no other has", LONG, "{\"tags\": {\"role\": \"db\"}}"},
+	{"a vport with rules that no other has", COMPILES, "{\"tags\": {\"role\": \"db\"}}"},
 	{"the second one with these rules", SHORT, "{\"tags\": {\"role\": \"db\"}}"},
 	{"a profile, VLANs, IPv6 and a share group", SHORT,
 	 "{\"profile\": \"loose\", \"vlans\": [5], \"ips\": [\"fd77::5\"], \"share\": \"s\"}"},
-	{"a prefix", LONG, "{\"ips\": [\"10.77.0.6/31\"], \"tags\": {\"role\": \"web\"}}"},
-	{"an address in that prefix", LONG, "{}"},
-	{"the first reserved address", LONG, "{\"ips\": [\"240.0.0.8\"]}"},
+	{"a prefix", SHORT, "{\"ips\": [\"10.77.0.6/31\"], \"tags\": {\"role\": \"web\"}}"},
+	{"an address in that prefix, whose vport then has none", COMPILES, "{}"},
+	{"the first reserved address", COMPILES, "{\"ips\": [\"240.0.0.8\"]}"},
 	{"a vport beside a reserved address", SHORT, "{}"},
-	{"an entry that is longer than a sector", LONG,
+	{"an entry that is longer than a sector", REWRITES,
 	 "{\"tags\": {\"a\": \"" LONG_TEXT "\", \"b\": \"" LONG_TEXT "\"}}"},
 };
 
@@ -98,23 +99,70 @@ static void check_against_restart(void)
 	CHECK(memcmp(before.reaches, after.reaches, sizeof(after.reaches)) == 0);
 }
 
-/* Only the long way replaces vports.json. */
-static enum way add(const char *fields)
+/* The calls of the last change() that changed the kernel or the disk. */
+static int64_t calls;
+
+static json_int_t compilations(void)
+{
+	_cleanup_json_ json_t *reply = host_request("status", NULL);
+
+	return json_number(json_object_get(reply, "result"), "changes_staged");
+}
+
+/* Takes `arguments`, and adds `fields` to them. */
+static unsigned int change(const char *command, json_t *arguments, const char *fields)
 {
 	_cleanup_free_ char *path = host_text("/var/lib/dfw/%s/vports.json", host->instance);
+	const json_int_t compiled = compilations();
 	_cleanup_json_ json_t *file = NULL;
-	json_t *vport = host_vport(++nr_vms);
 	struct stat before = {}, after = {};
 
 	stat(path, &before);
-	CHECK(json_object_update_new(vport, json_loads(fields, 0, NULL)) == 0);
-	if (!CHECK(host_asks("vport-add", vport)))
+	CHECK(json_object_update_new(arguments, json_loads(fields, 0, NULL)) == 0);
+	*host->calls_left = INT32_MAX;
+	if (!CHECK(host_asks(command, arguments)))
 		printf("# %s\n", host->said);
+	calls = INT32_MAX - __atomic_exchange_n(host->calls_left, 0, __ATOMIC_SEQ_CST);
 	stat(path, &after);
 	/* Previous versions read the file in this way. */
 	file = json_load_file(path, 0, NULL);
 	CHECK(json_array_size(json_object_get(file, "vports")) == nr_vms);
-	return before.st_ino == after.st_ino ? SHORT : LONG;
+	return (before.st_ino == after.st_ino ? 0 : REWRITES) |
+	       (compilations() == compiled ? 0 : COMPILES);
+}
+
+static unsigned int add(const char *fields)
+{
+	return change("vport-add", host_vport(++nr_vms), fields);
+}
+
+static unsigned int set(int vm, const char *fields)
+{
+	return change("vport-set", json_pack("{s:o}", "name", json_sprintf("vm%d", vm)), fields);
+}
+
+static unsigned int del_last(void)
+{
+	return change("vport-del", json_pack("{s:o}", "name", json_sprintf("vm%d", nr_vms--)),
+		      "{}");
+}
+
+/* Returns the least calls of three rounds, since dfwd's ticks add some. */
+static int64_t calls_of_changes(void)
+{
+	int64_t least = INT64_MAX;
+
+	for (int round = 0; round < 3; round++) {
+		int64_t sum;
+
+		CHECK(del_last() == SHORT);
+		sum = calls;
+		CHECK(add("{\"tags\": {\"role\": \"web\"}}") == SHORT);
+		sum += calls;
+		CHECK(set(nr_vms, "{\"tags\": {\"role\": \"db\"}}") == SHORT);
+		least = sooner_of(least, sum + calls);
+	}
+	return least;
 }
 
 /* Whether a new vport is refused because VM 1 has this field. */
@@ -141,13 +189,14 @@ static void check_conflict_moves(const char *from, const char *to)
 
 int main(void)
 {
+	int64_t few = 0;
+
 	host_begin();
 	TEST("a list that has become empty takes a vport in place")
 	{
 		CHECK(dfwd_start() && applies(POLICY));
-		CHECK(add("{}") == LONG);
-		CHECK(host_asks("vport-del", json_pack("{s:s}", "name", "vm1")));
-		nr_vms--;
+		CHECK(add("{}") == (COMPILES | REWRITES));
+		CHECK(del_last() == REWRITES);
 		CHECK(add("{}") == SHORT);
 	}
 	for (size_t i = 0; i < ARRAY_SIZE(cases); i++)
@@ -156,15 +205,41 @@ int main(void)
 			CHECK(add(cases[i].fields) == cases[i].way);
 			check_against_restart();
 		}
+	TEST("a vport changes its groups, rules and address, and goes")
+	{
+		CHECK(set(1, "{\"tags\": {\"role\": \"web\"}}") == SHORT && reaches(1, 2, 7000));
+		CHECK(set(2, "{\"tags\": {\"role\": \"db\"}}") == SHORT && reaches(1, 2, 7002));
+		CHECK(set(2, "{\"tags\": {}}") == SHORT && !reaches(1, 2, 7002));
+		/* This flip must not bring back the previous rules of VM 2. */
+		CHECK(set(3, "{\"tags\": {}}") == SHORT && !reaches(1, 2, 7002));
+		CHECK(add("{\"tags\": {\"role\": \"web\"}}") == SHORT && reaches(nr_vms, 2, 7000));
+		CHECK(del_last() == SHORT && !reaches(nr_vms + 1, 2, 7000));
+		check_against_restart();
+	}
+	TEST("a prefix counts again when the last other vport has left it")
+	{
+		CHECK(!reaches(6, 2, 7000));
+		CHECK(set(7, "{\"ips\": [\"10.77.1.7\"]}") == SHORT && reaches(6, 2, 7000));
+		check_against_restart();
+		CHECK(add("{}") == SHORT);
+		few = calls_of_changes();
+	}
 	TEST("a file without blank sectors is rewritten, and that is rare")
 	{
 		int rewritten = 0;
 
 		while (nr_vms < MAX_VMS)
-			rewritten += add("{\"tags\": {\"role\": \"web\"}}") == LONG;
+			rewritten += add("{\"tags\": {\"role\": \"web\"}}") == REWRITES;
 		CHECK(rewritten >= 1 && rewritten <= 3);
 		CHECK(reaches(MAX_VMS, 2, 7000) && !reaches(MAX_VMS, 2, 7001));
 		check_against_restart();
+	}
+	TEST("changes take as many calls beside many vports as beside few")
+	{
+		const int64_t many = calls_of_changes();
+
+		printf("# %d and %d calls\n", (int)few, (int)many);
+		CHECK(few > 0 && many <= few + 4);
 	}
 	TEST("conflicts follow a vport's address, MAC and device")
 	{

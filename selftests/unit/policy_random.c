@@ -1059,7 +1059,7 @@ static int compile_anew(const struct policy *policy, struct compiled **compiled,
 	return r;
 }
 
-static size_t in_place, anew, added_alone;
+static size_t in_place, anew, vports_in_place;
 
 static int change_member(const struct policy *policy, struct compiled *compiled, bool in, int i,
 			 struct compiled_changes *changes)
@@ -1127,37 +1127,38 @@ static void random_vport_change(void)
 	}
 }
 
-/* Adds the last vport by the short way, which must find the same rules as the long one. */
-static int add_alone(struct compiled *compiled, struct compiled_changes *changes)
-{
-	const struct compiled_vport *whole = &compiled->vports[compiled->nr_vports - 1];
-	struct compiled_vport fit;
-
-	if (compiled_fit_new_vport(compiled, &list[nr_vports - 1], &fit) < 0 ||
-	    memcmp(fit.ruleset, whole->ruleset, sizeof(fit.ruleset)) != 0 ||
-	    memcmp(&fit.profile, &whole->profile, sizeof(fit.profile)) != 0)
-		return -EINVAL;
-	added_alone++;
-	return compiled_add_vport(compiled, &list[nr_vports - 1], &fit, changes);
-}
-
+/* Gives the change all vports, so that those which stay must cancel out. */
 static int change_vports(struct compiled *compiled, struct compiled_changes *changes)
 {
-	struct compiled_vport *fit = NULL;
-	size_t nr_fit;
-	int before = nr_vports, r;
+	static struct random_vport old[MAX_VPORTS];
+	static struct policy_vport before[MAX_VPORTS];
+	struct vports_change change = {before, (size_t)nr_vports, list, 0};
+	int r = 0;
 
+	memcpy(old, vports, sizeof(old));
+	for (int i = 0; i < nr_vports; i++) {
+		before[i] = list[i];
+		before[i].name = old[i].name;
+		before[i].tags = old[i].tags;
+		before[i].addresses = old[i].addresses;
+	}
 	random_vport_change();
 	list_random_vports();
-	r = compiled_fit_vports(compiled, list, (size_t)nr_vports, &fit, &nr_fit);
-	if (r == 0) {
-		free(compiled->vports);
-		compiled->vports = fit;
-		compiled->nr_vports = nr_fit;
-		if (nr_vports > before && list[before].here && chance(50))
-			return add_alone(compiled, changes);
-		r = compiled_change_vports(compiled, list, (size_t)nr_vports, changes);
+	change.nr_after = (size_t)nr_vports;
+	free(compiled->vports);
+	compiled->vports = calloc(MAX_VPORTS, sizeof(*compiled->vports));
+	if (!compiled->vports)
+		abort();
+	compiled->nr_vports = 0;
+	for (size_t i = 0; i < change.nr_after && r == 0; i++) {
+		if (!list[i].here)
+			continue;
+		compiled->vports[compiled->nr_vports].vport = i;
+		r = compiled_fit_vport(compiled, &list[i],
+				       &compiled->vports[compiled->nr_vports++]);
 	}
+	r = r ?: compiled_change_vports(compiled, &change, changes);
+	vports_in_place += r == 0;
 	return r;
 }
 
@@ -1290,7 +1291,7 @@ int main(int argc, char **argv)
 		CHECK(wrong == 0);
 		CHECK(nr < 100 || refused < nr / 3);
 		CHECK(nr < 100 || in_place > nr);
-		CHECK(nr < 100 || added_alone > 0);
+		CHECK(nr < 100 || vports_in_place > 0);
 	}
 	return check_done();
 }

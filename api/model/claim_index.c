@@ -1,0 +1,155 @@
+// SPDX-License-Identifier: GPL-2.0
+#include <search.h>
+
+#include "addr.h"
+#include "claim_index.h"
+#include "hash.h"
+#include "util.h"
+
+/* ---- Keys ------------------------------------------------------------------------------------ */
+
+struct claim_key claim_of_uuid(const uint8_t uuid[16])
+{
+	struct claim_key key = {.kind = CLAIM_UUID, .bits = DFW_ADDR_BITS};
+
+	memcpy(key.value.bytes, uuid, sizeof(key.value.bytes));
+	return key;
+}
+
+struct claim_key claim_of_name(const char *name)
+{
+	const uint64_t hash = hash_bytes(0, name, strlen(name));
+	struct claim_key key = {.kind = CLAIM_NAME, .bits = DFW_ADDR_BITS};
+
+	memcpy(key.value.bytes, &hash, sizeof(hash));
+	return key;
+}
+
+struct claim_key claim_of_prefix(const struct dfw_addr *address, uint32_t bits)
+{
+	struct claim_key key = {.value = *address, .kind = CLAIM_ADDRESS, .bits = (uint8_t)bits};
+
+	if (bits < DFW_ADDR_BITS)
+		addr_mask(&key.value, bits);
+	return key;
+}
+
+size_t claims_of_vport(const struct policy_vport *vport, const uint8_t uuid[16], void *owner,
+		       struct claim_key *keys)
+{
+	size_t nr = 0;
+
+	keys[nr++] = claim_of_uuid(uuid);
+	keys[nr++] = claim_of_name(vport->name);
+	for (size_t i = 0; i < vport->nr_addresses; i++)
+		keys[nr++] = claim_of_prefix(&vport->addresses[i], DFW_ADDR_BITS);
+	for (size_t i = 0; i < vport->nr_prefixes; i++)
+		keys[nr++] = claim_of_prefix(&vport->prefixes[i].address, vport->prefixes[i].bits);
+	for (size_t i = 0; i < nr; i++) {
+		keys[i].uuid = uuid;
+		keys[i].owner = owner;
+	}
+	return nr;
+}
+
+/* ---- The tree -------------------------------------------------------------------------------- */
+
+/* A prefix comes right before all that lies in it. A key without an owner precedes its equals. */
+static int by_claim(const void *a, const void *b)
+{
+	const struct claim_key *left = a, *right = b;
+	const int order = left->kind - right->kind
+				  ?: memcmp(&left->value, &right->value, sizeof(left->value))
+				  ?: left->bits - right->bits;
+
+	if (order || !left->uuid)
+		return order ?: -1;
+	return memcmp(left->uuid, right->uuid, 16)
+		       ?: ((uintptr_t)a > (uintptr_t)b) - ((uintptr_t)a < (uintptr_t)b);
+}
+
+int claim_index_add(struct claim_index *index, const struct claim_key *keys, size_t nr)
+{
+	for (size_t i = 0; i < nr; i++) {
+		if (!tsearch(&keys[i], &index->root, by_claim)) {
+			claim_index_remove(index, keys, i);
+			return -ENOMEM;
+		}
+		index->nr_of_length[keys[i].bits]++;
+	}
+	return 0;
+}
+
+void claim_index_remove(struct claim_index *index, const struct claim_key *keys, size_t nr)
+{
+	for (size_t i = 0; i < nr; i++) {
+		tdelete(&keys[i], &index->root, by_claim);
+		index->nr_of_length[keys[i].bits]--;
+	}
+}
+
+const struct claim_key *claim_index_any(const struct claim_index *index)
+{
+	return index->root ? *(const struct claim_key *const *)index->root : NULL;
+}
+
+/* ---- Searching ------------------------------------------------------------------------------- */
+
+struct descent {
+	const struct claim_key *after;
+	const struct claim_key **least;
+};
+
+/* Leads tfind() down to a leaf. The last turn to the left was at the next greater key. */
+static int descend(const void *data, const void *key)
+{
+	const struct descent *descent = data;
+
+	if (by_claim(descent->after, key) >= 0)
+		return 1;
+	*descent->least = key;
+	return -1;
+}
+
+/* Returns the first key after this one, or NULL. */
+static const struct claim_key *key_after(const struct claim_index *index,
+					 const struct claim_key *after)
+{
+	const struct claim_key *least = NULL;
+
+	tfind(&(struct descent){after, &least}, &index->root, descend);
+	return least;
+}
+
+/* Whether the key is `wanted`. With `inside`, it may also lie in that prefix. */
+static bool claim_matches(const struct claim_key *key, const struct claim_key *wanted, bool inside)
+{
+	struct dfw_addr value = key->value;
+
+	if (inside && wanted->bits < DFW_ADDR_BITS)
+		addr_mask(&value, wanted->bits);
+	return key->kind == wanted->kind && (inside || key->bits == wanted->bits) &&
+	       memcmp(&value, &wanted->value, sizeof(value)) == 0;
+}
+
+void *claim_index_next(const struct claim_index *index, struct claim_search *search)
+{
+	const struct claim_key *key = &search->key;
+
+	if (key->kind != CLAIM_ADDRESS && search->bits < key->bits)
+		search->bits = key->bits;
+	for (; search->bits <= key->bits; search->bits++) {
+		const bool last = search->bits == key->bits;
+		struct claim_key wanted;
+
+		if (!last && !index->nr_of_length[search->bits])
+			continue;
+		wanted = claim_of_prefix(&key->value, search->bits);
+		wanted.kind = key->kind;
+		search->found = key_after(index, search->found ?: &wanted);
+		if (search->found && claim_matches(search->found, &wanted, last))
+			return search->found->owner;
+		search->found = NULL;
+	}
+	return NULL;
+}

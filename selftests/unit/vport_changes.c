@@ -1,0 +1,440 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * dfwd settles a change of vports among the few that it concerns, changes the tables in place, and
+ * appends to a journal. The slow twin settles all vports, compiles them, and keeps them in memory.
+ */
+#include <sys/stat.h>
+
+#include "addr.h"
+#include "api/model/holdings.h"
+#include "api/model/remote_file.h"
+#include "check.h"
+#include "file.h"
+#include "json.h"
+#include "policy/compile/compile.h"
+#include "policy_files.h"
+
+/* Each vport has all rules, so that each compilation numbers the sets alike. */
+#define POLICY                                                     \
+	"default in drop\ndefault out allow\n"                     \
+	"group web { tag role=web, 10.0.0.3 }\n"                   \
+	"group dfw-reserved { tag role=root }\n"                   \
+	"a: drop in from tag role=db service tcp 1\n"              \
+	"b: allow in from web service tcp 2\n"                     \
+	"c: allow in from vport \"v1*\" service tcp 3\n"           \
+	"d: allow in from any-vport, 10.0.0.16/29 service tcp 4\n" \
+	"e: allow in from tag role=root service tcp 5\n"
+#define IDS	  14 /* the first few may be on this host, too */
+#define LOCALS	  4
+#define ADDRESSES 40
+
+static struct policy *policy;
+static struct remote_vports remote;
+static struct vport_spec *locals[LOCALS];
+static struct holdings holdings;
+static struct compiled *compiled;
+static uint64_t state;
+
+/* The work of the last change. */
+static struct work {
+	size_t settled, written;
+	bool in_place;
+} work;
+
+static uint32_t below(uint32_t limit)
+{
+	state = state * 6364136223846793005ULL + 1442695040888963407ULL;
+	return (uint32_t)(state >> 33) % limit;
+}
+
+/* ---- The vports ------------------------------------------------------------------------------ */
+
+static json_t *vport_json(unsigned int id, unsigned int name, const char *role)
+{
+	return json_pack("{s:o, s:o, s:i, s:s, s:s, s:[], s:[], s:[], s:[], s:{s:s}, s:b}", "name",
+			 json_sprintf("v%u", name), "uuid",
+			 json_sprintf("00000000-0000-4000-8000-%012x", id), "epoch", 1, "host", "h",
+			 "dev", "t", "macs", "ips", "shared_ips", "learned", "tags", "role", role,
+			 "attached", true);
+}
+
+static void give(json_t *vport, const char *key, json_t *address)
+{
+	json_array_append_new(json_object_get(vport, key), address);
+}
+
+static json_t *random_vport(unsigned int id, unsigned int name)
+{
+	static const char *const roles[] = {"web", "db", "root", "none"};
+	static const char *const marks[] = {"ended", "vacant", "plain", "late", "lost"};
+	json_t *vport = vport_json(id, name, roles[below(ARRAY_SIZE(roles))]);
+	const uint32_t first = below(ADDRESSES), size = 1 + below(5);
+
+	if (below(6))
+		give(vport, "ips", json_sprintf("10.0.0.%u", first + 1));
+	if (!below(3))
+		give(vport, below(2) ? "learned" : "shared_ips",
+		     json_sprintf("10.0.0.%u", (first + 1 + below(8)) % ADDRESSES + 1));
+	if (!below(4))
+		give(vport, "ips",
+		     json_sprintf("10.0.0.%u/%u", below(2 * ADDRESSES) >> size << size, 32 - size));
+	if (!below(8))
+		json_object_set_new(vport, "share", json_string("s"));
+	json_object_set_new(vport, "attached", json_boolean(below(4)));
+	for (size_t i = 0; i < ARRAY_SIZE(marks); i++)
+		if (!below(7))
+			json_object_set_new(vport, marks[i], json_true());
+	return vport;
+}
+
+static void put(json_t *vport)
+{
+	_cleanup_json_ json_t *list = json_pack("[o]", vport);
+
+	CHECK(remote_vports_put(&remote, list) >= 0);
+}
+
+static void change_remote(unsigned int ids)
+{
+	const unsigned int id = below(ids);
+
+	if (below(4) || !remote.nr)
+		put(random_vport(id, below(4) ? id : below(ids)));
+	else
+		remote_vports_drop(&remote, remote.list[below((uint32_t)remote.nr)]->uuid);
+}
+
+static const struct vport_spec *find_local(const void *data, const char *name)
+{
+	(void)data;
+	for (size_t i = 0; i < LOCALS; i++)
+		if (locals[i] && strcmp(locals[i]->name, name) == 0)
+			return locals[i];
+	return NULL;
+}
+
+/* ---- Both ways ------------------------------------------------------------------------------- */
+
+static struct compiled *compile_all(struct settlement *all)
+{
+	const struct vport_spec *specs[LOCALS];
+	struct vport_change change = {policy, &remote, .changed = specs};
+	struct compiled *new = NULL;
+	struct policy_errors errors;
+
+	for (size_t i = 0; i < LOCALS; i++)
+		if (locals[i])
+			specs[change.nr_changed++] = locals[i];
+	if (!CHECK(settle_all(all, &change) == 0) ||
+	    !CHECK(policy_compile(policy, all->now.vports, all->now.nr, &new, &errors) == 0))
+		exit(EXIT_FAILURE);
+	return new;
+}
+
+static void forget_changes(void)
+{
+	json_decref(remote.unsettled);
+	remote.unsettled = json_object();
+}
+
+static void start_over(void)
+{
+	_cleanup_(settlement_free) struct settlement all = {};
+
+	compiled_free(compiled);
+	holdings_free(&holdings);
+	compiled = compile_all(&all);
+	CHECK(holdings_take(&holdings, &all) == 0);
+	forget_changes();
+}
+
+/* A packet must see the old or the new class of an address, so no element is written twice. */
+static bool is_one_step(const struct address_changes *changes)
+{
+	for (size_t i = 0; i < changes->nr; i++)
+		for (size_t k = 0; k < i; k++)
+			if (memcmp(&changes->items[i].address, &changes->items[k].address,
+				   sizeof(struct dfw_addr)) == 0)
+				return false;
+	return true;
+}
+
+/* Brings the noted changes, and that of `local` if it is not NULL, into the tables. */
+static void settle(const struct vport_spec *local)
+{
+	const struct vport_change change = {policy, &remote, find_local,
+					    NULL,   &local,  local != NULL};
+	_cleanup_(settlement_free) struct settlement some = {};
+	struct compiled_changes changes = {};
+	int r = settle_change(&some, &holdings, &change);
+
+	r = r
+		    ?: compiled_change_vports(compiled,
+					      &(struct vports_change){some.before, some.was.nr,
+								      some.now.vports, some.now.nr},
+					      &changes);
+	work = (struct work){some.was.nr + some.now.nr, changes.addresses.nr, r == 0};
+	CHECK(r == 0 ? is_one_step(&changes.addresses) : r == -ENOTSUP || r == -ENOSPC);
+	CHECK(holdings_take(&holdings, &some) == 0);
+	compiled_changes_free(&changes);
+	forget_changes();
+}
+
+/* Returns a bit for each set that has the address. */
+static uint64_t sets_in(const struct compiled *tables, unsigned int host)
+{
+	const struct dfw_addr address = {.bytes = {[10] = 0xff, 0xff, 10, 0, 0, (uint8_t)host}};
+	const struct address_space *space = &tables->compiler->addresses;
+	const struct address_class *class =
+		space->classes.items[address_space_class(space, &address)];
+	uint64_t sets = 0;
+
+	for (uint32_t i = 0; i < class->nr; i++)
+		sets |= 1ULL << class->sets[i];
+	return sets;
+}
+
+static uint64_t all_sets(const struct compiled *tables)
+{
+	return (1ULL << tables->compiler->address_sets.nr) - 1;
+}
+
+static bool equals_twin(void)
+{
+	_cleanup_(settlement_free) struct settlement all = {};
+	struct compiled *twin = compile_all(&all);
+	bool same = CHECK(holdings_match(&holdings, &all));
+
+	/* Only tables that were compiled for a vport in quarantine have the sets of its rules. */
+	for (unsigned int host = 0; host < 3 * ADDRESSES && same && work.in_place; host++)
+		same = CHECK(!((sets_in(compiled, host) ^ sets_in(twin, host)) &
+			       all_sets(compiled) & all_sets(twin)));
+	compiled_free(twin);
+	return same;
+}
+
+/* The vport 0 stays, so that there are rule sets. */
+static void begin(void)
+{
+	_cleanup_json_ json_t *first = vport_json(0, 0, "none");
+
+	remote_vports_free(&remote);
+	for (size_t i = 0; i < LOCALS; i++)
+		spec_free(TAKE_PTR(locals[i]));
+	CHECK(spec_from_json(first, &locals[0]) == 0);
+	start_over();
+}
+
+/* Changes a few vports at once. */
+static void change_randomly(void)
+{
+	const unsigned int id = 1 + below(LOCALS - 1);
+	_cleanup_spec_ struct vport_spec *old = NULL;
+	_cleanup_json_ json_t *json = NULL;
+
+	for (uint32_t i = below(3); i > 0; i--)
+		change_remote(IDS);
+	if (below(3)) {
+		settle(NULL);
+		return;
+	}
+	old = TAKE_PTR(locals[id]);
+	json = random_vport(id, id);
+	if (below(4) && spec_from_json(json, &locals[id]) == 0)
+		locals[id]->attached = !locals[id]->vacant && below(4);
+	settle(locals[id] ?: old);
+}
+
+static void test_twin(void)
+{
+	size_t nr = 0, in_place = 0;
+	bool same = true;
+
+	TEST("changes of a few vports lead to the tables that a compilation of all gives")
+	{
+		for (uint64_t seed = 1; seed <= (check_quickly() ? 5 : 25) && same; seed++) {
+			state = seed;
+			begin();
+			for (int step = 0; step < 100 && same; step++, nr++) {
+				change_randomly();
+				same = equals_twin();
+				if (!same)
+					printf("# seed %d, step %d\n", (int)seed, step);
+				in_place += work.in_place;
+				if (!work.in_place)
+					start_over();
+			}
+		}
+		printf("# %zu of %zu in place\n", in_place, nr);
+		CHECK(in_place > nr * 3 / 4);
+	}
+}
+
+/* ---- The work at two sizes ------------------------------------------------------------------- */
+
+static char folder[] = "/dev/shm/dfw-changes.XXXXXX";
+
+static const char *path_of(const char *file)
+{
+	static char path[PATH_MAX];
+
+	snprintf(path, sizeof(path), "%s/%s", folder, file);
+	return path;
+}
+
+static json_t *plain_vport(unsigned int id, unsigned int address, const char *role)
+{
+	json_t *vport = vport_json(id, id, role);
+
+	give(vport, "ips", json_sprintf("10.1.%u.%u", address / 200, address % 200 + 1));
+	return vport;
+}
+
+#define KINDS 5
+
+struct cost {
+	struct work works[KINDS];
+	off_t bytes;
+};
+
+static void measure(unsigned int nr, struct cost *cost)
+{
+	json_t *router = vport_json(1, 1, "db");
+	struct stat before = {}, after = {};
+	struct remote_file file = {};
+
+	begin();
+	give(router, "ips", json_string("10.0.0.0/8"));
+	put(router);
+	for (unsigned int i = 2; i < nr; i++)
+		put(plain_vport(i, i, "web"));
+	start_over();
+	remote_file_save(&file, &remote, folder, false);
+	stat(path_of(REMOTE_VPORTS_FILE), &before);
+	for (int kind = 0; kind < KINDS; kind++) {
+		/* A tag changes, a vport comes, takes a used address, and goes; one more goes. */
+		if (kind < 3)
+			put(kind == 0 ? plain_vport(7, 7, "db")
+				      : plain_vport(20000, kind == 1 ? 20000 : 9, "db"));
+		else
+			remote_vports_drop(&remote,
+					   remote.list[kind == 3 ? remote.nr - 1 : 9]->uuid);
+		settle(NULL);
+		cost->works[kind] = work;
+		remote_file_save(&file, &remote, folder, false);
+	}
+	CHECK(equals_twin());
+	CHECK(stat(path_of(REMOTE_VPORTS_FILE), &after) == 0 && after.st_ino == before.st_ino);
+	CHECK(stat(path_of(REMOTE_VPORTS_JOURNAL), &after) == 0);
+	cost->bytes = after.st_size;
+}
+
+static void test_sizes(void)
+{
+	TEST("a change takes the same work at 100 and 2,000 vports, also within a router's prefix")
+	{
+		struct cost few, many;
+
+		measure(100, &few);
+		measure(2000, &many);
+		for (int i = 0; i < KINDS; i++) {
+			CHECK(many.works[i].in_place && many.works[i].settled < 10);
+			CHECK(many.works[i].settled == few.works[i].settled);
+			CHECK(many.works[i].written &&
+			      many.works[i].written == few.works[i].written);
+		}
+		/* The journal's number has a random length. */
+		CHECK(many.bytes < few.bytes + 16);
+	}
+}
+
+/* ---- The journal ----------------------------------------------------------------------------- */
+
+static bool disk_has(const json_t *wanted)
+{
+	_cleanup_(remote_vports_free) struct remote_vports read = {};
+	_cleanup_json_ json_t *list =
+		remote_file_restore(&read, folder) == 0 ? remote_vports_json(&read) : NULL;
+
+	return json_equal(list, wanted);
+}
+
+static bool disk_is_current(void)
+{
+	_cleanup_json_ json_t *list = remote_vports_json(&remote);
+
+	return disk_has(list);
+}
+
+static void test_journal(void)
+{
+	_cleanup_json_ json_t *before = NULL;
+	_cleanup_free_ char *text = NULL;
+	struct remote_file file = {};
+	size_t bytes = 0;
+
+	begin();
+	TEST("the list and its journal give the vports after each change")
+	{
+		for (int i = 0; i < 150; i++) {
+			change_remote(60);
+			remote_file_save(&file, &remote, folder, false);
+			CHECK(disk_is_current());
+		}
+	}
+	TEST("a change whose write was interrupted does not count")
+	{
+		remote_file_save(&file, &remote, folder, true);
+		before = remote_vports_json(&remote);
+		put(plain_vport(99, 99, "db"));
+		remote_file_save(&file, &remote, folder, false);
+		CHECK(!disk_has(before));
+		if (!CHECK(file_read(path_of(REMOTE_VPORTS_JOURNAL), 4096, &text, &bytes) == 0))
+			exit(EXIT_FAILURE);
+		for (size_t i = 1; i < bytes; i += 20)
+			CHECK(truncate(path_of(REMOTE_VPORTS_JOURNAL), (off_t)(bytes - i)) == 0 &&
+			      disk_has(before));
+	}
+	TEST("the journal of a previous list does not count")
+	{
+		put(plain_vport(99, 99, "web"));
+		remote_file_save(&file, &remote, folder, true);
+		CHECK(file_replace(path_of(REMOTE_VPORTS_JOURNAL), text, bytes) == 0);
+		CHECK(disk_is_current());
+	}
+	TEST("a damaged line is reported, and no bytes make the reader fail in another way")
+	{
+		size_t damaged = 0;
+
+		put(plain_vport(99, 99, "db"));
+		remote_file_save(&file, &remote, folder, false);
+		free(TAKE_PTR(text));
+		if (!CHECK(file_read(path_of(REMOTE_VPORTS_JOURNAL), 4096, &text, &bytes) == 0))
+			exit(EXIT_FAILURE);
+		for (size_t at = 0; at < bytes; at += 3) {
+			_cleanup_json_ json_t *json = NULL;
+			const char kept = text[at];
+			int r;
+
+			text[at] = (char)below(256);
+			CHECK(file_replace(path_of(REMOTE_VPORTS_JOURNAL), text, bytes) == 0);
+			r = remote_file_read(folder, &json);
+			CHECK(r == 0 || r == -EBADMSG);
+			damaged += r < 0;
+			text[at] = kept;
+		}
+		CHECK(damaged > 0);
+	}
+}
+
+int main(void)
+{
+	policy = must_parse(POLICY);
+	if (!policy || !mkdtemp(folder))
+		return EXIT_FAILURE;
+	test_twin();
+	test_sizes();
+	test_journal();
+	directory_remove(folder);
+	return check_done();
+}
