@@ -76,7 +76,7 @@ static const struct field cluster_status_fields[] = {
 	{"hosts[].dfwd", IS_BOOLEAN, "true: its dfwd is running"},
 	{"hosts[].secrets", IS_ARRAY, "a sentence for each of its secrets that others can read"},
 	{"hosts[].free_bytes", IS_INTEGER,
-	 "the space on its disk; this field and the next are missing if its dfwd does not answer"},
+	 "the space on its disk; this field and the next are missing if it does not answer"},
 	{"hosts[].clock_offset_ms", IS_INTEGER, "its clock minus the median of the hosts' clocks"},
 	{"hosts[].error", IS_STRING | OR_NULL,
 	 "why the host does not follow or answer; null: there is no problem"},

@@ -3,6 +3,9 @@
 #include <string.h>
 
 #include "api/ops/problems.h"
+#include "api/pins/event_text.h"
+#include "clock.h"
+#include "file.h"
 #include "json.h"
 #include "log.h"
 #include "sync/daemon/commands.h"
@@ -26,13 +29,15 @@ static int syncd_host(struct syncd *d, struct control_call *call, const json_t *
 {
 	(void)arguments;
 	control_done(call,
-		     json_pack("{s:s, s:I, s:I, s:b, s:I, s:s?, s:I, s:o}", "version", DFW_VERSION,
-			       "starts", (json_int_t)d->cluster.incarnation, "uptime_ms",
-			       (json_int_t)(d->loop.now_ms - d->started_ms), "dfwd",
+		     json_pack("{s:s, s:I, s:I, s:b, s:I, s:s?, s:I, s:o, s:I, s:I}", "version",
+			       DFW_VERSION, "starts", (json_int_t)d->cluster.incarnation,
+			       "uptime_ms", (json_int_t)(d->loop.now_ms - d->started_ms), "dfwd",
 			       dfwd_connected(d), "flipped_ago_us",
 			       (json_int_t)generations_flipped_ago_us(d), "error",
 			       decisions_error(d), "flipped", (json_int_t)d->generations.flipped,
-			       "secrets", secrets_readable(d->instance)));
+			       "secrets", secrets_readable(d->instance), "clock_ms",
+			       (json_int_t)event_time_us(monotonic_ns()) / 1000, "free_bytes",
+			       (json_int_t)file_system_free(d->disk.dir)));
 	return 0;
 }
 

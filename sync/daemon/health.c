@@ -43,7 +43,6 @@ static void add_health(json_t *host, const json_t *response, json_int_t median_m
 {
 	const json_int_t bytes = json_number(json_object_get(response, "answer"), "free_bytes");
 
-	json_object_set_new(host, "free_bytes", json_integer(bytes));
 	json_object_set_new(host, "clock_offset_ms",
 			    json_integer(clock_base_ms(response) - median_ms));
 	if (bytes < DISK_FULL_BYTES && json_number(host, "behind") && !json_text(host, "error"))

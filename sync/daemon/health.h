@@ -4,8 +4,8 @@
 
 #include <jansson.h>
 
-/* Adds to `hosts` of cluster-status the `answers` of query_gather() to host-health: "free_bytes",
- * "clock_offset_ms", and an "error" for a host that is behind with a full disk. */
+/* Adds to `hosts` of cluster-status the `answers` of query_gather() to "host": "clock_offset_ms",
+ * and an "error" for a host that is behind with a full disk. */
 void health_merge(json_t *hosts, const json_t *answers);
 
 #endif

@@ -85,6 +85,7 @@ static const struct sock_filter filter[] = {
 	ALLOW(openat),
 	ALLOW(newfstatat),
 	ALLOW(fstat),
+	ALLOW(statfs),
 	ALLOW(lseek),
 	ALLOW(pread64),
 	ALLOW(pwrite64),

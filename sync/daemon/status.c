@@ -55,7 +55,6 @@ struct status {
 	struct syncd *d;
 	struct control_call *call;
 	json_t *hosts;
-	json_t *answers, *health; /* from each dfwsyncd and dfwd; NULL: not complete yet */
 	struct manifest manifest;
 	uint32_t writer;
 };
@@ -168,6 +167,7 @@ static void merge_answers(struct status *status, const json_t *answers, struct f
 			json_object_set(entry, "error", json_object_get(response, "error"));
 		else
 			json_object_update(entry, answer);
+		json_object_del(entry, "clock_ms");
 		json_object_del(entry, "flipped");
 		json_object_del(entry, "flipped_ago_us");
 		add_flip(flips, response, status->manifest.active.number);
@@ -183,7 +183,6 @@ static void on_status_answers(void *data, json_t *answers)
 {
 	_cleanup_json_ json_t *owned = answers;
 	_cleanup_free_ struct status *status = data;
-	_cleanup_json_ json_t *health = status->health;
 	struct syncd *d = status->d;
 	struct flips flips = {};
 	char writer[WIRE_TEXT_LEN];
@@ -195,7 +194,7 @@ static void on_status_answers(void *data, json_t *answers)
 		return;
 	}
 	merge_answers(status, owned, &flips);
-	health_merge(status->hosts, health);
+	health_merge(status->hosts, owned);
 	result = json_pack("{s:s, s:s, s:s?, s:s, s:o, s:I, s:I, s:I, s:o, s:o, s:o, "
 			   "s:o, s:o, s:I, s:I, s:o, s:s?, s:o}",
 			   "instance", d->instance, "host", d->cluster.config.name, "writer",
@@ -215,25 +214,6 @@ static void on_status_answers(void *data, json_t *answers)
 	control_done(status->call, result);
 }
 
-/* Both daemons of each host are asked at once. The later gathering ends the call. */
-static void on_dfwsyncds(void *data, json_t *answers)
-{
-	struct status *status = data;
-
-	status->answers = answers;
-	if (status->health)
-		on_status_answers(status, answers);
-}
-
-static void on_dfwds(void *data, json_t *answers)
-{
-	struct status *status = data;
-
-	status->health = answers ?: json_null();
-	if (status->answers)
-		on_status_answers(status, status->answers);
-}
-
 int syncd_cluster_status(struct syncd *d, struct control_call *call, const json_t *arguments)
 {
 	struct status *status;
@@ -251,13 +231,11 @@ int syncd_cluster_status(struct syncd *d, struct control_call *call, const json_
 		status->writer = d->cluster.host;
 	add_self(status);
 	sync_each_member(d->cluster.sync, add_member_status, status);
-	r = query_gather(d, 0, json_pack("{s:s}", "what", "host"), ASK_MS, on_dfwsyncds, status);
+	r = query_gather(d, 0, json_pack("{s:s}", "what", "host"), ASK_MS, on_status_answers,
+			 status);
 	if (r < 0) {
 		json_decref(status->hosts);
 		free(status);
-	} else if (query_gather(d, 0, json_pack("{s:s}", "what", "host-health"), ASK_MS, on_dfwds,
-				status) < 0) {
-		on_dfwds(status, NULL);
 	}
 	return r;
 }
