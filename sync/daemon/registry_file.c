@@ -8,30 +8,12 @@
 #include "file.h"
 #include "log.h"
 #include "sync/daemon/daemon.h"
-#include "sync/hash.h"
+#include "sync/registry_format.h"
 
-#define REGISTRY_MAGIC	 0x3179727473696772ULL /* "rgistry1" */
 #define REGISTRY_LONGEST (1U << 30)
 #define REGISTRY_SLACK	 (256U << 10)
 #define REFILL_MS	 10000 /* every live host has been heard by then */
 #define REWRITE_MS	 10000 /* after a failed write */
-
-/* The head is written after each part, so it shows a file that was cut short between parts. */
-struct registry_head {
-	uint64_t magic;
-	uint64_t length; /* the bytes of all parts */
-	uint32_t host;
-	uint32_t whole;
-	uint64_t checksum;
-};
-
-struct registry_part {
-	uint64_t checksum; /* covers the bytes and their length */
-	uint64_t length;
-	uint8_t bytes[WIRE_FRAME];
-};
-
-#define PART_HEAD offsetof(struct registry_part, bytes)
 
 static const char *registry_path(const struct syncd *d, const char *suffix, char path[PATH_MAX])
 {
@@ -39,46 +21,7 @@ static const char *registry_path(const struct syncd *d, const char *suffix, char
 	return path;
 }
 
-static struct registry_head registry_head(const struct syncd *d, uint64_t length, bool whole)
-{
-	struct registry_head head = {REGISTRY_MAGIC, length, d->cluster.host, whole, 0};
-
-	head.checksum = sync_hash_bytes(&head, sizeof(head), 0);
-	return head;
-}
-
 /* ---- Reading --------------------------------------------------------------------------------- */
-
-/* Loads the intact parts. Returns 0, or -EBADMSG if anything is missing. */
-static int load_parts(struct syncd *d, const char *bytes, size_t nr)
-{
-	struct registry_head head, right;
-	struct reader reader;
-	uint64_t checksum, length;
-	int r = 0;
-
-	reader_init(&reader, bytes, nr);
-	get_bytes(&reader, &head, sizeof(head));
-	right = registry_head(d, head.length, head.whole);
-	if (memcmp(&head, &right, sizeof(head)) != 0)
-		return -EBADMSG;
-	while (reader_left(&reader) &&
-	       (size_t)(reader.at - (const uint8_t *)bytes) - sizeof(head) < head.length) {
-		get_u64(&reader, &checksum);
-		get_u64(&reader, &length);
-		if (reader.bad || length > reader_left(&reader) ||
-		    checksum != sync_hash_bytes(reader.at, length, 0))
-			return -EBADMSG;
-		/* The entries of a host whose certificate no longer holds are refused. */
-		if (sync_load(d->cluster.sync, reader.at, length) < 0)
-			head.whole = false;
-		reader.at += length;
-	}
-	if (nr - sizeof(head) < head.length)
-		r = -EBADMSG;
-	d->registry_file.whole = r == 0 && head.whole;
-	return r;
-}
 
 void registry_file_open(struct syncd *d)
 {
@@ -93,8 +36,9 @@ void registry_file_open(struct syncd *d)
 				       .whole_ms = d->loop.now_ms + REFILL_MS,
 				       .errors = file->errors};
 	if (r == 0)
-		r = load_parts(d, bytes, nr);
-	if (r == 0 || r == -ENOENT)
+		r = registry_load(d->cluster.sync, d->cluster.host, bytes, nr);
+	file->whole = r > 0;
+	if (r >= 0 || r == -ENOENT)
 		return;
 	file->errors++;
 	log_error("%s is damaged or cannot be read: it is set aside, and refilled from other hosts",
@@ -104,14 +48,6 @@ void registry_file_open(struct syncd *d)
 }
 
 /* ---- Writing --------------------------------------------------------------------------------- */
-
-/* Returns the part's whole length; 0: nothing is unsaved. */
-static size_t next_part(struct syncd *d, bool anew, struct registry_part *part)
-{
-	part->length = sync_save(d->cluster.sync, anew, part->bytes);
-	part->checksum = sync_hash_bytes(part->bytes, part->length, 0);
-	return part->length ? PART_HEAD + part->length : 0;
-}
 
 static int write_registry_at(int fd, const void *bytes, size_t nr, uint64_t at)
 {
@@ -123,7 +59,7 @@ static int write_registry_at(int fd, const void *bytes, size_t nr, uint64_t at)
 static int write_registry_head(struct syncd *d)
 {
 	const struct registry_head head =
-		registry_head(d, d->registry_file.length, d->registry_file.whole);
+		registry_head(d->cluster.host, d->registry_file.length, d->registry_file.whole);
 
 	return write_registry_at(d->registry_file.fd, &head, sizeof(head), 0);
 }
@@ -136,7 +72,7 @@ static int append_parts(struct syncd *d)
 	size_t nr;
 	int r = 0;
 
-	while (r == 0 && (nr = next_part(d, false, &part))) {
+	while (r == 0 && (nr = registry_next_part(d->cluster.sync, false, &part))) {
 		r = write_registry_at(file->fd, &part, nr,
 				      sizeof(struct registry_head) + file->length);
 		file->length += r == 0 ? nr : 0;
@@ -162,11 +98,11 @@ static int rewrite_registry(struct syncd *d)
 		if (!more)
 			return -ENOMEM;
 		bytes = more;
-		nr = next_part(d, used == sizeof(head), &part);
+		nr = registry_next_part(d->cluster.sync, used == sizeof(head), &part);
 		memcpy(bytes + used, &part, nr);
 		used += nr;
 	} while (nr);
-	head = registry_head(d, used - sizeof(head), file->whole);
+	head = registry_head(d->cluster.host, used - sizeof(head), file->whole);
 	memcpy(bytes, &head, sizeof(head));
 	r = file_replace(registry_path(d, "", path), bytes, used);
 	if (r < 0)
@@ -186,7 +122,7 @@ static void mark_outdated(const struct syncd *d)
 
 	if (fd < 0 || read(fd, &head, sizeof(head)) != sizeof(head))
 		return;
-	head = registry_head(d, head.length, false);
+	head = registry_head(d->cluster.host, head.length, false);
 	write_registry_at(fd, &head, sizeof(head), 0);
 }
 

@@ -10,9 +10,8 @@ struct syncd;
 #define REGISTRY_FILE "registry"
 
 /*
- * Keeps the other hosts and their registry entries across restarts (R9 in docs/sync-design.md). The
- * file is a head and then parts from sync_save(), each with a length and a checksum. A change
- * appends a part. The file is rewritten at each start, and when it has doubled.
+ * Keeps the other hosts and their registry entries across restarts (R9 in docs/sync-design.md), in
+ * the form of <sync/registry_format.h>. A change appends a part. The file is rewritten at each start, and when it has doubled.
  */
 struct registry_file {
 	bool open;
