@@ -44,6 +44,7 @@ struct peer {
 	bool shares;   /* has a member of the vport's share group: gets changes at once */
 	uint8_t status;
 	uint32_t stream;
+	uint32_t start; /* its host's incarnation when the stream began */
 	uint32_t credit;
 	uint64_t sent;
 	uint64_t acked;
@@ -140,6 +141,7 @@ struct core_vport {
 	int64_t prune_ms;
 	struct peer peers[PEERS_MAX];
 	size_t nr_peers;
+	bool chooses; /* its replica hosts are chosen at its next tick */
 	struct stream_reading reading;
 	struct move move;
 	struct ledger disk; /* its record in the ledger */
@@ -156,6 +158,8 @@ struct core_vport {
 	int64_t expires_ms;  /* RELEASED and NONE: when to forget the vport */
 	int64_t withdraw_ms; /* when to delete our registry entry (R8); 0: never */
 	int64_t next_ms;     /* when its next tick is due */
+	uint64_t ticked;     /* the number of the host's tick in which it had its last one */
+	size_t timer;	     /* its index in the host's `timers` */
 };
 
 /* Are the flows here a copy of another host's log? */
@@ -226,6 +230,9 @@ struct sync {
 	struct core_vport **vports; /* by id */
 	size_t nr_vports;
 	size_t vports_capacity;
+	struct core_vport **timers; /* the same vports, as a binary heap by (next_ms, ticked) */
+	size_t timers_capacity;
+	uint64_t ticks;
 	uint32_t last_stream;
 	uint64_t replica_flows;
 	bool shares;	      /* a vport of this host is, or was, in a share group */
@@ -241,17 +248,16 @@ static inline void wake(struct sync *sync, int64_t at)
 	sync->next = earlier(sync->next, at);
 }
 
-static inline void vport_wake(struct sync *sync, struct core_vport *vport, int64_t at)
-{
-	vport->next_ms = earlier(vport->next_ms, at);
-	wake(sync, vport->next_ms);
-}
-
 /* vport_roles.c */
 void advance(struct sync *sync, int64_t wall);
 struct core_vport *vport_find(const struct sync *sync, struct uuid id);
 struct core_vport *vport_get(struct sync *sync, struct uuid id); /* NULL: no memory */
 void vport_forget(struct sync *sync, struct core_vport *vport);	 /* frees it */
+/* The vport gets a tick at that time, or sooner. */
+void vport_wake(struct sync *sync, struct core_vport *vport, int64_t at);
+/* Returns a vport that is due and has had no tick in this one of the host, or NULL. It is not due
+ * again until it is woken. */
+struct core_vport *vport_take_due(struct sync *sync);
 int vport_describe(struct core_vport *vport, struct slice description);
 void vport_clear_flows(struct sync *sync, struct core_vport *vport);
 /* Ends the vport's move, successful or not. */

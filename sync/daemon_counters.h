@@ -22,16 +22,18 @@
 /* The daemon's own counters, beside the network's (XPORT_COUNTERS) and the core's (SYNC_COUNTERS).
  * dfwctl takes its descriptions from these tables. */
 
-#define SYNCD_COUNTERS(X)                                                                  \
-	X(changes_lost, datapath.losses,                                                   \
-	  "changes of flows that the kernel's ring had no space for")                      \
-	X(ended_late, datapath.ended_late, "retries to end a flow that another CPU held")  \
-	X(not_shared, datapath.not_shared,                                                 \
-	  "flows from other members of share groups that the kernel did not take")         \
-	X(registry_errors, registry_file.errors,                                           \
-	  "failed writes and damaged copies of the registry on disk")                      \
-	X(questions_unanswered, queries.timeouts, "requests to hosts that did not answer") \
-	X(questions_refused, queries.refused,                                              \
+#define SYNCD_COUNTERS(X)                                                                          \
+	X(changes_lost, datapath.losses,                                                           \
+	  "changes of flows that the kernel's ring had no space for")                              \
+	X(ended_late, datapath.ended_late, "retries to end a flow that another CPU held")          \
+	X(not_shared, datapath.not_shared,                                                         \
+	  "flows from other members of share groups that the kernel did not take")                 \
+	X(vport_turns, datapath.turns, "times that the daemon has worked on a vport of this host") \
+	X(vports_compared, remote.compared, "comparisons of a vport with the copy that dfwd has")  \
+	X(registry_errors, registry_file.errors,                                                   \
+	  "failed writes and damaged copies of the registry on disk")                              \
+	X(questions_unanswered, queries.timeouts, "requests to hosts that did not answer")         \
+	X(questions_refused, queries.refused,                                                      \
 	  "requests refused because the host may not ask them, or asks too many")
 
 #endif

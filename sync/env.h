@@ -183,8 +183,11 @@ struct sync_env {
 	void (*member_changed)(void *data, const struct member_record *member);
 	/* Another host's struct host_info has changed. May be NULL. */
 	void (*host_changed)(void *data);
-	/* A vport in the registry is new, changed or gone. May be NULL. */
-	void (*vport_changed)(void *data, uint32_t host, struct uuid vport);
+	/* A vport in the registry is new, changed or gone; one of this host too. May be NULL. */
+	void (*vport_changed)(void *data, struct uuid vport);
+	/* The core has worked on a vport of the datapath. Its role, its move and
+	 * sync_vport_followed() may have changed. May be NULL. */
+	void (*vport_ticked)(void *data, struct uuid vport);
 
 	/* Shared store only. Begins to replace the manifest that was read at `revision` (0: none).
 	 * Returns 0, and sync_policy_committed follows later; or a negative errno, and nothing has

@@ -84,6 +84,13 @@ static bool proven(const struct members *members, uint32_t host)
 	return !env->host_proven || env->host_proven(env->data, host);
 }
 
+static bool is_worth_a_message(const struct members *members, uint32_t host)
+{
+	const struct sync_env *env = env_of_members(members);
+
+	return proven(members, host) && !(env->host_revoked && env->host_revoked(env->data, host));
+}
+
 /* Returns a random member for which `wanted` holds, or NULL if a few tries find none. Skips
  * unproven members: many invented hosts would crowd out the real ones. */
 static struct member *pick(const struct members *members, int64_t now,
@@ -97,8 +104,7 @@ static struct member *pick(const struct members *members, int64_t now,
 	for (size_t tries = 0; tries < 3 * nr && tries < 64; tries++) {
 		struct member *member = members->order[random_below(env, nr)];
 
-		if (wanted(member, now) && proven(members, member->host) &&
-		    !(env->host_revoked && env->host_revoked(env->data, member->host)))
+		if (wanted(member, now) && is_worth_a_message(members, member->host))
 			return member;
 	}
 	return NULL;
@@ -584,17 +590,37 @@ int64_t members_gossip_ms(const struct members *members)
 	return members->gossip_ms;
 }
 
+/* Returns the live host with the next id, in a ring. Like pick(), it leaves some out. */
+static const struct member *successor(const struct members *members)
+{
+	const struct hostmap *map = &members->map;
+	const size_t first = hostmap_lower(map, members->self.host);
+
+	for (size_t i = 0; i < map->nr; i++) {
+		const struct member *member = map->things[(first + i) % map->nr];
+
+		if (member->state == MEMBER_ALIVE && is_worth_a_message(members, member->host))
+			return member;
+	}
+	return NULL;
+}
+
+/* Random hosts make a change fast, but among ten hosts they miss one in a third of all changes. So
+ * a change also goes round a ring (Voulgaris and van Steen, "Hybrid Dissemination", 2007). */
 static void tick_gossip(struct members *members, int64_t now)
 {
 	struct gossip *gossip = members->gossip;
+	const struct member *next;
 
 	if (now < members_gossip_ms(members))
 		return;
+	next = gossip->fresh ? successor(members) : NULL;
 	gossip->fresh = false;
 	members->last_gossip_ms = now;
 	members->gossip_ms = now + GOSSIP_INTERVAL_MS;
 	for (size_t i = 0; i < GOSSIP_FANOUT && gossip->nr; i++) {
-		const struct member *member = pick(members, now, hears_gossip);
+		const struct member *member =
+			i == 0 && next ? next : pick(members, now, hears_gossip);
 		uint8_t bytes[WIRE_DATAGRAM];
 		struct writer packet;
 

@@ -236,7 +236,8 @@ static int take_ownership(struct sync *sync, struct core_vport *vport, uint64_t 
 
 static void publish_vport(struct sync *sync, struct core_vport *vport)
 {
-	sync->members_changed = true;
+	sync->members_changed |= sync->shares;
+	vport->chooses = true;
 	vport->withdraw_ms = 0;
 	if (registry_put(&sync->registry, ENTRY_VPORT, vport->id, vport->epoch,
 			 description_of(vport)))

@@ -68,29 +68,42 @@ static void grow_buckets(struct registry *registry)
 	free(old);
 }
 
+static struct entry **entry_chain(const struct registry *registry, struct origin *origin,
+				  uint8_t kind, struct uuid id)
+{
+	return kind == ENTRY_VPORT ? bucket_of(registry, id) : &origin->others;
+}
+
 static void index_entry(struct registry *registry, struct entry *entry)
 {
-	struct entry **bucket;
+	struct entry **chain;
 
-	if (entry->kind != ENTRY_VPORT)
-		return;
-	if (++registry->nr_vports > registry->nr_buckets)
+	if (entry->kind == ENTRY_VPORT && ++registry->nr_vports > registry->nr_buckets)
 		grow_buckets(registry);
-	bucket = bucket_of(registry, entry->id);
-	entry->next_in_bucket = *bucket;
-	*bucket = entry;
+	chain = entry_chain(registry, entry->origin, entry->kind, entry->id);
+	entry->next_in_bucket = *chain;
+	*chain = entry;
 }
 
 static void unindex_entry(struct registry *registry, struct entry *entry)
 {
-	struct entry **at;
+	struct entry **at = entry_chain(registry, entry->origin, entry->kind, entry->id);
 
-	if (entry->kind != ENTRY_VPORT)
-		return;
-	for (at = bucket_of(registry, entry->id); *at != entry;)
+	while (*at != entry)
 		at = &(*at)->next_in_bucket;
 	*at = entry->next_in_bucket;
-	registry->nr_vports--;
+	registry->nr_vports -= entry->kind == ENTRY_VPORT;
+}
+
+static struct entry *find_entry(const struct registry *registry, struct origin *origin,
+				uint8_t kind, struct uuid id)
+{
+	struct entry *entry = *entry_chain(registry, origin, kind, id);
+
+	while (entry && (entry->origin != origin || entry->kind != kind ||
+			 memcmp(&entry->id, &id, sizeof(id)) != 0))
+		entry = entry->next_in_bucket;
+	return entry;
 }
 
 const struct entry *registry_owner(const struct registry *registry, struct uuid vport)
@@ -164,17 +177,6 @@ static size_t upper(const struct origin *origin, uint64_t version)
 			high = middle;
 	}
 	return low;
-}
-
-static struct entry *find_entry(const struct origin *origin, uint8_t kind, const struct uuid *id)
-{
-	for (size_t i = 0; i < origin->nr; i++) {
-		struct entry *entry = origin->entries[i];
-
-		if (entry->kind == kind && !memcmp(&entry->id, id, sizeof(*id)))
-			return entry;
-	}
-	return NULL;
 }
 
 static void entry_free(struct registry *registry, struct entry *entry)
@@ -287,7 +289,7 @@ static int verify_record(const struct registry *registry, const struct origin *o
 static int apply_entry(struct registry *registry, struct origin *origin,
 		       const struct entry_record *record, uint64_t previous, bool rumour)
 {
-	struct entry *old = find_entry(origin, record->kind, &record->id), *entry;
+	struct entry *old = find_entry(registry, origin, record->kind, record->id), *entry;
 	int r;
 
 	if (old && old->version == record->version) {
@@ -433,8 +435,8 @@ bool registry_put_unsaved(struct registry *registry, bool anew, struct writer *p
 const struct entry *registry_get(const struct registry *registry, uint32_t host,
 				 enum entry_kind kind, struct uuid id)
 {
-	const struct origin *origin = hostmap_find(&registry->origins, host);
-	const struct entry *entry = origin ? find_entry(origin, kind, &id) : NULL;
+	struct origin *origin = hostmap_find(&registry->origins, host);
+	const struct entry *entry = origin ? find_entry(registry, origin, kind, id) : NULL;
 
 	return entry && !entry->deleted ? entry : NULL;
 }
@@ -461,7 +463,7 @@ static int sign_record(const struct registry *registry, struct entry_record *rec
 static int write_own(struct registry *registry, struct entry_record *record)
 {
 	struct origin *own = registry->own;
-	struct entry *old = find_entry(own, record->kind, &record->id), *entry;
+	struct entry *old = find_entry(registry, own, record->kind, record->id), *entry;
 	uint8_t signature[ENTRY_SIGNATURE];
 	int r;
 
@@ -477,6 +479,7 @@ static int write_own(struct registry *registry, struct entry_record *record)
 	registry->last_version = own->known = record->version;
 	registry->news = true;
 	gossip_tell(registry->gossip, &entry->rumour);
+	registry->changed(registry->data, entry);
 	return 0;
 }
 
@@ -526,7 +529,7 @@ int registry_rebase(struct registry *registry)
 int registry_put(struct registry *registry, enum entry_kind kind, struct uuid id, uint64_t epoch,
 		 struct slice value)
 {
-	const struct entry *old = find_entry(registry->own, (uint8_t)kind, &id);
+	const struct entry *old = find_entry(registry, registry->own, (uint8_t)kind, id);
 
 	if (value.nr > ENTRY_VALUE_MAX)
 		return -EMSGSIZE;
@@ -540,7 +543,7 @@ int registry_put(struct registry *registry, enum entry_kind kind, struct uuid id
 
 int registry_delete(struct registry *registry, enum entry_kind kind, struct uuid id)
 {
-	const struct entry *old = find_entry(registry->own, (uint8_t)kind, &id);
+	const struct entry *old = find_entry(registry, registry->own, (uint8_t)kind, id);
 	int r;
 
 	if (!old || old->deleted)

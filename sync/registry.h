@@ -17,7 +17,7 @@ struct origin;
 struct entry {
 	struct rumour rumour;
 	struct origin *origin;
-	struct entry *next_in_bucket; /* ENTRY_VPORT: hash chain in the table of vports */
+	struct entry *next_in_bucket; /* in the table of vports, or in its origin's `others` */
 	uint64_t version;
 	uint64_t previous; /* no live entry lies between this and `version` */
 	uint64_t epoch;
@@ -35,6 +35,7 @@ struct origin {
 	uint64_t known;
 	uint64_t saved; /* the version up to which registry_put_unsaved() has written the entries */
 	size_t nr_deleted;
+	struct entry *others;	/* the chain of its few entries that are no vports */
 	struct entry **entries; /* by version */
 	size_t nr;
 	size_t capacity;
@@ -56,7 +57,7 @@ struct registry {
 	size_t nr_vports;
 	bool news; /* an entry was written or received; anti-entropy clears it */
 
-	/* An entry of another host is new, changed or deleted. */
+	/* An entry is new, changed or deleted. */
 	void (*changed)(void *data, const struct entry *entry);
 	void *data;
 };

@@ -15,7 +15,7 @@
 #define PULL_TOMBSTONES 8192  /* a pulled vport keeps this many more than it has flows */
 #define SAFE_LAG_MS	50
 #define REPLICA_KEPT_MS 120000 /* how long a copy is kept without frames */
-#define REPLICA_LOOK_MS 10000
+#define REPLICA_LOOK_MS 30000
 #define RENEW_MS	1000
 #define READ_AHEAD	16 /* records of a frame whose flows are prefetched together */
 
@@ -29,8 +29,16 @@ struct peer *peer_find(struct core_vport *vport, uint32_t host)
 	return NULL;
 }
 
+static uint32_t start_of(const struct sync *sync, uint32_t host)
+{
+	const struct member *member = members_find(&sync->members, host);
+
+	return member ? (uint32_t)(member->incarnation >> 32) : 0;
+}
+
 void peer_restart(struct sync *sync, struct core_vport *vport, struct peer *peer)
 {
+	peer->start = start_of(sync, peer->host);
 	peer->stream = ++sync->last_stream;
 	peer->sent = peer->acked = 0;
 	peer->nr_in_way = 0;
@@ -70,6 +78,7 @@ void peer_drop(struct sync *sync, struct core_vport *vport, struct peer *peer)
 	put_flows_drop(&packet, &(struct flows_drop){.vport = vport->id, .epoch = vport->epoch});
 	sync->env->send(sync->env->data, peer->host, bytes, writer_used(&packet));
 	*peer = vport->peers[--vport->nr_peers];
+	vport_wake(sync, vport, sync->now);
 }
 
 bool peer_is_close(const struct sync *sync, const struct core_vport *vport, const struct peer *peer)
@@ -142,11 +151,21 @@ static bool send_flow_frame(struct sync *sync, struct core_vport *vport, struct 
 	return true;
 }
 
+/* F9: the replica host of a vport without flows needs no heartbeats. */
+static bool peer_rests(const struct core_vport *vport, const struct peer *peer)
+{
+	return !vport->flows.count && peer->acked == vport->flows.head && peer->answered &&
+	       peer->status == FLOWS_OK && !peer->pinned && !peer->shares &&
+	       vport->move.state == MOVE_IDLE;
+}
+
 static void peer_tick(struct sync *sync, struct core_vport *vport, struct peer *peer)
 {
 	const struct flow_table *flows = &vport->flows;
 	int64_t due = sync->now;
 
+	if (peer_rests(vport, peer))
+		return;
 	if (peer->status == FLOWS_NO_SPACE) {
 		if (sync->now >= peer->progress_ms + NO_SPACE_MS)
 			peer_restart(sync, vport, peer);
@@ -304,13 +323,17 @@ static void rank_insert(struct rank *ranks, uint32_t capacity, uint32_t *nr, str
 	ranks[at] = rank;
 }
 
+static uint64_t weight_of(struct uuid vport, uint32_t host)
+{
+	return sync_hash_mix(sync_hash_bytes(&vport, sizeof(vport), 2) ^ host);
+}
+
 /* Highest random weight (Thaler, Ravishankar 1998): when a host dies, only the vports that had it
  * as a replica host choose another. */
 uint32_t rendezvous(const struct sync *sync, struct uuid vport, uint32_t without, uint32_t *hosts,
 		    uint32_t capacity)
 {
 	const struct hostmap *map = &sync->members.map;
-	uint64_t seed = sync_hash_bytes(&vport, sizeof(vport), 2);
 	struct rank ranks[PULL_CANDIDATES];
 	uint32_t nr = 0;
 
@@ -321,9 +344,8 @@ uint32_t rendezvous(const struct sync *sync, struct uuid vport, uint32_t without
 
 		if (member->host != without &&
 		    (member->state == MEMBER_ALIVE || member->state == MEMBER_SUSPECT))
-			rank_insert(
-				ranks, capacity, &nr,
-				(struct rank){sync_hash_mix(seed ^ member->host), member->host});
+			rank_insert(ranks, capacity, &nr,
+				    (struct rank){weight_of(vport, member->host), member->host});
 	}
 	for (uint32_t i = 0; i < nr; i++)
 		hosts[i] = ranks[i].host;
@@ -345,6 +367,8 @@ static void choose_peers(struct sync *sync, struct core_vport *vport,
 		if (!peer->pinned && !peer->shares &&
 		    !has_host(replica_hosts, nr_replica_hosts, peer->host))
 			peer_drop(sync, vport, peer);
+		else if (!peer->pinned && peer->start != start_of(sync, peer->host))
+			peer_restart(sync, vport, peer);
 	}
 	for (uint32_t i = 0; i < nr_replica_hosts; i++)
 		peer_add(sync, vport, replica_hosts[i], false);
@@ -359,14 +383,18 @@ static void choose_peers(struct sync *sync, struct core_vport *vport,
 	}
 }
 
+static bool has_replicas(const struct core_vport *vport)
+{
+	return vport->role == VPORT_ACTIVE && vport->move.state != MOVE_CLAIMING;
+}
+
 void replication_choose(struct sync *sync)
 {
 	size_t nr_members;
 	struct share_member *members = share_members(sync, &nr_members);
 
 	for (size_t i = 0; i < sync->nr_vports; i++)
-		if (sync->vports[i]->role == VPORT_ACTIVE &&
-		    sync->vports[i]->move.state != MOVE_CLAIMING)
+		if (has_replicas(sync->vports[i]))
 			choose_peers(sync, sync->vports[i], members, nr_members);
 	free(members);
 	share_feed(sync);
@@ -636,6 +664,12 @@ static int read_flow_frame(struct sync *sync, struct core_vport *vport,
 	return 0;
 }
 
+/* All copies are looked at together, so that an idle host wakes once for them. */
+static int64_t replica_look_ms(const struct sync *sync)
+{
+	return (sync->now / REPLICA_LOOK_MS + 1) * REPLICA_LOOK_MS;
+}
+
 int replication_on_flows(struct sync *sync, uint32_t from, struct reader reader,
 			 struct core_vport **applied)
 {
@@ -679,7 +713,7 @@ int replication_on_flows(struct sync *sync, uint32_t from, struct reader reader,
 		return r;
 	trim_reader(sync, vport);
 	send_flow_ack(sync, vport, from, &head, FLOWS_OK);
-	vport_wake(sync, vport, sync->now + REPLICA_LOOK_MS);
+	vport_wake(sync, vport, replica_look_ms(sync));
 	*applied = vport;
 	return 0;
 }
@@ -704,15 +738,28 @@ void replication_on_drop(struct sync *sync, uint32_t from, const struct flows_dr
 	replica_drop(sync, vport);
 }
 
-/* A copy is kept while its owner is dead: it may be the only one left. */
+/* Does the owner choose this host for the vport, if it knows the same members? */
+static bool is_replica_host(const struct sync *sync, struct uuid vport, uint32_t owner)
+{
+	uint32_t hosts[PULL_CANDIDATES];
+	uint32_t nr = rendezvous(sync, vport, owner, hosts, sync->config.replicas);
+
+	return nr < sync->config.replicas ||
+	       (nr && weight_of(vport, sync->config.host) > weight_of(vport, hosts[nr - 1]));
+}
+
+/* A copy is kept while its owner is dead: it may be the only one left. An empty copy gets no
+ * heartbeats, and says that no flow is lost if the owner dies. */
 static bool replica_is_useless(const struct sync *sync, const struct core_vport *vport)
 {
 	const struct entry *owner = registry_owner(&sync->registry, vport->id);
 
 	if (sync->now - vport->reading.heard_ms < REPLICA_KEPT_MS)
 		return false;
-	return !owner || owner->epoch > vport->epoch ||
-	       members_alive(&sync->members, owner->origin->host);
+	if (!owner || owner->epoch > vport->epoch)
+		return true;
+	return members_alive(&sync->members, owner->origin->host) &&
+	       (vport->flows.count || !is_replica_host(sync, vport->id, owner->origin->host));
 }
 
 /* A new local member of a share group needs the whole log. Asks until a new stream begins. */
@@ -733,9 +780,13 @@ void replication_tick(struct sync *sync, struct core_vport *vport)
 	if (vport->role == VPORT_REPLICA) {
 		if (replica_is_useless(sync, vport))
 			replica_drop(sync, vport);
-		vport_wake(sync, vport, sync->now + REPLICA_LOOK_MS);
+		vport_wake(sync, vport, replica_look_ms(sync));
 	}
 	renew(sync, vport);
+	/* With share groups, replication_choose() does it. */
+	if (vport->chooses && !sync->shares && has_replicas(vport))
+		choose_peers(sync, vport, NULL, 0);
+	vport->chooses = false;
 	if (vport->role == VPORT_ACTIVE) {
 		bool waits = vport->move.state == MOVE_IDLE && !vport->share[0];
 		int64_t min_age = waits ? sync->config.min_age_ms : INT32_MIN;

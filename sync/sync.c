@@ -62,7 +62,7 @@ int sync_vport_add(struct sync *sync, struct uuid id, struct slice description, 
 
 	switch (vport->role) {
 	case VPORT_ACTIVE:
-		sync->members_changed = true; /* its share group may have changed */
+		sync->members_changed |= sync->shares; /* its share group may have changed */
 		wake(sync, sync->now);
 		if (vport->move.state == MOVE_CLAIMING)
 			return 0;
@@ -355,9 +355,8 @@ static void withdraw(struct sync *sync, struct core_vport *vport)
 		sync->counters.no_memory++;
 }
 
-static bool vport_tick(struct sync *sync, struct core_vport *vport)
+static void vport_tick(struct sync *sync, struct core_vport *vport)
 {
-	vport->next_ms = INT64_MAX;
 	if (vport->withdraw_ms && sync->now >= vport->withdraw_ms)
 		withdraw(sync, vport);
 	else if (vport->withdraw_ms)
@@ -365,23 +364,21 @@ static bool vport_tick(struct sync *sync, struct core_vport *vport)
 	if (vport_expired(sync, vport)) {
 		sync->env->ledger_drop(sync->env->data, vport->id);
 		vport_forget(sync, vport);
-		return false;
+		return;
 	}
 	replication_tick(sync, vport);
 	move_tick(sync, vport);
-	return true;
+	if (vport->attached && sync->env->vport_ticked)
+		sync->env->vport_ticked(sync->env->data, vport->id);
 }
 
 static void vports_tick(struct sync *sync)
 {
-	for (size_t i = 0; i < sync->nr_vports;) {
-		struct core_vport *vport = sync->vports[i];
-
-		if (vport->next_ms <= sync->now && !vport_tick(sync, vport))
-			continue;
-		wake(sync, vport->next_ms);
-		i++;
-	}
+	sync->ticks++;
+	for (struct core_vport *vport; (vport = vport_take_due(sync));)
+		vport_tick(sync, vport);
+	if (sync->nr_vports)
+		wake(sync, sync->timers[0]->next_ms);
 	if (sync->members_changed && sync->now >= sync->choose_ms) {
 		sync->members_changed = false;
 		sync->choose_ms = sync->now + CHOOSE_MS;
@@ -413,6 +410,10 @@ static void entry_changed(void *data, const struct entry *entry)
 	struct sync *sync = data;
 	struct core_vport *vport;
 
+	if (entry->kind == ENTRY_VPORT && sync->env->vport_changed)
+		sync->env->vport_changed(sync->env->data, entry->id);
+	if (entry->origin == sync->registry.own)
+		return;
 	switch (entry->kind) {
 	case ENTRY_VPORT:
 		vport = vport_find(sync, entry->id);
@@ -428,8 +429,6 @@ static void entry_changed(void *data, const struct entry *entry)
 			sync->members_changed = true;
 			wake(sync, sync->now);
 		}
-		if (sync->env->vport_changed)
-			sync->env->vport_changed(sync->env->data, entry->origin->host, entry->id);
 		break;
 	case ENTRY_HOST:
 	case ENTRY_POLICY:
@@ -596,8 +595,9 @@ void sync_free(struct sync *sync)
 	if (!sync)
 		return;
 	while (sync->nr_vports)
-		vport_forget(sync, sync->vports[0]);
+		vport_forget(sync, sync->vports[sync->nr_vports - 1]);
 	free(sync->vports);
+	free(sync->timers);
 	objects_free(sync);
 	members_free(&sync->members);
 	registry_free(&sync->registry);

@@ -21,6 +21,61 @@ void advance(struct sync *sync, int64_t wall)
 		sync->now += step < STEP_MAX_MS ? step : STEP_MAX_MS;
 }
 
+/* ---- Timers ---------------------------------------------------------------------------------- */
+
+static bool is_due_before(const struct core_vport *a, const struct core_vport *b)
+{
+	return a->next_ms != b->next_ms ? a->next_ms < b->next_ms : a->ticked < b->ticked;
+}
+
+static void timer_put(struct sync *sync, struct core_vport *vport, size_t at)
+{
+	sync->timers[at] = vport;
+	vport->timer = at;
+}
+
+/* Moves the vport from the index `at` to its place in the heap. */
+static void timer_sift(struct sync *sync, struct core_vport *vport, size_t at)
+{
+	struct core_vport **timers = sync->timers;
+
+	for (; at && is_due_before(vport, timers[(at - 1) / 2]); at = (at - 1) / 2)
+		timer_put(sync, timers[(at - 1) / 2], at);
+	for (size_t child; (child = 2 * at + 1) < sync->nr_vports; at = child) {
+		child += child + 1 < sync->nr_vports &&
+			 is_due_before(timers[child + 1], timers[child]);
+		if (!is_due_before(timers[child], vport))
+			break;
+		timer_put(sync, timers[child], at);
+	}
+	timer_put(sync, vport, at);
+}
+
+void vport_wake(struct sync *sync, struct core_vport *vport, int64_t at)
+{
+	/* With an earlier time, a vport that has had its tick would block the heap's top. */
+	at = higher_ms(at, sync->now);
+	if (at < vport->next_ms) {
+		vport->next_ms = at;
+		timer_sift(sync, vport, vport->timer);
+	}
+	wake(sync, vport->next_ms);
+}
+
+struct core_vport *vport_take_due(struct sync *sync)
+{
+	struct core_vport *vport = sync->nr_vports ? sync->timers[0] : NULL;
+
+	if (!vport || vport->next_ms > sync->now || vport->ticked == sync->ticks)
+		return NULL;
+	vport->next_ms = INT64_MAX;
+	vport->ticked = sync->ticks;
+	timer_sift(sync, vport, 0);
+	return vport;
+}
+
+/* ---- The list -------------------------------------------------------------------------------- */
+
 static size_t vport_lower(const struct sync *sync, const struct uuid *id)
 {
 	size_t low = 0, high = sync->nr_vports;
@@ -52,7 +107,8 @@ struct core_vport *vport_get(struct sync *sync, struct uuid id)
 
 	if (at < sync->nr_vports && !memcmp(&sync->vports[at]->id, &id, sizeof(id)))
 		return sync->vports[at];
-	if (ARRAY_GROW(&sync->vports, sync->nr_vports, &sync->vports_capacity, 8) < 0)
+	if (ARRAY_GROW(&sync->vports, sync->nr_vports, &sync->vports_capacity, 8) < 0 ||
+	    ARRAY_GROW(&sync->timers, sync->nr_vports, &sync->timers_capacity, 8) < 0)
 		return NULL;
 	vport = calloc(1, sizeof(*vport));
 	if (!vport)
@@ -64,6 +120,7 @@ struct core_vport *vport_get(struct sync *sync, struct uuid id)
 		(sync->nr_vports - at) * sizeof(*sync->vports));
 	sync->vports[at] = vport;
 	sync->nr_vports++;
+	timer_sift(sync, vport, sync->nr_vports - 1);
 	wake(sync, sync->now);
 	return vport;
 }
@@ -88,6 +145,8 @@ void vport_forget(struct sync *sync, struct core_vport *vport)
 	memmove(sync->vports + at, sync->vports + at + 1,
 		(sync->nr_vports - at - 1) * sizeof(*sync->vports));
 	sync->nr_vports--;
+	if (vport->timer < sync->nr_vports)
+		timer_sift(sync, sync->timers[sync->nr_vports], vport->timer);
 	vport_clear_flows(sync, vport);
 	free(vport->description);
 	free(vport);

@@ -323,8 +323,7 @@ int main(void)
 	foreign_epoch();
 	forgotten_incarnation();
 	rebase_order();
-	if (!check_quickly())
-		max_entries();
+	max_entries();
 	removed_later();
 	max_members();
 	unproven_members();

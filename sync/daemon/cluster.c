@@ -75,7 +75,7 @@ static void on_trust_bundle(void *data, const struct trust_bundle *trust_bundle)
 	d->cluster.identity->trust_bundle = *trust_bundle;
 	log_notice("trust bundle %llu holds", (unsigned long long)trust_bundle->version);
 	/* The vports of newly revoked hosts must leave their groups. */
-	remote_changed(d);
+	remote_hosts_changed(d);
 	d->cluster.identity_stamp = identity_stamp(d->cluster.dir);
 }
 
@@ -359,7 +359,7 @@ static void follow_identity(struct syncd *d)
 			cluster->identity = TAKE_PTR(own);
 			hand_out_renewals(d);
 			sign_anew(d);
-			remote_changed(d);
+			remote_hosts_changed(d);
 			log_notice("key, certificate and trust bundle of this host are read again");
 		}
 	}

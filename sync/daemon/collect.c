@@ -29,6 +29,15 @@ struct queued_key {
 	bool killed;
 };
 
+void datapath_wake(struct syncd *d, struct datapath_vport *vport)
+{
+	if (vport->is_busy)
+		return;
+	vport->is_busy = true;
+	LIST_INSERT_HEAD(&d->datapath.busy, vport, busy);
+	loop_wake(&d->loop, d->loop.now_ms);
+}
+
 /* ---- Queues ---------------------------------------------------------------------------------- */
 
 static int queue_put(struct key_queue *queue, struct queued_key queued)
@@ -98,6 +107,7 @@ static void keep_unended(struct syncd *d, struct datapath_vport *vport)
 			continue;
 		exchange->failed--;
 		d->datapath.ended_late++;
+		datapath_wake(d, vport);
 	}
 }
 
@@ -215,6 +225,7 @@ static void on_flow_change(void *data, const struct dfw_change *change)
 
 	if (!vport || vport->watch == WATCH_OFF)
 		return;
+	datapath_wake(d, vport);
 	queue = change->kind == DFW_CHANGE_TOUCHED ? &vport->touched : &vport->urgent;
 	if (queue_put(queue, (struct queued_key){.key = change->key,
 						 .at_ms = d->loop.now_ms,
@@ -236,9 +247,10 @@ static void check_losses(struct syncd *d)
 	datapath->losses = losses;
 	datapath->losses_reported++;
 	datapath->tombstones_wanted = true;
-	for (size_t i = 0; i < datapath->nr_vports; i++)
-		if (datapath->vports[i]->watch != WATCH_OFF)
-			datapath->vports[i]->scan_wanted = true;
+	for (size_t i = 0; i < datapath->nr_vports; i++) {
+		datapath->vports[i]->scan_wanted |= datapath->vports[i]->watch != WATCH_OFF;
+		datapath_wake(d, datapath->vports[i]);
+	}
 }
 
 void collect_ring(struct syncd *d)

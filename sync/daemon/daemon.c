@@ -52,7 +52,8 @@ static void on_dfwd_hello(struct syncd *d, const struct link_packet *packet)
 
 static const struct dfwd_notice notices[] = {
 	{"hello", on_dfwd_hello},
-	{"vports", vports_on_notice},
+	{"vports", vports_on_list},
+	{"vport-changes", vports_on_changes},
 	{},
 };
 

@@ -55,10 +55,32 @@ struct datapath_vport *datapath_find(const struct syncd *d, struct uuid id)
 	return NULL;
 }
 
+static void put_to_rest(struct datapath_vport *vport)
+{
+	if (vport->is_busy)
+		LIST_REMOVE(vport, busy);
+	vport->is_busy = false;
+}
+
+/* Finds a vport in order to change it. */
+static struct datapath_vport *find_awake(struct syncd *d, struct uuid id)
+{
+	struct datapath_vport *vport = datapath_find(d, id);
+
+	if (vport)
+		datapath_wake(d, vport);
+	return vport;
+}
+
+void datapath_ticked(void *data, struct uuid id)
+{
+	find_awake(data, id);
+}
+
 static struct datapath_vport *get(struct syncd *d, struct uuid id)
 {
 	struct datapath *datapath = &d->datapath;
-	struct datapath_vport *vport = datapath_find(d, id), **vports;
+	struct datapath_vport *vport = find_awake(d, id), **vports;
 	size_t at = lower(datapath, &id);
 
 	if (vport)
@@ -77,6 +99,7 @@ static struct datapath_vport *get(struct syncd *d, struct uuid id)
 	memmove(vports + at + 1, vports + at, (datapath->nr_vports - at) * sizeof(*vports));
 	vports[at] = vport;
 	datapath->nr_vports++;
+	datapath_wake(d, vport);
 	return vport;
 }
 
@@ -110,6 +133,7 @@ static void forget_vport(struct syncd *d, struct datapath_vport *vport)
 	struct datapath *datapath = &d->datapath;
 	size_t at = lower(datapath, &vport->id);
 
+	put_to_rest(vport);
 	leave_slot(d, vport);
 	collect_forget(vport);
 	close_maps(vport);
@@ -155,7 +179,7 @@ static struct datapath_vport *answered(void *data, struct syncd **d)
 
 	free(data);
 	*d = asked.d;
-	return datapath_find(asked.d, asked.id);
+	return find_awake(asked.d, asked.id);
 }
 
 static void tell_failure(const struct syncd *d, const struct datapath_vport *vport,
@@ -261,10 +285,14 @@ static void ignore_answer(void *data, int status, const struct link_packet *pack
 	free(data);
 }
 
+static bool needs_watch(const struct syncd *d, const struct datapath_vport *vport)
+{
+	return vport->here && (vport->held || sync_vport_followed(d->cluster.sync, vport->id));
+}
+
 static void follow_watch(struct syncd *d, struct datapath_vport *vport)
 {
-	bool wanted =
-		vport->here && (vport->held || sync_vport_followed(d->cluster.sync, vport->id));
+	bool wanted = needs_watch(d, vport);
 
 	if (!dfwd_connected(d))
 		return;
@@ -505,7 +533,7 @@ static void on_released(void *data, int status, const struct link_packet *packet
 	if (status < 0 && status != -ENOENT)
 		tell_failure(d, vport, "release it", status, packet);
 	else
-		vport->here = false; /* dfwd's new list follows this answer */
+		vport->here = false; /* dfwd's notice follows this answer */
 }
 
 /* If another host owns the vport now, the request names that host, so that the vport stays in its
@@ -685,7 +713,7 @@ int datapath_here(struct syncd *d, const struct local_vport *vport, bool strict)
 void datapath_add(struct syncd *d, const struct local_vport *local)
 {
 	enum vport_role role = sync_vport_role(d->cluster.sync, local->id, NULL);
-	struct datapath_vport *vport = datapath_find(d, local->id);
+	struct datapath_vport *vport = find_awake(d, local->id);
 	int r;
 
 	if (!vport)
@@ -921,6 +949,7 @@ void datapath_on_hello(struct syncd *d, const struct link_packet *packet)
 
 		close_maps(vport);
 		memset(vport->retries, 0, sizeof(vport->retries));
+		datapath_wake(d, vport);
 	}
 }
 
@@ -942,7 +971,7 @@ static void begin_anew(struct datapath_vport *vport)
 	vport->copied = false;
 }
 
-static void on_vport(struct syncd *d, const struct local_vport *local)
+void datapath_on_vport(struct syncd *d, const struct local_vport *local)
 {
 	struct datapath_vport *vport = get(d, local->id);
 	uint32_t maps = (uint32_t)json_number(local->json, "maps");
@@ -964,23 +993,16 @@ static void on_vport(struct syncd *d, const struct local_vport *local)
 	take_slot(d, vport, json_number(local->json, "slot"));
 }
 
-void datapath_on_vports(struct syncd *d)
+void datapath_on_gone(struct syncd *d, struct uuid id)
 {
-	struct datapath *datapath = &d->datapath;
+	struct datapath_vport *vport = find_awake(d, id);
 
-	for (size_t i = 0; i < datapath->nr_vports; i++)
-		datapath->vports[i]->here = false;
-	for (size_t i = 0; i < d->vports.nr; i++)
-		on_vport(d, &d->vports.list[i]);
-	for (size_t i = datapath->nr_vports; i > 0; i--) {
-		struct datapath_vport *vport = datapath->vports[i - 1];
-
-		if (vport->here)
-			continue;
-		begin_anew(vport);
-		if (vport->prepare == PREPARE_NONE && vport->pause == PAUSE_NONE)
-			forget_vport(d, vport);
-	}
+	if (!vport)
+		return;
+	vport->here = false;
+	begin_anew(vport);
+	if (vport->prepare == PREPARE_NONE && vport->pause == PAUSE_NONE)
+		forget_vport(d, vport);
 }
 
 /* ---- Turns ----------------------------------------------------------------------------------- */
@@ -991,8 +1013,10 @@ static void tell_membership(struct syncd *d)
 
 	if (!dfwd_connected(d) || d->datapath.member_reported == member)
 		return;
-	if (dfwd_request(d, json_pack("{s:s, s:b}", "request", "member", "member", member), NULL, 0,
-			 NULL, NULL) == 0)
+	if (dfwd_request(d,
+			 json_pack("{s:s, s:b, s:b}", "request", "member", "member", member,
+				   "changes", true),
+			 NULL, 0, NULL, NULL) == 0)
 		d->datapath.member_reported = member;
 }
 
@@ -1057,15 +1081,39 @@ static void vport_turn(struct syncd *d, struct datapath_vport *vport)
 		loop_wake(&d->loop, collect_next(d, vport));
 }
 
+/* Would a turn do nothing, until the kernel, dfwd or the core has news of the vport? */
+static bool has_no_work(const struct syncd *d, const struct datapath_vport *vport)
+{
+	if ((vport->here && vport->held) || vport->epoch || vport->release_wanted || vport->went ||
+	    vport->left_over_ms || vport->prepare != PREPARE_NONE || vport->pause != PAUSE_NONE ||
+	    collect_queued(vport) ||
+	    sync_vport_role(d->cluster.sync, vport->id, NULL) == VPORT_HANDOVER)
+		return false;
+	if (!needs_watch(d, vport) || !dfwd_connected(d))
+		return vport->watch == WATCH_OFF;
+	return vport->watch == WATCH_ON && vport->flows_map >= 0 && !vport->scan_wanted &&
+	       !vport->scanning;
+}
+
 void datapath_turn(struct syncd *d)
 {
+	struct datapath_vport *vport, *next;
+
 	tell_membership(d);
 	if (!d->cluster.sync)
 		return;
 	read_ring(d);
 	collect_tombstones(d);
-	for (size_t i = 0; i < d->datapath.nr_vports; i++)
-		vport_turn(d, d->datapath.vports[i]);
+	for (vport = LIST_FIRST(&d->datapath.busy); vport; vport = next) {
+		d->datapath.turns++;
+		vport_turn(d, vport);
+		next = LIST_NEXT(vport, busy);
+		if (!has_no_work(d, vport))
+			continue;
+		put_to_rest(vport);
+		if (!vport->here && !find_local_vport(d, vport->id))
+			forget_vport(d, vport);
+	}
 	datapath_flush(d);
 }
 
@@ -1078,7 +1126,11 @@ void datapath_init(struct syncd *d)
 
 void datapath_start(struct syncd *d)
 {
-	datapath_on_vports(d);
+	for (size_t i = d->datapath.nr_vports; i > 0; i--)
+		if (!find_local_vport(d, d->datapath.vports[i - 1]->id))
+			forget_vport(d, d->datapath.vports[i - 1]);
+	for (size_t i = 0; i < d->vports.nr; i++)
+		datapath_on_vport(d, d->vports.list[i]);
 }
 
 void datapath_stop(struct syncd *d)

@@ -3,6 +3,7 @@
 #define SYNC_DAEMON_DATAPATH_H
 
 #include <jansson.h>
+#include <sys/queue.h>
 
 #include <dfw/maps.h>
 
@@ -107,11 +108,16 @@ struct datapath_vport {
 
 	/* Flows that could not be put into the kernel since the vport was prepared. */
 	uint64_t full, refused, failed;
+
+	bool is_busy;
+	LIST_ENTRY(datapath_vport) busy;
 };
 
 struct datapath {
 	struct datapath_vport **vports; /* by id */
 	size_t nr_vports;
+	/* The vports that may have work to do. A turn looks at no others. */
+	LIST_HEAD(, datapath_vport) busy;
 	struct datapath_vport *by_slot[DFW_MAX_VPORTS];
 	struct flow_exchange exchange;
 	struct dfw_exchange collected[DFW_EXCHANGE_MAX];
@@ -125,6 +131,7 @@ struct datapath {
 	uint64_t losses_reported; /* rescans that they led to */
 	int64_t ring_ms;	  /* when to read the ring next; 0: when it is readable */
 	uint64_t reports;	  /* versions given */
+	uint64_t turns;		  /* counts the turns of single vports */
 	/* retries to end a flow that another CPU held */
 	uint64_t ended_late;
 	/* flows from other members of share groups that the kernel did not take */
@@ -143,8 +150,9 @@ void datapath_stop(struct syncd *d);
 /* dfwd has connected, or has gone. */
 void datapath_on_hello(struct syncd *d, const struct link_packet *packet);
 void datapath_on_link_lost(struct syncd *d);
-/* dfwd's list of vports was read. */
-void datapath_on_vports(struct syncd *d);
+/* dfwd has reported a new or changed vport, or that one is gone. */
+void datapath_on_vport(struct syncd *d, const struct local_vport *local);
+void datapath_on_gone(struct syncd *d, struct uuid id);
 
 /* Tells the core that the VM of one of dfwd's vports runs here, if it does. */
 void datapath_add(struct syncd *d, const struct local_vport *vport);
@@ -155,6 +163,8 @@ struct datapath_vport *datapath_find(const struct syncd *d, struct uuid id);
 
 /* ---- collect.c: from the kernel to the core -------------------------------------------------- */
 
+/* Gives the vport turns until it has nothing left to do. */
+void datapath_wake(struct syncd *d, struct datapath_vport *vport);
 /* Writes all pending flow changes from the core into the kernel. */
 void datapath_flush(struct syncd *d);
 /* Reads the ring into the queues. */
@@ -185,6 +195,7 @@ int64_t collect_next(const struct syncd *d, const struct datapath_vport *vport);
 
 /* ---- The core's callbacks, see <sync/env.h>; `data` is the daemon ---------------------------- */
 
+void datapath_ticked(void *data, struct uuid vport);
 int datapath_prepare(void *data, struct uuid vport, struct slice description, uint64_t flows);
 int datapath_pause(void *data, struct uuid vport);
 void datapath_final(void *data, struct uuid vport, struct slice description);

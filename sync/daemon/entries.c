@@ -171,8 +171,10 @@ static void fold_entry(struct entries *set, json_t *entry, bool notes)
 		json_object_del(set->heads, json_string_value(parent));
 	if (!json_object_get(set->parents, name))
 		json_object_set_new(set->heads, name, json_true());
-	if (key && is_later(entry, json_object_get(records, key)))
+	if (key && is_later(entry, json_object_get(records, key))) {
 		json_object_set(records, key, entry);
+		set->record_changes++;
+	}
 	if (is_kind(entry, "members"))
 		fold_members(set, entry, notes);
 	if (is_kind(entry, "checkpoint"))

@@ -35,6 +35,7 @@ struct entries {
 	size_t bytes;
 	size_t kept, kept_bytes; /* by the last checkpoint */
 	uint64_t changes;	 /* grows with each entry */
+	uint64_t record_changes; /* grows with each change of `records` */
 	json_t *names;		 /* {name: entry} */
 	json_t *parents;	 /* {name: true} for each name that an entry has as a parent */
 	json_t *heads;		 /* {name: true} for each other entry */

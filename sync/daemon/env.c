@@ -50,14 +50,19 @@ static void env_member_changed(void *data, const struct member_record *member)
 		xport_peer(d->cluster.xport, member->host, member->address);
 	peers_changed(d);
 	history_on_host(d);
-	remote_changed(d);
+	remote_hosts_changed(d);
 }
 
-static void env_vport_changed(void *data, uint32_t host, struct uuid vport)
+static void env_host_changed(void *data)
 {
-	(void)host;
-	(void)vport;
-	remote_changed(data);
+	history_on_host(data);
+	remote_hosts_changed(data);
+}
+
+static void env_vport_changed(void *data, struct uuid vport)
+{
+	remote_vport_changed(data, vport);
+	vport_records_changed(data, vport);
 }
 
 /* ---- Disk ------------------------------------------------------------------------------------ */
@@ -128,8 +133,9 @@ const struct sync_env cluster_env = {
 	.send_seed = env_send_seed,
 	.bulk = env_bulk,
 	.member_changed = env_member_changed,
-	.host_changed = history_on_host,
+	.host_changed = env_host_changed,
 	.vport_changed = env_vport_changed,
+	.vport_ticked = datapath_ticked,
 	.entry_sign = signatures_sign,
 	.entry_verify = signatures_verify,
 	.host_proven = signatures_proven,

@@ -85,6 +85,11 @@ void dfwd_link_close(struct syncd *d)
 	cleanup_close(&d->dfwd.listener);
 }
 
+void dfwd_link_break(struct syncd *d)
+{
+	disconnect_dfwd(d, "the link is closed");
+}
+
 void dfwd_link_turn(struct syncd *d)
 {
 	struct dfwd_link *dfwd = &d->dfwd;

@@ -33,6 +33,8 @@ struct dfwd_link {
 int dfwd_link_open(struct syncd *d, const struct dfwd_notice *notices,
 		   void (*lost)(struct syncd *d));
 void dfwd_link_close(struct syncd *d);
+/* Ends the connection. dfwd makes a new one. */
+void dfwd_link_break(struct syncd *d);
 /* Once in each turn of the loop. */
 void dfwd_link_turn(struct syncd *d);
 

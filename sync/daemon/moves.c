@@ -520,7 +520,7 @@ int syncd_sync_status(struct syncd *d, struct control_call *call, const json_t *
 	(void)arguments;
 	for (size_t i = 0; i < d->vports.nr && r == 0; i++)
 		json_array_append_new(vports,
-				      move_json(d, d->vports.list[i].name, d->vports.list[i].id));
+				      move_json(d, d->vports.list[i]->name, d->vports.list[i]->id));
 	if (r < 0) {
 		json_decref(vports);
 		return r;

@@ -11,7 +11,8 @@ struct syncd;
 
 /*
  * Keeps the other hosts and their registry entries across restarts (R9 in docs/sync-design.md), in
- * the form of <sync/registry_format.h>. A change appends a part. The file is rewritten at each start, and when it has doubled.
+ * the form of <sync/registry_format.h>. A change appends a part. The file is rewritten at each
+ * start, and when it has doubled.
  */
 struct registry_file {
 	bool open;

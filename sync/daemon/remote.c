@@ -12,10 +12,8 @@
 #include "sync/daemon/vport_text.h"
 #include "sync/hash.h"
 
-#define QUIET_MS   5	/* changes wait this long to be batched */
-#define SHARE	   4	/* updates take at most 1/SHARE of our time and dfwd's */
-#define LONGEST_MS 2000 /* longest pause between two updates */
-#define RETRY_MS   1000
+#define RETRY_MS  1000
+#define DUE_SLACK 1024
 
 /* ---- Operators' records ---------------------------------------------------------------------- */
 
@@ -70,6 +68,7 @@ struct host_view {
 	bool revoked;
 	bool plain; /* no operator */
 	bool dead;
+	bool left;
 	bool shuts; /* it puts a late vport in quarantine, which release 0.2 does not */
 };
 
@@ -99,13 +98,26 @@ static void collection_free(struct collection *collection)
 	free(collection->list);
 }
 
+/* Fills a view that is zeroed. */
+static void look_at_host(const struct syncd *d, uint32_t host, struct host_view *view)
+{
+	struct member_record member = {};
+	struct host_info info;
+
+	cluster_host_name(d, host, view->name);
+	view->revoked = signatures_revoked(d, host);
+	view->plain = !signatures_operator((struct syncd *)d, host);
+	view->dead =
+		sync_member(d->cluster.sync, host, &member) == 0 && member.state == MEMBER_DEAD;
+	view->shuts = sync_host_info(d->cluster.sync, host, &info) == 0 &&
+		      info.features & HOST_SHUTS_LATE;
+	view->left = member.state == MEMBER_LEFT;
+}
+
 /* NULL: no memory. */
 static const struct host_view *view_of_host(struct collection *collection, uint32_t host)
 {
 	struct host_view *view = hostmap_find(&collection->hosts, host);
-	const struct syncd *d = collection->d;
-	struct member_record member;
-	struct host_info info;
 
 	if (view)
 		return view;
@@ -114,13 +126,7 @@ static const struct host_view *view_of_host(struct collection *collection, uint3
 		free(view);
 		return NULL;
 	}
-	cluster_host_name(d, host, view->name);
-	view->revoked = signatures_revoked(d, host);
-	view->plain = !signatures_operator((struct syncd *)d, host);
-	view->dead =
-		sync_member(d->cluster.sync, host, &member) == 0 && member.state == MEMBER_DEAD;
-	view->shuts = sync_host_info(d->cluster.sync, host, &info) == 0 &&
-		      info.features & HOST_SHUTS_LATE;
+	look_at_host(collection->d, host, view);
 	return view;
 }
 
@@ -147,7 +153,7 @@ static void collect_remote(void *data, const struct sync_vport *entry)
 		found->grant = vport_granted(collection->d, entry->vport);
 }
 
-/* Both struct found_vport and struct told_vport begin with the id. */
+/* struct found_vport begins with the id. */
 static int by_vport_id(const void *a, const void *b)
 {
 	return memcmp(a, b, sizeof(struct uuid));
@@ -305,145 +311,273 @@ static int append_gone(json_t *gone, struct uuid id)
 											 : 0;
 }
 
-/* Lists the differences between the registry and dfwd's list, and notes them as told.
- * With `all` every vport counts as changed. */
-static int list_changes(struct syncd *d, bool all, json_t *vports, json_t *gone)
+/* Returns the index of the vport in `told`, or of its place there. */
+static size_t index_of_told(const struct remote *remote, struct uuid id, bool *found)
 {
-	_cleanup_(collection_free) struct collection now = {.d = d};
-	struct remote *remote = &d->remote;
-	int r = remote->left ? 0 : collect_vports(&now);
-	_cleanup_free_ struct told_vport *told = calloc(now.nr + 1, sizeof(*told));
-	size_t was = 0, is = 0;
+	size_t low = 0, high = remote->nr_told;
 
-	r = told ? r : -ENOMEM;
-	while (r == 0 && (was < remote->nr_told || is < now.nr)) {
-		const int order = was == remote->nr_told ? 1
-				  : is == now.nr	 ? -1
-						 : by_vport_id(&remote->told[was], &now.list[is]);
-		const struct found_vport *found;
+	while (low < high) {
+		size_t middle = (low + high) / 2;
 
-		if (order < 0) {
-			r = append_gone(gone, remote->told[was++].id);
-			continue;
-		}
-		found = &now.list[is];
-		told[is] = (struct told_vport){found->entry.vport, hash_of_found(found)};
-		if (order > 0 || all || remote->told[was].hash != told[is].hash)
-			r = found->entry.host == d->cluster.host && !found->late
-				    ? -EBADMSG
-				    : append_found(d, vports, found);
-		if (r == -EBADMSG)
-			r = append_gone(gone, found->entry.vport);
-		was += order == 0;
-		is++;
+		if (by_vport_id(&remote->told[middle].id, &id) < 0)
+			low = middle + 1;
+		else
+			high = middle;
 	}
-	if (r < 0)
+	*found = low < remote->nr_told && by_vport_id(&remote->told[low].id, &id) == 0;
+	return low;
+}
+
+/* Notes a listed vport as told. Returns whether that is news, or -ENOMEM. */
+static int note_told(struct remote *remote, const struct found_vport *found)
+{
+	const struct told_vport now = {found->entry.vport, hash_of_found(found)};
+	bool known;
+	const size_t at = index_of_told(remote, now.id, &known);
+
+	if (known && remote->told[at].hash == now.hash)
+		return false;
+	if (!known) {
+		if (ARRAY_GROW(&remote->told, remote->nr_told, &remote->told_capacity, 64) < 0)
+			return -ENOMEM;
+		memmove(remote->told + at + 1, remote->told + at,
+			(remote->nr_told++ - at) * sizeof(now));
+	}
+	remote->told[at] = now;
+	return true;
+}
+
+/* Notes a vport as gone. Returns whether that is news. */
+static bool note_gone(struct remote *remote, struct uuid id)
+{
+	bool known;
+	const size_t at = index_of_told(remote, id, &known);
+
+	if (known)
+		memmove(remote->told + at, remote->told + at + 1,
+			(--remote->nr_told - at) * sizeof(*remote->told));
+	return known;
+}
+
+/* Lists the vport if dfwd was told otherwise, or with `always`. Returns 0 or -ENOMEM. */
+static int list_change(struct syncd *d, struct collection *one, struct uuid id, bool always,
+		       json_t *message)
+{
+	json_t *gone = json_object_get(message, "gone");
+	struct sync_vport entry;
+	int r;
+
+	d->remote.compared++;
+	one->nr = 0;
+	if (!d->remote.left && sync_vport_find(d->cluster.sync, id, &entry) == 0)
+		collect_remote(one, &entry);
+	if (one->failed)
+		return -ENOMEM;
+	if (!one->nr)
+		return note_gone(&d->remote, id) ? append_gone(gone, id) : 0;
+	r = note_told(&d->remote, one->list);
+	if (r < 0 || !(r || always))
 		return r;
-	free(remote->told);
-	remote->told = TAKE_PTR(told);
-	remote->nr_told = now.nr;
+	r = entry.host == d->cluster.host && !one->list->late
+		    ? -EBADMSG
+		    : append_found(d, json_object_get(message, "vports"), one->list);
+	return r == -EBADMSG ? append_gone(gone, id) : r;
+}
+
+/* Returns 0 or -ENOMEM. */
+static int make_due(struct remote *remote, struct uuid id)
+{
+	if (ARRAY_GROW(&remote->due, remote->nr_due, &remote->due_capacity, 64) < 0)
+		return -ENOMEM;
+	remote->due[remote->nr_due++] = id;
 	return 0;
 }
 
-/* The longer an update takes, the longer the pause before the next. */
+static void make_entry_due(void *data, const struct sync_vport *entry)
+{
+	struct remote *remote = data;
+
+	remote->all_changed |= make_due(remote, entry->vport) < 0;
+}
+
+/* Returns 0 or -ENOMEM. */
+static int make_all_due(struct syncd *d)
+{
+	struct remote *remote = &d->remote;
+
+	d->vport_records.due = true;
+	remote->all_changed = false;
+	remote->nr_due = 0;
+	for (size_t i = 0; i < remote->nr_told; i++)
+		remote->all_changed |= make_due(remote, remote->told[i].id) < 0;
+	if (!remote->left)
+		sync_each_vport(d->cluster.sync, make_entry_due, remote);
+	return remote->all_changed ? -ENOMEM : 0;
+}
+
+/* Lists the differences between the registry and dfwd's list, and notes them as told.
+ * With `all` every vport counts as changed. Returns 0 or -ENOMEM. */
+static int list_changes(struct syncd *d, bool all, json_t *message)
+{
+	_cleanup_(collection_free) struct collection one = {.d = d};
+	struct remote *remote = &d->remote;
+	int r = remote->all_changed ? make_all_due(d) : 0;
+
+	if (remote->nr_due)
+		qsort(remote->due, remote->nr_due, sizeof(*remote->due), by_vport_id);
+	for (size_t i = 0; r == 0 && i < remote->nr_due; i++)
+		if (i == 0 || by_vport_id(&remote->due[i - 1], &remote->due[i]) != 0)
+			r = list_change(d, &one, remote->due[i], all, message);
+	remote->nr_due = 0;
+	return r;
+}
+
+struct hosts_hash {
+	const struct syncd *d;
+	uint64_t hash;
+};
+
+static void hash_host(void *data, const struct member_record *member)
+{
+	struct hosts_hash *hosts = data;
+	struct host_view view = {};
+
+	look_at_host(hosts->d, member->host, &view);
+	hosts->hash = sync_hash_bytes(&view, sizeof(view), hosts->hash);
+}
+
+/* Most news of a host, such as a suspicion or a new policy, changes none of its vports. */
+static void compare_hosts(struct syncd *d)
+{
+	struct hosts_hash hosts = {.d = d};
+
+	hash_host(&hosts, &(struct member_record){.host = d->cluster.host});
+	sync_each_member(d->cluster.sync, hash_host, &hosts);
+	d->remote.all_changed |= hosts.hash != d->remote.hosts;
+	d->remote.hosts = hosts.hash;
+	d->remote.hosts_changed = false;
+}
+
 static void on_remote_answer(void *data, int status, const struct link_packet *packet)
 {
 	struct syncd *d = data;
 	struct remote *remote = &d->remote;
-	int64_t pause = (SHARE - 1) * (d->loop.now_ms - remote->sent_ms);
 	const char *error = packet ? json_text(packet->json, "error") : NULL;
 
 	remote->under_way = false;
-	remote->pause_ms = d->loop.now_ms + (pause < LONGEST_MS ? pause : LONGEST_MS);
 	if (status == 0) {
 		record_late(d, json_object_get(packet->json, "late"));
 		return;
 	}
-	remote->pause_ms = d->loop.now_ms + RETRY_MS;
+	remote->retry_ms = d->loop.now_ms + RETRY_MS;
 	remote_resend(d);
 	if (packet)
 		log_error("dfwd does not accept the vports of other hosts: %s",
 			  error ? error : "?");
 }
 
+static json_t *new_message(bool whole)
+{
+	return json_pack("{s:[], s:[], s:[], s:b}", "vports", "gone", "vacant", "whole", whole);
+}
+
+static bool is_empty(const json_t *message, const char *key)
+{
+	return json_array_size(json_object_get(message, key)) == 0;
+}
+
 static void send_remote_vports(struct syncd *d)
 {
 	struct remote *remote = &d->remote;
 	const bool whole = remote->left || (remote->resend && d->registry_file.whole);
-	_cleanup_json_ json_t *json =
-		json_pack("{s:[], s:[], s:[], s:b}", "vports", "gone", "vacant", "whole", whole);
-	json_t *vports = json_object_get(json, "vports"), *gone = json_object_get(json, "gone");
-	json_t *vacant = json_object_get(json, "vacant");
 	const bool all = whole || (remote->resend && sync_in_step(d->cluster.sync));
-	int r = json ? list_changes(d, all, vports, gone) : -ENOMEM;
+	_cleanup_json_ json_t *json = new_message(whole);
+	int r;
 
-	remote->vacant_ms = remote->left ? INT64_MAX : vports_vacant(d, vacant);
+	if (remote->hosts_changed && !remote->left)
+		compare_hosts(d);
+	r = json ? list_changes(d, all, json) : -ENOMEM;
+	if (d->loop.now_ms >= remote->vacant_ms)
+		remote->vacant_ms = remote->left
+					    ? INT64_MAX
+					    : vports_vacant(d, json_object_get(json, "vacant"));
 	remote->changed = remote->resend = false;
-	d->vport_records.due = true;
-	if (r == 0 && !whole &&
-	    !(json_array_size(vports) + json_array_size(gone) + json_array_size(vacant)))
+	if (r == 0 && !whole && is_empty(json, "vports") && is_empty(json, "gone") &&
+	    is_empty(json, "vacant"))
 		return;
 	if (r == 0)
 		r = dfwd_request_text(d, json_pack("{s:s}", "request", "remote-vports"), json,
 				      on_remote_answer, d);
-	remote->sent_ms = d->loop.now_ms;
 	remote->under_way = r == 0;
-	if (r < 0)
-		remote_resend(d);
-	if (r < 0 && r != -ENOTCONN)
+	if (r == 0)
+		return;
+	remote->retry_ms = d->loop.now_ms + RETRY_MS;
+	remote_resend(d);
+	if (r != -ENOTCONN)
 		log_errno(r, "cannot tell dfwd about the vports of other hosts");
 }
 
-void remote_changed(struct syncd *d)
+void remote_vport_changed(struct syncd *d, struct uuid id)
 {
-	if (d->remote.changed)
-		return;
-	d->remote.changed = true;
-	d->remote.due_ms = d->loop.now_ms + QUIET_MS;
+	struct remote *remote = &d->remote;
+
+	remote->changed = true;
+	/* While dfwd is away, the changes would pile up. */
+	remote->all_changed = remote->all_changed || remote->nr_due > remote->nr_told + DUE_SLACK ||
+			      make_due(remote, id) < 0;
+}
+
+void remote_hosts_changed(struct syncd *d)
+{
+	d->remote.changed = d->remote.hosts_changed = true;
+}
+
+void remote_all_changed(struct syncd *d)
+{
+	d->remote.changed = d->remote.all_changed = true;
 }
 
 void remote_resend(struct syncd *d)
 {
 	d->remote.resend = true;
-	remote_changed(d);
+	remote_all_changed(d);
 }
 
 void remote_start(struct syncd *d)
 {
-	_cleanup_json_ json_t *unsent = json_array();
+	_cleanup_json_ json_t *unsent = new_message(false);
 
+	d->remote.left = false;
+	d->remote.vacant_ms = d->loop.now_ms;
+	remote_all_changed(d);
 	/* The rest of a damaged registry may be older than dfwd's list. */
 	if (!d->registry_file.whole)
-		list_changes(d, false, unsent, unsent);
+		list_changes(d, false, unsent);
 	remote_resend(d);
 }
 
 void remote_left(struct syncd *d)
 {
 	d->remote.left = true;
-	remote_changed(d);
+	remote_all_changed(d);
 }
 
+/* One request is under way at a time. So the busier dfwd is, the more changes it gets at once. */
 void remote_turn(struct syncd *d)
 {
 	struct remote *remote = &d->remote;
-	int64_t due;
 
-	remote->left &= !d->cluster.sync;
 	if (remote->under_way || !dfwd_connected(d) || !(d->cluster.sync || remote->left))
 		return;
-	if (d->loop.now_ms >= remote->vacant_ms)
-		remote_changed(d);
-	due = remote->due_ms > remote->pause_ms ? remote->due_ms : remote->pause_ms;
-	if (remote->changed && d->loop.now_ms >= due) {
+	remote->changed |= d->loop.now_ms >= remote->vacant_ms;
+	if (remote->changed && d->loop.now_ms >= remote->retry_ms)
 		send_remote_vports(d);
-		due = remote->due_ms;
-	}
-	loop_wake(&d->loop, remote->changed ? due : remote->vacant_ms);
+	loop_wake(&d->loop, remote->changed ? remote->retry_ms : remote->vacant_ms);
 }
 
 void remote_free(struct remote *remote)
 {
 	free(remote->told);
+	free(remote->due);
 	*remote = (struct remote){};
 }

@@ -12,20 +12,28 @@ struct syncd;
 
 /* Sends the changes of other hosts' vports to dfwd, which needs them for the policy's groups. */
 struct remote {
-	bool changed;	   /* since dfwd was told */
-	bool resend;	   /* dfwd's list is not known */
-	bool under_way;	   /* dfwd has not answered yet */
-	bool left;	   /* the cluster was left: there are no remote vports */
-	int64_t due_ms;	   /* when to send the changes */
-	int64_t pause_ms;  /* earliest next send */
-	int64_t vacant_ms; /* when a vport of this host may become vacant, or INT64_MAX */
-	int64_t sent_ms;
+	bool changed;	    /* there may be something to tell dfwd */
+	bool hosts_changed; /* `hosts` must be compared */
+	bool all_changed;   /* every vport must be compared with `told` */
+	bool resend;	    /* dfwd's list is not known */
+	bool under_way;	    /* dfwd has not answered yet */
+	bool left;	    /* the cluster was left: there are no remote vports */
+	int64_t retry_ms;   /* earliest next send after a failure */
+	int64_t vacant_ms;  /* when a vport of this host may become vacant, or INT64_MAX */
+	uint64_t hosts;	    /* a hash of all that the hosts add to their vports */
+	struct uuid *due;   /* the vports that must be compared with `told` */
+	size_t nr_due, due_capacity;
 	struct told_vport *told; /* the registry as dfwd was told, sorted by id */
-	size_t nr_told;
+	size_t nr_told, told_capacity;
+	uint64_t compared; /* counts the comparisons of a vport with `told` */
 };
 
-/* The registry or the membership has changed. */
-void remote_changed(struct syncd *d);
+/* The vport is new, changed or gone, in the registry or in this host's dfwd. */
+void remote_vport_changed(struct syncd *d, struct uuid id);
+/* A host's state, certificate or entry has changed, or the trust bundle. */
+void remote_hosts_changed(struct syncd *d);
+/* Any vport may have changed. */
+void remote_all_changed(struct syncd *d);
 /* The core has started, and has loaded its registry. */
 void remote_start(struct syncd *d);
 /* dfwd has started, or the registry has become whole: dfwd gets all vports. */

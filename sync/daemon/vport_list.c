@@ -10,30 +10,69 @@
 #include "sync/daemon/vport_text.h"
 #include "uuid.h"
 
-static int compare_ids(const void *a, const void *b)
+/* Returns the index of the vport, or of its place in the list. */
+static size_t index_of_local(const struct local_vports *vports, struct uuid id, bool *found)
 {
-	return memcmp(&((const struct local_vport *)a)->id, &((const struct local_vport *)b)->id,
-		      sizeof(struct uuid));
-}
+	size_t low = 0, high = vports->nr;
 
-const struct local_vport *vports_find_in(const struct local_vports *vports, struct uuid id)
-{
-	const struct local_vport key = {.id = id};
+	while (low < high) {
+		size_t middle = (low + high) / 2;
 
-	return vports->nr ? bsearch(&key, vports->list, vports->nr, sizeof(key), compare_ids)
-			  : NULL;
+		if (memcmp(&vports->list[middle]->id, &id, sizeof(id)) < 0)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	*found = low < vports->nr && memcmp(&vports->list[low]->id, &id, sizeof(id)) == 0;
+	return low;
 }
 
 const struct local_vport *find_local_vport(const struct syncd *d, struct uuid id)
 {
-	return vports_find_in(&d->vports, id);
+	bool found;
+	const size_t at = index_of_local(&d->vports, id, &found);
+
+	return found ? d->vports.list[at] : NULL;
+}
+
+struct local_vport *vports_get(struct local_vports *vports, struct uuid id)
+{
+	struct local_vport *vport;
+	bool found;
+	const size_t at = index_of_local(vports, id, &found);
+
+	if (found)
+		return vports->list[at];
+	if (ARRAY_GROW(&vports->list, vports->nr, &vports->capacity, 16) < 0)
+		return NULL;
+	vport = calloc(1, sizeof(*vport));
+	if (!vport)
+		return NULL;
+	vport->id = id;
+	memmove(vports->list + at + 1, vports->list + at,
+		(vports->nr++ - at) * sizeof(*vports->list));
+	vports->list[at] = vport;
+	return vport;
+}
+
+void vports_remove(struct local_vports *vports, struct uuid id)
+{
+	bool found;
+	const size_t at = index_of_local(vports, id, &found);
+
+	if (!found)
+		return;
+	json_decref(vports->list[at]->json);
+	free(vports->list[at]);
+	memmove(vports->list + at, vports->list + at + 1,
+		(--vports->nr - at) * sizeof(*vports->list));
 }
 
 const struct local_vport *vports_find_name(const struct syncd *d, const char *name)
 {
 	for (size_t i = 0; i < d->vports.nr; i++)
-		if (strcmp(d->vports.list[i].name, name) == 0)
-			return &d->vports.list[i];
+		if (strcmp(d->vports.list[i]->name, name) == 0)
+			return d->vports.list[i];
 	return NULL;
 }
 
@@ -44,17 +83,18 @@ bool vports_known(const struct syncd *d)
 
 void vports_free(struct local_vports *vports)
 {
-	for (size_t i = 0; i < vports->nr; i++)
-		json_decref(vports->list[i].json);
+	while (vports->nr)
+		vports_remove(vports, vports->list[vports->nr - 1]->id);
 	free(vports->list);
 	*vports = (struct local_vports){};
 }
 
-static int read_listed_vport(json_t *json, struct local_vport *vport)
+int local_vport_read(json_t *json, struct local_vport *vport)
 {
 	const char *name = json_text(json, "name");
 	int r;
 
+	*vport = (struct local_vport){};
 	if (!name || strlen(name) >= sizeof(vport->name) ||
 	    uuid_parse(json_text(json, "uuid"), vport->id.bytes) < 0)
 		return -EBADMSG;
@@ -73,49 +113,22 @@ static int read_listed_vport(json_t *json, struct local_vport *vport)
 	return r;
 }
 
-int vports_read(json_t *json, struct local_vports *vports)
-{
-	json_t *entry;
-	size_t i;
-
-	*vports = (struct local_vports){.known = true};
-	vports->list = calloc(json_array_size(json) + 1, sizeof(*vports->list));
-	if (!vports->list)
-		return -ENOMEM;
-	json_array_foreach (json, i, entry) {
-		int r = read_listed_vport(entry, &vports->list[vports->nr]);
-
-		if (r < 0) {
-			vports_free(vports);
-			return r;
-		}
-		vports->nr++;
-	}
-	qsort(vports->list, vports->nr, sizeof(*vports->list), compare_ids);
-	return 0;
-}
-
 /* ---- Vports without a device ----------------------------------------------------------------- */
 
-void vports_await_devices(struct syncd *d, const struct local_vports *previous)
+void vport_await_device(struct syncd *d, struct local_vport *vport, const struct local_vport *old)
 {
-	for (size_t i = 0; i < d->vports.nr; i++) {
-		struct local_vport *vport = &d->vports.list[i];
-		const struct local_vport *old = vports_find_in(previous, vport->id);
-		/* The VM has run here, or has come from another host, or nothing is known. */
-		const bool ran = (old && !old->vacant_ms) || !previous->known ||
-				 json_number(vport->json, "epoch") >> EPOCH_HOST_BITS > 1;
+	/* The VM has run here, or has come from another host, or nothing is known. */
+	const bool ran = (old && !old->vacant_ms) || !d->vports.known ||
+			 json_number(vport->json, "epoch") >> EPOCH_HOST_BITS > 1;
 
-		if (json_is_true(json_object_get(vport->json, "attached")) ||
-		    json_text(vport->json, "open") ||
-		    json_is_true(json_object_get(vport->json, "vacant")))
-			continue;
-		if (old && old->vacant_ms && !json_is_true(json_object_get(old->json, "held")))
-			vport->vacant_ms = old->vacant_ms;
-		else
-			vport->vacant_ms =
-				d->loop.now_ms + (ran ? VPORT_LINGER_MS : VPORT_AWAIT_MS);
-	}
+	if (json_is_true(json_object_get(vport->json, "attached")) ||
+	    json_text(vport->json, "open") || json_is_true(json_object_get(vport->json, "vacant")))
+		return;
+	if (old && old->vacant_ms && !json_is_true(json_object_get(old->json, "held")))
+		vport->vacant_ms = old->vacant_ms;
+	else
+		vport->vacant_ms = d->loop.now_ms + (ran ? VPORT_LINGER_MS : VPORT_AWAIT_MS);
+	d->remote.vacant_ms = earlier(d->remote.vacant_ms, vport->vacant_ms);
 }
 
 int64_t vports_vacant(struct syncd *d, json_t *uuids)
@@ -123,7 +136,7 @@ int64_t vports_vacant(struct syncd *d, json_t *uuids)
 	int64_t next = INT64_MAX;
 
 	for (size_t i = 0; i < d->vports.nr; i++) {
-		struct local_vport *vport = &d->vports.list[i];
+		struct local_vport *vport = d->vports.list[i];
 		struct sync_move move;
 
 		if (!vport->vacant_ms)

@@ -115,28 +115,47 @@ static void end_stale_grants(struct syncd *d)
 }
 
 /* A removed vport stays while its VM runs, since the VM would be open without it. */
+static void follow_record(struct syncd *d, const struct local_vport *local, bool decides)
+{
+	struct sync_vport vport;
+
+	if (!local || sync_vport_role(d->cluster.sync, local->id, NULL) != VPORT_ACTIVE ||
+	    sync_vport_find(d->cluster.sync, local->id, &vport) < 0)
+		return;
+	if (!vport_is_removed(d, &vport)) {
+		if (decides)
+			grant_own(d, local);
+	} else if (json_is_true(json_object_get(local->json, "vacant"))) {
+		log_notice("vport %s: an operator has removed it while this host was away",
+			   local->name);
+		sync_vport_remove(d->cluster.sync, local->id);
+	}
+}
+
 static void follow_records(struct syncd *d)
 {
 	const bool decides = signatures_operator(d, d->cluster.host) && history_caught_up(d);
+	struct vport_records *records = &d->vport_records;
+	const bool all = records->due;
 
-	for (size_t i = 0; i < d->vports.nr; i++) {
-		const struct local_vport *local = &d->vports.list[i];
-		struct sync_vport vport;
-
-		if (sync_vport_role(d->cluster.sync, local->id, NULL) != VPORT_ACTIVE ||
-		    sync_vport_find(d->cluster.sync, local->id, &vport) < 0)
-			continue;
-		if (!vport_is_removed(d, &vport)) {
-			if (decides)
-				grant_own(d, local);
-		} else if (json_is_true(json_object_get(local->json, "vacant"))) {
-			log_notice("vport %s: an operator has removed it while this host was away",
-				   local->name);
-			sync_vport_remove(d->cluster.sync, local->id);
-		}
-	}
-	if (decides && d->registry_file.whole && sync_in_step(d->cluster.sync))
+	for (size_t i = 0; i < (all ? d->vports.nr : records->nr_changed); i++)
+		follow_record(d, all ? d->vports.list[i] : find_local_vport(d, records->changed[i]),
+			      decides);
+	records->nr_changed = 0;
+	if (all && decides && d->registry_file.whole && sync_in_step(d->cluster.sync))
 		end_stale_grants(d);
+}
+
+void vport_records_changed(struct syncd *d, struct uuid id)
+{
+	struct vport_records *records = &d->vport_records;
+
+	if (!find_local_vport(d, id))
+		records->due |= vport_granted(d, id) != NULL;
+	else if (records->nr_changed < ARRAY_SIZE(records->changed))
+		records->changed[records->nr_changed++] = id;
+	else
+		records->due = true;
 }
 
 /* Parses the active policy if it has changed. Returns whether it has. */
@@ -172,11 +191,13 @@ void vport_records_turn(struct syncd *d)
 
 	if (!d->cluster.sync)
 		return;
-	if (records->changes != d->history.set.changes)
-		remote_changed(d);
-	records->changes = d->history.set.changes;
+	if (records->changes != d->history.set.record_changes) {
+		remote_all_changed(d);
+		records->due = true;
+	}
+	records->changes = d->history.set.record_changes;
 	records->due |= follow_policy(d);
-	if (!records->due)
+	if (!records->due && !records->nr_changed)
 		return;
 	follow_records(d);
 	records->due = !history_caught_up(d) && records->policy;

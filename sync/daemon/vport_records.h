@@ -14,15 +14,21 @@ struct syncd;
 #define RECORD_GRANT   "vport-grant"   /* see vport_grant() */
 #define RECORD_LATE    "vport-late"    /* {} */
 
+#define RECORDS_CHANGED_MAX 64
+
 /* Operators' decisions about vports, as records of the history: removals (R12), grants (A6) and
  * late claims (A7). */
 struct vport_records {
 	uint64_t changes;      /* the history's counter when remote.c was last told */
 	struct digest object;  /* the active generation's */
 	struct policy *policy; /* that generation; NULL: it reserves nothing */
-	bool due;	       /* this host's vports must be compared with the records */
+	bool due;	       /* all vports of this host must be compared with the records */
+	struct uuid changed[RECORDS_CHANGED_MAX]; /* or only these */
+	size_t nr_changed;
 };
 
+/* The vport is new, changed or gone. */
+void vport_records_changed(struct syncd *d, struct uuid id);
 /* Once in each turn of the loop. */
 void vport_records_turn(struct syncd *d);
 void vport_records_free(struct vport_records *records);

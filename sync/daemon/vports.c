@@ -8,11 +8,18 @@
 #include "sync/daemon/vport_text.h"
 #include "uuid.h"
 
-/* A vport that was released to another host stays until its fence and flows expire. */
 static void drop_vport(struct syncd *d, struct uuid id)
 {
-	enum vport_role role = sync_vport_role(d->cluster.sync, id, NULL);
+	enum vport_role role;
 
+	vports_remove(&d->vports, id);
+	if (!d->cluster.sync)
+		return;
+	datapath_on_gone(d, id);
+	remote_vport_changed(d, id);
+	vport_records_changed(d, id);
+	/* A vport that was released to another host stays until its fence and flows expire. */
+	role = sync_vport_role(d->cluster.sync, id, NULL);
 	if (role != VPORT_NONE && role != VPORT_RELEASED && role != VPORT_REPLICA)
 		sync_vport_remove(d->cluster.sync, id);
 }
@@ -22,17 +29,93 @@ static bool same(const struct local_vport *a, const struct local_vport *b)
 	return a->seen == b->seen && a->nr == b->nr && memcmp(a->value, b->value, a->nr) == 0;
 }
 
-static void tell_differences(struct syncd *d, const struct local_vports *previous)
+/* Takes a vport as dfwd reports it. Returns 0, -EBADMSG or -ENOMEM. */
+static int put_vport(struct syncd *d, json_t *json)
 {
-	for (size_t i = 0; i < previous->nr; i++)
-		if (!find_local_vport(d, previous->list[i].id))
-			drop_vport(d, previous->list[i].id);
-	for (size_t i = 0; i < d->vports.nr; i++) {
-		const struct local_vport *old = vports_find_in(previous, d->vports.list[i].id);
+	struct local_vport next, *vport;
+	bool differs;
+	int r = local_vport_read(json, &next);
 
-		if (!old || !same(old, &d->vports.list[i]))
-			datapath_add(d, &d->vports.list[i]);
+	if (r < 0)
+		return r;
+	vport = vports_get(&d->vports, next.id);
+	if (!vport) {
+		json_decref(next.json);
+		return -ENOMEM;
 	}
+	differs = !vport->json || !same(vport, &next);
+	vport_await_device(d, &next, vport->json ? vport : NULL);
+	json_decref(vport->json);
+	*vport = next;
+	if (!d->cluster.sync)
+		return 0;
+	datapath_on_vport(d, vport);
+	if (differs)
+		datapath_add(d, vport);
+	remote_vport_changed(d, vport->id);
+	vport_records_changed(d, vport->id);
+	return 0;
+}
+
+static int put_vports(struct syncd *d, const json_t *list)
+{
+	json_t *json;
+	size_t i;
+	int r = 0;
+
+	json_array_foreach (list, i, json)
+		r = r ?: put_vport(d, json);
+	return r;
+}
+
+/* Drops the vports that are not in dfwd's list. Returns 0, -EBADMSG or -ENOMEM. */
+static int drop_unreported(struct syncd *d, const json_t *list)
+{
+	_cleanup_json_ json_t *listed = json_object();
+	const json_t *json;
+	size_t i;
+
+	json_array_foreach (list, i, json)
+		if (json_object_set_new(listed, json_text_or(json, "uuid", ""), json_true()) < 0)
+			return -ENOMEM;
+	for (i = d->vports.nr; i > 0; i--)
+		if (!json_object_get(listed, json_text(d->vports.list[i - 1]->json, "uuid")))
+			drop_vport(d, d->vports.list[i - 1]->id);
+	return 0;
+}
+
+/* Later notices would not repeat the lost changes, but a new link begins with the list. */
+static void check_notice(struct syncd *d, int r)
+{
+	if (r == 0)
+		return;
+	log_errno(r, "cannot read dfwd's vports");
+	dfwd_link_break(d);
+}
+
+void vports_on_list(struct syncd *d, const struct link_packet *packet)
+{
+	_cleanup_json_ json_t *json = NULL;
+	int r = link_packet_text(packet, &json);
+
+	r = r ?: json_is_array(json) ? drop_unreported(d, json) : -EBADMSG;
+	r = r ?: put_vports(d, json);
+	d->vports.known |= r == 0;
+	check_notice(d, r);
+}
+
+void vports_on_changes(struct syncd *d, const struct link_packet *packet)
+{
+	_cleanup_json_ json_t *json = NULL;
+	int r = link_packet_text(packet, &json);
+	const json_t *uuid;
+	struct uuid id;
+	size_t i;
+
+	json_array_foreach (json_object_get(json, "gone"), i, uuid)
+		if (uuid_parse(json_string_value(uuid), id.bytes) == 0 && find_local_vport(d, id))
+			drop_vport(d, id);
+	check_notice(d, r ?: put_vports(d, json_object_get(json, "vports")));
 }
 
 /* Removes the ledger record of a vport that was deleted while dfwsyncd was down. */
@@ -49,28 +132,6 @@ static void drop_missing(void *data, const struct ledger *record)
 void vports_start(struct syncd *d)
 {
 	for (size_t i = 0; i < d->vports.nr; i++)
-		datapath_add(d, &d->vports.list[i]);
+		datapath_add(d, d->vports.list[i]);
 	ledger_each(&d->disk.ledger, drop_missing, d);
-}
-
-void vports_on_notice(struct syncd *d, const struct link_packet *packet)
-{
-	_cleanup_json_ json_t *json = NULL;
-	struct local_vports previous = d->vports, next;
-	int r = link_packet_text(packet, &json);
-
-	if (r == 0)
-		r = vports_read(json, &next);
-	if (r < 0) {
-		log_errno(r, "cannot read dfwd's list of vports");
-		return;
-	}
-	d->vports = next;
-	vports_await_devices(d, &previous);
-	if (d->cluster.sync) {
-		datapath_on_vports(d);
-		tell_differences(d, &previous);
-		remote_changed(d);
-	}
-	vports_free(&previous);
 }

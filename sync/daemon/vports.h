@@ -22,13 +22,15 @@ struct local_vport {
 };
 
 struct local_vports {
-	struct local_vport *list; /* sorted by id */
+	struct local_vport **list; /* sorted by id */
 	size_t nr;
+	size_t capacity;
 	bool known; /* dfwd has sent the list since this start */
 };
 
-/* Handles dfwd's notice "vports". */
-void vports_on_notice(struct syncd *d, const struct link_packet *packet);
+/* Handle dfwd's notices "vports" and "vport-changes". */
+void vports_on_list(struct syncd *d, const struct link_packet *packet);
+void vports_on_changes(struct syncd *d, const struct link_packet *packet);
 /* Adds all vports to a new core, after its ledger is restored. */
 void vports_start(struct syncd *d);
 
@@ -36,18 +38,19 @@ void vports_start(struct syncd *d);
 
 /* Has dfwd sent the list? */
 bool vports_known(const struct syncd *d);
-/* Parses dfwd's array and overwrites *vports. Errors: -EBADMSG, -ENOMEM. */
-int vports_read(json_t *json, struct local_vports *vports);
+/* Parses a vport of dfwd's notice. On success *vport has a reference to `json`. -EBADMSG. */
+int local_vport_read(json_t *json, struct local_vport *vport);
+/* Returns the vport of this id. A new one is empty: its `json` is NULL. NULL: no memory. */
+struct local_vport *vports_get(struct local_vports *vports, struct uuid id);
+void vports_remove(struct local_vports *vports, struct uuid id);
 void vports_free(struct local_vports *vports);
 
 /* NULL: there is none. */
-const struct local_vport *vports_find_in(const struct local_vports *vports, struct uuid id);
-/* Like vports_find_in, in this host's current list. */
 const struct local_vport *find_local_vport(const struct syncd *d, struct uuid id);
 const struct local_vport *vports_find_name(const struct syncd *d, const char *name);
 
-/* Starts the clock of each vport that is now without a device. */
-void vports_await_devices(struct syncd *d, const struct local_vports *previous);
+/* Starts the vport's clock if it is now without a device. `old` is its previous state, or NULL. */
+void vport_await_device(struct syncd *d, struct local_vport *vport, const struct local_vport *old);
 /* Appends to `uuids` the vports whose VM counts as ended by now. Returns when to look again, or
  * INT64_MAX. */
 int64_t vports_vacant(struct syncd *d, json_t *uuids);

@@ -1,0 +1,302 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Counts the work of ten cores on a network without loss or delay, with few and many vports. */
+#include "check.h"
+#include "selftests/host/idle_env.h"
+#include "sync/core.h"
+#include "sync/hash.h"
+
+#define HOSTS	10
+#define CHANGES 60
+#define FEW	2
+#define MANY	200
+
+struct work {
+	uint64_t messages, bytes, host_ticks, vport_ticks, vports_changed;
+};
+
+struct message {
+	uint32_t from, to;
+	size_t nr;
+	struct message *next;
+	uint8_t bytes[];
+};
+
+static struct host {
+	struct sync *sync; /* NULL: it is down */
+	struct sync_env env;
+	char address[2];
+	uint32_t starts;
+} hosts[HOSTS + 1];
+static struct message *first, **last = &first;
+static struct work work;
+static uint64_t seed;
+static int64_t now;
+
+static uint64_t next_random(void *data)
+{
+	(void)data;
+	return seed = sync_hash_mix(seed);
+}
+
+static int send_frame(void *data, uint32_t to, const void *bytes, size_t nr)
+{
+	struct message *message = malloc(sizeof(*message) + nr);
+
+	if (!message)
+		abort();
+	*message = (struct message){(uint32_t)((struct host *)data - hosts), to, nr, NULL};
+	memcpy(message->bytes, bytes, nr);
+	*last = message;
+	last = &message->next;
+	work.messages++;
+	work.bytes += nr;
+	return 0;
+}
+
+static void send_datagram(void *data, uint32_t to, const void *bytes, size_t nr)
+{
+	send_frame(data, to, bytes, nr);
+}
+
+static void send_seed(void *data, const char *address, const void *bytes, size_t nr)
+{
+	send_frame(data, (uint32_t)(address[0] - 'a'), bytes, nr);
+}
+
+static void count_tick(void *data, struct uuid vport)
+{
+	(void)data;
+	(void)vport;
+	work.vport_ticks++;
+}
+
+static void count_change(void *data, struct uuid vport)
+{
+	(void)data;
+	(void)vport;
+	work.vports_changed++;
+}
+
+static int flows_held(void *data, struct uuid vport)
+{
+	return (int)idle_none(data, vport);
+}
+
+static void start(uint32_t id)
+{
+	static const char *const seeds[] = {"b"};
+	struct host *host = &hosts[id];
+
+	host->address[0] = (char)('a' + id);
+	host->env = (struct sync_env){.data = host,
+				      .random = next_random,
+				      .send = send_datagram,
+				      .send_seed = send_seed,
+				      .bulk = send_frame,
+				      .ledger_write = idle_ledger_write,
+				      .ledger_drop = idle_on_vport,
+				      .vport_changed = count_change,
+				      .vport_ticked = count_tick,
+				      .vport_prepare = idle_vport_prepare,
+				      .vport_activate = idle_vport_activate,
+				      .vport_release = idle_on_vport,
+				      .vport_late = idle_no,
+				      .vport_gone = idle_no,
+				      .vport_stranded = idle_no,
+				      .vport_epoch = idle_none,
+				      .flows_held = flows_held,
+				      .move_event = idle_move_event};
+	host->sync = sync_new(&(struct sync_config){.host = id,
+						    .incarnation = ++host->starts,
+						    .name = host->address,
+						    .address = host->address,
+						    .seeds = seeds,
+						    .nr_seeds = id > 1,
+						    .replicas = 1,
+						    .replica_capacity = 1},
+			      &host->env, now);
+	CHECK(host->sync && sync_start(host->sync) == 0);
+}
+
+static void stop(uint32_t id)
+{
+	sync_free(hosts[id].sync);
+	hosts[id].sync = NULL;
+}
+
+static void deliver(void)
+{
+	for (struct message *message; (message = first); free(message)) {
+		first = message->next;
+		last = first ? last : &first;
+		if (hosts[message->to].sync)
+			sync_on_message(hosts[message->to].sync, now, message->from, message->bytes,
+					message->nr);
+	}
+}
+
+/* Returns the work since the last call. */
+static struct work run(int64_t ms)
+{
+	struct work done;
+
+	for (const int64_t end = now + ms; now < end; deliver()) {
+		now += 5;
+		for (uint32_t id = 1; id <= HOSTS; id++) {
+			if (!hosts[id].sync || now < sync_next(hosts[id].sync))
+				continue;
+			sync_tick(hosts[id].sync, now);
+			work.host_ticks++;
+		}
+	}
+	done = work;
+	work = (struct work){};
+	return done;
+}
+
+static struct uuid id_of(uint32_t host, uint32_t number)
+{
+	return (struct uuid){{(uint8_t)host, (uint8_t)number}};
+}
+
+static void put_vport(uint32_t host, struct uuid id, uint8_t mark)
+{
+	const uint8_t description[100] = {mark};
+
+	sync_clock(hosts[host].sync, now);
+	CHECK(sync_vport_add(hosts[host].sync, id, (struct slice){description, sizeof(description)},
+			     false) == 0);
+}
+
+static bool all_have(struct uuid id, uint8_t mark)
+{
+	struct sync_vport vport;
+
+	for (uint32_t host = 1; host <= HOSTS; host++)
+		if (sync_vport_find(hosts[host].sync, id, &vport) < 0 ||
+		    vport.description.bytes[0] != mark)
+			return false;
+	return true;
+}
+
+/* Counts the complete copies that the hosts have of other hosts' vports. */
+static uint32_t copies(void)
+{
+	uint32_t nr = 0;
+
+	for (uint32_t id = 1; id <= HOSTS; id++)
+		for (size_t i = 0; i < hosts[id].sync->nr_vports; i++)
+			nr += hosts[id].sync->vports[i]->role == VPORT_REPLICA &&
+			      hosts[id].sync->vports[i]->reading.complete;
+	return nr;
+}
+
+/* The last host has no vports. */
+static void grow_to(uint32_t from, uint32_t vports)
+{
+	for (uint32_t host = 1; host < HOSTS; host++)
+		for (uint32_t number = from; number < vports; number++)
+			put_vport(host, id_of(host, number), 0);
+	run(40000);
+}
+
+/* Makes changes, two a second. Counts in *slow those that some host lacks after 100 ms. */
+static struct work change(uint32_t *slow)
+{
+	static uint8_t mark;
+	struct work sum = {};
+
+	for (uint32_t i = 0; i < 2 * CHANGES; i++) {
+		const uint32_t host = 1 + i / 2 % (HOSTS - 1);
+		struct work part;
+
+		if (i % 2 == 0)
+			put_vport(host, id_of(host, 0), ++mark);
+		part = run(i % 2 ? 400 : 100);
+		*slow += !all_have(id_of(host, 0), mark);
+		sum.bytes += part.bytes;
+		sum.vport_ticks += part.vport_ticks;
+		sum.vports_changed += part.vports_changed;
+	}
+	return sum;
+}
+
+static void test_sizes(void)
+{
+	struct work idle[2], changes[2];
+	uint32_t slow = 0;
+
+	for (int large = 0; large < 2; large++) {
+		grow_to(large ? FEW : 0, large ? MANY : FEW);
+		idle[large] = run(60000);
+		changes[large] = change(&slow);
+	}
+	TEST("idle hosts send and wake no more with a hundred times the vports")
+	{
+		CHECK(idle[1].messages < idle[0].messages * 11 / 10);
+		CHECK(idle[1].bytes < idle[0].bytes * 11 / 10);
+		CHECK(idle[1].host_ticks < idle[0].host_ticks * 11 / 10);
+		CHECK(idle[1].vport_ticks == 0);
+	}
+	TEST("a change costs no more with a hundred times the vports")
+	{
+		CHECK(changes[1].bytes < changes[0].bytes * 12 / 10);
+		CHECK(changes[1].vport_ticks <= CHANGES);
+		CHECK(changes[1].vports_changed == (uint64_t)CHANGES * HOSTS);
+	}
+	TEST("each change reaches all hosts before the next round of gossip")
+	{
+		CHECK(slow == 0);
+	}
+}
+
+static void test_copies(void)
+{
+	TEST("an empty copy stays without heartbeats")
+	{
+		run(200000);
+		CHECK(copies() == (HOSTS - 1) * MANY);
+	}
+	TEST("a replica host gets its empty copies again after a restart")
+	{
+		stop(HOSTS);
+		start(HOSTS);
+		CHECK(copies() < (HOSTS - 1) * MANY);
+		run(5000);
+		CHECK(copies() == (HOSTS - 1) * MANY);
+	}
+	TEST("a host that is no replica host any more drops its empty copy, even if nobody tells "
+	     "it")
+	{
+		uint32_t nr;
+
+		stop(HOSTS);
+		run(30000);
+		start(HOSTS);
+		/* A host ignores a drop that is not from the copy's source. */
+		for (uint32_t id = 1; id < HOSTS; id++)
+			for (size_t i = 0; i < hosts[id].sync->nr_vports; i++)
+				hosts[id].sync->vports[i]->reading.source = 0;
+		run(10000);
+		nr = copies();
+		run(200000);
+		CHECK(nr > (HOSTS - 1) * MANY && copies() == (HOSTS - 1) * MANY);
+	}
+}
+
+int main(void)
+{
+	TEST("ten hosts make a cluster")
+	{
+		for (uint32_t id = 1; id <= HOSTS; id++)
+			start(id);
+		run(10000);
+		CHECK(sync_alive(hosts[HOSTS].sync) == HOSTS);
+	}
+	test_sizes();
+	test_copies();
+	for (uint32_t id = 1; id <= HOSTS; id++)
+		stop(id);
+	deliver();
+	return check_done();
+}
