@@ -109,6 +109,9 @@ static int serve_host_health(struct dfwd *d, const json_t *arguments, struct rep
 				  (json_int_t)event_time_us(monotonic_ns()) / 1000, "free_bytes",
 				  (json_int_t)file_system_free(d->instance.state_dir), "generation",
 				  (json_int_t)store->active, "unconfirmed", store->confirm_ms != 0);
+	if (d->realised.live.settled)
+		json_object_set_new(reply->result, "conflicts",
+				    json_integer((json_int_t)d->realised.live.holdings.nr_lost));
 	return reply->result ? 0 : -ENOMEM;
 }
 

@@ -261,17 +261,31 @@ bool remote_host_lost(const struct syncd *d, uint32_t host)
 	       (sync_in_step(d->cluster.sync) || d->loop.now_ms >= d->registry_file.whole_ms);
 }
 
-void remote_count(const struct syncd *d, json_t *status)
+static json_int_t count_listed_conflicts(const struct syncd *d)
 {
 	_cleanup_json_ json_t *all = remote_all(d);
-	json_int_t conflicts = 0, lost = 0;
+	json_int_t conflicts = 0;
 	const json_t *vport;
 	size_t i;
 
-	json_array_foreach (all, i, vport) {
+	json_array_foreach (all, i, vport)
 		conflicts += json_text(vport, "conflict") != NULL;
-		lost += json_is_true(json_object_get(vport, "lost"));
+	return conflicts;
+}
+
+void remote_count(const struct syncd *d, const json_t *health, json_t *status)
+{
+	_cleanup_(collection_free) struct collection all = {.d = d};
+	json_int_t conflicts = json_number(health, "conflicts"), lost = 0;
+
+	sync_each_vport(d->cluster.sync, collect_remote, &all);
+	for (size_t i = 0; i < all.nr; i++) {
+		conflicts += all.list[i].removed;
+		lost += all.list[i].host->dead;
 	}
+	/* dfwd has settled the claims already, unless it is down or has no policy. */
+	if (!json_object_get(health, "conflicts"))
+		conflicts = count_listed_conflicts(d);
 	json_object_update_new(
 		status, json_pack("{s:I, s:I}", "conflicts", conflicts, "lost_vports", lost));
 }

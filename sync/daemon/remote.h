@@ -57,7 +57,8 @@ json_t *vport_granted(const struct syncd *d, struct uuid vport);
 bool remote_find(const struct syncd *d, const char *name, struct sync_vport *vport);
 /* Whether the host is dead, and not merely unheard of since this start. */
 bool remote_host_lost(const struct syncd *d, uint32_t host);
-/* Sets "conflicts" and "lost_vports" of the cluster's status. */
-void remote_count(const struct syncd *d, json_t *status);
+/* Sets "conflicts" and "lost_vports" of the cluster's status. `health` is dfwd's answer to
+ * host-health, or NULL. */
+void remote_count(const struct syncd *d, const json_t *health, json_t *status);
 
 #endif

@@ -55,6 +55,7 @@ struct status {
 	struct syncd *d;
 	struct control_call *call;
 	json_t *hosts;
+	json_t *answers, *dfwd; /* from each dfwsyncd, and from our dfwd; NULL: not here yet */
 	struct manifest manifest;
 	uint32_t writer;
 };
@@ -183,6 +184,7 @@ static void on_status_answers(void *data, json_t *answers)
 {
 	_cleanup_json_ json_t *owned = answers;
 	_cleanup_free_ struct status *status = data;
+	_cleanup_json_ json_t *dfwd = status->dfwd;
 	struct syncd *d = status->d;
 	struct flips flips = {};
 	char writer[WIRE_TEXT_LEN];
@@ -210,8 +212,27 @@ static void on_status_answers(void *data, json_t *answers)
 			   (json_int_t)d->history.set.nr, "entries_refused",
 			   (json_int_t)d->history.refused, "forks", forks_json(d), "clone_of",
 			   xport_clone(d->cluster.xport, d->cluster.host), "hosts", status->hosts);
-	remote_count(d, result);
+	remote_count(d, json_object_get(json_array_get(dfwd, 0), "answer"), result);
 	control_done(status->call, result);
+}
+
+/* The hosts and this host's dfwd are asked at once. The later gathering ends the call. */
+static void on_dfwsyncds(void *data, json_t *answers)
+{
+	struct status *status = data;
+
+	status->answers = answers;
+	if (status->dfwd)
+		on_status_answers(status, answers);
+}
+
+static void on_own_dfwd(void *data, json_t *answers)
+{
+	struct status *status = data;
+
+	status->dfwd = answers ?: json_null();
+	if (status->answers)
+		on_status_answers(status, status->answers);
 }
 
 int syncd_cluster_status(struct syncd *d, struct control_call *call, const json_t *arguments)
@@ -231,11 +252,13 @@ int syncd_cluster_status(struct syncd *d, struct control_call *call, const json_
 		status->writer = d->cluster.host;
 	add_self(status);
 	sync_each_member(d->cluster.sync, add_member_status, status);
-	r = query_gather(d, 0, json_pack("{s:s}", "what", "host"), ASK_MS, on_status_answers,
-			 status);
+	r = query_gather(d, 0, json_pack("{s:s}", "what", "host"), ASK_MS, on_dfwsyncds, status);
 	if (r < 0) {
 		json_decref(status->hosts);
 		free(status);
+	} else if (query_gather(d, d->cluster.host, json_pack("{s:s}", "what", "host-health"),
+				ASK_MS, on_own_dfwd, status) < 0) {
+		on_own_dfwd(status, NULL);
 	}
 	return r;
 }

@@ -1,0 +1,94 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Counts the work of dfwsyncd with few and with many vports. It is built only as world_fleet. */
+#include "dfwd_cluster.h"
+#include "dfwd_ctl.h"
+
+#define FEW  2
+#define MANY 40
+
+#define RULES POLICY("7001") "group web { tag app=web }\nweb: allow in from web service tcp 5432\n"
+
+/* The sums over all hosts. */
+struct work {
+	json_int_t frames, turns, comparisons;
+};
+
+/* Returns the work since the last call. */
+static struct work work_done(void)
+{
+	static struct work before;
+	struct work sum = {}, done;
+
+	for (int i = 0; i < HOSTS; i++) {
+		_cleanup_json_ json_t *json = NULL;
+
+		on(i);
+		CHECK(does("-j sync counters --local"));
+		json = json_within(printed);
+		sum.frames += json_number(json_object_get(json, "network"), "frames_sent");
+		sum.turns += json_number(json_object_get(json, "core"), "vport_turns");
+		sum.comparisons += json_number(json_object_get(json, "core"), "vports_compared");
+	}
+	done = (struct work){sum.frames - before.frames, sum.turns - before.turns,
+			     sum.comparisons - before.comparisons};
+	before = sum;
+	return done;
+}
+
+static void grow_to(int from, int vports)
+{
+	on(1);
+	for (int i = from; i < vports; i++)
+		CHECK(say(ctl("vport add p%1$d --mac 02:00:00:00:78:%1$02x --ip 10.78.0.%1$d",
+			      i + 1)));
+	poll(NULL, 0, 6000);
+	work_done();
+}
+
+/* Changes a tag, and adds and removes a vport. */
+static struct work change(void)
+{
+	static bool is_web;
+
+	on(1);
+	is_web = !is_web;
+	CHECK(say(ctl("vport set vm2 --tag app=%s", is_web ? "web" : "other")));
+	CHECK(does("vport add brief --mac 02:00:00:00:79:01") && does("vport del brief"));
+	on(0);
+	CHECK(soon_reaches(2, VM, 5432, is_web));
+	poll(NULL, 0, 2000);
+	return work_done();
+}
+
+int main(void)
+{
+	struct work few = {}, many;
+
+	cluster_begin();
+	TEST("a change takes some work")
+	{
+		CHECK(writes(POLICY_FILE, RULES) && does("policy apply --wait 30 " POLICY_FILE));
+		CHECK(does("flow kill --vport vm1"));
+		on(1);
+		CHECK(adds_vport(2, ""));
+		grow_to(0, FEW);
+		few = change();
+		CHECK(few.turns > 0 && few.comparisons > 0);
+	}
+	TEST("idle hosts send no frames for their vports, and look at none")
+	{
+		grow_to(FEW, MANY);
+		poll(NULL, 0, 15000);
+		many = work_done();
+		CHECK(many.frames == 0 && many.turns == 0 && many.comparisons == 0);
+	}
+	TEST("a change takes no more work with twenty times the vports")
+	{
+		many = change();
+		printf("# turns: %lld, then %lld; comparisons: %lld, then %lld\n", few.turns,
+		       many.turns, few.comparisons, many.comparisons);
+		CHECK(many.turns < few.turns + MANY / 2 &&
+		      many.comparisons < few.comparisons + MANY / 2);
+	}
+	return cluster_end();
+}
