@@ -574,7 +574,10 @@ DFW_STEP int names_step(struct packet *p, __u32 ruleset, __u32 own, __u32 first)
 			slot = first_match(ruleset, first, slot);
 		p->key.remote = p->named;
 	}
-	by_address = find_classes(p, ruleset, own) == STEP_GO_ON && collect_rows(ruleset)
+	by_address = find_classes(p, ruleset, own);
+	if ((int)by_address == CLASSES_UNKNOWN)
+		return -1;
+	by_address = (int)by_address == STEP_GO_ON && collect_rows(ruleset)
 			     ? first_match(ruleset, first, header->nr_rules)
 			     : header->nr_rules;
 	slot = by_address < slot ? by_address : slot;

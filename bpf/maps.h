@@ -170,7 +170,7 @@ struct {
 DFW_OUTER(rule_infos, struct rule_info_map, DFW_MAX_RULESETS);
 DFW_OUTER(row_refs, struct row_ref_map, DFW_MAX_RULESETS);
 DFW_OUTER(row_chunks, struct row_chunk_map, DFW_MAX_RULESETS);
-DFW_OUTER(addr_exact, struct addr_exact_map, DFW_MAX_TABLES);
+DFW_OUTER(addr_exact, struct addr_exact_map, DFW_LISTED + 1);
 DFW_OUTER(addr_prefix4, struct addr_prefix4_map, DFW_MAX_TABLES);
 DFW_OUTER(addr_prefix, struct addr_prefix_map, DFW_MAX_TABLES);
 DFW_OUTER(l4_classes, struct l4_class_map, DFW_MAX_TABLES);

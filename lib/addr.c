@@ -71,6 +71,8 @@ int prefix_parse(const char *text, struct dfw_addr *addr, uint32_t *bits)
 
 	*addr = parsed;
 	*bits = (uint32_t)length;
+	if (!slash)
+		return 0;
 	addr_mask(addr, *bits);
 	return memcmp(addr, &parsed, sizeof(parsed)) == 0 ? 0 : -EDOM;
 }

@@ -519,6 +519,7 @@ void daemon_stop(struct dfwd *d)
 	list_file_forget(&d->vports.file);
 	json_decref(d->vports.news.gone);
 	members_sync(&d->realised.members);
+	listed_close(&d->realised.lists);
 	members_close(&d->realised.members);
 	live_forget(&d->realised.live);
 	policy_free(d->realised.policy);

@@ -312,6 +312,7 @@ struct compiled_address {
 	uint32_t class;
 };
 
+struct address_list;
 struct compiler;
 
 /* The tables, with spare capacity for changes of membership, see compiled_change_members(). */
@@ -340,11 +341,21 @@ struct compiled {
 };
 
 /* Errors (a vport with an unknown profile, an address of two vports, more than DFW_MAX_RULES rules
- * on a vport) have no place in a file: line 0, `file` names the vport. Returns 0, -EINVAL with
+ * on a vport) have no place in a file: line 0, `file` names the vport. The tables are made to be
+ * used beside `list` (may be NULL), which must outlast their changes. Returns 0, -EINVAL with
  * *errors filled, -ENOMEM. */
-int policy_compile_with(const struct policy *policy, const struct policy_vport *vports,
-			size_t nr_vports, const struct policy_member *members, size_t nr_members,
-			struct compiled **compiled, struct policy_errors *errors);
+int policy_compile_beside(const struct policy *policy, const struct policy_vport *vports,
+			  size_t nr_vports, const struct policy_member *members, size_t nr_members,
+			  const struct address_list *list, struct compiled **compiled,
+			  struct policy_errors *errors);
+static inline int policy_compile_with(const struct policy *policy,
+				      const struct policy_vport *vports, size_t nr_vports,
+				      const struct policy_member *members, size_t nr_members,
+				      struct compiled **compiled, struct policy_errors *errors)
+{
+	return policy_compile_beside(policy, vports, nr_vports, members, nr_members, NULL, compiled,
+				     errors);
+}
 static inline int policy_compile(const struct policy *policy, const struct policy_vport *vports,
 				 size_t nr_vports, struct compiled **compiled,
 				 struct policy_errors *errors)
@@ -401,10 +412,12 @@ struct v4_changes {
 	size_t first_new; /* nodes from here on are new and must be written first */
 };
 
-/* Changes to the tables. They must be written in this order: chunks, references, nodes and entries
- * of IPv4 prefixes, elements of addresses. The values of rows and nodes are in struct compiled. */
+/* Changes to the tables. They must be written in this order: chunks, references, pairs, nodes and
+ * entries of IPv4 prefixes, elements of addresses. The values of rows and nodes are in struct
+ * compiled. */
 struct compiled_changes {
 	struct row_changes rows;
+	struct address_changes pairs;
 	struct v4_changes v4;
 	struct address_changes addresses;
 };
@@ -423,9 +436,8 @@ void compiled_changes_free(struct compiled_changes *changes);
 int compiled_change_members(struct compiled *compiled, const struct policy_member *members,
 			    size_t nr, bool in, struct compiled_changes *changes);
 
-/* Whether the tables track the group's members. They do not for a built-in group that was empty at
- * compile time. */
-bool compiled_knows(const struct compiled *compiled, const struct group *group);
+/* Prepares the tables for the planned change of their address list. No verdict changes. */
+int compiled_follow_list(struct compiled *compiled, struct compiled_changes *changes);
 
 /* Finds the profile and the existing rule sets of a vport, and changes nothing. fit->vport stays.
  * Returns 0, -ENOMEM, or -ENOTSUP if the vport needs a full compile. */

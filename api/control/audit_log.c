@@ -12,6 +12,7 @@
 #include "control.h"
 #include "file.h"
 #include "json.h"
+#include "prefix_list.h"
 #include "log.h"
 
 #define LOGIN_UID      "/proc/self/loginuid"
@@ -74,6 +75,16 @@ static json_t *clipped_value(json_t *value)
 			    json_array_size(value) ?: json_object_size(value));
 }
 
+/* Returns an argument as the log shows it. */
+static json_t *logged_value(const char *key, json_t *value)
+{
+	if (strcmp(key, "confirm") == 0)
+		return json_integer(json_number(value, "seconds"));
+	if (strcmp(key, "members") == 0 && json_is_string(value))
+		return json_sprintf("... (%zu in all)", prefix_list_packed(value));
+	return clipped_value(value);
+}
+
 json_t *audit_begin(const char *operation, const json_t *request)
 {
 	/* Whole policies are in the history. The others are the protocol's own. */
@@ -87,10 +98,7 @@ json_t *audit_begin(const char *operation, const json_t *request)
 		if (snprintf(word, sizeof(word), ",%s,", key) < (int)sizeof(word) &&
 		    !strstr(left_out, word) && !json_is_null(value) &&
 		    json_object_size(arguments) < MOST_ARGUMENTS)
-			json_object_set_new(arguments, key,
-					    strcmp(key, "confirm") == 0
-						    ? json_integer(json_number(value, "seconds"))
-						    : clipped_value(value));
+			json_object_set_new(arguments, key, logged_value(key, value));
 	return json_pack(
 		"{s:s, s:o, s:s?, s:s, s:o, s:b}", "time",
 		event_time(event_time_us(monotonic_ns()), time), "who",

@@ -6,212 +6,117 @@
 #include "file.h"
 #include "group_members.h"
 #include "log.h"
-#include "hash.h"
 #include "util.h"
 
 #define LONGEST_FILE (1U << 30)
 #define LEAST_LINES  4096 /* a shorter journal is left as it is */
+#define WRITE_LINES  4096
+#define REMOVED	     0x100 /* in `bits`, while the journal is read */
 
-struct member_slot {
-	struct group_prefix prefix;
-	uint32_t group; /* index + 1; 0: free */
-};
+/* ---- The lists ------------------------------------------------------------------------------- */
 
-/* ---- The table ------------------------------------------------------------------------------- */
-
-/* Returns the slot where the search for the member begins. */
-static size_t index_of_member(const struct group_members *members, uint32_t group,
-			      const struct group_prefix *prefix)
+/* Returns the group, or NULL. */
+static struct member_group *find_member_group(const struct group_members *members, const char *name)
 {
-	uint64_t hash = hash_bytes(group, prefix->address.bytes, sizeof(prefix->address.bytes));
-
-	return hash_mix(hash_word(hash, prefix->bits)) & (members->capacity - 1);
+	for (size_t i = 0; i < members->nr_groups; i++)
+		if (strcmp(members->groups[i].name, name) == 0)
+			return &members->groups[i];
+	return NULL;
 }
 
-/* Whether the slot holds this member of this group. */
-static bool same_member(const struct member_slot *slot, uint32_t group,
-			const struct group_prefix *prefix)
+struct member_group *members_group(struct group_members *members, const char *name)
 {
-	return slot->group == group + 1 && slot->prefix.bits == prefix->bits &&
-	       memcmp(&slot->prefix.address, &prefix->address, sizeof(prefix->address)) == 0;
-}
+	struct member_group *group = find_member_group(members, name), *moved;
 
-/* The member's slot, or the free one where it would go. */
-static struct member_slot *find_membership(const struct group_members *members, uint32_t group,
-					   const struct group_prefix *prefix)
-{
-	size_t at = index_of_member(members, group, prefix);
-
-	while (members->slots[at].group && !same_member(&members->slots[at], group, prefix))
-		at = (at + 1) & (members->capacity - 1);
-	return &members->slots[at];
-}
-
-/* Space for `more` members, at most three quarters full. */
-static int reserve(struct group_members *members, size_t more)
-{
-	struct group_members larger = *members;
-
-	if (members->nr + more > GROUP_MEMBERS_MAX)
-		return -ENOSPC;
-	while (4 * (members->nr + more) > 3 * larger.capacity)
-		larger.capacity = larger.capacity ? 2 * larger.capacity : 64;
-	if (larger.capacity == members->capacity)
-		return 0;
-	larger.slots = calloc(larger.capacity, sizeof(*larger.slots));
-	if (!larger.slots)
-		return -ENOMEM;
-	for (size_t i = 0; i < members->capacity; i++)
-		if (members->slots[i].group)
-			*find_membership(&larger, members->slots[i].group - 1,
-					 &members->slots[i].prefix) = members->slots[i];
-	free(members->slots);
-	*members = larger;
-	return 0;
-}
-
-/* Deletes by backward shift, so that the gap hides no later member. */
-static void empty_slot(struct group_members *members, struct member_slot *slot)
-{
-	size_t mask = members->capacity - 1, gap = (size_t)(slot - members->slots);
-
-	for (size_t at = (gap + 1) & mask; members->slots[at].group; at = (at + 1) & mask) {
-		const struct member_slot *next = &members->slots[at];
-		size_t home = index_of_member(members, next->group - 1, &next->prefix);
-
-		if (((at - home) & mask) < ((at - gap) & mask))
-			continue;
-		members->slots[gap] = *next;
-		gap = at;
-	}
-	members->slots[gap].group = 0;
-}
-
-/* Sets *group to the group's index. If it has none, to the next free one. */
-static bool find_group_number(const struct group_members *members, const char *name,
-			      uint32_t *group)
-{
-	for (*group = 0; *group < members->nr_groups; (*group)++)
-		if (strcmp(members->groups[*group].name, name) == 0)
-			return true;
-	return false;
-}
-
-/* Like find_group_number(), and adds a missing group. Returns 0 or -ENOMEM. */
-static int make_group(struct group_members *members, const char *name, uint32_t *group)
-{
-	void *moved;
-	char *copy;
-
-	if (find_group_number(members, name, group))
-		return 0;
+	if (group)
+		return group;
 	moved = realloc(members->groups, (members->nr_groups + 1) * sizeof(*members->groups));
 	if (!moved)
-		return -ENOMEM;
+		return NULL;
 	members->groups = moved;
-	copy = strdup(name);
-	if (!copy)
-		return -ENOMEM;
-	members->groups[members->nr_groups].name = copy;
-	members->groups[members->nr_groups++].nr = 0;
-	return 0;
+	moved[members->nr_groups] = (struct member_group){.name = strdup(name)};
+	return moved[members->nr_groups].name ? &moved[members->nr_groups++] : NULL;
 }
 
-/* The caller has reserved space. */
-static void change_membership(struct group_members *members, uint32_t group,
-			      const struct group_prefix *prefix, bool in)
+const struct prefix_list *members_of(const struct group_members *members, const char *group)
 {
-	struct member_slot *slot = find_membership(members, group, prefix);
+	static const struct prefix_list none;
+	const struct member_group *found = find_member_group(members, group);
 
-	if (in && prefix->until && (!members->next_end || prefix->until < members->next_end))
-		members->next_end = prefix->until;
-	if (in && slot->group)
-		slot->prefix.until = prefix->until;
-	if (in == (slot->group != 0))
-		return;
-	if (in)
-		*slot = (struct member_slot){*prefix, group + 1};
-	else
-		empty_slot(members, slot);
-	members->groups[group].nr += in ? 1 : (size_t)-1;
-	members->nr += in ? 1 : (size_t)-1;
+	return found ? &found->list : &none;
 }
 
 const struct group_prefix *members_lookup(const struct group_members *members, const char *group,
 					  const struct group_prefix *prefix)
 {
-	const struct member_slot *slot;
-	uint32_t index;
-
-	if (!members->capacity || !find_group_number(members, group, &index))
-		return NULL;
-	slot = find_membership(members, index, prefix);
-	return slot->group ? &slot->prefix : NULL;
+	return prefix_list_seek(members_of(members, group), &(size_t){0}, prefix);
 }
 
-size_t members_count(const struct group_members *members, const char *group)
+int members_compare(const struct prefix_list *members, const json_t *wanted, json_t **result)
 {
-	uint32_t index;
+	_cleanup_prefixes_ struct prefix_list list = {}, extra = {};
+	int r = prefix_list_read(&list, wanted, GROUP_MEMBERS_MAX);
+	size_t nr = 0;
 
-	return find_group_number(members, group, &index) ? members->groups[index].nr : 0;
-}
+	if (r < 0)
+		return r;
+	r = prefix_list_subtract(members, &list, &extra);
+	for (size_t i = 0, at = 0; i < list.nr; i++) {
+		const struct group_prefix *there = prefix_list_seek(members, &at, &list.items[i]);
 
-int members_each(const struct group_members *members, const char *group,
-		 int (*each)(void *data, const char *group, const struct group_prefix *prefix),
-		 void *data)
-{
-	uint32_t index = 0;
-	int r = 0;
-
-	if (group && !find_group_number(members, group, &index))
-		return 0;
-	for (size_t i = 0; i < members->capacity && r == 0; i++) {
-		const struct member_slot *slot = &members->slots[i];
-
-		if (slot->group && (!group || slot->group == index + 1))
-			r = each(data, members->groups[slot->group - 1].name, &slot->prefix);
+		if (!there || there->until)
+			list.items[nr++] = list.items[i];
 	}
-	return r;
+	list.nr = nr;
+	*result = r < 0 ? NULL
+			: json_pack("{s:o, s:o, s:I}", "missing", prefix_list_json(&list), "extra",
+				    prefix_list_json(&extra), "members", (json_int_t)members->nr);
+	return *result ? 0 : fail_errno(-ENOMEM, "cannot compare the lists");
+}
+
+/* Keeps `next_end` at or before a member's time. */
+static void note_end(struct group_members *members, uint32_t until)
+{
+	if (until && (!members->next_end || until < members->next_end))
+		members->next_end = until;
 }
 
 int members_ended(struct group_members *members, uint32_t now, const char **name,
-		  struct group_prefix **prefixes, size_t *nr)
+		  struct prefix_list *ended)
 {
-	uint32_t group = 0, next = 0;
-
-	*nr = 0;
-	*prefixes = NULL;
+	*name = NULL;
 	if (!members->next_end || now < members->next_end)
 		return 0;
-	*prefixes = calloc(members->nr + 1, sizeof(**prefixes));
-	if (!*prefixes)
-		return -ENOMEM;
-	for (size_t i = 0; i < members->capacity; i++) {
-		const struct member_slot *slot = &members->slots[i];
+	members->next_end = 0;
+	for (size_t i = 0; i < members->nr_groups; i++) {
+		const struct member_group *group = &members->groups[i];
 
-		if (!slot->group || !slot->prefix.until)
-			continue;
-		if (slot->prefix.until <= now && (!group || slot->group == group)) {
-			group = slot->group;
-			(*prefixes)[(*nr)++] = slot->prefix;
-		} else if (!next || slot->prefix.until < next) {
-			next = slot->prefix.until;
+		for (size_t k = 0; k < group->list.nr; k++) {
+			const struct group_prefix *member = &group->list.items[k];
+
+			if (!member->until || member->until > now ||
+			    (*name && *name != group->name)) {
+				note_end(members, member->until);
+				continue;
+			}
+			*name = group->name;
+			if (prefix_list_push(ended, member) < 0) {
+				members->next_end = now;
+				return -ENOMEM;
+			}
 		}
 	}
-	members->next_end = next;
-	*name = group ? members->groups[group - 1].name : NULL;
 	return 0;
 }
 
 /* ---- Reading --------------------------------------------------------------------------------- */
 
-/* Makes the change that a line of the journal names. -EBADMSG: it names none. */
+/* Appends the change that a line of the journal names to its group. -EBADMSG: it names none. */
 static int read_journal_line(struct group_members *members, char *line)
 {
 	struct group_prefix prefix = {};
-	uint32_t group;
+	struct member_group *group;
 	char *name, *time;
-	int r;
 
 	if (line[0] == '#')
 		return 0;
@@ -228,12 +133,30 @@ static int read_journal_line(struct group_members *members, char *line)
 	}
 	if (prefix_parse(line + 2, &prefix.address, &prefix.bits) < 0)
 		return -EBADMSG;
-	r = make_group(members, name, &group);
-	if (r == 0)
-		r = reserve(members, 1);
-	if (r == 0)
-		change_membership(members, group, &prefix, line[0] == '+');
-	return r;
+	prefix.bits |= line[0] == '-' ? REMOVED : 0;
+	group = members_group(members, name);
+	return group ? prefix_list_push(&group->list, &prefix) : -ENOMEM;
+}
+
+/* Turns each group's changes into its members: the last change of a prefix counts. */
+static int settle_changes(struct group_members *members)
+{
+	for (size_t i = 0; i < members->nr_groups; i++) {
+		struct prefix_list *list = &members->groups[i].list;
+		size_t nr = 0;
+
+		if (prefix_list_sort(list) < 0)
+			return -ENOMEM;
+		for (size_t k = 0; k < list->nr; k++) {
+			if (list->items[k].bits & REMOVED)
+				continue;
+			note_end(members, list->items[k].until);
+			list->items[nr++] = list->items[k];
+		}
+		prefix_list_cut(list, nr);
+		members->nr += nr;
+	}
+	return 0;
 }
 
 int members_read(struct group_members *members, const char *path)
@@ -256,6 +179,8 @@ int members_read(struct group_members *members, const char *path)
 		members->journal_bytes = (size_t)(end + 1 - text);
 		r = read_journal_line(members, line);
 	}
+	free(TAKE_PTR(text));
+	r = r ?: settle_changes(members);
 	if (r == 0 && members->journal_bytes < bytes)
 		log_warning("%s ends within line %zu: later changes of groups and blocks are lost",
 			    path, members->journal_lines + 1);
@@ -269,10 +194,11 @@ int members_read(struct group_members *members, const char *path)
 
 void members_close(struct group_members *members)
 {
-	for (size_t i = 0; i < members->nr_groups; i++)
+	for (size_t i = 0; i < members->nr_groups; i++) {
 		free(members->groups[i].name);
+		prefix_list_free(&members->groups[i].list);
+	}
 	free(members->groups);
-	free(members->slots);
 	if (members->path)
 		cleanup_close(&members->journal);
 	free(members->path);
@@ -305,93 +231,75 @@ int members_open(struct group_members *members, const char *path)
 	return r < 0 ? fail_errno(r, "%s", path) : 0;
 }
 
-/* Writes a line of the journal. Returns 0 or -ENOMEM. */
-static int write_change(FILE *out, bool in, const char *group, const struct group_prefix *prefix)
+/* Writes a line for each member. */
+static void write_changes_of(FILE *out, bool in, const char *group, const struct prefix_list *list)
 {
 	char text[PREFIX_TEXT_LEN];
 
-	fprintf(out, "%c %s %s", in ? '+' : '-',
-		prefix_format(&prefix->address, prefix->bits, text), group);
-	if (in && prefix->until)
-		fprintf(out, "\t%u", prefix->until);
-	return fputc('\n', out) < 0 ? -ENOMEM : 0;
+	for (size_t i = 0; i < list->nr; i++) {
+		const struct group_prefix *member = &list->items[i];
+
+		fputs_unlocked(in ? "+ " : "- ", out);
+		fputs_unlocked(prefix_format(&member->address, member->bits, text), out);
+		fputc_unlocked(' ', out);
+		fputs_unlocked(group, out);
+		if (in && member->until)
+			fprintf(out, "\t%u", member->until);
+		fputc_unlocked('\n', out);
+	}
 }
 
-/* Appends a line for each prefix that changes something. An error leaves the journal as it was. */
-static int append_to_journal(struct group_members *members, uint32_t group,
-			     const struct group_prefix *prefixes, size_t nr, bool in)
+/* Appends the lines, some at a time, and adds their length to *bytes. */
+static int write_to_journal(int journal, bool in, const char *group, const struct prefix_list *list,
+			    size_t *bytes)
 {
-	_cleanup_free_ char *text = NULL;
-	size_t bytes = 0, lines = 0;
-	FILE *out = open_memstream(&text, &bytes);
-	int r;
+	int r = 0;
 
-	for (size_t i = 0; out && i < nr; i++) {
-		const struct member_slot *slot = find_membership(members, group, &prefixes[i]);
+	for (size_t at = 0; at < list->nr && r == 0; at += WRITE_LINES) {
+		const struct prefix_list some = {.items = &list->items[at],
+						 .nr = list->nr - at < WRITE_LINES ? list->nr - at
+										   : WRITE_LINES};
+		_cleanup_free_ char *text = NULL;
+		size_t length = 0;
+		FILE *out = open_memstream(&text, &length);
 
-		if (in == (slot->group != 0) && (!in || slot->prefix.until == prefixes[i].until))
-			continue;
-		write_change(out, in, members->groups[group].name, &prefixes[i]);
-		lines++;
+		if (!out)
+			return -ENOMEM;
+		write_changes_of(out, in, group, &some);
+		r = ferror(out) ? -ENOMEM : 0;
+		r = fclose(out) != 0 ? -ENOMEM : r ?: write_all(journal, text, length);
+		*bytes += length;
 	}
-	if (!out || fclose(out) != 0)
-		return -ENOMEM;
-	r = write_all(members->journal, text, bytes);
+	return r;
+}
+
+int members_change(struct group_members *members, const char *group, const struct prefix_list *list,
+		   bool in)
+{
+	struct member_group *found = members_group(members, group);
+	size_t bytes = members->journal_bytes;
+	int r = found ? prefix_list_reserve(&found->list, in ? list->nr : 0) : -ENOMEM;
+
+	if (r < 0 || list->nr == 0)
+		return r;
+	r = write_to_journal(members->journal, in, group, list, &bytes);
 	if (r < 0) {
 		if (ftruncate(members->journal, (off_t)members->journal_bytes) == 0)
 			lseek(members->journal, (off_t)members->journal_bytes, SEEK_SET);
 		return r;
 	}
-	members->journal_bytes += bytes;
-	members->journal_lines += lines;
+	members->journal_bytes = bytes;
+	members->journal_lines += list->nr;
 	members->unsynced = true;
+	members->nr -= found->list.nr;
+	if (in)
+		prefix_list_put(&found->list, list);
+	else
+		prefix_list_remove(&found->list, list);
+	members->nr += found->list.nr;
+	for (size_t i = 0; in && i < list->nr; i++)
+		note_end(members, list->items[i].until);
 	return 0;
-}
-
-int members_change(struct group_members *members, const char *group,
-		   const struct group_prefix *prefixes, size_t nr, bool in)
-{
-	uint32_t index;
-	int r = make_group(members, group, &index);
-
-	if (r == 0)
-		r = reserve(members, in ? nr : 1);
-	if (r == 0)
-		r = append_to_journal(members, index, prefixes, nr, in);
-	for (size_t i = 0; i < nr && r == 0; i++)
-		change_membership(members, index, &prefixes[i], in);
-	return r;
-}
-
-struct group_prefix *members_list(const struct group_members *members, const char *group,
-				  size_t *nr)
-{
-	struct group_prefix *prefixes =
-		calloc(members_count(members, group) + 1, sizeof(*prefixes));
-	uint32_t index;
-
-	*nr = 0;
-	if (prefixes && find_group_number(members, group, &index))
-		for (size_t i = 0; i < members->capacity; i++)
-			if (members->slots[i].group == index + 1)
-				prefixes[(*nr)++] = members->slots[i].prefix;
-	return prefixes;
-}
-
-int members_remove_group(struct group_members *members, const char *group)
-{
-	size_t nr;
-	_cleanup_free_ struct group_prefix *prefixes = members_list(members, group, &nr);
-
-	if (!prefixes)
-		return -ENOMEM;
-	return nr ? members_change(members, group, prefixes, nr, false) : 0;
-}
-
-/* Writes the line that adds the member to the FILE `data`. */
-static int write_member(void *data, const char *group, const struct group_prefix *prefix)
-{
-	return write_change(data, true, group, prefix);
 }
 
 /* Rewrites the journal with only the current members. */
@@ -400,12 +308,14 @@ static int compact(struct group_members *members)
 	_cleanup_free_ char *text = NULL;
 	size_t bytes = 0;
 	FILE *out = open_memstream(&text, &bytes);
-	int r = out ? members_each(members, NULL, write_member, out) : -ENOMEM;
+	int r;
 
-	if (out && fclose(out) != 0)
-		r = -ENOMEM;
-	if (r == 0)
-		r = file_replace(members->path, text, bytes);
+	if (!out)
+		return -ENOMEM;
+	for (size_t i = 0; i < members->nr_groups; i++)
+		write_changes_of(out, true, members->groups[i].name, &members->groups[i].list);
+	r = ferror(out) ? -ENOMEM : 0;
+	r = fclose(out) != 0 ? -ENOMEM : r ?: file_replace(members->path, text, bytes);
 	if (r < 0)
 		return r;
 	cleanup_close(&members->journal);
@@ -424,11 +334,12 @@ static uint32_t shifted_time(uint32_t time, int64_t seconds)
 
 void members_shift(struct group_members *members, int64_t seconds)
 {
-	for (size_t i = 0; members->next_end && i < members->capacity; i++) {
-		struct member_slot *slot = &members->slots[i];
+	for (size_t i = 0; members->next_end && i < members->nr_groups; i++) {
+		const struct prefix_list *list = &members->groups[i].list;
 
-		if (slot->group && slot->prefix.until)
-			slot->prefix.until = shifted_time(slot->prefix.until, seconds);
+		for (size_t k = 0; k < list->nr; k++)
+			if (list->items[k].until)
+				list->items[k].until = shifted_time(list->items[k].until, seconds);
 	}
 	if (!members->next_end)
 		return;
@@ -451,12 +362,4 @@ int members_sync(struct group_members *members)
 	members->unsynced = r < 0;
 	members->shifted &= r < 0;
 	return r < 0 ? fail_errno(r, "%s", members->path) : 0;
-}
-
-int group_prefix_compare(const void *a, const void *b)
-{
-	const struct group_prefix *left = a, *right = b;
-
-	return memcmp(&left->address, &right->address, sizeof(left->address))
-		       ?: (int)left->bits - (int)right->bits;
 }

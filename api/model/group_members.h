@@ -15,28 +15,18 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include <dfw/types.h>
+#include "prefix_list.h"
 
 #define GROUP_MEMBERS_FILE "groups.journal" /* in the state directory */
-#define GROUP_MEMBERS_MAX  (1U << 20)	    /* members of all groups together */
-
-struct group_prefix {
-	struct dfw_addr address;
-	uint32_t bits;	/* the prefix length, out of 128 */
-	uint32_t until; /* expiry in seconds since 1970; 0: never */
-};
-
-/* For qsort: orders by address, then by length. */
-int group_prefix_compare(const void *a, const void *b);
+/* Members of all groups together. A list of a million has space beside the one that it replaces. */
+#define GROUP_MEMBERS_MAX (1U << 21)
 
 struct group_members {
-	struct {
-		char *name;
-		size_t nr; /* members */
+	struct member_group {
+		char *name; /* lasts until members_close() */
+		struct prefix_list list;
 	} *groups;
 	size_t nr_groups;
-	struct member_slot *slots; /* a hash table */
-	size_t capacity;
 	size_t nr;
 	char *path; /* NULL: read-only */
 	int journal;
@@ -54,39 +44,34 @@ int members_open(struct group_members *members, const char *path);
 /* Frees the members, and closes their journal. */
 void members_close(struct group_members *members);
 
-/* The member of that address and length, with its time; NULL: there is none. Valid until the next
- * change. */
+/* Returns the group, which is added if it is missing; NULL without memory. Valid until the next
+ * call. */
+struct member_group *members_group(struct group_members *members, const char *name);
+/* Returns the group's members, with their times; none for an unknown group. */
+const struct prefix_list *members_of(const struct group_members *members, const char *group);
+/* The member of that address and length; NULL: there is none. Valid until the next change. */
 const struct group_prefix *members_lookup(const struct group_members *members, const char *group,
 					  const struct group_prefix *prefix);
-/* Returns the number of the group's members; 0 for an unknown group. */
-size_t members_count(const struct group_members *members, const char *group);
 
-/* Lists the members of one group, *name, that have expired by `now`, for the caller to remove.
- * *prefixes is malloc'd. Returns 0 or -ENOMEM. */
+/* Compares a group's members with the list `wanted`, see prefix_list_read(). *result gets the lists
+ * "missing", which the group lacks or has only for a time, and "extra", and the number of
+ * "members". Returns 0 or fail(). */
+int members_compare(const struct prefix_list *members, const json_t *wanted, json_t **result);
+
+/* Fills the empty list `ended` with the members of one group, *name, that have expired by `now`,
+ * for the caller to remove. Returns 0 or -ENOMEM. */
 int members_ended(struct group_members *members, uint32_t now, const char **name,
-		  struct group_prefix **prefixes, size_t *nr);
+		  struct prefix_list *ended);
 
-/* Adds (`in`) or removes members. Adding an existing member updates its `until`. An error changes
- * nothing. -ENOSPC: too many members. */
-int members_change(struct group_members *members, const char *group,
-		   const struct group_prefix *prefixes, size_t nr, bool in);
-/* Removes all members of a group. Errors as of members_change(). */
-int members_remove_group(struct group_members *members, const char *group);
+/* Adds (`in`) or removes members. Adding an existing member updates its `until`. An error
+ * changes nothing. Returns 0 or a negative errno. */
+int members_change(struct group_members *members, const char *group, const struct prefix_list *list,
+		   bool in);
 
 /* Adds `seconds` to each `until`, after a jump of the clock. members_sync() saves that. */
 void members_shift(struct group_members *members, int64_t seconds);
 
 /* Syncs the journal, and compacts it if most of its lines are obsolete. */
 int members_sync(struct group_members *members);
-
-/* The group's members, in no order: *nr of them, malloc'd; NULL without memory. */
-struct group_prefix *members_list(const struct group_members *members, const char *group,
-				  size_t *nr);
-
-/* Calls `each` for every member, of one group or of all (NULL), in no order, until it returns other
- * than 0. */
-int members_each(const struct group_members *members, const char *group,
-		 int (*each)(void *data, const char *group, const struct group_prefix *prefix),
-		 void *data);
 
 #endif

@@ -4,45 +4,55 @@
 #include "addr.h"
 #include "policy_members.h"
 
-struct member_listing {
-	const struct policy *policy;
-	struct policy_member *members;
-	size_t nr;
-};
-
-/* Appends the member to the struct member_listing, if the policy has its group. */
-static int list_member(void *data, const char *group, const struct group_prefix *prefix)
+/* Returns the group's prefixes, and with `whole` its whole addresses, too. */
+static struct prefix_list wanted_members(const struct group_members *members, size_t group,
+					 bool whole)
 {
-	struct member_listing *listing = data;
-	const struct group *known = policy_group(listing->policy, group);
+	const struct prefix_list *all = &members->groups[group].list;
 
-	if (known)
-		listing->members[listing->nr++] =
-			(struct policy_member){known, prefix->address, prefix->bits};
-	return 0;
+	return whole ? *all : prefix_list_part(all, false);
+}
+
+/* `whole`: with the whole addresses. */
+static struct policy_member *list_members(const struct group_members *members,
+					  const json_t *management, const struct policy *policy,
+					  bool whole, size_t *nr)
+{
+	size_t most = json_array_size(management), i;
+	struct policy_member *list;
+	const json_t *entry;
+
+	for (i = 0; i < members->nr_groups; i++)
+		most += wanted_members(members, i, whole).nr;
+	*nr = 0;
+	list = calloc(most + 1, sizeof(*list));
+	if (!list)
+		return NULL;
+	json_array_foreach (management, i, entry) {
+		list[*nr].group = policy_group(policy, POLICY_MANAGEMENT);
+		*nr += prefix_parse(json_string_value(entry), &list[*nr].address,
+				    &list[*nr].prefix_bits) == 0;
+	}
+	for (i = 0; i < members->nr_groups; i++) {
+		const struct group *group = policy_group(policy, members->groups[i].name);
+		const struct prefix_list part = wanted_members(members, i, whole);
+
+		for (size_t k = 0; group && k < part.nr; k++)
+			list[(*nr)++] = (struct policy_member){group, part.items[k].address,
+							       part.items[k].bits};
+	}
+	return list;
 }
 
 struct policy_member *policy_members(const struct group_members *members, const json_t *management,
 				     const struct policy *policy, size_t *nr)
 {
-	struct member_listing listing = {
-		.policy = policy,
-		.members = calloc(members->nr + json_array_size(management) + 1,
-				  sizeof(*listing.members)),
-	};
-	const json_t *entry;
-	size_t i;
+	return list_members(members, management, policy, true, nr);
+}
 
-	*nr = 0;
-	if (!listing.members)
-		return NULL;
-	json_array_foreach (management, i, entry) {
-		struct group_prefix prefix = {};
-
-		if (prefix_parse(json_string_value(entry), &prefix.address, &prefix.bits) == 0)
-			list_member(&listing, POLICY_MANAGEMENT, &prefix);
-	}
-	members_each(members, NULL, list_member, &listing);
-	*nr = listing.nr;
-	return listing.members;
+struct policy_member *policy_prefix_members(const struct group_members *members,
+					    const json_t *management, const struct policy *policy,
+					    size_t *nr)
+{
+	return list_members(members, management, policy, false, nr);
 }

@@ -12,5 +12,9 @@
  * are skipped until a policy has the group. Returns *nr members, malloc'd; NULL without memory. */
 struct policy_member *policy_members(const struct group_members *members, const json_t *management,
 				     const struct policy *policy, size_t *nr);
+/* Likewise, without the members that belong into the address list: see policy/address_list.h. */
+struct policy_member *policy_prefix_members(const struct group_members *members,
+					    const json_t *management, const struct policy *policy,
+					    size_t *nr);
 
 #endif

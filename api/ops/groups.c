@@ -113,7 +113,7 @@ static int list_groups(const struct dfw_context *context, const json_t *argument
 	(void)arguments;
 	*result = json_array();
 	for (size_t i = 0; r == 0 && (group = policy_nth_group(reading.policy, i)); i++) {
-		size_t added = members_count(&reading.inventory.members, group_name(group));
+		size_t added = members_of(&reading.inventory.members, group_name(group))->nr;
 
 		if (added || !group_built_in(group))
 			json_array_append_new(*result, json_pack("{s:s, s:I, s:I}", "name",
@@ -252,19 +252,30 @@ static int add_vport_rows(struct group_reading *reading, const struct policy_vpo
 	return r || reading->nr_rows > before ? r : add_vport_row(reading, vport, NULL, 0, false);
 }
 
+/* Orders by address, then by length. */
+static int compare_added(const void *a, const void *b)
+{
+	const struct group_prefix *left = a, *right = b;
+
+	return memcmp(&left->address, &right->address, sizeof(left->address))
+		       ?: (int)left->bits - (int)right->bits;
+}
+
 /* Adds the members that a group got at run time, sorted: as members to `members`, or else as
  * contents of the current member. */
 static int add_added_rows(struct group_reading *reading, const struct group *group, json_t *members)
 {
-	size_t nr;
-	_cleanup_free_ struct group_prefix *added =
-		members_list(&reading->inventory.members, group_name(group), &nr);
+	const struct prefix_list *list = members_of(&reading->inventory.members, group_name(group));
+	const size_t nr = list->nr;
+	_cleanup_free_ struct group_prefix *added = calloc(nr + 1, sizeof(*added));
 	const int64_t now = time(NULL);
 	int r = 0;
 
 	if (!added)
 		return -ENOMEM;
-	qsort(added, nr, sizeof(*added), group_prefix_compare);
+	for (size_t i = 0; i < nr; i++)
+		added[i] = list->items[i];
+	qsort(added, nr, sizeof(*added), compare_added);
 	for (size_t i = 0; i < nr && r == 0; i++) {
 		const json_int_t left = !added[i].until	       ? -1
 					: added[i].until > now ? added[i].until - now

@@ -59,7 +59,9 @@ CALLER(group_add)
 CALLER(group_del)
 DFWD(members_add)
 DFWD(members_del)
+DFWD(members_compare)
 DFWSYNCD(members_record)
+DFWSYNCD(record_compare)
 
 /* Policy */
 CALLER(policy_check)

@@ -1,19 +1,31 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Changes of the members that groups get at run time. Blocks are members of a built-in group. */
+#include "api/model/group_members.h"
 #include "instance.h"
 #include "policy.h"
 
-#define MEMBERS_AT_ONCE 500 /* a request to other hosts holds 32 KiB */
+#define MEMBERS_AT_ONCE PREFIX_LIST_SHORT /* a request to other hosts holds 32 KiB */
+
+#define MEMBERS_FIELD                                \
+	{"members", IS_ARRAY | IS_STRING | REQUIRED, \
+	 "addresses and prefixes; a string is dfwctl's packed form of a long list"}
 
 static const struct field members_arguments[] = {
 	{"name", IS_STRING | REQUIRED, "name of the group; \"dfw-blocked\" for blocks"},
-	{"members", IS_ARRAY | REQUIRED, "addresses and prefixes"},
+	MEMBERS_FIELD,
 	{"seconds", IS_INTEGER, "added members expire after this time"},
+};
+
+static const struct field add_arguments[] = {
+	{"name", IS_STRING | REQUIRED, "name of the group; \"dfw-blocked\" for blocks"},
+	MEMBERS_FIELD,
+	{"seconds", IS_INTEGER, "added members expire after this time"},
+	{"replace", IS_BOOLEAN, "true: then remove all other members that were added at run time"},
 };
 
 static const struct field part_arguments[] = {
 	{"name", IS_STRING | REQUIRED, "name of the group"},
-	{"members", IS_ARRAY | REQUIRED, "addresses and prefixes"},
+	MEMBERS_FIELD,
 	{"seconds", IS_INTEGER, "added members expire after this time"},
 	{"recorded", IS_BOOLEAN, "true: the history may have removed the members already"},
 };
@@ -51,7 +63,7 @@ const struct operation operation_members_del = MEMBERS_PART("members-del", "grou
 
 static const struct field record_arguments[] = {
 	{"name", IS_STRING | REQUIRED, "name of the group"},
-	{"members", IS_ARRAY | REQUIRED, "addresses and prefixes"},
+	MEMBERS_FIELD,
 	{"seconds", IS_INTEGER, "added members expire after this time"},
 	{"in", IS_BOOLEAN, "true: they are added"},
 	{"applied", IS_BOOLEAN, "true: this host's dfwd has the change"},
@@ -64,37 +76,53 @@ const struct operation operation_members_record = {.name = "members-record",
 						   .writes = true,
 						   .runner = IN_DFWSYNCD};
 
+static const struct field compare_arguments[] = {
+	{"name", IS_STRING | REQUIRED, "name of the group"},
+	MEMBERS_FIELD,
+};
+
+/* These compare a list with the group in dfwd, and in the history: see members_compare(). */
+const struct operation operation_members_compare = {
+	.name = "members-compare", ARGUMENTS(compare_arguments), .runner = IN_DFWD};
+const struct operation operation_record_compare = {
+	.name = "record-compare", ARGUMENTS(compare_arguments), .runner = IN_DFWSYNCD};
+
 /* Runs `part` for all members: at once if only this host is asked, else in pieces. */
 static int change_in_pieces(const struct dfw_context *context, const struct operation *part,
 			    const json_t *arguments, json_t **result)
 {
-	const json_t *members = json_object_get(arguments, "members");
-	const size_t nr = json_array_size(members);
-	const size_t step = context->local || !in_cluster(context->instance) ? nr : MEMBERS_AT_ONCE;
+	_cleanup_prefixes_ struct prefix_list all = {};
 	size_t at = 0;
+	int r;
 
+	if (context->local || !in_cluster(context->instance))
+		return dfw_run(context, part, json_copy((json_t *)arguments), result);
+	r = prefix_list_read(&all, json_object_get(arguments, "members"), GROUP_MEMBERS_MAX);
+	if (r < 0)
+		return r;
 	*result = json_object();
 	do {
-		json_t *request = json_copy((json_t *)arguments), *list = json_array(), *value;
+		const struct prefix_list piece = {
+			.items = at ? &all.items[at] : all.items,
+			.nr = all.nr - at < MEMBERS_AT_ONCE ? all.nr - at : MEMBERS_AT_ONCE};
+		json_t *request = json_copy((json_t *)arguments), *value;
 		_cleanup_json_ json_t *done = NULL;
 		const char *key;
-		int r;
 
-		while (at < nr && json_array_size(list) < step)
-			json_array_append(list, json_array_get(members, at++));
-		json_object_set_new(request, "members", list);
+		json_object_set_new(request, "members", prefix_list_json(&piece));
 		r = dfw_run(context, part, request, &done);
-		if (r < 0 && at > step)
-			return fail(-EIO, "%s; the first %zu members are changed", failure_text(r),
-				    (at - 1) / step * step);
+		if (r < 0 && at)
+			return fail(-EIO, "%s; the first %zu members, by address, are changed",
+				    failure_text(r), at);
 		if (r < 0)
 			return r;
+		at += piece.nr;
 		json_object_foreach (done, key, value)
 			if (json_is_integer(value) && strcmp(key, "members") != 0)
 				json_add_number(*result, done, key);
 			else
 				json_object_set(*result, key, value);
-	} while (at < nr);
+	} while (at < all.nr);
 	return 0;
 }
 
@@ -102,7 +130,7 @@ static int change_in_pieces(const struct dfw_context *context, const struct oper
 static void record_change(const struct dfw_context *context, const struct operation *part,
 			  const json_t *arguments, bool applied)
 {
-	json_t *request = json_copy((json_t *)arguments);
+	json_t *request = operation_arguments(&operation_members_record, arguments);
 	_cleanup_json_ json_t *done = NULL;
 
 	json_object_set_new(request, "in", json_boolean(part == &operation_members_add));
@@ -138,10 +166,102 @@ static int change_members(const struct dfw_context *context, const struct operat
 	return r ?: merge_members(context, arguments, answers, result);
 }
 
+/* ---- Replacing ------------------------------------------------------------------------------- */
+
+/* The members to add and to remove, so that a group equals a list. */
+struct replacement {
+	struct prefix_list missing;
+	struct prefix_list extra;
+	json_int_t nr; /* the members so far */
+};
+
+/* Frees the contents. */
+static void replacement_free(struct replacement *replacement)
+{
+	prefix_list_free(&replacement->missing);
+	prefix_list_free(&replacement->extra);
+}
+
+/* Adds the items of a list in JSON. Returns 0 or a negative errno. */
+static int unite_prefixes(struct prefix_list *list, const json_t *json)
+{
+	_cleanup_prefixes_ struct prefix_list more = {};
+	int r = prefix_list_read(&more, json, SIZE_MAX) ?: prefix_list_reserve(list, more.nr);
+
+	if (r == 0)
+		prefix_list_put(list, &more);
+	return r;
+}
+
+/* Adds the differences that `compare` finds on this host. */
+static int find_replacement(const struct dfw_context *context, const struct operation *compare,
+			    const json_t *arguments, struct replacement *replacement)
+{
+	_cleanup_json_ json_t *found = NULL;
+	int r = dfw_run(context, compare, operation_arguments(compare, arguments), &found);
+
+	replacement->nr = json_number(found, "members");
+	return r ?: unite_prefixes(&replacement->missing, json_object_get(found, "missing"))
+		 ?: unite_prefixes(&replacement->extra, json_object_get(found, "extra"));
+}
+
+/* Runs `part` for the members in `arguments`, whose reference it takes, and updates `result`. */
+static int replace_part(const struct dfw_context *context, const struct operation *part,
+			json_t *arguments, json_t *result)
+{
+	_cleanup_json_ json_t *given = arguments, *done = NULL;
+
+	return given ? change_members(context, part, given, &done)
+			       ?: json_object_update(result, done)
+		     : -ENOMEM;
+}
+
+/* Sends only the differences. The additions come first, so that no block has a gap. */
+static int replace_members(const struct dfw_context *context, const json_t *arguments,
+			   json_t **result)
+{
+	_cleanup_(replacement_free) struct replacement change = {};
+	const char *name = json_text(arguments, "name");
+	int r;
+
+	if (context->host)
+		return fail(-EINVAL, "to replace the list of one host, do it there with --local");
+	r = find_replacement(context, &operation_members_compare, arguments, &change);
+	if (r < 0)
+		return r;
+	*result = json_pack("{s:s, s:i, s:i, s:I}", "group", name, "added", 0, "removed", 0,
+			    "members", change.nr);
+	if (!context->local && in_cluster(context->instance) &&
+	    find_replacement(context, &operation_record_compare, arguments, &change) < 0)
+		reply_lacks(context, NULL, failure_text(-EIO));
+	/* With a time, all members get it anew. */
+	if (json_number(arguments, "seconds") > 0)
+		r = replace_part(context, &operation_members_add,
+				 operation_arguments(&operation_members_add, arguments), *result);
+	else if (change.missing.nr)
+		r = replace_part(context, &operation_members_add,
+				 json_pack("{s:s, s:o}", "name", name, "members",
+					   prefix_list_json(&change.missing)),
+				 *result);
+	if (r < 0 || !change.extra.nr)
+		return r;
+	r = replace_part(context, &operation_members_del,
+			 json_pack("{s:s, s:o, s:b}", "name", name, "members",
+				   prefix_list_json(&change.extra), "recorded", true),
+			 *result);
+	return r < 0 ? fail(-EIO, "%s; the new members are added", failure_text(r)) : 0;
+}
+
+/* ---- The operations -------------------------------------------------------------------------- */
+
 /* Adds the members on all hosts. */
 static int add_members(const struct dfw_context *context, const json_t *arguments, json_t **result)
 {
-	return change_members(context, &operation_members_add, arguments, result);
+	_cleanup_json_ json_t *plain = operation_arguments(&operation_members_add, arguments);
+
+	return json_is_true(json_object_get(arguments, "replace"))
+		       ? replace_members(context, plain, result)
+		       : change_members(context, &operation_members_add, plain, result);
 }
 
 /* Removes the members on all hosts. */
@@ -155,6 +275,7 @@ static const struct field group_add_fields[] = {
 	{"group", IS_STRING, "name of the group"},
 	{"added", IS_INTEGER, "members that were not there before"},
 	{"members", IS_INTEGER, "current number of members added at run time"},
+	{"removed", IS_INTEGER, "members that are gone; only with \"replace\""},
 	{"permanent", IS_INTEGER,
 	 "members that stay for good although a time is given; absent: none"},
 };
@@ -162,7 +283,7 @@ static const struct field group_add_fields[] = {
 const struct operation operation_group_add = {
 	.name = "group-add",
 	.help = "add addresses to a group, or block them",
-	ARGUMENTS(members_arguments),
+	ARGUMENTS(add_arguments),
 	.returns = "An object; each number is the highest of any host:",
 	RESULT(group_add_fields),
 	.writes = true,

@@ -12,6 +12,7 @@
 #include "json.h"
 #include "ctl/cli/output.h"
 #include "policy/policy.h"
+#include "prefix_list.h"
 #include "ctl/cli/value.h"
 #include "ctl/cli/options.h"
 
@@ -83,31 +84,29 @@ static enum exit_status run_group_show(const struct invocation *call)
 
 /* ---- add, del -------------------------------------------------------------------------------- */
 
-static enum exit_status add_given_member(json_t *list, const char *where, const char *text)
+/* `where` names the command, or else the file with this line. */
+static enum exit_status add_given_member(struct prefix_list *list, const char *where,
+					 unsigned int line, const char *text)
 {
-	const char *wrong = check_prefix(text);
+	struct group_prefix prefix = {};
 
-	if (wrong) {
-		complain("%s: '%s' %s", where, text, wrong);
-		return EXIT_INPUT;
-	}
-	json_array_append_new(list, json_string(text));
-	return EXIT_DONE;
+	if (prefix_parse(text, &prefix.address, &prefix.bits) == 0)
+		return prefix_list_push(list, &prefix) < 0 ? no_memory() : EXIT_DONE;
+	complain("%s%s%.0u: '%s' %s", where, line ? ":" : "", line, text, check_prefix(text));
+	return EXIT_INPUT;
 }
 
-/* A line holds one address. '#' begins a comment. */
-static enum exit_status add_line(json_t *list, const char *file, unsigned int number, char *line)
+/* A line holds one address. '#' or ';' begins a comment. */
+static enum exit_status add_line(struct prefix_list *list, const char *file, unsigned int number,
+				 char *line)
 {
-	char where[PATH_MAX + 16], *word;
-
-	snprintf(where, sizeof(where), "%s:%u", file, number);
-	line[strcspn(line, "#\r\n")] = '\0';
-	word = line + strspn(line, " \t");
-	word[strcspn(word, " \t")] = '\0';
-	return word[0] ? add_given_member(list, where, word) : EXIT_DONE;
+	while (*line == ' ' || *line == '\t')
+		line++;
+	line[strcspn(line, " \t#;\r\n")] = '\0';
+	return line[0] ? add_given_member(list, file, number, line) : EXIT_DONE;
 }
 
-static enum exit_status add_file(json_t *list, const char *file)
+static enum exit_status add_file(struct prefix_list *list, const char *file)
 {
 	bool standard_input = strcmp(file, "-") == 0;
 	_cleanup_fclose_ FILE *in =
@@ -131,14 +130,15 @@ static enum exit_status add_file(json_t *list, const char *file)
 }
 
 /* Collects the members of --file, and the arguments from the n-th on. */
-static enum exit_status collect_members(const struct invocation *call, size_t n, json_t *list)
+static enum exit_status collect_members(const struct invocation *call, size_t n,
+					struct prefix_list *list)
 {
 	const char *file = given_value(call, "--file");
 	enum exit_status status = file ? add_file(list, file) : EXIT_DONE;
 
 	for (size_t i = n; i < call->nr_arguments && status == EXIT_DONE; i++)
-		status = add_given_member(list, call->command->name, call->arguments[i]);
-	if (status == EXIT_DONE && json_array_size(list) == 0) {
+		status = add_given_member(list, call->command->name, 0, call->arguments[i]);
+	if (status == EXIT_DONE && list->nr == 0) {
 		complain("%s: no address is given; see `dfwctl %s --help`", call->command->name,
 			 call->command->name);
 		return EXIT_INPUT;
@@ -165,7 +165,11 @@ static enum exit_status print_members_changed(const struct invocation *call, con
 			 call->command->name, permanent, plural(permanent));
 	if (given(call, "--follow"))
 		return EXIT_DONE;
-	if (strcmp(changed_group(call), POLICY_BLOCKED) == 0)
+	if (given(call, "--replace"))
+		printf("group %s: %" JSON_INTEGER_FORMAT " added, %" JSON_INTEGER_FORMAT
+		       " removed, %" JSON_INTEGER_FORMAT " at run time now\n",
+		       changed_group(call), changed, json_number(result, "removed"), now);
+	else if (strcmp(changed_group(call), POLICY_BLOCKED) == 0)
 		printf("%" JSON_INTEGER_FORMAT " %s, %" JSON_INTEGER_FORMAT " blocked now\n",
 		       changed, added ? "blocked" : "unblocked", now);
 	else
@@ -175,14 +179,18 @@ static enum exit_status print_members_changed(const struct invocation *call, con
 	return EXIT_DONE;
 }
 
-static enum exit_status send_members(const struct invocation *call, json_t *list)
+static enum exit_status send_members(const struct invocation *call, struct prefix_list *list)
 {
 	const char *time = given_value(call, "--for");
+	json_t *members = prefix_list_sort(list) < 0 ? NULL : prefix_list_json(list);
 
+	if (!members)
+		return no_memory();
 	return run_operation(call,
-			     json_pack("{s:s, s:O, s:o*}", "name", changed_group(call), "members",
-				       list, "seconds",
-				       time ? json_integer(duration_value_ms(time) / 1000) : NULL),
+			     json_pack("{s:s, s:o, s:o*, s:o*}", "name", changed_group(call),
+				       "members", members, "seconds",
+				       time ? json_integer(duration_value_ms(time) / 1000) : NULL,
+				       "replace", given(call, "--replace") ? json_true() : NULL),
 			     print_members_changed);
 }
 
@@ -191,16 +199,16 @@ static enum exit_status send_members(const struct invocation *call, json_t *list
 static size_t change_lines(const struct invocation *call, char *text, unsigned int *number,
 			   enum exit_status *status)
 {
-	_cleanup_json_ json_t *list = json_array();
+	_cleanup_prefixes_ struct prefix_list list = {};
 	char *line = text, *end;
 
 	while ((end = strchr(line, '\n'))) {
 		*end = '\0';
-		if (add_line(list, "<stdin>", ++*number, line) != EXIT_DONE)
+		if (add_line(&list, "<stdin>", ++*number, line) != EXIT_DONE)
 			*status = EXIT_INPUT;
 		line = end + 1;
 	}
-	if (json_array_size(list) && send_members(call, list) != EXIT_DONE)
+	if (list.nr && send_members(call, &list) != EXIT_DONE)
 		*status = EXIT_FAILED;
 	return (size_t)(line - text);
 }
@@ -239,21 +247,26 @@ static enum exit_status follow_input(const struct invocation *call)
 static enum exit_status run_group_change(const struct invocation *call)
 {
 	const size_t first = call->command->more.name ? 1 : 0;
-	_cleanup_json_ json_t *list = json_array();
+	_cleanup_prefixes_ struct prefix_list list = {};
 
 	if (!given(call, "--follow"))
-		return collect_members(call, first, list) ?: send_members(call, list);
+		return collect_members(call, first, &list) ?: send_members(call, &list);
+	if (given(call, "--replace")) {
+		complain("%s: --follow and --replace exclude each other", call->command->name);
+		return EXIT_INPUT;
+	}
 	if (!given(call, "--file") && call->nr_arguments == first)
 		return follow_input(call);
 	complain("%s: --follow takes addresses only from the standard input", call->command->name);
 	return EXIT_INPUT;
 }
 
-#define MEMBER_FILE                                                                     \
-	{.name = "--file",                                                              \
-	 .argument = "FILE",                                                            \
-	 .help = "read the addresses from a file, one a line; - is the standard input", \
-	 .check = check_file,                                                           \
+#define MEMBER_FILE                                                                              \
+	{.name = "--file",                                                                       \
+	 .argument = "FILE",                                                                     \
+	 .help = "read the addresses from a file, one a line, with comments after # or ;. - is " \
+		 "the standard input",                                                           \
+	 .check = check_file,                                                                    \
 	 .completion = COMPLETE_FILE}
 
 #define MEMBER_OPTIONS                                                                             \
@@ -278,6 +291,8 @@ static const struct option_spec group_add_options[] = {
 	 .help = "remove the addresses after this time (10m, 2h); adding them again restarts the "
 		 "time, but a permanent member stays permanent",
 	 .check = check_duration},
+	{.name = "--replace",
+	 .help = "then remove all other addresses that were added; only the differences cost time"},
 };
 
 #define GROUP_ARGUMENT                            \
@@ -324,6 +339,8 @@ const struct command group_add_command = {
 		"again on their next packet. No packet sees half a change of an address. The "
 		"addresses stay in the group when a new policy has a group of that name, and "
 		"when dfwd starts again.\n"
+		"To follow a published list, give each new version to --file with --replace. "
+		"The new addresses join before the old ones leave. An empty file is refused.\n"
 		"In a cluster the change enters the history of decisions. A host that is away is "
 		"named, and the exit status is 4. It gets the change when it is back, and so does "
 		"a new host. A change with --local or --host does not enter the history; a member "

@@ -24,7 +24,7 @@
  *                     ARRAY_OF_MAPS [ruleset]
  *   rules             ARRAY struct dfw_rule_text: the active policy's rules, in their order
  *   addr_exact, addr_prefix4, addr_prefix, l4_classes
- *                     ARRAY_OF_MAPS [tables]
+ *                     ARRAY_OF_MAPS [tables]; addr_exact also has [DFW_LISTED]
  *   decisions         PERCPU_ARRAY struct dfw_decision_index
  *   staged_rulesets   ARRAY[slot] struct dfw_staged_policy
  *   disagreements     HASH        struct dfw_difference_key -> struct dfw_difference
@@ -76,6 +76,7 @@
 #define DFW_BANKS	 2
 #define DFW_MAX_RULESETS 10000
 #define DFW_MAX_TABLES	 4
+#define DFW_LISTED	 DFW_MAX_TABLES /* the index of the address list in addr_exact */
 #define DFW_EVENTS_BYTES (2U << 20)
 
 /* The programs of the full path, by their index in the map of this name. */

@@ -27,6 +27,12 @@
  * A prefix's class includes the memberships of all enclosing prefixes. An address that is not found
  * has class 0, which is a member of nothing.
  *
+ * The whole addresses that groups get at run time are in no tables. They are in one hash beside all
+ * of them, which outlasts policies:
+ *   addr_exact[DFW_LISTED]  dfw_addr -> list class, a set of groups; 0: none
+ * Such an address has a class and a list class. The tables' addr_exact has an element for that
+ * pair, see dfw_pair_address(), and the rules are asked for that element's class.
+ *
  * rule set (one index, three arrays):
  *   rule_info    [rule]            struct dfw_rule_info; [nr_rules] is the default
  *   row_refs     [base + class]    struct dfw_row_ref
@@ -176,6 +182,19 @@ struct dfw_rule_total_key {
 	__u32 direction; /* enum dfw_direction */
 };
 DFW_ASSERT_SIZE(struct dfw_rule_total_key, 8);
+
+/* The first 8 bytes of a pair's key. They are in the unassigned range of <dfw/name.h>. */
+#define DFW_PAIR_BYTES "\0\1pairs"
+
+/* Makes the key of the pair of a class and a list class. */
+static inline __attribute__((always_inline, unused)) void dfw_pair_address(__u32 class,
+									   __u32 list_class,
+									   struct dfw_addr *address)
+{
+	__builtin_memcpy(address->bytes, DFW_PAIR_BYTES, 8);
+	__builtin_memcpy(address->bytes + 8, &class, sizeof(class));
+	__builtin_memcpy(address->bytes + 12, &list_class, sizeof(list_class));
+}
 
 struct dfw_prefix_key {
 	__u32 prefix_bits; /* the prefix length, out of 128 */

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 #include <errno.h>
 #include <limits.h>
+#include <malloc.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
@@ -15,39 +16,130 @@
 #include "log.h"
 #include "vport_editor.h"
 
+/* ---- Enforcing ------------------------------------------------------------------------------- */
+
+/* Finishes a change in place, whose result is `r`: one that has failed is compiled instead. */
+static int or_compile(struct realised *realised, int r)
+{
+	realised->changes.no_space += r == -ENOSPC;
+	/* The live tables are forgotten now, so this compiles them. Then packets must leave the
+	 * previous ones, which lack the new pairs. */
+	return r == 0 ? 0 : vports_realise(realised) ?: realise_tidy(realised);
+}
+
+/* Changes the prefixes among the members, which are part of the tables. */
+static int enforce_prefixes(struct realised *realised, const struct group *group,
+			    const struct prefix_list *list, bool in, bool *changed)
+{
+	const struct prefix_list part = prefix_list_part(list, false);
+	_cleanup_free_ struct policy_member *members = calloc(part.nr + 1, sizeof(*members));
+
+	if (!members)
+		return fail_errno(-ENOMEM, "group %s", group_name(group));
+	for (size_t i = 0; i < part.nr; i++)
+		members[i] =
+			(struct policy_member){group, part.items[i].address, part.items[i].bits};
+	return part.nr ? live_change_members(&realised->live, realised->object, members, part.nr,
+					     in, changed)
+		       : 0;
+}
+
+/* Makes the kernel follow a change that the journal has. Returns 0 once the change is active. */
+static int enforce_members(struct realised *realised, const char *name,
+			   const struct prefix_list *list, bool in)
+{
+	const struct group *group = policy_group(realised->policy, name);
+	struct listed *listed = &realised->lists;
+	bool changed = false;
+	int r = listed_restore(listed, realised->object, &changed), in_place = 0;
+
+	if (r == 0 && address_list_plan(&listed->list, name, list, in) < 0)
+		r = fail_errno(-ENOMEM, "group %s", name);
+	if (r == 0) {
+		bool written = false;
+
+		in_place = group ? enforce_prefixes(realised, group, list, in, &written) : 0;
+		in_place = in_place ?: live_follow_list(&realised->live, realised->object);
+		if (in_place < 0)
+			live_forget(&realised->live);
+		changed |= written || listed->list.next.nr;
+		r = or_compile(realised, in_place) ?: listed_write(listed, realised->object);
+	}
+	address_list_cancel(&listed->list);
+	realised->changes.in_place += r == 0 && in_place == 0;
+	return r == 0 && changed ? revision_bump(realised) : r;
+}
+
+/* Makes a change in which each prefix joins or leaves the group. After an error it is undone. */
+static int change_members_now(struct realised *realised, const char *group,
+			      const struct prefix_list *list, bool in)
+{
+	int r = members_change(&realised->members, group, list, in);
+
+	if (r < 0)
+		return fail_errno(r, "cannot write %s", realised->members.path);
+	realised->trim |= list->nr > PREFIX_LIST_SHORT;
+	/* The address list keeps the name, so it gets the one that lasts. */
+	group = members_group(&realised->members, group)->name;
+	r = enforce_members(realised, group, list, in);
+	if (r == 0)
+		return 0;
+	live_forget(&realised->live); /* it may or may not have the prefixes */
+	if (members_change(&realised->members, group, list, !in) == 0)
+		enforce_members(realised, group, list, !in);
+	return r;
+}
+
 /* ---- Existing members ------------------------------------------------------------------------ */
 
-void groups_settle(struct realised *realised)
+/* `enforced`: the kernel has the members. */
+static void forget_groups(struct realised *realised, bool enforced)
 {
-	if (!realised->policy)
-		return;
-	for (size_t i = 0; i < realised->members.nr_groups; i++) {
-		const char *name = realised->members.groups[i].name;
-		size_t nr = realised->members.groups[i].nr;
+	for (size_t i = 0; realised->policy && i < realised->members.nr_groups; i++) {
+		const struct member_group *group = &realised->members.groups[i];
+		_cleanup_prefixes_ struct prefix_list all = {};
 		int r;
 
-		if (nr == 0 || policy_group(realised->policy, name))
+		if (group->list.nr == 0 || policy_group(realised->policy, group->name))
 			continue;
 		log_notice("group %s is not in the new policy; its %zu members that were added at "
 			   "run time are gone, too",
-			   name, nr);
-		r = members_remove_group(&realised->members, name);
+			   group->name, group->list.nr);
+		r = prefix_list_subtract(&group->list, &(struct prefix_list){}, &all);
+		if (r == 0)
+			r = enforced ? change_members_now(realised, group->name, &all, false)
+				     : members_change(&realised->members, group->name, &all, false);
 		if (r < 0)
-			log_errno(r, "group %s: cannot forget its members", name);
+			log_errno(r, "group %s: cannot forget its members", group->name);
 	}
+}
+
+void groups_settle(struct realised *realised)
+{
+	forget_groups(realised, true);
 }
 
 int groups_restore(struct realised *realised)
 {
+	struct address_list *list = &realised->lists.list;
 	char path[PATH_MAX];
 	int r;
 
 	snprintf(path, sizeof(path), "%s/" GROUP_MEMBERS_FILE, realised->instance->state_dir);
 	r = members_open(&realised->members, path);
 	groups_time(realised);
-	if (r == 0)
-		groups_settle(realised);
-	return r;
+	if (r < 0)
+		return r;
+	forget_groups(realised, false);
+	for (size_t i = 0; i < realised->members.nr_groups; i++) {
+		const struct member_group *group = &realised->members.groups[i];
+
+		if (address_list_plan(list, group->name, &group->list, true) < 0)
+			return fail_errno(-ENOMEM, "%s", path);
+		address_list_commit(list);
+	}
+	realised->lists.stale = realised->trim = true;
+	return 0;
 }
 
 int64_t groups_time(struct realised *realised)
@@ -70,17 +162,17 @@ int64_t groups_time(struct realised *realised)
 static void end_members(struct realised *realised)
 {
 	for (;;) {
-		_cleanup_free_ struct group_prefix *prefixes = NULL;
+		_cleanup_prefixes_ struct prefix_list ended = {};
 		const char *group;
-		size_t nr, changed;
+		size_t changed;
 		int r = members_ended(&realised->members, (uint32_t)groups_time(realised), &group,
-				      &prefixes, &nr);
+				      &ended);
 
-		if (r < 0 || nr == 0)
+		if (r < 0 || ended.nr == 0)
 			return;
-		if (groups_change(realised, group, prefixes, nr, false, &changed) < 0) {
+		if (groups_change(realised, group, &ended, false, &changed) < 0) {
 			log_error("group %s: cannot remove %zu members that have expired", group,
-				  nr);
+				  ended.nr);
 			realised->members.next_end = (uint32_t)time(NULL) + 1;
 			return;
 		}
@@ -91,22 +183,14 @@ void groups_tick(struct realised *realised)
 {
 	end_members(realised);
 	members_sync(&realised->members);
+	listed_tidy(&realised->lists, realised->object);
+	/* malloc keeps the memory that a long list has needed, unless it is told not to. */
+	if (realised->trim)
+		malloc_trim(0);
+	realised->trim = false;
 }
 
 /* ---- Changing -------------------------------------------------------------------------------- */
-
-/* The prefixes that really change the group, without duplicates. */
-struct selection {
-	struct group_prefix *prefixes;
-	struct policy_member *members;
-	size_t nr;
-};
-
-static void selection_free(struct selection *selection)
-{
-	free(selection->prefixes);
-	free(selection->members);
-}
 
 static int no_member(const char *group, const struct group_prefix *prefix)
 {
@@ -137,62 +221,31 @@ static int check_not_within(const struct realised *realised, const char *group,
 	return 0;
 }
 
+/* Leaves in the list only the prefixes that join or leave the group. Those that leave get their
+ * time, in case the removal must be undone. Members that only get another time go to `renewed`. */
 static int select_prefixes(const struct realised *realised, const char *group,
-			   const struct group_prefix *prefixes, size_t nr, bool in,
-			   struct selection *selection)
+			   struct prefix_list *list, bool in, struct prefix_list *renewed)
 {
-	const struct group *found = policy_group(realised->policy, group);
+	const bool built_in = group_built_in(policy_group(realised->policy, group));
+	const struct prefix_list *members = members_of(&realised->members, group);
+	size_t nr = 0;
 
-	selection->prefixes = calloc(nr + 1, sizeof(*selection->prefixes));
-	selection->members = calloc(nr + 1, sizeof(*selection->members));
-	if (!selection->prefixes || !selection->members)
-		return fail_errno(-ENOMEM, "group %s", group);
-	memcpy(selection->prefixes, prefixes, nr * sizeof(*prefixes));
-	qsort(selection->prefixes, nr, sizeof(*prefixes), group_prefix_compare);
-	for (size_t i = 0; i < nr; i++) {
-		struct group_prefix prefix = selection->prefixes[i];
-		const struct group_prefix *there =
-			members_lookup(&realised->members, group, &prefix);
+	for (size_t i = 0, at = 0; i < list->nr; i++) {
+		const struct group_prefix *prefix = &list->items[i];
+		const struct group_prefix *there = prefix_list_seek(members, &at, prefix);
 
-		if (!in && !there && !group_built_in(found))
-			return no_member(group, &prefix);
-		if (!in && !there && check_not_within(realised, group, &prefix) < 0)
+		if (!in && !there && !built_in)
+			return no_member(group, prefix);
+		if (!in && !there && check_not_within(realised, group, prefix) < 0)
 			return -EINVAL;
-		if (in == (there != NULL) ||
-		    (selection->nr &&
-		     group_prefix_compare(&selection->prefixes[selection->nr - 1], &prefix) == 0))
-			continue;
-		/* Keep the expiry time, to restore the member if its removal fails. */
-		if (there)
-			prefix.until = there->until;
-		selection->prefixes[selection->nr] = prefix;
-		selection->members[selection->nr++] =
-			(struct policy_member){found, prefix.address, prefix.bits};
+		if (in && there && there->until != prefix->until &&
+		    prefix_list_push(renewed, prefix) < 0)
+			return fail_errno(-ENOMEM, "group %s", group);
+		if (in == !there)
+			list->items[nr++] = *(there ?: prefix);
 	}
+	list->nr = nr;
 	return 0;
-}
-
-/* Returns 0 once the change is active. */
-static int enforce_selection(struct realised *realised, const struct selection *selection, bool in)
-{
-	bool changed;
-	int r;
-
-	if (realised->live.compiled &&
-	    !compiled_knows(realised->live.compiled, selection->members[0].group)) {
-		live_forget(&realised->live);
-		return vports_realise(realised);
-	}
-	r = live_change_members(&realised->live, realised->object, selection->members,
-				selection->nr, in, &changed);
-
-	if (r == 0) {
-		realised->changes.in_place++;
-		return changed ? revision_bump(realised) : 0;
-	}
-	realised->changes.no_space += r == -ENOSPC;
-	/* The live tables are forgotten now, so this compiles them. */
-	return vports_realise(realised);
 }
 
 static void report_group(struct events *events, const char *group, size_t nr, bool in)
@@ -203,37 +256,33 @@ static void report_group(struct events *events, const char *group, size_t nr, bo
 				 group, "members", (json_int_t)nr));
 }
 
-int groups_change(struct realised *realised, const char *group, const struct group_prefix *prefixes,
-		  size_t nr, bool in, size_t *changed)
+int groups_change(struct realised *realised, const char *group, struct prefix_list *list, bool in,
+		  size_t *changed)
 {
-	_cleanup_(selection_free) struct selection selection = {};
+	_cleanup_prefixes_ struct prefix_list renewed = {};
 	int r;
 
 	*changed = 0;
 	if (!realised->policy || !policy_group(realised->policy, group))
 		return fail(-EINVAL, "there is no group \"%s\" in the active policy", group);
-	r = select_prefixes(realised, group, prefixes, nr, in, &selection);
-	if (r < 0 || (selection.nr == 0 && !in))
+	r = select_prefixes(realised, group, list, in, &renewed);
+	if (r < 0)
 		return r;
-	/* Existing members may get a new expiry time. */
-	r = members_change(&realised->members, group, in ? prefixes : selection.prefixes,
-			   in ? nr : selection.nr, in);
-	if (r == -ENOSPC && realised->members.nr + selection.nr > GROUP_MEMBERS_MAX)
+	if (in && realised->members.nr + list->nr > GROUP_MEMBERS_MAX)
 		return fail(
-			r,
+			-ENOSPC,
 			"all groups together have at most %u members that were added at run time",
 			GROUP_MEMBERS_MAX);
+	r = members_change(&realised->members, group, &renewed, true);
 	if (r < 0)
 		return fail_errno(r, "cannot write %s", realised->members.path);
-	if (selection.nr == 0)
+	if (list->nr == 0)
 		return 0;
-	r = enforce_selection(realised, &selection, in);
-	if (r < 0) {
-		members_change(&realised->members, group, selection.prefixes, selection.nr, !in);
+	r = change_members_now(realised, group, list, in);
+	if (r < 0)
 		return r;
-	}
-	*changed = selection.nr;
-	report_group(realised->events, group, selection.nr, in);
+	*changed = list->nr;
+	report_group(realised->events, group, list->nr, in);
 	return 0;
 }
 
@@ -260,25 +309,26 @@ static bool change_adds(const struct group_prefix *there, const json_t *change,
 /* Makes the additions (`in`) or the removals among one group's changes. */
 static int follow_group(struct realised *realised, const char *group, json_t *changes, bool in)
 {
-	_cleanup_free_ struct group_prefix *prefixes =
-		calloc(json_object_size(changes) + 1, sizeof(*prefixes));
-	size_t nr = 0, changed;
+	_cleanup_prefixes_ struct prefix_list list = {};
 	const char *member;
+	size_t changed;
 	json_t *change;
 
-	if (!prefixes)
-		return fail_errno(-ENOMEM, "group %s", group);
 	json_object_foreach (changes, member, change) {
-		struct group_prefix *prefix = &prefixes[nr];
+		struct group_prefix prefix = {};
 		const struct group_prefix *there;
 
 		if (json_is_array(change) != in ||
-		    prefix_parse(member, &prefix->address, &prefix->bits) < 0)
+		    prefix_parse(member, &prefix.address, &prefix.bits) < 0)
 			continue;
-		there = members_lookup(&realised->members, group, prefix);
-		nr += in ? change_adds(there, change, prefix) : there != NULL;
+		there = members_lookup(&realised->members, group, &prefix);
+		if ((in ? change_adds(there, change, &prefix) : there != NULL) &&
+		    prefix_list_push(&list, &prefix) < 0)
+			return fail_errno(-ENOMEM, "group %s", group);
 	}
-	return nr ? groups_change(realised, group, prefixes, nr, in, &changed) : 0;
+	if (prefix_list_sort(&list) < 0)
+		return fail_errno(-ENOMEM, "group %s", group);
+	return list.nr ? groups_change(realised, group, &list, in, &changed) : 0;
 }
 
 int groups_follow(struct realised *realised, json_t *changes, json_t *counts)
@@ -297,7 +347,7 @@ int groups_follow(struct realised *realised, json_t *changes, json_t *counts)
 				       ?: follow_group(realised, group, members, false);
 		json_object_set_new(
 			counts, group,
-			known ? json_integer((json_int_t)members_count(&realised->members, group))
+			known ? json_integer((json_int_t)members_of(&realised->members, group)->nr)
 			      : json_null());
 	}
 	return r ?: members_sync(&realised->members);

@@ -23,9 +23,10 @@ void groups_tick(struct realised *realised);
 int64_t groups_time(struct realised *realised);
 
 /* Adds prefixes to the group (`in`) or removes them, all or nothing. *changed counts those really
- * added or removed. -EINVAL: no such group, or no such member to remove. Errors are logged. */
-int groups_change(struct realised *realised, const char *group, const struct group_prefix *prefixes,
-		  size_t nr, bool in, size_t *changed);
+ * added or removed. -EINVAL: no such group, or no such member to remove. Errors are logged. The
+ * items of `list` are overwritten. */
+int groups_change(struct realised *realised, const char *group, struct prefix_list *list, bool in,
+		  size_t *changed);
 
 /* Makes the changes of the cluster's history; "members" in <sync_link.h> has their form and that of
  * `counts`. A group that the policy lacks is left out. Returns 0 or fail(). */

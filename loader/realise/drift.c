@@ -102,14 +102,21 @@ static int compare_vport_rows(struct drift *drift, const struct vport *vport,
 static int compare_tables(struct drift *drift)
 {
 	const struct live *live = &drift->realised->live;
-	uint64_t found = 0;
-	int r = tables_hash(drift->realised->object, live->tables, live->compiled, &found);
+	const struct object *object = drift->realised->object;
+	uint64_t found = 0, wanted = 0;
+	int r = tables_hash(object, live->tables, live->compiled, &found);
 
 	/* A change that waits for the end of this turn of the loop is no drift. */
 	drift->tables_differ = !drift->realised->vports->news.unsettled.nr &&
 			       !holdings_match(&live->holdings, &drift->revision->settlement);
-	return compare_hashes(drift, r, found, compiled_tables_hash(live->compiled, live->services),
-			      &drift->tables_differ);
+	r = compare_hashes(drift, r, found, compiled_tables_hash(live->compiled, live->services),
+			   &drift->tables_differ);
+	if (r < 0)
+		return r;
+	r = listed_hashes(&drift->realised->lists, object, &found, &wanted);
+	/* The next policy that is applied repairs the list, too. */
+	drift->realised->lists.stale |= found != wanted;
+	return compare_hashes(drift, r, found, wanted, &drift->tables_differ);
 }
 
 static int compare_vport(struct drift *drift, size_t i)

@@ -257,6 +257,9 @@ static int write_changes(struct live *live, const struct object *object,
 	size_t done = 0;
 	int r = write_rows(live, object, &changes->rows);
 
+	/* A pair that no address has does no harm, so pairs are not undone. */
+	if (r == 0)
+		r = write_addresses(live, object, &changes->pairs, &(size_t){0});
 	if (r == 0)
 		r = write_v4(live, object, &changes->v4);
 	if (r == 0)
@@ -266,7 +269,8 @@ static int write_changes(struct live *live, const struct object *object,
 		undo_v4(live, &changes->v4);
 		return fail_errno(r, "cannot change the active tables");
 	}
-	live->touched |= changes->rows.nr || changes->addresses.nr || changes->v4.nr;
+	live->touched |=
+		changes->rows.nr || changes->pairs.nr || changes->addresses.nr || changes->v4.nr;
 	live->changed_ns = monotonic_ns();
 	return 0;
 }
@@ -295,6 +299,16 @@ int live_change_members(struct live *live, const struct object *object,
 		return r;
 	r = compiled_change_members(live->compiled, members, nr, in, &changes);
 	return finish(live, object, &changes, r, changed);
+}
+
+int live_follow_list(struct live *live, const struct object *object)
+{
+	struct compiled_changes changes;
+	bool changed;
+
+	return live->compiled ? finish(live, object, &changes,
+				       compiled_follow_list(live->compiled, &changes), &changed)
+			      : -ENOTSUP;
 }
 
 int live_change_vports(struct live *live, const struct object *object,

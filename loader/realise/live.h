@@ -45,6 +45,7 @@ int live_find_ruleset(const struct live *live, const struct compiled_ruleset *ru
  * written, so flows must be decided again. */
 int live_change_members(struct live *live, const struct object *object,
 			const struct policy_member *members, size_t nr, bool in, bool *changed);
+int live_follow_list(struct live *live, const struct object *object);
 int live_change_vports(struct live *live, const struct object *object,
 		       struct settlement *settlement, bool *changed);
 

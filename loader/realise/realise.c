@@ -161,11 +161,11 @@ int realised_compile(const struct realised *realised, const struct policy *polic
 		     struct policy_errors *errors)
 {
 	size_t nr_members = 0;
-	_cleanup_free_ struct policy_member *members = policy_members(
+	_cleanup_free_ struct policy_member *members = policy_prefix_members(
 		&realised->members, realised->instance->config.management, policy, &nr_members);
 
-	return members ? policy_compile_with(policy, vports, nr, members, nr_members, compiled,
-					     errors)
+	return members ? policy_compile_beside(policy, vports, nr, members, nr_members,
+					       &realised->lists.list, compiled, errors)
 		       : -ENOMEM;
 }
 
@@ -473,6 +473,8 @@ static int commit_rebuilt(struct revision *revision)
 		r = install_compiled(revision);
 	if (r == 0)
 		r = install_fill(revision);
+	if (r == 0)
+		r = listed_restore(&realised->lists, realised->object, &revision->changed);
 	took(&revision->took.make_us, &since);
 	if (r == 0 && revision->changed)
 		r = install_in_kernel(revision);

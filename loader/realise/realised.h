@@ -3,6 +3,7 @@
 #define DFW_LOADER_REALISED_H
 
 #include "api/model/group_members.h"
+#include "listed.h"
 #include "live.h"
 #include "loader/state/events.h"
 #include "loader/state/policy_store.h"
@@ -33,6 +34,8 @@ struct realised {
 	} changes;
 	int64_t booted; /* the time of boot by the clock, as groups_time() saw it last */
 	struct group_members members;	       /* added to groups at run time */
+	struct listed lists;		       /* the whole addresses among them */
+	bool trim;			       /* a long list has used memory */
 	char policy_object[POLICY_OBJECT_LEN]; /* the policy's name in the cluster, or "" */
 	struct remote_vports remote;
 };

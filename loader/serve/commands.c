@@ -463,61 +463,39 @@ static int serve_routed_open(struct dfwd *d, const json_t *arguments, struct rep
 
 /* ---- group-* --------------------------------------------------------------------------------- */
 
-static int read_prefixes(const json_t *list, struct group_prefix *prefixes)
-{
-	const json_t *entry;
-	size_t i;
-
-	json_array_foreach (list, i, entry) {
-		const char *text = json_string_value(entry);
-		int r = text ? prefix_parse(text, &prefixes[i].address, &prefixes[i].bits)
-			     : -EINVAL;
-
-		if (r == 0)
-			continue;
-		return fail(-EINVAL, "\"%s\" is not an address or prefix%s", text ? text : "",
-			    r == -EDOM	   ? ": bits are set beyond its prefix length"
-			    : r == -ERANGE ? ": its prefix length is too long"
-					   : "");
-	}
-	return 0;
-}
-
 static int change_group(struct dfwd *d, const json_t *arguments, bool in, struct reply *reply)
 {
-	const json_t *list = json_object_get(arguments, "members");
 	const char *name = json_text(arguments, "name");
-	json_int_t seconds = json_number(arguments, "seconds");
-	size_t nr = json_array_size(list), changed, permanent = 0;
-	_cleanup_free_ struct group_prefix *prefixes = calloc(nr + 1, sizeof(*prefixes));
-	int r;
+	const json_int_t seconds = json_number(arguments, "seconds");
+	const bool lenient = !in && json_is_true(json_object_get(arguments, "recorded"));
+	const int64_t now = groups_time(&d->realised);
+	const struct prefix_list *members = members_of(&d->realised.members, name);
+	_cleanup_prefixes_ struct prefix_list list = {};
+	size_t nr = 0, changed, permanent = 0;
+	int r = prefix_list_read(&list, json_object_get(arguments, "members"), GROUP_MEMBERS_MAX);
 
-	if (!prefixes)
-		return fail_errno(-ENOMEM, "group");
-	if (!name || nr == 0)
+	if (r < 0)
+		return r;
+	if (list.nr == 0)
 		return fail(-EINVAL, "must name a group and have a list \"members\"");
-	r = read_prefixes(list, prefixes);
-	if (seconds > UINT32_MAX - time(NULL))
-		r = fail(-EINVAL, "seconds: the time is too long");
-	for (size_t i = 0; i < nr && seconds > 0 && in && r == 0; i++) {
-		const struct group_prefix *there =
-			members_lookup(&d->realised.members, name, &prefixes[i]);
+	if (seconds > UINT32_MAX - now)
+		return fail(-EINVAL, "seconds: the time is too long");
+	for (size_t i = 0, at = 0; i < list.nr; i++) {
+		const struct group_prefix *there = prefix_list_seek(members, &at, &list.items[i]);
 
-		if (there && !there->until)
+		if (in && seconds > 0 && there && !there->until)
 			permanent++;
-		else
-			prefixes[i].until = (uint32_t)(groups_time(&d->realised) + seconds);
+		else if (in && seconds > 0)
+			list.items[i].until = (uint32_t)(now + seconds);
+		if (there || !lenient)
+			list.items[nr++] = list.items[i];
 	}
-	if (!in && json_is_true(json_object_get(arguments, "recorded")))
-		for (size_t i = nr; i-- > 0;)
-			if (!members_lookup(&d->realised.members, name, &prefixes[i]))
-				prefixes[i] = prefixes[--nr];
-	if (r == 0)
-		r = groups_change(&d->realised, name, prefixes, nr, in, &changed);
+	list.nr = nr;
+	r = groups_change(&d->realised, name, &list, in, &changed);
 	if (r == 0)
 		reply->result = json_pack("{s:s, s:I, s:I}", "group", name,
 					  in ? "added" : "removed", (json_int_t)changed, "members",
-					  (json_int_t)members_count(&d->realised.members, name));
+					  (json_int_t)members_of(&d->realised.members, name)->nr);
 	if (r == 0 && permanent)
 		json_object_set_new(reply->result, "permanent",
 				    json_integer((json_int_t)permanent));
@@ -532,6 +510,17 @@ static int serve_members_add(struct dfwd *d, const json_t *arguments, struct rep
 static int serve_members_del(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	return change_group(d, arguments, false, reply);
+}
+
+static int serve_members_compare(struct dfwd *d, const json_t *arguments, struct reply *reply)
+{
+	const char *name = json_text(arguments, "name");
+
+	if (!d->realised.policy || !policy_group(d->realised.policy, name))
+		return fail(-EINVAL, "there is no group \"%s\" in the active policy", name);
+	d->realised.trim = true;
+	return members_compare(members_of(&d->realised.members, name),
+			       json_object_get(arguments, "members"), &reply->result);
 }
 
 /* ---- policy-* -------------------------------------------------------------------------------- */

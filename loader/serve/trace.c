@@ -233,7 +233,7 @@ static void add_ends(const struct realised *realised, const struct world *world,
 static void find_policy_names(const struct object *object, const struct vport *vport,
 			      const char *name, struct dfw_addr names[DFW_LEGS])
 {
-	struct dfw_ruleset header = {.tables = DFW_MAX_TABLES};
+	struct dfw_ruleset header = {.tables = UINT32_MAX};
 	_cleanup_close_ int exact = -1;
 	uint32_t class, nr = 0;
 

@@ -105,6 +105,11 @@ static const struct prefix names = {.high = (uint64_t)DFW_NAME_FIRST << (64 - DF
 
 static size_t family_of_prefix(const struct prefix *prefix)
 {
+	uint64_t pair;
+
+	memcpy(&pair, DFW_PAIR_BYTES, sizeof(pair));
+	if (prefix->high == be64toh(pair) && prefix->bits == DFW_ADDR_BITS)
+		return 3;
 	return contains(&v4_mapped, prefix) ? 1 : contains(&names, prefix) ? 2 : 0;
 }
 
@@ -375,9 +380,8 @@ void address_space_init(struct address_space *space)
 
 void address_space_free(struct address_space *space)
 {
-	tree_free(space->families[0]);
-	tree_free(space->families[1]);
-	tree_free(space->families[2]);
+	for (size_t i = 0; i < ADDRESS_FAMILIES; i++)
+		tree_free(space->families[i]);
 	free(space->graves.items);
 	arena_free(&space->arena);
 }
@@ -395,7 +399,7 @@ int address_space_classify(struct address_space *space)
 {
 	int r = 0;
 
-	for (size_t i = 0; i < 3 && r == 0; i++)
+	for (size_t i = 0; i < ADDRESS_FAMILIES && r == 0; i++)
 		if (space->families[i])
 			r = relist(space, space->families[i], no_class(space), NULL);
 	return r;
@@ -423,6 +427,21 @@ int address_space_change(struct address_space *space, const struct dfw_addr *add
 	if (!node->listed)
 		node_remove(space, &prefix);
 	return 0;
+}
+
+int address_space_pair(struct address_space *space, const struct dfw_addr *key, uint32_t class,
+		       const uint32_t *sets, size_t nr, struct address_changes *changes)
+{
+	const struct prefix prefix = prefix_of(key, DFW_ADDR_BITS);
+	const struct address_node *around;
+	struct address_node *node = node_make(space, &prefix, &around);
+	const struct address_class *both;
+
+	node->nr_own = 0; /* another list class may have had this id */
+	for (size_t i = 0; i < nr; i++)
+		node_count(node, sets[i], true);
+	both = class_within(space, space->classes.items[class], node);
+	return both ? node_list(space, node, both, changes) : -ENOSPC;
 }
 
 int address_space_purge(struct address_space *space, size_t max, struct address_changes *changes)
@@ -499,7 +518,7 @@ int address_space_each(const struct address_space *space, address_space_visit *e
 {
 	int r = 0;
 
-	for (size_t i = 0; i < 3 && r >= 0; i++)
+	for (size_t i = 0; i < ADDRESS_FAMILIES && r >= 0; i++)
 		r = each_node(space->families[i], each, data);
 	return r;
 }

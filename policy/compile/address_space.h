@@ -34,15 +34,17 @@ struct address_class {
 
 struct address_node;
 
+#define ADDRESS_FAMILIES 4 /* IPv6, IPv4, names, pairs */
+
 struct address_space {
 	struct arena arena; /* holds the classes */
 	struct hash_table by_sets;
 	struct hash_table by_step; /* class of the enclosing prefix, own sets -> class */
 	LIST_OF(struct address_class *) classes;
 	size_t max_classes;
-	struct address_node *families[3]; /* IPv6, IPv4, names */
-	size_t nr_exact;		  /* elements for whole addresses */
-	size_t nr_prefixes;		  /* elements for shorter prefixes */
+	struct address_node *families[ADDRESS_FAMILIES];
+	size_t nr_exact;    /* elements for whole addresses */
+	size_t nr_prefixes; /* elements for shorter prefixes */
 	size_t max_exact;
 	size_t max_prefixes;
 	/* Addresses that have left their last set. Their elements stay until address_space_purge().
@@ -76,6 +78,11 @@ int address_space_classify(struct address_space *space);
  * changed elements of addresses and IPv6 prefixes. */
 int address_space_change(struct address_space *space, const struct dfw_addr *address, uint32_t bits,
 			 const struct set_changes *sets, struct address_changes *changes);
+
+/* Gives the key of a pair, see <dfw/ruleset.h>, an element with the sets of `class` and these `nr`
+ * sets. Call it after address_space_classify(). `changes` may be NULL. */
+int address_space_pair(struct address_space *space, const struct dfw_addr *key, uint32_t class,
+		       const uint32_t *sets, size_t nr, struct address_changes *changes);
 
 /* Removes the elements of up to `max` addresses that are in no set. */
 int address_space_purge(struct address_space *space, size_t max, struct address_changes *changes);

@@ -16,6 +16,7 @@
 void compiled_changes_free(struct compiled_changes *changes)
 {
 	free(changes->rows.items);
+	free(changes->pairs.items);
 	free(changes->v4.items);
 	free(changes->addresses.items);
 	*changes = (struct compiled_changes){};
@@ -79,7 +80,7 @@ static int change_address_sets(struct compiled *compiled, const struct dfw_addr 
 	if (r == 0 && changes->addresses.nr + changes->v4.nr - before > 1 &&
 	    asked_at_both_ends(compiler, sets))
 		return -ENOTSUP;
-	return r;
+	return r ?: pair_prefix(compiler, address, bits, &changes->pairs);
 }
 
 static int change_member(struct compiled *compiled, const struct policy_member *member, bool in,
@@ -94,8 +95,7 @@ static int change_member(struct compiled *compiled, const struct policy_member *
 		.nr_leave = in ? 0 : sets->nr,
 	};
 
-	/* A group's first address changes which vports its rules apply to. */
-	if (!group->has_addresses)
+	if (!group_is_tracked(compiled->compiler, member->group))
 		return -ENOTSUP;
 	if (!sets->nr)
 		return 0;
@@ -309,7 +309,8 @@ static int change_vports(struct compiled *compiled, const struct vports_change *
 
 /* ---- Changing -------------------------------------------------------------------------------- */
 
-/* A change of the tables: members come or go, vports differ, or tombstones are purged. */
+/* A change of the tables: members come or go, vports differ, tombstones are purged, or the
+ * address list is about to change. */
 struct table_change {
 	struct compiled *compiled;
 	struct compiled_changes *changes;
@@ -318,6 +319,7 @@ struct table_change {
 	bool in;
 	const struct vports_change *vports;
 	size_t max_purged;
+	bool list;
 };
 
 static int make_table_change(void *data)
@@ -337,6 +339,8 @@ static int make_table_change(void *data)
 		r = change_member(compiled, &change->members[i], change->in, changes);
 		arena_free(&compiler->scratch);
 	}
+	if (r == 0 && change->list)
+		r = pair_planned(compiler, &changes->pairs);
 	arena_free(&compiler->scratch);
 	return r < 0 ? r : add_classes(compiled, nr_classes, &changes->rows);
 }
@@ -346,6 +350,13 @@ int compiled_change_members(struct compiled *compiled, const struct policy_membe
 {
 	struct table_change change = {compiled, changes, .members = members, .nr_members = nr,
 				      .in = in};
+
+	return arena_try(make_table_change, &change);
+}
+
+int compiled_follow_list(struct compiled *compiled, struct compiled_changes *changes)
+{
+	struct table_change change = {compiled, changes, .list = true};
 
 	return arena_try(make_table_change, &change);
 }

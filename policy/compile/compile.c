@@ -534,6 +534,7 @@ static void build_address_classes(struct compiler *compiler)
 	for (size_t i = 0; i < policy->groups.nr; i++)
 		add_group(compiler, policy->groups.items[i]);
 	address_space_classify(&compiler->addresses);
+	pair_all(compiler);
 	list_addresses(compiler);
 	v4_tree_build(&compiler->v4, &compiler->addresses, &compiler->scratch);
 	show_v4_tree(compiler);
@@ -568,7 +569,7 @@ static bool find_addresses(struct compiler *compiler, const struct group *group,
 	if (known[group->index])
 		return compiled->has_addresses;
 	known[group->index] = true;
-	compiled->has_addresses = group->has_addresses || compiled->present.nr;
+	compiled->has_addresses = group->has_addresses || compiled->listed || compiled->present.nr;
 	for (size_t i = 0; i < group->members.nr; i++)
 		if (group->members.items[i].kind == OPERAND_GROUP &&
 		    find_addresses(compiler, group->members.items[i].group, known))
@@ -586,6 +587,7 @@ static void build_groups(struct compiler *compiler)
 	for (uint32_t i = 0; i < compiler->nr_members; i++)
 		*list_push(&compiler->scratch,
 			   &compiler->groups[compiler->members[i].group->index].present) = i;
+	groups_note_list(compiler);
 	for (size_t i = 0; i < policy->groups.nr; i++)
 		find_addresses(compiler, policy->groups.items[i], known);
 }
@@ -650,11 +652,6 @@ static void list_rules(struct compiler *compiler)
 		list_tier(compiler, policy->tiers.items[i]);
 }
 
-bool compiled_knows(const struct compiled *compiled, const struct group *group)
-{
-	return !group->built_in || compiled->compiler->built_in_groups;
-}
-
 static int compile_policy(void *data)
 {
 	struct compiler *compiler = data;
@@ -696,10 +693,12 @@ static void release_inputs(struct compiler *compiler)
 	arena_free(&compiler->scratch);
 }
 
-int policy_compile_with(const struct policy *policy, const struct policy_vport *vports,
-			size_t nr_vports, const struct policy_member *members, size_t nr_members,
-			struct compiled **compiled, struct policy_errors *errors)
+int policy_compile_beside(const struct policy *policy, const struct policy_vport *vports,
+			  size_t nr_vports, const struct policy_member *members, size_t nr_members,
+			  const struct address_list *list, struct compiled **compiled,
+			  struct policy_errors *errors)
 {
+	static const struct address_list no_list;
 	_cleanup_free_ struct compiled *out = calloc(1, sizeof(*out));
 	int r;
 
@@ -715,6 +714,7 @@ int policy_compile_with(const struct policy *policy, const struct policy_vport *
 		.nr_vports = nr_vports,
 		.members = members,
 		.nr_members = nr_members,
+		.list = list ?: &no_list,
 		.errors = errors,
 		.out = out,
 	};

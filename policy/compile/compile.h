@@ -6,6 +6,7 @@
  * sets, and keeps the state that change.c needs later. */
 
 #include "address_space.h"
+#include "policy/address_list.h"
 #include "policy/language/model.h"
 #include "policy/policy.h"
 #include "rows.h"
@@ -133,6 +134,7 @@ struct address_set {
 /* The addresses of a group. */
 struct compiled_group {
 	bool has_addresses;	 /* addresses come from the policy, or at run time */
+	bool listed;		 /* the address list has some */
 	struct set_list sets;	 /* the sets that contain all its addresses */
 	struct set_list present; /* its members at run time, by index in compiler.members */
 };
@@ -149,6 +151,7 @@ struct compiler {
 	size_t nr_vports;
 	const struct policy_member *members;
 	size_t nr_members;
+	const struct address_list *list;
 	bool built_in_groups; /* they have members; otherwise their rules are left out */
 	struct policy_errors *errors;
 	struct arena arena;	      /* lasts as long as the tables */
@@ -176,6 +179,17 @@ bool operand_has_addresses(const struct compiler *compiler, const struct operand
 /* Returns the list with these entries, or NULL. `entries` needs space for one more word. */
 struct rule_list *find_list(const struct compiler *compiler, uint32_t *entries, size_t nr,
 			    enum dfw_direction direction, bool no_addresses);
+/* Marks the groups that have addresses in the address list. */
+void groups_note_list(struct compiler *compiler);
+/* Whether the group can get members in place. Its first address changes which vports its rules
+ * apply to, and the rules of built-in groups are left out while these are empty. */
+bool group_is_tracked(const struct compiler *compiler, const struct group *group);
+/* These make the pairs that the address list needs: all of them; those within a prefix whose
+ * elements have changed; those of the list's planned change. Errors as of change.c. */
+void pair_all(struct compiler *compiler);
+int pair_prefix(struct compiler *compiler, const struct dfw_addr *address, uint32_t bits,
+		struct address_changes *changes);
+int pair_planned(struct compiler *compiler, struct address_changes *changes);
 /* Makes the compiled tables point to the current tree of IPv4 prefixes. */
 void show_v4_tree(struct compiler *compiler);
 

@@ -160,12 +160,11 @@ leak_free() {
 it "...and no packet of a non-member gets in" leak_free
 elements() {
     local id
-    id=$(for fd in /proc/"$DFWD_PID"/fdinfo/*; do
-        awk '/^map_type:/ { type = $2 } /^key_size:/ { key = $2 } /^map_id:/ { id = $2 }
-            END { if (type == 1 && key == 16) print id }' \
-            "$fd" 2>/dev/null
-    done)
-    [[ -n $id ]] && bpftool map dump id "$id" -j 2>/dev/null | jq length
+    for id in $(cat /proc/"$DFWD_PID"/fdinfo/* 2>/dev/null |
+        awk '/^map_type:/ { type = $2 } /^key_size:/ { key = $2 }
+            /^map_id:/ && type == 1 && key == 16 { print $2 }'); do
+        bpftool map dump id "$id" -j 2>/dev/null
+    done | jq -s 'map(length) | add'
 }
 few() { (($(elements) < 20)); }
 given_back() { until_true 20 few || because "$(elements) elements are left"; }
@@ -174,15 +173,21 @@ it "...and memory is given back" given_back
 # ---- many ----------------------------------------------------------------------------------------
 
 many() {
-    local before
-    before=$(status changes_no_room)
     for i in $(seq 0 9999); do echo "10.66.$((i / 250)).$((i % 250)) # number $i"; done >"$TMP/list"
     echo 10.77.0.204 >>"$TMP/list"
-    group add guests --file "$TMP/list" && pings_from 10.77.0.204 || return 1
-    (($(status changes_no_room) == before + 1)) ||
-        because "changes_no_room is $(status changes_no_room), not $((before + 1))"
+    quietly group add guests --file "$TMP/list" && pings_from 10.77.0.204
 }
-it "10,001 addresses of a file; a change that does not fit the tables is staged, and counted" many
+it "10,001 addresses of a file, without a rule set being made" many
+too_many() {
+    local before
+    before=$(status changes_no_room)
+    for i in $(seq 0 4999); do printf 'fd66:%x::/32\n' "$i"; done >"$TMP/prefixes"
+    group add guests --file "$TMP/prefixes" && pings_from 10.77.0.204 || return 1
+    (($(status changes_no_room) == before + 1)) ||
+        because "changes_no_room is $(status changes_no_room), not $((before + 1))" || return 1
+    quietly group del guests --file "$TMP/prefixes"
+}
+it "a change that does not fit the tables is staged, and counted" too_many
 more() {
     quietly group add guests 10.67.0.1 10.67.0.2 &&
         [[ $(ctl -j group show guests | jq length) == 10005 ]] ||

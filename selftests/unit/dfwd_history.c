@@ -217,6 +217,25 @@ static void test_members(void)
 		CHECK(in_step() && dfwd_restarts() && in_step());
 		CHECK(passes_on(2, 21, 7000, false) && passes_on(0, 21, 7000, true));
 	}
+	TEST("--replace gives all hosts a long list, despite the local changes of this host")
+	{
+		FILE *file = fopen("/etc/dfw/list", "we");
+
+		for (int i = 0; i < 1100; i++)
+			fprintf(file, "100.64.%d.%d\n", i / 200, i % 200);
+		fputs("10.77.0.27\n", file);
+		fclose(file);
+		on(0);
+		CHECK(does("group add --local guests 10.77.0.27 10.77.0.28") &&
+		      does("group del --local guests 10.77.0.25"));
+		CHECK(shows("-j group add guests --replace --file /etc/dfw/list",
+			    "{'removed':1,'members':1101}"));
+		CHECK(all_decide(27, 80, true) && all_decide(25, 80, false));
+		CHECK(all_decide(28, 80, false) && in_step());
+		on(0);
+		CHECK(shows("-j group add guests --replace 10.77.0.25", "{'removed':1101}"));
+		CHECK(all_decide(25, 80, true) && all_decide(27, 80, false));
+	}
 	TEST("the members of a group that a policy has removed do not come back")
 	{
 		CHECK(opens_port(0, 7013, "") && in_step() && opens_port(0, 7013, GUESTS));

@@ -10,6 +10,7 @@
 #include "check.h"
 #include "file.h"
 #include "api/model/group_members.h"
+#include "json.h"
 #include "random.h"
 #include "util.h"
 
@@ -46,22 +47,28 @@ static void write_file(const char *text)
 		abort();
 }
 
-static int count(void *data, const char *group, const struct group_prefix *unused)
+static int change_one(struct group_members *members, struct group_prefix member, bool in)
 {
-	size_t *nr = data;
+	return members_change(members, "web", &(struct prefix_list){&member, 1, 0}, in);
+}
 
-	(void)group;
-	(void)unused;
-	(*nr)++;
-	return 0;
+/* Sends the list through JSON, in which a long one is packed. */
+static bool survives_json(const struct prefix_list *list)
+{
+	_cleanup_json_ json_t *json = prefix_list_json(list);
+	_cleanup_prefixes_ struct prefix_list again = {};
+
+	return prefix_list_read(&again, json, list->nr) == 0 && again.nr == list->nr &&
+	       (!list->nr ||
+		memcmp(again.items, list->items, list->nr * sizeof(*list->items)) == 0);
 }
 
 static bool same(const struct group_members *members, bool list[GROUPS][MAX_MEMBERS])
 {
-	size_t total = 0, counted = 0;
+	size_t total = 0;
 
 	for (uint32_t group = 0; group < GROUPS; group++) {
-		size_t nr = 0, listed = 0;
+		size_t nr = 0;
 
 		for (uint32_t i = 0; i < MAX_MEMBERS; i++) {
 			const struct group_prefix at = nth_prefix(i);
@@ -70,13 +77,12 @@ static bool same(const struct group_members *members, bool list[GROUPS][MAX_MEMB
 			if (!members_lookup(members, names[group], &at) == list[group][i])
 				return false;
 		}
-		members_each(members, names[group], count, &listed);
-		if (members_count(members, names[group]) != nr || listed != nr)
+		if (members_of(members, names[group])->nr != nr ||
+		    !survives_json(members_of(members, names[group])))
 			return false;
 		total += nr;
 	}
-	members_each(members, NULL, count, &counted);
-	return members->nr == total && counted == total;
+	return members->nr == total;
 }
 
 static void test_random(void)
@@ -90,17 +96,19 @@ static void test_random(void)
 		if (!CHECK(members_open(&members, path) == 0))
 			continue;
 		for (int round = 0; round < 400; round++) {
-			struct group_prefix some[40];
+			_cleanup_prefixes_ struct prefix_list some = {};
 			uint32_t group = below(GROUPS), nr = 1 + below(40);
 			bool in = below(100) < (round < 200 ? 65 : 40);
 
 			for (uint32_t i = 0; i < nr; i++) {
 				uint32_t n = below(MAX_MEMBERS);
+				const struct group_prefix member = nth_prefix(n);
 
-				some[i] = nth_prefix(n);
+				CHECK(prefix_list_push(&some, &member) == 0);
 				list[group][n] = in;
 			}
-			CHECK(members_change(&members, names[group], some, nr, in) == 0);
+			CHECK(prefix_list_sort(&some) == 0 &&
+			      members_change(&members, names[group], &some, in) == 0);
 			if (round % 50)
 				continue;
 			CHECK(same(&members, list));
@@ -108,9 +116,11 @@ static void test_random(void)
 		}
 		CHECK(same(&members, list));
 		CHECK(members_read(&again, path) == 0 && same(&again, list));
-		members_close(&again);
 		memset(list[1], 0, sizeof(list[1]));
-		CHECK(members_remove_group(&members, names[1]) == 0 && same(&members, list));
+		CHECK(members_change(&members, names[1], members_of(&again, names[1]), false) ==
+			      0 &&
+		      same(&members, list));
+		members_close(&again);
 		members_close(&members);
 		CHECK(members_open(&members, path) == 0 && same(&members, list));
 		members_close(&members);
@@ -130,7 +140,7 @@ static void test_journal(void)
 
 		unlink(path);
 		CHECK(members_open(&members, path) == 0);
-		CHECK(members_change(&members, "web", &timed, 1, true) == 0);
+		CHECK(change_one(&members, timed, true) == 0);
 		found = members_lookup(&members, "web", &(struct group_prefix){.bits = 128});
 		CHECK(found && found->until == timed.until);
 		CHECK(!members_lookup(&members, "db", &timed));
@@ -140,7 +150,7 @@ static void test_journal(void)
 	{
 		write_file("# a remark\n+ 10.0.0.1 web\n+ 10.0.0.2 we");
 		CHECK(members_open(&members, path) == 0 && members.nr == 1);
-		CHECK(members_change(&members, "web", &two, 1, true) == 0);
+		CHECK(change_one(&members, two, true) == 0);
 		members_close(&members);
 		CHECK(members_read(&members, path) == 0 && members.nr == 2);
 		CHECK(members_lookup(&members, "web", &one) &&
@@ -163,16 +173,16 @@ static void test_journal(void)
 	{
 		unlink(path);
 		CHECK(members_open(&members, path) == 0);
-		CHECK(members_change(&members, "web", &one, 1, true) == 0);
+		CHECK(change_one(&members, one, true) == 0);
 		for (int i = 0; i < 3000; i++) {
-			members_change(&members, "web", &two, 1, true);
-			members_change(&members, "web", &two, 1, false);
+			change_one(&members, two, true);
+			change_one(&members, two, false);
 		}
 		stat(path, &stat_before);
 		CHECK(members_sync(&members) == 0);
 		stat(path, &stat_after);
 		CHECK(stat_after.st_size < 100 && stat_before.st_size > 60000);
-		CHECK(members_change(&members, "web", &two, 1, true) == 0);
+		CHECK(change_one(&members, two, true) == 0);
 		members_close(&members);
 		CHECK(members_read(&members, path) == 0 && members.nr == 2);
 		members_close(&members);
@@ -182,7 +192,7 @@ static void test_journal(void)
 		CHECK(members_open(&members, path) == 0);
 		close(members.journal);
 		members.journal = open("/dev/full", O_WRONLY | O_CLOEXEC);
-		CHECK(members_change(&members, "web", &one, 1, false) == -ENOSPC);
+		CHECK(change_one(&members, one, false) == -ENOSPC);
 		CHECK(members_lookup(&members, "web", &one) && members.nr == 2);
 		members_close(&members);
 	}

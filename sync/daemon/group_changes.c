@@ -3,6 +3,7 @@
 #include <time.h>
 
 #include "addr.h"
+#include "api/model/group_members.h"
 #include "json.h"
 #include "log.h"
 #include "sync/daemon/control.h"
@@ -48,8 +49,8 @@ int syncd_members_record(struct syncd *d, struct control_call *call, const json_
 	const json_int_t seconds = in ? json_number(arguments, "seconds") : 0;
 	const json_t *known = json_object_get(d->history.set.members, group);
 	_cleanup_json_ json_t *members = json_object();
+	_cleanup_prefixes_ struct prefix_list list = {};
 	json_t *value;
-	size_t i;
 	int r = cluster_ready(d);
 
 	if (r < 0)
@@ -61,14 +62,13 @@ int syncd_members_record(struct syncd *d, struct control_call *call, const json_
 	}
 	if (seconds > UINT32_MAX - time(NULL))
 		return fail(-EINVAL, "seconds: the time is too long");
-	json_array_foreach (json_object_get(arguments, "members"), i, value) {
+	r = prefix_list_read(&list, json_object_get(arguments, "members"), GROUP_MEMBERS_MAX);
+	if (r < 0)
+		return r;
+	for (size_t i = 0; i < list.nr; i++) {
 		char text[PREFIX_TEXT_LEN];
-		struct dfw_addr address;
-		uint32_t bits;
 
-		if (prefix_parse(json_string_value(value) ?: "", &address, &bits) < 0)
-			return fail(-EINVAL, "members: must be addresses and prefixes");
-		prefix_format(&address, bits, text);
+		prefix_format(&list.items[i].address, list.items[i].bits, text);
 		/* A permanent member stays permanent. */
 		if (seconds <= 0 || !members_entry_holds(json_object_get(known, text), INT64_MAX))
 			json_object_set_new(members, text, json_true());
@@ -82,6 +82,29 @@ int syncd_members_record(struct syncd *d, struct control_call *call, const json_
 			json_object_del(json_object_get(d->history.set.changed, group), member);
 	control_done(call, NULL);
 	return 0;
+}
+
+int syncd_record_compare(struct syncd *d, struct control_call *call, const json_t *arguments)
+{
+	json_t *known = json_object_get(d->history.set.members, json_text(arguments, "name"));
+	_cleanup_prefixes_ struct prefix_list members = {};
+	const int64_t now = time(NULL);
+	json_t *entry, *result = NULL;
+	const char *member;
+	int r = cluster_ready(d);
+
+	json_object_foreach (known, member, entry) {
+		struct group_prefix prefix = {.until = !members_entry_holds(entry, INT64_MAX)};
+
+		if (r == 0 && members_entry_holds(entry, now) &&
+		    prefix_parse(member, &prefix.address, &prefix.bits) == 0)
+			r = prefix_list_push(&members, &prefix);
+	}
+	r = r ?: prefix_list_sort(&members)
+		      ?: members_compare(&members, json_object_get(arguments, "members"), &result);
+	if (r == 0)
+		control_done(call, result);
+	return r;
 }
 
 /* ---- Telling dfwd ---------------------------------------------------------------------------- */

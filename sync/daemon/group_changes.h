@@ -25,7 +25,8 @@ struct group_changes {
 /* Once in each turn of the loop. */
 void group_changes_turn(struct syncd *d);
 void group_changes_stop(struct syncd *d);
-/* The operation members-record. */
+/* The operations members-record and record-compare. */
 int syncd_members_record(struct syncd *d, struct control_call *call, const json_t *arguments);
+int syncd_record_compare(struct syncd *d, struct control_call *call, const json_t *arguments);
 
 #endif

@@ -1,0 +1,83 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_PREFIX_LIST_H
+#define DFW_PREFIX_LIST_H
+
+/*
+ * A set of addresses and prefixes, as an array that is sorted by length and then by address. Whole
+ * addresses therefore come last. Two lists are compared and merged in one pass.
+ *
+ * Functions with an int result return 0 or -ENOMEM, unless their comment says otherwise.
+ */
+
+#include <jansson.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <dfw/types.h>
+
+struct group_prefix {
+	struct dfw_addr address;
+	uint32_t bits;		/* the prefix length, out of 128 */
+	union {			/* a note of the list's owner */
+		uint32_t until; /* expiry in seconds since 1970; 0: never */
+		uint32_t class;
+	};
+};
+
+/* A zeroed list is empty. */
+struct prefix_list {
+	struct group_prefix *items;
+	size_t nr;
+	size_t capacity;
+};
+
+/* Frees the items. The list is empty afterwards. */
+void prefix_list_free(struct prefix_list *list);
+#define _cleanup_prefixes_ __attribute__((cleanup(prefix_list_free)))
+
+/* Makes space for `more` items. */
+int prefix_list_reserve(struct prefix_list *list, size_t more);
+/* Appends an item. If that breaks the order, call prefix_list_sort() before any other function. */
+int prefix_list_push(struct prefix_list *list, const struct group_prefix *prefix);
+/* Sorts the items. The last of equal prefixes stays. Only the low byte of `bits` counts. */
+int prefix_list_sort(struct prefix_list *list);
+
+/* Moves *at forward to the first item that is not before `prefix`. Returns that item if it equals
+ * the prefix, else NULL. The time is the logarithm of the distance. */
+struct group_prefix *prefix_list_seek(const struct prefix_list *list, size_t *at,
+				      const struct group_prefix *prefix);
+/* Returns the list's whole addresses within a prefix of `bits` out of 128. The result points into
+ * the list, and must not be freed. */
+struct prefix_list prefix_list_within(const struct prefix_list *list,
+				      const struct dfw_addr *address, uint32_t bits);
+/* Likewise, returns all whole addresses, or else all shorter prefixes. */
+struct prefix_list prefix_list_part(const struct prefix_list *list, bool whole);
+
+/* Adds or replaces the items of `more`. The caller has reserved space for all of them. */
+void prefix_list_put(struct prefix_list *list, const struct prefix_list *more);
+/* Keeps the first `nr` items, and frees space that the list no longer needs. */
+void prefix_list_cut(struct prefix_list *list, size_t nr);
+/* Removes the items of `gone`, which is another list. */
+void prefix_list_remove(struct prefix_list *list, const struct prefix_list *gone);
+/* Fills the empty list `rest` with the items of `all` that `known` lacks. */
+int prefix_list_subtract(const struct prefix_list *all, const struct prefix_list *known,
+			 struct prefix_list *rest);
+
+/*
+ * In JSON a list is an array of texts. A long one is a single string instead, which is twenty times
+ * faster to send. There an item is 17 bytes: its length, then its address. A letter from 'G' on
+ * counts the leading bytes that equal those of the previous item, and the other bytes follow in
+ * lower-case hexadecimal. The first item follows one of zeros.
+ */
+#define PREFIX_LIST_SHORT 500 /* the most items that are written as an array */
+
+/* Returns the list as JSON, or NULL without memory. */
+json_t *prefix_list_json(const struct prefix_list *list);
+/* Counts the items of a list that is a string. */
+size_t prefix_list_packed(const json_t *json);
+/* Fills an empty list from either form, in any order, with at most `max` items. Returns 0 or
+ * fail(); the caller frees the list in both cases. */
+int prefix_list_read(struct prefix_list *list, const json_t *json, size_t max);
+
+#endif

@@ -1,0 +1,139 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * Joins the tables with the address list, see <dfw/ruleset.h>. Each pair of a class and a list
+ * class that some address has gets an element. The class of that element has the sets of both. The
+ * work grows with the pairs, not with the list.
+ */
+#include <errno.h>
+#include <stdlib.h>
+
+#include <dfw/name.h>
+
+#include "compile.h"
+#include "util.h"
+
+/* A part of the list with more addresses than this for each list class is not read. It is taken to
+ * have all list classes. A needless pair does no harm. */
+#define READ_PER_CLASS 8
+
+struct pairing {
+	struct compiler *compiler;
+	struct address_changes *changes; /* NULL: the compile is not finished */
+	struct hash_table done;		 /* the pairs that this run has made */
+};
+
+void groups_note_list(struct compiler *compiler)
+{
+	const struct address_list *list = compiler->list;
+
+	for (size_t i = 0; i < list->nr_classes; i++)
+		for (size_t k = 0; k < list->classes[i]->nr_groups; k++) {
+			const struct group *group =
+				policy_group(compiler->policy, list->classes[i]->groups[k]);
+
+			if (!group)
+				continue;
+			compiler->groups[group->index].listed = true;
+			compiler->built_in_groups |= group->built_in;
+		}
+}
+
+bool group_is_tracked(const struct compiler *compiler, const struct group *group)
+{
+	return compiler->groups[group->index].has_addresses &&
+	       (!group->built_in || compiler->built_in_groups);
+}
+
+static int pair_classes(struct pairing *pairing, uint32_t class, uint32_t list_class)
+{
+	struct compiler *compiler = pairing->compiler;
+	const struct list_class *listed = address_list_class(compiler->list, list_class);
+	struct set_list sets = {};
+	struct dfw_addr address;
+	uint32_t number;
+
+	dfw_pair_address(class, list_class, &address);
+	if (!listed ||
+	    !table_number(&compiler->scratch, &pairing->done, &address, sizeof(address), &number))
+		return 0;
+	for (size_t i = 0; i < listed->nr_groups; i++) {
+		const struct group *group = policy_group(compiler->policy, listed->groups[i]);
+
+		if (group && !group_is_tracked(compiler, group))
+			return -ENOTSUP;
+		for (size_t k = 0; group && k < compiler->groups[group->index].sets.nr; k++)
+			*list_push(&compiler->scratch, &sets) =
+				compiler->groups[group->index].sets.items[k];
+	}
+	return address_space_pair(&compiler->addresses, &address, class, sets.items, sets.nr,
+				  pairing->changes);
+}
+
+/* Pairs the class with the list classes of `part`. */
+static int pair_part(struct pairing *pairing, uint32_t class, const struct prefix_list part)
+{
+	const struct address_list *list = pairing->compiler->list;
+	const bool all = part.nr > READ_PER_CLASS * list->nr_classes;
+	int r = 0;
+
+	for (size_t i = 0; i < (all ? list->nr_classes : part.nr) && r == 0; i++)
+		r = pair_classes(pairing, class, all ? list->classes[i]->id : part.items[i].class);
+	return r;
+}
+
+/* Pairs an element's class for the addresses inside it: as they are, and as they are planned. */
+static int pair_element(void *data, const struct dfw_addr *address, uint32_t bits, uint32_t class)
+{
+	struct pairing *pairing = data;
+	const struct address_list *list = pairing->compiler->list;
+
+	return pair_part(pairing, class, prefix_list_within(&list->now, address, bits))
+		       ?: pair_part(pairing, class, prefix_list_within(&list->next, address, bits));
+}
+
+int pair_prefix(struct compiler *compiler, const struct dfw_addr *address, uint32_t bits,
+		struct address_changes *changes)
+{
+	struct pairing pairing = {.compiler = compiler, .changes = changes};
+	uint32_t class;
+
+	if (!compiler->list->nr_classes)
+		return 0;
+	/* Pairs have a tree of their own, so they do not disturb this walk. */
+	return address_space_within(&compiler->addresses, address, bits, pair_element, &pairing,
+				    &class)
+		       ?: pair_element(&pairing, address, bits, class);
+}
+
+void pair_all(struct compiler *compiler)
+{
+	static const struct {
+		struct dfw_addr address;
+		uint32_t bits;
+	} families[] = {
+		{{}, 0},
+		{{.bytes = {[10] = 0xff, 0xff}}, DFW_V4_PREFIX_BITS},
+		{{.bytes = {DFW_NAME_FIRST >> 8, DFW_NAME_FIRST & 0xff}}, DFW_NAME_BITS},
+	};
+
+	/* No limit is set yet, and groups_note_list() has run. So nothing fails. */
+	for (size_t i = 0; i < ARRAY_SIZE(families); i++)
+		pair_prefix(compiler, &families[i].address, families[i].bits, NULL);
+}
+
+int pair_planned(struct compiler *compiler, struct address_changes *changes)
+{
+	struct pairing pairing = {.compiler = compiler, .changes = changes};
+	const struct prefix_list *next = &compiler->list->next;
+	uint32_t class = 0;
+	int r = 0;
+
+	for (size_t i = 0; i < next->nr && r == 0; i++) {
+		const uint32_t before = class;
+
+		class = address_space_class(&compiler->addresses, &next->items[i].address);
+		if (i == 0 || class != before || next->items[i].class != next->items[i - 1].class)
+			r = pair_classes(&pairing, class, next->items[i].class);
+	}
+	return r;
+}
