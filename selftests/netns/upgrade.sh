@@ -97,11 +97,21 @@ changes_to() {
 
 TREE=$(dirname "$OURS")
 begin() { dfwd_start && vport_add 1 && vport_add 2 && apply_open 5201 7000 7002 7020 && traffic; }
+blocks() {
+    ip -n "$WIRE" addr add 10.77.0.201/24 dev w0 && ip -n "$WIRE" addr add 10.77.0.202/24 dev w0 &&
+        ctl block 10.77.0.201 >/dev/null
+}
+still_blocks() {
+    closed "$WIRE" "${VM_IP[1]}" 7000 -s 10.77.0.201 &&
+        in_wire nc -z -w 10 -s 10.77.0.202 "${VM_IP[1]}" 7000
+}
 if [[ $first ]]; then
     FIRST=$(build_of "$first" -O0) || { it "the build of $first" false; exit 1; }
     DFWD=$FIRST/dfwd DFWCTL=$FIRST/dfwctl
     must "$first: two vports, a policy, and traffic" begin
+    must "$first: a block" blocks
     it "$first: upgrade: no connection is lost, no packet decided wrongly" changes_to "$TREE"
+    it "$first: upgrade: the block holds, and only for its address" still_blocks
 else
     skip "upgrades from earlier builds" "needs the repository's history (git fetch --unshallow)"
     must "two vports, a policy, and traffic" begin
