@@ -33,7 +33,7 @@
 
 #define RIVALS_MAX   4	   /* other addresses that claim one host's id */
 #define CHALLENGE_MS 5000  /* the known address has this long to answer */
-#define RIVAL_MS     30000 /* a silent rival is forgotten */
+#define RIVAL_MS     15000 /* a silent rival is forgotten at the next sweep */
 
 /* Rate limits for handshakes that need signature checks. Each known host has its own bucket; all
  * strangers share one. */
@@ -142,6 +142,7 @@ struct channel {
 	struct channel *incumbent; /* set in a rival */
 	int64_t challenged_ms;	   /* when the rival proved its key, or NEVER */
 	bool clone;
+	bool left; /* it has left the cluster, so its last answers refuse no rival */
 
 	int64_t next_ms;
 };
@@ -985,7 +986,7 @@ static bool incumbent_answered(const struct channel *rival)
 {
 	const struct session *session = rival->incumbent->current;
 
-	return session && session->made_ms >= rival->challenged_ms;
+	return session && session->made_ms >= rival->challenged_ms && !rival->incumbent->left;
 }
 
 /* An older certificate never takes the place of a newer one. */
@@ -1325,6 +1326,9 @@ static void on_offer(struct channels *channels, struct reader *plain)
 	memcpy(channel->next_address, offer.address, sizeof(offer.address));
 	if (!channel->address[0])
 		learn_address(channel, offer.address);
+	/* The last answer has not arrived. It may have gone to an earlier machine there. */
+	if (channel->next)
+		channels->env.silent(channels->env.data, offer.address);
 	answer_offer(channels, channel, &offer);
 }
 
@@ -1744,6 +1748,7 @@ int channels_peer(struct channels *channels, uint32_t host, const char *address)
 	channel = get_channel(channels, host);
 	if (!channel)
 		return -ENOSPC;
+	channel->left = false;
 	/* The challenge decides about a rival, not the gossip. */
 	rival = find_rival(channel, address);
 	if (strcmp(channel->address, address) == 0 || (rival && rival->challenged_ms != NEVER))
@@ -1761,8 +1766,13 @@ void channels_forget(struct channels *channels, uint32_t host)
 	struct channel *channel = hostmap_find(&channels->map, host);
 
 	/* The channel stays for its stamp, so that the host's handshakes cannot be replayed. */
-	if (channel)
-		close_channel(channels, channel);
+	if (!channel)
+		return;
+	close_channel(channels, channel);
+	channel->left = true;
+	/* A clone that came first has left, so the original may challenge it again. */
+	for (size_t i = 0; i < RIVALS_MAX; i++)
+		drop_channel(channels, &channel->rivals[i]);
 }
 
 /* ---- Identity -------------------------------------------------------------------------------- */
