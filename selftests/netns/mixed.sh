@@ -83,6 +83,13 @@ too_old() {
         refuses 4 "host a: runs an older version" ctl_on b vport set vm1 --tag app=other
 }
 [[ ${DFW_FORMER:-} ]] || it "...and names it where it lacks an operation" too_old
+by_number() {
+    runs b cluster status && grep -Eq '^a .* \? ' "$TMP/out" && grep -Eq '^b .* 0 ' "$TMP/out" &&
+        runs b policy apply "$TMP/policy-a.dfw" --wait 60 &&
+        grep -q "host a runs release 0.2" "$TMP/out" && not grep -q "host b runs" "$TMP/out" ||
+        because "$(cat "$TMP/out")"
+}
+[[ ${DFW_FORMER:-} ]] || it "...or tells only its policy's number" by_number
 quarantined() {
     runs b vport add bad --dev none1 --mac 02:00:00:00:99:98 &&
         until_true 30 runs b quarantine bad &&

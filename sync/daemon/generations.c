@@ -282,10 +282,12 @@ static void add_host_generation(struct hosts *hosts, uint32_t host, const struct
 	if (!error && info->active >= hosts->wait->generation)
 		error = "has another policy: see `dfwctl cluster status`";
 	hosts->complete &= realised;
-	json_array_append_new(hosts->list, json_pack("{s:s, s:I, s:b, s:s?}", "host",
-						     cluster_host_name(hosts->d, host, name),
-						     "active", (json_int_t)info->active, "realised",
-						     realised, "error", realised ? NULL : error));
+	json_array_append_new(hosts->list,
+			      json_pack("{s:s, s:I, s:b, s:b, s:s?}", "host",
+					cluster_host_name(hosts->d, host, name), "active",
+					(json_int_t)info->active, "realised", realised, "by_number",
+					info->active && !names_object(info), "error",
+					realised ? NULL : error));
 }
 
 static void add_member_generation(void *data, const struct member_record *member)
