@@ -94,6 +94,15 @@ bad_backups() {
     [[ $(files_of d) == "$before" ]] && host_rise d
 }
 it "a damaged or foreign file is not restored, and changes nothing" bad_backups
+empty_disk() {
+    local id
+    id=$(id_of a) && listen "${VM[1]}" 7010 && listen "${VM[1]}" 7011 && applies a 7010 &&
+        loses_disk a && until_true 60 sees b a dead && types "A host is restored" 2 &&
+        cluster_whole && status_is b '.hosts | length == 3' && [[ $(id_of a) == "$id" ]] &&
+        all_have 7010 a && until_true 60 has_blocks a && opens "$WIRE" "${VM_IP[1]}" 7010 &&
+        closed "$WIRE" "${VM_IP[1]}" 7011 && applies a 7011 && all_have 7011 b c
+}
+must "a host is restored onto an empty disk: it has its name, id and vport, and writes" empty_disk
 restored() {
     local unseen
     runs a cluster invite unseen --out unseen && vm_on a 2 && listen "${VM[2]}" 7002 &&
