@@ -94,6 +94,17 @@ $(WORLD_TESTS): $(T)/unit/world_%: $(B)/obj/selftests/unit/dfwd_%.o $(WORLD_PROG
 		$(call obj,$(WORLD) $(KERNEL)) $(B)/libdfw.a | $(T)/kernel.so $(BPF_OBJECTS)
 $(WORLD_TESTS): private LDLIBS := $(filter-out -lnanomsg,$(LDLIBS)) \
 	${shell sed -n 's/^REPLACE(\([a-z_]*\),.*/-Wl,--wrap=\1/p' $(WORLD)}
+# world_year also has release 0.2.0, and a copy of the daemons for each host.
+WORLD_COPIES := $(foreach copy,second third,$(patsubst %,$(T)/world/$(copy)_%.o,dfwd dfwsyncd))
+$(filter %_dfwd.o,$(WORLD_COPIES)): $(T)/world/dfwd.o
+$(filter %_dfwsyncd.o,$(WORLD_COPIES)): $(T)/world/dfwsyncd.o
+$(WORLD_COPIES): $(T)/world/%.o:
+	$(Q)$(OBJCOPY) --redefine-sym $(basename $(<F))_main=$*_main \
+		--rename-section $(basename $(<F))_statics=$*_statics $< $@
+$(T)/world/former.o: selftests/world/former.sh
+	$(call say,FORMER,$@)
+	$(Q)DFW_BUILD=$(abspath $(B)) $< $(T)
+$(call tests,world_year): $(WORLD_COPIES) $(T)/world/former.o
 $(call tests,world_replay): | $(T)/unit/world_hosts
 
 # ---- The tests' tools ----------------------------------------------------------------------------
@@ -107,6 +118,10 @@ $(T)/etcd_host $(T)/handshakes $(T)/liar: $(B)/san/sync.a $(B)/san/libdfw.a
 $(T)/frame $(T)/senders: $(T)/%: $(B)/obj/selftests/qemu/%.o
 $(T)/verifier: $(call obj,selftests/bpf/verifier_stats.c)
 $(B)/sim: $(call obj,$(wildcard selftests/sim/*.c sync/*.c))
+
+# The test world_year on real namespaces, for selftests/long/year.sh.
+$(T)/year: $(call obj,selftests/unit/dfwd_year.c selftests/spaces/ground.c) $(B)/libdfw.a \
+		| $(T)/kernel.so $(T)/world/former.o
 
 # A stand-in for the next release: this tree with a higher layout version for its maps.
 LATER := $(shell grep -l DFW_LAYOUT_VERSION $(call sources,api ctl loader))
@@ -125,7 +140,8 @@ $(T)/bench/classify: $(call obj,$(TESTLIB)) $(B)/obj/loader.a | $(T)/bench/class
 $(T)/bench/inject: | $(T)/bench/inject.bpf.o
 $(T)/bench/inject.bpf.o: BPF_CFLAGS += -Wno-unused-parameter
 
-TOOLS := $(addprefix $(T)/,etcd_host handshakes liar frame senders verifier later/dfwd later/dfwctl)
+TOOLS := $(addprefix $(T)/,etcd_host handshakes liar frame senders verifier year \
+	later/dfwd later/dfwctl)
 
 # ---- Fuzzers -------------------------------------------------------------------------------------
 

@@ -309,11 +309,14 @@ static void forget_attached(uint32_t i)
 }
 
 /* A link ends with its last reference, or with its device. */
-static void settle_links(void)
+static void settle_links(uint32_t ifindex, uint32_t type)
 {
-	for (uint32_t i = world->nr_attached; i > 0; i--)
-		if (!object_is_held(world->attached[i - 1].link))
+	for (uint32_t i = world->nr_attached; i > 0; i--) {
+		const struct attached *one = &world->attached[i - 1];
+
+		if (one->ifindex == ifindex && one->type == type && !object_is_held(one->link))
 			forget_attached(i - 1);
+	}
 }
 
 static bool is_there(uint32_t ifindex, uint32_t type, uint32_t program)
@@ -357,7 +360,7 @@ static long create_link(const union bpf_attr *attr)
 		return -EINVAL;
 	if (!device_of(ifindex))
 		return -ENODEV;
-	settle_links();
+	settle_links(ifindex, type);
 	if (is_there(ifindex, type, program->object->id))
 		return -EEXIST;
 	if (world->nr_attached == MAX_ATTACHED)
@@ -419,7 +422,7 @@ static long query_programs(union bpf_attr *attr)
 		return -EINVAL;
 	if (!device_of(attr->query.target_fd))
 		return -ENODEV;
-	settle_links();
+	settle_links(attr->query.target_fd, attr->query.attach_type);
 	for (uint32_t i = 0; i < world->nr_attached; i++) {
 		const struct attached *attached = &world->attached[i];
 

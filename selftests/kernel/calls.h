@@ -7,7 +7,14 @@
 #include <stdint.h>
 
 /* The function that this library overrides. */
-#define NEXT(name) ((__typeof__(&name))dlsym(RTLD_NEXT, #name))
+#define NEXT(name)                                             \
+	({                                                     \
+		static void *next_##name;                      \
+                                                               \
+		if (!next_##name)                              \
+			next_##name = dlsym(RTLD_NEXT, #name); \
+		(__typeof__(&name))next_##name;                \
+	})
 
 /* Call this before each change of the kernel or the disk. It kills the process when the counter of
  * DIE_AT runs out. */

@@ -97,13 +97,45 @@ void kernel_unlock(void)
 	pthread_mutex_unlock(&world->lock);
 }
 
+/* Returns the place of a kernel's mapping. It is NULL until this process has entered the kernel. */
+static struct world **world_of(const char *folder)
+{
+	static struct {
+		char folder[PATH_MAX];
+		struct world *world;
+	} known[MAX_KERNELS];
+
+	for (size_t i = 0; i < MAX_KERNELS; i++) {
+		if (!known[i].folder[0])
+			snprintf(known[i].folder, PATH_MAX, "%s", folder);
+		if (strcmp(known[i].folder, folder) == 0)
+			return &known[i].world;
+	}
+	fputs("a test has made too many kernels\n", stderr);
+	abort();
+}
+
 void kernel_enter(const char *folder)
 {
-	objects_forget();
-	if (world)
-		munmap(world, sizeof(*world));
+	struct world *from = world, **to = world_of(folder);
+
 	setenv(KERNEL_FOLDER, folder, 1);
-	open_world();
+	world = *to;
+	if (!world)
+		open_world();
+	*to = world;
+	objects_switch(from, world);
+}
+
+/* Forgets the kernel that ran in this folder before. */
+static void forget_kernel(const char *folder)
+{
+	if (!*world_of(folder))
+		return;
+	kernel_enter(folder);
+	objects_forget();
+	munmap(world, sizeof(*world));
+	world = *world_of(folder) = NULL;
 }
 
 static int make_folders(const char *folder)
@@ -139,6 +171,7 @@ int kernel_make(const char *folder, const char *object)
 	if (fd < 0 || ftruncate(fd, sizeof(struct world)) < 0)
 		return -errno;
 	close(fd);
+	forget_kernel(folder);
 	kernel_enter(folder);
 	pthread_mutexattr_init(&shared);
 	pthread_mutexattr_setpshared(&shared, PTHREAD_PROCESS_SHARED);

@@ -34,6 +34,7 @@
 #define DIE_AT	      "DIE_AT"
 
 #define PAGE	     4096UL
+#define MAX_KERNELS  8 /* that a test may make */
 #define MAX_DEVICES  16
 #define MAX_ATTACHED 128
 #define CPUS	     1 /* CPUs that run programs; per-CPU maps have space for all CPUs */
@@ -141,8 +142,10 @@ int object_open(const char *path); /* opens a pin */
 int object_open_id(uint32_t id, enum object_kind kind);
 struct handle *object_of(int fd, enum object_kind kind);
 struct handle *object_by_id(uint32_t id);
-/* Unmaps all objects, before this process enters another kernel. */
+/* Unmaps all objects of this kernel. */
 void objects_forget(void);
+/* Puts the mapped objects of one kernel aside, and takes those of another. `from` may be NULL. */
+void objects_switch(const struct world *from, const struct world *to);
 /* Is the object pinned, or open in some process? */
 bool object_is_held(uint32_t id);
 

@@ -18,6 +18,38 @@
 static PER_PROCESS struct handle **handles; /* by id */
 static PER_PROCESS uint32_t nr_handles;
 
+/* The handles of the kernels that a test has left. To map them again would take much time. */
+static PER_PROCESS struct {
+	const struct world *world;
+	struct handle **handles;
+	uint32_t nr_handles;
+} left[MAX_KERNELS];
+
+/* The id of the object that an fd is known to have, or 0. It spares bpf(2) two system calls. */
+static PER_PROCESS uint32_t ids[1024];
+
+static int forget_fd(int fd)
+{
+	if ((size_t)fd < sizeof(ids) / sizeof(ids[0]))
+		ids[fd] = 0;
+	return fd;
+}
+
+int close(int fd)
+{
+	return NEXT(close)(forget_fd(fd));
+}
+
+int dup2(int from, int to)
+{
+	return NEXT(dup2)(from, forget_fd(to));
+}
+
+int dup3(int from, int to, int flags)
+{
+	return NEXT(dup3)(from, forget_fd(to), flags);
+}
+
 static const char *object_path(uint32_t id, char *path)
 {
 	snprintf(path, PATH_MAX, "%s/objects/%u", getenv(KERNEL_FOLDER), id);
@@ -103,9 +135,15 @@ static struct handle *handle_of(const struct object *object)
 
 struct handle *object_of(int fd, enum object_kind kind)
 {
+	uint32_t none = 0, *id = (size_t)fd < sizeof(ids) / sizeof(ids[0]) ? &ids[fd] : &none;
+	struct handle *found = *id < nr_handles ? handles[*id] : NULL;
 	struct object object;
 
-	return read_object(fd, &object) && object.kind == kind ? handle_of(&object) : NULL;
+	if (!found && read_object(fd, &object)) {
+		found = handle_of(&object);
+		*id = object.id;
+	}
+	return found && found->object->kind == kind ? found : NULL;
 }
 
 int object_open_id(uint32_t id, enum object_kind kind)
@@ -140,14 +178,17 @@ struct handle *object_by_id(uint32_t id)
 
 bool object_is_held(uint32_t id)
 {
-	struct stat stat;
+	struct stat file;
 	char path[PATH_MAX];
-	int fd = open(object_path(id, path), O_RDWR | O_CLOEXEC);
-	bool held = false;
+	bool held;
+	int fd;
 
+	if (stat(object_path(id, path), &file) == 0 && file.st_nlink > 1)
+		return true;
+	fd = open(path, O_RDWR | O_CLOEXEC);
 	if (fd < 0)
 		return false;
-	held = (fstat(fd, &stat) == 0 && stat.st_nlink > 1) || flock(fd, LOCK_EX | LOCK_NB) < 0;
+	held = flock(fd, LOCK_EX | LOCK_NB) < 0;
 	close(fd);
 	return held;
 }
@@ -211,6 +252,29 @@ void objects_forget(void)
 {
 	for (uint32_t id = 0; id < nr_handles; id++)
 		forget(id);
+	free(handles);
+	handles = NULL;
+	nr_handles = 0;
+}
+
+void objects_switch(const struct world *from, const struct world *to)
+{
+	size_t i = 0;
+
+	while (i < MAX_KERNELS && left[i].world)
+		i++;
+	if (from && i < MAX_KERNELS) {
+		left[i] = (__typeof__(left[i])){from, handles, nr_handles};
+		handles = NULL;
+		nr_handles = 0;
+	}
+	objects_forget();
+	for (i = 0; i < MAX_KERNELS; i++)
+		if (left[i].world == to) {
+			handles = left[i].handles;
+			nr_handles = left[i].nr_handles;
+			left[i].world = NULL;
+		}
 }
 
 static void each_object(void (*each)(uint32_t id, uint8_t *marked), uint8_t *marked)

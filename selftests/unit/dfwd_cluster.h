@@ -14,8 +14,10 @@
 #define POLICY(port) \
 	"default in drop\ndefault out allow\nall: allow in service tcp 7000, tcp " port "\n"
 
-static pid_t syncds[HOSTS];
-static int home; /* where the VM runs */
+static pid_t syncds[HOSTS + SPARES];
+static const char *subnet; /* the first three bytes of the hosts' addresses; NULL: loopback */
+static int operators = 1;  /* the first hosts */
+static int home;	   /* where the VM runs */
 static char said[512];
 
 static void on(int number)
@@ -56,9 +58,9 @@ static bool ctl_to(const char *file, char *words)
 		arguments[nr++] = word;
 	unlink(file);
 	child = host_spawn("dfwctl", file, arguments);
-	while (waitpid(child, &status, WNOHANG) == 0) {
+	for (int ms = 2; waitpid(child, &status, WNOHANG) == 0; ms += ms < 50 ? ms / 2 : 0) {
 		rise();
-		poll(NULL, 0, 2);
+		poll(NULL, 0, ms);
 	}
 	length = strlen(said);
 	if (status != 0 && file_read(file, 1 << 20, &text, &bytes) == 0)
@@ -189,13 +191,16 @@ static bool apply_policy(void)
 
 /* ---- Beginning and end ----------------------------------------------------------------------- */
 
-/* Returns a loopback address that no other test uses. */
+/* Returns an address that no other test uses. */
 static const char *address(int number)
 {
 	static char text[32];
 
-	snprintf(text, sizeof(text), "127.%d.%d.%d", 1 + getpid() % 250, getpid() / 250 % 250,
-		 number + 1);
+	if (subnet)
+		snprintf(text, sizeof(text), "%s.%d", subnet, number + 1);
+	else
+		snprintf(text, sizeof(text), "127.%d.%d.%d", 1 + getpid() % 250,
+			 getpid() / 250 % 250, number + 1);
 	return text;
 }
 
@@ -204,7 +209,8 @@ static bool joins(int number)
 	_cleanup_free_ char *invitation = host_text("%s/invitation", hosts[number].folder);
 
 	on(0);
-	if (!ctl_to(invitation, host_text("cluster invite h%d", number)))
+	if (!ctl_to(invitation, host_text("cluster invite h%d%s", number,
+					  number < operators ? " --operator" : "")))
 		return false;
 	on(number);
 	return ctl("cluster join %s --address %s", invitation, address(number));

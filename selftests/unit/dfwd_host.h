@@ -37,6 +37,9 @@
 #ifndef HOSTS
 #define HOSTS 1
 #endif
+#ifndef SPARES
+#define SPARES 0 /* machines beside the hosts */
+#endif
 #define TAPS	    3
 #define PATIENCE_MS 60000 /* for steps that take a second on a slow machine */
 
@@ -47,11 +50,12 @@ static struct host {
 	char *folder, *log, *config;
 	char *counter; /* see DIE_AT */
 	int64_t *calls_left;
-	const char *build; /* the folder of the dfwd to run; NULL: our build */
+	const char *build;   /* the folder of the dfwd to run; NULL: our build */
+	const char *release; /* the same for all its programs */
 	pid_t dfwd;
 	uint32_t taps[TAPS + 1]; /* from 1 on */
 	char said[512];		 /* why the last request was refused */
-} hosts[HOSTS], *host = hosts;
+} hosts[HOSTS + SPARES], *host = hosts;
 
 /* Formats a malloc'd string. */
 __attribute__((format(printf, 1, 2))) static inline char *host_text(const char *format, ...)
@@ -83,8 +87,10 @@ static inline void host_fail(const char *what)
 /* Runs at every exit. */
 static inline void host_clean(void)
 {
-	for (int i = 0; i < HOSTS; i++)
-		if (hosts[i].folder)
+	for (int i = 0; i < HOSTS + SPARES; i++)
+		if (hosts[i].folder && getenv("DFW_KEEP"))
+			printf("# kept: %s\n", hosts[i].folder);
+		else if (hosts[i].folder)
 			directory_remove(hosts[i].folder);
 }
 
@@ -238,7 +244,7 @@ static inline pid_t host_spawn(const char *name, const char *output, char *const
 	char program[PATH_MAX], library[PATH_MAX], path[PATH_MAX];
 	const bool found = realpath(host_program("selftests/kernel.so", path), library),
 		   is_dfwd = strcmp(name, "dfwd") == 0;
-	const char *build = is_dfwd ? host->build : NULL;
+	const char *build = is_dfwd && host->build ? host->build : host->release;
 	_cleanup_free_ char *preload = host_text("LD_PRELOAD=%s", library),
 			    *kernel = host_text(KERNEL_FOLDER "=%s", host->folder),
 			    *counter = host_text(DIE_AT "=%s", host->counter);

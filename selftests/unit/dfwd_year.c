@@ -1,30 +1,44 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * An operator's year in a cluster: hosts are cut off, lose power or their disks, are restored and
- * take over. VMs move, stop, start elsewhere and get old addresses. It is built as world_year only.
- * A story is a list of steps, written down or drawn by the seed. These must hold:
+ * An operator's year in a cluster: hosts are cut off, lose power or their disks, are restored,
+ * cloned and upgraded, and take over. VMs move, stop, start elsewhere and get old addresses. It is
+ * built as world_year, and as `year` for real namespaces, see <ground.h>. A story is a list of
+ * steps, written down or drawn by a seed. These must hold:
  *
- *   - No running VM is open, at any second.
- *   - A connected host follows a change within 5 s.
+ *   - No running VM is open. That is checked each second.
+ *   - After each step: a host that has reached a change's host for 5 s passes no denied packet.
+ *   - After each step: if all is green, all hosts decide alike.
  *   - 30 s after the last fault all is green, or the cluster names a decision for an operator.
- *   - If all is green, all hosts decide alike, and as the VMs' tags and the last policy say.
+ *     Then all hosts decide as the VMs' tags and the last policy say.
  *
- * Usage: world_year [SEED [STORIES]]. With STORIES, or DFW_STORIES, only that many drawn stories
- * run. A new kind of event is a function and a row of `steps`.
+ * Usage: world_year [SEED [STORIES]], or DFW_SEED and DFW_STORIES. Each seed draws one story, and
+ * seed 0 tells the written ones. The default is 0 and the seeds 1 to 200. A *year* is one cluster
+ * that lives the stories of 25 seeds in a row, so a run begins with the first seed of its year.
+ *
+ * Every eighth year begins with the real programs of release 0.2.0, and upgrades host by host. A
+ * host of 0.2.0 is spared the steps that its release does not survive, and is not asked for its
+ * status. Its packets are checked like all others.
+ *
+ * A new kind of event is a function and a row of STEPS.
  */
-#define PER_PROCESS _Thread_local
+#define SPARES 1
+#include <time.h>
+
 #include "dfwd_cluster.h"
+#include "ground.h"
 #include "random.h"
-#include "selftests/world/world.h"
 
 #define FOLLOWS_S  5
-#define FLIP_S	   5 /* the writer waits this long for a host that is away (P3) */
 #define SETTLES_S  30
 #define TO_WEB	   7003 /* open on the VMs with the tag app=web */
 #define FROM_WEB   7004 /* open to them */
 #define FIRST_PORT 7100 /* each policy opens one port of its own, from this one on */
-#define STORY_MAX  8
-#define OPERATORS  2 /* the first hosts */
+#define STORY_MAX  8	/* steps; the first SEEDS stories have half as many */
+#define YEAR_SEEDS 25
+#define SEEDS	   200
+#define CLONE	   HOSTS /* the spare machine */
+#define NEVER	   INT64_MAX
+#define UNUSED	   __attribute__((unused))
 
 /* The first VMs wander. Each host also has a witness, which stays and starts with the host. */
 #define WANDERERS     2
@@ -34,18 +48,46 @@
 static struct {
 	uint8_t life;		 /* counts the VMs that have had this address */
 	uint32_t devices[HOSTS]; /* its device on each host where it runs */
+	bool web;		 /* its tag, as far as it is sure */
+	int64_t sure_ms;	 /* since when all hosts should know that; NEVER: it is not sure */
 } vms[VMS];
 
-static bool cut[HOSTS][HOSTS];
+static bool cut[HOSTS + SPARES][HOSTS + SPARES];
 static bool troubled[HOSTS]; /* a fault has hit it since all was green */
-static int policies;	     /* that were written */
-static bool last_holds;	     /* the last one was accepted, and no fault excuses its loss */
+static bool full[HOSTS];     /* its disk */
+static int64_t clock_error_s[HOSTS];
+static int64_t contact_ms[HOSTS][HOSTS]; /* since when two hosts work and reach each other */
+static int cloned = -1;			 /* the host whose copy runs on the spare machine */
+
+static struct {
+	int nr;	       /* that were written */
+	int oldest;    /* that a host may have, or that a backup had when it was restored */
+	bool holds;    /* the last one was accepted, and no fault excuses its loss */
+	bool may_fork; /* there may be two writers */
+	int host;      /* that has written the last one */
+	int64_t written_ms;
+} policies;
+
+static FILE *story; /* the steps so far */
 
 #define EACH_HOST(h) for (int h = 0; h < HOSTS; h++)
 #define EACH_VM(vm)  for (int vm = 0; vm < VMS; vm++)
 
 /* Notes why a check fails, and returns false. */
 #define because(...) (snprintf(said, sizeof(said), __VA_ARGS__), false)
+
+static int64_t now_ms(void)
+{
+	struct timespec now;
+
+	clock_gettime(CLOCK_MONOTONIC, &now);
+	return now.tv_sec * 1000LL + now.tv_nsec / 1000000;
+}
+
+static bool is_former(int h)
+{
+	return h >= 0 && hosts[h].release;
+}
 
 /* ---- VMs ------------------------------------------------------------------------------------- */
 
@@ -86,6 +128,7 @@ static void plug(int vm, int h)
 {
 	on(h);
 	vms[vm].devices[h] = kernel_add_device(name_of(vm));
+	vms[vm].sure_ms = NEVER;
 }
 
 static void pull_plug(int vm, int h)
@@ -105,7 +148,8 @@ static bool syn_passes(int vm, int h, struct side peer, bool to_vm, int port)
 	frame_done(&f);
 	if (host != &hosts[h])
 		on(h);
-	return device_passes(vms[vm].devices[h], to_vm, &f);
+	return ground.passes ? ground.passes(vms[vm].devices[h], to_vm, f.bytes, f.len)
+			     : device_passes(vms[vm].devices[h], to_vm, &f);
 }
 
 static bool is_reached(int vm, int h, int port)
@@ -183,13 +227,14 @@ static void live(int seconds)
 
 static bool within(int seconds, bool (*holds)(void))
 {
-	for (const int64_t end = world_ns + seconds * SECOND; check_state.ok; live(1)) {
-		const bool late = world_ns >= end;
+	for (const int64_t end_ms = now_ms() + seconds * 1000LL; check_state.ok;) {
+		const int64_t left_ms = end_ms - now_ms();
 
 		if (holds())
 			return true;
-		if (late)
+		if (left_ms <= 0)
 			break;
+		live(left_ms > 2000 && left_ms < seconds * 1000LL - 3000 ? 2 : 1);
 	}
 	return false;
 }
@@ -199,41 +244,101 @@ static bool are_connected(int one, int other)
 	return !troubled[one] && !troubled[other];
 }
 
-static bool has_members(const json_t *object, const char *key)
+static bool works(int h)
 {
-	const json_t *value = json_object_get(object, key);
-
-	return json_array_size(value) || json_integer_value(value);
+	return !hosts[h].off && !full[h] && (h != cloned || !troubled[h]);
 }
 
-/* The members of `cluster status` that an operator must act on. */
-static const char *const decisions[] = {"duplicates", "conflicts", "forks"};
-
-/* Does the host report no trouble? With `or_decided`, an operator's decision may be open. */
-static bool host_is_green(int h, bool or_decided)
+/* Call this after each change of the faults. `restarted` is a host, or -1. */
+static void note_contacts(int restarted)
 {
-	_cleanup_json_ json_t *cluster = ask(h, "cluster status"),
-			      *status = ask(h, "status --local");
+	EACH_HOST (one)
+		EACH_HOST (other) {
+			int64_t *since = &contact_ms[one][other];
+
+			if (!works(one) || !works(other) || cut[one][other])
+				*since = NEVER;
+			else if (*since == NEVER || one == restarted || other == restarted)
+				*since = now_ms();
+		}
+}
+
+/* Has the host had the time to follow a change that `from` has made? */
+static bool must_follow(int h, int from, int64_t change_ms)
+{
+	const int64_t due_ms = now_ms() - FOLLOWS_S * 1000LL;
+
+	return change_ms <= due_ms && contact_ms[h][from] <= due_ms;
+}
+
+/* ---- The hosts' reports ---------------------------------------------------------------------- */
+
+/* The problems of `dfwctl status` that only an operator can end. */
+static const char *const decisions[] = {"duplicate", "conflict", "fork", "clone", "vport-blocked"};
+
+static json_t *problems[HOSTS]; /* as the last look has found them */
+
+static bool is_decision(const json_t *problem)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(decisions); i++)
+		if (strcmp(json_text(problem, "name"), decisions[i]) == 0)
+			return true;
+	return false;
+}
+
+/* Has the host reported such a problem, with `word` in its subject or text? */
+static bool reports(int h, const char *name, const char *word)
+{
 	const json_t *one;
 	size_t i;
 
-	json_array_foreach (json_object_get(cluster, "hosts"), i, one)
-		if (strcmp(json_text(one, "state"), "alive") != 0 || json_number(one, "behind") ||
-		    json_is_true(json_object_get(one, "history_lags")))
-			return because("h%d: %s is %s or lags", h, json_text(one, "host"),
-				       json_text(one, "state"));
-	if (i != HOSTS)
-		return because("h%d knows %zu hosts", h, i);
-	for (i = 0; i < ARRAY_SIZE(decisions) && !or_decided; i++)
-		if (has_members(cluster, decisions[i]))
-			return because("h%d reports %s", h, decisions[i]);
-	return or_decided || !has_members(status, "held") || because("h%d holds a vport", h);
+	json_array_foreach (problems[h], i, one)
+		if (strcmp(json_text(one, "name"), name) == 0 &&
+		    (strstr(json_text(one, "text"), word) ||
+		     strstr(json_text_or(one, "subject", ""), word)))
+			return true;
+	return false;
+}
+
+static bool any_reports(const char *name)
+{
+	EACH_HOST (h)
+		if (reports(h, name, ""))
+			return true;
+	return false;
+}
+
+/* Does the host report no problem? With `or_decided`, an operator's decision may be open. */
+static bool host_is_green(int h, bool or_decided)
+{
+	_cleanup_json_ json_t *status = NULL;
+	const json_t *one;
+	size_t i;
+
+	json_decref(TAKE_PTR(problems[h]));
+	if (hosts[h].off || is_former(h))
+		return !hosts[h].off;
+	status = ask(h, "status");
+	problems[h] = json_incref(json_object_get(status, "problems"));
+	/* The host's own devices are virtual here, so dfw takes them for VMs without a vport. */
+	for (i = json_array_size(problems[h]); i-- > 0;) {
+		one = json_array_get(problems[h], i);
+		if (strcmp(json_text(one, "name"), "unguarded") == 0 &&
+		    strncmp(json_text(one, "subject"), "vm", 2) != 0)
+			json_array_remove(problems[h], i);
+	}
+	json_array_foreach (problems[h], i, one)
+		if (!or_decided || !is_decision(one))
+			return because("h%d reports %s of %s: %s", h, json_text(one, "name"),
+				       json_text_or(one, "host", "the cluster"),
+				       json_text(one, "text"));
+	return problems[h];
 }
 
 static bool is_green(void)
 {
 	EACH_HOST (h)
-		if (!host_is_green(h, false) || !ctl("status"))
+		if (!host_is_green(h, false))
 			return false;
 	return true;
 }
@@ -242,86 +347,152 @@ static bool is_green(void)
  * vport in a partition is a conflict. */
 static bool is_named(int vm)
 {
-	int duplicate = 0;
-	const json_t *one;
-	size_t i;
+	bool on_all = true;
 
 	EACH_HOST (h) {
-		_cleanup_json_ json_t *cluster = ask(h, "cluster status");
-		_cleanup_json_ json_t *status = ask(h, "status --local");
-		bool named = has_members(cluster, "conflicts");
-
-		json_array_foreach (json_object_get(status, "held"), i, one)
-			if (vms[vm].devices[h] && strcmp(json_text(one, "vport"), name_of(vm)) == 0)
-				return true;
-		json_array_foreach (json_object_get(cluster, "duplicates"), i, one)
-			named |= strcmp(json_text(one, "vport"), name_of(vm)) == 0;
-		duplicate += named;
+		if (vms[vm].devices[h] && reports(h, "vport-blocked", name_of(vm)))
+			return true;
+		on_all &= is_former(h) || reports(h, "conflict", "") ||
+			  reports(h, "duplicate", name_of(vm));
 	}
-	return duplicate == HOSTS || because("%s runs twice, unreported", name_of(vm));
+	return on_all || because("%s runs twice, unreported", name_of(vm));
 }
 
 static bool is_green_or_named(void)
 {
+	bool green = true;
+
 	EACH_HOST (h)
-		if (!host_is_green(h, true))
+		if (!(green &= host_is_green(h, true)) && cloned < 0)
 			return false;
+	/* Other hosts may follow the clone and miss the original, until an operator decides. */
+	if (cloned >= 0)
+		return any_reports("clone") || because("no host names the clone of h%d", cloned);
 	EACH_VM (vm)
 		if (copies_of(vm) > 1 && !is_named(vm))
 			return false;
 	return true;
 }
 
-static bool is_listed_right(int vm, int h)
+static const json_t *find_vport(const json_t *list, int vm)
 {
-	_cleanup_json_ json_t *list = ask(h, "vport list");
 	const json_t *one;
 	size_t i;
 
 	json_array_foreach (list, i, one)
 		if (strcmp(json_text(one, "name"), name_of(vm)) == 0 &&
-		    json_text(one, "host")[1] == '0' + host_of(vm) &&
-		    strcmp(json_text(one, "state"), "enforcing") == 0)
-			return true;
-	return because("h%d does not list %s as enforcing on h%d", h, name_of(vm), host_of(vm));
+		    json_text_or(one, "host", "h?")[1] == '0' + host_of(vm) &&
+		    strcmp(json_text_or(one, "state", ""), "enforcing") == 0)
+			return one;
+	return NULL;
 }
 
-/* Does the witness of that host treat the VM's address as the tag says? */
+static bool is_in_list(const json_t *list, int vm, int h)
+{
+	return find_vport(list, vm) ||
+	       because("h%d does not list %s as enforcing on h%d", h, name_of(vm), host_of(vm));
+}
+
+static bool is_listed_right(int vm, int h)
+{
+	_cleanup_json_ json_t *list = is_former(h) ? NULL : ask(h, "vport list");
+
+	return is_former(h) || is_in_list(list, vm, h);
+}
+
+/* ---- The hosts' verdicts --------------------------------------------------------------------- */
+
+/* Does the host's witness give the VM's address the rights of a web VM? */
+static bool takes_for_web(int h, int vm)
+{
+	return syn_passes(WITNESS(h), h, side_of(vm), true, FROM_WEB);
+}
+
 static bool knows_tag(int h, int vm, bool web)
 {
-	return vm == WITNESS(h) || syn_passes(WITNESS(h), h, side_of(vm), true, FROM_WEB) == web ||
+	return vm == WITNESS(h) || takes_for_web(h, vm) == web ||
 	       because("h%d %s %s for a web VM", h, web ? "does not take" : "takes", name_of(vm));
+}
+
+static bool opens_policy(int h, int policy)
+{
+	return is_reached(WITNESS(h), h, FIRST_PORT + policy);
 }
 
 static bool has_last_policy(int h)
 {
-	for (int i = 0; i < policies; i++)
-		if (is_reached(WITNESS(h), h, FIRST_PORT + i) != (i == policies - 1))
+	for (int i = policies.oldest; i < policies.nr; i++)
+		if (opens_policy(h, i) != (i == policies.nr - 1))
 			return because("h%d lacks the last policy", h);
 	return true;
 }
 
-static bool all_decide_alike(void)
+static bool all_follow(void)
 {
-	if (last_holds && !has_last_policy(0))
-		return false;
-	for (int port = FIRST_PORT; port < FIRST_PORT + policies; port++)
-		EACH_HOST (h)
-			if (is_reached(WITNESS(h), h, port) != is_reached(WITNESS(0), 0, port))
-				return because("h0 and h%d differ on port %d", h, port);
-	EACH_VM (vm) {
-		const int at = host_of(vm);
-		const bool web = at >= 0 && is_web(vm, at);
-
-		if (at < 0)
-			continue;
-		if (!is_reached(vm, at, 7000) || is_reached(vm, at, TO_WEB) != web)
-			return because("%s is blocked, or has another tag's rules", name_of(vm));
-		EACH_HOST (h)
-			if (!is_listed_right(vm, h) || !knows_tag(h, vm, web))
+	EACH_HOST (h) {
+		if (policies.holds && !policies.may_fork &&
+		    must_follow(h, policies.host, policies.written_ms) && !has_last_policy(h))
+			return false;
+		for (int vm = 0; vm < WANDERERS; vm++)
+			if (copies_of(vm) == 1 && !vms[vm].web &&
+			    must_follow(h, host_of(vm), vms[vm].sure_ms) &&
+			    !knows_tag(h, vm, false))
 				return false;
 	}
 	return true;
+}
+
+static bool decide_alike(void)
+{
+	for (int h = 1; h < HOSTS; h++) {
+		for (int i = policies.oldest; i < policies.nr; i++)
+			if (opens_policy(h, i) != opens_policy(0, i))
+				return because("h0 and h%d differ on port %d", h, FIRST_PORT + i);
+		for (int vm = 0; vm < WANDERERS; vm++)
+			if (copies_of(vm) && takes_for_web(h, vm) != takes_for_web(0, vm))
+				return because("h0 and h%d differ on %s", h, name_of(vm));
+	}
+	return true;
+}
+
+/* The packets come first and last, since they are cheap, and a change may arrive meanwhile. */
+static bool green_is_true(void)
+{
+	EACH_HOST (h)
+		if (hosts[h].off)
+			return true;
+	return decide_alike() || !is_green() || decide_alike();
+}
+
+static bool decides_right(int h)
+{
+	_cleanup_json_ json_t *list = is_former(h) ? NULL : ask(h, "vport list");
+
+	if (policies.holds && !has_last_policy(h))
+		return false;
+	EACH_VM (vm)
+		if (copies_of(vm) &&
+		    ((list && !is_in_list(list, vm, h)) || !knows_tag(h, vm, vms[vm].web)))
+			return false;
+	return true;
+}
+
+static bool all_decide_right(void)
+{
+	EACH_VM (vm) {
+		const int at = host_of(vm);
+
+		if (at < 0)
+			continue;
+		if (vm < WANDERERS && vms[vm].sure_ms == NEVER)
+			vms[vm].web = is_web(vm, at);
+		if (!is_reached(vm, at, 7000) || is_reached(vm, at, TO_WEB) != vms[vm].web)
+			return because("%s is blocked, or has another tag's rules", name_of(vm));
+	}
+	EACH_HOST (h)
+		if (!decides_right(h))
+			return false;
+	return decide_alike();
 }
 
 /* ---- Steps ----------------------------------------------------------------------------------- */
@@ -343,12 +514,16 @@ static int number_of(const char *folder)
 
 static bool parts(const char *one, const char *other)
 {
-	return cut[number_of(one)][number_of(other)];
+	const int a = number_of(one), b = number_of(other);
+
+	return cut[a][b] || hosts[a].off || hosts[b].off;
 }
 
 static void cut_between(int one, int other)
 {
 	cut[one][other] = cut[other][one] = troubled[one] = true;
+	ground.part(parts);
+	note_contacts(-1);
 }
 
 static bool isolate(struct cast cast)
@@ -371,24 +546,42 @@ static bool cut_link(struct cast cast)
 static bool heal(struct cast cast UNUSED)
 {
 	memset(cut, 0, sizeof(cut));
+	ground.part(parts);
+	note_contacts(-1);
+	return true;
+}
+
+static bool pause_briefly(struct cast cast UNUSED)
+{
+	live(FOLLOWS_S - 1);
 	return true;
 }
 
 static bool linger(struct cast cast UNUSED)
 {
-	live(15);
+	live(14);
 	return true;
+}
+
+static void switch_off(int machine)
+{
+	hosts[machine].off = true;
+	ground.part(parts);
+	on(machine);
+	kill(host->dfwd, SIGKILL);
+	syncd_end(machine, SIGKILL);
+	dfwd_reap(0);
 }
 
 static bool power_off(struct cast cast)
 {
 	if (hosts[cast.host].off)
 		return false;
-	on(cast.host);
-	host->off = troubled[cast.host] = true;
-	kill(host->dfwd, SIGKILL);
-	syncd_end(cast.host, SIGKILL);
-	dfwd_reap(0);
+	switch_off(cast.host);
+	ground.fill_disk(full[cast.host] = false);
+	clock_error_s[cast.host] = 0;
+	troubled[cast.host] = true;
+	note_contacts(-1);
 	EACH_VM (vm)
 		vms[vm].devices[cast.host] = 0;
 	return true;
@@ -415,7 +608,8 @@ static void remove_taps(void)
 /* Starts a VM as the hooks do: with the vport that it has had, or a new one, but not without. */
 static bool start_vm(struct cast cast)
 {
-	if (hosts[cast.host].off || vms[cast.vm].devices[cast.host])
+	if (hosts[cast.host].off || vms[cast.vm].devices[cast.host] ||
+	    (copies_of(cast.vm) && (is_former(cast.host) || is_former(host_of(cast.vm)))))
 		return false;
 	if (!has_vport(cast.vm, cast.host) && !add_vport(cast.vm, cast.host, "--moved"))
 		return create_vm(cast.vm, cast.host, "guest");
@@ -428,19 +622,32 @@ static bool start_vm(struct cast cast)
 	return false;
 }
 
-/* Boots a new kernel with the host's disk. */
-static void boot(int h)
+static void make_kernel(int machine)
 {
 	static const char *const lost[] = {"sys", "run", "objects", "state"};
 
-	on(h);
+	on(machine);
 	for (size_t i = 0; i < ARRAY_SIZE(lost); i++)
 		remove_part(lost[i]);
 	host_make_kernel();
 	remove_taps();
-	host->off = false;
+}
+
+static void start_daemons(int machine)
+{
+	hosts[machine].off = false;
+	ground.part(parts);
+	on(machine);
 	CHECK(dfwd_start());
-	syncd_start(h);
+	syncd_start(machine);
+	note_contacts(machine);
+}
+
+/* Boots a new kernel with the host's disk. */
+static void boot(int h)
+{
+	make_kernel(h);
+	start_daemons(h);
 }
 
 static bool power_on(struct cast cast)
@@ -452,38 +659,71 @@ static bool power_on(struct cast cast)
 	return true;
 }
 
+static bool upgrade(struct cast cast)
+{
+	if (!is_former(cast.host) || hosts[cast.host].off || full[cast.host])
+		return false;
+	on(cast.host);
+	syncd_end(cast.host, SIGTERM);
+	dfwd_end(SIGTERM);
+	host->release = NULL;
+	troubled[cast.host] = true;
+	start_daemons(cast.host);
+	return true;
+}
+
 static bool jump_clock(struct cast cast)
 {
+	if (!ground.set_clock || hosts[cast.host].off)
+		return false;
 	on(cast.host);
-	world->clock_offset_s += below(2) ? 7200 : -7200;
+	ground.set_clock(clock_error_s[cast.host] += below(2) ? 7200 : -7200);
 	return true;
 }
 
 static bool fill_disk(struct cast cast)
 {
+	if (hosts[cast.host].off)
+		return false;
 	on(cast.host);
-	world->disk_full = troubled[cast.host] = true;
+	ground.fill_disk(full[cast.host] = troubled[cast.host] = true);
+	note_contacts(-1);
 	return true;
 }
 
-static bool copy_disk(int h, const char *from, const char *to)
+#define DISK "var/lib/dfw/t"
+
+static bool copy_disk(int from_host, const char *from, int to_host, const char *to)
 {
 	_cleanup_free_ char *command =
-		host_text("cd %s && rm -rf %s && cp -a %s %s", hosts[h].folder, to, from, to);
+		host_text("rm -rf %1$s/%2$s && cp -a %3$s/%4$s %1$s/%2$s", hosts[to_host].folder,
+			  to, hosts[from_host].folder, from);
 
 	return CHECK(system(command) == 0);
 }
 
+static int backed_up_policy[HOSTS];
+
 static bool back_up(struct cast cast)
 {
-	return copy_disk(cast.host, "var", "backup");
+	backed_up_policy[cast.host] = policies.oldest;
+	return copy_disk(cast.host, DISK, cast.host, "backup");
 }
 
 static bool restore(struct cast cast)
 {
+	if (cast.host == cloned)
+		return false;
+	EACH_HOST (h) {
+		policies.holds &= !troubled[h];
+		policies.may_fork |= troubled[h];
+	}
+	if (policies.oldest > backed_up_policy[cast.host])
+		policies.oldest = backed_up_policy[cast.host];
 	power_off(cast);
-	last_holds = false;
-	copy_disk(cast.host, "backup", "var");
+	for (int vm = 0; vm < WANDERERS; vm++)
+		vms[vm].sure_ms = NEVER;
+	copy_disk(cast.host, "backup", cast.host, DISK);
 	power_on(cast);
 	live(1);
 	return true;
@@ -492,19 +732,44 @@ static bool restore(struct cast cast)
 /* The first host has the CA. It forgets the host, and invites the new installation. */
 static bool lose_disk(struct cast cast)
 {
-	if (cast.host < OPERATORS || troubled[0] || cut[0][cast.host])
+	if (cast.host == 0 || cast.host == cloned || is_former(0) || troubled[0] ||
+	    cut[0][cast.host])
 		return false;
+	if (cast.host == policies.host && troubled[cast.host])
+		policies.holds = false;
 	power_off(cast);
-	live(15);
+	live(1);
 	on(0);
+	if (cast.host < operators)
+		CHECK(say(ctl("cluster takeover")));
 	CHECK(say(ctl("cluster forget h%d", cast.host)));
 	on(cast.host);
-	remove_part("var");
+	remove_part(DISK);
 	boot(cast.host);
 	CHECK(say(joins(cast.host)));
 	live(FOLLOWS_S);
 	CHECK(say(create_vm(WITNESS(cast.host), cast.host, "witness")));
 	return back_up(cast);
+}
+
+/* Another machine boots from a copy of the host's disk, with an address of its own. */
+static bool clone_host(struct cast cast)
+{
+	if (cloned >= 0)
+		return false;
+	EACH_HOST (h)
+		if (is_former(h))
+			return false;
+	host = &hosts[CLONE];
+	if (host->folder)
+		make_kernel(CLONE);
+	else
+		host_begin();
+	copy_disk(cast.host, DISK, CLONE, DISK);
+	CHECK(say(ctl("cluster address %s", address(CLONE))));
+	cloned = cast.host;
+	start_daemons(CLONE);
+	return true;
 }
 
 static bool restart_syncds(struct cast cast UNUSED)
@@ -519,6 +784,7 @@ static bool restart_syncds(struct cast cast UNUSED)
 		on(h);
 		if (!host->off)
 			syncd_start(h);
+		note_contacts(h);
 	}
 	return true;
 }
@@ -536,6 +802,7 @@ static bool change_tag(int vm, int h)
 {
 	const bool web = is_web(vm, h);
 
+	vms[vm].sure_ms = NEVER;
 	return ctl("vport set %s --tag app=%s", name_of(vm), web ? "guest" : "web") ? !web : web;
 }
 
@@ -548,18 +815,30 @@ static bool is_calm(int vm)
 	       is_listed_right(vm, host_of(vm));
 }
 
+static void be_sure(int vm, bool web)
+{
+	vms[vm].web = web;
+	vms[vm].sure_ms = now_ms();
+}
+
 static bool retag(struct cast cast)
 {
+	if (!is_calm(cast.vm))
+		return false;
+	be_sure(cast.vm, change_tag(cast.vm, host_of(cast.vm)));
+	return true;
+}
+
+/* The next VM that starts gets its address. */
+static bool delete_vm(struct cast cast)
+{
 	const int at = host_of(cast.vm);
-	bool web;
 
 	if (!is_calm(cast.vm))
 		return false;
-	web = change_tag(cast.vm, at);
-	live(FOLLOWS_S);
-	EACH_HOST (h)
-		if (are_connected(at, h))
-			CHECK(say(knows_tag(h, cast.vm, web)));
+	pull_plug(cast.vm, at);
+	CHECK(say(ctl("vport del %s", name_of(cast.vm))));
+	vms[cast.vm].life++;
 	return true;
 }
 
@@ -588,6 +867,7 @@ static bool reuse_address(struct cast cast)
 static bool hand_over(struct cast cast, bool *web)
 {
 	const int from = host_of(cast.vm);
+	const bool retags = !is_former(from) && !is_former(cast.host); /* 0.2.0 would lose them */
 
 	if (!is_calm(cast.vm) || from == cast.host || !are_connected(from, cast.host))
 		return false;
@@ -596,9 +876,10 @@ static bool hand_over(struct cast cast, bool *web)
 		ctl("migrate rollback %s", name_of(cast.vm));
 		return false;
 	}
-	change_tag(cast.vm, from);
+	*web = retags ? change_tag(cast.vm, from) : is_web(cast.vm, from);
 	CHECK(say(ctl("migrate start %s", name_of(cast.vm))));
-	*web = change_tag(cast.vm, from);
+	if (retags)
+		*web = change_tag(cast.vm, from);
 	return true;
 }
 
@@ -609,7 +890,7 @@ static void resume(struct cast cast, bool web)
 	CHECK(is_reached(cast.vm, cast.host, TO_WEB) == web);
 }
 
-/* The device stays at the source for a while, as QEMU's does. */
+/* The device stays at the source for a while, as QEMU's does. Release 0.2.0 would open it. */
 static bool migrate(struct cast cast)
 {
 	const int from = host_of(cast.vm);
@@ -617,10 +898,14 @@ static bool migrate(struct cast cast)
 
 	if (!hand_over(cast, &web))
 		return false;
+	if (is_former(from))
+		pull_plug(cast.vm, from);
 	resume(cast, web);
 	live(2);
-	CHECK(!is_reached(cast.vm, from, 7000));
-	pull_plug(cast.vm, from);
+	if (!is_former(from)) {
+		CHECK(!is_reached(cast.vm, from, 7000));
+		pull_plug(cast.vm, from);
+	}
 	live(1);
 	CHECK(!has_vport(cast.vm, from) && is_web(cast.vm, cast.host) == web);
 	return true;
@@ -673,78 +958,83 @@ static bool write_policy(int h)
 					      "all: allow in service tcp 7000, tcp %d\n"
 					      "to-web: allow in to web service tcp %d\n"
 					      "from-web: allow in from web service tcp %d\n",
-					      FIRST_PORT + policies++, TO_WEB, FROM_WEB);
+					      FIRST_PORT + policies.nr++, TO_WEB, FROM_WEB);
 
 	on(h);
-	last_holds = file_replace("/etc/dfw/p.dfw", text, strlen(text)) == 0 &&
-		     ctl("policy apply /etc/dfw/p.dfw");
-	return last_holds;
+	policies.holds = file_replace("/etc/dfw/p.dfw", text, strlen(text)) == 0 &&
+			 ctl("policy apply /etc/dfw/p.dfw");
+	policies.host = h;
+	policies.written_ms = now_ms();
+	return policies.holds;
 }
 
 static bool apply(struct cast cast)
 {
-	bool waits = false;
-
-	if (cast.host >= OPERATORS || hosts[cast.host].off || !write_policy(cast.host))
-		return false;
-	EACH_HOST (h)
-		waits |= troubled[h];
-	live(FOLLOWS_S + (waits ? FLIP_S : 0));
-	EACH_HOST (h)
-		if (are_connected(cast.host, h))
-			CHECK(say(has_last_policy(h)));
-	return true;
+	return cast.host < operators && !hosts[cast.host].off && write_policy(cast.host);
 }
 
 static bool take_over(struct cast cast)
 {
-	if (cast.host >= OPERATORS || hosts[cast.host].off)
+	if (cast.host >= operators || hosts[cast.host].off)
 		return false;
+	EACH_HOST (h)
+		policies.may_fork |= troubled[h];
 	on(cast.host);
 	return ctl("cluster takeover");
 }
 
-/* X(function, its weight in a drawn story, its description) */
-#define STEPS(X)                                                           \
-	X(isolate, 3, "the host is cut off")                               \
-	X(cut_link, 1, "the host is cut off from the next")                \
-	X(heal, 1, "the network is whole")                                 \
-	X(linger, 3, "time passes")                                        \
-	X(power_off, 2, "the host loses power")                            \
-	X(power_on, 2, "the host boots")                                   \
-	X(restart_syncds, 1, "each dfwsyncd restarts")                     \
-	X(start_vm, 5, "the VM starts on the host")                        \
-	X(stop_vm, 2, "the VM stops")                                      \
-	X(retag, 1, "the VM gets another tag")                             \
-	X(migrate, 2, "the VM migrates to the host")                       \
-	X(roll_back_late, 2, "its move to the host is rolled back late")   \
-	X(abort_move, 1, "its move to the host is given up")               \
-	X(claim, 2, "the host claims the VM's vport")                      \
-	X(reuse_address, 1, "a guest on the host gets the VM's address")   \
-	X(jump_clock, 1, "the host's clock jumps by two hours")            \
-	X(fill_disk, 1, "the host's disk is full")                         \
-	X(back_up, 1, "the host's disk is backed up")                      \
-	X(restore, 1, "the host is restored from its backup")              \
-	X(lose_disk, 2, "the host loses its disk, and is installed again") \
-	X(take_over, 2, "the host becomes the writer")                     \
-	X(apply, 4, "a policy is applied on the host")
+/* The hosts of a step that must not run release 0.2.0. */
+enum spared { NONE, HOST = 1, VMS_HOST = 2, BOTH = 3 };
 
-#define STEP_ROW(function, weight, text) {function, weight, text},
+/* X(function, its weight in a drawn story, enum spared, its description) */
+#define STEPS(X)                                                                 \
+	X(isolate, 6, NONE, "the host is cut off")                               \
+	X(cut_link, 2, NONE, "the host is cut off from the next")                \
+	X(heal, 3, NONE, "the network is whole")                                 \
+	X(pause_briefly, 4, NONE, "5 s pass")                                    \
+	X(linger, 3, NONE, "15 s pass")                                          \
+	X(power_off, 3, HOST, "the host loses power")                            \
+	X(power_on, 4, NONE, "the host boots")                                   \
+	X(restart_syncds, 2, NONE, "each dfwsyncd restarts")                     \
+	X(upgrade, 1, NONE, "the host is upgraded from 0.2.0")                   \
+	X(start_vm, 10, NONE, "the VM starts on the host")                       \
+	X(stop_vm, 3, NONE, "the VM stops")                                      \
+	X(delete_vm, 2, NONE, "the VM is deleted")                               \
+	X(retag, 4, NONE, "the VM gets another tag")                             \
+	X(migrate, 4, NONE, "the VM migrates to the host")                       \
+	X(roll_back_late, 4, BOTH, "its move to the host is rolled back late")   \
+	X(abort_move, 2, BOTH, "its move to the host is given up")               \
+	X(claim, 4, BOTH, "the host claims the VM's vport")                      \
+	X(reuse_address, 2, BOTH, "a guest on the host gets the VM's address")   \
+	X(jump_clock, 2, NONE, "the host's clock jumps by two hours")            \
+	X(fill_disk, 2, HOST, "the host's disk is full")                         \
+	X(back_up, 1, NONE, "the host's disk is backed up")                      \
+	X(restore, 1, HOST, "the host is restored from its backup")              \
+	X(lose_disk, 2, HOST, "the host loses its disk, and is installed again") \
+	X(clone_host, 1, NONE, "the host is cloned")                             \
+	X(take_over, 4, HOST, "the host becomes the writer")                     \
+	X(apply, 8, NONE, "a policy is applied on the host")
+
+#define STEP_ROW(function, weight, spared, text) {function, weight, spared, text},
 static const struct step {
 	bool (*happens)(struct cast cast);
 	uint32_t weight;
+	enum spared spared;
 	const char *text;
 } steps[] = {STEPS(STEP_ROW)};
 
 static bool happens(const struct step *step, struct cast cast)
 {
-	const int64_t began = world_ns;
+	const int64_t began_ms = now_ms();
 
-	if (!step->happens(cast))
+	if ((step->spared & HOST && is_former(cast.host)) ||
+	    (step->spared & VMS_HOST && is_former(host_of(cast.vm))) || !step->happens(cast))
 		return false;
-	printf("# %4lld s: %s (h%d, %s)\n", began / SECOND - 1000, step->text, cast.host,
-	       name_of(cast.vm));
+	fprintf(story, "# %7.1f s: %s (h%d, %s)\n", (double)began_ms / 1000, step->text, cast.host,
+		name_of(cast.vm));
 	live(1);
+	if (check_state.ok && CHECK(say(all_follow())))
+		CHECK(say(within(FOLLOWS_S, green_is_true)));
 	return true;
 }
 
@@ -761,54 +1051,107 @@ static void remove_idle_vports(int h)
 			CHECK(say(ctl("vport del %s", json_text(one, "name"))));
 }
 
-/* The operator stops all copies of a VM but one, and answers each report. */
-static void decide(void)
+static void end_clone(void)
 {
+	if (cloned < 0)
+		return;
+	on(CLONE);
+	CHECK(say(ctl("cluster leave")));
+	switch_off(CLONE);
+	troubled[cloned] = true;
+	cloned = -1;
+	live(14);
+}
+
+/* The operator answers each report, and stops all copies of a VM but one. Returns false if there
+ * was nothing to decide. */
+static bool decide(void)
+{
+	const char *name = NULL;
+	bool copies = false;
+
+	EACH_HOST (h)
+		name = name ?: json_text(json_array_get(problems[h], 0), "name");
+	if (!name)
+		return false;
+	fprintf(story, "# %7.1f s: the operator answers: %s\n", (double)now_ms() / 1000, name);
+	if (cloned >= 0) {
+		end_clone();
+		return true;
+	}
 	EACH_VM (vm) {
 		while (copies_of(vm) > 1) {
 			const int h = (int)below(HOSTS);
 
 			if (vms[vm].devices[h])
 				pull_plug(vm, h);
+			copies = true;
 		}
 	}
-	live(FOLLOWS_S);
-	EACH_HOST (h) {
-		_cleanup_json_ json_t *cluster = ask(h, "cluster status");
-		_cleanup_json_ json_t *status = ask(h, "status --local");
-
-		if (has_members(status, "held") || has_members(cluster, "conflicts"))
-			remove_idle_vports(h);
-		if (h == 0 && has_members(cluster, "forks"))
-			CHECK(say(write_policy(h)));
+	if (copies) {
+		live(FOLLOWS_S);
+		return true;
 	}
+	EACH_HOST (h)
+		if (reports(h, "vport-blocked", "") || any_reports("conflict"))
+			remove_idle_vports(h);
+	if (any_reports("fork"))
+		CHECK(say(write_policy(0)));
+	return true;
 }
 
 /* Ends all faults. Returns false if the cluster then neither is green nor says why. */
 static bool repair(void)
 {
-	heal((struct cast){});
+	fprintf(story, "# %7.1f s: all faults end\n", (double)now_ms() / 1000);
 	EACH_HOST (h) {
 		on(h);
-		world->clock_offset_s = 0;
-		world->disk_full = false;
+		if (clock_error_s[h])
+			ground.set_clock(clock_error_s[h] = 0);
+		if (full[h])
+			ground.fill_disk(full[h] = false);
 		power_on((struct cast){.host = h});
 	}
+	heal((struct cast){});
 	return CHECK(say(within(SETTLES_S, is_green_or_named)));
+}
+
+/* One decision may bring up the next. */
+static bool is_decided(void)
+{
+	return is_green_or_named() && !decide();
+}
+
+/* A conflict may show only after the cluster was green for a moment. */
+static bool is_settled(void)
+{
+	if (all_decide_right())
+		return true;
+	return is_green_or_named() && decide() && within(SETTLES_S, is_decided) &&
+	       all_decide_right();
 }
 
 static void settle(void)
 {
-	if (!repair())
+	if (!check_state.ok || !repair() ||
+	    (decide() && !CHECK(say(within(SETTLES_S, is_decided)))) ||
+	    !CHECK(say(within(FOLLOWS_S, is_settled))))
 		return;
-	decide();
-	if (CHECK(say(within(SETTLES_S, is_green))))
-		CHECK(say(within(FOLLOWS_S, all_decide_alike)));
+	for (int vm = 0; vm < WANDERERS; vm++)
+		be_sure(vm, vms[vm].web);
 	memset(troubled, 0, sizeof(troubled));
-	collect();
+	note_contacts(-1);
+	policies.may_fork = false;
+	if (policies.holds)
+		policies.oldest = policies.nr > 1 ? policies.nr - 2 : 0;
 }
 
 /* ---- Stories --------------------------------------------------------------------------------- */
+
+/* A failure leaves the cluster in an unknown state, so no story follows it. */
+#define STORY(name)              \
+	if (!check_state.failed) \
+	TEST(name)
 
 static void tell_of(int vm, bool (*function)(struct cast cast), int h)
 {
@@ -833,14 +1176,14 @@ static bool is_owned_right(void)
 /* VM 0 begins and ends each of these stories on h1. */
 static void test_ownership(void)
 {
-	TEST("a tag that is set during a migration arrives, and no device is open afterwards")
+	STORY("a tag that is set during a migration arrives, and no device is open afterwards")
 	{
 		tell(migrate, 2);
 		tell(abort_move, 0);
 		tell(migrate, 1);
 		settle();
 	}
-	TEST("a repaired host does not win a VM back that runs elsewhere")
+	STORY("a repaired host does not win a VM back that runs elsewhere")
 	{
 		tell(power_off, 2);
 		tell(restart_syncds, 0);
@@ -849,7 +1192,7 @@ static void test_ownership(void)
 		CHECK(is_reached(1, 1, 7000));
 		settle();
 	}
-	TEST("...also if the VM's new host had missed its last moves")
+	STORY("...also if the VM's new host had missed its last moves")
 	{
 		tell(migrate, 0);
 		tell(isolate, 1);
@@ -861,7 +1204,7 @@ static void test_ownership(void)
 		CHECK(is_reached(0, 1, 7000));
 		settle();
 	}
-	TEST("a late rollback does not take the vport from the VM")
+	STORY("a late rollback does not take the vport from the VM")
 	{
 		tell(migrate, 0);
 		tell(roll_back_late, 1);
@@ -869,7 +1212,7 @@ static void test_ownership(void)
 		CHECK(say(within(SETTLES_S, is_owned_right)));
 		settle();
 	}
-	TEST("a member that does not hear the owner cannot take its vport")
+	STORY("a member that does not hear the owner cannot take its vport")
 	{
 		tell(cut_link, 1);
 		tell(claim, 2);
@@ -877,7 +1220,7 @@ static void test_ownership(void)
 			CHECK(say(is_listed_right(0, 2)));
 		settle();
 	}
-	TEST("a member that claims a vport while it is cut off loses it, and the VM goes on")
+	STORY("a member that claims a vport while it is cut off loses it, and the VM goes on")
 	{
 		tell(isolate, 2);
 		tell(linger, 0);
@@ -889,7 +1232,7 @@ static void test_ownership(void)
 		CHECK(!has_vport(0, 2));
 		settle();
 	}
-	TEST("two running copies are both filtered and reported, and the first keeps the vport")
+	STORY("two running copies are both filtered and reported, and the first keeps the vport")
 	{
 		tell(isolate, 2);
 		tell(linger, 0);
@@ -904,7 +1247,7 @@ static void test_ownership(void)
 			CHECK(prints("vport list", "duplicate"));
 		}
 	}
-	TEST("...and the other copy gets the vport when the first stops")
+	STORY("...and the other copy gets the vport when the first stops")
 	{
 		tell(stop_vm, 0);
 		settle();
@@ -917,7 +1260,7 @@ static void test_restart(void)
 	static const char *const keys[] = {"ips", "shared_ips", "vlans", "share", "tags"};
 	_cleanup_json_ json_t *before = NULL, *after = NULL;
 
-	TEST("a VM that is restarted on another host keeps all that was set on its vport")
+	STORY("a VM that is restarted on another host keeps all that was set on its vport")
 	{
 		on(1);
 		CHECK(say(ctl(
@@ -939,25 +1282,27 @@ static void test_restart(void)
 
 static void test_decisions(void)
 {
-	TEST("a guest at a deleted VM's address does not get its rights")
+	STORY("a guest at a deleted VM's address does not get its rights")
 	{
 		tell(reuse_address, 2);
 		settle();
 	}
-	TEST("a host that has lost its disk joins again, and its VM starts elsewhere")
+	STORY("a host that has lost its disk joins again, and its VM starts elsewhere")
 	{
 		tell(lose_disk, 2);
 		tell(start_vm, 1);
 		settle();
 	}
-	TEST("the policy of a restored writer holds")
+	STORY("the policy of a restored writer holds")
 	{
+		tell(apply, 0);
 		tell(apply, 0);
 		tell(restore, 0);
 		tell(apply, 0);
+		tell(pause_briefly, 0);
 		settle();
 	}
-	TEST("two writers in a partition end with one policy")
+	STORY("two writers in a partition end with one policy")
 	{
 		tell(isolate, 0);
 		tell(linger, 0);
@@ -966,7 +1311,7 @@ static void test_decisions(void)
 		tell(apply, 1);
 		settle();
 	}
-	TEST("a takeover by a host that was away takes no host back")
+	STORY("a takeover by a host that was away takes no host back")
 	{
 		tell(power_off, 0);
 		tell(apply, 1);
@@ -975,19 +1320,28 @@ static void test_decisions(void)
 		tell(power_on, 0);
 		tell(linger, 0);
 		tell(take_over, 0);
+		tell(pause_briefly, 0);
+		CHECK(say(has_last_policy(0) && has_last_policy(2)));
 		settle();
 	}
 }
 
-static bool becomes_operator(int h)
+static void test_clone(void)
 {
-	_cleanup_free_ char *invitation = host_text("%s/invitation", hosts[h].folder);
-
-	on(0);
-	if (!ctl_to(invitation, host_text("cluster invite h%d --operator", h)))
-		return false;
-	on(h);
-	return ctl("cluster join %s --address %s", invitation, address(h));
+	STORY("a clone is named, and the original goes on")
+	{
+		tell(clone_host, 1);
+		tell(apply, 0);
+		tell(linger, 0);
+		settle();
+	}
+	STORY("...also if the clone came while the original was off")
+	{
+		tell(power_off, 1);
+		tell(clone_host, 1);
+		tell(linger, 0);
+		settle();
+	}
 }
 
 static const struct step *draw_step(void)
@@ -1002,43 +1356,137 @@ static const struct step *draw_step(void)
 	return &steps[i];
 }
 
-static void test_drawn(void)
+static int nr_former(void)
 {
-	TEST("a story that the seed draws")
+	int nr = 0;
+
+	EACH_HOST (h)
+		nr += is_former(h);
+	return nr;
+}
+
+/* Tells the steps only if the story fails, or is `wanted`. */
+static void test_drawn(long seed, bool wanted)
+{
+	_cleanup_free_ char *name = host_text("the story of seed %ld", seed), *text = NULL;
+	const int former = nr_former();
+	size_t bytes;
+
+	random_state = (uint64_t)seed * 0x9e3779b97f4a7c15ULL + 1;
+	story = wanted ? stdout : open_memstream(&text, &bytes);
+	TEST(name)
 	{
-		for (int told = 0; told < STORY_MAX && check_state.ok;)
-			told += happens(draw_step(),
-					(struct cast){(int)below(HOSTS), (int)below(WANDERERS)});
+		EACH_HOST (h)
+			if (is_former(h))
+				fprintf(story, "# h%d runs 0.2.0\n", h);
+		for (int told = 0;
+		     told < (seed <= SEEDS ? STORY_MAX / 2 : STORY_MAX) && check_state.ok;) {
+			const struct step *step = draw_step();
+			const int h = (int)below(HOSTS);
+
+			told += happens(step, (struct cast){h, (int)below(WANDERERS)});
+		}
 		settle();
+		if (former || seed % 5 == 0)
+			collect();
+		if (!wanted && fclose(story) == 0 && !check_state.ok)
+			fputs(text, stdout);
 	}
+	story = stdout;
+}
+
+static void begin_year(const char *release)
+{
+	EACH_HOST (h)
+		hosts[h].release = release;
+	CHECK(say(make_cluster() && write_policy(0)));
+	EACH_HOST (h) {
+		on(h);
+		remove_taps();
+		CHECK(say(create_vm(WITNESS(h), h, "witness")));
+	}
+	CHECK(say(create_vm(0, 1, "web")) && say(create_vm(1, 2, "guest")));
+	live(1);
+	if (release)
+		tell(upgrade, (int)below(HOSTS));
+	settle();
+	EACH_HOST (h)
+		back_up((struct cast){.host = h});
+}
+
+static void show_status(void)
+{
+	for (int machine = 0; machine < HOSTS + (cloned >= 0); machine++) {
+		if (hosts[machine].off)
+			continue;
+		on(machine);
+		ctl("cluster status");
+		fflush(stdout);
+		if (system("sed 's/^/# /' ${DFW_KERNEL:-}/etc/dfw/said") != 0)
+			return;
+	}
+}
+
+/* Lives one year, up to the seed `last`. Year 0 has the written stories. */
+static int live_year(long year, long last, long wanted)
+{
+	static void (*const written[])(void) = {test_ownership, test_restart, test_decisions,
+						test_clone};
+	static char release[PATH_MAX];
+	bool mixed = year % 8 == 2;
+
+	story = stdout;
+	subnet = ground.subnet;
+	operators = 2;
+	random_state = (uint64_t)year * 0xd1342543de82ef95ULL + 1;
+	ground.begin((uint64_t)year, year);
+	if (mixed && access(host_program("selftests/former", release), F_OK) < 0) {
+		puts("ok - hosts of release 0.2.0 # SKIP needs the repository's history");
+		mixed = false;
+	}
+	TEST("three hosts make a cluster, with VMs and a policy")
+	{
+		begin_year(mixed ? release : NULL);
+	}
+	for (size_t i = 0; i < ARRAY_SIZE(written) && !year && !check_state.failed; i++)
+		written[i]();
+	for (long seed = (year - 1) * YEAR_SEEDS + 1;
+	     year && seed <= last && seed <= year * YEAR_SEEDS && !check_state.failed; seed++)
+		test_drawn(seed, seed == wanted || ground.passes);
+	if (check_state.failed)
+		show_status();
+	if (cloned >= 0)
+		switch_off(CLONE);
+	EACH_HOST (h)
+		if (hosts[h].off)
+			boot(h);
+	return cluster_end();
+}
+
+static long year_of(long seed)
+{
+	return (seed + YEAR_SEEDS - 1) / YEAR_SEEDS;
 }
 
 int main(int argc, char **argv)
 {
-	static void (*const written[])(void) = {test_ownership, test_restart, test_decisions};
 	const char *seed = argc > 1 ? argv[1] : getenv("DFW_SEED");
 	const char *stories = argc > 2 ? argv[2] : getenv("DFW_STORIES");
+	const long first = seed ? atol(seed) : stories != NULL;
+	const long last = stories ? first + atol(stories) - 1 : seed ? first : SEEDS;
+	int failed = 0, status;
 
-	random_state = (seed ? strtoull(seed, NULL, 0) : 1) * 0x9e3779b97f4a7c15ULL + 1;
-	TEST("three hosts make a cluster, with VMs and a policy")
-	{
-		CHECK(say(make_cluster() && becomes_operator(1) && write_policy(0)));
-		world_parts = parts;
-		EACH_HOST (h) {
-			on(h);
-			remove_taps();
-			CHECK(say(create_vm(WITNESS(h), h, "witness")));
+	/* Each year has a process of its own, and the last one takes this process. */
+	for (long year = year_of(first); year < year_of(last); year++) {
+		const pid_t child = fflush(stdout) == 0 ? fork() : -1;
+
+		if (child == 0)
+			return live_year(year, last, -1);
+		if (child < 0 || waitpid(child, &status, 0) < 0 || status != 0) {
+			printf("not ok - year %ld, which ends with seed %ld\n", year,
+			       year * YEAR_SEEDS);
+			failed = EXIT_FAILURE;
 		}
-		CHECK(say(create_vm(0, 1, "web")) && say(create_vm(1, 2, "guest")));
-		settle();
-		EACH_HOST (h)
-			back_up((struct cast){.host = h});
 	}
-	for (size_t i = 0; i < ARRAY_SIZE(written) && !stories && !check_state.failed; i++)
-		written[i]();
-	for (int i = stories ? atoi(stories) : 2; i > 0 && !check_state.failed; i--)
-		test_drawn();
-	EACH_HOST (h)
-		power_on((struct cast){.host = h});
-	return cluster_end();
+	return live_year(year_of(last), last, first == last ? first : -1) ?: failed;
 }

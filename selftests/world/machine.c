@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The seed and the trace. This file also hides the real machine, see <world.h>. */
 #include <inttypes.h>
+#include <malloc.h>
 #include <pwd.h>
 #include <sodium.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/epoll.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -80,16 +82,28 @@ REPLACE(getrandom, ssize_t, void *data, size_t bytes, unsigned int flags UNUSED)
 	return (ssize_t)bytes;
 }
 
+void world_seed(uint64_t seed)
+{
+	random_state = seed * 0xd1342543de82ef96 + 1;
+	srandom(random_word());
+}
+
 REPLACE(main, int, int argc, char **argv)
 {
 	static randombytes_implementation seeded = {.random = random_word, .buf = random_fill};
 	const char *seed = argc > 1 ? argv[1] : getenv("DFW_SEED");
 	int status;
 
-	random_state = (seed ? strtoull(seed, NULL, 0) : 1) * 0xd1342543de82ef96 + 1;
+	world_seed(seed ? strtoull(seed, NULL, 0) : 1);
 	randombytes_set_implementation(&seeded);
-	srandom(random_word());
+	/* The heap keeps its pages, which saves a tenth of the time. */
+	mallopt(M_ARENA_MAX, 1);
+	mallopt(M_MMAP_THRESHOLD, 4 << 20);
+	mallopt(M_TRIM_THRESHOLD, INT32_MAX);
 	trace_path = getenv("DFW_TRACE");
+	close(WAITERS_FD);
+	if (epoll_create1(EPOLL_CLOEXEC) != WAITERS_FD)
+		world_fail("cannot make an epoll");
 	sem_init(&self->turn, 0, 0);
 	status = REAL(main)(argc, argv);
 	printf("# trace %016" PRIx64 "\n", trace_hash);

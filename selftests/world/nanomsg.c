@@ -101,6 +101,7 @@ static void hang_up(struct connection *connection)
 {
 	connection->to = NULL;
 	connection->dial_ns = world_ns + connection->from->redial_ms * MILLISECOND;
+	turn_wake(connection->from->owner, world_ns);
 }
 
 static void dial(struct connection *connection)
@@ -166,6 +167,7 @@ static void enqueue(struct nn *to, uint64_t key, const void *data, size_t bytes)
 	*end = message_new(bytes, key);
 	(*end)->arrives_ns = world_ns + world_delay();
 	memcpy((*end)->data, data, bytes);
+	turn_wake(to->owner, (*end)->arrives_ns);
 }
 
 static struct message *dequeue(struct nn *nn)
@@ -258,7 +260,7 @@ static struct message *next_request(const struct nn *nn)
 	struct epoll_event event;
 	struct request_head head;
 
-	if (epoll_wait(nn->fd, &event, 1, 0) != 1)
+	if (REAL(epoll_wait)(nn->fd, &event, 1, 0) != 1)
 		return NULL;
 	if (event.data.fd == nn->listener) {
 		greet(nn);

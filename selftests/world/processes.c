@@ -10,6 +10,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <bpf/bpf.h>
+#include <bpf/libbpf.h>
+
 #include "selftests/kernel/calls.h"
 #include "selftests/kernel/kernel.h"
 #include "world.h"
@@ -21,29 +24,48 @@ _Thread_local struct process *self = processes;
 
 /* ---- Static variables ------------------------------------------------------------------------ */
 
-/* The Makefile renames each program's main(), and gathers its variables in one section. */
-#define PROGRAMS(X) X(dfwd) X(dfwsyncd) X(dfwctl)
-#define DECLARE(name)                           \
-	int name##_main(int argc, char **argv); \
-	extern char __start_##name##_statics[], __stop_##name##_statics[];
-#define DESCRIBE(name) \
-	{#name, name##_main, __start_##name##_statics, __stop_##name##_statics, NULL, NULL},
+/* The Makefile renames each program's main(), and gathers its variables in one section. A test may
+ * also have release 0.2.0, and further copies of a program, which spare most swaps of variables.
+ * X(the prefix of its symbols, the end of its path) */
+#define PROGRAMS(X)                            \
+	X(former_dfwd, "/former/dfwd")         \
+	X(former_dfwsyncd, "/former/dfwsyncd") \
+	X(former_dfwctl, "/former/dfwctl")     \
+	X(dfwd, "/dfwd")                       \
+	X(second_dfwd, "/dfwd")                \
+	X(third_dfwd, "/dfwd")                 \
+	X(dfwsyncd, "/dfwsyncd")               \
+	X(second_dfwsyncd, "/dfwsyncd")        \
+	X(third_dfwsyncd, "/dfwsyncd")         \
+	X(dfwctl, "/dfwctl")
+#define DECLARE(name, path)                                           \
+	__attribute__((weak)) int name##_main(int argc, char **argv); \
+	__attribute__((weak)) extern char __start_##name##_statics[], __stop_##name##_statics[];
+#define DESCRIBE(name, path) \
+	{path, name##_main, __start_##name##_statics, __stop_##name##_statics, NULL, NULL, 0},
 PROGRAMS(DECLARE)
 
 static struct program {
-	const char *name;
-	int (*main)(int argc, char **argv);
+	const char *path;
+	int (*main)(int argc, char **argv); /* NULL: this test lacks the program */
 	char *statics, *end;
 	void *initial;
 	struct process *loaded; /* the section has the values of this process */
+	int users;
 } programs[] = {PROGRAMS(DESCRIBE)};
 
-static struct program *program_named(const char *name)
+/* Returns the copy with the fewest processes. */
+static struct program *program_at(const char *path)
 {
-	for (size_t i = 0; i < sizeof(programs) / sizeof(programs[0]); i++)
-		if (strcmp(programs[i].name, name) == 0)
-			return &programs[i];
-	return NULL;
+	const char *end = strstr(path, "/former/dfw") ?: strrchr(path, '/');
+	struct program *found = NULL;
+
+	for (struct program *one = programs; one < programs + sizeof(programs) / sizeof(*one);
+	     one++)
+		if (one->main && end && strcmp(one->path, end) == 0 &&
+		    (!found || one->users < found->users))
+			found = one;
+	return found;
 }
 
 static size_t statics_bytes(const struct program *program)
@@ -51,14 +73,11 @@ static size_t statics_bytes(const struct program *program)
 	return (size_t)(program->end - program->statics);
 }
 
-static void *fresh_statics(struct program *program)
+static void *new_pages(size_t bytes)
 {
-	const size_t bytes = statics_bytes(program);
 	void *pages = mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
 
-	if (!program->initial)
-		program->initial = memcpy(must(malloc(bytes)), program->statics, bytes);
-	return memcpy(must(pages == MAP_FAILED ? NULL : pages), program->initial, bytes);
+	return must(pages == MAP_FAILED ? NULL : pages);
 }
 
 /* dfwd has megabytes of variables, and a copy at each turn would take most of a test's time. */
@@ -68,26 +87,55 @@ static void move_pages(void *to, void *from, size_t bytes)
 		world_fail("cannot move the variables of a process");
 }
 
+static void save_statics(const struct program *program)
+{
+	struct process *process = program->loaded;
+
+	if (!process->statics)
+		process->statics = new_pages(statics_bytes(program));
+	move_pages(process->statics, program->statics, statics_bytes(program));
+}
+
 void process_load_statics(void)
 {
 	struct program *program = self->program;
+	size_t bytes;
 
 	if (!program || program->loaded == self)
 		return;
+	bytes = statics_bytes(program);
+	if (!program->initial) {
+		program->initial = memcpy(must(malloc(bytes)), program->statics, bytes);
+		move_pages(program->statics, new_pages(bytes), bytes); /* a file's cannot move */
+	}
 	if (program->loaded)
-		move_pages(program->loaded->statics, program->statics, statics_bytes(program));
-	move_pages(program->statics, self->statics, statics_bytes(program));
+		save_statics(program);
+	if (self->statics)
+		move_pages(program->statics, self->statics, bytes);
+	else
+		memcpy(program->statics, program->initial, bytes);
 	program->loaded = self;
 }
 
-/* All processes share libbpf's variables. A second handler would move the first, while another dfwd
- * may point to it. */
-REPLACE(libbpf_register_prog_handler, int, const char *section, int type, int attach, void *options)
+/* Release 0.2.0 registers a handler of programs. All processes share libbpf's variables, so the
+ * handler is registered once, and skips the other programs. */
+static libbpf_prog_prepare_load_fn_t former_handler;
+
+static int prepare_load(struct bpf_program *program, struct bpf_prog_load_opts *options,
+			long cookie)
 {
+	return strstr(self->name, "former") ? former_handler(program, options, cookie) : 0;
+}
+
+REPLACE(libbpf_register_prog_handler, int, const char *section, int type, int attach,
+	const struct libbpf_prog_handler_opts *options)
+{
+	LIBBPF_OPTS(libbpf_prog_handler_opts, ours, .prog_prepare_load_fn = prepare_load);
 	static int handler;
 
+	former_handler = options->prog_prepare_load_fn;
 	if (!handler)
-		handler = REAL(libbpf_register_prog_handler)(section, type, attach, options);
+		handler = REAL(libbpf_register_prog_handler)(section, type, attach, &ours);
 	return handler;
 }
 
@@ -143,7 +191,7 @@ static void run_main(void)
 	int argc = 0;
 
 	/* This gives the thread its own table of descriptors. */
-	if (close_range(STDERR_FILENO + 1, ~0U, CLOSE_RANGE_UNSHARE) < 0)
+	if (close_range(WAITERS_FD + 1, ~0U, CLOSE_RANGE_UNSHARE) < 0)
 		world_fail("close_range(2) is not available");
 	close(STDOUT_FILENO);
 	dup2(open(self->output, O_WRONLY | O_CREAT | O_APPEND, 0600), STDOUT_FILENO);
@@ -169,7 +217,8 @@ static void *live(void *process)
 	objects_forget();
 	while (mappings)
 		munmap(mappings->at, mappings->bytes);
-	close_range(STDERR_FILENO + 1, ~0U, 0);
+	fflush(stdout);
+	close_range(WAITERS_FD + 1, ~0U, 0);
 	if (self->program->loaded == self)
 		self->program->loaded = NULL;
 	self->ended = true;
@@ -205,7 +254,7 @@ REPLACE(posix_spawn, int, pid_t *pid, const char *path, void *actions UNUSED, vo
 	char *const *arguments, char *const *environment)
 {
 	static pid_t last_pid = FIRST_PID;
-	struct program *program = program_named(basename(path));
+	struct program *program = program_at(path);
 	struct process *new = must(process_of(0));
 
 	/* an unconfirmed policy has no watchdog here, so dfwd alone rolls it back. */
@@ -213,12 +262,12 @@ REPLACE(posix_spawn, int, pid_t *pid, const char *path, void *actions UNUSED, vo
 		return ENOSYS;
 	if (!program)
 		world_fail("only dfwd, dfwsyncd and dfwctl can be started");
+	program->users++;
 	*pid = ++last_pid;
 	*new = (struct process){.pid = *pid,
-				.name = program->name,
+				.name = program->path + 1,
 				.program = program,
 				.output = must(strdup(next_output)),
-				.statics = fresh_statics(program),
 				.turn_ns = world_ns + world_delay()};
 	copy_words(new->arguments, arguments);
 	copy_words(new->environment, environment);
@@ -241,7 +290,9 @@ static void reap(struct process *child)
 		free(child->environment[i]);
 	}
 	free(child->output);
-	munmap(child->statics, statics_bytes(child->program));
+	if (child->statics)
+		munmap(child->statics, statics_bytes(child->program));
+	child->program->users--;
 	*child = (struct process){};
 }
 

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <poll.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
 #include <sys/param.h>
@@ -14,10 +15,14 @@
 #include "selftests/kernel/kernel.h"
 #include "world.h"
 
-#define BOOT_NS	       (1800000000 * SECOND) /* since 1970 */
-#define PREEMPT_ONE_IN 16
+#define BOOT_NS		(1800000000 * SECOND) /* since 1970 */
+#define PREEMPT_ONE_IN	16
+#define SLEEPY_FROM_MS	25
+#define SLEEPY_SYNCD_MS 200
+#define SLEEPY_DFWD_MS	1000
 
 int64_t world_ns = 1000 * SECOND;
+bool world_is_sleepy;
 
 /* ---- Turns ----------------------------------------------------------------------------------- */
 
@@ -40,41 +45,59 @@ static void turn_give(void)
 	sem_post(&next->turn);
 }
 
-/* Only a process itself can poll its descriptors. So each listener gets a turn to look. */
+void turn_wake(struct process *process, int64_t at_ns)
+{
+	if (process->listens)
+		process->turn_ns = MIN(process->turn_ns, at_ns);
+}
+
+static void wake_soon(struct process *process)
+{
+	if (process->listens)
+		turn_wake(process, world_ns + world_delay());
+	process->listens = false;
+}
+
+/* Gives a turn to each process that waits for a descriptor that is ready now. */
 static void show_work(void)
 {
-	fflush(stdout); /* all processes share its buffer */
-	for (struct process *one = processes; one < processes + MAX_PROCESSES; one++)
-		if (one->listens) {
-			const int64_t soon = world_ns + world_delay();
+	struct epoll_event ready[2 * MAX_PROCESSES];
+	const int nr = REAL(epoll_wait)(WAITERS_FD, ready, 2 * MAX_PROCESSES, 0);
+	bool has_work[MAX_PROCESSES] = {};
 
-			one->turn_ns = MIN(one->turn_ns, soon);
-			one->listens = false;
-		}
+	fflush(stdout); /* all processes share its buffer */
+	for (int i = 0; i < nr; i++)
+		has_work[ready[i].data.u32] = true;
+	for (size_t i = 0; i < MAX_PROCESSES; i++)
+		if (has_work[i])
+			wake_soon(&processes[i]);
 }
 
 void turn_leave(void)
 {
-	show_work();
+	for (size_t i = 0; i < MAX_PROCESSES; i++)
+		wake_soon(&processes[i]);
 	turn_give();
 }
 
 bool turn_wait(bool (*holds)(void *data), void *data, int64_t deadline_ns)
 {
+	int64_t next_ns;
 	bool held;
 
 	show_work();
-	self->turn_ns = world_ns + world_delay();
+	next_ns = nanomsg_work();
+	held = holds && holds(data);
 	do {
-		int64_t next_ns;
+		const int64_t soon = world_ns + world_delay();
 
+		self->turn_ns = held ? soon : MAX(soon, MIN(deadline_ns, next_ns));
+		self->listens = holds && !held;
 		turn_give();
 		turn_take();
 		process_take_signal();
 		next_ns = nanomsg_work();
 		held = holds && holds(data);
-		self->turn_ns = MIN(deadline_ns, next_ns);
-		self->listens = holds;
 	} while (!held && world_ns < deadline_ns);
 	self->listens = false;
 	process_load_statics();
@@ -85,7 +108,8 @@ bool turn_wait(bool (*holds)(void *data), void *data, int64_t deadline_ns)
 /* A program may lose its turn before any bpf(2), so the others see its work half done. */
 REPLACE(kernel_lock, void, void)
 {
-	if (self->program && world_below(PREEMPT_ONE_IN) == 0)
+	if (self->program &&
+	    world_below(world_is_sleepy ? 16 * PREEMPT_ONE_IN : PREEMPT_ONE_IN) == 0)
 		turn_wait(NULL, NULL, world_ns);
 	REAL(kernel_lock)();
 }
@@ -104,10 +128,24 @@ static bool is_ready(void *data)
 	return ppoll(polled->fds, polled->nr, &(struct timespec){}, NULL) != 0;
 }
 
+static void announce(int operation, int fd, uint32_t events)
+{
+	epoll_ctl(WAITERS_FD, operation, fd,
+		  &(struct epoll_event){events, {.u32 = (uint32_t)(self - processes)}});
+}
+
+static int64_t deadline_in(int ms)
+{
+	return ms < 0 ? NEVER : world_ns + ms * MILLISECOND;
+}
+
 static void wait_ready(struct pollfd *fds, nfds_t nr, int ms)
 {
-	turn_wait(nr ? is_ready : NULL, &(struct polled){fds, nr},
-		  ms < 0 ? NEVER : world_ns + ms * MILLISECOND);
+	for (nfds_t i = 0; i < nr; i++)
+		announce(EPOLL_CTL_ADD, fds[i].fd, (uint32_t)fds[i].events);
+	turn_wait(nr ? is_ready : NULL, &(struct polled){fds, nr}, deadline_in(ms));
+	for (nfds_t i = 0; i < nr; i++)
+		announce(EPOLL_CTL_DEL, fds[i].fd, 0);
 }
 
 REPLACE(poll, int, struct pollfd *fds, nfds_t nr, int ms)
@@ -120,10 +158,33 @@ REPLACE(poll, int, struct pollfd *fds, nfds_t nr, int ms)
 	return REAL(poll)(fds, nr, 0);
 }
 
-REPLACE(epoll_wait, int, int epoll, struct epoll_event *events, int capacity, int ms)
+struct events {
+	int epoll;
+	struct epoll_event *list;
+	int capacity, nr;
+};
+
+static bool has_events(void *data)
 {
-	wait_ready(&(struct pollfd){.fd = epoll, .events = POLLIN}, 1, ms);
-	return REAL(epoll_wait)(epoll, events, capacity, 0);
+	struct events *events = data;
+
+	events->nr = REAL(epoll_wait)(events->epoll, events->list, events->capacity, 0);
+	return events->nr != 0;
+}
+
+/* Only a daemon's main loop waits here, so its descriptor stays announced until it is closed. */
+REPLACE(epoll_wait, int, int epoll, struct epoll_event *list, int capacity, int ms)
+{
+	struct events events = {epoll, list, capacity, 0};
+
+	if (ms && self->loop_fd != epoll) {
+		announce(EPOLL_CTL_ADD, epoll, EPOLLIN);
+		self->loop_fd = epoll;
+	}
+	if (world_is_sleepy && ms >= SLEEPY_FROM_MS)
+		ms = MAX(ms, strstr(self->name, "dfwsyncd") ? SLEEPY_SYNCD_MS : SLEEPY_DFWD_MS);
+	turn_wait(has_events, &events, deadline_in(ms));
+	return events.nr;
 }
 
 /* No caller blocks without MSG_WAITALL. */

@@ -33,6 +33,8 @@
 	type __wrap_##name(parameters)
 #define REAL(name) __real_##name
 #define UNUSED	   __attribute__((unused))
+struct epoll_event;
+int REAL(epoll_wait)(int epoll, struct epoll_event *list, int capacity, int ms);
 
 #define MICROSECOND 1000LL
 #define MILLISECOND 1000000LL
@@ -41,6 +43,8 @@
 
 #define MAX_PROCESSES 32
 #define MAX_WORDS     32
+/* All processes share this epoll. It has the descriptors that they wait for. */
+#define WAITERS_FD 3
 
 struct process {
 	pid_t pid; /* 0: the place is free */
@@ -58,17 +62,23 @@ struct process {
 
 	sem_t turn;
 	int64_t turn_ns;
+	int loop_fd;  /* the epoll of its main loop */
 	bool listens; /* the work of another process may end its wait */
 };
 
 extern struct process processes[MAX_PROCESSES];
 extern _Thread_local struct process *self;
 extern int64_t world_ns;
+/* While a test sets this, idle daemons oversleep their timers: dfwsyncd by up to 0.2 s, and dfwd by
+ * up to 1 s. Messages and commands still wake them at once. A second then costs far fewer turns. */
+extern bool world_is_sleepy;
 
 _Noreturn void world_fail(const char *reason);
 /* Returns `pointer`, or fails if it is NULL. */
 void *must(void *pointer);
 void world_trace(const char *event, const void *data, size_t bytes);
+/* Begins all random numbers anew. */
+void world_seed(uint64_t seed);
 uint32_t world_below(uint32_t limit);
 /* Returns a random time in ns. It is mostly short. */
 int64_t world_delay(void);
@@ -76,6 +86,8 @@ int64_t world_delay(void);
 /* Lets other processes run until `holds`, or until the deadline. Returns false at the deadline. */
 bool turn_wait(bool (*holds)(void *data), void *data, int64_t deadline_ns);
 void turn_take(void);
+/* Ends the wait of a process that listens, at that time. */
+void turn_wake(struct process *process, int64_t at_ns);
 /* Ends the last turn of this process. */
 void turn_leave(void);
 

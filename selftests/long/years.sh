@@ -1,0 +1,14 @@
+#!/bin/bash
+# SPDX-License-Identifier: GPL-2.0
+# years.sh [SEEDS]: the seeds of unit/dfwd_year.c after those of `make check`, on all processors.
+# The default is 2,000. It prints only failures, and their number.
+set -u -o pipefail
+export DFW_BUILD=${DFW_BUILD:-$(dirname "$0")/../../build}
+SEEDS=${1:-2000}
+# shellcheck disable=SC2016
+seq 201 25 $((200 + SEEDS)) | xargs -P "$(nproc)" -I FIRST bash -c '
+    said=$(timeout 900 "$DFW_BUILD/selftests/unit/world_year" FIRST 25 2>&1) ||
+        printf "%s\nnot ok - the year from seed FIRST\n" "$(grep -v "^ok" <<<"$said")"' |
+    awk -v seeds="$SEEDS" '{ print } /^not ok - the year/ { failed++ }
+        END { print (failed ? "not ok" : "ok"), "-", seeds, "seeds:", failed + 0, "years fail"
+              exit failed > 0 }'
