@@ -187,6 +187,21 @@ void audit_append(const char *instance, const json_t *entry)
 		log_error("%s: an entry is lost: %s", path, strerror(-r));
 }
 
+bool audit_lines(const char *text, size_t end, int (*each)(json_t *entry, void *data), void *data)
+{
+	while (end) {
+		const char *newline = memrchr(text, '\n', end - 1);
+		const size_t begin = newline ? (size_t)(newline + 1 - text) : 0;
+		_cleanup_json_ json_t *entry =
+			json_loadb(text + begin, end - begin, JSON_ALLOW_NUL, NULL);
+
+		if (json_text(entry, "time") && each(entry, data))
+			return true;
+		end = begin;
+	}
+	return false;
+}
+
 int audit_each(const char *instance, bool failed, int (*each)(json_t *entry, void *data),
 	       void *data)
 {
@@ -199,16 +214,8 @@ int audit_each(const char *instance, bool failed, int (*each)(json_t *entry, voi
 
 		if (r < 0 && r != -ENOENT)
 			return r;
-		while (end) {
-			const char *newline = memrchr(text, '\n', end - 1);
-			const size_t begin = newline ? (size_t)(newline + 1 - text) : 0;
-			_cleanup_json_ json_t *entry =
-				json_loadb(text + begin, end - begin, JSON_ALLOW_NUL, NULL);
-
-			if (json_text(entry, "time") && each(entry, data))
-				return 0;
-			end = begin;
-		}
+		if (audit_lines(text, end, each, data))
+			break;
 	}
 	return 0;
 }

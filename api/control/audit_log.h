@@ -31,5 +31,7 @@ void audit_append(const char *instance, const json_t *entry);
  * Lines that are no JSON are left out. Returns 0 or a negative errno. */
 int audit_each(const char *instance, bool failed, int (*each)(json_t *entry, void *data),
 	       void *data);
+/* Does the same for the `end` bytes of one file. Returns whether `each` has ended it. */
+bool audit_lines(const char *text, size_t end, int (*each)(json_t *entry, void *data), void *data);
 
 #endif
