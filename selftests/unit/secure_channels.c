@@ -726,6 +726,44 @@ static void test_identities(void)
 		CHECK(twin_talks(5) == 10 && !channels_clone(B->channels, 1));
 		world_end();
 	}
+	TEST("if a clone came while the original was down, both are named once both live")
+	{
+		world_begin(73, 2);
+		meet(1, 2);
+		host_stop(1);
+		start_twin(true);
+		twin_talks(7);
+		host_start(1);
+		channels_peer(A->channels, 2, B->address);
+		A->datagrams = 0;
+		for (int i = 0; i < 10; i++) {
+			send_number(1, 2, 1);
+			CHECK(twin_talks(1) == 2 && A->datagrams == 0);
+		}
+		CHECK_TEXT(channels_clone(B->channels, 1) ?: "", A->address);
+		CHECK_TEXT(channels_clone(A->channels, 1) ?: "", "10.0.0.3:7472");
+		world_end();
+	}
+	TEST("one member cannot make a host take itself for a clone, while others talk to it")
+	{
+		world_begin(74, 2);
+		host_add(4, &world.cluster);
+		start_twin(true);
+		twin_talks(2);
+		meet(4, 1);
+		channels_peer(A->channels, 2, B->address);
+		for (int i = 0; i < 60; i++) {
+			if (i < 20)
+				send_number(4, 1, 1);
+			if (i == 20)
+				CHECK(channels_clone(B->channels, 1) &&
+				      !channels_clone(A->channels, 1));
+			send_number(1, 2, 1);
+			twin_talks(1);
+		}
+		CHECK(channels_clone(A->channels, 1));
+		world_end();
+	}
 	TEST("a host with an outdated certificate of its key gets the newer one")
 	{
 		struct identity *old;

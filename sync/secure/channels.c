@@ -142,7 +142,8 @@ struct channel {
 	struct channel *incumbent; /* set in a rival */
 	int64_t challenged_ms;	   /* when the rival proved its key, or NEVER */
 	bool clone;
-	bool left; /* it has left the cluster, so its last answers refuse no rival */
+	bool left;		/* it has left the cluster, so its last answers refuse no rival */
+	int64_t talks_until_ms; /* it has sent data, so it takes this host for no clone */
 
 	int64_t next_ms;
 };
@@ -1047,7 +1048,22 @@ static int64_t tick_rivals(struct channels *channels, struct channel *channel)
 	return next;
 }
 
-static void on_clone_notice(struct channels *channels, const struct reader *reader)
+/* Law I3: a member's word counts only while no third host talks to this one. */
+static bool is_credible(const struct channels *channels, const struct channel *teller)
+{
+	if (teller->certificate && teller->certificate->roles & ROLE_OPERATOR)
+		return true;
+	for (size_t i = 0; i < channels->map.nr; i++) {
+		const struct channel *other = channels->map.things[i];
+
+		if (other != teller && other->talks_until_ms > channels->now)
+			return false;
+	}
+	return true;
+}
+
+static void on_clone_notice(struct channels *channels, const struct channel *teller,
+			    const struct reader *reader)
 {
 	const uint32_t self = channels_host(channels);
 	const bool known = channels_clone(channels, self);
@@ -1059,6 +1075,8 @@ static void on_clone_notice(struct channels *channels, const struct reader *read
 		channels->counters.malformed++;
 		return;
 	}
+	if (!is_credible(channels, teller))
+		return;
 	strcpy(channels->original, canonical);
 	channels->original_ms = channels->now;
 	if (!known && channels->env.on_clone)
@@ -1456,6 +1474,7 @@ static void receive_in(struct channels *channels, struct channel *channel, struc
 	case KIND_EMPTY:
 		break;
 	case KIND_DATA:
+		channel->talks_until_ms = channels->now + RIVAL_MS;
 		channels->env.on_datagram(channels->env.data, channel->host, reader->at,
 					  reader_left(reader));
 		break;
@@ -1479,7 +1498,7 @@ static void receive_in(struct channels *channels, struct channel *channel, struc
 		on_certificate(channels, reader);
 		break;
 	case KIND_CLONE:
-		on_clone_notice(channels, reader);
+		on_clone_notice(channels, channel, reader);
 		break;
 	default:
 		channels->counters.unknown_type++;
