@@ -10,10 +10,14 @@
 	{"members", IS_ARRAY | IS_STRING | REQUIRED, \
 	 "addresses and prefixes; a string is dfwctl's packed form of a long list"}
 
+#define EVERYWHERE_FIELD \
+	{"everywhere", IS_BOOLEAN, "ask the other hosts even if this one is no operator"}
+
 static const struct field members_arguments[] = {
 	{"name", IS_STRING | REQUIRED, "name of the group; \"dfw-blocked\" for blocks"},
 	MEMBERS_FIELD,
 	{"seconds", IS_INTEGER, "added members expire after this time"},
+	EVERYWHERE_FIELD,
 };
 
 static const struct field add_arguments[] = {
@@ -21,6 +25,7 @@ static const struct field add_arguments[] = {
 	MEMBERS_FIELD,
 	{"seconds", IS_INTEGER, "added members expire after this time"},
 	{"replace", IS_BOOLEAN, "true: then remove all other members that were added at run time"},
+	EVERYWHERE_FIELD,
 };
 
 static const struct field part_arguments[] = {
@@ -126,8 +131,9 @@ static int change_in_pieces(const struct dfw_context *context, const struct oper
 	return 0;
 }
 
-/* Puts the change into the cluster's history. A failure makes the answer incomplete. */
-static void record_change(const struct dfw_context *context, const struct operation *part,
+/* Puts the change into the cluster's history. A failure makes the answer incomplete. Returns
+ * false if this host is no operator. */
+static bool record_change(const struct dfw_context *context, const struct operation *part,
 			  const json_t *arguments, bool applied)
 {
 	json_t *request = operation_arguments(&operation_members_record, arguments);
@@ -138,15 +144,16 @@ static void record_change(const struct dfw_context *context, const struct operat
 	json_object_set_new(request, "who", author_json());
 	if (dfw_run(context, &operation_members_record, request, &done) < 0)
 		reply_lacks(context, NULL, failure_text(-EIO));
+	return !json_object_get(done, "local");
 }
 
 /* This host checks the change, the history keeps it, and then the other hosts get it at once. */
 static int change_members(const struct dfw_context *context, const struct operation *part,
-			  const json_t *arguments, json_t **result)
+			  const json_t *given, json_t **result)
 {
 	struct dfw_context here = *context, others = *context;
 	_cleanup_json_ json_t *own = NULL, *theirs = NULL, *answers = NULL;
-	_cleanup_json_ json_t *recorded = json_copy((json_t *)arguments);
+	_cleanup_json_ json_t *arguments = operation_arguments(part, given);
 	int r;
 
 	if (context->local || context->host || !in_cluster(context->instance))
@@ -159,9 +166,13 @@ static int change_members(const struct dfw_context *context, const struct operat
 			record_change(context, part, arguments, false);
 		return r;
 	}
-	record_change(context, part, arguments, true);
-	json_object_set_new(recorded, "recorded", json_true());
-	r = change_in_pieces(&others, part, recorded, &theirs);
+	if (!record_change(context, part, arguments, true) &&
+	    !json_is_true(json_object_get(given, "everywhere"))) {
+		*result = TAKE_PTR(own);
+		return json_object_set_new(*result, "local", json_true()) < 0 ? -ENOMEM : 0;
+	}
+	json_object_set_new(arguments, "recorded", json_true());
+	r = change_in_pieces(&others, part, arguments, &theirs);
 	answers = json_pack("[{s:O}, {s:O}]", "answer", own, "answer", theirs);
 	return r ?: merge_members(context, arguments, answers, result);
 }
@@ -258,10 +269,15 @@ static int replace_members(const struct dfw_context *context, const json_t *argu
 static int add_members(const struct dfw_context *context, const json_t *arguments, json_t **result)
 {
 	_cleanup_json_ json_t *plain = operation_arguments(&operation_members_add, arguments);
+	int r;
 
-	return json_is_true(json_object_get(arguments, "replace"))
-		       ? replace_members(context, plain, result)
-		       : change_members(context, &operation_members_add, plain, result);
+	if (!json_is_true(json_object_get(arguments, "replace")))
+		return change_members(context, &operation_members_add, arguments, result);
+	r = replace_members(context, plain, result);
+	if (r == 0 && json_object_get(*result, "local") &&
+	    json_is_true(json_object_get(arguments, "everywhere")))
+		reply_lacks(context, NULL, "they obey only hosts that are operators");
+	return r;
 }
 
 /* Removes the members on all hosts. */
@@ -271,6 +287,9 @@ static int delete_members(const struct dfw_context *context, const json_t *argum
 	return change_members(context, &operation_members_del, arguments, result);
 }
 
+#define LOCAL_FIELD \
+	{"local", IS_BOOLEAN, "true: only this host has changed, since it is no operator"}
+
 static const struct field group_add_fields[] = {
 	{"group", IS_STRING, "name of the group"},
 	{"added", IS_INTEGER, "members that were not there before"},
@@ -278,6 +297,7 @@ static const struct field group_add_fields[] = {
 	{"removed", IS_INTEGER, "members that are gone; only with \"replace\""},
 	{"permanent", IS_INTEGER,
 	 "members that stay for good although a time is given; absent: none"},
+	LOCAL_FIELD,
 };
 
 const struct operation operation_group_add = {
@@ -294,6 +314,7 @@ static const struct field group_del_fields[] = {
 	{"group", IS_STRING, "name of the group"},
 	{"removed", IS_INTEGER, "members that are gone"},
 	{"members", IS_INTEGER, "current number of members added at run time"},
+	LOCAL_FIELD,
 };
 
 const struct operation operation_group_del = {

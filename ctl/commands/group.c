@@ -165,6 +165,8 @@ static enum exit_status print_members_changed(const struct invocation *call, con
 			 call->command->name, permanent, plural(permanent));
 	if (given(call, "--follow"))
 		return EXIT_DONE;
+	if (json_object_get(result, "local"))
+		complain("note: only this host has changed: it is no operator");
 	if (given(call, "--replace"))
 		printf("group %s: %" JSON_INTEGER_FORMAT " added, %" JSON_INTEGER_FORMAT
 		       " removed, %" JSON_INTEGER_FORMAT " at run time now\n",
@@ -187,8 +189,9 @@ static enum exit_status send_members(const struct invocation *call, struct prefi
 	if (!members)
 		return no_memory();
 	return run_operation(call,
-			     json_pack("{s:s, s:o, s:o*, s:o*}", "name", changed_group(call),
-				       "members", members, "seconds",
+			     json_pack("{s:s, s:b, s:o, s:o*, s:o*}", "name", changed_group(call),
+				       "everywhere", given(call, "--everywhere"), "members",
+				       members, "seconds",
 				       time ? json_integer(duration_value_ms(time) / 1000) : NULL,
 				       "replace", given(call, "--replace") ? json_true() : NULL),
 			     print_members_changed);
@@ -269,17 +272,18 @@ static enum exit_status run_group_change(const struct invocation *call)
 	 .check = check_file,                                                                    \
 	 .completion = COMPLETE_FILE}
 
-#define MEMBER_OPTIONS                                                                             \
-	MEMBER_FILE,                                                                               \
-		{.name = "--follow",                                                               \
-		 .help = "read the standard input until it ends, and apply lines as they "         \
-			 "come"},                                                                  \
-		{.name = "--host",                                                                 \
-		 .argument = "HOST",                                                               \
-		 .help = "only on that host of the cluster",                                       \
-		 .check = check_vport},                                                            \
-	{                                                                                          \
-		.name = "--everywhere", .help = "on all hosts, which is the default", .rare = true \
+#define MEMBER_OPTIONS                                                                      \
+	MEMBER_FILE,                                                                        \
+		{.name = "--follow",                                                        \
+		 .help = "read the standard input until it ends, and apply lines as they "  \
+			 "come"},                                                           \
+		{.name = "--host",                                                          \
+		 .argument = "HOST",                                                        \
+		 .help = "only on that host of the cluster",                                \
+		 .check = check_vport},                                                     \
+	{                                                                                   \
+		.name = "--everywhere", .help = "on all hosts, the default of an operator", \
+		.rare = true                                                                \
 	}
 
 static const struct option_spec group_options[] = {MEMBER_OPTIONS};
@@ -377,9 +381,8 @@ const struct command block_command = {
 		   "fail2ban there is an action in /usr/share/dfw/fail2ban.\n"
 		   "In a cluster the command blocks on all hosts, as `group add` does. Other hosts "
 		   "obey only a host that is an operator, so that an intruder on one host cannot "
-		   "block addresses for all. Any other host blocks for its own vports, names the "
-		   "hosts "
-		   "that refused, and exits with 4; with --local it asks none of them.\n"
+		   "block addresses for all. Any other host blocks for its own vports and says so. "
+		   "With --everywhere it names the hosts that refuse, and exits with 4.\n"
 		   "Each run takes some milliseconds. To block hundreds of addresses a second, "
 		   "write them to one `block --follow`.",
 	.if_open = IF_OPEN_WARNS,

@@ -273,7 +273,8 @@ kill_there() {
 it "or on one other host" kill_there
 blocked_on() { ctl_on "$1" -j group show --local dfw-blocked | jq -e 'length == 1' >/dev/null; }
 block_all() {
-    refuses 4 "only hosts that are operators" ctl_on b block "${VM_IP[2]}" && blocked_on b &&
+    ctl_on b block "${VM_IP[2]}" && blocked_on b &&
+        refuses 4 "only hosts that are operators" ctl_on b block --everywhere "${VM_IP[2]}" &&
         not blocked_on c && ctl_on a block "${VM_IP[2]}" &&
         blocked_on c && no_ping "${VM[1]}" "${VM_IP[2]}" &&
         ctl_on a unblock --everywhere "${VM_IP[2]}" && not blocked_on b &&

@@ -277,8 +277,8 @@ END
 }
 it "a host that is no operator changes only its own vports" own_only
 blocks_for_itself() {
-    refuses 4 "host b: only hosts that are operators" ctl_on c block 192.0.2.1 && blocked_on c &&
-        not blocked_on b && works c unblock --local 192.0.2.1 && not blocked_on c
+    refuses 4 "host b: only hosts that are operators" ctl_on c block --everywhere 192.0.2.1 &&
+        blocked_on c && not blocked_on b && works c unblock 192.0.2.1 && not blocked_on c
 }
 it "its block holds for its own vports, and names the hosts that refuse" blocks_for_itself
 it "--local does not reach another host's vport" \

@@ -55,9 +55,9 @@ int syncd_members_record(struct syncd *d, struct control_call *call, const json_
 
 	if (r < 0)
 		return r;
-	/* Such a host changes only its own groups. The other hosts tell the operator so. */
+	/* Such a host changes only its own groups. */
 	if (!signatures_operator(d, d->cluster.host)) {
-		control_done(call, NULL);
+		control_done(call, json_pack("{s:b}", "local", true));
 		return 0;
 	}
 	if (seconds > UINT32_MAX - time(NULL))
