@@ -162,7 +162,7 @@ struct sync_env {
 	int (*policy_prepare)(void *data, const struct generation *generation);
 	int (*policy_flip)(void *data, uint32_t generation);
 	/* Saves the arguments for the next start's sync_policy_restore. They are durable on return.
-	 * Returns 0 or a negative errno. */
+	 * Returns 0 or a negative errno. -ERANGE: its numbers are too high to be followed. */
 	int (*policy_keep)(void *data, const struct manifest *manifest, uint32_t writer);
 
 	/* Sign and verify the `bytes` of a registry entry. If both are NULL, entries are unsigned.

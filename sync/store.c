@@ -90,7 +90,8 @@ static int follow_manifest(struct sync *sync, const struct manifest *manifest, u
 
 	r = sync->env->policy_keep(sync->env->data, manifest, writer);
 	if (r < 0) {
-		if (kept)
+		sync->counters.malformed += r == -ERANGE;
+		if (kept || r == -ERANGE)
 			return r;
 		sync->counters.ledger_errors++;
 	}
@@ -164,9 +165,9 @@ void policy_on_entry(struct sync *sync, const struct entry *entry)
 		sync->counters.foreign_writers += shared(sync) || writer != policy->writer;
 		return;
 	}
-	policy->is_writer = false;
 	/* Here a full disk costs only the next boot's last good generation. */
-	follow_manifest(sync, &manifest, writer, false);
+	if (follow_manifest(sync, &manifest, writer, false) != -ERANGE)
+		policy->is_writer = false;
 }
 
 /* ---- Preparing and flipping ------------------------------------------------------------------ */

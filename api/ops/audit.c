@@ -126,6 +126,7 @@ static json_t *absent_decisions(const struct dfw_context *context, const json_t 
 				  "history-", json_text_or(decision, "kind", "?"), "arguments",
 				  json_copy(json_object_get(decision, "content")) ?: json_object(),
 				  "outcome", "done", "host", host);
+		json_object_del(json_object_get(entry, "arguments"), "certificate");
 		json_object_set(json_object_get(entry, "arguments"), "key",
 				json_object_get(decision, "key"));
 		enough = entry && consider_audited(entry, &search);
@@ -143,6 +144,11 @@ static int merge_audits(const struct dfw_context *context, const json_t *argumen
 	json_t *entry;
 	size_t i;
 
+	json_array_foreach (json_object_get(context->reply, "missing"), i, entry)
+		json_object_set_new(entry, "error",
+				    json_sprintf("%s; its changes are missing here, except its "
+						 "decisions for the cluster",
+						 json_text_or(entry, "error", "?")));
 	json_array_append_new(answers, absent_decisions(context, arguments, answers));
 	all = join_by_time(answers, "entries");
 	json_array_foreach (answers, i, entry)

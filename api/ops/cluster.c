@@ -111,11 +111,19 @@ static const struct field append_arguments[] = {
 	{"content", IS_OBJECT, "absent: deletes the record"},
 };
 
-/* The next three serve the history of decisions, see sync/daemon/history.h. */
+/* The next four serve the history of decisions, see sync/daemon/history.h. */
 const struct operation operation_history_append = {.name = "history-append",
 						   ARGUMENTS(append_arguments),
 						   .writes = true,
 						   .runner = IN_DFWSYNCD};
+
+static const struct field seal_arguments[] = {
+	{"revoked", IS_INTEGER, "the id of the host that is being revoked"},
+	{"force", IS_BOOLEAN, "also if a live host claims to have more entries"},
+};
+
+const struct operation operation_history_seal = {
+	.name = "history-seal", ARGUMENTS(seal_arguments), .runner = IN_DFWSYNCD};
 
 static const struct field entries_arguments[] = {{"kind", IS_STRING, "only entries of this kind"}};
 

@@ -11,10 +11,12 @@
 
 #include "authority.h"
 #include "cluster_folder.h"
+#include "api/control/audit_log.h"
 #include "ctl/cli/client.h"
 #include "file.h"
 #include "api/ops/instance.h"
 #include "json.h"
+#include "takealong.h"
 #include "ctl/cli/output.h"
 
 #define KEY_FILE   "ca.key"
@@ -34,6 +36,7 @@ void authority_free(struct authority *authority)
 	sodium_memzero(authority->keys, sizeof(authority->keys));
 	json_decref(authority->hosts);
 	json_decref(authority->known);
+	json_decref(authority->records);
 	cleanup_close(&authority->lock);
 	free(authority);
 }
@@ -282,17 +285,48 @@ static int learn_host(struct authority *authority, const struct certificate *cer
 	return admits == 0;
 }
 
-static enum exit_status learn_hosts(struct authority *authority, const struct certificate *self)
+/* Calls dfwsyncd without a complaint, and takes the reference of `arguments`. NULL: it failed. */
+static json_t *ask_dfwsyncd(const struct authority *authority, const char *name, json_t *arguments)
 {
 	_cleanup_json_ json_t *reply = NULL;
-	struct certificate certificate;
-	json_t *hosts, *host;
-	int r = learn_host(authority, self);
-	size_t i;
 
-	dfw_call(&(struct dfw_context){.instance = authority->call->instance},
-		 "cluster-certificates", NULL, &reply);
-	hosts = json_object_get(json_object_get(reply, "result"), "hosts");
+	dfw_call(&(struct dfw_context){.instance = authority->call->instance}, name, arguments,
+		 &reply);
+	return json_incref(json_object_get(reply, "result"));
+}
+
+/* The history also has the hosts that were invited and have never joined. */
+static int learn_records(struct authority *authority)
+{
+	struct certificate certificate;
+	const json_t *record;
+	const char *id;
+	int r = 0;
+
+	json_object_foreach (authority->records, id, record) {
+		const json_t *content = json_object_get(record, "content");
+
+		if (r < 0 || decode_certificate(content, &certificate) < 0 ||
+		    find_by_id(authority, certificate.host))
+			continue;
+		r = learn_host(authority, &certificate);
+		json_object_set(find_by_id(authority, certificate.host), "join_by",
+				json_object_get(content, "join_by"));
+	}
+	return r;
+}
+
+static enum exit_status learn_hosts(struct authority *authority, const struct certificate *self)
+{
+	_cleanup_json_ json_t *result = ask_dfwsyncd(authority, "cluster-certificates", NULL);
+	json_t *hosts = json_object_get(result, "hosts"), *host;
+	struct certificate certificate;
+	size_t i;
+	int r;
+
+	authority->records = json_incref(json_object_get(result, "records"));
+	authority->sealed = json_is_true(json_object_get(result, "sealed"));
+	r = learn_records(authority) < 0 ? -ENOMEM : learn_host(authority, self);
 	authority->known = hosts ? json_object() : NULL;
 	json_array_foreach (hosts, i, host) {
 		char id[16];
@@ -408,8 +442,8 @@ enum exit_status authority_make(const struct invocation *call, struct authority 
 	trust_bundle_trust(&new->trust_bundle, &key);
 	sodium_bin2hex(cluster, sizeof(cluster), new->trust_bundle.cluster.bytes,
 		       sizeof(struct uuid));
-	new->hosts = json_pack("{s:s, s:i, s:i, s:[]}", "cluster", cluster, "next", 1, "serial", 1,
-			       "hosts");
+	new->hosts = json_pack("{s:s, s:i, s:i, s:b, s:[]}", "cluster", cluster, "next", 1,
+			       "serial", 1, "members", true, "hosts");
 	if (!new->hosts)
 		return no_memory();
 	/* Write the key last: a CA without a key does not count, and is created again. */
@@ -552,12 +586,39 @@ enum exit_status authority_may_sign(const struct authority *authority)
 	return EXIT_FAILED;
 }
 
+/* Law L8. dfwsyncd first catches up: for 3 s, or up to 18 s after its start. */
+static void seal_history(struct authority *authority)
+{
+	struct trust_bundle *bundle = &authority->trust_bundle;
+	_cleanup_json_ json_t *seal = NULL;
+	const char *name;
+
+	for (int tries = 0; authority->known && tries < 200; tries++) {
+		json_decref(seal);
+		seal = ask_dfwsyncd(authority, "history-seal",
+				    json_pack("{s:I, s:b}", "revoked",
+					      (json_int_t)authority->revoking, "force",
+					      tries >= 30));
+		if (!json_is_true(json_object_get(seal, "learns")))
+			break;
+		usleep(100000);
+	}
+	name = json_text_or(seal, "name", "");
+	memset(bundle->seal, 0, sizeof(bundle->seal));
+	sodium_hex2bin(bundle->seal, sizeof(bundle->seal), name, strlen(name), NULL, NULL, NULL);
+	if (!name[0] && authority->revoking)
+		complain("note: dfwsyncd cannot name the host's last valid decisions, so a host "
+			 "that "
+			 "is away may hand on later ones; run `cluster renew` when dfwsyncd runs");
+}
+
 enum exit_status authority_sign_trust_bundle(struct authority *authority)
 {
 	int r;
 
 	if (authority_may_sign(authority) != EXIT_DONE)
 		return EXIT_FAILED;
+	seal_history(authority);
 	authority->trust_bundle.version++;
 	r = trust_bundle_sign(&authority->trust_bundle, authority->keys, authority->nr_keys);
 	if (r < 0) {
@@ -606,6 +667,80 @@ static int keep_renewals(const struct authority *authority, const char *director
 	return r ?: identity_keep_renewals(directory, bytes, writer_used(&writer));
 }
 
+/* Returns the decisions about the host. A renewal is none. */
+static json_t *host_decisions(const struct authority *authority, const json_t *host)
+{
+	const struct trust_bundle *bundle = &authority->trust_bundle;
+	const uint32_t id = (uint32_t)json_number(host, "id");
+	json_t *below = NULL;
+
+	for (size_t i = 0; i < bundle->nr_revoked && !below; i++)
+		if (bundle->revoked[i].host == id && bundle->revoked[i].below != REVOKED_FOR_GOOD)
+			below = json_integer((json_int_t)bundle->revoked[i].below);
+	return json_pack("{s:s, s:s, s:b, s:o*}", "name", json_text_or(host, "name", ""), "state",
+			 trust_bundle_forgets(bundle, id) ? "forgotten"
+			 : trust_bundle_bans(bundle, id)  ? "revoked"
+							  : "admitted",
+			 "operator", (int)(json_number(host, "roles") & ROLE_OPERATOR),
+			 "revoked_below", below);
+}
+
+/* Law I8: appends what the history lacks. The next command of the CA repeats what has failed. */
+static void record_hosts(const struct authority *authority)
+{
+	const json_t *host;
+	size_t i;
+
+	json_array_foreach (authority->records ? authority_hosts(authority) : NULL, i, host) {
+		_cleanup_json_ json_t *content = host_decisions(authority, host), *old = NULL,
+				      *done = NULL;
+		char id[24];
+
+		snprintf(id, sizeof(id), "%lld", json_number(host, "id"));
+		old = json_copy(
+			json_object_get(json_object_get(authority->records, id), "content"));
+		json_object_del(old, "certificate");
+		json_object_del(old, "join_by");
+		if (json_equal(content, old))
+			continue;
+		json_object_set(content, "certificate", json_object_get(host, "certificate"));
+		json_object_set(content, "join_by", json_object_get(host, "join_by"));
+		done = ask_dfwsyncd(authority, "history-append",
+				    json_pack("{s:s, s:s, s:s, s:O}", "kind", "host", "key", id,
+					      "who", audit_user(), "content", content));
+		if (!done) {
+			complain("note: the history lacks this change until this host is an "
+				 "operator and runs `cluster renew`");
+			return;
+		}
+		json_object_set_new(authority->records, id, json_pack("{s:O}", "content", content));
+	}
+}
+
+/* Law G6, for a CA that an earlier release has made. */
+static enum exit_status record_common_members(const struct authority *authority)
+{
+	_cleanup_json_ json_t *names = json_array();
+	const json_t *host;
+	size_t i;
+
+	if (json_object_get(authority->hosts, "members") || !authority->known ||
+	    !(json_number(find_by_id(authority, json_number(authority->hosts, "holder")), "roles") &
+	      ROLE_OPERATOR))
+		return EXIT_DONE;
+	json_array_foreach (authority_hosts(authority), i, host)
+		if (authority_known(authority, host) && !authority_revoked(authority, host))
+			json_array_append(names, json_object_get(host, "name"));
+	if (takealong_members(authority->call, names)) {
+		json_object_set_new(authority->hosts, "members", json_true());
+		return keep_hosts(authority);
+	}
+	complain("note: a new host gets the blocks and members of groups from before the upgrade "
+		 "only "
+		 "after `cluster renew` has reached all hosts in this release");
+	return EXIT_DONE;
+}
+
 enum exit_status authority_publish(struct authority *authority)
 {
 	enum exit_status status = keep_hosts(authority);
@@ -622,7 +757,8 @@ enum exit_status authority_publish(struct authority *authority)
 		return cluster_folder_failed(directory, r);
 	if (identity_stamp(directory) != stamp)
 		cluster_folder_changed(authority->call);
-	return EXIT_DONE;
+	record_hosts(authority);
+	return record_common_members(authority);
 }
 
 enum exit_status authority_revocation(int r)

@@ -22,6 +22,7 @@
  *	holder		the id of the host that has the CA
  *	copied		true: the next new host skips ids (I1)
  *	restored	true: the holder was restored, and has met no other host since (I2)
+ *	members		true: the history has the members from before an upgrade (G6)
  *	hosts[].join_by	the deadline of an invitation that has not been used (I6)
  *	hosts[].renewed	true: dfwsyncd hands the certificate to its host
  *	hosts[].missed	the number of runs of `cluster renew` since the host was alive (I5)
@@ -43,6 +44,9 @@ struct authority {
 	/* The hosts that dfwsyncd knows with a valid certificate: {"ID": {"certificate", "alive",
 	 * "address"}}. NULL: it does not answer. */
 	json_t *known;
+	json_t *records;   /* the history's entries for hosts, by their ids (I8) */
+	bool sealed;	   /* this host has the seal of its trust bundle (L8) */
+	uint32_t revoking; /* the host that this command revokes for good */
 };
 
 /* Creates a CA, with a trust bundle that trusts its key. Fails if a CA exists. */
@@ -80,10 +84,10 @@ enum exit_status authority_certificate(const struct authority *authority, const 
 				       struct certificate *certificate);
 /* Fails on a host that was restored and has met no other, unless --force is given (I2). */
 enum exit_status authority_may_sign(const struct authority *authority);
-/* Signs and saves the trust bundle after a change. */
+/* Seals the history, and signs and saves the trust bundle after a change. */
 enum exit_status authority_sign_trust_bundle(struct authority *authority);
 /* Saves hosts.json, and puts the trust bundle and the renewed certificates into the cluster folder.
- * dfwsyncd hands them on. */
+ * dfwsyncd hands them on. Records the hosts in the history. */
 enum exit_status authority_publish(struct authority *authority);
 /* Explains the result of trust_bundle_revoke() or trust_bundle_forget(). */
 enum exit_status authority_revocation(int r);

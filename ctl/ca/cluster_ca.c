@@ -353,6 +353,7 @@ static enum exit_status end_membership(const struct invocation *call, bool forge
 			 name);
 		return EXIT_INPUT;
 	}
+	authority->revoking = old ? 0 : id;
 	if (host)
 		status = authority_revocation(
 			forget ? trust_bundle_forget(&authority->trust_bundle, id)

@@ -18,7 +18,7 @@ struct renewal {
 	uint64_t now;
 	bool may_expire;	   /* this host hears most others, so it can tell which are away */
 	uint64_t limit;		   /* the trust bundle's time must not pass it */
-	bool revoked;		   /* the trust bundle has a new revocation */
+	bool revoked;		   /* the trust bundle has a revocation that is new, or unsealed */
 	json_t *renewed, *expired; /* names */
 };
 
@@ -129,6 +129,7 @@ static enum exit_status renew_due(struct renewal *renewal)
 		return EXIT_UNREACHABLE;
 	}
 	renewal->may_expire = hears_most(authority);
+	renewal->revoked = authority->trust_bundle.nr_revoked && !authority->sealed;
 	json_array_foreach (authority_hosts(authority), i, host)
 		if (status == EXIT_DONE && !authority_revoked(authority, host))
 			status = look_after_host(renewal, host);

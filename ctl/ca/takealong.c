@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include "api/control/request.h"
+#include "api/model/state_file.h"
 #include "api/ops/history.h"
 #include "api/ops/instance.h"
 #include "cluster_folder.h"
@@ -10,8 +11,6 @@
 #include "json.h"
 #include "log.h"
 #include "takealong.h"
-
-#define GENERATIONS 11 /* other hosts fetch no older ones (P9) */
 
 enum exit_status takealong_check(const struct invocation *call, json_t **policy)
 {
@@ -65,8 +64,8 @@ static enum exit_status bring_generations(const struct invocation *call, json_in
 {
 	enum exit_status status = EXIT_DONE;
 
-	for (json_int_t at = first - 1; status == EXIT_DONE && at > 0 && at >= first - GENERATIONS;
-	     at--) {
+	for (json_int_t at = first - 1;
+	     status == EXIT_DONE && at > 0 && at > first - CONTROL_POLICY_HISTORY; at--) {
 		_cleanup_json_ json_t *bundle = NULL;
 		char file[48];
 
@@ -79,43 +78,90 @@ static enum exit_status bring_generations(const struct invocation *call, json_in
 	return status;
 }
 
-/* Adds the group's added members again, which records them. Those with one end go together. */
-static enum exit_status bring_members(const struct invocation *call, const char *group)
+/* Returns the result of an operation on one host without a complaint, or NULL. */
+static json_t *ask_one_host(const struct invocation *call, const char *host, const char *name,
+			    json_t *arguments)
 {
-	_cleanup_json_ json_t *members = NULL, *by_end = json_object();
-	enum exit_status status =
-		call_operation(call, "group-show", json_pack("{s:s}", "name", group), &members);
+	_cleanup_json_ json_t *reply = NULL;
+
+	dfw_call(&(struct dfw_context){.instance = call->instance, .host = host, .local = !host},
+		 name, arguments, &reply);
+	return json_incref(json_object_get(reply, "result"));
+}
+
+/* Returns {member: seconds left, or -1} for the added members that `host` has, and `common` too
+ * unless it is NULL. Takes the reference of `common`. NULL: the host does not answer. */
+static json_t *common_members(const struct invocation *call, const char *host, const char *group,
+			      json_t *common)
+{
+	_cleanup_json_ json_t *rows =
+		ask_one_host(call, host, "group-show", json_pack("{s:s}", "name", group));
+	json_t *members = rows ? json_object() : NULL, *row;
+	size_t i;
+
+	json_array_foreach (rows, i, row) {
+		const char *member = json_text_or(row, "member", "");
+		const json_t *left = json_object_get(row, "left_s"),
+			     *other = json_object_get(common, member);
+		json_int_t seconds = json_is_integer(left) ? json_integer_value(left) : -1;
+
+		if (other && (uint64_t)json_integer_value(other) < (uint64_t)seconds)
+			seconds = json_integer_value(other);
+		if (json_is_true(json_object_get(row, "added")) && seconds && (other || !common))
+			json_object_set_new(members, member, json_integer(seconds));
+	}
+	json_decref(common);
+	return members;
+}
+
+/* Adds the members that this host and all `hosts` have again, which records them. Those with one
+ * end go together. */
+static bool bring_group(const struct invocation *call, const char *group, const json_t *hosts)
+{
+	_cleanup_json_ json_t *members = common_members(call, NULL, group, NULL),
+			      *by_end = json_object();
 	const char *key;
 	json_t *one;
 	size_t i;
 
-	json_array_foreach (members, i, one) {
-		json_t *left = json_object_get(one, "left_s");
+	json_array_foreach (hosts, i, one)
+		if (members)
+			members = common_members(call, json_string_value(one), group, members);
+	json_object_foreach (members, key, one) {
 		char end[24];
 
-		if (!json_is_true(json_object_get(one, "added")) ||
-		    (json_is_integer(left) && !json_integer_value(left)))
-			continue;
-		snprintf(end, sizeof(end), "%lld", json_integer_value(left));
+		snprintf(end, sizeof(end), "%lld", json_integer_value(one));
 		if (!json_object_get(by_end, end))
 			json_object_set_new(by_end, end,
 					    json_pack("{s:s, s:[], s:O*}", "name", group, "members",
 						      "seconds",
-						      json_is_integer(left) ? left : NULL));
-		json_array_append(json_object_get(json_object_get(by_end, end), "members"),
-				  json_object_get(one, "member"));
+						      json_integer_value(one) > 0 ? one : NULL));
+		json_array_append_new(json_object_get(json_object_get(by_end, end), "members"),
+				      json_string(key));
 	}
 	json_object_foreach (by_end, key, one)
-		status = status ?: call_for_effect(call, "group-add", json_incref(one));
-	return status;
+		if (call_for_effect(call, "group-add", json_incref(one)) != EXIT_DONE)
+			return false;
+	return members;
+}
+
+bool takealong_members(const struct invocation *call, const json_t *hosts)
+{
+	_cleanup_json_ json_t *groups = ask_one_host(call, NULL, "group-list", NULL);
+	const json_t *group;
+	bool all = groups;
+	size_t i;
+
+	json_array_foreach (groups, i, group)
+		all = all && (!json_number(group, "added") ||
+			      bring_group(call, json_text(group, "name"), hosts));
+	return all;
 }
 
 enum exit_status takealong(const struct invocation *call, json_t *policy, json_int_t *generation)
 {
-	_cleanup_json_ json_t *result = NULL, *groups = NULL;
+	_cleanup_json_ json_t *result = NULL;
 	enum exit_status status;
-	const json_t *group;
-	size_t i;
 
 	if (!policy)
 		return EXIT_DONE;
@@ -131,10 +177,7 @@ enum exit_status takealong(const struct invocation *call, json_t *policy, json_i
 		return status;
 	}
 	*generation = json_number(result, "generation");
-	status = call_operation(call, "group-list", NULL, &groups);
-	json_array_foreach (groups, i, group)
-		if (status == EXIT_DONE && json_number(group, "added"))
-			status = bring_members(call, json_text(group, "name"));
+	status = takealong_members(call, NULL) ? EXIT_DONE : EXIT_FAILED;
 	if (status != EXIT_DONE)
 		complain("other hosts may lack this host's blocks and added members: add them "
 			 "again");

@@ -4,8 +4,7 @@
 #define PER_PROCESS _Thread_local
 #include <sys/stat.h>
 
-#include "dfwd_cluster.h"
-#include "dfwd_ctl.h"
+#include "dfwd_forge.h"
 
 #define DAY 86400
 
@@ -46,6 +45,13 @@ static void test_expiry(void)
 {
 	TEST("nothing expires while the CA is away, even by wrong clocks")
 	{
+		_cleanup_free_ char *file = host_text("%s/invitation", hosts[2].folder);
+
+		on(0);
+		CHECK(say(ctl_to(file, host_text("cluster invite h2 --operator"))));
+		on(2);
+		CHECK(say(ctl("cluster join %s", file)) && does("block 10.77.0.21"));
+		poll(NULL, 0, 1000);
 		syncd_falls(0);
 		syncd_falls(2);
 		set_days(1, 1000);
@@ -74,6 +80,7 @@ static void test_expiry(void)
 		syncd_falls(2);
 		set_days(0, 500);
 		CHECK(shows("-j cluster renew", "{'renewed':['h0','h1'],'expired':[]}"));
+		poll(NULL, 0, 5000); /* h1 takes its new certificate */
 		CHECK(skips_runs(165) && shows("cluster renew", "no certificate is due"));
 	}
 	TEST("a host that stays away expires, is refused and named, and its vports stay")
@@ -83,6 +90,14 @@ static void test_expiry(void)
 		on(1);
 		CHECK(shows("cluster status", "h2 * dead * its certificate has expired"));
 		CHECK(shows("vport list", "vm3"));
+	}
+	TEST("its earlier decisions hold, and no host takes a later one")
+	{
+		syncd_falls(1);
+		CHECK(forges(2, 1, block_of(22)));
+		syncd_rises(1);
+		CHECK(reaches(22, 1, 7000) && !reaches(21, 1, 7000));
+		CHECK(shows("-j cluster status", "{'hosts':[{},{'history_lags':false},{}]}"));
 	}
 	TEST("cluster renew NAME lets it in again")
 	{
@@ -105,10 +120,63 @@ static void test_restored(void)
 	}
 }
 
+static json_int_t id_in_ca(size_t index)
+{
+	_cleanup_json_ json_t *ca = json_load_file("/var/lib/dfw/t/ca/hosts.json", 0, NULL);
+
+	return json_number(json_array_get(json_object_get(ca, "hosts"), index), "id");
+}
+
+static void test_recorded(void)
+{
+	TEST("an old copy of the CA learns from the history of a host that has never joined")
+	{
+		_cleanup_json_ json_t *old =
+			json_load_file("/var/lib/dfw/t/ca/hosts.json", 0, NULL);
+		json_int_t id;
+
+		CHECK(does("cluster invite h3") && (id = id_in_ca(3)) > 3);
+		CHECK(json_dump_file(old, "/var/lib/dfw/t/ca/hosts.json", 0) == 0);
+		CHECK(does("cluster invite h4"));
+		CHECK(id_in_ca(3) == id && id_in_ca(4) > id);
+	}
+	TEST("audit shows admissions and revocations while the CA's host is away, and its gap")
+	{
+		syncd_falls(0);
+		on(1);
+		CHECK(fails("audit --match h3", 4, "h0 *@* history-host done*h3*admitted"));
+		CHECK(fails("audit --match h2", 4, "history-host done*h2*revoked"));
+		CHECK(fails("audit", 4, "host h0: is down; its changes are missing"));
+		syncd_rises(0);
+	}
+}
+
+static void test_upgraded(void)
+{
+	TEST("the blocks that all hosts had before an upgrade enter the history, and no others")
+	{
+		_cleanup_json_ json_t *ca = json_load_file("/var/lib/dfw/t/ca/hosts.json", 0, NULL);
+
+		CHECK(does("block --local 10.77.0.23 10.77.0.24") &&
+		      does("block --host h1 10.77.0.23"));
+		CHECK(does("cluster renew") && does("unblock --local 10.77.0.23") &&
+		      dfwd_restarts());
+		poll(NULL, 0, 3000);
+		CHECK(reaches(23, 1, 7000) && does("block --local 10.77.0.23"));
+		CHECK(json_object_del(ca, "members") == 0 &&
+		      json_dump_file(ca, "/var/lib/dfw/t/ca/hosts.json", 0) == 0);
+		CHECK(does("cluster renew") && does("unblock --local 10.77.0.23 10.77.0.24") &&
+		      dfwd_restarts());
+		CHECK(soon_reaches(23, 1, 7000, false) && reaches(24, 1, 7000));
+	}
+}
+
 int main(void)
 {
 	cluster_begin();
 	test_expiry();
 	test_restored();
+	test_recorded();
+	test_upgraded();
 	return cluster_end();
 }

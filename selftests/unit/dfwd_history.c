@@ -1,12 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks that hosts catch up on the cluster's decisions after an absence, a restore, a fork or a
  * damaged file. h0 and h1 are operators. This test is built only as world_history. */
-#include <sodium.h>
+#include "dfwd_forge.h"
 
-#include "dfwd_cluster.h"
-#include "dfwd_ctl.h"
-
-#define GUESTS "group guests { }\nguest: allow in from guests service tcp 80\n"
+#define PAGE_BYTES (256 << 10)
+#define GUESTS	   "group guests { }\nguest: allow in from guests service tcp 80\n"
 
 static const char *const sync_files[] = {"history", "manifest", "life"};
 
@@ -343,6 +341,19 @@ static void test_planted(void)
 		start_on(2);
 		CHECK(in_step());
 	}
+	TEST("a host stops fetching from a member that sends only such entries")
+	{
+		stop_on(2);
+		CHECK(plants_blocks(3000, 27));
+		start_on(2);
+		CHECK(soon_shows_on(0, "{'hosts':[{},{},{'history_lags':true}]}"));
+		poll(NULL, 0, 3000);
+		CHECK(number_of("-j cluster status", "entries_refused") < 2000);
+		stop_on(2);
+		CHECK(unlink("/var/lib/dfw/t/sync/history") == 0);
+		start_on(2);
+		CHECK(in_step());
+	}
 	TEST("a long history gets a checkpoint on all hosts, and keeps its blocks")
 	{
 		stop_on(0);
@@ -352,6 +363,43 @@ static void test_planted(void)
 		for (int i = 0; i < HOSTS; i++)
 			CHECK(soon_shows_on(i, "{'entries':2049,'generation':16}"));
 		CHECK(in_step() && all_decide(22, 7000, false) && all_decide(20, 7013, true));
+	}
+}
+
+static void test_long_absence(void)
+{
+	TEST("a host that was away gets as many generations as the others keep")
+	{
+		stop_on(2);
+		CHECK(soon_shows_on(0, "{'hosts':[{},{},{'state':'dead'}]}"));
+		for (int port = 7100; port < 7120; port++)
+			CHECK(opens_port(0, port, ""));
+		start_on(2);
+		CHECK(soon_shows("policy show 17", "7100") && in_step());
+	}
+	TEST("a history arrives although its transfer takes minutes")
+	{
+		_cleanup_free_ char *text = host_text("%0*d", PAGE_BYTES, 0);
+		int rounds = 0;
+
+		for (int i = 0; i < HOSTS; i++)
+			stop_on(i);
+		for (int i = 0; i < 30; i++)
+			CHECK(forges(0, 0, json_pack("{s:i, s:s}", "number", i, "text", text)));
+		CHECK(forges(0, 0, block_of(29)));
+		start_on(0);
+		start_on(2);
+		for (; rounds < 400 && reaches(29, 3, 7000); rounds++) {
+			poll(NULL, 0, 1);
+			kill(syncds[0], SIGSTOP);
+			poll(NULL, 0, 2500);
+			kill(syncds[0], SIGCONT);
+		}
+		printf("# %d rounds\n", rounds);
+		CHECK(rounds > 25 && rounds < 400);
+		start_on(1);
+		on(0);
+		CHECK(in_step());
 	}
 }
 
@@ -385,6 +433,8 @@ int main(void)
 	test_damage();
 	test_theft();
 	test_planted();
+	if (getenv("DFW_LONG")) /* selftests/long/in_full.sh */
+		test_long_absence();
 	test_revocation();
 	return cluster_end();
 }

@@ -102,6 +102,9 @@ int syncd_cluster_certificates(struct syncd *d, struct control_call *call, const
 	if (sync_member(d->cluster.sync, d->cluster.host, &self) == 0)
 		add_member_certificate(&list, &self);
 	sync_each_member(d->cluster.sync, add_member_certificate, &list);
-	control_done(call, json_pack("{s:o}", "hosts", list.hosts));
+	control_done(call,
+		     json_pack("{s:o, s:o, s:b}", "hosts", list.hosts, "records",
+			       json_copy((json_t *)history_records(d, "host")) ?: json_object(),
+			       "sealed", d->history.sealed != NULL));
 	return 0;
 }

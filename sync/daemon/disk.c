@@ -10,6 +10,7 @@
 #include "api/control/control.h"
 #include <sodium.h>
 
+#include "api/model/state_file.h"
 #include "file.h"
 #include "log.h"
 #include "sync/daemon/daemon.h"
@@ -264,6 +265,10 @@ const uint8_t *disk_object_get(struct disk *disk, const struct digest *name, uin
 	return found.bytes;
 }
 
+/* As many as dfwd keeps generations, and some that never became active. A host that fetches missed
+ * ones stores them after the active one, which must still be among these. */
+#define OBJECTS_KEPT (CONTROL_POLICY_HISTORY + DISK_OBJECTS)
+
 struct old_object {
 	char name[DIGEST_TEXT_LEN];
 	struct timespec at;
@@ -282,7 +287,7 @@ static int newest_stored_first(const void *a, const void *b)
 /* Deletes the oldest objects. It runs after each put, so a bounded list holds them all. */
 static void trim_disk(const struct disk *disk)
 {
-	struct old_object objects[4 * DISK_OBJECTS];
+	struct old_object objects[2 * OBJECTS_KEPT];
 	char path[PATH_MAX];
 	DIR *dir = opendir(disk_path(disk, "objects", path));
 	struct dirent *entry;
@@ -300,7 +305,7 @@ static void trim_disk(const struct disk *disk)
 		objects[nr++].at = stat.st_mtim;
 	}
 	qsort(objects, nr, sizeof(objects[0]), newest_stored_first);
-	while (nr > DISK_OBJECTS)
+	while (nr > OBJECTS_KEPT)
 		unlinkat(dirfd(dir), objects[--nr].name, 0);
 	closedir(dir);
 }

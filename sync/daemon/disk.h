@@ -21,7 +21,7 @@ struct syncd;
  *	registry	the other hosts and their entries, see registry_file.h
  */
 
-#define DISK_OBJECTS 16 /* the newest are kept, which include the manifest's */
+#define DISK_OBJECTS 16 /* in memory */
 
 struct disk_object {
 	struct digest name;

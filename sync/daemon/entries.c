@@ -13,7 +13,7 @@
 
 /* ---- One entry ------------------------------------------------------------------------------- */
 
-static bool is_kind(const json_t *entry, const char *kind)
+bool entry_is_kind(const json_t *entry, const char *kind)
 {
 	return strcmp(json_text(entry, "kind"), kind) == 0;
 }
@@ -34,7 +34,7 @@ static bool is_well_formed(const json_t *json)
 	if (!json_is_array(parents) || !json_text(json, "kind") || json_number(json, "host") < 1 ||
 	    json_number(json, "clock") < 1 || json_number(json, "clock") > CLOCK_MOST)
 		return false;
-	return !is_kind(json, "members") ||
+	return !entry_is_kind(json, "members") ||
 	       (json_text(content_of(json), "group") && json_text(content_of(json), "members"));
 }
 
@@ -148,7 +148,7 @@ static void fold_members(struct entries *set, json_t *entry, bool notes)
 	}
 }
 
-static json_t *names_as_keys(json_t *object, const json_t *names)
+json_t *names_as_keys(json_t *object, const json_t *names)
 {
 	const json_t *name;
 	size_t i;
@@ -156,6 +156,19 @@ static json_t *names_as_keys(json_t *object, const json_t *names)
 	json_array_foreach (names, i, name)
 		json_object_set_new(object, json_string_value(name), json_true());
 	return object;
+}
+
+/* Law L6: a checkpoint covers no clock from its own on, whatever it says. */
+static json_t *covered_by(const json_t *checkpoint)
+{
+	const json_int_t last = json_number(checkpoint, "clock") - 1;
+	json_t *covers = json_object(), *clock;
+	const char *host;
+
+	json_object_foreach (json_object_get(content_of(checkpoint), "covers"), host, clock)
+		json_object_set_new(covers, host,
+				    json_integer(sooner_of(json_integer_value(clock), last)));
+	return covers;
 }
 
 static void fold_entry(struct entries *set, json_t *entry, bool notes)
@@ -175,13 +188,13 @@ static void fold_entry(struct entries *set, json_t *entry, bool notes)
 		json_object_set(records, key, entry);
 		set->record_changes++;
 	}
-	if (is_kind(entry, "members"))
+	if (entry_is_kind(entry, "members"))
 		fold_members(set, entry, notes);
-	if (is_kind(entry, "checkpoint"))
+	if (entry_is_kind(entry, "checkpoint"))
 		json_array_append_new(set->checkpoints,
-				      json_pack("{s:s, s:O?, s:o}", "name", name, "covers",
-						json_object_get(content_of(entry), "covers"),
-						"keeps", names_as_keys(json_object(), parents)));
+				      json_pack("{s:s, s:o, s:o}", "name", name, "covers",
+						covered_by(entry), "keeps",
+						names_as_keys(json_object(), parents)));
 }
 
 static void forget_state(struct entries *set)
@@ -223,6 +236,8 @@ static bool is_dropped(const struct entries *set, const json_t *entry)
 	char key[24];
 	size_t i;
 
+	if (strcmp(json_text(entry, "name"), set->seal) == 0)
+		return false;
 	json_array_foreach (set->checkpoints, i, checkpoint)
 		if (json_number(entry, "clock") <=
 			    json_number(json_object_get(checkpoint, "covers"),
@@ -253,21 +268,31 @@ static void note_differences(struct entries *set, json_t *before)
 	}
 }
 
-static void drop_ended(struct entries *set)
+bool entries_lack(const struct entries *set, const json_t *entry)
+{
+	return !json_object_get(set->names, json_text(entry, "name")) && !is_dropped(set, entry);
+}
+
+void entries_drop(struct entries *set,
+		  bool (*is_void)(void *data, const struct history_entry *entry), void *data)
 {
 	_cleanup_json_ json_t *before = json_incref(set->members);
 	size_t nr = 0;
 
 	for (size_t i = 0; i < set->nr; i++) {
-		if (!is_dropped(set, set->list[i].json)) {
+		if (!is_dropped(set, set->list[i].json) &&
+		    !(is_void && is_void(data, &set->list[i]))) {
 			set->list[nr++] = set->list[i];
 			continue;
 		}
 		set->bytes -= strlen(set->list[i].line);
 		history_entry_free(&set->list[i]);
 	}
-	set->kept = set->nr = nr;
-	set->kept_bytes = set->bytes;
+	if (nr == set->nr)
+		return;
+	set->nr = nr;
+	set->changes++;
+	set->record_changes++;
 	fold_anew(set);
 	note_differences(set, before);
 }
@@ -275,15 +300,16 @@ static void drop_ended(struct entries *set)
 int entries_add(struct entries *set, struct history_entry *entry)
 {
 	_cleanup_(history_entry_free) struct history_entry own = *entry;
-	const bool checkpoint = is_kind(own.json, "checkpoint");
+	const bool checkpoint = entry_is_kind(own.json, "checkpoint");
 	size_t at = set->nr;
 
 	*entry = (struct history_entry){};
 	if (!set->names)
 		fold_anew(set);
-	if (json_object_get(set->names, json_text(own.json, "name")) || is_dropped(set, own.json))
+	if (!entries_lack(set, own.json))
 		return 0;
-	if (!checkpoint && (set->nr >= ENTRIES_MOST || set->bytes >= ENTRIES_BYTES))
+	if (!checkpoint && strcmp(json_text(own.json, "name"), set->seal) != 0 &&
+	    (set->nr >= ENTRIES_MOST || set->bytes >= ENTRIES_BYTES))
 		return -ENOSPC;
 	if (ARRAY_GROW(&set->list, set->nr, &set->capacity, 64) < 0)
 		return -ENOMEM;
@@ -295,8 +321,11 @@ int entries_add(struct entries *set, struct history_entry *entry)
 	set->changes++;
 	own = (struct history_entry){};
 	fold_entry(set, set->list[at].json, true);
-	if (checkpoint)
-		drop_ended(set);
+	if (checkpoint) {
+		entries_drop(set, NULL, NULL);
+		set->kept = set->nr;
+		set->kept_bytes = set->bytes;
+	}
 	return 1;
 }
 
@@ -431,10 +460,10 @@ static void keep_recent(const struct entries *set, json_t *keeps)
 	for (size_t back = 0; back < set->nr; back++) {
 		const struct history_entry *entry = &set->list[set->nr - 1 - back];
 
-		if (is_kind(entry->json, "checkpoint"))
+		if (entry_is_kind(entry->json, "checkpoint"))
 			continue;
 		if ((back < ENTRIES_RECENT && bytes < BYTES_RECENT) ||
-		    (is_kind(entry->json, "policy") && policies++ < ENTRIES_POLICIES))
+		    (entry_is_kind(entry->json, "policy") && policies++ < ENTRIES_POLICIES))
 			keep_entry(keeps, entry->json);
 		bytes += strlen(entry->line);
 	}
@@ -468,9 +497,29 @@ json_t *entries_checkpoint(const struct entries *set, int64_t now, json_t **pare
 			keep_entry(keeps, entry);
 		if (key && json_object_get(keeps, json_text(entry, "name")))
 			keep_entry(keeps, json_object_get(records, key));
-		if (is_kind(entry, "members"))
+		if (entry_is_kind(entry, "members"))
 			keep_members(set, keeps, entry, now);
 	}
 	*parents = keys_as_names(keeps);
 	return json_pack("{s:o}", "covers", covers);
+}
+
+json_t *entries_seal(const struct entries *set, json_int_t revoked, int64_t now_ms)
+{
+	json_t *parents = json_array();
+	size_t nr = 0, bytes = 0;
+
+	for (size_t i = 0; i < set->nr; i++) {
+		const struct history_entry *entry = &set->list[i];
+
+		/* A thief leaves neither a full history, nor a checkpoint of the future. */
+		if (json_number(entry->json, "host") == revoked &&
+		    (++nr > (size_t)ENTRIES_MOST / 4 * 3 ||
+		     (bytes += strlen(entry->line)) > (size_t)ENTRIES_BYTES / 4 * 3 ||
+		     (entry_is_kind(entry->json, "checkpoint") && entry->clock > now_ms)))
+			continue;
+		if (!entry_is_kind(entry->json, "seal"))
+			json_array_append(parents, json_object_get(entry->json, "name"));
+	}
+	return parents;
 }

@@ -7,11 +7,12 @@
 #include "sync/messages.h"
 
 /*
- * The entries of the history, and the state that follows from them. There is no I/O here. See L1-L7
+ * The entries of the history, and the state that follows from them. There is no I/O here. See L1-L9
  * in docs/sync-design.md.
  *
  * On disk and between hosts an entry is one line, "NAME SIGNATURE TEXT". NAME is the hash of the
- * rest. TEXT is JSON: {"parents", "clock", "host", "where", "who", "at", "kind", "key", "content"}.
+ * rest. TEXT is JSON: {"parents", "clock", "host", "serial", "where", "who", "at", "kind", "key",
+ * "content"}. "serial" is that of the author's certificate.
  */
 
 #define ENTRIES_RECENT	 2048 /* a checkpoint keeps so many of the newest, obsolete or not */
@@ -44,6 +45,7 @@ struct entries {
 	json_t *members;	 /* {group: {member: the newest entry}} */
 	/* {group: {member: whether it was permanent}}: changes that the caller has not taken yet */
 	json_t *changed;
+	char seal[ENTRY_NAME_LEN + 1]; /* the caller sets it: this entry always stays (L8) */
 };
 
 /* Reads a line without its newline. It checks the name and the form, but not the signature. Returns
@@ -54,12 +56,20 @@ int history_entry_make(const char *signature, const char *text, struct history_e
 void history_entry_free(struct history_entry *entry);
 /* Whether an entry of the kind "members" adds them, and their time has not ended by `now`. */
 bool members_entry_holds(const json_t *entry, int64_t now);
+bool entry_is_kind(const json_t *entry, const char *kind);
+/* Adds the strings of the array `names` to the keys of `object`, and returns that. */
+json_t *names_as_keys(json_t *object, const json_t *names);
 /* Returns object[key], which is made if it is missing. NULL: no memory. */
 json_t *json_branch(json_t *object, const char *key);
 
 /* Adds the entry, and takes its contents in any case. Returns 1; 0 if the set has it already, or a
  * checkpoint has ended it; -ENOSPC if the set is full; or -ENOMEM. */
 int entries_add(struct entries *set, struct history_entry *entry);
+/* Is the entry new, and has no checkpoint ended it? */
+bool entries_lack(const struct entries *set, const json_t *entry);
+/* Removes the entries that a checkpoint has ended, and those that `is_void` names, if it is given. */
+void entries_drop(struct entries *set,
+		  bool (*is_void)(void *data, const struct history_entry *entry), void *data);
 void entries_free(struct entries *set);
 
 /* Returns one hash over all names. It is never zero. */
@@ -78,5 +88,8 @@ bool entries_want_checkpoint(const struct entries *set);
 /* Returns the content of a checkpoint, and sets *parents to the entries that stay. `now` is in
  * seconds since 1970. NULL: no memory. */
 json_t *entries_checkpoint(const struct entries *set, int64_t now, json_t **parents);
+/* Returns the parents of a seal (L8). `revoked` is the host that is being revoked, or 0. `now_ms`
+ * counts from 1970. */
+json_t *entries_seal(const struct entries *set, json_int_t revoked, int64_t now_ms);
 
 #endif

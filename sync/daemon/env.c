@@ -101,7 +101,11 @@ static int env_object_put(void *data, const struct digest *name, const uint8_t *
 static int env_policy_keep(void *data, const struct manifest *manifest, uint32_t writer)
 {
 	struct syncd *d = data;
+	const uint32_t ceiling = history_ceiling(d);
 
+	if (manifest->term > ceiling || manifest->active.number > ceiling ||
+	    manifest->prepared.number > ceiling)
+		return -ERANGE;
 	return disk_manifest_write(&d->disk, manifest, writer);
 }
 

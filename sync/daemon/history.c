@@ -14,14 +14,15 @@
 
 #define LOOK_MS	     1000
 #define PULL_MS	     5000  /* the timeout for one page */
-#define PAGES_MS     60000 /* and for all pages: only one host is asked at a time */
+#define SEAL_MS	     3000  /* the wait for the seal of a new trust bundle */
 #define REPULL_MS    10000 /* a host whose head stays different is asked again after this */
 #define ALONE_MS     15000 /* longer than other hosts take to find one that was dead (M4) */
 #define MEET_MS	     500   /* from meeting one host until the others are known */
 #define REWRITE_MS   5000
-#define PAGE_BYTES   (1U << 20)
-#define REFUSED_MOST 64 /* lines of a pull; after these no signature is checked */
-#define LISTED_MOST  10 /* members of an entry in history-list */
+#define PAGE_BYTES   (256U << 10)
+#define BAD_BYTES    (64U << 10) /* refused lines that end a pull; each counts 1 KiB more */
+#define CLOCK_SHIFT  18		 /* from the ceiling of terms to that of clocks */
+#define LISTED_MOST  10		 /* members of an entry in history-list */
 #define APPLIED_LINE "applied"
 #define BASE64	     sodium_base64_VARIANT_ORIGINAL
 
@@ -119,7 +120,7 @@ void history_mark_applied(struct syncd *d)
 		history->error[0] = '\0';
 }
 
-/* Adds the entries, and takes their contents. Returns 0, or the last error of entries_add(). */
+/* Adds the entries, the last one first, and takes their contents. Returns 0, or the last error of entries_add(). */
 static int keep_entries(struct syncd *d, struct history_entry *entries, size_t nr)
 {
 	struct history *history = &d->history;
@@ -128,14 +129,12 @@ static int keep_entries(struct syncd *d, struct history_entry *entries, size_t n
 	int r = 0;
 
 	for (size_t i = 0; i < nr; i++)
-		bytes += entries[i].line ? strlen(entries[i].line) + 1 : 0;
+		bytes += strlen(entries[i].line) + 1;
 	text = malloc(bytes + 1);
-	for (size_t i = 0; i < nr; i++) {
+	for (size_t i = nr; i-- > 0;) {
 		const size_t before = history->set.nr;
 		int length, added;
 
-		if (!entries[i].line)
-			continue;
 		length = text ? sprintf(text + used, "%s\n", entries[i].line) : 0;
 		added = entries_add(&history->set, &entries[i]);
 		r = added < 0 ? added : r;
@@ -160,45 +159,105 @@ static bool is_signed_entry(const struct syncd *d, const struct history_entry *e
 {
 	const char *signature = entry->line + ENTRY_NAME_LEN + 1;
 	const char *text = strchr(signature, ' ') + 1;
+	const json_int_t serial = json_number(entry->json, "serial");
 	uint8_t bytes[OPERATOR_SIGNATURE_MAX];
 	size_t nr;
 
-	return json_number(entry->json, "host") <= HOST_ID_MAX &&
+	return json_number(entry->json, "host") <= HOST_ID_MAX && serial > 0 &&
 	       sodium_base642bin(bytes, sizeof(bytes), signature, (size_t)(text - 1 - signature),
 				 NULL, &nr, NULL, BASE64) == 0 &&
-	       operator_verify(d, SIGNED_HISTORY, (uint32_t)json_number(entry->json, "host"), text,
-			       strlen(text), (struct slice){bytes, (uint16_t)nr}) == 0;
+	       operator_verify(d, SIGNED_HISTORY, (uint32_t)json_number(entry->json, "host"),
+			       (uint64_t)serial, text, strlen(text),
+			       (struct slice){bytes, (uint16_t)nr}) == 0;
+}
+
+uint32_t history_ceiling(const struct syncd *d)
+{
+	const uint64_t version = d->cluster.identity->trust_bundle.version;
+
+	return version < 15000 ? (1U << 28) + ((uint32_t)version << 18) : UINT32_MAX - 1;
+}
+
+/* Law L9. */
+static bool is_below_ceiling(const struct syncd *d, const struct history_entry *entry)
+{
+	const json_t *content = json_object_get(entry->json, "content");
+	const int64_t ceiling = history_ceiling(d);
+
+	return entry->clock <= ceiling << CLOCK_SHIFT && json_number(content, "term") <= ceiling &&
+	       json_number(content, "generation") <= ceiling;
+}
+
+static bool is_the_seal(const struct history *history, const struct history_entry *entry)
+{
+	return entry->line && strcmp(json_text(entry->json, "name"), history->set.seal) == 0;
+}
+
+/* Laws L2 and L8. `is_parent`: an entry that counts has this one as a parent. */
+static bool entry_counts(const struct syncd *d, const struct history_entry *entry, bool is_parent)
+{
+	const struct history *history = &d->history;
+	const json_int_t writer = json_number(json_object_get(entry->json, "content"), "writer");
+
+	if (is_the_seal(history, entry) ||
+	    json_object_get(history->sealed, json_text(entry->json, "name")))
+		return true;
+	if (!is_below_ceiling(d, entry))
+		return false;
+	if (!history->sealed)
+		return is_parent || is_signed_entry(d, entry);
+	return !entry_is_kind(entry->json, "seal") && !cluster_bans(d, (uint32_t)writer) &&
+	       is_signed_entry(d, entry);
+}
+
+static int64_t wall_clock_ms(void)
+{
+	struct timespec now;
+
+	clock_gettime(CLOCK_REALTIME, &now);
+	return now.tv_sec * 1000 + now.tv_nsec / 1000000;
+}
+
+/* Takes the references of `content` and `parents`. */
+static int sign_entry(struct syncd *d, const char *kind, const char *key, const char *who,
+		      json_t *content, json_t *parents, struct history_entry *entry)
+{
+	char at[32], signature[sodium_base64_ENCODED_LEN(OPERATOR_SIGNATURE_MAX, BASE64)];
+	const int64_t now_ms = wall_clock_ms();
+	uint8_t bytes[OPERATOR_SIGNATURE_MAX];
+	_cleanup_json_ json_t *json = NULL;
+	_cleanup_free_ char *text = NULL;
+	int r;
+
+	json = json_pack("{s:o*, s:o, s:I, s:I, s:I, s:s, s:s?, s:s, s:s, s:s*}", "content",
+			 content, "parents", parents, "clock",
+			 (json_int_t)entries_next_clock(&d->history.set, now_ms), "host",
+			 (json_int_t)d->cluster.host, "serial",
+			 (json_int_t)d->cluster.identity->certificate.serial, "where",
+			 d->cluster.config.name, "who", who, "at", time_text(now_ms / 1000, at),
+			 "kind", kind, "key", key);
+	text = json_dumps(json, JSON_COMPACT | JSON_SORT_KEYS);
+	if (!text)
+		return fail_errno(-ENOMEM, "the history");
+	sodium_bin2base64(signature, sizeof(signature), bytes,
+			  operator_sign(d, SIGNED_HISTORY, text, strlen(text), bytes), BASE64);
+	r = history_entry_make(signature, text, entry);
+	return r < 0 ? fail_errno(r, "an entry of the kind \"%s\"", kind) : 0;
 }
 
 /* Takes the references of `content` and `parents`. */
 static int append_entry(struct syncd *d, const char *kind, const char *key, const char *who,
 			json_t *content, json_t *parents)
 {
-	char at[32], signature[sodium_base64_ENCODED_LEN(OPERATOR_SIGNATURE_MAX, BASE64)];
-	uint8_t bytes[OPERATOR_SIGNATURE_MAX];
-	_cleanup_json_ json_t *json = NULL;
-	_cleanup_free_ char *text = NULL;
-	struct history_entry entry;
-	struct timespec now;
-	int r;
+	_cleanup_(history_entry_free) struct history_entry entry = {};
+	int r = sign_entry(d, kind, key, who, content, parents, &entry);
 
-	clock_gettime(CLOCK_REALTIME, &now);
-	json = json_pack("{s:o*, s:o, s:I, s:I, s:s, s:s?, s:s, s:s, s:s*}", "content", content,
-			 "parents", parents, "clock",
-			 (json_int_t)entries_next_clock(&d->history.set,
-							now.tv_sec * 1000 + now.tv_nsec / 1000000),
-			 "host", (json_int_t)d->cluster.host, "where", d->cluster.config.name,
-			 "who", who, "at", time_text(now.tv_sec, at), "kind", kind, "key", key);
+	if (r < 0)
+		return r;
 	if (!signatures_operator(d, d->cluster.host))
 		return fail(-EPERM, "only a host that is an operator may decide for the cluster");
-	text = json_dumps(json, JSON_COMPACT | JSON_SORT_KEYS);
-	if (!text)
-		return fail_errno(-ENOMEM, "the history");
-	sodium_bin2base64(signature, sizeof(signature), bytes,
-			  operator_sign(d, SIGNED_HISTORY, text, strlen(text), bytes), BASE64);
-	r = history_entry_make(signature, text, &entry);
-	if (r < 0)
-		return fail_errno(r, "an entry of the kind \"%s\"", kind);
+	if (!is_below_ceiling(d, &entry))
+		return fail(-ERANGE, "a host has used up the history's numbers: revoke that host");
 	r = keep_entries(d, &entry, 1);
 	return r < 0 ? fail(r, "%s", d->history.error) : 0;
 }
@@ -220,16 +279,14 @@ const json_t *history_records(const struct syncd *d, const char *kind)
 	return json_object_get(d->history.set.records, kind);
 }
 
-/* Law L2: the entries of a revoked certificate count only as ancestors of a valid one. */
+/* Law L2: without a seal, the entries of a revoked certificate need a valid child. */
 static void vouch_for_heads(struct syncd *d)
 {
 	struct history *history = &d->history;
-	const struct identity *identity = d->cluster.identity;
-	const uint64_t trust = identity->trust_bundle.version + identity->certificate.serial;
 
-	if (history->vouched == trust)
+	if (history->sealed || d->loop.now_ms < history->vouch_ms)
 		return;
-	history->vouched = trust;
+	history->vouch_ms = INT64_MAX;
 	for (size_t i = 0; i < history->set.nr; i++) {
 		const struct history_entry *entry = &history->set.list[i];
 
@@ -248,40 +305,137 @@ static void make_checkpoint(struct syncd *d)
 	append_entry(d, "checkpoint", NULL, NULL, content, parents);
 }
 
-/* ---- Pulling --------------------------------------------------------------------------------- */
+/* ---- The seal (L8) --------------------------------------------------------------------------- */
 
-/* Law L2. Children come first, since they vouch for their parents. */
-static void take_lines(struct syncd *d, const json_t *lines)
+static bool is_void_entry(void *data, const struct history_entry *entry)
+{
+	struct syncd *d = data;
+
+	if (entry_counts(d, entry, true))
+		return false;
+	if (entry_is_kind(entry->json, "policy") || entry_is_kind(entry->json, "takeover"))
+		d->history.voided_ms = d->loop.now_ms;
+	if (!entry_is_kind(entry->json, "seal"))
+		log_warning(
+			"a decision of host %s (%s, at %s) is void: it came after its revocation",
+			json_text_or(entry->json, "where", "?"), json_text(entry->json, "kind"),
+			json_text_or(entry->json, "at", "?"));
+	return true;
+}
+
+/* Judges all entries again. Other hosts may have some that a void checkpoint has dropped here. */
+static void apply_seal(struct syncd *d)
 {
 	struct history *history = &d->history;
-	const size_t nr = json_array_size(lines);
-	_cleanup_free_ struct history_entry *entries = calloc(nr + 1, sizeof(*entries));
-	_cleanup_json_ json_t *vouched = json_object(), *taken = json_object();
-	size_t refused = 0;
+	const json_t *seal = json_object_get(history->set.names, history->set.seal);
+	const size_t before = history->set.nr;
 
-	for (size_t i = entries ? nr : 0; i-- > 0;) {
-		const json_t *line = json_array_get(lines, i), *parent;
-		const char *text = json_string_value(line);
-		const size_t name = json_string_length(line) > ENTRY_NAME_LEN ? ENTRY_NAME_LEN : 0;
-		const bool ancestor = json_object_getn(vouched, text, name) ||
-				      json_object_getn(history->set.parents, text, name);
-		size_t k;
+	json_decref(history->sealed);
+	history->sealed =
+		seal ? names_as_keys(json_object(), json_object_get(seal, "parents")) : NULL;
+	entries_drop(&history->set, seal ? is_void_entry : NULL, d);
+	history->rewrite |= history->set.nr < before;
+	history->caught_up = false;
+	history->look_ms = d->loop.now_ms;
+	json_object_clear(history->pulled);
+	json_decref(TAKE_PTR(history->named));
+}
 
-		if (json_object_getn(history->set.names, text, name) ||
-		    json_object_getn(taken, text, name))
-			continue;
-		if ((!ancestor && refused >= REFUSED_MOST) ||
-		    history_entry_read(text, json_string_length(line), &entries[i]) < 0 ||
-		    !(ancestor || is_signed_entry(d, &entries[i]))) {
-			history_entry_free(&entries[i]);
-			refused++;
-			continue;
-		}
-		json_object_setn_new(taken, text, name, json_true());
-		json_array_foreach (json_object_get(entries[i].json, "parents"), k, parent)
-			json_object_set_new(vouched, json_string_value(parent), json_true());
+static void name_seal(struct syncd *d)
+{
+	const struct trust_bundle *bundle = &d->cluster.identity->trust_bundle;
+
+	sodium_bin2hex(d->history.set.seal, sizeof(d->history.set.seal), bundle->seal,
+		       sizeof(bundle->seal));
+}
+
+static void follow_trust(struct syncd *d)
+{
+	struct history *history = &d->history;
+	const struct identity *identity = d->cluster.identity;
+	const uint64_t trust = identity->trust_bundle.version + identity->certificate.serial;
+
+	if (history->trust == trust)
+		return;
+	history->trust = trust;
+	history->vouch_ms = d->loop.now_ms + SEAL_MS;
+	name_seal(d);
+	if (is_the_seal(history, &history->next_seal))
+		keep_entries(d, &history->next_seal, 1);
+	apply_seal(d);
+}
+
+/* Answers without a "name" if this host has not caught up, or lacks the last seal. In the second
+ * case it may lack entries that only that seal keeps. */
+int syncd_history_seal(struct syncd *d, struct control_call *call, const json_t *arguments)
+{
+	struct history *history = &d->history;
+	const json_int_t revoked = json_number(arguments, "revoked");
+	int r = cluster_ready(d);
+	bool learns;
+
+	if (r < 0)
+		return r;
+	learns = !history->caught_up && (!json_is_true(json_object_get(arguments, "force")) ||
+					 d->loop.now_ms < history->alone_ms + SEAL_MS);
+	history_entry_free(&history->next_seal);
+	if (!learns && (history->sealed || strspn(history->set.seal, "0") == ENTRY_NAME_LEN))
+		r = sign_entry(d, "seal", NULL, NULL, NULL,
+			       entries_seal(&history->set, revoked, wall_clock_ms()),
+			       &history->next_seal);
+	if (r == 0)
+		control_done(call, json_pack("{s:s*, s:b}", "name",
+					     json_text(history->next_seal.json, "name"), "learns",
+					     learns));
+	return r;
+}
+
+/* ---- Pulling --------------------------------------------------------------------------------- */
+
+/* Keeps a line until the pull is whole, if it counts and is new. Returns false if it is refused.
+ * Children come first, since they may vouch for their parents (L2). */
+static bool stage_line(struct syncd *d, const json_t *line)
+{
+	_cleanup_(history_entry_free) struct history_entry entry = {};
+	struct history *history = &d->history;
+	const json_t *parent, *named;
+	const char *name;
+	size_t i;
+
+	if (history_entry_read(json_string_value(line), json_string_length(line), &entry) < 0)
+		return false;
+	name = json_text(entry.json, "name");
+	named = json_object_get(history->named, name);
+	if (json_is_true(named) ||
+	    (!json_object_get(history->set.names, name) &&
+	     !entry_counts(d, &entry, named || json_object_get(history->set.parents, name))))
+		return false;
+	json_object_set_new(history->named, name, json_true());
+	if (!entries_lack(&history->set, entry.json))
+		return true;
+	json_array_foreach (json_object_get(entry.json, "parents"), i, parent)
+		if (!json_object_get(history->named, json_string_value(parent)))
+			json_object_set_new(history->named, json_string_value(parent),
+					    json_false());
+	if (is_the_seal(history, &entry)) {
+		keep_entries(d, &entry, 1);
+		apply_seal(d);
+		return true;
 	}
-	history->refused += refused + (entries && keep_entries(d, entries, nr) < 0);
+	if (ARRAY_GROW(&history->staged, history->nr_staged, &history->staged_capacity, 64) < 0)
+		return false;
+	history->staged[history->nr_staged++] = entry;
+	entry = (struct history_entry){};
+	return true;
+}
+
+static void forget_pull(struct history *history)
+{
+	while (history->nr_staged)
+		history_entry_free(&history->staged[--history->nr_staged]);
+	free(TAKE_PTR(history->staged));
+	json_decref(TAKE_PTR(history->named));
+	history->staged_capacity = history->good_bytes = history->bad_bytes = 0;
 }
 
 static const char *host_key(uint32_t host, char key[16])
@@ -293,20 +447,20 @@ static const char *host_key(uint32_t host, char key[16])
 static void end_pull(struct syncd *d, bool whole)
 {
 	struct history *history = &d->history;
+	const bool again = !history->named;
 	char key[16], head[DIGEST_TEXT_LEN];
 
-	if (whole) {
-		take_lines(d, history->lines);
+	if (whole && !again) {
+		history->refused += keep_entries(d, history->staged, history->nr_staged) < 0;
 		json_object_set_new(history->pulled, host_key(history->pulling, key),
 				    json_pack("{s:s, s:I}", "head",
 					      digest_format(&history->pulling_head, head),
 					      "again_ms", (json_int_t)d->loop.now_ms + REPULL_MS));
 	}
-	json_decref(TAKE_PTR(history->lines));
-	history->lines_bytes = 0;
+	forget_pull(history);
 	history->pulling = 0;
 	history->awaits = false;
-	history->look_ms = d->loop.now_ms + (whole ? 0 : LOOK_MS / 10);
+	history->look_ms = d->loop.now_ms + (whole || again ? 0 : LOOK_MS / 10);
 	loop_wake(&d->loop, history->look_ms);
 }
 
@@ -322,52 +476,60 @@ static void ask_page(struct syncd *d, const char *after)
 		end_pull(d, false);
 }
 
-/* The entries are taken only together, so that the set never has an entry without its parents. */
+/* Law L4. Each page but the last must be full of entries that count and have not come yet. So a
+ * host can neither fill this one's memory, nor hold it for longer than the history is large. */
 static void on_page(void *data, const struct query *query, json_t *answer)
 {
 	struct syncd *d = data;
 	struct history *history = &d->history;
 	json_t *lines = json_object_get(answer, "lines"), *line;
 	const char *after = json_text(answer, "more_after");
-	size_t i, bytes = 0;
-	bool texts = true; /* other values would escape the count of bytes */
+	const size_t before = history->good_bytes + history->bad_bytes;
+	size_t i;
 
 	json_array_foreach (lines, i, line) {
-		bytes += json_string_length(line) + 1;
-		texts &= json_is_string(line);
+		if (!history->named || history->bad_bytes >= BAD_BYTES)
+			break;
+		if (stage_line(d, line)) {
+			history->good_bytes += json_string_length(line);
+		} else {
+			history->bad_bytes += json_string_length(line) + 1024;
+			history->refused++;
+		}
 	}
-	history->lines_bytes += bytes;
-	if (query_status(query) < 0 || !texts || json_array_extend(history->lines, lines) < 0 ||
-	    (after && (bytes < PAGE_BYTES || d->loop.now_ms > history->pull_ends_ms)) ||
-	    json_array_size(history->lines) > (size_t)2 * ENTRIES_MOST ||
-	    history->lines_bytes > (size_t)2 * ENTRIES_BYTES)
+	if (query_status(query) < 0 || !json_is_array(lines) || !history->named ||
+	    history->nr_staged > (size_t)2 * ENTRIES_MOST ||
+	    history->good_bytes > (size_t)2 * ENTRIES_BYTES)
 		end_pull(d, false);
-	else if (after)
-		ask_page(d, after);
-	else
+	else if (!after || history->bad_bytes >= BAD_BYTES)
 		end_pull(d, true);
+	else if (history->good_bytes + history->bad_bytes < before + PAGE_BYTES)
+		end_pull(d, false);
+	else
+		ask_page(d, after);
 }
 
+/* Answers with the newest entries first. */
 int syncd_history_fetch(struct syncd *d, struct control_call *call, const json_t *arguments)
 {
 	const struct entries *set = &d->history.set;
 	const char *after = json_text(arguments, "after");
-	size_t at = entries_shared(set, json_object_get(arguments, "marks")), bytes = 0;
+	const size_t shared = entries_shared(set, json_object_get(arguments, "marks"));
+	size_t at = set->nr, bytes = 0;
 	json_t *lines;
 
 	if (after && !json_object_get(set->names, after))
 		return fail(-EAGAIN, "a checkpoint has ended that entry");
-	for (size_t i = at; after && i < set->nr; i++)
+	for (size_t i = 0; after && i < set->nr; i++)
 		if (strncmp(set->list[i].line, after, ENTRY_NAME_LEN) == 0)
-			at = i + 1;
+			at = i;
 	lines = json_array();
-	for (; at < set->nr && bytes < PAGE_BYTES; at++) {
-		json_array_append_new(lines, json_string(set->list[at].line));
+	while (at > shared && bytes < PAGE_BYTES) {
+		json_array_append_new(lines, json_string(set->list[--at].line));
 		bytes += strlen(set->list[at].line);
 	}
-	control_done(call,
-		     json_pack("{s:o, s:s*}", "lines", lines, "more_after",
-			       at < set->nr ? json_text(set->list[at - 1].json, "name") : NULL));
+	control_done(call, json_pack("{s:o, s:s*}", "lines", lines, "more_after",
+				     at > shared ? json_text(set->list[at].json, "name") : NULL));
 	return 0;
 }
 
@@ -437,8 +599,7 @@ static void compare_heads(struct syncd *d)
 	history->pulling = history->expected ?: survey.chosen;
 	history->awaits = history->expected;
 	history->expected = 0;
-	history->lines = json_array();
-	history->pull_ends_ms = d->loop.now_ms + PAGES_MS;
+	history->named = json_object();
 	sync_host_info(d->cluster.sync, history->pulling, &info);
 	history->pulling_head = info.head;
 	ask_page(d, NULL);
@@ -496,6 +657,7 @@ void history_turn(struct syncd *d)
 
 	if (!d->cluster.sync)
 		return;
+	follow_trust(d);
 	announce_head(d);
 	if (d->loop.now_ms >= history->look_ms)
 		compare_heads(d);
@@ -514,7 +676,9 @@ void history_start(struct syncd *d)
 
 	history->pulled = json_object();
 	history->alone_ms = d->cluster.config.nr_seeds ? d->loop.now_ms + ALONE_MS : 0;
+	name_seal(d);
 	read_history(d);
+	follow_trust(d);
 	history->headed = history->set.changes;
 	history->heads[0] = entries_head(&history->set);
 	sync_history_head(d->cluster.sync, &history->heads[0]);
@@ -526,7 +690,9 @@ void history_stop(struct syncd *d)
 
 	entries_free(&history->set);
 	json_decref(history->pulled);
-	json_decref(history->lines);
+	json_decref(history->sealed);
+	history_entry_free(&history->next_seal);
+	forget_pull(history);
 	*history = (struct history){.set = history->set};
 }
 
@@ -534,7 +700,7 @@ void history_stop(struct syncd *d)
 
 int syncd_history_append(struct syncd *d, struct control_call *call, const json_t *arguments)
 {
-	static const char *const own[] = {"checkpoint", "members", "policy", "takeover"};
+	static const char *const own[] = {"checkpoint", "members", "policy", "seal", "takeover"};
 	const char *kind = json_text(arguments, "kind");
 	int r;
 

@@ -27,12 +27,19 @@ struct history {
 	json_t *pulled;	  /* {host id: {"head", "again_ms"}}: the last pull that ended well */
 	uint32_t pulling; /* the host that is asked now; 0: none */
 	struct digest pulling_head;
-	json_t *lines; /* its answers so far */
-	size_t lines_bytes;
-	int64_t pull_ends_ms;
-	uint32_t expected; /* the host to ask next, see history_expect() */
-	bool awaits;	   /* the pull under way is from an expected host */
-	uint64_t vouched;  /* the trust bundle and certificate by which the heads were checked */
+	struct history_entry *staged; /* its new entries so far, the newest first */
+	size_t nr_staged, staged_capacity;
+	/* {name: whether it has come}: its entries and their parents. NULL: the pull is void. */
+	json_t *named;
+	size_t good_bytes, bad_bytes; /* of its lines */
+	uint32_t expected;	      /* the host to ask next, see history_expect() */
+	bool awaits;		      /* the pull under way is from an expected host */
+	/* Trust */
+	uint64_t trust;	  /* the trust bundle and certificate by which the entries were checked */
+	int64_t vouch_ms; /* when to vouch for the heads, if there is no seal */
+	json_t *sealed;	  /* {name: true}: the parents of the trust bundle's seal; NULL: not here */
+	struct history_entry next_seal; /* made for the CA; no trust bundle names it yet */
+	int64_t voided_ms; /* when a policy or takeover became void, until lineage.c resets it */
 	/* The file */
 	bool rewrite;  /* it lacks entries, or has some that a checkpoint has ended */
 	bool torn;     /* it may end within a line */
@@ -60,6 +67,8 @@ int history_append(struct syncd *d, const char *kind, const char *key, const cha
  * The result is valid until the next entry. */
 const json_t *history_records(const struct syncd *d, const char *kind);
 
+/* Returns the highest term and generation that may be used (L9). */
+uint32_t history_ceiling(const struct syncd *d);
 /* Does this host have all entries of all live hosts? */
 bool history_caught_up(const struct syncd *d);
 /* Does the host name another head than this one? A host of release 0.2 names none, and does not. */
@@ -72,6 +81,7 @@ void history_mark_applied(struct syncd *d);
 
 /* The operations of these names. */
 int syncd_history_append(struct syncd *d, struct control_call *call, const json_t *arguments);
+int syncd_history_seal(struct syncd *d, struct control_call *call, const json_t *arguments);
 int syncd_history_list(struct syncd *d, struct control_call *call, const json_t *arguments);
 int syncd_history_fetch(struct syncd *d, struct control_call *call, const json_t *arguments);
 

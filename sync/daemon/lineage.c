@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0
 #include <sodium.h>
 
+#include "api/model/state_file.h"
 #include "json.h"
 #include "log.h"
 #include "sync/daemon/daemon.h"
 
 #define STAND_IN_MS 3000 /* another operator waits this long for the writer's entry */
-#define SAVED_MOST  12	 /* generations that dfwd gets afterwards; fewer than DISK_OBJECTS */
 #define FETCH_MS    250
 #define FETCH_TRIES 40
 
@@ -233,6 +233,12 @@ static bool is_overruled(const struct lineage *lineage, const struct manifest *m
 	return entry_number(holding, "generation") > manifest->active.number;
 }
 
+/* Law P10: may the manifest come from a host after its revocation? */
+static bool is_doubted(const struct syncd *d, uint32_t writer)
+{
+	return d->history.voided_ms || (d->history.sealed && cluster_bans(d, writer));
+}
+
 static void follow_lineage(struct syncd *d)
 {
 	const json_t *holding = holding_policy(&d->lineage);
@@ -244,6 +250,15 @@ static void follow_lineage(struct syncd *d)
 	next = manifest;
 	next_writer = writer;
 	overruled = is_overruled(&d->lineage, &manifest);
+	if (holding && is_doubted(d, writer) &&
+	    (history_caught_up(d) || d->loop.now_ms >= d->history.voided_ms + STAND_IN_MS)) {
+		next = (struct manifest){.active = generation_of_entry(holding)};
+		next_writer = 0;
+		overruled = manifest.prepared.number ||
+			    next.active.number != manifest.active.number ||
+			    !digest_equal(&next.active.objects[0], &manifest.active.objects[0]);
+		d->history.voided_ms = 0;
+	}
 	if (overruled)
 		next.active = generation_of_entry(holding);
 	if (!d->cluster.config.etcd)
@@ -264,7 +279,8 @@ static void follow_lineage(struct syncd *d)
 /* ---- Recording ------------------------------------------------------------------------------- */
 
 /* A bundle of release 0.2 names neither its term nor its parent. */
-static void record_policy(struct syncd *d, const struct manifest *manifest, const char *object)
+static void record_policy(struct syncd *d, const struct manifest *manifest, uint32_t writer,
+			  const char *object)
 {
 	_cleanup_json_ json_t *bundle = stored_bundle(d, &manifest->active);
 	const json_int_t term = json_number(bundle, "term");
@@ -272,7 +288,8 @@ static void record_policy(struct syncd *d, const struct manifest *manifest, cons
 	if (!bundle)
 		return;
 	history_append(d, "policy", NULL, json_text(bundle, "who"),
-		       json_pack("{s:I, s:I, s:s, s:O*, s:O*, s:O*, s:O*}", "term",
+		       json_pack("{s:I, s:I, s:I, s:s, s:O*, s:O*, s:O*, s:O*}", "writer",
+				 (json_int_t)writer, "term",
 				 term > 0 && term < manifest->term
 					 ? term
 					 : (json_int_t)(manifest->term ?: 1),
@@ -327,6 +344,8 @@ static void record_manifest(struct syncd *d)
 	recorded = writer;
 	policy = manifest.active.number && !has_policy_entry(lineage, object);
 	takeover = term && !d->cluster.config.etcd && !highest_writer(d, &term, &recorded);
+	if (is_doubted(d, writer) && (holding_policy(lineage) || cluster_bans(d, writer)))
+		policy = takeover = false;
 	if (!policy && !takeover && !lost) {
 		lineage->missing_ms = 0;
 		return;
@@ -344,7 +363,7 @@ static void record_manifest(struct syncd *d)
 			       json_pack("{s:I, s:I}", "term", (json_int_t)term, "writer",
 					 (json_int_t)writer));
 	if (policy)
-		record_policy(d, &manifest, object);
+		record_policy(d, &manifest, writer, object);
 	else if (lost)
 		record_lost(d, lost);
 }
@@ -441,7 +460,7 @@ static void save_generations(struct syncd *d)
 			lost ? json_number(lost, "generation") : json_number(lineage->line, object);
 
 		if (!entry_number(entry, "term") || !number || number == active.number ||
-		    number + SAVED_MOST <= lineage->highest ||
+		    number + CONTROL_POLICY_HISTORY <= lineage->highest ||
 		    !save_generation(d, entry, number, lost))
 			continue;
 		loop_wake(&d->loop, lineage->save_ms);

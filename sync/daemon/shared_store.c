@@ -24,7 +24,7 @@ static int sign_for_store(void *data, const void *bytes, size_t nr, uint8_t *sig
 static int verify_for_store(void *data, uint32_t author, const void *bytes, size_t nr,
 			    struct slice signature)
 {
-	return operator_verify(data, SIGNED_MANIFEST, author, bytes, nr, signature);
+	return operator_verify(data, SIGNED_MANIFEST, author, 0, bytes, nr, signature);
 }
 
 /* ---- Callbacks of the etcd client ------------------------------------------------------------ */

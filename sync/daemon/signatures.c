@@ -65,6 +65,8 @@ bool signatures_operator(void *data, uint32_t host)
 	const struct syncd *d = data;
 	const struct certificate *certificate = signatures_certificate(d, host);
 
+	if (certificate && trust_bundle_expires(&identity_of(d)->trust_bundle, certificate))
+		return false;
 	return certificate && certificate->roles & ROLE_OPERATOR && !signatures_revoked(d, host);
 }
 
@@ -140,7 +142,7 @@ uint16_t operator_sign(const struct syncd *d, enum signed_thing thing, const voi
 }
 
 int operator_verify(const struct syncd *d, enum signed_thing thing, uint32_t author,
-		    const void *bytes, size_t nr, struct slice signature)
+		    uint64_t serial, const void *bytes, size_t nr, struct slice signature)
 {
 	uint8_t made[SIGNATURE_BYTES];
 	struct certificate certificate;
@@ -159,7 +161,9 @@ int operator_verify(const struct syncd *d, enum signed_thing thing, uint32_t aut
 	/* A CA key that is not trusted may be one that the next trust bundle brings. */
 	if (r == -EKEYREJECTED)
 		return -ENOKEY;
-	if (r < 0 || !(certificate.roles & ROLE_OPERATOR))
+	if (r < 0 || !(certificate.roles & ROLE_OPERATOR) ||
+	    (serial && serial != certificate.serial) ||
+	    trust_bundle_expires(&identity_of(d)->trust_bundle, &certificate))
 		return -EKEYREJECTED;
 	return signature_right(thing, bytes, nr, &certificate.key, made) ? 0 : -EKEYREJECTED;
 }

@@ -22,7 +22,7 @@ int signatures_sign(void *data, const void *bytes, size_t nr, uint8_t signature[
 int signatures_verify(void *data, uint32_t origin, const struct entry_record *record,
 		      const void *bytes, size_t nr);
 
-/* Is the host certified as an operator, and not revoked? Then it may write the policy and ask other
+/* Is the host certified as an operator, and neither revoked nor expired? Then it may write the policy and ask other
  * hosts for changes. */
 bool signatures_operator(void *data, uint32_t host);
 
@@ -32,9 +32,9 @@ bool signatures_operator(void *data, uint32_t host);
 uint16_t operator_sign(const struct syncd *d, enum signed_thing thing, const void *bytes, size_t nr,
 		       uint8_t signature[OPERATOR_SIGNATURE_MAX]);
 /* Returns 0 if `author` has signed the bytes and is an operator; -ENOKEY if its CA's key is not
- * known yet; else -EKEYREJECTED. */
+ * known yet; else -EKEYREJECTED. Unless `serial` is 0, the certificate must have that one. */
 int operator_verify(const struct syncd *d, enum signed_thing thing, uint32_t author,
-		    const void *bytes, size_t nr, struct slice signature);
+		    uint64_t serial, const void *bytes, size_t nr, struct slice signature);
 
 /* Publishes this host's new certificate, and signs all its entries again. */
 int signatures_publish(struct syncd *d);

@@ -26,7 +26,7 @@ static bool trust_bundle_well_formed(const struct trust_bundle *trust_bundle)
 	return true;
 }
 
-/* The time, and a bit for each revocation. Release 0.2.0 writes neither, and passes both on. */
+/* The time, a bit for each revocation, and the seal. Release 0.2.0 only passes them on. */
 static void put_later_fields(struct writer *writer, const struct trust_bundle *trust_bundle)
 {
 	uint8_t bits[TRUST_BUNDLE_REVOKED / 8] = {};
@@ -35,6 +35,7 @@ static void put_later_fields(struct writer *writer, const struct trust_bundle *t
 		bits[i / 8] |= (uint8_t)(trust_bundle->revoked[i].forgotten << i % 8);
 	put_u64(writer, trust_bundle->time);
 	put_bytes(writer, bits, (trust_bundle->nr_revoked + 7U) / 8);
+	put_bytes(writer, trust_bundle->seal, sizeof(trust_bundle->seal));
 }
 
 static void get_later_fields(struct reader *reader, struct trust_bundle *trust_bundle)
@@ -46,6 +47,9 @@ static void get_later_fields(struct reader *reader, struct trust_bundle *trust_b
 		get_u64(reader, &trust_bundle->time);
 		get_bytes(reader, bits, (trust_bundle->nr_revoked + 7U) / 8);
 	}
+	memset(trust_bundle->seal, 0, sizeof(trust_bundle->seal));
+	if (reader_left(reader))
+		get_bytes(reader, trust_bundle->seal, sizeof(trust_bundle->seal));
 	for (size_t i = 0; i < trust_bundle->nr_revoked; i++)
 		trust_bundle->revoked[i].forgotten = bits[i / 8] >> i % 8 & 1;
 }

@@ -27,7 +27,8 @@ struct revocation {
 struct trust_bundle {
 	struct uuid cluster;
 	uint64_t version;
-	uint64_t time; /* certificates that end before it have expired; seconds since 1970 */
+	uint64_t time;	  /* certificates that end before it have expired; seconds since 1970 */
+	uint8_t seal[32]; /* the name of an entry of the history, see L8; zeros: none */
 	uint16_t nr_keys;
 	uint16_t nr_revoked;
 	uint16_t nr_signers;

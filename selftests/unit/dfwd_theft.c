@@ -1,0 +1,197 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Checks that the harm of a stolen operator's host ends with its revocation. All hosts are
+ * operators, and h0 has the CA. This test is built only as world_theft. */
+#include "dfwd_forge.h"
+
+#define CEILING(version) ((json_int_t)((1 << 28) + ((version) << 18)))
+#define IN_STEP		 "{'state':'alive','behind':0,'history_lags':false,'error':null}"
+
+static void stop_on(int number)
+{
+	on(number);
+	syncd_end(number, SIGKILL);
+}
+
+static void start_on(int number)
+{
+	on(number);
+	syncd_start(number);
+}
+
+/* Host N has the VM N + 1. */
+static bool passes_on(int number, int peer, uint16_t port, bool wanted)
+{
+	on(number);
+	return soon_reaches(peer, number + 1, port, wanted);
+}
+
+static bool honest_decide(int peer, uint16_t port, bool wanted)
+{
+	return passes_on(0, peer, port, wanted) && passes_on(2, peer, port, wanted);
+}
+
+static bool soon_shows_on(int number, const char *status)
+{
+	on(number);
+	return soon_shows("-j cluster status", status);
+}
+
+static bool in_step(void)
+{
+	return soon_shows_on(0, "{'hosts':[" IN_STEP "," IN_STEP "," IN_STEP "]}");
+}
+
+static bool opens_port(int number, int port)
+{
+	_cleanup_free_ char *text = host_text(POLICY("%d"), port);
+
+	on(number);
+	return writes(POLICY_FILE, text) && does("policy apply --force " POLICY_FILE);
+}
+
+/* The thief signs an entry on its own host. */
+static bool plants(int thief, json_t *fields)
+{
+	bool done;
+
+	stop_on(thief);
+	done = forges(thief, thief, fields);
+	start_on(thief);
+	return done;
+}
+
+/* Does h0 refuse the entry? h1 forgets it afterwards. */
+static bool is_refused(json_t *fields)
+{
+	bool refused;
+
+	stop_on(0);
+	start_on(0);
+	refused = in_step() && plants(1, fields) &&
+		  soon_shows_on(0, "{'entries_refused':1,'hosts':[{},{'history_lags':true},{}]}");
+	stop_on(1);
+	unlink(HISTORY_FILE);
+	start_on(1);
+	return refused && in_step();
+}
+
+/* Returns the fields of a checkpoint that covers all entries of h0, also future ones. */
+static json_t *wide_checkpoint(bool keeps)
+{
+	_cleanup_free_ char *text = NULL;
+	json_t *parents = json_array();
+	size_t bytes;
+
+	if (keeps && file_read(HISTORY_FILE, 1 << 24, &text, &bytes) == 0)
+		for (char *rest = text, *line; (line = strsep(&rest, "\n"));)
+			if (strlen(line) > 64)
+				json_array_append_new(parents, json_stringn(line, 64));
+	return json_pack("{s:s, s:o, s:{s:{s:I}}}", "kind", "checkpoint", "parents", parents,
+			 "content", "covers", "1", (json_int_t)1 << 60);
+}
+
+static void test_setup(void)
+{
+	TEST("each host has a VM, and becomes an operator")
+	{
+		for (int i = 1; i < HOSTS; i++) {
+			_cleanup_free_ char *file = host_text("%s/invitation", hosts[i].folder);
+
+			on(0);
+			CHECK(say(ctl_to(file, host_text("cluster invite h%d --operator", i))));
+			on(i);
+			CHECK(say(ctl("cluster join %s --address %s", file, address(i))));
+			CHECK(adds_vport(i + 1, ""));
+		}
+		CHECK(in_step() && plants(1, block_of(29)) && honest_decide(29, 7000, false));
+	}
+}
+
+static void test_entries(void)
+{
+	TEST("an entry with the highest clock or term is refused, and blocks no later one")
+	{
+		CHECK(is_refused(json_pack("{s:I}", "clock", (json_int_t)INT64_MAX / 2)));
+		CHECK(is_refused(json_pack("{s:s, s:s, s:{s:I, s:i}}", "kind", "takeover", "key",
+					   "9", "content", "term", (json_int_t)UINT32_MAX, "writer",
+					   1)));
+		on(0);
+		CHECK(does("block 10.77.0.28") && in_step());
+	}
+	TEST("an entry counts only with the certificate that it names, so it has no copies")
+	{
+		CHECK(is_refused(json_pack("{s:i}", "serial", 2)));
+	}
+	TEST("a checkpoint covers no entry that comes after it")
+	{
+		on(1);
+		CHECK(plants(1, wide_checkpoint(true)) && in_step());
+		stop_on(2);
+		CHECK(soon_shows_on(0, "{'hosts':[{},{},{'state':'dead'}]}"));
+		CHECK(fails("block 10.77.0.27", 4, "h2"));
+		start_on(2);
+		CHECK(passes_on(2, 27, 7000, false) && in_step());
+	}
+}
+
+static void test_revocation(void)
+{
+	TEST("an operator's host that was away obeys a revoked one, until it hears of that")
+	{
+		on(1);
+		CHECK(does("block 10.77.0.30") && in_step());
+		stop_on(1);
+		stop_on(2);
+		on(0);
+		CHECK(does("cluster revoke h1"));
+		stop_on(0);
+		CHECK(forges(1, 1, wide_checkpoint(false)));
+		start_on(1);
+		start_on(2);
+		CHECK(soon_shows_on(1, "{'hosts':[{},{},{'state':'alive'}]}"));
+		CHECK(does("cluster takeover") && opens_port(1, 7020));
+		CHECK(dfwctl("block 10.77.0.31") == 4 && dfwctl("unblock 10.77.0.30") == 4);
+		CHECK(passes_on(2, 20, 7020, true) && passes_on(2, 31, 7000, false));
+		CHECK(passes_on(2, 30, 7000, true) && passes_on(2, 28, 7000, true));
+		CHECK(dfwctl("block 10.77.0.32") == 4);
+	}
+	TEST("then the thief's later decisions are void on all hosts, and all others hold")
+	{
+		start_on(0);
+		CHECK(honest_decide(32, 7000, false) && honest_decide(31, 7000, true));
+		CHECK(honest_decide(30, 7000, false) && honest_decide(28, 7000, false));
+		CHECK(honest_decide(20, 7020, false) && honest_decide(20, 7001, true));
+		CHECK(soon_shows_on(0, "{'writer':'h0','hosts':[" IN_STEP ",{}," IN_STEP "]}"));
+		CHECK(soon_shows_on(2, "{'writer':'h0','generation':1,'forks':[]}"));
+		CHECK(opens_port(0, 7002) && honest_decide(20, 7002, true));
+	}
+	TEST("a host that has lost its history gets the earlier decisions of the thief")
+	{
+		on(2);
+		CHECK(does("unblock --local 10.77.0.30") && passes_on(2, 30, 7000, true));
+		stop_on(2);
+		CHECK(unlink(HISTORY_FILE) == 0);
+		start_on(2);
+		CHECK(passes_on(2, 30, 7000, false) && passes_on(2, 31, 7000, true));
+	}
+	TEST("a revocation makes room above the highest clock and term that a thief can take")
+	{
+		CHECK(plants(2, json_pack("{s:I, s:s, s:s, s:{s:I, s:i}}", "clock",
+					  CEILING(2) << 18, "kind", "takeover", "key", "3",
+					  "content", "term", CEILING(2), "writer", 3)));
+		CHECK(soon_shows_on(0, "{'writer':'h2'}"));
+		CHECK(fails("block 10.77.0.33", 4, "revoke") && dfwctl("cluster takeover") == 1);
+		CHECK(does("cluster revoke h2") && does("block 10.77.0.34"));
+		CHECK(does("cluster takeover") && opens_port(0, 7003));
+		CHECK(passes_on(0, 20, 7003, true));
+	}
+}
+
+int main(void)
+{
+	cluster_begin();
+	test_setup();
+	test_entries();
+	test_revocation();
+	return cluster_end();
+}
