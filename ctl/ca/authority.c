@@ -325,6 +325,7 @@ static enum exit_status learn_hosts(struct authority *authority, const struct ce
 	int r;
 
 	authority->records = json_incref(json_object_get(result, "records"));
+	authority->writer = (uint32_t)json_number(result, "writer");
 	authority->sealed = json_is_true(json_object_get(result, "sealed"));
 	r = learn_records(authority) < 0 ? -ENOMEM : learn_host(authority, self);
 	authority->known = hosts ? json_object() : NULL;
@@ -685,7 +686,7 @@ static json_t *host_decisions(const struct authority *authority, const json_t *h
 			 "revoked_below", below);
 }
 
-/* Law I8: appends what the history lacks. The next command of the CA repeats what has failed. */
+/* Law I8: appends the missing records. After a failure the CA's next command tries again. */
 static void record_hosts(const struct authority *authority)
 {
 	const json_t *host;

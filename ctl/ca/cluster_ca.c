@@ -310,6 +310,18 @@ static enum exit_status run_cluster_invite(const struct invocation *call)
 
 /* ---- revoke ---------------------------------------------------------------------------------- */
 
+/* The revocation holds even if this fails. */
+static void succeed_writer(const struct invocation *call)
+{
+	_cleanup_json_ json_t *result = NULL;
+
+	if (call_operation(call, "cluster-takeover", NULL, &result) == EXIT_DONE)
+		complain("note: that host wrote the policy; this host does so now");
+	else
+		complain(
+			"that host wrote the policy: run `cluster takeover` on an operator's host");
+}
+
 /* Publishes the CA's changes, and says `done`. */
 static enum exit_status print_trust_bundle(const struct invocation *call,
 					   struct authority *authority, const char *done)
@@ -318,6 +330,8 @@ static enum exit_status print_trust_bundle(const struct invocation *call,
 
 	if (status != EXIT_DONE)
 		return status;
+	if (authority->revoking && authority->revoking == authority->writer)
+		succeed_writer(call);
 	if (call->json)
 		return print_json(
 			json_pack("{s:I}", "charter", (json_int_t)authority->trust_bundle.version));
@@ -609,7 +623,9 @@ const struct command cluster_revoke_command = {
 	.help = "on the CA's host: remove a host from the cluster",
 	.details = "The trust bundle records the revocation, and spreads from host to host. Each "
 		   "host ends its sessions with the revoked one at once. The revoked host's own "
-		   "vports stay as they are.",
+		   "vports stay as they are.\n"
+		   "Its decisions that have reached this host stay. All hosts drop its other ones. "
+		   "If it was the writer of the policy, this host takes over.",
 	.json = "An object:",
 	FIELDS(trust_bundle_fields),
 	.run = run_cluster_revoke,
@@ -623,7 +639,7 @@ const struct command cluster_forget_command = {
 	.help = "on the CA's host: revoke a host, and take it out of all lists",
 	.details = "Use it for a host that is lost for good, has left, or was installed again. Its "
 		   "vports leave their groups, and a new host can take its name. If it is the "
-		   "writer of the policy, run `cluster takeover` on another host first.",
+		   "writer of the policy, this host takes over.",
 	.json = "An object:",
 	FIELDS(trust_bundle_fields),
 	.run = run_cluster_forget,

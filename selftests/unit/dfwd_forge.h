@@ -2,7 +2,7 @@
 #ifndef SELFTESTS_DFWD_FORGE_H
 #define SELFTESTS_DFWD_FORGE_H
 
-/* A thief who has the key of a host of dfwd_cluster.h, and writes entries of the history. */
+/* Writes entries of the history as a thief, with the key of a host of dfwd_cluster.h. */
 #include <sodium.h>
 
 #include "dfwd_cluster.h"

@@ -4,6 +4,7 @@
 #include "dfwd_forge.h"
 
 #define CEILING(version) ((json_int_t)((1 << 28) + ((version) << 18)))
+#define MANIFEST_FILE	 "/var/lib/dfw/t/sync/manifest"
 #define IN_STEP		 "{'state':'alive','behind':0,'history_lags':false,'error':null}"
 
 static void stop_on(int number)
@@ -118,6 +119,28 @@ static void test_entries(void)
 		on(0);
 		CHECK(does("block 10.77.0.28") && in_step());
 	}
+	TEST("so is a manifest with the highest term")
+	{
+		_cleanup_free_ char *bytes = NULL;
+		size_t nr = 0;
+
+		stop_on(1);
+		CHECK(file_read(MANIFEST_FILE, 4096, &bytes, &nr) == 0 && nr > 8);
+		memcpy(bytes, (uint32_t[]){2, UINT32_MAX}, 8); /* the writer and the term */
+		CHECK(file_replace(MANIFEST_FILE, bytes, nr) == 0);
+		start_on(1);
+		on(0);
+		PATIENTLY ()
+			if (!ends_with("-j sync counters", 0, "{'core':{'malformed':0}}"))
+				break;
+		CHECK(!has_json(printed, "{'core':{'malformed':0}}") &&
+		      has_json(printed, "{'core':{}}"));
+		CHECK(soon_shows_on(0, "{'writer':'h0','term':1}"));
+		stop_on(1);
+		CHECK(unlink(MANIFEST_FILE) == 0);
+		start_on(1);
+		CHECK(in_step());
+	}
 	TEST("an entry counts only with the certificate that it names, so it has no copies")
 	{
 		CHECK(is_refused(json_pack("{s:i}", "serial", 2)));
@@ -146,6 +169,10 @@ static void test_revocation(void)
 		CHECK(does("cluster revoke h1"));
 		stop_on(0);
 		CHECK(forges(1, 1, wide_checkpoint(false)));
+		/* h2 records a manifest of the thief in its place. */
+		CHECK(forges(2, 2,
+			     json_pack("{s:s, s:s, s:{s:i, s:i}}", "kind", "takeover", "key", "9",
+				       "content", "term", 50, "writer", 2)));
 		start_on(1);
 		start_on(2);
 		CHECK(soon_shows_on(1, "{'hosts':[{},{},{'state':'alive'}]}"));
@@ -174,16 +201,29 @@ static void test_revocation(void)
 		start_on(2);
 		CHECK(passes_on(2, 30, 7000, false) && passes_on(2, 31, 7000, true));
 	}
-	TEST("a revocation makes room above the highest clock and term that a thief can take")
+	TEST("the next renewal seals a trust bundle that was signed without dfwsyncd")
+	{
+		stop_on(0);
+		CHECK(shows("cluster forget h1", "host forgotten"));
+		start_on(0);
+		CHECK(soon_shows_on(0, "{'hosts':[" IN_STEP "," IN_STEP "]}"));
+		CHECK(does("cluster renew"));
+		stop_on(2);
+		CHECK(unlink(HISTORY_FILE) == 0 && forges(1, 2, block_of(35)));
+		CHECK(does("unblock --local 10.77.0.30"));
+		start_on(2);
+		CHECK(passes_on(2, 30, 7000, false) && honest_decide(35, 7000, true));
+		CHECK(soon_shows_on(0, "{'hosts':[" IN_STEP "," IN_STEP "]}"));
+	}
+	TEST("a revocation leaves space above the highest clock and term that a thief can take")
 	{
 		CHECK(plants(2, json_pack("{s:I, s:s, s:s, s:{s:I, s:i}}", "clock",
-					  CEILING(2) << 18, "kind", "takeover", "key", "3",
-					  "content", "term", CEILING(2), "writer", 3)));
+					  CEILING(4) << 18, "kind", "takeover", "key", "3",
+					  "content", "term", CEILING(4), "writer", 3)));
 		CHECK(soon_shows_on(0, "{'writer':'h2'}"));
 		CHECK(fails("block 10.77.0.33", 4, "revoke") && dfwctl("cluster takeover") == 1);
 		CHECK(does("cluster revoke h2") && does("block 10.77.0.34"));
-		CHECK(does("cluster takeover") && opens_port(0, 7003));
-		CHECK(passes_on(0, 20, 7003, true));
+		CHECK(opens_port(0, 7003) && passes_on(0, 20, 7003, true));
 	}
 }
 

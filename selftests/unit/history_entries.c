@@ -106,6 +106,14 @@ static const json_t *record(int host, const char *key)
 	return json_object_get(json_object_get(sets[host].records, "host"), key);
 }
 
+/* Returns the number of entries that a seal names. */
+static size_t sealed(const struct entries *set, int revoked, int64_t at_ms)
+{
+	_cleanup_json_ json_t *parents = entries_seal(set, revoked, at_ms);
+
+	return json_array_size(parents);
+}
+
 /* Returns the drift of a host with this object, beside a host that has "aa". */
 static size_t drifted_with(const char *object)
 {
@@ -154,6 +162,21 @@ int main(void)
 			CHECK(churn(host, 500, MEMBERS / 2) && churn(host, ENTRIES_RECENT, 5) &&
 			      checkpoint(host));
 		CHECK(converge() && checkpoint(1) && converge());
+	}
+	TEST("a seal leaves out a thief's checkpoint of the future, and its flood")
+	{
+		_cleanup_(entries_free) struct entries set = {};
+		_cleanup_json_ json_t *large = json_sprintf("%0*d", 4 << 20, 0);
+		const int64_t before = now_ms;
+
+		CHECK(append(&set, 1, "note", NULL, NULL, NULL) == 1);
+		CHECK(append(&set, 2, "checkpoint", NULL, NULL, NULL) == 1);
+		CHECK(sealed(&set, 2, now_ms) == 2 && sealed(&set, 2, before) == 1 &&
+		      sealed(&set, 1, before) == 2);
+		while (getenv("DFW_LONG") &&
+		       append(&set, 2, "note", NULL, json_incref(large), NULL) == 1)
+			;
+		CHECK(sealed(&set, 0, now_ms) == set.nr && sealed(&set, 2, now_ms) < 50);
 	}
 	TEST("a line with any byte changed or cut is refused")
 	{

@@ -51,8 +51,6 @@ int cluster_ready(const struct syncd *d);
 const char *cluster_host_name(const struct syncd *d, uint32_t host, char *text);
 /* Is the host revoked for good? */
 bool cluster_bans(const struct syncd *d, uint32_t host);
-/* The operation cluster-certificates. */
-int syncd_cluster_certificates(struct syncd *d, struct control_call *call, const json_t *arguments);
 /* Returns 0 if no host has that name. A revoked host has none, and a live host comes first. */
 uint32_t cluster_host_find(const struct syncd *d, const char *name);
 

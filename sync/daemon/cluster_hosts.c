@@ -3,10 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include <sodium.h>
-
 #include "log.h"
-#include "sync/daemon/control.h"
 #include "sync/daemon/daemon.h"
 
 /* Whether this host is in a cluster, and the names of the hosts. */
@@ -67,44 +64,4 @@ uint32_t cluster_host_find(const struct syncd *d, const char *name)
 		return d->cluster.host;
 	sync_each_member(d->cluster.sync, match_member, &search);
 	return search.host;
-}
-
-struct certificate_list {
-	const struct syncd *d;
-	json_t *hosts;
-};
-
-static void add_member_certificate(void *data, const struct member_record *member)
-{
-	char text[sodium_base64_ENCODED_LEN(CERTIFICATE_MAX, sodium_base64_VARIANT_ORIGINAL)];
-	const struct certificate_list *list = data;
-	const struct certificate *certificate = signatures_certificate(list->d, member->host);
-
-	if (!certificate)
-		return;
-	sodium_bin2base64(text, sizeof(text), certificate->bytes, certificate->nr,
-			  sodium_base64_VARIANT_ORIGINAL);
-	json_array_append_new(list->hosts,
-			      json_pack("{s:s, s:b, s:s}", "certificate", text, "alive",
-					member->state < MEMBER_DEAD, "address", member->address));
-}
-
-int syncd_cluster_certificates(struct syncd *d, struct control_call *call, const json_t *arguments)
-{
-	struct certificate_list list = {.d = d};
-	struct member_record self;
-	int r = cluster_ready(d);
-
-	(void)arguments;
-	if (r < 0)
-		return r;
-	list.hosts = json_array();
-	if (sync_member(d->cluster.sync, d->cluster.host, &self) == 0)
-		add_member_certificate(&list, &self);
-	sync_each_member(d->cluster.sync, add_member_certificate, &list);
-	control_done(call,
-		     json_pack("{s:o, s:o, s:b}", "hosts", list.hosts, "records",
-			       json_copy((json_t *)history_records(d, "host")) ?: json_object(),
-			       "sealed", d->history.sealed != NULL));
-	return 0;
 }

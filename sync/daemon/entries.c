@@ -158,7 +158,7 @@ json_t *names_as_keys(json_t *object, const json_t *names)
 	return object;
 }
 
-/* Law L6: a checkpoint covers no clock from its own on, whatever it says. */
+/* Law L6: a checkpoint covers no clock from its own on, even if it names one. */
 static json_t *covered_by(const json_t *checkpoint)
 {
 	const json_int_t last = json_number(checkpoint, "clock") - 1;

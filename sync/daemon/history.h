@@ -31,7 +31,7 @@ struct history {
 	size_t nr_staged, staged_capacity;
 	/* {name: whether it has come}: its entries and their parents. NULL: the pull is void. */
 	json_t *named;
-	size_t good_bytes, bad_bytes; /* of its lines */
+	size_t good_bytes, bad_bytes; /* the size of its lines */
 	uint32_t expected;	      /* the host to ask next, see history_expect() */
 	bool awaits;		      /* the pull under way is from an expected host */
 	/* Trust */

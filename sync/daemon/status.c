@@ -2,6 +2,8 @@
 #include <errno.h>
 #include <string.h>
 
+#include <sodium.h>
+
 #include "json.h"
 #include "log.h"
 #include "sync/daemon/control.h"
@@ -261,4 +263,47 @@ int syncd_cluster_status(struct syncd *d, struct control_call *call, const json_
 		on_own_dfwd(status, NULL);
 	}
 	return r;
+}
+
+/* ---- For the CA ------------------------------------------------------------------------------ */
+
+struct certificate_list {
+	const struct syncd *d;
+	json_t *hosts;
+};
+
+static void add_member_certificate(void *data, const struct member_record *member)
+{
+	char text[sodium_base64_ENCODED_LEN(CERTIFICATE_MAX, sodium_base64_VARIANT_ORIGINAL)];
+	const struct certificate_list *list = data;
+	const struct certificate *certificate = signatures_certificate(list->d, member->host);
+
+	if (!certificate)
+		return;
+	sodium_bin2base64(text, sizeof(text), certificate->bytes, certificate->nr,
+			  sodium_base64_VARIANT_ORIGINAL);
+	json_array_append_new(list->hosts,
+			      json_pack("{s:s, s:b, s:s}", "certificate", text, "alive",
+					member->state < MEMBER_DEAD, "address", member->address));
+}
+
+int syncd_cluster_certificates(struct syncd *d, struct control_call *call, const json_t *arguments)
+{
+	struct certificate_list list = {.d = d};
+	struct member_record self;
+	int r = cluster_ready(d);
+
+	(void)arguments;
+	if (r < 0)
+		return r;
+	list.hosts = json_array();
+	if (sync_member(d->cluster.sync, d->cluster.host, &self) == 0)
+		add_member_certificate(&list, &self);
+	sync_each_member(d->cluster.sync, add_member_certificate, &list);
+	control_done(call,
+		     json_pack("{s:I, s:o, s:o, s:b}", "writer", (json_int_t)generations_writer(d),
+			       "hosts", list.hosts, "records",
+			       json_copy((json_t *)history_records(d, "host")) ?: json_object(),
+			       "sealed", d->history.sealed != NULL));
+	return 0;
 }
