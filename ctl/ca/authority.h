@@ -46,7 +46,7 @@ struct authority {
 	json_t *known;
 	json_t *records;   /* the history's entries for hosts, by their ids (I8) */
 	bool sealed;	   /* this host has the seal of its trust bundle (L8) */
-	uint32_t writer;   /* of the policy; 0: unknown */
+	uint32_t writer;   /* the policy's writer; 0: unknown */
 	uint32_t revoking; /* the host that this command revokes for good */
 };
 

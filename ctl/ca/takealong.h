@@ -14,8 +14,8 @@ enum exit_status takealong_check(const struct invocation *call, json_t **policy)
 /* Afterwards: makes `policy`, which may be NULL, the cluster's *generation. Adds the newest earlier
  * generations, the blocked addresses and the added members of groups to the cluster's history. */
 enum exit_status takealong(const struct invocation *call, json_t *policy, json_int_t *generation);
-/* Adds the blocked addresses and added members that this host and all of `hosts`, an array of names,
- * have to the history. Returns false if a host does not answer, or a change fails. */
+/* Adds the blocked addresses and added members that this host and all of `hosts` have to the
+ * history. `hosts` has names. Returns false if a host does not answer, or a change fails. */
 bool takealong_members(const struct invocation *call, const json_t *hosts);
 
 #endif

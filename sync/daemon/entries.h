@@ -67,7 +67,7 @@ json_t *json_branch(json_t *object, const char *key);
 int entries_add(struct entries *set, struct history_entry *entry);
 /* Is the entry new, and has no checkpoint ended it? */
 bool entries_lack(const struct entries *set, const json_t *entry);
-/* Removes the entries that a checkpoint has ended, and those that `is_void` names, if it is given. */
+/* Removes the entries that a checkpoint has ended, and those that `is_void` names, if set. */
 void entries_drop(struct entries *set,
 		  bool (*is_void)(void *data, const struct history_entry *entry), void *data);
 void entries_free(struct entries *set);

@@ -120,7 +120,8 @@ void history_mark_applied(struct syncd *d)
 		history->error[0] = '\0';
 }
 
-/* Adds the entries, the last one first, and takes their contents. Returns 0, or the last error of entries_add(). */
+/* Adds the entries, the last one first, and takes their contents. Returns 0, or the last error of
+ * entries_add(). */
 static int keep_entries(struct syncd *d, struct history_entry *entries, size_t nr)
 {
 	struct history *history = &d->history;

@@ -22,8 +22,8 @@ int signatures_sign(void *data, const void *bytes, size_t nr, uint8_t signature[
 int signatures_verify(void *data, uint32_t origin, const struct entry_record *record,
 		      const void *bytes, size_t nr);
 
-/* Is the host certified as an operator, and neither revoked nor expired? Then it may write the policy and ask other
- * hosts for changes. */
+/* Is the host certified as an operator, and neither revoked nor expired? Then it may write the
+ * policy and ask other hosts for changes. */
 bool signatures_operator(void *data, uint32_t host);
 
 /* Signs a decision, and returns the signature's length. The signature includes this host's
