@@ -16,21 +16,11 @@ void outer_batch_clear(struct outer_batch *batch)
 	batch->nr = 0;
 }
 
-/* The kernel cannot batch removals: each one waits for a grace period. */
-static int remove_queue(const struct outer_queue *queue)
-{
-	int r = 0;
-
-	for (size_t i = 0; i < queue->nr && r == 0; i++)
-		r = map_remove(queue->outer, &queue->keys[i]);
-	return r;
-}
-
 static void *put_queue(void *data)
 {
 	struct outer_queue *queue = data;
 
-	queue->result = queue->removes ? remove_queue(queue)
+	queue->result = queue->removes ? map_remove(queue->outer, &queue->keys[0])
 				       : map_put_batch(queue->outer, queue->keys, queue->maps,
 						       sizeof(queue->maps[0]), queue->nr);
 	return NULL;
@@ -59,14 +49,14 @@ int outer_batch_put(struct outer_batch *batch)
 }
 
 /* Returns a queue for `outer` with a free entry. A full batch is written first; *r gets the
- * result. */
+ * result. The kernel cannot batch removals, so each one gets a queue of its own. */
 static struct outer_queue *open_queue(struct outer_batch *batch, int outer, bool removes, int *r)
 {
 	struct outer_queue *queue = batch->queues;
 
 	*r = 0;
 	while (queue < &batch->queues[batch->nr] &&
-	       (queue->outer != outer || queue->removes != removes))
+	       (queue->outer != outer || queue->removes || removes))
 		queue++;
 	if (queue == &batch->queues[OUTER_BATCH_OUTERS] ||
 	    (queue < &batch->queues[batch->nr] && queue->nr == OUTER_BATCH_MAPS)) {

@@ -11,7 +11,7 @@
  * ms. All updates of a batch share one grace period, even in different outer maps.
  */
 
-#define OUTER_BATCH_OUTERS 9   /* as many as a revision writes, or it would wait twice */
+#define OUTER_BATCH_OUTERS 12  /* enough for a revision or a vport, or it would wait twice */
 #define OUTER_BATCH_MAPS   128 /* for each outer map: a bound on open fds */
 
 struct outer_queue {
@@ -31,7 +31,7 @@ struct outer_batch {
 /* Queues outer[key] = map, and takes ownership of the fd. A full batch is written first. A negative
  * `map` is returned as the error. */
 int outer_batch_add(struct outer_batch *batch, int outer, uint32_t key, int map);
-/* Queues the removal of outer[key]. Use it sparingly: each removal takes a grace period. */
+/* Queues the removal of outer[key]. Use it sparingly: each removal takes a thread. */
 int outer_batch_remove(struct outer_batch *batch, int outer, uint32_t key);
 /* Writes the batch. After an error, the updates that succeeded remain. */
 int outer_batch_put(struct outer_batch *batch);

@@ -452,7 +452,7 @@ int vport_destroy(const struct object *object, const char *name, uint32_t slot)
 	char path[PATH_MAX];
 	int r = 0, one;
 
-	/* Each removal waits for a grace period. In a batch, the outer maps wait together. */
+	/* Each removal waits for a grace period. In a batch, all wait together. */
 	for (size_t i = 0; i < ARRAY_SIZE(parts); i++) {
 		int outer = part_outer(object, &parts[i])->fd;
 
