@@ -119,11 +119,15 @@ static void try_connect(struct dfwd *d)
 	d->vports.news.all = true;
 }
 
-static bool any_is_held(const struct dfwd *d)
+static bool any_is_held(struct dfwd *d)
 {
-	for (size_t i = 0; i < d->vports.nr; i++)
-		if (d->vports.list[i]->config.flags & DFW_VPORT_HELD)
+	slot_set_foreach (&d->cluster.held, slot) {
+		const struct vport *vport = d->vports.slots[slot];
+
+		if (vport && vport->config.flags & DFW_VPORT_HELD)
 			return true;
+		slot_set_put(&d->cluster.held, slot, false);
+	}
 	return false;
 }
 
@@ -160,6 +164,8 @@ void cluster_link_turn(struct dfwd *d)
 	if (d->cluster.link.fd >= 0 &&
 	    (vports->news.all || vports->news.untold.nr || vports->news.gone))
 		tell_vports(d);
+	slot_set_foreach (&vports->news.untold, slot)
+		slot_set_put(&d->cluster.held, slot, true);
 	/* A new link gets all vports anyway. */
 	vports->news.all = false;
 	if (vports->news.untold.nr)
