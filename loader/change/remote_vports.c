@@ -192,6 +192,9 @@ int remote_vports_open(struct realised *realised)
 	size_t nr;
 	int r = remote_file_restore(&realised->remote, state_dir);
 
+	/* A journal is left by a crash. The next save merges it into the list. */
+	snprintf(path, sizeof(path), "%s/" REMOTE_VPORTS_JOURNAL, state_dir);
+	realised->vports->news.save_remote = access(path, F_OK) == 0;
 	if (r != -EBADMSG)
 		return r;
 	snprintf(path, sizeof(path), "%s/" CONTROL_CLUSTER_FILE, state_dir);
