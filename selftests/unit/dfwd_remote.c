@@ -19,6 +19,23 @@ static bool reaches_on(int number, int peer, int vm, uint16_t port)
 	return reaches(peer, vm, port);
 }
 
+/* Gives h2 so many vports that one change does not rewrite the other hosts' lists, or none. */
+static bool fills_h2(int nr)
+{
+	char list[1024] = "";
+
+	for (int i = 0; i < nr; i++)
+		sprintf(list + strlen(list), "off%d --mac 02:00:00:00:78:%02x\n", i, i);
+	on(2);
+	return writes("/etc/dfw/vports", list) &&
+	       does("vport apply --prune --force /etc/dfw/vports");
+}
+
+static bool has_journal(void)
+{
+	return access("/var/lib/dfw/t/remote-vports.journal", F_OK) == 0;
+}
+
 static void test_vports(void)
 {
 	TEST("a vport is a member of its groups on every host, and its name is taken")
@@ -44,6 +61,29 @@ static void test_vports(void)
 		CHECK(reaches(2, VM, 5432));
 		syncd_start(0);
 		CHECK(until(sees_all));
+	}
+	TEST("...also a change that is only in the journal, and that compiled nothing")
+	{
+		json_int_t compiled;
+
+		CHECK(fills_h2(24));
+		poll(NULL, 0, 6000);
+		on(0);
+		compiled = number_of("-j status", "changes_staged");
+		on(1);
+		CHECK(does("vport set vm2 --tag app=none"));
+		on(0);
+		CHECK(soon_reaches(2, VM, 5432, false) && until(has_journal));
+		CHECK(number_of("-j status", "changes_staged") == compiled);
+		syncd_end(0, SIGKILL);
+		dfwd_end(SIGKILL);
+		CHECK(dfwd_start() && !reaches(2, VM, 5432) && !has_journal());
+		syncd_start(0);
+		CHECK(until(sees_all) && fills_h2(0));
+		on(1);
+		CHECK(does("vport set vm2 --tag app=db"));
+		on(0);
+		CHECK(soon_reaches(2, VM, 5432, true));
 	}
 	TEST("a removed vport leaves its groups, and does not come back with dfwsyncd")
 	{
