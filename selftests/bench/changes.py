@@ -158,33 +158,38 @@ def groups(options):
 
 
 def full_host(options):
-    """One VM's vport comes, changes its tag and its rules, and goes, on a full host."""
+    """A running VM's vport goes, comes, and changes its tag and its rules: beside 20 vports, which
+    shows the kernel's share, and on a full host."""
     nr = 1000 if options.quick else 10000
     host = Host("fh", ["a"])
     daemon = Dfw(host, {})
-    files = {
-        "policy.dfw": "".join(f"r{i}: allow in from tag app=a{i % 20} to tag app=a{i // 10} "
-                              f"service tcp {1000 + i}\n" for i in range(200)),
-        "vports": "".join(f"p{i} --dev none{i} --mac 02:00:00:01:{i >> 8:02x}:{i & 255:02x} "
-                          f"--ip 10.100.{i // 250}.{i % 250 + 1} --tag app=a{i % 20}\n"
-                          for i in range(1, nr))}
-    for name, text in files.items():
-        with open(f"{daemon.work}/{name}", "w", encoding="ascii") as file:
-            file.write(text)
-    daemon.ctl("policy", "apply", daemon.work + "/policy.dfw")
-    daemon.ctl("vport", "apply", daemon.work + "/vports")
-    steps = {"del": lambda: daemon.ctl("vport", "del", "a"),
-             "add": lambda: daemon.ctl("vport", "add", "a", "--dev", "tapa", "--mac", host.mac("a"),
-                                       "--ip", host.ip("a"), "--tag", "app=a1"),
-             "set": lambda: daemon.ctl("vport", "set", "a", "--tag", "app=a2")}
-    # The first round warms up.
-    rounds = [{name: timed(daemon, step)[""] for name, step in steps.items()}
-              for _ in range(options.rounds + 1)][1:]
-    ms = {name: statistics.median(one[name] for one in rounds) for name in steps}
+    steps = {"del": ["del", "a"],
+             "add": ["add", "a", "--dev", "tapa", "--mac", host.mac("a"), "--ip", host.ip("a"),
+                     "--tag", "app=a1"],
+             "set": ["set", "a", "--tag", "app=a2"]}
+
+    def apply(kind, lines):
+        with open(f"{daemon.work}/{kind}", "w", encoding="ascii") as file:
+            file.writelines(lines)
+        daemon.ctl(kind, "apply", file.name)
+
+    def beside(others):
+        apply("vport", (f"p{i} --dev none{i} --mac 02:00:00:01:{i >> 8:02x}:{i & 255:02x} "
+                        f"--ip 10.100.{i // 250}.{i % 250 + 1} --tag app=a{i % 20}\n"
+                        for i in range(others)))
+        time.sleep(3)  # the vports without a device become vacant
+        # The first round warms up.
+        rounds = [{name: timed(daemon, lambda words=words: daemon.ctl("vport", *words))[""]
+                   for name, words in steps.items()} for _ in range(options.rounds + 1)][1:]
+        return {name: statistics.median(one[name] for one in rounds) for name in steps}
+
+    apply("policy", (f"r{i}: allow in from tag app=a{i % 20} to tag app=a{i // 10} "
+                     f"service tcp {1000 + i}\n" for i in range(200)))
+    ms = {20: beside(20), nr: beside(nr - 1)}
     # Later parts shall not run beside so many vports.
     daemon.end()
     DAEMONS.remove(daemon)
-    return [{"name": f"vport {name} beside {nr:,} vports", "figure": ms[name], "unit": "ms",
-             "limit": None} for name in ("add", "set", "del")] + [
-        {"name": f"vport {name} / vport add, beside {nr:,}", "figure": ms[name] / ms["add"],
+    return [{"name": f"vport {name} beside {size:,} vports", "figure": ms[size][name], "unit": "ms",
+             "limit": None} for name in steps for size in ms] + [
+        {"name": f"vport {name} / vport add, beside {nr:,}", "figure": ms[nr][name] / ms[nr]["add"],
          "unit": "times", "limit": EDIT_LIMIT} for name in ("set", "del")]
