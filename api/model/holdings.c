@@ -6,7 +6,8 @@
 
 enum holder { HOLDER_HERE, HOLDER_REMOTE, HOLDER_NONE /* one address in doubt */ };
 
-/* How a change has reached a holding. */
+/* How a change has reached a holding. A rival claims the very name or address of a changed vport.
+ * It may win or lose by the change, and so begin or cease to reach into the prefixes of others. */
 enum reach { REACH_NOT, REACH_FAR, REACH_RIVAL, REACH_CHANGED };
 
 /* One block, with the keys and all that `vport` points to. */
@@ -220,20 +221,24 @@ static bool is_witness(const struct holding *other, const struct claim_search *s
 		 prefix_has(&found->value, found->bits, &key->value)));
 }
 
-/* Adds the holdings that overlap one of the keys. */
+/* Adds the holdings that overlap one of the keys. Those with an equal key get `reach`. Unless
+ * `all`, the search within a prefix ends at a witness. */
 static void reach_keys(const struct walk *walk, const struct claim_key *keys, size_t nr,
-		       enum reach reach)
+		       enum reach reach, bool all)
 {
 	for (size_t i = 0; i < nr; i++) {
 		struct claim_search search = {.key = keys[i]};
 		struct holding *holding;
 
 		while ((holding = claim_index_next(&walk->holdings->index, &search))) {
-			if (holding->reach == REACH_NOT)
+			if (holding->reach == REACH_NOT) {
 				*list_push(NULL, &walk->settlement->was) = holding;
-			if (holding->reach < reach)
+				holding->reach = REACH_FAR;
+			}
+			if (holding->reach < reach && keys[i].bits == DFW_ADDR_BITS &&
+			    search.found->bits == DFW_ADDR_BITS)
 				holding->reach = reach;
-			if (reach == REACH_FAR && is_witness(holding, &search))
+			if (!all && is_witness(holding, &search))
 				break;
 		}
 	}
@@ -268,9 +273,9 @@ static void reach_from_uuid(const struct walk *walk, const uint8_t uuid[16])
 	const struct claim_key key = claim_of_uuid(uuid);
 	const struct remote_vport *remote = add_remote(walk, uuid);
 
-	reach_keys(walk, &key, 1, REACH_CHANGED);
+	reach_keys(walk, &key, 1, REACH_CHANGED, true);
 	if (remote)
-		reach_keys(walk, remote->keys, nr_claims(&remote->vport), REACH_RIVAL);
+		reach_keys(walk, remote->keys, nr_claims(&remote->vport), REACH_RIVAL, true);
 }
 
 /* Adds the holding of a changed vport of this host, and the rivals of its new claims. */
@@ -281,7 +286,8 @@ static void reach_from_local(const struct walk *walk, const struct vport_spec *c
 	struct claim_key keys[CLAIM_KEYS_MAX];
 
 	reach_from_uuid(walk, changed->uuid);
-	reach_keys(walk, keys, claims_of_vport(&vport, changed->uuid, NULL, keys), REACH_RIVAL);
+	reach_keys(walk, keys, claims_of_vport(&vport, changed->uuid, NULL, keys), REACH_RIVAL,
+		   true);
 }
 
 /* Collects the holdings that the change concerns, and their vports, some of them twice. */
@@ -303,13 +309,14 @@ static int walk_change(void *data)
 		const struct holding *holding = settlement->was.items[i];
 
 		if (holding->reach == REACH_CHANGED)
-			reach_keys(walk, holding->keys, holding->nr_keys, REACH_RIVAL);
+			reach_keys(walk, holding->keys, holding->nr_keys, REACH_RIVAL, true);
 	}
 	for (size_t i = 0; i < settlement->was.nr; i++) {
 		const struct holding *holding = settlement->was.items[i];
 
 		if (holding->reach != REACH_CHANGED)
-			reach_keys(walk, holding->keys, holding->nr_keys, REACH_FAR);
+			reach_keys(walk, holding->keys, holding->nr_keys, REACH_FAR,
+				   holding->reach == REACH_RIVAL);
 		if (holding->holder == HOLDER_HERE)
 			add_local(walk, holding->name);
 		if (holding->holder != HOLDER_NONE)
