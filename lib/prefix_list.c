@@ -9,8 +9,15 @@
 #include "prefix_list.h"
 #include "util.h"
 
-#define KEY_BYTES   17 /* the length, then the address */
-#define FIRST_COUNT 'G'
+#define KEY_BYTES 17 /* the length, then the address */
+
+/* The packed form, see prefix_list_json(). */
+#define DIGIT_BITS  5
+#define DIGITS	    (1 << DIGIT_BITS)
+#define MOST_DIGITS 26
+#define MORE_DIGIT  '<' /* for 0, if more digits follow */
+#define LAST_DIGIT  '_' /* for 0, at the end of a number */
+#define NEW_LENGTH  '/'
 
 /* ---- Order ----------------------------------------------------------------------------------- */
 
@@ -22,7 +29,7 @@ static uint64_t half_of_address(const struct group_prefix *prefix, size_t half)
 	return be64toh(word);
 }
 
-static bool sorts_before(const struct group_prefix *a, const struct group_prefix *b)
+static inline bool sorts_before(const struct group_prefix *a, const struct group_prefix *b)
 {
 	if ((uint8_t)a->bits != (uint8_t)b->bits)
 		return (uint8_t)a->bits < (uint8_t)b->bits;
@@ -37,53 +44,79 @@ static uint8_t key_byte(const struct group_prefix *prefix, size_t n)
 }
 
 /* Copies the items to `to`, ordered by byte n of their keys. Equal ones keep their order. */
-static void sort_by_byte(const struct prefix_list *list, size_t n, struct group_prefix *to)
+static void sort_by_byte(const struct group_prefix *from, size_t nr, size_t n,
+			 struct group_prefix *to)
 {
-	size_t next[UINT8_MAX + 2] = {};
+	uint32_t next[UINT8_MAX + 2] = {};
 
-	for (size_t i = 0; i < list->nr; i++)
-		next[key_byte(&list->items[i], n) + 1]++;
+	for (size_t i = 0; i < nr; i++)
+		next[key_byte(&from[i], n) + 1]++;
 	for (size_t i = 1; i <= UINT8_MAX; i++)
 		next[i] += next[i - 1];
-	for (size_t i = 0; i < list->nr; i++)
-		to[next[key_byte(&list->items[i], n)]++] = list->items[i];
+	for (size_t i = 0; i < nr; i++)
+		to[next[key_byte(&from[i], n)]++] = from[i];
 }
 
-/* A radix sort over the bytes that differ: four passes for IPv4. qsort() takes ten times longer. */
-int prefix_list_sort(struct prefix_list *list)
+/* Sorts by the bytes from `first` on that are set in `differ`. The result is in `items`. */
+static void sort_part(struct group_prefix *items, size_t nr, const struct group_prefix *differ,
+		      size_t first, struct group_prefix *spare)
 {
-	_cleanup_free_ struct group_prefix *spare = NULL;
-	struct group_prefix differ = {}, *sorted;
+	struct group_prefix *sides[2] = {items, spare};
+	bool side = false;
+
+	for (size_t n = KEY_BYTES; n-- > first;)
+		if (key_byte(differ, n)) {
+			sort_by_byte(sides[side], nr, n, sides[!side]);
+			side = !side;
+		}
+	if (side)
+		memcpy(items, spare, nr * sizeof(*items));
+}
+
+/* Returns whether the list is sorted. *differ gets the bits in which its items differ. */
+static bool survey_items(const struct prefix_list *list, struct group_prefix *differ)
+{
+	uint64_t halves[2] = {};
 	bool in_order = true;
-	size_t nr = 0;
 
 	for (size_t i = 1; i < list->nr; i++) {
 		const struct group_prefix *item = &list->items[i];
 
 		in_order = in_order && sorts_before(item - 1, item);
-		differ.bits |= item->bits ^ list->items->bits;
-		for (size_t k = 0; k < sizeof(differ.address); k++)
-			differ.address.bytes[k] |=
-				item->address.bytes[k] ^ list->items->address.bytes[k];
+		differ->bits |= item->bits ^ item[-1].bits;
+		halves[0] |= htobe64(half_of_address(item, 0) ^ half_of_address(item - 1, 0));
+		halves[1] |= htobe64(half_of_address(item, 1) ^ half_of_address(item - 1, 1));
 	}
-	if (in_order)
+	memcpy(&differ->address, halves, sizeof(halves));
+	return in_order;
+}
+
+/* A radix sort over the bytes that differ. The first such byte splits the list into parts that fit
+ * the processor's cache. */
+int prefix_list_sort(struct prefix_list *list)
+{
+	struct group_prefix differ = {}, *sorted;
+	size_t top = 0, nr = 0;
+
+	if (survey_items(list, &differ))
 		return 0;
-	spare = calloc(list->nr, sizeof(*spare));
-	if (!spare)
+	sorted = calloc(list->nr, sizeof(*sorted));
+	if (!sorted)
 		return -ENOMEM;
-	list->capacity = list->nr;
-	for (size_t n = KEY_BYTES; n-- > 0;) {
-		if (!key_byte(&differ, n))
-			continue;
-		sort_by_byte(list, n, spare);
-		sorted = spare;
-		spare = list->items;
-		list->items = sorted;
+	while (top + 1 < KEY_BYTES && !key_byte(&differ, top))
+		top++;
+	sort_by_byte(list->items, list->nr, top, sorted);
+	for (size_t begin = 0, end = 0; begin < list->nr; begin = end) {
+		while (end < list->nr &&
+		       key_byte(&sorted[end], top) == key_byte(&sorted[begin], top))
+			end++;
+		sort_part(&sorted[begin], end - begin, &differ, top + 1, list->items);
+		for (size_t i = begin; i < end; i++)
+			if (i + 1 == end || sorts_before(&sorted[i], &sorted[i + 1]))
+				sorted[nr++] = sorted[i];
 	}
-	for (size_t i = 0; i < list->nr; i++)
-		if (i + 1 == list->nr || sorts_before(&list->items[i], &list->items[i + 1]))
-			list->items[nr++] = list->items[i];
-	list->nr = nr;
+	free(list->items);
+	*list = (struct prefix_list){sorted, nr, list->nr};
 	return 0;
 }
 
@@ -109,6 +142,10 @@ struct group_prefix *prefix_list_seek(const struct prefix_list *list, size_t *at
 {
 	size_t high = *at;
 
+	/* Lists that are compared are mostly equal, so try the next item first. */
+	if (high + 1 < list->nr && list->items[high + 1].bits == prefix->bits &&
+	    memcmp(&list->items[high + 1].address, &prefix->address, sizeof(prefix->address)) == 0)
+		return &list->items[++*at];
 	for (size_t step = 1; high < list->nr && sorts_before(&list->items[high], prefix);
 	     step *= 2) {
 		*at = high + 1;
@@ -203,7 +240,11 @@ void prefix_list_put(struct prefix_list *list, const struct prefix_list *more)
 	list->nr += missing;
 	/* From the end, so that each item moves once. Those before `end` have not moved yet. */
 	for (size_t i = more->nr; missing && i-- > 0;) {
-		at = bisect(list, 0, end, &more->items[i]);
+		size_t step = 1;
+
+		while (step < end && !sorts_before(&list->items[end - step], &more->items[i]))
+			step *= 2;
+		at = bisect(list, step < end ? end - step : 0, end, &more->items[i]);
 		if (at < end && !sorts_before(&more->items[i], &list->items[at]))
 			continue;
 		move_items(list, at + missing, at, end);
@@ -233,41 +274,39 @@ void prefix_list_remove(struct prefix_list *list, const struct prefix_list *gone
 	prefix_list_cut(list, list->nr - removed);
 }
 
-int prefix_list_subtract(const struct prefix_list *all, const struct prefix_list *known,
-			 struct prefix_list *rest)
-{
-	for (size_t i = 0, at = 0; i < all->nr; i++)
-		if (!prefix_list_seek(known, &at, &all->items[i]) &&
-		    prefix_list_push(rest, &all->items[i]) < 0)
-			return -ENOMEM;
-	return 0;
-}
-
 /* ---- JSON ------------------------------------------------------------------------------------ */
+
+/* Writes the number's digits, the lowest first. Returns the end of the text. */
+static char *pack_number(char *text, unsigned __int128 number)
+{
+	for (; number >= DIGITS; number >>= DIGIT_BITS)
+		*text++ = (char)(MORE_DIGIT + (int)(number % DIGITS));
+	*text = (char)(LAST_DIGIT + (int)number);
+	return text + 1;
+}
 
 static json_t *packed_json(const struct prefix_list *list)
 {
-	static const struct group_prefix zeros;
-	_cleanup_free_ char *text = malloc(list->nr * (1 + 2 * KEY_BYTES));
-	size_t used = 0;
+	_cleanup_free_ char *text = malloc(list->nr * (3 + MOST_DIGITS));
+	unsigned __int128 before = 0;
+	char *end = text;
 
 	if (!text)
 		return NULL;
 	for (size_t i = 0; i < list->nr; i++) {
-		const struct group_prefix *item = &list->items[i], *before = i ? item - 1 : &zeros;
-		size_t n = 0;
+		const struct group_prefix *item = &list->items[i];
+		const unsigned __int128 address = (unsigned __int128)half_of_address(item, 0)
+							  << 64 |
+						  half_of_address(item, 1);
 
-		if (item->bits == before->bits && memcmp(&item->address, &before->address, 12) == 0)
-			n = 13; /* most lists are IPv4 */
-		while (n < KEY_BYTES && key_byte(item, n) == key_byte(before, n))
-			n++;
-		text[used++] = (char)(FIRST_COUNT + n);
-		for (; n < KEY_BYTES; n++) {
-			text[used++] = "0123456789abcdef"[key_byte(item, n) >> 4];
-			text[used++] = "0123456789abcdef"[key_byte(item, n) & 15];
+		if (i == 0 || item->bits != item[-1].bits) {
+			*end++ = NEW_LENGTH;
+			end = pack_number(end, item->bits);
 		}
+		end = pack_number(end, address - before);
+		before = address;
 	}
-	return json_stringn_nocheck(text, used);
+	return json_stringn_nocheck(text, (size_t)(end - text));
 }
 
 json_t *prefix_list_json(const struct prefix_list *list)
@@ -293,41 +332,46 @@ size_t prefix_list_packed(const json_t *json)
 	size_t nr = 0;
 
 	for (const char *text = json_string_value(json) ?: ""; *text; text++)
-		nr += *text >= FIRST_COUNT && *text <= FIRST_COUNT + KEY_BYTES;
+		nr += *text == NEW_LENGTH ? (size_t)-1 : *text >= LAST_DIGIT;
 	return nr;
 }
 
-/* Returns the digit's value, or a negative number. */
-static int digit_value(char digit)
+/* Reads a number of pack_number(). Returns the rest of the text; NULL: it is wrong. */
+static const char *unpack_number(const char *text, unsigned __int128 *number)
 {
-	static const int8_t values[UINT8_MAX + 1] = {['0'] = 1, 2,  3,		4,  5,	6,  7,	8,
-						     9,		10, ['a'] = 11, 12, 13, 14, 15, 16};
+	*number = 0;
+	for (int i = 0; i < MOST_DIGITS; i++, text++) {
+		const bool last = *text >= LAST_DIGIT;
+		const unsigned int digit = (unsigned int)(*text - (last ? LAST_DIGIT : MORE_DIGIT));
 
-	return values[(uint8_t)digit] - 1;
+		if (digit >= DIGITS)
+			break;
+		*number |= (unsigned __int128)digit << (i * DIGIT_BITS);
+		if (last)
+			return text + 1;
+	}
+	return NULL;
 }
 
-/* Turns *item into the next one of the text. Returns the rest of the text; NULL: it is wrong. */
-static const char *unpack_item(const char *text, struct group_prefix *item)
+/* Turns *item, whose address is *address, into the next one. Returns as unpack_number(). */
+static const char *unpack_item(const char *text, unsigned __int128 *address,
+			       struct group_prefix *item)
 {
-	struct dfw_addr masked;
+	unsigned __int128 number;
+	uint64_t halves[2];
 
-	if (*text < FIRST_COUNT || *text > FIRST_COUNT + KEY_BYTES)
-		return NULL;
-	for (int n = *text++ - FIRST_COUNT; n < KEY_BYTES; n++, text += 2) {
-		const int high = digit_value(text[0]), low = high < 0 ? -1 : digit_value(text[1]);
-
-		if (low < 0)
+	if (*text == NEW_LENGTH) {
+		text = unpack_number(text + 1, &number);
+		if (!text || number > DFW_ADDR_BITS)
 			return NULL;
-		if (n)
-			item->address.bytes[n - 1] = (uint8_t)(high << 4 | low);
-		else
-			item->bits = (uint32_t)(high << 4 | low);
+		item->bits = (uint32_t)number;
 	}
-	if (item->bits >= DFW_ADDR_BITS)
-		return item->bits == DFW_ADDR_BITS ? text : NULL;
-	masked = item->address;
-	addr_mask(&masked, item->bits);
-	return memcmp(&masked, &item->address, sizeof(masked)) == 0 ? text : NULL;
+	text = unpack_number(text, &number);
+	*address += number;
+	halves[0] = htobe64((uint64_t)(*address >> 64));
+	halves[1] = htobe64((uint64_t)*address);
+	memcpy(&item->address, halves, sizeof(halves));
+	return item->bits < DFW_ADDR_BITS && *address << item->bits != 0 ? NULL : text;
 }
 
 static int parse_item(const char *text, struct group_prefix *item)
@@ -345,12 +389,13 @@ static int parse_item(const char *text, struct group_prefix *item)
 int prefix_list_read(struct prefix_list *list, const json_t *json, size_t max)
 {
 	const char *text = json_string_value(json) ?: "", *end = text + json_string_length(json);
-	struct group_prefix item = {};
+	struct group_prefix item = {.bits = DFW_ADDR_BITS};
+	unsigned __int128 address = 0;
 
 	while (text < end || list->nr < json_array_size(json)) {
 		if (list->nr == max)
 			return fail(-EINVAL, "a list has at most %zu addresses", max);
-		if (text < end && !(text = unpack_item(text, &item)))
+		if (text < end && !(text = unpack_item(text, &address, &item)))
 			return fail(-EINVAL, "address %zu of the packed list is wrong",
 				    list->nr + 1);
 		if (json_is_array(json) &&

@@ -60,15 +60,12 @@ void prefix_list_put(struct prefix_list *list, const struct prefix_list *more);
 void prefix_list_cut(struct prefix_list *list, size_t nr);
 /* Removes the items of `gone`, which is another list. */
 void prefix_list_remove(struct prefix_list *list, const struct prefix_list *gone);
-/* Fills the empty list `rest` with the items of `all` that `known` lacks. */
-int prefix_list_subtract(const struct prefix_list *all, const struct prefix_list *known,
-			 struct prefix_list *rest);
 
 /*
- * In JSON a list is an array of texts. A long one is a single string instead, which is twenty times
- * faster to send. There an item is 17 bytes: its length, then its address. A letter from 'G' on
- * counts the leading bytes that equal those of the previous item, and the other bytes follow in
- * lower-case hexadecimal. The first item follows one of zeros.
+ * In JSON a list is an array of texts. A long one is packed into a single string instead, which is
+ * much faster to send. There an item is a number: the difference between its address and the one
+ * before, modulo 2^128. '/' and a number set the length of the items that follow. A number is
+ * written in base 32, lowest digit first. Its digits count from '<', but the last one from '_'.
  */
 #define PREFIX_LIST_SHORT 500 /* the most items that are written as an array */
 

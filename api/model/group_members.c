@@ -56,17 +56,22 @@ int members_compare(const struct prefix_list *members, const json_t *wanted, jso
 {
 	_cleanup_prefixes_ struct prefix_list list = {}, extra = {};
 	int r = prefix_list_read(&list, wanted, GROUP_MEMBERS_MAX);
-	size_t nr = 0;
+	size_t nr = 0, passed = 0;
 
 	if (r < 0)
 		return r;
-	r = prefix_list_subtract(members, &list, &extra);
-	for (size_t i = 0, at = 0; i < list.nr; i++) {
+	for (size_t i = 0, at = 0; i < list.nr && r == 0; i++) {
 		const struct group_prefix *there = prefix_list_seek(members, &at, &list.items[i]);
 
+		while (passed < at && r == 0)
+			r = prefix_list_push(&extra, &members->items[passed++]);
+		if (there)
+			passed = at + 1;
 		if (!there || there->until)
 			list.items[nr++] = list.items[i];
 	}
+	while (passed < members->nr && r == 0)
+		r = prefix_list_push(&extra, &members->items[passed++]);
 	list.nr = nr;
 	*result = r < 0 ? NULL
 			: json_pack("{s:o, s:o, s:I}", "missing", prefix_list_json(&list), "extra",

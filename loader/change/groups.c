@@ -105,10 +105,12 @@ static void forget_groups(struct realised *realised, bool enforced)
 		log_notice("group %s is not in the new policy; its %zu members that were added at "
 			   "run time are gone, too",
 			   group->name, group->list.nr);
-		r = prefix_list_subtract(&group->list, &(struct prefix_list){}, &all);
-		if (r == 0)
+		r = prefix_list_reserve(&all, group->list.nr);
+		if (r == 0) {
+			prefix_list_put(&all, &group->list);
 			r = enforced ? change_members_now(realised, group->name, &all, false)
 				     : members_change(&realised->members, group->name, &all, false);
+		}
 		if (r < 0)
 			log_errno(r, "group %s: cannot forget its members", group->name);
 	}

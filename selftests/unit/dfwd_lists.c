@@ -162,7 +162,7 @@ static bool changes_vport(void)
 	_cleanup_free_ char *command = NULL;
 
 	twin.tagged = twin.tagged ? 0 : FIRST_PEER + (int)below(PEERS);
-	command = host_text("vport add late --dev none --mac 02:00:00:00:99:09 --ip 10.77.0.%d "
+	command = host_text("vport add late --dev tap2 --mac 02:00:00:00:99:09 --ip 10.77.0.%d "
 			    "--tag app=web",
 			    twin.tagged);
 	return does(twin.tagged ? command : "vport del late");

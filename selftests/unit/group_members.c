@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Tests group members at run time: the table against a plain list, and the journal. */
+#include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -11,6 +12,7 @@
 #include "file.h"
 #include "api/model/group_members.h"
 #include "json.h"
+#include "log.h"
 #include "random.h"
 #include "util.h"
 
@@ -198,11 +200,53 @@ static void test_journal(void)
 	}
 }
 
+static void test_numbers(void)
+{
+	TEST("a packed list is refused if it is cut, too long, or has bits beyond a length")
+	{
+		/* The first is right: ::1 and ::3. */
+		static const char *const texts[] = {"/<c`a", "/<c`<", "/<c`a`",
+						    "/=c_",  "/[b`",  "`!"};
+
+		log_set_level(LOG_CRIT);
+		for (size_t i = 0; i < ARRAY_SIZE(texts); i++) {
+			_cleanup_json_ json_t *json = json_string(texts[i]);
+			_cleanup_prefixes_ struct prefix_list list = {};
+
+			CHECK(prefix_list_read(&list, json, 2) == (i ? -EINVAL : 0));
+			CHECK(i || (prefix_list_packed(json) == 2 && list.nr == 2 &&
+				    list.items[1].address.bytes[15] == 3));
+		}
+	}
+	TEST("an IPv4 address is read as inet_pton() reads it")
+	{
+		static const char *const parts[] = {"0",   "7",	  "00",	 "07",	"19",
+						    "255", "256", "099", "100", "1000",
+						    "",	   "1x",  " 1",	 "+1",	"1.1"};
+
+		for (int i = 0; i < 100000 && check_state.ok; i++) {
+			struct dfw_addr address;
+			char text[32] = "";
+			uint8_t bytes[4];
+
+			for (uint32_t k = 0, nr = 3 + below(3); k < nr; k++)
+				sprintf(text + strlen(text), "%s%s", k ? "." : "",
+					parts[below(ARRAY_SIZE(parts))]);
+			if (inet_pton(AF_INET, text, bytes) == 1)
+				CHECK(addr_parse(text, &address) == 0 && addr_is_v4(&address) &&
+				      memcmp(address.bytes + 12, bytes, sizeof(bytes)) == 0);
+			else
+				CHECK(addr_parse(text, &address) == -EINVAL);
+		}
+	}
+}
+
 int main(void)
 {
 	snprintf(path, sizeof(path), "/tmp/dfw-group-members-%d", getpid());
 	test_random();
 	test_journal();
+	test_numbers();
 	unlink(path);
 	return check_done();
 }
