@@ -76,6 +76,18 @@ static __always_inline void *vport_hits(const struct packet *p)
 	return bpf_map_lookup_elem(&hits, &index);
 }
 
+/* The number of parts of `hits` that the CPUs share, see DFW_HITS_PARTS. dfwd sets it to 0 if each
+ * CPU has a part of its own. Such a part needs no atomic operations, see preemption.h. */
+const volatile __u32 shared_parts = DFW_HITS_PARTS;
+
+static __always_inline void hits_add(__u64 *counter, __u64 amount)
+{
+	if (shared_parts)
+		__sync_fetch_and_add(counter, amount);
+	else
+		*counter += amount;
+}
+
 /* Counts a hit of the rule at `rule_slot`. `new_flows`: how many flows the packet has begun. */
 static __always_inline void count_hit(void *hits_of_vport, const struct packet *p,
 				      const struct dfw_vport_config *config, __u32 direction,
@@ -86,14 +98,15 @@ static __always_inline void count_hit(void *hits_of_vport, const struct packet *
 
 	if (!hits_of_vport || rule_slot == NO_RULE_SLOT)
 		return;
-	index = bpf_get_smp_processor_id() * config->hits_count + config->hits_base[direction & 1] +
-		rule_slot;
+	index = bpf_get_smp_processor_id() & (shared_parts - 1);
+	index = index * config->hits_count + config->hits_base[direction & 1] + rule_slot;
 	of_rule = bpf_map_lookup_elem(hits_of_vport, &index);
 	if (!of_rule)
 		return;
-	of_rule->packets += p->segments;
-	of_rule->bytes += p->bytes;
-	of_rule->flows += new_flows;
+	hits_add(&of_rule->packets, p->segments);
+	hits_add(&of_rule->bytes, p->bytes);
+	if (new_flows)
+		hits_add(&of_rule->flows, new_flows);
 	of_rule->last_hit_ns = p->now_ns;
 }
 

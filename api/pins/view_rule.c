@@ -35,7 +35,7 @@ static int take_info(const void *key, const void *value, void *data)
 	return 0;
 }
 
-/* Takes an element of the vport's `hits` map. Each CPU has its own part; see <dfw/ruleset.h>. */
+/* Takes an element of the vport's `hits` map. It has several parts; see <dfw/ruleset.h>. */
 static int take_hits(const void *key, const void *value, void *data)
 {
 	struct rules_reader *reader = data;

@@ -66,7 +66,7 @@
 /* Raise this when a map changes its shape or meaning. A new member in `reserved` (see
  * <dfw/types.h>) needs no new version. */
 #ifndef DFW_LAYOUT_VERSION /* the upgrade test builds a later version */
-#define DFW_LAYOUT_VERSION 16
+#define DFW_LAYOUT_VERSION 17
 #endif
 /* The oldest layout that stores flows as this one does. */
 #define DFW_FLOWS_SINCE 12

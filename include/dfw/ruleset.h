@@ -165,8 +165,11 @@ struct dfw_rule_text {
 };
 DFW_ASSERT_SIZE(struct dfw_rule_text, 512);
 
-/* In a vport's `hits` map, at cpu * hits_count + hits_base[direction] + rule slot: each CPU writes
- * its own part. (A PERCPU_ARRAY inside an outer map cannot differ in size from vport to vport.) */
+/* A vport's `hits` map has a part for each possible CPU, but at most this many. With more CPUs,
+ * those whose numbers are equal modulo this number share a part. Readers add all parts. */
+#define DFW_HITS_PARTS 16
+
+/* In a vport's `hits` map, at part * hits_count + hits_base[direction] + rule slot. */
 struct dfw_rule_hits {
 	__u64 packets;
 	__u64 bytes;

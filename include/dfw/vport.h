@@ -145,12 +145,12 @@ struct dfw_vport_config {
 	__u32 slot;
 	__u32 flags;		       /* enum dfw_vport_flag */
 	__u32 ruleset[DFW_DIRECTIONS]; /* index of the rule set of each direction */
-	/* The index of each direction's first rule in a CPU's part of `hits`. */
+	/* The index of each direction's first rule in a part of `hits`. */
 	__u32 hits_base[DFW_DIRECTIONS];
 	__u32 nr_macs;
 	__u32 nr_addresses;
 	__u32 nr_vlans;	  /* 0: untagged frames only */
-	__u32 hits_count; /* rules of both directions, defaults included: a CPU's part of the map */
+	__u32 hits_count; /* rules of both directions, defaults included: one part of `hits` */
 	struct dfw_vport_mac macs[DFW_VPORT_MACS];
 	struct dfw_profile profile;
 	struct dfw_addr addresses[DFW_VPORT_ADDRESSES];

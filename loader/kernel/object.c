@@ -331,10 +331,18 @@ static int shape_own_maps(struct object *object)
 	object->rule_texts.btf_value = (uint32_t)text;
 	object->rule_totals = object->hits.inner;
 	object->rule_totals.type = BPF_MAP_TYPE_HASH;
-	object->rule_totals.flags = BPF_F_NO_PREALLOC;
+	/* Preallocated. Otherwise the kernel would keep spare elements for each possible CPU. */
+	object->rule_totals.flags = 0;
 	object->rule_totals.key_bytes = sizeof(struct dfw_rule_total_key);
 	object->rule_totals.btf_key = (uint32_t)key;
 	return 0;
+}
+
+uint32_t hits_parts(void)
+{
+	const int cpus = libbpf_num_possible_cpus();
+
+	return cpus > 0 && cpus < DFW_HITS_PARTS ? (uint32_t)cpus : DFW_HITS_PARTS;
 }
 
 int object_read_shapes(struct object *object, const struct bpf_object *opened)
@@ -465,6 +473,8 @@ static int open_skeleton(struct object *object)
 		return fail_errno(-errno, "cannot open the BPF object");
 	object->skeleton->rodata->kernel_is_hidden = kernel_hides_memory();
 	object->skeleton->rodata->preemption = preemption_of_kernel();
+	if (libbpf_num_possible_cpus() == (int)hits_parts())
+		object->skeleton->rodata->shared_parts = 0;
 	programs_choose(object->skeleton->obj, object_preemption(object));
 	return 0;
 }
@@ -558,6 +568,11 @@ int object_pin_programs(struct object *object)
 enum dfw_preemption object_preemption(const struct object *object)
 {
 	return object->skeleton->rodata->preemption;
+}
+
+uint32_t object_shared_parts(const struct object *object)
+{
+	return object->skeleton->rodata->shared_parts;
 }
 
 int object_restore_pins(const struct object *object)

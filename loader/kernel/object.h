@@ -140,6 +140,11 @@ int object_share_maps(const struct object *object, struct bpf_object *opened,
 /* The kind of kernel that the programs are loaded for. */
 enum dfw_preemption object_preemption(const struct object *object);
 
+/* The number of parts of a vport's `hits` on this host; see DFW_HITS_PARTS. */
+uint32_t hits_parts(void);
+/* The value of `shared_parts` (bpf/verdict.h) in the programs. */
+uint32_t object_shared_parts(const struct object *object);
+
 /* Opens the same programs once more, with the same constants, to be loaded on other maps. The
  * caller closes *twin, also after an error. 0 or a negative errno. */
 int object_open_twin(const struct object *object, struct bpf_object **twin);

@@ -9,7 +9,6 @@
 #include <unistd.h>
 
 #include <bpf/bpf.h>
-#include <bpf/libbpf.h>
 
 #include "file.h"
 #include "api/pins/flow_table.h"
@@ -130,13 +129,9 @@ int vport_open_map(const struct object *object, const struct vport *vport, const
 
 static int vport_make_hits(const struct object *object, const char *name, uint32_t hits_count)
 {
-	int cpus = libbpf_num_possible_cpus();
-
-	if (cpus < 0)
-		return cpus;
 	/* An array needs at least one element. A vport without rules never uses it. */
 	return object_make_map(object, &object->hits.inner, name,
-			       hits_count ? (uint32_t)cpus * hits_count : 1);
+			       hits_count ? hits_parts() * hits_count : 1);
 }
 
 static int vport_make_config(const struct object *object, const struct dfw_vport_config *config)

@@ -132,6 +132,7 @@ static int open_xdp_skeleton(const struct object *object, const struct xdp_hook 
 	new->rodata->uplink_ifindex = hook->ifindex;
 	new->rodata->uplink_index = hook->index;
 	new->rodata->preemption = object_preemption(object);
+	new->rodata->shared_parts = object_shared_parts(object);
 	object_keep_secret(object, new->rodata->flow_hash_secret);
 	return object_share_maps(object, new->obj, NULL);
 }

@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include <bpf/bpf.h>
-#include <bpf/libbpf.h>
 
 #include "hits.h"
 #include "loader/kernel/maps.h"
@@ -31,21 +30,25 @@ static int copy_total(const void *rule, const void *total, void *to)
 }
 
 /* Builds a larger rule_totals with the totals of the vport's current and previous rules. Totals of
- * older rules are dropped, so that the map stays bounded. */
+ * older rules are dropped, so that the map stays bounded. `coming`: totals yet to be added. */
 static int remake_totals(const struct object *object, const struct vport *vport, int previous,
-			 const struct dfw_rule_total_key *rules, uint32_t hits_count)
+			 const struct dfw_rule_total_key *rules, uint32_t hits_count,
+			 uint32_t coming)
 {
 	_cleanup_close_ int new = -1;
 	struct bpf_map_info info;
 	char path[PATH_MAX];
 	int r = map_info(previous, &info);
 	const bool keeps = r == 0 && info.max_entries < TOTALS_KEPT;
+	uint32_t entries = 2 * (hits_count + vport->config.hits_count);
 
 	if (r < 0)
 		return r;
-	new = object_make_map(object, &object->rule_totals, "rule_totals",
-			      2 * (hits_count + vport->config.hits_count) +
-				      (keeps ? 2 * info.max_entries : info.max_entries / 2));
+	entries += keeps ? 2 * info.max_entries : info.max_entries / 2;
+	/* Each entry costs memory from the start, and most rules of a large policy have no hits. */
+	if (entries > 2 * info.max_entries + coming)
+		entries = 2 * info.max_entries + coming;
+	new = object_make_map(object, &object->rule_totals, "rule_totals", entries);
 	if (new < 0)
 		return new;
 	r = keeps ? map_each(previous, copy_total, &new) : 0;
@@ -81,19 +84,25 @@ static int fold_rule(int totals, const struct dfw_rule_total_key *rule,
 	return map_put(totals, rule, &total);
 }
 
+static bool was_hit(const struct dfw_rule_hits *hits)
+{
+	return hits->packets || hits->flows;
+}
+
 static int fold_all(const struct object *object, const struct vport *vport, int *totals,
 		    const struct dfw_rule_hits *hits, const struct dfw_rule_total_key *rules,
 		    uint32_t hits_count)
 {
 	bool remade = false;
-	uint32_t i = 0;
+	uint32_t i = 0, coming = 0;
 
+	for (uint32_t k = 0; k < hits_count; k++)
+		coming += was_hit(&hits[k]);
 	while (i < hits_count) {
-		int r = hits[i].packets || hits[i].flows ? fold_rule(*totals, &rules[i], &hits[i])
-							 : 0;
+		int r = was_hit(&hits[i]) ? fold_rule(*totals, &rules[i], &hits[i]) : 0;
 
 		if (r == -E2BIG && !remade) {
-			int new = remake_totals(object, vport, *totals, rules, hits_count);
+			int new = remake_totals(object, vport, *totals, rules, hits_count, coming);
 
 			if (new < 0)
 				return new;
@@ -109,18 +118,20 @@ static int fold_all(const struct object *object, const struct vport *vport, int 
 	return 0;
 }
 
-/* Each CPU has its part of the map. *sums is malloc'd. */
-static int sum_cpus(int hits, uint32_t hits_count, struct dfw_rule_hits **sums)
+/* Adds up the parts of the map. *sums is malloc'd. */
+static int sum_parts(int hits, uint32_t hits_count, struct dfw_rule_hits **sums)
 {
-	int cpus = libbpf_num_possible_cpus();
 	_cleanup_free_ struct dfw_rule_hits *read = NULL;
-	int r = cpus < 0 ? cpus
-			 : map_read_array(hits, (uint32_t)cpus * hits_count, sizeof(*read),
-					  (void **)&read);
+	struct bpf_map_info info;
+	int r = map_info(hits, &info);
 
+	if (r == 0 && (info.value_size != sizeof(*read) || info.max_entries < hits_count))
+		r = -ESTALE;
+	if (r == 0)
+		r = map_read_array(hits, info.max_entries, sizeof(*read), (void **)&read);
 	if (r < 0)
 		return r;
-	for (size_t i = hits_count; i < (size_t)cpus * hits_count; i++)
+	for (size_t i = hits_count; i < info.max_entries; i++)
 		add_hits(&read[i % hits_count], &read[i]);
 	*sums = TAKE_PTR(read);
 	return 0;
@@ -135,7 +146,7 @@ int hits_fold(const struct object *object, const struct vport *vport, int previo
 
 	if (hits_count == 0)
 		return 0;
-	r = totals < 0 ? totals : sum_cpus(previous_hits, hits_count, &sums);
+	r = totals < 0 ? totals : sum_parts(previous_hits, hits_count, &sums);
 	if (r == 0)
 		r = fold_all(object, vport, &totals, sums, rules, hits_count);
 	return r < 0 ? fail_errno(r, "vport %s: the hits of its previous rules are lost",

@@ -18,6 +18,7 @@
 
 #include "check.h"
 #include "kernel_datapath.h"
+#include "loader/kernel/maps.h"
 #include "policy_files.h"
 #include "random.h"
 #include "selftests/host/frames.h"
@@ -401,6 +402,22 @@ static struct dfw_reason_counter count(uint32_t vport, size_t offset)
 
 #define COUNTED(vport, reason) count(vport, offsetof(struct dfw_direction_counters, reason)).packets
 
+/* The packets of all rules, in the first part of the vport's `hits` alone. */
+static uint64_t hits_in_first_part(uint32_t vport)
+{
+	_cleanup_close_ int fd = inner_of("hits", bank_index(vport, 0));
+	struct bpf_map_info info;
+	struct dfw_rule_hits hits;
+	uint64_t sum = 0;
+
+	must(map_info(fd, &info) == 0, "hits");
+	for (uint32_t i = 0; i < info.max_entries / hits_parts(); i++) {
+		must(map_get(fd, &i, &hits) == 0, "hits");
+		sum += hits.packets;
+	}
+	return sum;
+}
+
 int main(int argc, char **argv)
 {
 	const struct policy_vport vports[NR_VPORTS] = {
@@ -426,6 +443,8 @@ int main(int argc, char **argv)
 		return EXIT_FAILURE;
 	}
 	choose_flows();
+	/* All CPUs count hits in one part, as some do on a host with many. */
+	installer_shared_parts = 1;
 	load_object(argc > 1 ? argv[1] : NULL);
 	load_tables(compiled);
 	for (uint32_t vport = 0; vport < NR_VPORTS; vport++)
@@ -463,6 +482,7 @@ int main(int argc, char **argv)
 		CHECK(hammer_for(seconds, VPORT_STEADY, everyone, 6, true));
 		CHECK(check_tables(VPORT_STEADY) == 6);
 		CHECK(seen.packets == COUNTED(VPORT_STEADY, passed));
+		CHECK(seen.packets == hits_in_first_part(VPORT_STEADY));
 		printf("# %llu packets of 6 flows, %llu found a busy flow\n",
 		       (unsigned long long)COUNTED(VPORT_STEADY, passed),
 		       (unsigned long long)COUNTED(VPORT_STEADY, flow_busy));

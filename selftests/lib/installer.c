@@ -1,15 +1,39 @@
 // SPDX-License-Identifier: GPL-2.0
+#include <bpf/btf.h>
 #include <bpf/libbpf.h>
 
 #include "installer.h"
 #include "loader/realise/revision.h"
 #include "util.h"
 
+uint32_t installer_shared_parts;
+
+static int set_constant(struct bpf_object *file, const char *name, uint32_t value)
+{
+	const struct btf *btf = bpf_object__btf(file);
+	const int id = btf__find_by_name_kind(btf, ".rodata", BTF_KIND_DATASEC);
+	const int variable = btf__find_by_name_kind(btf, name, BTF_KIND_VAR);
+	struct bpf_map *map = bpf_object__find_map_by_name(file, ".rodata");
+	const struct btf_type *section = id < 0 ? NULL : btf__type_by_id(btf, (uint32_t)id);
+	size_t bytes;
+	char *constants = map ? (char *)bpf_map__initial_value(map, &bytes) : NULL;
+
+	for (int i = 0; constants && section && i < btf_vlen(section); i++)
+		if ((int)btf_var_secinfos(section)[i].type == variable) {
+			memcpy(constants + btf_var_secinfos(section)[i].offset, &value,
+			       sizeof(value));
+			return 0;
+		}
+	return -ENOENT;
+}
+
 struct bpf_object *installer_load(const char *path, struct object *object)
 {
 	struct bpf_object *file = bpf_object__open_file(path, NULL);
 	int r = file ? object_read_shapes(object, file) : -errno;
 
+	if (r == 0 && installer_shared_parts)
+		r = set_constant(file, "shared_parts", installer_shared_parts);
 	if (r == 0)
 		r = bpf_object__load(file);
 	if (r < 0) {

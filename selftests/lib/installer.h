@@ -11,6 +11,9 @@
 struct bpf_object;
 struct object;
 
+/* If it is not 0, the programs that are loaded get it as `shared_parts` (bpf/verdict.h). */
+extern uint32_t installer_shared_parts;
+
 /* Opens and loads a BPF object file that has the maps of bpf/maps.h, and enters them into *object.
  * Returns NULL, with a message on stderr, if that fails. */
 struct bpf_object *installer_load(const char *path, struct object *object);

@@ -70,7 +70,7 @@ def counted():
         )
         for i, reason in enumerate(REASONS):
             packets[name, reason] = sum(words[(cpu * REASON_ROOM + i) * 2] for cpu in range(CPUS))
-    for i in range(CPUS * len(RULES)):
+    for i in range(min(CPUS, 16) * len(RULES)):  # DFW_HITS_PARTS
         rule = i % len(RULES), RULES[i % len(RULES)]
         packets[rule] = packets.get(rule, 0) + struct.unpack_from("Q", read(HITS, i, HIT_BYTES))[0]
     return packets
