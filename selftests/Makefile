@@ -138,7 +138,8 @@ $(T)/later/dfwctl: $(call later,$(SOURCES_dfwctl)) $(T)/later/libdfw.a $(B)/obj/
 
 BENCH_TOOLS := $(addprefix $(T)/bench/,churn classify inject moves talk)
 $(BENCH_TOOLS): $(T)/bench/%: $(B)/obj/selftests/bench/%.o $(B)/libdfw.a
-$(T)/bench/classify: $(call obj,$(TESTLIB)) $(B)/obj/loader.a | $(T)/bench/classify.bpf.o
+$(T)/bench/classify: $(call obj,$(TESTLIB) selftests/bench/dpdk.c) $(B)/obj/loader.a | \
+	$(T)/bench/classify.bpf.o
 $(T)/bench/inject: | $(T)/bench/inject.bpf.o
 $(T)/bench/inject.bpf.o: BPF_CFLAGS += -Wno-unused-parameter
 

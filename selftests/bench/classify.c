@@ -7,6 +7,8 @@
  *   --headers N   different headers, decided in turn (65536)
  *   --rounds N    the best of N rounds (5)
  *   --rules N     only the first N rules of a ClassBench rule set
+ *   --dpdk        for ClassBench, DPDK's classifier decides the same headers in each round, too
+ *   --policy      only print a ClassBench rule set as a policy
  *   --json
  *
  * A file *.rules is ClassBench's, see selftests/lib/rulegen.h: its headers lie on the edges of its
@@ -24,6 +26,7 @@
 #include "addr.h"
 #include "api/model/bundle.h"
 #include "classifier.h"
+#include "dpdk.h"
 #include "file.h"
 #include "rulegen.h"
 #include "util.h"
@@ -33,6 +36,8 @@ struct options {
 	size_t rules;
 	unsigned int rounds;
 	bool json;
+	bool dpdk;
+	bool policy;
 };
 
 /* A rule set to be measured. */
@@ -43,12 +48,16 @@ struct subject {
 	struct policy *policy;
 	struct compiled *compiled;
 	struct classify_header *headers;
+	struct rulegen_packet *packets; /* the same, for a ClassBench set */
+	struct dpdk *dpdk;
 };
 
 static void subject_free(struct subject *subject)
 {
 	free(subject->rules);
 	free(subject->headers);
+	free(subject->packets);
+	dpdk_close(subject->dpdk);
 	compiled_free(subject->compiled);
 	policy_free(subject->policy);
 }
@@ -115,6 +124,8 @@ static int open_rules(struct subject *subject, const struct options *options)
 	r = rulegen_text(subject->rules, subject->nr_rules, &text);
 	if (r < 0)
 		return r;
+	if (options->policy)
+		return fputs(text, stdout) < 0 ? -EIO : 0;
 	file.text = text;
 	return parse(subject, &reader);
 }
@@ -199,18 +210,19 @@ static int make_headers(struct subject *subject, size_t nr, uint32_t *wanted)
 	struct rulegen generator;
 
 	subject->headers = calloc(nr + 1, sizeof(*subject->headers));
-	if (!subject->headers)
+	subject->packets = calloc(nr + 1, sizeof(*subject->packets));
+	if (!subject->headers || !subject->packets)
 		return -ENOMEM;
 	rulegen_seed(&generator, 1);
 	for (size_t i = 0; i < nr; i++) {
-		struct rulegen_packet packet;
+		struct rulegen_packet *packet = &subject->packets[i];
 
 		if (!subject->rules) {
 			policy_header(&generator, subject->compiled, &subject->headers[i]);
 			continue;
 		}
-		rule_header(&generator, subject, &packet, &subject->headers[i]);
-		wanted[i] = (uint32_t)rulegen_scan(subject->rules, subject->nr_rules, &packet);
+		rule_header(&generator, subject, packet, &subject->headers[i]);
+		wanted[i] = (uint32_t)rulegen_scan(subject->rules, subject->nr_rules, packet);
 	}
 	return 0;
 }
@@ -240,10 +252,50 @@ static size_t row_bytes(const struct compiled_ruleset *ruleset)
 	       ruleset->nr_chunks * sizeof(*ruleset->chunks);
 }
 
+#define PASSES 2 /* in a round: the first finds the processor's caches filled by the other side */
+
 struct cost {
 	double made;	   /* without the cache of decisions */
 	double remembered; /* with the cache */
+	double dpdk;	   /* 0: not measured */
 };
+
+/* Measures a round of DPDK's, and keeps the best in *ns. */
+static int dpdk_round(const struct subject *subject, size_t nr, const uint32_t *wanted, double *ns)
+{
+	_cleanup_free_ uint32_t *verdicts = calloc(nr + 1, sizeof(*verdicts));
+
+	if (!verdicts)
+		return -ENOMEM;
+	for (int pass = 0; pass < PASSES; pass++) {
+		const double took = dpdk_decide(subject->dpdk, verdicts);
+
+		if (*ns == 0 || took < *ns)
+			*ns = took;
+	}
+	if (memcmp(verdicts, wanted, nr * sizeof(*wanted)) == 0)
+		return 0;
+	fprintf(stderr, "%s: DPDK gives other verdicts\n", subject->path);
+	return -EBADMSG;
+}
+
+static int take_turns(struct classifier *classifier, const struct subject *subject,
+		      const struct options *options, const uint32_t *wanted, struct cost *cost)
+{
+	const size_t ruleset = subject->compiled->vports[0].ruleset[DFW_IN];
+	int r = 0;
+
+	for (unsigned int round = 0; round < options->rounds && r == 0; round++) {
+		double ns = 0;
+
+		r = classifier_cost(classifier, ruleset, PASSES, &ns);
+		if (round == 0 || ns < cost->made)
+			cost->made = ns;
+		if (r == 0 && subject->dpdk)
+			r = dpdk_round(subject, options->headers, wanted, &cost->dpdk);
+	}
+	return r;
+}
 
 static void print(const struct subject *subject, const struct options *options,
 		  const struct cost *cost)
@@ -253,18 +305,20 @@ static void print(const struct subject *subject, const struct options *options,
 
 	if (options->json)
 		printf("{\"file\": \"%s\", \"rules\": %" PRIu32
-		       ", \"ns\": %.1f, \"ns_remembered\": %.1f, \"hosts\": %zu, "
+		       ", \"ns\": %.1f, \"ns_remembered\": %.1f, \"ns_dpdk\": %.1f, "
+		       "\"hosts\": %zu, "
 		       "\"prefixes\": %zu, \"address_classes\": %" PRIu32 ", \"row_bytes\": %zu}\n",
 		       subject->path, ruleset->header.nr_rules, cost->made, cost->remembered,
-		       compiled->nr_exact, compiled->nr_prefixes + compiled->nr_prefixes4,
-		       compiled->nr_address_classes, row_bytes(ruleset));
+		       cost->dpdk, compiled->nr_exact,
+		       compiled->nr_prefixes + compiled->nr_prefixes4, compiled->nr_address_classes,
+		       row_bytes(ruleset));
 	else
-		printf("%-40s %6" PRIu32
-		       " rules %7.1f ns %7.1f remembered %7zu hosts %6zu prefixes %6" PRIu32
-		       " classes %7zu KiB of rows\n",
+		printf("%-40s %6" PRIu32 " rules %7.1f ns %7.1f remembered %7.1f DPDK %7zu hosts "
+					 "%6zu prefixes %6" PRIu32 " classes %7zu KiB of rows\n",
 		       subject->path, ruleset->header.nr_rules, cost->made, cost->remembered,
-		       compiled->nr_exact, compiled->nr_prefixes + compiled->nr_prefixes4,
-		       compiled->nr_address_classes, row_bytes(ruleset) >> 10);
+		       cost->dpdk, compiled->nr_exact,
+		       compiled->nr_prefixes + compiled->nr_prefixes4, compiled->nr_address_classes,
+		       row_bytes(ruleset) >> 10);
 	fflush(stdout);
 }
 
@@ -281,12 +335,18 @@ static int measure(const char *path, const struct options *options)
 
 	if (r == 0)
 		r = rules ? open_rules(&subject, options) : open_policy(&subject);
+	if (options->policy)
+		return r;
 	if (r == 0)
 		r = compile(&subject);
 	if (r == 0)
 		ruleset = subject.compiled->vports[0].ruleset[DFW_IN];
 	if (r == 0)
 		r = make_headers(&subject, nr, wanted);
+	if (r == 0 && rules && options->dpdk) {
+		subject.dpdk = dpdk_open(subject.rules, subject.nr_rules, subject.packets, nr);
+		r = subject.dpdk ? 0 : -EIO;
+	}
 	if (r == 0)
 		r = classifier_open(subject.compiled, &classifier);
 	if (r == 0)
@@ -294,7 +354,7 @@ static int measure(const char *path, const struct options *options)
 	if (r == 0)
 		r = check_verdicts(classifier, &subject, nr, wanted);
 	if (r == 0)
-		r = classifier_cost(classifier, ruleset, options->rounds, &cost.made);
+		r = take_turns(classifier, &subject, options, wanted, &cost);
 	if (r == 0)
 		r = classifier_remember(classifier, true);
 	if (r == 0)
@@ -324,6 +384,8 @@ int main(int argc, char **argv)
 		{"headers", required_argument, NULL, 'h'},
 		{"rounds", required_argument, NULL, 'r'},
 		{"rules", required_argument, NULL, 'n'},
+		{"dpdk", no_argument, NULL, 'd'},
+		{"policy", no_argument, NULL, 'p'},
 		{"json", no_argument, NULL, 'j'},
 		{0},
 	};
@@ -342,6 +404,12 @@ int main(int argc, char **argv)
 		case 'n':
 			options.rules = number(optarg, DFW_MAX_RULES);
 			break;
+		case 'd':
+			options.dpdk = true;
+			break;
+		case 'p':
+			options.policy = true;
+			break;
 		case 'j':
 			options.json = true;
 			break;
@@ -349,10 +417,12 @@ int main(int argc, char **argv)
 			return 2;
 		}
 	if (optind == argc) {
-		fprintf(stderr, "usage: classify [--headers N] [--rounds N] [--rules N] [--json] "
-				"FILE...\n");
+		fprintf(stderr, "usage: classify [--headers N] [--rounds N] [--rules N] [--dpdk] "
+				"[--policy] [--json] FILE...\n");
 		return 2;
 	}
+	if (options.dpdk && dpdk_start() < 0)
+		return 1;
 	for (int i = optind; i < argc; i++)
 		failed |= measure(argv[i], &options) < 0;
 	return failed;

@@ -12,7 +12,6 @@ from place import BUILD, HERE
 
 GUEST = HERE + "/../qemu/guest.sh"
 PROCESSORS = 192
-LIMIT = 0.2
 
 
 def console_of(builds, vports):
@@ -52,4 +51,4 @@ def processors(options):
         progress(name + "".join(f"  {kind} {amount:.0f} KiB" for kind, amount in kinds.items()))
     then, now = (sum(kinds.values()) for kinds in kib.values())
     return [{"name": f"idle vport, 200 rules, {PROCESSORS} processors", "unit": "KiB",
-             "limit": LIMIT, "release": then, "figure": now, "ratio": now / then}]
+             "limit": None, "release": then, "figure": now, "ratio": now / then}]

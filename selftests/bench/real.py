@@ -1,13 +1,13 @@
 # SPDX-License-Identifier: GPL-2.0
 """Rows with real ends: TCP connections a second, a TCP stream, request and response; and the costs
-of a flow, a vport and a decision."""
+of a flow and a vport."""
 import glob
 import json
 import os
 import statistics
 import subprocess
 from frames import FLOWS, progress
-from place import Dfw, Host, RealHost, nft, rules_of, sh, inside, BUILD, ROOT, STREAM, TALK, TOOLS
+from place import Dfw, Host, RealHost, nft, rules_of, sh, inside, STREAM, TALK, TOOLS
 
 STREAM_HOSTS = ["bridge", "bridge, once more", "tc, only counting", "nft, 1 rules", "dfw, 1 rules",
                 "dfw fast path"]
@@ -189,28 +189,4 @@ def costs(options):
     out = {"flows": alive, "bytes_a_flow_maps": round(after / alive, 1),
            "bytes_a_flow_slab": round((after_slab - before_slab + before) / alive, 1),
            "bytes_a_vport": sum(memlock(folder + "n").values())}
-    return out
-
-
-def classifier(options):
-    """Nanoseconds a decision in the kernel, for the ClassBench sets in DFW_CLASSBENCH."""
-    folder = os.environ.get("DFW_CLASSBENCH")
-    sets = sorted(glob.glob(os.path.join(folder, "*.rules"))) if folder else []
-    if options.quick:
-        sets = sets[:2]
-    if not sets:
-        progress("the classifier is left out: DFW_CLASSBENCH names no folder of *.rules")
-        return []
-    progress("classifier")
-    out = []
-    for path in sets:
-        for few in (True, False):
-            line = (
-                [BUILD + "/selftests/bench/classify", "--json"]
-                + (["--rules", "10"] if few else [])
-                + [path]
-            )
-            done = subprocess.run(line, capture_output=True, text=True, cwd=ROOT, check=True)
-            one = json.loads(done.stdout)
-            out.append({"name": os.path.basename(one.pop("file")), "first_10": few} | one)
     return out
