@@ -15,9 +15,12 @@
  * for each class of each dimension: a bitmap of the rules that accept the class. The first set bit
  * in the AND of a packet's rows is the first matching rule.
  *
- * A row is cut into chunks of DFW_CHUNK_RULES rules. Only chunks with a set bit are stored, and
- * `chunks` in the row's reference has a bit for each. So the AND of `chunks` selects the chunks to
- * search.
+ * A row is cut into up to DFW_SPANS spans of 1 << span_shift chunks. Each rule is *filed* under the
+ * dimension where it accepts the smallest share of the classes. A row is stored in two parts:
+ *   filed    the spans in which the row has a rule that is filed under its dimension
+ *   rest     the row without such rules, so that many classes share it; read for the other spans
+ * A packet's rule is in the part `filed` of one of its rows, so only those spans are searched. A
+ * rule that accepts most classes of each dimension is filed nowhere. Its span is always searched.
  *
  * tables (one index, two maps and two arrays, for all rule sets of the host):
  *   addr_exact   dfw_addr          -> class    (hosts)
@@ -36,29 +39,52 @@
  * rule set (one index, three arrays):
  *   rule_info    [rule]            struct dfw_rule_info; [nr_rules] is the default
  *   row_refs     [base + class]    struct dfw_row_ref
- *   row_chunks   [ref.chunk + n]   struct dfw_row_chunk
+ *   row_chunks   [part.chunk + n]  struct dfw_row_chunk
  */
-#define DFW_CHUNK_WORDS 16
+#define DFW_CHUNK_WORDS 8 /* a cache line */
 #define DFW_CHUNK_RULES (DFW_CHUNK_WORDS * 64)
-/* The summary bits for each word. */
-#define DFW_SUMMARY_BITS (64 / DFW_CHUNK_WORDS)
-#define DFW_MAX_CHUNKS	 64
+#define DFW_SPANS	32
+#define DFW_MAX_CHUNKS	128
 /* Per rule set. The slot after the last rule is the default, and slot 0xffff means no rule. */
 #define DFW_MAX_RULES (DFW_CHUNK_RULES * DFW_MAX_CHUNKS - 2)
 #define DFW_MAX_TIERS 16
 
 struct dfw_row_chunk {
-	__u64 summary; /* bit b: a rule of b * 16 to b * 16 + 15 is in words */
 	__u64 words[DFW_CHUNK_WORDS];
 };
-DFW_ASSERT_SIZE(struct dfw_row_chunk, 136);
+DFW_ASSERT_SIZE(struct dfw_row_chunk, 64);
+
+struct dfw_row_part {
+	__u32 spans; /* bit s: span s is stored; a span without a rule never is */
+	__u32 chunk; /* index in row_chunks of the first stored chunk; the others follow in order */
+};
 
 struct dfw_row_ref {
-	__u64 chunks; /* bit c: the row has a bit in chunk c */
-	__u32 chunk; /* index in row_chunks of the first stored chunk; the others follow in order */
-	__u32 zero;
-};
+	struct dfw_row_part filed;
+	struct dfw_row_part rest;
+} __attribute__((aligned(8)));
 DFW_ASSERT_SIZE(struct dfw_row_ref, 16);
+
+/* The spans in which the row has a rule. */
+static inline __u32 dfw_row_spans(const struct dfw_row_ref *ref)
+{
+	return ref->filed.spans | ref->rest.spans;
+}
+
+/* Returns the index in row_chunks of the row's chunk `n`. The row must have a rule in that span.
+ * There is no branch, since none could be predicted. BPF has no instruction to count bits. */
+static inline __u32 dfw_row_chunk_index(const struct dfw_row_ref *ref, __u32 span_shift, __u32 n)
+{
+	const __u32 span = n >> span_shift & (DFW_SPANS - 1);
+	const struct dfw_row_part *part =
+		(const struct dfw_row_part *)ref + (~ref->filed.spans >> span & 1);
+	__u32 before = part->spans & ((1U << span) - 1);
+
+	before -= before >> 1 & 0x55555555;
+	before = (before & 0x33333333) + (before >> 2 & 0x33333333);
+	before = ((before + (before >> 4)) & 0x0f0f0f0f) * 0x01010101 >> 24;
+	return part->chunk + ((before - span) << span_shift) + n;
+}
 
 enum dfw_dimension {
 	DFW_DIM_REMOTE = 0,
@@ -88,7 +114,9 @@ struct dfw_ruleset {
 	__u32 serial;	 /* unique among all rule sets ever made; 0: cache no decisions */
 	__u8 hash[16];	 /* the rules' hash: equal rule sets are shared; also for drift checks */
 	__u32 nr_passes; /* rules with the action `pass` */
-	__u32 reserved[3];
+	__u32 span_shift;
+	__u32 unfiled; /* the spans with a rule that is filed nowhere */
+	__u32 reserved;
 };
 DFW_ASSERT_SIZE(struct dfw_ruleset, 96);
 

@@ -22,7 +22,7 @@ struct row_key {
 	struct dfw_row_ref refs[2][1 + REGION_NAMES]; /* a rule accepts the row if one has it */
 };
 
-static const struct dfw_row_ref every_rule = {.chunks = ~0ULL, .chunk = UINT32_MAX};
+static const struct dfw_row_ref every_rule = {.rest = {UINT32_MAX, UINT32_MAX}};
 
 static struct dfw_row_ref row_ref(const struct compiled_ruleset *ruleset,
 				  enum dfw_dimension dimension, uint32_t class)
@@ -32,8 +32,7 @@ static struct dfw_row_ref row_ref(const struct compiled_ruleset *ruleset,
 
 	if (base == DFW_DIM_UNUSED)
 		return every_rule;
-	if (base == DFW_DIM_NOTHING || class >= ruleset->header.nr_classes[dimension] ||
-	    !ruleset->refs[base + class].chunks)
+	if (base == DFW_DIM_NOTHING || class >= ruleset->header.nr_classes[dimension])
 		return none;
 	return ruleset->refs[base + class];
 }
@@ -42,18 +41,20 @@ static struct dfw_row_ref row_ref(const struct compiled_ruleset *ruleset,
 static void read_row(const struct compiled_ruleset *ruleset, const struct dfw_row_ref *ref,
 		     uint64_t *bits)
 {
-	uint32_t nr = ruleset->header.nr_rules;
-	const struct dfw_row_chunk *chunk;
+	const uint32_t nr = ruleset->header.nr_rules, shift = ruleset->header.span_shift;
 
-	if (ref->chunk == every_rule.chunk) {
+	if (ref->rest.chunk == every_rule.rest.chunk) {
 		memset(bits, 0xff, nr / 64 * sizeof(*bits));
 		bits[nr / 64] |= (1ULL << nr % 64) - 1;
-	} else if (ref->chunks) {
-		chunk = &ruleset->chunks[ref->chunk];
-		for (uint64_t left = ref->chunks; left; left &= left - 1, chunk++) {
-			size_t word = (size_t)__builtin_ctzll(left) * DFW_CHUNK_WORDS;
+	} else {
+		for (uint32_t n = 0; n * DFW_CHUNK_RULES < nr; n++) {
+			const uint32_t word = n * DFW_CHUNK_WORDS;
+			const struct dfw_row_chunk *chunk;
 
-			for (size_t i = 0; i < DFW_CHUNK_WORDS && word + i <= nr / 64; i++)
+			if (!(dfw_row_spans(ref) >> (n >> shift) & 1))
+				continue;
+			chunk = &ruleset->chunks[dfw_row_chunk_index(ref, shift, n)];
+			for (uint32_t i = 0; i < DFW_CHUNK_WORDS && word + i <= nr / 64; i++)
 				bits[word + i] |= chunk->words[i];
 		}
 	}

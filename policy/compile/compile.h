@@ -106,7 +106,7 @@ struct address_rows {
 struct ruleset_rows {
 	struct arena arena;
 	struct rows rows;
-	size_t nr_chunks; /* chunks per row */
+	uint64_t *filed[DFW_DIMENSIONS]; /* the rules that are filed under each dimension */
 	struct address_rows dimensions[DFW_DIM_L4];
 };
 

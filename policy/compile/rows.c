@@ -8,6 +8,16 @@
 #include "rows.h"
 
 #define COARSE_CAPACITY 1024
+#define SPARE_ROWS	32 /* for classes to come: each may need both parts, with every chunk */
+
+void rows_open(struct rows *rows, size_t nr_rules, struct arena *arena)
+{
+	*rows = (struct rows){.arena = arena};
+	while (nr_rules > DFW_SPANS * rows_span_words(rows) * 64)
+		rows->span_shift++;
+	rows->nr_spans = (uint32_t)((nr_rules + rows_span_words(rows) * 64 - 1) /
+				    (rows_span_words(rows) * 64));
+}
 
 /* Rounds up to one of eight sizes per power of two. Similar policies then have arrays of the same
  * size, and the next policy can reuse the memory. */
@@ -24,9 +34,10 @@ static void resize_rows(struct rows *rows, size_t capacity)
 	rows->capacity = capacity;
 }
 
-void rows_close(struct rows *rows, size_t spare)
+void rows_close(struct rows *rows)
 {
-	size_t least = rows->nr_chunks + spare;
+	size_t least = rows->nr_chunks + rows->nr_chunks / 8 +
+		       ((size_t)SPARE_ROWS * 2 * rows->nr_spans << rows->span_shift);
 
 	resize_rows(rows, least < COARSE_CAPACITY ? least : round_up(least));
 	memset(&rows->chunks[rows->nr_chunks], 0,
@@ -34,75 +45,25 @@ void rows_close(struct rows *rows, size_t spare)
 	rows->closed = true;
 }
 
-static bool words_zero(const uint64_t *words)
-{
-	uint64_t any = 0;
+/* A part that is being made. Its spans lie end to end. */
+struct new_part {
+	uint32_t spans;
+	size_t nr_words;
+	uint64_t words[DFW_MAX_CHUNKS * DFW_CHUNK_WORDS];
+};
 
-	for (size_t i = 0; i < DFW_CHUNK_WORDS; i++)
-		any |= words[i];
-	return any == 0;
-}
-
-static bool row_equal(const struct rows *rows, const struct dfw_row_ref *ref, uint64_t chunks,
-		      const uint64_t *bits)
-{
-	size_t stored = ref->chunk;
-
-	if (ref->chunks != chunks)
-		return false;
-	for (; chunks; chunks &= chunks - 1) {
-		const struct dfw_row_chunk *chunk = &rows->chunks[stored++];
-		const uint64_t *words = bits + (size_t)__builtin_ctzll(chunks) * DFW_CHUNK_WORDS;
-
-		if (memcmp(chunk->words, words, sizeof(chunk->words)) != 0)
-			return false;
-	}
-	return true;
-}
-
-static uint64_t summary_of(const __u64 *words)
-{
-	uint64_t summary = 0;
-
-	for (size_t word = 0; word < DFW_CHUNK_WORDS; word++)
-		for (size_t part = 0; words[word] && part < DFW_SUMMARY_BITS; part++)
-			summary |= (uint64_t)((words[word] >> 16 * part & 0xffff) != 0)
-				   << (DFW_SUMMARY_BITS * word + part);
-	return summary;
-}
-
-static int store(struct rows *rows, uint64_t chunks, const uint64_t *bits, struct dfw_row_ref *ref)
-{
-	size_t needed = rows->nr_chunks + (size_t)__builtin_popcountll(chunks);
-
-	if (needed > UINT32_MAX)
-		out_of_memory();
-	if (needed > rows->capacity && rows->closed)
-		return -ENOSPC;
-	/* A row has at most 64 chunks. rows_close() frees the excess. */
-	if (needed > rows->capacity)
-		resize_rows(rows, rows->capacity ? 4 * rows->capacity : 1024);
-	*ref = (struct dfw_row_ref){.chunks = chunks, .chunk = (uint32_t)rows->nr_chunks};
-	for (; chunks; chunks &= chunks - 1) {
-		struct dfw_row_chunk *chunk = &rows->chunks[rows->nr_chunks++];
-
-		memcpy(chunk->words, bits + (size_t)__builtin_ctzll(chunks) * DFW_CHUNK_WORDS,
-		       sizeof(chunk->words));
-		chunk->summary = summary_of(chunk->words);
-	}
-	return 0;
-}
-
-static uint32_t *find_row_slot(const struct rows *rows, uint64_t hash, uint64_t chunks,
-			       const uint64_t *bits)
+/* `new` is NULL to find a free slot. */
+static uint32_t *find_part_slot(const struct rows *rows, uint64_t hash, const struct new_part *new)
 {
 	for (size_t i = hash & (rows->nr_slots - 1);; i = (i + 1) & (rows->nr_slots - 1)) {
-		const struct row *row;
+		const struct known_part *known;
 
 		if (!rows->slots[i])
 			return &rows->slots[i];
-		row = &rows->known.items[rows->slots[i] - 1];
-		if (row->hash == hash && bits && row_equal(rows, &row->ref, chunks, bits))
+		known = &rows->known.items[rows->slots[i] - 1];
+		if (known->hash == hash && new && known->part.spans == new->spans &&
+		    memcmp(&rows->chunks[known->part.chunk], new->words,
+			   new->nr_words * sizeof(new->words[0])) == 0)
 			return &rows->slots[i];
 	}
 }
@@ -112,40 +73,82 @@ static void grow_rows(struct rows *rows)
 	rows->nr_slots = rows->nr_slots ? 4 * rows->nr_slots : 256;
 	rows->slots = arena_new(rows->arena, uint32_t, rows->nr_slots);
 	for (uint32_t i = 0; i < rows->known.nr; i++)
-		*find_row_slot(rows, rows->known.items[i].hash, 0, NULL) = i + 1;
+		*find_part_slot(rows, rows->known.items[i].hash, NULL) = i + 1;
 }
 
-int rows_add(struct rows *rows, const uint64_t *bits, size_t nr_chunks, struct dfw_row_ref *ref)
+/* The caller has made space. */
+static struct dfw_row_part store_part(struct rows *rows, const struct new_part *new)
 {
-	uint64_t chunks = 0, hash = 0, other = 0;
+	uint64_t hash = 0, other = 0;
 	uint32_t *slot;
-	int r;
 
-	for (size_t chunk = 0; chunk < nr_chunks; chunk++) {
-		const uint64_t *words = bits + chunk * DFW_CHUNK_WORDS;
-
-		if (words_zero(words))
-			continue;
-		chunks |= 1ULL << chunk;
-		/* Two hashes, so that their multiplications overlap. */
-		for (size_t word = 0; word < DFW_CHUNK_WORDS; word += 2) {
-			hash = hash_word(hash, words[word]);
-			other = hash_word(other, words[word + 1]);
-		}
+	if (!new->spans)
+		return (struct dfw_row_part){};
+	/* Two hashes, so that their multiplications overlap. */
+	for (size_t word = 0; word < new->nr_words; word += 2) {
+		hash = hash_word(hash, new->words[word]);
+		other = hash_word(other, new->words[word + 1]);
 	}
-	hash = hash_mix(hash_word(hash, other) ^ chunks);
-
+	hash = hash_mix(hash_word(hash, other) ^ new->spans);
 	if (2 * (rows->known.nr + 1) > rows->nr_slots)
 		grow_rows(rows);
-	slot = find_row_slot(rows, hash, chunks, bits);
-	if (*slot) {
-		*ref = rows->known.items[*slot - 1].ref;
-		return 0;
+	slot = find_part_slot(rows, hash, new);
+	if (!*slot) {
+		*list_push(rows->arena, &rows->known) =
+			(struct known_part){{new->spans, (uint32_t)rows->nr_chunks}, hash};
+		*slot = (uint32_t)rows->known.nr;
+		memcpy(&rows->chunks[rows->nr_chunks], new->words,
+		       new->nr_words * sizeof(new->words[0]));
+		rows->nr_chunks += new->nr_words / DFW_CHUNK_WORDS;
 	}
-	r = store(rows, chunks, bits, ref);
-	if (r < 0)
-		return r;
-	*list_push(rows->arena, &rows->known) = (struct row){.ref = *ref, .hash = hash};
-	*slot = (uint32_t)rows->known.nr;
+	return rows->known.items[*slot - 1].part;
+}
+
+static void split_row(const struct rows *rows, const uint64_t *bits, const uint64_t *filed,
+		      struct new_part *of_filed, struct new_part *rest)
+{
+	const size_t words = rows_span_words(rows);
+
+	of_filed->spans = rest->spans = 0;
+	of_filed->nr_words = rest->nr_words = 0;
+	for (uint32_t span = 0; span < rows->nr_spans; span++, bits += words, filed += words) {
+		uint64_t any_filed = 0, any_other = 0;
+
+		for (size_t i = 0; i < words; i++) {
+			any_filed |= bits[i] & filed[i];
+			any_other |= rest->words[rest->nr_words + i] = bits[i] & ~filed[i];
+		}
+		if (any_other) {
+			rest->spans |= 1U << span;
+			rest->nr_words += words;
+		}
+		if (any_filed) {
+			memcpy(&of_filed->words[of_filed->nr_words], bits, words * sizeof(*bits));
+			of_filed->spans |= 1U << span;
+			of_filed->nr_words += words;
+		}
+	}
+	/* No packet would read it. */
+	if (!(rest->spans & ~of_filed->spans))
+		rest->spans = rest->nr_words = 0;
+}
+
+int rows_add(struct rows *rows, const uint64_t *bits, const uint64_t *filed,
+	     struct dfw_row_ref *ref)
+{
+	struct new_part of_filed, rest;
+	size_t needed;
+
+	split_row(rows, bits, filed, &of_filed, &rest);
+	needed = rows->nr_chunks + (of_filed.nr_words + rest.nr_words) / DFW_CHUNK_WORDS;
+	if (needed > UINT32_MAX)
+		out_of_memory();
+	if (needed > rows->capacity && rows->closed)
+		return -ENOSPC;
+	/* A row has at most 256 chunks. rows_close() frees the excess. */
+	if (needed > rows->capacity)
+		resize_rows(rows, rows->capacity ? 4 * rows->capacity : 1024);
+	ref->filed = store_part(rows, &of_filed);
+	ref->rest = store_part(rows, &rest);
 	return 0;
 }

@@ -2,36 +2,47 @@
 #ifndef POLICY_ROWS_H
 #define POLICY_ROWS_H
 
-/* The rows of one rule set, as stored in its row_chunks. Rows with equal bits are stored once. */
+/* The rows of one rule set, as stored in its row_chunks. Parts with equal bits are stored once. */
 
 #include <stdbool.h>
 
 #include "arena.h"
 #include "policy/policy.h"
 
-struct row {
-	struct dfw_row_ref ref;
+struct known_part {
+	struct dfw_row_part part;
 	uint64_t hash;
 };
 
 struct rows {
+	uint32_t nr_spans; /* in a whole row */
+	uint32_t span_shift;
 	struct dfw_row_chunk *chunks; /* malloc'd */
 	size_t nr_chunks;
 	size_t capacity;
 	bool closed; /* `capacity` cannot grow any more */
-	/* A hash table of rows by their bits. A slot holds an index of `known` plus 1; 0 is
+	/* A hash table of parts by their bits. A slot holds an index of `known` plus 1; 0 is
 	 * free. */
 	uint32_t *slots;
 	size_t nr_slots;
-	LIST_OF(struct row) known;
+	LIST_OF(struct known_part) known;
 	struct arena *arena;
 };
 
-/* Fixes the capacity, with at least `spare` zeroed chunks to spare. */
-void rows_close(struct rows *rows, size_t spare);
+/* Begins the rows of so many rules. */
+void rows_open(struct rows *rows, size_t nr_rules, struct arena *arena);
 
-/* `bits` holds nr_chunks * DFW_CHUNK_WORDS words, rule 0 first. Returns 0, or -ENOSPC when
- * there is no space in closed rows. */
-int rows_add(struct rows *rows, const uint64_t *bits, size_t nr_chunks, struct dfw_row_ref *ref);
+/* Fixes the capacity, with zeroed chunks to spare for the rows of classes to come. */
+void rows_close(struct rows *rows);
+
+static inline size_t rows_span_words(const struct rows *rows)
+{
+	return (size_t)DFW_CHUNK_WORDS << rows->span_shift;
+}
+
+/* Stores the row `bits`. `filed` has the rules that are filed under its dimension. Both hold
+ * nr_spans whole spans, rule 0 first. Returns 0, or -ENOSPC if closed rows have no space. */
+int rows_add(struct rows *rows, const uint64_t *bits, const uint64_t *filed,
+	     struct dfw_row_ref *ref);
 
 #endif

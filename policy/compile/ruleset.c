@@ -16,6 +16,7 @@ struct builder {
 	struct ruleset_rows *rows; /* kept after the build */
 	uint64_t *base;		   /* the rules that accept every class of the dimension */
 	uint64_t *bits;		   /* the row being made */
+	const uint64_t *filed;	   /* the rules that are filed under the dimension */
 	struct compiled_ruleset *out;
 };
 
@@ -26,7 +27,7 @@ static const struct rule_match *match_of(const struct builder *builder, size_t r
 
 static size_t row_words(const struct ruleset_rows *rows)
 {
-	return rows->nr_chunks * DFW_CHUNK_WORDS;
+	return rows->rows.nr_spans * rows_span_words(&rows->rows);
 }
 
 static size_t row_bytes(const struct ruleset_rows *rows)
@@ -79,7 +80,7 @@ static struct dfw_row_ref add_row(struct builder *builder, const uint64_t *bits)
 {
 	struct dfw_row_ref ref = {};
 
-	rows_add(&builder->rows->rows, bits, builder->rows->nr_chunks, &ref);
+	rows_add(&builder->rows->rows, bits, builder->filed, &ref);
 	return ref;
 }
 
@@ -243,7 +244,7 @@ static void build_addresses(struct builder *builder, enum dfw_dimension dimensio
 	}
 	rest = add_row(builder, rows->base);
 	/* No rule accepts any class, present or future. */
-	if (rest.chunks == 0 && rows->in.nr == 0) {
+	if (!dfw_row_spans(&rest) && rows->in.nr == 0) {
 		builder->out->header.base[dimension] = DFW_DIM_NOTHING;
 		return;
 	}
@@ -284,7 +285,7 @@ int ruleset_add_class(struct compiled_ruleset *ruleset, const struct address_cla
 					      .ref = ref,
 					      .chunk = (uint32_t)rows->rows.nr_chunks};
 		make_row(rows, dimension, NULL, NULL, class, bits);
-		r = rows_add(&rows->rows, bits, rows->nr_chunks, &ruleset->refs[ref]);
+		r = rows_add(&rows->rows, bits, rows->filed[i], &ruleset->refs[ref]);
 		change->nr_chunks = (uint32_t)rows->rows.nr_chunks - change->chunk;
 	}
 	ruleset->nr_chunks = rows->rows.nr_chunks;
@@ -297,7 +298,7 @@ int ruleset_add_class(struct compiled_ruleset *ruleset, const struct address_cla
 static void enter_rows(struct builder *builder, enum dfw_dimension dimension,
 		       const struct dfw_row_ref *refs, size_t nr)
 {
-	while (nr && refs[nr - 1].chunks == 0)
+	while (nr && !dfw_row_spans(&refs[nr - 1]))
 		nr--;
 	if (nr)
 		memcpy(open_dimension(builder, dimension, nr), refs, nr * sizeof(*refs));
@@ -358,6 +359,66 @@ static void build_values(struct builder *builder, enum dfw_dimension dimension)
 		refs[step->class] = last;
 	}
 	enter_rows(builder, dimension, refs, classes->nr);
+}
+
+/* ---- Filing ---------------------------------------------------------------------------------- */
+
+/* A rule is filed where it accepts few classes: then few packets search its span, and the other
+ * spans of those classes' rows are shared. Any other choice would give the same verdicts. */
+#define FILED_SHARE 0.75 /* from here on, filing would cost memory and save little */
+
+/* Returns the share of the dimension's classes that the rule accepts. It ignores exclusions, and
+ * counts a class once for each of the rule's sets that has it. */
+static double accepted_share(const struct builder *builder, size_t rule,
+			     enum dfw_dimension dimension)
+{
+	const struct classes *classes = builder->classes;
+	const uint32_t *begin = classes->classes_of.begin;
+	struct address_term term;
+	double nr = 0;
+
+	if (dimension >= DFW_DIM_L4) {
+		const struct value_classes *values = &classes->values[dimension - DFW_DIM_L4];
+		const uint32_t set = match_of(builder, rule)->values[dimension - DFW_DIM_L4];
+
+		return set == ANY_SET ? 1 : (double)values->nr_in_set[set] / values->nr;
+	}
+	term = address_term(builder, rule, dimension);
+	if (term.all)
+		return 1;
+	for (size_t i = 0; i < term.match->in.nr; i++)
+		nr += begin[term.match->in.items[i] + 1] - begin[term.match->in.items[i]];
+	return nr / (double)classes->addresses->classes.nr;
+}
+
+static void file_rules(struct builder *builder)
+{
+	const size_t span_rules = rows_span_words(&builder->rows->rows) * 64;
+	uint64_t **filed = builder->rows->filed;
+
+	/* Own and foreign addresses are one dimension here: each packet has one of the two. */
+	for (int i = 0; i < DFW_DIMENSIONS; i++)
+		filed[i] = i == DFW_DIM_LOCAL_FOREIGN
+				   ? filed[DFW_DIM_LOCAL_OWN]
+				   : arena_alloc(&builder->rows->arena, row_bytes(builder->rows));
+	for (size_t rule = 0; rule < builder->list->nr; rule++) {
+		uint64_t *chosen = NULL;
+		double least = FILED_SHARE;
+
+		for (enum dfw_dimension i = 0; i < DFW_DIMENSIONS; i++) {
+			const double share =
+				i == DFW_DIM_LOCAL_FOREIGN ? 1 : accepted_share(builder, rule, i);
+
+			if (share < least) {
+				least = share;
+				chosen = filed[i];
+			}
+		}
+		if (chosen)
+			bitmap_set(chosen, rule);
+		else
+			builder->out->header.unfiled |= 1U << rule / span_rules;
+	}
 }
 
 /* ---- Rules ----------------------------------------------------------------------------------- */
@@ -431,6 +492,7 @@ static void build_dimension(struct builder *builder, enum dfw_dimension dimensio
 {
 	struct dfw_ruleset *header = &builder->out->header;
 
+	builder->filed = builder->rows->filed[dimension];
 	/* Without rules nothing needs looking up. */
 	if (builder->list->nr == 0) {
 		header->base[dimension] = DFW_DIM_NOTHING;
@@ -453,9 +515,6 @@ void ruleset_rows_free(struct ruleset_rows *rows)
 	free(rows);
 }
 
-/* Space for the rows of classes to come: each may need every chunk. */
-#define SPARE_ROWS 32
-
 void ruleset_build(const struct policy *policy, const struct rule_match *matches,
 		   const struct classes *classes, const struct rule_list *list,
 		   struct compiled_ruleset *ruleset, struct arena *scratch)
@@ -472,16 +531,17 @@ void ruleset_build(const struct policy *policy, const struct rule_match *matches
 	};
 
 	*ruleset = (struct compiled_ruleset){.rows = kept};
-	kept->nr_chunks = (list->nr + DFW_CHUNK_RULES - 1) / DFW_CHUNK_RULES;
-	rows->arena = &kept->arena;
+	rows_open(rows, list->nr, &kept->arena);
+	ruleset->header.span_shift = rows->span_shift;
 	ruleset->header.nr_rules = (uint32_t)list->nr;
 	ruleset->header.nr_tiers = (uint32_t)policy->tiers.nr;
 	builder.base = arena_alloc(scratch, row_bytes(kept));
 	builder.bits = arena_alloc(scratch, row_bytes(kept));
 	build_infos(&builder, policy);
+	file_rules(&builder);
 	for (enum dfw_dimension dimension = 0; dimension < DFW_DIMENSIONS; dimension++)
 		build_dimension(&builder, dimension);
-	rows_close(rows, SPARE_ROWS * kept->nr_chunks + rows->nr_chunks / 8);
+	rows_close(rows);
 	ruleset->chunks = rows->chunks;
 	ruleset->nr_chunks = rows->nr_chunks;
 	ruleset->capacity_chunks = rows->capacity;

@@ -55,6 +55,7 @@ void value_classes_build(struct arena *arena, const struct value_sets *sets,
 	*classes = (struct value_classes){.nr = 1};
 	classes->events = arena_alloc(arena, (nr_events + 1) * sizeof(*classes->events));
 	classes->steps = arena_alloc(arena, (nr_events + 1) * sizeof(*classes->steps));
+	classes->nr_in_set = arena_new(arena, uint32_t, sets->nr + 1);
 	for (uint32_t set = 0; set < sets->nr; set++) {
 		const struct range_list *ranges = &sets->items[set];
 
@@ -71,8 +72,13 @@ void value_classes_build(struct arena *arena, const struct value_sets *sets,
 
 		*step = (struct value_step){.value = classes->events[i].value, .first_event = i};
 		for (nr = 0; i + nr < nr_events && classes->events[i + nr].value == step->value;
-		     nr++)
-			toggle(&combination, classes->events[i + nr].set);
+		     nr++) {
+			const uint32_t set = classes->events[i + nr].set;
+
+			toggle(&combination, set);
+			/* A range's begin and end together add the classes that are new in it. */
+			classes->nr_in_set[set] = classes->nr - classes->nr_in_set[set];
+		}
 		step->nr_events = nr;
 		/* Class 0 holds the values that are in no set. */
 		if (combination.halves[0] == 0 && combination.halves[1] == 0)

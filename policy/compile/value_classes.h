@@ -38,6 +38,7 @@ struct value_classes {
 	struct value_event *events;
 	struct value_step *steps;
 	size_t nr_steps;
+	uint32_t *nr_in_set; /* by set: how many classes it has */
 };
 
 /* Builds *classes in the arena and writes the classes into `l4`, which must be zero for the values

@@ -35,7 +35,7 @@ def word_in(pin, index, offset=0):
 
 
 def table_kib(daemon, policy):
-    """Applies the policy. Returns the kernel memory of the maps that decide packets to the vport."""
+    """Applies the policy. Returns the memory of the maps that decide packets to the vport."""
     with open(daemon.work + "/set.dfw", "w", encoding="ascii") as file:
         file.write(policy)
     daemon.ctl("policy", "apply", file.name)

@@ -314,7 +314,7 @@ static void print(const struct subject *subject, const struct options *options,
 		       row_bytes(ruleset));
 	else
 		printf("%-40s %6" PRIu32 " rules %7.1f ns %7.1f remembered %7.1f DPDK %7zu hosts "
-					 "%6zu prefixes %6" PRIu32 " classes %7zu KiB of rows\n",
+		       "%6zu prefixes %6" PRIu32 " classes %7zu KiB of rows\n",
 		       subject->path, ruleset->header.nr_rules, cost->made, cost->remembered,
 		       cost->dpdk, compiled->nr_exact,
 		       compiled->nr_prefixes + compiled->nr_prefixes4, compiled->nr_address_classes,

@@ -2,8 +2,8 @@
 #ifndef SELFTESTS_DPDK_H
 #define SELFTESTS_DPDK_H
 
-/* DPDK's classifier (librte-acl), as a peer of ours. The library is loaded at run time, so the bench
- * builds without DPDK's headers, which need 200 packages. Errors are printed to stderr. */
+/* DPDK's classifier (librte-acl), as a peer of ours. The library is loaded at run time, so the
+ * bench builds without DPDK's headers, which need 200 packages. Errors are printed to stderr. */
 
 #include "rulegen.h"
 

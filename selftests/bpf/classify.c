@@ -16,6 +16,12 @@
 
 #define HEADERS 20000
 
+/* The scan of a very large set takes long. */
+static size_t headers_for(size_t nr_rules)
+{
+	return nr_rules > 10000 ? HEADERS / 10 : HEADERS;
+}
+
 static struct compiled *compile(const struct rulegen_rule *rules, size_t nr, struct policy **policy)
 {
 	_cleanup_free_ char *text = NULL;
@@ -43,7 +49,7 @@ static void make_headers(const struct rulegen_rule *rules, size_t nr,
 	struct rulegen generator;
 
 	rulegen_seed(&generator, 3);
-	for (size_t i = 0; i < HEADERS; i++) {
+	for (size_t i = 0; i < headers_for(nr); i++) {
 		struct rulegen_packet packet;
 
 		rulegen_packet(&generator, rules, nr, &packet);
@@ -70,7 +76,7 @@ static bool compare(const struct compiled *compiled, const struct rulegen_rule *
 		abort();
 	make_headers(rules, nr, headers, wanted);
 	if (classifier_open(compiled, &classifier) < 0 ||
-	    classifier_headers(classifier, headers, HEADERS) < 0)
+	    classifier_headers(classifier, headers, headers_for(nr)) < 0)
 		return false;
 	/* Three rounds: without the cache, with an empty cache, and with a filled one. */
 	for (int round = 0; round < 3; round++) {
@@ -78,7 +84,7 @@ static bool compare(const struct compiled *compiled, const struct rulegen_rule *
 		    classifier_decide(classifier, compiled->vports[0].ruleset[DFW_IN], verdicts) <
 			    0)
 			return false;
-		for (size_t i = 0; i < HEADERS; i++) {
+		for (size_t i = 0; i < headers_for(nr); i++) {
 			if (verdicts[i] == wanted[i])
 				continue;
 			printf("# round %d, header %zu: rule %" PRIu32 ", not %" PRIu32 "\n", round,
@@ -121,6 +127,7 @@ static void test_generated(void)
 		{"large access list", RULEGEN_ACL, 10000},
 		{"large firewall", RULEGEN_FW, 10000},
 		{"large chain", RULEGEN_IPC, 10000},
+		{"firewall with spans of four chunks", RULEGEN_FW, 33000},
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(sets); i++) {

@@ -50,15 +50,21 @@ static uint32_t source_class(const struct compiled *compiled, const struct polic
 struct lookup_rows {
 	const struct dfw_row_ref *refs[DFW_DIMENSIONS];
 	size_t nr;
-	uint64_t chunks; /* the chunks that all rows have */
+	uint32_t spans; /* those that all rows have */
+	uint32_t filed; /* those that must be searched */
 };
 
 static uint64_t row_word(const struct compiled_ruleset *ruleset, const struct dfw_row_ref *ref,
 			 size_t chunk, size_t word)
 {
-	uint64_t before = ref->chunks & ((1ULL << chunk) - 1);
+	const struct dfw_row_part *part = &ref->rest;
+	const uint32_t shift = ruleset->header.span_shift, span = 1U << (chunk >> shift);
+	size_t before;
 
-	return ruleset->chunks[ref->chunk + (uint32_t)__builtin_popcountll(before)].words[word];
+	if (ref->filed.spans & span)
+		part = &ref->filed;
+	before = (size_t)__builtin_popcount(part->spans & (span - 1)) << shift;
+	return ruleset->chunks[part->chunk + before + chunk % (1U << shift)].words[word];
 }
 
 /* Returns the first rule from `first` on whose bit is set in all rows. */
@@ -70,7 +76,7 @@ static uint32_t first_match(const struct compiled_ruleset *ruleset, const struct
 		uint64_t bits = word == first / 64 ? ~0ULL << first % 64 : ~0ULL;
 		uint32_t rule;
 
-		if (!(rows->chunks >> chunk & 1))
+		if (!((rows->spans & rows->filed) >> (chunk >> ruleset->header.span_shift) & 1))
 			continue;
 		for (size_t i = 0; i < rows->nr; i++)
 			bits &= row_word(ruleset, rows->refs[i], chunk, word % DFW_CHUNK_WORDS);
@@ -99,7 +105,7 @@ uint32_t lookup_classes(const struct compiled *compiled, const struct compiled_r
 			      : 0,
 	};
 	const int skipped = packet->local_is_own ? DFW_DIM_LOCAL_FOREIGN : DFW_DIM_LOCAL_OWN;
-	struct lookup_rows rows = {.chunks = ~0ULL};
+	struct lookup_rows rows = {.spans = UINT32_MAX, .filed = header->unfiled};
 	uint32_t rule = 0;
 
 	for (int dimension = 0; dimension < DFW_DIMENSIONS; dimension++) {
@@ -112,7 +118,8 @@ uint32_t lookup_classes(const struct compiled *compiled, const struct compiled_r
 			return header->nr_rules;
 		ref = &ruleset->refs[base + classes[dimension]];
 		rows.refs[rows.nr++] = ref;
-		rows.chunks &= ref->chunks;
+		rows.spans &= dfw_row_spans(ref);
+		rows.filed |= ref->filed.spans;
 	}
 	do
 		rule = first_match(ruleset, &rows, rule);
