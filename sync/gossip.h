@@ -40,6 +40,12 @@ void gossip_set_members(struct gossip *gossip, size_t nr);
 void gossip_tell(struct gossip *gossip, struct rumour *rumour);
 void gossip_forget(struct gossip *gossip, struct rumour *rumour);
 
+/* Has some rumour never been sent? */
+static inline bool gossip_has_unsent(const struct gossip *gossip)
+{
+	return gossip->heads[0].next != &gossip->heads[0];
+}
+
 /* Fills the rest of the packet with rumours and sends it. */
 void gossip_send(struct gossip *gossip, uint32_t to, struct writer *packet);
 void gossip_send_seed(struct gossip *gossip, const char *address, struct writer *packet);

@@ -605,6 +605,15 @@ static const struct member *successor(const struct members *members)
 	return NULL;
 }
 
+static void send_gossip(struct gossip *gossip, const struct member *member)
+{
+	uint8_t bytes[WIRE_DATAGRAM];
+	struct writer packet;
+
+	packet_begin(&packet, bytes, sizeof(bytes));
+	gossip_send(gossip, member->host, &packet);
+}
+
 /* Random hosts make a change fast, but among ten hosts they miss one in a third of all changes. So
  * a change also goes round a ring (Voulgaris and van Steen, "Hybrid Dissemination", 2007). */
 static void tick_gossip(struct members *members, int64_t now)
@@ -618,16 +627,15 @@ static void tick_gossip(struct members *members, int64_t now)
 	gossip->fresh = false;
 	members->last_gossip_ms = now;
 	members->gossip_ms = now + GOSSIP_INTERVAL_MS;
-	for (size_t i = 0; i < GOSSIP_FANOUT && gossip->nr; i++) {
-		const struct member *member =
-			i == 0 && next ? next : pick(members, now, hears_gossip);
-		uint8_t bytes[WIRE_DATAGRAM];
-		struct writer packet;
+	for (size_t i = 0; next && i < GOSSIP_RING_PACKETS && (!i || gossip_has_unsent(gossip));
+	     i++)
+		send_gossip(gossip, next);
+	for (size_t i = next != NULL; i < GOSSIP_FANOUT && gossip->nr; i++) {
+		const struct member *member = pick(members, now, hears_gossip);
 
 		if (!member)
 			break;
-		packet_begin(&packet, bytes, sizeof(bytes));
-		gossip_send(gossip, member->host, &packet);
+		send_gossip(gossip, member);
 	}
 }
 

@@ -12,18 +12,19 @@
  * constants are memberlist's for a LAN.
  */
 
-#define PROBE_INTERVAL_MS  1000
-#define PROBE_TIMEOUT_MS   500
-#define PROBE_INDIRECT	   3
-#define GOSSIP_INTERVAL_MS 200
-#define GOSSIP_FANOUT	   3
-#define GOSSIP_TO_DEAD_MS  30000
-#define SUSPICION_MULTIPLE 4
-#define SUSPICION_MAX	   6 /* times the minimum, if no other host suspects */
-#define SUSPICION_ACCUSERS (SUSPICION_MULTIPLE - 2)
-#define LOCAL_HEALTH_MAX   8
-#define HEAL_INTERVAL_MS   1000
-#define MEMBERS_MAX	   16384 /* including members that have left */
+#define PROBE_INTERVAL_MS   1000
+#define PROBE_TIMEOUT_MS    500
+#define PROBE_INDIRECT	    3
+#define GOSSIP_INTERVAL_MS  200
+#define GOSSIP_FANOUT	    3
+#define GOSSIP_RING_PACKETS 8 /* to the next host in one round, if there is so much news */
+#define GOSSIP_TO_DEAD_MS   30000
+#define SUSPICION_MULTIPLE  4
+#define SUSPICION_MAX	    6 /* times the minimum, if no other host suspects */
+#define SUSPICION_ACCUSERS  (SUSPICION_MULTIPLE - 2)
+#define LOCAL_HEALTH_MAX    8
+#define HEAL_INTERVAL_MS    1000
+#define MEMBERS_MAX	    16384 /* including members that have left */
 /* members without a known certificate: newcomers, or inventions of a stolen host */
 #define UNPROVEN_MAX	16
 #define GOSSIP_EARLY_MS 20 /* registry changes do not wait for the round */

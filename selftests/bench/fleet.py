@@ -26,6 +26,7 @@ LIVE = 10      # vports of each host that get packets
 GROUPS = 50
 RULES = 200
 PACE = 0.5     # seconds from one change to the next
+SETTLE = 8     # seconds until a new fleet is idle
 PATIENCE = 120
 # The UDP port that an address reaches, by the role of its vport. None: it has no vport.
 PORTS = {"red": 7001, "blue": 7002, None: 7003}
@@ -285,16 +286,15 @@ class Fleet:
 
 
 def rest(fleets, seconds):
-    """Lets the fleets idle. Returns each one's bytes, and ms of dfwsyncd, a second and host."""
+    """Lets the fleets idle. Returns the rates of each one's totals(), by the second."""
     progress("the fleets are idle")
-    time.sleep(seconds / 2)
+    time.sleep(SETTLE)
     before = [fleet.totals() for fleet in fleets]
     time.sleep(seconds)
     rates = []
     for fleet, then in zip(fleets, before):
-        clock, sent, syncd, both = (a - b for a, b in zip(fleet.totals(), then))
-        fleet.idle_cpu = both / clock
-        rates.append((sent / clock, syncd / clock))
+        clock, *counted = (a - b for a, b in zip(fleet.totals(), then))
+        rates.append([one / clock for one in counted])
     return rates
 
 
@@ -307,7 +307,9 @@ def against_release(options, wanted, changes):
     vports = max(2000 // options.shrink, 5 * LIVE)
     old = Fleet("o", options.against or release_build(), 5, vports)
     new = Fleet("n", place.BUILD, 5, vports)
-    then, now = rest([old, new], 20 if "idle" in wanted else 10 / options.shrink)
+    then, now = rest([old, new], 20 if "idle" in wanted else 5)
+    # A change takes the release seconds, so its idle work is left out. This build's counts.
+    old.idle_cpu = then[2]
     rows = []
     if "idle" in wanted:
         rows += [row(f"idle with {vports // 5} vports, sent", now[0], "B/s", 0.1, then[0]),
@@ -360,7 +362,7 @@ def at_scale(options, wanted, changes):
     each = max(1000 // options.shrink, 2 * LIVE)
     large = Fleet("l", place.BUILD, 10, 10 * each, each // 10)
     fleets = [large] + ([Fleet("s", place.BUILD, 10, 10 * LIVE)] if "large" in wanted else [])
-    rest(fleets, 10 / options.shrink)
+    time.sleep(SETTLE)
     for turn in range(math.ceil(changes / 6)):
         progress(f"changes at {large.size:,} vports, round {turn + 1}")
         for fleet in fleets:
@@ -388,7 +390,7 @@ def at_scale(options, wanted, changes):
 
 
 def fleet_rows(options):
-    wanted = {options.only} & set(ROWS) or set(ROWS)
+    wanted = set(options.only.split(",")) & set(ROWS) or set(ROWS)
     changes = options.changes or (36 if options.quick else 200)
     return ((against_release(options, wanted, changes) if wanted & {"idle", "changes"} else []) +
             (at_scale(options, wanted, changes) if wanted & {"large", "starts"} else []))

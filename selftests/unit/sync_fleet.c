@@ -7,6 +7,7 @@
 
 #define HOSTS	10
 #define CHANGES 60
+#define BURST	18
 #define FEW	2
 #define MANY	200
 
@@ -246,6 +247,18 @@ static void test_sizes(void)
 	}
 	TEST("each change reaches all hosts before the next round of gossip")
 	{
+		CHECK(slow == 0);
+	}
+	TEST("so do the changes of a host that fill three packets")
+	{
+		for (uint32_t host = 1; host < HOSTS; host++) {
+			for (uint32_t number = 1; number <= BURST; number++)
+				put_vport(host, id_of(host, number), 1);
+			run(150);
+			for (uint32_t number = 1; number <= BURST; number++)
+				slow += !all_have(id_of(host, number), 1);
+			run(10000);
+		}
 		CHECK(slow == 0);
 	}
 }
