@@ -26,7 +26,7 @@ LIVE = 10      # vports of each host that get packets
 GROUPS = 50
 RULES = 200
 PACE = 0.5     # seconds from one change to the next
-SETTLE = 8     # seconds until a new fleet is idle
+QUIET = 4000   # bytes a second: a host that sends less has no rumours left
 PATIENCE = 120
 # The UDP port that an address reaches, by the role of its vport. None: it has no vport.
 PORTS = {"red": 7001, "blue": 7002, None: 7003}
@@ -176,12 +176,15 @@ class Member:
             return False
         return True
 
-    def cpu_ms(self, names=("dfwd", "dfwsyncd")):
-        return 1000 * sum(time.clock_gettime(~self.daemons[name].pid << 3 | 2) for name in names)
-
     def bytes_sent(self):
         with open(f"/proc/{self.daemons['dfwd'].pid}/net/dev", encoding="ascii") as file:
             return next(int(line.split()[9]) for line in file if line.split()[0] == "m0:")
+
+
+def cpu_ms(hosts, daemon, since=itertools.repeat(0)):
+    """Each host's processor time in that daemon: see clock_getcpuclockid(3)."""
+    return [1000 * time.clock_gettime(~host.daemons[daemon].pid << 3 | 2) - before
+            for host, before in zip(hosts, since)]
 
 
 def enforced(wanted):
@@ -234,13 +237,22 @@ class Fleet:
             host.passes(vport, vport.role) for host in self.hosts for vport in self.stopped))
 
     def totals(self):
-        """The mean host's counters: the time, bytes sent, ms of dfwsyncd, ms of both daemons."""
-        return [time.monotonic()] + [statistics.mean(map(counter, self.hosts)) for counter in (
-            Member.bytes_sent, lambda host: host.cpu_ms(["dfwsyncd"]), Member.cpu_ms)]
+        """The mean host's counters: the time, bytes sent, ms of dfwsyncd, ms of dfwd."""
+        return [time.monotonic(), statistics.mean(host.bytes_sent() for host in self.hosts),
+                *(statistics.mean(cpu_ms(self.hosts, name)) for name in ("dfwsyncd", "dfwd"))]
+
+    def settle(self):
+        """Waits until the gossip about the new vports has ended, but at most for a minute."""
+        for _ in range(20):
+            before = self.totals()[1]
+            time.sleep(3)
+            if self.totals()[1] - before < 3 * QUIET:
+                break
 
     def change(self, quiet):
-        """Makes the next change: a vport gets another tag, then goes, then comes again. The other
-        hosts' work counts until `quiet` seconds after they all enforce it."""
+        """Makes the next change: a vport gets another tag, then goes, then comes again. The work
+        of dfwd counts until `quiet` seconds after all hosts enforce it, that of dfwsyncd until the
+        next change."""
         cycle, step = divmod(next(self.turns), 3)
         owner = self.hosts[cycle % len(self.hosts)]
         vport = owner.vports[cycle // len(self.hosts) % LIVE]
@@ -250,17 +262,23 @@ class Fleet:
             raise RuntimeError(f"a frame of {vport.name} passes before the change that allows it")
         words = (["del", vport.name] if step == 1 else ["add", *vport.words()] if step
                  else ["set", vport.name, *vport.tags()])
-        before, begin = sum(host.cpu_ms() for host in others), time.monotonic()
+        dfwds, syncds = cpu_ms(others, "dfwd"), cpu_ms(others, "dfwsyncd")
+        begin = time.monotonic()
         command = owner.begin("vport", *words)
         self.delays.append(1000 * (enforced([(host, vport) for host in self.hosts]) - begin))
         finish(command)
-        time.sleep(max(quiet, begin + PACE - time.monotonic()))
-        work = (sum(host.cpu_ms() for host in others) - before) / len(others)
-        self.costs["vport" if step else "tag"].append(
-            work - self.idle_cpu * (time.monotonic() - begin))
+        time.sleep(quiet)
+        dfwds = cpu_ms(others, "dfwd", dfwds)
+        time.sleep(max(0, begin + PACE - time.monotonic()))
+        idle = self.idle_cpu * (time.monotonic() - begin)
+        self.costs["vport" if step else "tag"] += zip(
+            dfwds, (ms - idle for ms in cpu_ms(others, "dfwsyncd", syncds)))
 
     def cost(self, kind):
-        return statistics.mean(self.costs[kind])
+        """The ms of another host for a change. dfwd checks all devices each second, whether or not
+        a vport changes. The median leaves that out."""
+        dfwds, syncds = zip(*self.costs[kind])
+        return statistics.median(dfwds) + statistics.mean(syncds)
 
     def p99(self):
         return sorted(self.delays)[math.ceil(0.99 * len(self.delays)) - 1]
@@ -288,7 +306,7 @@ class Fleet:
 def rest(fleets, seconds):
     """Lets the fleets idle. Returns the rates of each one's totals(), by the second."""
     progress("the fleets are idle")
-    time.sleep(SETTLE)
+    fleets[-1].settle()
     before = [fleet.totals() for fleet in fleets]
     time.sleep(seconds)
     rates = []
@@ -308,18 +326,19 @@ def against_release(options, wanted, changes):
     old = Fleet("o", options.against or release_build(), 5, vports)
     new = Fleet("n", place.BUILD, 5, vports)
     then, now = rest([old, new], 20 if "idle" in wanted else 5)
-    # A change takes the release seconds, so its idle work is left out. This build's counts.
-    old.idle_cpu = then[2]
+    # A change takes the release seconds, so its idle gossip is left out. This build's counts.
+    old.idle_cpu = then[1]
     rows = []
     if "idle" in wanted:
         rows += [row(f"idle with {vports // 5} vports, sent", now[0], "B/s", 0.1, then[0]),
-                 row(f"idle with {vports // 5} vports, dfwsyncd", now[1], "ms/s", 0.1, then[1])]
+                 row(f"idle with {vports // 5} vports, dfwsyncd", now[1], "ms/s", 0.1, then[1]),
+                 row(f"idle with {vports // 5} vports, dfwd", now[2], "ms/s", None, then[2])]
     if "changes" in wanted:
         rounds = 3 if changes < 100 else 9
         for turn in range(rounds):
             progress(f"changes against the release, round {turn + 1} of {rounds}")
             # The release pauses after a change, so the second of a pair shows its pace.
-            old.change(0.2)
+            old.change(0.5)
             old.change(1)
             for _ in range(math.ceil(changes / rounds)):
                 new.change(0.1)
@@ -362,7 +381,7 @@ def at_scale(options, wanted, changes):
     each = max(1000 // options.shrink, 2 * LIVE)
     large = Fleet("l", place.BUILD, 10, 10 * each, each // 10)
     fleets = [large] + ([Fleet("s", place.BUILD, 10, 10 * LIVE)] if "large" in wanted else [])
-    time.sleep(SETTLE)
+    large.settle()
     for turn in range(math.ceil(changes / 6)):
         progress(f"changes at {large.size:,} vports, round {turn + 1}")
         for fleet in fleets:
