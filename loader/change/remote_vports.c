@@ -175,10 +175,23 @@ static void find_vacant(const struct vport_editor *editor)
 	}
 }
 
+/* Whether a change that has failed is due again. Backs off, since the cause may last. */
+static bool retry_is_due(struct vport_editor *editor)
+{
+	if (editor->realised->remote.unsettled) {
+		editor->unsettled.wait = editor->unsettled.pause = 0;
+		return false;
+	}
+	if (editor->unsettled.wait-- > 0)
+		return false;
+	editor->unsettled.wait = editor->unsettled.pause = 2 * editor->unsettled.pause % 64 + 1;
+	return true;
+}
+
 void remote_vports_tick(struct vport_editor *editor)
 {
 	find_vacant(editor);
-	if (settle_fresh(&editor->realised->remote))
+	if (settle_fresh(&editor->realised->remote) || retry_is_due(editor))
 		vports_settle(editor->realised);
 }
 

@@ -21,6 +21,9 @@ struct vport_editor {
 
 	bool cluster_member; /* dfwsyncd says that this host is in a cluster */
 	bool tell_changes;   /* it takes the notice vport-changes */
+	struct {
+		unsigned int wait, pause; /* in seconds */
+	} unsettled;			  /* the next try after a failed vports_settle() */
 };
 
 /* Takes ownership of the spec and sets *spec to NULL. After an error, *spec may still be set. */
