@@ -35,7 +35,9 @@ static const char *read_v4(const char *text, struct dfw_addr *addr)
 	for (int i = 0; i < 4; i++) {
 		uint32_t number;
 
-		if ((i && *text++ != '.') || *text < '0' || *text > '9')
+		if (i && *text++ != '.')
+			return NULL;
+		if (*text < '0' || *text > '9')
 			return NULL;
 		number = (uint32_t)(*text++ - '0');
 		for (int k = 0; k < 2 && number && *text >= '0' && *text <= '9'; k++)

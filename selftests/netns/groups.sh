@@ -160,11 +160,11 @@ leak_free() {
 it "...and no packet of a non-member gets in" leak_free
 elements() {
     local id
-    for id in $(cat /proc/"$DFWD_PID"/fdinfo/* 2>/dev/null |
+    cat /proc/"$DFWD_PID"/fdinfo/* 2>/dev/null |
         awk '/^map_type:/ { type = $2 } /^key_size:/ { key = $2 }
-            /^map_id:/ && type == 1 && key == 16 { print $2 }'); do
-        bpftool map dump id "$id" -j 2>/dev/null
-    done | jq -s 'map(length) | add'
+            /^map_id:/ && type == 1 && key == 16 { print $2 }' |
+        while read -r id; do bpftool map dump id "$id" -j 2>/dev/null; done |
+        jq -s 'map(length) | add'
 }
 few() { (($(elements) < 20)); }
 given_back() { until_true 20 few || because "$(elements) elements are left"; }

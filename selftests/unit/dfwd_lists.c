@@ -234,6 +234,30 @@ static bool tampers(const char *text, uint32_t class)
 	       bpf_map_update_elem(map, &address, &class, BPF_EXIST) == 0;
 }
 
+static bool passes_from(const struct dfw_addr *address)
+{
+	const struct side vm = dual_side(1);
+	struct side peer = dual_side(23);
+	struct frame f;
+
+	memcpy(peer.ip6, address, sizeof(*address));
+	f = frame_ip(&peer, &vm, true, IPPROTO_UDP);
+	frame_udp(&f, 7, 80, 8);
+	return frame_passes(1, true, &f);
+}
+
+/* Sends from the key of the pair of class 0 and the member's list class. */
+static bool pair_passes(const struct dfw_addr *member)
+{
+	_cleanup_close_ int map = bpf_map_get_fd_by_id(exact_id(DFW_LISTED));
+	struct dfw_addr key;
+	uint32_t class = 0;
+
+	CHECK(bpf_map_lookup_elem(map, member, &class) == 0);
+	dfw_pair_address(0, class, &key);
+	return passes_from(&key);
+}
+
 static bool blocks_ballast(int nr, const char *more, const char *wanted)
 {
 	FILE *file = fopen(LIST_FILE, "we");
@@ -289,6 +313,14 @@ static void test_list(void)
 		CHECK(enforces("s: allow in service tcp 80\n") && does("status --drift"));
 		CHECK(!reaches(21, 1, 80) && tampers("10.77.0.21", 0));
 		CHECK(dfwd_restarts() && !reaches(21, 1, 80) && reaches(20, 1, 80));
+	}
+	TEST("a packet that has the key of a pair as its address is in no group")
+	{
+		struct dfw_addr member;
+
+		CHECK(enforces("group h { }\nr: allow in from h service udp 80\n"));
+		CHECK(does("group add h fd77::17") && addr_parse("fd77::17", &member) == 0);
+		CHECK(passes_from(&member) && !pair_passes(&member));
 	}
 	TEST("a staged policy, a trace and a dry run know the list")
 	{
