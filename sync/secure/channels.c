@@ -1037,6 +1037,7 @@ static int64_t tick_rivals(struct channels *channels, struct channel *channel)
 		close_channel(channels, channel);
 		memcpy(channel->address, rival->address, sizeof(channel->address));
 		channel->stamp = rival->stamp;
+		channel->left = false;
 		channel->wanted_ms = channels->now;
 		drop_channel(channels, &channel->rivals[i]);
 		begin_handshake(channels, channel);
@@ -1767,7 +1768,7 @@ int channels_peer(struct channels *channels, uint32_t host, const char *address)
 	channel = get_channel(channels, host);
 	if (!channel)
 		return -ENOSPC;
-	channel->left = false;
+	channel->left &= strcmp(channel->address, address) != 0;
 	/* The challenge decides about a rival, not the gossip. */
 	rival = find_rival(channel, address);
 	if (strcmp(channel->address, address) == 0 || (rival && rival->challenged_ms != NEVER))
