@@ -32,6 +32,7 @@
 #define SETTLES_S  30
 #define TO_WEB	   7003 /* open on the VMs with the tag app=web */
 #define FROM_WEB   7004 /* open to them */
+#define FROM_GUEST 7005 /* open to the VMs with the tag app=guest */
 #define FIRST_PORT 7100 /* each policy opens one port of its own, from this one on */
 #define STORY_MAX  8	/* steps; the first SEEDS stories have half as many */
 #define YEAR_SEEDS 25
@@ -854,12 +855,14 @@ static bool reuse_address(struct cast cast)
 	live(1);
 	pull_plug(cast.vm, from);
 	vms[cast.vm].life++;
+	live(1);
 	if (!create_vm(cast.vm, cast.host, "guest"))
 		return true;
 	live(FOLLOWS_S);
 	EACH_HOST (h)
-		if (are_connected(from, h))
-			CHECK(say(knows_tag(h, cast.vm, false)));
+		if (are_connected(from, h) && CHECK(say(knows_tag(h, cast.vm, false))) &&
+		    are_connected(cast.host, h) && !is_former(h))
+			CHECK(syn_passes(WITNESS(h), h, side_of(cast.vm), true, FROM_GUEST));
 	return true;
 }
 
@@ -953,12 +956,15 @@ static bool claim(struct cast cast)
 
 static bool write_policy(int h)
 {
-	_cleanup_free_ char *text = host_text("group web { tag app=web }\n"
-					      "default in drop\ndefault out allow\n"
-					      "all: allow in service tcp 7000, tcp %d\n"
-					      "to-web: allow in to web service tcp %d\n"
-					      "from-web: allow in from web service tcp %d\n",
-					      FIRST_PORT + policies.nr++, TO_WEB, FROM_WEB);
+	_cleanup_free_ char *text =
+		host_text("group web { tag app=web }\n"
+			  "group guests { tag app=guest }\n"
+			  "default in drop\ndefault out allow\n"
+			  "all: allow in service tcp 7000, tcp %d\n"
+			  "to-web: allow in to web service tcp %d\n"
+			  "from-web: allow in from web service tcp %d\n"
+			  "from-guest: allow in from guests service tcp %d\n",
+			  FIRST_PORT + policies.nr++, TO_WEB, FROM_WEB, FROM_GUEST);
 
 	on(h);
 	policies.holds = file_replace("/etc/dfw/p.dfw", text, strlen(text)) == 0 &&
@@ -1173,6 +1179,13 @@ static bool is_owned_right(void)
 	return true;
 }
 
+static json_int_t epoch_of(int vm, int h)
+{
+	_cleanup_json_ json_t *vport = ask(h, "vport show %s", name_of(vm));
+
+	return json_number(vport, "epoch");
+}
+
 /* VM 0 begins and ends each of these stories on h1. */
 static void test_ownership(void)
 {
@@ -1214,10 +1227,13 @@ static void test_ownership(void)
 	}
 	STORY("a member that does not hear the owner cannot take its vport")
 	{
+		const json_int_t epoch = epoch_of(0, 1);
+
 		tell(cut_link, 1);
 		tell(claim, 2);
 		for (int i = 0; i < 10; i++, live(1))
 			CHECK(say(is_listed_right(0, 2)));
+		CHECK(epoch && epoch_of(0, 1) == epoch);
 		settle();
 	}
 	STORY("a member that claims a vport while it is cut off loses it, and the VM goes on")
@@ -1285,6 +1301,7 @@ static void test_decisions(void)
 	STORY("a guest at a deleted VM's address does not get its rights")
 	{
 		tell(reuse_address, 2);
+		CHECK(copies_of(0) == 1);
 		settle();
 	}
 	STORY("a host that has lost its disk joins again, and its VM starts elsewhere")
@@ -1316,7 +1333,11 @@ static void test_decisions(void)
 		tell(power_off, 0);
 		tell(apply, 1);
 		tell(power_off, 1);
-		tell(restart_syncds, 0);
+		/* The registry has the writer's manifest. Then only the history is left. */
+		tell(power_off, 2);
+		on(2);
+		remove_part(DISK "/sync/registry");
+		tell(power_on, 2);
 		tell(power_on, 0);
 		tell(linger, 0);
 		tell(take_over, 0);
