@@ -291,7 +291,7 @@ static __always_inline struct dfw_flow_entry *lane_find(const struct lane *lane,
 			     ? p->tcp_flags & (TCP_SYN | TCP_FIN | TCP_RST)
 			     : direction == DFW_OUT && dhcp_server_speaks(p)))
 		return NULL;
-	return flow_guess(lane->bucket, lane->tops, p);
+	return flow_guess(lane->flows, lane->bucket, lane->tops, p);
 }
 
 /* Tracks the packet and returns true if the locked flow passes it. */

@@ -188,27 +188,45 @@ DFW_STEP int chain_index(__u32 slot, struct dfw_flow_page *head, __u32 home,
 #define CHAIN_SHORT_LEAST 4
 #define CHAIN_SHORT_MAX	  80
 
-/* As bucket_guess, in the first overflow page of a short chain. */
-static __always_inline struct dfw_flow_entry *chain_guess_short(__u32 slot, struct bucket head,
-								const struct dfw_flow_key *key,
-								__u64 hash)
+/* Does the last level hold most flows? Levels fill in turn, so the number of flows that went past
+ * the array tells. `heads` is the number of the array's pages. */
+static __always_inline bool chain_is_long(const struct dfw_flow_page *head, __u64 heads)
 {
+	const __u32 before = dfw_level_end(&head->overflow, dfw_last_level(&head->overflow) - 1);
+
+	return head->elsewhere * heads > 2ULL * TABLE_PAGE_ENTRIES * before;
+}
+
+/* As bucket_guess, in the overflow page where most flows are: the first of a short chain, or the
+ * last level's of a long one. Each page before that would be a wait for memory. */
+static __always_inline struct dfw_flow_entry *chain_guess_likely(__u32 slot, void *table,
+								 struct bucket head,
+								 const struct dfw_flow_key *key,
+								 __u64 hash)
+{
+	const struct dfw_overflow *overflow = &head.page->overflow;
+	const bool is_short = head.page->elsewhere <= CHAIN_SHORT_MAX;
 	struct dfw_flow_page *page;
 	struct bucket bucket;
 
-	if (head.page->elsewhere - CHAIN_SHORT_LEAST > CHAIN_SHORT_MAX - CHAIN_SHORT_LEAST)
+	if (is_short ? head.page->elsewhere < CHAIN_SHORT_LEAST
+		     : !chain_is_long(head.page, context_map_entries(table)))
 		return NULL;
-	page = overflow_page(slot, dfw_overflow_page(&head.page->overflow, hash, 0));
+	page = overflow_page(
+		slot, is_short ? dfw_overflow_page(overflow, hash, 0)
+			       : dfw_overflow_page(overflow, hash, dfw_last_level(overflow)));
 	if (unlikely(!page))
 		return NULL;
 	bucket = page_bucket(page, head.number);
+	if (!is_short)
+		bucket_touch(bucket, dfw_flow_home(hash));
 	return bucket_guess(bucket, bucket_tops(bucket, hash), key);
 }
 
-#define CHAIN_GUESS_DEPTH 3
+#define CHAIN_GUESS_DEPTH 4
 
 /* Returns an entry that is probably the key's, with fewer calls than chain_index. In a full table
- * it misses about one flow in a hundred, which the full path then finds. */
+ * it misses a few flows in a thousand, which the full path then finds. */
 static __always_inline struct dfw_flow_entry *chain_guess(__u32 slot, struct dfw_flow_page *head,
 							  __u32 home,
 							  const struct dfw_flow_key *key,

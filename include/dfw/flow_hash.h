@@ -46,25 +46,41 @@ static inline __attribute__((always_inline)) __u8 dfw_flow_tag(__u64 hash)
 	return tag ? tag : 1;
 }
 
+/* The overflow pages of confirmed flows form levels, each eight times the size of the one before.
+ * So a few flows take few pages. Returns the last level's number. A large table has one more. */
+static inline __attribute__((always_inline)) __u32
+dfw_last_level(const struct dfw_overflow *overflow)
+{
+	return overflow->pages < 8192 ? 2 : 3;
+}
+
+/* Returns the number of pages up to the end of a level before the last. No level is empty. */
+static inline __attribute__((always_inline)) __u32
+dfw_level_end(const struct dfw_overflow *overflow, __u32 level)
+{
+	return (overflow->pages >> 3 * (dfw_last_level(overflow) - level)) + 1;
+}
+
 /* Returns the number of the overflow page that a confirmed flow tries at `depth`, which is below
- * DFW_OVERFLOW_DEPTH. The first try goes to a 64th of the pages and the second to an eighth, so a
- * few thousand flows take little memory and cache. Later tries go to distinct pages of the rest, by
- * double hashing (Knuth, TAOCP 6.4). */
+ * DFW_OVERFLOW_DEPTH. It tries one page of each level. Later tries go to distinct pages of the last
+ * level, by double hashing (Knuth, TAOCP 6.4). */
 static inline __attribute__((always_inline)) __u32
 dfw_overflow_page(const struct dfw_overflow *overflow, __u64 hash, __u32 depth)
 {
 	const __u64 mixed = (hash ^ hash >> 29) * 0xbf58476d1ce4e5b9ULL;
-	const __u32 few = overflow->pages / 64 + 1, some = overflow->pages / 8;
-	const __u32 rest = overflow->pages - few - some;
-	__u32 start, stride;
+	const __u32 last = dfw_last_level(overflow), level = depth < last ? depth : last;
+	const __u32 begin = level ? dfw_level_end(overflow, level - 1) : 0;
+	const __u32 size =
+		(level < last ? dfw_level_end(overflow, level) : overflow->pages) - begin;
+	__u32 at = (__u32)((mixed >> 32) * size >> 32);
 
-	if (depth == 0)
-		return overflow->first + (__u32)((mixed >> 32) * few >> 32);
-	if (depth == 1)
-		return overflow->first + few + (__u32)((mixed >> 32) * some >> 32);
-	start = (__u32)((mixed >> 32) * rest >> 32);
-	stride = 1 + (__u32)((mixed & 0xffffffff) * (rest / DFW_OVERFLOW_DEPTH) >> 32);
-	return overflow->first + few + some + (start + (depth - 2) * stride) % rest;
+	if (depth > last) {
+		const __u32 stride =
+			(__u32)((mixed & 0xffffffff) * (size / DFW_OVERFLOW_DEPTH) >> 32);
+
+		at = (at + (depth - last) * (stride + 1)) % size;
+	}
+	return overflow->first + begin + at;
 }
 
 /* Returns the second bucket of a half-open flow: the number of its overflow page times

@@ -197,6 +197,8 @@ static void *longest_prefix(const struct host_map *map, const uint8_t *key)
 
 /* ---- The helpers ----------------------------------------------------------------------------- */
 
+uint64_t host_hash_lookups;
+
 void *host_map_lookup(void *declared, const void *key)
 {
 	struct host_map *map = map_of(declared);
@@ -207,6 +209,7 @@ void *host_map_lookup(void *declared, const void *key)
 	if (map->type == BPF_MAP_TYPE_LPM_TRIE)
 		return longest_prefix(map, key);
 	if (!is_array(map)) {
+		host_hash_lookups++;
 		element = find(map, key);
 		if (!element)
 			return NULL;

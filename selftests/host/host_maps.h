@@ -31,6 +31,9 @@ void host_ring_submit(void *record);
 
 struct host_map;
 
+/* Counts the lookups in all hashes. */
+extern uint64_t host_hash_lookups;
+
 /* `type` is enum bpf_map_type. Ends the program when there is no memory. */
 struct host_map *host_map_make(uint32_t type, size_t key_bytes, size_t value_bytes, size_t entries);
 /* Returns the map's type. */

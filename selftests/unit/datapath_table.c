@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Tests the flow tables: tag matching against a plain loop, and leftovers of removed flows. */
+#include <inttypes.h>
+
 #include "check.h"
 #include "selftests/host/host_datapath.h"
 #include "selftests/host/frames.h"
@@ -426,6 +428,69 @@ static void sweep_after(uint64_t seconds)
 	host_sweep(0, DFW_SWEEP_EXPIRED, NULL);
 }
 
+/* The lane finds 99 % of the first `nr` flows, with at most `percent` lookups for 100 of them. */
+static void check_guesses(uint32_t nr, uint32_t percent)
+{
+	const uint64_t before = host_hash_lookups;
+	void *table = host_inner(&flows, 0);
+	uint64_t found = 0, lookups;
+
+	for (uint32_t i = 0; i < nr; i++) {
+		const struct dfw_flow_key key = nth(i);
+		const struct packet p = {.key = key, .hash = flow_hash(&key)};
+		const struct bucket bucket = table_bucket(table, p.hash);
+		const struct dfw_flow_entry *entry =
+			flow_guess(table, bucket, bucket_tops(bucket, p.hash), &p);
+
+		found += entry && flow_key_equal(&entry->key, &key);
+	}
+	lookups = host_hash_lookups - before;
+	printf("# %" PRIu64 " of %u flows found, by %" PRIu64 " lookups\n", found, nr, lookups);
+	CHECK(found * 100 >= nr * 99ULL && lookups * 100 <= (uint64_t)nr * percent);
+}
+
+static void test_levels(void)
+{
+	TEST("a chain has distinct pages of its table, at each size of table")
+	{
+		size_t wrong = 0;
+
+		for (uint32_t pages = DFW_OVERFLOW_DEPTH + 1; pages < 1U << 23;
+		     pages += pages / 64 + 1)
+			for (uint32_t i = 0; i < 100; i++) {
+				const struct dfw_overflow overflow = {DFW_OVERFLOW_CONFIRMED,
+								      pages};
+				const struct dfw_flow_key key = nth(i);
+				uint32_t chain[DFW_OVERFLOW_DEPTH];
+
+				for (uint32_t depth = 0; depth < DFW_OVERFLOW_DEPTH; depth++) {
+					chain[depth] = dfw_overflow_page(&overflow, flow_hash(&key),
+									 depth);
+					wrong += !dfw_overflow_has(&overflow, chain[depth]);
+					for (uint32_t before = 0; before < depth; before++)
+						wrong += chain[before] == chain[depth];
+				}
+			}
+		CHECK(wrong == 0);
+	}
+	TEST("a few flows take few overflow pages, also under a high max-flows")
+	{
+		size_t lost = 0;
+
+		host_usual_vport(0);
+		host_tables(0, DFW_DEFAULT_FLOW_TABLE, 200000, DFW_DEFAULT_MAX_HALF_OPEN);
+		for (uint32_t i = 0; i < 6000; i++) {
+			const struct dfw_flow_key key = nth(i);
+
+			lost += !connects(&key, 100);
+			if (i == 1000)
+				CHECK(checked_pages() <= 50);
+		}
+		CHECK(lost == 0 && checked_pages() > 0);
+		check_guesses(6000, 220);
+	}
+}
+
 static void test_growth(void)
 {
 	struct dfw_flow_key key;
@@ -440,6 +505,8 @@ static void test_growth(void)
 			lost += !connects(&key, 100);
 			if (i == 200)
 				CHECK(checked_pages() == 0);
+			if (i == 2000 || i == 50000)
+				check_guesses(i, i == 2000 ? 100 : 170);
 		}
 		for (uint32_t i = 0; i < DFW_DEFAULT_MAX_FLOWS; i++) {
 			key = nth(i);
@@ -568,6 +635,7 @@ int main(void)
 	test_beside();
 	test_floods();
 	test_over();
+	test_levels();
 	test_growth();
 	test_growth_at_random();
 	test_full_tombstones();
