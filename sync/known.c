@@ -14,8 +14,7 @@ int host_info_publish(struct sync *sync)
 	sync->info.prepared = sync->policy.prepared;
 	sync->info.active = sync->policy.active;
 	sync->info.object = sync->policy.active_object;
-	sync->info.features =
-		HOST_MANY_VLANS | HOST_QUARANTINES | HOST_KEEPS_DEVICES | HOST_SHUTS_LATE;
+	sync->info.features = HOST_MANY_VLANS | HOST_QUARANTINES | HOST_KEEPS_DEVICES;
 	r = host_info_encode(&sync->info, value, &nr);
 	if (r < 0)
 		return r;

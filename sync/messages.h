@@ -330,7 +330,6 @@ enum host_feature {
 	HOST_MANY_VLANS = 1 << 0,    /* reads vports with more than VLANS_FEW VLANs */
 	HOST_QUARANTINES = 1 << 1,   /* enforces the tag POLICY_QUARANTINE */
 	HOST_KEEPS_DEVICES = 1 << 2, /* a higher epoch does not open its VMs (O1, O2) */
-	HOST_SHUTS_LATE = 1 << 3,    /* puts a vport in quarantine that has come late (A7) */
 };
 
 struct host_info {

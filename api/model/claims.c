@@ -50,16 +50,15 @@ static enum rank rank_of(const struct claimant *claimant, bool learned)
 	return claimant->remote && claimant->remote->fresh_ns ? RANK_FRESH : RANK_SETTLED;
 }
 
-/* Notes which of two rivals is late (A7). A vport stays late as long as it has any rival. */
+/* Notes which of two rivals is late (A7). A vport stays late while a live host has its rival. */
 static void note_rivals(const struct claimant *winner, enum rank won, const struct claimant *loser,
 			enum rank lost)
 {
 	if (winner->entry)
 		winner->entry->seems_late |= winner->entry->late;
-	if (loser->entry)
+	if (loser->entry && !(winner->remote && winner->remote->lost))
 		loser->entry->seems_late |=
-			loser->entry->late || (won == RANK_SETTLED && lost == RANK_FRESH &&
-					       !(winner->remote && winner->remote->lost));
+			loser->entry->late || (won == RANK_SETTLED && lost == RANK_FRESH);
 }
 
 /* ---- Reserved tags and addresses ------------------------------------------------------------- */

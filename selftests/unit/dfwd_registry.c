@@ -189,6 +189,15 @@ static void test_doubt(void)
 		plug(2, 3, true);
 		CHECK(soon(is_guest) && stays(is_guest));
 	}
+	TEST("the later VM is not blocked for a VM of a lost host")
+	{
+		on(1);
+		CHECK(!reaches(20, 2, ANYONE));
+		syncd(2, false);
+		on(1);
+		CHECK(soon_reaches(20, 2, ANYONE, true));
+		syncd(2, true);
+	}
 	TEST("a vport is late no more when its rival is gone")
 	{
 		CHECK(does_on(2, "vport del vm3") && soon(is_web) && stays(is_web));

@@ -69,7 +69,6 @@ struct host_view {
 	bool plain; /* no operator */
 	bool dead;
 	bool left;
-	bool shuts; /* it puts a late vport in quarantine, which release 0.2 does not */
 };
 
 struct found_vport {
@@ -102,15 +101,12 @@ static void collection_free(struct collection *collection)
 static void look_at_host(const struct syncd *d, uint32_t host, struct host_view *view)
 {
 	struct member_record member = {};
-	struct host_info info;
 
 	cluster_host_name(d, host, view->name);
 	view->revoked = signatures_revoked(d, host);
 	view->plain = !signatures_operator((struct syncd *)d, host);
 	view->dead =
 		sync_member(d->cluster.sync, host, &member) == 0 && member.state == MEMBER_DEAD;
-	view->shuts = sync_host_info(d->cluster.sync, host, &info) == 0 &&
-		      info.features & HOST_SHUTS_LATE;
 	view->left = member.state == MEMBER_LEFT;
 }
 
@@ -145,9 +141,8 @@ static void collect_remote(void *data, const struct sync_vport *entry)
 								VPORT_DEVICE_PRESENT)))
 		return;
 	found = &collection->list[collection->nr++];
-	*found = (struct found_vport){
-		*entry, host, NULL, removed,
-		host->shuts && record_of_vport(collection->d, RECORD_LATE, entry->vport)};
+	*found = (struct found_vport){*entry, host, NULL, removed,
+				      record_of_vport(collection->d, RECORD_LATE, entry->vport)};
 	found->entry.ended |= removed;
 	if (host->plain)
 		found->grant = vport_granted(collection->d, entry->vport);
