@@ -83,13 +83,6 @@ too_old() {
         refuses 4 "host a: runs an older version" ctl_on b vport set vm1 --tag app=other
 }
 [[ ${DFW_FORMER:-} ]] || it "...and names it where it lacks an operation" too_old
-by_number() {
-    runs b cluster status && grep -Eq '^a .* \? ' "$TMP/out" && grep -Eq '^b .* 0 ' "$TMP/out" &&
-        runs b policy apply "$TMP/policy-a.dfw" --wait 60 &&
-        grep -q "host a runs release 0.2" "$TMP/out" && not grep -q "host b runs" "$TMP/out" ||
-        because "$(cat "$TMP/out")"
-}
-[[ ${DFW_FORMER:-} ]] || it "...or tells only its policy's number" by_number
 quarantined() {
     runs b vport add bad --dev none1 --mac 02:00:00:00:99:98 &&
         until_true 30 runs b quarantine bad &&
@@ -120,6 +113,14 @@ marked() {
 }
 must "a connection begins with a DSCP, which release 0.2.0 refuses in a policy" marked
 must "the VM moves from this build to the previous one" moves b a 7002 7001
+by_number() {
+    runs b cluster status && grep -Eq '^a .* \? ' "$TMP/out" && grep -Eq '^b .* 0 ' "$TMP/out" &&
+        runs b cluster takeover && echo '# again' >>"$TMP/policy-a.dfw" &&
+        runs b policy apply "$TMP/policy-a.dfw" --wait 60 &&
+        grep -q "host a runs release 0.2" "$TMP/out" && not grep -q "host b runs" "$TMP/out" ||
+        because "$(cat "$TMP/out")"
+}
+[[ ${DFW_FORMER:-} ]] || it "LAG and --wait say that 0.2.0 tells only its policy's number" by_number
 finishes() { upgrades a 7002 7001 && moves a b 7002 7001; }
 it "the other host is upgraded under the VM, and the VM moves again" finishes
 kept() { apply_on a --wait 60 <"$TMP/voice" && talks marked && talks wire; }
