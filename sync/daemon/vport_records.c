@@ -132,6 +132,11 @@ static void follow_record(struct syncd *d, const struct local_vport *local, bool
 	}
 }
 
+static bool knows_all_vports(struct syncd *d)
+{
+	return d->registry_file.whole && sync_in_step(d->cluster.sync);
+}
+
 static void follow_records(struct syncd *d)
 {
 	const bool decides = signatures_operator(d, d->cluster.host) && history_caught_up(d);
@@ -142,7 +147,7 @@ static void follow_records(struct syncd *d)
 		follow_record(d, all ? d->vports.list[i] : find_local_vport(d, records->changed[i]),
 			      decides);
 	records->nr_changed = 0;
-	if (all && decides && d->registry_file.whole && sync_in_step(d->cluster.sync))
+	if (all && decides && knows_all_vports(d))
 		end_stale_grants(d);
 }
 
@@ -200,7 +205,7 @@ void vport_records_turn(struct syncd *d)
 	if (!records->due && !records->nr_changed)
 		return;
 	follow_records(d);
-	records->due = !history_caught_up(d) && records->policy;
+	records->due = records->policy && !(history_caught_up(d) && knows_all_vports(d));
 }
 
 void vport_records_free(struct vport_records *records)
