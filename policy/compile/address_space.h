@@ -105,4 +105,8 @@ int address_space_each(const struct address_space *space, address_space_visit *e
 int address_space_within(const struct address_space *space, const struct dfw_addr *address,
 			 uint32_t bits, address_space_visit *each, void *data, uint32_t *class);
 
+/* Returns whether the address lies in 1::/16, where the tables keep host names and pairs. Such an
+ * address of a vport is in no group: it would give a name or a pair the vport's rights. */
+bool stands_for_name(const struct dfw_addr *address);
+
 #endif

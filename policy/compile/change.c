@@ -296,7 +296,7 @@ static int change_vports(struct compiled *compiled, const struct vports_change *
 		const struct policy_prefix *prefix = &list.items[next].prefix;
 		const struct set_changes sets = sum_up_prefix(&compiler->scratch, &list, &next);
 
-		if (sets.nr_join + sets.nr_leave == 0)
+		if (sets.nr_join + sets.nr_leave == 0 || stands_for_name(&prefix->address))
 			continue;
 		if (last && prefix_has(&last->address, last->bits, &prefix->address))
 			return -ENOTSUP;

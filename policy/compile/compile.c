@@ -439,12 +439,13 @@ static void add_vports(struct compiler *compiler, const struct operand *operand,
 		    vport->doubted != compiler->address_sets.items[set].doubt)
 			continue;
 		for (size_t j = 0; j < vport->nr_addresses; j++)
-			if (vport_keeps(vport, j))
+			if (vport_keeps(vport, j) && !stands_for_name(&vport->addresses[j]))
 				address_space_add(&compiler->addresses, &vport->addresses[j],
 						  DFW_ADDR_BITS, set);
 		for (size_t j = 0; j < vport->nr_prefixes; j++)
-			address_space_add(&compiler->addresses, &vport->prefixes[j].address,
-					  vport->prefixes[j].bits, set);
+			if (!stands_for_name(&vport->prefixes[j].address))
+				address_space_add(&compiler->addresses, &vport->prefixes[j].address,
+						  vport->prefixes[j].bits, set);
 	}
 }
 

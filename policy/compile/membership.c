@@ -7,15 +7,11 @@
 #include <dfw/name.h>
 
 #include "addr.h"
+#include "address_space.h"
 #include "util.h"
 #include "vport_bitmaps.h"
 
 /* ---- The groups of a vport or an address ----------------------------------------------------- */
-
-static bool stands_for_name(const struct dfw_addr *address)
-{
-	return (address->bytes[0] << 8 | address->bytes[1]) == DFW_NAME_FIRST;
-}
 
 static bool query_overlaps(const struct group_query *query, const struct dfw_addr *address,
 			   uint32_t bits)

@@ -268,6 +268,10 @@ static bool blocks_ballast(int nr, const char *more, const char *wanted)
 	return shows("-j block --replace --file " LIST_FILE, wanted);
 }
 
+#define WEB_OR_H(port)                             \
+	"group h { }\ngroup web { tag app=web }\n" \
+	"r: allow in from h service udp " port "\ns: allow in from web service udp 80\n"
+
 static void test_list(void)
 {
 	uint32_t id = 0;
@@ -321,6 +325,23 @@ static void test_list(void)
 		CHECK(enforces("group h { }\nr: allow in from h service udp 80\n"));
 		CHECK(does("group add h fd77::17") && addr_parse("fd77::17", &member) == 0);
 		CHECK(passes_from(&member) && !pair_passes(&member));
+	}
+	TEST("a vport that has the key of a pair as its address gives the pair no rights")
+	{
+		_cleanup_close_ int map = -1;
+		char text[ADDR_TEXT_LEN], command[160];
+		struct dfw_addr member, key;
+		uint32_t class = 0;
+
+		CHECK(enforces(WEB_OR_H("81")) && addr_parse("fd77::17", &member) == 0);
+		map = bpf_map_get_fd_by_id(exact_id(DFW_LISTED));
+		CHECK(bpf_map_lookup_elem(map, &member, &class) == 0);
+		dfw_pair_address(0, class, &key);
+		snprintf(command, sizeof(command), "vport set vm1 --tag app=web --ip +%s",
+			 addr_format(&key, text));
+		CHECK(does(command) && !passes_from(&member));
+		CHECK(enforces(WEB_OR_H("82")) && !passes_from(&member));
+		CHECK(enforces(WEB_OR_H("80")) && passes_from(&member));
 	}
 	TEST("a staged policy, a trace and a dry run know the list")
 	{
