@@ -90,6 +90,15 @@ static bool is_former(int h)
 	return h >= 0 && hosts[h].release;
 }
 
+static int nr_former(void)
+{
+	int nr = 0;
+
+	EACH_HOST (h)
+		nr += is_former(h);
+	return nr;
+}
+
 /* ---- VMs ------------------------------------------------------------------------------------- */
 
 static const char *name_of(int vm)
@@ -711,9 +720,10 @@ static bool back_up(struct cast cast)
 	return copy_disk(cast.host, DISK, cast.host, "backup");
 }
 
+/* Hosts of 0.2.0 keep no history from which a restored host could learn, see docs/limits.md. */
 static bool restore(struct cast cast)
 {
-	if (cast.host == cloned)
+	if (cast.host == cloned || nr_former() == HOSTS - 1)
 		return false;
 	EACH_HOST (h) {
 		policies.holds &= !troubled[h];
@@ -1375,15 +1385,6 @@ static const struct step *draw_step(void)
 	for (i = 0, draw = below(sum); draw >= steps[i].weight; i++)
 		draw -= steps[i].weight;
 	return &steps[i];
-}
-
-static int nr_former(void)
-{
-	int nr = 0;
-
-	EACH_HOST (h)
-		nr += is_former(h);
-	return nr;
 }
 
 /* Tells the steps only if the story fails, or is `wanted`. */
