@@ -373,7 +373,7 @@ const struct command vport_grant_command = {
 		   "vport of a host that is no operator. It grants the name, the tags and the "
 		   "addresses that the vport has now, and prints them. It replaces an earlier "
 		   "grant. An operator's host grants its own vports by itself, and a grant follows "
-		   "its VM to any host.",
+		   "a running VM to any host. The grant of a stopped VM stays on its host.",
 	.operation = "vport-grant",
 	.print = print_grant,
 };

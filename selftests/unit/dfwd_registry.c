@@ -324,6 +324,42 @@ static void test_reserved(void)
 		CHECK(does("migrate start vm2") && does_on(2, "migrate activate vm2"));
 		CHECK(stays(is_web));
 	}
+	TEST("a grant follows a VM that was stopped once, runs again, and loses its host")
+	{
+		plug(2, 2, false);
+		CHECK(soon(is_in_doubt) && stays(is_in_doubt));
+		plug(2, 2, true);
+		CHECK(soon(is_web) && stays(is_web));
+		syncd(2, false);
+		plug(2, 2, false);
+		plug(1, 2, true);
+		CHECK(soon_shows("-j vport list", "[{},{'lost':true}]"));
+		CHECK(adds_vport(2, "--moved"));
+		on(0);
+		CHECK(soon_shows("-j vport list", "[{},{'host':'h1'}]") && stays(is_web));
+		syncd(2, true);
+		CHECK(soon_shows("-j vport list --local", "[]"));
+	}
+	TEST("a plain host that takes the vport of a stopped VM does not get its grant")
+	{
+		plug(1, 2, false);
+		CHECK(soon(is_in_doubt) && stays(is_in_doubt));
+		plug(2, 2, true);
+		CHECK(adds_vport(2, "--moved") && stays(is_in_doubt));
+		CHECK(shows("-j vport list", "[{},{'host':'h2'}]"));
+		CHECK(shows("vport list", "vm2: *dfw-reserved"));
+	}
+	TEST("it does not get the grant by a stop of its own, but from an operator")
+	{
+		plug(2, 2, false);
+		CHECK(stays(is_in_doubt));
+		syncd(0, false);
+		syncd(0, true);
+		CHECK(stays(is_in_doubt));
+		plug(2, 2, true);
+		CHECK(stays(is_in_doubt));
+		CHECK(does_on(0, "vport grant vm2") && soon(is_web) && stays(is_web));
+	}
 	TEST("a plain host cannot put a reserved address in doubt")
 	{
 		on(0);

@@ -41,6 +41,18 @@ json_t *vport_granted(const struct syncd *d, struct uuid vport)
 	return record_of_vport(d, RECORD_GRANT, vport);
 }
 
+uint32_t vport_stopped_on(const struct syncd *d, struct uuid vport)
+{
+	return (uint32_t)json_number(record_of_vport(d, RECORD_STOP, vport), "owner");
+}
+
+static bool grant_counts_on(const struct syncd *d, struct uuid vport, uint32_t host)
+{
+	const uint32_t bound = vport_stopped_on(d, vport);
+
+	return !bound || bound == host;
+}
+
 /* On an operator's host: records that the vports are late whose uuids are the keys of `late`, and
  * ends this host's other records of that kind. NULL changes nothing. */
 static void record_late(struct syncd *d, json_t *late)
@@ -144,7 +156,7 @@ static void collect_remote(void *data, const struct sync_vport *entry)
 	*found = (struct found_vport){*entry, host, NULL, removed,
 				      record_of_vport(collection->d, RECORD_LATE, entry->vport)};
 	found->entry.ended |= removed;
-	if (host->plain)
+	if (host->plain && grant_counts_on(collection->d, entry->vport, entry->host))
 		found->grant = vport_granted(collection->d, entry->vport);
 }
 

@@ -53,6 +53,8 @@ json_t *remote_open(const struct syncd *d);
 bool vport_is_removed(const struct syncd *d, const struct sync_vport *vport);
 /* Returns the vport's grant as in vport_grant(), or NULL. */
 json_t *vport_granted(const struct syncd *d, struct uuid vport);
+/* Returns the id of the host that the vport's grant is bound to (A9), or 0. */
+uint32_t vport_stopped_on(const struct syncd *d, struct uuid vport);
 /* Finds the listed vport of that name with the highest epoch. Returns whether there is one. */
 bool remote_find(const struct syncd *d, const char *name, struct sync_vport *vport);
 /* Whether the host is dead, and not merely unheard of since this start. */

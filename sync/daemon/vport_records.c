@@ -50,6 +50,25 @@ int syncd_vport_remove(struct syncd *d, struct control_call *call, const json_t 
 	return r;
 }
 
+/* Binds the vport's grant to the host (A9). 0 ends that. Returns 0 or fail(). */
+static int record_stop(struct syncd *d, struct uuid id, uint32_t host)
+{
+	char uuid[UUID_TEXT_LEN];
+	json_t *stop;
+
+	if (vport_stopped_on(d, id) == host)
+		return 0;
+	stop = host ? json_pack("{s:I}", "owner", (json_int_t)host) : NULL;
+	if (host && !stop)
+		return fail_errno(-ENOMEM, "cannot record a stop");
+	return history_append(d, RECORD_STOP, uuid_format(id.bytes, uuid), NULL, stop);
+}
+
+static bool is_vacant(const json_t *vport)
+{
+	return json_is_true(json_object_get(vport, "vacant"));
+}
+
 /* Records the grant of a vport in its JSON form, unless it has that grant. NULL ends the grant. */
 static int record_grant(struct syncd *d, struct uuid id, const json_t *vport)
 {
@@ -77,8 +96,48 @@ int syncd_vport_grant(struct syncd *d, struct control_call *call, const json_t *
 	r = r < 0 ? fail_errno(r, "cannot read the vport's entry")
 		  : record_grant(d, vport.vport, json);
 	if (r == 0)
+		r = record_stop(d, vport.vport, is_vacant(json) ? vport.host : 0);
+	if (r == 0)
 		control_done(call, json_incref(vport_granted(d, vport.vport)));
 	return r;
+}
+
+/* ---- Stopped VMs (A9) ------------------------------------------------------------------------ */
+
+/* One host records a stop: the grant's author. While that host cannot, all operators' hosts do. */
+static bool records_stops(struct syncd *d, const json_t *grant)
+{
+	const uint32_t author = (uint32_t)json_number(grant, "host");
+	struct member_record member;
+
+	return author == d->cluster.host || !signatures_operator(d, author) ||
+	       sync_member(d->cluster.sync, author, &member) < 0 || member.state >= MEMBER_DEAD;
+}
+
+/* Only the entries of the bound host and of operators' hosts change a binding. A host's death does
+ * not, since any member can report one. */
+static void follow_stop(struct syncd *d, struct uuid id)
+{
+	const uint32_t bound = vport_stopped_on(d, id);
+	_cleanup_json_ json_t *json = NULL;
+	struct sync_vport vport;
+	char uuid[UUID_TEXT_LEN];
+	const json_t *grant =
+		json_object_get(history_records(d, RECORD_GRANT), uuid_format(id.bytes, uuid));
+
+	if (!grant || !records_stops(d, grant))
+		return;
+	if (!vport_granted(d, id)) {
+		record_stop(d, id, 0);
+		return;
+	}
+	if (sync_vport_find(d->cluster.sync, id, &vport) < 0 || vport.ended ||
+	    (bound && bound != vport.host && !signatures_operator(d, vport.host)))
+		return;
+	if (vport_device_of(vport.description) == VPORT_DEVICE_PRESENT)
+		record_stop(d, id, 0);
+	else if (vport_to_json(id, vport.epoch, vport.description, &json) == 0 && is_vacant(json))
+		record_stop(d, id, vport.host);
 }
 
 /* ---- This host's vports ---------------------------------------------------------------------- */
@@ -98,8 +157,9 @@ static void grant_own(struct syncd *d, const struct local_vport *local)
 		record_grant(d, local->id, r ? local->json : NULL);
 }
 
-/* Ends this host's grants of vports that are gone, so that no host can revive one. */
-static void end_stale_grants(struct syncd *d)
+/* Ends this host's grants of vports that are gone, so that no host can revive one. Binds the grants
+ * of stopped VMs. */
+static void follow_grants(struct syncd *d)
 {
 	_cleanup_json_ json_t *grants = json_copy((json_t *)history_records(d, RECORD_GRANT));
 	struct sync_vport vport;
@@ -107,11 +167,14 @@ static void end_stale_grants(struct syncd *d)
 	const char *key;
 	struct uuid id;
 
-	json_object_foreach (grants, key, record)
-		if (json_number(record, "host") == d->cluster.host &&
-		    uuid_parse(key, id.bytes) == 0 && !find_local_vport(d, id) &&
+	json_object_foreach (grants, key, record) {
+		if (uuid_parse(key, id.bytes) < 0)
+			continue;
+		if (json_number(record, "host") == d->cluster.host && !find_local_vport(d, id) &&
 		    sync_vport_find(d->cluster.sync, id, &vport) == -ENOENT)
 			record_grant(d, id, NULL);
+		follow_stop(d, id);
+	}
 }
 
 /* A removed vport stays while its VM runs, since the VM would be open without it. */
@@ -125,7 +188,7 @@ static void follow_record(struct syncd *d, const struct local_vport *local, bool
 	if (!vport_is_removed(d, &vport)) {
 		if (decides)
 			grant_own(d, local);
-	} else if (json_is_true(json_object_get(local->json, "vacant"))) {
+	} else if (is_vacant(local->json)) {
 		log_notice("vport %s: an operator has removed it while this host was away",
 			   local->name);
 		sync_vport_remove(d->cluster.sync, local->id);
@@ -146,9 +209,13 @@ static void follow_records(struct syncd *d)
 	for (size_t i = 0; i < (all ? d->vports.nr : records->nr_changed); i++)
 		follow_record(d, all ? d->vports.list[i] : find_local_vport(d, records->changed[i]),
 			      decides);
+	if (decides && knows_all_vports(d)) {
+		if (all)
+			follow_grants(d);
+		for (size_t i = 0; !all && i < records->nr_changed; i++)
+			follow_stop(d, records->changed[i]);
+	}
 	records->nr_changed = 0;
-	if (all && decides && knows_all_vports(d))
-		end_stale_grants(d);
 }
 
 void vport_records_changed(struct syncd *d, struct uuid id)
