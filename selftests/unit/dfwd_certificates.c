@@ -133,7 +133,7 @@ static void test_recorded(void)
 	{
 		_cleanup_json_ json_t *old =
 			json_load_file("/var/lib/dfw/t/ca/hosts.json", 0, NULL);
-		json_int_t id;
+		json_int_t id = 0;
 
 		CHECK(does("cluster invite h3") && (id = id_in_ca(3)) > 3);
 		CHECK(json_dump_file(old, "/var/lib/dfw/t/ca/hosts.json", 0) == 0);
