@@ -41,7 +41,8 @@
  *   policy-flip    {"generation"} -> {"vports", "rules", "ago_us": the time since the flip}
  *   policy-save    {"generation"}, memfd: the bundle of a generation that is not active
  *   members        memfd: {GROUP: {PREFIX: null to remove it, or [until: 0 or seconds since 1970,
- *                  whether that ends a permanent member, the time of the decision]}} -> memfd:
+ *                  the cluster's previous until (true: for good; false: none), the time of the
+ *                  decision]}} -> memfd:
  *                  {GROUP: the number of its members, or null if the policy lacks it}
  *   member         {"member", "changes"}: the host is in a cluster. A new vport is then held until
  *                  port-activate, or for 3 s if no request names it. "changes" asks for

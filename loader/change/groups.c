@@ -290,22 +290,25 @@ int groups_change(struct realised *realised, const char *group, struct prefix_li
 
 /* ---- The cluster's members ------------------------------------------------------------------- */
 
-/* Does the cluster's `change` add the member or prolong it? Sets prefix->until. A member that was
- * given a longer time on this host keeps that. */
+/* Does the cluster's `change` add the member or change its time? Sets prefix->until. A member that
+ * was given a longer time on this host keeps that, unless the cluster has shortened its own. */
 static bool change_adds(const struct group_prefix *there, const json_t *change,
 			struct group_prefix *prefix)
 {
 	const int64_t ahead = json_integer_value(json_array_get(change, 2)) - time(NULL);
+	const json_int_t until = json_integer_value(json_array_get(change, 0));
+	const json_t *former = json_array_get(change, 1);
 
-	prefix->until = (uint32_t)json_integer_value(json_array_get(change, 0));
+	prefix->until = (uint32_t)until;
 	/* A clock that is behind that of the decision does not prolong the member's time. */
 	if (ahead > 0 && prefix->until > ahead)
 		prefix->until -= (uint32_t)ahead;
 	if (!there)
 		return !prefix->until || prefix->until > time(NULL);
 	if (!there->until)
-		return prefix->until && json_is_true(json_array_get(change, 1));
-	return !prefix->until || prefix->until > there->until;
+		return prefix->until && json_is_true(former);
+	return !prefix->until || prefix->until > there->until || json_is_true(former) ||
+	       json_integer_value(former) > until;
 }
 
 /* Makes the additions (`in`) or the removals among one group's changes. */

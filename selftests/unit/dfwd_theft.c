@@ -91,6 +91,71 @@ static json_t *wide_checkpoint(bool keeps)
 			 "content", "covers", "1", (json_int_t)1 << 60);
 }
 
+/* Does a line of this host's history have both texts? With `damages` such lines are spoilt. */
+static bool history_has(const char *first, const char *second, bool damages)
+{
+	_cleanup_free_ char *text = NULL;
+	bool found = false;
+	size_t bytes;
+
+	if (file_read(HISTORY_FILE, 1 << 26, &text, &bytes) < 0)
+		return false;
+	for (char *line = text, *end; (end = strchr(line, '\n')); line = end + 1) {
+		*end = '\0';
+		if (strstr(line, first) && strstr(line, second)) {
+			found = true;
+			line[0] = '-';
+		}
+		*end = '\n';
+	}
+	return found && (!damages || file_replace(HISTORY_FILE, text, bytes) == 0);
+}
+
+/* h2 gets so many bytes of `author` that it makes a checkpoint after its next own one. */
+static bool floods_h2(int author)
+{
+	bool done = true;
+
+	stop_on(2);
+	for (int i = 0; i < 16; i++)
+		done &= forges(author, 2,
+			       json_pack("{s:o}", "content", json_sprintf("%0*d", 1 << 20, i)));
+	start_on(2);
+	if (!done || !soon_shows_on(2, "{'entries_refused':0}") || dfwctl("block 10.77.0.36") < 0)
+		return false;
+	PATIENTLY ()
+		if (history_has("\"checkpoint\"", "\"where\":\"h2\"", false))
+			return true;
+	return false;
+}
+
+static bool sets_manifest(uint32_t writer, uint32_t term)
+{
+	_cleanup_free_ char *bytes = NULL;
+	size_t nr = 0;
+
+	if (file_read(MANIFEST_FILE, 4096, &bytes, &nr) < 0 || nr <= 8)
+		return false;
+	memcpy(bytes, (uint32_t[]){writer, term}, 8);
+	return file_replace(MANIFEST_FILE, bytes, nr) == 0;
+}
+
+/* Returns the time that is left of the peer's block on the host, or 0. */
+static json_int_t seconds_blocked(int number, int peer)
+{
+	_cleanup_free_ char *wanted = host_text("10.77.0.%d", peer);
+	_cleanup_json_ json_t *members = NULL;
+	const json_t *member;
+	size_t i;
+
+	on(number);
+	members = dfwctl("-j group show dfw-blocked --local") == 0 ? json_within(printed) : NULL;
+	json_array_foreach (members, i, member)
+		if (strcmp(json_text(member, "member"), wanted) == 0)
+			return json_number(member, "left_s");
+	return 0;
+}
+
 static void test_setup(void)
 {
 	TEST("each host has a VM, and becomes an operator")
@@ -121,13 +186,8 @@ static void test_entries(void)
 	}
 	TEST("so is a manifest with the highest term")
 	{
-		_cleanup_free_ char *bytes = NULL;
-		size_t nr = 0;
-
 		stop_on(1);
-		CHECK(file_read(MANIFEST_FILE, 4096, &bytes, &nr) == 0 && nr > 8);
-		memcpy(bytes, (uint32_t[]){2, UINT32_MAX}, 8); /* the writer and the term */
-		CHECK(file_replace(MANIFEST_FILE, bytes, nr) == 0);
+		CHECK(sets_manifest(2, UINT32_MAX));
 		start_on(1);
 		on(0);
 		PATIENTLY ()
@@ -162,7 +222,8 @@ static void test_revocation(void)
 	TEST("an operator's host that was away obeys a revoked one, until it hears of that")
 	{
 		on(1);
-		CHECK(does("block 10.77.0.30") && in_step());
+		CHECK(does("block 10.77.0.30") && does("block 10.77.0.37 10.77.0.38 --for 1h"));
+		CHECK(in_step());
 		stop_on(1);
 		stop_on(2);
 		on(0);
@@ -182,6 +243,15 @@ static void test_revocation(void)
 		CHECK(passes_on(2, 30, 7000, true) && passes_on(2, 28, 7000, true));
 		CHECK(dfwctl("block 10.77.0.32") == 4);
 	}
+	TEST("the thief prolongs a member, and has that host make a checkpoint")
+	{
+		on(1);
+		CHECK(dfwctl("block 10.77.0.37 --for 1000h") == 4 && seconds_blocked(2, 37) > 3600);
+		CHECK(soon_shows_on(1, "{'hosts':[{},{},{'history_lags':false}]}"));
+		stop_on(1);
+		CHECK(floods_h2(1));
+		start_on(1);
+	}
 	TEST("then the thief's later decisions are void on all hosts, and all others hold")
 	{
 		start_on(0);
@@ -192,6 +262,10 @@ static void test_revocation(void)
 		CHECK(soon_shows_on(2, "{'writer':'h0','generation':1,'forks':[]}"));
 		CHECK(opens_port(0, 7002) && honest_decide(20, 7002, true));
 	}
+	TEST("the member has its earlier time again")
+	{
+		CHECK(seconds_blocked(2, 37) > 0 && seconds_blocked(2, 37) <= 3600);
+	}
 	TEST("a host that has lost its history gets the earlier decisions of the thief")
 	{
 		on(2);
@@ -200,6 +274,30 @@ static void test_revocation(void)
 		CHECK(unlink(HISTORY_FILE) == 0);
 		start_on(2);
 		CHECK(passes_on(2, 30, 7000, false) && passes_on(2, 31, 7000, true));
+	}
+	TEST("a CA that has lost an entry and is cut off still seals it")
+	{
+		stop_on(2);
+		stop_on(0);
+		CHECK(history_has("10.77.0.30", "\"in\":true", true));
+		start_on(0);
+		CHECK(soon_shows_on(0, "{'writer':'h0'}"));
+		CHECK(does("cluster invite h9") && does("cluster forget h9"));
+		start_on(2);
+		CHECK(soon_shows_on(0, "{'hosts':[" IN_STEP ",{}," IN_STEP "]}"));
+		CHECK(honest_decide(30, 7000, false));
+	}
+	TEST("a host keeps a revoked writer's policy while sealed entries are on their way")
+	{
+		stop_on(0);
+		stop_on(2);
+		CHECK(history_has("\"policy\"", "\"generation\":2", true) && sets_manifest(2, 1));
+		start_on(2);
+		CHECK(soon_shows_on(2, "{'entries_refused':0}"));
+		CHECK(shows("-j cluster status", "{'generation':2}"));
+		start_on(0);
+		CHECK(soon_shows_on(0, "{'hosts':[" IN_STEP ",{}," IN_STEP "]}"));
+		CHECK(soon_shows_on(2, "{'writer':'h0','generation':2}"));
 	}
 	TEST("the next renewal seals a trust bundle that was signed without dfwsyncd")
 	{
@@ -215,11 +313,17 @@ static void test_revocation(void)
 		CHECK(passes_on(2, 30, 7000, false) && honest_decide(35, 7000, true));
 		CHECK(soon_shows_on(0, "{'hosts':[" IN_STEP "," IN_STEP "]}"));
 	}
+	TEST("a checkpoint that knows the revocations counts")
+	{
+		CHECK(soon_shows_on(2, "{'hosts':[" IN_STEP "," IN_STEP "]}") && floods_h2(2));
+		CHECK(soon_shows_on(0, "{'hosts':[" IN_STEP "," IN_STEP "]}"));
+		CHECK(history_has("\"checkpoint\"", "\"where\":\"h2\"", false));
+	}
 	TEST("a revocation leaves space above the highest clock and term that a thief can take")
 	{
 		CHECK(plants(2, json_pack("{s:I, s:s, s:s, s:{s:I, s:i}}", "clock",
-					  CEILING(4) << 18, "kind", "takeover", "key", "3",
-					  "content", "term", CEILING(4), "writer", 3)));
+					  CEILING(5) << 18, "kind", "takeover", "key", "3",
+					  "content", "term", CEILING(5), "writer", 3)));
 		CHECK(soon_shows_on(0, "{'writer':'h2'}"));
 		CHECK(fails("block 10.77.0.33", 4, "revoke") && dfwctl("cluster takeover") == 1);
 		CHECK(does("cluster revoke h2") && does("block 10.77.0.34"));

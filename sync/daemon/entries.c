@@ -126,9 +126,17 @@ json_t *json_branch(json_t *object, const char *key)
 
 static void note_member(json_t *changed, const char *member, size_t bytes, const json_t *former)
 {
-	if (changed && !json_is_true(json_object_getn(changed, member, bytes)))
-		json_object_setn_new(changed, member, bytes,
-				     json_boolean(members_entry_holds(former, INT64_MAX)));
+	const json_t *noted = json_object_getn(changed, member, bytes);
+	const json_int_t until = json_number(content_of(former), "until");
+
+	if (!changed || json_is_true(noted))
+		return;
+	if (members_entry_holds(former, INT64_MAX))
+		json_object_setn_new(changed, member, bytes, json_true());
+	else if (until > json_integer_value(noted) && members_entry_holds(former, time(NULL)))
+		json_object_setn_new(changed, member, bytes, json_integer(until));
+	else if (!noted)
+		json_object_setn_new(changed, member, bytes, json_false());
 }
 
 static void fold_members(struct entries *set, json_t *entry, bool notes)

@@ -43,7 +43,8 @@ struct entries {
 	json_t *checkpoints;	 /* [{"name", "covers", "keeps": {name: true}}] */
 	json_t *records;	 /* {kind: {key: the newest entry}} */
 	json_t *members;	 /* {group: {member: the newest entry}} */
-	/* {group: {member: whether it was permanent}}: changes that the caller has not taken yet */
+	/* Changes that the caller has not taken yet: {group: {member: how long it was to stay}}.
+	 * That is true (for good), seconds since 1970, or false (it was no member). */
 	json_t *changed;
 	char seal[ENTRY_NAME_LEN + 1]; /* the caller sets it: this entry always stays (L8) */
 };

@@ -192,13 +192,13 @@ static int64_t decided_at(const json_t *entry)
 /* Moves up to MEMBERS_MOST changes into `sent`, and returns them as dfwd reads them. */
 static json_t *take_changes(struct entries *set, json_t *sent)
 {
-	json_t *request = json_object(), *members, *permanent;
+	json_t *request = json_object(), *members, *former;
 	const char *group, *member;
 	void *next_group, *next;
 	size_t nr = 0;
 
 	json_object_foreach_safe (set->changed, next_group, group, members) {
-		json_object_foreach_safe (members, next, member, permanent) {
+		json_object_foreach_safe (members, next, member, former) {
 			const json_t *entry =
 				json_object_get(json_object_get(set->members, group), member);
 			const json_t *content = json_object_get(entry, "content");
@@ -209,9 +209,9 @@ static json_t *take_changes(struct entries *set, json_t *sent)
 				json_branch(request, group), member,
 				json_is_true(json_object_get(content, "in"))
 					? json_pack("[I, O, I]", json_number(content, "until"),
-						    permanent, (json_int_t)decided_at(entry))
+						    former, (json_int_t)decided_at(entry))
 					: json_null());
-			json_object_set(json_branch(sent, group), member, permanent);
+			json_object_set(json_branch(sent, group), member, former);
 			json_object_del(members, member);
 		}
 		json_object_del(set->changed, group);

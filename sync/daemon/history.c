@@ -194,11 +194,24 @@ static bool is_the_seal(const struct history *history, const struct history_entr
 	return entry->line && strcmp(json_text(entry->json, "name"), history->set.seal) == 0;
 }
 
+/* Returns a number that grows with each revocation, or 0 until the seal has voided entries. */
+static json_int_t sealed_revocations(const struct syncd *d)
+{
+	const struct trust_bundle *bundle = &d->cluster.identity->trust_bundle;
+	json_int_t sum = 0;
+
+	for (size_t i = 0; d->history.sealed && i < bundle->nr_revoked; i++)
+		sum += bundle->revoked[i].below < UINT32_MAX ? (json_int_t)bundle->revoked[i].below
+							     : UINT32_MAX;
+	return sum;
+}
+
 /* Laws L2 and L8. `is_parent`: an entry that counts has this one as a parent. */
 static bool entry_counts(const struct syncd *d, const struct history_entry *entry, bool is_parent)
 {
 	const struct history *history = &d->history;
-	const json_int_t writer = json_number(json_object_get(entry->json, "content"), "writer");
+	const json_t *content = json_object_get(entry->json, "content");
+	const json_int_t writer = json_number(content, "writer");
 
 	if (is_the_seal(history, entry) ||
 	    json_object_get(history->sealed, json_text(entry->json, "name")))
@@ -207,6 +220,10 @@ static bool entry_counts(const struct syncd *d, const struct history_entry *entr
 		return false;
 	if (!history->sealed)
 		return is_parent || is_signed_entry(d, entry);
+	/* Its author may have dropped entries that only a thief has overruled. */
+	if (entry_is_kind(entry->json, "checkpoint") &&
+	    json_number(content, "revocations") != sealed_revocations(d))
+		return false;
 	return !entry_is_kind(entry->json, "seal") && !cluster_bans(d, (uint32_t)writer) &&
 	       is_signed_entry(d, entry);
 }
@@ -303,6 +320,7 @@ static void make_checkpoint(struct syncd *d)
 {
 	json_t *parents, *content = entries_checkpoint(&d->history.set, time(NULL), &parents);
 
+	json_object_set_new(content, "revocations", json_integer(sealed_revocations(d)));
 	append_entry(d, "checkpoint", NULL, NULL, content, parents);
 }
 
@@ -316,7 +334,8 @@ static bool is_void_entry(void *data, const struct history_entry *entry)
 		return false;
 	if (entry_is_kind(entry->json, "policy") || entry_is_kind(entry->json, "takeover"))
 		d->history.voided_ms = d->loop.now_ms;
-	if (!entry_is_kind(entry->json, "seal"))
+	if (!entry_is_kind(entry->json, "seal") &&
+	    !(entry_is_kind(entry->json, "checkpoint") && is_signed_entry(d, entry)))
 		log_warning(
 			"a decision of host %s (%s, at %s) is void: it came after its revocation",
 			json_text_or(entry->json, "where", "?"), json_text(entry->json, "kind"),
@@ -366,6 +385,44 @@ static void follow_trust(struct syncd *d)
 	apply_seal(d);
 }
 
+/* Returns the names that the seal has, that this host lacks, and that no later checkpoint has
+ * ended. */
+static json_t *missing_sealed(const struct history *history)
+{
+	json_t *missing = json_array(), *value;
+	const json_t *checkpoint;
+	const char *name;
+	size_t i;
+
+	json_object_foreach (history->sealed, name, value) {
+		bool lacks = !json_object_get(history->set.names, name);
+
+		json_array_foreach (history->set.checkpoints, i, checkpoint)
+			lacks &= json_object_get(history->sealed, json_text(checkpoint, "name")) ||
+				 json_object_get(json_object_get(checkpoint, "keeps"), name);
+		if (lacks)
+			json_array_append_new(missing, json_string(name));
+	}
+	return missing;
+}
+
+bool history_lacks_sealed(const struct syncd *d)
+{
+	_cleanup_json_ json_t *missing = missing_sealed(&d->history);
+
+	return json_array_size(missing);
+}
+
+/* Other hosts may have entries that this one has lost, and that only a seal keeps. */
+static json_t *seal_parents(const struct history *history, json_int_t revoked)
+{
+	json_t *parents = entries_seal(&history->set, revoked, wall_clock_ms());
+	_cleanup_json_ json_t *missing = missing_sealed(history);
+
+	json_array_extend(parents, missing);
+	return parents;
+}
+
 /* Answers without a "name" if this host has not caught up, or lacks the last seal. In the second
  * case it may lack entries that only that seal keeps. */
 int syncd_history_seal(struct syncd *d, struct control_call *call, const json_t *arguments)
@@ -381,8 +438,7 @@ int syncd_history_seal(struct syncd *d, struct control_call *call, const json_t 
 					 d->loop.now_ms < history->alone_ms + SEAL_MS);
 	history_entry_free(&history->next_seal);
 	if (!learns && (history->sealed || strspn(history->set.seal, "0") == ENTRY_NAME_LEN))
-		r = sign_entry(d, "seal", NULL, NULL, NULL,
-			       entries_seal(&history->set, revoked, wall_clock_ms()),
+		r = sign_entry(d, "seal", NULL, NULL, NULL, seal_parents(history, revoked),
 			       &history->next_seal);
 	if (r == 0)
 		control_done(call, json_pack("{s:s*, s:b}", "name",

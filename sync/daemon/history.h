@@ -71,6 +71,8 @@ const json_t *history_records(const struct syncd *d, const char *kind);
 uint32_t history_ceiling(const struct syncd *d);
 /* Does this host have all entries of all live hosts? */
 bool history_caught_up(const struct syncd *d);
+/* Does this host lack an entry that the seal names, and that no later checkpoint has ended? */
+bool history_lacks_sealed(const struct syncd *d);
 /* Does the host name another head than this one? A host of release 0.2 names none, and does not. */
 bool history_lags(const struct syncd *d, const struct host_info *info);
 /* Pulls from the host at once, since it has just made an entry. */

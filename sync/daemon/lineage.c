@@ -251,7 +251,8 @@ static void follow_lineage(struct syncd *d)
 	next_writer = writer;
 	overruled = is_overruled(&d->lineage, &manifest);
 	if (holding && is_doubted(d, writer) &&
-	    (history_caught_up(d) || d->loop.now_ms >= d->history.voided_ms + STAND_IN_MS)) {
+	    (history_caught_up(d) ||
+	     (d->loop.now_ms >= d->history.voided_ms + STAND_IN_MS && !history_lacks_sealed(d)))) {
 		next = (struct manifest){.active = generation_of_entry(holding)};
 		next_writer = 0;
 		overruled = manifest.prepared.number ||
