@@ -268,11 +268,12 @@ void vport_records_turn(struct syncd *d)
 		records->due = true;
 	}
 	records->changes = d->history.set.record_changes;
-	records->due |= follow_policy(d);
+	records->due |= follow_policy(d) || knows_all_vports(d) > records->knew_all;
+	records->knew_all = knows_all_vports(d);
 	if (!records->due && !records->nr_changed)
 		return;
 	follow_records(d);
-	records->due = records->policy && !(history_caught_up(d) && knows_all_vports(d));
+	records->due = !history_caught_up(d) && records->policy;
 }
 
 void vport_records_free(struct vport_records *records)

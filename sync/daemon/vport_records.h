@@ -23,6 +23,7 @@ struct vport_records {
 	uint64_t changes;      /* the history's counter when remote.c was last told */
 	struct digest object;  /* the active generation's */
 	struct policy *policy; /* that generation; NULL: it reserves nothing */
+	bool knew_all;	       /* the registry was in step in the last turn */
 	bool due;	       /* all vports of this host must be compared with the records */
 	struct uuid changed[RECORDS_CHANGED_MAX]; /* or only these */
 	size_t nr_changed;
