@@ -19,7 +19,8 @@ cd "$TMP" || exit 1
 awk '/`site.dfw`:$/ { getline; here = 1; next }
     here { if (/^[^ ]/) exit; print substr($0, 5) }' "$README" >site.dfw
 
-shape() { sed -E 's/[0-9]+(\.[0-9]+)?(ms|s)?/N/g; s/ +/ /g; s/^ //; s/ $//; /^$/d'; }
+# A SYN that is sent again repeats its line.
+shape() { sed -E 's/[0-9]+(\.[0-9]+)?(ms|s)?/N/g; s/ +/ /g; s/^ //; s/ $//; /^$/d' | uniq; }
 shown() {
     awk -v line="    $1" '$0 == line { here = 1; next }
         here { if (/^[^ ]/ || /^    [ab]# /) exit; print substr($0, 5) }' "$README"
