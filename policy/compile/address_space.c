@@ -103,11 +103,6 @@ static struct prefix cut_prefix(const struct prefix *prefix, uint32_t bits)
 static const struct prefix names = {.high = (uint64_t)DFW_NAME_FIRST << (64 - DFW_NAME_BITS),
 				    .bits = DFW_NAME_BITS};
 
-bool stands_for_name(const struct dfw_addr *address)
-{
-	return (address->bytes[0] << 8 | address->bytes[1]) == DFW_NAME_FIRST;
-}
-
 static size_t family_of_prefix(const struct prefix *prefix)
 {
 	uint64_t pair;

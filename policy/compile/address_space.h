@@ -20,6 +20,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include <dfw/name.h>
 #include <dfw/types.h>
 
 #include "arena.h"
@@ -107,6 +108,9 @@ int address_space_within(const struct address_space *space, const struct dfw_add
 
 /* Returns whether the address lies in 1::/16, where the tables keep host names and pairs. Such an
  * address of a vport is in no group: it would give a name or a pair the vport's rights. */
-bool stands_for_name(const struct dfw_addr *address);
+static inline bool stands_for_name(const struct dfw_addr *address)
+{
+	return (address->bytes[0] << 8 | address->bytes[1]) == DFW_NAME_FIRST;
+}
 
 #endif
