@@ -220,11 +220,11 @@ DFW_ASSERT_SIZE(struct dfw_rule_total_key, 8);
 /* Makes the key of the pair of a class and a list class. */
 static inline __attribute__((always_inline, unused)) void dfw_pair_address(__u32 class,
 									   __u32 list_class,
-									   struct dfw_addr *address)
+									   void *address)
 {
-	__builtin_memcpy(address->bytes, DFW_PAIR_BYTES, 8);
-	__builtin_memcpy(address->bytes + 8, &class, sizeof(class));
-	__builtin_memcpy(address->bytes + 12, &list_class, sizeof(list_class));
+	__builtin_memcpy(address, DFW_PAIR_BYTES, 8);
+	__builtin_memcpy((__u8 *)address + 8, &class, sizeof(class));
+	__builtin_memcpy((__u8 *)address + 12, &list_class, sizeof(list_class));
 }
 
 struct dfw_prefix_key {
