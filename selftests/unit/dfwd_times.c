@@ -164,7 +164,8 @@ static void test_quarantine(void)
 		on(0);
 		CHECK(does("quarantine vm1"));
 		on(home);
-		CHECK(say(finish_move()) && is_isolated() && has_quarantine());
+		/* `status` fails until the destination has heard that the device has gone. */
+		CHECK(say(finish_move()) && is_isolated() && until(has_quarantine));
 		CHECK(soon_shows("unquarantine vm1", "") && !is_isolated());
 		collect();
 	}

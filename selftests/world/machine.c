@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/epoll.h>
+#include <sys/statfs.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -154,6 +155,16 @@ REPLACE(sched_setscheduler, int, pid_t pid UNUSED, int policy UNUSED, const void
 REPLACE(sched_setaffinity, int, pid_t pid UNUSED, size_t bytes UNUSED, const void *cpus UNUSED)
 {
 	return 0;
+}
+
+/* `status` tells the disk's free space, which other programs change. A full disk stays full. */
+REPLACE(statfs, int, const char *path, struct statfs *fs)
+{
+	const int r = REAL(statfs)(path, fs);
+
+	if (r == 0 && fs->f_bavail > 1 << 16)
+		fs->f_bavail = 1 << 16;
+	return r;
 }
 
 /* The seccomp filter of dfwsyncd would apply to the whole world. */
