@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# Runs the tests in full of which `make check` runs a part.
+# Runs the tests in full of which `make check` runs a part, and dfw on Linux 6.1.
 HERE=$(dirname "$0")/..
 export DFW_LONG=1
 status=0

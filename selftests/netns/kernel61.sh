@@ -1,8 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
 # The objects load, and dfw works, on Linux 6.1, or on the series that DFW_GUEST_KERNEL names:
-# qemu/kernel61.guest says how. The kernel has lockdown=confidentiality. With DFW_LONG or another
-# series, the lockdown begins halfway, and an upgrade loads the programs a second time.
+# qemu/kernel61.guest says how. The second half runs with lockdown=confidentiality.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 GUEST=$HERE/qemu/guest.sh
@@ -12,9 +11,7 @@ reason=$(DFW_BUILD=$BUILD "$GUEST" need) || { (($? == 77)) && skip_all "$reason"
 export DFW_BUILD=$BUILD
 PROGRAMS=(bash bpftool ip jq mountpoint nc nsenter ping sysctl tc "$BUILD/selftests/frame")
 MODULES=(8021q bridge cls_bpf sch_ingress veth)
-echo "${DFW_LONG:-}${DFW_GUEST_KERNEL:-}" >"$TMP/long"
 "$GUEST" image "$TMP/image" "$HERE/qemu/kernel61.guest" "${PROGRAMS[@]/#/-p}" "${MODULES[@]/#/-m}" \
-    -f "$HERE/lib.sh:/dfw/selftests/lib.sh" -f "$TMP/long:/dfw/long" -p "$DFWD" -p "$DFWCTL" ||
-    exit 1
+    -f "$HERE/lib.sh:/dfw/selftests/lib.sh" -p "$DFWD" -p "$DFWCTL" || exit 1
 
 run_guest "$TMP/image"
