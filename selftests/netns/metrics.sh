@@ -210,6 +210,6 @@ without_dfwd() {
         metric 'dfw_vport_enforced{vport="vm1"} 1'
 }
 it "metrics go on while dfwd is away, and report that" without_dfwd
-has_compiler() { nm "$BUILD/$1" | grep ' policy_compile_with$' >/dev/null; }
+has_compiler() { nm "$BUILD/$1" | grep ' policy_compile_beside$' >/dev/null; }
 without_compiler() { has_compiler dfwd && not has_compiler dfw-export; }
 it "dfw-export does not contain the policy's compiler" without_compiler
