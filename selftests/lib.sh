@@ -189,6 +189,12 @@ grep() {
     fi
 }
 
+# jq 1.6 needs ten times as long to start as gojq, and its -e succeeds on empty input. gojq sorts
+# the keys of objects, so a test compares objects in the filter and not as text. Guests have only jq.
+if command -v gojq >/dev/null; then
+    jq() { gojq "$@"; }
+fi
+
 # ---- namespaces ----------------------------------------------------------------------------------
 
 need_root() {

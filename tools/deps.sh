@@ -22,7 +22,7 @@ declare -A PACKAGES=(
     # selftests/qemu/guest.sh. mmdebstrap, systemd-container: bare machines,
     # selftests/machine/machine.sh. libvirt without its service: netns/libvirt.sh. lxc: netns/lxc.sh
     # bc to pahole: kernel modules that Debian has dropped, selftests/qemu/debian.sh
-    [test]="conntrack curl etcd-client etcd-server ethtool iperf3 iproute2 iputils-ping jq kmod
+    [test]="conntrack curl etcd-client etcd-server ethtool gojq iperf3 iproute2 iputils-ping jq kmod
         lftp libclang-rt-19-dev netcat-openbsd nftables procps python3 python3-pyftpdlib
         python3-jsonschema python3-scapy sip-tester strace tcpdump tmux util-linux valgrind xz-utils
         dhcpcd-base dnsmasq-base ipxe isc-dhcp-client keepalived libusrsctp-dev ovmf

@@ -49,15 +49,9 @@ INCLUDES+=("${glib[@]/#-I/-isystem}")
 DEFINES=(-D_GNU_SOURCE '-DDFW_VERSION="lint"')
 
 check_format() {
-    # shellcheck disable=SC2016
-    named '*.c' '*.h' | xargs -P "$JOBS" -n 16 bash -c '
-        status=0
-        for file; do
-            clang-format-19 --dry-run -Werror "$file" 2>/dev/null && continue
-            echo "$file: clang-format-19 -i $file"
-            status=1
-        done
-        exit $status' format
+    named '*.c' '*.h' |
+        xargs -P "$JOBS" -n 64 clang-format-19 --dry-run -Werror --ferror-limit=1 2>&1 |
+        sed -n 's/^\([^: ]*\):[0-9]*:[0-9]*: error: .*/\1: clang-format-19 -i \1/p'
 }
 
 # Lines have at most 100 columns, except tables and output in documents.

@@ -74,7 +74,7 @@ one() {
     local to=a longest pid
     [[ $WHERE == a ]] && to=b
     "$1" || return 1
-    background listener exec ip netns exec "$WIRE" python3 -c "$LISTENER" "${VM_IP[1]}"
+    background listener exec ip netns exec "$WIRE" /usr/bin/python3 -c "$LISTENER" "${VM_IP[1]}"
     pid=$LAST
     until_true 30 grep -q ready "$TMP/listener" ||
         because "no connection: $(tail -n 1 "$TMP/listener")" || return 1

@@ -21,7 +21,8 @@ silent_vm() {
         no_ping "${VM[$1]}" 10.77.0.200
 }
 listed() {
-    [[ $(ctl -j status | jq -c "[.unguarded[] | select(.device == \"tap3\")]") == "$1" ]] ||
+    ctl -j status >"$TMP/status"
+    jq -e "[.unguarded[] | select(.device == \"tap3\")] == $1" "$TMP/status" >/dev/null ||
         because "$(ctl -j status | jq -c .unguarded)" || return 1
     ctl status | grep -q "$2 .*tap3 on bridge br0 has no vport" || because "$(ctl status)"
 }

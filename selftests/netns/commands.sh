@@ -132,7 +132,7 @@ plain_text() {
 }
 # Removes the same from JSON. ONLY is a filter for the fields that both setups have.
 plain_json() {
-    jq -S "${ONLY:-.}"' | walk(if type == "object" then with_entries(select(.key | test(
+    jq "${ONLY:-.}"' | walk(if type == "object" then with_entries(select(.key | test(
         "^(host|hosts|slot|uuid|epoch|ifindex|who|time|since|frame)$|_(ms|us|s|bps|at)$") | not))
         else . end)' | sed -E "s/${ID}[a-d]/INSTANCE/g"
 }

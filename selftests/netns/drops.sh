@@ -132,7 +132,7 @@ it "the record is kept while dfwd is away, and goes on when dfwd is back" again
 
 flood() {
     local r
-    background flood in_wire python3 -c "
+    background flood in_wire /usr/bin/python3 -c "
 import socket, time
 s = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
 end = time.time() + 3

@@ -9,7 +9,7 @@
 # ---- one host ------------------------------------------------------------------------------------
 
 listen_log() {
-    background logged exec python3 -uc 'import socket, sys
+    background logged exec /usr/bin/python3 -uc 'import socket, sys
 log = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
 log.bind(sys.argv[1])
 while True: print(log.recv(65536))' "$TMP/log"

@@ -178,7 +178,7 @@ it "the listening process is unprivileged, and has no capability" powerless
 
 # A client that connects and stays silent must not block others.
 crowd() {
-    background crowd in_host python3 -c "
+    background crowd in_host /usr/bin/python3 -c "
 import socket, time
 held = []
 for _ in range(40):

@@ -207,11 +207,11 @@ kill_held() {
     local status=0
     talk k3 "$WIRE" "${VM_IP[1]}" 7001 && talks k3 && lock_flows "$PINS/vports/vm1" 0x01 || return 1
     ctl -j flow kill --vport vm1 --port 7001 >"$TMP/out" 2>"$TMP/err" || status=$?
-    [[ $status == 1 && $(jq -c . "$TMP/out") == '{"killed":0,"busy":1}' ]] &&
+    [[ $status == 1 && $(jq -c '[.killed, .busy]' "$TMP/out") == '[0,1]' ]] &&
         grep -q "could not be killed" "$TMP/err" ||
         because "exit status $status, $(cat "$TMP/out" "$TMP/err")" || return 1
     lock_flows "$PINS/vports/vm1" 0x00 &&
-        [[ $(ctl -j flow kill --vport vm1 --port 7001 | jq -c .) == '{"killed":1,"busy":0}' ]] &&
+        [[ $(ctl -j flow kill --vport vm1 --port 7001 | jq -c '[.killed, .busy]') == '[1,0]' ]] &&
         silent k3
 }
 it "flow kill retries a flow that another CPU holds, and counts the flows left (exit 1)" kill_held

@@ -32,7 +32,7 @@ hook() {
 has() {
     local said
     said=$(ctl -j vport show "$1" | jq -c '[.dev, .macs, .ips, .tags]')
-    [[ $said == "$2" ]] || because "$1 is $said"
+    jq -e ". == $2" <<<"$said" >/dev/null || because "$1 is $said"
 }
 
 closed() {

@@ -25,8 +25,8 @@ sets() {
     store etcd=http://10.0.0.7:2379,http://etcd.example:2379/ || because "$(cat "$TMP/err")" ||
         return 1
     shows etcd=http://10.0.0.7:2379,http://etcd.example:2379 || return 1
-    [[ $(jq -c . \
-        "$FOLDER/cluster.json") == '{"name":"a","address":"10.0.0.1:7472","replicas":1,'*'}' ]] ||
+    [[ $(jq -c '[.name, .address, .replicas]' "$FOLDER/cluster.json") == \
+        '["a","10.0.0.1:7472",1]' ]] ||
         because "something is lost: $(cat "$FOLDER/cluster.json")" || return 1
     [[ $(stat -c %U:%a "$FOLDER/cluster.json") == nobody:600 ]] ||
         because "it belongs to $(stat -c %U:%a "$FOLDER/cluster.json")"
