@@ -210,7 +210,7 @@ mutants: ## plant faults in a copy of the tree; `make test` must find 9 in 10 (A
 	+@selftests/mutants/run $(ARGS)
 
 check: all unit-tests $(B)/sim deb ## tests and lint, or those of ARGS, see selftests/run (root)
-	@selftests/run $(or $(ARGS),-j $$(nproc))
+	@$(if $(ARGS),,DFW_QUICK=1) selftests/run $(or $(ARGS),-j $$(nproc))
 
 check-long: all unit-tests $(LONG_TESTS) $(B)/sim deb ## the slow tests, or those of ARGS (root)
 	@selftests/run long $(ARGS)

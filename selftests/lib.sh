@@ -190,7 +190,7 @@ grep() {
 }
 
 # jq 1.6 needs ten times as long to start as gojq, and its -e succeeds on empty input. gojq sorts
-# the keys of objects, so a test compares objects in the filter and not as text. Guests have only jq.
+# the keys of objects, so a test compares objects in the filter, not as text. Guests have only jq.
 if command -v gojq >/dev/null; then
     jq() { gojq "$@"; }
 fi

@@ -428,7 +428,7 @@ int main(int argc, char **argv)
 	};
 	const struct dfw_vport_config config = {
 		.flags = DFW_VPORT_READY, .nr_macs = 1, .macs = {{VM_MAC, {0}}}};
-	double seconds = argc > 2 ? atof(argv[2]) : 2;
+	double seconds = argc > 2 ? atof(argv[2]) : check_quickly() ? 1 : 2;
 	struct policy_errors errors = {};
 	struct compiled *compiled = NULL;
 	struct policy *policy;

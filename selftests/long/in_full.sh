@@ -3,10 +3,17 @@
 # Runs the tests in full of which `make check` runs a part, and dfw on Linux 6.1.
 HERE=$(dirname "$0")/..
 export DFW_LONG=1
+unset DFW_QUICK
 status=0
-"${DFW_BUILD:-$HERE/../build}/selftests/unit/bpf_classify" || status=1
-"${DFW_BUILD:-$HERE/../build}/selftests/unit/world_history" || status=1
-"${DFW_BUILD:-$HERE/../build}/selftests/unit/history_entries" || status=1
+BUILD=${DFW_BUILD:-$HERE/../build}
+for source in "$HERE"/{unit,bpf}/*.c; do
+    grep -Eq 'check_quickly|DFW_LONG' "$source" || continue
+    name=$(basename "$source" .c)
+    [[ $source != "$HERE"/bpf/* ]] || name=bpf_$name
+    [[ ! -x $BUILD/selftests/unit/${name/dfwd_/world_} ]] || name=${name/dfwd_/world_}
+    "$BUILD/selftests/unit/$name" || status=1
+done
+"$BUILD/sim" --seeds 1..10000 || status=1
 /usr/bin/python3 "$HERE/netns/test_uplink_verdicts.py" || status=1
 bash "$HERE/netns/kernel61.sh" || status=1
 exit $status

@@ -53,7 +53,10 @@ static inline bool check_that(bool holds, const char *file, int line, const char
 	return holds;
 }
 
-/* `make test` sets DFW_QUICK. A slow test then runs fewer rounds, or leaves out its large cases. */
+/*
+ * `make test` and `make check` set DFW_QUICK. A slow test then runs fewer rounds, or leaves out its
+ * large cases. selftests/long/in_full.sh runs those tests without it.
+ */
 static inline bool check_quickly(void)
 {
 	return getenv("DFW_QUICK");

@@ -683,7 +683,7 @@ static size_t compare(const struct report *with, const struct report *without, s
 int main(int argc, char **argv)
 {
 	const char *wanted = argc > 1 ? argv[1] : getenv("DFW_SOAK_HOURS");
-	uint32_t hours = wanted ? (uint32_t)strtoul(wanted, NULL, 0) : 24;
+	uint32_t hours = wanted ? (uint32_t)strtoul(wanted, NULL, 0) : check_quickly() ? 8 : 24;
 	struct report *with, *without;
 	struct compiled *compiled;
 	struct policy *policy;

@@ -593,6 +593,8 @@ static void die_with_uplink(void)
 int main(int argc, char **argv)
 {
 	only = argc > 1 ? argv[1] : NULL;
+	if (check_quickly())
+		kill_step = 2;
 	if (getenv("DFW_KILL_STEP"))
 		kill_step = upgrade_step = (unsigned int)atoi(getenv("DFW_KILL_STEP"));
 	if (getenv("DFW_SEED"))
