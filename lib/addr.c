@@ -103,6 +103,53 @@ int prefix_parse(const char *text, struct dfw_addr *addr, uint32_t *bits)
 	return memcmp(addr, &parsed, sizeof(parsed)) == 0 ? 0 : -EDOM;
 }
 
+const char *addr_range_parse(const char *text, struct addr_range *range)
+{
+	const size_t length = strcspn(text, "-");
+	char first[ADDR_TEXT_LEN] = "";
+
+	*range = (struct addr_range){};
+	if (length < sizeof(first))
+		memcpy(first, text, length);
+	if (!text[length] || addr_parse(first, &range->first) < 0 ||
+	    addr_parse(text + length + 1, &range->last) < 0)
+		return "is not a range of two whole addresses, such as 10.0.0.5-10.0.0.20";
+	if (addr_is_v4(&range->first) != addr_is_v4(&range->last))
+		return "is not a range: one end is IPv4 and the other IPv6";
+	return memcmp(&range->first, &range->last, sizeof(range->last)) > 0
+		       ? "runs backwards: write the lower address first"
+		       : NULL;
+}
+
+static unsigned __int128 addr_number(const struct dfw_addr *addr)
+{
+	unsigned __int128 number = 0;
+
+	for (size_t i = 0; i < sizeof(addr->bytes); i++)
+		number = number << 8 | addr->bytes[i];
+	return number;
+}
+
+bool addr_range_next(struct addr_range *range, struct dfw_addr *addr, uint32_t *bits)
+{
+	const unsigned __int128 first = addr_number(&range->first),
+				last = addr_number(&range->last);
+	unsigned __int128 hosts = 0, next;
+
+	if (range->used_up)
+		return false;
+	*addr = range->first;
+	for (*bits = DFW_ADDR_BITS;
+	     *bits && !(first & (hosts + 1)) && (first | hosts << 1 | 1) <= last; --*bits)
+		hosts = hosts << 1 | 1;
+	range->used_up = (first | hosts) == last;
+	next = first + hosts + 1;
+	for (size_t i = sizeof(addr->bytes); i-- > 0; next >>= 8)
+		range->first.bytes[i] = (uint8_t)next;
+	/* An IPv6 range has no IPv4 address, even if it spans the v4-mapped ones. */
+	return addr_is_v4(addr) == addr_is_v4(&range->last) || addr_range_next(range, addr, bits);
+}
+
 int mac_parse(const char *text, uint8_t mac[6])
 {
 	uint8_t parsed[6];

@@ -24,6 +24,19 @@ int addr_parse(const char *text, struct dfw_addr *addr);
 int prefix_parse(const char *text, struct dfw_addr *addr, uint32_t *bits);
 int mac_parse(const char *text, uint8_t mac[6]);
 
+/* The addresses from `first` to `last`, both included. */
+struct addr_range {
+	struct dfw_addr first;
+	struct dfw_addr last;
+	bool used_up; /* by addr_range_next() */
+};
+
+/* Parses "10.0.0.5-10.0.0.20". Returns NULL, or a phrase that says why the text is wrong. */
+const char *addr_range_parse(const char *text, struct addr_range *range);
+/* Cuts the largest prefix off the start of the range: at most 254 times, and 62 for IPv4. *bits is
+ * out of 128. Returns false if nothing is left. */
+bool addr_range_next(struct addr_range *range, struct dfw_addr *addr, uint32_t *bits);
+
 bool addr_is_v4(const struct dfw_addr *addr);
 bool addr_is_link_local6(const struct dfw_addr *addr);
 /* The link-local address that a card makes of its MAC: fe80::/64 and the modified EUI-64 (RFC 4291,

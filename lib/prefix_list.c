@@ -374,16 +374,22 @@ static const char *unpack_item(const char *text, unsigned __int128 *address,
 	return item->bits < DFW_ADDR_BITS && *address << item->bits != 0 ? NULL : text;
 }
 
-static int parse_item(const char *text, struct group_prefix *item)
+int prefix_list_push_text(struct prefix_list *list, const char *text, const char **fault)
 {
-	const int r = prefix_parse(text, &item->address, &item->bits);
+	struct group_prefix item = {};
+	struct addr_range range;
+	int r = prefix_parse(text, &item.address, &item.bits);
 
 	if (r == 0)
-		return 0;
-	return fail(-EINVAL, "\"%s\" is not an address or prefix%s", text,
-		    r == -EDOM	   ? ": bits are set beyond its prefix length"
-		    : r == -ERANGE ? ": its prefix length is too long"
-				   : "");
+		return prefix_list_push(list, &item);
+	*fault = strchr(text, '-') ? addr_range_parse(text, &range)
+		 : r == -EDOM ? "is not an address or prefix: bits are set beyond its prefix length"
+		 : r == -ERANGE ? "is not an address or prefix: its prefix length is too long"
+				: "is not an address or prefix";
+	for (r = *fault ? -EINVAL : 0;
+	     r == 0 && addr_range_next(&range, &item.address, &item.bits);)
+		r = prefix_list_push(list, &item);
+	return r;
 }
 
 int prefix_list_read(struct prefix_list *list, const json_t *json, size_t max)
@@ -392,17 +398,19 @@ int prefix_list_read(struct prefix_list *list, const json_t *json, size_t max)
 	struct group_prefix item = {.bits = DFW_ADDR_BITS};
 	unsigned __int128 address = 0;
 
-	while (text < end || list->nr < json_array_size(json)) {
-		if (list->nr == max)
-			return fail(-EINVAL, "a list has at most %zu addresses", max);
+	for (size_t i = 0; text < end || i < json_array_size(json); i++) {
+		const char *given = json_string_value(json_array_get(json, i)) ?: "", *fault = NULL;
+		int r;
+
 		if (text < end && !(text = unpack_item(text, &address, &item)))
-			return fail(-EINVAL, "address %zu of the packed list is wrong",
-				    list->nr + 1);
-		if (json_is_array(json) &&
-		    parse_item(json_string_value(json_array_get(json, list->nr)) ?: "", &item) < 0)
-			return -EINVAL;
-		if (prefix_list_push(list, &item) < 0)
-			return fail_errno(-ENOMEM, "cannot read the list");
+			return fail(-EINVAL, "address %zu of the packed list is wrong", i + 1);
+		r = json_is_array(json) ? prefix_list_push_text(list, given, &fault)
+					: prefix_list_push(list, &item);
+		if (r < 0)
+			return fault ? fail(-EINVAL, "\"%s\" %s", given, fault)
+				     : fail_errno(-ENOMEM, "cannot read the list");
+		if (list->nr > max)
+			return fail(-EINVAL, "a list has at most %zu addresses", max);
 	}
 	return prefix_list_sort(list) < 0 ? fail_errno(-ENOMEM, "cannot sort the list") : 0;
 }

@@ -40,6 +40,9 @@ void prefix_list_free(struct prefix_list *list);
 int prefix_list_reserve(struct prefix_list *list, size_t more);
 /* Appends an item. If that breaks the order, call prefix_list_sort() before any other function. */
 int prefix_list_push(struct prefix_list *list, const struct group_prefix *prefix);
+/* Appends an address, a prefix, or the prefixes that make up a range. Returns 0, -ENOMEM, or
+ * -EINVAL and in *fault a phrase that says why the text is wrong. */
+int prefix_list_push_text(struct prefix_list *list, const char *text, const char **fault);
 /* Sorts the items. The last of equal prefixes stays. Only the low byte of `bits` counts. */
 int prefix_list_sort(struct prefix_list *list);
 

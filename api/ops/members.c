@@ -8,7 +8,7 @@
 
 #define MEMBERS_FIELD                                \
 	{"members", IS_ARRAY | IS_STRING | REQUIRED, \
-	 "addresses and prefixes; a string is dfwctl's packed form of a long list"}
+	 "addresses, prefixes and ranges; a string is dfwctl's packed form of a long list"}
 
 #define EVERYWHERE_FIELD \
 	{"everywhere", IS_BOOLEAN, "ask the other hosts even if this one is no operator"}

@@ -1,6 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0
-#include <dfw/fields.h>
-
 #include "api/model/bundle.h"
 #include "api/pins/event_text.h"
 #include "api/pins/view_pins.h"
@@ -31,26 +29,15 @@ const struct operation operation_policy_probe = {
 	.patience_ms = PATIENCE_MS,
 };
 
-/* Returns a word of the policy that release 0.2 lacks, or NULL. That release cannot be asked. */
-static const char *word_since_0_2(const json_t *bundle)
+/* Returns why release 0.2 cannot take the policy, or NULL. That release cannot be asked. */
+static json_t *lack_of_0_2(const json_t *bundle)
 {
-#define FIELD_WORD(key, ...) #key,
-	static const char *const words[] = {DFW_MATCH_FIELDS(FIELD_WORD)};
 	_cleanup_(policy_errors_free) struct policy_errors errors = {};
 	_cleanup_policy_ struct policy *policy = NULL;
-	_cleanup_json_ json_t *model = NULL;
-	_cleanup_free_ char *text = NULL;
-	const json_t *tier, *rule;
-	size_t i, k;
 
-	if (bundle_parse(bundle, &policy, &errors) == 0 && policy_to_json(policy, &text) == 0)
-		model = json_loads(text, 0, NULL);
-	json_array_foreach (json_object_get(model, "tiers"), i, tier)
-		json_array_foreach (json_object_get(tier, "rules"), k, rule)
-			for (size_t n = 0; n < ARRAY_SIZE(words); n++)
-				if (json_object_get(rule, words[n]))
-					return words[n];
-	return NULL;
+	if (bundle_parse(bundle, &policy, &errors) < 0 || !policy_new_word(policy))
+		return NULL;
+	return json_sprintf("its release of dfw lacks %s", policy_new_word(policy));
 }
 
 /* Returns why the host of this entry of `answers` will not follow in time, or NULL. */
@@ -115,10 +102,8 @@ int preflight_policy(const struct dfw_context *context, const json_t *bundle, bo
 			add_obstacle(obstacles, entry,
 				     json_sprintf("it cannot read the policy: %s", word));
 	json_array_foreach (json_object_get(reply, "missing"), i, entry)
-		if (strstr(json_text(entry, "error"), "older version") &&
-		    (word = word_since_0_2(texts)))
-			add_obstacle(obstacles, entry,
-				     json_sprintf("its release of dfw lacks the word `%s`", word));
+		if (strstr(json_text(entry, "error"), "older version"))
+			add_obstacle(obstacles, entry, lack_of_0_2(texts));
 	entry = json_array_get(obstacles, 0);
 	if (entry && is_faulty(texts))
 		return json_array_clear(obstacles);

@@ -90,6 +90,14 @@ const char *check_prefix(const char *value)
 	return r < 0 ? "is not an IP address or prefix such as 10.0.0.0/8 or 2001:db8::1" : NULL;
 }
 
+const char *check_addresses(const char *value)
+{
+	struct addr_range range;
+
+	return strpbrk(value, ".:") && strchr(value, '-') ? addr_range_parse(value, &range)
+							  : check_prefix(value);
+}
+
 const char *check_address(const char *value)
 {
 	const char *wrong = check_prefix(value);

@@ -17,7 +17,8 @@ const char *check_mac(const char *value);
 const char *check_address(const char *value);
 const char *check_forgotten(const char *value); /* an address, or "all" */
 const char *check_prefix(const char *value);
-const char *check_vlan(const char *value); /* "" is none */
+const char *check_addresses(const char *value); /* a prefix or a range */
+const char *check_vlan(const char *value);	/* "" is none */
 const char *check_tag(const char *value);
 /* As `vport set` takes them: with + or - before the value, too. */
 const char *check_mac_change(const char *value);

@@ -88,11 +88,12 @@ static enum exit_status run_group_show(const struct invocation *call)
 static enum exit_status add_given_member(struct prefix_list *list, const char *where,
 					 unsigned int line, const char *text)
 {
-	struct group_prefix prefix = {};
+	const char *fault;
+	const int r = prefix_list_push_text(list, text, &fault);
 
-	if (prefix_parse(text, &prefix.address, &prefix.bits) == 0)
-		return prefix_list_push(list, &prefix) < 0 ? no_memory() : EXIT_DONE;
-	complain("%s%s%.0u: '%s' %s", where, line ? ":" : "", line, text, check_prefix(text));
+	if (r != -EINVAL)
+		return r < 0 ? no_memory() : EXIT_DONE;
+	complain("%s%s%.0u: '%s' %s", where, line ? ":" : "", line, text, check_addresses(text));
 	return EXIT_INPUT;
 }
 
@@ -308,7 +309,7 @@ static const struct option_spec group_add_options[] = {
 #define MEMBER_ARGUMENTS(described) \
 	{.name = "ADDRESS",         \
 	 .help = described,         \
-	 .check = check_prefix,     \
+	 .check = check_addresses,  \
 	 .optional = true,          \
 	 .repeats = true}
 
@@ -335,14 +336,14 @@ const struct command group_show_command = {
 const struct command group_add_command = {
 	.name = "group add",
 	.argument = GROUP_ARGUMENT,
-	.more = MEMBER_ARGUMENTS("an address or a prefix"),
+	.more = MEMBER_ARGUMENTS("an address, a prefix, or a range as FIRST-LAST"),
 	OPTIONS(group_add_options),
 	.help = "add addresses to a group",
 	.details =
 		"The change is active when the command returns. Existing flows are decided "
 		"again on their next packet. No packet sees half a change of an address. The "
 		"addresses stay in the group when a new policy has a group of that name, and "
-		"when dfwd starts again.\n"
+		"when dfwd starts again. A range joins as the prefixes that make it up.\n"
 		"To follow a published list, give each new version to --file with --replace. "
 		"The new addresses join before the old ones leave. An empty file is refused.\n"
 		"In a cluster the change enters the history of decisions. A host that is away is "
@@ -357,7 +358,7 @@ const struct command group_add_command = {
 const struct command group_del_command = {
 	.name = "group del",
 	.argument = GROUP_ARGUMENT,
-	.more = MEMBER_ARGUMENTS("an address or a prefix, as `group show` has it"),
+	.more = MEMBER_ARGUMENTS("an address, a prefix or a range, as it was added"),
 	OPTIONS(group_options),
 	.help = "remove addresses from a group",
 	.details = "Only addresses of `group add` can be removed. To remove a member that the "
@@ -369,7 +370,7 @@ const struct command group_del_command = {
 
 const struct command block_command = {
 	.name = "block",
-	.argument = MEMBER_ARGUMENTS("an address or a prefix"),
+	.argument = MEMBER_ARGUMENTS("an address, a prefix, or a range as FIRST-LAST"),
 	OPTIONS(group_add_options),
 	.help = "drop all packets from or to an address",
 	.details = "A block comes before all rules, and stays when the policy changes. Active "
@@ -392,7 +393,7 @@ const struct command block_command = {
 
 const struct command unblock_command = {
 	.name = "unblock",
-	.argument = MEMBER_ARGUMENTS("an address or a prefix, as it was blocked"),
+	.argument = MEMBER_ARGUMENTS("an address, a prefix or a range, as it was blocked"),
 	OPTIONS(group_options),
 	.help = "undo `block`",
 	.details = "It is not an error if the address is not blocked.",

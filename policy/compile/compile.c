@@ -261,6 +261,8 @@ static bool address_set(struct compiler *compiler, const struct operand *operand
 		text = tag_text(compiler, operand->tag);
 	} else if (operand->kind == OPERAND_VPORT) {
 		text = arena_printf(&compiler->scratch, "*%s", operand->pattern);
+	} else if (operand->range) {
+		text = arena_printf(&compiler->scratch, "-%s", operand->range->text);
 	} else if (operand->kind == OPERAND_PREFIX) {
 		key.prefix_bits = operand->prefix_bits;
 		key.address = operand->address;
@@ -405,19 +407,25 @@ static void enter_group(struct compiler *compiler, const struct group *group, ui
 			enter_group(compiler, group->members.items[i].group, set, visited);
 }
 
+/* Adds the prefixes that the operands themselves name to the set. */
+static void add_prefixes(struct compiler *compiler, const struct operand *operands, size_t nr,
+			 uint32_t set)
+{
+	struct model_prefix prefix;
+
+	for (size_t i = 0; i < nr; i++)
+		for (size_t n = 0; operand_prefix(&operands[i], n, &prefix); n++)
+			address_space_add(&compiler->addresses, &prefix.address, prefix.bits, set);
+}
+
 /* Adds the group's direct addresses, from the policy and from run time, to the group's sets. */
 static void add_group(struct compiler *compiler, const struct group *group)
 {
 	const struct compiled_group *compiled = &compiler->groups[group->index];
 
 	for (size_t set = 0; set < compiled->sets.nr; set++) {
-		for (size_t i = 0; i < group->members.nr; i++) {
-			const struct operand *member = &group->members.items[i];
-
-			if (member->kind == OPERAND_PREFIX)
-				address_space_add(&compiler->addresses, &member->address,
-						  member->prefix_bits, compiled->sets.items[set]);
-		}
+		add_prefixes(compiler, group->members.items, group->members.nr,
+			     compiled->sets.items[set]);
 		for (size_t i = 0; i < compiled->present.nr; i++) {
 			const struct policy_member *member =
 				&compiler->members[compiled->present.items[i]];
@@ -515,9 +523,7 @@ static void add_address_set(struct compiler *compiler, uint32_t id, uint32_t *vi
 	const struct address_set *set = &compiler->address_sets.items[id];
 	const struct operand *operand = set->operand;
 
-	if (operand->kind == OPERAND_PREFIX)
-		address_space_add(&compiler->addresses, &operand->address, operand->prefix_bits,
-				  id);
+	add_prefixes(compiler, operand, 1, id);
 	if (operand->kind == OPERAND_GROUP)
 		enter_group(compiler, operand->group, id, visited);
 	if (set->with_vports)

@@ -30,10 +30,13 @@ static bool query_overlaps(const struct group_query *query, const struct dfw_add
 static bool operand_has(const struct group_query *query, const struct operand *operand,
 			const bool *groups)
 {
+	struct model_prefix prefix;
+
 	if (operand->kind == OPERAND_GROUP)
 		return groups[operand->group->index];
-	if (operand->kind == OPERAND_PREFIX)
-		return query_overlaps(query, &operand->address, operand->prefix_bits);
+	for (size_t n = 0; operand_prefix(operand, n, &prefix); n++)
+		if (query_overlaps(query, &prefix.address, prefix.bits))
+			return true;
 	return operand->kind == OPERAND_ANY ||
 	       (query->vport && vport_meant(&(struct vport_query){.vport = query->vport}, operand));
 }
@@ -100,13 +103,17 @@ bool policy_rule_concerns(const struct policy *policy, uint32_t id, enum dfw_dir
 static int walk_member(const struct operand *operand, const struct member_walk *walk, bool *seen)
 {
 	struct member_part part = {};
+	struct model_prefix prefix;
 	int r = 0;
 
 	if (operand->kind == OPERAND_PREFIX) {
-		part.address = &operand->address;
-		part.prefix_bits = operand->prefix_bits;
+		part.address = &prefix.address;
 		part.fqdn = operand->fqdn;
-		return walk->each(&part, walk->data);
+		for (size_t n = 0; r == 0 && operand_prefix(operand, n, &prefix); n++) {
+			part.prefix_bits = prefix.bits;
+			r = walk->each(&part, walk->data);
+		}
+		return r;
 	}
 	if (operand->kind != OPERAND_GROUP) {
 		for (part.vport = walk->vports;

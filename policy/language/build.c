@@ -102,6 +102,40 @@ static void prefix_error(struct parser *parser, const struct place *place, const
 	}
 }
 
+static void build_address_range(struct parser *parser, const struct place *place, const char *text,
+				struct operand *operand)
+{
+	struct arena *arena = &parser->policy->arena;
+	struct address_range *range = arena_alloc(arena, sizeof(*range));
+	const size_t before = parser->range_prefixes;
+	char first[ADDR_TEXT_LEN], last[ADDR_TEXT_LEN];
+	struct model_prefix prefix;
+	struct addr_range rest;
+	const char *fault = addr_range_parse(text, &rest);
+
+	if (fault) {
+		parser_error(parser, place, "'%.100s' %s", text, fault);
+		return;
+	}
+	parser->policy->new_word = "ranges of addresses";
+	operand->range = range;
+	range->text = arena_printf(arena, "%s-%s", addr_format(&rest.first, first),
+				   addr_format(&rest.last, last));
+	if (before > MODEL_MAX_RANGE_PREFIXES)
+		return;
+	/* A prefix within the addresses that stand for names would take in names. */
+	while (addr_range_next(&rest, &prefix.address, &prefix.bits))
+		if ((prefix.address.bytes[0] << 8 | prefix.address.bytes[1]) != DFW_NAME_FIRST)
+			*list_push(arena, &range->prefixes) = prefix;
+	parser->range_prefixes += range->prefixes.nr;
+	if (parser->range_prefixes > MODEL_MAX_RANGE_PREFIXES)
+		parser_error(
+			parser, place,
+			"the ranges up to here take more than %u prefixes: put them into a group "
+			"by `dfwctl group add`",
+			MODEL_MAX_RANGE_PREFIXES);
+}
+
 void build_prefix(struct parser *parser, const struct place *place, const char *text,
 		  struct operand *operand)
 {
@@ -109,7 +143,9 @@ void build_prefix(struct parser *parser, const struct place *place, const char *
 
 	operand->kind = OPERAND_PREFIX;
 	operand->place = *place;
-	if (r < 0)
+	if (r < 0 && strchr(text, '-'))
+		build_address_range(parser, place, text, operand);
+	else if (r < 0)
 		prefix_error(parser, place, text, r);
 }
 
@@ -338,6 +374,7 @@ void build_field(struct parser *parser, const struct place *place, const struct 
 {
 	int value;
 
+	parser->policy->new_word = field->new_word;
 	if (*text < 'A' || !field->names[0].name) {
 		build_numbers(parser, place, field->keyword, text, (1U << field->bits) - 1, list);
 		return;

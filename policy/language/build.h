@@ -15,7 +15,7 @@ struct service *build_service(struct parser *parser, const struct place *place, 
 struct tier *build_tier(struct parser *parser, const struct place *place, const char *name);
 struct profile *build_profile(struct parser *parser, const struct place *place, const char *name);
 
-/* An address or a prefix. */
+/* An address, a prefix or a range. */
 void build_prefix(struct parser *parser, const struct place *place, const char *text,
 		  struct operand *operand);
 /* The operands `fqdn NAME` and `vport PATTERN`. */

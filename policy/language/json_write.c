@@ -68,6 +68,8 @@ static void put_operand(json_t *array, const struct operand *operand)
 	put_true(object, "any_vport", operand->kind == OPERAND_ANY_VPORT);
 	if (operand->fqdn)
 		put_string(object, "fqdn", operand->fqdn);
+	else if (operand->range)
+		put_string(object, "address", operand->range->text);
 	else if (operand->kind == OPERAND_PREFIX)
 		put_string(object, "address",
 			   prefix_format(&operand->address, operand->prefix_bits, text));

@@ -52,6 +52,8 @@ DIGIT   [0-9]
 HEX     [0-9A-Fa-f]
 WORD    [A-Za-z0-9_][A-Za-z0-9_.-]*
 KEY     [A-Za-z0-9_][A-Za-z0-9_./-]*
+IP4     {DIGIT}+\.{DIGIT}+\.{DIGIT}+\.{DIGIT}+
+IP6     {HEX}*:{HEX}*:[0-9A-Fa-f:.]*
 BLANK   [ \t\r]
 
 %%
@@ -102,7 +104,8 @@ BLANK   [ \t\r]
 {DIGIT}+-{DIGIT}+               return text_token(yyextra, T_RANGE, yytext, (size_t)yyleng);
 {DIGIT}+(ms|s|m|h|d)            return text_token(yyextra, T_DURATION, yytext, (size_t)yyleng);
 {DIGIT}+\.[0-9.]*("/"{DIGIT}+)? |
-{HEX}*:{HEX}*:[0-9A-Fa-f:.]*("/"{DIGIT}+)? {
+({IP4}|{IP6})-({IP4}|{IP6})     |
+{IP6}("/"{DIGIT}+)?             {
 	return text_token(yyextra, T_ADDRESS, yytext, (size_t)yyleng);
 }
 {WORD}":"                       return text_token(yyextra, T_LABEL, yytext, (size_t)yyleng - 1);

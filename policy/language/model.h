@@ -70,6 +70,19 @@ enum operand_kind {
 	OPERAND_GROUP,
 };
 
+struct model_prefix {
+	struct dfw_addr address;
+	uint32_t bits; /* the prefix length, out of 128 */
+};
+
+/* A range of addresses, with the prefixes that make it up. */
+struct address_range {
+	const char *text; /* "10.0.0.5-10.0.0.20" */
+	LIST_OF(struct model_prefix) prefixes;
+};
+
+#define MODEL_MAX_RANGE_PREFIXES (1U << 20) /* in all ranges of a policy */
+
 /* A member of a group, or an item after `from`, `to` or `applied-to`. */
 struct operand {
 	enum operand_kind kind;
@@ -77,6 +90,7 @@ struct operand {
 	uint32_t prefix_bits; /* OPERAND_PREFIX: of 128 */
 	/* OPERAND_PREFIX: the name that this address stands for, see <dfw/name.h> */
 	const char *fqdn;
+	const struct address_range *range; /* OPERAND_PREFIX: it stands in place of `address` */
 	union {
 		struct dfw_addr address;    /* OPERAND_PREFIX */
 		const char *pattern;	    /* OPERAND_VPORT */
@@ -88,6 +102,18 @@ struct operand {
 	};
 	struct place place;
 };
+
+/* Gets the n-th prefix (from 0) that the operand itself names. Returns false after the last. */
+static inline bool operand_prefix(const struct operand *operand, size_t n,
+				  struct model_prefix *prefix)
+{
+	if (operand->kind != OPERAND_PREFIX ||
+	    n >= (operand->range ? operand->range->prefixes.nr : 1))
+		return false;
+	*prefix = operand->range ? operand->range->prefixes.items[n]
+				 : (struct model_prefix){operand->address, operand->prefix_bits};
+	return true;
+}
 
 struct operand_list {
 	struct operand *items;
@@ -299,6 +325,7 @@ struct policy {
 	struct tier *first;		  /* built in; comes before all others */
 	bool timed;			  /* some rules hold only at times, see policy_set_time() */
 	const struct policy_zones *zones; /* as given to policy_set_time(); NULL: not called */
+	const char *new_word;		  /* see policy_new_word() */
 	int64_t now;
 	int64_t next;
 };

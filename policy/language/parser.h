@@ -19,9 +19,10 @@ struct parser {
 	struct policy *policy;
 	struct policy_errors *errors;
 	const struct policy_reader *reader;
-	const char *name; /* the main file's */
-	size_t bytes;	  /* the size of all texts so far */
-	bool incomplete;  /* an error lost a definition, so unknown names may be defined */
+	const char *name;      /* the main file's */
+	size_t bytes;	       /* the size of all texts so far */
+	size_t range_prefixes; /* the prefixes of all address ranges so far */
+	bool incomplete;       /* an error lost a definition, so unknown names may be defined */
 	struct tier *implicit_tier; /* the tier for rules outside of tiers */
 	LIST_OF(struct parser_file) files;
 };

@@ -97,7 +97,9 @@ static void write_operand(FILE *out, const struct operand *operand)
 			fprintf(out, "fqdn \"%s\"", operand->fqdn);
 			break;
 		}
-		fputs(prefix_format(&operand->address, operand->prefix_bits, text), out);
+		fputs(operand->range ? operand->range->text
+				     : prefix_format(&operand->address, operand->prefix_bits, text),
+		      out);
 		break;
 	case OPERAND_VPORT:
 		fputs("vport ", out);

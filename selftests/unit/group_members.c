@@ -218,6 +218,37 @@ static void test_numbers(void)
 				    list.items[1].address.bytes[15] == 3));
 		}
 	}
+	TEST("a range is the fewest prefixes that have just its addresses")
+	{
+		static const char *const cases[][2] = {
+			{"10.0.0.5-10.0.0.20",
+			 "['10.0.0.8/29','10.0.0.16/30','10.0.0.6/31','10.0.0.5','10.0.0.20']"},
+			{"10.0.0.5-10.0.0.5", "['10.0.0.5']"},
+			{"0.0.0.0-255.255.255.255", "['0.0.0.0/0']"},
+			{"::-ffff:ffff:ffff:ffff:ffff:ffff:ffff:ffff", "['::/0']"},
+			{"2001:db8::ffff-2001:db8::1:1", "['2001:db8::1:0/127','2001:db8::ffff']"},
+			{"::fffe:ffff:ffff-::1:0:0:0", "['::fffe:ffff:ffff','::1:0:0:0']"},
+			{"10.0.0.6-10.0.0.5"},
+			{"::1-10.0.0.5"},
+			{"10.0.0.5-20"},
+			{"10.0.0.0/8-11.0.0.0"},
+			{"-"},
+		};
+
+		for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+			_cleanup_json_ json_t *json = json_pack("[s]", cases[i][0]), *read = NULL;
+			_cleanup_prefixes_ struct prefix_list list = {}, few = {};
+			_cleanup_free_ char *text = NULL;
+
+			CHECK(prefix_list_read(&list, json, 5) == (cases[i][1] ? 0 : -EINVAL));
+			CHECK(i || prefix_list_read(&few, json, 4) == -EINVAL);
+			read = prefix_list_json(&list);
+			text = json_dumps(read, JSON_COMPACT);
+			for (char *quote; text && (quote = strchr(text, '"'));)
+				*quote = '\'';
+			CHECK(text && strcmp(text, cases[i][1] ?: "[]") == 0);
+		}
+	}
 	TEST("an IPv4 address is read as inet_pton() reads it")
 	{
 		static const char *const parts[] = {"0",   "7",	  "00",	 "07",	"19",

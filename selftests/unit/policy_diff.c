@@ -40,7 +40,7 @@ static const char *const places[] = {
 	"vport a",     "tag app=x",
 	"any-vport",   "g1",
 	"g2",	       "any",
-	"10.0.0.6/31",
+	"10.0.0.6/31", "10.0.0.1-10.0.0.6",
 };
 static const char *const services[] = {
 	"tcp 1",

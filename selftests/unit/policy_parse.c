@@ -30,6 +30,12 @@ static const struct bad bads[] = {
 	 "a.dfw:1:22: port 184467440737095516160000000000 is above 65535\n"},
 	{"a range runs upwards", "r: allow service tcp 90-80\n",
 	 "a.dfw:1:22: port range 90-80 runs backwards, write 80-90\n"},
+	{"a range of addresses runs upwards, within one family",
+	 "group a { 10.0.0.9-10.0.0.5, 10.0.0.1-::2, ::1-::1::2 }\n",
+	 "a.dfw:1:11: '10.0.0.9-10.0.0.5' runs backwards: write the lower address first\n"
+	 "a.dfw:1:30: '10.0.0.1-::2' is not a range: one end is IPv4 and the other IPv6\n"
+	 "a.dfw:1:44: '::1-::1::2' is not a range of two whole addresses, such as "
+	 "10.0.0.5-10.0.0.20\n"},
 	{"host bits behind a prefix are refused, v4", "group a { 10.0.0.1/8 }\n",
 	 "a.dfw:1:11: 10.0.0.1/8 has bits behind the prefix length, write 10.0.0.0/8, or 10.0.0.1 "
 	 "alone\n"},

@@ -25,7 +25,7 @@ static bool chance(uint32_t percent)
 /* ---- A policy, as the definition has it ------------------------------------------------------ */
 
 enum { MAX_GROUPS = 6, MAX_SERVICES = 5, MAX_TIERS = 3, MAX_RULES = 12, MAX_VPORTS = 8 };
-enum { MAX_MEMBERS = 12, MAX_ELEMENTS = 128, MAX_NODES = 16384 };
+enum { MAX_MEMBERS = 12, MAX_ELEMENTS = 512, MAX_NODES = 16384 };
 
 struct tag {
 	enum { TAG_PRESENT, TAG_EQUALS, TAG_NOT, TAG_AND, TAG_OR } kind;
@@ -36,9 +36,10 @@ struct tag {
 };
 
 struct what {
-	enum { ANY, ANY_VPORT, PREFIX, VPORT, TAG, GROUP } kind;
+	enum { ANY, ANY_VPORT, PREFIX, VPORT, TAG, GROUP, RANGE } kind;
 	bool negated;
 	struct dfw_addr address;
+	struct dfw_addr last; /* of a range */
 	uint32_t bits;
 	const char *pattern;
 	struct tag *tag;
@@ -139,6 +140,13 @@ static const char *const prefixes[] = {
 	"128.0.0.0/1",
 	"255.255.255.255",
 };
+static const char *const ranges[][2] = {
+	{"10.0.0.5", "10.0.0.7"},	   {"10.0.0.6", "10.0.1.0"},
+	{"10.0.1.1", "10.0.1.254"},	   {"10.0.0.4", "10.0.0.4"},
+	{"10.127.0.0", "127.255.255.255"}, {"128.0.0.0", "255.255.255.255"},
+	{"2001:db8::3", "2001:db8::5"},	   {"::1", "::3"},
+	{"::fffe:0:0", "::1:0:0:0"},
+};
 static const char *const hosts[] = {
 	"10.0.0.4",	   "10.0.0.5",	 "10.0.0.6",	"10.0.0.7",    "10.0.1.0",
 	"10.0.1.255",	   "10.127.0.1", "10.128.0.0",	"224.0.0.1",   "1.2.3.4",
@@ -178,6 +186,13 @@ static struct what random_what(int groups, bool in_group, bool vports_only)
 		what.group = (int)below((uint32_t)groups);
 	if (what.kind == PREFIX)
 		prefix_parse(prefixes[below(ARRAY_SIZE(prefixes))], &what.address, &what.bits);
+	if (what.kind == PREFIX && chance(25)) {
+		const char *const *range = ranges[below(ARRAY_SIZE(ranges))];
+
+		what.kind = RANGE;
+		addr_parse(range[0], &what.address);
+		addr_parse(range[1], &what.last);
+	}
 	if (what.kind == VPORT)
 		what.pattern = patterns[below(ARRAY_SIZE(patterns))];
 	if (what.kind == TAG)
@@ -400,6 +415,10 @@ static void write_whats(FILE *out, const struct whats *whats)
 		case PREFIX:
 			fprintf(out, "%s", prefix_format(&what->address, what->bits, text));
 			break;
+		case RANGE:
+			fprintf(out, "%s-", addr_format(&what->address, text));
+			fprintf(out, "%s", addr_format(&what->last, text));
+			break;
 		case VPORT:
 			fprintf(out, "vport \"%s\"", what->pattern);
 			break;
@@ -553,6 +572,7 @@ static bool means_vport(const struct what *what, const struct random_vport *vpor
 	case ANY_VPORT:
 		return true;
 	case PREFIX:
+	case RANGE:
 		return false;
 	case VPORT:
 		return glob(what->pattern, vport->name);
@@ -571,6 +591,10 @@ static bool names_address(const struct what *what, const struct dfw_addr *addr)
 {
 	if (what->kind == PREFIX)
 		return in_prefix(what, addr);
+	if (what->kind == RANGE)
+		return is_v4(addr) == is_v4(&what->address) &&
+		       memcmp(&what->address, addr, sizeof(*addr)) <= 0 &&
+		       memcmp(addr, &what->last, sizeof(*addr)) <= 0;
 	for (int i = 0; what->kind == GROUP && i < model.groups[what->group].nr; i++)
 		if (names_address(&model.groups[what->group].list[i], addr))
 			return true;
