@@ -194,7 +194,8 @@ const char *group_name(const struct group *group);
 /* A policy may define this group. Only an operator assigns the names, tags and addresses in it. */
 #define POLICY_RESERVED "dfw-reserved"
 bool group_built_in(const struct group *group);
-/* The number of members that the policy gives the group, and the malloc'd text of member n. */
+/* The number of members that the policy gives the group, and the malloc'd text of member n. The
+ * exceptions count, and come last. */
 size_t group_size(const struct group *group);
 int group_member_text(const struct group *group, size_t n, char **text);
 
@@ -250,13 +251,15 @@ bool policy_name_valid(const char *name);
 struct dfw_addr policy_name_address(const char *name, bool below);
 
 /* Asks for the groups that hold a vport, or overlap one of these prefixes. A prefix may be the
- * address of a host name, see <dfw/name.h>. */
+ * address of a host name, see <dfw/name.h>. An exception counts if it holds the vport or all of
+ * the prefix. */
 struct group_query {
 	const struct policy_vport *vport; /* NULL: none */
 	const struct policy_prefix *prefixes;
 	size_t nr_prefixes;
 	const struct policy_member *members; /* the members at run time */
 	size_t nr_members;
+	size_t nr_sharers; /* so many more vports follow `vport`, and have the prefixes, too */
 };
 
 /* Returns the answer for each group, in the order of policy_nth_group(). It is malloc'd; NULL: no
@@ -277,6 +280,7 @@ struct member_part {
 	const struct dfw_addr *address;
 	uint32_t prefix_bits; /* the prefix length, out of 128 */
 	const char *fqdn;     /* the host name that the address stands for, or NULL */
+	bool excepted;	      /* a group within the member takes this part out again */
 };
 
 struct member_walk {

@@ -294,10 +294,8 @@ static int add_added_rows(struct group_reading *reading, const struct group *gro
 }
 
 /* Adds the rows for a part of the current member. A member that is an address needs none. */
-static int add_part_rows(const struct member_part *part, void *data)
+static int add_plain_rows(struct group_reading *reading, const struct member_part *part)
 {
-	struct group_reading *reading = data;
-
 	reading->nested |= part->group != NULL;
 	if (part->group)
 		return add_added_rows(reading, part->group, NULL);
@@ -309,6 +307,19 @@ static int add_part_rows(const struct member_part *part, void *data)
 		       ? add_group_row(reading, reading->contents,
 				       content_json(part->address, part->prefix_bits, NULL, -1))
 		       : 0;
+}
+
+/* Like add_plain_rows(), and marks the rows of an exception. */
+static int add_part_rows(const struct member_part *part, void *data)
+{
+	struct group_reading *reading = data;
+	size_t i = json_array_size(reading->contents);
+	int r = add_plain_rows(reading, part);
+
+	for (; r == 0 && part->excepted && i < json_array_size(reading->contents); i++)
+		if (json_object_set_new(json_array_get(reading->contents, i), "not", json_true()))
+			r = -ENOMEM;
+	return r;
 }
 
 /* Lists the vports that `walk` looks at. Another host's question costs no reading of all vports. */
@@ -444,6 +455,8 @@ static const struct field group_show_fields[] = {
 	 "the vport that has it; with name, the vport that has learned it"},
 	{"contents[].in_doubt", IS_BOOLEAN,
 	 "true: the address gets " DOUBT_TEXT "; otherwise the field is missing"},
+	{"contents[].not", IS_BOOLEAN,
+	 "true: a group within the member excepts it; otherwise the field is missing"},
 	{"contents[].name", IS_STRING | OR_NULL, "the host name that it was learned for"},
 	{"contents[].left_s", IS_INTEGER | OR_NULL, "seconds until it expires; null: it stays"},
 };

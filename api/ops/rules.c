@@ -135,7 +135,7 @@ static void clear_foreign_rules(const struct rule_reading *reading, const char *
 {
 	const uint32_t management = policy_rule_id(POLICY_FIRST_TIER, "management");
 	struct policy_prefix prefixes[MAX_LOCAL_PREFIXES];
-	struct group_query query = {NULL, prefixes, 0, reading->members, reading->nr_members};
+	struct group_query query = {NULL, prefixes, 0, reading->members, reading->nr_members, 0};
 	_cleanup_free_ bool *groups = NULL;
 	struct view_vport view;
 

@@ -64,7 +64,9 @@ static enum exit_status print_group(const struct invocation *call, const json_t 
 		json_array_foreach (json_object_get(member, "contents"), k, row) {
 			const char *vport = json_text(row, "vport"), *name = json_text(row, "name");
 
-			table_cell(table, COLOR_NONE, "  %s", json_text_or(row, "address", "-"));
+			table_cell(table, COLOR_NONE, "  %s%s",
+				   json_object_get(row, "not") ? "not " : "",
+				   json_text_or(row, "address", "-"));
 			if (vport && name)
 				table_cell(table, COLOR_NONE, "%s, learned by %s", name, vport);
 			else

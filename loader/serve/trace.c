@@ -172,7 +172,10 @@ static json_t *groups_json(const struct realised *realised, const struct world *
 			   const struct dfw_addr *address, const struct dfw_addr *names)
 {
 	struct policy_prefix prefixes[1 + DFW_LEGS] = {{*address, DFW_ADDR_BITS, {}}};
-	struct group_query query = {NULL, prefixes, 1, world->members, world->nr_members};
+	struct group_query query = {NULL, prefixes, 1, world->members, world->nr_members, 0};
+	_cleanup_free_ struct policy_vport *owners = calloc(world->nr + 1, sizeof(*owners));
+	const struct policy_vport *owner = NULL;
+	size_t nr = 0;
 	_cleanup_free_ bool *all = NULL;
 	json_t *list = json_array();
 	const struct group *group;
@@ -181,14 +184,12 @@ static json_t *groups_json(const struct realised *realised, const struct world *
 		if (names[i].bytes[1])
 			prefixes[query.nr_prefixes++] =
 				(struct policy_prefix){names[i], DFW_ADDR_BITS, {}};
-	all = realised->policy ? policy_groups_of(realised->policy, &query) : NULL;
-	while (all && (query.vport = next_owner(world, query.vport, address))) {
-		_cleanup_free_ bool *more =
-			query.vport->doubted ? NULL : policy_groups_of(realised->policy, &query);
-
-		for (size_t i = 0; more && policy_nth_group(realised->policy, i); i++)
-			all[i] |= more[i];
-	}
+	while (owners && (owner = next_owner(world, owner, address)))
+		if (!owner->doubted)
+			owners[nr++] = *owner;
+	query.vport = nr ? owners : NULL;
+	query.nr_sharers = nr ? nr - 1 : 0;
+	all = realised->policy && owners ? policy_groups_of(realised->policy, &query) : NULL;
 	for (size_t i = 0; all && (group = policy_nth_group(realised->policy, i)); i++)
 		if (all[i])
 			json_array_append_new(list, json_string(group_name(group)));

@@ -248,18 +248,57 @@ static bool node_count(struct address_node *node, uint32_t set, bool more)
 
 /* ---- Classes --------------------------------------------------------------------------------- */
 
+static bool holds_any(const struct address_space *space, const struct set_list *sets)
+{
+	for (size_t i = 0; i < sets->nr; i++)
+		if (space->holds[sets->items[i]])
+			return true;
+	return false;
+}
+
+/* Counts the derived sets that hold an address of these sets, and lists them in `to` unless that
+ * is NULL. */
+static uint32_t derive_sets(struct address_space *space, const uint32_t *sets, uint32_t nr,
+			    uint32_t *to)
+{
+	const struct derived_sets *all = &space->derived;
+	const uint32_t end = all->nr ? all->items[all->nr - 1].set + 1 : 0;
+	uint32_t found = 0;
+
+	for (uint32_t i = 0; i < nr && sets[i] < end; i++)
+		space->holds[sets[i]] = true;
+	for (size_t i = 0; i < all->nr; i++) {
+		const struct derived_set *derived = &all->items[i];
+
+		if (!(derived->any || holds_any(space, &derived->in)) ||
+		    holds_any(space, &derived->out))
+			continue;
+		space->holds[derived->set] = true;
+		if (to)
+			to[found] = derived->set;
+		found++;
+	}
+	memset(space->holds, false, end);
+	return found;
+}
+
 /* The class of exactly these sets. NULL: there is no space for another class. */
 static struct address_class *intern(struct address_space *space, const uint32_t *sets, uint32_t nr)
 {
 	struct address_class *class = table_find(&space->by_sets, sets, nr * sizeof(*sets));
+	uint32_t nr_all;
 
 	if (class || space->classes.nr == space->max_classes)
 		return class;
-	class = arena_alloc(&space->arena, sizeof(*class) + nr * sizeof(*sets));
+	nr_all = nr + derive_sets(space, sets, nr, NULL);
+	class = arena_alloc(&space->arena, sizeof(*class) + nr_all * sizeof(*sets));
 	class->id = (uint32_t)space->classes.nr;
 	class->nr = nr;
+	class->nr_all = nr_all;
 	if (nr)
 		memcpy(class->sets, sets, nr * sizeof(*sets));
+	if (nr_all > nr)
+		derive_sets(space, sets, nr, &class->sets[nr]);
 	*list_push(&space->arena, &space->classes) = class;
 	return table_add(&space->arena, &space->by_sets, class->sets, nr * sizeof(*sets), class);
 }
@@ -367,13 +406,16 @@ static int relist(struct address_space *space, struct address_node *node,
 
 /* ---- The space ------------------------------------------------------------------------------- */
 
-void address_space_init(struct address_space *space)
+void address_space_init(struct address_space *space, const struct derived_sets *derived)
 {
 	*space = (struct address_space){
 		.max_classes = UINT32_MAX,
 		.max_exact = SIZE_MAX,
 		.max_prefixes = SIZE_MAX,
+		.derived = *derived,
 	};
+	space->holds = arena_alloc(&space->arena,
+				   derived->nr ? derived->items[derived->nr - 1].set + 1 : 1);
 	/* Class 0 holds the addresses that are in no set. */
 	intern(space, NULL, 0);
 }

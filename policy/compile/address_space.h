@@ -29,8 +29,30 @@
 
 struct address_class {
 	uint32_t id;
-	uint32_t nr;
-	uint32_t sets[]; /* sorted */
+	uint32_t nr;	 /* the sets that its prefixes are put into */
+	uint32_t nr_all; /* with the derived sets, which follow those */
+	uint32_t sets[]; /* each of the two parts is sorted */
+};
+
+struct set_list {
+	uint32_t *items;
+	size_t nr;
+	size_t capacity;
+};
+
+/* A set without prefixes of its own. It holds the addresses that are in a set of `in` (or `any`),
+ * and in none of `out`. Those sets have lower numbers. */
+struct derived_set {
+	uint32_t set;
+	bool any;
+	struct set_list in;
+	struct set_list out;
+};
+
+struct derived_sets {
+	struct derived_set *items; /* sorted */
+	size_t nr;
+	size_t capacity;
 };
 
 struct address_node;
@@ -51,6 +73,8 @@ struct address_space {
 	/* Addresses that have left their last set. Their elements stay until address_space_purge().
 	 * An address in this list may have joined a set again. */
 	LIST_OF(struct dfw_addr) graves;
+	struct derived_sets derived;
+	bool *holds;	/* scratch by set, up to the last derived one; all false between uses */
 	uint32_t *step; /* scratch, in the arena */
 	size_t step_capacity;
 };
@@ -66,7 +90,8 @@ struct set_changes {
 /* The functions below may call out_of_memory(). Those with a result return 0, or -ENOSPC when a
  * max_* limit is reached. After either the space can only be freed. */
 
-void address_space_init(struct address_space *space);
+/* The derived sets must last as long as the space. */
+void address_space_init(struct address_space *space, const struct derived_sets *derived);
 void address_space_free(struct address_space *space);
 
 /* Adds a prefix to a set, before address_space_classify(). Adding it twice counts twice. */

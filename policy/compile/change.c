@@ -152,6 +152,8 @@ static struct vport_match match_vport(const struct compiler *compiler,
 static bool rule_entry(const struct compiler *compiler, const struct vport_query *query,
 		       const struct rule *rule, enum dfw_direction direction, uint32_t *entry)
 {
+	const struct operand_list *local =
+		operands_of(rule, direction == DFW_IN ? END_TO : END_FROM);
 	bool has_addresses = vport_has_addresses(query->vport);
 	struct vport_match match;
 
@@ -160,8 +162,8 @@ static bool rule_entry(const struct compiler *compiler, const struct vport_query
 	match = match_vport(compiler, query, &rule->applied_to);
 	if (!match.in || match.out)
 		return false;
-	match = match_vport(compiler, query,
-			    operands_of(rule, direction == DFW_IN ? END_TO : END_FROM));
+	match = end_is_mixed(compiler, local) ? (struct vport_match){.in = true}
+					      : match_vport(compiler, query, local);
 	*entry = (match.in ? ENTRY_OWN : 0) | (match.out ? ENTRY_NOT : 0);
 	return (match.in && !match.out) || (match.has_addresses && (has_addresses || !match.out));
 }
@@ -170,7 +172,8 @@ static bool rule_entry(const struct compiler *compiler, const struct vport_query
 static int find_ruleset(const struct compiler *compiler, const struct vport_query *query,
 			enum dfw_direction direction, size_t *ruleset)
 {
-	_cleanup_free_ uint32_t *entries = calloc(compiler->nr_rules + 1, sizeof(*entries));
+	_cleanup_free_ uint32_t *entries =
+		calloc(compiler->nr_rules + list_key_words(compiler), sizeof(*entries));
 	uint32_t entry;
 	const struct rule_list *list;
 	size_t nr = 0;
@@ -180,7 +183,7 @@ static int find_ruleset(const struct compiler *compiler, const struct vport_quer
 	for (size_t i = 0; i < compiler->nr_rules; i++)
 		if (rule_entry(compiler, query, compiler->rules[i], direction, &entry))
 			entries[nr++] = (uint32_t)i << ENTRY_SHIFT | entry;
-	list = find_list(compiler, entries, nr, direction, !vport_has_addresses(query->vport));
+	list = find_list(compiler, entries, nr, direction, query);
 	if (!list)
 		return -ENOTSUP;
 	*ruleset = list->index;

@@ -81,6 +81,40 @@ bool operand_has_addresses(const struct compiler *compiler, const struct operand
 		compiler->groups[operand->group->index].has_addresses);
 }
 
+static bool operand_is_mixed(const struct compiler *compiler, const struct operand *operand)
+{
+	return operand_has_exceptions(operand) && operand_has_addresses(compiler, operand) &&
+	       (operand->group->has_vports || operand->group->excepts_vports);
+}
+
+bool end_is_mixed(const struct compiler *compiler, const struct operand_list *list)
+{
+	for (size_t i = 0; i < list->nr; i++)
+		if (operand_is_mixed(compiler, &list->items[i]))
+			return true;
+	return false;
+}
+
+/* Collects the operands that decide what a mixed end means for a vport's own addresses. */
+static void note_telling(struct compiler *compiler, const struct operand_list *list, bool *seen)
+{
+	for (size_t i = 0; i < list->nr; i++) {
+		const struct operand *operand = &list->items[i];
+
+		if (operand->kind == OPERAND_GROUP) {
+			if (seen[operand->group->index])
+				continue;
+			seen[operand->group->index] = true;
+		}
+		if (operand_is_mixed(compiler, operand)) {
+			note_telling(compiler, &operand->group->members, seen);
+			note_telling(compiler, &operand->group->exceptions, seen);
+		} else if (operand->kind != OPERAND_PREFIX) {
+			*list_push(&compiler->arena, &compiler->telling) = operand;
+		}
+	}
+}
+
 /* The vports that a list of operands means, and those it excludes. */
 struct vports_match {
 	uint64_t *in;
@@ -116,6 +150,7 @@ struct lists_builder {
 	struct set_list *lists; /* compiled vport p has p * DFW_DIRECTIONS + direction */
 	struct vports_match local;
 	struct vports_match applied;
+	bool *seen; /* by group, for note_telling() */
 };
 
 static void add_entries(struct lists_builder *builder, size_t index, const struct rule *rule,
@@ -123,13 +158,17 @@ static void add_entries(struct lists_builder *builder, size_t index, const struc
 {
 	struct compiler *compiler = builder->compiler;
 	const struct compiled *out = compiler->out;
+	const struct operand_list *local =
+		operands_of(rule, direction == DFW_IN ? END_TO : END_FROM);
+	const bool mixed = end_is_mixed(compiler, local);
 
-	match_vports(compiler, operands_of(rule, direction == DFW_IN ? END_TO : END_FROM),
-		     &builder->local);
+	if (mixed)
+		note_telling(compiler, local, builder->seen);
+	match_vports(compiler, local, &builder->local);
 	for (size_t i = 0; i < out->nr_vports; i++) {
 		size_t vport = out->vports[i].vport;
-		bool in = bitmap_test(builder->local.in, vport);
-		bool excluded = bitmap_test(builder->local.out, vport);
+		bool in = mixed || bitmap_test(builder->local.in, vport);
+		bool excluded = !mixed && bitmap_test(builder->local.out, vport);
 		bool has_addresses = vport_has_addresses(&compiler->vports[vport]);
 
 		if (!bitmap_test(builder->applied.in, vport) ||
@@ -148,18 +187,32 @@ static void add_entries(struct lists_builder *builder, size_t index, const struc
 }
 
 struct rule_list *find_list(const struct compiler *compiler, uint32_t *entries, size_t nr,
-			    enum dfw_direction direction, bool no_addresses)
+			    enum dfw_direction direction, const struct vport_query *query)
 {
-	/* The key's last word holds the flags that change the meaning of the entries. */
-	entries[nr] = (uint32_t)direction << 1 | no_addresses;
-	return table_find(&compiler->list_by_entries, entries, (nr + 1) * sizeof(*entries));
+	const size_t words = list_key_words(compiler);
+
+	/* The key's last words hold the facts that change the meaning of the entries. */
+	memset(&entries[nr], 0, words * sizeof(*entries));
+	entries[nr] = (uint32_t)direction << 1 | !vport_has_addresses(query->vport);
+	for (size_t i = 0; i < compiler->telling.nr; i++)
+		entries[nr + 1 + i / 32] |= (uint32_t)vport_meant(query, compiler->telling.items[i])
+					    << i % 32;
+	return table_find(&compiler->list_by_entries, entries, (nr + words) * sizeof(*entries));
+}
+
+/* Returns a query for the vport, which lasts until the next call. */
+static struct vport_query query_vport(struct compiler *compiler, const struct policy_vport *vport)
+{
+	if (compiler->telling.nr)
+		memset(compiler->known, 0, compiler->policy->groups.nr);
+	return (struct vport_query){vport, compiler->known};
 }
 
 /* Gives a vport its list: a new one, or one that another vport has already. */
 static void assign_list(struct compiler *compiler, struct compiled_vport *vport,
 			enum dfw_direction direction, struct set_list *entries)
 {
-	bool no_addresses = !vport_has_addresses(&compiler->vports[vport->vport]);
+	const struct vport_query query = query_vport(compiler, &compiler->vports[vport->vport]);
 	size_t nr = entries->nr;
 	struct rule_list *list;
 
@@ -169,15 +222,17 @@ static void assign_list(struct compiler *compiler, struct compiled_vport *vport,
 			    nr, direction == DFW_IN ? "in" : "out", DFW_MAX_RULES);
 		return;
 	}
-	list_push(&compiler->scratch, entries);
-	list = find_list(compiler, entries->items, nr, direction, no_addresses);
+	for (size_t i = 0; i < list_key_words(compiler); i++)
+		list_push(&compiler->scratch, entries);
+	list = find_list(compiler, entries->items, nr, direction, &query);
 	if (!list) {
-		const size_t bytes = (nr + 1) * sizeof(*entries->items);
+		const size_t bytes = entries->nr * sizeof(*entries->items);
 
 		list = arena_alloc(&compiler->arena, sizeof(*list));
 		*list = (struct rule_list){
 			.direction = direction,
-			.no_addresses = no_addresses,
+			.no_addresses = !vport_has_addresses(query.vport),
+			.vport = query.vport,
 			.entries = arena_copy(&compiler->arena, entries->items, bytes),
 			.nr = nr,
 			.index = compiler->lists.nr,
@@ -199,8 +254,10 @@ static void build_lists(struct compiler *compiler)
 			  .out = arena_alloc(&compiler->scratch, bytes)},
 		.applied = {.in = arena_alloc(&compiler->scratch, bytes),
 			    .out = arena_alloc(&compiler->scratch, bytes)},
+		.seen = arena_new(&compiler->scratch, bool, compiler->policy->groups.nr),
 	};
 
+	compiler->known = arena_alloc(&compiler->scratch, compiler->policy->groups.nr);
 	for (size_t i = 0; i < compiler->nr_rules; i++) {
 		const struct rule *rule = compiler->matches[i].rule;
 
@@ -276,29 +333,141 @@ static bool address_set(struct compiler *compiler, const struct operand *operand
 	return true;
 }
 
-/* Builds the sets of one end of a rule. With `remote`, the addresses of vports count, and `any`
- * matches every address. */
-static void match_addresses(struct compiler *compiler, const struct operand_list *list, bool remote,
-			    struct address_match *match)
+/* How a rule asks for an address. It is part of a key, so it has no padding. */
+struct set_role {
+	const struct rule_list *own; /* it is an own address of this list's vports; else NULL */
+	uint32_t remote;	     /* the addresses of vports count */
+	uint32_t doubt;		     /* an address in doubt counts as that of every vport */
+};
+
+/* Finds the set of this key, or adds `set`. Notes the end that asks for it. */
+static uint32_t keyed_set(struct compiler *compiler, const void *key, size_t bytes,
+			  const struct address_set *set)
+{
+	uint32_t id;
+
+	if (table_number(&compiler->scratch, &compiler->address_set_by_key, key, bytes, &id))
+		*list_push(&compiler->arena, &compiler->address_sets) = *set;
+	compiler->address_sets.items[id].remote |= set->remote;
+	compiler->address_sets.items[id].local |= set->local;
+	return id;
+}
+
+/* Finds or creates the derived set with this formula. */
+static uint32_t derived_set(struct compiler *compiler, struct derived_set formula)
+{
+	const size_t nr = compiler->address_sets.nr;
+	struct set_list key = {};
+
+	/* No text and no pointer begins like this key. */
+	*list_push(&compiler->scratch, &key) = UINT32_MAX;
+	*list_push(&compiler->scratch, &key) = formula.any ? ANY_SET : (uint32_t)formula.in.nr;
+	for (size_t i = 0; i < formula.in.nr + formula.out.nr; i++)
+		*list_push(&compiler->scratch, &key) =
+			i < formula.in.nr ? formula.in.items[i]
+					  : formula.out.items[i - formula.in.nr];
+	formula.set = keyed_set(compiler, key.items, key.nr * sizeof(*key.items),
+				&(struct address_set){});
+	if (formula.set == nr) {
+		formula.in.items = arena_copy(&compiler->arena, &key.items[2],
+					      (key.nr - 2) * sizeof(*key.items));
+		formula.out.items = formula.in.items + formula.in.nr;
+		*list_push(&compiler->arena, &compiler->derived) = formula;
+	}
+	return formula.set;
+}
+
+static uint32_t excepting_set(struct compiler *compiler, const struct group *group,
+			      struct set_role role);
+
+/* Adds to `sets` those of the operands that are `negated`, or those of the others. The prefixes of
+ * a group's own list share one set. */
+static void list_sets(struct compiler *compiler, const struct group *group,
+		      const struct operand_list *list, bool negated, struct set_role role,
+		      struct set_list *sets)
+{
+	static const struct operand any_vport = {.kind = OPERAND_ANY_VPORT};
+	const struct address_set doubt = {
+		.operand = &any_vport, .with_vports = true, .doubt = true, .remote = true};
+	const struct address_set direct = {
+		.direct = list, .group = group, .remote = role.remote, .local = !role.remote};
+	const struct vport_query own = {role.own ? role.own->vport : NULL, compiler->known};
+	bool names_vports = false;
+	uint32_t set;
+
+	if (group && compiler->groups[group->index].has_addresses) {
+		const struct address_set_key key = {.group = group, .kind = UINT16_MAX - negated};
+
+		*list_push(&compiler->scratch, sets) =
+			keyed_set(compiler, &key, sizeof(key), &direct);
+	}
+	for (size_t i = 0; i < list->nr; i++) {
+		const struct operand *operand = &list->items[i];
+
+		if (operand->negated != negated || operand->kind == OPERAND_ANY ||
+		    (group && operand->kind == OPERAND_PREFIX))
+			continue;
+		if (role.own && !operand_is_mixed(compiler, operand) &&
+		    vport_meant(&own, operand)) {
+			set = derived_set(compiler, (struct derived_set){.any = true});
+		} else if (operand_has_exceptions(operand)) {
+			if (!role.remote && !operand_has_addresses(compiler, operand))
+				continue;
+			set = excepting_set(compiler, operand->group, role);
+		} else if (address_set(compiler, operand, role.remote, &set)) {
+			compiler->address_sets.items[set].remote |= role.remote;
+			compiler->address_sets.items[set].local |= !role.remote;
+			names_vports |= compiler->address_sets.items[set].with_vports;
+		} else {
+			continue;
+		}
+		*list_push(&compiler->scratch, sets) = set;
+	}
+	if (names_vports && role.doubt)
+		*list_push(&compiler->scratch, sets) = keyed_set(compiler, "?", 1, &doubt);
+}
+
+/* Returns the set of a group with exceptions. It is derived, so members of run time, listed
+ * addresses and changing vports obey the exceptions without more ado. */
+static uint32_t excepting_set(struct compiler *compiler, const struct group *group,
+			      struct set_role role)
+{
+	const struct {
+		const struct group *group;
+		struct set_role role;
+	} key = {group, role};
+	uint32_t *known = table_find(&compiler->derived_by_role, &key, sizeof(key));
+	struct derived_set formula = {};
+
+	if (known)
+		return *known;
+	list_sets(compiler, group, &group->members, false, role, &formula.in);
+	role.doubt = role.remote && !role.doubt;
+	list_sets(compiler, group, &group->exceptions, true, role, &formula.out);
+	known = arena_new(&compiler->scratch, uint32_t, 1);
+	*known = derived_set(compiler, formula);
+	table_add(&compiler->scratch, &compiler->derived_by_role,
+		  arena_copy(&compiler->scratch, &key, sizeof(key)), sizeof(key), known);
+	return *known;
+}
+
+/* Builds the sets of one end of a rule. At the remote end, `any` matches every address. */
+static void match_addresses(struct compiler *compiler, const struct operand_list *list,
+			    struct set_role role, struct address_match *match)
 {
 	bool all = true;
-	uint32_t set;
 
 	if (match->known)
 		return;
 	match->known = true;
 	for (size_t i = 0; i < list->nr; i++) {
-		const struct operand *operand = &list->items[i];
-
-		all &= operand->negated;
-		match->any |= operand->kind == OPERAND_ANY;
-		if (operand->kind == OPERAND_ANY || !address_set(compiler, operand, remote, &set))
-			continue;
-		compiler->address_sets.items[set].remote |= remote;
-		compiler->address_sets.items[set].local |= !remote;
-		*list_push(&compiler->scratch, operand->negated ? &match->out : &match->in) = set;
+		all &= list->items[i].negated;
+		match->any |= list->items[i].kind == OPERAND_ANY;
 	}
 	match->any |= all;
+	list_sets(compiler, NULL, list, false, role, &match->in);
+	role.doubt = role.remote && !role.doubt;
+	list_sets(compiler, NULL, list, true, role, &match->out);
 }
 
 /* Builds the sets of a rule's remote end. An address in doubt may be any vport's, so it takes the
@@ -306,23 +475,27 @@ static void match_addresses(struct compiler *compiler, const struct operand_list
 static void match_remote(struct compiler *compiler, const struct rule *rule, enum rule_end end,
 			 struct address_match *match)
 {
-	static const struct operand any_vport = {.kind = OPERAND_ANY_VPORT};
 	const bool denies = rule->action == DFW_ACTION_DROP || rule->action == DFW_ACTION_REJECT;
-	struct set_list *worse = denies ? &match->in : &match->out;
-	bool names_vports = false;
-	uint32_t id;
 
-	if (match->known)
+	match_addresses(compiler, operands_of(rule, end),
+			(struct set_role){.remote = true, .doubt = denies}, match);
+}
+
+/* Builds the sets of the local end of the list's n-th rule. */
+static void match_local(struct compiler *compiler, struct rule_list *list, size_t n)
+{
+	const enum rule_end end = list->direction == DFW_IN ? END_TO : END_FROM;
+	struct rule_match *match = &compiler->matches[list->entries[n] >> ENTRY_SHIFT];
+	const struct operand_list *operands = operands_of(match->rule, end);
+
+	match_addresses(compiler, operands, (struct set_role){}, &match->local[end]);
+	if (!compiler->telling.nr || !end_is_mixed(compiler, operands))
 		return;
-	match_addresses(compiler, operands_of(rule, end), true, match);
-	for (size_t i = 0; i < worse->nr; i++)
-		names_vports |= compiler->address_sets.items[worse->items[i]].with_vports;
-	if (!names_vports)
-		return;
-	if (table_number(&compiler->scratch, &compiler->address_set_by_key, "?", 1, &id))
-		*list_push(&compiler->arena, &compiler->address_sets) = (struct address_set){
-			.operand = &any_vport, .with_vports = true, .doubt = true, .remote = true};
-	*list_push(&compiler->scratch, worse) = id;
+	if (!list->own) {
+		list->own = arena_new(&compiler->scratch, struct address_match, list->nr);
+		query_vport(compiler, list->vport);
+	}
+	match_addresses(compiler, operands, (struct set_role){.own = list}, &list->own[n]);
 }
 
 /* Finds or creates the set of these ranges, which must last as long as the scratch memory. */
@@ -369,17 +542,15 @@ static void build_sets(struct compiler *compiler)
 	};
 
 	for (size_t i = 0; i < compiler->lists.nr; i++) {
-		const struct rule_list *list = compiler->lists.items[i];
+		struct rule_list *list = compiler->lists.items[i];
 		enum rule_end remote = list->direction == DFW_IN ? END_FROM : END_TO;
-		enum rule_end local = list->direction == DFW_IN ? END_TO : END_FROM;
 
 		for (size_t j = 0; j < list->nr; j++) {
 			struct rule_match *match =
 				&compiler->matches[list->entries[j] >> ENTRY_SHIFT];
 
 			match_remote(compiler, match->rule, remote, &match->remote[remote]);
-			match_addresses(compiler, operands_of(match->rule, local), false,
-					&match->local[local]);
+			match_local(compiler, list, j);
 			match_values(compiler, match);
 		}
 	}
@@ -511,7 +682,7 @@ static void list_classes(struct compiler *compiler)
 	struct set_uses *classes_of = &compiler->classes.classes_of;
 
 	for (uint32_t i = 0; i < space->classes.nr; i++)
-		for (uint32_t j = 0; j < space->classes.items[i]->nr; j++)
+		for (uint32_t j = 0; j < space->classes.items[i]->nr_all; j++)
 			*list_push(&compiler->ruleset_scratch, classes_of) =
 				(struct set_use){space->classes.items[i]->sets[j], i};
 	set_uses_sort(classes_of, compiler->classes.nr_address_sets, &compiler->scratch,
@@ -523,6 +694,12 @@ static void add_address_set(struct compiler *compiler, uint32_t id, uint32_t *vi
 	const struct address_set *set = &compiler->address_sets.items[id];
 	const struct operand *operand = set->operand;
 
+	if (set->group && set->direct == &set->group->members)
+		*list_push(&compiler->arena, &compiler->groups[set->group->index].sets) = id;
+	else if (set->group)
+		add_prefixes(compiler, set->direct->items, set->direct->nr, id);
+	if (!operand)
+		return;
 	add_prefixes(compiler, operand, 1, id);
 	if (operand->kind == OPERAND_GROUP)
 		enter_group(compiler, operand->group, id, visited);
@@ -535,7 +712,7 @@ static void build_address_classes(struct compiler *compiler)
 	const struct policy *policy = compiler->policy;
 	uint32_t *visited = arena_new(&compiler->scratch, uint32_t, policy->groups.nr + 1);
 
-	address_space_init(&compiler->addresses);
+	address_space_init(&compiler->addresses, &compiler->derived);
 	for (uint32_t i = 0; i < compiler->address_sets.nr; i++)
 		add_address_set(compiler, i, visited);
 	for (size_t i = 0; i < policy->groups.nr; i++)
@@ -576,10 +753,11 @@ static bool find_addresses(struct compiler *compiler, const struct group *group,
 	if (known[group->index])
 		return compiled->has_addresses;
 	known[group->index] = true;
-	compiled->has_addresses = group->has_addresses || compiled->listed || compiled->present.nr;
-	for (size_t i = 0; i < group->members.nr; i++)
-		if (group->members.items[i].kind == OPERAND_GROUP &&
-		    find_addresses(compiler, group->members.items[i].group, known))
+	compiled->has_addresses = group->has_addresses || group->excepts_addresses ||
+				  compiled->listed || compiled->present.nr;
+	for (size_t i = 0; i < group_size(group); i++)
+		if (group_operand(group, i)->kind == OPERAND_GROUP &&
+		    find_addresses(compiler, group_operand(group, i)->group, known))
 			compiled->has_addresses = true;
 	return compiled->has_addresses;
 }
@@ -692,6 +870,8 @@ static void release_inputs(struct compiler *compiler)
 	compiler->errors = NULL;
 	compiler->matches = NULL;
 	compiler->address_set_by_key = (struct hash_table){};
+	compiler->derived_by_role = (struct hash_table){};
+	compiler->known = NULL;
 	memset(compiler->values, 0, sizeof(compiler->values));
 	compiler->classes = (struct classes){};
 	compiler->vport_index = (struct vport_bitmaps){};

@@ -25,12 +25,6 @@ enum value_dimension {
 	VALUE_DIMENSIONS,
 };
 
-struct set_list {
-	uint32_t *items;
-	size_t nr;
-	size_t capacity;
-};
-
 /* One end of a rule, `from` or `to`, in one role: the address matches when it is in a set of `in`
  * (or `any`), and in none of `out`. */
 struct address_match {
@@ -67,6 +61,9 @@ struct rule_list {
 	const uint32_t *entries; /* index of the rule << ENTRY_SHIFT | ENTRY_* */
 	size_t nr;
 	size_t index; /* in compiled.rulesets */
+	/* These two serve the compile only, and entries whose local end is mixed. */
+	const struct policy_vport *vport; /* one of the list's vports */
+	struct address_match *own;	  /* by entry: it replaces ENTRY_* for own addresses */
 };
 
 /* "This rule uses this set", or "this class is in this set". */
@@ -124,7 +121,11 @@ int ruleset_add_class(struct compiled_ruleset *ruleset, const struct address_cla
 
 /* The set of addresses that one operand selects. */
 struct address_set {
-	const struct operand *operand;
+	const struct operand *operand; /* NULL: a derived set, or the next member */
+	/* Only the addresses that this list of the group names itself. Those of run time belong to
+	 * the group's members. */
+	const struct operand_list *direct;
+	const struct group *group;
 	bool with_vports; /* the addresses of its vports count too */
 	bool doubt;	  /* it has the vports in doubt, which no other set has */
 	bool remote;	  /* some rule tests the remote address against it */
@@ -133,7 +134,7 @@ struct address_set {
 
 /* The addresses of a group. */
 struct compiled_group {
-	bool has_addresses;	 /* addresses come from the policy, or at run time */
+	bool has_addresses;	 /* its own or its exceptions', from the policy or run time */
 	bool listed;		 /* the address list has some */
 	struct set_list sets;	 /* the sets that contain all its addresses */
 	struct set_list present; /* its members at run time, by index in compiler.members */
@@ -165,6 +166,11 @@ struct compiler {
 	struct hash_table list_by_entries;
 	LIST_OF(struct address_set) address_sets;
 	struct hash_table address_set_by_key;
+	struct derived_sets derived;
+	struct hash_table derived_by_role;
+	/* Vports share a list only if each of these means all of them or none, see end_is_mixed(). */
+	LIST_OF(const struct operand *) telling;
+	unsigned char *known;	       /* for query_vport() */
 	struct compiled_group *groups; /* by index */
 	struct value_sets values[VALUE_DIMENSIONS];
 	struct address_space addresses;
@@ -176,9 +182,18 @@ struct compiler {
 const struct operand_list *operands_of(const struct rule *rule, enum rule_end end);
 /* Whether the operand names addresses directly, rather than through vports. */
 bool operand_has_addresses(const struct compiler *compiler, const struct operand *operand);
-/* Returns the list with these entries, or NULL. `entries` needs space for one more word. */
+/* Whether an end of a rule has a group with exceptions, in which both addresses and vports have a
+ * part. As a local end it may match some of a vport's own addresses, which ENTRY_* cannot say. So
+ * every vport gets such a rule, and each list has sets of its own for it. */
+bool end_is_mixed(const struct compiler *compiler, const struct operand_list *list);
+/* The words that find_list() needs behind the entries. */
+static inline size_t list_key_words(const struct compiler *compiler)
+{
+	return 1 + (compiler->telling.nr + 31) / 32;
+}
+/* Returns the list with these entries that suits the vport, or NULL. */
 struct rule_list *find_list(const struct compiler *compiler, uint32_t *entries, size_t nr,
-			    enum dfw_direction direction, bool no_addresses);
+			    enum dfw_direction direction, const struct vport_query *query);
 /* Marks the groups that have addresses in the address list. */
 void groups_note_list(struct compiler *compiler);
 /* Whether the group can get members in place. Its first address changes which vports its rules

@@ -3,6 +3,7 @@
  * instead. */
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include <dfw/name.h>
 
@@ -13,69 +14,116 @@
 
 /* ---- The groups of a vport or an address ----------------------------------------------------- */
 
-static bool query_overlaps(const struct group_query *query, const struct dfw_addr *address,
-			   uint32_t bits)
-{
-	for (size_t i = 0; i < query->nr_prefixes; i++) {
-		const struct policy_prefix *prefix = &query->prefixes[i];
+/* One prefix of a query is asked in two ways: for a part of it, and for the whole of it. */
+struct group_answers {
+	bool added[2]; /* by the members at run time */
+	bool settled[2];
+	bool holds[2];
+};
 
-		if (stands_for_name(address) == stands_for_name(&prefix->address) &&
-		    (prefix_has(address, bits, &prefix->address) ||
-		     prefix_has(&prefix->address, prefix->bits, address)))
-			return true;
-	}
-	return false;
+struct prefix_query {
+	const struct group_query *query;
+	const struct policy_prefix *prefix; /* NULL: only the vport is asked for */
+	struct group_answers *groups;	    /* by index */
+};
+
+static bool prefix_holds(const struct dfw_addr *address, uint32_t bits,
+			 const struct policy_prefix *prefix, bool whole)
+{
+	if (!prefix || stands_for_name(address) != stands_for_name(&prefix->address))
+		return false;
+	return bits <= prefix->bits ? prefix_has(address, bits, &prefix->address)
+				    : !whole && prefix_has(&prefix->address, prefix->bits, address);
 }
 
-static bool operand_has(const struct group_query *query, const struct operand *operand,
-			const bool *groups)
+static bool group_holds(const struct prefix_query *one, const struct group *group, bool whole);
+
+static bool operand_holds(const struct prefix_query *one, const struct operand *operand, bool whole)
 {
+	const struct group_query *query = one->query;
+	const bool name = one->prefix && stands_for_name(&one->prefix->address);
 	struct model_prefix prefix;
 
 	if (operand->kind == OPERAND_GROUP)
-		return groups[operand->group->index];
+		return group_holds(one, operand->group, whole);
 	for (size_t n = 0; operand_prefix(operand, n, &prefix); n++)
-		if (query_overlaps(query, &prefix.address, prefix.bits))
+		if (prefix_holds(&prefix.address, prefix.bits, one->prefix, whole))
 			return true;
-	return operand->kind == OPERAND_ANY ||
-	       (query->vport && vport_meant(&(struct vport_query){.vport = query->vport}, operand));
+	for (size_t i = 0; query->vport && !name && i <= query->nr_sharers; i++)
+		if (vport_meant(&(struct vport_query){.vport = &query->vport[i]}, operand))
+			return true;
+	return operand->kind == OPERAND_ANY;
 }
 
-static void settle_group(const struct group_query *query, const struct group *group, bool *groups,
-			 bool *settled)
+static bool group_holds(const struct prefix_query *one, const struct group *group, bool whole)
 {
-	if (settled[group->index])
-		return;
-	settled[group->index] = true;
-	for (size_t i = 0; i < group->members.nr && !groups[group->index]; i++) {
-		if (group->members.items[i].kind == OPERAND_GROUP)
-			settle_group(query, group->members.items[i].group, groups, settled);
-		groups[group->index] = operand_has(query, &group->members.items[i], groups);
+	struct group_answers *answers = &one->groups[group->index];
+	bool holds = answers->added[whole];
+
+	if (answers->settled[whole])
+		return answers->holds[whole];
+	for (size_t i = 0; i < group->members.nr && !holds; i++)
+		holds = operand_holds(one, &group->members.items[i], whole);
+	for (size_t i = 0; i < group->exceptions.nr && holds; i++)
+		holds = !operand_holds(one, &group->exceptions.items[i], !whole);
+	answers->settled[whole] = true;
+	return answers->holds[whole] = holds;
+}
+
+/* Sets holds[i] if groups[i] holds the query's vport or a part of a prefix. Returns 0 or -ENOMEM. */
+static int ask_groups(const struct policy *policy, const struct group_query *query,
+		      const struct group *const *groups, size_t nr, bool *holds)
+{
+	_cleanup_free_ struct group_answers *answers = calloc(policy->groups.nr, sizeof(*answers));
+
+	for (size_t n = 0; answers && (n == 0 || n < query->nr_prefixes); n++) {
+		const struct prefix_query one = {
+			query, query->nr_prefixes ? &query->prefixes[n] : NULL, answers};
+
+		memset(answers, 0, policy->groups.nr * sizeof(*answers));
+		for (size_t i = 0; i < query->nr_members; i++) {
+			const struct policy_member *member = &query->members[i];
+
+			if (!prefix_holds(&member->address, member->prefix_bits, one.prefix, false))
+				continue;
+			answers[member->group->index].added[false] = true;
+			answers[member->group->index].added[true] |= prefix_holds(
+				&member->address, member->prefix_bits, one.prefix, true);
+		}
+		for (size_t i = 0; i < nr; i++)
+			holds[i] = holds[i] || group_holds(&one, groups[i], false);
 	}
+	return answers ? 0 : -ENOMEM;
 }
 
 bool *policy_groups_of(const struct policy *policy, const struct group_query *query)
 {
-	bool *groups = calloc(2 * policy->groups.nr, sizeof(*groups));
+	_cleanup_free_ bool *holds = calloc(policy->groups.nr, sizeof(*holds));
 
-	for (size_t i = 0; groups && i < query->nr_members; i++)
-		if (query_overlaps(query, &query->members[i].address,
-				   query->members[i].prefix_bits))
-			groups[query->members[i].group->index] = true;
-	for (size_t i = 0; groups && i < policy->groups.nr; i++)
-		settle_group(query, policy->groups.items[i], groups, groups + policy->groups.nr);
-	return groups;
+	return holds && ask_groups(policy, query, (const struct group *const *)policy->groups.items,
+				   policy->groups.nr, holds) == 0
+		       ? TAKE_PTR(holds)
+		       : NULL;
 }
 
 int policy_group_holds(const struct policy *policy, const struct group *group,
 		       const struct group_query *query)
 {
-	_cleanup_free_ bool *groups = calloc(2 * policy->groups.nr, sizeof(*groups));
+	bool holds = false;
 
-	if (!groups)
-		return -ENOMEM;
-	settle_group(query, group, groups, groups + policy->groups.nr);
-	return groups[group->index];
+	return ask_groups(policy, query, &group, 1, &holds) ?: holds;
+}
+
+static bool operand_has(const struct group_query *query, const struct operand *operand,
+			const bool *groups)
+{
+	if (operand->kind == OPERAND_GROUP)
+		return groups[operand->group->index];
+	for (size_t i = 0; i < query->nr_prefixes; i++)
+		if (operand_holds(&(struct prefix_query){query, &query->prefixes[i], NULL}, operand,
+				  false))
+			return true;
+	return operand_holds(&(struct prefix_query){.query = query}, operand, false);
 }
 
 bool policy_rule_concerns(const struct policy *policy, uint32_t id, enum dfw_direction direction,
@@ -99,10 +147,11 @@ bool policy_rule_concerns(const struct policy *policy, uint32_t id, enum dfw_dir
 
 /* ---- The contents of a member ---------------------------------------------------------------- */
 
-/* `seen` marks the groups that the walk has entered. */
-static int walk_member(const struct operand *operand, const struct member_walk *walk, bool *seen)
+/* `seen` marks the groups that the walk has entered, as members and as exceptions. */
+static int walk_member(const struct operand *operand, const struct member_walk *walk, bool excepted,
+		       bool *seen)
 {
-	struct member_part part = {};
+	struct member_part part = {.excepted = excepted};
 	struct model_prefix prefix;
 	int r = 0;
 
@@ -122,22 +171,23 @@ static int walk_member(const struct operand *operand, const struct member_walk *
 				r = walk->each(&part, walk->data);
 		return r;
 	}
-	if (seen[operand->group->index])
+	if (seen[2 * operand->group->index + excepted])
 		return 0;
-	seen[operand->group->index] = true;
+	seen[2 * operand->group->index + excepted] = true;
 	part.group = operand->group;
 	r = walk->each(&part, walk->data);
-	for (size_t i = 0; r == 0 && i < operand->group->members.nr; i++)
-		r = walk_member(&operand->group->members.items[i], walk, seen);
+	for (size_t i = 0; r == 0 && i < group_size(part.group); i++)
+		r = walk_member(group_operand(part.group, i), walk,
+				excepted != group_operand(part.group, i)->negated, seen);
 	return r;
 }
 
 int group_walk_member(const struct policy *policy, const struct group *group, size_t n,
 		      const struct member_walk *walk)
 {
-	const struct operand *member = &group->members.items[n];
+	const struct operand *member = group_operand(group, n);
 	_cleanup_free_ bool *seen =
-		calloc(member->kind == OPERAND_GROUP ? policy->groups.nr : 1, sizeof(*seen));
+		calloc(member->kind == OPERAND_GROUP ? 2 * policy->groups.nr : 1, sizeof(*seen));
 
-	return seen ? walk_member(member, walk, seen) : -ENOMEM;
+	return seen ? walk_member(member, walk, false, seen) : -ENOMEM;
 }

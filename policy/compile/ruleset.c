@@ -117,6 +117,9 @@ static struct address_term address_term(const struct builder *builder, size_t ru
 
 		return (struct address_term){.match = remote, .all = remote->any};
 	}
+	if (own && builder->list->own && builder->list->own[rule].known)
+		return (struct address_term){.match = &builder->list->own[rule],
+					     .all = builder->list->own[rule].any};
 	return (struct address_term){
 		.match = &match->local[in ? END_TO : END_FROM],
 		.all = own && entry & ENTRY_OWN,
@@ -148,9 +151,9 @@ static void make_row(const struct ruleset_rows *rows, const struct address_rows 
 		     uint64_t *bits)
 {
 	memcpy(bits, dimension->base, row_bytes(rows));
-	for (uint32_t i = 0; i < class->nr; i++)
+	for (uint32_t i = 0; i < class->nr_all; i++)
 		mark_rules(rows, &dimension->in, in, class->sets[i], true, bits);
-	for (uint32_t i = 0; dimension->out.nr && i < class->nr; i++)
+	for (uint32_t i = 0; dimension->out.nr && i < class->nr_all; i++)
 		mark_rules(rows, &dimension->out, out, class->sets[i], false, bits);
 }
 
@@ -259,7 +262,7 @@ static void build_addresses(struct builder *builder, enum dfw_dimension dimensio
 
 static bool uses_any(const struct set_uses *uses, const struct address_class *class)
 {
-	for (uint32_t i = 0; i < class->nr; i++)
+	for (uint32_t i = 0; i < class->nr_all; i++)
 		if (first_use(uses, class->sets[i]) < first_use(uses, class->sets[i] + 1))
 			return true;
 	return false;

@@ -119,6 +119,12 @@ static const uint64_t *vports_of_group(struct vport_bitmaps *vports, const struc
 	*bits = new_bitmap(vports);
 	for (size_t i = 0; i < group->members.nr; i++)
 		vport_bitmaps_add(vports, &group->members.items[i], *bits);
+	for (size_t i = 0; i < group->exceptions.nr; i++) {
+		const uint64_t *out = vport_bitmap_of(vports, &group->exceptions.items[i]);
+
+		for (size_t word = 0; word < vports->words; word++)
+			(*bits)[word] &= ~out[word];
+	}
 	return *bits;
 }
 
@@ -200,6 +206,8 @@ static bool group_meant(const struct vport_query *query, const struct group *gro
 		return *known == MEANT;
 	for (size_t i = 0; i < group->members.nr && !meant; i++)
 		meant = vport_meant(query, &group->members.items[i]);
+	for (size_t i = 0; i < group->exceptions.nr && meant; i++)
+		meant = !vport_meant(query, &group->exceptions.items[i]);
 	*known = meant ? MEANT : NOT_MEANT;
 	return meant;
 }

@@ -48,6 +48,25 @@ BUILD_DEFINITION(service, services)
 BUILD_DEFINITION(tier, tiers)
 BUILD_DEFINITION(profile, profiles)
 
+void build_members(struct parser *parser, struct group *group, struct operand_list operands)
+{
+	group->members = operands;
+	group->members.nr = 0;
+	for (size_t i = 0; i < operands.nr; i++)
+		if (operands.items[i].negated)
+			*list_push(&parser->policy->arena, &group->exceptions) = operands.items[i];
+		else
+			group->members.items[group->members.nr++] = operands.items[i];
+	if (group->exceptions.nr)
+		parser->policy->new_word = "exceptions in a group";
+	if (group->exceptions.nr && !group->members.nr)
+		parser_error(parser, &group->place,
+			     "group '" SHORT_WORD
+			     "' has only exceptions: add the members that they are "
+			     "taken from, such as 0.0.0.0/0 and ::/0",
+			     group->name);
+}
+
 /* Parses the length of an IPv4 prefix in IPv6 form. `slash` is NULL for a plain address. Returns
  * false if the length is invalid or covers more than IPv4. */
 static bool length_in_v6(const char *slash, uint32_t *bits)

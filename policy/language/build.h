@@ -15,6 +15,9 @@ struct service *build_service(struct parser *parser, const struct place *place, 
 struct tier *build_tier(struct parser *parser, const struct place *place, const char *name);
 struct profile *build_profile(struct parser *parser, const struct place *place, const char *name);
 
+/* Gives a group the operands: the negated ones as exceptions, the others as members. */
+void build_members(struct parser *parser, struct group *group, struct operand_list operands);
+
 /* An address, a prefix or a range. */
 void build_prefix(struct parser *parser, const struct place *place, const char *text,
 		  struct operand *operand);

@@ -90,7 +90,7 @@ static void read_unit(struct source *source, const struct place *place, const ch
 
 %type <text> name reference value value_or_range setting_value helper
 %type <number> direction action log protocol_with_ports protocol_with_types
-%type <operand> operand what
+%type <operand> operand member what
 %type <operands> members member_list whats
 %type <item> item
 %type <items> items item_list services
@@ -157,7 +157,7 @@ reference:
 /* ---- Groups */
 
 group:
-  GROUP name '{' members '}'	{ build_group(PARSER, &@2, $2)->members = $4; }
+  GROUP name '{' members '}'	{ build_members(PARSER, build_group(PARSER, &@2, $2), $4); }
 ;
 
 members:
@@ -170,7 +170,7 @@ members:
 ;
 
 member_list:
-  operand
+  member
 	{
 		$$ = (struct operand_list){0};
 		PUSH($$, $1);
@@ -180,7 +180,7 @@ member_list:
 		$$ = (struct operand_list){0};
 		yyerrok;
 	}
-| member_list separators operand
+| member_list separators member
 	{
 		$$ = $1;
 		PUSH($$, $3);
@@ -200,6 +200,15 @@ separators:
 separator:
   SEPARATOR
 | ','
+;
+
+member:
+  operand
+| NOT operand
+	{
+		$$ = $2;
+		$$.negated = true;
+	}
 ;
 
 operand:
@@ -612,12 +621,7 @@ what:
 	{
 		$$ = (struct operand){.kind = OPERAND_ANY_VPORT, .place = @1};
 	}
-| operand
-| NOT operand
-	{
-		$$ = $2;
-		$$.negated = true;
-	}
+| member
 ;
 
 services:

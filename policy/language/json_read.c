@@ -270,8 +270,6 @@ static void read_operand(struct value object, bool in_group, struct operand *ope
 			operand->name = text;
 		}
 	}
-	if (in_group && operand->negated)
-		value_error(object, "a group cannot have members with 'not'");
 }
 
 static void read_operands(struct value array, bool in_group, struct operand_list *list)
@@ -283,10 +281,15 @@ static void read_operands(struct value array, bool in_group, struct operand_list
 
 static void read_group(struct value object, const char *name)
 {
+	struct operand_list members = {};
+	struct group *group;
+
 	CHECK_KEYS(object, "name", "members");
-	if (name)
-		read_operands(member(object, "members"), true,
-			      &build_group(object.parser, &object.place, name)->members);
+	if (!name)
+		return;
+	group = build_group(object.parser, &object.place, name);
+	read_operands(member(object, "members"), true, &members);
+	build_members(object.parser, group, members);
 }
 
 /* ---- Services -------------------------------------------------------------------------------- */

@@ -171,8 +171,8 @@ static void put_group(json_t *array, const struct group *group)
 {
 	json_t *members = put(put_named(array, group->name), "members", json_array());
 
-	for (size_t i = 0; i < group->members.nr; i++)
-		put_operand(members, &group->members.items[i]);
+	for (size_t i = 0; i < group_size(group); i++)
+		put_operand(members, group_operand(group, i));
 }
 
 static void put_tier(json_t *array, const struct tier *tier)

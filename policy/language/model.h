@@ -132,14 +132,24 @@ struct group {
 	const char *name;
 	struct place place;
 	struct operand_list members;
-	size_t index; /* in policy.groups */
+	struct operand_list exceptions; /* all are negated */
+	size_t index;			/* in policy.groups */
 	bool built_in;
 	enum walk walk;
 	unsigned int nesting;
 	bool has_addresses; /* members of members too */
 	bool has_vports;
 	bool has_names;
+	bool excepts_addresses; /* in its exceptions, or in those of a group in it */
+	bool excepts_vports;
 };
+
+/* Whether the operand is a group with exceptions, or with such a group in it. */
+static inline bool operand_has_exceptions(const struct operand *operand)
+{
+	return operand->kind == OPERAND_GROUP && operand->group &&
+	       (operand->group->excepts_addresses || operand->group->excepts_vports);
+}
 
 enum item_kind {
 	ITEM_ANY,
@@ -330,6 +340,8 @@ struct policy {
 	int64_t next;
 };
 
+/* Returns member n, below group_size(). The exceptions come last. */
+const struct operand *group_operand(const struct group *group, size_t n);
 /* Finds a rule by its id, including the built-in rules. NULL: there is none. */
 struct rule *policy_rule_by_id(const struct policy *policy, uint32_t id);
 /* When the rule ends, in seconds since 1970. INT64_MAX: never. */

@@ -128,7 +128,13 @@ bool group_built_in(const struct group *group)
 
 size_t group_size(const struct group *group)
 {
-	return group->members.nr;
+	return group->members.nr + group->exceptions.nr;
+}
+
+const struct operand *group_operand(const struct group *group, size_t n)
+{
+	return n < group->members.nr ? &group->members.items[n]
+				     : &group->exceptions.items[n - group->members.nr];
 }
 
 /* Whether `wanted` is `name` plus a number. "web1" is more likely a vport than a typo for the group
@@ -242,34 +248,45 @@ static void leave_definition(struct resolver *resolver, const char *what, enum w
 	}
 }
 
+static void walk_group(struct resolver *resolver, struct group *group, const struct place *place);
+
+static void walk_operand(struct resolver *resolver, struct group *group, struct operand *operand)
+{
+	const struct group direct = {.has_addresses = operand->kind == OPERAND_PREFIX,
+				     .has_vports = operand->kind != OPERAND_PREFIX,
+				     .has_names = operand->fqdn != NULL};
+	const struct group *inner = &direct;
+
+	if (operand->kind == OPERAND_GROUP) {
+		if (!find_group(resolver, operand))
+			return;
+		walk_group(resolver, operand->group, &operand->place);
+		inner = operand->group;
+	}
+	*(operand->negated ? &group->excepts_addresses : &group->has_addresses) |=
+		inner->has_addresses;
+	*(operand->negated ? &group->excepts_vports : &group->has_vports) |= inner->has_vports;
+	group->excepts_addresses |= inner->excepts_addresses;
+	group->excepts_vports |= inner->excepts_vports;
+	group->has_names |= inner->has_names;
+	if (group->nesting < inner->nesting)
+		group->nesting = inner->nesting;
+	/* A name would bring back an excepted address, see check_names(). */
+	if (inner->has_names && group->exceptions.nr)
+		parser_error(resolver->parser, &operand->place,
+			     "group '%s': names of hosts do not go with 'not'", group->name);
+}
+
 static void walk_group(struct resolver *resolver, struct group *group, const struct place *place)
 {
 	if (!enter_definition(resolver, "group", &group->walk, group->name, place))
 		return;
 	/* An empty group gets its addresses at run time. */
 	group->has_addresses = group->members.nr == 0;
-	for (size_t i = 0; i < group->members.nr; i++) {
-		struct operand *member = &group->members.items[i];
-
-		switch (member->kind) {
-		case OPERAND_PREFIX:
-			group->has_addresses = true;
-			group->has_names |= member->fqdn != NULL;
-			break;
-		case OPERAND_GROUP:
-			if (!find_group(resolver, member))
-				break;
-			walk_group(resolver, member->group, &member->place);
-			group->has_addresses |= member->group->has_addresses;
-			group->has_vports |= member->group->has_vports;
-			group->has_names |= member->group->has_names;
-			if (group->nesting < member->group->nesting)
-				group->nesting = member->group->nesting;
-			break;
-		default:
-			group->has_vports = true;
-		}
-	}
+	for (size_t i = 0; i < group->members.nr; i++)
+		walk_operand(resolver, group, &group->members.items[i]);
+	for (size_t i = 0; i < group->exceptions.nr; i++)
+		walk_operand(resolver, group, &group->exceptions.items[i]);
 	group->nesting++;
 	leave_definition(resolver, "group", &group->walk, &group->place, group->nesting);
 }
@@ -374,6 +391,12 @@ static void check_applied_to(struct resolver *resolver, const struct operand_lis
 			parser_error(resolver->parser, &operand->place,
 				     "applied-to names vports, and group '%s' has none in it",
 				     operand->name);
+		else if (operand_has_exceptions(operand) && operand->group->excepts_addresses)
+			parser_error(
+				resolver->parser, &operand->place,
+				"applied-to names vports, and group '%s' excepts addresses: except "
+				"the vports by name or tag",
+				operand->name);
 	}
 }
 

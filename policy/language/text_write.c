@@ -122,7 +122,7 @@ int group_member_text(const struct group *group, size_t n, char **text)
 
 	if (!out)
 		return -ENOMEM;
-	write_operand(out, &group->members.items[n]);
+	write_operand(out, group_operand(group, n));
 	return fclose(out) == 0 ? 0 : -ENOMEM;
 }
 
@@ -267,9 +267,9 @@ static void write_groups(FILE *out, const struct policy *policy)
 		if (group->built_in)
 			continue;
 		write_head(out, "group", group->name);
-		for (size_t j = 0; j < group->members.nr; j++) {
+		for (size_t j = 0; j < group_size(group); j++) {
 			fputc('\t', out);
-			write_operand(out, &group->members.items[j]);
+			write_operand(out, group_operand(group, j));
 			fputc('\n', out);
 		}
 		fputs("}\n\n", out);

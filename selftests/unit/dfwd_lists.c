@@ -13,7 +13,7 @@
 #define LIST_FILE "/etc/dfw/list"
 
 enum { A, B, C, BLOCKED, GROUPS };
-enum { FIRST_PEER = 16, PEERS = 16, MEMBERS = 2 * (PEERS + 6), PORTS = 6 };
+enum { FIRST_PEER = 16, PEERS = 16, MEMBERS = 2 * (PEERS + 6), PORTS = 7 };
 
 static const char *const group_names[GROUPS] = {"a", "b", "c", "dfw-blocked"};
 
@@ -64,7 +64,8 @@ static bool twin_allows(int peer, bool v6, int port)
 {
 	const bool a = is_in(A, peer, v6), b = is_in(B, peer, v6), c = is_in(C, peer, v6);
 	const bool named = span_has(twin.named, peer), tagged = !v6 && peer == twin.tagged;
-	const bool by_port[PORTS] = {true, a, !b, a || c || named, named && !a, tagged && !b};
+	const bool by_port[PORTS] = {
+		true, a, !b, a || c || named, named && !a, tagged && !b, a && !b && !tagged};
 
 	return !is_in(BLOCKED, peer, v6) && by_port[port - 1];
 }
@@ -109,7 +110,10 @@ static bool changes_policy(void)
 	      "r2: allow in from a service udp 2\n"
 	      "r3: allow in from not b service udp 3\n"
 	      "r4: allow in from all service udp 4\n"
-	      "r5: allow in from named, not a service udp 5\n"
+	      "group rest { named, not a }\n"
+	      "r5: allow in from rest service udp 5\n"
+	      "group few { a, not b, not tag app=web }\n"
+	      "r7: allow in from few service udp 7\n"
 	      "r6: allow in from tag app=web, not b service udp 6\n",
 	      file);
 	fclose(file);

@@ -119,11 +119,17 @@ static void make_rule(char *text)
 
 static void make_group(char *text)
 {
-	static const char *const members[] = {"10.0.0.0/30", "10.0.0.5",	"vport b",
-					      "tag app=x",   "2001:db8::2/127", "10.0.0.1"};
+	static const char *const members[] = {"10.0.0.0/30",	  "10.0.0.5",	     "vport b",
+					      "tag app=x",	  "2001:db8::2/127", "10.0.0.1",
+					      "10.0.0.2-10.0.0.5"};
+	const char *first = members[below(ARRAY_SIZE(members))];
+	const char *second = members[below(ARRAY_SIZE(members))];
 
-	snprintf(text, 160, "{ %s, %s }", members[below(ARRAY_SIZE(members))],
-		 members[below(ARRAY_SIZE(members))]);
+	if (below(2))
+		snprintf(text, 160, "{ %s, %s }", first, second);
+	else
+		snprintf(text, 160, "{ %s, %s, not %s }", first, second,
+			 members[below(ARRAY_SIZE(members))]);
 }
 
 static void make_text(struct text *text)

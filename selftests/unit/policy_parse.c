@@ -66,6 +66,17 @@ static const struct bad bads[] = {
 	{"a cycle of groups is told by its names",
 	 "group a { b }\ngroup b { 10.0.0.1, c }\ngroup c { group a }\n",
 	 "a.dfw:3:17: group 'a' contains itself: a -> b -> c -> a\n"},
+	{"exceptions need a member, and go neither with names nor as addresses with applied-to",
+	 "group a { not 10.0.0.1 }\ngroup b { fqdn x.org, not ::1 }\ngroup c { ::/0, not b }\n"
+	 "group d { tag x, not ::1 }\ngroup e { d }\nr: allow applied-to e\ngroup f { d, not f }\n",
+	 "a.dfw:1:7: group 'a' has only exceptions: add the members that they are taken from, such "
+	 "as 0.0.0.0/0 and ::/0\n"
+	 "a.dfw:2:16: group 'b': names of hosts do not go with 'not'\n"
+	 "a.dfw:3:21: group 'c': names of hosts do not go with 'not'\n"
+	 "a.dfw:7:18: group 'f' contains itself: f -> f\n"
+	 "a.dfw:6:21: applied-to names vports, and group 'e' excepts addresses: except the vports "
+	 "by "
+	 "name or tag\n"},
 	{"a group in itself is a cycle", "group a { a }\n",
 	 "a.dfw:1:11: group 'a' contains itself: a -> a\n"},
 	{"a cycle of services is told by its names", "service a { b }\nservice b { a }\n",

@@ -107,6 +107,7 @@ struct random_vport {
 	struct dfw_addr addresses[3];
 	int nr_addresses;
 	bool here;
+	bool doubted;
 };
 
 static struct random_vport vports[MAX_VPORTS];
@@ -182,6 +183,8 @@ static struct what random_what(int groups, bool in_group, bool vports_only)
 		what.kind = below(6);
 	while ((what.kind == GROUP && groups == 0) || (in_group && what.kind < PREFIX) ||
 	       (vports_only && (what.kind == PREFIX || what.kind == GROUP)));
+	if (groups && !vports_only && chance(30))
+		what.kind = GROUP;
 	if (what.kind == GROUP)
 		what.group = (int)below((uint32_t)groups);
 	if (what.kind == PREFIX)
@@ -197,16 +200,42 @@ static struct what random_what(int groups, bool in_group, bool vports_only)
 		what.pattern = patterns[below(ARRAY_SIZE(patterns))];
 	if (what.kind == TAG)
 		what.tag = random_tag(2);
-	what.negated = !in_group && what.kind >= PREFIX && chance(20);
+	what.negated = what.kind >= PREFIX && chance(in_group ? 50 : 20);
 	return what;
 }
 
 static struct whats random_whats(int groups, bool in_group, bool vports_only)
 {
-	struct whats whats = {.nr = 1 + (chance(40) ? (int)below(3) : 0)};
+	struct whats whats = {.nr = 1 +
+				    (chance(in_group ? 90 : 40) ? (int)below(3 + in_group) : 0)};
 
 	for (int i = 0; i < whats.nr; i++)
 		whats.list[i] = random_what(groups, in_group, vports_only);
+	/* A group has at least one member. */
+	if (in_group)
+		whats.list[below((uint32_t)whats.nr)].negated = false;
+	return whats;
+}
+
+/* Whether the operand has vports and no addresses, also in its exceptions. */
+static bool only_vports(const struct what *what)
+{
+	for (int i = 0; what->kind == GROUP && i < model.groups[what->group].nr; i++)
+		if (!only_vports(&model.groups[what->group].list[i]))
+			return false;
+	return what->kind != PREFIX && what->kind != RANGE;
+}
+
+static struct whats random_applied(void)
+{
+	struct whats whats = random_whats(0, false, true);
+
+	for (int i = 0; i < model.nr_groups; i++) {
+		const struct what group = {.kind = GROUP, .group = i, .negated = chance(20)};
+
+		if (only_vports(&group) && chance(50))
+			whats.list[0] = group;
+	}
 	return whats;
 }
 
@@ -287,7 +316,7 @@ static struct rule random_rule(void)
 	if (chance(70))
 		rule.to = random_whats(model.nr_groups, false, false);
 	if (chance(25))
-		rule.applied = random_whats(0, false, true);
+		rule.applied = random_applied();
 	if (chance(60))
 		rule.services = random_items(model.nr_services);
 	for (int i = 0; i < DFW_FIELDS; i++) {
@@ -357,7 +386,8 @@ static void random_vport(void)
 			name++;
 			i = -1;
 		}
-	*vport = (struct random_vport){.name = vport_names[name], .here = chance(70)};
+	*vport = (struct random_vport){
+		.name = vport_names[name], .here = chance(70), .doubted = chance(15)};
 	nr_vports++;
 	random_tags(vport);
 	random_addresses(vport);
@@ -565,46 +595,6 @@ static bool tag_holds(const struct tag *tag, const struct random_vport *vport)
 	return false;
 }
 
-static bool means_vport(const struct what *what, const struct random_vport *vport)
-{
-	switch (what->kind) {
-	case ANY:
-	case ANY_VPORT:
-		return true;
-	case PREFIX:
-	case RANGE:
-		return false;
-	case VPORT:
-		return glob(what->pattern, vport->name);
-	case TAG:
-		return tag_holds(what->tag, vport);
-	case GROUP:
-		for (int i = 0; i < model.groups[what->group].nr; i++)
-			if (means_vport(&model.groups[what->group].list[i], vport))
-				return true;
-	}
-	return false;
-}
-
-/* By its addresses and prefixes, not by its vports. */
-static bool names_address(const struct what *what, const struct dfw_addr *addr)
-{
-	if (what->kind == PREFIX)
-		return in_prefix(what, addr);
-	if (what->kind == RANGE)
-		return is_v4(addr) == is_v4(&what->address) &&
-		       memcmp(&what->address, addr, sizeof(*addr)) <= 0 &&
-		       memcmp(addr, &what->last, sizeof(*addr)) <= 0;
-	for (int i = 0; what->kind == GROUP && i < model.groups[what->group].nr; i++)
-		if (names_address(&model.groups[what->group].list[i], addr))
-			return true;
-	for (int i = 0; what->kind == GROUP && i < model.nr_members; i++)
-		if (model.members[i].group == what->group &&
-		    in_prefix(&model.members[i].prefix, addr))
-			return true;
-	return false;
-}
-
 static bool owns(const struct random_vport *vport, const struct dfw_addr *addr)
 {
 	for (int i = 0; i < vport->nr_addresses; i++)
@@ -613,58 +603,80 @@ static bool owns(const struct random_vport *vport, const struct dfw_addr *addr)
 	return false;
 }
 
-static bool means_remote(const struct what *what, const struct dfw_addr *addr)
+/* One end of a packet, or a vport alone. */
+struct end {
+	const struct dfw_addr *addr;	  /* NULL: none */
+	const struct random_vport *vport; /* its owner; NULL: none */
+	bool remote;
+	bool suspect; /* an address in doubt is taken for every vport's, and else for none's */
+};
+
+static bool means(const struct what *what, struct end end);
+
+/* Whether one of the exceptions among `whats` holds the end, or else one of the others. */
+static bool one_means(const struct whats *whats, bool negated, struct end end)
 {
-	if (what->kind == ANY || names_address(what, addr))
-		return true;
-	for (int i = 0; i < nr_vports; i++)
-		if (means_vport(what, &vports[i]) && owns(&vports[i], addr))
+	end.suspect ^= negated;
+	for (int i = 0; i < whats->nr; i++)
+		if (whats->list[i].negated == negated && means(&whats->list[i], end))
 			return true;
 	return false;
 }
 
-static bool means_local(const struct what *what, const struct random_vport *vport,
-			const struct dfw_addr *addr)
+static bool group_means(int group, struct end end)
 {
-	bool own = owns(vport, addr) || vport->nr_addresses == 0;
+	bool in = one_means(&model.groups[group], false, end);
 
-	return (own && means_vport(what, vport)) || names_address(what, addr);
+	for (int i = 0; end.addr && i < model.nr_members; i++)
+		in |= model.members[i].group == group &&
+		      in_prefix(&model.members[i].prefix, end.addr);
+	return in && !one_means(&model.groups[group], true, end);
+}
+
+static bool means(const struct what *what, struct end end)
+{
+	if (what->kind == GROUP)
+		return group_means(what->group, end);
+	if (what->kind == PREFIX)
+		return end.addr && in_prefix(what, end.addr);
+	if (what->kind == RANGE)
+		return end.addr && is_v4(end.addr) == is_v4(&what->address) &&
+		       memcmp(&what->address, end.addr, sizeof(*end.addr)) <= 0 &&
+		       memcmp(end.addr, &what->last, sizeof(*end.addr)) <= 0;
+	if (what->kind == ANY && end.remote)
+		return true;
+	if (!end.vport || (end.remote && end.vport->doubted))
+		return end.vport && end.suspect;
+	return what->kind == VPORT ? glob(what->pattern, end.vport->name)
+				   : what->kind != TAG || tag_holds(what->tag, end.vport);
 }
 
 /* A list that is empty, or has only exclusions, starts from `any`. */
-static bool side_matches(const struct whats *whats, const struct random_vport *vport,
-			 const struct dfw_addr *addr, bool local)
+static bool list_means(const struct whats *whats, struct end end)
 {
 	static const struct what any = {.kind = ANY};
-	bool positive = false, matches = false;
+	bool positive = false;
 
-	for (int i = 0; i < whats->nr; i++) {
-		const struct what *what = &whats->list[i];
-		bool means = local ? means_local(what, vport, addr) : means_remote(what, addr);
-
-		if (what->negated && means)
-			return false;
-		positive |= !what->negated;
-		matches |= !what->negated && means;
-	}
-	if (positive)
-		return matches;
-	return local ? means_local(&any, vport, addr) : true;
+	for (int i = 0; i < whats->nr; i++)
+		positive |= !whats->list[i].negated;
+	return (positive ? one_means(whats, false, end) : means(&any, end)) &&
+	       !one_means(whats, true, end);
 }
 
-static bool applies(const struct whats *whats, const struct random_vport *vport)
+static struct end remote_end(const struct dfw_addr *addr, bool suspect)
 {
-	bool positive = false, applied = false;
+	struct end end = {addr, NULL, true, suspect};
 
-	for (int i = 0; i < whats->nr; i++) {
-		const struct what *what = &whats->list[i];
+	for (int i = 0; i < nr_vports; i++)
+		if (owns(&vports[i], addr))
+			end.vport = &vports[i];
+	return end;
+}
 
-		if (what->negated && means_vport(what, vport))
-			return false;
-		positive |= !what->negated;
-		applied |= !what->negated && means_vport(what, vport);
-	}
-	return applied || !positive;
+static struct end local_end(const struct dfw_addr *addr, const struct random_vport *vport)
+{
+	return (struct end){.addr = addr,
+			    .vport = owns(vport, addr) || vport->nr_addresses == 0 ? vport : NULL};
 }
 
 static bool items_match(const struct items *items, const struct policy_packet *packet);
@@ -725,11 +737,12 @@ static bool rule_matches(const struct rule *rule, const struct random_vport *vpo
 {
 	const struct whats *remote = direction == DFW_IN ? &rule->from : &rule->to;
 	const struct whats *local = direction == DFW_IN ? &rule->to : &rule->from;
+	const bool denies = rule->action == DFW_ACTION_DROP || rule->action == DFW_ACTION_REJECT;
 
 	return (rule->direction < 0 || rule->direction == (int)direction) &&
-	       applies(&rule->applied, vport) &&
-	       side_matches(remote, vport, &packet->remote, false) &&
-	       side_matches(local, vport, &packet->local, true) &&
+	       list_means(&rule->applied, (struct end){.vport = vport}) &&
+	       list_means(remote, remote_end(&packet->remote, denies)) &&
+	       list_means(local, local_end(&packet->local, vport)) &&
 	       items_match(&rule->services, packet) && fields_match(rule, packet->fields);
 }
 
@@ -793,7 +806,7 @@ static void print_failure(const char *text, const struct random_vport *vport,
 
 	printf("%s", text);
 	for (int i = 0; i < nr_vports; i++) {
-		printf("# vport %s:", vports[i].name);
+		printf("# vport %s%s:", vports[i].name, vports[i].doubted ? ", in doubt" : "");
 		for (int key = 0; key < 2; key++)
 			if (vports[i].tag_values[key] >= 0)
 				printf(" %s=%s", keys[key], values[vports[i].tag_values[key]]);
@@ -854,7 +867,32 @@ static void list_random_vports(void)
 		list[i].addresses = vport->addresses;
 		list[i].nr_addresses = (size_t)vport->nr_addresses;
 		list[i].here = vport->here;
+		list[i].doubted = vport->doubted;
 	}
+}
+
+/* Whether `trace` and `rules` would name the groups that the definition gives each address. */
+static bool groups_agree(const struct policy *policy)
+{
+	bool good = true;
+
+	for (size_t i = 0; i < ARRAY_SIZE(hosts) && good; i++) {
+		struct policy_prefix prefix = {.bits = DFW_ADDR_BITS};
+		struct group_query query = {NULL, &prefix, 1, members, (size_t)model.nr_members, 0};
+		_cleanup_free_ bool *holds = NULL;
+		struct end end;
+
+		addr_parse(hosts[i], &prefix.address);
+		end = remote_end(&prefix.address, false);
+		end.remote = false;
+		query.vport = end.vport ? &list[end.vport - vports] : NULL;
+		holds = policy_groups_of(policy, &query);
+		for (int group = 0; group < model.nr_groups && good; group++)
+			good = holds && holds[group] == group_means(group, end);
+		if (!good)
+			printf("# the groups of %s are wrong\n", hosts[i]);
+	}
+	return good;
 }
 
 static struct policy_member member_of(const struct policy *policy, int i)
@@ -1227,7 +1265,9 @@ static bool change(const char *text, const struct policy *policy, struct compile
 		nr++;
 	if (nr < 12)
 		printf("# after %d changes\n", nr + 1);
-	return nr == 12;
+	for (int i = 0; i < model.nr_members; i++)
+		members[i] = member_of(policy, i);
+	return nr == 12 && groups_agree(policy);
 }
 
 /* ---- Running --------------------------------------------------------------------------------- */
