@@ -162,6 +162,18 @@ static int insert_beside(json_t *file, const struct rule *neighbour, bool after,
 					indent, line ?: "\t", rule, newline));
 }
 
+/* Returns the brace that opens the tier whose name is at `at`. Its applied-to may have comments and
+ * strings. */
+static const char *tier_brace(const char *at)
+{
+	for (bool quoted = false; quoted || *at != '{'; at++) {
+		quoted ^= *at == '"';
+		if (quoted ? *at == '\\' : *at == '#')
+			at = quoted ? at + 1 : strchr(at, '\n');
+	}
+	return at;
+}
+
 /* Writes the first rule of `tier`. If that is NULL, the policy has no tier: the rule goes to the
  * end of the file, in a new tier if `name` is set. */
 static int insert_first(json_t *file, const struct tier *tier, const char *name, const char *rule)
@@ -174,7 +186,7 @@ static int insert_first(json_t *file, const struct tier *tier, const char *name,
 			file, at, at,
 			name ? json_sprintf("%stier %s {\n\t%s\n}\n", newline, name, rule)
 			     : json_sprintf("%s%s\n", newline, rule));
-	at = strchr(text_at(text, &tier->place), '{') + 1;
+	at = tier_brace(text_at(text, &tier->place)) + 1;
 	rest = at + strspn(at, BLANKS);
 	if (*rest != '#' && *rest != '\n')
 		return splice_text(file, at, rest, json_sprintf("\n\t%s\n", rule));
@@ -288,8 +300,10 @@ static int find_position(const struct policy *policy, const struct rule_edit *ed
 	}
 	for (size_t i = 0; i < policy->tiers.nr; i++)
 		if (edit->tier ? strcmp(policy->tiers.items[i]->name, edit->tier) == 0
-			       : !edit->first || i == 0)
+			       : !policy->tiers.items[i]->applied_to.nr && !(edit->first && *tier))
 			*tier = policy->tiers.items[i];
+	if (!edit->tier && !*tier && policy->tiers.nr)
+		return fail(-EINVAL, "every tier is confined to some vports: name one");
 	if (edit->tier && !*tier && (policy->tiers.nr || !name_plain(edit->tier)))
 		return fail(-EINVAL, "the policy has no tier '%s'; `policy edit` can add one",
 			    edit->tier);

@@ -74,7 +74,7 @@ static int delete_one_rule(const struct dfw_context *context, const json_t *argu
 
 static const struct field add_arguments[] = {
 	{"rule", IS_STRING | REQUIRED, "a rule in the policy language; its name is optional"},
-	{"tier", IS_STRING, "its tier (the last one)"},
+	{"tier", IS_STRING, "its tier (the last one that is not confined)"},
 	{"before", IS_STRING, "put it before the rule of this name"},
 	{"after", IS_STRING, "put it after the rule of this name"},
 	{"first", IS_BOOLEAN, "put it at the start of the tier (the first one)"},

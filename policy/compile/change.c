@@ -159,7 +159,9 @@ static bool rule_entry(const struct compiler *compiler, const struct vport_query
 
 	if (rule->direction == (direction == DFW_IN ? RULE_OUT : RULE_IN))
 		return false;
-	match = match_vport(compiler, query, &rule->applied_to);
+	match = match_vport(compiler, query, &rule->tier->applied_to);
+	if (match.in && !match.out)
+		match = match_vport(compiler, query, &rule->applied_to);
 	if (!match.in || match.out)
 		return false;
 	match = end_is_mixed(compiler, local) ? (struct vport_match){.in = true}

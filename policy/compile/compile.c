@@ -150,7 +150,8 @@ struct lists_builder {
 	struct set_list *lists; /* compiled vport p has p * DFW_DIRECTIONS + direction */
 	struct vports_match local;
 	struct vports_match applied;
-	bool *seen; /* by group, for note_telling() */
+	struct vports_match confined; /* by the rule's tier */
+	bool *seen;		      /* by group, for note_telling() */
 };
 
 static void add_entries(struct lists_builder *builder, size_t index, const struct rule *rule,
@@ -172,7 +173,9 @@ static void add_entries(struct lists_builder *builder, size_t index, const struc
 		bool has_addresses = vport_has_addresses(&compiler->vports[vport]);
 
 		if (!bitmap_test(builder->applied.in, vport) ||
-		    bitmap_test(builder->applied.out, vport))
+		    bitmap_test(builder->applied.out, vport) ||
+		    !bitmap_test(builder->confined.in, vport) ||
+		    bitmap_test(builder->confined.out, vport))
 			continue;
 		/* An address that a rule names may be local on any vport: it may be multicast, or
 		 * behind a router. If a vport has no addresses, every local address counts as its
@@ -208,6 +211,23 @@ static struct vport_query query_vport(struct compiler *compiler, const struct po
 	return (struct vport_query){vport, compiler->known};
 }
 
+/* Counts the tiers that a packet can leave by `pass`. The datapath follows DFW_MAX_TIERS. */
+static size_t count_passing_tiers(const struct compiler *compiler, const struct set_list *entries)
+{
+	const struct tier *last = NULL;
+	size_t nr = 0;
+
+	for (size_t i = 0; i < entries->nr; i++) {
+		const struct rule *rule = compiler->rules[entries->items[i] >> ENTRY_SHIFT];
+
+		if (rule->action != DFW_ACTION_PASS || rule->tier == last)
+			continue;
+		last = rule->tier;
+		nr++;
+	}
+	return nr;
+}
+
 /* Gives a vport its list: a new one, or one that another vport has already. */
 static void assign_list(struct compiler *compiler, struct compiled_vport *vport,
 			enum dfw_direction direction, struct set_list *entries)
@@ -220,6 +240,13 @@ static void assign_list(struct compiler *compiler, struct compiled_vport *vport,
 		vport_error(compiler, compiler->vports[vport->vport].name,
 			    "%zu rules apply to this vport %s, a vport has at most %d a direction",
 			    nr, direction == DFW_IN ? "in" : "out", DFW_MAX_RULES);
+		return;
+	}
+	if (compiler->policy->tiers.nr > DFW_MAX_TIERS &&
+	    count_passing_tiers(compiler, entries) > DFW_MAX_TIERS) {
+		vport_error(compiler, query.vport->name,
+			    "more than %d tiers with a `pass` rule apply to this vport",
+			    DFW_MAX_TIERS);
 		return;
 	}
 	for (size_t i = 0; i < list_key_words(compiler); i++)
@@ -254,6 +281,8 @@ static void build_lists(struct compiler *compiler)
 			  .out = arena_alloc(&compiler->scratch, bytes)},
 		.applied = {.in = arena_alloc(&compiler->scratch, bytes),
 			    .out = arena_alloc(&compiler->scratch, bytes)},
+		.confined = {.in = arena_alloc(&compiler->scratch, bytes),
+			     .out = arena_alloc(&compiler->scratch, bytes)},
 		.seen = arena_new(&compiler->scratch, bool, compiler->policy->groups.nr),
 	};
 
@@ -261,6 +290,8 @@ static void build_lists(struct compiler *compiler)
 	for (size_t i = 0; i < compiler->nr_rules; i++) {
 		const struct rule *rule = compiler->matches[i].rule;
 
+		if (i == 0 || compiler->rules[i - 1]->tier != rule->tier)
+			match_vports(compiler, &rule->tier->applied_to, &builder.confined);
 		match_vports(compiler, &rule->applied_to, &builder.applied);
 		if (rule->direction != RULE_OUT)
 			add_entries(&builder, i, rule, DFW_IN);

@@ -155,6 +155,15 @@ static int look_at_policy(void *data)
 		return -EEXIST;
 	for (size_t i = 0; i < policy->groups.nr; i++)
 		look_at_members(notes, &policy->groups.items[i]->members);
+	for (size_t i = 0; i < policy->tiers.nr; i++) {
+		const struct tier *tier = policy->tiers.items[i];
+
+		look_at_members(notes, &tier->applied_to);
+		if (all_nobody(notes, &tier->applied_to))
+			errors_add(notes->errors, &tier->place,
+				   "tier '%s' decides nothing: its 'applied-to' means no vport now",
+				   tier->name);
+	}
 	for (size_t i = 0; i < policy->nr_rules; i++)
 		look_at_rule(notes, policy->rules[i]);
 	return 0;

@@ -426,6 +426,11 @@ tier:
 
 tier_head:
   TIER name		{ source->tier = build_tier(PARSER, &@2, $2); }
+| TIER name APPLIED_TO whats
+	{
+		source->tier = build_tier(PARSER, &@2, $2);
+		source->tier->applied_to = $4;
+	}
 ;
 
 rules:

@@ -177,8 +177,10 @@ static void put_group(json_t *array, const struct group *group)
 
 static void put_tier(json_t *array, const struct tier *tier)
 {
-	json_t *rules = put(put_named(array, tier->name), "rules", json_array());
+	json_t *object = put_named(array, tier->name), *rules;
 
+	put_operands(object, "applied_to", &tier->applied_to);
+	rules = put(object, "rules", json_array());
 	for (size_t i = 0; i < tier->rules.nr; i++)
 		put_rule(rules, tier->rules.items[i]);
 }

@@ -278,8 +278,11 @@ struct tier {
 	const char *name;
 	struct place place;
 	size_t index;
+	struct operand_list applied_to; /* it is confined to these vports; empty: it is not */
 	LIST_OF(struct rule *) rules;
 };
+
+#define MODEL_MAX_TIERS 4096 /* with the confined ones */
 
 struct default_rule {
 	bool given;

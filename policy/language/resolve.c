@@ -543,9 +543,21 @@ static void check_tiers(struct resolver *resolver)
 			     "into one, '%s' for example",
 			     tier->name);
 	}
-	if (policy->tiers.nr > DFW_MAX_TIERS)
-		parser_error(resolver->parser, &policy->tiers.items[DFW_MAX_TIERS]->place,
-			     "a policy has at most %d tiers", DFW_MAX_TIERS);
+	for (size_t i = 0, open = 0; i < policy->tiers.nr; i++) {
+		struct tier *tier = policy->tiers.items[i];
+
+		resolve_operands(resolver, &tier->applied_to);
+		check_applied_to(resolver, &tier->applied_to);
+		if (tier->applied_to.nr)
+			resolver->policy->new_word = "confined tiers";
+		else if (open++ == DFW_MAX_TIERS)
+			parser_error(resolver->parser, &tier->place,
+				     "a policy has at most %d tiers without applied-to",
+				     DFW_MAX_TIERS);
+		if (i == MODEL_MAX_TIERS)
+			parser_error(resolver->parser, &tier->place,
+				     "a policy has at most %d tiers", MODEL_MAX_TIERS);
+	}
 }
 
 void policy_resolve(struct parser *parser)
@@ -555,9 +567,9 @@ void policy_resolve(struct parser *parser)
 
 	add_first_tier(&resolver);
 	add_names(&resolver);
-	check_tiers(&resolver);
 	for (size_t i = 0; i < policy->groups.nr; i++)
 		walk_group(&resolver, policy->groups.items[i], &policy->groups.items[i]->place);
+	check_tiers(&resolver);
 	resolver.too_deep = false;
 	for (size_t i = 0; i < policy->services.nr; i++)
 		walk_service(&resolver, policy->services.items[i],

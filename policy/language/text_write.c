@@ -249,13 +249,16 @@ static void write_default(FILE *out, enum dfw_direction direction, const struct 
 }
 
 /* "group NAME {"; `default` is the one word of the language that needs no quotes there. */
-static void write_head(FILE *out, const char *word, const char *name)
+static void write_head(FILE *out, const char *word, const char *name,
+		       const struct operand_list *applied_to)
 {
 	fprintf(out, "%s ", word);
 	if (strcmp(name, "default") == 0)
 		fputs(name, out);
 	else
 		write_name(out, name);
+	if (applied_to)
+		write_operands(out, "applied-to", applied_to);
 	fputs(" {\n", out);
 }
 
@@ -266,7 +269,7 @@ static void write_groups(FILE *out, const struct policy *policy)
 
 		if (group->built_in)
 			continue;
-		write_head(out, "group", group->name);
+		write_head(out, "group", group->name, NULL);
 		for (size_t j = 0; j < group_size(group); j++) {
 			fputc('\t', out);
 			write_operand(out, group_operand(group, j));
@@ -283,7 +286,7 @@ static void write_services(FILE *out, const struct policy *policy)
 
 		if (service->built_in)
 			continue;
-		write_head(out, "service", service->name);
+		write_head(out, "service", service->name, NULL);
 		for (size_t j = 0; j < service->items.nr; j++) {
 			fputc('\t', out);
 			write_item(out, &service->items.items[j]);
@@ -298,7 +301,7 @@ static void write_tiers(FILE *out, const struct policy *policy)
 	for (size_t i = 0; i < policy->tiers.nr; i++) {
 		const struct tier *tier = policy->tiers.items[i];
 
-		write_head(out, "tier", tier->name);
+		write_head(out, "tier", tier->name, &tier->applied_to);
 		for (size_t j = 0; j < tier->rules.nr; j++) {
 			fprintf(out, "\t%s: ", tier->rules.items[j]->name);
 			write_rule(out, tier->rules.items[j]);
@@ -329,7 +332,7 @@ static void write_profiles(FILE *out, const struct policy *policy)
 	for (size_t i = 0; i < policy->profiles.nr; i++) {
 		const struct profile *profile = policy->profiles.items[i];
 
-		write_head(out, "profile", profile->name);
+		write_head(out, "profile", profile->name, NULL);
 		for (int bit = 0; bit < DFW_PROFILE_BITS; bit++)
 			if (profile->flags_given & 1U << bit)
 				fprintf(out, "\t%s %s\n", word_name(profile_flag_words, bit),

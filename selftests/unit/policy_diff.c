@@ -67,7 +67,8 @@ struct text {
 	char groups[2][160];
 	char rules[MAX_LINES][200];
 	int nr_rules;
-	int second_tier; /* the rule that begins it */
+	int second_tier;      /* the rule that begins it */
+	const char *confined; /* the first tier's applied-to, or "" */
 	bool left_out[MAX_LINES];
 	const char *defaults[2];
 };
@@ -141,6 +142,9 @@ static void make_text(struct text *text)
 	for (int i = 0; i < text->nr_rules; i++)
 		make_rule(text->rules[i]);
 	text->second_tier = (int)below((uint32_t)text->nr_rules + 1);
+	text->confined = below(3)   ? ""
+			 : below(2) ? "applied-to tag app=x"
+				    : "applied-to not vport b";
 	text->defaults[0] = actions[below(3)];
 	text->defaults[1] = actions[below(3)];
 }
@@ -193,8 +197,9 @@ static struct policy *parse(const struct text *text)
 
 	if (!out)
 		abort();
-	fprintf(out, "group g1 %s\ngroup g2 %s\nprofile router { guard-address off }\ntier one {\n",
-		text->groups[0], text->groups[1]);
+	fprintf(out,
+		"group g1 %s\ngroup g2 %s\nprofile router { guard-address off }\ntier one %s {\n",
+		text->groups[0], text->groups[1], text->confined);
 	for (int i = 0; i <= text->nr_rules; i++) {
 		if (i == text->second_tier)
 			fputs("}\ntier two {\n", out);

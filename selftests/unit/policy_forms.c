@@ -35,6 +35,7 @@ static const char everything[] =
 	"  e: allow to fqdn dscp service icmp6 comment \"a clause may follow\"\n"
 	"}\n"
 	"tier empty { }\n"
+	"tier tenant applied-to web, tag a=b, not vport x { r: pass applied-to vport y }\n"
 	"profile default { strict off; guard-ra on; max-flows 100; max-half-open 5; new-per-second "
 	"0\n"
 	"  reject-per-second 0; max-fragments 9; max-learned 1; resync 2m; timeout tcp-established "

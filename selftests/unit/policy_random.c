@@ -97,6 +97,7 @@ static struct {
 	int nr_services;
 	struct rule rules[MAX_TIERS][MAX_RULES];
 	int nr_rules[MAX_TIERS];
+	struct whats confined[MAX_TIERS];
 	int nr_tiers;
 } model;
 
@@ -342,6 +343,8 @@ static void random_model(void)
 		model.services[model.nr_services] = random_items(model.nr_services);
 	model.nr_tiers = 1 + (int)below(MAX_TIERS);
 	for (int tier = 0; tier < model.nr_tiers; tier++) {
+		if (chance(30))
+			model.confined[tier] = random_applied();
 		model.nr_rules[tier] = (int)below(MAX_RULES + 1);
 		for (int i = 0; i < model.nr_rules[tier]; i++)
 			model.rules[tier][i] = random_rule();
@@ -514,7 +517,9 @@ static void write_model(FILE *out)
 	static const char *const actions[] = {"", "allow", "drop", "reject", "pass"};
 
 	for (int tier = 0; tier < model.nr_tiers; tier++) {
-		fprintf(out, "tier t%d {\n", tier);
+		fprintf(out, "tier t%d%s", tier, model.confined[tier].nr ? " applied-to " : "");
+		write_whats(out, &model.confined[tier]);
+		fprintf(out, " {\n");
 		for (int i = 0; i < model.nr_rules[tier]; i++) {
 			const struct rule *rule = &model.rules[tier][i];
 
@@ -751,6 +756,8 @@ static void decide(const struct random_vport *vport, enum dfw_direction directio
 		   const struct policy_packet *packet, char *name, size_t capacity)
 {
 	for (int tier = 0; tier < model.nr_tiers; tier++) {
+		if (!list_means(&model.confined[tier], (struct end){.vport = vport}))
+			continue;
 		for (int i = 0; i < model.nr_rules[tier]; i++) {
 			const struct rule *rule = &model.rules[tier][i];
 

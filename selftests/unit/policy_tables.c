@@ -484,6 +484,27 @@ static void test_errors(void)
 
 		CHECK(world.result == -EINVAL && world.errors.nr == 1);
 	}
+	TEST("a thousand tenants have a tier each, but a vport passes through at most 16")
+	{
+		for (int mine = DFW_MAX_TIERS; mine <= DFW_MAX_TIERS + 1; mine++) {
+			out = open_memstream(&text, &bytes);
+			for (int i = 0; i < 1000; i++)
+				fprintf(out, "tier t%d applied-to vport %s { r: %s }\n", i,
+					i < mine ? "a" : "b", i < mine ? "pass" : "drop");
+			fputs("tier last { r: allow }", out);
+			fclose(out);
+
+			_cleanup_world_ struct world world = world_make(text, vports, 1);
+
+			if (mine > DFW_MAX_TIERS)
+				CHECK(world.result == -EINVAL &&
+				      strstr(world.errors.list[0].text, "more than 16 tiers"));
+			else
+				CHECK_TEXT(decides(&world, 0, DFW_IN, "1.2.3.4", "10.0.0.1", true),
+					   "last/r");
+			free(text);
+		}
+	}
 	TEST("a vport has at most DFW_MAX_RULES rules a direction")
 	{
 		out = open_memstream(&text, &bytes);

@@ -72,6 +72,15 @@ static void test_adding(void)
 		      "x: drop; " NEW "; y: drop in");
 		EDITS("# head\nx: drop\n", ADD(NEW, .before = "x"), "# head\n" NEW "\nx: drop\n");
 	}
+	TEST("a rule goes into a confined tier only if that is named")
+	{
+#define TENANT "tier b applied-to tag x=\"\\\"{\", # {\n vport y {"
+		EDITS("tier a {}\n" TENANT "}", ADD(NEW), "tier a {\n\t" NEW "\n}\n" TENANT "}");
+		EDITS(TENANT "}\ntier a {}", ADD(NEW, .first = true),
+		      TENANT "}\ntier a {\n\t" NEW "\n}");
+		EDITS(TENANT "}", ADD(NEW, .tier = "b"), TENANT "\n\t" NEW "\n}");
+		REFUSES(TENANT "}", ADD(NEW), "every tier is confined");
+	}
 	TEST("untidy texts take a rule: no last newline, CRLF, a byte order mark, empty tiers")
 	{
 		EDITS("x: drop # last", ADD(NEW), "x: drop # last\n" NEW "\n");
