@@ -324,7 +324,8 @@ static const char *tag_text(struct compiler *compiler, const struct tag_expr *ex
 	const char *text;
 
 	if (expr->text)
-		return arena_printf(&compiler->scratch, "%zu:%s", strlen(expr->text), expr->text);
+		return arena_printf(&compiler->scratch, "%zu%c%s", strlen(expr->text),
+				    expr->pattern ? '*' : ':', expr->text);
 	text = arena_printf(&compiler->scratch, "%s(", marks[expr->kind]);
 	for (size_t i = 0; i < expr->children.nr; i++)
 		text = arena_printf(&compiler->scratch, "%s%s,", text,

@@ -33,17 +33,19 @@ static bool means_nobody(struct notes *notes, const struct operand *operand)
 /* Notes each tag that no vport has, even if the rest of the expression matches. */
 static void look_at_tag(struct notes *notes, const struct place *place, const struct tag_expr *tag)
 {
-	char text[2 * MODEL_MAX_NAME + 2], mean[SUGGESTION_TEXT_LEN];
-	struct suggestion suggestion = {.wanted = text};
+	struct suggestion suggestion = {.wanted = tag->text};
+	char mean[SUGGESTION_TEXT_LEN];
 
 	for (size_t i = 0; i < tag->children.nr; i++)
 		look_at_tag(notes, place, tag->children.items[i]);
-	if (tag->kind != TAG_EQUALS && tag->kind != TAG_PRESENT)
+	if (!tag->text ||
+	    vport_bitmaps_any(&notes->vports, &(struct operand){.kind = OPERAND_TAG, .tag = tag}))
 		return;
-	snprintf(text, sizeof(text), "%s%s%s", tag->key, tag->kind == TAG_EQUALS ? "=" : "",
-		 tag->kind == TAG_EQUALS ? tag->value : "");
-	if (table_find_name(&notes->vports.by_tag, text))
+	if (tag->value && !tag->pattern && strpbrk(tag->value, "*?")) {
+		errors_add(notes->errors, place, "no vport has the tag %s; a pattern has no quotes",
+			   tag->text);
 		return;
+	}
 	for (size_t i = 0; i < notes->vports.nr; i++)
 		for (size_t j = 0; j < notes->vports.items[i].nr_tags; j++) {
 			const struct policy_tag *other = &notes->vports.items[i].tags[j];
@@ -52,7 +54,7 @@ static void look_at_tag(struct notes *notes, const struct place *place, const st
 
 			suggestion_offer(&suggestion, tag->kind == TAG_EQUALS ? both : other->key);
 		}
-	errors_add(notes->errors, place, "no vport has the tag %s%s", text,
+	errors_add(notes->errors, place, "no vport has the tag %s%s", tag->text,
 		   suggestion_text(&suggestion, mean));
 }
 

@@ -83,15 +83,32 @@ static uint64_t *vports_of_pattern(struct vport_bitmaps *vports, const char *pat
 	return table_add_name(vports->arena, &vports->patterns, pattern, bits);
 }
 
+/* Whether the vport has a tag that fits the expression, which is no operator. */
+static bool has_tag(const struct policy_vport *vport, const struct tag_expr *expr)
+{
+	for (size_t i = 0; i < vport->nr_tags; i++) {
+		const struct policy_tag *tag = &vport->tags[i];
+
+		if (strcmp(tag->key, expr->key) == 0 &&
+		    (!expr->value || (expr->pattern ? fnmatch(expr->value, tag->value, 0)
+						    : strcmp(expr->value, tag->value)) == 0))
+			return true;
+	}
+	return false;
+}
+
 /* Evaluates the expression a whole word at a time. */
 static uint64_t *vports_of_tag(struct vport_bitmaps *vports, const struct tag_expr *expr)
 {
 	const struct vport_indices *list =
-		expr->text ? table_find_name(&vports->by_tag, expr->text) : NULL;
+		expr->text
+			? table_find_name(&vports->by_tag, expr->pattern ? expr->key : expr->text)
+			: NULL;
 	uint64_t *bits = new_bitmap(vports);
 
 	for (size_t i = 0; list && i < list->nr; i++)
-		bitmap_set(bits, list->items[i]);
+		if (!expr->pattern || has_tag(&vports->items[list->items[i]], expr))
+			bitmap_set(bits, list->items[i]);
 	for (size_t i = 0; i < expr->children.nr; i++) {
 		const uint64_t *child = vports_of_tag(vports, expr->children.items[i]);
 
@@ -167,22 +184,12 @@ bool vport_bitmaps_any(struct vport_bitmaps *vports, const struct operand *opera
 
 /* ---- One vport ------------------------------------------------------------------------------- */
 
-/* A NULL `value` matches any value. */
-static bool has_tag(const struct policy_vport *vport, const char *key, const char *value)
-{
-	for (size_t i = 0; i < vport->nr_tags; i++)
-		if (strcmp(vport->tags[i].key, key) == 0 &&
-		    (!value || strcmp(vport->tags[i].value, value) == 0))
-			return true;
-	return false;
-}
-
 static bool tag_holds(const struct policy_vport *vport, const struct tag_expr *expr)
 {
 	switch (expr->kind) {
 	case TAG_PRESENT:
 	case TAG_EQUALS:
-		return has_tag(vport, expr->key, expr->value);
+		return has_tag(vport, expr);
 	case TAG_NOT:
 		return !tag_holds(vport, expr->children.items[0]);
 	case TAG_AND:

@@ -279,6 +279,24 @@ struct tag_expr *build_tag(struct parser *parser, const struct place *place, con
 	return expr;
 }
 
+struct tag_expr *build_tag_pattern(struct parser *parser, const struct place *place,
+				   const char *key, const char *value)
+{
+	struct tag_expr *expr = build_tag(parser, place, key, value);
+
+	expr->pattern = strpbrk(value, "*?");
+	if (!expr->pattern)
+		return expr;
+	parser->policy->new_word = "wildcards in tags";
+	if (value[strspn(value, ALPHANUMERIC "._-:@/+*?")])
+		parser_error(parser, place,
+			     "the pattern '" SHORT_WORD
+			     "' must be letters, digits and . _ - : @ / + "
+			     "with * for any letters and ? for one; in quotes it is a plain value",
+			     value);
+	return expr;
+}
+
 struct tag_expr *build_tag_not(struct parser *parser, const struct place *place,
 			       struct tag_expr *child)
 {

@@ -29,6 +29,9 @@ void build_pattern(struct parser *parser, const struct place *place, const char 
 
 struct tag_expr *build_tag(struct parser *parser, const struct place *place, const char *key,
 			   const char *value);
+/* Like build_tag(), but '*' and '?' in the value are wildcards. */
+struct tag_expr *build_tag_pattern(struct parser *parser, const struct place *place,
+				   const char *key, const char *value);
 struct tag_expr *build_tag_not(struct parser *parser, const struct place *place,
 			       struct tag_expr *child);
 /* `kind` is TAG_AND or TAG_OR; "a and b and c" is one node with three children. */

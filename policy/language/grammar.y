@@ -255,8 +255,10 @@ tag_unary:
   NOT tag_unary		{ $$ = build_tag_not(PARSER, &@1, $2); }
 | TAG tag_unary		{ $$ = $2; }
 | '(' tag ')'		{ $$ = $2; }
-| TAG_KEY reference	{ $$ = build_tag(PARSER, &@1, $1, $2); }
-| STRING '=' reference	{ $$ = build_tag(PARSER, &@1, $1, $3); }
+| TAG_KEY WORD		{ $$ = build_tag_pattern(PARSER, &@1, $1, $2); }
+| TAG_KEY STRING	{ $$ = build_tag(PARSER, &@1, $1, $2); }
+| STRING '=' WORD	{ $$ = build_tag_pattern(PARSER, &@1, $1, $3); }
+| STRING '=' STRING	{ $$ = build_tag(PARSER, &@1, $1, $3); }
 | reference		{ $$ = build_tag(PARSER, &@1, $1, NULL); }
 ;
 

@@ -213,7 +213,7 @@ static struct tag_expr *read_tag(struct value tag, unsigned int depth)
 		value_error(tag, "a tag expression nests at most %d deep", MODEL_MAX_DEPTH);
 		return NULL;
 	}
-	CHECK_KEYS(tag, "key", "value", "and", "or", "not");
+	CHECK_KEYS(tag, "key", "value", "pattern", "and", "or", "not");
 	for (size_t i = 0; i < ARRAY_SIZE(operators); i++) {
 		struct value operand = member(tag, operators[i].name);
 		struct tag_expr *child;
@@ -228,6 +228,11 @@ static struct tag_expr *read_tag(struct value tag, unsigned int depth)
 		return child ? build_tag_not(tag.parser, &operand.place, child) : NULL;
 	}
 	key = required_string(tag, "key");
+	if (has(tag, "value") && has(tag, "pattern"))
+		value_error(tag, "only one of 'value' and 'pattern' may be given");
+	value = string_of(member(tag, "pattern"));
+	if (key && value)
+		return build_tag_pattern(tag.parser, &tag.place, key, value);
 	value = string_of(member(tag, "value"));
 	return key ? build_tag(tag.parser, &tag.place, key, value) : NULL;
 }

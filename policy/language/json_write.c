@@ -49,7 +49,7 @@ static void put_tag(json_t *parent, const char *key, const struct tag_expr *expr
 	json_t *object = put(parent, key, json_object()), *children;
 
 	put_string(object, "key", expr->key);
-	put_string(object, "value", expr->value);
+	put_string(object, expr->pattern ? "pattern" : "value", expr->value);
 	if (expr->kind == TAG_NOT)
 		put_tag(object, "not", expr->children.items[0]);
 	if (expr->kind != TAG_AND && expr->kind != TAG_OR)

@@ -108,6 +108,10 @@ BLANK   [ \t\r]
 {IP6}("/"{DIGIT}+)?             {
 	return text_token(yyextra, T_ADDRESS, yytext, (size_t)yyleng);
 }
+  /* A key as Kubernetes has them, without a value: "app.kubernetes.io/name". */
+[A-Za-z][A-Za-z0-9_-]*\.{WORD}"/"{KEY} {
+	return text_token(yyextra, T_STRING, yytext, (size_t)yyleng);
+}
 {WORD}":"                       return text_token(yyextra, T_LABEL, yytext, (size_t)yyleng - 1);
 {WORD}                          {
 	const struct word *keyword = source_keyword(yytext);

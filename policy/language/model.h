@@ -57,6 +57,7 @@ struct tag_expr {
 	unsigned int depth;
 	const char *key;
 	const char *value; /* NULL: any */
+	bool pattern;	   /* the value has wildcards */
 	const char *text;  /* "key" or "key=value"; NULL for an operator */
 	LIST_OF(struct tag_expr *) children;
 };

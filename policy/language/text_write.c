@@ -59,7 +59,10 @@ static void write_tag(FILE *out, const struct tag_expr *expr)
 		else
 			write_quoted(out, expr->key);
 		fputc('=', out);
-		write_literal(out, expr->value);
+		if (expr->pattern)
+			fputs(expr->value, out);
+		else
+			write_literal(out, expr->value);
 		break;
 	case TAG_NOT:
 		fputs("not ", out);

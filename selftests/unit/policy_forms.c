@@ -9,6 +9,7 @@ static const char everything[] =
 	"group \"in\" { vport \"db-*\", vport a.b, 10.0.0.0/8, 10.0.0.1, 2001:db8::/32, web }\n"
 	"group odd { tag \"a b\"=\"c \\\"d\\\\\" or (x and not (y or z=\"\")\n)\n, tag not in=1 }\n"
 	"group empty { }\n"
+	"group wild { tag app=d* or app=\"d*\" or \"a b\"=?, tag k8s.io/tier }\n"
 	"group but { not web, ranges, not tag a or b\n not 10.0.0.6-10.0.0.7, not vport x }\n"
 	"group ranges { 10.0.0.5-10.0.0.20, 2001:db8::5-2001:db8::ff }\n"
 	"group dscp { 10.9.0.0/16 }\n"

@@ -31,6 +31,7 @@ struct tag {
 	enum { TAG_PRESENT, TAG_EQUALS, TAG_NOT, TAG_AND, TAG_OR } kind;
 	int key;
 	int value;
+	const char *pattern; /* in place of the value; NULL: none */
 	struct tag *left;
 	struct tag *right;
 };
@@ -116,8 +117,9 @@ static int nr_vports;
 
 static const char *const vport_names[MAX_VPORTS] = {"web-1", "web-2", "db-1", "db-2",
 						    "lb",    "web-x", "a.b",  "d"};
-static const char *const keys[] = {"app", "env"};
-static const char *const values[] = {"web", "db", "test"};
+static const char *const keys[] = {"app", "example.org/tier"};
+static const char *const values[] = {"web", "w*", ""};
+static const char *const value_patterns[] = {"w*", "*", "?*", "??", "*b"};
 static const char *const patterns[] = {"*",    "web-*", "db-?", "web-1", "*-1",
 				       "none", "?",	"*b*",	"w*-?"};
 static const char *const prefixes[] = {
@@ -168,6 +170,8 @@ static struct tag *random_tag(int depth)
 
 	*tag = (struct tag){
 		.kind = below(depth ? 5 : 2), .key = (int)below(2), .value = (int)below(3)};
+	if (chance(30))
+		tag->pattern = value_patterns[below(ARRAY_SIZE(value_patterns))];
 	if (tag->kind >= TAG_NOT)
 		tag->left = random_tag(depth - 1);
 	if (tag->kind >= TAG_AND)
@@ -413,7 +417,8 @@ static void write_tag(FILE *out, const struct tag *tag)
 		fprintf(out, "%s", keys[tag->key]);
 		break;
 	case TAG_EQUALS:
-		fprintf(out, "%s=%s", keys[tag->key], values[tag->value]);
+		fprintf(out, tag->pattern ? "%s=%s" : "%s=\"%s\"", keys[tag->key],
+			tag->pattern ?: values[tag->value]);
 		break;
 	case TAG_NOT:
 		fprintf(out, "not (");
@@ -589,6 +594,9 @@ static bool tag_holds(const struct tag *tag, const struct random_vport *vport)
 	case TAG_PRESENT:
 		return vport->tag_values[tag->key] >= 0;
 	case TAG_EQUALS:
+		if (tag->pattern)
+			return vport->tag_values[tag->key] >= 0 &&
+			       glob(tag->pattern, values[vport->tag_values[tag->key]]);
 		return vport->tag_values[tag->key] == tag->value;
 	case TAG_NOT:
 		return !tag_holds(tag->left, vport);
