@@ -236,7 +236,8 @@ const struct command policy_lint_command = {
 		   "would decide the same; each rule is judged alone, so run the command again "
 		   "after you remove one. conflict: a rule with another action decides a part of "
 		   "it, and neither is an exception of the other. wide: it lets every address in "
-		   "to every service. empty: a group without address or vport.",
+		   "to every service, or it allows all but some vports, which takes in the whole "
+		   "internet. empty: a group without address or vport.",
 	.operation = "policy-lint",
 	.run = run_policy_lint,
 };

@@ -624,6 +624,31 @@ __attribute__((format(printf, 5, 6))) static void add_finding(struct linter *lin
 	va_end(arguments);
 }
 
+/* Whether the end only excludes vports. It then has all addresses that are no vport's. */
+static bool excludes_only_vports(const struct operand_list *list)
+{
+	for (size_t i = 0; i < list->nr; i++) {
+		const struct operand *operand = &list->items[i];
+
+		if (!operand->negated || operand->kind == OPERAND_PREFIX ||
+		    (operand->kind == OPERAND_GROUP && operand->group->has_addresses))
+			return false;
+	}
+	return list->nr > 0;
+}
+
+static void tell_strangers(struct linter *linter, const struct rule *rule, const char *name)
+{
+	for (int in = 1; in >= 0 && rule->action == DFW_ACTION_ALLOW; in--)
+		if (rule->direction != (in ? RULE_OUT : RULE_IN) &&
+		    excludes_only_vports(in ? &rule->from : &rule->to))
+			add_finding(
+				linter, LINT_WIDE, &rule->place, name,
+				"`%s not` takes in the whole internet, not only the other vports: "
+				"write `%s any-vport, not`, or `any, not` if that is meant",
+				in ? "from" : "to", in ? "from" : "to");
+}
+
 static void tell_linted_rule(struct linter *linter, const struct rule_record *record)
 {
 	const struct rule *rule = record->rule;
@@ -665,6 +690,7 @@ static void tell_linted_rule(struct linter *linter, const struct rule_record *re
 			    "neither is an exception of the other, so their order matters",
 			    record->conflict->name,
 			    word_name(action_words, record->conflict->action));
+	tell_strangers(linter, rule, name);
 	if (!record->wide)
 		return;
 	timeline_rows(timeline, 0, rule->id, rows);

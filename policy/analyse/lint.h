@@ -18,7 +18,7 @@ enum lint_kind {
 	LINT_SHADOWED,	/* earlier rules decide all its packets */
 	LINT_REDUNDANT, /* later rules would decide the same without it */
 	LINT_CONFLICT,	/* it overlaps a rule of another action; neither contains the other */
-	LINT_WIDE,	/* it lets every address in to every service */
+	LINT_WIDE,	/* it lets every address in to every service, or strangers by `not` */
 	LINT_EMPTY,	/* a group without members */
 	LINT_KINDS,
 };

@@ -671,6 +671,39 @@ static void test_random(uint64_t seed, size_t pairs)
 		}
 		CHECK(changed > pairs);
 	}
+	TEST("lint says that all but some vports is the whole internet")
+	{
+		static const char *const rules[] = {
+			"allow in from not tag app=x service ssh",
+			"allow to not vport a service ssh",
+			"allow in from any-vport, not tag app=x service ssh",
+			"allow in from any, not tag app=x service ssh",
+			"allow in from tag not app=x service ssh",
+			"allow in to not tag app=x service ssh",
+			"allow in from not 10.0.0.0/8 service ssh",
+			"reject in from not tag app=x service ssh"};
+
+		for (size_t i = 0; i < ARRAY_SIZE(rules); i++) {
+			struct text text = {.groups = {"{}", "{}"},
+					    .nr_rules = 1,
+					    .confined = "",
+					    .defaults = {"drop", "drop"}};
+			struct policy_lint *lint = NULL;
+			struct compiled *compiled;
+			struct policy *policy;
+
+			snprintf(text.rules[0], sizeof(text.rules[0]), "%s", rules[i]);
+			policy = parse(&text);
+			compiled = compile(policy, make_vports(), NR_VPORTS);
+			CHECK(compiled &&
+			      policy_lint(policy, compiled, make_vports(), NR_VPORTS, NULL, 0,
+					  &lint) == 0 &&
+			      found(lint, LINT_WIDE, 0) == (i < 2));
+			policy_lint_free(lint);
+			compiled_free(compiled);
+			policy_free(policy);
+		}
+	}
 	TEST("a rule is shadowed when it decides no packet, redundant when none changes without it")
 	{
 		for (size_t i = 0; i < pairs; i++) {
