@@ -95,7 +95,7 @@ bool end_is_mixed(const struct compiler *compiler, const struct operand_list *li
 	return false;
 }
 
-/* Collects the operands that decide what a mixed end means for a vport's own addresses. */
+/* Collects the operands on which the meaning of a mixed end for own addresses depends. */
 static void note_telling(struct compiler *compiler, const struct operand_list *list, bool *seen)
 {
 	for (size_t i = 0; i < list->nr; i++) {

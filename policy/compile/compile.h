@@ -168,7 +168,7 @@ struct compiler {
 	struct hash_table address_set_by_key;
 	struct derived_sets derived;
 	struct hash_table derived_by_role;
-	/* Vports share a list only if each of these means all of them or none, see end_is_mixed(). */
+	/* Vports share a list only if each of these means all or none, see end_is_mixed(). */
 	LIST_OF(const struct operand *) telling;
 	unsigned char *known;	       /* for query_vport() */
 	struct compiled_group *groups; /* by index */

@@ -70,7 +70,7 @@ static bool group_holds(const struct prefix_query *one, const struct group *grou
 	return answers->holds[whole] = holds;
 }
 
-/* Sets holds[i] if groups[i] holds the query's vport or a part of a prefix. Returns 0 or -ENOMEM. */
+/* Sets holds[i] if groups[i] has the vport or a part of a prefix. Returns 0 or -ENOMEM. */
 static int ask_groups(const struct policy *policy, const struct group_query *query,
 		      const struct group *const *groups, size_t nr, bool *holds)
 {

@@ -40,7 +40,7 @@ struct what {
 	enum { ANY, ANY_VPORT, PREFIX, VPORT, TAG, GROUP, RANGE } kind;
 	bool negated;
 	struct dfw_addr address;
-	struct dfw_addr last; /* of a range */
+	struct dfw_addr last; /* RANGE: its end */
 	uint32_t bits;
 	const char *pattern;
 	struct tag *tag;
