@@ -65,7 +65,7 @@ int dfw_judge(struct __sk_buff *skb)
 	p = packet_enter(PACKET_INDEX_SWEEP, DFW_IN, config->slot);
 	if (!p)
 		return verdict.word;
-	if (flow_is_over(flow))
+	if (flow_is_over(flow) || dfw_vport_monitors(config, p->now_ns))
 		return 0;
 	packet_clear(p);
 	p->key = request->query.entry.key;

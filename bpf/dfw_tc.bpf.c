@@ -22,6 +22,7 @@
 #include "parse.h"
 #include "lane.h"
 #include "helpers.h"
+#include "monitor.h"
 #include "path.h"
 #include "reject.h"
 #include "stateless.h"
@@ -227,14 +228,16 @@ DFW_STEP int decide_new(struct packet *p, const struct dfw_vport_config *config)
 
 /* Makes the packet look like the connection's first one. Returns STEP_GO_ON or a reason to
  * drop. */
-DFW_STEP int adopt(struct packet *p)
+DFW_STEP int adopt(struct packet *p, const struct dfw_vport_config *config)
 {
 	bool by_vm, by_other;
 
-	if (!p || !vport_adopts(p) || p->flags & PACKET_STALE ||
-	    p->tcp_flags & (TCP_SYN | TCP_RST) ||
-	    tombstone_next_incarnation(vport_config(p->slot, p->bank), &p->key))
+	if (!p || !config || !(vport_adopts(p) || dfw_vport_monitors(config, p->now_ns)) ||
+	    p->flags & PACKET_STALE || p->tcp_flags & (TCP_SYN | TCP_RST) ||
+	    tombstone_next_incarnation(config, &p->key))
 		return DFW_REASON_TCP_NO_FLOW;
+	if (!vport_adopts(p))
+		p->would_drop = DFW_REASON_TCP_NO_FLOW;
 	by_vm = p->key.local_port >= CALLER_PORTS;
 	by_other = p->key.remote_port >= CALLER_PORTS;
 	packet_view_from(p, by_vm == by_other ? p->direction : by_vm ? DFW_OUT : DFW_IN);
@@ -271,9 +274,11 @@ static __always_inline int begin_new(context_t *ctx, struct packet *p,
 	packet_read_fields(ctx, p);
 	result = flow_may_begin(ctx, p);
 	if (unlikely(result == DFW_REASON_TCP_NO_FLOW))
-		result = stateless_allows(p) ? STEP_PASS : adopt(p);
+		result = stateless_allows(p) ? STEP_PASS : adopt(p, config);
 	if (result == STEP_GO_ON)
 		result = decide_new(p, config);
+	if (result > STEP_PASS && unlikely(config->flags & DFW_VPORT_MONITOR))
+		result = monitor_admit(p, config, result);
 	if (result == STEP_GO_ON || p->adopted)
 		result = end_new(ctx, p, config, result);
 	if (result > STEP_PASS && vport_learns(config))
@@ -295,6 +300,7 @@ static __always_inline void begin_upgrading(context_t *ctx, struct packet *p,
 	    !flow_expired(config, &entry->flow, p->now_ns) && track(p, entry) == STEP_PASS)
 		return;
 	begin_new(ctx, p, config);
+	p->would_drop = DFW_REASON_PASSED;
 	if (p->new_flows)
 		return;
 	p->rule = rule;
@@ -611,14 +617,19 @@ static __always_inline int handle_fully(context_t *ctx, struct packet *p,
 	int result = p->parsed == STEP_GO_ON ? decide_packet(ctx, p, config) : p->parsed, action;
 	__u32 reason = result < 0 ? DFW_REASON_INTERNAL : result;
 
-	if (unlikely(config->flags & DFW_VPORT_JOINING))
-		return TC_ACT_UNSPEC;
-	action = reason == DFW_REASON_PASSED ? TC_ACT_UNSPEC : TC_ACT_SHOT;
+	if (unlikely(config->flags & (DFW_VPORT_JOINING | DFW_VPORT_MONITOR))) {
+		if (config->flags & DFW_VPORT_JOINING)
+			return TC_ACT_UNSPEC;
+		reason = monitor_spare(p, config, reason) ?: reason;
+	}
 	count_rule(p, config);
 	if (unlikely(p->wanted))
 		event_wanted(ctx, p, reason);
 	else if (reason != DFW_REASON_PASSED)
 		event_decision(ctx, p, DFW_EVENT_DROP, reason);
+	if (unlikely(p->would_drop))
+		reason = DFW_REASON_PASSED;
+	action = reason == DFW_REASON_PASSED ? TC_ACT_UNSPEC : TC_ACT_SHOT;
 	if (unlikely(reason == DFW_REASON_REJECTED))
 		action = reject(ctx, p, config, &reason);
 	else if (unlikely(reason == DFW_REASON_SYN_CHALLENGE))

@@ -419,7 +419,7 @@ static __always_inline struct lane_ruling lane_judge(context_t *ctx, struct pack
 		    ? dhcp_ports(p)
 		    : (p->tcp_flags & (TCP_SYN | TCP_ACK | TCP_RST)) != TCP_SYN)
 		return ruling;
-	if (config->flags & (DFW_VPORT_NAMES | DFW_VPORT_STAGED_POLICY))
+	if (config->flags & (DFW_VPORT_NAMES | DFW_VPORT_STAGED_POLICY | DFW_VPORT_MONITOR))
 		return ruling;
 	own = local_is_own(p, config);
 	/* See claim_called. */
@@ -452,6 +452,7 @@ static __always_inline bool lane_refuse(context_t *ctx, struct packet *p,
 	p->rule_slot = ruling->slot;
 	p->rule_direction = p->direction;
 	p->new_flows = 0;
+	p->would_drop = DFW_REASON_PASSED;
 	count_rule(p, config);
 	if (ruling->reason == DFW_REASON_SYN_CHALLENGE) {
 		__u32 challenge = p->challenge;

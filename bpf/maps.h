@@ -206,6 +206,14 @@ struct {
 } rule_flows SEC(".maps");
 
 struct {
+	__uint(type, BPF_MAP_TYPE_HASH);
+	__uint(max_entries, DFW_MAX_VPORTS *DFW_DIRECTIONS);
+	__uint(map_flags, BPF_F_NO_PREALLOC);
+	__type(key, __u32);
+	__type(value, struct dfw_direction_counters);
+} would_drops SEC(".maps");
+
+struct {
 	__uint(type, BPF_MAP_TYPE_RINGBUF);
 	__uint(max_entries, DFW_EVENTS_BYTES);
 } events SEC(".maps");

@@ -326,7 +326,7 @@ DFW_STEP int flow_begin(struct packet *p, const struct dfw_vport_config *config)
 	flow->created_cs = p->now_ns / DFW_NS_PER_CS;
 	flow->rule = p->rule;
 	flow->rule_slot = p->rule_slot;
-	flow->on_change = p->on_change;
+	flow->on_change = p->would_drop ? DFW_ON_CHANGE_MONITORED : p->on_change;
 	flow->initiator = p->direction;
 	flow->flags = p->helper << DFW_FLOW_HELPER_SHIFT;
 	flow->legs[from & 1].packets = p->segments;
@@ -608,7 +608,7 @@ static __always_inline int flow_take_rule(struct packet *p, struct dfw_flow_entr
 			flow_changes_rule(p, flow, info->id, info->max_flows);
 		flow->rule = info->id;
 		flow->rule_slot = slot;
-		flow->on_change = info->on_change;
+		flow->on_change = p->on_change;
 		if (helper != flow_helper(flow))
 			flow_read_text(flow, helper);
 		flow->flags = (flow->flags & ~DFW_FLOW_HELPER) | helper << DFW_FLOW_HELPER_SHIFT;
@@ -618,6 +618,17 @@ static __always_inline int flow_take_rule(struct packet *p, struct dfw_flow_entr
 	}
 	flow_unlock(entry);
 	return STEP_PASS;
+}
+
+/* In monitor mode a flow outlives a rule that denies it. Each such rule records it once. */
+static __always_inline void revalidate_spare(struct packet *p, const struct dfw_flow *flow,
+					     int reason)
+{
+	if (flow->on_change == DFW_ON_CHANGE_MONITORED && flow->rule == p->rule)
+		p->log = 0;
+	else
+		p->would_drop = reason;
+	p->on_change = DFW_ON_CHANGE_MONITORED;
 }
 
 /* Applies the rule at `slot`. Returns PASSED if the flow stays, stamped; TRACK_RETRY if it is gone
@@ -656,6 +667,12 @@ DFW_STEP int revalidate_end(struct packet *p, struct dfw_flow_entry *entry, int 
 	p->action = info->action;
 	p->log = info->flags & DFW_RULE_LOG;
 	reason = revalidate_verdict(&p->key, config, flow, info, &helper, &port);
+	p->on_change = info->on_change;
+	if (reason > STEP_PASS && dfw_vport_monitors(config, p->now_ns)) {
+		revalidate_spare(p, flow, reason);
+		helper = DFW_HELPER_NONE;
+		reason = STEP_PASS;
+	}
 	if (reason == STEP_PASS)
 		return flow_take_rule(p, entry, info,
 				      asker == flow->initiator ? slot : NO_RULE_SLOT, helper, port);

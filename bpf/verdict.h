@@ -185,6 +185,7 @@ static __always_inline void event_describe_flow(struct dfw_event *event,
 	event->state = flow->state;
 	event->initiator = flow->initiator;
 	event->rule = flow->rule;
+	event->would_drop = flow->on_change == DFW_ON_CHANGE_MONITORED;
 	event->created_cs = flow->created_cs;
 	event->last_seen_cs = flow->last_seen_ns / DFW_NS_PER_CS;
 	for (int leg = 0; leg < DFW_LEGS; leg++) {
@@ -252,6 +253,7 @@ static __always_inline int event_frame(context_t *ctx, struct packet *p, __u32 t
 	__builtin_memset(record, 0, sizeof(*record));
 	event_describe(&record->event, p, type, reason);
 	record->event.suppressed = suppressed;
+	record->event.would_drop = !!p->would_drop;
 	event_capture(record, ctx);
 	/* Not p->source_mac: the lane has not read it. */
 	__builtin_memcpy(record->event.mac, record->frame + sizeof(record->event.mac),

@@ -45,6 +45,7 @@ bool exported_flow_read(const json_t *event, struct exported_flow *flow)
 		.reason = json_text_or(event, "reason", ""),
 		.active = strcmp(name, "flow-active") == 0,
 		.denied = strncmp(name, "flow-", 5) != 0,
+		.would_drop = json_is_true(json_object_get(event, "would_drop")),
 		.to_vm = strcmp(json_text_or(event, "direction", ""), direction_name(DFW_IN)) == 0,
 		.start_ms = time - json_number(event, "age_ms"),
 		.end_ms = time - json_number(event, "idle_ms"),

@@ -15,8 +15,9 @@ struct exported_flow {
 	const char *rule; /* "": none was asked */
 	const char *reason;
 	bool denied;
-	bool active; /* still active; the counters are those since the last report */
-	bool to_vm;  /* direction of the first packet */
+	bool would_drop; /* it has passed only because of monitor mode */
+	bool active;	 /* still active; the counters are those since the last report */
+	bool to_vm;	 /* direction of the first packet */
 	uint8_t protocol;
 	uint8_t icmp_type; /* the type of the request */
 	uint16_t vlan;

@@ -23,6 +23,7 @@ enum {
 	STATUS_DROPPED = 128,
 	EVENT_DELETED = 2,
 	EVENT_DENIED = 3,
+	EVENT_ALERT = 4,
 	EVENT_UPDATE = 5,
 	END_ACTIVE_TIMEOUT = 2,
 	END_DETECTED = 3,
@@ -179,6 +180,7 @@ static uint32_t ip4_of(const struct dfw_addr *address)
 static void fill_record(struct ipfix_record *record, const struct exported_flow *flow, int leg)
 {
 	const bool reply = leg == DFW_REPLY;
+	const bool dropped = flow->denied && !flow->would_drop;
 	const struct dfw_addr *source = reply ? &flow->destination : &flow->source;
 	const struct dfw_addr *destination = reply ? &flow->source : &flow->destination;
 	/* A reply's type follows that of its request, but for IPv4's echo. */
@@ -198,11 +200,12 @@ static void fill_record(struct ipfix_record *record, const struct exported_flow 
 		.icmp6 = (uint16_t)(icmp << 8),
 		.vlan = flow->vlan,
 		.protocol = flow->protocol,
-		.end_reason = flow->denied   ? END_FORCED
+		.end_reason = dropped	     ? END_FORCED
 			      : flow->active ? END_ACTIVE_TIMEOUT
 					     : END_DETECTED,
-		.status = flow->denied ? STATUS_DROPPED : STATUS_FORWARDED,
-		.event = flow->denied	? EVENT_DENIED
+		.status = dropped ? STATUS_DROPPED : STATUS_FORWARDED,
+		.event = dropped	? EVENT_DENIED
+			 : flow->denied ? EVENT_ALERT
 			 : flow->active ? EVENT_UPDATE
 					: EVENT_DELETED,
 		.direction = flow->to_vm != reply,

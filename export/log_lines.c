@@ -47,7 +47,9 @@ static void write_line(const struct exported_flow *flow, FILE *out)
 	if (flow->protocol == IPPROTO_ICMP || flow->protocol == IPPROTO_ICMPV6)
 		fprintf(out, " TYPE=%u", flow->icmp_type);
 	fprintf(out, " REASON=%s RULE=\"%s\"", flow->reason, flow->rule);
-	if (flow->to_vm && (tcp || udp))
+	if (flow->would_drop)
+		fputs(" WOULD_DROP", out);
+	else if (flow->to_vm && (tcp || udp))
 		fprintf(out, " %s/%s Port: %u %s Blocked", source, source, flow->destination_port,
 			protocol);
 }
@@ -57,8 +59,9 @@ static void write_syslog(const struct target *target, const struct exported_flow
 	char time[EVENT_TIME_LEN];
 
 	fprintf(out,
-		"<%d>1 %s %s dfw - drop [origin software=\"dfw\" swVersion=\"" DFW_VERSION "\"] ",
-		PRIORITY, event_time(flow->end_ms * 1000, time), target->host);
+		"<%d>1 %s %s dfw - %s [origin software=\"dfw\" swVersion=\"" DFW_VERSION "\"] ",
+		PRIORITY, event_time(flow->end_ms * 1000, time), target->host,
+		flow->would_drop ? "would-drop" : "drop");
 	write_line(flow, out);
 }
 
@@ -76,6 +79,8 @@ static void write_journal(const struct target *target, const struct exported_flo
 		flow->rule, protocol_name(flow->protocol, protocol),
 		addr_format(&flow->source, source), flow->source_port,
 		addr_format(&flow->destination, destination), flow->destination_port);
+	if (flow->would_drop)
+		fputs("DFW_WOULD_DROP=1\n", out);
 }
 
 /* ---- Sending --------------------------------------------------------------------------------- */

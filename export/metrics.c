@@ -30,6 +30,7 @@
 enum family {
 	ATTACHED,
 	ENFORCED,
+	MONITORING,
 	OPEN,
 	FLOWS,
 	FLOWS_LIMIT,
@@ -37,6 +38,7 @@ enum family {
 	PACKETS,
 	BYTES,
 	DROPS,
+	WOULD_DROPS,
 	FAMILIES
 };
 
@@ -49,7 +51,9 @@ static const struct {
 		      "Whether dfw is attached to the vport's device; a stopped VM has no device."},
 	[ENFORCED] = {"dfw_vport_enforced", "gauge",
 		      "Whether the policy decides at the device. If not, an attached vport drops "
-		      "everything."},
+		      "everything, or is in monitor mode."},
+	[MONITORING] = {"dfw_vport_monitoring", "gauge",
+			"Whether the vport is in monitor mode, and so drops nothing."},
 	[OPEN] = {"dfw_vport_open", "gauge",
 		  "Whether frames pass the vport's device without a verdict."},
 	[FLOWS] = {"dfw_vport_flows", "gauge", "Confirmed flows in the table of the vport."},
@@ -62,6 +66,8 @@ static const struct {
 	[BYTES] = {"dfw_vport_passed_bytes_total", "counter", "Bytes of IP packets that passed."},
 	[DROPS] = {"dfw_vport_dropped_packets_total", "counter",
 		   "Dropped packets by reason; dfwctl(8) explains the reasons."},
+	[WOULD_DROPS] = {"dfw_vport_would_drop_packets_total", "counter",
+			 "Passed packets that would have been dropped, but for monitor mode."},
 };
 
 struct samples {
@@ -81,36 +87,48 @@ static void add_sample(struct samples *samples, enum family family, const char *
 					   reason ? "\",reason=\"" : "", reason ?: "", value));
 }
 
+/* Adds only the reasons that have occurred. */
+static void sample_reasons(struct samples *samples, enum family family, const char *direction,
+			   const struct dfw_direction_counters *counters)
+{
+	const struct dfw_reason_counter *each = (const void *)counters;
+
+	for (int k = DFW_REASON_PASSED + 1; k < DFW_REASON_COUNT; k++)
+		if (each[k].packets)
+			add_sample(samples, family, direction, reason_name(k),
+				   (int64_t)each[k].packets);
+}
+
 static int sample_vport(const struct shown_vport *vport, void *data)
 {
 	const struct dfw_vport_state *state = &vport->view.state;
 	const uint32_t flags = vport->view.config.flags & (DFW_VPORT_READY | DFW_VPORT_HELD);
 	const bool filtered = vport->device.state == DEVICE_FILTERED;
-	struct dfw_direction_counters counters[DFW_DIRECTIONS];
+	struct dfw_direction_counters counters[DFW_DIRECTIONS], spared[DFW_DIRECTIONS];
+	const bool monitoring = vport_is_monitoring(vport);
 	struct samples *samples = data;
-	int r = view_counters(samples->instance, vport->name, counters);
+	int r = view_counters(samples->instance, vport->name, counters)
+			?: view_would_drops(samples->instance, vport->view.config.slot, spared);
 
 	if (r < 0)
 		return r == -ENOENT ? 0 : r;
 	samples->vport = vport->name;
 	add_sample(samples, ATTACHED, NULL, NULL,
 		   filtered || vport->device.state == DEVICE_BLOCKED);
-	add_sample(samples, ENFORCED, NULL, NULL, filtered && flags == DFW_VPORT_READY);
+	add_sample(samples, ENFORCED, NULL, NULL,
+		   filtered && flags == DFW_VPORT_READY && !monitoring);
+	add_sample(samples, MONITORING, NULL, NULL, monitoring);
 	add_sample(samples, OPEN, NULL, open_reason_name(vport->device.open), !!vport->device.open);
 	add_sample(samples, FLOWS, NULL, NULL, (int64_t)(state->flows - state->over));
 	add_sample(samples, FLOWS_LIMIT, NULL, NULL, vport->view.config.profile.max_flows);
 	add_sample(samples, UNREPORTED, NULL, NULL, (int64_t)state->flows_unreported);
 	for (unsigned int i = 0; i < DFW_DIRECTIONS; i++) {
-		const struct dfw_reason_counter *each = (const void *)&counters[i];
 		const char *direction = direction_name(i);
 
 		add_sample(samples, PACKETS, direction, NULL, (int64_t)counters[i].passed.packets);
 		add_sample(samples, BYTES, direction, NULL, (int64_t)counters[i].passed.bytes);
-		/* Only the reasons that have occurred. */
-		for (int k = DFW_REASON_PASSED + 1; k < DFW_REASON_COUNT; k++)
-			if (each[k].packets)
-				add_sample(samples, DROPS, direction, reason_name(k),
-					   (int64_t)each[k].packets);
+		sample_reasons(samples, DROPS, direction, &counters[i]);
+		sample_reasons(samples, WOULD_DROPS, direction, &spared[i]);
 	}
 	return 0;
 }

@@ -296,8 +296,11 @@ bool next_value(struct reader *reader, uint8_t *number, struct reader *value);
  * that are not listed here. */
 enum vport_number {
 	VPORT_NAME = 1,
-	VPORT_STATE = 6,   /* one byte, enum vport_state_bit */
-	VPORT_SHARE = 10,  /* as in <vport.h>: members of a share group find each other by it */
+	VPORT_STATE = 6,  /* one byte, enum vport_state_bit */
+	VPORT_SHARE = 10, /* as in <vport.h>: members of a share group find each other by it */
+	/* In monitor mode: one byte, the VPORT_READY that VPORT_STATE then lacks. So a host that
+	 * skips this does not show the vport as enforcing. */
+	VPORT_MONITORING = 14,
 	VPORT_VACANT = 20, /* no bytes: the VM has ended, so the addresses are in doubt (A2) */
 };
 
@@ -327,9 +330,10 @@ bool vport_is_held(struct slice value);
 int vport_text(struct slice value, uint8_t number, char text[WIRE_TEXT_LEN]);
 
 enum host_feature {
-	HOST_MANY_VLANS = 1 << 0,    /* reads vports with more than VLANS_FEW VLANs */
-	HOST_QUARANTINES = 1 << 1,   /* enforces the tag POLICY_QUARANTINE */
-	HOST_KEEPS_DEVICES = 1 << 2, /* a higher epoch does not open its VMs (O1, O2) */
+	HOST_MANY_VLANS = 1 << 0,	  /* reads vports with more than VLANS_FEW VLANs */
+	HOST_QUARANTINES = 1 << 1,	  /* enforces the tag POLICY_QUARANTINE */
+	HOST_KEEPS_DEVICES = 1 << 2,	  /* a higher epoch does not open its VMs (O1, O2) */
+	HOST_MONITORS = HOST_QUARANTINES, /* knows monitor mode, which came in the same release */
 };
 
 struct host_info {

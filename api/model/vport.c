@@ -123,6 +123,19 @@ static int read_share(const json_t *json, void *cell)
 	return 0;
 }
 
+/* Reads a vport's mode, which may be empty. */
+static int read_spec_mode(const json_t *json, void *cell)
+{
+	const char *mode = json_string_value(json);
+
+	if (!mode ||
+	    (mode[0] && strcmp(mode, MODE_MONITOR) != 0 && strcmp(mode, MODE_ENFORCE) != 0))
+		return wrong("mode \"%s\": must be " MODE_MONITOR " or " MODE_ENFORCE,
+			     mode ? mode : "");
+	strcpy(cell, mode);
+	return 0;
+}
+
 /* Returns a member that is a text. */
 static json_t *text_json(const void *text)
 {
@@ -235,6 +248,7 @@ static json_t *spec_vlans_json(const void *vlans)
 static const struct vport_kind kind_device = {.read = read_device, .json = text_json};
 static const struct vport_kind kind_profile = {.read = read_spec_profile, .json = text_json};
 static const struct vport_kind kind_share = {.read = read_share, .json = text_json};
+static const struct vport_kind kind_mode = {.read = read_spec_mode, .json = text_json};
 static const struct vport_kind kind_mac = {
 	.noun = "mac",
 	.plural = "MACs",
@@ -680,6 +694,18 @@ int spec_set_profile(struct vport_spec *spec, const char *profile)
 	_cleanup_json_ json_t *json = json_string(profile);
 
 	return read_spec_profile(json, spec->profile);
+}
+
+void spec_take_profile(const struct vport_spec *spec, const struct dfw_profile *profile,
+		       struct dfw_vport_config *config)
+{
+	const bool monitors = spec->mode[0] ? strcmp(spec->mode, MODE_MONITOR) == 0
+					    : profile->flags & DFW_PROFILE_MONITOR;
+
+	config->profile = *profile;
+	config->flags &= ~(uint32_t)DFW_VPORT_MONITOR;
+	if (monitors && !spec_is_quarantined(spec))
+		config->flags |= DFW_VPORT_MONITOR;
 }
 
 /* Returns the field's value. The field without a kind has the tags. */

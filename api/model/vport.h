@@ -29,6 +29,8 @@
 #define SPEC_TAG_BYTES	 256 /* the size of a key or value, with the NUL */
 #define SPEC_PROFILE_LEN 64
 #define DEFAULT_PROFILE	 "default"
+#define MODE_MONITOR	 "monitor"
+#define MODE_ENFORCE	 "enforce"
 
 /*
  * The fields that an operator sets. TEXT: a char array. LIST: an array, with its length in
@@ -55,7 +57,9 @@
 	TEXT(profile, profile, "profile", 5, "--profile", "P", PROFILE, false,               \
 	     "the vport's profile in the policy (\"default\")")                              \
 	TEXT(share, share, "share", 10, "--share", "GROUP", NOTHING, false,                  \
-	     "in a cluster: the vport's share group; '' for none")
+	     "in a cluster: the vport's share group; '' for none")                           \
+	TEXT(mode, mode, "mode", 12, "--mode", "MODE", NOTHING, false,                       \
+	     "monitor: record drops, but drop nothing; enforce; '': as the profile says")
 
 /* An address, or a prefix. */
 struct vport_address {
@@ -85,7 +89,8 @@ struct vport_spec {
 	struct policy_tag tags[SPEC_TAGS]; /* malloc'd strings */
 	size_t nr_tags;
 	char profile[SPEC_PROFILE_LEN];
-	char share[DFW_VPORT_NAME_LEN]; /* its share group, "": none */
+	char share[DFW_VPORT_NAME_LEN];	 /* its share group, "": none */
+	char mode[sizeof(MODE_MONITOR)]; /* MODE_MONITOR, MODE_ENFORCE, or "": by the profile */
 	uint8_t uuid[16];
 	uint64_t epoch;
 	bool arriving; /* made for an unfinished move; denies until the move ends */
@@ -130,6 +135,9 @@ int spec_add_tag(struct vport_spec *spec, const char *key, const char *value);
 bool spec_is_quarantined(const struct vport_spec *spec);
 /* Adds or removes that tag. spec_read() never removes it. Returns as spec_add_tag(). */
 int spec_quarantine(struct vport_spec *spec, bool on);
+/* Gives the config the profile, and the flags that depend on both the profile and the spec. */
+void spec_take_profile(const struct vport_spec *spec, const struct dfw_profile *profile,
+		       struct dfw_vport_config *config);
 /* -EINVAL, by fail(): no profile can have that name. */
 int spec_set_profile(struct vport_spec *spec, const char *profile);
 

@@ -133,6 +133,7 @@ static const struct field drop_fields[] = {
 	{"suppressed", IS_INTEGER, "number of earlier drops that came too fast to be recorded"},
 	{"harmless", IS_BOOLEAN,
 	 "true: it is part of IPv6's start-up, and listed only by --all or --reason"},
+	{"would_drop", IS_BOOLEAN, "only if the packet has passed, because of monitor mode"},
 	{"frame_bytes", IS_INTEGER, "length of the frame"},
 	{"frame", IS_STRING,
 	 "its first bytes, in hexadecimal; empty for another host's drop, unless this host is an "

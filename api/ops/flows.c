@@ -400,6 +400,7 @@ static const struct field flow_fields[] = {
 	{"vlan", IS_INTEGER, "VLAN id; only for tagged frames"},
 	{"fields", IS_OBJECT,
 	 "the match fields of its first packet, such as dscp; missing if unknown"},
+	{"would_drop", IS_BOOLEAN, "only in a flow that would be dropped, but for monitor mode"},
 	{"helper", IS_STRING,
 	 "the flow's helper, for a protocol that sends its data on another port: \"tftp\", "
 	 "\"ftp\", \"ftp-active\", \"sip\", \"sip-stream\" or \"sip-answer\"; missing for other "

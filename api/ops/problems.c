@@ -76,6 +76,9 @@ void judge_devices(struct findings at, const json_t *status)
 	json_array_foreach (json_object_get(status, "held"), i, one)
 		add_problem(about(at, one, "vport"), PROBLEM_VPORT_BLOCKED,
 			    "it denies everything: %s", json_text_or(one, "why", "?"));
+	json_array_foreach (json_object_get(status, "monitoring"), i, one)
+		add_problem((struct findings){at.list, at.host, json_string_value(one) ?: "?"},
+			    PROBLEM_VPORT_MONITORING, "it is in monitor mode, and drops nothing");
 	json_array_foreach (json_object_get(status, "unguarded"), i, one)
 		if (!json_is_true(json_object_get(one, "shut")))
 			add_problem(about(at, one, "device"), PROBLEM_UNGUARDED,

@@ -19,6 +19,9 @@
 	X(VPORT_BLOCKED, "vport-blocked", false, \
 	  "`dfwctl vport show VPORT` and dfwd's log say why; `dfwctl migrate status VPORT` " \
 	  "shows a migration") \
+	X(VPORT_MONITORING, "vport-monitoring", false, \
+	  "look at `dfwctl drops`, and end monitor mode with `dfwctl vport set VPORT --mode " \
+	  "enforce`") \
 	X(UNGUARDED, "unguarded", false, \
 	  "add a vport, or block such devices with `dfwctl bridge guard` or `routed guard`") \
 	X(GUARD, "guard", false, \
@@ -102,8 +105,8 @@ void judge_uplink(struct findings at, const json_t *uplink);
 /* Returns the problems of this host by its `status`, as an array of PROBLEM_FIELDS. With `cluster`,
  * it asks dfwsyncd and adds those of the cluster. NULL: no memory. */
 json_t *problems_find(const char *instance, const json_t *status, bool cluster);
-/* Sets "attached", "open" and "shut" of a status from the devices themselves, and "quarantined".
- * Returns as in view.h. */
+/* Sets "attached", "open" and "shut" of a status from the devices themselves, "quarantined" and
+ * "monitoring". Returns as in view.h. */
 int status_read_back(const char *instance, json_t *status);
 /* Returns an array with a sentence for each secret of the instance that other users can read. */
 json_t *secrets_readable(const char *instance);

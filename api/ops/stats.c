@@ -10,38 +10,53 @@ static json_t *counter_json(const struct dfw_reason_counter *counter)
 			 (json_int_t)counter->bytes);
 }
 
-/* Returns "in" or "out" of the result. Reasons for which nothing was dropped are left out. */
-static json_t *direction_json(const struct dfw_direction_counters *counters)
+/* Lists the reasons that have occurred, and adds them to *drops. */
+static json_t *reasons_json(const struct dfw_direction_counters *counters,
+			    struct dfw_reason_counter *drops)
 {
 	const struct dfw_reason_counter *each = (const void *)counters;
-	struct dfw_reason_counter drops = {};
 	json_t *reasons = json_array();
 
 	for (int i = DFW_REASON_PASSED + 1; i < DFW_REASON_COUNT; i++) {
 		if (!each[i].packets)
 			continue;
-		drops.packets += each[i].packets;
-		drops.bytes += each[i].bytes;
+		drops->packets += each[i].packets;
+		drops->bytes += each[i].bytes;
 		json_array_append_new(reasons,
 				      json_pack("{s:s, s:I, s:I}", "reason", reason_name(i),
 						"packets", (json_int_t)each[i].packets, "bytes",
 						(json_int_t)each[i].bytes));
 	}
-	return json_pack("{s:o, s:o, s:o}", "passed", counter_json(&counters->passed), "dropped",
-			 counter_json(&drops), "reasons", reasons);
+	return reasons;
+}
+
+/* Returns "in" or "out" of the result. `spared` has the counts of monitor mode. */
+static json_t *direction_json(const struct dfw_direction_counters *counters,
+			      const struct dfw_direction_counters *spared)
+{
+	struct dfw_reason_counter drops = {}, would = {};
+	json_t *reasons = reasons_json(counters, &drops);
+	_cleanup_json_ json_t *would_drop = reasons_json(spared, &would);
+
+	return json_pack("{s:o, s:o, s:o, s:O*}", "passed", counter_json(&counters->passed),
+			 "dropped", counter_json(&drops), "reasons", reasons, "would_drop",
+			 would.packets ? would_drop : NULL);
 }
 
 /* Appends the vport's counters to the array `list`. */
 static int add_vport_stats(const char *instance, const char *vport, void *list)
 {
-	struct dfw_direction_counters counters[DFW_DIRECTIONS];
-	int r = view_counters(instance, vport, counters);
+	struct dfw_direction_counters counters[DFW_DIRECTIONS], spared[DFW_DIRECTIONS];
+	struct view_vport view;
+	int r = view_counters(instance, vport, counters) ?: view_vport(instance, vport, &view)
+		?: view_would_drops(instance, view.config.slot, spared);
 
 	if (r < 0)
 		return r;
-	r = json_array_append_new(list, json_pack("{s:s, s:o, s:o}", "vport", vport, "in",
-						  direction_json(&counters[DFW_IN]), "out",
-						  direction_json(&counters[DFW_OUT])));
+	r = json_array_append_new(
+		list, json_pack("{s:s, s:o, s:o}", "vport", vport, "in",
+				direction_json(&counters[DFW_IN], &spared[DFW_IN]), "out",
+				direction_json(&counters[DFW_OUT], &spared[DFW_OUT])));
 	return r < 0 ? -ENOMEM : 0;
 }
 
@@ -118,6 +133,12 @@ static const struct field stats_fields[] = {
 	{"in.reasons[].reason", IS_STRING, "name of the reason, see REASONS"},
 	{"in.reasons[].packets", IS_INTEGER, "packets dropped for this reason"},
 	{"in.reasons[].bytes", IS_INTEGER, "their IP bytes"},
+	{"in.would_drop", IS_ARRAY,
+	 "like reasons, for passed packets that would have been dropped, "
+	 "but for monitor mode; missing if there were none"},
+	{"in.would_drop[].reason", IS_STRING, "name of the reason"},
+	{"in.would_drop[].packets", IS_INTEGER, "packets; a denied connection counts once"},
+	{"in.would_drop[].bytes", IS_INTEGER, "their IP bytes"},
 	{"out", IS_OBJECT, "packets from the VM, with the same members"},
 };
 

@@ -20,6 +20,9 @@ static int count_device(const struct shown_vport *vport, void *status)
 	if (vport_json_quarantined(vport->stored))
 		json_array_append_new(json_object_get(status, "quarantined"),
 				      json_string(vport->name));
+	if (vport_is_monitoring(vport))
+		json_array_append_new(json_object_get(status, "monitoring"),
+				      json_string(vport->name));
 	if (device->state == DEVICE_FILTERED)
 		json_object_set_new(status, "attached",
 				    json_integer(json_number(status, "attached") + 1));
@@ -39,8 +42,8 @@ int status_read_back(const char *instance, json_t *status)
 
 	/* The kernel's vports can be examined even if the file is damaged. */
 	vports_stored(instance, &stored);
-	json_object_update_new(status, json_pack("{s:i, s:[], s:[], s:[]}", "attached", 0, "open",
-						 "shut", "quarantined"));
+	json_object_update_new(status, json_pack("{s:i, s:[], s:[], s:[], s:[]}", "attached", 0,
+						 "open", "shut", "quarantined", "monitoring"));
 	r = vports_each_shown(instance, stored, count_device, status);
 	return r == -ENOENT ? 0 : r;
 }
@@ -61,6 +64,9 @@ static int dfwd_dead_fail(const char *instance)
 	if (view_active(instance, &layout, &revision) == 0)
 		fail(r, "%s; the kernel goes on enforcing policy generation %u", failure_text(r),
 		     revision.generation);
+	if (json_array_size(json_object_get(status, "monitoring")))
+		fail(r, "%s\nvports in monitor mode, which drop nothing: %zu", failure_text(r),
+		     json_array_size(json_object_get(status, "monitoring")));
 	if (refusal)
 		fail(r, "%s\n%s", failure_text(r), refusal);
 	json_array_foreach (json_object_get(status, "open"), i, vport) {
@@ -149,6 +155,8 @@ static const struct field status_fields[] = {
 	{"shut[].dev", IS_STRING | OR_NULL, "its device"},
 	{"quarantined", IS_ARRAY,
 	 "array of the names of this host's vports that are in quarantine"},
+	{"monitoring", IS_ARRAY,
+	 "array of the names of this host's vports that are in monitor mode"},
 	{"flows", IS_INTEGER, "number of confirmed flows, of all vports"},
 	{"events_lost", IS_INTEGER, "number of events that did not fit into the ring buffer"},
 	{"log_suppressed", IS_INTEGER, "number of log lines that the rate limit left out"},

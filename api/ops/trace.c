@@ -336,6 +336,7 @@ static const struct field trace_fields[] = {
 	{"frames[].packet", IS_INTEGER, "its number in the file of --pcap, from 1"},
 	{"frames[].verdict", IS_STRING, "\"pass\", \"drop\" or \"reject\""},
 	{"frames[].reason", IS_STRING, "the reason, see REASONS"},
+	{"frames[].would_drop", IS_BOOLEAN, "only if it passes because of monitor mode"},
 	{"frames[].rule", IS_STRING | OR_NULL,
 	 "\"tier/name\" of the rule that decides it, or its flow; null: none"},
 	{"frames[].tier", IS_STRING | OR_NULL, "the rule's tier; null: a default"},

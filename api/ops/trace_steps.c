@@ -211,7 +211,10 @@ json_t *trace_steps(const json_t *hop, const json_t *frame)
 		append_step(steps, "verdict", json_string("pass"));
 	} else {
 		append_step(steps, "verdict",
-			    json_sprintf("%s: %s: %s", json_text(frame, "verdict"),
+			    json_sprintf("%s%s: %s: %s", json_text(frame, "verdict"),
+					 json_object_get(frame, "would_drop")
+						 ? " in monitor mode, but would drop"
+						 : "",
 					 reason_texts[reason].name, why));
 		append_step(steps, "advice", advice(hop, frame));
 	}

@@ -76,12 +76,15 @@ static void settle_states(const char *instance, const char *own, json_t *vports)
 		enum device_state device = DEVICE_ABSENT;
 
 		if (strcmp(json_text_or(json, "host", ""), own) == 0 &&
-		    vport_read(&probe, json_text_or(json, "name", ""), stored, &vport) == 0)
+		    vport_read(&probe, json_text_or(json, "name", ""), stored, &vport) == 0) {
+			if (vport_is_monitoring(&vport))
+				json_object_set_new(json, "monitoring", json_true());
 			json_object_update_new(
 				json, json_pack("{s:b, s:b, s:s?}", "attached",
 						vport.device.state == DEVICE_FILTERED, "shut",
 						vport.device.state == DEVICE_BLOCKED, "open",
 						open_reason_name(vport.device.open)));
+		}
 		if (json_text(json, "open"))
 			device = DEVICE_OPEN;
 		else if (json_is_true(json_object_get(json, "shut")))
@@ -244,6 +247,8 @@ static const struct field vport_show_fields[] = {
 	{"tags", IS_OBJECT, "object of its tags"},
 	{"profile", IS_STRING | OR_NULL, "name of its profile"},
 	{"share", IS_STRING | OR_NULL, "the share group that it is a member of; \"\": none"},
+	{"mode", IS_STRING | OR_NULL, "\"monitor\", \"enforce\", or \"\": as its profile says"},
+	{"monitoring", IS_BOOLEAN, "only if it is in monitor mode now, and so drops nothing"},
 	{"pattern", IS_STRING | OR_NULL,
 	 "the device name pattern of dfwd's configuration that made it; empty: made by "
 	 "`vport add`"},

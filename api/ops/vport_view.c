@@ -79,6 +79,8 @@ bool vport_json_quarantined(const json_t *vport)
 
 const char *vport_state_text(const json_t *vport, enum device_state device, bool realised)
 {
+	const bool monitoring = json_is_true(json_object_get(vport, "monitoring"));
+
 	if (device == DEVICE_OPEN || device == DEVICE_BLOCKED)
 		return device == DEVICE_OPEN ? "open" : "shut";
 	if (json_text(vport, "duplicate"))
@@ -89,11 +91,18 @@ const char *vport_state_text(const json_t *vport, enum device_state device, bool
 		return "not realised";
 	if (device == DEVICE_ABSENT)
 		return "no device";
-	if (!json_is_true(json_object_get(vport, "ready")))
+	if (!json_is_true(json_object_get(vport, "ready")) && !monitoring)
 		return "no policy";
 	if (json_is_true(json_object_get(vport, "held")))
 		return "moving";
+	if (monitoring)
+		return "monitoring";
 	return vport_json_quarantined(vport) ? "quarantined" : "enforcing";
+}
+
+bool vport_is_monitoring(const struct shown_vport *vport)
+{
+	return vport->realised && dfw_vport_monitors(&vport->view.config, monotonic_ns());
 }
 
 /* Returns the seconds for which the vport still picks up connections older than itself. */
@@ -193,6 +202,8 @@ json_t *vport_json(const struct shown_vport *vport)
 				    value ?: json_pack(stored_members[i][2]));
 	}
 	json_object_update_new(json, unrealised);
+	if (vport_is_monitoring(vport))
+		json_object_set_new(json, "monitoring", json_true());
 	if (json_is_true(json_object_get(vport->stored, "vacant")))
 		json_object_set_new(json, "vacant", json_true());
 	if (vport->realised)

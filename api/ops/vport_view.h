@@ -34,6 +34,8 @@ int vport_read_json(const char *instance, const char *name, const json_t *entry,
 /* Whether the "tags" of a vport's JSON put it in quarantine. */
 bool vport_json_quarantined(const json_t *vport);
 
+/* Whether the kernel has the vport in monitor mode now. */
+bool vport_is_monitoring(const struct shown_vport *vport);
 /* Returns "enforcing", "no policy", ... for a vport of vport_json() or of dfwsyncd's registry. */
 const char *vport_state_text(const json_t *vport, enum device_state device, bool realised);
 

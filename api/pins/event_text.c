@@ -174,6 +174,8 @@ static void append_verdict(struct text_buffer *text, const struct event_view *vi
 		    reason_name(event->reason));
 	append_quoted(text, view->rule);
 	append_text(text, ",\"rule_id\":%u,\"generation\":%u", event->rule, event->generation);
+	if (event->would_drop)
+		append_text(text, ",\"would_drop\":true");
 	if (event->type == DFW_EVENT_DROP || event->type == DFW_EVENT_VERDICT)
 		append_text(text, ",\"suppressed\":%u", event->suppressed);
 }
@@ -253,7 +255,8 @@ void event_log_line(const struct event_view *view, char bytes[EVENT_TEXT_LEN])
 
 	event_ends(event, &ends);
 	append_text(&text, "vport=%s direction=%s action=%s reason=%s rule=", view->vport,
-		    direction_name(ends.direction), action_name(event->action),
+		    direction_name(ends.direction),
+		    event->would_drop ? "would-drop" : action_name(event->action),
 		    reason_name(event->reason));
 	/* "default in" and names in quotes have blanks: readers of key=value lines want such values
 	 * quoted. */

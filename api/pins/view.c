@@ -3,6 +3,8 @@
 #include <dirent.h>
 #include <limits.h>
 
+#include <bpf/bpf.h>
+
 #include "util.h"
 #include "view_pins.h"
 
@@ -95,4 +97,17 @@ int view_counters(const char *instance, const char *vport,
 	for (uint32_t direction = 0; direction < DFW_DIRECTIONS && r == 0; direction++)
 		r = percpu_sum(fd, direction, &counters[direction], sizeof(*counters));
 	return r;
+}
+
+int view_would_drops(const char *instance, uint32_t slot,
+		     struct dfw_direction_counters counters[DFW_DIRECTIONS])
+{
+	_cleanup_close_ int fd = instance_map_open(instance, "would_drops", sizeof(*counters));
+	int r = fd < 0 ? fd : 0;
+
+	memset(counters, 0, DFW_DIRECTIONS * sizeof(*counters));
+	for (uint32_t i = 0; fd >= 0 && i < DFW_DIRECTIONS && (r == 0 || r == -ENOENT); i++)
+		r = bpf_map_lookup_elem(fd, &(uint32_t){slot * DFW_DIRECTIONS + i}, &counters[i]);
+	/* The pins of release 0.2 lack the map. */
+	return r == -ENOENT ? 0 : r;
 }

@@ -48,6 +48,9 @@ int view_device(const char *instance, uint32_t ifindex, char name[DFW_VPORT_NAME
 /* Sums over CPUs. */
 int view_counters(const char *instance, const char *vport,
 		  struct dfw_direction_counters counters[DFW_DIRECTIONS]);
+/* Reads the packets that monitor mode has passed at the vport of that slot, by their reasons. */
+int view_would_drops(const char *instance, uint32_t slot,
+		     struct dfw_direction_counters counters[DFW_DIRECTIONS]);
 
 /* Reads the uplinks by number. An unused entry has an empty name. */
 int view_uplinks(const char *instance, struct dfw_uplink uplinks[DFW_MAX_UPLINKS]);

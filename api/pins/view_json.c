@@ -73,6 +73,8 @@ json_t *flow_to_json(const struct view_flow *flow, const char *vport, const char
 	if (dfw_fields_known(dfw_flow_fields(&flow->flow)))
 		json_object_set_new(json, "fields",
 				    match_fields_json(dfw_flow_fields(&flow->flow)));
+	if (flow->flow.on_change == DFW_ON_CHANGE_MONITORED)
+		json_object_set_new(json, "would_drop", json_true());
 	if (flow->key.vlan)
 		json_object_set_new(json, "vlan", json_integer(flow->key.vlan));
 	return json;

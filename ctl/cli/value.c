@@ -178,6 +178,13 @@ const char *check_share(const char *value)
 	return "is not a valid share group name: letters, digits, '_', '-' and ':', at most 63";
 }
 
+const char *check_mode(const char *value)
+{
+	if (!value[0] || strcmp(value, "monitor") == 0 || strcmp(value, "enforce") == 0)
+		return NULL;
+	return "is not a mode: monitor, enforce, or '' to follow the profile";
+}
+
 const char *check_protocol(const char *value)
 {
 	if (protocol_parse(value) > 0)

@@ -42,7 +42,10 @@ static void cell_packet(struct table *table, const json_t *drop, const char *key
 
 static void cell_reason(struct table *table, const json_t *drop, const char *key)
 {
-	table_cell(table, COLOR_RED, "%s", json_text_or(drop, key, "-"));
+	const bool passed = json_object_get(drop, "would_drop");
+
+	table_cell(table, passed ? COLOR_YELLOW : COLOR_RED, "%s%s", passed ? "would drop: " : "",
+		   json_text_or(drop, key, "-"));
 }
 
 #define MAX_ADVICES 5 /* per reason */

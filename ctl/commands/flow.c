@@ -37,6 +37,14 @@ static void cell_flow_state(struct table *table, const json_t *flow, const char 
 		   "%s", json_text_or(flow, key, "-"));
 }
 
+static void cell_flow_rule(struct table *table, const json_t *flow, const char *key)
+{
+	if (json_object_get(flow, "would_drop"))
+		table_cell(table, COLOR_YELLOW, "would drop: %s", json_text_or(flow, key, "-"));
+	else
+		cell_text(table, flow, key);
+}
+
 static const struct json_column flow_columns[] = {
 	LEFT_COLUMN("VPORT", "vport", cell_bold),
 	TEXT_COLUMN("PROTO", "proto"),
@@ -44,7 +52,7 @@ static const struct json_column flow_columns[] = {
 	LEFT_COLUMN("SOURCE", "src", cell_end),
 	LEFT_COLUMN("DESTINATION", "dst", cell_query),
 	LEFT_COLUMN("STATE", "state", cell_flow_state),
-	TEXT_COLUMN("RULE", "rule"),
+	LEFT_COLUMN("RULE", "rule", cell_flow_rule),
 	RIGHT_COLUMN("GEN", "generation", cell_number),
 	RIGHT_COLUMN("PACKETS", "packets", cell_legs),
 	RIGHT_COLUMN("BYTES", "bytes", cell_legs),
@@ -62,7 +70,7 @@ static const struct json_column chosen_columns[] = {
 	LEFT_COLUMN("SOURCE", "src", cell_end),
 	LEFT_COLUMN("DESTINATION", "dst", cell_end),
 	TEXT_COLUMN("STATE", "state"),
-	TEXT_COLUMN("RULE", "rule"),
+	LEFT_COLUMN("RULE", "rule", cell_flow_rule),
 	RIGHT_COLUMN("BIT/S", "rate_bps", cell_quantity),
 	RIGHT_COLUMN("BYTES", "bytes", cell_legs),
 	RIGHT_COLUMN("AGE", "age_ms", cell_duration),

@@ -7,13 +7,17 @@
 #include "api/model/reasons.h"
 
 static void reason_row(struct table *table, const char *vport, const char *direction,
-		       const char *reason, const json_t *counter)
+		       const char *reason, const json_t *counter, bool spared)
 {
 	const uint32_t i = reason_parse(reason);
 
 	table_cell(table, COLOR_BOLD, "%s", vport);
 	table_cell(table, COLOR_NONE, "%s", direction);
-	table_cell(table, i == DFW_REASON_PASSED ? COLOR_GREEN : COLOR_RED, "%s", reason);
+	table_cell(table,
+		   i == DFW_REASON_PASSED ? COLOR_GREEN
+		   : spared		  ? COLOR_YELLOW
+					  : COLOR_RED,
+		   "%s%s", spared ? "would drop: " : "", reason);
 	cell_quantity(table, counter, "packets");
 	cell_quantity(table, counter, "bytes");
 	table_cell(table, COLOR_NONE, "%s", reason_texts[i].help);
@@ -30,10 +34,13 @@ static void vport_rows(struct table *table, const json_t *vport)
 
 		reason_row(table, name, direction_name(direction),
 			   reason_texts[DFW_REASON_PASSED].name,
-			   json_object_get(counters, "passed"));
+			   json_object_get(counters, "passed"), false);
 		json_array_foreach (json_object_get(counters, "reasons"), i, drops)
 			reason_row(table, name, direction_name(direction),
-				   json_text_or(drops, "reason", "?"), drops);
+				   json_text_or(drops, "reason", "?"), drops, false);
+		json_array_foreach (json_object_get(counters, "would_drop"), i, drops)
+			reason_row(table, name, direction_name(direction),
+				   json_text_or(drops, "reason", "?"), drops, true);
 	}
 }
 

@@ -43,6 +43,10 @@ static void open_lines(struct table *table, const json_t *status)
 			   "vport %s drops everything: dfwd is not attached to %s",
 			   json_text(vport, "vport"), json_text_or(vport, "dev", "?"));
 	}
+	json_array_foreach (json_object_get(status, "monitoring"), i, vport) {
+		table_line(table, "monitoring", COLOR_YELLOW, "vport %s drops nothing",
+			   json_string_value(vport));
+	}
 	json_array_foreach (json_object_get(status, "quarantined"), i, vport) {
 		table_line(table, "quarantined", COLOR_RED, "vport %s", json_string_value(vport));
 	}

@@ -334,11 +334,18 @@ const struct command vport_set_command = {
 	.name = "vport set",
 	.argument = VPORT_ARGUMENT("name of the vport"),
 	OPTIONS(vport_set_options),
-	.details = "Only the given options change. --mac, --ip, --shared-ip, --vlan and --tag K=V "
-		   "replace all values of their kind. With a + before the value they add one, and "
-		   "with a - they remove one: --ip +10.0.0.7, --tag +K=V, --tag -K. The others "
-		   "stay.\nIn a cluster the command goes to the vport's host, which obeys only "
-		   "itself and operators' hosts.",
+	.details =
+		"Only the given options change. --mac, --ip, --shared-ip, --vlan and --tag K=V "
+		"replace all values of their kind. With a + before the value they add one, and "
+		"with a - they remove one: --ip +10.0.0.7, --tag +K=V, --tag -K. The others "
+		"stay.\nIn a cluster the command goes to the vport's host, which obeys only "
+		"itself and operators' hosts.\n"
+		"In monitor mode the vport judges, counts and records all packets, but drops and "
+		"answers none, not even forged ones or those of a blocked address. `drops`, "
+		"`stats` "
+		"and `flow list` say \"would drop\". A denied connection is recorded once, and "
+		"ends "
+		"when the vport enforces. A quarantine suspends monitor mode.",
 	.operation = "vport-set",
 	.run = run_vport_set,
 };

@@ -39,7 +39,7 @@ static void cell_vport_state(struct table *table, const json_t *vport, const cha
 {
 	const char *state = json_text_or(vport, key, "-");
 	const bool waits = strcmp(state, "not realised") == 0 || strcmp(state, "no device") == 0 ||
-			   strcmp(state, "moving") == 0;
+			   strcmp(state, "moving") == 0 || strcmp(state, "monitoring") == 0;
 
 	state = vport_state_word(state);
 	table_cell(table,
@@ -133,7 +133,8 @@ const struct command vport_list_command = {
 	OPTIONS(vport_list_options),
 	.details =
 		"In a cluster, each vport has its host. --local adds the number of flows. STATE is "
-		"\"enforcing\"; \"quarantined\" (see `quarantine`); \"open\" (see OPEN VPORTS); "
+		"\"enforcing\"; \"monitoring\" (nothing is dropped, see `vport set`); "
+		"\"quarantined\" (see `quarantine`); \"open\" (see OPEN VPORTS); "
 		"\"blocked\" (in JSON \"shut\": dfw cannot filter its device, and drops "
 		"everything there); \"no policy\" (everything is dropped); \"no device\" (it "
 		"waits for its device); \"not active\" (in JSON \"not realised\": known on "

@@ -107,6 +107,8 @@ function noteMoves() {
   hostOf = now;
 }
 
+const ruleOf = item => (item.would_drop ? 'would drop: ' : '') + (item.rule || item.reason);
+
 // A flow between two vports counts once, even if both have reported it.
 function collectEdges() {
   edges = new Map();
@@ -115,7 +117,7 @@ function collectEdges() {
     if (!edges.has(key))
       edges.set(key, {key, from: cardOf(from), to: cardOf(to), kind, items: [], rules: new Map()});
     const edge = edges.get(key),
-      rule = item.rule || item.reason;
+      rule = ruleOf(item);
     edge.items.push(item);
     edge.rules.set(rule, (edge.rules.get(rule) || 0) + 1);
   };
@@ -153,7 +155,7 @@ function collectEdges() {
 function vportButton(v) {
   const off = !v.attached && v.attached !== undefined && v.state !== 'shut';
   const shut = v.held || v.ready === false || v.state === 'shut';
-  const state = v.open ? 'open' : off ? 'off' : shut ? 'shut' : '';
+  const state = v.open || v.state === 'monitoring' ? 'open' : off ? 'off' : shut ? 'shut' : '';
   const wanted = $('find').value;
   const found =
     wanted && (v.name.includes(wanted) || (v.ips || []).includes(wanted)) ? ' found' : '';
@@ -354,7 +356,7 @@ const dropRow = d => [
   new Date(d.time).toLocaleTimeString(),
   nameOf(d.src),
   serviceOf(d),
-  d.rule || d.reason
+  ruleOf(d)
 ];
 const dropTable = list => table(['time', 'from', 'to', 'by'], [...list].reverse().map(dropRow));
 // Flows that differ in nothing but the client's port are one row.
@@ -462,6 +464,7 @@ $('trace').onsubmit = async event => {
               `${frame.direction === 'out' ? 'out of' : 'into'} ${hop.vport}` +
                 `${hop.host ? ' on ' + hop.host : ''}: `,
               make('b', {className: frame.verdict === 'pass' ? 'pass' : 'drop'}, frame.verdict),
+              frame.would_drop ? ' in monitor mode, but would drop' : '',
               frame.rule ? ` by ${frame.rule}` : ` (${frame.reason})`,
               hop.open ? make('b', {className: 'drop'}, ', but the vport is open') : ''
             ),

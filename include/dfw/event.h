@@ -46,7 +46,8 @@ struct dfw_event {
 	__u8 initiator;	  /* enum dfw_direction of the flow's first packet */
 	__u8 mac[6];	  /* source MAC of the packet */
 	__u8 tcp_flags;
-	__u8 harmless; /* set by dfwd in its history of drops; 0 in the ring */
+	__u8 harmless : 1;   /* set by dfwd in its history of drops; 0 in the ring */
+	__u8 would_drop : 1; /* only monitor mode has let the packet or the flow pass */
 	struct dfw_flow_key key;
 	__u64 packets[DFW_LEGS];
 	__u64 bytes[DFW_LEGS];

@@ -30,6 +30,7 @@
  *   disagreements     HASH        struct dfw_difference_key -> struct dfw_difference
  *   limits            LRU_HASH struct dfw_limit_key -> struct dfw_limit
  *   rule_flows        HASH struct dfw_rule_flows_key -> s64
+ *   would_drops       HASH slot * 2 + direction -> struct dfw_direction_counters of monitor mode
  *   secrets           ARRAY[1] struct dfw_secrets
  *   proven            ARRAY struct dfw_proven
  *   events            RINGBUF struct dfw_event

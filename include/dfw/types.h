@@ -55,6 +55,8 @@ enum DFW_BYTE dfw_on_change {
 	DFW_ON_CHANGE_REVALIDATE = 0, /* the rules decide the next packet again */
 	DFW_ON_CHANGE_KEEP = 1,	      /* the flow lives on under its old verdict */
 	DFW_ON_CHANGE_KILL = 2,	      /* the flow ends, its next packet is dropped */
+	/* Like REVALIDATE, in a flow that exists only because of monitor mode. No rule has it. */
+	DFW_ON_CHANGE_MONITORED = 3,
 };
 
 #endif

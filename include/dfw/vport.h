@@ -30,7 +30,8 @@
 	X(SYN_CHALLENGE, "syn-challenge", 1,                                                    \
 	  "in a flood of SYNs, their senders must show that they exist")                        \
 	X(UDP6_UNSUMMED, "udp6-unsummed", 0,                                                    \
-	  "UDP over IPv6 passes without a checksum, as tunnels send it (RFC 6935)")
+	  "UDP over IPv6 passes without a checksum, as tunnels send it (RFC 6935)")             \
+	X(MONITOR, "monitor", 0, "packets are judged, counted and recorded, but none is dropped")
 
 enum dfw_profile_bit {
 #define DFW_PROFILE_BIT(symbol, name, on, help) DFW_PROFILE_BIT_##symbol,
@@ -94,6 +95,7 @@ enum dfw_vport_flag {
 	DFW_VPORT_LEADING = 1 << 9,	/* this one decides; the other passes marked packets */
 	DFW_VPORT_LINK_LOCAL = 1 << 16, /* the VM may claim IPv6 link-local addresses (claim.h) */
 	DFW_VPORT_RESERVED = 1 << 17,	/* 240.0.0.0/4 counts as ordinary addresses */
+	DFW_VPORT_MONITOR = 1 << 18,	/* nothing is dropped, see dfw_vport_monitors */
 	/* Its device is a macvtap: dfw_out runs at the egress, and dfw_in at the ingress. */
 	DFW_VPORT_REVERSED = 1 << 24,
 };
@@ -164,11 +166,19 @@ struct dfw_vport_config {
 	/* Below 128: a prefix length. 128: other vports may share the address. 0: exclusive. */
 	__u8 address_bits[DFW_VPORT_ADDRESSES];
 	__u8 address_flags[DFW_VPORT_ADDRESSES]; /* enum dfw_address_flag */
-	__u32 reserved[15];
+	/* With DFW_VPORT_MONITOR: the vport enforces until then, in seconds of CLOCK_MONOTONIC. */
+	__u32 trial_until_s;
+	__u32 reserved[14];
 	struct dfw_vlans vlans;
 };
 DFW_ASSERT_SIZE(struct dfw_vport_config,
 		40 + 32 + sizeof(struct dfw_profile) + 512 + 8 + 16 + 64 + 128 + 512);
+
+/* Is the vport in monitor mode? See bpf/monitor.h. */
+DFW_INLINE int dfw_vport_monitors(const struct dfw_vport_config *config, __u64 now_ns)
+{
+	return config->flags & DFW_VPORT_MONITOR && now_ns >= config->trial_until_s * 1000000000ULL;
+}
 
 /* The state that the datapath itself changes, by atomic operations: the only value of a vport's
  * `state` map. */

@@ -487,6 +487,23 @@ static int read_reason(const struct dry_run *dry, uint32_t direction, uint32_t *
 	return r < 0 ? r : map_clear_percpu(dry->maps[COUNTERS], &direction, sizeof(*each));
 }
 
+/* In monitor mode, replaces the reason by the one for which the frame would drop. */
+static int read_would_drop(const struct dry_run *dry, uint32_t direction, struct dry_result *result)
+{
+	const uint32_t key = dry->slot * DFW_DIRECTIONS + direction;
+	const int map = twin_map(dry, "would_drops");
+	struct dfw_reason_counter each[DFW_REASON_CAPACITY];
+	int r = map_get(map, &key, each);
+
+	if (r < 0)
+		return r == -ENOENT ? 0 : r;
+	for (uint32_t i = 0; i < DFW_REASON_COUNT; i++)
+		if (each[i].packets)
+			result->reason = i;
+	result->would_drop = true;
+	return map_remove(map, &key);
+}
+
 static int read_matched_rule(const struct dry_run *dry, struct dry_result *result)
 {
 	static const struct dfw_rule_hits none;
@@ -605,7 +622,8 @@ int dry_run_frame(struct dry_run *dry, enum dfw_direction direction, const uint8
 	if (r == 0 && verdict == DFW_DRY_FAILED)
 		r = -EINVAL;
 	if (r == 0)
-		r = read_reason(dry, direction, &result->reason);
+		r = read_reason(dry, direction, &result->reason)
+			    ?: read_would_drop(dry, direction, result);
 	if (r == 0)
 		r = read_matched_rule(dry, result);
 	if (r == 0)

@@ -22,6 +22,7 @@
 	X(disagreements)   \
 	X(limits)          \
 	X(rule_flows)      \
+	X(would_drops)     \
 	X(secrets)         \
 	X(proven)          \
 	X(rulesets)        \

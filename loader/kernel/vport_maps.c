@@ -204,9 +204,9 @@ struct dfw_vport_config vport_deny_config(const struct vport_spec *spec, uint32_
 		.flags = (spec->arriving ? DFW_VPORT_HELD : 0) |
 			 (spec->share[0] ? DFW_VPORT_SHARED : 0),
 		.epoch = spec->epoch,
-		.profile = *profile,
 	};
 
+	spec_take_profile(spec, profile, &config);
 	memcpy(config.uuid, spec->uuid, sizeof(config.uuid));
 	memcpy(config.name, spec->name, sizeof(config.name));
 	return config;
@@ -458,6 +458,8 @@ int vport_destroy(const struct object *object, const char *name, uint32_t slot)
 	}
 	one = outer_batch_put(&batch);
 	r = r < 0 ? r : one;
+	for (uint32_t key = slot * DFW_DIRECTIONS; key < (slot + 1) * DFW_DIRECTIONS; key++)
+		r = r ?: map_remove(object->would_drops, &key);
 	one = directory_remove(pin_vport_path(object->instance, name, NULL, path));
 	r = r < 0 ? r : one;
 	return r < 0 ? fail_errno(r, "vport %s: cannot remove all of its maps", name) : 0;

@@ -293,7 +293,7 @@ static int fill_config(const struct revision *revision, size_t i,
 	config->slot = active->slot;
 	config->flags = active->flags & DFW_VPORT_SWITCHES;
 	config->led_since_cs = active->led_since_cs;
-	config->profile = *revision_profile(revision, i);
+	spec_take_profile(spec, revision_profile(revision, i), config);
 	fill_identity(config, spec);
 	fill_vport_prefixes(revision, i, config);
 	if (revision->of_vport[i])

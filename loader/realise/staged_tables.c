@@ -48,7 +48,7 @@ static int future_config(const struct staged_tables *tables, const struct vport 
 
 	future.config.flags &= ~(uint32_t)(DFW_VPORT_EXPECTS | DFW_VPORT_NAMES);
 	future.config.hits_count = 0;
-	future.config.profile = tables->of_slot[vport->slot]->profile;
+	spec_take_profile(vport->spec, &tables->of_slot[vport->slot]->profile, &future.config);
 	r = stage_fill_rules(tables->compiled, tables->rulesets, tables->of_slot[vport->slot],
 			     &future);
 	free(future.rules);

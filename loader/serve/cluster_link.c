@@ -57,6 +57,8 @@ static json_t *vport_notice_json(const struct vport *vport)
 				  vport->spec->pattern[0] != 0, "ready",
 				  (vport->config.flags & DFW_VPORT_READY) != 0);
 
+	if (dfw_vport_monitors(&vport->config, monotonic_ns()))
+		json_object_set_new(state, "monitoring", json_true());
 	return json_object_update_new(json, state) < 0 ? NULL : json_incref(json);
 }
 

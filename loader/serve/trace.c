@@ -276,12 +276,14 @@ static int resolve_traced_name(const struct object *object, const struct vport *
 
 static json_t *trace_result_json(const struct realised *realised, const struct dry_result *result)
 {
-	json_t *json = json_pack("{s:s, s:s, s:n, s:n, s:n, s:n, s:n, s:o, s:o}", "verdict",
-				 verdict_name(result->reason), "reason",
-				 reason_name((uint8_t)result->reason), "rule", "tier", "file",
-				 "line", "text", "flow_before", flow_json(&result->before),
-				 "flow_after", flow_json(&result->after));
+	json_t *json = json_pack(
+		"{s:s, s:s, s:n, s:n, s:n, s:n, s:n, s:o, s:o}", "verdict",
+		verdict_name(result->would_drop ? DFW_REASON_PASSED : result->reason), "reason",
+		reason_name((uint8_t)result->reason), "rule", "tier", "file", "line", "text",
+		"flow_before", flow_json(&result->before), "flow_after", flow_json(&result->after));
 
+	if (result->would_drop)
+		json_object_set_new(json, "would_drop", json_true());
 	add_traced_rule(realised, result, json);
 	return json;
 }

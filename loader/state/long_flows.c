@@ -63,6 +63,7 @@ static void report_long_flow(struct events *events, const struct dfw_flow_entry 
 		.action = DFW_ACTION_ALLOW,
 		.state = flow->state,
 		.initiator = flow->initiator,
+		.would_drop = flow->on_change == DFW_ON_CHANGE_MONITORED,
 		.key = entry->key,
 		.created_cs = flow->created_cs,
 		.last_seen_cs = (uint32_t)(flow->last_seen_ns / DFW_NS_PER_CS),

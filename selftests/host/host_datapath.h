@@ -58,6 +58,7 @@ static inline void host_begin(void)
 	HOST_MAP(disagreements);
 	HOST_MAP(limits);
 	HOST_MAP(rule_flows);
+	HOST_MAP(would_drops);
 	HOST_MAP(secrets);
 	HOST_MAP(proven);
 	HOST_RING(events);

@@ -70,6 +70,9 @@ void installer_config(const struct compiled *compiled, const struct compiled_vpo
 	for (uint32_t i = 0; rulesets && i < compiled->nr_rulesets; i++)
 		rulesets[i] = first + i;
 	installed.config.profile = vport->profile;
+	installed.config.flags &= ~DFW_VPORT_MONITOR;
+	if (vport->profile.flags & DFW_PROFILE_MONITOR)
+		installed.config.flags |= DFW_VPORT_MONITOR;
 	if (!rulesets || stage_fill_rules(compiled, rulesets, vport, &installed) < 0)
 		abort();
 	free(installed.rules);

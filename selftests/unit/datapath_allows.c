@@ -321,6 +321,11 @@ static void try_udp6_unsummed(bool allowed)
 	PASSES_IF(allowed, out(f), "l4-checksum");
 }
 
+static void try_monitor(bool allowed)
+{
+	PASSES_IF(allowed, in(udp(&peer, &vm, false, 4000, 53)), "default");
+}
+
 static const struct {
 	void (*try)(bool allowed);
 	bool allows; /* the position in which the traffic passes */
@@ -343,6 +348,7 @@ static const struct {
 	[DFW_PROFILE_BIT_CHECKSUM] = {try_checksum, false, ALL_RULES},
 	[DFW_PROFILE_BIT_SYN_CHALLENGE] = {try_syn_challenge, false, ALL_RULES},
 	[DFW_PROFILE_BIT_UDP6_UNSUMMED] = {try_udp6_unsummed, true, ALL_RULES},
+	[DFW_PROFILE_BIT_MONITOR] = {try_monitor, true, NO_RULES},
 };
 
 static void test_switches(void)

@@ -82,6 +82,7 @@ static bool same_attributes(const uint8_t *a, size_t nr_a, const uint8_t *b, siz
 static void add_later_fields(json_t *vport)
 {
 	json_object_set_new(vport, "shared_ips", json_array());
+	json_object_set_new(vport, "mode", json_string(""));
 }
 
 /* Also adds the newer states that hosts exchange with the fields. */

@@ -322,7 +322,7 @@ static int find_named_host(struct syncd *d, const json_t *arguments, uint32_t *h
 }
 
 /* An older host would make the vport without its VLANs, and so cut off the VM. It would also end
- * a quarantine. */
+ * a quarantine, and monitor mode. */
 static int check_host_features(struct syncd *d, const struct local_vport *vport, uint32_t host)
 {
 	const json_t *list = json_object_get(vport->json, "vlans");
@@ -336,6 +336,11 @@ static int check_host_features(struct syncd *d, const struct local_vport *vport,
 		return fail(-EINVAL,
 			    "vport %s is in quarantine, which the dfw of host %s would end: "
 			    "upgrade it first",
+			    vport->name, info.name);
+	if (!(info.features & HOST_MONITORS) && json_object_get(vport->json, "monitoring"))
+		return fail(-EINVAL,
+			    "vport %s is in monitor mode, which the dfw of host %s would end: "
+			    "upgrade it first, or let the vport enforce",
 			    vport->name, info.name);
 	if (!list || vlans_read(list, &vlans) < 0 || vlans_count(&vlans) <= VLANS_FEW ||
 	    info.features & HOST_MANY_VLANS)

@@ -138,6 +138,10 @@ int vport_from_json(const json_t *json, uint8_t value[ENTRY_VALUE_MAX], uint16_t
 			state |= states[i].bit;
 	if (open)
 		state = (uint8_t)((state & ~VPORT_ATTACHED) | open << VPORT_OPEN_SHIFT);
+	if (json_is_true(json_object_get(json, "monitoring"))) {
+		put_value(&writer, VPORT_MONITORING, &(uint8_t){state & VPORT_READY}, 1);
+		state &= (uint8_t)~VPORT_READY;
+	}
 	put_value(&writer, VPORT_STATE, &state, sizeof(state));
 	if (json_is_true(json_object_get(json, "vacant")))
 		put_value(&writer, VPORT_VACANT, NULL, 0);
@@ -277,7 +281,7 @@ int vport_to_json(struct uuid vport, uint64_t epoch, struct slice slice, json_t 
 	_cleanup_json_ json_t *read = empty_json(vport, epoch);
 	struct dfw_vlans vlans = {};
 	struct reader reader, value;
-	uint8_t number;
+	uint8_t number, ready = 0;
 	int r = read ? 0 : -ENOMEM;
 
 	reader_init(&reader, slice.bytes, slice.nr);
@@ -294,11 +298,17 @@ int vport_to_json(struct uuid vport, uint64_t epoch, struct slice slice, json_t 
 			get_state(&value, read);
 		else if (number == VPORT_VACANT)
 			r = json_object_set_new(read, "vacant", json_true());
+		if (number == VPORT_MONITORING) {
+			get_u8(&value, &ready);
+			r = json_object_set_new(read, "monitoring", json_true());
+		}
 		if (r < 0 || value.bad)
 			return -EBADMSG;
 	}
 	if (r < 0 || reader.bad)
 		return r < 0 ? r : -EBADMSG;
+	if (ready)
+		json_object_set_new(read, "ready", json_true());
 	if (json_object_set_new(read, "vlans", vlans_to_json(&vlans)) < 0)
 		return -ENOMEM;
 	/* An empty text means the same as none, as in put_text_field(). */

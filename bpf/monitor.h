@@ -1,0 +1,69 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_BPF_MONITOR_H
+#define DFW_BPF_MONITOR_H
+
+#include "flow.h"
+
+/*
+ * In monitor mode a packet is judged as always. If it would drop, it is recorded with that reason,
+ * and passes. A connection that would be denied gets a flow, so it is recorded once and not for
+ * each packet.
+ *
+ * Invariants:
+ *   - Such a flow has DFW_ON_CHANGE_MONITORED. The end of monitor mode is a new revision, so the
+ *     flow's next packet is decided again, regardless of any `on-change keep`.
+ *   - Such a flow of a denying rule has no helper: it expects no flow and teaches no name.
+ *   - A held vport still drops, since its flows are on their way to another host.
+ */
+
+/* Lets a packet begin a flow although `reason` denies it. Returns STEP_GO_ON, or the reason. */
+DFW_STEP int monitor_admit(struct packet *p, const struct dfw_vport_config *config, int reason)
+{
+	if (!p || !config || !dfw_vport_monitors(config, p->now_ns))
+		return reason;
+	switch (reason) {
+	case DFW_REASON_RULE:
+	case DFW_REASON_DEFAULT:
+	case DFW_REASON_REJECTED:
+	case DFW_REASON_SOURCE_ADDRESS:
+	case DFW_REASON_OWN_ADDRESS:
+	case DFW_REASON_SYN_CHALLENGE:
+	case DFW_REASON_RATE_LIMIT:
+	case DFW_REASON_RULE_LIMIT:
+	case DFW_REASON_SOURCE_LIMIT:
+		break;
+	default:
+		return reason;
+	}
+	p->would_drop = reason;
+	if (p->flags & PACKET_STALE)
+		flow_remove(p, false, DFW_REASON_PASSED);
+	return STEP_GO_ON;
+}
+
+/* Returns the reason for which the packet would drop, and counts it. PASSED: `reason` stands. */
+DFW_STEP __u32 monitor_spare(struct packet *p, const struct dfw_vport_config *config, __u32 reason)
+{
+	static const struct dfw_direction_counters none;
+	struct dfw_reason_counter *counter;
+	__u32 key;
+
+	if (!p || !config || !dfw_vport_monitors(config, p->now_ns) || reason == DFW_REASON_MOVING)
+		return DFW_REASON_PASSED;
+	reason = p->would_drop ?: reason;
+	p->would_drop = reason;
+	if (reason == DFW_REASON_PASSED)
+		return reason;
+	key = p->slot * DFW_DIRECTIONS + (p->direction & 1);
+	if (!bpf_map_lookup_elem(&would_drops, &key))
+		bpf_map_update_elem(&would_drops, &key, &none, BPF_NOEXIST);
+	counter = bpf_map_lookup_elem(&would_drops, &key);
+	barrier_var(reason); /* the verifier must see the bound on the register that is used */
+	if (counter && reason < DFW_REASON_COUNT) {
+		__sync_fetch_and_add(&counter[reason].packets, p->segments);
+		__sync_fetch_and_add(&counter[reason].bytes, p->bytes);
+	}
+	return reason;
+}
+
+#endif
