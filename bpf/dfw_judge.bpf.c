@@ -10,6 +10,7 @@
 #include "context.h"
 #include "maps.h"
 
+#include "server_name.h"
 #include "staged_policy.h"
 #include "track.h"
 
@@ -86,6 +87,20 @@ int dfw_judge(struct __sk_buff *skb)
 	else if (reason == STEP_PASS)
 		reason = revalidate_verdict(&request->query.entry.key, config, flow, info, &helper,
 					    &port);
+	if (reason == STEP_PASS && !flow_is_kept(flow, info) && dfw_rule_has_server_name(info) &&
+	    !dfw_hello_undecided(dfw_flow_hello(flow))) {
+		const __u32 ruleset = config->ruleset[DFW_OUT];
+		int slot;
+
+		server_name_recall(p, dfw_flow_hello(flow));
+		slot = hello_rule(p, ruleset, local_is_own(p, config), verdict.slot);
+		info = slot < 0 ? NULL : rule_info(ruleset, slot);
+		if (info)
+			verdict.slot = slot;
+		reason = !info || info->action != DFW_ACTION_ALLOW ? server_name_reason()
+			 : info->flags & DFW_RULE_STATELESS	   ? TRACK_RETRY
+								   : STEP_PASS;
+	}
 	if (reason == TRACK_RETRY)
 		reason = !flow->legs[DFW_REPLY].packets ||
 					 answers_pass(p, config, request->query.answer_fields,

@@ -2,8 +2,9 @@
 /*
  * The datapath at a vport's device. dfw_out sees packets from the VM (the device's ingress), dfw_in
  * packets to the VM (egress). They run the lane, and hand other packets to the full path:
- * dfw_parse (parse.h, spoof.h) and dfw_decide (flow.h, track.h, classify.h, verdict.h). At an
- * uplink, dfw_wire_in and dfw_wire_out decide nothing; they only serve the fast path (path.h).
+ * dfw_parse (parse.h, spoof.h) and dfw_decide (flow.h, track.h, classify.h, verdict.h). A few go on
+ * to dfw_hello (server_name.h). At an uplink, dfw_wire_in and dfw_wire_out decide nothing; they
+ * only serve the fast path (path.h).
  */
 #include "context.h"
 #include "maps.h"
@@ -25,6 +26,7 @@
 #include "monitor.h"
 #include "path.h"
 #include "reject.h"
+#include "server_name.h"
 #include "stateless.h"
 #include "track.h"
 #include "verdict.h"
@@ -167,6 +169,21 @@ DFW_STEP int reclaim(struct packet *p)
 	return removed > 0;
 }
 
+/* Checks the first packet under a rule with `server-name`. A connection that is picked up has sent
+ * its hello unseen. */
+DFW_STEP int decide_new_hello(struct packet *p)
+{
+	if (!p)
+		return DFW_REASON_INTERNAL;
+	if (packet_is_syn(p)) {
+		p->server_name = DFW_HELLO_AWAITED;
+		return packet_affects_stream(p) ? DFW_REASON_HELLO_SEGMENT : STEP_PASS;
+	}
+	p->server_name = DFW_HELLO_NAMELESS;
+	p->hello = 1;
+	return STEP_PASS;
+}
+
 /* Asks the rules about a packet that has no flow but may begin one. STEP_GO_ON: begin it. */
 DFW_STEP int decide_new(struct packet *p, const struct dfw_vport_config *config)
 {
@@ -193,6 +210,11 @@ DFW_STEP int decide_new(struct packet *p, const struct dfw_vport_config *config)
 		return DFW_REASON_REJECTED;
 	default:
 		return info->flags & DFW_RULE_DEFAULT ? DFW_REASON_DEFAULT : DFW_REASON_RULE;
+	}
+	if (unlikely(dfw_rule_has_server_name(info))) {
+		reason = decide_new_hello(p);
+		if (reason)
+			return reason;
 	}
 	if (info->flags & DFW_RULE_STATELESS) {
 		p->stateless = 1;
@@ -411,7 +433,7 @@ DFW_STEP int decide_by_flow(context_t *ctx, struct packet *p, const struct dfw_v
 			     DFW_LEG_LINE)) {
 		if (flow_helper(&entry->flow) == DFW_HELPER_DNS)
 			dns_begins(ctx, p, entry);
-		else
+		else if (flow_helper(&entry->flow))
 			text_look(ctx, p, entry);
 	}
 	result = track(p, entry);
@@ -610,12 +632,22 @@ static __always_inline int parse_fully(context_t *ctx, struct packet *p,
 					       : decide_unready(ctx, p);
 }
 
-/* The full path: decides, counts and reports the packet. */
+/* Decides a parsed packet into p->parsed. Returns true if hello_decide has the last word. */
+static __always_inline bool decide_parsed(context_t *ctx, struct packet *p,
+					  const struct dfw_vport_config *config)
+{
+	if (p->parsed != STEP_GO_ON)
+		return false;
+	p->parsed = decide_packet(ctx, p, config);
+	return unlikely(p->hello) && p->parsed == STEP_PASS;
+}
+
+/* The end of the full path: counts, reports and answers the decided packet. */
 static __always_inline int handle_fully(context_t *ctx, struct packet *p,
 					const struct dfw_vport_config *config)
 {
-	int result = p->parsed == STEP_GO_ON ? decide_packet(ctx, p, config) : p->parsed, action;
-	__u32 reason = result < 0 ? DFW_REASON_INTERNAL : result;
+	__u32 reason = p->parsed < 0 ? DFW_REASON_INTERNAL : p->parsed;
+	int action;
 
 	if (unlikely(config->flags & (DFW_VPORT_JOINING | DFW_VPORT_MONITOR))) {
 		if (config->flags & DFW_VPORT_JOINING)
@@ -630,10 +662,13 @@ static __always_inline int handle_fully(context_t *ctx, struct packet *p,
 	if (unlikely(p->would_drop))
 		reason = DFW_REASON_PASSED;
 	action = reason == DFW_REASON_PASSED ? TC_ACT_UNSPEC : TC_ACT_SHOT;
-	if (unlikely(reason == DFW_REASON_REJECTED))
+	if (unlikely(reason == DFW_REASON_REJECTED || p->resets)) {
 		action = reject(ctx, p, config, &reason);
-	else if (unlikely(reason == DFW_REASON_SYN_CHALLENGE))
+		if (p->resets)
+			reason = p->parsed;
+	} else if (unlikely(reason == DFW_REASON_SYN_CHALLENGE)) {
 		action = challenge(ctx, p, config);
+	}
 	count_reason(p, reason);
 	return action;
 }
@@ -704,7 +739,7 @@ static __always_inline int handle_own(context_t *ctx, const __u32 direction)
 	return direction == DFW_IN ? bpf_redirect(ctx->ifindex, BPF_F_INGRESS) : TC_ACT_UNSPEC;
 }
 
-/* The full path is two programs that both hooks share, so the verifier checks it once, and on two
+/* The full path is three programs that both hooks share, so the verifier checks it once, and on two
  * CPUs. Each load has a map of its own, so a packet never meets two builds. */
 struct {
 	__uint(type, BPF_MAP_TYPE_PROG_ARRAY);
@@ -758,7 +793,24 @@ int dfw_decide(struct __sk_buff *skb)
 	struct packet *p = packet_handed_over();
 	const struct dfw_vport_config *config = p ? vport_config(p->slot, p->bank) : NULL;
 
-	return config ? handle_upgrading(skb, p, config) : TC_ACT_SHOT;
+	if (!config)
+		return TC_ACT_SHOT;
+	if (decide_parsed(skb, p, config))
+		return hand_over(skb, p, DFW_FULL_PATH_HELLO);
+	return handle_upgrading(skb, p, config);
+}
+
+/* dfw_decide runs again, and finds the packet decided. */
+SEC("tc")
+int dfw_hello(struct __sk_buff *skb)
+{
+	struct packet *p = packet_handed_over();
+	const struct dfw_vport_config *config = p ? vport_config(p->slot, p->bank) : NULL;
+
+	if (!config)
+		return TC_ACT_SHOT;
+	p->parsed = hello_decide(skb, p, config);
+	return hand_over(skb, p, DFW_FULL_PATH_DECIDE);
 }
 
 SEC("tc")
@@ -773,7 +825,7 @@ int dfw_parse(struct __sk_buff *skb)
 	return hand_over(skb, p, DFW_FULL_PATH_DECIDE);
 }
 
-/* Takes the place of both programs where packets nest. No tail call is allowed while preemption is
+/* Takes the place of these programs where packets nest. No tail call is allowed while preemption is
  * disabled, so this program begins the packet anew and decides it to the end. */
 SEC("?tc")
 int dfw_full(struct __sk_buff *skb)
@@ -789,6 +841,8 @@ int dfw_full(struct __sk_buff *skb)
 	if (!config)
 		return drop_unready(skb, p);
 	p->parsed = parse_fully(skb, p, config);
+	if (decide_parsed(skb, p, config))
+		p->parsed = hello_decide(skb, p, config);
 	return handle_upgrading(skb, p, config);
 }
 

@@ -589,11 +589,12 @@ DFW_STEP int names_step(struct packet *p, __u32 ruleset, __u32 own, __u32 first)
 	return rule_passes(info, query) ? -2 - info->next_tier : slot;
 }
 
-/* Takes the address and its names through the rules together. Too many steps drop the packet. */
-DFW_STEP int names_walk(struct packet *p, __u32 ruleset, __u32 own)
+/* Takes the address and its names through the rules together, from the slot `first` on. Too
+ * many steps drop the packet. */
+DFW_STEP int names_walk(struct packet *p, __u32 ruleset, __u32 own, __u32 first)
 {
 	struct query *query = bpf_map_lookup_elem(&queries, &(__u32){0});
-	int result = -2;
+	int result = -2 - (int)first;
 
 	if (!p || !query)
 		return -1;
@@ -628,7 +629,7 @@ static __always_inline int classify_names(struct packet *p, __u32 ruleset, __u32
 		info = rule_info(ruleset, named);
 		if (!header || !info || header->nr_passes ||
 		    (named < slot && !(info->flags & DFW_RULE_NAMES)))
-			return names_walk(p, ruleset, own);
+			return names_walk(p, ruleset, own, 0);
 		if (named < slot)
 			slot = named;
 	}

@@ -13,6 +13,7 @@
 #include <dfw/vport.h>
 #include <dfw/reason.h>
 #include <dfw/ruleset.h>
+#include <dfw/server_name.h>
 
 /* The maps of an instance; <dfw/maps.h> says where they are pinned. The inner maps declared here
  * are templates: dfwd makes one for each vport, rule set or set of tables, with the same type, key,

@@ -40,6 +40,13 @@ static __always_inline bool packet_is_syn(const struct packet *p)
 	       (p->tcp_flags & (TCP_SYN | TCP_ACK | TCP_RST)) == TCP_SYN;
 }
 
+/* Could the segment change the bytes that its receiver reads? The urgent pointer takes one out. */
+static __always_inline bool packet_affects_stream(const struct packet *p)
+{
+	return (p->l4_bytes - p->tcp_header_bytes) | (p->tcp_flags & TCP_URG) |
+	       (p->flags & PACKET_FRAGMENT_FIRST);
+}
+
 /* Could the packet be the answer to a SYN? */
 static __always_inline bool packet_answers_syn(const struct packet *p)
 {
@@ -136,6 +143,18 @@ static __always_inline void track_segment(const struct packet *p, struct tcp_seg
 		segment->flags &= ~TCP_FIN;
 }
 
+/* Sets p->hello if the packet of a locked flow with a hello needs server_name.h. */
+DFW_STEP int track_hello(struct packet *p, const struct dfw_flow *flow)
+{
+	if (!p || !flow || p->key.protocol != PROTOCOL_TCP)
+		return 0;
+	if (p->tcp_flags & (TCP_SYN | TCP_RST) || dfw_hello_undecided(dfw_flow_hello(flow)))
+		p->hello = packet_affects_stream(p);
+	else
+		p->hello = (flow->leg_flags[DFW_ORIG] | flow->leg_flags[DFW_REPLY]) & DFW_LEG_LINE;
+	return 0;
+}
+
 /* Lets the flow's tracker see the packet. Returns PASSED, a reason to drop, or enum
  * track_result. */
 DFW_STEP int track(struct packet *p, struct dfw_flow_entry *entry)
@@ -193,6 +212,8 @@ DFW_STEP int track(struct packet *p, struct dfw_flow_entry *entry)
 	if (unlikely(p->helper)) {
 		p->asked_port = dfw_asked_port(flow);
 		p->fields = dfw_flow_fields(flow);
+	} else if (unlikely(flow->legs[DFW_ORIG].saved)) {
+		track_hello(p, flow);
 	}
 	if (!(p->flags & PACKET_HALF_OPEN)) {
 		if (unlikely(flow_is_over(flow) != !!(flow->flags & DFW_FLOW_OVER)))
@@ -280,6 +301,25 @@ static __always_inline bool half_open_put(struct packet *p, struct dfw_flow_entr
 	return half_open_insert(p->slot, scratch, p->hash, PUT_REPLACE) != ERRNO_BUSY;
 }
 
+/* Sets the state of the hello of a flow without a helper. `asked`: its rule has `server-name`. Such
+ * a flow is not kept by `on-change keep` before its name is checked. */
+DFW_STEP int flow_set_hello(struct dfw_flow *flow, __u32 hello, bool asked)
+{
+	if (!flow)
+		return 0;
+	if (hello <= DFW_HELLO_TAG)
+		hello = asked ? hello ?: DFW_HELLO_NAMELESS : DFW_HELLO_UNREAD;
+	flow->legs[DFW_ORIG].saved = hello;
+	flow_read_text(flow, DFW_HELPER_NONE);
+	if (dfw_hello_undecided(hello) || hello & DFW_HELLO_UNACKED)
+		flow->leg_flags[DFW_ORIG] |= DFW_LEG_LINE;
+	if (asked) {
+		flow->leg_flags[DFW_REPLY] |= DFW_LEG_LINE;
+		flow->on_change = DFW_ON_CHANGE_REVALIDATE;
+	}
+	return 0;
+}
+
 /* Begins a flow for a packet that its rule allows. PASSED or a reason to drop. */
 DFW_STEP int flow_begin(struct packet *p, const struct dfw_vport_config *config)
 {
@@ -334,6 +374,8 @@ DFW_STEP int flow_begin(struct packet *p, const struct dfw_vport_config *config)
 	if (unlikely(p->helper)) {
 		flow_read_text(flow, p->helper);
 		flow->legs[DFW_ORIG].saved = p->asked_port;
+	} else if (unlikely(p->server_name)) {
+		flow_set_hello(flow, p->server_name, true);
 	}
 	flow->legs[from & 1].bytes = p->bytes;
 	if (unlikely(p->flags & PACKET_SHARED))
@@ -592,7 +634,27 @@ static __always_inline void flow_changes_rule(struct packet *p, struct dfw_flow 
 	count_flow(p, flow);
 }
 
-/* Assigns the flow to the rule at `slot`. Packets of both directions may race here. Only the first
+/* Assigns a locked flow to the rule at `slot`. */
+static __always_inline void flow_set_rule(struct packet *p, struct dfw_flow *flow,
+					  const struct dfw_rule_info *info, __u32 slot, __u8 helper,
+					  __u16 asked_port)
+{
+	if (!(p->flags & PACKET_HALF_OPEN))
+		flow_changes_rule(p, flow, info->id, info->max_flows);
+	flow->rule = info->id;
+	flow->rule_slot = slot;
+	flow->on_change = p->on_change;
+	if (helper != flow_helper(flow))
+		flow_read_text(flow, helper);
+	if (helper)
+		flow->legs[DFW_ORIG].saved = asked_port;
+	else
+		flow_set_hello(flow, dfw_flow_hello(flow), dfw_rule_has_server_name(info));
+	flow->flags = (flow->flags & ~DFW_FLOW_HELPER) | helper << DFW_FLOW_HELPER_SHIFT;
+	flow->legs[DFW_REPLY].saved = p->fields;
+}
+
+/* Like flow_set_rule, and stamps the flow. Packets of both directions may race here. Only the first
  * to get the lock acts, or the flow would be counted twice. */
 static __always_inline int flow_take_rule(struct packet *p, struct dfw_flow_entry *entry,
 					  const struct dfw_rule_info *info, __u32 slot, __u8 helper,
@@ -604,16 +666,7 @@ static __always_inline int flow_take_rule(struct packet *p, struct dfw_flow_entr
 	if (r)
 		return r;
 	if (!flow_stamped(p, flow)) {
-		if (!(p->flags & PACKET_HALF_OPEN))
-			flow_changes_rule(p, flow, info->id, info->max_flows);
-		flow->rule = info->id;
-		flow->rule_slot = slot;
-		flow->on_change = p->on_change;
-		if (helper != flow_helper(flow))
-			flow_read_text(flow, helper);
-		flow->flags = (flow->flags & ~DFW_FLOW_HELPER) | helper << DFW_FLOW_HELPER_SHIFT;
-		flow->legs[DFW_ORIG].saved = helper ? asked_port : 0;
-		flow->legs[DFW_REPLY].saved = p->fields;
+		flow_set_rule(p, flow, info, slot, helper, asked_port);
 		flow_stamp(p, flow);
 	}
 	flow_unlock(entry);

@@ -176,6 +176,7 @@ static __always_inline void event_describe(struct dfw_event *event, const struct
 	event->initiator = p->direction;
 	/* means nothing in any event but DIFFERS */
 	event->staged_policy_rule = p->staged_policy_rule;
+	event->server_name = p->server_name;
 	event->key = p->key;
 }
 
@@ -186,6 +187,7 @@ static __always_inline void event_describe_flow(struct dfw_event *event,
 	event->initiator = flow->initiator;
 	event->rule = flow->rule;
 	event->would_drop = flow->on_change == DFW_ON_CHANGE_MONITORED;
+	event->server_name = dfw_flow_hello(flow);
 	event->created_cs = flow->created_cs;
 	event->last_seen_cs = flow->last_seen_ns / DFW_NS_PER_CS;
 	for (int leg = 0; leg < DFW_LEGS; leg++) {

@@ -43,6 +43,7 @@ bool exported_flow_read(const json_t *event, struct exported_flow *flow)
 		.vport = json_text_or(event, "vport", ""),
 		.rule = json_text_or(event, "rule", ""),
 		.reason = json_text_or(event, "reason", ""),
+		.name = json_text_or(event, "name", ""),
 		.active = strcmp(name, "flow-active") == 0,
 		.denied = strncmp(name, "flow-", 5) != 0,
 		.would_drop = json_is_true(json_object_get(event, "would_drop")),

@@ -14,6 +14,7 @@ struct exported_flow {
 	const char *vport;
 	const char *rule; /* "": none was asked */
 	const char *reason;
+	const char *name; /* the host name that the VM has asked for; "": none */
 	bool denied;
 	bool would_drop; /* it has passed only because of monitor mode */
 	bool active;	 /* still active; the counters are those since the last report */

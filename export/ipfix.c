@@ -54,6 +54,7 @@ struct ipfix_record {
 	fbVarfield_t vport;
 	fbVarfield_t rule;
 	fbVarfield_t reason;
+	fbVarfield_t name;
 };
 _Static_assert(offsetof(struct ipfix_record, vport) == 88, "the record has holes");
 
@@ -63,6 +64,7 @@ enum shape {
 	PORTS = 1 << 2,
 	ICMP = 1 << 3,
 	WHOLE = 1 << 4, /* the record in memory */
+	NAMED = 1 << 5,
 };
 
 static fbInfoElementSpec_t elements[] = {
@@ -88,10 +90,12 @@ static fbInfoElementSpec_t elements[] = {
 	{"virtualStationInterfaceName", FB_IE_VARLEN, 0},
 	{"selectorName", FB_IE_VARLEN, 0},
 	{"className", FB_IE_VARLEN, 0},
+	{"httpRequestHost", FB_IE_VARLEN, NAMED},
 	FB_IESPEC_NULL,
 };
 
-static const enum shape shapes[] = {IPV4 | PORTS, IPV4 | ICMP, IPV6 | PORTS, IPV6 | ICMP};
+static const enum shape shapes[] = {IPV4 | PORTS, IPV4 | ICMP,		IPV6 | PORTS,
+				    IPV6 | ICMP,  IPV4 | PORTS | NAMED, IPV6 | PORTS | NAMED};
 #define FIRST_TEMPLATE 256 /* templates are numbered from here, in that order */
 #define WHOLE_TEMPLATE 999
 
@@ -212,6 +216,7 @@ static void fill_record(struct ipfix_record *record, const struct exported_flow 
 		.vport = ipfix_text_field(flow->vport),
 		.rule = ipfix_text_field(flow->rule),
 		.reason = ipfix_text_field(flow->reason),
+		.name = ipfix_text_field(flow->name),
 	};
 	memcpy(record->source6, source->bytes, sizeof(record->source6));
 	memcpy(record->destination6, destination->bytes, sizeof(record->destination6));
@@ -221,6 +226,8 @@ static uint16_t template_of(const struct exported_flow *flow)
 {
 	const bool icmp = flow->protocol == IPPROTO_ICMP || flow->protocol == IPPROTO_ICMPV6;
 
+	if (flow->name[0] && !icmp)
+		return FIRST_TEMPLATE + (addr_is_v4(&flow->source) ? 4 : 5);
 	return FIRST_TEMPLATE + (addr_is_v4(&flow->source) ? 0 : 2) + icmp;
 }
 

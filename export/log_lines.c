@@ -15,7 +15,7 @@
 #include "api/pins/view.h"
 #include "exported_flow.h"
 
-#define LINE_LEN 1024
+#define LINE_LEN 2048
 #define PRIORITY 132 /* local0, warning */
 
 struct target {
@@ -47,6 +47,8 @@ static void write_line(const struct exported_flow *flow, FILE *out)
 	if (flow->protocol == IPPROTO_ICMP || flow->protocol == IPPROTO_ICMPV6)
 		fprintf(out, " TYPE=%u", flow->icmp_type);
 	fprintf(out, " REASON=%s RULE=\"%s\"", flow->reason, flow->rule);
+	if (flow->name[0])
+		fprintf(out, " NAME=%s", flow->name);
 	if (flow->would_drop)
 		fputs(" WOULD_DROP", out);
 	else if (flow->to_vm && (tcp || udp))
@@ -81,6 +83,8 @@ static void write_journal(const struct target *target, const struct exported_flo
 		addr_format(&flow->destination, destination), flow->destination_port);
 	if (flow->would_drop)
 		fputs("DFW_WOULD_DROP=1\n", out);
+	if (flow->name[0])
+		fprintf(out, "DFW_NAME=%s\n", flow->name);
 }
 
 /* ---- Sending --------------------------------------------------------------------------------- */

@@ -154,6 +154,7 @@ struct policy_rule {
 	unsigned int line; /* from 1; 0: the JSON form has none */
 	uint32_t id;
 	enum dfw_action action;
+	bool server_name;
 	bool asked[DFW_DIRECTIONS]; /* the directions that it applies to */
 	int64_t duration;	    /* its `for` in seconds; 0: it has none */
 	int64_t start;		    /* when that duration began, in seconds since 1970 */

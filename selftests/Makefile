@@ -160,7 +160,7 @@ FUZZED := $(LIBRARY) $(SYNC_PARTS) $(CTL_PARTS) selftests/lib/installer.c selfte
 fuzzed = $(patsubst %.c,$(B)/fuzz/obj/%.o,$(1))
 $(B)/fuzz/obj/%.o: %.c | $(GENERATED_HEADERS)
 	$(call compile,FUZZ,$(CLANG) $(CPPFLAGS) $(FUZZ_CFLAGS) -fsanitize=fuzzer-no-link)
-HOST_FUZZERS := $(patsubst %,selftests/fuzz/%_fuzz.c,datapath named)
+HOST_FUZZERS := $(patsubst %,selftests/fuzz/%_fuzz.c,datapath hello named)
 $(call fuzzed,$(HOST_FUZZERS) $(HOST)): CPPFLAGS += $(HOST_FLAGS)
 $(call san,$(HOST_FUZZERS)): CPPFLAGS += $(HOST_FLAGS)
 $(call san,$(HOST_FUZZERS)): SANITIZE += -O0
@@ -171,8 +171,8 @@ $(SEARCHERS): $(B)/fuzz/%: $(B)/fuzz/obj/selftests/fuzz/%_fuzz.o $(B)/fuzz/obj/f
 $(SEARCHERS): private LINKER = $(CLANG) $(FUZZ_CFLAGS) -fsanitize=fuzzer
 $(REPLAYS): $(T)/fuzz/%: $(call san,selftests/fuzz/%_fuzz.c selftests/fuzz/replay.c) \
 		$(B)/san/fuzzed.a
-$(addprefix $(B)/fuzz/,datapath named): $(call fuzzed,$(HOST)) $(B)/obj/loader.a
-$(addprefix $(T)/fuzz/,datapath named): $(call san,$(HOST)) $(B)/obj/loader.a
+$(addprefix $(B)/fuzz/,datapath hello named): $(call fuzzed,$(HOST)) $(B)/obj/loader.a
+$(addprefix $(T)/fuzz/,datapath hello named): $(call san,$(HOST)) $(B)/obj/loader.a
 # A fuzzer would never get past a real signature check, so these fuzzers replace the check.
 $(B)/fuzz/secure_% $(T)/fuzz/secure_%: private LDLIBS += -Wl,--wrap=signature_right
 

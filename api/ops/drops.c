@@ -123,6 +123,7 @@ static const struct field drop_fields[] = {
 	{"dst", IS_STRING, "destination address"},
 	{"dport", IS_INTEGER, "destination port"},
 	NAME_FIELDS,
+	{"name", IS_STRING, "the host name that the VM has asked for, if it was read"},
 	{"reason", IS_STRING, "the reason, see REASONS"},
 	{"rule", IS_STRING, "\"tier/name\" of the rule that decided; \"\": no rule was consulted"},
 	{"rule_id", IS_INTEGER, "that rule's id"},

@@ -401,6 +401,8 @@ static const struct field flow_fields[] = {
 	{"fields", IS_OBJECT,
 	 "the match fields of its first packet, such as dscp; missing if unknown"},
 	{"would_drop", IS_BOOLEAN, "only in a flow that would be dropped, but for monitor mode"},
+	{"name", IS_STRING, "the server name; only if a rule with `server-name` has read it"},
+	{"undecided", IS_BOOLEAN, "true, only while such a rule waits for the name"},
 	{"helper", IS_STRING,
 	 "the flow's helper, for a protocol that sends its data on another port: \"tftp\", "
 	 "\"ftp\", \"ftp-active\", \"sip\", \"sip-stream\" or \"sip-answer\"; missing for other "

@@ -428,7 +428,8 @@ static const struct field lint_arguments[] = {
 
 static const struct field lint_fields[] = {
 	{"findings", IS_ARRAY, "array, in the order of the policy, groups first"},
-	{"findings[].kind", IS_STRING, "never, shadowed, redundant, conflict, wide or empty"},
+	{"findings[].kind", IS_STRING,
+	 "never, shadowed, redundant, conflict, wide, empty or nameless"},
 	{"findings[].name", IS_STRING, "\"tier/name\" of the rule, or the name of the group"},
 	{"findings[].file", IS_STRING | OR_NULL, "the file that defines it"},
 	{"findings[].line", IS_INTEGER, "line in the file, from 1"},

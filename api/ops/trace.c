@@ -343,6 +343,7 @@ static const struct field trace_fields[] = {
 	{"frames[].file", IS_STRING | OR_NULL, "the file of the policy that has the rule"},
 	{"frames[].line", IS_INTEGER | OR_NULL, "its line there"},
 	{"frames[].text", IS_STRING | OR_NULL, "the rule in the language"},
+	{"frames[].server_name", IS_BOOLEAN, "true, only if that rule has `server-name`"},
 	{"frames[].proto", IS_STRING, "its protocol"},
 	{"frames[].source", IS_OBJECT, "the sender: address, port, vport (null: none), groups"},
 	{"frames[].destination", IS_OBJECT, "the receiver, likewise, and the service of its port"},

@@ -45,12 +45,15 @@ static enum trace_step step_of_reason(uint32_t reason)
 	case DFW_REASON_REJECTED:
 	case DFW_REASON_REJECT_LIMIT:
 	case DFW_REASON_REJECT_SILENT:
+	case DFW_REASON_NO_SERVER_NAME:
+	case DFW_REASON_OTHER_SERVER_NAME:
 		return TRACE_RULE;
 	case DFW_REASON_TCP_NO_FLOW:
 	case DFW_REASON_TCP_WINDOW:
 	case DFW_REASON_TCP_ACK:
 	case DFW_REASON_TCP_RST:
 	case DFW_REASON_TCP_STATE:
+	case DFW_REASON_HELLO_SEGMENT:
 	case DFW_REASON_SCTP_CHUNK:
 	case DFW_REASON_SCTP_NO_FLOW:
 	case DFW_REASON_SCTP_TAG:
@@ -203,6 +206,10 @@ json_t *trace_steps(const json_t *hop, const json_t *frame)
 		if (json_object_get(frame, "source"))
 			append_step(steps, "groups", said_of_ends(frame));
 		append_step(steps, "rule", said_of_rule(frame));
+		if (json_object_get(frame, "server_name") && reason == DFW_REASON_PASSED)
+			append_step(steps, "server name",
+				    json_string("the connection lasts only if its hello shows a "
+						"name of the rule that DNS gave this address"));
 	}
 	if (reached >= TRACE_STATE)
 		append_step(steps, "state",

@@ -175,17 +175,22 @@ void drop_log_close(struct drop_log *log)
 
 /* `sequence` is 0 during the write, so a reader can detect a torn copy. */
 void drop_log_add(struct drop_log *log, int64_t time_us, const char *vport, const char *rule,
-		  const struct dfw_packet_event *packet, bool harmless)
+		  const char *name, const struct dfw_packet_event *packet, bool harmless)
 {
 	uint64_t sequence = atomic_load_explicit(&log->file->last, memory_order_relaxed) + 1;
 	const uint16_t place = take_place(log, sequence);
 	struct drop_record *record = &log->file->records[place];
+	const size_t bytes = name ? strlen(name) : 0,
+		     kept = bytes < DROP_NAME_LEN ? bytes : DROP_NAME_LEN - 1;
 
 	__atomic_store_n(&record->sequence, 0, __ATOMIC_RELAXED);
 	atomic_thread_fence(memory_order_release);
 	record->time_us = time_us;
 	snprintf(record->vport, sizeof(record->vport), "%s", vport);
 	snprintf(record->rule, sizeof(record->rule), "%s", rule);
+	memcpy(record->name, kept ? name + bytes - kept : "", kept + 1);
+	if (kept < bytes)
+		memset(record->name, '.', 3);
 	record->packet = *packet;
 	record->packet.event.harmless = harmless;
 	__atomic_store_n(&record->sequence, sequence, __ATOMIC_RELEASE);
@@ -205,6 +210,7 @@ static bool copy_record(const struct drop_file *file, const struct drop_place *a
 	*copy = *record;
 	atomic_thread_fence(memory_order_acquire);
 	copy->vport[sizeof(copy->vport) - 1] = copy->rule[sizeof(copy->rule) - 1] = '\0';
+	copy->name[sizeof(copy->name) - 1] = '\0';
 	return before && before == at->sequence &&
 	       __atomic_load_n(&record->sequence, __ATOMIC_RELAXED) == before;
 }
@@ -291,6 +297,7 @@ json_t *drop_json(const struct drop_record *record)
 		.time_us = record->time_us,
 		.vport = record->vport,
 		.rule = record->rule,
+		.name = record->name,
 		.sequence = record->sequence,
 	};
 	uint32_t captured =

@@ -19,12 +19,14 @@
 
 #define DROP_LOG_FILE	 "drops"
 #define DROP_LOG_RECORDS 16384
+#define DROP_NAME_LEN	 112
 
 struct drop_record {
 	uint64_t sequence; /* from 1 on; 0: none, or it is being written */
 	int64_t time_us;   /* since 1970, UTC */
 	char vport[DFW_VPORT_NAME_LEN];
 	char rule[DFW_RULE_NAME_LEN]; /* "": none was asked */
+	char name[DROP_NAME_LEN];     /* as in struct event_view; "..." begins a longer one */
 	struct dfw_packet_event packet;
 };
 
@@ -37,9 +39,9 @@ int drop_log_create(const char *path, struct drop_log **log);
 void drop_log_close(struct drop_log *log);
 
 /* Writes over the oldest record of the vport that has most, so a flood displaces only its own.
- * `rule` may be "". `harmless`: it is IPv6's ordinary start-up. */
+ * `rule` may be "", and `name` NULL. `harmless`: it is IPv6's ordinary start-up. */
 void drop_log_add(struct drop_log *log, int64_t time_us, const char *vport, const char *rule,
-		  const struct dfw_packet_event *packet, bool harmless);
+		  const char *name, const struct dfw_packet_event *packet, bool harmless);
 
 /* Returns whether `wanted` is the rule's "tier/name", or its name alone. */
 bool rule_name_matches(const char *rule, const char *wanted);

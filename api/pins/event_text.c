@@ -234,6 +234,10 @@ size_t event_json(const struct event_view *view, char bytes[EVENT_TEXT_LEN])
 	append_text(&text, ",\"ethertype\":%u", ethertype(event));
 	if (is_ip(event))
 		append_ends(&text, event, &ends);
+	if (view->name && view->name[0]) {
+		append_text(&text, ",\"name\":");
+		append_quoted(&text, view->name);
+	}
 	append_verdict(&text, view);
 	if (is_flow(event))
 		append_flow(&text, event);
@@ -278,4 +282,6 @@ void event_log_line(const struct event_view *view, char bytes[EVENT_TEXT_LEN])
 			    ends.dst, ends.dport);
 	if (key->vlan)
 		append_text(&text, " vlan=%u", key->vlan);
+	if (view->name && view->name[0])
+		append_text(&text, " name=%s", view->name);
 }

@@ -7,7 +7,7 @@
 
 #include <dfw/event.h>
 
-#define EVENT_TEXT_LEN	  1024
+#define EVENT_TEXT_LEN	  1536
 #define EVENT_TIME_LEN	  40
 #define EVENT_TOPIC_BYTES 2 /* "d " */
 
@@ -18,6 +18,7 @@ struct event_view {
 	int64_t time_us;		       /* since 1970, UTC */
 	const char *vport;
 	const char *rule; /* "": none, or unknown */
+	const char *name; /* the host name that the VM has asked for, in ASCII; NULL or "": none */
 	uint64_t sequence;
 };
 

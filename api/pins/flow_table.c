@@ -166,6 +166,30 @@ static int walk_half_open(int table, int more, const struct table_walk *walk)
 	return r;
 }
 
+int flow_table_find(int table, int more, struct flow_table_size size, const __u64 *secret,
+		    struct dfw_flow_entry *entry)
+{
+	const uint64_t hash = dfw_flow_hash(secret, &entry->key);
+	const uint32_t numbers[] = {dfw_flow_bucket_index(hash, size.pages) / DFW_PAGE_BUCKETS,
+				    dfw_overflow_bucket(&size.overflow, hash) / DFW_PAGE_BUCKETS};
+	const struct dfw_flow_entry *entries[FLOW_PAGE_ENTRIES];
+	struct dfw_flow_page page;
+
+	for (size_t i = 0; i < ARRAY_SIZE(numbers); i++) {
+		int r = bpf_map_lookup_elem(i ? more : table, &numbers[i], &page);
+
+		if (r < 0)
+			return r;
+		for (unsigned int k = flow_page_entries(&page, entries); k--;)
+			if (entries[k]->flow.state != DFW_FLOW_DEAD &&
+			    memcmp(&entries[k]->key, &entry->key, sizeof(entry->key)) == 0) {
+				entry->flow = entries[k]->flow;
+				return 0;
+			}
+	}
+	return -ENOENT;
+}
+
 int flow_walk_begin(struct flow_walk *walk, int table, int more)
 {
 	struct flow_table_size size = {};

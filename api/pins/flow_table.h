@@ -34,6 +34,11 @@ int flow_table_read_size(int table, struct flow_table_size *size);
 int flow_table_each(int table, int more,
 		    int (*each)(const struct dfw_flow_entry *entry, void *data), void *data);
 
+/* Looks up entry->key in a table of half-open flows, and fills in entry->flow. `secret`: the
+ * instance's DFW_HASH_WORDS. -ENOENT: there is no such flow. */
+int flow_table_find(int table, int more, struct flow_table_size size, const __u64 *secret,
+		    struct dfw_flow_entry *entry);
+
 /* Lists a page's entries that have a tag in `entries`, of FLOW_PAGE_ENTRIES. Returns how many. */
 unsigned int flow_page_entries(const struct dfw_flow_page *page,
 			       const struct dfw_flow_entry **entries);

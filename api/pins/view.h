@@ -94,7 +94,8 @@ struct flow_filter {
 struct view_flow {
 	struct dfw_flow_key key;
 	struct dfw_flow flow;
-	bool half_open; /* stored in `half_open` */
+	bool half_open;	  /* stored in `half_open` */
+	const char *name; /* the server name that it has shown, or NULL */
 	int64_t age_ms;
 	int64_t idle_ms;
 	int64_t expires_ms; /* below 0: expired, never matches again */

@@ -3,10 +3,13 @@
 #include <netinet/in.h>
 
 #include "flow_table.h"
+#include "server_names.h"
 #include "util.h"
 #include "view_pins.h"
 
 struct filtered_walk {
+	const char *instance;
+	struct server_names *names;
 	const char *vport;
 	const struct flow_filter *filter;
 	const struct dfw_profile *profile;
@@ -72,6 +75,8 @@ static int visit_flow(const struct dfw_flow_entry *entry, void *data)
 	if (flow.flow.last_seen_ns < walk->now_ns)
 		flow.idle_ms = ms_between(walk->now_ns, flow.flow.last_seen_ns);
 	flow.expires_ms = ms_between(expires_ns, walk->now_ns);
+	flow.name = server_names_get(walk->names, walk->instance, walk->vport, &flow.key,
+				     dfw_flow_hello(&flow.flow));
 	return walk->each(&flow, walk->data);
 }
 
@@ -94,7 +99,10 @@ int view_flows(const char *instance, const char *vport, const struct flow_filter
 	static const struct flow_filter all;
 	struct dfw_vport_config config;
 	uint32_t bank;
+	_cleanup_(server_names_close) struct server_names names = {};
 	struct filtered_walk walk = {
+		.instance = instance,
+		.names = &names,
 		.vport = vport,
 		.filter = filter ?: &all,
 		.profile = &config.profile,

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 #include <netinet/in.h>
 
+#include <dfw/server_name.h>
+
 #include "addr.h"
 #include "util.h"
 #include "policy/language/words.h"
@@ -75,6 +77,10 @@ json_t *flow_to_json(const struct view_flow *flow, const char *vport, const char
 				    match_fields_json(dfw_flow_fields(&flow->flow)));
 	if (flow->flow.on_change == DFW_ON_CHANGE_MONITORED)
 		json_object_set_new(json, "would_drop", json_true());
+	if (flow->name)
+		json_object_set_new(json, "name", json_string(flow->name));
+	if (dfw_hello_undecided(dfw_flow_hello(&flow->flow)))
+		json_object_set_new(json, "undecided", json_true());
 	if (flow->key.vlan)
 		json_object_set_new(json, "vlan", json_integer(flow->key.vlan));
 	return json;

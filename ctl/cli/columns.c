@@ -21,9 +21,10 @@ const char *end_text(const json_t *item, const char *end, char text[END_TEXT_LEN
 
 void cell_end(struct table *table, const json_t *row, const char *key)
 {
+	const char *name = strcmp(key, "dst") == 0 ? json_text(row, "name") : NULL;
 	char text[END_TEXT_LEN];
 
-	table_cell(table, COLOR_NONE, "%s", end_text(row, key, text));
+	table_cell(table, COLOR_NONE, name ? "%s (%s)" : "%s", end_text(row, key, text), name);
 }
 
 void cell_text(struct table *table, const json_t *row, const char *key)

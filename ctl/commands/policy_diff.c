@@ -237,7 +237,8 @@ const struct command policy_lint_command = {
 		   "after you remove one. conflict: a rule with another action decides a part of "
 		   "it, and neither is an exception of the other. wide: it lets every address in "
 		   "to every service, or it allows all but some vports, which takes in the whole "
-		   "internet. empty: a group without address or vport.",
+		   "internet. empty: a group without address or vport. nameless: it has "
+		   "server-name for a protocol that begins with no hello, such as SMTP.",
 	.operation = "policy-lint",
 	.run = run_policy_lint,
 };

@@ -54,7 +54,8 @@ struct dfw_event {
 	__u32 created_cs;	  /* a flow's start, as in struct dfw_flow */
 	__u32 last_seen_cs;	  /* the flow's last packet, by the same clock; 0: unknown */
 	__u32 staged_policy_rule; /* DFW_EVENT_DIFFERS: stable id of the staged policy's rule */
-	__u32 reserved;
+	__u16 server_name;	  /* enum dfw_hello of the flow */
+	__u16 reserved;
 };
 DFW_ASSERT_SIZE(struct dfw_event, 128);
 

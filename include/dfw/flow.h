@@ -69,7 +69,7 @@ DFW_ASSERT_SIZE(struct dfw_flow_key, 40);
 struct dfw_leg {
 #if __BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__
 	__u64 packets : 48;
-	__u16 saved; /* for revalidation, see dfw_asked_port and dfw_flow_fields */
+	__u16 saved; /* for revalidation, see dfw_asked_port, dfw_flow_fields, dfw_flow_hello */
 #else
 	__u16 saved;
 	__u64 packets : 48;
@@ -117,7 +117,7 @@ enum dfw_leg_flag {
 	/* has answered a SYN by a challenge ACK (RFC 5961 4) */
 	DFW_LEG_CHALLENGED = 1 << 6,
 	/* The payload is parsed (bpf/helpers.h), and this end's next byte begins a line. This flag
-	 * never leaves the host. */
+	 * never leaves the host. bpf/server_name.h uses it for flows without a helper. */
 	DFW_LEG_LINE = 1 << 7,
 	/* UDP only, on the first leg of an announced stream: the SIP call uses TCP. */
 	DFW_LEG_CALL_BY_TCP = 1 << 0,

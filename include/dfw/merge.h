@@ -3,6 +3,7 @@
 #define DFW_MERGE_H
 
 #include <dfw/flow.h>
+#include <dfw/server_name.h>
 #include <dfw/types.h>
 
 /*
@@ -142,6 +143,8 @@ DFW_INLINE void dfw_flow_merge(struct dfw_flow *flow, const struct dfw_flow *wit
 	merge_counts(&flow->legs[DFW_ORIG], &with->legs[DFW_ORIG]);
 	merge_counts(&flow->legs[DFW_REPLY], &with->legs[DFW_REPLY]);
 	if (protocol == DFW_MERGE_TCP) {
+		if (dfw_flow_hello(flow) && dfw_flow_hello(with) > dfw_flow_hello(flow))
+			flow->legs[DFW_ORIG].saved = dfw_flow_hello(with);
 		merge_tcp(flow, with);
 		return;
 	}

@@ -163,7 +163,19 @@
 	  "restart dfwd, and report the fault")                                                    \
 	X(MOVING, moving, "moving", "the vport moves between hosts and is not active here",        \
 	  "no action is needed: the vport becomes active when the move ends; `dfwctl status` "     \
-	  "lists moves that are stuck")
+	  "lists moves that are stuck")                                                            \
+	X(NO_SERVER_NAME, no_server_name, "no-server-name",                                        \
+	  "a rule asks for the server's name, and the connection has shown none",                  \
+	  "give the client the host name, or allow it by a rule without `server-name`; a "         \
+	  "connection that is older than the rule must be opened again")                           \
+	X(OTHER_SERVER_NAME, other_server_name, "other-server-name",                               \
+	  "the server's name is not the rule's, or DNS gave the VM another address for it",        \
+	  "if the name is wanted, add it to the rule's group; the VM must resolve it by plain "    \
+	  "DNS")                                                                                   \
+	X(HELLO_SEGMENT, hello_segment, "hello-segment",                                           \
+	  "a segment that could hide the server's name: out of order, changed, urgent, "           \
+	  "fragmented, or data in a SYN",                                                          \
+	  "no action is needed if this is rare: the sender repeats the segment")
 
 enum dfw_reason {
 #define DFW_REASON_ENUM(symbol, field, name, help, advice) DFW_REASON_##symbol,

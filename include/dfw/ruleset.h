@@ -166,6 +166,8 @@ DFW_ASSERT_SIZE(struct dfw_helper_ports, 4);
 #define DFW_HELPER_TCP	 (1 << 6)
 #define DFW_HELPER_UDP	 (1 << 7)
 #define DFW_HELPER_PORTS 5
+/* The `kind` of the first helper of a rule with `server-name`. Such a rule has no others. */
+#define DFW_HELPER_HELLO (1 << 5)
 
 struct dfw_rule_info {
 	__u32 id; /* stable: hash of tier and name, never an index */
@@ -182,6 +184,11 @@ struct dfw_rule_info {
 	struct dfw_helper_ports helpers[DFW_HELPER_PORTS];
 };
 DFW_ASSERT_SIZE(struct dfw_rule_info, 112);
+
+DFW_INLINE _Bool dfw_rule_has_server_name(const struct dfw_rule_info *info)
+{
+	return info->flags & DFW_RULE_NAMES && info->helpers[0].kind == DFW_HELPER_HELLO;
+}
 
 /* An element of the pin `rules`, which lists the active policy for readers without dfw's tools.
  * No packet reads it. */

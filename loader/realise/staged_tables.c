@@ -152,7 +152,8 @@ static inline void destroy_judge(struct dfw_judge **judge)
 static bool is_shared(const char *name)
 {
 	return strcmp(name, "packets") != 0 && strcmp(name, "queries") != 0 &&
-	       strcmp(name, "decisions") != 0 && strcmp(name, "living") != 0;
+	       strcmp(name, "decisions") != 0 && strcmp(name, "living") != 0 &&
+	       strcmp(name, "hellos") != 0 && strcmp(name, "dns_messages") != 0;
 }
 
 static int load_judge(const struct object *object, struct dfw_judge *judge)

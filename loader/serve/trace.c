@@ -113,6 +113,8 @@ static void add_traced_rule(const struct realised *realised, const struct dry_re
 	if (policy_find_rule(realised->policy, result->rule.rule, &rule)) {
 		json_object_set_new(json, "rule", json_sprintf("%s/%s", rule.tier, rule.name));
 		json_object_set_new(json, "tier", json_string(rule.tier));
+		if (rule.server_name)
+			json_object_set_new(json, "server_name", json_true());
 		if (strcmp(rule.tier, POLICY_FIRST_TIER) != 0) {
 			json_object_set_new(json, "file", json_string(rule.file));
 			json_object_set_new(json, "line", json_integer(rule.line));

@@ -181,8 +181,8 @@ static bool is_harmless(const struct drop_history *watchdog, const struct dfw_pa
 static void take_drop(void *watchdog, const struct event_view *view)
 {
 	if (drops && view->packet && view->event->reason != DFW_REASON_PASSED)
-		drop_log_add(drops, view->time_us, view->vport, view->rule, view->packet,
-			     is_harmless(watchdog, view->packet));
+		drop_log_add(drops, view->time_us, view->vport, view->rule, view->name,
+			     view->packet, is_harmless(watchdog, view->packet));
 }
 
 static void close_drops(void *watchdog)

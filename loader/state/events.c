@@ -86,6 +86,9 @@ void events_tell(struct events *events, const struct dfw_event *event, size_t by
 		.time_us = event_time_us(event->time_ns),
 		.vport = vport ? vport->spec->name : "",
 		.rule = events_rule_name(events, event->rule),
+		.name = server_names_get(&events->names, events->object->instance,
+					 vport ? vport->spec->name : "", &event->key,
+					 event->server_name),
 	};
 
 	EACH_LISTENER(events, at)
@@ -149,6 +152,7 @@ void events_consume(struct events *events)
 	events->left = CONSUME_AT_ONCE;
 	tell_datapath_heard(events);
 	ring_buffer__consume(events->ring);
+	server_names_close(&events->names);
 }
 
 static uint64_t read_losses(const struct object *object)

@@ -8,6 +8,7 @@
 
 #include <jansson.h>
 
+#include "api/pins/server_names.h"
 #include "policy/policy.h"
 
 /* Delivers the events of the datapath and of dfwd itself to the listeners of listener.h. */
@@ -33,10 +34,11 @@ struct events {
 	const struct listening *listeners; /* ends with an empty entry */
 	struct rule_name *rules;	   /* the active revision's, sorted by id */
 	size_t nr_rules;
-	uint64_t losses;     /* the datapath's count of lost events at the last tick */
-	unsigned int left;   /* events that this call of events_consume() may still take */
-	uint32_t heard;	     /* flow events that a listener wants: HEARS(..) | .. */
-	bool heard_reported; /* the datapath has the current `heard` */
+	struct server_names names; /* open only during a round of events */
+	uint64_t losses;	   /* the datapath's count of lost events at the last tick */
+	unsigned int left;	   /* events that this call of events_consume() may still take */
+	uint32_t heard;		   /* flow events that a listener wants: HEARS(..) | .. */
+	bool heard_reported;	   /* the datapath has the current `heard` */
 };
 
 int events_open(struct events *events, const struct listening *listeners);

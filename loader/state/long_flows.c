@@ -65,6 +65,7 @@ static void report_long_flow(struct events *events, const struct dfw_flow_entry 
 		.initiator = flow->initiator,
 		.would_drop = flow->on_change == DFW_ON_CHANGE_MONITORED,
 		.key = entry->key,
+		.server_name = dfw_flow_hello(flow),
 		.created_cs = flow->created_cs,
 		.last_seen_cs = (uint32_t)(flow->last_seen_ns / DFW_NS_PER_CS),
 	};
@@ -129,4 +130,5 @@ void long_flows_tell(struct events *events)
 	}
 	for (int part = 0; part < PARTS_AT_ONCE && find_walked_vport(events->vports); part++)
 		step(events);
+	server_names_close(&events->names);
 }

@@ -17,6 +17,7 @@
 const char *const lint_kind_names[LINT_KINDS] = {
 	[LINT_NEVER] = "never",	      [LINT_SHADOWED] = "shadowed", [LINT_REDUNDANT] = "redundant",
 	[LINT_CONFLICT] = "conflict", [LINT_WIDE] = "wide",	    [LINT_EMPTY] = "empty",
+	[LINT_NAMELESS] = "nameless",
 };
 
 /* The results for one rule, over all vports. */
@@ -649,6 +650,25 @@ static void tell_strangers(struct linter *linter, const struct rule *rule, const
 				in ? "from" : "to", in ? "from" : "to");
 }
 
+/* In these protocols the server speaks first, or other bytes come before the hello. */
+static void lint_server_name(struct linter *linter, const struct rule *rule, const char *name)
+{
+	static const struct word ports[] = {
+		{"FTP", 21},	 {"SSH", 22},	 {"SMTP", 25},	       {"POP3", 110},
+		{"IMAP", 143},	 {"LDAP", 389},	 {"SMTP", 587},	       {"SQL Server", 1433},
+		{"MySQL", 3306}, {"XMPP", 5222}, {"PostgreSQL", 5432},
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(ports); i++)
+		if (rule_has_tcp_port(rule, (uint32_t)ports[i].value)) {
+			add_finding(
+				linter, LINT_NAMELESS, &rule->place, name,
+				"%s (tcp %d) begins with no hello, so server-name finds no name",
+				ports[i].name, ports[i].value);
+			return;
+		}
+}
+
 static void tell_linted_rule(struct linter *linter, const struct rule_record *record)
 {
 	const struct rule *rule = record->rule;
@@ -659,6 +679,8 @@ static void tell_linted_rule(struct linter *linter, const struct rule_record *re
 	char end[UTC_TEXT_LEN];
 	const char *when;
 
+	if (rule->server_name)
+		lint_server_name(linter, rule, name);
 	if (rule_end(rule) <= linter->policy->now) {
 		add_finding(linter, LINT_NEVER, place, name, "it has ended at %s",
 			    utc_text(rule_end(rule), end));
@@ -748,13 +770,17 @@ static int lint_policy(void *data)
 	const struct policy *policy = linter->policy;
 
 	regions_init(&linter->regions, linter->compiled, NULL, linter->vports);
-	linter->records = arena_new(&linter->arena, struct rule_record,
-				    policy->nr_rules + 1 + policy->first->rules.nr);
+	linter->records =
+		arena_new(&linter->arena, struct rule_record,
+			  policy->nr_rules + 1 + policy->first->rules.nr + policy->implied.nr);
 	for (size_t i = 0; i < policy->nr_rules; i++)
 		add_record(linter, i, policy->rules[i]);
-	/* The built-in rules come last and are never reported. */
+	/* The built-in and implied rules come last and are never reported. */
 	for (size_t i = 0; i < policy->first->rules.nr; i++)
 		add_record(linter, policy->nr_rules + 1 + i, policy->first->rules.items[i]);
+	for (size_t i = 0; i < policy->implied.nr; i++)
+		add_record(linter, policy->nr_rules + 1 + policy->first->rules.nr + i,
+			   policy->implied.items[i]);
 	find_users(linter);
 	lint_rulesets(linter, QUERY_USED);
 	lint_rulesets(linter, QUERY_NEEDED);

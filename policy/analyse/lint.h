@@ -20,6 +20,7 @@ enum lint_kind {
 	LINT_CONFLICT,	/* it overlaps a rule of another action; neither contains the other */
 	LINT_WIDE,	/* it lets every address in to every service, or strangers by `not` */
 	LINT_EMPTY,	/* a group without members */
+	LINT_NAMELESS,	/* it has `server-name` for a protocol that shows no name */
 	LINT_KINDS,
 };
 

@@ -20,11 +20,11 @@ struct time_zone {
 	struct tm local;
 };
 
-/* A schedule, or the time before an end. */
+/* A schedule, the time before an end, or the server name. */
 struct time_condition {
-	const struct rule_times *times;
-	struct time_zone *zone; /* NULL: it is the end of `times` */
-	bool holds;		/* at the moment that the walk has reached */
+	const struct rule_times *times; /* NULL: the server name */
+	struct time_zone *zone;		/* NULL: it is the end of `times` */
+	bool holds;			/* at the moment that the walk has reached */
 	uint64_t rows[TIMELINE_MAX_WORDS];
 };
 
@@ -64,6 +64,12 @@ static void add_condition(struct timeline *timeline, const struct rule_times *ti
 
 static void add_conditions(struct timeline *timeline, const struct policy *policy)
 {
+	for (size_t i = 0; policy && !timeline->named && i < policy->nr_rules; i++) {
+		if (!policy->rules[i]->server_name)
+			continue;
+		timeline->named = arena_alloc(&timeline->arena, sizeof(*timeline->named));
+		*list_push(&timeline->arena, &timeline->conditions) = timeline->named;
+	}
 	for (size_t i = 0; policy && policy->zones && i < policy->nr_rules; i++) {
 		const struct rule_times *times = policy->rules_by_id[i]->times;
 
@@ -115,6 +121,8 @@ static void look_at_condition(const struct policy_zones *zones, struct time_cond
 	const struct rule_times *times = condition->times;
 	struct time_zone *zone = condition->zone;
 
+	if (!times)
+		return;
 	if (!zone) {
 		condition->holds = moment < times->end;
 		next->end = condition->holds ? sooner_of(next->end, times->end) : next->end;
@@ -171,6 +179,10 @@ void timeline_init(struct timeline *timeline, const struct policy *first,
 		if (timeline->cut)
 			break;
 		visit_moment(timeline, dated->zones, moment, &known, &next);
+		if (timeline->named) {
+			timeline->named->holds = !timeline->named->holds;
+			visit_moment(timeline, dated->zones, moment, &known, &next);
+		}
 		if (next.clock - year > YEAR + WEEK)
 			next.clock = INT64_MAX;
 		if (next.schedule - week > WEEK)
@@ -196,6 +208,8 @@ void timeline_rows(const struct timeline *timeline, size_t side, uint32_t rule_i
 					  : NULL;
 
 	fill_all_rows(timeline, rows);
+	if (rule && rule->server_name)
+		memcpy(rows, timeline->named->rows, timeline_words(timeline) * sizeof(*rows));
 	for (int schedule = 0; rule && rule->times && schedule < 2; schedule++) {
 		const struct time_condition *condition =
 			find_condition(timeline, rule->times, schedule);
@@ -213,6 +227,8 @@ static const char *condition_text(const struct timeline *timeline,
 	const struct policy *last = timeline->policies[1] ?: timeline->policies[0];
 	char end[UTC_TEXT_LEN];
 
+	if (!times)
+		return holds ? "with that server name" : "with another server name or none";
 	if (condition->zone)
 		return arena_printf(arena, "%s %s", holds ? "on" : "outside", times->schedule_text);
 	/* The time of a `for` that has not begun yet depends on the apply. */

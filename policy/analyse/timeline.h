@@ -5,6 +5,8 @@
 /*
  * Divides all time from now on into rows. Two moments are in the same row if the same schedules
  * hold and the same ends have passed, in one or two policies. Only rows that really occur exist.
+ * With a rule that has `server-name`, each row exists twice: for connections that show the name
+ * which their address has, and for all others.
  */
 
 #include "arena.h"
@@ -18,6 +20,7 @@ struct timeline {
 	const struct policy *policies[2]; /* [1] may be NULL */
 	struct arena arena;
 	LIST_OF(struct time_condition *) conditions; /* the distinct schedules and ends */
+	struct time_condition *named;		     /* one of them, or NULL */
 	struct hash_table schedules, ends, zones;
 	uint32_t nr_rows; /* at least 1 */
 	bool cut;	  /* there are too many rows, and the later ones are missing */

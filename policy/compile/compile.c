@@ -850,15 +850,17 @@ static void list_tier(struct compiler *compiler, const struct tier *tier)
 		if (rule->off || (tier == compiler->policy->first && !rule->applied_to.nr &&
 				  !compiler->built_in_groups))
 			continue;
-		compiler->rules[compiler->nr_rules] = rule;
-		compiler->matches[compiler->nr_rules++].rule = rule;
+		for (; rule; rule = rule->implies) {
+			compiler->rules[compiler->nr_rules] = rule;
+			compiler->matches[compiler->nr_rules++].rule = rule;
+		}
 	}
 }
 
 static void list_rules(struct compiler *compiler)
 {
 	const struct policy *policy = compiler->policy;
-	size_t max = policy->nr_rules + policy->first->rules.nr + 1;
+	size_t max = policy->nr_rules + policy->implied.nr + policy->first->rules.nr + 1;
 
 	compiler->matches = arena_alloc(&compiler->scratch, max * sizeof(*compiler->matches));
 	compiler->rules = arena_alloc(&compiler->arena, max * sizeof(*compiler->rules));

@@ -453,6 +453,8 @@ static void build_infos(struct builder *builder, const struct policy *policy)
 		if (match_of(builder, i)->values[VALUES_FIELDS] != ANY_SET)
 			info->flags |= DFW_RULE_FIELDS;
 		memcpy(info->helpers, rule->traffic->helpers, sizeof(info->helpers));
+		if (rule->server_name)
+			info->helpers[0].kind = DFW_HELPER_HELLO;
 		info->tier = (uint8_t)rule->tier->index;
 		info->next_tier = rule->action == DFW_ACTION_PASS ? (uint32_t)next : 0;
 		builder->out->header.nr_passes += rule->action == DFW_ACTION_PASS;

@@ -85,7 +85,7 @@ static void read_unit(struct source *source, const struct place *place, const ch
 %token ANY "any" ANY_VPORT "any-vport" VPORT "vport" TAG "tag" FQDN "fqdn" NOT "not"
 %token AND "and" OR "or"
 %token TCP "tcp" UDP "udp" SCTP "sctp" ICMP "icmp" ICMP6 "icmp6" PROTOCOL "protocol"
-%token FROM_PORT "from-port" HELPER "helper"
+%token FROM_PORT "from-port" HELPER "helper" SERVER_NAME "server-name"
 %token TIMEOUT "timeout" UNTIL "until" FOR "for" SCHEDULE "schedule" COMMENT "comment"
 
 %type <text> name reference value value_or_range setting_value helper
@@ -517,6 +517,11 @@ clause:
 	{
 		once(source, &@1, CLAUSE_STATELESS, "'stateless'");
 		source->rule->stateless = true;
+	}
+| SERVER_NAME
+	{
+		once(source, &@1, CLAUSE_SERVER_NAME, "'server-name'");
+		source->rule->server_name = true;
 	}
 | ON_CHANGE WORD
 	{

@@ -144,6 +144,7 @@ static void put_rule(json_t *array, const struct rule *rule)
 	for (int i = 0; i < DFW_FIELDS; i++)
 		put_ranges(object, match_fields[i].key, &rule->fields[i], false);
 	put_operands(object, "applied_to", &rule->applied_to);
+	put_true(object, "server_name", rule->server_name);
 	put_true(object, "log", rule->log);
 	put_true(object, "stateless", rule->stateless);
 	if (rule->on_change != DFW_ON_CHANGE_REVALIDATE)

@@ -256,6 +256,7 @@ struct rule {
 	enum dfw_on_change on_change;
 	bool log;
 	bool stateless;
+	bool server_name;
 	bool limit_per_source;
 	uint32_t limit; /* new flows in `limit_seconds`, 0: none */
 	uint32_t limit_seconds;
@@ -269,8 +270,9 @@ struct rule {
 	struct range_list fields[DFW_FIELDS]; /* by row of DFW_MATCH_FIELDS; empty: any */
 	struct rule_times *times;	      /* NULL: it always holds */
 	const char *comment;
-	bool off;   /* not active now, see policy_set_time() */
-	bool names; /* it uses host names */
+	struct rule *implies; /* it follows this rule, and is not written; or NULL */
+	bool off;	      /* not active now, see policy_set_time() */
+	bool names;	      /* it uses host names */
 };
 
 #define RULE_MAX_LIMIT 1000000000 /* the maximum of limit, burst and max-flows */
@@ -336,6 +338,7 @@ struct policy {
 	struct rule **rules;	   /* in the order of evaluation, without the built-in ones */
 	struct rule **rules_by_id; /* the same, sorted */
 	size_t nr_rules;
+	LIST_OF(struct rule *) implied;	  /* in neither of these, and in no tier's list */
 	struct tier *first;		  /* built in; comes before all others */
 	bool timed;			  /* some rules hold only at times, see policy_set_time() */
 	const struct policy_zones *zones; /* as given to policy_set_time(); NULL: not called */
@@ -346,8 +349,10 @@ struct policy {
 
 /* Returns member n, below group_size(). The exceptions come last. */
 const struct operand *group_operand(const struct group *group, size_t n);
-/* Finds a rule by its id, including the built-in rules. NULL: there is none. */
+/* Finds a rule by its id, also a built-in or implied one. NULL: there is none. */
 struct rule *policy_rule_by_id(const struct policy *policy, uint32_t id);
+/* Whether the rule's services have this destination port of TCP. */
+bool rule_has_tcp_port(const struct rule *rule, uint32_t port);
 /* When the rule ends, in seconds since 1970. INT64_MAX: never. */
 int64_t rule_end(const struct rule *rule);
 /* Whether the rule's schedule includes this local time. */

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 #include <errno.h>
 #include <inttypes.h>
+#include <netinet/in.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -356,6 +357,13 @@ static void resolve_operands(struct resolver *resolver, struct operand_list *lis
 			find_group(resolver, &list->items[i]);
 }
 
+static bool operand_has_names(const struct operand *operand)
+{
+	if (operand->kind == OPERAND_GROUP)
+		return operand->group && operand->group->has_names;
+	return operand->kind == OPERAND_PREFIX && operand->fqdn;
+}
+
 /* The datapath looks up an address and each of its names separately, and takes the first rule that
  * matches any of them. That would be wrong for a negated name and for a `pass` rule. */
 static void check_names(struct resolver *resolver, struct rule *rule,
@@ -363,10 +371,7 @@ static void check_names(struct resolver *resolver, struct rule *rule,
 {
 	for (size_t i = 0; i < list->nr; i++) {
 		const struct operand *operand = &list->items[i];
-		bool names = operand->kind == OPERAND_PREFIX ? operand->fqdn != NULL
-			     : operand->kind == OPERAND_GROUP
-				     ? operand->group && operand->group->has_names
-				     : false;
+		const bool names = operand_has_names(operand);
 
 		rule->names |= names;
 		if (names && (operand->negated || rule->action == DFW_ACTION_PASS))
@@ -431,6 +436,65 @@ static void resolve_services(struct resolver *resolver, struct rule *rule)
 	rule->traffic = traffic;
 }
 
+static void check_server_name(struct resolver *resolver, const struct rule *rule)
+{
+	const struct traffic *traffic = rule->traffic;
+	const char *needs = NULL;
+	bool names = rule->to.nr;
+
+	resolver->policy->new_word = "the word `server-name`";
+	for (size_t i = 0; i < rule->to.nr; i++)
+		names &= operand_has_names(&rule->to.items[i]);
+	if (rule->action != DFW_ACTION_ALLOW || rule->direction != RULE_OUT || rule->stateless)
+		needs = "'allow out', without 'stateless'";
+	else if (!names)
+		needs = "names of hosts, or groups with such names, and nothing else after 'to'";
+	else if (traffic && (traffic->any || traffic->others.nr || traffic->helpers[0].kind ||
+			     traffic->ports[PORTS_UDP].given || traffic->ports[PORTS_SCTP].given))
+		needs = "services of TCP alone, without helpers";
+	if (needs)
+		parser_error(resolver->parser, &rule->place, "rule '%s': server-name needs %s",
+			     rule->name, needs);
+}
+
+bool rule_has_tcp_port(const struct rule *rule, uint32_t port)
+{
+	for (size_t i = 0; rule->traffic && i < rule->traffic->values.nr; i++)
+		if (rule->traffic->values.items[i].low <= DFW_L4_TCP + port &&
+		    rule->traffic->values.items[i].high >= DFW_L4_TCP + port)
+			return true;
+	return false;
+}
+
+#define HTTPS_PORT 443
+
+/* The name in QUIC is encrypted. So a rule with `server-name` for HTTPS implies a rule that rejects
+ * QUIC, which makes clients use TCP at once. */
+static void add_quic_rule(struct resolver *resolver, struct rule *rule)
+{
+	struct arena *arena = &resolver->policy->arena;
+	struct rule *quic = arena_copy(arena, rule, sizeof(*rule));
+	struct service_item *item;
+
+	quic->name = arena_printf(arena, "%s.quic", rule->name);
+	quic->id = policy_rule_id(rule->tier->name, quic->name);
+	if (policy_rule_by_id(resolver->policy, quic->id))
+		parser_error(
+			resolver->parser, &rule->place,
+			"rule '%s' implies a rule '%s', whose id is taken: give it another name",
+			rule->name, quic->name);
+	quic->action = DFW_ACTION_REJECT;
+	quic->on_change = DFW_ON_CHANGE_REVALIDATE;
+	quic->server_name = quic->limit_per_source = false;
+	quic->limit = quic->limit_seconds = quic->burst = quic->max_flows = 0;
+	quic->services = (struct item_list){};
+	item = list_push(arena, &quic->services);
+	*item = (struct service_item){.kind = ITEM_PROTOCOL, .protocol = IPPROTO_UDP};
+	*list_push(arena, &item->destinations) = (struct range){HTTPS_PORT, HTTPS_PORT};
+	resolve_services(resolver, quic);
+	rule->implies = *list_push(arena, &resolver->policy->implied) = quic;
+}
+
 static void resolve_rule(struct resolver *resolver, struct rule *rule)
 {
 	struct parser *parser = resolver->parser;
@@ -443,6 +507,8 @@ static void resolve_rule(struct resolver *resolver, struct rule *rule)
 	check_names(resolver, rule, &rule->to);
 	check_applied_to(resolver, &rule->applied_to);
 	resolve_services(resolver, rule);
+	if (rule->server_name)
+		check_server_name(resolver, rule);
 	if (rule->action != DFW_ACTION_ALLOW && (rule->limit || rule->max_flows))
 		parser_error(parser, &rule->place,
 			     "rule '%s': %s counts flows, so it goes with 'allow' only", rule->name,
@@ -477,6 +543,9 @@ struct rule *policy_rule_by_id(const struct policy *policy, uint32_t id)
 	for (size_t i = 0; !found && i < policy->first->rules.nr; i++)
 		if (policy->first->rules.items[i]->id == id)
 			return policy->first->rules.items[i];
+	for (size_t i = 0; !found && i < policy->implied.nr; i++)
+		if (policy->implied.items[i]->id == id)
+			return policy->implied.items[i];
 	return found ? *found : NULL;
 }
 
@@ -528,6 +597,9 @@ static void resolve_rules(struct resolver *resolver)
 		arena_copy(&policy->arena, rules.items, rules.nr * sizeof(struct rule *));
 	qsort(policy->rules_by_id, rules.nr, sizeof(struct rule *), by_id_and_order);
 	check_ids(resolver, policy->rules_by_id, rules.nr);
+	for (size_t i = 0; i < rules.nr; i++)
+		if (rules.items[i]->server_name && rule_has_tcp_port(rules.items[i], HTTPS_PORT))
+			add_quic_rule(resolver, rules.items[i]);
 }
 
 static void check_tiers(struct resolver *resolver)

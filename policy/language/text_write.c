@@ -213,6 +213,8 @@ static void write_rule(FILE *out, const struct rule *rule)
 		write_ports(out, &rule->fields[i]);
 	}
 	write_operands(out, "applied-to", &rule->applied_to);
+	if (rule->server_name)
+		fputs(" server-name", out);
 	if (rule->log)
 		fputs(" log", out);
 	if (rule->stateless)
@@ -395,6 +397,7 @@ static void tell_rule(const struct rule *rule, struct policy_rule *told)
 		.line = rule->place.line,
 		.id = rule->id,
 		.action = rule->action,
+		.server_name = rule->server_name,
 		.asked = {[DFW_IN] = rule->direction != RULE_OUT,
 			  [DFW_OUT] = rule->direction != RULE_IN},
 		.duration = rule->times ? (int64_t)(rule->times->for_ns / 1000000000) : 0,
@@ -534,8 +537,9 @@ static int take_rule_text(FILE *out, char *const *line, struct dfw_rule_text *to
 int policy_rule_texts(const struct policy *policy, uint32_t generation,
 		      struct dfw_rule_text **texts, size_t *nr)
 {
-	struct dfw_rule_text *to =
-		calloc(policy->first->rules.nr + policy->nr_rules + DFW_DIRECTIONS, sizeof(*to));
+	struct dfw_rule_text *to = calloc(policy->first->rules.nr + policy->nr_rules +
+						  policy->implied.nr + DFW_DIRECTIONS,
+					  sizeof(*to));
 	_cleanup_free_ char *line = NULL;
 	size_t bytes;
 	/* One stream serves all rules: opening it takes as long as writing a rule. */
@@ -546,13 +550,15 @@ int policy_rule_texts(const struct policy *policy, uint32_t generation,
 	for (size_t i = 0; i <= policy->tiers.nr; i++) {
 		const struct tier *tier = i ? policy->tiers.items[i - 1] : policy->first;
 
-		for (size_t j = 0; j < tier->rules.nr && r == 0; j++, to++) {
-			snprintf(to->name, sizeof(to->name), "%s/%s", tier->name,
-				 tier->rules.items[j]->name);
-			to->id = tier->rules.items[j]->id;
-			write_rule(out, tier->rules.items[j]);
-			r = take_rule_text(out, &line, to);
-		}
+		for (size_t j = 0; j < tier->rules.nr; j++)
+			for (const struct rule *rule = tier->rules.items[j]; rule && r == 0;
+			     rule = rule->implies, to++) {
+				snprintf(to->name, sizeof(to->name), "%s/%s", tier->name,
+					 rule->name);
+				to->id = rule->id;
+				write_rule(out, rule);
+				r = take_rule_text(out, &line, to);
+			}
 	}
 	for (int i = 0; i < DFW_DIRECTIONS && r == 0; i++, to++) {
 		snprintf(to->name, sizeof(to->name), "default %s", i == DFW_IN ? "in" : "out");

@@ -282,10 +282,13 @@ static inline __s64 bpf_csum_diff(const __be32 *from, __u32 from_bytes, const __
 
 int dfw_parse(context_t *skb);
 int dfw_decide(context_t *skb);
+int dfw_hello(context_t *skb);
 
 /* A tail call does not come back, so this macro returns. */
-#define context_tail_call(ctx, programs, index) \
-	return (index) == DFW_FULL_PATH_PARSE ? dfw_parse(ctx) : dfw_decide(ctx)
+#define context_tail_call(ctx, programs, index)                  \
+	return (index) == DFW_FULL_PATH_PARSE	? dfw_parse(ctx) \
+	       : (index) == DFW_FULL_PATH_HELLO ? dfw_hello(ctx) \
+						: dfw_decide(ctx)
 
 #define context_copy(to, from, bytes) memcpy(to, from, bytes)
 

@@ -81,6 +81,7 @@ static inline void host_begin(void)
 	HOST_MAP(packets);
 	HOST_MAP(queries);
 	HOST_MAP(decisions);
+	HOST_MAP(hellos);
 	HOST_MAP(dns_messages);
 }
 
@@ -256,6 +257,8 @@ static inline int host_run_fully(uint32_t slot, enum dfw_direction direction, co
 	skb->ifindex = HOST_IFINDEX + slot;
 	host_current = skb;
 	p->parsed = parse_fully(skb, p, vport_config(slot, p->bank));
+	if (decide_parsed(skb, p, vport_config(slot, p->bank)))
+		p->parsed = hello_decide(skb, p, vport_config(slot, p->bank));
 	return handle_fully(skb, p, vport_config(slot, p->bank));
 }
 

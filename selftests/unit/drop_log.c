@@ -21,8 +21,8 @@ static void add(uint32_t slot, size_t nr)
 
 	snprintf(name, sizeof(name), "vm%u", slot);
 	while (nr--)
-		drop_log_add(drops, 1, name, "", &(struct dfw_packet_event){.event.slot = slot},
-			     false);
+		drop_log_add(drops, 1, name, "", NULL,
+			     &(struct dfw_packet_event){.event.slot = slot}, false);
 }
 
 static int count(const struct drop_record *record, void *data)

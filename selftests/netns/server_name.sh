@@ -1,0 +1,54 @@
+#!/bin/bash
+# SPDX-License-Identifier: GPL-2.0
+#
+# Tests rules with `server-name` with curl and OpenSSL, offloads off and on.
+# shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
+. "$(dirname "$0")/../lib.sh"
+need_root
+# shellcheck source=selftests/server_name_lib.sh
+. "$HERE/server_name_lib.sh"
+
+begin() { host_up && vm_up 1 && dfwd_start && vport_add 1 && apply <<<"$CDN_POLICY" && cdn_up; }
+must "a VM whose rule has server-name, and an address with many names" begin
+
+CURL=(curl -sS --cacert "$TMP/cdn.crt")
+# The list of protocols makes a hello of three segments.
+LONG=(sh -c 'printf "GET / HTTP/1.0\r\n\r\n" | openssl s_client -quiet "$@"' - -connect "$CDN:443"
+    -alpn "$(printf 'protocol-%0200d,' {1..15})http/1.1")
+
+for how in off on; do
+    must "offloads are $how" offloads "$how"
+    it "a name of the rule is reached by TLS" welcomed "${CURL[@]}" https://api.pay.test/
+    it "...also with a long hello" welcomed "${LONG[@]}" -servername api.pay.test
+    it "...and by HTTP" welcomed "${CURL[@]}" -H "A: $(printf %03000d 0)" http://api.pay.test/
+    it "another name at its address is refused" \
+        stopped other-server-name "${CURL[@]}" https://evil.test/
+    it "...also in a long hello" stopped other-server-name "${LONG[@]}" -servername evil.test
+    it "...and as the Host" stopped other-server-name "${CURL[@]}" http://evil.test/
+    it "a hello without a name is refused" stopped no-server-name "${LONG[@]}" -noservername
+done
+
+quic() {
+    refuses 1 "No route to host" ip netns exec "${VM[1]}" /usr/bin/python3 -c 'import socket
+s = socket.socket(type=socket.SOCK_DGRAM)
+s.settimeout(20)
+s.connect(("api.pay.test", 443))
+s.send(bytes(1200))
+s.recv(1)'
+}
+it "QUIC is rejected" quic
+
+named_flows() { ctl -j flow list --vport vm1 | jq -c '[.[].name // empty] | unique'; }
+shows_names() {
+    [[ $(named_flows) == '["api.pay.test"]' ]] || because "$(ctl flow list)" || return 1
+    ctl drops --reason other-server-name | grep -q "https (evil.test)" || because "$(ctl drops)"
+}
+it "flows and drops show the name" shows_names
+
+judges() {
+    ctl policy diff active - <<<"${CDN_POLICY/ server-name/}" >"$TMP/out" 2>&1
+    ctl policy lint - <<<"${CDN_POLICY/https,/tcp 5432,}" >>"$TMP/out" 2>&1
+    grep -q "with another server name or none" "$TMP/out" && grep -q "t/pay.quic" "$TMP/out" &&
+        grep -q "nameless.*PostgreSQL" "$TMP/out" || because "$(cat "$TMP/out")"
+}
+it "diff and lint know the word" judges
