@@ -488,6 +488,8 @@ struct policy_packet {
 	uint8_t icmp_type;
 	uint8_t icmp_code;
 	uint16_t fields; /* the word of <dfw/fields.h> */
+	uint16_t vlan;
+	bool names_vlan; /* policy_rule_example(): the rule asks for the VLAN */
 };
 
 #endif

@@ -110,7 +110,8 @@ static void write_sum(uint8_t *l4, size_t bytes, const struct frame_spec *spec, 
 /* Puts the match fields that are packed into `word` into the IP header. */
 static void write_match_fields(uint8_t *ip, bool v6, uint16_t word)
 {
-	for (const struct header_field *field = match_fields; field->key; field++) {
+	for (const struct header_field *field = match_fields; field < &match_fields[DFW_FIELD_VLAN];
+	     field++) {
 		uint32_t shift = 16 - field->header_bit[v6] % 8 - field->bits;
 		uint8_t *at = ip + field->header_bit[v6] / 8;
 		uint32_t others =

@@ -24,6 +24,8 @@ struct end {
 	struct dfw_addr address;
 	struct vport_spec vport; /* without tags; an empty name: none */
 	const struct end *other;
+	bool names_vlan; /* the packet has `vlan` here, and not the vport's usual one */
+	uint16_t vlan;
 	const char *name; /* the host name that was given, or NULL */
 };
 
@@ -130,6 +132,12 @@ static int craft_frame(const char *instance, const json_t *arguments, struct end
 		spec.service.protocol = IPPROTO_ICMPV6;
 		spec.service.icmp_type = 128;
 	}
+	from->vlan = to->vlan = spec.service.vlan;
+	from->names_vlan = spec.service.names_vlan && vlans_next(&from->vport.vlans, 0);
+	to->names_vlan = spec.service.names_vlan && vlans_next(&to->vport.vlans, 0);
+	if (spec.service.vlan && !from->names_vlan && !to->names_vlan)
+		return fail(-EINVAL,
+			    "trace: neither end is a trunk, so the packet has no VLAN there");
 	spec.source = from->address;
 	spec.destination = to->address;
 	bytes = frame_write(&spec, frame);
@@ -216,6 +224,8 @@ static int trace_at(const struct dfw_context *context, const struct end *end, co
 			end->other->name, "direction", direction, "crafted", !!direction, "goes_on",
 			goes_on, "frames", next_frames_part(frames, &at));
 
+		if (end->names_vlan)
+			json_object_set_new(request, "vlan", json_integer(end->vlan));
 		r = ask_owner(context, request, &hop);
 		if (goes_on)
 			json_array_extend(json_object_get(json_array_get(hops, 0), "frames"),
@@ -309,6 +319,7 @@ static const struct field host_trace_arguments[] = {
 	{"frames", IS_ARRAY, "Ethernet frames in hexadecimal"},
 	{"direction", IS_STRING, "in or out; without it a frame from the vport's MAC goes out"},
 	{"crafted", IS_BOOLEAN, "the frames get the vport's MAC and VLAN"},
+	{"vlan", IS_INTEGER, "the VLAN of crafted frames, in place of the vport's lowest"},
 	{"name", IS_STRING, "a host name that the VM counts as having looked up"},
 	{"goes_on", IS_BOOLEAN, "the frames follow those of the last request"},
 };

@@ -34,7 +34,8 @@ static json_t *match_fields_json(uint16_t word)
 {
 	json_t *json = json_object();
 
-	for (const struct header_field *field = match_fields; field->key; field++)
+	for (const struct header_field *field = match_fields; field < &match_fields[DFW_FIELD_VLAN];
+	     field++)
 		json_object_set_new(json, field->key, json_integer(match_field_value(field, word)));
 	return json;
 }

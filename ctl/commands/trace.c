@@ -185,7 +185,9 @@ static const struct option_spec trace_options[] = {
 	 .check = check_tcp_flags},
 	COUNT_OPTION("--size", "length of the packet in bytes, IP header included"),
 	/* clang-format off */
-	DFW_MATCH_FIELDS(FIELD_OPTION)
+	DFW_HEADER_FIELDS(FIELD_OPTION)
+	VALUE_OPTION("--vlan", "N", check_field_vlan,
+		     "the VLAN at an end that is a trunk; 0 is untagged (its lowest)"),
 	/* clang-format on */
 	FILE_OPTION(
 		"--pcap",

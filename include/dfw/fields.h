@@ -5,10 +5,10 @@
 #include <dfw/types.h>
 
 /*
- * The match fields: small numbers in the IP header that a rule can ask for. A row gives the clause
- * of the language, its JSON, the classifier, diff, lint, and the option of `dfwctl trace`. All rows
- * share the dimension DFW_DIM_FIELDS and the boxes' level BOX_FIELDS. Flows keep their fields in
- * this order, also on the wire: append only.
+ * The match fields: small numbers of a packet that a rule can ask for. A row gives the clause of
+ * the language, its JSON, the classifier, diff, lint, and the option of `dfwctl trace`. All rows
+ * share the dimension DFW_DIM_FIELDS and the boxes' level BOX_FIELDS. Flows keep the fields of the
+ * IP header in this order, also on the wire: append only.
  *
  * X(key, keyword, bits, ip4_bit, ip6_bit, usual, help, names...)
  *   key      the member in JSON
@@ -20,8 +20,13 @@
  *   help     a phrase for the help and the man page
  *   names    optional: {"name", value}, each followed by a comma
  */
-#define DFW_MATCH_FIELDS(X) \
+#define DFW_HEADER_FIELDS(X) \
 	X(dscp, "dscp", 6, 8, 4, 0, "the Differentiated Services code point", DFW_DSCP_NAMES)
+
+/* The VLAN is the last field. It is part of a flow's key, so it is always known. */
+#define DFW_VLAN_BITS 12
+#define DFW_MATCH_FIELDS(X) \
+	DFW_HEADER_FIELDS(X) X(vlan, "vlan", DFW_VLAN_BITS, 0, 0, 0, "the VLAN on a trunk")
 
 /* RFC 2474, 2597, 3246, 5865 and 8622. */
 #define DFW_DSCP_NAMES                                                                             \
@@ -33,16 +38,20 @@
 #define DFW_FIELD_ONE(...)			 +1
 #define DFW_FIELD_WIDTH(key, keyword, bits, ...) +(bits)
 #define DFW_FIELDS				 (0 DFW_MATCH_FIELDS(DFW_FIELD_ONE))
-#define DFW_FIELD_BITS				 (0 DFW_MATCH_FIELDS(DFW_FIELD_WIDTH))
+#define DFW_FIELD_BITS				 (0 DFW_HEADER_FIELDS(DFW_FIELD_WIDTH))
+#define DFW_FIELD_VLAN				 (DFW_FIELDS - 1) /* its row */
 
 /*
- * A packet's fields are one word of 16 bits: the rows from the highest bit down, then a set bit,
- * then zeros. The set bit shows how many fields the build knew that wrote the word. A word that
- * ends too early counts as unknown, like the 0 in a flow of release 0.2.0. The highest
- * DFW_FIELD_BITS_MAX bits are the value that is classified.
+ * The fields of the IP header are one word of 16 bits: the rows from the highest bit down, then a
+ * set bit, then zeros. The set bit shows how many fields the build knew that wrote the word. A word
+ * that ends too early counts as unknown, like the 0 in a flow of release 0.2.0.
+ *
+ * The value that is classified has these fields and then the VLAN, so each bit doubles that part of
+ * l4_classes. The values of an unknown word follow, one for each VLAN.
  */
-#define DFW_FIELD_BITS_MAX 14
-#define DFW_FIELD_VALUES   (1 << DFW_FIELD_BITS_MAX)
+#define DFW_FIELD_BITS_MAX 8
+#define DFW_KNOWN_VALUES   (1 << (DFW_FIELD_BITS + DFW_VLAN_BITS))
+#define DFW_FIELD_VALUES   (DFW_KNOWN_VALUES + (1 << DFW_VLAN_BITS))
 #define DFW_FIELDS_UNKNOWN 0
 DFW_ASSERT_FITS(DFW_FIELD_BITS, DFW_FIELD_BITS_MAX);
 
@@ -60,10 +69,13 @@ DFW_INLINE _Bool dfw_fields_known(__u16 word)
 	return word & (0xffff >> DFW_FIELD_BITS);
 }
 
-/* Returns the value of a known word, below DFW_FIELD_VALUES. */
-DFW_INLINE __u32 dfw_fields_value(__u16 word)
+/* Returns the value of a word and the `vlan` of a flow's key, below DFW_FIELD_VALUES. */
+DFW_INLINE __u32 dfw_fields_value(__u16 word, __u16 vlan)
 {
-	return word >> (16 - DFW_FIELD_BITS_MAX);
+	const __u32 header =
+		dfw_fields_known(word) ? word >> (16 - DFW_FIELD_BITS) : 1 << DFW_FIELD_BITS;
+
+	return header << DFW_VLAN_BITS | (vlan & ((1 << DFW_VLAN_BITS) - 1));
 }
 
 /* Returns the word for the first DFW_FIELD_BYTES of an IP header. */
@@ -81,7 +93,7 @@ DFW_INLINE __u16 dfw_fields_read(const __u8 *ip __attribute__((unused)),
 		       keyword " must lie in two of the header's first bytes");        \
 	packed = packed << (bits) |                                                    \
 		 (v6 ? DFW_FIELD_AT(ip6_bit, bits) : DFW_FIELD_AT(ip4_bit, bits));
-	DFW_MATCH_FIELDS(DFW_FIELD_READ)
+	DFW_HEADER_FIELDS(DFW_FIELD_READ)
 	return dfw_fields_word(packed);
 }
 

@@ -93,8 +93,8 @@ enum dfw_dimension {
 	DFW_DIM_LOCAL_FOREIGN = 2,
 	DFW_DIM_L4 = 3,
 	DFW_DIM_SOURCE_PORT = 4,
-	/* All of <dfw/fields.h>. Class 0 is that of unknown fields: its row has the rules that ask
-	 * for no field, and those that do not allow. */
+	/* All of <dfw/fields.h>. With an unknown word, a rule that asks for a field of the header
+	 * matches unless it allows. */
 	DFW_DIM_FIELDS = 5,
 	DFW_DIMENSIONS = 6,
 };
@@ -128,10 +128,15 @@ struct dfw_decision {
 	__u32 local;
 	__u32 l4;
 	__u32 source_port;
-	__u16 fields_own; /* the class of the fields * 2, plus 1 for an own local address */
+	__u16 fields_own; /* the class of the fields * DFW_DECISION_CLASS, plus flags */
 	__u16 slot;	  /* the rule's slot */
 };
 DFW_ASSERT_SIZE(struct dfw_decision, 24);
+
+#define DFW_DECISION_OWN      1 /* the local address is an own one */
+#define DFW_DECISION_UNKNOWN  2 /* the fields of the IP header are unknown */
+#define DFW_DECISION_CLASS    4
+#define DFW_MAX_FIELD_CLASSES (65536 / DFW_DECISION_CLASS)
 
 #define DFW_DECISION_INDICES 4096
 #define DFW_DECISION_WAYS    2
@@ -148,7 +153,7 @@ enum dfw_rule_flag {
 	DFW_RULE_LIMIT_SOURCE = 1 << 3, /* new_flows applies per remote address */
 	DFW_RULE_HELPERS = 1 << 4,	/* its flows to some ports have a helper: `helpers` */
 	DFW_RULE_BUILT_IN = 1 << 5,	/* its drop also ends flows of `on-change keep` */
-	DFW_RULE_FIELDS = 1 << 6,	/* it asks for match fields */
+	DFW_RULE_FIELDS = 1 << 6,	/* it asks for match fields of the IP header */
 	DFW_RULE_NAMES = 1 << 7,	/* it asks for names of hosts, see <dfw/name.h> */
 };
 

@@ -182,9 +182,9 @@ static int run_judge(const struct judging *judging, const struct view_flow *flow
 	return r == 0 && verdict->reason == DFW_REASON_INTERNAL ? -EIO : r;
 }
 
-static uint32_t class_of_fields(const struct compiled *compiled, uint32_t packed)
+static uint32_t class_of_fields(const struct compiled *compiled, uint32_t packed, uint16_t vlan)
 {
-	const uint32_t value = DFW_L4_FIELDS + dfw_fields_value(dfw_fields_word(packed));
+	const uint32_t value = DFW_L4_FIELDS + dfw_fields_value(dfw_fields_word(packed), vlan);
 
 	return compiled->l4[value / DFW_L4_BLOCK].classes[value % DFW_L4_BLOCK];
 }
@@ -199,8 +199,8 @@ static int judge_flow(const struct view_flow *flow, void *data)
 	bool may_stay = verdict.reason == DFW_REASON_PASSED;
 
 	for (uint32_t i = 1; r == 0 && verdict.of_answers && i < 1U << DFW_FIELD_BITS; i++) {
-		if (class_of_fields(judging->compiled, i) ==
-		    class_of_fields(judging->compiled, i - 1))
+		if (class_of_fields(judging->compiled, i, flow->key.vlan) ==
+		    class_of_fields(judging->compiled, i - 1, flow->key.vlan))
 			continue;
 		r = run_judge(judging, flow, i, &other);
 		may_stay |= other.reason == DFW_REASON_PASSED;

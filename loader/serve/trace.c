@@ -56,12 +56,13 @@ static int read_traced_frame(const json_t *json, uint8_t frame[DFW_DRY_FRAME_BYT
 	return 0;
 }
 
-/* Gives a crafted frame the vport's MAC and its lowest VLAN. */
-static void address_frame(const struct vport *vport, enum dfw_direction direction, uint8_t *frame,
-			  size_t *bytes)
+/* Gives a crafted frame the vport's MAC and the VLAN `wanted`, or else its lowest. */
+static void address_frame(const struct vport *vport, const json_t *wanted,
+			  enum dfw_direction direction, uint8_t *frame, size_t *bytes)
 {
 	const struct dfw_vport_config *config = &vport->config;
-	const uint16_t vlan = vlans_next(&config->vlans, 0);
+	const uint16_t vlan =
+		wanted ? json_integer_value(wanted) & 0xfff : vlans_next(&config->vlans, 0);
 
 	if (config->nr_macs)
 		memcpy(frame + (direction == DFW_OUT ? 6 : 0), config->macs[0].bytes, 6);
@@ -358,7 +359,8 @@ int trace_run(struct realised *realised, const json_t *arguments, json_t **resul
 			return r;
 		direction = wanted == BY_MAC ? direction_of(vport, frame) : wanted;
 		if (crafted)
-			address_frame(vport, direction, frame, &bytes);
+			address_frame(vport, json_object_get(arguments, "vlan"), direction, frame,
+				      &bytes);
 		r = dry_run_frame(dry, direction, frame, bytes, &found);
 		if (r < 0)
 			return r;

@@ -219,7 +219,7 @@ void diff_change_write(const struct diff_change *change, const struct diff_words
 
 /* ---- Match fields ---------------------------------------------------------------------------- */
 
-#define FIELD_VALUES_MAX (1 << DFW_FIELD_BITS)
+#define FIELD_VALUES_MAX (1 << DFW_VLAN_BITS) /* the widest field's */
 
 /* The conditions on the fields before the current one: for each, the values that were chosen. */
 struct fields_writer {
@@ -283,7 +283,7 @@ void diff_fields_write(const struct diff_ranges *fields, FILE *out)
 	if (fields->all) {
 		fputs("any", out);
 	} else {
-		bool in[DFW_FIELD_VALUES] = {};
+		bool in[DFW_KNOWN_VALUES] = {};
 
 		for (size_t i = 0; i < fields->nr; i++)
 			memset(&in[fields->items[i].low - DFW_L4_FIELDS], true,

@@ -402,8 +402,8 @@ static bool box_matches(const struct boxes *boxes, uint32_t rule)
 	return false;
 }
 
-/* Whether the rule matches every remote address and every service. Match fields do not count,
- * since the sender chooses them. */
+/* Whether the rule matches every remote address and every service. Match fields do not count:
+ * the sender chooses a DSCP, and a VLAN may lead anywhere. */
 static bool is_wide(const struct boxes *boxes, uint32_t rule)
 {
 	bool wide = accepts_all(&boxes->remote, rule);

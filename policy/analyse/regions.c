@@ -346,7 +346,7 @@ static void build_region_values(struct regions *regions)
 		if (value_protocols[i].source_low)
 			build_range(regions, value_protocols[i].source_low,
 				    value_protocols[i].source_low + 65535);
-	build_range(regions, DFW_L4_FIELDS, DFW_L4_VALUES - 1);
+	build_range(regions, DFW_L4_FIELDS, DFW_L4_FIELDS + DFW_KNOWN_VALUES - 1);
 }
 
 /* ---- Both ------------------------------------------------------------------------------------ */

@@ -552,7 +552,6 @@ static void match_values(struct compiler *compiler, struct rule_match *match)
 		return;
 	match->values_known = true;
 	match->without_value[VALUES_SOURCE] = traffic->portless;
-	match->without_value[VALUES_FIELDS] = match->rule->action != DFW_ACTION_ALLOW;
 	traffic_fields(&compiler->scratch, match->rule, &fields);
 	match->values[VALUES_FIELDS] =
 		fields.nr ? value_set(compiler, VALUES_FIELDS, &fields) : ANY_SET;
@@ -565,13 +564,9 @@ static void match_values(struct compiler *compiler, struct rule_match *match)
 
 static void build_sets(struct compiler *compiler)
 {
-	/* These sets hold every value, so that class 0 is left for packets without one: unknown
-	 * fields, and protocols without ports. One rule may match icmp, and tcp from port 53
-	 * only. */
-	static struct range every[VALUE_DIMENSIONS] = {
-		[VALUES_SOURCE] = {DFW_L4_SOURCE_TCP, DFW_L4_FIELDS - 1},
-		[VALUES_FIELDS] = {DFW_L4_FIELDS, DFW_L4_VALUES - 1},
-	};
+	/* This set holds every source port, so that class 0 is left for protocols without ports.
+	 * One rule may match icmp, and tcp from port 53 only. */
+	static struct range every = {DFW_L4_SOURCE_TCP, DFW_L4_FIELDS - 1};
 
 	for (size_t i = 0; i < compiler->lists.nr; i++) {
 		struct rule_list *list = compiler->lists.items[i];
@@ -586,10 +581,8 @@ static void build_sets(struct compiler *compiler)
 			match_values(compiler, match);
 		}
 	}
-	for (int i = VALUES_SOURCE; i < VALUE_DIMENSIONS; i++)
-		if (compiler->values[i].nr)
-			value_set(compiler, (enum value_dimension)i,
-				  &(struct range_list){.items = &every[i], .nr = 1});
+	if (compiler->values[VALUES_SOURCE].nr)
+		value_set(compiler, VALUES_SOURCE, &(struct range_list){.items = &every, .nr = 1});
 }
 
 /* ---- Classes --------------------------------------------------------------------------------- */
@@ -891,6 +884,12 @@ static int compile_policy(void *data)
 		return -EINVAL;
 	build_sets(compiler);
 	build_classes(compiler);
+	if (compiler->classes.values[VALUES_FIELDS].nr > DFW_MAX_FIELD_CLASSES) {
+		vport_error(compiler, "policy",
+			    "the rules tell more than %d combinations of vlan and dscp apart",
+			    DFW_MAX_FIELD_CLASSES);
+		return -EINVAL;
+	}
 	build_rulesets(compiler);
 	build_compiled_hash(compiler);
 	return 0;

@@ -4,6 +4,7 @@
 
 #include "compile.h"
 #include "hash.h"
+#include "policy/language/traffic.h"
 #include "rows.h"
 #include "util.h"
 #include "vport_bitmaps.h"
@@ -450,7 +451,7 @@ static void build_infos(struct builder *builder, const struct policy *policy)
 					(rule->tier == policy->first ? DFW_RULE_BUILT_IN : 0) |
 					(rule->names ? DFW_RULE_NAMES : 0) |
 					(rule->traffic->helpers[0].kind ? DFW_RULE_HELPERS : 0));
-		if (match_of(builder, i)->values[VALUES_FIELDS] != ANY_SET)
+		if (rule_asks_header(rule))
 			info->flags |= DFW_RULE_FIELDS;
 		memcpy(info->helpers, rule->traffic->helpers, sizeof(info->helpers));
 		if (rule->server_name)

@@ -492,11 +492,13 @@ bool policy_rule_example(const struct policy *policy, uint32_t rule_id,
 	packet->icmp_code = (uint8_t)value;
 	if (!traffic->any_source && traffic->sources.nr)
 		packet->source_port = (uint16_t)(traffic->sources.items[0].low - DFW_L4_SOURCE_TCP);
-	for (int i = 0; i < DFW_FIELDS; i++)
+	for (int i = 0; i < DFW_FIELD_VLAN; i++)
 		fields =
 			fields << match_fields[i].bits |
 			(rule->fields[i].nr ? rule->fields[i].items[0].low : match_fields[i].usual);
 	packet->fields = dfw_fields_word(fields);
+	packet->names_vlan = rule->fields[DFW_FIELD_VLAN].nr;
+	packet->vlan = packet->names_vlan ? (uint16_t)rule->fields[DFW_FIELD_VLAN].items[0].low : 0;
 	return true;
 }
 

@@ -218,18 +218,16 @@ void traffic_finish(struct arena *arena, struct traffic *traffic)
 static void add_fields(struct arena *arena, const struct rule *rule, int row, int end,
 		       uint32_t base, uint32_t size, struct range_list *values)
 {
-	struct range *last = values->nr ? &values->items[values->nr - 1] : NULL;
-	const struct range_list *wanted;
+	const struct range_list *wanted = &rule->fields[row < end ? row : 0];
 
-	if (row == end && last && last->high + 1 == base) {
-		last->high += size;
-		return;
-	}
-	if (row == end) {
+	if (row >= end) {
 		*list_push(arena, values) = (struct range){base, base + size - 1};
 		return;
 	}
-	wanted = &rule->fields[row];
+	if (row == DFW_FIELD_VLAN) {
+		append_list(arena, values, wanted, base);
+		return;
+	}
 	size >>= match_fields[row].bits;
 	for (uint32_t value = 0; value < 1U << match_fields[row].bits; value++) {
 		bool in = wanted->nr == 0;
@@ -241,12 +239,25 @@ static void add_fields(struct arena *arena, const struct rule *rule, int row, in
 	}
 }
 
+bool rule_asks_header(const struct rule *rule)
+{
+	for (int i = 0; i < DFW_FIELD_VLAN; i++)
+		if (rule->fields[i].nr)
+			return true;
+	return false;
+}
+
 void traffic_fields(struct arena *arena, const struct rule *rule, struct range_list *values)
 {
 	int end = DFW_FIELDS;
 
 	while (end && !rule->fields[end - 1].nr)
 		end--;
-	if (end)
-		add_fields(arena, rule, 0, end, DFW_L4_FIELDS, DFW_FIELD_VALUES, values);
+	if (!end)
+		return;
+	add_fields(arena, rule, 0, end, DFW_L4_FIELDS, DFW_KNOWN_VALUES, values);
+	if (rule->action != DFW_ACTION_ALLOW || !rule_asks_header(rule))
+		add_fields(arena, rule, DFW_FIELD_VLAN, end, DFW_L4_FIELDS + DFW_KNOWN_VALUES,
+			   1 << DFW_VLAN_BITS, values);
+	range_list_normalise(values);
 }

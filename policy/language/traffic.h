@@ -23,4 +23,7 @@ void traffic_finish(struct arena *arena, struct traffic *traffic);
  * asks for no field. */
 void traffic_fields(struct arena *arena, const struct rule *rule, struct range_list *values);
 
+/* Whether the rule asks for a match field of the IP header, which a flow may lack. */
+bool rule_asks_header(const struct rule *rule);
+
 #endif

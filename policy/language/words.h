@@ -55,7 +55,7 @@ extern const struct header_field match_fields[]; /* a NULL key ends it */
 const struct header_field *match_field_named(const char *keyword);
 /* Reads a name or a number. Returns the value, or -1 if the field has no such value. */
 int match_field_parse(const struct header_field *field, const char *text);
-/* Returns the field's value in a known word of <dfw/fields.h>. */
+/* Returns the value of a field of the IP header in a known word of <dfw/fields.h>. */
 uint32_t match_field_value(const struct header_field *field, uint16_t word);
 
 struct built_in_service {

@@ -99,10 +99,8 @@ uint32_t lookup_classes(const struct compiled *compiled, const struct compiled_r
 		[DFW_DIM_LOCAL_FOREIGN] = local,
 		[DFW_DIM_L4] = l4_class(compiled, packet),
 		[DFW_DIM_SOURCE_PORT] = source_class(compiled, packet),
-		[DFW_DIM_FIELDS] =
-			known ? value_class(compiled,
-					    DFW_L4_FIELDS + dfw_fields_value(packet->fields))
-			      : 0,
+		[DFW_DIM_FIELDS] = value_class(
+			compiled, DFW_L4_FIELDS + dfw_fields_value(packet->fields, packet->vlan)),
 	};
 	const int skipped = packet->local_is_own ? DFW_DIM_LOCAL_FOREIGN : DFW_DIM_LOCAL_OWN;
 	struct lookup_rows rows = {.spans = UINT32_MAX, .filed = header->unfiled};

@@ -106,6 +106,36 @@ trunk() {
         because "there is still a trunk"
 }
 it "a trunk has the VLANs that --vlan names, no others" trunk
+# denied VLAN: a frame of the VM with that tag is dropped by a rule
+denied() {
+    local before
+    before=$(dropped vm1 rule)
+    in_vm 1 "$HERE/netns/tagged.py" eth0 "$1" "${VM_IP[1]}" "$WIRE_IP" &&
+        (($(dropped vm1 rule) > before))
+}
+# traced VERDICT [options]
+traced() {
+    ctl -j trace --from vm1 --to "$WIRE_IP" "${@:2}" udp 9 >"$TMP/out" 2>&1
+    [[ $(jq -r '.[0].frames[0].verdict' "$TMP/out") == "$1" ]] || because "$(cat "$TMP/out")"
+}
+by_vlan() {
+    local rest=$'\ndefault allow'
+    ctl vport set vm1 --vlan 10-30 >/dev/null && passes 21 || return 1
+    echo "r: drop vlan 20-29$rest" >"$TMP/vlans"
+    ctl policy diff active "$TMP/vlans" >"$TMP/out" 2>&1
+    grep -q 'vlan 20-29$' "$TMP/out" || because "$(cat "$TMP/out")" || return 1
+    ctl -j policy apply --dry-run "$TMP/vlans" >"$TMP/out" &&
+        [[ $(jq -c '[.flows[].vlan]' "$TMP/out") == "[21]" ]] || because "$(cat "$TMP/out")" ||
+        return 1
+    apply <"$TMP/vlans" && denied 20 && denied 21 && denied 29 && passes 19 && passes 30 &&
+        pings "${VM[1]}" "$WIRE_IP" || because "$(ctl stats vm1)" || return 1
+    traced drop --vlan 20 && traced pass --vlan 30 && traced pass &&
+        apply <<<"r: drop vlan 0$rest" && traced drop --vlan 0 && traced pass &&
+        no_ping "${VM[1]}" "$WIRE_IP" && passes 22 && apply <<<"$rest" &&
+        ctl vport set vm1 --vlan '' >/dev/null &&
+        refuses 2 "neither end is a trunk" ctl trace --from vm1 --to "$WIRE_IP" --vlan 20 udp 9
+}
+it "a rule tells VLANs apart, and so do diff, the dry run and trace" by_vlan
 if ! ip -n "${VM[1]}" link add link eth0 name eth0.100 type vlan id 100 2>/dev/null; then
     skip "tagged frames from and to an access port" \
         "this kernel has no VLAN devices (conformance sends tagged frames)"

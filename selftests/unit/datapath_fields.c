@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Tests each row of DFW_MATCH_FIELDS on frames: where the field lies, and its meaning for the
+ * Tests each row of DFW_HEADER_FIELDS on frames: where the field lies, and its meaning for the
  * later packets of a flow. Every test runs for each row, over IPv4 and IPv6.
  */
 #include "check.h"
@@ -23,7 +23,7 @@ static const struct row {
 	const char *keyword;
 	uint32_t bits;
 	void (*put)(uint8_t *ip, bool v6, uint32_t value);
-} rows[] = {DFW_MATCH_FIELDS(FIELD_ROW)};
+} rows[] = {DFW_HEADER_FIELDS(FIELD_ROW)};
 
 /* The current row and family. Rules ask for the value GOOD. */
 static const struct row *row;
@@ -189,6 +189,29 @@ static void test_unknown(void)
 	}
 }
 
+/* All frames here are untagged. */
+static void test_unknown_with_vlan(void)
+{
+	static const struct {
+		const char *rules;
+		bool stays;
+	} cases[] = {
+		{"r: allow in vlan 0", true},
+		{"r: allow in vlan 1-4094", false},
+		{"r: allow in vlan 0 @ 0-1", false},
+		{"r: drop in vlan 5 @ 1; all: allow in", true},
+		{"r: drop in vlan 0 @ 1; all: allow in", false},
+		{"tier a { r: pass in vlan 0; all: drop in }; tier b { all: allow in }", true},
+		{"tier a { r: pass in vlan 0 @ 1 }; tier b { all: allow in }", false},
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		begin_unknown();
+		rules(cases[i].rules);
+		CHECK(answers(GOOD) == cases[i].stays);
+	}
+}
+
 static void test_learning(void)
 {
 	for (uint32_t value = BAD; value <= GOOD; value++) {
@@ -258,6 +281,7 @@ int main(void)
 		 test_later_packets},
 		{"a new policy judges a flow by its first packet", test_revalidation},
 		{"a flow with unknown fields stays only if no value could end it", test_unknown},
+		{"...but its VLAN is known", test_unknown_with_vlan},
 		{"...and takes them from its initiator when it is decided again", test_learning},
 		{"an expected flow has the fields of its control flow", test_expected},
 		{"the first fragment decides", test_fragments},

@@ -41,6 +41,7 @@ static const char *const places[] = {
 	"any-vport",   "g1",
 	"g2",	       "any",
 	"10.0.0.6/31", "10.0.0.1-10.0.0.6",
+	"tag app=?",
 };
 static const char *const services[] = {
 	"tcp 1",
@@ -255,10 +256,13 @@ static size_t vary_fields(struct policy_packet *packets, size_t nr)
 	for (uint32_t row = 0, shift = 16; with_fields && match_fields[row].key; row++) {
 		const size_t values = match_fields[row].bits > 1 ? 3 : 2;
 
-		shift -= match_fields[row].bits;
+		shift -= row == DFW_FIELD_VLAN ? 0 : match_fields[row].bits;
 		for (size_t i = nr; i < values * nr; i++) {
 			packets[i] = packets[i % nr];
-			packets[i].fields |= (uint16_t)(i / nr << shift);
+			if (row == DFW_FIELD_VLAN)
+				packets[i].vlan = (uint16_t)(i / nr);
+			else
+				packets[i].fields |= (uint16_t)(i / nr << shift);
 		}
 		nr *= values;
 	}
@@ -352,7 +356,8 @@ static bool change_holds(const struct diff_change *change, uint32_t vport,
 	       prefixes_hold(&change->remote, &packet->remote) &&
 	       prefixes_hold(&change->local, &packet->local) &&
 	       ranges_hold(&change->services, value) && ranges_hold(&change->sources, source) &&
-	       ranges_hold(&change->fields, DFW_L4_FIELDS + dfw_fields_value(packet->fields));
+	       ranges_hold(&change->fields,
+			   DFW_L4_FIELDS + dfw_fields_value(packet->fields, packet->vlan));
 }
 
 static void tell(const struct policy_vport *vport, enum dfw_direction direction,

@@ -32,6 +32,7 @@ static const char everything[] =
 	"  b: allow from tag (a=1 or b) and c applied-to tag x, vport y, not vport z on-change "
 	"kill max-flows 7\n"
 	"  c: reject log\n"
+	"  v: drop vlan 0, 20-29 applied-to tag vlan dscp 1\n"
 	"  d: allow from dscp, not dscp service icmp dscp ef, 0-7, af41, 63 applied-to tag dscp\n"
 	"  e: allow to fqdn dscp service icmp6 comment \"a clause may follow\"\n"
 	"}\n"

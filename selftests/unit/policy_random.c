@@ -723,25 +723,28 @@ static bool items_match(const struct items *items, const struct policy_packet *p
 
 static bool asks_fields(const struct rule *rule)
 {
-	for (int i = 0; i < DFW_FIELDS; i++)
+	for (int i = 0; i < DFW_FIELD_VLAN; i++)
 		if (rule->fields[i].nr)
 			return true;
 	return false;
+}
+
+static bool field_matches(const struct rule *rule, int i, uint32_t value)
+{
+	bool in = rule->fields[i].nr == 0;
+
+	for (int j = 0; j < rule->fields[i].nr; j++)
+		in |= value >= rule->fields[i].low[j] && value <= rule->fields[i].high[j];
+	return in;
 }
 
 static bool fields_match(const struct rule *rule, uint16_t word)
 {
 	if (word == DFW_FIELDS_UNKNOWN)
 		return !asks_fields(rule) || rule->action != DFW_ACTION_ALLOW;
-	for (int i = 0; i < DFW_FIELDS; word = (uint16_t)(word << field_rows[i++].bits)) {
-		uint32_t value = (uint32_t)word >> (16 - field_rows[i].bits);
-		bool in = rule->fields[i].nr == 0;
-
-		for (int j = 0; j < rule->fields[i].nr; j++)
-			in |= value >= rule->fields[i].low[j] && value <= rule->fields[i].high[j];
-		if (!in)
+	for (int i = 0; i < DFW_FIELD_VLAN; word = (uint16_t)(word << field_rows[i++].bits))
+		if (!field_matches(rule, i, (uint32_t)word >> (16 - field_rows[i].bits)))
 			return false;
-	}
 	return true;
 }
 
@@ -756,7 +759,8 @@ static bool rule_matches(const struct rule *rule, const struct random_vport *vpo
 	       list_means(&rule->applied, (struct end){.vport = vport}) &&
 	       list_means(remote, remote_end(&packet->remote, denies)) &&
 	       list_means(local, local_end(&packet->local, vport)) &&
-	       items_match(&rule->services, packet) && fields_match(rule, packet->fields);
+	       items_match(&rule->services, packet) && fields_match(rule, packet->fields) &&
+	       field_matches(rule, DFW_FIELD_VLAN, packet->vlan);
 }
 
 /* The name of the rule that decides. */
@@ -802,7 +806,8 @@ static struct policy_packet random_packet(const struct random_vport *vport)
 	};
 	uint32_t fields = 0;
 
-	for (int i = 0; i < DFW_FIELDS; i++)
+	packet.vlan = (uint16_t)random_field_value(DFW_FIELD_VLAN);
+	for (int i = 0; i < DFW_FIELD_VLAN; i++)
 		fields = fields << field_rows[i].bits | random_field_value(i);
 	packet.fields = chance(90) ? dfw_fields_word(fields) : DFW_FIELDS_UNKNOWN;
 	addr_parse(hosts[below(ARRAY_SIZE(hosts))], &packet.remote);

@@ -505,6 +505,28 @@ static void test_errors(void)
 			free(text);
 		}
 	}
+	TEST("rules may tell all VLANs apart, but not all VLANs with many code points")
+	{
+		for (int dscps = 2; dscps <= 4; dscps += 2) {
+			out = open_memstream(&text, &bytes);
+			for (int i = 0; i < dscps; i++)
+				fprintf(out, "d%d: drop out dscp %d\n", i, i);
+			for (int bit = 1; bit < 4096; bit *= 2) {
+				fprintf(out, "v%d: allow in vlan %d-%d", bit, bit, 2 * bit - 1);
+				for (int low = 3 * bit; low < 4096; low += 2 * bit)
+					fprintf(out, ", %d-%d", low, low + bit - 1);
+				fputc('\n', out);
+			}
+			fclose(out);
+
+			_cleanup_world_ struct world world = world_make(text, vports, 1);
+
+			CHECK(dscps == 2 ? world.result == 0
+					 : world.errors.nr == 1 && strstr(world.errors.list[0].text,
+									  "combinations"));
+			free(text);
+		}
+	}
 	TEST("a vport has at most DFW_MAX_RULES rules a direction")
 	{
 		out = open_memstream(&text, &bytes);
