@@ -332,6 +332,7 @@ int vport_text(struct slice value, uint8_t number, char text[WIRE_TEXT_LEN]);
 enum host_feature {
 	HOST_MANY_VLANS = 1 << 0,	  /* reads vports with more than VLANS_FEW VLANs */
 	HOST_QUARANTINES = 1 << 1,	  /* enforces the tag POLICY_QUARANTINE */
+	HOST_PACKING = HOST_QUARANTINES,  /* reads packed tags, since the same release */
 	HOST_KEEPS_DEVICES = 1 << 2,	  /* a higher epoch does not open its VMs (O1, O2) */
 	HOST_MONITORS = HOST_QUARANTINES, /* knows monitor mode, which came in the same release */
 };

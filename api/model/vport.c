@@ -21,6 +21,7 @@ static void free_tags(struct vport_spec *spec)
 		free((char *)spec->tags[i].key);
 		free((char *)spec->tags[i].value);
 	}
+	free(TAKE_PTR(spec->tags));
 	spec->nr_tags = 0;
 }
 
@@ -57,6 +58,7 @@ struct vport_spec *spec_copy(const struct vport_spec *spec)
 	if (!copy)
 		return NULL;
 	*copy = *spec;
+	copy->tags = NULL;
 	copy->nr_tags = 0;
 	for (size_t i = 0; i < spec->nr_tags; i++)
 		if (spec_add_tag(copy, spec->tags[i].key, spec->tags[i].value) < 0)
@@ -472,7 +474,7 @@ void spec_unlearn(struct vport_spec *spec, const struct vport_spec *other)
 /* Whether a tag can have the text as its key or its value. */
 static bool tag_text_valid(const char *text)
 {
-	if (!text || !text[0] || strlen(text) >= SPEC_TAG_BYTES)
+	if (!text || strlen(text) >= SPEC_TAG_BYTES)
 		return false;
 	for (; *text; text++)
 		if ((unsigned char)*text < ' ' || *text == 127)
@@ -480,18 +482,35 @@ static bool tag_text_valid(const char *text)
 	return true;
 }
 
+size_t spec_tag_bytes(const struct vport_spec *spec)
+{
+	size_t bytes = 0;
+
+	for (size_t i = 0; i < spec->nr_tags; i++)
+		bytes += strlen(spec->tags[i].key) + strlen(spec->tags[i].value) + 2;
+	return bytes;
+}
+
 int spec_add_tag(struct vport_spec *spec, const char *key, const char *value)
 {
 	_cleanup_free_ char *own_key = NULL, *own_value = NULL;
+	struct policy_tag *tags;
 
 	/* Written as KEY=VALUE, the tag would be read back with a shorter key. */
 	if (key && strchr(key, '='))
 		return wrong("tag \"%s\": a key has no '=' in it", key);
-	if (!tag_text_valid(key) || !tag_text_valid(value))
-		return wrong("tag \"%s\": key and value are texts of 1 to %d characters",
+	if (!tag_text_valid(key) || !key[0] || !tag_text_valid(value))
+		return wrong("tag \"%.80s\": key and value are texts of at most %d bytes, and only "
+			     "the value may be empty",
 			     key ? key : "", SPEC_TAG_BYTES - 1);
-	if (spec->nr_tags == SPEC_TAGS)
-		return wrong("tag \"%s\": a vport has at most %d tags", key, SPEC_TAGS);
+	if (spec->nr_tags == SPEC_TAGS ||
+	    spec_tag_bytes(spec) + strlen(key) + strlen(value) + 2 > SPEC_TAGS_BYTES)
+		return wrong("tag \"%.80s\": a vport has at most %d tags, of %d bytes together",
+			     key, SPEC_TAGS, SPEC_TAGS_BYTES);
+	tags = reallocarray(spec->tags, spec->nr_tags + 1, sizeof(*tags));
+	if (!tags)
+		return -ENOMEM;
+	spec->tags = tags;
 	own_key = strdup(key);
 	own_value = strdup(value);
 	if (!own_key || !own_value)

@@ -25,8 +25,9 @@
  * datapath, see fill_identity() in loader/realise/install.c.
  */
 
-#define SPEC_TAGS	 64
-#define SPEC_TAG_BYTES	 256 /* the size of a key or value, with the NUL */
+#define SPEC_TAGS	 256
+#define SPEC_TAG_BYTES	 320   /* the size of a key or value, with the NUL */
+#define SPEC_TAGS_BYTES	 32768 /* the size of all keys and values, likewise */
 #define SPEC_PROFILE_LEN 64
 #define DEFAULT_PROFILE	 "default"
 #define MODE_MONITOR	 "monitor"
@@ -86,7 +87,7 @@ struct vport_spec {
 	struct policy_prefix prefixes[DFW_VPORT_ADDRESSES];
 	size_t nr_prefixes;
 	struct dfw_vlans vlans;
-	struct policy_tag tags[SPEC_TAGS]; /* malloc'd strings */
+	struct policy_tag *tags; /* malloc'd, and so are the strings */
 	size_t nr_tags;
 	char profile[SPEC_PROFILE_LEN];
 	char share[DFW_VPORT_NAME_LEN];	 /* its share group, "": none */
@@ -131,6 +132,8 @@ int spec_read(struct vport_spec *spec, const json_t *json);
 int spec_set_name(struct vport_spec *spec, const char *name);
 /* Adds a copy of the tag. -EINVAL, by fail(): it is invalid, or the list is full; -ENOMEM. */
 int spec_add_tag(struct vport_spec *spec, const char *key, const char *value);
+/* Returns the size of all keys and values, with their NULs. */
+size_t spec_tag_bytes(const struct vport_spec *spec);
 /* Whether the vport has the tag POLICY_QUARANTINE. */
 bool spec_is_quarantined(const struct vport_spec *spec);
 /* Adds or removes that tag. spec_read() never removes it. Returns as spec_add_tag(). */

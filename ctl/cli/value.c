@@ -2,6 +2,7 @@
 #include <dfw/mac.h>
 
 #include "addr.h"
+#include "api/model/vport.h"
 #include "api/model/reasons.h"
 #include "api/model/vlans.h"
 #include "api/pins/view.h"
@@ -12,7 +13,6 @@
 
 #define MAX_SECONDS 1e9
 #define MAX_NAME    64
-#define MAX_TAG	    256
 
 const char *check_instance(const char *value)
 {
@@ -135,10 +135,10 @@ static const char *check_one_tag(const char *tag, size_t len)
 
 	if (tag[0] == '-')
 		return len > 1 && !equals ? NULL : "is not a tag to remove: write -KEY";
-	if (!equals || equals == key || equals + 1 == tag + len)
+	if (!equals || equals == key)
 		return "is not a tag: write KEY=VALUE, several with a comma between them";
-	if (equals - key >= MAX_TAG || tag + len - (equals + 1) >= MAX_TAG)
-		return "is too long for a tag: key and value have at most 255 bytes each";
+	if (equals - key >= SPEC_TAG_BYTES || tag + len - (equals + 1) >= SPEC_TAG_BYTES)
+		return "is too long for a tag: key and value have at most 319 bytes each";
 	return NULL;
 }
 

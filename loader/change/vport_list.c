@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "api/model/packed_tags.h"
 #include "bridge_guard.h"
 #include "devices.h"
 #include "enforce.h"
@@ -158,6 +159,8 @@ static int plan_entry(struct vport_editor *editor, const struct vport_list *list
 		r = inherit(plan.spec, plan.vport->spec)
 			    ?: device_find(editor->enforcer, plan.spec);
 	}
+	if (r == 0 && editor->cluster_member)
+		r = spec_check_packed_tags(plan.spec);
 	if (r == 0)
 		r = check_entry(editor->realised, list, &plan);
 	if (r == 0)

@@ -4,6 +4,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "api/model/packed_tags.h"
 #include "addr.h"
 #include "api/ops/operation.h"
 #include "cluster_link.h"
@@ -177,6 +178,8 @@ static int serve_vport_add(struct dfwd *d, const json_t *arguments, struct reply
 		r = moves_inherit(&d->editor, spec);
 	if (r == 0)
 		r = spec_read(spec, arguments);
+	if (r == 0 && d->editor.cluster_member)
+		r = spec_check_packed_tags(spec);
 	if (r == 0)
 		r = device_find(&d->enforcer, spec);
 	if (r < 0)
@@ -263,6 +266,9 @@ static int serve_vport_set(struct dfwd *d, const json_t *arguments, struct reply
 	if (!spec)
 		return fail_errno(-ENOMEM, "vport-set");
 	r = spec_read(spec, arguments);
+	if (r == 0 && d->editor.cluster_member &&
+	    (json_object_get(arguments, "tags") || json_object_get(arguments, "tag_changes")))
+		r = spec_check_packed_tags(spec);
 	if (r == 0 && (json_object_get(arguments, "dev") || json_object_get(arguments, "macs")))
 		r = device_find(&d->enforcer, spec);
 	if (r == 0)

@@ -71,7 +71,7 @@ it "filters take names of VMs and services, and tags" filters
 unknown() {
     refuses 2 'no vport "vm9"' ctl_on a flow kill --addr vm9 &&
         refuses 2 'no vport has "app=db,site=y"' ctl_on a flow kill --tag app=db,site=y &&
-        refuses 2 "at most 64 tags" ctl_on a drops --tag "$(printf 'site=x,%.0s' {1..64})app=db" &&
+        refuses 2 "at most 256 tags" ctl_on a drops --tag "$(printf 's=x,%.0s' {1..256})app=db" &&
         refuses 2 "did you mean 'https'" ctl_on a drops --port htps &&
         refuses 2 "no vport" ctl_on a flow list --vport vm9 && talks db
 }

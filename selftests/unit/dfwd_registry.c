@@ -107,6 +107,16 @@ static bool forgets(int number)
 	return unlink(STATE "remote-vports.json") == 0 && dfwd_start();
 }
 
+/* Returns the malloc'd command that makes vm2 a guest with `nr` more tags, `step` apart. */
+static char *with_tags(unsigned int nr, unsigned int step)
+{
+	char tags[4096] = "";
+
+	for (unsigned int i = 0; i < nr; i++)
+		snprintf(tags + strlen(tags), sizeof(tags) - strlen(tags), "k%x=v,", i * step);
+	return host_text("vport set vm2 --tag %s%0253d/%063d=long,empty=,app=guest", tags, 0, 0);
+}
+
 #define GUEST "vport add vm3 --dev tap3 --mac 02:00:00:00:77:03 --tag app=guest "
 
 static void test_end_of_a_vm(void)
@@ -288,6 +298,30 @@ static void test_doubt(void)
 		CHECK(does_on(1, "migrate start vm2") && is_web());
 		CHECK(does_on(2, "migrate activate vm2") && stays(is_web));
 		CHECK(shows("-j vport list", "[{},{'name':'vm2','host':'h2'}]"));
+	}
+	TEST("a hundred tags, a long key and an empty value are shared, saved and moved")
+	{
+		_cleanup_free_ char *many = with_tags(100, 1),
+				    *too_many = with_tags(250, 2654435761U);
+
+		CHECK(does_on(2, many) && soon(is_guest));
+		CHECK(fails(too_many, 2, "too large for a cluster") && is_guest());
+		on(2);
+		dfwd_end(SIGKILL);
+		CHECK(dfwd_start() && stays(is_guest));
+		for (int from = 2, to = 1; to <= 2; from--, to++) {
+			_cleanup_free_ char *prepare =
+				host_text("migrate prepare vm2 --to h%d --wait 20", to);
+
+			plug(to, 2, true);
+			CHECK(does_on(from, prepare));
+			plug(from, 2, false);
+			CHECK(does("migrate start vm2"));
+			CHECK(does_on(to, "migrate activate vm2") && stays(is_guest));
+			on(to);
+			CHECK(shows("-j vport show vm2", "{'tags':{'k63':'v','empty':''}}"));
+		}
+		CHECK(does("vport set vm2 --tag app=web") && soon(is_web));
 	}
 }
 

@@ -208,6 +208,32 @@ int main(void)
 		CHECK(vport_to_json(id, 7, (struct slice){value, nr}, &read) == 0);
 		CHECK(json_equal(json_object_get(read, "open"), json_object_get(told, "open")));
 	}
+	TEST("many, long and empty tags reach other hosts, and release 0.2 refuses such an entry")
+	{
+		for (int kind = 0; kind < 6; kind++) {
+			_cleanup_json_ json_t *told = json_loads(samples[0].json, 0, NULL),
+					      *read = NULL;
+			json_t *tags = json_object_get(told, "tags");
+			uint8_t value[ENTRY_VALUE_MAX], found[ENTRY_VALUE_MAX] = {};
+			char key[SPEC_TAG_BYTES] = "";
+			uint16_t nr = 0;
+
+			/* Kind 0 stays plain, and kind 5 does not fit. */
+			for (int i = 0; i < (const int[]){62, 63, 50, 1, 1, 254}[kind]; i++) {
+				snprintf(key, sizeof(key), "%s%0*x",
+					 kind == 2 ? "example.org/label-" : "", kind == 3 ? 317 : 1,
+					 kind == 5 ? i * 2654435761U : (unsigned int)i);
+				json_object_set_new(tags, key, json_string(kind == 4 ? "" : "v"));
+			}
+			CHECK(vport_from_json(told, value, &nr) == (kind == 5 ? -EMSGSIZE : 0));
+			if (kind == 5)
+				continue;
+			CHECK(vport_to_json(id, 7, (struct slice){value, nr}, &read) == 0 &&
+			      json_equal(json_object_get(read, "tags"), tags));
+			/* The third byte is the first of the first key. */
+			CHECK(collect(value, nr, 2, found) > 2 && !found[2] == (kind > 0));
+		}
+	}
 	TEST("an entry says whether the device exists, also an entry of an earlier host")
 	{
 		uint8_t value[ENTRY_VALUE_MAX];

@@ -8,6 +8,7 @@
 #include "policy/policy.h"
 #include "sync/daemon/counters.h"
 #include "sync/daemon/daemon.h"
+#include "sync/daemon/vport_text.h"
 #include "sync/daemon/moves.h"
 #include "api/pins/view_pins.h"
 #include "api/model/vlans.h"
@@ -337,6 +338,13 @@ static int check_host_features(struct syncd *d, const struct local_vport *vport,
 			    "vport %s is in quarantine, which the dfw of host %s would end: "
 			    "upgrade it first",
 			    vport->name, info.name);
+	if (!(info.features & HOST_PACKING) &&
+	    vport_value_is_packed((struct slice){vport->value, vport->nr}))
+		return fail(
+			-EINVAL,
+			"vport %s has many, long or empty tags, which the dfw of host %s cannot "
+			"read: upgrade it first",
+			vport->name, info.name);
 	if (!(info.features & HOST_MONITORS) && json_object_get(vport->json, "monitoring"))
 		return fail(-EINVAL,
 			    "vport %s is in monitor mode, which the dfw of host %s would end: "

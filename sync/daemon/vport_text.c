@@ -4,6 +4,7 @@
 
 #include "json.h"
 #include "api/model/open_reason.h"
+#include "api/model/packed_tags.h"
 #include "sync/daemon/vport_text.h"
 #include "uuid.h"
 #include "api/model/vport.h"
@@ -90,13 +91,15 @@ static int put_vlans(struct writer *writer, const struct vport_field *field, con
 	return 0;
 }
 
-/* A tag is its key, NUL, its value. */
+#define PLAIN_TAGS 64 /* the most that release 0.2 takes; nor does it take an empty value */
+
+/* A tag is its key, NUL, its value. -EMSGSIZE: the tags must be packed. */
 static int put_tags(struct writer *writer, const struct vport_field *field, json_t *tags)
 {
 	const char *key;
 	json_t *value;
 
-	if (json_object_size(tags) > field->max)
+	if (json_object_size(tags) > PLAIN_TAGS)
 		return -EMSGSIZE;
 	json_object_foreach (tags, key, value) {
 		size_t key_nr = strlen(key) + 1, nr = key_nr + json_string_length(value);
@@ -104,7 +107,7 @@ static int put_tags(struct writer *writer, const struct vport_field *field, json
 
 		if (!json_is_string(value))
 			return -EINVAL;
-		if (nr > sizeof(text))
+		if (nr > sizeof(text) || nr == key_nr)
 			return -EMSGSIZE;
 		memcpy(text, key, key_nr);
 		memcpy(text + key_nr, json_string_value(value), nr - key_nr);
@@ -113,17 +116,34 @@ static int put_tags(struct writer *writer, const struct vport_field *field, json
 	return 0;
 }
 
-static int put_field(struct writer *writer, const struct vport_field *field, json_t *value)
+/* Each piece of the packed tags looks like a tag without a key. Release 0.2 therefore refuses the
+ * entry, and neither uses nor takes over a vport of which it knows only some tags. */
+static int put_packed_tags(struct writer *writer, const struct vport_field *field, json_t *tags)
+{
+	uint8_t packed[TAGS_PACKED_MAX], piece[UINT8_MAX] = {};
+	const int bytes = json_object_size(tags) ? tags_pack(tags, packed) : 0;
+
+	for (int at = 0, nr; at < bytes; at += nr) {
+		nr = bytes - at < UINT8_MAX ? bytes - at : UINT8_MAX - 1;
+		memcpy(&piece[1], &packed[at], (size_t)nr);
+		put_value(writer, field->wire, piece, (size_t)nr + 1);
+	}
+	return bytes < 0 ? bytes : 0;
+}
+
+static int put_field(struct writer *writer, const struct vport_field *field, json_t *value,
+		     bool pack)
 {
 	if (!field->kind)
-		return put_tags(writer, field, value);
+		return (pack ? put_packed_tags : put_tags)(writer, field, value);
 	if (field->kind->set)
 		return put_vlans(writer, field, value);
 	return field->max ? put_list(writer, field, value)
 			  : put_text_field(writer, field->wire, json_string_value(value));
 }
 
-int vport_from_json(const json_t *json, uint8_t value[ENTRY_VALUE_MAX], uint16_t *nr)
+static int put_vport_value(const json_t *json, bool pack, uint8_t value[ENTRY_VALUE_MAX],
+			   uint16_t *nr)
 {
 	const char *name = json_text(json, "name");
 	const enum open_reason open = open_reason_parse(json_text(json, "open"));
@@ -146,9 +166,16 @@ int vport_from_json(const json_t *json, uint8_t value[ENTRY_VALUE_MAX], uint16_t
 	if (json_is_true(json_object_get(json, "vacant")))
 		put_value(&writer, VPORT_VACANT, NULL, 0);
 	for (size_t i = 0; i < nr_vport_fields && r == 0; i++)
-		r = put_field(&writer, &vport_fields[i],
-			      json_object_get(json, vport_fields[i].key));
+		r = put_field(&writer, &vport_fields[i], json_object_get(json, vport_fields[i].key),
+			      pack);
 	return r < 0 ? r : value_end(&writer, nr);
+}
+
+int vport_from_json(const json_t *json, uint8_t value[ENTRY_VALUE_MAX], uint16_t *nr)
+{
+	const int r = put_vport_value(json, false, value, nr);
+
+	return r == -EMSGSIZE ? put_vport_value(json, true, value, nr) : r;
 }
 
 /* ---- To dfwd --------------------------------------------------------------------------------- */
@@ -220,6 +247,32 @@ static int get_tag(const struct reader *value, json_t *tags)
 				   json_stringn((const char *)nul + 1, value_nr));
 }
 
+static bool is_packed_piece(const struct vport_field *field, const struct reader *value)
+{
+	return field && !field->kind && reader_left(value) > 1 && !*value->at;
+}
+
+/* Adds the tags that put_packed_tags() has written. */
+static int get_packed_tags(const struct writer *pieces, const uint8_t *packed, json_t *tags)
+{
+	char texts[TAGS_UNPACKED_MAX];
+	const int bytes = pieces->full ? -EBADMSG : tags_unpack(packed, writer_used(pieces), texts);
+
+	for (int at = 0; at < bytes;) {
+		const int value = at + (int)strlen(&texts[at]) + 1;
+		const int end = value < bytes ? value + (int)strlen(&texts[value]) : 0;
+		struct reader tag;
+
+		if (!end || json_object_size(tags) >= SPEC_TAGS)
+			return -EBADMSG;
+		reader_init(&tag, &texts[at], (size_t)(end - at));
+		if (get_tag(&tag, tags) < 0)
+			return -EBADMSG;
+		at = end + 1;
+	}
+	return bytes < 0 ? bytes : 0;
+}
+
 static int get_field(struct reader *value, const struct vport_field *field, bool whole,
 		     json_t *json)
 {
@@ -258,6 +311,18 @@ bool vport_value_is_open(struct slice slice)
 	return state >> VPORT_OPEN_SHIFT;
 }
 
+bool vport_value_is_packed(struct slice slice)
+{
+	struct reader reader, value;
+	uint8_t number;
+
+	reader_init(&reader, slice.bytes, slice.nr);
+	while (next_value(&reader, &number, &value))
+		if (is_packed_piece(find_field(number), &value))
+			return true;
+	return false;
+}
+
 /* Returns the defaults for the fields that a value leaves out. */
 static json_t *empty_json(struct uuid vport, uint64_t epoch)
 {
@@ -280,16 +345,21 @@ int vport_to_json(struct uuid vport, uint64_t epoch, struct slice slice, json_t 
 {
 	_cleanup_json_ json_t *read = empty_json(vport, epoch);
 	struct dfw_vlans vlans = {};
+	uint8_t packed[TAGS_PACKED_MAX];
 	struct reader reader, value;
+	struct writer pieces;
 	uint8_t number, ready = 0;
 	int r = read ? 0 : -ENOMEM;
 
+	writer_init(&pieces, packed, sizeof(packed));
 	reader_init(&reader, slice.bytes, slice.nr);
 	while (r == 0 && next_value(&reader, &number, &value)) {
 		const struct vport_field *field = find_field(number);
 
 		if (field && field->kind && field->kind->set)
 			r = get_vlans(&value, number & NUMBER_WHOLE, &vlans);
+		else if (is_packed_piece(field, &value))
+			put_bytes(&pieces, value.at + 1, reader_left(&value) - 1);
 		else if (field)
 			r = get_field(&value, field, number & NUMBER_WHOLE, read);
 		else if (number == VPORT_NAME)
@@ -305,6 +375,8 @@ int vport_to_json(struct uuid vport, uint64_t epoch, struct slice slice, json_t 
 		if (r < 0 || value.bad)
 			return -EBADMSG;
 	}
+	if (r == 0 && (writer_used(&pieces) || pieces.full))
+		r = get_packed_tags(&pieces, packed, json_object_get(read, "tags"));
 	if (r < 0 || reader.bad)
 		return r < 0 ? r : -EBADMSG;
 	if (ready)

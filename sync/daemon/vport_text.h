@@ -17,4 +17,7 @@ int vport_to_json(struct uuid vport, uint64_t epoch, struct slice value, json_t 
 /* Whether the value says that the vport is open. */
 bool vport_value_is_open(struct slice slice);
 
+/* Whether the value has packed tags, which release 0.2 cannot read. */
+bool vport_value_is_packed(struct slice value);
+
 #endif
