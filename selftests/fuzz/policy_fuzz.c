@@ -13,7 +13,7 @@
 #include "addr.h"
 #include "policy/policy.h"
 #include "util.h"
-#include "lookup.h"
+#include "policy/analyse/lookup.h"
 
 struct input {
 	const char *text;

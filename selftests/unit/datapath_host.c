@@ -8,7 +8,7 @@
 #include "selftests/host/spoilers.h"
 #include "policy_files.h"
 #include "random.h"
-#include "lookup.h"
+#include "policy/analyse/lookup.h"
 
 #define VM_MAC	 {0x02, 0, 0, 0, 0, 0x02}
 #define LINK_IP6 {0xfe, 0x80, [15] = 2}

@@ -12,7 +12,7 @@
 #include "policy_files.h"
 #include "rulegen.h"
 #include "util.h"
-#include "lookup.h"
+#include "policy/analyse/lookup.h"
 
 /* CPU time of this process, so that other load does not count. */
 static double cpu_ms(void)

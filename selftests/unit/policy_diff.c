@@ -19,7 +19,7 @@
 #include "policy_files.h"
 #include "rulegen.h"
 #include "util.h"
-#include "lookup.h"
+#include "policy/analyse/lookup.h"
 
 static struct rulegen generator;
 

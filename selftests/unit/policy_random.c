@@ -13,7 +13,7 @@
 #include "policy_files.h"
 #include "random.h"
 #include "util.h"
-#include "lookup.h"
+#include "policy/analyse/lookup.h"
 
 /* ---- Random numbers -------------------------------------------------------------------------- */
 

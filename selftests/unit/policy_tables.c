@@ -8,7 +8,7 @@
 #include "policy/language/model.h"
 #include "policy_files.h"
 #include "util.h"
-#include "lookup.h"
+#include "policy/analyse/lookup.h"
 
 static struct dfw_addr addr(const char *text)
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0 */
-#ifndef SELFTESTS_LOOKUP_H
-#define SELFTESTS_LOOKUP_H
+#ifndef POLICY_LOOKUP_H
+#define POLICY_LOOKUP_H
 
 #include "policy/policy.h"
 
