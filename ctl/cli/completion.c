@@ -118,7 +118,7 @@ static void offer_completions(enum completion completion)
 		[COMPLETE_SWITCH] = "_dfwctl_offer 'on off'",
 		[COMPLETE_FORMAT] =
 			"[[ ${COMP_WORDS[COMP_CWORD - 1]} == import ]] && _dfwctl_offer "
-			"'nft iptables ufw proxmox openstack' || _dfwctl_files",
+			"'nft iptables ufw proxmox openstack nsx' || _dfwctl_files",
 	};
 	char text[16];
 

@@ -3,21 +3,25 @@
 #define IMPORT_FIREWALL_H
 
 /*
- * One model for the files of all other firewalls: chains of rules, as in nftables and iptables. A
- * reader (nft.c, iptables.c ...) fills a struct firewall, flatten.c turns its chains into plain
- * lists, and write.c turns those into a policy.
+ * One model for the files of other firewalls: chains of rules, as in nftables and iptables. A
+ * reader (nft.c, iptables.c ...) fills a struct firewall. flatten.c turns a chain into a plain
+ * list, ways.c collects the lists that a flow must pass, and write.c turns those into rules.
  *
- *	file -> reader -> struct firewall -> flatten() -> struct decisions -> write_policy() -> text
+ *	file -> reader -> struct firewall -> struct import_way -> struct document -> text
  *
- * The policy must not allow more than the original; dfwctl(8) names the exceptions. A condition
- * that a policy cannot express is `unsaid`. An allowing rule with such a condition is left out, and
- * a dropping rule loses the condition. Both cases are reported.
+ * Each line is translated, has no effect, or is named by a remark. A reader passes each word that
+ * it does not know to rule_unsaid() or rule_unknown(), and each such line to remark(). A match with
+ * an unsaid condition stands for an unknown part of its packets. So it is left out if it allows,
+ * and kept whole if it drops. The policy then allows no more than the original.
  *
  * All functions may call out_of_memory(). dfwctl ends then, and has changed nothing.
  */
 
 #include <jansson.h>
 
+#include <dfw/types.h>
+
+#include "hash_table.h"
 #include "ranges.h"
 
 enum {
@@ -26,7 +30,8 @@ enum {
 	FAMILIES = 3,
 };
 
-/* Packet fields that a rule can match. A field of one family does not restrict the other. */
+/* Packet fields that a rule can match. A field of one family does not restrict the other. A match
+ * with ports or ICMP types has only protocols that carry them. */
 enum match_field {
 	MATCH_SOURCE4,
 	MATCH_SOURCE6,
@@ -46,6 +51,46 @@ static inline enum match_field address_field(bool destination, bool v6)
 	return (destination ? MATCH_DESTINATION4 : MATCH_SOURCE4) + v6;
 }
 
+/* The circumstances in which a rule sees a packet: one bit of each of three kinds. */
+enum {
+	STATE_NEW = 1 << 0,
+	STATE_ESTABLISHED = 1 << 1,
+	STATE_RELATED = 1 << 2,
+	STATE_INVALID = 1 << 3, /* also each packet before connection tracking has seen it */
+	STATE_UNTRACKED = 1 << 4,
+	STATES = 0x1f,
+
+	PACKET_FIRST = 1 << 5,	/* in TCP: the SYN */
+	PACKET_ANSWER = 1 << 6, /* the SYN-ACK */
+	PACKET_LATER = 1 << 7,	/* an ACK of the initiator */
+	PACKET_LATER_ANSWER = 1 << 8,
+	PACKETS = 0xf << 5,
+
+	/* The hooks, in the order in which a packet passes them. */
+	HOOK_INGRESS = 1 << 9,
+	HOOK_PREROUTING = 1 << 10,
+	HOOK_INPUT = 1 << 11,
+	HOOK_FORWARD = 1 << 12,
+	HOOK_OUTPUT = 1 << 13,
+	HOOK_POSTROUTING = 1 << 14,
+	HOOK_EGRESS = 1 << 15,
+	HOOKS = 0x7f << 9,
+	HOOKS_BEFORE = HOOK_INGRESS | HOOK_PREROUTING,
+	HOOKS_AFTER = HOOK_POSTROUTING | HOOK_EGRESS,
+	HOOKS_IN = HOOKS_BEFORE | HOOK_INPUT,
+	HOOKS_OUT = HOOK_OUTPUT | HOOKS_AFTER,
+};
+
+/* netfilter's priorities within a hook. */
+enum {
+	PRIORITY_RAW = -300,
+	PRIORITY_TRACKING = -200,
+	PRIORITY_MANGLE = -150,
+	PRIORITY_DESTINATION_NAT = -100,
+	PRIORITY_SECURITY = 50,
+	PRIORITY_SOURCE_NAT = 100,
+};
+
 /* A line of an ipset. */
 struct set_entry {
 	struct number_range range;
@@ -56,30 +101,44 @@ struct set_entry {
 /* A named set of addresses. Its members are listed, chosen by a tag, or added at run time. */
 struct import_group {
 	const char *name;
-	struct ranges addresses[2]; /* IPv4, IPv6 */
-	json_t *tag;		    /* as in a policy's JSON; NULL: the group has addresses */
-	bool changes;		    /* the firewall adds members at run time */
-	bool used;
+	struct ranges addresses[2];	   /* IPv4, IPv6 */
+	const char *tag;		   /* the vports with this tag are the members */
+	bool changes;			   /* members come at run time */
+	const char *filled_at;		   /* the place of a rule that adds members */
+	const char *expires_at;		   /* the place that lets listed members expire */
 	const char *unsaid;		   /* a part of the set that no group can express */
+	const char *written;		   /* its name in the policy, once it is there */
 	LIST_OF(struct set_entry) entries; /* group_settle() moves these into `addresses` */
 };
 
-struct import_match {
-	const struct ranges *fields[MATCH_FIELDS]; /* NULL: any */
-	/* Per side (0: source): the group, as long as the side matches exactly that group. */
-	struct import_group *groups[2];
-	bool not_group[2];
-	uint8_t families;
-	const char *unsaid; /* a condition that no policy can express, as the file has it */
+/* A condition that no policy can express. */
+struct doubt {
+	const char *place;
+	const char *text;
+	const char *interface; /* --interface would express it, for this name */
 };
 
-/* A mask of the connection states that a rule applies to. */
-enum {
-	STATE_NEW = 1,
-	STATE_ESTABLISHED = 2,
-	STATE_RELATED = 4,
-	STATE_OTHERS = 8, /* invalid, untracked: dfw drops those itself */
-	STATES = 15,
+#define SIDE_EXCLUSIONS 4
+
+/* The conditions on one address by groups whose members are unknown now. */
+struct side_groups {
+	struct import_group *in;
+	struct import_group *out[SIDE_EXCLUSIONS]; /* those in use come first */
+};
+
+/* A set of packets: each combination of these values. */
+struct import_match {
+	const struct ranges *fields[MATCH_FIELDS]; /* NULL: any */
+	struct side_groups groups[2];		   /* source, destination */
+	uint8_t families;
+	uint16_t barred; /* the circumstances in which it does not hold */
+	const struct doubt *unsaid;
+};
+
+struct import_matches {
+	struct import_match *items;
+	size_t nr;
+	size_t capacity;
 };
 
 enum verdict {
@@ -90,40 +149,49 @@ enum verdict {
 	VERDICT_JUMP,
 	VERDICT_GOTO,
 	VERDICT_RETURN,
+	VERDICT_TRANSLATE, /* accept with another address or port */
+	VERDICT_UNTRACK,   /* go on, without connection tracking */
+};
+
+enum limit_key {
+	PER_RULE,
+	PER_SOURCE,
+	PER_DESTINATION,
 };
 
 struct limit {
-	uint32_t rate; /* new flows in `seconds`; 0: no limit */
+	uint32_t rate; /* packets in `seconds` */
 	uint32_t seconds;
 	uint32_t burst;
-	bool per_source;
+	uint32_t flows; /* in place of a rate: open connections */
+	enum limit_key key;
 	bool over; /* the rule matches packets above the limit */
 };
 
 struct import_rule {
-	LIST_OF(struct import_match) matches; /* one of them must hold; none: every packet */
-	uint8_t states;
+	struct import_matches matches; /* one of them must hold */
 	enum verdict verdict;
-	const char *target; /* the chain that a jump leads to */
+	const char *target; /* the chain of a jump; the words of a translation */
+	uint16_t port;	    /* a translation changes only the destination port, to this one */
 	bool log;
 	struct limit limit;
-	uint32_t max_flows;  /* 0: any number */
 	const char *comment; /* NULL: none */
-	const char *place;   /* "rules.v4:12" */
+	const char *place;   /* "rules.v4:12"; NULL: the rule is in no file */
 	const char *name;    /* "input-12": for the policy, if there is no comment */
-};
-
-enum import_hook {
-	HOOK_NONE,
-	HOOK_INPUT,
-	HOOK_OUTPUT,
-	HOOK_FORWARD,
+	const char *words;   /* the rule as its file has it, for a line that deletes it */
+	/* The account: */
+	bool reached;	    /* packets of a VM come to the rule */
+	bool matched;	    /* some of them match */
+	bool counts;	    /* the policy rests on it */
+	bool limits_first;  /* its limit meets first packets that pass */
+	bool limits_later;  /* and later ones */
+	size_t limits_kept; /* the rules of the policy that have its limit */
 };
 
 /* The vports that a chain applies to, by name or by group, if a file covers several. */
 struct subject {
-	const char *kind; /* "vport" or "group" */
-	const char *name;
+	const char *vport;
+	struct import_group *group;
 };
 
 struct import_chain {
@@ -132,15 +200,26 @@ struct import_chain {
 	const char *table; /* includes the family if names are per family */
 	const char *name;
 	uint8_t families;
-	enum import_hook hook;
+	uint16_t hook; /* 0: only jumps lead here */
 	int priority;
-	bool drops; /* the chain's policy is to drop */
-	const char *place;
-	LIST_OF(struct import_rule) rules;
+	bool translates; /* a chain for NAT, which sees only first packets */
+	LIST_OF(struct import_rule *) rules;
+	struct import_rule *policy; /* its place is that of the chain */
 };
 
-/* A note about a rule that was not translated exactly. */
+/* How a line of the input fares, the gravest first. */
+enum rank {
+	RANK_WIDER,	  /* the policy allows packets that the original drops */
+	RANK_BLOCKING,	  /* it drops most of the traffic that the original allows */
+	RANK_NARROWER,	  /* it drops packets that the original allows */
+	RANK_APPROXIMATE, /* limits, logs or unusual packets differ */
+	RANK_NOTE,	  /* no verdict differs */
+	RANK_UNUSED,	  /* the line has no effect in the original */
+	RANKS,
+};
+
 struct remark {
+	enum rank rank;
 	const char *place;
 	const char *text;
 };
@@ -149,82 +228,172 @@ struct remark {
 struct import_interface {
 	const char *name;
 	bool own; /* the vport's own interface; otherwise it leads to `addresses` */
-	struct ranges addresses[2];
+	struct import_group *addresses;
 };
+
+/* A step that loads the original into a kernel. */
+struct load_step {
+	const char *command; /* for the shell; "$1" is `file` */
+	const char *file;
+	const char *input;
+};
+
+struct document;
 
 struct firewall {
 	struct arena arena;
 	/* the file is the firewall inside this VM; NULL: a firewall between VMs */
 	const char *vport;
-	bool families_alone; /* a family that has no chain is not filtered, rather than unknown */
+	uint8_t family;	  /* for files that do not tell theirs; 0: not known */
+	bool lenient;	  /* drops and limits that cannot be expressed are left out */
+	uint8_t families; /* those whose rules are known, even if there are none */
 	LIST_OF(struct import_chain *) chains;
-	LIST_OF(struct import_group *) groups;
+	struct hash_table chains_by_name;
+	struct hash_table groups_by_name;
+	struct import_group own; /* the addresses of the VM, at its own end of a flow */
 	LIST_OF(struct import_interface) interfaces;
+	LIST_OF(const char *) devices; /* they must exist before the original can be loaded */
+	LIST_OF(struct load_step) loads;
 	LIST_OF(struct remark) remarks;
+	struct hash_table remarks_by_text;
+	struct hash_table remarked_places;
+	struct import_matches samples; /* matches whose edges are worth a packet */
+	json_t *nsx;		       /* the objects of NSX, by kind */
+	const char *refusal;	       /* the reason why there can be no policy */
+	const char *earlier;	       /* the text of a policy that the result is added to */
 };
 
 void firewall_free(struct firewall *firewall);
 
 const char *import_text(struct firewall *firewall, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
-/* Adds a remark, unless the same remark exists already. */
-void remark(struct firewall *firewall, const char *place, const char *format, ...)
-	__attribute__((format(printf, 3, 4)));
+/* Returns a copy of the text that is one line of valid UTF-8. */
+const char *printable_text(struct firewall *firewall, const char *text);
+/* Returns the name that the hooks give the vport of a machine. */
+const char *vport_name_of(struct firewall *firewall, const char *machine);
+/* Adds a remark, unless the same remark exists already. Without a place it adds none. */
+void remark(struct firewall *firewall, enum rank rank, const char *place, const char *format, ...)
+	__attribute__((format(printf, 4, 5)));
+/* Names an unsaid condition of a rule that allows, or else drops. Returns whether to write the
+ * rule without the condition. */
+bool remark_doubt(struct firewall *firewall, const struct doubt *doubt, bool allows);
+/* Whether `word` is among the words of `list`, which single blanks separate. */
+bool word_listed(const char *list, const char *word);
+/* Returns a key of the object that is not in `list` and has a value, or NULL. */
+const char *unknown_key(const json_t *object, const char *list);
 
 struct import_chain *chain_add(struct firewall *firewall, const char *table, const char *name,
 			       uint8_t families);
 struct import_chain *chain_find(const struct firewall *firewall, const char *table,
 				const char *name);
-struct import_group *group_add(struct firewall *firewall, const char *name);
-struct import_group *group_find(const struct firewall *firewall, const char *name);
+/* Returns a rule that matches every packet, and appends it to `chain` if there is one. */
+struct import_rule *rule_new(struct firewall *firewall, struct import_chain *chain,
+			     const char *place, const char *name);
+/* Adds the two chains of a subject: in and out. They drop, and may accept established flows. */
+void subject_add(struct firewall *firewall, const char *key, struct subject subject, bool stateful,
+		 struct import_chain *chains[2]);
+
+/* `key` tells groups of one name apart. */
+struct import_group *group_add(struct firewall *firewall, const char *key, const char *name);
+struct import_group *group_find(const struct firewall *firewall, const char *key);
 /* Adds an entry of an ipset. The narrowest entry decides whether an address is a member. */
 void group_enter(struct firewall *firewall, struct import_group *group, const char *addresses,
 		 bool excluded);
+/* Call it after the last entry. */
 void group_settle(struct arena *arena, struct import_group *group);
+/* Takes the values of --interface. Returns 0, or -EINVAL after a complaint. */
+int interfaces_declare(struct firewall *firewall, const char *const *values, size_t nr);
 
-/* ---- Conditions ------------------------------------------------------------------------------ */
+/* ---- Matches --------------------------------------------------------------------------------- */
 
+#define MATCH_ALL ((struct import_match){.families = FAMILIES})
+
+number field_highest(enum match_field field);
+struct doubt *doubt_new(struct firewall *firewall, const char *place, const char *text);
+/* Whether the matches may have a packet in common. */
+bool match_meets(const struct import_match *a, const struct import_match *b);
+/* Whether `outer` has each packet of `inner`, if unsaid conditions are ignored. */
+bool match_within(const struct import_match *inner, const struct import_match *outer);
+bool match_equal(const struct import_match *a, const struct import_match *b);
 /* Intersects two matches. Returns false if the result is empty. */
 bool match_both(struct firewall *firewall, const struct import_match *a,
 		const struct import_match *b, struct import_match *both);
-/* Subtracts `part` from `all`, which contains it. An empty *rest has no families. Returns false if
- * the result is not a single match. */
-bool match_rest(struct firewall *firewall, const struct import_match *all,
-		const struct import_match *part, struct import_match *rest);
-bool match_equal(const struct import_match *a, const struct import_match *b);
-/* Returns the match for the replies: source and destination are swapped. */
-struct import_match match_back(const struct import_match *match);
-number field_highest(enum match_field field);
+/* Removes the packets of `hole` from the matches. If `hole` has an unsaid condition, they stay and
+ * get that condition. */
+void matches_cut(struct firewall *firewall, struct import_matches *matches,
+		 const struct import_match *hole);
+/* Turns a match of answers into that of the packets that they answer. False: there are none. */
+bool match_back(struct firewall *firewall, struct import_match *match);
 
-/* These narrow all matches of a rule. `set` is tidy and in the arena. */
+/* Returns the match for packets to an address of the VM. */
+struct import_match match_own(struct firewall *firewall);
+
+/* A packet: a value for each field. */
+struct sample {
+	bool v6;
+	number values[MATCH_FIELDS];
+};
+
+/* Returns an ordinary packet of the match in one of its families. */
+struct sample match_sample(const struct import_match *match, bool v6);
+
+/* ---- Conditions ------------------------------------------------------------------------------ */
+
+/* All these narrow a rule. Sets are tidy and in the arena. */
+void rule_one_of(struct firewall *firewall, struct import_rule *rule,
+		 const struct import_match *choices, size_t nr, bool negated);
 void rule_field(struct firewall *firewall, struct import_rule *rule, enum match_field field,
 		const struct ranges *set, bool negated);
-/* Matches one side against `sets`, one set per family. Only `families` can match. */
+/* Matches one side against `sets`, one set per family. */
 void rule_addresses(struct firewall *firewall, struct import_rule *rule, bool destination,
-		    uint8_t families, const struct ranges *sets, bool negated);
-/* Matches one range of a field. The caller must match the protocol that the field implies. */
+		    const struct ranges *sets, bool negated);
+/* Matches one range of a field. For ICMP types the caller must match the protocol. */
 void rule_range(struct firewall *firewall, struct import_rule *rule, enum match_field field,
 		number low, number high, bool negated);
-/* "80", "80,443", "1000:2000", ":1023" */
+/* Parses "80", "80,443", "1000:2000" or ":1023". NULL: the text is none of these. */
+const struct ranges *ports_parse(struct arena *arena, const char *text);
+/* Matches such a text. */
 void rule_ports(struct firewall *firewall, struct import_rule *rule, enum match_field field,
 		const char *text, bool negated);
 void rule_family(struct firewall *firewall, struct import_rule *rule, uint8_t families);
+/* Rules out these circumstances. */
+void rule_bar(struct firewall *firewall, struct import_rule *rule, uint16_t barred);
 void rule_group(struct firewall *firewall, struct import_rule *rule, bool destination,
 		struct import_group *group, bool negated);
 void rule_unsaid(struct firewall *firewall, struct import_rule *rule, const char *condition);
-/* Matches (TCP flags & mask) == value. dfw begins a flow only with a plain SYN. */
-void rule_tcp_flags(struct firewall *firewall, struct import_rule *rule, uint8_t mask,
-		    uint8_t value, bool negated);
+/* Gives the rule a verdict that no policy can express. It may drop, so it counts as a drop. */
+void rule_unknown(struct firewall *firewall, struct import_rule *rule, const char *verdict);
+/* Matches TCP segments whose six flags, as a number, select a bit of `holds`. */
+void rule_tcp_flags(struct firewall *firewall, struct import_rule *rule, uint64_t holds);
 void rule_interface(struct firewall *firewall, struct import_rule *rule, bool out, const char *name,
 		    bool negated);
+/* Matches the kind of an address. `kinds` is a list such as "local,broadcast". */
+void rule_address_kinds(struct firewall *firewall, struct import_rule *rule, bool destination,
+			const char *kinds, bool negated);
+/* Matches the kind of a frame: "host", "broadcast" or "multicast". */
+void rule_frame_kind(struct firewall *firewall, struct import_rule *rule, const char *kind,
+		     bool negated);
+/* Matches later fragments of a datagram. */
+void rule_fragments(struct firewall *firewall, struct import_rule *rule, bool negated);
+/* Matches packets that came in where the route to their source goes out. */
+void rule_reverse_path(struct firewall *firewall, struct import_rule *rule, bool negated);
+/* Adds a rate or a number of connections. A rate may be for any number of seconds. */
+void rule_limit(struct firewall *firewall, struct import_rule *rule, struct limit limit);
 /* Makes the rule match no packet. */
 void rule_never(struct import_rule *rule);
+/* Call it after the last condition. */
+void rule_finish(struct firewall *firewall, struct import_rule *rule);
+
+/* ---- Values ---------------------------------------------------------------------------------- */
 
 /* "10.0.0.1", "10.0.0.0/8", "10.0.0.1-10.0.0.9"; *family is FAMILY_V4 or FAMILY_V6. 0 or
  * -EINVAL. */
 int addresses_parse(const char *text, uint8_t *family, struct number_range *range);
 /* Adds such a text to the set of its family: sets[0] is for IPv4. Returns the family, or 0. */
 uint8_t addresses_add(struct arena *arena, struct ranges sets[2], const char *text);
+struct dfw_addr address_of_number(number value, bool v6);
+/* A decimal number. A leading zero is refused, since some programs then read octal digits. */
+int plain_number(const char *text, uint64_t highest, uint64_t *value);
 /* A name or number of an IP protocol, an ICMP type (type * 256 + code, as a range). 0 or
  * -EINVAL. */
 int protocol_number(const char *text, unsigned int *protocol);
@@ -235,49 +404,96 @@ int port_number(const char *text, unsigned int *port);
 
 struct decision {
 	struct import_match match;
-	enum verdict verdict; /* accept, drop or reject */
+	/* Accept, drop, reject or translate. Until decisions_settle() there is also untrack, and
+	 * none: the entry adds its log or limit to later ones. */
+	enum verdict verdict;
 	bool log;
-	struct limit limit;
-	uint32_t max_flows;
-	const struct import_rule *rule; /* NULL: the chain's policy */
-	bool absent;			/* no file covers this family */
+	struct import_rule *rate;  /* the rule whose rate holds here, or NULL */
+	struct import_rule *flows; /* likewise for a number of connections */
+	struct import_rule *rule;
 };
 
-/* The first that matches decides. The last one matches everything. */
+/* The first that matches decides. */
 struct decisions {
 	struct decision *items;
 	size_t nr;
 	size_t capacity;
 };
 
-/* Lists a chain's decisions for packets in `state`. Returns 0, or -E2BIG with a remark if jumps and
- * returns produce too many. */
-int flatten(struct firewall *firewall, const struct import_chain *chain, uint8_t state,
-	    struct decisions *list);
+/* Appends a chain's decisions for the packets of `under` in the circumstances `now`. Returns 0, or
+ * -E2BIG with a refusal if jumps and returns produce too many. */
+int flatten(struct firewall *firewall, const struct import_chain *chain, uint16_t now,
+	    const struct import_match *under, struct decisions *list);
+/* Moves logs and limits to the decisions that they concern, and removes the decisions that no
+ * packet reaches. `first` says that the list is for first packets. */
+void decisions_settle(struct firewall *firewall, struct decisions *list, bool first);
+/* Whether the decision is for all packets of its families. */
+bool decision_for_all(const struct decision *decision);
 
-/* Returns the policy as malloc'd text, or NULL if it is empty or cannot be expressed. *error may
- * then hold a malloc'd reason. */
+struct lists {
+	struct decisions *items;
+	size_t nr;
+	size_t capacity;
+};
+
+enum direction {
+	BOTH_WAYS, /* between vports: a rule lets its sender send and its receiver receive */
+	WAY_IN,
+	WAY_OUT,
+};
+
+/* A flow works only if it passes all these lists. They are in terms of its first packet, and have
+ * no unsaid conditions. */
+struct import_way {
+	enum direction direction;
+	struct lists first; /* there is at least one; only the last has limits */
+	struct lists later;
+	struct lists answers;
+	bool stateless; /* the original tracks no connections: `first` is for all packets */
+};
+
+/* Fills in the ways of a subject: two for a VM, or one between VMs. Returns their number, 0 if no
+ * chain filters them, or -E2BIG. */
+int ways_collect(struct firewall *firewall, const struct subject *subject,
+		 struct import_way ways[2]);
+/* Names each rule that neither counts nor has a remark, and each limit that was not kept. */
+void rules_account(struct firewall *firewall);
+
+/* Returns the policy as malloc'd text, or NULL if it is empty or there is a refusal. If
+ * the policy is not valid, *error holds a malloc'd reason. */
 char *write_policy(struct firewall *firewall, char **error);
 
 /* ---- Readers --------------------------------------------------------------------------------- */
 
+#define IMPORT_MAX_BYTES (256U << 20) /* the limit for one file */
+
 /* Each reads a file, or a folder, into the firewall. 0, or -EINVAL after a complaint. */
 int read_nft(struct firewall *firewall, const char *file);
-int read_iptables(struct firewall *firewall, const char *file);
 int read_ufw(struct firewall *firewall, const char *folder);
 int read_proxmox(struct firewall *firewall, const char *folder);
 int read_openstack(struct firewall *firewall, const char *file);
+int read_nsx(struct firewall *firewall, const char *file);
+/* Reads all files at once, since sets may follow the rules that use them. */
+int read_iptables(struct firewall *firewall, const char *const *files, size_t nr);
 
 /* The items of a macro of Proxmox VE, see proxmox_macros.c; NULL: there is none. */
 const char *proxmox_macro(const char *name);
 
-/* These read from memory. `file` is the name for remarks, and `text` is modified. `from_text` says
- * that the handles do not come from the user's file. */
+/* These read from memory. `file` is the name for remarks. `from_text` says that the handles do not
+ * come from the user's file. */
 int read_nft_json(struct firewall *firewall, const char *file, const json_t *root, bool from_text);
-int read_iptables_text(struct firewall *firewall, const char *file, uint8_t family, char *text);
+/* Reads the lines of ipset, and skips the others. */
+void read_ipset_text(struct firewall *firewall, const char *file, const char *text);
+/* Reads the other lines. A `family` of 0 is taken from the file. With `keeps`, a table keeps its
+ * earlier rules, as with iptables-restore --noflush. */
+void read_iptables_text(struct firewall *firewall, const char *file, uint8_t family,
+			const char *text, bool keeps);
 /* Texts of cluster.fw, of the VM's file, and of its configuration (NULL: not known). */
 void read_proxmox_machine(struct firewall *firewall, const char *cluster, const char *machine,
 			  const char *configuration, const char *id);
 int read_openstack_json(struct firewall *firewall, const char *file, const json_t *root);
+int read_nsx_json(struct firewall *firewall, const char *file, const json_t *root);
+/* Adds the objects of NSX to the policy. Returns whether they hold a rule. */
+bool write_nsx(struct firewall *firewall, struct document *document);
 
 #endif

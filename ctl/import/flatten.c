@@ -5,136 +5,57 @@
 
 #include "firewall.h"
 
-#define MAX_DECISIONS 20000
-#define MAX_STEPS     1000000
+#define MAX_DECISIONS 200000
+#define MAX_STEPS     20000000
+#define MAX_CUTS      200000
 #define MAX_JUMPS     32
-
-/* The position where a chain resumes after the called chain returns. */
-struct chain_frame {
-	const struct import_chain *chain;
-	size_t next;
-	const struct chain_frame *parent;
-	unsigned int depth;
-};
-
-/* A rule that affects later decisions: it only logs, or drops packets above a limit. */
-struct pending {
-	struct import_match match;
-	const struct import_rule *rule;
-	bool limits;
-	bool said;
-};
+#define MAX_PAIRS     10000000 /* comparisons in the search for hidden decisions */
 
 struct chain_walk {
 	struct firewall *firewall;
-	const struct import_chain *base;
-	uint8_t state;
+	uint16_t now;
 	struct decisions *list;
-	LIST_OF(struct pending) pending;
 	size_t steps;
+	size_t cuts;
 	bool too_much;
 };
 
-enum outcome {
-	GOES_ON, /* some packets are still undecided */
-	DECIDED,
+/* One visit of a chain. */
+struct chain_frame {
+	const struct import_chain *chain;
+	struct import_matches gone;  /* the packets that have returned */
+	struct import_rule *limited; /* a jump that leads here only within its limit */
+	unsigned int depth;
 };
 
-static bool lies_within(struct firewall *firewall, const struct import_match *inner,
-			const struct import_match *outer)
+static bool has_limit(const struct import_rule *rule)
 {
-	struct import_match both;
-
-	return !outer->unsaid && match_both(firewall, inner, outer, &both) &&
-	       match_equal(&both, inner);
+	return rule->limit.rate || rule->limit.flows;
 }
 
-static void limit_by(struct decision *decision, const struct import_rule *rule)
+/* A decision has one limit of each kind. It keeps the stricter one. */
+static void limit_by(struct decision *decision, struct import_rule *rule)
 {
-	if (rule->max_flows)
-		decision->max_flows = rule->max_flows;
-	else
-		decision->limit = rule->limit;
+	const struct limit *limit = rule ? &rule->limit : NULL;
+
+	if (limit && limit->flows &&
+	    (!decision->flows || limit->flows < decision->flows->limit.flows))
+		decision->flows = rule;
+	if (limit && limit->rate &&
+	    (!decision->rate || (uint64_t)limit->rate * decision->rate->limit.seconds <
+					(uint64_t)decision->rate->limit.rate * limit->seconds))
+		decision->rate = rule;
 }
 
-static void add_decision(struct chain_walk *walk, struct decision decision)
+static struct decision *add_decision(struct chain_walk *walk, struct import_rule *rule,
+				     const struct import_match *match, enum verdict verdict)
 {
-	if (walk->list->nr >= MAX_DECISIONS) {
-		walk->too_much = true;
-		return;
-	}
-	for (size_t i = 0; i < walk->pending.nr; i++) {
-		struct pending *pending = &walk->pending.items[i];
-		struct import_match both;
+	struct decision *decision = list_push(&walk->firewall->arena, walk->list);
 
-		if (pending->limits && decision.verdict != VERDICT_ACCEPT)
-			continue;
-		if (lies_within(walk->firewall, &decision.match, &pending->match)) {
-			decision.log |= pending->rule->log;
-			if (pending->limits)
-				limit_by(&decision, pending->rule);
-			pending->said = true;
-		} else if (pending->limits &&
-			   match_both(walk->firewall, &decision.match, &pending->match, &both)) {
-			struct decision part = decision;
-
-			part.match = both;
-			limit_by(&part, pending->rule);
-			pending->said = true;
-			*list_push(&walk->firewall->arena, walk->list) = part;
-		}
-	}
-	*list_push(&walk->firewall->arena, walk->list) = decision;
-}
-
-static enum outcome walk_chain(struct chain_walk *walk, const struct chain_frame *frame,
-			       const struct import_match *under);
-
-/* Follows returning packets through the calling chains, down to the base chain's policy. */
-static void finish_chain(struct chain_walk *walk, const struct chain_frame *frame,
-			 const struct import_match *under)
-{
-	for (; frame; frame = frame->parent)
-		if (walk_chain(walk, frame, under) == DECIDED)
-			return;
-	add_decision(walk, (struct decision){.match = *under,
-					     .verdict = walk->base->drops ? VERDICT_DROP
-									  : VERDICT_ACCEPT});
-}
-
-static void jump(struct chain_walk *walk, const struct chain_frame *frame,
-		 const struct import_rule *rule, const struct import_match *under,
-		 enum outcome *outcome)
-{
-	const struct import_chain *target =
-		chain_find(walk->firewall, frame->chain->table, rule->target);
-	struct chain_frame inner = {.chain = target, .parent = frame, .depth = frame->depth + 1};
-
-	*outcome = GOES_ON;
-	if (!target || inner.depth > MAX_JUMPS) {
-		remark(walk->firewall, rule->place, "left out: there is no chain %s", rule->target);
-		return;
-	}
-	if (rule->verdict == VERDICT_GOTO)
-		inner.parent = frame->parent;
-	*outcome = walk_chain(walk, &inner, under);
-	if (rule->verdict == VERDICT_GOTO && *outcome == GOES_ON) {
-		finish_chain(walk, frame->parent, under);
-		*outcome = DECIDED;
-	}
-}
-
-/* Handles a return. If its condition is unsaid, the packets are dropped: it is unknown whether the
- * rest of the chain or a caller decides them. */
-static void give_back(struct chain_walk *walk, const struct chain_frame *frame,
-		      const struct import_rule *rule, const struct import_match *match)
-{
-	if (!match->unsaid) {
-		finish_chain(walk, frame->parent, match);
-		return;
-	}
-	add_decision(walk,
-		     (struct decision){.match = *match, .verdict = VERDICT_DROP, .rule = rule});
+	*decision = (struct decision){
+		.match = *match, .verdict = verdict, .log = rule->log, .rule = rule};
+	walk->too_much |= walk->list->nr > MAX_DECISIONS;
+	return decision;
 }
 
 static bool drops_all(const struct chain_walk *walk, const struct chain_frame *frame,
@@ -142,121 +63,269 @@ static bool drops_all(const struct chain_walk *walk, const struct chain_frame *f
 {
 	const struct import_chain *chain;
 
-	if (rule->verdict == VERDICT_DROP || rule->verdict == VERDICT_REJECT)
-		return true;
 	if (rule->verdict != VERDICT_JUMP && rule->verdict != VERDICT_GOTO)
-		return false;
+		return rule->verdict == VERDICT_DROP || rule->verdict == VERDICT_REJECT;
 	chain = chain_find(walk->firewall, frame->chain->table, rule->target);
 	for (size_t i = 0; chain && i < chain->rules.nr; i++) {
-		const struct import_rule *inner = &chain->rules.items[i];
+		const struct import_rule *inner = chain->rules.items[i];
 
-		if (inner->verdict == VERDICT_DROP || inner->verdict == VERDICT_REJECT)
-			return !inner->matches.nr && (inner->states & walk->state);
-		if (inner->verdict != VERDICT_NONE)
+		if (inner->verdict != VERDICT_NONE && inner->verdict != VERDICT_DROP &&
+		    inner->verdict != VERDICT_REJECT)
 			return false;
+		if (inner->verdict != VERDICT_NONE && !has_limit(inner) && inner->matches.nr &&
+		    !inner->matches.items[0].unsaid &&
+		    match_within(&(struct import_match){.families = chain->families},
+				 &inner->matches.items[0]))
+			return true;
 	}
 	return false;
 }
 
-static enum outcome walk_rule(struct chain_walk *walk, const struct chain_frame *frame,
-			      const struct import_rule *rule, const struct import_match *match,
-			      bool all)
+static bool may_drop_after(const struct import_chain *chain, size_t at)
 {
-	bool accepts = rule->verdict == VERDICT_ACCEPT;
-	bool drops = (rule->limit.over || rule->max_flows || !rule->target) &&
-		     drops_all(walk, frame, rule);
-	/* A limiting rule either drops packets above the limit, or diverts those within it. In the
-	 * second case the policy drops the excess, too. */
-	bool limits = rule->max_flows || (rule->limit.rate && (rule->limit.over || !drops));
-	enum outcome outcome = DECIDED;
-
-	if (rule->verdict == VERDICT_NONE && !rule->log)
-		return GOES_ON;
-	if (rule->verdict == VERDICT_NONE || (limits && !accepts))
-		*list_push(&walk->firewall->arena, &walk->pending) = (struct pending){
-			.match = *match, .rule = rule, .limits = rule->verdict && limits};
-	if (rule->verdict == VERDICT_NONE || (limits && drops))
-		return GOES_ON;
-	switch (rule->verdict) {
-	case VERDICT_JUMP:
-	case VERDICT_GOTO:
-		jump(walk, frame, rule, match, &outcome);
-		return all ? outcome : GOES_ON;
-	case VERDICT_RETURN:
-		if (!all)
-			give_back(walk, frame, rule, match);
-		return GOES_ON;
-	default:
-		break;
-	}
-	add_decision(walk, (struct decision){.match = *match,
-					     .verdict = rule->verdict,
-					     .log = rule->log,
-					     .limit = accepts ? rule->limit : (struct limit){},
-					     .rule = rule});
-	return all ? DECIDED : GOES_ON;
+	while (++at < chain->rules.nr)
+		if (chain->rules.items[at]->verdict > VERDICT_ACCEPT &&
+		    chain->rules.items[at]->verdict < VERDICT_RETURN)
+			return true;
+	return chain->policy->verdict != VERDICT_ACCEPT;
 }
 
-static enum outcome walk_chain(struct chain_walk *walk, const struct chain_frame *frame,
-			       const struct import_match *under)
+static void walk_chain(struct chain_walk *walk, struct chain_frame *frame,
+		       const struct import_match *under);
+
+static void jump(struct chain_walk *walk, const struct chain_frame *frame, struct import_rule *rule,
+		 struct import_match match)
 {
-	static const struct import_match everything = {.families = FAMILIES};
-	struct import_match left = *under, rest; /* without the packets that have returned */
-	enum outcome end = DECIDED;
+	struct chain_frame inner = {
+		.chain = chain_find(walk->firewall, frame->chain->table, rule->target),
+		.limited = has_limit(rule) && !rule->limit.over ? rule : frame->limited,
+		.depth = frame->depth + 1};
 
-	for (size_t i = frame->next; i < frame->chain->rules.nr; i++) {
-		const struct import_rule *rule = &frame->chain->rules.items[i];
-		const struct import_match *matches =
-			rule->matches.nr ? rule->matches.items : &everything;
-		struct chain_frame here = {frame->chain, i + 1, frame->parent, frame->depth};
+	if (rule->log)
+		add_decision(walk, rule, &match, VERDICT_NONE);
+	if (inner.chain && inner.depth <= MAX_JUMPS) {
+		walk_chain(walk, &inner, &match);
+		return;
+	}
+	match.unsaid =
+		doubt_new(walk->firewall, rule->place,
+			  import_text(walk->firewall, "the target %s, which %s", rule->target,
+				      inner.chain ? "leads in a circle" : "is not known"));
+	walk->too_much |= ++walk->cuts > MAX_CUTS;
+	add_decision(walk, rule, &match, VERDICT_DROP);
+}
 
-		if (!(rule->states & walk->state))
-			continue;
-		for (size_t j = 0; j < (rule->matches.nr ? rule->matches.nr : 1); j++) {
-			struct import_match match;
-			bool all;
+/*
+ * Lets rule `at` act on the packets of *match. A policy drops the flows above a limit, and treats
+ * those within it as if there were no limit. That allows no more than the original. A limit that
+ * selects packets for anything else is an unsaid condition.
+ */
+static void walk_rule(struct chain_walk *walk, const struct chain_frame *frame, size_t at,
+		      struct import_match *match)
+{
+	struct import_rule *rule = frame->chain->rules.items[at], *limited = frame->limited;
+	const bool leaves = rule->verdict == VERDICT_RETURN || rule->verdict == VERDICT_GOTO;
+	struct decision *decision;
 
-			if (++walk->steps > MAX_STEPS || walk->too_much) {
-				walk->too_much = true;
-				return DECIDED;
-			}
-			if (!match_both(walk->firewall, &left, &matches[j], &match))
-				continue;
-			all = match_equal(&match, &left) && !matches[j].unsaid;
-			if (rule->verdict == VERDICT_RETURN && !all && !rule->limit.rate &&
-			    match_rest(walk->firewall, &left, &match, &rest)) {
-				left = rest;
-				end = GOES_ON;
-				all = !left.families;
-			} else if (walk_rule(walk, &here, rule, &match, all) == DECIDED) {
-				return end;
-			}
-			if (all && rule->verdict == VERDICT_RETURN)
-				return GOES_ON;
+	if (rule->verdict == VERDICT_NONE) {
+		if (rule->log)
+			add_decision(walk, rule, match, VERDICT_NONE);
+		return;
+	}
+	if (has_limit(rule) && (rule->limit.over ? drops_all(walk, frame, rule)
+						 : leaves && may_drop_after(frame->chain, at))) {
+		decision = add_decision(walk, rule, match, VERDICT_NONE);
+		decision->log = false;
+		limit_by(decision, rule);
+		if (rule->limit.over) {
+			match->families = 0;
+			return;
+		}
+	} else if (has_limit(rule) && (rule->limit.over || !leaves)) {
+		limited = rule;
+	}
+	if (limited && !match->unsaid &&
+	    (limited->limit.over || rule->verdict == VERDICT_DROP ||
+	     rule->verdict == VERDICT_REJECT || rule->verdict > VERDICT_RETURN))
+		match->unsaid = doubt_new(walk->firewall, limited->place,
+					  "a limit that does not drop the excess");
+	if (rule->verdict == VERDICT_JUMP || rule->verdict == VERDICT_GOTO) {
+		jump(walk, frame, rule, *match);
+	} else if (rule->verdict != VERDICT_RETURN) {
+		decision = add_decision(walk, rule, match, rule->verdict);
+		if (rule->verdict == VERDICT_ACCEPT) {
+			limit_by(decision, frame->limited);
+			limit_by(decision, rule);
 		}
 	}
-	return GOES_ON;
+	rule->counts |= leaves || rule->verdict >= VERDICT_JUMP;
 }
 
-int flatten(struct firewall *firewall, const struct import_chain *chain, uint8_t state,
-	    struct decisions *list)
+/* Returns whether no packet of `under` comes to the next rule. */
+static bool walk_match(struct chain_walk *walk, struct chain_frame *frame, size_t at,
+		       const struct import_match *under, struct import_match own)
 {
-	const struct chain_frame frame = {.chain = chain};
-	const struct import_match under = {.families = chain->families};
-	struct chain_walk walk = {
-		.firewall = firewall, .base = chain, .state = state, .list = list};
+	struct import_rule *rule = frame->chain->rules.items[at];
+	const bool leaves = rule->verdict == VERDICT_RETURN || rule->verdict == VERDICT_GOTO;
+	const bool certain = !(has_limit(rule) && rule->limit.over);
+	struct firewall *firewall = walk->firewall;
+	struct import_matches pieces = {};
+	struct import_match match;
 
-	if (walk_chain(&walk, &frame, &under) == GOES_ON)
-		finish_chain(&walk, NULL, &under);
-	for (size_t i = 0; i < walk.pending.nr && state == STATE_NEW; i++)
-		if (!walk.pending.items[i].said)
-			remark(firewall, walk.pending.items[i].rule->place,
-			       "left out: no later rule matches the same packets, so %s",
-			       walk.pending.items[i].rule->log ? "nothing is logged"
-							       : "nothing is limited");
+	own.barred = 0;
+	if (!match_both(firewall, under, &own, &match))
+		return false;
+	pieces.items = arena_copy(&firewall->arena, &match, sizeof(match));
+	pieces.nr = pieces.capacity = 1;
+	for (size_t i = 0; i < frame->gone.nr && pieces.nr && !walk->too_much; i++) {
+		walk->steps += pieces.nr;
+		walk->cuts += pieces.nr * match_meets(&match, &frame->gone.items[i]);
+		walk->too_much |= walk->steps > MAX_STEPS || walk->cuts > MAX_CUTS;
+		matches_cut(firewall, &pieces, &frame->gone.items[i]);
+	}
+	for (size_t i = 0; i < pieces.nr && !walk->too_much; i++) {
+		rule->matched = true;
+		walk_rule(walk, frame, at, &pieces.items[i]);
+	}
+	if (leaves && pieces.nr && pieces.items[0].families) {
+		own.unsaid = own.unsaid ? own.unsaid : certain ? NULL : pieces.items[0].unsaid;
+		*list_push(&firewall->arena, &frame->gone) = own;
+	}
+	if (own.unsaid || !certain || !match_within(under, &own))
+		return false;
+	return leaves || rule->verdict == VERDICT_ACCEPT ||
+	       (!has_limit(rule) && rule->verdict != VERDICT_NONE &&
+		rule->verdict != VERDICT_JUMP && rule->verdict != VERDICT_UNTRACK);
+}
+
+static void walk_chain(struct chain_walk *walk, struct chain_frame *frame,
+		       const struct import_match *under)
+{
+	bool over = false;
+
+	for (size_t i = 0; i < frame->chain->rules.nr; i++) {
+		struct import_rule *rule = frame->chain->rules.items[i];
+
+		rule->reached = true;
+		walk->too_much |= ++walk->steps > MAX_STEPS;
+		for (size_t j = 0; j < rule->matches.nr && !walk->too_much; j++) {
+			const struct import_match *match = &rule->matches.items[j];
+
+			walk->steps++;
+			if (match->barred & walk->now)
+				continue;
+			if (over)
+				rule->matched |= match_meets(under, match);
+			else
+				over = walk_match(walk, frame, i, under, *match);
+		}
+	}
+}
+
+int flatten(struct firewall *firewall, const struct import_chain *chain, uint16_t now,
+	    const struct import_match *under, struct decisions *list)
+{
+	struct chain_frame frame = {.chain = chain};
+	struct chain_walk walk = {.firewall = firewall, .now = now, .list = list};
+
+	walk_chain(&walk, &frame, under);
+	add_decision(&walk, chain->policy, under, chain->policy->verdict);
 	if (walk.too_much)
-		remark(firewall, chain->place,
-		       "%s: its jumps and returns make too many rules (more than %d)", chain->name,
-		       MAX_DECISIONS);
+		firewall->refusal = import_text(
+			firewall, "the jumps and returns of %s make too many rules", chain->name);
 	return walk.too_much ? -E2BIG : 0;
+}
+
+/* ---- Settling -------------------------------------------------------------------------------- */
+
+bool decision_for_all(const struct decision *decision)
+{
+	return match_within(&(struct import_match){.families = decision->match.families},
+			    &decision->match);
+}
+
+/* Whether an earlier decision takes all packets of this one. */
+static bool is_hidden(const struct decisions *list, const struct decision *decision, size_t *pairs)
+{
+	for (size_t i = 0; i < list->nr && ++*pairs < MAX_PAIRS; i++)
+		if (!list->items[i].match.unsaid &&
+		    match_within(&decision->match, &list->items[i].match))
+			return true;
+	return false;
+}
+
+static void note_limit(struct import_rule *rule, bool first)
+{
+	if (rule)
+		*(first ? &rule->limits_first : &rule->limits_later) = true;
+}
+
+static void take_limits(struct decision *decision, const struct decision *from, bool first)
+{
+	limit_by(decision, from->rate);
+	limit_by(decision, from->flows);
+	note_limit(from->rate, first);
+	/* Both firewalls count a connection once. */
+	note_limit(first ? from->flows : NULL, first);
+}
+
+/* Appends a decision with the logs and limits of `pending` from `next` on. A limit for some of its
+ * packets makes a further decision for these. */
+static void settle_one(struct firewall *firewall, struct decisions *list, struct decision decision,
+		       const struct decisions *pending, size_t next, bool first)
+{
+	for (; next < pending->nr && list->nr < MAX_DECISIONS; next++) {
+		const struct decision *entry = &pending->items[next];
+		struct import_match packets = entry->match;
+		struct decision part = decision;
+
+		packets.unsaid = NULL;
+		if (entry->log) {
+			bool logs = !entry->match.unsaid && match_within(&decision.match, &packets);
+
+			decision.log |= logs;
+			entry->rule->counts |= logs;
+		} else if (decision.verdict != VERDICT_ACCEPT || decision.match.unsaid ||
+			   !match_meets(&decision.match, &packets)) {
+			continue;
+		} else if (!first || match_within(&decision.match, &packets)) {
+			take_limits(&decision, entry, first);
+		} else if (match_both(firewall, &decision.match, &packets, &part.match)) {
+			take_limits(&part, entry, first);
+			settle_one(firewall, list, part, pending, next + 1, first);
+		}
+	}
+	/* If the list is full, the decision would lack a limit. */
+	if (next < pending->nr && !decision.match.unsaid)
+		decision.match.unsaid = doubt_new(firewall, decision.rule->place, "so many limits");
+	*list_push(&firewall->arena, list) = decision;
+}
+
+void decisions_settle(struct firewall *firewall, struct decisions *list, bool first)
+{
+	struct decisions settled = {}, pending = {};
+	uint8_t open = FAMILIES; /* the families that have undecided packets */
+	size_t pairs = 0;
+
+	for (size_t i = 0; i < list->nr; i++) {
+		struct decision decision = list->items[i];
+
+		if (decision.verdict == VERDICT_UNTRACK ||
+		    !match_both(firewall, &decision.match, &(struct import_match){.families = open},
+				&decision.match) ||
+		    is_hidden(&settled, &decision, &pairs))
+			continue;
+		if (decision.verdict == VERDICT_NONE) {
+			if (first || !decision.log)
+				*list_push(&firewall->arena, &pending) = decision;
+			continue;
+		}
+		decision.rule->counts = true;
+		if (!decision.match.unsaid)
+			take_limits(&decision, &list->items[i], first);
+		settle_one(firewall, &settled, decision, &pending, 0, first);
+		if (!decision.match.unsaid && decision_for_all(&decision))
+			open &= ~decision.match.families;
+	}
+	*list = settled;
 }

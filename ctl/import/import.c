@@ -3,104 +3,214 @@
 #include <errno.h>
 #include <string.h>
 
+#include "ctl/cli/input.h"
+#include "ctl/cli/options.h"
 #include "ctl/cli/output.h"
 #include "file.h"
-#include "firewall.h"
 #include "json.h"
+#include "policy/policy.h"
+#include "sandbox.h"
 #include "util.h"
-#include "ctl/cli/options.h"
 
-static const struct {
+#define MAX_PRINTED 30 /* remarks of one rank on stderr */
+
+static const struct import_format {
 	const char *name;
-	int (*read)(struct firewall *firewall, const char *file);
+	int (*read)(struct firewall *firewall, const char *file); /* NULL: read_iptables() */
+	bool netfilter;
 } formats[] = {
-	{"nft", read_nft},	   {"iptables", read_iptables},	  {"ufw", read_ufw},
-	{"proxmox", read_proxmox}, {"openstack", read_openstack},
+	{"nft", read_nft, true},
+	{"iptables", NULL, true},
+	{"ufw", read_ufw, true},
+	{"proxmox", read_proxmox, false},
+	{"openstack", read_openstack, false},
+	{"nsx", read_nsx, false},
 };
+
+static const char *const rank_words[RANKS] = {"wider",	     "blocking", "narrower",
+					      "approximate", "note",	 "unused"};
+
+static const struct import_format *find_format(const char *name)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(formats); i++)
+		if (strcmp(formats[i].name, name) == 0)
+			return &formats[i];
+	return NULL;
+}
 
 const char *check_format(const char *value)
 {
-	for (size_t i = 0; i < ARRAY_SIZE(formats); i++)
-		if (strcmp(formats[i].name, value) == 0)
-			return NULL;
-	return "is not a format; the formats are nft, iptables, ufw, proxmox and openstack";
+	return find_format(value) ? NULL
+				  : "is not a format; the formats are nft, iptables, ufw, proxmox, "
+				    "openstack and nsx";
 }
 
-/* "eth0" is the vport's own interface; "virbr1=10.0.0.0/8,fd00::/8" leads to these addresses. */
-static int add_interface(struct firewall *firewall, const char *value)
+static const char *check_rank(const char *value)
 {
-	_cleanup_free_ char *text = must_have(strdup(value));
-	struct import_interface *interface = list_push(&firewall->arena, &firewall->interfaces);
-	char *rest = text, *word = strsep(&rest, "=");
+	return word_listed("wider blocking", value) ? NULL : "is neither wider nor blocking";
+}
 
-	interface->name = import_text(firewall, "%s", word);
-	interface->own = !rest;
-	while ((word = strsep(&rest, ",")))
-		if (!addresses_add(&firewall->arena, interface->addresses, word)) {
-			complain("--interface: '%s' is neither an address nor a prefix", word);
-			return -EINVAL;
-		}
-	for (size_t i = 0; i < 2; i++)
-		ranges_tidy(&interface->addresses[i]);
+static const char *check_import_family(const char *value)
+{
+	return word_listed("ipv4 ipv6", value) ? NULL : "is neither ipv4 nor ipv6";
+}
+
+static int read_earlier(struct firewall *firewall, const char *file)
+{
+	_cleanup_free_ char *text = NULL;
+	size_t nr;
+
+	if (!firewall->vport || strpbrk(firewall->vport, "*?")) {
+		complain("--add-to needs the name of one vport: give --vport");
+		return -EINVAL;
+	}
+	if (input_read(file, POLICY_MAX_BYTES, &text, &nr) != EXIT_DONE)
+		return -EINVAL;
+	firewall->earlier = arena_copy(&firewall->arena, text, nr);
 	return 0;
 }
 
 static int read_files(struct firewall *firewall, const struct invocation *call)
 {
-	for (size_t n = 0; given_nth(call, "--interface", n); n++)
-		if (add_interface(firewall, given_nth(call, "--interface", n)) < 0)
+	const struct import_format *format = find_format(call->arguments[0]);
+	const char **interfaces = arena_new(&firewall->arena, const char *, call->nr_options + 1);
+	const char *family = given_value(call, "--family");
+	size_t nr = 0;
+
+	if (!format->netfilter && (given(call, "--verify") || given(call, "--add-to"))) {
+		complain("--verify and --add-to are for the formats nft, iptables and ufw");
+		return -EINVAL;
+	}
+	firewall->family = !family ? 0 : strchr(family, '6') ? FAMILY_V6 : FAMILY_V4;
+	firewall->lenient = given(call, "--lenient");
+	while ((interfaces[nr] = given_nth(call, "--interface", nr)))
+		nr++;
+	if (interfaces_declare(firewall, interfaces, nr) < 0 ||
+	    (given(call, "--add-to") && read_earlier(firewall, given_value(call, "--add-to")) < 0))
+		return -EINVAL;
+	if (!format->read)
+		return read_iptables(firewall, call->arguments + 1, call->nr_arguments - 1);
+	for (size_t n = 1; n < call->nr_arguments; n++)
+		if (format->read(firewall, call->arguments[n]) < 0)
 			return -EINVAL;
-	for (size_t i = 0; i < ARRAY_SIZE(formats); i++)
-		for (size_t n = 1; n < call->nr_arguments; n++)
-			if (strcmp(formats[i].name, call->arguments[0]) == 0 &&
-			    formats[i].read(firewall, call->arguments[n]) < 0)
-				return -EINVAL;
 	return 0;
 }
 
-static void write_remarks(const struct firewall *firewall, const char *before, FILE *out)
+/* Writes up to `max` remarks of each rank, the gravest first. */
+static void write_remarks(const struct firewall *firewall, const char *before, size_t max,
+			  FILE *out)
 {
-	for (size_t i = 0; i < firewall->remarks.nr; i++)
-		fprintf(out, "%s%s: %s\n", before, firewall->remarks.items[i].place,
-			firewall->remarks.items[i].text);
-}
-
-static enum exit_status write_result(const struct invocation *call, const struct firewall *firewall,
-				     const char *policy)
-{
-	const char *file = given_value(call, "--output");
-	_cleanup_free_ char *text = NULL;
-	size_t nr;
-	FILE *out = open_memstream(&text, &nr);
-	int r;
-
-	must_have(out);
-	fprintf(out, "# Imported from %s by dfwctl.\n", call->arguments[1]);
-	if (firewall->remarks.nr)
-		fputs("# Not exactly as it was:\n", out);
-	write_remarks(firewall, "#   ", out);
-	fprintf(out, "\n%s", policy);
-	if (fclose(out) != 0)
-		return no_memory();
-	if (call->json) {
-		json_t *remarks = json_array();
+	for (enum rank rank = 0; rank < RANK_UNUSED; rank++) {
+		size_t nr = 0;
 
 		for (size_t i = 0; i < firewall->remarks.nr; i++)
-			json_array_append_new(remarks,
-					      json_pack("{s:s, s:s}", "place",
-							firewall->remarks.items[i].place, "text",
-							firewall->remarks.items[i].text));
-		return print_json(json_pack("{s:s, s:o}", "policy", text, "remarks", remarks));
+			if (firewall->remarks.items[i].rank == rank && nr++ < max)
+				fprintf(out, "%s%s: %s: %s\n", before,
+					firewall->remarks.items[i].place, rank_words[rank],
+					firewall->remarks.items[i].text);
+		if (nr > max)
+			fprintf(out, "%s%zu more of the rank %s: see -j\n", before, nr - max,
+				rank_words[rank]);
 	}
-	write_remarks(firewall, "", stderr);
-	if (!file) {
-		fputs(text, stdout);
-		return EXIT_DONE;
-	}
-	r = file_replace(file, text, nr);
-	if (r < 0)
+}
+
+static json_t *remarks_json(const struct firewall *firewall, enum rank first, enum rank last)
+{
+	json_t *remarks = json_array();
+
+	for (enum rank rank = first; rank <= last; rank++)
+		for (size_t i = 0; i < firewall->remarks.nr; i++)
+			if (firewall->remarks.items[i].rank == rank)
+				json_array_append_new(remarks,
+						      json_pack("{s:s, s:s, s:s}", "place",
+								firewall->remarks.items[i].place,
+								"rank", rank_words[rank], "text",
+								firewall->remarks.items[i].text));
+	return remarks;
+}
+
+/* Returns a remark that the command line has not accepted, or NULL. */
+static const struct remark *unaccepted(const struct invocation *call,
+				       const struct firewall *firewall)
+{
+	bool accepted[RANKS] = {};
+
+	for (size_t n = 0; given_nth(call, "--accept", n); n++)
+		accepted[*given_nth(call, "--accept", n) == 'w' ? RANK_WIDER : RANK_BLOCKING] =
+			true;
+	for (enum rank rank = RANK_WIDER; rank <= RANK_BLOCKING; rank++)
+		for (size_t i = 0; i < firewall->remarks.nr && !accepted[rank]; i++)
+			if (firewall->remarks.items[i].rank == rank)
+				return &firewall->remarks.items[i];
+	return NULL;
+}
+
+/* Returns the policy under a head of comments, malloc'd. The head of an earlier policy stays. */
+static char *with_head(const struct invocation *call, struct firewall *firewall, const char *policy)
+{
+	const char *head = firewall->earlier ? firewall->earlier : "", *end = head;
+	char *text = NULL;
+	size_t nr;
+	FILE *out = must_have(open_memstream(&text, &nr));
+
+	while (*end == '#' && strchr(end, '\n'))
+		end = strchr(end, '\n') + 1;
+	fprintf(out, "%.*s# Imported from %s by dfwctl.\n", (int)(end - head), head,
+		printable_text(firewall, call->arguments[1]));
+	write_remarks(firewall, "#   ", 1000, out);
+	fprintf(out, "\n%s", policy);
+	return must_have(fclose(out) == 0 ? text : NULL);
+}
+
+static void print_verified(const json_t *verified)
+{
+	const json_t *differences = json_object_get(verified, "differences");
+	json_t *one;
+	size_t i;
+
+	json_array_foreach (differences, i, one)
+		fprintf(stderr, "only the %s passes: %s (%s)\n", json_text(one, "passes"),
+			json_text(one, "flow"), json_text(one, "rule"));
+	if (verified)
+		fprintf(stderr, "%lld flows tried, %lld pass the original, %zu differ\n",
+			(long long)json_number(verified, "flows"),
+			(long long)json_number(verified, "passed"), json_array_size(differences));
+}
+
+static enum exit_status write_result(const struct invocation *call, struct firewall *firewall,
+				     const char *policy, json_t *verified)
+{
+	const struct remark *grave = unaccepted(call, firewall);
+	_cleanup_free_ char *text = grave ? NULL : with_head(call, firewall, policy);
+	const char *file = given_value(call, "--output");
+	const int r = text && file ? file_replace(file, text, strlen(text)) : 0;
+
+	if (r < 0) {
 		complain("%s: %s", file, strerror(-r));
-	return r < 0 ? EXIT_FAILED : EXIT_DONE;
+		return EXIT_FAILED;
+	}
+	if (!call->json) {
+		print_verified(verified);
+		write_remarks(firewall, "", MAX_PRINTED, stderr);
+		fputs(text && !file ? text : "", stdout);
+	} else if (print_json(json_pack("{s:s*, s:o, s:o, s:O*}", "policy", text, "remarks",
+					remarks_json(firewall, RANK_WIDER, RANK_NOTE), "unused",
+					remarks_json(firewall, RANK_UNUSED, RANK_UNUSED),
+					"verified", verified)) != EXIT_DONE) {
+		return EXIT_FAILED;
+	}
+	if (grave && grave->rank == RANK_WIDER)
+		complain("no policy is written, since it would allow more than the original (%s); "
+			 "--accept wider writes it all the same",
+			 grave->place);
+	else if (grave)
+		complain("no policy is written, since it would drop most of the allowed traffic "
+			 "(%s); "
+			 "--accept blocking writes it all the same, and --lenient leaves out the "
+			 "drops "
+			 "that cannot be expressed",
+			 grave->place);
+	return grave ? EXIT_FAILED : EXIT_DONE;
 }
 
 static int import_files(void *data)
@@ -108,14 +218,19 @@ static int import_files(void *data)
 	const struct invocation *call = data;
 	_cleanup_(firewall_free) struct firewall firewall = {.vport = given_value(call, "--vport")};
 	_cleanup_free_ char *policy = NULL, *error = NULL;
+	_cleanup_json_ json_t *verified = NULL;
 
 	if (read_files(&firewall, call) < 0)
 		return EXIT_INPUT;
 	policy = write_policy(&firewall, &error);
+	if (policy && given(call, "--verify") && !(verified = verify_import(&firewall, policy)))
+		return EXIT_FAILED;
 	if (policy)
-		return write_result(call, &firewall, policy);
-	write_remarks(&firewall, "", stderr);
-	complain("%s: %s", call->arguments[1], error ? error : "nothing in it filters VMs");
+		return write_result(call, &firewall, policy, verified);
+	write_remarks(&firewall, "", MAX_PRINTED, stderr);
+	if (!firewall.refusal)
+		firewall.refusal = error ? error : "nothing in it filters VMs";
+	complain("%s: %s", call->arguments[1], firewall.refusal);
 	return EXIT_INPUT;
 }
 
@@ -139,6 +254,25 @@ static const struct option_spec import_options[] = {
 		 "addresses",
 	 .check = check_file,
 	 .repeats = true},
+	{.name = "--family",
+	 .argument = "FAMILY",
+	 .help = "ipv4 or ipv6, for a file of iptables whose text does not tell (by its name)",
+	 .check = check_import_family},
+	{.name = "--verify",
+	 .help = "send packets through the original, and print where the policy differs"},
+	{.name = "--accept",
+	 .argument = "RANK",
+	 .help = "write the policy in spite of remarks of this rank: wider or blocking",
+	 .check = check_rank,
+	 .repeats = true},
+	{.name = "--lenient",
+	 .help = "leave out the drops and limits that cannot be expressed, in place of widening "
+		 "them"},
+	{.name = "--add-to",
+	 .argument = "FILE",
+	 .help = "begin with this policy, which imports for other vports have made",
+	 .check = check_file,
+	 .completion = COMPLETE_FILE},
 	{.name = "--output",
 	 .argument = "FILE",
 	 .letter = 'o',
@@ -148,16 +282,29 @@ static const struct option_spec import_options[] = {
 };
 
 static const struct field import_fields[] = {
-	{"policy", IS_STRING, "the policy as text"},
+	{"policy", IS_STRING, "the policy as text; missing if a remark was not accepted"},
 	{"remarks", IS_ARRAY, "array of the rules that could not be translated exactly"},
 	{"remarks[].place", IS_STRING, "the file and line, or the chain and the rule's handle"},
+	{"remarks[].rank", IS_STRING, "wider, blocking, narrower, approximate or note"},
 	{"remarks[].text", IS_STRING, "how the rule was treated"},
+	{"unused", IS_ARRAY, "array of the rules that have no effect in the original"},
+	{"unused[].place", IS_STRING, "as for a remark"},
+	{"unused[].rank", IS_STRING, "unused"},
+	{"unused[].text", IS_STRING, "the reason"},
+	{"verified", IS_OBJECT, "only with --verify"},
+	{"verified.flows", IS_INTEGER, "flows that were tried"},
+	{"verified.passed", IS_INTEGER, "those that work in the original"},
+	{"verified.differences", IS_ARRAY, "array of the flows that fare differently"},
+	{"verified.differences[].passes", IS_STRING,
+	 "policy or original: the one that passes more"},
+	{"verified.differences[].flow", IS_STRING, "its first packet"},
+	{"verified.differences[].rule", IS_STRING, "the policy's rule for it"},
 };
 
 const struct command import_command = {
 	.name = "import",
 	.argument = {.name = "FORMAT",
-		     .help = "nft, iptables, ufw, proxmox or openstack",
+		     .help = "nft, iptables, ufw, proxmox, openstack or nsx",
 		     .check = check_format,
 		     .completion = COMPLETE_FORMAT},
 	.more = {.name = "FILE",
@@ -167,24 +314,41 @@ const struct command import_command = {
 		 .repeats = true},
 	OPTIONS(import_options),
 	.help = "translate another firewall's rules into a policy",
-	.details = "Needs neither dfwd nor privileges. FILE depends on FORMAT. nft: the output of "
-		   "`nft -j list ruleset`, or a ruleset as text, which needs nft. iptables: the "
-		   "output of iptables-save, ip6tables-save and `ipset save`, several files at "
-		   "once. ufw: the folder /etc/ufw. proxmox: the folder /etc/pve; the policy uses "
-		   "the vports that the hook for Proxmox VE makes. openstack: the output of "
-		   "`openstack security group rule list --long -f json`; vports need a tag with "
-		   "the name of their security group.\n"
-		   "Without --vport, the first three formats describe a firewall between VMs, as "
-		   "on a hypervisor or router. Rules for forwarded packets are imported, and "
-		   "rules for the host itself are left out. With --vport it is the reverse.\n"
-		   "The order of rules and the defaults are kept. If a rule cannot be translated, "
-		   "it is left out if it allows, and widened if it drops. Each such rule is named "
-		   "on stderr and at the head of the policy. Packets that dfw decides without a "
-		   "rule are not named, see dfw-policy(5): for example, an ICMP error about an "
-		   "allowed flow always passes. Two conditions let more packets pass than before. "
-		   "A rate above which packets are dropped is counted separately for each later "
-		   "rule and vport. `--dst-type BROADCAST` means 255.255.255.255 only.\n"
-		   "Read the policy, then try it: `dfwctl policy apply --dry-run`.",
+	.details =
+		"Needs neither dfwd nor privileges. FILE depends on FORMAT. nft: the output of "
+		"`nft -j list ruleset`, or a ruleset as text, which needs nft. iptables: the "
+		"output of iptables-save, ip6tables-save and `ipset save`, several files at "
+		"once. ufw: the folder /etc/ufw. proxmox: the folder /etc/pve; the policy uses "
+		"the vports that the hook for Proxmox VE makes. openstack: the network API's "
+		"answer for /v2.0/security-groups, or the output of "
+		"`openstack security group rule list --long -f json`; vports need a tag with "
+		"the name of their security group. nsx: answers of NSX's Policy API with the "
+		"security policies, groups and services, such as that for "
+		"/policy/api/v1/infra?filter=Type-, and the list of VMs if there is one. "
+		"Categories become tiers. Vports need the tag SCOPE=TAG for each tag of their VM, "
+		"or TAG=yes if it has no scope.\n"
+		"Without --vport, the first three formats describe a firewall between VMs, as "
+		"on a hypervisor or router. Rules for forwarded packets are imported, and "
+		"rules for the host itself are left out. With --vport it is the reverse. All "
+		"tables and hooks count. An interface between VMs stands for the addresses "
+		"behind it; the longest prefix decides.\n"
+		"The order of rules and the defaults are kept. Each line is translated, has no "
+		"effect, or is named by a remark, on stderr and at the head of the policy. -j "
+		"also lists the rules without effect. If a rule cannot be translated, it is left "
+		"out if it allows, and widened if it drops. Packets that dfw decides without a "
+		"rule are not named, see dfw-policy(5): for example, an ICMP error about an "
+		"allowed flow always passes.\n"
+		"Each remark has a rank. wider: the policy may allow packets that the original "
+		"drops. blocking: it drops most kinds of traffic that the original allows in one "
+		"direction. narrower: it drops some. approximate: limits, logs or unusual packets "
+		"differ. note: no verdict differs. A remark of the first two ranks makes the "
+		"command fail and write no policy, unless --accept names the rank.\n"
+		"--verify loads the original into a network namespace of its own, and sends up "
+		"to 30,000 flows from the edges of its rules through it. It looks the same flows "
+		"up in the compiled policy. A flow that only the policy passes counts as wider. "
+		"Limits, the difference between drop and reject, and tables of the family bridge "
+		"are not compared. It needs ip, nft and the original's own programs.\n"
+		"Read the policy, then try it: `dfwctl policy apply --dry-run`.",
 	.json = "An object:",
 	FIELDS(import_fields),
 	.run = run_import,

@@ -1,33 +1,29 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Reads the output of iptables-save, ip6tables-save and `ipset save`. See iptables-save(8),
- * iptables-extensions(8), ipset(8). */
+/* Reads the lines that iptables-restore, ip6tables-restore and `ipset restore` take, and the output
+ * of `iptables -S`. See iptables-restore(8), iptables(8), ipset(8). */
+#include "iptables.h"
+
 #include <errno.h>
 #include <string.h>
 
+#include "addr.h"
 #include "ctl/cli/input.h"
-#include "firewall.h"
+#include "ctl/cli/output.h"
 #include "policy/language/words.h"
 #include "util.h"
-
-#define MAX_BYTES (64U << 20)
-#define MAX_WORDS 512
 
 struct iptables_reader {
 	struct firewall *firewall;
 	const char *file;
 	unsigned int line;
+	const char *text;	 /* the current line */
+	struct line_words words; /* valid until the next line */
 	uint8_t family;
-	const char *table; /* "4" or "6" for the table filter; NULL: a table that is skipped */
-	char *words[MAX_WORDS];
-	size_t nr;
-	size_t next;
-	/* State of the current rule: */
-	struct import_rule *rule;
-	const char *option; /* the one being read */
-	bool negated;
-	bool target_read;
-	uint32_t seconds; /* the --seconds of `recent` */
-	uint32_t hitcount;
+	bool keeps;
+	bool committed;
+	const char *comment; /* for the next rules */
+	const char *table;   /* "filter"; NULL: outside of a table */
+	const char *begun;   /* the place of a table that lacks its COMMIT so far */
 };
 
 static const char *reader_place(struct iptables_reader *reader)
@@ -36,18 +32,13 @@ static const char *reader_place(struct iptables_reader *reader)
 }
 
 /* Cuts a line into words; quotes keep blanks together. */
-static void cut_line(struct iptables_reader *reader, char *line)
+static void cut_line(struct arena *arena, char *line, struct line_words *words)
 {
-	char *to;
+	words->nr = words->next = 0;
+	while (*(line += strspn(line, " \t\r"))) {
+		char quote = 0, *to = line;
 
-	reader->nr = reader->next = 0;
-	while (reader->nr < MAX_WORDS) {
-		char quote = 0;
-
-		line += strspn(line, " \t\r");
-		if (!*line)
-			return;
-		reader->words[reader->nr++] = to = line;
+		*list_push(arena, words) = line;
 		for (; *line && (quote || !strchr(" \t\r", *line)); line++) {
 			if (*line == quote || (!quote && *line == '"'))
 				quote = quote ? 0 : *line;
@@ -59,571 +50,483 @@ static void cut_line(struct iptables_reader *reader, char *line)
 	}
 }
 
-static const char *next_word(struct iptables_reader *reader)
+/* Makes the next line of *rest the current one. Returns false at the end. */
+static bool next_line(struct iptables_reader *reader, const char **rest)
 {
-	return reader->next < reader->nr ? reader->words[reader->next++] : "";
+	const size_t bytes = strcspn(*rest, "\n");
+
+	if (!**rest)
+		return false;
+	reader->line++;
+	reader->text = *rest;
+	cut_line(&reader->firewall->arena, arena_copy(&reader->firewall->arena, *rest, bytes),
+		 &reader->words);
+	*rest += bytes + ((*rest)[bytes] != '\0');
+	return true;
 }
 
-/* An option that this program does not know, with its values. */
-static void unsaid_option(struct iptables_reader *reader, const char *value)
+static void unknown_line(struct iptables_reader *reader)
 {
-	rule_unsaid(reader->firewall, reader->rule,
-		    import_text(reader->firewall, "%s%s%s%s", reader->negated ? "! " : "",
-				reader->option, *value ? " " : "", value));
+	const int bytes = (int)strcspn(reader->text, "\n");
+
+	remark(reader->firewall, RANK_WIDER, reader_place(reader),
+	       "left out, though it may drop: this line is not understood: %.*s",
+	       bytes < 100 ? bytes : 100, reader->text);
 }
 
-/* ---- Options --------------------------------------------------------------------------------- */
+/* ---- Sets ------------------------------------------------------------------------------------ */
 
-static void take_addresses(struct iptables_reader *reader, bool destination)
+static bool is_ipset_line(const char *line)
 {
-	_cleanup_free_ char *list = must_have(strdup(next_word(reader)));
-	struct ranges *sets = arena_new(&reader->firewall->arena, struct ranges, 2);
-	char *rest = list, *word;
+	static const char *const verbs[] = {"create ", "add ", "flush "};
 
-	while ((word = strsep(&rest, ",")))
-		if (!addresses_add(&reader->firewall->arena, sets, word)) {
-			unsaid_option(reader, word);
-			return;
-		}
-	for (size_t i = 0; i < 2; i++) {
-		ranges_tidy(&sets[i]);
-		if (sets[i].nr)
-			rule_field(reader->firewall, reader->rule, address_field(destination, i),
-				   &sets[i], reader->negated);
-	}
-}
-static void take_source(struct iptables_reader *reader)
-{
-	take_addresses(reader, false);
-}
-static void take_destination(struct iptables_reader *reader)
-{
-	take_addresses(reader, true);
-}
-
-static void take_protocol(struct iptables_reader *reader)
-{
-	const char *word = next_word(reader);
-	unsigned int protocol;
-
-	if (strcmp(word, "all") == 0 || strcmp(word, "0") == 0)
-		return;
-	if (protocol_number(word, &protocol) < 0)
-		unsaid_option(reader, word);
-	else
-		rule_range(reader->firewall, reader->rule, MATCH_PROTOCOL, protocol, protocol,
-			   reader->negated);
-}
-
-static void take_destination_port(struct iptables_reader *reader)
-{
-	rule_ports(reader->firewall, reader->rule, MATCH_DESTINATION_PORT, next_word(reader),
-		   reader->negated);
-}
-static void take_source_port(struct iptables_reader *reader)
-{
-	rule_ports(reader->firewall, reader->rule, MATCH_SOURCE_PORT, next_word(reader),
-		   reader->negated);
-}
-
-static void take_icmp(struct iptables_reader *reader)
-{
-	bool v6 = reader->family == FAMILY_V6;
-	const char *word = next_word(reader);
-	struct number_range range;
-
-	if (strcmp(word, "any") == 0 || (!v6 && strcmp(word, "255") == 0))
-		return;
-	if (icmp_parse(word, v6, &range) < 0)
-		unsaid_option(reader, word);
-	else
-		rule_range(reader->firewall, reader->rule, v6 ? MATCH_ICMP6 : MATCH_ICMP, range.low,
-			   range.high, reader->negated);
-}
-
-static void take_in(struct iptables_reader *reader)
-{
-	rule_interface(reader->firewall, reader->rule, false, next_word(reader), reader->negated);
-}
-static void take_out(struct iptables_reader *reader)
-{
-	rule_interface(reader->firewall, reader->rule, true, next_word(reader), reader->negated);
-}
-
-static const struct word states[] = {
-	{"NEW", STATE_NEW},	   {"ESTABLISHED", STATE_ESTABLISHED}, {"RELATED", STATE_RELATED},
-	{"INVALID", STATE_OTHERS}, {"UNTRACKED", STATE_OTHERS},	       {NULL, 0}};
-
-static void take_state(struct iptables_reader *reader)
-{
-	const char *value = next_word(reader);
-	_cleanup_free_ char *list = must_have(strdup(value));
-	char *rest = list, *word;
-	int mask = 0;
-
-	while ((word = strsep(&rest, ","))) {
-		int state = word_value(states, word);
-
-		if (state < 0) {
-			unsaid_option(reader, value);
-			return;
-		}
-		mask |= state;
-	}
-	reader->rule->states &= reader->negated ? STATES & ~mask : mask;
-}
-
-static uint8_t flags_of_text(const char *value)
-{
-	static const struct word flags[] = {{"FIN", 1},	 {"SYN", 2},  {"RST", 4},
-					    {"PSH", 8},	 {"ACK", 16}, {"URG", 32},
-					    {"ALL", 63}, {"NONE", 0}, {NULL, 0}};
-	_cleanup_free_ char *list = must_have(strdup(value));
-	char *rest = list, *word;
-	int mask = 0;
-
-	while ((word = strsep(&rest, ",")))
-		mask |= word_value(flags, word) > 0 ? word_value(flags, word) : 0;
-	return (uint8_t)mask;
-}
-
-static void take_flags(struct iptables_reader *reader)
-{
-	uint8_t mask = flags_of_text(next_word(reader)), value = flags_of_text(next_word(reader));
-
-	rule_tcp_flags(reader->firewall, reader->rule, mask, value, reader->negated);
-}
-static void take_syn(struct iptables_reader *reader)
-{
-	rule_tcp_flags(reader->firewall, reader->rule, 0x17, 0x02, reader->negated);
-}
-
-static void take_set(struct iptables_reader *reader)
-{
-	const char *name = next_word(reader), *side = next_word(reader);
-	struct import_group *group = group_find(reader->firewall, name);
-
-	if (group && (strcmp(side, "src") == 0 || strcmp(side, "dst") == 0))
-		rule_group(reader->firewall, reader->rule, *side == 'd', group, reader->negated);
-	else
-		unsaid_option(
-			reader,
-			import_text(reader->firewall, "%s %s%s", name, side,
-				    group ? ""
-					  : " (give the output of `ipset save` as a file, too)"));
-}
-
-/* Reads "3/min" or "10/sec". hashlimit's rates in bytes are not supported. */
-static void take_rate(struct iptables_reader *reader)
-{
-	static const struct word units[] = {{"s", 1}, {"m", 60}, {"h", 3600}, {NULL, 0}};
-	const char *value = next_word(reader), *slash = strchr(value, '/');
-	char unit[] = {slash ? slash[1] : 's', '\0'};
-	int seconds = word_value(units, unit);
-	char *end;
-	unsigned long rate = strtoul(value, &end, 10);
-
-	if (*unit == 'd' && rate) { /* "1/day" */
-		rate = (rate + 23) / 24;
-		seconds = 3600;
-	}
-	if (!rate || rate > 1000000000 || seconds < 0 || (*end && end != slash)) {
-		unsaid_option(reader, value);
-		return;
-	}
-	reader->rule->limit.rate = (uint32_t)rate;
-	reader->rule->limit.seconds = (uint32_t)seconds;
-	if (!reader->rule->limit.burst)
-		reader->rule->limit.burst = 5; /* the default of both modules */
-	reader->rule->limit.over = strstr(reader->option, "above") != NULL || reader->negated;
-}
-
-static uint32_t take_number(struct iptables_reader *reader)
-{
-	uint64_t value = 0;
-
-	number_parse(next_word(reader), 1000000000, &value);
-	return (uint32_t)value;
-}
-
-static void take_burst(struct iptables_reader *reader)
-{
-	reader->rule->limit.burst = take_number(reader);
-}
-static void take_mode(struct iptables_reader *reader)
-{
-	reader->rule->limit.per_source = strstr(next_word(reader), "srcip") != NULL;
-}
-
-static void take_connections(struct iptables_reader *reader)
-{
-	uint32_t max = take_number(reader);
-
-	if (reader->negated || !max) {
-		unsaid_option(reader, "");
-		return;
-	}
-	reader->rule->max_flows = max;
-	remark(reader->firewall, reader_place(reader),
-	       "counts the connections of all sources together");
-}
-
-static void take_seconds(struct iptables_reader *reader)
-{
-	reader->seconds = take_number(reader);
-}
-static void take_hitcount(struct iptables_reader *reader)
-{
-	reader->hitcount = take_number(reader);
-}
-
-/* Reads an address type. LOCAL is treated as any unicast address. */
-static void take_kind(struct iptables_reader *reader)
-{
-	static const char *const many[2][2] = {{"224.0.0.0/4", "ff00::/8"},
-					       {"255.255.255.255", NULL}};
-	const char *kind = next_word(reader);
-	bool multicast = strcasecmp(kind, "MULTICAST") == 0;
-	bool broadcast = strcasecmp(kind, "BROADCAST") == 0;
-	bool unicast = strcasecmp(kind, "LOCAL") == 0 || strcasecmp(kind, "UNICAST") == 0;
-	bool v6 = reader->family == FAMILY_V6;
-	struct ranges *set = arena_alloc(&reader->firewall->arena, sizeof(*set));
-	struct number_range range;
-	uint8_t family;
-
-	if (strstr(reader->option, "src") || !(multicast || broadcast || unicast)) {
-		unsaid_option(reader, kind);
-		return;
-	}
-	for (size_t i = 0; i < 2; i++)
-		if ((unicast || broadcast == (i == 1)) && many[i][v6] &&
-		    addresses_parse(many[i][v6], &family, &range) == 0)
-			ranges_add(&reader->firewall->arena, set, range.low, range.high);
-	ranges_tidy(set);
-	rule_field(reader->firewall, reader->rule, address_field(true, v6), set,
-		   reader->negated != unicast);
-}
-
-static void take_comment(struct iptables_reader *reader)
-{
-	reader->rule->comment = import_text(reader->firewall, "%s", next_word(reader));
-}
-
-static void skip_word(struct iptables_reader *reader)
-{
-	next_word(reader);
-}
-/* dfw always drops packets whose routing header has segments left. */
-static void take_route(struct iptables_reader *reader)
-{
-	skip_word(reader);
-	if (reader->negated)
-		unsaid_option(reader, "");
-	else
-		rule_never(reader->rule);
-}
-static void skip_nothing(struct iptables_reader *reader)
-{
-	(void)reader;
-}
-static void take_module(struct iptables_reader *reader)
-{
-	skip_word(reader);
-	reader->target_read = false;
-}
-
-static void take_target(struct iptables_reader *reader)
-{
-	static const struct word verdicts[] = {
-		{"ACCEPT", VERDICT_ACCEPT}, {"DROP", VERDICT_DROP},   {"REJECT", VERDICT_REJECT},
-		{"RETURN", VERDICT_RETURN}, {"TARPIT", VERDICT_DROP}, {NULL, 0}};
-	/* These go on with the next rule. */
-	static const char *const others[] = {"LOG",	 "NFLOG",    "ULOG",	"MARK", "CONNMARK",
-					     "CLASSIFY", "TCPMSS",   "SET",	"CT",	"DSCP",
-					     "TOS",	 "CHECKSUM", "SECMARK", "TRACE"};
-	const char *target = next_word(reader);
-	int verdict = word_value(verdicts, target);
-	struct import_rule *rule = reader->rule;
-
-	reader->target_read = true;
-	if (verdict >= 0) {
-		rule->verdict = (enum verdict)verdict;
-		return;
-	}
-	if (chain_find(reader->firewall, reader->table, target)) {
-		rule->verdict = strchr(reader->option, 'g') ? VERDICT_GOTO : VERDICT_JUMP;
-		rule->target = import_text(reader->firewall, "%s", target);
-		return;
-	}
-	for (size_t i = 0; i < ARRAY_SIZE(others); i++)
-		if (strcmp(target, others[i]) == 0) {
-			rule->log = i < 3;
-			return;
-		}
-	remark(reader->firewall, reader_place(reader), "drops: no policy can say: -j %s", target);
-	rule->verdict = VERDICT_DROP;
-}
-
-static const struct {
-	const char *name;
-	void (*take)(struct iptables_reader *reader);
-} options[] = {
-	{"-s", take_source},
-	{"--source", take_source},
-	{"--src-range", take_source},
-	{"-d", take_destination},
-	{"--destination", take_destination},
-	{"--dst-range", take_destination},
-	{"-p", take_protocol},
-	{"--protocol", take_protocol},
-	{"-i", take_in},
-	{"--in-interface", take_in},
-	{"--physdev-in", take_in},
-	{"-o", take_out},
-	{"--out-interface", take_out},
-	{"--physdev-out", take_out},
-	{"-m", take_module},
-	{"--match", take_module},
-	{"--dport", take_destination_port},
-	{"--dports", take_destination_port},
-	{"--destination-port", take_destination_port},
-	{"--destination-ports", take_destination_port},
-	{"--sport", take_source_port},
-	{"--sports", take_source_port},
-	{"--source-port", take_source_port},
-	{"--source-ports", take_source_port},
-	{"--icmp-type", take_icmp},
-	{"--icmpv6-type", take_icmp},
-	{"--state", take_state},
-	{"--ctstate", take_state},
-	{"--tcp-flags", take_flags},
-	{"--syn", take_syn},
-	{"--match-set", take_set},
-	{"--limit", take_rate},
-	{"--hashlimit", take_rate},
-	{"--hashlimit-upto", take_rate},
-	{"--hashlimit-above", take_rate},
-	{"--limit-burst", take_burst},
-	{"--hashlimit-burst", take_burst},
-	{"--hashlimit-mode", take_mode},
-	{"--hashlimit-name", skip_word},
-	{"--hashlimit-htable-expire", skip_word},
-	{"--hashlimit-htable-size", skip_word},
-	{"--hashlimit-htable-max", skip_word},
-	{"--hashlimit-htable-gcinterval", skip_word},
-	{"--connlimit-above", take_connections},
-	{"--connlimit-mask", skip_word},
-	{"--connlimit-saddr", skip_nothing},
-	{"--set", skip_nothing},
-	{"--update", skip_nothing},
-	{"--rcheck", skip_nothing},
-	{"--name", skip_word},
-	{"--mask", skip_word},
-	{"--rsource", skip_nothing},
-	{"--seconds", take_seconds},
-	{"--hitcount", take_hitcount},
-	{"--rt-type", take_route},
-	{"--dst-type", take_kind},
-	{"--src-type", take_kind},
-	{"--pkt-type", take_kind},
-	{"--comment", take_comment},
-	{"-j", take_target},
-	{"--jump", take_target},
-	{"-g", take_target},
-	{"--goto", take_target},
-};
-
-static void take_iptables_option(struct iptables_reader *reader)
-{
-	reader->option = next_word(reader);
-	reader->negated = strcmp(reader->option, "!") == 0;
-	if (reader->negated)
-		reader->option = next_word(reader);
-	for (size_t i = 0; i < ARRAY_SIZE(options); i++)
-		if (strcmp(options[i].name, reader->option) == 0) {
-			options[i].take(reader);
-			return;
-		}
-	/* Options after a target belong to it, and only say how it logs or rejects. */
-	if (!reader->target_read)
-		unsaid_option(reader, reader->next < reader->nr ? reader->words[reader->next] : "");
-	while (reader->next < reader->nr && reader->words[reader->next][0] != '-' &&
-	       reader->words[reader->next][0] != '!')
-		reader->next++;
-}
-
-/* `recent` drops from the n-th packet within some seconds. Half of these packets become the burst
- * and the rest the rate, so the limit passes no more than `recent`. */
-static void finish_recent(struct iptables_reader *reader)
-{
-	struct limit *limit = &reader->rule->limit;
-	uint32_t max = reader->hitcount ? reader->hitcount - 1 : 0;
-
-	if (!reader->hitcount && !reader->seconds)
-		return;
-	*limit = (struct limit){.burst = max > 2 ? max / 2 : 1, .per_source = true, .over = true};
-	if (max > limit->burst && reader->seconds) {
-		uint64_t rest = max - limit->burst;
-
-		limit->seconds = rest * 60 >= reader->seconds ? 60 : 3600;
-		limit->rate = (uint32_t)(rest * limit->seconds / reader->seconds);
-	}
-	if (limit->rate) {
-		remark(reader->firewall, reader_place(reader),
-		       "counts by a rate: %u/%s, %u at once", limit->rate,
-		       limit->seconds == 60 ? "minute" : "hour", limit->burst);
-		return;
-	}
-	*limit = (struct limit){};
-	reader->negated = false;
-	reader->option = "-m recent";
-	unsaid_option(reader, "");
-}
-
-/* ---- Lines ----------------------------------------------------------------------------------- */
-
-static void read_iptables_rule(struct iptables_reader *reader)
-{
-	const char *chain_name = next_word(reader), *name = chain_name;
-	struct import_chain *chain;
-	char lower[32];
-	size_t nr = 0;
-
-	if (strncmp(name, "ufw-", 4) == 0 || strncmp(name, "ufw6-", 5) == 0)
-		name = strchr(name, '-') + 1;
-	for (; name[nr] && nr < sizeof(lower) - 1; nr++)
-		lower[nr] = (char)(name[nr] >= 'A' && name[nr] <= 'Z' ? name[nr] | 0x20 : name[nr]);
-	lower[nr] = '\0';
-	chain = chain_add(reader->firewall, reader->table, chain_name, reader->family);
-	reader->rule = list_push(&reader->firewall->arena, &chain->rules);
-	reader->rule->states = STATES;
-	reader->rule->place = reader_place(reader);
-	reader->rule->name = import_text(reader->firewall, "%s-%u", lower, reader->line);
-	reader->target_read = false;
-	reader->seconds = reader->hitcount = 0;
-	while (reader->next < reader->nr)
-		take_iptables_option(reader);
-	finish_recent(reader);
-}
-
-/* ":INPUT DROP [0:0]" */
-static void read_iptables_chain(struct iptables_reader *reader, const char *name,
-				const char *policy)
-{
-	static const struct word hooks[] = {{"INPUT", HOOK_INPUT},
-					    {"OUTPUT", HOOK_OUTPUT},
-					    {"FORWARD", HOOK_FORWARD},
-					    {NULL, 0}};
-	struct import_chain *chain =
-		chain_add(reader->firewall, reader->table, name, reader->family);
-	int hook = word_value(hooks, name);
-
-	chain->hook = hook < 0 ? HOOK_NONE : (enum import_hook)hook;
-	chain->drops = strcmp(policy, "DROP") == 0;
-	chain->place = reader_place(reader);
-	chain->rules.nr = 0;
-}
-
-/* Returns whether the rest of an ipset's line has this option. */
-static bool has_option(const struct iptables_reader *reader, const char *option)
-{
-	for (size_t i = reader->next; i < reader->nr; i++) {
-		if (strcmp(reader->words[i], option) == 0)
+	line += strspn(line, " \t");
+	for (size_t i = 0; i < ARRAY_SIZE(verbs); i++)
+		if (strncmp(line, verbs[i], strlen(verbs[i])) == 0)
 			return true;
-		/* In "add", a text follows this word. */
-		i += strcmp(reader->words[i], "comment") == 0 &&
-		     strcmp(reader->words[0], "add") == 0;
-	}
 	return false;
 }
 
-/* "create NAME hash:ip netmask 24". With a mask, each listed address stands for many. */
-static void read_ipset(struct iptables_reader *reader)
+/* Reads the options at the end of a line. Returns whether "nomatch" is among them. */
+static bool read_ipset_options(struct iptables_reader *reader, struct import_group *group,
+			       bool member)
 {
-	struct import_group *group = group_add(reader->firewall, next_word(reader));
+	const char *valued = member ? "comment packets bytes skbmark skbprio skbqueue"
+				    : "family hashsize maxelem bucketsize initval range";
+	struct line_words *words = &reader->words;
+	bool excluded = false;
 
-	group->changes = true;
-	if (has_option(reader, "netmask") || has_option(reader, "bitmask"))
-		group->unsaid =
-			import_text(reader->firewall, "the mask of the set %s", group->name);
+	while (words->next < words->nr) {
+		const char *word = next_word(words);
+
+		if (word_listed("timeout", word)) {
+			if (strcmp(next_word(words), "0") != 0 && member && !group->expires_at)
+				group->expires_at = reader_place(reader);
+		} else if (word_listed(valued, word)) {
+			next_word(words);
+		} else if (member && word_listed("nomatch", word)) {
+			excluded = true;
+		} else if (!word_listed("-exist -! counters comment skbinfo forceadd", word)) {
+			group->unsaid = import_text(reader->firewall, "%s in the set %s", word,
+						    group->name);
+		}
+	}
+	return excluded;
 }
 
-/* "add NAME 10.0.0.0/8 timeout 60 nomatch" */
-static void read_ipset_member(struct iptables_reader *reader)
+/* "create NAME hash:net family inet", "add NAME 10.0.0.0/8 timeout 60 nomatch" */
+static void read_ipset_line(struct iptables_reader *reader)
 {
-	struct import_group *group = group_add(reader->firewall, next_word(reader));
-	const char *member = next_word(reader);
+	const char *command = next_word(&reader->words), *name = next_word(&reader->words);
+	const char *value = next_word(&reader->words);
+	struct import_group *group;
+	char key[48];
 
-	group_enter(reader->firewall, group, member, has_option(reader, "nomatch"));
-	group->changes = false;
-}
-
-static void read_iptables_line(struct iptables_reader *reader, char *line)
-{
-	const char *word;
-
-	cut_line(reader, line);
-	word = next_word(reader);
-	if (*word == '[') /* counters */
-		word = next_word(reader);
-	if (!*word || *word == '#' || strcmp(word, "COMMIT") == 0)
+	if ((size_t)snprintf(key, sizeof(key), "ipset %s", name) >= sizeof(key) || !*name) {
+		unknown_line(reader);
 		return;
-	if (*word == '*') {
-		/* Only "*filter" is read. The other tables change packets, and rarely drop them. */
-		reader->table = strcmp(word, "*filter") != 0  ? NULL
-				: reader->family == FAMILY_V6 ? "6"
-							      : "4";
-	} else if (strcmp(word, "create") == 0) {
-		read_ipset(reader);
-	} else if (strcmp(word, "add") == 0) {
-		read_ipset_member(reader);
-	} else if (!reader->table) {
-		if (strcmp(reader->words[reader->nr - 1], "DROP") == 0)
-			remark(reader->firewall, reader_place(reader),
-			       "left out: only the table filter is read");
-	} else if (*word == ':') {
-		read_iptables_chain(reader, word + 1, next_word(reader));
-	} else if (strcmp(word, "-A") == 0 || strcmp(word, "--append") == 0) {
-		read_iptables_rule(reader);
+	}
+	group = group_add(reader->firewall, key, name);
+	if (*command == 'a') {
+		group_enter(reader->firewall, group, value,
+			    read_ipset_options(reader, group, true));
+	} else if (*command == 'f') {
+		group->entries.nr = 0;
 	} else {
-		remark(reader->firewall, reader_place(reader), "left out: %s", word);
+		read_ipset_options(reader, group, false);
+		if (!word_listed("hash:ip hash:net bitmap:ip", value))
+			group->unsaid = import_text(reader->firewall, "the set %s of the type %s",
+						    name, value);
+	}
+	group->changes = !group->entries.nr;
+}
+
+/* Keeps the lines of ipset, or the others, for --verify. */
+static void keep_lines(struct firewall *firewall, const char *command, const char *from,
+		       const char *end, bool sets)
+{
+	char *kept = arena_alloc(&firewall->arena, (size_t)(end - from) + 32), *to = kept;
+	const bool bare = !sets && !memmem(from, (size_t)(end - from), "COMMIT", 6);
+
+	for (size_t bytes; from < end; from += bytes + 1) {
+		bytes = strcspn(from, "\n");
+		if (!bytes || *from == '#' || is_ipset_line(from) != sets)
+			continue;
+		if (to == kept && bare && *from != '*')
+			to = stpcpy(to, "*filter\n");
+		to = stpcpy(mempcpy(to, from, bytes), "\n");
+	}
+	if (to == kept)
+		return;
+	if (bare)
+		stpcpy(to, "COMMIT\n");
+	*list_push(&firewall->arena, &firewall->loads) = (struct load_step){command, NULL, kept};
+}
+
+void read_ipset_text(struct firewall *firewall, const char *file, const char *text)
+{
+	struct iptables_reader reader = {.firewall = firewall, .file = file};
+	const char *rest = text;
+
+	while (next_line(&reader, &rest))
+		if (is_ipset_line(reader.text))
+			read_ipset_line(&reader);
+	keep_lines(firewall, "ipset -! restore", text, rest, true);
+}
+
+/* ---- Families -------------------------------------------------------------------------------- */
+
+/* Returns the family that a comment of iptables-save at this line names, or 0. */
+static uint8_t family_of_heading(const char *line)
+{
+	static const char heading[] = "# Generated by ";
+
+	if (strncmp(line, heading, strlen(heading)) != 0)
+		return 0;
+	line += strlen(heading);
+	return strncmp(line, "ip6tables", 9) == 0  ? FAMILY_V6
+	       : strncmp(line, "iptables", 8) == 0 ? FAMILY_V4
+						   : 0;
+}
+
+/* Returns the families that the options of rules need, up to the next heading. */
+static uint8_t families_of_rules(struct firewall *firewall, const char *text)
+{
+	struct iptables_reader reader = {.firewall = firewall};
+	uint8_t families = 0, family;
+	struct number_range range;
+
+	while (!family_of_heading(text) && next_line(&reader, &text)) {
+		char **words = reader.words.items;
+		bool own = reader.words.nr && strchr("-[", *words[0]);
+
+		for (size_t i = 0; i < reader.words.nr; i++)
+			own &= !word_listed("-4 -6 --ipv4 --ipv6", words[i]);
+		for (size_t i = 0; own && i + 1 < reader.words.nr; i++)
+			if (word_listed("--comment --log-prefix", words[i]))
+				i++;
+			else if (word_listed("--icmp-type --icmpv6-type", words[i]))
+				families |= strchr(words[i], '6') ? FAMILY_V6 : FAMILY_V4;
+			else if (word_listed("--reject-with", words[i]) &&
+				 strstr(words[i + 1], "icmp"))
+				families |= strchr(words[i + 1], '6') ? FAMILY_V6 : FAMILY_V4;
+			else if (word_listed("-s --source --src --src-range -d --destination --dst "
+					     "--dst-range",
+					     words[i]) &&
+				 addresses_parse(words[i + 1], &family, &range) == 0)
+				families |= family;
+	}
+	return families;
+}
+
+/* The distributions call these files rules.v4, rules.v6, iptables.rules, ip6tables and the like. */
+static uint8_t family_of_name(const char *file)
+{
+	const char *name = strrchr(file, '/') ? strrchr(file, '/') + 1 : file;
+	const bool v6 = strstr(name, "v6") || strstr(name, "ip6");
+	const bool v4 = strstr(name, "v4") || strstr(name, "ip4");
+
+	if (v4 || v6)
+		return v4 && v6 ? 0 : v6 ? FAMILY_V6 : FAMILY_V4;
+	return strstr(name, "iptables") && !strchr(name, '6') ? FAMILY_V4 : 0;
+}
+
+static void find_family(struct iptables_reader *reader)
+{
+	struct firewall *firewall = reader->firewall;
+	const uint8_t needed = families_of_rules(firewall, reader->text);
+
+	reader->family = needed && needed != FAMILIES ? needed : firewall->family;
+	reader->family = reader->family ? reader->family : family_of_name(reader->file);
+	if (reader->family)
+		return;
+	reader->family = FAMILY_V4;
+	remark(firewall, RANK_WIDER, reader->file,
+	       "is read as IPv4, though nothing in it or its name says so: give --family");
+}
+
+/* ---- Tables and chains ----------------------------------------------------------------------- */
+
+static const struct word table_priorities[] = {{"filter", 0},
+					       {"raw", PRIORITY_RAW},
+					       {"mangle", PRIORITY_MANGLE},
+					       {"nat", PRIORITY_DESTINATION_NAT},
+					       {"security", PRIORITY_SECURITY},
+					       {NULL, 0}};
+
+static const char *table_key(struct iptables_reader *reader)
+{
+	return import_text(reader->firewall, "%s %d", reader->table, reader->family);
+}
+
+/* The built-in chains exist without a line that declares them. */
+static struct import_chain *iptables_chain(struct iptables_reader *reader, const char *name)
+{
+	static const struct word hooks[] = {
+		{"PREROUTING", HOOK_PREROUTING},   {"INPUT", HOOK_INPUT},
+		{"FORWARD", HOOK_FORWARD},	   {"OUTPUT", HOOK_OUTPUT},
+		{"POSTROUTING", HOOK_POSTROUTING}, {NULL, 0}};
+	struct import_chain *chain =
+		chain_add(reader->firewall, table_key(reader), name, reader->family);
+	const int hook = word_value(hooks, name);
+	const uint16_t valid = word_listed("filter security", reader->table)
+				       ? HOOK_INPUT | HOOK_FORWARD | HOOK_OUTPUT
+			       : word_listed("raw", reader->table) ? HOOK_PREROUTING | HOOK_OUTPUT
+								   : HOOKS;
+
+	if (chain->policy->place)
+		return chain;
+	chain->policy->place = reader_place(reader);
+	chain->hook = hook < 0 ? 0 : (uint16_t)hook & valid;
+	for (const struct word *table = table_priorities; table->name; table++)
+		if (strcmp(table->name, reader->table) == 0)
+			chain->priority = table->value;
+	chain->translates = word_listed("nat", reader->table);
+	if (chain->translates && (chain->hook & (HOOK_INPUT | HOOK_POSTROUTING)))
+		chain->priority = PRIORITY_SOURCE_NAT;
+	return chain;
+}
+
+/* Takes `nr` rules out of a chain, from `at` on. */
+static void remove_rules(struct iptables_reader *reader, struct import_chain *chain, size_t at,
+			 size_t nr)
+{
+	for (size_t i = at; i < at + nr; i++)
+		remark(reader->firewall, RANK_NOTE, chain->rules.items[i]->place,
+		       "has no effect: %s removes it", reader_place(reader));
+	chain->rules.nr -= nr;
+	for (size_t i = at; i < chain->rules.nr; i++)
+		chain->rules.items[i] = chain->rules.items[i + nr];
+}
+
+static void flush_table(struct iptables_reader *reader, bool policies)
+{
+	const char *key = table_key(reader);
+
+	for (size_t i = 0; i < reader->firewall->chains.nr; i++) {
+		struct import_chain *chain = reader->firewall->chains.items[i];
+
+		if (strcmp(chain->table, key) != 0)
+			continue;
+		remove_rules(reader, chain, 0, chain->rules.nr);
+		if (policies)
+			chain->policy->verdict = VERDICT_ACCEPT;
 	}
 }
 
-/* Guesses the family. A file names it at most in a comment. */
-static uint8_t family_of_text(const char *text)
+static void end_table(struct iptables_reader *reader)
 {
-	static const char *const signs[] = {"ip6tables", "ipv6-icmp", "icmpv6", "icmp6", "::"};
-
-	for (size_t i = 0; i < ARRAY_SIZE(signs); i++)
-		if (strstr(text, signs[i]))
-			return FAMILY_V6;
-	return FAMILY_V4;
+	remark(reader->firewall, RANK_WIDER, reader->begun,
+	       "this table lacks its COMMIT, so the file may be cut short");
+	reader->table = reader->begun = NULL;
 }
 
-int read_iptables_text(struct firewall *firewall, const char *file, uint8_t family, char *text)
+static bool begin_table(struct iptables_reader *reader, const char *name)
 {
-	struct iptables_reader *reader = arena_alloc(&firewall->arena, sizeof(*reader));
-	char *rest = text, *line;
+	end_table(reader);
+	if (!word_listed("filter raw mangle nat security", name))
+		return false;
+	if (!reader->family)
+		find_family(reader);
+	reader->table = name;
+	if (word_listed("filter", name))
+		reader->firewall->families |= reader->family;
+	if (!reader->keeps)
+		flush_table(reader, true);
+	return true;
+}
 
-	reader->firewall = firewall;
-	reader->file = file;
-	reader->family = family ? family : family_of_text(text);
-	while ((line = strsep(&rest, "\n"))) {
-		reader->line++;
-		read_iptables_line(reader, line);
+/* ":INPUT DROP [0:0]", "-P INPUT DROP" */
+static bool set_chain_policy(struct iptables_reader *reader, struct import_chain *chain)
+{
+	const char *policy = next_word(&reader->words);
+
+	if (word_listed("-", policy) && !chain->hook)
+		remove_rules(reader, chain, 0, chain->rules.nr);
+	if (!chain->hook || !word_listed("ACCEPT DROP", policy))
+		return word_listed("-", policy);
+	chain->policy->verdict = *policy == 'D' ? VERDICT_DROP : VERDICT_ACCEPT;
+	chain->policy->place = reader_place(reader);
+	return true;
+}
+
+/* ---- Rules ----------------------------------------------------------------------------------- */
+
+static const char *remaining_words(struct iptables_reader *reader)
+{
+	const struct line_words *words = &reader->words;
+	size_t bytes = 1;
+	char *text, *end;
+
+	for (size_t i = words->next; i < words->nr; i++)
+		bytes += strlen(words->items[i]) + 1;
+	text = end = arena_alloc(&reader->firewall->arena, bytes);
+	for (size_t i = words->next; i < words->nr; i++)
+		end = stpcpy(stpcpy(end, words->items[i]), "\n");
+	return text;
+}
+
+static void insert_rule(struct iptables_reader *reader, struct import_chain *chain, size_t at)
+{
+	const bool ufw =
+		strncmp(chain->name, "ufw-", 4) == 0 || strncmp(chain->name, "ufw6-", 5) == 0;
+	char *name = arena_printf(&reader->firewall->arena, "%.31s-%u",
+				  ufw ? strchr(chain->name, '-') + 1 : chain->name, reader->line);
+	struct import_rule *rule = rule_new(reader->firewall, chain, reader_place(reader), name);
+
+	for (; *name; name++)
+		*name = (char)(*name >= 'A' && *name <= 'Z' ? *name | 0x20 : *name);
+	rule->comment = reader->comment;
+	rule->words = remaining_words(reader);
+	read_iptables_options(reader->firewall, rule, reader->family, &reader->words);
+	for (size_t i = chain->rules.nr - 1; i > at; i--)
+		chain->rules.items[i] = chain->rules.items[i - 1];
+	chain->rules.items[at] = rule;
+}
+
+/* -A, -I, -R and -D. Returns false if the line names a rule that is not there. */
+static bool change_rules(struct iptables_reader *reader, char command, struct import_chain *chain)
+{
+	struct line_words *words = &reader->words;
+	uint64_t at = command == 'A' ? chain->rules.nr + 1 : command == 'I';
+
+	if (command != 'A' && words->next < words->nr &&
+	    plain_number(words->items[words->next], UINT32_MAX, &at) == 0) {
+		words->next++;
+	} else if (command == 'D') {
+		const char *wanted = remaining_words(reader);
+
+		for (size_t i = chain->rules.nr; i > 0; i--)
+			at = strcmp(chain->rules.items[i - 1]->words, wanted) == 0 ? i : at;
 	}
-	for (size_t i = 0; i < firewall->groups.nr; i++)
-		group_settle(&firewall->arena, firewall->groups.items[i]);
+	if (!at || at > chain->rules.nr + (command == 'A' || command == 'I'))
+		return false;
+	if (command == 'R' || command == 'D')
+		remove_rules(reader, chain, at - 1, 1);
+	if (command != 'D')
+		insert_rule(reader, chain, at - 1);
+	return true;
+}
+
+/* ufw keeps the comment of the next rules as "### tuple ### allow ... comment=HEX". */
+static void take_ufw_comment(struct iptables_reader *reader)
+{
+	const char *last = reader->words.items[reader->words.nr - 1];
+	char *text;
+
+	reader->comment = NULL;
+	if (strncmp(reader->text, "### tuple ###", 13) != 0 || strncmp(last, "comment=", 8) != 0)
+		return;
+	text = arena_alloc(&reader->firewall->arena, strlen(last));
+	hex_parse(last + 8, (uint8_t *)text, strlen(last) - 1);
+	reader->comment = *text ? text : NULL;
+}
+
+/* Returns false if the line is not understood. */
+static bool read_iptables_line(struct iptables_reader *reader)
+{
+	static const struct word verbs[] = {
+		{"-A", 'A'}, {"--append", 'A'},	   {"-I", 'I'}, {"--insert", 'I'},
+		{"-R", 'R'}, {"--replace", 'R'},   {"-D", 'D'}, {"--delete", 'D'},
+		{"-N", 'N'}, {"--new-chain", 'N'}, {"-P", 'P'}, {"--policy", 'P'},
+		{"-F", 'F'}, {"--flush", 'F'},	   {"-X", 'N'}, {"-Z", 'N'},
+		{NULL, 0}};
+	const char *word = next_word(&reader->words), *name;
+	struct import_chain *chain;
+	int command;
+
+	if (*word == '#')
+		take_ufw_comment(reader);
+	if (!reader->words.nr || *word == '#' || is_ipset_line(reader->text))
+		return true;
+	if (strcmp(word, "COMMIT") == 0) {
+		reader->table = reader->begun = NULL;
+		reader->committed = true;
+		return true;
+	}
+	if (*word == '*') {
+		if (!begin_table(reader, word + 1))
+			reader->table = "";
+		reader->begun = reader_place(reader);
+		return *reader->table;
+	}
+	if (*word == '[') /* counters */
+		word = next_word(&reader->words);
+	if (word_listed("-4 -6", word) && reader->table &&
+	    (word[1] == '6') != (reader->family == FAMILY_V6))
+		return true;
+	if (word_listed("-4 -6", word))
+		word = next_word(&reader->words);
+	command = *word == ':' ? 'P' : word_value(verbs, word);
+	/* `iptables -S` does not name its table. */
+	if (command > 0 && !reader->table && !reader->committed)
+		begin_table(reader, "filter");
+	if (command < 0 || !reader->table || !*reader->table)
+		return false;
+	name = *word == ':' ? word + 1 : next_word(&reader->words);
+	if (!*name && command == 'F')
+		flush_table(reader, false);
+	if (!*name)
+		return word_listed("-F --flush -X -Z", word);
+	chain = iptables_chain(reader, name);
+	if (command == 'F')
+		remove_rules(reader, chain, 0, chain->rules.nr);
+	if (command == 'N' || command == 'F')
+		return reader->words.next == reader->words.nr;
+	return command == 'P' ? set_chain_policy(reader, chain)
+			      : change_rules(reader, (char)command, chain);
+}
+
+static void keep_tables(const struct iptables_reader *reader, const char *from, const char *end)
+{
+	keep_lines(reader->firewall,
+		   import_text(reader->firewall, "ip%stables-restore%s",
+			       reader->family == FAMILY_V6 ? "6" : "",
+			       reader->keeps ? " --noflush" : ""),
+		   from, end, false);
+}
+
+void read_iptables_text(struct firewall *firewall, const char *file, uint8_t family,
+			const char *text, bool keeps)
+{
+	struct iptables_reader reader = {
+		.firewall = firewall, .file = file, .family = family, .keeps = keeps};
+	const char *rest = text;
+
+	while (next_line(&reader, &rest)) {
+		const uint8_t named = family ? 0 : family_of_heading(reader.text);
+
+		if (named && named != reader.family) {
+			keep_tables(&reader, text, reader.text);
+			end_table(&reader);
+			text = reader.text;
+			reader.family = named;
+		}
+		if (!read_iptables_line(&reader))
+			unknown_line(&reader);
+	}
+	end_table(&reader);
+	keep_tables(&reader, text, rest);
+}
+
+int read_iptables(struct firewall *firewall, const char *const *files, size_t nr)
+{
+	const char **texts = arena_new(&firewall->arena, const char *, nr);
+
+	for (size_t i = 0; i < nr; i++) {
+		_cleanup_free_ char *text = NULL;
+		size_t bytes;
+
+		if (input_read(files[i], IMPORT_MAX_BYTES, &text, &bytes) != EXIT_DONE)
+			return -EINVAL;
+		if (memchr(text, 0, bytes)) {
+			complain("%s: this is not a text", files[i]);
+			return -EINVAL;
+		}
+		texts[i] = arena_copy(&firewall->arena, text, bytes);
+		read_ipset_text(firewall, files[i], texts[i]);
+	}
+	for (size_t i = 0; i < nr; i++)
+		read_iptables_text(firewall, files[i], 0, texts[i], false);
 	return 0;
-}
-
-int read_iptables(struct firewall *firewall, const char *file)
-{
-	_cleanup_free_ char *text = NULL;
-	size_t nr;
-
-	if (input_read(file, MAX_BYTES, &text, &nr) != EXIT_DONE)
-		return -EINVAL;
-	return read_iptables_text(firewall, file, 0, text);
 }

@@ -1,40 +1,35 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Reads the output of `nft -j list ruleset`, see libnftables-json(5). nft converts a ruleset that
  * is given as text. */
-#include <ctype.h>
 #include <errno.h>
-#include <fcntl.h>
-#include <sched.h>
 #include <string.h>
-#include <sys/wait.h>
 
 #include "ctl/cli/input.h"
-#include "firewall.h"
+#include "ctl/cli/output.h"
 #include "json.h"
 #include "policy/language/words.h"
+#include "sandbox.h"
 #include "util.h"
 
-#define MAX_BYTES (64U << 20)
-
-struct nft_set {
-	const char *table;
-	const char *name;
-	json_t *elements;	    /* borrowed */
-	struct import_group *group; /* NULL: no set of addresses */
-};
+#define MAX_DEVICES 200
 
 struct nft_reader {
 	struct firewall *firewall;
 	const char *file;
-	bool text; /* nft made up the handles, so rules are numbered instead */
-	LIST_OF(struct nft_set) sets;
+	bool text;		   /* nft made up the handles, so rules are numbered instead */
+	struct hash_table objects; /* tables, sets, maps and limits: "KIND FAMILY TABLE NAME" */
+	struct hash_table counts;  /* the rules of each chain so far */
 	const char *table;
 	struct import_rule *rule;
-	bool left_out; /* the verdict hands the packet to a program */
 };
 
 static void apply_match(struct nft_reader *reader, const json_t *left, const char *op,
 			const json_t *right);
+
+static bool is(const char *text, const char *wanted)
+{
+	return text && strcmp(text, wanted) == 0;
+}
 
 /* Returns the JSON as short text, for a remark. */
 static const char *short_text(struct nft_reader *reader, const json_t *json)
@@ -56,6 +51,7 @@ static void unsaid_match(struct nft_reader *reader, const json_t *left, const ch
 
 enum value {
 	VALUE_ADDRESS,
+	VALUE_ADDRESS6,
 	VALUE_PROTOCOL,
 	VALUE_PORT,
 	VALUE_ICMP,
@@ -66,7 +62,7 @@ static int one_value(const json_t *json, enum value kind, struct number_range *r
 {
 	char digits[24];
 	const char *text = json_string_value(json);
-	unsigned int value;
+	unsigned int value = 0;
 	uint8_t family;
 	int r;
 
@@ -76,8 +72,10 @@ static int one_value(const json_t *json, enum value kind, struct number_range *r
 	}
 	if (!text)
 		return -EINVAL;
-	if (kind == VALUE_ADDRESS)
-		return addresses_parse(text, &family, range);
+	if (kind == VALUE_ADDRESS || kind == VALUE_ADDRESS6)
+		return addresses_parse(text, &family, range)
+			       ?: (family == FAMILY_V6) == (kind == VALUE_ADDRESS6) ? 0
+										    : -EINVAL;
 	if (kind == VALUE_ICMP || kind == VALUE_ICMP6)
 		return icmp_parse(text, kind == VALUE_ICMP6, range);
 	r = kind == VALUE_PORT ? port_number(text, &value) : protocol_number(text, &value);
@@ -108,7 +106,7 @@ static int add_value(struct nft_reader *reader, const json_t *json, enum value k
 				return -EINVAL;
 		return json_is_array(many ? many : value) ? 0 : -EINVAL;
 	}
-	if (prefix && kind == VALUE_ADDRESS) {
+	if (json_is_integer(json_object_get(prefix, "len")) && kind <= VALUE_ADDRESS6) {
 		const char *addr = json_text(prefix, "addr");
 		_cleanup_json_ json_t *text =
 			json_sprintf("%s/%d", addr ? addr : "", (int)json_number(prefix, "len"));
@@ -127,15 +125,48 @@ static int add_value(struct nft_reader *reader, const json_t *json, enum value k
 	return 0;
 }
 
-static struct nft_set *set_find(struct nft_reader *reader, const json_t *right)
+static const char *object_key(struct nft_reader *reader, const char *kind, const char *name)
 {
-	const char *name = json_string_value(right);
+	return import_text(reader->firewall, "%s %s %s", kind, reader->table, name ? name : "");
+}
 
-	for (size_t i = 0; name && *name == '@' && i < reader->sets.nr; i++)
-		if (strcmp(reader->sets.items[i].name, name + 1) == 0 &&
-		    strcmp(reader->sets.items[i].table, reader->table) == 0)
-			return &reader->sets.items[i];
-	return NULL;
+/* Returns the set or map that a value such as "@name" means, or NULL. */
+static const json_t *set_find(struct nft_reader *reader, const json_t *value)
+{
+	const char *name = json_string_value(value);
+
+	return name && *name == '@'
+		       ? table_find_name(&reader->objects, object_key(reader, "set", name + 1))
+		       : NULL;
+}
+
+/* Returns the group of a set of addresses, or NULL. */
+static struct import_group *set_group(struct nft_reader *reader, const json_t *value)
+{
+	return set_find(reader, value)
+		       ? group_find(reader->firewall,
+				    object_key(reader, "set", json_string_value(value) + 1))
+		       : NULL;
+}
+
+/* Whether rules can add to the set, or its elements count or limit. */
+static bool set_is_dynamic(const json_t *set)
+{
+	_cleanup_free_ char *flags = json_dumps(json_object_get(set, "flags"), JSON_ENCODE_ANY);
+
+	return flags && (strstr(flags, "dynamic") || strstr(flags, "timeout"));
+}
+
+/* Returns the elements of a named or anonymous set. NULL: the value is no set, or the elements are
+ * not known. */
+static const json_t *set_elements(struct nft_reader *reader, const json_t *value)
+{
+	const json_t *set = set_find(reader, value);
+
+	if (!set)
+		return json_is_array(json_object_get(value, "set")) ? json_object_get(value, "set")
+								    : NULL;
+	return set_is_dynamic(set) ? NULL : json_object_get(set, "elem");
 }
 
 /* ---- Conditions ------------------------------------------------------------------------------ */
@@ -143,33 +174,25 @@ static struct nft_set *set_find(struct nft_reader *reader, const json_t *right)
 static void apply_values(struct nft_reader *reader, const json_t *left, const char *op,
 			 const json_t *right, enum match_field field, enum value kind)
 {
-	const struct nft_set *named = set_find(reader, right);
 	struct ranges *set = arena_alloc(&reader->firewall->arena, sizeof(*set));
-	const json_t *value = named ? named->elements : right;
-	bool below = *op == '<', above = *op == '>';
+	const json_t *value = set_elements(reader, right) ?: right;
+	const bool below = *op == '<', above = *op == '>';
 
-	if (!value || add_value(reader, value, kind, set) < 0 ||
+	if (!word_listed("== != < <= > >=", op) || add_value(reader, value, kind, set) < 0 ||
 	    ((below || above) && set->nr != 1)) {
 		unsaid_match(reader, left, op, right);
 		return;
 	}
 	ranges_tidy(set);
 	if (below || above) {
-		struct number_range *range = &set->items[0];
-		number limit = range->low;
-
-		/* "<= n" is the negation of "> n", and "< n" that of ">= n". */
-		*range = (struct number_range){limit + (below == (op[1] == '=')),
-					       field_highest(field)};
-		if (range->low > range->high) {
-			if (above)
-				rule_never(reader->rule);
-			return;
-		}
-		rule_field(reader->firewall, reader->rule, field, set, below);
-		return;
+		/* "< n" is the negation of ">= n", and "> n" that of "<= n". */
+		if (below == (op[1] == '='))
+			set->items[0].low = 0;
+		else
+			set->items[0].high = field_highest(field);
 	}
-	rule_field(reader->firewall, reader->rule, field, set, strcmp(op, "!=") == 0);
+	rule_field(reader->firewall, reader->rule, field, set,
+		   below || above ? !op[1] : *op == '!');
 }
 
 static void apply_protocol(struct nft_reader *reader, unsigned int protocol)
@@ -177,73 +200,57 @@ static void apply_protocol(struct nft_reader *reader, unsigned int protocol)
 	rule_range(reader->firewall, reader->rule, MATCH_PROTOCOL, protocol, protocol, false);
 }
 
-static void apply_address(struct nft_reader *reader, const json_t *left, const char *op,
-			  const json_t *right, bool v6, bool destination)
-{
-	const struct nft_set *named = set_find(reader, right);
-
-	rule_family(reader->firewall, reader->rule, v6 ? FAMILY_V6 : FAMILY_V4);
-	if (named && named->group)
-		rule_group(reader->firewall, reader->rule, destination, named->group,
-			   strcmp(op, "!=") == 0);
-	else
-		apply_values(reader, left, op, right, address_field(destination, v6),
-			     VALUE_ADDRESS);
-}
-
-static bool is(const char *text, const char *wanted)
-{
-	return text && strcmp(text, wanted) == 0;
-}
-
 static void apply_payload(struct nft_reader *reader, const json_t *left, const char *op,
 			  const json_t *right)
 {
 	const json_t *payload = json_object_get(left, "payload");
 	const char *protocol = json_text(payload, "protocol"), *field = json_text(payload, "field");
-	bool v6 = is(protocol, "ip6") || is(protocol, "icmpv6");
+	const bool v6 = word_listed("ip6 icmpv6", protocol);
+	struct import_group *group = set_group(reader, right);
 	unsigned int value;
 
-	if ((is(protocol, "ip") || is(protocol, "ip6")) &&
-	    (is(field, "saddr") || is(field, "daddr"))) {
-		apply_address(reader, left, op, right, v6, *field == 'd');
-	} else if (is(protocol, "ip") && is(field, "protocol")) {
-		rule_family(reader->firewall, reader->rule, FAMILY_V4);
+	if (word_listed("ip ip6 icmp icmpv6", protocol))
+		rule_family(reader->firewall, reader->rule, v6 ? FAMILY_V6 : FAMILY_V4);
+	if (word_listed("tcp udp sctp dccp udplite icmp icmpv6 esp", protocol) &&
+	    protocol_number(protocol, &value) == 0)
+		apply_protocol(reader, value);
+	if (word_listed("ip ip6", protocol) && word_listed("saddr daddr", field)) {
+		if (group && word_listed("== !=", op))
+			rule_group(reader->firewall, reader->rule, *field == 'd', group,
+				   *op == '!');
+		else
+			apply_values(reader, left, op, right, address_field(*field == 'd', v6),
+				     VALUE_ADDRESS + v6);
+	} else if (word_listed("ip ip6", protocol) && is(field, v6 ? "nexthdr" : "protocol")) {
 		apply_values(reader, left, op, right, MATCH_PROTOCOL, VALUE_PROTOCOL);
-	} else if (is(protocol, "ip6") && is(field, "nexthdr")) {
-		rule_family(reader->firewall, reader->rule, FAMILY_V6);
-		apply_values(reader, left, op, right, MATCH_PROTOCOL, VALUE_PROTOCOL);
-	} else if (is(field, "dport") || is(field, "sport")) {
-		if (!is(protocol, "th") && protocol && protocol_number(protocol, &value) == 0)
-			apply_protocol(reader, value);
+	} else if (word_listed("th tcp udp sctp dccp udplite", protocol) &&
+		   word_listed("dport sport", field)) {
 		apply_values(reader, left, op, right,
 			     *field == 'd' ? MATCH_DESTINATION_PORT : MATCH_SOURCE_PORT,
 			     VALUE_PORT);
-	} else if ((is(protocol, "icmp") || is(protocol, "icmpv6")) && is(field, "type")) {
-		rule_family(reader->firewall, reader->rule, v6 ? FAMILY_V6 : FAMILY_V4);
-		apply_protocol(reader, v6 ? 58 : 1);
-		apply_values(reader, left, op, right, v6 ? MATCH_ICMP6 : MATCH_ICMP,
-			     v6 ? VALUE_ICMP6 : VALUE_ICMP);
+	} else if (word_listed("icmp icmpv6", protocol) && is(field, "type")) {
+		apply_values(reader, left, op, right, MATCH_ICMP + v6, VALUE_ICMP + v6);
 	} else {
 		unsaid_match(reader, left, op, right);
 	}
 }
 
-/* "new", ["established", "related"], {"set": [...]}; {"|": [...]} from nft 1.1 on. Returns the
- * mask, or -1. */
+/* "new", ["established", "related"]; {"|": [...]} from nft 1.1 on. Returns the mask, or -1. */
 static int flags_of_json(const json_t *json, const struct word *words)
 {
-	const json_t *list = json_object_get(json, "set") ?: json_object_get(json, "|") ?: json;
+	const json_t *list = json_object_get(json, "|") ?: json;
 	int mask = 0;
 	size_t i;
 	json_t *item;
 
 	if (json_is_integer(list))
-		return (int)(json_integer_value(list) & UINT8_MAX);
+		return json_integer_value(list) & ~(json_int_t)UINT8_MAX
+			       ? -1
+			       : (int)json_integer_value(list);
 	if (json_is_string(list))
 		return word_value(words, json_string_value(list));
 	json_array_foreach (list, i, item) {
-		int value = json_is_array(item) ? -1 : flags_of_json(item, words);
+		int value = flags_of_json(item, words);
 
 		if (value < 0)
 			return -1;
@@ -252,485 +259,659 @@ static int flags_of_json(const json_t *json, const struct word *words)
 	return json_is_array(list) ? mask : -1;
 }
 
-static const struct word states[] = {
-	{"new", STATE_NEW},	   {"established", STATE_ESTABLISHED}, {"related", STATE_RELATED},
-	{"invalid", STATE_OTHERS}, {"untracked", STATE_OTHERS},	       {NULL, 0}};
-static const struct word tcp_flags[] = {{"fin", 1},  {"syn", 2},   {"rst", 4},
-					{"psh", 8},  {"ack", 16},  {"urg", 32},
-					{"ecn", 64}, {"cwr", 128}, {NULL, 0}};
+/* Returns whether a word of flags fulfils the comparison, or -1. A list of flags is one value, and
+ * only a set has several. */
+static int flags_hold(struct nft_reader *reader, int flags, const json_t *left, const char *op,
+		      const json_t *right, const struct word *words)
+{
+	const json_t *masked = json_object_get(left, "&"), *elements = set_elements(reader, right);
+	const int mask = masked ? flags_of_json(json_array_get(masked, 1), words) : UINT8_MAX;
+	bool equal = false;
+	int value = 0;
+
+	for (size_t i = 0; i < (elements ? json_array_size(elements) : 1) && value >= 0; i++) {
+		value = flags_of_json(elements ? unwrapped(json_array_get(elements, i)) : right,
+				      words);
+		equal |= (flags & mask) == value;
+	}
+	if (mask < 0 || value < 0 || !word_listed(elements ? "== !=" : "== != in !", op))
+		return -1;
+	if (word_listed("in !", op))
+		return ((flags & mask & value) != 0) == is(op, "in");
+	return equal == is(op, "==");
+}
 
 static void apply_flags(struct nft_reader *reader, const json_t *left, const char *op,
 			const json_t *right)
 {
-	const json_t *masked = json_object_get(left, "&");
-	int mask = masked ? flags_of_json(json_array_get(masked, 1), tcp_flags) : UINT8_MAX;
-	int value = flags_of_json(right, tcp_flags);
+	static const struct word flags[] = {{"fin", 1},	 {"syn", 2},   {"rst", 4},
+					    {"psh", 8},	 {"ack", 16},  {"urg", 32},
+					    {"ecn", 64}, {"cwr", 128}, {NULL, 0}};
+	uint64_t holds = 0;
 
-	if (mask < 0 || value < 0 ||
-	    (strcmp(op, "==") != 0 && strcmp(op, "!=") != 0 && strcmp(op, "in") != 0))
+	if (flags_hold(reader, 0, left, op, right, flags) < 0) {
+		apply_protocol(reader, 6);
 		unsaid_match(reader, left, op, right);
-	else if (strcmp(op, "in") == 0) /* one of them is set */
-		rule_tcp_flags(reader->firewall, reader->rule, (uint8_t)value, 0, true);
-	else
-		rule_tcp_flags(reader->firewall, reader->rule, (uint8_t)mask, (uint8_t)value,
-			       *op == '!');
-}
-
-/* Each element by itself, as an alternative to the others. */
-static void apply_any_of(struct nft_reader *reader, const json_t *left, const json_t *elements)
-{
-	struct import_rule *rule = reader->rule;
-	struct import_rule all = *rule;
-	size_t i;
-	json_t *element;
-
-	memset(&all.matches, 0, sizeof(all.matches));
-	json_array_foreach (elements, i, element) {
-		struct import_rule one = *rule;
-
-		memset(&one.matches, 0, sizeof(one.matches));
-		for (size_t j = 0; j < rule->matches.nr; j++)
-			*list_push(&reader->firewall->arena, &one.matches) = rule->matches.items[j];
-		reader->rule = &one;
-		apply_match(reader, left, "==", unwrapped(element));
-		if (one.states && one.states != rule->states)
-			unsaid_match(reader, left, "==", element);
-		if (one.states && !one.matches.nr)
-			rule_family(reader->firewall, &one, FAMILIES);
-		for (size_t j = 0; one.states && j < one.matches.nr; j++)
-			*list_push(&reader->firewall->arena, &all.matches) = one.matches.items[j];
+		return;
 	}
-	reader->rule = rule;
-	*rule = all;
-	if (!all.matches.nr)
-		rule_never(rule);
-}
-
-static void apply_interfaces(struct nft_reader *reader, const json_t *left, const char *op,
-			     const json_t *right, bool out)
-{
-	const struct nft_set *named = set_find(reader, right);
-	const json_t *list = named ? named->elements : json_object_get(right, "set");
-	size_t i;
-	json_t *item;
-
-	if (json_is_string(right) && !named)
-		rule_interface(reader->firewall, reader->rule, out, json_string_value(right),
-			       *op == '!');
-	else if (!json_is_array(list))
-		unsaid_match(reader, left, op, right);
-	else if (*op != '!')
-		apply_any_of(reader, left, list);
-	else
-		json_array_foreach (list, i, item)
-			apply_interfaces(reader, left, op, unwrapped(item), out);
-}
-
-static void apply_meta(struct nft_reader *reader, const json_t *left, const char *op,
-		       const json_t *right)
-{
-	static const struct word families[] = {{"ipv4", FAMILY_V4},
-					       {"ipv6", FAMILY_V6},
-					       {"ip", FAMILY_V4},
-					       {"ip6", FAMILY_V6},
-					       {NULL, 0}};
-	const char *key = json_text(json_object_get(left, "meta"), "key");
-	int family = flags_of_json(right, families);
-
-	if (is(key, "l4proto")) {
-		apply_values(reader, left, op, right, MATCH_PROTOCOL, VALUE_PROTOCOL);
-	} else if ((is(key, "nfproto") || is(key, "protocol")) && family > 0) {
-		rule_family(reader->firewall, reader->rule,
-			    (uint8_t)(*op == '!' ? FAMILIES & ~family : family));
-	} else if (is(key, "iifname") || is(key, "iif") || is(key, "oifname") || is(key, "oif")) {
-		apply_interfaces(reader, left, op, right, *key == 'o');
-	} else {
-		unsaid_match(reader, left, op, right);
-	}
+	for (int set = 0; set < 64; set++)
+		holds |= (uint64_t)(flags_hold(reader, set, left, op, right, flags) > 0) << set;
+	rule_tcp_flags(reader->firewall, reader->rule, holds);
 }
 
 static void apply_state(struct nft_reader *reader, const json_t *left, const char *op,
 			const json_t *right)
 {
-	int mask = flags_of_json(right, states);
+	/* The kernel's bits, and ours in the same order. */
+	static const struct word states[] = {{"invalid", 1}, {"established", 2}, {"related", 4},
+					     {"new", 8},     {"untracked", 64},	 {NULL, 0}};
+	static const uint16_t ours[] = {STATE_INVALID, STATE_ESTABLISHED, STATE_RELATED, STATE_NEW,
+					STATE_UNTRACKED};
 
-	if (!is(json_text(json_object_get(left, "ct"), "key"), "state") || mask < 0)
-		unsaid_match(reader, left, op, right);
-	else
-		reader->rule->states &= *op == '!' ? STATES & ~mask : mask;
+	for (size_t i = 0; i < ARRAY_SIZE(ours); i++) {
+		const int holds = flags_hold(reader, states[i].value, left, op, right, states);
+
+		if (holds < 0) {
+			unsaid_match(reader, left, op, right);
+			return;
+		}
+		if (!holds)
+			rule_bar(reader->firewall, reader->rule, ours[i]);
+	}
 }
 
+/* Returns a copy of the current rule. */
+static struct import_rule *rule_branch(struct nft_reader *reader, struct import_chain *chain)
+{
+	struct import_rule *copy = rule_new(reader->firewall, chain, NULL, NULL);
+
+	*copy = *reader->rule;
+	copy->matches = (struct import_matches){};
+	for (size_t i = 0; i < reader->rule->matches.nr; i++)
+		*list_push(&reader->firewall->arena, &copy->matches) =
+			reader->rule->matches.items[i];
+	return copy;
+}
+
+/* Each element by itself, as an alternative to the others. */
+static void apply_any_of(struct nft_reader *reader, const json_t *left, const char *op,
+			 const json_t *elements)
+{
+	struct import_rule *rule = reader->rule;
+	struct import_matches choices = {};
+	size_t i;
+	json_t *element;
+
+	json_array_foreach (elements, i, element) {
+		reader->rule = rule_new(reader->firewall, NULL, rule->place, NULL);
+		apply_match(reader, left, "==", unwrapped(element));
+		rule_finish(reader->firewall, reader->rule);
+		for (size_t j = 0; j < reader->rule->matches.nr; j++)
+			*list_push(&reader->firewall->arena, &choices) =
+				reader->rule->matches.items[j];
+	}
+	reader->rule = rule;
+	rule_one_of(reader->firewall, rule, choices.items, choices.nr, *op == '!');
+}
+
+/* A key that is compared with one word, such as the name of an interface. Returns false if the key
+ * or the word is not known. */
+static bool apply_word(struct nft_reader *reader, const json_t *left, bool negated,
+		       const char *word)
+{
+	const json_t *fib = json_object_get(left, "fib"), *flags = json_object_get(fib, "flags");
+	const char *key = json_text(json_object_get(left, "meta"), "key");
+	const char *side =
+		json_string_value(json_array_size(flags) == 1 ? json_array_get(flags, 0) : flags);
+	struct firewall *firewall = reader->firewall;
+
+	if (word_listed("iifname oifname", key) ||
+	    (word_listed("iif oif", key) && word[strspn(word, "0123456789")])) {
+		if (!key[3] && firewall->devices.nr < MAX_DEVICES)
+			*list_push(&firewall->arena, &firewall->devices) =
+				import_text(firewall, "%s", word);
+		rule_interface(firewall, reader->rule, *key == 'o', word, negated);
+	} else if (word_listed("iiftype oiftype", key) && is(word, "loopback")) {
+		rule_interface(firewall, reader->rule, *key == 'o', "lo", negated);
+	} else if (is(key, "pkttype")) {
+		rule_frame_kind(firewall, reader->rule, word, negated);
+	} else if (is(json_text(fib, "result"), "type") && word_listed("saddr daddr", side)) {
+		rule_address_kinds(firewall, reader->rule, *side == 'd', word, negated);
+	} else if (is(json_text(json_object_get(left, "ct"), "key"), "direction") &&
+		   word_listed("original reply", word)) {
+		rule_bar(firewall, reader->rule,
+			 STATE_INVALID | STATE_UNTRACKED |
+				 (is(word, "reply") != negated
+					  ? PACKET_FIRST | PACKET_LATER
+					  : PACKET_ANSWER | PACKET_LATER_ANSWER));
+	} else if ((word_listed("nfproto protocol", key) ||
+		    (is(json_text(json_object_get(left, "payload"), "protocol"), "ether") &&
+		     is(json_text(json_object_get(left, "payload"), "field"), "type"))) &&
+		   word_listed("ip ipv4 ip6 ipv6 arp", word)) {
+		const struct import_match family = {.families = strchr(word, '6') ? FAMILY_V6
+										  : FAMILY_V4};
+
+		rule_one_of(firewall, reader->rule, &family, !is(word, "arp"), negated);
+	} else {
+		return false;
+	}
+	return true;
+}
+
+static bool is_payload(const json_t *json, const char *protocol, const char *field)
+{
+	return is(json_text(json_object_get(json, "payload"), "protocol"), protocol) &&
+	       is(json_text(json_object_get(json, "payload"), "field"), field);
+}
+
+/* `ip saddr . tcp dport != @set` does not match packets that lack one of these fields. */
 static void apply_several(struct nft_reader *reader, const json_t *left, const char *op,
 			  const json_t *right)
 {
-	const struct nft_set *named = set_find(reader, right);
-	const json_t *parts = json_object_get(left, "concat"), *values;
-	const json_t *list = named ? named->elements : json_object_get(right, "set");
+	const json_t *parts = json_object_get(left, "concat"),
+		     *values = json_object_get(right, "concat");
 	size_t i;
 	json_t *part;
 
-	if (json_is_array(list) && strcmp(op, "==") == 0) {
-		apply_any_of(reader, left, list);
-		return;
-	}
-	values = json_object_get(right, "concat");
-	if (strcmp(op, "==") != 0 || !values || json_array_size(values) != json_array_size(parts)) {
+	if (is(op, "==") && json_array_size(values) == json_array_size(parts) && values)
+		json_array_foreach (parts, i, part)
+			apply_match(reader, part, op, json_array_get(values, i));
+	else if (is(op, "==") && set_elements(reader, right))
+		apply_any_of(reader, left, op, set_elements(reader, right));
+	else
 		unsaid_match(reader, left, op, right);
-		return;
-	}
-	json_array_foreach (parts, i, part)
-		apply_match(reader, part, op, json_array_get(values, i));
 }
 
 static void apply_match(struct nft_reader *reader, const json_t *left, const char *op,
 			const json_t *right)
 {
-	const json_t *flags =
-		json_object_get(left, "&") ? json_array_get(json_object_get(left, "&"), 0) : left;
+	const json_t *masked = json_object_get(left, "&"), *fib = json_object_get(left, "fib");
+	const json_t *base = masked ? json_array_get(masked, 0) : left;
+	const char *word = json_string_value(right);
+	const bool compares = word_listed("== !=", op);
 
-	if (is(json_text(json_object_get(flags, "payload"), "protocol"), "tcp") &&
-	    is(json_text(json_object_get(flags, "payload"), "field"), "flags"))
+	if (is_payload(base, "tcp", "flags")) {
 		apply_flags(reader, left, op, right);
-	else if (json_object_get(left, "payload"))
-		apply_payload(reader, left, op, right);
-	else if (json_object_get(left, "meta"))
-		apply_meta(reader, left, op, right);
-	else if (json_object_get(left, "ct"))
+	} else if (is(json_text(json_object_get(base, "ct"), "key"), "state")) {
 		apply_state(reader, left, op, right);
-	else if (json_object_get(left, "concat"))
+	} else if (is_payload(base, "ip", "frag-off") && compares && json_is_integer(right) &&
+		   !json_integer_value(right) &&
+		   json_integer_value(json_array_get(masked, 1)) == 0x1fff) {
+		rule_family(reader->firewall, reader->rule, FAMILY_V4);
+		rule_fragments(reader->firewall, reader->rule, *op == '=');
+	} else if (is(json_text(fib, "result"), "oif") && compares &&
+		   is(json_string_value(json_array_get(json_object_get(fib, "flags"), 0)),
+		      "saddr") &&
+		   (json_is_boolean(right) ||
+		    (json_is_integer(right) && !json_integer_value(right)))) {
+		rule_reverse_path(reader->firewall, reader->rule,
+				  json_is_true(right) == (*op == '!'));
+	} else if (is(json_text(json_object_get(left, "meta"), "key"), "l4proto")) {
+		apply_values(reader, left, op, right, MATCH_PROTOCOL, VALUE_PROTOCOL);
+	} else if (json_object_get(left, "payload") && !is_payload(left, "ether", "type")) {
+		apply_payload(reader, left, op, right);
+	} else if (json_object_get(left, "concat")) {
 		apply_several(reader, left, op, right);
-	else
+	} else if (compares && set_elements(reader, right)) {
+		apply_any_of(reader, left, op, set_elements(reader, right));
+	} else if (!compares || !word || *word == '@' ||
+		   !apply_word(reader, left, *op == '!', word)) {
 		unsaid_match(reader, left, op, right);
+	}
 }
 
 /* ---- Statements ------------------------------------------------------------------------------ */
 
-static void take_limit(struct nft_reader *reader, const json_t *limit)
+static void take_limit(struct nft_reader *reader, const json_t *value, enum limit_key key)
 {
-	const char *per = json_text(limit, "per"), *unit = json_text(limit, "rate_unit");
-	int seconds = per ? word_value(limit_unit_words, per) : 1;
-	json_int_t rate = json_number(limit, "rate"), burst = json_number(limit, "burst");
+	static const struct word units[] = {{"second", 1},  {"minute", 60},   {"hour", 3600},
+					    {"day", 86400}, {"week", 604800}, {NULL, 0}};
+	const json_t *limit =
+		json_is_string(value)
+			? table_find_name(&reader->objects,
+					  object_key(reader, "limit", json_string_value(value)))
+			: value;
+	const int seconds = word_value(units, json_text_or(limit, "per", "second"));
+	const json_int_t rate = json_number(limit, "rate"), burst = json_number(limit, "burst");
 
-	if (is(per, "day") || is(per, "week")) {
-		rate = (rate + 23) / 24;
-		seconds = 3600;
-	}
-	if ((unit && !is(unit, "packets")) || seconds < 0 || rate < 1 || rate > 1000000000) {
-		rule_unsaid(reader->firewall, reader->rule, short_text(reader, limit));
-		return;
-	}
-	reader->rule->limit.rate = (uint32_t)rate;
-	reader->rule->limit.seconds = (uint32_t)seconds;
-	reader->rule->limit.burst = burst > 0 && burst < 1000000000 ? (uint32_t)burst : 5;
-	reader->rule->limit.over = json_is_true(json_object_get(limit, "inv"));
+	if (!is(json_text_or(limit, "rate_unit", "packets"), "packets") || seconds < 0 ||
+	    rate < 1 || rate > 1000000000 || burst < 0 || burst > 1000000000)
+		rule_unsaid(reader->firewall, reader->rule, short_text(reader, value));
+	else
+		rule_limit(reader->firewall, reader->rule,
+			   (struct limit){.rate = (uint32_t)rate,
+					  .seconds = (uint32_t)seconds,
+					  .burst = burst ? (uint32_t)burst : 5,
+					  .key = key,
+					  .over = json_is_true(json_object_get(limit, "inv"))});
 }
 
-/* `add @meter { ip saddr limit ... }`, `ct count over n` within it */
-static void take_statement(struct nft_reader *reader, const char *name, const json_t *value);
+static void take_count(struct nft_reader *reader, const json_t *value, enum limit_key key)
+{
+	const json_int_t max = json_number(value, "val");
 
+	rule_limit(reader->firewall, reader->rule,
+		   (struct limit){.flows = max > 0 && max < 1000000000 ? (uint32_t)max : 0,
+				  .key = key,
+				  .over = json_is_true(json_object_get(value, "inv"))});
+}
+
+static const char *first_key(const json_t *object)
+{
+	return json_object_size(object) == 1
+		       ? json_object_iter_key(json_object_iter((json_t *)object))
+		       : NULL;
+}
+
+/* Returns the address that the key of a meter has whole, and matches the key's family. */
+static enum limit_key take_meter_key(struct nft_reader *reader, const json_t *key)
+{
+	const json_t *parts = json_object_get(key, "concat");
+	enum limit_key found = PER_RULE;
+
+	for (size_t i = 0; i < (parts ? json_array_size(parts) : 1); i++) {
+		const json_t *part = parts ? json_array_get(parts, i) : key;
+		const json_t *whole = json_array_get(json_object_get(part, "&"), 0) ?: part;
+		const char *protocol = json_text(json_object_get(whole, "payload"), "protocol");
+		unsigned int value;
+
+		if (word_listed("ip ip6", protocol))
+			rule_family(reader->firewall, reader->rule,
+				    protocol[2] ? FAMILY_V6 : FAMILY_V4);
+		else if (protocol && protocol_number(protocol, &value) == 0)
+			apply_protocol(reader, value);
+		if (is_payload(part, "ip", "saddr") || is_payload(part, "ip6", "saddr"))
+			found = PER_SOURCE;
+		else if (!found &&
+			 (is_payload(part, "ip", "daddr") || is_payload(part, "ip6", "daddr")))
+			found = PER_DESTINATION;
+	}
+	return found;
+}
+
+/* `add @set { ip saddr }`, also with `limit` or `ct count`; `meter` */
 static void take_meter(struct nft_reader *reader, const json_t *value)
 {
-	const json_t *inner = json_object_get(value, "stmt");
-	size_t i;
-	json_t *statement;
+	const json_t *inner = json_object_get(value, "stmt"), *set = json_object_get(value, "set");
+	const json_t *element =
+		unwrapped(json_object_get(value, "elem") ?: json_object_get(value, "key"));
+	const enum limit_key key = take_meter_key(reader, element);
 
-	if (json_is_object(inner)) { /* meter */
-		take_statement(reader, json_object_iter_key(json_object_iter((json_t *)inner)),
-			       json_object_iter_value(json_object_iter((json_t *)inner)));
-		reader->rule->limit.per_source = true;
-	}
-	json_array_foreach (inner, i, statement) {
-		take_statement(reader, json_object_iter_key(json_object_iter(statement)),
-			       json_object_iter_value(json_object_iter(statement)));
-		reader->rule->limit.per_source = true;
+	if (set_group(reader, set))
+		set_group(reader, set)->filled_at = reader->rule->place;
+	inner = inner ? inner : json_object_get(set_find(reader, set), "stmt");
+	for (size_t i = 0; i < (json_is_object(inner) ? 1 : json_array_size(inner)); i++) {
+		const json_t *statement = json_is_object(inner) ? inner : json_array_get(inner, i);
+		const char *name = first_key(statement);
+
+		if (is(name, "limit"))
+			take_limit(reader, json_object_get(statement, name), key);
+		else if (is(name, "ct count"))
+			take_count(reader, json_object_get(statement, name), key);
+		else if (!is(name, "counter"))
+			rule_unsaid(reader->firewall, reader->rule, short_text(reader, statement));
+		if (!is(name, "counter") && (!key || json_object_get(element, "concat")))
+			remark(reader->firewall, key ? RANK_APPROXIMATE : RANK_NARROWER,
+			       reader->rule->place, "counts %s, not by %s",
+			       key ? "by one address" : "all sources together",
+			       short_text(reader, element));
 	}
 }
 
-static void take_count(struct nft_reader *reader, const json_t *value)
+static void take_translation(struct nft_reader *reader, const char *name, const json_t *value)
 {
-	json_int_t max = json_number(value, "val");
+	const json_int_t port = json_number(value, "port");
 
-	if (json_is_true(json_object_get(value, "inv")) && max > 0 && max < 1000000000)
-		reader->rule->max_flows = (uint32_t)max;
-	else
-		rule_unsaid(reader->firewall, reader->rule, "ct count");
+	reader->rule->verdict = VERDICT_TRANSLATE;
+	reader->rule->target =
+		import_text(reader->firewall, "nat: %s %s", name, short_text(reader, value));
+	if (word_listed("dnat redirect", name) && !json_object_get(value, "addr") && port > 0 &&
+	    port <= UINT16_MAX)
+		reader->rule->port = (uint16_t)port;
 }
 
-static const struct word verdicts[] = {{"accept", VERDICT_ACCEPT},
-				       {"drop", VERDICT_DROP},
-				       {"reject", VERDICT_REJECT},
-				       {"return", VERDICT_RETURN},
-				       {"jump", VERDICT_JUMP},
-				       {"goto", VERDICT_GOTO},
-				       {NULL, 0}};
-
-static void take_statement(struct nft_reader *reader, const char *name, const json_t *value)
+/* Whether `KEY set VALUE` leaves alone all that a translated condition can ask for. */
+static bool sets_harmless(const json_t *key)
 {
-	/* These change the packet or count it, and the next statement goes on. */
-	static const char *const others[] = {
-		"counter", "mangle",  "notrack", "continue", "ct helper",  "flow",
-		"dup",	   "comment", "last",	 "secmark",  "ct timeout", "ct expectation"};
-	int verdict = name ? word_value(verdicts, name) : -1;
+	return word_listed("mark priority nftrace secmark",
+			   json_text(json_object_get(key, "meta"), "key")) ||
+	       word_listed("mark label event secmark",
+			   json_text(json_object_get(key, "ct"), "key")) ||
+	       word_listed("dscp ecn ttl hoplimit flowlabel",
+			   json_text(json_object_get(key, "payload"), "field")) ||
+	       json_object_get(key, "tcp option");
+}
+
+static void take_statement(struct nft_reader *reader, const json_t *statement)
+{
+	static const struct word verdicts[] = {{"accept", VERDICT_ACCEPT},
+					       {"drop", VERDICT_DROP},
+					       {"reject", VERDICT_REJECT},
+					       {"return", VERDICT_RETURN},
+					       {"jump", VERDICT_JUMP},
+					       {"goto", VERDICT_GOTO},
+					       {NULL, 0}};
+	const char *name = first_key(statement) ?: "?";
+	const json_t *value = json_object_get(statement, name);
+	const int verdict = word_value(verdicts, name);
 	struct import_rule *rule = reader->rule;
-	const char *target = json_text(value, "target");
 
 	if (verdict >= 0) {
 		rule->verdict = (enum verdict)verdict;
-		rule->target = target ? import_text(reader->firewall, "%s", target) : NULL;
-		if ((verdict == VERDICT_JUMP || verdict == VERDICT_GOTO) && !target)
-			rule->verdict = VERDICT_DROP;
-		return;
-	}
-	if (is(name, "match") && json_text(value, "op"))
-		apply_match(reader, json_object_get(value, "left"), json_text(value, "op"),
+		rule->target =
+			import_text(reader->firewall, "%s", json_text_or(value, "target", "?"));
+	} else if (is(name, "match")) {
+		apply_match(reader, json_object_get(value, "left"), json_text_or(value, "op", "?"),
 			    json_object_get(value, "right"));
-	else if (is(name, "log"))
+	} else if (is(name, "log")) {
 		rule->log = true;
-	else if (is(name, "limit"))
-		take_limit(reader, value);
-	else if (is(name, "ct count"))
-		take_count(reader, value);
-	else if (is(name, "set") || is(name, "meter"))
+	} else if (is(name, "limit")) {
+		take_limit(reader, value, PER_RULE);
+	} else if (is(name, "ct count")) {
+		take_count(reader, value, PER_RULE);
+	} else if (word_listed("set meter", name)) {
 		take_meter(reader, value);
-	else if (is(name, "xt"))
-		rule_unsaid(reader->firewall, rule,
-			    "an extension of iptables (import the output of iptables-save)");
-	else if (is(name, "queue") || is(name, "synproxy") || is(name, "tproxy"))
-		reader->left_out = true;
-	else {
-		for (size_t i = 0; i < ARRAY_SIZE(others); i++)
-			if (is(name, others[i]))
-				return;
-		rule_unsaid(reader->firewall, rule,
-			    import_text(reader->firewall, "%s", name ? name : "?"));
+	} else if (word_listed("dnat snat masquerade redirect", name)) {
+		take_translation(reader, name, value);
+	} else if (is(name, "ct helper")) {
+		remark(reader->firewall, RANK_NARROWER, rule->place,
+		       "the helper is left out: see `helper` in dfw-policy(5)");
+	} else if (is(name, "quota")) {
+		rule_unsaid(reader->firewall, rule, "a quota");
+	} else if (is(name, "xt")) {
+		rule_unknown(reader->firewall, rule,
+			     "an extension of iptables (import the output of iptables-save)");
+	} else if (!word_listed("counter continue flow dup comment last secmark", name) &&
+		   !is(name, "ct timeout") &&
+		   !(is(name, "mangle") && sets_harmless(json_object_get(value, "key")))) {
+		rule_unknown(reader->firewall, rule, short_text(reader, statement));
 	}
 }
 
 /* Makes a rule of each element of a verdict map. */
 static void take_map(struct nft_reader *reader, struct import_chain *chain, const json_t *map)
 {
-	const struct nft_set *named = set_find(reader, json_object_get(map, "data"));
-	const json_t *list =
-		named ? named->elements : json_object_get(json_object_get(map, "data"), "set");
-	const struct import_rule before = *reader->rule;
+	const json_t *list = set_elements(reader, json_object_get(map, "data"));
 	struct import_rule *rule = reader->rule;
 	size_t i;
 	json_t *pair;
 
-	if (!json_is_array(list)) {
-		rule_unsaid(reader->firewall, rule, "a map that is not in the file");
-		rule->verdict = VERDICT_DROP;
-		return;
-	}
+	if (!list && !set_find(reader, json_object_get(map, "data")))
+		rule_unknown(reader->firewall, rule, "a map that is not in the file");
+	else if (!list && set_is_dynamic(set_find(reader, json_object_get(map, "data"))))
+		rule_unknown(reader->firewall, rule, "a map that changes at run time");
 	json_array_foreach (list, i, pair) {
-		struct import_rule one = before;
-		json_t *verdict = json_array_get(pair, 1),
-		       *element = json_pack("[O?]", json_array_get(pair, 0));
-		void *first = json_object_iter(verdict);
+		const json_t *key = unwrapped(json_array_get(pair, 0));
 
-		memset(&one.matches, 0, sizeof(one.matches));
-		for (size_t j = 0; j < before.matches.nr; j++)
-			*list_push(&reader->firewall->arena, &one.matches) =
-				before.matches.items[j];
-		reader->rule = &one;
-		apply_match(reader, json_object_get(map, "key"),
-			    "==", unwrapped(json_array_get(element, 0)));
-		take_statement(reader, first ? json_object_iter_key(first) : NULL,
-			       first ? json_object_iter_value(first) : NULL);
-		*list_push(&reader->firewall->arena, &chain->rules) = one;
-		json_decref(element);
+		reader->rule = rule_branch(reader, chain);
+		if (is(json_string_value(key), "*"))
+			rule_unsaid(reader->firewall, reader->rule, "the element * of a map");
+		else
+			apply_match(reader, json_object_get(map, "key"), "==", key);
+		take_statement(reader, json_array_get(pair, 1));
+		rule_finish(reader->firewall, reader->rule);
+		reader->rule = rule;
 	}
-	reader->rule = rule;
 }
 
 /* ---- Objects --------------------------------------------------------------------------------- */
 
-static const char *table_of(struct nft_reader *reader, const json_t *object)
+/* Returns the object's chain, or NULL if it sees no IP packets. */
+static struct import_chain *nft_chain(struct nft_reader *reader, const json_t *object,
+				      const char *key)
 {
-	return import_text(reader->firewall, "%s %s", json_text_or(object, "family", "?"),
-			   json_text_or(object, "table", "?"));
+	const json_t *table = table_find_name(&reader->objects, object_key(reader, "table", ""));
+	_cleanup_free_ char *flags = json_dumps(json_object_get(table, "flags"), JSON_ENCODE_ANY);
+	const char *family = json_text(object, "family"), *name = json_text_or(object, key, "?");
+	const char *place =
+		import_text(reader->firewall, "%s: %s %s", reader->file, reader->table, name);
+	struct import_chain *chain;
+
+	if (flags && strstr(flags, "dormant")) {
+		remark(reader->firewall, RANK_NOTE, place, "has no effect: its table is dormant");
+		return NULL;
+	}
+	if (!word_listed("ip ip6 inet bridge netdev", family)) {
+		remark(reader->firewall, is(family, "arp") ? RANK_APPROXIMATE : RANK_WIDER, place,
+		       "left out: rules decide only IP, see arp-nd in dfw-policy(5)");
+		return NULL;
+	}
+	chain = chain_add(reader->firewall, reader->table, name,
+			  is(family, "ip")    ? FAMILY_V4
+			  : is(family, "ip6") ? FAMILY_V6
+					      : FAMILIES);
+	chain->policy->place = place;
+	return chain;
 }
 
-static uint8_t families_of_object(const json_t *object)
+/* A chain at a device lets the packets of other devices pass. */
+static void limit_to_devices(struct nft_reader *reader, struct import_chain *chain,
+			     const json_t *devices)
 {
-	const char *family = json_text(object, "family");
+	struct import_rule *rule =
+		rule_new(reader->firewall, chain, chain->policy->place, "other-devices");
 
-	if (is(family, "ip"))
-		return FAMILY_V4;
-	if (is(family, "ip6"))
-		return FAMILY_V6;
-	return is(family, "inet") || is(family, "bridge") ? FAMILIES : 0;
+	rule->verdict = VERDICT_ACCEPT;
+	rule->counts = true;
+	if (!devices)
+		rule_unsaid(reader->firewall, rule,
+			    "a chain at ingress or egress whose device is not listed");
+	for (size_t i = 0; i < (json_is_string(devices) ? 1 : json_array_size(devices)); i++) {
+		const char *name = json_string_value(json_array_get(devices, i) ?: devices) ?: "?";
+
+		if (reader->firewall->devices.nr < MAX_DEVICES)
+			*list_push(&reader->firewall->arena, &reader->firewall->devices) =
+				import_text(reader->firewall, "%s", name);
+		rule_interface(reader->firewall, rule, chain->hook == HOOK_EGRESS, name, true);
+	}
 }
 
 static void read_nft_chain(struct nft_reader *reader, const json_t *object)
 {
-	static const struct word hooks[] = {{"input", HOOK_INPUT},
-					    {"output", HOOK_OUTPUT},
-					    {"forward", HOOK_FORWARD},
-					    {NULL, 0}};
-	const char *name = json_text(object, "name"), *hook = json_text(object, "hook");
-	struct import_chain *chain;
+	static const struct word hooks[] = {
+		{"ingress", HOOK_INGRESS}, {"prerouting", HOOK_PREROUTING},
+		{"input", HOOK_INPUT},	   {"forward", HOOK_FORWARD},
+		{"output", HOOK_OUTPUT},   {"postrouting", HOOK_POSTROUTING},
+		{"egress", HOOK_EGRESS},   {NULL, 0}};
+	struct import_chain *chain = nft_chain(reader, object, "name");
+	const char *hook = json_text(object, "hook");
 
-	if (!name || !families_of_object(object))
+	if (!chain || !hook)
 		return;
-	chain = chain_add(reader->firewall, table_of(reader, object), name,
-			  families_of_object(object));
-	chain->place = import_text(reader->firewall, "%s: %s %s", reader->file, chain->table, name);
+	if (word_value(hooks, hook) < 0) {
+		remark(reader->firewall, RANK_WIDER, chain->policy->place,
+		       "left out, though it may drop: the hook %s is not known", hook);
+		return;
+	}
+	chain->hook = (uint16_t)word_value(hooks, hook);
 	chain->priority = (int)json_number(object, "prio");
-	chain->drops = is(json_text(object, "policy"), "drop");
-	if (!hook || is(json_text(object, "type"), "nat"))
-		return;
-	if (word_value(hooks, hook) >= 0)
-		chain->hook = (enum import_hook)word_value(hooks, hook);
-	else
-		remark(reader->firewall, chain->place,
-		       "left out: the hook %s is for packets before or after routing", hook);
+	chain->translates = is(json_text(object, "type"), "nat");
+	if (!is(json_text_or(object, "policy", "accept"), "accept"))
+		chain->policy->verdict = VERDICT_DROP;
+	if (chain->hook & (HOOK_INGRESS | HOOK_EGRESS))
+		limit_to_devices(reader, chain, json_object_get(object, "dev"));
+	if (is(json_text(object, "family"), "bridge"))
+		remark(reader->firewall, RANK_APPROXIMATE, chain->policy->place,
+		       "holds for all packets, not only for those that cross a bridge");
+}
+
+static void keep_nft_object(struct nft_reader *reader, const char *kind, const char *name,
+			    const json_t *object)
+{
+	table_add_name(&reader->firewall->arena, &reader->objects, object_key(reader, kind, name),
+		       (void *)object);
+}
+
+static void read_nft_table(struct nft_reader *reader, const json_t *object)
+{
+	reader->table = import_text(reader->firewall, "%s %s", json_text_or(object, "family", "?"),
+				    json_text_or(object, "name", "?"));
+	keep_nft_object(reader, "table", "", object);
+}
+
+static void read_nft_limit(struct nft_reader *reader, const json_t *object)
+{
+	keep_nft_object(reader, "limit", json_text(object, "name"), object);
 }
 
 static void read_nft_set(struct nft_reader *reader, const json_t *object)
 {
-	const char *name = json_text(object, "name"), *type = json_text(object, "type");
-	json_t *elements = json_object_get(object, "elem"), *flag;
-	struct nft_set *set;
-	size_t i;
+	const char *name = json_text_or(object, "name", "?"), *type = json_text(object, "type");
+	const json_t *elements = json_object_get(object, "elem");
+	const bool v6 = is(type, "ipv6_addr");
+	struct import_group *group;
+	struct ranges set = {};
 
-	if (!name)
+	keep_nft_object(reader, "set", name, object);
+	if (json_object_get(object, "map") || !word_listed("ipv4_addr ipv6_addr", type))
 		return;
-	set = list_push(&reader->firewall->arena, &reader->sets);
-	*set = (struct nft_set){.table = table_of(reader, object),
-				.name = import_text(reader->firewall, "%s", name),
-				.elements = elements};
-	if (json_object_get(object, "map") || (!is(type, "ipv4_addr") && !is(type, "ipv6_addr")))
+	group = group_add(reader->firewall, object_key(reader, "set", name), name);
+	group->changes = !json_array_size(elements) || set_is_dynamic(object);
+	if (elements && set_is_dynamic(object))
+		group->expires_at = import_text(reader->firewall, "%s: %s %s", reader->file,
+						reader->table, name);
+	if (elements && add_value(reader, elements, VALUE_ADDRESS + v6, &set) < 0)
+		group->unsaid = import_text(reader->firewall, "a member of the set %s", name);
+	for (size_t i = 0; i < json_array_size(json_object_get(object, "stmt")); i++)
+		if (!is(first_key(json_array_get(json_object_get(object, "stmt"), i)), "counter"))
+			group->unsaid =
+				import_text(reader->firewall, "the limits of the set %s", name);
+	if (!group->addresses[0].group)
+		group->addresses[v6] = set;
+}
+
+/* A statement acts on the packets that the conditions before it have let through. */
+static void branch_early(struct nft_reader *reader, struct import_chain *chain)
+{
+	struct import_rule *rule = reader->rule;
+
+	if (!rule->log && rule->verdict == VERDICT_NONE)
 		return;
-	if (group_find(reader->firewall, name))
-		name = import_text(reader->firewall, "%s-%zu", name, reader->sets.nr);
-	set->group = group_add(reader->firewall, name);
-	set->group->changes = !json_array_size(elements);
-	json_array_foreach (json_object_get(object, "flags"), i, flag)
-		set->group->changes |= is(json_string_value(flag), "timeout") ||
-				       is(json_string_value(flag), "dynamic");
-	if (elements && add_value(reader, elements, VALUE_ADDRESS,
-				  &set->group->addresses[is(type, "ipv6_addr")]) < 0)
-		set->group->unsaid = import_text(reader->firewall, "a member of the set %s", name);
-	ranges_tidy(&set->group->addresses[is(type, "ipv6_addr")]);
+	rule_finish(reader->firewall, rule_branch(reader, chain));
+	rule->log = false;
+	rule->verdict = VERDICT_NONE;
 }
 
 static void read_nft_rule(struct nft_reader *reader, const json_t *object)
 {
-	const char *name = json_text(object, "chain"), *comment = json_text(object, "comment");
-	struct import_rule rule = {.states = STATES};
-	struct import_chain *chain;
+	struct import_chain *chain = nft_chain(reader, object, "chain");
+	const char *comment = json_text(object, "comment");
+	struct firewall *firewall = reader->firewall;
+	struct import_rule *rule;
 	json_t *statement;
-	long long nr;
+	long long *nr;
 	size_t i;
 
-	if (!name || !families_of_object(object))
+	if (!chain)
 		return;
-	reader->table = table_of(reader, object);
-	chain = chain_add(reader->firewall, reader->table, name, families_of_object(object));
-	nr = reader->text ? ++chain->priority : json_number(object, "handle");
-	rule.name = import_text(reader->firewall, "%s-%lld", name, nr);
-	rule.place = import_text(reader->firewall, "%s: %s %s, %s %lld", reader->file,
-				 reader->table, name, reader->text ? "rule" : "handle", nr);
-	rule.comment = comment ? import_text(reader->firewall, "%s", comment) : NULL;
-	reader->rule = &rule;
-	reader->left_out = false;
+	nr = table_add_name(&firewall->arena, &reader->counts, chain->policy->place,
+			    arena_alloc(&firewall->arena, sizeof(*nr)));
+	*nr = reader->text ? *nr + 1 : json_number(object, "handle");
+	reader->rule = rule = rule_new(firewall, NULL,
+				       import_text(firewall, "%s, %s %lld", chain->policy->place,
+						   reader->text ? "rule" : "handle", *nr),
+				       import_text(firewall, "%s-%lld", chain->name, *nr));
+	rule->comment = comment && *comment ? import_text(firewall, "%s", comment) : NULL;
+	if (!json_is_array(json_object_get(object, "expr")))
+		rule_unknown(firewall, rule, "a rule without statements");
 	json_array_foreach (json_object_get(object, "expr"), i, statement) {
-		const char *key = json_object_iter_key(json_object_iter(statement));
+		const char *name = first_key(statement);
 
-		if (is(key, "vmap"))
-			take_map(reader, chain, json_object_get(statement, "vmap"));
+		if (word_listed("match vmap notrack", name))
+			branch_early(reader, chain);
+		if (is(name, "match") && (rule->limit.rate || rule->limit.flows))
+			remark(firewall, RANK_APPROXIMATE, rule->place,
+			       "the limit counts only packets that fulfil the later conditions, "
+			       "too");
+		if (is(name, "vmap"))
+			take_map(reader, chain, json_object_get(statement, name));
+		else if (is(name, "notrack"))
+			rule->verdict = VERDICT_UNTRACK;
 		else
-			take_statement(reader, key, json_object_get(statement, key ? key : ""));
+			take_statement(reader, statement);
+		if (is(name, "notrack"))
+			branch_early(reader, chain);
 	}
-	if (reader->left_out) {
-		remark(reader->firewall, rule.place,
-		       "drops: no policy can hand packets to a program");
-		rule.verdict = VERDICT_DROP;
-	}
-	*list_push(&reader->firewall->arena, &chain->rules) = rule;
+	rule_finish(firewall, rule);
+	*list_push(&firewall->arena, &chain->rules) = rule;
 }
 
 int read_nft_json(struct firewall *firewall, const char *file, const json_t *root, bool text)
 {
+	/* Rules come last, since they name the others. */
 	static const struct {
 		const char *name;
 		void (*read)(struct nft_reader *reader, const json_t *object);
-	} objects[] = {{"chain", read_nft_chain},
-		       {"set", read_nft_set},
-		       {"map", read_nft_set},
-		       {"rule", read_nft_rule}};
+	} objects[] = {{"table", read_nft_table}, {"limit", read_nft_limit},
+		       {"chain", read_nft_chain}, {"set", read_nft_set},
+		       {"map", read_nft_set},	  {"rule", read_nft_rule}};
 	struct nft_reader reader = {.firewall = firewall, .file = file, .text = text};
 	const json_t *list = json_object_get(root, "nftables");
 	size_t i;
 	json_t *item;
 
-	firewall->families_alone = true;
+	firewall->families = FAMILIES;
 	if (!json_is_array(list)) {
 		complain("%s: this is not the output of `nft -j list ruleset`", file);
 		return -EINVAL;
 	}
-	/* Rules come last, since they name the others. */
 	for (size_t kind = 0; kind < ARRAY_SIZE(objects); kind++)
-		json_array_foreach (list, i, item)
-			if (json_object_get(item, objects[kind].name))
-				objects[kind].read(&reader,
-						   json_object_get(item, objects[kind].name));
+		json_array_foreach (list, i, item) {
+			const json_t *object = json_object_get(item, objects[kind].name);
+
+			if (!object)
+				continue;
+			reader.table =
+				import_text(firewall, "%s %s", json_text_or(object, "family", "?"),
+					    json_text_or(object, "table", "?"));
+			objects[kind].read(&reader, object);
+		}
+	/* The other kinds of objects act only through a statement. */
+	json_array_foreach (list, i, item)
+		if (!word_listed("table limit chain set map rule metainfo counter quota flowtable "
+				 "secmark synproxy",
+				 first_key(item)) &&
+		    strncmp(first_key(item) ?: "", "ct ", 3) != 0)
+			remark(firewall, RANK_WIDER, file,
+			       "left out, though it may drop: this is not understood: %s",
+			       short_text(&reader, item));
 	return 0;
 }
 
 /* ---- Text ------------------------------------------------------------------------------------ */
 
-static void write_id_map(const char *file, unsigned int id)
+/* nft refuses a text whose `iif`, `oif` or `device` names a device that does not exist. Each word
+ * that may be such a name becomes a device. */
+static void find_devices(struct firewall *firewall, char *text)
 {
-	_cleanup_fclose_ FILE *map = fopen(file, "we");
+	bool wanted = false;
+	int depth = 0;
 
-	if (map)
-		fprintf(map, "0 %u 1", id);
-}
+	for (char *at = text; *at && firewall->devices.nr < MAX_DEVICES;) {
+		const size_t bytes = strcspn(at, " \t\r\n\",;:{}=!#");
+		const char *word = import_text(firewall, "%.*s", bytes < 16 ? (int)bytes : 0, at);
 
-/* nft loads the text in a new network namespace, so the host's rules stay untouched. */
-static void run_nft_on_file(const char *file, int out)
-{
-	unsigned int user = getuid();
-
-	if (unshare(CLONE_NEWNET) < 0) {
-		if (unshare(CLONE_NEWUSER | CLONE_NEWNET) < 0)
-			_exit(126);
-		write_id_map("/proc/self/uid_map", user);
+		if (word_listed("iif oif device devices define iface_index", word)) {
+			wanted = true;
+			depth = 0;
+		} else if (wanted && ((*word | 0x20) >= 'a' && (*word | 0x20) <= 'z') &&
+			   !strchr(word, '/')) {
+			*list_push(&firewall->arena, &firewall->devices) = word;
+		}
+		depth += (*at == '{') - (*at == '}');
+		wanted &= depth > 0 || *at != '\n';
+		at += bytes ? bytes : *at == '#' ? strcspn(at, "\n") : 1;
 	}
-	dup2(out, STDOUT_FILENO);
-	execl("/bin/sh", "sh", "-c",
-	      "PATH=$PATH:/usr/sbin:/sbin; nft -f \"$1\" && exec nft -j list ruleset", "sh", file,
-	      NULL);
-	_exit(127);
 }
 
-static json_t *translate(const char *file)
+/* nft loads the text in a sandbox, so the host's rules stay untouched. */
+static int list_in_sandbox(struct firewall *firewall, FILE *out, void *data)
 {
-	_cleanup_close_ int from = -1, to = -1;
-	_cleanup_fclose_ FILE *in = NULL;
-	json_t *root;
-	int ends[2], status;
-	pid_t pid;
+	const struct load_step list = {"nft -f \"$1\" && exec nft -j list ruleset", data, NULL};
 
-	if (pipe2(ends, O_CLOEXEC) < 0)
-		return NULL;
-	from = ends[0];
-	to = ends[1];
-	pid = fork();
-	if (pid == 0)
-		run_nft_on_file(file, to);
-	close(TAKE_FD(to));
-	in = fdopen(from, "r");
-	if (in)
-		from = -1;
-	root = in && pid > 0 ? json_loadf(in, 0, NULL) : NULL;
-	if (pid > 0 && waitpid(pid, &status, 0) == pid && WIFEXITED(status) &&
-	    WEXITSTATUS(status) == 0)
-		return root;
-	json_decref(root);
-	return NULL;
+	for (size_t i = 0; i < firewall->devices.nr; i++)
+		sandbox_device(firewall->devices.items[i]);
+	return sandbox_run(&list, fileno(out));
 }
 
 int read_nft(struct firewall *firewall, const char *file)
@@ -740,14 +921,21 @@ int read_nft(struct firewall *firewall, const char *file)
 	size_t nr;
 	bool json;
 
-	if (input_read(file, MAX_BYTES, &text, &nr) != EXIT_DONE)
+	if (input_read(file, IMPORT_MAX_BYTES, &text, &nr) != EXIT_DONE)
 		return -EINVAL;
 	json = text[strspn(text, " \t\r\n")] == '{';
 	if (!json && strcmp(file, "-") == 0) {
 		complain("the standard input can be JSON only, as `nft -j list ruleset` writes it");
 		return -EINVAL;
 	}
-	root = json ? json_loads(text, 0, NULL) : translate(file);
+	if (!json)
+		find_devices(firewall, text);
+	root = json ? json_loads(text, 0, NULL)
+		    : sandbox_json(firewall, list_in_sandbox, (void *)file);
+	*list_push(&firewall->arena, &firewall->loads) =
+		json ? (struct load_step){"nft -j -f /dev/stdin", NULL,
+					  arena_strdup(&firewall->arena, text)}
+		     : (struct load_step){"nft -f \"$1\"", file, NULL};
 	if (root)
 		return read_nft_json(firewall, file, root, !json);
 	complain("%s: %s", file,

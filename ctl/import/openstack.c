@@ -14,9 +14,8 @@
 #include "ctl/cli/input.h"
 #include "firewall.h"
 #include "json.h"
+#include "policy/language/build.h"
 #include "util.h"
-
-#define MAX_BYTES (64U << 20)
 
 struct openstack_reader {
 	struct firewall *firewall;
@@ -41,83 +40,103 @@ static const char *rule_text_field(const json_t *rule, const char *name, const c
 	return json_string_value(field(rule, name, title));
 }
 
-/* The group of the vports that have the tag "sg-NAME". */
-static struct import_group *security_group(struct openstack_reader *reader, const char *id)
+static const json_t *known_group(const struct openstack_reader *reader, const char *id)
 {
-	const char *name = id;
-	char plain[56] = "sg-", *end = plain + 3;
-	struct import_group *group;
-	json_t *known;
+	json_t *group;
 	size_t i;
 
-	json_array_foreach (reader->groups, i, known)
-		if (json_text(known, "id") && json_text(known, "name") &&
-		    strcmp(json_text(known, "id"), id) == 0)
-			name = json_text(known, "name");
-	for (; *name && end < plain + sizeof(plain) - 1; name++)
-		*end++ = (char)(isalnum((unsigned char)*name) && (unsigned char)*name < 128 ? *name
-											    : '-');
-	*end = '\0';
-	group = group_add(reader->firewall, plain);
-	if (!group->tag) {
-		group->tag = json_pack("{s:s}", "key", plain);
-		remark(reader->firewall, id, "its vports need the tag %s=yes", plain);
-	}
+	json_array_foreach (reader->groups, i, group)
+		if (strcmp(json_text_or(group, "id", ""), id) == 0)
+			return group;
+	return NULL;
+}
+
+static const char *group_tag(struct firewall *firewall, const char *name)
+{
+	char *tag = arena_printf(&firewall->arena, "sg-%.45s", name);
+
+	for (char *letter = tag; *letter; letter++)
+		*letter = isalnum((unsigned char)*letter) && (unsigned char)*letter < 128 ? *letter
+											  : '-';
+	return tag;
+}
+
+/* The group of the vports that have the tag "sg-NAME". Each project has a group "default", and any
+ * name may occur twice. Such groups get the tag "sg-NAME-ID". */
+static struct import_group *security_group(struct openstack_reader *reader, const char *id)
+{
+	struct firewall *firewall = reader->firewall;
+	const char *key = import_text(firewall, "id %s", id), *tag;
+	const char *name = json_text_or(known_group(reader, id), "name", id);
+	struct import_group *group = group_find(firewall, key);
+	size_t i, alike = 0;
+	json_t *other;
+
+	if (group)
+		return group;
+	tag = group_tag(firewall, name);
+	json_array_foreach (reader->groups, i, other)
+		alike += strcmp(group_tag(firewall, json_text_or(other, "name", "")), tag) == 0;
+	if (alike > 1 || group_find(firewall, tag))
+		tag = group_tag(firewall, import_text(firewall, "%.30s-%.8s", name, id));
+	for (i = 2, name = tag; group_find(firewall, tag); i++)
+		tag = import_text(firewall, "%s-%zu", name, i);
+	group_add(firewall, tag, tag);
+	group = group_add(firewall, key, tag);
+	group->tag = tag;
+	remark(firewall, RANK_NOTE, id, "its vports need the tag %s=yes", tag);
 	return group;
 }
 
-static struct import_chain *chain_of(struct openstack_reader *reader, const char *id, bool out,
-				     bool stateless)
+static struct import_chain *chain_of(struct openstack_reader *reader, const char *id, bool out)
 {
 	struct import_group *group = security_group(reader, id);
-	struct import_chain *chain =
-		chain_find(reader->firewall, group->name, out ? "egress" : "ingress");
-	struct subject *subject;
+	struct import_chain *chains[2];
 
-	if (chain)
-		return chain;
-	/* Add both chains at once: the chains of a subject must be adjacent. */
-	subject = arena_alloc(&reader->firewall->arena, sizeof(*subject));
-	*subject = (struct subject){"group", group->name};
-	group->used = true;
-	for (size_t i = 0; i < 2; i++) {
-		chain = chain_add(reader->firewall, group->name, i ? "egress" : "ingress",
-				  FAMILIES);
-		chain->subject = subject;
-		chain->hook = i ? HOOK_OUTPUT : HOOK_INPUT;
-		chain->drops = true;
-		if (!stateless)
-			*list_push(&reader->firewall->arena, &chain->rules) = (struct import_rule){
-				.states = STATES & ~STATE_NEW, .verdict = VERDICT_ACCEPT};
-	}
-	return chain_find(reader->firewall, group->name, out ? "egress" : "ingress");
+	if (!chain_find(reader->firewall, group->name, "in"))
+		subject_add(reader->firewall, group->name, (struct subject){.group = group},
+			    !json_is_false(json_object_get(known_group(reader, id), "stateful")),
+			    chains);
+	return chain_find(reader->firewall, group->name, out ? "out" : "in");
 }
 
-/* Reads the client's "22:22" or the API's two numbers; for ICMP these are type and code. Returns
- * false if they are malformed. */
+/* Reads the client's "22:22" or the API's two numbers; for ICMP these are type and code, and -1 is
+ * none. Returns false if they are malformed. */
 static bool read_port_range(const json_t *rule, json_int_t *low, json_int_t *high)
 {
-	const char *text = rule_text_field(rule, "port_range", "Port Range");
-	int from, to, used = 0;
+	const json_t *least = field(rule, "port_range_min", "port_range_min");
+	const json_t *max = field(rule, "port_range_max", "port_range_max");
+	const json_t *range = field(rule, "port_range", "Port Range");
+	const char *text = json_string_value(range);
+	unsigned int from, to;
+	int used = 0;
 
-	*low = *high = -1;
-	if (!text) {
-		const json_t *least = field(rule, "port_range_min", "port_range_min");
-		const json_t *max = field(rule, "port_range_max", "port_range_max");
-
-		*low = least ? json_integer_value(least) : -1;
-		*high = max ? json_integer_value(max) : -1;
-		return true;
-	}
-	if (sscanf(text, "type=%d:code=%d%n", &from, &to, &used) < 2 &&
-	    sscanf(text, "%d:%d%n", &from, &to, &used) < 2) {
-		to = -1;
-		if (sscanf(text, "type=%d%n", &from, &used) < 1)
-			return false;
-	}
+	*low = least ? json_integer_value(least) : -1;
+	*high = max ? json_integer_value(max) : -1;
+	if (!text)
+		return !range && (!least || (json_is_integer(least) && *low >= 0)) &&
+		       (!max || (least && json_is_integer(max) && *high >= 0));
+	if (sscanf(text, "type=%5u:code=%5u%n", &from, &to, &used) == 2 ||
+	    sscanf(text, "%5u:%5u%n", &from, &to, &used) == 2)
+		*high = to;
+	else if (sscanf(text, "type=%5u%n", &from, &used) < 1)
+		return false;
 	*low = from;
-	*high = to;
-	return true;
+	return !text[used];
+}
+
+/* The client lists the ICMP type 0 as it lists no type. */
+static void take_listed_icmp(struct openstack_reader *reader, struct import_rule *rule, bool v6)
+{
+	struct firewall *firewall = reader->firewall;
+
+	if (!firewall->lenient)
+		rule_range(firewall, rule, MATCH_ICMP + v6, 0, UINT8_MAX, false);
+	remark(firewall, firewall->lenient ? RANK_WIDER : RANK_NARROWER, rule->place,
+	       "allows %s: the client lists any ICMP and the type 0 alike; import the answer of "
+	       "the "
+	       "network API instead",
+	       firewall->lenient ? "any ICMP" : "only the ICMP type 0, so no ping");
 }
 
 static void take_openstack_traffic(struct openstack_reader *reader, struct import_rule *rule,
@@ -128,28 +147,33 @@ static void take_openstack_traffic(struct openstack_reader *reader, struct impor
 	struct firewall *firewall = reader->firewall;
 	unsigned int protocol = (unsigned int)json_integer_value(given);
 	json_int_t low, high;
+	bool known = read_port_range(json, &low, &high);
 
-	if (!given || (text && strcmp(text, "any") == 0))
+	if ((!given || word_listed("any", text)) && known && low < 0)
 		return;
-	if ((text && protocol_number(text, &protocol) < 0) || protocol > UINT8_MAX ||
-	    !read_port_range(json, &low, &high) || low > UINT16_MAX || high > UINT16_MAX) {
+	known &= text ? protocol_number(text, &protocol) == 0
+		      : json_integer_value(given) == (uint8_t)protocol;
+	if (v6 && protocol == 1)
+		protocol = 58;
+	if (protocol == 1 || protocol == 58)
+		known &= low <= UINT8_MAX && high <= UINT8_MAX;
+	else
+		known &= low < 0 || (low <= high && high <= UINT16_MAX &&
+				     protocol_has_ports((uint8_t)protocol));
+	if (!known || !protocol) {
 		rule_unsaid(firewall, rule, "its protocol or ports");
 		return;
 	}
-	if (v6 && protocol == 1)
-		protocol = 58;
 	rule_range(firewall, rule, MATCH_PROTOCOL, protocol, protocol, false);
-	if (low < 0)
-		return;
-	if (protocol == 1 || protocol == 58)
-		rule_range(firewall, rule, v6 ? MATCH_ICMP6 : MATCH_ICMP,
-			   (number)(low & UINT8_MAX) << 8 | (high < 0 ? 0 : high & UINT8_MAX),
-			   (number)(low & UINT8_MAX) << 8 |
-				   (high < 0 ? UINT8_MAX : high & UINT8_MAX),
+	if (low >= 0 && (protocol == 1 || protocol == 58))
+		rule_range(firewall, rule, MATCH_ICMP + (protocol == 58),
+			   (number)(low << 8 | (high < 0 ? 0 : high)),
+			   (number)(low << 8 | (high < 0 ? UINT8_MAX : high)), false);
+	else if (low >= 0)
+		rule_range(firewall, rule, MATCH_DESTINATION_PORT, (number)low, (number)high,
 			   false);
-	else
-		rule_range(firewall, rule, MATCH_DESTINATION_PORT, (number)low,
-			   (number)(high < low ? low : high), false);
+	else if (protocol == 1 && json_object_get(json, "Port Range"))
+		take_listed_icmp(reader, rule, v6);
 }
 
 static void take_remote(struct openstack_reader *reader, struct import_rule *rule,
@@ -165,10 +189,13 @@ static void take_remote(struct openstack_reader *reader, struct import_rule *rul
 		rule_unsaid(firewall, rule, "an address group, whose members are not in the file");
 	if (group)
 		rule_group(firewall, rule, out, security_group(reader, group), false);
-	if (!prefix)
+	if (!group && field(json, "remote_group_id", "Remote Security Group"))
+		rule_unsaid(firewall, rule, "its remote group");
+	if (!field(json, "remote_ip_prefix", "IP Range"))
 		return;
-	if (addresses_parse(prefix, &family, &range) < 0) {
-		rule_unsaid(firewall, rule, import_text(firewall, "the addresses %s", prefix));
+	if (!prefix || addresses_parse(prefix, &family, &range) < 0) {
+		rule_unsaid(firewall, rule,
+			    import_text(firewall, "the addresses %s", prefix ?: "?"));
 		return;
 	}
 	rule_family(firewall, rule, family);
@@ -177,31 +204,41 @@ static void take_remote(struct openstack_reader *reader, struct import_rule *rul
 }
 
 static void read_openstack_rule(struct openstack_reader *reader, const json_t *json,
-				const char *group, bool stateless)
+				const char *group)
 {
+	static const char fields[] =
+		"id direction ethertype description protocol port_range port_range_min "
+		"port_range_max "
+		"remote_ip_prefix normalized_cidr remote_group_id remote_address_group_id "
+		"security_group_id tenant_id project_id created_at updated_at revision_number tags "
+		"standard_attr_id belongs_to_default_sg";
 	const char *id = rule_text_field(json, "id", "ID"),
 		   *direction = rule_text_field(json, "direction", "Direction");
 	const char *family = rule_text_field(json, "ethertype", "Ethertype");
 	const char *comment = rule_text_field(json, "description", "Description");
-	bool out = direction && strcasecmp(direction, "egress") == 0;
-	bool v6 = family && strcasecmp(family, "IPv6") == 0;
-	struct import_rule rule = {.states = STATES, .verdict = VERDICT_ACCEPT};
+	const char *unknown = json_object_get(json, "id") ? unknown_key(json, fields) : NULL;
+	struct firewall *firewall = reader->firewall;
+	const bool out = word_listed("egress", direction), v6 = word_listed("IPv6", family);
+	struct import_rule *rule;
 
 	group = rule_text_field(json, "security_group_id", "Security Group") ?: group;
-	if (!id || !group || !direction) {
-		remark(reader->firewall, id ? id : reader->file,
+	if (!id || !group || !word_listed("ingress egress", direction)) {
+		remark(firewall, RANK_NARROWER, id ? id : reader->file,
 		       "left out: a rule needs its ID, its direction and its security group");
 		return;
 	}
-	rule.place = import_text(reader->firewall, "%s", id);
-	rule.name = import_text(reader->firewall, "%s-%.8s", out ? "egress" : "ingress", id);
-	rule.comment = comment ? import_text(reader->firewall, "%s", comment) : NULL;
-	if (family)
-		rule_family(reader->firewall, &rule, v6 ? FAMILY_V6 : FAMILY_V4);
-	take_remote(reader, &rule, json, out);
-	take_openstack_traffic(reader, &rule, json, v6);
-	*list_push(&reader->firewall->arena, &chain_of(reader, group, out, stateless)->rules) =
-		rule;
+	rule = rule_new(firewall, chain_of(reader, group, out), import_text(firewall, "%s", id),
+			import_text(firewall, "%s-%.8s", direction, id));
+	rule->verdict = VERDICT_ACCEPT;
+	rule->comment = comment ? import_text(firewall, "%s", comment) : NULL;
+	if (word_listed("IPv4 IPv6", family))
+		rule_family(firewall, rule, v6 ? FAMILY_V6 : FAMILY_V4);
+	else if (family || !field(json, "remote_ip_prefix", "IP Range"))
+		unknown = "a rule without its ethertype";
+	if (unknown)
+		rule_unsaid(firewall, rule, unknown);
+	take_remote(reader, rule, json, out);
+	take_openstack_traffic(reader, rule, json, v6);
 }
 
 int read_openstack_json(struct firewall *firewall, const char *file, const json_t *root)
@@ -215,11 +252,10 @@ int read_openstack_json(struct firewall *firewall, const char *file, const json_
 	if (!json_is_array(root) && !rules && !reader.groups)
 		return -EINVAL;
 	json_array_foreach (json_is_array(root) ? root : rules, i, rule)
-		read_openstack_rule(&reader, rule, NULL, false);
+		read_openstack_rule(&reader, rule, NULL);
 	json_array_foreach (reader.groups, i, group)
 		json_array_foreach (json_object_get(group, "security_group_rules"), j, rule)
-			read_openstack_rule(&reader, rule, json_text(group, "id"),
-					    json_is_false(json_object_get(group, "stateful")));
+			read_openstack_rule(&reader, rule, json_text(group, "id"));
 	return 0;
 }
 
@@ -229,7 +265,7 @@ int read_openstack(struct firewall *firewall, const char *file)
 	_cleanup_json_ json_t *root = NULL;
 	size_t nr;
 
-	if (input_read(file, MAX_BYTES, &text, &nr) != EXIT_DONE)
+	if (input_read(file, IMPORT_MAX_BYTES, &text, &nr) != EXIT_DONE)
 		return -EINVAL;
 	root = json_loads(text, 0, NULL);
 	if (root && read_openstack_json(firewall, file, root) == 0)

@@ -1,27 +1,28 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The firewall of Proxmox VE: cluster.fw and a file for each VM, in /etc/pve/firewall;
- * pve-firewall(8). */
-#include <dirent.h>
+/* The firewall of Proxmox VE: cluster.fw and a file for each guest, in /etc/pve/firewall;
+ * pve-firewall(8). Proxmox VE ignores a rule that has an error. */
 #include <errno.h>
+#include <glob.h>
 #include <string.h>
 #include <sys/stat.h>
 
 #include "ctl/cli/output.h"
 #include "file.h"
 #include "firewall.h"
-#include "policy/language/words.h"
+#include "policy/language/build.h"
 #include "util.h"
 
 #define MAX_BYTES (16U << 20)
-#define MAX_WORDS 64
 #define MAX_CARDS 32
 
-/* A line of a section. */
+/* A line of a section. The heading of a section is a line without text. */
 struct line {
 	const char *section; /* "rules", "group web", "ipset partners", in lower case */
 	const char *text;
+	const char *comment;
 	const char *place;
 	unsigned int nr;
+	bool used;
 };
 
 struct file {
@@ -29,119 +30,174 @@ struct file {
 	LIST_OF(struct line) lines;
 };
 
+enum rule_option {
+	CARD,
+	PROTOCOL,
+	PORTS,
+	SOURCE_PORTS,
+	SOURCE,
+	DESTINATION,
+	LOG_LEVEL,
+	ICMP_TYPE,
+	RULE_OPTIONS
+};
+
 struct proxmox_reader {
 	struct firewall *firewall;
 	struct file *cluster;
 	struct file *machine;
-	const struct line *line;
 	const char *card; /* "net0" */
 	struct import_chain *chains[2];
+	/* The current rule: */
+	struct line *line;
+	const char *options[RULE_OPTIONS];
+	const char *unknown; /* a word that is no option */
 	struct import_rule *rule;
 };
 
 /* ---- Files ----------------------------------------------------------------------------------- */
 
-static void read_proxmox_lines(struct firewall *firewall, const char *name, const char *text,
-			       struct file *file)
+static char *trimmed(char *text)
 {
-	const char *section = "";
-	char *rest = arena_strdup(&firewall->arena, text), *line;
+	char *end = text + strlen(text);
 
-	for (unsigned int nr = 1; (line = strsep(&rest, "\n")); nr++) {
-		char *end;
-
-		line += strspn(line, " \t\r");
-		end = line + strcspn(line, "#\r");
-		while (end > line && (end[-1] == ' ' || end[-1] == '\t'))
-			end--;
-		*end = '\0';
-		if (*line == '[' && strchr(line, ']')) {
-			*strchr(line, ']') = '\0';
-			for (char *letter = line; *letter; letter++)
-				*letter = (char)(*letter >= 'A' && *letter <= 'Z' ? *letter | 0x20
-										  : *letter);
-			section = line + 1;
-		} else if (*line) {
-			*list_push(&firewall->arena, &file->lines) = (struct line){
-				section, line, import_text(firewall, "%s:%u", name, nr), nr};
-		}
-	}
+	while (end > text && strchr(" \t\r", end[-1]))
+		*--end = '\0';
+	return text + strspn(text, " \t\r");
 }
 
-/* An option such as "enable: 1"; NULL: it is not there. */
-static const char *option(struct firewall *firewall, const struct file *file, const char *name)
+static struct file *read_proxmox_lines(struct firewall *firewall, const char *name,
+				       const char *machine, const char *text)
 {
-	size_t nr = strlen(name);
+	struct file *file = arena_alloc(&firewall->arena, sizeof(*file));
+	char *rest = arena_strdup(&firewall->arena, text), *comment;
+	const char *section = "";
+
+	file->machine = machine;
+	for (unsigned int nr = 1; (comment = strsep(&rest, "\n")); nr++) {
+		char *line = trimmed(strsep(&comment, "#"));
+
+		if (!*line)
+			continue;
+		if (*line == '[' && strchr(line, ']')) {
+			section = line + 1;
+			for (; *line != ']'; line++)
+				*line = (char)(*line >= 'A' && *line <= 'Z' ? *line | 0x20 : *line);
+			*line = '\0';
+		}
+		comment = comment ? trimmed(comment) : NULL;
+		*list_push(&firewall->arena, &file->lines) =
+			(struct line){section,
+				      line,
+				      comment && *comment ? comment : NULL,
+				      import_text(firewall, "%s:%u", name, nr),
+				      nr,
+				      !*line};
+	}
+	return file;
+}
+
+/* Returns the last value of an option such as "enable: 1", or `initial`. */
+static const char *option(struct file *file, const char *name, const char *initial)
+{
+	const size_t nr = strlen(name);
 
 	for (size_t i = 0; i < file->lines.nr; i++) {
-		const char *text = file->lines.items[i].text;
+		struct line *line = &file->lines.items[i];
 
-		if (strcmp(file->lines.items[i].section, "options") == 0 &&
-		    strncmp(text, name, nr) == 0 && text[nr + strspn(text + nr, " ")] == ':') {
-			text = strchr(text, ':') + 1;
-			text += strspn(text, " \t");
-			return import_text(firewall, "%.*s", (int)strcspn(text, " \t"), text);
+		if (strcmp(line->section, "options") == 0 &&
+		    strncasecmp(line->text, name, nr) == 0 && line->text[nr] == ':') {
+			initial = line->text + nr + 1 + strspn(line->text + nr + 1, " \t");
+			line->used = true;
 		}
 	}
-	return NULL;
+	return initial;
+}
+
+static bool option_is(struct file *file, const char *name, const char *value)
+{
+	return strcasecmp(option(file, name, ""), value) == 0;
 }
 
 /* ---- Addresses ------------------------------------------------------------------------------- */
 
+/* A name is looked up in the guest's file, then in cluster.fw, unless "guest/" or "dc/" chooses
+ * one. Returns the n-th of these files, or NULL if the name rules it out. */
+static struct file *scope_of(struct proxmox_reader *reader, const char *name, size_t n)
+{
+	if (strchr(name, '/') && strncmp(name, n ? "dc/" : "guest/", n ? 3 : 6) != 0)
+		return NULL;
+	return n ? reader->cluster : reader->machine;
+}
+
 static const char *local_name(const char *name)
 {
-	const char *slash = strchr(name, '/');
-
-	return slash && (strncmp(name, "dc/", 3) == 0 || strncmp(name, "guest/", 6) == 0)
-		       ? slash + 1
-		       : name;
+	return strchr(name, '/') ? strchr(name, '/') + 1 : name;
 }
 
 /* "[ALIASES]: office 10.20.0.0/16". Returns the address, or `name` itself. */
 static const char *without_alias(struct proxmox_reader *reader, const char *name)
 {
-	const char *wanted = local_name(name);
-	size_t nr = strlen(wanted);
+	const char *wanted = local_name(name), *found = NULL;
+	const size_t nr = strlen(wanted);
 
-	for (size_t f = 0; f < 2; f++) {
-		const struct file *file = f ? reader->cluster : reader->machine;
+	for (size_t n = 0; n < 2 && !found && nr; n++) {
+		struct file *file = scope_of(reader, name, n);
 
-		for (size_t i = 0; i < file->lines.nr; i++) {
-			const char *text = file->lines.items[i].text;
+		for (size_t i = 0; file && i < file->lines.nr; i++) {
+			struct line *line = &file->lines.items[i];
 
-			if (strcmp(file->lines.items[i].section, "aliases") == 0 &&
-			    strncasecmp(text, wanted, nr) == 0 &&
-			    (text[nr] == ' ' || text[nr] == '\t'))
-				return text + nr + strspn(text + nr, " \t");
+			if (strcmp(line->section, "aliases") == 0 &&
+			    strncasecmp(line->text, wanted, nr) == 0 &&
+			    (line->text[nr] == ' ' || line->text[nr] == '\t')) {
+				found = line->text + nr + strspn(line->text + nr, " \t");
+				line->used = true;
+			}
 		}
 	}
-	return name;
+	return found ? found : name;
 }
 
-/* Looks up "[IPSET partners]" in the VM's file, then in cluster.fw. */
+/* Enters the lines of "[IPSET name]" into the group. Returns false if the file has no such set. */
+static bool enter_set(struct proxmox_reader *reader, struct file *file, const char *name,
+		      struct import_group *group)
+{
+	const char *section = import_text(reader->firewall, "ipset %s", name);
+	struct proxmox_reader scope = *reader;
+	bool found = false;
+
+	scope.machine = file; /* a set of the cluster knows no alias of a guest */
+	for (size_t i = 0; i < file->lines.nr; i++) {
+		struct line *line = &file->lines.items[i];
+		const bool negated = *line->text == '!';
+
+		if (strcasecmp(line->section, section) != 0)
+			continue;
+		found = true;
+		line->used |= group != NULL;
+		if (group && *line->text)
+			group_enter(
+				reader->firewall, group,
+				without_alias(&scope, line->text + negated +
+							      strspn(line->text + negated, " \t")),
+				negated);
+	}
+	return found;
+}
+
 static struct import_group *find_set(struct proxmox_reader *reader, const char *name)
 {
-	const char *section = import_text(reader->firewall, "ipset %s", local_name(name));
+	for (size_t n = 0; n < 2; n++) {
+		struct file *file = scope_of(reader, name, n);
+		const char *key = file ? import_text(reader->firewall, "%s/%s", file->machine,
+						     local_name(name))
+				       : NULL;
+		struct import_group *group = key ? group_find(reader->firewall, key) : NULL;
 
-	for (size_t f = 0; f < 2; f++) {
-		const struct file *file = f ? reader->cluster : reader->machine;
-		const char *full = import_text(reader->firewall, f ? "%s" : "%2$s-%1$s",
-					       local_name(name), file->machine);
-		struct import_group *group = group_find(reader->firewall, full);
-
-		if (group)
-			return group;
-		for (size_t i = 0; i < file->lines.nr; i++) {
-			const struct line *line = &file->lines.items[i];
-			bool negated = *line->text == '!';
-			const char *member =
-				line->text + negated + strspn(line->text + negated, " ");
-
-			if (strcasecmp(line->section, section) != 0)
-				continue;
-			group = group_add(reader->firewall, full);
-			group_enter(reader->firewall, group, without_alias(reader, member),
-				    negated);
+		if (!group && file && enter_set(reader, file, local_name(name), NULL)) {
+			group = group_add(reader->firewall, key, key + !*file->machine);
+			enter_set(reader, file, local_name(name), group);
+			group->changes = !group->entries.nr;
 		}
 		if (group)
 			return group;
@@ -149,27 +205,41 @@ static struct import_group *find_set(struct proxmox_reader *reader, const char *
 	return NULL;
 }
 
+static void ignore_rule(struct proxmox_reader *reader, const char *reason, const char *word)
+{
+	remark(reader->firewall, RANK_NOTE, reader->line->place,
+	       "has no effect: Proxmox VE ignores it, since %s%s", reason, word);
+	rule_never(reader->rule);
+}
+
 static void take_side(struct proxmox_reader *reader, const char *value, bool destination)
 {
-	_cleanup_free_ char *list = must_have(strdup(value));
-	struct ranges *sets = arena_alloc(&reader->firewall->arena, 2 * sizeof(*sets));
+	struct firewall *firewall = reader->firewall;
+	struct ranges *sets = arena_new(&firewall->arena, struct ranges, 2);
 	struct import_group *group = *value == '+' ? find_set(reader, value + 1) : NULL;
-	char *rest = list, *word;
+	char *rest = arena_strdup(&firewall->arena, value), *word;
 
 	if (group) {
-		rule_group(reader->firewall, reader->rule, destination, group, false);
+		rule_group(firewall, reader->rule, destination, group, false);
+		return;
+	}
+	/* A set without a scope may be one of SDN's, which are in no file. */
+	if (strncmp(value, "+dc/", 4) == 0 || strncmp(value, "+guest/", 7) == 0 ||
+	    (without_alias(reader, value) == value && !strpbrk(value, "+.:,"))) {
+		ignore_rule(reader, "there is no ", value);
 		return;
 	}
 	while ((word = strsep(&rest, ",")))
-		if (!addresses_add(&reader->firewall->arena, sets, without_alias(reader, word))) {
-			rule_unsaid(reader->firewall, reader->rule,
-				    import_text(reader->firewall, "the addresses %s", value));
+		if (!addresses_add(&firewall->arena, sets, without_alias(reader, word))) {
+			rule_unsaid(firewall, reader->rule,
+				    import_text(firewall, "the addresses %s", value));
 			return;
 		}
 	ranges_tidy(&sets[0]);
 	ranges_tidy(&sets[1]);
-	rule_addresses(reader->firewall, reader->rule, destination,
-		       (sets[0].nr ? FAMILY_V4 : 0) | (sets[1].nr ? FAMILY_V6 : 0), sets, false);
+	if (sets[0].nr && sets[1].nr)
+		ignore_rule(reader, "it mixes IPv4 and IPv6: ", value);
+	rule_addresses(firewall, reader->rule, destination, sets, false);
 }
 
 /* ---- Rules ----------------------------------------------------------------------------------- */
@@ -180,26 +250,29 @@ static void take_proxmox_traffic(struct proxmox_reader *reader, const char *prot
 	struct import_rule *rule = reader->rule;
 	struct firewall *firewall = reader->firewall;
 	struct number_range type;
-	unsigned int number_of;
+	unsigned int value = 0;
 
-	if (!protocol) {
-		if (ports || sources)
-			rule_unsaid(firewall, rule, "ports without a protocol");
-		return;
-	}
-	if (protocol_number(protocol, &number_of) < 0) {
+	if (protocol && protocol_number(protocol, &value) < 0) {
 		rule_unsaid(firewall, rule, import_text(firewall, "the protocol %s", protocol));
 		return;
 	}
-	rule_range(firewall, rule, MATCH_PROTOCOL, number_of, number_of, false);
-	if (number_of == 1 || number_of == 58) {
-		rule_family(firewall, rule, number_of == 1 ? FAMILY_V4 : FAMILY_V6);
-		if (ports && icmp_parse(ports, number_of == 58, &type) < 0)
+	if (value)
+		rule_range(firewall, rule, MATCH_PROTOCOL, value, value, false);
+	if (protocol_has_types((uint8_t)value) && !sources) {
+		rule_family(firewall, rule, value == 1 ? FAMILY_V4 : FAMILY_V6);
+		if (!ports || strcmp(ports, "any") == 0)
+			return;
+		if (icmp_parse(ports, value == 58, &type) < 0)
 			rule_unsaid(firewall, rule,
 				    import_text(firewall, "the ICMP type %s", ports));
-		else if (ports)
-			rule_range(firewall, rule, number_of == 1 ? MATCH_ICMP : MATCH_ICMP6,
-				   type.low, type.high, false);
+		else
+			rule_range(firewall, rule, MATCH_ICMP + (value == 58), type.low, type.high,
+				   false);
+		return;
+	}
+	if ((ports || sources) && !protocol_has_ports((uint8_t)value) && value != 33 &&
+	    value != 136) {
+		ignore_rule(reader, "its ports lack a protocol that has ports", "");
 		return;
 	}
 	if (ports)
@@ -208,131 +281,135 @@ static void take_proxmox_traffic(struct proxmox_reader *reader, const char *prot
 		rule_ports(firewall, rule, MATCH_SOURCE_PORT, sources, false);
 }
 
-struct words {
-	char *items[MAX_WORDS];
-	size_t nr;
-};
-
-static const char *given_word(const struct words *words, const char *name)
-{
-	for (size_t i = 2; i + 1 < words->nr; i++)
-		if (strncmp(words->items[i], "--", 2) == 0
-			    ? strcmp(words->items[i] + 2, name) == 0
-			    : *words->items[i] == '-' && strcmp(words->items[i] + 1, name) == 0)
-			return words->items[i + 1];
-	return NULL;
-}
-
-static void add_proxmox_rule(struct proxmox_reader *reader, const struct words *words,
-			     const char *action, const char *protocol, const char *ports,
-			     const char *sources)
+/* `item` is one of a macro, such as "udp 67:68 <67:68", or NULL. */
+static void add_proxmox_rule(struct proxmox_reader *reader, bool out, const char *action,
+			     char *item)
 {
 	static const struct word actions[] = {{"ACCEPT", VERDICT_ACCEPT},
 					      {"DROP", VERDICT_DROP},
 					      {"REJECT", VERDICT_REJECT},
 					      {NULL, 0}};
-	bool out = strcasecmp(words->items[0], "OUT") == 0;
-	struct import_rule *rule = list_push(&reader->firewall->arena, &reader->chains[out]->rules);
-	const char *log = given_word(words, "log");
-	const char *group = strchr(reader->line->section, ' ');
+	const char *group = strchr(reader->line->section, ' '), **options = reader->options;
+	struct firewall *firewall = reader->firewall;
+	struct import_rule *rule = rule_new(
+		firewall, reader->chains[out], reader->line->place,
+		import_text(firewall, "%s-%u", group ? group + 1 : reader->machine->machine,
+			    reader->line->nr));
 
-	*rule = (struct import_rule){
-		.states = STATES,
-		.verdict = (enum verdict)word_value(actions, action),
-		.log = log && strcmp(log, "nolog") != 0,
-		.place = reader->line->place,
-		.name = import_text(reader->firewall, "%s-%u",
-				    group ? group + 1 : reader->machine->machine,
-				    reader->line->nr)};
 	reader->rule = rule;
-	if (word_value(actions, action) < 0) {
-		remark(reader->firewall, rule->place, "drops: there is no macro or action %s",
-		       action);
-		rule->verdict = VERDICT_DROP;
+	rule->comment = reader->line->comment;
+	rule->log = options[LOG_LEVEL] && strcmp(options[LOG_LEVEL], "nolog") != 0;
+	if (word_value(actions, action) >= 0)
+		rule->verdict = (enum verdict)word_value(actions, action);
+	else
+		ignore_rule(reader, "there is no action ", action);
+	if (reader->unknown)
+		rule_unsaid(firewall, rule, reader->unknown);
+	for (size_t side = 0; side < 2; side++)
+		if (options[SOURCE + side])
+			take_side(reader, options[SOURCE + side], side);
+	take_proxmox_traffic(reader, options[PROTOCOL], options[ICMP_TYPE] ?: options[PORTS],
+			     options[SOURCE_PORTS]);
+	if (item) {
+		const char *protocol = strsep(&item, " "), *ports = strsep(&item, " ");
+
+		take_proxmox_traffic(reader, protocol, ports, item ? item + 1 : NULL);
 	}
-	if (given_word(words, "source"))
-		take_side(reader, given_word(words, "source"), false);
-	if (given_word(words, "dest"))
-		take_side(reader, given_word(words, "dest"), true);
-	take_proxmox_traffic(reader, protocol, ports, sources);
+	rule_finish(firewall, rule);
 }
 
 /* "SSH(ACCEPT)" */
-static void add_macro(struct proxmox_reader *reader, const struct words *words)
+static void add_macro(struct proxmox_reader *reader, bool out, char *action)
 {
-	char *name = words->items[1], *action = strchr(name, '(');
-	const char *items;
-	char *rest, *item;
+	const char *name = strsep(&action, "("), *items = proxmox_macro(name);
+	char *rest = items ? arena_strdup(&reader->firewall->arena, items) : NULL, *item;
 
-	*action++ = '\0';
 	action[strcspn(action, ")")] = '\0';
-	items = proxmox_macro(name);
 	if (!items) {
-		add_proxmox_rule(reader, words, name, NULL, NULL, NULL);
-		return;
+		reader->unknown = import_text(reader->firewall, "the macro %s", name);
+		add_proxmox_rule(reader, out, action, NULL);
 	}
-	rest = arena_strdup(&reader->firewall->arena, items);
-	while ((item = strsep(&rest, ";"))) {
-		char *protocol = strsep(&item, " "), *ports = strsep(&item, " ");
+	while ((item = strsep(&rest, ";")))
+		add_proxmox_rule(reader, out, action, item);
+}
 
-		add_proxmox_rule(reader, words, action, protocol, ports, item ? item + 1 : NULL);
+static char *next_proxmox_word(char **rest)
+{
+	if (*rest)
+		*rest += strspn(*rest, " \t");
+	return strsep(rest, " \t");
+}
+
+static void read_rule_options(struct proxmox_reader *reader, char *rest)
+{
+	static const char *const names[RULE_OPTIONS] = {
+		"-i -iface --iface", "-p -proto --proto",     "-dport --dport",
+		"-sport --sport",    "-source --source",      "-dest --dest",
+		"-log --log",	     "-icmp-type --icmp-type"};
+	const char *word;
+
+	memset(reader->options, 0, sizeof(reader->options));
+	reader->unknown = NULL;
+	while ((word = next_proxmox_word(&rest))) {
+		size_t i = 0;
+
+		while (i < RULE_OPTIONS && !word_listed(names[i], word))
+			i++;
+		if (i == RULE_OPTIONS || !(reader->options[i] = next_proxmox_word(&rest)))
+			reader->unknown = reader->unknown ? reader->unknown : word;
 	}
 }
 
-static void read_section_rules(struct proxmox_reader *reader, const struct file *file,
+static bool read_section_rules(struct proxmox_reader *reader, struct file *file,
 			       const char *section);
 
-static void read_proxmox_rule(struct proxmox_reader *reader)
+static void read_proxmox_rule(struct proxmox_reader *reader, struct line *line)
 {
-	char *rest = arena_strdup(&reader->firewall->arena, reader->line->text);
-	struct words words = {};
-	const char *card, *type;
-	char *word;
+	struct firewall *firewall = reader->firewall;
+	char *rest = arena_strdup(&firewall->arena, line->text);
+	const char *kind = next_proxmox_word(&rest);
+	char *action = next_proxmox_word(&rest);
 
-	while (words.nr < MAX_WORDS && (word = strsep(&rest, " \t")))
-		if (*word)
-			words.items[words.nr++] = word;
-	if (words.nr < 2 || *words.items[0] == '|') /* it is switched off */
+	reader->line = line;
+	read_rule_options(reader, rest);
+	if (!*kind || *kind == '|' ||
+	    (reader->options[CARD] && strcmp(reader->options[CARD], reader->card) != 0))
 		return;
-	card = given_word(&words, "i") ?: given_word(&words, "iface");
-	type = given_word(&words, "icmp-type") ?: given_word(&words, "dport");
-	if (card && strcmp(card, reader->card) != 0)
-		return;
-	if (strcasecmp(words.items[0], "GROUP") == 0) {
-		const struct line *line = reader->line;
-
-		/* Groups are defined in cluster.fw, and do not nest. */
-		if (strcmp(line->section, "rules") == 0)
-			read_section_rules(
-				reader, reader->cluster,
-				import_text(reader->firewall, "group %s", words.items[1]));
-		reader->line = line;
-	} else if (strcasecmp(words.items[0], "IN") != 0 &&
-		   strcasecmp(words.items[0], "OUT") != 0) {
-		remark(reader->firewall, reader->line->place, "left out: %s is not a rule of a VM",
-		       words.items[0]);
-	} else if (strchr(words.items[1], '(')) {
-		add_macro(reader, &words);
+	line->used = true;
+	/* Groups are defined in cluster.fw, and do not nest. */
+	if (action && strcasecmp(kind, "GROUP") == 0 && strcmp(line->section, "rules") == 0 &&
+	    !reader->unknown) {
+		if (!read_section_rules(reader, reader->cluster,
+					import_text(firewall, "group %s", action)))
+			remark(firewall, RANK_NOTE, line->place,
+			       "has no effect: there is no group %s", action);
+	} else if (!action || (strcasecmp(kind, "IN") != 0 && strcasecmp(kind, "OUT") != 0)) {
+		remark(firewall, RANK_NOTE, line->place,
+		       "has no effect: it is not a rule for a guest");
+	} else if (strchr(action, '(')) {
+		add_macro(reader, strcasecmp(kind, "OUT") == 0, action);
 	} else {
-		add_proxmox_rule(reader, &words, words.items[1],
-				 given_word(&words, "p") ?: given_word(&words, "proto"), type,
-				 given_word(&words, "sport"));
+		add_proxmox_rule(reader, strcasecmp(kind, "OUT") == 0, action, NULL);
 	}
 }
 
-static void read_section_rules(struct proxmox_reader *reader, const struct file *file,
+/* Returns whether the file has the section. */
+static bool read_section_rules(struct proxmox_reader *reader, struct file *file,
 			       const char *section)
 {
-	for (size_t i = 0; i < file->lines.nr; i++) {
-		reader->line = &file->lines.items[i];
-		if (strcasecmp(reader->line->section, section) == 0)
-			read_proxmox_rule(reader);
-	}
+	bool found = false;
+
+	for (size_t i = 0; i < file->lines.nr; i++)
+		if (strcasecmp(file->lines.items[i].section, section) == 0) {
+			read_proxmox_rule(reader, &file->lines.items[i]);
+			found = true;
+		}
+	return found;
 }
 
-/* ---- VMs ------------------------------------------------------------------------------------- */
+/* ---- Guests ---------------------------------------------------------------------------------- */
 
-/* Returns the value of a line such as "name: web1" in the VM's configuration, or NULL. */
+/* Returns the value of a line such as "name: web1" in the guest's configuration, or NULL. */
 static const char *proxmox_setting(struct firewall *firewall, const char *text, const char *name)
 {
 	for (const char *line = text; line && *line != '['; line = strchr(line, '\n')) {
@@ -346,156 +423,271 @@ static const char *proxmox_setting(struct firewall *firewall, const char *text, 
 	return NULL;
 }
 
-static void begin_chain(struct proxmox_reader *reader, const struct subject *subject, bool out,
-			const char *policy)
+/* Returns the value of a part such as "firewall=1" in the line of a card, or "". */
+static const char *card_setting(struct firewall *firewall, const char *net, const char *name)
+{
+	const char *found =
+		strstr(import_text(firewall, ",%s", net), import_text(firewall, ",%s=", name));
+
+	found = found ? strchr(found, '=') + 1 : "";
+	return import_text(firewall, "%.*s", (int)strcspn(found, ",/"), found);
+}
+
+static void drop_by_set(struct proxmox_reader *reader, bool out, struct import_group *set,
+			const char *name)
+{
+	struct import_rule *rule = rule_new(reader->firewall, reader->chains[out], name, name);
+
+	rule->verdict = VERDICT_DROP;
+	rule->counts = true;
+	rule_group(reader->firewall, rule, false, set, out);
+}
+
+/* A card sends only from the addresses of its set ipfilter-netN, and from a container's own. The
+ * set filters even without the option. The profile guards link-local addresses. */
+static void add_ipfilter(struct proxmox_reader *reader, const char *net)
 {
 	struct firewall *firewall = reader->firewall;
-	struct import_chain *chain =
-		chain_add(firewall, subject->name, out ? "OUT" : "IN", FAMILIES);
-	struct import_group *blocked = out ? NULL : find_set(reader, "dc/blacklist");
+	const char *name = import_text(firewall, "ipfilter-%s", reader->card);
+	const char *key = import_text(firewall, "%s-%s", reader->machine->machine, name);
+	struct import_group *set = group_add(firewall, key, key);
 
-	chain->subject = subject;
-	chain->hook = out ? HOOK_OUTPUT : HOOK_INPUT;
-	chain->drops = strcmp(policy, "ACCEPT") != 0;
-	*list_push(&firewall->arena, &chain->rules) =
-		(struct import_rule){.states = STATES & ~STATE_NEW, .verdict = VERDICT_ACCEPT};
-	if (blocked) {
-		struct import_rule *rule = list_push(&firewall->arena, &chain->rules);
+	if (!(enter_set(reader, reader->machine, name, set) |
+	      option_is(reader->machine, "ipfilter", "1")))
+		return;
+	group_enter(firewall, set, "fe80::/64", false);
+	for (size_t v6 = 0; v6 < 2; v6++) {
+		const char *own = card_setting(firewall, net, v6 ? "ip6" : "ip");
 
-		*rule = (struct import_rule){.states = STATES,
-					     .verdict = VERDICT_DROP,
-					     .place = "cluster.fw",
-					     .name = "blacklist"};
-		rule_group(firewall, rule, false, blocked, false);
+		if (strpbrk(own, ".:"))
+			group_enter(firewall, set, own, false);
 	}
-	reader->chains[out] = chain;
+	drop_by_set(reader, true, set, "ipfilter");
 }
 
-static void end_chain(struct proxmox_reader *reader, bool out, const char *policy)
+static void set_card_policy(struct proxmox_reader *reader, bool out)
 {
-	if (strcmp(policy, "REJECT") == 0)
-		*list_push(&reader->firewall->arena, &reader->chains[out]->rules) =
-			(struct import_rule){.states = STATES,
-					     .verdict = VERDICT_REJECT,
-					     .place = "policy",
-					     .name = "rest"};
+	const char *policy =
+		option(reader->machine, out ? "policy_out" : "policy_in", out ? "ACCEPT" : "DROP");
+	struct import_rule *rest = reader->chains[out]->policy;
+
+	rest->verdict = strcasecmp(policy, "ACCEPT") == 0   ? VERDICT_ACCEPT
+			: strcasecmp(policy, "REJECT") == 0 ? VERDICT_REJECT
+							    : VERDICT_DROP;
+	rest->log =
+		strcasecmp(option(reader->machine, out ? "log_level_out" : "log_level_in", "nolog"),
+			   "nolog") != 0 &&
+		rest->verdict != VERDICT_ACCEPT;
 }
 
-/* `name` is the vport's, as the hook for Proxmox VE gives it. */
-static void read_card(struct proxmox_reader *reader, const char *name, unsigned int card)
+/* The vport's name is that of the hook for Proxmox VE. */
+static void read_card(struct proxmox_reader *reader, const char *name, unsigned int card,
+		      const char *net)
 {
 	struct firewall *firewall = reader->firewall;
-	struct subject *subject = arena_alloc(&firewall->arena, sizeof(*subject));
-	const char *policies[2] = {option(firewall, reader->machine, "policy_in") ?: "DROP",
-				   option(firewall, reader->machine, "policy_out") ?: "ACCEPT"};
+	const char *vport = card ? import_text(firewall, "%.59s:%u", name, card) : name;
+	const char *place = import_text(firewall, "%s.conf", reader->machine->machine);
+	const bool filtered = word_listed("1 on yes true", card_setting(firewall, net, "firewall"));
+	struct import_group *blocked = find_set(reader, "dc/blacklist");
 
-	*subject =
-		(struct subject){"vport", card ? import_text(firewall, "%s:%u", name, card) : name};
+	if (chain_find(firewall, vport, "in")) {
+		remark(firewall, RANK_WIDER, place,
+		       "another guest has the vport %s and its rules: rename one", vport);
+		return;
+	}
+	subject_add(firewall, vport, (struct subject){.vport = vport}, true, reader->chains);
 	reader->card = import_text(firewall, "net%u", card);
-	for (size_t i = 0; i < 2; i++)
-		begin_chain(reader, subject, i, policies[i]);
+	if (filtered && blocked)
+		drop_by_set(reader, false, blocked, "blacklist");
+	if (!filtered || !option_is(reader->machine, "enable", "1")) {
+		remark(firewall, RANK_NOTE, place, "%s is open: %s", vport,
+		       filtered ? "the guest's firewall is not enabled"
+				: "its card lacks firewall=1");
+		reader->chains[0]->policy->verdict = reader->chains[1]->policy->verdict =
+			VERDICT_ACCEPT;
+		return;
+	}
+	add_ipfilter(reader, net);
 	read_section_rules(reader, reader->machine, "rules");
-	for (size_t i = 0; i < 2; i++)
-		end_chain(reader, i, policies[i]);
+	for (size_t out = 0; out < 2; out++)
+		set_card_policy(reader, out);
+}
+
+/* Names an option of a guest that a profile would have to express. */
+static bool remark_guest_option(struct firewall *firewall, const struct line *line)
+{
+	static const struct {
+		const char *name, *usual;
+		enum rank rank;
+		const char *text;
+	} options[] = {
+		{"dhcp:", "1", RANK_WIDER, "DHCP passes unless the vport's profile has `dhcp off`"},
+		{"ndp:", "1", RANK_WIDER, "ND passes unless the vport's profile has `arp-nd off`"},
+		{"macfilter:", "1", RANK_NARROWER,
+		 "the vport needs a profile with `guard-mac off`"},
+		{"radv:", "0", RANK_NARROWER, "the vport needs a profile with `guard-ra off`"},
+		{"ips:", "0", RANK_WIDER, "no packets go to an intrusion prevention system"},
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(options); i++)
+		if (strncasecmp(line->text, options[i].name, strlen(options[i].name)) == 0) {
+			if (line->text[strlen(line->text) - 1] != *options[i].usual)
+				remark(firewall, options[i].rank, line->place, "%s: %s", line->text,
+				       options[i].text);
+			return true;
+		}
+	return false;
+}
+
+/* Names the lines that no card has used. `active` says whether a card has the file's rules. */
+static void account_lines(struct firewall *firewall, const struct file *file, bool active)
+{
+	for (size_t i = 0; i < file->lines.nr; i++) {
+		const struct line *line = &file->lines.items[i];
+		const bool options = strcmp(line->section, "options") == 0,
+			   rules = strcmp(line->section, "rules") == 0;
+		const bool forwards =
+			strncasecmp(line->text, options ? "policy_forward" : "FORWARD",
+				    options ? 14 : 7) == 0;
+
+		if (line->used ||
+		    (options && active && *file->machine && remark_guest_option(firewall, line)))
+			continue;
+		if (active && forwards && !strstr(line->text, "ACCEPT"))
+			remark(firewall, RANK_WIDER, line->place,
+			       "left out: it drops packets that a node or a VNet forwards");
+		else if (active && !*file->machine && (rules || options) && *line->text != '|')
+			remark(firewall, RANK_NOTE, line->place,
+			       "left out: it filters the hosts themselves, not their VMs");
+		else if (active && !rules && !word_listed("aliases", line->section) &&
+			 strncmp(line->section, "ipset ", 6) != 0 &&
+			 strncmp(line->section, "group ", 6) != 0)
+			remark(firewall, RANK_APPROXIMATE, line->place,
+			       "left out: this line is not known: %.80s", line->text);
+		else
+			remark(firewall, RANK_UNUSED, line->place,
+			       *line->text == '|' ? "it is switched off"
+						  : "no filtered card uses it");
+	}
+}
+
+static void read_guest(struct firewall *firewall, struct file *cluster, const char *machine,
+		       const char *configuration, const char *id)
+{
+	struct proxmox_reader reader = {.firewall = firewall, .cluster = cluster};
+	const char *given = proxmox_setting(firewall, configuration, "name")
+				    ?: proxmox_setting(firewall, configuration, "hostname");
+	const char *name = vport_name_of(firewall, given && *given ? given : id);
+
+	reader.machine =
+		read_proxmox_lines(firewall, import_text(firewall, "%s.fw", id), id, machine);
+	if (!configuration)
+		remark(firewall, RANK_NOTE, import_text(firewall, "%s.conf", id),
+		       "is not there: the rules of net0 are for the vport %s", name);
+	for (unsigned int card = 0; card < MAX_CARDS; card++) {
+		const char *net = proxmox_setting(firewall, configuration,
+						  import_text(firewall, "net%u", card));
+
+		if (net || (!configuration && !card))
+			read_card(&reader, name, card, net ? net : "firewall=1");
+	}
+	account_lines(firewall, reader.machine, option_is(reader.machine, "enable", "1"));
+}
+
+static void finish_cluster(struct firewall *firewall, struct file *cluster)
+{
+	if (!(strtoul(option(cluster, "enable", "0"), NULL, 10) > 0))
+		remark(firewall, RANK_NARROWER, "cluster.fw",
+		       "lacks `enable: 1`, so Proxmox VE passes everything; the policy has the "
+		       "rules");
+	account_lines(firewall, cluster, true);
 }
 
 void read_proxmox_machine(struct firewall *firewall, const char *cluster, const char *machine,
 			  const char *configuration, const char *id)
 {
-	struct file files[2] = {{.machine = ""}, {.machine = id}};
-	struct proxmox_reader reader = {
-		.firewall = firewall, .cluster = &files[0], .machine = &files[1]};
-	const char *place = import_text(firewall, "%s.fw", id), *name, *enabled;
+	struct file *file = read_proxmox_lines(firewall, "cluster.fw", "", cluster);
 
-	read_proxmox_lines(firewall, "cluster.fw", cluster, &files[0]);
-	read_proxmox_lines(firewall, place, machine, &files[1]);
-	enabled = option(firewall, &files[1], "enable");
-	if (!enabled || strcmp(enabled, "1") != 0) {
-		remark(firewall, place,
-		       "left out: it is not enabled, and the policy drops packets that match no "
-		       "rule");
-		return;
-	}
-	name = proxmox_setting(firewall, configuration, "name");
-	name = name ?: proxmox_setting(firewall, configuration, "hostname");
-	name = name ?: id;
-	for (unsigned int card = 0; card < MAX_CARDS; card++) {
-		const char *net = proxmox_setting(firewall, configuration,
-						  import_text(firewall, "net%u", card));
-
-		if (net && !strstr(net, "firewall=1"))
-			remark(firewall, import_text(firewall, "%s.conf", id),
-			       "net%u is not filtered: the policy drops packets that match no rule",
-			       card);
-		else if (net || (!configuration && !card))
-			read_card(&reader, name, card);
-	}
+	read_guest(firewall, file, machine, configuration, id);
+	finish_cluster(firewall, file);
 }
 
-static int is_machine(const struct dirent *entry)
+/* Reads a file into *text, or "" if there is none. Returns 0, or -EINVAL after a complaint. */
+static int read_proxmox_text(struct firewall *firewall, const char *path, const char **text)
 {
-	size_t digits = strspn(entry->d_name, "0123456789");
-
-	return digits && strcmp(entry->d_name + digits, ".fw") == 0;
-}
-
-/* Returns NULL if the file cannot be read. */
-static const char *read_proxmox_text(struct firewall *firewall, const char *path)
-{
-	_cleanup_free_ char *text = NULL;
+	_cleanup_free_ char *data = NULL;
 	size_t nr;
+	const int r = file_read(path, MAX_BYTES, &data, &nr);
 
-	if (file_read(path, MAX_BYTES, &text, &nr) < 0)
-		return NULL;
-	return arena_strdup(&firewall->arena, text);
+	*text = arena_strdup(&firewall->arena, r < 0 ? "" : data);
+	if (r < 0 && r != -ENOENT)
+		complain("%s: %s", path, strerror(-r));
+	return r < 0 && r != -ENOENT ? -EINVAL : 0;
 }
 
-static void remark_hosts(struct firewall *firewall, const char *cluster)
+/* Takes a guest's configuration or rules, or the rules of a node or a VNet. *seen has the guests
+ * that were read. */
+static int read_proxmox_path(struct firewall *firewall, const char *folder, struct file *cluster,
+			     const char *path, struct hash_table *seen)
 {
-	struct file file = {};
+	const char *file = strrchr(path, '/') + 1, *text, *rules;
+	const char *id = import_text(firewall, "%.*s", (int)strspn(file, "0123456789"), file);
+	const char *suffix = file + strlen(id);
 
-	read_proxmox_lines(firewall, "cluster.fw", cluster, &file);
-	for (size_t i = 0; i < file.lines.nr; i++)
-		if (strcmp(file.lines.items[i].section, "rules") == 0)
-			remark(firewall, file.lines.items[i].place,
-			       "left out: it filters the hosts themselves, not their VMs");
+	if (read_proxmox_text(firewall, path, &text) < 0)
+		return -EINVAL;
+	if (strcmp(file, "host.fw") == 0 || strstr(path, "/sdn/firewall/")) {
+		account_lines(firewall, read_proxmox_lines(firewall, path, "", text), true);
+		return 0;
+	}
+	if (!*id || !word_listed(".conf .fw", suffix) || table_find_name(seen, id))
+		return 0;
+	table_add_name(&firewall->arena, seen, id, firewall);
+	if (read_proxmox_text(firewall, import_text(firewall, "%s/%s.fw", folder, id), &rules) < 0)
+		return -EINVAL;
+	read_guest(firewall, cluster, rules, suffix[1] == 'c' ? text : NULL, id);
+	return 0;
 }
 
-/* /etc/pve, or its folder firewall. */
+/* /etc/pve, or its folder firewall. The folders qemu-server and lxc are the local node's. */
 int read_proxmox(struct firewall *firewall, const char *folder)
 {
-	const char *inner = import_text(firewall, "%s/firewall", folder), *cluster;
-	struct dirent **entries = NULL;
+	static const char *const patterns[] = {"../nodes/*/qemu-server/*.conf",
+					       "../nodes/*/lxc/*.conf",
+					       "../qemu-server/*.conf",
+					       "../lxc/*.conf",
+					       "*.fw",
+					       "../nodes/*/host.fw",
+					       "../sdn/firewall/*.fw"};
+	const char *inner = import_text(firewall, "%s/firewall", folder), *text;
+	char *quoted, *end;
+	struct hash_table seen = {};
 	struct stat stat_of;
-	int nr;
+	struct file *cluster;
+	int r = 0;
 
 	if (stat(inner, &stat_of) == 0)
 		folder = inner;
-	nr = scandir(folder, &entries, is_machine, versionsort);
-	if (nr < 0) {
+	if (stat(import_text(firewall, "%s/.", folder), &stat_of) < 0) {
 		complain("%s: %s; name the folder /etc/pve, or a copy of it", folder,
 			 strerror(errno));
 		return -EINVAL;
 	}
-	cluster = read_proxmox_text(firewall, import_text(firewall, "%s/cluster.fw", folder)) ?: "";
-	remark_hosts(firewall, cluster);
-	for (int i = 0; i < nr; i++) {
-		const char *file = entries[i]->d_name;
-		const char *id = import_text(firewall, "%.*s", (int)strcspn(file, "."), file);
-		const char *machine =
-			read_proxmox_text(firewall, import_text(firewall, "%s/%s", folder, file));
-		const char *configuration =
-			read_proxmox_text(
-				firewall,
-				import_text(firewall, "%s/../qemu-server/%s.conf", folder, id))
-				?: read_proxmox_text(
-					   firewall,
-					   import_text(firewall, "%s/../lxc/%s.conf", folder, id));
+	if (read_proxmox_text(firewall, import_text(firewall, "%s/cluster.fw", folder), &text) < 0)
+		return -EINVAL;
+	cluster = read_proxmox_lines(firewall, "cluster.fw", "", text);
+	quoted = end = arena_alloc(&firewall->arena, 2 * strlen(folder) + 1);
+	for (const char *letter = folder; *letter; *end++ = *letter++)
+		if (strchr("*?[\\", *letter))
+			*end++ = '\\';
+	for (size_t i = 0; i < ARRAY_SIZE(patterns) && r == 0; i++) {
+		glob_t found = {};
 
-		if (machine)
-			read_proxmox_machine(firewall, cluster, machine, configuration, id);
-		free(entries[i]);
+		glob(import_text(firewall, "%s/%s", quoted, patterns[i]), 0, NULL, &found);
+		for (size_t j = 0; j < found.gl_pathc && r == 0; j++)
+			r = read_proxmox_path(firewall, folder, cluster, found.gl_pathv[j], &seen);
+		globfree(&found);
 	}
-	free(entries);
-	return 0;
+	finish_cluster(firewall, cluster);
+	return r;
 }

@@ -34,11 +34,64 @@ void ranges_tidy(struct ranges *set)
 	set->nr = nr;
 }
 
+const struct ranges *ranges_of(struct arena *arena, number low, number high)
+{
+	struct ranges *set = arena_alloc(arena, sizeof(*set));
+
+	ranges_add(arena, set, low, high);
+	return set;
+}
+
+/* Returns the first range that does not end below `value`, or NULL. */
+static const struct number_range *range_from(const struct ranges *set, number value)
+{
+	size_t low = 0, high = set->nr;
+
+	while (low < high) {
+		size_t middle = low + (high - low) / 2;
+
+		if (set->items[middle].high < value)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return low < set->nr ? &set->items[low] : NULL;
+}
+
+bool ranges_meet(const struct ranges *a, const struct ranges *b)
+{
+	if (a->nr > b->nr)
+		return ranges_meet(b, a);
+	for (size_t i = 0; i < a->nr && a->complement != b; i++) {
+		const struct number_range *next = range_from(b, a->items[i].low);
+
+		if (next && next->low <= a->items[i].high)
+			return true;
+	}
+	return false;
+}
+
+bool ranges_within(const struct ranges *inner, const struct ranges *outer)
+{
+	for (size_t i = 0; i < inner->nr && inner != outer; i++) {
+		const struct number_range *next = range_from(outer, inner->items[i].low);
+
+		if (!next || next->low > inner->items[i].low || next->high < inner->items[i].high)
+			return false;
+	}
+	return true;
+}
+
 const struct ranges *ranges_both(struct arena *arena, const struct ranges *a,
 				 const struct ranges *b)
 {
-	struct ranges *both = arena_alloc(arena, sizeof(*both));
+	struct ranges *both;
 
+	if (ranges_within(b, a))
+		return b;
+	if (ranges_within(a, b))
+		return a;
+	both = arena_alloc(arena, sizeof(*both));
 	for (size_t i = 0, j = 0; i < a->nr && j < b->nr;) {
 		const struct number_range *x = &a->items[i], *y = &b->items[j];
 		number low = x->low > y->low ? x->low : y->low;
@@ -56,9 +109,12 @@ const struct ranges *ranges_both(struct arena *arena, const struct ranges *a,
 
 const struct ranges *ranges_others(struct arena *arena, const struct ranges *set, number highest)
 {
-	struct ranges *others = arena_alloc(arena, sizeof(*others));
+	struct ranges *others;
 	number next = 0;
 
+	if (set->complement)
+		return set->complement;
+	others = arena_alloc(arena, sizeof(*others));
 	for (size_t i = 0; i < set->nr; i++) {
 		if (set->items[i].low > next)
 			ranges_add(arena, others, next, set->items[i].low - 1);
@@ -74,7 +130,7 @@ bool ranges_equal(const struct ranges *a, const struct ranges *b)
 {
 	if (a->nr != b->nr)
 		return false;
-	for (size_t i = 0; i < a->nr; i++)
+	for (size_t i = 0; i < a->nr && a != b; i++)
 		if (a->items[i].low != b->items[i].low || a->items[i].high != b->items[i].high)
 			return false;
 	return true;
@@ -82,10 +138,9 @@ bool ranges_equal(const struct ranges *a, const struct ranges *b)
 
 bool ranges_have(const struct ranges *set, number value)
 {
-	for (size_t i = 0; i < set->nr; i++)
-		if (value >= set->items[i].low && value <= set->items[i].high)
-			return true;
-	return false;
+	const struct number_range *next = range_from(set, value);
+
+	return next && next->low <= value;
 }
 
 void ranges_prefixes(const struct ranges *set, unsigned int bits,
@@ -109,19 +164,4 @@ void ranges_prefixes(const struct ranges *set, unsigned int bits,
 			low = last + 1;
 		} while (last < high);
 	}
-}
-
-static void count_prefix(void *data, number first, unsigned int bits)
-{
-	(void)first;
-	(void)bits;
-	++*(size_t *)data;
-}
-
-size_t ranges_nr_prefixes(const struct ranges *set, unsigned int bits)
-{
-	size_t nr = 0;
-
-	ranges_prefixes(set, bits, count_prefix, &nr);
-	return nr;
 }

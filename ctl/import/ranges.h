@@ -25,23 +25,29 @@ struct ranges {
 	struct number_range *items;
 	size_t nr;
 	size_t capacity;
+	/* Only in a set that a file has named, and in that set's complement: */
+	struct import_group *group;
+	const struct ranges *complement;
 };
 
 /* Adds a range. Call ranges_tidy() before any other use of the set. */
 void ranges_add(struct arena *arena, struct ranges *set, number low, number high);
 void ranges_tidy(struct ranges *set);
+const struct ranges *ranges_of(struct arena *arena, number low, number high);
 
+/* Returns the intersection. That is `a` or `b` itself if one lies within the other. */
 const struct ranges *ranges_both(struct arena *arena, const struct ranges *a,
 				 const struct ranges *b);
 /* All numbers up to `highest` that are not in the set. */
 const struct ranges *ranges_others(struct arena *arena, const struct ranges *set, number highest);
 bool ranges_equal(const struct ranges *a, const struct ranges *b);
+bool ranges_meet(const struct ranges *a, const struct ranges *b);
+bool ranges_within(const struct ranges *inner, const struct ranges *outer);
 bool ranges_have(const struct ranges *set, number value);
 
 /* Calls `each` for the fewest prefixes that make up the set; `bits` is the length of an address and
  * of a prefix. */
 void ranges_prefixes(const struct ranges *set, unsigned int bits,
 		     void (*each)(void *data, number first, unsigned int bits), void *data);
-size_t ranges_nr_prefixes(const struct ranges *set, unsigned int bits);
 
 #endif

@@ -9,8 +9,6 @@
 #include "firewall.h"
 #include "util.h"
 
-#define MAX_BYTES (64U << 20)
-
 /* The chains that ufw-init makes before it reads the files. %1$s is "" or "6". %2$s is a hook's
  * name, and %3$s that name in lower case. %4$s is ufw's policy, and %5$s that of iptables. %6$s
  * comments the line out unless the policy is to reject. */
@@ -46,7 +44,7 @@ static const struct {
 	{"FORWARD", "forward", "DEFAULT_FORWARD_POLICY=", "DROP"},
 };
 
-/* Returns the value of a shell variable in `text`, or `initial`. */
+/* Returns the last value of a shell variable in `text`, or `initial`. */
 static const char *ufw_setting(struct firewall *firewall, const char *text, const char *name,
 			       const char *initial)
 {
@@ -55,7 +53,8 @@ static const char *ufw_setting(struct firewall *firewall, const char *text, cons
 		if (strncmp(line, name, strlen(name)) == 0) {
 			line += strlen(name);
 			line += strspn(line, "\"'");
-			return import_text(firewall, "%.*s", (int)strcspn(line, "\"' \t\n"), line);
+			initial =
+				import_text(firewall, "%.*s", (int)strcspn(line, "\"' \t\n"), line);
 		}
 	}
 	return initial;
@@ -65,7 +64,7 @@ static void read_ufw_part(struct firewall *firewall, const char *name, uint8_t f
 			  const char *text)
 {
 	read_iptables_text(firewall, name, family,
-			   arena_printf(&firewall->arena, "*filter\n%s", text));
+			   import_text(firewall, "*filter\n%s\nCOMMIT\n", text), true);
 }
 
 static int read_ufw_file(struct firewall *firewall, const char *folder, const char *name,
@@ -75,13 +74,13 @@ static int read_ufw_file(struct firewall *firewall, const char *folder, const ch
 				       family == FAMILY_V6 ? "6" : "");
 	_cleanup_free_ char *text = NULL;
 	size_t nr;
-	int r = file_read(path, MAX_BYTES, &text, &nr);
+	int r = file_read(path, IMPORT_MAX_BYTES, &text, &nr);
 
 	if (r < 0) {
 		complain("%s: %s", path, strerror(-r));
 		return -EINVAL;
 	}
-	read_iptables_text(firewall, path, family, text);
+	read_iptables_text(firewall, path, family, arena_strdup(&firewall->arena, text), true);
 	return 0;
 }
 
@@ -114,10 +113,23 @@ int read_ufw(struct firewall *firewall, const char *folder)
 {
 	const char *path = import_text(firewall, "%s/../default/ufw", folder);
 	_cleanup_free_ char *settings = NULL;
+	_cleanup_free_ char *switches = NULL;
 	size_t nr;
 
-	if (file_read(path, MAX_BYTES, &settings, &nr) < 0)
-		remark(firewall, path, "is not there: ufw's defaults are assumed");
+	if (file_read(path, IMPORT_MAX_BYTES, &settings, &nr) < 0)
+		remark(firewall, RANK_APPROXIMATE, path,
+		       "is not there: ufw's defaults are assumed");
+	path = import_text(firewall, "%s/ufw.conf", folder);
+	if (file_read(path, IMPORT_MAX_BYTES, &switches, &nr) == 0 &&
+	    strcasecmp(ufw_setting(firewall, switches, "ENABLED=", "no"), "yes") != 0)
+		remark(firewall, RANK_NARROWER, path,
+		       "ufw is not enabled and passes everything, but the policy has its rules");
+	for (size_t i = 0; i < 2; i++) {
+		path = import_text(firewall, "%s/%s.init", folder, i ? "after" : "before");
+		if (access(path, X_OK) == 0)
+			remark(firewall, RANK_WIDER, path,
+			       "left out, though it may drop: import the output of iptables-save");
+	}
 	if (read_family(firewall, folder, settings, FAMILY_V4) < 0)
 		return -EINVAL;
 	if (strcasecmp(ufw_setting(firewall, settings, "IPV6=", "yes"), "yes") != 0)

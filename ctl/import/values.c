@@ -19,6 +19,17 @@ static number address_number(const struct dfw_addr *address, bool v4)
 	return value;
 }
 
+struct dfw_addr address_of_number(number value, bool v6)
+{
+	struct dfw_addr address = {};
+
+	if (!v6)
+		memset(&address.bytes[10], UINT8_MAX, 2);
+	for (size_t i = 0; i < (v6 ? sizeof(address.bytes) : 4); i++)
+		address.bytes[15 - i] = (uint8_t)(value >> (8 * i));
+	return address;
+}
+
 static int prefix_range(const char *text, uint8_t *family, struct number_range *range)
 {
 	struct dfw_addr address;
@@ -29,7 +40,7 @@ static int prefix_range(const char *text, uint8_t *family, struct number_range *
 	/* Other firewalls ignore host bits: 192.168.1.10/24 is 192.168.1.0/24. */
 	if (r < 0 && r != -EDOM)
 		return r;
-	*family = addr_is_v4(&address) ? FAMILY_V4 : FAMILY_V6;
+	*family = strchr(text, ':') ? FAMILY_V6 : FAMILY_V4;
 	/* A single shift by 128 bits would be undefined. */
 	free = bits == DFW_ADDR_BITS ? 0 : (((number)1 << (DFW_ADDR_BITS - 1 - bits)) - 1) << 1 | 1;
 	range->low = address_number(&address, *family == FAMILY_V4);
@@ -42,14 +53,21 @@ static const char *without_netmask(const char *text, char *plain, size_t capacit
 {
 	const char *slash = strchr(text, '/');
 	struct dfw_addr mask;
-	uint32_t bits;
+	number hosts;
+	int bits;
 
-	if (!slash || !strpbrk(slash, ".:") || addr_parse(slash + 1, &mask) < 0)
+	if (!slash || !strpbrk(slash, ".:") || addr_parse(slash + 1, &mask) < 0 ||
+	    addr_is_v4(&mask) != (strchr(text, ':') == NULL))
 		return text;
-	bits = (uint32_t)address_number(&mask, true);
-	if (!addr_is_v4(&mask) || (~bits & (~bits + 1)))
+	bits = addr_is_v4(&mask) ? 32 : 128;
+	hosts = ~address_number(&mask, bits == 32) & (bits == 32 ? UINT32_MAX : ~(number)0);
+	if (hosts & (hosts + 1))
 		return text;
-	snprintf(plain, capacity, "%.*s/%d", (int)(slash - text), text, __builtin_popcount(bits));
+	for (; hosts; hosts >>= 1)
+		bits--;
+	if ((size_t)snprintf(plain, capacity, "%.*s/%d", (int)(slash - text), text, bits) >=
+	    capacity)
+		return text;
 	return plain;
 }
 
@@ -83,16 +101,26 @@ uint8_t addresses_add(struct arena *arena, struct ranges sets[2], const char *te
 	return family;
 }
 
+int plain_number(const char *text, uint64_t highest, uint64_t *value)
+{
+	return text[0] == '0' && text[1] ? -EINVAL : number_parse(text, highest, value);
+}
+
 int protocol_number(const char *text, unsigned int *protocol)
 {
-	static const struct word others[] = {
-		{"icmpv6", 58}, {"ipencap", 4}, {"ipv4", 4}, {NULL, 0}};
-	int value = word_value(protocol_words, text);
+	static const struct word others[] = {{"icmpv6", 58}, {"ipv6-icmp", 58}, {"ipencap", 4},
+					     {"ipv4", 4},    {"mh", 135},	{"ipv6-mh", 135},
+					     {NULL, 0}};
+	const struct protoent *known = getprotobyname(text);
+	/* /etc/protocols comes first, as for the other firewalls: its "ipip" is not dfw's. */
+	int value = known && known->p_proto <= UINT8_MAX ? known->p_proto : -1;
 	uint64_t digits;
 
 	if (value < 0)
+		value = word_value(protocol_words, text);
+	if (value < 0)
 		value = word_value(others, text);
-	if (value < 0 && number_parse(text, UINT8_MAX, &digits) == 0)
+	if (value < 0 && plain_number(text, UINT8_MAX, &digits) == 0)
 		value = (int)digits;
 	*protocol = (unsigned int)value;
 	return value < 0 ? -EINVAL : 0;
@@ -103,7 +131,7 @@ int port_number(const char *text, unsigned int *port)
 	const struct servent *service;
 	uint64_t digits;
 
-	if (number_parse(text, UINT16_MAX, &digits) == 0) {
+	if (plain_number(text, UINT16_MAX, &digits) == 0) {
 		*port = (unsigned int)digits;
 		return 0;
 	}
@@ -158,11 +186,22 @@ static const struct word icmp6_names[] = {
 };
 /* Codes that have names of their own, as type * 256 + code. */
 static const struct word icmp_codes[] = {
-	{"network-unreachable", 0x300},	     {"host-unreachable", 0x301},
-	{"protocol-unreachable", 0x302},     {"port-unreachable", 0x303},
-	{"fragmentation-needed", 0x304},     {"source-route-failed", 0x305},
-	{"network-prohibited", 0x309},	     {"host-prohibited", 0x30a},
-	{"communication-prohibited", 0x30d}, {NULL, 0},
+	{"network-unreachable", 0x300},
+	{"host-unreachable", 0x301},
+	{"protocol-unreachable", 0x302},
+	{"port-unreachable", 0x303},
+	{"fragmentation-needed", 0x304},
+	{"source-route-failed", 0x305},
+	{"network-prohibited", 0x309},
+	{"host-prohibited", 0x30a},
+	{"communication-prohibited", 0x30d},
+	{"network-unknown", 0x306},
+	{"host-unknown", 0x307},
+	{"network-redirect", 0x500},
+	{"host-redirect", 0x501},
+	{"ttl-zero-during-transit", 0xb00},
+	{"ttl-zero-during-reassembly", 0xb01},
+	{NULL, 0},
 };
 static const struct word icmp6_codes[] = {
 	{"no-route", 0x100},
@@ -189,9 +228,9 @@ int icmp_parse(const char *text, bool v6, struct number_range *range)
 	value = word_value(v6 ? icmp6_names : icmp_names, type);
 	if (value < 0)
 		value = word_value(v6 ? icmp6_words : icmp_words, type);
-	if (value < 0 && number_parse(type, UINT8_MAX, &digits) == 0)
+	if (value < 0 && plain_number(type, UINT8_MAX, &digits) == 0)
 		value = (int)digits;
-	if (value < 0 || (slash && number_parse(slash + 1, UINT8_MAX, &code) < 0))
+	if (value < 0 || (slash && plain_number(slash + 1, UINT8_MAX, &code) < 0))
 		return -EINVAL;
 	range->low = (number)value << 8 | code;
 	range->high = slash ? range->low : range->low | UINT8_MAX;

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
  * Fuzzes the importers. Each import must give a valid policy. The first letter selects the format:
- * 'i' iptables-save, 'n' nft's JSON, 'o' OpenStack's, 'p' cluster.fw and, after a line "---", the
- * file of a VM. The firewall is inside a VM; with a capital letter it is between VMs.
+ * 'i' iptables-save, 'n' nft's JSON, 'o' OpenStack's, 'x' NSX's, 'p' cluster.fw and, after a line
+ * "---", the file of a VM. The firewall is inside a VM; with a capital letter it is between VMs.
  */
 #include <ctype.h>
 #include <stdint.h>
@@ -24,16 +24,20 @@ static void read_machine(struct firewall *firewall, char *text)
 
 static void read_any(struct firewall *firewall, char kind, char *text)
 {
-	_cleanup_json_ json_t *root = kind == 'n' || kind == 'o' ? json_loads(text, 0, NULL) : NULL;
+	_cleanup_json_ json_t *root = strchr("nox", kind) ? json_loads(text, 0, NULL) : NULL;
 
-	if (kind == 'i')
-		read_iptables_text(firewall, "f", 0, text);
-	else if (kind == 'p')
+	if (kind == 'i') {
+		read_ipset_text(firewall, "f", text);
+		read_iptables_text(firewall, "f", 0, text, false);
+	} else if (kind == 'p') {
 		read_machine(firewall, text);
-	else if (root && kind == 'n')
+	} else if (root && kind == 'n') {
 		read_nft_json(firewall, "f", root, false);
-	else if (root)
+	} else if (root && kind == 'x') {
+		read_nsx_json(firewall, "f", root);
+	} else if (root) {
 		read_openstack_json(firewall, "f", root);
+	}
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes);
@@ -45,7 +49,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
 	_cleanup_free_ char *error = NULL;
 	_cleanup_free_ char *policy = NULL;
 
-	if (bytes < 2 || !data[0] || !strchr("inopINOP", data[0]))
+	if (bytes < 2 || !data[0] || !strchr("inopxINOP", data[0]))
 		return -1;
 	firewall.vport = islower(data[0]) ? "*" : NULL;
 	text = strndup((const char *)data + 1, bytes - 1);

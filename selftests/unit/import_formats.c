@@ -43,10 +43,10 @@ static bool remarks(const char *place, const char *text)
 
 static void read_v4(const char *rules)
 {
-	_cleanup_free_ char *text = strdup(rules);
-
 	begin("*");
-	read_iptables_text(&firewall, "v4", FAMILY_V4, text);
+	read_ipset_text(&firewall, "v4", rules);
+	read_iptables_text(&firewall, "v4", FAMILY_V4, import_text(&firewall, "%sCOMMIT\n", rules),
+			   false);
 }
 
 static void test_host_bits(void)
@@ -85,7 +85,7 @@ static void test_limits(void)
 	{
 		read_v4(CLOSED FOLLOWS "-A INPUT -p tcp --dport 22 -m limit --limit 10/min "
 				       "--limit-burst 7 -j ACCEPT\n");
-		CHECK(gives("service tcp 22 limit 10/minute burst 7"));
+		CHECK(gives("service ssh limit 10/minute burst 7"));
 	}
 	TEST("a rule that drops above a limit limits the later rules")
 	{
@@ -93,7 +93,7 @@ static void test_limits(void)
 			"-A INPUT -p tcp --dport 22 -m hashlimit --hashlimit-above 5/sec "
 			"--hashlimit-mode srcip --hashlimit-name x -j DROP\n"
 			"-A INPUT -p tcp -m multiport --dports 22,80 -j ACCEPT\n");
-		CHECK(gives("service tcp 22 limit 5/second burst 5 per source"));
+		CHECK(gives("service ssh limit 5/second burst 5 per source"));
 	}
 	TEST("ufw's limit lets no more through than it did")
 	{
@@ -101,7 +101,7 @@ static void test_limits(void)
 			       "-A INPUT -p tcp --dport 22 -m recent --update --seconds 30 "
 			       "--hitcount 6 -j stop\n"
 			       "-A INPUT -p tcp --dport 22 -j ACCEPT\n-A stop -j REJECT\n");
-		CHECK(gives("service tcp 22 limit 6/minute burst 2 per source"));
+		CHECK(gives("service ssh limit 6/minute burst 2 per source"));
 	}
 	TEST("a chain that returns within a limit limits its callers' allow rules")
 	{
@@ -109,7 +109,7 @@ static void test_limits(void)
 			       "-A INPUT -p tcp --dport 80 -j ACCEPT\n"
 			       "-A flood -m limit --limit 50/sec --limit-burst 100 -j RETURN\n"
 			       "-A flood -j DROP\n");
-		CHECK(gives("service tcp 80 limit 50/second burst 100"));
+		CHECK(gives("service http limit 50/second burst 100"));
 	}
 }
 
@@ -118,7 +118,7 @@ static void test_states(void)
 	TEST("a firewall that follows no connections becomes stateless rules")
 	{
 		read_v4(CLOSED "-A INPUT -p tcp --dport 22 -j ACCEPT\n");
-		CHECK(gives("service tcp 22 stateless"));
+		CHECK(gives("service ssh stateless"));
 	}
 	TEST("a connection whose answers would be dropped does not begin")
 	{
@@ -138,7 +138,7 @@ static void test_unsaid(void)
 				       "-A INPUT -m ttl --ttl-gt 9 -p tcp --dport 25 -j DROP\n"
 				       "-A INPUT -p tcp -j ACCEPT\n");
 		policy = write_policy(&firewall, &error);
-		CHECK(policy && !strstr(policy, "udp 53") && strstr(policy, "service tcp 25"));
+		CHECK(policy && !strstr(policy, "53") && strstr(policy, "service smtp"));
 		CHECK(remarks("v4:6", "left out") && remarks("v4:7", "drops more"));
 		firewall_free(&firewall);
 	}
@@ -151,9 +151,9 @@ static void test_unsaid(void)
 		_cleanup_free_ char *policy = NULL;
 
 		begin(NULL);
-		read_iptables_text(&firewall, "v4", FAMILY_V4, text);
+		read_iptables_text(&firewall, "v4", FAMILY_V4, text, false);
 		policy = write_policy(&firewall, &error);
-		CHECK(policy && !strstr(policy, "8006") && strstr(policy, "tcp 80"));
+		CHECK(policy && !strstr(policy, "proxmox") && strstr(policy, "service http"));
 		CHECK(remarks("v4:2", "filters the host itself"));
 		firewall_free(&firewall);
 	}
@@ -173,7 +173,7 @@ static bool distrusts(const char *set)
 		 set);
 	read_v4(text);
 	policy = write_policy(&firewall, &error);
-	right = policy && !strstr(policy, "tcp 80") && remarks("v4:8", "drops more");
+	right = policy && !strstr(policy, "http") && remarks("v4:8", "drops more");
 	firewall_free(&firewall);
 	return right;
 }
@@ -252,7 +252,7 @@ static void test_nft(void)
 			  "{\"limit\": {\"rate\": 9, \"burst\": 3, \"per\": \"minute\", "
 			  "\"inv\": true}}, {\"drop\": null}]}}," NFT_SSH "{\"accept\": null}]}}]}",
 			  read_nft_handles);
-		CHECK(gives("service tcp 22 limit 9/minute burst 3"));
+		CHECK(gives("service ssh limit 9/minute burst 3"));
 	}
 	TEST("an expression that is not known is named by the rule's handle")
 	{
@@ -283,7 +283,8 @@ static void test_clouds(void)
 			  "\"port_range_min\": 80, \"port_range_max\": 81, "
 			  "\"remote_group_id\": \"77\"}]}]}",
 			  read_openstack_json);
-		CHECK(gives("from sg-web-servers service tcp 80-81 applied-to sg-web-servers"));
+		CHECK(gives("from sg-web-servers, not 0.0.0.0/0 service tcp 80-81 applied-to "
+			    "sg-web-servers"));
 	}
 	TEST("each network card of Proxmox VE is a vport, and a rule may be for one")
 	{
@@ -291,8 +292,288 @@ static void test_clouds(void)
 		read_proxmox_machine(&firewall, "",
 				     "[OPTIONS]\nenable: 1\n[RULES]\nIN SSH(ACCEPT) -i net1\n",
 				     "name: a\nnet0: x,firewall=1\nnet1: x,firewall=1\n", "100");
-		CHECK(gives(
-			"tier input {\n\t100-4: allow in service tcp 22 applied-to vport a:1\n}"));
+		CHECK(gives("tier input {\n\t100-4: allow in service ssh applied-to vport a:1\n}"));
+	}
+}
+
+/* Writes the policy. Returns the gravest rank among the remarks, and frees the firewall. */
+static enum rank gravest(void)
+{
+	_cleanup_free_ char *error = NULL;
+	_cleanup_free_ char *policy = write_policy(&firewall, &error);
+	enum rank rank = RANKS;
+
+	for (size_t i = 0; i < firewall.remarks.nr; i++)
+		if (firewall.remarks.items[i].rank < rank &&
+		    strcmp(firewall.remarks.items[i].place, "IPv6") != 0)
+			rank = firewall.remarks.items[i].rank;
+	CHECK(policy);
+	firewall_free(&firewall);
+	return rank;
+}
+
+#define WEB "-A INPUT -p tcp --dport 443 -j ACCEPT\n"
+
+static void test_ranks(void)
+{
+	static const struct {
+		const char *lines;
+		enum rank rank;
+	} cases[] = {
+		{"", RANK_UNUSED},
+		{"iptables -A INPUT -j DROP\n", RANK_WIDER},
+		{"-D INPUT -s 10.0.0.1 -j ACCEPT\n", RANK_WIDER},
+		{"-A INPUT -p tcp --dport 23 -m recent --set -j DROP\n-A INPUT -m recent --rcheck "
+		 "-j DROP\n",
+		 RANK_WIDER},
+		{"-I INPUT -m state --state ESTABLISHED -m limit --limit 9/s -j ACCEPT\n",
+		 RANK_WIDER},
+		{"-A INPUT -m mac --mac-source 2:0:0:0:0:1 -j DROP\n", RANK_BLOCKING},
+		{"-I INPUT -p tcp -m string --algo bm --string x -j DROP\n", RANK_BLOCKING},
+		{"-A INPUT -i eth1 -j DROP\n", RANK_BLOCKING},
+		{"-A INPUT -j NFQUEUE\n", RANK_BLOCKING},
+		{"-A INPUT -jDROP\n", RANK_BLOCKING},
+		{"-A INPUT -p udp -m socket -j ACCEPT\n", RANK_NARROWER},
+		{"-A INPUT -p udp -j ACCEPT --dpo 53\n", RANK_NARROWER},
+		{"-A INPUT -p udp --dport 053 -j ACCEPT\n", RANK_NARROWER},
+		{"-A INPUT -p tcp -m connlimit --connlimit-above 3 -j DROP\n", RANK_NARROWER},
+		{"-A INPUT -f -j DROP\n", RANK_APPROXIMATE},
+		{"-A INPUT -m recent --update --seconds 60 -j DROP\n", RANK_UNUSED},
+		{"-A INPUT -m addrtype --dst-type BROADCAST -j DROP\n", RANK_UNUSED},
+	};
+
+	TEST("each kind of line gets its rank")
+	{
+		for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+			char rules[512];
+			enum rank rank;
+
+			snprintf(rules, sizeof(rules), CLOSED FOLLOWS "%s" WEB, cases[i].lines);
+			read_v4(rules);
+			rank = gravest();
+			if (rank != cases[i].rank)
+				printf("# rank %d: %s", rank, cases[i].lines);
+			CHECK(rank == cases[i].rank);
+		}
+	}
+	TEST("--lenient leaves out a drop that would block, and calls that wider")
+	{
+		read_v4(CLOSED FOLLOWS "-A INPUT -m mac --mac-source 2:0:0:0:0:1 -j DROP\n" WEB);
+		firewall.lenient = true;
+		CHECK(gravest() == RANK_WIDER);
+	}
+	TEST("a missing --interface and the rules without effect are named")
+	{
+		_cleanup_free_ char *error = NULL, *policy = NULL;
+
+		read_v4(CLOSED FOLLOWS WEB WEB
+			"-A INPUT -i lo -j ACCEPT\n-A INPUT -i eth0 -p udp -j ACCEPT\n"
+			"-N idle\n-A idle -j DROP\n");
+		policy = write_policy(&firewall, &error);
+		CHECK(remarks("--interface", "eth0 is not declared") && !remarks("v4:6", ""));
+		CHECK(remarks("v4:7", "other rules decide") &&
+		      remarks("v4:8", "matches no packet"));
+		CHECK(remarks("v4:11", "no packet of a vport comes"));
+		firewall_free(&firewall);
+	}
+	TEST("a file's family comes from its heading, its rules or its name, or the import fails")
+	{
+		static const struct {
+			const char *file, *text;
+			uint8_t family;
+		} files[] = {
+			{"rules.v6", CLOSED "COMMIT\n", FAMILY_V6},
+			{"rules.v4",
+			 CLOSED "-A INPUT -m comment --comment \"icmpv6 ::1\"\nCOMMIT\n",
+			 FAMILY_V4},
+			{"a", "# Generated by ip6tables-save\n" CLOSED "COMMIT\n", FAMILY_V6},
+			{"a", CLOSED "-A INPUT -s fd00::1 -j DROP\nCOMMIT\n", FAMILY_V6},
+			{"a", CLOSED "COMMIT\n", 0},
+		};
+
+		for (size_t i = 0; i < ARRAY_SIZE(files); i++) {
+			begin("*");
+			read_iptables_text(&firewall, files[i].file, 0, files[i].text, false);
+			CHECK(files[i].family ? firewall.families == files[i].family
+					      : remarks("a", "--family"));
+			CHECK((gravest() == RANK_WIDER) == !files[i].family);
+		}
+	}
+}
+
+static void test_tidy(void)
+{
+	TEST("comments stay, services have their names, and a block list is a group")
+	{
+		read_v4(CLOSED FOLLOWS
+			"-A INPUT -p tcp --dport 22 -m comment --comment \"for Ann\" -j ACCEPT\n");
+		CHECK(gives("for-Ann: allow in from 0.0.0.0/0 service ssh comment \"for Ann\""));
+		read_v4(CLOSED FOLLOWS "-A INPUT -s 10.0.0.1,10.0.0.3,10.0.0.5,10.0.0.7 -j DROP\n"
+				       "-A INPUT -s 10.0.1.1 -j DROP\n-A INPUT -s 10.0.2.1 -j "
+				       "DROP\n-A INPUT -s 10.0.3.1 -j DROP\n" WEB);
+		CHECK(gives("input-6: drop in from input-6-from\n\tinput-10: allow"));
+	}
+	TEST("the imports of twenty VMs make one policy, and share their equal rules")
+	{
+		char *policy = NULL, *error = NULL, name[8];
+
+		for (int i = 0; i < 20; i++) {
+			char *earlier = policy;
+
+			snprintf(name, sizeof(name), "vm%d", i);
+			begin(name);
+			firewall.earlier = earlier;
+			read_iptables_text(&firewall, "v4", FAMILY_V4,
+					   import_text(&firewall,
+						       CLOSED FOLLOWS
+						       "-A INPUT -p udp --dport %d -j ACCEPT\n" WEB
+						       "COMMIT\n",
+						       7000 + i),
+					   false);
+			policy = write_policy(&firewall, &error);
+			firewall_free(&firewall);
+			free(earlier);
+		}
+		CHECK(policy && strstr(policy, "service udp 7019 applied-to vport vm19\n"));
+		CHECK(policy && strstr(policy, "service https applied-to vport vm0, vport vm1, "));
+		read_v4(CLOSED FOLLOWS WEB);
+		firewall.vport = "vm7";
+		firewall.earlier = policy;
+		CHECK(!write_policy(&firewall, &error) &&
+		      strstr(firewall.refusal ?: "", "already"));
+		firewall_free(&firewall);
+		free(policy);
+		free(error);
+	}
+}
+
+/* Reads JSON that is written with apostrophes. */
+static void read_plain_json(const char *text,
+			    int (*read)(struct firewall *, const char *, const json_t *))
+{
+	char *json;
+
+	begin(NULL);
+	json = arena_strdup(&firewall.arena, text);
+	for (char *letter = json; *letter; letter++)
+		*letter = *letter == '\'' ? '"' : *letter;
+	read_json(json, read);
+}
+
+#define PVE_ON	 "[OPTIONS]\nenable: 1\n"
+#define PVE_CARD "name: a\nnet0: virtio=2:0:0:0:0:1,firewall=1\n"
+
+static bool proxmox_gives(const char *cluster, const char *machine, const char *text)
+{
+	begin(NULL);
+	read_proxmox_machine(&firewall, cluster, machine, PVE_CARD, "100");
+	return gives(text);
+}
+
+static void test_scopes(void)
+{
+	TEST("a guest of Proxmox VE without rules is open")
+	CHECK(proxmox_gives(PVE_ON, "", "rest: allow in to everywhere applied-to vport a"));
+	TEST("a set of the cluster is not the guest's set of that name, and may be empty")
+	{
+		CHECK(proxmox_gives(PVE_ON "[IPSET s]\n10.0.0.1\n",
+				    PVE_ON
+				    "[IPSET s]\n10.0.0.2\n[RULES]\nIN SSH(ACCEPT) -source +dc/s\n",
+				    "group s {\n\t10.0.0.1\n}"));
+		CHECK(proxmox_gives(PVE_ON "[IPSET s]\n",
+				    PVE_ON "[RULES]\nIN DROP -source +dc/s\nIN DNS(ACCEPT)\n",
+				    "drop in from s to everywhere applied-to vport a\n\t100-5: "
+				    "allow in to everywhere service dns"));
+	}
+	TEST("the set ipfilter-net0 limits the sources of a guest")
+	CHECK(proxmox_gives(PVE_ON, PVE_ON "[IPSET ipfilter-net0]\n10.0.0.2\n",
+			    "drop out from everywhere, not \"100-ipfilter-net0\""));
+	TEST("security groups of one name stay apart")
+	{
+		read_plain_json("{'security_groups': [{'id': 'a1', 'name': 'default', "
+				"'security_group_rules': "
+				"[{'id': 'r', 'direction': 'ingress', 'ethertype': 'IPv4', "
+				"'remote_group_id': 'b2'}]}, "
+				"{'id': 'b2', 'name': 'default'}]}",
+				read_openstack_json);
+		CHECK(gives("from sg-default-b2 to 0.0.0.0/0 applied-to sg-default-a1"));
+	}
+	TEST("ICMP without a type in the client's list may be the type 0")
+	{
+		read_plain_json("[{'ID': 'r', 'Direction': 'ingress', 'Ethertype': 'IPv4', 'IP "
+				"Protocol': 'icmp', "
+				"'Port Range': '', 'Security Group': 'g'}]",
+				read_openstack_json);
+		CHECK(remarks("r", "type 0"));
+		CHECK(gives("service icmp echo-reply"));
+	}
+}
+
+#define NSX_TAG(value)                                                                   \
+	"{'resource_type': 'Condition', 'member_type': 'VirtualMachine', 'key': 'Tag', " \
+	"'operator': 'EQUALS', 'value': '" value "'}"
+#define NSX_JOIN(word) \
+	", {'resource_type': 'ConjunctionOperator', 'conjunction_operator': '" word "'}, "
+
+/* Reads an installation whose category Environment has this rule. */
+static void read_nsx_rule(const char *rule)
+{
+	char text[4096];
+
+	snprintf(text, sizeof(text),
+		 "{'resource_type': 'Infra', 'children': [{'resource_type': 'ChildService', "
+		 "'Service': "
+		 "{'resource_type': 'Service', 'path': '/s/web', 'display_name': 'Web', "
+		 "'service_entries': "
+		 "[{'resource_type': 'L4PortSetServiceEntry', 'l4_protocol': 'TCP', "
+		 "'destination_ports': ['80', '8000-8080']}]}}], "
+		 "'groups': [{'path': '/g/db', 'display_name': 'db', 'expression': [" NSX_TAG(
+			 "app|db") NSX_JOIN("AND") NSX_TAG("prod")
+			 NSX_JOIN("OR") "{'resource_type': 'IPAddressExpression', 'ip_addresses': "
+					"['10.0.0.5-10.0.0.9']}]}, "
+					"{'path': '/g/os', 'expression': [{'resource_type': "
+					"'Condition', 'key': 'OSName'}]}], "
+					"'security_policies': [{'category': 'Application', "
+					"'sequence_number': 9, 'rules': "
+					"[{'id': 'last', 'action': 'REJECT', 'sequence_number': 2, "
+					"'logged': true}, "
+					"{'id': 'web', 'action': 'ALLOW', 'sequence_number': 1, "
+					"'direction': 'IN', 'services': ['/s/web'], "
+					"'scope': ['/g/db']}]}, {'category': 'Environment', 'id': "
+					"'env', 'rules': [{'id': 'r', %s}]}]}",
+		 rule);
+	read_plain_json(text, read_nsx_json);
+}
+
+static void test_nsx(void)
+{
+	static const char jump[] =
+		"'action': 'JUMP_TO_APPLICATION', 'source_groups': ['/g/db'], "
+		"'sources_excluded': true, 'destination_groups': ['10.1.0.1/16']";
+
+	TEST("NSX: categories are tiers, a jump passes, and the last rule is the default")
+	{
+		read_nsx_rule(jump);
+		CHECK(gives("tier environment {\n\tr: pass from everywhere, not db to "
+			    "10.1.0.0/16\n}\n\n"
+			    "tier application {\n\tweb: allow in to everywhere service Web "
+			    "applied-to db\n}\n\n"
+			    "default in reject log"));
+	}
+	TEST("NSX: groups have their tags and addresses")
+	{
+		read_nsx_rule(jump);
+		CHECK(gives("group db {\n\ttag app=db and prod\n\t10.0.0.5-10.0.0.9\n}"));
+	}
+	TEST("NSX: a condition that is not known never allows more")
+	{
+		read_nsx_rule("'action': 'ALLOW', 'profiles': ['/p/SSL']");
+		CHECK(gives("}\n\ntier application"));
+		read_nsx_rule("'action': 'JUMP_TO_APPLICATION', 'source_groups': ['/g/os'], "
+			      "'services': ['/s/web']");
+		CHECK(gives("r: drop from everywhere to everywhere service Web"));
+		read_nsx_rule("'action': 'DROP', 'services': ['/s/none']");
+		CHECK(gravest() == RANK_BLOCKING);
 	}
 }
 
@@ -305,5 +586,9 @@ int main(void)
 	test_sets();
 	test_nft();
 	test_clouds();
+	test_ranks();
+	test_tidy();
+	test_scopes();
+	test_nsx();
 	return check_done();
 }

@@ -1,0 +1,360 @@
+// SPDX-License-Identifier: GPL-2.0
+/* The conditions of a rule, as the readers of all formats need them. */
+#include <netinet/in.h>
+#include <string.h>
+
+#include "firewall.h"
+#include "policy/language/words.h"
+#include "util.h"
+
+#define MAX_CHOICES 200000 /* matches of one rule */
+
+void rule_one_of(struct firewall *firewall, struct import_rule *rule,
+		 const struct import_match *choices, size_t nr, bool negated)
+{
+	struct import_matches made = nr == 1 ? rule->matches : (struct import_matches){};
+	struct import_match both;
+
+	if (nr > 1 && rule->matches.nr > MAX_CHOICES / nr) {
+		rule_unsaid(firewall, rule, "so many combinations");
+		return;
+	}
+	if (negated) {
+		for (size_t i = 0; i < nr && rule->matches.nr <= MAX_CHOICES; i++)
+			matches_cut(firewall, &rule->matches, &choices[i]);
+		if (rule->matches.nr > MAX_CHOICES)
+			rule_unsaid(firewall, rule, "so many combinations");
+		return;
+	}
+	made.nr = 0;
+	for (size_t i = 0; i < rule->matches.nr; i++)
+		for (size_t j = 0; j < nr; j++)
+			if (match_both(firewall, &rule->matches.items[i], &choices[j], &both))
+				*list_push(&firewall->arena, &made) = both;
+	rule->matches = made;
+}
+
+static void narrow_rule(struct firewall *firewall, struct import_rule *rule, struct import_match by)
+{
+	rule_one_of(firewall, rule, &by, 1, false);
+}
+
+void rule_never(struct import_rule *rule)
+{
+	rule->matches.nr = 0;
+}
+
+void rule_field(struct firewall *firewall, struct import_rule *rule, enum match_field field,
+		const struct ranges *set, bool negated)
+{
+	struct import_match by = MATCH_ALL;
+
+	by.fields[field] =
+		negated ? ranges_others(&firewall->arena, set, field_highest(field)) : set;
+	narrow_rule(firewall, rule, by);
+}
+
+void rule_range(struct firewall *firewall, struct import_rule *rule, enum match_field field,
+		number low, number high, bool negated)
+{
+	rule_field(firewall, rule, field, ranges_of(&firewall->arena, low, high), negated);
+}
+
+void rule_family(struct firewall *firewall, struct import_rule *rule, uint8_t families)
+{
+	narrow_rule(firewall, rule, (struct import_match){.families = families});
+}
+
+void rule_bar(struct firewall *firewall, struct import_rule *rule, uint16_t barred)
+{
+	narrow_rule(firewall, rule, (struct import_match){.families = FAMILIES, .barred = barred});
+}
+
+void rule_addresses(struct firewall *firewall, struct import_rule *rule, bool destination,
+		    const struct ranges *sets, bool negated)
+{
+	for (size_t i = 0; i < 2; i++)
+		rule_field(firewall, rule, address_field(destination, i), &sets[i], negated);
+}
+
+void rule_group(struct firewall *firewall, struct import_rule *rule, bool destination,
+		struct import_group *group, bool negated)
+{
+	struct import_match by = MATCH_ALL;
+
+	group_settle(&firewall->arena, group);
+	by.groups[destination].in = group;
+	if (group->unsaid)
+		rule_unsaid(firewall, rule, group->unsaid);
+	else if (group->tag || group->changes || group->filled_at)
+		rule_one_of(firewall, rule, &by, 1, negated);
+	else
+		rule_addresses(firewall, rule, destination, group->addresses, negated);
+}
+
+void rule_unsaid(struct firewall *firewall, struct import_rule *rule, const char *condition)
+{
+	narrow_rule(firewall, rule,
+		    (struct import_match){.families = FAMILIES,
+					  .unsaid = doubt_new(firewall, rule->place, condition)});
+}
+
+void rule_unknown(struct firewall *firewall, struct import_rule *rule, const char *verdict)
+{
+	rule_unsaid(firewall, rule, verdict);
+	rule->verdict = VERDICT_DROP;
+}
+
+const struct ranges *ports_parse(struct arena *arena, const char *text)
+{
+	struct ranges *set = arena_alloc(arena, sizeof(*set));
+	char *rest = arena_strdup(arena, text), *word;
+
+	while ((word = strsep(&rest, ","))) {
+		char *colon = strchr(word, ':');
+		unsigned int low = 0, high = UINT16_MAX;
+
+		if (colon)
+			*colon++ = '\0';
+		if ((*word && port_number(word, &low) < 0) ||
+		    (colon ? *colon && port_number(colon, &high) < 0 : !*word) ||
+		    (colon && high < low))
+			return NULL;
+		ranges_add(arena, set, low, colon ? high : low);
+	}
+	ranges_tidy(set);
+	return set;
+}
+
+void rule_ports(struct firewall *firewall, struct import_rule *rule, enum match_field field,
+		const char *text, bool negated)
+{
+	const struct ranges *set = ports_parse(&firewall->arena, text);
+
+	if (set)
+		rule_field(firewall, rule, field, set, negated);
+	else
+		rule_unsaid(firewall, rule, import_text(firewall, "the ports %s", text));
+}
+
+void rule_tcp_flags(struct firewall *firewall, struct import_rule *rule, uint64_t holds)
+{
+	enum { FIN = 1, SYN = 2, RST = 4, PSH = 8, ACK = 16 };
+	const uint64_t ordinary = 1ULL << ACK | 1ULL << (ACK | PSH) | 1ULL << (ACK | FIN);
+	const uint64_t resets = 1ULL << RST | 1ULL << (RST | ACK);
+
+	rule_range(firewall, rule, MATCH_PROTOCOL, IPPROTO_TCP, IPPROTO_TCP, false);
+	rule_bar(firewall, rule,
+		 (holds >> SYN & 1 ? 0 : PACKET_FIRST) |
+			 (holds >> (SYN | ACK) & 1 ? 0 : PACKET_ANSWER) |
+			 (holds >> ACK & 1 ? 0 : PACKET_LATER | PACKET_LATER_ANSWER));
+	/* Flags that no connection uses need no remark, since dfw drops such segments itself. */
+	if (holds >> ACK & 1 ? (holds & ordinary) != ordinary : (holds & (ordinary | resets)) != 0)
+		remark(firewall, RANK_APPROXIMATE, rule->place,
+		       "is judged for the handshake and a plain ACK: dfw passes all valid segments "
+		       "of a connection, or none");
+}
+
+/* ---- Interfaces and kinds of addresses ------------------------------------------------------- */
+
+/* '+' and '*' at the end of a name stand for any letters. */
+static bool name_fits(const char *pattern, const char *name)
+{
+	size_t nr = strlen(pattern);
+
+	if (nr && (pattern[nr - 1] == '+' || pattern[nr - 1] == '*'))
+		return strncmp(pattern, name, nr - 1) == 0;
+	return strcmp(pattern, name) == 0;
+}
+
+void rule_interface(struct firewall *firewall, struct import_rule *rule, bool out, const char *name,
+		    bool negated)
+{
+	/* A packet has no outgoing interface before it is routed, and a VM's own has no other. */
+	struct import_match one = {.families = FAMILIES,
+				   .barred = out	       ? HOOKS_IN
+					     : firewall->vport ? HOOKS_OUT
+							       : 0};
+	struct import_matches choices = {};
+	size_t own = 0, own_fit = 0;
+	struct doubt *doubt;
+
+	if (word_listed("+ *", name)) {
+		rule_one_of(firewall, rule, &MATCH_ALL, 1, negated);
+		return;
+	}
+	for (size_t i = 0; i < firewall->interfaces.nr; i++) {
+		const struct import_interface *interface = &firewall->interfaces.items[i];
+		struct import_match *choice;
+
+		own += interface->own;
+		if (!name_fits(name, interface->name))
+			continue;
+		own_fit += interface->own;
+		choice = list_push(&firewall->arena, &choices);
+		*choice = one;
+		for (size_t v6 = 0; v6 < 2; v6++)
+			choice->fields[address_field(out, v6)] =
+				&interface->addresses->addresses[v6];
+		if (interface->addresses->unsaid)
+			choice->unsaid =
+				doubt_new(firewall, rule->place, interface->addresses->unsaid);
+	}
+	/* A VM's packets never use the loopback device. If the VM's own interface is known, they
+	 * use no other. */
+	if (strcmp(name, "lo") == 0 || (own && (!own_fit || own_fit == own))) {
+		rule_one_of(firewall, rule, &one, own_fit > 0, negated);
+	} else if (!own && choices.nr) {
+		rule_one_of(firewall, rule, choices.items, choices.nr, negated);
+	} else {
+		one.unsaid = doubt = doubt_new(
+			firewall, rule->place,
+			import_text(firewall, "the interface %s%s%s", negated ? "is not " : "",
+				    name, own ? ", one of the vport's several" : ""));
+		doubt->interface = own ? NULL : import_text(firewall, "%s", name);
+		rule_one_of(firewall, rule, &one, 1, negated);
+	}
+}
+
+enum cast { UNICAST, MULTICAST, BROADCAST };
+
+static struct import_match cast_match(struct firewall *firewall, bool side, enum cast cast)
+{
+	static const char *const texts[][3] = {[UNICAST] = {"0.0.0.0-223.255.255.255",
+							    "240.0.0.0-255.255.255.254",
+							    "::-feff::/16"},
+					       [MULTICAST] = {"224.0.0.0/4", "ff00::/8"},
+					       [BROADCAST] = {"255.255.255.255"}};
+	struct ranges *sets = arena_new(&firewall->arena, struct ranges, 2);
+	struct import_match match = {};
+
+	for (size_t i = 0; i < ARRAY_SIZE(texts[0]) && texts[cast][i]; i++)
+		match.families |= addresses_add(&firewall->arena, sets, texts[cast][i]);
+	for (size_t v6 = 0; v6 < 2; v6++)
+		match.fields[address_field(side, v6)] = sets[v6].nr ? &sets[v6] : NULL;
+	return match;
+}
+
+/* Adds the matches for one kind of address. Returns false if the kind is not known. */
+static bool add_kind(struct firewall *firewall, struct import_matches *choices, bool destination,
+		     const char *kind)
+{
+	/* The hooks at which this address is the VM's end of the flow. */
+	const uint16_t near = !firewall->vport ? 0 : destination ? HOOKS_IN : HOOKS_OUT;
+	struct import_match match = cast_match(firewall, destination, UNICAST);
+	struct arena *arena = &firewall->arena;
+
+	if (strcasecmp(kind, "local") == 0) {
+		match.groups[destination].in = &firewall->own;
+		match.barred = HOOKS & ~near;
+	} else if (strcasecmp(kind, "unicast") == 0) {
+		match.barred = near;
+	} else if (strcasecmp(kind, "multicast") == 0) {
+		match = cast_match(firewall, destination, MULTICAST);
+	} else if (strcasecmp(kind, "broadcast") == 0) {
+		/* A VM takes in no other address than its own and broadcast addresses. */
+		*list_push(arena, choices) = cast_match(firewall, destination, BROADCAST);
+		match.families = FAMILY_V4;
+		match.groups[destination].out[0] = &firewall->own;
+		match.barred = destination ? HOOKS & ~near : HOOKS;
+	} else {
+		return strcasecmp(kind, "anycast") == 0; /* only a router has such an address */
+	}
+	*list_push(arena, choices) = match;
+	return true;
+}
+
+void rule_address_kinds(struct firewall *firewall, struct import_rule *rule, bool destination,
+			const char *kinds, bool negated)
+{
+	char *rest = arena_strdup(&firewall->arena, kinds), *kind;
+	struct import_matches choices = {};
+
+	while ((kind = strsep(&rest, ",")))
+		if (!add_kind(firewall, &choices, destination, kind)) {
+			rule_unsaid(firewall, rule,
+				    import_text(firewall, "the address type %s", kind));
+			return;
+		}
+	rule_one_of(firewall, rule, choices.items, choices.nr, negated);
+}
+
+void rule_frame_kind(struct firewall *firewall, struct import_rule *rule, const char *kind,
+		     bool negated)
+{
+	if (word_listed("host unicast", kind))
+		rule_address_kinds(firewall, rule, true, "broadcast,multicast", !negated);
+	else if (word_listed("broadcast multicast", kind))
+		rule_address_kinds(firewall, rule, true, kind, negated);
+	else
+		rule_unsaid(firewall, rule, import_text(firewall, "the packet type %s", kind));
+}
+
+void rule_fragments(struct firewall *firewall, struct import_rule *rule, bool negated)
+{
+	rule_one_of(firewall, rule, NULL, 0, negated);
+	remark(firewall, RANK_APPROXIMATE, rule->place,
+	       "is judged for whole packets: dfw gives a later fragment the verdict of the first");
+}
+
+void rule_reverse_path(struct firewall *firewall, struct import_rule *rule, bool negated)
+{
+	rule_one_of(firewall, rule, &MATCH_ALL, 1, negated);
+	remark(firewall, RANK_APPROXIMATE, rule->place,
+	       "is judged for packets with a route back: dfw knows no routes, see guard-address");
+}
+
+/* ---- Limits ---------------------------------------------------------------------------------- */
+
+void rule_limit(struct firewall *firewall, struct import_rule *rule, struct limit limit)
+{
+	if (rule->limit.rate || rule->limit.flows || (!limit.flows && !limit.rate)) {
+		rule_unsaid(firewall, rule, "this limit");
+		return;
+	}
+	if (limit.rate && !word_name(limit_unit_words, (int)limit.seconds)) {
+		uint64_t rate = limit.rate;
+		uint32_t unit = rate * 60 >= limit.seconds ? 60 : 3600;
+
+		rate = rate * unit / limit.seconds;
+		if (!rate || rate > 1000000000) {
+			rule_unsaid(firewall, rule, "a rate below one an hour, or above a billion");
+			return;
+		}
+		limit.rate = (uint32_t)rate;
+		limit.seconds = unit;
+		remark(firewall, RANK_APPROXIMATE, rule->place,
+		       "counts by a rate: %u/%s, %u at once", limit.rate,
+		       word_name(limit_unit_words, (int)unit), limit.burst);
+	}
+	rule->limit = limit;
+}
+
+/* A policy has ports only for TCP, UDP and SCTP. */
+void rule_finish(struct firewall *firewall, struct import_rule *rule)
+{
+	struct import_matches before = rule->matches;
+	struct import_match ported = MATCH_ALL, others = MATCH_ALL, both;
+
+	rule->matches = (struct import_matches){};
+	for (size_t i = 0; i < before.nr; i++) {
+		struct import_match match = before.items[i];
+		const struct ranges *protocols = match.fields[MATCH_PROTOCOL];
+
+		if (!match.fields[MATCH_DESTINATION_PORT] && !match.fields[MATCH_SOURCE_PORT]) {
+			*list_push(&firewall->arena, &rule->matches) = match;
+			continue;
+		}
+		if (!others.unsaid) {
+			ported.fields[MATCH_PROTOCOL] = ports_parse(&firewall->arena, "6,17,132");
+			others.fields[MATCH_PROTOCOL] = ports_parse(&firewall->arena, "33,136");
+			others.unsaid =
+				doubt_new(firewall, rule->place, "ports of DCCP or UDP-Lite");
+		}
+		if (match_both(firewall, &match, &ported, &both))
+			*list_push(&firewall->arena, &rule->matches) = both;
+		match.fields[MATCH_DESTINATION_PORT] = match.fields[MATCH_SOURCE_PORT] = NULL;
+		if (protocols && match_both(firewall, &match, &others, &both))
+			*list_push(&firewall->arena, &rule->matches) = both;
+	}
+}

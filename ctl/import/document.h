@@ -1,0 +1,50 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef IMPORT_DOCUMENT_H
+#define IMPORT_DOCUMENT_H
+
+/* The policy that an import makes, in its JSON form. Names come from other firewalls, so these
+ * functions make them valid and unique. They take the references of their JSON arguments. */
+
+#include "firewall.h"
+
+struct document {
+	struct firewall *firewall;
+	json_t *root;
+	json_t *names;	/* those in use, as "SCOPE NAME" */
+	json_t *shared; /* the names of groups and services, by their members */
+	/* Groups that are too long for JSON. */
+	LIST_OF(struct long_group {
+		const char *name;
+		const struct ranges *sets;
+	})
+	long_groups;
+};
+
+/* Begins with firewall->earlier, if there is one. */
+void document_begin(struct document *document, struct firewall *firewall);
+void document_free(struct document *document);
+
+/* Return the name of a new group or service. If it is `shared`, an equal one serves instead. */
+const char *document_group(struct document *document, const char *name, json_t *members,
+			   bool shared);
+const char *document_service(struct document *document, const char *name, json_t *items);
+/* Returns the name of a group with these addresses, one set per family. */
+const char *document_addresses(struct document *document, const char *name,
+			       const struct ranges sets[2], bool shared);
+/* Returns the addresses as operands. */
+json_t *address_operands(const struct ranges sets[2], bool negated);
+json_t *operand_json(const char *kind, const char *text, bool negated);
+/* Returns the operand for all addresses. At the VM's end, `any` means only its own. */
+json_t *everywhere_json(struct document *document);
+
+/* Adds rules to the tier of that name. A new tier comes last, or with `early` before the tiers that
+ * allow. If the rules are for one vport, equal rules of other vports serve it, too. */
+void document_rules(struct document *document, const char *tier, json_t *rules, bool early);
+/* `direction` is "in" or "out". */
+void document_default(struct document *document, const char *direction, const char *action,
+		      bool log);
+
+/* Returns the checked policy as malloc'd text, or NULL as write_policy() does. */
+char *document_text(struct document *document, char **error);
+
+#endif

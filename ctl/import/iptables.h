@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef IMPORT_IPTABLES_H
+#define IMPORT_IPTABLES_H
+
+#include "firewall.h"
+
+/* The words of a line, without their quotes. */
+struct line_words {
+	char **items;
+	size_t nr;
+	size_t capacity;
+	size_t next;
+};
+
+/* Returns the next word, or "" after the last. */
+static inline const char *next_word(struct line_words *words)
+{
+	return words->next < words->nr ? words->items[words->next++] : "";
+}
+
+/* Gives a rule the conditions and the verdict that the remaining words say. */
+void read_iptables_options(struct firewall *firewall, struct import_rule *rule, uint8_t family,
+			   struct line_words *words);
+
+#endif

@@ -1,0 +1,319 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Sets of packets: their intersection and their difference. */
+#include <netinet/in.h>
+#include <string.h>
+
+#include "firewall.h"
+#include "util.h"
+
+static const uint16_t circumstances[] = {STATES, PACKETS, HOOKS};
+
+static uint8_t family_of_field(enum match_field field)
+{
+	if (field == MATCH_SOURCE4 || field == MATCH_DESTINATION4)
+		return FAMILY_V4;
+	return field == MATCH_SOURCE6 || field == MATCH_DESTINATION6 ? FAMILY_V6 : 0;
+}
+
+number field_highest(enum match_field field)
+{
+	if (family_of_field(field))
+		return family_of_field(field) == FAMILY_V4 ? UINT32_MAX : ~(number)0;
+	return field == MATCH_PROTOCOL ? UINT8_MAX : UINT16_MAX;
+}
+
+static bool is_all(enum match_field field, const struct ranges *set)
+{
+	return !set || (set->nr == 1 && set->items[0].low == 0 &&
+			set->items[0].high == field_highest(field));
+}
+
+static bool side_excludes(const struct side_groups *side, const struct import_group *group)
+{
+	for (size_t i = 0; group && i < SIDE_EXCLUSIONS; i++)
+		if (side->out[i] == group)
+			return true;
+	return false;
+}
+
+/* Returns the families in which the matches may have a packet in common. */
+static uint8_t common_families(const struct import_match *a, const struct import_match *b)
+{
+	uint8_t families = a->families & b->families;
+
+	for (enum match_field field = 0; field < MATCH_FIELDS && families; field++) {
+		const struct ranges *x = a->fields[field], *y = b->fields[field];
+
+		if ((x && !x->nr) || (y && !y->nr) || (x && y && !ranges_meet(x, y)))
+			families &= family_of_field(field) ? ~family_of_field(field) : 0;
+	}
+	for (size_t i = 0; i < ARRAY_SIZE(circumstances) && families; i++)
+		if (((a->barred | b->barred) & circumstances[i]) == circumstances[i])
+			return 0;
+	for (size_t side = 0; side < 2 && families; side++)
+		if (side_excludes(&a->groups[side], b->groups[side].in) ||
+		    side_excludes(&b->groups[side], a->groups[side].in))
+			return 0;
+	return families;
+}
+
+bool match_meets(const struct import_match *a, const struct import_match *b)
+{
+	return common_families(a, b);
+}
+
+bool match_within(const struct import_match *inner, const struct import_match *outer)
+{
+	if ((inner->families & ~outer->families) || (outer->barred & ~inner->barred))
+		return false;
+	for (enum match_field field = 0; field < MATCH_FIELDS; field++) {
+		const struct ranges *x = inner->fields[field], *y = outer->fields[field];
+
+		if (!y || (family_of_field(field) & ~inner->families))
+			continue;
+		if (x ? !ranges_within(x, y) : !is_all(field, y))
+			return false;
+	}
+	for (size_t side = 0; side < 2; side++) {
+		const struct side_groups *x = &inner->groups[side], *y = &outer->groups[side];
+
+		if (y->in && y->in != x->in)
+			return false;
+		for (size_t i = 0; i < SIDE_EXCLUSIONS && y->out[i]; i++)
+			if (!side_excludes(x, y->out[i]))
+				return false;
+	}
+	return true;
+}
+
+bool match_equal(const struct import_match *a, const struct import_match *b)
+{
+	return a->unsaid == b->unsaid && match_within(a, b) && match_within(b, a);
+}
+
+struct doubt *doubt_new(struct firewall *firewall, const char *place, const char *text)
+{
+	struct doubt *doubt = arena_alloc(&firewall->arena, sizeof(*doubt));
+
+	doubt->place = place;
+	doubt->text = arena_printf(&firewall->arena, "%.300s", text);
+	return doubt;
+}
+
+/* Adds the conditions of `more` to a side. Returns a group that does not fit, or NULL. */
+static const struct import_group *side_narrow(struct side_groups *side,
+					      const struct side_groups *more)
+{
+	const struct import_group *lost = side->in && side->in != more->in ? more->in : NULL;
+	size_t nr = 0;
+
+	side->in = side->in ? side->in : more->in;
+	for (size_t i = 0; i < SIDE_EXCLUSIONS && more->out[i]; i++) {
+		if (side_excludes(side, more->out[i]))
+			continue;
+		while (nr < SIDE_EXCLUSIONS && side->out[nr])
+			nr++;
+		if (nr == SIDE_EXCLUSIONS)
+			return more->out[i];
+		side->out[nr] = more->out[i];
+	}
+	return lost;
+}
+
+bool match_both(struct firewall *firewall, const struct import_match *a,
+		const struct import_match *b, struct import_match *both)
+{
+	struct import_match made = {.families = common_families(a, b),
+				    .barred = a->barred | b->barred,
+				    .unsaid = a->unsaid ? a->unsaid : b->unsaid};
+
+	if (!made.families)
+		return false;
+	for (enum match_field field = 0; field < MATCH_FIELDS; field++) {
+		const struct ranges *x = a->fields[field], *y = b->fields[field];
+
+		if (family_of_field(field) & ~made.families)
+			continue;
+		x = x && y ? ranges_both(&firewall->arena, x, y) : x ? x : y;
+		made.fields[field] = is_all(field, x) ? NULL : x;
+	}
+	for (size_t side = 0; side < 2; side++) {
+		const struct import_group *lost;
+
+		made.groups[side] = a->groups[side];
+		lost = side_narrow(&made.groups[side], &b->groups[side]);
+		if (lost && !made.unsaid)
+			made.unsaid =
+				doubt_new(firewall, lost->name ? lost->name : "local addresses",
+					  "this set together with others that change");
+	}
+	*both = made;
+	return true;
+}
+
+/* ---- Differences ----------------------------------------------------------------------------- */
+
+struct cutter {
+	struct firewall *firewall;
+	struct import_matches *pieces;
+	struct import_match rest; /* the packets that fulfil the hole's conditions so far */
+};
+
+/* Keeps the packets that fail one condition, and goes on with those that fulfil it. */
+static void cut_by(struct cutter *cutter, struct import_match fails, struct import_match holds)
+{
+	struct import_match piece;
+
+	if (match_both(cutter->firewall, &cutter->rest, &fails, &piece))
+		*list_push(&cutter->firewall->arena, cutter->pieces) = piece;
+	if (!match_both(cutter->firewall, &cutter->rest, &holds, &cutter->rest))
+		cutter->rest.families = 0;
+}
+
+static void cut_by_side(struct cutter *cutter, const struct import_match *hole, bool side)
+{
+	const struct side_groups *groups = &hole->groups[side];
+	struct import_match fails = {}, holds = MATCH_ALL;
+
+	for (size_t v6 = 0; v6 < 2; v6++) {
+		enum match_field field = address_field(side, v6);
+
+		holds.fields[field] = hole->fields[field];
+		if (!hole->fields[field])
+			continue;
+		fails.families |= family_of_field(field);
+		fails.fields[field] = ranges_others(&cutter->firewall->arena, hole->fields[field],
+						    field_highest(field));
+	}
+	cut_by(cutter, fails, holds);
+	if (groups->in) {
+		fails = holds = MATCH_ALL;
+		fails.groups[side].out[0] = holds.groups[side].in = groups->in;
+		cut_by(cutter, fails, holds);
+	}
+	for (size_t i = 0; i < SIDE_EXCLUSIONS && groups->out[i]; i++) {
+		fails = holds = MATCH_ALL;
+		fails.groups[side].in = holds.groups[side].out[0] = groups->out[i];
+		cut_by(cutter, fails, holds);
+	}
+}
+
+static void cut_hole(struct cutter *cutter, const struct import_match *hole)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(circumstances); i++)
+		cut_by(cutter,
+		       (struct import_match){.families = FAMILIES,
+					     .barred = circumstances[i] & ~hole->barred},
+		       (struct import_match){.families = FAMILIES,
+					     .barred = circumstances[i] & hole->barred});
+	cut_by(cutter, (struct import_match){.families = FAMILIES & ~hole->families},
+	       (struct import_match){.families = hole->families});
+	cut_by_side(cutter, hole, false);
+	cut_by_side(cutter, hole, true);
+	/* The protocol comes first, so only protocols with ports or types get those. */
+	for (enum match_field field = MATCH_PROTOCOL; field < MATCH_FIELDS; field++) {
+		struct import_match fails = MATCH_ALL, holds = MATCH_ALL;
+
+		if (!hole->fields[field])
+			continue;
+		holds.fields[field] = hole->fields[field];
+		fails.fields[field] = ranges_others(&cutter->firewall->arena, hole->fields[field],
+						    field_highest(field));
+		cut_by(cutter, fails, holds);
+	}
+	cutter->rest.unsaid = hole->unsaid;
+	if (hole->unsaid && cutter->rest.families)
+		*list_push(&cutter->firewall->arena, cutter->pieces) = cutter->rest;
+}
+
+void matches_cut(struct firewall *firewall, struct import_matches *matches,
+		 const struct import_match *hole)
+{
+	size_t before = matches->nr, nr = 0;
+
+	for (size_t i = 0; i < before; i++) {
+		struct cutter cutter = {firewall, matches, matches->items[i]};
+
+		if (!match_meets(&cutter.rest, hole) || (hole->unsaid && cutter.rest.unsaid))
+			matches->items[nr++] = cutter.rest;
+		else
+			cut_hole(&cutter, hole);
+	}
+	for (size_t i = before; i < matches->nr; i++)
+		matches->items[nr++] = matches->items[i];
+	matches->nr = nr;
+}
+
+/* ---- Answers and samples --------------------------------------------------------------------- */
+
+/* Returns the requests whose replies are in `types`. RFC 792, RFC 950, RFC 4443, RFC 4620. */
+static const struct ranges *requests_of(struct arena *arena, const struct ranges *types, bool v6)
+{
+	static const uint8_t pairs[][3] = {{0, 8, 0},	{0, 13, 14},   {0, 15, 16},
+					   {0, 17, 18}, {1, 128, 129}, {1, 139, 140}};
+	struct ranges *requests = arena_alloc(arena, sizeof(*requests));
+
+	for (size_t i = 0; i < ARRAY_SIZE(pairs); i++)
+		if (pairs[i][0] == v6 && ranges_have(types, (number)pairs[i][2] << 8))
+			ranges_add(arena, requests, (number)pairs[i][1] << 8,
+				   (number)pairs[i][1] << 8 | UINT8_MAX);
+	return requests;
+}
+
+bool match_back(struct firewall *firewall, struct import_match *match)
+{
+	const struct import_match answer = *match;
+
+	for (size_t side = 0; side < 2; side++) {
+		match->fields[address_field(side, 0)] = answer.fields[address_field(!side, 0)];
+		match->fields[address_field(side, 1)] = answer.fields[address_field(!side, 1)];
+		match->groups[side] = answer.groups[!side];
+	}
+	match->fields[MATCH_SOURCE_PORT] = answer.fields[MATCH_DESTINATION_PORT];
+	match->fields[MATCH_DESTINATION_PORT] = answer.fields[MATCH_SOURCE_PORT];
+	for (size_t v6 = 0; v6 < 2; v6++)
+		if (answer.fields[MATCH_ICMP + v6])
+			match->fields[MATCH_ICMP + v6] =
+				requests_of(&firewall->arena, answer.fields[MATCH_ICMP + v6], v6);
+	return match_meets(match, match);
+}
+
+struct import_match match_own(struct firewall *firewall)
+{
+	struct import_match own = MATCH_ALL;
+
+	own.fields[MATCH_DESTINATION4] = ranges_of(&firewall->arena, 0, 0xdfffffff);
+	own.fields[MATCH_DESTINATION6] =
+		ranges_of(&firewall->arena, 0, ((number)UINT8_MAX << 120) - 1);
+	own.groups[1].in = &firewall->own;
+	return own;
+}
+
+struct sample match_sample(const struct import_match *match, bool v6)
+{
+	/* The addresses are public ones that rule sets rarely name. */
+	const number ordinary6 = (number)0x2a0f1234 << 96;
+	struct sample sample = {v6,
+				{[MATCH_SOURCE4] = 0x2d4f2b11,
+				 [MATCH_SOURCE6] = ordinary6 | 0x11,
+				 [MATCH_DESTINATION4] = 0x2d4f2c12,
+				 [MATCH_DESTINATION6] = ordinary6 | 0x12,
+				 [MATCH_PROTOCOL] = IPPROTO_TCP,
+				 [MATCH_DESTINATION_PORT] = 4711,
+				 [MATCH_SOURCE_PORT] = 40000,
+				 [MATCH_ICMP] = 8 << 8,
+				 [MATCH_ICMP6] = 128 << 8}};
+
+	for (enum match_field field = 0; field < MATCH_FIELDS; field++) {
+		const struct ranges *set = match->fields[field];
+		const struct number_range *range;
+
+		if (!set || !set->nr || ranges_have(set, sample.values[field]))
+			continue;
+		range = &set->items[(set->nr - 1) / 2];
+		sample.values[field] = range->low + (range->high - range->low) / 2;
+		if (field == MATCH_PROTOCOL && ranges_have(set, IPPROTO_UDP))
+			sample.values[field] = IPPROTO_UDP;
+	}
+	return sample;
+}

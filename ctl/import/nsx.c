@@ -1,0 +1,1047 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * Reads the distributed firewall of VMware NSX from answers of its Policy API: the whole tree of
+ * /policy/api/v1/infra, lists of single kinds, or a file that nests such lists.
+ *
+ * NSX decides as dfw does: at each VM, by the first rule that matches. So there are no chains to
+ * flatten. A category becomes a tier, and groups, services and rules keep their shape.
+ */
+#include <errno.h>
+#include <string.h>
+
+#include "ctl/cli/input.h"
+#include "ctl/cli/output.h"
+#include "document.h"
+#include "json.h"
+#include "policy/language/words.h"
+#include "policy/policy.h"
+#include "util.h"
+
+#define MAX_NESTING 16
+#define TAG_BYTES   56
+
+/* The fields that each object of the API has. They change no verdict. */
+#define COMMON_FIELDS                                                                           \
+	"resource_type id display_name description path relative_path parent_path remote_path " \
+	"unique_id realization_id owner_id origin_site_id marked_for_delete overridden tags "   \
+	"children is_default "
+
+/* The kinds of objects, and the keys under which a file may list them without their kind. */
+static const struct {
+	const char *kind;
+	const char *keys;
+} kinds[] = {
+	{"SecurityPolicy", "security_policies"},
+	{"Rule", "rules"},
+	{"Group", "groups"},
+	{"Service", "services"},
+	{"Segment", "segments"},
+	{"VirtualMachine", "virtual_machines"},
+	{"GatewayPolicy", "gateway_policies"},
+	{"RedirectionPolicy", "redirection_policies"},
+	{"PolicyExcludeList", "exclude_list"},
+};
+
+/* A group or a service, once it is translated. */
+struct nsx_object {
+	const json_t *json;
+	const char *name;   /* in the policy */
+	const char *unsaid; /* the reason why it has none */
+	bool open;	    /* it is being translated */
+	bool machines;	    /* a group can have VMs */
+};
+
+struct nsx_writer {
+	struct firewall *firewall;
+	struct document *document;
+	struct hash_table objects; /* by path */
+	unsigned int depth;
+};
+
+static bool text_is(const json_t *object, const char *key, const char *wanted)
+{
+	return strcasecmp(json_text_or(object, key, ""), wanted) == 0;
+}
+
+static const char *nsx_name(const json_t *object)
+{
+	const char *id = json_text_or(object, "id", json_text_or(object, "path", "?"));
+
+	return json_text_or(object, "display_name", id);
+}
+
+/* ---- Files ----------------------------------------------------------------------------------- */
+
+/* Collects the objects in a part of a file. `listed` is their kind if they do not tell it. */
+static void collect_nsx(struct firewall *firewall, const char *file, json_t *json,
+			const char *listed)
+{
+	const char *kind = json_text(json, "resource_type") ?: listed, *key;
+	json_t *list = json_is_object(json) && kind ? json_object_get(firewall->nsx, kind) : NULL,
+	       *value;
+	size_t i;
+
+	json_array_foreach (json, i, value)
+		collect_nsx(firewall, file, value, listed);
+	if (json_text(json, "cursor") &&
+	    (json_int_t)json_array_size(json_object_get(json, "results")) <
+		    json_number(json, "result_count"))
+		remark(firewall, RANK_WIDER, file,
+		       "has one page of a longer list: see that all are given");
+	if (json_is_true(json_object_get(json, "marked_for_delete")))
+		return;
+	if (list) {
+		json_array_append(list, json);
+		return;
+	}
+	json_object_foreach (json, key, value) {
+		listed = NULL;
+		for (i = 0; i < ARRAY_SIZE(kinds); i++)
+			listed = word_listed(kinds[i].keys, key) ? kinds[i].kind : listed;
+		collect_nsx(firewall, file, value, listed);
+	}
+}
+
+int read_nsx_json(struct firewall *firewall, const char *file, const json_t *root)
+{
+	if (!firewall->nsx) {
+		firewall->nsx = must_have(json_object());
+		for (size_t i = 0; i < ARRAY_SIZE(kinds); i++)
+			json_object_set_new(firewall->nsx, kinds[i].kind, json_array());
+	}
+	collect_nsx(firewall, file, (json_t *)root, NULL);
+	return 0;
+}
+
+int read_nsx(struct firewall *firewall, const char *file)
+{
+	_cleanup_free_ char *text = NULL;
+	_cleanup_json_ json_t *root = NULL;
+	json_error_t error;
+	size_t nr;
+
+	if (input_read(file, IMPORT_MAX_BYTES, &text, &nr) != EXIT_DONE)
+		return -EINVAL;
+	root = json_loadb(text, nr, 0, &error);
+	if (root)
+		return read_nsx_json(firewall, file, root);
+	complain("%s:%d:%d: %s", file, error.line, error.column, error.text);
+	return -EINVAL;
+}
+
+/* Returns the list `key` of an object, with its children of that kind. */
+static json_t *parts_of(const json_t *object, const char *key, const char *kind)
+{
+	json_t *parts = json_array(), *child;
+	size_t i;
+
+	json_array_extend(parts, json_object_get(object, key));
+	json_array_foreach (json_object_get(object, "children"), i, child)
+		if (json_object_get(child, kind) &&
+		    !json_is_true(json_object_get(child, "marked_for_delete")))
+			json_array_append(parts, json_object_get(child, kind));
+	return parts;
+}
+
+/* ---- Tags ------------------------------------------------------------------------------------ */
+
+/* Returns a scope or a tag as a vport can have it. Different texts stay different. */
+static const char *tag_word(struct nsx_writer *writer, const char *text)
+{
+	char word[TAG_BYTES + 1];
+	size_t nr = 0;
+	bool changed = strncmp(text, "dfw", 3) == 0;
+
+	for (; text[nr] && nr < TAG_BYTES - 9; nr++) {
+		const bool plain = text[nr] > ' ' && text[nr] < 0x7f &&
+				   !strchr(",=*?\"'\\$;&|<>()`", text[nr]);
+
+		word[nr] = plain ? text[nr] : '_';
+		changed |= !plain;
+	}
+	word[nr] = '\0';
+	if (!changed && !text[nr])
+		return import_text(writer->firewall, "%s", word);
+	return import_text(writer->firewall, "%s-%08x", word, policy_rule_id("", text));
+}
+
+/* A tag with a scope becomes SCOPE=TAG, and one without becomes TAG=yes. */
+static json_t *tag_json(struct nsx_writer *writer, const char *scope, const char *tag)
+{
+	return json_pack("{s:s, s:s*}", "key", tag_word(writer, *scope ? scope : tag), "value",
+			 *scope && *tag ? tag_word(writer, tag) : NULL);
+}
+
+/* Takes the reference of `parts`. */
+static json_t *joined_tags(const char *word, json_t *parts)
+{
+	json_t *only = json_array_size(parts) == 1 ? json_incref(json_array_get(parts, 0)) : NULL;
+
+	if (!only)
+		return json_pack("{s:o}", word, parts);
+	json_decref(parts);
+	return only;
+}
+
+static bool nsx_text_fits(const char *operator, const char * text, const char *wanted)
+{
+	const size_t nr = strlen(wanted), length = strlen(text);
+
+	if (word_listed("CONTAINS", operator))
+		return strcasestr(text, wanted);
+	if (word_listed("ENDSWITH", operator))
+		return length >= nr && strcasecmp(text + length - nr, wanted) == 0;
+	return strncasecmp(text, wanted, nr) == 0 &&
+	       (length == nr || word_listed("STARTSWITH", operator));
+}
+
+static void add_once(json_t *list, json_t *item)
+{
+	size_t i = 0;
+
+	while (i < json_array_size(list) && !json_equal(json_array_get(list, i), item))
+		i++;
+	if (i == json_array_size(list))
+		json_array_append(list, item);
+	json_decref(item);
+}
+
+/* Returns the tag expression for a condition such as "env|prod", or NULL. NSX ignores the case of
+ * letters, and a missing scope. So the expression also has each tag of a known VM that fits. */
+static json_t *tag_condition(struct nsx_writer *writer, const json_t *condition, const char *place)
+{
+	const char *operator= json_text_or(condition, "operator", "?");
+	const char *value = json_text_or(condition, "value", ""), *bar = strchr(value, '|');
+	const char *scope =
+		import_text(writer->firewall, "%.*s", bar ? (int)(bar - value) : 0, value);
+	const char *tag = bar ? bar + 1 : value;
+	const bool whole = word_listed("EQUALS NOTEQUALS", operator);
+	json_t *choices, *machine, *known;
+	size_t i, j;
+
+	if (!text_is(condition, "key", "Tag") ||
+	    !text_is(condition, "member_type", "VirtualMachine") ||
+	    !word_listed("EQUALS NOTEQUALS CONTAINS STARTSWITH ENDSWITH", operator) ||
+	    (!*scope && !*tag) ||
+	    !word_listed("EQUALS", json_text_or(condition, "scope_operator", "EQUALS")) ||
+	    unknown_key(condition, COMMON_FIELDS "key member_type operator scope_operator value") ||
+	    (!whole && !json_array_size(json_object_get(writer->firewall->nsx, "VirtualMachine"))))
+		return NULL;
+	choices = json_pack("[o]", tag_json(writer, scope, tag));
+	json_array_foreach (json_object_get(writer->firewall->nsx, "VirtualMachine"), i, machine)
+		json_array_foreach (json_object_get(machine, "tags"), j, known)
+			if ((!*scope || text_is(known, "scope", scope)) &&
+			    (!*tag || nsx_text_fits(operator, json_text_or(known, "tag", ""), tag)))
+				add_once(choices,
+					 tag_json(writer, json_text_or(known, "scope", ""),
+						  *tag ? json_text_or(known, "tag", "") : ""));
+	if (!whole)
+		remark(writer->firewall, RANK_APPROXIMATE, place,
+		       "has the tags of today's VMs in place of: %s %s", operator, value);
+	choices = joined_tags("or", choices);
+	return word_listed("NOTEQUALS", operator) ? json_pack("{s:o}", "not", choices) : choices;
+}
+
+/* Returns the tag expression for entries `from` to `end` of a list, or NULL. AND binds more tightly
+ * than OR. */
+static json_t *tag_expression(struct nsx_writer *writer, const json_t *list, size_t from,
+			      size_t end, const char *place)
+{
+	_cleanup_json_ json_t *any = json_array(), *all = json_array();
+
+	for (size_t i = from; i < end; i += 2) {
+		const json_t *item = json_array_get(list, i),
+			     *inner = json_object_get(item, "expressions");
+		const json_t *next = i + 1 < end ? json_array_get(list, i + 1) : NULL;
+		json_t *tags = NULL;
+
+		if (++writer->depth < MAX_NESTING)
+			tags = inner ? tag_expression(writer, inner, 0, json_array_size(inner),
+						      place)
+				     : tag_condition(writer, item, place);
+		writer->depth--;
+		if (json_array_append_new(all, tags) < 0 ||
+		    (next && (i + 2 >= end ||
+			      !word_listed("AND OR", json_text(next, "conjunction_operator")))))
+			return NULL;
+		if (next && text_is(next, "conjunction_operator", "AND"))
+			continue;
+		json_array_append_new(any, joined_tags("and", json_copy(all)));
+		json_array_clear(all);
+	}
+	return json_array_size(any) ? joined_tags("or", json_incref(any)) : NULL;
+}
+
+/* Says which tags each VM's vport needs. A vport has one value for each key. */
+static void remark_machines(struct nsx_writer *writer)
+{
+	struct firewall *firewall = writer->firewall;
+	json_t *machine, *tag;
+	size_t i, j;
+
+	json_array_foreach (json_object_get(firewall->nsx, "VirtualMachine"), i, machine) {
+		_cleanup_json_ json_t *keys = json_object();
+		const char *tags = "";
+
+		json_array_foreach (json_object_get(machine, "tags"), j, tag) {
+			_cleanup_json_ json_t *own =
+				tag_json(writer, json_text_or(tag, "scope", ""),
+					 json_text_or(tag, "tag", ""));
+
+			if (json_object_get(keys, json_text(own, "key")))
+				remark(firewall, RANK_WIDER, nsx_name(machine),
+				       "has several tags of the scope %s, and a vport only one: "
+				       "name "
+				       "the vport in the groups of the others",
+				       json_text(own, "key"));
+			json_object_set_new(keys, json_text(own, "key"), json_true());
+			tags = import_text(firewall, "%.2000s --tag +%s=%s", tags,
+					   json_text(own, "key"),
+					   json_text_or(own, "value", "yes"));
+		}
+		if (*tags)
+			remark(firewall, RANK_NOTE, nsx_name(machine),
+			       "needs: dfwctl vport set %s%s",
+			       vport_name_of(writer->firewall, nsx_name(machine)), tags);
+	}
+}
+
+/* ---- Groups ---------------------------------------------------------------------------------- */
+
+static const struct nsx_object *nsx_group(struct nsx_writer *writer, const char *path);
+
+static bool add_nsx_addresses(struct nsx_writer *writer, const char *text, bool negated,
+			      json_t *members)
+{
+	struct ranges sets[2] = {};
+	_cleanup_json_ json_t *operands = NULL;
+
+	if (!text || !addresses_add(&writer->firewall->arena, sets, text))
+		return false;
+	operands = address_operands(sets, negated);
+	return json_array_extend(members, operands) == 0;
+}
+
+static const json_t *find_nsx(struct nsx_writer *writer, const char *kind, const char *key,
+			      const char *value)
+{
+	json_t *object;
+	size_t i;
+
+	json_array_foreach (json_object_get(writer->firewall->nsx, kind), i, object)
+		if (value && strcmp(json_text_or(object, key, ""), value) == 0)
+			return object;
+	return NULL;
+}
+
+/* Adds a group, or a segment: its networks, and the vports that have its tag. */
+static bool add_nsx_path(struct nsx_writer *writer, struct nsx_object *group, const char *path,
+			 json_t *members)
+{
+	const json_t *segment = find_nsx(writer, "Segment", "path", path);
+	const struct nsx_object *inner = segment || !path ? NULL : nsx_group(writer, path);
+	bool known = true;
+	json_t *subnet;
+	size_t i;
+
+	if (!segment) {
+		group->machines |= inner && inner->machines;
+		return inner && inner->name &&
+		       json_array_append_new(members, operand_json("group", inner->name, false)) ==
+			       0;
+	}
+	group->machines = true;
+	json_array_append_new(
+		members, json_pack("{s:o}", "tag", tag_json(writer, "segment", nsx_name(segment))));
+	remark(writer->firewall, RANK_NOTE, nsx_name(segment), "its vports need the tag segment=%s",
+	       tag_word(writer, nsx_name(segment)));
+	json_array_foreach (json_object_get(segment, "subnets"), i, subnet)
+		known &= add_nsx_addresses(writer,
+					   json_text(subnet, "network")
+						   ?: json_text(subnet, "gateway_address"),
+					   false, members);
+	return known;
+}
+
+static void add_machine(struct nsx_writer *writer, struct nsx_object *group, const char *before,
+			const char *name, const char *after, json_t *members)
+{
+	add_once(members, operand_json("vport",
+				       import_text(writer->firewall, "%s%s%s", before,
+						   vport_name_of(writer->firewall, name), after),
+				       false));
+	group->machines = true;
+}
+
+/* NSX ignores the case of letters in names, and a pattern does not. */
+static void add_named_machines(struct nsx_writer *writer, struct nsx_object *group,
+			       const char *operator, const char * value, json_t *members)
+{
+	json_t *machine;
+	size_t i;
+
+	add_machine(writer, group, word_listed("CONTAINS ENDSWITH", operator) ? "*" : "", value,
+		    word_listed("CONTAINS STARTSWITH", operator) ? "*" : "", members);
+	json_array_foreach (json_object_get(writer->firewall->nsx, "VirtualMachine"), i, machine)
+		if (nsx_text_fits(operator, nsx_name(machine), value) &&
+		    !strstr(nsx_name(machine), value))
+			add_machine(writer, group, "", nsx_name(machine), "", members);
+}
+
+/* Adds the members that one entry of an expression selects by other means than tags. */
+static bool add_nsx_criterion(struct nsx_writer *writer, struct nsx_object *group,
+			      const json_t *item, json_t *members)
+{
+	const bool machines = text_is(item, "member_type", "VirtualMachine");
+	const char *operator= json_text(item, "operator");
+	bool known = true;
+	json_t *value;
+	size_t i;
+
+	if (text_is(item, "resource_type", "IPAddressExpression")) {
+		json_array_foreach (json_object_get(item, "ip_addresses"), i, value)
+			known &=
+				add_nsx_addresses(writer, json_string_value(value), false, members);
+	} else if (text_is(item, "resource_type", "PathExpression")) {
+		json_array_foreach (json_object_get(item, "paths"), i, value)
+			known &= add_nsx_path(writer, group, json_string_value(value), members);
+	} else if (machines && text_is(item, "resource_type", "ExternalIDExpression")) {
+		json_array_foreach (json_object_get(item, "external_ids"), i, value) {
+			const json_t *machine = find_nsx(writer, "VirtualMachine", "external_id",
+							 json_string_value(value));
+
+			if (!machine)
+				return false;
+			add_machine(writer, group, "", nsx_name(machine), "", members);
+		}
+	} else if (machines && text_is(item, "key", "Name") && json_text(item, "value") &&
+		   word_listed("EQUALS CONTAINS STARTSWITH ENDSWITH", operator)) {
+		add_named_machines(writer, group, operator, json_text(item, "value"), members);
+	} else {
+		return false;
+	}
+	return known;
+}
+
+/* Adds the members that the group's expression selects. Returns an entry that no group can
+ * express, or NULL. */
+static const json_t *add_nsx_expression(struct nsx_writer *writer, struct nsx_object *group,
+					const char *place, json_t *members)
+{
+	const json_t *list = json_object_get(group->json, "expression");
+
+	if (json_array_size(json_object_get(group->json, "extended_expression")))
+		return json_object_get(group->json, "extended_expression");
+	for (size_t from = 0, end; from < json_array_size(list); from = end + 1) {
+		json_t *tags;
+
+		for (end = from; end < json_array_size(list) &&
+				 !text_is(json_array_get(list, end), "conjunction_operator", "OR");)
+			end++;
+		tags = tag_expression(writer, list, from, end, place);
+		group->machines |= tags != NULL;
+		if (tags)
+			json_array_append_new(members, json_pack("{s:o}", "tag", tags));
+		else if (end != from + 1 ||
+			 !add_nsx_criterion(writer, group, json_array_get(list, from), members))
+			return json_array_get(list, end > from ? end - 1 : from);
+	}
+	return NULL;
+}
+
+/* Some files list a group's present members. Adds them all, or those whose tags are not known. */
+static bool add_listed_members(struct nsx_writer *writer, struct nsx_object *group, bool all,
+			       json_t *members)
+{
+	const json_t *machines = json_object_get(group->json, "vm_members")
+					 ?: json_object_get(group->json, "members");
+	const json_t *addresses = json_object_get(group->json, "ips_members");
+	bool known = json_is_array(machines) || json_is_array(addresses);
+	json_t *member;
+	size_t i;
+
+	json_array_foreach (machines, i, member) {
+		const json_t *machine =
+			find_nsx(writer, "VirtualMachine", "display_name", nsx_name(member));
+
+		if (all || !json_array_size(json_object_get(machine, "tags")))
+			add_machine(writer, group, "", nsx_name(member), "", members);
+	}
+	json_array_foreach (all ? addresses : NULL, i, member)
+		known &= add_nsx_addresses(writer, json_string_value(member), false, members);
+	return known;
+}
+
+/* Returns the group with this path, or NULL. */
+static const struct nsx_object *nsx_group(struct nsx_writer *writer, const char *path)
+{
+	struct firewall *firewall = writer->firewall;
+	struct nsx_object *group =
+		table_find_name(&writer->objects, import_text(firewall, "Group %s", path));
+	_cleanup_json_ json_t *members = json_array();
+	const json_t *unsaid;
+	const char *place;
+
+	if (!group || group->name || group->unsaid)
+		return group;
+	if (group->open || writer->depth >= MAX_NESTING)
+		return NULL;
+	place = import_text(firewall, "group %s", nsx_name(group->json));
+	group->open = true;
+	writer->depth++;
+	unsaid = add_nsx_expression(writer, group, place, members);
+	writer->depth--;
+	if (unsaid) {
+		_cleanup_free_ char *text =
+			must_have(json_dumps(unsaid, JSON_COMPACT | JSON_ENCODE_ANY));
+
+		group->unsaid = import_text(firewall, "%s, by %.200s", place, text);
+	}
+	if (add_listed_members(writer, group, unsaid || !json_array_size(members), members) &&
+	    unsaid) {
+		remark(firewall, RANK_APPROXIMATE, place, "has only today's members of the %s",
+		       group->unsaid);
+		group->unsaid = NULL;
+	}
+	if (!group->unsaid)
+		group->name = document_group(writer->document, nsx_name(group->json),
+					     json_incref(members), false);
+	return group;
+}
+
+/* ---- Services -------------------------------------------------------------------------------- */
+
+/* Sets item[key] to a list such as ["80", "8000-8080"]. Returns false if that is malformed. */
+static bool set_nsx_ports(struct nsx_writer *writer, const json_t *ports, json_t *item,
+			  const char *key)
+{
+	json_t *port;
+	size_t i;
+
+	if (!json_array_size(ports))
+		return !ports || json_is_null(ports) || json_is_array(ports);
+	json_object_set_new(item, key, json_array());
+	json_array_foreach (ports, i, port) {
+		char *text = arena_strdup(&writer->firewall->arena, json_string_value(port) ?: "?");
+		const bool plain = !text[strspn(text, "0123456789-")] && *text != '-';
+		const struct ranges *set;
+
+		if (strchr(text, '-'))
+			*strchr(text, '-') = ':';
+		set = plain ? ports_parse(&writer->firewall->arena, text) : NULL;
+		if (!set)
+			return false;
+		json_array_append_new(json_object_get(item, key),
+				      json_sprintf("%u-%u", (unsigned int)set->items[0].low,
+						   (unsigned int)set->items[0].high));
+	}
+	return true;
+}
+
+static bool is_byte(const json_t *value)
+{
+	return json_is_integer(value) && !(json_integer_value(value) & ~(json_int_t)UINT8_MAX);
+}
+
+/* Fills in the item for an entry of a service. Returns false if no item can express it. */
+static bool set_nsx_item(struct nsx_writer *writer, const json_t *entry, const char *place,
+			 json_t *item)
+{
+	const json_t *type = json_object_get(entry, "icmp_type"),
+		     *code = json_object_get(entry, "icmp_code");
+	const char *alg = text_is(entry, "resource_type", "ALGTypeServiceEntry")
+				  ? json_text(entry, "alg")
+				  : NULL;
+
+	if (text_is(entry, "resource_type", "ICMPTypeServiceEntry")) {
+		json_object_set_new(
+			item, "protocol",
+			json_string(text_is(entry, "protocol", "ICMPv6") ? "icmp6" : "icmp"));
+		if (type)
+			json_object_set_new(
+				item, "types",
+				json_pack("[o]", code ? json_sprintf("%d/%d",
+								     (int)json_integer_value(type),
+								     (int)json_integer_value(code))
+						      : json_incref((json_t *)type)));
+		/* An entry without a protocol is for IPv4, the API's default. */
+		return (type ? is_byte(type) && (!code || is_byte(code)) : !code) &&
+		       word_listed("ICMPv4 ICMPv6", json_text_or(entry, "protocol", "ICMPv4"));
+	}
+	if (text_is(entry, "resource_type", "IGMPTypeServiceEntry"))
+		return json_object_set_new(item, "protocol", json_string("igmp")) == 0;
+	if (text_is(entry, "resource_type", "IPProtocolServiceEntry"))
+		return is_byte(json_object_get(entry, "protocol_number")) &&
+		       json_object_set(item, "protocol",
+				       json_object_get(entry, "protocol_number")) == 0;
+	if (!alg && !(text_is(entry, "resource_type", "L4PortSetServiceEntry") &&
+		      word_listed("TCP UDP", json_text(entry, "l4_protocol"))))
+		return false;
+	json_object_set_new(
+		item, "protocol",
+		json_string((alg ? strstr(alg, "UDP") ||
+					     word_listed("TFTP NBNS_BROADCAST NBDG_BROADCAST", alg)
+				 : text_is(entry, "l4_protocol", "UDP"))
+				    ? "udp"
+				    : "tcp"));
+	if (!set_nsx_ports(writer, json_object_get(entry, "destination_ports"), item, "ports") ||
+	    !set_nsx_ports(writer, json_object_get(entry, "source_ports"), item, "source_ports"))
+		return false;
+	if (word_listed("FTP TFTP", alg) &&
+	    json_array_size(json_object_get(entry, "destination_ports")) == 1 &&
+	    strcmp(json_string_value(
+			   json_array_get(json_object_get(entry, "destination_ports"), 0)),
+		   *alg == 'F' ? "21" : "69") == 0)
+		json_object_set_new(item, "helper", json_string(*alg == 'F' ? "ftp" : "tftp"));
+	else if (alg)
+		remark(writer->firewall, RANK_NARROWER, place,
+		       "the further ports of %s do not open by themselves", alg);
+	return true;
+}
+
+/* The services of a rule. An item with source ports needs a rule of its own. */
+struct nsx_traffic {
+	json_t *items;
+	json_t *apart;
+	const char *unsaid;
+};
+
+static void add_nsx_service(struct nsx_writer *writer, const char *path,
+			    struct nsx_traffic *traffic);
+
+static void add_nsx_entries(struct nsx_writer *writer, const json_t *owner, const char *place,
+			    struct nsx_traffic *traffic)
+{
+	_cleanup_json_ json_t *entries = parts_of(owner, "service_entries", "ServiceEntry");
+	json_t *entry;
+	size_t i;
+
+	json_array_foreach (entries, i, entry) {
+		_cleanup_json_ json_t *item = json_object();
+
+		if (json_text(entry, "nested_service_path"))
+			add_nsx_service(writer, json_text(entry, "nested_service_path"), traffic);
+		else if (set_nsx_item(writer, entry, place, item))
+			add_once(json_object_get(item, "source_ports") ? traffic->apart
+								       : traffic->items,
+				 json_incref(item));
+		else
+			traffic->unsaid = import_text(writer->firewall, "an entry of %s: %s", place,
+						      json_text_or(entry, "resource_type", "?"));
+	}
+}
+
+static void add_nsx_service(struct nsx_writer *writer, const char *path,
+			    struct nsx_traffic *traffic)
+{
+	struct firewall *firewall = writer->firewall;
+	struct nsx_object *service =
+		table_find_name(&writer->objects, import_text(firewall, "Service %s", path));
+	struct nsx_traffic own = {.apart = traffic->apart};
+	const size_t apart = json_array_size(traffic->apart);
+
+	if (!service || service->open || writer->depth >= MAX_NESTING) {
+		traffic->unsaid = import_text(firewall, "the service %s%s", path,
+					      service ? ", which nests too deeply"
+						      : " (give /infra/services as a file, too)");
+		return;
+	}
+	if (!service->name) {
+		own.items = json_array();
+		service->open = true;
+		writer->depth++;
+		add_nsx_entries(writer, service->json,
+				import_text(firewall, "service %s", nsx_name(service->json)), &own);
+		writer->depth--;
+		service->open = false;
+		if (!json_array_size(own.items) && !json_array_size(own.apart))
+			own.unsaid =
+				import_text(firewall, "the service %s, which has no entries", path);
+		traffic->unsaid = own.unsaid ? own.unsaid : traffic->unsaid;
+		if (json_array_size(own.items) && !own.unsaid && !json_array_size(own.apart) &&
+		    !apart)
+			service->name = document_service(writer->document, nsx_name(service->json),
+							 json_incref(own.items));
+		else
+			json_array_extend(traffic->items, own.items);
+		json_decref(own.items);
+	}
+	if (service->name)
+		add_once(traffic->items, json_pack("{s:s}", "service", service->name));
+}
+
+/* ---- Rules ----------------------------------------------------------------------------------- */
+
+static bool is_any(const json_t *list)
+{
+	for (size_t i = 0; i < json_array_size(list); i++)
+		if (strcasecmp(json_string_value(json_array_get(list, i)) ?: "", "ANY") == 0)
+			return true;
+	return !list || json_is_null(list) || (json_is_array(list) && !json_array_size(list));
+}
+
+/* Sets rule[key] to the groups and addresses of a list. Returns the reason why it cannot, or NULL.
+ * A scope takes only the groups that can have VMs, so it may become empty. */
+static const char *set_nsx_side(struct nsx_writer *writer, const json_t *list, bool negated,
+				json_t *rule, const char *key)
+{
+	const bool scope = strcmp(key, "applied_to") == 0;
+	_cleanup_json_ json_t *operands = json_array();
+	json_t *item;
+	size_t i;
+
+	if (is_any(list))
+		return NULL;
+	if (!json_is_array(list))
+		return "a side that is not a list";
+	if (negated)
+		json_array_append_new(operands, everywhere_json(writer->document));
+	json_array_foreach (list, i, item) {
+		const char *path = json_string_value(item) ?: "?";
+		const struct nsx_object *group = nsx_group(writer, path);
+
+		if (group && group->unsaid)
+			return group->unsaid;
+		if (group && (!scope || group->machines))
+			json_array_append_new(operands,
+					      operand_json("group", group->name, negated));
+		else if (!group && (scope || !add_nsx_addresses(writer, path, negated, operands)))
+			return import_text(writer->firewall, "%s, which is no group in the files",
+					   path);
+	}
+	json_object_set(rule, key, operands);
+	return NULL;
+}
+
+/* Sets the rule's sides and scope. Returns an unsaid condition, or NULL. */
+static const char *set_nsx_sides(struct nsx_writer *writer, const json_t *policy,
+				 const json_t *json, json_t *rule)
+{
+	/* The scope of a policy replaces those of its rules. */
+	const json_t *scope =
+		json_object_get(is_any(json_object_get(policy, "scope")) ? json : policy, "scope");
+	const char *family = json_text_or(json, "ip_protocol", "IPV4_IPV6");
+	const char *from =
+		set_nsx_side(writer, json_object_get(json, "source_groups"),
+			     json_is_true(json_object_get(json, "sources_excluded")), rule, "from");
+	const char *to = set_nsx_side(writer, json_object_get(json, "destination_groups"),
+				      json_is_true(json_object_get(json, "destinations_excluded")),
+				      rule, "to");
+	const char *unsaid = set_nsx_side(writer, scope, false, rule, "applied_to");
+	json_t *list = json_object_get(rule, "to");
+
+	if (word_listed("IPV4 IPV6", family) && list)
+		json_array_append_new(
+			list,
+			operand_json("address", family[3] == '4' ? "::/0" : "0.0.0.0/0", true));
+	else if (word_listed("IPV4 IPV6", family))
+		json_object_set_new(
+			rule, "to",
+			json_pack("[o]",
+				  operand_json("address", family[3] == '4' ? "0.0.0.0/0" : "::/0",
+					       false)));
+	if (!word_listed("IPV4 IPV6 IPV4_IPV6", family))
+		return family;
+	return from ? from : to ? to : unsaid;
+}
+
+/* Returns a field of the rule or its policy that narrows the rule in an unknown way, or NULL. */
+static const char *unknown_nsx_field(const json_t *policy, const json_t *json)
+{
+	if (!is_any(json_object_get(json, "profiles")))
+		return "context profiles";
+	if ((json_is_true(json_object_get(json, "sources_excluded")) &&
+	     is_any(json_object_get(json, "source_groups"))) ||
+	    (json_is_true(json_object_get(json, "destinations_excluded")) &&
+	     is_any(json_object_get(json, "destination_groups"))))
+		return "an excluded ANY";
+	if (!word_listed("IN OUT IN_OUT", json_text_or(json, "direction", "IN_OUT")))
+		return "its direction";
+	return unknown_key(json, COMMON_FIELDS
+			   "action rule_id sequence_number source_groups destination_groups "
+			   "sources_excluded destinations_excluded services service_entries "
+			   "profiles scope "
+			   "direction ip_protocol logged disabled notes tag firewall_rule")
+		       ?: unknown_key(policy,
+				      COMMON_FIELDS "category rules scope sequence_number "
+						    "internal_sequence_number stateful tcp_strict "
+						    "locked lock_modified_by "
+						    "lock_modified_time comments rule_count "
+						    "default_rule default_rule_id "
+						    "connectivity_preference connectivity_strategy "
+						    "logging_enabled target_type");
+}
+
+/* Adds the rule once for its services, and once for each item with source ports. */
+static void add_nsx_variants(json_t *rule, const struct nsx_traffic *traffic, json_t *rules)
+{
+	json_t *item;
+	size_t i;
+
+	json_array_foreach (traffic->apart, i, item) {
+		json_t *copy = json_copy(rule);
+
+		json_object_set_new(copy, "service", json_pack("[O]", item));
+		json_array_append_new(rules, copy);
+	}
+	if (json_array_size(traffic->items))
+		json_object_set(rule, "service", traffic->items);
+	if (json_array_size(traffic->items) || !json_array_size(traffic->apart))
+		json_array_append(rules, rule);
+}
+
+static void add_nsx_rule(struct nsx_writer *writer, const json_t *policy, const json_t *json,
+			 json_t *rules)
+{
+	struct firewall *firewall = writer->firewall;
+	const char *place = import_text(firewall, "%s, rule %s", nsx_name(policy), nsx_name(json));
+	const char *action = text_is(json, "action", "ALLOW")	 ? "allow"
+			     : text_is(json, "action", "REJECT") ? "reject"
+			     : text_is(json, "action", "JUMP_TO_APPLICATION") &&
+					     text_is(policy, "category", "Environment")
+				     ? "pass"
+				     : "drop";
+	const char *comment = json_text_or(json, "description", ""), *unsaid;
+	_cleanup_json_ json_t *rule = json_object(), *items = json_array(), *apart = json_array();
+	struct nsx_traffic traffic = {items, apart, NULL};
+	const json_t *services = json_object_get(json, "services");
+
+	if (json_is_true(json_object_get(json, "disabled")) ||
+	    json_is_true(json_object_get(json, "marked_for_delete"))) {
+		remark(firewall, RANK_UNUSED, place, "it is disabled");
+		return;
+	}
+	unsaid = set_nsx_sides(writer, policy, json, rule);
+	if (json_object_get(rule, "applied_to") &&
+	    !json_array_size(json_object_get(rule, "applied_to"))) {
+		remark(firewall, RANK_UNUSED, place, "its scope has no VMs");
+		return;
+	}
+	for (size_t i = 0; !is_any(services) && i < (json_array_size(services) ?: 1); i++)
+		add_nsx_service(writer, json_string_value(json_array_get(services, i)) ?: "?",
+				&traffic);
+	add_nsx_entries(writer, json, place, &traffic);
+	unsaid = unsaid ?: traffic.unsaid ?: unknown_nsx_field(policy, json);
+	if (*action == 'd' && !text_is(json, "action", "DROP"))
+		unsaid = import_text(firewall, "the action %s here",
+				     json_text_or(json, "action", "?"));
+	if (unsaid && !remark_doubt(firewall, doubt_new(firewall, place, unsaid), *action == 'a'))
+		return;
+	/* A jump may lead to a drop, or past one. */
+	if (unsaid && *action == 'p')
+		action = "drop";
+	if (traffic.unsaid) {
+		json_array_clear(items);
+		json_array_clear(apart);
+	}
+	if (unsaid && !json_object_get(rule, "from") + !json_object_get(rule, "to") +
+				      !json_object_get(rule, "applied_to") +
+				      !(json_array_size(items) + json_array_size(apart)) ==
+			      4)
+		remark(firewall, RANK_BLOCKING, place, "drops all traffic, in place of: %s",
+		       unsaid);
+	/* `any` at the VM's end is for its own addresses alone, and NSX's is also for multicast. */
+	for (size_t side = *action == 'a'; side < 2; side++)
+		if (!json_object_get(rule, side ? "to" : "from"))
+			json_object_set_new(rule, side ? "to" : "from",
+					    json_pack("[o]", everywhere_json(writer->document)));
+	comment = *comment ? comment : json_text_or(json, "notes", "");
+	json_object_update_new(
+		rule, json_pack("{s:s, s:s, s:s*, s:o*, s:o*, s:s*}", "name", nsx_name(json),
+				"action", action, "direction",
+				text_is(json, "direction", "IN")    ? "in"
+				: text_is(json, "direction", "OUT") ? "out"
+								    : NULL,
+				"log",
+				json_is_true(json_object_get(json, "logged")) && *action != 'p'
+					? json_true()
+					: NULL,
+				"stateless",
+				json_is_false(json_object_get(policy, "stateful")) && *action == 'a'
+					? json_true()
+					: NULL,
+				"comment",
+				*comment ? printable_text(firewall,
+							  import_text(firewall, "%.250s", comment))
+					 : NULL));
+	add_nsx_variants(rule, &traffic, rules);
+}
+
+/* Sorts by sequence number. Equal numbers keep the order of the file. */
+static void sort_nsx(json_t *list)
+{
+	for (size_t i = 1; i < json_array_size(list); i++) {
+		json_t *item = json_array_get(list, i);
+		size_t at = i;
+
+		while (at && json_number(json_array_get(list, at - 1), "sequence_number") >
+				     json_number(item, "sequence_number"))
+			at--;
+		if (at < i && json_array_insert(list, at, item) == 0)
+			json_array_remove(list, i + 1);
+	}
+}
+
+/* Returns the policy's rules in their order. Its connectivity preference makes a last one. */
+static json_t *rules_of_policy(struct nsx_writer *writer, const json_t *policy)
+{
+	const char *rest = json_text(policy, "connectivity_preference")
+				   ?: json_text_or(policy, "connectivity_strategy", "NONE");
+	json_t *rules = parts_of(policy, "rules", "Rule"), *rule;
+	size_t i;
+
+	json_array_foreach (json_array_size(rules) ? NULL
+						   : json_object_get(writer->firewall->nsx, "Rule"),
+			    i, rule)
+		if (strcmp(json_text_or(rule, "parent_path", "?"),
+			   json_text_or(policy, "path", "")) == 0)
+			json_array_append(rules, rule);
+	if ((json_int_t)json_array_size(rules) < json_number(policy, "rule_count"))
+		remark(writer->firewall, RANK_WIDER, nsx_name(policy),
+		       "the files have only %zu of its %lld rules, and the others may drop",
+		       json_array_size(rules), (long long)json_number(policy, "rule_count"));
+	sort_nsx(rules);
+	if (strcmp(rest, "NONE") != 0)
+		json_array_append_new(
+			rules,
+			json_pack("{s:s, s:s, s:b}", "display_name",
+				  import_text(writer->firewall, "%s rest", nsx_name(policy)),
+				  "action",
+				  strncmp(rest, "DENYLIST", 8) == 0 ||
+						  strncmp(rest, "BLACKLIST", 9) == 0
+					  ? "ALLOW"
+				  : strncmp(rest, "ALLOWLIST", 9) == 0 ||
+						  strncmp(rest, "WHITELIST", 9) == 0
+					  ? "DROP"
+					  : rest,
+				  "logged",
+				  strstr(rest, "LOGGING") || json_is_true(json_object_get(
+								     policy, "logging_enabled"))));
+	return rules;
+}
+
+/* Names the rules that are not the distributed firewall's rules for IP. */
+static void remark_other_policy(struct nsx_writer *writer, const json_t *policy, const char *kind)
+{
+	_cleanup_json_ json_t *rules = rules_of_policy(writer, policy);
+	json_t *rule;
+	size_t i;
+
+	json_array_foreach (rules, i, rule) {
+		const char *place = import_text(writer->firewall, "%s, rule %s", nsx_name(policy),
+						nsx_name(rule));
+
+		if (json_is_true(json_object_get(rule, "disabled")))
+			remark(writer->firewall, RANK_UNUSED, place, "it is disabled");
+		else if (strcmp(kind, "GatewayPolicy") == 0)
+			remark(writer->firewall, RANK_NOTE, place,
+			       "left out: it filters a gateway, not the VMs");
+		else if (word_listed("ALLOW DO_NOT_REDIRECT", json_text(rule, "action")))
+			remark(writer->firewall, RANK_NOTE, place,
+			       "left out: it is no rule for IP, see ethertype in dfw-policy(5)");
+		else
+			remark(writer->firewall, RANK_WIDER, place,
+			       "left out, though it may drop: a %s of the category %s", kind,
+			       json_text_or(policy, "category", "?"));
+	}
+}
+
+static void remark_rest_of_nsx(struct nsx_writer *writer)
+{
+	struct firewall *firewall = writer->firewall;
+	json_t *object;
+	size_t i;
+
+	json_array_foreach (json_object_get(firewall->nsx, "GatewayPolicy"), i, object)
+		remark_other_policy(writer, object, "GatewayPolicy");
+	json_array_foreach (json_object_get(firewall->nsx, "RedirectionPolicy"), i, object)
+		remark_other_policy(writer, object, "RedirectionPolicy");
+	json_array_foreach (json_object_get(firewall->nsx, "Rule"), i, object)
+		if (!find_nsx(writer, "SecurityPolicy", "path", json_text(object, "parent_path")))
+			remark(firewall, RANK_WIDER, nsx_name(object),
+			       "left out, though it may drop: its policy is not in the files");
+	json_array_foreach (json_object_get(firewall->nsx, "PolicyExcludeList"), i, object)
+		if (json_array_size(json_object_get(object, "members")))
+			remark(firewall, RANK_NARROWER, "exclude list",
+			       "NSX does not filter these VMs, but the policy does");
+	json_array_foreach (json_object_get(firewall->nsx, "Group"), i, object) {
+		const struct nsx_object *group = table_find_name(
+			&writer->objects,
+			import_text(firewall, "Group %s", json_text_or(object, "path", "")));
+
+		if (!group || !group->open)
+			remark(firewall, RANK_UNUSED,
+			       import_text(firewall, "group %s", nsx_name(object)),
+			       "no rule uses it");
+	}
+	remark_machines(writer);
+}
+
+/* If the last rule is for all packets, it becomes the default. */
+static void take_nsx_default(struct nsx_writer *writer, json_t *rules)
+{
+	const json_t *last = json_array_get(rules, json_array_size(rules) - 1);
+	_cleanup_json_ json_t *all = json_pack("[o]", everywhere_json(writer->document));
+
+	if (!last || unknown_key(last, "name action log comment from to") ||
+	    text_is(last, "action", "pass") || !json_equal(json_object_get(last, "to"), all) ||
+	    (json_object_get(last, "from") && !json_equal(json_object_get(last, "from"), all))) {
+		remark(writer->firewall, RANK_NARROWER, "default",
+		       "packets that match no rule are dropped, since the files end with no rule "
+		       "for all");
+		return;
+	}
+	for (size_t out = 0; out < 2; out++)
+		document_default(writer->document, out ? "out" : "in", json_text(last, "action"),
+				 json_object_get(last, "log"));
+	json_array_remove(rules, json_array_size(rules) - 1);
+}
+
+bool write_nsx(struct firewall *firewall, struct document *document)
+{
+	/* A policy without a category comes last. */
+	static const char *const categories[] = {"emergency", "infrastructure", "environment",
+						 "application", ""};
+	struct nsx_writer writer = {.firewall = firewall, .document = document};
+	json_t *policies = json_object_get(firewall->nsx, "SecurityPolicy"), *object, *rule;
+	json_t *tiers[ARRAY_SIZE(categories)];
+	size_t i, j, last = 0, nr = 0;
+
+	for (size_t kind = 0; kind < 2; kind++)
+		json_array_foreach (json_object_get(firewall->nsx, kind ? "Service" : "Group"), i,
+				    object)
+			if (json_text(object, "path"))
+				table_add_name(&firewall->arena, &writer.objects,
+					       import_text(firewall, "%s %s",
+							   kind ? "Service" : "Group",
+							   json_text(object, "path")),
+					       arena_copy(&firewall->arena,
+							  &(struct nsx_object){.json = object},
+							  sizeof(struct nsx_object)));
+	sort_nsx(policies);
+	for (i = 0; i < ARRAY_SIZE(tiers); i++)
+		tiers[i] = json_array();
+	json_array_foreach (policies, i, object) {
+		_cleanup_json_ json_t *rules = NULL;
+		size_t tier = 0;
+
+		while (tier < ARRAY_SIZE(categories) &&
+		       !text_is(object, "category", categories[tier]))
+			tier++;
+		if (tier == ARRAY_SIZE(categories)) {
+			remark_other_policy(&writer, object, "SecurityPolicy");
+			continue;
+		}
+		rules = rules_of_policy(&writer, object);
+		json_array_foreach (rules, j, rule)
+			add_nsx_rule(&writer, object, rule, tiers[tier]);
+		nr += json_array_size(rules);
+		last = tier > last && json_array_size(tiers[tier]) ? tier : last;
+	}
+	take_nsx_default(&writer, tiers[last]);
+	for (i = 0; i < ARRAY_SIZE(tiers); i++)
+		document_rules(document, *categories[i] ? categories[i] : "uncategorised", tiers[i],
+			       false);
+	remark_rest_of_nsx(&writer);
+	return nr;
+}

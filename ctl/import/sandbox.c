@@ -1,0 +1,98 @@
+// SPDX-License-Identifier: GPL-2.0
+#include "sandbox.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/if_tun.h>
+#include <net/if.h>
+#include <sched.h>
+#include <string.h>
+#include <sys/ioctl.h>
+#include <sys/mman.h>
+#include <sys/wait.h>
+
+#include "ctl/cli/output.h"
+#include "file.h"
+#include "util.h"
+
+struct sandbox_work {
+	int (*work)(struct firewall *firewall, FILE *out, void *data);
+	struct firewall *firewall;
+	FILE *out;
+	void *data;
+};
+
+static bool child_succeeds(pid_t pid)
+{
+	int status;
+
+	return pid > 0 && waitpid(pid, &status, 0) == pid && WIFEXITED(status) &&
+	       WEXITSTATUS(status) == 0;
+}
+
+static int enter_sandbox(void *data)
+{
+	const struct sandbox_work *call = data;
+	const unsigned int user = getuid();
+
+	if (unshare(CLONE_NEWNET) < 0) {
+		_cleanup_fclose_ FILE *map = NULL;
+
+		if (unshare(CLONE_NEWUSER | CLONE_NEWNET) < 0) {
+			complain("no network namespace can be made: %s", strerror(errno));
+			return -EPERM;
+		}
+		map = fopen("/proc/self/uid_map", "we");
+		if (map)
+			fprintf(map, "0 %u 1", user);
+	}
+	return call->work(call->firewall, call->out, call->data) ?: fflush(call->out);
+}
+
+json_t *sandbox_json(struct firewall *firewall,
+		     int (*work)(struct firewall *firewall, FILE *out, void *data), void *data)
+{
+	_cleanup_close_ int fd = memfd_create("sandbox", MFD_CLOEXEC);
+	_cleanup_fclose_ FILE *file = fd < 0 ? NULL : fdopen(fd, "w+");
+	struct sandbox_work call = {work, firewall, file, data};
+	pid_t pid;
+
+	if (!file)
+		return NULL;
+	fd = -1;
+	pid = fork();
+	if (pid == 0)
+		_exit(arena_try(enter_sandbox, &call) != 0);
+	if (!child_succeeds(pid) || fseek(file, 0, SEEK_SET) < 0)
+		return NULL;
+	return json_loadf(file, 0, NULL);
+}
+
+int sandbox_device(const char *name)
+{
+	_cleanup_close_ int fd = open("/dev/net/tun", O_RDWR | O_NONBLOCK | O_CLOEXEC);
+	struct ifreq request = {.ifr_flags = IFF_TUN | IFF_NO_PI};
+
+	if (fd < 0 || strlen(name) >= sizeof(request.ifr_name) || if_nametoindex(name))
+		return -1;
+	memcpy(request.ifr_name, name, strlen(name));
+	return ioctl(fd, TUNSETIFF, &request) < 0 ? -1 : TAKE_FD(fd);
+}
+
+int sandbox_run(const struct load_step *step, int out)
+{
+	_cleanup_close_ int in = memfd_create("input", MFD_CLOEXEC);
+	const char *input = step->input ? step->input : "";
+	pid_t pid;
+
+	if (in < 0 || write_all(in, input, strlen(input)) < 0 || lseek(in, 0, SEEK_SET) < 0)
+		return -EIO;
+	pid = fork();
+	if (pid == 0) {
+		if (dup2(in, STDIN_FILENO) >= 0 && dup2(out, STDOUT_FILENO) >= 0)
+			execl("/bin/sh", "sh", "-c", "PATH=$PATH:/usr/sbin:/sbin; eval \"$0\"",
+			      step->command, step->file, NULL);
+		_exit(127);
+	}
+	return child_succeeds(pid) ? 0 : -EIO;
+}

@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef IMPORT_SANDBOX_H
+#define IMPORT_SANDBOX_H
+
+/* A sandbox is a child process with a network namespace of its own. The namespace ends with it. It
+ * needs no privileges where the kernel lets users make user namespaces. */
+
+#include <stdio.h>
+
+#include "firewall.h"
+
+/* Runs `work` in a sandbox, and returns the JSON that it writes to `out`. NULL: it has failed. */
+json_t *sandbox_json(struct firewall *firewall,
+		     int (*work)(struct firewall *firewall, FILE *out, void *data), void *data);
+
+/* These are for `work`. */
+
+/* Makes a tun device that lasts as long as the sandbox. Returns its descriptor, or -1. */
+int sandbox_device(const char *name);
+/* Runs a step with its output going to the descriptor `out`. Returns 0 if it succeeds. */
+int sandbox_run(const struct load_step *step, int out);
+
+/* Loads the original into a sandbox, sends packets at the edges of its rules through it, and looks
+ * them up in the compiled policy. Remarks count the differences. Returns {"flows", "passed",
+ * "differences"}, or NULL after a complaint. */
+json_t *verify_import(struct firewall *firewall, const char *policy);
+
+#endif

@@ -1,0 +1,592 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * Compares a policy with the original that it was made of. The kernel of a sandbox has the original
+ * rules, and gets real packets through tun devices and raw sockets. It handles a packet within the
+ * call that sends it, so nothing waits. The policy's verdict comes from its compiled tables.
+ */
+#include <errno.h>
+#include <net/ethernet.h>
+#include <netinet/in.h>
+#include <string.h>
+#include <sys/socket.h>
+
+#include "addr.h"
+#include "api/ops/frame.h"
+#include "ctl/cli/output.h"
+#include "file.h"
+#include "json.h"
+#include "policy/analyse/lookup.h"
+#include "policy/language/build.h"
+#include "sandbox.h"
+#include "util.h"
+
+#define MAX_FLOWS  30000
+#define MAX_OWN	   16	/* addresses of the VM in each family */
+#define MAX_EDGES  8	/* ranges of one field of a rule */
+#define FLOW_STEPS 4	/* the first packet, its answer, and a later packet each way */
+#define HOST	   (-1) /* in place of a device: the VM's own stack */
+
+struct probe {
+	struct sample packet;
+	bool out; /* from the VM */
+};
+
+struct verifier {
+	struct firewall *firewall;
+	const char *policy;
+	struct compiled *compiled;
+	number own[2][MAX_OWN];
+	size_t nr_own[2];
+	LIST_OF(struct probe) probes;
+	struct hash_table tuples; /* each flow needs its own entry of connection tracking */
+	LIST_OF(int) devices;	  /* one for each declared interface, and one for the rest */
+	int senders[2];
+	int receivers[2][UINT8_MAX + 1]; /* by protocol; 0: not open yet */
+};
+
+/* ---- The packets ----------------------------------------------------------------------------- */
+
+/* Whether a host can have this address, and a router forwards its packets. */
+static bool is_routable(number address, bool v6)
+{
+	if (v6)
+		return address >> 120 && address >> 120 < 0xfe;
+	return address >> 24 && address >> 24 != 127 && address >> 24 < 224 &&
+	       address >> 16 != 0xa9fe;
+}
+
+static bool is_own(const struct verifier *verifier, number address, bool v6)
+{
+	for (size_t i = 0; i < verifier->nr_own[v6]; i++)
+		if (verifier->own[v6][i] == address)
+			return true;
+	return false;
+}
+
+static bool is_broadcast_probe(const struct sample *packet)
+{
+	return !packet->v6 && packet->values[MATCH_DESTINATION4] == UINT32_MAX;
+}
+
+/* dfw decides the other packets without a rule, or they are no packets of their own. */
+static bool begins_flow(const struct sample *packet)
+{
+	const unsigned int protocol = (unsigned int)packet->values[MATCH_PROTOCOL];
+	static const uint8_t special[] = {0, 2, 33, 43, 44, 51, 59, 60, 135, 136, 255};
+
+	if (protocol_has_types((uint8_t)protocol))
+		return protocol == (packet->v6 ? IPPROTO_ICMPV6 : IPPROTO_ICMP) &&
+		       packet->values[MATCH_ICMP + packet->v6] == (packet->v6 ? 128 << 8 : 8 << 8);
+	return !memchr(special, (int)protocol, sizeof(special)) &&
+	       packet->values[MATCH_SOURCE_PORT] && packet->values[MATCH_DESTINATION_PORT];
+}
+
+static void add_probe(struct verifier *verifier, struct sample packet, bool out)
+{
+	const bool v6 = packet.v6,
+		   ported = protocol_has_ports((uint8_t)packet.values[MATCH_PROTOCOL]);
+	const number ends[2] = {packet.values[address_field(0, v6)],
+				packet.values[address_field(1, v6)]};
+	const bool broadcast =
+		is_broadcast_probe(&packet) && packet.values[MATCH_PROTOCOL] == IPPROTO_UDP;
+	const bool swap =
+		ends[0] > ends[1] && !protocol_has_types((uint8_t)packet.values[MATCH_PROTOCOL]);
+	number tuple[5] = {ends[swap], ends[!swap], packet.values[MATCH_PROTOCOL] << 1 | v6};
+	struct arena *arena = &verifier->firewall->arena;
+
+	tuple[3 + swap] = ported ? packet.values[MATCH_SOURCE_PORT] : 0;
+	tuple[4 - swap] = ported ? packet.values[MATCH_DESTINATION_PORT] : 0;
+	if (verifier->probes.nr >= MAX_FLOWS || !begins_flow(&packet) || ends[0] == ends[1] ||
+	    !is_routable(ends[0], v6) || table_find(&verifier->tuples, tuple, sizeof(tuple)))
+		return;
+	if (verifier->firewall->vport
+		    ? is_own(verifier, ends[out], v6) || !is_routable(ends[out], v6) ||
+			      !(is_own(verifier, ends[!out], v6) || (broadcast && !out))
+		    : !is_routable(ends[1], v6))
+		return;
+	table_add(arena, &verifier->tuples, arena_copy(arena, tuple, sizeof(tuple)), sizeof(tuple),
+		  verifier);
+	*list_push(arena, &verifier->probes) = (struct probe){packet, out};
+}
+
+/* Returns a packet of the match. In a VM, one of its addresses is the VM's. */
+static struct sample probe_sample(struct verifier *verifier, const struct import_match *match,
+				  bool v6, bool out)
+{
+	const enum match_field near = address_field(!out, v6);
+	const struct ranges *set = match->fields[near];
+	struct sample packet = match_sample(match, v6);
+	size_t i = 0;
+
+	if (!verifier->firewall->vport)
+		return packet;
+	while (i < verifier->nr_own[v6] && set && !ranges_have(set, verifier->own[v6][i]))
+		i++;
+	/* The middle of a range may also be the far end of another packet. */
+	packet.values[near] += set && ranges_have(set, packet.values[near] + 1);
+	if (i < verifier->nr_own[v6])
+		packet.values[near] = verifier->own[v6][i];
+	return packet;
+}
+
+static void choose_own(struct verifier *verifier, const struct import_match *match, bool v6,
+		       bool out)
+{
+	const number address =
+		probe_sample(verifier, match, v6, out).values[address_field(!out, v6)];
+
+	if (verifier->nr_own[v6] < MAX_OWN && is_routable(address, v6) &&
+	    !is_own(verifier, address, v6))
+		verifier->own[v6][verifier->nr_own[v6]++] = address;
+}
+
+static void add_inner(struct verifier *verifier, const struct import_match *match, bool v6,
+		      bool out)
+{
+	struct sample packet = probe_sample(verifier, match, v6, out);
+
+	add_probe(verifier, packet, out);
+	if (match->fields[MATCH_PROTOCOL] &&
+	    !ranges_have(match->fields[MATCH_PROTOCOL], IPPROTO_UDP))
+		return;
+	packet.values[MATCH_PROTOCOL] = IPPROTO_UDP;
+	add_probe(verifier, packet, out);
+	packet.values[MATCH_DESTINATION4] = UINT32_MAX;
+	add_probe(verifier, packet, out);
+}
+
+/* Adds packets with each field at the ends of its ranges, and just beyond them. */
+static void add_edges(struct verifier *verifier, const struct import_match *match, bool v6,
+		      bool out)
+{
+	const struct sample inner = probe_sample(verifier, match, v6, out);
+
+	add_inner(verifier, match, v6, out);
+	for (enum match_field field = 0; field < MATCH_ICMP; field++) {
+		const struct ranges *set = match->fields[field];
+
+		for (size_t i = 0; set && i < set->nr; i += 1 + set->nr / MAX_EDGES) {
+			const struct number_range range = set->items[i];
+			const number edges[] = {range.low - 1, range.low, range.high,
+						range.high + 1};
+
+			for (size_t j = 0; j < ARRAY_SIZE(edges); j++) {
+				struct sample packet = inner;
+
+				packet.values[field] = edges[j] & field_highest(field);
+				add_probe(verifier, packet, out);
+			}
+		}
+	}
+}
+
+static void each_way(struct verifier *verifier, const struct import_match *match,
+		     void (*take)(struct verifier *, const struct import_match *, bool, bool))
+{
+	for (size_t out = 0; out < (verifier->firewall->vport ? 2 : 1); out++)
+		for (size_t v6 = 0; v6 < 2; v6++)
+			if ((match->families & (v6 ? FAMILY_V6 : FAMILY_V4)) &&
+			    (!verifier->firewall->vport ||
+			     !(match->barred & (out ? HOOK_OUTPUT : HOOK_INPUT))))
+				take(verifier, match, v6, out);
+}
+
+/* Takes the decisions for first packets, and each rule by itself, also as a rule for answers. The
+ * order of two rules shows only in a packet that both match. */
+static void choose_probes(struct verifier *verifier)
+{
+	struct firewall *firewall = verifier->firewall;
+	struct import_matches *all = &firewall->samples;
+	struct import_match match = MATCH_ALL;
+	uint64_t pairs;
+
+	verifier->own[0][0] = 0x2d4f2d13;
+	verifier->own[1][0] = (number)0x2a0f1234 << 96 | 0x13;
+	verifier->nr_own[0] = verifier->nr_own[1] = firewall->vport != NULL;
+	for (size_t i = 0; i < all->nr && firewall->vport; i++)
+		each_way(verifier, &all->items[i], choose_own);
+	*list_push(&firewall->arena, all) = match;
+	for (size_t i = 0; i < firewall->chains.nr; i++)
+		for (size_t j = 0; j < firewall->chains.items[i]->rules.nr; j++) {
+			const struct import_matches *own =
+				&firewall->chains.items[i]->rules.items[j]->matches;
+
+			for (size_t k = 0; k < own->nr; k++) {
+				match = own->items[k];
+				match.barred = 0;
+				*list_push(&firewall->arena, all) = match;
+				if (match_back(firewall, &match))
+					*list_push(&firewall->arena, all) = match;
+			}
+		}
+	/* These steps are primes, so they visit all entries in a scattered order. */
+	for (uint64_t i = 0; i < all->nr && verifier->probes.nr < MAX_FLOWS * 2 / 3; i++)
+		each_way(verifier, &all->items[i * 15485863 % all->nr], add_edges);
+	pairs = (uint64_t)all->nr * all->nr;
+	for (uint64_t i = 0; i < pairs && i < 10 * MAX_FLOWS && verifier->probes.nr < MAX_FLOWS;
+	     i++) {
+		const uint64_t pair = i * 2147483647 % pairs;
+
+		if (match_both(firewall, &all->items[pair / all->nr], &all->items[pair % all->nr],
+			       &match))
+			each_way(verifier, &match, add_inner);
+	}
+}
+
+/* ---- The original ---------------------------------------------------------------------------- */
+
+struct route_writer {
+	FILE *out;
+	const char *device;
+	bool v6;
+};
+
+static void write_route(void *data, number first, unsigned int bits)
+{
+	const struct route_writer *writer = data;
+	const struct dfw_addr address = address_of_number(first, writer->v6);
+	char text[ADDR_TEXT_LEN];
+
+	fprintf(writer->out, "route replace %s/%u dev %s metric 9\n", addr_format(&address, text),
+		bits, writer->device);
+}
+
+static int add_sandbox_device(struct verifier *verifier, FILE *out, const char *name)
+{
+	const int fd = sandbox_device(name);
+
+	*list_push(&verifier->firewall->arena, &verifier->devices) = fd;
+	if (fd < 0) {
+		complain("--verify: the tun device %s cannot be made", name);
+		return -EIO;
+	}
+	fprintf(out, "link set dev %s up\n", name);
+	/* Masquerading needs an address. */
+	if (!verifier->firewall->vport)
+		fprintf(out,
+			"addr add 169.254.77.%zu/32 dev %s\naddr add 64::%zx/128 dev %s nodad\n",
+			verifier->devices.nr % 256, name, verifier->devices.nr, name);
+	return 0;
+}
+
+/* Writes the commands of `ip` for the devices, their routes and the VM's addresses. */
+static int write_network(struct verifier *verifier, FILE *out)
+{
+	const struct firewall *firewall = verifier->firewall;
+	const char *rest = "dfw-rest";
+	char text[ADDR_TEXT_LEN];
+
+	for (size_t i = 0; i < firewall->interfaces.nr; i++)
+		rest = firewall->interfaces.items[i].own ? firewall->interfaces.items[i].name
+							 : rest;
+	for (size_t i = 0; i < firewall->interfaces.nr && strcmp(rest, "dfw-rest") == 0; i++) {
+		const struct import_interface *interface = &firewall->interfaces.items[i];
+
+		if (add_sandbox_device(verifier, out, interface->name) < 0)
+			return -EIO;
+		for (size_t v6 = 0; v6 < 2; v6++)
+			ranges_prefixes(&interface->addresses->addresses[v6], v6 ? 128 : 32,
+					write_route,
+					&(struct route_writer){out, interface->name, v6});
+	}
+	if (add_sandbox_device(verifier, out, rest) < 0)
+		return -EIO;
+	fprintf(out,
+		"link set lo up\nroute add 0.0.0.0/0 dev %s metric 99\nroute add ::/0 dev %s "
+		"metric 99\n",
+		rest, rest);
+	for (size_t v6 = 0; v6 < 2; v6++)
+		for (size_t i = 0; i < verifier->nr_own[v6]; i++) {
+			const struct dfw_addr address = address_of_number(verifier->own[v6][i], v6);
+
+			fprintf(out, "addr add %s dev %s%s\n", addr_format(&address, text), rest,
+				v6 ? " nodad" : "");
+		}
+	for (size_t i = 0; i < firewall->devices.nr; i++)
+		sandbox_device(firewall->devices.items[i]);
+	return 0;
+}
+
+static int load_original(struct verifier *verifier)
+{
+	/* The probes have a TTL of 64. The kernel's own answers get another, and go nowhere. */
+	static const struct load_step quiet = {
+		"nft -f /dev/stdin", NULL,
+		"table inet dfw-verify { chain quiet { type filter hook output priority -2000;\n"
+		"ip ttl != 64 drop; ip6 hoplimit != 64 drop; }; }\n"};
+	static const struct load_step settings = {
+		"cd /proc/sys/net && echo 99 | tee ipv4/ip_default_ttl "
+		">ipv6/conf/default/hop_limit && "
+		"echo 0 | tee ipv4/conf/all/rp_filter >ipv4/conf/default/rp_filter && "
+		"echo 1 | tee ipv4/ip_forward >ipv6/conf/all/forwarding",
+		NULL, NULL};
+	const struct firewall *firewall = verifier->firewall;
+	_cleanup_free_ char *network = NULL;
+	size_t bytes;
+	FILE *out = must_have(open_memstream(&network, &bytes));
+	int r = sandbox_run(&settings, STDERR_FILENO) ?: write_network(verifier, out);
+
+	r = fclose(out) != 0 ? -ENOMEM : r;
+	r = r ?: sandbox_run(&(struct load_step){"ip -batch -", NULL, network}, STDERR_FILENO);
+	for (size_t i = 0; i < firewall->loads.nr && r == 0; i++)
+		r = sandbox_run(&firewall->loads.items[i], STDERR_FILENO);
+	for (size_t v6 = 0; v6 < 2 && r == 0; v6++) {
+		verifier->senders[v6] =
+			socket(v6 ? AF_INET6 : AF_INET, SOCK_RAW | SOCK_CLOEXEC, IPPROTO_RAW);
+		r = verifier->senders[v6] < 0 ? -errno : 0;
+	}
+	r = r ?: sandbox_run(&quiet, STDERR_FILENO);
+	/* Until now the kernel could send packets of its own. */
+	for (size_t i = 0; i < verifier->devices.nr && r == 0; i++)
+		while (read(verifier->devices.items[i], &bytes, sizeof(bytes)) > 0)
+			continue;
+	return r;
+}
+
+/* Returns the device that leads to an address. */
+static int device_towards(const struct verifier *verifier, number address, bool v6)
+{
+	size_t i = 0;
+
+	while (i + 1 < verifier->devices.nr &&
+	       !ranges_have(&verifier->firewall->interfaces.items[i].addresses->addresses[v6],
+			    address))
+		i++;
+	return verifier->devices.items[i];
+}
+
+/* Updates *spec from a packet that has arrived, since NAT may have changed it. */
+static void take_arrived(struct frame_spec *spec, const uint8_t *data, bool v6, bool whole)
+{
+	const size_t bytes = v6 ? 16 : 4;
+	const uint8_t *ports = data + (!whole ? 0 : v6 ? 40 : 20);
+
+	if (whole) {
+		memcpy(spec->source.bytes + 16 - bytes, data + (v6 ? 8 : 12), bytes);
+		memcpy(spec->destination.bytes + 16 - bytes, data + (v6 ? 24 : 16), bytes);
+	}
+	spec->service.source_port = (uint16_t)(ports[0] << 8 | ports[1]);
+	spec->service.destination_port = (uint16_t)(ports[2] << 8 | ports[3]);
+}
+
+/* Sends a packet from a device or from the VM's stack. Returns whether it arrives, and then sets
+ * *end to the place. */
+static bool passes_original(struct verifier *verifier, struct frame_spec *spec, int *end)
+{
+	const bool v6 = !addr_is_v4(&spec->source),
+		   inbound = verifier->firewall->vport && *end != HOST;
+	int *receiver = &verifier->receivers[v6][spec->service.protocol];
+	struct sockaddr_in6 to6 = {.sin6_family = AF_INET6};
+	struct sockaddr_in to4 = {.sin_family = AF_INET};
+	uint8_t frame[FRAME_MAX], data[128] = {};
+	const size_t bytes = frame_write(spec, frame) - ETH_HLEN;
+	bool arrived = false;
+
+	if (inbound && !*receiver)
+		*receiver = socket(v6 ? AF_INET6 : AF_INET, SOCK_RAW | SOCK_NONBLOCK | SOCK_CLOEXEC,
+				   spec->service.protocol);
+	memcpy(&to6.sin6_addr, spec->destination.bytes, sizeof(to6.sin6_addr));
+	memcpy(&to4.sin_addr, spec->destination.bytes + 12, sizeof(to4.sin_addr));
+	if ((*end != HOST ? write(*end, frame + ETH_HLEN, bytes)
+			  : sendto(verifier->senders[v6], frame + ETH_HLEN, bytes, 0,
+				   v6 ? (void *)&to6 : (void *)&to4,
+				   v6 ? sizeof(to6) : sizeof(to4))) < 0)
+		return false;
+	for (size_t i = 0; i <= verifier->devices.nr; i++) {
+		const int fd = i < verifier->devices.nr ? verifier->devices.items[i] : *receiver;
+
+		while (fd > 0 && read(fd, data, sizeof(data)) > 0) {
+			if (inbound != (i == verifier->devices.nr))
+				continue;
+			take_arrived(spec, data, v6, !inbound || !v6);
+			*end = inbound ? HOST : fd;
+			arrived = true;
+		}
+	}
+	return arrived;
+}
+
+static void turn_around(struct frame_spec *spec, int step)
+{
+	const struct frame_spec before = *spec;
+
+	spec->source = before.destination;
+	spec->destination = before.source;
+	spec->service.source_port = before.service.destination_port;
+	spec->service.destination_port = before.service.source_port;
+	spec->service.icmp_type ^= addr_is_v4(&spec->source) ? 8 : 1;
+	spec->tcp_flags = step == 0 ? 0x12 : 0x10;
+}
+
+static struct frame_spec first_packet(const struct sample *packet)
+{
+	return (struct frame_spec){
+		.source =
+			address_of_number(packet->values[address_field(0, packet->v6)], packet->v6),
+		.destination =
+			address_of_number(packet->values[address_field(1, packet->v6)], packet->v6),
+		.service = {.protocol = (uint8_t)packet->values[MATCH_PROTOCOL],
+			    .source_port = (uint16_t)packet->values[MATCH_SOURCE_PORT],
+			    .destination_port = (uint16_t)packet->values[MATCH_DESTINATION_PORT],
+			    .icmp_type = packet->v6 ? 128 : 8},
+		.tcp_flags = 0x02};
+}
+
+/* ---- The policy ------------------------------------------------------------------------------ */
+
+static const struct dfw_rule_info *deciding_rule(const struct verifier *verifier,
+						 const struct frame_spec *spec, bool out, bool own)
+{
+	const struct compiled *compiled = verifier->compiled;
+	const struct compiled_ruleset *ruleset =
+		&compiled->rulesets[compiled->vports[0].ruleset[out ? DFW_OUT : DFW_IN]];
+	struct policy_packet packet = spec->service;
+
+	packet.local = out ? spec->source : spec->destination;
+	packet.remote = out ? spec->destination : spec->source;
+	packet.local_is_own = own;
+	return &ruleset->rules[compiled_lookup(compiled, ruleset, &packet)];
+}
+
+/* Returns how many packets of the flow pass, and the rule that decides the last one. Between VMs, a
+ * packet passes the vports of both. */
+static int steps_of_policy(const struct verifier *verifier, const struct probe *probe, int steps,
+			   const struct dfw_rule_info **rule)
+{
+	struct frame_spec spec = first_packet(&probe->packet);
+
+	for (int step = 0; step < steps; turn_around(&spec, step++)) {
+		const bool out = probe->out != (step % 2);
+
+		*rule = deciding_rule(verifier, &spec, out, !is_broadcast_probe(&probe->packet));
+		if (!verifier->firewall->vport && (*rule)->action == DFW_ACTION_ALLOW)
+			*rule = deciding_rule(verifier, &spec, !out, true);
+		if ((*rule)->action != DFW_ACTION_ALLOW)
+			return step;
+		if (!((*rule)->flags & DFW_RULE_STATELESS))
+			break;
+	}
+	return steps;
+}
+
+static int read_verified_text(void *data, const char *from, const char *name, char **text,
+			      size_t *bytes, char **resolved)
+{
+	(void)from;
+	*text = strdup(data);
+	*resolved = strdup(name);
+	*bytes = strlen(data);
+	return *text && *resolved ? 0 : -ENOMEM;
+}
+
+/* The sandbox ends soon, so nothing here is freed. */
+static int compile_verified(struct verifier *verifier)
+{
+	const struct policy_reader reader = {.read = read_verified_text,
+					     .data = (void *)verifier->policy};
+	struct arena *arena = &verifier->firewall->arena;
+	struct dfw_addr *addresses = arena_new(arena, struct dfw_addr, 2 * MAX_OWN);
+	struct policy_vport *vport = arena_alloc(arena, sizeof(*vport));
+	struct policy_errors errors = {};
+	struct policy *policy;
+	int r;
+
+	*vport = (struct policy_vport){
+		.name = verifier->firewall->vport ?: "vm", .addresses = addresses, .here = true};
+	for (size_t v6 = 0; v6 < 2; v6++)
+		for (size_t i = 0; i < verifier->nr_own[v6]; i++)
+			addresses[vport->nr_addresses++] =
+				address_of_number(verifier->own[v6][i], v6);
+	r = policy_parse(&reader, "import", &policy, &errors)
+		    ?: policy_compile(policy, vport, 1, &verifier->compiled, &errors);
+	policy_errors_print(&errors, stderr);
+	return r;
+}
+
+/* ---- Both ------------------------------------------------------------------------------------ */
+
+static const char *probe_text(struct verifier *verifier, const struct probe *probe)
+{
+	const struct frame_spec spec = first_packet(&probe->packet);
+	const struct policy_packet *service = &spec.service;
+	const char *protocol = word_name(protocol_words, service->protocol);
+	struct firewall *firewall = verifier->firewall;
+	char from[ADDR_TEXT_LEN], to[ADDR_TEXT_LEN];
+
+	return import_text(firewall, "%sfrom %s to %s %s",
+			   !firewall->vport ? ""
+			   : probe->out	    ? "out "
+					    : "in ",
+			   addr_format(&spec.source, from), addr_format(&spec.destination, to),
+			   protocol_has_ports(service->protocol)
+				   ? import_text(firewall, "%s %u from-port %u", protocol,
+						 service->destination_port, service->source_port)
+			   : protocol_has_types(service->protocol)
+				   ? import_text(firewall, "%s echo", protocol)
+				   : import_text(firewall, "protocol %u", service->protocol));
+}
+
+/* Returns whether the flow works in the original. Adds it to `differences` if the policy passes
+ * more of its packets, or breaks it. */
+static bool compare_probe(struct verifier *verifier, const struct probe *probe, json_t *differences)
+{
+	const struct sample *packet = &probe->packet;
+	const int steps =
+		is_broadcast_probe(packet) || packet->values[MATCH_PROTOCOL] == IPPROTO_SCTP
+			? 1
+			: FLOW_STEPS;
+	int end = probe->out
+			  ? HOST
+			  : device_towards(verifier, packet->values[address_field(0, packet->v6)],
+					   packet->v6);
+	struct frame_spec spec = first_packet(packet);
+	const struct dfw_rule_info *rule = NULL;
+	const int policy = steps_of_policy(verifier, probe, steps, &rule);
+	int original = 0;
+
+	while (original < steps && passes_original(verifier, &spec, &end))
+		turn_around(&spec, original++);
+	/* The probes are a flood, which a limit may stop. */
+	if (rule && (policy > original ? !rule->new_flows && !rule->max_flows
+				       : original == steps && policy < steps))
+		json_array_append_new(differences,
+				      json_pack("{s:s, s:s, s:s}", "passes",
+						policy > original ? "policy" : "original", "flow",
+						probe_text(verifier, probe), "rule", rule->name));
+	return original == steps;
+}
+
+static int verify_in_sandbox(struct firewall *firewall, FILE *out, void *data)
+{
+	struct verifier verifier = {.firewall = firewall, .policy = data};
+	json_t *differences = json_array();
+	int passed = 0, r;
+
+	choose_probes(&verifier);
+	r = compile_verified(&verifier) ?: load_original(&verifier);
+	for (size_t i = 0; i < verifier.probes.nr && r == 0; i++)
+		passed += compare_probe(&verifier, &verifier.probes.items[i], differences);
+	return r
+		       ?: json_dumpf(json_pack("{s:i, s:i, s:o}", "flows", (int)verifier.probes.nr,
+					       "passed", passed, "differences", differences),
+				     out, 0);
+}
+
+json_t *verify_import(struct firewall *firewall, const char *policy)
+{
+	json_t *result = sandbox_json(firewall, verify_in_sandbox, (void *)policy), *difference;
+	size_t i, wider = 0;
+
+	if (!result)
+		complain("--verify: the original could not be tried; that needs ip, nft, "
+			 "/dev/net/tun "
+			 "and the original's own programs");
+	json_array_foreach (json_object_get(result, "differences"), i, difference)
+		wider += strcmp(json_text(difference, "passes"), "policy") == 0;
+	if (wider)
+		remark(firewall, RANK_WIDER, "--verify", "%zu flows pass the policy alone", wider);
+	if (i > wider)
+		remark(firewall, RANK_NARROWER, "--verify", "%zu flows pass the original alone",
+		       i - wider);
+	return result;
+}

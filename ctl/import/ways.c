@@ -1,0 +1,768 @@
+// SPDX-License-Identifier: GPL-2.0
+/* The lists that a flow must pass: of its first packet, its later packets and its answers, at each
+ * hook. This file also judges how far the lists are from the original. */
+#include <errno.h>
+#include <netinet/in.h>
+#include <string.h>
+
+#include "firewall.h"
+#include "util.h"
+
+#define MAX_SAMPLES  2000     /* allowing rules that are tried on the lists */
+#define MAX_PAIRS    10000000 /* comparisons in the search for needless drops */
+#define MAX_DIVERTED 2000
+
+struct collector {
+	struct firewall *firewall;
+	LIST_OF(const struct import_chain *) chains; /* the subject's base chains, in order */
+	struct decisions redirects;		     /* they change the port of inbound flows */
+};
+
+/* ---- Chains ---------------------------------------------------------------------------------- */
+
+static bool comes_after(const struct import_chain *a, const struct import_chain *b)
+{
+	return a->hook != b->hook ? a->hook > b->hook : a->priority > b->priority;
+}
+
+static void find_chains(struct collector *collector, const struct subject *subject)
+{
+	const struct firewall *firewall = collector->firewall;
+
+	for (size_t i = 0; i < firewall->chains.nr; i++) {
+		const struct import_chain *chain = firewall->chains.items[i];
+		size_t at = collector->chains.nr;
+
+		if (!chain->hook || chain->subject != subject)
+			continue;
+		list_push(&collector->firewall->arena, &collector->chains);
+		for (; at && comes_after(collector->chains.items[at - 1], chain); at--)
+			collector->chains.items[at] = collector->chains.items[at - 1];
+		collector->chains.items[at] = chain;
+	}
+}
+
+static bool before_tracking(const struct import_chain *chain)
+{
+	return chain->hook == HOOK_INGRESS || ((chain->hook & (HOOK_PREROUTING | HOOK_OUTPUT)) &&
+					       chain->priority < PRIORITY_TRACKING);
+}
+
+/* Whether the chain sees a redirected flow, or its answers, with the new port. */
+static bool sees_new_port(const struct import_chain *chain)
+{
+	if (chain->hook == HOOK_PREROUTING)
+		return chain->priority > PRIORITY_DESTINATION_NAT;
+	if (chain->hook == HOOK_POSTROUTING)
+		return chain->priority < PRIORITY_SOURCE_NAT;
+	return chain->hook & (HOOK_INPUT | HOOK_OUTPUT);
+}
+
+/* Adds entry `at` of a list to `diverted`, without the packets that earlier entries decide. */
+static void divert(struct firewall *firewall, const struct decisions *list, size_t at,
+		   struct decisions *diverted)
+{
+	struct import_matches pieces = {};
+
+	*list_push(&firewall->arena, &pieces) = list->items[at].match;
+	for (size_t i = 0; i < at && pieces.nr + diverted->nr <= MAX_DIVERTED; i++)
+		if (list->items[i].verdict != VERDICT_NONE)
+			matches_cut(firewall, &pieces, &list->items[i].match);
+	for (size_t i = 0; i < pieces.nr; i++)
+		*list_push(&firewall->arena, diverted) =
+			(struct decision){.match = pieces.items[i], .rule = list->items[at].rule};
+}
+
+/* Turns the translations of a list into accepts or drops. The vport of a VM sees an inbound packet
+ * before the VM translates it. If it gets another address, no rule for the VM itself decides. */
+static void take_translations(struct collector *collector, const struct import_chain *chain,
+			      struct decisions *list)
+{
+	struct firewall *firewall = collector->firewall;
+	const bool inbound = firewall->vport && chain->hook == HOOK_PREROUTING;
+
+	for (size_t i = 0; i < list->nr; i++) {
+		struct decision *decision = &list->items[i];
+		const struct import_rule *rule = decision->rule;
+
+		if (decision->verdict != VERDICT_TRANSLATE)
+			continue;
+		decision->verdict = VERDICT_ACCEPT;
+		if (!inbound) {
+			remark(firewall, RANK_APPROXIMATE, rule->place,
+			       "dfw translates no addresses, and a vport sees those on its device: "
+			       "%s",
+			       rule->target);
+		} else if (rule->port && (decision->match.fields[MATCH_DESTINATION_PORT] ||
+					  decision->match.fields[MATCH_SOURCE_PORT])) {
+			divert(firewall, list, i, &collector->redirects);
+			remark(firewall, RANK_APPROXIMATE, rule->place,
+			       "the VM must keep this rule of nat; its packets get the verdict of "
+			       "port %u: %s",
+			       rule->port, rule->target);
+		} else {
+			decision->verdict = VERDICT_DROP;
+			decision->match.unsaid = doubt_new(firewall, rule->place, rule->target);
+		}
+	}
+}
+
+/* Gives a decision for a redirected flow the address and the port that the flow had before. */
+static void undo_redirect(struct firewall *firewall, struct decision *decision,
+			  const struct import_match *under, const struct import_match *old,
+			  bool answer)
+{
+	const enum match_field port = answer ? MATCH_SOURCE_PORT : MATCH_DESTINATION_PORT;
+	struct import_match *match = &decision->match;
+	bool asks = match->groups[!answer].out[0];
+
+	for (size_t v6 = 0; v6 < 2; v6++) {
+		const enum match_field field = address_field(!answer, v6);
+
+		asks |= match->fields[field] &&
+			!ranges_equal(match->fields[field], under->fields[field]);
+		match->fields[field] = old->fields[address_field(true, v6)];
+	}
+	if (asks && !match->unsaid)
+		match->unsaid = doubt_new(firewall, decision->rule->place,
+					  "the address that nat redirects to");
+	match->fields[port] = old->fields[MATCH_DESTINATION_PORT];
+	match->groups[!answer] = old->groups[1];
+}
+
+/* Appends the chain's decisions for redirected flows. Their new address is one of the VM's. */
+static int flatten_redirected(struct collector *collector, const struct import_chain *chain,
+			      uint16_t now, struct decisions *list)
+{
+	const bool answer = now & (PACKET_ANSWER | PACKET_LATER_ANSWER);
+	struct firewall *firewall = collector->firewall;
+
+	for (size_t i = 0; i < collector->redirects.nr; i++) {
+		const struct decision *redirect = &collector->redirects.items[i];
+		struct import_match under = redirect->match, own = match_own(firewall);
+		size_t from = list->nr;
+
+		under.families &= chain->families;
+		under.groups[1] = own.groups[1];
+		under.fields[MATCH_DESTINATION4] = own.fields[MATCH_DESTINATION4];
+		under.fields[MATCH_DESTINATION6] = own.fields[MATCH_DESTINATION6];
+		under.fields[MATCH_DESTINATION_PORT] =
+			ranges_of(&firewall->arena, redirect->rule->port, redirect->rule->port);
+		if (!under.families || (answer && !match_back(firewall, &under)))
+			continue;
+		if (flatten(firewall, chain, now, &under, list) < 0)
+			return -E2BIG;
+		for (; from < list->nr; from++)
+			undo_redirect(firewall, &list->items[from], &under, &redirect->match,
+				      answer);
+	}
+	return 0;
+}
+
+/* Lists a chain's decisions for one kind of packet. *untracked has the packets that earlier chains
+ * have exempted from connection tracking, and gets those of this chain. */
+static int flatten_base(struct collector *collector, const struct import_chain *chain,
+			uint16_t packet, bool inbound, struct decisions *untracked,
+			struct decisions *list)
+{
+	const uint16_t state = before_tracking(chain)	? STATE_INVALID
+			       : packet == PACKET_FIRST ? STATE_NEW
+							: STATE_ESTABLISHED;
+	const struct import_match all = {.families = chain->families};
+	const uint16_t now = packet | chain->hook;
+	struct firewall *firewall = collector->firewall;
+	struct import_match under;
+
+	for (size_t i = 0; i < untracked->nr && !chain->translates; i++)
+		if (match_both(firewall, &untracked->items[i].match, &all, &under) &&
+		    flatten(firewall, chain, now | STATE_UNTRACKED, &under, list) < 0)
+			return -E2BIG;
+	if ((inbound && sees_new_port(chain) &&
+	     flatten_redirected(collector, chain, now | state, list) < 0) ||
+	    flatten(firewall, chain, now | state, &all, list) < 0)
+		return -E2BIG;
+	for (size_t i = 0; i < list->nr && before_tracking(chain); i++)
+		if (list->items[i].verdict == VERDICT_UNTRACK) {
+			divert(firewall, list, i, untracked);
+			remark(firewall, RANK_APPROXIMATE, list->items[i].rule->place,
+			       "dfw tracks these packets, but judges them as untracked ones");
+		}
+	take_translations(collector, chain, list);
+	if (untracked->nr + collector->redirects.nr <= MAX_DIVERTED)
+		return 0;
+	firewall->refusal = import_text(
+		firewall, "%s redirects or exempts too many kinds of packets", chain->name);
+	return -E2BIG;
+}
+
+/* ---- Lists ----------------------------------------------------------------------------------- */
+
+static bool list_matters(const struct decisions *list, bool first)
+{
+	for (size_t i = 0; i < list->nr; i++) {
+		const struct decision *decision = &list->items[i];
+
+		if (decision->verdict != VERDICT_ACCEPT ||
+		    (first && (decision->log || decision->rate || decision->flows)))
+			return true;
+	}
+	return false;
+}
+
+static bool same_lists(const struct decisions *a, const struct decisions *b)
+{
+	for (size_t i = 0; i < a->nr && i < b->nr; i++)
+		if (a->items[i].verdict != b->items[i].verdict ||
+		    !match_equal(&a->items[i].match, &b->items[i].match))
+			return false;
+	return a->nr == b->nr;
+}
+
+static bool lists_have(const struct lists *lists, const struct decisions *list)
+{
+	for (size_t i = 0; i < lists->nr; i++)
+		if (same_lists(&lists->items[i], list))
+			return true;
+	return false;
+}
+
+static bool lists_within(const struct lists *inner, const struct lists *outer)
+{
+	for (size_t i = 0; i < inner->nr; i++)
+		if (!lists_have(outer, &inner->items[i]))
+			return false;
+	return true;
+}
+
+/* Adds a list for each chain at `hooks` that does more than accept. */
+static int gather(struct collector *collector, uint16_t hooks, uint16_t packet, bool inbound,
+		  struct lists *lists)
+{
+	struct firewall *firewall = collector->firewall;
+	struct decisions untracked = {};
+
+	for (size_t i = 0; i < collector->chains.nr; i++) {
+		const struct import_chain *chain = collector->chains.items[i];
+		struct decisions list = {};
+
+		if (!(chain->hook & hooks) || (chain->translates && packet != PACKET_FIRST))
+			continue;
+		if (flatten_base(collector, chain, packet, inbound, &untracked, &list) < 0)
+			return -E2BIG;
+		for (size_t j = 0; j < list.nr && packet == PACKET_FIRST && !chain->subject; j++) {
+			*list_push(&firewall->arena, &firewall->samples) = list.items[j].match;
+			firewall->samples.items[firewall->samples.nr - 1].barred = HOOKS & ~hooks;
+		}
+		decisions_settle(firewall, &list, packet == PACKET_FIRST);
+		if (list_matters(&list, packet == PACKET_FIRST) &&
+		    (packet == PACKET_FIRST || !lists_have(lists, &list)))
+			*list_push(&firewall->arena, lists) = list;
+	}
+	return 0;
+}
+
+static void turn_answers(struct firewall *firewall, struct decisions *list)
+{
+	size_t nr = 0;
+
+	for (size_t i = 0; i < list->nr; i++) {
+		struct decision decision = list->items[i];
+
+		if (decision.verdict == VERDICT_REJECT)
+			decision.verdict = VERDICT_DROP;
+		if (match_back(firewall, &decision.match))
+			list->items[nr++] = decision;
+	}
+	list->nr = nr;
+}
+
+static bool is_closed(const struct lists *lists)
+{
+	for (size_t i = 0; i < lists->nr; i++)
+		for (size_t j = 0; j < lists->items[i].nr; j++) {
+			const struct decision *decision = &lists->items[i].items[j];
+
+			if (decision->verdict != VERDICT_ACCEPT && !decision->match.unsaid &&
+			    decision_for_all(decision))
+				return true;
+		}
+	return false;
+}
+
+/* ---- How much is lost ------------------------------------------------------------------------ */
+
+/* Neighbour discovery, MLD and the like. The profile passes these for the vport's own addresses. */
+static bool is_neighbour(const struct import_match *match)
+{
+	const struct ranges *types = match->fields[MATCH_ICMP6];
+
+	for (size_t i = 0; types && i < types->nr; i++)
+		if (types->items[i].low < 130 << 8 ||
+		    types->items[i].high > (153 << 8 | UINT8_MAX) ||
+		    (types->items[i].low < 141 << 8 &&
+		     types->items[i].high > (137 << 8 | UINT8_MAX)))
+			return false;
+	return types;
+}
+
+/* Returns whether a list passes the packet if each unsaid condition turns out in its favour. If
+ * the policy drops it all the same, *culprit is the first decision with such a condition. */
+static bool may_pass(const struct decisions *list, const struct import_match *packet,
+		     const struct decision **culprit)
+{
+	const struct decision *lost = NULL;
+
+	for (size_t i = 0; i < list->nr; i++) {
+		const struct decision *decision = &list->items[i];
+		const bool accepts = decision->verdict == VERDICT_ACCEPT;
+
+		if (!match_within(packet, &decision->match))
+			continue;
+		if (decision->match.unsaid && accepts) {
+			lost = lost ? lost : decision;
+		} else if (decision->match.unsaid) {
+			*culprit = *culprit ? *culprit : lost ? lost : decision;
+		} else {
+			*culprit = *culprit || accepts ? *culprit : lost;
+			return accepts || lost;
+		}
+	}
+	return true;
+}
+
+struct loss {
+	size_t tried; /* packets that the original may pass */
+	size_t lost;
+	bool grave; /* more is lost than an allowing rule with a condition of its own */
+	LIST_OF(const struct doubt *) causes;
+};
+
+static void try_packet(struct firewall *firewall, const struct import_way *way,
+		       const struct import_match *allowed, bool v6, struct loss *loss)
+{
+	const struct lists *all[] = {&way->first, &way->later, &way->answers};
+	const struct sample sample = match_sample(allowed, v6);
+	struct import_match packet = {.families = v6 ? FAMILY_V6 : FAMILY_V4};
+	struct number_range values[MATCH_FIELDS];
+	struct ranges sets[MATCH_FIELDS];
+	const struct decision *culprit = NULL;
+
+	for (enum match_field field = 0; field < MATCH_FIELDS; field++) {
+		values[field] = (struct number_range){sample.values[field], sample.values[field]};
+		sets[field] = (struct ranges){.items = &values[field], .nr = 1};
+		packet.fields[field] = &sets[field];
+	}
+	memcpy(packet.groups, allowed->groups, sizeof(packet.groups));
+	for (size_t i = 0; i < ARRAY_SIZE(all); i++)
+		for (size_t j = 0; j < all[i]->nr; j++)
+			if (!may_pass(&all[i]->items[j], &packet, &culprit))
+				return;
+	loss->tried++;
+	if (!culprit || (firewall->lenient && culprit->verdict != VERDICT_ACCEPT))
+		return;
+	loss->lost++;
+	loss->grave |= &culprit->match != allowed || culprit->match.unsaid->interface;
+	*list_push(&firewall->arena, &loss->causes) = culprit->match.unsaid;
+}
+
+/* Tries a packet of each allowing rule. A remark says if unsaid conditions stop most of them. */
+static void judge_losses(struct firewall *firewall, const struct import_way *way, bool v6)
+{
+	const struct import_match all = MATCH_ALL;
+	struct loss loss = {};
+
+	for (size_t i = 0; i < way->first.nr; i++) {
+		const struct decisions *list = &way->first.items[i];
+
+		for (size_t j = 0; j < list->nr; j += 1 + list->nr / MAX_SAMPLES)
+			if (list->items[j].verdict == VERDICT_ACCEPT &&
+			    (list->items[j].match.families & (v6 ? FAMILY_V6 : FAMILY_V4)) &&
+			    !is_neighbour(&list->items[j].match))
+				try_packet(firewall, way, &list->items[j].match, v6, &loss);
+	}
+	if (!way->first.nr && (firewall->families & (v6 ? FAMILY_V6 : FAMILY_V4)))
+		try_packet(firewall, way, &all, v6, &loss);
+	if (2 * loss.lost <= loss.tried || (!loss.grave && loss.lost < 3))
+		return;
+	for (size_t i = 0; i < loss.causes.nr; i++)
+		remark(firewall, RANK_BLOCKING, loss.causes.items[i]->place,
+		       "%zu of %zu kinds of allowed %s %s traffic are lost, also by: %s", loss.lost,
+		       loss.tried,
+		       way->direction == WAY_IN	   ? "inbound"
+		       : way->direction == WAY_OUT ? "outbound"
+						   : "forwarded",
+		       v6 ? "IPv6" : "IPv4", loss.causes.items[i]->text);
+}
+
+/* The original fills some sets by its own rules. A group of dfw stays as it is. */
+static void remark_group(struct firewall *firewall, const struct import_group *group, bool allows,
+			 const char *place)
+{
+	if (group && group->filled_at)
+		remark(firewall, allows ? RANK_NARROWER : RANK_WIDER, place,
+		       "%s adds addresses to %s, but in dfw only `dfwctl group add` does",
+		       group->filled_at, group->name);
+}
+
+/* Removes the decisions that a policy cannot have, and names them. */
+static void resolve_doubts(struct firewall *firewall, struct decisions *list, bool first)
+{
+	size_t nr = 0, end = list->nr;
+
+	/* After the last drop, all packets pass in any case. */
+	while (end && list->items[end - 1].verdict == VERDICT_ACCEPT)
+		end--;
+	for (size_t i = 0; i < list->nr; i++) {
+		struct decision decision = list->items[i];
+		const bool allows = decision.verdict == VERDICT_ACCEPT;
+
+		if (allows && is_neighbour(&decision.match)) {
+			remark(firewall, RANK_NOTE, "ICMPv6",
+			       "neighbour discovery and multicast listeners are left to the "
+			       "profile, see arp-nd and guard-ra in dfw-policy(5)");
+			continue;
+		}
+		if (decision.match.unsaid &&
+		    (i >= end || !remark_doubt(firewall, decision.match.unsaid, allows)))
+			continue;
+		for (size_t side = 0; side < 2 && i < end; side++) {
+			const struct side_groups *groups = &decision.match.groups[side];
+
+			remark_group(firewall, groups->in, allows, decision.rule->place);
+			for (size_t j = 0; j < SIDE_EXCLUSIONS; j++)
+				remark_group(firewall, groups->out[j], !allows,
+					     decision.rule->place);
+		}
+		decision.match.unsaid = NULL;
+		if (!first)
+			decision = (struct decision){decision.match, decision.verdict,
+						     .rule = decision.rule};
+		list->items[nr++] = decision;
+	}
+	list->nr = nr;
+}
+
+/* ---- Fewer lists ----------------------------------------------------------------------------- */
+
+/* Whether one of the first `nr` decisions takes all these packets, with that kind of verdict. */
+static bool taken_before(const struct decisions *list, size_t nr, const struct import_match *match,
+			 bool accepted, size_t *pairs)
+{
+	for (size_t i = 0; i < nr && ++*pairs < MAX_PAIRS; i++)
+		if ((list->items[i].verdict == VERDICT_ACCEPT) == accepted &&
+		    match_within(match, &list->items[i].match))
+			return true;
+	return false;
+}
+
+/* Whether the drop `at` of a list stops no flow that `first` lets begin. */
+static bool is_needless(struct firewall *firewall, const struct decisions *list, size_t at,
+			const struct decisions *first, size_t *pairs)
+{
+	const struct import_match *drop = &list->items[at].match;
+	struct import_match both;
+
+	if (!first->nr || (drop->families & ~first->items[first->nr - 1].match.families))
+		return false;
+	for (size_t i = 0; i < first->nr; i++) {
+		const struct decision *decision = &first->items[i];
+
+		if (++*pairs >= MAX_PAIRS)
+			return false;
+		if (decision->verdict != VERDICT_ACCEPT && match_within(drop, &decision->match))
+			return true;
+		if (decision->verdict == VERDICT_ACCEPT &&
+		    match_both(firewall, drop, &decision->match, &both) &&
+		    !taken_before(list, at, &both, true, pairs) &&
+		    !taken_before(first, i, &both, false, pairs))
+			return false;
+	}
+	return true;
+}
+
+static void remove_needless(struct firewall *firewall, const struct lists *first,
+			    struct lists *lists)
+{
+	size_t kept = 0, pairs = 0;
+
+	for (size_t i = 0; i < lists->nr; i++) {
+		struct decisions list = lists->items[i];
+		size_t nr = 0;
+
+		if (lists_have(first, &list))
+			continue;
+		for (size_t j = 0; j < list.nr; j++) {
+			bool needless = false;
+
+			list.items[nr] = list.items[j];
+			for (size_t k = 0; k < first->nr && !needless; k++)
+				needless =
+					list.items[nr].verdict != VERDICT_ACCEPT &&
+					is_needless(firewall, &list, nr, &first->items[k], &pairs);
+			nr += !needless;
+		}
+		list.nr = nr;
+		if (list_matters(&list, false))
+			lists->items[kept++] = list;
+	}
+	lists->nr = kept;
+}
+
+static bool same_limit(const struct import_rule *a, const struct import_rule *b)
+{
+	return a == b ||
+	       (a && b && a->limit.rate == b->limit.rate && a->limit.seconds == b->limit.seconds &&
+		a->limit.burst == b->limit.burst && a->limit.flows == b->limit.flows &&
+		a->limit.key == b->limit.key);
+}
+
+/* A rule that IPv4 and IPv6 have alike. */
+static bool twins(const struct decision *a, const struct decision *b)
+{
+	struct import_match x = a->match, y = b->match;
+
+	x.families = y.families = FAMILIES;
+	return a->verdict == b->verdict && a->log == b->log && same_limit(a->rate, b->rate) &&
+	       same_limit(a->flows, b->flows) && match_equal(&x, &y);
+}
+
+/* Merges lists of different families. No packet matches both, so only the order within each list
+ * matters. */
+static void join_lists(struct firewall *firewall, struct decisions *list,
+		       const struct decisions *more)
+{
+	struct decisions joined = {};
+	size_t next = 0, pairs = 0;
+
+	for (size_t i = 0; i < list->nr; i++) {
+		size_t twin = pairs < MAX_PAIRS ? next : more->nr;
+		const struct decision *other;
+
+		for (; twin < more->nr && !twins(&list->items[i], &more->items[twin]); twin++)
+			pairs++;
+		for (; twin < more->nr && next < twin; next++)
+			*list_push(&firewall->arena, &joined) = more->items[next];
+		*list_push(&firewall->arena, &joined) = list->items[i];
+		if (twin == more->nr)
+			continue;
+		other = &more->items[next++];
+		joined.items[joined.nr - 1].match.families |= other->match.families;
+		if (other->rate)
+			other->rate->limits_kept++;
+		if (other->flows)
+			other->flows->limits_kept++;
+	}
+	for (; next < more->nr; next++)
+		*list_push(&firewall->arena, &joined) = more->items[next];
+	*list = joined;
+}
+
+static uint8_t families_of_list(const struct decisions *list)
+{
+	uint8_t families = 0;
+
+	for (size_t i = 0; i < list->nr; i++)
+		families |= list->items[i].match.families;
+	return families;
+}
+
+/* Joins each list with a later one of the other family. */
+static void join_families(struct firewall *firewall, struct lists *lists)
+{
+	for (size_t i = lists->nr; i-- > 0;)
+		for (size_t j = lists->nr - 1; j > i; j--) {
+			if (families_of_list(&lists->items[i]) & families_of_list(&lists->items[j]))
+				continue;
+			join_lists(firewall, &lists->items[i], &lists->items[j]);
+			lists->items[j] = lists->items[i];
+			memmove(&lists->items[i], &lists->items[i + 1],
+				(--lists->nr - i) * sizeof(*lists->items));
+			break;
+		}
+}
+
+/* Makes the last list of first packets decide each family, with the limits of all lists. */
+static void complete_last(struct firewall *firewall, struct lists *lists)
+{
+	struct decisions whole = {}, *last;
+	uint8_t missing;
+
+	if (!lists->nr)
+		list_push(&firewall->arena, lists);
+	last = &lists->items[lists->nr - 1];
+	for (struct decisions *list = lists->items; list < last; list++)
+		for (size_t i = 0; i < list->nr; i++) {
+			struct decision limit = list->items[i];
+
+			limit.verdict = VERDICT_NONE;
+			limit.log = false;
+			if (limit.rate || limit.flows)
+				*list_push(&firewall->arena, &whole) = limit;
+			list->items[i].rate = list->items[i].flows = NULL;
+		}
+	missing = FAMILIES & ~families_of_list(last);
+	for (size_t i = 0; i < last->nr; i++)
+		*list_push(&firewall->arena, &whole) = last->items[i];
+	for (size_t known = 0; known < 2; known++)
+		*list_push(&firewall->arena, &whole) = (struct decision){
+			.match = {.families = missing &
+					      (known ? firewall->families : ~firewall->families)},
+			.verdict = known ? VERDICT_ACCEPT : VERDICT_DROP,
+			.rule = rule_new(firewall, NULL, NULL, "rest")};
+	decisions_settle(firewall, &whole, true);
+	*last = whole;
+}
+
+static void finish_way(struct firewall *firewall, struct import_way *way)
+{
+	struct lists *all[] = {&way->first, &way->later, &way->answers};
+
+	for (size_t i = 0; i < way->answers.nr; i++)
+		turn_answers(firewall, &way->answers.items[i]);
+	if (way->stateless)
+		way->later.nr = way->answers.nr = 0;
+	judge_losses(firewall, way, false);
+	judge_losses(firewall, way, true);
+	for (size_t i = 0; i < ARRAY_SIZE(all); i++) {
+		for (size_t j = 0; j < all[i]->nr; j++)
+			resolve_doubts(firewall, &all[i]->items[j], i == 0);
+	}
+	for (size_t i = 1; i < ARRAY_SIZE(all); i++)
+		remove_needless(firewall, &way->first, all[i]);
+	for (size_t i = 0; i < ARRAY_SIZE(all); i++)
+		join_families(firewall, all[i]);
+	complete_last(firewall, &way->first);
+	for (size_t i = 0; i < way->answers.nr; i++)
+		for (size_t j = 0; j < way->answers.items[i].nr; j++)
+			if (way->answers.items[i].items[j].verdict != VERDICT_ACCEPT)
+				remark(firewall, RANK_NARROWER,
+				       way->answers.items[i].items[j].rule->place,
+				       "drops answers, too: connections that would get none are "
+				       "dropped from their first packet");
+}
+
+static void remark_families(struct collector *collector)
+{
+	struct firewall *firewall = collector->firewall;
+	uint8_t filtered = 0;
+
+	for (size_t i = 0; i < collector->chains.nr; i++)
+		filtered |= collector->chains.items[i]->families;
+	for (uint8_t family = FAMILY_V4; family <= FAMILY_V6; family++) {
+		const char *name = family == FAMILY_V4 ? "IPv4" : "IPv6";
+
+		if (!(firewall->families & family))
+			remark(firewall, RANK_NARROWER, name,
+			       "is dropped, since no file says which packets may pass");
+		else if (!(filtered & family))
+			remark(firewall, RANK_NOTE, name, "passes, since nothing filters it");
+	}
+}
+
+int ways_collect(struct firewall *firewall, const struct subject *subject,
+		 struct import_way ways[2])
+{
+	const int nr = subject || firewall->vport ? 2 : 1;
+	const uint16_t through = HOOKS_BEFORE | HOOK_FORWARD | HOOKS_AFTER;
+	const uint16_t hooks[2] = {nr == 1 ? through : HOOKS_IN, nr == 1 ? through : HOOKS_OUT};
+	struct collector collector = {.firewall = firewall};
+	bool filters = false, closed = false, tracks = false;
+
+	find_chains(&collector, subject);
+	for (size_t i = 0; i < collector.chains.nr; i++)
+		filters |= (collector.chains.items[i]->hook & (hooks[0] | hooks[1])) &&
+			   !collector.chains.items[i]->translates;
+	if (!filters)
+		return 0;
+	for (int i = 0; i < nr; i++) {
+		struct import_way *way = &ways[i];
+
+		*way = (struct import_way){.direction = nr == 1 ? BOTH_WAYS : i ? WAY_OUT : WAY_IN};
+		if (gather(&collector, hooks[i], PACKET_FIRST, !i, &way->first) < 0 ||
+		    gather(&collector, hooks[i], PACKET_LATER, !i, &way->later) < 0 ||
+		    gather(&collector, hooks[!i], PACKET_ANSWER, !i, &way->answers) < 0 ||
+		    gather(&collector, hooks[!i], PACKET_LATER_ANSWER, !i, &way->answers) < 0)
+			return -E2BIG;
+	}
+	for (int i = 0; i < nr; i++) {
+		const struct lists *first = &ways[i].first, *answers = &ways[nr - 1 - i].answers;
+
+		closed |= is_closed(&ways[i].later);
+		tracks |= !lists_within(&ways[i].later, first) || !lists_within(answers, first);
+		for (size_t j = 0; j < first->nr; j++)
+			tracks |= list_matters(&first->items[j], false) &&
+				  !(lists_have(&ways[i].later, &first->items[j]) &&
+				    lists_have(answers, &first->items[j]));
+	}
+	/* If no chain tracks connections and some packets are dropped, replies need own rules. */
+	for (int i = 0; i < nr; i++) {
+		ways[i].stateless = closed && !tracks;
+		finish_way(firewall, &ways[i]);
+	}
+	remark_families(&collector);
+	return nr;
+}
+
+/* ---- The account ----------------------------------------------------------------------------- */
+
+static void account_rule(struct firewall *firewall, const struct import_rule *rule)
+{
+	if ((rule->limits_first || rule->limits_later) && !rule->limits_kept)
+		remark(firewall, RANK_WIDER, rule->place,
+		       "not limited: a rule of dfw has one rate and one number of flows, and "
+		       "limits "
+		       "only new flows that it tracks");
+	else if (rule->limits_later)
+		remark(firewall, RANK_APPROXIMATE, rule->place,
+		       "the limit counts new flows, not their later packets");
+	if (rule->limits_kept > 1)
+		remark(firewall, RANK_APPROXIMATE, rule->place,
+		       "%zu rules of the policy have this limit, and each counts by itself",
+		       rule->limits_kept);
+	if (!rule->place || rule->counts || rule->limits_kept ||
+	    table_find_name(&firewall->remarked_places, rule->place))
+		return;
+	if (rule->matched && rule->log && rule->verdict == VERDICT_NONE)
+		remark(firewall, RANK_APPROXIMATE, rule->place,
+		       "nothing is logged: no rule of the policy has only these packets");
+	else
+		remark(firewall, RANK_UNUSED, rule->place, "%s",
+		       !rule->reached	? "no packet of a vport comes to its chain"
+		       : !rule->matched ? "it matches no packet of a valid flow at a vport"
+		       : rule->verdict == VERDICT_NONE ? "it has no verdict"
+						       : "other rules decide all its packets");
+}
+
+void rules_account(struct firewall *firewall)
+{
+	for (size_t i = 0; i < firewall->chains.nr; i++) {
+		const struct import_chain *chain = firewall->chains.items[i];
+		const bool filters = chain->rules.nr || chain->policy->verdict != VERDICT_ACCEPT;
+
+		if (filters && !chain->subject && firewall->vport && chain->hook == HOOK_FORWARD)
+			remark(firewall, chain->rules.nr ? RANK_NOTE : RANK_UNUSED,
+			       chain->policy->place,
+			       "left out: %s filters traffic that the machine forwards, not its "
+			       "own traffic",
+			       chain->name);
+		if (filters && !chain->subject && !firewall->vport &&
+		    (chain->hook & (HOOK_INPUT | HOOK_OUTPUT)))
+			remark(firewall, RANK_NOTE, chain->policy->place,
+			       "left out: %s filters the host itself, not its VMs; if the file is "
+			       "the firewall of a VM itself, name the VM by --vport",
+			       chain->name);
+	}
+	/* Several rules may come from one line. It counts if one of them does. */
+	for (size_t pass = 0; pass < 2; pass++)
+		for (size_t i = 0; i < firewall->chains.nr; i++)
+			for (size_t j = 0; j < firewall->chains.items[i]->rules.nr; j++) {
+				const struct import_rule *rule =
+					firewall->chains.items[i]->rules.items[j];
+
+				if (pass)
+					account_rule(firewall, rule);
+				else if (rule->counts && rule->place)
+					table_add_name(&firewall->arena, &firewall->remarked_places,
+						       rule->place, firewall);
+			}
+}
