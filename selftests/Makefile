@@ -193,15 +193,14 @@ bench-tools: $(BENCH_TOOLS)
 .PHONY: test check check-long kernels unit-tests conformance sim fuzz lint
 # `make test` runs every unit test but these. None needs a package beyond those of the build.
 ROOT_TESTS := bpf_% ctl_client view_pins
-SLOW_TESTS := world_registry \
-	datapath_soak datapath_table dfwd_hosts dfwd_judge dfwd_moves policy_classbench \
-	world_history world_moves world_year
+SLOW_TESTS := datapath_soak datapath_table dfwd_hosts dfwd_judge dfwd_moves policy_classbench \
+	world_moves world_registry
 # `make check` leaves these to selftests/long/simulated_cluster.sh. world_* runs the same sources.
 LONG_TESTS := $(call unit,dfwd_hosts dfwd_judge dfwd_moves)
 QUICK_TESTS := $(filter-out $(ROOT_TESTS) $(SLOW_TESTS),$(notdir $(UNIT_TESTS)))
-QUICK_SETTINGS := DFW_KILL_STEP=61 DFW_QUICK=1
+QUICK_SETTINGS := DFW_KILL_STEP=61 DFW_QUICK=1 DFW_STORIES=0
 QUICK_SEEDS := 1..200
-test: $(call unit,$(QUICK_TESTS)) $(B)/sim ## quick tests without root: under a minute
+test: $(call unit,$(QUICK_TESTS)) $(B)/sim ## quick tests without root: about a minute
 	@$(QUICK_SETTINGS) selftests/run -j 2 unit $(QUICK_TESTS)
 	@$(B)/sim --seeds $(QUICK_SEEDS)
 

@@ -1494,8 +1494,11 @@ int main(int argc, char **argv)
 {
 	const char *seed = argc > 1 ? argv[1] : getenv("DFW_SEED");
 	const char *stories = argc > 2 ? argv[2] : getenv("DFW_STORIES");
-	const long first = seed ? atol(seed) : stories != NULL;
-	const long last = stories ? first + atol(stories) - 1 : seed ? first : SEEDS;
+	/* Seed 0 has the written stories. DFW_STORIES=0 leaves only those. */
+	const long first = seed ? atol(seed) : stories && atol(stories);
+	const long last = stories && atol(stories) ? first + atol(stories) - 1
+			  : stories || seed	   ? first
+						   : SEEDS;
 	int failed = 0, status;
 
 	/* Each year has a process of its own, and the last one takes this process. */
