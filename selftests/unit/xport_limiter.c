@@ -211,6 +211,20 @@ int main(void)
 		close(pair[1]);
 		all_leave(limiter, now);
 	}
+	TEST("a connection is signalled, also if it is accepted before anybody looks")
+	{
+		struct pollfd signals = {.fd = limiter_listen(limiter, now), .events = POLLIN};
+
+		CHECK(signals.fd >= 0);
+		for (unsigned int plane = 0; plane < LIMITER_PLANES; plane++) {
+			CHECK(!limiter_signalled(limiter));
+			come(plane, "127.0.1.2");
+			CHECK(poll(&signals, 1, 10000) == 1 && limiter_signalled(limiter));
+			/* Data on a connection is no news. */
+			CHECK(send(guests[plane].ours, "x", 1, MSG_NOSIGNAL) == 1);
+		}
+		all_leave(limiter, now);
+	}
 	limiter_free(limiter);
 	for (unsigned int plane = 0; plane < LIMITER_PLANES; plane++)
 		close(listeners[plane]);

@@ -1,11 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0
+#include <errno.h>
 #include <fcntl.h>
 #include <netinet/tcp.h>
 #include <poll.h>
+#include <signal.h>
 #include <sodium.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
+#include <sys/signalfd.h>
 #include <sys/socket.h>
 
 #include <util.h>
@@ -46,6 +49,9 @@ struct limiter {
 	struct limiter_counters counters;
 	int nothing,
 		hand; /* `hand` is reserved for locks_out(); it duplicates `nothing` when idle */
+	int listeners[LIMITER_PLANES]; /* nanomsg's; -1: not found yet */
+	int signals;		       /* -1: see limiter_listen() */
+	uint64_t signals_seen;
 	struct visit *visits; /* by descriptor */
 	int *guests;	      /* descriptors of connections, for one look */
 	size_t nr_guests;
@@ -78,9 +84,17 @@ static bool is_internet(const struct sockaddr_storage *address)
 	return address->ss_family == AF_INET || address->ss_family == AF_INET6;
 }
 
+static bool is_listening(int fd)
+{
+	int listens = 0;
+
+	getsockopt(fd, SOL_SOCKET, SO_ACCEPTCONN, &listens, &(socklen_t){sizeof(listens)});
+	return listens;
+}
+
 /* Is it a connection to one of our ports? Any other TCP socket is one that we have dialled, and
- * gets its time limit here. */
-static bool identify(const struct limiter *limiter, int fd, struct visit *visit)
+ * gets its time limit here. The sockets that listen at the ports are noted. */
+static bool identify(struct limiter *limiter, int fd, struct visit *visit)
 {
 	struct sockaddr_storage ours, theirs;
 	socklen_t nr_ours = sizeof(ours), nr_theirs = sizeof(theirs);
@@ -92,6 +106,8 @@ static bool identify(const struct limiter *limiter, int fd, struct visit *visit)
 	if (plane >= LIMITER_PLANES)
 		setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &(int){UNACKNOWLEDGED_MS},
 			   sizeof(int));
+	else if (limiter->listeners[plane] < 0 && is_listening(fd))
+		limiter->listeners[plane] = fd;
 	/* A listening or closed socket has no peer. */
 	if (plane >= LIMITER_PLANES ||
 	    getpeername(fd, (struct sockaddr *)&theirs, &nr_theirs) < 0 || !is_internet(&theirs))
@@ -120,7 +136,7 @@ static void keep_alive(int fd)
 
 /* nanomsg may close the descriptor and reuse its number at any time. So this checks and shuts down
  * a duplicate, which cannot change. */
-static bool locks_out(const struct limiter *limiter, int fd)
+static bool locks_out(struct limiter *limiter, int fd)
 {
 	static const struct linger at_once = {.l_onoff = 1};
 	bool done = false;
@@ -178,6 +194,42 @@ static void look_at_all(struct limiter *limiter, int64_t now)
 				limiter->visits[fds[i].fd].port = 0;
 		}
 	}
+}
+
+/* ---- Signals --------------------------------------------------------------------------------- */
+
+/* epoll cannot serve here: it drops the event if nanomsg's thread accepts the connection first. */
+int limiter_listen(struct limiter *limiter, int64_t now)
+{
+	const struct f_owner_ex owner = {F_OWNER_TID, gettid()};
+	sigset_t set;
+
+	look_at_all(limiter, now);
+	sigemptyset(&set);
+	sigaddset(&set, SIGIO);
+	pthread_sigmask(SIG_BLOCK, &set, NULL);
+	for (unsigned int plane = 0; plane < LIMITER_PLANES; plane++) {
+		const int fd = limiter->listeners[plane];
+
+		if (fcntl(fd, F_SETOWN_EX, &owner) < 0 ||
+		    fcntl(fd, F_SETFL, fcntl(fd, F_GETFL) | O_ASYNC) < 0)
+			return -errno;
+	}
+	limiter->signals = signalfd(-1, &set, SFD_CLOEXEC | SFD_NONBLOCK);
+	return limiter->signals < 0 ? -errno : limiter->signals;
+}
+
+bool limiter_signalled(struct limiter *limiter)
+{
+	static uint64_t signals; /* one limiter may read the signal for another one's port */
+	const uint64_t seen = limiter->signals_seen;
+	struct signalfd_siginfo info;
+
+	if (limiter->signals < 0)
+		return true;
+	signals += read(limiter->signals, &info, sizeof(info)) > 0;
+	limiter->signals_seen = signals;
+	return signals != seen;
 }
 
 /* ---- Hosts ----------------------------------------------------------------------------------- */
@@ -335,6 +387,7 @@ struct limiter *limiter_new(unsigned int port, unsigned int files)
 		return NULL;
 	limiter->port = port;
 	limiter->files = files;
+	limiter->listeners[0] = limiter->listeners[1] = limiter->signals = -1;
 	for (unsigned int plane = 0; plane < LIMITER_PLANES; plane++)
 		limiter->max[plane] = files / strangers_share[plane] < strangers_max[plane]
 					      ? files / strangers_share[plane]
@@ -358,6 +411,7 @@ void limiter_free(struct limiter *limiter)
 		return;
 	cleanup_close(&limiter->nothing);
 	cleanup_close(&limiter->hand);
+	cleanup_close(&limiter->signals);
 	free(limiter->visits);
 	free(limiter->guests);
 	free(limiter->hosts);

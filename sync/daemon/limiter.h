@@ -48,6 +48,14 @@ struct limiter;
 struct limiter *limiter_new(unsigned int port, unsigned int files);
 void limiter_free(struct limiter *limiter);
 
+/* Makes the kernel signal each new connection to the ports, which must be listening. The calling
+ * thread keeps SIGIO blocked from now on. Returns a descriptor of the limiter's that is readable
+ * after a signal, or a negative errno. */
+int limiter_listen(struct limiter *limiter, int64_t now_ms);
+/* Has a connection come since the last call? nanomsg may not have accepted it yet. Always true
+ * without limiter_listen(). */
+bool limiter_signalled(struct limiter *limiter);
+
 /* Set the hosts' addresses before each limiter_run, with IPv4 mapped into IPv6. An address that is
  * given twice counts as two hosts. */
 void limiter_forget_hosts(struct limiter *limiter);

@@ -16,6 +16,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/epoll.h>
+#include <sys/param.h>
 
 #include <nanomsg/nn.h>
 #include <nanomsg/pipeline.h>
@@ -35,7 +36,8 @@
 	1000 /* also the limit: nanomsg doubles its pause, and no success shortens it */
 #define DATAGRAM_SIZE 8192 /* longer ones are not even read: the connection is closed */
 #define FRAME_SIZE    (128 << 10)
-#define LOOK_MS	      50     /* interval of checks for new connections */
+#define LOOK_MS	      50     /* interval of checks for new connections, */
+#define EAGER_MS      1000   /* for so long after one; then also the interval */
 #define CROWDED_MS    10     /* the interval while the connection limiter is crowded */
 #define HELLO_MS      10000  /* hello to all, if nothing happens */
 #define IDLE_MS	      600000 /* an unused connection is closed after this time */
@@ -105,6 +107,7 @@ struct xport {
 	unsigned int hellos; /* sent in this burst */
 	int64_t hello_ms;
 	int64_t look_ms;
+	int64_t eager_ms; /* until then, look every LOOK_MS */
 	int64_t sweep_ms;
 	int64_t now;
 };
@@ -494,11 +497,12 @@ static void look_for_connections(struct xport *xport)
 {
 	static const int burst_ms[] = {50, 150, 500, 1500};
 	bool came = somebody_came(xport, xport->surveyor, 0);
+	const bool any = somebody_came(xport, xport->pull, 1) || came;
 
-	if (somebody_came(xport, xport->pull, 1) || came || has_dialled(xport) ||
-	    xport->now >= xport->limiter_ms)
+	if (any)
+		xport->eager_ms = xport->now + EAGER_MS;
+	if (any || has_dialled(xport) || xport->now >= xport->limiter_ms)
 		run_limiter(xport);
-	xport->look_ms = xport->now + (limiter_crowded(xport->limiter) ? CROWDED_MS : LOOK_MS);
 	if (came) {
 		xport->hellos = 0;
 		/* A storm of connections is answered together. */
@@ -512,6 +516,26 @@ static void look_for_connections(struct xport *xport)
 		xport->now +
 		(xport->hellos < ARRAY_SIZE(burst_ms) ? burst_ms[xport->hellos] : HELLO_MS);
 	xport->hellos++;
+}
+
+static void look_if_due(struct xport *xport)
+{
+	const bool signalled = limiter_signalled(xport->limiter);
+
+	if (signalled && xport->look_ms > xport->now + LOOK_MS)
+		xport->look_ms = xport->now + CROWDED_MS;
+	if (signalled)
+		xport->eager_ms = xport->now + EAGER_MS;
+	if (xport->now < xport->look_ms)
+		return;
+	look_for_connections(xport);
+	if (limiter_crowded(xport->limiter))
+		xport->look_ms = xport->now + CROWDED_MS;
+	else if (xport->now < xport->eager_ms)
+		xport->look_ms = xport->now + LOOK_MS;
+	else
+		xport->look_ms =
+			MIN(xport->now + EAGER_MS, MIN(xport->hello_ms, xport->limiter_ms));
 }
 
 /* ---- Pushers --------------------------------------------------------------------------------- */
@@ -848,8 +872,7 @@ void xport_serve(struct xport *xport, int64_t now)
 	serve_plane(xport, xport->pull, FRAME_BATCH, channels_receive_frame);
 	/* Check the connection limiter after receiving, since a message may have identified a
 	 * stranger. */
-	if (xport->now >= xport->look_ms)
-		look_for_connections(xport);
+	look_if_due(xport);
 	pushers_flush(xport);
 	if (xport->now >= channels_next(xport->channels))
 		channels_tick(xport->channels, xport->now);
@@ -995,6 +1018,10 @@ static int open_planes(struct xport *xport)
 	if (r == 0)
 		r = bind_plane(xport, &xport->pull, AF_SP, NN_PULL, FRAME_SIZE, 1);
 	if (r < 0)
+		return r;
+	/* Without the signals, the look for connections comes every LOOK_MS. */
+	r = limiter_listen(xport->limiter, xport->now);
+	if (r >= 0 && (r = watch_fd(xport, r)) < 0)
 		return r;
 	xport->respondent = open_xport_socket(xport, AF_SP_RAW, NN_RESPONDENT, DATAGRAM_SIZE);
 	if (xport->respondent < 0)
