@@ -410,7 +410,7 @@ static void handle_tick(struct dfwd *d)
 	devices_retry(&d->devices);
 	uplinks_retry(&d->uplinks);
 	repair_pins(&d->repair);
-	inspect_vports(&d->enforcer);
+	inspect_tick(&d->enforcer);
 }
 
 static int fd_of(const struct mnl_socket *socket)

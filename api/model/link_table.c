@@ -112,8 +112,7 @@ const struct link_event *link_table_find(const struct link_table *table, uint32_
 
 /* ---- Sockets and routes ---------------------------------------------------------------------- */
 
-/* Returns table->sockets, which it reads at the first call. */
-static const struct ifindex_set *devices_with_sockets(struct link_table *table)
+const struct ifindex_set *devices_with_sockets(struct link_table *table)
 {
 	_cleanup_fclose_ FILE *file = NULL;
 	unsigned int type, protocol, ifindex;

@@ -36,6 +36,9 @@ void link_table_free(struct link_table *table);
 /* NULL: the table has no such device. */
 const struct link_event *link_table_find(const struct link_table *table, uint32_t ifindex);
 
+/* Returns table->sockets, which it reads at the first call. Needs no link_table_read(). */
+const struct ifindex_set *devices_with_sockets(struct link_table *table);
+
 /* Whether a program forwards the device's frames through a packet socket, as the user-space
  * datapath of Open vSwitch does. A capture looks alike. So the socket counts only if neither a
  * switch of the kernel nor a route uses the device. A port of Open vSwitch counts despite a route.

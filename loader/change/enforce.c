@@ -2,6 +2,8 @@
 #include <errno.h>
 #include <string.h>
 
+#include <bpf/bpf.h>
+
 #include "addr.h"
 #include "api/pins/view_device.h"
 #include "clock.h"
@@ -244,25 +246,54 @@ static void inspect_vport(struct enforcer *enforcer, struct device_probe *probe,
 
 	vport->open = vport_examine(enforcer->vports, probe, vport).open;
 	/* A guard blocks an open vport, so each round looks whether that is still necessary. */
-	vport->inspected = !vport->open;
+	vport->inspected = !vport->open && !vport->attach_failed;
 	if (vport->open != before)
 		tell_open(enforcer, vport);
 }
 
-void inspect_vports(struct enforcer *enforcer)
+static void inspect_in_turn(struct enforcer *enforcer, size_t turn)
 {
 	const struct vports *vports = enforcer->vports;
-	const uint64_t now_ns = monotonic_ns();
-	const size_t turn = now_ns - enforcer->turn_ns >= TURN_GAP_NS ? IN_TURN : 0;
 	_cleanup_probe_ struct device_probe probe = {};
 
-	if (turn)
-		enforcer->turn_ns = now_ns;
+	enforcer->owed -= turn < enforcer->owed ? turn : enforcer->owed;
 	for (size_t i = 0; i < turn && i < vports->nr; i++)
 		vports->list[enforcer->next++ % vports->nr]->inspected = false;
 	for (size_t i = 0; i < vports->nr; i++)
 		if (!vports->list[i]->inspected)
 			inspect_vport(enforcer, &probe, vports->list[i]);
+}
+
+void inspect_vports(struct enforcer *enforcer)
+{
+	const uint64_t now_ns = monotonic_ns();
+	const bool due = now_ns - enforcer->turn_ns >= TURN_GAP_NS;
+
+	if (due)
+		enforcer->turn_ns = now_ns;
+	inspect_in_turn(enforcer, due ? IN_TURN : 0);
+}
+
+/* Has the machine got a new BPF link, or has a vport's device a packet socket? The kernel counts
+ * the ids of links upwards. */
+static bool finds_sign(struct enforcer *enforcer)
+{
+	_cleanup_link_table_ struct link_table table = {};
+	const struct ifindex_set *set = devices_with_sockets(&table);
+	bool found = table.error;
+
+	for (size_t i = 0; i < set->nr && !found; i++)
+		found = vports_find_ifindex(enforcer->vports, set->list[i]);
+	for (uint32_t id; bpf_link_get_next_id(enforcer->newest_link, &id) == 0; found = true)
+		enforcer->newest_link = id;
+	return found;
+}
+
+void inspect_tick(struct enforcer *enforcer)
+{
+	if (finds_sign(enforcer))
+		enforcer->owed = enforcer->vports->nr;
+	inspect_in_turn(enforcer, enforcer->owed ? IN_TURN : 1);
 }
 
 json_t *open_vports_json(const struct vports *vports)

@@ -17,6 +17,8 @@ struct enforcer {
 	struct link_macs link_macs;
 	size_t next;	  /* the vport whose turn it is to be inspected */
 	uint64_t turn_ns; /* the last such turn */
+	size_t owed;	  /* vports that have had no turn since the last sign, see inspect_tick() */
+	uint32_t newest_link; /* the highest id of the machine's BPF links so far */
 };
 
 /* Enforces the vport if its device exists. */
@@ -51,9 +53,11 @@ int device_refuse(const struct vport *vport, const char *unfit);
 void device_tell(struct enforcer *enforcer, struct vport *vport, const char *change);
 
 /* Reads back from the devices whether their vports are open, and reports each change. It examines
- * the vports whose devices have changed, and a few others in turn. The kernel announces neither a
- * new packet socket nor a new tcx program. */
+ * the vports whose devices have changed, and some others in turn. */
 void inspect_vports(struct enforcer *enforcer);
+/* The same for each second. The kernel announces neither a new packet socket nor the link of an XDP
+ * program. So all vports get a turn after a sign of either, and else only one a second. */
+void inspect_tick(struct enforcer *enforcer);
 
 /* Lists the vports that were open at their last inspection: [{"name","open"}]. */
 json_t *open_vports_json(const struct vports *vports);

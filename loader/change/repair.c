@@ -2,14 +2,17 @@
 #include <errno.h>
 #include <limits.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include <linux/netfilter/nf_tables.h>
 #include <linux/netfilter/nfnetlink.h>
 #include <linux/pkt_sched.h>
 #include <linux/rtnetlink.h>
 
+#include "api/pins/view.h"
 #include "bridges.h"
 #include "file.h"
+#include "hash.h"
 #include "loader/kernel/attach.h"
 #include "loader/kernel/filters.h"
 #include "loader/realise/realised.h"
@@ -20,7 +23,7 @@
 #include "uplinks.h"
 #include "clock.h"
 
-/* The devices that a tick checks without a cause. Filters cost more, and have their messages. */
+/* The devices whose tcx programs a tick lists. With clsact, none of these programs is ours. */
 #define TCX_A_TICK     64
 #define FILTERS_A_TICK 4
 #define FOLDERS_A_TICK 4
@@ -40,6 +43,9 @@ struct hook_health {
 	bool contested;	      /* it has used up its repairs, and that was reported */
 	uint32_t repairs;     /* in a row */
 	uint64_t repaired_ns; /* when the last one ended */
+	uint64_t tcx; /* hash_tcx() before the last check, if that left nothing to do; else 0 */
+	uint64_t folder_ns; /* the ctime of the vport's folder of pins */
+	bool folder_whole;  /* a later tick has found the same ctime, and has checked the pins */
 };
 
 /* The device of a vport or of an uplink. */
@@ -111,6 +117,7 @@ static void refuse_detours(struct repair *repair, const char *why)
 		suspect_all(repair);
 	repair->hooks->no_detour = why;
 	repair->expects_limits = false; /* so that the next tick tells the consequence */
+	repair->ask_limits = true;
 }
 
 static void follow_rate_limits(struct repair *repair)
@@ -154,10 +161,14 @@ static void suit_rate_limits(struct repair *repair, const struct hooked_device *
 {
 	if (hooks_layout(&device->owner) != HOOKS_VPORT || repair->hooks->hook != HOOK_CLSACT)
 		return;
-	if (hooks_need_detour(repair->hooks, device->ifindex) && may_repair(device->health))
-		take_detour(repair, device);
+	if (hooks_need_detour(repair->hooks, device->ifindex)) {
+		device->health->tcx = 0; /* so that its next turn looks at the outcome */
+		if (may_repair(device->health))
+			take_detour(repair, device);
+	}
 	/* After an error the frames still take the detour, and the next check tries again. */
-	hooks_shorten(repair->hooks, &device->owner, device->ifindex);
+	if (hooks_shorten(repair->hooks, &device->owner, device->ifindex) < 0)
+		device->health->tcx = 0;
 }
 
 /* ---- One device ------------------------------------------------------------------------------ */
@@ -169,6 +180,41 @@ static void restore_vport_pins(struct repair *repair, const struct vport *vport)
 	log_warning("vport %s: pins were deleted, and are restored", vport->spec->name);
 	events_publish(repair->events, EVENT_TOPIC_DAEMON, "pins",
 		       json_pack("{s:s}", "vport", vport->spec->name));
+}
+
+/* Reads the pins only if their folder has changed. A second change may leave the folder's time as
+ * it is, since its clock is coarse. So the pins are read once more at the next visit. */
+static void visit_folder(struct repair *repair, const struct vport *vport)
+{
+	struct hook_health *health = &repair->health[vport->slot];
+	char path[PATH_MAX];
+	struct stat folder;
+	uint64_t changed_ns = 0;
+	bool same;
+
+	if (stat(pin_vport_path(repair->instance->name, vport->spec->name, NULL, path), &folder) ==
+	    0)
+		changed_ns = (uint64_t)folder.st_ctim.tv_sec * SECOND_NS +
+			     (uint64_t)folder.st_ctim.tv_nsec;
+	same = changed_ns && changed_ns == health->folder_ns;
+	if (!same || !health->folder_whole)
+		restore_vport_pins(repair, vport);
+	health->folder_ns = changed_ns;
+	health->folder_whole = same;
+}
+
+/* Hashes the device's tcx programs in their order. Returns 0 after an error. */
+static uint64_t hash_tcx(uint32_t ifindex)
+{
+	struct tcx_programs programs;
+	uint64_t hash = ifindex;
+
+	for (int egress = 0; egress < HOOK_SIDES; egress++) {
+		if (tcx_list(ifindex, egress, &programs) < 0)
+			return 0;
+		hash = hash_bytes(hash, programs.ids, programs.nr * sizeof(programs.ids[0]));
+	}
+	return hash;
 }
 
 static int find_hook_fault(struct repair *repair, const struct hooked_device *device)
@@ -215,11 +261,15 @@ static void mend_device(struct repair *repair, const struct hooked_device *devic
 
 static void examine_device(struct repair *repair, const struct hooked_device *device)
 {
+	const uint64_t tcx = device->ifindex ? hash_tcx(device->ifindex) : 0;
 	int fault = device->ifindex ? find_hook_fault(repair, device) : -ENODEV;
 
 	if (device->health->ifindex != device->ifindex)
 		*device->health = (struct hook_health){.ifindex = device->ifindex};
 	device->health->suspect = false;
+	device->health->tcx = fault == HOOK_OK || fault == HOOK_BLOCKER ? tcx : 0;
+	if (device->vport && device->ifindex && !device->health->tcx)
+		device->vport->inspected = false;
 	if (fault == HOOK_OK) {
 		if (device->health->open)
 			tell_hook_change(repair, device, "is repaired", HOOK_OK,
@@ -239,6 +289,15 @@ static void examine_vport(struct repair *repair, struct vport *vport)
 					     attach_owner(vport), &repair->health[vport->slot]};
 
 	examine_device(repair, &device);
+}
+
+/* Two system calls tell whether the device needs a check. All other changes have messages. */
+static void visit_vport(struct repair *repair, struct vport *vport)
+{
+	const uint64_t known = repair->health[vport->slot].tcx;
+
+	if (!known || !vport->ifindex || known != hash_tcx(vport->ifindex))
+		examine_vport(repair, vport);
 }
 
 static void examine_uplinks(struct repair *repair, bool all)
@@ -287,6 +346,15 @@ static void suspect_device(struct repair *repair, uint32_t ifindex)
 			true;
 }
 
+/* The veth of a detour may have come, gone or been set down. A new device may be the first sign of
+ * rate limits. */
+static void hear_link_change(struct repair *repair, const struct ifinfomsg *link)
+{
+	if ((uint32_t)link->ifi_index & DFW_DETOUR_INDEX)
+		suspect_device(repair, (uint32_t)link->ifi_index & ~DFW_DETOUR_INDEX);
+	repair->ask_limits = true;
+}
+
 /* A new qdisc has no filters yet. Its message is ignored, since our own questions cause it, too. */
 static int hear_tc_change(const struct nlmsghdr *message, void *data)
 {
@@ -294,11 +362,13 @@ static int hear_tc_change(const struct nlmsghdr *message, void *data)
 	struct repair *repair = data;
 	const uint16_t type = message->nlmsg_type;
 
+	if (type == RTM_NEWLINK || type == RTM_DELLINK)
+		hear_link_change(repair, mnl_nlmsg_get_payload(message));
 	if (type != RTM_DELQDISC && type != RTM_NEWTFILTER && type != RTM_DELTFILTER &&
 	    type != RTM_DELCHAIN)
 		return MNL_CB_OK;
 	suspect_device(repair, (uint32_t)tc->tcm_ifindex & ~DFW_DETOUR_INDEX);
-	repair->filters_gone = true;
+	repair->filters_gone = repair->ask_limits = true;
 	if (type == RTM_NEWTFILTER && repair->hooks->hook == HOOK_CLSACT &&
 	    !repair->hooks->no_detour && TC_H_MAJ(tc->tcm_parent) == TC_H_MAJ(TC_H_INGRESS) &&
 	    filter_redirects(message))
@@ -345,15 +415,16 @@ void repair_tick(struct repair *repair)
 	const bool tcx = repair->hooks->hook == HOOK_TCX;
 	const uint64_t until_ns = monotonic_ns() + TURN_NS;
 
-	if (!tcx)
+	if (!tcx && repair->ask_limits)
 		follow_rate_limits(repair);
+	repair->ask_limits = false;
 	examine_suspects(repair, until_ns);
 	for (size_t i = 0; i < (tcx ? TCX_A_TICK : FILTERS_A_TICK) && i < vports->nr &&
 			   (!i || monotonic_ns() < until_ns);
 	     i++)
-		examine_vport(repair, vports->list[repair->next_hook++ % vports->nr]);
+		visit_vport(repair, vports->list[repair->next_hook++ % vports->nr]);
 	for (size_t i = 0; i < FOLDERS_A_TICK && i < vports->nr; i++)
-		restore_vport_pins(repair, vports->list[repair->next_folder++ % vports->nr]);
+		visit_folder(repair, vports->list[repair->next_folder++ % vports->nr]);
 }
 
 void repair_pins(struct repair *repair)
@@ -363,6 +434,14 @@ void repair_pins(struct repair *repair)
 		events_publish(repair->events, EVENT_TOPIC_DAEMON, "pins", json_object());
 	}
 	examine_uplinks(repair, true);
+	if (repair->vports->nr) {
+		struct vport *vport =
+			repair->vports->list[repair->next_whole++ % repair->vports->nr];
+
+		examine_vport(repair, vport);
+		repair->health[vport->slot].folder_whole = false;
+	}
+	repair->ask_limits = true;
 	if (repair->filters_gone && repair->hooks->no_detour == hooks_redirected &&
 	    filters_redirect_anywhere() == 0)
 		refuse_detours(repair, NULL);
@@ -377,6 +456,8 @@ void repair_configure(struct repair *repair)
 
 int repair_open(struct repair *repair)
 {
+	/* Only detours and rate limits depend on other devices. */
+	const unsigned int links = repair->hooks->hook == HOOK_CLSACT ? RTMGRP_LINK : 0;
 	int r;
 
 	repair->health = calloc(DFW_MAX_VPORTS + DFW_MAX_UPLINKS, sizeof(*repair->health));
@@ -384,7 +465,7 @@ int repair_open(struct repair *repair)
 		return -ENOMEM;
 	r = hook_probe_init(&repair->probe, repair->instance->name);
 	if (r == 0)
-		r = netlink_watch(NETLINK_ROUTE, RTMGRP_TC, &repair->tc);
+		r = netlink_watch(NETLINK_ROUTE, RTMGRP_TC | links, &repair->tc);
 	/* A kernel without nftables has no detours either. */
 	if (r == 0 && repair->hooks->hook == HOOK_CLSACT)
 		netlink_watch(NETLINK_NETFILTER, 1U << (NFNLGRP_NFTABLES - 1), &repair->nftables);

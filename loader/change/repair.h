@@ -6,8 +6,9 @@
 
 /*
  * Keeps our programs attached and first, and our pins in place, when other software changes them.
- * The kernel reports changes of qdiscs, filters and nftables. It reports none of tcx and of pins,
- * so each tick checks some devices in turn.
+ * The kernel reports changes of devices, qdiscs, filters and nftables. It reports none of tcx and
+ * of pins. So each tick lists the tcx programs of some devices in turn, and reads the times of some
+ * folders of pins. Only a difference leads to a check.
  */
 
 struct hook_health;
@@ -24,10 +25,11 @@ struct repair {
 
 	struct hook_probe probe;
 	struct mnl_socket *tc;
-	struct mnl_socket *nftables;   /* NULL with tcx */
-	struct hook_health *health;    /* by slot, followed by the uplinks by number */
-	size_t next_hook, next_folder; /* places in the list of vports */
+	struct mnl_socket *nftables;		   /* NULL with tcx */
+	struct hook_health *health;		   /* by slot, followed by the uplinks by number */
+	size_t next_hook, next_folder, next_whole; /* places in the list of vports */
 	bool any_suspect;
+	bool ask_limits;     /* hooks_expect_rate_limits() may have another answer */
 	bool expects_limits; /* the last answer of hooks_expect_rate_limits() */
 	bool filters_gone;   /* perhaps the last that redirected */
 };
@@ -39,7 +41,8 @@ void repair_close(struct repair *repair);
 /* Handles the pending messages of the kernel. */
 void repair_read(struct repair *repair);
 void repair_tick(struct repair *repair);
-/* Restores the instance's own pins. Call it once a second. */
+/* Restores the instance's own pins. Checks the uplinks, and one vport without a cause. Call it once
+ * a second. */
 void repair_pins(struct repair *repair);
 /* Takes the configuration's `rate-limits`, and tries detours again if they have failed. */
 void repair_configure(struct repair *repair);

@@ -559,6 +559,17 @@ static long get_pin(const union bpf_attr *attr)
 
 /* ---- The system call ------------------------------------------------------------------------- */
 
+/* Knows only the links that are attached. */
+static long next_link(union bpf_attr *attr)
+{
+	attr->next_id = UINT32_MAX;
+	for (uint32_t i = 0; i < world->nr_attached; i++)
+		if (world->attached[i].link > attr->start_id &&
+		    world->attached[i].link < attr->next_id)
+			attr->next_id = world->attached[i].link;
+	return attr->next_id == UINT32_MAX ? -ENOENT : 0;
+}
+
 static long bpf(int command, union bpf_attr *attr)
 {
 	switch (command) {
@@ -595,6 +606,8 @@ static long bpf(int command, union bpf_attr *attr)
 		return pin(attr);
 	case BPF_OBJ_GET:
 		return get_pin(attr);
+	case BPF_LINK_GET_NEXT_ID:
+		return next_link(attr);
 	case BPF_MAP_GET_FD_BY_ID:
 		return object_open_id(attr->map_id, OBJECT_MAP);
 	case BPF_PROG_GET_FD_BY_ID:
