@@ -460,6 +460,19 @@ static int install_in_kernel(struct revision *revision)
 	return r;
 }
 
+/* A stale list is restored last, just before the flip. Its classes may be unknown to the active
+ * tables, and the packets of such addresses drop until the flip. */
+static int install_with_list(struct revision *revision)
+{
+	struct realised *realised = revision->realised;
+	const bool changed = revision->changed;
+	int r = changed ? install_in_kernel(revision) : 0;
+
+	if (r == 0)
+		r = listed_restore(&realised->lists, realised->object, &revision->changed);
+	return r == 0 && revision->changed && !changed ? install_in_kernel(revision) : r;
+}
+
 /* Builds the new tables beside the active ones, then flips. */
 static int commit_rebuilt(struct revision *revision)
 {
@@ -473,11 +486,9 @@ static int commit_rebuilt(struct revision *revision)
 		r = install_compiled(revision);
 	if (r == 0)
 		r = install_fill(revision);
-	if (r == 0)
-		r = listed_restore(&realised->lists, realised->object, &revision->changed);
 	took(&revision->took.make_us, &since);
-	if (r == 0 && revision->changed)
-		r = install_in_kernel(revision);
+	if (r == 0)
+		r = install_with_list(revision);
 	if (r == 0 && revision->changed)
 		r = flip_revision(revision);
 	if (r < 0) {
