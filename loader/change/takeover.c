@@ -15,6 +15,7 @@
 #include "loader/kernel/attach.h"
 #include "loader/kernel/previous.h"
 #include "loader/kernel/maps.h"
+#include "loader/realise/hits.h"
 #include "loader/state/vports.h"
 #include "log.h"
 #include "takeover.h"
@@ -308,6 +309,25 @@ static int carry_vport(struct takeover *takeover, struct carrying *carrying,
 		vport->spec->name, carrying->lost);
 }
 
+/* The hits of the vport's rules go into its rule_totals. Later ones are lost until ours leads. */
+static void carry_hits(struct takeover *takeover, const struct vport *vport,
+		       const struct vport *theirs)
+{
+	const char *instance = takeover->previous.instance, *name = theirs->spec->name;
+	char path[PATH_MAX];
+	_cleanup_close_ int totals = pin_open(pin_vport_path(instance, name, "rule_totals", path));
+	_cleanup_close_ int hits = pin_open(pin_vport_path(instance, name, "hits", path));
+	_cleanup_free_ struct dfw_rule_total_key *rules = NULL;
+	int r = hits < 0 ? hits : previous_rules(&takeover->previous, theirs, &rules);
+
+	if (totals >= 0)
+		hits_fold_totals(takeover->object, vport, totals);
+	if (r == 0)
+		hits_fold(takeover->object, vport, hits, rules, theirs->config.hits_count);
+	else if (theirs->config.hits_count)
+		log_errno(r, "vport %s: the hits of its rules start from 0 again", name);
+}
+
 /* Time for the rest of datagrams whose first fragment passed before we knew their flow. */
 #define FRAGMENTS_UNDER_WAY_US 20000
 
@@ -328,9 +348,11 @@ static int carry_all(struct takeover *takeover)
 		const struct vport *theirs =
 			previous_find(&takeover->previous, takeover->vports->list[i]->spec->name);
 
-		if (theirs)
-			r = carry_vport(takeover, &carrying, takeover->vports->list[i], theirs,
-					before_cs);
+		if (!theirs)
+			continue;
+		r = carry_vport(takeover, &carrying, takeover->vports->list[i], theirs, before_cs);
+		if (r == 0)
+			carry_hits(takeover, takeover->vports->list[i], theirs);
 	}
 	munmap(carrying.cells, bytes);
 	usleep(FRAGMENTS_UNDER_WAY_US);
@@ -403,6 +425,7 @@ static int lead(struct takeover *takeover)
 	if (r < 0)
 		return r;
 	takeover->object->joins = false;
+	takeover->object->took_over = true;
 	for (size_t i = 0; i < takeover->vports->nr && r == 0; i++)
 		r = lead_vport(takeover, takeover->vports->list[i]);
 	return r < 0 ? r

@@ -81,6 +81,7 @@ struct object {
 	bool reopened; /* the pins existed, with the flows and rules of a previous dfwd */
 	int lock;      /* see <pins_lock.h> */
 	bool joins;    /* another build's datapath decides until ours has its flows: <previous.h> */
+	bool took_over;	   /* this start has replaced such a datapath, and has its hits of rules */
 	int previous_lock; /* the lock on that build's pins */
 	bool unfinished;   /* a first start has not pinned everything yet */
 	uint64_t netns;	   /* cookie of our network namespace */

@@ -156,6 +156,9 @@ static int read_previous_config(struct previous *previous, const char *name,
 	TAKE(0, *config, epoch);
 	TAKE(0, *config, uuid);
 	TAKE(0, *config, name);
+	TAKE(0, *config, ruleset);
+	TAKE(0, *config, hits_base);
+	TAKE(0, *config, hits_count);
 	config->name[DFW_VPORT_NAME_LEN - 1] = '\0';
 	config->flags &= DFW_VPORT_READY | DFW_VPORT_HELD | DFW_VPORT_SHARED | DFW_VPORT_REVERSED;
 	return config->slot < DFW_MAX_VPORTS && strcmp(config->name, name) == 0 ? 0 : -ESTALE;
@@ -172,6 +175,48 @@ int previous_counters(struct previous *previous, const struct vport *vport, uint
 		DFW_REASONS(TAKE_REASON)
 #undef TAKE_REASON
 	}
+	return r;
+}
+
+_Static_assert(offsetof(struct dfw_rule_info, id) == 0, "released layouts have the id there");
+
+/* Fills in the rules of one direction. */
+static int read_previous_ids(int rule_infos, const struct dfw_vport_config *config,
+			     uint32_t direction, struct dfw_rule_total_key *rules)
+{
+	const uint32_t begin = config->hits_base[direction],
+		       end = direction + 1 < DFW_DIRECTIONS ? config->hits_base[direction + 1]
+							    : config->hits_count;
+	_cleanup_close_ int map = map_open_inner(rule_infos, config->ruleset[direction]);
+	_cleanup_free_ char *infos = NULL;
+	struct bpf_map_info info = {};
+	int r = map < 0 ? map : map_info(map, &info);
+
+	if (r == 0 &&
+	    (begin >= end || end > config->hits_count || info.value_size < sizeof(rules->rule)))
+		r = -ESTALE;
+	if (r == 0)
+		r = map_read_array(map, end - begin, info.value_size, (void **)&infos);
+	for (uint32_t i = begin; i < end && r == 0; i++) {
+		memcpy(&rules[i].rule, infos + (size_t)(i - begin) * info.value_size,
+		       sizeof(rules->rule));
+		rules[i].direction = direction;
+	}
+	return r;
+}
+
+int previous_rules(const struct previous *previous, const struct vport *vport,
+		   struct dfw_rule_total_key **rules)
+{
+	char path[PATH_MAX];
+	_cleanup_close_ int rule_infos = pin_open(pin_path(previous->instance, "rule_infos", path));
+	int r = rule_infos < 0 ? rule_infos : 0;
+
+	*rules = calloc((size_t)vport->config.hits_count + 1, sizeof(**rules));
+	if (!*rules)
+		return -ENOMEM;
+	for (uint32_t i = 0; vport->config.hits_count && i < DFW_DIRECTIONS && r == 0; i++)
+		r = read_previous_ids(rule_infos, &vport->config, i, *rules);
 	return r;
 }
 

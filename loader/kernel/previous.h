@@ -85,4 +85,9 @@ int previous_flows(const struct previous *previous, const struct vport *vport, b
 int previous_counters(struct previous *previous, const struct vport *vport, uint32_t direction,
 		      struct dfw_direction_counters *counters, int cpus);
 
+/* Reads the rules of a vport in the order of its map `hits`: config.hits_count of them. The caller
+ * frees *rules. Returns 0 or a negative errno. */
+int previous_rules(const struct previous *previous, const struct vport *vport,
+		   struct dfw_rule_total_key **rules);
+
 #endif

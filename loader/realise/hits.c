@@ -153,3 +153,42 @@ int hits_fold(const struct object *object, const struct vport *vport, int previo
 				  vport->spec->name)
 		     : 0;
 }
+
+struct totals_read {
+	struct dfw_rule_total_key *rules;
+	struct dfw_rule_hits *hits;
+	uint32_t nr;
+	uint32_t capacity;
+};
+
+static int read_one_total(const void *rule, const void *hits, void *data)
+{
+	struct totals_read *read = data;
+
+	if (read->nr == read->capacity)
+		return -E2BIG;
+	memcpy(&read->rules[read->nr], rule, sizeof(*read->rules));
+	memcpy(&read->hits[read->nr++], hits, sizeof(*read->hits));
+	return 0;
+}
+
+int hits_fold_totals(const struct object *object, const struct vport *vport, int previous_totals)
+{
+	_cleanup_close_ int totals = vport_open_map(object, vport, "rule_totals");
+	struct bpf_map_info info = {};
+	int r = totals < 0 ? totals : map_info(previous_totals, &info);
+	_cleanup_free_ struct dfw_rule_total_key *rules =
+		calloc(info.max_entries + 1, sizeof(*rules));
+	_cleanup_free_ struct dfw_rule_hits *hits = calloc(info.max_entries + 1, sizeof(*hits));
+	struct totals_read read = {rules, hits, 0, info.max_entries};
+
+	if (r == 0 && (info.key_size != sizeof(*rules) || info.value_size != sizeof(*hits)))
+		r = -ESTALE;
+	if (r == 0)
+		r = rules && hits ? map_each(previous_totals, read_one_total, &read) : -ENOMEM;
+	if (r == 0)
+		r = fold_all(object, vport, &totals, hits, rules, read.nr);
+	return r < 0 ? fail_errno(r, "vport %s: its earlier hits of rules are lost",
+				  vport->spec->name)
+		     : 0;
+}

@@ -355,7 +355,7 @@ void rule_history_open(const struct vports *vports)
 		entry->gone = read_counts(json_object_get(rule, "gone"));
 		entry->now = read_counts(json_object_get(rule, "now"));
 		/* The kernel's counts have restarted from zero. */
-		if (!vports->object->reopened) {
+		if (!vports->object->reopened && !vports->object->took_over) {
 			add_counts(&entry->gone, &entry->now);
 			entry->now = (struct counts){};
 			history.unsaved = true;

@@ -105,13 +105,28 @@ still_blocks() {
     closed "$WIRE" "${VM_IP[1]}" 7000 -s 10.77.0.201 &&
         in_wire nc -z -w 10 -s 10.77.0.202 "${VM_IP[1]}" 7000
 }
+# Prints the packets that the rule for pings has counted: of a vport, or of the host.
+hits() {
+    ctl -j rules "$@" | jq '[.. | objects | select(.name? == "test/ping-in") | .packets] | add'
+}
+# The second policy moves the hits so far into the vport's totals.
+counts_hits() {
+    pings "$WIRE" "${VM_IP[1]}" && apply_open 5201 7000 7002 7020 7030 &&
+        pings "$WIRE" "${VM_IP[1]}" && HITS=$(hits vm1) && ((HITS > 0))
+}
+keeps_hits() {
+    [[ "$(hits vm1) $(hits)" == "$HITS $HITS" ]] ||
+        because "vm1 had $HITS; now it has $(hits vm1), and the host $(hits)"
+}
 if [[ $first ]]; then
     FIRST=$(build_of "$first" -O0) || { it "the build of $first" false; exit 1; }
     DFWD=$FIRST/dfwd DFWCTL=$FIRST/dfwctl
     must "$first: two vports, a policy, and traffic" begin
     must "$first: a block" blocks
+    must "$first: hits of rules" counts_hits
     it "$first: upgrade: no connection is lost, no packet decided wrongly" changes_to "$TREE"
     it "$first: upgrade: the block holds, and only for its address" still_blocks
+    it "$first: upgrade: a vport keeps its hits, and the host has them once" keeps_hits
 else
     skip "upgrades from earlier builds" "needs the repository's history (git fetch --unshallow)"
     must "two vports, a policy, and traffic" begin
