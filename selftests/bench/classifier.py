@@ -10,6 +10,7 @@ import subprocess
 from changes import release_build
 from frames import progress
 from place import BUILD, ROOT, Dfw, Host
+from report import given_up
 
 
 def classify(path, *words):
@@ -63,7 +64,8 @@ def dpdk_rows(figures):
     if ratios:
         ratios[f"mean of {len(ratios)} sets"] = statistics.geometric_mean(ratios.values())
     return [{"name": f"classifier / DPDK, {name}", "figure": 100 * ratio, "unit": "%",
-             "limit": None} for name, ratio in ratios.items()]
+             **(given_up(100, floor=60, bound=165) if name.startswith("mean") else {"limit": None})}
+            for name, ratio in ratios.items()]
 
 
 def classifier(options):

@@ -20,6 +20,7 @@ import time
 import place
 from changes import release_build
 from frames import progress
+from report import given_up
 
 ROWS = ("idle", "changes", "large", "starts")
 LIVE = 10      # vports of each host that get packets
@@ -28,6 +29,8 @@ RULES = 200
 PACE = 0.5     # seconds from one change to the next
 QUIET = 4000   # bytes a second: a host that sends less has no rumours left
 PATIENCE = 120
+IDLE_DFWD = 5  # ms a second
+AT_REST = 12   # seconds until dfwd has read its new vports back
 # The UDP port that an address reaches, by the role of its vport. None: it has no vport.
 PORTS = {"red": 7001, "blue": 7002, None: 7003}
 TUNSETIFF, TUNSETPERSIST, TAP = 0x400454CA, 0x400454CB, 0x1002
@@ -82,6 +85,7 @@ class Member:
 
     def __init__(self, fleet, number, vports):
         self.number, self.build, self.name = number, fleet.build, f"{fleet.name}{number}"
+        self.hook = fleet.hook
         self.space = self.instance = place.ID + self.name
         self.work, self.address = f"/tmp/dfw-bench-{self.instance}", f"10.99.0.{number + 1}"
         self.vports = [Vport(self, i) for i in range(vports)]
@@ -112,7 +116,7 @@ class Member:
 
     def start(self):
         """Starts both daemons. dfwsyncd is first, so that dfwd connects at once."""
-        config = self.file("dfwd.conf", "[daemon]\nhook = clsact\n")
+        config = self.file("dfwd.conf", f"[daemon]\nhook = {self.hook}\n")
         for name, words in (("dfwsyncd", []), ("dfwd", ["-c", config])):
             with self.inside(), socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as ready, \
                     open(f"{self.work}/{name}.log", "ab") as log:
@@ -202,10 +206,10 @@ def enforced(wanted):
 class Fleet:
     """A cluster. The last `stopped` vports of each host have no device yet."""
 
-    def __init__(self, name, build, hosts, vports, stopped=0):
+    def __init__(self, name, build, hosts, vports, stopped=0, hook="clsact"):
         progress(f"a fleet of {vports:,} vports on {hosts} hosts")
         self.name, self.build, self.switch = name, build, f"{place.ID}{name}s"
-        self.size, self.turns, self.idle_cpu = vports, itertools.count(), 0
+        self.size, self.turns, self.idle_cpu, self.hook = vports, itertools.count(), 0, hook
         self.delays, self.costs = [], {"tag": [], "vport": []}
         place.space_make(self.switch)
         place.sh(f"ip -n {self.switch} link add br0 up type bridge mcast_snooping 0")
@@ -307,6 +311,7 @@ def rest(fleets, seconds):
     """Lets the fleets idle. Returns the rates of each one's totals(), by the second."""
     progress("the fleets are idle")
     fleets[-1].settle()
+    time.sleep(AT_REST)
     before = [fleet.totals() for fleet in fleets]
     time.sleep(seconds)
     rates = []
@@ -325,14 +330,21 @@ def against_release(options, wanted, changes):
     vports = max(2000 // options.shrink, 5 * LIVE)
     old = Fleet("o", options.against or release_build(), 5, vports)
     new = Fleet("n", place.BUILD, 5, vports)
-    then, now = rest([old, new], 20 if "idle" in wanted else 5)
+    # With tcx, an idle dfwd does the same work for any number of vports from 64 on.
+    lone = [Fleet("x", place.BUILD, 1, min(vports, 100), hook="auto")] if "idle" in wanted else []
+    then, *tcx, now = rest([old, *lone, new], 20 if "idle" in wanted else 5)
     # A change takes the release seconds, so its idle gossip is left out. This build's counts.
     old.idle_cpu = then[1]
     rows = []
     if "idle" in wanted:
         rows += [row(f"idle with {vports // 5} vports, sent", now[0], "B/s", 0.1, then[0]),
                  row(f"idle with {vports // 5} vports, dfwsyncd", now[1], "ms/s", 0.1, then[1]),
-                 row(f"idle with {vports // 5} vports, dfwd", now[2], "ms/s", None, then[2])]
+                 row(f"idle with {vports // 5} vports, dfwd", now[2], "ms/s", IDLE_DFWD),
+                 row("the same in 0.2.0, which repairs nothing", then[2], "ms/s"),
+                 row(f"idle with {lone[0].size} vports on tcx, dfwd", tcx[0][2], "ms/s") |
+                 given_up(IDLE_DFWD, floor=6, bound=12)]
+        lone[0].hosts[0].ctl("shutdown", "--detach")  # now, since it holds the lock on all devices
+        lone[0].end()
     if "changes" in wanted:
         rounds = 3 if changes < 100 else 9
         for turn in range(rounds):

@@ -8,6 +8,7 @@ import time
 from changes import release_build, timed
 from frames import progress
 from place import Dfw, Host, inside
+from report import given_up
 
 ADDRESSES = 1000000
 DIFFER = ADDRESSES // 100
@@ -100,7 +101,9 @@ def lists(options):
 
     memory = max(got["memory"] for got in rounds)
     return [{"name": "list, memory of dfwd", "unit": "MB", "figure": memory, "release": then,
-             "ratio": memory / then, "limit": 0.25}] + [
+             "ratio": memory / then, "limit": 0.25},
+            {"name": "list, block --replace / block --file", "figure": percent("replace", "load"),
+             "unit": "%", **given_up(20, floor=14, bound=33)}] + [
         {"name": "list, " + name, "figure": figure, "unit": unit, "limit": limit}
         for name, figure, unit, limit in (
             ("memory of dfwd at its peak", megabytes(daemon, "VmHWM"), "MB", None),
@@ -109,7 +112,6 @@ def lists(options):
             ("block --file", median("load"), "ms", None),
             ("block --file / nft", percent("load", "nft"), "%", 100),
             ("block --replace, 1 % differs", median("replace"), "ms", None),
-            ("block --replace / block --file", percent("replace", "load"), "%", 20),
             ("unblock --file", median("unblock"), "ms", None),
             ("policy apply without it", median("bare"), "ms", None),
             ("policy apply beside it", median("beside"), "ms", None),

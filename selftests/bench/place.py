@@ -56,7 +56,8 @@ def space_make(name):
     sh(f"ip -n {name} link set lo up")
 
 
-def clean_up():
+def clear_away():
+    """Ends all that a part has left. The next part may use the same names."""
     for child in CHILDREN:
         child.kill()
         child.wait()
@@ -64,6 +65,12 @@ def clean_up():
         daemon.end()
     for name in SPACES:
         subprocess.run(["ip", "netns", "del", name], capture_output=True)
+    for things in (CHILDREN, DAEMONS, SPACES):
+        things.clear()
+
+
+def clean_up():
+    clear_away()
     shutil.rmtree(PINS, ignore_errors=True)
 
 

@@ -9,6 +9,7 @@ import tempfile
 from changes import release_build
 from frames import progress
 from place import BUILD, HERE
+from report import given_up
 
 GUEST = HERE + "/../qemu/guest.sh"
 PROCESSORS = 192
@@ -51,4 +52,5 @@ def processors(options):
         progress(name + "".join(f"  {kind} {amount:.0f} KiB" for kind, amount in kinds.items()))
     then, now = (sum(kinds.values()) for kinds in kib.values())
     return [{"name": f"idle vport, 200 rules, {PROCESSORS} processors", "unit": "KiB",
-             "limit": None, "release": then, "figure": now, "ratio": now / then}]
+             "release": then, "figure": now, "ratio": now / then,
+             **given_up(0.2, floor=0.33, bound=0.7)}]

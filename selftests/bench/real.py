@@ -44,7 +44,7 @@ class Real:
 
     def __init__(self, options):
         self.options, self.hosts = options, {}
-        rules = [1] if options.quick else [1, 100, 1000]
+        rules = [1, 1000] if options.quick else [1, 100, 1000]
         self.hosts["bridge"], self.hosts["bridge, once more"] = RealHost("sb"), RealHost("sa")
         host = self.hosts["tc, only counting"] = RealHost("st")
         inside(host.space, TOOLS + "/inject", TOOLS + "/inject.bpf.o", "tally", "--dev", "taps")

@@ -55,9 +55,15 @@ def table(out):
 
 # ---- targets -------------------------------------------------------------------------------------
 
+def given_up(aim, floor, bound):
+    """The members of a row whose aim is out of reach. `bound` guards its present figure."""
+    return {"limit": aim, "missed": {"floor": floor, "bound": bound}}
+
+
 def figures(out):
-    """Yields (name, figure, limit, True when less is better) for each measured target. A target
-    compares two rows that have the same injector, whose own cost cannot change their order."""
+    """Yields (name, figure, limit, True when less is better) for each measured target, and then
+    floor and bound if the limit is given up. A target compares two rows that have the same
+    injector, whose own cost cannot change their order."""
     by = {(r["engine"], r["load"], r["size"]): r for r in out["frames"]}
 
     def ratio(one, other):
@@ -83,10 +89,11 @@ def figures(out):
             share = rows[name]["ratio_bridge"] / rows["nft" + name[3:]]["ratio_bridge"]
             yield f"TCP {kind}, {name[5:]} / nft", share, 1, False
     for row in out["rows"]:
+        missed = row.get("missed", {}).values()
         if row["limit"] is not None and "ratio" in row:
-            yield f"{row['name']} / 0.2.0", row["ratio"], row["limit"], True
+            yield f"{row['name']} / 0.2.0", row["ratio"], row["limit"], True, *missed
         elif row["limit"] is not None:
-            yield f"{row['name']}, {row['unit']}", row["figure"], row["limit"], True
+            yield f"{row['name']}, {row['unit']}", row["figure"], row["limit"], True, *missed
     sets = {}
     for one in out.get("classifier", []):
         sets.setdefault(one["name"], {})[one["first_10"]] = one["ns"]
@@ -101,17 +108,17 @@ def figures(out):
 
 def targets(out):
     out["targets"] = []
-    for what, figure, limit, less in figures(out):
+    for what, figure, limit, less, *missed in figures(out):
         if figure is None:
             continue
         reached = figure <= limit if less else figure >= limit
-        out["targets"].append(
-            {"target": what, "figure": round(figure, 3), "limit": limit, "reached": reached}
-        )
-        print(
-            f"{'reached' if reached else 'NOT YET'}  {what:60} {figure:9.3f}  "
-            f"({'at most' if less else 'at least'} {limit})"
-        )
+        verdict = ("reached" if reached else "missed" if missed and figure <= missed[1]
+                   else "NOT YET")
+        out["targets"].append({"target": what, "figure": round(figure, 3), "limit": limit,
+                               "reached": reached, "verdict": verdict})
+        known = f"; floor {missed[0]}, bound {missed[1]}" if missed and not reached else ""
+        print(f"{verdict:7}  {what:60} {figure:9.3f}  "
+              f"(aim: {'at most' if less else 'at least'} {limit}{known})")
 
 
 # ---- comparison ----------------------------------------------------------------------------------

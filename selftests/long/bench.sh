@@ -20,7 +20,8 @@ it "the bench measures commands, starts and frames in turns with another build" 
     has_rows release "vport add" "a restart" "policy apply, 200 rules" "established, in"
 it "the bench measures changes of a group" has_rows groups "group, pings lost meanwhile"
 it "the bench measures a small fleet" has_rows "fleet --shrink 50 --changes 6" \
-    "fleet, idle with 10 vports, sent" "fleet, 50: a host's work, tag" \
+    "fleet, idle with 10 vports, sent" "fleet, idle with 50 vports on tcx, dfwd" \
+    "fleet, 50: a host's work, tag" \
     "fleet, 200 / 100: enforced, p99" "fleet, the same / one change"
 it "the bench measures a long list" has_rows lists "list, memory of dfwd" "list, block --file / nft"
 it "the bench measures a large table of flows" has_rows "flows --only 100k" \
