@@ -254,6 +254,27 @@ static __always_inline __u32 context_gso_segs(context_t *ctx)
 	return ctx->gso_segs;
 }
 
+/* Has the device received a frame for another station's MAC? */
+static __always_inline bool context_for_others(context_t *ctx)
+{
+	return ctx->pkt_type == 3; /* PACKET_OTHERHOST */
+}
+
+/* Would the host forward a packet that has come in for this address? */
+static __always_inline bool context_is_routed(context_t *ctx, bool v6, const struct dfw_addr *to)
+{
+	struct bpf_fib_lookup route = {.family = v6 ? 10 : 2, .ifindex = ctx->ifindex};
+	long found;
+
+	if (v6)
+		__builtin_memcpy(route.ipv6_dst, to->bytes, sizeof(route.ipv6_dst));
+	else
+		__builtin_memcpy(&route.ipv4_dst, to->bytes + 12, sizeof(route.ipv4_dst));
+	found = bpf_fib_lookup(ctx, &route, sizeof(route), 0);
+	return found == BPF_FIB_LKUP_RET_SUCCESS || found == BPF_FIB_LKUP_RET_NO_NEIGH ||
+	       found == BPF_FIB_LKUP_RET_FRAG_NEEDED || found == BPF_FIB_LKUP_RET_UNSUPP_LWT;
+}
+
 /* Returns whether a tag was stripped from the frame, and its VLAN in `vlan`. */
 static __always_inline bool context_tag(context_t *ctx, __u16 *vlan)
 {

@@ -24,6 +24,7 @@
 #include "lane.h"
 #include "helpers.h"
 #include "monitor.h"
+#include "own_host.h"
 #include "path.h"
 #include "reject.h"
 #include "server_name.h"
@@ -193,6 +194,12 @@ DFW_STEP int decide_new(struct packet *p, const struct dfw_vport_config *config)
 
 	if (!p || !config)
 		return DFW_REASON_INTERNAL;
+	if (unlikely(p->masqueraded)) {
+		p->on_change = DFW_ON_CHANGE_KEEP;
+		if (p->flags & PACKET_STALE)
+			flow_remove(p, false, DFW_REASON_PASSED);
+		return STEP_GO_ON;
+	}
 	ruleset = config->ruleset[p->direction & 1];
 	slot = classify_new(p, config, local_is_own(p, config));
 	info = slot < 0 ? NULL : rule_info(ruleset, slot);
@@ -466,8 +473,11 @@ DFW_STEP int decide_after_flow(context_t *ctx, struct packet *p,
 	if (!p || !config)
 		return DFW_REASON_INTERNAL;
 	if (result == TRACK_RESTART) {
+		/* A router's errors are about forwarded packets, which have no flow. */
 		if (unlikely(p->flags & PACKET_ERROR))
-			return icmp_error_without_flow(ctx, p);
+			return config->flags & DFW_VPORT_HOST && p->direction == DFW_OUT
+				       ? STEP_PASS
+				       : icmp_error_without_flow(ctx, p);
 		if (unlikely(p->flags & PACKET_REPLY))
 			return icmp_reply_without_flow(ctx, p);
 		if (p->tcp_flags & TCP_RST && challenge_answered(p, config))
@@ -632,6 +642,20 @@ static __always_inline int parse_fully(context_t *ctx, struct packet *p,
 					       : decide_unready(ctx, p);
 }
 
+/* Sets p->parsed. False: the frame is none of the vport's business. */
+static __always_inline bool parse_own(context_t *ctx, struct packet *p,
+				      const struct dfw_vport_config *config)
+{
+	const int owner =
+		config->flags & DFW_VPORT_HOST ? frame_owner(ctx, p, config) : FRAME_OF_HOST;
+
+	if (owner == FRAME_OF_OTHERS)
+		return false;
+	p->parsed = parse_fully(ctx, p, config);
+	p->masqueraded = owner == FRAME_MASQUERADED;
+	return true;
+}
+
 /* Decides a parsed packet into p->parsed. Returns true if hello_decide has the last word. */
 static __always_inline bool decide_parsed(context_t *ctx, struct packet *p,
 					  const struct dfw_vport_config *config)
@@ -649,8 +673,8 @@ static __always_inline int handle_fully(context_t *ctx, struct packet *p,
 	__u32 reason = p->parsed < 0 ? DFW_REASON_INTERNAL : p->parsed;
 	int action;
 
-	if (unlikely(config->flags & (DFW_VPORT_JOINING | DFW_VPORT_MONITOR))) {
-		if (config->flags & DFW_VPORT_JOINING)
+	if (unlikely(config->flags & (DFW_VPORT_JOINING | DFW_VPORT_MONITOR | DFW_VPORT_HOST))) {
+		if (config->flags & DFW_VPORT_JOINING || p->masqueraded)
 			return TC_ACT_UNSPEC;
 		reason = monitor_spare(p, config, reason) ?: reason;
 	}
@@ -821,7 +845,8 @@ int dfw_parse(struct __sk_buff *skb)
 
 	if (!config)
 		return TC_ACT_SHOT;
-	p->parsed = parse_fully(skb, p, config);
+	if (!parse_own(skb, p, config))
+		return packet_leave(TC_ACT_UNSPEC);
 	return hand_over(skb, p, DFW_FULL_PATH_DECIDE);
 }
 
@@ -840,7 +865,8 @@ int dfw_full(struct __sk_buff *skb)
 	config = vport_config(p->slot, p->bank);
 	if (!config)
 		return drop_unready(skb, p);
-	p->parsed = parse_fully(skb, p, config);
+	if (!parse_own(skb, p, config))
+		return packet_leave(TC_ACT_UNSPEC);
 	if (decide_parsed(skb, p, config))
 		p->parsed = hello_decide(skb, p, config);
 	return handle_upgrading(skb, p, config);
@@ -877,7 +903,7 @@ static __always_inline int handle(context_t *ctx, const __u32 direction)
 		if (likely(entry && lane_pass(&lane, p, entry, config, direction)))
 			return go_on(ctx, p, direction);
 		/* The lane has read the whole key, and reads neither fragments nor ICMP. */
-		if (!dhcp_server_speaks(p)) {
+		if (!dhcp_server_speaks(p) && !(config->flags & DFW_VPORT_HOST)) {
 			lane_leave(ctx, p);
 			packet_take_switches(p, config);
 			p->parsed = STEP_GO_ON;

@@ -404,6 +404,7 @@ static void handle_tick(struct dfwd *d)
 	log_tell_left_out();
 	moves_tick(&d->vports);
 	remote_vports_tick(&d->editor);
+	own_host_tick(&d->own_host, &d->editor);
 	groups_tick(&d->realised);
 	policies_follow_time(&d->policies);
 	link_macs_update(&d->enforcer.link_macs);
@@ -509,6 +510,7 @@ void daemon_stop(struct dfwd *d)
 	links_close(&d->devices.links);
 	link_macs_close(&d->enforcer.link_macs);
 	repair_close(&d->repair);
+	own_host_close(&d->own_host);
 	bridges_close(&d->bridges);
 	bridge_guard_close(&d->bridge_guard);
 	for (size_t i = 0; i < DFW_MAX_UPLINKS; i++)

@@ -192,6 +192,11 @@ const char *group_name(const struct group *group);
 #define POLICY_MANAGEMENT "dfw-management"
 #define POLICY_BLOCKED	  "dfw-blocked"
 #define POLICY_FIRST_TIER "dfw"
+/* dfwd gives this tag to a host's vport, with one of two values. The built-in tier keeps the ports
+ * of the cluster open for it. */
+#define POLICY_HOST	   "dfw-host"
+#define POLICY_HOST_MEMBER "member"
+#define POLICY_HOST_ALONE  "alone"
 /* A policy may define this group. Only an operator assigns the names, tags and addresses in it. */
 #define POLICY_RESERVED "dfw-reserved"
 bool group_built_in(const struct group *group);

@@ -138,6 +138,17 @@ static int read_spec_mode(const json_t *json, void *cell)
 	return 0;
 }
 
+/* Reads a vport's type, which may be empty. */
+static int read_spec_type(const json_t *json, void *cell)
+{
+	const char *type = json_string_value(json);
+
+	if (!type || (type[0] && strcmp(type, TYPE_HOST) != 0))
+		return wrong("type \"%s\": must be " TYPE_HOST ", or empty", type ? type : "");
+	strcpy(cell, type);
+	return 0;
+}
+
 /* Returns a member that is a text. */
 static json_t *text_json(const void *text)
 {
@@ -251,6 +262,7 @@ static const struct vport_kind kind_device = {.read = read_device, .json = text_
 static const struct vport_kind kind_profile = {.read = read_spec_profile, .json = text_json};
 static const struct vport_kind kind_share = {.read = read_share, .json = text_json};
 static const struct vport_kind kind_mode = {.read = read_spec_mode, .json = text_json};
+static const struct vport_kind kind_type = {.read = read_spec_type, .json = text_json};
 static const struct vport_kind kind_mac = {
 	.noun = "mac",
 	.plural = "MACs",
@@ -547,6 +559,25 @@ int spec_quarantine(struct vport_spec *spec, bool on)
 	return on && !spec_is_quarantined(spec) ? spec_add_tag(spec, POLICY_QUARANTINE, "yes") : 0;
 }
 
+bool spec_is_host(const struct vport_spec *spec)
+{
+	return spec->type[0];
+}
+
+const char *spec_host_tag(const struct vport_spec *spec)
+{
+	for (size_t i = 0; i < spec->nr_tags; i++)
+		if (strcmp(spec->tags[i].key, POLICY_HOST) == 0)
+			return spec->tags[i].value;
+	return NULL;
+}
+
+int spec_tag_host(struct vport_spec *spec, const char *value)
+{
+	remove_tag(spec, POLICY_HOST);
+	return spec_add_tag(spec, POLICY_HOST, value);
+}
+
 /* Reads "tags", which replace all tags. Or reads "tag_changes": a text sets the tag of that key,
  * null removes it, and the others stay. */
 static int read_spec_tags(struct vport_spec *spec, json_t *tags, bool changes)
@@ -725,6 +756,16 @@ void spec_take_profile(const struct vport_spec *spec, const struct dfw_profile *
 	config->flags &= ~(uint32_t)DFW_VPORT_MONITOR;
 	if (monitors && !spec_is_quarantined(spec))
 		config->flags |= DFW_VPORT_MONITOR;
+	if (!spec_is_host(spec))
+		return;
+	/* A host may be a router or a DHCP server, and the kernel knows its addresses. */
+	config->profile.flags &=
+		~(uint32_t)(DFW_PROFILE_GUARD_MAC | DFW_PROFILE_GUARD_ADDRESS |
+			    DFW_PROFILE_GUARD_DHCP | DFW_PROFILE_GUARD_RA | DFW_PROFILE_LEARN);
+	config->profile.flags |= DFW_PROFILE_ALLOW_ARP_ND;
+	config->flags |= DFW_VPORT_HOST | (spec->host.confirmed ? 0 : DFW_VPORT_MONITOR);
+	config->trial_until_s = monitors ? 0 : spec->host.trial_until_s;
+	memcpy(config->macs[0].bytes, spec->host.mac, sizeof(spec->host.mac));
 }
 
 /* Returns the field's value. The field without a kind has the tags. */
@@ -756,6 +797,8 @@ json_t *spec_to_json(const struct vport_spec *spec)
 				"arriving", spec->arriving, "found", spec->found));
 	if (spec->released)
 		r |= json_object_set_new(json, "released", json_true());
+	if (spec->host.confirmed)
+		r |= json_object_set_new(json, "confirmed", json_true());
 	if (spec->vacant)
 		r |= json_object_set_new(json, "vacant", json_true());
 	return r < 0 ? NULL : json_incref(json);
@@ -841,6 +884,7 @@ int spec_from_json(const json_t *json, struct vport_spec **spec)
 	read->epoch = (uint64_t)json_number(json, "epoch");
 	read->arriving = json_is_true(json_object_get(json, "arriving"));
 	read->released = json_is_true(json_object_get(json, "released"));
+	read->host.confirmed = json_is_true(json_object_get(json, "confirmed"));
 	read->vacant = json_is_true(json_object_get(json, "vacant"));
 	read->attached = json_is_true(json_object_get(json, "attached"));
 	read->found = json_is_true(json_object_get(json, "found"));

@@ -25,13 +25,15 @@
  * datapath, see fill_identity() in loader/realise/install.c.
  */
 
-#define SPEC_TAGS	 256
-#define SPEC_TAG_BYTES	 320   /* the size of a key or value, with the NUL */
-#define SPEC_TAGS_BYTES	 32768 /* the size of all keys and values, likewise */
-#define SPEC_PROFILE_LEN 64
-#define DEFAULT_PROFILE	 "default"
-#define MODE_MONITOR	 "monitor"
-#define MODE_ENFORCE	 "enforce"
+#define SPEC_TAGS	   256
+#define SPEC_TAG_BYTES	   320	 /* the size of a key or value, with the NUL */
+#define SPEC_TAGS_BYTES	   32768 /* the size of all keys and values, likewise */
+#define SPEC_PROFILE_LEN   64
+#define DEFAULT_PROFILE	   "default"
+#define MODE_MONITOR	   "monitor"
+#define MODE_ENFORCE	   "enforce"
+#define TYPE_HOST	   "host"
+#define HOST_TRIAL_SECONDS 120
 
 /*
  * The fields that an operator sets. TEXT: a char array. LIST: an array, with its length in
@@ -60,7 +62,9 @@
 	TEXT(share, share, "share", 10, "--share", "GROUP", NOTHING, false,                  \
 	     "in a cluster: the vport's share group; '' for none")                           \
 	TEXT(mode, mode, "mode", 12, "--mode", "MODE", NOTHING, false,                       \
-	     "monitor: record drops, but drop nothing; enforce; '': as the profile says")
+	     "monitor: record drops, but drop nothing; enforce; '': as the profile says")    \
+	TEXT(type, type, "type", 13, "--type", "TYPE", NOTHING, false,                       \
+	     "host: filter the host's own packets on --dev, instead of a VM's")
 
 /* An address, or a prefix. */
 struct vport_address {
@@ -92,6 +96,15 @@ struct vport_spec {
 	char profile[SPEC_PROFILE_LEN];
 	char share[DFW_VPORT_NAME_LEN];	 /* its share group, "": none */
 	char mode[sizeof(MODE_MONITOR)]; /* MODE_MONITOR, MODE_ENFORCE, or "": by the profile */
+	char type[sizeof(TYPE_HOST)];	 /* TYPE_HOST, or "": a VM's */
+	/* For TYPE_HOST, see loader/change/own_host.h. Only `confirmed` is in JSON. */
+	struct {
+		bool confirmed;
+		bool asked; /* this change waits asked_s seconds for a confirmation */
+		uint32_t asked_s;
+		uint32_t trial_until_s;
+		uint8_t mac[6];
+	} host;
 	uint8_t uuid[16];
 	uint64_t epoch;
 	bool arriving; /* made for an unfinished move; denies until the move ends */
@@ -138,6 +151,12 @@ size_t spec_tag_bytes(const struct vport_spec *spec);
 bool spec_is_quarantined(const struct vport_spec *spec);
 /* Adds or removes that tag. spec_read() never removes it. Returns as spec_add_tag(). */
 int spec_quarantine(struct vport_spec *spec, bool on);
+/* Whether the vport filters the host's own packets. */
+bool spec_is_host(const struct vport_spec *spec);
+/* Returns the value of the tag POLICY_HOST, or NULL. */
+const char *spec_host_tag(const struct vport_spec *spec);
+/* Sets that tag. Returns as spec_add_tag(). */
+int spec_tag_host(struct vport_spec *spec, const char *value);
 /* Gives the config the profile, and the flags that depend on both the profile and the spec. */
 void spec_take_profile(const struct vport_spec *spec, const struct dfw_profile *profile,
 		       struct dfw_vport_config *config);

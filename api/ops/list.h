@@ -40,6 +40,7 @@ CALLER(vport_on)
 /* Vports: writing */
 DFWD(vport_add)
 DFWD(vport_set)
+DFWD(vport_confirm)
 DFWD(vport_del)
 DFWSYNCD(vport_remove)
 DFWSYNCD(vport_grant)

@@ -23,6 +23,14 @@ static int count_device(const struct shown_vport *vport, void *status)
 	if (vport_is_monitoring(vport))
 		json_array_append_new(json_object_get(status, "monitoring"),
 				      json_string(vport->name));
+	if (json_text_or(vport->stored, "type", "")[0])
+		json_array_append_new(json_object_get(status, "host_vports"),
+				      json_pack("{s:s, s:s?, s:b, s:I}", "vport", vport->name,
+						"dev", json_text(vport->stored, "dev"), "enforcing",
+						vport->realised &&
+							device->state == DEVICE_FILTERED &&
+							!vport_is_monitoring(vport),
+						"trial_s", vport_trial_seconds(vport)));
 	if (device->state == DEVICE_FILTERED)
 		json_object_set_new(status, "attached",
 				    json_integer(json_number(status, "attached") + 1));
@@ -42,8 +50,9 @@ int status_read_back(const char *instance, json_t *status)
 
 	/* The kernel's vports can be examined even if the file is damaged. */
 	vports_stored(instance, &stored);
-	json_object_update_new(status, json_pack("{s:i, s:[], s:[], s:[], s:[]}", "attached", 0,
-						 "open", "shut", "quarantined", "monitoring"));
+	json_object_update_new(status, json_pack("{s:i, s:[], s:[], s:[], s:[], s:[]}", "attached",
+						 0, "open", "shut", "quarantined", "monitoring",
+						 "host_vports"));
 	r = vports_each_shown(instance, stored, count_device, status);
 	return r == -ENOENT ? 0 : r;
 }
@@ -157,6 +166,12 @@ static const struct field status_fields[] = {
 	 "array of the names of this host's vports that are in quarantine"},
 	{"monitoring", IS_ARRAY,
 	 "array of the names of this host's vports that are in monitor mode"},
+	{"host_vports", IS_ARRAY, "array of the vports that filter the host's own packets"},
+	{"host_vports[].vport", IS_STRING, "its name"},
+	{"host_vports[].dev", IS_STRING | OR_NULL, "its device"},
+	{"host_vports[].enforcing", IS_BOOLEAN, "true: the kernel enforces it now"},
+	{"host_vports[].trial_s", IS_INTEGER,
+	 "seconds left for `vport confirm`; 0: no commit-confirm"},
 	{"flows", IS_INTEGER, "number of confirmed flows, of all vports"},
 	{"events_lost", IS_INTEGER, "number of events that did not fit into the ring buffer"},
 	{"log_suppressed", IS_INTEGER, "number of log lines that the rate limit left out"},

@@ -88,6 +88,7 @@ static const struct field vport_arguments[] = {
 	{"forget", IS_ARRAY, "vport-set: learned addresses to forget, or [\"all\"]"},
 	{"moved", IS_BOOLEAN, "vport-add: the VM has come from the host that still has the vport"},
 	{"adopt", IS_INTEGER, "vport-add: seconds for which existing connections are picked up"},
+	{"confirm", IS_INTEGER, "for a host's vport: seconds to wait for vport-confirm; 0: none"},
 };
 /* clang-format on */
 
@@ -116,6 +117,24 @@ const struct operation operation_vport_set = {
 	.route = ROUTE_OWNER,
 	.vport = "name",
 	VPORT_CHANGE,
+};
+
+static const struct field vport_confirm_fields[] = {
+	{"name", IS_STRING, "name of the vport"},
+	{"changed", IS_BOOLEAN, "false: it was confirmed before"},
+};
+
+const struct operation operation_vport_confirm = {
+	.name = "vport-confirm",
+	.help = "keep a host's vport enforcing after its commit-confirm",
+	.arguments = vport_arguments,
+	.nr_arguments = 1,
+	RESULT(vport_confirm_fields),
+	.writes = true,
+	.route = ROUTE_OWNER,
+	.vport = "name",
+	.asker = OPERATOR_HOST,
+	.runner = IN_DFWD,
 };
 
 static const struct field vport_del_fields[] = {

@@ -178,6 +178,9 @@ static int find_vport_on(struct device_probe *probe, const char *device, json_t 
 
 	if (r == 0) {
 		found = device_probe_link(probe, &link);
+		if (found.state == DEVICE_OPEN && link.host &&
+		    device_probe_host(probe, &link).state == DEVICE_FILTERED)
+			found = (struct view_device){DEVICE_FILTERED, OPEN_NOT};
 		r = view_device(probe->instance, link.ifindex, name);
 	}
 	if (r < 0 && r != -ENODEV && r != -EINVAL && (r != -ENOENT || probe->error))
@@ -248,6 +251,9 @@ static const struct field vport_show_fields[] = {
 	{"profile", IS_STRING | OR_NULL, "name of its profile"},
 	{"share", IS_STRING | OR_NULL, "the share group that it is a member of; \"\": none"},
 	{"mode", IS_STRING | OR_NULL, "\"monitor\", \"enforce\", or \"\": as its profile says"},
+	{"type", IS_STRING | OR_NULL, "\"host\": it filters the host's own packets; \"\": a VM's"},
+	{"trial_s", IS_INTEGER,
+	 "only during a commit-confirm: seconds until it returns to monitor mode"},
 	{"monitoring", IS_BOOLEAN, "only if it is in monitor mode now, and so drops nothing"},
 	{"pattern", IS_STRING | OR_NULL,
 	 "the device name pattern of dfwd's configuration that made it; empty: made by "

@@ -105,6 +105,15 @@ bool vport_is_monitoring(const struct shown_vport *vport)
 	return vport->realised && dfw_vport_monitors(&vport->view.config, monotonic_ns());
 }
 
+json_int_t vport_trial_seconds(const struct shown_vport *vport)
+{
+	const struct dfw_vport_config *config = &vport->view.config;
+
+	if (!vport->realised || !(config->flags & DFW_VPORT_MONITOR) || vport_is_monitoring(vport))
+		return 0;
+	return (json_int_t)config->trial_until_s - (json_int_t)(monotonic_ns() / 1000000000);
+}
+
 /* Returns the seconds for which the vport still picks up connections older than itself. */
 static json_int_t vport_adopts_seconds(const struct shown_vport *vport)
 {
@@ -120,6 +129,8 @@ static const char *const stored_members[][3] = {
 	{"dev", "dev", "n"},
 	{"profile", "profile", "n"},
 	{"share", "share", "n"},
+	{"mode", "mode", "n"},
+	{"type", "type", "n"},
 	{"pattern", "pattern", "n"},
 	{"tags", "tags", "{}"},
 	{"macs", "macs", "[]"},
@@ -204,6 +215,8 @@ json_t *vport_json(const struct shown_vport *vport)
 	json_object_update_new(json, unrealised);
 	if (vport_is_monitoring(vport))
 		json_object_set_new(json, "monitoring", json_true());
+	if (vport_trial_seconds(vport))
+		json_object_set_new(json, "trial_s", json_integer(vport_trial_seconds(vport)));
 	if (json_is_true(json_object_get(vport->stored, "vacant")))
 		json_object_set_new(json, "vacant", json_true());
 	if (vport->realised)

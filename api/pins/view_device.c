@@ -206,6 +206,17 @@ static int find_wanted_device(struct device_probe *probe, uint32_t slot, const j
 	return probe->table.error ?: -ENODEV;
 }
 
+struct view_device device_probe_host(struct device_probe *probe, const struct link_event *link)
+{
+	struct link_event reversed = *link;
+
+	/* The host's packets now come by the bridge or the bond, past this device. */
+	if (link->on != LINK_ALONE)
+		return open_because(OPEN_UNFIT);
+	reversed.reversed = true;
+	return device_probe_link(probe, &reversed);
+}
+
 struct view_device device_probe_vport(struct device_probe *probe, uint32_t slot,
 				      const json_t *stored)
 {
@@ -216,5 +227,8 @@ struct view_device device_probe_vport(struct device_probe *probe, uint32_t slot,
 		r = find_wanted_device(probe, slot, stored, &link);
 	if (r == -ENODEV)
 		return (struct view_device){DEVICE_ABSENT, OPEN_NOT};
-	return r < 0 ? open_because(OPEN_UNKNOWN) : device_probe_link(probe, &link);
+	if (r < 0)
+		return open_because(OPEN_UNKNOWN);
+	return json_text_or(stored, "type", "")[0] ? device_probe_host(probe, &link)
+						   : device_probe_link(probe, &link);
 }

@@ -43,6 +43,8 @@ void device_probe_close(struct device_probe *probe);
 
 /* Examines one device. */
 struct view_device device_probe_link(struct device_probe *probe, const struct link_event *link);
+/* Like device_probe_link(), for the device of a host's vport. */
+struct view_device device_probe_host(struct device_probe *probe, const struct link_event *link);
 
 /* Finds a vport's device, also one that dfwd has not seen, and examines it. `slot` is
  * DFW_MAX_VPORTS if the kernel lacks the vport. `stored` is its entry of vports.json, or NULL. */

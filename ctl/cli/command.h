@@ -54,7 +54,8 @@ struct option_spec {
 	const char *open;
 	bool repeats;
 	bool required;
-	bool rare; /* in the man page only */
+	const char *unless; /* another option that makes a required one needless */
+	bool rare;	    /* in the man page only */
 };
 
 /* A positional argument. */

@@ -303,7 +303,8 @@ static enum exit_status check_complete(const struct invocation *call)
 	for (size_t i = 0; i < command->nr_options; i++) {
 		const struct option_spec *spec = &command->options[i];
 
-		if (spec->required && !given(call, spec->name))
+		if (spec->required && !given(call, spec->name) &&
+		    !(spec->unless && given(call, spec->unless)))
 			return complain_input("%s: %s %s is missing: %s", command->name, spec->name,
 					      spec->argument, spec->help);
 	}

@@ -185,6 +185,11 @@ const char *check_mode(const char *value)
 	return "is not a mode: monitor, enforce, or '' to follow the profile";
 }
 
+const char *check_type(const char *value)
+{
+	return strcmp(value, "host") == 0 ? NULL : "is not a type of vport: host";
+}
+
 const char *check_protocol(const char *value)
 {
 	if (protocol_parse(value) > 0)

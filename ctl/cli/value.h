@@ -28,6 +28,7 @@ bool is_change(const char *value);
 const char *check_profile(const char *value);
 const char *check_share(const char *value); /* "" is none */
 const char *check_mode(const char *value);  /* "" leaves it to the profile */
+const char *check_type(const char *value);
 const char *check_protocol(const char *value);
 const char *check_port(const char *value);
 const char *check_named_port(const char *value); /* a port, or a service */

@@ -11,6 +11,7 @@
 	X(vport_set)        \
 	X(vport_apply)      \
 	X(vport_adopt)      \
+	X(vport_confirm)    \
 	X(vport_del)        \
 	X(vport_grant)      \
 	X(vport_list)       \

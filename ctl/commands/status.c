@@ -43,6 +43,22 @@ static void open_lines(struct table *table, const json_t *status)
 			   "vport %s drops everything: dfwd is not attached to %s",
 			   json_text(vport, "vport"), json_text_or(vport, "dev", "?"));
 	}
+	json_array_foreach (json_object_get(status, "host_vports"), i, vport) {
+		const char *name = json_text(vport, "vport"),
+			   *dev = json_text_or(vport, "dev", "?");
+
+		if (!json_is_true(json_object_get(vport, "enforcing")))
+			table_line(table, "this host", COLOR_YELLOW, "vport %s does not protect %s",
+				   name, dev);
+		else if (json_number(vport, "trial_s"))
+			table_line(table, "this host", COLOR_YELLOW,
+				   "vport %s protects %s for %lld s more, unless `vport confirm` "
+				   "keeps it",
+				   name, dev, json_number(vport, "trial_s"));
+		else
+			table_line(table, "this host", COLOR_GREEN, "vport %s protects %s", name,
+				   dev);
+	}
 	json_array_foreach (json_object_get(status, "monitoring"), i, vport) {
 		table_line(table, "monitoring", COLOR_YELLOW, "vport %s drops nothing",
 			   json_string_value(vport));

@@ -147,6 +147,12 @@ static void print_changed_vport(const char *name, const char *done, const json_t
 	else if (strcmp(state, "no device") == 0)
 		state = "it is filtered as soon as its device appears";
 	printf("vport %s %s: %s\n", name, changed ? done : "unchanged", state);
+	if (json_number(vport, "trial_s"))
+		printf("it returns to monitor mode in %lld s, unless you log in anew and run "
+		       "`dfwctl vport confirm %s`\n",
+		       json_number(vport, "trial_s"), name);
+	if (json_text_or(vport, "type", "")[0])
+		return;
 	if (changed && strcmp(done, "added") == 0 && json_number(vport, "adopts_s"))
 		printf("its VM runs already: for %lld s the vport adopts connections that the "
 		       "policy allows%s\n",
@@ -212,8 +218,9 @@ static bool may_cut_off(const struct invocation *call)
 	const struct dfw_context context = context_of(call);
 	_cleanup_json_ json_t *reply = NULL;
 
-	if (given(call, "--force") || call->json || !input_person() || !device || context.host ||
-	    !is_used(device) || dfw_call(&context, "dfwd-status", NULL, &reply) != DFW_DONE ||
+	if (given(call, "--force") || given(call, "--type") || call->json || !input_person() ||
+	    !device || context.host || !is_used(device) ||
+	    dfw_call(&context, "dfwd-status", NULL, &reply) != DFW_DONE ||
 	    json_number(json_object_get(reply, "result"), "generation"))
 		return true;
 	printf("There is no policy yet, so the VM behind %s will be cut off until `dfwctl policy "
@@ -269,7 +276,7 @@ static enum exit_status print_deleted_vport(const struct invocation *call, const
 
 #define VPORT_LIST_ADD(value, member, key, wire, option, word, completes, needed, text) \
 	VPORT_OPTION(value, member, key, wire, option, word, completes, needed, text,   \
-		     .required = needed, .repeats = true)
+		     .required = needed, .unless = "--type", .repeats = true)
 
 #define VPORT_TEXT_SET(...) VPORT_OPTION(__VA_ARGS__, .required = false)
 
@@ -281,6 +288,11 @@ static enum exit_status print_deleted_vport(const struct invocation *call, const
 	{.name = "--force", \
 	 .help = "take a device that carries the host's own traffic: a bridge, a network card"}
 
+#define TRIAL_OPTION                                                                              \
+	DURATION_OPTION("--confirm", "DURATION",                                                  \
+			"a host's vport returns to monitor mode unless `vport confirm` comes in " \
+			"this time (2m); 0: no commit-confirm")
+
 static const struct option_spec vport_add_options[] = {
 	VPORT_FIELDS(VPORT_TEXT_ADD, VPORT_LIST_ADD, VPORT_LIST_ADD,
 		     VPORT_LIST_ADD){.name = "--moved",
@@ -290,6 +302,7 @@ static const struct option_spec vport_add_options[] = {
 		"--adopt", "SECONDS",
 		"how long to pick up existing connections that the policy allows; 0: never (600 "
 		"if the device is in use already, else 0)"),
+	TRIAL_OPTION,
 	FORCE_DEVICE,
 	HOST_OPTION,
 };
@@ -301,31 +314,36 @@ static const struct option_spec vport_set_options[] = {
 		.help = "forget a learned address, or \"all\"; an address in use is learned again",
 		.check = check_forgotten,
 		.repeats = true},
-	FORCE_DEVICE};
+	TRIAL_OPTION, FORCE_DEVICE};
 
 const struct command vport_add_command = {
 	.name = "vport add",
 	.argument = {.name = "NAME", .help = "name of the new vport", .check = check_vport},
 	OPTIONS(vport_add_options),
-	.details = "Without --dev the vport finds the tap that libvirt makes for the VM. The tap "
-		   "has the MAC of the VM, but with fe as its first byte. So its name, such as "
-		   "vnet3, may change at each start of the VM. Other devices need --dev.\n"
-		   "The device need not exist yet. dfwd filters it as soon as it "
-		   "appears. Without a policy everything is dropped; at a terminal, dfwctl asks "
-		   "before it cuts off a VM that runs. A vport with an IPv6 address also owns the "
-		   "link-local address derived from its MAC, unless --ip names one.\n"
-		   "In a cluster, names are unique on all hosts. --moved is for a VM that moved "
-		   "here without `migrate`. The vport keeps each setting that no option names. "
-		   "It then denies everything until its flows have "
-		   "arrived. They come from the host that had the vport, once the device is gone "
-		   "there, or from a copy if that host is gone.\n"
-		   "Vports on different hosts with the same --share stand for the same addresses, "
-		   "such as two routers or next hops of equal cost. Give these addresses to each "
-		   "by --ip. Up to eight vports report every flow to each other at once. So a "
-		   "connection may leave through one host and return through another, and it "
-		   "survives when a host dies. `flow kill` on one ends the flow on all. Each "
-		   "vport follows its own policy. TCP sequence numbers may be 16 MiB ahead of "
-		   "those that a host has seen.",
+	.details =
+		"Without --dev the vport finds the tap that libvirt makes for the VM. The tap "
+		"has the MAC of the VM, but with fe as its first byte. So its name, such as "
+		"vnet3, may change at each start of the VM. Other devices need --dev.\n"
+		"The device need not exist yet. dfwd filters it as soon as it "
+		"appears. Without a policy everything is dropped; at a terminal, dfwctl asks "
+		"before it cuts off a VM that runs. A vport with an IPv6 address also owns the "
+		"link-local address derived from its MAC, unless --ip names one.\n"
+		"In a cluster, names are unique on all hosts. --moved is for a VM that moved "
+		"here without `migrate`. The vport keeps each setting that no option names. "
+		"It then denies everything until its flows have "
+		"arrived. They come from the host that had the vport, once the device is gone "
+		"there, or from a copy if that host is gone.\n"
+		"Vports on different hosts with the same --share stand for the same addresses, "
+		"such as two routers or next hops of equal cost. Give these addresses to each "
+		"by --ip. Up to eight vports report every flow to each other at once. So a "
+		"connection may leave through one host and return through another, and it "
+		"survives when a host dies. `flow kill` on one ends the flow on all. Each "
+		"vport follows its own policy. TCP sequence numbers may be 16 MiB ahead of "
+		"those that a host has seen.\n"
+		"With --type host the vport filters this host's own packets on --dev, a card, a "
+		"bond or a bridge. It takes no --mac, and follows the device's addresses. Bridged "
+		"and routed packets pass unseen. It begins with a commit-confirm, see `vport "
+		"confirm`.",
 	.operation = "vport-add",
 	.run = run_vport_add,
 };
@@ -342,12 +360,31 @@ const struct command vport_set_command = {
 		"itself and operators' hosts.\n"
 		"In monitor mode the vport judges, counts and records all packets, but drops and "
 		"answers none, not even forged ones or those of a blocked address. `drops`, "
-		"`stats` "
-		"and `flow list` say \"would drop\". A denied connection is recorded once, and "
-		"ends "
-		"when the vport enforces. A quarantine suspends monitor mode.",
+		"`stats` and `flow list` say \"would drop\". A denied connection is recorded once, "
+		"and ends when the vport enforces. A quarantine suspends monitor mode.",
 	.operation = "vport-set",
 	.run = run_vport_set,
+};
+
+static enum exit_status print_confirmed_vport(const struct invocation *call, const json_t *result)
+{
+	printf("vport %s %s\n", given_argument(call),
+	       json_is_true(json_object_get(result, "changed")) ? "is confirmed"
+								: "was confirmed before");
+	return EXIT_DONE;
+}
+
+const struct command vport_confirm_command = {
+	.name = "vport confirm",
+	.argument = VPORT_ARGUMENT("name of a host's vport"),
+	.details = "A vport of --type host enforces with commit-confirm when it is added, when its "
+		   "--mode or "
+		   "--dev changes, and after --confirm. Without this command it returns to monitor "
+		   "mode, even if dfwd has died, and at a reboot. Run it from a new connection, "
+		   "which proves that you can still log in. `vport set NAME --mode enforce` begins "
+		   "another commit-confirm.",
+	.operation = "vport-confirm",
+	.print = print_confirmed_vport,
 };
 
 const struct command vport_del_command = {

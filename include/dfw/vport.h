@@ -96,7 +96,10 @@ enum dfw_vport_flag {
 	DFW_VPORT_LINK_LOCAL = 1 << 16, /* the VM may claim IPv6 link-local addresses (claim.h) */
 	DFW_VPORT_RESERVED = 1 << 17,	/* 240.0.0.0/4 counts as ordinary addresses */
 	DFW_VPORT_MONITOR = 1 << 18,	/* nothing is dropped, see dfw_vport_monitors */
-	/* Its device is a macvtap: dfw_out runs at the egress, and dfw_in at the ingress. */
+	/* It filters the host's own packets, see bpf/own_host.h. macs[0] is its device's MAC,
+	 * although nr_macs is 0. */
+	DFW_VPORT_HOST = 1 << 19,
+	/* On a macvtap or for the host: dfw_out runs at the egress, and dfw_in at the ingress. */
 	DFW_VPORT_REVERSED = 1 << 24,
 };
 #define DFW_VPORT_UPGRADING (DFW_VPORT_JOINING | DFW_VPORT_LEADING)
@@ -177,6 +180,8 @@ DFW_ASSERT_SIZE(struct dfw_vport_config,
 /* Is the vport in monitor mode? See bpf/monitor.h. */
 DFW_INLINE int dfw_vport_monitors(const struct dfw_vport_config *config, __u64 now_ns)
 {
+	if ((config->flags & (DFW_VPORT_HOST | DFW_VPORT_READY)) == DFW_VPORT_HOST)
+		return 1;
 	return config->flags & DFW_VPORT_MONITOR && now_ns >= config->trial_until_s * 1000000000ULL;
 }
 

@@ -444,7 +444,7 @@ static struct bridged_device *list_devices(const struct bridges *bridges,
 	if (!nr_uplinks)
 		return list;
 	for (size_t i = 0; i < vports->nr; i++)
-		if (vports->list[i]->ifindex)
+		if (vports->list[i]->ifindex && !spec_is_host(vports->list[i]->spec))
 			list[(*nr)++] = list_entry(bridges, survey, vports->list[i]->ifindex,
 						   DFW_WAY_INDEX_VPORTS, now_ns);
 	find_obstacles(bridges, survey, uplinks, nr_uplinks, list, *nr);

@@ -28,7 +28,7 @@ void device_tell(struct enforcer *enforcer, struct vport *vport, const char *cha
 
 int device_orient(const struct vports *vports, struct vport *vport, uint32_t ifindex)
 {
-	const uint32_t flag = attach_is_reversed(ifindex) ? DFW_VPORT_REVERSED : 0;
+	const uint32_t flag = attach_is_reversed(vport, ifindex) ? DFW_VPORT_REVERSED : 0;
 
 	return switches_set(vports->object, vport, flag, flag ^ DFW_VPORT_REVERSED);
 }

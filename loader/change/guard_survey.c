@@ -251,7 +251,8 @@ static void note_filtered(const struct guard_survey *survey)
 		struct surveyed_device *device =
 			surveyed(survey, link_table_find(&survey->table, vport->ifindex));
 
-		if (device && !vport->open && vport->ifindex != survey->leaving)
+		if (device && !vport->open && !spec_is_host(vport->spec) &&
+		    vport->ifindex != survey->leaving)
 			device->filtered = true;
 	}
 }

@@ -164,7 +164,8 @@ static struct kept_address *find_kept_address(struct vport *vport, const struct 
 static struct vport *find_learner(const struct vports *vports, const struct dfw_addr *address)
 {
 	for (size_t i = 0; i < vports->nr; i++)
-		if (spec_has_learned(vports->list[i]->spec, address))
+		if (spec_has_learned(vports->list[i]->spec, address) &&
+		    !spec_is_host(vports->list[i]->spec))
 			return vports->list[i];
 	return NULL;
 }
@@ -492,6 +493,11 @@ static int decide(struct learn *learn, const struct wanted *wanted, const struct
 		return 0;
 	taken = is_answered_for(learn, claim);
 	owner = find_address_owner(wanted, claimant, &claim->address);
+	if (owner && spec_is_host(owner->spec)) {
+		strcpy(decision->owner, owner->spec->name);
+		decision->outcome = OUTCOME_TAKEN;
+		return 0;
+	}
 	if (taken && !owner) {
 		decision->outcome = OUTCOME_IN_USE;
 		return 0;
@@ -795,6 +801,8 @@ static bool any_ended(struct learn *learn, struct vport *vport)
 {
 	bool any = false;
 
+	if (spec_is_host(vport->spec))
+		return false;
 	for (size_t i = 0; i < vport->spec->nr_learned; i++) {
 		const struct dfw_addr *address = &vport->spec->learned[i];
 		struct kept_address *kept = find_kept_address(vport, address);
@@ -811,6 +819,8 @@ static int forget_ended(struct events *events, struct wanted_vport *wanted)
 	struct vport *vport = wanted->vport;
 	struct vport_spec *next = NULL;
 
+	if (spec_is_host(vport->spec))
+		return 0;
 	for (size_t i = 0; i < vport->spec->nr_learned; i++) {
 		const struct dfw_addr *address = &vport->spec->learned[i];
 

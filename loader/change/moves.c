@@ -86,6 +86,8 @@ int moves_inherit(const struct vport_editor *editor, struct vport_spec *spec)
 
 	if (!json || uuid_parse(json_text(json, "uuid"), spec->uuid) < 0)
 		return fail(-EINVAL, "no other host of the cluster has a vport %s", spec->name);
+	if (json_text_or(json, "type", "")[0])
+		return fail(-EINVAL, "vport %s is a host's own: it never moves", spec->name);
 	return spec_follow(spec, NULL, json);
 }
 

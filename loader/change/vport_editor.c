@@ -7,6 +7,7 @@
 #include "bridge_guard.h"
 #include "bridges.h"
 #include "enforce.h"
+#include "host_spec.h"
 #include "loader/kernel/attach.h"
 #include "loader/realise/realise.h"
 #include "loader/state/vports.h"
@@ -197,7 +198,8 @@ int vports_add(struct vport_editor *editor, struct vport_spec **specs, size_t nr
 
 	for (size_t i = 0; i < nr && r == 0; i++) {
 		new[i].spec = &specs[i];
-		r = check_new(editor->realised, specs[i]);
+		r = host_spec_prepare(editor, NULL, specs[i])
+			    ?: check_new(editor->realised, specs[i]);
 	}
 	if (r < 0 || nr == 0)
 		return r;
@@ -223,7 +225,8 @@ int vport_set(struct vport_editor *editor, struct vport *vport, struct vport_spe
 	_cleanup_vports_write_ struct vports_write file = {};
 	_cleanup_attaching_ struct attaching attaching = {};
 	bool moves = strcmp(vport->spec->dev, (*spec)->dev) != 0;
-	int r = vports_conflict(editor->vports, *spec, vport);
+	int r = host_spec_prepare(editor, vport->spec, *spec)
+			?: vports_conflict(editor->vports, *spec, vport);
 
 	if (r == 0 && moves)
 		r = device_check((*spec)->dev);

@@ -57,6 +57,9 @@ static int inherit(struct vport_spec *spec, const struct vport_spec *from)
 	memcpy(spec->learned, from->learned, sizeof(spec->learned));
 	spec->nr_learned = from->nr_learned;
 	spec_settle(spec);
+	spec->host = from->host;
+	if (spec_is_host(from) && spec_host_tag(from))
+		return spec_tag_host(spec, spec_host_tag(from));
 	return spec_is_quarantined(from) ? spec_quarantine(spec, true) : 0;
 }
 
@@ -119,7 +122,7 @@ static int check_entry(struct realised *realised, const struct vport_list *list,
 		r = vports_conflict(realised->vports, plan->spec, plan->vport);
 	if (r == 0)
 		r = device_check(plan->spec->dev);
-	if (r == 0 && !list->force)
+	if (r == 0 && !list->force && !spec_is_host(plan->spec))
 		r = device_check_guest(realised->vports, plan->spec->dev);
 	return r;
 }
@@ -186,7 +189,9 @@ static void plan_removals(const struct vports *vports, const struct vport_list *
 	for (i = 0; i < vports->nr; i++) {
 		struct vport *vport = vports->list[i];
 
-		if (!vport->spec->pattern[0] && !vport->spec->arriving && !listed[vport->slot])
+		/* A list of the VMs must not open the host. */
+		if (!vport->spec->pattern[0] && !vport->spec->arriving &&
+		    !spec_is_host(vport->spec) && !listed[vport->slot])
 			plans->list[plans->nr++] = (struct plan){.vport = vport};
 	}
 }

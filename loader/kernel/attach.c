@@ -28,11 +28,12 @@ static const struct hook_side reversed_sides[HOOK_SIDES] = {
 	{"link_out", offsetof(struct programs, out), .egress = true},
 };
 
-bool attach_is_reversed(uint32_t ifindex)
+bool attach_is_reversed(const struct vport *vport, uint32_t ifindex)
 {
 	struct link_event link;
 
-	return ifindex && links_get(ifindex, &link) == 0 && link.reversed;
+	return spec_is_host(vport->spec) ||
+	       (ifindex && links_get(ifindex, &link) == 0 && link.reversed);
 }
 
 struct hook_owner attach_owner(const struct vport *vport)
@@ -113,7 +114,7 @@ int attach_begin(const struct hooks *hooks, const struct vport *vport, uint32_t 
 	int r;
 
 	/* The vport's flag may still describe its previous device. */
-	owner.sides = attach_is_reversed(ifindex) ? reversed_sides : sides;
+	owner.sides = attach_is_reversed(vport, ifindex) ? reversed_sides : sides;
 	*attaching = (struct attaching){.hooks = hooks, .owner = owner, .ifindex = ifindex};
 	if (!ifindex)
 		return 0;

@@ -49,7 +49,7 @@ int attach_find(const struct hooks *hooks, const struct slot_devices *devices, s
 bool attach_lives(const struct hooks *hooks, const struct vport *vport);
 
 /* Whether the device's ingress leads to the VM; see DFW_VPORT_REVERSED. */
-bool attach_is_reversed(uint32_t ifindex);
+bool attach_is_reversed(const struct vport *vport, uint32_t ifindex);
 
 /* Whether a VM has sent anything through the device. Call it once the device is enforced, so that
  * no packet slips through after the check. */

@@ -160,7 +160,8 @@ static int read_previous_config(struct previous *previous, const char *name,
 	TAKE(0, *config, hits_base);
 	TAKE(0, *config, hits_count);
 	config->name[DFW_VPORT_NAME_LEN - 1] = '\0';
-	config->flags &= DFW_VPORT_READY | DFW_VPORT_HELD | DFW_VPORT_SHARED | DFW_VPORT_REVERSED;
+	config->flags &= DFW_VPORT_READY | DFW_VPORT_HELD | DFW_VPORT_SHARED | DFW_VPORT_REVERSED |
+			 DFW_VPORT_HOST;
 	return config->slot < DFW_MAX_VPORTS && strcmp(config->name, name) == 0 ? 0 : -ESTALE;
 }
 

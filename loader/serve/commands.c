@@ -154,12 +154,27 @@ static int check_guest(struct dfwd *d, const struct vport_spec *spec, const json
 	const char *dev = json_text(arguments, "dev");
 	int r;
 
-	if (json_is_true(json_object_get(arguments, "force")))
+	if (json_is_true(json_object_get(arguments, "force")) || spec_is_host(spec))
 		return 0;
 	r = dev && dev[0] ? device_check_guest(&d->vports, dev) : 0;
 	return r == 0 && (dev || json_object_get(arguments, "macs"))
 		       ? device_check_macs(&d->enforcer, spec)
 		       : r;
+}
+
+/* "confirm" asks for a commit-confirm. So does "mode" for a host's vport that is not confirmed. */
+static int read_trial(struct vport_spec *spec, const json_t *arguments)
+{
+	const bool given = json_is_integer(json_object_get(arguments, "confirm"));
+	const json_int_t seconds = given ? json_number(arguments, "confirm") : HOST_TRIAL_SECONDS;
+
+	if (seconds < 0 || seconds > 86400)
+		return fail(-EINVAL, "confirm: a commit-confirm lasts a day at most");
+	spec->host.asked_s = (uint32_t)seconds;
+	spec->host.asked =
+		given || (spec_is_host(spec) && !spec->host.confirmed &&
+			  json_text(arguments, "mode") && strcmp(spec->mode, MODE_MONITOR) != 0);
+	return 0;
 }
 
 static int serve_vport_add(struct dfwd *d, const json_t *arguments, struct reply *reply)
@@ -177,7 +192,7 @@ static int serve_vport_add(struct dfwd *d, const json_t *arguments, struct reply
 	if (r == 0 && moved)
 		r = moves_inherit(&d->editor, spec);
 	if (r == 0)
-		r = spec_read(spec, arguments);
+		r = spec_read(spec, arguments) ?: read_trial(spec, arguments);
 	if (r == 0 && d->editor.cluster_member)
 		r = spec_check_packed_tags(spec);
 	if (r == 0)
@@ -265,7 +280,7 @@ static int serve_vport_set(struct dfwd *d, const json_t *arguments, struct reply
 	spec = spec_copy(vport->spec);
 	if (!spec)
 		return fail_errno(-ENOMEM, "vport-set");
-	r = spec_read(spec, arguments);
+	r = spec_read(spec, arguments) ?: read_trial(spec, arguments);
 	if (r == 0 && d->editor.cluster_member &&
 	    (json_object_get(arguments, "tags") || json_object_get(arguments, "tag_changes")))
 		r = spec_check_packed_tags(spec);
@@ -273,7 +288,8 @@ static int serve_vport_set(struct dfwd *d, const json_t *arguments, struct reply
 		r = device_find(&d->enforcer, spec);
 	if (r == 0)
 		r = forget_learned(spec, json_object_get(arguments, "forget"));
-	if (r == 0 && !json_object_get(arguments, "forget") && vport_equal(&d->vports, spec)) {
+	if (r == 0 && !json_object_get(arguments, "forget") && !spec->host.asked &&
+	    vport_equal(&d->vports, spec)) {
 		reply->result = changed_json(vport, false);
 		return 0;
 	}
@@ -289,6 +305,18 @@ static int serve_vport_set(struct dfwd *d, const json_t *arguments, struct reply
 	if (strcmp(device, vport->spec->dev) != 0 && device_is_open(&d->bridge_guard, device))
 		json_object_set_new(reply->result, "opened", json_string(device));
 	return r;
+}
+
+static int serve_vport_confirm(struct dfwd *d, const json_t *arguments, struct reply *reply)
+{
+	struct vport *vport;
+	int r = find_named_vport(d, arguments, &vport);
+
+	if (r < 0)
+		return r;
+	reply->result = json_pack("{s:s, s:b}", "name", vport->spec->name, "changed",
+				  !vport->spec->host.confirmed);
+	return own_host_confirm(&d->editor, vport, &reply->errors);
 }
 
 static int serve_vport_del(struct dfwd *d, const json_t *arguments, struct reply *reply)

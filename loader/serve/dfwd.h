@@ -10,6 +10,7 @@
 #include "loader/change/enforce.h"
 #include "loader/change/early_block.h"
 #include "loader/change/learn.h"
+#include "loader/change/own_host.h"
 #include "loader/change/policies.h"
 #include "loader/change/repair.h"
 #include "loader/change/sweep.h"
@@ -40,6 +41,7 @@ struct dfwd {
 	struct early_block early_block;
 	struct devices devices;
 	struct repair repair;
+	struct own_host own_host;
 
 	struct control {
 		bool open;

@@ -50,7 +50,8 @@ int guest_devices_collect(struct guest_devices *list, const struct vports *vport
 		return -ENOMEM;
 	guest_devices_names(&list->names, &vports->instance->config, vports->uplinks);
 	for (size_t i = 0; i < vports->nr; i++)
-		set_device_key(&list->keys[list->nr_keys++], vports->list[i]->spec);
+		if (!spec_is_host(vports->list[i]->spec))
+			set_device_key(&list->keys[list->nr_keys++], vports->list[i]->spec);
 	return 0;
 }
 
@@ -129,7 +130,8 @@ static bool read_device_keys(struct guest_devices *list, const struct instance *
 
 		if (spec_from_json(entry, &spec) < 0)
 			return false;
-		set_device_key(&keys[list->nr_keys++], spec);
+		if (!spec_is_host(spec))
+			set_device_key(&keys[list->nr_keys++], spec);
 	}
 	return json_is_array(vports);
 }

@@ -111,7 +111,8 @@ struct view_device vport_examine(const struct vports *vports, struct device_prob
 		return (struct view_device){DEVICE_OPEN, OPEN_UNKNOWN};
 	if (!probe->instance)
 		device_probe_open(probe, vports->instance->name);
-	return device_probe_link(probe, &link);
+	return spec_is_host(vport->spec) ? device_probe_host(probe, &link)
+					 : device_probe_link(probe, &link);
 }
 
 int vports_conflict(const struct vports *vports, const struct vport_spec *spec,
@@ -502,13 +503,16 @@ int switches_set(const struct object *object, struct vport *vport, uint32_t on, 
 {
 	struct dfw_vport_config next = vport->config;
 
+	if (on & DFW_VPORT_HELD && spec_is_host(vport->spec))
+		return fail(-EINVAL, "vport %s is this host's own: it is never held",
+			    vport->spec->name);
 	next.flags = (next.flags | on) & ~off;
 	return next.flags == vport->config.flags ? 0 : switches_write(object, vport, &next);
 }
 
 void switches_hold_new(const struct object *object, bool cluster_member, struct vport *vport)
 {
-	if (!cluster_member || vport->spec->arriving ||
+	if (!cluster_member || vport->spec->arriving || spec_is_host(vport->spec) ||
 	    switches_set(object, vport, DFW_VPORT_HELD, 0) < 0)
 		return;
 	vport->answer_ns = monotonic_ns() + ANSWER_NS;

@@ -537,6 +537,8 @@ void build_flag(struct parser *parser, const struct place *place, struct profile
 	flag = 1U << bit;
 	if (setting_twice(parser, place, name, profile->flags_given & flag))
 		return;
+	if (flag == DFW_PROFILE_MONITOR)
+		parser->policy->new_word = "the setting `monitor`";
 	profile->flags_given |= flag;
 	profile->flags |= on ? flag : 0;
 }

@@ -79,6 +79,8 @@ static struct service *add_built_in_service(struct resolver *resolver, const cha
 	return table_add_name(&policy->arena, &resolver->services, service->name, service);
 }
 
+#define MEMBERS "tag " POLICY_HOST "=" POLICY_HOST_MEMBER
+
 /* Adds the built-in tier and its groups, parsed like a user's file. A policy cannot override them
  * or reuse their names. At the local end `any` means only the VM's own addresses, so a quarantine
  * also names all others. It holds even for a VM that has a management address. */
@@ -97,6 +99,11 @@ static void add_first_tier(struct resolver *resolver)
 		"blocked-out: drop out to " POLICY_BLOCKED "\n"
 		"blocked-vm-in: drop in to " POLICY_BLOCKED "\n"
 		"blocked-vm-out: drop out from " POLICY_BLOCKED "\n"
+		"sync-out: allow out service dfw-sync applied-to tag " POLICY_HOST "\n"
+		"sync-in: allow in service dfw-sync applied-to " MEMBERS "\n"
+		"etcd-out: allow out service etcd, etcd-peer applied-to " MEMBERS "\n"
+		"etcd-in: allow in from " MEMBERS " service etcd, etcd-peer applied-to " MEMBERS
+		"\n"
 		"}\n";
 	struct policy *policy = resolver->policy;
 	size_t groups = policy->groups.nr;

@@ -218,6 +218,13 @@ static inline long bpf_skb_change_tail(context_t *ctx, __u32 bytes, __u64 flags)
 	return 0;
 }
 
+static inline bool context_for_others(context_t *ctx __attribute__((unused)))
+{
+	return false;
+}
+
+#define context_is_routed(ctx, v6, to) false
+
 static inline long bpf_redirect(__u32 ifindex, __u64 flags)
 {
 	host_current->redirected = true;

@@ -161,6 +161,8 @@ static uint64_t call(int32_t helper, const uint64_t r[5])
 		return current->in_xdp ? XDP_REDIRECT : ACT_REDIRECT;
 	case BPF_FUNC_check_mtu:
 		return 0;
+	case BPF_FUNC_fib_lookup:
+		return BPF_FIB_LKUP_RET_NOT_FWDED;
 	case BPF_FUNC_csum_diff:
 		return (uint64_t)sum_difference(r);
 	case BPF_FUNC_probe_read_kernel:

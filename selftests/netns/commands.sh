@@ -376,7 +376,7 @@ it "shutdown ends dfwd" ends
 
 # These run until they are interrupted, need other software, or handle keys: other tests have them.
 complete() {
-    local name others="top|watch|web|vport adopt|version|help"
+    local name others="top|watch|web|vport (adopt|confirm)|version|help"
     others+="|cluster (init|invite|request|join|revoke|rotate|store|leave)"
     others+="|cluster (forget|renew|address)|backup|restore"
     ((${#KNOWN[@]} > 60)) || because "the help lists ${#KNOWN[@]} commands" || return 1

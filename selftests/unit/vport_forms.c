@@ -83,6 +83,7 @@ static void add_later_fields(json_t *vport)
 {
 	json_object_set_new(vport, "shared_ips", json_array());
 	json_object_set_new(vport, "mode", json_string(""));
+	json_object_set_new(vport, "type", json_string(""));
 }
 
 /* Also adds the newer states that hosts exchange with the fields. */

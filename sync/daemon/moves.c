@@ -330,6 +330,8 @@ static int check_host_features(struct syncd *d, const struct local_vport *vport,
 	struct dfw_vlans vlans = {};
 	struct host_info info;
 
+	if (json_text_or(vport->json, "type", "")[0])
+		return fail(-EINVAL, "vport %s is a host's own: it never moves", vport->name);
 	if (sync_host_info(d->cluster.sync, host, &info) < 0)
 		return 0;
 	if (!(info.features & HOST_QUARANTINES) &&

@@ -1,0 +1,171 @@
+// SPDX-License-Identifier: GPL-2.0
+#include <errno.h>
+#include <limits.h>
+#include <linux/rtnetlink.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "addr.h"
+#include "api/model/links.h"
+#include "api/model/state_file.h"
+#include "clock.h"
+#include "host_spec.h"
+#include "loader/state/vports.h"
+#include "log.h"
+#include "netlink.h"
+#include "vport_editor.h"
+
+uint32_t trial_clock_s(void)
+{
+	return (uint32_t)(monotonic_ns() / 1000000000);
+}
+
+/* ---- Following the device -------------------------------------------------------------------- */
+
+struct address_dump {
+	struct vport_spec *spec;
+	uint32_t ifindex;
+	size_t left_out;
+};
+
+static int take_host_address(const struct nlmsghdr *header, void *data)
+{
+	const struct ifaddrmsg *message = mnl_nlmsg_get_payload(header);
+	const bool v4 = message->ifa_family == AF_INET;
+	const size_t bytes = v4 ? 4 : 16;
+	struct dfw_addr address = {.bytes = {[10] = 0xff, 0xff}};
+	struct address_dump *dump = data;
+	const struct nlattr *attribute;
+	bool found = false;
+
+	if (message->ifa_index != dump->ifindex || (!v4 && message->ifa_family != AF_INET6))
+		return MNL_CB_OK;
+	/* If there is an IFA_LOCAL, IFA_ADDRESS is the peer's. */
+	mnl_attr_for_each(attribute, header, sizeof(*message))
+	{
+		const uint16_t type = mnl_attr_get_type(attribute);
+
+		if (mnl_attr_get_payload_len(attribute) != bytes ||
+		    (type != IFA_LOCAL && (type != IFA_ADDRESS || found)))
+			continue;
+		memcpy(address.bytes + 16 - bytes, mnl_attr_get_payload(attribute), bytes);
+		found = true;
+	}
+	if (found && !spec_has(dump->spec, &address))
+		dump->left_out += spec_learn(dump->spec, &address) == -ENOSPC;
+	return MNL_CB_OK;
+}
+
+const char *host_tag_now(const struct vport_editor *editor)
+{
+	char path[PATH_MAX];
+
+	state_dir_path(editor->instance, CONTROL_CLUSTER_FILE, path);
+	return editor->cluster_member || access(path, F_OK) == 0 ? POLICY_HOST_MEMBER
+								 : POLICY_HOST_ALONE;
+}
+
+int follow_host(const struct vport_editor *editor, struct vport_spec *spec)
+{
+	struct address_dump dump = {.spec = spec};
+	struct link_event link = {};
+	int r = 0;
+
+	spec->nr_learned = 0;
+	spec_settle(spec);
+	if (links_find(spec->dev, &link) == 0) {
+		dump.ifindex = link.ifindex;
+		r = netlink_dump(
+			NETLINK_ROUTE,
+			NETLINK_REQUEST(RTM_GETADDR, struct ifaddrmsg, .ifa_family = AF_UNSPEC),
+			take_host_address, &dump);
+	}
+	if (r < 0)
+		return fail_errno(r, "cannot list the addresses of %s", spec->dev);
+	if (dump.left_out)
+		log_warning("vport %s: %zu addresses of %s do not fit; name their prefix with --ip",
+			    spec->name, dump.left_out, spec->dev);
+	for (size_t i = 0; i < editor->vports->nr; i++) {
+		const struct vport_spec *other = editor->vports->list[i]->spec;
+
+		if (strcmp(other->name, spec->name) != 0 && spec_must_unlearn(spec, other))
+			spec_unlearn(spec, other);
+	}
+	memcpy(spec->host.mac, link.mac, sizeof(link.mac));
+	return spec_tag_host(spec, host_tag_now(editor));
+}
+
+/* ---- Changes --------------------------------------------------------------------------------- */
+
+static int check_host_device(const struct vports *vports, const char *name)
+{
+	struct link_event link, master;
+
+	if (uplinks_find(vports->uplinks, name))
+		return fail(-EINVAL, "dev: %s is an uplink; the host's vport belongs on its bridge",
+			    name);
+	if (links_find(name, &link) < 0)
+		return 0;
+	if (link.on != LINK_ALONE)
+		return fail(
+			-EINVAL,
+			"dev: %s is a port of %s; name the device that has the host's addresses",
+			name, links_get(link.master, &master) == 0 ? master.name : "another");
+	return link_shows_guest(&link) ? fail(-EINVAL, "dev: %s leads to a VM", name) : 0;
+}
+
+static int check_host_spec(const struct vport_spec *spec)
+{
+	const char *why = NULL;
+
+	if (!spec->dev[0] || spec->found)
+		why = "needs --dev";
+	else if (spec->nr_macs || spec->share[0] || vlans_count(&spec->vlans))
+		why = "takes no --mac, --vlan or --share";
+	else if (spec->arriving || spec->pattern[0])
+		why = "never moves, and only an operator of its host adds it";
+	else if (spec_is_quarantined(spec))
+		why = "cannot be in quarantine";
+	return why ? fail(-EINVAL, "vport %s: a host's vport %s", spec->name, why) : 0;
+}
+
+/* Begins a commit-confirm if the vport is about to enforce on a device where it has not done so. */
+static void plan_trial(const struct vport_spec *old, struct vport_spec *spec)
+{
+	const uint32_t seconds = spec->host.asked ? spec->host.asked_s : HOST_TRIAL_SECONDS;
+
+	if (strcmp(spec->mode, MODE_MONITOR) == 0) {
+		spec->host.confirmed = false;
+		spec->host.trial_until_s = 0;
+	} else if (!old || spec->host.asked || strcmp(old->dev, spec->dev) != 0 ||
+		   strcmp(old->mode, spec->mode) != 0) {
+		spec->host.confirmed = !seconds;
+		spec->host.trial_until_s = seconds ? trial_clock_s() + seconds + 1 : 0;
+	}
+	spec->host.asked = false;
+}
+
+int host_spec_prepare(const struct vport_editor *editor, const struct vport_spec *old,
+		      struct vport_spec *spec)
+{
+	int r;
+
+	if (old && spec_is_host(old) != spec_is_host(spec))
+		return fail(-EINVAL, "vport %s: its type cannot change; delete it first",
+			    spec->name);
+	if (!spec_is_host(spec) && spec_host_tag(spec))
+		return fail(-EINVAL, "tag " POLICY_HOST ": only dfwd gives it, to a host's vport");
+	if (!spec_is_host(spec))
+		return spec->host.asked
+			       ? fail(-EINVAL, "confirm: only a host's vport has a commit-confirm")
+			       : 0;
+	r = check_host_spec(spec);
+	if (r == 0 && (!old || strcmp(old->dev, spec->dev) != 0))
+		r = check_host_device(editor->vports, spec->dev);
+	if (r < 0)
+		return r;
+	if (spec->adopt_seconds == ADOPT_IF_BUSY)
+		spec->adopt_seconds = ADOPT_SECONDS;
+	plan_trial(old, spec);
+	return follow_host(editor, spec);
+}

@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_LOADER_HOST_SPEC_H
+#define DFW_LOADER_HOST_SPEC_H
+
+#include <stdint.h>
+
+/* The spec of a host's vport, see own_host.h. */
+
+struct vport_editor;
+struct vport_spec;
+
+/* Checks any spec that is to be added, or to replace `old`. Completes that of a host: its
+ * addresses, its tag and its deadline. Returns 0 or fail(). */
+int host_spec_prepare(const struct vport_editor *editor, const struct vport_spec *old,
+		      struct vport_spec *spec);
+/* Gives the spec the present MAC and addresses of its device, and its tag. Returns 0 or fail(). */
+int follow_host(const struct vport_editor *editor, struct vport_spec *spec);
+/* Returns the value that the tag POLICY_HOST must have now. */
+const char *host_tag_now(const struct vport_editor *editor);
+/* Returns the clock of trial_until_s. */
+uint32_t trial_clock_s(void);
+
+#endif

@@ -1,0 +1,104 @@
+// SPDX-License-Identifier: GPL-2.0
+#include <errno.h>
+#include <linux/rtnetlink.h>
+#include <string.h>
+
+#include "api/model/links.h"
+#include "clock.h"
+#include "host_spec.h"
+#include "loader/state/vports.h"
+#include "log.h"
+#include "netlink.h"
+#include "own_host.h"
+#include "vport_editor.h"
+
+int own_host_confirm(struct vport_editor *editor, struct vport *vport, struct policy_errors *errors)
+{
+	_cleanup_spec_ struct vport_spec *spec = NULL;
+	const char *name = vport->spec->name;
+
+	if (!spec_is_host(vport->spec))
+		return fail(-EINVAL, "vport %s: only a host's vport has a commit-confirm", name);
+	if (vport->spec->host.confirmed)
+		return 0;
+	if (!vport->ifindex || dfw_vport_monitors(&vport->config, monotonic_ns()))
+		return fail(
+			-EINVAL,
+			"vport %s does not enforce now, so nothing has been tried; with a policy "
+			"and its device, `vport set %s --mode enforce` begins a commit-confirm",
+			name, name);
+	spec = spec_copy(vport->spec);
+	if (!spec)
+		return fail_errno(-ENOMEM, "vport %s", name);
+	spec->host.confirmed = true;
+	spec->host.trial_until_s = 0;
+	return vport_set(editor, vport, &spec, errors);
+}
+
+/* ---- Each second ----------------------------------------------------------------------------- */
+
+static int note_address_change(const struct nlmsghdr *header, void *stale)
+{
+	(void)header;
+	*(bool *)stale = true;
+	return MNL_CB_OK;
+}
+
+/* Whether the device or the cluster differs from the spec in more than addresses. */
+static bool host_has_changed(const struct vport_editor *editor, const struct vport_spec *spec)
+{
+	struct link_event link = {};
+
+	links_find(spec->dev, &link);
+	return memcmp(link.mac, spec->host.mac, sizeof(link.mac)) != 0 ||
+	       strcmp(spec_host_tag(spec) ?: "", host_tag_now(editor)) != 0;
+}
+
+static int update_host(struct vport_editor *editor, struct vport *vport, bool trial_over)
+{
+	_cleanup_spec_ struct vport_spec *spec = spec_copy(vport->spec);
+	struct policy_errors errors = {};
+	int r = spec ? follow_host(editor, spec) : -ENOMEM;
+
+	if (r < 0 || (!trial_over && spec_equal(spec, vport->spec) &&
+		      memcmp(spec->host.mac, vport->spec->host.mac, sizeof(spec->host.mac)) == 0))
+		return r;
+	if (trial_over)
+		spec->host.trial_until_s = 0;
+	r = vport_set(editor, vport, &spec, &errors);
+	policy_errors_free(&errors);
+	if (r == 0 && trial_over)
+		log_warning("vport %s was not confirmed in time: it is in monitor mode, and drops "
+			    "nothing",
+			    vport->spec->name);
+	return r;
+}
+
+void own_host_tick(struct own_host *host, struct vport_editor *editor)
+{
+	bool failed = false;
+
+	if (host->addresses && netlink_read(host->addresses, note_address_change, &host->stale) < 0)
+		host->stale = true;
+	for (size_t i = 0; i < editor->vports->nr; i++) {
+		struct vport *vport = editor->vports->list[i];
+		const uint32_t until_s = vport->spec->host.trial_until_s;
+		const bool trial_over = until_s && trial_clock_s() >= until_s;
+
+		if (!spec_is_host(vport->spec))
+			continue;
+		if (!host->addresses) {
+			netlink_watch(NETLINK_ROUTE, RTMGRP_IPV4_IFADDR | RTMGRP_IPV6_IFADDR,
+				      &host->addresses);
+			host->stale = true;
+		}
+		if (trial_over || host->stale || host_has_changed(editor, vport->spec))
+			failed |= update_host(editor, vport, trial_over) < 0;
+	}
+	host->stale = failed;
+}
+
+void own_host_close(struct own_host *host)
+{
+	netlink_close(&host->addresses);
+}
