@@ -367,6 +367,23 @@ static void test_list(void)
 		poll(NULL, 0, 2000);
 		CHECK(!exact_id(DFW_LISTED) && !reaches(21, 1, 80));
 	}
+	TEST("a range joins, is blocked and is excepted, and `group show` and trace say so")
+	{
+		CHECK(enforces("group g { }\ngroup few { g, not 10.77.0.27-10.77.0.28 }\n"
+			       "group all { few }\nr: allow in from all service tcp 80\n"));
+		CHECK(writes(LIST_FILE, "10.77.0.25-10.77.0.30 ; SBL1\n") &&
+		      does("group add g --file " LIST_FILE) && does("block 10.77.0.29-10.77.0.29"));
+		for (int peer = 24; peer < 32; peer++)
+			CHECK(reaches(peer, 1, 80) == (peer == 25 || peer == 26 || peer == 30));
+		CHECK(shows("group show few", "g policy*not 10.77.0.27-10.77.0.28 policy"));
+		CHECK(shows("group show all", "10.77.0.30 group*not 10.77.0.27*not 10.77.0.28"));
+		CHECK(shows("-j trace 80 --from 10.77.0.26 --to vm1",
+			    "[{'frames':[{'source':{'groups':['g','few','all']}}]}]"));
+		CHECK(dfwctl("-j trace 80 --from 10.77.0.27 --to vm1") >= 0 &&
+		      has_json(printed, "[{'frames':[{'source':{'groups':['g']}}]}]"));
+		CHECK(fails("block 10.77.0.9-10.77.0.8", 2, "runs backwards"));
+		CHECK(does("group del g 10.77.0.25-10.77.0.30") && !reaches(25, 1, 80));
+	}
 }
 
 int main(void)
