@@ -14,6 +14,7 @@
 #include <dfw/reason.h>
 #include <dfw/ruleset.h>
 #include <dfw/server_name.h>
+#include <dfw/space.h>
 
 /* The maps of an instance; <dfw/maps.h> says where they are pinned. The inner maps declared here
  * are templates: dfwd makes one for each vport, rule set or set of tables, with the same type, key,
@@ -121,6 +122,14 @@ struct addr_prefix_map {
 	__type(value, __u32);
 };
 
+struct addr_spaces_map {
+	__uint(type, BPF_MAP_TYPE_LPM_TRIE);
+	__uint(max_entries, 1);
+	__uint(map_flags, BPF_F_NO_PREALLOC);
+	__type(key, struct dfw_space_key);
+	__type(value, __u32);
+};
+
 /* clang leaves the types that only inner maps name as forward declarations; a global of each makes
  * it write them out, for libbpf and for bpftool's dumps. */
 struct dfw_btf_types {
@@ -142,6 +151,7 @@ struct dfw_btf_types {
 	struct dfw_direction_counters counters;
 	struct dfw_addr addr;
 	struct dfw_prefix_key prefix_key;
+	struct dfw_space_key space_key;
 	struct dfw_event event;
 	struct dfw_sweep_request sweep_request;
 	struct dfw_change change;
@@ -174,6 +184,7 @@ DFW_OUTER(row_chunks, struct row_chunk_map, DFW_MAX_RULESETS);
 DFW_OUTER(addr_exact, struct addr_exact_map, DFW_LISTED + 1);
 DFW_OUTER(addr_prefix4, struct addr_prefix4_map, DFW_MAX_TABLES);
 DFW_OUTER(addr_prefix, struct addr_prefix_map, DFW_MAX_TABLES);
+DFW_OUTER(addr_spaces, struct addr_spaces_map, DFW_MAX_TABLES);
 DFW_OUTER(l4_classes, struct l4_class_map, DFW_MAX_TABLES);
 
 struct {

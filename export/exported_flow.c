@@ -42,6 +42,7 @@ bool exported_flow_read(const json_t *event, struct exported_flow *flow)
 	*flow = (struct exported_flow){
 		.vport = json_text_or(event, "vport", ""),
 		.rule = json_text_or(event, "rule", ""),
+		.network = json_text(event, "network"),
 		.reason = json_text_or(event, "reason", ""),
 		.name = json_text_or(event, "name", ""),
 		.active = strcmp(name, "flow-active") == 0,

@@ -12,7 +12,8 @@
 /* A flow or a denied packet, as the exporters report it. The strings belong to the event. */
 struct exported_flow {
 	const char *vport;
-	const char *rule; /* "": none was asked */
+	const char *network; /* NULL: none */
+	const char *rule;    /* "": none was asked */
 	const char *reason;
 	const char *name; /* the host name that the VM has asked for; "": none */
 	bool denied;

@@ -49,6 +49,8 @@ static void write_line(const struct exported_flow *flow, FILE *out)
 	fprintf(out, " REASON=%s RULE=\"%s\"", flow->reason, flow->rule);
 	if (flow->name[0])
 		fprintf(out, " NAME=%s", flow->name);
+	if (flow->network)
+		fprintf(out, " NETWORK=%s", flow->network);
 	if (flow->would_drop)
 		fputs(" WOULD_DROP", out);
 	else if (flow->to_vm && (tcp || udp))

@@ -12,11 +12,13 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
+#include <string.h>
 #include <time.h>
 
 #include <dfw/flow.h>
 #include <dfw/vport.h>
 #include <dfw/ruleset.h>
+#include <dfw/space.h>
 #include <dfw/types.h>
 
 #define POLICY_MAX_BYTES	 (16U << 20) /* the size of all texts of one policy together */
@@ -211,6 +213,7 @@ struct policy_member {
 	const struct group *group;
 	struct dfw_addr address;
 	uint32_t prefix_bits; /* the prefix length, out of 128 */
+	uint64_t space;	      /* the address space in which it is a member, or DFW_SPACE_ALL */
 };
 
 struct policy_tag {
@@ -225,8 +228,36 @@ struct policy_prefix {
 	uint8_t zero[7];
 };
 
+/* An address within an address space. It has no padding. */
+struct space_address {
+	struct dfw_addr address;
+	uint64_t space;
+};
+
 /* Patterns ignore a name from this character on, so it can tell two vports of one name apart. */
 #define POLICY_ALIAS '@'
+
+/* The name of the vports that stand for addresses in doubt. It alone may repeat. */
+#define POLICY_DOUBT_NAME "(in doubt)"
+
+#define POLICY_DEFAULT_NETWORK "default" /* has the vports without a network */
+
+/* A network of a vport. */
+struct policy_network {
+	uint16_t vlan; /* 0: that of untagged packets, and of the VLANs that have none */
+	char name[78];
+};
+
+/* Whether a network can have this name: NAME or SPACE/NAME. */
+bool policy_network_valid(const char *name);
+
+/* Whether `outer` is the network's name, or the part before its slash. */
+static inline bool network_is_in(const char *name, const char *outer)
+{
+	const size_t length = strlen(outer);
+
+	return strncmp(name, outer, length) == 0 && (!name[length] || name[length] == '/');
+}
 
 /* A vport on any host. */
 struct policy_vport {
@@ -243,7 +274,48 @@ struct policy_vport {
 	 * matches every denial that names vports, and no allowance that excludes vports. */
 	bool doubted;
 	uint32_t ceded; /* bit i: addresses[i] is another vport's after all */
+	const struct policy_network *networks;
+	size_t nr_networks;
+	const uint64_t *spaces; /* the address spaces in which its addresses count */
+	size_t nr_spaces;	/* 0: DFW_SPACE_DEFAULT alone */
 };
+
+static inline size_t vport_nr_spaces(const struct policy_vport *vport)
+{
+	return vport->nr_spaces ?: 1;
+}
+
+static inline uint64_t vport_space(const struct policy_vport *vport, size_t i)
+{
+	return vport->nr_spaces ? vport->spaces[i] : DFW_SPACE_DEFAULT;
+}
+
+static inline bool vport_in_space(const struct policy_vport *vport, uint64_t space)
+{
+	for (size_t i = 0; i < vport_nr_spaces(vport); i++)
+		if (vport_space(vport, i) == space || vport_space(vport, i) == DFW_SPACE_ALL)
+			return true;
+	return false;
+}
+
+/* Whether both have an address space in common. */
+static inline bool vports_meet(const struct policy_vport *a, const struct policy_vport *b)
+{
+	for (size_t i = 0; i < vport_nr_spaces(a); i++)
+		if (vport_in_space(b, vport_space(a, i)))
+			return true;
+	return false;
+}
+
+/* Whether `now` is in a space that `before` is not in. */
+static inline bool vport_enters_space(const struct policy_vport *now,
+				      const struct policy_vport *before)
+{
+	for (size_t i = 0; i < vport_nr_spaces(now); i++)
+		if (!vport_in_space(before, vport_space(now, i)))
+			return true;
+	return false;
+}
 
 /* Whether vport->addresses[i] counts for the vport. */
 static inline bool vport_keeps(const struct policy_vport *vport, size_t i)
@@ -266,6 +338,7 @@ struct group_query {
 	const struct policy_member *members; /* the members at run time */
 	size_t nr_members;
 	size_t nr_sharers; /* so many more vports follow `vport`, and have the prefixes, too */
+	uint64_t space;	   /* the prefixes' address space; DFW_SPACE_ALL: any */
 };
 
 /* Returns the answer for each group, in the order of policy_nth_group(). It is malloc'd; NULL: no
@@ -325,6 +398,12 @@ struct compiled_address {
 	uint32_t class;
 };
 
+/* A prefix within one address space. */
+struct compiled_space_prefix {
+	uint64_t space;
+	struct compiled_address prefix;
+};
+
 struct address_list;
 struct compiler;
 
@@ -336,6 +415,9 @@ struct compiled {
 	size_t nr_prefixes;
 	struct compiled_address *prefixes4; /* IPv4; the datapath uses v4_nodes instead */
 	size_t nr_prefixes4;
+	bool spaces; /* the tables know vports' addresses by their spaces, see <dfw/space.h> */
+	struct compiled_space_prefix *space_prefixes;
+	size_t nr_space_prefixes;
 	size_t capacity_exact; /* capacity */
 	size_t capacity_prefixes;
 	const struct dfw_v4_node *v4_nodes;
@@ -396,7 +478,8 @@ struct row_changes {
 
 /* An element (an address or an IPv6 prefix) to write, or to delete if it is not `listed`. */
 struct address_change {
-	struct dfw_addr address;
+	struct dfw_addr address; /* a whole address within a space has become its key */
+	uint64_t space;
 	uint32_t prefix_bits; /* the prefix length, out of 128 */
 	uint32_t class;
 	uint32_t previous; /* the old class, if `was_listed` */
@@ -476,7 +559,8 @@ int compiled_purge(struct compiled *compiled, size_t max, struct compiled_change
 /* Returns an upper bound on the number of such elements. */
 size_t compiled_tombstones(const struct compiled *compiled);
 
-/* Calls `each` for every element of the tables as they are now, until it returns an error. */
+/* Calls `each` for every element of the tables as they are now, until it returns an error. An
+ * element within a space comes with the address that dfw_space_address() makes. */
 int compiled_each_address(const struct compiled *compiled,
 			  int (*each)(void *data, const struct dfw_addr *address,
 				      uint32_t prefix_bits, uint32_t class),
@@ -495,6 +579,7 @@ struct policy_packet {
 	uint16_t fields; /* the word of <dfw/fields.h> */
 	uint16_t vlan;
 	bool names_vlan; /* policy_rule_example(): the rule asks for the VLAN */
+	uint64_t space;	 /* 0: DFW_SPACE_DEFAULT */
 };
 
 #endif

@@ -14,7 +14,8 @@ int host_info_publish(struct sync *sync)
 	sync->info.prepared = sync->policy.prepared;
 	sync->info.active = sync->policy.active;
 	sync->info.object = sync->policy.active_object;
-	sync->info.features = HOST_MANY_VLANS | HOST_QUARANTINES | HOST_KEEPS_DEVICES;
+	sync->info.features =
+		HOST_MANY_VLANS | HOST_QUARANTINES | HOST_KEEPS_DEVICES | HOST_NETWORKS;
 	r = host_info_encode(&sync->info, value, &nr);
 	if (r < 0)
 		return r;

@@ -335,6 +335,7 @@ enum host_feature {
 	HOST_PACKING = HOST_QUARANTINES,  /* reads packed tags, since the same release */
 	HOST_KEEPS_DEVICES = 1 << 2,	  /* a higher epoch does not open its VMs (O1, O2) */
 	HOST_MONITORS = HOST_QUARANTINES, /* knows monitor mode, which came in the same release */
+	HOST_NETWORKS = 1 << 5,		  /* sees vports that have a network */
 };
 
 struct host_info {

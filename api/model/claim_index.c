@@ -25,9 +25,10 @@ struct claim_key claim_of_name(const char *name)
 	return key;
 }
 
-struct claim_key claim_of_prefix(const struct dfw_addr *address, uint32_t bits)
+struct claim_key claim_of_prefix(uint64_t space, const struct dfw_addr *address, uint32_t bits)
 {
-	struct claim_key key = {.value = *address, .kind = CLAIM_ADDRESS, .bits = (uint8_t)bits};
+	struct claim_key key = {
+		.value = *address, .space = space, .kind = CLAIM_ADDRESS, .bits = (uint8_t)bits};
 
 	if (bits < DFW_ADDR_BITS)
 		addr_mask(&key.value, bits);
@@ -41,10 +42,15 @@ size_t claims_of_vport(const struct policy_vport *vport, const uint8_t uuid[16],
 
 	keys[nr++] = claim_of_uuid(uuid);
 	keys[nr++] = claim_of_name(vport->name);
-	for (size_t i = 0; i < vport->nr_addresses; i++)
-		keys[nr++] = claim_of_prefix(&vport->addresses[i], DFW_ADDR_BITS);
-	for (size_t i = 0; i < vport->nr_prefixes; i++)
-		keys[nr++] = claim_of_prefix(&vport->prefixes[i].address, vport->prefixes[i].bits);
+	for (size_t k = 0; k < vport_nr_spaces(vport); k++) {
+		const uint64_t space = vport_space(vport, k);
+
+		for (size_t i = 0; i < vport->nr_addresses; i++)
+			keys[nr++] = claim_of_prefix(space, &vport->addresses[i], DFW_ADDR_BITS);
+		for (size_t i = 0; i < vport->nr_prefixes; i++)
+			keys[nr++] = claim_of_prefix(space, &vport->prefixes[i].address,
+						     vport->prefixes[i].bits);
+	}
 	for (size_t i = 0; i < nr; i++) {
 		keys[i].uuid = uuid;
 		keys[i].owner = owner;
@@ -59,6 +65,7 @@ static int by_claim(const void *a, const void *b)
 {
 	const struct claim_key *left = a, *right = b;
 	const int order = left->kind - right->kind
+				  ?: (left->space > right->space) - (left->space < right->space)
 				  ?: memcmp(&left->value, &right->value, sizeof(left->value))
 				  ?: left->bits - right->bits;
 
@@ -128,7 +135,8 @@ static bool claim_matches(const struct claim_key *key, const struct claim_key *w
 
 	if (inside && wanted->bits < DFW_ADDR_BITS)
 		addr_mask(&value, wanted->bits);
-	return key->kind == wanted->kind && (inside || key->bits == wanted->bits) &&
+	return key->kind == wanted->kind && key->space == wanted->space &&
+	       (inside || key->bits == wanted->bits) &&
 	       memcmp(&value, &wanted->value, sizeof(value)) == 0;
 }
 
@@ -144,7 +152,7 @@ void *claim_index_next(const struct claim_index *index, struct claim_search *sea
 
 		if (!last && !index->nr_of_length[search->bits])
 			continue;
-		wanted = claim_of_prefix(&key->value, search->bits);
+		wanted = claim_of_prefix(key->space, &key->value, search->bits);
 		wanted.kind = key->kind;
 		search->found = key_after(index, search->found ?: &wanted);
 		if (search->found && claim_matches(search->found, &wanted, last))

@@ -8,12 +8,14 @@
  * hashed and ::/0 includes IPv4 here: the caller checks each result.
  */
 
+#include "networks.h"
 #include "policy/policy.h"
 
 enum claim_kind { CLAIM_UUID, CLAIM_NAME, CLAIM_ADDRESS };
 
 struct claim_key {
 	struct dfw_addr value;
+	uint64_t space; /* that of an address */
 	uint8_t kind;
 	uint8_t bits;	     /* the prefix length, out of 128 */
 	const uint8_t *uuid; /* the owner's; it orders equal keys */
@@ -26,19 +28,19 @@ struct claim_index {
 	uint32_t nr_of_length[DFW_ADDR_BITS + 1];
 };
 
-#define CLAIM_KEYS_MAX (2 + 2 * DFW_VPORT_ADDRESSES)
+#define CLAIM_KEYS_MAX (2 + VPORT_SPACES * DFW_VPORT_ADDRESSES)
 
 /* Returns the key to search for a uuid. */
 struct claim_key claim_of_uuid(const uint8_t uuid[16]);
 /* Returns the key to search for a name. */
 struct claim_key claim_of_name(const char *name);
 /* Returns the key to search for a prefix of `bits` out of 128. */
-struct claim_key claim_of_prefix(const struct dfw_addr *address, uint32_t bits);
+struct claim_key claim_of_prefix(uint64_t space, const struct dfw_addr *address, uint32_t bits);
 
 /* Returns the number of the vport's keys. */
 static inline size_t nr_claims(const struct policy_vport *vport)
 {
-	return 2 + vport->nr_addresses + vport->nr_prefixes;
+	return 2 + vport_nr_spaces(vport) * (vport->nr_addresses + vport->nr_prefixes);
 }
 
 /* Fills in the vport's keys, and returns their number. They point to `uuid` and `owner`. */

@@ -92,6 +92,9 @@ json_t *vport_grant(const json_t *vport)
 		if (json_object_set(grant, address_keys[i],
 				    json_object_get(vport, address_keys[i])))
 			return NULL;
+	if (json_array_size(json_object_get(vport, "networks")) &&
+	    json_object_set(grant, "networks", json_object_get(vport, "networks")) < 0)
+		return NULL;
 	return json_incref(grant);
 }
 
@@ -117,9 +120,14 @@ static int exceeds_grant(const struct remote_vport *remote, const struct policy 
 	const json_t *grant = json_object_get(remote->json, "grant");
 	const json_t *tags = json_object_get(grant, "tags");
 	struct policy_tag more[SPEC_TAGS];
-	struct policy_vport rest = {.name = "", .tags = more};
+	const json_t *networks = json_object_get(remote->json, "networks");
+	struct policy_vport rest = {
+		.name = "", .tags = more, .networks = &(struct policy_network){}, .nr_networks = 1};
 
-	if (strcmp(json_text_or(grant, "name", ""), remote->vport.name) != 0)
+	/* A vport that drops its network is in another one. */
+	if (strcmp(json_text_or(grant, "name", ""), remote->vport.name) != 0 ||
+	    !is_subset(networks, json_object_get(grant, "networks")) ||
+	    !is_subset(json_object_get(grant, "networks"), networks))
 		return true;
 	for (size_t i = 0; i < ARRAY_SIZE(address_keys); i++)
 		if (!is_subset(json_object_get(remote->json, address_keys[i]),
@@ -203,13 +211,8 @@ static int settle_names(struct claimant **sorted, size_t nr)
 
 /* ---- Addresses ------------------------------------------------------------------------------- */
 
-/* All that tells one address from another. */
-struct address_key {
-	struct dfw_addr address;
-};
-
 struct address_claim {
-	struct address_key key;
+	struct space_address key;
 	struct claimant *claimant;
 	uint32_t order; /* the claimant's, by name */
 	uint8_t rank;
@@ -227,15 +230,15 @@ static int by_key_and_rank(const void *a, const void *b)
 		       ?: (int)left->order - (int)right->order;
 }
 
-/* Appends the vport's claims, and returns their end. */
-static struct address_claim *list_claims(struct claimant *claimant, uint32_t order,
+/* Appends the vport's claims in one space, and returns their end. */
+static struct address_claim *list_claims(struct claimant *claimant, uint64_t space, uint32_t order,
 					 struct address_claim *next)
 {
 	const struct policy_vport *vport = claimant->vport;
 
 	for (size_t i = 0; i < vport->nr_addresses; i++)
 		*next++ = (struct address_claim){
-			{vport->addresses[i]},
+			{vport->addresses[i], space},
 			claimant,
 			order,
 			rank_of(claimant, i >= vport->nr_addresses - claimant->nr_learned),
@@ -243,9 +246,12 @@ static struct address_claim *list_claims(struct claimant *claimant, uint32_t ord
 			false};
 	for (size_t i = 0; i < vport->nr_prefixes; i++)
 		if (vport->prefixes[i].bits == DFW_ADDR_BITS)
-			*next++ = (struct address_claim){
-				{vport->prefixes[i].address}, claimant, order,
-				rank_of(claimant, false),     i,	true};
+			*next++ = (struct address_claim){{vport->prefixes[i].address, space},
+							 claimant,
+							 order,
+							 rank_of(claimant, false),
+							 i,
+							 true};
 	return next;
 }
 
@@ -297,7 +303,7 @@ static bool settle_address(const struct address_claim *best, const struct addres
 	return equal;
 }
 
-int claims_settle(struct claimant *claimants, size_t nr, struct dfw_addr *doubted,
+int claims_settle(struct claimant *claimants, size_t nr, struct space_address *doubted,
 		  size_t *nr_doubted)
 {
 	_cleanup_free_ struct claimant **sorted = calloc(nr + 1, sizeof(struct claimant *));
@@ -310,7 +316,7 @@ int claims_settle(struct claimant *claimants, size_t nr, struct dfw_addr *doubte
 		sorted[i] = &claimants[i];
 		if (claimants[i].entry)
 			claimants[i].entry->seems_late = false;
-		capacity += claimants[i].vport->nr_addresses + claimants[i].vport->nr_prefixes;
+		capacity += nr_claims(claimants[i].vport) - 2;
 	}
 	last = claims = calloc(capacity, sizeof(*claims));
 	if (!sorted || !claims)
@@ -318,7 +324,8 @@ int claims_settle(struct claimant *claimants, size_t nr, struct dfw_addr *doubte
 	qsort(sorted, nr, sizeof(struct claimant *), by_name_and_right);
 	rivals = settle_names(sorted, nr);
 	for (uint32_t i = 0; i < nr; i++)
-		last = list_claims(sorted[i], i, last);
+		for (size_t k = 0; k < vport_nr_spaces(sorted[i]->vport); k++)
+			last = list_claims(sorted[i], vport_space(sorted[i]->vport, k), i, last);
 	qsort(claims, (size_t)(last - claims), sizeof(*claims), by_key_and_rank);
 	for (const struct address_claim *first = claims, *end; first < last; first = end) {
 		for (end = first + 1;
@@ -328,7 +335,7 @@ int claims_settle(struct claimant *claimants, size_t nr, struct dfw_addr *doubte
 			continue;
 		rivals += (int)(end - first);
 		if (settle_address(first, end))
-			doubted[(*nr_doubted)++] = first->key.address;
+			doubted[(*nr_doubted)++] = first->key;
 	}
 	return rivals;
 }

@@ -53,9 +53,9 @@ json_t *vport_grant(const json_t *vport);
 int claimant_check_grant(struct claimant *claimant, const struct policy *policy);
 
 /* Settles all claims. Addresses that count for no claimant are appended to `doubted`, which needs
- * space for all addresses and prefixes. A remote vport whose name is taken gets its alias. Returns
+ * an element for every second claim. A remote vport whose name is taken gets its alias. Returns
  * the number of claims that meet another one, or -ENOMEM. */
-int claims_settle(struct claimant *claimants, size_t nr, struct dfw_addr *doubted,
+int claims_settle(struct claimant *claimants, size_t nr, struct space_address *doubted,
 		  size_t *nr_doubted);
 
 /* Returns a sentence that names the vport's loss and its consequence; NULL: nothing. Its rival

@@ -43,7 +43,10 @@ static struct holding *holding_new(const struct policy_vport *vport,
 {
 	const size_t address_bytes = vport->nr_addresses * sizeof(*vport->addresses);
 	const size_t prefix_bytes = vport->nr_prefixes * sizeof(*vport->prefixes);
-	size_t bytes = sizeof(struct holding) + nr_claims(claimed) * sizeof(struct claim_key) +
+	const size_t space_bytes = vport->nr_spaces * sizeof(*vport->spaces);
+	const size_t network_bytes = vport->nr_networks * sizeof(*vport->networks);
+	size_t bytes = sizeof(struct holding) + space_bytes + network_bytes +
+		       nr_claims(claimed) * sizeof(struct claim_key) +
 		       vport->nr_tags * sizeof(*vport->tags) + address_bytes + prefix_bytes +
 		       strlen(vport->name) + strlen(claimed->name) + 2;
 	struct policy_tag *tags;
@@ -64,6 +67,8 @@ static struct holding *holding_new(const struct policy_vport *vport,
 	new->vport.tags = tags;
 	new->vport.addresses = pack_bytes(&end, vport->addresses, address_bytes);
 	new->vport.prefixes = pack_bytes(&end, vport->prefixes, prefix_bytes);
+	new->vport.spaces = pack_bytes(&end, vport->spaces, space_bytes);
+	new->vport.networks = pack_bytes(&end, vport->networks, network_bytes);
 	new->vport.name = pack_text(&end, vport->name);
 	new->name = pack_text(&end, claimed->name);
 	for (size_t i = 0; i < vport->nr_tags; i++) {
@@ -84,7 +89,10 @@ static bool same_holding(const struct policy_vport *a, const struct policy_vport
 {
 	if (strcmp(a->name, b->name) != 0 || a->doubted != b->doubted || a->ceded != b->ceded ||
 	    a->nr_tags != b->nr_tags || a->nr_addresses != b->nr_addresses ||
-	    a->nr_prefixes != b->nr_prefixes)
+	    a->nr_prefixes != b->nr_prefixes || a->nr_spaces != b->nr_spaces ||
+	    a->nr_networks != b->nr_networks ||
+	    !same_bytes(a->spaces, b->spaces, a->nr_spaces * sizeof(*a->spaces)) ||
+	    !same_bytes(a->networks, b->networks, a->nr_networks * sizeof(*a->networks)))
 		return false;
 	for (size_t i = 0; i < a->nr_tags; i++)
 		if (strcmp(a->tags[i].key, b->tags[i].key) != 0 ||
@@ -99,22 +107,8 @@ static bool same_holding(const struct policy_vport *a, const struct policy_vport
 /* Each claimant has a holding, and then each address in doubt. */
 static size_t nr_holdings(const struct listing *listing)
 {
-	const size_t nr = listing->nr_claimants;
-
-	return nr + (listing->nr > nr ? listing->vports[nr].nr_addresses : 0);
-}
-
-/* Returns the vport of holding n, which points into the listing. */
-static struct policy_vport nth_holding(const struct listing *listing, size_t n)
-{
-	const size_t nr = listing->nr_claimants;
-
-	if (n < nr)
-		return listing->vports[n];
-	return (struct policy_vport){.name = "",
-				     .addresses = &listing->vports[nr].addresses[n - nr],
-				     .nr_addresses = 1,
-				     .doubted = true};
+	return listing->nr - (listing->nr > listing->nr_claimants &&
+			      !listing->vports[listing->nr - 1].nr_addresses);
 }
 
 /* NULL: no memory. */
@@ -122,7 +116,7 @@ static struct holding *make_holding(const struct settlement *settlement, size_t 
 {
 	const struct listing *now = &settlement->now;
 	const struct claimant *claimant = n < now->nr_claimants ? &now->claimants[n] : NULL;
-	const struct policy_vport vport = nth_holding(now, n);
+	const struct policy_vport vport = now->vports[n];
 	struct policy_vport claimed = vport;
 	struct holding *new;
 
@@ -183,11 +177,12 @@ bool holdings_match(const struct holdings *holdings, const struct settlement *se
 	const struct listing *now = &settlement->now;
 
 	for (size_t i = 0; i < nr_holdings(now); i++) {
-		const struct policy_vport vport = nth_holding(now, i);
-		struct claim_search search = {
-			.key = i < now->nr_claimants
-				       ? claim_of_uuid(now->claimants[i].uuid)
-				       : claim_of_prefix(vport.addresses, DFW_ADDR_BITS)};
+		const struct policy_vport vport = now->vports[i];
+		struct claim_search search = {.key = i < now->nr_claimants
+							     ? claim_of_uuid(now->claimants[i].uuid)
+							     : claim_of_prefix(vport.spaces[0],
+									       vport.addresses,
+									       DFW_ADDR_BITS)};
 		const struct holding *holding;
 
 		do

@@ -55,7 +55,7 @@ static bool keeps_prefix(const struct claimant *all, size_t nr, const struct cla
 	if (prefix->bits == DFW_ADDR_BITS)
 		return !(owner->ceded_prefixes >> k & 1);
 	for (const struct claimant *other = all; other < all + nr; other++)
-		if (other != owner &&
+		if (other != owner && vports_meet(other->vport, owner->vport) &&
 		    reaches_into(other, prefix, owner->standing >= STANDING_NO_DEVICE))
 			return false;
 	return true;
@@ -141,21 +141,25 @@ void listing_free(struct listing *listing)
 	free(listing->claimants);
 }
 
-/* Appends a vport that stands for the addresses which count for no vport. */
-static void add_doubted(struct listing *listing, const struct dfw_addr *addresses, size_t nr,
+/* Appends a vport for each address that counts for no vport. With `all`, a last one has every
+ * address in every space. */
+static void add_doubted(struct listing *listing, const struct space_address *doubted, size_t nr,
 			bool all)
 {
 	static const struct policy_prefix everything[] = {
 		{.bits = 0}, {.address.bytes = {[10] = 0xff, 0xff}, .bits = DFW_V4_PREFIX_BITS}};
+	static const uint64_t everywhere = DFW_SPACE_ALL;
 
-	if (nr || all)
+	for (size_t i = 0; i < nr + all; i++)
 		listing->vports[listing->nr++] =
-			(struct policy_vport){.name = DOUBT_NAME,
-					      .addresses = addresses,
-					      .nr_addresses = nr,
+			(struct policy_vport){.name = POLICY_DOUBT_NAME,
+					      .addresses = &doubted[i].address,
+					      .nr_addresses = i < nr,
 					      .prefixes = everything,
-					      .nr_prefixes = all ? ARRAY_SIZE(everything) : 0,
-					      .doubted = true};
+					      .nr_prefixes = i < nr ? 0 : ARRAY_SIZE(everything),
+					      .doubted = true,
+					      .spaces = i < nr ? &doubted[i].space : &everywhere,
+					      .nr_spaces = 1};
 }
 
 /* The addresses of a vport are in doubt if its standing is below `least`. */
@@ -164,24 +168,24 @@ static int listing_make(struct listing *listing, const struct policy *policy,
 			struct remote_vports *remote, enum standing least)
 {
 	static const struct policy_tag quarantine = {POLICY_QUARANTINE, "yes"};
-	const size_t capacity = nr_specs + remote->nr + 1;
-	size_t nr_prefixes = 0, nr_addresses = 0, nr_doubted = 0;
+	size_t nr_prefixes = 0, nr_doubted = 0, most_doubted = 0, capacity;
 	struct policy_prefix *prefixes;
-	struct dfw_addr *doubted;
+	struct space_address *doubted;
 	ssize_t r;
 
-	for (size_t i = 0; i < nr_specs; i++) {
-		nr_prefixes += specs[i]->nr_prefixes;
-		nr_addresses += specs[i]->nr_addresses;
+	for (size_t i = 0; i < nr_specs + remote->nr; i++) {
+		const struct policy_vport vport =
+			i < nr_specs ? vport_of_spec(specs[i]) : remote->list[i - nr_specs]->vport;
+
+		nr_prefixes += vport.nr_prefixes;
+		most_doubted += nr_claims(&vport) - 2;
 	}
-	for (size_t i = 0; i < remote->nr; i++) {
-		nr_prefixes += remote->list[i]->vport.nr_prefixes;
-		nr_addresses += remote->list[i]->vport.nr_addresses;
-	}
+	most_doubted = most_doubted / 2 + 1;
+	capacity = nr_specs + remote->nr + most_doubted;
 	listing->vports =
 		calloc(1, capacity * sizeof(*listing->vports) + nr_prefixes * sizeof(*prefixes) +
-				  (nr_addresses + nr_prefixes) * sizeof(*doubted));
-	listing->claimants = calloc(capacity, sizeof(*listing->claimants));
+				  most_doubted * sizeof(*doubted));
+	listing->claimants = calloc(nr_specs + remote->nr + 1, sizeof(*listing->claimants));
 	r = listing->vports && listing->claimants
 		    ? list_claimants(specs, nr_specs, remote, listing->vports, listing->claimants)
 		    : -ENOMEM;
@@ -189,7 +193,7 @@ static int listing_make(struct listing *listing, const struct policy *policy,
 		return (int)r;
 	listing->nr = listing->nr_claimants = (size_t)r;
 	prefixes = (struct policy_prefix *)(listing->vports + capacity);
-	doubted = (struct dfw_addr *)(prefixes + nr_prefixes);
+	doubted = (struct space_address *)(prefixes + nr_prefixes);
 	for (size_t i = 0; i < listing->nr; i++) {
 		listing->claimants[i].vport = &listing->vports[i];
 		if (claimant_check_grant(&listing->claimants[i], policy) < 0)

@@ -14,15 +14,13 @@
 #include "remote_list.h"
 #include "vport.h"
 
-#define DOUBT_NAME "(in doubt)" /* the vport for the addresses that count for no vport */
-
 /* Whether the vport has an address in 240.0.0.0/4. */
 bool vport_has_reserved(const struct policy_vport *vport);
 
 /* Vports with their claims settled. */
 struct listing {
 	struct policy_vport *vports; /* one block, with their prefixes and the doubted addresses */
-	struct claimant *claimants;  /* parallel to `vports`, but without the last one in doubt */
+	struct claimant *claimants;  /* parallel to `vports`, but without the last ones in doubt */
 	size_t nr_claimants;
 	size_t nr;
 };
@@ -31,7 +29,7 @@ struct listing {
 void listing_free(struct listing *listing);
 
 /* Lists the vports of a policy: the `nr_specs` of this host, then those of other hosts, and last a
- * vport for the addresses in doubt, if there are any (claims.h). A vport keeps a prefix only if no
+ * vport for each address in doubt (claims.h). A vport keeps a prefix only if no
  * other vport overlaps it. The listing points into the specs and into `remote`. Returns 0 or
  * -ENOMEM. Call listing_free() in both cases. */
 int inventory_list(struct listing *listing, const struct policy *policy,

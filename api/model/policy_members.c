@@ -2,15 +2,33 @@
 #include <stdlib.h>
 
 #include "addr.h"
+#include "networks.h"
 #include "policy_members.h"
 
-/* Returns the group's prefixes, and with `whole` its whole addresses, too. */
+const struct group *members_target(const struct policy *policy, const char *name, uint64_t *space)
+{
+	const char *zone = strchrnul(name, MEMBERS_ZONE);
+	char group[DFW_RULE_NAME_LEN];
+
+	if (!policy || zone - name >= (ptrdiff_t)sizeof(group) ||
+	    (*zone && !policy_network_valid(zone + 1)))
+		return NULL;
+	if (space)
+		*space = *zone ? network_space(zone + 1, NULL) : DFW_SPACE_ALL;
+	memcpy(group, name, (size_t)(zone - name));
+	group[zone - name] = '\0';
+	return policy_group(policy, group);
+}
+
+/* Returns the group's prefixes, and with `whole` or in one space its whole addresses, too. */
 static struct prefix_list wanted_members(const struct group_members *members, size_t group,
 					 bool whole)
 {
 	const struct prefix_list *all = &members->groups[group].list;
 
-	return whole ? *all : prefix_list_part(all, false);
+	return whole || strchr(members->groups[group].name, MEMBERS_ZONE)
+		       ? *all
+		       : prefix_list_part(all, false);
 }
 
 /* `whole`: with the whole addresses. */
@@ -34,12 +52,13 @@ static struct policy_member *list_members(const struct group_members *members,
 				    &list[*nr].prefix_bits) == 0;
 	}
 	for (i = 0; i < members->nr_groups; i++) {
-		const struct group *group = policy_group(policy, members->groups[i].name);
+		uint64_t space = DFW_SPACE_ALL;
+		const struct group *group = members_target(policy, members->groups[i].name, &space);
 		const struct prefix_list part = wanted_members(members, i, whole);
 
 		for (size_t k = 0; group && k < part.nr; k++)
 			list[(*nr)++] = (struct policy_member){group, part.items[k].address,
-							       part.items[k].bits};
+							       part.items[k].bits, space};
 	}
 	return list;
 }

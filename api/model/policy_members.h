@@ -7,6 +7,14 @@
 #include "group_members.h"
 #include "policy/policy.h"
 
+/* Members that hold in one address space are kept under the name GROUP%NETWORK, as in RFC 4007 11.
+ * They are part of the tables, and never of the address list. */
+#define MEMBERS_ZONE '%'
+
+/* Returns the group that members of this name belong to, or NULL. `policy` may be NULL. Sets *space
+ * to their space or DFW_SPACE_ALL, unless `space` is NULL. */
+const struct group *members_target(const struct policy *policy, const char *name, uint64_t *space);
+
 /* Lists the group members that the policy's text does not name: those added at run time, and the
  * addresses of `management` (an array of strings) for POLICY_MANAGEMENT. Members of unknown groups
  * are skipped until a policy has the group. Returns *nr members, malloc'd; NULL without memory. */

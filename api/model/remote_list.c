@@ -35,19 +35,23 @@ static struct remote_vport *remote_vport_new(json_t *json, const struct vport_sp
 	json_t *tags = json_object_get(json, "tags"), *value;
 	const size_t address_bytes = spec->nr_addresses * sizeof(*spec->addresses);
 	const size_t prefix_bytes = spec->nr_prefixes * sizeof(*spec->prefixes);
+	const size_t space_bytes = spec->nr_spaces * sizeof(*spec->spaces);
+	const size_t network_bytes = spec->nr_networks * sizeof(*spec->networks);
 	const size_t nr_keys = nr_claims(&(struct policy_vport){.nr_addresses = spec->nr_addresses,
-								.nr_prefixes = spec->nr_prefixes});
-	struct remote_vport *new =
-		malloc(sizeof(*new) + nr_keys * sizeof(*new->keys) + address_bytes + prefix_bytes +
-		       json_object_size(tags) * sizeof(struct policy_tag));
+								.nr_prefixes = spec->nr_prefixes,
+								.nr_spaces = spec->nr_spaces});
+	struct remote_vport *new = malloc(
+		sizeof(*new) + nr_keys * sizeof(*new->keys) + address_bytes + prefix_bytes +
+		space_bytes + network_bytes + json_object_size(tags) * sizeof(struct policy_tag));
 	struct policy_tag *tag;
 	const char *key;
-	char *addresses;
+	char *addresses, *rest;
 
 	if (!new)
 		return NULL;
 	tag = (struct policy_tag *)(new->keys + nr_keys);
 	addresses = (char *)(tag + json_object_size(tags));
+	rest = addresses + address_bytes + prefix_bytes;
 	*new = (struct remote_vport){
 		.json = json_incref(json),
 		.host = json_text(json, "host"),
@@ -64,6 +68,10 @@ static struct remote_vport *remote_vport_new(json_t *json, const struct vport_sp
 			  .prefixes =
 				  memcpy(addresses + address_bytes, spec->prefixes, prefix_bytes),
 			  .nr_prefixes = spec->nr_prefixes,
+			  .spaces = memcpy(rest, spec->spaces, space_bytes),
+			  .nr_spaces = spec->nr_spaces,
+			  .networks = memcpy(rest + space_bytes, spec->networks, network_bytes),
+			  .nr_networks = spec->nr_networks,
 			  .profile = json_text_or(json, "profile", DEFAULT_PROFILE)},
 	};
 	memcpy(new->uuid, spec->uuid, sizeof(new->uuid));
@@ -95,13 +103,14 @@ static bool has_shared(const struct policy_prefix *prefixes, size_t nr,
 	return false;
 }
 
-/* Whether the vport has a name or a given address that its previous version lacks. */
+/* Whether the vport has a name, a space or a given address that its previous version lacks. */
 static bool claims_more(const struct remote_vport *new, const struct remote_vport *old)
 {
 	const struct policy_vport *vport = &new->vport;
 	bool more =
 		strcmp(vport->name, old->vport.name) != 0 || strcmp(new->share, old->share) != 0;
 
+	more |= vport_enters_space(vport, &old->vport);
 	for (size_t i = 0; i < vport->nr_addresses - new->nr_learned; i++)
 		more |= !has_given(old, &vport->addresses[i]);
 	for (size_t i = 0; i < vport->nr_prefixes; i++)
@@ -200,6 +209,7 @@ static int put_remote_vport(struct remote_vports *remote, json_t *json, size_t *
 	}
 	if (ARRAY_GROW(&remote->list, remote->nr, &remote->capacity, 64) < 0)
 		return -ENOMEM;
+	spec_place(spec, json_text(json, "host"));
 	vport = remote_vport_new(json, spec);
 	if (!vport)
 		return -ENOMEM;
@@ -270,15 +280,21 @@ static bool has_given_or_shared(const struct remote_vport *remote, const struct 
 
 const struct remote_vport *remote_vports_owner(const struct remote_vports *remote,
 					       const struct dfw_addr *address,
-					       const uint8_t uuid[16])
+					       const struct vport_spec *spec)
 {
-	struct claim_search search = {.key = claim_of_prefix(address, DFW_ADDR_BITS)};
-	const struct remote_vport *vport;
+	const struct policy_vport own = vport_of_spec(spec);
 
-	while ((vport = claim_index_next(&remote->index, &search)))
-		if (vport->standing != STANDING_ENDED && has_given_or_shared(vport, address) &&
-		    memcmp(vport->uuid, uuid, sizeof(vport->uuid)) != 0)
-			return vport;
+	for (size_t i = 0; i < vport_nr_spaces(&own); i++) {
+		struct claim_search search = {
+			.key = claim_of_prefix(vport_space(&own, i), address, DFW_ADDR_BITS)};
+		const struct remote_vport *vport;
+
+		while ((vport = claim_index_next(&remote->index, &search)))
+			if (vport->standing != STANDING_ENDED &&
+			    has_given_or_shared(vport, address) &&
+			    memcmp(vport->uuid, spec->uuid, sizeof(vport->uuid)) != 0)
+				return vport;
+	}
 	return NULL;
 }
 
@@ -287,7 +303,13 @@ static const struct dfw_addr *taken_address(const struct remote_vport *other,
 					    const struct vport_spec *spec,
 					    const struct vport_spec *previous)
 {
+	const struct policy_vport now = vport_of_spec(spec),
+				  before = vport_of_spec(previous ?: spec);
+
+	if (!vports_meet(&before, &other->vport))
+		previous = NULL;
 	if (other->standing != STANDING_DEVICE || other->lost ||
+	    !vports_meet(&now, &other->vport) ||
 	    (spec->share[0] && strcmp(spec->share, other->share) == 0))
 		return NULL;
 	for (size_t i = 0; i < spec->nr_ips; i++) {

@@ -83,11 +83,11 @@ size_t remote_vports_place(const struct remote_vports *remote, const uint8_t uui
 /* Returns the vport with this uuid, or NULL. */
 struct remote_vport *remote_vports_find(const struct remote_vports *remote, const uint8_t uuid[16]);
 
-/* Returns the remote vport that was given the address, or NULL. Skips the vport `uuid`, which may
- * be moving here. */
+/* Returns the remote vport that was given the address in a space of `spec`, or NULL. Skips that
+ * vport itself, which may be moving here. */
 const struct remote_vport *remote_vports_owner(const struct remote_vports *remote,
 					       const struct dfw_addr *address,
-					       const uint8_t uuid[16]);
+					       const struct vport_spec *spec);
 
 /* Returns -EEXIST, by fail(), if the spec takes the name of a remote vport, or an address that was
  * given to a running VM of a live host. The addresses of `previous` are not checked; it is NULL

@@ -258,6 +258,29 @@ static json_t *spec_vlans_json(const void *vlans)
 	return vlans_to_json(vlans);
 }
 
+/* Reads "NAME" or "VLAN=NAME" into a struct policy_network. */
+static int read_spec_network(const json_t *json, void *cell)
+{
+	const char *text = json_string_value(json) ?: "";
+
+	return network_parse(text, cell) < 0 ? wrong("network \"%s\": " NETWORK_TEXT, text) : 0;
+}
+
+/* Is network_json(), with the type that struct vport_kind needs. */
+static json_t *spec_network_json(const void *network)
+{
+	return network_json(network);
+}
+
+static const struct vport_kind kind_network = {
+	.noun = "network",
+	.plural = "networks",
+	.bytes = sizeof(struct policy_network),
+	.wire_bytes = 24,
+	.wire_max = sizeof(struct policy_network),
+	.read = read_spec_network,
+	.json = spec_network_json,
+};
 static const struct vport_kind kind_device = {.read = read_device, .json = text_json};
 static const struct vport_kind kind_profile = {.read = read_spec_profile, .json = text_json};
 static const struct vport_kind kind_share = {.read = read_share, .json = text_json};
@@ -359,6 +382,38 @@ bool spec_names_device(const struct vport_spec *spec)
 
 /* ---- All of its addresses -------------------------------------------------------------------- */
 
+/* Returns a vport with only the spec's address spaces. */
+static struct policy_vport spaces_of_spec(const struct vport_spec *spec)
+{
+	return (struct policy_vport){.spaces = spec->spaces, .nr_spaces = spec->nr_spaces};
+}
+
+void spec_place(struct vport_spec *spec, const char *host)
+{
+	struct policy_vport listed = {.spaces = spec->spaces, .nr_spaces = spec->nr_networks > 0};
+
+	spec->by_vlan = networks_by_vlan(spec->networks, spec->nr_networks, host);
+	spec->spaces[0] = dfw_space_of(&spec->by_vlan, 0);
+	for (size_t i = 0; i < DFW_VPORT_NETWORKS && spec->by_vlan.vlans[i]; i++)
+		if (!vport_in_space(&listed, spec->by_vlan.of_vlans[i]))
+			spec->spaces[listed.nr_spaces++] = spec->by_vlan.of_vlans[i];
+	spec->nr_spaces = listed.nr_spaces;
+}
+
+bool specs_meet(const struct vport_spec *a, const struct vport_spec *b)
+{
+	const struct policy_vport left = spaces_of_spec(a), right = spaces_of_spec(b);
+
+	return vports_meet(&left, &right);
+}
+
+bool spec_enters_space(const struct vport_spec *spec, const struct vport_spec *before)
+{
+	const struct policy_vport now = spaces_of_spec(spec), then = spaces_of_spec(before);
+
+	return vport_enters_space(&now, &then);
+}
+
 bool spec_has(const struct vport_spec *spec, const struct dfw_addr *addr)
 {
 	return list_has(spec->addresses, spec->nr_addresses, addr);
@@ -414,6 +469,7 @@ void spec_settle(struct vport_spec *spec)
 {
 	size_t kept = 0;
 
+	spec_place(spec, NULL);
 	spec->nr_addresses = 0;
 	spec->nr_prefixes = 0;
 	for (size_t i = 0; i < spec->nr_ips; i++)
@@ -464,7 +520,7 @@ void spec_forget(struct vport_spec *spec, const struct dfw_addr *addr)
 
 bool spec_must_unlearn(const struct vport_spec *spec, const struct vport_spec *other)
 {
-	for (size_t i = 0; i < spec->nr_learned; i++)
+	for (size_t i = 0; i < spec->nr_learned && specs_meet(spec, other); i++)
 		if (list_has(other->addresses, nr_claimed(other), &spec->learned[i]))
 			return true;
 	return false;
@@ -474,6 +530,8 @@ void spec_unlearn(struct vport_spec *spec, const struct vport_spec *other)
 {
 	size_t kept = 0;
 
+	if (!specs_meet(spec, other))
+		return;
 	for (size_t i = 0; i < spec->nr_learned; i++)
 		if (!list_has(other->addresses, nr_claimed(other), &spec->learned[i]))
 			spec->learned[kept++] = spec->learned[i];
@@ -711,6 +769,30 @@ static bool has_own_mac(const struct vport_spec *spec)
 	return false;
 }
 
+/* Checks the VLANs of the networks. In a new space the VM must learn its addresses again. */
+static int take_networks(struct vport_spec *spec)
+{
+	const struct vport_spec before = *spec;
+
+	for (size_t i = 0; i < spec->nr_networks; i++) {
+		const struct policy_network *network = &spec->networks[i];
+
+		if (network->vlan && vlans_next(&spec->vlans, network->vlan - 1) != network->vlan)
+			return wrong("network \"%u=%s\": the vport does not have VLAN %u",
+				     network->vlan, network->name, network->vlan);
+		for (size_t k = 0; k < i; k++)
+			if (spec->networks[k].vlan == network->vlan)
+				return wrong(
+					"networks: \"%s\" and \"%s\" are for the same packets; a "
+					"trunk takes VLAN=NAME for each VLAN",
+					spec->networks[k].name, network->name);
+	}
+	spec_place(spec, NULL);
+	if (spec_enters_space(spec, &before))
+		spec->nr_learned = 0;
+	return 0;
+}
+
 int spec_read(struct vport_spec *spec, const json_t *json)
 {
 	json_t *changes = json_object_get(json, "tag_changes");
@@ -734,6 +816,8 @@ int spec_read(struct vport_spec *spec, const json_t *json)
 		r = wrong("macs: a cluster's multicast MAC needs the VM's own MAC beside it");
 	if (r == 0 && spec->nr_ips + spec->nr_shared_ips > DFW_VPORT_ADDRESSES)
 		r = wrong("ips: a vport has at most %d addresses", DFW_VPORT_ADDRESSES);
+	if (r == 0)
+		r = take_networks(spec);
 	if (r == 0)
 		spec_settle(spec);
 	return r;
@@ -848,6 +932,10 @@ struct policy_vport vport_of_spec(const struct vport_spec *spec)
 		.profile = spec->profile,
 		.here = true,
 		.doubted = spec->vacant,
+		.networks = spec->networks,
+		.nr_networks = spec->nr_networks,
+		.spaces = spec->spaces,
+		.nr_spaces = spec->nr_spaces,
 	};
 }
 
@@ -923,6 +1011,8 @@ int spec_conflict(const struct vport_spec *spec, const struct vport_spec *other)
 			    !mac_shared(spec->macs[i].bytes))
 				return taken("mac %s belongs to vport %s already",
 					     mac_format(spec->macs[i].bytes, text), other->name);
+	if (!specs_meet(spec, other))
+		return 0;
 	for (size_t i = 0; i < nr_claimed(spec); i++) {
 		const struct dfw_addr *address = &spec->addresses[i];
 

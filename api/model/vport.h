@@ -12,6 +12,7 @@
 #include <dfw/vport.h>
 
 #include "device_name.h"
+#include "networks.h"
 #include "policy/policy.h"
 #include "util.h"
 #include "vlans.h"
@@ -55,6 +56,8 @@
 	     "an IP address shared with other vports, as with keepalived; '' for none")      \
 	SET(vlan, vlans, "vlans", 8, "--vlan", "ID", NOTHING, false,                         \
 	    "VLANs whose tags the VM may use (a trunk), such as 10,20-29; '' for none")      \
+	LIST(network, networks, "networks", 16, "--network", "NAME", NOTHING, false,         \
+	     "the VM's network, or VLAN=NAME on a trunk; '' for none. See NETWORKS")         \
 	TAGS(tag, tags, "tags", 2, "--tag", "K=V", NOTHING, false,                           \
 	     "a tag for the policy's groups; separate several tags with commas")             \
 	TEXT(profile, profile, "profile", 5, "--profile", "P", PROFILE, false,               \
@@ -91,6 +94,12 @@ struct vport_spec {
 	struct policy_prefix prefixes[DFW_VPORT_ADDRESSES];
 	size_t nr_prefixes;
 	struct dfw_vlans vlans;
+	struct policy_network networks[DFW_VPORT_NETWORKS];
+	size_t nr_networks;
+	/* Its address spaces, from spec_place(). The list is that of struct policy_vport. */
+	struct dfw_vport_spaces by_vlan;
+	uint64_t spaces[VPORT_SPACES];
+	size_t nr_spaces;
 	struct policy_tag *tags; /* malloc'd, and so are the strings */
 	size_t nr_tags;
 	char profile[SPEC_PROFILE_LEN];
@@ -176,9 +185,16 @@ bool spec_names_device(const struct vport_spec *spec);
  * derived from its MACs. Learned addresses are forgotten if they are now listed or no longer
  * fit. */
 void spec_settle(struct vport_spec *spec);
+/* Derives the address spaces for a vport of that other host. spec_settle() does so for this host,
+ * which is NULL. */
+void spec_place(struct vport_spec *spec, const char *host);
+/* Whether `spec` is in a space that `before` is not in. It then loses its learned addresses. */
+bool spec_enters_space(const struct vport_spec *spec, const struct vport_spec *before);
 /* May the VM choose link-local addresses (RFC 7217, RFC 8981)? Not if the operator has listed
  * any. */
 bool spec_takes_link_local(const struct vport_spec *spec);
+/* Do both have an address space in common? Otherwise their addresses do not concern each other. */
+bool specs_meet(const struct vport_spec *a, const struct vport_spec *b);
 /* Is the address one of the vport's configured ones? */
 bool spec_has(const struct vport_spec *spec, const struct dfw_addr *addr);
 /* Is the address shared, or in one of the vport's prefixes? */
@@ -224,6 +240,7 @@ struct vport_kind {
 union vport_element {
 	struct dfw_vport_mac mac;
 	struct vport_address address;
+	struct policy_network network;
 };
 
 extern const struct vport_field vport_fields[];

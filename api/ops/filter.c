@@ -15,12 +15,12 @@
 /* ---- Ends ------------------------------------------------------------------------------------ */
 
 /* Adds a prefix to the set. Returns 0 or -ENOMEM. */
-static int end_set_add(struct end_set *set, const struct dfw_addr *address, uint32_t bits)
+static int end_set_add(struct end_set *set, uint64_t space, const struct dfw_addr *address,
+		       uint32_t bits)
 {
 	if (ARRAY_GROW(&set->members, set->nr, &set->capacity, 8) < 0)
 		return -ENOMEM;
-	set->members[set->nr++] =
-		(struct policy_prefix){.address = *address, .bits = (uint8_t)bits};
+	set->members[set->nr++] = (struct end_member){{*address, space}, bits};
 	set->nr_single += bits == DFW_ADDR_BITS;
 	return 0;
 }
@@ -28,9 +28,10 @@ static int end_set_add(struct end_set *set, const struct dfw_addr *address, uint
 /* Orders by length, the longest first, and then by address. */
 static int compare_end_members(const void *a, const void *b)
 {
-	const struct policy_prefix *left = a, *right = b;
+	const struct end_member *left = a, *right = b;
 
-	return right->bits - left->bits ?: memcmp(&left->address, &right->address, 16);
+	return (int)right->bits - (int)left->bits
+		       ?: memcmp(&left->in, &right->in, sizeof(left->in));
 }
 
 /* Returns whether the vport has all tags of "K=V,K=V". */
@@ -57,6 +58,7 @@ struct end_search {
 static int add_meant_vport(const struct vport_spec *spec, void *data)
 {
 	const struct end_search *search = data;
+	const struct policy_vport vport = vport_of_spec(spec);
 	struct end_set *set = search->set;
 	int r = 0;
 
@@ -64,10 +66,15 @@ static int add_meant_vport(const struct vport_spec *spec, void *data)
 			 : strcmp(spec->name, search->text) != 0)
 		return 0;
 	json_object_set_new(set->vports, spec->name, json_true());
-	for (size_t i = 0; i < spec->nr_addresses && r == 0; i++)
-		r = end_set_add(set, &spec->addresses[i], DFW_ADDR_BITS);
-	for (size_t i = 0; i < spec->nr_prefixes && r == 0; i++)
-		r = end_set_add(set, &spec->prefixes[i].address, spec->prefixes[i].bits);
+	for (size_t k = 0; k < vport_nr_spaces(&vport); k++) {
+		const uint64_t space = vport_space(&vport, k);
+
+		for (size_t i = 0; i < spec->nr_addresses && r == 0; i++)
+			r = end_set_add(set, space, &spec->addresses[i], DFW_ADDR_BITS);
+		for (size_t i = 0; i < spec->nr_prefixes && r == 0; i++)
+			r = end_set_add(set, space, &spec->prefixes[i].address,
+					spec->prefixes[i].bits);
+	}
 	return r;
 }
 
@@ -91,7 +98,7 @@ static int end_set_read(const char *instance, const json_t *arguments, const cha
 			return 0;
 	}
 	if (!search.tags && prefix_parse(search.text, &address, &bits) == 0)
-		return end_set_add(set, &address, bits);
+		return end_set_add(set, DFW_SPACE_ALL, &address, bits);
 	set->vports = json_object();
 	if (ARRAY_GROW(&set->members, set->nr, &set->capacity, 8) < 0 || !set->vports)
 		return -ENOMEM;
@@ -109,11 +116,12 @@ static int end_set_read(const char *instance, const json_t *arguments, const cha
 
 /* Returns whether an end is in the set. At its own vport, a VM is known by `vport`, since its
  * address may be shared or forged. `vport` is NULL for the remote end. */
-static bool end_set_has(const struct end_set *set, const char *vport,
+static bool end_set_has(const struct end_set *set, const char *vport, uint64_t space,
 			const struct dfw_flow_key *key)
 {
 	const struct dfw_addr *address = vport ? &key->local : &key->remote;
-	const struct policy_prefix single = {.address = *address, .bits = DFW_ADDR_BITS};
+	const struct end_member single = {{*address, set->vports ? space : DFW_SPACE_ALL},
+					  DFW_ADDR_BITS};
 
 	if (!set->members)
 		return true;
@@ -122,7 +130,8 @@ static bool end_set_has(const struct end_set *set, const char *vport,
 	if (!key->protocol)
 		return false; /* the frame is not IP, and has no addresses */
 	for (size_t i = set->nr_single; i < set->nr; i++)
-		if (prefix_has(&set->members[i].address, set->members[i].bits, address))
+		if (set->members[i].in.space == single.in.space &&
+		    prefix_has(&set->members[i].in.address, set->members[i].bits, address))
 			return true;
 	return bsearch(&single, set->members, set->nr_single, sizeof(single), compare_end_members);
 }
@@ -148,13 +157,36 @@ static bool filter_selects(const struct flow_filter *flow, const char *vport,
 {
 	const struct filter *filter = (const struct filter *)flow;
 	const bool out = direction == DFW_OUT;
+	const char *network =
+		filter->naming ? naming_network(filter->naming, vport, key->vlan) : NULL;
+	const uint64_t space = filter->naming ? filter->naming->space : DFW_SPACE_ALL;
 
-	return end_set_has(out ? &filter->from : &filter->to, vport, key) &&
-	       end_set_has(out ? &filter->to : &filter->from, NULL, key) &&
-	       (end_set_has(&filter->addr, vport, key) || end_set_has(&filter->addr, NULL, key)) &&
-	       (end_set_has(&filter->tag, vport, key) || end_set_has(&filter->tag, NULL, key)) &&
+	return (!filter->network ||
+		network_is_in(network ?: POLICY_DEFAULT_NETWORK, filter->network)) &&
+	       end_set_has(out ? &filter->from : &filter->to, vport, space, key) &&
+	       end_set_has(out ? &filter->to : &filter->from, NULL, space, key) &&
+	       (end_set_has(&filter->addr, vport, space, key) ||
+		end_set_has(&filter->addr, NULL, space, key)) &&
+	       (end_set_has(&filter->tag, vport, space, key) ||
+		end_set_has(&filter->tag, NULL, space, key)) &&
 	       service_has(filter->service, key, !out) &&
 	       (service_has(filter->port, key, true) || service_has(filter->port, key, false));
+}
+
+/* Takes the argument "network", which may be NULL. Returns as filter_read() does. */
+static int filter_read_network(const char *instance, const char *network, struct filter *filter)
+{
+	if (network && !policy_network_valid(network))
+		return fail(-EINVAL, "network: \"%s\" is not the name of a network", network);
+	if (!network && !filter->addr.vports && !filter->tag.vports && !filter->from.vports &&
+	    !filter->to.vports)
+		return 0;
+	filter->network = network ? strdup(network) : NULL;
+	filter->naming = calloc(1, sizeof(*filter->naming));
+	if (!filter->naming || (network && !filter->network))
+		return -ENOMEM;
+	filter->naming->instance = instance;
+	return 0;
 }
 
 int filter_read(const char *instance, const json_t *arguments, struct filter *filter)
@@ -172,6 +204,7 @@ int filter_read(const char *instance, const json_t *arguments, struct filter *fi
 		    ?: end_set_read(instance, arguments, "tag", &filter->tag)
 		    ?: end_set_read(instance, arguments, "from", &filter->from)
 		    ?: end_set_read(instance, arguments, "to", &filter->to);
+	r = r ?: filter_read_network(instance, json_text(arguments, "network"), filter);
 	if (r == 0 && service)
 		r = naming_service(instance, service, &filter->service);
 	if (r < 0 || !port || json_is_null(port))
@@ -192,6 +225,10 @@ void filter_close(struct filter *filter)
 		json_decref(sets[i]->vports);
 		free(sets[i]->members);
 	}
+	if (filter->naming)
+		naming_close(filter->naming);
+	free(filter->naming);
+	free(filter->network);
 	policy_free(filter->port);
 	policy_free(filter->service);
 }
@@ -201,6 +238,7 @@ bool filter_has_event(const struct filter *filter, const json_t *event)
 	const bool out = strcmp(json_text_or(event, "direction", ""), "out") == 0;
 	const int protocol = protocol_parse(json_text_or(event, "proto", ""));
 	struct dfw_flow_key key = {
+		.vlan = (uint16_t)json_number(event, "vlan"),
 		.protocol = protocol < 0 ? 0 : (uint8_t)protocol,
 		.local_port = (uint16_t)json_number(event, out ? "sport" : "dport"),
 		.remote_port = (uint16_t)(json_number(event, out ? "dport" : "sport")
@@ -222,7 +260,8 @@ int filter_run(const struct dfw_context *context, const struct operation *part,
 
 	if (r < 0)
 		return r;
-	if ((filter.tag.members || filter.from.members || filter.to.members || filter.service) &&
+	if ((filter.tag.members || filter.from.members || filter.to.members || filter.service ||
+	     filter.network) &&
 	    json_object_set_new(
 		    request, "addr",
 		    json_sprintf("%c%s", NEWER_MARK, json_text_or(arguments, "addr", ""))) < 0)

@@ -7,6 +7,7 @@
 #include <jansson.h>
 
 #include "api/pins/view.h"
+#include "naming.h"
 #include "operation.h"
 #include "policy/policy.h"
 
@@ -19,6 +20,7 @@
 	{"from", IS_STRING, "only from this vport, address or prefix"},                       \
 	{"to", IS_STRING, "only to this vport, address or prefix"},                           \
 	{"tag", IS_STRING, "only with a vport at either end that has these tags: K=V,K=V"},   \
+	{"network", IS_STRING, "only in this network, or in the networks of this space"},     \
 	{"port", IS_INTEGER | IS_STRING, "only with this port, or a service's, at either end"}, \
 	{"service", IS_STRING, "only to this service, written as in a rule"}
 /* clang-format on */
@@ -26,21 +28,28 @@
 /* The orders of flow-list: a name and the member that it sorts by. A NULL name ends them. */
 extern const char *const flow_orders[][2];
 
+struct end_member {
+	struct space_address in; /* its space is DFW_SPACE_ALL for a given address */
+	uint32_t bits;
+};
+
 /* The vports or the addresses that one argument names. */
 struct end_set {
-	json_t *vports;		       /* by name; NULL: the argument is an address or a prefix */
-	struct policy_prefix *members; /* sorted, single addresses first; NULL: no such argument */
+	json_t *vports;		    /* by name; NULL: the argument is an address or a prefix */
+	struct end_member *members; /* sorted, single addresses first; NULL: no such argument */
 	size_t nr, nr_single, capacity;
 };
 
 struct filter {
 	struct flow_filter flow; /* for view_flows() and drop_log_read(); it includes the rest */
 	struct end_set addr, tag, from, to;
+	char *network;		       /* NULL: no such argument */
+	struct naming *naming;	       /* NULL: no argument needs the networks */
 	struct policy *port, *service; /* see naming_service(); NULL: no such argument */
 };
 
-/* Reads "proto", "addr", "port", "from", "to", "service" and "tag" into a zeroed filter. Returns
- * 0, -EINVAL by fail() for a wrong value or an unknown name, or another negative errno. */
+/* Reads FILTER_ARGUMENTS, except for "vport", into a zeroed filter. Returns 0, -EINVAL by fail()
+ * for a wrong value or an unknown name, or another negative errno. */
 int filter_read(const char *instance, const json_t *arguments, struct filter *filter);
 
 /* Frees the filter, also after a failed filter_read(). */

@@ -4,6 +4,7 @@
 #include <time.h>
 
 #include "addr.h"
+#include "api/model/policy_members.h"
 #include "api/model/bundle.h"
 #include "api/model/claims.h"
 #include "api/model/remote_file.h"
@@ -113,8 +114,12 @@ static int list_groups(const struct dfw_context *context, const json_t *argument
 	(void)arguments;
 	*result = json_array();
 	for (size_t i = 0; r == 0 && (group = policy_nth_group(reading.policy, i)); i++) {
-		size_t added = members_of(&reading.inventory.members, group_name(group))->nr;
+		const struct group_members *members = &reading.inventory.members;
+		size_t added = 0;
 
+		for (size_t k = 0; k < members->nr_groups; k++)
+			if (members_target(reading.policy, members->groups[k].name, NULL) == group)
+				added += members->groups[k].list.nr;
 		if (added || !group_built_in(group))
 			json_array_append_new(*result, json_pack("{s:s, s:I, s:I}", "name",
 								 group_name(group), "policy",
@@ -209,13 +214,13 @@ static int add_learned_rows(struct group_reading *reading, const struct member_p
 	return r;
 }
 
-/* Whether two VMs of the same rank have the address. */
-static bool is_disputed(const struct group_reading *reading, const struct dfw_addr *address)
+/* Whether two VMs of the same rank have the vport's address. */
+static bool is_disputed(const struct group_reading *reading, const struct policy_vport *vport,
+			const struct dfw_addr *address)
 {
-	const struct policy_vport *last = &reading->vports[reading->nr_vports - 1];
-
-	for (size_t i = 0; strcmp(last->name, DOUBT_NAME) == 0 && i < last->nr_addresses; i++)
-		if (memcmp(&last->addresses[i], address, sizeof(*address)) == 0)
+	for (size_t i = reading->inventory.nr; i < reading->nr_vports; i++)
+		if (reading->vports[i].nr_addresses && vports_meet(&reading->vports[i], vport) &&
+		    memcmp(reading->vports[i].addresses, address, sizeof(*address)) == 0)
 			return true;
 	return false;
 }
@@ -243,7 +248,7 @@ static int add_vport_rows(struct group_reading *reading, const struct policy_vpo
 	int r = 0;
 
 	for (size_t i = 0; i < vport->nr_addresses && r == 0; i++)
-		if (vport_keeps(vport, i) || is_disputed(reading, &vport->addresses[i]))
+		if (vport_keeps(vport, i) || is_disputed(reading, vport, &vport->addresses[i]))
 			r = add_vport_row(reading, vport, &vport->addresses[i], DFW_ADDR_BITS,
 					  vport->doubted || !vport_keeps(vport, i));
 	for (size_t i = 0; i < vport->nr_prefixes && r == 0; i++)
@@ -261,11 +266,13 @@ static int compare_added(const void *a, const void *b)
 		       ?: (int)left->bits - (int)right->bits;
 }
 
-/* Adds the members that a group got at run time, sorted: as members to `members`, or else as
- * contents of the current member. */
-static int add_added_rows(struct group_reading *reading, const struct group *group, json_t *members)
+/* Adds members that were added at run time, sorted: as members to `members`, or else as contents of
+ * the current member. */
+static int add_member_rows(struct group_reading *reading, const struct member_group *some,
+			   json_t *members)
 {
-	const struct prefix_list *list = members_of(&reading->inventory.members, group_name(group));
+	const struct prefix_list *list = &some->list;
+	const char *zone = strchr(some->name, MEMBERS_ZONE);
 	const size_t nr = list->nr;
 	_cleanup_free_ struct group_prefix *added = calloc(nr + 1, sizeof(*added));
 	const int64_t now = time(NULL);
@@ -283,13 +290,28 @@ static int add_added_rows(struct group_reading *reading, const struct group *gro
 		_cleanup_json_ json_t *row =
 			content_json(&added[i].address, added[i].bits, NULL, left);
 
+		if (zone)
+			json_object_set_new(row, "network", json_string(zone + 1));
 		r = members ? add_group_row(reading, members,
-					    json_pack("{s:O, s:b, s:O}", "member",
-						      json_object_get(row, "address"), "added",
+					    json_pack("{s:O, s:O*, s:b, s:O}", "member",
+						      json_object_get(row, "address"), "network",
+						      json_object_get(row, "network"), "added",
 						      true, "left_s",
 						      json_object_get(row, "left_s")))
 			    : add_group_row(reading, reading->contents, json_incref(row));
 	}
+	return r;
+}
+
+/* Calls add_member_rows() for the group's members in every space, and for those in one. */
+static int add_added_rows(struct group_reading *reading, const struct group *group, json_t *members)
+{
+	const struct group_members *all = &reading->inventory.members;
+	int r = 0;
+
+	for (size_t i = 0; i < all->nr_groups && r == 0; i++)
+		if (members_target(reading->policy, all->groups[i].name, NULL) == group)
+			r = add_member_rows(reading, &all->groups[i], members);
 	return r;
 }
 
@@ -335,12 +357,7 @@ static int list_walked_vports(struct group_reading *reading, struct member_walk 
 	inventory->as_is = true;
 	r = r ?: inventory_for(inventory, reading->policy, &reading->vports, &reading->nr_vports);
 	walk->vports = reading->vports;
-	walk->nr_vports = reading->nr_vports;
-	if (context->local || context->host)
-		walk->nr_vports = inventory->nr_specs;
-	else if (r == 0 && walk->nr_vports &&
-		 strcmp(walk->vports[walk->nr_vports - 1].name, DOUBT_NAME) == 0)
-		walk->nr_vports--;
+	walk->nr_vports = context->local || context->host ? inventory->nr_specs : inventory->nr;
 	return r;
 }
 
@@ -408,13 +425,14 @@ static int merge_group(const struct dfw_context *context, const json_t *argument
 	json_array_foreach (answers, i, member)
 		if (own && strcmp(json_text_or(member, "host", own), own) != 0)
 			drop_vport_rows(json_object_get(member, "answer"));
-	*result = unite_answers(answers, (const char *const[]){"member", "added", NULL},
+	*result = unite_answers(answers, (const char *const[]){"member", "added", "network", NULL},
 				join_members);
 	json_array_foreach (*result, i, member) {
 		_cleanup_json_ json_t *known = json_object(), *contents = json_array();
 
 		unite_rows(contents, known, json_object_get(member, "contents"),
-			   (const char *const[]){"address", "vport", "name", NULL}, NULL);
+			   (const char *const[]){"address", "vport", "name", "network", NULL},
+			   NULL);
 		json_object_set(member, "contents", contents);
 		r = r ?: json_sort_by(contents, "vport");
 	}
@@ -445,12 +463,14 @@ static const struct field group_show_arguments[] = {
 
 static const struct field group_show_fields[] = {
 	{"member", IS_STRING, "an address, a prefix, or another member in the policy's language"},
+	{"network", IS_STRING, "only if it was added with --network: where it holds"},
 	{"added", IS_BOOLEAN, "true: `group add` added it; false: the policy names it"},
 	{"left_s", IS_INTEGER | OR_NULL, "seconds until it expires; null: it stays"},
 	{"contents", IS_ARRAY,
 	 "array of the addresses that a tag, vport, group or host name has now"},
 	{"contents[].address", IS_STRING | OR_NULL,
 	 "an address or a prefix; null: the vport has none"},
+	{"contents[].network", IS_STRING, "only if it was added with --network: where it holds"},
 	{"contents[].vport", IS_STRING | OR_NULL,
 	 "the vport that has it; with name, the vport that has learned it"},
 	{"contents[].in_doubt", IS_BOOLEAN,

@@ -250,9 +250,11 @@ static int compare_sides(const char *instance, const struct inventory *inventory
 	struct policy_diff *diff = NULL;
 	int r = policy_diff(sides[0].compiled, sides[1].compiled, inventory->vports, &diff);
 
-	for (size_t i = 0; r == 0 && i < diff->changes.nr; i++)
+	for (size_t i = 0; r == 0 && i < diff->changes.nr; i++) {
+		naming.space = diff->changes.items[i]->space;
 		r = json_array_append_new(changes,
 					  change_json(inventory, diff->changes.items[i], &words));
+	}
 	if (r == 0)
 		*result = json_pack("{s:O, s:b, s:n, s:b, s:o, s:I}", "changes", changes,
 				    "complete", !diff->cut, "flows", "flows_complete", true,
@@ -454,6 +456,7 @@ static void finish_row(struct naming *naming, json_t *row)
 	const char *peer = json_text_or(row, "peer", ""),
 		   *protocol = json_text_or(row, "proto", "");
 
+	naming_network(naming, json_text(row, "vport"), 0);
 	json_object_update_new(
 		row,
 		json_pack("{s:s*, s:s*, s:o}", "peer_name", naming_address(naming, peer), "service",

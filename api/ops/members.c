@@ -14,14 +14,16 @@
 	{"everywhere", IS_BOOLEAN, "ask the other hosts even if this one is no operator"}
 
 static const struct field members_arguments[] = {
-	{"name", IS_STRING | REQUIRED, "name of the group; \"dfw-blocked\" for blocks"},
+	{"name", IS_STRING | REQUIRED,
+	 "name of the group; \"dfw-blocked\" for blocks; GROUP%SPACE in one address space"},
 	MEMBERS_FIELD,
 	{"seconds", IS_INTEGER, "added members expire after this time"},
 	EVERYWHERE_FIELD,
 };
 
 static const struct field add_arguments[] = {
-	{"name", IS_STRING | REQUIRED, "name of the group; \"dfw-blocked\" for blocks"},
+	{"name", IS_STRING | REQUIRED,
+	 "name of the group; \"dfw-blocked\" for blocks; GROUP%SPACE in one address space"},
 	MEMBERS_FIELD,
 	{"seconds", IS_INTEGER, "added members expire after this time"},
 	{"replace", IS_BOOLEAN, "true: then remove all other members that were added at run time"},

@@ -14,6 +14,7 @@
 void naming_close(struct naming *naming)
 {
 	json_decref(naming->vports);
+	json_decref(naming->networks);
 	json_decref(naming->services);
 }
 
@@ -35,38 +36,83 @@ int naming_each_vport(const char *instance, int (*each)(const struct vport_spec 
 		json_array_foreach (json_object_get(file, "vports"), k, entry) {
 			_cleanup_spec_ struct vport_spec *spec = NULL;
 
-			if (r == 0 && !json_is_true(json_object_get(entry, "ended")) &&
-			    spec_from_json(entry, &spec) == 0)
-				r = each(spec, data);
+			if (r != 0 || json_is_true(json_object_get(entry, "ended")) ||
+			    spec_from_json(entry, &spec) < 0)
+				continue;
+			spec_place(spec, remote ? json_text(entry, "host") : NULL);
+			r = each(spec, data);
 		}
 	}
 	return r;
 }
 
-/* Enters the vport's addresses. An address of two vports gets null. */
-static int name_addresses(const struct vport_spec *spec, void *vports)
+#define NAMING_KEY_LEN (DFW_VPORT_NAME_LEN + 24)
+
+/* Writes the key of an address in a space, or of a vport's VLAN, and returns it. */
+static const char *naming_key(uint64_t number, const char *text, char key[NAMING_KEY_LEN])
 {
-	char text[ADDR_TEXT_LEN];
+	snprintf(key, NAMING_KEY_LEN, "%llx %s", (unsigned long long)number, text ?: "");
+	return key;
+}
 
-	for (size_t i = 0; i < spec->nr_addresses; i++) {
-		const json_t *known =
-			json_object_get(vports, addr_format(&spec->addresses[i], text));
+/* Enters the vport's networks and addresses. An address of two vports gets null. */
+static int name_addresses(const struct vport_spec *spec, void *data)
+{
+	const struct naming *naming = data;
+	const struct policy_vport vport = vport_of_spec(spec);
+	char text[ADDR_TEXT_LEN], key[NAMING_KEY_LEN];
 
-		if (!known)
-			json_object_set_new(vports, text, json_string(spec->name));
-		else if (strcmp(json_text_or(vports, text, ""), spec->name) != 0)
-			json_object_set_new(vports, text, json_null());
-	}
+	for (size_t i = 0; i < spec->nr_networks; i++)
+		if (!json_object_get(naming->networks,
+				     naming_key(spec->networks[i].vlan, spec->name, key)))
+			json_object_set_new(
+				naming->networks, key,
+				json_pack("[s, I]", spec->networks[i].name,
+					  (json_int_t)dfw_space_of(&spec->by_vlan,
+								   spec->networks[i].vlan)));
+	for (size_t k = 0; k < vport_nr_spaces(&vport); k++)
+		for (size_t i = 0; i < spec->nr_addresses; i++) {
+			naming_key(vport_space(&vport, k), addr_format(&spec->addresses[i], text),
+				   key);
+			if (!json_object_get(naming->vports, key))
+				json_object_set_new(naming->vports, key, json_string(spec->name));
+			else if (strcmp(json_text_or(naming->vports, key, ""), spec->name) != 0)
+				json_object_set_new(naming->vports, key, json_null());
+		}
 	return 0;
+}
+
+/* Reads the vports, unless that is done. */
+static void naming_read_vports(struct naming *naming)
+{
+	if (naming->vports)
+		return;
+	naming->vports = json_object();
+	naming->networks = json_object();
+	naming_each_vport(naming->instance, name_addresses, naming);
+}
+
+const char *naming_network(struct naming *naming, const char *vport, json_int_t vlan)
+{
+	char key[NAMING_KEY_LEN];
+	const json_t *network = NULL;
+
+	naming_read_vports(naming);
+	if (json_object_size(naming->networks))
+		network = json_object_get(naming->networks, naming_key((uint64_t)vlan, vport, key))
+				  ?: json_object_get(naming->networks, naming_key(0, vport, key));
+	naming->space = network ? (uint64_t)json_integer_value(json_array_get(network, 1))
+				: DFW_SPACE_DEFAULT;
+	return json_string_value(json_array_get(network, 0));
 }
 
 const char *naming_address(struct naming *naming, const char *address)
 {
-	if (!naming->vports) {
-		naming->vports = json_object();
-		naming_each_vport(naming->instance, name_addresses, naming->vports);
-	}
-	return json_text(naming->vports, address);
+	char key[NAMING_KEY_LEN];
+
+	naming_read_vports(naming);
+	return json_text(naming->vports,
+			 naming_key(naming->space ?: DFW_SPACE_DEFAULT, address, key));
 }
 
 /* ---- Services -------------------------------------------------------------------------------- */
@@ -164,7 +210,10 @@ const char *naming_port(struct naming *naming, const char *protocol, json_int_t 
 
 void naming_add(struct naming *naming, json_t *item)
 {
+	const char *network =
+		naming_network(naming, json_text(item, "vport"), json_number(item, "vlan"));
 	const char *const names[][2] = {
+		{"network", network},
 		{"src_name", naming_address(naming, json_text(item, "src"))},
 		{"dst_name", naming_address(naming, json_text(item, "dst"))},
 		{"service",

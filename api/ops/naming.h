@@ -14,6 +14,7 @@
 #define NUMERIC_ARGUMENT {"numeric", IS_BOOLEAN, "leave out the names of vports and services"}
 /* clang-format off */
 #define NAME_FIELDS                                                             \
+	{"network", IS_STRING, "the vport's network, if it has one"},             \
 	{"src_name", IS_STRING, "the vport that has the address src, see NAMES"}, \
 	{"dst_name", IS_STRING, "the vport that has the address dst"},            \
 	{"service", IS_STRING, "the service that has the port dport"}
@@ -22,13 +23,18 @@
 /* Set `instance` and zero the rest. The names are read at their first use. */
 struct naming {
 	const char *instance;
-	json_t *vports;	  /* by address */
+	uint64_t space;	  /* where naming_address() looks; 0: in the default space */
+	json_t *vports;	  /* by space and address */
+	json_t *networks; /* by vport, and by vport and VLAN: [name, space] */
 	json_t *services; /* by "tcp 443" */
 };
 
 /* Frees the names that were read. */
 void naming_close(struct naming *naming);
 #define _cleanup_naming_ _cleanup_(naming_close)
+
+/* Sets naming->space for a vport's packets on a VLAN. Returns their network, or NULL. */
+const char *naming_network(struct naming *naming, const char *vport, json_int_t vlan);
 
 /* Returns the vport, of any host, that alone has the address. NULL: there is none. */
 const char *naming_address(struct naming *naming, const char *address);
@@ -37,8 +43,8 @@ const char *naming_address(struct naming *naming, const char *address);
  * nothing. The policy's services come before the built-in ones. NULL: there is none. */
 const char *naming_port(struct naming *naming, const char *protocol, json_int_t port);
 
-/* Adds "src_name", "dst_name" and "service" to an object with "proto", "src", "dst" and "dport".
- * A member is left out if there is no name for it. */
+/* Adds "network", "src_name", "dst_name" and "service" to an object with "vport", "vlan", "proto",
+ * "src", "dst" and "dport". A member is left out if there is no name for it. */
 void naming_add(struct naming *naming, json_t *item);
 
 /* Calls `each` for the vports of all hosts, this host's first. Stops at a nonzero result and

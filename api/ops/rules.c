@@ -135,7 +135,9 @@ static void clear_foreign_rules(const struct rule_reading *reading, const char *
 {
 	const uint32_t management = policy_rule_id(POLICY_FIRST_TIER, "management");
 	struct policy_prefix prefixes[MAX_LOCAL_PREFIXES];
-	struct group_query query = {NULL, prefixes, 0, reading->members, reading->nr_members, 0};
+	struct group_query query = {.prefixes = prefixes,
+				    .members = reading->members,
+				    .nr_members = reading->nr_members};
 	_cleanup_free_ bool *groups = NULL;
 	struct view_vport view;
 

@@ -115,6 +115,7 @@ static int suggest_from_flow(json_t *flow, void *data)
 	if (strcmp(json_text_or(flow, "event", "flow-closed"), "flow-closed") != 0 || !ends[0] ||
 	    !ends[1] || !json_text(flow, "proto") || !flow_is_answered(flow))
 		return 0;
+	naming_network(&made->naming, json_text(flow, "vport"), json_number(flow, "vlan"));
 	for (int i = 0; i < 2; i++) {
 		vports[i] = i == inbound ? json_text(flow, "vport") : NULL;
 		if (!vports[i] || !vports[i][0])

@@ -27,6 +27,7 @@ struct end {
 	bool names_vlan; /* the packet has `vlan` here, and not the vport's usual one */
 	uint16_t vlan;
 	const char *name; /* the host name that was given, or NULL */
+	uint64_t space;	  /* the packet's address space */
 };
 
 /* ---- The two ends ---------------------------------------------------------------------------- */
@@ -36,9 +37,12 @@ struct end {
 static int find_end_vport(const struct vport_spec *spec, void *data)
 {
 	struct end *end = data;
+	const struct policy_vport vport = vport_of_spec(spec);
 	const bool exact = end->is_address ? spec_has(spec, &end->address)
 					   : strcmp(spec->name, end->given) == 0;
 
+	if (end->is_address && !vport_in_space(&vport, end->space))
+		return 0;
 	if (exact ||
 	    (end->is_address && !end->vport.name[0] && spec_has_within(spec, &end->address) &&
 	     strcmp(spec->name, end->other->given ?: "") != 0)) {
@@ -55,7 +59,6 @@ static int find_end(const char *instance, const char *key, struct end *end)
 
 	if (!end->given)
 		return 0;
-	end->is_address = addr_parse(end->given, &end->address) == 0;
 	r = naming_each_vport(instance, find_end_vport, end);
 	if (r < 0 || !instance_exists(instance))
 		return pins_fail(instance, NULL, r < 0 ? r : -ENOENT);
@@ -71,6 +74,76 @@ static int find_end(const char *instance, const char *key, struct end *end)
 		-EINVAL,
 		"trace: --%s: there is no vport \"%s\", and it is not an address or a host name",
 		key, end->given);
+}
+
+/* Whether the end is a vport that is not in the space. */
+static bool end_is_outside(const struct end *end, uint64_t space)
+{
+	const struct policy_vport vport = vport_of_spec(&end->vport);
+
+	return end->vport.name[0] && !vport_in_space(&vport, space);
+}
+
+/* Returns the space of `network`, or else the first one that the ends' vports have in common. A
+ * trunk's lowest VLAN comes first. DFW_SPACE_ALL: there is none. */
+static uint64_t choose_space(const struct end *ends, const char *network)
+{
+	const struct vport_spec *spec = &ends[!ends[0].vport.name[0]].vport;
+
+	for (size_t i = 0; i <= (network ? 0 : spec->nr_spaces); i++) {
+		uint64_t space = i ? spec->spaces[i - 1]
+				   : dfw_space_of(&spec->by_vlan, vlans_next(&spec->vlans, 0));
+
+		/* A local network is meant on the vport's host. */
+		if (network)
+			space = network_space(network, NULL);
+		for (size_t k = 0; network && k < spec->nr_networks; k++)
+			if (strcmp(spec->networks[k].name, network) == 0)
+				space = dfw_space_of(&spec->by_vlan, spec->networks[k].vlan);
+		if (!end_is_outside(&ends[0], space) && !end_is_outside(&ends[1], space))
+			return space;
+	}
+	return DFW_SPACE_ALL;
+}
+
+/* Finds both ends: first the names, which tell the space, and then the addresses. Returns 0 or
+ * fail(). */
+static int find_ends(const char *instance, const char *network, struct end *ends)
+{
+	static const char *const keys[] = {"from", "to"};
+	int r = 0;
+
+	if (network && !policy_network_valid(network))
+		return fail(-EINVAL, "trace: \"%s\" is not the name of a network", network);
+	for (int i = 0; i < 2; i++) {
+		ends[i].is_address =
+			ends[i].given && addr_parse(ends[i].given, &ends[i].address) == 0;
+		if (r == 0 && !ends[i].is_address)
+			r = find_end(instance, keys[i], &ends[i]);
+	}
+	ends[0].space = ends[1].space = choose_space(ends, network);
+	if (r == 0 && !ends[0].space)
+		return network ? fail(-EINVAL, "trace: a vport is not in the address space of %s",
+				      network)
+			       : fail(-EINVAL,
+				      "trace: %s and %s are in different address spaces, so no "
+				      "packet of one reaches the other",
+				      ends[0].given, ends[1].given);
+	for (int i = 0; i < 2 && r == 0; i++)
+		if (ends[i].is_address)
+			r = find_end(instance, keys[i], &ends[i]);
+	return r;
+}
+
+/* Returns the lowest VLAN of the end's vport that is in the packet's space; 0: none is. */
+static uint16_t vlan_of_end(const struct end *end)
+{
+	uint16_t vlan = 0;
+
+	do
+		vlan = vlans_next(&end->vport.vlans, vlan);
+	while (vlan && dfw_space_of(&end->vport.by_vlan, vlan) != end->space);
+	return vlan;
 }
 
 /* Chooses the end's address of that family. Link-local addresses are the last choice. */
@@ -226,6 +299,8 @@ static int trace_at(const struct dfw_context *context, const struct end *end, co
 
 		if (end->names_vlan)
 			json_object_set_new(request, "vlan", json_integer(end->vlan));
+		else if (end->vport.nr_spaces > 1)
+			json_object_set_new(request, "vlan", json_integer(vlan_of_end(end)));
 		r = ask_owner(context, request, &hop);
 		if (goes_on)
 			json_array_extend(json_object_get(json_array_get(hops, 0), "frames"),
@@ -290,8 +365,7 @@ static int trace_packet(const struct dfw_context *context, const json_t *argumen
 			      {.given = json_text(arguments, "to"), .other = &ends[0]}};
 	const json_t *captured = json_object_get(arguments, "frames");
 	_cleanup_json_ json_t *frames = json_array();
-	int r = find_end(context->instance, "from", &ends[0])
-			?: find_end(context->instance, "to", &ends[1]);
+	int r = find_ends(context->instance, json_text(arguments, "network"), ends);
 
 	if (r < 0)
 		return r;
@@ -328,6 +402,7 @@ static const struct field trace_arguments[] = {
 	{"from", IS_STRING, "the sender: a vport, an address or a host name"},
 	{"to", IS_STRING, "the receiver, likewise"},
 	{"service", IS_STRING, "the packet's service and match fields, as in a rule"},
+	{"network", IS_STRING, "the packet's network, unless the name of a vport tells it"},
 	{"flags", IS_STRING, "TCP flags, as tcpdump writes them (S)"},
 	{"size", IS_INTEGER, "length of the packet in bytes, IP header included"},
 	{"frames", IS_ARRAY,

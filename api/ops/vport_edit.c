@@ -174,6 +174,7 @@ static const struct field vport_grant_fields[] = {
 	{"ips", IS_ARRAY, "its IP addresses and prefixes"},
 	{"shared_ips", IS_ARRAY, "its shared addresses"},
 	{"learned", IS_ARRAY, "the addresses that it has learned"},
+	{"networks", IS_ARRAY, "its networks, if it has any"},
 };
 
 const struct operation operation_vport_grant = {

@@ -247,6 +247,7 @@ static const struct field vport_show_fields[] = {
 	{"vlans", IS_ARRAY,
 	 "array of the VLAN ids of a trunk port; empty: an access port. With more than 8 VLANs, "
 	 "a range is a text such as \"2-4094\""},
+	{"networks", IS_ARRAY, "array of its networks: NAME, or VLAN=NAME on a trunk"},
 	{"tags", IS_OBJECT, "object of its tags"},
 	{"profile", IS_STRING | OR_NULL, "name of its profile"},
 	{"share", IS_STRING | OR_NULL, "the share group that it is a member of; \"\": none"},

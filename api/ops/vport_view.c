@@ -139,6 +139,7 @@ static const char *const stored_members[][3] = {
 	{"derived_ips", "derived", "[]"},
 	{"learned_ips", "learned", "[]"},
 	{"vlans", "vlans", "[]"},
+	{"networks", "networks", "[]"},
 	{"uuid", "uuid", "n"},
 };
 

@@ -228,6 +228,8 @@ size_t event_json(const struct event_view *view, char bytes[EVENT_TEXT_LEN])
 	append_text(&text, "%c {\"time\":\"%s\",\"event\":\"%s\",\"seq\":%llu,\"vport\":\"%s\"",
 		    kinds[type].topic, event_time(view->time_us, time), kinds[type].name,
 		    (unsigned long long)view->sequence, view->vport);
+	if (view->network)
+		append_text(&text, ",\"network\":\"%s\"", view->network);
 	append_text(&text, ",\"direction\":\"%s\"", direction_name(ends.direction));
 	if (event->ethertype)
 		append_text(&text, ",\"mac\":\"%s\"", mac_format(event->mac, mac));
@@ -284,4 +286,6 @@ void event_log_line(const struct event_view *view, char bytes[EVENT_TEXT_LEN])
 		append_text(&text, " vlan=%u", key->vlan);
 	if (view->name && view->name[0])
 		append_text(&text, " name=%s", view->name);
+	if (view->network)
+		append_text(&text, " network=%s", view->network);
 }

@@ -20,6 +20,7 @@ struct event_view {
 	const char *rule; /* "": none, or unknown */
 	const char *name; /* the host name that the VM has asked for, in ASCII; NULL or "": none */
 	uint64_t sequence;
+	const char *network; /* NULL: none */
 };
 
 /* Converts CLOCK_MONOTONIC to wall-clock time in microseconds since 1970. */

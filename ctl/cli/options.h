@@ -44,6 +44,8 @@ static const struct option_spec host_options[] = {HOST_OPTION};
 	END_OPTION("--to", check_end, "only to this vport, address or prefix"),                    \
 	VALUE_OPTION("--tag", "K=V", check_tag,                                                    \
 		     "only with a vport of this tag at either end; commas join several tags"),     \
+	VALUE_OPTION("--network", "NAME", check_network_name,                                      \
+		     "only in this network, or in the networks of this address space"),            \
 	VALUE_OPTION("--port", "PORT", check_named_port,                                           \
 		     "only with this port at either end: a number, or a service such as https"),   \
 	TEXT_OPTION("--service", "SERVICE",                                                        \

@@ -190,6 +190,19 @@ const char *check_type(const char *value)
 	return strcmp(value, "host") == 0 ? NULL : "is not a type of vport: host";
 }
 
+const char *check_network(const char *value)
+{
+	struct policy_network network;
+
+	return !value[0] || network_parse(value, &network) == 0 ? NULL : "is wrong: " NETWORK_TEXT;
+}
+
+const char *check_network_name(const char *value)
+{
+	return policy_network_valid(value) ? NULL
+					   : "is not the name of a network: NAME or SPACE/NAME";
+}
+
 const char *check_protocol(const char *value)
 {
 	if (protocol_parse(value) > 0)
@@ -329,6 +342,11 @@ const char *check_mac_change(const char *value)
 const char *check_address_change(const char *value)
 {
 	return check_address(value + is_change(value));
+}
+
+const char *check_network_change(const char *value)
+{
+	return check_network(value + is_change(value));
 }
 
 const char *check_vlan_change(const char *value)

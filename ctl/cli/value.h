@@ -23,12 +23,15 @@ const char *check_tag(const char *value);
 /* As `vport set` takes them: with + or - before the value, too. */
 const char *check_mac_change(const char *value);
 const char *check_address_change(const char *value);
+const char *check_network_change(const char *value);
 const char *check_vlan_change(const char *value);
 bool is_change(const char *value);
 const char *check_profile(const char *value);
 const char *check_share(const char *value); /* "" is none */
 const char *check_mode(const char *value);  /* "" leaves it to the profile */
 const char *check_type(const char *value);
+const char *check_network(const char *value);
+const char *check_network_name(const char *value);
 const char *check_protocol(const char *value);
 const char *check_port(const char *value);
 const char *check_named_port(const char *value); /* a port, or a service */

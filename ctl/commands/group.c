@@ -7,6 +7,8 @@
 #include <string.h>
 
 #include "addr.h"
+#include "api/model/networks.h"
+#include "api/model/policy_members.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
 #include "json.h"
@@ -46,6 +48,13 @@ static void left_cell(struct table *table, const json_t *row)
 				 text));
 }
 
+static void address_cell(struct table *table, const char *indent, const json_t *row,
+			 const char *key)
+{
+	table_cell(table, COLOR_NONE, "%s%s%s%s", indent, json_text_or(row, key, "-"),
+		   json_text(row, "network") ? " in " : "", json_text_or(row, "network", ""));
+}
+
 /* The contents of a member stand indented below it. */
 static enum exit_status print_group(const struct invocation *call, const json_t *members)
 {
@@ -57,16 +66,15 @@ static enum exit_status print_group(const struct invocation *call, const json_t 
 	if (!table)
 		return no_memory();
 	json_array_foreach (members, i, member) {
-		table_cell(table, COLOR_NONE, "%s", json_text_or(member, "member", "?"));
+		address_cell(table, "", member, "member");
 		table_cell(table, COLOR_NONE, "%s",
 			   json_is_true(json_object_get(member, "added")) ? "added" : "policy");
 		left_cell(table, member);
 		json_array_foreach (json_object_get(member, "contents"), k, row) {
 			const char *vport = json_text(row, "vport"), *name = json_text(row, "name");
 
-			table_cell(table, COLOR_NONE, "  %s%s",
-				   json_object_get(row, "not") ? "not " : "",
-				   json_text_or(row, "address", "-"));
+			address_cell(table, json_object_get(row, "not") ? "  not " : "  ", row,
+				     "address");
 			if (vport && name)
 				table_cell(table, COLOR_NONE, "%s, learned by %s", name, vport);
 			else
@@ -184,6 +192,18 @@ static enum exit_status print_members_changed(const struct invocation *call, con
 	return EXIT_DONE;
 }
 
+/* Returns the name under which dfwd keeps the members. The networks of a space share them. */
+static json_t *members_name(const struct invocation *call)
+{
+	const char *network = given_value(call, "--network");
+
+	if (!network)
+		return json_string(changed_group(call));
+	return json_sprintf("%s%c%.*s", changed_group(call), MEMBERS_ZONE,
+			    (int)strcspn(network, network_is_in(network, NETWORK_LOCAL) ? "" : "/"),
+			    network);
+}
+
 static enum exit_status send_members(const struct invocation *call, struct prefix_list *list)
 {
 	const char *time = given_value(call, "--for");
@@ -192,7 +212,7 @@ static enum exit_status send_members(const struct invocation *call, struct prefi
 	if (!members)
 		return no_memory();
 	return run_operation(call,
-			     json_pack("{s:s, s:b, s:o, s:o*, s:o*}", "name", changed_group(call),
+			     json_pack("{s:o, s:b, s:o, s:o*, s:o*}", "name", members_name(call),
 				       "everywhere", given(call, "--everywhere"), "members",
 				       members, "seconds",
 				       time ? json_integer(duration_value_ms(time) / 1000) : NULL,
@@ -280,6 +300,10 @@ static enum exit_status run_group_change(const struct invocation *call)
 		{.name = "--follow",                                                        \
 		 .help = "read the standard input until it ends, and apply lines as they "  \
 			 "come"},                                                           \
+		{.name = "--network",                                                       \
+		 .argument = "NAME",                                                        \
+		 .help = "only in the address space of this network; otherwise in all",     \
+		 .check = check_network_name},                                              \
 		{.name = "--host",                                                          \
 		 .argument = "HOST",                                                        \
 		 .help = "only on that host of the cluster",                                \

@@ -178,6 +178,8 @@ static const struct option_spec trace_options[] = {
 	NUMERIC_OPTION,
 	END_OPTION("--from", check_utf8, "the sender"),
 	END_OPTION("--to", check_utf8, "the receiver; either end may be a host name"),
+	VALUE_OPTION("--network", "NAME", check_network_name,
+		     "the packet's network, unless the name of a vport tells it"),
 	TEXT_OPTION("--service", "SERVICE", "the same as the argument", .rare = true),
 	{.name = "--flags",
 	 .argument = "FLAGS",

@@ -9,6 +9,7 @@
 #include "ctl/cli/input.h"
 #include "json.h"
 #include "ctl/cli/output.h"
+#include "ctl/cli/value.h"
 #include "vport.h"
 #include "ctl/cli/options.h"
 
@@ -60,6 +61,22 @@ static char *ask_manager(const char *folder, const char *manager)
 	return NULL;
 }
 
+/* Appends --network to each line of the malloc'd `text`, which it takes. NULL: no memory. */
+static char *with_network(char *text, const char *network)
+{
+	_cleanup_free_ char *given = text;
+	char *lines = NULL, *line;
+	size_t bytes;
+	FILE *out = open_memstream(&lines, &bytes);
+
+	while (out && (line = strsep(&text, "\n")))
+		if (line[0])
+			fprintf(out, "%s --network %s\n", line, network);
+	if (out && fclose(out) != 0)
+		free(TAKE_PTR(lines));
+	return lines;
+}
+
 static enum exit_status ask_managers(const struct invocation *call, json_t *vports, char **lines)
 {
 	char folder[PATH_MAX];
@@ -80,6 +97,8 @@ static enum exit_status ask_managers(const struct invocation *call, json_t *vpor
 	for (size_t i = 0; i < ARRAY_SIZE(managers); i++) {
 		_cleanup_free_ char *text = ask_manager(folder, managers[i]);
 
+		if (text && given(call, "--network"))
+			text = with_network(text, given_value(call, "--network"));
 		if (text)
 			fputs(text, copy);
 		if (!text || vport_lines(call, managers[i], text, vports) != EXIT_DONE) {
@@ -149,6 +168,10 @@ static enum exit_status run_vport_adopt(const struct invocation *call)
 static const struct option_spec vport_adopt_options[] = {
 	{.name = "--yes", .letter = 'y', .help = "add the vports without asking"},
 	{.name = "--force", .help = "add them even without a policy, which cuts the machines off"},
+	{.name = "--network",
+	 .argument = "NAME",
+	 .help = "the network of all these vports",
+	 .check = check_network_name},
 };
 
 static const struct field vport_adopt_fields[] = {

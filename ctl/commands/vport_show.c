@@ -61,19 +61,25 @@ static enum exit_status run_vport_list(const struct invocation *call)
 		LEFT_COLUMN("TAGS", "tags", cell_values),
 		TEXT_COLUMN("PROFILE", "profile"),
 		TEXT_COLUMN("SHARE", "share"),
-		RIGHT_COLUMN("FLOWS", "flows", cell_number),
+		{},
+		{},
 		{},
 	};
 	_cleanup_json_ json_t *vports = NULL;
 	const enum exit_status status = call_operation(call, "vport-list", NULL, &vports);
 	const json_t *vport;
-	size_t i;
+	struct json_column *more = &columns[ARRAY_SIZE(columns) - 3];
+	size_t i, networks = 0;
 
 	if (status != EXIT_DONE)
 		return status;
+	json_array_foreach (vports, i, vport)
+		networks += json_array_size(json_object_get(vport, "networks"));
+	if (networks)
+		*more++ = (struct json_column)LEFT_COLUMN("NETWORK", "networks", cell_values);
 	/* The cluster's registry counts no flows. */
-	if (!given(call, "--local"))
-		columns[ARRAY_SIZE(columns) - 2].header = NULL;
+	if (given(call, "--local"))
+		*more = (struct json_column)RIGHT_COLUMN("FLOWS", "flows", cell_number);
 	json_array_foreach (call->json ? NULL : vports, i, vport) {
 		if (json_text(vport, "open"))
 			complain_open(json_text(vport, "name"), json_text(vport, "host"),
@@ -90,9 +96,9 @@ static enum exit_status print_details(const struct invocation *call, const json_
 	static const char *const lines[][2] = {
 		{"host", "host"},	    {"device", "dev"},	      {"MAC addresses", "macs"},
 		{"IP addresses", "ips"},    {"shared", "shared_ips"}, {"of its MAC", "derived_ips"},
-		{"learned", "learned_ips"}, {"VLANs", "vlans"},	      {"tags", "tags"},
-		{"profile", "profile"},	    {"share group", "share"}, {"uuid", "uuid"},
-		{"epoch", "epoch"},
+		{"learned", "learned_ips"}, {"VLANs", "vlans"},	      {"networks", "networks"},
+		{"tags", "tags"},	    {"profile", "profile"},   {"share group", "share"},
+		{"uuid", "uuid"},	    {"epoch", "epoch"},
 	};
 	static const struct column columns[] = {{}, {}};
 	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);

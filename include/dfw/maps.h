@@ -23,7 +23,7 @@
  *   rule_infos, row_refs, row_chunks
  *                     ARRAY_OF_MAPS [ruleset]
  *   rules             ARRAY struct dfw_rule_text: the active policy's rules, in their order
- *   addr_exact, addr_prefix4, addr_prefix, l4_classes
+ *   addr_exact, addr_prefix4, addr_prefix, addr_spaces, l4_classes
  *                     ARRAY_OF_MAPS [tables]; addr_exact also has [DFW_LISTED]
  *   decisions         PERCPU_ARRAY struct dfw_decision_index
  *   staged_rulesets   ARRAY[slot] struct dfw_staged_policy

@@ -22,10 +22,11 @@
  * A packet's rule is in the part `filed` of one of its rows, so only those spans are searched. A
  * rule that accepts most classes of each dimension is filed nowhere. Its span is always searched.
  *
- * tables (one index, two maps and two arrays, for all rule sets of the host):
+ * tables (one index, three maps and two arrays, for all rule sets of the host):
  *   addr_exact   dfw_addr          -> class    (hosts)
  *   addr_prefix4 see dfw_v4_node   -> class    (IPv4 prefixes)
  *   addr_prefix  dfw_prefix_key    -> class    (IPv6 prefixes; the longest)
+ *   addr_spaces  dfw_space_key     -> class    (only with `spaces`: prefixes in one space)
  *   l4_classes   see DFW_L4_*      -> class
  * A prefix's class includes the memberships of all enclosing prefixes. An address that is not found
  * has class 0, which is a member of nothing.
@@ -116,7 +117,7 @@ struct dfw_ruleset {
 	__u32 nr_passes; /* rules with the action `pass` */
 	__u32 span_shift;
 	__u32 unfiled; /* the spans with a rule that is filed nowhere */
-	__u32 reserved;
+	__u32 spaces;  /* 1: the tables know addresses by their spaces, see <dfw/space.h> */
 };
 DFW_ASSERT_SIZE(struct dfw_ruleset, 96);
 

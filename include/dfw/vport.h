@@ -9,6 +9,7 @@
 #define DFW_VPORT_NAME_LEN  64
 #define DFW_VPORT_MACS	    4
 #define DFW_VPORT_ADDRESSES 32
+#define DFW_VPORT_NETWORKS  16
 
 /* The switches of a profile. X(enumerator, name in the policy language, default, meaning when
  * on) */
@@ -142,6 +143,14 @@ struct dfw_vlans {
 	__u64 words[64];
 };
 
+/* The address spaces of a vport's packets, see <dfw/space.h>. */
+struct dfw_vport_spaces {
+	__u64 other;			 /* untagged, and the VLANs not listed; 0: the default */
+	__u16 vlans[DFW_VPORT_NETWORKS]; /* 0 ends the list */
+	__u64 of_vlans[DFW_VPORT_NETWORKS];
+};
+DFW_ASSERT_SIZE(struct dfw_vport_spaces, 168);
+
 /* A vport as the datapath sees it: the only value of its `config` map. Only the switches in
  * `flags`, a single word, change in place. Any other change makes a new map and swaps it into the
  * outer map, so that no packet sees half of the change. The members that packets of known flows
@@ -173,9 +182,10 @@ struct dfw_vport_config {
 	__u32 trial_until_s;
 	__u32 reserved[14];
 	struct dfw_vlans vlans;
+	struct dfw_vport_spaces spaces;
 };
 DFW_ASSERT_SIZE(struct dfw_vport_config,
-		40 + 32 + sizeof(struct dfw_profile) + 512 + 8 + 16 + 64 + 128 + 512);
+		40 + 32 + sizeof(struct dfw_profile) + 512 + 8 + 16 + 64 + 128 + 512 + 168);
 
 /* Is the vport in monitor mode? See bpf/monitor.h. */
 DFW_INLINE int dfw_vport_monitors(const struct dfw_vport_config *config, __u64 now_ns)

@@ -7,6 +7,7 @@
 #include <time.h>
 
 #include "addr.h"
+#include "api/model/policy_members.h"
 #include "groups.h"
 #include "json.h"
 #include "loader/realise/live.h"
@@ -27,18 +28,18 @@ static int or_compile(struct realised *realised, int r)
 	return r == 0 ? 0 : vports_realise(realised) ?: realise_tidy(realised);
 }
 
-/* Changes the prefixes among the members, which are part of the tables. */
-static int enforce_prefixes(struct realised *realised, const struct group *group,
+/* Changes the members that are part of the tables: prefixes, and all within one space. */
+static int enforce_prefixes(struct realised *realised, const struct group *group, uint64_t space,
 			    const struct prefix_list *list, bool in, bool *changed)
 {
-	const struct prefix_list part = prefix_list_part(list, false);
+	const struct prefix_list part = space ? *list : prefix_list_part(list, false);
 	_cleanup_free_ struct policy_member *members = calloc(part.nr + 1, sizeof(*members));
 
 	if (!members)
 		return fail_errno(-ENOMEM, "group %s", group_name(group));
 	for (size_t i = 0; i < part.nr; i++)
-		members[i] =
-			(struct policy_member){group, part.items[i].address, part.items[i].bits};
+		members[i] = (struct policy_member){group, part.items[i].address,
+						    part.items[i].bits, space};
 	return part.nr ? live_change_members(&realised->live, realised->object, members, part.nr,
 					     in, changed)
 		       : 0;
@@ -48,17 +49,18 @@ static int enforce_prefixes(struct realised *realised, const struct group *group
 static int enforce_members(struct realised *realised, const char *name,
 			   const struct prefix_list *list, bool in)
 {
-	const struct group *group = policy_group(realised->policy, name);
+	uint64_t space = DFW_SPACE_ALL;
+	const struct group *group = members_target(realised->policy, name, &space);
 	struct listed *listed = &realised->lists;
 	bool changed = false;
 	int r = listed_restore(listed, realised->object, &changed), in_place = 0;
 
-	if (r == 0 && address_list_plan(&listed->list, name, list, in) < 0)
+	if (r == 0 && !space && address_list_plan(&listed->list, name, list, in) < 0)
 		r = fail_errno(-ENOMEM, "group %s", name);
 	if (r == 0) {
 		bool written = false;
 
-		in_place = group ? enforce_prefixes(realised, group, list, in, &written) : 0;
+		in_place = group ? enforce_prefixes(realised, group, space, list, in, &written) : 0;
 		in_place = in_place ?: live_follow_list(&realised->live, realised->object);
 		if (in_place < 0)
 			live_forget(&realised->live);
@@ -100,7 +102,7 @@ static void forget_groups(struct realised *realised, bool enforced)
 		_cleanup_prefixes_ struct prefix_list all = {};
 		int r;
 
-		if (group->list.nr == 0 || policy_group(realised->policy, group->name))
+		if (group->list.nr == 0 || members_target(realised->policy, group->name, NULL))
 			continue;
 		log_notice("group %s is not in the new policy; its %zu members that were added at "
 			   "run time are gone, too",
@@ -136,7 +138,8 @@ int groups_restore(struct realised *realised)
 	for (size_t i = 0; i < realised->members.nr_groups; i++) {
 		const struct member_group *group = &realised->members.groups[i];
 
-		if (address_list_plan(list, group->name, &group->list, true) < 0)
+		if (!strchr(group->name, MEMBERS_ZONE) &&
+		    address_list_plan(list, group->name, &group->list, true) < 0)
 			return fail_errno(-ENOMEM, "%s", path);
 		address_list_commit(list);
 	}
@@ -228,7 +231,7 @@ static int check_not_within(const struct realised *realised, const char *group,
 static int select_prefixes(const struct realised *realised, const char *group,
 			   struct prefix_list *list, bool in, struct prefix_list *renewed)
 {
-	const bool built_in = group_built_in(policy_group(realised->policy, group));
+	const bool built_in = group_built_in(members_target(realised->policy, group, NULL));
 	const struct prefix_list *members = members_of(&realised->members, group);
 	size_t nr = 0;
 
@@ -265,7 +268,7 @@ int groups_change(struct realised *realised, const char *group, struct prefix_li
 	int r;
 
 	*changed = 0;
-	if (!realised->policy || !policy_group(realised->policy, group))
+	if (!members_target(realised->policy, group, NULL))
 		return fail(-EINVAL, "there is no group \"%s\" in the active policy", group);
 	r = select_prefixes(realised, group, list, in, &renewed);
 	if (r < 0)
@@ -344,7 +347,7 @@ int groups_follow(struct realised *realised, json_t *changes, json_t *counts)
 
 	groups_time(realised);
 	json_object_foreach (changes, group, members) {
-		const bool known = realised->policy && policy_group(realised->policy, group);
+		const bool known = members_target(realised->policy, group, NULL);
 
 		/* Additions come first, so that a block that is replaced leaves no gap. */
 		if (known)

@@ -56,6 +56,13 @@ static bool same_address(const struct dfw_addr *a, const struct dfw_addr *b)
 	return memcmp(a, b, sizeof(*a)) == 0;
 }
 
+/* Returns the address within the space of the vport's VLAN. */
+static struct space_address address_on(const struct vport *vport, uint16_t vlan,
+				       const struct dfw_addr *address)
+{
+	return (struct space_address){*address, dfw_space_of(&vport->config.spaces, vlan)};
+}
+
 /* ---- Probes ---------------------------------------------------------------------------------- */
 
 static void set_probe(const struct object *object, uint32_t slot, const struct dfw_addr *address,
@@ -80,23 +87,24 @@ static uint64_t read_probe(const struct object *object, const struct claim *clai
 }
 
 /* Returns the address's entry, evicting an old one. NULL: another address has used it recently. */
-static struct asked_address *find_asked_address(struct learn *learn, const struct dfw_addr *address)
+static struct asked_address *find_asked_address(struct learn *learn, struct space_address address)
 {
+	const uint8_t *bytes = address.address.bytes;
 	struct asked_address *asked =
-		&learn->asked[(address->bytes[15] | address->bytes[14] << 8) % LEARN_ASKED];
+		&learn->asked[(address.space / 4 + (bytes[15] | bytes[14] << 8)) % LEARN_ASKED];
 	uint64_t last =
 		asked->probed_ns > asked->answered_ns ? asked->probed_ns : asked->answered_ns;
 
-	if (same_address(&asked->address, address))
+	if (memcmp(&asked->address, &address, sizeof(address)) == 0)
 		return asked;
 	if (last && monotonic_ns() - last < PROBING_NS)
 		return NULL;
-	*asked = (struct asked_address){.address = *address};
+	*asked = (struct asked_address){.address = address};
 	return asked;
 }
 
 /* See ask.h: a second probe too soon could cost a host its address. */
-static bool may_probe(struct learn *learn, const struct dfw_addr *address)
+static bool may_probe(struct learn *learn, struct space_address address)
 {
 	struct asked_address *asked = find_asked_address(learn, address);
 	uint64_t now = monotonic_ns();
@@ -129,7 +137,7 @@ static void ask_vport(struct learn *learn, const struct vport *vport,
 
 	if (!vport->ifindex)
 		return;
-	probe.probes = may_probe(learn, address);
+	probe.probes = may_probe(learn, address_on(vport, vlan, address));
 	set_probe(learn->object, vport->slot, address, DFW_PROBE_TO_VM, DFW_PROBE_OPEN);
 	if (ask_vm(&probe) < 0)
 		log_debug("vport %s: cannot ask its VM for an address", vport->spec->name);
@@ -159,15 +167,6 @@ static struct kept_address *find_kept_address(struct vport *vport, const struct 
 	/* A free entry exists: the array is as large as the limit of learned addresses. */
 	*unused = (struct kept_address){.address = *address, .kept_ns = monotonic_ns()};
 	return unused;
-}
-
-static struct vport *find_learner(const struct vports *vports, const struct dfw_addr *address)
-{
-	for (size_t i = 0; i < vports->nr; i++)
-		if (spec_has_learned(vports->list[i]->spec, address) &&
-		    !spec_is_host(vports->list[i]->spec))
-			return vports->list[i];
-	return NULL;
 }
 
 /* Whether the VM may still be probing its new address. A probe now would look like a conflict
@@ -206,16 +205,15 @@ static void doubt(struct kept_address *kept)
 		kept->doubted_ns = monotonic_ns();
 }
 
-/* Our vport forgets an address that a remote vport was given. Its VM must confirm one that a remote
- * vport has learned. A moving vport is in the remote list too, but is not its own rival. */
-static void compare_with_remote(const struct remote_vports *remote, const struct vport *vport,
-				struct kept_address *kept)
+/* Sets kept->overruled if a remote vport of the space was given the address, and returns whether
+ * one has learned it. A moving vport is in the remote list too, but is not its own rival. */
+static bool find_remote_claims(const struct remote_vports *remote, const struct vport *vport,
+			       uint64_t space, struct kept_address *kept)
 {
-	struct claim_search search = {.key = claim_of_prefix(&kept->address, DFW_ADDR_BITS)};
+	struct claim_search search = {.key = claim_of_prefix(space, &kept->address, DFW_ADDR_BITS)};
 	const struct remote_vport *other;
 	bool contested = false;
 
-	kept->overruled = false;
 	while ((other = claim_index_next(&remote->index, &search))) {
 		if (memcmp(other->uuid, vport->spec->uuid, sizeof(other->uuid)) == 0)
 			continue;
@@ -228,6 +226,20 @@ static void compare_with_remote(const struct remote_vports *remote, const struct
 			contested |= !given;
 		}
 	}
+	return contested;
+}
+
+/* Our vport forgets an address that a remote vport was given. Its VM must confirm one that a remote
+ * vport has learned. */
+static void compare_with_remote(const struct remote_vports *remote, const struct vport *vport,
+				struct kept_address *kept)
+{
+	const struct policy_vport own = vport_of_spec(vport->spec);
+	bool contested = false;
+
+	kept->overruled = false;
+	for (size_t i = 0; i < vport_nr_spaces(&own); i++)
+		contested |= find_remote_claims(remote, vport, vport_space(&own, i), kept);
 	if (contested && !kept->contested)
 		doubt(kept);
 	kept->contested = contested;
@@ -264,10 +276,23 @@ static void note_kept(struct learn *learn, struct vport *vport, const struct dfw
 		kept->vlan = vlan;
 		kept->searches = SEARCHES;
 	}
-	for (size_t i = 0; i < learn->nr; i++)
-		if (learn->claims[i].slot != vport->slot &&
-		    same_address(&learn->claims[i].address, address))
+	for (size_t i = 0; i < learn->nr; i++) {
+		const struct vport *other = learn->vports->slots[learn->claims[i].slot];
+
+		if (other && other != vport && same_address(&learn->claims[i].address, address) &&
+		    specs_meet(other->spec, vport->spec))
 			learn->claims[i].kept = true;
+	}
+}
+
+static void ask_learner(struct learn *learn, struct vport *learner, struct claim *claim)
+{
+	const struct kept_address *kept = find_kept_address(learner, &claim->address);
+	const bool searched = !learner->config.nr_vlans || kept->searches == SEARCHES;
+
+	claim->kept |= is_probing(kept);
+	if (!claim->kept)
+		ask_vport(learn, learner, &claim->address, searched ? kept->vlan : claim->vlan);
 }
 
 /* Asks the possible owners of the address. Asks the network unless the VM has done so. Asks the
@@ -275,20 +300,17 @@ static void note_kept(struct learn *learn, struct vport *vport, const struct dfw
 static void ask_others(struct learn *learn, const struct vport *vport, struct claim *claim)
 {
 	struct address_probe probe = probe_of(vport, &claim->address, claim->vlan, claim->mac);
-	struct vport *learner = find_learner(learn->vports, &claim->address);
 
-	if (learner && learner != vport) {
-		const struct kept_address *kept = find_kept_address(learner, &claim->address);
-		const bool searched = !learner->config.nr_vlans || kept->searches == SEARCHES;
+	for (size_t i = 0; i < learn->vports->nr; i++) {
+		struct vport *learner = learn->vports->list[i];
 
-		claim->kept = is_probing(kept);
-		if (!claim->kept)
-			ask_vport(learn, learner, &claim->address,
-				  searched ? kept->vlan : claim->vlan);
+		if (learner != vport && spec_has_learned(learner->spec, &claim->address) &&
+		    specs_meet(learner->spec, vport->spec) && !spec_is_host(learner->spec))
+			ask_learner(learn, learner, claim);
 	}
 	if (claim->what == DFW_CLAIM_ASKED)
 		return;
-	probe.probes = may_probe(learn, &claim->address);
+	probe.probes = may_probe(learn, address_on(vport, claim->vlan, &claim->address));
 	if (ask_network(&probe) < 0)
 		log_debug("vport %s: cannot ask the network for an address", vport->spec->name);
 }
@@ -329,17 +351,19 @@ static void note_claim(struct learn *learn, const struct vport *vport,
 	};
 	memcpy(claim->mac, event->mac, sizeof(claim->mac));
 	/* Some hosts answer only probes, which we must not broadcast again soon. */
-	asked = find_asked_address(learn, &claim->address);
+	asked = find_asked_address(learn, address_on(vport, claim->vlan, &claim->address));
 	if (asked && asked->answered_ns && now - asked->answered_ns < PROBING_NS)
 		note_station(claim, asked->station);
 	if (event->reason != DFW_CLAIM_FREE)
 		ask_others(learn, vport, claim);
 }
 
-static void note_probe_answer(struct learn *learn, const struct dfw_event *event)
+static void note_probe_answer(struct learn *learn, const struct vport *vport,
+			      const struct dfw_event *event)
 {
 	struct claim *claim = find_claim(learn, event->slot, &event->key.local);
-	struct asked_address *asked = find_asked_address(learn, &event->key.local);
+	struct asked_address *asked =
+		find_asked_address(learn, address_on(vport, event->key.vlan, &event->key.local));
 
 	if (claim && event->reason == DFW_CLAIM_TAKEN) {
 		claim->taken = true;
@@ -370,7 +394,7 @@ void learn_note(struct learn *learn, const struct dfw_event *event)
 		break;
 	case DFW_CLAIM_ANSWERED:
 	case DFW_CLAIM_TAKEN:
-		note_probe_answer(learn, event);
+		note_probe_answer(learn, vport, event);
 		break;
 	default:
 		note_claim(learn, vport, event);
@@ -380,21 +404,22 @@ void learn_note(struct learn *learn, const struct dfw_event *event)
 /* ---- Moves ----------------------------------------------------------------------------------- */
 
 /* Stops an address from flapping between two VMs: each move costs both their connections. */
-static bool moves_too_often(struct learn *learn, const struct dfw_addr *address)
+static bool moves_too_often(struct learn *learn, struct space_address address)
 {
 	uint64_t now = monotonic_ns();
 	struct address_move *move = &learn->moves[0];
 
 	for (size_t i = 0; i < LEARN_MOVES; i++) {
-		if (same_address(&learn->moves[i].address, address)) {
+		if (memcmp(&learn->moves[i].address, &address, sizeof(address)) == 0) {
 			move = &learn->moves[i];
 			break;
 		}
 		if (learn->moves[i].first_ns < move->first_ns)
 			move = &learn->moves[i];
 	}
-	if (!same_address(&move->address, address) || now - move->first_ns > MOVES_NS)
-		*move = (struct address_move){.address = *address, .first_ns = now};
+	if (memcmp(&move->address, &address, sizeof(address)) != 0 ||
+	    now - move->first_ns > MOVES_NS)
+		*move = (struct address_move){.address = address, .first_ns = now};
 	if (move->nr >= MOVES_MAX)
 		return true;
 	move->nr++;
@@ -418,16 +443,22 @@ static bool has_by_prefix(const struct vport *vport, const struct dfw_addr *addr
 	return false;
 }
 
-/* Finds a vport other than the claimant that has the address. */
+/* Finds a vport other than the claimant that has the address. A trunk may meet one in each of its
+ * spaces: then one that was given the address comes first. */
 static struct wanted_vport *find_address_owner(const struct wanted *wanted,
 					       const struct wanted_vport *claimant,
 					       const struct dfw_addr *address)
 {
+	struct wanted_vport *owner = NULL;
+
 	for (struct wanted_vport *one = wanted->list; one < wanted->list + wanted->nr; one++)
 		if (one != claimant &&
-		    (spec_has(one->spec, address) || has_by_prefix(one->vport, address)))
-			return one;
-	return NULL;
+		    (spec_has(one->spec, address) || has_by_prefix(one->vport, address)) &&
+		    specs_meet(one->spec, claimant->spec) &&
+		    (!owner ||
+		     (claimant->spec->nr_spaces > 1 && !spec_has_learned(one->spec, address))))
+			owner = one;
+	return owner;
 }
 
 /* Whether the vport may learn this address. */
@@ -449,7 +480,8 @@ static int take_over(struct learn *learn, const struct claim *claim, bool taken,
 	if (taken || claim->kept || !spec_has_learned(owner->spec, &claim->address))
 		return 0;
 	decision->outcome = OUTCOME_UNSTEADY;
-	if (moves_too_often(learn, &claim->address))
+	if (moves_too_often(learn, address_on(learn->vports->slots[claim->slot], claim->vlan,
+					      &claim->address)))
 		return 0;
 	next = wanted_change(owner);
 	if (!next)
@@ -502,8 +534,7 @@ static int decide(struct learn *learn, const struct wanted *wanted, const struct
 		decision->outcome = OUTCOME_IN_USE;
 		return 0;
 	}
-	elsewhere = remote_vports_owner(&learn->realised->remote, &claim->address,
-					claimant->spec->uuid);
+	elsewhere = remote_vports_owner(&learn->realised->remote, &claim->address, claimant->spec);
 	if (elsewhere) {
 		strcpy(decision->owner, elsewhere->vport.name);
 		decision->outcome = OUTCOME_TAKEN;
@@ -644,12 +675,13 @@ static void set_free(struct realised *realised, const struct claim *claim)
 	for (size_t i = 0; i < realised->vports->nr; i++) {
 		const struct vport *other = realised->vports->list[i];
 
-		if (other != vport && (has_by_prefix(other, &claim->address) ||
-				       (spec_has(other->spec, &claim->address) &&
-					!spec_has_learned(other->spec, &claim->address))))
+		if (other != vport && specs_meet(other->spec, vport->spec) &&
+		    (has_by_prefix(other, &claim->address) ||
+		     (spec_has(other->spec, &claim->address) &&
+		      !spec_has_learned(other->spec, &claim->address))))
 			return;
 	}
-	if (remote_vports_owner(&realised->remote, &claim->address, vport->spec->uuid))
+	if (remote_vports_owner(&realised->remote, &claim->address, vport->spec))
 		return;
 	set_probe(realised->object, claim->slot, &claim->address, DFW_PROBE_OF_VM, DFW_PROBE_FREE);
 }

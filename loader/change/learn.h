@@ -40,16 +40,16 @@ struct claim {
 
 /* An address that moved from one vport to another. */
 struct address_move {
-	struct dfw_addr address;
+	struct space_address address;
 	uint64_t first_ns;
 	uint32_t nr;
 };
 
 #define LEARN_ASKED 1024
 
-/* An address that we asked for. Its last two bytes index the table. */
+/* An address that we asked for. Its space and its last two bytes index the table. */
 struct asked_address {
-	struct dfw_addr address;
+	struct space_address address;
 	uint64_t probed_ns;   /* when a probe was last sent */
 	uint64_t answered_ns; /* when an answer last named `station` */
 	uint8_t station[6];

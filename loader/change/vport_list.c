@@ -55,7 +55,7 @@ static int inherit(struct vport_spec *spec, const struct vport_spec *from)
 		spec->found = true;
 	}
 	memcpy(spec->learned, from->learned, sizeof(spec->learned));
-	spec->nr_learned = from->nr_learned;
+	spec->nr_learned = spec_enters_space(spec, from) ? 0 : from->nr_learned;
 	spec_settle(spec);
 	spec->host = from->host;
 	if (spec_is_host(from) && spec_host_tag(from))
@@ -130,15 +130,16 @@ static int check_entry(struct realised *realised, const struct vport_list *list,
 static int plans_conflict(const struct plans *plans, const struct vport_spec *spec)
 {
 	uint32_t keys[VPORT_KEYS];
-	size_t nr = keys_of_spec(spec, keys);
+	uint64_t space;
 	int r = 0;
 
-	for (size_t i = 0; i < nr; i++) {
-		struct vport_search search = {.key = keys[i]};
+	for (size_t n = 0; rival_space(spec, n, &space); n++)
+		for (size_t i = 0, nr = keys_of_spec(spec, space, keys); i < nr; i++) {
+			struct vport_search search = {.key = keys[i]};
 
-		while (r == 0 && vport_index_next(plans->index, &search))
-			r = spec_conflict(spec, plans->list[search.number].spec);
-	}
+			while (r == 0 && vport_index_next(plans->index, &search))
+				r = spec_conflict(spec, plans->list[search.number].spec);
+		}
 	return r;
 }
 

@@ -81,10 +81,10 @@ static int twin_map(const struct dry_run *dry, const char *name)
 /* The twin shares with the instance the maps that packets only read. */
 static bool is_only_read(const char *name)
 {
-	static const char *const names[] = {"active",	       "secrets",     "rulesets",
-					    "staged_rulesets", "configs",     "rule_infos",
-					    "row_refs",	       "row_chunks",  "addr_exact",
-					    "addr_prefix4",    "addr_prefix", "l4_classes"};
+	static const char *const names[] = {
+		"active",      "secrets",     "rulesets",   "staged_rulesets", "configs",
+		"rule_infos",  "row_refs",    "row_chunks", "addr_exact",      "addr_prefix4",
+		"addr_prefix", "addr_spaces", "l4_classes"};
 
 	for (size_t i = 0; i < ARRAY_SIZE(names); i++)
 		if (strcmp(name, names[i]) == 0)

@@ -57,6 +57,7 @@
 	X(addr_exact)        \
 	X(addr_prefix4)      \
 	X(addr_prefix)       \
+	X(addr_spaces)       \
 	X(l4_classes)
 
 /* The shape of an inner map, from its template in bpf/maps.h. */

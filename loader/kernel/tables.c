@@ -83,6 +83,26 @@ static int fill_table_prefixes(int map, const struct compiled *compiled)
 	return r;
 }
 
+struct dfw_space_key space_key_of(uint64_t space, const struct dfw_addr *address, uint32_t bits)
+{
+	return (struct dfw_space_key){DFW_SPACE_KEY_BITS + bits, addr_is_v4(address), space,
+				      *address};
+}
+
+static int fill_space_prefixes(int map, const struct compiled *compiled)
+{
+	int r = 0;
+
+	for (size_t i = 0; i < compiled->nr_space_prefixes && r == 0; i++) {
+		const struct compiled_space_prefix *one = &compiled->space_prefixes[i];
+		const struct dfw_space_key key =
+			space_key_of(one->space, &one->prefix.address, one->prefix.prefix_bits);
+
+		r = map_put(map, &key, &one->prefix.class);
+	}
+	return r;
+}
+
 static int make_filled(const struct object *object, const struct outer_map *outer, const char *name,
 		       size_t capacity, const struct compiled *compiled,
 		       int (*fill)(int map, const struct compiled *compiled))
@@ -111,6 +131,11 @@ int tables_make(const struct object *object, uint32_t index, const struct compil
 				    make_filled(object, &object->addr_prefix, "addr_prefix",
 						compiled->capacity_prefixes, compiled,
 						fill_table_prefixes));
+	if (r == 0 && compiled->spaces)
+		r = outer_batch_add(batch, object->addr_spaces.fd, index,
+				    make_filled(object, &object->addr_spaces, "addr_spaces",
+						compiled->capacity_prefixes, compiled,
+						fill_space_prefixes));
 	if (r == 0)
 		r = outer_batch_add(batch, object->l4_classes.fd, index,
 				    make_array(object, &object->l4_classes, "l4_classes",
@@ -335,6 +360,18 @@ static int sum_prefix(const void *key, const void *value, void *sum)
 	return sum_address(sum, &address, prefix->prefix_bits, *(const uint32_t *)value);
 }
 
+/* As compiled_each_address() tells such a prefix. */
+static int sum_space_prefix(const void *key, const void *value, void *sum)
+{
+	struct dfw_space_key prefix;
+	struct dfw_addr address;
+
+	memcpy(&prefix, key, sizeof(prefix));
+	dfw_space_address(prefix.space, &prefix.address, &address);
+	return sum_address(sum, &address, prefix.prefix_bits - DFW_SPACE_KEY_BITS,
+			   *(const uint32_t *)value);
+}
+
 static int sum_map(const struct outer_map *outer, uint32_t index,
 		   int (*sum_one)(const void *key, const void *value, void *sum), uint64_t *sum)
 {
@@ -362,6 +399,8 @@ int tables_hash(const struct object *object, uint32_t index, const struct compil
 	r = sum_map(&object->addr_exact, index, sum_exact, hash);
 	if (r == 0)
 		r = sum_map(&object->addr_prefix, index, sum_prefix, hash);
+	if (r == 0 && like->spaces)
+		r = sum_map(&object->addr_spaces, index, sum_space_prefix, hash);
 	if (r == 0)
 		r = hash_array(&object->addr_prefix4, index, like->nr_v4_nodes, hash);
 	if (r == 0)
@@ -491,6 +530,8 @@ static int collect_tables(const struct object *object, const bool *used, struct 
 			r = replace_unused(object, &object->addr_prefix4, &i, 1, batch);
 		if (r == 0)
 			r = replace_unused(object, &object->addr_prefix, &i, 1, batch);
+		if (r == 0)
+			r = replace_unused(object, &object->addr_spaces, &i, 1, batch);
 		if (r == 0)
 			r = replace_unused(object, &object->addr_exact, &i, 1, batch);
 	}

@@ -86,4 +86,7 @@ int row_write(const struct row_maps *maps, const struct compiled_ruleset *rulese
  * depends on it, so a failure only logs a warning, removes the old pin and returns false. */
 bool rule_texts_pin(const struct object *object, const struct policy *policy, uint32_t generation);
 
+/* Returns the key in addr_spaces of a prefix of `bits` out of 128. */
+struct dfw_space_key space_key_of(uint64_t space, const struct dfw_addr *address, uint32_t bits);
+
 #endif

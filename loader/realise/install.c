@@ -228,6 +228,7 @@ static void fill_identity(struct dfw_vport_config *config, const struct vport_sp
 		config->address_flags[i] |= DFW_ADDRESS_LEARNED;
 	config->nr_vlans = vlans_count(&spec->vlans);
 	config->vlans = spec->vlans;
+	config->spaces = spec->by_vlan;
 }
 
 static void fill_vport_prefixes(const struct revision *revision, size_t of,

@@ -27,6 +27,7 @@ void live_forget(struct live *live)
 		row_maps_close(&live->maps[i]);
 	cleanup_close(&live->exact);
 	cleanup_close(&live->prefix);
+	cleanup_close(&live->spaces);
 	if (live->v4)
 		munmap(live->v4, live->compiled->capacity_v4_nodes * sizeof(*live->v4));
 	free(live->maps);
@@ -45,7 +46,9 @@ static void take_tables(struct live *live, struct revision *revision)
 	free(TAKE_PTR(compiled->exact));
 	free(TAKE_PTR(compiled->prefixes));
 	free(TAKE_PTR(compiled->prefixes4));
+	free(TAKE_PTR(compiled->space_prefixes));
 	free(TAKE_PTR(compiled->l4));
+	compiled->nr_space_prefixes = 0;
 	compiled->nr_exact = compiled->nr_prefixes = compiled->nr_prefixes4 = 0;
 	*live = (struct live){
 		.compiled = TAKE_PTR(revision->compiled),
@@ -54,6 +57,7 @@ static void take_tables(struct live *live, struct revision *revision)
 		.maps = TAKE_PTR(revision->maps),
 		.exact = -1,
 		.prefix = -1,
+		.spaces = -1,
 		.services = services,
 	};
 }
@@ -114,6 +118,11 @@ static int open_tables(struct live *live, const struct object *object)
 		live->exact = map_open_inner(object->addr_exact.fd, live->tables);
 	if (live->prefix < 0)
 		live->prefix = map_open_inner(object->addr_prefix.fd, live->tables);
+	if (live->spaces < 0 && live->compiled->spaces) {
+		live->spaces = map_open_inner(object->addr_spaces.fd, live->tables);
+		if (live->spaces < 0)
+			return live->spaces;
+	}
 	return live->exact < 0 ? live->exact : live->prefix < 0 ? live->prefix : 0;
 }
 
@@ -200,8 +209,12 @@ static int write_one(const struct live *live, const struct address_change *chang
 {
 	const bool exact = change->prefix_bits == DFW_ADDR_BITS;
 	struct dfw_prefix_key prefix = {.prefix_bits = change->prefix_bits};
-	const void *key = exact ? (const void *)&change->address : &prefix;
-	const int map = exact ? live->exact : live->prefix;
+	const struct dfw_space_key in_space =
+		space_key_of(change->space, &change->address, change->prefix_bits);
+	const void *key = exact		  ? (const void *)&change->address
+			  : change->space ? (const void *)&in_space
+					  : &prefix;
+	const int map = exact ? live->exact : change->space ? live->spaces : live->prefix;
 
 	memcpy(prefix.bytes, change->address.bytes, sizeof(prefix.bytes));
 	return change->listed ? map_put(map, key, &change->class) : map_remove(map, key);
@@ -235,6 +248,7 @@ static void undo_addresses(struct live *live, const struct object *object,
 		const struct address_change *change = &changes->items[--nr];
 		const struct address_change back = {
 			.address = change->address,
+			.space = change->space,
 			.prefix_bits = change->prefix_bits,
 			.class = change->previous,
 			.listed = change->was_listed,

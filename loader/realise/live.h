@@ -22,6 +22,7 @@ struct live {
 	struct row_maps *maps; /* ... and its maps */
 	int exact;	       /* fds, -1: not open */
 	int prefix;
+	int spaces;
 	uint64_t services;	  /* hash of the service classes */
 	struct dfw_v4_node *v4;	  /* mapped; NULL: not open */
 	struct holdings holdings; /* each vport's part in the tables */

@@ -6,6 +6,7 @@
 
 #include "api/model/packed_tags.h"
 #include "addr.h"
+#include "api/model/policy_members.h"
 #include "api/ops/operation.h"
 #include "cluster_link.h"
 #include "commands.h"
@@ -550,7 +551,7 @@ static int serve_members_compare(struct dfwd *d, const json_t *arguments, struct
 {
 	const char *name = json_text(arguments, "name");
 
-	if (!d->realised.policy || !policy_group(d->realised.policy, name))
+	if (!members_target(d->realised.policy, name, NULL))
 		return fail(-EINVAL, "there is no group \"%s\" in the active policy", name);
 	d->realised.trim = true;
 	return members_compare(members_of(&d->realised.members, name),

@@ -138,6 +138,7 @@ struct world {
 	size_t nr;
 	struct policy_member *members;
 	size_t nr_members;
+	uint64_t space; /* the current packet's */
 };
 
 static void trace_world_free(struct world *world)
@@ -164,7 +165,8 @@ static const struct policy_vport *next_owner(const struct world *world,
 					     const struct dfw_addr *address)
 {
 	for (size_t i = previous ? (size_t)(previous - world->vports) + 1 : 0; i < world->nr; i++)
-		if (vport_holds(&world->vports[i], address))
+		if (vport_in_space(&world->vports[i], world->space) &&
+		    vport_holds(&world->vports[i], address))
 			return &world->vports[i];
 	return NULL;
 }
@@ -175,7 +177,8 @@ static json_t *groups_json(const struct realised *realised, const struct world *
 			   const struct dfw_addr *address, const struct dfw_addr *names)
 {
 	struct policy_prefix prefixes[1 + DFW_LEGS] = {{*address, DFW_ADDR_BITS, {}}};
-	struct group_query query = {NULL, prefixes, 1, world->members, world->nr_members, 0};
+	struct group_query query = {NULL, prefixes,    1, world->members, world->nr_members,
+				    0,	  world->space};
 	_cleanup_free_ struct policy_vport *owners = calloc(world->nr + 1, sizeof(*owners));
 	const struct policy_vport *owner = NULL;
 	size_t nr = 0;
@@ -366,6 +369,7 @@ int trace_run(struct realised *realised, const json_t *arguments, json_t **resul
 			return r;
 		json = trace_result_json(realised, &found);
 		json_object_set_new(json, "direction", json_string(direction_name(direction)));
+		world.space = dfw_space_of(&vport->config.spaces, found.key.vlan);
 		add_ends(realised, &world, direction, &found, json);
 		json_array_append_new(list, json);
 	}

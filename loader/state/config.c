@@ -9,6 +9,7 @@
 #include "addr.h"
 #include "config.h"
 #include "file.h"
+#include "json.h"
 #include "loader/kernel/nft.h"
 #include "log.h"
 
@@ -175,6 +176,16 @@ static int add_vlans(struct config_reader *reader, char *value)
 	return 0;
 }
 
+static int add_network(struct config_reader *reader, char *value)
+{
+	_cleanup_json_ json_t *change = json_pack("{s:[s+]}", "networks", "+", value);
+
+	if (!change || spec_read(reader->pattern->template, change) < 0)
+		return complain_at(reader, value, "%s",
+				   change ? failure_text(-EINVAL) : NETWORK_TEXT);
+	return 0;
+}
+
 static int add_trusted(struct config_reader *reader, char *value)
 {
 	char text[DEVICE_NAME_LEN];
@@ -218,6 +229,7 @@ static const struct setting {
 	{"profile", SECTION_VPORTS, set_profile, false},
 	{"tag", SECTION_VPORTS, add_tag, true},
 	{"vlan", SECTION_VPORTS, add_vlans, true},
+	{"network", SECTION_VPORTS, add_network, true},
 	{"mode", SECTION_UPLINKS, set_mode, false},
 	{"fast-path", SECTION_UPLINKS, set_uplink_fast_path, false},
 	{"trust", SECTION_BRIDGES, add_trusted, true},
@@ -227,7 +239,7 @@ static const char *const section_settings[] = {
 	[SECTION_DAEMON] =
 		("[daemon]: it has sweep-interval, log-limit, flow-interval, hook, rate-limits, "
 		 "fast-path and management"),
-	[SECTION_VPORTS] = "[vports]: it has profile, tag and vlan",
+	[SECTION_VPORTS] = "[vports]: it has profile, tag, vlan and network",
 	[SECTION_UPLINKS] = "[uplinks]: it has mode and fast-path",
 	[SECTION_BRIDGES] = "[bridges] or [routed]: it has trust",
 };

@@ -17,7 +17,7 @@
 /* Each device whose name matches the pattern gets a vport of that name. */
 struct vport_pattern {
 	char pattern[DEVICE_NAME_LEN];
-	struct vport_spec *template; /* only its profile and tags are used */
+	struct vport_spec *template; /* has the profile, tags, VLANs and networks */
 };
 
 struct config {

@@ -161,21 +161,25 @@ static int open_drops(void *part)
 static bool is_harmless(const struct drop_history *watchdog, const struct dfw_packet_event *packet)
 {
 	const struct vport *vport = watchdog->vports->slots[packet->event.slot];
-	struct vport_search search = {};
 	struct dfw_addr used;
+	uint64_t space;
 
 	if (!vport || !is_ipv6_start_up(packet, vport->spec, &used))
 		return false;
 	if (packet->event.direction == DFW_IN)
 		return true;
-	search.key = key_of_address(&used);
-	while (vport_index_next(&watchdog->vports->index, &search)) {
-		const struct vport *other = watchdog->vports->slots[search.number];
+	for (size_t n = 0; rival_space(vport->spec, n, &space); n++) {
+		struct vport_search search = {.key = key_of_address(space, &used)};
 
-		if (other && other != vport && spec_has(other->spec, &used))
-			return false;
+		while (vport_index_next(&watchdog->vports->index, &search)) {
+			const struct vport *other = watchdog->vports->slots[search.number];
+
+			if (other && other != vport && specs_meet(other->spec, vport->spec) &&
+			    spec_has(other->spec, &used))
+				return false;
+		}
 	}
-	return !remote_vports_owner(watchdog->remote, &used, vport->spec->uuid);
+	return !remote_vports_owner(watchdog->remote, &used, vport->spec);
 }
 
 static void take_drop(void *watchdog, const struct event_view *view)

@@ -89,6 +89,9 @@ void events_tell(struct events *events, const struct dfw_event *event, size_t by
 		.name = server_names_get(&events->names, events->object->instance,
 					 vport ? vport->spec->name : "", &event->key,
 					 event->server_name),
+		.network = vport ? network_of_vlan(vport->spec->networks, vport->spec->nr_networks,
+						   event->key.vlan)
+				 : NULL,
 	};
 
 	EACH_LISTENER(events, at)

@@ -24,12 +24,20 @@ uint32_t key_of_mac(const uint8_t mac[6])
 	return (uint32_t)hash_bytes(0, mac + 1, 5);
 }
 
-uint32_t key_of_address(const struct dfw_addr *address)
+uint32_t key_of_address(uint64_t space, const struct dfw_addr *address)
 {
-	return (uint32_t)hash_bytes(0, address, sizeof(*address));
+	return (uint32_t)hash_bytes(space, address, sizeof(*address));
 }
 
-size_t keys_of_spec(const struct vport_spec *spec, uint32_t keys[VPORT_KEYS])
+bool rival_space(const struct vport_spec *spec, size_t n, uint64_t *space)
+{
+	const struct policy_vport vport = vport_of_spec(spec);
+
+	*space = n < vport_nr_spaces(&vport) ? vport_space(&vport, n) : DFW_SPACE_ALL;
+	return n <= vport_nr_spaces(&vport);
+}
+
+size_t keys_of_spec(const struct vport_spec *spec, uint64_t space, uint32_t keys[VPORT_KEYS])
 {
 	size_t nr = 0;
 
@@ -40,9 +48,9 @@ size_t keys_of_spec(const struct vport_spec *spec, uint32_t keys[VPORT_KEYS])
 		keys[nr++] = key_of_mac(spec->macs[i].bytes);
 	/* spec_settle() keeps both lists together within DFW_VPORT_ADDRESSES. */
 	for (size_t i = 0; i < spec->nr_addresses; i++)
-		keys[nr++] = key_of_address(&spec->addresses[i]);
+		keys[nr++] = key_of_address(space, &spec->addresses[i]);
 	for (size_t i = 0; i < spec->nr_prefixes; i++)
-		keys[nr++] = key_of_address(&spec->prefixes[i].address);
+		keys[nr++] = key_of_address(space, &spec->prefixes[i].address);
 	return nr;
 }
 
@@ -69,7 +77,9 @@ void vport_index_set(struct vport_index *index, uint32_t number, const struct vp
 		     uint32_t ifindex)
 {
 	uint32_t keys[VPORT_KEYS];
-	size_t nr = keys_of_spec(spec, keys);
+	const struct policy_vport vport = vport_of_spec(spec);
+	size_t nr = keys_of_spec(spec, vport.nr_spaces > 1 ? DFW_SPACE_ALL : vport_space(&vport, 0),
+				 keys);
 
 	keys[nr++] = key_of_uuid(spec->uuid);
 	if (ifindex)

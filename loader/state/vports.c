@@ -119,31 +119,36 @@ int vports_conflict(const struct vports *vports, const struct vport_spec *spec,
 		    const struct vport *except)
 {
 	uint32_t keys[VPORT_KEYS];
-	size_t nr = keys_of_spec(spec, keys);
+	uint64_t space;
 	int r = 0;
 
 	if (uplinks_find(vports->uplinks, spec->dev))
 		return fail(-EEXIST, "dev: %s is an uplink", spec->dev);
-	for (size_t i = 0; i < nr; i++) {
-		struct vport_search search = {.key = keys[i]};
-		const struct vport *vport;
+	for (size_t n = 0; rival_space(spec, n, &space); n++)
+		for (size_t i = 0, nr = keys_of_spec(spec, space, keys); i < nr; i++) {
+			struct vport_search search = {.key = keys[i]};
+			const struct vport *vport;
 
-		while (r == 0 && (vport = next_vport(vports, &search)))
-			r = vport == except ? 0 : spec_conflict(spec, vport->spec);
-	}
+			while (r == 0 && (vport = next_vport(vports, &search)))
+				r = vport == except ? 0 : spec_conflict(spec, vport->spec);
+		}
 	return r;
 }
 
 bool vports_must_unlearn(const struct vports *vports, const struct vport_spec *spec)
 {
-	for (size_t i = 0; i < spec->nr_addresses; i++) {
-		struct vport_search search = {.key = key_of_address(&spec->addresses[i])};
-		const struct vport *vport;
+	uint64_t space;
 
-		while ((vport = next_vport(vports, &search)))
-			if (spec_must_unlearn(vport->spec, spec))
-				return true;
-	}
+	for (size_t n = 0; rival_space(spec, n, &space); n++)
+		for (size_t i = 0; i < spec->nr_addresses; i++) {
+			struct vport_search search = {
+				.key = key_of_address(space, &spec->addresses[i])};
+			const struct vport *vport;
+
+			while ((vport = next_vport(vports, &search)))
+				if (spec_must_unlearn(vport->spec, spec))
+					return true;
+		}
 	return false;
 }
 

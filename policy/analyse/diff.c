@@ -201,6 +201,16 @@ static unsigned __int128 count_own(const struct own_regions *own, const struct b
 	return nr;
 }
 
+/* Whether the vport is a trunk that the change has from another space. */
+static bool lists_trunk(const struct differ *differ, const struct diff_change *change,
+			uint32_t vport)
+{
+	for (size_t i = 0; differ->vports[vport].nr_spaces > 1 && i < change->vports.nr; i++)
+		if (change->vports.items[i] == vport)
+			return true;
+	return false;
+}
+
 /* Stores a change. Changes that differ only in their vports are merged. */
 static void keep_change(struct differ *differ, const struct diff_change *change)
 {
@@ -213,8 +223,10 @@ static void keep_change(struct differ *differ, const struct diff_change *change)
 		return;
 	free(TAKE_PTR(differ->text));
 	out = must_have(open_memstream(&differ->text, &bytes));
-	fprintf(out, "%s %d %d %u %u ", change->when, change->direction, change->own,
-		change->before->id, change->after->id);
+	fprintf(out, "%llu %s %d %d %u %u ",
+		change->remote.nr + change->local.nr ? (unsigned long long)change->space : 0,
+		change->when, change->direction, change->own, change->before->id,
+		change->after->id);
 	diff_prefixes_write(&change->local, NULL, out);
 	fputc(' ', out);
 	diff_prefixes_write(&change->remote, NULL, out);
@@ -232,8 +244,9 @@ static void keep_change(struct differ *differ, const struct diff_change *change)
 		return;
 	}
 	for (size_t i = 0; i < change->vports.nr; i++)
-		*list_push(&diff->arena, &diff->changes.items[id]->vports) =
-			change->vports.items[i];
+		if (!lists_trunk(differ, diff->changes.items[id], change->vports.items[i]))
+			*list_push(&diff->arena, &diff->changes.items[id]->vports) =
+				change->vports.items[i];
 }
 
 /* Assigns the box to the vports whose local addresses it holds. A vport with only some of its own
@@ -289,6 +302,7 @@ static void add_change(struct differ *differ, const struct boxes *boxes, const s
 		       const struct diff_box *box, bool own)
 {
 	struct diff_change change = {
+		.space = differ->regions.space,
 		.direction = pair->direction,
 		.own = own,
 		.before = boxes_rule(boxes, box->rules[0]),
@@ -359,10 +373,33 @@ static void add_to_pair(struct differ *differ, uint32_t vport, enum dfw_directio
 		pair.key.any_address &=
 			owns_every_address(&differ->vports[of->vport], of, direction);
 	}
-	if (table_number(&differ->arena, &differ->pair_by_rulesets, &pair.key, sizeof(pair.key),
-			 &id))
-		*list_push(&differ->arena, &differ->pairs) = pair;
-	*list_push(&differ->arena, &differ->pairs.items[id].vports) = vport;
+	if (table_number(&differ->regions.arena, &differ->pair_by_rulesets, &pair.key,
+			 sizeof(pair.key), &id))
+		*list_push(&differ->regions.arena, &differ->pairs) = pair;
+	*list_push(&differ->regions.arena, &differ->pairs.items[id].vports) = vport;
+}
+
+/* Compares the vports of the regions' address space. */
+static void compare_space(struct differ *differ)
+{
+	const struct compiled *before = differ->compiled[0];
+	struct regions *regions = &differ->regions;
+
+	differ->out->cut |= regions->cut;
+	differ->pair_by_rulesets = (struct hash_table){};
+	memset(&differ->pairs, 0, sizeof(differ->pairs));
+	differ->locals = arena_new(&regions->arena, bool, regions->address_classes.nr);
+	for (uint32_t i = 0; i < before->nr_vports; i++) {
+		const struct policy_vport *vport = &differ->vports[before->vports[i].vport];
+
+		if (!vport_in_space(vport, regions->space))
+			continue;
+		regions_own(regions, vport, &regions->arena, &differ->own[i]);
+		for (int direction = 0; direction < DFW_DIRECTIONS; direction++)
+			add_to_pair(differ, i, direction);
+	}
+	for (size_t i = 0; i < differ->pairs.nr; i++)
+		compare_pair(differ, &differ->pairs.items[i]);
 }
 
 static int compare_policies(void *data)
@@ -371,17 +408,9 @@ static int compare_policies(void *data)
 	const struct compiled *before = differ->compiled[0];
 
 	regions_init(&differ->regions, before, differ->compiled[1], differ->vports);
-	differ->out->cut = differ->regions.cut;
-	differ->locals = arena_new(&differ->arena, bool, differ->regions.address_classes.nr);
 	differ->own = arena_new(&differ->arena, struct own_regions, before->nr_vports + 1);
-	for (uint32_t i = 0; i < before->nr_vports; i++) {
-		regions_own(&differ->regions, &differ->vports[before->vports[i].vport],
-			    &differ->arena, &differ->own[i]);
-		for (int direction = 0; direction < DFW_DIRECTIONS; direction++)
-			add_to_pair(differ, i, direction);
-	}
-	for (size_t i = 0; i < differ->pairs.nr; i++)
-		compare_pair(differ, &differ->pairs.items[i]);
+	while (regions_next_space(&differ->regions))
+		compare_space(differ);
 	return 0;
 }
 

@@ -44,6 +44,7 @@ struct diff_ranges {
 
 /* A set of packets: every combination of these vports, addresses and services. */
 struct diff_change {
+	uint64_t space; /* the address space of its addresses */
 	enum dfw_direction direction;
 	LIST_OF(uint32_t) vports; /* index in the list of vports given */
 	bool own;		  /* the local address is the vport's own; otherwise it is not */

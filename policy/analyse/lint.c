@@ -569,23 +569,26 @@ static void find_users(struct linter *linter)
 {
 	const struct compiled *compiled = linter->compiled;
 	const struct joint_classes *classes = &linter->regions.address_classes;
+	struct arena *arena = &linter->regions.arena;
 
-	linter->every_class = arena_new(&linter->arena, bool, classes->nr);
+	linter->every_class = arena_new(arena, bool, classes->nr);
 	for (size_t i = 0; i < classes->nr; i++)
 		linter->every_class[i] = classes->items[i].size != 0;
-	linter->users = arena_new(&linter->arena, struct users, compiled->nr_rulesets + 1);
-	for (size_t i = 0; i < compiled->nr_rulesets; i++)
-		linter->users[i].own = arena_new(&linter->arena, bool, classes->nr);
+	linter->users = arena_new(arena, struct users, compiled->nr_rulesets + 1);
 	for (size_t i = 0; i < compiled->nr_vports; i++) {
 		const struct compiled_vport *vport = &compiled->vports[i];
 		const struct policy_vport *given = &linter->vports[vport->vport];
 		struct own_regions own;
 
-		regions_own(&linter->regions, given, &linter->arena, &own);
+		if (!vport_in_space(given, linter->regions.space))
+			continue;
+		regions_own(&linter->regions, given, arena, &own);
 		for (int direction = 0; direction < DFW_DIRECTIONS; direction++) {
 			struct users *users = &linter->users[vport->ruleset[direction]];
 			const bool any_address = owns_every_address(given, vport, direction);
 
+			if (!users->own)
+				users->own = arena_new(arena, bool, classes->nr);
 			users->direction = direction;
 			users->any_address |= any_address;
 			users->foreign |= direction == DFW_IN && !any_address;
@@ -597,10 +600,11 @@ static void find_users(struct linter *linter)
 
 static void lint_rulesets(struct linter *linter, enum lint_query query)
 {
+	find_users(linter);
 	for (size_t i = 0; i < linter->compiled->nr_rulesets; i++) {
 		const struct users *users = &linter->users[i];
 
-		if (!linter->compiled->rulesets[i].header.nr_rules)
+		if (!users->own || !linter->compiled->rulesets[i].header.nr_rules)
 			continue;
 		lint_ruleset(linter, i, query, true);
 		if (users->foreign)
@@ -781,9 +785,10 @@ static int lint_policy(void *data)
 	for (size_t i = 0; i < policy->implied.nr; i++)
 		add_record(linter, policy->nr_rules + 1 + policy->first->rules.nr + i,
 			   policy->implied.items[i]);
-	find_users(linter);
-	lint_rulesets(linter, QUERY_USED);
-	lint_rulesets(linter, QUERY_NEEDED);
+	while (regions_next_space(&linter->regions))
+		lint_rulesets(linter, QUERY_USED);
+	while (regions_next_space(&linter->regions))
+		lint_rulesets(linter, QUERY_NEEDED);
 	lint_groups(linter);
 	for (size_t i = 0; i < policy->nr_rules; i++)
 		tell_linted_rule(linter, &linter->records[i]);

@@ -144,21 +144,25 @@ static uint32_t v4_class(const struct v4_tree *tree, const struct dfw_addr *addr
 	return 0;
 }
 
-static uint32_t address_class(const struct compiled *compiled, const struct dfw_addr *address)
+static uint32_t address_class(const struct compiled *compiled, uint64_t space,
+			      const struct dfw_addr *address)
 {
 	const struct compiler *compiler = compiled->compiler;
-	uint32_t class;
+	uint32_t class = compiled->spaces ? address_space_class(&compiler->addresses,
+								space ?: DFW_SPACE_DEFAULT, address)
+					  : 0;
 
-	if (address_space_exact(&compiler->addresses, address, &class))
+	if (class || address_space_exact(&compiler->addresses, address, &class))
 		return class;
 	if (addr_is_v4(address))
 		return v4_class(&compiler->v4, address);
-	return address_space_class(&compiler->addresses, address);
+	return address_space_class(&compiler->addresses, DFW_SPACE_ALL, address);
 }
 
 uint32_t compiled_lookup(const struct compiled *compiled, const struct compiled_ruleset *ruleset,
 			 const struct policy_packet *packet)
 {
-	return lookup_classes(compiled, ruleset, packet, address_class(compiled, &packet->remote),
-			      address_class(compiled, &packet->local));
+	return lookup_classes(compiled, ruleset, packet,
+			      address_class(compiled, packet->space, &packet->remote),
+			      address_class(compiled, packet->space, &packet->local));
 }

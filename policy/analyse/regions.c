@@ -87,17 +87,18 @@ static unsigned __int128 prefix_size(uint32_t bits)
 
 /* The roots are regions also when no policy names them, so that each address is in one. So are the
  * vports' prefixes: packets are the vport's own inside them only. */
-static void take_borders(const struct compiled *compiled, const struct policy_vport *vports,
-			 struct region_elements *borders)
+static void take_borders(const struct regions *regions, struct region_elements *borders)
 {
+	const struct compiled *compiled = regions->compiled[0];
 	const struct dfw_addr v6 = {}, v4 = {.bytes = {[10] = 0xff, 0xff}};
 
 	take_element(borders, &v6, 0, 0);
 	take_element(borders, &v4, DFW_V4_PREFIX_BITS, 0);
 	for (size_t i = 0; i < compiled->nr_vports; i++) {
-		const struct policy_vport *vport = &vports[compiled->vports[i].vport];
+		const struct policy_vport *vport = &regions->vports[compiled->vports[i].vport];
 
-		for (size_t k = 0; k < vport->nr_prefixes; k++)
+		for (size_t k = 0; k < vport->nr_prefixes && vport_in_space(vport, regions->space);
+		     k++)
 			take_element(borders, &vport->prefixes[k].address, vport->prefixes[k].bits,
 				     0);
 	}
@@ -152,31 +153,36 @@ static void leave_out_v4(struct regions *regions)
 	regions->addresses.items[innermost].size -= prefix_size(DFW_V4_PREFIX_BITS);
 }
 
-/* Merges three sorted lists: the elements of both policies, and the borders. */
-static void build_region_addresses(struct regions *regions, const struct policy_vport *vports)
-{
-	struct arena *scratch = &regions->scratch;
-	struct region_elements lists[3] = {
-		{.arena = scratch}, {.arena = scratch}, {.arena = scratch}};
-	size_t next[3] = {};
+#define SORTED_LISTS 5
 
-	take_borders(regions->compiled[0], vports, &lists[2]);
-	for (size_t i = 0; i < 2 && regions->compiled[i]; i++)
-		address_space_each(&regions->compiled[i]->compiler->addresses, take_element,
-				   &lists[i]);
+/* Merges sorted lists: the elements of both policies in every space, those in this space, and the
+ * borders. */
+static void build_region_addresses(struct regions *regions)
+{
+	struct region_elements lists[SORTED_LISTS];
+	size_t next[SORTED_LISTS] = {};
+
+	for (size_t i = 0; i < SORTED_LISTS; i++)
+		lists[i] = (struct region_elements){.arena = &regions->scratch};
+	take_borders(regions, &lists[4]);
+	for (size_t i = 0; i < 4; i++)
+		if (regions->compiled[i % 2])
+			address_space_each(&regions->compiled[i % 2]->compiler->addresses,
+					   i < 2 ? DFW_SPACE_ALL : regions->space, take_element,
+					   &lists[i]);
 	for (;;) {
 		const struct compiled_address *said[3] = {}, *first = NULL;
 
-		for (size_t i = 0; i < 3; i++)
+		for (size_t i = 0; i < SORTED_LISTS; i++)
 			if (next[i] < lists[i].nr &&
 			    (!first || compare_prefixes(&lists[i].items[next[i]], first) < 0))
 				first = &lists[i].items[next[i]];
 		if (!first)
 			break;
-		for (size_t i = 0; i < 3; i++)
+		for (size_t i = 0; i < SORTED_LISTS; i++)
 			while (next[i] < lists[i].nr &&
 			       compare_prefixes(&lists[i].items[next[i]], first) == 0)
-				said[i] = &lists[i].items[next[i]++];
+				said[i < 4 ? i % 2 : 2] = &lists[i].items[next[i]++];
 		if (family_of(&first->address, first->prefix_bits) == 2)
 			break; /* names come last */
 		add_region(regions, first, said);
@@ -253,9 +259,9 @@ static void classes_of_name(const struct host_names *names, const struct operand
 	fqdn_key(name->fqdn, key);
 	dot += key[0] == '*';
 	while (nr < REGION_NAMES) {
-		classes[nr] =
-			name ? address_space_class(&compiled->compiler->addresses, &name->address)
-			     : 0;
+		classes[nr] = name ? address_space_class(&compiled->compiler->addresses,
+							 DFW_SPACE_ALL, &name->address)
+				   : 0;
 		nr += classes[nr] != 0;
 		dot = strchr(dot, '.');
 		if (!dot)
@@ -329,11 +335,11 @@ static void build_range(struct regions *regions, uint32_t low, uint32_t high)
 			regions->values.items[regions->values.nr - 1].high = value;
 			continue;
 		}
-		region = list_push(&regions->arena, &regions->values);
+		region = list_push(&regions->value_arena, &regions->values);
 		region->low = region->high = value;
 		memcpy(last, classes, sizeof(last));
 		region->class =
-			joint_class(&regions->arena, &regions->value_classes,
+			joint_class(&regions->value_arena, &regions->value_classes,
 				    &(struct joint_class){.classes = {classes[0], classes[1]}});
 	}
 }
@@ -354,18 +360,41 @@ static void build_region_values(struct regions *regions)
 void regions_init(struct regions *regions, const struct compiled *first,
 		  const struct compiled *second, const struct policy_vport *vports)
 {
-	*regions = (struct regions){.compiled = {first, second}};
+	*regions = (struct regions){.compiled = {first, second}, .vports = vports};
 	timeline_init(&regions->timeline, first->compiler->policy,
 		      second ? second->compiler->policy : NULL);
-	build_region_addresses(regions, vports);
+	build_region_values(regions);
+}
+
+bool regions_next_space(struct regions *regions)
+{
+	const struct compiled *compiled = regions->compiled[0];
+	uint64_t next = DFW_SPACE_ALL;
+
+	for (size_t i = 0; i < compiled->nr_vports; i++) {
+		const struct policy_vport *vport = &regions->vports[compiled->vports[i].vport];
+
+		for (size_t k = 0; k < vport_nr_spaces(vport); k++)
+			if (vport_space(vport, k) > regions->space &&
+			    (!next || vport_space(vport, k) < next))
+				next = vport_space(vport, k);
+	}
+	regions->space = next;
+	if (!next)
+		return false;
+	arena_free(&regions->arena);
+	memset(&regions->addresses, 0, sizeof(regions->addresses));
+	regions->address_classes = (struct joint_classes){};
+	build_region_addresses(regions);
 	arena_free(&regions->scratch);
 	build_region_names(regions);
-	build_region_values(regions);
+	return true;
 }
 
 void regions_free(struct regions *regions)
 {
 	arena_free(&regions->timeline.arena);
+	arena_free(&regions->value_arena);
 	arena_free(&regions->scratch);
 	arena_free(&regions->arena);
 }

@@ -56,9 +56,12 @@ struct value_region {
 };
 
 struct regions {
-	struct arena arena;
+	struct arena arena;	  /* all about addresses; freed by regions_next_space() */
+	struct arena value_arena; /* all about values */
 	struct arena scratch;
 	const struct compiled *compiled[2];
+	const struct policy_vport *vports;
+	uint64_t space; /* the address space of the regions; DFW_SPACE_ALL: none */
 	LIST_OF(struct region) addresses;    /* IPv6 first, each family sorted, outer ones first */
 	LIST_OF(struct value_region) values; /* sorted; none spans two protocols */
 	struct joint_classes address_classes;
@@ -68,9 +71,13 @@ struct regions {
 	struct timeline timeline;
 };
 
-/* Both were compiled for `vports`. Call regions_free() afterwards. */
+/* Both were compiled for `vports`. There are no regions of addresses yet. Call regions_free()
+ * afterwards. */
 void regions_init(struct regions *regions, const struct compiled *first,
 		  const struct compiled *second, const struct policy_vport *vports);
+/* Makes the regions of addresses for the next space that a vport with rule sets is in. After the
+ * last one it returns false, and the next call begins again. */
+bool regions_next_space(struct regions *regions);
 void regions_free(struct regions *regions);
 
 struct own_regions {

@@ -27,6 +27,7 @@ struct address_node {
 	struct prefix prefix;
 	bool listed; /* has an element */
 	uint32_t nr_own;
+	uint32_t nr_added;     /* references to sets, without the copies from DFW_SPACE_ALL */
 	uint32_t capacity_own; /* capacity of `many`; 0: `one` is in use */
 	union {
 		struct own_set one;
@@ -113,6 +114,29 @@ static size_t family_of_prefix(const struct prefix *prefix)
 	return contains(&v4_mapped, prefix) ? 1 : contains(&names, prefix) ? 2 : 0;
 }
 
+/* ---- Layers ---------------------------------------------------------------------------------- */
+
+/* Returns the layer, or an empty one. */
+static const struct address_layer *layer_find(const struct address_space *space, uint64_t id)
+{
+	static const struct address_layer empty;
+
+	return (id ? table_find(&space->layer_by_id, &id, sizeof(id)) : space->layers.items[0])
+		       ?: &empty;
+}
+
+static struct address_layer *layer_make(struct address_space *space, uint64_t id)
+{
+	struct address_layer *layer = table_find(&space->layer_by_id, &id, sizeof(id));
+
+	if (layer)
+		return layer;
+	layer = arena_new(&space->arena, struct address_layer, 1);
+	layer->id = id;
+	*list_push(&space->arena, &space->layers) = layer;
+	return table_add(&space->arena, &space->layer_by_id, &layer->id, sizeof(id), layer);
+}
+
 /* ---- Nodes ----------------------------------------------------------------------------------- */
 
 static struct own_set *own_sets(struct address_node *node)
@@ -144,10 +168,10 @@ static struct address_node *node_new(const struct prefix *prefix)
 	return node;
 }
 
-static struct address_node *node_find(const struct address_space *space,
+static struct address_node *node_find(const struct address_layer *layer,
 				      const struct prefix *prefix)
 {
-	struct address_node *node = space->families[family_of_prefix(prefix)];
+	struct address_node *node = layer->families[family_of_prefix(prefix)];
 
 	while (node && contains(&node->prefix, prefix) && node->prefix.bits < prefix->bits)
 		node = node->children[bit_behind(prefix, node->prefix.bits)];
@@ -157,10 +181,10 @@ static struct address_node *node_find(const struct address_space *space,
 
 /* Finds or creates the node of the prefix. *around is the innermost listed node that encloses it,
  * or NULL. */
-static struct address_node *node_make(struct address_space *space, const struct prefix *prefix,
+static struct address_node *node_make(struct address_layer *layer, const struct prefix *prefix,
 				      const struct address_node **around)
 {
-	struct address_node **place = &space->families[family_of_prefix(prefix)], *fork;
+	struct address_node **place = &layer->families[family_of_prefix(prefix)], *fork;
 	struct prefix shared;
 
 	*around = NULL;
@@ -183,9 +207,9 @@ static struct address_node *node_make(struct address_space *space, const struct 
 }
 
 /* Removes the node, and the fork above it if that is no longer needed. */
-static void node_remove(struct address_space *space, const struct prefix *prefix)
+static void node_remove(struct address_layer *layer, const struct prefix *prefix)
 {
-	struct address_node **above = NULL, **place = &space->families[family_of_prefix(prefix)],
+	struct address_node **above = NULL, **place = &layer->families[family_of_prefix(prefix)],
 			    *gone;
 
 	for (;;) {
@@ -209,6 +233,33 @@ static void node_remove(struct address_space *space, const struct prefix *prefix
 		return;
 	*above = gone->children[0] ? gone->children[0] : gone->children[1];
 	node_free(gone);
+}
+
+/* The innermost listed node of the layer that holds the prefix. */
+static const struct address_node *innermost(const struct address_layer *layer,
+					    const struct prefix *prefix)
+{
+	const struct address_node *node = layer->families[family_of_prefix(prefix)], *found = NULL;
+
+	while (node && contains(&node->prefix, prefix)) {
+		if (node->listed)
+			found = node;
+		if (node->prefix.bits == prefix->bits)
+			break;
+		node = node->children[bit_behind(prefix, node->prefix.bits)];
+	}
+	return found;
+}
+
+/* The top of the layer's nodes at or inside the prefix, or NULL. */
+static const struct address_node *subtree(const struct address_layer *layer,
+					  const struct prefix *prefix)
+{
+	const struct address_node *node = layer->families[family_of_prefix(prefix)];
+
+	while (node && node->prefix.bits < prefix->bits && contains(&node->prefix, prefix))
+		node = node->children[bit_behind(prefix, node->prefix.bits)];
+	return node && contains(prefix, &node->prefix) ? node : NULL;
 }
 
 /* Raises or lowers a set's reference count on the prefix. Returns whether the count has left or
@@ -357,7 +408,7 @@ static const struct address_class *no_class(const struct address_space *space)
 /* ---- Elements -------------------------------------------------------------------------------- */
 
 /* Lists the node with `class`, or unlists it if `class` is NULL. `changes` may be NULL. */
-static int node_list(struct address_space *space, struct address_node *node,
+static int node_list(struct address_space *space, uint64_t layer, struct address_node *node,
 		     const struct address_class *class, struct address_changes *changes)
 {
 	bool exact = node->prefix.bits == DFW_ADDR_BITS;
@@ -368,6 +419,7 @@ static int node_list(struct address_space *space, struct address_node *node,
 		return -ENOSPC;
 	change = (struct address_change){
 		.address = address_of_prefix(&node->prefix),
+		.space = layer,
 		.prefix_bits = node->prefix.bits,
 		.class = class ? class->id : 0,
 		.previous = node->listed ? node->class->id : 0,
@@ -378,15 +430,17 @@ static int node_list(struct address_space *space, struct address_node *node,
 	*nr -= change.was_listed;
 	node->listed = class;
 	node->class = class;
-	if (!changes || (!exact && family_of_prefix(&node->prefix) == 1) ||
+	if (!changes || (!exact && !layer && family_of_prefix(&node->prefix) == 1) ||
 	    (change.listed == change.was_listed && change.class == change.previous))
 		return 0;
+	if (exact && layer)
+		dfw_space_address(layer, &change.address, &change.address);
 	*list_push(NULL, changes) = change;
 	return 0;
 }
 
 /* Updates the elements of the node and its subtree for the enclosing class `outer`. */
-static int relist(struct address_space *space, struct address_node *node,
+static int relist(struct address_space *space, uint64_t layer, struct address_node *node,
 		  const struct address_class *outer, struct address_changes *changes)
 {
 	const struct address_class *class = class_within(space, outer, node);
@@ -395,13 +449,78 @@ static int relist(struct address_space *space, struct address_node *node,
 	if (!class)
 		return -ENOSPC;
 	if (node->nr_own || (node->listed && node->prefix.bits == DFW_ADDR_BITS))
-		r = node_list(space, node, class, changes);
+		r = node_list(space, layer, node, class, changes);
 	else if (node->listed)
-		r = node_list(space, node, NULL, changes);
+		r = node_list(space, layer, node, NULL, changes);
 	for (size_t i = 0; i < 2 && r == 0; i++)
 		if (node->children[i])
-			r = relist(space, node->children[i], class, changes);
+			r = relist(space, layer, node->children[i], class, changes);
 	return r;
+}
+
+/* ---- Copies from DFW_SPACE_ALL --------------------------------------------------------------- */
+
+/* Lets the node gain or lose the sets that its prefix has in every space. */
+static void copy_sets(const struct address_space *space, struct address_node *node, bool more)
+{
+	const struct address_node *all = innermost(space->layers.items[0], &node->prefix);
+
+	for (uint32_t i = 0; all && i < all->class->nr; i++)
+		node_count(node, all->class->sets[i], more);
+}
+
+/* Copies a subtree of DFW_SPACE_ALL into the layer, except for the prefix `top`. */
+static void copy_subtree(const struct address_space *space, struct address_layer *layer,
+			 const struct address_node *all, const struct prefix *top)
+{
+	const struct address_node *around;
+
+	if (!all)
+		return;
+	if (all->listed && all->prefix.bits > top->bits)
+		copy_sets(space, node_make(layer, &all->prefix, &around), true);
+	copy_subtree(space, layer, all->children[0], top);
+	copy_subtree(space, layer, all->children[1], top);
+}
+
+/* Makes the copies for a subtree of the layer. They add nodes only below the current one. */
+static void copy_into(const struct address_space *space, struct address_layer *layer,
+		      struct address_node *node)
+{
+	if (!node)
+		return;
+	copy_into(space, layer, node->children[0]);
+	copy_into(space, layer, node->children[1]);
+	if (!node->nr_added)
+		return;
+	copy_sets(space, node, true);
+	copy_subtree(space, layer, subtree(space->layers.items[0], &node->prefix), &node->prefix);
+}
+
+/* Whether a layer has a copy that depends on this prefix of DFW_SPACE_ALL. */
+static bool is_copied(const struct address_space *space, const struct prefix *prefix)
+{
+	for (size_t i = 1; i < space->layers.nr; i++)
+		if (innermost(space->layers.items[i], prefix) ||
+		    subtree(space->layers.items[i], prefix))
+			return true;
+	return false;
+}
+
+/* Counts the node's references. With the first or last one, the node gains or loses its copy. */
+static int follow_copies(const struct address_space *space, struct address_node *node,
+			 const struct set_changes *sets)
+{
+	const struct address_node *all = subtree(space->layers.items[0], &node->prefix);
+	const bool had = node->nr_added;
+
+	node->nr_added += (uint32_t)(sets->nr_join - sets->nr_leave);
+	if (had == !!node->nr_added)
+		return 0;
+	if (all && (all->prefix.bits > node->prefix.bits || all->children[0] || all->children[1]))
+		return -ENOTSUP;
+	copy_sets(space, node, !had);
+	return 0;
 }
 
 /* ---- The space ------------------------------------------------------------------------------- */
@@ -418,56 +537,74 @@ void address_space_init(struct address_space *space, const struct derived_sets *
 				   derived->nr ? derived->items[derived->nr - 1].set + 1 : 1);
 	/* Class 0 holds the addresses that are in no set. */
 	intern(space, NULL, 0);
+	layer_make(space, DFW_SPACE_ALL);
 }
 
 void address_space_free(struct address_space *space)
 {
-	for (size_t i = 0; i < ADDRESS_FAMILIES; i++)
-		tree_free(space->families[i]);
+	for (size_t k = 0; k < space->layers.nr; k++)
+		for (size_t i = 0; i < ADDRESS_FAMILIES; i++)
+			tree_free(space->layers.items[k]->families[i]);
 	free(space->graves.items);
 	arena_free(&space->arena);
 }
 
-void address_space_add(struct address_space *space, const struct dfw_addr *address, uint32_t bits,
-		       uint32_t set)
+void address_space_add(struct address_space *space, uint64_t layer, const struct dfw_addr *address,
+		       uint32_t bits, uint32_t set)
 {
 	const struct prefix prefix = prefix_of(address, bits);
 	const struct address_node *around;
+	struct address_node *node = node_make(
+		layer ? layer_make(space, layer) : space->layers.items[0], &prefix, &around);
 
-	node_count(node_make(space, &prefix, &around), set, true);
+	node->nr_added++;
+	node_count(node, set, true);
 }
 
 int address_space_classify(struct address_space *space)
 {
 	int r = 0;
 
-	for (size_t i = 0; i < ADDRESS_FAMILIES && r == 0; i++)
-		if (space->families[i])
-			r = relist(space, space->families[i], no_class(space), NULL);
+	for (size_t k = 0; k < space->layers.nr; k++)
+		for (size_t i = 0; i < ADDRESS_FAMILIES && r == 0; i++) {
+			struct address_layer *layer = space->layers.items[k];
+
+			if (layer->id)
+				copy_into(space, layer, layer->families[i]);
+			if (layer->families[i])
+				r = relist(space, layer->id, layer->families[i], no_class(space),
+					   NULL);
+		}
 	return r;
 }
 
-int address_space_change(struct address_space *space, const struct dfw_addr *address, uint32_t bits,
+int address_space_change(struct address_space *space, uint64_t layer,
+			 const struct dfw_addr *address, uint32_t bits,
 			 const struct set_changes *sets, struct address_changes *changes)
 {
 	const struct prefix prefix = prefix_of(address, bits);
+	struct address_layer *tries = layer_make(space, layer);
 	const struct address_node *around;
-	struct address_node *node = node_make(space, &prefix, &around);
+	struct address_node *node = node_make(tries, &prefix, &around);
 	bool changed = false;
-	int r = 0;
+	int r = layer ? follow_copies(space, node, sets) : is_copied(space, &prefix) ? -ENOTSUP : 0;
 
+	/* An empty layer stays until the next compile. */
+	if (r < 0 || space->layers.nr > space->max_exact)
+		return r ?: -ENOSPC;
 	for (size_t i = 0; i < sets->nr_join; i++)
 		changed |= node_count(node, sets->join[i], true);
 	for (size_t i = 0; i < sets->nr_leave; i++)
 		changed |= node_count(node, sets->leave[i], false);
+	changed |= layer != DFW_SPACE_ALL; /* a copy may have had those sets already */
 	if (changed)
-		r = relist(space, node, around ? around->class : no_class(space), changes);
+		r = relist(space, layer, node, around ? around->class : no_class(space), changes);
 	if (r < 0 || node->nr_own)
 		return r;
 	if (node->listed && bits == DFW_ADDR_BITS && changed)
-		*list_push(NULL, &space->graves) = *address;
+		*list_push(NULL, &space->graves) = (struct space_address){*address, layer};
 	if (!node->listed)
-		node_remove(space, &prefix);
+		node_remove(tries, &prefix);
 	return 0;
 }
 
@@ -476,14 +613,14 @@ int address_space_pair(struct address_space *space, const struct dfw_addr *key, 
 {
 	const struct prefix prefix = prefix_of(key, DFW_ADDR_BITS);
 	const struct address_node *around;
-	struct address_node *node = node_make(space, &prefix, &around);
+	struct address_node *node = node_make(space->layers.items[0], &prefix, &around);
 	const struct address_class *both;
 
 	node->nr_own = 0; /* another list class may have had this id */
 	for (size_t i = 0; i < nr; i++)
 		node_count(node, sets[i], true);
 	both = class_within(space, space->classes.items[class], node);
-	return both ? node_list(space, node, both, changes) : -ENOSPC;
+	return both ? node_list(space, DFW_SPACE_ALL, node, both, changes) : -ENOSPC;
 }
 
 int address_space_purge(struct address_space *space, size_t max, struct address_changes *changes)
@@ -491,39 +628,24 @@ int address_space_purge(struct address_space *space, size_t max, struct address_
 	int r = 0;
 
 	while (space->graves.nr && changes->nr < max && r == 0) {
-		const struct dfw_addr *address = &space->graves.items[--space->graves.nr];
-		const struct prefix prefix = prefix_of(address, DFW_ADDR_BITS);
-		struct address_node *node = node_find(space, &prefix);
+		const struct space_address *grave = &space->graves.items[--space->graves.nr];
+		const struct prefix prefix = prefix_of(&grave->address, DFW_ADDR_BITS);
+		struct address_layer *layer = layer_make(space, grave->space);
+		struct address_node *node = node_find(layer, &prefix);
 
 		if (!node || node->nr_own || !node->listed)
 			continue;
-		r = node_list(space, node, NULL, changes);
-		node_remove(space, &prefix);
+		r = node_list(space, layer->id, node, NULL, changes);
+		node_remove(layer, &prefix);
 	}
 	return r;
 }
 
-/* The innermost listed node of the tree that holds the prefix. */
-static const struct address_node *innermost(const struct address_node *node,
-					    const struct prefix *prefix)
-{
-	const struct address_node *found = NULL;
-
-	while (node && contains(&node->prefix, prefix)) {
-		if (node->listed)
-			found = node;
-		if (node->prefix.bits == prefix->bits)
-			break;
-		node = node->children[bit_behind(prefix, node->prefix.bits)];
-	}
-	return found;
-}
-
-uint32_t address_space_class(const struct address_space *space, const struct dfw_addr *address)
+uint32_t address_space_class(const struct address_space *space, uint64_t layer,
+			     const struct dfw_addr *address)
 {
 	const struct prefix prefix = prefix_of(address, DFW_ADDR_BITS);
-	const struct address_node *found =
-		innermost(space->families[family_of_prefix(&prefix)], &prefix);
+	const struct address_node *found = innermost(layer_find(space, layer), &prefix);
 
 	return found ? found->class->id : 0;
 }
@@ -532,7 +654,7 @@ bool address_space_exact(const struct address_space *space, const struct dfw_add
 			 uint32_t *class)
 {
 	const struct prefix prefix = prefix_of(address, DFW_ADDR_BITS);
-	const struct address_node *node = node_find(space, &prefix);
+	const struct address_node *node = node_find(space->layers.items[0], &prefix);
 
 	if (!node || !node->listed)
 		return false;
@@ -556,27 +678,27 @@ static int each_node(const struct address_node *node, address_space_visit *each,
 	return r < 0 ? r : each_node(node->children[1], each, data);
 }
 
-int address_space_each(const struct address_space *space, address_space_visit *each, void *data)
+int address_space_each(const struct address_space *space, uint64_t layer, address_space_visit *each,
+		       void *data)
 {
 	int r = 0;
 
 	for (size_t i = 0; i < ADDRESS_FAMILIES && r >= 0; i++)
-		r = each_node(space->families[i], each, data);
+		r = each_node(layer_find(space, layer)->families[i], each, data);
 	return r;
 }
 
-int address_space_within(const struct address_space *space, const struct dfw_addr *address,
-			 uint32_t bits, address_space_visit *each, void *data, uint32_t *class)
+int address_space_within(const struct address_space *space, uint64_t layer,
+			 const struct dfw_addr *address, uint32_t bits, address_space_visit *each,
+			 void *data, uint32_t *class)
 {
 	const struct prefix prefix = prefix_of(address, bits);
-	const struct address_node *root = space->families[family_of_prefix(&prefix)], *node = root;
-	const struct address_node *around = innermost(root, &prefix);
+	const struct address_node *node = subtree(layer_find(space, layer), &prefix);
+	const struct address_node *around = innermost(layer_find(space, layer), &prefix);
 	int r;
 
 	*class = around ? around->class->id : 0;
-	while (node && node->prefix.bits < bits && contains(&node->prefix, &prefix))
-		node = node->children[bit_behind(&prefix, node->prefix.bits)];
-	if (!node || !contains(&prefix, &node->prefix))
+	if (!node)
 		return 0;
 	if (node->prefix.bits > bits)
 		return each_node(node, each, data);

@@ -14,6 +14,10 @@
  * Every prefix that a set names has an element, even if the enclosing prefix has the same class. So
  * an outer prefix can leave a set without new elements for its inner prefixes. Classes are numbered
  * as they appear and never renumbered, so an element stays valid while others come and go.
+ *
+ * Each function takes a layer: the id of an address space (<dfw/space.h>), with tries of its own.
+ * The layer DFW_SPACE_ALL has the prefixes that hold in every space. A prefix in another layer gets
+ * a copy of their sets, and of those prefixes inside it. So a lookup that ends there is complete.
  */
 
 #include <stdbool.h>
@@ -59,20 +63,26 @@ struct address_node;
 
 #define ADDRESS_FAMILIES 4 /* IPv6, IPv4, names, pairs */
 
+struct address_layer {
+	uint64_t id;
+	struct address_node *families[ADDRESS_FAMILIES];
+};
+
 struct address_space {
 	struct arena arena; /* holds the classes */
 	struct hash_table by_sets;
 	struct hash_table by_step; /* class of the enclosing prefix, own sets -> class */
 	LIST_OF(struct address_class *) classes;
 	size_t max_classes;
-	struct address_node *families[ADDRESS_FAMILIES];
+	LIST_OF(struct address_layer *) layers; /* the first is DFW_SPACE_ALL */
+	struct hash_table layer_by_id;
 	size_t nr_exact;    /* elements for whole addresses */
 	size_t nr_prefixes; /* elements for shorter prefixes */
 	size_t max_exact;
 	size_t max_prefixes;
 	/* Addresses that have left their last set. Their elements stay until address_space_purge().
 	 * An address in this list may have joined a set again. */
-	LIST_OF(struct dfw_addr) graves;
+	LIST_OF(struct space_address) graves;
 	struct derived_sets derived;
 	bool *holds;	/* scratch by set, up to the last derived one; all false between uses */
 	uint32_t *step; /* scratch, in the arena */
@@ -95,14 +105,15 @@ void address_space_init(struct address_space *space, const struct derived_sets *
 void address_space_free(struct address_space *space);
 
 /* Adds a prefix to a set, before address_space_classify(). Adding it twice counts twice. */
-void address_space_add(struct address_space *space, const struct dfw_addr *address, uint32_t bits,
-		       uint32_t set);
+void address_space_add(struct address_space *space, uint64_t layer, const struct dfw_addr *address,
+		       uint32_t bits, uint32_t set);
 /* Gives every prefix its class. */
 int address_space_classify(struct address_space *space);
 
 /* Lets one prefix join and leave sets, after address_space_classify(). *changes receives the
- * changed elements of addresses and IPv6 prefixes. */
-int address_space_change(struct address_space *space, const struct dfw_addr *address, uint32_t bits,
+ * changed elements, except those in the tree of IPv4 prefixes. -ENOTSUP: copies would change. */
+int address_space_change(struct address_space *space, uint64_t layer,
+			 const struct dfw_addr *address, uint32_t bits,
 			 const struct set_changes *sets, struct address_changes *changes);
 
 /* Gives the key of a pair, see <dfw/ruleset.h>, an element with the sets of `class` and these `nr`
@@ -114,9 +125,10 @@ int address_space_pair(struct address_space *space, const struct dfw_addr *key, 
 int address_space_purge(struct address_space *space, size_t max, struct address_changes *changes);
 
 /* The class of the innermost prefix, of its family, that holds the address; 0: none. */
-uint32_t address_space_class(const struct address_space *space, const struct dfw_addr *address);
+uint32_t address_space_class(const struct address_space *space, uint64_t layer,
+			     const struct dfw_addr *address);
 
-/* Whether the address has an element of its own. */
+/* Whether the address has an element of its own in DFW_SPACE_ALL. */
 bool address_space_exact(const struct address_space *space, const struct dfw_addr *address,
 			 uint32_t *class);
 
@@ -125,11 +137,13 @@ typedef int address_space_visit(void *data, const struct dfw_addr *address, uint
 
 /* Calls `each` for every element until it returns an error: IPv6 first, each family sorted, outer
  * prefixes first. */
-int address_space_each(const struct address_space *space, address_space_visit *each, void *data);
+int address_space_each(const struct address_space *space, uint64_t layer, address_space_visit *each,
+		       void *data);
 /* Like address_space_each(), for the elements strictly inside the prefix. *class receives the class
  * of the prefix itself, or else of the innermost enclosing prefix. */
-int address_space_within(const struct address_space *space, const struct dfw_addr *address,
-			 uint32_t bits, address_space_visit *each, void *data, uint32_t *class);
+int address_space_within(const struct address_space *space, uint64_t layer,
+			 const struct dfw_addr *address, uint32_t bits, address_space_visit *each,
+			 void *data, uint32_t *class);
 
 /* Returns whether the address lies in 1::/16, where the tables keep host names and pairs. Such an
  * address of a vport is in no group: it would give a name or a pair the vport's rights. */

@@ -64,23 +64,23 @@ static bool is_v4_prefix(const struct dfw_addr *address, uint32_t bits)
 /* A packet looks up two addresses, one after the other. If one membership changes several elements,
  * the packet could see one old and one new element. That is harmless unless rules test both
  * ends. */
-static int change_address_sets(struct compiled *compiled, const struct dfw_addr *address,
-			       uint32_t bits, const struct set_changes *sets,
-			       struct compiled_changes *changes)
+static int change_address_sets(struct compiled *compiled, uint64_t layer,
+			       const struct dfw_addr *address, uint32_t bits,
+			       const struct set_changes *sets, struct compiled_changes *changes)
 {
 	struct compiler *compiler = compiled->compiler;
 	size_t before = changes->addresses.nr + changes->v4.nr;
-	int r = address_space_change(&compiler->addresses, address, bits, sets,
+	int r = address_space_change(&compiler->addresses, layer, address, bits, sets,
 				     &changes->addresses);
 
-	if (r == 0 && is_v4_prefix(address, bits))
+	if (r == 0 && !layer && is_v4_prefix(address, bits))
 		r = v4_tree_change(&compiler->v4, &compiler->addresses, address, bits, &changes->v4,
 				   &compiler->scratch);
 	show_v4_tree(compiler);
 	if (r == 0 && changes->addresses.nr + changes->v4.nr - before > 1 &&
 	    asked_at_both_ends(compiler, sets))
 		return -ENOTSUP;
-	return r ?: pair_prefix(compiler, address, bits, &changes->pairs);
+	return r ?: pair_prefix(compiler, layer, address, bits, &changes->pairs);
 }
 
 static int change_member(struct compiled *compiled, const struct policy_member *member, bool in,
@@ -94,12 +94,13 @@ static int change_member(struct compiled *compiled, const struct policy_member *
 		.leave = sets->items,
 		.nr_leave = in ? 0 : sets->nr,
 	};
+	uint64_t layer;
 
 	if (!group_is_tracked(compiled->compiler, member->group))
 		return -ENOTSUP;
-	if (!sets->nr)
+	if (!sets->nr || !layer_of_space(compiled, member->space, &layer))
 		return 0;
-	return change_address_sets(compiled, &member->address, member->prefix_bits, &change,
+	return change_address_sets(compiled, layer, &member->address, member->prefix_bits, &change,
 				   changes);
 }
 
@@ -108,12 +109,35 @@ size_t compiled_tombstones(const struct compiled *compiled)
 	return compiled->compiler->addresses.graves.nr;
 }
 
+struct layer_visit {
+	uint64_t layer;
+	address_space_visit *each;
+	void *data;
+};
+
+static int visit_in_layer(void *data, const struct dfw_addr *address, uint32_t bits, uint32_t class)
+{
+	const struct layer_visit *visit = data;
+	struct dfw_addr key = *address;
+
+	if (visit->layer)
+		dfw_space_address(visit->layer, address, &key);
+	return visit->each(visit->data, &key, bits, class);
+}
+
 int compiled_each_address(const struct compiled *compiled,
 			  int (*each)(void *data, const struct dfw_addr *address,
 				      uint32_t prefix_bits, uint32_t class),
 			  void *data)
 {
-	return address_space_each(&compiled->compiler->addresses, each, data);
+	const struct address_space *space = &compiled->compiler->addresses;
+	int r = 0;
+
+	for (size_t i = 0; i < space->layers.nr && r >= 0; i++)
+		r = address_space_each(
+			space, space->layers.items[i]->id, visit_in_layer,
+			&(struct layer_visit){space->layers.items[i]->id, each, data});
+	return r;
 }
 
 /* ---- Vports: their rules --------------------------------------------------------------------- */
@@ -200,7 +224,8 @@ int compiled_fit_vport(const struct compiled *compiled, const struct policy_vpor
 	const struct vport_query query = {.vport = vport, .known = known};
 	int r = known ? 0 : -ENOMEM;
 
-	if (profile_complete(compiler->policy, vport->profile, &fit->profile) < 0)
+	if (profile_complete(compiler->policy, vport->profile, &fit->profile) < 0 ||
+	    (vport_needs_spaces(vport) && !compiled->spaces))
 		return -ENOTSUP;
 	for (int direction = 0; direction < DFW_DIRECTIONS && r == 0; direction++)
 		r = find_ruleset(compiler, &query, (enum dfw_direction)direction,
@@ -212,6 +237,7 @@ int compiled_fit_vport(const struct compiled *compiled, const struct policy_vpor
 
 /* One vport's address or prefix in one set. */
 struct membership {
+	uint64_t layer;
 	struct policy_prefix prefix;
 	uint32_t set;
 	int times; /* 1 after the change, -1 before it */
@@ -223,9 +249,9 @@ struct memberships {
 	size_t capacity;
 };
 
-/* As add_vports() in compile.c, for one vport and all sets. */
-static void list_memberships(struct compiler *compiler, const struct policy_vport *vport, int times,
-			     struct memberships *list)
+/* As add_vports() in compile.c, for one vport in one layer, and all sets. */
+static void list_in_layer(struct compiler *compiler, const struct policy_vport *vport,
+			  uint64_t layer, int times, struct memberships *list)
 {
 	struct arena *scratch = &compiler->scratch;
 	const struct vport_query query = {vport, arena_alloc(scratch, compiler->policy->groups.nr)};
@@ -239,35 +265,46 @@ static void list_memberships(struct compiler *compiler, const struct policy_vpor
 		for (size_t i = 0; i < vport->nr_addresses; i++)
 			if (vport_keeps(vport, i))
 				*list_push(scratch, list) = (struct membership){
-					{vport->addresses[i], DFW_ADDR_BITS, {}}, id, times};
+					layer, {vport->addresses[i], DFW_ADDR_BITS, {}}, id, times};
 		for (size_t i = 0; i < vport->nr_prefixes; i++)
 			*list_push(scratch, list) =
-				(struct membership){vport->prefixes[i], id, times};
+				(struct membership){layer, vport->prefixes[i], id, times};
 	}
 }
 
-/* A prefix comes right before all that lies in it. */
-static int by_prefix(const struct policy_prefix *a, const struct policy_prefix *b)
+static void list_memberships(struct compiler *compiler, const struct policy_vport *vport, int times,
+			     struct memberships *list)
 {
-	return memcmp(&a->address, &b->address, sizeof(a->address)) ?: a->bits - b->bits;
+	uint64_t layer;
+
+	for (size_t i = 0; i < vport_nr_spaces(vport); i++)
+		if (layer_of_space(compiler->out, vport_space(vport, i), &layer))
+			list_in_layer(compiler, vport, layer, times, list);
+}
+
+/* A prefix comes right before all that lies in it. */
+static int by_prefix(const struct membership *a, const struct membership *b)
+{
+	return (a->layer > b->layer) - (a->layer < b->layer)
+		       ?: memcmp(&a->prefix.address, &b->prefix.address, sizeof(a->prefix.address))
+		       ?: a->prefix.bits - b->prefix.bits;
 }
 
 static int by_prefix_and_set(const void *a, const void *b)
 {
 	const struct membership *left = a, *right = b;
 
-	return by_prefix(&left->prefix, &right->prefix)
-		       ?: (left->set > right->set) - (left->set < right->set);
+	return by_prefix(left, right) ?: (left->set > right->set) - (left->set < right->set);
 }
 
 /* Sums up the sorted memberships of the prefix at *next, and moves *next behind them. */
 static struct set_changes sum_up_prefix(struct arena *arena, const struct memberships *list,
 					size_t *next)
 {
-	const struct policy_prefix *prefix = &list->items[*next].prefix;
+	const struct membership *prefix = &list->items[*next];
 	struct set_list join = {}, leave = {};
 
-	while (*next < list->nr && by_prefix(prefix, &list->items[*next].prefix) == 0) {
+	while (*next < list->nr && by_prefix(prefix, &list->items[*next]) == 0) {
 		const struct membership *first = &list->items[*next];
 		int times = 0;
 
@@ -287,7 +324,7 @@ static int change_vports(struct compiled *compiled, const struct vports_change *
 			 struct compiled_changes *changes)
 {
 	struct compiler *compiler = compiled->compiler;
-	const struct policy_prefix *last = NULL;
+	const struct membership *last = NULL;
 	struct memberships list = {};
 	int r = 0;
 
@@ -298,16 +335,19 @@ static int change_vports(struct compiled *compiled, const struct vports_change *
 	if (list.nr)
 		qsort(list.items, list.nr, sizeof(*list.items), by_prefix_and_set);
 	for (size_t next = 0; next < list.nr && r == 0;) {
-		const struct policy_prefix *prefix = &list.items[next].prefix;
+		const struct membership *first = &list.items[next];
+		const struct policy_prefix *prefix = &first->prefix;
 		const struct set_changes sets = sum_up_prefix(&compiler->scratch, &list, &next);
 
 		if (sets.nr_join + sets.nr_leave == 0 || stands_for_name(&prefix->address))
 			continue;
-		if (last && prefix_has(&last->address, last->bits, &prefix->address))
+		if (last && last->layer == first->layer &&
+		    prefix_has(&last->prefix.address, last->prefix.bits, &prefix->address))
 			return -ENOTSUP;
 		if (prefix->bits < DFW_ADDR_BITS)
-			last = prefix;
-		r = change_address_sets(compiled, &prefix->address, prefix->bits, &sets, changes);
+			last = first;
+		r = change_address_sets(compiled, first->layer, &prefix->address, prefix->bits,
+					&sets, changes);
 	}
 	return r;
 }

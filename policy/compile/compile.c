@@ -25,26 +25,34 @@
 
 /* ---- Vports ---------------------------------------------------------------------------------- */
 
+static void check_space_addresses(struct compiler *compiler, struct hash_table *by_address,
+				  const struct policy_vport *vport, uint64_t space)
+{
+	for (size_t i = 0; i < vport->nr_addresses; i++) {
+		const struct space_address key = {vport->addresses[i], space};
+		const struct policy_vport *first;
+		char text[ADDR_TEXT_LEN];
+
+		if (!vport_keeps(vport, i))
+			continue;
+		first = table_add(&compiler->scratch, by_address,
+				  arena_copy(&compiler->scratch, &key, sizeof(key)), sizeof(key),
+				  (void *)vport);
+		if (first != vport)
+			vport_error(compiler, vport->name,
+				    "address %s belongs to vport '%s' already",
+				    addr_format(&key.address, text), first->name);
+	}
+}
+
 static void check_vports(struct compiler *compiler)
 {
 	struct hash_table by_address = {0};
 
-	for (size_t i = 0; i < compiler->nr_vports; i++) {
-		const struct policy_vport *vport = &compiler->vports[i], *first;
-
-		for (size_t j = 0; j < vport->nr_addresses; j++) {
-			char text[ADDR_TEXT_LEN];
-
-			if (!vport_keeps(vport, j))
-				continue;
-			first = table_add(&compiler->scratch, &by_address, &vport->addresses[j],
-					  sizeof(vport->addresses[j]), (void *)vport);
-			if (first != vport)
-				vport_error(compiler, vport->name,
-					    "address %s belongs to vport '%s' already",
-					    addr_format(&vport->addresses[j], text), first->name);
-		}
-	}
+	for (size_t i = 0; i < compiler->nr_vports; i++)
+		for (size_t k = 0; k < vport_nr_spaces(&compiler->vports[i]); k++)
+			check_space_addresses(compiler, &by_address, &compiler->vports[i],
+					      vport_space(&compiler->vports[i], k));
 }
 
 static void list_vports(struct compiler *compiler)
@@ -60,6 +68,7 @@ static void list_vports(struct compiler *compiler)
 			continue;
 		compiled->vport = i;
 		out->nr_vports++;
+		out->spaces |= vport_needs_spaces(vport);
 		if (profile_complete(compiler->policy, vport->profile, &compiled->profile) < 0)
 			vport_error(compiler, vport->name,
 				    "unknown profile '%s', the policy must define it",
@@ -350,6 +359,8 @@ static bool address_set(struct compiler *compiler, const struct operand *operand
 		text = tag_text(compiler, operand->tag);
 	} else if (operand->kind == OPERAND_VPORT) {
 		text = arena_printf(&compiler->scratch, "*%s", operand->pattern);
+	} else if (operand->kind == OPERAND_NETWORK) {
+		text = arena_printf(&compiler->scratch, "%%%s", operand->pattern);
 	} else if (operand->range) {
 		text = arena_printf(&compiler->scratch, "-%s", operand->range->text);
 	} else if (operand->kind == OPERAND_PREFIX) {
@@ -611,7 +622,8 @@ static void add_prefixes(struct compiler *compiler, const struct operand *operan
 
 	for (size_t i = 0; i < nr; i++)
 		for (size_t n = 0; operand_prefix(&operands[i], n, &prefix); n++)
-			address_space_add(&compiler->addresses, &prefix.address, prefix.bits, set);
+			address_space_add(&compiler->addresses, DFW_SPACE_ALL, &prefix.address,
+					  prefix.bits, set);
 }
 
 /* Adds the group's direct addresses, from the policy and from run time, to the group's sets. */
@@ -625,11 +637,26 @@ static void add_group(struct compiler *compiler, const struct group *group)
 		for (size_t i = 0; i < compiled->present.nr; i++) {
 			const struct policy_member *member =
 				&compiler->members[compiled->present.items[i]];
+			uint64_t layer;
 
-			address_space_add(&compiler->addresses, &member->address,
-					  member->prefix_bits, compiled->sets.items[set]);
+			if (layer_of_space(compiler->out, member->space, &layer))
+				address_space_add(&compiler->addresses, layer, &member->address,
+						  member->prefix_bits, compiled->sets.items[set]);
 		}
 	}
+}
+
+static void add_vport_addresses(struct compiler *compiler, const struct policy_vport *vport,
+				uint64_t layer, uint32_t set)
+{
+	for (size_t i = 0; i < vport->nr_addresses; i++)
+		if (vport_keeps(vport, i) && !stands_for_name(&vport->addresses[i]))
+			address_space_add(&compiler->addresses, layer, &vport->addresses[i],
+					  DFW_ADDR_BITS, set);
+	for (size_t i = 0; i < vport->nr_prefixes; i++)
+		if (!stands_for_name(&vport->prefixes[i].address))
+			address_space_add(&compiler->addresses, layer, &vport->prefixes[i].address,
+					  vport->prefixes[i].bits, set);
 }
 
 static void add_vports(struct compiler *compiler, const struct operand *operand, uint32_t set)
@@ -638,18 +665,14 @@ static void add_vports(struct compiler *compiler, const struct operand *operand,
 
 	for (size_t i = 0; i < compiler->nr_vports; i++) {
 		const struct policy_vport *vport = &compiler->vports[i];
+		uint64_t layer;
 
 		if (!bitmap_test(vports, i) ||
 		    vport->doubted != compiler->address_sets.items[set].doubt)
 			continue;
-		for (size_t j = 0; j < vport->nr_addresses; j++)
-			if (vport_keeps(vport, j) && !stands_for_name(&vport->addresses[j]))
-				address_space_add(&compiler->addresses, &vport->addresses[j],
-						  DFW_ADDR_BITS, set);
-		for (size_t j = 0; j < vport->nr_prefixes; j++)
-			if (!stands_for_name(&vport->prefixes[j].address))
-				address_space_add(&compiler->addresses, &vport->prefixes[j].address,
-						  vport->prefixes[j].bits, set);
+		for (size_t k = 0; k < vport_nr_spaces(vport); k++)
+			if (layer_of_space(compiler->out, vport_space(vport, k), &layer))
+				add_vport_addresses(compiler, vport, layer, set);
 	}
 }
 
@@ -682,6 +705,27 @@ static int list_address(void *data, const struct dfw_addr *address, uint32_t bit
 	return 0;
 }
 
+struct layer_listing {
+	struct compiled *out;
+	uint64_t layer;
+};
+
+static int list_layer_address(void *data, const struct dfw_addr *address, uint32_t bits,
+			      uint32_t class)
+{
+	const struct layer_listing *listing = data;
+	struct compiled *out = listing->out;
+	struct dfw_addr key;
+
+	if (bits < DFW_ADDR_BITS) {
+		out->space_prefixes[out->nr_space_prefixes++] =
+			(struct compiled_space_prefix){listing->layer, {*address, bits, class}};
+		return 0;
+	}
+	dfw_space_address(listing->layer, address, &key);
+	return list_address(out, &key, bits, class);
+}
+
 static void list_addresses(struct compiler *compiler)
 {
 	const struct address_space *space = &compiler->addresses;
@@ -690,7 +734,12 @@ static void list_addresses(struct compiler *compiler)
 	out->exact = must_have(calloc(space->nr_exact + 1, sizeof(*out->exact)));
 	out->prefixes = must_have(calloc(space->nr_prefixes + 1, sizeof(*out->prefixes)));
 	out->prefixes4 = must_have(calloc(space->nr_prefixes + 1, sizeof(*out->prefixes4)));
-	address_space_each(space, list_address, out);
+	out->space_prefixes = must_have(
+		calloc(out->spaces ? space->nr_prefixes + 1 : 1, sizeof(*out->space_prefixes)));
+	address_space_each(space, DFW_SPACE_ALL, list_address, out);
+	for (size_t i = 1; i < space->layers.nr; i++)
+		address_space_each(space, space->layers.items[i]->id, list_layer_address,
+				   &(struct layer_listing){out, space->layers.items[i]->id});
 }
 
 void show_v4_tree(struct compiler *compiler)
@@ -758,6 +807,7 @@ static void build_classes(struct compiler *compiler)
 
 	out->l4 = must_have(calloc(DFW_L4_BLOCKS, sizeof(*out->l4)));
 	classes->addresses = &compiler->addresses;
+	classes->spaces = out->spaces;
 	classes->nr_address_sets = (uint32_t)compiler->address_sets.nr;
 	build_address_classes(compiler);
 	for (int i = 0; i < VALUE_DIMENSIONS; i++) {
@@ -822,12 +872,14 @@ static void build_compiled_hash(struct compiler *compiler)
 {
 	struct compiled *out = compiler->out;
 	uint64_t halves[2] = {0x6466772d74616273ULL, 0x6c65732068617368ULL};
-	const size_t sizes[] = {out->capacity_exact, out->capacity_prefixes,
-				out->capacity_v4_nodes};
+	const size_t sizes[] = {out->capacity_exact, out->capacity_prefixes, out->capacity_v4_nodes,
+				out->spaces};
 
 	hash_bytes_both(halves, sizes, sizeof(sizes));
 	hash_bytes_both(halves, out->exact, out->nr_exact * sizeof(*out->exact));
 	hash_bytes_both(halves, out->prefixes, out->nr_prefixes * sizeof(*out->prefixes));
+	hash_bytes_both(halves, out->space_prefixes,
+			out->nr_space_prefixes * sizeof(*out->space_prefixes));
 	hash_bytes_both(halves, out->v4_nodes, out->nr_v4_nodes * sizeof(*out->v4_nodes));
 	for (size_t i = 0; i < 2; i++)
 		for (int j = 0; j < VALUE_DIMENSIONS; j++)
@@ -963,6 +1015,7 @@ void compiled_free(struct compiled *compiled)
 	free(compiled->exact);
 	free(compiled->prefixes);
 	free(compiled->prefixes4);
+	free(compiled->space_prefixes);
 	free(compiled->l4);
 	free(compiled->vports);
 	address_space_free(&compiler->addresses);

@@ -88,6 +88,7 @@ struct classes {
 	struct set_uses classes_of;  /* the classes of each address set */
 	uint32_t capacity_addresses; /* the maximum number of address classes */
 	uint32_t nr_address_sets;
+	bool spaces; /* as in struct compiled */
 	struct value_classes values[VALUE_DIMENSIONS];
 	uint32_t nr_value_sets[VALUE_DIMENSIONS];
 };
@@ -179,6 +180,20 @@ struct compiler {
 	struct compiled *out;
 };
 
+/* Sets *layer to the layer of address_space.h for an address of that space. Returns false if the
+ * tables leave the space out, since no vport of this host is in it. */
+static inline bool layer_of_space(const struct compiled *compiled, uint64_t space, uint64_t *layer)
+{
+	*layer = compiled->spaces ? space : DFW_SPACE_ALL;
+	return compiled->spaces || space <= DFW_SPACE_DEFAULT;
+}
+
+/* Whether a vport of this host needs the tables to tell spaces apart. */
+static inline bool vport_needs_spaces(const struct policy_vport *vport)
+{
+	return vport_nr_spaces(vport) > 1 || vport_space(vport, 0) != DFW_SPACE_DEFAULT;
+}
+
 const struct operand_list *operands_of(const struct rule *rule, enum rule_end end);
 /* Whether the operand names addresses directly, rather than through vports. */
 bool operand_has_addresses(const struct compiler *compiler, const struct operand *operand);
@@ -202,8 +217,8 @@ bool group_is_tracked(const struct compiler *compiler, const struct group *group
 /* These make the pairs that the address list needs: all of them; those within a prefix whose
  * elements have changed; those of the list's planned change. Errors as of change.c. */
 void pair_all(struct compiler *compiler);
-int pair_prefix(struct compiler *compiler, const struct dfw_addr *address, uint32_t bits,
-		struct address_changes *changes);
+int pair_prefix(struct compiler *compiler, uint64_t layer, const struct dfw_addr *address,
+		uint32_t bits, struct address_changes *changes);
 int pair_planned(struct compiler *compiler, struct address_changes *changes);
 /* Makes the compiled tables point to the current tree of IPv4 prefixes. */
 void show_v4_tree(struct compiler *compiler);

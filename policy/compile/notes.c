@@ -67,6 +67,9 @@ static void look_at_members(struct notes *notes, const struct operand_list *list
 			continue;
 		if (operand->kind == OPERAND_TAG)
 			look_at_tag(notes, &operand->place, operand->tag);
+		else if (operand->kind == OPERAND_NETWORK)
+			errors_add(notes->errors, &operand->place,
+				   "no vport is in the network '%s'", operand->pattern);
 		else if (operand->kind == OPERAND_VPORT)
 			errors_add(notes->errors, &operand->place, "no vport is called '%s'",
 				   operand->pattern);

@@ -91,8 +91,8 @@ static int pair_element(void *data, const struct dfw_addr *address, uint32_t bit
 		       ?: pair_part(pairing, class, prefix_list_within(&list->next, address, bits));
 }
 
-int pair_prefix(struct compiler *compiler, const struct dfw_addr *address, uint32_t bits,
-		struct address_changes *changes)
+int pair_prefix(struct compiler *compiler, uint64_t layer, const struct dfw_addr *address,
+		uint32_t bits, struct address_changes *changes)
 {
 	struct pairing pairing = {.compiler = compiler, .changes = changes};
 	uint32_t class;
@@ -100,9 +100,20 @@ int pair_prefix(struct compiler *compiler, const struct dfw_addr *address, uint3
 	if (!compiler->list->nr_classes)
 		return 0;
 	/* Pairs have a tree of their own, so they do not disturb this walk. */
-	return address_space_within(&compiler->addresses, address, bits, pair_element, &pairing,
-				    &class)
+	return address_space_within(&compiler->addresses, layer, address, bits, pair_element,
+				    &pairing, &class)
 		       ?: pair_element(&pairing, address, bits, class);
+}
+
+/* Makes the pairs of all elements in the layers of single spaces. */
+static int pair_layers(struct pairing *pairing)
+{
+	const struct address_space *space = &pairing->compiler->addresses;
+	int r = 0;
+
+	for (size_t i = 1; i < space->layers.nr && r == 0; i++)
+		r = address_space_each(space, space->layers.items[i]->id, pair_element, pairing);
+	return r;
 }
 
 void pair_all(struct compiler *compiler)
@@ -118,12 +129,15 @@ void pair_all(struct compiler *compiler)
 
 	/* No limit is set yet, and groups_note_list() has run. So nothing fails. */
 	for (size_t i = 0; i < ARRAY_SIZE(families); i++)
-		pair_prefix(compiler, &families[i].address, families[i].bits, NULL);
+		pair_prefix(compiler, DFW_SPACE_ALL, &families[i].address, families[i].bits, NULL);
+	if (compiler->list->nr_classes)
+		pair_layers(&(struct pairing){.compiler = compiler});
 }
 
-int pair_planned(struct compiler *compiler, struct address_changes *changes)
+/* Makes the pairs of the planned addresses in one layer. */
+static int pair_next(struct pairing *pairing, uint64_t layer)
 {
-	struct pairing pairing = {.compiler = compiler, .changes = changes};
+	const struct compiler *compiler = pairing->compiler;
 	const struct prefix_list *next = &compiler->list->next;
 	uint32_t class = 0;
 	int r = 0;
@@ -131,9 +145,23 @@ int pair_planned(struct compiler *compiler, struct address_changes *changes)
 	for (size_t i = 0; i < next->nr && r == 0; i++) {
 		const uint32_t before = class;
 
-		class = address_space_class(&compiler->addresses, &next->items[i].address);
+		class = address_space_class(&compiler->addresses, layer, &next->items[i].address);
 		if (i == 0 || class != before || next->items[i].class != next->items[i - 1].class)
-			r = pair_classes(&pairing, class, next->items[i].class);
+			r = pair_classes(pairing, class, next->items[i].class);
 	}
+	return r;
+}
+
+int pair_planned(struct compiler *compiler, struct address_changes *changes)
+{
+	struct pairing pairing = {.compiler = compiler, .changes = changes};
+	const struct address_space *space = &compiler->addresses;
+	int r = pair_next(&pairing, DFW_SPACE_ALL);
+
+	/* Either look up the addresses in each layer, or the elements in the list. */
+	if (compiler->list->next.nr * space->layers.nr > space->nr_exact + space->nr_prefixes)
+		return r ?: pair_layers(&pairing);
+	for (size_t i = 1; i < space->layers.nr && r == 0; i++)
+		r = pair_next(&pairing, space->layers.items[i]->id);
 	return r;
 }

@@ -275,7 +275,7 @@ int v4_tree_change(struct v4_tree *tree, const struct address_space *space,
 	struct items items = {.arena = scratch};
 	uint32_t class, v4_bits = bits - DFW_V4_PREFIX_BITS;
 
-	address_space_within(space, address, bits, list_item, &items, &class);
+	address_space_within(space, DFW_SPACE_ALL, address, bits, list_item, &items, &class);
 	if (v4_bits <= DFW_V4_ROOT_BITS)
 		return paint_roots(&painter, v4_of(address), v4_bits, &items, class);
 	return paint_prefix(&painter, v4_of(address), v4_bits, &items, class);

@@ -20,6 +20,35 @@ static void index_tag(struct vport_bitmaps *vports, const char *key, size_t vpor
 	*list_push(vports->arena, list) = vport;
 }
 
+/* Returns the name of the vport's n-th network, or NULL after the last. Untagged packets without a
+ * network are in the default one. */
+static const char *nth_network(const struct policy_vport *vport, size_t n)
+{
+	if (n < vport->nr_networks)
+		return vport->networks[n].name;
+	for (size_t i = 0; i < vport->nr_networks; i++)
+		if (!vport->networks[i].vlan)
+			return NULL;
+	return n == vport->nr_networks ? POLICY_DEFAULT_NETWORK : NULL;
+}
+
+/* Enters the vport under its networks and their spaces. No tag's key begins with '='. */
+static void index_networks(struct vport_bitmaps *vports, size_t vport)
+{
+	struct arena *arena = vports->arena;
+	const char *name;
+
+	if (!vports->items[vport].nr_networks)
+		index_tag(vports, "=" POLICY_DEFAULT_NETWORK, vport);
+	else
+		for (size_t n = 0; (name = nth_network(&vports->items[vport], n)); n++) {
+			index_tag(vports, arena_printf(arena, "=%s", name), vport);
+			index_tag(vports,
+				  arena_printf(arena, "=%.*s", (int)strcspn(name, "/"), name),
+				  vport);
+		}
+}
+
 const struct policy_vport *vport_bitmaps_init(struct vport_bitmaps *vports, struct arena *arena,
 					      const struct policy *policy,
 					      const struct policy_vport *items, size_t nr)
@@ -34,8 +63,10 @@ const struct policy_vport *vport_bitmaps_init(struct vport_bitmaps *vports, stru
 	for (size_t i = 0; i < nr; i++) {
 		const struct policy_vport *vport = &items[i];
 
-		if (table_add_name(arena, &vports->by_name, vport->name, (void *)vport) != vport)
+		if (table_add_name(arena, &vports->by_name, vport->name, (void *)vport) != vport &&
+		    strcmp(vport->name, POLICY_DOUBT_NAME) != 0)
 			return vport;
+		index_networks(vports, i);
 		vports->aliases |= strchr(vport->name, POLICY_ALIAS) != NULL;
 		for (size_t j = 0; j < vport->nr_tags; j++) {
 			const struct policy_tag *tag = &vport->tags[j];
@@ -155,6 +186,11 @@ const uint64_t *vport_bitmap_of(struct vport_bitmaps *vports, const struct opera
 		return vports_of_group(vports, operand->group);
 	if (operand->kind == OPERAND_TAG)
 		return vports_of_tag(vports, operand->tag);
+	if (operand->kind == OPERAND_NETWORK)
+		return vports_of_tag(vports,
+				     &(struct tag_expr){.kind = TAG_PRESENT,
+							.text = arena_printf(vports->arena, "=%s",
+									     operand->pattern)});
 	bits = new_bitmap(vports);
 	vport_bitmaps_add(vports, operand, bits);
 	return bits;
@@ -227,6 +263,11 @@ bool vport_meant(const struct vport_query *query, const struct operand *operand)
 		return true;
 	case OPERAND_VPORT:
 		return name_matches(operand->pattern, query->vport->name);
+	case OPERAND_NETWORK:
+		for (size_t n = 0; nth_network(query->vport, n); n++)
+			if (network_is_in(nth_network(query->vport, n), operand->pattern))
+				return true;
+		return false;
 	case OPERAND_TAG:
 		return tag_holds(query->vport, operand->tag);
 	case OPERAND_GROUP:

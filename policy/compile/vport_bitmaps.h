@@ -15,7 +15,7 @@ struct vport_bitmaps {
 	size_t nr;
 	size_t words;		    /* the length of a bitmap */
 	struct hash_table by_name;  /* name -> policy_vport */
-	struct hash_table by_tag;   /* "key" and "key=value" -> vport_indices */
+	struct hash_table by_tag;   /* "key", "key=value" and "=network" -> vport_indices */
 	struct hash_table patterns; /* pattern -> bitmap */
 	bool aliases;		    /* a name has POLICY_ALIAS, so `by_name` does not find all */
 	uint64_t **groups;	    /* by group index: bitmap, NULL: not asked for yet */

@@ -697,3 +697,31 @@ void build_setting(struct parser *parser, const struct place *place, struct prof
 		build_flag(parser, place, profile, name, on);
 	}
 }
+
+bool policy_network_valid(const char *name)
+{
+	const char *part = name;
+
+	for (int parts = 0; parts < 2 && isalnum((unsigned char)*part); parts++) {
+		while (isalnum((unsigned char)*part) || (*part && strchr("_-:", *part)))
+			part++;
+		if (*part++ != '/')
+			return !part[-1] &&
+			       (size_t)(part - name) <= sizeof(((struct policy_network *)0)->name);
+	}
+	return false;
+}
+
+void build_network(struct parser *parser, const struct place *place, const char *name,
+		   struct operand *operand)
+{
+	operand->kind = OPERAND_NETWORK;
+	operand->place = *place;
+	operand->pattern = name;
+	parser->policy->new_word = "the word `network`";
+	if (!policy_network_valid(name))
+		parser_error(parser, place,
+			     "'" SHORT_WORD "' names no network, it must be NAME or SPACE/NAME, of "
+			     "letters, digits and _ - :",
+			     name);
+}

@@ -24,6 +24,8 @@ void build_prefix(struct parser *parser, const struct place *place, const char *
 /* The operands `fqdn NAME` and `vport PATTERN`. */
 void build_fqdn(struct parser *parser, const struct place *place, const char *text,
 		struct operand *operand);
+void build_network(struct parser *parser, const struct place *place, const char *name,
+		   struct operand *operand);
 void build_pattern(struct parser *parser, const struct place *place, const char *pattern,
 		   struct operand *operand);
 

@@ -83,6 +83,7 @@ static void read_unit(struct source *source, const struct place *place, const ch
 %token IN "in" OUT "out" FROM "from" TO "to" APPLIED_TO "applied-to" LOG "log" STATELESS "stateless"
 %token ON_CHANGE "on-change" LIMIT "limit" BURST "burst" PER "per" MAX_FLOWS "max-flows"
 %token ANY "any" ANY_VPORT "any-vport" VPORT "vport" TAG "tag" FQDN "fqdn" NOT "not"
+%token NETWORK "network"
 %token AND "and" OR "or"
 %token TCP "tcp" UDP "udp" SCTP "sctp" ICMP "icmp" ICMP6 "icmp6" PROTOCOL "protocol"
 %token FROM_PORT "from-port" HELPER "helper" SERVER_NAME "server-name"
@@ -226,6 +227,16 @@ operand:
 	{
 		$$ = (struct operand){0};
 		build_pattern(PARSER, &@2, $2, &$$);
+	}
+| NETWORK name
+	{
+		$$ = (struct operand){0};
+		build_network(PARSER, &@2, $2, &$$);
+	}
+| NETWORK name '/' name
+	{
+		$$ = (struct operand){0};
+		build_network(PARSER, &@2, arena_printf(ARENA, "%s/%s", $2, $4), &$$);
 	}
 | TAG tag
 	{

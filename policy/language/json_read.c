@@ -239,18 +239,19 @@ static struct tag_expr *read_tag(struct value tag, unsigned int depth)
 
 static void read_operand(struct value object, bool in_group, struct operand *operand)
 {
-	static const char *const kinds[] = {"address", "fqdn", "vport",	    "group",
-					    "tag",     "any",  "any_vport", NULL};
+	static const char *const kinds[] = {"address", "fqdn",	    "vport",   "group", "tag",
+					    "any",     "any_vport", "network", NULL};
 	const char *kind = only_key(object, kinds), *text;
 
 	operand->place = object.place;
 	if (!is_a(object, JSON_OBJECT))
 		return;
-	CHECK_KEYS(object, "address", "fqdn", "vport", "group", "tag", "any", "any_vport", "not");
+	CHECK_KEYS(object, "address", "fqdn", "vport", "group", "tag", "any", "any_vport",
+		   "network", "not");
 	if (!kind) {
-		value_error(object,
-			    "this needs exactly one of address, fqdn, vport, group, tag, any and "
-			    "any_vport");
+		value_error(object, "this needs exactly one of address, fqdn, vport, group, tag, "
+				    "network, any and "
+				    "any_vport");
 		return;
 	}
 
@@ -270,6 +271,8 @@ static void read_operand(struct value object, bool in_group, struct operand *ope
 			build_fqdn(object.parser, &object.place, text, operand);
 		} else if (has(object, "vport")) {
 			build_pattern(object.parser, &object.place, text, operand);
+		} else if (has(object, "network")) {
+			build_network(object.parser, &object.place, text, operand);
 		} else {
 			operand->kind = OPERAND_GROUP;
 			operand->name = text;

@@ -75,6 +75,8 @@ static void put_operand(json_t *array, const struct operand *operand)
 			   prefix_format(&operand->address, operand->prefix_bits, text));
 	else if (operand->kind == OPERAND_VPORT)
 		put_string(object, "vport", operand->pattern);
+	else if (operand->kind == OPERAND_NETWORK)
+		put_string(object, "network", operand->pattern);
 	else if (operand->kind == OPERAND_TAG)
 		put_tag(object, "tag", operand->tag);
 	else if (operand->kind == OPERAND_GROUP)

@@ -67,6 +67,7 @@ enum operand_kind {
 	OPERAND_ANY_VPORT,
 	OPERAND_PREFIX,
 	OPERAND_VPORT,
+	OPERAND_NETWORK,
 	OPERAND_TAG,
 	OPERAND_GROUP,
 };
@@ -94,7 +95,7 @@ struct operand {
 	const struct address_range *range; /* OPERAND_PREFIX: it stands in place of `address` */
 	union {
 		struct dfw_addr address;    /* OPERAND_PREFIX */
-		const char *pattern;	    /* OPERAND_VPORT */
+		const char *pattern;	    /* OPERAND_VPORT, OPERAND_NETWORK */
 		const struct tag_expr *tag; /* OPERAND_TAG */
 		struct {		    /* OPERAND_GROUP */
 			const char *name;

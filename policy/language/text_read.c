@@ -169,6 +169,20 @@ static int clause_or_name(const struct source *source, const struct token *token
 	return kind < 0 ? token->kind : kind;
 }
 
+/* `network` may be a name, too. It is a keyword if a name follows, which begins no clause. */
+static bool begins_network(struct source *source, const struct token *token)
+{
+	struct source after = *source;
+	const struct token *next;
+
+	if (strcmp(token->text, "network") != 0)
+		return false;
+	next = peek_source(source);
+	after.given = T_WORD;
+	return next->kind == T_STRING || next->kind == T_DEFAULT ||
+	       (next->kind == T_WORD && clause_or_name(&after, next) == T_WORD);
+}
+
 static int give_token(struct source *source, const struct token *token, int kind)
 {
 	switch (kind) {
@@ -248,7 +262,7 @@ int policy_yylex(union POLICY_YYSTYPE *value, struct place *place, struct source
 		kind = T_SEPARATOR;
 	}
 	if (kind == T_WORD)
-		kind = clause_or_name(source, &token);
+		kind = begins_network(source, &token) ? T_NETWORK : clause_or_name(source, &token);
 
 	value->text = token.text;
 	*place = token.place;

@@ -108,6 +108,10 @@ static void write_operand(FILE *out, const struct operand *operand)
 		fputs("vport ", out);
 		write_literal(out, operand->pattern);
 		break;
+	case OPERAND_NETWORK:
+		fputs("network ", out);
+		write_name(out, operand->pattern);
+		break;
 	case OPERAND_TAG:
 		fputs("tag ", out);
 		write_tag(out, operand->tag);

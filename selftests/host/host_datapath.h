@@ -53,6 +53,7 @@ static inline void host_begin(void)
 	HOST_LOADED(addr_exact);
 	HOST_LOADED(addr_prefix4);
 	HOST_LOADED(addr_prefix);
+	HOST_LOADED(addr_spaces);
 	HOST_LOADED(l4_classes);
 	HOST_MAP(staged_rulesets);
 	HOST_MAP(disagreements);

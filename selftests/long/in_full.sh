@@ -15,5 +15,6 @@ for source in "$HERE"/{unit,bpf}/*.c; do
 done
 "$BUILD/sim" --seeds 1..10000 || status=1
 /usr/bin/python3 "$HERE/netns/test_uplink_verdicts.py" || status=1
+bash "$HERE/netns/networks.sh" || status=1
 bash "$HERE/netns/kernel61.sh" || status=1
 exit $status

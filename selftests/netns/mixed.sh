@@ -90,6 +90,15 @@ quarantined() {
         runs b vport del bad
 }
 [[ ${DFW_FORMER:-} ]] || it "...or would end a quarantine" quarantined
+# A tenant's client has the address of the wire. The earlier build must not take it for the wire's.
+hidden() {
+    runs b vport add tenant --dev none2 --mac 02:00:00:00:99:97 --ip "$WIRE_IP" --tag app=client \
+        --network acme && until_true 30 lists_tenant && closed "$WIRE" "${VM_IP[1]}" 7000 &&
+        refuses 2 "network.*upgrade it first" ctl_on b migrate prepare tenant --to a &&
+        not runs a migrate prepare tenant --to a --wait 3 && runs b vport del tenant
+}
+lists_tenant() { ctl_on a -j vport list | jq -e 'any(.name == "tenant")'; }
+[[ ${DFW_FORMER:-} ]] || it "...or mix a tenant's addresses with its own" hidden
 # It would ignore the filter, and end all flows.
 refuses_names() { refuses 4 "host a" ctl_on b flow kill --service "tcp 9" && talks wire; }
 [[ ${DFW_FORMER:-} ]] || it "...or a filter" refuses_names

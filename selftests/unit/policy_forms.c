@@ -136,7 +136,7 @@ static const struct {
 	 "a.dfw: groups[0].members[3]: any and any_vport must be true, in a rule, and without "
 	 "'not'\n"
 	 "a.dfw: groups[0].members[4]: this needs exactly one of address, fqdn, vport, group, tag, "
-	 "any and any_vport\n"
+	 "network, any and any_vport\n"
 	 "a.dfw: services[0].items[0].ports[0]: port 70000 is above 65535\n"
 	 "a.dfw: services[0].items[0].ports[1]: port range 5-1 runs backwards, write 1-5\n"
 	 "a.dfw: services[0].items[0].ports[2]: this is a number, not true\n"

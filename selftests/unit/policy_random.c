@@ -921,7 +921,7 @@ static struct policy_member member_of(const struct policy *policy, int i)
 
 	snprintf(name, sizeof(name), "g%d", model.members[i].group);
 	return (struct policy_member){policy_group(policy, name), model.members[i].prefix.address,
-				      model.members[i].prefix.bits};
+				      model.members[i].prefix.bits, DFW_SPACE_ALL};
 }
 
 /* The elements, and the nodes of IPv4 prefixes, as the kernel would have them. */

@@ -352,6 +352,12 @@ static int check_host_features(struct syncd *d, const struct local_vport *vport,
 			    "vport %s is in monitor mode, which the dfw of host %s would end: "
 			    "upgrade it first, or let the vport enforce",
 			    vport->name, info.name);
+	if (!(info.features & HOST_NETWORKS) &&
+	    json_array_size(json_object_get(vport->json, "networks")))
+		return fail(-EINVAL,
+			    "vport %s has a network, and the dfw of host %s knows none: upgrade it "
+			    "first",
+			    vport->name, info.name);
 	if (!list || vlans_read(list, &vlans) < 0 || vlans_count(&vlans) <= VLANS_FEW ||
 	    info.features & HOST_MANY_VLANS)
 		return 0;

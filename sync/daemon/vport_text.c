@@ -31,6 +31,10 @@ static int put_text_field(struct writer *writer, uint8_t number, const char *tex
 /* Marks an element that is longer than older hosts know, so that they skip it. */
 #define NUMBER_WHOLE 0x80
 
+/* Marks the fields of a vport with a network. A host of 0.2 would take its addresses for those of
+ * the default space. It skips these numbers, and leaves out a vport without a device and a MAC. */
+#define NUMBER_NETWORK 0x40
+
 static void put_element(struct writer *writer, const struct vport_field *field,
 			const union vport_element *element)
 {
@@ -165,9 +169,13 @@ static int put_vport_value(const json_t *json, bool pack, uint8_t value[ENTRY_VA
 	put_value(&writer, VPORT_STATE, &state, sizeof(state));
 	if (json_is_true(json_object_get(json, "vacant")))
 		put_value(&writer, VPORT_VACANT, NULL, 0);
-	for (size_t i = 0; i < nr_vport_fields && r == 0; i++)
-		r = put_field(&writer, &vport_fields[i], json_object_get(json, vport_fields[i].key),
-			      pack);
+	for (size_t i = 0; i < nr_vport_fields && r == 0; i++) {
+		struct vport_field field = vport_fields[i];
+
+		if (json_array_size(json_object_get(json, "networks")) && field.wire != VPORT_SHARE)
+			field.wire |= NUMBER_NETWORK;
+		r = put_field(&writer, &field, json_object_get(json, field.key), pack);
+	}
 	return r < 0 ? r : value_end(&writer, nr);
 }
 
@@ -182,6 +190,7 @@ int vport_from_json(const json_t *json, uint8_t value[ENTRY_VALUE_MAX], uint16_t
 
 static const struct vport_field *find_field(uint8_t number)
 {
+	number &= (uint8_t)~NUMBER_NETWORK;
 	for (size_t i = 0; i < nr_vport_fields; i++)
 		if (vport_fields[i].wire == number ||
 		    (vport_fields[i].kind &&
