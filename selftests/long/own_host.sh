@@ -157,6 +157,7 @@ on_a_card() {
     quiet vport add card --type host --dev in0 --tag role=host --confirm 0 &&
         opens "$INNER" 10.78.0.1 22 && closed "$INNER" 10.78.0.1 81 &&
         opens "$INNER" "$WIRE_IP" 81 && ip -n "$HOST" link add br1 type bridge &&
-        ip -n "$HOST" link set in0 master br1 && refuses 1 "does not protect in0" ctl status
+        ip -n "$HOST" link set in0 master br1 && not ctl status >"$TMP/out" &&
+        grep -q "does not protect in0" "$TMP/out"
 }
 it "a card is filtered, too, and is called unprotected once it joins a bridge" on_a_card
