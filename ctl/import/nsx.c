@@ -63,6 +63,22 @@ static bool text_is(const json_t *object, const char *key, const char *wanted)
 	return strcasecmp(json_text_or(object, key, ""), wanted) == 0;
 }
 
+/* The API also takes booleans and numbers as strings. */
+static bool nsx_flag(const json_t *object, const char *key, bool wanted)
+{
+	const json_t *value = json_object_get(object, key);
+
+	return text_is(object, key, wanted ? "true" : "false") ||
+	       (json_is_boolean(value) && json_is_true(value) == wanted);
+}
+
+static json_int_t sequence_of(const json_t *object)
+{
+	const char *text = json_text(object, "sequence_number");
+
+	return text ? strtoll(text, NULL, 10) : json_number(object, "sequence_number");
+}
+
 static const char *nsx_name(const json_t *object)
 {
 	const char *id = json_text_or(object, "id", json_text_or(object, "path", "?"));
@@ -71,6 +87,19 @@ static const char *nsx_name(const json_t *object)
 }
 
 /* ---- Files ----------------------------------------------------------------------------------- */
+
+/* A document that creates objects has only their ids. */
+static void complete_path(json_t *object, const char *kind)
+{
+	const char *folder = word_listed("Group", kind)	    ? "domains/default/groups"
+			     : word_listed("Service", kind) ? "services"
+							    : "segments";
+
+	if (word_listed("Group Service Segment", kind) && !json_text(object, "path") &&
+	    json_text(object, "id"))
+		json_object_set_new(object, "path",
+				    json_sprintf("/infra/%s/%s", folder, json_text(object, "id")));
+}
 
 /* Collects the objects in a part of a file. `listed` is their kind if they do not tell it. */
 static void collect_nsx(struct firewall *firewall, const char *file, json_t *json,
@@ -88,9 +117,10 @@ static void collect_nsx(struct firewall *firewall, const char *file, json_t *jso
 		    json_number(json, "result_count"))
 		remark(firewall, RANK_WIDER, file,
 		       "has one page of a longer list: see that all are given");
-	if (json_is_true(json_object_get(json, "marked_for_delete")))
+	if (nsx_flag(json, "marked_for_delete", true))
 		return;
 	if (list) {
+		complete_path(json, kind);
 		json_array_append(list, json);
 		return;
 	}
@@ -137,8 +167,7 @@ static json_t *parts_of(const json_t *object, const char *key, const char *kind)
 
 	json_array_extend(parts, json_object_get(object, key));
 	json_array_foreach (json_object_get(object, "children"), i, child)
-		if (json_object_get(child, kind) &&
-		    !json_is_true(json_object_get(child, "marked_for_delete")))
+		if (json_object_get(child, kind) && !nsx_flag(child, "marked_for_delete", true))
 			json_array_append(parts, json_object_get(child, kind));
 	return parts;
 }
@@ -721,12 +750,10 @@ static const char *set_nsx_sides(struct nsx_writer *writer, const json_t *policy
 	const json_t *scope =
 		json_object_get(is_any(json_object_get(policy, "scope")) ? json : policy, "scope");
 	const char *family = json_text_or(json, "ip_protocol", "IPV4_IPV6");
-	const char *from =
-		set_nsx_side(writer, json_object_get(json, "source_groups"),
-			     json_is_true(json_object_get(json, "sources_excluded")), rule, "from");
+	const char *from = set_nsx_side(writer, json_object_get(json, "source_groups"),
+					nsx_flag(json, "sources_excluded", true), rule, "from");
 	const char *to = set_nsx_side(writer, json_object_get(json, "destination_groups"),
-				      json_is_true(json_object_get(json, "destinations_excluded")),
-				      rule, "to");
+				      nsx_flag(json, "destinations_excluded", true), rule, "to");
 	const char *unsaid = set_nsx_side(writer, scope, false, rule, "applied_to");
 	json_t *list = json_object_get(rule, "to");
 
@@ -750,9 +777,9 @@ static const char *unknown_nsx_field(const json_t *policy, const json_t *json)
 {
 	if (!is_any(json_object_get(json, "profiles")))
 		return "context profiles";
-	if ((json_is_true(json_object_get(json, "sources_excluded")) &&
+	if ((nsx_flag(json, "sources_excluded", true) &&
 	     is_any(json_object_get(json, "source_groups"))) ||
-	    (json_is_true(json_object_get(json, "destinations_excluded")) &&
+	    (nsx_flag(json, "destinations_excluded", true) &&
 	     is_any(json_object_get(json, "destination_groups"))))
 		return "an excluded ANY";
 	if (!word_listed("IN OUT IN_OUT", json_text_or(json, "direction", "IN_OUT")))
@@ -806,8 +833,7 @@ static void add_nsx_rule(struct nsx_writer *writer, const json_t *policy, const 
 	struct nsx_traffic traffic = {items, apart, NULL};
 	const json_t *services = json_object_get(json, "services");
 
-	if (json_is_true(json_object_get(json, "disabled")) ||
-	    json_is_true(json_object_get(json, "marked_for_delete"))) {
+	if (nsx_flag(json, "disabled", true) || nsx_flag(json, "marked_for_delete", true)) {
 		remark(firewall, RANK_UNUSED, place, "it is disabled");
 		return;
 	}
@@ -847,23 +873,21 @@ static void add_nsx_rule(struct nsx_writer *writer, const json_t *policy, const 
 					    json_pack("[o]", everywhere_json(writer->document)));
 	comment = *comment ? comment : json_text_or(json, "notes", "");
 	json_object_update_new(
-		rule, json_pack("{s:s, s:s, s:s*, s:o*, s:o*, s:s*}", "name", nsx_name(json),
-				"action", action, "direction",
-				text_is(json, "direction", "IN")    ? "in"
-				: text_is(json, "direction", "OUT") ? "out"
-								    : NULL,
-				"log",
-				json_is_true(json_object_get(json, "logged")) && *action != 'p'
-					? json_true()
-					: NULL,
-				"stateless",
-				json_is_false(json_object_get(policy, "stateful")) && *action == 'a'
-					? json_true()
-					: NULL,
-				"comment",
-				*comment ? printable_text(firewall,
-							  import_text(firewall, "%.250s", comment))
-					 : NULL));
+		rule,
+		json_pack(
+			"{s:s, s:s, s:s*, s:o*, s:o*, s:s*}", "name", nsx_name(json), "action",
+			action, "direction",
+			text_is(json, "direction", "IN")    ? "in"
+			: text_is(json, "direction", "OUT") ? "out"
+							    : NULL,
+			"log",
+			nsx_flag(json, "logged", true) && *action != 'p' ? json_true() : NULL,
+			"stateless",
+			nsx_flag(policy, "stateful", false) && *action == 'a' ? json_true() : NULL,
+			"comment",
+			*comment
+				? printable_text(firewall, import_text(firewall, "%.250s", comment))
+				: NULL));
 	add_nsx_variants(rule, &traffic, rules);
 }
 
@@ -874,8 +898,7 @@ static void sort_nsx(json_t *list)
 		json_t *item = json_array_get(list, i);
 		size_t at = i;
 
-		while (at && json_number(json_array_get(list, at - 1), "sequence_number") >
-				     json_number(item, "sequence_number"))
+		while (at && sequence_of(json_array_get(list, at - 1)) > sequence_of(item))
 			at--;
 		if (at < i && json_array_insert(list, at, item) == 0)
 			json_array_remove(list, i + 1);
@@ -931,7 +954,7 @@ static void remark_other_policy(struct nsx_writer *writer, const json_t *policy,
 		const char *place = import_text(writer->firewall, "%s, rule %s", nsx_name(policy),
 						nsx_name(rule));
 
-		if (json_is_true(json_object_get(rule, "disabled")))
+		if (nsx_flag(rule, "disabled", true))
 			remark(writer->firewall, RANK_UNUSED, place, "it is disabled");
 		else if (strcmp(kind, "GatewayPolicy") == 0)
 			remark(writer->firewall, RANK_NOTE, place,

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Addresses, protocols, ports and ICMP types, as other firewalls write them. */
+#include <arpa/inet.h>
 #include <errno.h>
 #include <netdb.h>
 #include <netinet/in.h>
@@ -30,6 +31,18 @@ struct dfw_addr address_of_number(number value, bool v6)
 	return address;
 }
 
+static bool is_mapped_prefix(const char *text)
+{
+	_cleanup_free_ char *plain = must_have(strndup(text, strcspn(text, "/")));
+	const char *slash = strchr(text, '/');
+	struct dfw_addr address;
+	uint64_t bits = DFW_ADDR_BITS;
+
+	return inet_pton(AF_INET6, plain, address.bytes) == 1 && addr_is_v4(&address) &&
+	       (!slash || number_parse(slash + 1, DFW_ADDR_BITS, &bits) == 0) &&
+	       bits >= DFW_V4_PREFIX_BITS;
+}
+
 static int prefix_range(const char *text, uint8_t *family, struct number_range *range)
 {
 	struct dfw_addr address;
@@ -37,6 +50,9 @@ static int prefix_range(const char *text, uint8_t *family, struct number_range *
 	int r = prefix_parse(text, &address, &bits);
 	number free;
 
+	/* dfw takes no IPv4-mapped address from a wire. Such a prefix is as empty as ::1. */
+	if (r < 0 && strncasecmp(text, "::ffff:", 7) == 0 && is_mapped_prefix(text))
+		return prefix_range("::1", family, range);
 	/* Other firewalls ignore host bits: 192.168.1.10/24 is 192.168.1.0/24. */
 	if (r < 0 && r != -EDOM)
 		return r;

@@ -73,6 +73,7 @@ static void test_host_bits(void)
 			read_v4(rules);
 			CHECK(gives(cases[i].meant));
 		}
+		CHECK(addresses_parse("::ffff:0.0.0.0/96", &family, &with) == 0 && with.high == 1);
 		CHECK(addresses_parse("2001:db8::/64", &family, &without) == 0);
 		CHECK(addresses_parse("2001:db8::10/64", &family, &with) == 0);
 		CHECK(family == FAMILY_V6 && with.low == without.low && with.high == without.high);
@@ -572,6 +573,9 @@ static void test_nsx(void)
 		read_nsx_rule("'action': 'JUMP_TO_APPLICATION', 'source_groups': ['/g/os'], "
 			      "'services': ['/s/web']");
 		CHECK(gives("r: drop from everywhere to everywhere service Web"));
+		read_nsx_rule("'action': 'ALLOW', 'source_groups': ['/g/db'], 'sources_excluded': "
+			      "'true'");
+		CHECK(gives("r: allow from everywhere, not db"));
 		read_nsx_rule("'action': 'DROP', 'services': ['/s/none']");
 		CHECK(gravest() == RANK_BLOCKING);
 	}
