@@ -16,14 +16,14 @@ tier t {
     pay: allow out to payments service https, http server-name
 }'
 
-# The server notes each name that it is shown in $TMP/cdn. /many fetches from 100 names.
+# The server notes each name that it is shown in $TMP/cdn. /many makes 100 connections.
 cdn_serve() {
     exec ip netns exec "$WIRE" /usr/bin/python3 -u - "$TMP/cdn.pem" <<'EOS'
 import http.server, ssl, sys, threading
-MANY = "".join(f'<script src="https://n{i}.pay.test/{i}.js"></script>' for i in range(100))
+MANY = "".join(f'<script src="https://n{i % 8}.pay.test/{i}.js"></script>' for i in range(100))
 class Page(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
-        print("got", self.headers["Host"], self.path)
+        sys.stdout.write(f"got {self.headers['Host']} {self.path}\n")
         self.send_response(200)
         self.send_header("Content-Type", "text/javascript" if ".js" in self.path else "text/html")
         self.end_headers()
@@ -36,7 +36,7 @@ class Server(http.server.ThreadingHTTPServer):
         pass
 context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
 context.load_cert_chain(sys.argv[1])
-context.sni_callback = lambda socket, name, context: print("shown", name)
+context.sni_callback = lambda socket, name, context: print(f"shown {name}\n", end="")
 plain, secure = Server(("", 80), Page), Server(("", 443), Page)
 secure.socket = context.wrap_socket(secure.socket, server_side=True, do_handshake_on_connect=False)
 threading.Thread(target=plain.serve_forever).start()

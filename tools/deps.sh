@@ -30,6 +30,7 @@ declare -A PACKAGES=(
         bc dpkg-dev libssl-dev pahole
         mmdebstrap openssl systemd-container
         ipset iptables ufw libvirt-clients libvirt-daemon libvirt-daemon-driver-qemu lxc rpm
+        firefox-esr gnutls-bin
         chromium fail2ban knot-resolver libfixbuf-tools nfdump pmacct prometheus unbound vsftpd"
     [lint]="clang-format-19 clang-tidy-19 lintian mandoc shellcheck sparse"
 )

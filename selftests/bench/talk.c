@@ -5,6 +5,7 @@
  * talk serve PORT                     an echo server; closes when the client does
  * talk connect ADDRESS PORT SECONDS   connects, exchanges a byte and closes, in a loop; prints
  *                                     connections a second
+ * talk hello ADDRESS PORT SECONDS     the same, but sends its standard input in place of the byte
  * talk ask ADDRESS PORT SECONDS       exchanges a byte in a loop on one connection; prints the
  *                                     median and the 99th percentile in us
  */
@@ -20,7 +21,11 @@
 #include <time.h>
 #include <unistd.h>
 
-#define ASKED_MAX 4000000
+#define ASKED_MAX   4000000
+#define MESSAGE_MAX 4096
+
+static char message[MESSAGE_MAX] = "x";
+static ssize_t message_bytes = 1;
 
 static void fail(const char *what)
 {
@@ -55,7 +60,7 @@ static void watch(int epoll, int fd)
 /* Serves one client. The client closes first, so that TIME_WAIT is on its side. */
 static void answer(int fd)
 {
-	char bytes[256];
+	char bytes[MESSAGE_MAX];
 	ssize_t nr = recv(fd, bytes, sizeof(bytes), MSG_DONTWAIT);
 
 	if (nr > 0)
@@ -108,9 +113,8 @@ static int dial(const char *address, int port)
 
 static void there_and_back(int fd)
 {
-	char byte = 'x';
-
-	if (send(fd, &byte, 1, 0) != 1 || recv(fd, &byte, 1, 0) != 1)
+	if (send(fd, message, (size_t)message_bytes, 0) != message_bytes ||
+	    recv(fd, message, (size_t)message_bytes, MSG_WAITALL) != message_bytes)
 		fail("the connection broke");
 }
 
@@ -174,9 +178,12 @@ int main(int argc, char **argv)
 		serve(atoi(argv[2]));
 	if (argc == 5 && strcmp(argv[1], "connect") == 0)
 		return open_many(argv[2], atoi(argv[3]), atof(argv[4]));
+	if (argc == 5 && strcmp(argv[1], "hello") == 0) {
+		message_bytes = (ssize_t)fread(message, 1, sizeof(message), stdin);
+		return open_many(argv[2], atoi(argv[3]), atof(argv[4]));
+	}
 	if (argc == 5 && strcmp(argv[1], "ask") == 0)
 		return ask(argv[2], atoi(argv[3]), atof(argv[4]));
-	fprintf(stderr, "usage: talk serve PORT | connect ADDRESS PORT SECONDS | ask ADDRESS PORT "
-			"SECONDS\n");
+	fprintf(stderr, "usage: talk serve PORT | connect|hello|ask ADDRESS PORT SECONDS\n");
 	return 2;
 }

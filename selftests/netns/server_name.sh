@@ -1,7 +1,8 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
 #
-# Tests rules with `server-name` with curl and OpenSSL, offloads off and on.
+# Tests rules with `server-name` with curl and OpenSSL, offloads off and on. long/server_names.sh
+# has more clients, and a move.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root

@@ -195,6 +195,14 @@ static const struct bad bads[] = {
 	{"limits go with allow", "r: drop limit 5/second\ns: reject max-flows 3\n",
 	 "a.dfw:1:1: rule 'r': limit counts flows, so it goes with 'allow' only\n"
 	 "a.dfw:2:1: rule 's': max-flows counts flows, so it goes with 'allow' only\n"},
+	{"server-name needs allow out, names and TCP",
+	 "a: drop out to fqdn a.test service https server-name\n"
+	 "b: allow out to fqdn a.test, 10.0.0.1 service https server-name\n"
+	 "c: allow out to fqdn a.test service dns server-name\n",
+	 "a.dfw:1:1: rule 'a': server-name needs 'allow out', without 'stateless'\n"
+	 "a.dfw:2:1: rule 'b': server-name needs names of hosts, or groups with such names, and "
+	 "nothing else after 'to'\n"
+	 "a.dfw:3:1: rule 'c': server-name needs services of TCP alone, without helpers\n"},
 	{"a limit is per second and per source", "r: allow limit 5/minute per port\n", NULL},
 	{"each option of a limit may appear only once",
 	 "r: allow limit 5/second burst 3 burst 4 per source per source\n",
