@@ -898,7 +898,8 @@ static bool groups_agree(const struct policy *policy)
 
 	for (size_t i = 0; i < ARRAY_SIZE(hosts) && good; i++) {
 		struct policy_prefix prefix = {.bits = DFW_ADDR_BITS};
-		struct group_query query = {NULL, &prefix, 1, members, (size_t)model.nr_members, 0};
+		struct group_query query = {
+			NULL, &prefix, 1, members, (size_t)model.nr_members, 0, DFW_SPACE_ALL};
 		_cleanup_free_ bool *holds = NULL;
 		struct end end;
 
