@@ -245,8 +245,11 @@ static void take_set(struct option_reader *reader)
 
 static void take_address_kinds(struct option_reader *reader)
 {
+	/* For ip6tables, a local address is also a unicast address. */
+	const bool both = reader->v6 && strcasecmp(reader->values[0], "UNICAST") == 0;
+
 	rule_address_kinds(reader->firewall, reader->rule, option_has(reader, "--dst"),
-			   reader->values[0], reader->negated);
+			   both ? "unicast,local" : reader->values[0], reader->negated);
 }
 
 static void take_frame_kind(struct option_reader *reader)
