@@ -587,20 +587,21 @@ enum exit_status authority_may_sign(const struct authority *authority)
 	return EXIT_FAILED;
 }
 
-/* Law L8. dfwsyncd first catches up: for 3 s, or up to 18 s after its start. */
+/* Law L8. dfwsyncd first catches up: for 3 s, or up to 18 s after its start. If it has answered
+ * before and does not now, it may be restarting, and gets 5 s for that. */
 static void seal_history(struct authority *authority)
 {
 	struct trust_bundle *bundle = &authority->trust_bundle;
 	_cleanup_json_ json_t *seal = NULL;
 	const char *name;
 
-	for (int tries = 0; authority->known && tries < 200; tries++) {
+	for (int tries = 0, silent = 0; authority->known && tries < 300; tries++) {
 		json_decref(seal);
 		seal = ask_dfwsyncd(authority, "history-seal",
 				    json_pack("{s:I, s:b}", "revoked",
 					      (json_int_t)authority->revoking, "force",
 					      tries >= 30));
-		if (!json_is_true(json_object_get(seal, "learns")))
+		if (seal ? !json_is_true(json_object_get(seal, "learns")) : ++silent > 50)
 			break;
 		usleep(100000);
 	}

@@ -156,6 +156,28 @@ static json_int_t seconds_blocked(int number, int peer)
 	return 0;
 }
 
+static int count_in_log(const char *words)
+{
+	_cleanup_free_ char *text = NULL;
+	size_t bytes;
+	int nr = 0;
+
+	if (file_read(host->log, 1 << 24, &text, &bytes) < 0)
+		return -1;
+	for (const char *at = text; (at = strstr(at, words)); at++)
+		nr++;
+	return nr;
+}
+
+/* Does this host try to record something for a minute, but log its failure a few times only? */
+static bool logs_rarely(const char *words)
+{
+	const int before = count_in_log(words);
+
+	poll(NULL, 0, 60000);
+	return count_in_log(words) > before && count_in_log(words) < before + 10;
+}
+
 static void test_setup(void)
 {
 	TEST("each host has a VM, and becomes an operator")
@@ -229,6 +251,8 @@ static void test_revocation(void)
 		on(0);
 		CHECK(does("cluster revoke h1"));
 		stop_on(0);
+		/* It is as if dfwsyncd had ended before it read the new trust bundle. */
+		CHECK(history_has("\"seal\"", "", true));
 		CHECK(forges(1, 1, wide_checkpoint(false)));
 		/* h2 records a manifest of the thief in its place. */
 		CHECK(forges(2, 2,
@@ -326,6 +350,7 @@ static void test_revocation(void)
 					  "content", "term", CEILING(5), "writer", 3)));
 		CHECK(soon_shows_on(0, "{'writer':'h2'}"));
 		CHECK(fails("block 10.77.0.33", 4, "revoke") && dfwctl("cluster takeover") == 1);
+		CHECK(opens_port(0, 7004) && logs_rarely("used up the history's numbers"));
 		CHECK(does("cluster revoke h2") && does("block 10.77.0.34"));
 		CHECK(opens_port(0, 7003) && passes_on(0, 20, 7003, true));
 	}

@@ -146,7 +146,7 @@ static void collect_record(void *data, const struct ledger *record)
 
 void disk_forget(struct disk *disk)
 {
-	static const char *const files[] = {"manifest", "history", "peers", REGISTRY_FILE};
+	static const char *const files[] = {"manifest", "history", "seal", "peers", REGISTRY_FILE};
 	char path[PATH_MAX];
 
 	ledger_each(&disk->ledger, collect_record, disk);

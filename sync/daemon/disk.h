@@ -19,6 +19,7 @@ struct syncd;
  *	objects/HASH	policy objects: the bundle of each generation
  *	peers		addresses of other hosts, see peers.h
  *	registry	the other hosts and their entries, see registry_file.h
+ *	seal		the last seal that was made for the CA (L8)
  */
 
 #define DISK_OBJECTS 16 /* in memory */

@@ -18,6 +18,7 @@
 #define REPULL_MS    10000 /* a host whose head stays different is asked again after this */
 #define ALONE_MS     15000 /* longer than other hosts take to find one that was dead (M4) */
 #define MEET_MS	     500   /* from meeting one host until the others are known */
+#define PAUSE_MAX_MS 60000 /* between tries of a record that the history refuses */
 #define REWRITE_MS   5000
 #define PAGE_BYTES   (256U << 10)
 #define BAD_BYTES    (64U << 10) /* refused lines that end a pull; each counts 1 KiB more */
@@ -268,16 +269,24 @@ static int append_entry(struct syncd *d, const char *kind, const char *key, cons
 			json_t *content, json_t *parents)
 {
 	_cleanup_(history_entry_free) struct history_entry entry = {};
+	struct history *history = &d->history;
 	int r = sign_entry(d, kind, key, who, content, parents, &entry);
 
 	if (r < 0)
 		return r;
 	if (!signatures_operator(d, d->cluster.host))
 		return fail(-EPERM, "only a host that is an operator may decide for the cluster");
-	if (!is_below_ceiling(d, &entry))
-		return fail(-ERANGE, "a host has used up the history's numbers: revoke that host");
-	r = keep_entries(d, &entry, 1);
-	return r < 0 ? fail(r, "%s", d->history.error) : 0;
+	r = is_below_ceiling(d, &entry) ? keep_entries(d, &entry, 1) : -ERANGE;
+	history->pause_ms = r < 0 ? sooner_of(2 * history->pause_ms + LOOK_MS, PAUSE_MAX_MS) : 0;
+	history->record_ms = d->loop.now_ms + history->pause_ms;
+	if (r == -ERANGE)
+		return fail(r, "a host has used up the history's numbers: revoke that host");
+	return r < 0 ? fail(r, "%s", history->error) : 0;
+}
+
+bool history_may_record(struct syncd *d)
+{
+	return signatures_operator(d, d->cluster.host) && d->loop.now_ms >= d->history.record_ms;
 }
 
 int history_append(struct syncd *d, const char *kind, const char *key, const char *who,
@@ -361,6 +370,36 @@ static void apply_seal(struct syncd *d)
 	json_decref(TAKE_PTR(history->named));
 }
 
+static const char *seal_path(const struct syncd *d, char path[PATH_MAX])
+{
+	snprintf(path, PATH_MAX, "%s/seal", d->disk.dir);
+	return path;
+}
+
+/* The CA may sign a trust bundle with this seal while dfwsyncd does not run. */
+static void save_next_seal(struct syncd *d)
+{
+	const char *line = d->history.next_seal.line;
+	char path[PATH_MAX];
+	int r = file_replace(seal_path(d, path), line, strlen(line));
+
+	if (r < 0)
+		log_errno(r, "cannot write %s", path);
+}
+
+/* The entry counts only if the trust bundle has its name, which is its checksum. */
+static void read_next_seal(struct syncd *d)
+{
+	_cleanup_free_ char *line = NULL;
+	char path[PATH_MAX];
+	size_t bytes;
+	int r = file_read(seal_path(d, path), ENTRY_LINE_MAX, &line, &bytes)
+			?: history_entry_read(line, bytes, &d->history.next_seal);
+
+	if (r < 0 && r != -ENOENT)
+		log_errno(r, "cannot read %s", path);
+}
+
 static void name_seal(struct syncd *d)
 {
 	const struct trust_bundle *bundle = &d->cluster.identity->trust_bundle;
@@ -378,6 +417,7 @@ static void follow_trust(struct syncd *d)
 	if (history->trust == trust)
 		return;
 	history->trust = trust;
+	history->record_ms = history->pause_ms = 0;
 	history->vouch_ms = d->loop.now_ms + SEAL_MS;
 	name_seal(d);
 	if (is_the_seal(history, &history->next_seal))
@@ -440,6 +480,8 @@ int syncd_history_seal(struct syncd *d, struct control_call *call, const json_t 
 	if (!learns && (history->sealed || strspn(history->set.seal, "0") == ENTRY_NAME_LEN))
 		r = sign_entry(d, "seal", NULL, NULL, NULL, seal_parents(history, revoked),
 			       &history->next_seal);
+	if (r == 0 && history->next_seal.line)
+		save_next_seal(d);
 	if (r == 0)
 		control_done(call, json_pack("{s:s*, s:b}", "name",
 					     json_text(history->next_seal.json, "name"), "learns",
@@ -718,7 +760,7 @@ void history_turn(struct syncd *d)
 	announce_head(d);
 	if (d->loop.now_ms >= history->look_ms)
 		compare_heads(d);
-	if (!signatures_operator(d, d->cluster.host))
+	if (!history_may_record(d))
 		return;
 	vouch_for_heads(d);
 	/* Only the author of the newest entry, so that one host makes it. */
@@ -735,6 +777,7 @@ void history_start(struct syncd *d)
 	history->alone_ms = d->cluster.config.nr_seeds ? d->loop.now_ms + ALONE_MS : 0;
 	name_seal(d);
 	read_history(d);
+	read_next_seal(d);
 	follow_trust(d);
 	history->headed = history->set.changes;
 	history->heads[0] = entries_head(&history->set);

@@ -34,6 +34,7 @@ struct history {
 	size_t good_bytes, bad_bytes; /* the size of its lines */
 	uint32_t expected;	      /* the host to ask next, see history_expect() */
 	bool awaits;		      /* the pull under way is from an expected host */
+	int64_t record_ms, pause_ms;  /* see history_may_record() */
 	/* Trust */
 	uint64_t trust;	  /* the trust bundle and certificate by which the entries were checked */
 	int64_t vouch_ms; /* when to vouch for the heads, if there is no seal */
@@ -63,6 +64,9 @@ void history_on_host(void *data);
  * host is no operator. */
 int history_append(struct syncd *d, const char *kind, const char *key, const char *who,
 		   json_t *content);
+/* May dfwsyncd append entries of its own accord? Only on an operator's host, and with growing
+ * pauses after a refusal, since each is logged. */
+bool history_may_record(struct syncd *d);
 /* Returns {key: the newest entry} for a kind of record, or NULL. A deleted record has no "content".
  * The result is valid until the next entry. */
 const json_t *history_records(const struct syncd *d, const char *kind);

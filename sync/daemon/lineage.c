@@ -486,7 +486,7 @@ void lineage_turn(struct syncd *d)
 		return;
 	update_lineage(d);
 	follow_lineage(d);
-	if (signatures_operator(d, d->cluster.host))
+	if (history_may_record(d))
 		record_manifest(d);
 	update_lineage(d);
 	save_generations(d);

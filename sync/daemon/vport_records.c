@@ -202,7 +202,7 @@ static bool knows_all_vports(struct syncd *d)
 
 static void follow_records(struct syncd *d)
 {
-	const bool decides = signatures_operator(d, d->cluster.host) && history_caught_up(d);
+	const bool decides = history_may_record(d) && history_caught_up(d);
 	struct vport_records *records = &d->vport_records;
 	const bool all = records->due;
 
@@ -268,8 +268,10 @@ void vport_records_turn(struct syncd *d)
 		records->due = true;
 	}
 	records->changes = d->history.set.record_changes;
-	records->due |= follow_policy(d) || knows_all_vports(d) > records->knew_all;
+	records->due |= follow_policy(d) || knows_all_vports(d) > records->knew_all ||
+			history_may_record(d) > records->might_record;
 	records->knew_all = knows_all_vports(d);
+	records->might_record = history_may_record(d);
 	if (!records->due && !records->nr_changed)
 		return;
 	follow_records(d);

@@ -12,7 +12,7 @@ struct syncd;
 
 #define RECORD_REMOVAL "vport-removal" /* {"name", "host", "epoch"} */
 #define RECORD_GRANT   "vport-grant"   /* see vport_grant() */
-#define RECORD_LATE    "vport-late"    /* {} */
+#define RECORD_LATE    "vport-late"    /* {}; the key is a uuid, or a host's name */
 #define RECORD_STOP    "vport-stop"    /* {"owner": the id of the host} */
 
 #define RECORDS_CHANGED_MAX 64
@@ -24,6 +24,7 @@ struct vport_records {
 	struct digest object;  /* the active generation's */
 	struct policy *policy; /* that generation; NULL: it reserves nothing */
 	bool knew_all;	       /* the registry was in step in the last turn */
+	bool might_record;     /* history_may_record() in the last turn */
 	bool due;	       /* all vports of this host must be compared with the records */
 	struct uuid changed[RECORDS_CHANGED_MAX]; /* or only these */
 	size_t nr_changed;
