@@ -403,25 +403,68 @@ static json_t *lint_json(const struct policy_lint *lint)
 	return json_pack("{s:o, s:I}", "findings", findings, "unsure", (json_int_t)lint->nr_unsure);
 }
 
-/* Checks the rules of a policy against the vports of all hosts. */
-static int run_lint(const struct dfw_context *context, const json_t *arguments, json_t **result)
+static int lint_inventory(const struct dfw_context *context, const json_t *arguments,
+			  const struct inventory *inventory, json_t **result)
 {
-	_cleanup_inventory_ struct inventory inventory = {};
 	_cleanup_(side_free) struct side side = {};
 	_cleanup_policy_ struct policy *active = policy_enforced(context->instance, 0);
 	struct policy_lint *lint = NULL;
-	int r = ask_inventory(context, &inventory)
-			?: read_side(context, &inventory, json_object_get(arguments, "policy"),
-				     active, &side);
+	int r = read_side(context, inventory, json_object_get(arguments, "policy"), active, &side);
 
 	if (r < 0)
 		return r;
-	if (policy_lint(side.policy, side.compiled, inventory.vports, inventory.nr, side.members,
+	if (policy_lint(side.policy, side.compiled, inventory->vports, inventory->nr, side.members,
 			side.nr_members, &lint) < 0)
 		return -ENOMEM;
 	*result = lint_json(lint);
 	policy_lint_free(lint);
 	return *result ? 0 : -ENOMEM;
+}
+
+static bool calls_useless(const json_t *finding)
+{
+	const char *kind = json_text(finding, "kind");
+
+	return strcmp(kind, lint_kind_names[LINT_NEVER]) == 0 ||
+	       strcmp(kind, lint_kind_names[LINT_SHADOWED]) == 0 ||
+	       strcmp(kind, lint_kind_names[LINT_REDUNDANT]) == 0;
+}
+
+/* A rule is not useless if it decides packets while the addresses of stopped VMs are in doubt. */
+static int spare_rules_of_doubt(const struct dfw_context *context, const json_t *arguments,
+				struct inventory *inventory, json_t *findings)
+{
+	_cleanup_json_ json_t *now = NULL, *useless = json_object();
+	const json_t *finding;
+	size_t i;
+	int r;
+
+	inventory->as_is = true;
+	r = lint_inventory(context, arguments, inventory, &now);
+	json_array_foreach (json_object_get(now, "findings"), i, finding)
+		if (calls_useless(finding))
+			json_object_set_new(useless, json_text(finding, "name"), json_true());
+	for (i = json_array_size(findings); i-- > 0;) {
+		finding = json_array_get(findings, i);
+		if (calls_useless(finding) && !json_object_get(useless, json_text(finding, "name")))
+			json_array_remove(findings, i);
+	}
+	return r;
+}
+
+/* Checks the rules of a policy against the vports of all hosts. */
+static int run_lint(const struct dfw_context *context, const json_t *arguments, json_t **result)
+{
+	_cleanup_inventory_ struct inventory inventory = {};
+	_cleanup_json_ json_t *found = NULL;
+	int r = ask_inventory(context, &inventory)
+			?: lint_inventory(context, arguments, &inventory, &found);
+
+	if (r == 0 && inventory.any_stopped)
+		r = spare_rules_of_doubt(context, arguments, &inventory,
+					 json_object_get(found, "findings"));
+	*result = r == 0 ? TAKE_PTR(found) : NULL;
+	return r;
 }
 
 static const struct field lint_arguments[] = {

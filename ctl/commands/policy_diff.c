@@ -238,7 +238,9 @@ const struct command policy_lint_command = {
 		   "it, and neither is an exception of the other. wide: it lets every address in "
 		   "to every service, or it allows all but some vports, which takes in the whole "
 		   "internet. empty: a group without address or vport. nameless: it has "
-		   "server-name for a protocol that begins with no hello, such as SMTP.",
+		   "server-name for a protocol that begins with no hello, such as SMTP.\n"
+		   "A stopped VM counts as running. But a rule is not called never, shadowed or "
+		   "redundant if it matters while that VM's addresses are in doubt.",
 	.operation = "policy-lint",
 	.run = run_policy_lint,
 };
