@@ -122,8 +122,8 @@ static void judge_identity(struct findings at, const json_t *host)
 			    time_text(expires, text));
 }
 
-/* Judges a host that is not known to be down. */
-static void judge_living_host(struct findings at, const json_t *host)
+/* Judges a host that is not known to be down. `generation` is the cluster's. */
+static void judge_living_host(struct findings at, const json_t *host, json_int_t generation)
 {
 	const json_int_t offset_ms = json_number(host, "clock_offset_ms");
 	const json_int_t behind = json_number(host, "behind");
@@ -133,7 +133,12 @@ static void judge_living_host(struct findings at, const json_t *host)
 	if (json_is_false(json_object_get(host, "dfwd")) && !self)
 		add_problem(at, PROBLEM_DFWD_DOWN,
 			    "its dfwd does not run, so it follows no change");
-	if (behind)
+	/* A host of release 0.2 names no object, and keeps no history to learn from. */
+	if (json_number(host, "active") > generation && !json_text(host, "object") && !self)
+		add_problem(at, PROBLEM_NEWER_POLICY,
+			    "it enforces generation %lld, but this host knows only generation %lld",
+			    json_number(host, "active"), generation);
+	else if (behind)
 		add_problem(at, PROBLEM_LAG, "it enforces another policy than the cluster's%s%s",
 			    error ? ": " : "", error ?: "");
 	else if (json_is_true(json_object_get(host, "history_lags")))
@@ -151,7 +156,7 @@ static void judge_living_host(struct findings at, const json_t *host)
 }
 
 /* Judges the "hosts" of cluster-status. */
-static void judge_hosts(json_t *list, const json_t *hosts)
+static void judge_hosts(json_t *list, const json_t *hosts, json_int_t generation)
 {
 	size_t i, members = 0, operators = 0;
 	const json_t *host;
@@ -176,7 +181,7 @@ static void judge_hosts(json_t *list, const json_t *hosts)
 					? "; it writes the policy, see `dfwctl cluster takeover`"
 					: "");
 		else
-			judge_living_host(at, host);
+			judge_living_host(at, host, generation);
 	}
 	if (known && members > 1 && operators < 2)
 		add_problem(
@@ -191,7 +196,7 @@ static void judge_cluster(struct findings here, const json_t *cluster)
 	const json_t *etcd = json_object_get(cluster, "etcd"), *one;
 	size_t i;
 
-	judge_hosts(at.list, json_object_get(cluster, "hosts"));
+	judge_hosts(at.list, json_object_get(cluster, "hosts"), json_number(cluster, "generation"));
 	if (json_text(cluster, "clone_of"))
 		add_problem(here, PROBLEM_CLONE, "it is a clone of the machine at %s",
 			    json_text(cluster, "clone_of"));

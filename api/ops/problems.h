@@ -38,6 +38,9 @@
 	  "if it lasts, check the host's load, its daemons and the network") \
 	X(LAG, "lag", true, \
 	  "if it lasts for more than seconds, remove the reason; the host then catches up") \
+	X(NEWER_POLICY, "newer-policy", true, \
+	  "if it lasts, this host was restored and cannot fetch that policy: run `dfwctl cluster " \
+	  "takeover` on an operator's host that has it") \
 	X(FORK, "fork", true, \
 	  "compare the two policies with `dfwctl policy history` and `policy diff`, and apply " \
 	  "the right one") \

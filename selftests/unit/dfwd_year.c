@@ -284,7 +284,8 @@ static bool must_follow(int h, int from, int64_t change_ms)
 /* ---- The hosts' reports ---------------------------------------------------------------------- */
 
 /* The problems of `dfwctl status` that only an operator can end. */
-static const char *const decisions[] = {"duplicate", "conflict", "fork", "clone", "vport-blocked"};
+static const char *const decisions[] = {"duplicate", "conflict",      "fork",
+					"clone",     "vport-blocked", "newer-policy"};
 
 static json_t *problems[HOSTS]; /* as the last look has found them */
 
@@ -720,15 +721,16 @@ static bool back_up(struct cast cast)
 	return copy_disk(cast.host, DISK, cast.host, "backup");
 }
 
-/* Hosts of 0.2.0 keep no history from which a restored host could learn, see docs/limits.md. */
 static bool restore(struct cast cast)
 {
-	if (cast.host == cloned || nr_former() == HOSTS - 1)
+	if (cast.host == cloned)
 		return false;
 	EACH_HOST (h) {
 		policies.holds &= !troubled[h];
 		policies.may_fork |= troubled[h];
 	}
+	/* Hosts of 0.2.0 keep no history from which it could learn, so an operator must decide. */
+	policies.may_fork |= nr_former() == HOSTS - 1;
 	if (policies.oldest > backed_up_policy[cast.host])
 		policies.oldest = backed_up_policy[cast.host];
 	power_off(cast);
@@ -1111,6 +1113,12 @@ static bool decide(void)
 	EACH_HOST (h)
 		if (reports(h, "vport-blocked", "") || any_reports("conflict"))
 			remove_idle_vports(h);
+	for (int h = 0; h < operators && any_reports("newer-policy"); h++)
+		if (is_former(h)) {
+			fprintf(story, "# h%d has the newer policy, and takes over\n", h);
+			on(h);
+			CHECK(say(ctl("cluster takeover") && write_policy(h)));
+		}
 	if (any_reports("fork"))
 		CHECK(say(write_policy(0)));
 	return true;
