@@ -10,6 +10,9 @@
 #include "vport.h"
 
 #define EPOCH_HOST_MASK 0xffffff /* an epoch ends with its owner's id */
+/* The most vports that one host records as late, so that no member fills the history. */
+#define LATE_MAX  256
+#define LATE_EACH 128 /* of one host */
 
 _Static_assert(DFW_VPORT_ADDRESSES <= 32, "`ceded` has a bit for each address");
 
@@ -31,8 +34,9 @@ enum rank {
 	RANK_VACANT,
 	RANK_LATE,
 	RANK_NO_DEVICE,
-	RANK_LEARNED,
 	RANK_FRESH,
+	RANK_CROWD,
+	RANK_LEARNED,
 	RANK_SETTLED,
 };
 
@@ -45,9 +49,11 @@ static enum rank rank_of(const struct claimant *claimant, bool learned)
 		return RANK_LATE;
 	if (claimant->standing == STANDING_NO_DEVICE)
 		return RANK_NO_DEVICE;
-	if (learned)
-		return RANK_LEARNED;
-	return claimant->remote && claimant->remote->fresh_ns ? RANK_FRESH : RANK_SETTLED;
+	if (!learned && claimant->remote && claimant->remote->fresh_ns)
+		return RANK_FRESH;
+	if (claimant->entry && claimant->entry->crowd)
+		return RANK_CROWD;
+	return learned ? RANK_LEARNED : RANK_SETTLED;
 }
 
 /* Notes which of two rivals is late (A7). A vport stays late while a live host has its rival. */
@@ -58,7 +64,36 @@ static void note_rivals(const struct claimant *winner, enum rank won, const stru
 		winner->entry->seems_late |= winner->entry->late;
 	if (loser->entry && !(winner->remote && winner->remote->lost))
 		loser->entry->seems_late |=
-			loser->entry->late || (won == RANK_SETTLED && lost == RANK_FRESH);
+			loser->entry->late || (lost >= RANK_FRESH && lost < won);
+}
+
+json_t *claims_late(struct remote_vports *remote)
+{
+	_cleanup_json_ json_t *counts = json_object();
+	json_t *late = json_object();
+
+	for (size_t i = 0; remote->any_late && i < remote->nr; i++) {
+		const struct remote_vport *vport = remote->list[i];
+		const json_int_t nr = vport->seems_late ? json_number(counts, vport->host) + 1 : 0;
+
+		if (!nr)
+			continue;
+		json_object_set_new(counts, vport->host, json_integer(nr));
+		json_object_set_new(late,
+				    nr <= LATE_EACH && json_object_size(late) < LATE_MAX
+					    ? json_text(vport->json, "uuid")
+					    : vport->host,
+				    json_true());
+	}
+	remote->any_late = json_object_size(late);
+	return late;
+}
+
+bool remote_overrules(const struct remote_vport *remote, const struct policy *policy)
+{
+	return !json_is_true(json_object_get(remote->json, "plain")) ||
+	       (remote->standing == STANDING_DEVICE && !remote->fresh_ns && !remote->late &&
+		!remote->crowd && remote_lacks_grant(remote, policy) == 0);
 }
 
 /* ---- Reserved tags and addresses ------------------------------------------------------------- */
@@ -143,15 +178,19 @@ static int exceeds_grant(const struct remote_vport *remote, const struct policy 
 	return rest.nr_tags ? vport_is_reserved(policy, &rest) : 0;
 }
 
+int remote_lacks_grant(const struct remote_vport *remote, const struct policy *policy)
+{
+	const int r = json_is_true(json_object_get(remote->json, "plain"))
+			      ? vport_is_reserved(policy, &remote->vport)
+			      : 0;
+
+	return r > 0 ? exceeds_grant(remote, policy) : r;
+}
+
 int claimant_check_grant(struct claimant *claimant, const struct policy *policy)
 {
-	const struct remote_vport *remote = claimant->remote;
-	int r = remote && json_is_true(json_object_get(remote->json, "plain"))
-			? vport_is_reserved(policy, &remote->vport)
-			: 0;
+	const int r = claimant->remote ? remote_lacks_grant(claimant->remote, policy) : 0;
 
-	if (r > 0)
-		r = exceeds_grant(remote, policy);
 	if (r <= 0)
 		return r;
 	claimant->standing = STANDING_ENDED;
@@ -282,8 +321,11 @@ static bool settle_address(const struct address_claim *best, const struct addres
 	for (const struct address_claim *at = equal ? best : best + 1; at < end; at++) {
 		struct claimant *claimant = at->claimant;
 		const bool agrees = claims_agree(best, at);
-		/* Its packets would have the winner's rights. */
-		const bool shut = !equal && !agrees && at->rank == RANK_LATE;
+		const bool learned = !at->shared && at->index >= claimant->vport->nr_addresses -
+									 claimant->nr_learned;
+		/* Its packets would have the winner's rights. A learned address is forgotten. */
+		const bool shut = !equal && !agrees && !learned &&
+				  (at->rank == RANK_LATE || at->rank == RANK_CROWD);
 
 		claimant->shut |= shut;
 		if (!agrees)

@@ -48,6 +48,9 @@ int vport_is_reserved(const struct policy *policy, const struct policy_vport *vp
 /* Returns the grant that covers the vport of this JSON form. NULL: no memory. */
 json_t *vport_grant(const json_t *vport);
 
+/* Returns whether a plain host's vport has anything reserved without a grant, or -ENOMEM. */
+int remote_lacks_grant(const struct remote_vport *remote, const struct policy *policy);
+
 /* Lets a vport of another host lose all its claims if it has anything reserved without a grant.
  * Call it before claims_settle(). Returns 0 or -ENOMEM. */
 int claimant_check_grant(struct claimant *claimant, const struct policy *policy);
@@ -57,6 +60,13 @@ int claimant_check_grant(struct claimant *claimant, const struct policy *policy)
  * the number of claims that meet another one, or -ENOMEM. */
 int claims_settle(struct claimant *claimants, size_t nr, struct space_address *doubted,
 		  size_t *nr_doubted);
+
+/* Returns the records that the settled claims need (A7), as an object. A key is the uuid of a late
+ * vport, or the name of a host with too many of them. NULL: no memory. */
+json_t *claims_late(struct remote_vports *remote);
+
+/* Whether a VM that has learned an address must give it up, if this vport was given it (A5). */
+bool remote_overrules(const struct remote_vport *remote, const struct policy *policy);
 
 /* Returns a sentence that names the vport's loss and its consequence; NULL: nothing. Its rival
  * must be remote. */

@@ -60,6 +60,7 @@ static struct remote_vport *remote_vport_new(json_t *json, const struct vport_sp
 		.standing = standing_of(json),
 		.lost = json_is_true(json_object_get(json, "lost")),
 		.late = json_is_true(json_object_get(json, "late")),
+		.crowd = json_is_true(json_object_get(json, "crowd")),
 		.nr_learned = spec->nr_learned,
 		.vport = {.name = json_text(json, "name"),
 			  .tags = tag,

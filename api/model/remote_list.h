@@ -41,6 +41,7 @@ struct remote_vport {
 	/* See A7 in docs/sync-design.md. */
 	bool ran;	   /* its VM has run since the vport was last vacant */
 	bool late;	   /* an operator's host has recorded that */
+	bool crowd;	   /* its host has more late vports than are recorded */
 	bool seems_late;   /* claims_settle() finds that it needs this record */
 	uint64_t fresh_ns; /* when its claims count as settled; 0: they do */
 	/* The learned addresses come last. */

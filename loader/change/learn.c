@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "addr.h"
+#include "api/model/claims.h"
 #include "file.h"
 #include "json.h"
 #include "learn.h"
@@ -205,16 +206,16 @@ static void doubt(struct kept_address *kept)
 		kept->doubted_ns = monotonic_ns();
 }
 
-/* Sets kept->overruled if a remote vport of the space was given the address, and returns whether
- * one has learned it. A moving vport is in the remote list too, but is not its own rival. */
-static bool find_remote_claims(const struct remote_vports *remote, const struct vport *vport,
+/* Sets kept->overruled by remote_overrules(), and returns whether a remote vport of the space has
+ * the address. A moving vport is in the remote list too, but is not its own rival. */
+static bool find_remote_claims(const struct realised *realised, const struct vport *vport,
 			       uint64_t space, struct kept_address *kept)
 {
 	struct claim_search search = {.key = claim_of_prefix(space, &kept->address, DFW_ADDR_BITS)};
 	const struct remote_vport *other;
 	bool contested = false;
 
-	while ((other = claim_index_next(&remote->index, &search))) {
+	while ((other = claim_index_next(&realised->remote.index, &search))) {
 		if (memcmp(other->uuid, vport->spec->uuid, sizeof(other->uuid)) == 0)
 			continue;
 		for (size_t i = 0; i < other->vport.nr_addresses; i++) {
@@ -222,16 +223,16 @@ static bool find_remote_claims(const struct remote_vports *remote, const struct 
 
 			if (!same_address(&other->vport.addresses[i], &kept->address))
 				continue;
-			kept->overruled |= given;
-			contested |= !given;
+			kept->overruled |= given && remote_overrules(other, realised->policy);
+			contested = true;
 		}
 	}
 	return contested;
 }
 
-/* Our vport forgets an address that a remote vport was given. Its VM must confirm one that a remote
- * vport has learned. */
-static void compare_with_remote(const struct remote_vports *remote, const struct vport *vport,
+/* Our vport forgets an address that a remote vport was given first, or by an operator. Its VM
+ * must confirm one that a remote vport has otherwise. */
+static void compare_with_remote(const struct realised *realised, const struct vport *vport,
 				struct kept_address *kept)
 {
 	const struct policy_vport own = vport_of_spec(vport->spec);
@@ -239,7 +240,7 @@ static void compare_with_remote(const struct remote_vports *remote, const struct
 
 	kept->overruled = false;
 	for (size_t i = 0; i < vport_nr_spaces(&own); i++)
-		contested |= find_remote_claims(remote, vport, vport_space(&own, i), kept);
+		contested |= find_remote_claims(realised, vport, vport_space(&own, i), kept);
 	if (contested && !kept->contested)
 		doubt(kept);
 	kept->contested = contested;
@@ -839,7 +840,7 @@ static bool any_ended(struct learn *learn, struct vport *vport)
 		const struct dfw_addr *address = &vport->spec->learned[i];
 		struct kept_address *kept = find_kept_address(vport, address);
 
-		compare_with_remote(&learn->realised->remote, vport, kept);
+		compare_with_remote(learn->realised, vport, kept);
 		kept->ended = has_ended(learn, vport, address);
 		any |= kept->ended;
 	}

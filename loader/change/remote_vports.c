@@ -6,6 +6,7 @@
 
 #include "cluster_reply.h"
 #include "api/control/control.h"
+#include "api/model/claims.h"
 #include "api/model/remote_file.h"
 #include "api/model/state_file.h"
 #include "file.h"
@@ -18,7 +19,6 @@
 
 /* Time for an operator's host to record that a claim is late (A7). */
 #define FRESH_NS 3000000000ULL
-#define LATE_MAX 256 /* most of these records by one host, so that no member fills the history */
 
 /* ---- From dfwsyncd --------------------------------------------------------------------------- */
 
@@ -94,19 +94,6 @@ static void take_vacant(struct vports *vports, const json_t *uuids)
 			mark_vacant(vports, vports_find_uuid(vports, uuid));
 }
 
-/* Returns an object whose keys are the uuids of the vports that are late. */
-static json_t *late_json(struct remote_vports *remote)
-{
-	json_t *late = json_object();
-
-	for (size_t i = 0; remote->any_late && i < remote->nr; i++)
-		if (remote->list[i]->seems_late && json_object_size(late) < LATE_MAX)
-			json_object_set_new(late, json_text(remote->list[i]->json, "uuid"),
-					    json_true());
-	remote->any_late = json_object_size(late);
-	return late;
-}
-
 int remote_vports_set(struct vport_editor *editor, const json_t *message,
 		      struct cluster_reply *reply)
 {
@@ -120,7 +107,7 @@ int remote_vports_set(struct vport_editor *editor, const json_t *message,
 		return fail_errno(r, "cannot keep the vports of other hosts");
 	take_vacant(editor->vports, json_object_get(message, "vacant"));
 	r = vports_settle(realised);
-	reply->result = json_pack("{s:o}", "late", late_json(&realised->remote));
+	reply->result = json_pack("{s:o}", "late", claims_late(&realised->remote));
 	return r;
 }
 

@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 
 #include "addr.h"
+#include "api/model/claims.h"
 #include "api/model/holdings.h"
 #include "api/model/remote_file.h"
 #include "check.h"
@@ -66,7 +67,7 @@ static void give(json_t *vport, const char *key, json_t *address)
 static json_t *random_vport(unsigned int id, unsigned int name)
 {
 	static const char *const roles[] = {"web", "db", "root", "none"};
-	static const char *const marks[] = {"ended", "vacant", "plain", "late", "lost"};
+	static const char *const marks[] = {"ended", "vacant", "plain", "late", "lost", "crowd"};
 	json_t *vport = vport_json(id, name, roles[below(ARRAY_SIZE(roles))]);
 	const uint32_t first = below(ADDRESSES), size = 1 + below(5);
 
@@ -348,6 +349,55 @@ static void test_sizes(void)
 	}
 }
 
+#define CLAIMS 600
+
+/* Puts the vports from `first` on, each with an address that the other host has too. */
+static void put_rivals(unsigned int first, const char *host, const char *mark)
+{
+	for (unsigned int i = 0; i < CLAIMS; i++) {
+		json_t *vport = vport_json(first + i, first + i, "web");
+
+		give(vport, "ips", json_sprintf("10.1.%u.%u", i / 200, i % 200 + 1));
+		json_object_update_new(vport, json_pack("{s:s, s:b, s:b}", "host", host, "plain",
+							true, mark, true));
+		put(vport);
+	}
+}
+
+/* Returns how many addresses count for the first vports alone. */
+static size_t count_kept(void)
+{
+	_cleanup_(settlement_free) struct settlement all = {};
+	size_t nr = 0;
+
+	CHECK(settle_all(&all, &(struct vport_change){.policy = policy, .remote = &remote}) == 0);
+	for (size_t i = 0; i < CLAIMS; i++)
+		nr += all.now.claimants[i].loss == LOSS_NONE;
+	return nr;
+}
+
+static void test_crowd(void)
+{
+	_cleanup_json_ json_t *late = NULL;
+
+	TEST("a host with more late claims than are recorded puts no address in doubt")
+	{
+		remote_vports_free(&remote);
+		put_rivals(0, "first", "attached");
+		remote.fresh_ns = 1;
+		put_rivals(CLAIMS, "thief", "attached");
+		CHECK(count_kept() == CLAIMS);
+		late = claims_late(&remote);
+		CHECK(json_object_size(late) <= 256 && json_object_get(late, "thief"));
+		for (size_t i = 0; i < remote.nr; i++)
+			remote.list[i]->fresh_ns = 0;
+		CHECK(count_kept() == 0);
+		put_rivals(CLAIMS, "thief", "crowd");
+		CHECK(count_kept() == CLAIMS);
+		remote_vports_free(&remote);
+	}
+}
+
 /* ---- The journal ----------------------------------------------------------------------------- */
 
 static bool disk_has(const json_t *wanted)
@@ -435,6 +485,7 @@ int main(void)
 	test_twin();
 	test_sizes();
 	test_journal();
+	test_crowd();
 	directory_remove(folder);
 	return check_done();
 }

@@ -17,16 +17,19 @@
 
 /* ---- Operators' records ---------------------------------------------------------------------- */
 
+static json_t *record_content(const json_t *records, const char *key)
+{
+	json_t *content = json_object_get(json_object_get(records, key), "content");
+
+	return json_is_object(content) ? content : NULL;
+}
+
 static json_t *record_of_vport(const struct syncd *d, const char *kind, struct uuid vport)
 {
 	const json_t *records = history_records(d, kind);
 	char text[UUID_TEXT_LEN];
-	json_t *content =
-		records ? json_object_get(json_object_get(records, uuid_format(vport.bytes, text)),
-					  "content")
-			: NULL;
 
-	return json_is_object(content) ? content : NULL;
+	return records ? record_content(records, uuid_format(vport.bytes, text)) : NULL;
 }
 
 bool vport_is_removed(const struct syncd *d, const struct sync_vport *vport)
@@ -53,23 +56,23 @@ static bool grant_counts_on(const struct syncd *d, struct uuid vport, uint32_t h
 	return !bound || bound == host;
 }
 
-/* On an operator's host: records that the vports are late whose uuids are the keys of `late`, and
- * ends this host's other records of that kind. NULL changes nothing. */
+/* On an operator's host: records the keys of `late`, see claims_late(), and ends this host's other
+ * records of that kind. NULL changes nothing. */
 static void record_late(struct syncd *d, json_t *late)
 {
 	_cleanup_json_ json_t *records = NULL;
 	const json_t *record;
 	const char *key;
 
-	if (!late || !d->cluster.sync || !signatures_operator(d, d->cluster.host))
+	if (!late || !d->cluster.sync || !history_may_record(d))
 		return;
 	records = json_copy((json_t *)history_records(d, RECORD_LATE));
 	json_object_foreach (late, key, record)
-		if (!json_is_object(json_object_get(json_object_get(records, key), "content")))
+		if (!record_content(records, key))
 			history_append(d, RECORD_LATE, key, NULL, json_object());
 	json_object_foreach (records, key, record)
 		if (json_number(record, "host") == d->cluster.host && !json_object_get(late, key) &&
-		    json_is_object(json_object_get(record, "content")))
+		    record_content(records, key))
 			history_append(d, RECORD_LATE, key, NULL, NULL);
 }
 
@@ -79,6 +82,7 @@ struct host_view {
 	char name[WIRE_TEXT_LEN];
 	bool revoked;
 	bool plain; /* no operator */
+	bool crowd; /* it has too many late vports */
 	bool dead;
 	bool left;
 };
@@ -117,6 +121,7 @@ static void look_at_host(const struct syncd *d, uint32_t host, struct host_view 
 	cluster_host_name(d, host, view->name);
 	view->revoked = signatures_revoked(d, host);
 	view->plain = !signatures_operator((struct syncd *)d, host);
+	view->crowd = record_content(history_records(d, RECORD_LATE), view->name);
 	view->dead =
 		sync_member(d->cluster.sync, host, &member) == 0 && member.state == MEMBER_DEAD;
 	view->left = member.state == MEMBER_LEFT;
@@ -195,6 +200,8 @@ static int append_found(const struct syncd *d, json_t *list, const struct found_
 				found->host->plain ? json_true() : NULL, "grant", found->grant));
 	if (found->late)
 		json_object_set_new(json, "late", json_true());
+	if (found->host->crowd)
+		json_object_set_new(json, "crowd", json_true());
 	if (found->removed)
 		json_object_set_new(json, "removed", json_true());
 	return json_array_append_new(list, json) < 0 || r < 0 ? -ENOMEM : 0;
@@ -399,7 +406,7 @@ static int list_change(struct syncd *d, struct collection *one, struct uuid id, 
 	r = note_told(&d->remote, one->list);
 	if (r < 0 || !(r || always))
 		return r;
-	r = entry.host == d->cluster.host && !one->list->late
+	r = entry.host == d->cluster.host && !one->list->late && !one->list->host->crowd
 		    ? -EBADMSG
 		    : append_found(d, json_object_get(message, "vports"), one->list);
 	return r == -EBADMSG ? append_gone(gone, id) : r;
