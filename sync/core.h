@@ -152,6 +152,7 @@ struct core_vport {
 	uint64_t aborted;   /* id of a move that was aborted and must not begin again */
 	uint64_t rival;	    /* ACTIVE: the last epoch of another host that claimed it (O3) */
 	int64_t yields_ms;  /* ACTIVE: no rival is outbid before this time */
+	int64_t repeats_ms; /* ACTIVE: when an outbid owner says again that its VM runs (O4) */
 	uint32_t marks;	    /* counts streams read and scans together: an entry has one mark */
 	uint32_t scan;	    /* the last scan's mark; entries that it has seen carry it */
 	bool scanning;
@@ -267,6 +268,8 @@ void vport_leave(struct sync *sync, struct core_vport *vport);
 
 /* known.c */
 int host_info_publish(struct sync *sync);
+/* Does the host keep filtering a device whose vport it loses? Release 0.2.0 does not. */
+bool keeps_devices(const struct sync *sync, uint32_t host);
 /* Is the entry's host alive, and does it have the vport's device? */
 bool entry_has_vm(const struct sync *sync, const struct entry *entry);
 

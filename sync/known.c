@@ -5,6 +5,8 @@
 
 /* Queries about other hosts: members, host entries, and the owners of vports. */
 
+#define OVERLAP_MS 2000 /* two hosts that run one VM for a shorter time may be in a move */
+
 int host_info_publish(struct sync *sync)
 {
 	uint8_t value[ENTRY_VALUE_MAX];
@@ -61,6 +63,13 @@ size_t sync_alive(const struct sync *sync)
 	return sync->members.nr_alive;
 }
 
+bool keeps_devices(const struct sync *sync, uint32_t host)
+{
+	struct host_info info;
+
+	return sync_host_info(sync, host, &info) == 0 && info.features & HOST_KEEPS_DEVICES;
+}
+
 bool entry_has_vm(const struct sync *sync, const struct entry *entry)
 {
 	return vport_device_of(entry_value(entry)) == VPORT_DEVICE_PRESENT &&
@@ -68,10 +77,44 @@ bool entry_has_vm(const struct sync *sync, const struct entry *entry)
 		members_alive(&sync->members, entry->origin->host));
 }
 
-/* The source of a move keeps its entry for a while (R8), but there the vport is held. */
 static bool vm_runs(const struct sync *sync, const struct entry *entry)
 {
-	return !entry->deleted && entry_has_vm(sync, entry) && !vport_is_held(entry_value(entry));
+	return entry->runs_ms && !entry->deleted && entry_has_vm(sync, entry);
+}
+
+/* Has the entry's host said that the VM runs, and not only before a death or a partition? */
+static bool vm_surely_runs(const struct sync *sync, const struct entry *entry)
+{
+	return vm_runs(sync, entry) && entry->version > entry->origin->outdated &&
+	       (entry->origin == sync->registry.own || keeps_devices(sync, entry->origin->host));
+}
+
+static bool is_rival_entry(const struct entry *entry, const struct entry *owner)
+{
+	return entry != owner && !memcmp(&entry->id, &owner->id, sizeof(owner->id)) &&
+	       epoch_host(entry->epoch) == entry->origin->host;
+}
+
+/* O4: any member can publish a higher epoch. So the VM that has run first keeps the vport. */
+static const struct entry *first_running(const struct sync *sync, const struct entry *owner)
+{
+	const struct entry *first = owner;
+
+	for (const struct entry *entry = registry_bucket(&sync->registry, owner->id);
+	     entry && owner->origin != sync->registry.own; entry = entry->next_in_bucket)
+		if (is_rival_entry(entry, owner) && vm_surely_runs(sync, entry) &&
+		    (!vm_runs(sync, first) || entry->runs_ms < first->runs_ms))
+			first = entry;
+	return first;
+}
+
+/* The news of a move's destination may overtake that of its source. A host whose VM does go on
+ * running begins the next round at once, if it can. */
+static bool may_be_move(const struct sync *sync, const struct entry *a, const struct entry *b)
+{
+	const int64_t since_ms = higher_ms(a->runs_ms, b->runs_ms);
+
+	return epoch_round(a->epoch) == epoch_round(b->epoch) && sync->now < since_ms + OVERLAP_MS;
 }
 
 /* O3: returns a host other than the owner on which the VM runs too, or 0. */
@@ -79,8 +122,8 @@ static uint32_t find_duplicate(const struct sync *sync, const struct entry *owne
 {
 	for (const struct entry *entry = registry_bucket(&sync->registry, owner->id); entry;
 	     entry = entry->next_in_bucket)
-		if (entry != owner && !memcmp(&entry->id, &owner->id, sizeof(owner->id)) &&
-		    vm_runs(sync, entry) && vm_runs(sync, owner))
+		if (is_rival_entry(entry, owner) && vm_runs(sync, entry) && vm_runs(sync, owner) &&
+		    !may_be_move(sync, entry, owner))
 			return entry->origin->host;
 	return 0;
 }
@@ -92,12 +135,14 @@ int sync_vport_find(const struct sync *sync, struct uuid id, struct sync_vport *
 
 	if (!owner)
 		return -ENOENT;
+	owner = first_running(sync, owner);
 	*found = (struct sync_vport){.vport = id,
 				     .host = owner->origin->host,
 				     .epoch = owner->epoch,
 				     .description = entry_value(owner),
 				     .duplicate = find_duplicate(sync, owner),
-				     .ended = registry_ended(&sync->registry, id) > owner->epoch};
+				     .ended = registry_ended(&sync->registry, id) > owner->epoch &&
+					      !vm_surely_runs(sync, owner)};
 	/* R8: we gave the vport away, and the new owner's entry has not arrived yet. */
 	if (owner->origin == sync->registry.own && vport && vport->withdraw_ms) {
 		found->host = epoch_host(vport->fence);
@@ -188,5 +233,7 @@ int sync_load(struct sync *sync, const void *bytes, size_t nr)
 				    ?: members_restore(&sync->members, sync->now, &record);
 		first = first ?: r;
 	}
+	for (size_t i = 0; i < sync->registry.origins.nr; i++)
+		registry_outdate(sync->registry.origins.things[i]);
 	return reader.bad ? -EBADMSG : first;
 }

@@ -468,6 +468,17 @@ bool vport_is_held(struct slice slice)
 	return state & VPORT_HELD;
 }
 
+void vport_mark_held(uint8_t *bytes, uint16_t nr)
+{
+	struct reader reader, value;
+	uint8_t number;
+
+	reader_init(&reader, bytes, nr);
+	while (next_value(&reader, &number, &value))
+		if (number == VPORT_STATE && reader_left(&value))
+			bytes[value.at - bytes] |= VPORT_HELD;
+}
+
 int host_info_encode(const struct host_info *info, uint8_t value[ENTRY_VALUE_MAX], uint16_t *nr)
 {
 	struct writer writer;

@@ -325,6 +325,8 @@ enum vport_device vport_device_of(struct slice value);
 
 /* Does the value have VPORT_HELD? */
 bool vport_is_held(struct slice value);
+/* Sets VPORT_HELD in the `nr` bytes of a value. */
+void vport_mark_held(uint8_t *bytes, uint16_t nr);
 
 /* Extracts one text attribute; "" if it is absent. Returns 0 or -EBADMSG. */
 int vport_text(struct slice value, uint8_t number, char text[WIRE_TEXT_LEN]);

@@ -474,9 +474,25 @@ void move_resume(struct sync *sync, struct core_vport *vport)
 		resume_offer(sync, vport);
 }
 
+/* Publishes the vport again, if this host's entry says that its VM runs. */
+static void repeat_entry(struct sync *sync, struct core_vport *vport)
+{
+	const struct entry *own =
+		registry_get(&sync->registry, sync->config.host, ENTRY_VPORT, vport->id);
+
+	if (own && own->runs_ms &&
+	    registry_put(&sync->registry, ENTRY_VPORT, vport->id, own->epoch,
+			 description_of(vport)))
+		sync->counters.no_memory++;
+}
+
 /* Another host owns the vport now. Its state is kept here for a while. */
 static void release_vport(struct sync *sync, struct core_vport *vport, uint64_t epoch)
 {
+	/* The entry stays (R8), and the claim may have overtaken dfwd's notice of the pause. */
+	if (vport->description)
+		vport_mark_held(vport->description, vport->description_nr);
+	repeat_entry(sync, vport);
 	vport->fence = higher(vport->fence, epoch);
 	/* A stale offer in the ledger is harmless for a while. A stale ACTIVE is not. */
 	if (vport->role == VPORT_HANDOVER ||
@@ -1448,11 +1464,18 @@ void move_on_abort(struct sync *sync, uint32_t from, const struct move_abort *me
 
 /* ---- Ownership ------------------------------------------------------------------------------- */
 
-static bool keeps_devices(const struct sync *sync, uint32_t host)
+int sync_move_insist(struct sync *sync, struct uuid id)
 {
-	struct host_info info;
+	struct core_vport *vport = vport_find(sync, id);
+	const struct entry *owner = registry_owner(&sync->registry, id);
 
-	return sync_host_info(sync, host, &info) == 0 && info.features & HOST_KEEPS_DEVICES;
+	if (!vport || vport->role != VPORT_PULLING || !owner || owner->origin == sync->registry.own)
+		return -ENOENT;
+	if (vport->move.strict || !keeps_devices(sync, owner->origin->host))
+		return -EPERM;
+	vport->move.peer = owner->origin->host;
+	claim_vport(sync, vport);
+	return vport->role == VPORT_ACTIVE ? 0 : -EIO;
 }
 
 /* O3: must the vport be left to the host of this entry for now? A new rival may look dead just
@@ -1526,6 +1549,10 @@ static void contest(struct sync *sync, struct core_vport *vport)
 		vport->yields_ms = sync->now + YIELD_MS;
 	if (sync->now >= vport->yields_ms)
 		outbid(sync, vport);
+	if (vport->fence > vport->epoch && sync->now >= vport->repeats_ms) {
+		vport->repeats_ms = sync->now + YIELD_MS;
+		repeat_entry(sync, vport);
+	}
 	vport_wake(sync, vport, sync->now + CYCLE_MS);
 }
 

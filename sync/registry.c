@@ -234,6 +234,24 @@ static struct entry *entry_insert(struct registry *registry, struct origin *orig
 	return entry;
 }
 
+/* `old` is the version that the entry replaces, or NULL. */
+static void note_running(const struct registry *registry, struct entry *entry,
+			 const struct entry *old)
+{
+	const struct slice value = entry_value(entry);
+
+	/* The source of a move keeps its entry for a while (R8), but there the vport is held. */
+	if (entry->kind == ENTRY_VPORT && !entry->deleted &&
+	    vport_device_of(value) == VPORT_DEVICE_PRESENT && !vport_is_held(value))
+		entry->runs_ms = old && old->runs_ms ? old->runs_ms : registry->now_ms ?: 1;
+}
+
+void registry_outdate(struct origin *origin)
+{
+	if (origin && origin->nr)
+		origin->outdated = origin->entries[origin->nr - 1]->version;
+}
+
 /* Law R3: drops the entries up to the floor, which the origin has not rewritten. */
 static void drop_below(struct registry *registry, struct origin *origin, uint64_t floor)
 {
@@ -308,6 +326,7 @@ static int apply_entry(struct registry *registry, struct origin *origin,
 	entry = entry_insert(registry, origin, record, previous);
 	if (!entry)
 		return -ENOMEM;
+	note_running(registry, entry, old);
 	if (old)
 		entry_remove(registry, old);
 	if (rumour)
@@ -474,6 +493,7 @@ static int write_own(struct registry *registry, struct entry_record *record)
 	entry = entry_insert(registry, own, record, own->known);
 	if (!entry)
 		return -ENOMEM;
+	note_running(registry, entry, old);
 	if (old)
 		entry_remove(registry, old);
 	registry->last_version = own->known = record->version;

@@ -21,6 +21,7 @@ struct entry {
 	uint64_t version;
 	uint64_t previous; /* no live entry lies between this and `version` */
 	uint64_t epoch;
+	int64_t runs_ms; /* since when its versions here say that the VM runs; 0: it does not */
 	struct uuid id;
 	uint8_t kind;
 	bool deleted;
@@ -34,6 +35,7 @@ struct origin {
 	uint32_t host;
 	uint64_t known;
 	uint64_t saved; /* the version up to which registry_put_unsaved() has written the entries */
+	uint64_t outdated; /* its last version when its host counted as dead */
 	size_t nr_deleted;
 	struct entry *others;	/* the chain of its few entries that are no vports */
 	struct entry **entries; /* by version */
@@ -55,7 +57,8 @@ struct registry {
 	struct entry **buckets;
 	size_t nr_buckets; /* a power of two */
 	size_t nr_vports;
-	bool news; /* an entry was written or received; anti-entropy clears it */
+	int64_t now_ms; /* for `runs_ms`; 0 while the order of arrival means nothing */
+	bool news;	/* an entry was written or received; anti-entropy clears it */
 
 	/* An entry is new, changed or deleted. */
 	void (*changed)(void *data, const struct entry *entry);
@@ -100,6 +103,8 @@ bool registry_put_single(struct writer *writer, const struct entry *entry, bool 
  * false if the packet is full; then call it again with an empty one. */
 bool registry_put_unsaved(struct registry *registry, bool anew, struct writer *packet);
 
+/* Notes that the host's entries so far may be out of date. */
+void registry_outdate(struct origin *origin);
 /* Creates the origin of a host that has sent no entry yet. Returns 0 or -ENOMEM. */
 int registry_know(struct registry *registry, uint32_t host);
 const struct origin *registry_origin(const struct registry *registry, uint32_t host);

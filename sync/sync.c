@@ -396,6 +396,8 @@ static void member_changed(void *data, const struct member *member)
 
 	if (registry_know(&sync->registry, member->host))
 		sync->counters.no_memory++;
+	if (member->state >= MEMBER_DEAD)
+		registry_outdate(hostmap_find(&sync->registry.origins, member->host));
 	sync->members_changed = sync->unsaved = true;
 	wake(sync, sync->now);
 	if (sync->env->member_changed) {

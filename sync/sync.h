@@ -230,6 +230,9 @@ int sync_move_rollback(struct sync *sync, struct uuid vport);
 /* Destination: the VM runs here, as a command or its first RARP, GARP or NA shows. The vport
  * becomes active as soon as its flows are here. -ENOENT: neither prepared nor known. */
 int sync_move_activate(struct sync *sync, struct uuid vport);
+/* Claims a vport that is being pulled, without its owner's consent (O6). -ENOENT: it is not being
+ * pulled; -EPERM: the move is strict, or the owner would open its own device; -EIO: the ledger. */
+int sync_move_insist(struct sync *sync, struct uuid vport);
 
 /* Where a move stands. M(enumerator, name) */
 #define MOVE_PHASES(M)                                                                            \

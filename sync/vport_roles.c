@@ -19,6 +19,7 @@ void advance(struct sync *sync, int64_t wall)
 		sync->ticked = earlier(sync->ticked, wall); /* the clock was set back */
 	if (step > 0)
 		sync->now += step < STEP_MAX_MS ? step : STEP_MAX_MS;
+	sync->registry.now_ms = sync->in_step ? sync->now : 0;
 }
 
 /* ---- Timers ---------------------------------------------------------------------------------- */

@@ -123,14 +123,14 @@ static bool is_isolated(void)
 static bool has_quarantine(void)
 {
 	on(home);
-	return dfwctl("-j status") == 0 && has_json(printed, "{'quarantined':['vm1']}");
+	return shows("-j status", "{'quarantined':['vm1']}");
 }
 
 static void test_quarantine(void)
 {
 	TEST("a quarantine ends the VM's connection, and shows; an operator's host may order it")
 	{
-		CHECK(!is_isolated() && goes_on_at_home());
+		CHECK(!is_isolated() && goes_on_at_home() && soon_shows("status", ""));
 		on(1);
 		CHECK(dfwctl("quarantine vm1") != 0 && !is_isolated());
 		CHECK(shows("quarantine vm1", "vport vm1: quarantined"));
@@ -164,8 +164,7 @@ static void test_quarantine(void)
 		on(0);
 		CHECK(does("quarantine vm1"));
 		on(home);
-		/* `status` fails until the destination has heard that the device has gone. */
-		CHECK(say(finish_move()) && is_isolated() && until(has_quarantine));
+		CHECK(say(finish_move()) && is_isolated() && has_quarantine());
 		CHECK(soon_shows("unquarantine vm1", "") && !is_isolated());
 		collect();
 	}
