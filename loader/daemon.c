@@ -57,7 +57,8 @@ static void see(void *part, const struct event_view *view)
 	struct vports *vports = part;
 	struct vport *vport = vports->slots[view->event->slot];
 
-	if (vport)
+	/* Another VM may have got the name of a returned vport's device. */
+	if (vport && (!vport->returned || spec_takes_mac(vport->spec, view->event->mac)))
 		moves_seen(vports, vport);
 }
 
@@ -143,6 +144,8 @@ static void connect_parts(struct dfwd *d)
 	d->editor.bridges = &d->bridges;
 	d->editor.bridge_guard = &d->bridge_guard;
 	d->editor.enforcer = &d->enforcer;
+	d->editor.early_block = &d->early_block;
+	d->editor.block = early_block_device;
 	d->early_block.instance = &d->instance;
 	d->early_block.hooks = &d->hooks;
 	d->early_block.vports = &d->vports;
@@ -194,10 +197,11 @@ static int start_kernel(struct dfwd *d)
 /* Enforces every known device before the policy is read; new vports deny. */
 static int start_vports(struct dfwd *d)
 {
-	int r = vports_restore(&d->realised);
+	int r = departed_read(&d->vports.departed, &d->instance) ?: vports_restore(&d->realised);
 
 	if (r < 0)
 		return r;
+	moves_find_returned(&d->vports);
 	r = takeover_hold(&d->takeover);
 	if (r < 0)
 		return r;
@@ -518,6 +522,7 @@ void daemon_stop(struct dfwd *d)
 	for (size_t i = 0; i < d->vports.nr; i++)
 		vport_free(d->vports.list[i]);
 	free(d->vports.list);
+	departed_free(&d->vports.departed);
 	list_file_forget(&d->vports.file);
 	json_decref(d->vports.news.gone);
 	members_sync(&d->realised.members);

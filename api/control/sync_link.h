@@ -21,7 +21,7 @@
  *   vports         memfd: an array of all vports, at hello. Each has the
  *                  keys of VPORT_FIELDS (api/model/vport.h), and "name", "uuid", "epoch",
  *                  "learned", "slot", "maps", "attached", "ready", "held", "seen", "late", "asks",
- *                  "arriving", and "open" and "released" if it is.
+ *                  "arriving", and "open", "released" and "returned" (O6) if it is.
  *                  "maps" changes when the vport's maps are replaced; "seen": held,
  *                  and its VM sends, so it runs here; "late": its VM had sent before the device was
  *                  enforced; "asks": new, held until port-activate says that no other host has it;
@@ -33,7 +33,7 @@
  *                  [uuid], "whole": bool, "vacant": [uuid]}. The vports of other hosts that are new
  *                  or changed, and those that are gone. "whole": there are no others. "vacant":
  *                  vports of this host whose VM has ended. A vport of this host is listed only if
- *                  it is "late". -> "late": {uuid: true}, the vports that need that mark (A7)
+ *                  it is "late" or "crowd". -> "late": the result of claims_late() (A7)
  *   policy-check   memfd: the bundle -> memfd: {"started", "generation": the active one}.
  *                  -EINVAL: "errors", lines
  *   policy-stage   {"generation"}, memfd: the bundle as in policy/GENERATION.json. "errors" as

@@ -12,7 +12,7 @@
 #define EPOCH_HOST_MASK 0xffffff /* an epoch ends with its owner's id */
 /* The most vports that one host records as late, so that no member fills the history. */
 #define LATE_MAX  256
-#define LATE_EACH 128 /* of one host */
+#define LATE_EACH 128 /* for one host's vports */
 
 _Static_assert(DFW_VPORT_ADDRESSES <= 32, "`ceded` has a bit for each address");
 

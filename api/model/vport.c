@@ -356,6 +356,14 @@ bool spec_is_tap(const struct vport_spec *spec, const struct link_event *link)
 	return false;
 }
 
+bool spec_takes_mac(const struct vport_spec *spec, const uint8_t mac[6])
+{
+	for (size_t i = 0; i < spec->nr_macs; i++)
+		if (memcmp(spec->macs[i].bytes, mac, sizeof(spec->macs[i].bytes)) == 0)
+			return true;
+	return !spec->nr_macs;
+}
+
 bool spec_is_named(const struct vport_spec *spec, const struct link_event *link)
 {
 	if (spec->found || strcmp(spec->dev, link->name) != 0)

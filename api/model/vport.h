@@ -175,6 +175,8 @@ int spec_set_profile(struct vport_spec *spec, const char *profile);
 struct link_event;
 /* Is the device the tap or macvtap of this guest? See link_shows_guest(). */
 bool spec_is_tap(const struct vport_spec *spec, const struct link_event *link);
+/* Is the MAC one of the vport's, or has the vport none? */
+bool spec_takes_mac(const struct vport_spec *spec, const uint8_t mac[6]);
 /* Is the device this vport's by its name? */
 bool spec_is_named(const struct vport_spec *spec, const struct link_event *link);
 /* Is `dev` a stable name? libvirt reassigns "vnet0" and "macvtap0" at each start of a guest. */

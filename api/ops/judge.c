@@ -403,6 +403,7 @@ static json_t *lint_json(const struct policy_lint *lint)
 	return json_pack("{s:o, s:I}", "findings", findings, "unsure", (json_int_t)lint->nr_unsure);
 }
 
+/* Sets *result as policy-lint does, for these vports. Returns 0 or a negative errno. */
 static int lint_inventory(const struct dfw_context *context, const json_t *arguments,
 			  const struct inventory *inventory, json_t **result)
 {
@@ -421,6 +422,7 @@ static int lint_inventory(const struct dfw_context *context, const json_t *argum
 	return *result ? 0 : -ENOMEM;
 }
 
+/* Whether the finding says that a rule can be removed. */
 static bool calls_useless(const json_t *finding)
 {
 	const char *kind = json_text(finding, "kind");

@@ -394,7 +394,9 @@ const struct command vport_del_command = {
 		   "configuration made stays while its device exists, see dfwd(8).\nIn a cluster "
 		   "the command goes to the "
 		   "vport's host, as `vport set` does. A script that cleans up after a VM has left "
-		   "this host must give --local.\nIf the vport's host is dead, an operator's host "
+		   "this host must give --local. The host then forgets the vport; "
+		   "otherwise it filters the VM again if that comes back.\nIf the vport's host is "
+		   "dead, an operator's host "
 		   "removes the vport for all hosts, also for those that are away. Its own host "
 		   "deletes it when it is back, unless the VM runs there.",
 	.operation = "vport-del",

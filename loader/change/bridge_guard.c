@@ -688,7 +688,9 @@ json_t *unguarded_devices(struct bridge_guard *guard)
 		verdict = bridge_guard_verdict(guard, link->ifindex);
 		if (verdict != GUARD_TRUSTS)
 			json_array_append_new(
-				list, unguarded_json(&table, link, verdict == GUARD_BLOCKS));
+				list, unguarded_json(&table, link,
+						     verdict == GUARD_BLOCKS ||
+							     vports_await(guard->vports, link)));
 	}
 	if (!table.error)
 		return TAKE_PTR(list);

@@ -9,6 +9,7 @@
 #include "loader/kernel/attach.h"
 #include "loader/state/vports.h"
 #include "log.h"
+#include "moves.h"
 #include "remote_vports.h"
 #include "uplinks.h"
 #include "vport_editor.h"
@@ -61,6 +62,15 @@ static void belongs_to_owner(struct enforcer *enforcer, struct vport *owner,
 	owner->attach_failed = r < 0;
 }
 
+/* Makes a vport for the device, if a departed one or a pattern is meant for it. */
+static int make_owner(struct devices *devices, const struct link_event *event)
+{
+	const char *departed = vports_await(devices->vports, event);
+
+	return departed ? moves_return(devices->editor, departed)
+			: vport_add_by_pattern(devices->editor, event->name);
+}
+
 static void seen(struct devices *devices, const struct link_event *event)
 {
 	struct vport *holder = vports_find_ifindex(devices->vports, event->ifindex);
@@ -93,7 +103,7 @@ static void seen(struct devices *devices, const struct link_event *event)
 	owner = vports_find_owner(devices->vports, event);
 	if (owner)
 		belongs_to_owner(devices->enforcer, owner, event);
-	else if (!event->unfit && vport_add_by_pattern(devices->editor, event->name) < 0)
+	else if (!event->unfit && make_owner(devices, event) < 0)
 		devices->unmade.any = true;
 	/* The device was renamed. Its new vport, if any, has already taken it over. */
 	if (holder && holder->ifindex)

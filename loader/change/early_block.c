@@ -41,25 +41,43 @@ static bool has_datapath(struct shutting *shutting, const struct link_event *lin
 	return hook_check(&probe, link->ifindex, HOOKS_REVERSED) == HOOK_OK;
 }
 
-static void blocker_link(const struct link_event *event, void *data)
+static int shut_device(struct shutting *shutting, uint32_t ifindex)
 {
-	struct shutting *shutting = data;
 	struct early_block *early_block = shutting->early_block;
 	char name[DEVICE_NAME_LEN];
 	int r;
 
-	if (event->gone || !guest_devices_have(&early_block->devices, event) ||
-	    has_datapath(shutting, event))
-		return;
 	if (shutting->program < 0)
 		shutting->program = blocker_program(early_block->instance->name);
 	r = shutting->program < 0 ? shutting->program
 				  : blocker_attach(early_block->hooks, early_block->instance->name,
-						   event->ifindex, shutting->program);
+						   ifindex, shutting->program);
 	early_block->blocked = true;
-	if (r < 0 && links_name(event->ifindex, name))
+	if (r < 0 && links_name(ifindex, name))
 		log_error("device %s: cannot be blocked until it is enforced: %s", name,
 			  hooks_strerror(r));
+	return r;
+}
+
+static void blocker_link(const struct link_event *event, void *data)
+{
+	struct shutting *shutting = data;
+
+	if (!event->gone && guest_devices_have(&shutting->early_block->devices, event) &&
+	    !has_datapath(shutting, event))
+		shut_device(shutting, event->ifindex);
+}
+
+int early_block_device(struct early_block *early_block, uint32_t ifindex)
+{
+	struct shutting shutting = {.early_block = early_block, .program = -1};
+	int r;
+
+	pthread_mutex_lock(&early_block->lock);
+	r = shut_device(&shutting, ifindex);
+	pthread_mutex_unlock(&early_block->lock);
+	cleanup_close(&shutting.program);
+	return r;
 }
 
 /* Looks at the devices that have changed, or at `all`. */
@@ -223,6 +241,7 @@ static bool waits(uint32_t ifindex, void *data)
 	if (r < 0)
 		return r != -ENODEV;
 	return vports_find_owner(early_block->vports, &link) ||
+	       vports_await(early_block->vports, &link) ||
 	       (config_match(config, link.name) && !link.host &&
 		!is_uplink(early_block->vports, link.name));
 }
@@ -309,6 +328,7 @@ static void early_block_unowned(const struct link_event *event, void *data)
 	struct early_block *early_block = data;
 
 	if (!event->unfit && !vports_find_owner(early_block->vports, event) &&
+	    !vports_await(early_block->vports, event) &&
 	    !vports_find_ifindex(early_block->vports, event->ifindex) &&
 	    !is_uplink(early_block->vports, event->name))
 		vport_guard_by_pattern(early_block->editor, event->name);

@@ -33,6 +33,8 @@ struct early_block {
 int early_block_begin(struct early_block *early_block, bool configured);
 /* Blocks the new devices that the thread has not come to yet. */
 void early_block_catch_up(struct early_block *early_block);
+/* Blocks an enforced device whose vport is about to go. Returns 0 or a negative errno (logged). */
+int early_block_device(struct early_block *early_block, uint32_t ifindex);
 /* Tells the thread of changed vports, patterns and uplinks, and then calls early_block_lift(). It
  * is cheap if nothing has changed. */
 void early_block_update(struct early_block *early_block);

@@ -6,11 +6,14 @@
 
 #include <bpf/bpf.h>
 
+#include "api/control/control.h"
+#include "api/model/claims.h"
 #include "enforce.h"
 #include "json.h"
 #include "loader/state/vports.h"
 #include "log.h"
 #include "moves.h"
+#include "policy/language/model.h"
 #include "remote_vports.h"
 #include "uuid.h"
 #include "api/pins/view_pins.h"
@@ -37,6 +40,52 @@ static void note_followed(struct vport *vport, json_t *description)
 	vport->followed = description;
 }
 
+/* Returns whether the spec has something reserved beyond the grant (NULL: none), or -ENOMEM. */
+static int lacks_grant(const struct policy *policy, const struct vport_spec *spec, json_t *grant)
+{
+	_cleanup_json_ json_t *json = spec_to_json(spec);
+	const struct remote_vport changed = {.json = json, .vport = vport_of_spec(spec)};
+
+	if (json_object_update_new(json, json_pack("{s:b, s:O*}", "plain", true, "grant", grant)))
+		return -ENOMEM;
+	return remote_lacks_grant(&changed, policy);
+}
+
+static bool would_monitor(const struct policy *policy, const struct vport_spec *spec)
+{
+	struct dfw_profile profile = default_profile;
+	struct dfw_vport_config config = {};
+
+	if (policy)
+		profile_complete(policy, spec->profile, &profile);
+	spec_take_profile(spec, &profile, &config);
+	return config.flags & DFW_VPORT_MONITOR;
+}
+
+/* Like spec_follow(), for a vport that returns (O6). A plain owner must not open the device by
+ * monitor mode, nor have this host vouch for reserved claims that it has made up. */
+static int follow_granted(const struct realised *realised, struct vport_spec *spec,
+			  const json_t *before, const json_t *now)
+{
+	const struct remote_vport *owners = remote_vports_find(&realised->remote, spec->uuid);
+	const json_t *entry = owners ? owners->json : NULL;
+	const bool plain = !entry || json_is_true(json_object_get(entry, "plain"));
+	const bool monitored = would_monitor(realised->policy, spec);
+	_cleanup_spec_ struct vport_spec *next = spec_copy(spec);
+	int r = next ? spec_follow(next, before, now) : -ENOMEM;
+
+	if (r == 0 && plain)
+		r = lacks_grant(realised->policy, next, json_object_get(entry, "grant"));
+	if (r > 0 || (r == 0 && spec_is_host(next)))
+		return spec_is_quarantined(next) ? spec_quarantine(spec, true) : 0;
+	r = r ?: spec_follow(spec, before, now);
+	/* The end of a quarantine must not bring monitor mode either. */
+	if (r == 0 && plain && !monitored && spec_quarantine(next, false) == 0 &&
+	    would_monitor(realised->policy, next))
+		strcpy(spec->mode, MODE_ENFORCE);
+	return r;
+}
+
 /* O5: applies the owner's changes to the vport. Does nothing without a description. */
 static int follow(struct vport_editor *editor, struct vport *vport, json_t *description)
 {
@@ -47,7 +96,9 @@ static int follow(struct vport_editor *editor, struct vport *vport, json_t *desc
 	if (!description)
 		return 0;
 	spec = spec_copy(vport->spec);
-	r = spec ? spec_follow(spec, vport->followed, description) : -ENOMEM;
+	r = !spec	      ? -ENOMEM
+	    : vport->returned ? follow_granted(editor->realised, spec, vport->followed, description)
+			      : spec_follow(spec, vport->followed, description);
 	if (r == 0 && !spec_equal(spec, vport->spec))
 		r = vport_set(editor, vport, &spec, &errors);
 	if (r < 0)
@@ -79,16 +130,25 @@ void moves_follow_owners(struct vport_editor *editor, const json_t *changed)
 
 int moves_inherit(const struct vport_editor *editor, struct vport_spec *spec)
 {
-	const struct vport *own = vports_find(editor->vports, spec->name);
-	_cleanup_json_ json_t *json =
-		own ? spec_to_json(own->spec)
-		    : json_incref(remote_vports_named(&editor->realised->remote, spec->name));
+	json_t *owners = remote_vports_named(&editor->realised->remote, spec->name);
+	const struct vport *here = vports_find(editor->vports, spec->name);
+	/* A vport that is held since its return gives way to the new one. */
+	const struct vport *own =
+		here && here->returned && here->spec->released && owners ? NULL : here;
+	_cleanup_json_ json_t *json = own ? spec_to_json(own->spec) : json_incref(owners);
+	_cleanup_json_ json_t *departed = NULL;
+	const char *text;
 
 	if (!json || uuid_parse(json_text(json, "uuid"), spec->uuid) < 0)
 		return fail(-EINVAL, "no other host of the cluster has a vport %s", spec->name);
 	if (json_text_or(json, "type", "")[0])
 		return fail(-EINVAL, "vport %s is a host's own: it never moves", spec->name);
-	return spec_follow(spec, NULL, json);
+	text = own ? NULL : departed_of_uuid(&editor->vports->departed, spec->uuid);
+	if (!text)
+		return spec_follow(spec, NULL, json);
+	departed = json_loads(text, 0, NULL);
+	return spec_follow(spec, NULL, departed)
+		       ?: follow_granted(editor->realised, spec, NULL, json);
 }
 
 void moves_vm_came(struct vport_editor *editor, struct vport *vport)
@@ -175,6 +235,8 @@ int run_vport_activate(struct vport_editor *editor, const struct link_packet *pa
 	/* Packets flow again. Saving that to disk can wait. */
 	vport->answer_ns = 0;
 	vport->seen = vport->late = false;
+	vport->returned &= vport->spec->released;
+	departed_back(&editor->vports->departed, vport->spec);
 	note_followed(vport, NULL);
 	if (vport->spec->arriving || vport->spec->epoch != (uint64_t)epoch) {
 		vport->spec->arriving = vport->spec->released = false;
@@ -244,7 +306,9 @@ static int make_held(struct vport_editor *editor, struct vport_spec **spec, bool
 	if (!spec_names_device(*spec))
 		(*spec)->dev[0] = '\0';
 	device_find(editor->enforcer, *spec);
-	r = vport_add(editor, spec, &reply->errors);
+	/* Any member can prepare a move, and must not cut this host off by that. */
+	r = device_check_guest(editor->vports, (*spec)->dev)
+		    ?: vport_add(editor, spec, &reply->errors);
 	if (r == 0)
 		*vport = vports_find(editor->vports, name);
 	else if (reply->errors.nr)
@@ -260,7 +324,7 @@ static void keep_held(struct vport_editor *editor, struct vport *vport)
 			   "the device goes",
 			   vport->spec->name, vport->spec->dev);
 	vport->spec->arriving = vport->spec->released = true;
-	vport->seen = vport->pulled = false;
+	vport->seen = vport->pulled = vport->returned = false;
 	note_followed(vport, NULL);
 	vport->answer_ns = 0;
 	vports_touch(editor->vports, vport, true);
@@ -273,6 +337,11 @@ static int release(struct vport_editor *editor, struct vport *vport, const char 
 	/* Hold the vport first, so that it denies even if its removal fails. */
 	int r = switches_set(editor->object, vport, DFW_VPORT_HELD, DFW_VPORT_COPIED);
 
+	/* A pattern makes its vport again by itself. */
+	if (r == 0 && !vport->spec->arriving && !vport->spec->pattern[0]) {
+		r = departed_add(&editor->vports->departed, vport->spec);
+		editor->vports->changes++;
+	}
 	if (r < 0)
 		return r;
 	/* The kernel's message about a new device may still be unread. */
@@ -332,6 +401,81 @@ int run_vport_release(struct vport_editor *editor, const struct link_packet *pac
 	int r = find_moving_vport(editor->vports, packet, &vport);
 
 	return r < 0 ? r : release(editor, vport, json_text(packet->json, "host"), &reply->errors);
+}
+
+/* ---- Returning ------------------------------------------------------------------------------- */
+
+/* The VM may have got a new vport of the same name elsewhere. That one returns then. */
+static void take_successor(const struct remote_vports *remote, struct vport_spec *spec)
+{
+	const json_t *json = remote_vports_named(remote, spec->name);
+	_cleanup_spec_ struct vport_spec *successor = NULL;
+
+	if (json && !remote_vports_find(remote, spec->uuid) &&
+	    spec_from_json(json, &successor) == 0 && spec_takes_mac(spec, successor->macs[0].bytes))
+		memcpy(spec->uuid, successor->uuid, sizeof(spec->uuid));
+}
+
+int moves_return(struct vport_editor *editor, const char *departed)
+{
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
+	_cleanup_json_ json_t *json = json_loads(departed, 0, NULL);
+	_cleanup_spec_ struct vport_spec *spec = NULL;
+	const struct remote_vport *owners;
+	struct vport *vport;
+	char path[PATH_MAX];
+	int r = json ? spec_from_json(json, &spec) : -ENOMEM;
+
+	if (r < 0)
+		return fail_errno(r, "cannot read a vport that has left this host");
+	/* In a cluster it is held until its VM sends: the device may wait for a live migration. */
+	spec->arriving = spec->released =
+		access(state_dir_path(editor->instance, CONTROL_CLUSTER_FILE, path), F_OK) == 0;
+	spec->vacant = false;
+	spec->epoch = 1;
+	take_successor(&editor->realised->remote, spec);
+	r = vports_find_uuid(editor->vports, spec->uuid)
+		    ? fail(-EEXIST, "vport %s has another device now", spec->name)
+		    : device_find(editor->enforcer, spec) ?: vport_add(editor, &spec, &errors);
+	if (r < 0) {
+		log_warning("vport %s: has left this host, and cannot return: %s; its device is "
+			    "blocked until `vport add` or `vport del --local`",
+			    json_text(json, "name"),
+			    errors.nr ? errors.list[0].text : failure_text(r));
+		return r;
+	}
+	vport = vports_find(editor->vports, json_text(json, "name"));
+	vport->returned = true;
+	log_notice("vport %s: has left this host, but its device %s is here again",
+		   vport->spec->name, vport->spec->dev);
+	owners = remote_vports_find(&editor->realised->remote, vport->spec->uuid);
+	follow(editor, vport, owners ? owners->json : NULL);
+	return 0;
+}
+
+int moves_confirm_return(struct vport_editor *editor, struct vport *vport)
+{
+	if (!vport->spec->released) {
+		vport->returned = vport->config.flags & DFW_VPORT_HELD;
+		return 0;
+	}
+	vport->spec->arriving = vport->spec->released = false;
+	vports_touch(editor->vports, vport, true);
+	if (!editor->cluster_member)
+		return switches_set(editor->object, vport, 0, DFW_VPORT_HELD);
+	/* dfwsyncd pulls the vport already if its VM has sent. */
+	vport->pulled = vport->seen;
+	if (!vport->seen)
+		switches_hold_new(editor->object, true, vport);
+	return 0;
+}
+
+void moves_find_returned(struct vports *vports)
+{
+	for (size_t i = 0; i < vports->nr; i++)
+		vports->list[i]->returned =
+			vports->list[i]->spec->released &&
+			departed_of_uuid(&vports->departed, vports->list[i]->spec->uuid);
 }
 
 /* ---- Descriptors ----------------------------------------------------------------------------- */
@@ -405,6 +549,7 @@ void moves_tick(struct vports *vports)
 {
 	uint64_t now = monotonic_ns();
 
+	departed_save(&vports->departed);
 	for (size_t i = 0; i < vports->nr; i++)
 		if (vports->list[i]->answer_ns && vports->list[i]->answer_ns <= now)
 			give_up_vport(vports, vports->list[i]);
@@ -426,6 +571,8 @@ static const char *held_why(const struct vport *vport)
 {
 	if (vport->answer_ns)
 		return "it is new, and may be on another host";
+	if (vport->returned && vport->spec->released && !vport->seen)
+		return "it has left this host; its device is here again, but its VM has not sent";
 	if (vport->spec->released)
 		return "another host has the vport, but its device is still here";
 	if (vport->spec->arriving)

@@ -40,6 +40,15 @@ int moves_inherit(const struct vport_editor *editor, struct vport_spec *spec);
 /* Called when such a VM has its vport here. */
 void moves_vm_came(struct vport_editor *editor, struct vport *vport);
 
+/* Adds a departed vport again, since its device is back (O6). `departed` is the result of
+ * vports_await(). After an error (logged) the device stays blocked. */
+int moves_return(struct vport_editor *editor, const char *departed);
+/* An operator has added such a vport too. It is then held as any new one, and outlasts its device.
+ * Returns 0 or a negative errno (logged). */
+int moves_confirm_return(struct vport_editor *editor, struct vport *vport);
+/* At a start: finds the vports that moves_return() has added. */
+void moves_find_returned(struct vports *vports);
+
 void moves_tick(struct vports *vports);
 /* Called when dfwsyncd has gone. Stops recording changes, and releases new vports that wait for
  * it. */

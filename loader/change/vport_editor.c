@@ -189,6 +189,32 @@ static int add_new_vports(struct vport_editor *editor, struct new_vport *new, si
 	return r;
 }
 
+bool vport_forget_departed(struct vport_editor *editor, const char *name,
+			   const struct vport_spec *spec)
+{
+	const bool any = departed_forget(&editor->vports->departed, name, spec);
+
+	editor->vports->changes += any;
+	return any;
+}
+
+/* O6: removes the returned vports that have the new one's device. That device stays blocked. */
+static int displace_returned(struct vport_editor *editor, const struct vport_spec *spec,
+			     struct policy_errors *errors)
+{
+	struct vport *vport;
+	int r = 0;
+
+	while (r == 0 && (vport = vports_find_replaced(editor->vports, spec))) {
+		r = vport->ifindex ? editor->block(editor->early_block, vport->ifindex) : 0;
+		if (r == 0 && !vport->spec->arriving)
+			r = departed_add(&editor->vports->departed, vport->spec);
+		if (r == 0)
+			r = vport_del(editor, vport, errors);
+	}
+	return r;
+}
+
 int vports_add(struct vport_editor *editor, struct vport_spec **specs, size_t nr,
 	       struct policy_errors *errors)
 {
@@ -201,11 +227,15 @@ int vports_add(struct vport_editor *editor, struct vport_spec **specs, size_t nr
 		r = host_spec_prepare(editor, NULL, specs[i])
 			    ?: check_new(editor->realised, specs[i]);
 	}
+	for (size_t i = 0; i < nr && r == 0; i++)
+		r = displace_returned(editor, specs[i], errors);
 	if (r < 0 || nr == 0)
 		return r;
 	r = add_new_vports(editor, new, nr, errors);
 	for (size_t i = 0; i < nr && r == 0; i++) {
 		vport_set_listed(editor->object, new[i].vport, true);
+		if (!new[i].vport->spec->arriving)
+			vport_forget_departed(editor, NULL, new[i].vport->spec);
 		tell_of_vport(editor, "added", new[i].vport);
 	}
 	return r;

@@ -18,6 +18,9 @@ struct vport_editor {
 	struct bridges *bridges;
 	struct bridge_guard *bridge_guard;
 	struct enforcer *enforcer;
+	/* early_block_device(), whose file calls this one. */
+	struct early_block *early_block;
+	int (*block)(struct early_block *early_block, uint32_t ifindex);
 
 	bool cluster_member; /* dfwsyncd says that this host is in a cluster */
 	bool tell_changes;   /* it takes the notice vport-changes */
@@ -37,6 +40,10 @@ int vport_set(struct vport_editor *editor, struct vport *vport, struct vport_spe
 int vport_quarantine(struct vport_editor *editor, struct vport *vport, bool on,
 		     struct policy_errors *errors);
 int vport_del(struct vport_editor *editor, struct vport *vport, struct policy_errors *errors);
+
+/* For an operator's command: forgets departed vports, as departed_forget() does. */
+bool vport_forget_departed(struct vport_editor *editor, const char *name,
+			   const struct vport_spec *spec);
 
 /* Adds a vport if a pattern of the configuration matches the device. If the policy refuses the
  * vport, it denies everything. Errors are logged, and leave the device unguarded. */

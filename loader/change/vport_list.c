@@ -273,6 +273,7 @@ static int remove_vport(struct vport_editor *editor, struct vport *vport, json_t
 
 	if (vport->ifindex)
 		strcpy(device, vport->spec->dev);
+	vport_forget_departed(editor, vport->spec->name, vport->spec);
 	r = remote_vports_end(editor, vport, errors);
 	if (r == 0 && device_is_open(editor->bridge_guard, device))
 		json_array_append_new(opened, json_string(device));

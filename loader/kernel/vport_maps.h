@@ -23,7 +23,7 @@ struct kept_address {
 	uint16_t vlan;	   /* where the VM has it; during a search: the VLAN that was asked last */
 	uint8_t searches;  /* finished rounds of search_vlans; all if `vlan` is known */
 	bool ended;	   /* the VM has not answered for too long */
-	bool contested;	   /* another host's vport has learned it, too */
+	bool contested;	   /* another host's vport has it, too */
 	bool overruled;	   /* another host's vport was given it */
 };
 
@@ -38,6 +38,7 @@ struct vport {
 	uint8_t open;	    /* enum open_reason; 0: it is not open */
 	bool seen;	    /* held, but its VM has sent a packet, so the VM runs here */
 	bool late;	    /* its VM sent before the device was enforced; not active since */
+	bool returned;	    /* it had departed, and its VM is on this host again (O6) */
 	bool left_out;	/* made by a pattern, refused by the policy: denies until the next one */
 	bool listed;	/* see vport_set_listed */
 	bool installed; /* its maps are in the outer maps */

@@ -59,6 +59,8 @@ static json_t *vport_notice_json(const struct vport *vport)
 
 	if (dfw_vport_monitors(&vport->config, monotonic_ns()))
 		json_object_set_new(state, "monitoring", json_true());
+	if (vport->returned)
+		json_object_set_new(state, "returned", json_true());
 	return json_object_update_new(json, state) < 0 ? NULL : json_incref(json);
 }
 

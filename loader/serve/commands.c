@@ -178,13 +178,30 @@ static int read_trial(struct vport_spec *spec, const json_t *arguments)
 	return 0;
 }
 
+/* `vport add --moved` for a vport that has returned by itself. Its flows may be on their way. */
+static int confirm_return(struct dfwd *d, struct vport *vport, const json_t *arguments,
+			  struct reply *reply)
+{
+	_cleanup_spec_ struct vport_spec *spec = spec_copy(vport->spec);
+	int r = spec ? spec_read(spec, arguments) ?: device_find(&d->enforcer, spec) : -ENOMEM;
+
+	if (r == 0 && !vport_equal(&d->vports, spec))
+		r = spec_check_packed_tags(spec) ?: check_guest(d, spec, arguments)
+			    ?: remote_vports_conflict(&d->realised.remote, spec, vport->spec)
+			    ?: vport_set(&d->editor, vport, &spec, &reply->errors);
+	r = r ?: moves_confirm_return(&d->editor, vport);
+	if (r == 0)
+		reply->result = changed_json(vport, true);
+	return r;
+}
+
 static int serve_vport_add(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	_cleanup_spec_ struct vport_spec *spec = spec_new();
 	char name[DFW_VPORT_NAME_LEN];
 	const bool moved = json_is_true(json_object_get(arguments, "moved"));
 	struct vport *vport;
-	bool changed;
+	bool changed, returns;
 	int r;
 
 	if (!spec)
@@ -192,6 +209,9 @@ static int serve_vport_add(struct dfwd *d, const json_t *arguments, struct reply
 	r = spec_set_name(spec, json_text(arguments, "name"));
 	if (r == 0 && moved)
 		r = moves_inherit(&d->editor, spec);
+	vport = r == 0 ? vports_find_uuid(&d->vports, spec->uuid) : NULL;
+	if (vport && vport->returned)
+		return confirm_return(d, vport, arguments, reply);
 	if (r == 0)
 		r = spec_read(spec, arguments) ?: read_trial(spec, arguments);
 	if (r == 0 && d->editor.cluster_member)
@@ -203,7 +223,11 @@ static int serve_vport_add(struct dfwd *d, const json_t *arguments, struct reply
 	strcpy(name, spec->name);
 	if (json_object_get(arguments, "adopt"))
 		spec->adopt_seconds = (uint32_t)json_number(arguments, "adopt");
-	changed = !vport_equal(&d->vports, spec);
+	vport = vports_find(&d->vports, name);
+	returns = moved && departed_of_uuid(&d->vports.departed, spec->uuid);
+	/* No command has added a vport that is held since its return. */
+	changed = !vport_equal(&d->vports, spec) ||
+		  (vport && vport->returned && vport->spec->released);
 	if (changed)
 		r = check_guest(d, spec, arguments)
 			    ?: remote_vports_conflict(&d->realised.remote, spec, NULL)
@@ -211,6 +235,7 @@ static int serve_vport_add(struct dfwd *d, const json_t *arguments, struct reply
 	if (r < 0)
 		return r;
 	vport = vports_find(&d->vports, name);
+	vport->returned = returns && vport->config.flags & DFW_VPORT_HELD;
 	if (moved)
 		moves_vm_came(&d->editor, vport);
 	reply->result = changed_json(vport, changed);
@@ -323,16 +348,18 @@ static int serve_vport_confirm(struct dfwd *d, const json_t *arguments, struct r
 static int serve_vport_del(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	char device[DEVICE_NAME_LEN] = "";
-	struct vport *vport;
-	int r = find_named_vport(d, arguments, &vport);
+	const char *name = json_text_or(arguments, "name", "");
+	struct vport *vport = vports_find(&d->vports, name);
+	int r = vport ? vport_must_be_ours(&d->instance, vport) : 0;
 
-	if (r == 0)
-		r = vport_must_be_ours(&d->instance, vport);
 	if (r < 0)
 		return r;
-	if (vport->ifindex)
+	if (!vport_forget_departed(&d->editor, name, vport ? vport->spec : NULL) && !vport)
+		return find_named_vport(d, arguments, &vport);
+	if (vport && vport->ifindex)
 		strcpy(device, vport->spec->dev);
-	r = remote_vports_end(&d->editor, vport, &reply->errors);
+	if (vport)
+		r = remote_vports_end(&d->editor, vport, &reply->errors);
 	if (r == 0)
 		reply->result =
 			json_pack("{s:O, s:s?, s:b}", "deleted", json_object_get(arguments, "name"),

@@ -7,18 +7,6 @@
 #include "log.h"
 #include "api/model/state_file.h"
 
-static void set_device_key(struct device_key *key, const struct vport_spec *spec)
-{
-	memset(key, 0, sizeof(*key));
-	/* Another guest may have a name by now that was found by a MAC. */
-	if (!spec->found)
-		strcpy(key->name, spec->dev);
-	key->stable = spec_names_device(spec);
-	key->nr_macs = (uint8_t)spec->nr_macs;
-	for (size_t i = 0; i < spec->nr_macs; i++)
-		memcpy(key->macs[i], spec->macs[i].bytes, sizeof(key->macs[i]));
-}
-
 static void add_uplink_name(struct device_names *names, const char *name)
 {
 	size_t i = 0;
@@ -43,6 +31,20 @@ void guest_devices_names(struct device_names *names, const struct config *config
 			add_uplink_name(names, uplinks[i]->name);
 }
 
+/* Returns 0 or -ENOMEM. */
+static int add_departed_keys(struct guest_devices *list, const struct departed *departed)
+{
+	struct device_key *keys =
+		reallocarray(list->keys, list->nr_keys + departed->nr + 1, sizeof(*keys));
+
+	if (!keys)
+		return -ENOMEM;
+	list->keys = keys;
+	for (size_t i = 0; i < departed->nr; i++)
+		keys[list->nr_keys++] = *departed_key(departed, i);
+	return 0;
+}
+
 int guest_devices_collect(struct guest_devices *list, const struct vports *vports)
 {
 	*list = (struct guest_devices){.keys = calloc(vports->nr + 1, sizeof(*list->keys))};
@@ -51,8 +53,11 @@ int guest_devices_collect(struct guest_devices *list, const struct vports *vport
 	guest_devices_names(&list->names, &vports->instance->config, vports->uplinks);
 	for (size_t i = 0; i < vports->nr; i++)
 		if (!spec_is_host(vports->list[i]->spec))
-			set_device_key(&list->keys[list->nr_keys++], vports->list[i]->spec);
-	return 0;
+			device_key_set(&list->keys[list->nr_keys++], vports->list[i]->spec);
+	if (add_departed_keys(list, &vports->departed) == 0)
+		return 0;
+	guest_devices_free(list);
+	return -ENOMEM;
 }
 
 void guest_devices_free(struct guest_devices *list)
@@ -131,7 +136,7 @@ static bool read_device_keys(struct guest_devices *list, const struct instance *
 		if (spec_from_json(entry, &spec) < 0)
 			return false;
 		if (!spec_is_host(spec))
-			set_device_key(&keys[list->nr_keys++], spec);
+			device_key_set(&keys[list->nr_keys++], spec);
 	}
 	return json_is_array(vports);
 }
@@ -162,6 +167,7 @@ void guest_devices_read(struct guest_devices *list, const struct instance *insta
 {
 	_cleanup_json_ json_t *uplinks = read_optional_state(instance, UPLINKS_FILE),
 			      *bridges = read_optional_state(instance, BRIDGES_FILE);
+	_cleanup_(departed_free) struct departed departed = {};
 	const json_t *entry;
 	bool copied, listed;
 	size_t i;
@@ -169,6 +175,8 @@ void guest_devices_read(struct guest_devices *list, const struct instance *insta
 	*list = (struct guest_devices){.trusted = json_object()};
 	copied = read_copy(list, instance);
 	listed = read_device_keys(list, instance);
+	listed &=
+		departed_read(&departed, instance) == 0 && add_departed_keys(list, &departed) == 0;
 	list->unknown = !copied && !(listed && configured);
 	if (configured)
 		guest_devices_names(&list->names, &instance->config, NULL);
@@ -193,16 +201,6 @@ bool guest_devices_any(const struct guest_devices *list)
 	return list->unknown || list->nr_keys || list->names.patterns[0][0];
 }
 
-static bool key_matches(const struct device_key *key, const struct link_event *link)
-{
-	const bool of_libvirt = link_shows_guest(link);
-
-	for (size_t i = 0; i < key->nr_macs && i < DFW_VPORT_MACS; i++)
-		if (link_has_guest(link, key->macs[i]))
-			return true;
-	return (key->stable || !of_libvirt) && strncmp(key->name, link->name, DEVICE_NAME_LEN) == 0;
-}
-
 static bool is_trusted_name(const json_t *trusted, const char *name)
 {
 	const char *pattern;
@@ -220,7 +218,7 @@ bool guest_devices_have(const struct guest_devices *list, const struct link_even
 		if (strncmp(list->names.uplinks[i], link->name, DEVICE_NAME_LEN) == 0)
 			return false;
 	for (size_t i = 0; i < list->nr_keys; i++)
-		if (key_matches(&list->keys[i], link))
+		if (device_key_matches(&list->keys[i], link))
 			return true;
 	/* Such a device is blocked only if a vport names it. */
 	if (link->unfit)

@@ -5,9 +5,9 @@
 #include "vports.h"
 
 /*
- * Says which devices must never be open: those of vports and those that match a pattern. The list
- * has no pointer into dfwd's other data, so another thread can use it. A copy in the run directory
- * serves the next start if a file of the state directory is damaged.
+ * Says which devices must never be open: those of vports, also of departed ones, and those that
+ * match a pattern. The list has no pointer into dfwd's other data, so another thread can use it. A
+ * copy in the run directory serves the next start if a file of the state directory is damaged.
  */
 
 /* How the device of one vport is known; see vports_find_owner(). */
@@ -17,6 +17,13 @@ struct device_key {
 	uint8_t nr_macs;
 	uint8_t macs[DFW_VPORT_MACS][6];
 };
+
+void device_key_set(struct device_key *key, const struct vport_spec *spec);
+bool device_key_matches(const struct device_key *key, const struct link_event *link);
+/* Whether both have the same device name, or one MAC in common. */
+bool device_keys_meet(const struct device_key *a, const struct device_key *b);
+/* Whether `key` has the device name and all MACs of `part`. */
+bool device_key_covers(const struct device_key *key, const struct device_key *part);
 
 /* Unused names are empty. */
 struct device_names {

@@ -5,6 +5,7 @@
 
 #include "api/pins/view_pins.h"
 #include "file.h"
+#include "guest_devices.h"
 #include "json.h"
 #include "loader/kernel/attach.h"
 #include "loader/kernel/maps.h"
@@ -86,6 +87,13 @@ struct vport *vports_find_owner(const struct vports *vports, const struct link_e
 	return owner;
 }
 
+const char *vports_await(const struct vports *vports, const struct link_event *link)
+{
+	return link->unfit || uplinks_find(vports->uplinks, link->name)
+		       ? NULL
+		       : departed_of_device(&vports->departed, link);
+}
+
 struct vport *vports_find_ifindex(const struct vports *vports, uint32_t ifindex)
 {
 	struct vport_search search = {.key = key_of_ifindex(ifindex)};
@@ -115,6 +123,34 @@ struct view_device vport_examine(const struct vports *vports, struct device_prob
 					 : device_probe_link(probe, &link);
 }
 
+/* Only an operator's command displaces a vport that has become active. */
+static bool gives_way(const struct vport *vport, const struct vport_spec *spec)
+{
+	struct device_key own, other;
+
+	if (!vport->returned || (spec->arriving && !vport->spec->released))
+		return false;
+	device_key_set(&own, vport->spec);
+	device_key_set(&other, spec);
+	return device_keys_meet(&own, &other);
+}
+
+struct vport *vports_find_replaced(const struct vports *vports, const struct vport_spec *spec)
+{
+	uint32_t keys[VPORT_KEYS];
+	size_t nr = keys_of_spec(spec, 0, keys);
+
+	for (size_t i = 0; i < nr; i++) {
+		struct vport_search search = {.key = keys[i]};
+		struct vport *vport;
+
+		while ((vport = next_vport(vports, &search)))
+			if (gives_way(vport, spec))
+				return vport;
+	}
+	return NULL;
+}
+
 int vports_conflict(const struct vports *vports, const struct vport_spec *spec,
 		    const struct vport *except)
 {
@@ -130,7 +166,8 @@ int vports_conflict(const struct vports *vports, const struct vport_spec *spec,
 			const struct vport *vport;
 
 			while (r == 0 && (vport = next_vport(vports, &search)))
-				r = vport == except ? 0 : spec_conflict(spec, vport->spec);
+				if (except ? vport != except : !gives_way(vport, spec))
+					r = spec_conflict(spec, vport->spec);
 		}
 	return r;
 }

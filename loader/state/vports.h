@@ -8,6 +8,7 @@
 
 #include <dfw/vport.h>
 
+#include "departed.h"
 #include "file.h"
 #include "instance.h"
 #include "list_file.h"
@@ -34,6 +35,7 @@ struct vports {
 	uint64_t changes;	  /* counts the changes of `index` */
 	struct list_file file;	  /* vports.json */
 	bool unsaved;		  /* its last write has failed */
+	struct departed departed; /* after a change of it, count one in `changes` */
 	/* The vports whose inactive bank may have another config or other rules. */
 	struct slot_set uneven;
 	/* Work that is deferred until a request has been answered. vports_touch() notes it, and
@@ -58,6 +60,8 @@ struct vport *vports_find_device(const struct vports *vports, const char *device
 /* Finds the vport of a device. A tap with a guest's MAC belongs to that guest, regardless of its
  * name. Other devices are matched by name. */
 struct vport *vports_find_owner(const struct vports *vports, const struct link_event *link);
+/* Returns the departed vport that the device belongs to, as departed_of_device() does. */
+const char *vports_await(const struct vports *vports, const struct link_event *link);
 struct vport *vports_find_ifindex(const struct vports *vports, uint32_t ifindex);
 
 struct device_probe;
@@ -65,7 +69,10 @@ struct device_probe;
 struct view_device vport_examine(const struct vports *vports, struct device_probe *probe,
 				 const struct vport *vport);
 
-/* Returns -EEXIST (logged) if the spec conflicts with an uplink or a vport other than `except`. */
+/* Finds a returned vport that gives way to a new one with its device (O6), or returns NULL. */
+struct vport *vports_find_replaced(const struct vports *vports, const struct vport_spec *spec);
+/* Returns -EEXIST (logged) if the spec conflicts with an uplink or a vport other than `except`.
+ * Without `except` the spec is a new vport's, and a vport that gives way is no conflict. */
 int vports_conflict(const struct vports *vports, const struct vport_spec *spec,
 		    const struct vport *except);
 /* Whether a vport has learned an address that the spec claims. */

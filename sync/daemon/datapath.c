@@ -16,6 +16,7 @@
 #define RING_MS	     10	    /* changes wait this long to be batched */
 #define PREPARED_MS  10000  /* until a prepared vport that the core has not taken is removed */
 #define SETTLE_MS    1000   /* between activating and comparing */
+#define INSIST_MS    10000  /* a returned VM waits this long for its owner's consent */
 #define LEFT_OVER_MS 120000 /* until an unwanted prepared vport of an earlier start is removed */
 
 /* The first and the longest wait after dfwd has refused a request. */
@@ -986,6 +987,7 @@ void datapath_on_vport(struct syncd *d, const struct local_vport *local)
 	vport->asks = json_is_true(json_object_get(local->json, "asks"));
 	vport->arriving = json_is_true(json_object_get(local->json, "arriving"));
 	vport->released = json_is_true(json_object_get(local->json, "released"));
+	vport->returned = json_is_true(json_object_get(local->json, "returned"));
 	vport->was_active = (uint64_t)json_number(local->json, "epoch");
 	if (vport->maps != maps)
 		begin_anew(vport);
@@ -1061,8 +1063,26 @@ static void follow_return(struct syncd *d, struct datapath_vport *vport)
 	vport->went = offered && !vport->attached;
 }
 
+/* O6: no member keeps a VM blocked on the host that it has taken the vport from. */
+static void follow_refusal(struct syncd *d, struct datapath_vport *vport)
+{
+	if (!vport->returned || !vport->seen || !vport->attached ||
+	    sync_vport_role(d->cluster.sync, vport->id, NULL) != VPORT_PULLING) {
+		vport->insist_ms = 0;
+		return;
+	}
+	if (vport->insist_ms && d->loop.now_ms < vport->insist_ms)
+		return;
+	if (vport->insist_ms && sync_move_insist(d->cluster.sync, vport->id) == 0)
+		log_warning("vport %s: its owner keeps it, but its VM runs here too, so this host "
+			    "filters a second copy",
+			    name_of_vport(d, vport->id));
+	vport->insist_ms = d->loop.now_ms + INSIST_MS;
+}
+
 static void vport_turn(struct syncd *d, struct datapath_vport *vport)
 {
+	follow_refusal(d, vport);
 	follow_return(d, vport);
 	follow_doubt(d, vport);
 	follow_prepare(d, vport);

@@ -72,6 +72,7 @@ struct datapath_vport {
 	bool asks;     /* was added just now */
 	bool arriving; /* made by port-prepare */
 	bool released; /* port-release left it held, since its device exists */
+	bool returned; /* this host had lost it, and has its VM again */
 	bool copied;   /* dfwd was told that all its flows are here */
 
 	uint64_t was_active; /* last active epoch, according to dfwd; 1: none */
@@ -86,6 +87,8 @@ struct datapath_vport {
 	int prepared;
 	int64_t prepared_ms;
 	int64_t left_over_ms; /* when to release it as left over from a move; 0: never */
+
+	int64_t insist_ms; /* when a returned VM stops waiting for its owner; 0: never */
 
 	uint8_t pause; /* enum pause_state */
 	uint8_t watch; /* enum watch_state */

@@ -24,9 +24,15 @@ static void drop_vport(struct syncd *d, struct uuid id)
 		sync_vport_remove(d->cluster.sync, id);
 }
 
+static bool asks_for_owner(const struct local_vport *vport)
+{
+	return json_is_true(json_object_get(vport->json, "asks"));
+}
+
 static bool same(const struct local_vport *a, const struct local_vport *b)
 {
-	return a->seen == b->seen && a->nr == b->nr && memcmp(a->value, b->value, a->nr) == 0;
+	return a->seen == b->seen && asks_for_owner(a) >= asks_for_owner(b) && a->nr == b->nr &&
+	       memcmp(a->value, b->value, a->nr) == 0;
 }
 
 /* Takes a vport as dfwd reports it. Returns 0, -EBADMSG or -ENOMEM. */

@@ -1,0 +1,326 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Checks that a stolen member hurts its own VMs only. h0 is the operator's host and watches, h1 has
+ * the victim vm2, and h2 is stolen. This test is built only as world_member. */
+
+/* The simulated kernel has a struct object, too. */
+#define object message_object
+#include "sync/daemon/ledger.h"
+#undef object
+
+#include "dfwd_forge.h"
+#include "uuid.h"
+
+enum { ANYONE = 7000, FROM_WEB, FROM_ROOT, TO_WEB };
+enum { VICTIM = 1, THIEF };
+
+#define RULES                                                                         \
+	"default in drop\ndefault out allow\nprofile learns { learn-addresses on }\n" \
+	"group dfw-reserved { tag app=root }\nall: allow in service tcp 7000\n"       \
+	"web: allow in from tag app=web service tcp 7001\n"                           \
+	"root: allow in from tag app=root service tcp 7002\n"                         \
+	"to-web: allow in to tag app=web service tcp 7003\n"
+#define MOVED "vport add vm2 --dev tap2 --mac 02:00:00:00:77:02 --moved "
+#define OTHER "vport add vm3 --mac 02:00:00:00:77:03 --tag app=guest "
+
+static void plug(int number, bool in)
+{
+	on(number);
+	if (!in)
+		kernel_remove_device(host->taps[2]);
+	host->taps[2] = in ? kernel_add_device("tap2") : 0;
+	poll(NULL, 0, 100);
+}
+
+static bool does_on(int number, const char *command)
+{
+	on(number);
+	return does(command);
+}
+
+static void syncd(int number, bool runs)
+{
+	on(number);
+	if (runs)
+		syncd_start(number);
+	else
+		syncd_end(number, SIGKILL);
+}
+
+/* Does h0 give the address the rights of that port, at each moment of some seconds? */
+static bool stays(int peer, uint16_t port, bool wanted)
+{
+	on(0);
+	for (int i = 0; i < 32; i++, poll(NULL, 0, 250))
+		if (reaches(peer, VM, port) != wanted)
+			return false;
+	return true;
+}
+
+/* The VM sends on h1, and is never open. Returns whether the policy's packets pass in time. */
+static bool vm_works(int vm, int seconds)
+{
+	on(VICTIM);
+	for (int i = 0; i < 2 * seconds && CHECK(!reaches(20, 2, FORBIDDEN)); i++) {
+		struct frame f = conversation_frame(&(struct conversation){.vm = vm, .peer = 20},
+						    false, IPPROTO_UDP);
+
+		frame_udp(&f, 4000, 4000, 8);
+		frame_passes(2, false, &f);
+		poll(NULL, 0, 500);
+		if (vm == 2 && reaches(20, 2, ANYONE))
+			return CHECK(!reaches(20, 2, FORBIDDEN));
+	}
+	return false;
+}
+
+static bool is_listed_on(int number)
+{
+	_cleanup_free_ char *list = host_text("[{},{'name':'vm2','host':'h%d'}]", number);
+
+	on(0);
+	return soon_shows("-j vport list", list);
+}
+
+/* Stops the VM, and pulls its vport. */
+static bool is_pulled(const char *options)
+{
+	_cleanup_free_ char *command = host_text(MOVED "%s", options);
+
+	plug(VICTIM, false);
+	poll(NULL, 0, 5000);
+	if (!does_on(THIEF, command) || !is_listed_on(THIEF))
+		return false;
+	on(VICTIM);
+	return soon_shows("-j vport list --local", "[]");
+}
+
+static void test_stopped_vm(void)
+{
+	TEST("a VM whose vport was pulled is filtered when it starts again, and has its vport back")
+	{
+		on(0);
+		CHECK(writes(POLICY_FILE, RULES) && does("policy apply --wait 30 " POLICY_FILE));
+		plug(THIEF, false);
+		on(VICTIM);
+		CHECK(adds_vport(2, "--tag app=web") && is_pulled(""));
+		plug(VICTIM, true);
+		CHECK(vm_works(2, 3) && reaches(20, 2, TO_WEB) && is_listed_on(VICTIM));
+	}
+	TEST("...also if the thief has deleted the vport, and dfwd has started since")
+	{
+		CHECK(is_pulled("") && does_on(THIEF, "vport del vm2"));
+		on(VICTIM);
+		dfwd_end(SIGKILL);
+		plug(VICTIM, true);
+		CHECK(dfwd_start() && vm_works(2, 6) && is_listed_on(VICTIM));
+	}
+	TEST("...and if the thief says that the VM runs there: all hosts report two copies")
+	{
+		plug(THIEF, true);
+		CHECK(is_pulled(""));
+		plug(VICTIM, true);
+		CHECK(!vm_works(2, 5) && vm_works(2, 10));
+		for (int i = 0; i < HOSTS; i++) {
+			on(i);
+			CHECK(soon_ends_with("status", 1,
+					     "duplicate*vm2 runs on the hosts h2 and h1"));
+		}
+		plug(THIEF, false);
+		CHECK(is_listed_on(VICTIM) && stays(2, FROM_WEB, true));
+	}
+	TEST("the vport returns with its owner's changes, but no reserved tag or monitor mode")
+	{
+		CHECK(is_pulled("--tag app=root"));
+		plug(VICTIM, true);
+		CHECK(vm_works(2, 3) && shows("-j vport show vm2", "{'tags':{'app':'web'}}"));
+		CHECK(is_pulled("--tag app=root"));
+		on(VICTIM);
+		CHECK(shows("-j " MOVED, "{'tags':{'app':'web'}}"));
+		plug(VICTIM, true);
+		CHECK(vm_works(2, 3) && shows("-j vport show vm2", "{'tags':{'app':'web'}}"));
+		CHECK(is_pulled("--tag app=guest --mode monitor"));
+		plug(VICTIM, true);
+		CHECK(vm_works(2, 3) && !reaches(20, 2, TO_WEB));
+	}
+	TEST("another VM on the same device fetches no vport, and its own one replaces the old")
+	{
+		CHECK(is_pulled(""));
+		plug(VICTIM, true);
+		CHECK(!vm_works(3, 3) && is_listed_on(THIEF));
+		CHECK(does_on(VICTIM, OTHER "--dev tap2 --ip 10.77.0.3"));
+		CHECK(shows("-j vport list --local", "[{'name':'vm3'}]") && does("vport del vm3"));
+		CHECK(soon_reaches(20, 2, FORBIDDEN, true));
+	}
+	TEST("a VM that has got a new vport elsewhere returns with that one")
+	{
+		CHECK(does(MOVED) && vm_works(2, 3) && is_pulled("") &&
+		      does_on(THIEF, "vport del vm2"));
+		CHECK(adds_vport(2, "--tag app=web") && is_listed_on(THIEF));
+		poll(NULL, 0, 1000);
+		plug(VICTIM, true);
+		CHECK(vm_works(2, 3) && reaches(20, 2, TO_WEB) && is_listed_on(VICTIM));
+	}
+	TEST("a VM stays blocked if its vport cannot return, until an operator removes that")
+	{
+		CHECK(is_pulled(""));
+		CHECK(does_on(THIEF, "vport del vm2"));
+		poll(NULL, 0, 1000);
+		CHECK(does_on(VICTIM,
+			      "vport add vm3 --dev tap3 --mac 02:00:00:00:77:03 --ip 10.77.0.2"));
+		plug(VICTIM, true);
+		CHECK(!vm_works(2, 3) && dfwd_restarts() && !vm_works(2, 3));
+		CHECK(dfwctl("status") >= 0 &&
+		      or_show(has_words(printed, "blocked tap2"), "status"));
+		CHECK(does("vport del vm2 --local") && soon_reaches(20, 2, FORBIDDEN, true));
+		CHECK(does("vport del vm3"));
+	}
+}
+
+/* The thief's programs say that it owns vm2, in this round. */
+static bool claims_round(uint64_t round)
+{
+	struct ledger record = {.epoch = round << EPOCH_ROUND_BIT | (THIEF + 1),
+				.role = VPORT_ACTIVE};
+	_cleanup_json_ json_t *vport = NULL;
+	struct ledger_file file;
+	int r;
+
+	syncd(THIEF, false);
+	if (!does("-j " MOVED "--tag app=guest"))
+		return false;
+	vport = json_within(printed);
+	r = uuid_parse(json_text(vport, "uuid"), record.vport.bytes)
+		    ?: ledger_open("/var/lib/dfw/t/sync/ledger", &file);
+	if (r == 0) {
+		r = ledger_write(&file, &record);
+		ledger_close(&file);
+	}
+	syncd(THIEF, true);
+	return r == 0;
+}
+
+static void test_running_vm(void)
+{
+	TEST("a thief that claims a later round is reported, and the running VM keeps its rights")
+	{
+		on(VICTIM);
+		CHECK(adds_vport(2, "--tag app=web") && is_listed_on(VICTIM));
+		CHECK(soon_reaches(2, VM, FROM_WEB, true));
+		plug(THIEF, true);
+		CHECK(claims_round(5) && stays(2, FROM_WEB, true));
+		CHECK(shows("-j vport list", "[{},{'host':'h1','duplicate':'h2'}]"));
+	}
+	TEST("...also after the VM's host was taken for dead")
+	{
+		syncd(VICTIM, false);
+		on(0);
+		CHECK(soon_reaches(2, VM, FROM_WEB, false));
+		syncd(VICTIM, true);
+		on(0);
+		CHECK(soon_reaches(2, VM, FROM_WEB, true) && stays(2, FROM_WEB, true));
+		CHECK(does_on(THIEF, "vport del vm2") && stays(2, FROM_WEB, true));
+	}
+	TEST("...and if it claims the last round, which nobody can outbid, or removes the vport")
+	{
+		CHECK(claims_round((1 << 23) - 1) && stays(2, FROM_WEB, true));
+		CHECK(does_on(THIEF, "vport del vm2") && stays(2, FROM_WEB, true));
+		CHECK(does_on(VICTIM, "vport del vm2"));
+	}
+	TEST("a thief prepares no move onto a device of the host itself")
+	{
+		on(VICTIM);
+		kernel_add_device_of("bond0", "bond", 0);
+		CHECK(does_on(THIEF, OTHER "--dev bond0"));
+		poll(NULL, 0, 1000);
+		CHECK(fails("migrate prepare vm3 --to h1", 1, "refused"));
+		CHECK(does("vport set vm3 --dev tap3") && does("migrate prepare vm3 --to h1"));
+		CHECK(does("migrate rollback vm3") && does("vport del vm3"));
+		on(VICTIM);
+		kernel_remove_device(host->taps[3]);
+		CHECK(soon_shows("-j vport list --local", "[]"));
+	}
+}
+
+/* The VM on h1 announces 10.77.0.33 for some seconds. Returns in how many of them h0 took that for
+ * the address of a web VM. */
+static int announces(int seconds)
+{
+	const struct side side = host_side(2), all = {{255, 255, 255, 255, 255, 255}, {}, {}};
+	const uint8_t address[4] = {10, 77, 0, 33}, nobody[6] = {};
+	struct frame f = frame_ethernet(&side, &all, 0x0806);
+	int nr = 0;
+
+	frame_arp(&f, 2, side.mac, address, nobody, address);
+	for (int i = 0; i < seconds; i++) {
+		on(VICTIM);
+		device_passes(host->taps[2], false, &f);
+		poll(NULL, 0, 1000);
+		on(0);
+		nr += reaches(33, VM, FROM_WEB);
+	}
+	return nr;
+}
+
+static void test_learned(void)
+{
+	TEST("a running VM keeps a learned address against a plain host, as long as it uses it")
+	{
+		on(VICTIM);
+		CHECK(adds_vport(2, "--tag app=web --profile learns") && announces(5) > 0);
+		CHECK(does_on(THIEF, OTHER "--dev tap3 --ip 10.77.0.33") && announces(20) == 20);
+		on(THIEF);
+		CHECK(!reaches(20, 3, ANYONE) && shows("vport list", "vm3: *had 10.77.0.33 first"));
+		poll(NULL, 0, 12000);
+		CHECK(stays(33, FROM_WEB, false) && shows("-j cluster status", "{'conflicts':0}"));
+	}
+	TEST("an operator's host takes it")
+	{
+		CHECK(does_on(THIEF, "vport del vm3"));
+		poll(NULL, 0, 20000);
+		CHECK(announces(5) > 0);
+		CHECK(does_on(0, OTHER "--dev tap3 --ip 10.77.0.33") && announces(5) == 0);
+		CHECK(does_on(0, "vport del vm3"));
+		on(VICTIM);
+		CHECK(soon_shows("-j vport list", "[{},{}]"));
+	}
+	TEST("a host with too many late vports has that mark on all of them")
+	{
+		syncd(1, false);
+		syncd(0, false);
+		CHECK(forges(0, 1,
+			     json_pack("{s:s, s:s, s:{}}", "kind", "vport-late", "key", "h1",
+				       "content")));
+		syncd(1, true);
+		CHECK(soon_shows("-j vport list", "[{},{'crowd':true}]"));
+		syncd(0, true);
+	}
+}
+
+static void test_lint(void)
+{
+	TEST("lint calls no rule useless that matters while a VM is stopped")
+	{
+		on(0);
+		CHECK(writes(POLICY_FILE, "profile learns { learn-addresses on }\n"
+					  "a: allow in from tag app=web service tcp 1\n"
+					  "b: allow in from 10.77.0.2 service tcp 1\n"));
+		CHECK(dfwctl("policy lint " POLICY_FILE) >= 0 &&
+		      or_show(strstr(printed, "shadowed"), "lint"));
+		plug(VICTIM, false);
+		poll(NULL, 0, 6000);
+		on(0);
+		CHECK(dfwctl("policy lint " POLICY_FILE) >= 0 &&
+		      or_show(!strstr(printed, "shadowed"), "lint"));
+	}
+}
+
+int main(void)
+{
+	cluster_begin();
+	test_stopped_vm();
+	collect();
+	test_running_vm();
+	test_learned();
+	test_lint();
+	return cluster_end();
+}
