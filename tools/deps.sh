@@ -9,6 +9,7 @@
 # deb     make Debian packages of it
 # demo    run `make demo`
 # test    run the tests
+# long    run the slow tests, too
 # lint    check the sources
 set -euo pipefail
 
@@ -25,13 +26,13 @@ declare -A PACKAGES=(
     [test]="conntrack curl etcd-client etcd-server ethtool gojq iperf3 iproute2 iputils-ping jq kmod
         lftp libclang-rt-19-dev netcat-openbsd nftables procps python3 python3-pyftpdlib
         python3-jsonschema python3-scapy sip-tester strace tcpdump tmux util-linux valgrind xz-utils
-        dhcpcd-base dnsmasq-base ipxe isc-dhcp-client keepalived libusrsctp-dev ovmf
-        busybox-static cpio debian-archive-keyring qemu-system-arm qemu-system-x86 xdp-tools
+        dhcpcd-base dnsmasq-base isc-dhcp-client keepalived libusrsctp-dev
+        busybox-static cpio debian-archive-keyring qemu-system-x86 xdp-tools
         bc dpkg-dev libssl-dev pahole
         mmdebstrap openssl systemd-container
-        ipset iptables ufw libvirt-clients libvirt-daemon libvirt-daemon-driver-qemu lxc rpm
-        firefox-esr gnutls-bin
+        ipset iptables ufw libvirt-clients libvirt-daemon libvirt-daemon-driver-qemu lxc
         chromium fail2ban knot-resolver libfixbuf-tools nfdump pmacct prometheus unbound vsftpd"
+    [long]="firefox-esr gnutls-bin ipxe ovmf qemu-system-arm rpm"
     [lint]="clang-format-19 clang-tidy-19 lintian mandoc shellcheck sparse"
 )
 
@@ -40,11 +41,11 @@ die() {
     exit 1
 }
 
-(($#)) || set -- build deb demo test lint
+(($#)) || set -- build deb demo test long lint
 wanted=()
 for list; do
     [[ -n ${PACKAGES[$list]-} ]] ||
-        die "there is no list \"$list\"; there are: build deb demo test lint"
+        die "there is no list \"$list\"; there are: build deb demo test long lint"
     read -r -d '' -a packages <<<"${PACKAGES[$list]}" || :
     wanted+=("${packages[@]}")
 done
