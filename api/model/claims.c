@@ -310,8 +310,8 @@ static const struct dfw_addr *claimed_address(const struct address_claim *claim)
 			     : &vport->addresses[claim->index];
 }
 
-/* Settles the claims to one address, the best first. Returns whether the address is in doubt. */
-static bool settle_address(const struct address_claim *best, const struct address_claim *end)
+/* Settles the claims to one address, the best first. */
+static void settle_address(const struct address_claim *best, const struct address_claim *end)
 {
 	const struct address_claim *equal = NULL;
 
@@ -342,7 +342,27 @@ static bool settle_address(const struct address_claim *best, const struct addres
 		else if (!at->shared)
 			claimant->vport->ceded |= 1U << at->index;
 	}
-	return equal;
+}
+
+/* Whether the address counts for the claimant, once all spaces are settled. */
+static bool is_claim_kept(const struct address_claim *claim)
+{
+	const struct claimant *claimant = claim->claimant;
+
+	return !((claim->shared ? claimant->ceded_prefixes : claimant->vport->ceded) >>
+			 claim->index &
+		 1);
+}
+
+/* Returns the end of the sorted claims that have the key of `first`. */
+static const struct address_claim *end_of_key(const struct address_claim *first,
+					      const struct address_claim *last)
+{
+	const struct address_claim *end = first + 1;
+
+	while (end < last && memcmp(&first->key, &end->key, sizeof(end->key)) == 0)
+		end++;
+	return end;
 }
 
 int claims_settle(struct claimant *claimants, size_t nr, struct space_address *doubted,
@@ -370,13 +390,20 @@ int claims_settle(struct claimant *claimants, size_t nr, struct space_address *d
 			last = list_claims(sorted[i], vport_space(sorted[i]->vport, k), i, last);
 	qsort(claims, (size_t)(last - claims), sizeof(*claims), by_key_and_rank);
 	for (const struct address_claim *first = claims, *end; first < last; first = end) {
-		for (end = first + 1;
-		     end < last && memcmp(&first->key, &end->key, sizeof(end->key)) == 0;)
-			end++;
+		end = end_of_key(first, last);
 		if (end - first == 1)
 			continue;
 		rivals += (int)(end - first);
-		if (settle_address(first, end))
+		settle_address(first, end);
+	}
+	/* A trunk cedes an address in all its spaces, also where it has no rival (N4). */
+	for (const struct address_claim *first = claims, *end; first < last; first = end) {
+		bool kept = false;
+
+		end = end_of_key(first, last);
+		for (const struct address_claim *at = first; at < end; at++)
+			kept |= is_claim_kept(at);
+		if (!kept)
 			doubted[(*nr_doubted)++] = first->key;
 	}
 	return rivals;

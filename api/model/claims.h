@@ -56,8 +56,9 @@ int remote_lacks_grant(const struct remote_vport *remote, const struct policy *p
 int claimant_check_grant(struct claimant *claimant, const struct policy *policy);
 
 /* Settles all claims. Addresses that count for no claimant are appended to `doubted`, which needs
- * an element for every second claim. A remote vport whose name is taken gets its alias. Returns
- * the number of claims that meet another one, or -ENOMEM. */
+ * an element for each claim of a vport with several spaces, and for every second other claim. A
+ * remote vport whose name is taken gets its alias. Returns the number of claims that meet another
+ * one, or -ENOMEM. */
 int claims_settle(struct claimant *claimants, size_t nr, struct space_address *doubted,
 		  size_t *nr_doubted);
 

@@ -178,7 +178,8 @@ static int listing_make(struct listing *listing, const struct policy *policy,
 			i < nr_specs ? vport_of_spec(specs[i]) : remote->list[i - nr_specs]->vport;
 
 		nr_prefixes += vport.nr_prefixes;
-		most_doubted += nr_claims(&vport) - 2;
+		/* A doubt takes two claims, or one of a trunk. */
+		most_doubted += (nr_claims(&vport) - 2) * (vport_nr_spaces(&vport) > 1 ? 2 : 1);
 	}
 	most_doubted = most_doubted / 2 + 1;
 	capacity = nr_specs + remote->nr + most_doubted;

@@ -386,6 +386,50 @@ static bool is_fresh_after(const char *before, const char *after)
 	return list.list[0]->fresh_ns;
 }
 
+/* Whether rule `a`, the denial of role=db, meets 10.0.0.5 in the tenant's space. */
+static bool is_denied(size_t tenant)
+{
+	const struct policy_packet packet = {.protocol = IPPROTO_TCP,
+					     .local_is_own = true,
+					     .remote = address_of(2 * 5),
+					     .destination_port = 1};
+	struct policy_packet other = packet;
+
+	other.destination_port = PORTS + 1;
+	return rule_of(compiled, tenant, packet, space_of(tenant)) !=
+	       rule_of(compiled, tenant, other, space_of(tenant));
+}
+
+/* Adds a trunk with role=db that has learned 10.0.0.5. */
+static void put_trunk(unsigned int id, size_t tenant)
+{
+	json_t *vport = vport_json(id, NULL, "db");
+
+	json_object_set_new(vport, "vlans", json_pack("[i]", 10));
+	give(vport, "networks", json_sprintf("10=%s", names[tenant]));
+	give(vport, "learned", json_string("10.0.0.5"));
+	put(&remote, vport);
+}
+
+static void test_trunks(void)
+{
+	TEST("a trunk that loses an address in one space meets denials in its others")
+	{
+		json_t *keeper = vport_json(3, names[1], "web");
+
+		begin();
+		put_trunk(1, 1);
+		put_trunk(2, 2);
+		start_over();
+		CHECK(is_denied(0) && !is_denied(3));
+		CHECK(is_denied(1) && is_denied(2));
+		give(keeper, "ips", json_string("10.0.0.5"));
+		put(&remote, keeper);
+		CHECK(settle());
+		CHECK(!is_denied(1) && is_denied(2));
+	}
+}
+
 static void test_claims(void)
 {
 	_cleanup_policy_ struct policy *reserving =
@@ -483,6 +527,7 @@ int main(void)
 		CHECK(work_among(10) == work_among(1000));
 	}
 	test_claims();
+	test_trunks();
 	test_selector();
 	compiled_free(compiled);
 	holdings_free(&holdings);
