@@ -445,7 +445,7 @@ static bool has_by_prefix(const struct vport *vport, const struct dfw_addr *addr
 }
 
 /* Finds a vport other than the claimant that has the address. A trunk may meet one in each of its
- * spaces: then one that was given the address comes first. */
+ * spaces: then one that cannot lose the address comes first. */
 static struct wanted_vport *find_address_owner(const struct wanted *wanted,
 					       const struct wanted_vport *claimant,
 					       const struct dfw_addr *address)
@@ -457,7 +457,8 @@ static struct wanted_vport *find_address_owner(const struct wanted *wanted,
 		    (spec_has(one->spec, address) || has_by_prefix(one->vport, address)) &&
 		    specs_meet(one->spec, claimant->spec) &&
 		    (!owner ||
-		     (claimant->spec->nr_spaces > 1 && !spec_has_learned(one->spec, address))))
+		     (claimant->spec->nr_spaces > 1 &&
+		      (spec_is_host(one->spec) || !spec_has_learned(one->spec, address)))))
 			owner = one;
 	return owner;
 }
@@ -470,24 +471,31 @@ static bool may_learn(const struct vport *vport, const struct dfw_addr *address)
 	       spec_has_within(vport->spec, address);
 }
 
-/* Decides whether the address moves from `owner`. `taken`: a host has answered for it. */
-static int take_over(struct learn *learn, const struct claim *claim, bool taken,
-		     struct wanted_vport *owner, struct claim_decision *decision)
+/* Decides whether the address moves from `owner`, and from the learners in a trunk's other spaces.
+ * `taken`: a host has answered for it. */
+static int take_over(struct learn *learn, const struct wanted *wanted, const struct claim *claim,
+		     bool taken, const struct wanted_vport *owner, struct claim_decision *decision)
 {
-	struct vport_spec *next;
+	const struct vport *claimant = learn->vports->slots[claim->slot];
 
 	strcpy(decision->owner, owner->spec->name);
 	decision->outcome = OUTCOME_TAKEN;
 	if (taken || claim->kept || !spec_has_learned(owner->spec, &claim->address))
 		return 0;
 	decision->outcome = OUTCOME_UNSTEADY;
-	if (moves_too_often(learn, address_on(learn->vports->slots[claim->slot], claim->vlan,
-					      &claim->address)))
+	if (moves_too_often(learn, address_on(claimant, claim->vlan, &claim->address)))
 		return 0;
-	next = wanted_change(owner);
-	if (!next)
-		return -ENOMEM;
-	spec_forget(next, &claim->address);
+	for (struct wanted_vport *one = wanted->list; one < wanted->list + wanted->nr; one++) {
+		struct vport_spec *next;
+
+		if (spec_is_host(one->spec) || !spec_has_learned(one->spec, &claim->address) ||
+		    !specs_meet(one->spec, claimant->spec))
+			continue;
+		next = wanted_change(one);
+		if (!next)
+			return -ENOMEM;
+		spec_forget(next, &claim->address);
+	}
 	decision->outcome = OUTCOME_MOVED;
 	return 0;
 }
@@ -546,7 +554,7 @@ static int decide(struct learn *learn, const struct wanted *wanted, const struct
 		doubt_all(vport);
 		return 0;
 	}
-	r = owner ? take_over(learn, claim, taken, owner, decision) : 0;
+	r = owner ? take_over(learn, wanted, claim, taken, owner, decision) : 0;
 	if (r < 0 || (owner && decision->outcome != OUTCOME_MOVED))
 		return r;
 	next = wanted_change(claimant);
