@@ -60,6 +60,8 @@ static const struct field cluster_status_fields[] = {
 	 "the hash of its policy; null: none, or release 0.2"},
 	{"hosts[].head", IS_STRING | OR_NULL, "the hash of its history; null: release 0.2"},
 	{"hosts[].history_lags", IS_BOOLEAN, "true: its history differs from this host's"},
+	{"hosts[].unseen_trunks", IS_INTEGER,
+	 "number of this host's trunks in the default space that its release does not see"},
 	{"hosts[].heard_ms", IS_INTEGER | OR_NULL,
 	 "time since its last message; null: there was none"},
 	{"hosts[].certificate", IS_OBJECT | OR_NULL,

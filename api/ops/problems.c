@@ -145,6 +145,10 @@ static void judge_living_host(struct findings at, const json_t *host, json_int_t
 		add_problem(at, PROBLEM_LAG, "it lacks decisions of the cluster, such as blocks");
 	else if (error && json_object_get(host, "version"))
 		add_problem(at, PROBLEM_LAG, "it cannot follow the cluster: %s", error);
+	if (json_number(host, "unseen_trunks"))
+		add_problem(at, PROBLEM_LAG,
+			    "its release does not see this host's trunks with networks, so its "
+			    "denials by group miss them: upgrade it");
 	if (!json_object_get(host, "version"))
 		add_problem(at, PROBLEM_HOST_SILENT,
 			    "it has not answered, so its state is unknown");

@@ -102,6 +102,15 @@ lists_tenant() { ctl_on a -j vport list | jq -e 'any(.name == "tenant")'; }
 # It would ignore the filter, and end all flows.
 refuses_names() { refuses 4 "host a" ctl_on b flow kill --service "tcp 9" && talks wire; }
 [[ ${DFW_FORMER:-} ]] || it "...or a filter" refuses_names
+warns() { [[ $(ctl_on b status 2>&1) == *"trunks with networks"* ]]; }
+sees_dmz() { ctl_on a -j vport list | grep 192.0.2.77 >/dev/null; }
+default_space() {
+    runs b vport add dmz --dev none2 --mac 02:00:00:00:99:96 --ip 192.0.2.77 \
+        --network default/dmz && until_true 30 sees_dmz && not warns &&
+        runs b vport set dmz --vlan 10 --network 10=acme && until_true 30 warns &&
+        until_true 30 not sees_dmz && runs b vport del dmz
+}
+[[ ${DFW_FORMER:-} ]] || it "it sees the default space; status warns of a trunk" default_space
 must "the VM moves from the earlier build to this one" moves a b 7001 7002
 applies() { policy 7002 && decides 7002 7001; }
 must "a policy from the earlier build becomes active on this one" applies

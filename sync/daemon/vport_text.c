@@ -31,9 +31,31 @@ static int put_text_field(struct writer *writer, uint8_t number, const char *tex
 /* Marks an element that is longer than older hosts know, so that they skip it. */
 #define NUMBER_WHOLE 0x80
 
-/* Marks the fields of a vport with a network. A host of 0.2 would take its addresses for those of
- * the default space. It skips these numbers, and leaves out a vport without a device and a MAC. */
+/* Marks the fields of a vport in another space than the default one. A host of 0.2 would take its
+ * addresses for those of the default space. It skips these numbers, and leaves out a vport without
+ * a device and a MAC. */
 #define NUMBER_NETWORK 0x40
+
+unsigned int vport_space_kinds(const json_t *json)
+{
+	unsigned int untagged = IN_DEFAULT_SPACE, tagged = 0;
+	const json_t *entry;
+	size_t i;
+
+	json_array_foreach (json_object_get(json, "networks"), i, entry) {
+		struct policy_network network = {};
+		const bool is_default =
+			network_parse(json_string_value(entry) ?: "", &network) == 0 &&
+			network_is_in(network.name, POLICY_DEFAULT_NETWORK);
+		const unsigned int kind = is_default ? IN_DEFAULT_SPACE : IN_OTHER_SPACE;
+
+		if (network.vlan)
+			tagged |= kind;
+		else
+			untagged = kind;
+	}
+	return untagged | tagged;
+}
 
 static void put_element(struct writer *writer, const struct vport_field *field,
 			const union vport_element *element)
@@ -151,6 +173,7 @@ static int put_vport_value(const json_t *json, bool pack, uint8_t value[ENTRY_VA
 {
 	const char *name = json_text(json, "name");
 	const enum open_reason open = open_reason_parse(json_text(json, "open"));
+	const bool hidden = vport_space_kinds(json) & IN_OTHER_SPACE;
 	struct writer writer;
 	uint8_t state = 0;
 	int r;
@@ -172,7 +195,7 @@ static int put_vport_value(const json_t *json, bool pack, uint8_t value[ENTRY_VA
 	for (size_t i = 0; i < nr_vport_fields && r == 0; i++) {
 		struct vport_field field = vport_fields[i];
 
-		if (json_array_size(json_object_get(json, "networks")) && field.wire != VPORT_SHARE)
+		if (hidden && field.wire != VPORT_SHARE)
 			field.wire |= NUMBER_NETWORK;
 		r = put_field(&writer, &field, json_object_get(json, field.key), pack);
 	}
