@@ -50,6 +50,10 @@ DFW_STEP __u32 monitor_spare(struct packet *p, const struct dfw_vport_config *co
 
 	if (!p || !config || !dfw_vport_monitors(config, p->now_ns) || reason == DFW_REASON_MOVING)
 		return DFW_REASON_PASSED;
+	/* A frame with a wrong MAC or VLAN has its reason before the hold is tested. */
+	if (config->flags & DFW_VPORT_HELD &&
+	    !(config->flags & DFW_VPORT_COPIED && vport_was_seen(p->slot)))
+		return DFW_REASON_PASSED;
 	reason = p->would_drop ?: reason;
 	p->would_drop = reason;
 	if (reason == DFW_REASON_PASSED)

@@ -176,9 +176,8 @@ static __always_inline bool local_is_own(const struct packet *p,
 {
 	if (config->nr_addresses == 0 && !(config->profile.flags & DFW_PROFILE_LEARN))
 		return true;
-	/* A host also takes packets for the addresses of its other devices. */
-	if (config->flags & DFW_VPORT_HOST && !(p->flags & PACKET_LINK_CAST) &&
-	    !addr_multicast(&p->key.local))
+	/* A host also takes packets for the addresses of its other devices, in any frame. */
+	if (config->flags & DFW_VPORT_HOST && !addr_multicast(&p->key.local))
 		return true;
 	if (p->direction == DFW_OUT && (!(config->profile.flags & DFW_PROFILE_GUARD_ADDRESS) ||
 					addr_unspecified(&p->key.local)))

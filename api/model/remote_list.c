@@ -77,7 +77,7 @@ static struct remote_vport *remote_vport_new(json_t *json, const struct vport_sp
 	};
 	memcpy(new->uuid, spec->uuid, sizeof(new->uuid));
 	json_object_foreach (tags, key, value)
-		if (json_is_string(value))
+		if (json_is_string(value) && (spec_is_host(spec) || strcmp(key, POLICY_HOST) != 0))
 			tag[new->vport.nr_tags++] =
 				(struct policy_tag){key, json_string_value(value)};
 	claims_of_vport(&new->vport, new->uuid, new, new->keys);

@@ -142,6 +142,7 @@ static const struct field vport_del_fields[] = {
 	{"device", IS_STRING | OR_NULL, "its network device; null: it was not there"},
 	{"open", IS_BOOLEAN,
 	 "true: nothing filters the device any more; false: its bridge is guarded"},
+	{"type", IS_STRING, "only for a host's vport: host"},
 	{"lost_host", IS_STRING, "its host, if that is dead: it deletes the vport when it is back"},
 };
 

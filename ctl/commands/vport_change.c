@@ -250,7 +250,9 @@ static enum exit_status print_deleted_vport(const struct invocation *call, const
 	const bool open = device && json_is_true(json_object_get(result, "open"));
 
 	printf("vport %s deleted", name);
-	if (open)
+	if (device && json_text(result, "type"))
+		printf(": nothing filters the host's packets on %s now", device);
+	else if (open)
 		printf(": its VM is open now, nothing filters %s", device);
 	else if (device)
 		printf(": its VM is blocked now, since the bridge of %s is guarded", device);

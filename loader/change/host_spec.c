@@ -130,15 +130,19 @@ static int check_host_spec(const struct vport_spec *spec)
 }
 
 /* Begins a commit-confirm if the vport is about to enforce on a device where it has not done so. */
-static void plan_trial(const struct vport_spec *old, struct vport_spec *spec)
+static void plan_trial(const struct vports *vports, const struct vport_spec *old,
+		       struct vport_spec *spec)
 {
+	const struct vport *vport = old ? vports_find(vports, old->name) : NULL;
+	const bool enforces =
+		vport && old->host.confirmed && !(vport->config.flags & DFW_VPORT_MONITOR);
 	const uint32_t seconds = spec->host.asked ? spec->host.asked_s : HOST_TRIAL_SECONDS;
 
 	if (strcmp(spec->mode, MODE_MONITOR) == 0) {
 		spec->host.confirmed = false;
 		spec->host.trial_until_s = 0;
 	} else if (!old || spec->host.asked || strcmp(old->dev, spec->dev) != 0 ||
-		   strcmp(old->mode, spec->mode) != 0) {
+		   (!enforces && strcmp(old->mode, spec->mode) != 0)) {
 		spec->host.confirmed = !seconds;
 		spec->host.trial_until_s = seconds ? trial_clock_s() + seconds + 1 : 0;
 	}
@@ -166,6 +170,6 @@ int host_spec_prepare(const struct vport_editor *editor, const struct vport_spec
 		return r;
 	if (spec->adopt_seconds == ADOPT_IF_BUSY)
 		spec->adopt_seconds = ADOPT_SECONDS;
-	plan_trial(old, spec);
+	plan_trial(editor->vports, old, spec);
 	return follow_host(editor, spec);
 }

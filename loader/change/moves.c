@@ -86,8 +86,27 @@ static int follow_granted(const struct realised *realised, struct vport_spec *sp
 	return r;
 }
 
-/* O5: applies the owner's changes to the vport. Does nothing without a description. */
-static int follow(struct vport_editor *editor, struct vport *vport, json_t *description)
+/* Monitor mode opens a vport. So another host begins it only if it is an operator's, or with a VM
+ * that `runs` there and migrates. Otherwise the spec gets the mode `before` again. */
+static void vet_mode(const struct vport_editor *editor, struct vport_spec *spec, const char *before,
+		     bool runs)
+{
+	const struct remote_vport *owners =
+		remote_vports_find(&editor->realised->remote, spec->uuid);
+
+	if (runs || strcmp(spec->mode, MODE_MONITOR) != 0 || strcmp(before, MODE_MONITOR) == 0)
+		return;
+	if (owners && !json_is_true(json_object_get(owners->json, "plain")) &&
+	    strcmp(json_text_or(owners->json, "mode", ""), MODE_MONITOR) == 0)
+		return;
+	log_warning("vport %s: its monitor mode is ignored, since it comes from no operator's host",
+		    spec->name);
+	strcpy(spec->mode, before);
+}
+
+/* O5: applies the owner's changes to the vport. Does nothing without a description. `runs`: as in
+ * vet_mode(). */
+static int follow(struct vport_editor *editor, struct vport *vport, json_t *description, bool runs)
 {
 	_cleanup_spec_ struct vport_spec *spec = NULL;
 	struct policy_errors errors = {};
@@ -99,6 +118,8 @@ static int follow(struct vport_editor *editor, struct vport *vport, json_t *desc
 	r = !spec	      ? -ENOMEM
 	    : vport->returned ? follow_granted(editor->realised, spec, vport->followed, description)
 			      : spec_follow(spec, vport->followed, description);
+	if (r == 0)
+		vet_mode(editor, spec, vport->spec->mode, runs);
 	if (r == 0 && !spec_equal(spec, vport->spec))
 		r = vport_set(editor, vport, &spec, &errors);
 	if (r < 0)
@@ -124,7 +145,7 @@ void moves_follow_owners(struct vport_editor *editor, const json_t *changed)
 		struct vport *vport = owners ? vports_find_uuid(editor->vports, uuid) : NULL;
 
 		if (vport && (vport->spec->arriving || vport->pulled))
-			follow(editor, vport, owners->json);
+			follow(editor, vport, owners->json, false);
 	}
 }
 
@@ -138,14 +159,19 @@ int moves_inherit(const struct vport_editor *editor, struct vport_spec *spec)
 	_cleanup_json_ json_t *json = own ? spec_to_json(own->spec) : json_incref(owners);
 	_cleanup_json_ json_t *departed = NULL;
 	const char *text;
+	int r;
 
 	if (!json || uuid_parse(json_text(json, "uuid"), spec->uuid) < 0)
 		return fail(-EINVAL, "no other host of the cluster has a vport %s", spec->name);
 	if (json_text_or(json, "type", "")[0])
 		return fail(-EINVAL, "vport %s is a host's own: it never moves", spec->name);
 	text = own ? NULL : departed_of_uuid(&editor->vports->departed, spec->uuid);
-	if (!text)
-		return spec_follow(spec, NULL, json);
+	if (!text) {
+		r = spec_follow(spec, NULL, json);
+		if (r == 0 && !own)
+			vet_mode(editor, spec, "", false);
+		return r;
+	}
 	departed = json_loads(text, 0, NULL);
 	return spec_follow(spec, NULL, departed)
 		       ?: follow_granted(editor->realised, spec, NULL, json);
@@ -222,7 +248,7 @@ int run_vport_activate(struct vport_editor *editor, const struct link_packet *pa
 		return r;
 	if (epoch < 1)
 		return fail(-EINVAL, "vport %s: its epoch is missing", vport->spec->name);
-	r = follow(editor, vport, json_object_get(packet->json, "vport"));
+	r = follow(editor, vport, json_object_get(packet->json, "vport"), false);
 	if (r < 0)
 		return r;
 	next = vport->config;
@@ -369,8 +395,9 @@ int run_vport_prepare(struct vport_editor *editor, const struct link_packet *pac
 	vport = vports_find_uuid(editor->vports, spec->uuid);
 	if (vport) {
 		r = switches_set(editor->object, vport, DFW_VPORT_HELD, 0)
-			    ?: follow(editor, vport, description);
+			    ?: follow(editor, vport, description, spec->attached);
 	} else {
+		vet_mode(editor, spec, "", spec->attached);
 		r = make_held(editor, &spec,
 			      json_is_true(json_object_get(description, "by_pattern")), reply,
 			      &vport);
@@ -449,7 +476,7 @@ int moves_return(struct vport_editor *editor, const char *departed)
 	log_notice("vport %s: has left this host, but its device %s is here again",
 		   vport->spec->name, vport->spec->dev);
 	owners = remote_vports_find(&editor->realised->remote, vport->spec->uuid);
-	follow(editor, vport, owners ? owners->json : NULL);
+	follow(editor, vport, owners ? owners->json : NULL, false);
 	return 0;
 }
 

@@ -350,6 +350,7 @@ static int serve_vport_del(struct dfwd *d, const json_t *arguments, struct reply
 	char device[DEVICE_NAME_LEN] = "";
 	const char *name = json_text_or(arguments, "name", "");
 	struct vport *vport = vports_find(&d->vports, name);
+	const char *type = vport && spec_is_host(vport->spec) ? TYPE_HOST : NULL;
 	int r = vport ? vport_must_be_ours(&d->instance, vport) : 0;
 
 	if (r < 0)
@@ -361,10 +362,10 @@ static int serve_vport_del(struct dfwd *d, const json_t *arguments, struct reply
 	if (vport)
 		r = remote_vports_end(&d->editor, vport, &reply->errors);
 	if (r == 0)
-		reply->result =
-			json_pack("{s:O, s:s?, s:b}", "deleted", json_object_get(arguments, "name"),
-				  "device", device[0] ? device : NULL, "open",
-				  device_is_open(&d->bridge_guard, device));
+		reply->result = json_pack("{s:O, s:s?, s:b, s:s*}", "deleted",
+					  json_object_get(arguments, "name"), "device",
+					  device[0] ? device : NULL, "open",
+					  device_is_open(&d->bridge_guard, device), "type", type);
 	return r;
 }
 

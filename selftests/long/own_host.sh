@@ -67,7 +67,7 @@ it "wrong devices and options are refused" refusals
 
 without_policy() {
     says monitoring vport add me --type host --dev br0 && opens "$WIRE" "$HOST_IP" 81 &&
-        refuses 1,2 "does not enforce" ctl vport confirm me && quiet vport del me
+        refuses 1,2 "does not enforce" ctl vport confirm me && says "host's packets" vport del me
 }
 it "without a policy the host's vport drops nothing, and cannot be confirmed" without_policy
 
@@ -145,6 +145,31 @@ confirmed() {
         not is_open && dfwd_start && says "protects br0$" status && talks ssh
 }
 it "a confirmed vport goes on enforcing, also over a restart" confirmed
+
+same_mode() { quiet vport set me --mode '' && says "protects br0$" status; }
+it "a change of the mode that leaves it enforcing begins no commit-confirm" same_mode
+
+# Does a datagram in a broadcast frame reach the address of another device?
+by_broadcast() {
+    local listener
+    ip netns exec "$HOST" timeout 2 nc -u -l -W 1 10.78.0.1 "$1" >"$TMP/got" &
+    listener=$!
+    while kill -0 "$listener" 2>/dev/null; do
+        ip netns exec "$WIRE" bash -c "echo x >/dev/udp/10.78.0.1/$1"
+        nap 0.1
+    done
+    [[ -s $TMP/got ]]
+}
+broadcast_frames() {
+    local card
+    card=$(ip -n "$WIRE" -j route get "$HOST_IP" | jq -r '.[0].dev')
+    ip -n "$WIRE" route add 10.78.0.1 dev "$card" &&
+        ip -n "$WIRE" neigh add 10.78.0.1 lladdr ff:ff:ff:ff:ff:ff dev "$card" &&
+        policy "shut: drop in service udp 91
+            wide: allow in to 10.78.0.1 service udp 90-91" &&
+        by_broadcast 90 && not by_broadcast 91 && ip -n "$WIRE" route del 10.78.0.1
+}
+it "a broadcast frame does not get around a rule that drops" broadcast_frames
 
 reboot() { dfwd_end TERM && rm -r "$PINS" && until_true 10 is_open && dfwd_start; }
 reboots() {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks that the harm of a stolen operator's host ends with its revocation. All hosts are
- * operators, and h0 has the CA. This test is built only as world_theft. */
+ * operators after test_modes(), and h0 has the CA. This test is built only as world_theft. */
 #include "dfwd_forge.h"
 
 #define CEILING(version) ((json_int_t)((1 << 28) + ((version) << 18)))
@@ -176,6 +176,85 @@ static bool logs_rarely(const char *words)
 
 	poll(NULL, 0, 60000);
 	return count_in_log(words) > before && count_in_log(words) < before + 10;
+}
+
+/* The VM with tap3 runs on that host alone, or nowhere. */
+static void plugs(int number)
+{
+	for (int i = 0; i < HOSTS; i++) {
+		on(i);
+		if (host->taps[3])
+			kernel_remove_device(host->taps[3]);
+		host->taps[3] = i == number ? kernel_add_device("tap3") : 0;
+	}
+}
+
+/* Gives the host a running VM in monitor mode, and waits until h2 knows it. */
+static bool monitors_on(int number)
+{
+	plugs(number);
+	on(number);
+	if (!adds_vport(3, "--mode monitor") || !soon_reaches(20, 3, FORBIDDEN, true))
+		return false;
+	on(2);
+	return soon_shows("-j vport list", "[{},{'state':'monitoring'}]");
+}
+
+static bool forged_mac_passes(void)
+{
+	struct side ends[] = {dual_side(3), dual_side(20)};
+	struct frame f;
+
+	ends[0].mac[5] = 99;
+	f = frame_ip(&ends[0], &ends[1], false, IPPROTO_UDP);
+	frame_udp(&f, 1000, 53, 8);
+	return frame_passes(3, false, &f);
+}
+
+/* Is the VM active on h2, and open or not? Its vport is deleted then. */
+static bool ends_on_h2(bool open)
+{
+	const bool holds = passes_on(2, 20, 7000, true) && reaches(20, 3, FORBIDDEN) == open &&
+			   forged_mac_passes() == open;
+	bool gone = does("vport del vm3");
+
+	for (int i = 0; i < HOSTS; i++) {
+		on(i);
+		gone &= soon_shows("-j vport list", "[{}]");
+	}
+	return gone && holds;
+}
+
+static void test_modes(void)
+{
+	TEST("a stopped VM brings monitor mode only from an operator's host")
+	{
+		for (int from = 0; from < 2; from++) {
+			CHECK(monitors_on(from));
+			plugs(2);
+			CHECK(soon_shows("vport add vm3 --moved --dev tap3 --mac 02:00:00:00:77:03",
+					 ""));
+			CHECK(ends_on_h2(from == 0));
+		}
+	}
+	TEST("a plain host's migration brings it only with a running VM; a held vport drops all")
+	{
+		for (int runs = 0; runs < 2; runs++) {
+			CHECK(monitors_on(1));
+			plugs(runs ? 1 : -1);
+			on(2);
+			CHECK(runs || soon_shows("-j vport list", "[{},{'attached':false}]"));
+			on(1);
+			CHECK(does("migrate prepare vm3 --to h2 --wait 20"));
+			plugs(2);
+			CHECK(soon_shows("-j vport show vm3", "{'attached':true}"));
+			CHECK(!forged_mac_passes());
+			on(1);
+			dfwctl("migrate start vm3");
+			on(2);
+			CHECK(soon_shows("migrate activate vm3", "") && ends_on_h2(runs));
+		}
+	}
 }
 
 static void test_setup(void)
@@ -359,6 +438,7 @@ static void test_revocation(void)
 int main(void)
 {
 	cluster_begin();
+	test_modes();
 	test_setup();
 	test_entries();
 	test_revocation();
