@@ -99,13 +99,13 @@ static __always_inline __u32 answer_ip_bytes(const struct packet *p)
 }
 
 /* Builds the IP header of an answer with `l4_bytes` of payload. */
-static __always_inline void answer_fill_ip(struct packet *p, struct answer_frame *frame, bool tcp,
-					   __u32 l4_bytes)
+static __always_inline void answer_fill_ip(struct packet *p, struct answer_frame *frame,
+					   __u8 protocol, __u32 l4_bytes)
 {
 	if (p->flags & PACKET_V6) {
 		frame->v6.ip.version_class_flow = bpf_htonl(6U << 28);
 		frame->v6.ip.payload_bytes = bpf_htons(l4_bytes);
-		frame->v6.ip.next_header = tcp ? PROTOCOL_TCP : PROTOCOL_ICMP6;
+		frame->v6.ip.next_header = protocol;
 		frame->v6.ip.hop_limit = ANSWER_HOP_LIMIT;
 		__builtin_memcpy(&frame->v6.ip.source, packet_destination(p), 16);
 		__builtin_memcpy(&frame->v6.ip.destination, packet_source(p), 16);
@@ -116,7 +116,7 @@ static __always_inline void answer_fill_ip(struct packet *p, struct answer_frame
 		frame->v4.ip.tos = ANSWER_TOS;
 		frame->v4.ip.total_bytes = bpf_htons(sizeof(ip) + l4_bytes);
 		frame->v4.ip.ttl = ANSWER_HOP_LIMIT;
-		frame->v4.ip.protocol = tcp ? PROTOCOL_TCP : PROTOCOL_ICMP;
+		frame->v4.ip.protocol = protocol;
 		__builtin_memcpy(&frame->v4.ip.source, packet_destination(p)->bytes + 12, 4);
 		__builtin_memcpy(&frame->v4.ip.destination, packet_source(p)->bytes + 12, 4);
 		__builtin_memcpy(&ip, &frame->v4.ip, sizeof(ip));

@@ -12,7 +12,7 @@
 #include "association.h"
 #include "staged_policy.h"
 #include "challenge.h"
-#include "dns.h"
+#include "dns_guard.h"
 #include "ethertype.h"
 #include "exchange.h"
 #include "expect.h"
@@ -239,7 +239,7 @@ DFW_STEP int decide_new(struct packet *p, const struct dfw_vport_config *config)
 			return reason;
 	}
 	p->on_change = info->on_change;
-	p->helper = rule_helper(info, config, p->key.protocol, p->destination_port);
+	p->helper = rule_helper(info, config, p->key.protocol, p->destination_port, p->direction);
 	p->asked_port = p->destination_port;
 	if (p->flags & PACKET_STALE)
 		flow_remove(p, false, DFW_REASON_PASSED);
@@ -495,7 +495,7 @@ DFW_STEP int decide_after_flow(context_t *ctx, struct packet *p,
 		association_note(p, p->sctp.init_tag, !p->direction);
 	}
 	if (p->helper == DFW_HELPER_DNS)
-		dns_look_all(ctx, p);
+		dns_look_all(ctx, p, config);
 	else if (p->helper == DFW_HELPER_SIP)
 		sip_expect(ctx, p);
 	else if (p->named_port && !(p->flags & PACKET_QUIET))
@@ -638,8 +638,12 @@ static __always_inline int parse_fully(context_t *ctx, struct packet *p,
 	result = parse_packet(ctx, p);
 	if (result != STEP_GO_ON)
 		return result;
-	return config->flags & DFW_VPORT_READY ? decide_before_flow(ctx, p, config)
-					       : decide_unready(ctx, p);
+	if (!(config->flags & DFW_VPORT_READY))
+		return decide_unready(ctx, p);
+	result = decide_before_flow(ctx, p, config);
+	if (result == STEP_GO_ON && dns_guarded(p, config) && !(p->flags & PACKET_ERROR))
+		return dns_guard(ctx, p, config);
+	return result;
 }
 
 /* Sets p->parsed. False: the frame is none of the vport's business. */
@@ -681,12 +685,15 @@ static __always_inline int handle_fully(context_t *ctx, struct packet *p,
 	count_rule(p, config);
 	if (unlikely(p->wanted))
 		event_wanted(ctx, p, reason);
+	else if (unlikely(reason_is_of_dns(reason)))
+		event_query(ctx, p, reason);
 	else if (reason != DFW_REASON_PASSED)
 		event_decision(ctx, p, DFW_EVENT_DROP, reason);
 	if (unlikely(p->would_drop))
 		reason = DFW_REASON_PASSED;
 	action = reason == DFW_REASON_PASSED ? TC_ACT_UNSPEC : TC_ACT_SHOT;
-	if (unlikely(reason == DFW_REASON_REJECTED || p->resets)) {
+	if (unlikely(reason == DFW_REASON_REJECTED || p->resets ||
+		     (reason_is_of_dns(reason) && p->named_port))) {
 		action = reject(ctx, p, config, &reason);
 		if (p->resets)
 			reason = p->parsed;
@@ -903,7 +910,8 @@ static __always_inline int handle(context_t *ctx, const __u32 direction)
 		if (likely(entry && lane_pass(&lane, p, entry, config, direction)))
 			return go_on(ctx, p, direction);
 		/* The lane has read the whole key, and reads neither fragments nor ICMP. */
-		if (!dhcp_server_speaks(p) && !(config->flags & DFW_VPORT_HOST)) {
+		if (!dhcp_server_speaks(p) && !(config->flags & DFW_VPORT_HOST) &&
+		    !dns_guarded(p, config)) {
 			lane_leave(ctx, p);
 			packet_take_switches(p, config);
 			p->parsed = STEP_GO_ON;
@@ -994,7 +1002,7 @@ int dfw_sweep(struct __sk_buff *skb)
 	p->key = request.key;
 	p->process_runs = true;
 	if (request.op == DFW_SWEEP_EXPIRED) {
-		known_sweep(p);
+		names_sweep(p, config);
 		flow_shrink(p);
 	}
 	ended = request.op == DFW_SWEEP_KILL ? sweep_kill(p) : flow_sweep(p, request.op);

@@ -61,7 +61,7 @@ DFW_STEP bool ask(struct xdp_md *ctx, struct packet *p)
 		return false;
 	bytes = ETHERNET_BYTES + answer_ip_bytes(p) + sizeof(struct tcp);
 	answer_turn(&frame);
-	answer_fill_ip(p, &frame, true, sizeof(struct tcp));
+	answer_fill_ip(p, &frame, PROTOCOL_TCP, sizeof(struct tcp));
 	answer_place_tcp(p, &frame, false);
 	if (bpf_xdp_store_bytes(ctx, 0, &frame, bytes))
 		return false;

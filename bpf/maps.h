@@ -339,7 +339,7 @@ struct {
 #define SCRATCH_BYTES 512
 struct scratch {
 	__u8 bytes[SCRATCH_BYTES + 8];
-};
+} __attribute__((aligned(8)));
 
 struct {
 	__uint(type, BPF_MAP_TYPE_PERCPU_ARRAY);

@@ -59,7 +59,11 @@ DFW_STEP int reject_write(context_t *ctx, struct packet *p)
 	if (bpf_skb_change_tail(ctx, ETHERNET_BYTES + ip_bytes + l4_bytes, 0) < 0)
 		return -1;
 
-	answer_fill_ip(p, &frame, rst, l4_bytes);
+	answer_fill_ip(p, &frame,
+		       rst  ? PROTOCOL_TCP
+		       : v6 ? PROTOCOL_ICMP6
+			    : PROTOCOL_ICMP,
+		       l4_bytes);
 	if (rst) {
 		answer_place_tcp(p, &frame, partial);
 		return bpf_skb_store_bytes(ctx, 0, &frame,
@@ -104,6 +108,69 @@ DFW_STEP int reject_write(context_t *ctx, struct packet *p)
 				   scratch->bytes, quote, 0);
 }
 
+/* A DNS query by UDP gets a refusal (dns_guard.h). p->named_port has the length of its header
+ * and question, and this flag. */
+#define REFUSAL_NO_SUCH_NAME 0x8000
+#define REFUSAL_HEADER_BYTES 12
+#define REFUSAL_NXDOMAIN     3 /* RFC 1035 4.1.1 */
+#define REFUSAL_REFUSED	     5
+
+/* Turns a DNS query into its refusal. Returns 0, or a negative number on failure. */
+DFW_STEP int refusal_write(context_t *ctx, struct packet *p)
+{
+	struct scratch *scratch = bpf_map_lookup_elem(&scratches, &(__u32){0});
+	struct answer_frame frame = {};
+	__u32 bytes, l4_offset;
+	struct udp *udp;
+	__u8 *message;
+	__s64 sum;
+
+	if (!p || !scratch)
+		return -1;
+	udp = (struct udp *)scratch->bytes;
+	message = scratch->bytes + sizeof(*udp);
+	l4_offset = ETHERNET_BYTES + answer_ip_bytes(p);
+	/* As in reject_write, the headers must stay where they are. */
+	if (p->l4_offset != l4_offset ||
+	    !context_load(ctx, 0, &frame.ethernet, sizeof(frame.ethernet)))
+		return -1;
+	bytes = p->named_port & (SCRATCH_BYTES - 1);
+	barrier_var(bytes);
+	if (bytes < REFUSAL_HEADER_BYTES ||
+	    context_load_bytes(ctx, l4_offset + sizeof(*udp), message, bytes) < 0)
+		return -1;
+	message[2] = 0x80 | (message[2] & 0x79); /* a response, with the query's opcode and RD */
+	message[3] =
+		0x80 | (p->named_port & REFUSAL_NO_SUCH_NAME ? REFUSAL_NXDOMAIN : REFUSAL_REFUSED);
+	*(__u32 *)(message + 4) = bytes > REFUSAL_HEADER_BYTES ? bpf_htonl(1 << 16) : 0;
+	*(__u32 *)(message + 8) = 0;
+	bytes = (p->named_port & (SCRATCH_BYTES - 1)) + sizeof(*udp);
+	*udp = (struct udp){bpf_htons(p->destination_port), bpf_htons(p->source_port),
+			    bpf_htons(bytes), 0};
+	barrier_var(bytes);
+	__builtin_memset(scratch->bytes + (bytes & (SCRATCH_BYTES - 1)), 0, 3);
+	sum = bpf_csum_diff(NULL, 0, (__be32 *)scratch->bytes, (bytes + 3) & (SCRATCH_BYTES - 4),
+			    0);
+	if (sum < 0)
+		return -1;
+	if (context_ip_summed(ctx) == CHECKSUM_PARTIAL)
+		udp->checksum = checksum_fold(answer_pseudo(p, PROTOCOL_UDP, bytes));
+	else
+		udp->checksum = (__u16)~checksum_fold(sum + answer_pseudo(p, PROTOCOL_UDP, bytes))
+					?: 0xffff;
+	answer_turn(&frame);
+	answer_fill_ip(p, &frame, PROTOCOL_UDP, bytes);
+	if (bpf_skb_change_tail(ctx, l4_offset + bytes, 0) < 0 ||
+	    (p->flags & PACKET_V6
+		     ? bpf_skb_store_bytes(ctx, 0, &frame, ETHERNET_BYTES + sizeof(struct ip6), 0)
+		     : bpf_skb_store_bytes(ctx, 0, &frame, ETHERNET_BYTES + sizeof(struct ip4),
+					   0)) < 0)
+		return -1;
+	bytes--;
+	barrier_var(bytes); /* the verifier must see a length above 0 */
+	return bpf_skb_store_bytes(ctx, p->l4_offset, udp, (bytes & (SCRATCH_BYTES - 1)) + 1, 0);
+}
+
 #define REJECT_BYTES_MAX \
 	(ETHERNET_BYTES + sizeof(struct ip6) + sizeof(struct icmp) + REJECT_QUOTE_BYTES)
 
@@ -125,7 +192,10 @@ static __noinline long reject_allocate(context_t *ctx, struct packet *p)
 
 static __always_inline bool reject_answer(context_t *ctx, struct packet *p)
 {
-	return (!packets_nest() || reject_allocate(ctx, p) == 0) && reject_write(ctx, p) == 0;
+	if (packets_nest() && reject_allocate(ctx, p) != 0)
+		return false;
+	return (p->key.protocol == PROTOCOL_UDP && p->named_port ? refusal_write(ctx, p)
+								 : reject_write(ctx, p)) == 0;
 }
 
 /* Sends the frame, which is its answer now, back where it came from. Returns the tc action. */
@@ -150,29 +220,25 @@ static __always_inline int challenge(context_t *ctx, struct packet *p,
 	return send_back(ctx, config, direction);
 }
 
-/* Answers the packet if that is allowed. Returns the tc action, and sets the *reason to count. */
+/* Answers the packet if that is allowed. Returns the tc action. If a rule rejects the packet and it
+ * gets no answer, changes the *reason to count. */
 static __always_inline int reject(context_t *ctx, struct packet *p,
 				  const struct dfw_vport_config *config, __u32 *reason)
 {
 	struct dfw_vport_state *state = vport_state(p->slot);
-	__u32 per_second = config->profile.reject_per_second;
+	__u32 per_second = config->profile.reject_per_second, why = DFW_REASON_REJECT_SILENT;
 	__u8 direction = p->direction;
 
-	if (!answerable(p)) {
-		*reason = DFW_REASON_REJECT_SILENT;
-		return TC_ACT_SHOT;
+	if (answerable(p)) {
+		if (!state || !per_second ||
+		    !bucket_take(&state->bucket_reject_ns, p->now_ns, per_second, per_second))
+			why = DFW_REASON_REJECT_LIMIT;
+		else if (reject_answer(ctx, p))
+			return send_back(ctx, config, direction);
 	}
-	if (!state || !per_second ||
-	    !bucket_take(&state->bucket_reject_ns, p->now_ns, per_second, per_second)) {
-		*reason = DFW_REASON_REJECT_LIMIT;
-		return TC_ACT_SHOT;
-	}
-	if (!reject_answer(ctx, p)) {
-		*reason = DFW_REASON_REJECT_SILENT;
-		return TC_ACT_SHOT;
-	}
-	*reason = DFW_REASON_REJECTED;
-	return send_back(ctx, config, direction);
+	if (*reason == DFW_REASON_REJECTED)
+		*reason = why;
+	return TC_ACT_SHOT;
 }
 
 #endif

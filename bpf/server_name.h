@@ -2,6 +2,7 @@
 #ifndef DFW_BPF_SERVER_NAME_H
 #define DFW_BPF_SERVER_NAME_H
 
+#include "expect.h"
 #include "hello.h"
 #include "staged_policy.h"
 
@@ -139,44 +140,30 @@ DFW_STEP int note_remove_part(const struct packet *p, __u32 part)
 
 /* Looks the hello's name up in the rule set's policy. Returns whether DNS gave the VM the packet's
  * remote address for that name. */
-DFW_STEP bool server_name_resolved(struct packet *p, __u32 ruleset)
+static __always_inline bool server_name_resolved(struct packet *p, __u32 ruleset)
 {
-	const struct dfw_ruleset *header = bpf_map_lookup_elem(&rulesets, &ruleset);
-	struct dns_walk walk = {.dns = dns_message()};
+	struct host_name *name = p ? host_name_of(p) : NULL;
 	const struct hello *hello = hello_scratch();
-	const struct dfw_vport_config *config;
-	struct dfw_flow_entry *entry;
-	struct dfw_flow_key key;
 
-	if (!p || !header || !hello || !walk.dns || !hello->name.bytes)
+	if (!name || !hello || !hello->name.bytes)
 		return false;
-	__builtin_memset(walk.dns, 0, offsetof(struct dns, name));
-	__builtin_memcpy(walk.dns->name, hello->name.text, sizeof(hello->name.text));
-	walk.dns->tables = header->tables;
-	walk.dns->name_bytes = hello->name.bytes;
-	dfw_name_begin(&walk.dns->hash);
-	bpf_loop(walk.dns->name_bytes, dns_each_byte_back, &walk, 0);
-	config = vport_config(p->slot, p->bank);
-	if (!config)
-		return false;
-	known_key(&key, config, &p->key.remote, 0, 0);
-	entry = flow_search(p->slot, &key, flow_hash(&key), true);
-	return entry && !flow_expired(config, &entry->flow, p->now_ns) &&
-	       addr_equal(dfw_leg_address(&entry->flow.legs[0]), &walk.dns->names[0]) &&
-	       addr_equal(dfw_leg_address(&entry->flow.legs[1]), &walk.dns->names[1]);
+	__builtin_memcpy(name->text, hello->name.text, sizeof(hello->name.text));
+	name->bytes = hello->name.bytes;
+	name_match(name, tables_of(ruleset));
+	return name_resolved(p, name);
 }
 
 /* Does the rule at `slot` accept the name that server_name_resolved has looked up? */
 DFW_STEP bool server_name_in_rule(struct packet *p, __u32 ruleset, __u32 own, __u32 slot)
 {
-	const struct dns *dns = dns_message();
+	const struct host_name *name = p ? host_name_of(p) : NULL;
 	bool accepts = false;
 
-	if (!p || !dns)
+	if (!name)
 		return false;
 	p->named = p->key.remote;
-	for (__u32 i = 0; i < DNS_NAMES && i < dns->nr_names && !accepts; i++) {
-		p->key.remote = dns->names[i];
+	for (__u32 i = 0; i < DFW_NAME_MATCHES && i < name->nr_matches && !accepts; i++) {
+		p->key.remote = name->matches[i];
 		accepts = find_classes(p, ruleset, own) == STEP_GO_ON && collect_rows(ruleset) &&
 			  first_match(ruleset, slot, slot + 1) == slot;
 	}
@@ -197,6 +184,7 @@ DFW_STEP int hello_rule(struct packet *p, __u32 ruleset, __u32 own, int slot)
 		    (server_name_resolved(p, ruleset) &&
 		     server_name_in_rule(p, ruleset, own, slot)))
 			return slot;
+		names_gather(p, ruleset);
 		slot = names_walk(p, ruleset, own, slot + 1);
 	}
 	return -1;
@@ -397,6 +385,7 @@ static __always_inline int hello_judge(struct packet *p, const struct dfw_vport_
 	if (staged) {
 		const __u32 ruleset = staged->ruleset[DFW_OUT];
 
+		names_gather(p, ruleset);
 		staged_policy_compare(p, config, slot, ruleset,
 				      hello_rule(p, ruleset, own, names_walk(p, ruleset, own, 0)));
 	}

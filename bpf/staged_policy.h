@@ -2,7 +2,7 @@
 #ifndef DFW_BPF_STAGED_POLICY_H
 #define DFW_BPF_STAGED_POLICY_H
 
-#include "dns.h"
+#include "names.h"
 
 /*
  * Counts where a staged policy would decide differently from the active one, see
@@ -89,7 +89,6 @@ static __always_inline int classify_new(struct packet *p, const struct dfw_vport
 		__u32 ruleset = staged->ruleset[direction];
 		int then = classify(p, ruleset, own);
 
-		/* The VM knows only those names that an active policy has learned. */
 		if (staged->flags & DFW_VPORT_NAMES)
 			then = classify_names(p, ruleset, own, then);
 		staged_policy_compare(p, config, slot, ruleset, then);

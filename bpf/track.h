@@ -570,7 +570,7 @@ static __always_inline int revalidate_verdict(const struct dfw_flow_key *key,
 	expected = flow_helper(flow) && (asker != flow->initiator || *port != dfw_asked_port(flow));
 	if (expected)
 		*port = dfw_asked_port(flow);
-	*helper = rule_helper(info, config, dfw_asked_protocol(key, flow), *port);
+	*helper = rule_helper(info, config, dfw_asked_protocol(key, flow), *port, asker);
 	if (info->action == DFW_ACTION_REJECT)
 		return DFW_REASON_REJECTED;
 	if (info->action != DFW_ACTION_ALLOW)

@@ -242,11 +242,18 @@ static __always_inline void event_capture(struct dfw_packet_event *record, conte
 		record->captured = captured;
 }
 
-/* Writes an event with the start of the packet's frame. */
-static __always_inline int event_frame(context_t *ctx, struct packet *p, __u32 type, __u32 reason,
-				       __u32 suppressed)
+static __always_inline bool reason_is_of_dns(__u32 reason)
 {
-	struct dfw_packet_event *record = bpf_ringbuf_reserve(&events, sizeof(*record), 0);
+	return reason == DFW_REASON_DNS_NAME || reason == DFW_REASON_DNS_UNREADABLE;
+}
+
+/* Writes an event with the start of the packet's frame, and with the name `asked` unless that is
+ * NULL. */
+static __always_inline int event_frame(context_t *ctx, struct packet *p, __u32 type, __u32 reason,
+				       __u32 suppressed, const struct dfw_asked_name *asked)
+{
+	struct dfw_packet_event *record = bpf_ringbuf_reserve(
+		&events, asked ? sizeof(struct dfw_query_event) : sizeof(*record), 0);
 
 	if (!record) {
 		event_lost();
@@ -256,6 +263,8 @@ static __always_inline int event_frame(context_t *ctx, struct packet *p, __u32 t
 	event_describe(&record->event, p, type, reason);
 	record->event.suppressed = suppressed;
 	record->event.would_drop = !!p->would_drop;
+	if (asked)
+		((struct dfw_query_event *)record)->name = *asked;
 	event_capture(record, ctx);
 	/* Not p->source_mac: the lane has not read it. */
 	__builtin_memcpy(record->event.mac, record->frame + sizeof(record->event.mac),
@@ -264,18 +273,29 @@ static __always_inline int event_frame(context_t *ctx, struct packet *p, __u32 t
 	return 0;
 }
 
+/* Reports a refused DNS query. dns_report has left its name in the scratch. */
+DFW_STEP int event_query(context_t *ctx, struct packet *p, __u32 reason)
+{
+	const struct dfw_asked_name *asked = bpf_map_lookup_elem(&scratches, &(__u32){0});
+	__s64 suppressed = p ? event_limit(p) : -1;
+
+	if (!p || !asked || suppressed < 0)
+		return 0;
+	return event_frame(ctx, p, DFW_EVENT_DROP, reason, suppressed, asked);
+}
+
 /* Reports a decision as DFW_EVENT_VERDICT or DFW_EVENT_DROP. */
 DFW_STEP int event_decision(context_t *ctx, struct packet *p, __u32 type, __u32 reason)
 {
 	__s64 suppressed = p ? event_limit(p) : -1;
 
-	return !p || suppressed < 0 ? 0 : event_frame(ctx, p, type, reason, suppressed);
+	return !p || suppressed < 0 ? 0 : event_frame(ctx, p, type, reason, suppressed, NULL);
 }
 
 /* Reports a packet that a staged policy decides differently. Each pair of rules samples a few. */
 DFW_STEP int event_differs(context_t *ctx, struct packet *p, __u32 reason)
 {
-	return p ? event_frame(ctx, p, DFW_EVENT_DIFFERS, reason, 0) : 0;
+	return p ? event_frame(ctx, p, DFW_EVENT_DIFFERS, reason, 0, NULL) : 0;
 }
 
 /* Reports a `wanted` packet, regardless of its verdict. */

@@ -35,6 +35,7 @@ enum family {
 	FLOWS,
 	FLOWS_LIMIT,
 	UNREPORTED,
+	NAMES_EVICTED,
 	PACKETS,
 	BYTES,
 	DROPS,
@@ -62,6 +63,9 @@ static const struct {
 	[UNREPORTED] =
 		{"dfw_vport_flows_unreported_total", "counter",
 		 "Unanswered flows and unfinished handshakes that were evicted without a record."},
+	[NAMES_EVICTED] =
+		{"dfw_vport_names_evicted_total", "counter",
+		 "Host names and addresses from DNS that were forgotten for lack of space."},
 	[PACKETS] = {"dfw_vport_passed_packets_total", "counter", "Packets that passed."},
 	[BYTES] = {"dfw_vport_passed_bytes_total", "counter", "Bytes of IP packets that passed."},
 	[DROPS] = {"dfw_vport_dropped_packets_total", "counter",
@@ -122,6 +126,7 @@ static int sample_vport(const struct shown_vport *vport, void *data)
 	add_sample(samples, FLOWS, NULL, NULL, (int64_t)(state->flows - state->over));
 	add_sample(samples, FLOWS_LIMIT, NULL, NULL, vport->view.config.profile.max_flows);
 	add_sample(samples, UNREPORTED, NULL, NULL, (int64_t)state->flows_unreported);
+	add_sample(samples, NAMES_EVICTED, NULL, NULL, (int64_t)state->names_evicted);
 	for (unsigned int i = 0; i < DFW_DIRECTIONS; i++) {
 		const char *direction = direction_name(i);
 

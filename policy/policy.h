@@ -327,6 +327,14 @@ static inline bool vport_keeps(const struct policy_vport *vport, size_t i)
 bool policy_name_valid(const char *name);
 /* The address that stands for a host name, or for all names `below` it: see <dfw/name.h>. */
 struct dfw_addr policy_name_address(const char *name, bool below);
+/* Whether `fqdn PATTERN` covers the name. A star in the name counts as a letter. */
+bool policy_name_covers(const char *pattern, const char *name);
+
+/* Calls `each` for the members of all groups that are host names, with the address that stands for
+ * the name. */
+void policy_each_name(const struct policy *policy,
+		      void (*each)(const char *fqdn, const struct dfw_addr *address, void *data),
+		      void *data);
 
 /* Asks for the groups that hold a vport, or overlap one of these prefixes. A prefix may be the
  * address of a host name, see <dfw/name.h>. An exception counts if it holds the vport or all of

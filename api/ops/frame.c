@@ -121,6 +121,23 @@ static void write_match_fields(uint8_t *ip, bool v6, uint16_t word)
 	}
 }
 
+/* Writes a query for the name's IPv4 address into zeros (RFC 1035 4.1). Returns its length. */
+static size_t write_query(uint8_t *message, const char *name)
+{
+	uint8_t *at = message + 12;
+
+	message[2] = message[5] = 1; /* recursion desired; one question */
+	while (*name) {
+		const size_t label = strcspn(name, ".");
+
+		*at = (uint8_t)label;
+		at = mempcpy(at + 1, name, label);
+		name += label + (name[label] == '.');
+	}
+	at[2] = at[4] = 1; /* A, IN */
+	return (size_t)(at + 5 - message);
+}
+
 size_t frame_write(const struct frame_spec *spec, uint8_t frame[FRAME_MAX])
 {
 	static const uint8_t macs[ETH_ALEN * 2] = {2, 'd', 'f', 'w', 0, 1, 2, 'd', 'f', 'w', 0, 2};
@@ -132,6 +149,8 @@ size_t frame_write(const struct frame_spec *spec, uint8_t frame[FRAME_MAX])
 	memcpy(frame, macs, sizeof(macs));
 	put16(frame + 12, v6 ? ETH_P_IPV6 : ETH_P_IP);
 	bytes = write_transport(l4, spec);
+	if (spec->query)
+		bytes += write_query(l4 + bytes, spec->query);
 	if (spec->bytes > (size_t)(l4 - ip) + bytes)
 		bytes = spec->bytes - (size_t)(l4 - ip);
 	if ((size_t)(l4 - frame) + bytes > FRAME_MAX)

@@ -3,6 +3,7 @@
 #include <limits.h>
 #include <time.h>
 
+#include "api/pins/resolved.h"
 #include "addr.h"
 #include "api/model/policy_members.h"
 #include "api/model/bundle.h"
@@ -31,16 +32,23 @@ int inventory_of_host(const char *instance, struct inventory *inventory)
 	return r < 0 ? fail_errno(r, "cannot read vports and groups") : 0;
 }
 
+/* A vport of this host, with the addresses that its VM has resolved. */
+struct learner {
+	struct learner *next;
+	char vport[DFW_VPORT_NAME_LEN];
+	struct resolved_list resolved;
+};
+
 struct group_reading {
 	const struct dfw_context *context;
 	struct policy *policy;
 	struct inventory inventory;
 	struct policy_vport *vports; /* from inventory_for() */
 	size_t nr_vports;
-	json_t *learned;  /* by a host name's address: its rows; NULL: not read yet */
+	struct learner *learners;
+	bool learners_read;
 	json_t *contents; /* the rows of the current member */
-	const char *vport;
-	bool nested; /* the current member is a group */
+	bool nested;	  /* the current member is a group */
 	size_t nr_rows;
 };
 
@@ -50,7 +58,11 @@ static void group_reading_free(struct group_reading *reading)
 	policy_free(reading->policy);
 	inventory_free(&reading->inventory);
 	free(reading->vports);
-	json_decref(reading->learned);
+	for (struct learner *one = reading->learners, *next; one; one = next) {
+		next = one->next;
+		free(one->resolved.items);
+		free(one);
+	}
 }
 
 /* Reads the active policy and the inventory. Returns 0 or fail(). */
@@ -168,48 +180,42 @@ static json_t *content_json(const struct dfw_addr *address, uint32_t bits, const
 			 "name", "left_s", left_s < 0 ? NULL : json_integer(left_s));
 }
 
-/* Files an address that reading->vport has learned under each of its names. */
-static int file_learned(const struct view_flow *entry, void *data)
-{
-	struct group_reading *reading = data;
-	char key[ADDR_TEXT_LEN];
-
-	for (int i = 0; i < DFW_LEGS; i++) {
-		if (!json_object_get(reading->learned,
-				     addr_format(dfw_leg_address(&entry->flow.legs[i]), key)))
-			json_object_set_new(reading->learned, key, json_array());
-		json_array_append_new(json_object_get(reading->learned, key),
-				      content_json(&entry->key.remote, DFW_ADDR_BITS,
-						   reading->vport, entry->expires_ms / 1000));
-	}
-	return 0;
-}
-
 /* Reads the addresses that one vport has learned. */
 static int read_learned_names(const char *instance, const char *vport, void *data)
 {
-	((struct group_reading *)data)->vport = vport;
-	return view_flows(instance, vport, &(struct flow_filter){.learned = true}, file_learned,
-			  data);
+	struct learner **last = &((struct group_reading *)data)->learners;
+
+	while (*last)
+		last = &(*last)->next;
+	*last = calloc(1, sizeof(**last));
+	if (!*last)
+		return -ENOMEM;
+	snprintf((*last)->vport, sizeof((*last)->vport), "%s", vport);
+	return view_resolved(instance, vport, &(*last)->resolved);
 }
 
 /* Adds the addresses that this host's VMs have learned for a host name. */
 static int add_learned_rows(struct group_reading *reading, const struct member_part *part)
 {
-	char key[ADDR_TEXT_LEN];
-	json_t *row;
-	size_t i;
-	int r = 0;
+	int r = reading->learners_read ? 0
+				       : each_pinned_vport(reading->context->instance, NULL,
+							   read_learned_names, reading);
 
-	if (!reading->learned) {
-		reading->learned = json_object();
-		r = each_pinned_vport(reading->context->instance, NULL, read_learned_names,
-				      reading);
-	}
-	json_array_foreach (json_object_get(reading->learned, addr_format(part->address, key)), i,
-			    row) {
-		json_object_set_new(row, "name", json_string(part->fqdn));
-		r = r ?: add_group_row(reading, reading->contents, json_incref(row));
+	reading->learners_read = true;
+	for (const struct learner *learner = reading->learners; learner; learner = learner->next) {
+		for (size_t i = 0; r == 0 && i < learner->resolved.nr; i++) {
+			const struct resolved *one = &learner->resolved.items[i];
+			json_t *row;
+
+			if (!resolved_is(one, part->fqdn, part->address))
+				continue;
+			row = content_json(&one->address, DFW_ADDR_BITS, learner->vport,
+					   one->left_ms / 1000);
+			json_object_set_new(row, "name", json_string(part->fqdn));
+			if (one->name[0])
+				json_object_set_new(row, "asked", json_string(one->name));
+			r = add_group_row(reading, reading->contents, row);
+		}
 	}
 	return r;
 }
@@ -478,6 +484,8 @@ static const struct field group_show_fields[] = {
 	{"contents[].not", IS_BOOLEAN,
 	 "true: a group within the member excepts it; otherwise the field is missing"},
 	{"contents[].name", IS_STRING | OR_NULL, "the host name that it was learned for"},
+	{"contents[].asked", IS_STRING,
+	 "with name: the name that the VM asked for, if it is known"},
 	{"contents[].left_s", IS_INTEGER | OR_NULL, "seconds until it expires; null: it stays"},
 };
 

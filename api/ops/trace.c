@@ -193,6 +193,10 @@ static int craft_frame(const char *instance, const json_t *arguments, struct end
 		return fail(r, "trace: %s", failure_text(r));
 	if (!policy_rule_example(service, SERVICE_RULE, &spec.service) || !spec.service.protocol)
 		return fail(-EINVAL, "trace: \"%s\" means every service; name one", text);
+	spec.query = json_text(arguments, "query");
+	if (spec.query && (!policy_name_valid(spec.query) || spec.service.protocol != IPPROTO_UDP))
+		return fail(-EINVAL,
+			    "trace: --query needs a host name, and a service such as \"udp 53\"");
 	for (v6 = spec.service.protocol == IPPROTO_ICMPV6; v6 < 2; v6++)
 		if (choose_address(from, !v6) && choose_address(to, !v6))
 			break;
@@ -404,6 +408,7 @@ static const struct field trace_arguments[] = {
 	{"service", IS_STRING, "the packet's service and match fields, as in a rule"},
 	{"network", IS_STRING, "the packet's network, unless the name of a vport tells it"},
 	{"flags", IS_STRING, "TCP flags, as tcpdump writes them (S)"},
+	{"query", IS_STRING, "a host name: the packet is a DNS query for it, by UDP"},
 	{"size", IS_INTEGER, "length of the packet in bytes, IP header included"},
 	{"frames", IS_ARRAY,
 	 "in place of a service: Ethernet frames in hexadecimal, at the vport of from or to"},
@@ -431,7 +436,9 @@ static const struct field trace_fields[] = {
 	{"frames[].text", IS_STRING | OR_NULL, "the rule in the language"},
 	{"frames[].server_name", IS_BOOLEAN, "true, only if that rule has `server-name`"},
 	{"frames[].proto", IS_STRING, "its protocol"},
-	{"frames[].source", IS_OBJECT, "the sender: address, port, vport (null: none), groups"},
+	{"frames[].source", IS_OBJECT,
+	 "the sender: address, port, vport (null: none), groups; names, if the VM has resolved any "
+	 "to it"},
 	{"frames[].destination", IS_OBJECT, "the receiver, likewise, and the service of its port"},
 	{"frames[].flow_before", IS_OBJECT | OR_NULL,
 	 "the packet's flow as it is: state, initiator, half_open, age_ms, "

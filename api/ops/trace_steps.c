@@ -39,6 +39,8 @@ static enum trace_step step_of_reason(uint32_t reason)
 	case DFW_REASON_ND_SPOOF:
 	case DFW_REASON_ROUTER_ADVERTISEMENT:
 	case DFW_REASON_DHCP_SERVER:
+	case DFW_REASON_DNS_NAME:
+	case DFW_REASON_DNS_UNREADABLE:
 		return TRACE_SPOOFGUARD;
 	case DFW_REASON_RULE:
 	case DFW_REASON_DEFAULT:

@@ -286,6 +286,8 @@ static const struct field vport_show_fields[] = {
 	{"flows_unreported", IS_INTEGER | OR_NULL,
 	 "number of unanswered flows and unfinished handshakes that newer ones "
 	 "evicted while an exporter listened; they have no record"},
+	{"names_evicted", IS_INTEGER | OR_NULL,
+	 "number of host names and addresses from DNS that were forgotten for lack of space"},
 	{"graves_lost", IS_INTEGER | OR_NULL,
 	 "number of ended flows that the kernel had no space to remember; if one was killed, "
 	 "`adopts` ends; null: the vport is not in the kernel"},

@@ -173,14 +173,16 @@ static void add_kernel(json_t *json, const struct shown_vport *vport)
 	const struct dfw_vport_state *state = &vport->view.state;
 	char text[PREFIX_TEXT_LEN];
 	json_t *kernel = json_pack(
-		"{s:[], s:[], s:[], s:[], s:[], s:o, s:s, s:I, s:b, s:b, s:I, s:I, s:I, s:I, s:I}",
+		"{s:[], s:[], s:[], s:[], s:[], s:o, s:s, s:I, s:b, s:b, s:I, s:I, s:I, s:I, s:I, "
+		"s:I}",
 		"macs", "ips", "shared_ips", "derived_ips", "learned_ips", "vlans",
 		vlans_to_json(&config->vlans), "uuid", uuid_format(config->uuid, text), "epoch",
 		(json_int_t)config->epoch, "ready", !!(config->flags & DFW_VPORT_READY), "held",
 		!!(config->flags & DFW_VPORT_HELD), "slot", (json_int_t)config->slot, "flows",
 		(json_int_t)state->flows, "max_flows", (json_int_t)config->profile.max_flows,
 		"graves_lost", (json_int_t)state->graves_lost, "flows_unreported",
-		(json_int_t)state->flows_unreported);
+		(json_int_t)state->flows_unreported, "names_evicted",
+		(json_int_t)state->names_evicted);
 
 	json_object_update_new(json, kernel);
 	for (uint32_t i = 0; i < config->nr_macs && i < DFW_VPORT_MACS; i++)
@@ -200,11 +202,11 @@ json_t *vport_json(const struct shown_vport *vport)
 	const enum device_state device = vport->device.state;
 	json_t *json = json_pack("{s:s}", "name", vport->name);
 	json_t *unrealised = json_pack(
-		"{s:I, s:b, s:s?, s:n, s:b, s:b, s:b, s:n, s:n, s:n, s:n, s:n}", "epoch",
+		"{s:I, s:b, s:s?, s:n, s:b, s:b, s:b, s:n, s:n, s:n, s:n, s:n, s:n}", "epoch",
 		json_number(vport->stored, "epoch"), "attached", device == DEVICE_FILTERED, "open",
 		open_reason_name(vport->device.open), "state", "ready", false, "held", false,
 		"adopts", vport_adopts_seconds(vport) > 0, "slot", "flows", "max_flows",
-		"graves_lost", "flows_unreported");
+		"graves_lost", "flows_unreported", "names_evicted");
 
 	for (size_t i = 0; i < ARRAY_SIZE(stored_members); i++) {
 		json_t *value =

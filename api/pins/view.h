@@ -86,9 +86,6 @@ struct flow_filter {
 	/* Further conditions, or NULL. `direction` is that of the flow's first packet. */
 	bool (*selects)(const struct flow_filter *filter, const char *vport,
 			const struct dfw_flow_key *key, enum dfw_direction direction);
-	/* In place of flows, the addresses that the VM has got for the policy's host names. Each is
-	 * key.remote, and the legs have the addresses of its names: see bpf/dns.h. */
-	bool learned;
 };
 
 struct view_flow {

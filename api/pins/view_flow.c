@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The flows of a vport. */
 #include <netinet/in.h>
+#include <stdlib.h>
 
 #include "flow_table.h"
+#include "resolved.h"
 #include "server_names.h"
 #include "util.h"
 #include "view_pins.h"
@@ -44,13 +46,6 @@ static int64_t ms_between(uint64_t later, uint64_t earlier)
 	return ((int64_t)later - (int64_t)earlier) / 1000000;
 }
 
-/* Whether the key is that of an address from a DNS answer, see known_key() in bpf/flow.h. */
-static bool is_learned_address(const struct dfw_flow_key *key)
-{
-	return key->vlan & DFW_KEY_EXPECTED && key->protocol == IPPROTO_RAW && !key->local_port &&
-	       !key->remote_port;
-}
-
 /* Gives a table's entry to the walk's function, if the filter selects it. */
 static int visit_flow(const struct dfw_flow_entry *entry, void *data)
 {
@@ -60,8 +55,7 @@ static int visit_flow(const struct dfw_flow_entry *entry, void *data)
 	uint64_t expires_ns;
 
 	if (flow.flow.state == DFW_FLOW_DEAD || flow.flow.state >= DFW_FLOW_STATES ||
-	    (walk->filter->learned ? !is_learned_address(&flow.key)
-				   : flow.key.vlan & DFW_KEY_EXPECTED))
+	    flow.key.vlan & DFW_KEY_EXPECTED)
 		return 0;
 	if (!view_flow_matches(walk->vport, &flow.key, flow.flow.initiator, walk->filter))
 		return 0;
@@ -82,7 +76,7 @@ static int visit_flow(const struct dfw_flow_entry *entry, void *data)
 
 /* Walks the vport's table `pin`, with its overflow pages. */
 static int walk_table(const char *instance, const char *vport, const char *pin,
-		      struct filtered_walk *walk)
+		      int (*each)(const struct dfw_flow_entry *entry, void *data), void *data)
 {
 	const size_t bytes = sizeof(struct dfw_flow_page);
 	_cleanup_close_ int table = vport_map_open(instance, vport, pin, bytes);
@@ -90,7 +84,7 @@ static int walk_table(const char *instance, const char *vport, const char *pin,
 
 	if (table < 0 || more < 0)
 		return table < 0 ? table : more;
-	return flow_table_each(table, more, visit_flow, walk);
+	return flow_table_each(table, more, each, data);
 }
 
 int view_flows(const char *instance, const char *vport, const struct flow_filter *filter,
@@ -114,9 +108,49 @@ int view_flows(const char *instance, const char *vport, const struct flow_filter
 	if (r < 0)
 		return r;
 	walk.now_ns = monotonic_ns();
-	r = walk.filter->learned ? 0 : walk_table(instance, vport, "flows", &walk);
+	r = walk_table(instance, vport, "flows", visit_flow, &walk);
 	if (r)
 		return r;
 	walk.half_open = true;
-	return walk_table(instance, vport, "half_open", &walk);
+	return walk_table(instance, vport, "half_open", visit_flow, &walk);
+}
+
+struct name_entries {
+	struct dfw_flow_entry *items;
+	size_t nr;
+};
+
+/* Appends the entry, if it is about a host name. The capacity is the next power of two. */
+static int keep_name_entry(const struct dfw_flow_entry *entry, void *data)
+{
+	struct name_entries *entries = data;
+
+	if (entry->key.protocol != DFW_NAME_PROTOCOL)
+		return 0;
+	if (!(entries->nr & (entries->nr - 1))) {
+		void *items = reallocarray(entries->items, 2 * entries->nr + 1, sizeof(*entry));
+
+		if (!items)
+			return -ENOMEM;
+		entries->items = items;
+	}
+	entries->items[entries->nr++] = *entry;
+	return 0;
+}
+
+int view_resolved(const char *instance, const char *vport, struct resolved_list *list)
+{
+	struct name_entries entries = {};
+	struct dfw_vport_config config;
+	uint32_t bank;
+	int r = vport_read_config(instance, vport, &config, &bank);
+
+	*list = (struct resolved_list){};
+	if (r >= 0)
+		r = walk_table(instance, vport, "half_open", keep_name_entry, &entries);
+	if (r == 0)
+		r = resolved_collect(entries.items, entries.nr,
+				     config.profile.timeouts_ns[DFW_FLOW_OTHER_REPLIED], list);
+	free(entries.items);
+	return r;
 }

@@ -76,7 +76,8 @@ static enum exit_status print_group(const struct invocation *call, const json_t 
 			address_cell(table, json_object_get(row, "not") ? "  not " : "  ", row,
 				     "address");
 			if (vport && name)
-				table_cell(table, COLOR_NONE, "%s, learned by %s", name, vport);
+				table_cell(table, COLOR_NONE, "%s, learned by %s",
+					   json_text_or(row, "asked", name), vport);
 			else
 				table_cell(table, COLOR_NONE, "%s%s%s", vport ? "vport " : "",
 					   vport ?: "group",

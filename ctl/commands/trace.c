@@ -185,6 +185,7 @@ static const struct option_spec trace_options[] = {
 	 .argument = "FLAGS",
 	 .help = "TCP flags, as tcpdump writes them: S, SA, A, FA, R (S)",
 	 .check = check_tcp_flags},
+	TEXT_OPTION("--query", "NAME", "the packet is a DNS query for this host name, by UDP"),
 	COUNT_OPTION("--size", "length of the packet in bytes, IP header included"),
 	/* clang-format off */
 	DFW_HEADER_FIELDS(FIELD_OPTION)

@@ -62,6 +62,8 @@ DFW_ASSERT_SIZE(struct dfw_flow_key, 40);
 /* A flag in `vlan` that no packet's key has. It marks an entry in `half_open` that lets another
  * flow begin, see bpf/expect.h. */
 #define DFW_KEY_EXPECTED 0x8000
+/* With that flag, the protocol of the entries about host names, see <dfw/name.h>. */
+#define DFW_NAME_PROTOCOL 255
 
 /* The state of one end of a flow. TCP names follow van Rooij, "Real Stateful TCP Packet Filtering
  * in IP Filter" (2001). Sequence numbers are in host byte order, modulo 2^32. Other uses of these
@@ -92,7 +94,7 @@ DFW_INLINE struct dfw_sctp_tags *dfw_leg_tags(const struct dfw_leg *leg)
 	return (struct dfw_sctp_tags *)&leg->end;
 }
 
-/* Returns the address that an entry of bpf/association.h or bpf/dns.h keeps in a leg. */
+/* Returns the address that an entry of bpf/association.h or <dfw/name.h> keeps in a leg. */
 DFW_INLINE struct dfw_addr *dfw_leg_address(const struct dfw_leg *leg)
 {
 	return (struct dfw_addr *)((const __u64 *)leg + 2);

@@ -108,6 +108,7 @@ enum dfw_flow_kind {
 	DFW_KIND_GRE,
 	DFW_KIND_IPSEC,
 	DFW_KIND_OTHER,
+	DFW_KIND_NAME,	    /* see <dfw/name.h>; with DFW_KIND_BY_VM: a wanted one */
 	DFW_KIND_BY_VM = 8, /* added to each: the VM began */
 };
 
@@ -134,6 +135,8 @@ static inline __attribute__((always_inline)) __u32 dfw_flow_kind(const struct df
 	case 50:
 	case 51:
 		return kind + DFW_KIND_IPSEC;
+	case DFW_NAME_PROTOCOL:
+		return kind + DFW_KIND_NAME;
 	}
 	return kind + DFW_KIND_OTHER;
 }

@@ -2,6 +2,7 @@
 #ifndef DFW_NAME_H
 #define DFW_NAME_H
 
+#include <dfw/flow.h>
 #include <dfw/types.h>
 
 /*
@@ -13,15 +14,22 @@
  * `www.example.org` as "gro.elpmaxe.www.". The hash is SipHash's permutation, one byte per round
  * (Aumasson, Bernstein, "SipHash: a fast short-input PRF", 2012). The result is 112 bits of its
  * state.
+ *
+ * A star within a name (`api-*.example.org`) is hashed like a letter. Three marks in the tables
+ * tell the datapath where to try one: for ".example.org" after the star's label, for the text after
+ * the star (here the same), and for ".api-*.example.org" from the star's label on.
  */
 
 #define DFW_NAME_FIRST 0x0001 /* the first 16 bits: 1::/16 is unassigned (RFC 4291 2.4) */
 #define DFW_NAME_BITS  16
 #define DFW_NAME_MAX   254 /* bytes, with the dot before the first label (RFC 1035 2.3.4) */
 
+#define DFW_NAME_MATCHES 8 /* a name counts for so many of a policy's, the longest */
+
 enum dfw_name_kind {
 	DFW_NAME_WHOLE = 1, /* the name itself */
 	DFW_NAME_BELOW = 2, /* any subdomain of the name */
+	DFW_NAME_MARK = 3,  /* a part of a name with a star within */
 };
 
 struct dfw_name {
@@ -80,6 +88,70 @@ DFW_NAME_INLINE void dfw_name_address(const struct dfw_name *name, enum dfw_name
 	word[1] = end.c ^ end.d;
 	address->bytes[0] = DFW_NAME_FIRST >> 8;
 	address->bytes[1] = DFW_NAME_FIRST & 0xff;
+}
+
+/*
+ * A VM's resolved names are stored among its half-open flows. The keys have DFW_KEY_EXPECTED and
+ * DFW_NAME_PROTOCOL. `initiator` is DFW_OUT if a policy wants the name.
+ *
+ *	              remote       local_port  remote_port
+ *	a question    the name     its port    its id
+ *	a text        the name     0           DFW_NAME_TEXT + the part's number
+ *	an address    the address  0           its way
+ *
+ * An address has a way for each of its names: DFW_NAME_WAYS for wanted names, then as many for
+ * others. The legs' `bytes` hold the name that the VM asked for. The legs' addresses are the two
+ * longest names of the policy that cover it. Release 0.2 has only those, and only way 0.
+ */
+#define DFW_NAME_WAYS	  16 /* a power of two */
+#define DFW_NAME_ALL_WAYS (2 * DFW_NAME_WAYS)
+#define DFW_NAME_TEXT	  0x100
+#define DFW_NAME_PART	  48 /* bytes: the legs, apart from their first words */
+#define DFW_NAME_PARTS	  6
+
+/* Whether the key is that of an address from a DNS answer. */
+DFW_NAME_INLINE int dfw_key_is_resolved(const struct dfw_flow_key *key)
+{
+	return key->protocol == DFW_NAME_PROTOCOL && key->vlan & DFW_KEY_EXPECTED &&
+	       !key->local_port && key->remote_port < DFW_NAME_ALL_WAYS;
+}
+
+typedef __u64 __attribute__((may_alias)) dfw_name_word;
+
+/* These three write, read and compare the name that an address was asked for by. */
+DFW_NAME_INLINE void dfw_name_asked_put(struct dfw_flow *flow, const struct dfw_addr *name)
+{
+	for (int leg = 0; leg < DFW_LEGS; leg++)
+		flow->legs[leg].bytes = ((const dfw_name_word *)name)[leg];
+}
+
+DFW_NAME_INLINE void dfw_name_asked_get(const struct dfw_flow *flow, struct dfw_addr *name)
+{
+	for (int leg = 0; leg < DFW_LEGS; leg++)
+		((dfw_name_word *)name)[leg] = flow->legs[leg].bytes;
+}
+
+DFW_NAME_INLINE int dfw_name_asked_is(const struct dfw_flow *flow, const struct dfw_addr *name)
+{
+	const dfw_name_word *words = (const dfw_name_word *)name;
+
+	return ((flow->legs[0].bytes ^ words[0]) | (flow->legs[1].bytes ^ words[1])) == 0;
+}
+
+/* These two write and read a part of a text, which is aligned to 8 bytes. The text is in lower
+ * case, with a dot before each label. Each part has the whole text's length, `bytes`. */
+DFW_NAME_INLINE void dfw_name_part_put(struct dfw_flow *flow, const __u8 *part, __u32 bytes)
+{
+	for (int i = 0; i < DFW_NAME_PART / 8; i++)
+		((dfw_name_word *)&flow->legs[i / 3])[1 + i % 3] = ((const dfw_name_word *)part)[i];
+	flow->legs[DFW_REPLY].saved = (__u16)bytes;
+}
+
+DFW_NAME_INLINE __u32 dfw_name_part_get(const struct dfw_flow *flow, __u8 *part)
+{
+	for (int i = 0; i < DFW_NAME_PART / 8; i++)
+		((dfw_name_word *)part)[i] = ((const dfw_name_word *)&flow->legs[i / 3])[1 + i % 3];
+	return flow->legs[DFW_REPLY].saved;
 }
 
 #endif

@@ -175,7 +175,14 @@
 	X(HELLO_SEGMENT, hello_segment, "hello-segment",                                           \
 	  "a segment that could hide the server's name: out of order, changed, urgent, "           \
 	  "fragmented, or data in a SYN",                                                          \
-	  "no action is needed if this is rare: the sender repeats the segment")
+	  "no action is needed if this is rare: the sender repeats the segment")                   \
+	X(DNS_NAME, dns_name, "dns-name",                                                          \
+	  "a DNS query for a name that no rule of the vport allows",                               \
+	  "add the name to an `allow` rule if the VM needs it; `dfwctl drops` shows the name")     \
+	X(DNS_UNREADABLE, dns_unreadable, "dns-unreadable",                                        \
+	  "a packet to port 53 that is not a plain DNS query, under `guard-dns`",                  \
+	  "look at the VM: it may try to send data past the guard; give `dfwctl trace` a name "    \
+	  "with --query")
 
 enum dfw_reason {
 #define DFW_REASON_ENUM(symbol, field, name, help, advice) DFW_REASON_##symbol,

@@ -13,26 +13,29 @@
 
 /* The switches of a profile. X(enumerator, name in the policy language, default, meaning when
  * on) */
-#define DFW_PROFILE_FLAGS(X)                                                                    \
-	X(STRICT_TCP, "strict", 1, "a TCP flow begins with a SYN")                              \
-	X(GUARD_MAC, "guard-mac", 1, "the VM sends from its own MACs only")                     \
-	X(GUARD_ADDRESS, "guard-address", 1,                                                    \
-	  "the VM sends from its own addresses only; ARP and ND alike")                         \
-	X(GUARD_DHCP, "guard-dhcp", 1, "the VM may not act as a DHCP server")                   \
-	X(GUARD_RA, "guard-ra", 1, "the VM may not act as an IPv6 router or multicast querier") \
-	X(ALLOW_ARP_ND, "arp-nd", 1,                                                            \
-	  "ARP, ND, MLD, IGMP and RARP of its own addresses pass without a rule")               \
-	X(ALLOW_DHCP, "dhcp", 1, "the DHCP and DHCPv6 client of the VM passes without a rule")  \
-	X(IP_OPTIONS, "ip-options", 0,                                                          \
-	  "IPv4 options other than source routes and record route pass")                        \
-	X(LEARN, "learn-addresses", 0, "addresses are learned from ARP, ND and DHCP")           \
-	X(CHECKSUM, "checksum", 1,                                                              \
-	  "transport checksums that the hardware did not check are checked")                    \
-	X(SYN_CHALLENGE, "syn-challenge", 1,                                                    \
-	  "in a flood of SYNs, their senders must show that they exist")                        \
-	X(UDP6_UNSUMMED, "udp6-unsummed", 0,                                                    \
-	  "UDP over IPv6 passes without a checksum, as tunnels send it (RFC 6935)")             \
-	X(MONITOR, "monitor", 0, "packets are judged, counted and recorded, but none is dropped")
+#define DFW_PROFILE_FLAGS(X)                                                                      \
+	X(STRICT_TCP, "strict", 1, "a TCP flow begins with a SYN")                                \
+	X(GUARD_MAC, "guard-mac", 1, "the VM sends from its own MACs only")                       \
+	X(GUARD_ADDRESS, "guard-address", 1,                                                      \
+	  "the VM sends from its own addresses only; ARP and ND alike")                           \
+	X(GUARD_DHCP, "guard-dhcp", 1, "the VM may not act as a DHCP server")                     \
+	X(GUARD_RA, "guard-ra", 1, "the VM may not act as an IPv6 router or multicast querier")   \
+	X(ALLOW_ARP_ND, "arp-nd", 1,                                                              \
+	  "ARP, ND, MLD, IGMP and RARP of its own addresses pass without a rule")                 \
+	X(ALLOW_DHCP, "dhcp", 1, "the DHCP and DHCPv6 client of the VM passes without a rule")    \
+	X(IP_OPTIONS, "ip-options", 0,                                                            \
+	  "IPv4 options other than source routes and record route pass")                          \
+	X(LEARN, "learn-addresses", 0, "addresses are learned from ARP, ND and DHCP")             \
+	X(CHECKSUM, "checksum", 1,                                                                \
+	  "transport checksums that the hardware did not check are checked")                      \
+	X(SYN_CHALLENGE, "syn-challenge", 1,                                                      \
+	  "in a flood of SYNs, their senders must show that they exist")                          \
+	X(UDP6_UNSUMMED, "udp6-unsummed", 0,                                                      \
+	  "UDP over IPv6 passes without a checksum, as tunnels send it (RFC 6935)")               \
+	X(MONITOR, "monitor", 0, "packets are judged, counted and recorded, but none is dropped") \
+	X(LEARN_NAMES, "learn-names", 1,                                                          \
+	  "DNS answers are remembered, also before a rule has a host name")                       \
+	X(GUARD_DNS, "guard-dns", 0, "the VM may ask DNS only for the names that its rules allow")
 
 enum dfw_profile_bit {
 #define DFW_PROFILE_BIT(symbol, name, on, help) DFW_PROFILE_BIT_##symbol,
@@ -87,7 +90,7 @@ enum dfw_vport_flag {
 	/* Held, with a recent copy of all the owner's flows. Packets pass once the VM sends
 	 * here. */
 	DFW_VPORT_COPIED = 1 << 5,
-	DFW_VPORT_NAMES = 1 << 6, /* a rule uses host names: DNS answers are parsed */
+	DFW_VPORT_NAMES = 1 << 6, /* a rule uses host names */
 	/* a staged policy is asked, too, see <dfw/staged_policy.h> */
 	DFW_VPORT_STAGED_POLICY = 1 << 7,
 
@@ -100,6 +103,7 @@ enum dfw_vport_flag {
 	/* It filters the host's own packets, see bpf/own_host.h. macs[0] is its device's MAC,
 	 * although nr_macs is 0. */
 	DFW_VPORT_HOST = 1 << 19,
+	DFW_VPORT_GUARDS_DNS = 1 << 20, /* its profile has `guard-dns` */
 	/* On a macvtap or for the host: dfw_out runs at the egress, and dfw_in at the ingress. */
 	DFW_VPORT_REVERSED = 1 << 24,
 };
@@ -210,7 +214,8 @@ struct dfw_vport_state {
 	__u64 overflows;	/* 1: the vport may have overflow pages, which a sweep can free */
 	__u64 graves_lost;	/* tombstones that found no space, see <dfw/tombstone.h> */
 	__u64 flows_unreported; /* half-open flows that were evicted without their event */
-	__u64 reserved[4];
+	__u64 reserved[3];
+	__u64 names_evicted; /* entries about resolved names that were lost for lack of space */
 };
 DFW_ASSERT_SIZE(struct dfw_vport_state, 128);
 

@@ -19,12 +19,15 @@ static bool has_flows(const struct vport *vport)
 	return map_get(vport->state, ONLY_KEY, &state) < 0 || state.flows > 0 || state.overflows;
 }
 
-/* Half-open flows are not counted. They need the sweep only to report their ends. */
+/* Half-open flows are not counted. They need the sweep only to report their ends, and to find the
+ * host names that a policy has come to want. */
 static void sweep_vport(const struct sweep *sweep, const struct vport *vport)
 {
 	int r;
 
-	if (!(sweep->events->heard & HEARS(DFW_EVENT_FLOW_CLOSED)) && !has_flows(vport))
+	if (!(sweep->events->heard & HEARS(DFW_EVENT_FLOW_CLOSED)) &&
+	    !(vport->config.flags & (DFW_VPORT_NAMES | DFW_VPORT_STAGED_POLICY)) &&
+	    !has_flows(vport))
 		return;
 	r = object_sweep(sweep->object, vport->slot, DFW_SWEEP_EXPIRED);
 	if (r < 0)

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+#include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <netinet/in.h>
@@ -21,6 +22,7 @@
 #include "log.h"
 #include "maps.h"
 #include "outer_batch.h"
+#include "policy/policy.h"
 #include "util.h"
 #include "api/pins/view_pins.h"
 
@@ -553,56 +555,49 @@ static void look_up(const struct dry_run *dry, const struct dfw_flow_key *key,
 	}
 }
 
-/* The key of an address that the VM has learned, as known_key() of bpf/flow.h makes it. */
-static struct dfw_flow_key learned_key(const struct dry_run *dry, const struct dfw_addr *address)
+int dry_run_resolved(const struct dry_run *dry, struct resolved_list *list)
 {
-	return (struct dfw_flow_key){.local = dry->vport->config.addresses[0],
-				     .remote = *address,
-				     .vlan = DFW_KEY_EXPECTED,
-				     .protocol = IPPROTO_RAW};
+	return resolved_collect(dry->before[HALF_OPEN].entries, dry->before[HALF_OPEN].nr,
+				dry->vport->config.profile.timeouts_ns[DFW_FLOW_OTHER_REPLIED],
+				list);
 }
 
-/* Whether the entry holds the names of the address, and has not expired. */
-static bool has_names_of(const struct dry_run *dry, const struct dfw_flow_entry *entry,
-			 const struct dfw_addr *address)
+/* Makes an entry of <dfw/name.h>. */
+static struct dfw_flow_entry name_entry(const struct dry_run *dry, const struct dfw_addr *about,
+					uint32_t number)
 {
-	const struct dfw_flow_key key = learned_key(dry, address);
-
-	return memcmp(&entry->key, &key, sizeof(key)) == 0 &&
-	       entry->flow.last_seen_ns +
-			       dry->vport->config.profile.timeouts_ns[DFW_FLOW_OTHER_REPLIED] >
-		       monotonic_ns();
-}
-
-int dry_run_learn(struct dry_run *dry, const struct dfw_addr names[DFW_LEGS],
-		  struct dfw_addr *address)
-{
-	_cleanup_(flow_filler_end) struct flow_filler filler = {};
-	struct dfw_flow_entry new = {
-		.key = learned_key(dry, address),
+	return (struct dfw_flow_entry){
+		.key = {.local = dry->vport->config.addresses[0],
+			.remote = *about,
+			.remote_port = (uint16_t)number,
+			.vlan = DFW_KEY_EXPECTED,
+			.protocol = DFW_NAME_PROTOCOL},
 		.flow = {.state = DFW_FLOW_OTHER_REPLIED,
 			 .initiator = DFW_OUT,
 			 .last_seen_ns = monotonic_ns()},
 	};
-	int r;
+}
 
-	for (size_t i = 0; i < dry->before[HALF_OPEN].nr; i++) {
-		const struct dfw_flow_entry *entry = &dry->before[HALF_OPEN].entries[i];
+int dry_run_learn(struct dry_run *dry, const char *name, const struct dfw_addr *address)
+{
+	uint8_t text[DFW_NAME_PARTS * DFW_NAME_PART] __attribute__((aligned(8))) = ".";
+	const struct dfw_addr whole = policy_name_address(name, false);
+	_cleanup_(flow_filler_end) struct flow_filler filler = {};
+	struct dfw_flow_entry new = name_entry(dry, address, 0);
+	uint32_t bytes = 1;
+	int r = flow_filler_begin(&filler, dry->maps[HALF_OPEN], dry->object->secret_words.flows);
 
-		if (has_names_of(dry, entry, &entry->key.remote) &&
-		    addr_is_v4(&entry->key.remote) == addr_is_v4(address) &&
-		    memcmp(dfw_leg_address(&entry->flow.legs[0]), &names[0], sizeof(*names)) == 0 &&
-		    memcmp(dfw_leg_address(&entry->flow.legs[1]), &names[1], sizeof(*names)) == 0) {
-			*address = entry->key.remote;
-			return 1;
-		}
-	}
-	for (int leg = 0; leg < DFW_LEGS; leg++)
-		*dfw_leg_address(&new.flow.legs[leg]) = names[leg];
-	r = flow_filler_begin(&filler, dry->maps[HALF_OPEN], dry->object->secret_words.flows);
-	if (r == 0)
+	for (; *name && bytes < DFW_NAME_MAX; name++)
+		text[bytes++] = (uint8_t)tolower((unsigned char)*name);
+	dfw_name_asked_put(&new.flow, &whole);
+	r = r ?: flow_filler_put(&filler, &new);
+	for (uint32_t part = 0; r == 0 && part * DFW_NAME_PART < bytes; part++) {
+		new = name_entry(dry, &whole, DFW_NAME_TEXT + part);
+		dfw_name_part_put(&new.flow, text + part * DFW_NAME_PART, bytes);
 		r = flow_filler_put(&filler, &new);
-	return r < 0 ? r : flow_filler_write(&filler, dry->maps[MORE_FLOWS]);
+	}
+	r = r ?: flow_filler_write(&filler, dry->maps[MORE_FLOWS]);
+	return r ?: take_snapshots(dry);
 }
 
 int dry_run_frame(struct dry_run *dry, enum dfw_direction direction, const uint8_t *frame,
@@ -635,10 +630,5 @@ int dry_run_frame(struct dry_run *dry, enum dfw_direction direction, const uint8
 	if (r < 0)
 		return fail_errno(r, "cannot read the flows of the trace");
 	look_up(dry, &result->key, &result->after);
-	for (size_t i = 0; i < dry->before[HALF_OPEN].nr; i++)
-		if (has_names_of(dry, &dry->before[HALF_OPEN].entries[i], &result->key.remote))
-			for (int leg = 0; leg < DFW_LEGS; leg++)
-				result->names[leg] = *dfw_leg_address(
-					&dry->before[HALF_OPEN].entries[i].flow.legs[leg]);
 	return 0;
 }

@@ -10,6 +10,7 @@
 #include <dfw/flow.h>
 #include <dfw/ruleset.h>
 
+#include "api/pins/resolved.h"
 #include "object.h"
 #include "vport_maps.h"
 
@@ -39,7 +40,6 @@ struct dry_result {
 	struct dfw_flow_key key;	/* protocol 0: the frame has none */
 	struct dry_flow before;
 	struct dry_flow after;
-	struct dfw_addr names[DFW_LEGS]; /* the host names of the remote address, or zeros */
 };
 
 /* Copies the vport's state. Returns 0, or 1 while the programs are loading (retry shortly), or an
@@ -54,11 +54,12 @@ bool dry_run_go_on(struct dry_run *dry, const struct vport *vport);
 int dry_run_frame(struct dry_run *dry, enum dfw_direction direction, const uint8_t *frame,
 		  size_t bytes, struct dry_result *result);
 
-/* Finds an address of the family of *address that the VM has learned for `names`: the host names
- * of a DNS answer, see bpf/dns.h. Returns 1 and replaces *address. If there is none, lets the
- * copies learn *address and returns 0, or a negative errno. */
-int dry_run_learn(struct dry_run *dry, const struct dfw_addr names[DFW_LEGS],
-		  struct dfw_addr *address);
+/* Lists the addresses that the VM has resolved, as the copies have them. Returns 0 or -ENOMEM. */
+int dry_run_resolved(const struct dry_run *dry, struct resolved_list *list);
+
+/* Lets the copies learn the address, as if DNS had given it for the valid host name. Returns 0 or a
+ * negative errno. */
+int dry_run_learn(struct dry_run *dry, const char *name, const struct dfw_addr *address);
 
 void dry_run_free(struct dry_run *dry);
 

@@ -256,6 +256,8 @@ int stage_fill_rules(const struct compiled *tables, const uint32_t *rulesets,
 	uint32_t next = 0;
 
 	config->flags |= DFW_VPORT_READY;
+	if (vport->profile.flags & DFW_PROFILE_GUARD_DNS)
+		config->flags |= DFW_VPORT_GUARDS_DNS;
 	for (int direction = 0; direction < DFW_DIRECTIONS; direction++) {
 		config->ruleset[direction] = rulesets[vport->ruleset[direction]];
 		config->hits_base[direction] = config->hits_count;

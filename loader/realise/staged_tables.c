@@ -46,7 +46,8 @@ static int future_config(const struct staged_tables *tables, const struct vport 
 	struct installed_vport future = {.config = vport->config};
 	int r;
 
-	future.config.flags &= ~(uint32_t)(DFW_VPORT_EXPECTS | DFW_VPORT_NAMES);
+	future.config.flags &=
+		~(uint32_t)(DFW_VPORT_EXPECTS | DFW_VPORT_NAMES | DFW_VPORT_GUARDS_DNS);
 	future.config.hits_count = 0;
 	spec_take_profile(vport->spec, &tables->of_slot[vport->slot]->profile, &future.config);
 	r = stage_fill_rules(tables->compiled, tables->rulesets, tables->of_slot[vport->slot],
@@ -153,7 +154,7 @@ static bool is_shared(const char *name)
 {
 	return strcmp(name, "packets") != 0 && strcmp(name, "queries") != 0 &&
 	       strcmp(name, "decisions") != 0 && strcmp(name, "living") != 0 &&
-	       strcmp(name, "hellos") != 0 && strcmp(name, "dns_messages") != 0;
+	       strcmp(name, "hellos") != 0 && strcmp(name, "host_names") != 0;
 }
 
 static int load_judge(const struct object *object, struct dfw_judge *judge)

@@ -171,14 +171,35 @@ static const struct policy_vport *next_owner(const struct world *world,
 	return NULL;
 }
 
-/* Lists the groups of an address and of its host names, which may be NULL. A shared address is in
- * the groups of all its vports. */
-static json_t *groups_json(const struct realised *realised, const struct world *world,
-			   const struct dfw_addr *address, const struct dfw_addr *names)
+#define TRACED_NAMES 64
+
+/* An address, followed by the policy's names that the VM has resolved it for. */
+struct named_address {
+	const struct resolved *resolved;
+	struct policy_prefix prefixes[1 + TRACED_NAMES];
+	size_t nr;
+};
+
+static void add_resolved_name(const char *fqdn, const struct dfw_addr *hash, void *data)
 {
-	struct policy_prefix prefixes[1 + DFW_LEGS] = {{*address, DFW_ADDR_BITS, {}}};
-	struct group_query query = {NULL, prefixes,    1, world->members, world->nr_members,
+	struct named_address *named = data;
+
+	for (size_t i = 0; i < named->nr; i++)
+		if (memcmp(&named->prefixes[i].address, hash, sizeof(*hash)) == 0)
+			return;
+	if (named->nr < ARRAY_SIZE(named->prefixes) && resolved_is(named->resolved, fqdn, hash))
+		named->prefixes[named->nr++] = (struct policy_prefix){*hash, DFW_ADDR_BITS, {}};
+}
+
+/* Lists the groups of an address and of its host names, and appends those names to `names`, unless
+ * it is NULL. A shared address is in the groups of all its vports. */
+static json_t *groups_json(const struct realised *realised, const struct world *world,
+			   const struct dfw_addr *address, json_t *names)
+{
+	struct named_address named = {.prefixes = {{*address, DFW_ADDR_BITS, {}}}, .nr = 1};
+	struct group_query query = {NULL, named.prefixes, 1, world->members, world->nr_members,
 				    0,	  world->space};
+	struct resolved_list resolved = {};
 	_cleanup_free_ struct policy_vport *owners = calloc(world->nr + 1, sizeof(*owners));
 	const struct policy_vport *owner = NULL;
 	size_t nr = 0;
@@ -186,10 +207,18 @@ static json_t *groups_json(const struct realised *realised, const struct world *
 	json_t *list = json_array();
 	const struct group *group;
 
-	for (int i = 0; names && i < DFW_LEGS; i++)
-		if (names[i].bytes[1])
-			prefixes[query.nr_prefixes++] =
-				(struct policy_prefix){names[i], DFW_ADDR_BITS, {}};
+	if (names && realised->policy)
+		dry_run_resolved(dry, &resolved);
+	for (size_t i = 0; i < resolved.nr; i++) {
+		named.resolved = &resolved.items[i];
+		if (memcmp(&named.resolved->address, address, sizeof(*address)) != 0)
+			continue;
+		policy_each_name(realised->policy, add_resolved_name, &named);
+		if (named.resolved->name[0])
+			json_array_append_new(names, json_string(named.resolved->name));
+	}
+	free(resolved.items);
+	query.nr_prefixes = named.nr;
 	while (owners && (owner = next_owner(world, owner, address)))
 		if (!owner->doubted)
 			owners[nr++] = *owner;
@@ -204,14 +233,16 @@ static json_t *groups_json(const struct realised *realised, const struct world *
 
 /* An end of the packet: its address, the vport that has it, its groups. */
 static json_t *end_json(const struct realised *realised, const struct world *world,
-			const struct dfw_addr *address, uint16_t port, const struct dfw_addr *names)
+			const struct dfw_addr *address, uint16_t port, bool remote)
 {
 	const struct policy_vport *owner = next_owner(world, NULL, address);
+	_cleanup_json_ json_t *names = remote ? json_array() : NULL;
+	json_t *groups = groups_json(realised, world, address, names);
 	char text[ADDR_TEXT_LEN];
 
-	return json_pack("{s:s, s:i, s:s?, s:o}", "address", addr_format(address, text), "port",
-			 port, "vport", owner ? owner->name : NULL, "groups",
-			 groups_json(realised, world, address, names));
+	return json_pack("{s:s, s:i, s:s?, s:o, s:O*}", "address", addr_format(address, text),
+			 "port", port, "vport", owner ? owner->name : NULL, "groups", groups,
+			 "names", json_array_size(names) ? names : NULL);
 }
 
 static void add_ends(const struct realised *realised, const struct world *world,
@@ -228,48 +259,47 @@ static void add_ends(const struct realised *realised, const struct world *world,
 	json_object_set_new(json, "proto", json_string(protocol_name(key->protocol, protocol)));
 	json_object_set_new(
 		json, direction == DFW_OUT ? "source" : "destination",
-		end_json(realised, world, &key->local, ported ? key->local_port : 0, NULL));
-	json_object_set_new(json, direction == DFW_OUT ? "destination" : "source",
-			    end_json(realised, world, &key->remote, ported ? key->remote_port : 0,
-				     result->names));
+		end_json(realised, world, &key->local, ported ? key->local_port : 0, false));
+	json_object_set_new(
+		json, direction == DFW_OUT ? "destination" : "source",
+		end_json(realised, world, &key->remote, ported ? key->remote_port : 0, true));
 }
 
 /* ---- Host names ------------------------------------------------------------------------------ */
 
-/* Finds the policy's names that a DNS answer for `name` would get, as dns_wanted() of bpf/dns.h. */
-static void find_policy_names(const struct object *object, const struct vport *vport,
-			      const char *name, struct dfw_addr names[DFW_LEGS])
+/* Replaces *address by one of its family that the VM has resolved for the name. Returns 1, 0 if
+ * there is none, or a negative errno. */
+static int find_resolved(const char *name, struct dfw_addr *address)
 {
-	struct dfw_ruleset header = {.tables = UINT32_MAX};
-	_cleanup_close_ int exact = -1;
-	uint32_t class, nr = 0;
+	const struct dfw_addr whole = policy_name_address(name, false);
+	struct resolved_list resolved;
+	int r = dry_run_resolved(dry, &resolved);
 
-	map_get(object->rulesets, &vport->config.ruleset[DFW_OUT], &header);
-	exact = map_open_inner(object->addr_exact.fd, header.tables);
-	for (size_t at = strlen(name); exact >= 0 && at--;) {
-		const struct dfw_addr address = policy_name_address(name + at, at > 0);
-
-		if ((!at || name[at - 1] == '.') && map_get(exact, &address, &class) == 0)
-			names[nr++ % DFW_LEGS] = address;
+	for (size_t i = 0; r == 0 && i < resolved.nr; i++) {
+		r = addr_is_v4(&resolved.items[i].address) == addr_is_v4(address) &&
+		    resolved_is(&resolved.items[i], name, &whole);
+		if (r)
+			*address = resolved.items[i].address;
 	}
+	free(resolved.items);
+	return r;
 }
 
 /* Sets *result to {"name", "learned", "assumed"}. Where the VM has learned no address of a family,
  * one for examples stands in (RFC 5737, RFC 3849), and the dry run takes it as learned. */
-static int resolve_traced_name(const struct object *object, const struct vport *vport,
-			       const char *name, json_t **result)
+static int resolve_traced_name(const char *name, json_t **result)
 {
-	struct dfw_addr names[DFW_LEGS] = {}, address;
+	struct dfw_addr address;
 	char text[ADDR_TEXT_LEN];
 
 	if (!policy_name_valid(name))
 		return fail(-EINVAL, "name: \"%.80s\" is not a host name", name);
-	find_policy_names(object, vport, name, names);
 	*result = json_pack("{s:s, s:[], s:[]}", "name", name, "learned", "assumed");
 	for (int v6 = 0; v6 < 2; v6++) {
 		int r = addr_parse(v6 ? "2001:db8::1" : "192.0.2.1", &address)
-				?: dry_run_learn(dry, names, &address);
+				?: find_resolved(name, &address);
 
+		r = r ?: dry_run_learn(dry, name, &address);
 		if (r < 0)
 			return fail_errno(r, "cannot trace the name %s", name);
 		json_array_append_new(json_object_get(*result, r ? "learned" : "assumed"),
@@ -347,8 +377,7 @@ int trace_run(struct realised *realised, const json_t *arguments, json_t **resul
 		return 0;
 	}
 	if (r == 0 && json_text(arguments, "name"))
-		r = resolve_traced_name(realised->object, vport, json_text(arguments, "name"),
-					&name);
+		r = resolve_traced_name(json_text(arguments, "name"), &name);
 	json_array_foreach (frames, i, entry) {
 		uint8_t frame[DFW_DRY_FRAME_BYTES];
 		struct dry_result found;

@@ -208,6 +208,8 @@ struct host_names {
 	const struct operand **items;
 	size_t nr;
 	size_t capacity;
+	LIST_OF(const struct operand *) wild;	 /* those with any star */
+	LIST_OF(const struct operand *) starred; /* those with a star within */
 };
 
 /* Returns the length of the name's key, which it writes into `key`. */
@@ -221,22 +223,91 @@ static size_t fqdn_key(const char *name, char key[DFW_NAME_MAX + 3])
 	return length;
 }
 
+/* Returns false if the name is there already. */
+static bool names_add_one(struct host_names *names, const struct operand *operand)
+{
+	char text[DFW_NAME_MAX + 3];
+	const size_t length = fqdn_key(operand->fqdn, text);
+
+	if (table_find(&names->by_text, text, length))
+		return false;
+	table_add(names->arena, &names->by_text, arena_copy(names->arena, text, length), length,
+		  (void *)operand);
+	*list_push(names->arena, names) = operand;
+	return true;
+}
+
 static void names_add_list(struct host_names *names, const struct operand_list *list)
 {
 	for (const struct operand *operand = list->items; operand < list->items + list->nr;
 	     operand++) {
-		char text[DFW_NAME_MAX + 3], *key;
-		size_t length;
-
-		if (operand->kind != OPERAND_PREFIX || !operand->fqdn)
+		if (operand->kind != OPERAND_PREFIX || !operand->fqdn ||
+		    !names_add_one(names, operand))
 			continue;
-		length = fqdn_key(operand->fqdn, text);
-		if (table_find(&names->by_text, text, length))
-			continue;
-		key = arena_copy(names->arena, text, length);
-		table_add(names->arena, &names->by_text, key, length, (void *)operand);
-		*list_push(names->arena, names) = operand;
+		if (strchr(operand->fqdn, '*'))
+			*list_push(names->arena, &names->wild) = operand;
+		if (fqdn_inner_star(operand->fqdn))
+			*list_push(names->arena, &names->starred) = operand;
 	}
+}
+
+/* Returns a pattern for the labels that both patterns of one label cover, or NULL. */
+static const char *common_label(struct arena *arena, const char *a, const char *b)
+{
+	const char *x = strchr(a, '*'), *y = strchr(b, '*'), *head = a, *both = b;
+
+	if (x && y) {
+		head = y - b > x - a ? b : a;
+		both = arena_printf(arena, "%.*s%s", (int)strcspn(head, "*"), head,
+				    strlen(y) > strlen(x) ? y : x);
+	} else if (y) {
+		both = a;
+	}
+	return policy_name_covers(a, both) && policy_name_covers(b, both) ? both : NULL;
+}
+
+/* Returns a pattern for the names that both patterns cover, or NULL. */
+static const char *common_name(struct arena *arena, const char *a, const char *b)
+{
+	const char *x = strrchr(a, '.'), *y = strrchr(b, '.'), *label, *rest;
+
+	if (strcmp(a, "*") == 0 || strcmp(b, "*") == 0)
+		return strcmp(a, "*") == 0 ? b : a;
+	if (!x || !y)
+		return x || y ? NULL : common_label(arena, a, b);
+	label = common_label(arena, x + 1, y + 1);
+	rest = label ? common_name(arena, arena_printf(arena, "%.*s", (int)(x - a), a),
+				   arena_printf(arena, "%.*s", (int)(y - b), b))
+		     : NULL;
+	return rest ? arena_printf(arena, "%s.%s", rest, label) : NULL;
+}
+
+#define MAX_NAME_PAIRS 200000
+
+/* Two patterns may overlap in part, if one has a star within. Adds a name for each overlap. Returns
+ * false if there are too many to try. */
+static bool names_add_overlaps(struct host_names *names, struct arena *scratch)
+{
+	size_t left = MAX_NAME_PAIRS;
+
+	for (size_t i = 0; i < names->nr; i++) {
+		const char *fqdn = names->items[i]->fqdn;
+
+		for (size_t k = 0; fqdn_inner_star(fqdn) && k < names->wild.nr; k++) {
+			const char *both = common_name(scratch, fqdn, names->wild.items[k]->fqdn);
+			struct operand *overlap;
+
+			if (!left--)
+				return false;
+			if (!both || strlen(both) >= DFW_NAME_MAX)
+				continue;
+			overlap = arena_new(names->arena, struct operand, 1);
+			overlap->fqdn = arena_printf(names->arena, "%s", both);
+			overlap->address = policy_name_address(both, false);
+			names_add_one(names, overlap);
+		}
+	}
+	return true;
 }
 
 static void names_add_policy(struct host_names *names, const struct policy *policy)
@@ -257,7 +328,16 @@ static void classes_of_name(const struct host_names *names, const struct operand
 	size_t nr = 0;
 
 	fqdn_key(name->fqdn, key);
-	dot += key[0] == '*';
+	dot += key[0] == '*' && key[1] == '.';
+	for (size_t i = 0; i < names->starred.nr && nr < REGION_NAMES; i++) {
+		const struct operand *pattern = names->starred.items[i];
+
+		if (pattern == name || !policy_name_covers(pattern->fqdn, key))
+			continue;
+		classes[nr] = address_space_class(&compiled->compiler->addresses, DFW_SPACE_ALL,
+						  &pattern->address);
+		nr += classes[nr] != 0;
+	}
 	while (nr < REGION_NAMES) {
 		classes[nr] = name ? address_space_class(&compiled->compiler->addresses,
 							 DFW_SPACE_ALL, &name->address)
@@ -311,6 +391,7 @@ static void build_region_names(struct regions *regions)
 	regions->first_named = regions->address_classes.nr;
 	for (size_t i = 0; i < 2 && regions->compiled[i]; i++)
 		names_add_policy(&names, regions->compiled[i]->compiler->policy);
+	regions->cut |= !names_add_overlaps(&names, &regions->scratch);
 	for (size_t i = 0; i < names.nr; i++)
 		add_name(regions, &names, names.items[i]);
 }

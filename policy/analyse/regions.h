@@ -9,6 +9,8 @@
 
 #include <stdbool.h>
 
+#include <dfw/name.h>
+
 #include "arena.h"
 #include "policy/language/model.h"
 #include "policy/policy.h"
@@ -17,7 +19,7 @@
 
 #define REGION_NONE UINT32_MAX
 
-#define REGION_NAMES 2 /* the datapath knows an address by the two longest names of a policy */
+#define REGION_NAMES DFW_NAME_MATCHES
 
 struct joint_class {
 	uint32_t classes[2];

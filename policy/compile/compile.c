@@ -618,12 +618,17 @@ static void enter_group(struct compiler *compiler, const struct group *group, ui
 static void add_prefixes(struct compiler *compiler, const struct operand *operands, size_t nr,
 			 uint32_t set)
 {
+	struct dfw_addr marks[FQDN_MARKS];
 	struct model_prefix prefix;
 
-	for (size_t i = 0; i < nr; i++)
+	for (size_t i = 0; i < nr; i++) {
 		for (size_t n = 0; operand_prefix(&operands[i], n, &prefix); n++)
 			address_space_add(&compiler->addresses, DFW_SPACE_ALL, &prefix.address,
 					  prefix.bits, set);
+		for (size_t n = fqdn_marks(operands[i].fqdn, marks); n--;)
+			address_space_add(&compiler->addresses, DFW_SPACE_ALL, &marks[n],
+					  DFW_ADDR_BITS, set);
+	}
 }
 
 /* Adds the group's direct addresses, from the policy and from run time, to the group's sets. */

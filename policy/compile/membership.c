@@ -146,6 +146,19 @@ bool policy_rule_concerns(const struct policy *policy, uint32_t id, enum dfw_dir
 	return only_negated;
 }
 
+void policy_each_name(const struct policy *policy,
+		      void (*each)(const char *fqdn, const struct dfw_addr *address, void *data),
+		      void *data)
+{
+	for (size_t i = 0; i < policy->groups.nr; i++) {
+		const struct operand_list *members = &policy->groups.items[i]->members;
+
+		for (size_t k = 0; k < members->nr; k++)
+			if (members->items[k].kind == OPERAND_PREFIX && members->items[k].fqdn)
+				each(members->items[k].fqdn, &members->items[k].address, data);
+	}
+}
+
 /* ---- The contents of a member ---------------------------------------------------------------- */
 
 /* `seen` marks the groups that the walk has entered, as members and as exceptions. */

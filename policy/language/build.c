@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <netinet/in.h>
+#include <stdio.h>
 #include <string.h>
 
 #include <dfw/name.h>
@@ -185,38 +186,103 @@ bool policy_name_valid(const char *name)
 	return label && bytes < DFW_NAME_MAX;
 }
 
-struct dfw_addr policy_name_address(const char *name, bool below)
+/* Hashes `text`, with a dot before it if it begins a label. */
+static struct dfw_addr hash_name(const char *text, bool dot, enum dfw_name_kind kind)
 {
 	struct dfw_addr address;
 	struct dfw_name hash;
 
 	dfw_name_begin(&hash);
-	for (size_t i = strlen(name); i > 0; i--)
-		dfw_name_take(&hash, (uint8_t)tolower((unsigned char)name[i - 1]));
-	dfw_name_take(&hash, '.');
-	dfw_name_address(&hash, below ? DFW_NAME_BELOW : DFW_NAME_WHOLE, &address);
+	for (size_t i = strlen(text); i > 0; i--)
+		dfw_name_take(&hash, (uint8_t)tolower((unsigned char)text[i - 1]));
+	if (dot)
+		dfw_name_take(&hash, '.');
+	dfw_name_address(&hash, kind, &address);
 	return address;
+}
+
+struct dfw_addr policy_name_address(const char *name, bool below)
+{
+	return hash_name(name, true, below ? DFW_NAME_BELOW : DFW_NAME_WHOLE);
+}
+
+const char *fqdn_inner_star(const char *fqdn)
+{
+	return strchr(fqdn + (fqdn[0] == '*' && fqdn[1] == '.'), '*');
+}
+
+/* Returns the start of the label that ends at `end`. */
+static const char *label_before(const char *name, const char *end)
+{
+	while (end > name && end[-1] != '.')
+		end--;
+	return end;
+}
+
+size_t fqdn_marks(const char *fqdn, struct dfw_addr marks[FQDN_MARKS])
+{
+	const char *star = fqdn ? fqdn_inner_star(fqdn) : NULL;
+
+	if (!star)
+		return 0;
+	marks[0] = hash_name(label_before(fqdn, star), true, DFW_NAME_MARK);
+	marks[1] = hash_name(star + 1, false, DFW_NAME_MARK);
+	marks[2] = hash_name(star + 1 + strcspn(star + 1, "."), false, DFW_NAME_MARK);
+	return star[1] == '.' ? 2 : 3;
+}
+
+bool policy_name_covers(const char *pattern, const char *name)
+{
+	const char *pattern_end = strchr(pattern, '\0'), *name_end = strchr(name, '\0');
+
+	for (;;) {
+		const char *wanted = label_before(pattern, pattern_end);
+		const char *label = label_before(name, name_end);
+		const char *star = memchr(wanted, '*', (size_t)(pattern_end - wanted));
+		const size_t head = (size_t)((star ?: pattern_end) - wanted);
+		const size_t tail = star ? (size_t)(pattern_end - star - 1) : 0;
+		const size_t length = (size_t)(name_end - label);
+
+		if (star == pattern && !tail)
+			return length > 0;
+		if ((star ? length < head + tail : length != head) ||
+		    strncasecmp(wanted, label, head) != 0 ||
+		    strncasecmp(pattern_end - tail, name_end - tail, tail) != 0)
+			return false;
+		if (wanted == pattern || label == name)
+			return wanted == pattern && label == name;
+		pattern_end = wanted - 1;
+		name_end = label - 1;
+	}
 }
 
 void build_fqdn(struct parser *parser, const struct place *place, const char *text,
 		struct operand *operand)
 {
 	bool below = text[0] == '*' && text[1] == '.';
-	const char *name = below ? text + 2 : text;
+	const char *name = below ? text + 2 : text, *star = fqdn_inner_star(text);
+	char plain[DFW_NAME_MAX + 1];
 
 	*operand = (struct operand){.kind = OPERAND_PREFIX,
 				    .negated = operand->negated,
 				    .prefix_bits = DFW_ADDR_BITS,
 				    .fqdn = text,
 				    .place = *place};
-	if (policy_name_valid(name))
+	if (star)
+		parser->policy->new_word = "wildcards within host names";
+	/* One more star may stand in any label but the last. */
+	snprintf(plain, sizeof(plain), "%.*s", DFW_NAME_MAX, name);
+	if (star && strchr(star, '.') && star - name < DFW_NAME_MAX)
+		plain[star - name] = 'x';
+	if (policy_name_valid(plain))
 		operand->address = policy_name_address(name, below);
 	else
-		parser_error(parser, place,
-			     "'" SHORT_WORD
-			     "' is not the name of a host: that is www.example.org, or "
-			     "*.example.org for all below it",
-			     text);
+		parser_error(
+			parser, place,
+			"'" SHORT_WORD "' is not the name of a host: that is www.example.org, or "
+			"*.example.org for all below it; one more * may stand for letters of a "
+			"label, as in api-*.example.org",
+			text);
 }
 
 void build_pattern(struct parser *parser, const struct place *place, const char *pattern,
@@ -539,6 +605,8 @@ void build_flag(struct parser *parser, const struct place *place, struct profile
 		return;
 	if (flag == DFW_PROFILE_MONITOR)
 		parser->policy->new_word = "the setting `monitor`";
+	if (flag & (DFW_PROFILE_LEARN_NAMES | DFW_PROFILE_GUARD_DNS))
+		parser->policy->new_word = "the settings `learn-names` and `guard-dns`";
 	profile->flags_given |= flag;
 	profile->flags |= on ? flag : 0;
 }

@@ -366,4 +366,13 @@ const char *utc_text(int64_t time, char text[UTC_TEXT_LEN]);
  * -ENOENT. */
 int profile_complete(const struct policy *policy, const char *name, struct dfw_profile *complete);
 
+/* Returns the star within a host name, apart from a leading "*.", or NULL. */
+const char *fqdn_inner_star(const char *fqdn);
+
+#define FQDN_MARKS 3
+
+/* Makes the marks that the tables need for a name with such a star, see <dfw/name.h>. `fqdn` may be
+ * NULL. Returns their number. */
+size_t fqdn_marks(const char *fqdn, struct dfw_addr marks[FQDN_MARKS]);
+
 #endif

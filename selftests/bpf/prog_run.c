@@ -141,7 +141,8 @@ static void expect_segments(uint32_t direction, const struct frame *f, const cha
 	CHECK_TEXT(found, reason);
 	if (strcmp(reason, "passed") == 0)
 		wanted = TC_ACT_UNSPEC;
-	if (strcmp(reason, "rejected") == 0 || strcmp(reason, "syn-challenge") == 0)
+	if (strcmp(reason, "rejected") == 0 || strcmp(reason, "syn-challenge") == 0 ||
+	    strcmp(reason, "dns-name") == 0)
 		wanted = TC_ACT_REDIRECT;
 	CHECK(action == wanted);
 }
@@ -1068,6 +1069,25 @@ static void expect_way(const struct frame *f, uint32_t verdict, enum dfw_way way
 		CHECK(answer_bytes == f->len && memcmp(answer, f->bytes, f->len) == 0);
 }
 
+/* The vport must have DFW_VPORT_GUARDS_DNS. */
+static void test_dns_guard(void)
+{
+	TEST("dns-name, dns-unreadable: a query for a name of no rule, and a response")
+	{
+		static const char query[] = "\0\5\1\0\0\1\0\0\0\0\0\0\2ab\0\0\1\0\1";
+		struct frame f = udp(&vm, &peer, 4000, 53);
+
+		memcpy(f.bytes + f.len - 20, query, 20);
+		frame_done(&f);
+		expect(DFW_OUT, &f, "dns-name");
+		CHECK(answer[f.len - 17] == 0x85);
+		f = udp(&vm, &peer, 4000, 53);
+		f.bytes[f.len - 18] = 0x80;
+		frame_done(&f);
+		expect(DFW_OUT, &f, "dns-unreadable");
+	}
+}
+
 static void test_xdp_kinds(void)
 {
 	struct frame f, plain = udp(&peer, &vm, 7400, 5000);
@@ -1237,6 +1257,10 @@ int main(int argc, char **argv)
 	test_watched();
 	test_spoiled(&vm, &peer, send_frame);
 	test_xdp();
+	config.flags = DFW_VPORT_READY | DFW_VPORT_GUARDS_DNS;
+	load_vport(compiled, VPORT_VM, config);
+	use_vport(VPORT_VM);
+	test_dns_guard();
 	TEST("every reason that a frame can cause was seen by its name")
 	{
 		for (size_t i = 0; i < DFW_REASON_COUNT; i++)

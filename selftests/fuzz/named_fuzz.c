@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Fuzzes the datapath with payloads that name ports and hosts: FTP, SIP and DNS answers. The first
- * byte is an enum named_kind. The datapath must agree with a slow reader.
+ * Fuzzes the datapath with payloads that name ports and hosts: FTP, SIP, and DNS queries and
+ * answers. The first byte is an enum named_kind. The datapath must agree with a slow reader.
  */
 #include "selftests/host/host_datapath.h"
 

@@ -12,13 +12,14 @@
  */
 
 #include <arpa/nameser.h>
+#include <regex.h>
 
 enum named_kind {
 	NAMED_FTP_COMMAND, /* sent by the client, which is the VM */
 	NAMED_FTP_ANSWER,
 	NAMED_SIP_REQUEST,
 	NAMED_SIP_ANSWER,
-	NAMED_DNS, /* an answer; the VM has asked for the name in it */
+	NAMED_DNS, /* a query for `guard-dns`, and then an answer to it */
 	NAMED_KINDS,
 };
 
@@ -31,6 +32,8 @@ static struct {
 	bool found[NAMED_MAX];
 	size_t nr;
 	uint64_t ttl_ns;
+	char name[300];	   /* the name that is asked for, with a dot before each label */
+	bool passed;	   /* the message is a query that `guard-dns` must pass */
 	bool vague;	   /* the message is malformed, so its meaning is undefined */
 	const char *wrong; /* describes a wrong expectation of the datapath */
 } named;
@@ -180,36 +183,50 @@ static void read_lines(enum named_kind kind, const uint8_t *data, size_t bytes)
 
 /* ---- Names of hosts -------------------------------------------------------------------------- */
 
-#define NAMED_HOSTS "fqdn \"*.example.org\", fqdn \"example.net\""
+#define NAMED_HOSTS                                                                         \
+	"fqdn \"*.example.org\", fqdn example.net, fqdn \"a*a.b\", fqdn \"*.a.*.b\", fqdn " \
+	"\"*ab.a.b\""
+/* The same names, as a regular expression. */
+#define NAMED_REGEX \
+	"^(.+\\.example\\.org|example\\.net|a[^.]*a\\.b|.+\\.a\\.[^.]+\\.b|[^.]*ab\\.a\\.b)$"
+static regex_t named_hosts;
 
-/* True if the message asks for exactly one name, and the policy uses that name. */
-static bool asks_for_host(const uint8_t *data, size_t bytes)
+/* Returns the length of the one name that the message asks for, or 0. Sets named.name. */
+static size_t asks_for_host(const uint8_t *data, size_t bytes)
 {
-	char name[300] = "";
+	char *name = named.name;
 	size_t at = 12, nr = 0;
 
 	if (bytes < 12 || get16(data + 4) != 1)
-		return false;
+		return 0;
 	while (at < bytes && data[at]) {
 		size_t label = data[at++];
 
-		if (label > 63 || at + label > bytes || nr + label + 2 > 256 ||
+		if (label > 63 || at + label > bytes || nr + label + 2 > 255 ||
 		    memchr(data + at, '.', label))
-			return false;
+			return 0;
 		name[nr++] = '.';
 		memcpy(name + nr, data + at, label);
 		nr += label;
 		at += label;
 	}
+	/* A label may have a zero byte, which no pattern has. */
+	for (size_t i = 0; i < nr; i++)
+		name[i] = name[i] ?: '?';
 	name[nr] = '\0';
-	return at < bytes && nr >= 12 &&
-	       strcasecmp(name + nr - 12, nr == 12 ? ".example.net" : ".example.org") == 0;
+	return at < bytes ? nr : 0;
+}
+
+static bool host_is_wanted(void)
+{
+	return regexec(&named_hosts, named.name + 1, 0, NULL, 0) == 0;
 }
 
 static void want_host(const uint8_t *address, size_t bytes)
 {
 	struct dfw_flow_key key = {
 		.local = {{[10] = 0xff, 0xff, 10, 0, 0, 2}},
+		.remote_port = host_is_wanted() ? 0 : DFW_NAME_WAYS,
 		.vlan = DFW_KEY_EXPECTED,
 		.protocol = 255,
 	};
@@ -269,6 +286,54 @@ static void read_answers(const uint8_t *data, size_t bytes)
 	}
 }
 
+/* Is it a query with one question, and at most an OPT record with a cookie? `name` is the length of
+ * its name. */
+static bool is_plain_query(const uint8_t *data, size_t bytes, size_t name)
+{
+	ns_msg message;
+	ns_rr record;
+
+	if (!name || ns_initparse(data, (int)bytes, &message) < 0 || get16(data + 2) & ~0x0130 ||
+	    ns_msg_count(message, ns_s_an) || ns_msg_count(message, ns_s_ns) ||
+	    ns_msg_count(message, ns_s_ar) > 1 || get16(data + 12 + name + 3) != ns_c_in)
+		return false;
+	if (!ns_msg_count(message, ns_s_ar))
+		return true;
+	if (data[12 + name + 5] || ns_parserr(&message, ns_s_ar, 0, &record) < 0 ||
+	    ns_rr_type(record) != ns_t_opt || ns_rr_ttl(record) & ~0x8000U)
+		return false;
+	return !ns_rr_rdlen(record) || (ns_rr_rdlen(record) >= 4 && ns_rr_rdlen(record) <= 44 &&
+					get16(ns_rr_rdata(record)) == 10 &&
+					get16(ns_rr_rdata(record) + 2) + 4U == ns_rr_rdlen(record));
+}
+
+/* Sends a message under `guard-dns`, by UDP and by TCP. Describes a wrong verdict, or returns
+ * NULL. Sets named.passed. */
+static const char *query_wrong(const uint8_t *data, size_t bytes)
+{
+	static uint8_t stream[2 + NAMED_TCP_BYTES];
+	struct connection c = call(&vm, 4001, &peer, 53, false);
+	const char *wrong = NULL;
+	struct dfw_revision now;
+	struct dfw_vport_config *config = read_active(&now) ? vport_config(0, now.bank) : NULL;
+
+	if (!config)
+		abort();
+	named.passed = is_plain_query(data, bytes, asks_for_host(data, bytes)) && host_is_wanted();
+	config->flags |= DFW_VPORT_GUARDS_DNS;
+	if (sends_bytes(&vm, 4001, &peer, 53, false, data, bytes) != named.passed)
+		wrong = "the guard errs about a datagram";
+	if (bytes <= NAMED_TCP_BYTES) {
+		put16(stream, (uint32_t)bytes);
+		memcpy(stream + 2, data, bytes);
+		if (!opens(&c) || says_bytes(&c, 0, stream, 2 + bytes) != named.passed)
+			wrong = "the guard errs about a segment";
+	}
+	config->flags &= ~(uint32_t)DFW_VPORT_GUARDS_DNS;
+	host_forget(0);
+	return wrong;
+}
+
 /* ---- Both ------------------------------------------------------------------------------------ */
 
 static void named_compare(struct dfw_flow_entry *entry, void *data)
@@ -276,8 +341,7 @@ static void named_compare(struct dfw_flow_entry *entry, void *data)
 	const struct dfw_flow_key *key = &entry->key;
 
 	(void)data;
-	/* A question has a port. */
-	if (!(key->vlan & DFW_KEY_EXPECTED) || (key->protocol == 255 && key->local_port))
+	if (!(key->vlan & DFW_KEY_EXPECTED) || (key->protocol == 255 && !dfw_key_is_resolved(key)))
 		return;
 	for (size_t i = 0; i < named.nr; i++) {
 		if (memcmp(&named.wanted[i], key, sizeof(*key)) != 0)
@@ -294,6 +358,8 @@ static void named_compare(struct dfw_flow_entry *entry, void *data)
 
 static inline void named_begin(void)
 {
+	if (regcomp(&named_hosts, NAMED_REGEX, REG_EXTENDED | REG_ICASE | REG_NOSUB))
+		abort();
 	enforce("group hosts { " NAMED_HOSTS " }\ntier t {\n helped: allow out to 10.1.0.1 service "
 		"ftp, sip, dns\n named: allow out to hosts\n}\n");
 }
@@ -337,10 +403,12 @@ static inline const char *named_wrong(enum named_kind kind, const uint8_t *data,
 		return NULL;
 	memset(&named, 0, sizeof(named));
 	host_forget(0);
-	if (kind == NAMED_DNS)
+	if (kind == NAMED_DNS) {
+		named.wrong = query_wrong(data, bytes);
 		read_answers(data, bytes);
-	else
+	} else {
 		read_lines(kind, data, bytes);
+	}
 	if (!named_say(kind, data, bytes))
 		return "a payload was dropped";
 	host_flows_each(0, true, named_compare, NULL);

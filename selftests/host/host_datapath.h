@@ -84,6 +84,7 @@ static inline void host_begin(void)
 	HOST_MAP(decisions);
 	HOST_MAP(hellos);
 	HOST_MAP(dns_messages);
+	HOST_MAP(host_names);
 }
 
 static inline void *host_inner(void *outer, uint32_t index)

@@ -76,6 +76,98 @@ it "a resolver is asked by IPv6" gets a.repo.test -4
 others() { fails 10.77.0.201 2; }
 it "one VM's answers open nothing for another" others
 
+# ---- Names before their rules ----
+
+# holds POLICY..: a connection to one.repo.test outlasts each policy.
+holds() {
+    local policy i=0 client
+    ctl vport del vm1 >/dev/null && vport_add 1 && apply <<<"all: allow out" || return 1
+    background client exec ip netns exec "${VM[1]}" /usr/bin/python3 -u -c '
+import os, socket, sys, time
+s = socket.create_connection((socket.gethostbyname("a.repo.test"), 8000), 20)
+s.sendall(b"GET / HTTP/1.0\r\n")
+print("open")
+for i in range(int(sys.argv[2])):
+    while not os.path.exists(f"{sys.argv[1]}/applied{i}"):
+        time.sleep(0.02)
+    s.sendall(b"X: y\r\n")
+    socket.create_connection(s.getpeername(), 20).close()
+    print("sent", i)
+s.sendall(b"\r\n")
+assert b"200" in s.recv(100)' "$TMP" "$#"
+    client=$LAST
+    until_true 30 grep -q open "$TMP/client" || because "$(cat "$TMP/client")" || return 1
+    for policy; do
+        echo "$policy" >"$TMP/next.dfw"
+        ctl policy apply --dry-run "$TMP/next.dfw" >"$TMP/said" 2>&1 &&
+            ! grep -q 10.77.0.201 "$TMP/said" || because "$(cat "$TMP/said")" || return 1
+        apply <<<"$policy" && touch "$TMP/applied$i" &&
+            until_true 30 grep -q "sent $i" "$TMP/client" || because "$(cat "$TMP/client")" ||
+            return 1
+        i=$((i + 1))
+    done
+    wait "$client" || because "$(cat "$TMP/client")"
+}
+only() {
+    printf 'group repo { fqdn "%s" }\nask: allow out service dns\n' "$1"
+    echo "get: allow out to repo service tcp 8000"
+}
+resolver "$WIRE_IP"
+it "the first rule for a name, and wider ones, cut no connection" \
+    holds "$(only a.repo.test)" "$(only '*.repo.test')" "$(only 'a.r*o.test')"
+shown() {
+    ctl group show repo | grep -q "10.77.0.201 .*a.repo.test, learned by vm1" ||
+        because "$(ctl group show repo)" || return 1
+    ctl -j trace --from vm1 --to 10.77.0.201 tcp 8000 >"$TMP/said"
+    jq -e '.[0].frames[0] | .verdict == "pass" and .destination.groups == ["repo"] and
+        .destination.names == ["a.repo.test"]' "$TMP/said" >/dev/null ||
+        because "$(cat "$TMP/said")"
+}
+it "group show and trace know the address" shown
+narrower() { apply <<<"$(only 'b*.repo.test')" && fails 10.77.0.201; }
+it "a rule for other names does not allow it" narrower
+
+# ---- Which names may be asked ----
+
+guard() { apply <<<"profile default { guard-dns $1 }"$'\n'"$POLICY"; }
+# digs PATTERN ARGUMENT..
+digs() {
+    ip netns exec "${VM[1]}" dig +tries=1 +time=20 "${@:2}" >"$TMP/said" 2>&1
+    grep -q "$1" "$TMP/said" || because "dig ${*:2}: $(cat "$TMP/said") $(ctl stats vm1)"
+}
+every_way() {
+    digs "$1" "@$WIRE_IP" "$3" && digs "$1" "@$WIRE_IP6" "$3" +noedns &&
+        digs "$2" "@$WIRE_IP" "$3" +tcp
+}
+recorded() {
+    ctl -j drops | jq -e 'any(.reason == "dns-name" and .name == "evil.test")' >/dev/null
+}
+refused() { every_way "status: REFUSED" "connection reset" EVIL.test && until_true 30 recorded; }
+traced() {
+    ctl -j trace --from vm1 --to "$WIRE_IP" --query "$1" udp 53 >"$TMP/said"
+    jq -e ".[0].frames[0].reason == \"$2\"" "$TMP/said" >/dev/null || because "$(cat "$TMP/said")"
+}
+traces() { traced evil.test dns-name && traced a.repo.test passed; }
+searches() {
+    resolver "$WIRE_IP" "ndots:5"$'\n'"search corp.example" && gets single.test &&
+        resolver "$WIRE_IP" use-vc && gets a.repo.test
+}
+if command -v dig >/dev/null; then
+    must "guard-dns off" guard off
+    it "any name may be asked" every_way 10.77.0.204 10.77.0.204 evil.test
+    must "guard-dns on" guard on
+    it "a rule's name is answered, by UDP and TCP" every_way 10.77.0.201 10.77.0.201 A.Repo.test
+    it "another name is refused, and recorded" refused
+    it "an option with data is refused" \
+        digs "status: REFUSED" "@$WIRE_IP" a.repo.test +ednsopt=65001:abcd
+    it "a reverse lookup finds nothing" digs "status: NXDOMAIN" "@$WIRE_IP" -x 10.77.0.201
+    it "getaddrinfo gets past a search domain, and asks by TCP" searches
+    it "trace knows the guard" traces
+else
+    skip "guard-dns" "no dig"
+fi
+must "the first policy" apply <<<"$POLICY"
+
 # 40 addresses, each of which is this machine: more than an answer by UDP has space for.
 MANY=()
 for i in {1..40}; do MANY+=("--host-record=many.repo.test,10.77.8.$i"); done

@@ -326,6 +326,39 @@ static void try_monitor(bool allowed)
 	PASSES_IF(allowed, in(udp(&peer, &vm, false, 4000, 53)), "default");
 }
 
+static struct frame udp_saying(const struct side *from, const struct side *to, uint16_t source,
+			       uint16_t destination, const void *payload, size_t bytes)
+{
+	struct frame f = frame_ip(from, to, false, 17);
+
+	frame_udp(&f, source, destination, bytes);
+	memcpy(f.bytes + f.len - bytes, payload, bytes);
+	frame_done(&f);
+	return f;
+}
+
+static const char question[] = "\0\5\1\0\0\1\0\0\0\0\0\0\1a\3org\0\0\1\0\1";
+
+static void try_guard_dns(bool allowed)
+{
+	PASSES_IF(allowed, out(udp_saying(&vm, &peer, 4000, 53, question, sizeof(question) - 1)),
+		  "dns-name");
+}
+
+static void try_learn_names(bool allowed)
+{
+	static const char record[] = "\xc0\x0c\0\1\0\1\0\0\0\x3c\0\4\12\0\0\1";
+	uint8_t answer[sizeof(question) - 1 + sizeof(record) - 1];
+
+	memcpy(mempcpy(answer, question, sizeof(question) - 1), record, sizeof(record) - 1);
+	answer[2] |= 0x80;
+	answer[7] = 1;
+	PASSES_IF(true, out(udp_saying(&vm, &peer, 4000, 53, question, sizeof(question) - 1)), "");
+	PASSES_IF(true, in(udp_saying(&peer, &vm, 53, 4000, answer, sizeof(answer))), "");
+	turn("learn-names", allowed, NO_RULES "a: allow out to fqdn a.org\n");
+	PASSES_IF(allowed, out(udp(&vm, &peer, false, 4000, 80)), "default");
+}
+
 static const struct {
 	void (*try)(bool allowed);
 	bool allows; /* the position in which the traffic passes */
@@ -349,6 +382,8 @@ static const struct {
 	[DFW_PROFILE_BIT_SYN_CHALLENGE] = {try_syn_challenge, false, ALL_RULES},
 	[DFW_PROFILE_BIT_UDP6_UNSUMMED] = {try_udp6_unsummed, true, ALL_RULES},
 	[DFW_PROFILE_BIT_MONITOR] = {try_monitor, true, NO_RULES},
+	[DFW_PROFILE_BIT_LEARN_NAMES] = {try_learn_names, true, ALL_RULES},
+	[DFW_PROFILE_BIT_GUARD_DNS] = {try_guard_dns, false, ALL_RULES},
 };
 
 static void test_switches(void)

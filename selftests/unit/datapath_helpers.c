@@ -755,6 +755,8 @@ static void test_names_and_connections(void)
 		resolve("www.example.org", "www.example.org", 5);
 		CHECK(opens(&c));
 		enforce("get: allow out to fqdn \"www.example.org\" service https\n");
+		CHECK(says(&c, 0, "data"));
+		enforce("get: allow out to fqdn \"ftp.example.org\" service https\n");
 		CHECK(!says(&c, 0, "data"));
 		CHECK(opens(&c) == false);
 		begin_names(BY_NAME);
@@ -762,6 +764,261 @@ static void test_names_and_connections(void)
 		CHECK(opens(&c));
 		enforce("all: allow out to fqdn \"*.example.org\"\n");
 		CHECK(says(&c, 0, "data"));
+	}
+}
+
+#define OPEN	   "all: allow out\n"
+#define ONLY(name) "ask: allow out service dns\nget: allow out to fqdn \"" name "\" service https\n"
+#define LABEL_63   "a23456789012345678901234567890123456789012345678901234567890123"
+#define LONGEST                            \
+	LABEL_63 "." LABEL_63 "." LABEL_63 \
+		 ".b234567890123456789012345678901234567890123456789.example.net"
+
+/* Resolves names that no policy has, each to an address of its own or all to the server's. */
+static void resolve_others(uint32_t nr, bool at_server)
+{
+	for (uint32_t i = 0; i < nr; i++) {
+		uint8_t address[4] = {198, 18, (uint8_t)(i >> 8), (uint8_t)i};
+		struct message question, answer;
+		char name[40];
+
+		snprintf(name, sizeof(name), "n%u.other.com", i);
+		question = dns(5, name, 0);
+		answer = dns(5, name, 1);
+		put_record(&answer, NULL, 1, at_server ? server.ip4 : address, 4);
+		CHECK(tells(&vm, 4000, &peer, 53, &question) &&
+		      tells(&peer, 53, &vm, 4000, &answer));
+	}
+}
+
+/* Rewrites the entries as release 0.2 has them: addresses, with the policy's names alone. */
+static void make_old(struct dfw_flow_entry *entry, void *data)
+{
+	(void)data;
+	if (entry->key.protocol != DFW_NAME_PROTOCOL)
+		return;
+	entry->flow.legs[0].bytes = entry->flow.legs[1].bytes = entry->flow.generation = 0;
+	if (entry->key.remote_port)
+		entry->flow.last_seen_ns = 0;
+}
+
+static void test_names_before_rules(void)
+{
+	struct connection c = call(&vm, 2000, &server, 443, false);
+
+	TEST("the first rule for a name, and a wider one, cut no connection")
+	{
+		static const char *const names[][2] = {{"one.example.net", ONLY("one.example.net")},
+						       {LONGEST, ONLY(LONGEST)}};
+
+		for (size_t i = 0; i < 2; i++) {
+			begin_names(OPEN);
+			resolve(names[i][0], names[i][0], 5);
+			CHECK(opens(&c));
+			/* The connection outlasts the time to live by far. */
+			for (int k = 0; k < 10; k++) {
+				host_now_ns += 300 * NS_PER_SECOND;
+				host_sweep(0, DFW_SWEEP_EXPIRED, NULL);
+			}
+			enforce(names[i][1]);
+			CHECK(says(&c, 0, "data") && connects(&vm, 2001, &server, 443, false));
+			enforce(ONLY("*.example.net"));
+			CHECK(says(&c, 1, "data") && connects(&vm, 2002, &server, 443, false));
+			enforce(ONLY("*.one.example.net"));
+			CHECK(!says(&c, 0, "data") && !connects(&vm, 2003, &server, 443, false));
+		}
+	}
+	TEST("an address keeps all the names that it was resolved for")
+	{
+		begin_names("ask: allow out service dns\n"
+			    "a: allow out to fqdn a.org service tcp 1\n"
+			    "b: allow out to fqdn b.org service tcp 2\n"
+			    "c: allow out to fqdn c.org service tcp 3\n"
+			    "d: allow out to fqdn d.org service tcp 4\n");
+		resolve("a.org", "a.org", 5);
+		resolve("b.org", "b.org", 5);
+		resolve("c.org", "c.org", 5);
+		for (uint16_t port = 1; port <= 4; port++)
+			CHECK(connects(&vm, 2000, &server, port, false) == (port < 4));
+	}
+	TEST("a rule for a short name holds beside two longer ones")
+	{
+		begin_names(
+			"no: drop out to fqdn \"*.org\" service https\nask: allow out service dns\n"
+			"a: allow out to fqdn \"*.a.org\", fqdn www.a.org\n");
+		resolve("www.a.org", "www.a.org", 5);
+		CHECK(!reaches(false) && connects(&vm, 2000, &server, 80, false));
+	}
+	TEST("unwanted names evict no wanted one, also if it was resolved before its rule")
+	{
+		for (int i = 0; i < 4; i++) {
+			begin_names(OPEN);
+			/* The pages that never evict are full then. */
+			resolve_others(1000, false);
+			if (i & 2)
+				enforce(ONLY("one.example.net"));
+			resolve("one.example.net", "one.example.net", 5);
+			enforce(ONLY("one.example.net"));
+			host_sweep(0, DFW_SWEEP_EXPIRED, NULL);
+			vport_state(0)->names_evicted = 0;
+			resolve_others(i & 1 ? 100 : 5000, i & 1);
+			CHECK(vport_state(0)->names_evicted > 0);
+			enforce(ONLY("*.example.net"));
+			CHECK(reaches(false));
+		}
+	}
+	TEST("the addresses that release 0.2 has learned stay known")
+	{
+		begin_names(BY_NAME);
+		resolve("www.example.org", "www.example.org", 5);
+		host_flows_each(0, true, make_old, NULL);
+		enforce(BY_NAME);
+		host_sweep(0, DFW_SWEEP_EXPIRED, NULL);
+		resolve("example.net", "example.net", 5);
+		enforce(ONLY("*.example.org"));
+		CHECK(reaches(false));
+		enforce(ONLY("www.example.org"));
+		CHECK(!connects(&vm, 2001, &server, 443, false));
+	}
+}
+
+/* ---- Which names may be asked ---------------------------------------------------------------- */
+
+#define GUARDED(rules)                                                              \
+	"profile default { guard-dns on }\n" rules "no: drop out to fqdn bad.net\n" \
+	"get: allow out to fqdn \"*.example.org\" service https\n"                  \
+	"back: allow in from fqdn back.net\n"                                       \
+	"others: allow out from 10.0.0.3 to fqdn others.net\n"
+#define ASKS "ask: allow out service dns\nall: allow service tcp 1\n"
+
+#define NO_ANSWER (-1)
+#define PASSED	  (-2)
+
+/* Sends a query. Returns PASSED, NO_ANSWER, or the code of a well-formed refusal. */
+static int code_of(const struct message *m, bool v6, uint32_t gso_size)
+{
+	struct frame f = frame_ip(&vm, &peer, v6, 17);
+	context_t skb = {.gso_size = gso_size};
+	const uint8_t *reply;
+	size_t at;
+	int code;
+
+	frame_udp(&f, 4000, 53, m->nr);
+	at = f.len - m->nr;
+	memcpy(f.bytes + at, m->bytes, m->nr);
+	frame_done(&f);
+	host_skb_put(&skb, f.bytes, (uint32_t)f.len, (uint32_t)f.len);
+	code = host_run(0, DFW_OUT, &skb);
+	reply = skb.bytes + at;
+	if (code == TC_ACT_REDIRECT) {
+		CHECK(get16(reply - 8) == 53 && get16(reply - 4) == skb.len - at + 8);
+		CHECK(get16(reply) == get16(m->bytes) && reply[2] == 0x81);
+		CHECK(memcmp(reply + 12, m->bytes + 12, skb.len - at - 12) == 0);
+	}
+	code = code == TC_ACT_REDIRECT ? reply[3] & 15 : code == TC_ACT_SHOT ? NO_ANSWER : PASSED;
+	host_skb_drop(&skb);
+	return code;
+}
+
+static int asks(const char *name)
+{
+	const struct message m = dns(5, name, 0);
+	const int code = code_of(&m, false, 0);
+
+	CHECK(code_of(&m, true, 0) == code);
+	return code;
+}
+
+static void test_guard(void)
+{
+	const struct message good = dns(5, "www.example.org", 0),
+			     bad = dns(5, "www.example.com", 0);
+
+	TEST("under `guard-dns` a VM may ask for the names that its own rules allow")
+	{
+		begin_names(GUARDED(ASKS));
+		CHECK(asks("www.example.org") == PASSED && asks("WWW.eXample.ORG") == PASSED);
+		CHECK(asks("back.net") == PASSED);
+		CHECK(asks("example.org") == ns_r_refused && asks("EVIL.COM") == ns_r_refused);
+		CHECK(asks("bad.net") == ns_r_refused && asks("others.net") == ns_r_refused);
+		CHECK(host_counters(0, DFW_OUT)->dns_name.packets == 8);
+		resolve("www.example.org", "www.example.org", 5);
+		CHECK(reaches(false));
+	}
+	TEST("a name with a search domain and a reverse lookup do not exist")
+	{
+		struct message reverse = dns(5, "7.2.0.192.in-addr.arpa", 0);
+
+		reverse.bytes[reverse.nr - 3] = ns_t_ptr;
+		CHECK(asks("www.example.org.ns.svc.cluster.local") == ns_r_nxdomain);
+		CHECK(code_of(&reverse, false, 0) == ns_r_nxdomain);
+	}
+	TEST("no more than one plain question passes")
+	{
+		struct message m = good;
+
+		put(&m, "x", 1);
+		CHECK(code_of(&m, false, 0) == ns_r_refused);
+		m = good;
+		put(&m, bad.bytes + 12, bad.nr - 12);
+		m.bytes[5] = 2;
+		CHECK(code_of(&m, false, 0) == ns_r_refused);
+		m = good;
+		put_record(&m, NULL, ns_t_txt, "\4data", 5);
+		m.bytes[MESSAGE_ADDITIONS] = 1;
+		CHECK(code_of(&m, false, 0) == ns_r_refused);
+		CHECK(code_of(&good, false, 20) == ns_r_refused);
+		m.nr = 11;
+		CHECK(code_of(&m, false, 0) == NO_ANSWER);
+		CHECK(code_of(&good, false, 0) == PASSED);
+	}
+	TEST("no kind of flow takes a query past the guard")
+	{
+		static const char *const policies[] = {
+			GUARDED(ASKS),
+			GUARDED("ask: allow out service dns stateless\ncome: allow in\n"),
+			GUARDED("come: allow in\n"),
+		};
+
+		for (size_t i = 0; i < 3; i++) {
+			begin_names(policies[i]);
+			for (int k = 0; k < 5; k++) {
+				host_now_ns += NS_PER_SECOND;
+				CHECK(tells(&peer, 53, &vm, 4000, &good) == (i || k));
+				CHECK(code_of(&good, false, 0) == PASSED);
+			}
+			CHECK(code_of(&bad, false, 0) == ns_r_refused);
+		}
+	}
+	TEST("over TCP, whole queries pass, and no overlap shifts their boundaries")
+	{
+		struct connection c = call(&vm, 4000, &peer, 53, false);
+		const uint8_t data = TH_ACK | TH_PSH;
+		uint8_t two[200], mixed[200];
+		const size_t one = put_stream(two, 0, &good), both = put_stream(two, one, &good);
+		uint32_t seq;
+
+		put_stream(mixed, put_stream(mixed, 0, &good), &bad);
+		begin_names(GUARDED(ASKS));
+		CHECK(!passes_bytes(&c, 0, 1, TH_SYN, two, one));
+		CHECK(opens(&c));
+		seq = c.seq[0];
+		CHECK(!passes_bytes(&c, 0, seq, data, mixed, both));
+		CHECK(!passes_bytes(&c, 0, seq, data, two, one - 1));
+		CHECK(!passes_bytes(&c, 0, seq, data, two, one + 1));
+		CHECK(!passes_bytes(&c, 0, seq, data | TCP_URG, two, one));
+		CHECK(!passes_bytes(&c, 0, seq + 1, data, two, one));
+		CHECK(says_bytes(&c, 0, two, one));
+		CHECK(passes_bytes(&c, 0, seq, data, two, one));
+		CHECK(!passes_bytes(&c, 0, seq + (uint32_t)both, TH_ACK, "", 0));
+		CHECK(!passes_bytes(&c, 0, seq, data, two, both));
+		CHECK(!passes_bytes(&c, 0, seq + 1, data, two, one));
+		CHECK(!passes_bytes(&c, 0, c.seq[0], data, two, one));
+		/* An answer in two parts takes the flow back to the lane. */
+		CHECK(says(&c, 1, "\1\1 a part"));
+		CHECK(says_bytes(&c, 0, two, both) && says(&c, 1, ""));
+		CHECK(!passes_bytes(&c, 0, c.seq[0], data, mixed + one, one));
+		CHECK(passes(&c, 0, c.seq[0], TH_ACK | TH_FIN, ""));
 	}
 }
 
@@ -845,6 +1102,54 @@ static struct message any_answer(void)
 	return m;
 }
 
+/* Returns a query for a name of few letters, so that the patterns with stars meet it. */
+static struct message any_query(void)
+{
+	static const char *const labels[] = {"a",   "b",   "aa",   "ab", "aba",
+					     "Aab", "bab", "a-ba", "*"};
+	static const uint8_t opt[] = {0, 0, 41, 4, 208, 0, 0, 128, 0, 0, 12, 0, 10, 0, 8, [22] = 1};
+	char name[80] = "", *end = name;
+	struct message m;
+
+	for (uint32_t nr = 1 + any(4); nr; nr--)
+		end += sprintf(end, "%s.", labels[any(any(2) ? 9 : 2)]);
+	sprintf(end, "b");
+	m = dns((uint16_t)any(65536), name, 0);
+	if (any(2)) {
+		m.bytes[MESSAGE_ADDITIONS] = 1;
+		put(&m, opt, sizeof(opt));
+	}
+	if (!any(3))
+		m.bytes[any((uint32_t)m.nr)] = (uint8_t)(any(2) ? any(256) : any(3));
+	m.nr += !any(20);
+	return m;
+}
+
+static void test_queries_slowly(void)
+{
+	TEST("`guard-dns` and the stars within names decide random queries as a slow reader does")
+	{
+		static const char *const patterns[] = {"*.example.org", "example.net", "a*a.b",
+						       "*.a.*.b", "*ab.a.b"};
+		size_t passed = 0;
+
+		for (int i = 0; i < 3000; i++) {
+			const struct message m = any_query();
+			bool covered = false;
+
+			if (!CHECK(!query_wrong(m.bytes, m.nr)))
+				break;
+			passed += named.passed;
+			if (!asks_for_host(m.bytes, m.nr))
+				continue;
+			for (size_t k = 0; k < 5; k++)
+				covered |= policy_name_covers(patterns[k], named.name + 1);
+			CHECK(covered == host_is_wanted());
+		}
+		CHECK(passed > 200 && passed < 2000);
+	}
+}
+
 static void test_slowly(void)
 {
 	static const char *const titles[NAMED_KINDS] = {
@@ -896,7 +1201,11 @@ int main(void)
 	test_forgetting_names();
 	test_names_in_rules();
 	test_names_and_connections();
+	test_names_before_rules();
+	test_guard();
 	test_slowly();
+	test_queries_slowly();
+	regfree(&named_hosts);
 	compiled_free(current.compiled);
 	policy_free(current.policy);
 	return check_done();

@@ -1,0 +1,306 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_BPF_DNS_GUARD_H
+#define DFW_BPF_DNS_GUARD_H
+
+#include "dns.h"
+#include "reject.h"
+
+/*
+ * The profile's `guard-dns`: the VM may ask only for the names that its rules allow. The guard sees
+ * each packet of the VM to port 53 before its flow and the rules do. The lane passes none.
+ *
+ * Invariants:
+ *   - A packet passes only if each byte of its payload belongs to a plain query: one question, and
+ *     at most an OPT record with a cookie.
+ *   - Over TCP the resolver reads the same messages as the guard. A segment holds whole messages,
+ *     and begins where the resolver has acknowledged. So no overlap can shift their boundaries.
+ *   - A refused segment is not tracked.
+ */
+
+#define DNS_OPT		 41 /* RFC 6891 6.1.2 */
+#define DNS_COOKIE	 10 /* RFC 7873 4 */
+#define DNS_COOKIE_MAX	 40
+#define DNS_PTR		 12
+#define DNS_CLASS_IN	 1
+#define DNS_SEARCH_DEPTH 6 /* labels of a search domain */
+
+struct dns_question_end {
+	__be16 type, class;
+};
+
+struct dns_opt {
+	__u8 root;
+	__be16 type, size;
+	__u8 rcode, version;
+	__be16 flags, bytes;
+} __attribute__((packed));
+
+struct dns_option {
+	__be16 code, bytes;
+};
+
+/* ---- The names of a vport's rules ------------------------------------------------------------ */
+
+/* A step, so that the verifier checks it once. */
+DFW_STEP __u32 name_class(__u32 tables, const struct dfw_addr *address, __u32 in_space)
+{
+	return address ? class_of_address(tables, address, in_space) : CLASS_UNKNOWN;
+}
+
+/* Looks at the next rule whose addresses are the VM's and a match of the name. name->way counts the
+ * matches and directions, and name->way_rank the rules. Returns 1 at the end. */
+DFW_STEP int name_rule_step(const struct packet *p, const struct dfw_vport_config *config,
+			    struct host_name *name)
+{
+	struct query *query = bpf_map_lookup_elem(&queries, &(__u32){0});
+	const struct dfw_rule_info *info = NULL;
+	const struct dfw_ruleset *header;
+	__u32 ruleset, index, local;
+	void *refs;
+
+	if (!p || !config || !name || !query || name->way >= DFW_DIRECTIONS * name->nr_matches)
+		return 1;
+	ruleset = config->ruleset[name->way & 1];
+	header = bpf_map_lookup_elem(&rulesets, &ruleset);
+	refs = bpf_map_lookup_elem(&row_refs, &ruleset);
+	if (!header || !refs)
+		return 1;
+	query->nr = 0;
+	query->span_shift = header->span_shift;
+	query->common = query->filed = ~0U;
+	index = name->way / DFW_DIRECTIONS;
+	barrier_var(index);
+	index = name_class(header->tables, &name->matches[index & (DFW_NAME_MATCHES - 1)], 0);
+	if (header->spaces)
+		classes_in_space(p, header->tables);
+	local = name_class(header->tables, &p->key.local,
+			   header->spaces ? query->space_classes[0] : 0);
+	if (take_row(refs, header, query, DFW_DIM_REMOTE, index) &&
+	    (name->own ? take_row(refs, header, query, DFW_DIM_LOCAL_OWN, local)
+		       : take_row(refs, header, query, DFW_DIM_LOCAL_FOREIGN, local))) {
+		name->way_rank = first_match(ruleset, name->way_rank, header->nr_rules);
+		if (name->way_rank < header->nr_rules)
+			info = rule_info(ruleset, name->way_rank++);
+	}
+	if (!info) {
+		name->way++;
+		name->way_rank = 0;
+		return 0;
+	}
+	name->wanted = info->flags & DFW_RULE_NAMES && info->action == DFW_ACTION_ALLOW;
+	return name->wanted;
+}
+
+struct rule_walk {
+	const struct packet *packet;
+	const struct dfw_vport_config *config;
+	struct host_name *name;
+};
+
+static long name_each_rule(__u64 index __attribute__((unused)), void *data)
+{
+	const struct rule_walk *walk = data;
+	int over = name_rule_step(walk->packet, walk->config, walk->name);
+
+	barrier_var(over); /* the verifier wants to see 0 or 1 */
+	return over & 1;
+}
+
+/* Has an `allow` rule of the vport the name, in either direction and for any service? */
+DFW_STEP bool name_allowed(const struct packet *p, const struct dfw_vport_config *config,
+			   struct host_name *name)
+{
+	struct rule_walk walk = {p, config, name};
+
+	if (!p || !config || !name || !name_match(name, tables_of(config->ruleset[DFW_OUT])))
+		return false;
+	name->way = name->way_rank = name->wanted = 0;
+	name->own = local_is_own(p, config);
+	bpf_loop(NAME_STEPS, name_each_rule, &walk, 0);
+	return name->wanted;
+}
+
+/* Removes the name's last byte. Returns 1 once a whole label is gone. */
+static long name_each_cut(__u64 index __attribute__((unused)), void *data)
+{
+	struct host_name *name = ((const struct name_walk *)data)->name;
+
+	return name_byte(name, --name->bytes) == '.' ? 1 : 0;
+}
+
+/* Removes the name's last label. Returns false if nothing is left. */
+DFW_STEP bool name_shorten(struct host_name *name)
+{
+	struct name_walk walk = {.name = name};
+
+	if (!name)
+		return false;
+	bpf_loop(name->bytes, name_each_cut, &walk, 0);
+	return name->bytes != 0;
+}
+
+/* ---- Queries --------------------------------------------------------------------------------- */
+
+/* Are the `bytes` after the question nothing, or an OPT record that carries at most a cookie? */
+DFW_STEP bool dns_rest_plain(context_t *ctx, __u32 offset, __u32 bytes, __u32 additionals)
+{
+	struct dns_option option;
+	struct dns_opt opt;
+
+	if (!additionals)
+		return !bytes;
+	if (additionals > 1 || bytes < sizeof(opt) || !context_load(ctx, offset, &opt, sizeof(opt)))
+		return false;
+	bytes -= sizeof(opt);
+	/* The only flag is DO (RFC 3225 3). */
+	if (opt.root | opt.rcode | opt.version || opt.flags & bpf_htons(0x7fff) ||
+	    opt.type != bpf_htons(DNS_OPT) || bpf_ntohs(opt.bytes) != bytes)
+		return false;
+	return !bytes || (bytes >= sizeof(option) && bytes <= sizeof(option) + DNS_COOKIE_MAX &&
+			  context_load(ctx, offset + sizeof(opt), &option, sizeof(option)) &&
+			  option.code == bpf_htons(DNS_COOKIE) &&
+			  bpf_ntohs(option.bytes) == bytes - sizeof(option));
+}
+
+/* Reads a message of the VM into `name`. Returns true if it is a plain query. Sets p->named_port to
+ * the refusal that the message would get, see reject.h. */
+DFW_STEP bool dns_read_query(context_t *ctx, struct packet *p, struct host_name *name, __u32 offset,
+			     __u32 bytes)
+{
+	struct dns_question_end end;
+	struct dns_header header;
+	__u32 used;
+
+	if (!p || !name)
+		return false;
+	name->bytes = p->named_port = 0;
+	if ((__s32)bytes < (__s32)sizeof(header) ||
+	    !context_load(ctx, offset, &header, sizeof(header)) || header.flags[0] >> 7)
+		return false;
+	p->named_port = sizeof(header);
+	if (!header.queries ||
+	    !dns_read_name(ctx, name, offset + sizeof(header), bytes - sizeof(header)))
+		return false;
+	used = sizeof(header) + name->bytes + DNS_QUESTION_END;
+	if (used > bytes || !context_load(ctx, offset + used - sizeof(end), &end, sizeof(end)))
+		return false;
+	p->named_port = used | (end.type == bpf_htons(DNS_PTR) ? REFUSAL_NO_SUCH_NAME : 0);
+	/* A query may have the flags RD, AD and CD (RFC 6840 5.7). */
+	if (header.flags[0] & ~0x01 || header.flags[1] & ~0x30 || header.answers ||
+	    header.authorities || header.queries != bpf_htons(1) ||
+	    end.class != bpf_htons(DNS_CLASS_IN))
+		return false;
+	return dns_rest_plain(ctx, offset + used, bytes - used, bpf_ntohs(header.additionals));
+}
+
+/* Leaves the name in the scratch for the report of the drop, see event_query. */
+DFW_STEP int dns_report(const struct host_name *name)
+{
+	struct dfw_asked_name *asked = bpf_map_lookup_elem(&scratches, &(__u32){0});
+
+	if (!asked || !name)
+		return 0;
+	asked->bytes = name->bytes;
+	__builtin_memcpy(asked->text, name->text, sizeof(asked->text));
+	return 0;
+}
+
+/* May the resolver get this segment? With data, it must be the only one that is not acknowledged.
+ * Without, it must not move the end of the VM's data. */
+DFW_STEP bool dns_segment_in_place(const struct packet *p)
+{
+	const struct dfw_flow_entry *entry;
+	__u32 from, end, bytes;
+
+	if (!p)
+		return false;
+	bytes = p->l4_bytes - p->tcp_header_bytes;
+	if (p->tcp_flags & (TCP_SYN | TCP_RST))
+		return !bytes;
+	entry = flow_search(p->slot, &p->key, flow_hash(&p->key), false);
+	if (!entry)
+		entry = flow_search(p->slot, &p->key, flow_hash(&p->key), true);
+	if (!entry)
+		return !bytes;
+	from = entry->flow.initiator == DFW_OUT ? DFW_ORIG : DFW_REPLY;
+	barrier_var(from);
+	end = entry->flow.legs[from & 1].end;
+	if (!bytes)
+		return !seq_after(p->tcp_seq, end);
+	if (p->tcp_flags & TCP_URG || p->tcp_seq != entry->flow.legs[~from & 1].ack)
+		return false;
+	end -= !!(entry->flow.leg_flags[from & 1] & DFW_LEG_FIN);
+	return p->tcp_seq == end || p->tcp_seq + bytes == end;
+}
+
+/* Reads the next message of a segment, of which name->read bytes are done. */
+DFW_STEP bool dns_read_next(context_t *ctx, struct packet *p, struct host_name *name)
+{
+	__u32 offset;
+	__be16 length;
+
+	if (!p || !name)
+		return false;
+	offset = p->l4_offset + name->read;
+	if (p->key.protocol == PROTOCOL_UDP) {
+		name->read = p->l4_bytes;
+		return dns_read_query(ctx, p, name, offset + sizeof(struct udp),
+				      p->l4_bytes - sizeof(struct udp));
+	}
+	if (!context_load(ctx, offset, &length, sizeof(length)))
+		return false;
+	name->read += sizeof(length) + bpf_ntohs(length);
+	return name->read <= p->l4_bytes &&
+	       dns_read_query(ctx, p, name, offset + sizeof(length), bpf_ntohs(length));
+}
+
+/* Returns STEP_GO_ON, or the reason to refuse the packet. It is no step, since calls may nest only
+ * 8 deep. */
+static __always_inline int dns_guard_messages(context_t *ctx, struct packet *p,
+					      const struct dfw_vport_config *config,
+					      struct host_name *name)
+{
+	name->bytes = name->read = 0;
+	if (p->key.protocol == PROTOCOL_TCP) {
+		if (p->flags & PACKET_FRAGMENT_FIRST || !dns_segment_in_place(p))
+			return DFW_REASON_DNS_UNREADABLE;
+		name->read = p->tcp_header_bytes;
+	}
+	for (int i = 0; i < DNS_MESSAGES && name->read < p->l4_bytes; i++) {
+		/* The resolver would get other messages than the one that is read here. */
+		if (!dns_read_next(ctx, p, name) || p->flags & PACKET_FRAGMENT_FIRST ||
+		    context_is_gso(ctx))
+			break;
+		if (!name_allowed(p, config, name))
+			return DFW_REASON_DNS_NAME;
+		if (name->read == p->l4_bytes)
+			return STEP_GO_ON;
+	}
+	if (p->key.protocol != PROTOCOL_TCP)
+		return DFW_REASON_DNS_UNREADABLE;
+	p->named_port = 1;
+	return p->l4_bytes == p->tcp_header_bytes ? STEP_GO_ON : DFW_REASON_DNS_UNREADABLE;
+}
+
+/* Like dns_guard_messages. After a refusal, p->named_port is 0 if there is to be no answer. */
+static __always_inline int dns_guard(context_t *ctx, struct packet *p,
+				     const struct dfw_vport_config *config)
+{
+	struct host_name *name = host_name_of(p);
+	int result = name ? dns_guard_messages(ctx, p, config, name) : DFW_REASON_INTERNAL;
+
+	if (result == STEP_GO_ON) {
+		p->named_port = 0;
+		return result;
+	}
+	dns_report(name);
+	/* A stub resolver gives up at a refusal. It tries the next name of its search list only if
+	 * this one does not exist. */
+	for (int i = 0; i < DNS_SEARCH_DEPTH && result == DFW_REASON_DNS_NAME && name_shorten(name);
+	     i++)
+		if (name_allowed(p, config, name))
+			p->named_port |= REFUSAL_NO_SUCH_NAME;
+	return result;
+}
+
+#endif

@@ -1,0 +1,731 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_BPF_NAMES_H
+#define DFW_BPF_NAMES_H
+
+#include <dfw/name.h>
+#include <dfw/server_name.h>
+
+#include "classify.h"
+#include "track.h"
+
+/*
+ * A VM's resolved names (dns.h), and the rules with names (`fqdn "*.example.org"`). <dfw/name.h>
+ * describes the entries. They are stored in `half_open`, so they are bounded and move with the VM.
+ *
+ * Invariants:
+ *   - An address is stored with the name that the VM asked for, under any policy. The policy's
+ *     names follow from the name's text, so a later policy finds its own.
+ *   - A name is wanted if the active or the staged policy covers it. An unwanted name never evicts
+ *     a wanted one (table.h). The sweep stores a name anew when it has become wanted.
+ *   - An entry expires no sooner than the entries of later ways. So a search ends at a free way.
+ *   - An address expires ten minutes (`other-replied`) after its time to live, or after the last
+ *     sweep that found a live flow to it.
+ *   - A packet is decided by the first rule that accepts its address or one of its names. Only a
+ *     rule with names accepts a name.
+ */
+
+#define NAME_CAPACITY 256
+#define NAME_STEPS    (1 << 20) /* more than any name needs, see name_step */
+#define NO_TABLES     0xffffffffU
+
+/* A host name, and the policy's names that cover it. */
+struct host_name {
+	struct dfw_addr whole;
+	struct dfw_addr matches[DFW_NAME_MATCHES]; /* a ring; longer matches come later */
+	__u32 nr_matches;
+	__u32 found; /* all matches, also those that the ring has lost */
+	__u32 tables;
+	/* The state of name_step. The positions count the bytes that are left of the text. */
+	struct dfw_name hash, starred;
+	__u32 at, skip, starred_at;
+	__u8 in_marked_label, past_label;
+
+	__u8 wanted;
+	__u8 own;   /* dns_guard.h: the VM asks from an address of its own */
+	__u32 read; /* dns_guard.h: so many bytes after the IP header are read */
+	__u32 bytes;
+	__u32 way, way_rank;	     /* the best way that name_try_way has seen */
+	__u64 until_ns;		     /* last_seen_ns of the entries to store */
+	struct dfw_flow_entry entry; /* the key of a lookup, or the entry to store */
+	struct dfw_flow_entry swept;
+	/* In lower case, with a dot before each label. */
+	__u8 text[NAME_CAPACITY + DFW_NAME_PART] __attribute__((aligned(8)));
+};
+
+struct {
+	__uint(type, BPF_MAP_TYPE_PERCPU_ARRAY);
+	__uint(max_entries, PACKET_INDICES);
+	__type(key, __u32);
+	__type(value, struct host_name);
+} host_names SEC(".maps");
+
+static __always_inline struct host_name *host_name_of(const struct packet *p)
+{
+	__u32 index = p->process_runs ? PACKET_INDEX_SWEEP : PACKET_INDEX_TRAFFIC;
+
+	return bpf_map_lookup_elem(&host_names, &index);
+}
+
+static __always_inline __u32 tables_of(__u32 ruleset)
+{
+	const struct dfw_ruleset *header = bpf_map_lookup_elem(&rulesets, &ruleset);
+
+	return header ? header->tables : NO_TABLES;
+}
+
+/* ---- From a text to the policy's names ------------------------------------------------------- */
+
+/* Do the tables have the bytes hashed so far? A match is recorded. */
+DFW_STEP bool name_look_up(struct host_name *name, const struct dfw_name *hash, __u32 kind)
+{
+	struct dfw_addr address;
+	__u32 index;
+	void *exact;
+
+	if (!name || !hash)
+		return false;
+	index = name->tables; /* Linux 6.1 takes no key from an argument's memory */
+	exact = bpf_map_lookup_elem(&addr_exact, &index);
+	if (!exact)
+		return false;
+	dfw_name_address(hash, kind, &address);
+	if (!bpf_map_lookup_elem(exact, &address))
+		return false;
+	if (kind == DFW_NAME_MARK)
+		return true;
+	index = name->found++;
+	barrier_var(index);
+	name->matches[index & (DFW_NAME_MATCHES - 1)] = address;
+	return true;
+}
+
+/* Begins a pass in which a star stands for the bytes from name->skip up to name->at. */
+static __always_inline void name_star(struct host_name *name)
+{
+	name->starred = name->hash;
+	dfw_name_take(&name->starred, '*');
+	name->starred_at = name->skip;
+	name->past_label = false;
+}
+
+static __always_inline __u8 name_byte(const struct host_name *name, __u32 at)
+{
+	barrier_var(at);
+	return name->text[at & (NAME_CAPACITY - 1)];
+}
+
+/* Hashes one more byte of a pass with a star. After its last byte the star takes one more. */
+static __always_inline void name_starred_step(struct host_name *name)
+{
+	const __u8 byte = name_byte(name, --name->starred_at);
+
+	dfw_name_take(&name->starred, byte);
+	if (byte != '.')
+		return;
+	if (name->past_label || name_look_up(name, &name->starred, DFW_NAME_MARK))
+		name_look_up(name, &name->starred,
+			     name->starred_at ? DFW_NAME_BELOW : DFW_NAME_WHOLE);
+	else
+		name->starred_at = 0;
+	name->past_label = true;
+	if (!name->starred_at && name_byte(name, --name->skip) != '.')
+		name_star(name);
+}
+
+/* Hashes one more byte, from the end of the text. At the mark of a star, the passes for that star
+ * come first. Returns 1 at the end. */
+DFW_STEP int name_step(struct host_name *name)
+{
+	bool marked;
+	__u8 byte;
+
+	if (!name || !name->at)
+		return 1;
+	if (name->starred_at) {
+		name_starred_step(name);
+		return 0;
+	}
+	byte = name_byte(name, --name->at);
+	dfw_name_take(&name->hash, byte);
+	if (byte == '.')
+		name_look_up(name, &name->hash, name->at ? DFW_NAME_BELOW : DFW_NAME_WHOLE);
+	else if (!name->in_marked_label)
+		return 0;
+	marked = name->at && name_look_up(name, &name->hash, DFW_NAME_MARK);
+	if (byte == '.')
+		name->in_marked_label = marked;
+	if (marked) {
+		name->skip = name->at;
+		name_star(name);
+	}
+	return 0;
+}
+
+struct name_walk {
+	struct host_name *name;
+};
+
+static long name_each_step(__u64 index __attribute__((unused)), void *data)
+{
+	const struct name_walk *walk = data;
+	int over = name_step(walk->name);
+
+	barrier_var(over); /* the verifier wants to see 0 or 1 */
+	return over & 1;
+}
+
+/* Sets `whole` and the matches from `text` and `bytes`. Returns the number of matches. */
+DFW_STEP int name_match(struct host_name *name, __u32 tables)
+{
+	struct name_walk walk = {.name = name};
+
+	if (!name)
+		return 0;
+	__builtin_memset(name, 0, offsetof(struct host_name, wanted));
+	name->tables = tables;
+	name->at = name->bytes;
+	dfw_name_begin(&name->hash);
+	bpf_loop(NAME_STEPS, name_each_step, &walk, 0);
+	dfw_name_address(&name->hash, DFW_NAME_WHOLE, &name->whole);
+	name->nr_matches = name->found < DFW_NAME_MATCHES ? name->found : DFW_NAME_MATCHES;
+	return name->nr_matches;
+}
+
+/* Returns the longest match for `rank` 0, and the next for 1. It is zero if there is none. */
+static __always_inline const struct dfw_addr *name_longest(const struct host_name *name, __u32 rank)
+{
+	__u32 index = name->found - 1 - rank;
+
+	barrier_var(index);
+	return &name->matches[index & (DFW_NAME_MATCHES - 1)];
+}
+
+/* Like name_match with the vport's active policy. Also finds out whether the name is wanted. */
+DFW_STEP int name_weigh(const struct packet *p, const struct dfw_vport_config *config,
+			struct host_name *name)
+{
+	const struct dfw_staged_policy *staged = NULL;
+
+	if (!p || !config || !name)
+		return 0;
+	if (config->flags & DFW_VPORT_STAGED_POLICY)
+		staged = bpf_map_lookup_elem(&staged_rulesets, &(__u32){p->slot});
+	name->wanted = staged && staged->flags & DFW_VPORT_NAMES &&
+		       name_match(name, tables_of(staged->ruleset[DFW_OUT]));
+	if (name_match(name, config->flags & DFW_VPORT_NAMES ? tables_of(config->ruleset[DFW_OUT])
+							     : NO_TABLES))
+		name->wanted = true;
+	return 0;
+}
+
+/* ---- The entries ----------------------------------------------------------------------------- */
+
+/* Delays the expiry of an entry. No lock is needed: a race only makes it expire a little sooner or
+ * later. */
+static __always_inline void known_use(struct dfw_flow *flow, __u64 until_ns)
+{
+	if ((__s64)(until_ns - flow->last_seen_ns) > 0)
+		flow->last_seen_ns = until_ns;
+}
+
+/* Copies the entry about a name or an address to name->entry, and keeps it until name->until_ns.
+ * Without a live entry, makes a blank one there and returns false. The key's local end is the
+ * vport's first address, so that the entry can move with the vport. */
+DFW_STEP bool known_load(const struct packet *p, struct host_name *name,
+			 const struct dfw_addr *about, __u32 port, __u32 number)
+{
+	const struct dfw_vport_config *config = p ? vport_config(p->slot, p->bank) : NULL;
+	struct dfw_flow_entry *entry;
+
+	if (!config || !name || !about)
+		return false;
+	name->entry.key.local = config->addresses[0];
+	name->entry.key.remote = *about;
+	key_end(&name->entry.key, port, number, DFW_KEY_EXPECTED, DFW_NAME_PROTOCOL);
+	barrier(); /* or the compiler keeps the key's words on the scarce stack */
+	entry = flow_search(p->slot, &name->entry.key, flow_hash(&name->entry.key), true);
+	if (entry && !flow_expired(config, &entry->flow, p->now_ns)) {
+		known_use(&entry->flow, name->until_ns);
+		name->entry.flow = entry->flow;
+		/* Another CPU may have reused the entry meanwhile. */
+		barrier();
+		if (flow_key_equal(&entry->key, &name->entry.key))
+			return true;
+	}
+	__builtin_memset(&name->entry.flow, 0, sizeof(name->entry.flow));
+	name->entry.flow.state = port ? DFW_FLOW_OTHER_NEW : DFW_FLOW_OTHER_REPLIED;
+	name->entry.flow.last_seen_ns = name->until_ns;
+	return false;
+}
+
+/* Stores name->entry. It stays wanted if it was. A loss counts like an eviction. */
+DFW_STEP int known_put(const struct packet *p, struct host_name *name)
+{
+	if (!p || !name)
+		return 0;
+	if (name->wanted)
+		name->entry.flow.initiator = DFW_OUT;
+	name->entry.flow.created_cs = p->now_ns / DFW_NS_PER_CS;
+	if (half_open_insert(p->slot, &name->entry, flow_hash(&name->entry.key), PUT_REPLACE) ==
+	    ERRNO_BUSY)
+		name_evicted(p->slot, &name->entry);
+	return 0;
+}
+
+/* Sets `text` and `bytes` to those of name->whole. Returns false if the VM's text is gone. */
+DFW_STEP bool name_text_read(const struct packet *p, struct host_name *name)
+{
+	if (!name)
+		return false;
+	name->bytes = 1;
+	for (__u32 part = 0; part < DFW_NAME_PARTS && part * DFW_NAME_PART < name->bytes; part++) {
+		if (known_load(p, name, &name->whole, 0, DFW_NAME_TEXT + part))
+			name->bytes = dfw_name_part_get(&name->entry.flow,
+							name->text + part * DFW_NAME_PART);
+		else
+			name->bytes = 0;
+	}
+	return name->bytes - 1 < DFW_NAME_MAX;
+}
+
+/* Makes name->entry a part of the text. Returns false if the text has no such part. */
+DFW_STEP bool name_text_fill(const struct packet *p, struct host_name *name, __u32 part)
+{
+	__u32 at;
+
+	if (!name || part * DFW_NAME_PART >= name->bytes)
+		return false;
+	known_load(p, name, &name->whole, 0, DFW_NAME_TEXT + part);
+	/* The rest of the last part may be of another VM's name. */
+	at = name->bytes;
+	barrier_var(at);
+	__builtin_memset(name->text + (at & (NAME_CAPACITY - 1)), 0, DFW_NAME_PART);
+	at = part * DFW_NAME_PART;
+	barrier_var(at);
+	dfw_name_part_put(&name->entry.flow, name->text + (at & (NAME_CAPACITY - 8)), name->bytes);
+	return true;
+}
+
+/* Calls may nest only 8 deep, so the functions that store are no steps. */
+static __always_inline void name_text_write(const struct packet *p, struct host_name *name)
+{
+	for (int part = 0; part < DFW_NAME_PARTS && name_text_fill(p, name, part); part++)
+		known_put(p, name);
+}
+
+/* Returns true if the way is free or has this name already. Otherwise ranks it as a victim: the
+ * oldest entry, and first among those that have the same policy's name. */
+DFW_STEP bool name_try_way(const struct packet *p, struct host_name *name,
+			   const struct dfw_addr *address, __u32 way)
+{
+	__u32 rank;
+
+	if (!p || !name || !known_load(p, name, address, 0, way) ||
+	    dfw_name_asked_is(&name->entry.flow, &name->whole))
+		return true;
+	rank = ((__u32)(p->now_ns / DFW_NS_PER_CS) - name->entry.flow.created_cs) >> 1;
+	if (addr_equal(dfw_leg_address(&name->entry.flow.legs[0]), name_longest(name, 0)))
+		rank |= 1U << 31;
+	if (rank >= name->way_rank) {
+		name->way_rank = rank;
+		name->way = way;
+	}
+	return false;
+}
+
+/* Makes name->entry the address's entry for the name. Call name_weigh first. */
+DFW_STEP int name_way_fill(const struct packet *p, struct host_name *name,
+			   const struct dfw_addr *address)
+{
+	struct dfw_flow *flow;
+	int i = 0;
+
+	if (!p || !name)
+		return 0;
+	name->way_rank = 0;
+	while (i < DFW_NAME_WAYS &&
+	       !name_try_way(p, name, address, i + !name->wanted * DFW_NAME_WAYS))
+		i++;
+	if (i == DFW_NAME_WAYS && known_load(p, name, address, 0, name->way))
+		name_evicted(p->slot, &name->entry);
+	flow = &name->entry.flow;
+	dfw_name_asked_put(flow, &name->whole);
+	*dfw_leg_address(&flow->legs[0]) = *name_longest(name, 0);
+	*dfw_leg_address(&flow->legs[1]) = *name_longest(name, 1);
+	flow_stamp(p, flow);
+	flow->rule_slot = name->found <= DFW_LEGS ? name->tables : NO_RULE_SLOT;
+	return 0;
+}
+
+static __always_inline void name_keep(const struct packet *p, struct host_name *name,
+				      const struct dfw_addr *address)
+{
+	name_way_fill(p, name, address);
+	known_put(p, name);
+}
+
+/* Do the legs of an address's entry have all the matches in these tables? */
+static __always_inline bool known_matched(const struct packet *p, const struct dfw_flow *flow,
+					  __u32 tables)
+{
+	return flow_stamped(p, flow) && flow->rule_slot == tables;
+}
+
+/* Returns the way after `way`, or after a free one. The unwanted names follow the wanted ones. */
+static __always_inline __u32 way_after(__u32 way, bool used)
+{
+	return used ? way + 1 : (way | (DFW_NAME_WAYS - 1)) + 1;
+}
+
+enum way_content { WAY_FREE, WAY_USED, WAY_OF_NAME };
+
+/* Refreshes an address's entry. Returns an enum way_content. An entry of release 0.2 lacks the name
+ * that was asked for, so the longest match stands for it. */
+DFW_STEP int name_use_way(const struct packet *p, struct host_name *name,
+			  const struct dfw_addr *address, __u32 way)
+{
+	const struct dfw_flow *flow;
+
+	if (!name || !known_load(p, name, address, 0, way))
+		return WAY_FREE;
+	flow = &name->entry.flow;
+	if (dfw_name_asked_is(flow, &name->whole))
+		return WAY_OF_NAME;
+	return !flow->legs[0].bytes && name->found &&
+			       addr_equal(dfw_leg_address(&flow->legs[0]), name_longest(name, 0))
+		       ? WAY_OF_NAME
+		       : WAY_USED;
+}
+
+/* Refreshes all entries of the address. Returns true if one of them is of the name. name->way, not
+ * a variable, has the position: the verifier would follow each sequence of ways. */
+DFW_STEP bool name_use_ways(const struct packet *p, struct host_name *name,
+			    const struct dfw_addr *address)
+{
+	if (!name)
+		return false;
+	name->way = name->way_rank = 0;
+	for (int i = 0; i < DFW_NAME_ALL_WAYS && name->way < DFW_NAME_ALL_WAYS; i++) {
+		const __u32 content = name_use_way(p, name, address, name->way);
+
+		name->way_rank |= content;
+		name->way = way_after(name->way, content);
+	}
+	return name->way_rank & WAY_OF_NAME;
+}
+
+/* Has DNS given the VM the packet's remote address for this very name? Call name_match first. */
+static __always_inline bool name_resolved(const struct packet *p, struct host_name *name)
+{
+	name->until_ns = p->now_ns;
+	return name_use_ways(p, name, &p->key.remote);
+}
+
+/* ---- The sweep ------------------------------------------------------------------------------- */
+
+/* Copies an entry to name->swept, if it is a live one of an address. */
+DFW_STEP bool name_sweep_copy(const struct packet *p, const struct dfw_vport_config *config,
+			      struct host_name *name, struct dfw_flow_entry *entry)
+{
+	if (!p || !config || !name || !entry || !dfw_key_is_resolved(&entry->key) ||
+	    !lock_try(&entry->flow.lock))
+		return false;
+	name->swept = *entry;
+	flow_unlock(entry);
+	return dfw_key_is_resolved(&name->swept.key) &&
+	       !flow_expired(config, &name->swept.flow, p->now_ns);
+}
+
+/* Keeps the text of an address's entry alive, and matches it anew after a change of the policy.
+ * Counts the entry in p->swept. */
+DFW_STEP int name_sweep_entry(struct packet *p, const struct dfw_vport_config *config,
+			      struct dfw_flow_page *page, __u32 index)
+{
+	struct dfw_flow_entry *entry;
+	struct host_name *name;
+	bool was_wanted;
+
+	if (!p || !config || !page || !page_shows(page, index))
+		return 0;
+	name = host_name_of(p);
+	if (!name || !name_sweep_copy(p, config, name, page_entry(page, index)))
+		return 0;
+	p->swept++;
+	entry = &name->swept;
+	was_wanted = entry->key.remote_port < DFW_NAME_WAYS;
+	dfw_name_asked_get(&entry->flow, &name->whole);
+	name->until_ns = p->now_ns;
+	if (!name_text_read(p, name) ||
+	    !(config->flags & (DFW_VPORT_NAMES | DFW_VPORT_STAGED_POLICY)) ||
+	    (known_matched(p, &entry->flow, tables_of(config->ruleset[DFW_OUT])) &&
+	     (was_wanted || !(config->flags & DFW_VPORT_STAGED_POLICY))))
+		return 0;
+	name_weigh(p, config, name);
+	name->until_ns = entry->flow.last_seen_ns;
+	if (name->wanted && !was_wanted) {
+		name_text_write(p, name);
+		name_keep(p, name, &entry->key.remote);
+	}
+	name->wanted = was_wanted;
+	name_keep(p, name, &entry->key.remote);
+	return 0;
+}
+
+/* Keeps the note with a flow's server name alive. A flow that is over needs it for its last
+ * event. */
+DFW_STEP int server_name_live(const struct packet *p, const struct dfw_flow_entry *flow)
+{
+	const __u32 tag = flow ? dfw_hello_tag(dfw_flow_hello(&flow->flow)) : 0;
+
+	for (__u32 part = 0; p && tag && part < sizeof(struct dfw_server_name) / DFW_NOTE_BYTES;
+	     part++) {
+		struct dfw_flow_key key = flow->key;
+		struct dfw_flow_entry *entry;
+
+		dfw_note_key(&key, tag, part);
+		entry = flow_search(p->slot, &key, flow_hash(&key), true);
+		if (!entry)
+			break;
+		known_use(&entry->flow, p->now_ns);
+	}
+	return 0;
+}
+
+/* Keeps the names of a flow's remote address alive: a name may allow the flow, now or later. */
+DFW_STEP int name_sweep_flow(const struct packet *p, struct dfw_flow_page *page, __u32 index)
+{
+	const struct dfw_flow_entry *entry;
+	struct host_name *name;
+
+	if (!p || !page || !page_shows(page, index))
+		return 0;
+	name = host_name_of(p);
+	entry = page_entry(page, index);
+	if (!name || !entry || entry->flow.state == DFW_FLOW_DEAD)
+		return 0;
+	server_name_live(p, entry);
+	name->until_ns = entry->flow.flags & DFW_FLOW_OVER ? entry->flow.last_seen_ns : p->now_ns;
+	return name_use_ways(p, name, &entry->key.remote);
+}
+
+static long name_each_page(void *map __attribute__((unused)),
+			   const void *key __attribute__((unused)), void *value, void *data)
+{
+	const struct sweep_walk *sweep = data;
+
+	preemption_disable();
+	for (__u32 i = 0; i < TABLE_PAGE_ENTRIES; i++)
+		name_sweep_entry(sweep->packet, sweep->config, value, i);
+	preemption_enable();
+	return 0;
+}
+
+static long name_each_overflow(void *map, const void *key, void *value, void *data)
+{
+	return page_of_confirmed(key) ? 0 : name_each_page(map, key, value, data);
+}
+
+static long name_each_confirmed(void *map __attribute__((unused)), const void *key, void *value,
+				void *data)
+{
+	const struct sweep_walk *sweep = data;
+
+	if (!page_of_confirmed(key))
+		return 0;
+	preemption_disable();
+	for (__u32 i = 0; i < TABLE_PAGE_ENTRIES; i++)
+		name_sweep_flow(sweep->packet, value, i);
+	preemption_enable();
+	return 0;
+}
+
+/* Sweeps the vport's addresses from DNS. If it has any, its flows keep them alive. It is no step,
+ * since calls may nest only 8 deep. */
+static __always_inline void names_sweep(struct packet *p, const struct dfw_vport_config *config)
+{
+	struct sweep_walk sweep = {.packet = p, .config = config};
+	void *table = vport_map(&half_open, p), *more = vport_map(&more_flows, p);
+
+	if (!config || !table || !more)
+		return;
+	p->swept = 0;
+	bpf_for_each_map_elem(table, name_each_page, &sweep, 0);
+	bpf_for_each_map_elem(more, name_each_overflow, &sweep, 0);
+	table = vport_map(&flows, p);
+	if ((!p->swept && !(config->flags & DFW_VPORT_NAMES)) || !table)
+		return;
+	bpf_for_each_map_elem(table, name_each_confirmed, &sweep, 0);
+	bpf_for_each_map_elem(more, name_each_confirmed, &sweep, 0);
+}
+
+/* ---- Deciding by names ----------------------------------------------------------------------- */
+
+/* Adds a name to the query's names, if the tables have it. */
+DFW_STEP int names_add(const struct dfw_addr *address, __u32 tables)
+{
+	struct query *query = bpf_map_lookup_elem(&queries, &(__u32){0});
+	void *exact = bpf_map_lookup_elem(&addr_exact, &tables);
+	struct dfw_addr key;
+	__u32 nr;
+
+	if (!address || !query || !exact || !address->bytes[1])
+		return 0;
+	key = *address;
+	if (!bpf_map_lookup_elem(exact, &key))
+		return 0;
+	for (__u32 i = 0; i < QUERY_NAMES && i < query->nr_names; i++)
+		if (addr_equal(&query->names[i], &key))
+			return 0;
+	nr = query->nr_names;
+	if (nr >= QUERY_NAMES)
+		return 0;
+	query->nr_names++;
+	barrier_var(nr); /* the verifier must see the bound on the register that is used */
+	query->names[nr & (QUERY_NAMES - 1)] = key;
+	return 0;
+}
+
+/* Adds the matches of a name to the query's names. */
+DFW_STEP int names_add_matches(const struct host_name *name)
+{
+	for (__u32 i = 0; name && i < DFW_NAME_MATCHES && i < name->nr_matches; i++)
+		names_add(&name->matches[i], name->tables);
+	return 0;
+}
+
+/* Adds the names in the entry of name->way, and goes on to the next way. Returns true if the text
+ * of name->whole may have more. */
+DFW_STEP bool names_add_way(const struct packet *p, struct host_name *name, __u32 tables)
+{
+	bool used;
+
+	if (!p || !name)
+		return false;
+	name->until_ns = p->now_ns;
+	used = known_load(p, name, &p->key.remote, 0, name->way);
+	name->way = way_after(name->way, used);
+	if (!used)
+		return false;
+	names_add(dfw_leg_address(&name->entry.flow.legs[0]), tables);
+	names_add(dfw_leg_address(&name->entry.flow.legs[1]), tables);
+	if (known_matched(p, &name->entry.flow, tables))
+		return false;
+	dfw_name_asked_get(&name->entry.flow, &name->whole);
+	names_add(&name->whole, tables);
+	return true;
+}
+
+/* Sets the query's names to the policy's names of the packet's remote address. Returns their
+ * number. */
+DFW_STEP int names_gather(const struct packet *p, __u32 ruleset)
+{
+	struct query *query = bpf_map_lookup_elem(&queries, &(__u32){0});
+	struct host_name *name = p ? host_name_of(p) : NULL;
+	const __u32 tables = tables_of(ruleset);
+
+	if (!name || !query)
+		return 0;
+	query->nr_names = name->way = 0;
+	for (int i = 0; i < DFW_NAME_ALL_WAYS && name->way < DFW_NAME_ALL_WAYS; i++)
+		if (names_add_way(p, name, tables) && name_text_read(p, name) &&
+		    name_match(name, tables))
+			names_add_matches(name);
+	return query->nr_names;
+}
+
+/* Replaces the packet's remote address by the query's name number `i`, and saves the address in
+ * p->named. Returns false if there is no such name. */
+DFW_STEP bool names_put_on(struct packet *p, __u32 i)
+{
+	const struct query *query = bpf_map_lookup_elem(&queries, &(__u32){0});
+
+	if (!p || !query || i >= query->nr_names)
+		return false;
+	barrier_var(i);
+	p->named = p->key.remote;
+	p->key.remote = query->names[i & (QUERY_NAMES - 1)];
+	return true;
+}
+
+/* Beyond the tiers, a step is a rule with `not` that excludes the address. */
+#define NAMES_STEPS 128
+
+/* Looks at the first rule from `first` on that has the address or a name in its row. Returns its
+ * slot if it decides; -1 after an error; else -2 minus the slot to go on with. */
+DFW_STEP int names_step(struct packet *p, __u32 ruleset, __u32 own, __u32 first)
+{
+	const struct dfw_ruleset *header = bpf_map_lookup_elem(&rulesets, &ruleset);
+	const struct query *query = bpf_map_lookup_elem(&queries, &(__u32){0});
+	const struct dfw_rule_info *info;
+	__u32 slot, by_address;
+
+	if (!p || !header || !query)
+		return -1;
+	slot = header->nr_rules;
+	for (__u32 i = 0; i < QUERY_NAMES && names_put_on(p, i); i++) {
+		if (find_classes(p, ruleset, own) == STEP_GO_ON && collect_rows(ruleset))
+			slot = first_match(ruleset, first, slot);
+		p->key.remote = p->named;
+	}
+	by_address = find_classes(p, ruleset, own);
+	if ((int)by_address == CLASSES_UNKNOWN)
+		return -1;
+	by_address = (int)by_address == STEP_GO_ON && collect_rows(ruleset)
+			     ? first_match(ruleset, first, header->nr_rules)
+			     : header->nr_rules;
+	slot = by_address < slot ? by_address : slot;
+	info = rule_info(ruleset, slot);
+	if (!info)
+		return -1;
+	if (slot != by_address && !(info->flags & DFW_RULE_NAMES))
+		return -3 - slot;
+	return rule_passes(info, query) ? -2 - info->next_tier : slot;
+}
+
+/* Takes the address and the query's names through the rules together, from the slot `first` on. Too
+ * many steps drop the packet. */
+DFW_STEP int names_walk(struct packet *p, __u32 ruleset, __u32 own, __u32 first)
+{
+	int result = -2 - first;
+
+	for (int step = 0; step < NAMES_STEPS && result < -1; step++)
+		result = names_step(p, ruleset, own, -2 - result);
+	return result < 0 ? -1 : result;
+}
+
+#define CACHED_NAMES 2 /* so many names are decided one by one, with the cache of decisions */
+
+/* Returns the slot that decides the packet by its remote address and that address's names. `slot`
+ * is the result for the address alone. The lowest of the separate results holds, unless `pass`
+ * skips rules, or a name is in the row of a rule only because it is not among the rule's `not`. */
+static __always_inline int classify_names(struct packet *p, __u32 ruleset, __u32 own, int slot)
+{
+	if (names_gather(p, ruleset) > CACHED_NAMES)
+		return names_walk(p, ruleset, own, 0);
+	for (__u32 i = 0; i < CACHED_NAMES && names_put_on(p, i); i++) {
+		const int named = classify(p, ruleset, own);
+		const struct dfw_ruleset *header = bpf_map_lookup_elem(&rulesets, &ruleset);
+		const struct dfw_rule_info *info = rule_info(ruleset, named);
+
+		p->key.remote = p->named;
+		if (!header || !info || header->nr_passes ||
+		    (named < slot && !(info->flags & DFW_RULE_NAMES)))
+			return names_walk(p, ruleset, own, 0);
+		if (named < slot)
+			slot = named;
+	}
+	return slot;
+}
+
+/* Like classify, but also uses the names that the VM has resolved. */
+static __always_inline int classify_named(struct packet *p, const struct dfw_vport_config *config,
+					  __u32 own)
+{
+	__u32 ruleset = config->ruleset[p->direction & 1];
+	int slot = classify(p, ruleset, own);
+
+	return likely(!(config->flags & DFW_VPORT_NAMES)) ? slot
+							  : classify_names(p, ruleset, own, slot);
+}
+
+#endif
