@@ -14,7 +14,7 @@
  *     at most an OPT record with a cookie.
  *   - Over TCP the resolver reads the same messages as the guard. A segment holds whole messages,
  *     and begins where the resolver has acknowledged. So no overlap can shift their boundaries.
- *   - A refused segment is not tracked.
+ *   - A refused segment is not tracked, except in monitor mode.
  */
 
 #define DNS_OPT		 41 /* RFC 6891 6.1.2 */
@@ -193,16 +193,25 @@ DFW_STEP bool dns_read_query(context_t *ctx, struct packet *p, struct host_name 
 	return dns_rest_plain(ctx, offset + used, bytes - used, bpf_ntohs(header.additionals));
 }
 
-/* Leaves the name in the scratch for the report of the drop, see event_query. */
-DFW_STEP int dns_report(const struct host_name *name)
+/* Saves the name for event_query. */
+DFW_STEP int dns_report(struct host_name *name)
 {
-	struct dfw_asked_name *asked = bpf_map_lookup_elem(&scratches, &(__u32){0});
-
-	if (!asked || !name)
+	if (!name)
 		return 0;
-	asked->bytes = name->bytes;
-	__builtin_memcpy(asked->text, name->text, sizeof(asked->text));
+	name->refused.bytes = name->bytes;
+	__builtin_memcpy(name->refused.text, name->text, sizeof(name->refused.text));
 	return 0;
+}
+
+/* Reports a refused query. */
+DFW_STEP int event_query(context_t *ctx, struct packet *p, __u32 reason)
+{
+	const struct host_name *name = p ? host_name_of(p) : NULL;
+	__s64 suppressed = name ? event_limit(p) : -1;
+
+	if (!name || suppressed < 0)
+		return 0;
+	return event_frame(ctx, p, DFW_EVENT_DROP, reason, suppressed, &name->refused);
 }
 
 /* May the resolver get this segment? With data, it must be the only one that is not acknowledged.
@@ -210,7 +219,7 @@ DFW_STEP int dns_report(const struct host_name *name)
 DFW_STEP bool dns_segment_in_place(const struct packet *p)
 {
 	const struct dfw_flow_entry *entry;
-	__u32 from, end, bytes;
+	__u32 from, bytes;
 
 	if (!p)
 		return false;
@@ -222,15 +231,11 @@ DFW_STEP bool dns_segment_in_place(const struct packet *p)
 		entry = flow_search(p->slot, &p->key, flow_hash(&p->key), true);
 	if (!entry)
 		return !bytes;
+	if (bytes)
+		return queries_in_place(p, &entry->flow);
 	from = entry->flow.initiator == DFW_OUT ? DFW_ORIG : DFW_REPLY;
 	barrier_var(from);
-	end = entry->flow.legs[from & 1].end;
-	if (!bytes)
-		return !seq_after(p->tcp_seq, end);
-	if (p->tcp_flags & TCP_URG || p->tcp_seq != entry->flow.legs[~from & 1].ack)
-		return false;
-	end -= !!(entry->flow.leg_flags[from & 1] & DFW_LEG_FIN);
-	return p->tcp_seq == end || p->tcp_seq + bytes == end;
+	return !seq_after(p->tcp_seq, entry->flow.legs[from & 1].end);
 }
 
 /* Reads the next message of a segment, of which name->read bytes are done. */
@@ -291,9 +296,16 @@ static __always_inline int dns_guard(context_t *ctx, struct packet *p,
 
 	if (result == STEP_GO_ON) {
 		p->named_port = 0;
+		p->has_queries =
+			p->key.protocol == PROTOCOL_TCP && p->l4_bytes > p->tcp_header_bytes;
 		return result;
 	}
 	dns_report(name);
+	if (dfw_vport_monitors(config, p->now_ns)) {
+		p->named_port = 0;
+		p->would_drop = result;
+		return STEP_GO_ON;
+	}
 	/* A stub resolver gives up at a refusal. It tries the next name of its search list only if
 	 * this one does not exist. */
 	for (int i = 0; i < DNS_SEARCH_DEPTH && result == DFW_REASON_DNS_NAME && name_shorten(name);

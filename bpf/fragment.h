@@ -249,6 +249,14 @@ static __always_inline void fragment_segment(const struct packet *p,
 	segment->shared = packet_has_unseen(p);
 }
 
+/* Does server_name.h still refuse the first fragments of this end? They are recorded before. */
+static __always_inline bool fragment_hides_hello(const struct dfw_flow *flow, __u32 from)
+{
+	const __u16 hello = dfw_flow_hello(flow);
+
+	return dfw_hello_undecided(hello) || (hello & DFW_HELLO_UNACKED && from == DFW_ORIG);
+}
+
 /* Decides a later fragment. Returns PASSED or a reason to drop. Sets p->key and the rule from the
  * datagram's record. */
 DFW_STEP int fragment_follow(struct packet *p)
@@ -291,7 +299,9 @@ DFW_STEP int fragment_follow(struct packet *p)
 	from = p->direction == entry->flow.initiator ? DFW_ORIG : DFW_REPLY;
 	before = entry->flow.state;
 	if (p->key.protocol == PROTOCOL_TCP)
-		reason = tcp_track_rest(&entry->flow, &segment, from);
+		reason = fragment_hides_hello(&entry->flow, from)
+				 ? DFW_REASON_HELLO_SEGMENT
+				 : tcp_track_rest(&entry->flow, &segment, from);
 	if (reason) {
 		flow_unlock(entry);
 		return reason;

@@ -48,6 +48,7 @@ struct host_name {
 	__u64 until_ns;		     /* last_seen_ns of the entries to store */
 	struct dfw_flow_entry entry; /* the key of a lookup, or the entry to store */
 	struct dfw_flow_entry swept;
+	struct dfw_asked_name refused; /* dns_guard.h: for the event */
 	/* In lower case, with a dot before each label. */
 	__u8 text[NAME_CAPACITY + DFW_NAME_PART] __attribute__((aligned(8)));
 };

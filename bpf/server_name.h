@@ -407,9 +407,7 @@ static __always_inline int hello_advance(context_t *ctx, struct packet *p, struc
 	else if (state & DFW_HELLO_UNACKED)
 		result = hello_unacked(ctx, p, flow);
 	if (result == HELLO_NAMELESS) {
-		flow->legs[DFW_ORIG].saved = DFW_HELLO_NAMELESS;
-		flow->leg_flags[DFW_ORIG] &= ~DFW_LEG_LINE;
-		flow->leg_flags[DFW_REPLY] |= DFW_LEG_LINE;
+		hello_set_nameless(flow);
 	} else if (result == HELLO_NAMED && dfw_hello_undecided(state)) {
 		hello_named(p, flow);
 	}

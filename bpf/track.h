@@ -143,6 +143,14 @@ static __always_inline void track_segment(const struct packet *p, struct tcp_seg
 		segment->flags &= ~TCP_FIN;
 }
 
+/* Leaves a locked flow without a name, so that the rules decide it again. */
+static __always_inline void hello_set_nameless(struct dfw_flow *flow)
+{
+	flow->legs[DFW_ORIG].saved = DFW_HELLO_NAMELESS;
+	flow->leg_flags[DFW_ORIG] &= ~DFW_LEG_LINE;
+	flow->leg_flags[DFW_REPLY] |= DFW_LEG_LINE;
+}
+
 /* Sets p->hello if the packet of a locked flow with a hello needs server_name.h. */
 DFW_STEP int track_hello(struct packet *p, const struct dfw_flow *flow)
 {
@@ -153,6 +161,51 @@ DFW_STEP int track_hello(struct packet *p, const struct dfw_flow *flow)
 	else
 		p->hello = (flow->leg_flags[DFW_ORIG] | flow->leg_flags[DFW_REPLY]) & DFW_LEG_LINE;
 	return 0;
+}
+
+/* Are the VM's data the only ones that the resolver has not acknowledged (dns_guard.h)? The answer
+ * is no in the states that do not record the end of the data. */
+static __always_inline bool queries_in_place(const struct packet *p, const struct dfw_flow *flow)
+{
+	const bool by_vm = flow->initiator == DFW_OUT;
+	const struct dfw_leg *vm = by_vm ? &flow->legs[DFW_ORIG] : &flow->legs[DFW_REPLY];
+	const struct dfw_leg *resolver = by_vm ? &flow->legs[DFW_REPLY] : &flow->legs[DFW_ORIG];
+	const __u8 flags = by_vm ? flow->leg_flags[DFW_ORIG] : flow->leg_flags[DFW_REPLY];
+	const __u32 end = vm->end - !!(flags & DFW_LEG_FIN);
+
+	if (flow->state == DFW_FLOW_TCP_SYN_SENT || flow->state == DFW_FLOW_TCP_CLOSED ||
+	    p->tcp_flags & TCP_URG || p->tcp_seq != resolver->ack)
+		return false;
+	return p->tcp_seq == end || p->tcp_seq + p->l4_bytes - p->tcp_header_bytes == end;
+}
+
+/* Checks a segment before the tracker does, if the data of its locked flow are read. Returns PASSED
+ * or a reason to drop. */
+DFW_STEP int track_stream(const struct packet *p, struct dfw_flow *flow)
+{
+	struct tcp_segment segment = {};
+
+	if (!p || !flow)
+		return DFW_REASON_INTERNAL;
+	/* The guard has checked this without the lock. */
+	if (p->has_queries && !queries_in_place(p, flow))
+		return DFW_REASON_FLOW_BUSY;
+	if (!dfw_flow_hello(flow) || !(flow->leg_flags[DFW_ORIG] & DFW_LEG_SYN_ACKED) ||
+	    p->direction == flow->initiator || !(p->tcp_flags & TCP_ACK))
+		return STEP_PASS;
+	/* The server may be accepting a new connection, which must not inherit this one's name. */
+	if (p->tcp_flags & TCP_SYN && flow->state != DFW_FLOW_TCP_SYN_RECEIVED)
+		return DFW_REASON_TCP_STATE;
+	if (dfw_flow_hello(flow) != DFW_HELLO_AWAITED)
+		return STEP_PASS;
+	/* If the server acknowledges more than a FIN, the hello has begun on another host. */
+	packet_segment(p, &segment);
+	if ((__s32)(segment.ack - flow->legs[DFW_REPLY].ack) >
+		    (flow->leg_flags[DFW_ORIG] & DFW_LEG_FIN &&
+		     segment.ack == flow->legs[DFW_ORIG].end) &&
+	    tcp_in_window(flow, &segment, DFW_REPLY, segment.seq + segment.bytes) == TCP_PASS)
+		hello_set_nameless(flow);
+	return STEP_PASS;
 }
 
 /* Lets the flow's tracker see the packet. Returns PASSED, a reason to drop, or enum
@@ -178,7 +231,10 @@ DFW_STEP int track(struct packet *p, struct dfw_flow_entry *entry)
 	switch (p->key.protocol) {
 	case PROTOCOL_TCP:
 		bound_resync(p, flow);
-		verdict = tcp_track(flow, &segment, from);
+		if (unlikely(p->has_queries | flow->legs[DFW_ORIG].saved))
+			verdict = track_stream(p, flow);
+		if (!verdict)
+			verdict = tcp_track(flow, &segment, from);
 		break;
 	case PROTOCOL_SCTP:
 		verdict =

@@ -273,17 +273,6 @@ static __always_inline int event_frame(context_t *ctx, struct packet *p, __u32 t
 	return 0;
 }
 
-/* Reports a refused DNS query. dns_report has left its name in the scratch. */
-DFW_STEP int event_query(context_t *ctx, struct packet *p, __u32 reason)
-{
-	const struct dfw_asked_name *asked = bpf_map_lookup_elem(&scratches, &(__u32){0});
-	__s64 suppressed = p ? event_limit(p) : -1;
-
-	if (!p || !asked || suppressed < 0)
-		return 0;
-	return event_frame(ctx, p, DFW_EVENT_DROP, reason, suppressed, asked);
-}
-
 /* Reports a decision as DFW_EVENT_VERDICT or DFW_EVENT_DROP. */
 DFW_STEP int event_decision(context_t *ctx, struct packet *p, __u32 type, __u32 reason)
 {

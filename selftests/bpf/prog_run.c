@@ -63,6 +63,11 @@ static const char policy_text[] =
 	"outwards: allow out\n"
 	"web: allow in service tcp 80, udp 5000, sctp 9, icmp-echo, icmp6-echo\n";
 
+static const char policy_with_names[] =
+	"profile tight {}\nprofile flooded {}\ndefault out drop\n"
+	"ask: allow out service dns\n"
+	"named: allow out to fqdn a.b service tcp 8443 server-name\n";
+
 static const char *const names[] = {
 #define REASON_NAME(symbol, field, name, help, advice) name,
 	DFW_REASONS(REASON_NAME)
@@ -142,7 +147,7 @@ static void expect_segments(uint32_t direction, const struct frame *f, const cha
 	if (strcmp(reason, "passed") == 0)
 		wanted = TC_ACT_UNSPEC;
 	if (strcmp(reason, "rejected") == 0 || strcmp(reason, "syn-challenge") == 0 ||
-	    strcmp(reason, "dns-name") == 0)
+	    strcmp(reason, "dns-name") == 0 || strstr(reason, "-server-name"))
 		wanted = TC_ACT_REDIRECT;
 	CHECK(action == wanted);
 }
@@ -1088,6 +1093,49 @@ static void test_dns_guard(void)
 	}
 }
 
+static void expect_dns(bool out, const char *message, size_t bytes)
+{
+	struct frame f = frame_ip(out ? &vm : &peer, out ? &peer : &vm, false, 17);
+
+	frame_udp(&f, out ? 4001 : 53, out ? 53 : 4001, bytes);
+	memcpy(f.bytes + f.len - bytes, message, bytes);
+	frame_done(&f);
+	expect(out ? DFW_OUT : DFW_IN, &f, "passed");
+}
+
+static void expect_request(uint16_t port, const char *request, const char *reason)
+{
+	const size_t bytes = strlen(request);
+	struct frame f = tcp(true, port, 8443, TH_SYN, 99, 0, 0);
+
+	expect(DFW_OUT, &f, "passed");
+	f = tcp(false, port, 8443, TH_SYN | TH_ACK, 499, 100, 0);
+	expect(DFW_IN, &f, "passed");
+	f = tcp(true, port, 8443, TH_ACK, 100, 500, bytes);
+	memcpy(f.bytes + f.len - bytes, request, bytes);
+	frame_done(&f);
+	expect(DFW_OUT, &f, reason);
+}
+
+/* The vport must have DFW_VPORT_NAMES. */
+static void test_server_names(void)
+{
+	TEST("other-server-name, no-server-name, hello-segment: requests to a resolved address")
+	{
+		static const char query[] = "\0\5\1\0\0\1\0\0\0\0\0\0\1a\1b\0\0\1\0\1";
+		static const char response[] = "\0\5\201\0\0\1\0\1\0\0\0\0\1a\1b\0\0\1\0\1"
+					       "\300\14\0\1\0\1\0\0\1\0\0\4\12\1\0\1";
+		const struct frame syn = tcp(true, 4103, 8443, TH_SYN, 99, 0, 10);
+
+		expect_dns(true, query, sizeof(query) - 1);
+		expect_dns(false, response, sizeof(response) - 1);
+		expect_request(4100, "GET / HTTP/1.1\r\nHost: a.b\r\n\r\n", "passed");
+		expect_request(4101, "GET / HTTP/1.1\r\nHost: c.b\r\n\r\n", "other-server-name");
+		expect_request(4102, "SSH-2.0-OpenSSH\r\n", "no-server-name");
+		expect(DFW_OUT, &syn, "hello-segment");
+	}
+}
+
 static void test_xdp_kinds(void)
 {
 	struct frame f, plain = udp(&peer, &vm, 7400, 5000);
@@ -1257,10 +1305,19 @@ int main(int argc, char **argv)
 	test_watched();
 	test_spoiled(&vm, &peer, send_frame);
 	test_xdp();
-	config.flags = DFW_VPORT_READY | DFW_VPORT_GUARDS_DNS;
+
+	compiled_free(compiled);
+	policy_free(policy);
+	policy = must_parse(policy_with_names);
+	must(policy && policy_compile(policy, vports, NR_VPORTS, &compiled, &errors) == 0,
+	     "the policy with names");
+	load_tables(compiled);
+	config.flags = DFW_VPORT_READY | DFW_VPORT_GUARDS_DNS | DFW_VPORT_NAMES;
 	load_vport(compiled, VPORT_VM, config);
 	use_vport(VPORT_VM);
+	flip(1000);
 	test_dns_guard();
+	test_server_names();
 	TEST("every reason that a frame can cause was seen by its name")
 	{
 		for (size_t i = 0; i < DFW_REASON_COUNT; i++)

@@ -81,3 +81,9 @@ refused() {
         until_true 30 eval 'ctl_on b drops | grep -q "(evil.test) *other-server-name"'
 }
 it "...and ends if that is another name" refused
+
+narrowed() {
+    apply_on a --wait 60 <<<"${CDN_POLICY/\*/cut}" && touch "$TMP/go2" &&
+        said "later.pay.test reset"
+}
+it "a narrower policy ends a flow by the name that it showed to the old host" narrowed

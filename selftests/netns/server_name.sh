@@ -46,6 +46,20 @@ shows_names() {
 }
 it "flows and drops show the name" shows_names
 
+# ends POLICY: prints why flows would end under it.
+ends() {
+    ctl -j policy apply --dry-run - <<<"$1" | jq -c '[.flows[].after.cause] | unique'
+}
+dry_run() {
+    background held exec ip netns exec "${VM[1]}" openssl s_client -ign_eof \
+        -servername api.pay.test -connect "$CDN:443"
+    until_true 60 grep -q "^New, TLS" "$TMP/held" && welcomed "${CURL[@]}" https://b.pay.test/ &&
+        [[ $(ends "${CDN_POLICY/\*/api}") == '[]' ]] &&
+        [[ $(ends "${CDN_POLICY/\*/b}") == '["other-server-name"]' ]] ||
+        because "$(ctl policy apply --dry-run - <<<"${CDN_POLICY/\*/b}" 2>&1)"
+}
+it "a dry run judges a live flow by its name" dry_run
+
 judges() {
     ctl policy diff active - <<<"${CDN_POLICY/ server-name/}" >"$TMP/out" 2>&1
     ctl policy lint - <<<"${CDN_POLICY/https,/tcp 5432,}" >>"$TMP/out" 2>&1

@@ -335,6 +335,19 @@ static void test_rules(void)
 		resolves("b.test", &peer, false);
 		CHECK(reaches("b.test"));
 	}
+	TEST("a name below a wildcard counts only if the VM has resolved that very name")
+	{
+		begin_with(DNS PAY);
+		CHECK(!reaches("other.pay.test") && DROPS(DFW_OUT, other_server_name) == 1);
+		resolves("other.pay.test", &peer, false);
+		CHECK(reaches("other.pay.test") && reaches("api.pay.test"));
+	}
+	TEST("two rules share an address, each with its own name")
+	{
+		begin_with(DNS PAY UPDATES);
+		resolves("updates.test", &peer, false);
+		CHECK(reaches("updates.test") && reaches("api.pay.test") && !reaches("evil.test"));
+	}
 	TEST("later rules decide a connection that fails the name")
 	{
 		struct connection c;
@@ -367,6 +380,29 @@ static void test_rules(void)
 		CHECK(sends(&vm, 4000, &peer, 80, false, "other"));
 		CHECK(sends(&vm, 4000, &elsewhere, 443, false, "quic"));
 	}
+}
+
+/* Sends a segment of the VM in two fragments. Returns how many pass. */
+static int fragments_passed(const struct connection *c, uint32_t id)
+{
+	const struct tcp_fields fields = {.source = c->ports[0],
+					  .destination = c->ports[1],
+					  .seq = c->seq[0],
+					  .ack = c->seq[1],
+					  .flags = TH_ACK,
+					  .window = 1000,
+					  .bytes = 780};
+	struct frame whole = frame_ip(&vm, &peer, false, 6);
+	int passed = 0;
+
+	frame_tcp(&whole, &fields);
+	frame_done(&whole);
+	for (size_t at = 0; at < 800; at += 400) {
+		struct frame f = frame_fragment(&whole, at, 400, !at, id);
+
+		passed += frame_passes(&f, &vm, "", 0);
+	}
+	return passed;
 }
 
 static void test_undecided(void)
@@ -453,6 +489,46 @@ static void test_undecided(void)
 		CHECK(greets(&c, good) && talks(&c));
 		CHECK(!passes_bytes(&c, 0, 9000, TH_SYN, evil.bytes, evil.nr));
 		CHECK(passes(&c, 0, 9000, TH_SYN, "") && DROPS(DFW_OUT, hello_segment) == 3);
+	}
+	TEST("a new connection with the same ports does not inherit the name")
+	{
+		for (int reset = 0; reset < 2; reset++) {
+			struct connection c;
+
+			begin_with(DNS PAY);
+			c = dial(443, false);
+			CHECK(greets(&c, good) && talks(&c) && says(&c, 1, ""));
+			CHECK(passes(&c, 0, c.seq[0] - 1, TH_SYN, "") &&
+			      passes(&c, 0, 900000, TH_SYN, ""));
+			CHECK(!reset || passes(&c, 0, c.seq[0], TH_RST, ""));
+			CHECK(!passes(&c, 1, c.seq[1], TH_SYN | TH_ACK, ""));
+			if (reset)
+				continue;
+			c.seq[0] = 900001;
+			CHECK(passes(&c, 1, c.seq[1]++, TH_SYN | TH_ACK, "") && !greets(&c, evil));
+		}
+	}
+	TEST("no fragment passes until the server has the hello")
+	{
+		struct connection c;
+
+		begin_with(DNS PAY);
+		c = dial(443, false);
+		CHECK(fragments_passed(&c, 1) == 0);
+		CHECK(greets(&c, good) && fragments_passed(&c, 2) == 0);
+		CHECK(says(&c, 1, "") && fragments_passed(&c, 3) == 2);
+	}
+	TEST("a flow has no name if the server acknowledges bytes that another host has passed")
+	{
+		struct connection c;
+
+		begin_with(DNS PAY);
+		c = dial(443, false);
+		CHECK(passes(&c, 0, c.seq[0]++, TH_ACK | TH_FIN, "") && says(&c, 1, ""));
+		c = dial(443, false);
+		c.seq[0] += 100;
+		CHECK(says(&c, 0, "") && !says(&c, 1, "") && DROPS(DFW_IN, no_server_name) == 1);
+		CHECK(!greets(&c, good));
 	}
 	TEST("a connection that is picked up has no name")
 	{

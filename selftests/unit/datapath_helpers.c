@@ -1019,6 +1019,24 @@ static void test_guard(void)
 		CHECK(says_bytes(&c, 0, two, both) && says(&c, 1, ""));
 		CHECK(!passes_bytes(&c, 0, c.seq[0], data, mixed + one, one));
 		CHECK(passes(&c, 0, c.seq[0], TH_ACK | TH_FIN, ""));
+
+		/* The resolver may never get a RST. */
+		c.ports[0]++;
+		CHECK(opens(&c) && says_bytes(&c, 0, two, one) && says(&c, 1, ""));
+		CHECK(passes(&c, 0, c.seq[0], TH_RST, "") && !says_bytes(&c, 0, two, one));
+	}
+	TEST("in monitor mode the answer to a refused query has a flow")
+	{
+		const struct message answer = dns(5, "www.example.com", 0);
+
+		begin_names(GUARDED(ASKS));
+		vport_config(0, 0)->flags |= DFW_VPORT_MONITOR;
+		vport_config(0, 1)->flags |= DFW_VPORT_MONITOR;
+		CHECK(code_of(&bad, false, 0) == PASSED);
+		vport_config(0, 0)->flags &= ~DFW_VPORT_MONITOR;
+		vport_config(0, 1)->flags &= ~DFW_VPORT_MONITOR;
+		CHECK(tells(&peer, 53, &vm, 4000, &answer) &&
+		      !tells(&peer, 53, &vm, 4001, &answer));
 	}
 }
 
