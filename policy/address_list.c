@@ -3,6 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <dfw/name.h>
+
 #include "address_list.h"
 #include "hash.h"
 #include "util.h"
@@ -103,12 +105,14 @@ int address_list_plan(struct address_list *list, const char *group,
 	for (size_t i = 0, at = 0; i < whole.nr && r == 0; i++) {
 		const struct group_prefix *there =
 			prefix_list_seek(&list->now, &at, &whole.items[i]);
+		const uint8_t *bytes = whole.items[i].address.bytes;
 
 		if (i == 0 || from != (there ? there->class : 0)) {
 			from = there ? there->class : 0;
 			r = step_class(list, from, group, in, &to);
 		}
-		if (r < 0 || to == from)
+		/* An address that stands for a host name is in no group. */
+		if (r < 0 || to == from || (bytes[0] << 8 | bytes[1]) == DFW_NAME_FIRST)
 			continue;
 		list->next.items[list->next.nr] = whole.items[i];
 		list->next.items[list->next.nr++].class = to;

@@ -98,7 +98,8 @@ static int change_member(struct compiled *compiled, const struct policy_member *
 
 	if (!group_is_tracked(compiled->compiler, member->group))
 		return -ENOTSUP;
-	if (!sets->nr || !layer_of_space(compiled, member->space, &layer))
+	if (!sets->nr || stands_for_name(&member->address) ||
+	    !layer_of_space(compiled, member->space, &layer))
 		return 0;
 	return change_address_sets(compiled, layer, &member->address, member->prefix_bits, &change,
 				   changes);

@@ -644,7 +644,8 @@ static void add_group(struct compiler *compiler, const struct group *group)
 				&compiler->members[compiled->present.items[i]];
 			uint64_t layer;
 
-			if (layer_of_space(compiler->out, member->space, &layer))
+			if (!stands_for_name(&member->address) &&
+			    layer_of_space(compiler->out, member->space, &layer))
 				address_space_add(&compiler->addresses, layer, &member->address,
 						  member->prefix_bits, compiled->sets.items[set]);
 		}

@@ -84,6 +84,8 @@ static int ask_groups(const struct policy *policy, const struct group_query *que
 		for (size_t i = 0; i < query->nr_members; i++) {
 			const struct policy_member *member = &query->members[i];
 
+			if (stands_for_name(&member->address))
+				continue;
 			if ((query->space && member->space && member->space != query->space) ||
 			    !prefix_holds(&member->address, member->prefix_bits, one.prefix, false))
 				continue;
