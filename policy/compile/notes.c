@@ -41,7 +41,7 @@ static void look_at_tag(struct notes *notes, const struct place *place, const st
 	if (!tag->text ||
 	    vport_bitmaps_any(&notes->vports, &(struct operand){.kind = OPERAND_TAG, .tag = tag}))
 		return;
-	if (tag->value && !tag->pattern && strpbrk(tag->value, "*?")) {
+	if (tag->value && !tag->pattern && strchr(tag->value, '*')) {
 		errors_add(notes->errors, place, "no vport has the tag %s; a pattern has no quotes",
 			   tag->text);
 		return;

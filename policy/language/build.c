@@ -350,16 +350,10 @@ struct tag_expr *build_tag_pattern(struct parser *parser, const struct place *pl
 {
 	struct tag_expr *expr = build_tag(parser, place, key, value);
 
-	expr->pattern = strpbrk(value, "*?");
-	if (!expr->pattern)
-		return expr;
-	parser->policy->new_word = "wildcards in tags";
-	if (value[strspn(value, ALPHANUMERIC "._-:@/+*?")])
-		parser_error(parser, place,
-			     "the pattern '" SHORT_WORD
-			     "' must be letters, digits and . _ - : @ / + "
-			     "with * for any letters and ? for one; in quotes it is a plain value",
-			     value);
+	/* Any other word is a plain value, as in release 0.2. */
+	expr->pattern = strchr(value, '*') && !value[strspn(value, ALPHANUMERIC "._-:@/+*")];
+	if (expr->pattern)
+		parser->policy->new_word = "wildcards in tags";
 	return expr;
 }
 

@@ -31,7 +31,7 @@ void build_pattern(struct parser *parser, const struct place *place, const char 
 
 struct tag_expr *build_tag(struct parser *parser, const struct place *place, const char *key,
 			   const char *value);
-/* Like build_tag(), but '*' and '?' in the value are wildcards. */
+/* Like build_tag(), but '*' is a wildcard in a value of letters, digits and . _ - : @ / + */
 struct tag_expr *build_tag_pattern(struct parser *parser, const struct place *place,
 				   const char *key, const char *value);
 struct tag_expr *build_tag_not(struct parser *parser, const struct place *place,

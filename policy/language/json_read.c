@@ -231,8 +231,14 @@ static struct tag_expr *read_tag(struct value tag, unsigned int depth)
 	if (has(tag, "value") && has(tag, "pattern"))
 		value_error(tag, "only one of 'value' and 'pattern' may be given");
 	value = string_of(member(tag, "pattern"));
-	if (key && value)
-		return build_tag_pattern(tag.parser, &tag.place, key, value);
+	if (key && value) {
+		struct tag_expr *expr = build_tag_pattern(tag.parser, &tag.place, key, value);
+
+		if (!expr->pattern && strpbrk(value, "*?"))
+			value_error(tag, "a pattern must be letters, digits and . _ - : @ / + "
+					 "with * for any letters");
+		return expr;
+	}
 	value = string_of(member(tag, "value"));
 	return key ? build_tag(tag.parser, &tag.place, key, value) : NULL;
 }

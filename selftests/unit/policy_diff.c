@@ -41,7 +41,7 @@ static const char *const places[] = {
 	"any-vport",   "g1",
 	"g2",	       "any",
 	"10.0.0.6/31", "10.0.0.1-10.0.0.6",
-	"tag app=?",
+	"tag app=*",
 };
 static const char *const services[] = {
 	"tcp 1",

@@ -119,7 +119,7 @@ static const char *const vport_names[MAX_VPORTS] = {"web-1", "web-2", "db-1", "d
 						    "lb",    "web-x", "a.b",  "d"};
 static const char *const keys[] = {"app", "example.org/tier"};
 static const char *const values[] = {"web", "w*", ""};
-static const char *const value_patterns[] = {"w*", "*", "?*", "??", "*b"};
+static const char *const value_patterns[] = {"w*", "*", "*e*", "w*x", "*b"};
 static const char *const patterns[] = {"*",    "web-*", "db-?", "web-1", "*-1",
 				       "none", "?",	"*b*",	"w*-?"};
 static const char *const prefixes[] = {
