@@ -8,6 +8,19 @@
 #include "packed_tags.h"
 #include "vport.h"
 
+#define LEARNED_KEPT  4 /* addresses */
+#define PACKING_SLACK 8 /* bytes, since another order of the tags packs differently */
+
+/* Whether the texts stay within TAGS_UNPACKED_MAX when JSON escapes them. */
+static bool fits_escaped(const char *texts, size_t bytes)
+{
+	size_t escaped = bytes;
+
+	for (size_t i = 0; i < bytes; i++)
+		escaped += texts[i] == '"' || texts[i] == '\\';
+	return escaped <= TAGS_UNPACKED_MAX;
+}
+
 int tags_pack(json_t *tags, uint8_t packed[TAGS_PACKED_MAX])
 {
 	char texts[TAGS_UNPACKED_MAX] = "", *end = texts;
@@ -25,6 +38,8 @@ int tags_pack(json_t *tags, uint8_t packed[TAGS_PACKED_MAX])
 		end = stpcpy(end, key) + 1;
 		end = stpcpy(end, json_string_value(value)) + 1;
 	}
+	if (!fits_escaped(texts, (size_t)(end - texts)))
+		return -EMSGSIZE;
 	r = compress2(packed, &bytes, (const Bytef *)texts, (uLong)(end - texts),
 		      Z_BEST_COMPRESSION);
 	return r == Z_OK ? (int)bytes : r == Z_MEM_ERROR ? -ENOMEM : -EMSGSIZE;
@@ -37,25 +52,110 @@ int tags_unpack(const uint8_t *packed, size_t nr, char texts[TAGS_UNPACKED_MAX])
 
 	if (r == Z_MEM_ERROR)
 		return -ENOMEM;
-	return r == Z_OK && bytes && !texts[bytes - 1] ? (int)bytes : -EBADMSG;
+	return r == Z_OK && bytes && !texts[bytes - 1] && fits_escaped(texts, bytes) ? (int)bytes
+										     : -EBADMSG;
 }
 
-int spec_check_packed_tags(const struct vport_spec *spec)
+/* Returns the most bytes that the field takes in an entry, see sync/daemon/vport_text.c. */
+static size_t field_entry_bytes(const struct vport_spec *spec, const struct vport_field *field)
 {
-	_cleanup_json_ json_t *json = NULL;
+	const struct vport_kind *kind = field->kind;
+	const char *base = (const char *)spec;
+	size_t runs = 0;
+
+	if (!kind || !field->option)
+		return 0;
+	if (field->at == offsetof(struct vport_spec, dev))
+		return 2 + sizeof(spec->dev);
+	if (!kind->set)
+		return field->max ? *(const size_t *)(base + field->count_at) *
+					    (2 + (kind->wire_max ?: kind->wire_bytes))
+				  : 3 + strlen(base + field->at);
+	if (vlans_count(&spec->vlans) <= VLANS_FEW)
+		return 4 * (size_t)vlans_count(&spec->vlans);
+	for (size_t i = 0; i < ARRAY_SIZE(spec->vlans.words); i++)
+		runs += spec->vlans.words[i] &&
+			(i == 0 || spec->vlans.words[i] != spec->vlans.words[i - 1]);
+	return 12 * runs;
+}
+
+/* Returns the most bytes of the vport's entry without its tags. */
+static size_t untagged_entry_bytes(const struct vport_spec *spec)
+{
+	const size_t unused = DFW_VPORT_ADDRESSES - spec->nr_ips - spec->nr_shared_ips;
+	/* The name, the three attributes of the state, and learned addresses. */
+	size_t bytes =
+		3 + strlen(spec->name) + 8 + 18 * (unused < LEARNED_KEPT ? unused : LEARNED_KEPT);
+
+	for (size_t i = 0; i < nr_vport_fields; i++)
+		bytes += field_entry_bytes(spec, &vport_fields[i]);
+	return bytes;
+}
+
+/* Returns the vport's tags with the built-in ones that it may get. NULL: no memory. */
+static json_t *tags_with_built_in(const struct vport_spec *spec)
+{
+	_cleanup_json_ json_t *tags =
+		json_pack("{s:s, s:s*}", POLICY_QUARANTINE, "yes", POLICY_HOST,
+			  spec_is_host(spec) ? POLICY_HOST_MEMBER : NULL);
+
+	for (size_t i = 0; i < spec->nr_tags; i++)
+		if (json_object_set_new(tags, spec->tags[i].key,
+					json_string_nocheck(spec->tags[i].value)) < 0)
+			return NULL;
+	return json_incref(tags);
+}
+
+/* Whether the tags need no packing in an entry that has `bytes` without them. */
+static bool tags_fit_plain(json_t *tags, size_t bytes)
+{
+	const char *key;
+	json_t *value;
+
+	json_object_foreach (tags, key, value) {
+		const size_t nr = strlen(key) + 1 + json_string_length(value);
+
+		if (nr > UINT8_MAX || !json_string_length(value))
+			return false;
+		bytes += 2 + nr;
+	}
+	return json_object_size(tags) <= TAGS_PLAIN_MAX && bytes <= VPORT_ENTRY_MAX;
+}
+
+int spec_check_entry(const struct vport_spec *spec, const struct vport_spec *before,
+		     const char *old_host)
+{
+	_cleanup_json_ json_t *tags = tags_with_built_in(spec);
+	_cleanup_json_ json_t *had = before ? tags_with_built_in(before) : NULL;
+	const size_t bytes = untagged_entry_bytes(spec);
 	uint8_t packed[TAGS_PACKED_MAX];
 	int r;
 
-	/* So few bytes fit, even if compression makes them longer. */
-	if (spec_tag_bytes(spec) <= TAGS_PACKED_MAX - 32)
+	if (!tags)
+		return fail_errno(-ENOMEM, "vport %s", spec->name);
+	if (tags_fit_plain(tags, bytes) ||
+	    (had && json_equal(tags, had) && bytes <= untagged_entry_bytes(before)))
 		return 0;
-	json = spec_to_json(spec);
-	r = json ? tags_pack(json_object_get(json, "tags"), packed) : -ENOMEM;
-	if (r == -EMSGSIZE)
+	r = tags_pack(tags, packed);
+	if (r < 0 && r != -EMSGSIZE)
+		return fail_errno(r, "vport %s: cannot pack its tags", spec->name);
+	if (r < 0 || r + PACKING_SLACK > TAGS_PACKED_MAX)
 		return fail(
 			-EINVAL,
-			"vport %s: its tags are too large for a cluster: they may take %d bytes, "
-			"and %d when compressed; leave out those that the policy does not need",
+			"vport %s: its tags are too large for a cluster: they may take about %d "
+			"bytes, and %d when compressed; leave out those that the policy does not "
+			"need",
 			spec->name, TAGS_UNPACKED_MAX, TAGS_PACKED_MAX);
-	return r < 0 ? fail_errno(r, "vport %s: cannot pack its tags", spec->name) : 0;
+	/* Each of the three pieces has a head of three bytes. */
+	if (bytes + (size_t)r + PACKING_SLACK + 9 > VPORT_ENTRY_MAX)
+		return fail(-EINVAL,
+			    "vport %s: its addresses, VLANs and tags together are too large for a "
+			    "cluster, which has %d bytes for them; give it fewer",
+			    spec->name, VPORT_ENTRY_MAX);
+	if (!old_host[0])
+		return 0;
+	return fail(-EINVAL,
+		    "vport %s has many, long or empty tags, which the dfw of host %s cannot read: "
+		    "upgrade it first",
+		    spec->name, old_host);
 }

@@ -9,7 +9,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define TAGS_UNPACKED_MAX 8192 /* bytes */
+#define TAGS_UNPACKED_MAX 4096 /* bytes; '"' and '\' count twice, as in JSON */
+#define TAGS_PLAIN_MAX	  64 /* the most that release 0.2 takes; nor does it take an empty value */
+#define VPORT_ENTRY_MAX	  1000 /* bytes */
 #define TAGS_PACKED_MAX	  750  /* the rest of an entry is for the name and the addresses */
 
 /* Packs an object of texts. Returns the number of bytes, -EINVAL, -EMSGSIZE or -ENOMEM. */
@@ -18,7 +20,10 @@ int tags_pack(json_t *tags, uint8_t packed[TAGS_PACKED_MAX]);
 int tags_unpack(const uint8_t *packed, size_t nr, char texts[TAGS_UNPACKED_MAX]);
 
 struct vport_spec;
-/* Returns 0, or fail() if the vport's tags are too large for a cluster. */
-int spec_check_packed_tags(const struct vport_spec *spec);
+/* Returns 0, or fail() if the vport's entry would lack space for a quarantine and a few learned
+ * addresses, or if `old_host` could not read it. That is the name of a member that reads no packed
+ * tags, or "". A change from `before`, which may be NULL, passes if it adds nothing. */
+int spec_check_entry(const struct vport_spec *spec, const struct vport_spec *before,
+		     const char *old_host);
 
 #endif

@@ -560,13 +560,31 @@ static bool tag_text_valid(const char *text)
 	return true;
 }
 
+/* Whether dfwd itself sets the tag of this key. */
+static bool is_built_in_tag(const char *key)
+{
+	return strcmp(key, POLICY_QUARANTINE) == 0 || strcmp(key, POLICY_HOST) == 0;
+}
+
 size_t spec_tag_bytes(const struct vport_spec *spec)
 {
 	size_t bytes = 0;
 
 	for (size_t i = 0; i < spec->nr_tags; i++)
-		bytes += strlen(spec->tags[i].key) + strlen(spec->tags[i].value) + 2;
+		if (!is_built_in_tag(spec->tags[i].key))
+			bytes += strlen(spec->tags[i].key) + strlen(spec->tags[i].value) + 2;
 	return bytes;
+}
+
+/* Whether the vport can take this tag, too. The other tags leave space for the built-in ones. */
+static bool has_space_for_tag(const struct vport_spec *spec, const char *key, const char *value)
+{
+	const size_t missing = (size_t)!spec_is_quarantined(spec) + !spec_host_tag(spec);
+
+	if (is_built_in_tag(key))
+		return spec->nr_tags < SPEC_TAGS;
+	return spec->nr_tags + missing < SPEC_TAGS &&
+	       spec_tag_bytes(spec) + strlen(key) + strlen(value) + 2 <= SPEC_TAGS_BYTES;
 }
 
 int spec_add_tag(struct vport_spec *spec, const char *key, const char *value)
@@ -581,10 +599,10 @@ int spec_add_tag(struct vport_spec *spec, const char *key, const char *value)
 		return wrong("tag \"%.80s\": key and value are texts of at most %d bytes, and only "
 			     "the value may be empty",
 			     key ? key : "", SPEC_TAG_BYTES - 1);
-	if (spec->nr_tags == SPEC_TAGS ||
-	    spec_tag_bytes(spec) + strlen(key) + strlen(value) + 2 > SPEC_TAGS_BYTES)
-		return wrong("tag \"%.80s\": a vport has at most %d tags, of %d bytes together",
-			     key, SPEC_TAGS, SPEC_TAGS_BYTES);
+	if (!has_space_for_tag(spec, key, value))
+		return wrong("tag \"%.80s\": a vport has at most %d tags beside " POLICY_QUARANTINE
+			     " and " POLICY_HOST ", of %d bytes together",
+			     key, SPEC_TAGS - 2, SPEC_TAGS_BYTES);
 	tags = reallocarray(spec->tags, spec->nr_tags + 1, sizeof(*tags));
 	if (!tags)
 		return -ENOMEM;

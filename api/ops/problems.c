@@ -223,6 +223,11 @@ static void judge_cluster(struct findings here, const json_t *cluster)
 		add_problem(at, PROBLEM_CONFLICT,
 			    "vports claim the name or an address of another one: %lld",
 			    json_number(cluster, "conflicts"));
+	if (json_number(cluster, "oversized_vports"))
+		add_problem(here, PROBLEM_OVERSIZED,
+			    "vports have more tags or addresses than other hosts can be told, so "
+			    "rules there may miss them: %lld",
+			    json_number(cluster, "oversized_vports"));
 	if (json_number(cluster, "lost_vports"))
 		add_problem(at, PROBLEM_LOST_VPORTS,
 			    "vports of hosts that are down are still in their groups: %lld",

@@ -50,6 +50,8 @@
 	  "stop one of the two VMs") \
 	X(LOST_VPORTS, "lost-vports", false, \
 	  "start the VMs elsewhere with `dfwctl vport add --moved`, or delete their vports") \
+	X(OVERSIZED, "oversized-vports", true, \
+	  "give them fewer tags or addresses, and upgrade all hosts of release 0.2") \
 	X(CLONE, "clone", true, \
 	  "on the clone, run `dfwctl cluster leave`, and join with an invitation of its own") \
 	X(CLOCK, "clock", true, \

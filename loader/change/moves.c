@@ -559,6 +559,8 @@ int run_member(struct vport_editor *editor, const struct link_packet *packet,
 	(void)reply;
 	editor->cluster_member = json_is_true(json_object_get(packet->json, "member"));
 	editor->tell_changes = json_is_true(json_object_get(packet->json, "changes"));
+	snprintf(editor->old_host, sizeof(editor->old_host), "%s",
+		 json_text_or(packet->json, "old_host", ""));
 	return 0;
 }
 

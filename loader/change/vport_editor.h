@@ -24,6 +24,7 @@ struct vport_editor {
 
 	bool cluster_member; /* dfwsyncd says that this host is in a cluster */
 	bool tell_changes;   /* it takes the notice vport-changes */
+	char old_host[64];   /* a member that reads no packed tags; "": none */
 	struct {
 		unsigned int wait, pause; /* in seconds */
 	} unsettled;			  /* the next try after a failed vports_settle() */

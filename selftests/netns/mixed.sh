@@ -126,15 +126,14 @@ must "a wide trunk does not move to a build that would lose its VLANs" wide
 tags() {
     local before
     before=$(ctl_on b -j vport show vm1 | jq -c .tags)
-    runs b vport set vm1 --tag +empty= || return 1
     if ! ctl_on a vport add tags --dev none1 --mac 02:00:00:00:99:98 --tag empty= &>/dev/null; then
-        ! ctl_on b migrate prepare vm1 --to a >"$TMP/out" 2>&1 && grep -q upgrade "$TMP/out" ||
-            because "the move: $(cat "$TMP/out")" || return 1
+        refuses 2 "host a cannot read: upgrade" ctl_on b vport set vm1 --tag +empty= || return 1
     fi
+    runs b vport set vm1 --tag +empty=no || return 1
     decides 7002 7001 && runs b vport set vm1 --tag -empty &&
         [[ $(ctl_on b -j vport show vm1 | jq -c .tags) == "$before" ]]
 }
-must "...nor does a vport to a build that would lose its tags" tags
+must "tags that the other build cannot read are refused" tags
 if [[ $commit == "$(first_release)" ]]; then
     echo "r: drop from tag app=w*" >"$TMP/pattern"
     must "a pattern is refused, since release 0.2.0 would take it for a plain value" \

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks in a cluster the time of rules, the members of groups, and quarantine. This test
  * is built only as world_times, where waiting takes no time. */
+#include "addr.h"
 #include "dfwd_cluster.h"
 #include "dfwd_ctl.h"
+#include "policy/policy.h"
 
 #define BASE	     POLICY("7001")
 #define VENDOR(time) BASE "vendor: allow in service tcp 22 for " time "\n"
@@ -241,6 +243,57 @@ static void test_groups(void)
 		CHECK(shows("rules vm2", "default/guest") && !strstr(printed, "default/pay"));
 		on(0);
 		CHECK(does("group add guests 10.77.0.3") && shows("rules vm3", "default/guest"));
+	}
+	TEST("no member of run time takes in a host name")
+	{
+		const struct dfw_addr name = policy_name_address("example.org", true);
+		char text[ADDR_TEXT_LEN];
+		_cleanup_free_ char *add = host_text("group add guests ::2-ffff:: ::/8 1::/16 %s",
+						     addr_format(&name, text));
+
+		CHECK(does("group del guests 10.77.0.3"));
+		CHECK(applies_with("no: drop out to guests service tcp\n" GROUPS, "") && does(add));
+		on(2);
+		for (int compiled = 0; compiled < 2; compiled++) {
+			CHECK(soon_shows("trace --from vm3 --to 2001:db8::1 443", "default/no"));
+			CHECK(looks_up(3) && shows("trace --from vm3 --to api.example.org 443",
+						   "(pay, all)*verdict pass"));
+			CHECK(compiled || dfwd_restarts());
+		}
+	}
+	TEST("learned addresses that do not fit are left out of an entry, and `status` fails")
+	{
+		const struct side side = host_side(3),
+				  all = {{255, 255, 255, 255, 255, 255}, {}, {}};
+		char set[2048] = "vport set vm3 --profile learner --tag app=big";
+
+		for (unsigned int i = 0; i < 110; i++)
+			snprintf(set + strlen(set), sizeof(set) - strlen(set), ",%x=v",
+				 i * 2654435761U);
+		on(0);
+		CHECK(applies_with(BASE "profile learner { learn-addresses on }\n"
+					"group big { tag app=big }\n",
+				   ""));
+		on(2);
+		CHECK(does(set));
+		for (int i = 1; i < 30 && dfwctl(set) == 0; i++)
+			snprintf(set, sizeof(set), "vport set vm3 --ip +fd78::%d", i);
+		CHECK(fails(set, 2, "together are too large for a cluster"));
+		CHECK(soon_shows("-j cluster status", "{'oversized_vports':0}"));
+		for (uint8_t last = 100; last < 128; last++) {
+			const uint8_t address[4] = {10, 77, 0, last}, nobody[6] = {};
+			struct frame f = frame_ethernet(&side, &all, 0x0806);
+
+			frame_arp(&f, 1, side.mac, address, nobody, address);
+			PATIENTLY ()
+				if (frame_passes(3, false, &f))
+					break;
+		}
+		CHECK(soon_ends_with("status", 1, "rules there may miss them: 1"));
+		on(0);
+		CHECK(soon_shows("trace --from 10.77.0.3 --to vm1 22", "vm1@h0*from vm3 (big)"));
+		on(2);
+		CHECK(does("vport set vm3 --tag app=big") && soon_shows("status", ""));
 	}
 }
 

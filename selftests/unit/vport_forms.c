@@ -4,10 +4,12 @@
  * samples are older than the table of fields. They keep hosts and files of all versions compatible.
  */
 #include <errno.h>
+#include <zlib.h>
 
 #include "check.h"
 #include "json.h"
 #include "sync/daemon/vport_text.h"
+#include "api/model/packed_tags.h"
 #include "api/model/vport.h"
 
 static const struct uuid id = {{0x00, 0x11, 0x22, 0x33, 0x44, 0x55, 0x46, 0x77, 0x88, 0x99, 0xaa,
@@ -82,6 +84,7 @@ static bool same_attributes(const uint8_t *a, size_t nr_a, const uint8_t *b, siz
 static void add_later_fields(json_t *vport)
 {
 	json_object_set_new(vport, "shared_ips", json_array());
+	json_object_set_new(vport, "networks", json_array());
 	json_object_set_new(vport, "mode", json_string(""));
 	json_object_set_new(vport, "type", json_string(""));
 }
@@ -235,6 +238,72 @@ int main(void)
 			CHECK(collect(value, nr, 2, found) > 2 && !found[2] == (kind > 0));
 		}
 	}
+	TEST("no tags prevent a quarantine")
+	{
+		for (int width = 1; width <= 254; width += 253) {
+			_cleanup_spec_ struct vport_spec *spec = spec_new();
+			char text[SPEC_TAG_BYTES + 1];
+			int nr = 0;
+
+			/* 64 of the wide tags take all bytes. */
+			do
+				snprintf(text, sizeof(text), "k%0*d", width, nr++);
+			while (spec_add_tag(spec, text, text) == 0);
+			CHECK(spec->nr_tags == (width == 1 ? 254 : 64));
+			CHECK(spec_quarantine(spec, true) == 0 &&
+			      spec_tag_host(spec, "member") == 0);
+		}
+	}
+	TEST("a vport that a cluster accepts fits its entry, also in quarantine")
+	{
+		for (int kind = 0; kind < 8; kind++) {
+			_cleanup_spec_ struct vport_spec *spec = spec_new();
+			unsigned int i = 0;
+
+			spec_set_name(spec, "vm");
+			for (size_t k = 0; k < (kind & 1 ? 28U : 0U) + 4; k++) {
+				const struct dfw_addr ip = {.bytes = {0xfd, [15] = (uint8_t)k}};
+
+				if (k < 4)
+					spec->learned[spec->nr_learned++] = ip;
+				else
+					spec->ips[spec->nr_ips++].address = ip;
+			}
+			for (; spec_check_entry(spec, NULL, kind & 2 ? "old" : "") == 0; i++) {
+				_cleanup_spec_ struct vport_spec *shut = spec_copy(spec);
+				_cleanup_json_ json_t *told = NULL;
+				uint8_t value[ENTRY_VALUE_MAX];
+				uint16_t nr = 0;
+				char key[16];
+
+				CHECK(spec_quarantine(shut, true) == 0);
+				told = spec_to_json(shut);
+				CHECK(vport_from_json(told, value, &nr) == 0);
+				CHECK(!(kind & 2) ||
+				      !vport_value_is_packed((struct slice){value, nr}));
+				snprintf(key, sizeof(key), "%x", kind & 4 ? i * 2654435761U : i);
+				if (spec_add_tag(spec, key, "v") < 0)
+					break;
+			}
+			CHECK(i > 20 && spec_check_entry(spec, spec, "old") == 0);
+		}
+	}
+	TEST("packed tags expand to at most 4 KB of JSON")
+	{
+		for (int kind = 0; kind < 3; kind++) {
+			const size_t bytes = kind == 2 ? 5000 : 3000;
+			char text[5000] = "k", texts[TAGS_UNPACKED_MAX];
+			_cleanup_json_ json_t *tags = NULL;
+			uint8_t packed[TAGS_PACKED_MAX];
+			uLongf nr = sizeof(packed);
+
+			memset(text + 2, kind == 1 ? '"' : 'x', bytes - 3);
+			tags = json_pack("{s:s}", text, text + 2);
+			CHECK((tags_pack(tags, packed) > 0) == (kind == 0));
+			CHECK(compress(packed, &nr, (const Bytef *)text, bytes) == Z_OK);
+			CHECK((tags_unpack(packed, nr, texts) > 0) == (kind == 0));
+		}
+	}
 	TEST("an entry says whether the device exists, also an entry of an earlier host")
 	{
 		uint8_t value[ENTRY_VALUE_MAX];
@@ -295,7 +364,7 @@ int main(void)
 	TEST("unknown attributes from later hosts are skipped")
 	{
 		_cleanup_json_ json_t *read = NULL;
-		uint8_t value[] = {1, 3, 2, 'v', 'm', 200, 2, 1, 2};
+		uint8_t value[] = {1, 3, 2, 'v', 'm', 250, 2, 1, 2};
 
 		CHECK(vport_to_json(id, 1, (struct slice){value, sizeof(value)}, &read) == 0);
 		CHECK(strcmp(json_text(read, "name"), "vm") == 0);

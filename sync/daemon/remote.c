@@ -85,6 +85,7 @@ struct host_view {
 	bool crowd; /* it has too many late vports */
 	bool dead;
 	bool left;
+	bool old; /* a member that reads no packed tags */
 };
 
 struct found_vport {
@@ -117,6 +118,7 @@ static void collection_free(struct collection *collection)
 static void look_at_host(const struct syncd *d, uint32_t host, struct host_view *view)
 {
 	struct member_record member = {};
+	struct host_info info;
 
 	cluster_host_name(d, host, view->name);
 	view->revoked = signatures_revoked(d, host);
@@ -125,6 +127,31 @@ static void look_at_host(const struct syncd *d, uint32_t host, struct host_view 
 	view->dead =
 		sync_member(d->cluster.sync, host, &member) == 0 && member.state == MEMBER_DEAD;
 	view->left = member.state == MEMBER_LEFT;
+	view->old = !view->left && !view->revoked && !cluster_bans(d, host) &&
+		    sync_host_info(d->cluster.sync, host, &info) == 0 &&
+		    !(info.features & HOST_PACKING);
+}
+
+struct old_host_search {
+	const struct syncd *d;
+	char *name;
+};
+
+static void note_old_host(void *data, const struct member_record *member)
+{
+	struct old_host_search *search = data;
+	struct host_view view = {};
+
+	look_at_host(search->d, member->host, &view);
+	if (view.old)
+		snprintf(search->name, WIRE_TEXT_LEN, "%s", view.name[0] ? view.name : "?");
+}
+
+const char *remote_old_host(const struct syncd *d, char name[WIRE_TEXT_LEN])
+{
+	name[0] = '\0';
+	sync_each_member(d->cluster.sync, note_old_host, &(struct old_host_search){d, name});
+	return name;
 }
 
 /* NULL: no memory. */
@@ -287,6 +314,22 @@ static json_int_t count_listed_conflicts(const struct syncd *d)
 	return conflicts;
 }
 
+/* Counts this host's vports that another host knows only in part, or not at all. */
+static json_int_t count_oversized(const struct syncd *d)
+{
+	char name[WIRE_TEXT_LEN];
+	const bool mixed = remote_old_host(d, name)[0];
+	json_int_t nr = 0;
+
+	for (size_t i = 0; i < d->vports.nr; i++) {
+		const struct local_vport *vport = d->vports.list[i];
+
+		nr += vport->oversized ||
+		      (mixed && vport_value_is_packed((struct slice){vport->value, vport->nr}));
+	}
+	return nr;
+}
+
 void remote_count(const struct syncd *d, const json_t *health, json_t *status)
 {
 	_cleanup_(collection_free) struct collection all = {.d = d};
@@ -300,8 +343,9 @@ void remote_count(const struct syncd *d, const json_t *health, json_t *status)
 	/* dfwd has settled the claims already, unless it is down or has no policy. */
 	if (!json_object_get(health, "conflicts"))
 		conflicts = count_listed_conflicts(d);
-	json_object_update_new(
-		status, json_pack("{s:I, s:I}", "conflicts", conflicts, "lost_vports", lost));
+	json_object_update_new(status,
+			       json_pack("{s:I, s:I, s:I}", "conflicts", conflicts, "lost_vports",
+					 lost, "oversized_vports", count_oversized(d)));
 }
 
 /* ---- Telling dfwd ---------------------------------------------------------------------------- */
@@ -481,7 +525,10 @@ static void compare_hosts(struct syncd *d)
 
 	hash_host(&hosts, &(struct member_record){.host = d->cluster.host});
 	sync_each_member(d->cluster.sync, hash_host, &hosts);
-	d->remote.all_changed |= hosts.hash != d->remote.hosts;
+	if (hosts.hash != d->remote.hosts) {
+		d->remote.all_changed = d->datapath.members_changed = true;
+		loop_wake(&d->loop, d->loop.now_ms);
+	}
 	d->remote.hosts = hosts.hash;
 	d->remote.hosts_changed = false;
 }

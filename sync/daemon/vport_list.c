@@ -89,6 +89,20 @@ void vports_free(struct local_vports *vports)
 	*vports = (struct local_vports){};
 }
 
+/* Like vport_from_json(), but leaves out the last learned addresses until the rest fits. */
+static int put_fewer_learned(const json_t *json, struct local_vport *vport)
+{
+	_cleanup_json_ json_t *less = json_deep_copy(json);
+	json_t *learned = json_object_get(less, "learned");
+	int r = less ? -EMSGSIZE : -ENOMEM;
+
+	for (size_t nr = json_array_size(learned); nr && r == -EMSGSIZE;) {
+		json_array_remove(learned, --nr);
+		r = vport_from_json(less, vport->value, &vport->nr);
+	}
+	return r;
+}
+
 int local_vport_read(json_t *json, struct local_vport *vport)
 {
 	const char *name = json_text(json, "name");
@@ -101,6 +115,11 @@ int local_vport_read(json_t *json, struct local_vport *vport)
 	strcpy(vport->name, name);
 	vport->seen = json_is_true(json_object_get(json, "seen"));
 	r = vport_from_json(json, vport->value, &vport->nr);
+	vport->oversized = r == -EMSGSIZE;
+	if (vport->oversized && (r = put_fewer_learned(json, vport)) == 0)
+		log_error("vport %s: addresses and tags are too large to send to other hosts: "
+			  "some learned addresses are known on this host only",
+			  name);
 	if (r == -EMSGSIZE) {
 		log_error("vport %s: addresses and tags are too large to send to other "
 			  "hosts: its name, tags and addresses are known on this host only",

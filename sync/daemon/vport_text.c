@@ -117,7 +117,7 @@ static int put_vlans(struct writer *writer, const struct vport_field *field, con
 	return 0;
 }
 
-#define PLAIN_TAGS 64 /* the most that release 0.2 takes; nor does it take an empty value */
+_Static_assert(VPORT_ENTRY_MAX == ENTRY_VALUE_MAX, "spec_check_entry() counts with that size");
 
 /* A tag is its key, NUL, its value. -EMSGSIZE: the tags must be packed. */
 static int put_tags(struct writer *writer, const struct vport_field *field, json_t *tags)
@@ -125,7 +125,7 @@ static int put_tags(struct writer *writer, const struct vport_field *field, json
 	const char *key;
 	json_t *value;
 
-	if (json_object_size(tags) > PLAIN_TAGS)
+	if (json_object_size(tags) > TAGS_PLAIN_MAX)
 		return -EMSGSIZE;
 	json_object_foreach (tags, key, value) {
 		size_t key_nr = strlen(key) + 1, nr = key_nr + json_string_length(value);

@@ -17,6 +17,7 @@ struct local_vport {
 	json_t *json;	   /* as dfwd reported it */
 	bool seen;	   /* held, and its VM sends */
 	int64_t vacant_ms; /* when its VM counts as ended; 0: it has a device, or is vacant */
+	bool oversized;	   /* `value` lacks learned addresses, or all */
 	uint8_t value[ENTRY_VALUE_MAX];
 	uint16_t nr; /* 0: it does not fit into the registry */
 };
