@@ -45,6 +45,7 @@ struct group_reading {
 	struct inventory inventory;
 	struct policy_vport *vports; /* from inventory_for() */
 	size_t nr_vports;
+	size_t nr_listed; /* the others stand for addresses in doubt */
 	struct learner *learners;
 	bool learners_read;
 	json_t *contents; /* the rows of the current member */
@@ -224,7 +225,7 @@ static int add_learned_rows(struct group_reading *reading, const struct member_p
 static bool is_disputed(const struct group_reading *reading, const struct policy_vport *vport,
 			const struct dfw_addr *address)
 {
-	for (size_t i = reading->inventory.nr; i < reading->nr_vports; i++)
+	for (size_t i = reading->nr_listed; i < reading->nr_vports; i++)
 		if (reading->vports[i].nr_addresses && vports_meet(&reading->vports[i], vport) &&
 		    memcmp(reading->vports[i].addresses, address, sizeof(*address)) == 0)
 			return true;
@@ -362,8 +363,12 @@ static int list_walked_vports(struct group_reading *reading, struct member_walk 
 
 	inventory->as_is = true;
 	r = r ?: inventory_for(inventory, reading->policy, &reading->vports, &reading->nr_vports);
+	while (reading->nr_listed < reading->nr_vports &&
+	       strcmp(reading->vports[reading->nr_listed].name, POLICY_DOUBT_NAME) != 0)
+		reading->nr_listed++;
 	walk->vports = reading->vports;
-	walk->nr_vports = context->local || context->host ? inventory->nr_specs : inventory->nr;
+	walk->nr_vports =
+		context->local || context->host ? inventory->nr_specs : reading->nr_listed;
 	return r;
 }
 
