@@ -416,7 +416,7 @@ static void test_tidy(void)
 	}
 	TEST("the imports of twenty VMs make one policy, and share their equal rules")
 	{
-		char *policy = NULL, *error = NULL, name[8];
+		char *policy = NULL, *error = NULL, name[16];
 
 		for (int i = 0; i < 20; i++) {
 			char *earlier = policy;
