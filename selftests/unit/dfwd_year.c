@@ -1151,7 +1151,8 @@ static bool is_settled(void)
 {
 	if (all_decide_right())
 		return true;
-	return is_green_or_named() && decide() && within(SETTLES_S, is_decided) &&
+	/* The last call gives the reason if all is green. */
+	return is_green_or_named() && (!decide() || within(SETTLES_S, is_decided)) &&
 	       all_decide_right();
 }
 
