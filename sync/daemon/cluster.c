@@ -97,6 +97,7 @@ static void on_clone(void *data, uint32_t host, const char *address)
 	struct syncd *d = data;
 	char name[WIRE_TEXT_LEN];
 
+	d->cluster.was_refused |= host == d->cluster.host;
 	if (host == d->cluster.host)
 		log_error("this host is refused as a clone of the host at %s: run `dfwctl cluster "
 			  "leave`, and join with an invitation of its own",
@@ -369,16 +370,20 @@ static void follow_identity(struct syncd *d)
 	identity_free(identity);
 }
 
-/* I4: this host was restored from a backup, or its count of starts was damaged. */
+/* I4: this host was restored from a backup, its count of starts was damaged, or it has taken the
+ * place of another machine with its id. */
 static bool must_overtake(struct cluster *cluster)
 {
 	uint32_t former = sync_former_incarnation(cluster->sync);
 
+	if (!former && cluster->was_refused && !xport_clone(cluster->xport, cluster->host))
+		former = cluster->incarnation;
 	if (!former || former >= INCARNATION_MAX || cluster->overtakes == OVERTAKES_MAX ||
 	    cluster->leave_ms)
 		return false;
 	log_notice("other hosts know an earlier start %u of this host: restarting", former);
 	cluster->overtakes++;
+	cluster->was_refused = false;
 	cluster->incarnation = former;
 	return true;
 }

@@ -23,6 +23,7 @@ struct cluster {
 	uint32_t host;
 	uint32_t incarnation;
 	unsigned int overtakes; /* times that the core has started again above an earlier start */
+	bool was_refused;	/* as a clone, since it last did so */
 	char dir[PATH_MAX / 2];
 	char waits_for[128]; /* why there is no core; "" when there is, or no cluster */
 	uint64_t config_stamp, identity_stamp;
