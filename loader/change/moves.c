@@ -104,6 +104,44 @@ static void vet_mode(const struct vport_editor *editor, struct vport_spec *spec,
 	strcpy(spec->mode, before);
 }
 
+/* Would that mode and profile monitor, outside a quarantine? */
+static bool asks_to_monitor(const struct policy *policy, const char *mode, const char *name)
+{
+	struct dfw_profile profile = default_profile;
+
+	if (policy)
+		profile_complete(policy, name, &profile);
+	return mode[0] ? strcmp(mode, MODE_MONITOR) == 0 : profile.flags & DFW_PROFILE_MONITOR;
+}
+
+/* O6: a plain host may feign a migration, to open a VM that was filtered when it left this host. */
+static void vet_move_back(const struct vport_editor *editor, struct vport_spec *spec)
+{
+	const struct departed *departed = &editor->vports->departed;
+	const struct policy *policy = editor->realised->policy;
+	const struct remote_vport *owners =
+		remote_vports_find(&editor->realised->remote, spec->uuid);
+
+	if (!asks_to_monitor(policy, spec->mode, spec->profile) ||
+	    (owners && !json_is_true(json_object_get(owners->json, "plain")) &&
+	     asks_to_monitor(policy, json_text_or(owners->json, "mode", ""),
+			     json_text_or(owners->json, "profile", ""))))
+		return;
+	for (size_t i = 0; i < departed->nr; i++) {
+		const char *text = departed_like(departed, i, spec);
+		_cleanup_json_ json_t *left = text ? json_loads(text, 0, NULL) : NULL;
+
+		if (!text || (left && asks_to_monitor(policy, json_text_or(left, "mode", ""),
+						      json_text_or(left, "profile", ""))))
+			continue;
+		log_warning("vport %s: its monitor mode is ignored, since it was filtered when it "
+			    "left this host",
+			    spec->name);
+		strcpy(spec->mode, MODE_ENFORCE);
+		return;
+	}
+}
+
 /* O5: applies the owner's changes to the vport. Does nothing without a description. `runs`: as in
  * vet_mode(). */
 static int follow(struct vport_editor *editor, struct vport *vport, json_t *description, bool runs)
@@ -120,6 +158,8 @@ static int follow(struct vport_editor *editor, struct vport *vport, json_t *desc
 			      : spec_follow(spec, vport->followed, description);
 	if (r == 0)
 		vet_mode(editor, spec, vport->spec->mode, runs);
+	if (r == 0 && !vport->returned)
+		vet_move_back(editor, spec);
 	if (r == 0 && !spec_equal(spec, vport->spec))
 		r = vport_set(editor, vport, &spec, &errors);
 	if (r < 0)
@@ -398,6 +438,7 @@ int run_vport_prepare(struct vport_editor *editor, const struct link_packet *pac
 			    ?: follow(editor, vport, description, spec->attached);
 	} else {
 		vet_mode(editor, spec, "", spec->attached);
+		vet_move_back(editor, spec);
 		r = make_held(editor, &spec,
 			      json_is_true(json_object_get(description, "by_pattern")), reply,
 			      &vport);

@@ -208,3 +208,14 @@ const struct device_key *departed_key(const struct departed *departed, size_t i)
 {
 	return &departed->list[i]->key;
 }
+
+const char *departed_like(const struct departed *departed, size_t i, const struct vport_spec *spec)
+{
+	const struct departed_vport *one = departed->list[i];
+	struct device_key key;
+
+	device_key_set(&key, spec);
+	return memcmp(one->uuid, spec->uuid, 16) == 0 || device_keys_meet(&key, &one->key)
+		       ? one->text
+		       : NULL;
+}

@@ -42,5 +42,7 @@ const char *departed_of_device(const struct departed *departed, const struct lin
 const char *departed_of_uuid(const struct departed *departed, const uint8_t uuid[16]);
 /* Returns how the device of vport i of the list is known. */
 const struct device_key *departed_key(const struct departed *departed, size_t i);
+/* Returns vport i of the list as such a text, if it has the uuid or the device of `spec`. */
+const char *departed_like(const struct departed *departed, size_t i, const struct vport_spec *spec);
 
 #endif

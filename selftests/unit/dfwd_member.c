@@ -15,6 +15,7 @@ enum { VICTIM = 1, THIEF };
 
 #define RULES                                                                         \
 	"default in drop\ndefault out allow\nprofile learns { learn-addresses on }\n" \
+	"profile watches { monitor on }\n"                                            \
 	"group dfw-reserved { tag app=root }\nall: allow in service tcp 7000\n"       \
 	"web: allow in from tag app=web service tcp 7001\n"                           \
 	"root: allow in from tag app=root service tcp 7002\n"                         \
@@ -94,6 +95,18 @@ static bool is_pulled(const char *options)
 	return soon_shows("-j vport list --local", "[]");
 }
 
+/* The thief pulls the vport, feigns its VM, and migrates it back. */
+static bool is_moved_back(const char *options)
+{
+	plug(THIEF, true);
+	if (!is_pulled(options) || !does_on(THIEF, "migrate prepare vm2 --to h1 --wait 20") ||
+	    !does("migrate start vm2"))
+		return false;
+	plug(THIEF, false);
+	plug(VICTIM, true);
+	return soon_shows("migrate activate vm2", "") && is_listed_on(VICTIM);
+}
+
 static void test_stopped_vm(void)
 {
 	TEST("a VM whose vport was pulled is filtered when it starts again, and has its vport back")
@@ -141,6 +154,14 @@ static void test_stopped_vm(void)
 		CHECK(is_pulled("--tag app=guest --mode monitor"));
 		plug(VICTIM, true);
 		CHECK(vm_works(2, 3) && !reaches(20, 2, TO_WEB));
+	}
+	TEST("...nor does a migration back bring monitor mode, by the mode or by a profile")
+	{
+		CHECK(is_moved_back("--tag app=web --mode monitor"));
+		CHECK(vm_works(2, 3) && reaches(20, 2, TO_WEB));
+		CHECK(host_asks("vport-set", json_pack("{s:s, s:s}", "name", "vm2", "mode", "")));
+		CHECK(is_moved_back("--profile watches") && vm_works(2, 3));
+		CHECK(does("vport set vm2 --profile learns"));
 	}
 	TEST("another VM on the same device fetches no vport, and its own one replaces the old")
 	{
