@@ -36,7 +36,8 @@ enum rank {
 	RANK_NO_DEVICE,
 	RANK_FRESH,
 	RANK_CROWD,
-	RANK_LEARNED,
+	/* Any member can make a host a crowd, and can feign a learned address. So neither wins. */
+	RANK_LEARNED = RANK_CROWD,
 	RANK_SETTLED,
 };
 
