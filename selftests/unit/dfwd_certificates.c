@@ -63,6 +63,17 @@ static void test_expiry(void)
 		set_days(2, 0);
 		syncd_rises(0);
 	}
+	TEST("status names a certificate that expires soon, and one whose time is over")
+	{
+		CHECK(dfwctl("-j status") >= 0 && !strstr(printed, "certificate-expire"));
+		set_days(0, 320);
+		CHECK(dfwctl("-j status") >= 0 && strstr(printed, "certificate-expires") &&
+		      !strstr(printed, "certificate-expired"));
+		set_days(0, 370);
+		CHECK(dfwctl("-j status") >= 0 && strstr(printed, "certificate-expired") &&
+		      !strstr(printed, "certificate-expires"));
+		set_days(0, 0);
+	}
 	TEST("live hosts get new certificates after a month")
 	{
 		set_days(0, 29);

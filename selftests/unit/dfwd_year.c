@@ -1366,6 +1366,43 @@ static void test_decisions(void)
 	}
 }
 
+static bool admits_stranger(int h)
+{
+	return syn_passes(WITNESS(h), h, host_side(99), true, 7000);
+}
+
+static void test_catching_up(void)
+{
+	STORY("a host has the policy 5 s after a partition of two minutes")
+	{
+		tell(isolate, 2);
+		tell(apply, 0);
+		live(120);
+		CHECK(has_last_policy(0) && has_last_policy(1) && !has_last_policy(2));
+		heal((struct cast){});
+		live(FOLLOWS_S);
+		EACH_HOST (h)
+			CHECK(say(has_last_policy(h)));
+		settle();
+	}
+	STORY("a block that a host has missed holds there 5 s after the partition")
+	{
+		tell(isolate, 2);
+		tell(linger, 0);
+		on(0);
+		CHECK(prints("block 10.77.0.99", "1 blocked"));
+		tell(linger, 0);
+		CHECK(!admits_stranger(0) && !admits_stranger(1) && admits_stranger(2));
+		heal((struct cast){});
+		live(FOLLOWS_S);
+		EACH_HOST (h)
+			CHECK(!admits_stranger(h));
+		on(0);
+		CHECK(say(ctl("unblock 10.77.0.99")));
+		settle();
+	}
+}
+
 static void test_clone(void)
 {
 	STORY("a clone is named, and the original goes on")
@@ -1462,7 +1499,7 @@ static void show_status(void)
 static int live_year(long year, long last, long wanted)
 {
 	static void (*const written[])(void) = {test_ownership, test_restart, test_decisions,
-						test_clone};
+						test_catching_up, test_clone};
 	static char release[PATH_MAX];
 	bool mixed = year % 8 == 2;
 
