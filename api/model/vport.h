@@ -64,7 +64,7 @@
 	     "the vport's profile in the policy (\"default\")")                              \
 	TEXT(share, share, "share", 10, "--share", "GROUP", NOTHING, false,                  \
 	     "in a cluster: the vport's share group; '' for none")                           \
-	TEXT(mode, mode, "mode", 12, "--mode", "MODE", NOTHING, false,                       \
+	TEXT(mode, mode, "mode", 12, "--mode", "MODE", MODE, false,                          \
 	     "monitor: record drops, but drop nothing; enforce; '': as the profile says")    \
 	TEXT(type, type, "type", 13, "--type", "TYPE", NOTHING, false,                       \
 	     "host: filter the host's own packets on --dev, instead of a VM's")

@@ -114,7 +114,8 @@ static void offer_completions(enum completion completion)
 		[COMPLETE_INSTANCE] = "_dfwctl_names_in " DFW_PIN_ROOT,
 		[COMPLETE_GROUP] = "_dfwctl_groups",
 		[COMPLETE_PROFILE] = "_dfwctl_profiles",
-		[COMPLETE_MODE] = "_dfwctl_offer 'auto native generic'",
+		[COMPLETE_MODE] = "[[ $command == vport* ]] && _dfwctl_offer 'monitor enforce' || "
+				  "_dfwctl_offer 'auto native generic'",
 		[COMPLETE_SWITCH] = "_dfwctl_offer 'on off'",
 		[COMPLETE_FORMAT] =
 			"[[ ${COMP_WORDS[COMP_CWORD - 1]} == import ]] && _dfwctl_offer "

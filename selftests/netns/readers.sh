@@ -43,7 +43,7 @@ offline() { "$DFWCTL" "$@"; }
 # The fuzzer's seeds begin with a letter for the format.
 imports() {
     tail -c +2 "$CORPUS/import/$2" >"$TMP/rules" &&
-        watched offline import "$1" "$TMP/rules" "${@:3}"
+        watched offline import "$1" "$TMP/rules" --accept wider "${@:3}"
 }
 it "iptables-save" imports iptables iptables --vport '*'
 it "...with host bits in prefixes, netmasks and ranges" imports iptables untidy --vport '*'
