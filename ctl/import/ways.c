@@ -648,7 +648,7 @@ static void remark_families(struct collector *collector)
 
 	for (size_t i = 0; i < collector->chains.nr; i++)
 		filtered |= collector->chains.items[i]->families;
-	for (uint8_t family = FAMILY_V4; family <= FAMILY_V6; family++) {
+	for (int family = FAMILY_V4; family <= FAMILY_V6; family++) {
 		const char *name = family == FAMILY_V4 ? "IPv4" : "IPv6";
 
 		if (!(firewall->families & family))

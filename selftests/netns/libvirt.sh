@@ -94,7 +94,7 @@ released() { ctl_on b -j vport list --local | jq -e 'all(.name != "web")'; }
 refused() {
     until_true 60 released || because "b keeps the vport: $(ctl_on b vport list --local)" ||
         return 1
-    syncd_end_on b KILL && not migrates && grep -q "no vport guards vnet" "$TMP/out" &&
+    syncd_end_on b KILL && not migrates && grep -q "dfwsyncd .* does not run" "$TMP/out" &&
         runs a web &&
         is a web enforcing && guarded a web ||
         because "${FAIL_REASON:-it moves: $(cat "$TMP/out")}" || return 1

@@ -34,6 +34,9 @@ done
 accepts() { rmdir "$OBSTACLE" && until_true 60 has_policy b && hook yes; }
 it "the hook accepts the migration once the host has the policy" accepts
 other_failure() {
-    syncd_end_on b TERM && refuses 1 "migrate begin" hook yes && refuses 0 "migrate begin" hook no
+    syncd_end_on b TERM && DFW_HOOK_UNGUARDED=allow refuses 1 "migrate begin" hook yes &&
+        DFW_HOOK_UNGUARDED=allow refuses 0 "migrate begin" hook no
 }
 it "another failure stops a migration only with STRICT=yes" other_failure
+it "...or if no vport could take the guest, since dfwsyncd does not run" \
+    refuses 1 "dfwsyncd .* does not run" hook no
