@@ -29,10 +29,9 @@ declare -A PACKAGES=(
         bind9-dnsutils dhcpcd-base dnsmasq-base isc-dhcp-client keepalived libusrsctp-dev
         busybox-static cpio debian-archive-keyring qemu-system-x86 xdp-tools
         bc dpkg-dev libssl-dev pahole
-        mmdebstrap openssl systemd-container
-        ipset iptables ufw libvirt-clients libvirt-daemon libvirt-daemon-driver-qemu lxc
+        ipset iptables openssl ufw libvirt-clients libvirt-daemon libvirt-daemon-driver-qemu lxc
         chromium fail2ban knot-resolver libfixbuf-tools nfdump pmacct prometheus unbound vsftpd"
-    [long]="firefox-esr gnutls-bin ipxe ovmf qemu-system-arm rpm"
+    [long]="firefox-esr gnutls-bin ipxe mmdebstrap ovmf qemu-system-arm rpm systemd-container"
     [lint]="clang-format-19 clang-tidy-19 lintian mandoc shellcheck sparse"
 )
 

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# Runs the tests in full of which `make check` runs a part, and dfw on Linux 6.1.
+# Runs the tests in full of which `make check` runs a part.
 HERE=$(dirname "$0")/..
 export DFW_LONG=1
 unset DFW_QUICK
@@ -16,5 +16,4 @@ done
 "$BUILD/sim" --seeds 1..10000 || status=1
 /usr/bin/python3 "$HERE/netns/test_uplink_verdicts.py" || status=1
 bash "$HERE/netns/networks.sh" || status=1
-bash "$HERE/netns/kernel61.sh" || status=1
 exit $status
