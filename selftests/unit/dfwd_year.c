@@ -731,6 +731,10 @@ static bool restore(struct cast cast)
 	}
 	/* Hosts of 0.2.0 keep no history from which it could learn, so an operator must decide. */
 	policies.may_fork |= nr_former() == HOSTS - 1;
+	/* The host loses the policy that it has written, and must learn it from another. */
+	EACH_HOST (h)
+		if (policies.host == cast.host && !is_former(h))
+			policies.host = h;
 	if (policies.oldest > backed_up_policy[cast.host])
 		policies.oldest = backed_up_policy[cast.host];
 	power_off(cast);
