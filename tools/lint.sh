@@ -8,6 +8,7 @@
 # lint.sh --list prints those names. --quick, before the checks, is for `make check`. It runs no
 # make, so the programs and the packages must be there. And shellcheck does not read the files that
 # a script sources, which is nine tenths of its work; four of its warnings need them.
+# clang-tidy leaves out the unit tests.
 # shellcheck disable=SC2317
 
 set -u -o pipefail
@@ -18,6 +19,7 @@ CHECKS=(format columns prose rooms tidy sparse shell man packages first-line lef
 JOBS=$(nproc)
 BUILD=build
 SHELLCHECK=(-n 8 shellcheck -x)
+TIDY_TESTS='selftests/unit/*.c'
 FAILED=0
 OUT=$(mktemp /tmp/dfw-lint.XXXXXX)
 trap 'rm -f "$OUT"' EXIT
@@ -77,7 +79,7 @@ check_tidy() {
     # -DDFW_HOST is for the tests that run the datapath on the host, see
     # selftests/host/host_context.h.
     named 'lib/*.c' 'api/*.c' 'ctl/*.c' 'export/*.c' 'loader/*.c' 'policy/*.c' 'sync/*.c' \
-        'selftests/unit/*.c' 'selftests/lib/*.c' \
+        "$TIDY_TESTS" 'selftests/lib/*.c' \
         'selftests/sim/*.c' 'selftests/bench/*.c' 'selftests/host/*.c' | grep -v '\.bpf\.c$' |
         tidy -std=gnu17 -DDFW_HOST "${INCLUDES[@]}" "${DEFINES[@]}" || status=1
     named 'bpf/*.bpf.c' 'selftests/*.bpf.c' |
@@ -179,6 +181,7 @@ case ${1:-} in
 --list) echo "${CHECKS[*]}" && exit ;;
 --quick)
     make() { :; }
+    TIDY_TESTS=
     SHELLCHECK=(-n 1 shellcheck "--exclude=SC1091,SC2034,SC2153,SC2154")
     shift
     ;;

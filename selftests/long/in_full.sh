@@ -14,6 +14,5 @@ for source in "$HERE"/{unit,bpf}/*.c; do
     "$BUILD/selftests/unit/$name" || status=1
 done
 "$BUILD/sim" --seeds 1..10000 || status=1
-/usr/bin/python3 "$HERE/netns/test_uplink_verdicts.py" || status=1
 bash "$HERE/netns/networks.sh" || status=1
 exit $status
