@@ -4,7 +4,7 @@
 #include "holdings.h"
 #include "json.h"
 
-enum holder { HOLDER_HERE, HOLDER_REMOTE, HOLDER_NONE /* one address in doubt */ };
+enum holder { HOLDER_HERE, HOLDER_REMOTE, HOLDER_NONE /* an address or prefix in doubt */ };
 
 /* How a change has reached a holding. A rival claims the very name or address of a changed vport.
  * It may win or lose by the change, and so begin or cease to reach into the prefixes of others. */
@@ -104,11 +104,20 @@ static bool same_holding(const struct policy_vport *a, const struct policy_vport
 
 /* ---- The holdings of a listing --------------------------------------------------------------- */
 
-/* Each claimant has a holding, and then each address in doubt. */
+/* Each claimant has a holding, and then each address or prefix in doubt. */
 static size_t nr_holdings(const struct listing *listing)
 {
 	return listing->nr - (listing->nr > listing->nr_claimants &&
-			      !listing->vports[listing->nr - 1].nr_addresses);
+			      listing->vports[listing->nr - 1].spaces[0] == DFW_SPACE_ALL);
+}
+
+/* Returns the only key of a vport that stands for an address or a prefix in doubt. */
+static struct claim_key claim_of_doubt(const struct policy_vport *vport)
+{
+	return vport->nr_addresses
+		       ? claim_of_prefix(vport->spaces[0], vport->addresses, DFW_ADDR_BITS)
+		       : claim_of_prefix(vport->spaces[0], &vport->prefixes->address,
+					 vport->prefixes->bits);
 }
 
 /* NULL: no memory. */
@@ -118,12 +127,15 @@ static struct holding *make_holding(const struct settlement *settlement, size_t 
 	const struct claimant *claimant = n < now->nr_claimants ? &now->claimants[n] : NULL;
 	const struct policy_vport vport = now->vports[n];
 	struct policy_vport claimed = vport;
+	struct claim_key key = {};
 	struct holding *new;
 
 	if (claimant)
 		claimed = claimant->remote ? claimant->remote->vport
 					   : vport_of_spec(settlement->specs.items[n]);
-	new = holding_new(&vport, &claimed, claimant ? claimant->uuid : vport.addresses->bytes);
+	else
+		key = claim_of_doubt(&vport);
+	new = holding_new(&vport, &claimed, claimant ? claimant->uuid : key.value.bytes);
 	if (!new)
 		return NULL;
 	new->holder = !claimant ? HOLDER_NONE : claimant->remote ? HOLDER_REMOTE : HOLDER_HERE;
@@ -180,9 +192,7 @@ bool holdings_match(const struct holdings *holdings, const struct settlement *se
 		const struct policy_vport vport = now->vports[i];
 		struct claim_search search = {.key = i < now->nr_claimants
 							     ? claim_of_uuid(now->claimants[i].uuid)
-							     : claim_of_prefix(vport.spaces[0],
-									       vport.addresses,
-									       DFW_ADDR_BITS)};
+							     : claim_of_doubt(&vport)};
 		const struct holding *holding;
 
 		do

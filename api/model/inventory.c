@@ -45,25 +45,52 @@ static bool reaches_into(const struct claimant *other, const struct policy_prefi
 	return false;
 }
 
-/* Whether the vport's prefix k counts for it: a shared address that it has not ceded, or a prefix
- * that no other vport reaches into. */
-static bool keeps_prefix(const struct claimant *all, size_t nr, const struct claimant *owner,
-			 size_t k)
+/* Whether another vport of this space reaches into the owner's prefix. */
+static bool is_overlapped(const struct listing *listing, const struct claimant *owner,
+			  const struct policy_prefix *prefix, uint64_t space)
 {
-	const struct policy_prefix *prefix = &owner->vport->prefixes[k];
+	for (size_t i = 0; i < listing->nr_claimants; i++) {
+		const struct claimant *other = &listing->claimants[i];
 
+		if (other != owner && vport_in_space(other->vport, space) &&
+		    reaches_into(other, prefix, owner->standing >= STANDING_NO_DEVICE))
+			return true;
+	}
+	return false;
+}
+
+/* Returns whether the vport's prefix k counts for it: a shared address that it has not ceded, or a
+ * prefix that no other vport reaches into. A trunk loses a prefix in all its spaces, so a vport in
+ * doubt is appended for each space in which it has no rival (N4). */
+static bool settle_prefix(struct listing *listing, const struct claimant *owner, size_t k)
+{
+	const struct policy_vport *vport = owner->vport;
+	const struct policy_prefix *prefix = &vport->prefixes[k];
+	uint32_t lost = 0;
+
+	_Static_assert(VPORT_SPACES <= 32, "`lost` has a bit for each space");
 	if (prefix->bits == DFW_ADDR_BITS)
 		return !(owner->ceded_prefixes >> k & 1);
-	for (const struct claimant *other = all; other < all + nr; other++)
-		if (other != owner && vports_meet(other->vport, owner->vport) &&
-		    reaches_into(other, prefix, owner->standing >= STANDING_NO_DEVICE))
-			return false;
-	return true;
+	for (size_t i = 0; i < vport_nr_spaces(vport); i++)
+		if (is_overlapped(listing, owner, prefix, vport_space(vport, i)))
+			lost |= 1U << i;
+	for (size_t i = 0; lost && i < vport->nr_spaces; i++)
+		if (!(lost >> i & 1))
+			listing->vports[listing->nr++] =
+				(struct policy_vport){.name = POLICY_DOUBT_NAME,
+						      .prefixes = prefix,
+						      .nr_prefixes = 1,
+						      .doubted = true,
+						      .spaces = &vport->spaces[i],
+						      .nr_spaces = 1};
+	return !lost;
 }
 
 /* Removes the prefixes that do not count. `kept` must have space for all prefixes. */
-static int settle_prefixes(const struct claimant *all, size_t nr, struct policy_prefix *kept)
+static int settle_prefixes(struct listing *listing, struct policy_prefix *kept)
 {
+	const struct claimant *all = listing->claimants;
+	const size_t nr = listing->nr_claimants;
 	_cleanup_free_ size_t *counts = calloc(nr + 1, sizeof(*counts));
 	struct policy_prefix *next = kept;
 
@@ -71,7 +98,7 @@ static int settle_prefixes(const struct claimant *all, size_t nr, struct policy_
 		return -ENOMEM;
 	for (size_t i = 0; i < nr; i++)
 		for (size_t k = 0; k < all[i].vport->nr_prefixes; k++)
-			if (keeps_prefix(all, nr, &all[i], k)) {
+			if (settle_prefix(listing, &all[i], k)) {
 				*next++ = all[i].vport->prefixes[k];
 				counts[i]++;
 			}
@@ -208,7 +235,7 @@ static int listing_make(struct listing *listing, const struct policy *policy,
 			listing->vports[i].nr_tags = 1;
 		}
 	if (r >= 0 && nr_prefixes)
-		r = settle_prefixes(listing->claimants, listing->nr, prefixes);
+		r = settle_prefixes(listing, prefixes);
 	add_doubted(listing, doubted, nr_doubted, remote->unknown);
 	return r < 0 ? (int)r : 0;
 }

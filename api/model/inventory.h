@@ -29,7 +29,7 @@ struct listing {
 void listing_free(struct listing *listing);
 
 /* Lists the vports of a policy: the `nr_specs` of this host, then those of other hosts, and last a
- * vport for each address in doubt (claims.h). A vport keeps a prefix only if no
+ * vport for each address or prefix in doubt (claims.h). A vport keeps a prefix only if no
  * other vport overlaps it. The listing points into the specs and into `remote`. Returns 0 or
  * -ENOMEM. Call listing_free() in both cases. */
 int inventory_list(struct listing *listing, const struct policy *policy,

@@ -428,6 +428,23 @@ static void test_trunks(void)
 		CHECK(settle());
 		CHECK(!is_denied(1) && is_denied(2));
 	}
+	TEST("a trunk that loses a prefix in one space meets denials in its others")
+	{
+		json_t *trunk = vport_json(1, names[1], "db"), *rival = vport_json(2, NULL, "web");
+
+		begin();
+		json_object_set_new(trunk, "vlans", json_pack("[i]", 10));
+		give(trunk, "networks", json_sprintf("10=%s", names[2]));
+		give(trunk, "ips", json_string("10.0.0.4/30"));
+		put(&remote, trunk);
+		start_over();
+		CHECK(is_denied(1) && is_denied(2) && !is_denied(3));
+		give(rival, "networks", json_string(names[1]));
+		give(rival, "ips", json_string("10.0.0.5"));
+		put(&remote, rival);
+		start_over();
+		CHECK(!is_denied(1) && is_denied(2) && !is_denied(3));
+	}
 }
 
 static void test_claims(void)
