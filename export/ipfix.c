@@ -55,6 +55,7 @@ struct ipfix_record {
 	fbVarfield_t rule;
 	fbVarfield_t reason;
 	fbVarfield_t name;
+	fbVarfield_t network;
 };
 _Static_assert(offsetof(struct ipfix_record, vport) == 88, "the record has holes");
 
@@ -65,6 +66,7 @@ enum shape {
 	ICMP = 1 << 3,
 	WHOLE = 1 << 4, /* the record in memory */
 	NAMED = 1 << 5,
+	NETWORK = 1 << 6,
 };
 
 static fbInfoElementSpec_t elements[] = {
@@ -91,12 +93,14 @@ static fbInfoElementSpec_t elements[] = {
 	{"selectorName", FB_IE_VARLEN, 0},
 	{"className", FB_IE_VARLEN, 0},
 	{"httpRequestHost", FB_IE_VARLEN, NAMED},
+	{"VRFname", FB_IE_VARLEN, NETWORK},
 	FB_IESPEC_NULL,
 };
 
 static const enum shape shapes[] = {IPV4 | PORTS, IPV4 | ICMP,		IPV6 | PORTS,
 				    IPV6 | ICMP,  IPV4 | PORTS | NAMED, IPV6 | PORTS | NAMED};
-#define FIRST_TEMPLATE 256 /* templates are numbered from here, in that order */
+/* Templates are numbered from here, in that order. Then the same follow with NETWORK. */
+#define FIRST_TEMPLATE 256
 #define WHOLE_TEMPLATE 999
 
 struct ipfix {
@@ -152,9 +156,9 @@ static void connect_collector(struct ipfix *ipfix)
 	ipfix->tried_ns = now;
 	ipfix->session = fbSessionAlloc(ipfix->model);
 	added = add_template(ipfix, true, WHOLE_TEMPLATE, UINT32_MAX, &error);
-	for (size_t i = 0; i < ARRAY_SIZE(shapes) && added; i++)
-		added = add_template(ipfix, false, (uint16_t)(FIRST_TEMPLATE + i), shapes[i],
-				     &error);
+	for (size_t i = 0, nr = ARRAY_SIZE(shapes); i < 2 * nr && added; i++)
+		added = add_template(ipfix, false, (uint16_t)(FIRST_TEMPLATE + i),
+				     shapes[i % nr] | (i < nr ? 0 : NETWORK), &error);
 	if (!added) {
 		fbSessionFree(ipfix->session);
 		disconnect_collector(ipfix, error);
@@ -217,6 +221,7 @@ static void fill_record(struct ipfix_record *record, const struct exported_flow 
 		.rule = ipfix_text_field(flow->rule),
 		.reason = ipfix_text_field(flow->reason),
 		.name = ipfix_text_field(flow->name),
+		.network = ipfix_text_field(flow->network ?: ""),
 	};
 	memcpy(record->source6, source->bytes, sizeof(record->source6));
 	memcpy(record->destination6, destination->bytes, sizeof(record->destination6));
@@ -225,10 +230,11 @@ static void fill_record(struct ipfix_record *record, const struct exported_flow 
 static uint16_t template_of(const struct exported_flow *flow)
 {
 	const bool icmp = flow->protocol == IPPROTO_ICMP || flow->protocol == IPPROTO_ICMPV6;
+	const uint16_t first = FIRST_TEMPLATE + (flow->network ? ARRAY_SIZE(shapes) : 0);
 
 	if (flow->name[0] && !icmp)
-		return FIRST_TEMPLATE + (addr_is_v4(&flow->source) ? 4 : 5);
-	return FIRST_TEMPLATE + (addr_is_v4(&flow->source) ? 0 : 2) + icmp;
+		return first + (addr_is_v4(&flow->source) ? 4 : 5);
+	return first + (addr_is_v4(&flow->source) ? 0 : 2) + icmp;
 }
 
 static void export_leg(struct ipfix *ipfix, const struct exported_flow *flow, int leg)

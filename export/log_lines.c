@@ -87,6 +87,8 @@ static void write_journal(const struct target *target, const struct exported_flo
 		fputs("DFW_WOULD_DROP=1\n", out);
 	if (flow->name[0])
 		fprintf(out, "DFW_NAME=%s\n", flow->name);
+	if (flow->network)
+		fprintf(out, "DFW_NETWORK=%s\n", flow->network);
 }
 
 /* ---- Sending --------------------------------------------------------------------------------- */

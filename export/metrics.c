@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Metrics for Prometheus, in its text format 0.0.4. Labels are vports, directions and reasons:
- * never flows or addresses. */
+/* Metrics for Prometheus, in its text format 0.0.4. Labels are vports, networks, directions and
+ * reasons: never flows or addresses. */
 #include <errno.h>
 #include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
 
+#include "api/model/networks.h"
 #include "api/ops/operation.h"
 #include "api/control/request.h"
 #include "endpoint.h"
@@ -32,6 +33,7 @@ enum family {
 	ENFORCED,
 	MONITORING,
 	OPEN,
+	NETWORK,
 	FLOWS,
 	FLOWS_LIMIT,
 	UNREPORTED,
@@ -57,6 +59,7 @@ static const struct {
 			"Whether the vport is in monitor mode, and so drops nothing."},
 	[OPEN] = {"dfw_vport_open", "gauge",
 		  "Whether frames pass the vport's device without a verdict."},
+	[NETWORK] = {"dfw_vport_network_info", "gauge", "A network of the vport; always 1."},
 	[FLOWS] = {"dfw_vport_flows", "gauge", "Confirmed flows in the table of the vport."},
 	[FLOWS_LIMIT] = {"dfw_vport_flows_limit", "gauge",
 			 "Flows that the profile of the vport allows."},
@@ -103,6 +106,22 @@ static void sample_reasons(struct samples *samples, enum family family, const ch
 				   (int64_t)each[k].packets);
 }
 
+/* A trunk may have a network on several VLANs, so the VLAN is a label, too. */
+static void sample_networks(struct samples *samples, const json_t *stored)
+{
+	struct policy_network network;
+	const json_t *text;
+	size_t i;
+
+	json_array_foreach (json_object_get(stored, "networks"), i, text)
+		if (network_parse(json_string_value(text) ?: "", &network) == 0)
+			json_array_append_new(
+				samples->lines[NETWORK],
+				json_sprintf("%s{vport=\"%s\",network=\"%s\",vlan=\"%u\"} 1\n",
+					     families[NETWORK].name, samples->vport, network.name,
+					     network.vlan));
+}
+
 static int sample_vport(const struct shown_vport *vport, void *data)
 {
 	const struct dfw_vport_state *state = &vport->view.state;
@@ -123,6 +142,7 @@ static int sample_vport(const struct shown_vport *vport, void *data)
 		   filtered && flags == DFW_VPORT_READY && !monitoring);
 	add_sample(samples, MONITORING, NULL, NULL, monitoring);
 	add_sample(samples, OPEN, NULL, open_reason_name(vport->device.open), !!vport->device.open);
+	sample_networks(samples, vport->stored);
 	add_sample(samples, FLOWS, NULL, NULL, (int64_t)(state->flows - state->over));
 	add_sample(samples, FLOWS_LIMIT, NULL, NULL, vport->view.config.profile.max_flows);
 	add_sample(samples, UNREPORTED, NULL, NULL, (int64_t)state->flows_unreported);

@@ -53,6 +53,14 @@ in_journal() {
 }
 it "the journal has the drop, with fields" in_journal
 
+marked() {
+    ctl vport set vm1 --network acme --mode monitor >/dev/null &&
+        knocks_at "$WIRE" "${VM_IP[1]}" 82 &&
+        until_true 30 grep -q "PORT=82|DFW_WOULD_DROP=1|DFW_NETWORK=acme|" "$TMP/journal-lines" ||
+        because "$(tail -n 1 "$TMP/journal-lines")"
+}
+it "...also for the network and for monitor mode" marked
+
 banned() {
     # As a syslog server writes it to its file.
     sed -n 's/^<132>1 \([^ ]*\) \([^ ]*\) dfw - drop \[[^]]*\] /\1 \2 dfw: /p' "$TMP/syslog-lines" \

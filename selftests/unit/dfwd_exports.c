@@ -295,6 +295,51 @@ static void test_queries(void)
 	export_end();
 }
 
+/* ---- Networks and monitor mode --------------------------------------------------------------- */
+
+static void would_be_denied(void)
+{
+	CHECK(reaches(70, 2, 23));
+}
+
+static void test_marks(void)
+{
+	TEST("syslog names the network, and marks a packet that would drop")
+	{
+		_cleanup_close_ int fd = bind_place(SOCK_DGRAM);
+
+		CHECK(does("vport set vm2 --network acme/front --mode monitor"));
+		export_start("syslog");
+		CHECK(arrives(fd, would_be_denied, "SRC=10.77.0.70", 14));
+		CHECK(has_words((char *)message,
+				" would-drop *OUT=vm2 * NETWORK=acme/front WOULD_DROP"));
+		CHECK(!strstr((char *)message, "Blocked"));
+		export_end();
+	}
+	TEST("so does IPFIX")
+	{
+		/* TCP, ended, forwarded, an alert, to the VM; then texts, each after its length. */
+		static const char end[] = "\6\3\100\4\1\3vm2\12default in\7default\12acme/front";
+		_cleanup_close_ int fd = bind_place(SOCK_DGRAM);
+
+		export_start("ipfix");
+		CHECK(arrives(fd, would_be_denied, end, strlen(end)));
+		export_end();
+	}
+	TEST("so do the metrics")
+	{
+		close(bind_place(SOCK_STREAM));
+		export_start("metrics");
+		CHECK(soon_serves(
+			"GET /metrics",
+			"enforced{vport=\"vm2\"} 0 *monitoring{vport=\"vm2\"} 1 *"
+			"network_info{vport=\"vm2\",network=\"acme/front\",vlan=\"0\"} 1 *"
+			"would_drop_packets_total{vport=\"vm2\",direction=\"in\""));
+		CHECK(!strstr(printed, "network_info{vport=\"vm1\""));
+		export_end();
+	}
+}
+
 int main(void)
 {
 	host_begin();
@@ -313,5 +358,6 @@ int main(void)
 	test_web();
 	test_senders();
 	test_queries();
+	test_marks();
 	return host_end();
 }
