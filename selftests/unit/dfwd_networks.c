@@ -1,0 +1,156 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * Networks and monitor mode in a cluster. This test is built only as world_networks.
+ *
+ *     acme:  vm1 on h0, with a connection     web, 10.77.0.9, on h1
+ *     beta:  vm2 on h0                        desk, 10.77.0.9, on h2
+ */
+#include "dfwd_cluster.h"
+#include "dfwd_ctl.h"
+
+#define PEER 9
+#define BASE           \
+	POLICY("7001") \
+	"profile bare { guard-mac off; guard-address off }\n"
+#define RULES	  BASE "www: allow in from tag app=web service tcp 80\n"
+#define NEXT	  BASE "www: allow in from tag app=desk service tcp 80\n"
+#define NEXT_FILE "/etc/dfw/next.dfw"
+
+static struct conversation www = {.vm = 1, .peer = PEER, .vm_port = 80};
+
+/* Adds a running VM with the peer's address. */
+static bool adds_peer(int number, const char *name, const char *network)
+{
+	_cleanup_free_ char *command =
+		host_text("vport add %1$s --dev tap3 --mac 02:00:00:00:79:0%2$d --ip 10.77.0.9 "
+			  "--tag app=%1$s --network %3$s",
+			  name, number, network);
+
+	on(number);
+	return does(command);
+}
+
+/* Whether the peer is a web server to vm1, and none to vm2. */
+static bool tenants_are_apart(void)
+{
+	on(home);
+	if (!soon_reaches(PEER, 1, 80, true))
+		return false;
+	on(0);
+	return !reaches(PEER, 2, 80) && reaches(PEER, 2, 7000);
+}
+
+static void test_tools(void)
+{
+	TEST("an address has the rights of its own network's vport")
+	{
+		on(0);
+		CHECK(writes(POLICY_FILE, RULES) && does("policy apply --wait 30 " POLICY_FILE));
+		CHECK(does("vport set vm1 --network acme") && adds_vport(2, "--network beta"));
+		CHECK(adds_peer(1, "web", "acme") && adds_peer(2, "desk", "beta"));
+		CHECK(tenants_are_apart() && does("flow kill --port 80") && handshake(&www));
+	}
+	TEST("the dry run and a staged policy judge each packet in its network")
+	{
+		CHECK(writes(NEXT_FILE, NEXT));
+		CHECK(shows("-j policy apply --dry-run " NEXT_FILE,
+			    "{'flows':[{'vport':'vm1','dport':80}]}"));
+		CHECK(does("policy stage " NEXT_FILE) && !reaches(PEER, 2, 80) && goes_on(&www));
+		CHECK(soon_shows("stage report", "vm2 in desk") && strstr(printed, " web "));
+		CHECK(does("stage promote") && soon_reaches(PEER, 2, 80, true));
+		CHECK(!reaches(PEER, 1, 80) && !goes_on(&www));
+		CHECK(does("policy apply --wait 30 " POLICY_FILE) && tenants_are_apart());
+	}
+	TEST("lint takes the same address in two networks for two")
+	{
+		CHECK(writes(NEXT_FILE, RULES "no: reject in from tag app=desk service tcp 80\n"));
+		dfwctl("policy lint " NEXT_FILE);
+		CHECK(or_show(!strstr(printed, "default/no"), "lint"));
+		CHECK(writes(NEXT_FILE, RULES "no: reject in from 10.77.0.9 service tcp 80 "
+					      "applied-to network acme\n"));
+		dfwctl("policy lint " NEXT_FILE);
+		CHECK(or_show(strstr(printed, "default/no"), "lint"));
+	}
+}
+
+static void test_hosts(void)
+{
+	TEST("a pattern gives its network to a vport")
+	{
+		on(0);
+		host_configure("[vports \"tap3\"]\nprofile = bare\nnetwork = acme\n");
+		CHECK(dfwd_restarts() && soon_reaches(PEER, 3, 80, true));
+		on(1);
+		CHECK(soon_shows("-j vport show tap3", "{'networks':['acme']}"));
+		on(0);
+		kernel_remove_device(host->taps[3]);
+		CHECK(soon_ends_with("vport show tap3", 2, "no vport"));
+		host_configure("[vports \"tap3\"]\nprofile = bare\nnetwork = beta\n");
+		CHECK(dfwd_restarts());
+		host->taps[3] = kernel_add_device("tap3");
+		CHECK(soon_shows("vport show tap3", "enforcing"));
+		CHECK(soon_reaches(PEER, 3, 7000, true) && !reaches(PEER, 3, 80));
+	}
+	TEST("networks hold while the other hosts are away, also after a restart")
+	{
+		poll(NULL, 0, 2000); /* dfwd saves their vports at its next tick */
+		for (int i = 0; i < HOSTS; i++)
+			syncd_end(i, SIGKILL);
+		CHECK(dfwd_restarts() && does("vport set vm1 --tag any=change"));
+		CHECK(tenants_are_apart());
+	}
+	TEST("a host that was away learns that two vports have changed their networks")
+	{
+		for (int i = 1; i < HOSTS; i++) {
+			on(i);
+			syncd_start(i);
+		}
+		CHECK(soon_shows("vport set desk --network gamma", ""));
+		on(1);
+		CHECK(soon_shows("vport set web --network beta", ""));
+		on(0);
+		CHECK(tenants_are_apart());
+		syncd_start(0);
+		CHECK(until(sees_all) && soon_reaches(PEER, 2, 80, true) && !reaches(PEER, 1, 80));
+		CHECK(does("vport set web --network acme") && tenants_are_apart());
+	}
+	TEST("a VM moves with its network, its monitor mode and its connections")
+	{
+		struct conversation watched = {.vm = 1, .peer = PEER, .vm_port = 81};
+
+		www = (struct conversation){.vm = 1, .peer = PEER, .vm_port = 80};
+		CHECK(handshake(&www) && say(move()) && goes_on(&www) && tenants_are_apart());
+		on(home);
+		CHECK(does("vport set vm1 --mode monitor") && handshake(&watched));
+		CHECK(say(until(ready_to_leave)));
+		unplug();
+		CHECK(say(until(starts_to_leave)));
+		on(++home);
+		host->taps[VM] = kernel_add_device("tap1");
+		CHECK(say(until(arrives)) && goes_on(&www) && goes_on(&watched));
+		CHECK(shows("-j vport show vm1", "{'state':'monitoring','networks':['acme']}"));
+		CHECK(does("vport set vm1 --mode enforce") && !goes_on(&watched) && goes_on(&www));
+	}
+	TEST("a local network is a space of its own on each host")
+	{
+		on(0);
+		CHECK(does("vport set web --network local/nat"));
+		CHECK(does("vport set desk --network local/nat"));
+		CHECK(soon_shows("vport set vm1 --network local/nat", ""));
+		on(1);
+		CHECK(does("vport add near --dev tap2 --mac 02:00:00:00:77:02 --ip 10.77.0.2 "
+			   "--network local/nat"));
+		CHECK(soon_reaches(PEER, 2, 80, true));
+		on(2);
+		CHECK(soon_reaches(PEER, 1, 80, false) && reaches(PEER, 1, 7000));
+		CHECK(shows("-j status --drift", "[{'drifted':[]},{'drifted':[]},{'drifted':[]}]"));
+	}
+}
+
+int main(void)
+{
+	cluster_begin();
+	test_tools();
+	test_hosts();
+	return cluster_end();
+}
