@@ -2,6 +2,8 @@
 #ifndef DFW_BPF_OWN_HOST_H
 #define DFW_BPF_OWN_HOST_H
 
+#include <dfw/own_host.h>
+
 #include "parse.h"
 
 /*
@@ -9,7 +11,8 @@
  * unseen. They are told from the host's own before parsing, since no check may drop them.
  *
  * Invariant: a frame that the host's IP stack may take is judged. So the list of followed addresses
- * never exempts an incoming frame; only the kernel's own answer does.
+ * never exempts an incoming frame; only the kernel's own answer does. Netfilter can overturn that
+ * answer, so a routed packet gets DFW_PRIORITY_ROUTED, and never reaches the stack.
  */
 
 enum frame_owner {
@@ -76,7 +79,11 @@ DFW_STEP int frame_owner(context_t *ctx, struct packet *p, const struct dfw_vpor
 		if (ethernet.destination[0] & 1 || addr_multicast(&p->key.local) ||
 		    (!v6 && (p->key.local.bytes[12] == 0 || p->key.local.bytes[12] == 255)))
 			return FRAME_OF_HOST;
-		return context_is_routed(ctx, v6, &p->key.local) ? FRAME_OF_OTHERS : FRAME_OF_HOST;
+		if (vport_owns(config, &p->key.local) || !context_is_routed(ctx, v6, &p->key.local))
+			return FRAME_OF_HOST;
+		if (!dfw_vport_monitors(config, p->now_ns))
+			ctx->priority = DFW_PRIORITY_ROUTED;
+		return FRAME_OF_OTHERS;
 	}
 	if (ctx->ingress_ifindex)
 		return vport_owns(config, &p->key.local) ? FRAME_MASQUERADED : FRAME_OF_OTHERS;

@@ -74,7 +74,7 @@ void guard_lines(struct table *table, const json_t *status)
 	}
 	json_object_foreach (json_object_get(status, "guard_drops"), kind, packets)
 		dropped += json_integer_value(packets);
-	if (json_array_size(guards))
+	if (json_array_size(guards) || dropped)
 		table_line(table, "dropped by guards", COLOR_NONE, "%lld", dropped);
 }
 

@@ -16,19 +16,15 @@
 
 #define LOOK_NS	  1000000000ULL	 /* check the rules so often: other tools may flush them */
 #define ANSWER_NS 10000000000ULL /* a command waits so long for Open vSwitch */
+#define RETRY_NS  60000000000ULL /* for the table of the host's vports */
 #define KEY_BYTES (sizeof(CONFIG_ROUTED) + DEVICE_NAME_LEN)
 
 static const char *const kind_names[GUARD_KINDS] = {
 	[GUARD_OF_BRIDGE] = "bridge",
 	[GUARD_OF_OVS] = "openvswitch",
 	[GUARD_OF_ROUTED] = "routed",
+	[GUARD_OF_HOST] = "host",
 };
-
-static const char *guard_table_name(const char *instance, char *name)
-{
-	snprintf(name, NAME_MAX, "dfw-%s", instance);
-	return name;
-}
 
 /* ---- The survey ------------------------------------------------------------------------------ */
 
@@ -220,7 +216,7 @@ static int delete_guard_table(const struct guard_table *table, const char *insta
 {
 	char name[NAME_MAX], text[2 * NAME_MAX];
 
-	if (!nft_has_table(table->protocol, guard_table_name(instance, name)))
+	if (!nft_has_table(table->protocol, guard_table_name(table, instance, name)))
 		return 0;
 	snprintf(text, sizeof(text), "delete table %s %s\n", table->family, name);
 	return nft_run(run_dir, text, false);
@@ -239,7 +235,8 @@ static char *guard_text(const struct bridge_guard *guard, const struct guard_tab
 	for (const struct guard_table *table = guard_tables; table < guard_tables + GUARD_TABLES;
 	     table++)
 		if (only ? table == only
-			 : table->kind != GUARD_OF_OVS && guard_table_needed(table, &guard->survey))
+			 : table->kind != GUARD_OF_OVS && table->kind != GUARD_OF_HOST &&
+				    guard_table_needed(table, &guard->survey))
 			guard_table_write(file, table, guard->instance->name, &guard->survey,
 					  !only);
 	return fclose(file) == 0 ? text : NULL;
@@ -311,8 +308,8 @@ static bool notice_flush(struct bridge_guard *guard)
 	char name[NAME_MAX];
 	bool any = false;
 
-	guard_table_name(guard->instance->name, name);
 	for (size_t i = 0; i < GUARD_TABLES; i++) {
+		guard_table_name(&guard_tables[i], guard->instance->name, name);
 		if (!guard->tables[i].text || nft_has_rules(guard_tables[i].protocol, name))
 			continue;
 		log_warning("somebody has flushed the guard's table %s %s: dfwd restores it",
@@ -331,11 +328,12 @@ static json_t *guard_drops(const struct bridge_guard *guard)
 	json_t *drops = json_object();
 	char name[NAME_MAX];
 
-	guard_table_name(guard->instance->name, name);
-	for (size_t i = 0; i < GUARD_TABLES; i++)
+	for (size_t i = 0; i < GUARD_TABLES; i++) {
+		guard_table_name(&guard_tables[i], guard->instance->name, name);
 		if (!guard->tables[i].absent)
 			packets[guard_tables[i].kind] +=
 				nft_packets(guard_tables[i].protocol, name, GUARD_COUNTER);
+	}
 	for (size_t i = 0; i < guard->nr_switches; i++)
 		packets[GUARD_OF_OVS] += guard->switches[i]->ports.dropped;
 	for (size_t kind = GUARD_OF_BRIDGE; kind < GUARD_KINDS; kind++)
@@ -347,7 +345,7 @@ static json_t *guard_drops(const struct bridge_guard *guard)
 /* dfw-export has no right to read nftables. */
 static void publish_drops(struct bridge_guard *guard)
 {
-	const bool any = json_object_size(guard->survey.guards);
+	const bool any = json_object_size(guard->survey.guards) || guard->tables[HOST_TABLE].text;
 	_cleanup_json_ json_t *drops = any ? guard_drops(guard) : json_object();
 	_cleanup_free_ char *text = NULL;
 	char path[PATH_MAX];
@@ -366,6 +364,15 @@ static void publish_drops(struct bridge_guard *guard)
 
 /* ---- Updating -------------------------------------------------------------------------------- */
 
+/* This table needs no survey. A host may lack nft for good, so that fails no command, and is seldom
+ * tried again. */
+static void update_host_table(struct bridge_guard *guard)
+{
+	const int r = update_guard_table(guard, HOST_TABLE, false);
+
+	guard->retry_ns = r == -ENOENT ? monotonic_ns() + RETRY_NS : 0;
+}
+
 /* A table that fails does not hold up the others. */
 static int update_guards(struct bridge_guard *guard)
 {
@@ -380,7 +387,7 @@ static int update_guards(struct bridge_guard *guard)
 	if (r < 0)
 		return r;
 	r = update_bridge_table(guard);
-	for (size_t i = 1; i < GUARD_TABLES; i++) {
+	for (size_t i = 1; i < HOST_TABLE; i++) {
 		one = update_guard_table(guard, i, false);
 		r = r < 0 ? r : one;
 	}
@@ -423,6 +430,8 @@ void bridge_guard_tick(struct bridge_guard *guard)
 	}
 	if (update)
 		update_guards(guard);
+	if ((due || (dirty && guard->tables[HOST_TABLE].text)) && now_ns >= guard->retry_ns)
+		update_host_table(guard);
 	guard->ask_switches |= due || dirty;
 	ask_switches(guard);
 	if (due)
@@ -460,6 +469,7 @@ static int settle_guards(struct bridge_guard *guard, uint64_t patience_ns)
 void bridge_guard_configure(struct bridge_guard *guard)
 {
 	settle_guards(guard, LOOK_NS);
+	update_host_table(guard);
 }
 
 /* Brings the guards and the reports up to date with the devices and with nftables. */
@@ -642,6 +652,15 @@ void bridge_guard_status(struct bridge_guard *guard, json_t *status)
 
 	json_object_foreach (guard->survey.guards, key, trusted)
 		json_array_append_new(list, guard_json(guard, key));
+	guard->failed |= notice_flush(guard);
+	update_host_table(guard);
+	if (guard->tables[HOST_TABLE].failed)
+		json_array_append_new(
+			list,
+			json_pack("{s:s, s:s, s:b, s:[], s:s}", "name", "input", "kind",
+				  kind_names[GUARD_OF_HOST], "exists", true, "trust", "fault",
+				  "nftables lacks its rules, so packets that netfilter "
+				  "redirects to this host pass its vports; install nftables"));
 	json_object_set_new(status, "guards", list);
 	json_object_set_new(status, "guard_drops", guard_drops(guard));
 }

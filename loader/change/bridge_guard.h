@@ -14,6 +14,9 @@
  * the state directory restores the tables before dfwd starts. Open vSwitch calls no hook of
  * netfilter: loader/kernel/ovs.h drops the frames from its new ports, and nftables hooks each known
  * blocked port.
+ *
+ * One more table closes the ways past the host's own vports. It is not in guard.nft, so a host
+ * whose dfwd cannot start stays reachable.
  */
 
 struct bridge_guard {
@@ -36,6 +39,7 @@ struct bridge_guard {
 	bool failed;	      /* the latest update must be repeated */
 	uint32_t leaving;     /* see bridge_guard_blocked() */
 	uint64_t check_ns;    /* when to check next that the rules exist */
+	uint64_t retry_ns;    /* nft is missing: HOST_TABLE waits until then */
 	json_t *published_drops;
 };
 

@@ -13,6 +13,7 @@ enum guard_kind {
 	GUARD_OF_BRIDGE,
 	GUARD_OF_OVS,
 	GUARD_OF_ROUTED,
+	GUARD_OF_HOST, /* only a table has this kind */
 	GUARD_KINDS,
 };
 

@@ -1,6 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
+#include <limits.h>
 #include <linux/netfilter.h>
 
+#include <dfw/own_host.h>
+
+#include "addr.h"
 #include "guard_tables.h"
 #include "loader/kernel/nft.h"
 
@@ -16,6 +20,7 @@ const struct guard_table guard_tables[GUARD_TABLES] = {
 	{"inet", NFPROTO_INET, GUARD_OF_ROUTED, {"prerouting", "postrouting"}},
 	{"arp", NFPROTO_ARP, GUARD_OF_ROUTED, {"input", "output"}},
 	{"netdev", NFPROTO_NETDEV, GUARD_OF_OVS, {}},
+	[HOST_TABLE] = {"inet", NFPROTO_INET, GUARD_OF_HOST, {}},
 };
 
 /* The words of nft for a frame's two devices. */
@@ -34,14 +39,26 @@ struct table_writer {
 	FILE *file;
 	const struct guard_table *table;
 	const struct guard_survey *survey;
-	char name[80]; /* the family and the table */
+	char name[16 + NAME_MAX]; /* the family and the table */
 };
+
+const char *guard_table_name(const struct guard_table *table, const char *instance, char *name)
+{
+	snprintf(name, NAME_MAX, "dfw-%s%s", instance, table->kind == GUARD_OF_HOST ? "/host" : "");
+	return name;
+}
 
 bool guard_table_needed(const struct guard_table *table, const struct guard_survey *survey)
 {
 	const char *key;
 	json_t *trusted;
 
+	if (table->kind == GUARD_OF_HOST) {
+		for (size_t i = 0; i < survey->vports->nr; i++)
+			if (spec_is_host(survey->vports->list[i]->spec))
+				return true;
+		return false;
+	}
 	if (table->kind == GUARD_OF_OVS) {
 		for (size_t i = 0; i < survey->table.nr; i++)
 			if (survey->devices[i].ovs)
@@ -257,21 +274,59 @@ static void write_port_chains(const struct table_writer *out)
 			fprintf(out->file, "# %u\n", out->survey->table.links[i].ifindex);
 }
 
+/* Drops the packets that reach the host's stack past its vports: those that netfilter has
+ * redirected, and those of a new device that dfwd has not attached to yet. The stack also takes the
+ * neighbour discovery for a guest whose proxy it is. */
+static void write_host_chain(const struct table_writer *out)
+{
+	const struct vports *vports = out->survey->vports;
+	char text[PREFIX_TEXT_LEN];
+	struct dfw_addr address;
+	const json_t *entry;
+	uint32_t bits;
+	size_t i;
+
+	fprintf(out->file,
+		"table %s {\n\tchain input {\n"
+		"\t\ttype filter hook input priority -310; policy accept;\n"
+		"\t\ticmpv6 type { nd-neighbor-solicit, nd-neighbor-advert } accept\n",
+		out->name);
+	json_array_foreach (vports->instance->config.management, i, entry)
+		if (prefix_parse(json_string_value(entry), &address, &bits) == 0)
+			fprintf(out->file, "\t\t%s saddr %s accept\n",
+				bits >= DFW_V4_PREFIX_BITS && addr_is_v4(&address) ? "ip" : "ip6",
+				prefix_format(&address, bits, text));
+	fprintf(out->file, "\t\tmeta priority %x:0 " DROP, DFW_PRIORITY_ROUTED >> 16);
+	for (i = 0; i < vports->nr; i++) {
+		const struct vport *vport = vports->list[i];
+
+		/* A commit-confirm must end without dfwd, so it gets no rule. */
+		if (spec_is_host(vport->spec) && !vport->attach_failed &&
+		    !dfw_vport_monitors(&vport->config, UINT64_MAX) &&
+		    nft_can_quote(vport->spec->dev))
+			fprintf(out->file, "\t\tiifname \"%s\" iif != \" %u\" " DROP,
+				AS_BYTES(vport->spec->dev), vport->ifindex);
+	}
+	fputs("\t}\n}\n", out->file);
+}
+
 void guard_table_write(FILE *file, const struct guard_table *table, const char *instance,
 		       const struct guard_survey *survey, bool boot)
 {
 	struct table_writer out = {.file = file, .table = table, .survey = survey};
+	char name[NAME_MAX];
 
-	snprintf(out.name, sizeof(out.name), "%s dfw-%s", table->family, instance);
+	snprintf(out.name, sizeof(out.name), "%.8s %s", table->family,
+		 guard_table_name(table, instance, name));
 	fprintf(file, "table %s {\n\tcounter " GUARD_COUNTER " { }\n", out.name);
-	if (table->kind != GUARD_OF_OVS)
+	if (table->kind != GUARD_OF_OVS && table->kind != GUARD_OF_HOST)
 		fputs("\tset bridges { type ifname; }\n\tset inner { type ifname; }\n"
 		      "\tset trusted { type ifname; }\n"
 		      "\tset open { type iface_index; size 16384; }\n",
 		      file);
 	fprintf(file, "}\nflush table %s\n", out.name);
-	if (table->kind == GUARD_OF_OVS) {
-		write_port_chains(&out);
+	if (table->kind == GUARD_OF_OVS || table->kind == GUARD_OF_HOST) {
+		(table->kind == GUARD_OF_OVS ? write_port_chains : write_host_chain)(&out);
 		return;
 	}
 	write_named_sets(&out);

@@ -6,10 +6,12 @@
 
 #include "guard_survey.h"
 
-/* The guard's nftables tables as text. Each family has one, named dfw-INSTANCE. The text changes a
- * table in place, so its counter goes on counting. */
+/* The guard's nftables tables as text. Each family has one, named dfw-INSTANCE, and the host's
+ * vports have dfw-INSTANCE/host. The text changes a table in place, so its counter goes on
+ * counting. */
 
-#define GUARD_TABLES  4
+#define GUARD_TABLES  5
+#define HOST_TABLE    4
 #define GUARD_COUNTER "dropped"
 
 struct guard_table {
@@ -20,6 +22,9 @@ struct guard_table {
 };
 
 extern const struct guard_table guard_tables[GUARD_TABLES];
+
+/* Writes the table's name into `name`, of NAME_MAX bytes, and returns it. */
+const char *guard_table_name(const struct guard_table *table, const char *instance, char *name);
 
 /* Whether the guards need the table. */
 bool guard_table_needed(const struct guard_table *table, const struct guard_survey *survey);

@@ -100,18 +100,19 @@ int follow_host(const struct vport_editor *editor, struct vport_spec *spec)
 static int check_host_device(const struct vports *vports, const char *name)
 {
 	struct link_event link, master;
+	const bool exists = links_find(name, &link) == 0;
 
-	if (uplinks_find(vports->uplinks, name))
-		return fail(-EINVAL, "dev: %s is an uplink; the host's vport belongs on its bridge",
-			    name);
-	if (links_find(name, &link) < 0)
-		return 0;
-	if (link.on != LINK_ALONE)
+	if (exists && link.on != LINK_ALONE)
 		return fail(
 			-EINVAL,
 			"dev: %s is a port of %s; name the device that has the host's addresses",
 			name, links_get(link.master, &master) == 0 ? master.name : "another");
-	return link_shows_guest(&link) ? fail(-EINVAL, "dev: %s leads to a VM", name) : 0;
+	if (uplinks_find(vports->uplinks, name))
+		return fail(-EINVAL,
+			    "dev: %s is an uplink, which has no effect outside a bridge; remove it "
+			    "with `dfwctl uplink del %s`, or from dfwd's configuration",
+			    name, name);
+	return exists && link_shows_guest(&link) ? fail(-EINVAL, "dev: %s leads to a VM", name) : 0;
 }
 
 static int check_host_spec(const struct vport_spec *spec)

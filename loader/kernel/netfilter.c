@@ -106,6 +106,7 @@ bool netfilter_read_switches(struct netfilter *netfilter)
 struct chain_walk {
 	struct netfilter *netfilter;
 	char own_table[NFT_TABLE_MAXNAMELEN];
+	char host_table[NFT_TABLE_MAXNAMELEN];
 };
 
 static int add_device_chain(struct netfilter *netfilter, struct netfilter_chain chain,
@@ -178,7 +179,8 @@ static int take_base_chain(const struct nlmsghdr *header, void *data)
 	const bool acts = netlink_number(chain, NFTA_CHAIN_USE) ||
 			  ntohl(netlink_number(chain, NFTA_CHAIN_POLICY)) != NF_ACCEPT;
 
-	if (!hook.start || !acts || strcmp(table, walk->own_table) == 0)
+	if (!hook.start || !acts || strcmp(table, walk->own_table) == 0 ||
+	    strcmp(table, walk->host_table) == 0)
 		return MNL_CB_OK;
 	errno = -note_chain(walk->netfilter, message->nfgen_family, table, hook);
 	return errno ? MNL_CB_ERROR : MNL_CB_OK;
@@ -196,6 +198,7 @@ int netfilter_read_chains(struct netfilter *netfilter, const char *instance)
 	if (!netfilter->socket)
 		return 0;
 	snprintf(walk.own_table, sizeof(walk.own_table), "dfw-%s", instance);
+	snprintf(walk.host_table, sizeof(walk.host_table), "dfw-%s/host", instance);
 	r = netlink_dump(NETLINK_NETFILTER, request, take_base_chain, &walk);
 	return r == -EINVAL ? 0 : r; /* the kernel has no nftables */
 }

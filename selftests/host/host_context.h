@@ -60,6 +60,7 @@ struct __sk_buff {
 	__u8 *bytes; /* exactly `len` bytes, so that the sanitizer catches overreads */
 	__u32 len;
 	__u32 mark;
+	__u32 priority;
 	__u32 ifindex;
 	__u32 vlan_present; /* the tag was taken out of the frame */
 	__u32 vlan_tci;
