@@ -6,14 +6,15 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "addr.h"
 #include "ctl/cli/output.h"
 #include "file.h"
-#include "firewall.h"
 #include "policy/language/build.h"
+#include "proxmox.h"
 #include "util.h"
 
 #define MAX_BYTES (16U << 20)
-#define MAX_CARDS 32
+#define MAX_PORTS 15 /* in a list; a range counts as two */
 
 /* A line of a section. The heading of a section is a line without text. */
 struct line {
@@ -46,9 +47,12 @@ struct proxmox_reader {
 	struct firewall *firewall;
 	struct file *cluster;
 	struct file *machine;
-	const char *card; /* "net0" */
+	struct file *sdn; /* NULL: its sets are not known */
+	const char *card; /* "net0", or a node's device */
+	bool follows;	  /* see proxmox.h */
 	struct import_chain *chains[2];
 	/* The current rule: */
+	struct file *file;
 	struct line *line;
 	const char *options[RULE_OPTIONS];
 	const char *unknown; /* a word that is no option */
@@ -97,9 +101,13 @@ static struct file *read_proxmox_lines(struct firewall *firewall, const char *na
 	return file;
 }
 
-/* Returns the last value of an option such as "enable: 1", or `initial`. */
+/* Returns the last value of an option such as "enable: 1", or `initial`. Proxmox VE ignores a
+ * policy or a switch with another value than it knows. */
 static const char *option(struct file *file, const char *name, const char *initial)
 {
+	const char *known = strncmp(name, "policy", 6) == 0		      ? "accept drop reject"
+			    : strncmp(name, "log", 3) == 0 || !*file->machine ? NULL
+									      : "0 1";
 	const size_t nr = strlen(name);
 
 	for (size_t i = 0; i < file->lines.nr; i++) {
@@ -107,8 +115,14 @@ static const char *option(struct file *file, const char *name, const char *initi
 
 		if (strcmp(line->section, "options") == 0 &&
 		    strncasecmp(line->text, name, nr) == 0 && line->text[nr] == ':') {
-			initial = line->text + nr + 1 + strspn(line->text + nr + 1, " \t");
-			line->used = true;
+			const char *value =
+				line->text + nr + 1 + strspn(line->text + nr + 1, " \t");
+			char small[8] = "";
+
+			for (size_t k = 0; value[k] && k < sizeof(small) - 1; k++)
+				small[k] = (char)(value[k] | 0x20);
+			line->used = !known || word_listed(known, small);
+			initial = line->used ? value : initial;
 		}
 	}
 	return initial;
@@ -122,12 +136,22 @@ static bool option_is(struct file *file, const char *name, const char *value)
 /* ---- Addresses ------------------------------------------------------------------------------- */
 
 /* A name is looked up in the guest's file, then in cluster.fw, unless "guest/" or "dc/" chooses
- * one. Returns the n-th of these files, or NULL if the name rules it out. */
+ * one. A set may also be SDN's. Returns the n-th of these files, or NULL if it is ruled out. */
 static struct file *scope_of(struct proxmox_reader *reader, const char *name, size_t n)
 {
-	if (strchr(name, '/') && strncmp(name, n ? "dc/" : "guest/", n ? 3 : 6) != 0)
-		return NULL;
-	return n ? reader->cluster : reader->machine;
+	static const char *const scopes[] = {"guest/", "dc/", "sdn/"};
+	struct file *const files[] = {reader->file == reader->cluster ? NULL : reader->machine,
+				      reader->cluster, reader->sdn};
+
+	return !strchr(name, '/') || strncmp(name, scopes[n], strlen(scopes[n])) == 0 ? files[n]
+										      : NULL;
+}
+
+/* Whether the current rule can refer to a line. Proxmox VE checks each rule as it reads it. */
+static bool is_known_by_now(const struct proxmox_reader *reader, const struct file *file,
+			    const struct line *line)
+{
+	return file != reader->file || !reader->line || line->nr < reader->line->nr;
 }
 
 static const char *local_name(const char *name)
@@ -148,6 +172,7 @@ static const char *without_alias(struct proxmox_reader *reader, const char *name
 			struct line *line = &file->lines.items[i];
 
 			if (strcmp(line->section, "aliases") == 0 &&
+			    is_known_by_now(reader, file, line) &&
 			    strncasecmp(line->text, wanted, nr) == 0 &&
 			    (line->text[nr] == ' ' || line->text[nr] == '\t')) {
 				found = line->text + nr + strspn(line->text + nr, " \t");
@@ -158,6 +183,25 @@ static const char *without_alias(struct proxmox_reader *reader, const char *name
 	return found ? found : name;
 }
 
+/* Proxmox VE ignores an entry that is wrong, and one for all addresses. */
+static void enter_set_line(struct proxmox_reader *scope, struct line *line,
+			   struct import_group *group)
+{
+	const bool negated = *line->text == '!';
+	struct number_range range;
+	const char *text;
+	uint8_t family;
+
+	scope->line = line;
+	text = without_alias(scope, line->text + negated + strspn(line->text + negated, " \t"));
+	if (addresses_parse(text, &family, &range) < 0 ||
+	    strcmp(strchr(line->text, '/') ?: "", "/0") == 0)
+		remark(scope->firewall, RANK_NOTE, line->place,
+		       "has no effect: Proxmox VE ignores it, since a set cannot have %s", text);
+	else
+		group_enter(scope->firewall, group, text, negated);
+}
+
 /* Enters the lines of "[IPSET name]" into the group. Returns false if the file has no such set. */
 static bool enter_set(struct proxmox_reader *reader, struct file *file, const char *name,
 		      struct import_group *group)
@@ -166,28 +210,24 @@ static bool enter_set(struct proxmox_reader *reader, struct file *file, const ch
 	struct proxmox_reader scope = *reader;
 	bool found = false;
 
-	scope.machine = file; /* a set of the cluster knows no alias of a guest */
+	scope.file = file; /* a set of the cluster knows no alias of a guest */
 	for (size_t i = 0; i < file->lines.nr; i++) {
 		struct line *line = &file->lines.items[i];
-		const bool negated = *line->text == '!';
 
-		if (strcasecmp(line->section, section) != 0)
+		if (strcmp(line->section, section) != 0 ||
+		    (!group && !is_known_by_now(reader, file, line)))
 			continue;
 		found = true;
 		line->used |= group != NULL;
 		if (group && *line->text)
-			group_enter(
-				reader->firewall, group,
-				without_alias(&scope, line->text + negated +
-							      strspn(line->text + negated, " \t")),
-				negated);
+			enter_set_line(&scope, line, group);
 	}
 	return found;
 }
 
 static struct import_group *find_set(struct proxmox_reader *reader, const char *name)
 {
-	for (size_t n = 0; n < 2; n++) {
+	for (size_t n = 0; n < 3; n++) {
 		struct file *file = scope_of(reader, name, n);
 		const char *key = file ? import_text(reader->firewall, "%s/%s", file->machine,
 						     local_name(name))
@@ -224,15 +264,23 @@ static void take_side(struct proxmox_reader *reader, const char *value, bool des
 		return;
 	}
 	/* A set without a scope may be one of SDN's, which are in no file. */
-	if (strncmp(value, "+dc/", 4) == 0 || strncmp(value, "+guest/", 7) == 0 ||
+	if ((*value == '+' && reader->sdn) || strncmp(value, "+dc/", 4) == 0 ||
+	    strncmp(value, "+guest/", 7) == 0 ||
 	    (without_alias(reader, value) == value && !strpbrk(value, "+.:,"))) {
 		ignore_rule(reader, "there is no ", value);
 		return;
 	}
+	if (*value == '+') {
+		rule_unsaid(firewall, reader->rule,
+			    import_text(firewall, "the addresses %s", value));
+		return;
+	}
+	/* A list has neither aliases nor ranges. */
 	while ((word = strsep(&rest, ",")))
-		if (!addresses_add(&firewall->arena, sets, without_alias(reader, word))) {
-			rule_unsaid(firewall, reader->rule,
-				    import_text(firewall, "the addresses %s", value));
+		if ((strchr(value, ',') && strchr(value, '-')) ||
+		    !addresses_add(&firewall->arena, sets,
+				   strchr(value, ',') ? word : without_alias(reader, word))) {
+			ignore_rule(reader, "these are no addresses: ", value);
 			return;
 		}
 	ranges_tidy(&sets[0]);
@@ -244,6 +292,23 @@ static void take_side(struct proxmox_reader *reader, const char *value, bool des
 
 /* ---- Rules ----------------------------------------------------------------------------------- */
 
+static void take_proxmox_ports(struct proxmox_reader *reader, enum match_field field,
+			       const char *text)
+{
+	const struct ranges *set = ports_parse(&reader->firewall->arena, text);
+	size_t numbers = 1;
+
+	for (const char *at = text; (at = strpbrk(at, ",:")); at++) {
+		numbers++;
+		if (*at == ':' && (at == text || at[-1] == ',' || !at[1] || at[1] == ','))
+			set = NULL;
+	}
+	if (!set || numbers > MAX_PORTS)
+		ignore_rule(reader, "these are no ports, or too many: ", text);
+	else if (strcmp(text, "0") != 0)
+		rule_field(reader->firewall, reader->rule, field, set, false);
+}
+
 static void take_proxmox_traffic(struct proxmox_reader *reader, const char *protocol,
 				 const char *ports, const char *sources)
 {
@@ -253,7 +318,7 @@ static void take_proxmox_traffic(struct proxmox_reader *reader, const char *prot
 	unsigned int value = 0;
 
 	if (protocol && protocol_number(protocol, &value) < 0) {
-		rule_unsaid(firewall, rule, import_text(firewall, "the protocol %s", protocol));
+		ignore_rule(reader, "there is no protocol ", protocol);
 		return;
 	}
 	if (value)
@@ -276,9 +341,9 @@ static void take_proxmox_traffic(struct proxmox_reader *reader, const char *prot
 		return;
 	}
 	if (ports)
-		rule_ports(firewall, rule, MATCH_DESTINATION_PORT, ports, false);
+		take_proxmox_ports(reader, MATCH_DESTINATION_PORT, ports);
 	if (sources)
-		rule_ports(firewall, rule, MATCH_SOURCE_PORT, sources, false);
+		take_proxmox_ports(reader, MATCH_SOURCE_PORT, sources);
 }
 
 /* `item` is one of a macro, such as "udp 67:68 <67:68", or NULL. */
@@ -291,20 +356,27 @@ static void add_proxmox_rule(struct proxmox_reader *reader, bool out, const char
 					      {NULL, 0}};
 	const char *group = strchr(reader->line->section, ' '), **options = reader->options;
 	struct firewall *firewall = reader->firewall;
-	struct import_rule *rule = rule_new(
-		firewall, reader->chains[out], reader->line->place,
-		import_text(firewall, "%s-%u", group ? group + 1 : reader->machine->machine,
-			    reader->line->nr));
+	struct import_rule *rule =
+		rule_new(firewall, reader->chains[out], reader->line->place,
+			 import_text(firewall, "%s-%u",
+				     group		      ? group + 1
+				     : *reader->file->machine ? reader->file->machine
+							      : "cluster",
+				     reader->line->nr));
 
 	reader->rule = rule;
-	rule->comment = reader->line->comment;
+	/* A rule with a comment is written even if it only repeats the default. */
+	rule->comment = reader->follows ? rule->name : reader->line->comment;
 	rule->log = options[LOG_LEVEL] && strcmp(options[LOG_LEVEL], "nolog") != 0;
 	if (word_value(actions, action) >= 0)
 		rule->verdict = (enum verdict)word_value(actions, action);
 	else
 		ignore_rule(reader, "there is no action ", action);
 	if (reader->unknown)
-		rule_unsaid(firewall, rule, reader->unknown);
+		ignore_rule(reader, "it has ", reader->unknown);
+	if (options[ICMP_TYPE] &&
+	    (options[PORTS] || !word_listed("icmp icmpv6 ipv6-icmp", options[PROTOCOL])))
+		ignore_rule(reader, "its -icmp-type needs ICMP, and no -dport", "");
 	for (size_t side = 0; side < 2; side++)
 		if (options[SOURCE + side])
 			take_side(reader, options[SOURCE + side], side);
@@ -318,6 +390,22 @@ static void add_proxmox_rule(struct proxmox_reader *reader, bool out, const char
 	rule_finish(firewall, rule);
 }
 
+/* Whether the rule gives a protocol or ports that differ from those of an item of its macro. */
+static bool contradicts_macro(const struct proxmox_reader *reader, const char *items)
+{
+	char *rest = arena_strdup(&reader->firewall->arena, items), *item;
+
+	while ((item = strsep(&rest, ";")))
+		for (enum rule_option i = PROTOCOL; i <= SOURCE_PORTS && item; i++) {
+			const char *word = strsep(&item, " ");
+
+			if (reader->options[i] &&
+			    strcmp(reader->options[i], word + (*word == '<')) != 0)
+				return true;
+		}
+	return false;
+}
+
 /* "SSH(ACCEPT)" */
 static void add_macro(struct proxmox_reader *reader, bool out, char *action)
 {
@@ -325,9 +413,11 @@ static void add_macro(struct proxmox_reader *reader, bool out, char *action)
 	char *rest = items ? arena_strdup(&reader->firewall->arena, items) : NULL, *item;
 
 	action[strcspn(action, ")")] = '\0';
-	if (!items) {
-		reader->unknown = import_text(reader->firewall, "the macro %s", name);
+	if (!items || contradicts_macro(reader, items)) {
+		reader->unknown = import_text(reader->firewall, "%s macro %s",
+					      items ? "options against the" : "the unknown", name);
 		add_proxmox_rule(reader, out, action, NULL);
+		return;
 	}
 	while ((item = strsep(&rest, ";")))
 		add_proxmox_rule(reader, out, action, item);
@@ -342,10 +432,14 @@ static char *next_proxmox_word(char **rest)
 
 static void read_rule_options(struct proxmox_reader *reader, char *rest)
 {
-	static const char *const names[RULE_OPTIONS] = {
-		"-i -iface --iface", "-p -proto --proto",     "-dport --dport",
-		"-sport --sport",    "-source --source",      "-dest --dest",
-		"-log --log",	     "-icmp-type --icmp-type"};
+	static const char *const names[RULE_OPTIONS] = {"-i",
+							"-p -proto --proto",
+							"-dport --dport",
+							"-sport --sport",
+							"-source --source",
+							"-dest --dest",
+							"-log --log",
+							"-icmp-type --icmp-type"};
 	const char *word;
 
 	memset(reader->options, 0, sizeof(reader->options));
@@ -355,7 +449,11 @@ static void read_rule_options(struct proxmox_reader *reader, char *rest)
 
 		while (i < RULE_OPTIONS && !word_listed(names[i], word))
 			i++;
-		if (i == RULE_OPTIONS || !(reader->options[i] = next_proxmox_word(&rest)))
+		if (i == RULE_OPTIONS || !(reader->options[i] = next_proxmox_word(&rest)) ||
+		    (i == LOG_LEVEL &&
+		     !word_listed("emerg alert crit err warning notice info debug "
+				  "nolog",
+				  reader->options[i])))
 			reader->unknown = reader->unknown ? reader->unknown : word;
 	}
 }
@@ -363,17 +461,21 @@ static void read_rule_options(struct proxmox_reader *reader, char *rest)
 static bool read_section_rules(struct proxmox_reader *reader, struct file *file,
 			       const char *section);
 
-static void read_proxmox_rule(struct proxmox_reader *reader, struct line *line)
+static void read_proxmox_rule(struct proxmox_reader *reader, struct file *file, struct line *line)
 {
 	struct firewall *firewall = reader->firewall;
 	char *rest = arena_strdup(&firewall->arena, line->text);
 	const char *kind = next_proxmox_word(&rest);
 	char *action = next_proxmox_word(&rest);
 
+	reader->file = file;
 	reader->line = line;
 	read_rule_options(reader, rest);
+	if (reader->options[CARD] && strcmp(line->section, "rules") != 0)
+		reader->unknown = "-i within a group";
 	if (!*kind || *kind == '|' ||
-	    (reader->options[CARD] && strcmp(reader->options[CARD], reader->card) != 0))
+	    (reader->options[CARD] && strcmp(reader->options[CARD], reader->card) != 0) ||
+	    (reader->follows && strcasecmp(kind, "FORWARD") == 0))
 		return;
 	line->used = true;
 	/* Groups are defined in cluster.fw, and do not nest. */
@@ -400,8 +502,8 @@ static bool read_section_rules(struct proxmox_reader *reader, struct file *file,
 	bool found = false;
 
 	for (size_t i = 0; i < file->lines.nr; i++)
-		if (strcasecmp(file->lines.items[i].section, section) == 0) {
-			read_proxmox_rule(reader, &file->lines.items[i]);
+		if (strcmp(file->lines.items[i].section, section) == 0) {
+			read_proxmox_rule(reader, file, &file->lines.items[i]);
 			found = true;
 		}
 	return found;
@@ -409,28 +511,38 @@ static bool read_section_rules(struct proxmox_reader *reader, struct file *file,
 
 /* ---- Guests ---------------------------------------------------------------------------------- */
 
-/* Returns the value of a line such as "name: web1" in the guest's configuration, or NULL. */
-static const char *proxmox_setting(struct firewall *firewall, const char *text, const char *name)
+const char *proxmox_setting(struct firewall *firewall, const char *text, const char *name)
 {
 	for (const char *line = text; line && *line != '['; line = strchr(line, '\n')) {
 		line += *line == '\n';
 		if (strncmp(line, name, strlen(name)) == 0 && line[strlen(name)] == ':') {
 			line += strlen(name) + 1;
 			line += strspn(line, " ");
-			return import_text(firewall, "%.*s", (int)strcspn(line, " \r\n"), line);
+			return trimmed(arena_copy(&firewall->arena, line, strcspn(line, "\n")));
 		}
 	}
 	return NULL;
 }
 
-/* Returns the value of a part such as "firewall=1" in the line of a card, or "". */
-static const char *card_setting(struct firewall *firewall, const char *net, const char *name)
+const char *card_setting(struct firewall *firewall, const char *net, const char *name)
 {
 	const char *found =
 		strstr(import_text(firewall, ",%s", net), import_text(firewall, ",%s=", name));
 
 	found = found ? strchr(found, '=') + 1 : "";
 	return import_text(firewall, "%.*s", (int)strcspn(found, ",/"), found);
+}
+
+bool proxmox_card_mac(const char *net, uint8_t mac[6])
+{
+	for (const char *at = net; (at = strchr(at, '=')); at++) {
+		char text[18];
+
+		snprintf(text, sizeof(text), "%.17s", at + 1);
+		if (strcspn(at + 1, ",") == strlen(text) && mac_parse(text, mac) == 0)
+			return true;
+	}
+	return false;
 }
 
 static void drop_by_set(struct proxmox_reader *reader, bool out, struct import_group *set,
@@ -440,22 +552,30 @@ static void drop_by_set(struct proxmox_reader *reader, bool out, struct import_g
 
 	rule->verdict = VERDICT_DROP;
 	rule->counts = true;
+	rule->comment = reader->follows ? name : NULL;
 	rule_group(reader->firewall, rule, false, set, out);
 }
 
 /* A card sends only from the addresses of its set ipfilter-netN, and from a container's own. The
  * set filters even without the option. The profile guards link-local addresses. */
-static void add_ipfilter(struct proxmox_reader *reader, const char *net)
+static struct import_group *add_ipfilter(struct proxmox_reader *reader, const char *net)
 {
 	struct firewall *firewall = reader->firewall;
 	const char *name = import_text(firewall, "ipfilter-%s", reader->card);
 	const char *key = import_text(firewall, "%s-%s", reader->machine->machine, name);
 	struct import_group *set = group_add(firewall, key, key);
+	char link_local[ADDR_TEXT_LEN] = "fe80::/64";
+	uint8_t mac[6];
 
 	if (!(enter_set(reader, reader->machine, name, set) |
 	      option_is(reader->machine, "ipfilter", "1")))
-		return;
-	group_enter(firewall, set, "fe80::/64", false);
+		return NULL;
+	if (reader->follows && proxmox_card_mac(net, mac)) {
+		const struct dfw_addr derived = addr_of_mac(mac);
+
+		addr_format(&derived, link_local);
+	}
+	group_enter(firewall, set, link_local, false);
 	for (size_t v6 = 0; v6 < 2; v6++) {
 		const char *own = card_setting(firewall, net, v6 ? "ip6" : "ip");
 
@@ -463,12 +583,13 @@ static void add_ipfilter(struct proxmox_reader *reader, const char *net)
 			group_enter(firewall, set, own, false);
 	}
 	drop_by_set(reader, true, set, "ipfilter");
+	return set;
 }
 
-static void set_card_policy(struct proxmox_reader *reader, bool out)
+static void set_card_policy(struct proxmox_reader *reader, struct file *file, bool out)
 {
 	const char *policy =
-		option(reader->machine, out ? "policy_out" : "policy_in", out ? "ACCEPT" : "DROP");
+		option(file, out ? "policy_out" : "policy_in", out ? "ACCEPT" : "DROP");
 	struct import_rule *rest = reader->chains[out]->policy;
 
 	rest->verdict = strcasecmp(policy, "ACCEPT") == 0   ? VERDICT_ACCEPT
@@ -480,6 +601,51 @@ static void set_card_policy(struct proxmox_reader *reader, bool out)
 		rest->verdict != VERDICT_ACCEPT;
 }
 
+/* Adds the chains of a vport. They accept everything. */
+static void begin_proxmox_chains(struct proxmox_reader *reader, const char *vport)
+{
+	subject_add(reader->firewall, vport, (struct subject){.vport = vport}, true,
+		    reader->chains);
+	for (size_t out = 0; out < 2; out++) {
+		reader->chains[out]->policy->verdict = VERDICT_ACCEPT;
+		reader->chains[out]->policy->comment = reader->follows ? PROXMOX_POLICY : NULL;
+	}
+	reader->file = NULL;
+	reader->line = NULL;
+}
+
+static void drop_blacklisted(struct proxmox_reader *reader)
+{
+	struct import_group *blocked = find_set(reader, "dc/blacklist");
+
+	if (blocked)
+		drop_by_set(reader, false, blocked, "blacklist");
+}
+
+static bool card_has_firewall(struct firewall *firewall, const char *net)
+{
+	return word_listed("1 on yes true", card_setting(firewall, net, "firewall"));
+}
+
+static struct proxmox_card read_card_rules(struct proxmox_reader *reader, unsigned int card,
+					   const char *net)
+{
+	struct proxmox_card options = {};
+
+	reader->card = import_text(reader->firewall, "net%u", card);
+	if (!card_has_firewall(reader->firewall, net))
+		return options;
+	drop_blacklisted(reader);
+	options.filtered = option_is(reader->machine, "enable", "1");
+	if (!options.filtered)
+		return options;
+	options.ipfilter = add_ipfilter(reader, net);
+	read_section_rules(reader, reader->machine, "rules");
+	for (size_t out = 0; out < 2; out++)
+		set_card_policy(reader, reader->machine, out);
+	return options;
+}
+
 /* The vport's name is that of the hook for Proxmox VE. */
 static void read_card(struct proxmox_reader *reader, const char *name, unsigned int card,
 		      const char *net)
@@ -487,30 +653,17 @@ static void read_card(struct proxmox_reader *reader, const char *name, unsigned 
 	struct firewall *firewall = reader->firewall;
 	const char *vport = card ? import_text(firewall, "%.59s:%u", name, card) : name;
 	const char *place = import_text(firewall, "%s.conf", reader->machine->machine);
-	const bool filtered = word_listed("1 on yes true", card_setting(firewall, net, "firewall"));
-	struct import_group *blocked = find_set(reader, "dc/blacklist");
 
 	if (chain_find(firewall, vport, "in")) {
 		remark(firewall, RANK_WIDER, place,
 		       "another guest has the vport %s and its rules: rename one", vport);
 		return;
 	}
-	subject_add(firewall, vport, (struct subject){.vport = vport}, true, reader->chains);
-	reader->card = import_text(firewall, "net%u", card);
-	if (filtered && blocked)
-		drop_by_set(reader, false, blocked, "blacklist");
-	if (!filtered || !option_is(reader->machine, "enable", "1")) {
+	begin_proxmox_chains(reader, vport);
+	if (!read_card_rules(reader, card, net).filtered)
 		remark(firewall, RANK_NOTE, place, "%s is open: %s", vport,
-		       filtered ? "the guest's firewall is not enabled"
-				: "its card lacks firewall=1");
-		reader->chains[0]->policy->verdict = reader->chains[1]->policy->verdict =
-			VERDICT_ACCEPT;
-		return;
-	}
-	add_ipfilter(reader, net);
-	read_section_rules(reader, reader->machine, "rules");
-	for (size_t out = 0; out < 2; out++)
-		set_card_policy(reader, out);
+		       card_has_firewall(firewall, net) ? "the guest's firewall is not enabled"
+							: "its card lacks firewall=1");
 }
 
 /* Names an option of a guest that a profile would have to express. */
@@ -584,7 +737,7 @@ static void read_guest(struct firewall *firewall, struct file *cluster, const ch
 	if (!configuration)
 		remark(firewall, RANK_NOTE, import_text(firewall, "%s.conf", id),
 		       "is not there: the rules of net0 are for the vport %s", name);
-	for (unsigned int card = 0; card < MAX_CARDS; card++) {
+	for (unsigned int card = 0; card < PROXMOX_CARDS; card++) {
 		const char *net = proxmox_setting(firewall, configuration,
 						  import_text(firewall, "net%u", card));
 
@@ -594,9 +747,14 @@ static void read_guest(struct firewall *firewall, struct file *cluster, const ch
 	account_lines(firewall, reader.machine, option_is(reader.machine, "enable", "1"));
 }
 
+static bool cluster_is_enabled(struct file *cluster)
+{
+	return strtoul(option(cluster, "enable", "0"), NULL, 10) > 0;
+}
+
 static void finish_cluster(struct firewall *firewall, struct file *cluster)
 {
-	if (!(strtoul(option(cluster, "enable", "0"), NULL, 10) > 0))
+	if (!cluster_is_enabled(cluster))
 		remark(firewall, RANK_NARROWER, "cluster.fw",
 		       "lacks `enable: 1`, so Proxmox VE passes everything; the policy has the "
 		       "rules");
@@ -611,6 +769,79 @@ void read_proxmox_machine(struct firewall *firewall, const char *cluster, const 
 	read_guest(firewall, file, machine, configuration, id);
 	finish_cluster(firewall, file);
 }
+
+/* ---- For dfw-follow -------------------------------------------------------------------------- */
+
+static struct proxmox_reader begin_following(struct firewall *firewall,
+					     const struct proxmox_files *files)
+{
+	struct proxmox_reader reader = {
+		.firewall = firewall,
+		.cluster = read_proxmox_lines(firewall, "cluster.fw", "", files->cluster),
+		.machine = read_proxmox_lines(firewall, import_text(firewall, "%s.fw", files->id),
+					      files->id, files->own),
+		.sdn = read_proxmox_lines(firewall, "sdn", "sdn", files->sdn),
+		.follows = true,
+	};
+
+	begin_proxmox_chains(&reader, "*");
+	return reader;
+}
+
+struct proxmox_card read_proxmox_card(struct firewall *firewall, const struct proxmox_files *files,
+				      unsigned int card, const char *net)
+{
+	struct proxmox_reader reader = begin_following(firewall, files);
+	struct proxmox_card options = {};
+
+	if (cluster_is_enabled(reader.cluster))
+		options = read_card_rules(&reader, card, net);
+	options.macfilter = !option_is(reader.machine, "macfilter", "0");
+	options.radv = option_is(reader.machine, "radv", "1");
+	options.dhcp = !option_is(reader.machine, "dhcp", "0");
+	account_lines(firewall, reader.machine, options.filtered);
+	return options;
+}
+
+bool read_proxmox_node(struct firewall *firewall, const struct proxmox_files *files,
+		       const char *device, const char *implied)
+{
+	struct proxmox_reader reader = begin_following(firewall, files);
+
+	if (!cluster_is_enabled(reader.cluster) || option_is(reader.machine, "enable", "0"))
+		return false;
+	reader.card = device;
+	drop_blacklisted(&reader);
+	read_section_rules(&reader,
+			   read_proxmox_lines(firewall, "implied", "igmp",
+					      "[RULES]\nIN ACCEPT -p 2\nOUT ACCEPT -p 2\n"),
+			   "rules");
+	read_section_rules(&reader, reader.machine, "rules");
+	read_section_rules(&reader, reader.cluster, "rules");
+	read_section_rules(&reader, read_proxmox_lines(firewall, "implied", "implied", implied),
+			   "rules");
+	for (size_t out = 0; out < 2; out++)
+		set_card_policy(&reader, reader.cluster, out);
+	return true;
+}
+
+void read_proxmox_forward(struct firewall *firewall, const char *name, const char *text)
+{
+	account_lines(firewall, read_proxmox_lines(firewall, name, "", text), true);
+}
+
+const char *proxmox_alias(struct firewall *firewall, const char *cluster, const char *name)
+{
+	struct proxmox_reader reader = {
+		.firewall = firewall,
+		.cluster = read_proxmox_lines(firewall, "cluster.fw", "", cluster),
+	};
+	const char *found = without_alias(&reader, name);
+
+	return found == name ? NULL : found;
+}
+
+/* ---- Folders --------------------------------------------------------------------------------- */
 
 /* Reads a file into *text, or "" if there is none. Returns 0, or -EINVAL after a complaint. */
 static int read_proxmox_text(struct firewall *firewall, const char *path, const char **text)
@@ -637,7 +868,7 @@ static int read_proxmox_path(struct firewall *firewall, const char *folder, stru
 	if (read_proxmox_text(firewall, path, &text) < 0)
 		return -EINVAL;
 	if (strcmp(file, "host.fw") == 0 || strstr(path, "/sdn/firewall/")) {
-		account_lines(firewall, read_proxmox_lines(firewall, path, "", text), true);
+		read_proxmox_forward(firewall, path, text);
 		return 0;
 	}
 	if (!*id || !word_listed(".conf .fw", suffix) || table_find_name(seen, id))

@@ -1,0 +1,50 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef IMPORT_PROXMOX_H
+#define IMPORT_PROXMOX_H
+
+/* The reader of Proxmox VE's files, for dfw-follow: it reads the rules of one card or node at a
+ * time. They are for all vports, and each has its line's number in its name. */
+
+#include "firewall.h"
+
+#define PROXMOX_CARDS  32
+#define PROXMOX_POLICY "_policy" /* the name of a rule for policy_in or policy_out begins so */
+
+/* The texts of the files. */
+struct proxmox_files {
+	const char *cluster;
+	const char *sdn; /* the sets of SDN, in the form of cluster.fw */
+	const char *own; /* the guest's or the node's */
+	const char *id;	 /* "100", or "host" */
+};
+
+/* The options of a card that are no rules. */
+struct proxmox_card {
+	bool filtered;
+	bool macfilter;
+	bool radv;
+	bool dhcp;
+	const struct import_group *ipfilter; /* NULL: none */
+};
+
+/* `net` is the line of that card in the guest's configuration. */
+struct proxmox_card read_proxmox_card(struct firewall *firewall, const struct proxmox_files *files,
+				      unsigned int card, const char *net);
+/* Reads the node's rules for packets on a device; "" is a device that no rule names. `implied` has
+ * the section [RULES] that follows those of the files. Returns whether the node filters. */
+bool read_proxmox_node(struct firewall *firewall, const struct proxmox_files *files,
+		       const char *device, const char *implied);
+/* Adds a remark for each line that drops forwarded packets. `name` is the file's. */
+void read_proxmox_forward(struct firewall *firewall, const char *name, const char *text);
+/* Returns the address of an alias of cluster.fw, or NULL. */
+const char *proxmox_alias(struct firewall *firewall, const char *cluster, const char *name);
+
+/* Returns the value of a line such as "name: web1" in the guest's configuration, or NULL. */
+const char *proxmox_setting(struct firewall *firewall, const char *text, const char *name);
+/* Returns the value of a part such as "firewall=1" in the line of a card, or "". It ends before a
+ * slash. */
+const char *card_setting(struct firewall *firewall, const char *net, const char *name);
+/* Reads the MAC in the line of a card. Returns whether there is one. */
+bool proxmox_card_mac(const char *net, uint8_t mac[6]);
+
+#endif
