@@ -82,7 +82,7 @@ GENERATED_CFLAGS := -Wno-error -Wno-unused-function -Wno-shadow -Wno-unused-para
 
 # A program gets only the libraries, and the members of archives, that it uses.
 LDLIBS := -lxdp -lbpf -lelf -lz -lnanomsg -lmnl -ljansson -lsodium -lcurl -lmicrohttpd -lfixbuf \
-	-lglib-2.0 -lpcap -lncursesw -ltinfo -lresolv -lm -lpthread
+	-lglib-2.0 -lpcap -lncursesw -ltinfo -lresolv -lexpat -lm -lpthread
 GLIB = $(patsubst -I%,-isystem %,$(shell pkg-config --cflags glib-2.0))
 
 sources = $(wildcard $(foreach folder,$(1),$(folder)/*.c $(folder)/*/*.c))
@@ -96,14 +96,16 @@ SOURCES_dfwd := $(call sources,loader)
 SOURCES_dfwsyncd := $(call sources,sync/daemon)
 SOURCES_dfwctl := $(call sources,ctl)
 SOURCES_dfw-export := $(call sources,export)
-PROGRAMS := dfwd dfwsyncd dfwctl dfw-export
+SOURCES_dfw-follow := $(call sources,follow)
+PROGRAMS := dfwd dfwsyncd dfwctl dfw-export dfw-follow
 HOOKS := $(addprefix contrib/hooks/,libvirt proxmox lxc incus)
 UNITS := $(wildcard loader/*.service.in sync/*.service.in sync/*.timer.in export/*.service.in)
+UNITS += $(wildcard follow/*.service.in)
 BPF_OBJECTS := $(patsubst %.bpf.c,$(B)/%.bpf.o,$(wildcard bpf/*.bpf.c))
 SKELETONS := $(BPF_OBJECTS:.bpf.o=.skel.h)
 # Everything that the one rule for linking makes, and the one for archives.
 LINKED := $(addprefix $(B)/,$(PROGRAMS))
-ARCHIVES := $(B)/libdfw.a $(B)/obj/sync.a
+ARCHIVES := $(B)/libdfw.a $(B)/obj/sync.a $(B)/obj/import.a
 
 .DEFAULT_GOAL := all
 .DELETE_ON_ERROR:
@@ -121,8 +123,11 @@ $(B)/libdfw.a: $(call obj,$(LIBRARY))
 $(B)/obj/sync.a: $(call obj,$(SYNC))
 $(foreach name,$(PROGRAMS),$(eval $(B)/$(name): $(call obj,$(SOURCES_$(name))) $(B)/libdfw.a))
 $(B)/dfwsyncd $(B)/dfwctl: $(B)/obj/sync.a
+$(B)/obj/import.a: $(call obj,$(call sources,ctl/import ctl/cli))
+$(B)/dfw-follow: $(B)/obj/import.a
 
-$(call obj,$(shell grep -rl --include='*.c' DFW_VERSION api ctl export loader sync)): $(CHANGELOG)
+$(call obj,$(shell grep -rl --include='*.c' DFW_VERSION api ctl export follow loader sync)): \
+	$(CHANGELOG)
 $(call obj,$(LIBRARY)): | $(GENERATED_HEADERS)
 $(call obj,$(SOURCES_dfwd)): | $(SKELETONS)
 # web.c embeds the page, and libfixbuf needs GLib.

@@ -18,6 +18,7 @@
 #include "lib/log.h"
 #include "lib/util.h"
 #include "api/pins/view_pins.h"
+#include "api/ops/followers.h"
 #include "api/ops/problems.h"
 #include "api/ops/vport_view.h"
 
@@ -222,6 +223,31 @@ static void print_problem_counts(FILE *out, const char *instance)
 			    counts[PROBLEM_UNGUARDED]);
 }
 
+static void print_followers(FILE *out, const char *instance)
+{
+	static const char *const metrics[][2] = {
+		{"dfw_follower_running", "Whether the follower of a platform runs."},
+		{"dfw_follower_lag_seconds",
+		 "Time since dfw was last known to equal the platform."},
+		{"dfw_follower_complaints", "Complaints about objects of the platform."},
+	};
+	_cleanup_json_ json_t *followers = followers_read(instance);
+	const json_t *one;
+	size_t i;
+
+	for (size_t k = 0; k < ARRAY_SIZE(metrics); k++)
+		json_array_foreach (followers, i, one) {
+			const json_int_t values[] = {json_is_true(json_object_get(one, "running")),
+						     json_number(one, "lag_ms") / 1000,
+						     json_number(one, "nr_complaints")};
+
+			if (i == 0)
+				print_head(out, metrics[k][0], "gauge", metrics[k][1]);
+			fprintf(out, "%s{platform=\"%s\"} %lld\n", metrics[k][0],
+				json_text(one, "name"), values[k]);
+		}
+}
+
 static void print_instance(FILE *out, const char *instance, const struct dfw_revision *revision)
 {
 	print_head(out, "dfw_build_info", "gauge", "The version of dfw; always 1.");
@@ -271,6 +297,7 @@ static int answer_metrics(const char *instance, const char *rest, char **text, s
 	if (r == 0) {
 		print_instance(out, instance, &revision);
 		print_problem_counts(out, instance);
+		print_followers(out, instance);
 		r = print_vport_metrics(out, instance) ?: fflush(out) == 0 ? 0 : -ENOMEM;
 	}
 	if (r < 0)

@@ -3,6 +3,7 @@
 #include "log.h"
 #include "policy/language/model.h"
 #include "policy/language/words.h"
+#include "policy/followed.h"
 #include "rule_edit.h"
 
 #define BLANKS		" \t\r"
@@ -288,6 +289,7 @@ static int check_edited(const json_t *bundle, size_t nr_rules, struct policy_err
 static int find_position(const struct policy *policy, const struct rule_edit *edit,
 			 const struct tier **tier, const struct rule **neighbour)
 {
+	size_t own = 0;
 	int r;
 
 	if (!!edit->before + !!edit->after + edit->first > 1)
@@ -302,9 +304,11 @@ static int find_position(const struct policy *policy, const struct rule_edit *ed
 		if (edit->tier ? strcmp(policy->tiers.items[i]->name, edit->tier) == 0
 			       : !policy->tiers.items[i]->applied_to.nr && !(edit->first && *tier))
 			*tier = policy->tiers.items[i];
-	if (!edit->tier && !*tier && policy->tiers.nr)
+	for (size_t i = 0; i < policy->tiers.nr; i++)
+		own += !file_is_followed(policy->tiers.items[i]->place.file);
+	if (!edit->tier && !*tier && own)
 		return fail(-EINVAL, "every tier is confined to some vports: name one");
-	if (edit->tier && !*tier && (policy->tiers.nr || !name_plain(edit->tier)))
+	if (edit->tier && !*tier && (own || !name_plain(edit->tier)))
 		return fail(-EINVAL, "the policy has no tier '%s'; `policy edit` can add one",
 			    edit->tier);
 	if (*tier && (*tier)->rules.nr)

@@ -7,6 +7,7 @@
 #include "json.h"
 #include "links.h"
 #include "log.h"
+#include "policy/followed.h"
 #include "uuid.h"
 #include "valid_names.h"
 #include "vport.h"
@@ -666,6 +667,7 @@ int spec_tag_host(struct vport_spec *spec, const char *value)
  * null removes it, and the others stay. */
 static int read_spec_tags(struct vport_spec *spec, json_t *tags, bool changes)
 {
+	bool followed = false;
 	const char *key;
 	json_t *value;
 	int r = 0;
@@ -673,7 +675,14 @@ static int read_spec_tags(struct vport_spec *spec, json_t *tags, bool changes)
 	if (!json_is_object(tags))
 		return wrong("%s", changes ? "tag_changes: must be an object of texts and nulls"
 					   : "tags: must be an object of texts");
-	if (!changes)
+	for (size_t i = 0; i < spec->nr_tags; i++)
+		followed |= strcmp(spec->tags[i].key, FOLLOW_TAG) == 0;
+	/* Other tags must not take a vport out of its follower's tiers. */
+	followed &= !json_object_get(tags, FOLLOW_TAG);
+	for (size_t i = spec->nr_tags; !changes && followed && i > 0; i--)
+		if (strncmp(spec->tags[i - 1].key, "dfw-", 4) != 0)
+			remove_tag(spec, spec->tags[i - 1].key);
+	if (!changes && !followed)
 		free_tags(spec);
 	json_object_foreach (tags, key, value) {
 		remove_tag(spec, key);

@@ -3,6 +3,7 @@
 #include <sys/stat.h>
 #include <time.h>
 
+#include "api/model/followed_files.h"
 #include "api/pins/view.h"
 #include "history.h"
 #include "instance.h"
@@ -70,6 +71,23 @@ int history_base(const char *instance, json_t **base)
 	return *base ? 0 : -ENOMEM;
 }
 
+json_t *history_with_followed(const char *instance, const json_t *bundle)
+{
+	_cleanup_json_ json_t *active = NULL;
+
+	if (history_read(instance, 0, &active) < 0)
+		failure_forget();
+	return bundle_with_followed(bundle, active);
+}
+
+/* Whether two bundles differ at most in the files of followers. */
+static bool same_own_texts(const json_t *bundle, const json_t *active)
+{
+	_cleanup_json_ json_t *texts = bundle_with_followed(bundle, active);
+
+	return texts && bundle_same_texts(texts, active);
+}
+
 /* Returns the newest generation on disk that is below `above`, or 0. */
 static unsigned int saved_below(const char *instance, unsigned int above)
 {
@@ -122,7 +140,7 @@ int history_rollback_target(const char *instance, const json_t *base, unsigned i
 		at = active_before(instance, at);
 		json_decref(TAKE_PTR(saved));
 	} while (at && history_read(instance, at, &saved) == 0 &&
-		 bundle_same_texts(saved, bundle_meant(base)));
+		 same_own_texts(saved, bundle_meant(base)));
 	*generation = at;
 	return at ? 0 : fail(-EINVAL, "there is no generation before the active one");
 }
@@ -285,7 +303,8 @@ static int show_model(const struct dfw_context *context, const json_t *arguments
 	return *result ? 0 : -ENOMEM;
 }
 
-/* Returns the files of a policy. Several files are also joined, so that the text can be applied. */
+/* Returns the files of a policy. Several files are also joined, so that the text can be applied.
+ * The files of followers do not count, since each apply keeps them. */
 static int show_texts(const struct dfw_context *context, const json_t *arguments, json_t **result)
 {
 	_cleanup_json_ json_t *saved = NULL;
@@ -297,7 +316,7 @@ static int show_texts(const struct dfw_context *context, const json_t *arguments
 	if (r < 0)
 		return r;
 	files = json_object_get(bundle, "files");
-	if (json_array_size(files) != 1 &&
+	if (json_array_size(files) - bundle_nr_followed(bundle) != 1 &&
 	    (r = write_shown(context, bundle, policy_to_text, &text)) < 0)
 		return r;
 	*result = json_pack("{s:O*, s:o, s:O, s:O, s:s}", "generation",

@@ -23,6 +23,10 @@ int history_staged(const char *instance, json_t **bundle);
  * generation 0, whose text drops everything. */
 int history_base(const char *instance, json_t **base);
 
+/* Returns the texts that an apply of `bundle` would make active: see bundle_with_followed(). NULL:
+ * no memory. */
+json_t *history_with_followed(const char *instance, const json_t *bundle);
+
 /* Sets *generation to the newest one before `base` that has other texts. A rollback counts as the
  * generation that it restored, so a second rollback goes further. -EINVAL: there is none. */
 int history_rollback_target(const char *instance, const json_t *base, unsigned int *generation);

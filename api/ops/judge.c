@@ -80,8 +80,10 @@ static int find_texts(const char *instance, const json_t *which, json_t **bundle
 	int r;
 
 	if (json_is_object(which)) {
-		*bundle = json_incref((json_t *)which);
-		return 0;
+		*bundle = json_copy((json_t *)which);
+		return json_object_update_new(*bundle, history_with_followed(instance, which)) < 0
+			       ? -ENOMEM
+			       : 0;
 	}
 	if (!names_active(which) && (generation < 1 || generation > UINT_MAX))
 		return fail(-EINVAL,

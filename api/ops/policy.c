@@ -3,12 +3,15 @@
  * policy_write(). */
 #include "api/control/audit_log.h"
 #include "api/control/request.h"
+#include "api/model/followed_files.h"
 #include "api/pins/view_pins.h"
 #include "history.h"
 #include "policy.h"
 #include "preflight.h"
 
 #define SLICE_MS 5000 /* a wait asks dfwsyncd again after this time */
+#define RACES	 20   /* so often a write may lose against a follower's */
+#define RACE_MS	 100
 
 /* ---- Checking -------------------------------------------------------------------------------- */
 
@@ -95,8 +98,9 @@ static int wait_for_hosts(const struct dfw_context *context, json_int_t ms, json
 	return 0;
 }
 
-int policy_write(const struct dfw_context *context, const json_t *arguments, const json_t *bundle,
-		 const char *cause, const json_t *base, json_t **result)
+int policy_write_texts(const struct dfw_context *context, const json_t *arguments,
+		       const json_t *bundle, const json_t *texts, const char *cause,
+		       const json_t *base, json_t **result)
 {
 	json_t *seconds = json_object_get(arguments, "confirm_s");
 	json_t *wait = json_object_get(arguments, "wait_ms");
@@ -112,13 +116,13 @@ int policy_write(const struct dfw_context *context, const json_t *arguments, con
 	if (seconds && !json_number(base, "generation"))
 		return fail(-EINVAL, "--confirm: there is no earlier policy to roll back to");
 	/* Only a new text can be void by mistake, or be refused for another host's sake. */
-	r = preflight_policy(context, bundle, !force, obstacles);
+	r = preflight_policy(context, texts, !force, obstacles);
 	if (r < 0)
 		return r;
 	r = dfw_run(context, OPERATION(policy_write),
 		    json_pack("{s:O, s:O, s:b, s:s, s:o?, s:O?, s:o?, s:O?, s:O?, s:O?}", "main",
-			      json_object_get(bundle, "main"), "files",
-			      json_object_get(bundle, "files"), "force", force, "cause", cause,
+			      json_object_get(texts, "main"), "files",
+			      json_object_get(texts, "files"), "force", force, "cause", cause,
 			      "who", author_json(), "comment",
 			      json_object_get(arguments, "comment"), "confirm",
 			      seconds ? confirm_json(seconds, base) : NULL, "base",
@@ -149,6 +153,28 @@ int policy_write(const struct dfw_context *context, const json_t *arguments, con
 	return 0;
 }
 
+int policy_write(const struct dfw_context *context, const json_t *arguments, const json_t *bundle,
+		 const char *cause, const json_t *base, json_t **result)
+{
+	for (int races = 0;; races++) {
+		_cleanup_json_ json_t *active = json_incref((json_t *)base), *texts = NULL;
+		bool follows;
+		int r;
+
+		/* A policy that cannot be read must not prevent its replacement. */
+		if (!active && history_base(context->instance, &active) < 0)
+			failure_forget();
+		follows = bundle_nr_followed(bundle_meant(active));
+		texts = bundle_with_followed(bundle, bundle_meant(active));
+		r = texts ? policy_write_texts(context, arguments, bundle, texts, cause,
+					       follows ? active : base, result)
+			  : -ENOMEM;
+		if (r != -ESTALE || base || !follows || races == RACES)
+			return r;
+		sleep_ms(RACE_MS);
+	}
+}
+
 /* Applies the given texts. */
 static int apply_policy_texts(const struct dfw_context *context, const json_t *arguments,
 			      json_t **result)
@@ -167,6 +193,7 @@ static int apply_edited_texts(const struct dfw_context *context, const json_t *a
 		return fail(-ESTALE, "%s has made generation %lld meanwhile; nothing was changed",
 			    json_text_or(base, "who", "somebody"), json_number(base, "generation"));
 	r = r ?: policy_check_settled(arguments, base);
+	r = r ?: bundle_check_followed(arguments, bundle_meant(base));
 	return r ?: policy_write(context, arguments, arguments, "edit", base, result);
 }
 

@@ -50,6 +50,12 @@
 int policy_write(const struct dfw_context *context, const json_t *arguments, const json_t *bundle,
 		 const char *cause, const json_t *base, json_t **result);
 
+/* Like policy_write(), which puts the followers' active files into the bundle. This function writes
+ * `texts` as they are. `bundle` is their origin. */
+int policy_write_texts(const struct dfw_context *context, const json_t *arguments,
+		       const json_t *bundle, const json_t *texts, const char *cause,
+		       const json_t *base, json_t **result);
+
 /* Returns "USER@HOST" with the name of the login user, even after sudo or su. */
 json_t *author_json(void);
 

@@ -13,6 +13,7 @@
 
 #define DAY_S	       86400
 #define EXPIRES_SOON_S (60 * DAY_S)
+#define LAGS_AFTER_MS  15000
 
 #define PROBLEM_KIND(id, ...) [PROBLEM_##id] = {__VA_ARGS__},
 const struct problem_kind problem_kinds[NR_PROBLEMS] = {PROBLEMS(PROBLEM_KIND)};
@@ -61,6 +62,30 @@ json_t *secrets_readable(const char *instance)
 	return list;
 }
 
+/* `followers` is that member of a status, or NULL. */
+static void judge_followers(struct findings at, const json_t *followers)
+{
+	const json_t *follower, *complaint;
+	size_t i, k;
+
+	json_array_foreach (followers, i, follower) {
+		const json_int_t lag_ms = json_number(follower, "lag_ms");
+
+		at.subject = json_text_or(follower, "name", "?");
+		if (!json_is_true(json_object_get(follower, "running")))
+			add_problem(at, PROBLEM_FOLLOWER_DOWN,
+				    "its follower has not run for %lld s, so changes do not arrive",
+				    lag_ms / 1000);
+		else if (lag_ms >= LAGS_AFTER_MS || json_is_true(json_object_get(follower, "away")))
+			add_problem(at, PROBLEM_FOLLOWER_LAG, "its follower is %lld s behind: %s",
+				    lag_ms / 1000, json_text_or(follower, "why", "?"));
+		json_array_foreach (json_object_get(follower, "complaints"), k, complaint)
+			add_problem(at, PROBLEM_FOLLOWER_COMPLAINT, "%s: %s",
+				    json_text_or(complaint, "object", "?"),
+				    json_text_or(complaint, "text", "?"));
+	}
+}
+
 void judge_devices(struct findings at, const json_t *status)
 {
 	const json_t *one;
@@ -87,6 +112,7 @@ void judge_devices(struct findings at, const json_t *status)
 		if (json_text(one, "fault"))
 			add_problem(about(at, one, "name"), PROBLEM_GUARD, "%s",
 				    json_text(one, "fault"));
+	judge_followers(at, json_object_get(status, "followers"));
 }
 
 /* `host` may have "free_bytes" and "secrets". */

@@ -65,6 +65,13 @@
 	  "invite a second host with `dfwctl cluster invite NAME --operator`, and join it again") \
 	X(ETCD, "etcd-down", true, \
 	  "restore etcd's quorum or the way to it; see dfw-etcd(7)") \
+	X(FOLLOWER_DOWN, "follower-down", true, \
+	  "start it: `systemctl start dfw-follow@PLATFORM`; or end it for good with `dfw-follow " \
+	  "PLATFORM --leave`") \
+	X(FOLLOWER_LAG, "follower-lag", true, \
+	  "remove the reason; the follower then catches up") \
+	X(FOLLOWER_COMPLAINT, "follower-complaint", false, \
+	  "correct the object on its platform; see dfw-follow(8)") \
 	X(DRIFT, "drift", true, \
 	  "restart dfwd, and find the program that has changed the kernel's maps") \
 	X(FAST_PATH, "fast-path", false, \
@@ -110,8 +117,8 @@ void judge_uplink(struct findings at, const json_t *uplink);
 /* Returns the problems of this host by its `status`, as an array of PROBLEM_FIELDS. With `cluster`,
  * it asks dfwsyncd and adds those of the cluster. NULL: no memory. */
 json_t *problems_find(const char *instance, const json_t *status, bool cluster);
-/* Sets "attached", "open" and "shut" of a status from the devices themselves, "quarantined" and
- * "monitoring". Returns as in view.h. */
+/* Sets "attached", "open" and "shut" of a status from the devices themselves, "quarantined",
+ * "monitoring" and "followers". Returns as in view.h. */
 int status_read_back(const char *instance, json_t *status);
 /* Returns an array with a sentence for each secret of the instance that other users can read. */
 json_t *secrets_readable(const char *instance);

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* rule-add and rule-del: one rule of the active policy. */
+#include "api/model/followed_files.h"
 #include "api/model/rule_edit.h"
 #include "history.h"
 #include "policy.h"
@@ -33,6 +34,9 @@ static int try_rule_change(const struct dfw_context *context, const json_t *argu
 	text = edit.text;
 	if (r < 0)
 		return policy_errors_fail(context, r, &errors);
+	r = bundle_check_followed(bundle, bundle_meant(base));
+	if (r < 0)
+		return r;
 	snprintf(cause, sizeof(cause), "rule %s %s", verb, name);
 	if (dry_run)
 		*result = json_pack("{s:O, s:O}", "main", json_object_get(bundle, "main"), "files",

@@ -31,6 +31,7 @@ static int end_parts(const struct dfw_context *context, json_int_t sender, bool 
 static int stage_policy(const struct dfw_context *context, const json_t *arguments, json_t **result)
 {
 	_cleanup_json_ json_t *checked = NULL, *answers = NULL, *ignored = json_object();
+	_cleanup_json_ json_t *texts = json_copy((json_t *)arguments);
 	struct dfw_context quiet = *context;
 	_cleanup_free_ char *why = NULL;
 	json_int_t sender;
@@ -39,7 +40,9 @@ static int stage_policy(const struct dfw_context *context, const json_t *argumen
 
 	if (r < 0)
 		return r;
-	r = send_in_parts(context, OPERATION(stage_part), arguments, &sender, &answers);
+	if (json_object_update_new(texts, history_with_followed(context->instance, arguments)) < 0)
+		return -ENOMEM;
+	r = send_in_parts(context, OPERATION(stage_part), texts, &sender, &answers);
 	r = r ?: check_all_reached(context) ?: end_parts(context, sender, true);
 	if (r == 0) {
 		*result = json_pack("{s:b, s:O*}", "staged", true, "notes",

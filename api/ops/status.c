@@ -2,6 +2,7 @@
 /* status and drift. */
 #include "api/control/request.h"
 #include "api/pins/view_pins.h"
+#include "followers.h"
 #include "history.h"
 #include "instance.h"
 #include "operation.h"
@@ -53,6 +54,7 @@ int status_read_back(const char *instance, json_t *status)
 	json_object_update_new(status, json_pack("{s:i, s:[], s:[], s:[], s:[], s:[]}", "attached",
 						 0, "open", "shut", "quarantined", "monitoring",
 						 "host_vports"));
+	json_object_set_new(status, "followers", followers_read(instance));
 	r = vports_each_shown(instance, stored, count_device, status);
 	return r == -ENOENT ? 0 : r;
 }
@@ -172,6 +174,7 @@ static const struct field status_fields[] = {
 	{"host_vports[].enforcing", IS_BOOLEAN, "true: the kernel enforces it now"},
 	{"host_vports[].trial_s", IS_INTEGER,
 	 "seconds left for `vport confirm`; 0: no commit-confirm"},
+	FOLLOWER_FIELDS,
 	{"flows", IS_INTEGER, "number of confirmed flows, of all vports"},
 	{"events_lost", IS_INTEGER, "number of events that did not fit into the ring buffer"},
 	{"log_suppressed", IS_INTEGER, "number of log lines that the rate limit left out"},

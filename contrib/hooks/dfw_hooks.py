@@ -13,6 +13,9 @@ Settings, as KEY=VALUE lines in /etc/default/dfw-hooks:
   DFWCTL=dfwctl
   LOG=/dev/log       the syslog socket
 
+The hooks of libvirt and Proxmox VE let dfw-follow(8) read a guest and make its vports. Where that
+follower is set up, its own settings hold in place of ADOPT and PROFILE.
+
 An environment variable DFW_HOOK_KEY overrides the file's KEY. `dfwctl vport adopt` passes its
 instance this way.
 """
@@ -77,12 +80,14 @@ def tell(text):
         pass  # no log runs
 
 
-def dfwctl(*arguments):
-    command = [SETTINGS["DFWCTL"], "-i", SETTINGS["INSTANCE"], *arguments]
+def dfwctl(*arguments, program="", given=""):
+    """Runs dfwctl, or another program from its folder, and returns the output."""
+    path = os.path.join(os.path.dirname(SETTINGS["DFWCTL"]), program) if program else None
+    command = [path or SETTINGS["DFWCTL"], "-i", SETTINGS["INSTANCE"], *arguments]
     try:
         done = subprocess.run(
             command,
-            stdin=subprocess.DEVNULL,
+            input=given,
             capture_output=True,
             text=True,
             errors="replace",
@@ -93,8 +98,8 @@ def dfwctl(*arguments):
         raise Refused(f"{command[0]}: {error}") from error
     if done.returncode:
         raise Refused(
-            done.stderr.strip().removeprefix("dfwctl: ")
-            or f"dfwctl {' '.join(arguments)} fails with {done.returncode}"
+            done.stderr.strip().removeprefix(f"{program or 'dfwctl'}: ")
+            or f"{' '.join(command)} fails with {done.returncode}"
         )
     return done.stdout
 
@@ -108,18 +113,49 @@ def spelled(device):
 class Card:
     """A network card of a machine, as its manager describes it."""
 
-    def __init__(self, machine, number, mac, device="", ips=(), tags=(), profile="", vlans=None):
+    def __init__(self, machine, number, mac, device="", ips=(), tags=(), profile="", vlans=()):
         name = re.sub(r"[^A-Za-z0-9_:-]", "_", machine)
         self.name = name[:NAME_LENGTH] if number == 0 else f"{name[:NAME_LENGTH - 4]}:{number}"
         self.machine, self.mac, self.device = machine, mac.lower(), spelled(device)
         self.ips, self.tags = [ip.partition("/")[0] for ip in ips], list(tags)
-        self.profile, self.vlans = profile or SETTINGS["PROFILE"], list(vlans or ())
-        self.no_trunk = vlans == []  # the manager knows of trunks, and this card is none
+        self.profile, self.vlans = profile or SETTINGS["PROFILE"], [str(vlan) for vlan in vlans]
+        self.no_trunk = False  # the manager knows of trunks, and this card is none
         self.limited = False  # the manager limits the rate at which the machine sends
 
     def json(self):
         return {"macs": [self.mac], "ips": self.ips, "tags": self.tags, "profile": self.profile,
                 "vlans": self.vlans}
+
+
+class Platform:
+    """A manager that dfw-follow reads. `settings` are its words KEY=VALUE."""
+
+    def __init__(self, name, *settings):
+        self.name, self.words = name, [name, f"profile={SETTINGS['PROFILE']}", *settings]
+
+    def is_followed(self):
+        return os.path.exists(f"/var/lib/dfw/{SETTINGS['INSTANCE']}/follow/{self.name}.json")
+
+    def cards(self, *words, given="", warn=False):
+        """The cards of the guest that `--guest` names, or else of all guests on this host."""
+        found = []
+        printed = dfwctl("--print", *self.words, *words, program="dfw-follow", given=given)
+        for guest in json.loads(printed).values():
+            for complaint in guest.get("complaints", []) if warn else []:
+                tell(complaint)
+            for vport in guest.get("vports", []):
+                if vport["macs"] and ("place" in vport or "--guest" in words):
+                    tags = [f"{key}={value}" for key, value in vport["tags"].items()]
+                    profile = vport["profile"] if vport["profile"] != "default" else ""
+                    found.append(Card(vport["name"], 0, vport["macs"][0], vport["dev"],
+                                      vport["ips"], tags, profile, vport["vlans"]))
+                    found[-1].limited = vport["limited"]
+        return found
+
+    def admit(self, guest, given=""):
+        """Lets the follower make the vports of a guest that starts."""
+        if self.is_followed() or SETTINGS["ADOPT"] == "yes":
+            dfwctl("--guest", guest, *self.words, program="dfw-follow", given=given)
 
 
 def heard_addresses(mac):
@@ -209,16 +245,20 @@ def announce_rate_limits(cards):
         mark.touch()
 
 
-def guard(cards):
+def guard(cards, admit):
     """Raises Refused unless a vport is enforced on the device of each card. Where the device is not
     there yet, it is enough that there is a vport, which is enforced as soon as the device comes."""
     devices = [card.device for card in cards if exists(card.device)]
-    if devices and len(devices) == len(cards) and enforced(devices, 0):
-        return
     if not devices:
         dfwctl("status", "--wait", str(GUARD_SECONDS))
     reasons = []
-    for card in cards:
+    try:
+        admit()
+    except Refused as reason:
+        reasons = [str(reason)]
+    if not reasons and len(devices) == len(cards) and enforced(devices, 0):
+        return
+    for card in [] if reasons else cards:
         try:
             adopt(card)
         except Refused as reason:
@@ -253,14 +293,15 @@ def open_ones(devices):
     return [device for device in devices if not enforced([device], 0)]
 
 
-def guard_or_allow(machine, find_cards, early=False):
+def guard_or_allow(machine, find_cards, early=False, admit=lambda: None):
     """The exit status of a hook that may stop the machine from running. find_cards() returns the
-    machine's cards. An `early` call only announces their rate limits."""
+    machine's cards. An `early` call only announces their rate limits. admit() makes
+    their vports."""
     try:
         cards = find_cards()
         announce_rate_limits(cards)
         if cards and not early:
-            guard(cards)
+            guard(cards, admit)
     except (Refused, ValueError, KeyError, OSError) as reason:
         allowed = SETTINGS["UNGUARDED"] == "allow"
         tell(f"{machine} {'runs all the same' if allowed else 'does not start'}: {reason}")

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+#include "api/model/followed_files.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/output.h"
 #include "policy.h"
@@ -257,7 +258,7 @@ static enum exit_status run_policy_show(const struct invocation *call)
 		fprintf(stderr, "note: generation %lld was not confirmed, and went back to %lld\n",
 			json_number(result, "generation"), json_number(result, "went_back_to"));
 	files = json_object_get(result, "files");
-	if (!name && json_array_size(files) > 1)
+	if (!name && json_array_size(files) - bundle_nr_followed(result) > 1)
 		json_array_foreach (files, i, file)
 			printf("# %s %s\n", i ? "   and" : "made of", json_text(file, "name"));
 	file = name ? bundle_file_named(result, name) : result;

@@ -7,6 +7,7 @@
 #include "ctl/cli/output.h"
 #include "file.h"
 #include "policy.h"
+#include "policy/followed.h"
 
 #define STDIN_NAME "<stdin>"
 
@@ -44,6 +45,11 @@ static int read_policy_file(void *data, const char *from, const char *name, char
 		*bytes = json_string_length(known);
 		read = malloc(*bytes + 1);
 		r = read && memcpy(read, json_string_value(known), *bytes) ? 0 : -ENOMEM;
+	} else if (file_is_followed(path)) {
+		/* The operations fill it in. */
+		*bytes = 0;
+		read = strdup("");
+		r = read ? 0 : -ENOMEM;
 	} else {
 		fd = standard_input ? fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 0)
 				    : open(path, O_RDONLY | O_CLOEXEC);

@@ -99,6 +99,29 @@ static void unguarded_lines(struct table *table, const json_t *status)
 	}
 }
 
+static void follower_lines(struct table *table, const json_t *status)
+{
+	const json_t *follower, *complaint;
+	size_t i, k;
+
+	json_array_foreach (json_object_get(status, "followers"), i, follower) {
+		const bool runs = json_is_true(json_object_get(follower, "running"));
+
+		table_line(table, "follows", runs ? COLOR_NONE : COLOR_RED,
+			   "%s%s: lag %lld s, objects %lld, vports %lld, complaints %lld",
+			   json_text_or(follower, "name", "?"), runs ? "" : " (not running)",
+			   json_number(follower, "lag_ms") / 1000, json_number(follower, "objects"),
+			   json_number(follower, "vports"), json_number(follower, "nr_complaints"));
+		if (json_text(follower, "why"))
+			table_line(table, "  behind", COLOR_YELLOW, "%s",
+				   json_text(follower, "why"));
+		json_array_foreach (json_object_get(follower, "complaints"), k, complaint)
+			table_line(table, "  complaint", COLOR_YELLOW, "%s: %s",
+				   json_text_or(complaint, "object", "?"),
+				   json_text_or(complaint, "text", "?"));
+	}
+}
+
 static enum exit_status print_status(const struct invocation *call, const json_t *status)
 {
 	static const struct column columns[] = {{}, {}};
@@ -129,6 +152,7 @@ static enum exit_status print_status(const struct invocation *call, const json_t
 	held_lines(table, status);
 	guard_lines(table, status);
 	unguarded_lines(table, status);
+	follower_lines(table, status);
 	number_line(table, "flows", status, "flows");
 	number_line(table, "events lost", status, "events_lost");
 	number_line(table, "log lines left out", status, "log_suppressed");

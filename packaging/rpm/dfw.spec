@@ -17,7 +17,7 @@ Source0:       dfw-%{version}.tar.gz
 BuildRequires: bison bpftool clang flex gcc libbpf-devel libcurl-devel elfutils-libelf-devel
 BuildRequires: libfixbuf-devel jansson-devel libmicrohttpd-devel libmnl-devel nanomsg-devel
 BuildRequires: ncurses-devel libpcap-devel libsodium-devel libxdp-devel llvm make pkgconfig
-BuildRequires: zlib-devel
+BuildRequires: expat-devel zlib-devel
 Recommends:    nftables
 
 %description
@@ -89,7 +89,7 @@ fi
 
 # The new daemon takes over within a second; the kernel goes on meanwhile.
 %posttrans
-systemctl try-restart 'dfwd*.service' || :
+systemctl try-restart 'dfwd*.service' 'dfw-follow@*.service' || :
 
 %post sync
 systemd-sysusers dfw-sync.conf || :

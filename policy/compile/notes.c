@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "policy/followed.h"
 #include "policy/language/parser.h"
 #include "vport_bitmaps.h"
 #include "policy/language/words.h"
@@ -158,11 +159,15 @@ static int look_at_policy(void *data)
 	if (vport_bitmaps_init(&notes->vports, &notes->arena, policy, notes->given,
 			       notes->nr_given))
 		return -EEXIST;
+	/* A follower also writes rules for VMs that have no vport yet. */
 	for (size_t i = 0; i < policy->groups.nr; i++)
-		look_at_members(notes, &policy->groups.items[i]->members);
+		if (!file_is_followed(policy->groups.items[i]->place.file))
+			look_at_members(notes, &policy->groups.items[i]->members);
 	for (size_t i = 0; i < policy->tiers.nr; i++) {
 		const struct tier *tier = policy->tiers.items[i];
 
+		if (file_is_followed(tier->place.file))
+			continue;
 		look_at_members(notes, &tier->applied_to);
 		if (all_nobody(notes, &tier->applied_to))
 			errors_add(notes->errors, &tier->place,
@@ -170,7 +175,8 @@ static int look_at_policy(void *data)
 				   tier->name);
 	}
 	for (size_t i = 0; i < policy->nr_rules; i++)
-		look_at_rule(notes, policy->rules[i]);
+		if (!file_is_followed(policy->rules[i]->place.file))
+			look_at_rule(notes, policy->rules[i]);
 	return 0;
 }
 

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "policy/followed.h"
 #include "build.h"
 #include "hash_table.h"
 #include "parser.h"
@@ -614,13 +615,16 @@ static void check_tiers(struct resolver *resolver)
 	const struct policy *policy = resolver->policy;
 	const struct tier *implicit = resolver->parser->implicit_tier;
 
-	if (implicit && policy->tiers.nr > 1) {
-		const struct tier *tier = policy->tiers.items[policy->tiers.items[0] == implicit];
+	for (size_t i = 0; implicit && i < policy->tiers.nr; i++) {
+		const struct tier *tier = policy->tiers.items[i];
 
+		if (tier == implicit || file_is_followed(tier->place.file))
+			continue;
 		parser_error(resolver->parser, &implicit->place,
 			     "a rule stands outside of the tiers, but the policy has tiers: put it "
 			     "into one, '%s' for example",
 			     tier->name);
+		break;
 	}
 	for (size_t i = 0, open = 0; i < policy->tiers.nr; i++) {
 		struct tier *tier = policy->tiers.items[i];

@@ -7,7 +7,8 @@
 need_root
 space_add "$HOST"
 
-mkdir -p "$TMP"/pve/{qemu-server,lxc}
+mkdir -p "$TMP"/pve/nodes/{n1,n2}/{qemu-server,lxc}
+ln -s nodes/n1/qemu-server nodes/n1/lxc "$TMP/pve"
 cat >"$TMP/pve/qemu-server/100.conf" <<'END'
 boot: order=scsi0;net0
 ipconfig0: ip=10.77.0.1/24,gw=10.77.0.254,ip6=fd77::1/64
@@ -31,7 +32,8 @@ hook() {
 }
 has() {
     local said
-    said=$(ctl -j vport show "$1" | jq -c '[.dev, .macs, .ips, .tags]')
+    said=$(ctl -j vport show "$1" |
+        jq -c '[.dev, .macs, .ips, (.tags | del(.["dfw-follow", "dfw-id"]))]')
     jq -e ". == $2" <<<"$said" >/dev/null || because "$1 is $said"
 }
 
@@ -48,10 +50,11 @@ proposed() {
         because "$(cat "$TMP/out")"
 }
 it "vports are proposed for the machines that have none, as a file" proposed
+TAGS='{"app": "web", "app-web": "yes", "prod": "yes"}'
 vm() {
     hook 100 pre-start || because "$(cat "$TMP/out")" || return 1
-    has web1 '["tap100i0",["bc:24:11:00:77:01"],["10.77.0.1","fd77::1"],{"app":"web"}]' &&
-        has web1:1 '["tap100i1",["bc:24:11:00:77:11"],[],{"app":"web"}]'
+    has web1 '["tap100i0",["bc:24:11:00:77:01"],["10.77.0.1","fd77::1"],'"$TAGS]" &&
+        has web1:1 '["tap100i1",["bc:24:11:00:77:11"],[],'"$TAGS]"
 }
 it "a VM has a vport for each card, by its configuration" vm
 trunks() {
@@ -83,6 +86,33 @@ known() { hook list && [[ ! -s $TMP/out ]] || because "$(cat "$TMP/out")"; }
 it "no vport is proposed when all machines have one" known
 again() {
     hook 100 pre-start && hook 100 post-stop &&
-        has web1 '["tap100i0",["bc:24:11:00:77:01"],["10.77.0.1","fd77::1"],{"app":"web"}]'
+        has web1 '["tap100i0",["bc:24:11:00:77:01"],["10.77.0.1","fd77::1"],'"$TAGS]"
 }
 it "the next start changes nothing" again
+# guest NODE ID NAME LAST TAGS: its MAC and its address end in LAST
+guest() {
+    printf '%s\n' "name: $3" "net0: virtio=BC:24:11:00:78:$4,bridge=vmbr0" "tags: $5" \
+        "ipconfig0: ip=10.78.0.$4/24" >"$TMP/pve/nodes/$1/qemu-server/$2.conf"
+}
+starts() { hook "$1" pre-start || because "$(cat "$TMP/out")"; }
+arrives() {
+    guest n2 102 app 12 test && PVE_MIGRATED_FROM=n2 starts 102 &&
+        has app '["tap102i0",["bc:24:11:00:78:12"],["10.78.0.12"],{"test":"yes"}]'
+}
+it "a VM arrives while its configuration is still in the folder of another node" arrives
+changed() {
+    guest n2 102 app 12 prod && starts 102 &&
+        has app '["tap102i0",["bc:24:11:00:78:12"],["10.78.0.12"],{"prod":"yes"}]'
+}
+it "a start takes the tags that the VM has now" changed
+same_name() {
+    guest n1 103 app 13 prod && starts 103 &&
+        has app-2 '["tap103i0",["bc:24:11:00:78:13"],["10.78.0.13"],{"prod":"yes"}]'
+}
+it "two VMs may have one name" same_name
+same_number() {
+    guest n1 103 mail 14 "" && starts 103 &&
+        has mail '["tap103i0",["bc:24:11:00:78:14"],["10.78.0.14"],{}]' &&
+        not ctl vport show app-2 2>/dev/null
+}
+it "a new VM may have the number of a destroyed one" same_number

@@ -189,10 +189,10 @@ else
     skip "a shaper on an ifb" "the kernel has no ifb"
 fi
 refuses_vm() {
-    mkdir -p "$TMP/pve/qemu-server" &&
+    mkdir -p "$TMP/pve/nodes/n1/qemu-server" && ln -s nodes/n1/qemu-server "$TMP/pve" &&
         echo "net0: virtio=${VM_MAC[3]},bridge=br0,rate=0.5" >"$TMP/pve/qemu-server/103.conf" &&
         ! DFW_HOOK_PVE=$TMP/pve DFW_HOOK_INSTANCE=$ID DFW_HOOK_LOG=/dev/null \
-            "$ROOT/contrib/hooks/proxmox" 103 pre-start 2>"$TMP/out" &&
+            DFW_HOOK_DFWCTL=$DFWCTL "$ROOT/contrib/hooks/proxmox" 103 pre-start 2>"$TMP/out" &&
         grep -q "rate limit cannot work.*Linux 6.6" "$TMP/out" || because "$(cat "$TMP/out")"
 }
 it "...and a hook refuses a VM with a limit, and names the way out" refuses_vm

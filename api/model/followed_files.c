@@ -1,0 +1,146 @@
+// SPDX-License-Identifier: GPL-2.0
+#include "followed_files.h"
+#include "json.h"
+#include "log.h"
+
+#define ADDED_INCLUDE "include \"%s\" # placed by dfw\n"
+
+size_t bundle_nr_followed(const json_t *bundle)
+{
+	const json_t *file;
+	size_t i, nr = 0;
+
+	json_array_foreach (json_object_get(bundle, "files"), i, file)
+		nr += file_is_followed(json_text(file, "name"));
+	return nr;
+}
+
+int bundle_check_followed(const json_t *edited, const json_t *active)
+{
+	const json_t *file;
+	size_t i;
+
+	json_array_foreach (json_object_get(active, "files"), i, file) {
+		const char *name = json_text(file, "name");
+		const json_t *text = file_is_followed(name)
+					     ? bundle_text(json_object_get(edited, "files"), name)
+					     : NULL;
+
+		if (text && !json_equal(text, json_object_get(file, "text")))
+			return fail(-EINVAL, "dfw-follow writes %s: change it on its platform",
+				    name);
+	}
+	return 0;
+}
+
+/* Whether one of the operator's files has the statement `include "name"`. */
+static bool is_included(const json_t *files, const char *name)
+{
+	const json_t *file;
+	size_t i;
+
+	json_array_foreach (files, i, file) {
+		const char *text = json_text_or(file, "text", "");
+
+		if (file_is_followed(json_text(file, "name")))
+			continue;
+		for (const char *at = text; (at = strstr(at, "include")); at++) {
+			const char *line = memrchr(text, '\n', (size_t)(at - text)) ?: text;
+			const char *quote = at + 7 + strspn(at + 7, " \t");
+
+			if (*quote == '"' && strncmp(quote + 1, name, strlen(name)) == 0 &&
+			    quote[1 + strlen(name)] == '"' &&
+			    !memchr(line, '#', (size_t)(at - line)))
+				return true;
+		}
+	}
+	return false;
+}
+
+/* Removes the includes that an earlier call has added, so that they stay at the end. */
+static void remove_added_includes(json_t *file, const char *name)
+{
+	_cleanup_json_ json_t *line = json_sprintf(ADDED_INCLUDE, name);
+	const char *text = json_text_or(file, "text", "");
+	const char *at = line ? strstr(text, json_string_value(line)) : NULL;
+
+	if (at && (at == text || at[-1] == '\n'))
+		json_object_set_new(
+			file, "text",
+			json_pack("s%+", text, (size_t)(at - text), at + json_string_length(line)));
+}
+
+/* Appends an include to the main file. The JSON form has none, so it gets a main file above it. */
+static int append_include(json_t *bundle, json_t **top, const char *name)
+{
+	const char *text = json_text(*top, "text"), *own = json_text(*top, "name");
+	const char *start = text + (strncmp(text, "\xef\xbb\xbf", 3) == 0 ? 3 : 0);
+
+	if (start[strspn(start, " \t\r\n")] == '{') {
+		*top = json_pack("{s:s+, s:o}", "name", own, ".dfw", "text",
+				 json_sprintf("include \"%s\"\n", basename(own)));
+		if (json_array_insert_new(json_object_get(bundle, "files"), 0, *top) < 0 ||
+		    json_object_set(bundle, "main", json_object_get(*top, "name")) < 0)
+			return -ENOMEM;
+		text = json_text(*top, "text");
+	}
+	return json_object_set_new(*top, "text",
+				   json_sprintf("%s%s" ADDED_INCLUDE, text,
+						*text && text[strlen(text) - 1] != '\n' ? "\n" : "",
+						name));
+}
+
+/* Copies the operator's files into `files`. Returns the copy of the main file, or NULL. */
+static json_t *copy_own_files(const json_t *bundle, json_t *files)
+{
+	_cleanup_free_ char *wanted = bundle_resolve(NULL, json_text_or(bundle, "main", ""));
+	json_t *file, *top = NULL;
+	size_t i;
+
+	json_array_foreach (json_object_get(bundle, "files"), i, file) {
+		_cleanup_free_ char *path = bundle_resolve(NULL, json_text_or(file, "name", ""));
+		json_t *copy = file_is_followed(path) ? NULL : json_copy(file);
+
+		if (json_array_append_new(files, copy) == 0 && !top && path && wanted &&
+		    strcmp(path, wanted) == 0)
+			top = copy;
+	}
+	json_array_foreach (json_object_get(bundle, "files"), i, file)
+		if (file_is_followed(json_text(file, "name")))
+			remove_added_includes(top, json_text(file, "name"));
+	return json_text(top, "name") && json_text(top, "text") ? top : NULL;
+}
+
+json_t *bundle_with_followed(const json_t *bundle, const json_t *active)
+{
+	_cleanup_json_ json_t *files = json_array();
+	_cleanup_json_ json_t *result =
+		json_pack("{s:O*, s:O*}", "main", json_object_get(bundle, "main"), "files",
+			  json_object_get(bundle, "files"));
+	const bool any = bundle_nr_followed(bundle) || bundle_nr_followed(active);
+	json_t *top = any ? copy_own_files(bundle, files) : NULL, *file;
+	int r = top ? json_object_set(result, "files", files) : 0;
+	size_t i;
+
+	for (int last = 0; top && last < 2; last++)
+		json_array_foreach (json_object_get(active, "files"), i, file) {
+			const char *name = json_text(file, "name");
+
+			if (r < 0 || !file_is_followed(name) ||
+			    (strstr(name, FOLLOWED_LAST) != NULL) != last)
+				continue;
+			if (!is_included(files, name) && !*json_text_or(file, "text", ""))
+				continue;
+			r = is_included(files, name) ? 0 : append_include(result, &top, name);
+			r = r ?: json_array_append(files, file);
+		}
+	/* An operator may give a follower its place before it runs. */
+	json_array_foreach (top ? json_object_get(bundle, "files") : NULL, i, file) {
+		const char *name = json_text(file, "name");
+
+		if (file_is_followed(name) && !bundle_text(files, name) && is_included(files, name))
+			r |= json_array_append_new(
+				files, json_pack("{s:s, s:s}", "name", name, "text", ""));
+	}
+	return r < 0 ? NULL : TAKE_PTR(result);
+}

@@ -1,0 +1,63 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_FOLLOW_LOOP_H
+#define DFW_FOLLOW_LOOP_H
+
+/* The parts of the loop. Readers need only follow.h. */
+
+#include <time.h>
+
+#include "follow.h"
+#include "json.h"
+#include "log.h"
+
+struct follow {
+	const char *instance;
+	const struct follow_reader *reader;
+	void *state;
+	json_t *settings;
+	bool once;	/* there is no later round */
+	bool take_over; /* vports with a guest's MAC become the follower's */
+	bool partial;	/* the objects are those of one guest, which starts here */
+	bool gentle;	/* no daemon is set up, so fields that the platform leaves empty stay */
+	bool leaves;	/* all vports go */
+	int log_level;
+	int lock;	 /* -1: this process is not the daemon */
+	int wake_fd;	 /* the reader's */
+	long wake_ms;	 /* until the next round */
+	char *host;	 /* this host's name; NULL: it is in no cluster */
+	json_t *objects; /* name: {"given", "inputs", "kept", "policy", "fault"} */
+
+	struct {
+		bool stale; /* an object's policy has changed since `texts` were made */
+		char *texts[2];
+		bool owed;    /* the texts have changed since they were last active */
+		bool present; /* the active policy has texts of this follower, or needs none */
+		bool equal;   /* it has these texts */
+		json_t *seen; /* the active texts while they differ */
+		uint64_t differ_since; /* by monotonic_ns() */
+	} tiers;
+
+	struct {
+		bool stale;
+		json_t *faults;	  /* id: {"object", "text"} */
+		json_t *fine;	  /* id: true */
+		json_t *prepared; /* name: true, for the migrations that this process has begun */
+		size_t nr;
+	} vports;
+};
+
+/* objects.c: sets *vports to those of all hosts. Returns false if some may be missing. */
+bool follow_all_vports(const struct follow *follow, json_t **vports);
+/* objects.c: returns the text of a policy in the JSON form, malloc'd; or NULL after fail(). */
+char *follow_policy_text(const json_t *policy);
+/* objects.c: returns [{"object", "text"}], without repeated texts. */
+json_t *follow_complaints(const struct follow *follow);
+
+/* tiers.c and vports.c: make dfw equal to the objects. They return 0, or fail() if that must be
+ * tried again. */
+int follow_tiers(struct follow *follow);
+int follow_vports(struct follow *follow);
+/* tiers.c: whether the active policy has texts of the follower. */
+bool follow_tiers_present(const struct follow *follow);
+
+#endif

@@ -1,0 +1,204 @@
+// SPDX-License-Identifier: GPL-2.0
+/* The objects that a reader has put. Each is checked alone, so a bad one harms no other. */
+#include <fcntl.h>
+#include <sys/stat.h>
+
+#include <dfw/api.h>
+
+#include "api/model/bundle.h"
+#include "loop.h"
+
+const char *follow_setting(const struct follow *follow, const char *key, const char *otherwise)
+{
+	const char *value = json_text(follow->settings, key);
+
+	return value && *value ? value : otherwise;
+}
+
+void follow_wake_on(struct follow *follow, int fd)
+{
+	follow->wake_fd = fd;
+}
+
+void follow_wake_in(struct follow *follow, long ms)
+{
+	if (ms >= 0 && ms < follow->wake_ms)
+		follow->wake_ms = ms;
+}
+
+/* As dfw_call(), which may take long, and ends with the usual level of the log. */
+static enum dfw_status follow_ask(const struct follow *follow, bool local, const char *operation,
+				  json_t *arguments, json_t **reply)
+{
+	const struct dfw_context context = {.instance = follow->instance, .local = local};
+	const enum dfw_status status = dfw_call(&context, operation, arguments, reply);
+
+	log_set_level(follow->log_level);
+	if (follow->lock >= 0)
+		futimens(follow->lock, NULL);
+	return status;
+}
+
+bool follow_all_vports(const struct follow *follow, json_t **vports)
+{
+	_cleanup_json_ json_t *reply = NULL;
+	const enum dfw_status status = follow_ask(follow, false, "vport-list", NULL, &reply);
+
+	*vports = json_incref(json_object_get(reply, "result"));
+	return status == DFW_DONE;
+}
+
+int follow_call(const struct follow *follow, const char *operation, json_t *arguments,
+		json_t **result)
+{
+	/* Only these must see the other hosts. */
+	const bool everywhere =
+		strncmp(operation, "policy-", 7) == 0 || strncmp(operation, "migrate-", 8) == 0;
+	_cleanup_json_ json_t *reply = NULL;
+	const enum dfw_status status =
+		follow_ask(follow, !everywhere, operation, arguments, &reply);
+	const char *detail = json_string_value(json_array_get(json_object_get(reply, "errors"), 0));
+
+	if (!json_object_get(reply, "result"))
+		return fail(status == DFW_UNREACHABLE ? -ECONNREFUSED : -EINVAL, "%s",
+			    detail ?: json_text_or(reply, "error", "no memory"));
+	if (result)
+		*result = json_incref(json_object_get(reply, "result"));
+	return 0;
+}
+
+char *follow_policy_text(const json_t *policy)
+{
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
+	_cleanup_free_ char *json = json_dumps(policy, JSON_COMPACT);
+	_cleanup_json_ json_t *bundle = bundle_of_text("policy", json_string(json));
+	_cleanup_policy_ struct policy *parsed = NULL;
+	char *text = NULL;
+
+	if (!bundle || bundle_parse_texts(bundle, &parsed, &errors) < 0 ||
+	    policy_to_text(parsed, &text) < 0)
+		fail(-EINVAL, "%s", errors.nr ? errors.list[0].text : "no memory");
+	return text;
+}
+
+/* Returns 0, or fail() if the policy of one object could spoil the whole. */
+static int check_object_policy(const json_t *given)
+{
+	_cleanup_json_ json_t *policy = json_deep_copy(given);
+	_cleanup_free_ char *text = NULL;
+	size_t i, rules = 0;
+	json_t *tier;
+
+	json_array_foreach (json_object_get(policy, "tiers"), i, tier) {
+		json_object_del(tier, "order");
+		rules += json_array_size(json_object_get(tier, "rules"));
+	}
+	text = follow_policy_text(policy);
+	if (text && (rules > DFW_MAX_RULES / 2 || strlen(text) > POLICY_MAX_BYTES / 4))
+		return fail(-EINVAL, "they are too many or too long");
+	return text ? 0 : -EINVAL;
+}
+
+/* Returns the record of an object, which is kept from now on. NULL: no memory. */
+static json_t *object_record(struct follow *follow, const char *name)
+{
+	if (!json_object_get(follow->objects, name))
+		json_object_set_new(follow->objects, name, json_object());
+	json_object_set(json_object_get(follow->objects, name), "kept", json_true());
+	return json_object_get(follow->objects, name);
+}
+
+static bool same_member(const json_t *a, const json_t *b, const char *key)
+{
+	const json_t *one = json_object_get(a, key), *other = json_object_get(b, key);
+
+	return one == other || json_equal(one, other);
+}
+
+void follow_put(struct follow *follow, const char *name, json_t *object)
+{
+	_cleanup_json_ json_t *given = object;
+	json_t *record = object_record(follow, name), *policy = json_object_get(given, "policy");
+	const json_t *before = json_object_get(record, "given");
+
+	if (!given) {
+		json_object_set_new(record, "unread",
+				    json_string("it cannot be read, so its last state holds"));
+		return;
+	}
+	json_object_del(record, "unread");
+	follow->vports.stale |= !same_member(before, given, "vports");
+	if (!same_member(before, given, "policy") || !same_member(before, given, "fallback")) {
+		json_object_del(record, "fault");
+		if (policy && check_object_policy(policy) < 0) {
+			json_object_set_new(
+				record, "fault",
+				json_sprintf("its rules are not valid: %s", failure_text(-EINVAL)));
+			policy = json_object_get(given, "fallback");
+			policy = policy && check_object_policy(policy) == 0 ? policy : NULL;
+		}
+		json_object_set(record, "policy", policy ?: json_null());
+		follow->tiers.stale = true;
+	}
+	json_object_set(record, "given", given);
+}
+
+bool follow_unchanged(struct follow *follow, const char *name, json_t *inputs)
+{
+	json_t *record = object_record(follow, name);
+	const bool same = json_equal(json_object_get(record, "inputs"), inputs);
+
+	json_object_set_new(record, "inputs", inputs);
+	return same;
+}
+
+void follow_remove(struct follow *follow, const char *name)
+{
+	const json_t *given = json_object_get(json_object_get(follow->objects, name), "given");
+
+	follow->tiers.stale |= json_object_get(given, "policy") != NULL;
+	follow->vports.stale |= json_object_get(given, "vports") != NULL;
+	json_object_del(follow->objects, name);
+}
+
+void follow_sweep(struct follow *follow)
+{
+	const char *name;
+	json_t *record;
+	void *next;
+
+	json_object_foreach_safe (follow->objects, next, name, record)
+		if (json_object_del(record, "kept") < 0)
+			follow_remove(follow, name);
+}
+
+static void add_complaint(json_t *list, json_t *known, const char *object, const json_t *text)
+{
+	const char *words = json_string_value(text);
+
+	if (words && !json_object_get(known, words))
+		json_array_append_new(list,
+				      json_pack("{s:s, s:s}", "object", object, "text", words));
+	/* A fault of a shared file, "FILE:LINE: text", concerns many objects. */
+	if (words && words[strcspn(words, " :")] == ':')
+		json_object_set(known, words, json_true());
+}
+
+json_t *follow_complaints(const struct follow *follow)
+{
+	_cleanup_json_ json_t *known = json_object();
+	json_t *list = json_array(), *record, *text;
+	const char *name;
+	size_t i;
+
+	json_object_foreach (follow->vports.faults, name, record)
+		json_array_append(list, record);
+	json_object_foreach (follow->objects, name, record) {
+		add_complaint(list, known, name, json_object_get(record, "unread"));
+		add_complaint(list, known, name, json_object_get(record, "fault"));
+		json_array_foreach (json_object_get(json_object_get(record, "given"), "complaints"),
+				    i, text)
+			add_complaint(list, known, name, text);
+	}
+	return list;
+}

@@ -1,0 +1,62 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_FOLLOW_PVE_H
+#define DFW_FOLLOW_PVE_H
+
+/*
+ * Follows Proxmox VE. pve_reader.c watches /etc/pve. pve_guests.c and pve_nodes.c make the objects,
+ * from texts alone. The importer (ctl/import/proxmox.c) reads the rules, and pve_rules.c gives them
+ * their tiers.
+ */
+
+#include "ctl/import/proxmox.h"
+#include "files.h"
+
+#define PVE_NODE_TAG   "dfw-node"
+#define PVE_DEVICE_TAG "dfw-device"
+
+/* The files that concern all guests and nodes. */
+struct pve_cluster {
+	const char *node;    /* this one's name */
+	const char *rules;   /* cluster.fw; NULL: rules are not followed */
+	const char *profile; /* the profile of all vports then */
+	const json_t *sdn;   /* the result of pve_sdn() */
+	const char *members; /* .members */
+	const char *corosync;
+};
+
+struct pve_guest {
+	const char *id;
+	const char *node;
+	bool container;
+	const char *configuration;
+	const char *rules; /* NULL: its file cannot be read */
+};
+
+/* pve_guests.c: returns the object (follow.h) of a guest, or NULL without memory. */
+json_t *pve_guest_object(const struct pve_cluster *cluster, const struct pve_guest *guest);
+/* pve_sdn.c: returns {"vnets": {VNET: its network}, "sets": a text, "macs": {MAC: [addresses]}}.
+ * `running` is sdn/.running-config. If it is empty, `pending` counts: the texts of vnets.cfg and
+ * subnets.cfg. `ipam` is pve-ipam-state.json. */
+json_t *pve_sdn(const char *running, const char *pending, const char *ipam);
+
+/* pve_nodes.c: returns the host's addresses, as [{"dev", "address", "bits"}]. */
+json_t *pve_own_addresses(void);
+/* pve_nodes.c: returns the object of a node. `addresses` are this host's. */
+json_t *pve_node_object(const struct pve_cluster *cluster, const char *node, const char *rules,
+			const json_t *addresses);
+
+/* pve_rules.c: returns an object without vports and rules. */
+json_t *pve_object_new(void);
+/* pve_rules.c: adds the rules of a firewall that one card or node has filled, and its complaints.
+ * `vports` is their tag expression, whose reference it takes, and `prefix` begins their names. With
+ * a NULL firewall the vports are denied. `open` says that Proxmox VE tracks nothing there. */
+void pve_add_rules(json_t *object, struct firewall *firewall, json_t *vports, const char *prefix,
+		   bool open);
+/* pve_rules.c: adds the remarks that an operator must know of. */
+void pve_add_complaints(json_t *object, const struct firewall *firewall);
+/* pve_rules.c: returns the name of the profile for these options. */
+json_t *pve_profile_name(const struct proxmox_card *card, bool guards_addresses);
+/* pve_rules.c: returns the object that has the profiles, and denies the vports without rules. */
+json_t *pve_common_object(void);
+
+#endif

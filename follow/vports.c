@@ -1,0 +1,518 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Keeps this host's vports equal to those of the objects. A host changes only the vports that it
+ * has, so it needs no operator's rights, and no two hosts change the same vport. */
+#include <fcntl.h>
+#include <limits.h>
+#include <net/if.h>
+
+#include "api/model/valid_names.h"
+#include "api/model/vport.h"
+#include "api/ops/instance.h"
+#include "loop.h"
+
+#define FAULT_TAG  "dfw-fault" /* "yes": the follower has begun the vport's quarantine */
+#define PREPARE_MS 2000
+
+/* Lists of vports, each by id, by "name NAME" and by "mac MAC". */
+struct round {
+	struct follow *follow;
+	json_t *here;
+	json_t *elsewhere; /* NULL: not yet needed */
+	json_t *wanted;	   /* id: {"object", "vport"} */
+};
+
+/* ---- The vports that exist ------------------------------------------------------------------- */
+
+static const char *vport_tag(const json_t *vport, const char *key)
+{
+	return json_text(json_object_get(vport, "tags"), key);
+}
+
+/* Returns the id of one of the follower's vports, or NULL. */
+static const char *followed_id(const struct follow *follow, const json_t *vport)
+{
+	return strcmp(vport_tag(vport, FOLLOW_TAG) ?: "", follow->reader->name) == 0
+		       ? vport_tag(vport, FOLLOW_ID_TAG)
+		       : NULL;
+}
+
+/* Looks a vport up in a list. With `vport` it is entered, and with json_null() removed. */
+static json_t *vport_entry(json_t *list, const char *kind, const char *text, json_t *vport)
+{
+	char key[SPEC_TAG_BYTES + 8];
+
+	if (!text)
+		return NULL;
+	snprintf(key, sizeof(key), "%s %s", kind, text);
+	if (json_is_null(vport))
+		json_object_del(list, key);
+	else if (vport)
+		json_object_set(list, key, vport);
+	return json_object_get(list, key);
+}
+
+static void list_vport(const struct follow *follow, json_t *list, json_t *vport, bool exists)
+{
+	_cleanup_json_ json_t *held = json_incref(vport);
+	json_t *entry = exists ? held : json_null(), *mac;
+	size_t i;
+
+	vport_entry(list, "name", json_text(vport, "name"), entry);
+	vport_entry(list, "id", followed_id(follow, vport), entry);
+	json_array_foreach (json_object_get(vport, "macs"), i, mac)
+		vport_entry(list, "mac", json_string_value(mac), entry);
+}
+
+static json_t *vports_elsewhere(struct round *round)
+{
+	_cleanup_json_ json_t *all = NULL;
+	json_t *vport;
+	size_t i;
+
+	if (round->elsewhere)
+		return round->elsewhere;
+	round->elsewhere = json_object();
+	if (round->follow->host)
+		follow_all_vports(round->follow, &all);
+	json_array_foreach (all, i, vport)
+		if (strcmp(json_text_or(vport, "host", ""), round->follow->host ?: "") != 0)
+			list_vport(round->follow, round->elsewhere, vport, true);
+	return round->elsewhere;
+}
+
+static bool vport_is(const json_t *vport, const char *key)
+{
+	return json_is_true(json_object_get(vport, key));
+}
+
+static bool is_host_vport(const json_t *vport)
+{
+	return *json_text_or(vport, "type", "");
+}
+
+/* Whether the vport has neither a device nor a migration, so that its removal opens nothing. */
+static bool vport_is_idle(const struct follow *follow, const json_t *vport)
+{
+	_cleanup_json_ json_t *move = NULL;
+
+	if (vport_is(vport, "attached") || vport_is(vport, "held") || json_text(vport, "open") ||
+	    strcmp(json_text_or(vport, "state", ""), "shut") == 0)
+		return false;
+	return !follow->host ||
+	       (follow_call(follow, "migrate-status",
+			    json_pack("{s:s}", "vport", json_text(vport, "name")), &move) == 0 &&
+		strcmp(json_text_or(move, "phase", ""), "none") == 0);
+}
+
+static int delete_followed(struct round *round, json_t *vport)
+{
+	int r = follow_call(round->follow, "vport-del",
+			    json_pack("{s:s}", "name", json_text(vport, "name")), NULL);
+
+	if (r == 0) {
+		log_notice("vport %s is deleted", json_text(vport, "name"));
+		list_vport(round->follow, round->here, vport, false);
+	}
+	return r;
+}
+
+/* ---- Fields ---------------------------------------------------------------------------------- */
+
+/* dfwd finds the devices of libvirt by their MACs, since their names change. */
+static bool is_found_device(const char *dev)
+{
+	struct vport_spec spec = {.nr_macs = 1};
+
+	snprintf(spec.dev, sizeof(spec.dev), "%s", dev);
+	return !spec_names_device(&spec);
+}
+
+/* Whether two lists have the same elements, or two other values are equal. */
+static bool same_elements(const json_t *a, const json_t *b)
+{
+	const json_t *element;
+	size_t i, k;
+
+	if (!json_is_array(a))
+		return json_equal(a, b) ||
+		       (json_is_string(a) && !json_string_length(a) && !json_is_string(b));
+	json_array_foreach (a, i, element) {
+		for (k = 0; k < json_array_size(b) && !json_equal(element, json_array_get(b, k));)
+			k++;
+		if (k == json_array_size(b))
+			return false;
+	}
+	return json_array_size(a) == json_array_size(b);
+}
+
+/* Sets *fields to those of `given` as dfwd prints them. Returns 0, or fail() for a wrong value. */
+static int tidy_fields(const struct follow *follow, const char *id, const json_t *given,
+		       json_t **fields)
+{
+	_cleanup_spec_ struct vport_spec *spec = spec_new();
+	_cleanup_json_ json_t *all = NULL;
+	int r = spec ? spec_read(spec, given) : -ENOMEM;
+	json_t *tags;
+
+	if (r < 0)
+		return r;
+	all = spec_to_json(spec);
+	tags = json_object_get(all, "tags");
+	json_object_del(tags, POLICY_QUARANTINE);
+	*fields = json_pack("{s:O}", "tags", tags);
+	r = json_object_update_new(
+		tags, json_pack("{s:s, s:s}", FOLLOW_TAG, follow->reader->name, FOLLOW_ID_TAG, id));
+	for (size_t i = 0; i < nr_vport_fields; i++)
+		if (json_object_get(given, vport_fields[i].key))
+			r |= json_object_set(*fields, vport_fields[i].key,
+					     json_object_get(all, vport_fields[i].key));
+	if (json_text(*fields, "dev") && is_found_device(json_text(*fields, "dev")))
+		r |= json_object_set_new(*fields, "dev", json_string(""));
+	return r < 0 ? -ENOMEM : 0;
+}
+
+/* Returns the fields that the vport lacks. */
+static json_t *differing_fields(const json_t *fields, const json_t *vport)
+{
+	_cleanup_json_ json_t *tags = json_copy(json_object_get(vport, "tags"));
+	json_t *changes = json_object(), *value;
+	const char *key;
+
+	json_object_del(tags, POLICY_HOST);
+	if (!json_object_get(json_object_get(fields, "tags"), POLICY_QUARANTINE))
+		json_object_del(tags, POLICY_QUARANTINE);
+	json_object_foreach ((json_t *)fields, key, value)
+		if (!same_elements(value,
+				   strcmp(key, "tags") == 0 ? tags : json_object_get(vport, key)))
+			json_object_set(changes, key, value);
+	if (!*json_text_or(fields, "dev", "") && is_found_device(json_text_or(vport, "dev", "")))
+		json_object_del(changes, "dev");
+	return changes;
+}
+
+/* ---- One vport ------------------------------------------------------------------------------- */
+
+struct task {
+	const char *id;
+	const json_t *given;
+	json_t *vport; /* as this host has it, or NULL */
+	json_t *start; /* for vport-add: "name" and more */
+};
+
+/* Removes the changes that would only undo an operator's, unless the card is another one. */
+static void spare_empty_fields(json_t *changes, const json_t *given, const json_t *vport)
+{
+	const char *key;
+	json_t *value;
+
+	if (json_object_get(changes, "macs") || vport_tag(vport, FAULT_TAG))
+		return;
+	json_object_foreach ((json_t *)given, key, value)
+		if (json_is_string(value) ? strcmp(json_string_value(value), DEFAULT_PROFILE) == 0
+					  : !json_array_size(value) && !json_object_size(value))
+			json_object_del(changes, key);
+}
+
+/* Gives the vport these fields, and with `shut` a quarantine. Returns 0 or fail(). */
+static int try_fields(struct round *round, const struct task *task, const json_t *given, bool shut)
+{
+	const char *mark = vport_tag(task->vport, FAULT_TAG),
+		   *name = json_text(task->start, "name");
+	const bool quarantined = vport_tag(task->vport, POLICY_QUARANTINE);
+	const bool lifts = !shut && strcmp(mark ?: "", "yes") == 0;
+	_cleanup_json_ json_t *fields = NULL, *changes = NULL, *result = NULL;
+	int r = tidy_fields(round->follow, task->id, given, &fields);
+
+	if (r == 0 && shut)
+		r = json_object_update_new(
+			json_object_get(fields, "tags"),
+			json_pack("{s:s, s:s}", POLICY_QUARANTINE,
+				  vport_tag(task->vport, POLICY_QUARANTINE) ?: "yes", FAULT_TAG,
+				  mark
+					  ?: quarantined ? "no"
+							 : "yes"));
+	if (r < 0)
+		return r;
+	changes = task->vport ? differing_fields(fields, task->vport) : json_incref(fields);
+	if (task->vport && round->follow->gentle && !shut)
+		spare_empty_fields(changes, given, task->vport);
+	if (!json_object_size(changes))
+		return 0;
+	/* Addresses that another card has learned are not this one's. */
+	if (task->vport && json_object_get(changes, "macs"))
+		json_object_set_new(changes, "forget", json_pack("[s]", "all"));
+	json_object_update_missing(changes, task->start);
+	/* The mark goes last, so that an end in between leaves no quarantine behind. */
+	if (lifts)
+		json_object_set_new(json_object_get(fields, "tags"), FAULT_TAG, json_string("yes"));
+	r = follow_call(round->follow, task->vport ? "vport-set" : "vport-add",
+			json_incref(changes), &result);
+	if (r == 0 && lifts)
+		r = follow_call(round->follow, "unquarantine", json_pack("{s:s}", "name", name),
+				NULL)
+			    ?: follow_call(round->follow, "vport-set",
+					   json_pack("{s:s, s:{s:n}}", "name", name, "tag_changes",
+						     FAULT_TAG),
+					   NULL);
+	if (r == 0) {
+		log_notice("vport %s is %s", name, task->vport ? "changed" : "added");
+		list_vport(round->follow, round->here, result, true);
+	}
+	return r;
+}
+
+/* Tries the given fields, then the fallback, then a quarantine. Returns 0, or fail() with the
+ * first refusal; -ECANCELED: the fallback holds. */
+static int write_vport(struct round *round, const struct task *task)
+{
+	const char *fault = json_text(task->given, "fault"),
+		   *outcome = "it is not filtered as wanted";
+	_cleanup_json_ json_t *second = json_copy((json_t *)task->given);
+	_cleanup_json_ json_t *bare =
+		json_pack("{s:O*, s:O*}", "macs", json_object_get(task->given, "macs"), "dev",
+			  json_object_get(task->given, "dev"));
+	_cleanup_free_ char *why = NULL;
+	int r = fault ? fail(-EINVAL, "%s", fault) : try_fields(round, task, task->given, false);
+
+	if (r == 0 || r == -ECONNREFUSED || is_host_vport(task->given))
+		return r;
+	why = strdup(failure_text(r));
+	if (!fault && json_object_update(second, json_object_get(task->given, "fallback")) == 0 &&
+	    try_fields(round, task, second, false) == 0)
+		return fail(-ECANCELED, "%s; its vport does without", why ?: "no memory");
+	if (try_fields(round, task, bare, true) == 0 ||
+	    (json_object_del(bare, "macs") == 0 && try_fields(round, task, bare, true) == 0))
+		outcome = "its vport is in quarantine";
+	return fail(r, "%s; %s", why ?: "no memory", outcome);
+}
+
+/* Returns the wanted name if it is free, or else the first free one with a suffix. */
+static json_t *free_vport_name(struct round *round, const char *wish)
+{
+	char name[DFW_VPORT_NAME_LEN];
+
+	snprintf(name, sizeof(name), "%s", wish);
+	for (unsigned int n = 2; vport_entry(round->here, "name", name, NULL) ||
+				 vport_entry(vports_elsewhere(round), "name", name, NULL);
+	     n++)
+		snprintf(name, sizeof(name), "%.52s-%u", wish, n);
+	return json_string(name);
+}
+
+/* Returns a vport that has the card's MAC, but no follower. */
+static json_t *foreign_vport(json_t *list, const json_t *given)
+{
+	const char *mac = json_string_value(json_array_get(json_object_get(given, "macs"), 0));
+	json_t *vport = vport_entry(list, "mac", mac, NULL);
+
+	return vport_tag(vport, FOLLOW_TAG) ? NULL : vport;
+}
+
+/* Whether a vport without a VM must go: another host has made it too, or its name shall change. */
+static bool must_make_anew(struct round *round, const struct task *task)
+{
+	const char *wish = json_text_or(task->given, "name", "");
+	const json_t *twin = json_text(task->vport, "conflict")
+				     ? vport_entry(vports_elsewhere(round), "id", task->id, NULL)
+				     : NULL;
+
+	if (twin ? !vport_is(twin, "attached") &&
+			    strcmp(json_text_or(twin, "host", ""), round->follow->host) > 0
+		 : strcmp(wish, json_text(task->vport, "name")) == 0 || !vport_name_valid(wish) ||
+			    !json_text(task->given, "place") || vport_is(task->vport, "attached") ||
+			    vport_tag(task->vport, POLICY_QUARANTINE) ||
+			    vport_entry(round->here, "name", wish, NULL) ||
+			    vport_entry(vports_elsewhere(round), "name", wish, NULL))
+		return false;
+	return vport_is_idle(round->follow, task->vport);
+}
+
+/* Begins the live migration of a vport to this host. Returns whether this host has it now. */
+static bool prepare_arrival(struct follow *follow, const char *name)
+{
+	follow_call(follow, "migrate-prepare",
+		    json_pack("{s:s, s:s, s:i}", "vport", name, "to", follow->host, "wait_ms",
+			      PREPARE_MS),
+		    NULL);
+	if (!vport_is_here(follow->instance, name))
+		return false;
+	log_notice("vport %s arrives", name);
+	json_object_set(follow->vports.prepared, name, json_true());
+	return true;
+}
+
+/* Ends a migration that this process has prepared, if the VM has not come after all. */
+static void watch_arrival(struct follow *follow, const json_t *vport, bool device)
+{
+	const char *name = json_text(vport, "name");
+
+	if ((vport_is(vport, "held") && device) ||
+	    json_object_del(follow->vports.prepared, name) < 0 || !vport_is(vport, "held"))
+		return;
+	log_notice("vport %s does not arrive", name);
+	follow_call(follow, "migrate-rollback", json_pack("{s:s}", "vport", name), NULL);
+}
+
+/* Returns 0 if this host has the vport as wanted, 1 if it need not have it, or fail(). */
+static int follow_one_vport(struct round *round, const char *id, const json_t *given)
+{
+	struct follow *follow = round->follow;
+	const char *place = json_text(given, "place"), *dev = json_text_or(given, "dev", "");
+	const bool runs = follow->partial || strcmp(place ?: "", "here") == 0 ||
+			  (*dev && if_nametoindex(dev));
+	_cleanup_json_ json_t *start = json_object(), *other = NULL;
+	_cleanup_json_ json_t *vport = json_incref(vport_entry(round->here, "id", id, NULL)
+							   ?: foreign_vport(round->here, given));
+	struct task task = {id, given, vport, start};
+
+	if (vport && !followed_id(follow, vport) && !follow->take_over)
+		return follow->partial
+			       ? 0
+			       : fail(-EEXIST,
+				      "an operator's vport, %s, has its MAC: see --take-over",
+				      json_text(vport, "name"));
+	if (vport)
+		watch_arrival(follow, vport, runs);
+	if (vport_is(vport, "held"))
+		return 0;
+	if (vport && must_make_anew(round, &task) && delete_followed(round, vport) == 0) {
+		json_object_update_new(start, json_pack("{s:s*, s:s*, s:O*}", "mode",
+							json_text(vport, "mode"), "share",
+							json_text(vport, "share"), "shared_ips",
+							json_object_get(vport, "shared_ips")));
+		task.vport = NULL;
+	}
+	if (task.vport) {
+		json_object_set(start, "name", json_object_get(vport, "name"));
+		return write_vport(round, &task);
+	}
+	if (!runs && !place)
+		return 1;
+	/* Without its rules the host would be locked out. */
+	if (is_host_vport(given) && !follow->tiers.equal)
+		return 1;
+	other = json_incref(vport_entry(vports_elsewhere(round), "id", id, NULL)
+				    ?: foreign_vport(vports_elsewhere(round), given));
+	if (other && !runs)
+		return 1;
+	if (other && !place && vport_is(other, "attached") &&
+	    prepare_arrival(follow, json_text(other, "name")))
+		return 0;
+	json_object_update_new(
+		start, json_pack("{s:o, s:o*, s:O*, s:o*}", "name",
+				 other ? json_incref(json_object_get(other, "name"))
+				       : free_vport_name(round, json_text_or(given, "name", id)),
+				 "moved", other ? json_true() : NULL, "adopt",
+				 json_object_get(given, "adopt"), "confirm",
+				 is_host_vport(given) ? json_integer(0) : NULL));
+	if (other && !followed_id(follow, other) && !follow->take_over)
+		return follow_call(follow, "vport-add", json_incref(start), NULL);
+	return write_vport(round, &task);
+}
+
+/* ---- All vports ------------------------------------------------------------------------------ */
+
+/* Before Linux 6.6, dfwd must know of a rate limit before its device appears. */
+static void announce_rate_limit(const char *instance)
+{
+	char path[PATH_MAX];
+	_cleanup_close_ int fd = open(state_path(instance, "rate-limits", path),
+				      O_RDONLY | O_CREAT | O_CLOEXEC, 0600);
+
+	if (fd < 0)
+		log_errno(-errno, "%s", path);
+}
+
+static json_t *wanted_vports(const struct follow *follow)
+{
+	json_t *wanted = json_object(), *record, *vport;
+	bool limited = false;
+	const char *name;
+	size_t i;
+
+	json_object_foreach (follow->objects, name, record)
+		json_array_foreach (json_object_get(json_object_get(record, "given"), "vports"), i,
+				    vport) {
+			json_object_set_new(
+				wanted, json_text(vport, "id") ?: json_text(vport, "name"),
+				json_pack("{s:s, s:O}", "object", name, "vport", vport));
+			limited |= vport_is(vport, "limited");
+		}
+	if (limited)
+		announce_rate_limit(follow->instance);
+	return wanted;
+}
+
+/* Deletes the vports that no object has. They go first, since others may need their addresses. */
+static int delete_unwanted(struct round *round, const json_t *list)
+{
+	struct follow *follow = round->follow;
+	json_t *vport;
+	size_t i;
+	int r = 0;
+
+	json_array_foreach (list, i, vport) {
+		const char *id = followed_id(follow, vport);
+
+		if (id && !json_object_get(round->wanted, id) && !follow->partial &&
+		    (follow->leaves || is_host_vport(vport) || vport_is_idle(follow, vport)))
+			r = r ?: delete_followed(round, vport);
+	}
+	return r;
+}
+
+static int settle_all_vports(struct round *round)
+{
+	struct follow *follow = round->follow;
+	const char *id;
+	json_t *one;
+
+	json_object_clear(follow->vports.faults);
+	json_object_foreach (round->wanted, id, one) {
+		int r = follow_one_vport(round, id, json_object_get(one, "vport"));
+
+		if (r == -ECONNREFUSED)
+			return r;
+		if (r == 0 || r == -ECANCELED)
+			json_object_set(follow->vports.fine, id, json_true());
+		if (r < 0)
+			json_object_set_new(follow->vports.faults, id,
+					    json_pack("{s:O, s:o}", "object",
+						      json_object_get(one, "object"), "text",
+						      json_string(failure_text(r))
+							      ?: json_string("it is not valid")));
+	}
+	follow->vports.nr = 0;
+	json_object_foreach (round->here, id, one)
+		follow->vports.nr += strncmp(id, "id ", 3) == 0;
+	return 0;
+}
+
+int follow_vports(struct follow *follow)
+{
+	_cleanup_json_ json_t *list = NULL, *here = json_object(), *wanted = wanted_vports(follow);
+	struct round round = {.follow = follow, .here = here, .wanted = wanted};
+	int r = here && wanted ? follow_call(follow, "vport-list", NULL, &list) : -ENOMEM;
+	json_t *vport;
+	size_t i;
+
+	json_object_clear(follow->vports.fine);
+	json_array_foreach (list, i, vport)
+		list_vport(follow, here, vport, true);
+	if (r == 0) {
+		const int deleted = delete_unwanted(&round, list);
+
+		r = settle_all_vports(&round) ?: deleted;
+	}
+	json_decref(round.elsewhere);
+	follow->vports.stale = r < 0;
+	return r;
+}
+
+const char *follow_vport_fault(const struct follow *follow, const char *id)
+{
+	if (json_object_get(follow->vports.fine, id) && !follow->vports.stale)
+		return NULL;
+	return json_text_or(json_object_get(follow->vports.faults, id), "text",
+			    "the follower has not made its vport yet");
+}

@@ -1,0 +1,64 @@
+#!/bin/bash
+# SPDX-License-Identifier: GPL-2.0
+# dfw-follow beside a real libvirtd, on two hosts. The guests run their BIOS and nothing else.
+# shellcheck source=selftests/libvirt_lib.sh disable=SC2015,SC2119,SC2317
+. "$(dirname "${BASH_SOURCE[0]}")/../libvirt_lib.sh"
+
+follower_on() {
+    background "follower-$1" on "$1" "$BUILD/dfw-follow" -i "${HOST_INSTANCE[$1]}" -v libvirt \
+        "etc=$TMP/libvirt-$1/etc" "run=$TMP/libvirt-$1/run"
+}
+# becomes HOST FILTER COMMAND..: the filter of jq soon holds for the answer of dfwctl
+becomes() {
+    answers() { { ctl_on "$1" -j "${@:3}" || :; } | jq -e "$2"; }
+    until_true 40 answers "$@" ||
+        because "not $2: $(ctl_on "$1" "${@:3}" 2>&1; tail -n 4 "$TMP"/follower-?)"
+}
+vports_are() { becomes a "map(\"\(.name) \(.host) \(.state)\") | sort == $1" vport list; }
+tells() { virsh_on "$@" >"$TMP/out" 2>&1 || because "virsh $2: $(cat "$TMP/out")"; }
+
+begin() {
+    cluster_up a b || return 1
+    for host in a b; do
+        mkdir -p "$TMP/libvirt-$host/etc/qemu" && libvirtd_on $host && follower_on $host || return 1
+    done
+    apply_on a --wait 60 <<<"default in drop"
+}
+must "two hosts with libvirtd and a follower" begin
+defined() {
+    guest a old 01 "<dfw:vport xmlns:dfw='urn:dfw' ip='10.77.0.1' tag='app=old'/>" &&
+        vports_are '["old a no device"]' && tells a domrename old web &&
+        vports_are '["web a no device"]'
+}
+it "a domain has its vport when it is defined, and after a new name" defined
+changed() {
+    starts a web && guarded a web &&
+        tells a metadata web urn:dfw --key dfw --live --config --set "<vport tag='app=web'/>" &&
+        becomes b '.tags.app == "web" and .ips == []' vport show web
+}
+it "the tags of a running guest follow" changed
+plugged() {
+    tells a attach-interface web bridge br0 --model virtio --mac 52:54:00:00:77:11 --live &&
+        vports_are '["web a enforcing", "web:1 a enforcing"]'
+}
+it "a card that is plugged in gets a vport" plugged
+migrates() {
+    local uuid
+    uuid=$(ctl_on a -j vport show web | jq .uuid)
+    tells a migrate --live --persistent --undefinesource web \
+        "qemu+unix:///system?socket=$TMP/libvirt-b/run/libvirt-sock" "tcp://${HOST_ADDRESS[b]}" &&
+        vports_are '["web b enforcing", "web:1 b enforcing"]' &&
+        becomes a ".uuid == $uuid" vport show web && becomes a 'length == 0' vport list --local
+}
+it "the vports migrate with their guest" migrates
+twice() {
+    stops b web && vports_are '["web b no device"]' &&
+        virsh_on b dumpxml web >"$TMP/web.xml" && tells a define "$TMP/web.xml" && starts a web &&
+        vports_are '["web a enforcing"]' && stops a web
+}
+it "a domain that two hosts define has its vport where it starts" twice
+undefined() {
+    tells a undefine web && vports_are '["web b no device"]' && tells b undefine web &&
+        vports_are '[]' && becomes a 'all(.name | test("follower") | not)' doctor
+}
+it "the vport goes with the last definition" undefined

@@ -1,0 +1,95 @@
+#!/bin/bash
+# SPDX-License-Identifier: GPL-2.0
+# Two nodes follow one /etc/pve, without a hookscript. The test plays Proxmox VE in the order of its
+# source: the target's tap comes first, and the configuration moves last.
+# shellcheck source=selftests/cluster_lib.sh disable=SC2015,SC2119,SC2317
+. "$(dirname "$0")/../cluster_lib.sh"
+need_root
+
+PVE=$TMP/pve
+declare -A FOLLOWERS=()
+follow_on() { on "$1" "$BUILD/dfw-follow" -i "${HOST_INSTANCE[$1]}" proxmox "node=$1" "${@:2}"; }
+# follower_on HOST [FOLDER]
+follower_on() {
+    background "follower-$1" follow_on "$1" -v "folder=${2:-$PVE}" rules=guests
+    FOLLOWERS[$1]=$LAST
+}
+rules() {
+    printf '%s\n' "[OPTIONS]" "enable: 1" "[RULES]" "IN ACCEPT -p tcp -dport $1" >"$TMP/new" &&
+        mv "$TMP/new" "$PVE/firewall/100.fw"
+}
+# becomes HOST FILTER COMMAND..: the filter of jq soon holds for the answer of dfwctl
+becomes() {
+    answers() { { ctl_on "$1" -j "${@:3}" || :; } | jq -e "$2"; }
+    until_true 40 answers "$@" ||
+        because "not $2: $(ctl_on "$1" "${@:3}" 2>&1; tail -n 4 "$TMP"/follower-?)"
+}
+has_port() { becomes "$1" "tostring | test(\"$2\")" policy show; }
+generations() { (($(generation_of a) == $1)) || because "$(ctl_on a policy history)"; }
+# The VM has one card, which is a bridge of its cables to both hosts.
+cable_to() {
+    ip link add "to-$1" netns "${VM[1]}" type veth peer name tap100i0 netns "${HOST_SPACE[$1]}" &&
+        no_ipv6 "${HOST_SPACE[$1]}" tap100i0 && no_ipv6 "${VM[1]}" "to-$1" &&
+        on "$1" ip link set tap100i0 master br0 up
+}
+runs_on() { ip -n "${VM[1]}" link set "to-$1" master eth0 up; }
+
+begin() {
+    mkdir -p "$PVE"/nodes/{a,b}/qemu-server "$PVE/firewall" && rules 7001 &&
+        printf '[OPTIONS]\nenable: 1\n' >"$PVE/firewall/cluster.fw" &&
+        printf '%s\n' "name: web" "net0: virtio=${VM_MAC[1]},bridge=br0,firewall=1" \
+            >"$PVE/nodes/a/qemu-server/100.conf" && INVITE=--operator cluster_up a b &&
+        vm_space 1 && ip -n "${VM[1]}" link add eth0 up address "${VM_MAC[1]}" type bridge &&
+        ip -n "${VM[1]}" addr add "${VM_IP[1]}/24" dev eth0 && cable_to a && runs_on a &&
+        listen "${VM[1]}" 7001 && BEFORE=$(generation_of a) && follower_on a && follower_on b &&
+        becomes b 'map([.name, .host, .state]) == [["web", "a", "enforcing"]]' vport list &&
+        opens "$WIRE" "${VM_IP[1]}" 7001
+}
+must "two nodes follow, and the guest has its vport where it runs" begin
+one_writer() {
+    for port in 7002 7003 7004; do
+        rules "7001,$port" && has_port b $port || return 1
+    done
+    becomes a '.followers[0].why == null' status && becomes b '.followers[0].why == null' status &&
+        generations $((BEFORE + 4))
+}
+it "each change makes one generation" one_writer
+
+role_is() { becomes b ".role == \"$1\"" migrate status web; }
+aborted() {
+    talk first "$WIRE" "${VM_IP[1]}" 7001 && cable_to b && role_is prepared &&
+        on b ip link del tap100i0 && becomes b 'length == 0' vport list --local && talks first
+}
+it "a migration that fails leaves the vport on its source" aborted
+migrates() {
+    cable_to b && role_is prepared && ip -n "${VM[1]}" link set to-a nomaster && runs_on b &&
+        in_vm 1 /usr/bin/python3 "$HERE/netns/peer.py" announce eth0 && role_is active &&
+        talks first && mv "$PVE"/nodes/{a,b}/qemu-server/100.conf 2>/dev/null
+    [[ ! $FAIL_REASON ]] && on a ip link del tap100i0 &&
+        becomes a 'length == 0' vport list --local && talks first &&
+        closed "$WIRE" "${VM_IP[1]}" 7009 && generations $((BEFORE + 4))
+}
+it "a live migration keeps its connection, and makes no generation" migrates
+cold() {
+    on b ip link del tap100i0 && mv "$PVE"/nodes/{b,a}/qemu-server/100.conf && cable_to a &&
+        runs_on a && in_vm 1 /usr/bin/python3 "$HERE/netns/peer.py" announce eth0 &&
+        becomes b 'map([.name, .host, .state]) == [["web", "a", "enforcing"]]' vport list &&
+        opens "$WIRE" "${VM_IP[1]}" 7001
+}
+it "a guest that starts on another node has its vport there" cold
+
+takes_over() {
+    WRITER=$(ctl_on a -j policy history | jq -r 'map(select(.active))[0].generation' |
+        xargs -I N sed -n 's/.*this file, on host \([ab]\).*/\1/p' "${HOST_STATE[a]}/policy/N.json")
+    OTHER=$(tr ab ba <<<"$WRITER")
+    cp -r "$PVE" "$TMP/old" && pid_end "${FOLLOWERS[$WRITER]}" KILL && rules 7005 &&
+        has_port a 7005 && generations $((BEFORE + 5)) &&
+        becomes "$OTHER" "any(.name == \"follower-down\" and .host == \"$WRITER\")" doctor
+}
+it "another node writes when the writer's follower is dead, and doctor names that" takes_over
+no_fight() {
+    follower_on "$WRITER" "$TMP/old" &&
+        becomes "$OTHER" '.problems | any(.name == "follower-lag")' status &&
+        generations $((BEFORE + 6))
+}
+it "nodes that see different files complain, and do not fight" no_fight

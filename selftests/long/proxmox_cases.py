@@ -1,0 +1,144 @@
+#!/usr/bin/python3
+# SPDX-License-Identifier: GPL-2.0
+"""proxmox_cases.py PREFIX FILE: sends a packet for each case in a file `tests` of pve-firewall, and
+prints the cases with another verdict. The namespaces are those of proxmox_cases.sh."""
+
+import ctypes
+import ipaddress
+import os
+import re
+import select
+import socket
+import struct
+import subprocess
+import sys
+import time
+
+PREFIX = sys.argv[1]
+ADDRESSES = {"host": "172.16.1.2", "ct200": "10.0.200.1", "ct201": "10.0.200.2"}
+ICMP_TYPES = {"host-unreachable": (3, 1), "echo-request": (8, 0), "echo-reply": (0, 0)}
+PROTOCOLS = {"tcp": 6, "udp": 17, "icmp": 1, "icmpv6": 58}
+WAIT_S = 0.15  # the kernel forwards a packet before send() returns
+
+
+def opened(space, *kind):
+    with open(f"/run/netns/{PREFIX}{space}", "rb") as file:
+        if ctypes.CDLL(None).setns(file.fileno(), 0):
+            raise OSError(f"cannot enter {space}")
+    return socket.socket(*kind)
+
+
+def checksum(data):
+    total = sum(struct.unpack(f"!{len(data) // 2}H", data)) % 0xffff
+    return struct.pack("!H", 0xffff - total if total else 0xffff)
+
+
+def packet(source, dest, protocol, ports):
+    """Returns the IP packet. ports[0] tells it from those of other cases."""
+    kind, code = ICMP_TYPES.get(ports[1], (ports[1], 0))
+    if protocol == 6:
+        body, at = struct.pack("!HHIIBBHI", ports[0], int(ports[1]), 1, 0, 0x50, 2, 1000, 0), 16
+    elif protocol == 17:
+        body, at = struct.pack("!HHHH", ports[0], int(ports[1]), 8, 0), 6
+    elif protocol == 1 and int(kind) == 3:
+        body = struct.pack("!BBHI", 3, code, 0, 0) + packet(dest, source, 17, (ports[0], 9))
+        at = 2
+    else:
+        body, at = struct.pack("!BBHHH", int(kind), code, 0, ports[0], 1), 2
+    pseudo = source.packed + dest.packed + struct.pack("!HH", protocol, len(body))
+    body = body[:at] + checksum((b"" if protocol == 1 else pseudo) + body) + body[at + 2:]
+    if source.version == 6:
+        return struct.pack("!IHBB", 6 << 28, len(body), protocol, 64) + pseudo[:32] + body
+    head = struct.pack("!BBHHHBB", 0x45, 0, 20 + len(body), 1, 0, 64, protocol)
+    return head + checksum(head + pseudo[:8]) + pseudo[:8] + body
+
+
+class End:
+    """A place that sends and receives. The host's socket is behind its vport."""
+
+    def __init__(self, name, protocol):
+        self.name = "outside" if "/" in name else re.sub("i0$", "", name)
+        self.host = self.name == "host"
+        if self.host:
+            self.socket = opened("h", socket.AF_INET, socket.SOCK_RAW, protocol)
+            self.socket.setsockopt(socket.IPPROTO_IP, socket.IP_HDRINCL, 1)
+            self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, b"vmbr0")
+            self.mac = bytes.fromhex("020000000001")
+        else:
+            self.socket = opened("g", socket.AF_PACKET, socket.SOCK_DGRAM, 0)
+            self.socket.bind((self.name, 3))
+            self.mac = self.socket.getsockname()[4]
+
+    def send(self, data, dest, to):
+        if self.host:
+            ip("neigh", "replace", str(dest), "lladdr", to.mac.hex(":"), "dev", "vmbr0")
+            try:
+                self.socket.sendto(data, (str(dest), 0))
+            except OSError:
+                pass  # dropped
+            return
+        group = b"\1\0\x5e" + (int(dest) & 0x7fffff).to_bytes(3, "big")
+        mac = group if dest.is_multicast else to.mac
+        self.socket.sendto(data, (self.name, 0x86dd if dest.version == 6 else 0x800, 0, 0, mac))
+
+
+def ip(*words):
+    subprocess.run(["ip", "-n", PREFIX + "h", *words], check=False, stderr=subprocess.DEVNULL)
+
+
+def loopback_verdict(port):
+    """No real packet from such an address leaves the host."""
+    with opened("h") as server, opened("h") as client:
+        server.bind(("127.0.0.1", port))
+        server.listen()
+        client.settimeout(5)
+        return "DROP" if client.connect_ex(("127.0.0.1", port)) else "ACCEPT"
+
+
+def verdict(case, port):
+    protocol = PROTOCOLS[case.get("proto", "tcp")]
+    ends = [End(case.get(key, "outside"), protocol) for key in ("from", "to")]
+    usual = ("fd00::1", "fd00::2") if protocol == 58 else ("10.11.12.13", "10.11.12.14")
+    source, dest = (ipaddress.ip_address(case.get(key, ADDRESSES.get(end.name, other)))
+                    for key, end, other in zip(("source", "dest"), ends, usual))
+    if dest.is_multicast and case.get("dsttype") == "UNICAST":
+        dest = ipaddress.ip_address("192.0.2.1")  # no real packet is both
+    own = dest if ends[1].host else source if ends[0].host else None
+    if own and own.is_multicast:
+        ends[1].socket.setsockopt(socket.IPPROTO_IP, socket.IP_ADD_MEMBERSHIP,
+                                  own.packed + socket.inet_aton(ADDRESSES["host"]))
+    elif own:
+        ip("route", "add", "local", str(own), "dev", "lo", "proto", "99")
+    if source.is_loopback:
+        return loopback_verdict(int(case["dport"]))
+    if case.get("dport") == "host-unreachable":
+        ends[1].send(packet(dest, source, 17, (port, 9)), source, ends[0])  # an error needs a cause
+        time.sleep(WAIT_S)
+        ends[0] = End(case["from"], protocol)
+    data = packet(source, dest, protocol, (int(case.get("sport", port)), case.get("dport", "4321")))
+    ends[0].send(data, dest, ends[1])
+    found, end = "DROP", time.monotonic() + WAIT_S
+    while found != "ACCEPT" and (ready := select.select(
+            [one.socket for one in ends], [], [], max(0, end - time.monotonic()))[0]):
+        got = ready[-1].recv(2000)
+        if ready[-1] is ends[1].socket and got[12:len(data)] == data[12:]:
+            found = "ACCEPT"
+        elif ready[-1] is ends[0].socket and got[12:20] == dest.packed + source.packed:
+            found = "REJECT"
+    ip("route", "flush", "table", "local", "proto", "99")
+    return found
+
+
+def main():
+    count = 0
+    with open(sys.argv[2], encoding="utf-8") as file:
+        for line in file:
+            case = dict(re.findall(r"(\w+) *=> *'?([^',} ]+)", line.partition("#")[0]))
+            count += bool(case)
+            port = 20000 + os.getpid() % 400 * 100 + count
+            if case and (found := verdict(case, port)) != case["action"]:
+                print(f"{found}: {line.strip()}")
+    print(f"{count} cases")
+
+
+main()

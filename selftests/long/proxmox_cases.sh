@@ -1,0 +1,57 @@
+#!/bin/bash
+# SPDX-License-Identifier: GPL-2.0
+# The cases of Proxmox VE's own tests, with real packets. DFW_PROXMOX names the folder test/ of
+# pve-firewall, or a part of it.
+# shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
+. "$(dirname "$0")/../lib.sh"
+need_root
+[[ -d ${DFW_PROXMOX:-} ]] || skip_all "DFW_PROXMOX names no folder"
+
+PVE=$TMP/pve
+NODE=$PVE/nodes/n1
+GUESTS=${ID}g
+# port DEVICE END BRIDGE LAST: the other end is in GUESTS, and its MAC ends in LAST
+port() {
+    ip link add "$2" netns "$GUESTS" address "02:00:00:00:00:$4" up type veth peer name "$1" \
+        netns "$HOST" && ip -n "$HOST" link set "$1" master "$3" up
+}
+# card KIND ID N BRIDGE LAST [OPTIONS]
+card() {
+    local device=tap folder=qemu-server end=$1$2i$3
+    [[ $1 == vm ]] || device=veth folder=lxc
+    echo "net$3: hwaddr=02:00:00:00:00:$5,bridge=$4,firewall=1${6:-}" >>"$NODE/$folder/$2.conf"
+    port "$device$2i$3" "${end%i0}" "$4" "$5"
+}
+ring() { printf 'node {\nname: n%s\nring0_addr: 172.16.1.%s\nring1_addr: 172.16.2.%s\n}\n' "$@"; }
+begin() {
+    mkdir -p "$NODE"/{qemu-server,lxc} && space_add "$HOST" && space_add "$GUESTS" &&
+        in_host sysctl -qw net.ipv6.conf.default.disable_ipv6=1 \
+            net.ipv4.conf.{all,default}.rp_filter=0 || return 1
+    for n in 0 1 2; do
+        ip -n "$HOST" link add vmbr$n up address "02:00:00:00:0$n:01" type bridge mcast_snooping 0
+        ((n)) && ip -n "$HOST" link add up$n up master vmbr$n type veth peer name down$n &&
+            ip -n "$HOST" link set down$n master vmbr0 up
+    done
+    ip -n "$HOST" addr add 172.16.1.2/24 dev vmbr0 && ip -n "$HOST" route add default dev vmbr0 &&
+        port eth0 outside vmbr0 02 && port tap900i0 nfvm vmbr0 03 && card vm 100 0 vmbr0 10 &&
+        card vm 100 1 vmbr1 11 && card vm 100 2 vmbr2 12 && card vm 101 0 vmbr0 13 &&
+        card vm 110 0 vmbr1 14 && card ct 200 0 vmbr0 20 ,ip=10.0.200.1/24 &&
+        card ct 201 0 vmbr0 21 ,ip=10.0.200.2/24 || return 1
+    echo "net0: virtio=02:00:00:00:00:03,bridge=vmbr0" >"$NODE/qemu-server/900.conf"
+    { ring 1 2 2 2 3 3 3 11 11 && printf 'totem {\n transport: udp\n}\n'; } >"$PVE/corosync.conf"
+    dfwd_start
+}
+must "a node with the guests of the cases" begin
+
+cases() {
+    rm -rf "$PVE/firewall" "$NODE/host.fw" && cp -r "$1" "$PVE/firewall" &&
+        { [[ ! -e $1/host.fw ]] || cp "$1/host.fw" "$NODE"; } &&
+        nsenter --net="/run/netns/$HOST" "$BUILD/dfw-follow" -i "$ID" --once proxmox \
+            "folder=$PVE" node=n1 2>"$TMP/out" &&
+        /usr/bin/python3 "$HERE/long/proxmox_cases.py" "$ID" "$1/tests" >"$TMP/out" 2>&1 &&
+        [[ $(cat "$TMP/out") =~ ^[1-9][0-9]*\ cases$ ]] && echo "# $(cat "$TMP/out")" ||
+        because "$(sed '2,$s/^/# /' "$TMP/out"; ctl drops | tail -n 8)"
+}
+for tests in "$DFW_PROXMOX"/*/tests; do
+    it "Proxmox VE's verdicts: $(basename "${tests%/*}")" cases "${tests%/*}"
+done

@@ -1,0 +1,167 @@
+#!/bin/bash
+# SPDX-License-Identifier: GPL-2.0
+# dfw-follow on one host, with the files of Proxmox VE and of libvirt. The verdicts are those of
+# real connections.
+# shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
+. "$(dirname "$0")/../lib.sh"
+need_root
+
+PVE=$TMP/pve
+FW=$PVE/firewall
+follow() { $EXEC nsenter --net="/run/netns/$HOST" "$BUILD/dfw-follow" -i "$ID" "$@"; }
+# put FILE LINE..: replaces the file at once, as the platforms do
+put() { printf '%s\n' "${@:2}" >"$TMP/new" && mv "$TMP/new" "$1"; }
+# guest N NAME [TAGS]: VM 10N is the test's VM N
+guest() {
+    put "$PVE/nodes/n1/qemu-server/10$1.conf" "name: $2" "tags: ${3:-}" \
+        "net0: virtio=${VM_MAC[$1]},bridge=vmbr0,firewall=1" "ipconfig0: ip=${VM_IP[$1]}/24"
+}
+rules() { put "$FW/10$1.fw" "[OPTIONS]" "enable: 1" "[RULES]" "${@:2}"; }
+holds() { ctl -j "${@:2}" | jq -e "$1"; }
+# becomes FILTER COMMAND..: the filter of jq soon holds for the answer of dfwctl
+becomes() {
+    answers() { { ctl -j "${@:2}" || :; } | jq -e "$1"; }
+    until_true 30 answers "$@" ||
+        because "not $1: $(ctl "${@:2}" 2>&1) $(tail -n 3 "$TMP/follower")"
+}
+has_rule() { becomes "tostring | test(\"$1\")" policy show; }
+proxmox_start() { background follower follow proxmox "folder=$PVE" node=n1 && FOLLOWER=$LAST; }
+
+begin() {
+    host_up && mkdir -p "$PVE"/nodes/{n1,n2}/qemu-server "$FW" "$PVE/sdn" || return 1
+    for n in 1 2; do
+        vm_up $n && ip -n "$HOST" link set "tap$n" down name "tap10${n}i0" up || return 1
+    done
+    put "$FW/cluster.fw" "[OPTIONS]" "enable: 1" && guest 1 web app-web && guest 2 db &&
+        rules 1 "IN ACCEPT -p tcp -dport 80" "IN REJECT -p tcp -dport 81" && dfwd_start &&
+        ctl vport add own --mac "${VM_MAC[9]}" >/dev/null 2>&1 && listen "${VM[1]}" 80 &&
+        listen "${VM[1]}" 82 && listen "${VM[2]}" 82
+}
+must "a host with two guests of Proxmox VE" begin
+
+# ---- Proxmox VE ----------------------------------------------------------------------------------
+
+first() {
+    proxmox_start && becomes 'map(select(.state == "enforcing")) | length == 2' vport list &&
+        opens "$WIRE" "${VM_IP[1]}" 80 && refused "$WIRE" "${VM_IP[1]}" 81 &&
+        closed "$WIRE" "${VM_IP[1]}" 82 && opens "$WIRE" "${VM_IP[2]}" 82
+}
+must "the guests get their vports and Proxmox VE's verdicts" first
+changed() {
+    rules 1 "IN ACCEPT -p tcp -dport 82" "IN ACCEPT -dport 80" "IN REJECT -p tcp -dport 81,8181" &&
+        has_rule 8181 && opens "$WIRE" "${VM_IP[1]}" 82 && closed "$WIRE" "${VM_IP[1]}" 80 &&
+        becomes '.followers[0].complaints[0].text | test("101.fw:5: .*ignores")' status &&
+        becomes 'any(.name == "follower-complaint")' doctor
+}
+it "a changed file holds, and its wrong line is named and ignored" changed
+no_generation() {
+    local before
+    before=$(generation)
+    guest 1 shop app-shop && becomes '.tags.app == "shop"' vport show web &&
+        ctl vport set web --tag app=other >/dev/null &&
+        becomes '.tags.app == "shop"' vport show web && (($(generation) == before)) ||
+        because "${FAIL_REASON:-there is a new generation}"
+}
+it "tags follow without a generation, and a running guest's vport keeps its name" no_generation
+around() {
+    apply <<'END' && grep -q "^include .*proxmox.last" <(ctl policy show) || return 1
+tier first { no-82: reject in to tag app=shop service tcp 82 }
+include "/dfw-follow/proxmox"
+tier second {
+    web: allow in to tag app=shop service tcp 80-81
+}
+END
+    refused "$WIRE" "${VM_IP[1]}" 82 && opens "$WIRE" "${VM_IP[1]}" 80 &&
+        refused "$WIRE" "${VM_IP[1]}" 81
+}
+it "an operator's tiers stand before and after the follower's" around
+kept() {
+    kill -STOP "$FOLLOWER"
+    apply <<<"ssh: allow in service ssh" && ctl rule add allow in service dns >/dev/null 2>&1 &&
+        opens "$WIRE" "${VM_IP[1]}" 82 && ctl policy show | apply &&
+        grep -q unchanged "$TMP/out" && apply <<<'{"defaults": {"in": {"action": "drop"}}}' &&
+        opens "$WIRE" "${VM_IP[1]}" 82 &&
+        refuses 2 "dfw-follow writes" ctl rule del proxmox/101.net0.in.101-4
+    local status=$?
+    kill -CONT "$FOLLOWER"
+    return $status
+}
+it "an operator's changes keep the follower's tiers, and cannot edit them" kept
+back() {
+    rules 1 "IN ACCEPT -p tcp -dport 80,8282" && has_rule 8282 &&
+        ctl policy rollback >/dev/null 2>&1 &&
+        holds 'tostring | test("8282") and test("dns")' policy show >/dev/null ||
+        because "${FAIL_REASON:-$(ctl policy history)}"
+}
+it "a rollback undoes the operator's change, not the platform's" back
+away() {
+    local before
+    before=$(generation)
+    mv "$PVE" "$PVE.away" && becomes '.problems | any(.name == "follower-lag")' status &&
+        opens "$WIRE" "${VM_IP[1]}" 80 && closed "$WIRE" "${VM_IP[1]}" 82 &&
+        mv "$PVE.away" "$PVE" && becomes '.followers[0].away | not' status &&
+        (($(generation) == before))
+}
+it "a platform that is away changes nothing" away
+same_address() {
+    guest 3 clone && sed -i "s/${VM_IP[3]}/${VM_IP[1]}/" "$PVE/nodes/n1/qemu-server/103.conf" &&
+        becomes '.followers[0].complaints | any(.object == "guest 103")' status &&
+        becomes '.ips == [] and .tags["dfw-quarantine"] == null' vport show clone
+}
+it "a guest with another's address is named, and has its rules all the same" same_address
+sdn() {
+    put "$PVE/sdn/.running-config" '{"vnets": {"ids": {"front": {"zone": "acme"}}},' \
+        '"subnets": {"ids": {"acme-10.88.0.0-24": {"vnet": "front"}}}}' &&
+        sed -i 's/vmbr0/front,trunks=7;10-12/' "$PVE/nodes/n1/qemu-server/103.conf" &&
+        rules 3 "IN ACCEPT -source +sdn/front-all" && has_rule 10.88.0.0/24 &&
+        becomes '[.networks, .vlans, .ips] == [["acme/front"], [7, 10, 11, 12], ["10.77.0.1"]]' \
+            vport show clone
+}
+it "a VNet is a network with its own addresses and sets" sdn
+outage() {
+    kill "$FOLLOWER" && becomes '.problems | any(.name == "follower-down")' status &&
+        rm "$PVE"/nodes/n1/qemu-server/10[23].conf && proxmox_start &&
+        becomes 'map(.name) == ["db", "own", "web"]' vport list &&
+        closed "$WIRE" "${VM_IP[2]}" 82 && ip -n "$HOST" link del tap102i0 &&
+        becomes 'map(.name) == ["own", "web"]' vport list
+}
+it "after an outage a destroyed guest's vport goes, but only with its device" outage
+leaves() {
+    kill "$FOLLOWER" && wait "$FOLLOWER" && follow proxmox --leave &&
+        becomes 'map(.name) == ["own"]' vport list && becomes '.followers == []' status &&
+        says_no proxmox ctl policy show
+}
+it "a follower that leaves takes only its own along" leaves
+
+# ---- libvirt -------------------------------------------------------------------------------------
+
+ETC=$TMP/etc/qemu
+# domain NAME N ATTRIBUTES [XML of its interface]
+domain() {
+    put "$ETC/$1.xml" "<domain><name>$1</name><uuid>$2</uuid>" \
+        "<metadata><d:vport xmlns:d='urn:dfw' $3/></metadata><devices><interface type='bridge'>" \
+        "<mac address='${VM_MAC[$2]}'/>${4:-}</interface></devices></domain>"
+}
+defined() {
+    mkdir -p "$ETC/networks" &&
+        put "$ETC/networks/n.xml" "<network><name>n</name><forward/><bridge name='virbr0'/>" \
+            "</network>" && domain a 4 "ip='10.0.0.4' tag='app=web'" "<source network='n'/>" &&
+        domain b 5 "ip='10.0.0.999'" "<vlan trunk='yes'><tag id='5'/><tag id='6'/></vlan>" &&
+        domain c 9 "tag='app=web'" && put "$ETC/d.xml" "<domain" &&
+        background follower follow libvirt "etc=$TMP/etc" "run=$TMP/run" &&
+        becomes '[.ips, .networks, .tags.app] == [["10.0.0.4"], ["local/virbr0"], "web"]' \
+            vport show a
+}
+it "a domain of libvirt gets its vport, in the network of its NAT" defined
+bad() {
+    becomes '.followers[0].complaints | map(.object) | sort == ["b", "c", "d"]' status &&
+        becomes '.quarantined == ["b"]' status && becomes '.tags == {}' vport show own &&
+        sed -i s/999/5/ "$ETC/b.xml" && becomes '.quarantined == []' status &&
+        becomes '[.ips, .vlans] == [["10.0.0.5"], [5, 6]]' vport show b
+}
+it "a bad domain is in quarantine until it is right, and an operator's vport stays his" bad
+renamed() {
+    ctl vport set a --mode monitor >/dev/null && domain e 4 "" && rm "$ETC"/[ab].xml &&
+        becomes 'map([.name, .mode == "monitor"]) == [["e", true], ["own", false]]' vport list
+}
+it "a renamed domain keeps the operator's settings, and an undefined one loses its vport" renamed
