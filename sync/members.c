@@ -154,6 +154,8 @@ static int64_t suspicion_ms(const struct members *members, const struct member *
 	double max = SUSPICION_MAX * least;
 	double confirmations = member->nr_accusers ? member->nr_accusers - 1 : 0;
 
+	if (member->reported)
+		return (int64_t)(SUSPECT_CHECKS + 1) * PROBE_TIMEOUT_MS;
 	/* Too few hosts could confirm: this host and the suspect do not count. */
 	if (members->nr_alive < SUSPICION_ACCUSERS + 2)
 		return (int64_t)least;
@@ -175,8 +177,10 @@ static void set_state(struct members *members, int64_t now, struct member *membe
 {
 	members->nr_alive -= living(member);
 	members->nr_suspects -= member->state == MEMBER_SUSPECT;
-	if (member->state != state)
+	if (member->state != state) {
 		member->since_ms = now;
+		member->reported = member->nr_checks = 0;
+	}
 	member->state = state;
 	members->nr_alive += living(member);
 	members->nr_suspects += state == MEMBER_SUSPECT;
@@ -259,7 +263,8 @@ static bool supersedes(const struct member_record *record, const struct member *
 	return record->state > member->state;
 }
 
-int members_learn(struct members *members, int64_t now, const struct member_record *record)
+static int apply_member_record(struct members *members, int64_t now,
+			       const struct member_record *record)
 {
 	struct member *member;
 
@@ -306,6 +311,23 @@ int members_learn(struct members *members, int64_t now, const struct member_reco
 	return 0;
 }
 
+/* M7: the report of a live host's end only makes it a suspect, until it fails to answer this host. */
+int members_learn(struct members *members, int64_t now, const struct member_record *record)
+{
+	struct member *member = hostmap_find(&members->map, record->host);
+	struct member_record suspicion = *record;
+
+	if (!member || !living(member) || !supersedes(record, member) ||
+	    (record->state != MEMBER_DEAD && record->state != MEMBER_LEFT))
+		return apply_member_record(members, now, record);
+	suspicion.state = MEMBER_SUSPECT;
+	apply_member_record(members, now, &suspicion);
+	if (record->state > member->reported)
+		member->reported = record->state;
+	members->suspects_ms = 0;
+	return 0;
+}
+
 int members_restore(struct members *members, int64_t now, const struct member_record *record)
 {
 	struct member *member = hostmap_find(&members->map, record->host);
@@ -332,7 +354,7 @@ static void judge_member(struct members *members, int64_t now, const struct memb
 
 	record.state = state;
 	record.by = members->self.host;
-	members_learn(members, now, &record);
+	apply_member_record(members, now, &record);
 }
 
 void members_leave(struct members *members)
@@ -388,10 +410,16 @@ void members_on_ping(struct members *members, uint32_t from, const struct ping *
 		members->contact(members->data, from, NULL);
 }
 
-void members_on_ack(struct members *members, uint32_t from, const struct ack *ack)
+void members_on_ack(struct members *members, int64_t now, uint32_t from, const struct ack *ack)
 {
+	struct member *sender = hostmap_find(&members->map, from);
 	struct probe *probe = &members->probe;
 
+	if (sender && sender->state == MEMBER_SUSPECT) {
+		sender->since_ms = now;
+		sender->nr_checks = 0;
+		members->suspects_ms = 0;
+	}
 	/* Helpers answer for the target. */
 	if (probe->target && ack->sequence == probe->sequence &&
 	    (from == probe->target || probe->indirect))
@@ -559,6 +587,26 @@ static int64_t tick_probe(struct members *members, int64_t now)
 	return members->probe_ms;
 }
 
+/* Pings a suspect, or ends its suspicion. Returns the time of its next tick. */
+static int64_t tick_suspect(struct members *members, int64_t now, struct member *member)
+{
+	const int64_t end_ms = member->since_ms + suspicion_ms(members, member);
+
+	if (now >= end_ms) {
+		judge_member(members, now, member, member->reported ?: MEMBER_DEAD);
+		return INT64_MAX;
+	}
+	for (; member->nr_checks < SUSPECT_CHECKS; member->nr_checks++) {
+		const int64_t check_ms =
+			member->since_ms + (int64_t)(member->nr_checks + 1) * PROBE_TIMEOUT_MS;
+
+		if (now < check_ms)
+			return check_ms;
+		send_ping(members, member->host, ++members->sequence);
+	}
+	return end_ms;
+}
+
 static int64_t tick_suspects(struct members *members, int64_t now)
 {
 	if (!members->nr_suspects)
@@ -567,16 +615,11 @@ static int64_t tick_suspects(struct members *members, int64_t now)
 		return members->suspects_ms;
 	members->suspects_ms = INT64_MAX;
 	for (size_t i = 0; i < members->map.nr; i++) {
-		const struct member *member = members->map.things[i];
-		int64_t end;
+		struct member *member = members->map.things[i];
 
-		if (member->state != MEMBER_SUSPECT)
-			continue;
-		end = member->since_ms + suspicion_ms(members, member);
-		if (now >= end)
-			judge_member(members, now, member, MEMBER_DEAD);
-		else
-			members->suspects_ms = earlier(members->suspects_ms, end);
+		if (member->state == MEMBER_SUSPECT)
+			members->suspects_ms =
+				earlier(members->suspects_ms, tick_suspect(members, now, member));
 	}
 	return members->suspects_ms;
 }

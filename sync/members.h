@@ -22,6 +22,7 @@
 #define SUSPICION_MULTIPLE  4
 #define SUSPICION_MAX	    6 /* times the minimum, if no other host suspects */
 #define SUSPICION_ACCUSERS  (SUSPICION_MULTIPLE - 2)
+#define SUSPECT_CHECKS	    3 /* pings to a suspect, PROBE_TIMEOUT_MS apart */
 #define LOCAL_HEALTH_MAX    8
 #define HEAL_INTERVAL_MS    1000
 #define MEMBERS_MAX	    16384 /* including members that have left */
@@ -43,7 +44,9 @@ struct member {
 	uint32_t accusers[SUSPICION_ACCUSERS + 1];
 	uint64_t incarnation;
 	bool saved;	  /* sync_save() has written this record */
-	int64_t since_ms; /* in this state */
+	uint8_t reported; /* of a suspect: MEMBER_DEAD or MEMBER_LEFT, if a host has said so (M7) */
+	uint8_t nr_checks; /* pings to a suspect since `since_ms` */
+	int64_t since_ms;  /* in this state; of a suspect: or since its last answer */
 	struct rumour rumour;
 	char address[WIRE_TEXT_LEN];
 };
@@ -119,7 +122,7 @@ int64_t members_gossip_ms(const struct members *members);
 void members_leave(struct members *members);
 
 void members_on_ping(struct members *members, uint32_t from, const struct ping *ping);
-void members_on_ack(struct members *members, uint32_t from, const struct ack *ack);
+void members_on_ack(struct members *members, int64_t now, uint32_t from, const struct ack *ack);
 void members_on_nack(struct members *members, uint32_t from, const struct nack *nack);
 void members_on_ping_request(struct members *members, int64_t now, uint32_t from,
 			     const struct ping_request *request);

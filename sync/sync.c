@@ -444,7 +444,7 @@ static void entry_changed(void *data, const struct entry *entry)
 /* The plain messages and their handlers. H(ENUMERATOR, struct, call) */
 #define HANDLERS(H)                                                                      \
 	H(PING, ping, members_on_ping(&sync->members, from, &message))                   \
-	H(ACK, ack, members_on_ack(&sync->members, from, &message))                      \
+	H(ACK, ack, members_on_ack(&sync->members, sync->now, from, &message))           \
 	H(NACK, nack, members_on_nack(&sync->members, from, &message))                   \
 	H(PING_REQUEST, ping_request,                                                    \
 	  members_on_ping_request(&sync->members, sync->now, from, &message))            \

@@ -297,6 +297,41 @@ static void test_copies(void)
 	}
 }
 
+/* Tells all hosts for a while that host 2 has ended. Returns whether one of them believed it. */
+static bool is_believed(uint8_t state, int every_ms, uint64_t incarnation)
+{
+	struct member_record report = {.host = 2, .state = state, .by = HOSTS, .address = "c"};
+	bool believed = false;
+
+	for (int ms = 0; ms < 20000; ms += 5, run(5))
+		for (uint32_t id = 3; id <= HOSTS; id++) {
+			struct members *members = &hosts[id].sync->members;
+
+			report.incarnation =
+				incarnation ?: members_find(members, 2)->incarnation + 1;
+			sync_clock(hosts[id].sync, now);
+			if (ms % every_ms == 0)
+				members_learn(members, hosts[id].sync->now, &report);
+			believed |= !members_alive(members, 2);
+		}
+	return believed;
+}
+
+static void test_reports(void)
+{
+	TEST("no member's word makes a host dead that answers")
+	{
+		CHECK(!is_believed(MEMBER_DEAD, 5000, 0) && !is_believed(MEMBER_DEAD, 5, 0));
+		CHECK(!is_believed(MEMBER_LEFT, 5, 0));
+		CHECK(!is_believed(MEMBER_DEAD, 20000, UINT64_MAX));
+	}
+	TEST("...but one that is silent")
+	{
+		stop(2);
+		CHECK(is_believed(MEMBER_DEAD, 5000, 0));
+	}
+}
+
 int main(void)
 {
 	TEST("ten hosts make a cluster")
@@ -308,6 +343,7 @@ int main(void)
 	}
 	test_sizes();
 	test_copies();
+	test_reports();
 	for (uint32_t id = 1; id <= HOSTS; id++)
 		stop(id);
 	deliver();
