@@ -143,6 +143,9 @@ int sync_vport_find(const struct sync *sync, struct uuid id, struct sync_vport *
 				     .duplicate = find_duplicate(sync, owner),
 				     .ended = registry_ended(&sync->registry, id) > owner->epoch &&
 					      !vm_surely_runs(sync, owner)};
+	for (const struct entry *entry = registry_bucket(&sync->registry, id); entry;
+	     entry = entry->next_in_bucket)
+		found->contested |= is_rival_entry(entry, owner);
 	/* R8: we gave the vport away, and the new owner's entry has not arrived yet. */
 	if (owner->origin == sync->registry.own && vport && vport->withdraw_ms) {
 		found->host = epoch_host(vport->fence);

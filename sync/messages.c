@@ -456,6 +456,19 @@ enum vport_device vport_device_of(struct slice slice)
 	return device;
 }
 
+uint32_t vport_successor(struct slice slice)
+{
+	struct reader reader, value;
+	uint32_t host = 0;
+	uint8_t number;
+
+	reader_init(&reader, slice.bytes, slice.nr);
+	while (next_value(&reader, &number, &value))
+		if (number == VPORT_SUCCESSOR)
+			get_u32(&value, &host);
+	return host;
+}
+
 bool vport_is_held(struct slice slice)
 {
 	struct reader reader, value;

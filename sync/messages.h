@@ -301,7 +301,8 @@ enum vport_number {
 	/* In monitor mode: one byte, the VPORT_READY that VPORT_STATE then lacks. So a host that
 	 * skips this does not show the vport as enforcing. */
 	VPORT_MONITORING = 14,
-	VPORT_VACANT = 20, /* no bytes: the VM has ended, so the addresses are in doubt (A2) */
+	VPORT_VACANT = 20,    /* no bytes: the VM has ended, so the addresses are in doubt (A2) */
+	VPORT_SUCCESSOR = 40, /* u32: the host that the vport was handed over to (O4) */
 };
 
 enum vport_state_bit {
@@ -322,6 +323,9 @@ enum vport_device {
 
 /* Does the vport's device exist on the host that wrote this value? */
 enum vport_device vport_device_of(struct slice value);
+
+/* Returns the value's VPORT_SUCCESSOR, or 0. */
+uint32_t vport_successor(struct slice value);
 
 /* Does the value have VPORT_HELD? */
 bool vport_is_held(struct slice value);

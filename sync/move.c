@@ -474,15 +474,25 @@ void move_resume(struct sync *sync, struct core_vport *vport)
 		resume_offer(sync, vport);
 }
 
-/* Publishes the vport again, if this host's entry says that its VM runs. */
-static void repeat_entry(struct sync *sync, struct core_vport *vport)
+/* Publishes the vport again, if this host's entry says that its VM runs, or to name a `successor`
+ * other than 0. */
+static void repeat_entry(struct sync *sync, struct core_vport *vport, uint32_t successor)
 {
 	const struct entry *own =
 		registry_get(&sync->registry, sync->config.host, ENTRY_VPORT, vport->id);
+	struct slice value = description_of(vport);
+	uint8_t bytes[ENTRY_VALUE_MAX];
+	struct writer writer;
 
-	if (own && own->runs_ms &&
-	    registry_put(&sync->registry, ENTRY_VPORT, vport->id, own->epoch,
-			 description_of(vport)))
+	writer_init(&writer, bytes, sizeof(bytes));
+	put_bytes(&writer, value.bytes, value.nr);
+	put_u8(&writer, VPORT_SUCCESSOR);
+	put_u8(&writer, sizeof(successor));
+	put_u32(&writer, successor);
+	if (successor && value_end(&writer, &value.nr) == 0)
+		value.bytes = bytes;
+	if (own && (own->runs_ms || successor) &&
+	    registry_put(&sync->registry, ENTRY_VPORT, vport->id, own->epoch, value))
 		sync->counters.no_memory++;
 }
 
@@ -492,7 +502,7 @@ static void release_vport(struct sync *sync, struct core_vport *vport, uint64_t 
 	/* The entry stays (R8), and the claim may have overtaken dfwd's notice of the pause. */
 	if (vport->description)
 		vport_mark_held(vport->description, vport->description_nr);
-	repeat_entry(sync, vport);
+	repeat_entry(sync, vport, vport->role == VPORT_HANDOVER ? vport->move.peer : 0);
 	vport->fence = higher(vport->fence, epoch);
 	/* A stale offer in the ledger is harmless for a while. A stale ACTIVE is not. */
 	if (vport->role == VPORT_HANDOVER ||
@@ -1551,7 +1561,7 @@ static void contest(struct sync *sync, struct core_vport *vport)
 		outbid(sync, vport);
 	if (vport->fence > vport->epoch && sync->now >= vport->repeats_ms) {
 		vport->repeats_ms = sync->now + YIELD_MS;
-		repeat_entry(sync, vport);
+		repeat_entry(sync, vport, 0);
 	}
 	vport_wake(sync, vport, sync->now + CYCLE_MS);
 }

@@ -234,16 +234,35 @@ static struct entry *entry_insert(struct registry *registry, struct origin *orig
 	return entry;
 }
 
+/* O4: a VM that was handed over has run since its start on the source. */
+static void pass_on_running(struct entry *source, struct entry *successor)
+{
+	if (source->ran_ms && successor->runs_ms &&
+	    vport_successor(entry_value(source)) == successor->origin->host) {
+		successor->runs_ms = earlier(successor->runs_ms, source->ran_ms);
+		source->ran_ms = 0;
+	}
+}
+
 /* `old` is the version that the entry replaces, or NULL. */
 static void note_running(const struct registry *registry, struct entry *entry,
 			 const struct entry *old)
 {
 	const struct slice value = entry_value(entry);
 
+	if (entry->kind != ENTRY_VPORT || entry->deleted)
+		return;
 	/* The source of a move keeps its entry for a while (R8), but there the vport is held. */
-	if (entry->kind == ENTRY_VPORT && !entry->deleted &&
-	    vport_device_of(value) == VPORT_DEVICE_PRESENT && !vport_is_held(value))
+	if (vport_device_of(value) == VPORT_DEVICE_PRESENT && !vport_is_held(value))
 		entry->runs_ms = old && old->runs_ms ? old->runs_ms : registry->now_ms ?: 1;
+	else if (old)
+		entry->ran_ms = old->runs_ms ?: old->ran_ms;
+	for (struct entry *rival = *bucket_of(registry, entry->id); rival;
+	     rival = rival->next_in_bucket)
+		if (rival != old && !memcmp(&rival->id, &entry->id, sizeof(entry->id))) {
+			pass_on_running(entry, rival);
+			pass_on_running(rival, entry);
+		}
 }
 
 void registry_outdate(struct origin *origin)

@@ -22,6 +22,7 @@ struct entry {
 	uint64_t previous; /* no live entry lies between this and `version` */
 	uint64_t epoch;
 	int64_t runs_ms; /* since when its versions here say that the VM runs; 0: it does not */
+	int64_t ran_ms;	 /* its last `runs_ms`, until a successor has taken that over */
 	struct uuid id;
 	uint8_t kind;
 	bool deleted;

@@ -108,6 +108,7 @@ struct sync_vport {
 	uint64_t epoch;
 	struct slice description;
 	uint32_t duplicate; /* another host on which the VM runs too (O3); 0: none */
+	bool contested;	    /* another host has an entry for it, or a tombstone */
 	bool ended;	    /* a later owner has removed the vport: this entry will go soon (R8) */
 };
 /* Looks up a vport's owner in the registry. If this host gave the vport away and the registry is

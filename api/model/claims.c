@@ -84,7 +84,7 @@ json_t *claims_late(struct remote_vports *remote)
 				    nr <= LATE_EACH && json_object_size(late) < LATE_MAX
 					    ? json_text(vport->json, "uuid")
 					    : vport->host,
-				    json_true());
+				    json_string(vport->host));
 	}
 	remote->any_late = json_object_size(late);
 	return late;

@@ -200,7 +200,7 @@ static void test_stopped_vm(void)
 /* The thief's programs say that it owns vm2, in this round. */
 static bool claims_round(uint64_t round)
 {
-	struct ledger record = {.epoch = round << EPOCH_ROUND_BIT | (THIEF + 1),
+	struct ledger record = {.epoch = round << EPOCH_ROUND_BIT | 5 << 24 | (THIEF + 1),
 				.role = VPORT_ACTIVE};
 	_cleanup_json_ json_t *vport = NULL;
 	struct ledger_file file;
@@ -246,6 +246,47 @@ static void test_running_vm(void)
 		CHECK(claims_round((1 << 23) - 1) && stays(2, FROM_WEB, true));
 		CHECK(does_on(THIEF, "vport del vm2") && stays(2, FROM_WEB, true));
 		CHECK(does_on(VICTIM, "vport del vm2"));
+	}
+	TEST("a thief's standing claim does not win when the VM migrates")
+	{
+		const char *moved = "[{},{'host':'h0','duplicate':'h2','tags':{'app':'web'}}]";
+
+		CHECK(adds_vport(2, "--tag app=web") && is_listed_on(VICTIM) && claims_round(0));
+		on(0);
+		CHECK(soon_shows("-j vport list", "[{},{'host':'h1','duplicate':'h2'}]"));
+		CHECK(does_on(VICTIM, "migrate prepare vm2 --to h0 --wait 20"));
+		plug(0, true);
+		CHECK(does_on(VICTIM, "migrate start vm2") && does_on(0, "migrate activate vm2"));
+		plug(VICTIM, false);
+		poll(NULL, 0, 130000);
+		CHECK(shows("-j vport list", moved));
+		CHECK(does_on(THIEF, "vport del vm2") && does_on(0, "vport del vm2"));
+		plug(0, false);
+	}
+	TEST("a false claim makes the vport late on the thief's host alone")
+	{
+		on(VICTIM);
+		plug(VICTIM, true);
+		CHECK(adds_vport(2, "--tag app=web") && is_listed_on(VICTIM));
+		CHECK(claims_round(5) && stays(2, FROM_WEB, true));
+		syncd(VICTIM, false);
+		on(0);
+		CHECK(soon_shows("-j vport list", "[{},{'host':'h2'}]"));
+		/* The thief's dfwd forgets the other hosts' addresses. */
+		syncd(THIEF, false);
+		dfwd_end(SIGKILL);
+		CHECK(unlink("/var/lib/dfw/t/remote-vports.json") == 0 && dfwd_start());
+		CHECK(does("vport set vm2 --local --ip 10.77.0.1"));
+		syncd(THIEF, true);
+		on(0);
+		CHECK(soon_shows("-j vport list", "[{},{'host':'h2','late':true}]"));
+		dfwd_end(SIGKILL); /* so the record stays */
+		syncd(VICTIM, true);
+		on(0);
+		CHECK(soon_shows("-j vport list", "[{},{'host':'h1'}]") &&
+		      !strstr(printed, "late"));
+		CHECK(dfwd_start() && does_on(THIEF, "vport del vm2") &&
+		      does_on(VICTIM, "vport del vm2"));
 	}
 	TEST("a thief prepares no move onto a device of the host itself")
 	{

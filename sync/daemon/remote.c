@@ -56,6 +56,30 @@ static bool grant_counts_on(const struct syncd *d, struct uuid vport, uint32_t h
 	return !bound || bound == host;
 }
 
+static bool vport_is_late(const struct syncd *d, const struct sync_vport *vport)
+{
+	const json_t *record = record_of_vport(d, RECORD_LATE, vport->vport);
+
+	return record && (json_number(record, "owner") ?: vport->host) == vport->host;
+}
+
+/* Records a key of claims_late(). The host's claim to a contested vport may be false, so that record
+ * holds on this host alone. */
+static void record_one_late(struct syncd *d, const char *key, const char *host)
+{
+	struct sync_vport vport = {};
+	char name[WIRE_TEXT_LEN];
+	struct uuid id;
+
+	if (host && uuid_parse(key, id.bytes) == 0 &&
+	    (sync_vport_find(d->cluster.sync, id, &vport) < 0 ||
+	     strcmp(cluster_host_name(d, vport.host, name), host) != 0))
+		return;
+	history_append(d, RECORD_LATE, key, NULL,
+		       vport.contested ? json_pack("{s:I}", "owner", (json_int_t)vport.host)
+				       : json_object());
+}
+
 /* On an operator's host: records the keys of `late`, see claims_late(), and ends this host's other
  * records of that kind. NULL changes nothing. */
 static void record_late(struct syncd *d, json_t *late)
@@ -69,7 +93,7 @@ static void record_late(struct syncd *d, json_t *late)
 	records = json_copy((json_t *)history_records(d, RECORD_LATE));
 	json_object_foreach (late, key, record)
 		if (!record_content(records, key))
-			history_append(d, RECORD_LATE, key, NULL, json_object());
+			record_one_late(d, key, json_string_value(record));
 	json_object_foreach (records, key, record)
 		if (json_number(record, "host") == d->cluster.host && !json_object_get(late, key) &&
 		    record_content(records, key))
@@ -186,7 +210,7 @@ static void collect_remote(void *data, const struct sync_vport *entry)
 		return;
 	found = &collection->list[collection->nr++];
 	*found = (struct found_vport){*entry, host, NULL, removed,
-				      record_of_vport(collection->d, RECORD_LATE, entry->vport)};
+				      vport_is_late(collection->d, entry)};
 	found->entry.ended |= removed;
 	if (host->plain && grant_counts_on(collection->d, entry->vport, entry->host))
 		found->grant = vport_granted(collection->d, entry->vport);

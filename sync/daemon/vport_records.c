@@ -115,7 +115,7 @@ static bool records_stops(struct syncd *d, const json_t *grant)
 }
 
 /* Only the entries of the bound host and of operators' hosts change a binding. A host's death does
- * not, since any member can report one. */
+ * not, since a partition looks the same. */
 static void follow_stop(struct syncd *d, struct uuid id)
 {
 	const uint32_t bound = vport_stopped_on(d, id);

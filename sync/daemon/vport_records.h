@@ -12,7 +12,7 @@ struct syncd;
 
 #define RECORD_REMOVAL "vport-removal" /* {"name", "host", "epoch"} */
 #define RECORD_GRANT   "vport-grant"   /* see vport_grant() */
-#define RECORD_LATE    "vport-late"    /* {}; the key is a uuid, or a host's name */
+#define RECORD_LATE    "vport-late"    /* {"owner"} or {}; the key: a uuid, or a host's name */
 #define RECORD_STOP    "vport-stop"    /* {"owner": the id of the host} */
 
 #define RECORDS_CHANGED_MAX 64
