@@ -19,6 +19,7 @@
 #define NAME_BYTES     128
 #define ARGUMENT_BYTES 1024 /* the size of one argument, as JSON */
 #define MOST_ARGUMENTS 32
+#define MOST_QUEUED    1024
 
 const char *audit_user(void)
 {
@@ -140,11 +141,11 @@ void audit_tell(const json_t *entry)
 
 /* ---- Files ----------------------------------------------------------------------------------- */
 
-/* Writes the name of one of the four files to `path`, and returns it. */
-static const char *audit_path(const char *instance, bool failed, bool older, char *path)
+/* Writes the name of one of a log's two files to `path`, and returns it. */
+static const char *audit_path(const char *instance, const char *log, bool older, char *path)
 {
-	snprintf(path, PATH_MAX, CONTROL_STATE_DIR "/%s/audit%s.log%s", instance,
-		 failed ? "-failed" : "", older ? ".1" : "");
+	snprintf(path, PATH_MAX, CONTROL_STATE_DIR "/%s/%s.log%s", instance, log,
+		 older ? ".1" : "");
 	return path;
 }
 
@@ -168,12 +169,11 @@ static int append_audit_line(int fd, const char *text, off_t size)
 	return written == bytes ? 0 : written < 0 ? -errno : -ENOSPC;
 }
 
-void audit_append(const char *instance, const json_t *entry)
+int audit_append_to(const char *instance, const char *log, const json_t *entry)
 {
-	const bool failed = strcmp(json_text_or(entry, "outcome", ""), "done") != 0;
 	_cleanup_free_ char *text = json_dumps(entry, JSON_COMPACT);
 	char path[PATH_MAX], older[PATH_MAX];
-	_cleanup_close_ int fd = open(audit_path(instance, failed, false, path),
+	_cleanup_close_ int fd = open(audit_path(instance, log, false, path),
 				      O_RDWR | O_APPEND | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
 	struct stat file = {};
 	int r = fd < 0 || fstat(fd, &file) < 0 ? -errno
@@ -181,10 +181,27 @@ void audit_append(const char *instance, const json_t *entry)
 					       : -ENOMEM;
 
 	if (file.st_size >= AUDIT_FILE_BYTES &&
-	    rename(path, audit_path(instance, failed, true, older)) < 0)
+	    rename(path, audit_path(instance, log, true, older)) < 0)
 		r = -errno;
 	if (r < 0)
 		log_error("%s: an entry is lost: %s", path, strerror(-r));
+	return r;
+}
+
+bool audit_append(const char *instance, const json_t *entry)
+{
+	const bool done = strcmp(json_text_or(entry, "outcome", ""), "done") == 0;
+
+	audit_append_to(instance, done ? AUDIT_CHANGES : AUDIT_FAILURES, entry);
+	return done;
+}
+
+void audit_enqueue(json_t **queue, json_t *entry)
+{
+	*queue = *queue ?: json_array();
+	if (json_array_size(*queue) >= MOST_QUEUED)
+		json_array_remove(*queue, 0);
+	json_array_append(*queue, entry);
 }
 
 bool audit_lines(const char *text, size_t end, int (*each)(json_t *entry, void *data), void *data)
@@ -202,15 +219,15 @@ bool audit_lines(const char *text, size_t end, int (*each)(json_t *entry, void *
 	return false;
 }
 
-int audit_each(const char *instance, bool failed, int (*each)(json_t *entry, void *data),
+int audit_each(const char *instance, const char *log, int (*each)(json_t *entry, void *data),
 	       void *data)
 {
 	for (int older = 0; older < 2; older++) {
 		_cleanup_free_ char *text = NULL;
 		char path[PATH_MAX];
 		size_t end = 0;
-		int r = file_read(audit_path(instance, failed, older, path), CONTROL_MAX_BYTES,
-				  &text, &end);
+		int r = file_read(audit_path(instance, log, older, path), CONTROL_MAX_BYTES, &text,
+				  &end);
 
 		if (r < 0 && r != -ENOENT)
 			return r;

@@ -6,13 +6,17 @@
  * A host's part of the audit log: a JSON object a line, in the state directory. `audit.log` has the
  * changes. `audit-failed.log` has the requests that failed or were refused, so that a flood of them
  * displaces no change. A file that reaches AUDIT_FILE_BYTES replaces its predecessor, FILE.1.
- * Only root writes them: dfwsyncd hands its entries to dfwd.
+ * Only root writes them: dfwsyncd hands its entries to dfwd. In a cluster, the next live host keeps a
+ * copy of the changes, in `audit-of-HOST.log`.
  */
 
 #include <jansson.h>
 #include <stdbool.h>
 
 #define AUDIT_FILE_BYTES (4 << 20)
+#define AUDIT_CHANGES	 "audit"
+#define AUDIT_FAILURES	 "audit-failed"
+#define AUDIT_COPY	 "audit-of-" /* followed by the host's name */
 
 /* Returns the user of this process as "USER@HOST", with the login name even after sudo or su. The
  * text is static. */
@@ -25,11 +29,16 @@ json_t *audit_begin(const char *operation, const json_t *request);
 bool audit_end(json_t *entry, const json_t *reply);
 /* Writes a complete entry to the log of this process. */
 void audit_tell(const json_t *entry);
-/* Appends a complete entry to the instance's files. An error is logged. */
-void audit_append(const char *instance, const json_t *entry);
-/* Calls `each` for the entries of one of the two logs, the newest first, until it returns nonzero.
+/* Appends a complete entry to the instance's log of this name. Returns 0 or a negative errno,
+ * which is logged. */
+int audit_append_to(const char *instance, const char *log, const json_t *entry);
+/* Does the same for the log that the outcome asks for. Returns whether that is AUDIT_CHANGES. */
+bool audit_append(const char *instance, const json_t *entry);
+/* Appends an entry to *queue, an array or NULL, of copies that wait. A full queue loses its oldest. */
+void audit_enqueue(json_t **queue, json_t *entry);
+/* Calls `each` for the entries of the log of this name, the newest first, until it returns nonzero.
  * Lines that are no JSON are left out. Returns 0 or a negative errno. */
-int audit_each(const char *instance, bool failed, int (*each)(json_t *entry, void *data),
+int audit_each(const char *instance, const char *log, int (*each)(json_t *entry, void *data),
 	       void *data);
 /* Does the same for the `end` bytes of one file. Returns whether `each` has ended it. */
 bool audit_lines(const char *text, size_t end, int (*each)(json_t *entry, void *data), void *data);

@@ -28,6 +28,7 @@
  *                  "arriving": made by port-prepare, or released; "released": see port-release
  *   vport-changes  memfd: {"vports": [those that are new or may have changed], "gone": [uuid]};
  *                  "gone" comes first. A dfwsyncd that has not asked for it gets "vports" instead.
+ *   audited        memfd: {"entries"}: new changes in the audit log, for another host's copy
  * Requests of dfwsyncd:
  *   remote-vports  memfd: {"vports": [as in the notice, with "host", "ended" and "lost"], "gone":
  *                  [uuid], "whole": bool, "vacant": [uuid]}. The vports of other hosts that are new

@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* audit: the changes on all hosts, as one log. */
+#include <dirent.h>
+#include <limits.h>
+
 #include "api/control/audit_log.h"
 #include "api/pins/event_text.h"
 #include "api/pins/view_pins.h"
@@ -62,11 +65,42 @@ static struct audit_search begin_audit_search(const json_t *arguments, bool remo
 	return search;
 }
 
-/* Reads this host's two logs: {"entries", "more"}. */
+/* Appends the matching entries of the copies that this host keeps for others, each with "of". */
+static void read_copies(const struct dfw_context *context, const json_t *arguments, json_t *copies)
+{
+	_cleanup_json_ json_t *done = json_object();
+	char path[PATH_MAX];
+	DIR *folder = opendir(state_path(context->instance, NULL, path));
+	size_t bytes_left = REMOTE_BYTES / 2;
+
+	for (struct dirent *file; folder && (file = readdir(folder));) {
+		struct audit_search search = begin_audit_search(arguments, false, copies);
+		const size_t first = json_array_size(copies);
+		char *log = file->d_name, *end = strrchr(log, 'l');
+
+		/* A log has one or two files: NAME.log and NAME.log.1. */
+		if (strncmp(log, AUDIT_COPY, strlen(AUDIT_COPY)) != 0 || !end)
+			continue;
+		end[-1] = '\0';
+		if (json_object_get(done, log) || json_object_set_new(done, log, json_true()) < 0)
+			continue;
+		search.bytes_left = bytes_left;
+		audit_each(context->instance, log, consider_audited, &search);
+		bytes_left = search.bytes_left;
+		for (size_t k = first; k < json_array_size(copies); k++)
+			json_object_set_new(json_array_get(copies, k), "of",
+					    json_string(log + strlen(AUDIT_COPY)));
+	}
+	if (folder)
+		closedir(folder);
+}
+
+/* Reads this host's logs: {"entries", "more", "copies"}. */
 static int read_host_audit(const struct dfw_context *context, const json_t *arguments,
 			   json_t **result)
 {
 	_cleanup_json_ json_t *found = json_array(), *entries = json_array();
+	_cleanup_json_ json_t *copies = json_array();
 	bool more = false;
 
 	if (!instance_exists(context->instance))
@@ -74,7 +108,8 @@ static int read_host_audit(const struct dfw_context *context, const json_t *argu
 	for (int failed = json_is_true(json_object_get(arguments, "failed")); failed < 2;
 	     failed++) {
 		struct audit_search search = begin_audit_search(arguments, context->remote, found);
-		int r = audit_each(context->instance, failed, consider_audited, &search);
+		int r = audit_each(context->instance, failed ? AUDIT_FAILURES : AUDIT_CHANGES,
+				   consider_audited, &search);
 
 		if (r == -EACCES)
 			return fail(-EPERM, "not allowed to read the audit log: run this as root");
@@ -84,7 +119,9 @@ static int read_host_audit(const struct dfw_context *context, const json_t *argu
 	}
 	for (size_t i = json_array_size(found); i--;)
 		json_array_append(entries, json_array_get(found, i));
-	*result = json_pack("{s:O, s:b}", "entries", entries, "more", more);
+	if (!json_is_true(json_object_get(arguments, "failed")))
+		read_copies(context, arguments, copies);
+	*result = json_pack("{s:O, s:b, s:O}", "entries", entries, "more", more, "copies", copies);
 	return *result ? json_sort_by(entries, "time") : -ENOMEM;
 }
 
@@ -135,6 +172,42 @@ static json_t *absent_decisions(const struct dfw_context *context, const json_t 
 	return json_pack("{s:{s:O}}", "answer", "entries", found);
 }
 
+/* Adds the entry's identity to the object `seen`. Returns whether it is new. */
+static bool is_first_seen(json_t *seen, const char *host, const json_t *entry)
+{
+	char key[256];
+
+	snprintf(key, sizeof(key), "%s %s %s", host, json_text_or(entry, "time", ""),
+		 json_text_or(entry, "operation", ""));
+	return !json_object_get(seen, key) && json_object_set_new(seen, key, json_true()) == 0;
+}
+
+/* Returns the copied changes that their own hosts have not sent, as an answer without a host. */
+static json_t *absent_changes(const json_t *answers)
+{
+	_cleanup_json_ json_t *seen = json_object(), *found = json_array();
+	json_t *answer, *entry;
+	size_t i, k;
+
+	json_array_foreach (answers, i, answer)
+		json_array_foreach (json_object_get(json_object_get(answer, "answer"), "entries"),
+				    k, entry)
+			is_first_seen(seen, json_text_or(answer, "host", ""), entry);
+	json_array_foreach (answers, i, answer)
+		json_array_foreach (json_object_get(json_object_get(answer, "answer"), "copies"), k,
+				    entry) {
+			if (!json_text(entry, "of") ||
+			    !is_first_seen(seen, json_text(entry, "of"), entry))
+				continue;
+			json_object_set(entry, "host", json_object_get(entry, "of"));
+			json_object_set(entry, "copy_on", json_object_get(answer, "host"));
+			json_object_del(entry, "of");
+			json_array_append(found, entry);
+		}
+	json_sort_by(found, "time");
+	return json_pack("{s:{s:O}}", "answer", "entries", found);
+}
+
 /* Joins the hosts' entries by time, and keeps the newest. */
 static int merge_audits(const struct dfw_context *context, const json_t *arguments, json_t *answers,
 			json_t **result)
@@ -145,10 +218,13 @@ static int merge_audits(const struct dfw_context *context, const json_t *argumen
 	size_t i;
 
 	json_array_foreach (json_object_get(context->reply, "missing"), i, entry)
-		json_object_set_new(entry, "error",
-				    json_sprintf("%s; its changes are missing here, except its "
-						 "decisions for the cluster",
-						 json_text_or(entry, "error", "?")));
+		json_object_set_new(
+			entry, "error",
+			json_sprintf("%s; its changes are shown from another host's copy, "
+				     "which may lack the last ones",
+				     json_text_or(entry, "error", "?")));
+	if (!context->local && !context->host)
+		json_array_append_new(answers, absent_changes(answers));
 	json_array_append_new(answers, absent_decisions(context, arguments, answers));
 	all = join_by_time(answers, "entries");
 	json_array_foreach (answers, i, entry)
@@ -174,6 +250,8 @@ static const struct field audit_arguments[] = {
 static const struct field audit_fields[] = {
 	{"time", IS_STRING, "time of the request by the clock of its host, RFC 3339, UTC"},
 	{"host", IS_STRING, "the host that carried it out or refused it, in a cluster"},
+	{"copy_on", IS_STRING,
+	 "only if that host has not sent it: the host whose copy this is from"},
 	{"who", IS_STRING | OR_NULL,
 	 "the user as USER@HOST, as the asking host names it; null: dfw itself, or not known"},
 	{"from", IS_STRING | OR_NULL, "the asking host, by its certificate; null: the same host"},
@@ -198,3 +276,11 @@ const struct operation operation_audit = {
 	.run = read_host_audit,
 	.merge = merge_audits,
 };
+
+static const struct field keep_arguments[] = {{"entries", IS_ARRAY | REQUIRED, NULL}};
+
+const struct operation operation_audit_keep = {.name = "audit-keep",
+					       ARGUMENTS(keep_arguments),
+					       .costly = true,
+					       .asker = ANY_HOST,
+					       .runner = IN_DFWD};

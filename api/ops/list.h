@@ -16,6 +16,7 @@ DFWD(host_health)
 CALLER(host_devices)
 CALLER(doctor)
 CALLER(audit)
+DFWD(audit_keep)
 
 /* Flows, drops and rules */
 CALLER(flow_list)

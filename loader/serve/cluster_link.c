@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 #include <errno.h>
 
+#include "api/control/audit_log.h"
 #include "cluster_link.h"
 #include "cluster_requests.h"
 #include "dfwd.h"
@@ -156,6 +157,21 @@ static void save_lists(struct dfwd *d)
 	cluster->save_ns = 0;
 }
 
+void cluster_link_audit(struct dfwd *d, json_t *entry)
+{
+	audit_tell(entry);
+	if (audit_append(d->instance.name, entry))
+		audit_enqueue(&d->cluster.audited, entry);
+}
+
+static void tell_audited(struct dfwd *d)
+{
+	_cleanup_json_ json_t *text = json_pack("{s:o}", "entries", TAKE_PTR(d->cluster.audited));
+
+	check_sent(d, sync_link_send_text(&d->cluster.link, json_pack("{s:s}", "notice", "audited"),
+					  text));
+}
+
 void cluster_link_turn(struct dfwd *d)
 {
 	struct vports *vports = &d->vports;
@@ -168,6 +184,8 @@ void cluster_link_turn(struct dfwd *d)
 	if (d->cluster.link.fd >= 0 &&
 	    (vports->news.all || vports->news.untold.nr || vports->news.gone))
 		tell_vports(d);
+	if (d->cluster.link.fd >= 0 && d->cluster.audited)
+		tell_audited(d);
 	slot_set_foreach (&vports->news.untold, slot)
 		slot_set_put(&d->cluster.held, slot, true);
 	/* A new link gets all vports anyway. */
@@ -193,6 +211,7 @@ void cluster_link_close(struct dfwd *d)
 	if (!d->instance.detached && d->cluster.remote_file.changes)
 		remote_file_save(&d->cluster.remote_file, &d->realised.remote,
 				 d->instance.state_dir, true);
+	json_decref(TAKE_PTR(d->cluster.audited));
 	sync_link_close(&d->cluster.link);
 }
 

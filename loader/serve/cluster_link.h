@@ -19,11 +19,15 @@ struct cluster_link {
 	uint64_t save_ns;
 	struct slot_set held; /* the vports that may be held */
 	struct remote_file remote_file;
+	json_t *audited;       /* changes that dfwsyncd has not got yet: an array, or NULL */
 	bool watches_capacity; /* packets wait until the socket takes more */
 	bool refused;	       /* a failure to connect has been logged */
 };
 
 void cluster_link_close(struct dfwd *d);
+
+/* Writes a complete entry to the audit log, and has another host keep a copy of a change. */
+void cluster_link_audit(struct dfwd *d, json_t *entry);
 
 /* Called in each turn of the loop. Reconnects when due, and reports changes. */
 void cluster_link_turn(struct dfwd *d);

@@ -150,14 +150,13 @@ static int run_audit_entries(struct dfwd *d, const struct link_packet *packet,
 			     struct cluster_reply *reply)
 {
 	_cleanup_json_ json_t *entries = NULL;
-	const json_t *entry;
+	json_t *entry;
 	size_t i;
 	int r = link_packet_text(packet, &entries);
 
 	(void)reply;
 	json_array_foreach (json_object_get(entries, "entries"), i, entry) {
-		audit_tell(entry);
-		audit_append(d->instance.name, entry);
+		cluster_link_audit(d, entry);
 	}
 	return r;
 }

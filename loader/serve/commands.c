@@ -48,6 +48,7 @@ struct reply {
 	json_t *result;		     /* NULL: {} */
 	struct policy_errors errors; /* the policy's errors */
 	bool untrusted;		     /* the request comes from a host that is no operator */
+	const char *from;	     /* the asking host, by its certificate; NULL: this one */
 };
 
 /* ---- status ---------------------------------------------------------------------------------- */
@@ -575,6 +576,21 @@ static int serve_members_del(struct dfwd *d, const json_t *arguments, struct rep
 	return change_group(d, arguments, false, reply);
 }
 
+static int serve_audit_keep(struct dfwd *d, const json_t *arguments, struct reply *reply)
+{
+	char log[NAME_MAX];
+	const json_t *entry;
+	size_t i;
+
+	if (!reply->from || strchr(reply->from, '/'))
+		return fail(-EINVAL, "only another host leaves a copy of its audit log");
+	snprintf(log, sizeof(log), AUDIT_COPY "%s", reply->from);
+	json_array_foreach (json_object_get(arguments, "entries"), i, entry)
+		if (audit_append_to(d->instance.name, log, entry) < 0)
+			return fail(-EIO, "cannot write the copy of the audit log");
+	return 0;
+}
+
 static int serve_members_compare(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	const char *name = json_text(arguments, "name");
@@ -886,10 +902,8 @@ static json_t *run_audited(struct dfwd *d, size_t n, const json_t *request, stru
 	json_t *json =
 		finish_reply(run_row(d, n, json_object_get(request, "arguments"), reply), reply);
 
-	if (entry && audit_end(entry, json)) {
-		audit_tell(entry);
-		audit_append(d->instance.name, entry);
-	}
+	if (entry && audit_end(entry, json))
+		cluster_link_audit(d, entry);
 	return json;
 }
 
@@ -899,7 +913,8 @@ static json_t *run_request(struct dfwd *d, const json_t *request, bool for_host)
 	const char *name = json_text_or(request, "command", "");
 	const struct operation *asked = for_host ? operation_for_hosts(name) : NULL;
 	struct reply reply = {.untrusted = for_host &&
-					   !json_is_true(json_object_get(request, "operator"))};
+					   !json_is_true(json_object_get(request, "operator")),
+			      .from = for_host ? json_text(request, "from") : NULL};
 
 	failure_forget();
 	for (size_t i = 0; i < nr_operations; i++)

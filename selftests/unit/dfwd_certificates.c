@@ -157,7 +157,7 @@ static void test_recorded(void)
 		on(1);
 		CHECK(fails("audit --match h3", 4, "h0 *@* history-host done*h3*admitted"));
 		CHECK(fails("audit --match h2", 4, "history-host done*h2*revoked"));
-		CHECK(fails("audit", 4, "host h0: is down; its changes are missing"));
+		CHECK(fails("audit", 4, "host h0: is down; its changes are shown from"));
 		syncd_rises(0);
 	}
 }

@@ -236,6 +236,22 @@ static void test_audit(void)
 		syncd_start(0);
 		CHECK(until(sees_all));
 	}
+	TEST("so are its other changes, from another host's copy, and those that it has wiped")
+	{
+		const char *copied = "[{'host':'h1','copy_on':'h2','arguments':{'name':'vm2'}}]";
+
+		passes_seconds(15);
+		syncd_end(1, SIGKILL);
+		CHECK(ends_with("-j audit --operation vport-set", 4, copied));
+		on(1);
+		syncd_start(1);
+		CHECK(rename("/var/lib/dfw/t/audit.log", "/var/lib/dfw/t/wiped") == 0);
+		on(0);
+		CHECK(until(sees_all) && shows("-j audit --operation vport-set", copied));
+		on(1);
+		CHECK(rename("/var/lib/dfw/t/wiped", "/var/lib/dfw/t/audit.log") == 0);
+		CHECK(does("-j audit") && !strstr(printed, "copy_on"));
+	}
 	TEST("so is a refused one")
 	{
 		on(2);

@@ -7,6 +7,9 @@
 #include "sync/daemon/daemon.h"
 
 #define MOST_WAITING 1024 /* failures may take half of the places */
+#define COPY_MS	     1000 /* between two requests */
+#define COPY_WAIT_MS 5000
+#define COPY_BYTES   (QUERY_BYTES - 1024)
 
 struct audited_call {
 	struct syncd *d;
@@ -77,10 +80,84 @@ static void on_audit_taken(void *data, int status, const struct link_packet *pac
 	queue->nr_sent = 0;
 }
 
+/* ---- The copy on another host ---------------------------------------------------------------- */
+
+void audit_on_changes(struct syncd *d, const struct link_packet *packet)
+{
+	_cleanup_json_ json_t *text = NULL;
+	json_t *entry;
+	size_t i;
+
+	if (link_packet_text(packet, &text) == 0)
+		json_array_foreach (json_object_get(text, "entries"), i, entry)
+			audit_enqueue(&d->audit.uncopied, entry);
+}
+
+/* Finds the live host whose id comes next, in a ring. */
+static void consider_keeper(void *data, const struct member_record *member)
+{
+	struct syncd *d = data;
+	const uint32_t first = (d->audit.skipped ?: d->cluster.host) + 1;
+
+	if (member->host != d->cluster.host && member->state < MEMBER_DEAD &&
+	    (!d->audit.keeper || member->host - first < d->audit.keeper - first))
+		d->audit.keeper = member->host;
+}
+
+static void on_copied(void *data, const struct query *query, json_t *answer)
+{
+	struct audit_queue *queue = &((struct syncd *)data)->audit;
+
+	(void)answer;
+	if (query_status(query) == 0)
+		json_decref(TAKE_PTR(queue->copying));
+	queue->skipped = query_status(query) == 0 ? 0 : queue->keeper;
+	queue->keeper = 0;
+}
+
+/* Moves the entries for one request out of `uncopied`. An entry that is too long loses its arguments. */
+static json_t *take_uncopied(json_t *uncopied)
+{
+	json_t *taken = json_array(), *entry;
+	size_t bytes = 0;
+
+	while (taken && (entry = json_array_get(uncopied, 0))) {
+		if (json_dumpb(entry, NULL, 0, JSON_COMPACT) >= COPY_BYTES)
+			json_object_set_new(entry, "arguments", json_object());
+		bytes += json_dumpb(entry, NULL, 0, JSON_COMPACT) + 1;
+		if (bytes > COPY_BYTES)
+			break;
+		json_array_append(taken, entry);
+		json_array_remove(uncopied, 0);
+	}
+	return taken;
+}
+
+static void copy_changes(struct syncd *d)
+{
+	struct audit_queue *queue = &d->audit;
+
+	if (!d->cluster.sync || queue->keeper ||
+	    !(queue->copying || json_array_size(queue->uncopied)))
+		return;
+	if (d->loop.now_ms >= queue->copy_ms) {
+		queue->copy_ms = d->loop.now_ms + (queue->skipped ? COPY_WAIT_MS : COPY_MS);
+		queue->copying = queue->copying ?: take_uncopied(queue->uncopied);
+		sync_each_member(d->cluster.sync, consider_keeper, d);
+		if (queue->keeper && query_ask(d, queue->keeper,
+					       json_pack("{s:s, s:O}", "what", "audit-keep",
+							 "entries", queue->copying),
+					       COPY_WAIT_MS, on_copied, d) < 0)
+			queue->keeper = 0;
+	}
+	loop_wake(&d->loop, queue->copy_ms);
+}
+
 void audit_turn(struct syncd *d)
 {
 	_cleanup_json_ json_t *text = NULL;
 
+	copy_changes(d);
 	if (d->audit.nr_sent || !json_array_size(d->audit.waiting) || !dfwd_connected(d))
 		return;
 	text = json_pack("{s:O}", "entries", d->audit.waiting);

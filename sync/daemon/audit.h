@@ -4,10 +4,18 @@
 
 #include "sync/daemon/control.h"
 
+struct link_packet;
+
 /* dfwsyncd's entries for the audit log. dfwd writes them, so they wait here while it is away. */
 struct audit_queue {
 	json_t *waiting; /* an array, or NULL */
 	size_t nr_sent;	 /* the first so many are with dfwd */
+
+	/* This host's changes, on their way to the host that keeps a copy: arrays, or NULL. */
+	json_t *uncopied, *copying;
+	uint32_t keeper;  /* the host that is being asked; 0: none */
+	uint32_t skipped; /* the host that has failed last; 0: none */
+	int64_t copy_ms;  /* no sooner */
 };
 
 /* Returns a call that records its reply as that of `request`, and hands it on to `call`. NULL: no
@@ -16,6 +24,8 @@ struct control_call *audit_call(struct syncd *d, struct control_call *call, cons
 				const json_t *request);
 /* Records that a request was refused. */
 void audit_refusal(struct syncd *d, const char *operation, const json_t *request, const char *why);
+/* Takes dfwd's notice "audited". */
+void audit_on_changes(struct syncd *d, const struct link_packet *packet);
 /* Once in each turn of the loop. */
 void audit_turn(struct syncd *d);
 

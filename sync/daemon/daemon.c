@@ -54,6 +54,7 @@ static const struct dfwd_notice notices[] = {
 	{"hello", on_dfwd_hello},
 	{"vports", vports_on_list},
 	{"vport-changes", vports_on_changes},
+	{"audited", audit_on_changes},
 	{},
 };
 
@@ -127,6 +128,8 @@ void syncd_stop(struct syncd *d)
 	vports_free(&d->vports);
 	disk_close(d);
 	json_decref(d->audit.waiting);
+	json_decref(d->audit.uncopied);
+	json_decref(d->audit.copying);
 	syncd_control_close(d);
 	loop_close(&d->loop);
 }
