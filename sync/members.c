@@ -311,7 +311,7 @@ static int apply_member_record(struct members *members, int64_t now,
 	return 0;
 }
 
-/* M7: the report of a live host's end only makes it a suspect, until it fails to answer this host. */
+/* M7: the report of a live host's end only makes it a suspect, until it fails to answer. */
 int members_learn(struct members *members, int64_t now, const struct member_record *record)
 {
 	struct member *member = hostmap_find(&members->map, record->host);

@@ -44,9 +44,9 @@ struct member {
 	uint32_t accusers[SUSPICION_ACCUSERS + 1];
 	uint64_t incarnation;
 	bool saved;	  /* sync_save() has written this record */
-	uint8_t reported; /* of a suspect: MEMBER_DEAD or MEMBER_LEFT, if a host has said so (M7) */
+	uint8_t reported; /* MEMBER_DEAD or MEMBER_LEFT, if a host has said so of this suspect (M7) */
 	uint8_t nr_checks; /* pings to a suspect since `since_ms` */
-	int64_t since_ms;  /* in this state; of a suspect: or since its last answer */
+	int64_t since_ms;  /* in this state; a suspect's answer renews it */
 	struct rumour rumour;
 	char address[WIRE_TEXT_LEN];
 };

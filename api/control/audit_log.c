@@ -204,6 +204,13 @@ void audit_enqueue(json_t **queue, json_t *entry)
 	json_array_append(*queue, entry);
 }
 
+void audit_record(const char *instance, json_t *entry, json_t **queue)
+{
+	audit_tell(entry);
+	if (audit_append(instance, entry))
+		audit_enqueue(queue, entry);
+}
+
 bool audit_lines(const char *text, size_t end, int (*each)(json_t *entry, void *data), void *data)
 {
 	while (end) {

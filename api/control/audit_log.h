@@ -6,8 +6,8 @@
  * A host's part of the audit log: a JSON object a line, in the state directory. `audit.log` has the
  * changes. `audit-failed.log` has the requests that failed or were refused, so that a flood of them
  * displaces no change. A file that reaches AUDIT_FILE_BYTES replaces its predecessor, FILE.1.
- * Only root writes them: dfwsyncd hands its entries to dfwd. In a cluster, the next live host keeps a
- * copy of the changes, in `audit-of-HOST.log`.
+ * Only root writes them: dfwsyncd hands its entries to dfwd. In a cluster, the next live host keeps
+ * a copy of the changes, in `audit-of-HOST.log`.
  */
 
 #include <jansson.h>
@@ -34,8 +34,10 @@ void audit_tell(const json_t *entry);
 int audit_append_to(const char *instance, const char *log, const json_t *entry);
 /* Does the same for the log that the outcome asks for. Returns whether that is AUDIT_CHANGES. */
 bool audit_append(const char *instance, const json_t *entry);
-/* Appends an entry to *queue, an array or NULL, of copies that wait. A full queue loses its oldest. */
+/* Appends an entry to *queue, an array or NULL. A full queue loses its oldest entry. */
 void audit_enqueue(json_t **queue, json_t *entry);
+/* Tells and appends a complete entry. Puts a change into *queue too, for another host's copy. */
+void audit_record(const char *instance, json_t *entry, json_t **queue);
 /* Calls `each` for the entries of the log of this name, the newest first, until it returns nonzero.
  * Lines that are no JSON are left out. Returns 0 or a negative errno. */
 int audit_each(const char *instance, const char *log, int (*each)(json_t *entry, void *data),

@@ -63,7 +63,8 @@ int claims_settle(struct claimant *claimants, size_t nr, struct space_address *d
 		  size_t *nr_doubted);
 
 /* Returns the records that the settled claims need (A7), as an object. A key is the uuid of a late
- * vport, or the name of a host with too many of them. Its value names that host. NULL: no memory. */
+ * vport, or the name of a host with too many of them. Its value names that host.
+ * NULL: no memory. */
 json_t *claims_late(struct remote_vports *remote);
 
 /* Whether a VM that has learned an address must give it up, if this vport was given it (A5). */

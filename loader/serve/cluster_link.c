@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 #include <errno.h>
 
-#include "api/control/audit_log.h"
 #include "cluster_link.h"
 #include "cluster_requests.h"
 #include "dfwd.h"
@@ -155,13 +154,6 @@ static void save_lists(struct dfwd *d)
 				 false);
 	d->vports.news.save_remote = false;
 	cluster->save_ns = 0;
-}
-
-void cluster_link_audit(struct dfwd *d, json_t *entry)
-{
-	audit_tell(entry);
-	if (audit_append(d->instance.name, entry))
-		audit_enqueue(&d->cluster.audited, entry);
 }
 
 static void tell_audited(struct dfwd *d)

@@ -26,9 +26,6 @@ struct cluster_link {
 
 void cluster_link_close(struct dfwd *d);
 
-/* Writes a complete entry to the audit log, and has another host keep a copy of a change. */
-void cluster_link_audit(struct dfwd *d, json_t *entry);
-
 /* Called in each turn of the loop. Reconnects when due, and reports changes. */
 void cluster_link_turn(struct dfwd *d);
 

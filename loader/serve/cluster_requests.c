@@ -156,7 +156,7 @@ static int run_audit_entries(struct dfwd *d, const struct link_packet *packet,
 
 	(void)reply;
 	json_array_foreach (json_object_get(entries, "entries"), i, entry) {
-		cluster_link_audit(d, entry);
+		audit_record(d->instance.name, entry, &d->cluster.audited);
 	}
 	return r;
 }

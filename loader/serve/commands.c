@@ -903,7 +903,7 @@ static json_t *run_audited(struct dfwd *d, size_t n, const json_t *request, stru
 		finish_reply(run_row(d, n, json_object_get(request, "arguments"), reply), reply);
 
 	if (entry && audit_end(entry, json))
-		cluster_link_audit(d, entry);
+		audit_record(d->instance.name, entry, &d->cluster.audited);
 	return json;
 }
 

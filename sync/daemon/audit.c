@@ -115,7 +115,7 @@ static void on_copied(void *data, const struct query *query, json_t *answer)
 	queue->keeper = 0;
 }
 
-/* Moves the entries for one request out of `uncopied`. An entry that is too long loses its arguments. */
+/* Moves the entries for one request out of `uncopied`. An oversized one loses its arguments. */
 static json_t *take_uncopied(json_t *uncopied)
 {
 	json_t *taken = json_array(), *entry;

@@ -63,8 +63,8 @@ static bool vport_is_late(const struct syncd *d, const struct sync_vport *vport)
 	return record && (json_number(record, "owner") ?: vport->host) == vport->host;
 }
 
-/* Records a key of claims_late(). The host's claim to a contested vport may be false, so that record
- * holds on this host alone. */
+/* Records a key of claims_late(). The host's claim to a contested vport may be false, so that
+ * record holds on this host alone. */
 static void record_one_late(struct syncd *d, const char *key, const char *host)
 {
 	struct sync_vport vport = {};
