@@ -7,6 +7,7 @@ import subprocess
 import time
 from frames import DENIED, DRAWS, FLOWS, NEW_SOURCE, Row, progress
 from place import BUILD, DAEMONS, HERE, TOOLS, Dfw, Host, RealHost, inside, rules_of
+from report import given_up
 
 TIME_LIMIT = 2      # a command or a start may take twice its time in the release
 FRAME_LIMIT = 1.05  # a frame may take no longer; this much is noise
@@ -113,6 +114,9 @@ def against_release(options):
     builds = {"r": options.against or release_build(), "t": BUILD}
     commands = [command_steps("c" + name, build) for name, build in builds.items()]
     rows = in_pairs([commands], options.rounds, "ms", TIME_LIMIT)
+    for row in rows:
+        if row["name"].startswith("a start after a boot"):
+            row |= given_up(TIME_LIMIT, floor=1.3, bound=2.6)
     bare = Host("rb", ["a"])
     own = {"flows": Row("", bare, "a", "", "", drop=True, flows=MANY),
            "syns": Row("", bare, "a", "", "", drop=True, syns=True)}

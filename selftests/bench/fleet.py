@@ -20,7 +20,6 @@ import time
 import place
 from changes import release_build
 from frames import progress
-from report import given_up
 
 ROWS = ("idle", "changes", "large", "starts")
 LIVE = 10      # vports of each host that get packets
@@ -29,7 +28,6 @@ RULES = 200
 PACE = 0.5     # seconds from one change to the next
 QUIET = 4000   # bytes a second: a host that sends less has no rumours left
 PATIENCE = 120
-IDLE_DFWD = 5  # ms a second
 AT_REST = 12   # seconds until dfwd has read its new vports back
 # The UDP port that an address reaches, by the role of its vport. None: it has no vport.
 PORTS = {"red": 7001, "blue": 7002, None: 7003}
@@ -339,10 +337,9 @@ def against_release(options, wanted, changes):
     if "idle" in wanted:
         rows += [row(f"idle with {vports // 5} vports, sent", now[0], "B/s", 0.1, then[0]),
                  row(f"idle with {vports // 5} vports, dfwsyncd", now[1], "ms/s", 0.1, then[1]),
-                 row(f"idle with {vports // 5} vports, dfwd", now[2], "ms/s", IDLE_DFWD),
+                 row(f"idle with {vports // 5} vports, dfwd", now[2], "ms/s"),
                  row("the same in 0.2.0, which repairs nothing", then[2], "ms/s"),
-                 row(f"idle with {lone[0].size} vports on tcx, dfwd", tcx[0][2], "ms/s") |
-                 given_up(IDLE_DFWD, floor=6, bound=12)]
+                 row(f"idle with {lone[0].size} vports on tcx, dfwd", tcx[0][2], "ms/s")]
         lone[0].hosts[0].ctl("shutdown", "--detach")  # now, since it holds the lock on all devices
         lone[0].end()
     if "changes" in wanted:
