@@ -43,8 +43,8 @@ struct member {
 	uint8_t nr_accusers;
 	uint32_t accusers[SUSPICION_ACCUSERS + 1];
 	uint64_t incarnation;
-	bool saved;	  /* sync_save() has written this record */
-	uint8_t reported; /* MEMBER_DEAD or MEMBER_LEFT, if a host has said so of this suspect (M7) */
+	bool saved;	   /* sync_save() has written this record */
+	uint8_t reported;  /* MEMBER_DEAD or MEMBER_LEFT, if a host has said so (M7) */
 	uint8_t nr_checks; /* pings to a suspect since `since_ms` */
 	int64_t since_ms;  /* in this state; a suspect's answer renews it */
 	struct rumour rumour;
