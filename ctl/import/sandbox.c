@@ -73,10 +73,12 @@ int sandbox_device(const char *name)
 	_cleanup_close_ int fd = open("/dev/net/tun", O_RDWR | O_NONBLOCK | O_CLOEXEC);
 	struct ifreq request = {.ifr_flags = IFF_TUN | IFF_NO_PI};
 
-	if (fd < 0 || strlen(name) >= sizeof(request.ifr_name) || if_nametoindex(name))
-		return -1;
+	if (fd < 0)
+		return -errno;
+	if (strlen(name) >= sizeof(request.ifr_name) || if_nametoindex(name))
+		return -EINVAL;
 	memcpy(request.ifr_name, name, strlen(name));
-	return ioctl(fd, TUNSETIFF, &request) < 0 ? -1 : TAKE_FD(fd);
+	return ioctl(fd, TUNSETIFF, &request) < 0 ? -errno : TAKE_FD(fd);
 }
 
 int sandbox_run(const struct load_step *step, int out)

@@ -15,7 +15,7 @@ json_t *sandbox_json(struct firewall *firewall,
 
 /* These are for `work`. */
 
-/* Makes a tun device that lasts as long as the sandbox. Returns its descriptor, or -1. */
+/* Makes a tun device that lasts as long as the sandbox. Returns its descriptor, or -errno. */
 int sandbox_device(const char *name);
 /* Runs a step with its output going to the descriptor `out`. Returns 0 if it succeeds. */
 int sandbox_run(const struct load_step *step, int out);

@@ -257,7 +257,8 @@ static int add_sandbox_device(struct verifier *verifier, FILE *out, const char *
 
 	*list_push(&verifier->firewall->arena, &verifier->devices) = fd;
 	if (fd < 0) {
-		complain("--verify: the tun device %s cannot be made", name);
+		complain("--verify: the tun device %s cannot be made: %s", name,
+			 fd == -EACCES ? "this user may not open /dev/net/tun" : strerror(-fd));
 		return -EIO;
 	}
 	fprintf(out, "link set dev %s up\n", name);
