@@ -41,12 +41,12 @@ names = $(basename $(notdir $(wildcard selftests/$(1)/*.c)))
 unit = $(addprefix $(T)/unit/,$(1))
 PLAIN_TESTS := $(call unit,$(filter-out \
 	$(addprefix dfwd_,certificates fleet history lists member networks registry remote theft \
-	times repair watched year), \
+	times repair roles watched year), \
 	$(call names,unit)))
 BPF_TESTS := $(call unit,$(addprefix bpf_,$(call names,bpf)))
 WORLD_TESTS := $(call unit,\
 	$(addprefix world_,certificates fleet history hosts judge lists member moves \
-	networks registry remote repair theft times watched year))
+	networks registry remote repair roles theft times watched year))
 UNIT_TESTS := $(PLAIN_TESTS) $(BPF_TESTS) $(WORLD_TESTS)
 tests = $(filter $(call unit,$(1)),$(UNIT_TESTS))
 
@@ -106,7 +106,8 @@ $(T)/world/former.o: selftests/world/former.sh
 	$(call say,FORMER,$@)
 	$(Q)DFW_BUILD=$(abspath $(B)) $< $(T)
 $(call tests,world_year): $(WORLD_COPIES) $(T)/world/former.o
-$(call tests,world_certificates world_history world_member world_theft): $(B)/obj/sync.a
+$(call tests,world_certificates world_history world_member world_roles world_theft): \
+		$(B)/obj/sync.a
 $(call tests,world_member): $(call obj,sync/daemon/ledger.c)
 $(call tests,world_replay): | $(T)/unit/world_hosts
 

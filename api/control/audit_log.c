@@ -21,6 +21,19 @@
 #define MOST_ARGUMENTS 32
 #define MOST_QUEUED    1024
 
+static char acting_person[NAME_BYTES];
+
+void audit_act_as(const char *name, const char *token_id)
+{
+	char host[65] = "?";
+
+	gethostname(host, sizeof(host) - 1);
+	acting_person[0] = '\0';
+	if (name)
+		snprintf(acting_person, sizeof(acting_person), "%.64s@%.44s/%.16s", name, host,
+			 token_id);
+}
+
 const char *audit_user(void)
 {
 	static char name[NAME_BYTES];
@@ -31,8 +44,8 @@ const char *audit_user(void)
 	uid_t login = (uid_t)-1; /* also the kernel's value without a login */
 	size_t bytes;
 
-	if (name[0])
-		return name;
+	if (acting_person[0] || name[0])
+		return acting_person[0] ? acting_person : name;
 	gethostname(host, sizeof(host) - 1);
 	if (file_read(LOGIN_UID, 32, &text, &bytes) == 0 && bytes)
 		login = (uid_t)strtoul(text, NULL, 10);

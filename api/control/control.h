@@ -35,6 +35,7 @@
  *   bridges.json                  {"br0":["eth0"]}: guards and their trusted devices;
  *                                 guard.nft, see loader/change/bridge_guard.h
  *   audit.log, audit-failed.log   see audit_log.h
+ *   tokens.json                   outside a cluster: see api/model/tokens.h
  *   groups.journal                members of groups at run time, see group_members.h
  *   vports.json                   {"vports":[..]}: each has the keys of VPORT_FIELDS and those
  *                                 that spec_to_json() adds, see api/model/vport.h

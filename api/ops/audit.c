@@ -253,7 +253,8 @@ static const struct field audit_fields[] = {
 	{"copy_on", IS_STRING,
 	 "only if that host has not sent it: the host whose copy this is from"},
 	{"who", IS_STRING | OR_NULL,
-	 "the user as USER@HOST, as the asking host names it; null: dfw itself, or not known"},
+	 "the user as USER@HOST, or NAME@HOST/TOKEN for a person of the API, as the asking host "
+	 "names it; null: dfw itself, or not known"},
 	{"from", IS_STRING | OR_NULL, "the asking host, by its certificate; null: the same host"},
 	{"operation", IS_STRING,
 	 "name of the operation; history-KIND for a decision of a host that does not answer"},

@@ -58,7 +58,19 @@ int history_staged(const char *instance, json_t **bundle)
 	return state_json_or_fail(instance, STAGED_FILE, "no policy is staged", bundle);
 }
 
+const struct policy_lens *policy_lens;
+
 int history_base(const char *instance, json_t **base)
+{
+	_cleanup_json_ json_t *whole = NULL;
+
+	if (!policy_lens)
+		return history_whole_base(instance, base);
+	return history_whole_base(instance, &whole)
+		       ?: policy_lens->narrow(policy_lens->data, whole, base);
+}
+
+int history_whole_base(const char *instance, json_t **base)
 {
 	unsigned int active;
 	int r = history_active(instance, &active);

@@ -22,6 +22,19 @@ int history_staged(const char *instance, json_t **bundle);
 /* Sets *base to the active generation as it is saved, to build a change on. Without a policy it is
  * generation 0, whose text drops everything. */
 int history_base(const char *instance, json_t **base);
+/* Like history_base(), but never through the lens. */
+int history_whole_base(const char *instance, json_t **base);
+
+/* While this is set, the operations work on an editor's view of the policy, see api/access/.
+ * history_base() gives the view. policy_write() and policy-diff take a changed one. */
+extern const struct policy_lens {
+	void *data;
+	/* Sets *view, with its "generation". `saved` is the active generation. */
+	int (*narrow)(void *data, const json_t *saved, json_t **view);
+	/* Sets *whole to the policy with the changes of the last view. *base is its generation. */
+	int (*widen)(void *data, const struct dfw_context *context, const json_t *view,
+		     json_t **whole, const json_t **base);
+} *policy_lens;
 
 /* Returns the texts that an apply of `bundle` would make active: see bundle_with_followed(). NULL:
  * no memory. */

@@ -101,7 +101,11 @@ static int read_side(const struct dfw_context *context, const struct inventory *
 		     const json_t *which, const struct policy *previous, struct side *side)
 {
 	_cleanup_(policy_errors_free) struct policy_errors errors = {};
-	int r = find_texts(context->instance, which, &side->bundle);
+	const json_t *base;
+	int r = policy_lens && json_is_object(which)
+			? policy_lens->widen(policy_lens->data, context, which, &side->bundle,
+					     &base)
+			: find_texts(context->instance, which, &side->bundle);
 
 	if (r < 0)
 		return r;

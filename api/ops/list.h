@@ -121,6 +121,14 @@ DFWSYNCD(migrate_rollback)
 DFWSYNCD(migrate_status)
 DFWSYNCD(sync_status)
 
+/* People */
+CALLER(token_add)
+CALLER(token_list)
+CALLER(token_revoke)
+EITHER(token_store)
+EITHER(token_drop)
+DFWSYNCD(token_records)
+
 /* Cluster */
 DFWSYNCD(cluster_status)
 DFWSYNCD(host)

@@ -105,13 +105,18 @@ int policy_write_texts(const struct dfw_context *context, const json_t *argument
 	json_t *seconds = json_object_get(arguments, "confirm_s");
 	json_t *wait = json_object_get(arguments, "wait_ms");
 	_cleanup_json_ json_t *own_base = NULL, *written = NULL, *notes = NULL;
-	_cleanup_json_ json_t *obstacles = json_array();
-	const bool force = bundle != arguments || json_is_true(json_object_get(bundle, "force"));
+	_cleanup_json_ json_t *obstacles = json_array(), *whole = NULL;
+	const bool force = !policy_lens &&
+			   (bundle != arguments || json_is_true(json_object_get(bundle, "force")));
 	const uint64_t end_ns = monotonic_ns() + (uint64_t)json_integer_value(seconds) * 1000000000;
 	int r = seconds && !base ? history_base(context->instance, &own_base) : 0;
 
+	if (r == 0 && policy_lens)
+		r = policy_lens->widen(policy_lens->data, context, texts, &whole, &base)
+			    ?: policy_check_settled(NULL, base);
 	if (r < 0)
 		return r;
+	texts = whole ?: texts;
 	base = base ?: own_base;
 	if (seconds && !json_number(base, "generation"))
 		return fail(-EINVAL, "--confirm: there is no earlier policy to roll back to");

@@ -16,6 +16,7 @@
 
 #include "api/control/control.h"
 #include "api/control/request.h"
+#include "api/model/tokens.h"
 #include "api/ops/instance.h"
 #include "cluster_folder.h"
 #include "ctl/cli/options.h"
@@ -226,17 +227,45 @@ static int keep_present_folder(const char *live, const char *state, const char *
 	return r;
 }
 
+static bool is_same_member(const char *live, const char *state)
+{
+	_cleanup_identity_ struct identity *present = NULL, *saved = NULL;
+	char path[PATH_MAX];
+
+	return identity_load(path_in(live, "cluster", path), &present) == 0 &&
+	       identity_load(path_in(state, "cluster", path), &saved) == 0 &&
+	       present->certificate.host == saved->certificate.host &&
+	       trust_bundle_follows(&saved->trust_bundle, &present->trust_bundle) != -EXDEV;
+}
+
+/* A restore brings no revoked token back, even if no other host knows of the revocation. */
+static int keep_present_tokens(const char *live, const char *state)
+{
+	_cleanup_fclose_ FILE *in = NULL, *out = NULL;
+	_cleanup_free_ char *line = NULL;
+	char path[PATH_MAX];
+	size_t capacity = 0;
+
+	if (!is_same_member(live, state))
+		return has_entry(live, TOKENS_FILE) || has_entry(live, CONTROL_CLUSTER_FILE)
+			       ? keep_present(live, state, TOKENS_FILE)
+			       : 0;
+	in = fopen(path_in(live, "sync/history", path), "re");
+	out = in ? fopen(path_in(state, "sync/history", path), "ae") : NULL;
+	if (!out)
+		return errno == ENOENT ? 0 : -errno;
+	while (getline(&line, &capacity, in) > 0)
+		if (strstr(line, "\"kind\":\"" TOKEN_KIND "\""))
+			fprintf(out, "\n%s", line);
+	return fchmod(fileno(out), 0600) < 0 || fflush(out) != 0 || ferror(out) ? -EIO : 0;
+}
+
 /* The same member's files of dfwsyncd stay too, or it would go back to its old policy. */
 static int keep_present_policies(const char *live, const char *state)
 {
-	_cleanup_identity_ struct identity *present = NULL, *saved = NULL;
 	int r = keep_present_folder(live, state, "policy");
-	char path[PATH_MAX];
 
-	if (r < 0 || identity_load(path_in(live, "cluster", path), &present) < 0 ||
-	    identity_load(path_in(state, "cluster", path), &saved) < 0 ||
-	    present->certificate.host != saved->certificate.host ||
-	    trust_bundle_follows(&saved->trust_bundle, &present->trust_bundle) == -EXDEV)
+	if (r < 0 || !is_same_member(live, state))
 		return r;
 	return keep_present_folder(live, state, "sync")
 		       ?: keep_present_folder(live, state, "sync/objects");
@@ -275,8 +304,8 @@ static enum exit_status keep_enforced(const char *instance, const char *live, co
 	size_t nr = 0;
 	const char *vport =
 		view_vports(instance, &names, &nr) < 0 ? NULL : vport_lacking(state, names, nr);
+	int r = keep_present_tokens(live, state);
 	bool newer_policy, lost;
-	int r = 0;
 
 	if (view_active(instance, &layout, &revision) == 0 && revision.generation)
 		snprintf(policy, sizeof(policy), "policy/%u.json", revision.generation);
@@ -290,7 +319,7 @@ static enum exit_status keep_enforced(const char *instance, const char *live, co
 			 "disk "
 			 "has: stop the VMs and run `dfwd --detach`, or reboot; nothing was "
 			 "changed");
-	if (!lost && vport) {
+	if (!lost && vport && r == 0) {
 		complain("note: vport %s is newer than the backup, so the present vports stay",
 			 vport);
 		r = keep_present(live, state, "vports.json")
@@ -446,8 +475,8 @@ const struct command restore_command = {
 		   "The previous state stays in the folder " FORMER " of the state folder, until "
 		   "the next restore. An existing configuration stays. So do the present vports "
 		   "and policy, "
-		   "if the kernel enforces newer ones than the backup has. A member of a cluster "
-		   "learns the later decisions from the other hosts.",
+		   "if the kernel enforces newer ones than the backup has, and the present tokens. "
+		   "A member of a cluster learns the later decisions from the other hosts.",
 	.json = "An object:",
 	FIELDS(backup_fields),
 	.run = run_restore,

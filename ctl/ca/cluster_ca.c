@@ -104,6 +104,7 @@ static enum exit_status run_cluster_init(const struct invocation *call)
 		return status;
 	cluster_folder_changed(call);
 	status = takealong(call, policy, &generation);
+	takealong_tokens(call, true);
 	cluster_folder_check_daemon(call);
 	if (call->json)
 		return print_json(json_pack("{s:s, s:i, s:s, s:I}", "host", name, "id", 1,

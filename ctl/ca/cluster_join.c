@@ -10,6 +10,7 @@
 #include "api/model/bundle.h"
 #include "cluster_config.h"
 #include "cluster_folder.h"
+#include "takealong.h"
 #include "file.h"
 #include "ctl/cli/input.h"
 #include "json.h"
@@ -198,6 +199,7 @@ static enum exit_status run_cluster_join(const struct invocation *call)
 	if (status != EXIT_DONE)
 		return status;
 	cluster_folder_changed(call);
+	takealong_tokens(call, false);
 	cluster_folder_check_daemon(call);
 	if (call->json)
 		return print_json(json_pack("{s:s, s:I}", "host", certificate->name, "id",

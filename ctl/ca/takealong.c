@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
 #include <errno.h>
+#include <limits.h>
 #include <unistd.h>
 
 #include "api/control/request.h"
 #include "api/model/state_file.h"
+#include "api/model/tokens.h"
 #include "api/ops/history.h"
 #include "api/ops/instance.h"
 #include "cluster_folder.h"
@@ -15,7 +17,7 @@
 enum exit_status takealong_check(const struct invocation *call, json_t **policy)
 {
 	unsigned int active = 0;
-	_cleanup_json_ json_t *base = NULL;
+	_cleanup_json_ json_t *base = NULL, *tokens = NULL;
 	int r = 0;
 
 	log_set_level(LOG_CRIT); /* fail() would print */
@@ -27,13 +29,14 @@ enum exit_status takealong_check(const struct invocation *call, json_t **policy)
 		r = fail(-EINVAL, "it waits for `dfwctl policy confirm`");
 	if (r == 0 && active && daemon_running(call->instance, DFWD) <= 0)
 		r = fail(-ENOTCONN, "dfwd does not run");
-	if (r == 0 && active && daemon_running(call->instance, DFWSYNCD) <= 0)
+	state_json(call->instance, TOKENS_FILE, &tokens);
+	if (r == 0 && (active || json_object_size(tokens)) &&
+	    daemon_running(call->instance, DFWSYNCD) <= 0)
 		r = fail(-ENOTCONN, "dfwsyncd does not run: " START_SYNCD);
 	log_set_level(LOG_INFO);
 	if (r < 0)
-		complain(
-			"the cluster cannot take this host's policy along: %s; nothing was changed",
-			failure_text(r));
+		complain("the cluster cannot take this host's %s along: %s; nothing was changed",
+			 !active && tokens ? "tokens" : "policy", failure_text(r));
 	return r < 0 ? EXIT_FAILED : EXIT_DONE;
 }
 
@@ -156,6 +159,26 @@ bool takealong_members(const struct invocation *call, const json_t *hosts)
 		all = all && (!json_number(group, "added") ||
 			      bring_group(call, json_text(group, "name"), hosts));
 	return all;
+}
+
+void takealong_tokens(const struct invocation *call, bool keep)
+{
+	_cleanup_json_ json_t *records = NULL;
+	char path[PATH_MAX];
+	json_t *record;
+	const char *id;
+
+	state_json(call->instance, TOKENS_FILE, &records);
+	if (keep && json_object_size(records))
+		await_cluster(call);
+	json_object_foreach (records, id, record)
+		keep = keep && call_for_effect(call, "token-store",
+					       json_pack("{s:s, s:O?, s:O}", "id", id, "name",
+							 json_object_get(record, "name"), "token",
+							 record)) == EXIT_DONE;
+	if (json_object_size(records) && !keep)
+		complain("note: this host's tokens have ended; only those of the cluster hold");
+	unlink(state_path(call->instance, TOKENS_FILE, path));
 }
 
 enum exit_status takealong(const struct invocation *call, json_t *policy, json_int_t *generation)

@@ -61,6 +61,9 @@
 	X(drops)            \
 	X(top)              \
 	X(trace)            \
+	X(token_add)        \
+	X(token_list)       \
+	X(token_revoke)     \
 	X(cluster_init)     \
 	X(cluster_invite)   \
 	X(cluster_request)  \

@@ -7,6 +7,7 @@
 #include "api/model/packed_tags.h"
 #include "addr.h"
 #include "api/model/policy_members.h"
+#include "api/model/tokens.h"
 #include "api/ops/operation.h"
 #include "cluster_link.h"
 #include "commands.h"
@@ -758,6 +759,25 @@ static int serve_stage_discard(struct dfwd *d, const json_t *arguments, struct r
 	(void)arguments;
 	reply->result = r < 0 ? NULL : json_pack("{s:b}", "discarded", r);
 	return r < 0 ? r : 0;
+}
+
+/* ---- token-add, token-revoke ----------------------------------------------------------------- */
+
+static int serve_token_store(struct dfwd *d, const json_t *arguments, struct reply *reply)
+{
+	char path[PATH_MAX];
+
+	(void)reply;
+	return refuse_in_cluster(d)
+		       ?: tokens_file_change(state_dir_path(&d->instance, TOKENS_FILE, path),
+					     json_text(arguments, "id"),
+					     json_object_get(arguments, "token"));
+}
+
+/* Its row has no "token". */
+static int serve_token_drop(struct dfwd *d, const json_t *arguments, struct reply *reply)
+{
+	return serve_token_store(d, arguments, reply);
 }
 
 /* ---- flow-kill, drift, events ---------------------------------------------------------------- */

@@ -331,6 +331,12 @@ END
     works a vport grant vm3 && works a cluster takeover --host b
 }
 it "the commands of a cluster work" of_cluster
+of_people() {
+    RUN[token add]=1 RUN[token list]=1 RUN[token revoke]=1
+    works a token add ann --role editor --tier shop && works c token list && grep -q ann out &&
+        works b token revoke ann
+}
+it "a token of one host is known on all" of_people
 
 # ---- A host is away ------------------------------------------------------------------------------
 

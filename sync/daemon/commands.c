@@ -14,6 +14,7 @@
 #include "sync/daemon/forward.h"
 #include "sync/daemon/policy_relay.h"
 #include "sync/daemon/status.h"
+#include "sync/daemon/tokens.h"
 
 /* ---- status ---------------------------------------------------------------------------------- */
 

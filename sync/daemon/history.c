@@ -693,6 +693,8 @@ static void compare_heads(struct syncd *d)
 	if (d->loop.now_ms < history->alone_ms)
 		history->look_ms = sooner_of(history->look_ms, history->alone_ms);
 	history->caught_up = !survey.unheard && d->loop.now_ms >= history->alone_ms;
+	history->informed |= history->caught_up &&
+			     (survey.living || json_object_size(history_records(d, "host")) <= 1);
 	if (history->pulling || !(history->expected || survey.chosen))
 		return;
 	history->pulling = history->expected ?: survey.chosen;

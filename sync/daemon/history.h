@@ -24,6 +24,7 @@ struct history {
 	int64_t look_ms;     /* when to compare the heads of other hosts */
 	int64_t alone_ms;    /* a host that has met no other waits for one until then */
 	bool caught_up;
+	bool informed;	  /* it has once caught up with another host, or there is none (T2) */
 	json_t *pulled;	  /* {host id: {"head", "again_ms"}}: the last pull that ended well */
 	uint32_t pulling; /* the host that is asked now; 0: none */
 	struct digest pulling_head;

@@ -1,0 +1,380 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Runs an operation for a person: checks the role and the arguments, and filters the result. */
+#include "access.h"
+#include "addr.h"
+#include "api/control/audit_log.h"
+#include "api/model/tokens.h"
+#include "api/ops/history.h"
+#include "api/pins/view.h"
+#include "clock.h"
+#include "part.h"
+#include "rights.h"
+
+#define PART_NS 5000000000ULL /* a stream reads the editor's part again after this time */
+
+/* One call on its way. */
+struct guarded {
+	const struct dfw_context *given; /* with the caller's `each` */
+	const struct operation *row;
+	const struct right *right;
+	const json_t *person;
+	bool editor;
+	struct part part;
+	uint64_t read_ns;
+	size_t left; /* elements that the editor still wants */
+};
+
+/* Whether the role may call the row at all. */
+static bool role_may_call(const json_t *person, const struct operation *row)
+{
+	const struct right *right = row ? right_find(row->name) : NULL;
+
+	if (!right || token_has(person, "role", "operator"))
+		return right;
+	if (token_has(person, "role", "viewer"))
+		return !row->writes && !right->secret;
+	return token_has(person, "role", "editor") && right->concern != NO_EDITOR;
+}
+
+/* Whether the row writes, and the person cannot do that on this host. */
+static bool is_read_only_here(const json_t *person, const struct operation *row)
+{
+	return row->writes && !json_is_false(json_object_get(person, "read_only"));
+}
+
+json_t *access_operations(const json_t *person)
+{
+	json_t *names = json_array();
+
+	for (size_t i = 0; i < nr_operations; i++)
+		if (operations[i]->help && role_may_call(person, operations[i]) &&
+		    !is_read_only_here(person, operations[i]))
+			json_array_append_new(names, json_string(operations[i]->name));
+	return names;
+}
+
+/* ---- An editor's arguments ------------------------------------------------------------------- */
+
+/* Whether the editor may name this end of a packet. Other vports' names would tell their
+ * addresses. A trace may also have a host name, unless a vport has that name. */
+static bool may_name_end(const struct guarded *call, const char *text)
+{
+	struct dfw_addr address;
+	uint32_t bits;
+
+	return part_has_vport(&call->part, text) ||
+	       (!json_object_get(call->part.vports, text) &&
+		(prefix_parse(text, &address, &bits) == 0 ||
+		 (call->right->needed && strchr(text, '.') && policy_name_valid(text))));
+}
+
+/* Whether the argument's value lies within the editor's part. */
+static bool is_within_part(const struct guarded *call, const char *key, const json_t *value)
+{
+	const char *text = json_string_value(value);
+	const struct part *part = &call->part;
+
+	if (strcmp(key, "vport") == 0 ||
+	    (strcmp(key, "name") == 0 && call->right->concern == ABOUT_VPORTS))
+		return part_has_vport(part, text);
+	if (strcmp(key, "name") == 0)
+		return text && part_sees(part, "group", text) &&
+		       (!call->row->writes || part_owns(part, "group", text));
+	if (among_words("addr from to", key))
+		return text && may_name_end(call, text);
+	/* A number would be an earlier generation, with all tiers. */
+	if (strcmp(key, "after") == 0 && call->right->concern != ABOUT_POLICY)
+		return json_is_object(value);
+	return true;
+}
+
+/* Turns "tags" into "tag_changes", so that other tags stay even if they change meanwhile. Refuses
+ * keys that are not the editor's: the rest of the policy may give rights by them. */
+static int confine_tags(const struct dfw_context *context, const struct part *part,
+			json_t *arguments)
+{
+	json_t *present = json_object_get(part->vports, json_text(arguments, "name"));
+	json_t *tags = json_object_get(arguments, "tags"), *value;
+	_cleanup_json_ json_t *changes = json_object();
+	const char *key;
+
+	json_object_foreach (tags ? present : NULL, key, value)
+		if (!json_object_get(tags, key) && strncmp(key, "dfw-", strlen("dfw-")) != 0)
+			json_object_set_new(changes, key, json_null());
+	json_object_foreach (tags, key, value)
+		if (!json_equal(value, json_object_get(present, key)))
+			json_object_set(changes, key, value);
+	json_object_update(changes, json_object_get(arguments, "tag_changes"));
+	json_object_foreach (changes, key, value)
+		if (!part_owns(part, "key", key))
+			return forbid(context,
+				      "the tag %.64s is not yours: an editor sets only tags "
+				      "\"TIER-...\" that the rest of the policy does not use",
+				      key);
+	json_object_del(arguments, "tags");
+	return json_object_set(arguments, "tag_changes", changes) < 0 ? -ENOMEM : 0;
+}
+
+/* Asks the memory of flows for the editor's vports, each alone. Sums would include other vports. */
+static void confine_ends(const struct part *part, json_t *arguments)
+{
+	json_t *asked = json_object_get(arguments, "ends"), *ends = json_array(), *value;
+	const char *name;
+	size_t i;
+
+	json_array_foreach (asked, i, value)
+		if (part_has_vport(part, json_string_value(value)))
+			json_array_append(ends, value);
+	if (!json_array_size(ends))
+		json_object_foreach (part->vports, name, value)
+			if (part_has_vport(part, name))
+				json_array_append_new(ends, json_string(name));
+	json_object_set_new(arguments, "ends", ends);
+	json_object_del(arguments, "sum_by");
+	json_object_del(arguments, "outside");
+}
+
+/* Checks and adapts an editor's arguments. Returns 0 or fail(). */
+static int confine_arguments(const struct dfw_context *context, struct guarded *call,
+			     json_t *arguments)
+{
+	const struct right *right = call->right;
+	bool has_needed = !right->needed;
+	const char *key;
+	json_t *value;
+	void *next;
+
+	json_object_foreach_safe (arguments, next, key, value) {
+		if (!among_words(right->arguments, key) && json_is_false(value)) {
+			json_object_del(arguments, key);
+			continue;
+		}
+		if (!among_words(right->arguments, key))
+			return forbid(context, "%s: an editor cannot give the argument \"%s\"",
+				      right->operation, key);
+		if (!is_within_part(call, key, value))
+			return forbid(context, "%s: there is no such thing in your part", key);
+		has_needed |= among_words(right->needed, key) &&
+			      part_has_vport(&call->part, json_string_value(value));
+		/* Other people's elements must not use up the number. */
+		if (among_words("most last", key) || (strcmp(key, "count") == 0 && context->each)) {
+			call->left = (size_t)json_integer_value(value) ?: SIZE_MAX;
+			json_object_del(arguments, key);
+		}
+	}
+	if (!has_needed)
+		return forbid(context, "%s: an editor must name an own vport, by \"%s\"",
+			      right->operation, right->needed);
+	if (operation_argument(call->row, "who"))
+		json_object_set_new(arguments, "who",
+				    json_sprintf("%s@", json_text(call->person, "name")));
+	if (operation_argument(call->row, "ends"))
+		confine_ends(&call->part, arguments);
+	return operation_argument(call->row, "tags") ? confine_tags(context, &call->part, arguments)
+						     : 0;
+}
+
+/* ---- Results --------------------------------------------------------------------------------- */
+
+/* Whether an element of the result is the editor's. */
+static bool is_editors_element(const struct guarded *call, const json_t *element)
+{
+	const char *name = json_text(element, "name");
+	const char *token = strrchr(json_text_or(element, "who", ""), '/');
+
+	switch (call->right->concern) {
+	case ABOUT_POLICY:
+		return true;
+	case ABOUT_PACKETS:
+		return part_has_vport(&call->part, json_text(element, "vport")) ||
+		       (json_text(element, "note") && json_object_size(element) == 1);
+	case ABOUT_VPORTS:
+		return part_has_vport(&call->part, name);
+	case ABOUT_GROUPS:
+		return json_text(element, "member") || part_sees(&call->part, "group", name);
+	case ABOUT_RULES:
+		return part_has_rule(&call->part, name);
+	case ABOUT_CHANGES:
+		return token && token_has(call->person, "id", token + 1);
+	default:
+		return false;
+	}
+}
+
+/* Takes from an element, or from a result that is an object, all that the role does not see. */
+static void withhold_by_role(const struct guarded *call, json_t *value)
+{
+	const char *key;
+	json_t *inner;
+	void *next;
+
+	if (!token_has(call->person, "role", "operator"))
+		withhold_frames(value);
+	if (!call->editor)
+		return;
+	json_object_foreach_safe (value, next, key, inner)
+		if (among_words(call->right->withheld, key))
+			json_object_del(value, key);
+	if (call->right->concern == ABOUT_POLICY || call->right->concern == ABOUT_CHANGES)
+		return;
+	withhold_foreign(&call->part, call->right->withheld, value);
+	if (json_object_get(value, "ends"))
+		json_object_set_new(
+			value, "ends",
+			json_integer((json_int_t)json_array_size(json_object_get(value, "flows"))));
+}
+
+/* Implements the context's `each`. */
+static int pass_element(json_t *element, void *data)
+{
+	struct guarded *call = data;
+
+	if (call->editor && call->right->concern == ABOUT_PACKETS &&
+	    monotonic_ns() >= call->read_ns + PART_NS) {
+		call->read_ns = monotonic_ns();
+		if (part_read_active(&call->part, call->given->instance) < 0)
+			return 1;
+	}
+	if (element && call->editor && !is_editors_element(call, element))
+		return 0;
+	withhold_by_role(call, element);
+	return call->given->each(element, call->given->data)
+		       ?: element && !json_text(element, "note") && --call->left == 0;
+}
+
+/* Leaves in the reply only the elements and members that the role sees. */
+static void filter_reply(struct guarded *call, bool newest, json_t *reply)
+{
+	json_t *result = json_object_get(reply, "result"), *kept, *element;
+	size_t i, nr = 0;
+	const char *key;
+	void *next;
+
+	json_object_foreach_safe (reply, next, key, element)
+		if (call->editor &&
+		    !among_words("status result error errors daemon missing forbidden", key))
+			json_object_del(reply, key);
+	if (!json_is_array(result)) {
+		withhold_by_role(call, result);
+		return;
+	}
+	json_array_foreach (result, i, element)
+		nr += !call->editor || is_editors_element(call, element);
+	kept = json_array();
+	json_array_foreach (result, i, element) {
+		if ((call->editor && !is_editors_element(call, element)) ||
+		    (newest ? nr-- > call->left : json_array_size(kept) >= call->left))
+			continue;
+		withhold_by_role(call, element);
+		json_array_append(kept, element);
+	}
+	if (json_object_set_new(reply, "result", kept) < 0)
+		json_object_del(reply, "result");
+}
+
+/* ---- The call -------------------------------------------------------------------------------- */
+
+/* Implements policy_lens.narrow. The policy is read again if a change has lost a race. */
+static int narrow_for_editor(void *data, const json_t *saved, json_t **view)
+{
+	struct guarded *call = data;
+
+	if (json_number(saved, "generation") != json_number(call->part.saved, "generation")) {
+		int r = part_read_active(&call->part, call->given->instance);
+
+		if (r < 0)
+			return r;
+	}
+	return part_view(&call->part, view);
+}
+
+/* Implements policy_lens.widen. */
+static int widen_for_editor(void *data, const struct dfw_context *context, const json_t *view,
+			    json_t **whole, const json_t **base)
+{
+	const struct guarded *call = data;
+
+	*base = call->part.saved;
+	return part_widen(context, &call->part, view, whole);
+}
+
+/* Returns 0 if the call may run, or fail(). */
+static int admit_call(const struct dfw_context *context, struct guarded *call, const char *name,
+		      const json_t *given, json_t *arguments)
+{
+	if (!call->row)
+		return fail(-EINVAL, "there is no operation \"%.64s\"", name ?: "");
+	if (!role_may_call(call->person, call->row))
+		return call->right ? forbid(context, "the role %s cannot call %s",
+					    json_text_or(call->person, "role", "?"), name)
+				   : forbid(context, "%s is closed to the API", name);
+	if (is_read_only_here(call->person, call->row))
+		return forbid(context, "this host is no operator of its cluster, so its API only "
+				       "reads: use the API of an operator's host");
+	if (!arguments)
+		return -ENOMEM;
+	call->read_ns = monotonic_ns();
+	return operation_check(call->row, given)
+		       ?: !call->editor ? 0
+					: part_read_active(&call->part, context->instance)
+						  ?: confine_arguments(context, call, arguments);
+}
+
+/* No daemon hears of a write that the role forbids, so this process records it. */
+static void audit_forbidden(const char *instance, const char *name, json_t *arguments,
+			    const json_t *reply)
+{
+	_cleanup_json_ json_t *request =
+		json_pack("{s:O?, s:s}", "arguments", arguments, "by", audit_user());
+	_cleanup_json_ json_t *entry = audit_begin(name, request);
+
+	if (audit_end(entry, reply)) {
+		audit_tell(entry);
+		audit_append(instance, entry);
+	}
+}
+
+enum dfw_status access_call(const struct dfw_context *context, const json_t *person,
+			    const char *name, json_t *arguments, json_t **reply)
+{
+	struct dfw_context caller = *context, own;
+	struct guarded call = {.given = &caller,
+			       .row = operation_find(name),
+			       .right = right_find(name),
+			       .person = person,
+			       .editor = token_has(person, "role", "editor"),
+			       .part.person = person,
+			       .left = SIZE_MAX};
+	const struct policy_lens lens = {&call, narrow_for_editor, widen_for_editor};
+	_cleanup_json_ json_t *given = arguments;
+	_cleanup_json_ json_t *checked = call.row ? operation_arguments(call.row, given) : NULL;
+	enum dfw_status status;
+	int r;
+
+	caller.instance = caller.instance ?: DFW_DEFAULT_INSTANCE;
+	own = caller;
+	own.each = caller.each ? pass_element : NULL;
+	own.data = &call;
+	own.reply = *reply = json_object();
+	audit_act_as(json_text_or(person, "name", "?"), json_text_or(person, "id", "?"));
+	log_set_level(LOG_CRIT); /* fail() would print */
+	failure_forget();
+	r = admit_call(&own, &call, name, given, checked);
+	log_set_level(LOG_INFO);
+	status = status_of(r);
+	if (r < 0) {
+		json_object_set_new(*reply, "status", json_integer(status));
+		json_object_set_new(*reply, "error", json_string_nocheck(failure_text(r)));
+	} else {
+		json_decref(*reply);
+		policy_lens = call.editor ? &lens : NULL;
+		status = operation_call(&own, call.row, json_incref(checked), reply);
+		policy_lens = NULL;
+		filter_reply(&call, json_object_get(given, "last"), *reply);
+	}
+	if (call.row && call.row->writes && json_object_get(*reply, "forbidden"))
+		audit_forbidden(own.instance, name, given, *reply);
+	audit_act_as(NULL, NULL);
+	part_free(&call.part);
+	return status;
+}

@@ -1,0 +1,307 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Finds the tiers, groups, services, tags and vports of an editor. */
+#include "api/ops/history.h"
+#include "api/ops/naming.h"
+#include "part.h"
+#include "policy/compile/vport_bitmaps.h"
+
+#define THING_LEN     (sizeof("service ") + SPEC_TAG_BYTES)
+#define SHARED_PREFIX "shared-"
+#define OWN_PREFIX    "dfw-"	     /* dfw itself gives these names a meaning */
+#define FOLLOWED      "/dfw-follow/" /* a platform writes these files */
+
+static const char *const sections[][2] = {
+	{"groups", "group"}, {"services", "service"}, {"tiers", "tier"}};
+
+/* Writes "KIND NAME" to `text`, and returns it. */
+static const char *thing_name(const char *kind, const char *name, char text[THING_LEN])
+{
+	snprintf(text, THING_LEN, "%s %s", kind, name ?: "");
+	return text;
+}
+
+bool among_words(const char *list, const char *word)
+{
+	for (size_t length; list && *list; list += length + (list[length] == ' ')) {
+		length = strcspn(list, " ");
+		if (length == strlen(word) && strncmp(list, word, length) == 0)
+			return true;
+	}
+	return false;
+}
+
+/* Whether the text begins with the prefix. */
+static bool has_beginning(const char *text, const char *prefix)
+{
+	return strncmp(text, prefix, strlen(prefix)) == 0;
+}
+
+void part_free(struct part *part)
+{
+	json_decref(part->saved);
+	policy_free(part->policy);
+	json_decref(part->model);
+	json_decref(part->declared);
+	json_decref(part->tiers);
+	json_decref(part->foreign);
+	json_decref(part->visible);
+	json_decref(part->vports);
+	*part = (struct part){.person = part->person};
+}
+
+json_t *part_declaration(const struct part *part, const char *kind, const char *name)
+{
+	char thing[THING_LEN];
+
+	return json_object_get(part->declared, thing_name(kind, name, thing));
+}
+
+/* Whether the name begins with one of the editor's tiers and a dash. The longest tier decides, so
+ * "a-b-web" belongs to the tier "a-b", and not to "a". */
+static bool is_named_for_editor(const struct part *part, const char *name)
+{
+	if (!name || has_beginning(name, OWN_PREFIX) || has_beginning(name, SHARED_PREFIX))
+		return false;
+	for (size_t length = strnlen(name, MODEL_MAX_NAME); length; length--) {
+		char tier[MODEL_MAX_NAME + 1];
+
+		snprintf(tier, sizeof(tier), "%.*s", (int)length, name);
+		if ((name[length] == '-' || !name[length]) && part_declaration(part, "tier", tier))
+			return name[length] && json_object_get(part->tiers, tier);
+	}
+	return false;
+}
+
+bool part_owns(const struct part *part, const char *kind, const char *name)
+{
+	char thing[THING_LEN];
+
+	if (strcmp(kind, "tier") == 0)
+		return name && json_object_get(part->tiers, name);
+	return is_named_for_editor(part, name) &&
+	       !json_object_get(part->foreign, thing_name(kind, name, thing));
+}
+
+bool part_sees(const struct part *part, const char *kind, const char *name)
+{
+	char thing[THING_LEN];
+
+	return json_object_get(part->visible, thing_name(kind, name, thing)) &&
+	       json_object_get(part->declared, thing);
+}
+
+/* It and mark_thing() call each other. */
+static int mark_used(const struct part *part, json_t *set, json_t *value);
+
+/* Adds a thing to the set, and all that its declaration uses. Returns 0 or -ENOMEM. */
+static int mark_thing(const struct part *part, json_t *set, const char *kind, const char *name)
+{
+	char thing[THING_LEN];
+
+	if (json_object_get(set, thing_name(kind, name, thing)))
+		return 0;
+	if (json_object_set_new(set, thing, json_true()) < 0)
+		return -ENOMEM;
+	return mark_used(part, set, json_object_get(part->declared, thing));
+}
+
+/* Adds the groups, services and keys of tags that a piece of the model names. */
+static int mark_used(const struct part *part, json_t *set, json_t *value)
+{
+	const char *key;
+	json_t *inner;
+	int r = 0;
+	size_t i;
+
+	json_array_foreach (value, i, inner)
+		r = r ?: mark_used(part, set, inner);
+	json_object_foreach (value, key, inner)
+		if (json_is_string(inner) && among_words("group service key", key))
+			r = r ?: mark_thing(part, set, key, json_string_value(inner));
+		else
+			r = r ?: mark_used(part, set, inner);
+	return r;
+}
+
+/* Whether the network is one of the editor's, or lies in one of the editor's address spaces. */
+static bool is_editors_network(const struct part *part, const char *network)
+{
+	const json_t *given;
+	size_t i;
+
+	json_array_foreach (json_object_get(part->person, "networks"), i, given)
+		if (json_is_string(given) && network_is_in(network, json_string_value(given)))
+			return true;
+	return false;
+}
+
+/* Whether the token names the tier, or the tier is confined to the editor's networks. */
+static bool is_editors_tier(const struct part *part, const struct tier *tier)
+{
+	const json_t *given;
+	size_t i, networks = 0;
+
+	if (has_beginning(tier->place.file ?: "", FOLLOWED))
+		return false;
+	json_array_foreach (json_object_get(part->person, "tiers"), i, given)
+		if (strcmp(json_string_value(given) ?: "", tier->name) == 0)
+			return true;
+	for (i = 0; i < tier->applied_to.nr; i++) {
+		const struct operand *operand = &tier->applied_to.items[i];
+
+		if (operand->negated)
+			continue;
+		if (operand->kind != OPERAND_NETWORK || !is_editors_network(part, operand->pattern))
+			return false;
+		networks++;
+	}
+	return networks;
+}
+
+/* Puts a declaration's uses into the two sets. A tier's confinement is never the editor's. */
+static int sort_declaration(struct part *part, const char *kind, json_t *declaration)
+{
+	const char *name = json_text_or(declaration, "name", "");
+	const bool tier = strcmp(kind, "tier") == 0;
+
+	if (tier ? json_object_get(part->tiers, name) != NULL : is_named_for_editor(part, name))
+		return mark_thing(part, part->visible, kind, name)
+			       ?: mark_used(part, part->foreign,
+					    json_object_get(declaration, "applied_to"));
+	return mark_thing(part, part->foreign, kind, name)
+		       ?: !tier && has_beginning(name, SHARED_PREFIX)
+			  ? mark_thing(part, part->visible, kind, name)
+			  : 0;
+}
+
+/* Fills the sets from the model. Returns 0 or -ENOMEM. */
+static int sort_model(struct part *part)
+{
+	char thing[THING_LEN];
+	json_t *one;
+	int r = 0;
+	size_t k;
+
+	for (size_t i = 0; i < ARRAY_SIZE(sections); i++)
+		json_array_foreach (json_object_get(part->model, sections[i][0]), k, one)
+			r |= json_object_set(
+				part->declared,
+				thing_name(sections[i][1], json_text(one, "name"), thing), one);
+	for (size_t i = 0; i < part->policy->tiers.nr; i++)
+		if (is_editors_tier(part, part->policy->tiers.items[i]))
+			r |= json_object_set_new(part->tiers, part->policy->tiers.items[i]->name,
+						 json_true());
+	for (size_t i = 0; i < ARRAY_SIZE(sections); i++)
+		json_array_foreach (json_object_get(part->model, sections[i][0]), k, one)
+			r |= sort_declaration(part, sections[i][1], one);
+	return r ? -ENOMEM : 0;
+}
+
+int part_read(struct part *part, json_t *saved, struct policy_errors *errors)
+{
+	_cleanup_free_ char *text = NULL;
+	int r;
+
+	part_free(part);
+	part->saved = json_incref(saved);
+	r = bundle_parse_texts(bundle_meant(saved), &part->policy, errors)
+		    ?: policy_to_json(part->policy, &text);
+	if (r < 0)
+		return r;
+	part->model = json_loads(text, 0, NULL);
+	part->declared = json_object();
+	part->tiers = json_object();
+	part->foreign = json_object();
+	part->visible = json_object();
+	part->vports = json_object();
+	return part->model ? sort_model(part) : -ENOMEM;
+}
+
+json_t *part_rest(const struct part *part)
+{
+	json_t *rest = json_deep_copy(part->model);
+
+	for (size_t i = 0; i < ARRAY_SIZE(sections); i++) {
+		json_t *list = json_object_get(rest, sections[i][0]);
+
+		for (size_t k = json_array_size(list); k--;) {
+			json_t *one = json_array_get(list, k);
+
+			if (part_owns(part, sections[i][1], json_text(one, "name")) &&
+			    json_object_del(one, "rules") < 0)
+				json_array_remove(list, k);
+		}
+	}
+	return rest;
+}
+
+/* ---- Vports ---------------------------------------------------------------------------------- */
+
+/* Whether the tier is confined, and to this vport. The compiler selects in the same way. */
+static bool is_confined_to(const struct tier *tier, const struct policy_vport *vport)
+{
+	bool in = false, only_negated = true;
+
+	for (size_t i = 0; i < tier->applied_to.nr; i++) {
+		const struct operand *operand = &tier->applied_to.items[i];
+		const bool meant = vport_meant(&(struct vport_query){.vport = vport}, operand);
+
+		if (operand->negated && meant)
+			return false;
+		in |= meant;
+		only_negated &= operand->negated;
+	}
+	return tier->applied_to.nr && (in || only_negated);
+}
+
+/* Whether all of the vport's packets are in the editor's networks. */
+static bool is_in_editors_networks(const struct part *part, const struct policy_vport *vport)
+{
+	bool untagged = false;
+
+	for (size_t i = 0; i < vport->nr_networks; i++) {
+		if (!is_editors_network(part, vport->networks[i].name))
+			return false;
+		untagged |= !vport->networks[i].vlan;
+	}
+	return untagged || is_editors_network(part, POLICY_DEFAULT_NETWORK);
+}
+
+/* Adds a vport to part->vports. Returns 0 or -ENOMEM. */
+static int part_add_vport(const struct vport_spec *spec, void *data)
+{
+	const struct policy_vport vport = vport_of_spec(spec);
+	struct part *part = data;
+	bool own = is_in_editors_networks(part, &vport);
+	json_t *tags;
+
+	for (size_t i = 0; i < part->policy->tiers.nr && !own; i++)
+		own = json_object_get(part->tiers, part->policy->tiers.items[i]->name) &&
+		      is_confined_to(part->policy->tiers.items[i], &vport);
+	/* Requests go by name, so all vports of one name must be the editor's. */
+	own &= !spec->type[0] && !json_is_false(json_object_get(part->vports, spec->name));
+	tags = own ? json_object() : json_false();
+	for (size_t i = 0; own && i < spec->nr_tags; i++)
+		json_object_set_new(tags, spec->tags[i].key, json_string(spec->tags[i].value));
+	return json_object_set_new(part->vports, spec->name, tags) < 0 ? -ENOMEM : 0;
+}
+
+bool part_has_vport(const struct part *part, const char *name)
+{
+	return name && json_is_object(json_object_get(part->vports, name));
+}
+
+int part_read_active(struct part *part, const char *instance)
+{
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
+	_cleanup_json_ json_t *saved = NULL;
+	int r = history_whole_base(instance, &saved);
+
+	if (r < 0)
+		return r;
+	r = part_read(part, saved, &errors) ?: naming_each_vport(instance, part_add_vport, part);
+	if (r == 0)
+		return 0;
+	part_free(part);
+	return fail(-EIO, "cannot read the policy and the vports: %s", strerror(-r));
+}

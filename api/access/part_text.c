@@ -1,0 +1,326 @@
+// SPDX-License-Identifier: GPL-2.0
+/* An editor's view of the policy, and its way back into the policy's texts. */
+#include <ctype.h>
+
+#include "api/ops/history.h"
+#include "part.h"
+#include "policy/language/model.h"
+
+#define VIEW_FILE "policy.dfw"
+
+/* The text of a group, a service or a tier. */
+struct text_block {
+	const char *kind, *name;
+	const char *text;  /* its file */
+	const char *begin; /* the comments right above it, or else `head` */
+	const char *head;  /* its keyword */
+	const char *end;   /* after its '}', and a comment on that line */
+};
+
+struct text_blocks {
+	struct text_block *items;
+	size_t nr, capacity;
+};
+
+/* Frees the list. */
+static void text_blocks_free(struct text_blocks *blocks)
+{
+	free(blocks->items);
+}
+
+/* Returns the place after the next '}' that is in no string or comment, or NULL. */
+static const char *after_brace(const char *at)
+{
+	for (bool quoted = false; *at; at++) {
+		if (quoted && *at == '\\' && at[1])
+			at++;
+		else if (*at == '"')
+			quoted = !quoted;
+		else if (!quoted && *at == '#')
+			at += strcspn(at, "\n") - 1;
+		else if (!quoted && *at == '}')
+			return at + 1;
+	}
+	return NULL;
+}
+
+/* Returns the start of the line that has `at`. */
+static const char *start_of_line(const char *text, const char *at)
+{
+	while (at > text && at[-1] != '\n')
+		at--;
+	return at;
+}
+
+/* Finds the block whose name is at `place`. Returns false if the text has none there. */
+static bool find_block(const json_t *files, const struct place *place, struct text_block *block)
+{
+	const size_t length = strlen(block->kind);
+	const char *text = place->file ? json_string_value(bundle_text(files, place->file)) : NULL;
+	const char *line = text, *at;
+
+	for (unsigned int i = 1; line && i < place->line; i++)
+		line = strchr(line, '\n') ? strchr(line, '\n') + 1 : NULL;
+	if (!line || place->path || !place->column || place->column > strcspn(line, "\n"))
+		return false;
+	for (at = line + place->column - 1; at > line && isspace((unsigned char)at[-1]);)
+		at--;
+	if ((size_t)(at - line) < length || strncmp(at - length, block->kind, length) != 0)
+		return false;
+	block->text = text;
+	block->begin = block->head = at - length;
+	block->end = after_brace(at);
+	if (block->end && block->end[strspn(block->end, " \t")] == '#')
+		block->end += strcspn(block->end, "\n");
+	for (bool above = line + strspn(line, " \t") == block->head; above && line > text;) {
+		line = start_of_line(text, line - 1);
+		above = line[strspn(line, " \t")] == '#';
+		block->begin = above ? line : block->begin;
+	}
+	return block->end;
+}
+
+typedef bool thing_test(const struct part *part, const char *kind, const char *name);
+
+/* Adds a block of `texts` if `wanted` says so for `part`. Returns 0 or fail(). */
+static int add_text_block(const struct part *texts, const struct part *part, thing_test *wanted,
+			  struct text_block block, const struct place *place,
+			  struct text_blocks *blocks)
+{
+	if (!part_declaration(texts, block.kind, block.name) ||
+	    !wanted(part, block.kind, block.name))
+		return 0;
+	if (!find_block(json_object_get(bundle_meant(texts->saved), "files"), place, &block))
+		return fail(-EINVAL,
+			    "%s %s is not written as a block of text; an editor cannot work on the "
+			    "JSON form, or on rules outside of tiers",
+			    block.kind, block.name);
+	if (ARRAY_GROW(&blocks->items, blocks->nr, &blocks->capacity, 16) < 0)
+		return -ENOMEM;
+	blocks->items[blocks->nr++] = block;
+	return 0;
+}
+
+/* Lists groups, services and tiers by add_text_block(). */
+static int list_text_blocks(const struct part *texts, const struct part *part, thing_test *wanted,
+			    struct text_blocks *blocks)
+{
+	const struct policy *policy = texts->policy;
+	int r = 0;
+
+#define ADD_BLOCKS(list, word)                                                                     \
+	for (size_t i = 0; i < policy->list.nr && r == 0; i++)                                     \
+	r = add_text_block(texts, part, wanted,                                                    \
+			   (struct text_block){.kind = word, .name = policy->list.items[i]->name}, \
+			   &policy->list.items[i]->place, blocks)
+	ADD_BLOCKS(groups, "group");
+	ADD_BLOCKS(services, "service");
+	ADD_BLOCKS(tiers, "tier");
+#undef ADD_BLOCKS
+	return r;
+}
+
+/* Writes the bytes from `begin` up to `end`. */
+static void write_between(FILE *out, const char *begin, const char *end)
+{
+	fwrite(begin, 1, (size_t)(end - begin), out);
+}
+
+/* Closes a stream of open_memstream(), frees its text, and returns that as a string. */
+static json_t *closed_text(FILE *out, char **text)
+{
+	json_t *string = fclose(out) == 0 ? json_string(*text) : NULL;
+
+	free(*text);
+	return string;
+}
+
+int part_view(const struct part *part, json_t **view)
+{
+	_cleanup_(text_blocks_free) struct text_blocks blocks = {};
+	int r = list_text_blocks(part, part, part_sees, &blocks);
+	const char *direction;
+	char *text = NULL;
+	json_t *rule;
+	size_t bytes;
+	FILE *out = r == 0 ? open_memstream(&text, &bytes) : NULL;
+
+	if (!out)
+		return r ?: -ENOMEM;
+	for (size_t i = 0; i < blocks.nr; i++) {
+		const struct text_block *block = &blocks.items[i];
+		const bool own = part_owns(part, block->kind, block->name);
+
+		write_between(out, own ? block->begin : block->head,
+			      own ? block->end : after_brace(block->head));
+		fputs(own ? "\n\n" : " # only an operator changes this\n\n", out);
+	}
+	json_object_foreach (json_object_get(part->model, "defaults"), direction, rule)
+		fprintf(out, "default %s %s%s\n", direction, json_text_or(rule, "action", "drop"),
+			json_object_get(rule, "log") ? " log" : "");
+	*view = bundle_of_text(VIEW_FILE, closed_text(out, &text));
+	json_object_set(*view, "generation", json_object_get(part->saved, "generation"));
+	return *view ? 0 : -ENOMEM;
+}
+
+/* ---- The way back ---------------------------------------------------------------------------- */
+
+/* Whether two members are equal, or both missing. */
+static bool has_equal(const json_t *a, const json_t *b, const char *key)
+{
+	return json_object_get(a, key) == json_object_get(b, key) ||
+	       json_equal(json_object_get(a, key), json_object_get(b, key));
+}
+
+/* Refuses an edited view that changes more than the editor's part. No message tells whether a
+ * hidden thing exists. */
+static int check_edited_view(const struct dfw_context *context, const struct part *part,
+			     const struct part *edited)
+{
+	const char *thing;
+	json_t *one;
+
+	json_object_foreach (edited->declared, thing, one) {
+		const char *name = json_text(one, "name");
+		char kind[sizeof("service")];
+
+		snprintf(kind, sizeof(kind), "%.*s", (int)strcspn(thing, " "), thing);
+		if (!part_owns(part, kind, name) &&
+		    !(part_sees(part, kind, name) &&
+		      json_equal(one, part_declaration(part, kind, name))))
+			return forbid(
+				context,
+				"%s is not yours: an editor changes the rules of the own tiers, "
+				"and the groups and services \"TIER-...\" that only they use",
+				thing);
+		if (!has_equal(one, part_declaration(part, kind, name), "applied_to"))
+			return forbid(context, "%s: only an operator changes its applied-to",
+				      thing);
+	}
+	json_object_foreach (part->tiers, thing, one)
+		if (!part_declaration(edited, "tier", thing))
+			return forbid(context, "tier %s is missing: only an operator removes it",
+				      thing);
+	for (int i = 0; i < DFW_DIRECTIONS; i++)
+		if (edited->policy->defaults[i].given &&
+		    !has_equal(json_object_get(edited->model, "defaults"),
+			       json_object_get(part->model, "defaults"),
+			       i == DFW_IN ? "in" : "out"))
+			return forbid(context, "only an operator changes the defaults");
+	return json_array_size(json_object_get(edited->model, "profiles"))
+		       ? forbid(context, "only an operator defines profiles")
+		       : 0;
+}
+
+/* Returns the block of the list with the kind and name of `like`, or NULL. */
+static const struct text_block *same_block(const struct text_blocks *blocks,
+					   const struct text_block *like)
+{
+	for (size_t i = 0; i < blocks->nr; i++)
+		if (strcmp(blocks->items[i].name, like->name) == 0 &&
+		    strcmp(blocks->items[i].kind, like->kind) == 0)
+			return &blocks->items[i];
+	return NULL;
+}
+
+/* Returns the first block of the file that begins at `from` or later, or NULL. */
+static const struct text_block *next_block(const struct text_blocks *blocks, const char *text,
+					   const char *from)
+{
+	const struct text_block *next = NULL;
+
+	for (const struct text_block *one = blocks->items; one < blocks->items + blocks->nr; one++)
+		if (one->text == text && one->head >= from && (!next || one->head < next->head))
+			next = one;
+	return next;
+}
+
+/* Returns a file's text with the `new` blocks in place of the `old` ones. Those without a
+ * predecessor come before the editor's last tier. */
+static json_t *spliced_text(const char *text, const struct text_blocks *old,
+			    const struct text_blocks *new)
+{
+	const char *at = text;
+	char *spliced = NULL;
+	size_t bytes;
+	FILE *out = open_memstream(&spliced, &bytes);
+
+	if (!out)
+		return NULL;
+	for (const struct text_block *block; (block = next_block(old, text, at));) {
+		const struct text_block *successor = same_block(new, block);
+
+		write_between(out, at, block->begin);
+		for (size_t i = 0; block == &old->items[old->nr - 1] && i < new->nr; i++)
+			if (!same_block(old, &new->items[i])) {
+				write_between(out, new->items[i].begin, new->items[i].end);
+				fputs("\n\n", out);
+			}
+		at = block->end;
+		if (!successor) {
+			at += block->begin == start_of_line(text, block->begin) ? strspn(at, "\n")
+										: 0;
+			continue;
+		}
+		write_between(out, successor->begin, successor->end);
+		if (successor->end != after_brace(successor->head) && *at != '\n')
+			fputc('\n', out);
+	}
+	fputs(at, out);
+	return closed_text(out, &spliced);
+}
+
+/* Sets *whole to the bundle of `part` with the editor's blocks of `edited`. */
+static int splice_blocks(const struct part *part, const struct part *edited, json_t **whole)
+{
+	_cleanup_(text_blocks_free) struct text_blocks old = {}, new = {};
+	const json_t *bundle = bundle_meant(part->saved);
+	_cleanup_json_ json_t *files = json_array();
+	int r = list_text_blocks(part, part, part_owns, &old)
+			?: list_text_blocks(edited, part, part_owns, &new);
+	json_t *file;
+	size_t i;
+
+	json_array_foreach (json_object_get(bundle, "files"), i, file)
+		if (r == 0 && json_array_append_new(
+				      files, json_pack("{s:O, s:o}", "name",
+						       json_object_get(file, "name"), "text",
+						       spliced_text(json_text_or(file, "text", ""),
+								    &old, &new))) < 0)
+			r = -ENOMEM;
+	if (r == 0)
+		*whole = json_pack("{s:O, s:O}", "main", json_object_get(bundle, "main"), "files",
+				   files);
+	return r == 0 && !*whole ? -ENOMEM : r;
+}
+
+int part_widen(const struct dfw_context *context, const struct part *part, const json_t *view,
+	       json_t **whole)
+{
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
+	_cleanup_part_ struct part edited = {.person = part->person}, after = edited;
+	_cleanup_json_ json_t *texts =
+		json_pack("{s:O*, s:O*}", "main", json_object_get(view, "main"), "files",
+			  json_object_get(view, "files"));
+	_cleanup_json_ json_t *spliced = NULL, *rest_before = NULL, *rest_after = NULL;
+	int r;
+
+	if (json_dumpb(texts, NULL, 0, JSON_COMPACT) > PART_TEXT_MOST)
+		return forbid(context, "an editor's policy has at most %d bytes", PART_TEXT_MOST);
+	r = part_read(&edited, texts, &errors);
+	if (r < 0)
+		return policy_errors_fail(context, r, &errors);
+	r = check_edited_view(context, part, &edited) ?: splice_blocks(part, &edited, &spliced);
+	if (r < 0)
+		return r;
+	/* This check alone must keep the editor in the part, with any text. */
+	if (part_read(&after, spliced, &errors) == 0) {
+		rest_before = part_rest(part);
+		rest_after = part_rest(&after);
+	}
+	if (!json_equal(rest_before, rest_after))
+		return forbid(context, "the change collides with the rest of the policy; try other "
+				       "names, or ask an operator");
+	*whole = TAKE_PTR(spliced);
+	return 0;
+}

@@ -1,0 +1,110 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Takes out of a result all that a role must not see. */
+#include "part.h"
+#include "policy/language/model.h"
+
+void withhold_frames(json_t *value)
+{
+	const char *key;
+	json_t *inner;
+	size_t i;
+
+	if (json_text(value, "frame"))
+		json_object_set_new(value, "frame", json_string(""));
+	json_array_foreach (value, i, inner)
+		withhold_frames(inner);
+	json_object_foreach (value, key, inner)
+		withhold_frames(inner);
+}
+
+/* Writes the tier of "TIER/NAME" to `tier`, and returns it. */
+static const char *tier_of_rule(const char *rule, char tier[MODEL_MAX_NAME + 1])
+{
+	snprintf(tier, MODEL_MAX_NAME + 1, "%.*s", (int)strcspn(rule, "/"), rule);
+	return tier;
+}
+
+bool part_has_rule(const struct part *part, const char *rule)
+{
+	char tier[MODEL_MAX_NAME + 1];
+
+	return rule && strchr(rule, '/') && part_owns(part, "tier", tier_of_rule(rule, tier));
+}
+
+/* Whether the rule decides at all vports, as a default does, or is the editor's. */
+static bool is_known_rule(const struct part *part, const char *rule)
+{
+	char name[MODEL_MAX_NAME + 1];
+	const json_t *tier = part_declaration(part, "tier", tier_of_rule(rule, name));
+
+	return !strchr(rule, '/') || strcmp(name, POLICY_FIRST_TIER) == 0 ||
+	       part_has_rule(part, rule) || (tier && !json_object_get(tier, "applied_to"));
+}
+
+/* Whether the end of a remembered flow is one of the editor's vports. */
+static bool is_own_end(const struct part *part, const json_t *end)
+{
+	return strcmp(json_text_or(end, "kind", ""), "vport") == 0 &&
+	       !json_is_true(json_object_get(end, "gone")) &&
+	       part_has_vport(part, json_text(end, "name"));
+}
+
+/* Whether an element of the array `key` stays. */
+static bool element_stays(const struct part *part, const char *key, const json_t *element)
+{
+	const char *name = json_string_value(element);
+
+	if (name && among_words("vports profiles", key))
+		return part_has_vport(part, name);
+	if (name && strcmp(key, "groups") == 0)
+		return part_sees(part, "group", name);
+	if (name && strcmp(key, "rules") == 0)
+		return is_known_rule(part, name);
+	if (json_is_object(json_object_get(element, "from")))
+		return is_own_end(part, json_object_get(element, "from")) ||
+		       is_own_end(part, json_object_get(element, "to"));
+	return !json_text(element, "vport") || part_has_vport(part, json_text(element, "vport"));
+}
+
+/* Whether a member names a vport or a service that the editor does not see. */
+static bool names_foreign(const struct part *part, const char *key, const char *name)
+{
+	if (name && strcmp(key, "service") == 0)
+		return part_declaration(part, key, name) && !part_sees(part, key, name);
+	return name && among_words("vport src_name dst_name peer_name", key) &&
+	       !part_has_vport(part, name);
+}
+
+/* Does withhold_foreign() for the member `key`. */
+static void withhold_within(const struct part *part, const char *members, const char *key,
+			    json_t *value)
+{
+	const char *inner_key;
+	json_t *inner;
+	void *next;
+
+	for (size_t i = json_array_size(value); i--;) {
+		bool stays = element_stays(part, key, inner = json_array_get(value, i));
+
+		withhold_within(part, members, key, inner);
+		if (!stays || (json_is_array(json_object_get(inner, "vports")) &&
+			       !json_array_size(json_object_get(inner, "vports"))))
+			json_array_remove(value, i);
+	}
+	if (json_is_true(json_object_get(value, "inside")) && !is_own_end(part, value)) {
+		json_object_clear(value);
+		json_object_update_new(value, json_pack("{s:s, s:s, s:b}", "kind", "outside",
+							"name", "other vports", "inside", false));
+	}
+	json_object_foreach_safe (value, next, inner_key, inner)
+		if (among_words(members, inner_key) ||
+		    names_foreign(part, inner_key, json_string_value(inner)))
+			json_object_del(value, inner_key);
+		else
+			withhold_within(part, members, inner_key, inner);
+}
+
+void withhold_foreign(const struct part *part, const char *members, json_t *value)
+{
+	withhold_within(part, members, "", value);
+}

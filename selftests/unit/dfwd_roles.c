@@ -1,0 +1,646 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Checks people's logins and roles, on a lone host and then in a cluster whose only operator is h0.
+ * The test calls api/access/ as dfw-api does. It is built only as world_roles. */
+#define PER_PROCESS _Thread_local
+#include "api/access/access.h"
+#include "api/access/part.h"
+#include "api/access/rights.h"
+#include "api/control/request.h"
+#include "api/model/tokens.h"
+#include "dfwd_forge.h"
+
+#define ACME_HEAD "tier acme applied-to tag tenant=acme {"
+/* All that belongs to the other tenant has "globex" in its name, or the vport vm2. */
+#define TENANTS                                                                \
+	"# the operator's remark on globex\n\n"                                \
+	"group office { 10.77.0.20 }\n"                                        \
+	"group shared-dns { 10.77.0.53 }; group acme-old { 10.77.0.30 }\n"     \
+	"group acme-backed-up { tag acme-backup }\n"                           \
+	"group globex-db { tag tenant=globex }\n"                              \
+	"service globex-sql { tcp 7002 }\n"                                    \
+	"tier infra {\n  backup: allow in from 10.77.0.40 to acme-backed-up\n" \
+	"  admin: allow in to tag admin service tcp 7003\n}\n"                 \
+	"# acme's own remark, with a } in it\n" ACME_HEAD "\n"                 \
+	"  web: allow in service tcp 7001, tcp 7002 # stays\n"                 \
+	"  ssh: allow in from office service tcp 22\n}\n"                      \
+	"include \"more.dfw\"\n"                                               \
+	"default in drop\ndefault out allow\n"
+#define MORE_TENANTS                                                                  \
+	"tier globex applied-to globex-db {\n  sql: allow in service globex-sql\n}\n" \
+	"tier acme-globex applied-to tag tenant=globex {\n}\n"                        \
+	"tier blue applied-to network blue {\n  ping: allow in service ping\n}\n"
+
+enum { VIEWER, EDITOR, OPERATOR, ROLES };
+static char tokens[ROLES][128];
+static json_t *reply;
+
+/* Runs `dfwctl token add WORDS`, and copies the token. */
+static bool makes_token(const char *words, char token[128])
+{
+	_cleanup_free_ char *command = host_text("-j token add %s", words);
+	_cleanup_json_ json_t *made = does(command) ? json_within(printed) : NULL;
+
+	snprintf(token, 128, "%s", json_text_or(made, "token", ""));
+	return made;
+}
+
+/* Returns the result of access_identify(). `name` is the person that it must find. */
+static int identifies(struct credentials credentials, const char *name)
+{
+	_cleanup_json_ json_t *person = NULL;
+	int r = access_identify("t", &credentials, &person);
+
+	return r ?: token_has(person, "name", name) ? 0 : -EBADR;
+}
+
+static int logs_in(const char *token, const char *name)
+{
+	return identifies((struct credentials){.token = token}, name);
+}
+
+/* Waits for an answer other than "try again", and sees that it is this one. */
+static bool settles_on(const char *token, const char *name, int wanted)
+{
+	int r = -EAGAIN;
+
+	PATIENTLY ()
+		if ((r = logs_in(token, name)) == 0 || r == -EACCES)
+			break;
+	return r == wanted;
+}
+
+/* Calls an operation by a token. Sets `reply`, and `printed` to its text. */
+static enum dfw_status calls_in(const struct dfw_context *context, const char *token,
+				const char *name, json_t *arguments)
+{
+	_cleanup_json_ json_t *person = NULL;
+	enum dfw_status status;
+
+	if (access_identify("t", &(struct credentials){.token = token}, &person) < 0)
+		host_fail(failure_text(-EIO));
+	json_decref(reply);
+	status = access_call(context, person, name, arguments, &reply);
+	free(printed);
+	printed = json_dumps(reply, JSON_COMPACT);
+	return status;
+}
+
+/* `arguments` is JSON with ' for ". */
+static enum dfw_status calls(const char *token, const char *name, const char *arguments)
+{
+	_cleanup_free_ char *text = strdup(arguments);
+
+	for (char *at = text; (at = strchr(at, '\''));)
+		*at = '"';
+	return calls_in(&(struct dfw_context){.instance = "t"}, token, name,
+			json_loads(text, 0, NULL) ?: json_string(arguments));
+}
+
+static bool is_forbidden(void)
+{
+	return json_object_get(reply, "forbidden") && !json_object_get(reply, "result");
+}
+
+static bool tells_of_others(void)
+{
+	return strstr(printed, "globex") || strstr(printed, "vm2");
+}
+
+/* The editor's call succeeds, has the wanted result, and tells nothing of the other tenant. */
+static bool editor_gets(const char *name, const char *arguments, const char *wanted)
+{
+	_cleanup_free_ char *shape = host_text("{'result':%s}", wanted);
+
+	return or_show(calls(tokens[EDITOR], name, arguments) == DFW_DONE && !tells_of_others() &&
+			       (*wanted == '{' || *wanted == '[' ? has_json(printed, shape)
+								 : has_words(printed, wanted)),
+		       name);
+}
+
+static bool editor_cannot(const char *name, const char *arguments)
+{
+	calls(tokens[EDITOR], name, arguments);
+	return or_show(is_forbidden(), arguments);
+}
+
+/* Replaces a piece of the editor's view, and gives the result to an operation. */
+static enum dfw_status edits_view(const char *name, const char *old, const char *new)
+{
+	_cleanup_free_ char *text = NULL;
+	const char *view, *at;
+	json_t *bundle;
+
+	calls(tokens[EDITOR], "policy-text", "{}");
+	view = json_text_or(json_object_get(reply, "result"), "text", "");
+	at = strstr(view, old);
+	if (!at)
+		host_fail(old);
+	text = host_text("%.*s%s%s", (int)(at - view), view, new, at + strlen(old));
+	bundle = bundle_of_text("mine.dfw", json_string(text));
+	return calls_in(&(struct dfw_context){.instance = "t"}, tokens[EDITOR], name,
+			strcmp(name, "policy-diff") == 0 ? json_pack("{s:o}", "after", bundle)
+							 : bundle);
+}
+
+/* Neither an apply nor a dry run takes the change. */
+static bool cannot_edit(const char *old, const char *new)
+{
+	return or_show(edits_view("policy-apply", old, new) == DFW_WRONG_INPUT &&
+			       edits_view("policy-diff", old, new) == DFW_WRONG_INPUT,
+		       new);
+}
+
+static void test_lone_host(void)
+{
+	char token[128], session[SESSION_TEXT_LEN];
+
+	TEST("a lone host knows a token by its hash, and no other")
+	{
+		CHECK(makes_token("vera --role viewer", tokens[VIEWER]));
+		CHECK(logs_in(tokens[VIEWER], "vera") == 0);
+		read_printed("/var/lib/dfw/t/" TOKENS_FILE);
+		CHECK(strstr(printed, "vera") &&
+		      !strstr(printed, strrchr(tokens[VIEWER], '_') + 1));
+		for (size_t i = 0; tokens[VIEWER][i]; i++) {
+			strcpy(token, tokens[VIEWER]);
+			token[i] = token[i] == '0' ? '1' : '0';
+			CHECK(logs_in(token, "vera") == -EACCES);
+			token[i] = '\0';
+			CHECK(logs_in(token, "vera") == -EACCES);
+		}
+		CHECK(identifies((struct credentials){}, "") == -EACCES);
+	}
+	TEST("wrong roles, names and times are refused")
+	{
+		CHECK(fails("token add x --role root", 2, "viewer, editor"));
+		CHECK(fails("token add x --role editor", 2, "needs tiers"));
+		CHECK(fails("token add x --role viewer --tier a", 2, "no other role"));
+		CHECK(fails("token add x/y --role viewer", 2, "name: must be"));
+		CHECK(fails("token add x --role viewer --for 9999d", 2, "3650 days"));
+		CHECK(fails("token add x --role proxy", 2, "needs a certificate"));
+		CHECK(fails("token revoke x", 2, "no token"));
+	}
+	TEST("a token and its session end with their time")
+	{
+		_cleanup_json_ json_t *person = NULL;
+
+		CHECK(makes_token("tim --role viewer --for 1h", token));
+		CHECK(access_identify("t", &(struct credentials){.token = token}, &person) == 0);
+		CHECK(session_begin("t", person, session) == 0);
+		CHECK(identifies((struct credentials){.session = session}, "tim") == 0);
+		world->clock_offset_s = 3600;
+		CHECK(logs_in(token, "tim") == -EACCES && logs_in(tokens[VIEWER], "vera") == 0);
+		CHECK(identifies((struct credentials){.session = session}, "tim") == -EACCES);
+		CHECK(shows("token list", "tim * expired vera * valid"));
+		world->clock_offset_s = 0;
+	}
+	TEST("a session ends by logout, by age, and behind 32 newer ones of its own token")
+	{
+		_cleanup_json_ json_t *person = NULL;
+		char first[SESSION_TEXT_LEN], later[SESSION_TEXT_LEN];
+
+		CHECK(access_identify("t", &(struct credentials){.token = tokens[VIEWER]},
+				      &person) == 0);
+		CHECK(session_begin("t", person, first) == 0);
+		for (int i = 0; i < 32; i++) {
+			CHECK(identifies((struct credentials){.session = first}, "vera") == 0);
+			CHECK(session_begin("t", person, later) == 0);
+		}
+		CHECK(identifies((struct credentials){.session = first}, "vera") == -EACCES);
+		CHECK(identifies((struct credentials){.session = session}, "tim") == 0);
+		world->clock_offset_s = SESSION_SECONDS;
+		CHECK(identifies((struct credentials){.session = later}, "vera") == -EACCES);
+		world->clock_offset_s = 0;
+		CHECK(identifies((struct credentials){.session = later}, "vera") == 0);
+		CHECK(session_end("t", later) == 0 && session_end("t", "unknown") == 0);
+		CHECK(identifies((struct credentials){.session = later}, "vera") == -EACCES);
+	}
+	TEST("a revocation ends a token and its session")
+	{
+		CHECK(shows("token revoke tim", "revoked"));
+		CHECK(identifies((struct credentials){.session = session}, "tim") == -EACCES);
+		CHECK(logs_in(token, "tim") == -EACCES && logs_in(tokens[VIEWER], "vera") == 0);
+	}
+}
+
+static void test_certificates(void)
+{
+	static const char own[] = "a person's certificate", proxy[] = "a proxy's certificate";
+	char hash[TOKEN_HASH_LEN + 1], none[128];
+	_cleanup_free_ char *cora = host_text("cora --role viewer --certificate %s",
+					      token_hash(own, sizeof(own), hash));
+	_cleanup_free_ char *gate = host_text("gate --role proxy --certificate %s",
+					      token_hash(proxy, sizeof(proxy), hash));
+#define SHOWING(which, user)                                                                 \
+	(struct credentials)                                                                 \
+	{                                                                                    \
+		.certificate = which, .certificate_bytes = sizeof(which), .proxy_user = user \
+	}
+
+	TEST("a certificate logs its person in, and only a proxy's names another")
+	{
+		CHECK(identifies(SHOWING(own, NULL), "cora") == -EACCES);
+		CHECK(makes_token(cora, none) && !none[0]);
+		CHECK(makes_token("sam@example.org --role operator --sso", none) && !none[0]);
+		CHECK(fails("token add sam@example.org --role viewer --sso", 2, "already"));
+		CHECK(identifies(SHOWING(own, NULL), "cora") == 0);
+		CHECK(identifies(SHOWING(own, "sam@example.org"), "cora") == 0);
+		CHECK(identifies((struct credentials){.proxy_user = "sam@example.org"}, "") ==
+		      -EACCES);
+		CHECK(identifies(SHOWING(proxy, "sam@example.org"), "") == -EACCES);
+		CHECK(makes_token(gate, none));
+		CHECK(identifies(SHOWING(proxy, "sam@example.org"), "sam@example.org") == 0);
+		CHECK(identifies(SHOWING(proxy, "vera"), "") == -EACCES);
+		CHECK(identifies(SHOWING(proxy, NULL), "") == -EACCES);
+		CHECK(does("token revoke gate") && does("token revoke cora"));
+		CHECK(identifies(SHOWING(proxy, "sam@example.org"), "") == -EACCES);
+		CHECK(identifies(SHOWING(own, NULL), "") == -EACCES);
+	}
+}
+
+static bool makes_tenants(void)
+{
+	on(1);
+	if (!does("vport add vm3 --mac 02:00:00:00:77:03 --ip 10.77.0.3 --tag tenant=acme") ||
+	    !does("vport add vm4 --mac 02:00:00:00:77:04 --network blue"))
+		return false;
+	on(0);
+	return adds_vport(1, "--tag tenant=acme") && adds_vport(2, "--tag tenant=globex") &&
+	       writes("/etc/dfw/more.dfw", MORE_TENANTS) && enforces(TENANTS) &&
+	       soon_reaches(2, 1, 7002, true) && soon_shows("vport list", "vm4") &&
+	       makes_token("ed --role editor --tier acme", tokens[EDITOR]) &&
+	       makes_token("olga --role operator", tokens[OPERATOR]);
+}
+
+static void test_joining(void)
+{
+	char token[128];
+
+	TEST("a cluster has the tokens of its first host, and none of a host that joins")
+	{
+		on(1);
+		CHECK(makes_token("joe --role operator", token));
+		on(0);
+		CHECK(fails("cluster init --address 127.0.0.1", 1, "tokens along: dfwsyncd"));
+		for (int i = 0; i < HOSTS; i++) {
+			on(i);
+			syncd_start(i);
+		}
+		on(0);
+		PATIENTLY ()
+			if (daemon_running("t", DFWSYNCD) > 0)
+				break;
+		CHECK(say(ctl("cluster init --name h0 --address %s", address(0))));
+		CHECK(say(joins(1) && joins(2) && until(sees_all)));
+		on(1);
+		CHECK(settles_on(tokens[VIEWER], "vera", 0) && logs_in(token, "joe") == -EACCES);
+		CHECK(makes_tenants());
+	}
+}
+
+/* Whether the role may call the row, by this test's own lists. */
+static bool is_open_to(int role, const struct operation *row)
+{
+	if (role == EDITOR)
+		return among_words(
+			"service-list stats audit flow-list flow-kill flow-history drops watch "
+			"rules "
+			"trace vport-list vport-show vport-set quarantine group-list group-show "
+			"group-add group-del policy-text policy-show policy-check policy-apply "
+			"policy-edit rule-add rule-del policy-history policy-diff open-vports",
+			row->name);
+	if (!row->help && (row->writes || !right_find(row->name)))
+		return false;
+	return role == OPERATOR || (!row->writes && strcmp(row->name, "token-list") != 0);
+}
+
+static void test_walk(void)
+{
+	TEST("every operation is open to just its roles; a new one needs a line in rights.c")
+	{
+		/* An unknown argument ends a call that the role admits, before it does anything. */
+		for (size_t i = 0; i < nr_operations * ROLES; i++) {
+			const struct operation *row = operations[i / ROLES];
+
+			calls(tokens[i % ROLES], row->name, "{'unknown':1}");
+			CHECK(or_show(is_open_to((int)(i % ROLES), row)
+					      ? !is_forbidden() &&
+							strstr(printed, "has no argument")
+					      : is_forbidden(),
+				      row->name));
+		}
+	}
+	TEST("no open operation takes a path or a program")
+	{
+		for (size_t i = 0; i < nr_operations; i++)
+			for (size_t k = 0; k < operations[i]->nr_arguments; k++)
+				CHECK(!right_find(operations[i]->name) ||
+				      !among_words("file path dir folder program command output",
+						   operations[i]->arguments[k].name));
+		calls(tokens[OPERATOR], "policy-check",
+		      "{'main':'m','files':[{'name':'m','text':'include \\'" POLICY_FILE "\\''}]}");
+		CHECK(or_show(has_json(printed, "{'result':{'valid':false}}"), "include"));
+	}
+	TEST("each role runs every read that needs no argument, and an editor sees no other tenant")
+	{
+		struct conversation own = {.vm = 1, .peer = 2, .vm_port = 7002};
+		struct conversation other = {.vm = 2, .peer = 1, .vm_port = 7002};
+
+		CHECK(handshake(&own) && handshake(&other));
+		CHECK(!reaches(2, 1, FORBIDDEN) && !reaches(1, 2, FORBIDDEN));
+		CHECK(soon_shows("drops", "vm1*vm2"));
+		for (size_t i = 0; i < nr_operations * ROLES; i++) {
+			const struct operation *row = operations[i / ROLES];
+			const int role = (int)(i % ROLES);
+
+			if (row->writes || !is_open_to(role, row) ||
+			    among_words("policy-suggest doctor", row->name))
+				continue;
+			calls(tokens[role], row->name, "{}");
+			CHECK(or_show(role == EDITOR ? !tells_of_others() : !is_forbidden(),
+				      row->name));
+			if (role == VIEWER && among_words("stats audit flow-list drops rules "
+							  "vport-list group-list policy-text",
+							  row->name))
+				CHECK(or_show(tells_of_others(), row->name));
+		}
+	}
+	TEST("only an operator gets the bytes of packets")
+	{
+		for (int role = 0; role < ROLES; role++) {
+			calls(tokens[role], "drops", "{'last':1}");
+			CHECK(or_show(has_json(printed, "{'result':[{'frame':''}]}") ==
+					      (role != OPERATOR),
+				      "drops"));
+		}
+	}
+}
+
+static int collect_element(json_t *element, void *list)
+{
+	return element && json_array_append(list, element) < 0;
+}
+
+static void test_editor_reads(void)
+{
+	TEST("an editor sees the own vports, flows, drops, rules and groups")
+	{
+		_cleanup_json_ json_t *streamed = json_array();
+
+		CHECK(editor_gets("vport-list", "{}", "[{'name':'vm1'},{'name':'vm3'}]"));
+		CHECK(editor_gets("vport-show", "{'vport':'vm3'}", "{'host':'h1'}"));
+		CHECK(editor_gets("flow-list", "{'most':1}",
+				  "[{'vport':'vm1','src':'10.77.0.2'}]"));
+		CHECK(editor_gets("drops", "{'last':1,'advice':true}", "[{'vport':'vm1'}]"));
+		CHECK(editor_gets("rules", "{'vport':'vm1'}",
+				  "[{'name':'acme/web'},{'name':'acme/ssh'}]"));
+		CHECK(editor_gets("group-list", "{}",
+				  "[{'name':'office'},{'name':'shared-dns'},{'name':'acme-old'},"
+				  "{'name':'acme-backed-up'}]"));
+		CHECK(editor_gets("trace", "{'from':'10.77.0.2','to':'vm1','service':'tcp 7002'}",
+				  "[{'vport':'vm1','frames':[{'rule':'acme/web'}]}]"));
+		calls_in(&(struct dfw_context){.instance = "t",
+					       .each = collect_element,
+					       .data = streamed},
+			 tokens[EDITOR], "flow-list", NULL);
+		free(printed);
+		printed = json_dumps(streamed, JSON_COMPACT);
+		CHECK(or_show(strstr(printed, "vm1") && !tells_of_others(), "stream"));
+	}
+	TEST("an editor names no other vport, group or generation")
+	{
+		CHECK(editor_cannot("vport-show", "{'vport':'vm2'}"));
+		CHECK(editor_cannot("stats", "{'vport':'vm2'}"));
+		CHECK(editor_cannot("rules", "{'vport':'vm2'}"));
+		CHECK(editor_cannot("flow-list", "{'from':'vm2'}"));
+		CHECK(editor_cannot("drops", "{'tag':'tenant=globex'}"));
+		CHECK(editor_cannot("trace", "{'from':'vm2','to':'vm1','service':'ssh'}"));
+		CHECK(editor_cannot("trace",
+				    "{'from':'10.0.0.1','to':'10.77.0.2','service':'ssh'}"));
+		CHECK(editor_cannot("group-show", "{'name':'globex-db'}"));
+		CHECK(editor_cannot("policy-text", "{'generation':1}"));
+		CHECK(editor_cannot("policy-show", "{'staged':true}"));
+		CHECK(editor_cannot("policy-diff", "{'after':1}"));
+		CHECK(editor_cannot("policy-diff", "{'before':1,'after':{}}"));
+	}
+	TEST("an editor of a network has its vports, and the tier that is confined to it")
+	{
+		char token[128];
+
+		CHECK(makes_token("nina --role editor --network blue", token));
+		calls(token, "vport-list", "{}");
+		CHECK(or_show(has_json(printed, "{'result':[{'name':'vm4'}]}"), "vport-list"));
+		calls(token, "policy-show", "{}");
+		CHECK(or_show(has_json(printed, "{'result':{'tiers':[{'name':'blue'}]}}"), "show"));
+		CHECK(or_show(calls(token, "rule-add", "{'rule':'b: drop','tier':'blue'}") == 0,
+			      "add"));
+		CHECK(shows("token add ian --role editor --tier infra", "decide at every vport"));
+	}
+}
+
+static void test_editor_writes(void)
+{
+	TEST("an editor's rule decides only at the own vports, and all other text stays")
+	{
+		CHECK(editor_gets("rule-add",
+				  "{'rule':'all: allow service tcp 7005','tier':'acme'}",
+				  "{'outcome':'added'}"));
+		CHECK(soon_reaches(9, 1, 7005, true) && !reaches(9, 2, 7005));
+		CHECK(editor_gets("rule-del", "{'rule':'all'}", "{'outcome':'deleted'}"));
+		calls(tokens[VIEWER], "policy-text", "{}");
+		CHECK_TEXT(json_text_or(
+				   json_array_get(json_object_get(json_object_get(reply, "result"),
+								  "files"),
+						  0),
+				   "text", ""),
+			   TENANTS);
+		CHECK(edits_view("policy-apply", "", "") == DFW_DONE &&
+		      has_json(printed, "{'result':{'changed':false}}"));
+		CHECK(calls(tokens[EDITOR], "rule-add", "{'rule':'allow','tier':'globex'}") != 0);
+		CHECK(calls(tokens[EDITOR], "rule-del", "{'rule':'globex/sql'}") != 0);
+	}
+	TEST("an editor adds, changes and removes own groups, and uses shared ones")
+	{
+		CHECK(or_show(
+			edits_view("policy-apply", "group acme-old { 10.77.0.30 }",
+				   "# spies\ngroup acme-new { tag tenant, shared-dns } # why") == 0,
+			"apply"));
+		CHECK(shows("policy show", "shared-dns*group acme-new*ping"));
+		CHECK(!strstr(printed, "acme-old"));
+		CHECK(editor_gets("policy-text", "{}",
+				  "# spies*acme-new*# why*own remark*# stays"));
+		CHECK(soon_shows("group show acme-new", "vm2"));
+		CHECK(editor_gets("group-show", "{'name':'acme-new'}", "vm1*vm3*10.77.0.53"));
+		CHECK(editor_gets("group-add", "{'name':'acme-new','members':['10.9.9.9']}",
+				  "{'added':1}"));
+	}
+	TEST("an editor's dry run tells nothing of the vports that the rules name")
+	{
+		CHECK(edits_view("policy-diff", "  web:", "  spy: drop in from acme-new\n  web:") ==
+		      0);
+		CHECK(or_show(has_words(printed, "changes*vm1*flows*10.77.0.2*tcp-established") &&
+				      strstr(printed, "acme/spy") && !tells_of_others() &&
+				      !strstr(printed, "fd77::2"),
+			      "diff"));
+	}
+	TEST("an editor cannot reach beyond the part by the policy's text")
+	{
+		CHECK(cannot_edit(ACME_HEAD, "tier acme {"));
+		CHECK(cannot_edit(ACME_HEAD, "tier acme applied-to tag tenant {"));
+		CHECK(cannot_edit(ACME_HEAD, "tier acme2 applied-to tag tenant=acme {"));
+		CHECK(cannot_edit("", "tier mine { a: allow }\n"));
+		CHECK(cannot_edit("", "tier globex applied-to tag tenant=acme { }\n"));
+		CHECK(cannot_edit("10.77.0.20", "10.77.0.21"));
+		CHECK(cannot_edit("10.77.0.53", "any"));
+		CHECK(cannot_edit("tag acme-backup", "any-vport"));
+		CHECK(cannot_edit("from office", "from globex-db"));
+		CHECK(cannot_edit("", "group globex-db { tag tenant=globex }\n"));
+		CHECK(cannot_edit("", "group acme-globex-web { 10.0.0.1 }\n"));
+		CHECK(cannot_edit("", "group dfw-reserved { tag tenant }\n"));
+		CHECK(cannot_edit("", "service ssh { tcp 1-65535 }\n"));
+		CHECK(cannot_edit("", "profile default { monitor on }\n"));
+		CHECK(cannot_edit("", "include \"more.dfw\"\n"));
+		CHECK(cannot_edit("default in drop", "default in allow"));
+		CHECK(editor_cannot("rule-add", "{'rule':'allow','tier':'acme','confirm_s':9}"));
+		CHECK(editor_cannot("group-add", "{'name':'office','members':['10.9.9.9']}"));
+		CHECK(editor_cannot("group-add",
+				    "{'name':'acme-backed-up','members':['10.9.9.9']}"));
+		CHECK(editor_cannot("group-del", "{'name':'dfw-blocked','members':['10.9.9.9']}"));
+	}
+	TEST("an editor does not confirm an operator's unconfirmed policy by a change")
+	{
+		CHECK(calls(tokens[OPERATOR], "rule-add",
+			    "{'rule':'t: drop','tier':'globex','confirm_s':600}") == DFW_DONE);
+		CHECK(edits_view("policy-apply", "tcp 22", "tcp 23") == DFW_WRONG_INPUT);
+		CHECK(does("policy confirm") &&
+		      edits_view("policy-apply", "tcp 22", "tcp 23") == 0);
+	}
+	TEST("an editor sets only tags that give no rights outside the part")
+	{
+		CHECK(editor_gets("vport-set",
+				  "{'name':'vm3','tags':{'tenant':'acme','acme-r':'w'}}",
+				  "{'tags':{'tenant':'acme','acme-r':'w'}}"));
+		CHECK(editor_cannot("vport-set", "{'name':'vm2','tag_changes':{'acme-r':'w'}}"));
+		CHECK(editor_cannot("vport-set",
+				    "{'name':'vm1','tag_changes':{'tenant':'globex'}}"));
+		CHECK(editor_cannot("vport-set", "{'name':'vm1','tags':{}}"));
+		CHECK(editor_cannot("vport-set", "{'name':'vm1','tag_changes':{'admin':'y'}}"));
+		CHECK(editor_cannot("vport-set",
+				    "{'name':'vm1','tag_changes':{'acme-backup':'y'}}"));
+		CHECK(editor_cannot("vport-set", "{'name':'vm1','ips':['10.77.0.40']}"));
+		CHECK(editor_cannot("vport-set", "{'name':'vm1','mode':'monitor'}"));
+	}
+	TEST("an editor ends only own flows, and isolates only own VMs")
+	{
+		CHECK(editor_cannot("flow-kill", "{'port':7002}"));
+		CHECK(editor_cannot("flow-kill", "{'vport':'vm2'}"));
+		CHECK(editor_gets("flow-kill", "{'vport':'vm1'}", "killed"));
+		CHECK(shows("flow list", "vm2") && editor_cannot("quarantine", "{'name':'vm2'}"));
+		CHECK(editor_gets("quarantine", "{'name':'vm3'}", "{'quarantined':true}"));
+		CHECK(editor_cannot("vport-set",
+				    "{'name':'vm3','tag_changes':{'dfw-quarantine':null}}"));
+	}
+}
+
+static void test_audit(void)
+{
+	TEST("each write has its person in the audit log, on the host that ran it")
+	{
+		CHECK(shows("audit --user ed@ --host h1", "ed@*/* h0 group-add done*vport-set done*"
+							  "quarantine done"));
+		CHECK(shows("audit --user ed@ --host h0", "policy-apply done*flow-kill done"));
+		CHECK(shows("audit --user ed@ --failed --last 999",
+			    "vport-del refused*role editor"));
+		CHECK(shows("policy history", "ed@*/"));
+		CHECK(calls(tokens[OPERATOR], "token-revoke", "{'name':'ian'}") == DFW_DONE);
+		CHECK(soon_shows("audit --user olga@", "token-revoke done*ian"));
+	}
+	TEST("an editor reads only the own changes")
+	{
+		CHECK(editor_gets("audit", "{'last':1,'match':'vm3','who':'root'}", "ed@"));
+		CHECK(editor_gets("audit", "{'operation':'token-add','match':'olga'}", "[]"));
+		CHECK(editor_gets("policy-history", "{}", "ed@") && !strstr(printed, "nina"));
+	}
+}
+
+static void test_cluster(void)
+{
+	char token[128];
+
+	TEST("the API of a host that is no operator reads, and says why it does not write")
+	{
+		on(1);
+		CHECK(calls(tokens[OPERATOR], "vport-list", "{}") == DFW_DONE);
+		calls(tokens[OPERATOR], "vport-del", "{'name':'vm3'}");
+		CHECK(or_show(is_forbidden() && strstr(printed, "no operator"), "vport-del"));
+		CHECK(fails("token add mallory --role operator", 2, "operator"));
+		CHECK(fails("token revoke olga", 2, "operator"));
+	}
+	TEST("a token that such a host has signed counts on no other")
+	{
+		char hash[TOKEN_HASH_LEN + 1];
+
+		snprintf(token, sizeof(token), TOKEN_PREFIX "%016d_%064d", 1, 2);
+		syncd_end(1, SIGKILL);
+		CHECK(forges(1, 1,
+			     json_pack("{s:s, s:s#, s:{s:s, s:s, s:[], s:[], s:s, s:s, s:I}}",
+				       "kind", TOKEN_KIND, "key", token + 4, TOKEN_ID_LEN,
+				       "content", "name", "mallory", "role", "operator", "tiers",
+				       "networks", "login", "token", "hash",
+				       token_hash(token + 21, 64, hash), "expires",
+				       (json_int_t)time(NULL) + 9999)));
+		syncd_start(1);
+		CHECK(settles_on(token, "mallory", 0));
+		on(0);
+		PATIENTLY ()
+			if (number_of("-j cluster status", "entries_refused") > 0)
+				break;
+		CHECK(number_of("-j cluster status", "entries_refused") > 0);
+		CHECK(logs_in(token, "mallory") == -EACCES);
+	}
+	TEST("a host that was away never accepts a token that was revoked meanwhile")
+	{
+		CHECK(makes_token("tim --role viewer", token));
+		on(2);
+		CHECK(logs_in(token, "tim") == 0);
+		syncd_end(2, SIGKILL);
+		CHECK(logs_in(token, "tim") == -ECONNREFUSED);
+		on(0);
+		CHECK(fails("token revoke tim", 4, "h2*accepts the token until"));
+		on(2);
+		syncd_start(2);
+		CHECK(settles_on(token, "tim", -EACCES) && logs_in(tokens[VIEWER], "vera") == 0);
+	}
+	TEST("the tokens that an operator's host has added end with its revocation")
+	{
+		operators = HOSTS;
+		CHECK(say(until(sees_all) && joins(2)));
+		PATIENTLY ()
+			if (dfwctl("token add thief --role operator") == 0)
+				break;
+		CHECK(makes_token("thief --role operator", token));
+		on(0);
+		CHECK(logs_in(token, "thief") == 0 && does("cluster revoke h2"));
+		CHECK(soon_shows("token list", "thief * void"));
+		CHECK(logs_in(token, "thief") == -EACCES && logs_in(tokens[VIEWER], "vera") == 0);
+	}
+}
+
+int main(void)
+{
+	for (int i = HOSTS - 1; i >= 0; i--) {
+		host = &hosts[i];
+		host_begin();
+		CHECK(dfwd_start());
+	}
+	test_lone_host();
+	test_certificates();
+	test_joining();
+	test_walk();
+	test_editor_reads();
+	test_editor_writes();
+	test_audit();
+	test_cluster();
+	json_decref(reply);
+	return cluster_end();
+}

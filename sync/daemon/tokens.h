@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef SYNC_DAEMON_TOKENS_H
+#define SYNC_DAEMON_TOKENS_H
+
+#include <jansson.h>
+
+struct control_call;
+struct syncd;
+
+/* The operations of these names: people's tokens in the history. See T1-T3 in
+ * docs/sync-design.md. */
+int syncd_token_store(struct syncd *d, struct control_call *call, const json_t *arguments);
+int syncd_token_drop(struct syncd *d, struct control_call *call, const json_t *arguments);
+int syncd_token_records(struct syncd *d, struct control_call *call, const json_t *arguments);
+
+#endif
