@@ -166,10 +166,8 @@ static __always_inline int tls_expect(struct hello *hello, __u32 skip, __u32 sta
 }
 
 /* Takes a whole number of the ClientHello. */
-DFW_STEP int tls_number(struct hello *hello, __u32 value)
+static __always_inline int tls_number(struct hello *hello, __u32 value)
 {
-	if (!hello)
-		return HELLO_REFUSED;
 	switch (hello->reader.state) {
 	case TLS_TYPE:
 		hello->reader.left = 3;
@@ -240,6 +238,31 @@ static __always_inline int tls_byte(struct hello *hello, __u32 byte)
 	return result;
 }
 
+/* Records and takes all bytes of a number but its last, if the number is new, and lies within the
+ * window and the record. That halves the steps. `at` is its place in the segment. */
+static __always_inline void tls_leading_bytes(struct hello *hello, __u32 at)
+{
+	const __u32 nr = hello->reader.want - 1;
+	__u32 from = at - hello->reader.window_at, index = hello->reader.symbol;
+	__be32 word;
+
+	barrier_var(from);
+	barrier_var(index);
+	if (nr - 1 >= sizeof(word) - 1 || hello->reader.head || hello->reader.record <= nr ||
+	    hello->reader.at < hello->transcript.known ||
+	    hello->reader.at + nr >= DFW_HELLO_BYTES || from > HELLO_WINDOW - sizeof(word) ||
+	    from + nr >= hello->reader.window_bytes ||
+	    index > sizeof(hello->transcript.symbols) - sizeof(word))
+		return;
+	__builtin_memcpy(&word, &hello->window[from], sizeof(word));
+	__builtin_memcpy(&hello->transcript.symbols[index], &word, sizeof(word));
+	hello->reader.value = hello->reader.value << 8 * nr | bpf_ntohl(word) >> (32 - 8 * nr);
+	hello->reader.want = 1;
+	hello->reader.record -= nr;
+	hello->reader.symbol += nr;
+	hello->reader.at += nr;
+}
+
 /* ---- HTTP ------------------------------------------------------------------------------------ */
 
 #define HTTP_HOST_WORD	  0x3a74736f68ULL /* "host:", from the lowest byte on */
@@ -306,37 +329,33 @@ DFW_STEP int http_byte(struct hello *hello, __u32 byte)
 
 /* ---- The stream ------------------------------------------------------------------------------ */
 
-/* Returns the segment's byte `at`, or -1. It never pulls, so the frame may be in pieces. */
-DFW_STEP int hello_load(context_t *ctx, struct hello *hello, __u32 at)
+/* Fills the window from the segment's byte `at` on. It never pulls, so the frame may be in
+ * pieces. */
+DFW_STEP bool hello_load(context_t *ctx, struct hello *hello, __u32 at)
 {
-	if (!hello)
-		return -1;
-	if (at - hello->reader.window_at >= hello->reader.window_bytes) {
-		__u32 left = hello->bytes - at;
-		__u32 last = (left < HELLO_WINDOW ? left : HELLO_WINDOW) - 1;
+	__u32 left, last;
 
-		barrier_var(last); /* as in options_walk */
-		if (last >= HELLO_WINDOW ||
-		    context_load_bytes(ctx, hello->offset + at, hello->window, last + 1) < 0)
-			return -1;
-		hello->reader.window_at = at;
-		hello->reader.window_bytes = last + 1;
-	}
-	return hello->window[(at - hello->reader.window_at) & (HELLO_WINDOW - 1)];
+	if (!hello)
+		return false;
+	left = hello->bytes - at;
+	last = (left < HELLO_WINDOW ? left : HELLO_WINDOW) - 1;
+	barrier_var(last); /* as in options_walk */
+	if (last >= HELLO_WINDOW ||
+	    context_load_bytes(ctx, hello->offset + at, hello->window, last + 1) < 0)
+		return false;
+	hello->reader.window_at = at;
+	hello->reader.window_bytes = last + 1;
+	return true;
 }
 
 /* Compares the next byte with the transcript, or records it there. `byte` is -1 if the segment
  * lacks it. Returns the byte to take, or minus a result. */
-DFW_STEP int hello_transcribe(struct hello *hello, int byte)
+static __always_inline int hello_transcribe(struct hello *hello, int byte)
 {
-	struct transcript *transcript;
+	struct transcript *transcript = &hello->transcript;
+	const bool text = hello->reader.state == HTTP_TEXT;
 	__u32 index, symbol;
-	bool text;
 
-	if (!hello)
-		return -HELLO_REFUSED;
-	transcript = &hello->transcript;
-	text = hello->reader.state == HTTP_TEXT;
 	if (text && byte >= 0 && byte != '\r' && byte != '\n')
 		byte = ' ';
 	index = hello->reader.symbol;
@@ -367,15 +386,18 @@ DFW_STEP int hello_transcribe(struct hello *hello, int byte)
 /* Takes the next byte that matters. Returns enum hello_result. */
 static __always_inline int hello_take(context_t *ctx, struct hello *hello)
 {
-	const __u32 at = hello->reader.at - hello->first;
+	__u32 at = hello->reader.at - hello->first;
 	int byte = -1;
 
 	if (hello->reader.at >= DFW_HELLO_BYTES)
 		return HELLO_NAMELESS;
 	if (at < hello->bytes) {
-		byte = hello_load(ctx, hello, at);
-		if (byte < 0)
+		if (at - hello->reader.window_at >= hello->reader.window_bytes &&
+		    !hello_load(ctx, hello, at))
 			return HELLO_REFUSED;
+		tls_leading_bytes(hello, at);
+		at = hello->reader.at - hello->first - hello->reader.window_at;
+		byte = hello->window[at & (HELLO_WINDOW - 1)];
 	}
 	byte = hello_transcribe(hello, byte);
 	if (byte < 0)

@@ -6,6 +6,8 @@
  * talk connect ADDRESS PORT SECONDS   connects, exchanges a byte and closes, in a loop; prints
  *                                     connections a second
  * talk hello ADDRESS PORT SECONDS     the same, but sends its standard input in place of the byte
+ * talk query ADDRESS PORT SECONDS     sends its standard input by UDP, each time from a new port,
+ *                                     and waits for the answer; prints queries a second
  * talk ask ADDRESS PORT SECONDS       exchanges a byte in a loop on one connection; prints the
  *                                     median and the 99th percentile in us
  */
@@ -98,16 +100,17 @@ static _Noreturn void serve(int port)
 	}
 }
 
-static int dial(const char *address, int port)
+static int dial(const char *address, int port, int type)
 {
 	struct sockaddr_in other = {.sin_family = AF_INET, .sin_port = htons((uint16_t)port)};
-	int fd = socket(AF_INET, SOCK_STREAM, 0);
+	int fd = socket(AF_INET, type, 0);
 
 	if (inet_pton(AF_INET, address, &other.sin_addr) != 1)
 		fail(address);
 	if (fd < 0 || connect(fd, (struct sockaddr *)&other, sizeof(other)) < 0)
 		fail("cannot connect");
-	set(fd, IPPROTO_TCP, TCP_NODELAY);
+	if (type == SOCK_STREAM)
+		set(fd, IPPROTO_TCP, TCP_NODELAY);
 	return fd;
 }
 
@@ -127,15 +130,26 @@ static void hang_up(int fd)
 	close(fd);
 }
 
-static int open_many(const char *address, int port, double seconds)
+static void query(int fd)
+{
+	const struct timeval patience = {.tv_sec = 5};
+	char bytes[MESSAGE_MAX];
+
+	setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof(patience));
+	if (send(fd, message, (size_t)message_bytes, 0) != message_bytes ||
+	    recv(fd, bytes, sizeof(bytes), 0) <= message_bytes)
+		fail("no answer");
+}
+
+static int open_many(const char *address, int port, double seconds, int type)
 {
 	double begin = now(), end = begin + seconds;
 	unsigned long nr = 0;
 
 	while (now() < end) {
-		int fd = dial(address, port);
+		int fd = dial(address, port, type);
 
-		there_and_back(fd);
+		(type == SOCK_STREAM ? there_and_back : query)(fd);
 		hang_up(fd);
 		nr++;
 	}
@@ -154,7 +168,7 @@ static int ask(const char *address, int port, double seconds)
 {
 	float *took = malloc(ASKED_MAX * sizeof(*took));
 	double end = now() + seconds, before, after;
-	int fd = dial(address, port);
+	int fd = dial(address, port, SOCK_STREAM);
 	size_t nr = 0;
 
 	if (!took)
@@ -177,13 +191,14 @@ int main(int argc, char **argv)
 	if (argc == 3 && strcmp(argv[1], "serve") == 0)
 		serve(atoi(argv[2]));
 	if (argc == 5 && strcmp(argv[1], "connect") == 0)
-		return open_many(argv[2], atoi(argv[3]), atof(argv[4]));
-	if (argc == 5 && strcmp(argv[1], "hello") == 0) {
+		return open_many(argv[2], atoi(argv[3]), atof(argv[4]), SOCK_STREAM);
+	if (argc == 5 && (strcmp(argv[1], "hello") == 0 || strcmp(argv[1], "query") == 0)) {
 		message_bytes = (ssize_t)fread(message, 1, sizeof(message), stdin);
-		return open_many(argv[2], atoi(argv[3]), atof(argv[4]));
+		return open_many(argv[2], atoi(argv[3]), atof(argv[4]),
+				 argv[1][0] == 'q' ? SOCK_DGRAM : SOCK_STREAM);
 	}
 	if (argc == 5 && strcmp(argv[1], "ask") == 0)
 		return ask(argv[2], atoi(argv[3]), atof(argv[4]));
-	fprintf(stderr, "usage: talk serve PORT | connect|hello|ask ADDRESS PORT SECONDS\n");
+	fprintf(stderr, "usage: talk serve PORT | connect|hello|query|ask ADDRESS PORT SECONDS\n");
 	return 2;
 }

@@ -24,6 +24,7 @@ it "the bench measures a small fleet" has_rows "fleet --shrink 50 --changes 6" \
     "fleet, 50: a host's work, tag" \
     "fleet, 200 / 100: enforced, p99" "fleet, the same / one change"
 it "the bench measures a long list" has_rows lists "list, memory of dfwd" "list, block --file / nft"
-it "the bench measures rules by server name" has_rows names "connections under server-name"
+it "the bench measures rules by server name" has_rows names "connections under server-name" \
+    "a DNS query, more with learn-names on"
 it "the bench measures a large table of flows" has_rows "flows --only 100k" \
     "above the bridge, 100k flows" "memory of a flow, of 100k, at rest"
