@@ -157,6 +157,10 @@ static int append_changes(struct remote_file *file, const struct remote_vports *
 	char path[PATH_MAX], head[24];
 	int r = line ? 0 : -ENOMEM;
 
+	/* A few large vports could make a journal that no start can read. */
+	file->bytes += line ? strlen(line) : 0;
+	if (file->bytes > CONTROL_MAX_BYTES / JOURNAL_PART)
+		return -EFBIG;
 	remote_path(state_dir, REMOTE_VPORTS_JOURNAL, path);
 	snprintf(head, sizeof(head), "%" JSON_INTEGER_FORMAT "\n", file->number);
 	if (r == 0 && file->changes == 0)

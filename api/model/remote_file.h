@@ -20,7 +20,7 @@
 /* The writer's state. It starts as zeros. */
 struct remote_file {
 	json_int_t number;
-	size_t changes; /* in the journal */
+	size_t changes, bytes; /* in the journal */
 };
 
 /* Reads the list with the changes of its journal, in the form of REMOTE_VPORTS_FILE. Returns 0,

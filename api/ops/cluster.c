@@ -44,7 +44,9 @@ static const struct field cluster_status_fields[] = {
 	{"clone_of", IS_STRING | OR_NULL,
 	 "this host is refused as a clone of the host at this address; null: it is not"},
 	{"lost_vports", IS_INTEGER, "vports of dead hosts; they stay in their groups"},
-	{"oversized_vports", IS_INTEGER, "vports of this host that other hosts know only in part"},
+	{"oversized_vports", IS_INTEGER,
+	 "vports of this host that other hosts know only in part, and of others that it leaves "
+	 "out"},
 	{"hosts", IS_ARRAY, "array, this host first"},
 	{"hosts[].host", IS_STRING, "its name, or its id if the name is not known yet"},
 	{"hosts[].id", IS_INTEGER, "its number in certificates"},

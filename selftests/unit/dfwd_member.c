@@ -5,6 +5,8 @@
 /* The simulated kernel has a struct object, too. */
 #define object message_object
 #include "sync/daemon/ledger.h"
+#include "sync/daemon/vport_text.h"
+#include "sync/registry_format.h"
 #undef object
 
 #include "dfwd_forge.h"
@@ -376,6 +378,91 @@ static void test_lint(void)
 	}
 }
 
+#define REGISTRY "/var/lib/dfw/t/sync/registry"
+#define BLOATED	 16000 /* vports, which are more than 64 MiB of JSON */
+
+/* Writes the thief's entry of a vport whose tags expand to 4 KB. */
+static void put_bloated(struct writer *packet, const struct identity *thief, uint32_t number)
+{
+	_cleanup_json_ json_t *json = json_pack(
+		"{s:o, s:[o], s:{}}", "name", json_sprintf("big%u", number), "macs",
+		json_sprintf("02:00:00:01:%02x:%02x", number >> 8, number & 0xff), "tags");
+	uint8_t value[ENTRY_VALUE_MAX], bytes[ENTRY_SIGNED_MAX], signature[ENTRY_SIGNATURE];
+	struct entry_record record = {.kind = ENTRY_VPORT,
+				      .id = {{0x66, (uint8_t)(number >> 8), (uint8_t)number}},
+				      .version = (1ULL << 50) + number,
+				      .epoch = 1ULL << EPOCH_ROUND_BIT | (THIEF + 1),
+				      .value.bytes = value};
+	uint8_t *begin = tlv_begin(packet, MESSAGE_ENTRIES);
+
+	for (char key[] = "a"; key[0] < 'n'; key[0]++)
+		json_object_set_new(json_object_get(json, "tags"), key, json_sprintf("%0300d", 0));
+	CHECK(vport_from_json(json, value, &record.value.nr) == 0);
+	signature_make(SIGNED_ENTRY, bytes, entry_signed(THIEF + 1, &record, bytes), &thief->secret,
+		       signature);
+	record.signature = (struct slice){signature, sizeof(signature)};
+	put_entries_head(packet, &(struct entries_head){THIEF + 1, record.version - 1, false});
+	put_entry_record(packet, &record);
+	CHECK(tlv_end(packet, begin));
+}
+
+/* Adds such entries to the registry of h0, whose dfwsyncd must be stopped. */
+static bool bloats(void)
+{
+	static struct registry_part part;
+	_cleanup_identity_ struct identity *thief = NULL;
+	_cleanup_fclose_ FILE *file = NULL;
+	struct registry_head head;
+
+	on(THIEF);
+	if (identity_load("/var/lib/dfw/t/cluster", &thief) < 0)
+		return false;
+	on(0);
+	file = fopen(REGISTRY, "r+e");
+	if (!file || fread(&head, sizeof(head), 1, file) != 1 ||
+	    fseek(file, (long)head.length, SEEK_CUR) < 0)
+		return false;
+	for (uint32_t number = 0; number < BLOATED;) {
+		struct writer packet;
+
+		packet_begin(&packet, part.bytes, sizeof(part.bytes));
+		for (int i = 0; i < 100; i++)
+			put_bloated(&packet, thief, number++);
+		part.length = writer_used(&packet);
+		head.length += fwrite(&part, 1, registry_part_seal(&part), file);
+	}
+	head = registry_head(head.host, head.length, true);
+	return fseek(file, 0, SEEK_SET) == 0 && fwrite(&head, sizeof(head), 1, file) == 1;
+}
+
+static void test_bloat(void)
+{
+	json_int_t left_out = 0;
+
+	TEST("a thief with very large vports does not hide those of other hosts")
+	{
+		syncd(THIEF, false);
+		syncd(0, false);
+		CHECK(bloats() && does_on(VICTIM, "vport del vm2"));
+		plug(VICTIM, true);
+		CHECK(adds_vport(2, "--tag app=web"));
+		syncd(0, true);
+		CHECK(soon_reaches(2, VM, FROM_WEB, true));
+		CHECK(dfwd_restarts() && reaches(2, VM, FROM_WEB) && does("-j vport list"));
+		CHECK(strstr(printed, "\"vm2\"") && strstr(printed, "\"big"));
+	}
+	TEST("the vports that are left out are counted, and get the room that others free")
+	{
+		poll(NULL, 0, 30000); /* until h2 counts as dead */
+		left_out = number_of("-j cluster status", "oversized_vports");
+		CHECK(left_out > BLOATED / 2 && left_out < BLOATED);
+		CHECK(does("vport del big0"));
+		poll(NULL, 0, 2000);
+		CHECK(number_of("-j cluster status", "oversized_vports") == left_out - 1);
+	}
+	syncd(THIEF, true);
+}
+
 int main(void)
 {
 	cluster_begin();
@@ -384,5 +471,7 @@ int main(void)
 	test_running_vm();
 	test_learned();
 	test_lint();
+	if (!check_quickly())
+		test_bloat();
 	return cluster_end();
 }

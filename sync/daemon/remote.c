@@ -5,6 +5,7 @@
 
 #include "api/model/claims.h"
 #include "api/model/inventory.h"
+#include "api/model/state_file.h"
 #include "api/ops/operation.h"
 #include "json.h"
 #include "log.h"
@@ -14,6 +15,9 @@
 
 #define RETRY_MS  1000
 #define DUE_SLACK 1024
+/* A list of vports is one message, and an entry can expand to many times its size. So one host's
+ * vports may take only this much of it, as JSON. */
+#define SHARE_BYTES (CONTROL_MAX_BYTES / 4)
 
 /* ---- Operators' records ---------------------------------------------------------------------- */
 
@@ -130,12 +134,37 @@ struct collection {
 	bool failed;
 };
 
+static void free_with_things(struct hostmap *map)
+{
+	for (size_t i = 0; i < map->nr; i++)
+		free(map->things[i]);
+	hostmap_free(map);
+}
+
 static void collection_free(struct collection *collection)
 {
-	for (size_t i = 0; i < collection->hosts.nr; i++)
-		free(collection->hosts.things[i]);
-	hostmap_free(&collection->hosts);
+	free_with_things(&collection->hosts);
 	free(collection->list);
+}
+
+/* A host's part of a list of vports. */
+struct host_share {
+	size_t bytes;
+	size_t left_out; /* vports */
+	bool logged;
+};
+
+/* NULL: no memory. */
+static struct host_share *share_of_host(struct hostmap *shares, uint32_t host)
+{
+	struct host_share *share = hostmap_find(shares, host);
+
+	if (share)
+		return share;
+	share = calloc(1, sizeof(*share));
+	if (share && hostmap_insert(shares, host, share) < 0)
+		free(TAKE_PTR(share));
+	return share;
 }
 
 /* Fills a view that is zeroed. */
@@ -231,13 +260,19 @@ static int collect_vports(struct collection *collection)
 	return collection->failed ? -ENOMEM : 0;
 }
 
-/* Returns 0, -EBADMSG for the entry of a faulty host, or -ENOMEM. */
-static int append_found(const struct syncd *d, json_t *list, const struct found_vport *found)
+/* Adds the vport's bytes to `share`, and returns them. Errors: -EBADMSG for the entry of a faulty
+ * host, -ENOSPC if the share is full, -ENOMEM. */
+static int append_found(const struct syncd *d, json_t *list, const struct found_vport *found,
+			struct host_share *share)
 {
 	const struct sync_vport *entry = &found->entry;
 	char other[WIRE_TEXT_LEN];
 	json_t *json;
-	int r = vport_to_json(entry->vport, entry->epoch, entry->description, &json);
+	size_t bytes;
+	int r = !share ? -ENOMEM
+		: share->bytes >= SHARE_BYTES
+			? -ENOSPC
+			: vport_to_json(entry->vport, entry->epoch, entry->description, &json);
 
 	if (r < 0)
 		return r;
@@ -255,12 +290,17 @@ static int append_found(const struct syncd *d, json_t *list, const struct found_
 		json_object_set_new(json, "crowd", json_true());
 	if (found->removed)
 		json_object_set_new(json, "removed", json_true());
-	return json_array_append_new(list, json) < 0 || r < 0 ? -ENOMEM : 0;
+	bytes = json_dumpb(json, NULL, 0, JSON_COMPACT);
+	if (json_array_append_new(list, json) < 0 || r < 0)
+		return -ENOMEM;
+	share->bytes += bytes;
+	return (int)bytes;
 }
 
 static json_t *list_vports_of_cluster(const struct syncd *d, bool only_open)
 {
 	_cleanup_(collection_free) struct collection collection = {.d = d};
+	_cleanup_(free_with_things) struct hostmap shares = {};
 	_cleanup_json_ json_t *list = json_array();
 	int r = collect_vports(&collection);
 	json_t *vport;
@@ -268,7 +308,8 @@ static json_t *list_vports_of_cluster(const struct syncd *d, bool only_open)
 
 	for (i = 0; i < collection.nr && r != -ENOMEM; i++)
 		if (!only_open || vport_value_is_open(collection.list[i].entry.description))
-			r = append_found(d, list, &collection.list[i]);
+			r = append_found(d, list, &collection.list[i],
+					 share_of_host(&shares, collection.list[i].entry.host));
 	json_array_foreach (list, i, vport) {
 		json_object_set_new(vport, "conflict", json_null());
 		if (json_object_get(vport, "removed"))
@@ -338,7 +379,8 @@ static json_int_t count_listed_conflicts(const struct syncd *d)
 	return conflicts;
 }
 
-/* Counts this host's vports that another host knows only in part, or not at all. */
+/* Counts this host's vports that another host knows only in part, or not at all. Adds the vports
+ * of other hosts that exceed their share. */
 static json_int_t count_oversized(const struct syncd *d)
 {
 	char name[WIRE_TEXT_LEN];
@@ -351,6 +393,8 @@ static json_int_t count_oversized(const struct syncd *d)
 		nr += vport->oversized ||
 		      (mixed && vport_value_is_packed((struct slice){vport->value, vport->nr}));
 	}
+	for (size_t i = 0; i < d->remote.shares.nr; i++)
+		nr += (json_int_t)((const struct host_share *)d->remote.shares.things[i])->left_out;
 	return nr;
 }
 
@@ -378,6 +422,8 @@ void remote_count(const struct syncd *d, const json_t *health, json_t *status)
 struct told_vport {
 	struct uuid id;
 	uint64_t hash;
+	struct host_share *share;
+	int bytes; /* in that share; or an error of append_found() */
 };
 
 static int hash_text(const char *text, size_t nr, void *hash)
@@ -424,60 +470,78 @@ static size_t index_of_told(const struct remote *remote, struct uuid id, bool *f
 	return low;
 }
 
-/* Notes a listed vport as told. Returns whether that is news, or -ENOMEM. */
-static int note_told(struct remote *remote, const struct found_vport *found)
+/* Takes the vport out of its host's share. */
+static void leave_share(struct told_vport *told)
 {
-	const struct told_vport now = {found->entry.vport, hash_of_found(found)};
-	bool known;
-	const size_t at = index_of_told(remote, now.id, &known);
-
-	if (known && remote->told[at].hash == now.hash)
-		return false;
-	if (!known) {
-		if (ARRAY_GROW(&remote->told, remote->nr_told, &remote->told_capacity, 64) < 0)
-			return -ENOMEM;
-		memmove(remote->told + at + 1, remote->told + at,
-			(remote->nr_told++ - at) * sizeof(now));
-	}
-	remote->told[at] = now;
-	return true;
+	if (told->bytes > 0)
+		told->share->bytes -= (size_t)told->bytes;
+	else if (told->bytes == -ENOSPC)
+		told->share->left_out--;
+	told->bytes = 0;
 }
 
-/* Notes a vport as gone. Returns whether that is news. */
-static bool note_gone(struct remote *remote, struct uuid id)
+/* Lists the vport, or names it as gone if dfwd must not know it. Returns 0 or -ENOMEM. */
+static int tell_found(struct syncd *d, const struct found_vport *found, struct told_vport *told,
+		      json_t *message)
 {
-	bool known;
-	const size_t at = index_of_told(remote, id, &known);
+	leave_share(told);
+	told->hash = hash_of_found(found);
+	told->share = share_of_host(&d->remote.shares, found->entry.host);
+	if (found->entry.host != d->cluster.host || found->late || found->host->crowd)
+		told->bytes =
+			append_found(d, json_object_get(message, "vports"), found, told->share);
+	if (told->bytes > 0 || told->bytes == -ENOMEM)
+		return told->bytes > 0 ? 0 : -ENOMEM;
+	if (told->bytes == -ENOSPC) {
+		if (!told->share->logged)
+			log_error("the vports of host %s take more than %d MiB: further ones are "
+				  "left out",
+				  found->host->name, SHARE_BYTES >> 20);
+		told->share->logged = true;
+		told->share->left_out++;
+	}
+	return append_gone(json_object_get(message, "gone"), told->id);
+}
 
-	if (known)
-		memmove(remote->told + at, remote->told + at + 1,
-			(--remote->nr_told - at) * sizeof(*remote->told));
-	return known;
+static bool share_has_room(const struct host_share *share)
+{
+	return share && share->left_out && share->bytes < SHARE_BYTES;
 }
 
 /* Lists the vport if dfwd was told otherwise, or with `always`. Returns 0 or -ENOMEM. */
 static int list_change(struct syncd *d, struct collection *one, struct uuid id, bool always,
 		       json_t *message)
 {
-	json_t *gone = json_object_get(message, "gone");
+	struct remote *remote = &d->remote;
+	struct told_vport *told;
 	struct sync_vport entry;
-	int r;
+	bool known;
+	const size_t at = index_of_told(remote, id, &known);
 
-	d->remote.compared++;
+	remote->compared++;
 	one->nr = 0;
-	if (!d->remote.left && sync_vport_find(d->cluster.sync, id, &entry) == 0)
+	if (!remote->left && sync_vport_find(d->cluster.sync, id, &entry) == 0)
 		collect_remote(one, &entry);
 	if (one->failed)
 		return -ENOMEM;
-	if (!one->nr)
-		return note_gone(&d->remote, id) ? append_gone(gone, id) : 0;
-	r = note_told(&d->remote, one->list);
-	if (r < 0 || !(r || always))
-		return r;
-	r = entry.host == d->cluster.host && !one->list->late && !one->list->host->crowd
-		    ? -EBADMSG
-		    : append_found(d, json_object_get(message, "vports"), one->list);
-	return r == -EBADMSG ? append_gone(gone, id) : r;
+	if (!one->nr && !known)
+		return 0;
+	if (!known && ARRAY_GROW(&remote->told, remote->nr_told, &remote->told_capacity, 64) < 0)
+		return -ENOMEM;
+	told = &remote->told[at];
+	if (!one->nr) {
+		leave_share(told);
+		memmove(told, told + 1, (--remote->nr_told - at) * sizeof(*told));
+		return append_gone(json_object_get(message, "gone"), id);
+	}
+	if (!known) {
+		memmove(told + 1, told, (remote->nr_told++ - at) * sizeof(*told));
+		*told = (struct told_vport){.id = id};
+	} else if (!always && told->hash == hash_of_found(one->list) &&
+		   !(told->bytes == -ENOSPC && share_has_room(told->share))) {
+		return 0;
+	}
+	return tell_found(d, one->list, told, message);
 }
 
 /* Returns 0 or -ENOMEM. */
@@ -525,6 +589,9 @@ static int list_changes(struct syncd *d, bool all, json_t *message)
 		if (i == 0 || by_vport_id(&remote->due[i - 1], &remote->due[i]) != 0)
 			r = list_change(d, &one, remote->due[i], all, message);
 	remote->nr_due = 0;
+	/* Vports that were left out get the room that others have freed. */
+	for (size_t i = 0; i < remote->shares.nr; i++)
+		remote->all_changed |= share_has_room(remote->shares.things[i]);
 	return r;
 }
 
@@ -600,7 +667,8 @@ static void send_remote_vports(struct syncd *d)
 		remote->vacant_ms = remote->left
 					    ? INT64_MAX
 					    : vports_vacant(d, json_object_get(json, "vacant"));
-	remote->changed = remote->resend = false;
+	remote->changed = remote->all_changed;
+	remote->resend = false;
 	if (r == 0 && !whole && is_empty(json, "vports") && is_empty(json, "gone") &&
 	    is_empty(json, "vacant"))
 		return;
@@ -676,6 +744,7 @@ void remote_turn(struct syncd *d)
 
 void remote_free(struct remote *remote)
 {
+	free_with_things(&remote->shares);
 	free(remote->told);
 	free(remote->due);
 	*remote = (struct remote){};

@@ -6,6 +6,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "sync/hostmap.h"
 #include "sync/sync.h"
 
 struct syncd;
@@ -25,7 +26,8 @@ struct remote {
 	size_t nr_due, due_capacity;
 	struct told_vport *told; /* the registry as dfwd was told, sorted by id */
 	size_t nr_told, told_capacity;
-	uint64_t compared; /* counts the comparisons of a vport with `told` */
+	struct hostmap shares; /* each host's part of dfwd's list: struct host_share */
+	uint64_t compared;     /* counts the comparisons of a vport with `told` */
 };
 
 /* The vport is new, changed or gone, in the registry or in this host's dfwd. */
