@@ -11,6 +11,20 @@
 #define LEARNED_KEPT  4 /* addresses */
 #define PACKING_SLACK 8 /* bytes, since another order of the tags packs differently */
 
+/* zlib's preset dictionary: common labels of Kubernetes. It is a part of the wire format. */
+static const char dictionary[] =
+	"batch.kubernetes.io/job-name\0batch.kubernetes.io/controller-uid\0"
+	"apps.kubernetes.io/pod-index\0statefulset.kubernetes.io/pod-name\0"
+	"controller-revision-hash\0pod-template-generation\0pod-template-hash\0"
+	"node.kubernetes.io/instance-type\0kubernetes.io/hostname\0kubernetes.io/arch\0amd64\0"
+	"kubernetes.io/os\0linux\0topology.kubernetes.io/region\0topology.kubernetes.io/zone\0"
+	"pod-security.kubernetes.io/enforce\0restricted\0baseline\0privileged\0"
+	"environment\0production\0staging\0service\0cluster\0release\0project\0owner\0team\0"
+	"frontend\0backend\0database\0default\0enabled\0false\0true\0"
+	"helm.sh/chart\0kubernetes.io/metadata.name\0app.kubernetes.io/managed-by\0Helm\0"
+	"app.kubernetes.io/part-of\0app.kubernetes.io/component\0app.kubernetes.io/version\0"
+	"app.kubernetes.io/instance\0app.kubernetes.io/name\0" POLICY_QUARANTINE "\0yes";
+
 /* Whether the texts stay within TAGS_UNPACKED_MAX when JSON escapes them. */
 static bool fits_escaped(const char *texts, size_t bytes)
 {
@@ -24,7 +38,8 @@ static bool fits_escaped(const char *texts, size_t bytes)
 int tags_pack(json_t *tags, uint8_t packed[TAGS_PACKED_MAX])
 {
 	char texts[TAGS_UNPACKED_MAX] = "", *end = texts;
-	uLongf bytes = TAGS_PACKED_MAX;
+	z_stream stream = {
+		.next_in = (Bytef *)texts, .next_out = packed, .avail_out = TAGS_PACKED_MAX};
 	const char *key;
 	json_t *value;
 	int r;
@@ -40,20 +55,37 @@ int tags_pack(json_t *tags, uint8_t packed[TAGS_PACKED_MAX])
 	}
 	if (!fits_escaped(texts, (size_t)(end - texts)))
 		return -EMSGSIZE;
-	r = compress2(packed, &bytes, (const Bytef *)texts, (uLong)(end - texts),
-		      Z_BEST_COMPRESSION);
-	return r == Z_OK ? (int)bytes : r == Z_MEM_ERROR ? -ENOMEM : -EMSGSIZE;
+	stream.avail_in = (uInt)(end - texts);
+	if (deflateInit(&stream, Z_BEST_COMPRESSION) != Z_OK)
+		return -ENOMEM;
+	r = deflateSetDictionary(&stream, (const Bytef *)dictionary, sizeof(dictionary))
+		    ?: deflate(&stream, Z_FINISH);
+	deflateEnd(&stream);
+	return r == Z_STREAM_END ? (int)stream.total_out : -EMSGSIZE;
 }
 
 int tags_unpack(const uint8_t *packed, size_t nr, char texts[TAGS_UNPACKED_MAX])
 {
-	uLongf bytes = TAGS_UNPACKED_MAX;
-	const int r = uncompress((Bytef *)texts, &bytes, packed, nr);
+	z_stream stream = {.next_in = (Bytef *)packed,
+			   .avail_in = (uInt)nr,
+			   .next_out = (Bytef *)texts,
+			   .avail_out = TAGS_UNPACKED_MAX};
+	size_t bytes;
+	int r;
 
+	if (inflateInit(&stream) != Z_OK)
+		return -ENOMEM;
+	r = inflate(&stream, Z_FINISH);
+	if (r == Z_NEED_DICT)
+		r = inflateSetDictionary(&stream, (const Bytef *)dictionary, sizeof(dictionary))
+			    ?: inflate(&stream, Z_FINISH);
+	bytes = stream.total_out;
+	inflateEnd(&stream);
 	if (r == Z_MEM_ERROR)
 		return -ENOMEM;
-	return r == Z_OK && bytes && !texts[bytes - 1] && fits_escaped(texts, bytes) ? (int)bytes
-										     : -EBADMSG;
+	return r == Z_STREAM_END && bytes && !texts[bytes - 1] && fits_escaped(texts, bytes)
+		       ? (int)bytes
+		       : -EBADMSG;
 }
 
 /* Returns the most bytes that the field takes in an entry, see sync/daemon/vport_text.c. */

@@ -3,7 +3,8 @@
 #define DFW_PACKED_TAGS_H
 
 /* A vport's entry in the cluster is one datagram. Tags that are many or long go into it packed:
- * each key and each value with its NUL, and all of that compressed (RFC 1950). */
+ * each key and each value with its NUL, and all of that compressed (RFC 1950, with a preset
+ * dictionary). */
 
 #include <jansson.h>
 #include <stddef.h>

@@ -288,6 +288,47 @@ int main(void)
 			CHECK(i > 20 && spec_check_entry(spec, spec, "old") == 0);
 		}
 	}
+	TEST("a cluster takes 75 labels of a pod and its namespace")
+	{
+		static const char *const usual[] = {
+			"pod:app.kubernetes.io/name=checkout",
+			"pod:app.kubernetes.io/instance=checkout-prod-eu",
+			"pod:app.kubernetes.io/version=4.12.7",
+			"pod:app.kubernetes.io/component=backend",
+			"pod:app.kubernetes.io/part-of=storefront",
+			"pod:app.kubernetes.io/managed-by=Helm",
+			"pod:helm.sh/chart=checkout-2.3.1",
+			"pod:pod-template-hash=7d9f8b6c54",
+			"pod:security.istio.io/tlsMode=istio",
+			"pod:service.istio.io/canonical-name=checkout",
+			"pod:topology.kubernetes.io/zone=eu-west-1a",
+			"pod:topology.kubernetes.io/region=eu-west-1",
+			"pod:commit=3f786850e387550fdab836ed7e6dc881de23001b",
+			"pod:team=payments",
+			"pod:cost-center=48213",
+			"pod:batch.kubernetes.io/"
+			"controller-uid=0f8fad5b-d9cb-469f-a165-70867728950e",
+			"ns:kubernetes.io/metadata.name=storefront",
+			"ns:pod-security.kubernetes.io/enforce=restricted",
+		};
+		static const char *const words[] = {"tier",	 "backup", "audit",	 "billing",
+						    "channel",	 "shard",  "compliance", "data",
+						    "retention", "oncall", "priority",	 "vendor",
+						    "domain",	 "gold",   "internal",	 "public",
+						    "stable",	 "canary", "weekly"};
+		_cleanup_spec_ struct vport_spec *spec = spec_new();
+		char text[100];
+
+		for (size_t i = 0; i < 75; i++) {
+			snprintf(text, sizeof(text), "pod:example.com/%s-%s=%s", words[i % 19],
+				 words[i * 7 % 17], words[i * 5 % 18]);
+			if (i < ARRAY_SIZE(usual))
+				snprintf(text, sizeof(text), "%s", usual[i]);
+			text[strcspn(text, "=")] = '\0';
+			CHECK(spec_add_tag(spec, text, text + strlen(text) + 1) == 0);
+		}
+		CHECK(spec->nr_tags == 75 && spec_check_entry(spec, NULL, "") == 0);
+	}
 	TEST("packed tags expand to at most 4 KB of JSON")
 	{
 		for (int kind = 0; kind < 3; kind++) {
