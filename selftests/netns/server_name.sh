@@ -46,6 +46,51 @@ shows_names() {
 }
 it "flows and drops show the name" shows_names
 
+# The exporters' messages go into the files syslog, journal and ipfix.
+exports_begin() {
+    local exporter
+    background receivers exec ip netns exec "$HOST" /usr/bin/python3 -uc "
+import os, select, socket
+files = {}
+for name, address in ('syslog', 5514), ('ipfix', 4739), ('journal', '$TMP/journal.sock'):
+    s = socket.socket(socket.AF_UNIX if name == 'journal' else socket.AF_INET, socket.SOCK_DGRAM)
+    s.bind(address if name == 'journal' else ('127.0.0.1', address))
+    files[s] = open('$TMP/' + name, 'wb', 0)
+os.chmod('$TMP/journal.sock', 0o666)
+print('ready')
+while True:
+    for s in select.select(files, [], [])[0]:
+        files[s].write(s.recv(65536))"
+    until_true 30 grep -q ready "$TMP/receivers" || because "$(cat "$TMP/receivers")" || return 1
+    for exporter in "syslog 127.0.0.1:5514" "ipfix 127.0.0.1:4739" "journal $TMP/journal.sock"; do
+        background "to-${exporter% *}" exec nsenter --net="/run/netns/$HOST" "$BUILD/dfw-export" \
+            -i "$ID" "${exporter% *}" "${exporter#* }"
+    done
+}
+# exported FILE PATTERN NAME: an exporter misses the events before its subscription, so the VM asks
+# for the name until the file has the pattern.
+exported() { until_true 60 asked_for "$@" || because "$(cat "$TMP/to-$1"; decoded "$1" | tail)"; }
+asked_for() {
+    in_vm 1 "${CURL[@]}" -m 20 "https://$3/" >/dev/null 2>&1
+    ctl flow kill --vport vm1 >/dev/null 2>&1
+    decoded "$1" | grep -- "$2" >/dev/null
+}
+decoded() { if [[ $1 == ipfix ]]; then ipfixDump --in "$TMP/$1" 2>&1; else cat "$TMP/$1"; fi; }
+logs_name() {
+    exported syslog "REASON=$1 [^<]* NAME=$2" "$2" && exported journal "^DFW_NAME=$2$" "$2"
+}
+must "dfw-export sends to syslog, the journal and a collector" exports_begin
+it "syslog and the journal have the name of a drop" logs_name other-server-name evil.test
+if command -v ipfixDump >/dev/null; then
+    it "IPFIX has it, as libfixbuf reads it" exported ipfix "httpRequestHost.* evil.test" evil.test
+    it "...and that of a flow" exported ipfix "httpRequestHost.* c.pay.test" c.pay.test
+else
+    skip "IPFIX has the name" "no ipfixDump"
+fi
+must "guard-dns on" apply <<<"profile default { guard-dns on }"$'\n'"$CDN_POLICY"
+it "the logs have the name of a refused query" logs_name dns-name asked.test
+must "guard-dns off" apply <<<"$CDN_POLICY"
+
 # ends POLICY: prints why flows would end under it.
 ends() {
     ctl -j policy apply --dry-run - <<<"$1" | jq -c '[.flows[].after.cause] | unique'
