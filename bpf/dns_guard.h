@@ -4,10 +4,12 @@
 
 #include "dns.h"
 #include "reject.h"
+#include "staged_policy.h"
 
 /*
  * The profile's `guard-dns`: the VM may ask only for the names that its rules allow. The guard sees
- * each packet of the VM to port 53 before its flow and the rules do. The lane passes none.
+ * each packet of the VM to port 53 before its flow and the rules do. The lane passes none. A
+ * staged policy is asked, too, and the queries that only one policy refuses are counted.
  *
  * Invariants:
  *   - A packet passes only if each byte of its payload belongs to a plain query: one question, and
@@ -49,8 +51,7 @@ DFW_STEP __u32 name_class(__u32 tables, const struct dfw_addr *address, __u32 in
 
 /* Looks at the next rule whose addresses are the VM's and a match of the name. name->way counts the
  * matches and directions, and name->way_rank the rules. Returns 1 at the end. */
-DFW_STEP int name_rule_step(const struct packet *p, const struct dfw_vport_config *config,
-			    struct host_name *name)
+DFW_STEP int name_rule_step(const struct packet *p, struct host_name *name)
 {
 	struct query *query = bpf_map_lookup_elem(&queries, &(__u32){0});
 	const struct dfw_rule_info *info = NULL;
@@ -58,9 +59,9 @@ DFW_STEP int name_rule_step(const struct packet *p, const struct dfw_vport_confi
 	__u32 ruleset, index, local;
 	void *refs;
 
-	if (!p || !config || !name || !query || name->way >= DFW_DIRECTIONS * name->nr_matches)
+	if (!p || !name || !query || name->way >= DFW_DIRECTIONS * name->nr_matches)
 		return 1;
-	ruleset = config->ruleset[name->way & 1];
+	ruleset = name->rulesets[name->way & 1];
 	header = bpf_map_lookup_elem(&rulesets, &ruleset);
 	refs = bpf_map_lookup_elem(&row_refs, &ruleset);
 	if (!header || !refs)
@@ -93,26 +94,46 @@ DFW_STEP int name_rule_step(const struct packet *p, const struct dfw_vport_confi
 
 struct rule_walk {
 	const struct packet *packet;
-	const struct dfw_vport_config *config;
 	struct host_name *name;
 };
 
 static long name_each_rule(__u64 index __attribute__((unused)), void *data)
 {
 	const struct rule_walk *walk = data;
-	int over = name_rule_step(walk->packet, walk->config, walk->name);
+	int over = name_rule_step(walk->packet, walk->name);
 
 	barrier_var(over); /* the verifier wants to see 0 or 1 */
 	return over & 1;
 }
 
-/* Has an `allow` rule of the vport the name, in either direction and for any service? */
+/* Selects the rules of the staged or of the active policy. Returns whether that has the guard. */
+DFW_STEP bool dns_select(const struct packet *p, const struct dfw_vport_config *config,
+			 struct host_name *name, bool staged)
+{
+	const struct dfw_staged_policy *other;
+
+	if (!p || !config || !name)
+		return false;
+	if (!staged) {
+		__builtin_memcpy(name->rulesets, config->ruleset, sizeof(name->rulesets));
+		return config->flags & DFW_VPORT_GUARDS_DNS;
+	}
+	if (!(config->flags & DFW_VPORT_STAGED_POLICY))
+		return false;
+	other = bpf_map_lookup_elem(&staged_rulesets, &(__u32){p->slot});
+	if (!other)
+		return false;
+	__builtin_memcpy(name->rulesets, other->ruleset, sizeof(name->rulesets));
+	return other->flags & DFW_VPORT_GUARDS_DNS;
+}
+
+/* Has a selected `allow` rule the name, in either direction and for any service? */
 DFW_STEP bool name_allowed(const struct packet *p, const struct dfw_vport_config *config,
 			   struct host_name *name)
 {
-	struct rule_walk walk = {p, config, name};
+	struct rule_walk walk = {p, name};
 
-	if (!p || !config || !name || !name_match(name, tables_of(config->ruleset[DFW_OUT])))
+	if (!p || !config || !name || !name_match(name, tables_of(name->rulesets[DFW_OUT])))
 		return false;
 	name->way = name->way_rank = name->wanted = 0;
 	name->own = local_is_own(p, config);
@@ -193,13 +214,32 @@ DFW_STEP bool dns_read_query(context_t *ctx, struct packet *p, struct host_name 
 	return dns_rest_plain(ctx, offset + used, bytes - used, bpf_ntohs(header.additionals));
 }
 
-/* Saves the name for event_query. */
-DFW_STEP int dns_report(struct host_name *name)
+/* Saves the name for an event, if `result` is a refusal. Returns `result`. */
+DFW_STEP int dns_report(struct host_name *name, int result)
 {
-	if (!name)
-		return 0;
+	if (!name || result == STEP_GO_ON)
+		return result;
 	name->refused.bytes = name->bytes;
+	name->refused.hash = name->whole;
 	__builtin_memcpy(name->refused.text, name->text, sizeof(name->refused.text));
+	return result;
+}
+
+/* Counts a query that only one of the two policies refuses. `result` is the active one's. */
+DFW_STEP int dns_compare(context_t *ctx, struct packet *p, const struct host_name *name, int result)
+{
+	struct dfw_difference_key key;
+	struct dfw_difference *total = difference_total(&key);
+
+	if (!p || !name || !total || (result == STEP_GO_ON) == (name->staged_result == STEP_GO_ON))
+		return 0;
+	key.allowed = result == STEP_GO_ON;
+	key.before = key.allowed ? name->staged_result : result;
+	if (key.before != DFW_REASON_DNS_NAME)
+		difference_count(p, &key, &p->key.remote, total);
+	else if (difference_count(p, &key, &name->refused.hash, total))
+		event_frame(ctx, p, DFW_EVENT_DIFFERS, key.allowed ? DFW_REASON_PASSED : result, 0,
+			    &name->refused);
 	return 0;
 }
 
@@ -292,15 +332,24 @@ static __always_inline int dns_guard(context_t *ctx, struct packet *p,
 				     const struct dfw_vport_config *config)
 {
 	struct host_name *name = host_name_of(p);
-	int result = name ? dns_guard_messages(ctx, p, config, name) : DFW_REASON_INTERNAL;
+	int result = STEP_GO_ON;
 
+	if (!name)
+		return DFW_REASON_INTERNAL;
+	name->staged_result = STEP_GO_ON;
+	if (dns_select(p, config, name, true))
+		name->staged_result = dns_report(name, dns_guard_messages(ctx, p, config, name));
+	if (dns_select(p, config, name, false))
+		result = dns_report(name, dns_guard_messages(ctx, p, config, name));
+	if (config->flags & DFW_VPORT_STAGED_POLICY)
+		dns_compare(ctx, p, name, result);
 	if (result == STEP_GO_ON) {
 		p->named_port = 0;
-		p->has_queries =
-			p->key.protocol == PROTOCOL_TCP && p->l4_bytes > p->tcp_header_bytes;
+		p->has_queries = config->flags & DFW_VPORT_GUARDS_DNS &&
+				 p->key.protocol == PROTOCOL_TCP &&
+				 p->l4_bytes > p->tcp_header_bytes;
 		return result;
 	}
-	dns_report(name);
 	if (dfw_vport_monitors(config, p->now_ns)) {
 		p->named_port = 0;
 		p->would_drop = result;

@@ -302,8 +302,8 @@ static __always_inline bool lane_track(const struct packet *p, struct dfw_flow *
 
 	if (unlikely(!flow_stamped(p, flow) || flow_expired(config, flow, p->now_ns)))
 		return false;
-	/* The first change of a watched flow must be reported. One test serves both flags. */
-	if (unlikely(config->flags & (DFW_VPORT_WATCHED | DFW_VPORT_GUARDS_DNS)) &&
+	/* The first change of a watched flow must be reported. One test serves all flags. */
+	if (unlikely(config->flags & (DFW_VPORT_WATCHED | DNS_GUARD_FLAGS)) &&
 	    ((watched && !(flow->flags & DFW_FLOW_TOUCHED)) || dns_guarded(p, config)))
 		return false;
 	if (p->key.protocol == PROTOCOL_TCP) {

@@ -43,6 +43,8 @@ struct host_name {
 	__u8 wanted;
 	__u8 own;   /* dns_guard.h: the VM asks from an address of its own */
 	__u32 read; /* dns_guard.h: so many bytes after the IP header are read */
+	__u32 rulesets[DFW_DIRECTIONS]; /* dns_guard.h: those of the policy that is asked */
+	__s32 staged_result;		/* dns_guard.h: under the staged policy */
 	__u32 bytes;
 	__u32 way, way_rank;	     /* the best way that name_try_way has seen */
 	__u64 until_ns;		     /* last_seen_ns of the entries to store */

@@ -21,49 +21,69 @@ static __always_inline struct dfw_difference *difference_of(const struct dfw_dif
 	return bpf_map_lookup_elem(&disagreements, key);
 }
 
+static __always_inline struct dfw_difference *difference_total(struct dfw_difference_key *key)
+{
+	*key = (struct dfw_difference_key){.slot = bpf_get_smp_processor_id() %
+						   DFW_DIFFERENCE_TOTALS};
+	return bpf_map_lookup_elem(&disagreements, key);
+}
+
+/* Counts the packet for the pair of rules in `key`. `peer` stands for the other end. Returns true
+ * if the row wants a sample. */
+static __always_inline bool difference_count(const struct packet *p, struct dfw_difference_key *key,
+					     const struct dfw_addr *peer,
+					     struct dfw_difference *total)
+{
+	struct dfw_difference *pair, *row;
+
+	key->slot = p->slot;
+	key->direction = p->direction;
+	pair = difference_of(key);
+	if (!pair) {
+		__sync_fetch_and_add(&total->missed, p->segments);
+		return false;
+	}
+	dfw_difference_narrow(key, &p->key);
+	key->peer = *peer;
+	row = bpf_map_lookup_elem(&disagreements, key);
+	if (!row && pair->rows < DFW_ROWS_OF_PAIR) {
+		__sync_fetch_and_add(&pair->rows, 1);
+		row = difference_of(key);
+	}
+	if (!row) {
+		__sync_fetch_and_add(&pair->packets, p->segments);
+		return false;
+	}
+	__sync_fetch_and_add(&row->packets, p->segments);
+	if (row->sampled_ns && p->now_ns - row->sampled_ns <= DFW_SAMPLE_SECONDS * NS_PER_SECOND)
+		return false;
+	row->sampled_ns = p->now_ns;
+	return true;
+}
+
 /* Compares the active rule at slot `before` with the staged rule at `after`, and counts the result.
  * A sample of the disagreements is also reported as events. */
 DFW_STEP int staged_policy_compare(struct packet *p, const struct dfw_vport_config *config,
 				   int before, __u32 ruleset, int after)
 {
-	struct dfw_difference_key key = {.slot = bpf_get_smp_processor_id() %
-						 DFW_DIFFERENCE_TOTALS};
-	struct dfw_difference *total, *pair, *row;
 	const struct dfw_rule_info *now, *then;
+	struct dfw_difference_key key;
+	struct dfw_difference *total;
 
 	if (!p || !config || before < 0 || after < 0)
 		return 0;
 	now = rule_info(config->ruleset[p->direction & 1], before);
 	then = rule_info(ruleset, after);
-	total = bpf_map_lookup_elem(&disagreements, &key);
+	total = difference_total(&key);
 	if (!now || !then || !total)
 		return 0;
 	__sync_fetch_and_add(&total->packets, p->segments);
 	key.allowed = now->action == DFW_ACTION_ALLOW;
 	if (key.allowed == (then->action == DFW_ACTION_ALLOW))
 		return 0;
-	key.slot = p->slot;
 	key.before = now->id;
 	key.after = then->id;
-	key.direction = p->direction;
-	pair = difference_of(&key);
-	if (!pair) {
-		__sync_fetch_and_add(&total->missed, p->segments);
-		return 0;
-	}
-	dfw_difference_narrow(&key, &p->key);
-	row = bpf_map_lookup_elem(&disagreements, &key);
-	if (!row && pair->rows < DFW_ROWS_OF_PAIR) {
-		__sync_fetch_and_add(&pair->rows, 1);
-		row = difference_of(&key);
-	}
-	if (!row) {
-		__sync_fetch_and_add(&pair->packets, p->segments);
-		return 0;
-	}
-	__sync_fetch_and_add(&row->packets, p->segments);
-	if (!row->sampled_ns || p->now_ns - row->sampled_ns > DFW_SAMPLE_SECONDS * NS_PER_SECOND) {
-		row->sampled_ns = p->now_ns;
+	if (difference_count(p, &key, &p->key.remote, total)) {
 		p->differs = 1;
 		p->staged_policy_rule = key.after;
 	}

@@ -213,15 +213,55 @@ static json_t *decider_json(const struct dfw_rule_info *rule)
 	return json_pack("{s:s, s:s}", "rule", rule->name, "action", action_name(rule->action));
 }
 
+/* Returns the names of the vports with these indices. */
+static json_t *vport_names_json(const struct inventory *inventory, const uint32_t *indices,
+				size_t nr)
+{
+	json_t *names = json_array();
+
+	for (size_t i = 0; i < nr; i++)
+		json_array_append_new(names, json_string(inventory->vports[indices[i]].name));
+	return names;
+}
+
+/* Returns the names of hosts as an array. */
+static json_t *host_names_json(const char *const *texts, size_t nr)
+{
+	json_t *names = json_array();
+
+	for (size_t i = 0; i < nr; i++)
+		json_array_append_new(names, json_string(texts[i]));
+	return names;
+}
+
+/* Returns "queries", or NULL without memory. */
+static json_t *queries_json(const struct inventory *inventory, const struct policy_diff *diff)
+{
+	_cleanup_json_ json_t *list = json_array();
+
+	for (size_t i = 0; i < diff->queries.nr; i++) {
+		const struct diff_queries *one = &diff->queries.items[i];
+
+		if (json_array_append_new(
+			    list,
+			    json_pack(
+				    "{s:s?, s:o, s:o, s:o, s:b}", "when",
+				    one->when[0] ? one->when : NULL, "vports",
+				    vport_names_json(inventory, one->vports.items, one->vports.nr),
+				    "names", host_names_json(one->names.items, one->names.nr),
+				    "except", host_names_json(one->except.items, one->except.nr),
+				    "refused", one->refused)) < 0)
+			return NULL;
+	}
+	return json_incref(list);
+}
+
 /* Returns an element of "changes", or NULL without memory. */
 static json_t *change_json(const struct inventory *inventory, const struct diff_change *change,
 			   const struct diff_words *words)
 {
-	json_t *vports = json_array();
+	json_t *vports = vport_names_json(inventory, change->vports.items, change->vports.nr);
 
-	for (size_t i = 0; i < change->vports.nr; i++)
-		json_array_append_new(vports,
-				      json_string(inventory->vports[change->vports.items[i]].name));
 	return json_pack("{s:s?, s:o, s:s, s:o, s:o, s:b, s:o, s:o, s:o, s:o, s:o, s:o}", "when",
 			 change->when[0] ? change->when : NULL, "vports", vports, "direction",
 			 direction_name(change->direction), "remote",
@@ -262,9 +302,10 @@ static int compare_sides(const char *instance, const struct inventory *inventory
 					  change_json(inventory, diff->changes.items[i], &words));
 	}
 	if (r == 0)
-		*result = json_pack("{s:O, s:b, s:n, s:b, s:o, s:I}", "changes", changes,
-				    "complete", !diff->cut, "flows", "flows_complete", true,
-				    "profiles", changed_profiles(inventory, sides), "nr_vports",
+		*result = json_pack("{s:O, s:o, s:b, s:n, s:b, s:o, s:I}", "changes", changes,
+				    "queries", queries_json(inventory, diff), "complete",
+				    !diff->cut, "flows", "flows_complete", true, "profiles",
+				    changed_profiles(inventory, sides), "nr_vports",
 				    (json_int_t)inventory->nr);
 	policy_diff_free(diff);
 	return r == 0 && *result ? 0 : -ENOMEM;
@@ -372,7 +413,13 @@ static const struct field diff_fields[] = {
 	{"changes[].before.action", IS_STRING, "action of that rule"},
 	{"changes[].after", IS_OBJECT, "rule and action in B"},
 	{"changes[].text", IS_STRING, "the packets in short, with names of vports and services"},
-	{"complete", IS_BOOLEAN, "false: the list is incomplete"},
+	{"queries", IS_ARRAY, "array of sets of names that `guard-dns` refuses in only one policy"},
+	{"queries[].when", IS_STRING | OR_NULL, "the times; null: always"},
+	{"queries[].vports", IS_ARRAY, "names of the vports that ask"},
+	{"queries[].names", IS_ARRAY, "names and patterns as after `fqdn`; \"*\": all names"},
+	{"queries[].except", IS_ARRAY, "names and patterns among those that are not meant"},
+	{"queries[].refused", IS_BOOLEAN, "true: B refuses them, false: A does"},
+	{"complete", IS_BOOLEAN, "false: the lists are incomplete"},
 	{"profiles", IS_ARRAY, "names of the vports whose profile has other settings in B"},
 	{"nr_vports", IS_INTEGER, "number of all vports"},
 	ENDING_FIELDS,
@@ -480,10 +527,11 @@ static const struct field lint_arguments[] = {
 };
 
 static const struct field lint_fields[] = {
-	{"findings", IS_ARRAY, "array, in the order of the policy, groups first"},
+	{"findings", IS_ARRAY, "array, in the order of the policy, groups and profiles first"},
 	{"findings[].kind", IS_STRING,
-	 "never, shadowed, redundant, conflict, wide, empty or nameless"},
-	{"findings[].name", IS_STRING, "\"tier/name\" of the rule, or the name of the group"},
+	 "never, shadowed, redundant, conflict, wide, empty, nameless or dns"},
+	{"findings[].name", IS_STRING,
+	 "\"tier/name\" of the rule, or the name of a group or profile"},
 	{"findings[].file", IS_STRING | OR_NULL, "the file that defines it"},
 	{"findings[].line", IS_INTEGER, "line in the file, from 1"},
 	{"findings[].column", IS_INTEGER, "byte in the line, from 1"},
@@ -516,7 +564,8 @@ static void finish_row(struct naming *naming, json_t *row)
 				       ~(unsigned long long)json_number(row, "packets"),
 				       ~(unsigned long long)json_number(row, "flows"),
 				       json_text_or(row, "vport", ""),
-				       json_text_or(row, "direction", ""), peer, protocol,
+				       json_text_or(row, "direction", ""),
+				       json_text_or(row, "query", peer), protocol,
 				       (long long)json_number(row, "dport"))));
 }
 
@@ -548,6 +597,9 @@ static const struct field report_fields[] = {
 	{"differences[].after", IS_OBJECT, "likewise, for the staged policy"},
 	{"differences[].peer", IS_STRING,
 	 "address of the other end; missing in the row for all further peers and services"},
+	{"differences[].query", IS_STRING,
+	 "in place of peer: a name that `guard-dns` refuses in one policy; \"?\": not reported "
+	 "yet"},
 	{"differences[].peer_name", IS_STRING, "the vport that has this address"},
 	{"differences[].proto", IS_STRING, "protocol"},
 	{"differences[].dport", IS_INTEGER, "destination port"},

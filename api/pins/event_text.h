@@ -15,6 +15,7 @@
 struct event_view {
 	const struct dfw_event *event;
 	const struct dfw_packet_event *packet; /* the event with its frame, or NULL */
+	const struct dfw_asked_name *asked;    /* the name of a refused DNS query, or NULL */
 	int64_t time_us;		       /* since 1970, UTC */
 	const char *vport;
 	const char *rule; /* "": none, or unknown */

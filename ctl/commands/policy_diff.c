@@ -4,7 +4,7 @@
 #include "ctl/cli/columns.h"
 #include "policy.h"
 
-#define MAX_NAMES 8 /* vports in a line; -j lists all */
+#define MAX_NAMES 8 /* vports or hosts in a line; -j lists all */
 
 /* Turns the name of a policy into an argument of the operations. Shows a file's errors. */
 static enum exit_status policy_argument(const char *name, bool file, json_t **argument)
@@ -101,13 +101,40 @@ static void print_change(const struct invocation *call, const json_t *change)
 	       json_text(after, "rule"), call->color ? "\033[0m" : "");
 }
 
+static void print_host_names(const char *before, const json_t *names)
+{
+	const size_t nr = json_array_size(names);
+
+	for (size_t i = 0; i < nr && i < MAX_NAMES; i++) {
+		const char *name = json_string_value(json_array_get(names, i));
+
+		printf("%s%s", i ? ", " : before, strcmp(name, "*") == 0 ? "all names" : name);
+	}
+	if (nr > MAX_NAMES)
+		printf(" and %zu more", nr - MAX_NAMES);
+}
+
+static void print_queries(const json_t *diff, const json_t *queries)
+{
+	const char *when = json_text(queries, "when");
+
+	print_vport_names(diff, json_object_get(queries, "vports"));
+	print_host_names(", DNS queries:\n    for ", json_object_get(queries, "names"));
+	print_host_names(", but not for ", json_object_get(queries, "except"));
+	printf("%s%s\n        %s\n", when ? ", " : "", when ?: "",
+	       json_is_true(json_object_get(queries, "refused"))
+		       ? "may be asked; then refused by guard-dns"
+		       : "refused by guard-dns; then may be asked");
+}
+
 /* Prints the changes of the same vports and direction together, and removes them from `diff`. */
 static void print_changes(const struct invocation *call, json_t *diff)
 {
 	json_t *changes = json_object_get(diff, "changes");
 	const json_t *profiles = json_object_get(diff, "profiles");
+	const json_t *queries = json_object_get(diff, "queries");
 
-	if (!json_array_size(changes) && !json_array_size(profiles) &&
+	if (!json_array_size(changes) && !json_array_size(profiles) && !json_array_size(queries) &&
 	    json_is_true(json_object_get(diff, "complete")))
 		printf("no packet gets another verdict\n");
 	while (json_array_size(changes)) {
@@ -127,6 +154,8 @@ static void print_changes(const struct invocation *call, json_t *diff)
 			json_array_remove(changes, i--);
 		}
 	}
+	for (size_t i = 0; i < json_array_size(queries); i++)
+		print_queries(diff, json_array_get(queries, i));
 	if (json_is_false(json_object_get(diff, "complete")))
 		printf("and more: the policies differ in too much to list all of it\n");
 	if (json_array_size(profiles)) {
@@ -185,7 +214,8 @@ const struct command policy_diff_command = {
 		"When A is \"active\", all hosts are asked for active flows, and those that would "
 		"end are listed with the rule that allows them and the one that would not.\n"
 		"Logging and limits are not compared. Packets that SpoofGuard drops are left out. "
-		"Vports whose profile changes are named.",
+		"Vports whose profile changes are named. So are the names that guard-dns lets a "
+		"vport ask for in only one of the policies.",
 	.operation = "policy-diff",
 	.run = run_policy_diff,
 };
@@ -238,7 +268,9 @@ const struct command policy_lint_command = {
 		   "it, and neither is an exception of the other. wide: it lets every address in "
 		   "to every service, or it allows all but some vports, which takes in the whole "
 		   "internet. empty: a group without address or vport. nameless: it has "
-		   "server-name for a protocol that begins with no hello, such as SMTP.\n"
+		   "server-name for a protocol that begins with no hello, such as SMTP. dns: "
+		   "guard-dns refuses every query of a vport, the rule lets DNS over TLS or HTTPS "
+		   "evade that guard, or it does nothing but let its names be asked.\n"
 		   "A stopped VM counts as running. But a rule is not called never, shadowed or "
 		   "redundant if it matters while that VM's addresses are in doubt.",
 	.operation = "policy-lint",
@@ -287,10 +319,12 @@ static enum exit_status print_stage_report(const struct invocation *call, const 
 		       json_number(report, "missed"));
 	puts(json_array_size(rows) ? ":" : ": no difference");
 	json_array_foreach (rows, i, row) {
+		const char *peer = json_text_or(row, "peer", "others");
+
 		table_cell(table, COLOR_BOLD, "%s", json_text_or(row, "vport", "?"));
 		table_cell(table, COLOR_NONE, "%s", json_text_or(row, "direction", "?"));
 		table_cell(table, COLOR_NONE, "%s",
-			   json_text(row, "peer_name") ?: json_text_or(row, "peer", "others"));
+			   json_text(row, "peer_name") ?: json_text_or(row, "query", peer));
 		service_cell(table, row);
 		side_cell(table, json_object_get(row, "before"));
 		side_cell(table, json_object_get(row, "after"));
@@ -303,10 +337,12 @@ static enum exit_status print_stage_report(const struct invocation *call, const 
 const struct command stage_report_command = {
 	.name = "stage report",
 	.help = "packets that the staged policy decides differently",
-	.details = "Lists each peer and service about which the two policies disagreed. A pair of "
-		   "rules has up to 256 such rows on a vport, and then one row for all others. "
-		   "Also lists the active flows of all hosts that would end, as `policy apply "
-		   "--dry-run` does.",
+	.details =
+		"Lists each peer and service about which the two policies disagreed. A pair of "
+		"rules has up to 256 such rows on a vport, and then one row for all others. A name "
+		"that guard-dns refuses in only one of the policies stands in place of the peer. "
+		"Also lists the active flows of all hosts that would end, as `policy apply "
+		"--dry-run` does.",
 	.operation = "stage-report",
 	.print = print_stage_report,
 };

@@ -72,15 +72,16 @@ struct dfw_packet_event {
 DFW_ASSERT_SIZE(struct dfw_packet_event, 256);
 
 struct dfw_asked_name {
-	__u64 bytes;	/* 0: the message has no name that can be read */
-	__u8 text[256]; /* with a dot before each label; a label may have any other byte */
+	__u64 bytes;	      /* 0: the message has no name that can be read */
+	__u8 text[256];	      /* with a dot before each label; a label may have any other byte */
+	struct dfw_addr hash; /* see <dfw/name.h>; only with DFW_REASON_DNS_NAME */
 };
 
-/* The record of a DNS query that `guard-dns` refuses. */
+/* The record of a DNS query that `guard-dns` refuses, in the active or in the staged policy. */
 struct dfw_query_event {
 	struct dfw_packet_event packet;
 	struct dfw_asked_name name;
 };
-DFW_ASSERT_SIZE(struct dfw_query_event, 520);
+DFW_ASSERT_SIZE(struct dfw_query_event, 536);
 
 #endif

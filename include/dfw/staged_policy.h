@@ -29,6 +29,9 @@ DFW_ASSERT_SIZE(struct dfw_staged_policy, 16);
  *   - A pair of rules. It has only `slot` to `allowed`, and counts the packets of those peers and
  *     services that get no row of their own. So a scan cannot hide the other pairs.
  *   - A total. It has only `slot`, which is below DFW_DIFFERENCE_TOTALS and spreads the CPUs.
+ *
+ * DNS queries that `guard-dns` refuses in only one policy are counted like a pair of rules.
+ * `before` is the refusal's reason, and `after` is 0. With DFW_REASON_DNS_NAME the peer is a name.
  */
 struct dfw_difference_key {
 	__u16 slot;	/* the vport's slot */

@@ -178,6 +178,11 @@ static json_t *by_difference(const json_t *object, const struct dfw_difference_k
 	return json_object_getn(object, (const char *)key, sizeof(*key));
 }
 
+static bool counts_name(const struct dfw_difference_key *key)
+{
+	return !key->after && key->before == DFW_REASON_DNS_NAME;
+}
+
 /* Finds or adds a row. `after` names its staged side; NULL: the rule's name. */
 static json_t *row_of(const struct realised *realised, const struct dfw_difference_key *key,
 		      const char *after)
@@ -186,22 +191,27 @@ static json_t *row_of(const struct realised *realised, const struct dfw_differen
 		key->slot < DFW_MAX_VPORTS ? realised->vports->slots[key->slot] : NULL;
 	const bool icmp = key->protocol == IPPROTO_ICMP || key->protocol == IPPROTO_ICMPV6;
 	json_t *row = by_difference(staged.rows, key);
+	const char *before = events_rule_name(realised->events, key->before);
 	char peer[ADDR_TEXT_LEN], protocol[16];
 
 	if (row || !vport || (key->has_peer && json_object_size(staged.rows) >= MAX_ROWS))
 		return row;
-	if (!after)
+	if (!key->after) {
+		before = key->allowed ? "guard-dns" : reason_name((uint8_t)key->before);
+		after = key->allowed ? reason_name((uint8_t)key->before) : "guard-dns";
+	} else if (!after) {
 		after = staged_rule(key) ? staged_rule(key)->name : "";
+	}
 	row = json_pack("{s:s, s:s, s:{s:s, s:b}, s:{s:s, s:b}, s:i, s:i, s:[]}", "vport",
 			vport->spec->name, "direction", direction_name(key->direction), "before",
-			"rule", events_rule_name(realised->events, key->before), "allowed",
-			key->allowed, "after", "rule", after, "allowed", !key->allowed, "packets",
-			0, "flows", 0, "samples");
+			"rule", before, "allowed", key->allowed, "after", "rule", after, "allowed",
+			!key->allowed, "packets", 0, "flows", 0, "samples");
 	if (key->has_peer)
-		json_object_update_new(row, json_pack("{s:s, s:s, s:i}", "peer",
-						      addr_format(&key->peer, peer), "proto",
-						      protocol_name(key->protocol, protocol),
-						      icmp ? "icmp_type" : "dport", key->port));
+		json_object_update_new(
+			row, json_pack("{s:s, s:s, s:i}", counts_name(key) ? "query" : "peer",
+				       counts_name(key) ? "?" : addr_format(&key->peer, peer),
+				       "proto", protocol_name(key->protocol, protocol),
+				       icmp ? "icmp_type" : "dport", key->port));
 	return json_object_setn_new_nocheck(staged.rows, (const char *)key, sizeof(*key), row) < 0
 		       ? NULL
 		       : row;
@@ -283,13 +293,23 @@ static void staged_policy_take(void *realised, const struct event_view *view)
 					 .after = event->staged_policy_rule};
 	const struct dfw_rule_info *rule = staged.policy ? staged_rule(&key) : NULL;
 	char text[EVENT_TEXT_LEN];
-	json_t *samples;
+	json_t *row, *samples;
 
-	if (!rule)
-		return;
-	key.allowed = rule->action != DFW_ACTION_ALLOW;
 	dfw_difference_narrow(&key, &event->key);
-	samples = json_object_get(row_of(realised, &key, rule->name), "samples");
+	if (staged.policy && view->asked) {
+		key.allowed = event->reason == DFW_REASON_PASSED;
+		key.before = DFW_REASON_DNS_NAME;
+		key.after = 0;
+		key.peer = view->asked->hash;
+		row = row_of(realised, &key, NULL);
+		json_object_set_new(row, "query", json_string(view->name));
+	} else if (rule) {
+		key.allowed = rule->action != DFW_ACTION_ALLOW;
+		row = row_of(realised, &key, rule->name);
+	} else {
+		return;
+	}
+	samples = json_object_get(row, "samples");
 	if (json_array_size(samples) == MAX_SAMPLES)
 		json_array_remove(samples, 0);
 	event_json(view, text);

@@ -78,17 +78,12 @@ const char *events_rule_name(const struct events *events, uint32_t id)
 #define EACH_LISTENER(events, at) \
 	for (const struct listening *at = (events)->listeners; at && at->listener; at++)
 
-/* Returns the name of a refused DNS query as `text`, or else NULL. A VM may ask for any
- * bytes, so those that no host name has become a '?'. */
-static const char *refused_name(const struct dfw_event *event, size_t bytes,
-				char text[DFW_NAME_MAX])
+/* Returns the name of a refused DNS query as `text`. A VM may ask for any bytes, so those that no
+ * host name has become a '?'. */
+static const char *refused_name(const struct dfw_asked_name *name, char text[DFW_NAME_MAX])
 {
-	const struct dfw_asked_name *name;
 	size_t nr = 0;
 
-	if (bytes < sizeof(struct dfw_query_event))
-		return NULL;
-	name = &((const struct dfw_query_event *)event)->name;
 	for (size_t i = 1; i < name->bytes && i < DFW_NAME_MAX; i++)
 		text[nr++] = (char)(isalnum(name->text[i]) || memchr("-_.", name->text[i], 3)
 					    ? name->text[i]
@@ -100,6 +95,10 @@ static const char *refused_name(const struct dfw_event *event, size_t bytes,
 void events_tell(struct events *events, const struct dfw_event *event, size_t bytes)
 {
 	const struct vport *vport = events->vports->slots[event->slot];
+	const struct dfw_asked_name *asked =
+		bytes < sizeof(struct dfw_query_event)
+			? NULL
+			: &((const struct dfw_query_event *)event)->name;
 	char text[DFW_NAME_MAX];
 	const struct event_view view = {
 		.event = event,
@@ -109,10 +108,11 @@ void events_tell(struct events *events, const struct dfw_event *event, size_t by
 		.time_us = event_time_us(event->time_ns),
 		.vport = vport ? vport->spec->name : "",
 		.rule = events_rule_name(events, event->rule),
-		.name = refused_name(event, bytes, text)
-				?: server_names_get(&events->names, events->object->instance,
-						    vport ? vport->spec->name : "", &event->key,
-						    event->server_name),
+		.asked = asked,
+		.name = asked ? refused_name(asked, text)
+			      : server_names_get(&events->names, events->object->instance,
+						 vport ? vport->spec->name : "", &event->key,
+						 event->server_name),
 		.network = vport ? network_of_vlan(vport->spec->networks, vport->spec->nr_networks,
 						   event->key.vlan)
 				 : NULL,

@@ -61,6 +61,14 @@ static void read_row(const struct compiled_ruleset *ruleset, const struct dfw_ro
 	bits[nr / 64] |= 1ULL << nr % 64;
 }
 
+void ruleset_add_row(const struct compiled_ruleset *ruleset, enum dfw_dimension dimension,
+		     uint32_t class, uint64_t *bits)
+{
+	const struct dfw_row_ref ref = row_ref(ruleset, dimension, class);
+
+	read_row(ruleset, &ref, bits);
+}
+
 /* Reads the row of a class and those of its names. Only a rule with names accepts a name. */
 static void read_rows(const struct boxes *boxes, size_t which, const struct dfw_row_ref *refs,
 		      uint64_t *bits)
@@ -238,7 +246,7 @@ static void build_box_time(struct boxes *boxes)
 
 	for (size_t set = 0; set < 2; set++)
 		for (uint32_t rule = boxes->first[set]; rule < boxes->end[set]; rule++)
-			timeline_rows(timeline, set, boxes_rule(boxes, rule)->id,
+			timeline_rows(timeline, set, boxes_rule(boxes, rule)->id, true,
 				      &columns[rule * words]);
 	boxes->time.nr_rows = timeline->nr_rows;
 	index_columns(boxes, columns, &boxes->time);

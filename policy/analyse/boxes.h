@@ -87,6 +87,10 @@ struct boxes {
 	uint32_t passed; /* the end of the tier that a live `pass` rule skips */
 };
 
+/* Sets in `bits` the rules that accept the class, and the default. */
+void ruleset_add_row(const struct compiled_ruleset *ruleset, enum dfw_dimension dimension,
+		     uint32_t class, uint64_t *bits);
+
 /* The possible local addresses: `classes` is true for their joint classes. With `own` they count as
  * the vport's own. */
 struct box_locals {

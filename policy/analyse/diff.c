@@ -6,6 +6,7 @@
 #include "policy/compile/compile.h"
 #include "diff.h"
 #include "diff_walk.h"
+#include "queries.h"
 #include "util.h"
 
 /* The budget of steps for the walk over all rule sets: a few seconds. */
@@ -36,6 +37,8 @@ struct differ {
 	struct diff_boxes found;
 	struct hash_table change_by_text;
 	char *text; /* malloc'd; the latest key of that table */
+	struct hash_table queries_by_text;
+	struct hash_table vports_of_queries;
 	size_t work;
 	size_t named_left; /* so many names at addresses may still be listed */
 };
@@ -292,7 +295,7 @@ static const char *describe_time(struct differ *differ, const struct row_set *se
 	if (!set || row_set_all(set))
 		return "";
 	if (set->inverted)
-		timeline_rows(timeline, 0, 0, rows);
+		timeline_rows(timeline, 0, 0, true, rows);
 	for (uint32_t i = 0; i < set->nr; i++)
 		rows[set->rows[i] / 64] ^= 1ULL << set->rows[i] % 64;
 	return timeline_text(timeline, rows, &differ->work, &differ->out->arena);
@@ -379,6 +382,112 @@ static void add_to_pair(struct differ *differ, uint32_t vport, enum dfw_directio
 	*list_push(&differ->regions.arena, &differ->pairs.items[id].vports) = vport;
 }
 
+/* ---- Queries --------------------------------------------------------------------------------- */
+
+/* Stores a change for the asker's vports. Changes that differ only in their vports are merged. */
+static void keep_queries(struct differ *differ, const struct asker *asker,
+			 const struct diff_queries *change)
+{
+	struct policy_diff *diff = differ->out;
+	uint32_t key[2], unused;
+	size_t bytes;
+	FILE *out;
+
+	free(TAKE_PTR(differ->text));
+	out = must_have(open_memstream(&differ->text, &bytes));
+	fprintf(out, "%d %s", change->refused, change->when);
+	for (size_t i = 0; i < change->names.nr; i++)
+		fprintf(out, "|%s", change->names.items[i]);
+	for (size_t i = 0; i < change->except.nr; i++)
+		fprintf(out, "!%s", change->except.items[i]);
+	if (fclose(out) != 0 || !differ->text)
+		out_of_memory();
+	if (table_number(&differ->arena, &differ->queries_by_text, differ->text, bytes, &key[0]))
+		*list_push(&diff->arena, &diff->queries) = *change;
+	for (size_t i = 0; i < asker->vports.nr; i++) {
+		key[1] = asker->vports.items[i];
+		if (table_number(&differ->arena, &differ->vports_of_queries, key, sizeof(key),
+				 &unused))
+			*list_push(&diff->arena, &diff->queries.items[key[0]].vports) = key[1];
+	}
+}
+
+/* Lists the names whose entry in `kinds` is `kind`. The last entry is that of all other names. */
+static void list_queries(struct differ *differ, const struct askers *all, const uint32_t *kinds,
+			 uint32_t kind, struct diff_queries *change)
+{
+	struct arena *arena = &differ->out->arena;
+	const bool any = kinds[all->nr_names] == kind;
+
+	if (any)
+		*list_push(arena, &change->names) = "*";
+	for (size_t i = 0; i < all->nr_names && !any; i++)
+		if (kinds[i] == kind)
+			*list_push(arena, &change->names) =
+				arena_printf(arena, "%s", all->names[i].fqdn);
+	queries_spend(&differ->work, 4 * all->nr_names * change->names.nr);
+	for (size_t i = 0; i < all->nr_names && differ->work; i++) {
+		bool within = any;
+
+		for (size_t k = 0; k < change->names.nr && kinds[i] != kind && !within; k++)
+			within = strchr(change->names.items[k], '*') &&
+				 policy_name_covers(change->names.items[k], all->names[i].fqdn);
+		if (within && kinds[i] != kind)
+			*list_push(arena, &change->except) =
+				arena_printf(arena, "%s", all->names[i].fqdn);
+	}
+}
+
+/* Finds the names that only the policy `side` lets be asked. Those with the same times are of one
+ * kind, and make one change. */
+static void compare_asker(struct differ *differ, const struct askers *all,
+			  const struct asker *asker, size_t side)
+{
+	const struct timeline *timeline = &differ->regions.timeline;
+	const size_t words = timeline_words(timeline);
+	uint32_t *kinds = arena_new(&differ->scratch, uint32_t, all->nr_names + 1);
+	uint64_t rows[2][TIMELINE_MAX_WORDS];
+	LIST_OF(const char *) whens = {}; /* by kind; NULL: never */
+	struct hash_table known = {};
+
+	for (size_t i = 0; i <= all->nr_names; i++) {
+		uint64_t any = 0;
+
+		for (size_t k = 0; k < 2; k++)
+			queries_times(all, asker, k, i, rows[k]);
+		for (size_t word = 0; word < words; word++)
+			any |= rows[side][word] &= ~rows[!side][word];
+		if (table_number(&differ->scratch, &known, rows[side], words * sizeof(uint64_t),
+				 &kinds[i]))
+			*list_push(&differ->scratch, &whens) =
+				any ? timeline_text(timeline, rows[side], &differ->work,
+						    &differ->out->arena)
+				    : NULL;
+	}
+	for (uint32_t kind = 0; kind < whens.nr && differ->work; kind++) {
+		struct diff_queries change = {.when = whens.items[kind], .refused = side == 0};
+
+		if (!change.when)
+			continue;
+		list_queries(differ, all, kinds, kind, &change);
+		if (differ->work)
+			keep_queries(differ, asker, &change);
+	}
+	arena_free(&differ->scratch);
+}
+
+static void compare_queries(struct differ *differ)
+{
+	struct askers all = {.regions = &differ->regions, .work = &differ->work};
+
+	queries_find_askers(&all);
+	for (size_t i = 0; i < 2 * all.list.nr && differ->work; i++)
+		compare_asker(differ, &all, &all.list.items[i / 2], i % 2);
+	differ->out->cut |= !differ->work;
+}
+
+/* ---- Policies -------------------------------------------------------------------------------- */
+
 /* Compares the vports of the regions' address space. */
 static void compare_space(struct differ *differ)
 {
@@ -400,6 +509,7 @@ static void compare_space(struct differ *differ)
 	}
 	for (size_t i = 0; i < differ->pairs.nr; i++)
 		compare_pair(differ, &differ->pairs.items[i]);
+	compare_queries(differ);
 }
 
 static int compare_policies(void *data)

@@ -58,9 +58,19 @@ struct diff_change {
 	const struct dfw_rule_info *after;
 };
 
+/* Names that `guard-dns` lets these vports ask for in only one of the policies. */
+struct diff_queries {
+	LIST_OF(uint32_t) vports;
+	LIST_OF(const char *) names;  /* as after `fqdn`; "*": all */
+	LIST_OF(const char *) except; /* those among them that are not meant */
+	const char *when;
+	bool refused; /* by the second policy; false: by the first */
+};
+
 struct policy_diff {
 	struct arena arena;
 	LIST_OF(struct diff_change *) changes;
+	LIST_OF(struct diff_queries) queries;
 	/* The list is correct but incomplete: the rest is too long, or too slow to find. */
 	bool cut;
 };

@@ -1,11 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0
 #include <errno.h>
+#include <netinet/in.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "boxes.h"
 #include "policy/compile/compile.h"
 #include "lint.h"
+#include "lookup.h"
+#include "queries.h"
 #include "util.h"
 #include "policy/language/words.h"
 
@@ -17,7 +20,7 @@
 const char *const lint_kind_names[LINT_KINDS] = {
 	[LINT_NEVER] = "never",	      [LINT_SHADOWED] = "shadowed", [LINT_REDUNDANT] = "redundant",
 	[LINT_CONFLICT] = "conflict", [LINT_WIDE] = "wide",	    [LINT_EMPTY] = "empty",
-	[LINT_NAMELESS] = "nameless",
+	[LINT_NAMELESS] = "nameless", [LINT_DNS] = "dns",
 };
 
 /* The results for one rule, over all vports. */
@@ -27,7 +30,9 @@ struct rule_record {
 	bool used;		 /* it decides some packet */
 	bool needed;		 /* some packet would be decided differently without it */
 	bool wide;
-	bool unsure;			       /* the search for `used` or `needed` gave up */
+	bool asks;		   /* it is the first that lets a name be asked under `guard-dns` */
+	const struct word *evades; /* a vport with `guard-dns` may use this port at any address */
+	bool unsure;		   /* the search for `used` or `needed` gave up */
 	const struct dfw_rule_info *hidden_by; /* a single rule that hides all of it */
 	const struct dfw_rule_info *conflict;
 };
@@ -55,7 +60,8 @@ struct linter {
 	const struct policy_member *members;
 	size_t nr_members;
 	struct boxes boxes; /* the current rule set's; their arena holds its search, too */
-	size_t work;
+	size_t work, dns_work;
+	const char **mute; /* by profile: one of its vports that may ask for no name, or NULL */
 };
 
 /* ---- Searches -------------------------------------------------------------------------------- */
@@ -612,6 +618,87 @@ static void lint_rulesets(struct linter *linter, enum lint_query query)
 	}
 }
 
+/* ---- guard-dns ------------------------------------------------------------------------------- */
+
+/* Implements askers.granted. */
+static void note_granted(void *data, uint32_t id)
+{
+	const struct linter *linter = data;
+	struct rule_record *record = table_find(&linter->record_by_id, &id, sizeof(id));
+
+	record->asks = true;
+}
+
+/* Finds the rules that let the asker use encrypted DNS at the addresses of `root`. */
+static void find_evasions(struct linter *linter, const struct asker *asker,
+			  const struct region *root)
+{
+	static const struct word ports[] = {{"TLS", 853}, {"HTTPS", 443}};
+	const struct joint_class *classes = linter->regions.address_classes.items;
+	const struct compiled_ruleset *ruleset =
+		&linter->compiled->rulesets[asker->key.rulesets[0][DFW_OUT]];
+
+	for (const struct word *port = ports; port < ports + ARRAY_SIZE(ports); port++) {
+		const struct policy_packet packet = {.local_is_own = true,
+						     .protocol = IPPROTO_TCP,
+						     .source_port = 49152,
+						     .destination_port = (uint16_t)port->value,
+						     .fields = dfw_fields_word(0)};
+		const struct dfw_rule_info *info = &ruleset->rules[lookup_classes(
+			linter->compiled, ruleset, &packet, classes[root->class].classes[0],
+			classes[asker->key.local].classes[0])];
+		struct rule_record *record =
+			table_find(&linter->record_by_id, &info->id, sizeof(info->id));
+
+		if (info->action == DFW_ACTION_ALLOW)
+			(record ?: &linter->records[linter->policy->nr_rules])->evades = port;
+	}
+}
+
+static void note_mute(struct linter *linter, const struct policy_vport *vport)
+{
+	for (size_t i = 0; i < linter->policy->profiles.nr; i++)
+		if (strcmp(linter->policy->profiles.items[i]->name, vport->profile ?: "default") ==
+		    0)
+			linter->mute[i] = linter->mute[i] ?: vport->name;
+}
+
+static void lint_queries(struct linter *linter)
+{
+	const struct regions *regions = &linter->regions;
+	size_t *work = &linter->dns_work;
+	struct askers all = {
+		.regions = &linter->regions, .work = work, .granted = note_granted, .data = linter};
+	bool *asks = arena_new(&linter->regions.arena, bool, linter->nr_vports + 1);
+	const struct region *v4 = regions->addresses.items;
+	uint64_t rows[TIMELINE_MAX_WORDS];
+
+	queries_find_askers(&all);
+	while (v4->around != REGION_NONE || !v4->bits)
+		v4++;
+	for (size_t i = 0; i < all.list.nr && *work; i++) {
+		const struct asker *asker = &all.list.items[i];
+		bool any = false;
+
+		for (size_t name = 0; name < all.nr_names; name++)
+			any |= queries_times(&all, asker, 0, name, rows);
+		for (size_t k = 0; k < asker->vports.nr; k++)
+			asks[asker->vports.items[k]] |= any;
+		find_evasions(linter, asker, regions->addresses.items);
+		find_evasions(linter, asker, v4);
+	}
+	for (size_t i = 0; i < all.list.nr && *work; i++)
+		for (size_t k = 0; k < all.list.items[i].vports.nr; k++)
+			if (!asks[all.list.items[i].vports.items[k]])
+				note_mute(linter,
+					  &linter->vports[all.list.items[i].vports.items[k]]);
+	/* Any rule with names may be needed for a query that was not looked at. */
+	for (size_t i = 0;
+	     i < linter->policy->nr_rules && (!*work || (regions->cut && all.list.nr)); i++)
+		if (linter->records[i].rule->names)
+			linter->records[i].asks = true;
+}
+
 /* ---- Findings -------------------------------------------------------------------------------- */
 
 __attribute__((format(printf, 5, 6))) static void add_finding(struct linter *linter,
@@ -673,6 +760,15 @@ static void lint_server_name(struct linter *linter, const struct rule *rule, con
 		}
 }
 
+static void tell_evasion(struct linter *linter, const struct rule_record *record,
+			 const struct place *place, const char *name)
+{
+	if (record->evades)
+		add_finding(linter, LINT_DNS, place, name,
+			    "it allows tcp %d to any address, so DNS over %s evades guard-dns",
+			    record->evades->value, record->evades->name);
+}
+
 static void tell_linted_rule(struct linter *linter, const struct rule_record *record)
 {
 	const struct rule *rule = record->rule;
@@ -688,6 +784,11 @@ static void tell_linted_rule(struct linter *linter, const struct rule_record *re
 	if (rule_end(rule) <= linter->policy->now) {
 		add_finding(linter, LINT_NEVER, place, name, "it has ended at %s",
 			    utc_text(rule_end(rule), end));
+		return;
+	}
+	if (record->asks && !record->used && !record->unsure) {
+		add_finding(linter, LINT_DNS, place, name,
+			    "it decides no packet, and only lets its names pass guard-dns");
 		return;
 	}
 	if (!record->matches && !(rule->times && timeline->cut)) {
@@ -707,7 +808,7 @@ static void tell_linted_rule(struct linter *linter, const struct rule_record *re
 				    "rules before it together decide all of it");
 		return;
 	}
-	if (!record->needed && !record->unsure)
+	if (!record->needed && !record->unsure && !record->asks)
 		add_finding(linter, LINT_REDUNDANT, place, name,
 			    "without it, later rules would decide the same");
 	if (record->conflict)
@@ -717,9 +818,10 @@ static void tell_linted_rule(struct linter *linter, const struct rule_record *re
 			    record->conflict->name,
 			    word_name(action_words, record->conflict->action));
 	tell_strangers(linter, rule, name);
+	tell_evasion(linter, record, place, name);
 	if (!record->wide)
 		return;
-	timeline_rows(timeline, 0, rule->id, rows);
+	timeline_rows(timeline, 0, rule->id, true, rows);
 	when = timeline_text(timeline, rows, &linter->work, &linter->arena);
 	add_finding(linter, LINT_WIDE, place, name, "%s%sit lets every address in to every service",
 		    when, when[0] ? ": " : "");
@@ -787,11 +889,23 @@ static int lint_policy(void *data)
 			   policy->implied.items[i]);
 	while (regions_next_space(&linter->regions))
 		lint_rulesets(linter, QUERY_USED);
-	while (regions_next_space(&linter->regions))
+	linter->mute = arena_new(&linter->arena, const char *, policy->profiles.nr + 1);
+	while (regions_next_space(&linter->regions)) {
 		lint_rulesets(linter, QUERY_NEEDED);
+		lint_queries(linter);
+	}
 	lint_groups(linter);
+	for (size_t i = 0; i < policy->profiles.nr; i++)
+		if (linter->mute[i])
+			add_finding(linter, LINT_DNS, &policy->profiles.items[i]->place,
+				    policy->profiles.items[i]->name,
+				    "guard-dns refuses every query of %s: none of its rules allows "
+				    "a name",
+				    linter->mute[i]);
 	for (size_t i = 0; i < policy->nr_rules; i++)
 		tell_linted_rule(linter, &linter->records[i]);
+	tell_evasion(linter, &linter->records[policy->nr_rules], &policy->defaults[DFW_OUT].place,
+		     "default out");
 	return 0;
 }
 
@@ -808,6 +922,7 @@ int policy_lint(const struct policy *policy, const struct compiled *compiled,
 		.nr_members = nr_members,
 		.out = calloc(1, sizeof(*linter.out)),
 		.work = MAX_WORK,
+		.dns_work = MAX_WORK,
 	};
 	int r = linter.out ? arena_try(lint_policy, &linter) : -ENOMEM;
 

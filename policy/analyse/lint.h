@@ -21,6 +21,7 @@ enum lint_kind {
 	LINT_WIDE,	/* it lets every address in to every service, or strangers by `not` */
 	LINT_EMPTY,	/* a group without members */
 	LINT_NAMELESS,	/* it has `server-name` for a protocol that shows no name */
+	LINT_DNS,	/* `guard-dns` refuses every query, or can be evaded */
 	LINT_KINDS,
 };
 
@@ -30,7 +31,7 @@ extern const char *const lint_kind_names[LINT_KINDS];
 struct lint_finding {
 	enum lint_kind kind;
 	const struct place *place;
-	const char *name; /* "tier/rule", or the group's name */
+	const char *name; /* "tier/rule", or the name of a group or a profile */
 	const char *text;
 };
 

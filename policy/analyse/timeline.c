@@ -201,14 +201,15 @@ static void fill_all_rows(const struct timeline *timeline, uint64_t *rows)
 	rows[timeline->nr_rows / 64] = (1ULL << timeline->nr_rows % 64) - 1;
 }
 
-void timeline_rows(const struct timeline *timeline, size_t side, uint32_t rule_id, uint64_t *rows)
+void timeline_rows(const struct timeline *timeline, size_t side, uint32_t rule_id, bool hello,
+		   uint64_t *rows)
 {
 	const struct rule *rule = timeline->conditions.nr
 					  ? policy_rule_by_id(timeline->policies[side], rule_id)
 					  : NULL;
 
 	fill_all_rows(timeline, rows);
-	if (rule && rule->server_name)
+	if (rule && rule->server_name && hello)
 		memcpy(rows, timeline->named->rows, timeline_words(timeline) * sizeof(*rows));
 	for (int schedule = 0; rule && rule->times && schedule < 2; schedule++) {
 		const struct time_condition *condition =

@@ -38,8 +38,9 @@ static inline size_t timeline_words(const struct timeline *timeline)
 }
 
 /* Fills the bitmap `rows` with the rows in which a rule of policies[side] holds. A default or id 0
- * has all rows. */
-void timeline_rows(const struct timeline *timeline, size_t side, uint32_t rule_id, uint64_t *rows);
+ * has all rows. Without `hello`, the rule's `server-name` is no condition. */
+void timeline_rows(const struct timeline *timeline, size_t side, uint32_t rule_id, bool hello,
+		   uint64_t *rows);
 
 /* Describes a bitmap of rows, as in "on sat 02:00-04:00, until 2026-12-24 18:00:00 UTC"; "" means
  * all rows. Subtracts its steps from *work. Returns a text in `arena`. */

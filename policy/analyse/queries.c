@@ -1,0 +1,132 @@
+// SPDX-License-Identifier: GPL-2.0
+#include <string.h>
+
+#include "boxes.h"
+#include "queries.h"
+
+#define RULE_WORDS  (DFW_MAX_RULES / 64 + 1)
+#define ASKER_STEPS 2048 /* an asker takes memory, so it counts for more than its time */
+
+static void add_asker(struct askers *all, struct hash_table *known, const struct asker *like,
+		      uint32_t vport)
+{
+	struct arena *arena = &all->regions->arena;
+	struct asker *asker;
+	uint32_t id;
+
+	if (table_number(arena, known, &like->key, sizeof(like->key), &id))
+		*list_push(arena, &all->list) = *like;
+	asker = &all->list.items[id];
+	if (!asker->vports.nr || asker->vports.items[asker->vports.nr - 1] != vport)
+		*list_push(arena, &asker->vports) = vport;
+	queries_spend(all->work, ASKER_STEPS);
+}
+
+/* Adds a vport, by its index in compiled.vports, for each class of its addresses. */
+static void add_askers(struct askers *all, struct hash_table *known, size_t index)
+{
+	struct regions *regions = all->regions;
+	const uint32_t number = (uint32_t)regions->compiled[0]->vports[index].vport;
+	const struct policy_vport *vport = &regions->vports[number];
+	struct asker asker = {};
+	bool any_address = true;
+	struct own_regions own;
+
+	for (size_t i = 0; i < 2 && regions->compiled[i]; i++) {
+		const struct compiled_vport *of = &regions->compiled[i]->vports[index];
+
+		memcpy(asker.key.rulesets[i], of->ruleset, sizeof(of->ruleset));
+		asker.key.guarded |= of->profile.flags & DFW_PROFILE_GUARD_DNS ? 1U << i : 0;
+		any_address &= owns_every_address(vport, of, DFW_OUT);
+	}
+	if (!asker.key.guarded || !vport_in_space(vport, regions->space))
+		return;
+	if (any_address) {
+		for (; asker.key.local < regions->first_named; asker.key.local++)
+			if (regions->address_classes.items[asker.key.local].size)
+				add_asker(all, known, &asker, number);
+		return;
+	}
+	regions_own(regions, vport, &regions->arena, &own);
+	for (size_t i = 0; i < own.nr; i++) {
+		asker.key.local = own.items[i].class;
+		if (own.items[i].size)
+			add_asker(all, known, &asker, number);
+	}
+}
+
+void queries_find_askers(struct askers *all)
+{
+	const struct regions *regions = all->regions;
+	struct hash_table known = {};
+
+	for (all->names = regions->addresses.items + regions->addresses.nr; all->names[-1].fqdn;
+	     all->names--)
+		all->nr_names++;
+	for (size_t i = 0; i < regions->compiled[0]->nr_vports && *all->work; i++)
+		add_askers(all, &known, i);
+}
+
+/* Adds the times of an `allow` rule with names to `rows`. Returns whether it has any new ones. */
+static bool add_times(const struct askers *all, size_t side, const struct dfw_rule_info *rule,
+		      uint64_t *rows)
+{
+	const struct timeline *timeline = &all->regions->timeline;
+	uint64_t times[TIMELINE_MAX_WORDS], more = 0;
+
+	queries_spend(all->work, timeline_words(timeline));
+	if (rule->action != DFW_ACTION_ALLOW || !(rule->flags & DFW_RULE_NAMES))
+		return false;
+	timeline_rows(timeline, side, rule->id, false, times);
+	for (size_t word = 0; word < timeline_words(timeline); word++) {
+		more |= times[word] & ~rows[word];
+		rows[word] |= times[word];
+	}
+	if (more && all->granted)
+		all->granted(all->data, rule->id);
+	return more;
+}
+
+static bool add_ruleset_times(const struct askers *all, size_t side,
+			      const struct compiled_ruleset *ruleset, uint32_t local,
+			      const uint32_t names[REGION_NAMES], uint64_t *rows)
+{
+	const size_t words = ruleset->header.nr_rules / 64 + 1;
+	uint64_t own[RULE_WORDS], named[RULE_WORDS];
+	bool any = false;
+
+	memset(own, 0, words * sizeof(*own));
+	memset(named, 0, words * sizeof(*named));
+	ruleset_add_row(ruleset, DFW_DIM_LOCAL_OWN, local, own);
+	for (size_t i = 0; i < REGION_NAMES && names[i]; i++)
+		ruleset_add_row(ruleset, DFW_DIM_REMOTE, names[i], named);
+	queries_spend(all->work, 32 + 4 * words);
+	for (size_t word = 0; word < words; word++)
+		for (uint64_t bits = own[word] & named[word]; bits; bits &= bits - 1)
+			any |= add_times(all, side,
+					 &ruleset->rules[word * 64 + (size_t)__builtin_ctzll(bits)],
+					 rows);
+	return any;
+}
+
+bool queries_times(const struct askers *all, const struct asker *asker, size_t side, size_t name,
+		   uint64_t *rows)
+{
+	const struct regions *regions = all->regions;
+	const struct joint_class *classes = regions->address_classes.items;
+	bool any = false;
+
+	if (!(asker->key.guarded >> side & 1)) {
+		timeline_rows(&regions->timeline, side, 0, false, rows);
+		return true;
+	}
+	memset(rows, 0, timeline_words(&regions->timeline) * sizeof(*rows));
+	for (int i = 0; i < DFW_DIRECTIONS && name < all->nr_names; i++)
+		any |= add_ruleset_times(
+			all, side,
+			&regions->compiled[side]
+				 ->rulesets[asker->key.rulesets[side][i ? DFW_IN : DFW_OUT]],
+			classes[asker->key.local].classes[side],
+			classes[all->names[name].class].names[side], rows);
+	return any;
+}

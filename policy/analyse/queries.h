@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef POLICY_QUERIES_H
+#define POLICY_QUERIES_H
+
+/* Finds the names that `guard-dns` lets a vport ask for, by the steps of bpf/dns_guard.h. */
+
+#include "regions.h"
+
+/* The vports that have the guard in a policy, the same rules, and an address of the same class. */
+struct asker {
+	struct {
+		size_t rulesets[2][DFW_DIRECTIONS]; /* by policy */
+		uint32_t guarded;		    /* a bit for each policy */
+		uint32_t local;			    /* a joint class */
+	} key;
+	LIST_OF(uint32_t) vports; /* index in the list of vports given */
+};
+
+/* The caller sets the members up to `data`. The others last until regions_next_space(). */
+struct askers {
+	struct regions *regions;
+	size_t *work; /* the steps that are left; at 0 the list may be incomplete */
+	/* NULL, or hears of each rule that adds a time in queries_times(). */
+	void (*granted)(void *data, uint32_t rule_id);
+	void *data;
+	LIST_OF(struct asker) list;
+	const struct region *names;
+	size_t nr_names;
+};
+
+/* Lists the askers and the names of the regions' address space. */
+void queries_find_askers(struct askers *all);
+
+/* Fills `rows` with the rows of the timeline in which the policy `side` lets the asker ask for
+ * all->names[name]. The index all->nr_names stands for all other names. Returns false for none. */
+bool queries_times(const struct askers *all, const struct asker *asker, size_t side, size_t name,
+		   uint64_t *rows);
+
+static inline void queries_spend(size_t *work, size_t steps)
+{
+	*work -= steps < *work ? steps : *work;
+}
+
+#endif

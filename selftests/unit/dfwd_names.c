@@ -1,0 +1,240 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Checks `guard-dns`, resolved names and `server-name` in a cluster: in diff, lint and staging,
+ * after a restart and after a move. This test is built only as world_names. */
+#include "dfwd_cluster.h"
+#include "dfwd_dns.h"
+
+#define ASK		 "default drop\nask: allow out to 10.77.0.53 service dns\n"
+#define GUARD		 "profile default { guard-dns on }\n" ASK
+#define GET(rule, names) rule ": allow out to fqdn " names " service https\n"
+#define REPO		 GET("repo", "\"*.repo.test\"")
+
+static bool applies_all(const char *policy)
+{
+	on(0);
+	return writes(POLICY_FILE, policy) && does("policy apply --wait 30 " POLICY_FILE);
+}
+
+static bool differs(const char *policy, const char *wanted)
+{
+	return writes(POLICY_FILE, policy) &&
+	       shows(*wanted == '{' ? "-j policy apply --dry-run " POLICY_FILE
+				    : "policy diff active " POLICY_FILE,
+		     wanted);
+}
+
+static bool lints(const char *policy, const char *wanted)
+{
+	return writes(POLICY_FILE, policy) && shows("policy lint " POLICY_FILE, wanted);
+}
+
+static void test_diff(void)
+{
+	TEST("diff and dry run name the queries that a new guard refuses")
+	{
+		CHECK(applies_all(ASK REPO) && differs(ASK REPO, "{'queries':[]}"));
+		CHECK(differs(GUARD REPO,
+			      "{'queries':[{'vports':['vm1'],'names':['*'],"
+			      "'except':['*.repo.test'],'refused':true,'when':null}]}"));
+		CHECK(differs(GUARD REPO,
+			      "vm1, DNS queries: for all names, but not for *.repo.test "
+			      "may be asked; then refused by guard-dns"));
+	}
+	TEST("...and those of rules that come, go, narrow or get a schedule")
+	{
+		CHECK(applies_all(GUARD REPO));
+		CHECK(differs(
+			GUARD GET("repo", "a.repo.test, fqdn b.test"),
+			"{'queries':[{'names':['*.repo.test'],'except':['a.repo.test'],"
+			"'refused':true},{'names':['b.test'],'except':[],'refused':false}]}"));
+		CHECK(differs(GUARD GET("repo", "\"*.repo.test\" schedule \"sat\""),
+			      "{'queries':[{'refused':true,'when':'outside sat'}]}"));
+		CHECK(differs(ASK REPO, "{'queries':[{'names':['*'],'refused':false}]}"));
+	}
+	TEST("a rule of another vport, a denial and a server name change no query")
+	{
+		CHECK(differs(
+			GUARD REPO GET(
+				"other",
+				"b.test applied-to vport vm2") "no: drop out to fqdn c.test\n",
+			"{'queries':[]}"));
+		CHECK(differs(GUARD GET("repo", "\"*.repo.test\" server-name"), "{'queries':[]}"));
+	}
+}
+
+static void test_lint(void)
+{
+	TEST("lint names a vport that may ask for no name")
+	{
+		CHECK(lints(GUARD REPO, "nothing found") && lints(ASK, "nothing found"));
+		CHECK(lints(GUARD, ":1:*dns: default: guard-dns refuses every query of vm1"));
+	}
+	TEST("lint names the ways past the guard")
+	{
+		CHECK(lints(GUARD REPO "dot: allow out to not 10.0.0.0/8 service tcp 853\n",
+			    "dns: default/dot: *DNS over TLS"));
+		CHECK(lints("profile default { guard-dns on }\ndefault out allow\n" REPO,
+			    ":2:*dns: default out: *DNS over HTTPS"));
+		CHECK(lints(GUARD REPO "own: allow out to 10.0.0.0/8 service tcp 853\n",
+			    "nothing found"));
+	}
+	TEST("lint calls no rule useless that lets a name be asked")
+	{
+		CHECK(lints(ASK REPO "all: allow out service https\n", "redundant: default/repo"));
+		CHECK(lints(GUARD REPO "all: allow out service https\n", "default/all") &&
+		      !strstr(printed, "default/repo"));
+		CHECK(lints(GUARD "all: allow out service https\n" REPO GET("again", "a.repo.test"),
+			    "dns: default/repo: it decides no packet*shadowed: default/again"));
+	}
+}
+
+static bool stages(const char *policy)
+{
+	on(0);
+	return writes(POLICY_FILE, policy) && does("policy stage " POLICY_FILE);
+}
+
+static void test_staging(void)
+{
+	TEST("the stage report lists the asked names that a staged guard would refuse")
+	{
+		struct conversation c = {.vm = VM, .peer = 53};
+
+		CHECK(applies_all(ASK REPO) && dns_passes(&c, "a.repo.test", NULL));
+		CHECK(dns_passes(&c, "a.repo.test", "10.77.0.80") && stages(GUARD REPO));
+		CHECK(asks(VM, "a.repo.test") && asks(VM, "Evil.test") && asks(VM, "other.test"));
+		/* The lane would pass this one, since it has a flow. */
+		CHECK(dns_passes(&c, "evil.test", NULL) && dns_passes(&c, "evil.test", NULL));
+		on(1);
+		CHECK(shows("-j stage report",
+			    "{'differences':[{'vport':'vm1','query':'evil.test','packets':3,"
+			    "'before':{'allowed':true},'after':{'allowed':false,'rule':'dns-name'},"
+			    "'samples':[{'name':'evil.test'}]},{'query':'other.test'}]}"));
+		CHECK(shows("stage report", "vm1 out evil.test udp 53*dropped by dns-name 3"));
+	}
+	TEST("...also a packet that is no query, and by TCP nothing changes")
+	{
+		struct conversation c = {.vm = VM, .peer = 53, .peer_port = 53};
+
+		CHECK(stages(GUARD REPO) && segment(&c, false, TH_SYN, 0));
+		CHECK(segment(&c, true, TH_SYN | TH_ACK, 0) && segment(&c, false, TH_ACK, 5));
+		CHECK(segment(&c, false, TH_ACK, 5));
+		CHECK(shows("-j stage report", "{'differences':[{'peer':'10.77.0.53','packets':2,"
+					       "'after':{'rule':'dns-unreadable'}}]}"));
+	}
+	TEST("...and the refused names that the staged policy would let pass")
+	{
+		CHECK(applies_all(GUARD REPO) && stages(GUARD GET("repo", "b.test")));
+		CHECK(!asks(VM, "b.test") && !asks(VM, "b.test") && !asks(VM, "evil.test"));
+		CHECK(asks(VM, "a.repo.test"));
+		CHECK(shows("-j stage report",
+			    "{'differences':[{'query':'b.test','before':{'allowed':false}},"
+			    "{'query':'a.repo.test','before':{'allowed':true}}]}"));
+		CHECK(does("stage discard"));
+	}
+}
+
+static bool guards(void)
+{
+	on(home);
+	return asks(VM, "a.repo.test") && !asks(VM, "evil.test");
+}
+
+/* Does the VM's SYN reach 10.77.0.PEER? */
+static bool gets(int peer)
+{
+	on(home);
+	return segment(&(struct conversation){.vm = VM, .peer = peer, .peer_port = 443}, false,
+		       TH_SYN, 0);
+}
+
+static void test_lasting(void)
+{
+	TEST("the guard holds without dfwd, after its restart, and after a move")
+	{
+		CHECK(guards());
+		dfwd_end(SIGKILL);
+		CHECK(guards() && dfwd_start() && guards());
+		CHECK(say(move()) && guards());
+		CHECK(soon_shows("drops --local --reason dns-name", "evil.test"));
+	}
+	TEST("a name from before any rule outlasts a restart and a move, and keeps its connection")
+	{
+		struct conversation c = {.vm = VM, .peer = 81, .peer_port = 443};
+
+		CHECK(applies_all("default in drop\ndefault out allow\n"));
+		on(home);
+		CHECK(resolves(VM, "one.early.test", "10.77.0.81"));
+		CHECK(resolves(VM, "two.early.test", "10.77.0.82"));
+		CHECK(resolves(VM, "else.test", "10.77.0.83") && segment(&c, false, TH_SYN, 0));
+		CHECK(segment(&c, true, TH_SYN | TH_ACK, 0) && segment(&c, false, TH_ACK, 0));
+		CHECK(dfwd_restarts() && say(move()) && dfwd_restarts());
+		CHECK(applies_all(GUARD GET("early", "one.early.test")));
+		CHECK(gets(81) && !gets(82) && goes_on(&c));
+		CHECK(applies_all(GUARD "group early { fqdn \"*.early.test\" }\n"
+					"early: allow out to early service https\n"));
+		CHECK(gets(81) && gets(82) && !gets(83) && goes_on(&c));
+		on(0);
+		CHECK(shows("group show early", "10.77.0.82*two.early.test, learned by vm1"));
+	}
+}
+
+/* The VM connects to 10.77.0.80, and sends a request for that Host. Returns whether it passes. */
+static bool requests(const char *name)
+{
+	_cleanup_free_ char *text = host_text("GET / HTTP/1.1\r\nHost: %s\r\n\r\n", name);
+	struct conversation c = {.vm = VM, .peer = 80, .peer_port = 443};
+	struct frame f = conversation_frame(&c, false, IPPROTO_TCP);
+
+	on(home);
+	CHECK(segment(&c, false, TH_SYN, 0) && segment(&c, true, TH_SYN | TH_ACK, 0));
+	frame_tcp(&f, &(struct tcp_fields){.source = c.vm_port,
+					   .destination = c.peer_port,
+					   .seq = 1,
+					   .ack = 1,
+					   .flags = TH_ACK,
+					   .window = 1000,
+					   .bytes = (uint16_t)strlen(text)});
+	memcpy(f.bytes + f.len - strlen(text), text, strlen(text));
+	frame_done(&f);
+	/* A reset is redirected. */
+	return device_verdict(host->taps[VM], false, &f) == PASSES_ON;
+}
+
+static void test_server_name(void)
+{
+	TEST("trace tells that a rule asks for the server name")
+	{
+		CHECK(applies_all(ASK GET("repo", "\"*.repo.test\" server-name")));
+		on(home);
+		CHECK(does("flow kill --vport vm1") && resolves(VM, "a.repo.test", "10.77.0.80"));
+		CHECK(resolves(VM, "b.repo.test", "10.77.0.80"));
+		on(0);
+		CHECK(shows("trace --from vm1 --to 10.77.0.80 tcp 443",
+			    "default/repo*only if its hello shows"));
+	}
+	TEST("a staged policy judges a connection by its server name")
+	{
+		CHECK(stages(ASK GET("repo", "a.repo.test server-name")));
+		CHECK(requests("a.repo.test") && !requests("evil.test"));
+		CHECK(shows("-j stage report", "{'differences':[],'ends':0}") &&
+		      requests("b.repo.test"));
+		CHECK(shows("-j stage report", "{'flows':[{'name':'b.repo.test'}]}"));
+		CHECK(shows("stage report", "allowed by default/repo dropped by default out 1"));
+	}
+}
+
+int main(void)
+{
+	cluster_begin();
+	TEST("its connection ends")
+	{
+		CHECK(does("flow kill --vport vm1"));
+	}
+	test_diff();
+	test_lint();
+	test_staging();
+	test_lasting();
+	test_server_name();
+	return cluster_end();
+}
