@@ -4,13 +4,14 @@
  * three vports on three hosts, and a chain of policies. The datapath's counters tell the truth.
  * Usage: world_judge [FIRST_SEED [SEEDS]]
  */
+#include <fnmatch.h>
 #include <stdarg.h>
 #include <time.h>
 
 #include "addr.h"
 #include "api/pins/view.h"
 #include "dfwd_cluster.h"
-#include "dfwd_ctl.h"
+#include "dfwd_dns.h"
 #include "random.h"
 
 #define ROUNDS	  2
@@ -28,7 +29,8 @@
 
 static unsigned int faults;
 static struct {
-	unsigned int ended, stayed, finished, expected, changed, named, limited, rows, linted;
+	unsigned int ended, stayed, finished, expected, changed, named, limited, rows, linted,
+		queries, monitored, tagged;
 } seen;
 
 __attribute__((format(printf, 1, 2))) static void fault(const char *format, ...)
@@ -57,6 +59,7 @@ static json_t *answer_of(const char *command)
 /* VM n runs on host n - 1. */
 static struct {
 	bool web;
+	bool apart;	    /* it has an address space of its own */
 	const char *own[5]; /* addresses and prefixes */
 } vms[TAPS + 1];
 
@@ -119,12 +122,20 @@ static bool learns(int vm)
 	return all_hear(vm, LEARNED);
 }
 
-/* VM 1 is plain, VM 2 may route a prefix, and VM 3 learns. Any may have the shared address. */
+/* VM 1 may be monitored. VM 2 is a trunk, and may route a prefix. VM 3 learns, and may be in
+ * another address space. Any may have the shared address. */
 static bool add_vports(uint64_t seed)
 {
 	static const char *const addresses[][2] = {
 		{}, {"10.77.0.1", "fd77::1"}, {"10.77.0.2", "fd77::2"}, {"10.77.0.3", "fd77::3"}};
-	static const char *const profiles[] = {NULL, "default", "router", "learner"};
+	static const char *const profiles[] = {NULL, "watched", "router", "learner"};
+	static const char *const networks[][TAPS + 1] = {
+		{NULL, "", "", ""},
+		{NULL, "--network default/front", "", "--network acme/back"},
+		{NULL, "--network acme/front", "--network acme/back", "--network acme/back"},
+		{NULL, "--network acme/front", "--network acme/back", "--network other"},
+	};
+	const uint32_t layout = below(ARRAY_SIZE(networks));
 	const bool routes = !one_in(4), overlaps = routes && one_in(4);
 	bool done = true;
 
@@ -134,14 +145,16 @@ static bool add_vports(uint64_t seed)
 		_cleanup_free_ char *options = NULL;
 
 		vms[vm].web = one_in(2);
+		vms[vm].apart = vm == 3 && layout % 2;
 		vms[vm].own[0] = addresses[vm][0];
 		vms[vm].own[1] = addresses[vm][1];
 		vms[vm].own[2] = shares ? SHARED : NULL;
 		/* A prefix that overlaps another vport's belongs to neither. */
 		vms[vm].own[3] = vm == 2 && routes && !overlaps ? "10.88.0.0/24" : NULL;
 		vms[vm].own[4] = NULL;
-		options = host_text("--tag app=%s --tag mark=%s --profile %s %s %s",
+		options = host_text("--tag app=%s,mark=%s --profile %s %s %s %s %s",
 				    vms[vm].web ? "web" : "db", mark, profiles[vm],
+				    networks[layout][vm], vm == 2 ? "--vlan 10,20" : "",
 				    shares ? "--shared-ip " SHARED : "",
 				    vm == 2 && routes	  ? "--ip 10.88.0.0/24"
 				    : vm == 1 && overlaps ? "--ip 10.88.0.0/25"
@@ -176,7 +189,10 @@ struct plan {
 	size_t nr;
 	size_t second_tier;
 	const char *defaults[DFW_DIRECTIONS];
-	bool unguarded; /* the profile of VM 2 */
+	const char *confined; /* the second tier's clause */
+	bool unguarded;	      /* the profile of VM 2 */
+	bool monitors;	      /* that of VM 1 */
+	bool guards_dns;      /* that of all */
 };
 
 static const char *const weekdays[] = {"sun", "mon", "tue", "wed", "thu", "fri", "sat"};
@@ -214,8 +230,30 @@ static void make_rule(struct plan *plan, size_t index)
 					   "not web",
 					   "not 198.51.100.0/24",
 					   "web, 10.88.0.128/25",
-					   "10.0.0.0/8, not db"};
-	static const char *const names[] = {"fqdn a.example.org", "fqdn \"*.example.org\"", "repo"};
+					   "10.0.0.0/8, not db",
+					   "any",
+					   "any",
+					   "any",
+					   "any",
+					   "any",
+					   "any",
+					   "any",
+					   "any",
+					   "10.77.0.2-10.77.0.33",
+					   "198.51.100.81-203.0.113.9",
+					   "not 10.77.0.100-10.88.0.77",
+					   "fd77::2-fd77::ff",
+					   "inner",
+					   "outside",
+					   "not outside",
+					   "most",
+					   "tag app=d*",
+					   "tag app=*e*",
+					   "network acme",
+					   "network acme/back",
+					   "network default"};
+	static const char *const names[] = {"fqdn a.example.org", "fqdn \"*.example.org\"", "repo",
+					    "fqdn \"b*.example.org\"", "fqdn \"a.ex*.org\""};
 	static const char *const services[] = {"any",  "any",	 "tcp",	 "tcp 80", "tcp 80-7000",
 					       "ping", "udp 69", "tftp", "tftp",   "udp, tcp 7000"};
 	static const char *const actions[] = {"allow", "allow", "allow",  "allow",
@@ -230,7 +268,20 @@ static void make_rule(struct plan *plan, size_t index)
 					      "on-change kill",
 					      "limit 3/hour",
 					      "max-flows 2"};
-	static const char *const fields[] = {"", "", "", "", "", "", "dscp 46", "dscp 0-10"};
+	static const char *const fields[] = {"",
+					     "",
+					     "",
+					     "",
+					     "",
+					     "",
+					     "",
+					     "",
+					     "",
+					     "dscp 46",
+					     "dscp 0-10",
+					     "vlan 10",
+					     "vlan 0, 15-20",
+					     "dscp 46 vlan 10-20"};
 	static unsigned int count;
 	const char *action = PICK(actions), *service = PICK(services);
 	const bool named = strcmp(action, "pass") != 0 && one_in(5);
@@ -240,6 +291,10 @@ static void make_rule(struct plan *plan, size_t index)
 
 	if (strcmp(service, "tftp") == 0 && (strcmp(action, "allow") != 0 || clause[0] == 's'))
 		service = "udp 69";
+	if (named && strcmp(action, "allow") == 0 && one_in(4)) {
+		service = one_in(2) ? "tcp 80" : "tcp 80-7000";
+		clause = "server-name";
+	}
 	/* One schedule holds now, and the other not, also across midnight. */
 	if (one_in(8))
 		snprintf(schedule, sizeof(schedule), "schedule \"%s, %s, %s\"", weekday(-1),
@@ -263,10 +318,18 @@ static void remove_rule(struct plan *plan, size_t index)
 static void change_plan(struct plan *plan)
 {
 	static const char *const actions[] = {"allow", "allow", "drop", "reject"};
+	static const char *const confines[] = {"", "applied-to web", "applied-to network acme",
+					       "applied-to most"};
 	const size_t index = below((uint32_t)plan->nr + 1);
-	const uint32_t way = below(12);
+	const uint32_t way = below(15);
 
-	if (way == 0) {
+	if (way == 12) {
+		plan->confined = PICK(confines);
+	} else if (way == 13) {
+		plan->monitors = !plan->monitors;
+	} else if (way == 14) {
+		plan->guards_dns = !plan->guards_dns;
+	} else if (way == 0) {
 		plan->defaults[below(DFW_DIRECTIONS)] = PICK(actions);
 	} else if (way == 1) {
 		plan->unguarded = !plan->unguarded;
@@ -295,14 +358,21 @@ static char *plan_text(const struct plan *plan)
 	fprintf(out,
 		"group web { tag app=web }\ngroup db { tag app=db }\ngroup guests { }\n"
 		"group repo { fqdn b.example.org, 10.77.0.2 }\n"
-		"profile default { syn-challenge off; reject-per-second 100000 }\nprofile learner "
-		"{ learn-addresses on }\n"
+		"group inner { 10.77.0.0/24, not db, not 10.77.0.21-10.77.0.33 }\n"
+		"group outside { 0.0.0.0/0, ::/0, not inner, not guests, not 10.88.0.0/25 }\n"
+		"group most { tag app, not vport vm2 }\n"
+		"profile learner { learn-addresses on }\n"
+		"profile default { syn-challenge off; reject-per-second 100000; guard-dns %s }\n"
+		"profile watched { monitor %s }\n"
 		"profile router { guard-address %s }\ndefault in %s\ndefault out %s\n"
 		"tier first {\ndns: allow out to 10.77.0.53 service udp 53\n",
+		plan->guards_dns ? "on" : "off", plan->monitors ? "on" : "off",
 		plan->unguarded ? "off" : "on", plan->defaults[DFW_IN], plan->defaults[DFW_OUT]);
-	for (size_t i = 0; i < plan->nr; i++)
-		fprintf(out, "%sr%u: %s\n", i == plan->second_tier ? "}\ntier second {\n" : "",
-			plan->rules[i].name, plan->rules[i].text);
+	for (size_t i = 0; i < plan->nr; i++) {
+		if (i == plan->second_tier)
+			fprintf(out, "}\ntier second %s {\n", plan->confined);
+		fprintf(out, "r%u: %s\n", plan->rules[i].name, plan->rules[i].text);
+	}
 	fputs("}\n", out);
 	fclose(out);
 	return text;
@@ -327,7 +397,7 @@ static void show_plan(const char *title, const struct plan *plan)
 	char *save;
 
 	printf("# ---- %s\n", title);
-	for (char *line = strtok_r(strstr(text, "profile router"), "\n", &save); line;
+	for (char *line = strtok_r(strstr(text, "profile default"), "\n", &save); line;
 	     line = strtok_r(NULL, "\n", &save))
 		printf("# %s\n", line);
 }
@@ -336,7 +406,9 @@ static void show_plan(const char *title, const struct plan *plan)
 
 static const struct {
 	const char *address, *name;
-} named[] = {{"198.51.100.80", "a.example.org"}, {"198.51.100.81", "b.example.org"}};
+} named[] = {{"198.51.100.80", "a.example.org"},
+	     {"198.51.100.81", "b.example.org"},
+	     {"198.51.100.99", "other.test"}};
 
 /* A client and a server, one of which is behind a vport. */
 struct talk {
@@ -344,6 +416,7 @@ struct talk {
 	bool to_vm; /* the client is outside */
 	const char *local, *remote;
 	uint8_t protocol, dscp;
+	uint16_t vlan;
 	uint16_t client_port; /* unique; for ICMP the identifier */
 	uint16_t server_port;
 	uint32_t sent[2]; /* TCP: by the client and by the server */
@@ -376,6 +449,7 @@ static struct talk random_talk(size_t index, size_t nr)
 			    .client_port = new_port(),
 			    .server_port = service[1]};
 
+	talk.vlan = talk.vm == 2 ? (uint16_t)(10 * below(3)) : 0;
 	do {
 		talk.local = v6 ? PICK(addresses6) : PICK(addresses);
 		talk.remote = v6 ? PICK(addresses6) : PICK(addresses);
@@ -398,9 +472,9 @@ static const char *talk_text(const struct talk *talk)
 {
 	static char text[200];
 
-	snprintf(text, sizeof(text), "vm%d, %s %s %s, %s %u from %u, dscp %u", talk->vm,
+	snprintf(text, sizeof(text), "vm%d, %s %s %s, %s %u from %u, dscp %u, vlan %u", talk->vm,
 		 talk->local, talk->to_vm ? "<-" : "->", talk->remote, protocol_of(talk),
-		 talk->server_port, talk->client_port, talk->dscp);
+		 talk->server_port, talk->client_port, talk->dscp, talk->vlan);
 	return text;
 }
 
@@ -443,6 +517,8 @@ static struct frame next_frame(struct talk *talk, bool answer, uint8_t flags)
 			   (uint32_t)talk->client_port << 16, 4);
 	talk->sent[answer] += !!(flags & (TH_SYN | TH_FIN));
 	frame_done(&f);
+	if (talk->vlan)
+		frame_tag(&f, 0x8100, talk->vlan);
 	return f;
 }
 
@@ -457,6 +533,21 @@ static bool sends(struct talk *talk, bool answer, uint8_t flags)
 	return verdict == PASSES_ON || verdict == 0;
 }
 
+static bool monitors; /* the active policy has VM 1 in monitor mode */
+
+/* Reads the VM's drops, or those that monitor mode has spared. */
+static void read_drops(int vm, struct dfw_direction_counters counters[DFW_DIRECTIONS])
+{
+	char name[16];
+
+	snprintf(name, sizeof(name), "vm%d", vm);
+	at_vm(vm);
+	/* The only vport of a host has its first slot. */
+	if ((vm == 1 && monitors ? view_would_drops("t", 0, counters)
+				 : view_counters("t", name, counters)) < 0)
+		host_fail("cannot read the counters");
+}
+
 /* Sends the first packet, and returns the reason under which the datapath has counted it. */
 static uint8_t first_reason(struct talk talk)
 {
@@ -464,19 +555,21 @@ static uint8_t first_reason(struct talk talk)
 	const int direction = talk.to_vm ? DFW_IN : DFW_OUT;
 	const struct dfw_reason_counter *was = (void *)&before[direction],
 					*is = (void *)&after[direction];
-	char name[16];
+	const bool spared = talk.vm == 1 && monitors;
+	bool passes;
 
-	snprintf(name, sizeof(name), "vm%d", talk.vm);
-	at_vm(talk.vm);
-	if (view_counters("t", name, before) < 0)
-		host_fail("cannot read the counters");
-	if (sends(&talk, false, TH_SYN))
+	read_drops(talk.vm, before);
+	passes = sends(&talk, false, TH_SYN);
+	if (passes && !spared)
 		return DFW_REASON_PASSED;
-	view_counters("t", name, after);
+	if (!passes && spared)
+		fault("monitor mode drops: %s", talk_text(&talk));
+	seen.monitored += spared;
+	read_drops(talk.vm, after);
 	for (int reason = DFW_REASON_PASSED + 1; reason < DFW_REASON_COUNT; reason++)
 		if (is[reason].packets != was[reason].packets)
 			return (uint8_t)reason;
-	return DFW_REASON_INTERNAL;
+	return spared ? DFW_REASON_PASSED : DFW_REASON_INTERNAL;
 }
 
 /* The action of the rule that has decided. NULL: a guard came before the rules. */
@@ -488,6 +581,7 @@ static const char *action_of(uint8_t reason)
 	case DFW_REASON_RULE_LIMIT:
 		return "allow";
 	case DFW_REASON_REJECTED:
+	case DFW_REASON_REJECT_SILENT: /* a tag within the frame gets no answer */
 		return "reject";
 	case DFW_REASON_RULE:
 	case DFW_REASON_DEFAULT:
@@ -496,35 +590,29 @@ static const char *action_of(uint8_t reason)
 	return NULL;
 }
 
-/* Each VM asks its resolver for both names. */
-static void resolve_names(void)
+/* Each VM asks its resolver for each name. Returns a bit for each query that `guard-dns` refuses,
+ * or would refuse. */
+static unsigned int resolve_names(void)
 {
+	unsigned int refused = 0;
+
 	for (size_t i = 0; i < TAPS * ARRAY_SIZE(named); i++) {
 		const int vm = 1 + (int)(i / ARRAY_SIZE(named));
-		const struct talk talk = {.vm = vm,
-					  .local = vms[vm].own[0],
-					  .remote = "10.77.0.53",
-					  .protocol = IPPROTO_UDP,
-					  .client_port = new_port()};
-		uint8_t message[] = "\0\1\1\0\0\1\0\0\0\0\0\0\1a\7example\3org\0\0\1\0\1"
-				    "\300\14\0\1\0\1\0\0\20\0\0\4\306\63\144\120";
+		const __typeof__(named[0]) *one = &named[i % ARRAY_SIZE(named)];
+		struct dfw_direction_counters before[DFW_DIRECTIONS], after[DFW_DIRECTIONS];
+		const struct dfw_reason_counter *was = (void *)&before[DFW_OUT],
+						*is = (void *)&after[DFW_OUT];
+		bool passes;
 
-		message[13] += i % ARRAY_SIZE(named);
-		message[46] += i % ARRAY_SIZE(named);
-		at_vm(vm);
-		for (int answer = 0; answer < 2; answer++) {
-			const size_t bytes = answer ? 47 : 31;
-			struct frame f = ip_frame(&talk, answer);
-
-			message[2] |= answer << 7;
-			message[7] = (uint8_t)answer;
-			frame_udp(&f, answer ? 53 : talk.client_port,
-				  answer ? talk.client_port : 53, bytes);
-			memcpy(f.bytes + f.len - bytes, message, bytes);
-			if (!frame_passes(vm, answer, &f))
-				fault("vm%d cannot resolve names", vm);
-		}
+		read_drops(vm, before);
+		passes = resolves(vm, one->name, one->address);
+		read_drops(vm, after);
+		if (is[DFW_REASON_DNS_NAME].packets != was[DFW_REASON_DNS_NAME].packets)
+			refused |= 1U << i;
+		else if (!passes)
+			fault("vm%d cannot resolve names", vm);
 	}
+	return refused;
 }
 
 static const char *name_of(const struct talk *talk)
@@ -595,7 +683,8 @@ static uint8_t traced_reason(struct probe *probe, const json_t *frame)
 		fault("trace says %s, the datapath %s: %s", json_text_or(frame, "reason", "?"),
 		      reason_name(reason), talk_text(talk));
 	for (int vm = 1; vm <= TAPS; vm++)
-		web |= vms[vm].web && owns(vm, talk->remote);
+		web |= vms[vm].web && owns(vm, talk->remote) &&
+		       vms[vm].apart == vms[talk->vm].apart;
 	if (peer && web != lists(json_object_get(peer, "groups"), "web"))
 		fault("trace is wrong about the peer's groups: %s", talk_text(talk));
 	seen.limited += reason == DFW_REASON_RATE_LIMIT || reason == DFW_REASON_RULE_LIMIT;
@@ -617,6 +706,7 @@ static void converse(struct talk *talk)
 				      .remote = talk->remote,
 				      .protocol = IPPROTO_UDP,
 				      .dscp = talk->dscp,
+				      .vlan = talk->vlan,
 				      .client_port = new_port(),
 				      .server_port = talk->client_port,
 				      .expected = true};
@@ -726,17 +816,23 @@ static json_int_t reported_packets(const json_t *report, const struct talk *talk
 	return packets;
 }
 
-/* The report compares rules. So it need not count the packets of a vport whose guard changes. */
-static void check_rows(const struct probe *probes, const json_t *report, bool same_profiles)
+/* The report compares rules. So it need not count the packets of a vport whose guard changes. In
+ * monitor mode the rules also see the packets that a guard would drop. */
+static void check_rows(const struct probe *probes, const json_t *report, const struct plan *before,
+		       const struct plan *after)
 {
 	for (const struct probe *probe = probes; probe < probes + PROBES; probe++) {
+		bool exact = before->unguarded == after->unguarded || probe->talk.vm != 2;
 		json_int_t packets = 0;
 
-		for (const struct probe *other = probes; other < probes + PROBES; other++)
-			packets += same_row(&probe->talk, &other->talk) &&
-				   is_allowed(other->before) != is_allowed(other->staged);
-		if (reported_packets(report, &probe->talk) != packets &&
-		    (same_profiles || probe->talk.vm != 2))
+		for (const struct probe *other = probes; other < probes + PROBES; other++) {
+			if (!same_row(&probe->talk, &other->talk))
+				continue;
+			packets += is_allowed(other->before) != is_allowed(other->staged);
+			exact &= action_of(other->before) || !before->monitors ||
+				 other->talk.vm != 1;
+		}
+		if (reported_packets(report, &probe->talk) != packets && exact)
 			fault("the stage report has %d packets, not %d: %s",
 			      (int)reported_packets(report, &probe->talk), (int)packets,
 			      talk_text(&probe->talk));
@@ -749,9 +845,9 @@ static void check_rows(const struct probe *probes, const json_t *report, bool sa
 /* The VM knows an address by its name, and by the pattern for that name. */
 static bool names_cover(const char *item, const char *name)
 {
-	const size_t length = strcspn(item, " ");
+	_cleanup_free_ char *pattern = strndup(item, strcspn(item, " "));
 
-	return name && (item[0] == '*' || strncmp(item, name, length) == 0);
+	return name && fnmatch(pattern, name, 0) == 0;
 }
 
 /* Reads a set such as "any, not 10.0.0.0/8, fqdn a.example.org". */
@@ -802,10 +898,26 @@ static bool set_has_value(const char *set, const char *keyword, unsigned int val
 	return false;
 }
 
+/* Reads match fields such as "dscp 0-10, 46 vlan 10 or vlan 20". */
+static bool set_has_fields(const char *set, const struct talk *talk)
+{
+	const char *more = strstr(set, " or ");
+	_cleanup_free_ char *part = strndup(set, more ? (size_t)(more - set) : strlen(set));
+	char *vlans = strstr(part, "vlan");
+	const bool in_vlans = !vlans || set_has_value(vlans, "vlan", talk->vlan);
+
+	if (vlans)
+		*vlans = '\0';
+	return (in_vlans && (!*part || set_has_value(part, "dscp", talk->dscp))) ||
+	       (more && set_has_fields(more + 4, talk));
+}
+
 /* Reads times such as "on thu, fri, sat, outside mon". The schedule that holds now begins with
- * yesterday. */
+ * yesterday. A SYN counts as if its connection showed the right name. */
 static bool holds_now(const char *when)
 {
+	if (when && strstr(when, "another server name"))
+		return false;
 	for (const char *at = when; at && *at; at++) {
 		const bool inside = strncmp(at, "on ", 3) == 0 && (at == when || at[-1] == ' ');
 
@@ -827,7 +939,7 @@ static bool change_has(const json_t *change, const struct talk *talk, bool own)
 	       set_has_address(json_text(change, "local"), talk->local, NULL) &&
 	       set_has_address(json_text(change, "remote"), talk->remote, name_of(talk)) &&
 	       set_has_value(json_text(change, "service"), protocol_of(talk), talk->server_port) &&
-	       set_has_value(json_text_or(change, "fields", "any"), "dscp", talk->dscp) &&
+	       set_has_fields(json_text_or(change, "fields", "any"), talk) &&
 	       holds_now(json_text(change, "when"));
 }
 
@@ -858,6 +970,68 @@ static void check_change(const struct probe *probe, const json_t *diff)
 		      talk_text(talk));
 	seen.changed += right;
 	seen.named += right && name_of(talk);
+	seen.tagged += right && talk->vlan;
+}
+
+/* ---- Queries --------------------------------------------------------------------------------- */
+
+static bool any_covers(const json_t *patterns, const char *name)
+{
+	const json_t *pattern;
+	size_t i;
+
+	json_array_foreach (patterns, i, pattern)
+		if (names_cover(json_string_value(pattern), name))
+			return true;
+	return false;
+}
+
+/* Both arguments have the bits of resolve_names(). The queries come from each VM's first address,
+ * so the diff may also list a name that changes for another address. */
+static void check_queries(unsigned int before, unsigned int after, const json_t *diff,
+			  const json_t *report, bool by_address)
+{
+	for (size_t bit = 0; bit < TAPS * ARRAY_SIZE(named); bit++) {
+		const char vport[] = {'v', 'm', (char)('1' + bit / ARRAY_SIZE(named)), 0};
+		const char *name = named[bit % ARRAY_SIZE(named)].name;
+		const int change = (int)(after >> bit & 1) - (int)(before >> bit & 1);
+		bool listed[2] = {};
+		int reported = 0;
+		const json_t *row;
+		size_t i;
+
+		json_array_foreach (json_object_get(diff, "queries"), i, row)
+			listed[json_is_true(json_object_get(row, "refused"))] |=
+				lists(json_object_get(row, "vports"), vport) &&
+				any_covers(json_object_get(row, "names"), name) &&
+				!any_covers(json_object_get(row, "except"), name) &&
+				holds_now(json_text(row, "when"));
+		json_array_foreach (json_object_get(report, "differences"), i, row)
+			if (strcmp(json_text(row, "vport"), vport) == 0 &&
+			    strcmp(json_text_or(row, "query", ""), name) == 0)
+				reported += json_is_true(json_object_get(
+						    json_object_get(row, "before"), "allowed"))
+						    ? 1
+						    : -1;
+		if (reported != change)
+			fault("the stage report is wrong about %s asking for %s", vport, name);
+		if ((change && !listed[change > 0]) ||
+		    (!by_address && listed[0] + listed[1] != !!change))
+			fault("the diff is wrong about %s asking for %s", vport, name);
+		seen.queries += !!change;
+	}
+}
+
+/* Whether a rule with names may tell a VM's addresses apart. */
+static bool names_by_address(const struct plan *plan)
+{
+	for (size_t i = 0; i < plan->nr; i++) {
+		const char *text = plan->rules[i].text;
+
+		if ((strstr(text, "fqdn") || strstr(text, "repo")) && !strstr(text, "from any to"))
+			return true;
+	}
+	return false;
 }
 
 /* ---- Lint ------------------------------------------------------------------------------------ */
@@ -884,21 +1058,25 @@ static size_t check_lint(const struct plan *plan, const struct probe *probes, co
 	return useless;
 }
 
-static bool apply_next(void)
+static bool apply_next(const struct plan *plan)
 {
+	monitors = plan->monitors;
 	on(0);
 	return does("policy apply --wait 30 " NEXT_FILE);
 }
 
 /* Takes the advice of lint. No verdict may change. */
-static void follow_lint(struct plan *plan, size_t useless, struct probe *probes)
+static void follow_lint(struct plan *plan, size_t useless, struct probe *probes,
+			unsigned int refused)
 {
 	const struct plan with = *plan;
 
 	remove_rule(plan, useless);
 	write_plan(plan);
-	CHECK(apply_next());
-	resolve_names();
+	CHECK(apply_next(plan));
+	if (resolve_names() != refused)
+		fault("lint calls r%u useless, but it matters for a query",
+		      with.rules[useless].name);
 	for (struct probe *probe = probes; probe < probes + PROBES; probe++) {
 		probe->talk.client_port = new_port();
 		if (strcmp(action_of(first_reason(probe->talk)) ?: "",
@@ -917,6 +1095,7 @@ static void play_round(struct plan *plan)
 	static struct talk talks[TALKS];
 	_cleanup_json_ json_t *dry_run = NULL, *report = NULL, *lint = NULL;
 	const struct plan before = *plan;
+	unsigned int refused[2];
 	struct plan after;
 	bool tracked[TALKS];
 	size_t useless;
@@ -936,20 +1115,23 @@ static void play_round(struct plan *plan)
 		probes[i].talk = random_talk(i, PROBES);
 		probes[i].before = first_reason(probes[i].talk);
 	}
+	refused[0] = resolve_names();
 	/* Any host can ask, and the dry run leaves the staged policy as it is. */
 	on((int)below(HOSTS));
 	dry_run = answer_of("-j policy apply --dry-run " NEXT_FILE);
 	report = answer_of("-j stage report");
 	lint = answer_of("-j policy lint " NEXT_FILE);
 
-	CHECK(apply_next());
+	CHECK(apply_next(plan));
 	check_endings(talks, tracked, dry_run, report);
 	for (size_t i = 0; i < PROBES; i++) {
 		probes[i].talk.client_port = new_port();
 		probes[i].staged = first_reason(probes[i].talk);
 	}
-	check_rows(probes, report, before.unguarded == after.unguarded);
-	resolve_names();
+	check_rows(probes, report, &before, &after);
+	refused[1] = resolve_names();
+	check_queries(refused[0], refused[1], dry_run, report,
+		      names_by_address(&before) || names_by_address(&after));
 	for (size_t i = 0; i < PROBES; i++)
 		probes[i].talk.client_port = new_port();
 	for (struct probe *first = probes; first < probes + PROBES; first += PROBES / TAPS) {
@@ -962,7 +1144,7 @@ static void play_round(struct plan *plan)
 	}
 	useless = check_lint(plan, probes, lint);
 	if (useless < plan->nr)
-		follow_lint(plan, useless, probes);
+		follow_lint(plan, useless, probes, refused[1]);
 	if (faults) {
 		show_plan("before", &before);
 		show_plan("after", &after);
@@ -971,15 +1153,17 @@ static void play_round(struct plan *plan)
 
 static void play_seed(uint64_t seed)
 {
-	struct plan plan = {.defaults = {"drop", "allow"}};
+	struct plan plan = {.defaults = {"drop", "allow"}, .confined = ""};
 
 	random_state = seed * 0x9e3779b97f4a7c15ULL + 1;
 	while (plan.nr < MAX_RULES * 2 / 3)
 		change_plan(&plan);
+	/* Each VM gets to know all names. */
+	plan.guards_dns = false;
 	write_plan(&plan);
-	CHECK(apply_next() && does("group add guests " GUEST " --everywhere"));
+	CHECK(apply_next(&plan) && does("group add guests " GUEST " --everywhere"));
 	CHECK(does("block " BLOCKED " --everywhere") && add_vports(seed));
-	resolve_names();
+	CHECK(resolve_names() == 0);
 	for (int round = 0; round < ROUNDS && !faults && check_state.ok; round++)
 		play_round(&plan);
 	CHECK(!faults);
@@ -1010,8 +1194,9 @@ int main(int argc, char **argv)
 	}
 	printf("# flows: %u ended (%u of helpers), %u stayed (%u over); %u rows; %u changed "
 	       "verdicts "
-	       "(%u with names); %u packets over a limit; %u useless rules\n",
+	       "(%u with names, %u in VLANs); %u changed queries; %u packets over a limit, %u "
+	       "monitored; %u useless rules\n",
 	       seen.ended, seen.expected, seen.stayed, seen.finished, seen.rows, seen.changed,
-	       seen.named, seen.limited, seen.linted);
+	       seen.named, seen.tagged, seen.queries, seen.limited, seen.monitored, seen.linted);
 	return cluster_end();
 }
