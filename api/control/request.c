@@ -46,6 +46,21 @@ static const struct daemon {
 	[DFWSYNCD] = {"dfwsyncd", "sync.lock", "sync-control.sock"},
 };
 
+/* Returns a socket that is connected to the daemon. */
+static int dial_daemon(const char *instance, enum daemon_id daemon)
+{
+	_cleanup_close_ int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+	struct sockaddr_un address = {.sun_family = AF_UNIX};
+	char path[PATH_MAX];
+
+	if (fd < 0)
+		return -errno;
+	if (strlen(run_path(instance, daemons[daemon].socket, path)) >= sizeof(address.sun_path))
+		return -ENAMETOOLONG;
+	strcpy(address.sun_path, path);
+	return connect(fd, (struct sockaddr *)&address, sizeof(address)) < 0 ? -errno : TAKE_FD(fd);
+}
+
 int daemon_running(const char *instance, enum daemon_id daemon)
 {
 	char path[PATH_MAX];
@@ -57,8 +72,15 @@ int daemon_running(const char *instance, enum daemon_id daemon)
 		return errno == ENOENT || errno == ENOTDIR ? 0 : errno == EACCES ? -EPERM : -errno;
 	/* Check the pid first: probing the lock could make a starting daemon give up. */
 	pid = owner(fd);
-	if (pid <= 0 || (kill(pid, 0) < 0 && errno == ESRCH))
+	if (pid <= 0)
 		return 0;
+	/* A caller in a container does not see the daemon's process, but reaches its socket. */
+	if (kill(pid, 0) < 0 && errno == ESRCH) {
+		_cleanup_close_ int connection = dial_daemon(instance, daemon);
+
+		if (connection < 0 && connection != -EAGAIN)
+			return 0;
+	}
 	if (flock(fd, LOCK_SH | LOCK_NB) < 0)
 		return errno == EWOULDBLOCK ? 1 : -errno;
 	return 0;
@@ -217,19 +239,9 @@ static int greet(const struct connection *to)
 /* Returns the socket. */
 static int connect_once(const char *instance, enum daemon_id daemon)
 {
-	_cleanup_close_ int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-	struct sockaddr_un address = {.sun_family = AF_UNIX};
-	char path[PATH_MAX];
-	int r;
+	_cleanup_close_ int fd = dial_daemon(instance, daemon);
+	int r = fd < 0 ? fd : greet(&(struct connection){instance, daemon, fd});
 
-	if (fd < 0)
-		return -errno;
-	if (strlen(run_path(instance, daemons[daemon].socket, path)) >= sizeof(address.sun_path))
-		return -ENAMETOOLONG;
-	strcpy(address.sun_path, path);
-	if (connect(fd, (struct sockaddr *)&address, sizeof(address)) < 0)
-		return -errno;
-	r = greet(&(struct connection){instance, daemon, fd});
 	return r < 0 ? r : TAKE_FD(fd);
 }
 

@@ -4,6 +4,7 @@
 #include "api/control/request.h"
 #include "api/pins/view_pins.h"
 #include "instance.h"
+#include "lent.h"
 #include "operation.h"
 
 enum dfw_status status_of(int r)
@@ -125,6 +126,25 @@ struct routing {
 	json_t *answers;
 };
 
+/* Runs an operation in this process, or else lets dfwd read the pins. */
+static int run_in_caller(const struct routing *call, json_t **answer)
+{
+	const struct dfw_context *context = call->context;
+	const struct operation *operation = call->operation;
+	_cleanup_json_ json_t *reply = NULL;
+	int r = operation->run(context, call->arguments, answer);
+
+	if (r == 0 || !context->local || context->remote || !operation_is_lent(operation->name) ||
+	    (r != -EPERM && access(DFW_BPFFS "/dfw", X_OK) == 0) ||
+	    daemon_request(context->instance, DFWD, operation->name, json_incref(call->arguments),
+			   &reply) < 0 ||
+	    !json_object_get(reply, "result"))
+		return r;
+	failure_forget();
+	json_decref(TAKE_PTR(*answer));
+	return take_daemon_reply(context, DFWD, reply, answer);
+}
+
 /* Runs the operation on this host, and adds its answer. */
 static int answer_here(const struct routing *call)
 {
@@ -135,7 +155,7 @@ static int answer_here(const struct routing *call)
 	const json_int_t begin_us = (json_int_t)(monotonic_ns() / 1000);
 	_cleanup_json_ json_t *answer = NULL;
 	int r = operation->runner == IN_CALLER
-			? operation->run(call->context, call->arguments, &answer)
+			? run_in_caller(call, &answer)
 			: daemon_call(call->context, in_syncd ? DFWSYNCD : DFWD,
 				      operation_request(operation), json_incref(call->arguments),
 				      &answer);

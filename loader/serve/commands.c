@@ -8,6 +8,7 @@
 #include "addr.h"
 #include "api/model/policy_members.h"
 #include "api/model/tokens.h"
+#include "api/ops/lent.h"
 #include "api/ops/operation.h"
 #include "cluster_link.h"
 #include "commands.h"
@@ -940,7 +941,9 @@ static json_t *run_request(struct dfwd *d, const json_t *request, bool for_host)
 	for (size_t i = 0; i < nr_operations; i++)
 		if (asked && asked->runner == IN_CALLER
 			    ? operations[i] == asked
-			    : served[i] && strcmp(operation_request(operations[i]), name) == 0)
+			    : (served[i] ||
+			       (!for_host && operation_is_lent(operations[i]->name))) &&
+				      strcmp(operation_request(operations[i]), name) == 0)
 			return run_audited(d, i, request, &reply);
 	return finish_reply(fail(-EINVAL, "there is no command \"%s\"", name), &reply);
 }
