@@ -30,6 +30,7 @@ struct http {
 	size_t nr_urls;
 	struct pem ca, certificate, key;
 	char *token; /* or NULL */
+	size_t longest;
 	struct http_call *calls;
 };
 
@@ -41,6 +42,7 @@ struct http_call {
 	struct curl_slist *headers;
 	char *body; /* the answer, or a stream's incomplete line */
 	size_t nr, capacity;
+	bool gets;
 	bool too_long;
 	char error[CURL_ERROR_SIZE];
 	http_line *line; /* NULL: no stream */
@@ -82,7 +84,7 @@ static int on_timer(CURLM *multi, long timeout_ms, void *data)
 
 static bool append_to_call(struct http_call *call, const char *bytes, size_t nr)
 {
-	size_t max = call->line ? HTTP_LINE_MAX : HTTP_ANSWER_MAX;
+	size_t max = call->http->longest ?: call->line ? HTTP_LINE_MAX : HTTP_ANSWER_MAX;
 
 	if (nr > max - call->nr) {
 		call->too_long = true;
@@ -308,6 +310,8 @@ static CURLcode set_options(struct http_call *call, long timeout_ms)
 		code = curl_easy_setopt(call->easy, pointers[i].option, pointers[i].value);
 	if (code == CURLE_OK)
 		code = curl_easy_setopt(call->easy, CURLOPT_WRITEFUNCTION, on_bytes);
+	if (code == CURLE_OK && call->gets)
+		code = curl_easy_setopt(call->easy, CURLOPT_HTTPGET, 1L);
 	return code;
 }
 
@@ -380,6 +384,15 @@ int http_stream(struct http *http, size_t endpoint, const char *path, char *body
 		http, endpoint, path, 0,
 		(struct http_call){.request = body, .line = line, .done = done, .data = data},
 		call);
+}
+
+int http_get(struct http *http, size_t endpoint, const char *path, long timeout_ms, http_line *line,
+	     http_done *done, void *data, struct http_call **call)
+{
+	const struct http_call get = {
+		.request = strdup(""), .gets = true, .line = line, .done = done, .data = data};
+
+	return begin_call(http, endpoint, path, timeout_ms, get, call);
 }
 
 void http_cancel(struct http_call *call)
@@ -499,6 +512,7 @@ int http_open(const struct http_config *config, struct http **out)
 		return -ENOMEM;
 	http->epoll = -1;
 	http->timer_ms = INT64_MAX;
+	http->longest = config->longest;
 	r = open_multi(http);
 	if (r < 0)
 		log_errno(r, "cannot speak HTTP");

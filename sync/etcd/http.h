@@ -23,6 +23,7 @@ struct http_config {
 	const char *ca_file;
 	const char *certificate_file;
 	const char *key_file;
+	size_t longest; /* bytes in an answer or a line; 0: the limits above */
 };
 
 struct http;
@@ -68,6 +69,9 @@ int http_post(struct http *http, size_t endpoint, const char *path, char *body, 
 /* Like http_post, for an endless answer that comes line by line. */
 int http_stream(struct http *http, size_t endpoint, const char *path, char *body, http_line *line,
 		http_done *done, void *data, struct http_call **call);
+/* Like http_post with the method GET, or like http_stream if `line` is not NULL. */
+int http_get(struct http *http, size_t endpoint, const char *path, long timeout_ms, http_line *line,
+	     http_done *done, void *data, struct http_call **call);
 /* `call` may be NULL. `done` is not called. */
 void http_cancel(struct http_call *call);
 
