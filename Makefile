@@ -97,7 +97,8 @@ SOURCES_dfwsyncd := $(call sources,sync/daemon)
 SOURCES_dfwctl := $(call sources,ctl)
 SOURCES_dfw-export := $(call sources,export)
 SOURCES_dfw-follow := $(call sources,follow)
-PROGRAMS := dfwd dfwsyncd dfwctl dfw-export dfw-follow
+SOURCES_dfw-cni := $(call sources,cni)
+PROGRAMS := dfwd dfwsyncd dfwctl dfw-export dfw-follow dfw-cni
 HOOKS := $(addprefix contrib/hooks/,libvirt proxmox lxc incus)
 UNITS := $(wildcard loader/*.service.in sync/*.service.in sync/*.timer.in export/*.service.in)
 UNITS += $(wildcard follow/*.service.in)
@@ -124,9 +125,9 @@ $(B)/obj/sync.a: $(call obj,$(SYNC))
 $(foreach name,$(PROGRAMS),$(eval $(B)/$(name): $(call obj,$(SOURCES_$(name))) $(B)/libdfw.a))
 $(B)/dfwsyncd $(B)/dfwctl: $(B)/obj/sync.a
 $(B)/obj/import.a: $(call obj,$(call sources,ctl/import ctl/cli))
-$(B)/dfw-follow: $(B)/obj/import.a
+$(B)/dfw-follow: $(B)/obj/import.a $(B)/obj/sync.a
 
-$(call obj,$(shell grep -rl --include='*.c' DFW_VERSION api ctl export follow loader sync)): \
+$(call obj,$(shell grep -rl --include='*.c' DFW_VERSION api cni ctl export follow loader sync)): \
 	$(CHANGELOG)
 $(call obj,$(LIBRARY)): | $(GENERATED_HEADERS)
 $(call obj,$(SOURCES_dfwd)): | $(SKELETONS)

@@ -27,6 +27,8 @@
  *                 objects' names. A tier also has "order", a number (0): the lowest comes first.
  *                 Each tier should have "applied_to", so that it concerns no other vports.
  *   "fallback"    a policy that takes the place of an invalid one
+ *   "members"     {GROUP: [address]}: all members that the group has at run time, on this host.
+ *                 They change without a new policy, and a new group has them before its first rule.
  *   "complaints"  texts for `dfwctl status`
  *
  * A vport that no object lists is deleted once it has no device.
@@ -81,6 +83,10 @@ void follow_sweep(struct follow *follow);
 
 /* Returns NULL if this host has the vport of that id as its object wants it, or else the reason. */
 const char *follow_vport_fault(const struct follow *follow, const char *id);
+/* Like follow_vport_fault(), but the vport must also enforce the current rules on its device. */
+const char *follow_vport_unready(const struct follow *follow, const char *id);
+
+const char *follow_instance(const struct follow *follow);
 
 /* Runs an operation on this host, and takes the reference of `arguments`. `result` may be NULL.
  * Returns 0 or fail(). */
@@ -88,6 +94,7 @@ int follow_call(const struct follow *follow, const char *operation, json_t *argu
 		json_t **result);
 
 /* Each reader has a line in `readers` of main.c. */
+extern const struct follow_reader kubernetes_follower;
 extern const struct follow_reader libvirt_follower;
 extern const struct follow_reader proxmox_follower;
 

@@ -39,8 +39,13 @@ struct follow {
 
 	struct {
 		bool stale;
+		json_t *given; /* group: the list that dfwd has; false: there is no such group */
+	} members;
+
+	struct {
+		bool stale;
 		json_t *faults;	  /* id: {"object", "text"} */
-		json_t *fine;	  /* id: true */
+		json_t *fine;	  /* id: the vport, or null */
 		json_t *prepared; /* name: true, for the migrations that this process has begun */
 		size_t nr;
 	} vports;
@@ -57,6 +62,11 @@ json_t *follow_complaints(const struct follow *follow);
  * tried again. */
 int follow_tiers(struct follow *follow);
 int follow_vports(struct follow *follow);
+/* members.c: likewise. With `checks` it first asks dfwd for the groups and their sizes. */
+int follow_members(struct follow *follow, bool checks);
+/* members.c: returns empty definitions of the groups with members that `wanted` defines and
+ * `active` does not. Both are texts of policies. */
+json_t *follow_new_groups(const struct follow *follow, const char *active, const char *wanted);
 /* tiers.c: whether the active policy has texts of the follower. */
 bool follow_tiers_present(const struct follow *follow);
 

@@ -29,6 +29,7 @@
 #define MAX_COMPLAINTS 100
 
 static const struct follow_reader *const readers[] = {
+	&kubernetes_follower,
 	&libvirt_follower,
 	&proxmox_follower,
 };
@@ -67,6 +68,7 @@ static int follow_objects(struct follow *follow, struct rounds *rounds)
 	char path[PATH_MAX];
 	_cleanup_close_ int turn = open(run_path(follow->instance, "follow.lock", path),
 					O_RDONLY | O_CREAT | O_CLOEXEC, 0600);
+	bool checks = due;
 	int r = 0;
 
 	if (daemon_running(follow->instance, DFWD) <= 0)
@@ -85,9 +87,12 @@ static int follow_objects(struct follow *follow, struct rounds *rounds)
 		   follow->tiers.stale || !follow->tiers.equal) {
 		r = follow_tiers(follow);
 		why = r < 0 ? strdup(failure_text(r)) : NULL;
+		checks = true;
 		follow->vports.stale |=
 			follow->tiers.equal != was_equal || json_object_size(follow->vports.faults);
 	}
+	if (r == 0 && !follow->partial && (r = follow_members(follow, checks)) < 0)
+		why = strdup(failure_text(r));
 	follow->vports.stale |= state_changed(follow, "vports.json", &rounds->stamps[1]) || due;
 	/* Running VMs must not get their vports before the first rules. */
 	if (!follow->tiers.present)
@@ -399,6 +404,7 @@ static void follow_free(struct follow *follow)
 	json_decref(follow->settings);
 	json_decref(follow->objects);
 	json_decref(follow->tiers.seen);
+	json_decref(follow->members.given);
 	json_decref(follow->vports.faults);
 	json_decref(follow->vports.fine);
 	json_decref(follow->vports.prepared);

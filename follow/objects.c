@@ -15,6 +15,11 @@ const char *follow_setting(const struct follow *follow, const char *key, const c
 	return value && *value ? value : otherwise;
 }
 
+const char *follow_instance(const struct follow *follow)
+{
+	return follow->instance;
+}
+
 void follow_wake_on(struct follow *follow, int fd)
 {
 	follow->wake_fd = fd;
@@ -128,6 +133,7 @@ void follow_put(struct follow *follow, const char *name, json_t *object)
 	}
 	json_object_del(record, "unread");
 	follow->vports.stale |= !same_member(before, given, "vports");
+	follow->members.stale |= !same_member(before, given, "members");
 	if (!same_member(before, given, "policy") || !same_member(before, given, "fallback")) {
 		json_object_del(record, "fault");
 		if (policy && check_object_policy(policy) < 0) {

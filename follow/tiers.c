@@ -171,10 +171,32 @@ static int await_turn(struct follow *follow, const char *writer, const char *con
 	return fail(-EAGAIN, "host %s has written other tiers than this host would", writer);
 }
 
+/* Writes `more` and the texts on top of *generation, which it advances. Returns 0 or fail(). */
+static int write_tier_texts(struct follow *follow, const char *more, const char *const *texts,
+			    json_int_t *generation)
+{
+	_cleanup_json_ json_t *written = NULL;
+	json_t *first = *texts[0] || *texts[1]
+				? json_sprintf(HEAD "%s\n%s%s", follow->host ?: "-", more, texts[0])
+				: json_string("");
+	int r = follow_call(follow, "policy-follow",
+			    json_pack("{s:s, s:o, s:s, s:I}", "name", follow->reader->name, "text",
+				      first, "last_text", texts[1], "base", *generation),
+			    &written);
+
+	if (r < 0)
+		return r;
+	*generation = json_number(written, "generation");
+	log_notice("generation %lld has the tiers", *generation);
+	if (json_is_false(json_object_get(written, "realised")))
+		return fail(-EAGAIN, "this host has not activated the tiers");
+	return 0;
+}
+
 int follow_tiers(struct follow *follow)
 {
 	char **texts = follow->tiers.texts, writer[128] = "";
-	_cleanup_json_ json_t *base = NULL, *written = NULL;
+	_cleanup_json_ json_t *base = NULL;
 	const char *active[2];
 	int r;
 
@@ -190,23 +212,17 @@ int follow_tiers(struct follow *follow)
 		active[0] = strchr(active[0], '\n') + 1;
 	}
 	if (strcmp(active[0], texts[0]) != 0 || strcmp(active[1], texts[1]) != 0) {
-		r = await_turn(follow, writer, active)
-			    ?: follow_call(follow, "policy-follow",
-					   json_pack("{s:s, s:o, s:s, s:I}", "name",
-						     follow->reader->name, "text",
-						     *texts[0] || *texts[1]
-							     ? json_sprintf(HEAD "%s\n%s",
-									    follow->host ?: "-",
-									    texts[0])
-							     : json_string(""),
-						     "last_text", texts[1], "base",
-						     json_number(base, "generation")),
-					   &written);
+		_cleanup_json_ json_t *groups = follow_new_groups(follow, active[0], texts[0]);
+		json_int_t generation = json_number(base, "generation");
+
+		r = await_turn(follow, writer, active);
+		/* A rule with a group that is still empty would end flows, or miss a denial. */
+		if (r == 0 && *active[0] && json_string_length(groups))
+			r = write_tier_texts(follow, json_string_value(groups), active, &generation)
+				    ?: follow_members(follow, true);
+		r = r ?: write_tier_texts(follow, "", (const char **)texts, &generation);
 		if (r < 0)
 			return r;
-		log_notice("generation %lld has the tiers", json_number(written, "generation"));
-		if (json_is_false(json_object_get(written, "realised")))
-			return fail(-EAGAIN, "this host has not activated the tiers");
 	}
 	json_decref(TAKE_PTR(follow->tiers.seen));
 	follow->tiers.present = follow->tiers.equal = true;

@@ -5,6 +5,7 @@
 #include <limits.h>
 #include <net/if.h>
 
+#include "api/control/request.h"
 #include "api/model/valid_names.h"
 #include "api/model/vport.h"
 #include "api/ops/instance.h"
@@ -474,7 +475,8 @@ static int settle_all_vports(struct round *round)
 		if (r == -ECONNREFUSED)
 			return r;
 		if (r == 0 || r == -ECANCELED)
-			json_object_set(follow->vports.fine, id, json_true());
+			json_object_set(follow->vports.fine, id,
+					vport_entry(round->here, "id", id, NULL) ?: json_null());
 		if (r < 0)
 			json_object_set_new(follow->vports.faults, id,
 					    json_pack("{s:O, s:o}", "object",
@@ -515,4 +517,18 @@ const char *follow_vport_fault(const struct follow *follow, const char *id)
 		return NULL;
 	return json_text_or(json_object_get(follow->vports.faults, id), "text",
 			    "the follower has not made its vport yet");
+}
+
+const char *follow_vport_unready(const struct follow *follow, const char *id)
+{
+	const json_t *vport = json_object_get(follow->vports.fine, id);
+	const char *fault = follow_vport_fault(follow, id) ?: json_text(vport, "open");
+
+	if (daemon_running(follow->instance, DFWD) <= 0)
+		return "dfwd does not run";
+	if (!follow->tiers.equal || follow->tiers.stale || follow->members.stale)
+		return "the follower's rules are not active: see `dfwctl status`";
+	if (fault || (vport_is(vport, "attached") && vport_is(vport, "ready")))
+		return fault;
+	return "its vport does not enforce yet";
 }

@@ -26,6 +26,7 @@ XPORT := $(wildcard sync/daemon/xport*.c sync/daemon/limiter.c)
 # The parts of dfwctl and dfwsyncd that unit tests and fuzzers call.
 CTL_PARTS := $(call sources,ctl/cli ctl/import)
 SYNC_PARTS := $(SYNC) $(XPORT) sync/daemon/vport_text.c sync/daemon/entries.c
+KUBERNETES := follow/kube_store.c follow/kube_translate.c
 ARCHIVES += $(addprefix $(B)/san/,libdfw.a sync.a ctl.a tests.a) $(B)/obj/loader.a
 # selftests/lib/installer.h fills maps by this code.
 $(B)/obj/loader.a: $(call obj,$(call sources,$(addprefix loader/,realise state kernel)))
@@ -56,6 +57,7 @@ $(filter-out $(call tests,sync_%),$(PLAIN_TESTS) $(BPF_TESTS)): $(B)/san/libdfw.
 $(call tests,sync_%): $(call san,$(wildcard sync/*.c))
 $(call tests,etcd_% history_% secure_% xport_% vport_forms): $(B)/san/sync.a
 $(call tests,ctl_% import_%): $(B)/san/ctl.a
+$(call tests,kubernetes): $(call san,$(KUBERNETES))
 $(call tests,flow_io): $(call san,sync/daemon/flow_io.c)
 $(call tests,syncd_datapath): $(call obj,$(filter-out %/main.c,$(SOURCES_dfwsyncd))) $(B)/obj/sync.a
 
@@ -158,7 +160,7 @@ FUZZ_CFLAGS := -std=gnu17 -g -O1 -fsanitize=address,undefined -fno-sanitize-reco
 FUZZERS := $(patsubst selftests/fuzz/%_fuzz.c,%,$(wildcard selftests/fuzz/*_fuzz.c))
 SEARCHERS := $(FUZZERS:%=$(B)/fuzz/%)
 REPLAYS := $(FUZZERS:%=$(T)/fuzz/%)
-FUZZED := $(LIBRARY) $(SYNC_PARTS) $(CTL_PARTS) selftests/lib/installer.c
+FUZZED := $(KUBERNETES) $(LIBRARY) $(SYNC_PARTS) $(CTL_PARTS) selftests/lib/installer.c
 fuzzed = $(patsubst %.c,$(B)/fuzz/obj/%.o,$(1))
 $(B)/fuzz/obj/%.o: %.c | $(GENERATED_HEADERS)
 	$(call compile,FUZZ,$(CLANG) $(CPPFLAGS) $(FUZZ_CFLAGS) -fsanitize=fuzzer-no-link)

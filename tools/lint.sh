@@ -78,8 +78,8 @@ check_tidy() {
     local status=0
     # -DDFW_HOST is for the tests that run the datapath on the host, see
     # selftests/host/host_context.h.
-    named 'lib/*.c' 'api/*.c' 'ctl/*.c' 'export/*.c' 'follow/*.c' 'loader/*.c' 'policy/*.c' \
-        'sync/*.c' "$TIDY_TESTS" 'selftests/lib/*.c' \
+    named 'lib/*.c' 'api/*.c' 'cni/*.c' 'ctl/*.c' 'export/*.c' 'follow/*.c' 'loader/*.c' \
+        'policy/*.c' 'sync/*.c' "$TIDY_TESTS" 'selftests/lib/*.c' \
         'selftests/sim/*.c' 'selftests/bench/*.c' 'selftests/host/*.c' | grep -v '\.bpf\.c$' |
         tidy -std=gnu17 -DDFW_HOST "${INCLUDES[@]}" "${DEFINES[@]}" || status=1
     named 'bpf/*.bpf.c' 'selftests/*.bpf.c' |

@@ -1,0 +1,224 @@
+// SPDX-License-Identifier: GPL-2.0
+#include <curl/curl.h>
+#include <poll.h>
+#include <sodium.h>
+
+#include "clock.h"
+#include "file.h"
+#include "log.h"
+#include "kube_watch.h"
+
+#define LONGEST_BYTES (64U << 20) /* one object always fits */
+#define PAGE_OBJECTS  500
+#define LIST_MS	      90000
+#define WATCH_S	      300
+#define ABSENT_MS     3000 /* until a missing custom resource is looked for again */
+#define SERVE_MS      20   /* events that come without a pause are taken for so long */
+
+static int64_t watch_now_ms(void)
+{
+	return (int64_t)(monotonic_ns() / 1000000);
+}
+
+static json_t *parse_answer(const char *bytes, size_t nr)
+{
+	_cleanup_free_ char *copy = nr ? malloc(nr) : NULL;
+
+	return copy ? kube_parse(memcpy(copy, bytes, nr), nr) : NULL;
+}
+
+static void set_cursor(struct kube_stream *stream, const char *text)
+{
+	free(stream->cursor);
+	stream->cursor = text && text[0] ? strdup(text) : NULL;
+}
+
+/* Begins again with a list. The nodes spread their tries, to spare a server that returns. */
+static void stream_failed(struct kube_stream *stream, const char *why)
+{
+	const uint32_t pause_ms = 250U << sooner_of(stream->failures++, 3);
+
+	snprintf(stream->why, sizeof(stream->why), "%s", why);
+	for (char *at = stream->why; *at; at++)
+		if (*at < ' ' || *at > '~')
+			*at = '?';
+	stream->whole = stream->watches = false;
+	stream->due_ms = watch_now_ms() + pause_ms + randombytes_uniform(pause_ms);
+	json_decref(TAKE_PTR(stream->listed));
+	set_cursor(stream, NULL);
+}
+
+static void keep_listed(struct kube_stream *stream, json_t *objects)
+{
+	json_t *store = stream->watch->store;
+
+	if (!json_equal(objects, json_object_get(store, stream->resource->name))) {
+		json_object_set(store, stream->resource->name, objects);
+		stream->watch->changed = true;
+	}
+	json_decref(objects);
+	stream->whole = true;
+	stream->why[0] = '\0';
+}
+
+static void on_list_page(void *data, const struct http_result *result)
+{
+	struct kube_stream *stream = data;
+	_cleanup_json_ json_t *page = result->error ? NULL : parse_answer(result->body, result->nr);
+	const json_t *metadata = json_object_get(page, "metadata");
+
+	stream->call = NULL;
+	if (result->error == -EMSGSIZE && stream->page > 1) {
+		stream->page = (stream->page + 3) / 4;
+	} else if (result->error) {
+		stream_failed(stream, result->text);
+	} else if (result->status == 404 && stream->resource->custom && !stream->cursor) {
+		keep_listed(stream, json_object());
+		stream->due_ms = watch_now_ms() + ABSENT_MS;
+	} else if (result->status != 200 || !json_is_array(json_object_get(page, "items")) ||
+		   !*json_text_or(metadata, "resourceVersion", "")) {
+		stream_failed(stream, json_text_or(page, "message", "the answer is no list"));
+	} else {
+		stream->listed = stream->listed ?: json_object();
+		EACH_ELEMENT (object, json_object_get(page, "items"))
+			kube_store(stream->listed, stream->resource, object, false);
+		stream->watches = !*json_text_or(metadata, "continue", "");
+		set_cursor(stream,
+			   json_text(metadata, stream->watches ? "resourceVersion" : "continue"));
+		if (stream->watches)
+			keep_listed(stream, TAKE_PTR(stream->listed));
+	}
+}
+
+/* An error comes as an event under status 200, or as the only line under another status. */
+static void on_watch_line(void *data, const char *line, size_t nr)
+{
+	struct kube_stream *stream = data;
+	_cleanup_json_ json_t *event = parse_answer(line, nr);
+	const json_t *object = json_object_get(event, "object");
+	const char *type = json_text_or(event, "type", "ERROR");
+	const char *version = json_text(json_object_get(object, "metadata"), "resourceVersion");
+
+	if (!stream->watches)
+		return;
+	if (strcmp(type, "ERROR") == 0 || !version) {
+		stream_failed(stream,
+			      json_text_or(object ?: event, "message", "an event is not valid"));
+		return;
+	}
+	if (strcmp(type, "BOOKMARK") != 0)
+		stream->watch->changed |=
+			kube_store(json_object_get(stream->watch->store, stream->resource->name),
+				   stream->resource, object, strcmp(type, "DELETED") == 0);
+	set_cursor(stream, version);
+	stream->failures = 0;
+}
+
+static void on_watch_end(void *data, const struct http_result *result)
+{
+	struct kube_stream *stream = data;
+
+	stream->call = NULL;
+	if (stream->watches && (result->error || result->status != 200))
+		stream_failed(stream, result->error ? result->text : "the watch is refused");
+}
+
+/* The token changes while a pod runs. */
+static int read_bearer_token(const struct kube_watch *watch)
+{
+	_cleanup_free_ char *token = NULL, *header = NULL;
+	size_t bytes;
+	int r = watch->token_file ? file_read(watch->token_file, 64 << 10, &token, &bytes) : 0;
+
+	if (r < 0 || !token)
+		return r < 0 ? fail_errno(r, "%s", watch->token_file) : 0;
+	if (asprintf(&header, "Bearer %.*s", (int)strcspn(token, " \r\n"), token) < 0) {
+		header = NULL;
+		return -ENOMEM;
+	}
+	return http_authorize(watch->http, header);
+}
+
+static int begin_stream(struct kube_stream *stream)
+{
+	const struct kube_resource *resource = stream->resource;
+	char *cursor = curl_easy_escape(NULL, stream->cursor ?: "", 0);
+	_cleanup_json_ json_t *path = NULL;
+	int r = read_bearer_token(stream->watch);
+
+	/* Without a version a watch would begin anew, and miss the deletions. */
+	stream->watches &= stream->cursor != NULL;
+	if (cursor && stream->watches)
+		path = json_sprintf("/%s/%s?watch=1&allowWatchBookmarks=1&timeoutSeconds=%d&"
+				    "resourceVersion=%s",
+				    resource->group, resource->name, WATCH_S, cursor);
+	else if (cursor)
+		path = json_sprintf("/%s/%s?limit=%u&continue=%s", resource->group, resource->name,
+				    stream->page, cursor);
+	curl_free(cursor);
+	if (r < 0 || !path)
+		return r ?: -ENOMEM;
+	/* A server that ends each watch at once must not be asked without a pause. */
+	stream->due_ms = stream->watches ? watch_now_ms() + 1000 : 0;
+	return http_get(stream->watch->http, 0, json_string_value(path),
+			stream->watches ? 1000L * WATCH_S + 30000 : LIST_MS,
+			stream->watches ? on_watch_line : NULL,
+			stream->watches ? on_watch_end : on_list_page, stream, &stream->call);
+}
+
+int kube_watch_serve(struct kube_watch *watch, long *wait_ms)
+{
+	const int64_t now_ms = watch_now_ms();
+	int64_t next_ms = now_ms + 1000;
+	int r = 0;
+
+	do
+		http_serve(watch->http, watch_now_ms());
+	while (poll(&(struct pollfd){http_fd(watch->http), POLLIN, 0}, 1, 0) > 0 &&
+	       watch_now_ms() - now_ms < SERVE_MS);
+	for (size_t i = 0; i < watch->nr_streams; i++) {
+		struct kube_stream *stream = &watch->streams[i];
+		int begun;
+
+		if (!stream->whole && stream->call && stream->due_ms)
+			http_cancel(TAKE_PTR(stream->call));
+		if (!stream->call && stream->due_ms <= now_ms && (begun = begin_stream(stream)) < 0)
+			stream_failed(stream, failure_text(begun));
+		if (!stream->call)
+			next_ms = sooner_of(next_ms, stream->due_ms);
+		if (stream->why[0])
+			r = -EIO;
+		else if (!r && (!stream->whole || (stream->watches && !stream->call)))
+			r = -EINPROGRESS;
+	}
+	next_ms = sooner_of(next_ms, http_next(watch->http));
+	*wait_ms = next_ms > now_ms ? (long)(next_ms - now_ms) : 0;
+	for (size_t i = 0; i < watch->nr_streams; i++)
+		if (watch->streams[i].why[0])
+			return fail(r, "the API server does not give the %s: %s",
+				    watch->streams[i].resource->name, watch->streams[i].why);
+	return r;
+}
+
+int kube_watch_open(struct kube_watch *watch, struct http_config config, bool pod_network)
+{
+	config.longest = LONGEST_BYTES;
+	watch->store = json_object();
+	for (size_t i = 0; i < KUBE_RESOURCES; i++)
+		if (pod_network || kube_resources[i].secondary)
+			watch->streams[watch->nr_streams++] =
+				(struct kube_stream){.watch = watch,
+						     .resource = &kube_resources[i],
+						     .page = PAGE_OBJECTS};
+	return http_open(&config, &watch->http);
+}
+
+void kube_watch_close(struct kube_watch *watch)
+{
+	http_close(watch->http);
+	for (size_t i = 0; i < watch->nr_streams; i++) {
+		json_decref(watch->streams[i].listed);
+		free(watch->streams[i].cursor);
+	}
+	json_decref(watch->store);
+}

@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_KUBERNETES_WATCH_H
+#define DFW_KUBERNETES_WATCH_H
+
+/* Keeps the store equal to the API server: it lists each resource, and then watches it. */
+
+#include "kube_store.h"
+#include "sync/etcd/http.h"
+
+struct kube_stream {
+	struct kube_watch *watch;
+	const struct kube_resource *resource;
+	struct http_call *call;
+	json_t *listed; /* the pages of a list so far */
+	char *cursor;	/* the list's next page, or else the version that the watch has reached */
+	bool whole;	/* the store has the resource as the server has it */
+	bool watches;
+	unsigned int page; /* objects */
+	unsigned int failures;
+	int64_t due_ms;
+	char why[256]; /* it is not whole; "": its first list is on its way */
+};
+
+struct kube_watch {
+	struct http *http;
+	const char *token_file; /* NULL: a certificate is enough */
+	json_t *store;
+	bool changed; /* the caller resets it */
+	struct kube_stream streams[KUBE_RESOURCES];
+	size_t nr_streams;
+};
+
+/* Without `pod_network`, only the resources of secondary networks are read. Returns 0 or fail(). */
+int kube_watch_open(struct kube_watch *watch, struct http_config config, bool pod_network);
+void kube_watch_close(struct kube_watch *watch);
+
+/* Call it when http_fd() is readable, and after *wait_ms. Returns 0 if the store is whole,
+ * -EINPROGRESS during the first lists, or else fail(). */
+int kube_watch_serve(struct kube_watch *watch, long *wait_ms);
+
+#endif

@@ -1,0 +1,125 @@
+# SPDX-License-Identifier: GPL-2.0
+"""Servers and clients in the network namespaces of pods, all served by this one process."""
+import ctypes
+import functools
+import itertools
+import os
+import selectors
+import socket
+import struct
+import time
+
+PORTS = [("TCP", 80), ("TCP", 81), ("UDP", 80), ("SCTP", 80)]
+INIT, INIT_ACK, ABORT = 1, 2, 6
+CLONE_NEWNET = 0x40000000
+HOST = os.open("/proc/self/ns/net", os.O_RDONLY)
+CRC = [functools.reduce(lambda crc, _: crc >> 1 ^ 0x82f63b78 * (crc & 1), range(8), byte)
+       for byte in range(256)]
+libc = ctypes.CDLL(None)
+poller = selectors.DefaultSelector()
+# No probe may meet the flow of an earlier one.
+source_ports = itertools.cycle(range(2000, 30000))
+answered = set()
+associations = {}
+
+
+def socket_in(space, *kind):
+    """`space` is the descriptor of a namespace."""
+    assert libc.setns(space, CLONE_NEWNET) == 0
+    made = socket.socket(socket.AF_INET, *kind)
+    assert libc.setns(HOST, CLONE_NEWNET) == 0
+    made.setblocking(False)
+    return made
+
+
+def sctp(source, target, tag, chunk):
+    """Many kernels lack SCTP, so a probe is the first half of its handshake, on raw sockets."""
+    body = b"" if chunk == ABORT else struct.pack("!IIHHI", source, 65535, 1, 1, 1)
+    body += struct.pack("!HHI", 7, 8, 0) if chunk == INIT_ACK else b""
+    head = struct.pack("!HHI", source, target, tag)
+    rest = struct.pack("!BBH", chunk, 0, 4 + len(body)) + body
+    crc = functools.reduce(lambda crc, byte: crc >> 8 ^ CRC[(crc ^ byte) & 255],
+                           head + bytes(4) + rest, 0xffffffff)
+    return head + struct.pack("<I", crc ^ 0xffffffff) + rest
+
+
+def on_sctp(raw):
+    packet, sender = raw.recvfrom(200)
+    source, target, chunk = struct.unpack("!HH8xB", packet[20:33])
+    if chunk == INIT:
+        raw.sendto(sctp(target, source, source, INIT_ACK), sender)
+    elif chunk == INIT_ACK and target in associations:
+        answered.add(associations.pop(target))
+        raw.sendto(sctp(target, source, source, ABORT), sender)
+
+
+def on_datagram(server):
+    server.sendto(*server.recvfrom(200))
+
+
+def on_connection(server):
+    with server.accept()[0] as connection:
+        connection.send(b"!")
+
+
+def serve(space):
+    """Opens PORTS in a namespace, and returns its socket for SCTP."""
+    for protocol, port in PORTS:
+        kind, handler = {"TCP": ([socket.SOCK_STREAM], on_connection),
+                         "UDP": ([socket.SOCK_DGRAM], on_datagram),
+                         "SCTP": ([socket.SOCK_RAW, socket.IPPROTO_SCTP], on_sctp)}[protocol]
+        server = socket_in(space, *kind)
+        server.bind(("", port))
+        if protocol == "TCP":
+            server.listen(256)
+        poller.register(server, selectors.EVENT_READ, handler)
+    return server
+
+
+def on_answer(probe, client):
+    poller.unregister(client)
+    if client.recv(1):
+        answered.add(probe)
+
+
+def probe_all(probes, expected):
+    """A probe is (sender, address, protocol, port). Returns those that get an answer. It waits
+    longer while one of `expected` is missing."""
+    clients = []
+    answered.clear()
+    associations.clear()
+
+    def work(seconds):
+        events = poller.select(seconds)
+        for key, _ in events:
+            try:
+                key.data(key.fileobj)
+            except OSError:
+                pass
+        return events
+
+    for probe in probes:
+        sender, address, protocol, port = probe
+        source = next(source_ports)
+        if protocol == "SCTP":
+            associations[source] = probe
+            sender.raw.sendto(sctp(source, port, 0, INIT), (address, 0))
+        else:
+            client = socket_in(sender.space,
+                               socket.SOCK_STREAM if protocol == "TCP" else socket.SOCK_DGRAM)
+            client.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            client.bind(("", source))
+            client.connect_ex((address, port))
+            if protocol == "UDP":
+                client.send(b"?")
+            poller.register(client, selectors.EVENT_READ, functools.partial(on_answer, probe))
+            clients.append(client)
+        work(0)
+    end = time.monotonic() + 1.5
+    while work(0.2) or (expected - answered and time.monotonic() < end):
+        pass
+    for client in clients:
+        if client in poller.get_map():
+            poller.unregister(client)
+        client.close()
+    return set(answered)

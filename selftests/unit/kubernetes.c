@@ -1,0 +1,501 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * The translation of Kubernetes' objects, held against the compiled tables. The texts of JSON have
+ * ' for ". With DFW_CORPUS, the test writes its clusters into that folder, for the fuzzer.
+ */
+#include <netinet/in.h>
+#include <stdarg.h>
+
+#include "check.h"
+#include "log.h"
+#include "policy/analyse/lookup.h"
+#include "selftests/kubernetes/translated.h"
+
+#define WEB	"10.1.0.1" /* x/web, here */
+#define DB	"10.1.0.2" /* x/db, here */
+#define GUEST	"10.1.0.3" /* y/web, here */
+#define FAR	"10.2.0.1" /* x/far, on another node, with the labels of x/web */
+#define FAR_DB	"10.2.0.2" /* y/db, on another node */
+#define NODE	"10.1.0.254"
+#define SERVICE "10.96.0.7"
+#define OUTSIDE "198.51.100.1"
+
+#define APP(name) "{'matchLabels': {'app': '" name "'}}"
+#define EVERYBODY "{'namespaces': {}}"
+
+static json_t *cluster;
+static struct translated now;
+
+__attribute__((format(printf, 1, 2))) static void add(const char *format, ...)
+{
+	_cleanup_free_ char *text = NULL;
+	va_list arguments;
+
+	va_start(arguments, format);
+	if (vasprintf(&text, format, arguments) < 0)
+		abort();
+	va_end(arguments);
+	for (char *at = text; (at = strchr(at, '\''));)
+		*at = '"';
+	if (!CHECK(json_array_append_new(cluster, kube_parse(text, strlen(text))) == 0))
+		printf("# no JSON: %.200s\n", text);
+	translated_free(&now);
+}
+
+static void add_card(const char *namespace, const char *pod, const char *more)
+{
+	add("{'kind': 'Card', 'namespace': '%s', 'pod': '%s', 'dev': 'veth%zu',"
+	    "'mac': '02:00:00:00:00:%02zx', %s}",
+	    namespace, pod, json_array_size(cluster), json_array_size(cluster) & 255, more);
+}
+
+/* `web` is the number of its port of that name. */
+static void add_pod(const char *namespace, const char *name, const char *app, const char *address,
+		    int web)
+{
+	const bool here = strncmp(address, "10.1.", 5) == 0;
+	char more[128];
+
+	add("{'kind': 'Pod', 'metadata': {'namespace': '%s', 'name': '%s', 'labels': {'app': "
+	    "'%s'}},"
+	    "'spec': {'nodeName': '%s', 'containers': [{'ports': [{'name': 'web', 'containerPort': "
+	    "%d}]}]},"
+	    "'status': {'podIPs': [{'ip': '%s'}]}}",
+	    namespace, name, app, here ? "here" : "there", web, address);
+	snprintf(more, sizeof(more), "'ips': ['%s'], 'node_ips': ['" NODE "']", address);
+	if (here)
+		add_card(namespace, name, more);
+}
+
+static void add_policy(const char *namespace, const char *spec)
+{
+	add("{'kind': 'NetworkPolicy', 'metadata': {'namespace': '%s', 'name': 'p%zu'}, 'spec': "
+	    "{%s}}",
+	    namespace, json_array_size(cluster), spec);
+}
+
+static void add_multi_policy(const char *networks, const char *spec)
+{
+	add("{'kind': 'MultiNetworkPolicy', 'metadata': {'namespace': 'x', 'name': 'm%zu',"
+	    "'annotations': {'k8s.v1.cni.cncf.io/policy-for': '%s'}}, 'spec': {%s}}",
+	    json_array_size(cluster), networks, spec);
+}
+
+/* Its subject is the namespace x. */
+static void add_cluster_policy(const char *tier, int priority, const char *rules)
+{
+	add("{'kind': 'ClusterNetworkPolicy', 'metadata': {'name': 'c%zu'}, 'spec': {'tier': '%s',"
+	    "'priority': %d, 'subject': {'namespaces': {'matchLabels': {'team': 'x'}}}, %s}}",
+	    json_array_size(cluster), tier, priority, rules);
+}
+
+/* Its port 8080 leads to port 80 of the endpoints. */
+static void add_service(const char *more, const char *endpoints)
+{
+	add("{'kind': 'Service', 'metadata': {'namespace': 'y', 'name': 's'}, 'spec': {%s"
+	    "'clusterIPs': ['" SERVICE "'], 'ports': [{'port': 8080, 'nodePort': 30080}]}}",
+	    more);
+	add("{'kind': 'EndpointSlice', 'metadata': {'namespace': 'y', 'name': 's-1', 'labels':"
+	    "{'kubernetes.io/service-name': 's'}}, 'ports': [{'name': '', 'port': 80}],"
+	    "'endpoints': [{'addresses': [%s]}]}",
+	    endpoints);
+}
+
+static void end_cluster(void)
+{
+	char path[256];
+
+	snprintf(path, sizeof(path), "%s/%u.json", getenv("DFW_CORPUS") ?: "", check_state.nr);
+	if (getenv("DFW_CORPUS") && cluster && json_dumpb(cluster, NULL, 0, JSON_COMPACT) < 6000)
+		json_dump_file(cluster, path, JSON_COMPACT);
+	translated_free(&now);
+	json_decref(cluster);
+}
+
+static void begin_cluster(void)
+{
+	end_cluster();
+	cluster = json_array();
+	add("{'kind': 'Namespace', 'metadata': {'name': 'x', 'labels': {'team': 'x'}}}");
+	add("{'kind': 'Namespace', 'metadata': {'name': 'y', 'labels': {'team': 'y'}}}");
+	add_pod("x", "web", "web", WEB, 80);
+	add_pod("x", "db", "db", DB, 81);
+	add_pod("y", "web", "web", GUEST, 80);
+	add_pod("x", "far", "web", FAR, 80);
+	add_pod("y", "db", "db", FAR_DB, 82);
+}
+
+static const json_t *objects(void)
+{
+	if (!now.objects) {
+		now.objects = translate_list(cluster);
+		now.policy = parsed_policy(now.objects, "policy");
+		if (now.policy)
+			compile_translated(&now);
+	}
+	return now.objects;
+}
+
+/* Asks the vports at both ends, if this node has them. */
+static bool passes_as(uint8_t protocol, const char *from, const char *to, uint16_t port)
+{
+	struct dfw_addr ends[2];
+	bool allowed = true;
+
+	objects();
+	if (!now.compiled || addr_parse(from, &ends[0]) < 0 || addr_parse(to, &ends[1]) < 0)
+		abort();
+	for (size_t i = 0; i < 2 * now.nr_vports; i++) {
+		const struct compiled_vport *vport = &now.compiled->vports[i / 2];
+		const struct compiled_ruleset *rules =
+			&now.compiled->rulesets[vport->ruleset[i % 2 ? DFW_IN : DFW_OUT]];
+		const struct policy_packet packet = {
+			.local = ends[i % 2],
+			.remote = ends[!(i % 2)],
+			.local_is_own = true,
+			.protocol = protocol,
+			.source_port = 40000,
+			.destination_port = port,
+			.space = vport_space(&now.vports[vport->vport], 0),
+		};
+
+		if (spec_has(now.specs[vport->vport], &packet.local))
+			allowed &= rules->rules[compiled_lookup(now.compiled, rules, &packet)]
+					   .action == DFW_ACTION_ALLOW;
+	}
+	return allowed;
+}
+
+static bool passes(const char *from, const char *to, uint16_t port)
+{
+	return passes_as(IPPROTO_TCP, from, to, port);
+}
+
+static bool complains(const char *words)
+{
+	EACH_MEMBER (object, objects())
+		EACH_ELEMENT (complaint, json_object_get(object, "complaints"))
+			if (strstr(json_string_value(complaint), words))
+				return true;
+	return false;
+}
+
+static void test_network_policies(void)
+{
+	TEST("only a selected pod is isolated, and its node may still call it")
+	{
+		begin_cluster();
+		CHECK(passes(OUTSIDE, DB, 80) && passes(DB, OUTSIDE, 80) && !complains(""));
+		add_policy("x", "'podSelector': " APP(
+					"db") ", 'policyTypes': ['Ingress'], 'egress': [{}]");
+		CHECK(!passes(OUTSIDE, DB, 80) && !passes(WEB, DB, 80));
+		CHECK(passes(NODE, DB, 80) && passes(DB, OUTSIDE, 80) && passes(OUTSIDE, WEB, 80));
+	}
+	TEST("a selector of pods holds in its own namespace, on any node")
+	{
+		begin_cluster();
+		add_policy("x", "'ingress': [{'from': [{'podSelector': " APP(
+					"web") "}], 'ports': [{'port': 80}]}]");
+		CHECK(passes(WEB, DB, 80) && passes(FAR, DB, 80));
+		CHECK(!passes(GUEST, DB, 80) && !passes(WEB, DB, 81) &&
+		      !passes_as(IPPROTO_UDP, WEB, DB, 80));
+	}
+	TEST("NotIn takes pods without the label, but no outsiders; ranges and SCTP hold")
+	{
+		begin_cluster();
+		add_policy(
+			"x",
+			"'ingress': [{'from': [{'namespaceSelector': {'matchExpressions':"
+			"[{'key': 'team', 'operator': 'NotIn', 'values': ['x', '']}, {'key': 'a',"
+			"'operator': 'DoesNotExist'}]}}], 'ports': [{'protocol': 'SCTP', 'port': 5,"
+			"'endPort': 7}, {'protocol': 'UDP'}]}]");
+		CHECK(passes_as(IPPROTO_SCTP, GUEST, DB, 7) &&
+		      passes_as(IPPROTO_UDP, FAR_DB, DB, 9));
+		CHECK(!passes_as(IPPROTO_SCTP, GUEST, DB, 8) &&
+		      !passes_as(IPPROTO_UDP, FAR, DB, 9));
+		CHECK(!passes_as(IPPROTO_UDP, OUTSIDE, DB, 9) && !passes(GUEST, DB, 5));
+	}
+	TEST("CIDRs are read as the API reads them, and an exception ends with its block")
+	{
+		begin_cluster();
+		add_policy("x",
+			   "'ingress': [{'from': [{'ipBlock': {'cidr': '010.0.0.5/08', 'except':"
+			   "['::ffff:10.2.0.0/112']}}, {'ipBlock': {'cidr': '10.2.0.2/32'}}]}]");
+		CHECK(passes(GUEST, DB, 1) && passes(FAR_DB, DB, 1) && !complains(""));
+		CHECK(!passes(FAR, DB, 1) && !passes("8.0.0.1", DB, 1));
+	}
+	TEST("a named port is the destination's own")
+	{
+		begin_cluster();
+		add_policy("x", "'ingress': [{'ports': [{'port': 'web'}]}]");
+		CHECK(passes(OUTSIDE, WEB, 80) && passes(OUTSIDE, DB, 81));
+		CHECK(!passes(OUTSIDE, WEB, 81) && !passes(OUTSIDE, DB, 80));
+		add_policy("y",
+			   "'egress': [{'to': [{'podSelector': {}}], 'ports': [{'port': 'web'}]}]");
+		CHECK(passes(GUEST, FAR_DB, 82) && !passes(GUEST, FAR_DB, 80) &&
+		      !passes(GUEST, FAR, 80));
+	}
+	TEST("labels, other nodes' pods and their namespaces' policies leave the policy as it is")
+	{
+		_cleanup_json_ json_t *before = NULL, *after = NULL;
+
+		begin_cluster();
+		add_policy("x", "'ingress': [{'from': [{'podSelector': " APP("web") "}]}]");
+		before = joined_policy(objects(), "policy");
+		add_pod("x", "far", "other", FAR, 80);
+		add_pod("x", "new", "web", "10.1.0.9", 80);
+		add_pod("z", "new", "web", "10.2.0.9", 80);
+		add_policy("z", "");
+		after = joined_policy(objects(), "policy");
+		CHECK(json_equal(before, after) && !passes(FAR, DB, 80) &&
+		      passes("10.1.0.9", DB, 80));
+	}
+	TEST("a finished pod has lost its address, and a card without its pod is closed")
+	{
+		begin_cluster();
+		add_policy("x", "'ingress': [{'from': [{'podSelector': {}}]}]");
+		CHECK(passes(FAR, DB, 80));
+		add("{'kind': 'Pod', 'metadata': {'namespace': 'x', 'name': 'far'}, 'spec': "
+		    "{'nodeName':"
+		    "'there'}, 'status': {'phase': 'Failed', 'podIPs': [{'ip': '" FAR "'}]}}");
+		add_card("y", "web", "'uid': 'an earlier one', 'ips': ['10.1.0.9']");
+		CHECK(!passes(FAR, DB, 80) && !passes("10.1.0.9", OUTSIDE, 80));
+	}
+}
+
+static void test_cluster_policies(void)
+{
+	TEST("Admin decides by priority, passes to the namespace, and Baseline has the rest")
+	{
+		begin_cluster();
+		add_cluster_policy("Admin", 20,
+				   "'ingress': [{'action': 'Deny', 'from': [" EVERYBODY "]}]");
+		add_cluster_policy(
+			"Admin", 3,
+			"'ingress': [{'action': 'Accept', 'from': [" EVERYBODY "], 'protocols':"
+			"[{'tcp': {'destinationPort': {'number': 1}}}]}, {'action': 'Pass', "
+			"'from': [" EVERYBODY "], 'protocols': [{'tcp': {'destinationPort': "
+			"{'range': {'start': 2, 'end': 4}}}}]}]");
+		add_cluster_policy("Baseline", 0,
+				   "'ingress': [{'action': 'Deny', 'from': [" EVERYBODY
+				   "], 'protocols':"
+				   "[{'tcp': {'destinationPort': {'number': 2}}}]}]");
+		add_policy("x",
+			   "'podSelector': " APP(
+				   "db") ", 'ingress': [{'ports': [{'port': 2}, {'port': 5}]}]");
+		CHECK(passes(GUEST, DB, 1) && passes(GUEST, DB, 2) && !passes(GUEST, DB, 3) &&
+		      !passes(GUEST, DB, 5));
+		CHECK(!passes(FAR, WEB, 2) && passes(FAR, WEB, 3) && !passes(FAR, WEB, 5));
+		CHECK(passes(OUTSIDE, WEB, 5) && passes(FAR, GUEST, 5));
+	}
+	TEST("networks match pods too, and nodes are selected by their labels")
+	{
+		begin_cluster();
+		add("{'kind': 'Node', 'metadata': {'name': 'there', 'labels': {'app': 'db'}}, "
+		    "'status':"
+		    "{'addresses': [{'address': '10.9.0.1'}, {'address': 'there'}]}}");
+		add_cluster_policy("Admin", 1,
+				   "'egress': [{'action': 'Accept', 'to': [{'nodes': " APP(
+					   "db") "}, {'domainNames':"
+						 "['*.example.org.']}]}, {'action': 'Deny', 'to': "
+						 "[{'networks': ['10.0.0.0/8']}]}]");
+		CHECK(passes(WEB, "10.9.0.1", 1) && passes(WEB, OUTSIDE, 1) && !complains(""));
+		CHECK(!passes(WEB, "10.9.0.2", 1) && !passes(WEB, GUEST, 1));
+	}
+	TEST("a peer of an unknown kind makes an Accept void, and a Pass deny all")
+	{
+		begin_cluster();
+		add_cluster_policy("Admin", 1,
+				   "'egress': [{'action': 'Accept', 'to': [{}, " EVERYBODY
+				   "]}, {'action': 'Pass',"
+				   "'to': [{}], 'protocols': [{'udp': {}}]}]");
+		CHECK(!passes(WEB, GUEST, 1) && !passes(WEB, OUTSIDE, 1) && passes(GUEST, WEB, 1));
+		CHECK(complains("spec.egress[0] is not valid"));
+	}
+}
+
+static void test_services(void)
+{
+	TEST("a Service is allowed if all its endpoints are, by any rules")
+	{
+		begin_cluster();
+		add_policy("y", "'egress': [{'to': [{'namespaceSelector': {}, 'podSelector': " APP(
+					"db") "}], 'ports': [{'port': 80}]}]");
+		add_service("", "'" DB "'");
+		CHECK(passes(GUEST, SERVICE, 8080) && !passes(GUEST, SERVICE, 80));
+		add_service("", "'" DB "', '" FAR "'");
+		CHECK(!passes(GUEST, SERVICE, 8080) && passes(WEB, SERVICE, 8080));
+		add_policy("y", "'egress': [{'to': [{'ipBlock': {'cidr': '" FAR "/32'}}]}]");
+		CHECK(passes(GUEST, SERVICE, 8080));
+	}
+	TEST("no address of a Service leads around a denial, and none is allowed for its sake")
+	{
+		begin_cluster();
+		add_cluster_policy(
+			"Admin", 1,
+			"'egress': [{'action': 'Deny', 'to': [{'pods': {'podSelector': " APP(
+				"db") "}},"
+				      "{'networks': ['203.0.113.0/24']}]}]");
+		add_service("'externalIPs': ['" OUTSIDE "'],", "'" FAR_DB "'");
+		CHECK(!passes(WEB, SERVICE, 8080) && !passes(WEB, OUTSIDE, 8080) &&
+		      !passes(WEB, NODE, 30080));
+		CHECK(passes(WEB, OUTSIDE, 80) && passes(GUEST, SERVICE, 8080));
+		add_service("'externalIPs': ['203.0.113.1'],", "'" FAR "'");
+		CHECK(passes(WEB, SERVICE, 8080) && passes(WEB, NODE, 30080) &&
+		      !passes(WEB, "203.0.113.1", 8080));
+	}
+	TEST("a pod's call to its own Service is subject to ClusterNetworkPolicy alone")
+	{
+		begin_cluster();
+		add_service("", "'" WEB "'");
+		add_policy("x", "");
+		CHECK(passes(WEB, SERVICE, 8080) && !complains(""));
+		add_cluster_policy("Admin", 1,
+				   "'ingress': [{'action': 'Deny', 'from': [" EVERYBODY "]}]");
+		CHECK(!passes(WEB, SERVICE, 8080));
+		add_cluster_policy("Admin", 2,
+				   "'egress': [{'action': 'Deny', 'to': [" EVERYBODY "]}]");
+		CHECK(!passes(DB, SERVICE, 8080) && passes(GUEST, SERVICE, 8080));
+	}
+	TEST("a Service that hides its callers from an isolated pod is named")
+	{
+		begin_cluster();
+		add_service("'externalTrafficPolicy': 'Cluster',", "'" WEB "'");
+		CHECK(!complains(""));
+		add_policy("x", "");
+		CHECK(complains("Service y/s lets everybody reach the isolated pod x/web"));
+	}
+}
+
+static void test_secondary_networks(void)
+{
+	TEST("a MultiNetworkPolicy holds in its networks, and in no others")
+	{
+		begin_cluster();
+		add_card("x", "db", "'network': 'x/lan', 'ips': ['172.16.0.2']");
+		add_card("x", "web", "'network': 'x/lan', 'ips': ['172.16.0.1']");
+		add_card("y", "web", "'network': 'x/lan', 'ips': ['172.16.0.3']");
+		add_card("x", "db", "'network': 'y/lan', 'ips': ['172.17.0.2']");
+		add("{'kind': 'Pod', 'metadata': {'namespace': 'x', 'name': 'two', 'annotations':"
+		    "{'k8s.v1.cni.cncf.io/network-status': '[{\\'name\\': \\'x/lan\\', \\'ips\\':"
+		    "[\\'172.16.0.9\\']}, {\\'name\\': \\'y/lan\\', \\'ips\\': "
+		    "[\\'172.16.0.8\\']}]'}},"
+		    "'spec': {'nodeName': 'there'}}");
+		add_multi_policy(
+			"other, lan",
+			"'ingress': [{'from': [{'podSelector': {}}], 'ports': [{'port': '80'}]}]");
+		CHECK(passes("172.16.0.1", "172.16.0.2", 80) &&
+		      passes("172.16.0.9", "172.16.0.2", 80));
+		CHECK(!passes("172.16.0.3", "172.16.0.2", 80) &&
+		      !passes("172.16.0.8", "172.16.0.2", 80));
+		CHECK(!passes(NODE, "172.16.0.2", 80) && !passes(FAR, "172.16.0.2", 80));
+		CHECK(passes(OUTSIDE, DB, 1) && passes(OUTSIDE, "172.17.0.2", 1) && !complains(""));
+	}
+	TEST("a VM has its own MAC, learns its addresses, and is a peer by its guest's report")
+	{
+		const json_t *vport;
+
+		begin_cluster();
+		add_card("x", "vm", "'network': 'x/lan', 'interface': 'net1', 'ips': []");
+		add_card("x", "db", "'network': 'x/lan', 'ips': ['172.16.0.2']");
+		for (int far = 0; far < 2; far++) {
+			add("{'kind': 'Pod', 'metadata': {'namespace': 'x', 'name': 'vm%s', "
+			    "'ownerReferences':"
+			    "[{'kind': 'VirtualMachineInstance', 'name': 'vm%d'}]}, 'spec': "
+			    "{'nodeName': '%s'}}",
+			    far ? "-far" : "", far, far ? "there" : "here");
+			add("{'kind': 'VirtualMachineInstance', 'metadata': {'namespace': 'x', "
+			    "'name': 'vm%d'},"
+			    "'spec': {'networks': [{'name': 'a', 'multus': {'networkName': "
+			    "'lan'}}]},"
+			    "'status': {'interfaces': [{'name': 'a', 'podInterfaceName': 'net1', "
+			    "'mac':"
+			    "'52-54-00-00-00-0A', 'ipAddresses': ['172.16.0.1%d']}]}}",
+			    far, far);
+		}
+		add_multi_policy("lan", "'ingress': [{'from': [{'podSelector': {}}]}]");
+		vport = json_array_get(JSON_AT(objects(), "card10", "vports"), 0);
+		CHECK(kube_lists(json_object_get(vport, "macs"), "52:54:00:00:00:0a"));
+		CHECK_TEXT(json_text_or(vport, "profile", ""), "k8s-learns");
+		CHECK(passes("172.16.0.11", "172.16.0.2", 1) &&
+		      !passes("172.16.0.10", "172.16.0.2", 1));
+	}
+}
+
+static void test_odd_objects(void)
+{
+	TEST("a wrong part allows nothing, is named, and concerns its own namespace")
+	{
+		static const char *const specs[] = {
+			"'ingress': [{'from': [{'podSelector': {'matchLabels': {'a\\' }\\ndefault "
+			"allow': 'b'}}}]}]",
+			"'ingress': [{'from': [{'podSelector': {'matchExpressions': [{'key': 'a', "
+			"'operator': 'NotIn'}]}}]}]",
+			"'ingress': [{'from': [{'ipBlock': {'cidr': '0.0.0.0/0', 'except': "
+			"['172.16.0.3']}}]}]",
+			"'ingress': [{'from': [{}]}]",
+			"'ingress': [{'from': 'all'}]",
+			"'ingress': [{'ports': [{'port': 0}, {'port': 1e999999999999999999}, "
+			"{'protocol': 'ICMP'}]}]",
+			"'podSelector': {'matchLabels': {'app': '*'}}, 'ingress': [{}]",
+			"'policyTypes': ['ingress'], 'ingress': [{}]",
+		};
+
+		for (size_t i = 0; i < ARRAY_SIZE(specs); i++) {
+			begin_cluster();
+			add_card("x", "db", "'network': 'x/lan', 'ips': ['172.16.0.2']");
+			add_card("y", "web", "'network': 'x/lan', 'ips': ['172.16.0.3']");
+			add_multi_policy("lan", specs[i]);
+			if (!CHECK(!passes("172.16.0.3", "172.16.0.2", 1) &&
+				   complains("is not valid") && passes(OUTSIDE, "172.16.0.3", 1)))
+				printf("# %s\n", specs[i]);
+		}
+	}
+	TEST("texts that jansson refuses hide no list")
+	{
+		char deep[6001] = "";
+
+		begin_cluster();
+		memset(deep, '[', 3000);
+		memset(deep + 3000, ']', 3000);
+		add("{'kind': 'NetworkPolicy', 'odd': {'\\u0000': '\\ud800\\\\', 'n': "
+		    "100000000000000000000,"
+		    "'deep': %s}, 'metadata': {'namespace': 'x', 'name': 'p'}}",
+		    deep);
+		CHECK(!passes(OUTSIDE, DB, 1));
+	}
+	TEST("the longest label is a tag, and no label poses as a tag of dfw")
+	{
+		char key[318] = "", spec[512];
+
+		begin_cluster();
+		memset(key, 'k', 317);
+		key[253] = '/';
+		add("{'kind': 'Pod', 'metadata': {'namespace': 'x', 'name': 'db', 'labels': {'%s': "
+		    "'',"
+		    "'dfw-quarantine': 'yes'}}, 'spec': {'nodeName': 'here'}}",
+		    key);
+		snprintf(spec, sizeof(spec), "'podSelector': {'matchLabels': {'%s': ''}}", key);
+		add_policy("x", spec);
+		CHECK(!passes(OUTSIDE, DB, 1) && passes(OUTSIDE, WEB, 1) && passes(DB, OUTSIDE, 1));
+	}
+	TEST("a namespace with too many rules is closed, and no other")
+	{
+		begin_cluster();
+		for (int i = 0; i < 1500; i++)
+			add_policy("x", "'ingress': [{}]");
+		CHECK(!passes(OUTSIDE, DB, 1) && passes(OUTSIDE, GUEST, 1) && complains("512 KiB"));
+	}
+}
+
+int main(void)
+{
+	log_set_level(LOG_CRIT);
+	test_network_policies();
+	test_cluster_policies();
+	test_services();
+	test_secondary_networks();
+	test_odd_objects();
+	end_cluster();
+	return check_done();
+}
