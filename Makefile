@@ -82,7 +82,7 @@ GENERATED_CFLAGS := -Wno-error -Wno-unused-function -Wno-shadow -Wno-unused-para
 
 # A program gets only the libraries, and the members of archives, that it uses.
 LDLIBS := -lxdp -lbpf -lelf -lz -lnanomsg -lmnl -ljansson -lsodium -lcurl -lmicrohttpd -lfixbuf \
-	-lglib-2.0 -lpcap -lncursesw -ltinfo -lresolv -lexpat -lm -lpthread
+	-lglib-2.0 -lpcap -lncursesw -ltinfo -lresolv -lexpat -lgnutls -lm -lpthread
 GLIB = $(patsubst -I%,-isystem %,$(shell pkg-config --cflags glib-2.0))
 
 sources = $(wildcard $(foreach folder,$(1),$(folder)/*.c $(folder)/*/*.c))
@@ -98,10 +98,11 @@ SOURCES_dfwctl := $(call sources,ctl)
 SOURCES_dfw-export := $(call sources,export)
 SOURCES_dfw-follow := $(call sources,follow)
 SOURCES_dfw-cni := $(call sources,cni)
-PROGRAMS := dfwd dfwsyncd dfwctl dfw-export dfw-follow dfw-cni
+SOURCES_dfw-api := $(call sources,server)
+PROGRAMS := dfwd dfwsyncd dfwctl dfw-api dfw-export dfw-follow dfw-cni
 HOOKS := $(addprefix contrib/hooks/,libvirt proxmox lxc incus)
 UNITS := $(wildcard loader/*.service.in sync/*.service.in sync/*.timer.in export/*.service.in)
-UNITS += $(wildcard follow/*.service.in)
+UNITS += $(wildcard follow/*.service.in server/*.service.in)
 BPF_OBJECTS := $(patsubst %.bpf.c,$(B)/%.bpf.o,$(wildcard bpf/*.bpf.c))
 SKELETONS := $(BPF_OBJECTS:.bpf.o=.skel.h)
 # Everything that the one rule for linking makes, and the one for archives.
@@ -127,12 +128,11 @@ $(B)/dfwsyncd $(B)/dfwctl: $(B)/obj/sync.a
 $(B)/obj/import.a: $(call obj,$(call sources,ctl/import ctl/cli))
 $(B)/dfw-follow: $(B)/obj/import.a $(B)/obj/sync.a
 
-$(call obj,$(shell grep -rl --include='*.c' DFW_VERSION api cni ctl export follow loader sync)): \
-	$(CHANGELOG)
+$(call obj,$(shell grep -rl --include='*.c' DFW_VERSION api cni ctl export follow loader \
+	server sync)): $(CHANGELOG)
 $(call obj,$(LIBRARY)): | $(GENERATED_HEADERS)
 $(call obj,$(SOURCES_dfwd)): | $(SKELETONS)
-# web.c embeds the page, and libfixbuf needs GLib.
-$(call obj,export/web.c): $(wildcard export/page/*)
+# libfixbuf needs GLib.
 $(call obj,$(SOURCES_dfw-export)): private CPPFLAGS += $(GLIB)
 
 # compile WORD, COMMAND: the recipe for an object

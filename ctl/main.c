@@ -66,12 +66,15 @@ static enum exit_status run_invocation(const struct invocation *call)
 		if (strcmp(name, "--bash-completion") == 0)
 			return print_bash_completion();
 	}
+	status = remote_begin(call);
+	if (status != EXIT_DONE)
+		return status;
 	if (call->command->print)
 		status = run_operation(call, given_arguments(call, call->command->operation),
 				       call->command->print);
 	else
 		status = call->command->run ? call->command->run(call) : run_help(call);
-	if (call->command->audited)
+	if (call->command->audited && !remote_in_use())
 		audit_command_line(call, status);
 	return status == EXIT_DONE ? tell_open_vports(call) : status;
 }
@@ -93,6 +96,7 @@ int main(int argc, char **argv)
 		print_failure(status);
 	if (status == EXIT_DONE && answer_was_incomplete())
 		status = EXIT_INCOMPLETE;
+	remote_end();
 	invocation_free(&call);
 	complaints_free();
 	return flush_output(status);

@@ -11,14 +11,6 @@
  * compromised worker can read the firewall, but not change it.
  */
 
-#define EXPORT_USER	 "dfwexport"
-#define EXPORT_USER_ELSE "nobody"
-
-/* Splits the process in two. The worker runs as EXPORT_USER, or as EXPORT_USER_ELSE if that user is
- * missing. It loses its groups and capabilities for good, and ends when the monitor ends. *fd leads
- * to the other process. Both inherit the open descriptors. Returns 0, or fail(). */
-int privsep_fork(bool *worker, int *fd);
-
 #define ASK_REQUEST_LEN	 512	    /* with the NUL */
 #define ASK_ANSWER_BYTES (64 << 20) /* at most */
 

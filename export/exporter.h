@@ -22,6 +22,5 @@ extern const struct exporter exporter_metrics;
 extern const struct exporter exporter_ipfix;
 extern const struct exporter exporter_syslog;
 extern const struct exporter exporter_journal;
-extern const struct exporter exporter_web;
 
 #endif

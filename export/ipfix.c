@@ -5,7 +5,7 @@
 
 #include <fixbuf/public.h>
 
-#include "endpoint.h"
+#include "lib/endpoint.h"
 #include "events.h"
 #include "exporter.h"
 #include "lib/addr.h"

@@ -6,7 +6,7 @@
 #include <sys/socket.h>
 #include <sys/un.h>
 
-#include "endpoint.h"
+#include "lib/endpoint.h"
 #include "events.h"
 #include "exporter.h"
 #include "lib/addr.h"

@@ -5,11 +5,14 @@
 #include "exporter.h"
 #include "lib/log.h"
 #include "lib/notify.h"
-#include "lib/util.h"
+#include "lib/privsep.h"
 #include "api/pins/view.h"
 
 static const struct exporter *const exporters[] = {
-	&exporter_metrics, &exporter_ipfix, &exporter_syslog, &exporter_journal, &exporter_web,
+	&exporter_metrics,
+	&exporter_ipfix,
+	&exporter_syslog,
+	&exporter_journal,
 };
 
 static void print_export_usage(void)
@@ -80,7 +83,7 @@ static int export(const struct exporter *exporter, const char *instance, const c
 	fd = exporter->open ? exporter->open(address) : -1;
 	if (exporter->open && fd < 0)
 		return fd;
-	r = privsep_fork(&worker, &monitor);
+	r = privsep_fork("dfwexport", &worker, &monitor);
 	if (r < 0)
 		return r;
 	if (worker)

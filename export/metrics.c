@@ -10,9 +10,9 @@
 #include "api/model/networks.h"
 #include "api/ops/operation.h"
 #include "api/control/request.h"
-#include "endpoint.h"
+#include "lib/endpoint.h"
 #include "exporter.h"
-#include "http.h"
+#include "lib/http.h"
 #include "api/control/control.h"
 #include "lib/json.h"
 #include "lib/log.h"
@@ -316,23 +316,29 @@ struct metrics {
 	size_t bytes;
 };
 
-static unsigned int handle_metrics(void *data, const char *host, const char *path,
-				   struct http_answer *answer)
+static void handle_metrics(struct http_exchange *http)
 {
 	const uint64_t now = monotonic_ns();
-	struct metrics *metrics = data;
+	struct metrics *metrics = http->site->data;
 
-	(void)host;
-	if (strcmp(path, "/metrics") != 0)
-		return 404;
+	if (strcmp(http->method, "GET") != 0) {
+		http_say(http, 405, "only GET and HEAD are allowed\n");
+		return;
+	}
+	if (strcmp(http->path, "/metrics") != 0) {
+		http_say(http, 404, "not found\n");
+		return;
+	}
 	if (!metrics->text || now - metrics->read_ns >= KEEP_NS) {
 		free(TAKE_PTR(metrics->text));
 		metrics->read_ns = now;
-		if (ask(metrics->monitor, "metrics", &metrics->text, &metrics->bytes) < 0)
-			return 503;
+		if (ask(metrics->monitor, "metrics", &metrics->text, &metrics->bytes) < 0) {
+			http_say(http, 503, "the firewall cannot be read now; the log says why\n");
+			return;
+		}
 	}
-	return http_respond(answer, "text/plain; version=0.0.4; charset=utf-8", metrics->text,
-			    metrics->bytes, 200);
+	http_answer(http, 200, "text/plain; version=0.0.4; charset=utf-8", strdup(metrics->text),
+		    metrics->bytes);
 }
 
 static int speak_metrics(const char *address, int fd, int monitor)
@@ -340,7 +346,7 @@ static int speak_metrics(const char *address, int fd, int monitor)
 	struct metrics metrics = {.monitor = monitor};
 
 	(void)address;
-	return http_server_run(fd, handle_metrics, &metrics);
+	return http_serve_all(&(struct http_site){.handle = handle_metrics, .data = &metrics}, fd);
 }
 
 const struct exporter exporter_metrics = {

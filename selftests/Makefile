@@ -177,6 +177,12 @@ $(REPLAYS): $(T)/fuzz/%: $(call san,selftests/fuzz/%_fuzz.c selftests/fuzz/repla
 		$(B)/san/fuzzed.a
 $(addprefix $(B)/fuzz/,datapath hello named): $(call fuzzed,$(HOST)) $(B)/obj/loader.a
 $(addprefix $(T)/fuzz/,datapath hello named): $(call san,$(HOST)) $(B)/obj/loader.a
+# The fuzzer of requests plays the monitor.
+API_WORKER := $(filter-out server/main.c server/monitor.c,$(SOURCES_dfw-api))
+$(B)/fuzz/request: $(call fuzzed,$(API_WORKER))
+$(T)/fuzz/request: $(call san,$(API_WORKER))
+$(B)/fuzz/request $(T)/fuzz/request: private LDLIBS += \
+	-Wl,--wrap=privsep_send -Wl,--wrap=privsep_receive
 # A fuzzer would never get past a real signature check, so these fuzzers replace the check.
 $(B)/fuzz/secure_% $(T)/fuzz/secure_%: private LDLIBS += -Wl,--wrap=signature_right
 

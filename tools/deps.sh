@@ -17,7 +17,7 @@ declare -A PACKAGES=(
     [build]="bison bpftool clang-19 flex gcc libbpf-dev libc6-dev libcurl4-openssl-dev libelf-dev
         libfixbuf-dev libjansson-dev libmicrohttpd-dev libmnl-dev libnanomsg-dev libncurses-dev
         libpcap-dev libsodium-dev libxdp-dev linux-libc-dev llvm-19 make pkg-config zlib1g-dev
-        libexpat1-dev"
+        libexpat1-dev libgnutls28-dev"
     [deb]="debhelper"
     [demo]="curl iproute2 iputils-ping jq netcat-openbsd procps python3"
     # libclang-rt: fuzzers. busybox to xdp-tools: the machine with another kernel,

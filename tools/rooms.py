@@ -16,7 +16,8 @@ import sys
 OBJECTS = "build/obj"
 TABLE = "docs/ARCHITECTURE.md"
 # The datapath is compiled apart from the programs, so their functions may have the same names.
-PROGRAMS = ["api", "cni", "ctl", "export", "follow", "lib", "loader", "policy", "sync"]
+PROGRAMS = ["api", "cni", "ctl", "export", "follow", "lib", "loader", "policy", "server",
+            "sync"]
 PRODUCT = PROGRAMS + ["bpf", "include"]
 # Every room may use these: they know no firewall.
 BASICS = ["include/dfw/types.h"]

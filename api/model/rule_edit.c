@@ -6,13 +6,11 @@
 #include "policy/followed.h"
 #include "rule_edit.h"
 
-#define BLANKS		" \t\r"
 #define BYTE_ORDER_MARK "\xef\xbb\xbf"
 
 /* ---- Finding rules --------------------------------------------------------------------------- */
 
-/* Whether `name` is the rule's NAME or TIER/NAME. */
-static bool rule_is_named(const struct rule *rule, const char *name)
+bool rule_is_named(const struct rule *rule, const char *name)
 {
 	const size_t length = strlen(rule->tier->name);
 
@@ -99,8 +97,7 @@ static int parse_alone(struct policy *policy, const char *label, const char *rul
 
 /* ---- Changing a file ------------------------------------------------------------------------- */
 
-/* Returns the byte of `text` at a place. */
-static const char *text_at(const char *text, const struct place *place)
+const char *text_at(const char *text, const struct place *place)
 {
 	text += strncmp(text, BYTE_ORDER_MARK, 3) == 0 ? 3 : 0;
 	for (unsigned int line = 1; line < place->line; line++)
@@ -116,8 +113,7 @@ static const char *own_line(const char *text, const struct place *place)
 	return strspn(line, BLANKS) == place->column - 1 ? line : NULL;
 }
 
-/* Returns the start of the comment lines right above `line`. The head of a file is not one. */
-static const char *comment_above(const char *text, const char *line)
+const char *comment_above(const char *text, const char *line)
 {
 	const char *start = line;
 
@@ -132,9 +128,7 @@ static const char *comment_above(const char *text, const char *line)
 	return line;
 }
 
-/* Replaces the bytes of `file` from `from` to before `to` by the string `with`, and takes its
- * reference. Returns 0 or -ENOMEM. */
-static int splice_text(json_t *file, const char *from, const char *to, json_t *with)
+int splice_text(json_t *file, const char *from, const char *to, json_t *with)
 {
 	const char *text = json_string_value(file);
 	_cleanup_json_ json_t *middle = with;
@@ -163,15 +157,19 @@ static int insert_beside(json_t *file, const struct rule *neighbour, bool after,
 					indent, line ?: "\t", rule, newline));
 }
 
-/* Returns the brace that opens the tier whose name is at `at`. Its applied-to may have comments and
- * strings. */
-static const char *tier_brace(const char *at)
+const char *next_in_code(const char *at)
 {
-	for (bool quoted = false; quoted || *at != '{'; at++) {
-		quoted ^= *at == '"';
-		if (quoted ? *at == '\\' : *at == '#')
-			at = quoted ? at + 1 : strchr(at, '\n');
-	}
+	if (*at != '"')
+		return *at == '#' ? strchrnul(at, '\n') : at + 1;
+	for (at++; *at != '"'; at++)
+		at += *at == '\\';
+	return at + 1;
+}
+
+const char *find_in_code(const char *at, char wanted)
+{
+	while (*at != wanted)
+		at = next_in_code(at);
 	return at;
 }
 
@@ -187,7 +185,7 @@ static int insert_first(json_t *file, const struct tier *tier, const char *name,
 			file, at, at,
 			name ? json_sprintf("%stier %s {\n\t%s\n}\n", newline, name, rule)
 			     : json_sprintf("%s%s\n", newline, rule));
-	at = tier_brace(text_at(text, &tier->place)) + 1;
+	at = find_in_code(text_at(text, &tier->place), '{') + 1;
 	rest = at + strspn(at, BLANKS);
 	if (*rest != '#' && *rest != '\n')
 		return splice_text(file, at, rest, json_sprintf("\n\t%s\n", rule));
@@ -265,8 +263,7 @@ static int change_json_file(json_t *file, json_t *root, const char *tier,
 
 /* ---- Adding and removing --------------------------------------------------------------------- */
 
-/* Returns the text of the bundle's file `name`, which may be changed; NULL: no memory. */
-static json_t *file_to_change(json_t *bundle, const char *name)
+json_t *file_to_change(json_t *bundle, const char *name)
 {
 	_cleanup_free_ char *path = bundle_resolve(NULL, name);
 

@@ -15,6 +15,7 @@
 #include "program.h"
 #include "store.h"
 #include "sync/secure/address.h"
+#include "x509.h"
 
 #define MEMBERS	    3
 #define TEXT_BYTES  65536
@@ -203,73 +204,29 @@ enum exit_status etcd_join(const struct invocation *call, json_t **store)
 
 /* ---- Making the parts ------------------------------------------------------------------------ */
 
-static const char *pem_path(const struct authority *authority, const char *name, const char *kind,
-			    char path[PATH_MAX])
-{
-	snprintf(path, PATH_MAX, "%.*s/etcd-%s.%s", PATH_MAX - 64, authority->directory, name,
-		 kind);
-	return path;
-}
-
-/* Makes etcd-NAME.key and etcd-NAME.pem in the CA's folder. `ip` is NULL for a client. */
-static bool make_pair(const struct authority *authority, const char *name, const char *subject,
-		      const char *ip)
-{
-	char key[PATH_MAX], pem[PATH_MAX], ca_key[PATH_MAX], ca_pem[PATH_MAX], names[128];
-	const bool is_ca = strcmp(name, "ca") == 0;
-
-	snprintf(names, sizeof(names), "subjectAltName=IP:%.*s",
-		 ip ? (int)strcspn(ip + (*ip == '['), "]") : 0, ip ? ip + (*ip == '[') : "");
-	if (tool_run(WORDS("openssl", "genpkey", "-algorithm", "EC", "-pkeyopt",
-			   "ec_paramgen_curve:P-256", "-out",
-			   pem_path(authority, name, "key", key)),
-		     -1, -1))
-		return false;
-	/* The CA's own words end at the NULL. */
-	return tool_run(WORDS("openssl", "req", "-x509", "-config", "/dev/null", "-days", DAYS,
-			      "-key", key, "-subj", subject, "-out",
-			      pem_path(authority, name, "pem", pem), "-addext",
-			      is_ca ? "basicConstraints=critical,CA:TRUE"
-				    : "basicConstraints=CA:FALSE",
-			      is_ca ? NULL : "-CA", pem_path(authority, "ca", "pem", ca_pem),
-			      "-CAkey", pem_path(authority, "ca", "key", ca_key), "-addext",
-			      ip ? names : "extendedKeyUsage=clientAuth"),
-			-1, -1) == 0;
-}
-
-/* Sets a member of `part` to the text of a file. Only the CA's own files stay on disk. */
-static bool take_pem(const struct authority *authority, const char *name, const char *kind,
-		     json_t *part, const char *key)
-{
-	_cleanup_free_ char *text = NULL;
-	char path[PATH_MAX];
-	size_t nr;
-	int r = file_read(pem_path(authority, name, kind, path), TEXT_BYTES, &text, &nr);
-
-	if (strcmp(name, "ca") != 0)
-		unlink(path);
-	return r == 0 && json_object_set_new(part, key, json_string(text)) == 0;
-}
-
 /* Returns the part of one host, or NULL. A client's certificate has no CommonName, which etcd's
  * gateway would refuse once there are users. */
 static json_t *make_part(const struct authority *authority, json_t *members, const char *host)
 {
-	_cleanup_json_ json_t *part =
-		json_pack("{s:s, s:s, s:O}", "cluster", json_text(authority->hosts, "cluster"),
-			  "host", host, "members", members);
 	const char *ip = json_text(members, host);
-	char subject[2 * WIRE_TEXT_LEN];
+	char subject[2 * WIRE_TEXT_LEN], names[128];
+	struct x509_order order = {subject, DAYS, .extension = "extendedKeyUsage=clientAuth"};
+	_cleanup_json_ json_t *part = NULL, *member = NULL;
 
 	snprintf(subject, sizeof(subject), "/O=dfw/OU=%s", host);
-	if (!take_pem(authority, "ca", "pem", part, "ca") ||
-	    !make_pair(authority, "host", subject, NULL) ||
-	    !take_pem(authority, "host", "pem", part, "cert") ||
-	    !take_pem(authority, "host", "key", part, "key"))
-		return NULL;
-	if (ip && (!make_pair(authority, "host", "/O=dfw/CN=" MEMBER_NAME, ip) ||
-		   !take_pem(authority, "host", "pem", part, "member_cert") ||
-		   !take_pem(authority, "host", "key", part, "member_key")))
+	part = x509_issue(authority->directory, "etcd", &order);
+	if (part && ip) {
+		ip += *ip == '[';
+		snprintf(names, sizeof(names), "subjectAltName=IP:%.*s", (int)strcspn(ip, "]"), ip);
+		order = (struct x509_order){"/O=dfw/CN=" MEMBER_NAME, DAYS, .extension = names};
+		member = x509_issue(authority->directory, "etcd", &order);
+	}
+	if (!part || (ip && !member) ||
+	    json_object_update_new(part, json_pack("{s:s, s:s, s:O, s:O*, s:O*}", "cluster",
+						   json_text(authority->hosts, "cluster"), "host",
+						   host, "members", members, "member_cert",
+						   json_object_get(member, "cert"), "member_key",
+						   json_object_get(member, "key"))) < 0)
 		return NULL;
 	return TAKE_PTR(part);
 }
@@ -322,7 +279,6 @@ enum exit_status etcd_setup(const struct invocation *call, json_t **store)
 	_cleanup_authority_ struct authority *authority = NULL;
 	_cleanup_identity_ struct identity *self = NULL;
 	enum exit_status status = authority_open(call, &authority);
-	char path[PATH_MAX];
 	const json_t *host;
 	size_t i;
 
@@ -332,13 +288,9 @@ enum exit_status etcd_setup(const struct invocation *call, json_t **store)
 		status = check_etcd();
 	if (status != EXIT_DONE)
 		return status;
-	if (access(pem_path(authority, "ca", "pem", path), F_OK) == 0 ||
-	    make_pair(authority, "ca", "/O=dfw/CN=dfw-etcd-ca", NULL))
-		own = make_part(authority, members, self->certificate.name);
-	if (!own) {
-		complain("no certificates were made: that needs the package openssl, version 3");
-		return EXIT_FAILED;
-	}
+	own = make_part(authority, members, self->certificate.name);
+	if (!own)
+		return complain_failure(X509_ADVICE);
 	json_array_foreach (authority_hosts(authority), i, host)
 		if (status == EXIT_DONE && authority_known(authority, host) &&
 		    json_number(host, "id") != self->certificate.host)

@@ -138,7 +138,7 @@ enum exit_status call_operation(const struct invocation *call, const char *name,
 	const struct dfw_context context = context_of(call);
 	_cleanup_json_ json_t *reply = NULL;
 
-	dfw_call(&context, name, arguments, &reply);
+	ctl_call(&context, name, arguments, &reply);
 	return take_call_reply(call, reply, result);
 }
 

@@ -7,6 +7,7 @@
 #include <dfw/api.h>
 
 #include "command.h"
+#include "remote.h"
 
 /* Returns the arguments of an operation that the command line gives. An option sets the argument of
  * its name: --min-rate sets "min_rate", and --wait "wait_ms" or "wait_s". The command's own
@@ -24,7 +25,7 @@ enum exit_status call_command(const struct invocation *call, json_t **result);
 typedef enum exit_status result_printer(const struct invocation *call, const json_t *result);
 enum exit_status run_operation(const struct invocation *call, json_t *arguments,
 			       result_printer *print);
-/* The two halves of call_operation(), for a command that calls dfw_call() itself. */
+/* The two halves of call_operation(), for a command that calls ctl_call() itself. */
 struct dfw_context context_of(const struct invocation *call);
 enum exit_status take_call_reply(const struct invocation *call, const json_t *reply,
 				 json_t **result);

@@ -91,7 +91,8 @@ struct command {
 	const struct field *fields;
 	size_t nr_fields;
 	enum if_open if_open;
-	bool audited; /* it changes files or hands out secrets without a daemon */
+	bool anywhere; /* it works with --server, although it has no `operation` */
+	bool audited;  /* it changes files or hands out secrets without a daemon */
 	enum exit_status (*run)(const struct invocation *call); /* NULL: `help`, or `print` */
 	/* Instead of `run`: prints as text the operation's result for given_arguments(). */
 	enum exit_status (*print)(const struct invocation *call, const json_t *result);

@@ -85,7 +85,8 @@
 	X(cluster_address)  \
 	X(cluster_leave)    \
 	X(watch)            \
-	X(web)              \
+	X(api_start)        \
+	X(api_certificate)  \
 	X(backup)           \
 	X(restore)          \
 	X(shutdown)         \
@@ -98,6 +99,7 @@ COMMANDS(DECLARE)
 const struct command version_command = {
 	.name = "version",
 	.help = "the version of dfwctl",
+	.anywhere = true,
 	.run = run_version,
 };
 
@@ -109,6 +111,7 @@ const struct command help_command = {
 		     .optional = true,
 		     .repeats = true},
 	.help = "usage of a command",
+	.anywhere = true,
 	.run = NULL, /* it reads this table: see main.c */
 };
 

@@ -114,7 +114,7 @@ static enum exit_status run_drops(const struct invocation *call)
 		json_object_set_new(arguments, "last", json_integer(USUAL_LAST));
 	json_object_set_new(arguments, "hides",
 			    json_boolean(!given(call, "--all") && !given(call, "--reason")));
-	dfw_call(&context, "drops", arguments, &reply);
+	ctl_call(&context, "drops", arguments, &reply);
 	status = take_call_reply(call, reply, &drops);
 	if (status != EXIT_DONE)
 		return status;

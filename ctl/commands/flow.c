@@ -101,7 +101,7 @@ static enum exit_status run_flow_list(const struct invocation *call)
 
 	context.each = chosen && call->json ? NULL : print_row_of;
 	context.data = &rows;
-	dfw_call(&context, "flow-list", given_arguments(call, "flow-list"), &reply);
+	ctl_call(&context, "flow-list", given_arguments(call, "flow-list"), &reply);
 	status = take_call_reply(call, reply, &flows);
 	if (status == EXIT_DONE)
 		return context.each ? rows_end(&rows) : print_json(json_incref(flows));

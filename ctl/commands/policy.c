@@ -117,7 +117,7 @@ enum exit_status change_policy(const struct invocation *call, json_t *more)
 
 	json_object_update(own, more);
 	context.each = warn_of_obstacle;
-	dfw_call(&context, operation, json_incref(own), &reply);
+	ctl_call(&context, operation, json_incref(own), &reply);
 	if (!json_object_get(reply, "result") && has_own_errors(call, own))
 		return EXIT_INPUT;
 	if (call->json && json_object_get(reply, "errors"))

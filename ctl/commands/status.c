@@ -132,7 +132,8 @@ static enum exit_status print_status(const struct invocation *call, const json_t
 
 	if (!table)
 		return no_memory();
-	table_line(table, "instance", COLOR_BOLD, "%s", call->instance);
+	table_line(table, "instance", COLOR_BOLD, "%s",
+		   json_text_or(status, "instance", call->instance));
 	table_line(table, "dfwd", ready ? COLOR_GREEN : COLOR_YELLOW, "%s",
 		   ready ? "ready" : "starting");
 	problem_lines(table, json_object_get(status, "problems"), false);

@@ -398,5 +398,6 @@ const struct command top_command = {
 		   "answer. Keys: 1 to 4 choose the view, < and > (or left and right) the column "
 		   "to sort by, r reverses the order, / filters by text and Escape ends that, p "
 		   "pauses, arrows and pages scroll, q quits.",
+	.anywhere = true,
 	.run = run_top,
 };

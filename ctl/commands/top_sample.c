@@ -181,7 +181,7 @@ static enum exit_status read_top_rows(const struct invocation *call, bool hosts,
 	context.local = !hosts;
 	context.each = view->take == take_flow_row || !hosts ? view->take : NULL;
 	context.data = sample;
-	dfw_call(&context, view->operation, arguments, &reply);
+	ctl_call(&context, view->operation, arguments, &reply);
 	forget_missing_hosts();
 	status = take_call_reply(call, reply, &answers);
 	json_array_foreach (answers, i, sample->entry) {

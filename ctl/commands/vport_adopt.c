@@ -135,7 +135,7 @@ static enum exit_status add_adopted_vports(const struct invocation *call, json_t
 		return complain_input("vport adopt: there is no policy yet, so these machines "
 				      "would be cut off; run `dfwctl policy apply` first, or give "
 				      "--force");
-	dfw_call(&here, "vport-apply", json_pack("{s:O}", "vports", vports), &reply);
+	ctl_call(&here, "vport-apply", json_pack("{s:O}", "vports", vports), &reply);
 	return take_call_reply(call, reply, result);
 }
 

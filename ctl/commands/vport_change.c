@@ -219,8 +219,8 @@ static bool may_cut_off(const struct invocation *call)
 	_cleanup_json_ json_t *reply = NULL;
 
 	if (given(call, "--force") || given(call, "--type") || call->json || !input_person() ||
-	    !device || context.host || !is_used(device) ||
-	    dfw_call(&context, "dfwd-status", NULL, &reply) != DFW_DONE ||
+	    !device || context.host || remote_in_use() || !is_used(device) ||
+	    ctl_call(&context, "dfwd-status", NULL, &reply) != DFW_DONE ||
 	    json_number(json_object_get(reply, "result"), "generation"))
 		return true;
 	printf("There is no policy yet, so the VM behind %s will be cut off until `dfwctl policy "

@@ -108,7 +108,7 @@ static enum exit_status run_watch(const struct invocation *call)
 	sigaction(SIGTERM, &action, NULL);
 	context.each = show_event;
 	context.data = (void *)call;
-	dfw_call(&context, "watch", given_arguments(call, "watch"), &reply);
+	ctl_call(&context, "watch", given_arguments(call, "watch"), &reply);
 	return take_call_reply(call, reply, &none);
 }
 

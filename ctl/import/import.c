@@ -351,5 +351,6 @@ const struct command import_command = {
 		"Read the policy, then try it: `dfwctl policy apply --dry-run`.",
 	.json = "An object:",
 	FIELDS(import_fields),
+	.anywhere = true,
 	.run = run_import,
 };

@@ -17,7 +17,7 @@ Source0:       dfw-%{version}.tar.gz
 BuildRequires: bison bpftool clang flex gcc libbpf-devel libcurl-devel elfutils-libelf-devel
 BuildRequires: libfixbuf-devel jansson-devel libmicrohttpd-devel libmnl-devel nanomsg-devel
 BuildRequires: ncurses-devel libpcap-devel libsodium-devel libxdp-devel llvm make pkgconfig
-BuildRequires: expat-devel zlib-devel
+BuildRequires: expat-devel gnutls-devel zlib-devel
 Recommends:    nftables
 
 %description
@@ -37,7 +37,13 @@ Summary:  Stateful firewall for virtual machines: metrics for others
 Requires: dfw = %{version}-%{release}
 %description export
 The program dfw-export: metrics for Prometheus, flows for collectors of IPFIX,
-lines for logs, and a page that shows the firewall in a browser.
+and lines for logs.
+
+%package api
+Summary:  Stateful firewall for virtual machines: API and console
+Requires: dfw = %{version}-%{release}, openssl
+%description api
+The program dfw-api, which serves the firewall's API and console over HTTPS.
 
 %package devel
 Summary:  Stateful firewall for virtual machines: moves by a call from C
@@ -62,11 +68,11 @@ make %{?tree:-C %{tree}} install DESTDIR=%{buildroot} PREFIX=/usr UNITDIR=%{_uni
 install -d %{buildroot}/etc/dfw %{buildroot}%{_docdir}/dfw-doc
 cp -r %{lists}/../../README.md %{lists}/../../docs/*.md %{lists}/../../docs/*.??g \
     %{buildroot}%{_docdir}/dfw-doc/
-for package in dfw-sync dfw-export; do
+for package in dfw-sync dfw-export dfw-api; do
     install -D -m 0644 %{lists}/$package.sysusers %{buildroot}/usr/lib/sysusers.d/$package.conf
 done
 # Manuals are compressed later.
-for package in dfw dfw-sync dfw-export libdfw-dev; do
+for package in dfw dfw-sync dfw-export dfw-api libdfw-dev; do
     sed 's|^${env:UNITDIR}|%{_unitdir}|; s|^usr|/usr|; /share.man/s|$|*|' \
         %{lists}/$package.install >$package.files
 done
@@ -107,6 +113,15 @@ systemd-sysusers dfw-export.conf || :
 %preun export
 [ "$1" != 0 ] || systemctl stop 'dfw-export@*.service' || :
 
+%post api
+systemd-sysusers dfw-api.conf || :
+
+%preun api
+[ "$1" != 0 ] || systemctl stop 'dfw-api@*.service' || :
+
+%posttrans api
+systemctl try-restart 'dfw-api@*.service' || :
+
 %files -f dfw.files
 %dir /etc/dfw
 
@@ -115,6 +130,9 @@ systemd-sysusers dfw-export.conf || :
 
 %files export -f dfw-export.files
 /usr/lib/sysusers.d/dfw-export.conf
+
+%files api -f dfw-api.files
+/usr/lib/sysusers.d/dfw-api.conf
 
 %files devel -f libdfw-dev.files
 

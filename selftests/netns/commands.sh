@@ -146,7 +146,7 @@ answer() {
         [[ $word == @[123] ]] || { words+=("$word"); continue; }
         [[ $host == d ]] || words+=(--host "${CLUSTER[${word#@} - 1]}")
     done
-    ctl_on "$host" $JSON "${words[@]}" >out 2>err </dev/null
+    "$CTL" "$host" $JSON "${words[@]}" >out 2>err </dev/null
     status=$?
     if [[ $JSON && $status == 0 && -s out ]]; then
         json=$(<out) name=$1-${2:-}
@@ -164,7 +164,7 @@ declare -A KNOWN=() RUN=()
 while read -r name; do
     KNOWN[$name]=1
 done < <("$DFWCTL" help | sed -nE '/^Options/q; s/^  ([a-z]+( [a-z]+)?) .*/\1/p')
-CLUSTER=(a b c)
+CLUSTER=(a b c) CTL=ctl_on
 
 # The lone host's answers are the expected ones. Other hosts hear of a change a moment later.
 same() { answer "$@" >got && cmp -s "want$STEP" got; }
@@ -239,8 +239,24 @@ alone() { STEP=0 && plug d d d && round d && round d -j; }
 must "the scenario runs on the lone host" alone
 STEP=0
 must "the VMs go to the cluster" plug a b c
+# long/api.sh asks the cluster by dfwctl --server.
+# shellcheck source=selftests/api_lib.sh
+. "$HERE/api_lib.sh"
+far_on() {
+    on "$1" "$DFWCTL" --server "$API_URL" --ca-file "$TMP/ca-${HOST_INSTANCE[$1]}.pem" "${@:2}"
+}
+servers() {
+    DFW_TOKEN=$(ctl_on a token add root --role operator 2>/dev/null) && export DFW_TOKEN || return 1
+    for host in a b c; do
+        api_up "${HOST_SPACE[$host]}" "${HOST_INSTANCE[$host]}" &&
+            until_true 30 far_on "$host" vport list || return 1
+    done
+    CTL=far_on
+}
+[[ ! ${DFW_THROUGH_API:-} ]] || must "each host serves the API" servers
 it "each host of the cluster prints the same text; the writer makes the changes" round a
 it "each prints the same JSON; another operator makes the changes" round b -j
+[[ ! ${DFW_THROUGH_API:-} ]] || exit 0
 
 # ---- Roles ---------------------------------------------------------------------------------------
 
@@ -383,7 +399,7 @@ it "shutdown ends dfwd" ends
 
 # These run until they are interrupted, need other software, or handle keys: other tests have them.
 complete() {
-    local name others="top|watch|web|vport (adopt|confirm)|version|help"
+    local name others="top|watch|api [a-z]+|vport (adopt|confirm)|version|help"
     others+="|cluster (init|invite|request|join|revoke|rotate|store|leave)"
     others+="|cluster (forget|renew|address)|backup|restore"
     ((${#KNOWN[@]} > 60)) || because "the help lists ${#KNOWN[@]} commands" || return 1

@@ -99,34 +99,6 @@ static void test_metrics(void)
 	export_end();
 }
 
-static void test_web(void)
-{
-	close(bind_place(SOCK_STREAM));
-	export_start("web");
-	TEST("the page and its data are served")
-	{
-		CHECK(soon_serves("GET /", " 200 *Content-Security-Policy*<html"));
-		CHECK(serves("GET /api/vports", "[{'name':'vm1'},{'name':'vm2'}]"));
-		CHECK(serves("GET /api/flows/10", "[{'destination':{'vport':'vm1'},'dport':80}]"));
-		CHECK(soon_serves("GET /api/drops", "[{'vport':'vm2','dport':23}]"));
-		CHECK(serves("GET /api/rules/vm1", " 200 *default/www"));
-	}
-	TEST("the page takes no other question, no option, and no foreign host's name")
-	{
-		static const char *const foreign[] = {"example.org", "localhost.example.org",
-						      "127.0.0.1.example.org:9480"};
-
-		CHECK(serves("GET /api/shutdown", " 404 "));
-		CHECK(serves("GET /api/rules/--help", " 404 "));
-		CHECK(serves("GET /api/rules/vm1/more", " 404 "));
-		CHECK(serves("GET /api/rules/nobody", " 502 *nobody"));
-		CHECK(http_has("GET /", "127.0.0.1:9480", " 200 "));
-		for (size_t i = 0; i < ARRAY_SIZE(foreign); i++)
-			CHECK(http_has("GET /", foreign[i], " 403 "));
-	}
-	export_end();
-}
-
 /* ---- Exporters that send --------------------------------------------------------------------- */
 
 static uint8_t message[65536];
@@ -355,7 +327,6 @@ int main(void)
 		CHECK(!reaches(20, 2, 23));
 	}
 	test_metrics();
-	test_web();
 	test_senders();
 	test_queries();
 	test_marks();

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0 */
-#ifndef DFW_EXPORT_ENDPOINT_H
-#define DFW_EXPORT_ENDPOINT_H
+#ifndef DFW_ENDPOINT_H
+#define DFW_ENDPOINT_H
 
 /* Texts such as "127.0.0.1:9479", "[::1]:9479", "collector.example:4739", or ":9479", which is
  * every address of this machine. */

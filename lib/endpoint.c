@@ -3,8 +3,8 @@
 #include <sys/socket.h>
 
 #include "endpoint.h"
-#include "lib/log.h"
-#include "lib/util.h"
+#include "log.h"
+#include "util.h"
 
 #define BACKLOG 64
 

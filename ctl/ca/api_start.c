@@ -1,0 +1,280 @@
+// SPDX-License-Identifier: GPL-2.0
+/* api start, api certificate: the certificate of dfw-api, and its start. */
+#include <arpa/inet.h>
+#include <ifaddrs.h>
+#include <libgen.h>
+#include <netdb.h>
+#include <sys/stat.h>
+
+#include "api/ops/instance.h"
+#include "ctl/cli/options.h"
+#include "ctl/cli/output.h"
+#include "endpoint.h"
+#include "private_file.h"
+#include "program.h"
+#include "x509.h"
+
+#define API_ADDRESS ":9443"
+#define API_DAYS    "825" /* Apple's systems refuse a longer time */
+#define PLAIN_BYTES "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_"
+#define API_OPTIONS "/etc/default/dfw-api-"
+#define API_WORDS   12
+
+/* ---- The certificate ------------------------------------------------------------------------- */
+
+/* Appends a name or an address to the extension subjectAltName. */
+static void add_alt_name(FILE *out, const char *name)
+{
+	struct in6_addr address;
+	const bool ip = inet_pton(strchr(name, ':') ? AF_INET6 : AF_INET, name, &address) == 1;
+
+	if (ip || (*name && !name[strspn(name, PLAIN_BYTES)]))
+		fprintf(out, "%s%s:%s", ftell(out) ? "," : "subjectAltName=", ip ? "IP" : "DNS",
+			name);
+}
+
+static void add_own_names(FILE *out, const char *hostname)
+{
+	struct ifaddrs *all = NULL;
+	char text[NI_MAXHOST];
+
+	add_alt_name(out, hostname);
+	add_alt_name(out, "localhost");
+	if (getifaddrs(&all) < 0)
+		return;
+	/* A link-local address comes with its device, and so is left out. */
+	for (const struct ifaddrs *one = all; one; one = one->ifa_next)
+		if (one->ifa_addr && getnameinfo(one->ifa_addr, sizeof(struct sockaddr_in6), text,
+						 sizeof(text), NULL, 0, NI_NUMERICHOST) == 0)
+			add_alt_name(out, text);
+	freeifaddrs(all);
+}
+
+static const char *check_alt_name(const char *value)
+{
+	struct in6_addr address;
+
+	return inet_pton(AF_INET6, value, &address) == 1 ||
+			       (*value && !value[strspn(value, PLAIN_BYTES)])
+		       ? NULL
+		       : "is not a host name or an address";
+}
+
+/* Writes key, certificate and CA to `file`, and the CA alone to api/ca.pem. `hostname` is NULL for
+ * another host's certificate. The X.509 CA lies beside the cluster's, if this host has that. */
+static enum exit_status issue_api_certificate(const struct invocation *call, const char *hostname,
+					      const char *file, char ca[PATH_MAX])
+{
+	const bool holder = access(state_path(call->instance, "ca/ca.key", ca), F_OK) == 0;
+	struct x509_order order = {"/O=dfw/CN=dfw-api", API_DAYS,
+				   .usage = "extendedKeyUsage=serverAuth"};
+	_cleanup_json_ json_t *texts = NULL, *all = NULL;
+	_cleanup_free_ char *names = NULL;
+	char folder[PATH_MAX];
+	size_t bytes;
+	FILE *out;
+	int r = directory_make(state_path(call->instance, "api", folder), 0700);
+
+	if (r < 0)
+		return complain_failure("%s: %s%s", folder, strerror(-r),
+					geteuid() ? ": run this as root" : "");
+	out = open_memstream(&names, &bytes);
+	if (!out)
+		return no_memory();
+	for (size_t i = 0; given_nth(call, "--name", i); i++)
+		add_alt_name(out, given_nth(call, "--name", i));
+	if (hostname)
+		add_own_names(out, hostname);
+	if (fclose(out) != 0)
+		return no_memory();
+	order.extension = names;
+	texts = x509_issue(state_path(call->instance, holder ? "ca" : "api", folder), "api",
+			   &order);
+	all = json_pack("s++", json_text(texts, "key"), json_text(texts, "cert"),
+			json_text(texts, "ca"));
+	if (!all)
+		return complain_failure(X509_ADVICE);
+	r = private_file_write(file, json_string_value(all))
+		    ?: private_file_write(state_path(call->instance, "api/ca.pem", ca),
+					  json_text(texts, "ca"));
+	if (r < 0)
+		return complain_failure("%s: %s", file, strerror(-r));
+	if (!holder && in_cluster(call->instance))
+		complain(
+			"note: the cluster's CA is on another host, so this host has made its own; "
+			"`api certificate` there gives one of the cluster's");
+	return EXIT_DONE;
+}
+
+static enum exit_status run_api_certificate(const struct invocation *call)
+{
+	char ca[PATH_MAX];
+	const enum exit_status status = issue_api_certificate(call, NULL, given_argument(call), ca);
+
+	if (status != EXIT_DONE || call->json)
+		return status
+			       ?: print_json(json_pack("{s:s, s:s}", "file", given_argument(call),
+						       "ca", ca));
+	printf("copy %s to the host, and run `dfwctl api start --cert FILE` there\n",
+	       given_argument(call));
+	return EXIT_DONE;
+}
+
+/* ---- The start ------------------------------------------------------------------------------- */
+
+/* Gives the unit dfw-api's options, and starts it anew. */
+static enum exit_status start_api_unit(const char *instance, const char *const *options)
+{
+	char path[PATH_MAX], unit[128], text[3 * PATH_MAX] = "OPTIONS=";
+	int r;
+
+	for (; *options; options++) {
+		const size_t used = strlen(text);
+
+		if ((*options)[strspn(*options, PLAIN_BYTES "/:[]+@")])
+			return complain_input("%s: systemd would change these characters",
+					      *options);
+		snprintf(text + used, sizeof(text) - used, "%s%c", *options,
+			 options[1] ? ' ' : '\n');
+	}
+	snprintf(path, sizeof(path), API_OPTIONS "%s", instance);
+	snprintf(unit, sizeof(unit), "dfw-api@%s", instance);
+	r = file_replace(path, text, strlen(text));
+	if (r < 0)
+		return complain_failure("%s: %s", path, strerror(-r));
+	if (tool_run(WORDS("systemctl", "--quiet", "enable", unit), -1, -1) ||
+	    tool_run(WORDS("systemctl", "restart", unit), -1, -1))
+		return complain_failure("dfw-api does not start: see `journalctl -u %s`", unit);
+	return EXIT_DONE;
+}
+
+static enum exit_status tell_api_url(const struct invocation *call, const char *host,
+				     const char *port, const char *ca)
+{
+	const bool ip6 = strchr(host, ':');
+	_cleanup_json_ json_t *url =
+		json_sprintf("https://%s%s%s:%s", ip6 ? "[" : "", host, ip6 ? "]" : "", port);
+
+	if (call->json)
+		return print_json(json_pack("{s:O, s:s?}", "url", url, "ca", *ca ? ca : NULL));
+	printf("the API and the console are at %s/\n", json_string_value(url) ?: "?");
+	if (*ca)
+		printf("clients need a copy of %s\n", ca);
+	puts("a login needs a token: `dfwctl token add NAME --role operator`");
+	return EXIT_DONE;
+}
+
+/* Replaces this process by dfw-api, unless systemd shall run that. words[3] is the first option. */
+static enum exit_status launch_api(const struct invocation *call, const char **words,
+				   const char *host, const char *port, const char *ca)
+{
+	enum exit_status status;
+
+	if (!given(call, "--foreground") && access("/run/systemd/system", F_OK) == 0)
+		return start_api_unit(call->instance, words + 3)
+			       ?: tell_api_url(call, host, port, ca);
+	status = tell_api_url(call, host, port, ca);
+	if (status != EXIT_DONE || fflush(stdout) != 0)
+		return EXIT_FAILED;
+	execv(words[0], (char *const *)words);
+	return complain_failure("%s: %s", words[0], strerror(errno));
+}
+
+static enum exit_status run_api_start(const struct invocation *call)
+{
+	static const char *const passed[] = {"--cert", "--key", "--proxy-header"};
+	char program[PATH_MAX], files[2][PATH_MAX], ca[PATH_MAX] = "", hostname[256] = "localhost";
+	const char *address = given_argument(call) ?: API_ADDRESS, *port = NULL;
+	const char *words[API_WORDS] = {program, "-i", call->instance, address};
+	_cleanup_free_ char *self = realpath("/proc/self/exe", NULL);
+	char host[ENDPOINT_HOST_LEN];
+	enum exit_status status;
+	size_t nr = 4;
+
+	snprintf(program, sizeof(program), "%s/dfw-api", self ? dirname(self) : ".");
+	if (access(program, X_OK) < 0)
+		return complain_failure("%s is missing: install the package dfw-api", program);
+	log_set_level(LOG_CRIT);
+	if (endpoint_split(address, host, &port) < 0)
+		return complain_input("%s", failure_text(-EINVAL));
+	if (given(call, "--cert") ? given(call, "--name") : given(call, "--key"))
+		return complain_input("--key needs --cert, and --name excludes it");
+	for (size_t i = 0; i < ARRAY_SIZE(passed); i++) {
+		const char *value = given_value(call, passed[i]);
+
+		if (!value)
+			continue;
+		words[nr++] = passed[i];
+		words[nr++] = i < ARRAY_SIZE(files) ? realpath(value, files[i]) : value;
+		if (!words[nr - 1])
+			return complain_input("%s: %s", value, strerror(errno));
+	}
+	gethostname(hostname, sizeof(hostname) - 1);
+	status = given(call, "--cert")
+			 ? EXIT_DONE
+			 : issue_api_certificate(
+				   call, hostname,
+				   state_path(call->instance, "api/server.pem", files[0]), ca);
+	return status
+		       ?: launch_api(call, words,
+				     given_value(call, "--name")
+					     ?: *host ? host
+						      : hostname,
+				     port, ca);
+}
+
+#define NAME_OPTION(text, ...) \
+	VALUE_OPTION("--name", "NAME", check_alt_name, text, .repeats = true, __VA_ARGS__)
+
+static const struct option_spec api_start_options[] = {
+	NAME_OPTION("a further name or address by which clients reach this host"),
+	FILE_OPTION("--cert", "your own certificate with its chain, in PEM"),
+	FILE_OPTION("--key", "its key, unless that is in the same file"),
+	TEXT_OPTION("--proxy-header", "NAME", "a registered proxy names the person in this header"),
+	{.name = "--foreground", .help = "run the server here until interrupted, without systemd"},
+};
+
+static const struct field api_start_fields[] = {
+	{"url", IS_STRING, "the server's address"},
+	{"ca", IS_STRING | OR_NULL, "the file of the CA that clients need; null with --cert"},
+};
+
+const struct command api_start_command = {
+	.name = "api start",
+	.argument = {.name = "ADDRESS",
+		     .help = "where it listens (" API_ADDRESS ")",
+		     .check = check_utf8,
+		     .optional = true},
+	OPTIONS(api_start_options),
+	.help = "serve the API and the console over HTTPS",
+	.details = "Makes a certificate for this host's name and addresses, and starts dfw-api(8), "
+		   "also at each boot. The certificate holds for " API_DAYS " days; running the "
+		   "command again renews it. Without systemd the server runs in the foreground.",
+	.json = "An object:",
+	FIELDS(api_start_fields),
+	.audited = true,
+	.run = run_api_start,
+};
+
+static const struct option_spec api_certificate_options[] = {
+	NAME_OPTION("a name or address by which clients reach that host", .required = true),
+};
+
+static const struct field api_certificate_fields[] = {
+	{"file", IS_STRING, "the file with the key and the certificate"},
+	{"ca", IS_STRING, "the file of the CA that clients need"},
+};
+
+const struct command api_certificate_command = {
+	.name = "api certificate",
+	.argument = FILE_ARGUMENT("the file to write, for `api start --cert`"),
+	OPTIONS(api_certificate_options),
+	.help = "make a certificate for the API of another host",
+	.details =
+		"Run it on the host that has the cluster's CA. Clients then need only one CA for "
+		"all hosts. The file holds a secret key.",
+	.json = "An object:",
+	FIELDS(api_certificate_fields),
+	.audited = true,
+	.run = run_api_certificate,
+};

@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFWCTL_X509_H
+#define DFWCTL_X509_H
+
+/* X.509 certificates, which the program openssl makes. A CA is two files: FOLDER/PURPOSE-ca.pem and
+ * FOLDER/PURPOSE-ca.key. Each purpose has its own, so no certificate serves another one. */
+
+#include <jansson.h>
+#include <stdbool.h>
+
+#define X509_ADVICE "no certificates were made: that needs the package openssl, version 3"
+
+struct x509_order {
+	const char *subject;   /* "/O=dfw/CN=name" */
+	const char *days;      /* its lifetime */
+	const char *extension; /* "subjectAltName=IP:192.0.2.1" */
+	const char *usage;     /* a second extension, or NULL */
+};
+
+/* Returns the PEM texts {"ca", "cert", "key"} of a new certificate. A missing CA is made,
+ * and only its files stay on disk. NULL: openssl has failed. */
+json_t *x509_issue(const char *folder, const char *purpose, const struct x509_order *order);
+
+#endif

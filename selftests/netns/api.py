@@ -1,0 +1,464 @@
+# SPDX-License-Identifier: GPL-2.0
+"""api.py DFWCTL INSTANCE PID: requests to the dfw-api of api.sh, in that test's folder.
+
+Prints a line for each test. Each answer of a described path is validated against the description.
+"""
+import concurrent.futures
+import hashlib
+import http.client
+import json
+import os
+import re
+import socket
+import ssl
+import subprocess
+import sys
+import time
+import traceback
+
+import jsonschema
+
+DFWCTL, INSTANCE, PID = sys.argv[1:]
+TOKEN = os.environ["DFW_TOKEN"]
+CA = f"ca-{INSTANCE}.pem"
+TLS = ssl.create_default_context(cafile=CA)
+DESCRIPTION = {}
+FAILED = False
+
+
+def ctl(*words, text=None):
+    return subprocess.run([DFWCTL, "-i", INSTANCE, *words], input=text, check=True, text=True,
+                          capture_output=True).stdout
+
+
+def connect(tls=TLS, source="127.0.0.1"):
+    return http.client.HTTPSConnection("127.0.0.1", 9443, context=tls, timeout=120,
+                                       source_address=(source, 0))
+
+
+def validate(method, path, answer):
+    path = path.split("?")[0].removeprefix("/api/v1")
+    for pattern, methods in DESCRIPTION.get("paths", {}).items():
+        if method.lower() in methods and re.fullmatch(re.sub(r"\{\w+\}", "[^/]+", pattern), path):
+            described = methods[method.lower()]["responses"].get(str(answer.status))
+            if answer.status >= 400:
+                described = DESCRIPTION["components"]["responses"]["Problem"]
+            if answer.data:
+                schema = described["content"][answer.headers["Content-Type"]]["schema"]
+                jsonschema.Draft202012Validator(
+                    {**schema, "components": DESCRIPTION["components"]}).validate(answer.json)
+            else:
+                assert answer.status == 304 or "content" not in described
+
+
+def ask(method, path, body=None, status=200, headers=None, token=TOKEN, on=None):
+    """A path without a leading slash is under /api/v1. Returns the answer, with .json."""
+    path = path if path.startswith("/") else f"/api/v1/{path}"
+    connection = on or connect()
+    sent = {"Authorization": f"Bearer {token}"} if token else {}
+    connection.request(method, path, json.dumps(body) if isinstance(body, dict) else body,
+                       {**sent, **(headers or {})})
+    answer = connection.getresponse()
+    answer.data = answer.read()
+    if not on:
+        connection.close()
+    is_json = answer.data and "json" in answer.headers["Content-Type"]
+    answer.json = json.loads(answer.data) if is_json else None
+    assert answer.status == status, (method, path, answer.status, answer.data[:400])
+    assert "script-src 'self';" in answer.headers["Content-Security-Policy"]
+    assert status < 400 or answer.json["status"] == status
+    validate(method, path, answer)
+    return answer
+
+
+def test(function):
+    global FAILED
+    try:
+        function()
+        print("ok -", function.__doc__)
+    except Exception:
+        FAILED = True
+        print("not ok -", function.__doc__)
+        print("\n".join("# " + line[:400] for line in traceback.format_exc().splitlines()[:24]))
+    sys.stdout.flush()
+
+
+def eventually(function):
+    for _ in range(600):
+        try:
+            return function()
+        except (AssertionError, OSError):
+            time.sleep(0.1)
+    return function()
+
+
+def text():
+    return ask("GET", "policy").json["files"][0]["text"]
+
+
+def generation():
+    return ask("POST", "operations/policy-text").json["result"]["generation"]
+
+
+def same(got, wanted):
+    assert got == wanted, f"{got!r} is not {wanted!r}"
+
+
+POLICY = """# The shop.
+group web { tag app=web, not 10.0.0.9 } # front
+group db {
+\t# the old one
+\t10.1.0.1 # primary
+\t10.1.0.2 # replica
+\ttag app=db and
+\t    not test
+}
+service pg { tcp 5432, 5433; udp 53 }
+
+# Reviewed in May.
+tier shop {
+\t# first things first
+\tweb-db: allow from web  to db # ticket 7
+\t\tservice pg # and 8
+\tssh: drop service ssh
+}
+tier rest applied-to tag k="{" { ssh: allow service ssh }
+default in drop
+default out allow
+"""
+
+
+def reset():
+    ctl("policy", "apply", "-", text=POLICY)
+
+
+# ---- Logins --------------------------------------------------------------------------------------
+
+@test
+def described():
+    "the description has every operation, and real answers follow it"
+    DESCRIPTION.update(ask("GET", "openapi.json").json)
+    with open("openapi.json", "w", encoding="utf-8") as file:
+        json.dump(DESCRIPTION, file, indent=1)
+    public = json.loads(ctl("--schema"))["$defs"]
+    for name in ask("GET", "me").json["operations"]:
+        assert (f"/operations/{name}" in DESCRIPTION["paths"]) == (name in public), name
+    for name in "status vport-list stats rules drops flow-list policy-history audit doctor".split():
+        ask("POST", f"operations/{name}")
+    same(ask("GET", "me").json["name"], "ann")
+
+
+@test
+def nothing_without_login():
+    "without a login only the login page is served"
+    kept = connect()
+    for path, methods in DESCRIPTION["paths"].items():
+        for method in methods if path != "/login" else ():
+            ask(method.upper(), re.sub(r"\{\w+\}", "x", path[1:]), None, 401, token=None, on=kept)
+    for path in "/index.html", "/map.js", "/nosuch", "nosuch":
+        ask("GET", path, status=401, token="wrong")
+    same(ask("GET", "/", token=None).data, b"login.html\n")
+    same(ask("GET", "/login.js", token=None).data, b"login.js\n")
+    same(ask("GET", "/").data, b"index.html\n")
+    same(ask("GET", "/map.js").data, b"map.js\n")
+    for path in "/../outside.css", "/%2e%2e%2foutside.css", f"/{os.getcwd()}/tree/outside.css":
+        ask("GET", path, status=404)
+
+
+@test
+def session():
+    "a session's cookie works until the logout, and not for another site's page"
+    form, own = {"Content-Type": "text/plain"}, {"X-Requested-With": "dfw"}
+    ask("POST", "login", {"token": TOKEN}, 403, form, token=None)
+    ask("POST", "login", {"token": "wrong"}, 401, own, token=None)
+    cookie = ask("POST", "login", {"token": TOKEN}, 200, own, token=None).headers["Set-Cookie"]
+    assert TOKEN not in cookie and all(x in cookie for x in ("Secure", "HttpOnly", "=Strict"))
+    cookie = {"Cookie": cookie.split(";")[0]}
+    ask("POST", "operations/status", None, 200, cookie | own, token=None)
+    ask("POST", "operations/status", None, 403, cookie | form, token=None)
+    ask("GET", "me", None, 403, cookie | own | {"Sec-Fetch-Site": "same-site"}, token=None)
+    preflight = ask("OPTIONS", "me", None, 401, {"Origin": "https://evil.example"}, token=None)
+    assert "Access-Control-Allow-Origin" not in preflight.headers
+    ask("POST", "logout", None, 204, cookie | own, token=None)
+    ask("GET", "me", None, 401, cookie | own, token=None)
+
+
+def certified(name, role, days=1):
+    """Returns the TLS context of a new certificate, which is registered if it has a role."""
+    subprocess.run(f"openssl req -new -newkey ed25519 -nodes -keyout {name}.pem -subj /CN=ann |"
+                   f"openssl x509 -req -key {name}.pem -days {days} -out {name}.crt &&"
+                   f"cat {name}.crt >>{name}.pem", shell=True, check=True, capture_output=True)
+    with open(f"{name}.crt", encoding="ascii") as file:
+        fingerprint = hashlib.sha256(ssl.PEM_cert_to_DER_cert(file.read())).hexdigest()
+    if role:
+        ctl("token", "add", name, "--role", role, "--certificate", fingerprint)
+    tls = ssl.create_default_context(cafile=CA)
+    tls.load_cert_chain(f"{name}.pem")
+    return tls
+
+
+@test
+def certificates():
+    "a registered client certificate logs in, and only a proxy's names another person"
+    def me(tls, status, headers=None):
+        return ask("GET", "me", None, status, headers, None, connect(tls)).json.get("name")
+    bob, proxy, sue = certified("bob", "viewer"), certified("proxy", "proxy"), {"X-User": "sue"}
+    ctl("token", "add", "sue", "--role", "viewer", "--sso")
+    same(me(bob, 200), "bob")
+    me(certified("stranger", None), 401)
+    me(certified("expired", "viewer", -1), 401)
+    same(me(proxy, 200, sue), "sue")
+    me(TLS, 401, sue)
+    for kind, status in ("text/plain", 403), ("application/json", 200):
+        ask("POST", "operations/status", None, status, {"Content-Type": kind}, None, connect(bob))
+    ask("DELETE", "rules/web", None, 403, None, None, connect(bob))
+
+
+# ---- Objects -------------------------------------------------------------------------------------
+
+@test
+def reading():
+    "the objects are the pieces of the policy's text"
+    reset()
+    same(ask("GET", "groups").json, {"next": None, "items": [
+        {"name": "web", "members": ["tag app=web", "not 10.0.0.9"]},
+        {"name": "db", "members": ["10.1.0.1", "10.1.0.2", "tag app=db and not test"]}]})
+    same(ask("GET", "services").json["items"],
+         [{"name": "pg", "items": ["tcp 5432, 5433", "udp 53"]}])
+    same(ask("GET", "tiers").json["items"],
+         [{"name": "shop"}, {"name": "rest", "applied_to": 'tag k="{"'}])
+    same(ask("GET", "rules/web-db").json["text"], "allow from web  to db service pg")
+    same(ask("GET", "rules/rest/ssh").json["text"], "allow service ssh")
+    ask("GET", "rules/ssh", status=409)
+    ask("GET", "groups/nosuch", status=404)
+
+
+@test
+def pages():
+    "lists have pages"
+    first = ask("GET", "rules?limit=2").json
+    rest = ask("GET", f"rules?limit=2&offset={first['next']}").json
+    same([rule["tier"] for rule in first["items"] + rest["items"]], ["shop", "shop", "rest"])
+    same(rest["next"], None)
+    whole = ask("POST", "operations/service-list").json["result"]
+    page = ask("POST", "operations/service-list?limit=2&offset=1").json
+    same((page["result"], page["next"]), (whole[1:3], 3))
+
+
+@test
+def round_trip():
+    "GET returns the object as it was sent, and a deletion restores the text to the byte"
+    objects = [("groups", {"name": "9th", "members": ["not 2001:DB8::1", "2001:db8::/32"]}),
+               ("services", {"name": "many", "items": [f"tcp {n}" for n in range(1, 20)]}),
+               ("tiers", {"name": "new", "applied_to": "tag a,  vport b*"}),
+               ("rules", {"name": "n", "tier": "new", "text": 'allow  in comment "<b> # }"'}),
+               ("vports", {"name": "far", "macs": ["02:00:00:00:99:01"], "tags": {"a": "b"}})]
+    for path, body in objects:
+        made = ask("POST", path, body, 201)
+        read = ask("GET", made.headers["Location"])
+        same((made.json, read.json, read.headers["ETag"]), (body, body, made.headers["ETag"]))
+        assert body in ask("GET", path).json["items"]
+        ask("POST", path, body, 409)
+    before = generation()
+    for path, body in objects:
+        ask("PUT", f"{path}/{body['name']}", body)
+    same(generation(), before)
+    ask("DELETE", "tiers/new", status=409)
+    for path, body in reversed(objects):
+        ask("DELETE", f"{path}/{body['name']}", status=204)
+        ask("DELETE", f"{path}/{body['name']}", status=404)
+    same(text(), POLICY)
+
+
+@test
+def comments():
+    "a change leaves the comments of all that stays"
+    reset()
+    ask("PUT", "groups/db", {"name": "db", "members": ["10.1.0.0", "10.1.0.1", "10.1.0.3"]})
+    ask("PUT", "groups/web", {"name": "web", "members": ["tag app=www"]})
+    ask("PUT", "rules/web-db", {"name": "web-db", "tier": "shop", "text": "allow to db"})
+    ask("PUT", "tiers/rest?first=true", {"name": "rest"})
+    ask("PUT", "rules/shop/ssh?before=web-db", {"name": "ssh", "tier": "shop", "text": "drop"})
+    same(text(), """# The shop.
+group web { tag app=www } # front
+group db {
+\t10.1.0.0
+\t# the old one
+\t10.1.0.1 # primary
+\t10.1.0.3
+}
+service pg { tcp 5432, 5433; udp 53 }
+
+tier rest { ssh: allow service ssh }
+# Reviewed in May.
+tier shop {
+\tssh: drop
+\t# first things first
+\tweb-db: allow to db # and 8
+}
+default in drop
+default out allow
+""")
+
+
+@test
+def refused():
+    "wrong input names its place, and changes nothing"
+    reset()
+    def place(method, path, body):
+        error = ask(method, path, body, 422).json["errors"][0]
+        return error.get("pointer") or error["file"], error["line"], error["column"]
+    rule = {"name": "web-db", "tier": "shop", "text": "allow from wbe"}
+    same(place("PUT", "rules/web-db", rule), ("#/text", 1, 12))
+    same(place("POST", "rules", rule | {"name": "n"}), ("#/text", 1, 12))
+    same(place("PUT", "groups/db", {"name": "db", "members": ["web", "group wbe"]}),
+         ("#/members/1", 1, 7))
+    same(place("DELETE", "groups/db", None)[1:], (15, 29))
+    same(place("PUT", "policy", {"main": "m", "files": [{"name": "m", "text": "\na: alow"}]}),
+         ("m", 2, 4))
+    for words in "allow; all: allow", "allow\nall: allow", "allow # hidden", "allow }\ntier x {":
+        ask("PUT", "rules/web-db", rule | {"text": words}, 422)
+    for members in ["web }\nall: allow\ngroup x { web"], ["10.0.0.1, 10.0.0.2"], [7], [""]:
+        ask("PUT", "groups/db", {"name": "db", "members": members}, 422)
+    ask("POST", "groups", {"name": "a {}\nall: allow\ngroup b", "members": []}, 422)
+    ask("PUT", "groups/db", {"name": "web", "members": []}, 422)
+    ask("PUT", "groups/db", {"name": "db", "members": [], "more": 1}, 422)
+    ask("POST", "vports", {"name": "far", "macs": ["02:00:00:00:99:AA"]}, 422)
+    ask("DELETE", "rules/web-db?dryrun=true", status=400)
+    ask("POST", "operations/policy-rollback", None, 400, {"If-Match": '"0"'})
+    ask("POST", "operations/vport-del?dry_run=true", {"name": "vm1"}, 422)
+    same(ask("POST", "rules", '{"name":\n x', 400).json["errors"][0]["line"], 2)
+    same(ask("PATCH", "rules", status=405).headers["Allow"], "GET, POST")
+    same(text(), POLICY)
+
+
+@test
+def conditions():
+    "If-Match refuses an object that has changed, and a dry run changes nothing"
+    for path, change in (("rules/web-db", {"text": "allow in"}),
+                         ("vports/vm1", {"tags": {"a": "b"}}),
+                         ("policy", {"main": "m", "files": [{"name": "m", "text": POLICY}]})):
+        old = ask("GET", path)
+        match = {"If-Match": old.headers["ETag"]}
+        tried = ask("PUT", f"{path}?dry_run=true", old.json | change, 200, match).json
+        assert tried["changed"] and ("diff" in tried) == (path != "vports/vm1")
+        ask("GET", path, None, 304, {"If-None-Match": old.headers["ETag"]})
+        ask("PUT", path, old.json | change, 200, match)
+        ask("PUT", path, old.json, 412, match)
+        same(ask("GET", path).json, old.json | change)
+    assert ask("DELETE", "vports/vm1?dry_run=true").json["changed"]
+    ask("DELETE", "vports/vm1", None, 412, {"If-Match": '"0"'})
+    ask("GET", "vports/vm1")
+
+
+@test
+def together():
+    "several changes are one generation, or none"
+    changes = [{"kind": "group", "object": {"name": "g", "members": ["10.2.0.0/16"]}},
+               {"kind": "rule", "object": {"name": "n", "tier": "shop", "text": "allow from g"}},
+               {"kind": "rule", "name": "shop/ssh"}]
+    wrong = {"kind": "rule", "object": {"name": "o", "tier": "shop", "text": "allow from h"}}
+    before = generation()
+    same(ask("POST", "changes", {"changes": changes + [wrong]}, 422).json["errors"][0]["pointer"],
+         "#/changes/3/object/text")
+    ask("POST", "changes", {"changes": changes}, 412, {"If-Match": '"0"'})
+    same(ask("POST", "changes", {"changes": changes}).json["generation"], before + 1)
+    same([rule["name"] for rule in ask("GET", "rules").json["items"]], ["web-db", "n", "ssh"])
+
+
+@test
+def racing():
+    "writers at the same time lose nothing"
+    names = {f"race{n}" for n in range(6)}
+    groups = [{"name": name, "members": []} for name in names]
+    with concurrent.futures.ThreadPoolExecutor(len(names)) as pool:
+        list(pool.map(lambda group: ask("POST", "groups", group, 201), groups))
+    assert names <= {group["name"] for group in ask("GET", "groups").json["items"]}
+
+
+@test
+def json_form():
+    "a policy in the JSON form stays in it"
+    ctl("policy", "apply", "-", text=ctl("-j", "policy", "show"))
+    ask("PUT", "groups/g", {"name": "g", "members": ["10.3.0.0/16"]})
+    assert {"name": "g", "members": [{"address": "10.3.0.0/16"}]} in json.loads(text())["groups"]
+
+
+# ---- Bounds --------------------------------------------------------------------------------------
+
+def stream(token, query=""):
+    connection = connect()
+    connection.request("GET", f"/api/v1/events{query}", None, {"Authorization": f"Bearer {token}"})
+    return connection.getresponse()
+
+
+def children(pid):
+    with open(f"/proc/{pid}/task/{pid}/children", encoding="ascii") as file:
+        return file.read().split()
+
+
+@test
+def events():
+    "events come as a stream, which ends with its token; its worker has no privileges"
+    token = ctl("token", "add", "eve", "--role", "viewer").strip()
+    answer = stream(token, "?ms=120000")
+    same(answer.headers["Content-Type"], "text/event-stream")
+    reset()
+    assert any(line.startswith(b"data: {") and b"policy" in line for line in answer)
+    def worker():
+        monitors = children(PID)
+        same(len(monitors), 1)
+        with open(f"/proc/{children(monitors[0])[0]}/status", encoding="ascii") as file:
+            return file.read()
+    status = eventually(worker)
+    assert re.search(r"CapPrm:\t0+\n", status) and not re.search(r"Uid:.*\b0\b", status)
+    ctl("token", "revoke", "eve")
+    assert re.search(b"event: end\ndata: .*the login has ended", answer.read())
+
+
+@test
+def sizes():
+    "a long body or header is refused, and a stranger's body is not read"
+    huge = {"Content-Length": str(33 << 20), "X-Requested-With": "dfw"}
+    ask("PUT", "policy", None, 413, huge)
+    ask("PUT", "policy", None, 401, huge, token=None)
+    ask("POST", "login", iter([b" " * 600] * 2), 413, {"X-Requested-With": "dfw"}, token=None)
+    connection = connect()
+    connection.request("GET", "/", headers={"X-Long": "x" * 40000})
+    try:
+        same(connection.getresponse().status, 431)
+    except OSError:
+        pass  # the server has closed with unread bytes
+
+
+@test
+def crowds():
+    "slow calls and idle connections are limited, and stall nobody else"
+    token = ctl("token", "add", "hog", "--role", "viewer").strip()
+    streams = [stream(token, "?drops=true") for _ in range(33)]
+    same([answer.status for answer in streams], [200] * 32 + [429])
+    idle = [socket.create_connection(("127.0.0.1", 9443), 10, ("127.0.0.2", 0)) for _ in range(65)]
+    same(idle[-1].recv(1), b"")
+    ask("POST", "operations/status")
+    for one in streams + idle:
+        one.close()
+    eventually(lambda: ask("POST", "operations/status", token=token))
+    eventually(lambda: same(children(PID), []))
+
+
+if os.environ.get("DFW_API_SLOW"):
+    @test
+    def dribbling():
+        "a client that sends its headers byte by byte is cut off"
+        slow = TLS.wrap_socket(socket.create_connection(("127.0.0.1", 9443)),
+                               server_hostname="localhost")
+        slow.send(b"GET / HTTP/1.1\r\nX-Slow: ")
+        try:
+            for _ in range(200):
+                slow.send(b"x")
+                time.sleep(1)
+        except OSError:
+            return
+        raise AssertionError("it is still connected")
+
+sys.exit(FAILED)

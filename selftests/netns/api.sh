@@ -1,0 +1,97 @@
+#!/bin/bash
+# SPDX-License-Identifier: GPL-2.0
+# dfw-api on a lone host: its start, dfwctl --server, and the requests of api.py.
+# shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
+. "$(dirname "$0")/../lib.sh"
+# shellcheck source=selftests/api_lib.sh
+. "$HERE/api_lib.sh"
+need_root
+/usr/bin/python3 -c 'import jsonschema' 2>/dev/null || skip_all "needs python3-jsonschema"
+command -v openssl >/dev/null || skip_all "needs openssl"
+cd "$TMP" || exit 1
+
+begin() { host_up && vm_up 1 && dfwd_start && vport_add 1 && listen "${VM[1]}" 80; }
+must "a host with a VM" begin
+# The programs find the console beside them.
+starts() {
+    mkdir -p tree/console && cp "$DFWCTL" tree/ && DFWCTL=$TMP/tree/dfwctl &&
+        refuses 1 "package dfw-api" ctl api start && cp "$BUILD/dfw-api" tree/ || return 1
+    for file in index.html login.html login.js map.js; do echo "$file" >"tree/console/$file"; done
+    echo secret >tree/outside.css
+    api_up "$HOST" "$ID" --proxy-header X-User && API=$LAST &&
+        DFW_TOKEN=$(ctl token add ann --role operator 2>/dev/null) && export DFW_TOKEN &&
+        [[ $(stat -c %a "$STATE/api/server.pem" "$STATE/api/api-ca.key") == $'600\n600' ]]
+}
+must "one command makes a certificate, and starts the server" starts
+
+# ---- dfwctl --server -----------------------------------------------------------------------------
+
+far() { desk "$HOST" "$ID" "$@"; }
+applies() {
+    printf 'default in drop\ndefault out allow\nweb: allow in service http\n' >web.dfw &&
+        far policy apply web.dfw >out 2>&1 && opens "$WIRE" "${VM_IP[1]}" 80 &&
+        far policy history | grep -q ' ann' || because "$(cat out)"
+}
+it "a user without root applies a policy from his own file, under his name" applies
+same_as_here() {
+    local words
+    echo 'a: allow from nobody' >wrong.dfw
+    while read -ra words; do
+        cmp -s <(ctl "${words[@]}" 2>&1; echo $?) <(far "${words[@]}" 2>&1; echo $?) ||
+            because "${words[*]}: $(far "${words[@]}" 2>&1)" || return 1
+    done <<END
+vport list
+-j vport show nosuch
+policy show
+policy apply wrong.dfw
+rule add drop from nobody
+flow list --port 1
+trace --from vm1 --to 192.0.2.1 https
+END
+}
+it "output, errors and exit status are those on the host" same_as_here
+far_watch() { far -j watch --drops --port 23 --count 1; }
+watches() {
+    knocked() { knocks_at "$WIRE" "${VM_IP[1]}" 23 && grep -q '"dport":23' watch; }
+    background watch far_watch
+    until_true 30 knocked && wait "$LAST" || because "$(cat watch)"
+}
+it "watch gets events as they come" watches
+refusals() {
+    (umask 077 && echo "$DFW_TOKEN" >token) && chown 65534 token &&
+        DFW_TOKEN=wrong far --token-file token vport list >/dev/null && chmod 0640 token &&
+        refuses 2 "chmod 600" far --token-file token vport list &&
+        DFW_TOKEN=wrong refuses 1 "DFW_TOKEN" far vport list &&
+        refuses 2 "run it there" far backup file && refuses 2 "run it there" far cluster invite b &&
+        refuses 2 "https://" far --server http://127.0.0.1:9443 status &&
+        refuses 3 "ca-file" in_host "$DFWCTL" --server "$API_URL" status
+}
+it "it refuses an open token file, a local command, plain HTTP and an unknown CA" refusals
+
+# ---- HTTP ----------------------------------------------------------------------------------------
+
+requests() { in_host /usr/bin/python3 "$HERE/netns/api.py" "$DFWCTL" "$ID" "$API" || FAILED=1; }
+requests
+it "no process of the server has failed" says_no "failed\|signal" cat "api-$ID"
+
+lints() {
+    REDOCLY_TELEMETRY=off REDOCLY_SUPPRESS_UPDATE_NOTICE=true "$DFW_REDOCLY" lint \
+        --extends recommended-strict --format summary openapi.json >out 2>&1 || because "$(cat out)"
+}
+[[ ! ${DFW_REDOCLY:-} ]] || it "Redocly's linter accepts the description, without a warning" lints
+
+own_certificate() {
+    kill "$API" && until_true 30 not kill -0 "$API" &&
+        ctl api certificate other.pem --name 127.0.0.1 >/dev/null &&
+        openssl pkey -in other.pem -out other.key && openssl x509 -in other.pem -out other.crt &&
+        refuses 1 "belong together" ctl api start --foreground --cert other.crt \
+            --key "$STATE/api/server.pem" &&
+        api_up "$HOST" "$ID" --cert other.crt --key other.key &&
+        far vport list >/dev/null && refuses 3 localhost far --server https://localhost:9443 status
+}
+it "it starts with a given certificate, whose names the client checks" own_certificate
+no_proxy() {
+    in_host curl -s --cacert "ca-$ID.pem" --cert proxy.pem -H 'X-User: sue' "$API_URL/api/v1/me" |
+        jq -e '.status == 401' >/dev/null
+}
+it "without --proxy-header, no header names a person" no_proxy

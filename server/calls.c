@@ -1,0 +1,153 @@
+// SPDX-License-Identifier: GPL-2.0
+#include "calls.h"
+
+/* ---- Streams --------------------------------------------------------------------------------- */
+
+/* Makes a message of the monitor the next piece of the stream. */
+static bool frame_piece(struct http_exchange *http, int number, const char *text)
+{
+	const bool lines = strcmp(json_text_or(http->headers, "Content-Type", ""), LINES_TYPE) == 0;
+	char *piece;
+	int bytes;
+
+	if (number != MONITOR_ELEMENT) {
+		http->more = NULL;
+		bytes = lines ? asprintf(&piece, "{\"reply\":%s}\n", text)
+			      : asprintf(&piece, "event: end\ndata: %s\n\n", text);
+	} else if (*text) {
+		bytes = lines ? asprintf(&piece, "{\"element\":%s}\n", text)
+			      : asprintf(&piece, "data: %s\n\n", text);
+	} else {
+		bytes = asprintf(&piece, "%s", lines ? "{}\n" : ":\n\n");
+	}
+	if (bytes < 0)
+		return false;
+	free(http->text);
+	http->text = piece;
+	http->bytes = (size_t)bytes;
+	return true;
+}
+
+static bool next_piece(struct http_exchange *http)
+{
+	_cleanup_free_ char *text = NULL;
+	const int number = monitor_hear(http, &text);
+
+	return number && frame_piece(http, number, text);
+}
+
+/* A failure before the first element is an ordinary problem. */
+static void stream_call(struct http_exchange *http, const char *type, json_t *call)
+{
+	_cleanup_free_ char *text = NULL;
+	int number;
+
+	json_object_set_new(call, "each", json_true());
+	number = monitor_ask(http, MONITOR_CALL, call, &text);
+	if (!number)
+		return;
+	http_answer(http, 200, type, strdup(""), 0);
+	http_set(http, "X-Accel-Buffering", "no");
+	http->more = next_piece;
+	frame_piece(http, number, text);
+}
+
+void api_events(const struct api_request *request)
+{
+	/* The monitor would go on with a stream that the library does not read. */
+	if (request->http->head)
+		answer_problem(request->http, 405, "a stream needs GET");
+	else
+		stream_call(request->http, EVENTS_TYPE,
+			    call_request(request, "watch",
+					 operation_arguments(OPERATION(watch), request->query)));
+}
+
+/* ---- Operations ------------------------------------------------------------------------------ */
+
+static void answer_page_of_result(const struct api_request *request, json_t *call)
+{
+	json_t *reply = monitor_reply(request->http, MONITOR_CALL, call), *page;
+	const json_t *all = json_object_get(reply, "result");
+	size_t first, end;
+
+	if (!reply)
+		return;
+	page = json_array();
+	json_object_set_new(reply, "next", page_range(request, json_array_size(all), &first, &end));
+	for (size_t i = first; i < end; i++)
+		json_array_append(page, json_array_get(all, i));
+	json_object_set_new(reply, "result", page);
+	answer_json(request->http, 200, reply);
+}
+
+void api_operation(const struct api_request *request)
+{
+	struct http_exchange *http = request->http;
+	const struct operation *row = operation_find(request->name);
+	const bool paged = json_object_get(request->query, "limit") ||
+			   json_object_get(request->query, "offset");
+	_cleanup_free_ char *text = NULL;
+	json_t *call;
+
+	if (!row) {
+		answer_problem(http, 404, "there is no operation \"%s\"", request->name);
+		return;
+	}
+	if (paged && !row->returns_array) {
+		answer_problem(http, 400, "the result of %s is no list, and has no pages",
+			       row->name);
+		return;
+	}
+	/* The monitor refuses the argument if the row lacks it, so nothing is written. */
+	if (json_is_true(json_object_get(request->query, "dry_run")))
+		json_object_set_new(request->body, "dry_run", json_true());
+	call = call_request(request, row->name, json_incref(request->body));
+	if (paged)
+		answer_page_of_result(request, call);
+	else if (strstr(http_header(http, "Accept") ?: "", LINES_TYPE))
+		stream_call(http, LINES_TYPE, call);
+	else if (monitor_ask(http, MONITOR_CALL, call, &text))
+		http_answer(http, 200, JSON_TYPE, strdup(text), strlen(text));
+}
+
+/* ---- Logins ---------------------------------------------------------------------------------- */
+
+void set_session_cookie(struct http_exchange *http, const char *session)
+{
+	char cookie[256];
+
+	snprintf(cookie, sizeof(cookie),
+		 SESSION_COOKIE "=%s; Path=/; Secure; HttpOnly; SameSite=Strict%s", session,
+		 *session ? "" : "; Max-Age=0");
+	http_set(http, "Set-Cookie", cookie);
+}
+
+void api_me(const struct api_request *request)
+{
+	answer_json(request->http, 200,
+		    json_incref(json_object_get(request->http->state, "result")));
+}
+
+void api_login(const struct api_request *request)
+{
+	_cleanup_json_ json_t *reply =
+		monitor_reply(request->http, MONITOR_LOGIN,
+			      json_pack("{s:O}", "token", json_object_get(request->body, "token")));
+
+	if (!reply)
+		return;
+	set_session_cookie(request->http, json_text_or(reply, "session", ""));
+	answer_json(request->http, 200, json_incref(json_object_get(reply, "result")));
+}
+
+void api_logout(const struct api_request *request)
+{
+	_cleanup_json_ json_t *reply =
+		monitor_reply(request->http, MONITOR_LOGOUT, request_credentials(request->http));
+
+	if (!reply)
+		return;
+	set_session_cookie(request->http, "");
+	http_say(request->http, 204, "");
+}

@@ -1,0 +1,238 @@
+// SPDX-License-Identifier: GPL-2.0
+#include <sodium.h>
+#include <stdarg.h>
+
+#include "exchange.h"
+#include "privsep.h"
+
+#define JSON_FORM (JSON_COMPACT | JSON_SORT_KEYS)
+
+/* ---- Answers --------------------------------------------------------------------------------- */
+
+static void answer_typed_json(struct http_exchange *http, unsigned int status, const char *type,
+			      json_t *json)
+{
+	char *text = json_dumps(json, JSON_FORM);
+
+	json_decref(json);
+	http_answer(http, status, type, text, text ? strlen(text) : 0);
+}
+
+void answer_json(struct http_exchange *http, unsigned int status, json_t *json)
+{
+	answer_typed_json(http, status, JSON_TYPE, json);
+}
+
+const char *tag_of_json(const json_t *json, char tag[HTTP_TAG_LEN])
+{
+	_cleanup_free_ char *text = json ? json_dumps(json, JSON_FORM) : NULL;
+
+	return text ? http_tag(text, strlen(text), tag) : "";
+}
+
+/* Splits "FILE:LINE:COLUMN: text". A file that begins with '#' is a member of the body. */
+static json_t *place_of_line(const char *text)
+{
+	for (const char *colon = text; (colon = strchr(colon, ':')); colon++) {
+		char line[10], column[10];
+		int used = 0;
+
+		if (sscanf(colon, ":%9[0-9]:%9[0-9]: %n", line, column, &used) == 2 && used)
+			return json_pack("{s:s%, s:I, s:I, s:s}", *text == '#' ? "pointer" : "file",
+					 text, (size_t)(colon - text), "line",
+					 strtoll(line, NULL, 10), "column",
+					 strtoll(column, NULL, 10), "text", colon + used);
+	}
+	return json_pack("{s:s}", "text", text);
+}
+
+bool answer_failed_reply(struct http_exchange *http, unsigned int status, const json_t *reply)
+{
+	const json_t *lines = json_object_get(reply, "errors"), *line;
+	json_t *places = lines ? json_array() : NULL;
+	size_t i;
+
+	json_array_foreach (lines, i, line)
+		json_array_append_new(places, place_of_line(json_string_value(line) ?: ""));
+	if (status == 401)
+		http_set(http, "WWW-Authenticate", "Bearer realm=\"dfw\"");
+	answer_typed_json(http, status, PROBLEM_TYPE,
+			  json_pack("{s:s, s:s, s:i, s:s, s:o*, s:O*, s:O*}", "type", "about:blank",
+				    "title", http_phrase(status), "status", (int)status, "detail",
+				    json_text_or(reply, "error", "failed"), "errors", places,
+				    "missing", json_object_get(reply, "missing"), "daemon",
+				    json_object_get(reply, "daemon")));
+	return false;
+}
+
+bool answer_problem(struct http_exchange *http, unsigned int status, const char *format, ...)
+{
+	_cleanup_json_ json_t *reply = NULL;
+	va_list arguments;
+
+	va_start(arguments, format);
+	reply = json_pack("{s:o*}", "error", json_vsprintf(format, arguments));
+	va_end(arguments);
+	return answer_failed_reply(http, status, reply);
+}
+
+json_t *page_range(const struct api_request *request, size_t nr, size_t *first, size_t *end)
+{
+	const size_t offset = (size_t)json_number(request->query, "offset");
+	size_t limit = (size_t)json_number(request->query, "limit") ?: PAGE_ITEMS;
+
+	limit = limit < PAGE_MAX_ITEMS ? limit : PAGE_MAX_ITEMS;
+	*first = offset < nr ? offset : nr;
+	*end = limit < nr - *first ? *first + limit : nr;
+	return *end < nr ? json_integer((json_int_t)*end) : json_null();
+}
+
+/* ---- Requests -------------------------------------------------------------------------------- */
+
+/* Returns NULL if the text is not of the field's type. Commas separate an array's elements. */
+static json_t *typed_value(const struct field *field, const char *text)
+{
+	const size_t digits = strspn(text, "0123456789");
+	json_t *array;
+
+	if (field->type & IS_BOOLEAN)
+		return strcmp(text, "false") == 0	     ? json_false()
+		       : !*text || strcmp(text, "true") == 0 ? json_true()
+							     : NULL;
+	if (field->type & IS_INTEGER && digits && digits < 16 && !text[digits])
+		return json_integer(strtoll(text, NULL, 10));
+	if (!(field->type & IS_ARRAY))
+		return field->type & IS_STRING ? json_string(text) : NULL;
+	array = json_array();
+	for (size_t length; *text; text += length + (text[length] == ',')) {
+		length = strcspn(text, ",");
+		json_array_append_new(array, json_stringn(text, length));
+	}
+	return array;
+}
+
+json_t *typed_query(struct http_exchange *http, const struct field *fields, size_t nr)
+{
+	const struct operation row = {.arguments = fields, .nr_arguments = nr};
+	_cleanup_json_ json_t *texts = http_query(http), *query = json_object();
+	const char *key;
+	json_t *text;
+
+	if (!texts) {
+		answer_problem(http, 400, "a parameter of the query repeats, or is not UTF-8");
+		return NULL;
+	}
+	json_object_foreach (texts, key, text) {
+		const struct field *field = operation_argument(&row, key);
+
+		if (field && json_object_set_new(query, key,
+						 typed_value(field, json_string_value(text))) == 0)
+			continue;
+		answer_problem(http, 400, "?%s: %s", key,
+			       field ? "the value has the wrong type"
+				     : "this request has no such parameter");
+		return NULL;
+	}
+	return TAKE_PTR(query);
+}
+
+json_t *parsed_body(struct http_exchange *http)
+{
+	_cleanup_json_ json_t *body = NULL, *reply = NULL;
+	json_error_t error;
+
+	if (!http->body_bytes)
+		return json_object();
+	body = json_loadb(http->body, http->body_bytes, JSON_REJECT_DUPLICATES, &error);
+	if (json_is_object(body))
+		return TAKE_PTR(body);
+	reply = json_pack("{s:s, s:[o*]}", "error", "the body must be a JSON object", "errors",
+			  body ? NULL
+			       : json_sprintf("#:%d:%d: %s", error.line, error.column, error.text));
+	answer_failed_reply(http, 400, reply);
+	return NULL;
+}
+
+/* A credential that is not UTF-8 must fail, and not give way to the next one. */
+static json_t *credential_text(const char *text)
+{
+	return text ? json_string(text) ?: json_string("") : NULL;
+}
+
+json_t *request_credentials(const struct http_exchange *http)
+{
+	const struct api_worker *worker = http->site->data;
+	const char *authorization = http_header(http, "Authorization") ?: "";
+	bool in_date = false;
+	size_t bytes = 0;
+	const void *der = http_peer_certificate(http, &bytes, &in_date);
+	_cleanup_free_ char *hex = der && in_date ? malloc(2 * bytes + 1) : NULL;
+
+	return json_pack(
+		"{s:o*, s:o*, s:s*, s:o*}", "token",
+		credential_text(strncasecmp(authorization, "Bearer ", 7) ? NULL
+									 : authorization + 7),
+		"session", credential_text(http_cookie(http, SESSION_COOKIE)), "certificate",
+		hex ? sodium_bin2hex(hex, 2 * bytes + 1, der, bytes) : NULL, "proxy_user",
+		credential_text(worker->proxy_header ? http_header(http, worker->proxy_header)
+						     : NULL));
+}
+
+/* ---- The monitor ----------------------------------------------------------------------------- */
+
+int monitor_hear(const struct http_exchange *http, char **text)
+{
+	const struct api_worker *worker = http->site->data;
+	size_t bytes;
+	int number;
+
+	return privsep_receive(worker->monitor, MONITOR_ANSWER_BYTES, &number, text, &bytes) < 0
+		       ? 0
+		       : number;
+}
+
+int monitor_ask(struct http_exchange *http, enum monitor_verb verb, json_t *request, char **text)
+{
+	const struct api_worker *worker = http->site->data;
+	_cleanup_json_ json_t *owned = request, *reply = NULL;
+	size_t bytes;
+	_cleanup_free_ char *sent = json_compact(owned, &bytes);
+	const int number = sent && privsep_send(worker->monitor, verb, sent, bytes) == 0
+				   ? monitor_hear(http, text)
+				   : 0;
+
+	if (number == 200 || number == MONITOR_ELEMENT)
+		return number;
+	if (!number) {
+		http_set(http, "Connection", "close");
+		return answer_problem(http, 500,
+				      "the call has broken off; it may or may not have been "
+				      "carried out");
+	}
+	reply = json_loads(*text, JSON_ALLOW_NUL, NULL);
+	return answer_failed_reply(http, (unsigned int)number, reply);
+}
+
+json_t *monitor_reply(struct http_exchange *http, enum monitor_verb verb, json_t *request)
+{
+	_cleanup_free_ char *text = NULL;
+	json_t *reply;
+
+	if (!monitor_ask(http, verb, request, &text))
+		return NULL;
+	reply = json_loads(text, JSON_ALLOW_NUL, NULL);
+	if (!reply)
+		answer_problem(http, 500, "the answer cannot be read");
+	return reply;
+}
+
+json_t *call_request(const struct api_request *request, const char *operation, json_t *arguments)
+{
+	json_t *call = request_credentials(request->http);
+
+	json_object_update_new(call, json_pack("{s:s, s:o*, s:O*, s:O*}", "operation", operation,
+					       "arguments", arguments, "host",
+					       json_object_get(request->query, "host"), "local",
+					       json_object_get(request->query, "local")));
+	return call;
+}

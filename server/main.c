@@ -1,0 +1,263 @@
+// SPDX-License-Identifier: GPL-2.0
+/* dfw-api: the API and the console over HTTPS. This process only accepts connections. Each one gets
+ * a monitor and a worker, so a slow or broken one affects no other. */
+#include <fcntl.h>
+#include <getopt.h>
+#include <libgen.h>
+#include <netdb.h>
+#include <poll.h>
+#include <signal.h>
+#include <sodium.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/resource.h>
+#include <sys/wait.h>
+
+#include <bpf/libbpf.h>
+
+#include "api/ops/instance.h"
+#include "api/pins/view.h"
+#include "endpoint.h"
+#include "file.h"
+#include "notify.h"
+#include "privsep.h"
+#include "routes.h"
+
+#define DEFAULT_ADDRESS		":9443"
+#define MAX_CLIENTS		256
+#define MAX_CLIENTS_PER_ADDRESS 64
+#define PEM_BYTES		(1 << 20)
+
+struct api_server {
+	const char *instance, *address, *certificate, *key, *console;
+	struct api_worker worker;
+	struct http_site site;
+	int listener, calls;
+	struct {
+		pid_t monitor; /* 0: the entry is free */
+		struct in6_addr source;
+	} clients[MAX_CLIENTS];
+};
+
+/* ---- A connection ---------------------------------------------------------------------------- */
+
+/* Runs in the new process, which splits once more. Returns the exit status of both halves. */
+static int serve_client(struct api_server *server, int fd, const struct sockaddr *peer,
+			socklen_t bytes, const char *name)
+{
+	struct api_monitor monitor = {server->instance, name, -1, server->calls};
+	bool worker;
+	int status = 0;
+
+	close(server->listener);
+	if (prctl(PR_SET_PDEATHSIG, SIGTERM) < 0 ||
+	    privsep_fork("dfwapi", &worker, &monitor.worker) < 0)
+		return EXIT_FAILURE;
+	if (worker) {
+		close(server->calls);
+		/* All workers have one user: none may trace another, or start a process. */
+		if (prctl(PR_SET_DUMPABLE, 0) < 0 ||
+		    setrlimit(RLIMIT_NPROC, &(struct rlimit){}) < 0)
+			return EXIT_FAILURE;
+		log_set_level(LOG_CRIT); /* fail() is for the client */
+		server->worker.monitor = monitor.worker;
+		return http_serve_one(&server->site, fd, peer, bytes) < 0;
+	}
+	close(fd);
+	monitor_serve(&monitor);
+	close(monitor.worker);
+	if (wait(&status) > 0 && status && WTERMSIG(status) != SIGALRM)
+		log_error("%s: the worker has failed, with status %#x", name, status);
+	return EXIT_SUCCESS;
+}
+
+/* One machine can have a whole /64 of IPv6. */
+static struct in6_addr source_of_peer(const struct sockaddr_storage *peer)
+{
+	const struct in6_addr *ip6 = &((const struct sockaddr_in6 *)peer)->sin6_addr;
+	struct in6_addr source = {};
+
+	if (peer->ss_family == AF_INET)
+		memcpy(&source.s6_addr[12], &((const struct sockaddr_in *)peer)->sin_addr, 4);
+	else
+		memcpy(&source, ip6, IN6_IS_ADDR_V4MAPPED(ip6) ? 16 : 8);
+	return source;
+}
+
+static void accept_client(struct api_server *server)
+{
+	struct sockaddr_storage peer = {};
+	socklen_t bytes = sizeof(peer);
+	_cleanup_close_ int fd = accept4(server->listener, (struct sockaddr *)&peer, &bytes,
+					 SOCK_CLOEXEC | SOCK_NONBLOCK);
+	const struct in6_addr source = source_of_peer(&peer);
+	size_t vacant = MAX_CLIENTS, same = 0;
+	char name[NI_MAXHOST] = "?";
+	pid_t monitor;
+
+	if (fd < 0)
+		return;
+	getnameinfo((struct sockaddr *)&peer, bytes, name, sizeof(name), NULL, 0, NI_NUMERICHOST);
+	for (size_t i = 0; i < MAX_CLIENTS; i++)
+		if (server->clients[i].monitor)
+			same += IN6_ARE_ADDR_EQUAL(&server->clients[i].source, &source);
+		else
+			vacant = i;
+	if (vacant == MAX_CLIENTS || same >= MAX_CLIENTS_PER_ADDRESS) {
+		log_warning("%s: refused: too many connections", name);
+		return;
+	}
+	monitor = fork();
+	if (monitor == 0)
+		_exit(serve_client(server, fd, (struct sockaddr *)&peer, bytes, name));
+	if (monitor < 0) {
+		log_errno(-errno, "%s: refused: cannot start a process", name);
+		return;
+	}
+	server->clients[vacant].monitor = monitor;
+	server->clients[vacant].source = source;
+}
+
+static void reap_monitors(struct api_server *server)
+{
+	int status;
+
+	for (pid_t pid; (pid = waitpid(-1, &status, WNOHANG)) > 0;) {
+		if (WIFSIGNALED(status))
+			log_error("a call has ended by a signal: %s", strsignal(WTERMSIG(status)));
+		for (size_t i = 0; i < MAX_CLIENTS; i++)
+			if (server->clients[i].monitor == pid)
+				server->clients[i].monitor = 0;
+	}
+}
+
+/* ---- The start ------------------------------------------------------------------------------- */
+
+static void print_api_usage(void)
+{
+	puts("usage: dfw-api [OPTION].. [ADDRESS]\n\n"
+	     "Serves the firewall's API and console over HTTPS at ADDRESS (" DEFAULT_ADDRESS ").\n"
+	     "Runs in the foreground. `dfwctl api start` makes a certificate, and starts it.\n\n"
+	     "  -i, --instance NAME    which firewall, if there are several (default: default)\n"
+	     "  --cert FILE            the certificate and its chain, in PEM\n"
+	     "  --key FILE             its key (default: in the certificate's file)\n"
+	     "  --proxy-header NAME    a registered proxy names the person in this header\n"
+	     "  --console DIR          the console's files\n"
+	     "  -V, --version\n"
+	     "  -h, --help");
+}
+
+static int parse_api_options(int argc, char **argv, struct api_server *server)
+{
+	static const struct option options[] = {
+		{"instance", required_argument, NULL, 'i'},
+		{"cert", required_argument, NULL, 'c'},
+		{"key", required_argument, NULL, 'k'},
+		{"proxy-header", required_argument, NULL, 'p'},
+		{"console", required_argument, NULL, 'd'},
+		{"version", no_argument, NULL, 'V'},
+		{"help", no_argument, NULL, 'h'},
+		{},
+	};
+	const char **values[] = {&server->instance, &server->certificate, &server->key,
+				 &server->worker.proxy_header, &server->console};
+	static const char letters[] = "ickpd";
+
+	for (int option; (option = getopt_long(argc, argv, "i:Vh", options, NULL)) >= 0;) {
+		if (option == 'V')
+			puts("dfw-api " DFW_VERSION);
+		if (option == 'h')
+			print_api_usage();
+		if (option == 'V' || option == 'h')
+			exit(EXIT_SUCCESS);
+		if (!strchr(letters, option))
+			return fail(-EINVAL, "see dfw-api --help");
+		*values[strchr(letters, option) - letters] = optarg;
+	}
+	if (argc - optind > 1)
+		return fail(-EINVAL, "%s: unexpected argument; see dfw-api --help",
+			    argv[optind + 1]);
+	server->address = argv[optind] ?: DEFAULT_ADDRESS;
+	return instance_name_check(server->instance);
+}
+
+/* Without --console, looks beside the program: in a built tree, and in an installed one. */
+static int open_console(struct api_server *server)
+{
+	const int flags = O_RDONLY | O_DIRECTORY | O_CLOEXEC;
+	_cleanup_free_ char *program = realpath("/proc/self/exe", NULL);
+	_cleanup_close_ int beside = program ? open(dirname(program), flags) : -1;
+	int *fd = &server->worker.console;
+
+	*fd = server->console ? open(server->console, flags) : openat(beside, "console", flags);
+	if (*fd < 0 && server->console)
+		return fail_errno(-errno, "--console %s", server->console);
+	if (*fd < 0)
+		*fd = openat(beside, "../share/dfw/console", flags);
+	if (*fd < 0)
+		log_warning("the console's files are missing; only the API is served");
+	return 0;
+}
+
+static int prepare_tls(struct api_server *server)
+{
+	_cleanup_free_ char *certificate = NULL, *key = NULL;
+	char own[PATH_MAX];
+	const char *path =
+		server->certificate ?: state_path(server->instance, "api/server.pem", own);
+	size_t bytes;
+	int r = file_read(path, PEM_BYTES, &certificate, &bytes);
+
+	if (r == -ENOENT && !server->certificate)
+		return fail(r, "there is no certificate: run `dfwctl api start`, or give --cert");
+	if (r == 0)
+		r = file_read(path = server->key ?: path, PEM_BYTES, &key, &bytes);
+	if (r < 0)
+		return fail_errno(r, "cannot read %s", path);
+	server->site = (struct http_site){.admit = api_admit,
+					  .handle = api_handle,
+					  .data = &server->worker,
+					  .certificate = certificate,
+					  .key = key,
+					  .deadlines = true};
+	r = http_prepare(&server->site);
+	server->site.certificate = server->site.key = NULL;
+	return r;
+}
+
+static int open_server(struct api_server *server)
+{
+	int r = geteuid() == 0 ? prepare_tls(server) : fail(-EPERM, "run this as root");
+
+	if (r < 0 || (r = open_console(server)) < 0)
+		return r;
+	server->calls = memfd_create("calls", MFD_CLOEXEC);
+	if (server->calls < 0 || sodium_init() < 0)
+		return fail_errno(-errno, "cannot start");
+	server->listener = endpoint_listen(server->address);
+	return server->listener < 0 ? server->listener : 0;
+}
+
+int main(int argc, char **argv)
+{
+	static struct api_server server = {.instance = DFW_DEFAULT_INSTANCE};
+
+	log_init("dfw-api");
+	log_limit();
+	libbpf_set_print(NULL);
+	signal(SIGPIPE, SIG_IGN);
+	if (parse_api_options(argc, argv, &server) < 0)
+		return EXIT_USAGE;
+	if (open_server(&server) < 0)
+		return EXIT_FAILURE;
+	log_info("listening at %s", server.address);
+	notify("READY=1");
+	for (;;) {
+		const int ready = poll(&(struct pollfd){server.listener, POLLIN, 0}, 1, 1000);
+
+		reap_monitors(&server);
+		log_tell_left_out();
+		if (ready > 0)
+			accept_client(&server);
+	}
+}

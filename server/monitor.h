@@ -1,0 +1,38 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_SERVER_MONITOR_H
+#define DFW_SERVER_MONITOR_H
+
+/*
+ * Each connection has a worker and a monitor, see <privsep.h>. A request of the worker has an enum
+ * monitor_verb as its number, and this JSON as its text:
+ *
+ *	"token", "session", "certificate" (hex), "proxy_user"	struct credentials
+ *	"operation", "arguments", "host", "local", "each"	for MONITOR_CALL
+ *
+ * The monitor checks the credentials of every request. Its answer has an HTTP status as its number,
+ * and a reply as from dfw_call() as its text. With "each", the elements come before the answer.
+ */
+
+#define MONITOR_REQUEST_BYTES (32 << 20)
+#define MONITOR_ANSWER_BYTES  (256 << 20)
+#define MONITOR_ELEMENT	      100 /* the number of an element; an empty one shows life */
+#define CALLS_PER_PERSON      32  /* at the same time */
+
+enum monitor_verb {
+	MONITOR_IDENTIFY, /* the result is the person */
+	MONITOR_LOGIN,	  /* likewise, and the reply has "session" */
+	MONITOR_LOGOUT,
+	MONITOR_CALL,
+};
+
+struct api_monitor {
+	const char *instance;
+	const char *peer; /* the client's address, for the log */
+	int worker;
+	int calls; /* a file that all monitors share; each call locks a byte of it */
+};
+
+/* Answers the worker until it is gone. */
+void monitor_serve(const struct api_monitor *monitor);
+
+#endif

@@ -1,0 +1,426 @@
+// SPDX-License-Identifier: GPL-2.0
+#include "api/model/vport.h"
+#include "objects.h"
+
+#define MAX_CHANGES 1000
+#define MAX_RACES   50 /* each lost race is another writer's success */
+
+/* Runs an operation, and returns its result. NULL: it has answered with a problem. */
+static json_t *result_of_call(const struct api_request *request, const char *operation,
+			      json_t *arguments)
+{
+	_cleanup_json_ json_t *reply = monitor_reply(request->http, MONITOR_CALL,
+						     call_request(request, operation, arguments));
+
+	/* An object of an absent host would look deleted. */
+	if (json_object_get(reply, "missing") && strcmp(operation, "vport-list") == 0) {
+		json_object_set_new(reply, "error", json_string("the list of vports lacks a host"));
+		answer_failed_reply(request->http, 502, reply);
+		return NULL;
+	}
+	return json_incref(json_object_get(reply, "result"));
+}
+
+static bool is_dry_run(const struct api_request *request)
+{
+	return json_is_true(json_object_get(request->query, "dry_run"));
+}
+
+/* Answers for a negative errno with its text, see fail(). Returns false. */
+static bool answer_errno(struct http_exchange *http, int r, const struct policy_errors *errors)
+{
+	const bool placed = errors && errors->nr;
+	_cleanup_json_ json_t *reply =
+		json_pack("{s:o*, s:o*}", "error",
+			  json_string(placed ? "the policy would have errors; nothing was changed"
+					     : failure_text(r)),
+			  "errors", placed ? policy_errors_json(errors) : NULL);
+
+	return answer_failed_reply(http,
+				   r == -ENOENT			   ? 404
+				   : r == -EEXIST || r == -ENOTSUP ? 409
+				   : r == -ESTALE		   ? 412
+				   : r == -ENOMEM		   ? 503
+								   : 422,
+				   reply);
+}
+
+/* Checks a change, as in POST /changes, against the object that is there. Returns 0 or fail(). */
+static int check_conditions(const json_t *change, const json_t *present)
+{
+	const char *match = json_text(change, "if_match"), *name = json_text(change, "name");
+	const json_t *object = json_object_get(change, "object");
+	const char *own = json_text_or(object, "name", "");
+	const char *slash =
+		json_number(change, "kind") == OBJECT_RULE && name ? strchr(name, '/') : NULL;
+	char tag[HTTP_TAG_LEN];
+
+	if (match &&
+	    (!present || (strcmp(match, "*") != 0 && !strstr(match, tag_of_json(present, tag)))))
+		return fail(-ESTALE, "If-Match: it has changed meanwhile; nothing was changed");
+	if (present && json_object_get(change, "if_absent"))
+		return fail(-ESTALE, "If-None-Match: it exists; nothing was changed");
+	if (!name && present)
+		return fail(-EEXIST, "\"%s\" exists already", own);
+	if (!object && !present)
+		return fail(-ENOENT, "\"%s\" does not exist", name);
+	if (name && object && strcmp(slash ? slash + 1 : name, own) != 0)
+		return fail(-EINVAL, "the object's name, \"%s\", is not that of its path", own);
+	if (slash && object &&
+	    (strlen(json_text(object, "tier")) != (size_t)(slash - name) ||
+	     strncmp(name, json_text(object, "tier"), (size_t)(slash - name)) != 0))
+		return fail(-EINVAL, "the rule's tier is not that of its path");
+	return 0;
+}
+
+static int check_spelling(const json_t *sent, const json_t *read_back)
+{
+	_cleanup_free_ char *text = read_back ? json_dumps(read_back, JSON_SORT_KEYS) : NULL;
+
+	return json_equal(sent, read_back)
+		       ? 0
+		       : fail(-EINVAL, "it would not read back as it was sent, but as %s",
+			      text ?: "something else");
+}
+
+/* ---- Vports ---------------------------------------------------------------------------------- */
+
+/* Returns the members of a vport that an operator has set. */
+static json_t *vport_object(const json_t *vport)
+{
+	json_t *object = json_pack("{s:O}", "name", json_object_get(vport, "name"));
+	_cleanup_spec_ struct vport_spec *spec = spec_new();
+
+	for (size_t i = 0; i < nr_vport_fields; i++) {
+		const char *key = vport_fields[i].key;
+		json_t *value = json_deep_copy(json_object_get(vport, key));
+
+		json_object_del(value, POLICY_QUARANTINE);
+		json_object_del(value, POLICY_HOST);
+		if (vport_fields[i].option && (json_string_length(value) ||
+					       json_array_size(value) || json_object_size(value)))
+			json_object_set(object, key, value);
+		json_decref(value);
+	}
+	if (strcmp(json_text_or(object, "profile", ""), DEFAULT_PROFILE) == 0)
+		json_object_del(object, "profile");
+	if (spec && spec_read(spec, object) == 0 && !spec_names_device(spec))
+		json_object_del(object, "dev");
+	return object;
+}
+
+/* Sets *object, to NULL if there is no such vport. Returns false after a problem. */
+static bool find_vport_object(const struct api_request *request, const char *name, json_t **object)
+{
+	const struct api_request everywhere = {.http = request->http};
+	_cleanup_json_ json_t *vports = result_of_call(&everywhere, "vport-list", NULL);
+	_cleanup_json_ json_t *shown = NULL;
+	const json_t *vport;
+	size_t i;
+
+	/* The list may be a moment behind the vport's host. */
+	json_array_foreach (vports, i, vport) {
+		if (strcmp(json_text_or(vport, "name", ""), name) != 0)
+			continue;
+		shown = result_of_call(&everywhere, "vport-show",
+				       json_pack("{s:s}", "vport", name));
+		*object = shown ? vport_object(shown) : NULL;
+		return shown;
+	}
+	return vports;
+}
+
+static int check_vport_object(const json_t *object)
+{
+	_cleanup_spec_ struct vport_spec *spec = spec_new();
+	_cleanup_json_ json_t *stored = NULL, *read_back = NULL;
+	int r = spec ? spec_set_name(spec, json_text(object, "name")) ?: spec_read(spec, object)
+		     : -ENOMEM;
+
+	if (r < 0)
+		return r;
+	stored = spec_to_json(spec);
+	read_back = vport_object(stored);
+	return check_spelling(object, read_back);
+}
+
+/* Returns the outcome, a Changed of the description. NULL: it has answered with a problem. */
+static json_t *change_vport_object(const struct api_request *request, json_t *change)
+{
+	json_t *object = json_object_get(change, "object");
+	const char *name = json_text(change, "name") ?: json_text(object, "name");
+	_cleanup_json_ json_t *present = NULL, *result = NULL;
+	int r;
+
+	if (!find_vport_object(request, name, &present))
+		return NULL;
+	r = check_conditions(change, present) ?: object ? check_vport_object(object) : 0;
+	if (r < 0) {
+		answer_errno(request->http, r, NULL);
+		return NULL;
+	}
+	json_object_set_new(change, "new", json_boolean(!present));
+	if (object)
+		result = result_of_call(request, "vport-apply",
+					json_pack("{s:[O], s:b}", "vports", object, "dry_run",
+						  is_dry_run(request)));
+	else if (is_dry_run(request))
+		result = json_object();
+	else
+		result = result_of_call(&(struct api_request){.http = request->http}, "vport-del",
+					json_pack("{s:s}", "name", name));
+	return result ? json_pack("{s:b, s:b}", "changed", !json_number(result, "unchanged"),
+				  "dry_run", is_dry_run(request))
+		      : NULL;
+}
+
+/* ---- The policy ------------------------------------------------------------------------------ */
+
+/* Returns the active texts as {"main", "files"}. NULL: it has answered with a problem. */
+static json_t *active_texts(const struct api_request *request, json_int_t *generation)
+{
+	_cleanup_json_ json_t *result =
+		result_of_call(request, "policy-text", json_pack("{s:b}", "to_edit", true));
+
+	*generation = json_number(result, "generation");
+	return result ? json_pack("{s:O?, s:O?}", "main", json_object_get(result, "main"), "files",
+				  json_object_get(result, "files"))
+		      : NULL;
+}
+
+static int make_one_change(struct policy_text *text, json_t *change, struct policy_errors *errors)
+{
+	const enum object_kind kind = (enum object_kind)json_number(change, "kind");
+	const json_t *object = json_object_get(change, "object");
+	_cleanup_json_ json_t *present = NULL, *read_back = NULL, *id = object_id(kind, object);
+	const char *name = json_text(change, "name") ?: json_string_value(id);
+	int r = text_find_object(text, kind, name, &present) ?: check_conditions(change, present);
+
+	json_object_set_new(change, "new", json_boolean(!present));
+	r = r ?: text_change_object(text, kind, present, change, errors);
+	if (r < 0 || !object)
+		return r;
+	return text_find_object(text, kind, json_string_value(id), &read_back)
+		       ?: check_spelling(object, read_back);
+}
+
+/* Returns the texts after the changes. NULL: it has answered with a problem. */
+static json_t *changed_texts(const struct api_request *request, const json_t *before,
+			     const json_t *changes)
+{
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
+	_cleanup_(text_close) struct policy_text text = {};
+	json_t *after = NULL;
+	int r = text_open(before, &text, &errors);
+
+	for (size_t i = 0; r == 0 && i < json_array_size(changes); i++) {
+		const bool listed = changes == json_object_get(request->body, "changes");
+
+		if (listed)
+			snprintf(text.pointer, sizeof(text.pointer), "/changes/%zu/object", i);
+		r = make_one_change(&text, json_array_get(changes, i), &errors);
+		if (r < 0 && listed)
+			fail(r, "changes[%zu]: %s", i, failure_text(r));
+	}
+	r = r ?: text_result(&text, before, &after);
+	if (r < 0)
+		answer_errno(request->http, r, &errors);
+	return after;
+}
+
+static json_t *try_texts(const struct api_request *request, json_t *before, json_t *after)
+{
+	json_t *diff = result_of_call(request, "policy-diff", json_pack("{s:O}", "after", after));
+
+	return diff ? json_pack("{s:b, s:b, s:o, s:O}", "changed", !json_equal(before, after),
+				"dry_run", true, "diff", diff, "policy", after)
+		    : NULL;
+}
+
+static json_t *write_texts(const struct api_request *request, json_t *after, json_int_t base)
+{
+	json_t *arguments = operation_arguments(OPERATION(policy_edit), request->query), *result;
+
+	json_object_update(arguments, after);
+	json_object_set_new(arguments, "base", json_integer(base));
+	if (!json_object_get(arguments, "comment"))
+		json_object_set_new(
+			arguments, "comment",
+			json_sprintf("%s %.160s", request->http->method, request->http->path));
+	result = result_of_call(request, "policy-edit", arguments);
+	return result ? json_pack("{s:b, s:I, s:o}", "changed",
+				  !json_is_false(json_object_get(result, "changed")), "generation",
+				  json_number(result, "generation"), "result", result)
+		      : NULL;
+}
+
+/* Makes the `changes`, or else takes the body's texts. `whole` has the conditions for the policy.
+ * If another writer comes first, all is done again on its policy. Returns the outcome. */
+static json_t *change_policy_texts(const struct api_request *request, const json_t *whole,
+				   const json_t *changes)
+{
+	struct http_exchange *http = request->http;
+	json_int_t base, previous = -1;
+	json_t *outcome = NULL;
+
+	for (int i = 0; i < MAX_RACES && !outcome; i++, previous = base) {
+		_cleanup_json_ json_t *before = active_texts(request, &base), *after = NULL;
+		int r = before ? check_conditions(whole, before) : 0;
+
+		if (r < 0)
+			answer_errno(http, r, NULL);
+		if (!before || r < 0 || base == previous)
+			break;
+		after = changes ? changed_texts(request, before, changes)
+				: json_incref(request->body);
+		if (!after)
+			break;
+		outcome = is_dry_run(request) ? try_texts(request, before, after)
+					      : write_texts(request, after, base);
+		if (!outcome && (http->status != 409 || !strstr(http->text, "nothing was changed")))
+			break;
+	}
+	return outcome;
+}
+
+/* ---- The routes ------------------------------------------------------------------------------ */
+
+/* Reads the active texts. Returns false after a problem. */
+static bool open_active_text(const struct api_request *request, struct policy_text *text)
+{
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
+	json_int_t generation;
+	_cleanup_json_ json_t *texts = active_texts(request, &generation);
+
+	return texts && (text_open(texts, text, &errors) == 0 ||
+			 answer_problem(request->http, 500, "the active policy cannot be read"));
+}
+
+void objects_list(const struct api_request *request)
+{
+	_cleanup_(text_close) struct policy_text text = {};
+	_cleanup_json_ json_t *vports = NULL;
+	const bool of_vports = request->kind == OBJECT_VPORT;
+	json_t *items, *next;
+	size_t first, end;
+
+	if (of_vports ? !(vports = result_of_call(request, "vport-list", NULL))
+		      : !open_active_text(request, &text))
+		return;
+	next = page_range(request,
+			  of_vports ? json_array_size(vports) : text_count(&text, request->kind),
+			  &first, &end);
+	items = json_array();
+	for (size_t i = first; i < end; i++)
+		json_array_append_new(items, of_vports ? vport_object(json_array_get(vports, i))
+						       : text_object(&text, request->kind, i));
+	answer_json(request->http, 200, json_pack("{s:o, s:o}", "items", items, "next", next));
+}
+
+void objects_get(const struct api_request *request)
+{
+	_cleanup_(text_close) struct policy_text text = {};
+	json_t *object = NULL;
+	json_int_t generation;
+	int r = 0;
+
+	if (request->kind == OBJECT_POLICY)
+		object = active_texts(request, &generation);
+	else if (request->kind == OBJECT_VPORT)
+		find_vport_object(request, request->name, &object);
+	else if (open_active_text(request, &text))
+		r = text_find_object(&text, request->kind, request->name, &object);
+	if (object)
+		answer_json(request->http, 200, object);
+	else if (!request->http->status)
+		answer_errno(request->http,
+			     r ?: fail(-ENOENT, "\"%s\" does not exist", request->name), NULL);
+}
+
+/* Returns a change with the conditions of the request's headers. Takes the reference of `rest`. */
+static json_t *with_conditions(const struct api_request *request, json_t *rest)
+{
+	const char *match = http_header(request->http, "If-Match");
+
+	if (match)
+		json_object_set_new(rest, "if_match", json_string(match) ?: json_string(""));
+	if (strcmp(http_header(request->http, "If-None-Match") ?: "", "*") == 0)
+		json_object_set_new(rest, "if_absent", json_true());
+	return rest;
+}
+
+/* Names the generation. Returns 202 if a host lacks it, and else `usual`. */
+static unsigned int status_of_outcome(struct http_exchange *http, const json_t *outcome,
+				      unsigned int usual)
+{
+	char number[24];
+
+	snprintf(number, sizeof(number), "%lld", json_number(outcome, "generation"));
+	if (json_object_get(outcome, "generation"))
+		http_set(http, "Dfw-Generation", number);
+	return json_is_false(json_object_get(json_object_get(outcome, "result"), "realised"))
+		       ? 202
+		       : usual;
+}
+
+static void answer_written(const struct api_request *request, const json_t *change,
+			   const json_t *outcome)
+{
+	struct http_exchange *http = request->http;
+	const bool created = json_is_true(json_object_get(change, "new"));
+	_cleanup_json_ json_t *id = object_id(request->kind, request->body);
+	_cleanup_json_ json_t *place = json_pack("s++", http->path, "/", json_string_value(id));
+	char tag[HTTP_TAG_LEN];
+
+	if (strcmp(http->method, "DELETE") == 0) {
+		http_say(http, status_of_outcome(http, outcome, 204), "");
+		return;
+	}
+	if (place && strcmp(http->method, "POST") == 0)
+		http_set(http, "Location", json_string_value(place));
+	if (request->kind != OBJECT_POLICY)
+		http_set(http, "ETag", tag_of_json(request->body, tag));
+	answer_json(http, status_of_outcome(http, outcome, created ? 201 : 200),
+		    json_incref(request->body));
+}
+
+void objects_write(const struct api_request *request)
+{
+	const bool policy = request->kind == OBJECT_POLICY;
+	const bool named = policy || *request->name;
+	json_t *change = with_conditions(request, json_copy(request->query));
+	_cleanup_json_ json_t *changes = json_pack("[o]", change), *outcome = NULL;
+	_cleanup_json_ json_t *any = json_pack("{s:s}", "name", "");
+
+	if (!changes ||
+	    (named && json_object_set_new(change, "name", json_string(request->name)))) {
+		answer_problem(request->http, 400, "the path is not UTF-8");
+		return;
+	}
+	json_object_set_new(change, "kind", json_integer(request->kind));
+	if (strcmp(request->http->method, "DELETE") != 0)
+		json_object_set(change, "object", request->body);
+	outcome = request->kind == OBJECT_VPORT ? change_vport_object(request, change)
+		  : policy			? change_policy_texts(request, change, NULL)
+						: change_policy_texts(request, any, changes);
+	if (outcome && is_dry_run(request))
+		answer_json(request->http, 200, json_incref(outcome));
+	else if (outcome)
+		answer_written(request, change, outcome);
+}
+
+void objects_change(const struct api_request *request)
+{
+	_cleanup_json_ json_t *whole = with_conditions(request, json_pack("{s:s}", "name", ""));
+	const json_t *changes = json_object_get(request->body, "changes");
+	json_t *outcome;
+
+	if (json_array_size(changes) > MAX_CHANGES) {
+		answer_problem(request->http, 422,
+			       "at most %d changes: use PUT on /policy for more", MAX_CHANGES);
+		return;
+	}
+	outcome = change_policy_texts(request, whole, changes);
+	if (outcome)
+		answer_json(request->http, status_of_outcome(request->http, outcome, 200), outcome);
+}

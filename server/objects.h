@@ -1,0 +1,18 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_SERVER_OBJECTS_H
+#define DFW_SERVER_OBJECTS_H
+
+/* The routes of objects. The worker composes them of operations, so they need no rights of their
+ * own. GET returns exactly the object that was sent: any other spelling is refused. */
+
+#include "exchange.h"
+#include "policy_text.h"
+
+void objects_list(const struct api_request *request);
+void objects_get(const struct api_request *request);
+/* POST, PUT and DELETE. */
+void objects_write(const struct api_request *request);
+/* The body has checked "changes", whose "kind" is an enum object_kind. */
+void objects_change(const struct api_request *request);
+
+#endif

@@ -1,0 +1,40 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_SERVER_ROUTE_H
+#define DFW_SERVER_ROUTE_H
+
+#include "exchange.h"
+
+enum route_flag {
+	ROUTE_OPEN = 1 << 0,   /* it needs no login */
+	ROUTE_LINK = 1 << 1,   /* a browser asks for it without X-Requested-With */
+	ROUTE_TAGGED = 1 << 2, /* it takes If-Match */
+	ROUTE_LIST = 1 << 3,   /* the answer is a page of `answer` */
+	ROUTE_STREAM = 1 << 4, /* the answer is a stream of events */
+};
+
+/* A path of the API. The dispatch, the checks of a request and the OpenAPI description come from
+ * these rows. A shape is a row whose `arguments` describe a JSON object. */
+struct api_route {
+	const char *method;
+	const char *path; /* after API_ROOT; "{..}" is the request's `name` */
+	const char *id;
+	const char *help;
+	void (*serve)(const struct api_request *request);
+	const struct operation *query, *body, *answer; /* shapes, or NULL */
+	unsigned int flags;
+	int kind;
+};
+
+#define SHAPE(word, fields) \
+	(&(const struct operation){.name = word, .help = word, ARGUMENTS(fields)})
+
+/* clang-format off */
+#define PAGE_PARAMETERS \
+	{"limit", IS_INTEGER, "the size of a page (100, at most 10000)"}, \
+	{"offset", IS_INTEGER, "the \"next\" of the previous page"}
+/* clang-format on */
+
+/* Returns the OpenAPI description of these routes, and of all operations. */
+json_t *openapi_describe(const struct api_route *routes, size_t nr);
+
+#endif
