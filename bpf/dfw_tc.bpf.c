@@ -288,6 +288,8 @@ DFW_STEP int end_new(context_t *ctx, struct packet *p, const struct dfw_vport_co
 	if (result == STEP_GO_ON) {
 		result = flow_begin(p, config);
 		p->new_flows = result == STEP_PASS;
+		if (p->new_flows)
+			count_new_flow(p);
 	}
 	if (unlikely(p->adopted))
 		packet_restore_view(p);

@@ -68,6 +68,17 @@ static __always_inline void count_reason(struct packet *p, __u32 reason)
 	count_packets(vport_counters(p->slot, p->direction), reason, p->segments, p->bytes);
 }
 
+/* Counts a new flow, so that dfwd knows how many it has missed: see loader/memory/tour.h. */
+DFW_STEP int count_new_flow(const struct packet *p)
+{
+	struct dfw_direction_counters *of_direction =
+		p ? vport_counters(p->slot, p->direction) : NULL;
+
+	if (of_direction)
+		of_direction->new_flows++;
+	return 0;
+}
+
 /* Returns the vport's map of hits by rule. */
 static __always_inline void *vport_hits(const struct packet *p)
 {

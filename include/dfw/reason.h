@@ -192,7 +192,7 @@ enum dfw_reason {
 };
 
 #define DFW_REASON_CAPACITY 80
-DFW_ASSERT_FITS(DFW_REASON_COUNT, DFW_REASON_CAPACITY);
+DFW_ASSERT_FITS(DFW_REASON_COUNT + 1, DFW_REASON_CAPACITY);
 
 struct dfw_reason_counter {
 	__u64 packets; /* GSO: the segments that go on the wire */
@@ -204,7 +204,9 @@ struct dfw_direction_counters {
 #define DFW_REASON_FIELD(symbol, field, name, help, advice) struct dfw_reason_counter field;
 	DFW_REASONS(DFW_REASON_FIELD)
 #undef DFW_REASON_FIELD
-	struct dfw_reason_counter reserved[DFW_REASON_CAPACITY - DFW_REASON_COUNT];
+	struct dfw_reason_counter reserved[DFW_REASON_CAPACITY - DFW_REASON_COUNT - 1];
+	__u64 new_flows; /* flows that a packet of this direction has begun */
+	__u64 zero;
 };
 DFW_ASSERT_SIZE(struct dfw_direction_counters, DFW_REASON_CAPACITY * 16);
 
