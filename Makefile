@@ -6,8 +6,8 @@ LISTS_deps := build
 LISTS_deb := build deb
 LISTS_demo := build demo
 LISTS_lint := build deb lint
-LISTS_check := build deb test lint
-LISTS_check-long := build deb test long lint
+LISTS_check := build deb demo test lint
+LISTS_check-long := build deb demo test long lint
 LISTS_conformance := build test
 LISTS_bench := build test
 LISTS := $(sort $(foreach goal,$(MAKECMDGOALS),$(LISTS_$(goal))))
@@ -82,7 +82,7 @@ GENERATED_CFLAGS := -Wno-error -Wno-unused-function -Wno-shadow -Wno-unused-para
 
 # A program gets only the libraries, and the members of archives, that it uses.
 LDLIBS := -lxdp -lbpf -lelf -lz -lnanomsg -lmnl -ljansson -lsodium -lcurl -lmicrohttpd -lfixbuf \
-	-lglib-2.0 -lpcap -lncursesw -ltinfo -lresolv -lexpat -lgnutls -lm -lpthread
+	-lglib-2.0 -lsqlite3 -lpcap -lncursesw -ltinfo -lresolv -lexpat -lgnutls -lm -lpthread
 GLIB = $(patsubst -I%,-isystem %,$(shell pkg-config --cflags glib-2.0))
 
 sources = $(wildcard $(foreach folder,$(1),$(folder)/*.c $(folder)/*/*.c))

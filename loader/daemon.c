@@ -78,6 +78,7 @@ static const struct listening *listeners_of(struct dfwd *d)
 	const struct listening table[] = {
 		{&listener_verdict_log, &d->instance},
 		{&listener_drop_log, &drop_history},
+		{&listener_memory, &d->memory},
 		{&learning, &d->learn},
 		{&moves, &d->vports},
 		{&listener_staged_policy, &d->realised},
@@ -108,6 +109,7 @@ static void connect_parts(struct dfwd *d)
 	d->realised.vports = &d->vports;
 	d->realised.events = &d->events;
 	d->realised.store = &d->policies.store;
+	d->memory.tour.realised = &d->realised;
 	d->sweep.instance = &d->instance;
 	d->sweep.events = &d->events;
 	d->sweep.object = &d->object;
@@ -394,6 +396,8 @@ static void handle_tick(struct dfwd *d)
 	repair_tick(&d->repair);
 	bridges_tick(&d->bridges);
 	bridge_guard_tick(&d->bridge_guard);
+	memory_tick(&d->memory);
+	send_late_replies(d);
 	sweep_some(&d->sweep);
 	realise_tidy(&d->realised);
 	live_tidy(&d->realised.live, &d->object);

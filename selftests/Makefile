@@ -41,12 +41,12 @@ $(B)/san/tests.a: $(call san,$(TESTLIB))
 names = $(basename $(notdir $(wildcard selftests/$(1)/*.c)))
 unit = $(addprefix $(T)/unit/,$(1))
 PLAIN_TESTS := $(call unit,$(filter-out \
-	$(addprefix dfwd_,certificates fleet history lists member names networks registry remote \
-	theft times repair roles watched year), \
+	$(addprefix dfwd_,certificates fleet history lists member memory names networks \
+	registry remote theft times repair roles watched year), \
 	$(call names,unit)))
 BPF_TESTS := $(call unit,$(addprefix bpf_,$(call names,bpf)))
 WORLD_TESTS := $(call unit,\
-	$(addprefix world_,certificates fleet history hosts judge lists member moves \
+	$(addprefix world_,certificates fleet history hosts judge lists member memory moves \
 	names networks registry remote repair roles theft times watched year))
 UNIT_TESTS := $(PLAIN_TESTS) $(BPF_TESTS) $(WORLD_TESTS)
 tests = $(filter $(call unit,$(1)),$(UNIT_TESTS))

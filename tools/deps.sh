@@ -17,9 +17,10 @@ declare -A PACKAGES=(
     [build]="bison bpftool clang-19 flex gcc libbpf-dev libc6-dev libcurl4-openssl-dev libelf-dev
         libfixbuf-dev libjansson-dev libmicrohttpd-dev libmnl-dev libnanomsg-dev libncurses-dev
         libpcap-dev libsodium-dev libxdp-dev linux-libc-dev llvm-19 make pkg-config zlib1g-dev
-        libexpat1-dev libgnutls28-dev"
+        libexpat1-dev libsqlite3-dev libgnutls28-dev"
     [deb]="debhelper"
-    [demo]="curl iproute2 iputils-ping jq netcat-openbsd procps python3"
+    [demo]="curl iproute2 iputils-ping jq netcat-openbsd procps python3
+        dnsmasq-base dropbear-bin nginx postgresql python3-psycopg2 redis-tools util-linux"
     # libclang-rt: fuzzers. busybox to xdp-tools: the machine with another kernel,
     # selftests/qemu/guest.sh. mmdebstrap, systemd-container: bare machines,
     # selftests/machine/machine.sh. libvirt without its service: netns/libvirt.sh. lxc: netns/lxc.sh
@@ -97,7 +98,7 @@ without_service() {
     "$@"
     # A package has an init script, a unit, or both.
     local service
-    for service in etcd fail2ban kres-cache-gc prometheus unbound vsftpd; do
+    for service in etcd fail2ban kres-cache-gc prometheus unbound vsftpd "${shop[@]}"; do
         [[ ! -e /etc/init.d/$service ]] || update-rc.d "$service" disable
         ! command -v systemctl >/dev/null ||
             systemctl --quiet disable "$service.service" 2>/dev/null || :
@@ -107,7 +108,11 @@ without_service() {
 if ((${#missing[@]})); then
     echo "installing ${missing[*]}"
     command=(install "${missing[@]}")
-    services='etcd-server|fail2ban|knot-resolver|prometheus|unbound|vsftpd'
+    services='etcd-server|fail2ban|knot-resolver|nginx|postgresql|prometheus|unbound|vsftpd'
+    # The machine's own web server or database stays enabled.
+    shop=()
+    [[ " ${missing[*]} " != *" nginx "* ]] || shop+=(nginx)
+    [[ " ${missing[*]} " != *" postgresql "* || -d /etc/postgresql ]] || shop+=(postgresql)
     [[ " ${missing[*]} " != *" "@($services)" "* ]] || command=(without_service "${command[@]}")
     # apt's lists may name versions that have been replaced since.
     "${command[@]}" >/dev/null 2>&1 || { apt-get update -qq && "${command[@]}" >/dev/null; } ||

@@ -10,6 +10,7 @@
 #include "api/model/policy_members.h"
 #include "api/model/zones.h"
 #include "api/pins/view.h"
+#include "flow_history.h"
 #include "history.h"
 #include "instance.h"
 #include "naming.h"
@@ -383,7 +384,12 @@ static int run_diff(const struct dfw_context *context, const json_t *arguments, 
 	if (r == 0 && inventory.any_stopped)
 		r = add_changes_of_doubt(context, arguments, &inventory, found);
 	if (r == 0 && names_active(before))
-		r = add_ending_flows(context, sides[1].bundle, found);
+		r = add_ending_flows(context, sides[1].bundle, found)
+			    ?: replay_flow_history(context, &inventory,
+						   (struct replayed_policy[]){
+							   {sides[0].policy, sides[0].compiled},
+							   {sides[1].policy, sides[1].compiled}},
+						   found);
 	side_free(&sides[0]);
 	side_free(&sides[1]);
 	*result = r == 0 ? TAKE_PTR(found) : NULL;
@@ -424,6 +430,12 @@ static const struct field diff_fields[] = {
 	{"nr_vports", IS_INTEGER, "number of all vports"},
 	ENDING_FIELDS,
 	{"flows_complete", IS_BOOLEAN, "false: more flows would end, or a host is missing"},
+	{"past", IS_ARRAY,
+	 "remembered traffic that A allows and B would have blocked, as in `flow history`"},
+	{"past[].after", IS_OBJECT, "rule and action in B"},
+	{"past_gone", IS_INTEGER, "rows that were not judged, since a vport of them is deleted"},
+	{"past_complete", IS_BOOLEAN, "false: a part of the history is missing"},
+	{"past_notes", IS_ARRAY, "the reasons for that"},
 };
 
 const struct operation operation_policy_diff = {

@@ -1,50 +1,129 @@
 // SPDX-License-Identifier: GPL-2.0
-/* policy suggest: a policy that allows the observed flows, with the evidence. */
+/* policy suggest: a policy that allows the remembered traffic, with the evidence. */
 #include <ctype.h>
-#include <netinet/in.h>
 
 #include "addr.h"
+#include "api/pins/view.h"
+#include "flow_history.h"
+#include "instance.h"
 #include "naming.h"
+#include "policy/language/model.h"
+#include "policy/language/words.h"
 
 #define MAX_ADDRESSES 8	 /* named in a rule; more become prefixes */
 #define MAX_PREFIXES  16 /* more become any */
-#define MAX_PORTS     8	 /* ports of one service; more become a range */
-#define MAX_NOTES     20
-#define FIRST_HIGH    1024 /* the first port of that range */
+#define MAX_PORTS     8	 /* high ports between two ends; more become a range */
+#define FIRST_HIGH    1024
+#define NAME_LEN      (MODEL_MAX_NAME + 1)
 
 /*
- * JSON objects serve as maps that keep the order of insertion:
- *	groups	{"web": {"web1": true, ..}}: vports by the first letters of their names
- *	rules	{"web > db": {"from", "to", "outside": {"198.51.100.7": true},
- *		 "services": {"tcp 5432": {"flows", "ends": {"web1 > db1": {"in", "out"}}}}}}
+ * JSON objects serve as maps that keep the order of insertion. An end is the name of a group, or an
+ * address.
+ *	names	{"tag web": "web", "name api.example.org": ..}: the groups' names, by their meaning
+ *	taken	{"web": true, "rule web-to-db": true, ..}
+ *	rules	{KEY: {"service", "from": {END: true}, "to", "side", "flows", "first", "last"}}
  */
 struct suggestion_of_policy {
-	struct naming naming;
-	json_t *groups;
-	json_t *rules;
-	json_t *notes; /* the reasons why flows may be missing */
-	size_t nr;
+	const struct policy *active; /* may be NULL */
+	const json_t *vports;
+	const char *key;       /* the tag that makes the groups, or NULL */
+	bool whole;	       /* false: a piece to put before the active policy */
+	bool loose;	       /* the piece has no tier */
+	const char *selection; /* the piece's " applied-to ...", or "" */
+	json_t *names, *taken, *services, *rules;
+	FILE *groups;
+	json_int_t flows, gone;
 };
 
 /* The member of that name, made as an empty object if it is not there. */
 static json_t *entry(json_t *object, const char *name)
 {
-	json_t *found = json_object_get(object, name);
-
-	if (!found) {
-		found = json_object();
-		json_object_set_new(object, name, found);
-	}
-	return found;
+	if (!json_object_get(object, name))
+		json_object_set_new(object, name, json_object());
+	return json_object_get(object, name);
 }
 
-/* Adds to a number of the object, and returns the sum. */
-static json_int_t increase(json_t *object, const char *name, json_int_t more)
+/* Writes a string of the language. Other hosts' texts are not trusted. */
+static void write_suggested_string(FILE *out, const char *text)
 {
-	json_int_t sum = json_number(object, name) + more;
+	fputc('"', out);
+	for (; *text; text++)
+		fprintf(out, "%s%c", strchr("\"\\", *text) ? "\\" : "",
+			iscntrl((unsigned char)*text) ? '?' : *text);
+	fputc('"', out);
+}
 
-	json_object_set_new(object, name, json_integer(sum));
-	return sum;
+/* Writes a name, in quotes if it is a keyword. */
+static void write_suggested_name(FILE *out, const char *name)
+{
+	if (name_plain(name))
+		fputs(name, out);
+	else
+		write_suggested_string(out, name);
+}
+
+/* Whether the policy's rules stand outside of any tier. Then it cannot have one. */
+static bool lacks_tiers(const struct policy *policy)
+{
+	for (size_t i = 0; policy && i < policy->tiers.nr; i++) {
+		const struct tier *tier = policy->tiers.items[i];
+
+		if (tier->rules.nr && tier->place.line && strcmp(tier->name, "default") == 0 &&
+		    tier->place.line == tier->rules.items[0]->place.line &&
+		    tier->place.column == tier->rules.items[0]->place.column)
+			return true;
+	}
+	return false;
+}
+
+/* Keeps new_name() from giving this name. */
+static void reserve_name(struct suggestion_of_policy *made, const char *kind, const char *name)
+{
+	char key[NAME_LEN + 8];
+
+	snprintf(key, sizeof(key), "%s %s", kind, name);
+	json_object_set_new(made->taken, key, json_true());
+}
+
+/* A whole policy may get the active one's groups. A piece stands beside all of it. */
+static void take_active_names(struct suggestion_of_policy *made)
+{
+	const struct policy *active = made->active;
+
+	for (size_t i = 0; active && policy_nth_group(active, i); i++)
+		reserve_name(made, "group", group_name(policy_nth_group(active, i)));
+	for (size_t i = 0; active && !made->whole && i < active->tiers.nr; i++)
+		reserve_name(made, "tier", active->tiers.items[i]->name);
+	for (size_t i = 0; made->loose && i < active->nr_rules; i++)
+		reserve_name(made, "rule", active->rules[i]->name);
+}
+
+/* Makes a valid and new name of a "group", "tier" or "rule". It resembles `wish`. */
+static const char *new_name(struct suggestion_of_policy *made, const char *kind, const char *wish,
+			    char name[NAME_LEN])
+{
+	const bool odd = !isalnum((unsigned char)wish[0]) || strncmp(wish, "dfw", 3) == 0 ||
+			 strcmp(wish, "any") == 0 || strcmp(wish, "any-vport") == 0;
+	const int length = snprintf(name, NAME_LEN, "%s%.46s", odd ? "x-" : "", wish);
+	char key[NAME_LEN + 8];
+
+	for (char *at = name; *at; at++)
+		*at = isalnum((unsigned char)*at) || strchr("_.-", *at) ? *at : '_';
+	for (int n = 2;; snprintf(name + length, 14, "-%d", n++)) {
+		snprintf(key, sizeof(key), "%s %s", kind, name);
+		if (!json_object_get(made->taken, key))
+			break;
+	}
+	json_object_set_new(made->taken, key, json_true());
+	return name;
+}
+
+/* ---- Groups ---------------------------------------------------------------------------------- */
+
+/* Returns the vport's value of the tag that makes the groups, or NULL. */
+static const char *tag_of(const struct suggestion_of_policy *made, const json_t *vport)
+{
+	return made->key ? json_text(json_object_get(vport, "tags"), made->key) : NULL;
 }
 
 /* "web-12" -> "web"; "12" stays. */
@@ -60,278 +139,548 @@ static const char *stem(const char *vport, char text[DFW_VPORT_NAME_LEN])
 	return isdigit((unsigned char)text[0]) ? vport : text;
 }
 
-/* Puts the vport into its group. Returns the group's name, which may be in `text`. */
-static const char *group_of_vport(struct suggestion_of_policy *made, const char *vport,
-				  char text[DFW_VPORT_NAME_LEN])
+/* Writes the vports without the tag whose names begin alike. Returns their number. */
+static size_t write_vports_of_stem(FILE *out, const struct suggestion_of_policy *made,
+				   const char *wanted)
 {
-	const char *name = stem(vport, text);
+	char text[DFW_VPORT_NAME_LEN];
+	const json_t *vport;
+	size_t i, nr = 0;
 
-	json_object_set_new(entry(made->groups, name), vport, json_true());
-	return name;
+	json_array_foreach (made->vports, i, vport) {
+		const char *name = json_text_or(vport, "name", "");
+
+		if (tag_of(made, vport) || strcmp(stem(name, text), wanted) != 0)
+			continue;
+		if (out)
+			fprintf(out, "%svport \"%s\"", nr ? ", " : "", name);
+		nr++;
+	}
+	return nr;
 }
 
-/* ---- Observed flows -------------------------------------------------------------------------- */
-
-/* Writes the service of a flow as a rule has it. */
-static void service_text(const json_t *flow, char text[48])
+/* Writes the member `tag KEY=VALUE`. */
+static void write_suggested_tag(FILE *out, const char *key, const char *value)
 {
-	const char *protocol = json_text(flow, "proto");
-	json_int_t port = json_number(flow, "dport");
-
-	if (json_object_get(flow, "icmp_type"))
-		snprintf(text, 48, "%s %lld", protocol, json_number(flow, "icmp_type"));
-	else if (port)
-		snprintf(text, 48, "%s %lld", protocol, port);
+	fputs("tag ", out);
+	if (name_plain(key))
+		fputs(key, out);
 	else
-		snprintf(text, 48, "protocol %s", protocol);
+		write_suggested_string(out, key);
+	fputc('=', out);
+	if (name_valid(value))
+		fputs(value, out);
+	else
+		write_suggested_string(out, value);
 }
 
-/* Whether the other end has answered. A reset in reply to a SYN is no answer. */
-static bool flow_is_answered(const json_t *flow)
-{
-	const json_t *packets = json_object_get(flow, "packets");
-
-	return json_number(packets, "reply") &&
-	       (strcmp(json_text(flow, "proto"), "tcp") != 0 || json_number(packets, "orig") > 1);
-}
-
-/* Takes an active flow, or an event of watch. The vports at both ends report the same connection,
- * so a pair has as many connections as its end with more flows. */
-static int suggest_from_flow(json_t *flow, void *data)
+/* Writes a group of the active policy as it is, once. */
+static int copy_active_group(const struct member_part *part, void *data)
 {
 	struct suggestion_of_policy *made = data;
-	const char *ends[2] = {json_text(flow, "src"), json_text(flow, "dst")}, *vports[2],
-		   *names[2];
-	const char *side = json_text(flow, "initiator") ?: json_text_or(flow, "direction", "");
-	const bool inbound = strcmp(side, "in") == 0;
-	char stems[2][DFW_VPORT_NAME_LEN], key[2 * DFW_VPORT_NAME_LEN + 4], service[48], pair[160];
-	json_t *rule, *seen, *counts;
+	const struct group *group = part->group;
+	char key[NAME_LEN + 8];
 
-	if ((json_text(flow, "note") || json_number(flow, "lost")) &&
-	    json_array_size(made->notes) < MAX_NOTES)
-		json_array_append_new(
-			made->notes, json_string(json_text_or(flow, "note",
-							      "events of the datapath were lost")));
-	if (strcmp(json_text_or(flow, "event", "flow-closed"), "flow-closed") != 0 || !ends[0] ||
-	    !ends[1] || !json_text(flow, "proto") || !flow_is_answered(flow))
+	if (!group || group_built_in(group))
 		return 0;
-	naming_network(&made->naming, json_text(flow, "vport"), json_number(flow, "vlan"));
-	for (int i = 0; i < 2; i++) {
-		vports[i] = i == inbound ? json_text(flow, "vport") : NULL;
-		if (!vports[i] || !vports[i][0])
-			vports[i] = naming_address(&made->naming, ends[i]);
-		names[i] = vports[i] ? group_of_vport(made, vports[i], stems[i]) : "";
-	}
-	if (!vports[0] && !vports[1])
+	snprintf(key, sizeof(key), "copied %s", group_name(group));
+	if (json_object_get(made->taken, key))
 		return 0;
-	service_text(flow, service);
-	snprintf(key, sizeof(key), "%s > %s", names[0], names[1]);
-	rule = entry(made->rules, key);
-	json_object_set_new(rule, "from", json_string(names[0]));
-	json_object_set_new(rule, "to", json_string(names[1]));
-	seen = entry(entry(rule, "services"), service);
-	snprintf(pair, sizeof(pair), "%s > %s", vports[0] ?: ends[0], vports[1] ?: ends[1]);
-	counts = entry(entry(seen, "ends"), pair);
-	if (increase(counts, inbound ? "in" : "out", 1) >
-	    json_number(counts, inbound ? "out" : "in")) {
-		increase(seen, "flows", 1);
-		made->nr++;
+	json_object_set_new(made->taken, key, json_true());
+	fputs("group ", made->groups);
+	write_suggested_name(made->groups, group_name(group));
+	fputs(" {", made->groups);
+	for (size_t i = 0; i < group_size(group); i++) {
+		_cleanup_free_ char *member = NULL;
+
+		if (group_member_text(group, i, &member) == 0)
+			fprintf(made->groups, "%s %s", i ? "," : "", member);
 	}
-	if (!vports[0] || !vports[1])
-		json_object_set_new(entry(rule, "outside"), ends[vports[0] != NULL], json_true());
+	fputs(" }\n", made->groups);
+	for (size_t i = 0; i < group_size(group); i++)
+		group_walk_member(made->active, group, i,
+				  &(struct member_walk){.each = copy_active_group, .data = made});
 	return 0;
+}
+
+/* Whether the active policy has a group of this name with just this member. */
+static bool active_group_is(const struct suggestion_of_policy *made, const char *name,
+			    const char *member)
+{
+	const struct group *group = made->active ? policy_group(made->active, name) : NULL;
+	_cleanup_free_ char *text = NULL;
+
+	return group && group_size(group) == 1 && group_member_text(group, 0, &text) == 0 &&
+	       strcmp(text, member) == 0;
+}
+
+/* Returns the name of the group for a tag's value, a stem or a host name, and defines it. */
+static const char *define_group(struct suggestion_of_policy *made, const char *kind,
+				const char *wish)
+{
+	_cleanup_json_ json_t *meaning = json_sprintf("%s %s", kind, wish);
+	const char *key = json_string_value(meaning) ?: "";
+	_cleanup_free_ char *members = NULL;
+	char name[NAME_LEN];
+	size_t bytes;
+	FILE *out = json_object_get(made->names, key) ? NULL : open_memstream(&members, &bytes);
+
+	if (!out)
+		return json_text(made->names, key);
+	if (kind[0] == 't')
+		write_suggested_tag(out, made->key, wish);
+	else if (kind[0] == 'n')
+		fprintf(out, "fqdn \"%s\"", wish);
+	else
+		write_vports_of_stem(out, made, wish);
+	if (fclose(out) != 0 || !members[0])
+		return NULL;
+	if (active_group_is(made, wish, members)) {
+		snprintf(name, sizeof(name), "%s", wish);
+		if (made->whole)
+			copy_active_group(
+				&(struct member_part){.group = policy_group(made->active, wish)},
+				made);
+	} else {
+		fputs("group ", made->groups);
+		write_suggested_name(made->groups, new_name(made, "group", wish, name));
+		fprintf(made->groups, " { %s }\n", members);
+	}
+	json_object_set_new(made->names, key, json_string(name));
+	return json_text(made->names, key);
+}
+
+/* Returns the end of a row as a rule has it. NULL: it is a vport that is gone. */
+static const char *suggested_end(struct suggestion_of_policy *made, const json_t *end)
+{
+	const char *kind = json_text(end, "kind"), *name = json_text(end, "name");
+	const struct group *group = made->active ? policy_group(made->active, name) : NULL;
+	char text[DFW_VPORT_NAME_LEN];
+	struct dfw_addr address;
+	uint32_t bits;
+
+	if (strcmp(kind, "tag") == 0 && made->key)
+		return define_group(made, kind, name);
+	if (strcmp(kind, "vport") == 0)
+		return define_group(made, kind, stem(name, text));
+	if (strcmp(kind, "name") == 0 && policy_name_valid(name))
+		return define_group(made, kind, name);
+	if (strcmp(kind, "group") == 0 && group && made->whole)
+		copy_active_group(&(struct member_part){.group = group}, made);
+	if (strcmp(kind, "group") == 0 && group)
+		return name;
+	if (strcmp(kind, "address") == 0 && prefix_parse(name, &address, &bits) == 0)
+		return name;
+	return strcmp(kind, "outside") == 0 ? "any" : NULL;
+}
+
+/* ---- Rules ----------------------------------------------------------------------------------- */
+
+/* Whether the protocol of this name has ports. */
+static bool has_ports(const char *protocol)
+{
+	return !strcmp(protocol, "tcp") || !strcmp(protocol, "udp") || !strcmp(protocol, "sctp");
+}
+
+/* Notes a service of the active policy, so that a whole policy defines it with the port. */
+static void note_own_service(struct suggestion_of_policy *made, const char *name, const char *item)
+{
+	for (size_t i = 0; made->whole && made->active && i < made->active->services.nr; i++)
+		if (!made->active->services.items[i]->built_in &&
+		    strcmp(made->active->services.items[i]->name, name) == 0)
+			json_object_set_new(entry(made->services, name), item, json_true());
+}
+
+/* Returns the service of a row: a name, or an item as a rule has it. Many high ports are negotiated
+ * ones, not separate services. */
+static const char *suggested_service(struct suggestion_of_policy *made, const json_t *row,
+				     bool many_high, char text[48])
+{
+	const int number = protocol_parse(json_text(row, "proto"));
+	const char *name = json_text(row, "service");
+	const int port = (uint16_t)json_number(row, "dport");
+	const int type = (uint8_t)json_number(row, "icmp_type");
+	char protocol[16];
+
+	protocol_name((uint8_t)number, protocol);
+	if (json_object_get(row, "icmp_type") && strncmp(protocol, "icmp", 4) == 0) {
+		if (type == (protocol[4] ? 128 : 8))
+			return "ping";
+		snprintf(text, 48, "%s %d", protocol, type);
+	} else if (!has_ports(protocol)) {
+		snprintf(text, 48, "protocol %s", protocol);
+	} else if (!port || (many_high && port >= FIRST_HIGH && !name)) {
+		snprintf(text, 48, "%s %d-65535", protocol, FIRST_HIGH);
+	} else {
+		snprintf(text, 48, "%s %d", protocol, port);
+		if (name)
+			note_own_service(made, name, text);
+		return name ?: text;
+	}
+	return text;
+}
+
+/* Adds the flows and times of a row or a rule to the rule's. */
+static void add_evidence(json_t *rule, const json_t *more)
+{
+	json_object_set_new(rule, "flows",
+			    json_integer(json_number(rule, "flows") +
+					 sooner_of(json_number(more, "flows"), 1LL << 40)));
+	if (strcmp(json_text(more, "first"), json_text_or(rule, "first", "~")) < 0)
+		json_object_set(rule, "first", json_object_get(more, "first"));
+	if (strcmp(json_text(more, "last"), json_text_or(rule, "last", "")) > 0)
+		json_object_set(rule, "last", json_object_get(more, "last"));
+}
+
+/* Returns the count of high ports between the row's ends, as an object with "nr". */
+static json_t *high_ports_of(json_t *counts, const json_t *row)
+{
+	_cleanup_json_ json_t *key = json_sprintf(
+		"%s %s %s", json_text(json_object_get(row, "from"), "name"),
+		json_text(json_object_get(row, "to"), "name"), json_text(row, "proto"));
+
+	return entry(counts, json_string_value(key) ?: "");
+}
+
+/* Whether the row's end "from" or "to" stands for vports. */
+static bool is_inside(const json_t *row, const char *end)
+{
+	return json_object_get(json_object_get(row, end), "inside");
+}
+
+/* Whether a row is worth a rule. A VM's datagrams without an answer get one in a comment. */
+static bool deserves_rule(const json_t *row)
+{
+	return strcmp(json_text(row, "verdict"), "denied") != 0 &&
+	       (json_is_true(json_object_get(row, "answered")) ||
+		(strcmp(json_text(row, "proto"), "udp") == 0 && json_number(row, "dport") &&
+		 is_inside(row, "from")));
+}
+
+/* Makes a rule for each service of a destination, with all its sources. Ends outside are always on
+ * the side with the list. */
+static void suggest_for_row(struct suggestion_of_policy *made, const json_t *row, bool many_high)
+{
+	const char *from = suggested_end(made, json_object_get(row, "from"));
+	const char *to = suggested_end(made, json_object_get(row, "to"));
+	const char *side = !is_inside(row, "from") ? " in" : !is_inside(row, "to") ? " out" : "";
+	const bool answered = json_is_true(json_object_get(row, "answered"));
+	_cleanup_json_ json_t *key = NULL;
+	const char *service;
+	char text[48];
+	json_t *rule;
+
+	made->gone += !from || !to;
+	if (!from || !to)
+		return;
+	service = suggested_service(made, row, many_high, text);
+	key = json_sprintf("%d%s %s %s", answered, side, service, is_inside(row, "to") ? to : from);
+	rule = entry(made->rules, json_string_value(key) ?: "");
+	json_object_update_new(rule, json_pack("{s:s, s:s, s:b}", "service", service, "side", side,
+					       "answered", answered));
+	json_object_set_new(entry(rule, "from"), from, json_true());
+	json_object_set_new(entry(rule, "to"), to, json_true());
+	add_evidence(rule, row);
+	made->flows += answered ? sooner_of(json_number(row, "flows"), 1LL << 40) : 0;
+}
+
+/* Joins the rules between vports that differ only in their destination, as a scraper's do. */
+static void join_destinations(json_t *rules)
+{
+	_cleanup_json_ json_t *firsts = json_object();
+	const char *name;
+	json_t *rule;
+	void *next;
+
+	json_object_foreach_safe (rules, next, name, rule) {
+		_cleanup_json_ json_t *alike =
+			json_pack("[O, O, O, O]", json_object_get(rule, "service"),
+				  json_object_get(rule, "side"), json_object_get(rule, "answered"),
+				  json_object_get(rule, "from"));
+		_cleanup_free_ char *key = json_dumps(alike, JSON_SORT_KEYS);
+		json_t *first = key ? json_object_get(firsts, key) : NULL;
+
+		if (!first) {
+			json_object_set(firsts, key, rule);
+			continue;
+		}
+		json_object_update(json_object_get(first, "to"), json_object_get(rule, "to"));
+		add_evidence(first, rule);
+		json_object_del(rules, name);
+	}
+}
+
+/* Makes the rules and their groups for the rows of flow-history. */
+static void suggest_rules(struct suggestion_of_policy *made, const json_t *rows)
+{
+	_cleanup_json_ json_t *counts = json_object();
+	const json_t *row;
+	size_t i;
+
+	json_array_foreach (rows, i, row)
+		if (deserves_rule(row) && json_number(row, "dport") >= FIRST_HIGH) {
+			json_t *count = high_ports_of(counts, row);
+
+			json_object_set_new(count, "nr",
+					    json_integer(json_number(count, "nr") + 1));
+		}
+	json_array_foreach (rows, i, row)
+		if (deserves_rule(row))
+			suggest_for_row(made, row,
+					json_number(high_ports_of(counts, row), "nr") > MAX_PORTS);
+	join_destinations(made->rules);
 }
 
 /* ---- The text -------------------------------------------------------------------------------- */
 
-/* Writes a group for each stem of the vports' names. */
-static void write_suggested_groups(FILE *out, const struct suggestion_of_policy *made)
+/* Returns the ends with many addresses widened to their prefixes, or to `any`. */
+static json_t *widened_ends(const json_t *ends)
 {
-	const char *name, *vport;
-	json_t *group, *yes;
+	json_t *wide = json_object(), *yes;
+	size_t addresses = 0, groups = 0;
+	char text[PREFIX_TEXT_LEN];
+	struct dfw_addr address;
+	const char *name;
+	uint32_t bits;
 
-	json_object_foreach (made->groups, name, group) {
-		fprintf(out, "group \"%s\" {\n", name);
-		json_object_foreach (group, vport, yes)
-			fprintf(out, "\tvport \"%s\"\n", vport);
-		fputs("}\n", out);
+	json_object_foreach ((json_t *)ends, name, yes)
+		addresses += prefix_parse(name, &address, &bits) == 0;
+	json_object_foreach ((json_t *)ends, name, yes) {
+		if (prefix_parse(name, &address, &bits) < 0) {
+			groups++;
+		} else if (addresses > MAX_ADDRESSES) {
+			bits = addr_is_v4(&address) ? DFW_V4_PREFIX_BITS + 24 : 64;
+			addr_mask(&address, bits);
+			name = prefix_format(&address, bits, text);
+		}
+		json_object_set(wide, name, yes);
 	}
+	if (json_object_size(wide) > groups + MAX_PREFIXES || json_object_get(wide, "any")) {
+		json_object_clear(wide);
+		json_object_set_new(wide, "any", json_true());
+	}
+	return wide;
 }
 
-/* "198.51.100.7, 203.0.113.0/24"; "any" for too many. malloc'd. */
-static char *outside_text(const json_t *addresses)
+/* Writes `word` and the list of ends. */
+static void write_suggested_ends(FILE *out, const char *word, const json_t *ends)
 {
-	bool wide = json_object_size((json_t *)addresses) > MAX_ADDRESSES;
-	_cleanup_json_ json_t *prefixes = json_object();
-	const char *name;
-	size_t bytes = 0;
-	char *text = NULL;
-	FILE *out;
+	const char *name, *before = word;
 	json_t *yes;
 
-	json_object_foreach ((json_t *)addresses, name, yes) {
-		char prefix[PREFIX_TEXT_LEN];
+	json_object_foreach ((json_t *)ends, name, yes) {
 		struct dfw_addr address;
-		uint32_t bits = DFW_ADDR_BITS;
+		uint32_t bits;
 
-		if (addr_parse(name, &address) < 0)
-			continue;
-		if (wide)
-			bits = addr_is_v4(&address) ? DFW_V4_PREFIX_BITS + 24 : 64;
-		addr_mask(&address, bits);
-		json_object_set_new(prefixes, prefix_format(&address, bits, prefix), json_true());
-	}
-	if (json_object_size(prefixes) > MAX_PREFIXES)
-		return strdup("any");
-	out = open_memstream(&text, &bytes);
-	if (!out)
-		return NULL;
-	json_object_foreach (prefixes, name, yes)
-		fprintf(out, "%s%s", ftell(out) ? ", " : "", name);
-	fclose(out);
-	return text;
-}
-
-/* Merges many high ports into a range: they are negotiated ports, not separate services. */
-static void join_high_ports(json_t *services)
-{
-	static const char *const protocols[] = {"tcp", "udp", "sctp"};
-
-	for (size_t i = 0; i < ARRAY_SIZE(protocols); i++) {
-		size_t length = strlen(protocols[i]), nr = 0;
-		char range[24];
-		const char *name;
-		json_t *seen, *all;
-		void *next;
-
-		snprintf(range, sizeof(range), "%s %d-65535", protocols[i], FIRST_HIGH);
-#define IS_HIGH(name)                                                         \
-	(strncmp(name, protocols[i], length) == 0 && (name)[length] == ' ' && \
-	 !strchr(name, '-') && atoi((name) + length) >= FIRST_HIGH)
-		json_object_foreach (services, name, seen)
-			nr += IS_HIGH(name);
-		if (nr <= MAX_PORTS)
-			continue;
-		all = entry(services, range);
-		json_object_foreach_safe (services, next, name, seen) {
-			if (!IS_HIGH(name))
-				continue;
-			increase(all, "flows", json_number(seen, "flows"));
-			json_object_update(entry(all, "ends"), json_object_get(seen, "ends"));
-			json_object_del(services, name);
-		}
-#undef IS_HIGH
-	}
-}
-
-/* Writes a rule for each service between two ends. *number counts the rules. */
-static void write_suggested_rules(FILE *out, const json_t *rule, size_t *number)
-{
-	const char *from = json_text(rule, "from"), *to = json_text(rule, "to"), *service;
-	_cleanup_free_ char *outside = outside_text(json_object_get(rule, "outside"));
-	json_t *services = json_object_get(rule, "services"), *seen;
-
-	join_high_ports(services);
-	json_object_foreach (services, service, seen) {
-		json_t *ends = json_object_get(seen, "ends");
-		const char *example = json_object_iter_key(json_object_iter(ends));
-
-		fprintf(out, "\t# %lld flow%s between %zu pair%s, as %s\n",
-			json_number(seen, "flows"), json_number(seen, "flows") == 1 ? "" : "s",
-			json_object_size(ends), json_object_size(ends) == 1 ? "" : "s", example);
-		fprintf(out, "\tseen-%zu: allow", ++*number);
-		if (!from[0])
-			fprintf(out, " in from %s to \"%s\"", outside, to);
-		else if (!to[0])
-			fprintf(out, " out from \"%s\" to %s", from, outside);
+		fputs(before, out);
+		if (strcmp(name, "any") == 0 || prefix_parse(name, &address, &bits) == 0)
+			fputs(name, out);
 		else
-			fprintf(out, " from \"%s\" to \"%s\"", from, to);
-		fprintf(out, " service %s\n", service);
+			write_suggested_name(out, name);
+		before = ", ";
 	}
 }
 
-/* Returns the malloc'd policy, or NULL. Its head names the hosts and events that it lacks. */
-static char *suggested_text(const struct suggestion_of_policy *made, const json_t *missing)
+/* Returns the only group of the ends, or "". */
+static const char *only_group(const json_t *ends)
 {
-	size_t bytes, number = 0, i;
-	char *text = NULL;
-	FILE *out = open_memstream(&text, &bytes);
-	const char *name;
-	json_t *item;
+	const char *name = json_object_iter_key(json_object_iter((json_t *)ends));
 
-	if (!out)
-		return NULL;
+	return json_object_size(ends) == 1 && name_valid(name) &&
+			       !isdigit((unsigned char)name[0]) && strcmp(name, "any") != 0
+		       ? name
+		       : "";
+}
+
+/* Writes a rule below its evidence. */
+static void write_suggested_rule(FILE *out, struct suggestion_of_policy *made, const json_t *rule)
+{
+	_cleanup_json_ json_t *from = widened_ends(json_object_get(rule, "from"));
+	_cleanup_json_ json_t *to = widened_ends(json_object_get(rule, "to"));
+	const char *service = json_text(rule, "service"), *one = only_group(from),
+		   *other = only_group(to);
+	const bool answered = json_is_true(json_object_get(rule, "answered"));
+	char wish[NAME_LEN], name[NAME_LEN];
+
+	snprintf(wish, sizeof(wish), "%.20s%s%.20s%s%.20s", one, *one ? "-" : "", other,
+		 *other ? "-" : "", service);
+	fprintf(out, "\t# %lld flow%s%s, %.16s to %.16s UTC\n\t%s", json_number(rule, "flows"),
+		json_number(rule, "flows") == 1 ? "" : "s", answered ? "" : " without an answer",
+		json_text(rule, "first"), json_text(rule, "last"), answered ? "" : "# ");
+	write_suggested_name(out, new_name(made, "rule", wish, name));
+	fprintf(out, ": allow%s", json_text(rule, "side"));
+	write_suggested_ends(out, " from ", from);
+	write_suggested_ends(out, " to ", to);
+	fputs(" service ", out);
+	if (strchr(service, ' '))
+		fputs(service, out);
+	else
+		write_suggested_name(out, service);
+	fprintf(out, "%s\n", made->loose ? made->selection : "");
+}
+
+/* Writes the vports that the names select, as the members of `applied-to`. Returns their number. */
+static size_t write_selection(FILE *out, const struct suggestion_of_policy *made,
+			      const json_t *ends)
+{
+	const json_t *end, *vport;
+	size_t i, k, nr = 0;
+
+	json_array_foreach (ends, i, end) {
+		const char *name = json_string_value(end);
+		bool is_tag = false, is_vport = false;
+
+		json_array_foreach (made->vports, k, vport) {
+			is_tag |= tag_of(made, vport) && strcmp(tag_of(made, vport), name) == 0;
+			is_vport |= strcmp(json_text_or(vport, "name", ""), name) == 0;
+		}
+		if (is_tag) {
+			fputs(nr++ ? ", " : " applied-to ", out);
+			write_suggested_tag(out, made->key, name);
+		}
+		if (is_vport)
+			fprintf(out, "%svport \"%s\"", nr++ ? ", " : " applied-to ", name);
+	}
+	return nr;
+}
+
+/* Writes the first comment. It names the hosts and flows that the text lacks. */
+static void write_suggested_head(FILE *out, const struct suggestion_of_policy *made,
+				 const json_t *missing, const json_t *notes)
+{
+	const json_t *item;
+	size_t i;
+
 	fprintf(out,
-		"# Made of %zu answered flows. All other traffic is dropped: try it with\n"
-		"# `dfwctl policy stage` first, and give groups and rules the names that you "
-		"know.\n",
-		made->nr);
+		"# Made of %lld answered flows. All other traffic%s is dropped:\n"
+		"# try it with `dfwctl policy apply --dry-run` and `dfwctl policy stage` first.\n",
+		made->flows, made->whole ? "" : " of the chosen vports");
+	if (!made->whole)
+		fputs("# Put this text before the rules of the active policy.\n", out);
 	json_array_foreach (missing, i, item)
 		fprintf(out, "# Incomplete: the flows of host %s are missing.\n",
 			json_text_or(item, "host", "(all others)"));
-	json_array_foreach (made->notes, i, item)
-		fprintf(out, "# Incomplete: %s\n", json_string_value(item));
-	write_suggested_groups(out, made);
-	fputs("tier seen {\n", out);
-	json_object_foreach (made->rules, name, item)
-		write_suggested_rules(out, item, &number);
-	fputs("}\ndefault in drop log\ndefault out drop log\n", out);
-	fclose(out);
-	return text;
+	json_array_foreach (notes, i, item)
+		fprintf(out, "# Incomplete: %.*s\n", (int)strcspn(json_string_value(item), "\r\n"),
+			json_string_value(item));
+	if (made->gone)
+		fprintf(out, "# %lld kinds of traffic of deleted vports have no rule.\n",
+			made->gone);
 }
 
-/* Hears the flows that end within "for_ms", and then lists the others. */
-static int suggest_policy(const struct dfw_context *context, const json_t *arguments,
-			  json_t **result)
+/* Writes all after the groups. */
+static void write_suggested_tier(FILE *out, struct suggestion_of_policy *made)
 {
-	_cleanup_json_ json_t *groups = json_object(), *rules = json_object(),
-			      *notes = json_array();
-	_cleanup_json_ json_t *vports = NULL, *events = NULL, *flows = NULL;
-	struct suggestion_of_policy made = {
-		{.instance = context->instance}, groups, rules, notes, 0};
-	json_t *ms = json_object_get(arguments, "for_ms");
-	struct dfw_context hearing = *context;
-	_cleanup_free_ char *text = NULL;
-	char name[DFW_VPORT_NAME_LEN];
-	const json_t *vport;
-	size_t i;
-	int r = dfw_run(context, OPERATION(vport_list), NULL, &vports);
+	const char *key, *item;
+	json_t *value, *yes;
+	char name[NAME_LEN];
 
-	hearing.each = suggest_from_flow;
-	hearing.data = &made;
-	json_array_foreach (vports, i, vport)
-		group_of_vport(&made, json_text_or(vport, "name", ""), name);
-	/* Only a watch of all events can tell that it has missed some. */
-	if (r == 0 && ms)
-		r = dfw_run(&hearing, OPERATION(watch),
-			    json_pack("{s:b, s:O}", "numeric", true, "ms", ms), &events);
-	/* A flow that has expired has no event until the next sweep. */
-	r = r
-		    ?: dfw_run(&hearing, OPERATION(flow_list),
-			       json_pack("{s:b, s:b}", "numeric", true, "expired", ms != NULL),
-			       &flows);
-	naming_close(&made.naming);
-	if (r < 0)
-		return r;
-	text = suggested_text(&made, json_object_get(context->reply, "missing"));
-	*result = json_pack("{s:I, s:s, s:O}", "flows", (json_int_t)made.nr, "text", text, "notes",
-			    notes);
+	json_object_foreach (made->services, key, value) {
+		const char *before = " { ";
+
+		fputs("service ", out);
+		write_suggested_name(out, key);
+		json_object_foreach (value, item, yes) {
+			fprintf(out, "%s%s", before, item);
+			before = ", ";
+		}
+		fputs(" }\n", out);
+	}
+	if (made->loose)
+		fputc('\n', out);
+	else
+		fprintf(out, "\ntier %s%s {\n", new_name(made, "tier", "seen", name),
+			made->selection);
+	json_object_foreach (made->rules, key, value)
+		write_suggested_rule(out, made, value);
+	if (!made->whole)
+		fprintf(out, "\t%s: drop log%s\n", new_name(made, "rule", "rest", name),
+			made->loose ? made->selection : "");
+	fputs(made->whole   ? "}\ndefault in drop log\ndefault out drop log\n"
+	      : made->loose ? ""
+			    : "}\n",
+	      out);
+}
+
+/* Sets *result for an answer of flow-history. */
+static int write_suggestion(const struct dfw_context *context, const json_t *arguments,
+			    struct suggestion_of_policy *made, const json_t *history,
+			    json_t **result)
+{
+	json_t *notes = json_object_get(history, "notes");
+	_cleanup_free_ char *head = NULL, *body = NULL, *selection = NULL;
+	size_t bytes[3];
+	_cleanup_fclose_ FILE *top = open_memstream(&head, &bytes[0]);
+	_cleanup_fclose_ FILE *out = made->groups = open_memstream(&body, &bytes[1]);
+	_cleanup_fclose_ FILE *chosen = open_memstream(&selection, &bytes[2]);
+
+	if (!top || !out || !chosen)
+		return -ENOMEM;
+	if (!write_selection(chosen, made, json_object_get(arguments, "ends")) && !made->whole)
+		return fail(-EINVAL, "the selection has no vport, and no value of the tag %s",
+			    made->key ?: "that makes the groups");
+	if (fflush(chosen) != 0)
+		return -ENOMEM;
+	made->selection = selection;
+	made->loose = !made->whole && lacks_tiers(made->active);
+	take_active_names(made);
+	if (json_number(history, "more"))
+		json_array_append_new(notes, json_sprintf("%lld rows of the history were too many",
+							  json_number(history, "more")));
+	suggest_rules(made, json_object_get(history, "rows"));
+	write_suggested_tier(out, made);
+	write_suggested_head(top, made, json_object_get(context->reply, "missing"), notes);
+	if (fflush(top) != 0 || fflush(out) != 0)
+		return -ENOMEM;
+	*result = json_pack("{s:I, s:s++, s:O, s:s}", "flows", made->flows, "text", head, "\n",
+			    body, "notes", notes, "sum_by", json_text(history, "sum_by"));
 	return *result ? 0 : -ENOMEM;
 }
 
-static const struct field suggest_arguments[] = {
-	{"for_ms", IS_INTEGER, "also use the flows that end within this time from now"},
-};
+/* Runs policy-suggest. */
+static int suggest_policy(const struct dfw_context *context, const json_t *arguments,
+			  json_t **result)
+{
+	_cleanup_json_ json_t *names = json_object(), *taken = json_object(),
+			      *services = json_object(), *rules = json_object();
+	_cleanup_json_ json_t *asked = json_copy((json_t *)arguments), *vports = NULL,
+			      *history = NULL;
+	_cleanup_policy_ struct policy *active = policy_enforced(context->instance, 0);
+	struct suggestion_of_policy made = {
+		.active = active,
+		.whole = !json_array_size(json_object_get(arguments, "ends")),
+		.names = names,
+		.taken = taken,
+		.services = services,
+		.rules = rules,
+	};
+	int r = dfw_run(context, OPERATION(vport_list), NULL, &vports);
+
+	if (r < 0)
+		return r;
+	json_object_update_missing_new(asked, json_pack("{s:s, s:s, s:i}", "sum_by", "tag",
+							"outside", "named", "limit", INT32_MAX));
+	r = dfw_run(context, OPERATION(flow_history), json_incref(asked), &history);
+	if (r < 0)
+		return r;
+	made.vports = vports;
+	if (strncmp(json_text(history, "sum_by"), "tag:", 4) == 0)
+		made.key = json_text(history, "sum_by") + 4;
+	return write_suggestion(context, arguments, &made, history, result);
+}
+
+static const struct field suggest_arguments[] = {HISTORY_ARGUMENTS};
 
 static const struct field suggest_fields[] = {
 	{"flows", IS_INTEGER, "number of answered flows; one between two vports counts once"},
-	{"text", IS_STRING, "the policy"},
+	{"text", IS_STRING, "the policy; with \"ends\", a piece to put before the active policy"},
+	{"sum_by", IS_STRING, "how the groups were made; by default, by the most useful tag"},
 	{"notes", IS_ARRAY, "the reasons why flows may be missing; dfwctl prints them on stderr"},
 };
 
 const struct operation operation_policy_suggest = {
 	.name = "policy-suggest",
-	.help = "a policy that allows the observed flows",
+	.help = "a policy that allows the remembered traffic",
 	ARGUMENTS(suggest_arguments),
 	RESULT(suggest_fields),
 	.run = suggest_policy,

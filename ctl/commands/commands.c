@@ -56,6 +56,7 @@
 	X(rules)            \
 	X(flow_list)        \
 	X(flow_find)        \
+	X(flow_history)     \
 	X(flow_kill)        \
 	X(stats)            \
 	X(drops)            \

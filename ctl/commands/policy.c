@@ -1,4 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
+#include <limits.h>
+#include <poll.h>
+
 #include "api/model/followed_files.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/output.h"
@@ -342,8 +345,12 @@ static enum exit_status run_policy_rollback(const struct invocation *call)
 static enum exit_status run_policy_suggest(const struct invocation *call)
 {
 	_cleanup_json_ json_t *result = NULL;
-	const enum exit_status status = call_command(call, &result);
+	enum exit_status status;
 
+	if (given(call, "--for"))
+		poll(NULL, 0,
+		     (int)sooner_of(duration_value_ms(given_value(call, "--for")), INT_MAX));
+	status = call_command(call, &result);
 	print_notes(result);
 	if (status != EXIT_DONE || call->json)
 		return status ?: print_json(json_incref(result));
@@ -484,19 +491,23 @@ const struct command policy_rollback_command = {
 };
 
 static const struct option_spec policy_suggest_options[] = {
-	{.name = "--from-flows",
-	 .help = "use the active flows of all hosts; there is no other source yet"},
-	DURATION_OPTION("--for", "DURATION",
-			"also use flows of all hosts that end within this time from now (10m)"),
+	HISTORY_OPTIONS,
+	DURATION_OPTION("--for", "DURATION", "first wait so long, for more traffic"),
+	{.name = "--from-flows", .help = "has no effect", .rare = true},
 };
 
 const struct command policy_suggest_command = {
 	.name = "policy suggest",
 	OPTIONS(policy_suggest_options),
-	.details = "Groups the vports by the first letters of their names. Prints a rule for each "
-		   "service that the groups used or offered, with the evidence in comments. Only "
-		   "flows with an answer count. All else is dropped, so `policy stage` should "
-		   "come before `policy apply`.",
+	.details =
+		"Reads the history of flows of all hosts, see `flow history`. Groups the vports by "
+		"their most useful tag, and those without it by the first letters of their "
+		"names. Ends outside get the active policy's groups, or their host names. Prints "
+		"a rule for each service that was used, with the evidence in comments. Only "
+		"flows with an answer count; a VM's other datagrams get a rule in a comment. All "
+		"else is dropped, so `policy stage` should come before `policy apply`.\n"
+		"With --only the result is no whole policy. It has one tier that decides all "
+		"traffic of those vports, to be put before the tiers of the active policy.",
 	.operation = "policy-suggest",
 	.run = run_policy_suggest,
 };

@@ -56,4 +56,25 @@ json_t *bundle_read_alone(const char *file);
 /* Returns the bundle's file of this name, whose folder may be left out. Else complains. */
 json_t *bundle_file_named(const json_t *bundle, const char *name);
 
+struct table;
+/* Adds the cell for "proto", "dport" or "icmp_type", and "service" of a row. */
+void service_cell(struct table *table, const json_t *row);
+/* Prints the past traffic of a result of policy-diff. */
+enum exit_status print_past_traffic(const struct invocation *call, const json_t *diff);
+
+/* The options that choose a part of the history of flows. */
+/* clang-format off */
+#define HISTORY_OPTIONS                                                                            \
+	DURATION_OPTION("--since", "TIME", "only traffic not older than this: 10m, 2h, 7d",        \
+			.key = "ago_ms"),                                                          \
+	DURATION_OPTION("--before", "TIME", "only traffic older than this"),                       \
+	TEXT_OPTION("--by", "HOW", "sum the vports by vport, tag, tag:KEY, or their first group",  \
+		    .key = "sum_by"),                                                              \
+	TEXT_OPTION("--only", "NAME",                                                              \
+		    "only the traffic of this vport, or of this value of the tag; may repeat",     \
+		    .key = "ends", .repeats = true, .completion = COMPLETE_VPORT),                 \
+	VALUE_OPTION("--network", "NAME", check_network_name,                                      \
+		     "only in this network, or in the networks of this address space")
+/* clang-format on */
+
 #endif

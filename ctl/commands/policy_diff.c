@@ -174,8 +174,9 @@ enum exit_status print_policy_diff(const struct invocation *call, json_t *before
 	if (status != EXIT_DONE || call->json)
 		return status ?: print_json(json_incref(diff));
 	print_changes(call, diff);
-	return json_is_array(json_object_get(diff, "flows")) ? print_endings(call, diff)
-							     : EXIT_DONE;
+	if (!json_is_array(json_object_get(diff, "flows")))
+		return EXIT_DONE;
+	return print_endings(call, diff) ?: print_past_traffic(call, diff);
 }
 
 enum exit_status diff_policies(const struct invocation *call, const char *before, const char *after,
@@ -213,6 +214,9 @@ const struct command policy_diff_command = {
 		"doubt follow, with the words \"while VMs are stopped\".\n"
 		"When A is \"active\", all hosts are asked for active flows, and those that would "
 		"end are listed with the rule that allows them and the one that would not.\n"
+		"The history of flows is replayed, too: traffic that A allows and B would have "
+		"blocked is listed with its last time. Each row of the history is judged by one "
+		"packet, with today's vports, at its first and its last time.\n"
 		"Logging and limits are not compared. Packets that SpoofGuard drops are left out. "
 		"Vports whose profile changes are named. So are the names that guard-dns lets a "
 		"vport ask for in only one of the policies.",
@@ -285,21 +289,6 @@ static void side_cell(struct table *table, const json_t *side)
 
 	table_cell(table, allowed ? COLOR_GREEN : COLOR_RED, "%s by %s",
 		   allowed ? "allowed" : "dropped", json_text_or(side, "rule", "?"));
-}
-
-static void service_cell(struct table *table, const json_t *row)
-{
-	const char *protocol = json_text_or(row, "proto", "others"),
-		   *name = json_text(row, "service");
-	const json_t *type = json_object_get(row, "icmp_type");
-	const int number = (int)(type ? json_integer_value(type) : json_number(row, "dport"));
-
-	if (name)
-		table_cell(table, COLOR_NONE, "%s %d (%s)", protocol, number, name);
-	else if (type || number)
-		table_cell(table, COLOR_NONE, "%s %d", protocol, number);
-	else
-		table_cell(table, COLOR_NONE, "%s", protocol);
 }
 
 static enum exit_status print_stage_report(const struct invocation *call, const json_t *report)

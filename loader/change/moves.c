@@ -304,6 +304,8 @@ int run_vport_activate(struct vport_editor *editor, const struct link_packet *pa
 	vport->returned &= vport->spec->released;
 	departed_back(&editor->vports->departed, vport->spec);
 	note_followed(vport, NULL);
+	if (vport->spec->arriving)
+		vport->arrived_ns = monotonic_ns();
 	if (vport->spec->arriving || vport->spec->epoch != (uint64_t)epoch) {
 		vport->spec->arriving = vport->spec->released = false;
 		vport->spec->epoch = (uint64_t)epoch;
@@ -414,6 +416,7 @@ static int release(struct vport_editor *editor, struct vport *vport, const char 
 	if (!vport->ifindex && device_enforce(editor->enforcer, vport) < 0)
 		vport->attach_failed = true;
 	if (vport->ifindex || vport->attach_failed) {
+		events_vport_leaves(editor->events, vport);
 		keep_held(editor, vport);
 		return 0;
 	}

@@ -318,6 +318,7 @@ int vport_del(struct vport_editor *editor, struct vport *vport, struct policy_er
 		return r;
 	}
 	tell_of_vport(editor, "removed", vport);
+	events_vport_leaves(editor->events, vport);
 	bridge_guard_blocked(editor->bridge_guard, vport->ifindex);
 	vports_take(editor->vports, vport);
 	vport_remove(editor->vports, vport);

@@ -49,7 +49,8 @@ struct vport {
 	int state;			  /* fd of its `state` map */
 	/* Creation time, CLOCK_MONOTONIC; 0: reopened. Earlier, the slot was another vport's. */
 	uint64_t made_ns;
-	uint64_t vacant_ns; /* when its VM counts as ended without a device; 0: it is new */
+	uint64_t arrived_ns; /* when a migration has brought it here; or 0 */
+	uint64_t vacant_ns;  /* when its VM counts as ended without a device; 0: it is new */
 	/* Held until dfwsyncd names the owner, at most until this CLOCK_MONOTONIC time; or 0. */
 	uint64_t answer_ns;
 	uint64_t held_ns;    /* held since, CLOCK_MONOTONIC; 0: not held, or reopened while held */

@@ -117,6 +117,7 @@ static void try_connect(struct dfwd *d)
 	if (r < 0)
 		return;
 	d->cluster.refused = d->cluster.watches_capacity = false;
+	d->cluster.connections++;
 	check_watched(loop_add(&d->loop, d->cluster.link.fd, EPOLLIN, cluster_link_serve, d));
 	log_info("connected to dfwsyncd");
 	tell_hello(d);
@@ -213,12 +214,24 @@ static void serve_packet(struct dfwd *d, const struct link_packet *packet)
 {
 	struct cluster_reply reply = {};
 	const json_t *id = json_object_get(packet->json, "id");
-	json_t *json = cluster_request_run(d, packet, &reply);
+	json_t *json;
 
+	d->asker = (struct memory_asker){.id = json_integer_value(id),
+					 .connection = d->cluster.connections};
+	json = cluster_request_run(d, packet, &reply);
 	if (id)
 		json_object_set(json, "id", (json_t *)id);
-	check_sent(d, sync_link_send(&d->cluster.link, json, reply.fds, reply.nr_fds));
+	if (d->asker.waits)
+		json_decref(json);
+	else
+		check_sent(d, sync_link_send(&d->cluster.link, json, reply.fds, reply.nr_fds));
 	cluster_reply_clear(&reply);
+}
+
+void cluster_link_reply_late(struct dfwd *d, json_int_t id, const json_t *reply)
+{
+	check_sent(d, sync_link_send_text(&d->cluster.link,
+					  json_pack("{s:i, s:I}", "status", 0, "id", id), reply));
 }
 
 static void cluster_link_serve(void *data, uint32_t events __attribute__((unused)))

@@ -14,7 +14,8 @@ struct dfwd;
  * works normally without dfwsyncd. */
 struct cluster_link {
 	struct sync_link link;
-	uint64_t retry_ns; /* when to try to connect again */
+	uint64_t connections; /* counts them: a request's id holds only within one */
+	uint64_t retry_ns;    /* when to try to connect again */
 	/* when the lists are written at the latest; 0: nothing is to be written */
 	uint64_t save_ns;
 	struct slot_set held; /* the vports that may be held */
@@ -25,6 +26,8 @@ struct cluster_link {
 };
 
 void cluster_link_close(struct dfwd *d);
+/* Answers an earlier request "operation" with a reply as in control.h. */
+void cluster_link_reply_late(struct dfwd *d, json_int_t id, const json_t *reply);
 
 /* Called in each turn of the loop. Reconnects when due, and reports changes. */
 void cluster_link_turn(struct dfwd *d);

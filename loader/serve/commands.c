@@ -807,6 +807,13 @@ static int serve_trace(struct dfwd *d, const json_t *arguments, struct reply *re
 	return trace_run(&d->realised, arguments, &reply->result);
 }
 
+static int serve_host_flow_history(struct dfwd *d, const json_t *arguments, struct reply *reply)
+{
+	/* The drops of the last moment may still be in the ring. */
+	events_consume(&d->events);
+	return memory_ask(&d->memory, arguments, reply->untrusted, &d->asker);
+}
+
 /* ---- shutdown -------------------------------------------------------------------------------- */
 
 /* Ends enforcement and removes every trace of the instance in the kernel, and its run directory. */

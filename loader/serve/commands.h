@@ -12,10 +12,12 @@ json_t *command_run(struct dfwd *d, const json_t *request);
  * that run in the caller here. */
 json_t *command_run_for_host(struct dfwd *d, const json_t *request);
 
-/* The control socket: requests in, replies out, one at a time. control.h has the protocol. */
+/* The control socket: requests in, replies out. control.h has the protocol. */
 int control_open(struct dfwd *d);
 void control_close(struct dfwd *d);
 /* Serves the pending requests. */
 void control_serve(struct dfwd *d);
+/* Sends the replies that the memory of flows has ready, here or to dfwsyncd. */
+void send_late_replies(struct dfwd *d);
 
 #endif

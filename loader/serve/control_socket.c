@@ -12,25 +12,23 @@
 #include "json.h"
 #include "log.h"
 
-#define SEND_TIMEOUT_MS 1000
-#define SERVE_AT_ONCE	16 /* requests, before other things have their turn */
+#define SERVE_AT_ONCE 16 /* requests, before other things have their turn */
 
-/* The socket is in the run directory, which has mode 0700, so only root can connect. */
+/* The socket is in the run directory, which has mode 0700, so only root can connect. A raw
+ * socket gives us the asker's header, so that a reply can come later. */
 int control_open(struct dfwd *d)
 {
-	const int longest = CONTROL_MAX_BYTES, timeout = SEND_TIMEOUT_MS;
+	const int longest = CONTROL_MAX_BYTES;
 	struct control *control = &d->control;
 	size_t bytes = sizeof(control->fd);
 	char address[300];
 
 	snprintf(address, sizeof(address), "ipc://%s/control.sock", d->instance.run_dir);
-	control->socket = nn_socket(AF_SP, NN_REP);
+	control->socket = nn_socket(AF_SP_RAW, NN_REP);
 	control->open = control->socket >= 0;
 	if (!control->open ||
 	    nn_setsockopt(control->socket, NN_SOL_SOCKET, NN_RCVMAXSIZE, &longest,
 			  sizeof(longest)) < 0 ||
-	    nn_setsockopt(control->socket, NN_SOL_SOCKET, NN_SNDTIMEO, &timeout, sizeof(timeout)) <
-		    0 ||
 	    nn_bind(control->socket, address) < 0 ||
 	    nn_getsockopt(control->socket, NN_SOL_SOCKET, NN_RCVFD, &control->fd, &bytes) < 0)
 		return fail_errno(-errno, "cannot open the control socket %s", address);
@@ -45,13 +43,22 @@ void control_close(struct dfwd *d)
 		nn_close(d->control.socket);
 }
 
-static void reply_send(const struct control *control, json_t *reply)
+/* Takes the header. */
+static void reply_send(const struct control *control, void *header, const json_t *reply)
 {
 	char *text = reply ? json_dumps(reply, JSON_COMPACT) : NULL;
 	const char *sent = text ? text : "{\"status\": 1, \"error\": \"dfwd is out of memory\"}";
+	struct nn_iovec part = {.iov_base = (void *)sent, .iov_len = strlen(sent)};
+	struct nn_msghdr message = {.msg_iov = &part,
+				    .msg_iovlen = 1,
+				    .msg_control = &header,
+				    .msg_controllen = NN_MSG};
 
-	if (nn_send(control->socket, sent, strlen(sent), 0) < 0)
-		log_warning("cannot send a reply: %s", nn_strerror(errno));
+	/* The asker may have gone. */
+	if (nn_sendmsg(control->socket, &message, NN_DONTWAIT) < 0) {
+		log_debug("cannot send a reply: %s", nn_strerror(errno));
+		nn_freemsg(header);
+	}
 	free(text);
 }
 
@@ -70,16 +77,37 @@ void control_serve(struct dfwd *d)
 {
 	for (int i = 0; i < SERVE_AT_ONCE && !d->instance.detached; i++) {
 		_cleanup_json_ json_t *reply = NULL;
-		void *message = NULL;
-		int bytes = nn_recv(d->control.socket, &message, NN_MSG, NN_DONTWAIT);
+		void *message = NULL, *header = NULL;
+		struct nn_iovec part = {.iov_base = &message, .iov_len = NN_MSG};
+		struct nn_msghdr whole = {.msg_iov = &part,
+					  .msg_iovlen = 1,
+					  .msg_control = &header,
+					  .msg_controllen = NN_MSG};
+		int bytes = nn_recvmsg(d->control.socket, &whole, NN_DONTWAIT);
 
 		if (bytes < 0) {
 			if (errno != EAGAIN && errno != EINTR)
 				log_warning("cannot receive a request: %s", nn_strerror(errno));
 			return;
 		}
+		d->asker = (struct memory_asker){.header = header};
 		reply = answer_request(d, message, (size_t)bytes);
 		nn_freemsg(message);
-		reply_send(&d->control, reply);
+		if (!d->asker.waits)
+			reply_send(&d->control, header, reply);
+	}
+}
+
+void send_late_replies(struct dfwd *d)
+{
+	struct memory_asker asker;
+	json_t *reply;
+
+	while ((reply = memory_next_reply(&d->memory, &asker))) {
+		if (asker.header)
+			reply_send(&d->control, asker.header, reply);
+		else if (asker.connection == d->cluster.connections)
+			cluster_link_reply_late(d, asker.id, reply);
+		json_decref(reply);
 	}
 }

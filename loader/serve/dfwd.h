@@ -17,10 +17,12 @@
 #include "loader/change/takeover.h"
 #include "loader/change/uplinks.h"
 #include "loader/change/vport_editor.h"
+#include "loader/memory/memory.h"
 #include "loop.h"
 
-/* The process: all parts, the lowest first, and the loop. A single thread runs all but the
- * early block. The rooms below this one take only parts; see docs/ARCHITECTURE.md. */
+/* The process: all parts, the lowest first, and the loop. A single thread runs all but the early
+ * block and the disk of `memory`. The rooms below this one take only parts; see
+ * docs/ARCHITECTURE.md. */
 struct dfwd {
 	struct object object;
 	struct hooks hooks;
@@ -42,6 +44,7 @@ struct dfwd {
 	struct devices devices;
 	struct repair repair;
 	struct own_host own_host;
+	struct memory memory;
 
 	struct control {
 		bool open;
@@ -49,6 +52,7 @@ struct dfwd {
 		int fd;	    /* readable when a request waits */
 	} control;
 	struct cluster_link cluster;
+	struct memory_asker asker; /* the sender of the request that is being served */
 	uint64_t started_ns;
 	bool stop;
 	bool once; /* start, apply due changes, and exit: see <watchdog.h> */

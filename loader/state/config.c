@@ -97,6 +97,16 @@ static int set_flow_interval(struct config_reader *reader, char *value)
 	return read_config_number(reader, value, 0, 86400, &reader->config->flow_interval);
 }
 
+static int set_history_days(struct config_reader *reader, char *value)
+{
+	return read_config_number(reader, value, 0, 3650, &reader->config->history_days);
+}
+
+static int set_history_size(struct config_reader *reader, char *value)
+{
+	return read_config_number(reader, value, 4, 1 << 20, &reader->config->history_size);
+}
+
 static int set_hook(struct config_reader *reader, char *value)
 {
 	if (strcmp(value, "auto") != 0 && strcmp(value, "clsact") != 0)
@@ -222,6 +232,8 @@ static const struct setting {
 	{"sweep-interval", SECTION_DAEMON, set_sweep_interval, false},
 	{"log-limit", SECTION_DAEMON, set_log_limit, false},
 	{"flow-interval", SECTION_DAEMON, set_flow_interval, false},
+	{"history-days", SECTION_DAEMON, set_history_days, false},
+	{"history-size", SECTION_DAEMON, set_history_size, false},
 	{"hook", SECTION_DAEMON, set_hook, false},
 	{"rate-limits", SECTION_DAEMON, set_rate_limits, false},
 	{"fast-path", SECTION_DAEMON, set_fast_path, false},
@@ -237,8 +249,8 @@ static const struct setting {
 
 static const char *const section_settings[] = {
 	[SECTION_DAEMON] =
-		("[daemon]: it has sweep-interval, log-limit, flow-interval, hook, rate-limits, "
-		 "fast-path and management"),
+		("[daemon]: it has sweep-interval, log-limit, flow-interval, history-days, "
+		 "history-size, hook, rate-limits, fast-path and management"),
 	[SECTION_VPORTS] = "[vports]: it has profile, tag, vlan and network",
 	[SECTION_UPLINKS] = "[uplinks]: it has mode and fast-path",
 	[SECTION_BRIDGES] = "[bridges] or [routed]: it has trust",
@@ -486,8 +498,12 @@ static int read_config_lines(struct config_reader *reader, char *text, size_t by
 
 int config_read(const char *path, bool wanted, struct config *config)
 {
-	struct config read = {
-		.sweep_interval = 5, .log_limit = 100, .flow_interval = 60, .fast_path = true};
+	struct config read = {.sweep_interval = 5,
+			      .log_limit = 100,
+			      .flow_interval = 60,
+			      .history_days = 30,
+			      .history_size = 512,
+			      .fast_path = true};
 	struct config_reader reader = {.path = path, .config = &read};
 	_cleanup_free_ char *text = NULL;
 	size_t bytes;

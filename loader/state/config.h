@@ -25,7 +25,9 @@ struct config {
 	unsigned int log_limit;	     /* logged verdicts a second; 0: none are logged */
 	/* seconds between two events of a long-lived flow; 0: none */
 	unsigned int flow_interval;
-	bool clsact; /* do not use tcx */
+	unsigned int history_days; /* for which flows are remembered; 0: they are not */
+	unsigned int history_size; /* MiB */
+	bool clsact;		   /* do not use tcx */
 	enum rate_limits rate_limits;
 	bool fast_path; /* packets may leave the normal way, where uplinks say so */
 	struct uplink_wish uplinks[DFW_MAX_UPLINKS];

@@ -52,20 +52,31 @@ void events_set_rules(struct events *events, const struct compiled *compiled)
 		if (nr == 0 || rules[nr - 1].id != rules[i].id)
 			rules[nr++] = rules[i];
 	smaller = realloc(rules, (nr + 1) * sizeof(*rules));
-	free(events->rules);
+	free(events->former_rules);
+	events->former_rules = events->rules;
+	events->nr_former_rules = events->nr_rules;
 	events->rules = smaller ? smaller : rules;
 	events->nr_rules = nr;
 }
 
-const char *events_rule_name(const struct events *events, uint32_t id)
+static const char *find_rule_name(const struct rule_name *rules, size_t nr, uint32_t id)
 {
 	const struct rule_name key = {.id = id};
-	const struct rule_name *found = events->nr_rules
-						? bsearch(&key, events->rules, events->nr_rules,
-							  sizeof(key), compare_rule_ids)
-						: NULL;
+	const struct rule_name *found =
+		nr ? bsearch(&key, rules, nr, sizeof(key), compare_rule_ids) : NULL;
 
-	return found ? found->name : "";
+	return found ? found->name : NULL;
+}
+
+const char *events_rule_name(const struct events *events, uint32_t id)
+{
+	return find_rule_name(events->rules, events->nr_rules, id) ?: "";
+}
+
+const char *events_recent_rule_name(const struct events *events, uint32_t id)
+{
+	return find_rule_name(events->rules, events->nr_rules, id)
+		       ?: find_rule_name(events->former_rules, events->nr_former_rules, id) ?: "";
 }
 
 /* ---- To the listeners ------------------------------------------------------------------------ */
@@ -134,6 +145,13 @@ void events_publish(struct events *events, char topic, const char *name, json_t 
 	if (at->listener->take_own)
 		at->listener->take_own(at->part, topic, json);
 	json_decref(json);
+}
+
+void events_vport_leaves(struct events *events, const struct vport *vport)
+{
+	EACH_LISTENER(events, at)
+	if (at->listener->vport_leaves)
+		at->listener->vport_leaves(at->part, vport);
 }
 
 /* ---- From the datapath ----------------------------------------------------------------------- */
@@ -237,5 +255,6 @@ void events_close(struct events *events)
 		at->listener->close(at->part);
 	free(TAKE_PTR(events->rules));
 	events->listeners = NULL;
-	events->nr_rules = 0;
+	free(TAKE_PTR(events->former_rules));
+	events->nr_rules = events->nr_former_rules = 0;
 }

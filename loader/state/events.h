@@ -15,6 +15,7 @@
 
 struct dfw_event;
 struct listening;
+struct vport;
 
 /* Topics of dfwd's own events. */
 #define EVENT_TOPIC_ADDRESS 'a'
@@ -34,6 +35,8 @@ struct events {
 	const struct listening *listeners; /* ends with an empty entry */
 	struct rule_name *rules;	   /* the active revision's, sorted by id */
 	size_t nr_rules;
+	struct rule_name *former_rules; /* those of the revision before */
+	size_t nr_former_rules;
 	struct server_names names; /* open only during a round of events */
 	uint64_t losses;	   /* the datapath's count of lost events at the last tick */
 	unsigned int left;	   /* events that this call of events_consume() may still take */
@@ -53,10 +56,15 @@ void events_tick(struct events *events);
  * frame is a struct dfw_packet_event. */
 void events_tell(struct events *events, const struct dfw_event *event, size_t bytes);
 
+/* Tells the listeners that the vport is about to lose its flows. */
+void events_vport_leaves(struct events *events, const struct vport *vport);
+
 /* Names for the ids of rules. */
 void events_set_rules(struct events *events, const struct compiled *compiled);
 /* Returns "" if the active policy has no such rule. */
 const char *events_rule_name(const struct events *events, uint32_t id);
+/* Likewise, and also finds a rule that the last change has removed. */
+const char *events_recent_rule_name(const struct events *events, uint32_t id);
 
 /* Publishes one of dfwd's own events, {"time", "event": name, ...}. Takes ownership of `json`. */
 void events_publish(struct events *events, char topic, const char *name, json_t *json);

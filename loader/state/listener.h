@@ -17,6 +17,8 @@
  * separate process that subscribes to events.sock.
  */
 
+struct vport;
+
 #define HEARS(type) (1U << (type)) /* enum dfw_event_type */
 
 /* Callbacks that are NULL are skipped. `part` is the part of dfwd that the table gives it. */
@@ -31,6 +33,8 @@ struct listener {
 	/* Takes dfwd's own events. `event` has "time", "event" and more; events.h has the
 	 * topics. */
 	void (*take_own)(void *part, char topic, const json_t *event);
+	/* The vport is deleted, or has moved away. Its flows are still there. */
+	void (*vport_leaves)(void *part, const struct vport *vport);
 	void (*tick)(void *part); /* each second */
 	void (*close)(void *part);
 };

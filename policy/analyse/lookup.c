@@ -88,11 +88,13 @@ static uint32_t first_match(const struct compiled_ruleset *ruleset, const struct
 	return ruleset->header.nr_rules;
 }
 
-uint32_t lookup_classes(const struct compiled *compiled, const struct compiled_ruleset *ruleset,
-			const struct policy_packet *packet, uint32_t remote, uint32_t local)
+/* Returns the first rule from `first` on that matches the classes, or the default. */
+static uint32_t match_classes(const struct compiled *compiled,
+			      const struct compiled_ruleset *ruleset,
+			      const struct policy_packet *packet, uint32_t remote, uint32_t local,
+			      uint32_t first)
 {
 	const struct dfw_ruleset *header = &ruleset->header;
-	const bool known = dfw_fields_known(packet->fields);
 	const uint32_t classes[DFW_DIMENSIONS] = {
 		[DFW_DIM_REMOTE] = remote,
 		[DFW_DIM_LOCAL_OWN] = local,
@@ -104,7 +106,6 @@ uint32_t lookup_classes(const struct compiled *compiled, const struct compiled_r
 	};
 	const int skipped = packet->local_is_own ? DFW_DIM_LOCAL_FOREIGN : DFW_DIM_LOCAL_OWN;
 	struct lookup_rows rows = {.spans = UINT32_MAX, .filed = header->unfiled};
-	uint32_t rule = 0;
 
 	for (int dimension = 0; dimension < DFW_DIMENSIONS; dimension++) {
 		uint32_t base = header->base[dimension];
@@ -119,11 +120,25 @@ uint32_t lookup_classes(const struct compiled *compiled, const struct compiled_r
 		rows.spans &= dfw_row_spans(ref);
 		rows.filed |= ref->filed.spans;
 	}
+	return first_match(ruleset, &rows, first);
+}
+
+/* Whether the rule leaves the packet to the next tier. */
+static bool passes_on(const struct dfw_rule_info *rule, const struct policy_packet *packet)
+{
+	return rule->action == DFW_ACTION_PASS &&
+	       (dfw_fields_known(packet->fields) || !(rule->flags & DFW_RULE_FIELDS));
+}
+
+uint32_t lookup_classes(const struct compiled *compiled, const struct compiled_ruleset *ruleset,
+			const struct policy_packet *packet, uint32_t remote, uint32_t local)
+{
+	uint32_t rule = 0;
+
 	do
-		rule = first_match(ruleset, &rows, rule);
-	while (rule < header->nr_rules && ruleset->rules[rule].action == DFW_ACTION_PASS &&
-	       (known || !(ruleset->rules[rule].flags & DFW_RULE_FIELDS)) &&
-	       (rule = ruleset->rules[rule].next_tier) < header->nr_rules);
+		rule = match_classes(compiled, ruleset, packet, remote, local, rule);
+	while (rule < ruleset->header.nr_rules && passes_on(&ruleset->rules[rule], packet) &&
+	       (rule = ruleset->rules[rule].next_tier) < ruleset->header.nr_rules);
 	return rule;
 }
 
@@ -165,4 +180,38 @@ uint32_t compiled_lookup(const struct compiled *compiled, const struct compiled_
 	return lookup_classes(compiled, ruleset, packet,
 			      address_class(compiled, packet->space, &packet->remote),
 			      address_class(compiled, packet->space, &packet->local));
+}
+
+/* The steps of names_walk() in bpf/names.h. */
+uint32_t lookup_with_names(const struct compiled *compiled, const struct compiled_ruleset *ruleset,
+			   const struct policy_packet *packet, const struct dfw_addr *names,
+			   size_t nr_names, bool (*holds)(uint32_t id, void *data), void *data)
+{
+	const uint32_t local = address_class(compiled, packet->space, &packet->local);
+	const uint32_t remote = address_class(compiled, packet->space, &packet->remote);
+	const uint32_t end = ruleset->header.nr_rules;
+
+	for (uint32_t first = 0; first < end;) {
+		const uint32_t by_address =
+			match_classes(compiled, ruleset, packet, remote, local, first);
+		uint32_t by_name = end, slot;
+		const struct dfw_rule_info *rule;
+
+		for (size_t i = 0; i < nr_names; i++) {
+			slot = match_classes(compiled, ruleset, packet,
+					     address_class(compiled, packet->space, &names[i]),
+					     local, first);
+			by_name = slot < by_name ? slot : by_name;
+		}
+		slot = by_name < by_address ? by_name : by_address;
+		rule = &ruleset->rules[slot];
+		if (slot == end || (slot != by_address && !(rule->flags & DFW_RULE_NAMES)) ||
+		    (slot != by_name && dfw_rule_has_server_name(rule)) || !holds(rule->id, data))
+			first = slot + 1;
+		else if (passes_on(rule, packet))
+			first = rule->next_tier;
+		else
+			return slot;
+	}
+	return end;
 }

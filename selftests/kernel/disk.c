@@ -223,6 +223,8 @@ PATH_CALL(int, access, AND(int mode), mode)
 PATH_CALL(int, chmod, AND(mode_t mode), mode)
 PATH_CALL(int, stat, AND(struct stat *to), to)
 PATH_CALL(int, lstat, AND(struct stat *to), to)
+PATH_CALL(int, stat64, AND(struct stat64 *to), to) /* for SQLite */
+PATH_CALL(int, lstat64, AND(struct stat64 *to), to)
 PATH_CALL(int, nftw, AND(__nftw_func_t each, int fds, int flags), each, fds, flags)
 
 int faccessat(int folder, const char *path, int mode, int flags)

@@ -63,6 +63,7 @@ scenario() {
     reads flow list
     reads flow list --vport vm2
     reads flow find --port 5432
+    reads flow history
     reads drops
     reads trace --from vm1 --to vm2 udp 5432
     reads trace --from vm3 --to vm2 udp 5432

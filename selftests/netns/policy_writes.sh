@@ -157,23 +157,18 @@ first() {
 it "the cluster's first policy finds its way to the writer" first
 changes "cluster" "a b" "cluster status" status
 
-# Only host c sees the pings of vm2, and their flows expire long before the suggestion ends.
+# Only host c sees the pings of vm2, and their flows expire before the suggestion ends.
 suggests() {
     printf '%s\n' "default in allow" "default out allow" \
-        "profile default { timeout icmp-replied 1s }" |
+        "profile default { timeout icmp-replied 3s }" |
         apply_on b --wait && vm_on c 2 && until_true 30 says vm2 vport list || return 1
-    background suggest ctl_on a policy suggest --for 15s
-    until_true 60 meanwhile "$LAST" &&
-        grep -q "allow in from $WIRE_IP to \"vm\" service icmp 8" "$TMP/suggest" &&
-        grep -q "^.# 1 flow between 1 pair, as vm2 > vm1" "$TMP/suggest" ||
+    opens "${VM[2]}" "${VM_IP[1]}" 7000 && pings "$WIRE" "${VM_IP[2]}" &&
+        ctl_on a policy suggest --for 8s >"$TMP/suggest" &&
+        grep -q "allow in from $WIRE_IP to vm service ping" "$TMP/suggest" &&
+        grep -B 1 "from vm to vm service .*7000" "$TMP/suggest" | grep -q "^.# 1 flow," ||
         because "$(cat "$TMP/suggest")"
 }
-meanwhile() {
-    ((${asked:=0} > 0)) || opens "${VM[2]}" "${VM_IP[1]}" 7000
-    ((asked++ > 8)) || { pings "$WIRE" "${VM_IP[2]}" && sleep 0.5; }
-    not kill -0 "$1"
-}
-it "suggest hears the ended flows of another host, and counts a connection once" suggests
+it "suggest knows the ended flows of another host, and counts a connection once" suggests
 large() {
     { cat "$TMP/7001" && yes '# "é" is no ASCII, and a quote needs an escape' | head -n 60000; } \
         >"$TMP/large"

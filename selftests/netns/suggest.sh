@@ -25,9 +25,9 @@ made() {
 }
 must "the active flows make a policy, which is valid" made
 says() {
-    grep -q 'allow from "web" to "db" service tcp 5432' "$TMP/made.dfw" &&
-        grep -q "allow in from $WIRE_IP to \"web\" service tcp 80" "$TMP/made.dfw" &&
-        grep -q '# 1 flow between 1 pair, as web-1 > db1' "$TMP/made.dfw" &&
+    grep -q 'allow from web to db service postgresql' "$TMP/made.dfw" &&
+        grep -q "allow in from $WIRE_IP to web service http" "$TMP/made.dfw" &&
+        grep -q 'Made of 2 answered flows' "$TMP/made.dfw" &&
         not grep -q 5433 "$TMP/made.dfw" || because "$(cat "$TMP/made.dfw")"
 }
 it "with groups by name, a rule for each service, and its evidence" says
@@ -39,8 +39,7 @@ holds() {
 it "applied, the observed flows go on, also for others of a group; all else is dropped" holds
 later() {
     printf 'default in allow\ndefault out allow\n' | apply &&
-        background suggest ctl policy suggest --for 4s && until_true 30 again &&
+        opens "${VM[2]}" "${VM_IP[3]}" 5433 && ctl policy suggest --for 1s >"$TMP/suggest" &&
         grep -q "tcp 5433" "$TMP/suggest" || because "$(cat "$TMP/suggest")"
 }
-again() { opens "${VM[2]}" "${VM_IP[3]}" 5433; not kill -0 "$LAST"; }
-it "--for also sees short-lived flows" later
+it "it also sees flows that have ended" later

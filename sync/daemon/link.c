@@ -141,17 +141,20 @@ int dfwd_request_text(struct syncd *d, json_t *request, const json_t *text, dfwd
 	return r < 0 ? r : dfwd_request(d, json_incref(owned), &fd, 1, answer, data);
 }
 
-/* Answers come in the order of the requests. The answer to an unrecorded request is ignored. */
+/* Answers come in the order of the requests, except for those about the history of flows. The
+ * answer to an unrecorded request is ignored. */
 static void on_dfwd_answer(struct syncd *d, uint64_t id, const struct link_packet *packet)
 {
-	struct dfwd_request *request = d->dfwd.first;
+	struct dfwd_request *request = d->dfwd.first, *before = NULL;
 	json_int_t status = json_number(packet->json, "status");
 
-	if (!request || request->id != id)
+	for (; request && request->id != id; request = request->next)
+		before = request;
+	if (!request)
 		return;
-	d->dfwd.first = request->next;
-	if (!d->dfwd.first)
-		d->dfwd.last = NULL;
+	*(before ? &before->next : &d->dfwd.first) = request->next;
+	if (!request->next)
+		d->dfwd.last = before;
 	if (request->answer)
 		request->answer(request->data,
 				status > 0 || status < -4095 ? -EBADMSG : (int)status, packet);

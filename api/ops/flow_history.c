@@ -1,0 +1,405 @@
+// SPDX-License-Identifier: GPL-2.0
+/* flow-history: joins the hosts' memories of flows. loader/memory/ keeps them. */
+#include "flow_history.h"
+
+#include "addr.h"
+#include "api/model/bundle.h"
+#include "api/pins/view.h"
+#include "naming.h"
+
+#define USUAL_ROWS  10000
+#define MAX_RULES   8 /* that a row names */
+#define PATIENCE_MS 15000
+
+/* ---- The hosts' answers ---------------------------------------------------------------------- */
+
+/* Whether a host's row has the members that are used without a check. */
+static bool is_history_row(const json_t *row)
+{
+	static const char *const counts[] = {"flows", "bytes", "first", "last"};
+	bool good = json_text(row, "proto") && json_text(row, "verdict") && json_text(row, "side");
+
+	for (int i = 0; i < 2; i++) {
+		const json_t *end = json_object_get(row, i ? "to" : "from");
+
+		good = good && json_text(end, "kind") && json_text(end, "name");
+	}
+	for (size_t i = 0; i < ARRAY_SIZE(counts); i++)
+		good = good && json_number(row, counts[i]) >= 0;
+	return good;
+}
+
+/* A host calls itself "". */
+static json_t *with_own_host(json_t *row, const char *host)
+{
+	for (int i = 0; i < 2; i++) {
+		json_t *end = json_object_get(row, i ? "to" : "from");
+
+		if (json_text_or(end, "host", "?")[0] == '\0' &&
+		    json_object_set_new(end, "host", json_string(host)) < 0)
+			json_object_del(end, "host");
+	}
+	return row;
+}
+
+/* Implements operation_merge, with the result of gather_flow_history(). */
+static int merge_history_answers(const struct dfw_context *context, const json_t *arguments,
+				 json_t *answers, json_t **result)
+{
+	_cleanup_json_ json_t *all = json_pack("{s:[], s:[]}", "rows", "notes");
+	json_t *entry, *item;
+	json_int_t more = 0;
+	size_t i, k;
+
+	(void)arguments;
+	json_array_foreach (answers, i, entry) {
+		const char *host = json_text(entry, "host");
+		_cleanup_json_ json_t *answer = json_loads(
+			json_text_or(json_object_get(entry, "answer"), "text", ""), 0, NULL);
+		const char *sum_by = json_text(answer, "sum_by");
+
+		if (!sum_by || strcmp(sum_by, json_text_or(all, "sum_by", sum_by)) != 0) {
+			reply_lacks(
+				context, host,
+				sum_by ? "knows other tags, and has chosen another key: try again"
+				       : "its answer is not understood");
+			continue;
+		}
+		json_object_set(all, "sum_by", json_object_get(answer, "sum_by"));
+		if (json_array_size(json_object_get(answer, "keys")))
+			json_object_set(all, "keys", json_object_get(answer, "keys"));
+		json_array_foreach (json_object_get(answer, "rows"), k, item)
+			more += !is_history_row(item) ||
+				json_array_append(json_object_get(all, "rows"),
+						  with_own_host(item, host)) < 0;
+		json_array_foreach (json_object_get(answer, "notes"), k, item)
+			json_array_append_new(json_object_get(all, "notes"),
+					      json_sprintf("%s%s%s%s", host ? "host " : "",
+							   host ?: "", host ? ": " : "",
+							   json_string_value(item) ?: "?"));
+		more += (uint32_t)json_number(answer, "more");
+	}
+	if (json_object_set_new(all, "more", json_integer(more)) < 0)
+		return -ENOMEM;
+	*result = TAKE_PTR(all);
+	return 0;
+}
+
+/* Whether the argument is absent, or one of the words between bars. */
+static bool is_one_of(const json_t *arguments, const char *name, const char *words)
+{
+	const char *word = json_text(arguments, name), *at = word ? strstr(words, word) : NULL;
+
+	return !word ||
+	       (at && at > words && !strchr(word, '|') && at[-1] == '|' && at[strlen(word)] == '|');
+}
+
+/* Returns 0, or -EINVAL by fail() for a wrong value. */
+static int check_history_arguments(const json_t *arguments)
+{
+	const char *sum_by = json_text_or(arguments, "sum_by", ""),
+		   *addr = json_text(arguments, "addr");
+	const json_t *end;
+	struct dfw_addr address;
+	uint32_t bits;
+	size_t i;
+
+	if (!is_one_of(arguments, "sum_by", "|vport|tag|group|") &&
+	    (strncmp(sum_by, "tag:", 4) != 0 || !sum_by[4]))
+		return fail(-EINVAL, "\"%s\" is not one of vport, tag, tag:KEY and group", sum_by);
+	if (!is_one_of(arguments, "outside", "|address|named|group|"))
+		return fail(-EINVAL, "the outside is summed by address, named or group");
+	if (!is_one_of(arguments, "verdict", "|allowed|denied|monitored|"))
+		return fail(-EINVAL, "a verdict is allowed, denied or monitored");
+	if (addr && prefix_parse(addr, &address, &bits) < 0)
+		return fail(-EINVAL, "\"%s\" is not an address or a prefix", addr);
+	if (json_text(arguments, "proto") && protocol_parse(json_text(arguments, "proto")) < 0)
+		return fail(-EINVAL, "\"%s\" is not a protocol", json_text(arguments, "proto"));
+	if (json_number(arguments, "ago_ms") < 0 || json_number(arguments, "before_ms") < 0 ||
+	    json_number(arguments, "limit") < 0 || (uint64_t)json_number(arguments, "port") > 65535)
+		return fail(-EINVAL, "a time, a limit or a port is out of range");
+	json_array_foreach (json_object_get(arguments, "ends"), i, end)
+		if (!json_is_string(end))
+			return fail(-EINVAL, "\"ends\" must be an array of names");
+	return 0;
+}
+
+int gather_flow_history(const struct dfw_context *context, json_t *arguments, json_t **result)
+{
+	_cleanup_json_ json_t *given = arguments;
+
+	return check_history_arguments(given)
+		       ?: dfw_run(context, OPERATION(host_flow_history), json_incref(given),
+				  result);
+}
+
+/* ---- Both ends of a connection --------------------------------------------------------------- */
+
+/* Whether the row's member is this text. */
+static bool row_has(const json_t *row, const char *key, const char *text)
+{
+	return strcmp(json_text_or(row, key, ""), text) == 0;
+}
+
+/* Returns a text that is the same for the rows of both ends. Their networks may differ within an
+ * address space. */
+static char *path_of_row(const json_t *row)
+{
+	const char *network = json_text_or(row, "network", POLICY_DEFAULT_NETWORK);
+	_cleanup_json_ json_t *parts = json_pack(
+		"[s%, O, O?, O?]", network, strcspn(network, "/"), json_object_get(row, "proto"),
+		json_object_get(row, "dport"), json_object_get(row, "icmp_type"));
+
+	for (int i = 0; i < 2; i++) {
+		const json_t *end = json_object_get(row, i ? "to" : "from");
+
+		json_array_append_new(parts, json_sprintf("%s %d%d %s", json_text(end, "kind"),
+							  !json_object_get(end, "inside"),
+							  !json_object_get(end, "gone"),
+							  json_text(end, "name")));
+	}
+	return json_array_size(parts) == 6 ? json_dumps(parts, JSON_COMPACT) : NULL;
+}
+
+/* Adds row[key] to sum[name], without an overflow. */
+static void add_row_count(json_t *sum, const char *name, const json_t *row, const char *key)
+{
+	json_int_t total;
+
+	if (__builtin_add_overflow(json_number(sum, name), json_number(row, key), &total))
+		total = INT64_MAX;
+	json_object_set_new(sum, name, json_integer(total));
+}
+
+/* Appends those of the row's rules that `rules` lacks. */
+static void add_row_rules(json_t *rules, const json_t *row)
+{
+	json_t *rule, *known;
+	size_t i, k;
+
+	json_array_foreach (json_object_get(row, "rules"), i, rule) {
+		bool is_new = json_is_string(rule) && json_array_size(rules) < MAX_RULES;
+
+		json_array_foreach (rules, k, known)
+			is_new &= !json_equal(known, rule);
+		if (is_new)
+			json_array_append(rules, rule);
+	}
+}
+
+/* Adds a host's row to the joint one. "flows" and "bytes" get the counts of the destinations, and
+ * two more members those of the sources. Only one end can deny a packet, so those are added. */
+static void add_to_joint_row(json_t *joint, const json_t *row)
+{
+	static const char *const copied[] = {"from", "to", "proto", "dport", "icmp_type", "after"};
+	const bool in = row_has(row, "side", "in"), adds = in || row_has(row, "verdict", "denied");
+
+	if (!json_object_size(joint)) {
+		for (size_t i = 0; i < ARRAY_SIZE(copied); i++)
+			json_object_set(joint, copied[i], json_object_get(row, copied[i]));
+		json_object_update_new(joint,
+				       json_pack("{s:s, s:b, s:I, s:[]}", "verdict",
+						 json_text(row, "verdict"), "answered", false,
+						 "first", json_number(row, "first"), "rules"));
+	}
+	if (json_text(row, "network") && (in || !json_text(joint, "network")))
+		json_object_set(joint, "network", json_object_get(row, "network"));
+	if (row_has(row, "verdict", "monitored"))
+		json_object_set(joint, "verdict", json_object_get(row, "verdict"));
+	if (json_is_true(json_object_get(row, "answered")))
+		json_object_set_new(joint, "answered", json_true());
+	if (json_number(row, "first") < json_number(joint, "first"))
+		json_object_set(joint, "first", json_object_get(row, "first"));
+	if (json_number(row, "last") > json_number(joint, "last"))
+		json_object_set(joint, "last", json_object_get(row, "last"));
+	add_row_count(joint, adds ? "flows" : "sent flows", row, "flows");
+	add_row_count(joint, adds ? "bytes" : "sent bytes", row, "bytes");
+	add_row_rules(json_object_get(joint, "rules"), row);
+}
+
+/* Both ends have counted the same connections. The larger count has missed fewer. */
+static void finish_joint_row(struct naming *naming, json_t *row)
+{
+	static const char *const counts[][2] = {{"flows", "sent flows"}, {"bytes", "sent bytes"}};
+	const char *service =
+		naming_port(naming, json_text(row, "proto"), json_number(row, "dport"));
+	char text[32];
+
+	for (int i = 0; i < 2; i++) {
+		const json_int_t got = json_number(row, counts[i][0]),
+				 sent = json_number(row, counts[i][1]);
+		const char *time = i ? "last" : "first";
+
+		json_object_set_new(row, counts[i][0], json_integer(got > sent ? got : sent));
+		json_object_del(row, counts[i][1]);
+		json_object_set_new(row, time,
+				    json_string(time_text((uint32_t)json_number(row, time), text)));
+	}
+	if (service)
+		json_object_set_new(row, "service", json_string(service));
+}
+
+struct ordered_row {
+	json_t *row;
+	json_int_t flows;
+	const char *key;
+};
+
+/* Orders by flows, the most first. */
+static int compare_ordered_rows(const void *a, const void *b)
+{
+	const struct ordered_row *x = a, *y = b;
+
+	return (x->flows < y->flows) - (x->flows > y->flows) ?: strcmp(x->key, y->key);
+}
+
+/* Returns the joint rows by a key. A first packet that has left its vport unanswered counts at its
+ * destination, if that has seen any: there it may have been denied. */
+static json_t *joint_rows_of(const json_t *rows)
+{
+	_cleanup_json_ json_t *joint = json_object(), *arrived = json_object();
+	const json_t *row;
+	size_t i;
+
+	for (int in = 1; in >= 0; in--)
+		json_array_foreach (rows, i, row) {
+			const bool denied = row_has(row, "verdict", "denied");
+			_cleanup_free_ char *path = NULL, *key = NULL;
+
+			if (row_has(row, "side", "in") != in)
+				continue;
+			path = path_of_row(row);
+			if (!path || (in && json_object_set_new(arrived, path, json_true()) < 0))
+				return NULL;
+			if (!in && !denied && !json_is_true(json_object_get(row, "answered")) &&
+			    json_object_get(arrived, path))
+				continue;
+			if (asprintf(&key, "%s%d", path, denied) < 0) {
+				key = NULL;
+				return NULL;
+			}
+			if (!json_object_get(joint, key) &&
+			    json_object_set_new(joint, key, json_object()) < 0)
+				return NULL;
+			add_to_joint_row(json_object_get(joint, key), row);
+		}
+	return TAKE_PTR(joint);
+}
+
+json_t *join_flow_history(const char *instance, const json_t *rows, const char *verdict,
+			  size_t limit, json_int_t *more)
+{
+	_cleanup_naming_ struct naming naming = {.instance = instance};
+	_cleanup_json_ json_t *joint = joint_rows_of(rows);
+	_cleanup_free_ struct ordered_row *order =
+		calloc(json_object_size(joint) + 1, sizeof(*order));
+	json_t *row, *list = joint && order ? json_array() : NULL;
+	const char *key;
+	size_t nr = 0;
+
+	if (!list)
+		return NULL;
+	json_object_foreach (joint, key, row) {
+		if (verdict && !row_has(row, "verdict", verdict))
+			continue;
+		finish_joint_row(&naming, row);
+		order[nr++] = (struct ordered_row){row, json_number(row, "flows"), key};
+	}
+	qsort(order, nr, sizeof(*order), compare_ordered_rows);
+	for (size_t i = 0; i < nr; i++)
+		*more += i >= limit || json_array_append(list, order[i].row) < 0;
+	return list;
+}
+
+/* ---- The operations -------------------------------------------------------------------------- */
+
+/* Runs flow-history. */
+static int list_flow_history(const struct dfw_context *context, const json_t *arguments,
+			     json_t **result)
+{
+	_cleanup_json_ json_t *found = NULL, *rows = NULL;
+	json_int_t more;
+	int r = gather_flow_history(context, json_copy((json_t *)arguments), &found);
+
+	if (r < 0)
+		return r;
+	more = json_number(found, "more");
+	rows = join_flow_history(context->instance, json_object_get(found, "rows"),
+				 json_text(arguments, "verdict"),
+				 (size_t)json_number(arguments, "limit") ?: USUAL_ROWS, &more);
+	*result = json_pack(
+		"{s:O, s:I, s:b, s:O, s:s, s:O*}", "rows", rows, "more", more, "complete",
+		!more && !json_array_size(json_object_get(found, "notes")) &&
+			!json_object_get(context->reply, "missing"),
+		"notes", json_object_get(found, "notes"), "sum_by",
+		json_text_or(found, "sum_by", "vport"), "keys", json_object_get(found, "keys"));
+	return *result ? 0 : -ENOMEM;
+}
+
+/* The last one is only for the hosts. */
+static const struct field flow_history_arguments[] = {
+	HISTORY_ARGUMENTS,
+	{"outside", IS_STRING,
+	 "how ends outside are summed. \"address\": by host name, or else address; \"named\": by "
+	 "the policy's first group, or else likewise; \"group\": like \"named\", but all addresses "
+	 "are one end"},
+	{"tag", IS_STRING, "only with a vport at either end that has this tag: K=V"},
+	{"addr", IS_STRING, "only with this address or prefix at either end"},
+	{"proto", IS_STRING, "only this IP protocol: a name or a number"},
+	{"port", IS_INTEGER, "only to this port"},
+	{"verdict", IS_STRING, "only \"allowed\", \"denied\" or \"monitored\""},
+	{"limit", IS_INTEGER, "at most so many rows (10000)"},
+	{"samples", IS_BOOLEAN, "only the traffic that a replay judges, each row with a packet"},
+};
+
+static const struct field flow_history_fields[] = {
+	{"rows", IS_ARRAY, "a row for each pair of ends, service and verdict, most flows first"},
+	{"rows[].from", IS_OBJECT, "the end that began"},
+	{"rows[].from.kind", IS_STRING, "vport, tag, group, name (a host's), address or outside"},
+	{"rows[].from.name", IS_STRING, "its name; for a tag, the value; \"(many)\" in a flood"},
+	{"rows[].from.inside", IS_BOOLEAN, "only if it stands for vports"},
+	{"rows[].from.gone", IS_BOOLEAN, "only for a vport that was deleted"},
+	{"rows[].from.host", IS_STRING, "a vport's present host, in a cluster"},
+	{"rows[].from.vports", IS_INTEGER, "for a tag: number of vports that have it now"},
+	{"rows[].to", IS_OBJECT, "the other end, likewise"},
+	{"rows[].network", IS_STRING, "the network, if the vport has one"},
+	{"rows[].proto", IS_STRING, "protocol"},
+	{"rows[].dport", IS_INTEGER, "destination port; missing for the many ports of a scan"},
+	{"rows[].icmp_type", IS_INTEGER, "for ICMP, in place of dport"},
+	{"rows[].service", IS_STRING, "the service that has this port"},
+	{"rows[].verdict", IS_STRING,
+	 "\"allowed\", \"denied\", or \"monitored\": only monitor mode has let some pass"},
+	{"rows[].answered", IS_BOOLEAN, "true: the other end has answered at least once"},
+	{"rows[].flows", IS_INTEGER,
+	 "flows that began, one between two vports once; if denied, first packets"},
+	{"rows[].bytes", IS_INTEGER, "IP bytes of both directions"},
+	{"rows[].first", IS_STRING, "time of the first packet, RFC 3339, UTC"},
+	{"rows[].last", IS_STRING, "time of the last packet"},
+	{"rows[].rules", IS_ARRAY, "names of up to 8 rules that have decided, at both ends"},
+	{"sum_by", IS_STRING, "how the vports are summed, with the key that was chosen"},
+	{"keys", IS_ARRAY, "if a key was chosen: the keys of all tags, the most useful first"},
+	{"more", IS_INTEGER, "number of rows that are left out"},
+	{"notes", IS_ARRAY, "the hosts' losses within this time, as sentences"},
+	{"complete", IS_BOOLEAN, "false: a host, a row or a flow is missing"},
+};
+
+/* A vport's history stays on the hosts that it has left, so all hosts are asked. */
+const struct operation operation_host_flow_history = {
+	.name = "host-flow-history",
+	ARGUMENTS(flow_history_arguments),
+	.costly = true,
+	.route = ROUTE_ALL,
+	.asker = ANY_HOST,
+	.runner = IN_DFWD,
+	.patience_ms = PATIENCE_MS,
+	.merge = merge_history_answers,
+};
+
+const struct operation operation_flow_history = {
+	.name = "flow-history",
+	.help = "past and present traffic of all hosts, summed by ends and service",
+	.arguments = flow_history_arguments,
+	.nr_arguments = ARRAY_SIZE(flow_history_arguments) - 1,
+	RESULT(flow_history_fields),
+	.run = list_flow_history,
+};

@@ -1,0 +1,497 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * Each sum is stored three times: for its five minutes, its hour and its day. Only the newest
+ * periods of each length are kept. Each period has an equal part of the file's size, and each class
+ * a share of that. A sum without space is folded: into its host name or network prefix, then into
+ * one for all peers, then into one for all ports. So no traffic can displace another day's.
+ */
+#include <sqlite3.h>
+
+#include "archive.h"
+#include "file.h"
+#include "json.h"
+
+#define DAY	     86400
+#define FORMAT	     1
+#define SPARED_BYTES (32 << 20) /* left free for the state that enforcement needs */
+#define ROW_BYTES    160	/* with its part of the tree, without its texts */
+
+#define COLUMN_OF_LOSS(symbol, column, ...) ", " column " INTEGER"
+#define SUM_OF_LOSS(symbol, column, ...)    ", sum(" column ")"
+#define ADD_LOSS(symbol, column, ...)	    ", " column " = " column " + excluded." column
+
+/* "side" is an enum dfw_direction. "peer" is 0 outside, and "port" -1 for many. */
+/* clang-format off */
+static const char archive_schema[] =
+	"CREATE TABLE vports (id INTEGER PRIMARY KEY AUTOINCREMENT, name TEXT, mac TEXT, tags TEXT,"
+	" last INTEGER, UNIQUE (name, mac));"
+	"CREATE TABLE periods (span INTEGER, start INTEGER, noise INTEGER, outside INTEGER,"
+	" inside INTEGER" MEMORY_LOSSES(COLUMN_OF_LOSS) ", PRIMARY KEY (span, start));"
+	"CREATE TABLE sums (span INTEGER, start INTEGER, vport INTEGER, side INTEGER,"
+	" class INTEGER, proto INTEGER, port INTEGER, peer INTEGER, address TEXT, name TEXT,"
+	" network TEXT, rule TEXT, verdict INTEGER, first INTEGER, last INTEGER, flows INTEGER,"
+	" bytes INTEGER, sample BLOB, PRIMARY KEY (span, start, vport, side, class, proto, port,"
+	" peer, address, name, network, rule, verdict)) WITHOUT ROWID;"
+	"PRAGMA user_version = 1;";
+/* clang-format on */
+
+enum statement {
+	PUT_VPORT,
+	GET_VPORT,
+	GET_PERIOD,
+	PUT_PERIOD,
+	GET_LOSSES,
+	ADD_TO_SUM,
+	PUT_SUM,
+	COUNT_PEERS,
+	COUNT_SERVICES,
+	FIND_NAME,
+	GET_SUMS,
+	OLD_PERIOD,
+	DROP_SUMS,
+	DROP_PERIOD,
+	DROP_VPORTS,
+};
+
+/* The statements about a sum share their parameters: the columns of `sums`, in their order. */
+#define OF_CLASS   " WHERE span = ?1 AND start = ?2 AND vport = ?3 AND side = ?4 AND class = ?5"
+#define OF_SERVICE OF_CLASS " AND proto = ?6 AND port = ?7"
+
+/* clang-format off */
+static const char *const statement_texts[] = {
+	[PUT_VPORT] = "INSERT INTO vports (name, mac, tags, last) VALUES (?, ?, ?, ?)"
+		" ON CONFLICT DO UPDATE SET tags = excluded.tags, last = excluded.last"
+		" RETURNING id",
+	[GET_VPORT] = "SELECT name, mac, tags FROM vports WHERE id = ?",
+	[GET_PERIOD] = "SELECT noise, outside, inside FROM periods WHERE span = ? AND start = ?",
+	[PUT_PERIOD] = "INSERT INTO periods VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT"
+		" DO UPDATE SET noise = ?3, outside = ?4, inside = ?5" MEMORY_LOSSES(ADD_LOSS),
+	[GET_LOSSES] = "SELECT 0" MEMORY_LOSSES(SUM_OF_LOSS) " FROM periods"
+		" WHERE span = ?1 AND start > ?2 - ?1 AND start <= ?3",
+	[ADD_TO_SUM] = "UPDATE sums SET first = min(first, ?14), last = max(last, ?15),"
+		" flows = flows + ?16, bytes = bytes + ?17, sample = ?18" OF_SERVICE
+		" AND peer = ?8 AND address = ?9 AND name = ?10 AND network = ?11 AND rule = ?12"
+		" AND verdict = ?13",
+	[PUT_SUM] = "INSERT INTO sums"
+		" VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
+	[COUNT_PEERS] = "SELECT count(*) FROM (SELECT 1 FROM sums" OF_SERVICE " LIMIT 256)",
+	[COUNT_SERVICES] = "SELECT count(*)"
+		" FROM (SELECT DISTINCT proto, port FROM sums" OF_CLASS ")",
+	[FIND_NAME] = "SELECT name FROM sums" OF_SERVICE
+		" AND peer = ?8 AND address = ?9 AND name != ''",
+	[GET_SUMS] = "SELECT * FROM sums WHERE span = ?1 AND start > ?2 - ?1 AND last >= ?2"
+		" AND first <= ?3",
+	[OLD_PERIOD] = "SELECT min(start), count(*) FROM periods WHERE span = ?",
+	[DROP_SUMS] = "DELETE FROM sums WHERE span = ? AND start = ?",
+	[DROP_PERIOD] = "DELETE FROM periods WHERE span = ? AND start = ?",
+	[DROP_VPORTS] = "DELETE FROM vports WHERE last < (SELECT min(start) FROM periods)",
+};
+/* clang-format on */
+
+static const int64_t spans[] = {300, 3600, DAY};
+
+/* Returns how many whole periods of the n-th span are kept, beside the current one. */
+static int64_t kept_periods(const struct archive *archive, size_t n)
+{
+	return n == 0 ? 24 : n == 1 ? sooner_of(48, 24LL * archive->days) : archive->days;
+}
+
+/* ---- SQLite ---------------------------------------------------------------------------------- */
+
+/* Returns 0 for a good result of SQLite. Otherwise notes the first error, and returns -1. */
+static int sql_result(struct archive *archive, int r)
+{
+	if (r == SQLITE_OK || r == SQLITE_ROW || r == SQLITE_DONE)
+		return 0;
+	/* The statements are right, so SQLITE_ERROR means that the tables are not ours. */
+	archive->damaged |= r == SQLITE_CORRUPT || r == SQLITE_NOTADB || r == SQLITE_ERROR;
+	if (!archive->error[0])
+		snprintf(archive->error, sizeof(archive->error), "%s", sqlite3_errstr(r));
+	return -1;
+}
+
+static int run_sql(struct archive *archive, const char *text)
+{
+	return sql_result(archive, sqlite3_exec(archive->db, text, NULL, NULL, NULL));
+}
+
+/* A parameter: bytes if `data` is set, else a number. `number` is then their count, or -1 for a
+ * text. */
+struct sql_value {
+	int64_t number;
+	const void *data;
+};
+#define NUMBER(value) {(int64_t)(value), NULL}
+#define TEXT(value)   {-1, value}
+
+/* Runs a statement up to its first row. Returns NULL if there is none, or after any error. */
+static sqlite3_stmt *run_statement(struct archive *archive, enum statement which,
+				   const struct sql_value *values)
+{
+	sqlite3_stmt **statement = &archive->statements[which];
+	int r = SQLITE_OK;
+
+	if (archive->error[0])
+		return NULL;
+	if (*statement)
+		sqlite3_reset(*statement);
+	else
+		r = sqlite3_prepare_v2(archive->db, statement_texts[which], -1, statement, NULL);
+	for (int i = 0; r == SQLITE_OK && i < sqlite3_bind_parameter_count(*statement); i++)
+		r = !values[i].data ? sqlite3_bind_int64(*statement, i + 1, values[i].number)
+		    : values[i].number < 0
+			    ? sqlite3_bind_text(*statement, i + 1, values[i].data, -1, NULL)
+			    : sqlite3_bind_blob(*statement, i + 1, values[i].data,
+						(int)values[i].number, NULL);
+	if (r == SQLITE_OK)
+		r = sqlite3_step(*statement);
+	return sql_result(archive, r) == 0 && r == SQLITE_ROW ? *statement : NULL;
+}
+#define RUN(archive, which, ...) \
+	run_statement(archive, which, (const struct sql_value[]){__VA_ARGS__})
+
+/* These read a column. A missing row gives 0 or "". */
+static int64_t column_number(sqlite3_stmt *row, int column)
+{
+	return row ? sqlite3_column_int64(row, column) : 0;
+}
+
+static const char *column_text(sqlite3_stmt *row, int column)
+{
+	return (row ? (const char *)sqlite3_column_text(row, column) : NULL) ?: "";
+}
+
+static void end_statements(struct archive *archive)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(archive->statements); i++)
+		sqlite3_finalize(TAKE_PTR(archive->statements[i]));
+}
+
+static int end_transaction(struct archive *archive)
+{
+	end_statements(archive);
+	if (!archive->error[0] && run_sql(archive, "COMMIT") == 0)
+		return 0;
+	sqlite3_exec(archive->db, "ROLLBACK", NULL, NULL, NULL);
+	return -1;
+}
+
+static int take_format(void *format, int nr, char **values, char **names)
+{
+	(void)names;
+	*(long *)format = nr && values[0] ? strtol(values[0], NULL, 10) : 0;
+	return 0;
+}
+
+/* The file has a rollback journal and is not mapped, so a failing disk raises no SIGBUS. */
+int archive_open(struct archive *archive)
+{
+	char settings[200];
+	long format = 0;
+
+	snprintf(settings, sizeof(settings),
+		 "PRAGMA temp_store = MEMORY; PRAGMA trusted_schema = OFF; PRAGMA mmap_size = 0;"
+		 "PRAGMA synchronous = NORMAL; PRAGMA max_page_count = %lld",
+		 (long long)archive->max_bytes / 4096);
+	if (sql_result(archive, sqlite3_open(archive->path, &archive->db)) < 0 ||
+	    sql_result(archive, sqlite3_busy_timeout(archive->db, 2000)) < 0 ||
+	    sql_result(archive, sqlite3_exec(archive->db, "PRAGMA user_version", take_format,
+					     &format, NULL)) < 0)
+		return -1;
+	if (!format && run_sql(archive, "PRAGMA page_size = 4096; PRAGMA auto_vacuum = FULL;"
+					"BEGIN") == 0) {
+		run_sql(archive, archive_schema);
+		end_transaction(archive);
+	} else if (format != FORMAT) {
+		sql_result(archive, SQLITE_NOTADB);
+	}
+	return archive->error[0] ? -1 : run_sql(archive, settings);
+}
+
+void archive_close(struct archive *archive)
+{
+	char other[PATH_MAX + 16];
+
+	end_statements(archive);
+	sqlite3_close(TAKE_PTR(archive->db));
+	if (!archive->damaged)
+		return;
+	snprintf(other, sizeof(other), "%s-journal", archive->path);
+	unlink(other);
+	snprintf(other, sizeof(other), "%s.damaged", archive->path);
+	rename(archive->path, other);
+}
+
+/* ---- Writing --------------------------------------------------------------------------------- */
+
+static int64_t store_vport(struct archive *archive, struct memory_vport *vport)
+{
+	_cleanup_json_ json_t *tags = NULL;
+	_cleanup_free_ char *text = NULL;
+
+	if (!vport || vport->id)
+		return vport ? vport->id : 0;
+	tags = json_object();
+	for (size_t i = 0; i < vport->vport.nr_tags; i++)
+		json_object_set_new(tags, vport->vport.tags[i].key,
+				    json_string(vport->vport.tags[i].value));
+	text = json_dumps(tags, JSON_COMPACT);
+	vport->id = column_number(RUN(archive, PUT_VPORT, TEXT(vport->vport.name), TEXT(vport->mac),
+				      TEXT(text ?: "{}"), NUMBER(archive->now)),
+				  0);
+	return vport->id;
+}
+
+struct period {
+	int64_t span, start;
+	int64_t used[TALK_CLASSES]; /* bytes */
+	int64_t losses[NR_LOSSES];
+};
+
+static void read_period(struct archive *archive, struct period *period, int64_t span, int64_t time)
+{
+	sqlite3_stmt *row = RUN(archive, GET_PERIOD, NUMBER(span), NUMBER(time - time % span));
+
+	*period = (struct period){.span = span, .start = time - time % span};
+	for (int i = 0; i < TALK_CLASSES; i++)
+		period->used[i] = column_number(row, i);
+}
+
+static void write_period(struct archive *archive, const struct period *period)
+{
+	struct sql_value values[2 + TALK_CLASSES + NR_LOSSES] = {NUMBER(period->span),
+								 NUMBER(period->start)};
+
+	for (int i = 0; i < TALK_CLASSES; i++)
+		values[2 + i].number = period->used[i];
+	for (int i = 0; i < NR_LOSSES; i++)
+		values[2 + TALK_CLASSES + i].number = period->losses[i];
+	run_statement(archive, PUT_PERIOD, values);
+}
+
+enum sum_column { SPAN, START, PORT = 6, PEER, ADDRESS, NAME, SUM_COLUMNS = 18 };
+
+/* The steps of folding. */
+enum fold { FOLD_NOTHING, FOLD_ADDRESS, FOLD_PEER, FOLD_PORT };
+
+/* Whether a period has space for a new sum that is folded so far. */
+static bool period_has_space(struct archive *archive, const struct period *period,
+			     enum talk_class class, enum fold fold, const struct sql_value *sum)
+{
+	static const int eighths[TALK_CLASSES] = {1, 2, 5};
+	/* The limits before each step: sums of a vport's service, and eighths of the share. */
+	static const int peers[TALK_CLASSES][2] = {{32, 64}, {64, 256}, {INT_MAX, INT_MAX}};
+	static const int filled[] = {5, 6, 7, 8};
+	const int64_t periods =
+		kept_periods(archive, 0) + kept_periods(archive, 1) + kept_periods(archive, 2) + 6;
+	const int64_t share = archive->max_bytes / periods * eighths[class] / 8;
+	int64_t nr;
+
+	if (period->used[class] >= share * filled[fold] / 8)
+		return false;
+	if (fold == FOLD_PORT)
+		return true;
+	nr = column_number(run_statement(archive, COUNT_PEERS, sum), 0);
+	if (!nr)
+		return column_number(run_statement(archive, COUNT_SERVICES, sum), 0) <
+		       (class == TALK_NOISE ? 32 : 256);
+	return fold == FOLD_PEER || nr < peers[class][fold];
+}
+
+/* A flow may outlive its name from DNS. It keeps the name that it had today or yesterday. */
+static void recall_name(struct archive *archive, struct sql_value *sum, char name[DFW_NAME_MAX])
+{
+	const int64_t today = archive->now - archive->now % DAY;
+
+	sum[SPAN].number = DAY;
+	for (sum[START].number = today; sum[START].number >= today - DAY && !name[0];
+	     sum[START].number -= DAY)
+		snprintf(name, DFW_NAME_MAX, "%s",
+			 column_text(run_statement(archive, FIND_NAME, sum), 0));
+	sum[NAME].data = name;
+}
+
+static void write_talk(struct archive *archive, struct period *period, struct talk *talk)
+{
+	const struct talk_key *key = &talk->key;
+	const enum talk_class class = talk_class_of(talk);
+	const uint32_t bits = addr_is_v4(&key->remote) ? DFW_V4_PREFIX_BITS + 24 : 64;
+	char address[PREFIX_TEXT_LEN], prefix[PREFIX_TEXT_LEN], name[DFW_NAME_MAX] = "";
+	struct sql_value sum[SUM_COLUMNS] = {
+		{},
+		{},
+		NUMBER(store_vport(archive, key->vport)),
+		NUMBER(key->direction),
+		NUMBER(class),
+		NUMBER(key->protocol),
+		NUMBER(key->port),
+		NUMBER(store_vport(archive, talk->peer)),
+		TEXT(addr_format(&key->remote, address)),
+		TEXT(talk->name),
+		TEXT(talk->network),
+		TEXT(talk->rule),
+		NUMBER(key->verdict),
+		NUMBER(talk->first),
+		NUMBER(talk->last),
+		NUMBER(talk->flows),
+		NUMBER(talk->bytes),
+		{sizeof(talk->sample), &talk->sample},
+	};
+	enum fold fold = key->port == ANY_PORT ? FOLD_PORT
+			 : key->any_peer       ? FOLD_PEER
+					       : FOLD_NOTHING;
+	struct dfw_addr network = key->remote;
+
+	if (!talk->flows && !talk->name[0] && !fold && key->direction == DFW_OUT)
+		recall_name(archive, sum, name);
+	sum[SPAN].number = period->span;
+	sum[START].number = period->start;
+	addr_mask(&network, bits);
+	for (; fold <= FOLD_PORT; fold++) {
+		if (fold == FOLD_ADDRESS && !talk->peer)
+			sum[ADDRESS].data = *(const char *)sum[NAME].data
+						    ? ""
+						    : prefix_format(&network, bits, prefix);
+		if (fold >= FOLD_PEER) {
+			sum[PEER].number = 0;
+			sum[ADDRESS].data = sum[NAME].data = "";
+		}
+		if (fold == FOLD_PORT)
+			sum[PORT].number = ANY_PORT;
+		run_statement(archive, ADD_TO_SUM, sum);
+		if (sqlite3_changes(archive->db))
+			break;
+		if (!period_has_space(archive, period, class, fold, sum))
+			continue;
+		run_statement(archive, PUT_SUM, sum);
+		period->used[class] +=
+			ROW_BYTES + 2 * (int64_t)(strlen(sum[NAME].data) + strlen(talk->network) +
+						  strlen(talk->rule));
+		break;
+	}
+	if (fold >= FOLD_PEER)
+		period->losses[fold > FOLD_PORT ? LOSS_UNWRITTEN : LOSS_FOLDED] += talk->flows;
+}
+
+/* Removes the periods that are too many. A clock may be wrong, so time alone removes only one. */
+static int remove_old_periods(struct archive *archive, bool expires)
+{
+	if (run_sql(archive, "BEGIN IMMEDIATE") < 0)
+		return -1;
+	for (size_t n = 0; n < ARRAY_SIZE(spans); n++)
+		for (bool by_time = expires;; by_time = false) {
+			sqlite3_stmt *row = RUN(archive, OLD_PERIOD, NUMBER(spans[n]));
+			const int64_t start = column_number(row, 0), nr = column_number(row, 1);
+			const int64_t kept = kept_periods(archive, n) + 1;
+
+			if (nr <= kept &&
+			    !(nr && by_time && start <= archive->now - kept * spans[n]))
+				break;
+			RUN(archive, DROP_SUMS, NUMBER(spans[n]), NUMBER(start));
+			RUN(archive, DROP_PERIOD, NUMBER(spans[n]), NUMBER(start));
+		}
+	if (expires)
+		RUN(archive, DROP_VPORTS, {});
+	return end_transaction(archive);
+}
+
+/* All of a batch goes into the periods of the present, although its flows are a little older. */
+int archive_write(struct archive *archive, struct batch *batch, bool expires)
+{
+	bool any = batch->first;
+
+	for (int i = 0; i < NR_LOSSES; i++)
+		any |= batch->losses[i] != 0;
+	if ((any || expires) && remove_old_periods(archive, expires) < 0)
+		return -1;
+	if (!any)
+		return 0;
+	if (file_system_free(archive->path) < SPARED_BYTES)
+		return sql_result(archive, SQLITE_FULL);
+	if (run_sql(archive, "BEGIN IMMEDIATE") < 0)
+		return -1;
+	for (size_t n = 0; n < ARRAY_SIZE(spans); n++) {
+		struct period period;
+
+		read_period(archive, &period, spans[n], archive->now);
+		memcpy(period.losses, batch->losses, sizeof(period.losses));
+		for (struct talk *talk = batch->first; talk && !archive->error[0];
+		     talk = talk->next)
+			if (talk->last)
+				write_talk(archive, &period, talk);
+		write_period(archive, &period);
+	}
+	return end_transaction(archive);
+}
+
+/* ---- Reading --------------------------------------------------------------------------------- */
+
+struct memory_vport *archive_vport(struct archive *archive, struct arena *arena, int64_t id)
+{
+	sqlite3_stmt *row = RUN(archive, GET_VPORT, NUMBER(id));
+	struct memory_vport *vport = arena_new(arena, struct memory_vport, 1);
+	_cleanup_json_ json_t *tags = json_loads(column_text(row, 2), 0, NULL);
+	struct policy_tag *list = arena_new(arena, struct policy_tag, json_object_size(tags) + 1);
+	const char *key;
+	json_t *value;
+
+	vport->vport.name = arena_strdup(arena, row ? column_text(row, 0) : "?");
+	vport->vport.tags = list;
+	snprintf(vport->mac, sizeof(vport->mac), "%s", column_text(row, 1));
+	json_object_foreach (tags, key, value)
+		list[vport->vport.nr_tags++] =
+			(struct policy_tag){arena_strdup(arena, key),
+					    arena_strdup(arena, json_string_value(value) ?: "")};
+	return vport;
+}
+
+static struct archived read_sum(sqlite3_stmt *row)
+{
+	struct archived sum = {
+		.vport = column_number(row, 2),
+		.direction = column_number(row, 3) & 1,
+		.answered = column_number(row, 4) != TALK_NOISE,
+		.protocol = (uint8_t)column_number(row, 5),
+		.port = (int32_t)column_number(row, PORT),
+		.peer = column_number(row, PEER),
+		.address = column_text(row, ADDRESS),
+		.name = column_text(row, NAME),
+		.network = column_text(row, 10),
+		.rule = column_text(row, 11),
+		.verdict = (uint8_t)column_number(row, 12) % (TALK_MONITORED + 1),
+		.first = column_number(row, 13),
+		.last = column_number(row, 14),
+		.flows = column_number(row, 15),
+		.bytes = column_number(row, 16),
+	};
+	const void *sample = sqlite3_column_blob(row, 17);
+
+	if (sample && sqlite3_column_bytes(row, 17) == sizeof(sum.sample))
+		memcpy(&sum.sample, sample, sizeof(sum.sample));
+	return sum;
+}
+
+int archive_read(struct archive *archive, int64_t since, int64_t until, int64_t losses[NR_LOSSES],
+		 bool (*each)(const struct archived *sum, void *data), void *data)
+{
+	const int64_t oldest = archive->now - (int64_t)archive->days * DAY;
+	sqlite3_stmt *row;
+	size_t n = 0;
+	int r = SQLITE_ROW;
+
+	while (n + 1 < ARRAY_SIZE(spans) &&
+	       since < archive->now - kept_periods(archive, n) * spans[n])
+		n++;
+	since = since < oldest ? oldest : since;
+	row = RUN(archive, GET_LOSSES, NUMBER(spans[n]), NUMBER(since), NUMBER(until));
+	for (int i = 0; i < NR_LOSSES; i++)
+		losses[i] += column_number(row, 1 + i);
+	row = RUN(archive, GET_SUMS, NUMBER(spans[n]), NUMBER(since), NUMBER(until));
+	for (; row && r == SQLITE_ROW; r = sqlite3_step(row)) {
+		const struct archived sum = read_sum(row);
+
+		if (!each(&sum, data))
+			break;
+	}
+	return sql_result(archive, r) < 0 || archive->error[0] ? -1 : 0;
+}

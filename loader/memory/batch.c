@@ -1,0 +1,237 @@
+// SPDX-License-Identifier: GPL-2.0
+#include <netinet/in.h>
+
+#include "batch.h"
+#include "json.h"
+
+#define MAX_PEERS    512 /* for a vport's service, unless they are vports that have answered */
+#define MAX_SERVICES 256 /* for a vport, in each direction and for each verdict */
+#define MAX_TALKS    (1 << 17)
+
+/* ---- Vports ---------------------------------------------------------------------------------- */
+
+static struct memory_vport *copy_vport(struct arena *arena, const struct policy_vport *from,
+				       const char *mac)
+{
+	struct memory_vport *copy = arena_new(arena, struct memory_vport, 1);
+	struct policy_tag *tags = arena_new(arena, struct policy_tag, from->nr_tags + 1);
+
+	for (size_t i = 0; i < from->nr_tags; i++)
+		tags[i] = (struct policy_tag){arena_strdup(arena, from->tags[i].key),
+					      arena_strdup(arena, from->tags[i].value)};
+	copy->vport = (struct policy_vport){
+		.name = arena_strdup(arena, from->name),
+		.tags = tags,
+		.nr_tags = from->nr_tags,
+		.networks = arena_copy(arena, from->networks,
+				       from->nr_networks * sizeof(*from->networks)),
+		.nr_networks = from->nr_networks,
+	};
+	snprintf(copy->mac, sizeof(copy->mac), "%s", mac ?: "");
+	return copy;
+}
+
+static struct memory_vport *copy_own(struct arena *arena, const struct vport_spec *spec)
+{
+	const struct policy_vport vport = vport_of_spec(spec);
+	char mac[MAC_TEXT_LEN];
+
+	return copy_vport(arena, &vport, spec->nr_macs ? mac_format(spec->macs[0].bytes, mac) : "");
+}
+
+static struct memory_vport *copy_remote(struct arena *arena, const struct remote_vport *remote)
+{
+	struct memory_vport *copy = copy_vport(
+		arena, &remote->vport,
+		json_string_value(json_array_get(json_object_get(remote->json, "macs"), 0)));
+
+	copy->host = arena_strdup(arena, remote->host ?: "");
+	return copy;
+}
+
+void copy_each_vport(struct arena *arena, const struct realised *realised,
+		     void (*each)(struct memory_vport *copy, void *data), void *data)
+{
+	for (size_t i = 0; i < realised->remote.nr; i++)
+		if (realised->remote.list[i]->standing != STANDING_ENDED)
+			each(copy_remote(arena, realised->remote.list[i]), data);
+	for (size_t i = 0; i < realised->vports->nr; i++)
+		if (!realised->vports->list[i]->spec->arriving)
+			each(copy_own(arena, realised->vports->list[i]->spec), data);
+}
+
+/* Returns the batch's copy of `spec`, or else of `remote`. */
+static struct memory_vport *batch_vport(struct batch *batch, const struct vport_spec *spec,
+					const struct remote_vport *remote)
+{
+	const uint8_t *uuid = spec ? spec->uuid : remote->uuid;
+	struct arena *arena = &batch->arena;
+
+	return table_find(&batch->vports, uuid, 16)
+		       ?: table_add(arena, &batch->vports, arena_copy(arena, uuid, 16), 16,
+				    spec ? copy_own(arena, spec) : copy_remote(arena, remote));
+}
+
+/* Whether the vport has this very address, alone or shared. */
+static bool has_whole_address(const struct policy_vport *vport, const struct dfw_addr *address)
+{
+	for (size_t i = 0; i < vport->nr_addresses; i++)
+		if (memcmp(&vport->addresses[i], address, sizeof(*address)) == 0)
+			return true;
+	for (size_t i = 0; i < vport->nr_prefixes; i++)
+		if (vport->prefixes[i].bits == DFW_ADDR_BITS &&
+		    memcmp(&vport->prefixes[i].address, address, sizeof(*address)) == 0)
+			return true;
+	return false;
+}
+
+/* Finds the vport at the flow's other end. A running VM comes before a stopped one. */
+static struct memory_vport *find_talk_peer(struct batch *batch, const struct realised *realised,
+					   const struct sighting *seen)
+{
+	const struct dfw_addr *address = &seen->flow->remote;
+	const uint64_t space = dfw_space_of(&seen->vport->spec->by_vlan, seen->flow->vlan);
+	struct claim_search claims = {.key = claim_of_prefix(space, address, DFW_ADDR_BITS)};
+	const struct remote_vport *remote, *best = NULL;
+	const struct vport_spec *stopped = NULL;
+
+	for (int all = 0; all < 2; all++) {
+		struct vport_search search = {
+			.key = key_of_address(all ? DFW_SPACE_ALL : space, address)};
+
+		while (vport_index_next(&realised->vports->index, &search)) {
+			const struct vport *own = realised->vports->slots[search.number];
+			const struct policy_vport vport =
+				own ? vport_of_spec(own->spec) : (struct policy_vport){};
+
+			if (!own || !vport_in_space(&vport, space) ||
+			    !has_whole_address(&vport, address))
+				continue;
+			if (own->ifindex)
+				return batch_vport(batch, own->spec, NULL);
+			stopped = own->spec;
+		}
+	}
+	while ((remote = claim_index_next(&realised->remote.index, &claims)))
+		if (remote->standing > (best ? best->standing : STANDING_ENDED) &&
+		    has_whole_address(&remote->vport, address))
+			best = remote;
+	return best	 ? batch_vport(batch, NULL, best)
+	       : stopped ? batch_vport(batch, stopped, NULL)
+			 : NULL;
+}
+
+/* ---- Sums ------------------------------------------------------------------------------------ */
+
+enum talk_class talk_class_of(const struct talk *talk)
+{
+	return !talk->key.answered ? TALK_NOISE : talk->peer ? TALK_INSIDE : TALK_OUTSIDE;
+}
+
+static struct talk *find_talk(const struct batch *batch, const struct talk_key *key)
+{
+	return table_find(&batch->talks, key, sizeof(*key));
+}
+
+static struct talk *make_talk(struct batch *batch, const struct talk_key *key)
+{
+	struct talk *talk = arena_new(&batch->arena, struct talk, 1);
+
+	*talk = (struct talk){.key = *key, .name = "", .next = batch->first};
+	table_add(&batch->arena, &batch->talks, &talk->key, sizeof(*key), talk);
+	return batch->first = talk;
+}
+
+/* Returns the sum for a key that has none yet. A vport with too many peers or services gets a sum
+ * for all further ones. */
+static struct talk *place_talk(struct batch *batch, const struct realised *realised,
+			       const struct sighting *seen, const struct talk_key *key)
+{
+	struct memory_vport *peer = find_talk_peer(batch, realised, seen);
+	struct talk_key wider = *key, widest;
+	struct talk *service, *all, *talk;
+
+	wider.remote = (struct dfw_addr){};
+	wider.hello = 0;
+	wider.any_peer = 1;
+	service = find_talk(batch, &wider);
+	if (!service) {
+		widest = wider;
+		widest.port = ANY_PORT;
+		all = find_talk(batch, &widest) ?: make_talk(batch, &widest);
+		if (all->nr_within >= MAX_SERVICES)
+			return all;
+		all->nr_within++;
+		service = make_talk(batch, &wider);
+	}
+	if (!(peer && key->answered) && service->nr_within++ >= MAX_PEERS)
+		return service;
+	talk = make_talk(batch, key);
+	talk->peer = peer;
+	return talk;
+}
+
+/* Fills in a sum at its first flow. */
+static void describe_talk(struct batch *batch, const struct realised *realised,
+			  const struct sighting *seen, struct talk *talk)
+{
+	const struct vport_spec *spec = seen->vport->spec;
+	const struct dfw_flow_key *flow = seen->flow;
+	const char *rule = events_recent_rule_name(realised->events, talk->key.rule),
+		   *name = seen->name;
+	const bool out = talk->key.direction == DFW_OUT;
+
+	talk->first = seen->first;
+	talk->rule = rule[0] ? arena_strdup(&batch->arena, rule)
+			     : arena_printf(&batch->arena, "#%08x", talk->key.rule);
+	talk->network = network_of_vlan(talk->key.vport->vport.networks,
+					talk->key.vport->vport.nr_networks, flow->vlan)
+				?: "";
+	talk->sample = (struct talk_sample){
+		.local = flow->local,
+		.remote = flow->remote,
+		.source_port = out ? flow->local_port : flow->remote_port,
+		.port = (uint16_t)seen->key.port,
+		.fields = seen->fields,
+		.vlan = flow->vlan,
+		.own = !seen->vport->config.nr_addresses || spec_has(spec, &flow->local) ||
+		       spec_has_learned(spec, &flow->local) ||
+		       spec_has_within(spec, &flow->local) ||
+		       (spec_is_host(spec) && flow->local.bytes[0] != 0xff),
+	};
+	if (!out || talk->key.any_peer)
+		return;
+	name = name
+		       ?: server_names_get(&realised->events->names, realised->instance->name,
+					   spec->name, flow, seen->key.hello);
+	if (name && policy_name_valid(name)) {
+		talk->name = arena_strdup(&batch->arena, name);
+	} else {
+		talk->next_nameless = *seen->nameless;
+		*seen->nameless = talk;
+	}
+}
+
+void batch_add(struct batch *batch, const struct realised *realised, const struct sighting *seen)
+{
+	struct talk_key key = seen->key;
+	struct talk *talk;
+
+	key.salt = batch->salt;
+	key.vport = batch_vport(batch, seen->vport->spec, NULL);
+	key.remote = seen->flow->remote;
+	key.vlan = seen->flow->vlan;
+	key.hello = dfw_hello_tag(key.hello);
+	talk = find_talk(batch, &key);
+	if (!talk && batch->talks.nr >= MAX_TALKS) {
+		batch->losses[LOSS_UNWRITTEN] += seen->flows;
+		return;
+	}
+	talk = talk ?: place_talk(batch, realised, seen, &key);
+	if (!talk->last)
+		describe_talk(batch, realised, seen, talk);
+	talk->first = sooner_of(talk->first, seen->first);
+	talk->last = seen->last > talk->last ? seen->last : talk->last;
+	talk->flows += seen->flows;
+	talk->bytes += seen->bytes;
+}

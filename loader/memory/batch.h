@@ -1,0 +1,110 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_LOADER_BATCH_H
+#define DFW_LOADER_BATCH_H
+
+/* The sums of flows that wait for the disk. The functions that add need an arena_try(). */
+
+#include "addr.h"
+#include "hash_table.h"
+#include "loader/realise/realised.h"
+
+enum talk_verdict { TALK_ALLOWED, TALK_DENIED, TALK_MONITORED };
+
+/* Each class has its own limits, so that a scan displaces no real traffic, and the internet's
+ * clients no traffic between VMs. */
+enum talk_class {
+	TALK_NOISE,   /* denied, or not answered */
+	TALK_OUTSIDE, /* answered, and the other end is no vport */
+	TALK_INSIDE,
+	TALK_CLASSES,
+};
+
+/* X(enumerator, column, words after the number) */
+#define MEMORY_LOSSES(X)                                                                    \
+	X(UNSEEN, "unseen", "flows ended before they were read, and are missing")           \
+	X(UNSAMPLED, "unsampled", "dropped or logged packets came too fast to be recorded") \
+	X(UNWRITTEN, "unwritten", "flows could not be stored, and are missing")             \
+	X(FOLDED, "folded", "flows are summed with others, without their address or port")  \
+	X(AWAY, "away", "seconds were not recorded, since dfwd did not run")
+
+#define MEMORY_LOSS_ENUM(symbol, ...) LOSS_##symbol,
+enum memory_loss { MEMORY_LOSSES(MEMORY_LOSS_ENUM) NR_LOSSES };
+
+#define ANY_PORT (-1) /* in a sum of many services */
+
+/* A copy of a vport. Its MAC tells it from a later vport of that name, and finds it under a new
+ * name. */
+struct memory_vport {
+	struct policy_vport vport; /* without addresses */
+	char mac[MAC_TEXT_LEN];	   /* "": it has none */
+	const char *host;	   /* NULL: this one */
+	int64_t id;		   /* in the store; 0: not known yet */
+};
+
+/* The first packet of one of a sum's flows, for a replay. It is stored as it is. */
+struct talk_sample {
+	struct dfw_addr local;
+	struct dfw_addr remote;
+	uint16_t source_port;
+	uint16_t port; /* the destination port, or the ICMP type */
+	uint16_t fields;
+	uint16_t vlan;
+	uint8_t own; /* `local` was the vport's */
+	uint8_t zero;
+};
+
+/* The flows between a vport and a peer, with the same service, rule and verdict. */
+struct talk {
+	struct talk_key {
+		uint64_t salt; /* a stranger cannot make keys collide */
+		struct memory_vport *vport;
+		struct dfw_addr remote;
+		uint32_t rule;
+		int32_t port;
+		uint16_t vlan;
+		uint16_t hello;	   /* the tag of the server name */
+		uint8_t direction; /* that of the first packet */
+		uint8_t protocol;
+		uint8_t verdict;
+		bool answered;
+		uint64_t any_peer; /* 1: `remote` is left out */
+	} key;
+	struct memory_vport *peer; /* NULL: outside */
+	const char *rule;
+	const char *network; /* "": none */
+	const char *name;    /* the peer's host name; "": none */
+	struct talk_sample sample;
+	int64_t first, last; /* seconds since 1970; 0: it has no flow */
+	int64_t flows, bytes;
+	uint32_t nr_within; /* with `any_peer`: the sums that it would take in */
+	struct talk *next;
+	struct talk *next_nameless;
+};
+
+struct batch {
+	struct arena arena;
+	struct hash_table talks;
+	struct hash_table vports; /* by uuid */
+	struct talk *first;
+	uint64_t salt;
+	int64_t losses[NR_LOSSES];
+};
+
+/* A flow, or a dropped packet. */
+struct sighting {
+	const struct vport *vport;
+	const struct dfw_flow_key *flow;
+	struct talk_key key; /* without `salt`, `vport` and the members of `flow` */
+	uint16_t fields;
+	const char *name; /* NULL: the server name of key.hello, if any */
+	int64_t first, last, flows, bytes;
+	struct talk **nameless; /* the list of the vport's sums that DNS may have a name for */
+};
+
+void batch_add(struct batch *batch, const struct realised *realised, const struct sighting *seen);
+enum talk_class talk_class_of(const struct talk *talk);
+/* Calls `each` for a copy of each vport of the cluster. */
+void copy_each_vport(struct arena *arena, const struct realised *realised,
+		     void (*each)(struct memory_vport *copy, void *data), void *data);
+
+#endif

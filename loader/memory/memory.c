@@ -1,0 +1,405 @@
+// SPDX-License-Identifier: GPL-2.0
+#include <pthread.h>
+#include <sys/resource.h>
+
+#include <dfw/api.h>
+
+#include "clock.h"
+#include "hash.h"
+#include "json.h"
+#include "log.h"
+#include "memory.h"
+#include "question.h"
+
+#define TOUR_NS	      (2 * SECOND_NS)
+#define LONGEST_PAUSE (10 * SECOND_NS) /* after a long tour */
+#define WRITE_NS      (60 * SECOND_NS)
+#define EXPIRE_NS     (3600 * SECOND_NS)
+#define FRESH_NS      (2 * SECOND_NS) /* a question waits so long for a tour */
+#define PATIENCE_NS   (12 * SECOND_NS)
+#define AWAY_NS	      (30 * SECOND_NS) /* the shortest timeout of a flow, by default */
+#define EARLY_TALKS   32768	       /* so many sums are written before their time */
+#define CLOSE_MS      3000
+#define MAX_UNTRUSTED 4
+/* In the run directory: the time up to which the flows are on disk. It has the datapath's clock. */
+#define STORED_FILE "flows.stored"
+
+struct memory_question {
+	json_t *arguments;
+	struct memory_asker asker;
+	uint64_t asked_ns;
+	bool untrusted;
+	bool in_job;
+	bool replied; /* the helper thread reads it */
+	bool done;
+	char *answer; /* NULL: see `error` */
+	char error[256];
+};
+
+/* Until `done`, all of it belongs to the helper thread. */
+struct memory_job {
+	pthread_t thread;
+	bool done;
+	struct batch *batch;
+	struct archive archive;
+	bool expires;
+	bool stored;
+	char trouble[256];
+	char stored_path[PATH_MAX];
+	uint64_t until_ns; /* 0: the batch ends within a tour */
+	struct cluster_copy cluster;
+	struct memory_question *questions[MAX_QUESTIONS];
+	size_t nr_questions;
+};
+
+static const struct instance *instance_of_memory(const struct memory *memory)
+{
+	return memory->tour.realised->instance;
+}
+
+/* ---- The helper thread ----------------------------------------------------------------------- */
+
+/* Closes the archive after an error, and explains that in `text`. */
+static void give_archive_up(struct archive *archive, char text[256])
+{
+	snprintf(text, 256, "%s: %s%s", ARCHIVE_FILE,
+		 archive->error[0] ? archive->error : "no memory",
+		 archive->damaged ? "; it is put aside, and the history begins anew" : "");
+	archive_close(archive);
+	archive->error[0] = '\0';
+	archive->damaged = false;
+}
+
+/* Sets the losses of a batch that is not stored. */
+static void count_unwritten(struct batch *batch)
+{
+	for (const struct talk *talk = batch->first; talk; talk = talk->next)
+		batch->losses[LOSS_UNWRITTEN] += talk->flows;
+}
+
+static bool batch_is_empty(const struct batch *batch)
+{
+	static const int64_t none[NR_LOSSES];
+
+	return !batch->first && memcmp(batch->losses, none, sizeof(none)) == 0;
+}
+
+static void *run_memory_job(void *data)
+{
+	struct memory_job *job = data;
+	struct archive *archive = &job->archive;
+	const bool idle =
+		batch_is_empty(job->batch) && (!job->expires || access(archive->path, F_OK));
+	char text[32];
+
+	setpriority(PRIO_PROCESS, 0, 10); /* Linux sets it for this thread alone. */
+	job->stored = idle || (archive_open(archive) == 0 &&
+			       archive_write(archive, job->batch, job->expires) == 0);
+	if (job->stored) {
+		memset(job->batch->losses, 0, sizeof(job->batch->losses));
+	} else {
+		give_archive_up(archive, job->trouble);
+		count_unwritten(job->batch);
+	}
+	snprintf(text, sizeof(text), "%llu\n", (unsigned long long)job->until_ns);
+	if (job->stored && job->until_ns)
+		file_replace(job->stored_path, text, strlen(text));
+	for (size_t i = 0; i < job->nr_questions; i++) {
+		struct memory_question *question = job->questions[i];
+
+		if (archive->db || archive_open(archive) == 0)
+			question->answer = question_answer(archive, &job->cluster,
+							   question->arguments, job->batch->losses,
+							   job->trouble, &question->replied);
+		if (question->answer)
+			continue;
+		give_archive_up(archive, question->error);
+		memcpy(job->trouble, question->error, sizeof(job->trouble));
+	}
+	archive_close(archive);
+	policy_free(job->cluster.policy);
+	arena_free(&job->batch->arena);
+	__atomic_store_n(&job->done, true, __ATOMIC_RELEASE);
+	return NULL;
+}
+
+/* ---- Jobs ------------------------------------------------------------------------------------ */
+
+static int copy_cluster_for_job(void *data)
+{
+	struct memory *memory = data;
+
+	cluster_copy_take(&memory->job->cluster, &memory->job->batch->arena, memory->tour.realised);
+	return 0;
+}
+
+/* Whether the question need not wait for a tour any longer. */
+static bool question_is_ripe(const struct memory *memory, const struct memory_question *question)
+{
+	return question && !question->in_job && !question->replied &&
+	       ((!memory->touring && memory->tour.until_ns > question->asked_ns) ||
+		monotonic_ns() - question->asked_ns > FRESH_NS);
+}
+
+static void end_memory_job(struct memory *memory)
+{
+	struct memory_job *job = TAKE_PTR(memory->job);
+
+	for (int i = 0; i < NR_LOSSES; i++)
+		memory->tour.batch->losses[i] += job->batch->losses[i];
+	for (size_t i = 0; i < job->nr_questions; i++)
+		job->questions[i]->done = true;
+	if (job->trouble[0] && strcmp(job->trouble, memory->trouble) != 0)
+		log_warning("the history of flows is not kept: %s", job->trouble);
+	else if (!job->trouble[0] && memory->trouble[0])
+		log_notice("the history of flows is kept again");
+	memcpy(memory->trouble, job->trouble, sizeof(memory->trouble));
+	free(job->batch);
+	free(job);
+}
+
+/* Hands the batch and the ripe questions to a new helper thread. Without memory they wait. */
+static void begin_memory_job(struct memory *memory)
+{
+	const struct instance *instance = instance_of_memory(memory);
+	_cleanup_free_ struct memory_job *new = calloc(1, sizeof(*new));
+	_cleanup_free_ struct batch *next = calloc(1, sizeof(*next));
+	struct memory_job *job = new;
+	const uint64_t now = monotonic_ns();
+
+	if (!job || !next)
+		return;
+	memory->job = TAKE_PTR(new);
+	memory->write_ns = now + WRITE_NS;
+	job->expires = now >= memory->expire_ns;
+	if (job->expires)
+		memory->expire_ns = now + EXPIRE_NS;
+	tour_leave_batch(&memory->tour);
+	job->batch = memory->tour.batch;
+	next->salt = job->batch->salt;
+	memory->tour.batch = TAKE_PTR(next);
+	job->until_ns = memory->touring || instance->detached ? 0 : memory->tour.until_ns;
+	run_dir_path(instance, STORED_FILE, job->stored_path);
+	state_dir_path(instance, ARCHIVE_FILE, job->archive.path);
+	job->archive.days = instance->config.history_days;
+	job->archive.max_bytes = (int64_t)instance->config.history_size << 20;
+	job->archive.now = time(NULL);
+	for (size_t i = 0; i < MAX_QUESTIONS; i++)
+		if (question_is_ripe(memory, memory->questions[i])) {
+			memory->questions[i]->in_job = true;
+			job->questions[job->nr_questions++] = memory->questions[i];
+		}
+	if ((!job->nr_questions || arena_try(copy_cluster_for_job, memory) == 0) &&
+	    pthread_create(&job->thread, NULL, run_memory_job, job) == 0)
+		return;
+	strcpy(job->trouble, "no memory for a thread");
+	count_unwritten(job->batch);
+	arena_free(&job->batch->arena);
+	end_memory_job(memory);
+}
+
+/* Returns whether no helper thread runs now. */
+static bool reap_memory_job(struct memory *memory)
+{
+	if (memory->job && __atomic_load_n(&memory->job->done, __ATOMIC_ACQUIRE)) {
+		pthread_join(memory->job->thread, NULL);
+		end_memory_job(memory);
+	}
+	return !memory->job;
+}
+
+static bool memory_is_on(const struct memory *memory)
+{
+	return memory->tour.batch && instance_of_memory(memory)->config.history_days;
+}
+
+/* While the history is switched off, no flow is due. */
+static void stop_touring(struct memory *memory)
+{
+	if (memory->tour.until_ns)
+		tour_close(&memory->tour);
+	memory->touring = false;
+	memory->tour.until_ns = 0;
+	memory->tour.since_ns = monotonic_ns();
+}
+
+void memory_tick(struct memory *memory)
+{
+	bool asked = false, ripe = false;
+
+	reap_memory_job(memory);
+	if (!memory_is_on(memory)) {
+		stop_touring(memory);
+		return;
+	}
+	for (size_t i = 0; i < MAX_QUESTIONS; i++)
+		asked |= memory->questions[i] && !memory->questions[i]->in_job &&
+			 memory->questions[i]->asked_ns >= memory->tour.until_ns;
+	if (!memory->touring && (asked || monotonic_ns() >= memory->tour_ns)) {
+		tour_begin(&memory->tour);
+		memory->tour_ns = monotonic_ns();
+		memory->touring = true;
+	}
+	if (memory->touring && tour_step(&memory->tour)) {
+		const int64_t took_ns = (int64_t)(monotonic_ns() - memory->tour_ns);
+
+		memory->tour_ns += TOUR_NS + (uint64_t)sooner_of(3 * took_ns, LONGEST_PAUSE);
+		memory->touring = false;
+	}
+	for (size_t i = 0; i < MAX_QUESTIONS; i++)
+		ripe |= question_is_ripe(memory, memory->questions[i]);
+	if (!memory->job && (ripe || memory->tour.batch->talks.nr >= EARLY_TALKS ||
+			     (!memory->touring && monotonic_ns() >= memory->write_ns)))
+		begin_memory_job(memory);
+	reap_memory_job(memory);
+}
+
+/* ---- Questions ------------------------------------------------------------------------------- */
+
+int memory_ask(struct memory *memory, const json_t *arguments, bool untrusted,
+	       struct memory_asker *asker)
+{
+	struct memory_question *question, **place = NULL;
+	size_t nr_untrusted = 0;
+
+	if (!memory_is_on(memory))
+		return fail(-EIO, "no history of flows is kept: history-days is 0");
+	for (size_t i = 0; i < MAX_QUESTIONS; i++) {
+		nr_untrusted += memory->questions[i] && memory->questions[i]->untrusted;
+		place = place ?: memory->questions[i] ? NULL : &memory->questions[i];
+	}
+	if (!place || (untrusted && nr_untrusted >= MAX_UNTRUSTED))
+		return fail(-EBUSY,
+			    "too many questions about the history of flows wait: try again");
+	question = malloc(sizeof(*question));
+	if (!question)
+		return -ENOMEM;
+	*question = (struct memory_question){.arguments = json_deep_copy(arguments),
+					     .asker = *asker,
+					     .asked_ns = monotonic_ns(),
+					     .untrusted = untrusted};
+	if (arguments && !question->arguments) {
+		free(question);
+		return -ENOMEM;
+	}
+	*place = question;
+	asker->waits = true;
+	return 0;
+}
+
+static void free_memory_question(struct memory_question **question)
+{
+	json_decref((*question)->arguments);
+	free((*question)->answer);
+	free(TAKE_PTR(*question));
+}
+
+json_t *memory_next_reply(struct memory *memory, struct memory_asker *asker)
+{
+	json_t *reply = NULL;
+
+	for (size_t i = 0; i < MAX_QUESTIONS && !reply; i++) {
+		struct memory_question *question = memory->questions[i];
+
+		if (!question ||
+		    (!question->done && monotonic_ns() - question->asked_ns < PATIENCE_NS))
+			continue;
+		/* As one string, a long answer costs dfwd and dfwsyncd little time. */
+		if (!question->replied && question->done && question->answer)
+			reply = json_pack("{s:i, s:{s:o}}", "status", DFW_DONE, "result", "text",
+					  json_string_nocheck(question->answer));
+		else if (!question->replied)
+			reply = json_pack("{s:i, s:s+}", "status", DFW_FAILED, "error",
+					  "cannot read the history of flows: ",
+					  question->done ? question->error
+							 : "the disk is too slow");
+		*asker = question->asker;
+		__atomic_store_n(&question->replied, true, __ATOMIC_RELAXED);
+		if (question->done || !question->in_job)
+			free_memory_question(&memory->questions[i]);
+	}
+	return reply;
+}
+
+/* ---- The listener ---------------------------------------------------------------------------- */
+
+static int open_memory(void *part)
+{
+	struct memory *memory = part;
+	const uint64_t now = monotonic_ns();
+	_cleanup_free_ char *text = NULL;
+	char path[PATH_MAX];
+	uint64_t since_ns = 0;
+	size_t bytes;
+
+	memory->tour.batch = calloc(1, sizeof(*memory->tour.batch));
+	if (!memory->tour.batch)
+		return fail(-ENOMEM, "no memory for the history of flows");
+	if (file_read(run_dir_path(instance_of_memory(memory), STORED_FILE, path), 32, &text,
+		      &bytes) == 0)
+		since_ns = strtoull(text, NULL, 10);
+	memory->tour.since_ns = since_ns <= now ? since_ns : 0;
+	if (memory->tour.since_ns && now - since_ns > AWAY_NS)
+		memory->tour.batch->losses[LOSS_AWAY] = (int64_t)((now - since_ns) / SECOND_NS);
+	memory->tour.batch->salt = hash_mix(now);
+	memory->tour.slot = DFW_MAX_VPORTS;
+	memory->write_ns = now + WRITE_NS;
+	memory->expire_ns = now + WRITE_NS;
+	return 0;
+}
+
+static void remember_drop(void *part, const struct event_view *view)
+{
+	struct memory *memory = part;
+
+	if (memory_is_on(memory))
+		tour_take_drop(&memory->tour, view);
+}
+
+static void remember_leaving(void *part, const struct vport *vport)
+{
+	struct memory *memory = part;
+
+	if (memory_is_on(memory))
+		tour_last_visit(&memory->tour, vport);
+	else
+		stop_touring(memory);
+}
+
+static bool await_memory_job(struct memory *memory)
+{
+	for (int ms = 0; !reap_memory_job(memory) && ms < CLOSE_MS; ms++)
+		usleep(1000);
+	if (memory->job)
+		log_warning("the last flows are not in the history: the disk is too slow");
+	return !memory->job;
+}
+
+static void close_memory(void *part)
+{
+	struct memory *memory = part;
+
+	tour_close(&memory->tour);
+	for (size_t i = 0; i < MAX_QUESTIONS; i++)
+		if (memory->questions[i])
+			__atomic_store_n(&memory->questions[i]->replied, true, __ATOMIC_RELAXED);
+	if (!memory->tour.batch || !await_memory_job(memory))
+		return;
+	if (memory_is_on(memory) && memory->tour.until_ns)
+		begin_memory_job(memory);
+	if (!await_memory_job(memory))
+		return;
+	for (size_t i = 0; i < MAX_QUESTIONS; i++)
+		if (memory->questions[i])
+			free_memory_question(&memory->questions[i]);
+	arena_free(&memory->tour.batch->arena);
+	free(TAKE_PTR(memory->tour.batch));
+}
+
+const struct listener listener_memory = {
+	.types = HEARS(DFW_EVENT_DROP) | HEARS(DFW_EVENT_VERDICT),
+	.open = open_memory,
+	.take = remember_drop,
+	.vport_leaves = remember_leaving,
+	.close = close_memory,
+};

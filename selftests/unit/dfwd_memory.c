@@ -1,0 +1,403 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Checks the history of flows in a cluster, and its users: the dry run and `policy suggest`. This
+ * test is built only as world_memory, where waiting takes no time. It begins on a Friday. */
+#define PER_PROCESS _Thread_local
+#include <sys/stat.h>
+
+#include "dfwd_cluster.h"
+#include "dfwd_ctl.h"
+
+extern bool world_is_sleepy;
+
+#define ARCHIVE	    "/var/lib/dfw/t/flows.db"
+#define OTHER	    "/etc/dfw/other.dfw"
+#define DAY	    86400
+#define GROUPS	    "group office { 10.77.0.16/28 }\ngroup backend { tag app=db }\n"
+#define RULES	    "closed: drop in service tcp 7009\ntelnet: drop in to backend service tcp 23\n"
+#define SHORT_NAMES "profile default { timeout other-replied 20s }\n"
+#define OPEN	    GROUPS RULES SHORT_NAMES "default allow\n"
+#define NEEDED                                                                                     \
+	GROUPS "a: allow service tcp 7000, 5432, 22, 9000-9999, udp 53\nb: allow in service udp\n" \
+	       "default drop\n"
+
+/* Host N has the vport vmN+1, until vm1 moves. */
+static void on_host_of(int vm)
+{
+	on(vm == VM ? home : vm - 1);
+}
+
+static void passes_seconds(int seconds)
+{
+	poll(NULL, 0, seconds * 1000);
+}
+
+static void moves_clocks(int seconds)
+{
+	on(0);
+	does("flow history");
+	for (int i = 0; i < HOSTS; i++) {
+		on(i);
+		world->clock_offset_s += seconds;
+	}
+	passes_seconds(3);
+	on(0);
+}
+
+static void passes_days(int days)
+{
+	moves_clocks(days * DAY);
+}
+
+static bool enforces_everywhere(const char *policy)
+{
+	on(0);
+	return writes(POLICY_FILE, policy) && does("policy apply --wait 30 " POLICY_FILE);
+}
+
+/* The VM connects to the peer. */
+static bool calls(struct conversation *c)
+{
+	on_host_of(c->vm);
+	return segment(c, false, TH_SYN, 0) && segment(c, true, TH_SYN | TH_ACK, 0) &&
+	       segment(c, false, TH_ACK, 0);
+}
+
+static bool is_called(int peer, int vm, uint16_t port)
+{
+	on_host_of(vm);
+	return handshake(&(struct conversation){.vm = vm, .peer = peer, .vm_port = port});
+}
+
+/* A connection between two VMs passes the vports of both. */
+static bool vm_calls_vm(int from, int to, uint16_t port)
+{
+	struct conversation c = {.vm = from, .peer = to, .peer_port = port};
+
+	if (!calls(&c))
+		return false;
+	on_host_of(to);
+	return handshake(&(struct conversation){
+		.vm = to, .peer = from, .vm_port = port, .peer_port = c.vm_port});
+}
+
+/* The VM looks up api.example.org, and gets 10.77.0.80. */
+static bool looks_up(int vm)
+{
+	uint8_t message[] =
+		"\x12\x34\x01\0\0\x01\0\0\0\0\0\0\003api\007example\003org\0\0\x01\0\x01"
+		"\xc0\x0c\0\x01\0\x01\0\0\0\x3c\0\x04\x0a\x4d\x00\x50";
+	struct conversation c = {.vm = vm, .peer = 53, .peer_port = 53};
+	bool passes = true;
+
+	on_host_of(vm);
+	for (int answer = 0; answer < 2; answer++) {
+		const size_t bytes = sizeof(message) - 1 - (answer ? 0 : 16);
+		struct frame f = conversation_frame(&c, answer, IPPROTO_UDP);
+
+		message[2] |= answer << 7;
+		message[7] = (uint8_t)answer;
+		frame_udp(&f, answer ? 53 : c.vm_port, answer ? c.vm_port : 53, bytes);
+		memcpy(f.bytes + f.len - bytes, message, bytes);
+		passes &= frame_passes(vm, answer, &f);
+	}
+	return passes;
+}
+
+/* Does the history with these options have just these rows? */
+static bool has_rows(const char *options, const char *rows)
+{
+	_cleanup_free_ char *command = host_text("-j flow history %s", options);
+	_cleanup_free_ char *wanted = host_text("{'rows':[%s]}", rows);
+
+	return shows(command, wanted);
+}
+
+static void test_counts(void)
+{
+	TEST("a connection between two VMs counts once, on every host")
+	{
+		CHECK(enforces_everywhere(OPEN) && does("vport set vm1 --tag app=web"));
+		on(1);
+		CHECK(adds_vport(2, "--tag app=db"));
+		on(2);
+		CHECK(adds_vport(3, "--tag app=web"));
+		passes_seconds(2);
+		CHECK(vm_calls_vm(1, 2, 5432) && vm_calls_vm(1, 2, 5432) &&
+		      vm_calls_vm(3, 2, 5432));
+		for (int i = 0; i < HOSTS; i++) {
+			on(i);
+			CHECK(has_rows(
+				"--port 5432",
+				"{'from':{'kind':'vport','name':'vm1'},'to':{'name':'vm2'},"
+				"'service':'postgresql','verdict':'allowed','answered':true,"
+				"'flows':2,'bytes':240,'rules':['default in','default out']},"
+				"{'from':{'name':'vm3'},'flows':1}"));
+			passes_seconds(5);
+		}
+		CHECK(has_rows("--port 7000", "{'rules':['default/all']}")); /* a removed rule */
+		CHECK(shows("-j flow history", "{'complete':true,'notes':[]}"));
+		CHECK(shows("flow history", "vm1 vm2 tcp 5432 (postgresql) allowed 2 240 Fri"));
+	}
+	TEST("a first packet that only its destination denies is one denied row")
+	{
+		struct conversation c = {.vm = 1, .peer = 2, .peer_port = 23};
+
+		on(0);
+		CHECK(segment(&c, false, TH_SYN, 0));
+		on(1);
+		CHECK(!reaches(1, 2, 23));
+		CHECK(has_rows("--port 23",
+			       "{'verdict':'denied','flows':1,'rules':['default/telnet']}"));
+		CHECK(has_rows("--port 23 --verdict allowed", ""));
+	}
+	TEST("rows are summed by tag and group, and the outside by group and host name")
+	{
+		CHECK(is_called(20, 3, 22) && is_called(21, 3, 22) && is_called(40, 3, 22));
+		CHECK(looks_up(3) &&
+		      calls(&(struct conversation){.vm = 3, .peer = 80, .peer_port = 443}));
+		CHECK(has_rows("--by tag:app --port 5432",
+			       "{'from':{'kind':'tag','name':'web','inside':true},"
+			       "'to':{'name':'db'},'flows':3}"));
+		CHECK(has_rows("--by group --only vm3 --port 5432",
+			       "{'from':{'name':'vm3'},'to':{'kind':'group','name':'backend'}}"));
+		CHECK(has_rows("--outside group --port 22",
+			       "{'from':{'kind':'group','name':'office'},'flows':2},"
+			       "{'from':{'kind':'outside'},'flows':1}"));
+		CHECK(has_rows("--addr 10.77.0.40",
+			       "{'from':{'kind':'address','name':'10.77.0.40'}}"));
+		CHECK(has_rows("--port 443", "{'to':{'kind':'name','name':'api.example.org'}}"));
+		CHECK(has_rows("--tag app=db --port 22", "") && has_rows("--network other", ""));
+		CHECK(shows("-j flow history --by tag --port 5432",
+			    "{'sum_by':'tag:app','keys':['app'],'rows':[{'from':{'vports':2}}]}"));
+		CHECK(has_rows("--only vm3 --port 5432",
+			       "{'from':{'host':'h2'},'to':{'host':'h1'}}"));
+		CHECK(fails("flow history --by colour", 2, "tag:KEY"));
+	}
+	TEST("a long-lived flow counts once, and its bytes when they pass; it keeps its host name")
+	{
+		struct conversation c = {.vm = 3, .peer = 80, .peer_port = 8443};
+
+		CHECK(calls(&c));
+		world_is_sleepy = true;
+		passes_seconds(70);
+		moves_clocks(600);
+		world_is_sleepy = false;
+		CHECK(has_rows("--port 8443 --since 1m", ""));
+		on(2);
+		CHECK(goes_on(&c));
+		CHECK(has_rows("--port 8443 --since 1m",
+			       "{'to':{'name':'api.example.org'},'flows':0,'bytes':100}"));
+		CHECK(has_rows("--port 8443", "{'flows':1,'bytes':220}"));
+		CHECK(has_rows("--port 8443 --since 1h --before 5m", "{'flows':1,'bytes':120}"));
+	}
+}
+
+static void test_changes(void)
+{
+	TEST("a restart or a crash of dfwd neither loses flows nor counts them again")
+	{
+		CHECK(is_called(20, 2, 9001));
+		passes_seconds(5);
+		dfwd_end(SIGTERM);
+		CHECK(is_called(20, 2, 9001) && dfwd_start() && is_called(20, 2, 9001));
+		passes_seconds(5);
+		CHECK(dfwd_restarts() && has_rows("--port 9001", "{'flows':3}"));
+	}
+	TEST("a VM that moves has one history")
+	{
+		CHECK(is_called(20, 1, 9002) && say(until(ready_to_leave)) &&
+		      is_called(20, 1, 9002));
+		passes_seconds(1);
+		CHECK(is_called(20, 1, 9002));
+		poll(NULL, 0, 100);
+		CHECK(say(finish_move()) && is_called(20, 1, 9002));
+		CHECK(has_rows("--port 9002", "{'to':{'name':'vm1'},'flows':4}"));
+	}
+	TEST("a deleted VM keeps its last flows and its tags, and gets them back under a new name")
+	{
+		CHECK(is_called(20, 3, 9003) && does("vport del vm3"));
+		CHECK(has_rows("--port 9003", "{'to':{'name':'vm3','gone':true},'flows':1}"));
+		CHECK(has_rows("--port 9003 --by tag:app", "{'to':{'name':'web'}}"));
+		CHECK(does("vport add vm3 --mac 02:00:00:00:78:03"));
+		CHECK(has_rows("--port 9003", "{'to':{'name':'vm3','gone':true}}"));
+		CHECK(does("vport del vm3") &&
+		      does("vport add shop --dev tap3 --ip 10.77.0.3 --mac 02:00:00:00:77:03 "
+			   "--tag app=web"));
+		passes_seconds(2);
+		CHECK(has_rows("--port 5432 --only shop", "{'from':{'name':'shop'},'flows':1}"));
+	}
+	TEST("a host that is away is named, and the other end still has its connections")
+	{
+		syncd_end(2, SIGKILL);
+		on(0);
+		CHECK(fails("-j flow history --port 5432 --only shop", 4,
+			    "{'complete':false,'rows':[{'flows':1}]}") &&
+		      strstr(printed, "h2"));
+		on(2);
+		syncd_start(2);
+		CHECK(until(sees_all));
+	}
+}
+
+static bool dry_run_shows(const char *policy, const char *option, const char *wanted)
+{
+	_cleanup_free_ char *command = host_text("%s policy apply --dry-run " OTHER, option);
+
+	on(0);
+	return writes(OTHER, policy) && shows(command, wanted);
+}
+
+#define PAYS "pay: allow out to fqdn \"*.example.org\" service tcp 443, 8443\n"
+
+static void test_users(void)
+{
+	TEST("the dry run tells that a change would have blocked the backup of last Sunday")
+	{
+		passes_days(2);
+		CHECK(is_called(30, 2, 873) && does("flow history") &&
+		      does("flow kill --local --port 873"));
+		passes_days(3);
+		CHECK(dry_run_shows(NEEDED PAYS, "",
+				    "would have blocked past traffic: FROM*10.77.0.30 vm2 tcp 873 "
+				    "(rsync) 1 Sun*drop by default in"));
+		CHECK(dry_run_shows(NEEDED PAYS, "-j", "{'past':[{'dport':873}]}"));
+		CHECK(dry_run_shows(NEEDED PAYS "c: allow in service rsync\n", "",
+				    "no remembered traffic would have been blocked"));
+	}
+	TEST("it follows schedules and host names")
+	{
+		CHECK(dry_run_shows(NEEDED PAYS "c: allow in service rsync schedule \"sun\"\n",
+				    "-j", "{'past':[]}"));
+		CHECK(dry_run_shows(NEEDED PAYS "c: allow in service rsync schedule \"mon-sat\"\n",
+				    "-j", "{'past':[{'dport':873}]}"));
+		CHECK(dry_run_shows(
+			NEEDED "c: allow in service rsync\n"
+			       "pay: allow out to fqdn \"*.example.net\"\n",
+			"-j", "{'past':[{'from':{'name':'shop'},'dport':443},{'dport':8443}]}"));
+	}
+	TEST("`policy suggest` uses days of all hosts, tags and names, and blocks none of it")
+	{
+		_cleanup_free_ char *text = NULL;
+
+		CHECK(shows("policy suggest", "group web { tag app=web }"));
+		text = strdup(printed);
+		CHECK(or_show(has_words(text, "# 3 flows*allow from web to db service postgres") &&
+				      has_words(text, "allow in from office to db service rsync") &&
+				      has_words(text, "group office { 10.77.0.16/28 }") &&
+				      has_words(text, "to api.example.org service https") &&
+				      !strstr(text, "telnet"),
+			      "policy suggest"));
+		CHECK(dry_run_shows(text, "-j", "{'past':[]}"));
+		CHECK(shows("policy suggest --since 1d", "Made of 0 "));
+	}
+	TEST("a suggestion for some vports goes before the active policy, and binds only those")
+	{
+		static const char *const actives[] = {OPEN, GROUPS "tier seen {\n" RULES
+								   "}\ndefault allow\n"};
+
+		for (size_t i = 0; i < ARRAY_SIZE(actives); i++) {
+			_cleanup_free_ char *text = NULL, *twice = NULL;
+
+			CHECK(enforces_everywhere(actives[i]) &&
+			      shows("policy suggest --only db", "applied-to tag app=db"));
+			text = host_text("%s%s", printed, actives[i]);
+			CHECK(dry_run_shows(text, "-j", "{'past':[]}") &&
+			      enforces_everywhere(text));
+			CHECK(vm_calls_vm(3, 2, 5432) && !is_called(3, 2, 5433) &&
+			      is_called(2, 3, 5433));
+			/* A second suggestion takes no name of the first. */
+			CHECK(does("policy suggest --only db"));
+			twice = host_text("%s%s", printed, text);
+			CHECK(dry_run_shows(twice, "", ""));
+		}
+		CHECK(fails("policy suggest --only nobody", 2, "selection") &&
+		      enforces_everywhere(OPEN));
+	}
+}
+
+static off_t archive_bytes(void)
+{
+	struct stat file = {};
+
+	stat(ARCHIVE, &file);
+	return file.st_size;
+}
+
+/* Sends datagrams from many addresses to many ports of vm3, which answers every other port. */
+static bool floods(int nr)
+{
+	bool passes = true;
+
+	for (int i = 0; i < nr; i++) {
+		struct conversation c = {
+			.vm = 3, .peer = 100 + i % 101, .vm_port = (uint16_t)(10000 + i % 150)};
+
+		passes &= datagram(&c, true, 8) && (i % 2 || datagram(&c, false, 8));
+	}
+	return passes;
+}
+
+static void test_limits(void)
+{
+	TEST("flows that come and go between two tours are counted")
+	{
+		passes_seconds(1);
+		CHECK(is_called(20, 3, 9005) && does("flow kill --local --port 9005"));
+		CHECK(shows("flow history --local --since 1m",
+			    "h2: 1 flows ended before they were read"));
+	}
+	TEST("a full disk loses flows, which are counted, and the firewall goes on")
+	{
+		world->disk_full = true;
+		CHECK(is_called(20, 3, 9006) && is_called(20, 3, 9006));
+		CHECK(shows("flow history --local --port 9003",
+			    "tcp 9003*disk is full*2 flows could not be stored"));
+		world->disk_full = false;
+		CHECK(is_called(20, 3, 9006) && has_rows("--local --port 9006", "{'flows':1}"));
+		CHECK(strstr(printed, "2 flows could not be stored") &&
+		      !strstr(printed, "is full"));
+	}
+	TEST("days of scans and floods stay within the size, and displace no other traffic")
+	{
+		on(2);
+		dfwd_end(SIGTERM);
+		host_configure("[daemon]\nhistory-size = 4\n");
+		CHECK(dfwd_start());
+		for (int day = 0; day < 3; day++) {
+			passes_days(1);
+			on(2);
+			CHECK(floods(600) && vm_calls_vm(2, 3, 9004));
+		}
+		CHECK(shows("flow history --local", "(many)*incomplete: *summed with others"));
+		CHECK(archive_bytes() > 0 && archive_bytes() < 400 << 10);
+		CHECK(has_rows("--local --port 9004", "{'from':{'name':'vm2'},'flows':3}"));
+		CHECK(has_rows("--local --port 9003", "{'flows':1}"));
+	}
+	TEST("traffic is forgotten after 30 days")
+	{
+		passes_days(21);
+		CHECK(has_rows("--port 9001", "{'flows':3}"));
+		passes_days(2);
+		CHECK(has_rows("--port 9001", "") && has_rows("--port 9004", "{'flows':3}"));
+	}
+	TEST("a damaged file is put aside, and the history begins anew")
+	{
+		on(2);
+		CHECK(writes(ARCHIVE,
+			     "This is no database, although it is long enough for a header."
+			     "This is no database, although it is long enough for a header."));
+		CHECK(is_called(20, 3, 9007) && shows("flow history --local", "put aside"));
+		CHECK(is_called(20, 3, 9007) && has_rows("--local", "{'dport':9007,'flows':1}"));
+		CHECK(access(ARCHIVE ".damaged", F_OK) == 0);
+	}
+}
+
+int main(void)
+{
+	cluster_begin();
+	test_counts();
+	test_changes();
+	test_users();
+	test_limits();
+	return cluster_end();
+}
