@@ -1,9 +1,10 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
 # Shows the firewall at work, in plain words and with real output: three hosts, six VMs (all
-# namespaces), one policy, a VM that moves with its connections, a host that dies.
-# shellcheck source=selftests/cluster_lib.sh disable=SC2015,SC2119,SC2317
-. "$(dirname "$0")/cluster_lib.sh"
+# namespaces), one policy, a VM that moves with its connections, a host that dies. Then a shop of
+# twelve VMs gets its policy from its own traffic.
+# shellcheck source=selftests/shop_lib.sh disable=SC2015,SC2119,SC2317
+. "$(dirname "$0")/shop_lib.sh"
 [[ $(id -u) == 0 ]] || { echo "demo: needs root (sudo make demo)" >&2; exit 1; }
 [[ -x $DFWD && -x $DFWCTL && -x $DFWSYNCD ]] || { echo "demo: build first (make)" >&2; exit 1; }
 mountpoint -q /sys/fs/bpf || mount -t bpf bpf /sys/fs/bpf
@@ -181,9 +182,37 @@ step "Host a comes back and takes over the state in its kernel"
 host_rise a && until_true 30 sees b a alive || end_demo
 on_host a status
 expect YES "the open connection of web1 to db1 goes on" talks session2
+
+step "A shop takes their place: 12 VMs with nginx, PostgreSQL, Redis and more, all open"
+lacking=$(shop_lacks) && FAIL_REASON="$lacking is not installed" && end_demo
+for vm in web1 web2 db1 db2 dev1 dev2; do ctl_on a vport del $vm >/dev/null || end_demo; done
+knows_none() { (($(ctl_on "$1" -j vport list | jq length) == 0)); }
+for host in a b c; do until_true 30 knows_none $host; done
+nap 2 # --since counts whole seconds
+opened=$SECONDS
+shop_open || end_demo
+since() { echo "$((SECONDS - opened + 1))s"; }
+words "Each host remembers the traffic of its VMs:"
+on_host a flow history --since "$(since)" --by tag --outside group
+
+step "The shop gets a policy made of that traffic, and loses no request"
+ctl_on a policy suggest --since "$(since)" >"$TMP/shop.dfw" || end_demo
+run "a\$ dfwctl policy suggest --since $(since) > shop.dfw" grep -v $'^\t#' "$TMP/shop.dfw"
+words "" "A dry run replays the history. Here the replica's rule has lost its source:"
+sed 's/from \(.*\)\(db, \|, db\)\(.*\)to db /from \1\3to db /' "$TMP/shop.dfw" >"$TMP/wrong.dfw"
+past() { ctl_on a policy apply --dry-run "$1" | sed -n '/have .*blocked/,$p'; }
+run "a\$ dfwctl policy apply --dry-run wrong.dfw | tail" past "$TMP/wrong.dfw"
+run "a\$ dfwctl policy apply shop.dfw --wait" ctl_on a policy apply "$TMP/shop.dfw" --wait 20
+before=$(shop_requests)
+sells() { (($(shop_requests) >= before + 8)); }
+flawless() { until_true 60 sells && (($(shop_failures) == 0)); }
+expect YES "every request of the clients, before and after" flawless
+expect NO "web1 opens the database db1, past the application" reach "${VM[21]}" "${VM_IP[41]}" 5432
+shop_close || end_demo
 for host in a b c; do ctl_on $host shutdown --detach >/dev/null; done
 words "${DIM}a\$ dfwctl shutdown --detach    (and so on b and c: enforcement ends)$NORMAL"
-expect YES "outside opens the database db1, as before" reach "$OUT" 10.77.0.3 5432
+listen "${VM[41]}" 22 || end_demo
+expect YES "outside opens a port of db1, as without a firewall" reach "$OUT" "${VM_IP[41]}" 22
 
 step "Cleaning up"
 # shellcheck disable=SC2119
@@ -207,3 +236,4 @@ if ((FAILED)); then
     exit 1
 fi
 echo "${BOLD}All of it went as it should.$NORMAL"
+echo "To keep the shop running, and open the console on it: ${BOLD}sudo selftests/shop.sh$NORMAL"

@@ -1,0 +1,23 @@
+#!/bin/bash
+# SPDX-License-Identifier: GPL-2.0
+# Runs the shop of shop_lib.sh until Ctrl-C, and then removes all of it.
+# shellcheck source=selftests/shop_lib.sh disable=SC2015,SC2119,SC2317
+. "$(dirname "$0")/shop_lib.sh"
+
+give_up() {
+    echo "shop: ${1:-$FAIL_REASON}" >&2
+    exit 1
+}
+[[ $(id -u) == 0 ]] || give_up "needs root"
+[[ -x $DFWD && -x $DFWCTL && -x $DFWSYNCD ]] || give_up "build first (make)"
+lacking=$(shop_lacks) && give_up "$lacking is not installed; \`sudo tools/deps.sh demo\` does that"
+mountpoint -q /sys/fs/bpf || mount -t bpf bpf /sys/fs/bpf
+
+echo "Starting 3 hosts and 12 VMs, all in namespaces ..."
+shop_up || give_up
+echo "The shop runs, and its policy allows everything. Ctrl-C ends it. In another terminal, try:"
+echo "    sudo $DFWCTL -i ${HOST_INSTANCE[a]} flow history --by tag --outside group"
+while :; do
+    nap 10
+    echo "$(shop_requests) requests, $(shop_failures) failed"
+done
