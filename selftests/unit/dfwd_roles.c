@@ -381,6 +381,19 @@ static int collect_element(json_t *element, void *list)
 	return element && json_array_append(list, element) < 0;
 }
 
+/* While a watch waits, both tenants have a drop. The other tenant's comes first. */
+static int drop_and_collect(json_t *element, void *list)
+{
+	bool passed;
+
+	if (element)
+		return collect_element(element, list);
+	on(0);
+	passed = reaches(1, 2, FORBIDDEN) || reaches(2, 1, FORBIDDEN);
+	on(2);
+	return passed;
+}
+
 static void test_editor_reads(void)
 {
 	TEST("an editor sees the own vports, flows, drops, rules and groups")
@@ -406,6 +419,26 @@ static void test_editor_reads(void)
 		free(printed);
 		printed = json_dumps(streamed, JSON_COMPACT);
 		CHECK(or_show(strstr(printed, "vm1") && !tells_of_others(), "stream"));
+	}
+	TEST("an editor's stream has only the own events")
+	{
+		_cleanup_json_ json_t *events = json_array();
+		const struct dfw_context context = {
+			.instance = "t", .host = "h0", .each = drop_and_collect, .data = events};
+
+		on(2); /* the world has no subscribers, so another host polls h0 */
+		for (int role = VIEWER; role <= EDITOR; role++) {
+			json_array_clear(events);
+			calls_in(&context, tokens[role], "watch",
+				 json_pack("{s:b, s:i, s:i}", "drops", true, "count", 4, "ms",
+					   60000));
+			free(printed);
+			printed = json_dumps(events, JSON_COMPACT);
+			CHECK(or_show(json_array_size(events) == 4 && strstr(printed, "vm1") &&
+					      tells_of_others() == (role == VIEWER),
+				      "watch"));
+		}
+		on(0);
 	}
 	TEST("an editor names no other vport, group or generation")
 	{
