@@ -33,7 +33,8 @@ declare -A PACKAGES=(
         bc dpkg-dev libssl-dev pahole
         ipset iptables openssl ufw libvirt-clients libvirt-daemon libvirt-daemon-driver-qemu lxc
         chromium fail2ban knot-resolver libfixbuf-tools nfdump pmacct prometheus unbound vsftpd"
-    [long]="firefox-esr gnutls-bin ipxe mmdebstrap ovmf qemu-system-arm rpm systemd-container"
+    [long]="ansible-core firefox-esr gnutls-bin ipxe mmdebstrap ovmf qemu-system-arm rpm
+        systemd-container"
     [lint]="clang-format-19 clang-tidy-19 lintian mandoc shellcheck sparse"
 )
 

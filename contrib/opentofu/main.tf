@@ -1,0 +1,53 @@
+# SPDX-License-Identifier: GPL-2.0
+# A group, a tier with a rule, and a vport, by the generic REST provider. See README.md.
+
+terraform {
+  required_providers {
+    restapi = { source = "Mastercard/restapi", version = "~> 3.0" }
+  }
+}
+
+variable "server" { type = string }
+variable "ca_file" { type = string }
+variable "token" {
+  type      = string
+  sensitive = true
+}
+
+provider "restapi" {
+  uri          = "${var.server}/api/v1"
+  root_ca_file = var.ca_file
+  headers      = { Authorization = "Bearer ${var.token}" }
+  id_attribute = "name"
+}
+
+resource "restapi_object" "office" {
+  path = "/groups"
+  data = jsonencode({ name = "office", members = ["10.20.0.0/16"] })
+}
+
+resource "restapi_object" "shop" {
+  path = "/tiers"
+  data = jsonencode({ name = "shop" })
+}
+
+# A rule's path has its tier. The references give the order of creation and removal.
+resource "restapi_object" "web_in" {
+  path        = "/rules/${restapi_object.shop.id}"
+  create_path = "/rules"
+  data = jsonencode({
+    name = "web-in"
+    tier = restapi_object.shop.id
+    text = "allow in from ${restapi_object.office.id} to tag app=web service https"
+  })
+}
+
+resource "restapi_object" "web1" {
+  path = "/vports"
+  data = jsonencode({
+    name = "web1"
+    macs = ["02:00:00:00:77:01"]
+    ips  = ["10.77.0.1"]
+    tags = { app = "web" }
+  })
+}

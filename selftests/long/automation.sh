@@ -1,0 +1,150 @@
+#!/bin/bash
+# SPDX-License-Identifier: GPL-2.0
+# The examples of contrib/ansible and contrib/opentofu, with the real programs, against the API of a
+# cluster. micromamba fetches OpenTofu and its generic REST provider into build/tofu.
+# shellcheck source=selftests/cluster_lib.sh disable=SC2015,SC2119,SC2317
+. "$(dirname "$0")/../cluster_lib.sh"
+need_root
+# shellcheck source=selftests/api_lib.sh
+. "$HERE/api_lib.sh"
+
+FETCHED=$BUILD/tofu
+if [[ ! -x $FETCHED/bin/tofu ]] && command -v micromamba >/dev/null; then
+    micromamba create -y -q -p "$FETCHED" -c conda-forge opentofu 'terraform-provider-restapi=3.0' \
+        >"$TMP/fetched" 2>&1 || sed 's/^/# /' "$TMP/fetched"
+fi
+CONTRIB=$HERE/../contrib
+export HOME=$TMP LC_ALL=C.UTF-8 no_proxy='*' NO_PROXY='*' PYTHONDONTWRITEBYTECODE=1
+CA=$TMP/ca-${HOST_INSTANCE[a]}.pem
+
+runs() { ctl_on "$@" >"$TMP/out" 2>&1 || because "on $*: $(cat "$TMP/out")"; }
+generation() { ctl_on a -j status | jq .generation; }
+# says PATTERN..: the last program's output has all of them
+says() {
+    local pattern
+    for pattern; do
+        grep -qE -e "$pattern" "$TMP/log" || because "no '$pattern' in: $(tail -n 40 "$TMP/log")" ||
+            return 1
+    done
+}
+
+begin() {
+    cluster_up a b && TOKEN=$(ctl_on a token add robot --role operator) &&
+        api_up "${HOST_SPACE[a]}" "${HOST_INSTANCE[a]}"
+}
+must "a cluster of two, with the API on one" begin
+
+# ---- Ansible -------------------------------------------------------------------------------------
+
+# plays CHANGES PLAYBOOK [option]..
+plays() {
+    on a env DFW_SERVER="$API_URL" DFW_CA="$CA" DFW_TOKEN="$TOKEN" ansible-playbook \
+        "$CONTRIB/ansible/$2.yml" -e "file=$TMP/policy.dfw" -e hypervisor=b --diff "${@:3}" \
+        >"$TMP/log" 2>&1 </dev/null
+    says "changed=$1 .*failed=${FAILED:-0}"
+}
+installs() {
+    ansible-galaxy collection install "$CONTRIB/ansible" >"$TMP/log" 2>&1 </dev/null &&
+        ansible-doc dfw.firewall.{policy,group,vport} >"$TMP/log" 2>&1 </dev/null &&
+        says ca_file includes members shared_ips
+}
+cat >"$TMP/policy.dfw" <<'END'
+# This comment stays.
+group acme-a { 10.1.1.1 }
+tier front { web: allow in to tag app=web service https }
+tier acme applied-to tag tenant=acme { }
+default in drop
+default out allow
+END
+applies() {
+    plays 1 policy --check && says '^\+tier front' "0 active flows" && (($(generation) == 0)) &&
+        plays 1 policy && plays 0 policy && (($(generation) == 1))
+}
+adds() {
+    plays 2 example --check && says '^\+.*10.20.0.0/16' '^\+.*"app": "web"' &&
+        (($(generation) == 1)) && not runs a vport show web1 && plays 2 example &&
+        plays 0 example && runs b vport show web1 --local && runs b policy show &&
+        grep -q "This comment stays" "$TMP/out" && grep -q "group office" "$TMP/out"
+}
+repairs() {
+    runs b vport set web1 --tag app=db && plays 1 example --check &&
+        says '^-.*"app": "db"' '^\+.*"app": "web"' && plays 1 example &&
+        runs b vport show web1 && grep -q app=web "$TMP/out"
+}
+removes() {
+    plays 2 example -e state=absent && plays 0 example -e state=absent &&
+        not runs b vport show web1 && not runs a group show office
+}
+complains() {
+    echo "tier x { r: allow from nosuch }" >"$TMP/policy.dfw"
+    FAILED=1 plays 0 policy --check && says "policy.dfw:1:[0-9]+:.*nosuch" &&
+        TOKEN=$(ctl_on a token add vera --role viewer) FAILED=1 plays 0 example &&
+        says "role viewer"
+}
+edits() {
+    local TOKEN
+    TOKEN=$(ctl_on a token add ed --role editor --tier acme)
+    echo "tier acme applied-to tag tenant=acme { r: allow }" >"$TMP/policy.dfw"
+    plays 1 policy && says '^-group acme-a' && not grep -q front "$TMP/log" && plays 0 policy &&
+        runs b rules && grep -q acme/r "$TMP/out" && grep -q front/web "$TMP/out"
+}
+if command -v ansible-playbook >/dev/null; then
+    must "Ansible installs the collection, and reads its documentation" installs
+    it "policy: check mode shows the diff and changes nothing; a second run changes nothing" applies
+    it "group and vport: likewise, and the vport is on the named host" adds
+    it "a change by hand shows in the diff, and is undone" repairs
+    it "state=absent removes both" removes
+    it "an error of the policy has its place, and a viewer changes nothing" complains
+    it "an editor's policy replaces only that part" edits
+else
+    skip "the Ansible collection" "needs ansible-core"
+fi
+
+# ---- OpenTofu ------------------------------------------------------------------------------------
+
+tofu() {
+    on a env TF_VAR_server="$API_URL" TF_VAR_ca_file="$CA" TF_VAR_token="$TOKEN" \
+        TF_CLI_CONFIG_FILE=/dev/null TF_CLI_ARGS=-no-color "$FETCHED/bin/tofu" -chdir="$TMP/tofu" \
+        "$@" >"$TMP/log" 2>&1 </dev/null
+}
+# plans STATUS: 0 is no change, and 2 is one
+plans() {
+    tofu plan -detailed-exitcode
+    (($? == $1)) || because "$(tail -n 40 "$TMP/log")"
+}
+creates() {
+    local plugins=$TMP/plugins/registry.opentofu.org/mastercard
+    mkdir -p "$plugins" "$TMP/tofu" && cp "$CONTRIB/opentofu/main.tf" "$TMP/tofu" &&
+        cp -r "$FETCHED"/plugins/*/*/restapi "$plugins" &&
+        printf 'default in drop\ndefault out allow\n' | apply_on a --wait 60 &&
+        { tofu init -plugin-dir "$TMP/plugins" && tofu apply -auto-approve; says "4 added"; } &&
+        plans 0 && runs a rules && grep -q shop/web-in "$TMP/out"
+}
+drifts() {
+    runs a vport set web1 --tag app=db --profile default --mode monitor && runs a policy show &&
+        sed -e 's/service https/& log/; s,10.20.0.0/16,10.0.0.0/8,' "$TMP/out" >"$TMP/by-hand" &&
+        apply_on a --wait 60 <"$TMP/by-hand" && plans 2 &&
+        says '"db" -> "web"' monitor "https log" 10.0.0.0/8 "3 to change" &&
+        tofu apply -auto-approve && plans 0 && runs a vport show web1 &&
+        not grep -q monitor "$TMP/out"
+}
+# The provider 3.0.0 fails on the 404 of a deleted object, see contrib/opentofu/README.md.
+recreates() {
+    runs a rule del web-in && not tofu plan -detailed-exitcode && says "restapi_object.web_in" &&
+        tofu state rm restapi_object.web_in && plans 2 && says "1 to add" &&
+        tofu apply -auto-approve && plans 0
+}
+destroys() {
+    tofu destroy -auto-approve
+    says "4 destroyed" && not runs a vport show web1 && runs a policy show &&
+        not grep -qE "office|shop" "$TMP/out" && runs a audit --user robot@ &&
+        grep -q vport-del "$TMP/out"
+}
+if [[ -x $FETCHED/bin/tofu ]]; then
+    must "OpenTofu creates a group, a tier, a rule and a vport; the next plan is empty" creates
+    it "changes by hand show in the plan, also a field that the file leaves out" drifts
+    it "a rule that is deleted by hand is named by the plan, and comes back after state rm" recreates
+    it "destroy removes all, and the audit log names the person" destroys
+else
+    skip "the example for OpenTofu" "needs micromamba"
+fi
