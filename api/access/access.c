@@ -10,7 +10,8 @@
 #include "part.h"
 #include "rights.h"
 
-#define PART_NS 5000000000ULL /* a stream reads the editor's part again after this time */
+#define PART_NS	   5000000000ULL /* a stream reads the editor's part again after this time */
+#define ENDS_BYTES 16384	 /* half of a request between hosts */
 
 /* One call on its way. */
 struct guarded {
@@ -129,6 +130,9 @@ static void confine_ends(const struct part *part, json_t *arguments)
 		json_object_foreach (part->vports, name, value)
 			if (part_has_vport(part, name))
 				json_array_append_new(ends, json_string(name));
+	/* The result is filtered anyway, so a list that is too long for other hosts is left out. */
+	if (json_dumpb(ends, NULL, 0, JSON_COMPACT) > ENDS_BYTES)
+		json_array_clear(ends);
 	json_object_set_new(arguments, "ends", ends);
 	json_object_del(arguments, "sum_by");
 	json_object_del(arguments, "outside");

@@ -28,7 +28,7 @@ static const struct right rights[] = {
 	{.operation = "flow-list", .concern = ABOUT_PACKETS,
 	 .arguments = FILTER " state rule older_ms younger_ms min_rate sort most expired"},
 	{.operation = "flow-kill", .concern = ABOUT_NOBODY, .arguments = FILTER, .needed = "vport"},
-	{.operation = "flow-history", .concern = ABOUT_NOBODY, .withheld = "more",
+	{.operation = "flow-history", .concern = ABOUT_NOBODY, .withheld = "more notes keys",
 	 .arguments = "ago_ms before_ms sum_by outside ends network addr proto port verdict "
 		      "limit"},
 	{.operation = "drops", .concern = ABOUT_PACKETS, .withheld = "advice",
@@ -75,7 +75,7 @@ static const struct right rights[] = {
 	 .arguments = "rule tier dry_run " WRITING},
 	{.operation = "policy-history", .concern = ABOUT_CHANGES, .withheld = "main"},
 	{.operation = "policy-diff", .concern = ABOUT_NOBODY, .arguments = "after",
-	 .withheld = "remote local text nr_vports"},
+	 .withheld = "remote local text nr_vports past_gone past_notes"},
 	{.operation = "policy-lint"},
 	{.operation = "policy-suggest"},
 	{.operation = "policy-confirm"},

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# Tokens in a restore, and in a cluster with a host of release 0.2.0. unit/dfwd_roles.c has the rest.
+# Tokens in a restore, and in a cluster with a host of release 0.2.0. world_roles has the rest.
 # shellcheck source=selftests/cluster_lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../cluster_lib.sh"
 need_root
@@ -33,7 +33,8 @@ FORMER=$(build_of "$commit" -O0) || { it "the build of $commit" false; exit 1; }
 old_joins() {
     ctl_on a cluster invite b >"$TMP/invitation" 2>/dev/null &&
         DFWCTL=$FORMER/dfwctl DFWD=$FORMER/dfwd DFWSYNCD=$FORMER/dfwsyncd host_rise b &&
-        DFWCTL=$FORMER/dfwctl runs b cluster join "$TMP/invitation" --address "${HOST_ADDRESS[b]}" &&
+        DFWCTL=$FORMER/dfwctl runs b cluster join "$TMP/invitation" \
+            --address "${HOST_ADDRESS[b]}" &&
         until_true 60 sees a b alive
 }
 must "a host of release 0.2.0 joins" old_joins

@@ -359,9 +359,10 @@ static void test_walk(void)
 			calls(tokens[role], row->name, "{}");
 			CHECK(or_show(role == EDITOR ? !tells_of_others() : !is_forbidden(),
 				      row->name));
-			if (role == VIEWER && among_words("stats audit flow-list drops rules "
-							  "vport-list group-list policy-text",
-							  row->name))
+			if (role == VIEWER &&
+			    among_words("stats audit flow-list flow-history drops rules "
+					"vport-list group-list policy-text",
+					row->name))
 				CHECK(or_show(tells_of_others(), row->name));
 		}
 	}
@@ -405,6 +406,8 @@ static void test_editor_reads(void)
 		CHECK(editor_gets("flow-list", "{'most':1}",
 				  "[{'vport':'vm1','src':'10.77.0.2'}]"));
 		CHECK(editor_gets("drops", "{'last':1,'advice':true}", "[{'vport':'vm1'}]"));
+		CHECK(editor_gets("flow-history", "{'sum_by':'tag:tenant','outside':'group'}",
+				  "other vports*vm1*7002*acme/web"));
 		CHECK(editor_gets("rules", "{'vport':'vm1'}",
 				  "[{'name':'acme/web'},{'name':'acme/ssh'}]"));
 		CHECK(editor_gets("group-list", "{}",
