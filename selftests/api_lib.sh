@@ -5,12 +5,15 @@
 API_URL=https://127.0.0.1:9443
 
 # api_up SPACE INSTANCE [option of `api start`]..: its log is $TMP/api-INSTANCE, and its CA is
-# $TMP/ca-INSTANCE.pem. $LAST is its PID.
+# $TMP/ca-INSTANCE.pem. $LAST is its PID. It has only the capabilities of its unit.
 api_up() {
-    local space=$1 instance=$2
+    local space=$1 instance=$2 capabilities
     shift 2
-    background "api-$instance" exec nsenter --net="/run/netns/$space" "$DFWCTL" -i "$instance" \
-        api start --foreground "$@"
+    capabilities=$(sed -n 's/^CapabilityBoundingSet=//p' "$ROOT/server/dfw-api@.service.in" |
+        xargs | tr 'A-Z ' 'a-z,' | sed 's/cap_/+/g')
+    background "api-$instance" exec nsenter --net="/run/netns/$space" \
+        setpriv --no-new-privs --bounding-set="-all,$capabilities" \
+        "$DFWCTL" -i "$instance" api start --foreground "$@"
     until_true 60 grep -q "listening at" "$TMP/api-$instance" &&
         install -m 0644 "/var/lib/dfw/$instance/api/ca.pem" "$TMP/ca-$instance.pem" ||
         because "$(cat "$TMP/api-$instance")"

@@ -170,8 +170,8 @@ json_t *request_credentials(const struct http_exchange *http)
 
 	return json_pack(
 		"{s:o*, s:o*, s:s*, s:o*}", "token",
-		credential_text(strncasecmp(authorization, "Bearer ", 7) ? NULL
-									 : authorization + 7),
+		credential_text(strncasecmp(authorization, "Bearer ", 7) != 0 ? NULL
+									      : authorization + 7),
 		"session", credential_text(http_cookie(http, SESSION_COOKIE)), "certificate",
 		hex ? sodium_bin2hex(hex, 2 * bytes + 1, der, bytes) : NULL, "proxy_user",
 		credential_text(worker->proxy_header ? http_header(http, worker->proxy_header)

@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
+#include "api/control/request.h"
 #include "api/model/vport.h"
 #include "objects.h"
 
 #define MAX_CHANGES 1000
+#define AWAIT_TRIES 100
+#define AWAIT_MS    50
 #define MAX_RACES   50 /* each lost race is another writer's success */
 
 /* Runs an operation, and returns its result. NULL: it has answered with a problem. */
@@ -104,7 +107,8 @@ static json_t *vport_object(const json_t *vport)
 	}
 	if (strcmp(json_text_or(object, "profile", ""), DEFAULT_PROFILE) == 0)
 		json_object_del(object, "profile");
-	if (spec && spec_read(spec, object) == 0 && !spec_names_device(spec))
+	if (json_is_true(json_object_get(vport, "found")) ||
+	    (spec && spec_read(spec, object) == 0 && !spec_names_device(spec)))
 		json_object_del(object, "dev");
 	return object;
 }
@@ -112,22 +116,24 @@ static json_t *vport_object(const json_t *vport)
 /* Sets *object, to NULL if there is no such vport. Returns false after a problem. */
 static bool find_vport_object(const struct api_request *request, const char *name, json_t **object)
 {
-	const struct api_request everywhere = {.http = request->http};
-	_cleanup_json_ json_t *vports = result_of_call(&everywhere, "vport-list", NULL);
-	_cleanup_json_ json_t *shown = NULL;
-	const json_t *vport;
-	size_t i;
+	_cleanup_json_ json_t *shown =
+		result_of_call(&(struct api_request){.http = request->http}, "vport-show",
+			       json_pack("{s:s}", "vport", name));
 
-	/* The list may be a moment behind the vport's host. */
-	json_array_foreach (vports, i, vport) {
-		if (strcmp(json_text_or(vport, "name", ""), name) != 0)
-			continue;
-		shown = result_of_call(&everywhere, "vport-show",
-				       json_pack("{s:s}", "vport", name));
-		*object = shown ? vport_object(shown) : NULL;
-		return shown;
-	}
-	return vports;
+	*object = shown ? vport_object(shown) : NULL;
+	if (request->http->status == 422)
+		request->http->status = 0;
+	return !request->http->status;
+}
+
+/* This host hears of another one's new vport a moment later. A client reads it back at once. */
+static void await_new_vport(const struct api_request *request, const char *name)
+{
+	_cleanup_json_ json_t *object = NULL;
+
+	for (int i = 0; i < AWAIT_TRIES && find_vport_object(request, name, &object) && !object;
+	     i++)
+		sleep_ms(AWAIT_MS);
 }
 
 static int check_vport_object(const json_t *object)
@@ -169,6 +175,8 @@ static json_t *change_vport_object(const struct api_request *request, json_t *ch
 	else
 		result = result_of_call(&(struct api_request){.http = request->http}, "vport-del",
 					json_pack("{s:s}", "name", name));
+	if (result && !present && !is_dry_run(request) && json_text(request->query, "host"))
+		await_new_vport(request, name);
 	return result ? json_pack("{s:b, s:b}", "changed", !json_number(result, "unchanged"),
 				  "dry_run", is_dry_run(request))
 		      : NULL;

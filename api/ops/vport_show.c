@@ -236,6 +236,7 @@ static const struct field vport_show_fields[] = {
 	{"host", IS_STRING, "its host, in a cluster"},
 	{"dev", IS_STRING | OR_NULL,
 	 "its network device; null when dfwd's file does not know the vport"},
+	{"found", IS_BOOLEAN, "only if dfwd has found that device by the VM's MAC address"},
 	{"macs", IS_ARRAY, "array of its MAC addresses"},
 	{"ips", IS_ARRAY, "array of its IP addresses, as given"},
 	{"shared_ips", IS_ARRAY, "array of the addresses that other vports may have, too"},

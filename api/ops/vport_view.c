@@ -222,6 +222,8 @@ json_t *vport_json(const struct shown_vport *vport)
 		json_object_set_new(json, "trial_s", json_integer(vport_trial_seconds(vport)));
 	if (json_is_true(json_object_get(vport->stored, "vacant")))
 		json_object_set_new(json, "vacant", json_true());
+	if (json_is_true(json_object_get(vport->stored, "found")))
+		json_object_set_new(json, "found", json_true());
 	if (vport->realised)
 		add_kernel(json, vport);
 	json_object_set_new(json, "state",

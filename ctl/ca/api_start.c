@@ -61,11 +61,13 @@ static const char *check_alt_name(const char *value)
 }
 
 /* Writes key, certificate and CA to `file`, and the CA alone to api/ca.pem. `hostname` is NULL for
- * another host's certificate. The X.509 CA lies beside the cluster's, if this host has that. */
+ * another host's certificate. The X.509 CA lies beside the cluster's, if this host has that. A host
+ * keeps a CA from its time alone, which its clients know. */
 static enum exit_status issue_api_certificate(const struct invocation *call, const char *hostname,
 					      const char *file, char ca[PATH_MAX])
 {
 	const bool holder = access(state_path(call->instance, "ca/ca.key", ca), F_OK) == 0;
+	const bool own = access(state_path(call->instance, "api/api-ca.pem", ca), F_OK) == 0;
 	struct x509_order order = {"/O=dfw/CN=dfw-api", API_DAYS,
 				   .usage = "extendedKeyUsage=serverAuth"};
 	_cleanup_json_ json_t *texts = NULL, *all = NULL;
@@ -88,7 +90,7 @@ static enum exit_status issue_api_certificate(const struct invocation *call, con
 	if (fclose(out) != 0)
 		return no_memory();
 	order.extension = names;
-	texts = x509_issue(state_path(call->instance, holder ? "ca" : "api", folder), "api",
+	texts = x509_issue(state_path(call->instance, holder && !own ? "ca" : "api", folder), "api",
 			   &order);
 	all = json_pack("s++", json_text(texts, "key"), json_text(texts, "cert"),
 			json_text(texts, "ca"));

@@ -57,6 +57,12 @@ watches() {
     until_true 30 knocked && wait "$LAST" || because "$(cat watch)"
 }
 it "watch gets events as they come" watches
+far_top() {
+    DFW_SERVER=$API_URL DFW_CA=$TMP/ca-$ID.pem \
+        mux_runs 100 "nsenter --net=/run/netns/$HOST $DFWCTL top" &&
+        shows '^ *vm1 ' && mux send-keys 3 && shows default/web && mux kill-server
+}
+[[ ! ${DFW_API_SLOW:-} ]] || it "top shows the vports and the rules" far_top
 refusals() {
     (umask 077 && echo "$DFW_TOKEN" >token) && chown 65534 token &&
         DFW_TOKEN=wrong far --token-file token vport list >/dev/null && chmod 0640 token &&
@@ -74,6 +80,18 @@ requests() { in_host /usr/bin/python3 "$HERE/netns/api.py" "$DFWCTL" "$ID" "$API
 requests
 it "no process of the server has failed" says_no "failed\|signal" cat "api-$ID"
 
+found() {
+    local sent='{"macs":["52:54:00:00:00:07"],"name":"guest"}'
+    vport() { # vport [option of curl]..
+        in_host curl -sf --cacert "ca-$ID.pem" --oauth2-bearer "$DFW_TOKEN" "$@" \
+            "$API_URL/api/v1/vports/guest"
+    }
+    has_device() { ctl -j vport show guest | jq -e '.dev == "tapguest"' >/dev/null; }
+    vport -X PUT -d "$sent" >/dev/null && in_host ip tuntap add tapguest mode tap &&
+        in_host ip link set tapguest address fe:54:00:00:00:07 master br0 up &&
+        until_true 30 has_device && [[ $(vport) == "$sent" ]] || because "$(vport)"
+}
+it "a device that dfwd has found is no part of the vport's object" found
 lints() {
     REDOCLY_TELEMETRY=off REDOCLY_SUPPRESS_UPDATE_NOTICE=true "$DFW_REDOCLY" lint \
         --extends recommended-strict --format summary openapi.json >out 2>&1 || because "$(cat out)"

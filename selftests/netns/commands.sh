@@ -126,7 +126,7 @@ plain_text() {
     awk '!NF { from = 0 }
         /^[A-Z -]+$/ { from = match($0, /HOST( +|$)/); to = from + RLENGTH }
         { print from ? substr($0, 1, from - 1) substr($0, to) : $0 }' |
-        sed -E -e "s/${ID}[a-d]/INSTANCE/g; s/@[a-z0-9.-]+//g" \
+        sed -E -e "s/${ID}[a-d]/INSTANCE/g; s,@[a-z0-9.-]+(/[0-9a-f]{16})?,,g" \
             -e '/^(host|slot|uuid|epoch) /d' \
             -e 's/; active on this host, the others follow//; s/[13] of [13] hosts?$/all hosts/' \
             -e 's/[0-9]{4}-[0-9-]{5}[ T]?//g; s/(^| )([0-9]{2}:){2}[0-9.]+(Z| |$)/\1TIME\3/g' \
@@ -257,7 +257,21 @@ servers() {
 [[ ! ${DFW_THROUGH_API:-} ]] || must "each host serves the API" servers
 it "each host of the cluster prints the same text; the writer makes the changes" round a
 it "each prints the same JSON; another operator makes the changes" round b -j
-[[ ! ${DFW_THROUGH_API:-} ]] || exit 0
+remote_vport() {
+    local sent='{"macs":["02:00:00:00:99:07"],"name":"far","tags":{"a":"b"}}'
+    ask() { # ask PATH [option of curl]..
+        on a curl -s --cacert "$TMP/ca-${HOST_INSTANCE[a]}.pem" --oauth2-bearer "$DFW_TOKEN" \
+            "$API_URL/api/v1/$1" "${@:2}"
+    }
+    [[ $(ask "vports?host=b" -d "$sent") == "$sent" && $(ask vports/far) == "$sent" ]] &&
+        ctl_on b vport show --local far >/dev/null && ask vports | grep -qF "$sent" &&
+        [[ ! $(ask vports/far -X DELETE) && $(ask vports/far) == *'"status":404'* ]] ||
+        because "$(ask vports/far)"
+}
+if [[ ${DFW_THROUGH_API:-} ]]; then
+    it "another host's vport is an object at once, and until it is deleted" remote_vport
+    exit 0
+fi
 
 # ---- Roles ---------------------------------------------------------------------------------------
 
