@@ -82,11 +82,9 @@ static json_t *words_between(const char *from, const char *to, const char **end)
 struct text_entry {
 	const char *name, *tier;
 	const struct place *place;
-	union {
-		const struct rule *rule;
-		const struct group *group;
-		const struct service *service;
-	};
+	const struct rule *rule; /* one of these three, or none for a tier */
+	const struct group *group;
+	const struct service *service;
 	bool built_in; /* for a tier: it has no braces */
 	size_t nr;     /* members, items, or rules */
 };
@@ -113,16 +111,22 @@ static struct text_entry entry_in_model(const struct policy *policy, enum object
 	if (kind == OBJECT_GROUP) {
 		const struct group *group = policy->groups.items[n];
 
-		return (struct text_entry){group->name,	    "",
-					   &group->place,   .group = group,
-					   group->built_in, group_size(group)};
+		return (struct text_entry){group->name,
+					   "",
+					   &group->place,
+					   .group = group,
+					   .built_in = group->built_in,
+					   .nr = group_size(group)};
 	}
 	if (kind == OBJECT_SERVICE) {
 		const struct service *service = policy->services.items[n];
 
-		return (struct text_entry){service->name,     "",
-					   &service->place,   .service = service,
-					   service->built_in, service->items.nr};
+		return (struct text_entry){service->name,
+					   "",
+					   &service->place,
+					   .service = service,
+					   .built_in = service->built_in,
+					   .nr = service->items.nr};
 	}
 	tier = policy->tiers.items[n];
 	return (struct text_entry){
@@ -206,7 +210,6 @@ static void read_text_members(struct policy_text *text, enum object_kind kind,
 			      const struct text_entry *entry, struct statement *statement)
 {
 	struct text_member *members = statement->members = calloc(entry->nr + 1, sizeof(*members));
-	const char *earliest = statement->open + 1;
 	size_t nr = 0;
 
 	if (!members)
@@ -220,17 +223,19 @@ static void read_text_members(struct policy_text *text, enum object_kind kind,
 					       .negated = group_operand(entry->group, i)->negated};
 	qsort(members, entry->nr, sizeof(*members), compare_text_members);
 	for (size_t i = 0; i < entry->nr; i++) {
-		const char *at = locate_place(text, members[i].place);
+		const char *previous = nr ? members[nr - 1].start : statement->open;
+		const char *place = locate_place(text, members[i].place), *at = place;
 
-		while (at > earliest && !strchr("\n,;", at[-1]))
+		while (at > previous + 1 && !strchr("\n,;", at[-1]))
 			at--;
 		at += strspn(at, BLANKS);
-		while (members[i].negated && at > earliest && strncmp(at, "not", 3) != 0)
-			at--;
-		if (at >= earliest) {
+		/* A `not` may stand on an earlier line. */
+		for (const char *word = previous; members[i].negated && word < place;
+		     word = next_in_code(word))
+			if (strncmp(word, "not", 3) == 0)
+				at = word;
+		if (at > previous)
 			members[nr++].start = at;
-			earliest = at + 1;
-		}
 	}
 	statement->json = json_array();
 	for (size_t i = 0; i < nr; i++)

@@ -22,7 +22,7 @@
 	X(easy_cleanup)   \
 	X(global_cleanup)
 
-#define CURL_MEMBER(name) __typeof__(curl_##name) *name;
+#define CURL_MEMBER(name) __typeof__(&curl_##name) name;
 static struct {
 	CURL_FUNCTIONS(CURL_MEMBER)
 	CURL *handle;

@@ -231,6 +231,10 @@ def reading():
     same(ask("GET", "rules/rest/ssh").json["text"], "allow service ssh")
     ask("GET", "rules/ssh", status=409)
     ask("GET", "groups/nosuch", status=404)
+    ctl("policy", "apply", "-",
+        text=POLICY + 'group g { web, not # not "\n notes }; group notes {}')
+    same(ask("GET", "groups/g").json["members"], ["web", "not notes"])
+    reset()
 
 
 @test
