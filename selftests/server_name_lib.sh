@@ -64,7 +64,7 @@ trap 'status=$?; rm -rf "/etc/netns/${VM[1]}"; (exit "$status"); cleanup' EXIT
 offloads() { ip netns exec "${VM[1]}" ethtool -K eth0 tso "$1" gso "$1" sg "$1" >/dev/null; }
 
 # dropped REASON: prints how many packets of VM 1 were dropped for it.
-dropped() { ctl -j drops --vport vm1 --reason "$1" | jq length; }
+dropped() { ctl -j drops --since 1d --vport vm1 --reason "$1" | jq length; }
 has_dropped() { (($(dropped "$1") > $2)); }
 
 # welcomed COMMAND..: the client gets the page.

@@ -68,7 +68,8 @@ by_chromium() { chromium_loads_many && browser_stopped "${CHROMIUM[@]}"; }
 
 # Each name of `test` resolves, and a browser's own requests are for other names.
 evil_drops() {
-    ctl -j drops --reason other-server-name | jq 'map(select(.name == "evil.test")) | length'
+    ctl -j drops --since 1d --reason other-server-name |
+        jq 'map(select(.name == "evil.test")) | length'
 }
 more_evil_drops() { (($(evil_drops) > $1)); }
 browser_stopped() {
