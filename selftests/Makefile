@@ -110,7 +110,7 @@ $(T)/world/former.o: selftests/world/former.sh
 $(call tests,world_year): $(WORLD_COPIES) $(T)/world/former.o
 $(call tests,world_certificates world_history world_member world_roles world_theft): \
 		$(B)/obj/sync.a
-$(call tests,world_member): $(call obj,sync/daemon/ledger.c)
+$(call tests,world_member): $(call obj,sync/daemon/ledger.c sync/daemon/vport_text.c)
 $(call tests,world_replay): | $(T)/unit/world_hosts
 
 # ---- The tests' tools ----------------------------------------------------------------------------
