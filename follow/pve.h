@@ -19,6 +19,7 @@ struct pve_cluster {
 	const char *node;    /* this one's name */
 	const char *rules;   /* cluster.fw; NULL: rules are not followed */
 	const char *profile; /* the profile of all vports then */
+	bool filters_node;   /* this node gets vports; all nodes have rules in any case */
 	const json_t *sdn;   /* the result of pve_sdn() */
 	const char *members; /* .members */
 	const char *corosync;

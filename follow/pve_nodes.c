@@ -265,7 +265,7 @@ json_t *pve_node_object(const struct pve_cluster *cluster, const char *node, con
 
 	if (add_node_rules(object, &files, node,
 			   implied_rules(&scratch, cluster, members, node, management)) &&
-	    strcmp(node, cluster->node) == 0)
+	    cluster->filters_node && strcmp(node, cluster->node) == 0)
 		add_node_vports(object, node, addresses);
 	read_proxmox_forward(&scratch, "host.fw", rules);
 	pve_add_complaints(object, &scratch);

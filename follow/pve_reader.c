@@ -113,6 +113,7 @@ static int read_pve_cluster(struct pve *pve)
 		.node = node,
 		.rules = rules ? pve_text(pve, "firewall/cluster.fw") : NULL,
 		.profile = follow_setting(pve->follow, "profile", "default"),
+		.filters_node = strcmp(follow_setting(pve->follow, "rules", "all"), "all") == 0,
 		.sdn = pve->sdn,
 		.members = pve_text(pve, ".members"),
 		.corosync = pve_text(pve, "corosync.conf"),
@@ -169,7 +170,7 @@ static void put_pve_file(struct pve *pve, const char *name, json_t *text, json_t
 	}
 	if (!common)
 		return;
-	if (parts == 1 && strcmp(follow_setting(pve->follow, "rules", "all"), "all") == 0)
+	if (parts == 1)
 		put_pve_node(pve, node);
 	if (strcmp(name, "firewall/cluster.fw") == 0 || strncmp(name, "sdn/firewall/", 13) == 0) {
 		_cleanup_(firewall_free) struct firewall firewall = {};

@@ -160,7 +160,8 @@ FUZZ_CFLAGS := -std=gnu17 -g -O1 -fsanitize=address,undefined -fno-sanitize-reco
 FUZZERS := $(patsubst selftests/fuzz/%_fuzz.c,%,$(wildcard selftests/fuzz/*_fuzz.c))
 SEARCHERS := $(FUZZERS:%=$(B)/fuzz/%)
 REPLAYS := $(FUZZERS:%=$(T)/fuzz/%)
-FUZZED := $(KUBERNETES) $(LIBRARY) $(SYNC_PARTS) $(CTL_PARTS) selftests/lib/installer.c
+FUZZED := $(LIBRARY) $(SYNC_PARTS) $(CTL_PARTS) selftests/lib/installer.c
+FUZZED += $(sort $(KUBERNETES) $(filter-out %/main.c,$(SOURCES_dfw-follow)))
 fuzzed = $(patsubst %.c,$(B)/fuzz/obj/%.o,$(1))
 $(B)/fuzz/obj/%.o: %.c | $(GENERATED_HEADERS)
 	$(call compile,FUZZ,$(CLANG) $(CPPFLAGS) $(FUZZ_CFLAGS) -fsanitize=fuzzer-no-link)

@@ -21,7 +21,7 @@ rules() {
 # becomes HOST FILTER COMMAND..: the filter of jq soon holds for the answer of dfwctl
 becomes() {
     answers() { { ctl_on "$1" -j "${@:3}" || :; } | jq -e "$2"; }
-    until_true 40 answers "$@" ||
+    until_true 25 answers "$@" ||
         because "not $2: $(ctl_on "$1" "${@:3}" 2>&1; tail -n 4 "$TMP"/follower-?)"
 }
 has_port() { becomes "$1" "tostring | test(\"$2\")" policy show; }
@@ -33,6 +33,7 @@ cable_to() {
         on "$1" ip link set tap100i0 master br0 up
 }
 runs_on() { ip -n "${VM[1]}" link set "to-$1" master eth0 up; }
+announces() { in_vm 1 /usr/bin/python3 "$HERE/netns/peer.py" announce eth0; }
 
 begin() {
     mkdir -p "$PVE"/nodes/{a,b}/qemu-server "$PVE/firewall" && rules 7001 &&
@@ -63,16 +64,15 @@ aborted() {
 it "a migration that fails leaves the vport on its source" aborted
 migrates() {
     cable_to b && role_is prepared && ip -n "${VM[1]}" link set to-a nomaster && runs_on b &&
-        in_vm 1 /usr/bin/python3 "$HERE/netns/peer.py" announce eth0 && role_is active &&
-        talks first && mv "$PVE"/nodes/{a,b}/qemu-server/100.conf 2>/dev/null
-    [[ ! $FAIL_REASON ]] && on a ip link del tap100i0 &&
+        announces && talks first && mv "$PVE"/nodes/{a,b}/qemu-server/100.conf &&
+        on a ip link del tap100i0 && role_is active &&
         becomes a 'length == 0' vport list --local && talks first &&
         closed "$WIRE" "${VM_IP[1]}" 7009 && generations $((BEFORE + 4))
 }
-it "a live migration keeps its connection, and makes no generation" migrates
+must "a live migration keeps its connection, and makes no generation" migrates
 cold() {
     on b ip link del tap100i0 && mv "$PVE"/nodes/{b,a}/qemu-server/100.conf && cable_to a &&
-        runs_on a && in_vm 1 /usr/bin/python3 "$HERE/netns/peer.py" announce eth0 &&
+        runs_on a && announces &&
         becomes b 'map([.name, .host, .state]) == [["web", "a", "enforcing"]]' vport list &&
         opens "$WIRE" "${VM_IP[1]}" 7001
 }

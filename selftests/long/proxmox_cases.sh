@@ -42,12 +42,21 @@ begin() {
     dfwd_start
 }
 must "a node with the guests of the cases" begin
+follow() {
+    nsenter --net="/run/netns/$HOST" "$BUILD/dfw-follow" -i "$ID" "$1" proxmox "folder=$PVE" node=n1
+}
+set_up() {
+    follow --setup >"$TMP/out" 2>&1 && grep -q "systemctl mask --now pve-firewall" "$TMP/out" &&
+        { ctl -j status || :; } | jq -e '.attached == 8 and (.guards | length) == 3 and
+            (.guards[0].trust | sort) == ["down1", "down2", "eth0"]' >/dev/null ||
+        because "$(cat "$TMP/out"; ctl status)"
+}
+it "one command filters the guests, and guards their bridges" set_up
 
 cases() {
     rm -rf "$PVE/firewall" "$NODE/host.fw" && cp -r "$1" "$PVE/firewall" &&
         { [[ ! -e $1/host.fw ]] || cp "$1/host.fw" "$NODE"; } &&
-        nsenter --net="/run/netns/$HOST" "$BUILD/dfw-follow" -i "$ID" --once proxmox \
-            "folder=$PVE" node=n1 2>"$TMP/out" &&
+        follow --once 2>"$TMP/out" &&
         /usr/bin/python3 "$HERE/long/proxmox_cases.py" "$ID" "$1/tests" >"$TMP/out" 2>&1 &&
         [[ $(cat "$TMP/out") =~ ^[1-9][0-9]*\ cases$ ]] && echo "# $(cat "$TMP/out")" ||
         because "$(sed '2,$s/^/# /' "$TMP/out"; ctl drops | tail -n 8)"

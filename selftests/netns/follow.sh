@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: GPL-2.0
 # dfw-follow on one host, with the files of Proxmox VE and of libvirt. The verdicts are those of
 # real connections.
-# shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
+# shellcheck source=selftests/lib.sh disable=SC2015,SC2031,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
 
@@ -54,6 +54,14 @@ changed() {
         becomes 'any(.name == "follower-complaint")' doctor
 }
 it "a changed file holds, and its wrong line is named and ignored" changed
+measured() {
+    metric() { in_host curl -sf 127.0.0.1:9472/metrics | grep -qx "$1"; }
+    background export exec nsenter --net="/run/netns/$HOST" "$BUILD/dfw-export" -i "$ID" metrics \
+        127.0.0.1:9472
+    until_true 30 metric 'dfw_follower_complaints{platform="proxmox"} 1' &&
+        metric 'dfw_follower_running{platform="proxmox"} 1' && kill "$LAST"
+}
+it "the metrics have the follower" measured
 no_generation() {
     local before
     before=$(generation)

@@ -486,6 +486,35 @@ static void test_scopes(void)
 				    "drop in from s to everywhere applied-to vport a\n\t100-5: "
 				    "allow in to everywhere service dns"));
 	}
+	TEST("a line that Proxmox VE ignores neither drops nor allows")
+	{
+		static const char *const lines[] = {
+			"IN DROP -foo 1",
+			"IN Nothing(DROP)",
+			"IN DNS(DROP) -p tcp",
+			"IN DROP -p tcp -dport 80:",
+			"IN DROP -p tcp -dport 1:2,3:4,5:6,7:8,9:10,11:12,13:14,15:16",
+			"IN DROP -source 10.0.0.1-10.0.0.3,10.0.0.9",
+			"IN DROP -source +dc/S",
+			"IN DROP -source late",
+			"GROUP card",
+			"GROUP guest",
+		};
+		char text[256];
+
+		for (size_t i = 0; i <= ARRAY_SIZE(lines); i++) {
+			snprintf(text, sizeof(text),
+				 PVE_ON "[ALIASES]\nown 10.0.0.2\n[RULES]\n%s\nIN ACCEPT -p tcp\n"
+					"[ALIASES]\nlate 10.0.0.3\n",
+				 i < ARRAY_SIZE(lines) ? lines[i] : "IN DROP -source own");
+			CHECK(proxmox_gives(PVE_ON
+					    "[IPSET s]\n10.0.0.1\n[group card]\nIN DROP -i net0\n"
+					    "[group guest]\nIN DROP -source own\n",
+					    text,
+					    i < ARRAY_SIZE(lines) ? "tier input {\n\t100-7: allow"
+								  : "tier input {\n\t100-6: drop"));
+		}
+	}
 	TEST("the set ipfilter-net0 limits the sources of a guest")
 	CHECK(proxmox_gives(PVE_ON, PVE_ON "[IPSET ipfilter-net0]\n10.0.0.2\n",
 			    "drop out from everywhere, not \"100-ipfilter-net0\""));

@@ -1,0 +1,86 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * Fuzzes the readers of libvirt and Proxmox VE. Lines "---" divide the input into files. The first
+ * letter selects the platform. 'l': a network, and a running and a defined domain. 'p': cluster.fw,
+ * the rules of a guest and of its node, its configuration, corosync.conf, and SDN's two files.
+ * The rules of each object must be valid.
+ */
+#include <stdint.h>
+
+#include "follow/libvirt.h"
+#include "follow/loop.h"
+#include "follow/pve.h"
+
+#define FILES 7
+
+static void must_be_valid(json_t *object)
+{
+	_cleanup_json_ json_t *objects = json_object();
+	struct follow follow = {.objects = objects};
+	const char *fault;
+
+	follow_put(&follow, "one", object);
+	fault = json_text(json_object_get(objects, "one"), "fault");
+	if (fault) {
+		fprintf(stderr, "%s\n", fault);
+		abort();
+	}
+}
+
+static void fuzz_libvirt(const char *const *files)
+{
+	_cleanup_json_ json_t *local = json_object(), *texts = json_array();
+
+	for (size_t i = 0; i < 3; i++)
+		json_array_append_new(texts, json_string_nocheck(files[i]));
+	libvirt_network(json_array_get(texts, 0), local);
+	must_be_valid(
+		libvirt_domain(json_array_get(texts, 1), json_array_get(texts, 2), local, "p"));
+}
+
+static void fuzz_proxmox(const char *const *files)
+{
+	_cleanup_json_ json_t *sdn = pve_sdn(files[5], files[5], files[6]);
+	_cleanup_json_ json_t *addresses =
+		json_pack("[{s:s, s:s, s:i}]", "dev", "vmbr0", "address", "10.0.0.1", "bits", 24);
+	const struct pve_cluster cluster = {
+		.node = "a",
+		.rules = files[0],
+		.profile = "p",
+		.filters_node = true,
+		.sdn = sdn,
+		.members = "{\"nodelist\": {\"a\": {\"ip\": \"10.0.0.1\"}}}",
+		.corosync = files[4],
+	};
+
+	must_be_valid(pve_guest_object(&cluster,
+				       &(struct pve_guest){"100", "a", false, files[3], files[1]}));
+	must_be_valid(pve_node_object(&cluster, "a", files[2], addresses));
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes);
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
+{
+	_cleanup_free_ char *text = NULL;
+	const char *files[FILES];
+	char *rest;
+
+	if (!bytes || (data[0] != 'l' && data[0] != 'p'))
+		return -1;
+	log_set_level(LOG_CRIT);
+	rest = text = strndup((const char *)data + 1, bytes - 1);
+	for (size_t i = 0; i < FILES; i++) {
+		files[i] = rest ?: "";
+		rest = rest ? strstr(rest, "---\n") : NULL;
+		if (rest) {
+			*rest = '\0';
+			rest += 4;
+		}
+	}
+	if (data[0] == 'l')
+		fuzz_libvirt(files);
+	else
+		fuzz_proxmox(files);
+	return 0;
+}
