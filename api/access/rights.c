@@ -41,7 +41,8 @@ static const struct right rights[] = {
 	{.operation = "flow-find"},
 
 	/* Vports. Only an operator gives out devices, addresses, profiles and modes. */
-	{.operation = "vport-list", .concern = ABOUT_VPORTS, .withheld = "conflict_text"},
+	{.operation = "vport-list", .concern = ABOUT_VPORTS, .withheld = "conflict_text",
+	 .arguments = "match on"},
 	{.operation = "vport-show", .concern = ABOUT_VPORTS, .arguments = "vport",
 	 .withheld = "conflict_text held_why"},
 	{.operation = "vport-set", .concern = ABOUT_VPORTS, .arguments = "name tags tag_changes"},

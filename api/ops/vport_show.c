@@ -104,28 +104,29 @@ static int list_cluster_vports(const struct dfw_context *context, const json_t *
 			       json_t **result)
 {
 	_cleanup_free_ char *own = context->local ? NULL : own_host_name(context->instance);
-	_cleanup_json_ json_t *registry = NULL;
+	_cleanup_json_ json_t *registry = NULL, *local = NULL, *asked = json_deep_copy(arguments);
 	json_t *vport;
 	size_t i;
-	int r = own ? daemon_call(context, DFWSYNCD, "vport-list", NULL, &registry) : 0;
+	int r;
 
-	(void)arguments;
+	if (own && context->host)
+		json_object_set_new(asked, "on", json_string(context->host));
+	r = own ? daemon_call(context, DFWSYNCD, "vport-list", json_incref(asked), &registry) : 0;
 	if (r == -EPERM)
 		return r;
 	if (r < 0)
 		reply_lacks(context, NULL, failure_text(r));
 	if (!registry) {
-		r = list_own_vports(context->instance, result);
-		json_array_foreach (*result, i, vport)
+		r = list_own_vports(context->instance, &local);
+		json_array_foreach (local, i, vport)
 			json_object_set_new(vport, "host", json_string(own));
-		return r;
+		*result = vports_narrowed(local, arguments);
+		return r < 0 || *result ? r : -ENOMEM;
 	}
-	*result = json_array();
-	json_array_foreach (json_object_get(registry, "vports"), i, vport)
-		if (!context->host || strcmp(json_text_or(vport, "host", ""), context->host) == 0)
-			json_array_append(*result, vport);
+	/* A dfwsyncd of release 0.2 sends all vports. */
+	*result = vports_narrowed(json_object_get(registry, "vports"), asked);
 	settle_states(context->instance, own, *result);
-	return 0;
+	return *result ? 0 : -ENOMEM;
 }
 
 /* ---- vport-show ------------------------------------------------------------------------------ */
@@ -224,6 +225,13 @@ static int find_vports_on(const struct dfw_context *context, const json_t *argum
 
 /* ---- The rows -------------------------------------------------------------------------------- */
 
+static const struct field vport_list_arguments[] = {
+	{"match", IS_STRING,
+	 "only with this tag K=V, or this text in the name, an address or a tag"},
+	{"on", IS_STRING, "only those on this host"},
+	{"most", IS_INTEGER, "only the first so many"},
+};
+
 static const struct field show_arguments[] = {{"vport", IS_STRING | REQUIRED, "name of the vport"}};
 
 static const struct field on_arguments[] = {
@@ -306,6 +314,7 @@ static const struct field vport_on_fields[] = {
 const struct operation operation_vport_list = {
 	.name = "vport-list",
 	.help = "all vports, of all hosts",
+	ARGUMENTS(vport_list_arguments),
 	.returns = "An array of objects as in `vport show`, sorted by name. In a cluster each also "
 		   "has conflict (the host of the vport that it is in conflict with, or null), "
 		   "duplicate (another host on which the VM runs too, if there is one), "

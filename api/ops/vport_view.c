@@ -257,3 +257,41 @@ int vport_read_json(const char *instance, const char *name, const json_t *entry,
 	*adopts_s = vport_adopts_seconds(&vport);
 	return 0;
 }
+
+/* Whether the vport has the tag K=V; or else has the text in its name, an address or a tag. */
+static bool vport_has_text(const json_t *vport, const char *text)
+{
+	static const char *const lists[] = {"ips", "shared_ips", "learned_ips", "learned", "macs"};
+	json_t *tags = json_object_get(vport, "tags"), *item;
+	const char *equals = strchr(text, '='), *key;
+	size_t k;
+
+	if (equals) {
+		item = json_object_getn(tags, text, (size_t)(equals - text));
+		return json_is_string(item) && strcmp(json_string_value(item), equals + 1) == 0;
+	}
+	for (size_t i = 0; i < ARRAY_SIZE(lists); i++)
+		json_array_foreach (json_object_get(vport, lists[i]), k, item)
+			if (strstr(json_string_value(item) ?: "", text))
+				return true;
+	json_object_foreach (tags, key, item)
+		if (strstr(json_string_value(item) ?: "", text))
+			return true;
+	return strstr(json_text_or(vport, "name", ""), text);
+}
+
+json_t *vports_narrowed(const json_t *vports, const json_t *arguments)
+{
+	const char *match = json_text(arguments, "match"), *on = json_text(arguments, "on");
+	const size_t most = (size_t)json_number(arguments, "most") ?: SIZE_MAX;
+	_cleanup_json_ json_t *kept = json_array();
+	json_t *vport;
+	size_t i;
+
+	json_array_foreach (vports, i, vport)
+		if (json_array_size(kept) < most && (!match || vport_has_text(vport, match)) &&
+		    (!on || strcmp(json_text_or(vport, "host", ""), on) == 0) &&
+		    json_array_append(kept, vport) < 0)
+			return NULL;
+	return TAKE_PTR(kept);
+}

@@ -49,4 +49,8 @@ json_t *vport_json(const struct shown_vport *vport);
 int vports_each_shown(const char *instance, const json_t *stored,
 		      int (*each)(const struct shown_vport *vport, void *data), void *data);
 
+/* Returns a new array with those `vports` that the arguments of vport-list ask for. NULL: no
+ * memory. */
+json_t *vports_narrowed(const json_t *vports, const json_t *arguments);
+
 #endif

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "api/ops/problems.h"
+#include "api/ops/vport_view.h"
 #include "api/pins/event_text.h"
 #include "clock.h"
 #include "file.h"
@@ -64,15 +65,17 @@ static int syncd_cluster_leave(struct syncd *d, struct control_call *call, const
 static int run_cluster_vport_list(struct syncd *d, struct control_call *call,
 				  const json_t *arguments)
 {
-	json_t *all;
+	_cleanup_json_ json_t *all = NULL;
+	json_t *kept;
 	int r = cluster_ready(d);
 
 	if (r < 0)
 		return r;
 	all = json_is_true(json_object_get(arguments, "open")) ? remote_open(d) : remote_all(d);
-	if (!all)
+	kept = all ? vports_narrowed(all, arguments) : NULL;
+	if (!kept)
 		return fail_errno(-ENOMEM, "vport-list");
-	control_done(call, json_pack("{s:s, s:o}", "host", d->cluster.config.name, "vports", all));
+	control_done(call, json_pack("{s:s, s:o}", "host", d->cluster.config.name, "vports", kept));
 	return 0;
 }
 
