@@ -121,6 +121,27 @@ all: $(LINKED) ## build everything
 
 deps: ; @: ## install the Debian packages that building needs (root)
 
+# The console's libraries come from Debian's packages. Other systems may name their own copies.
+ESBUILD ?= esbuild
+PREACT ?= /usr/share/nodejs/preact/src/preact.js
+DAGRE ?= /usr/lib/python3/dist-packages/xstatic/pkg/dagre/data/dagre.js
+CODEMIRROR ?= /usr/share/javascript/codemirror/lib
+CONSOLE_NEEDS := $(or $(shell command -v $(ESBUILD)),$(ESBUILD)) $(PREACT) $(DAGRE) $(CODEMIRROR)
+CONSOLE_LACKS := $(filter-out $(wildcard $(CONSOLE_NEEDS)),$(CONSOLE_NEEDS))
+all: $(B)/console/index.html
+$(B)/console/index.html: $(wildcard console/* $(CONSOLE_NEEDS))
+	@rm -rf $(@D) && mkdir -p $(@D)
+ifeq ($(CONSOLE_LACKS),)
+	$(call say,BUNDLE,console)
+	$(Q)$(ESBUILD) console/main.js console/login.js console/console.css --outdir=$(@D) \
+		--bundle --format=esm --minify --log-level=error --alias:preact=$(PREACT) \
+		--alias:dagre=$(DAGRE) --alias:codemirror=$(CODEMIRROR)
+	$(Q)cp console/*.svg console/*.html $(@D)
+else
+	@echo "The console is not built; see docs/console.md. Missing: $(CONSOLE_LACKS)" | \
+		tee $(@D)/login.html >&2
+endif
+
 $(B)/libdfw.a: $(call obj,$(LIBRARY))
 $(B)/obj/sync.a: $(call obj,$(SYNC))
 $(foreach name,$(PROGRAMS),$(eval $(B)/$(name): $(call obj,$(SOURCES_$(name))) $(B)/libdfw.a))
@@ -167,6 +188,7 @@ install: all ## install binaries, man pages, completion and units (DESTDIR, PREF
 	install -D -m 0755 -t $(DESTDIR)$(DATADIR)/hooks $(HOOKS)
 	install -D -m 0644 -t $(DESTDIR)$(DATADIR)/hooks contrib/hooks/dfw_hooks.py
 	install -D -m 0755 -t $(DESTDIR)$(DATADIR) contrib/qemu/dfw-migrate
+	install -D -m 0644 -t $(DESTDIR)$(DATADIR)/console $(B)/console/*
 	install -D -m 0644 -t $(DESTDIR)$(DATADIR)/monitoring contrib/monitoring/*
 	install -D -m 0644 -t $(DESTDIR)$(DATADIR)/fail2ban contrib/fail2ban/dfw.conf
 	install -d $(DESTDIR)$(COMPLETIONDIR) $(DESTDIR)$(UNITDIR)
@@ -182,7 +204,7 @@ uninstall: ## remove the installed files
 	rm -f $(DESTDIR)$(LIBDIR)/libdfw.a $(addprefix $(DESTDIR)$(INCLUDEDIR)/dfw/,api.h migrate.h)
 	rm -f $(addprefix $(DESTDIR)$(MANDIR)/man5/,$(notdir $(wildcard docs/man/*.5)))
 	rm -f $(addprefix $(DESTDIR)$(MANDIR)/man7/,$(notdir $(wildcard docs/man/*.7)))
-	rm -rf $(addprefix $(DESTDIR)$(DATADIR)/,hooks fail2ban dfw-migrate monitoring)
+	rm -rf $(addprefix $(DESTDIR)$(DATADIR)/,hooks fail2ban dfw-migrate monitoring console)
 	rm -f $(DESTDIR)$(DATADIR)/api.schema.json
 	rm -f $(addprefix $(DESTDIR)$(MANDIR)/man8/,$(notdir $(wildcard docs/man/*.8)))
 	rm -f $(addprefix $(DESTDIR)$(UNITDIR)/,$(notdir $(patsubst %.in,%,$(UNITS))))

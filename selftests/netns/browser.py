@@ -5,10 +5,16 @@
 open URL            "ok"
 until EXPRESSION    waits up to 200 seconds until this JavaScript is true; prints its value as JSON,
                     or "not yet"
+load FILE           runs this JavaScript in each page that is opened later
+click EXPRESSION    waits for this element, and clicks its middle with the mouse
+type TEXT           types into the element that has the focus; \\n is a new line
+key NAME            presses a key: Tab, Enter, Escape, Backspace, a letter; Shift+NAME with Shift
+errors              prints script errors, and requests that were refused or went to another server
 size WIDTH HEIGHT   resizes the window
-dark                prefers the dark colour scheme
+scheme light|dark   prefers this colour scheme
 picture FILE        saves a PNG of the page
 
+Dialogs are answered with OK, and all certificates are accepted.
 FOLDER keeps the profile. The browser is controlled through pipes, so that no port is open.
 """
 import base64
@@ -19,9 +25,16 @@ import subprocess
 import sys
 import time
 
-COMMAND = """exec chromium --headless=new --no-sandbox --disable-gpu --disable-dev-shm-usage \
+COMMAND = """exec chromium --headless=new %s --disable-gpu --disable-dev-shm-usage \
     --no-first-run --disable-background-networking --disable-component-update --disable-sync \
     --remote-debugging-pipe --window-size=1280,760 --user-data-dir="$1" about:blank 3<&%d 4>&%d"""
+KEYS = {"Backspace": 8, "Tab": 9, "Enter": 13, "Escape": 27}
+MIDDLE = """(element => {
+    if (!element || element.disabled) return null;
+    element.scrollIntoView({block: 'nearest'});
+    const {x, y, width, height} = element.getBoundingClientRect();
+    return {x: x + width / 2, y: y + height / 2};
+})(%s)"""
 
 
 class Browser:
@@ -29,7 +42,7 @@ class Browser:
         theirs, self.out = os.pipe()
         self.inn, answers = os.pipe()
         # sh cannot redirect descriptors above 9, so use bash.
-        command = COMMAND % (theirs, answers)
+        command = COMMAND % ("" if os.geteuid() else "--no-sandbox", theirs, answers)
         self.process = subprocess.Popen(["bash", "-c", command, "browser", folder],
                                         pass_fds=(theirs, answers), start_new_session=True,
                                         stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL)
@@ -39,13 +52,32 @@ class Browser:
         targets = self.call("Target.getTargets")["targetInfos"]
         page = next(target["targetId"] for target in targets if target["type"] == "page")
         self.session = self.call("Target.attachToTarget", targetId=page, flatten=True)["sessionId"]
+        self.errors, self.origin = [], ""
+        for domain in ("Page", "Runtime", "Log", "Network"):
+            self.call(domain + ".enable")
+        self.call("Security.setIgnoreCertificateErrors", ignore=True)
 
-    def call(self, method, **params):
+    def send(self, method, **params):
         self.number += 1
         message = {"id": self.number, "method": method, "params": params}
         if self.session:
             message["sessionId"] = self.session
         os.write(self.out, json.dumps(message).encode() + b"\0")
+        return self.number
+
+    def hear(self, event, params):
+        if event == "Page.javascriptDialogOpening":
+            self.send("Page.handleJavaScriptDialog", accept=True)
+        elif event == "Runtime.exceptionThrown":
+            self.errors.append(params["exceptionDetails"].get("exception", {}).get("description"))
+        elif event == "Log.entryAdded" and params["entry"]["source"] == "security":
+            self.errors.append(params["entry"]["text"])
+        elif event == "Network.requestWillBeSent":
+            if not params["request"]["url"].startswith(self.origin):
+                self.errors.append(params["request"]["url"])
+
+    def call(self, method, **params):
+        number = self.send(method, **params)
         while True:
             while b"\0" not in self.rest:
                 more = os.read(self.inn, 1 << 20)
@@ -54,33 +86,65 @@ class Browser:
                 self.rest += more
             text, self.rest = self.rest.split(b"\0", 1)
             answer = json.loads(text)
-            if answer.get("id") == self.number:
+            self.hear(answer.get("method"), answer.get("params"))
+            if answer.get("id") == number:
+                if "error" in answer and method == "Runtime.evaluate":  # the page has gone
+                    return {"result": {}}
                 if "error" in answer:
                     sys.exit(f"{method}: {answer['error']}")
                 return answer["result"]
 
     def until(self, expression):
-        end = time.monotonic() + 200
+        end = time.monotonic() + int(os.environ.get("DFW_BROWSER_WAIT", 200))
         while time.monotonic() < end:
             result = self.call("Runtime.evaluate", expression=expression, returnByValue=True)
             value = result["result"].get("value")
-            if value:
+            if value or value == {}:  # an element has no members in JSON
                 return json.dumps(value)
             time.sleep(0.1)
         return "not yet"
 
+    def click(self, expression):
+        place = self.until(MIDDLE % expression)
+        if place == "not yet":
+            return place
+        for kind in ("mousePressed", "mouseReleased"):
+            self.call("Input.dispatchMouseEvent", type=kind, button="left", clickCount=1,
+                      **json.loads(place))
+        return "ok"
+
+    def press(self, name):
+        shift, _, key = name.rpartition("+")
+        text = "\r" if key == "Enter" else "" if key in KEYS else key
+        for kind in ("keyDown", "keyUp"):
+            self.call("Input.dispatchKeyEvent", type=kind, key=key, text=text,
+                      modifiers=8 if shift else 0, windowsVirtualKeyCode=KEYS.get(key, 0))
+
     def obey(self, word, rest):
         if word == "open":
+            self.origin = "/".join(rest.split("/")[:3])
             self.call("Page.navigate", url=rest)
         elif word == "until":
             return self.until(rest)
+        elif word == "load":
+            with open(rest, encoding="utf-8") as file:
+                self.call("Page.addScriptToEvaluateOnNewDocument", source=file.read())
+        elif word == "click":
+            return self.click(rest)
+        elif word == "type":
+            self.call("Input.insertText", text=rest.replace("\\n", "\n"))
+        elif word == "key":
+            self.press(rest)
+        elif word == "errors":
+            errors, self.errors = self.errors, []
+            return json.dumps(errors)
         elif word == "size":
             width, height = map(int, rest.split())
             self.call("Emulation.setDeviceMetricsOverride", width=width, height=height,
                       deviceScaleFactor=1, mobile=False)
-        elif word == "dark":
+        elif word == "scheme":
             self.call("Emulation.setEmulatedMedia",
-                      features=[{"name": "prefers-color-scheme", "value": "dark"}])
+                      features=[{"name": "prefers-color-scheme", "value": rest}])
         elif word == "picture":
             with open(rest, "wb") as file:
                 file.write(base64.b64decode(self.call("Page.captureScreenshot")["data"]))

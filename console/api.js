@@ -1,0 +1,86 @@
+// SPDX-License-Identifier: GPL-2.0
+// Requests to dfw-api. Views read by query(), and change things by act().
+import {redraw} from './page.js';
+
+const LIVE_MS = 3000;
+const REST = 10; // a query rests at least so many times as long as it took
+
+export const session = {me: null, acting: false, outcome: null};
+
+// Returns the answer's JSON. Throws an Error with the server's words.
+export async function request(path, body) {
+  const answer = await fetch(`api/v1/${path}`, {
+    method: body ? 'POST' : 'GET',
+    headers: {'Content-Type': 'application/json', 'X-Requested-With': 'dfw'},
+    body: body && JSON.stringify(body),
+  }).catch(() => Promise.reject(new Error('The server does not answer.')));
+  const json = await answer.json().catch(() => null);
+  if (answer.ok) return json;
+  if (answer.status === 401) location.reload(); // the server then shows the login
+  const places = (json?.errors ?? []).map(error => `\n${error.text}`).join('');
+  throw new Error((json?.detail ?? `HTTP ${answer.status}`) + places);
+}
+
+const withoutEmpty = values =>
+  Object.fromEntries(Object.entries(values).filter(([, value]) => (value ?? '') !== ''));
+
+// Runs an operation, and returns {result, missing}. Empty arguments are left out.
+export const call = (name, values = {}) => request(`operations/${name}`, withoutEmpty(values));
+
+// The queries that the page shows now, by their operation and arguments.
+const queries = new Map();
+let asked = new Set();
+
+async function load(entry) {
+  const start = performance.now(), turn = entry.turn = Symbol();
+  entry.due = Infinity;
+  const reply = await call(entry.name, entry.values).catch(error => ({error}));
+  if (turn !== entry.turn) return;
+  const now = performance.now();
+  Object.assign(entry, {error: null, missing: null}, reply, {loading: false});
+  if (!reply.error) entry.at = now;
+  if (entry.live) entry.due = now + Math.max(LIVE_MS, REST * (now - start));
+  redraw();
+}
+
+// Returns {loading, result, error, missing, at} at once; the page is drawn again with the answer.
+// A live query is repeated while a view shows it. After an error it keeps its last result.
+export function query(name, values = {}, {live = true} = {}) {
+  const key = JSON.stringify([name, withoutEmpty(values), live]);
+  asked.add(key);
+  if (!queries.has(key)) {
+    queries.set(key, {name, values, loading: true, live});
+    load(queries.get(key));
+  }
+  return queries.get(key);
+}
+
+// Returns the queries since the last call, and ends all others.
+export function settleQueries() {
+  for (const key of queries.keys()) if (!asked.has(key)) queries.delete(key);
+  asked = new Set();
+  return [...queries.values()];
+}
+
+const refresh = () => queries.forEach(entry => (entry.live || !entry.loading) && load(entry));
+
+// Runs one action of the user at a time, and shows its error or the sentence that it returns.
+export async function act(action) {
+  if (session.acting) return;
+  Object.assign(session, {acting: true, outcome: null});
+  redraw();
+  try {
+    const text = await action();
+    session.outcome = text ? {text} : null;
+  } catch (error) {
+    session.outcome = {text: error.message, failed: true};
+  }
+  session.acting = false;
+  refresh();
+  redraw();
+}
+
+setInterval(() => {
+  for (const entry of queries.values())
+    if (!document.hidden && entry.due <= performance.now()) load(entry);
+}, 500);

@@ -1,0 +1,84 @@
+// SPDX-License-Identifier: GPL-2.0
+// The text of a policy in CodeMirror, with the server's errors in their places.
+import CodeMirror from 'codemirror/codemirror.js';
+import preact from 'preact';
+import {h} from './page.js';
+
+const words = list => new RegExp(`^(${list.replaceAll(' ', '|')})$`);
+const STYLES = Object.entries({
+  def: /:$/,
+  good: words('allow pass'),
+  bad: words('drop reject'),
+  keyword: words('group service tier profile default include in out from to applied-to log not ' +
+    'and or tag vport fqdn network any any-vport stateless on-change limit max-flows schedule ' +
+    'for until server-name dscp vlan'),
+  number: /^\d/,
+});
+
+CodeMirror.defineMode('dfw', () => ({
+  token(stream) {
+    if (stream.match(/#.*/)) return 'comment';
+    if (stream.match(/"(\\.|[^"\\])*"?/)) return 'string';
+    const [word] = stream.match(/[\w./-]+(:[\w:./]*)?(=[^\s,;}]*)?/) || [stream.next()];
+    return STYLES.find(([, pattern]) => pattern.test(word))?.[0] ?? null;
+  },
+}));
+
+class Editor extends preact.Component {
+  componentDidMount() {
+    this.base.replaceChildren();
+    // Tab leaves the editor, as it leaves every other control.
+    this.editor = CodeMirror(this.base, {mode: 'dfw', lineNumbers: true, lineWrapping: true,
+      tabSize: 4, indentUnit: 4, screenReaderLabel: 'The text of the policy',
+      extraKeys: {Tab: false, 'Shift-Tab': false}});
+    this.editor.on('change', (editor, {origin}) =>
+      origin === 'setValue' || this.props.onEdit(editor.getValue()));
+    this.marks = [];
+    this.show(this.props);
+  }
+
+  shouldComponentUpdate(props) {
+    this.show(props);
+    return false;
+  }
+
+  show({text, remarks, line, readOnly}) {
+    const {editor} = this, replaced = text !== editor.getValue() && text !== this.text;
+    this.text = text;
+    editor.setOption('readOnly', Boolean(readOnly));
+    if (replaced) {
+      editor.setValue(text);
+      editor.clearHistory(); // or Undo would bring the text of another file
+    }
+    if (replaced || JSON.stringify(remarks) !== this.remarks) {
+      this.remarks = JSON.stringify(remarks);
+      this.marks.forEach(mark => mark.clear());
+      this.marks = remarks.flatMap(remark => this.mark(remark));
+    }
+    if (line && line !== this.line) {
+      editor.setCursor(line - 1, 0);
+      editor.scrollIntoView(null, 120);
+      editor.focus();
+    }
+    this.line = line;
+  }
+
+  // Underlines the word, and writes the remark below its line. The server's columns count bytes.
+  mark({line: number, column, text, tone}) {
+    const line = Math.min(number, this.editor.lineCount()) - 1, source = this.editor.getLine(line);
+    const ch = new TextDecoder().decode(new TextEncoder().encode(source).slice(0, column - 1))
+      .length;
+    const end = ch + source.slice(ch).match(/^\S*/)[0].length;
+    const box = Object.assign(document.createElement('div'),
+      {className: `remark ${tone}`, textContent: text});
+    return [this.editor.addLineWidget(line, box),
+      this.editor.markText({line, ch}, {line, ch: end}, {className: `marked ${tone}`})];
+  }
+
+  render() {
+    return h('div.editor');
+  }
+}
+
+// props: {text, onEdit(text), remarks: [{line, column, text, tone}], line: to go to, readOnly}
+export const editor = props => h(Editor, props);

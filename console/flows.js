@@ -1,0 +1,136 @@
+// SPDX-License-Identifier: GPL-2.0
+// Flows and drops: live tables, and the way from a drop to its trace and to a rule.
+import {call, query} from './api.js';
+import {address, change, h} from './page.js';
+import {FLOW_COLUMNS, action, answer, badge, facts, field, heading, may, note, panel, prose,
+  range, ruleLink, table, tabs, toggle} from './parts.js';
+import {openDraft} from './review.js';
+import {historyTab} from './traffic.js';
+import {bytes, count, duration, port, quoted, rangeMs, time} from './words.js';
+
+const MOST = 100;
+const FILTERS = {from: 'From', to: 'To', addr: 'Either end', tag: 'Tag',
+  service: 'Service', rule: 'Rule'};
+
+const filters = () => Object.fromEntries(Object.keys(FILTERS).map(name => [name, address()[name]]));
+const filterBar = (...more) => h('div.toolbar', {role: 'search'},
+  Object.entries(FILTERS).map(([name, label]) => field(name, label)), more);
+const byRule = ({reason}) => /^(rule$|default$|reject)/.test(reason);
+const limit = (rows, kind) => rows.length >= MOST &&
+  h('p.dim', `Only the ${MOST} ${kind} are read. A filter finds the others.`);
+
+// ---- The trace of a packet ----------------------------------------------------------------------
+
+// The packet is in the address: trace_from, trace_to, trace_service and trace_network.
+const trace = item => change({trace: +Boolean(item), trace_from: item?.src_name ?? item?.src,
+  trace_to: item?.dst_name ?? item?.dst, trace_service: item && port(item),
+  trace_network: item?.network, drop: item?.reason && dropId(item)});
+
+function hop({vport, host, open}, frame) {
+  return h('section.hop',
+    h('h3', badge(frame.would_drop ? 'would drop' : frame.verdict), ' ',
+      frame.direction === 'in' ? 'into ' : 'out of ', vport, host && h('span.dim', ` on ${host}`)),
+    open && note('bad', `This vport is open: ${open}`),
+    h('ol', frame.steps?.map(({step, said}) => (step !== 'advice' || !byRule(frame)) &&
+      h('li', h('span.dim', step), ' ', prose(said)))),
+    frame.rule && h('p', ruleLink(frame.rule), ' ', h('code', frame.text)));
+}
+
+// Offers the narrowest rule that allows the packet, in front of the rule that drops it.
+function remedy(frames) {
+  const stop = frames.find(frame => frame.verdict !== 'pass' || frame.would_drop);
+  if (!stop || !byRule(stop) || stop.tier === 'dfw') return null;
+  const end = ({vport, names, address: ip}) =>
+    (vport ? `vport ${quoted(vport)}` : names?.length ? `fqdn ${quoted(names[0])}` : ip);
+  const way = !stop.source.vport ? ' in' : !stop.destination.vport ? ' out' : '';
+  const rule = `allow${way} from ${end(stop.source)} to ${end(stop.destination)} ` +
+    `service ${address().trace_service}`;
+  const place = stop.tier ? {tier: stop.tier, before: stop.rule.slice(stop.tier.length + 1)} : {};
+  return h('section.remedy', h('h3', 'This rule would allow it'), h('pre', rule),
+    may('rule-add') && action('primary', 'Add it to a draft', () =>
+      openDraft(async () => (await call('rule-add', {rule, ...place, dry_run: true})).result)));
+}
+
+function tracePanel({trace_from: from, trace_to: to, trace_service: service, ...values}, drop) {
+  const steps = hops => [
+    remedy(hops.flatMap(({frames}) => frames)),
+    hops.map(vport => vport.frames.map(frame => hop(vport, frame)))];
+  return panel(drop ? 'Drop' : 'Trace', () => trace(null),
+    drop && [facts({Time: time(drop.time), At: `${drop.vport}, ${drop.direction}`,
+      Reason: drop.reason, Rule: ruleLink(drop.rule), Advice: !byRule(drop) && prose(drop.advice)}),
+    h('h3', 'A new packet, under the active policy')],
+    h('div.toolbar', field('trace_from', 'From'), field('trace_to', 'To'),
+      field('trace_service', 'Service')),
+    from && to && service
+      ? answer(query('trace', {from, to, service, network: values.trace_network}, {live: false}),
+        steps)
+      : h('p.dim', 'Name both ends and a service, such as web1, db1 and tcp 5432.'));
+}
+
+const traceButton = () => h('button', {onClick: () => trace({})}, 'Trace a packet');
+
+// ---- The tables ---------------------------------------------------------------------------------
+
+// Both vports of a connection report it. It is listed once, with a drop at either end.
+function connections(flows) {
+  const found = new Map();
+  for (const flow of flows) {
+    const key = [flow.network, flow.proto, flow.src, flow.sport, flow.dst, flow.dport].join();
+    if (!found.has(key) || flow.would_drop) found.set(key, flow);
+  }
+  return [...found.values()];
+}
+
+const activeFlows = flows => [table(connections(flows), {
+  Verdict: flow => badge(flow.would_drop ? 'would drop' : 'allowed'),
+  ...FLOW_COLUMNS,
+  Rule: flow => ruleLink(flow.rule),
+  State: flow => flow.state.replace(/^\w+-/, ''),
+  '#Bytes': flow => bytes(flow.bytes.orig + flow.bytes.reply),
+  '#Age': flow => duration(flow.age_ms),
+}, {empty: 'No active flow matches.', open: trace}), limit(flows, 'busiest')];
+
+export function flowsView(values) {
+  const past = values.tab === 'history';
+  return [h('div.content',
+    heading('Flows', tabs({'': 'Active', history: 'History'}, {addr: values.addr, tag: values.tag}),
+      traceButton()),
+    past ? historyTab(values) : [filterBar(toggle('paused', 'Pause')),
+      answer(query('flow-list', {...filters(), sort: 'rate', most: MOST}, {live: !values.paused}),
+        activeFlows)]),
+  values.trace && tracePanel(values)];
+}
+
+const dropId = drop => [drop.vport, drop.direction, drop.src, drop.dst, port(drop), drop.reason,
+  drop.rule, drop.would_drop].join(' ').trim();
+
+// Returns the newest drop of each kind with its number of packets, the newest first.
+function repeats(drops) {
+  const found = new Map();
+  for (const drop of drops.toReversed()) {
+    if (!found.has(dropId(drop))) found.set(dropId(drop), {...drop, packets: 0});
+    found.get(dropId(drop)).packets++;
+  }
+  return [...found.values()];
+}
+
+export function dropsView(values) {
+  const drops = query('drops', {...filters(), reason: values.reason, last: MOST, advice: true,
+    hides: !values.reason, ago_ms: rangeMs(values.last)}, {live: !values.paused});
+  const rows = repeats(drops.result ?? []);
+  const chosen = drop => dropId(drop) === values.drop;
+  return [h('div.content', heading('Drops', traceButton()),
+    filterBar(field('reason', 'Reason'), range(), toggle('paused', 'Pause')),
+    answer(drops, all => [table(rows, {
+      Time: drop => time(drop.time),
+      Verdict: drop => badge(drop.would_drop ? 'would drop'
+        : drop.action === 'reject' ? 'rejected' : 'dropped'),
+      ...FLOW_COLUMNS,
+      At: drop => `${drop.vport}, ${drop.direction}`,
+      Cause: drop => (byRule(drop) ? ruleLink(drop.rule) : drop.reason),
+      '#Packets': drop => drop.packets,
+    }, {empty: 'No drop matches.', open: trace, chosen}), limit(all, 'newest'),
+    drops.left_out > 0 &&
+      h('p.dim', `${count(drops.left_out, 'more drop')} came too fast to be recorded.`)])),
+  values.trace && tracePanel(values, rows.find(chosen))];
+}

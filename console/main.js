@@ -1,0 +1,137 @@
+// SPDX-License-Identifier: GPL-2.0
+// The frame around the views: navigation, health, and the countdown of a commit-confirm.
+/*! The built console contains libraries under the MIT licence: Preact, (c) Jason Miller; dagre
+ * and graphlib, (c) Chris Pettitt; Lo-Dash, (c) The Dojo Foundation; CodeMirror, (c) Marijn
+ * Haverbeke and others. The copyright file of dfw's packages has the licence's text. */
+import {call, query, request, session, settleQueries} from './api.js';
+import {auditView, hostsView, vmsView} from './fleet.js';
+import {dropsView, flowsView} from './flows.js';
+import {mapView} from './map.js';
+import {address, h, link, mount, redraw} from './page.js';
+import {action, may, note} from './parts.js';
+import {policyView} from './policy.js';
+import {WAIT_MS, applied} from './review.js';
+import {count} from './words.js';
+
+// The title of each view, its function, and the operation that a person needs for it.
+const VIEWS = new Map(Object.entries({
+  map: ['Map', mapView, 'flow-history'],
+  flows: ['Flows', flowsView, 'flow-list'],
+  drops: ['Drops', dropsView, 'drops'],
+  policy: ['Policy', policyView, 'policy-text'],
+  vms: ['VMs', vmsView, 'vport-list'],
+  hosts: ['Hosts', hostsView, 'status'],
+  audit: ['Audit', auditView, 'audit'],
+}));
+
+async function logOut() {
+  await request('logout', {});
+  sessionStorage.clear();
+  location.reload();
+}
+
+function switchTheme() {
+  const {dataset} = document.documentElement;
+  const dark = dataset.theme ? dataset.theme === 'dark'
+    : matchMedia('(prefers-color-scheme: dark)').matches;
+  localStorage.theme = dataset.theme = dark ? 'light' : 'dark';
+}
+
+function health({result, error}) {
+  if (error) return h('a.badge.bad', {href: '#hosts', title: error.message}, 'Health unknown');
+  if (!result) return null;
+  const problems = result.problems ?? [];
+  const [tone, noun] = problems.some(problem => problem.severity === 'error')
+    ? ['bad', 'problem'] : ['warn', 'warning'];
+  return h('a.badge', {href: '#hosts', class: problems.length ? tone : 'good'},
+    problems.length ? count(problems.length, noun) : 'Healthy');
+}
+
+function topBar(view, status) {
+  return h('header.top',
+    h('a.brand', {href: '#map'}, h('img', {src: 'icon.svg', alt: '', width: 24}), 'dfw'),
+    h('nav', {'aria-label': 'Views'}, [...VIEWS].map(([name, [title, , needs]]) => may(needs) &&
+      h('a', {href: link({view: name}), 'aria-current': name === view ? 'page' : null}, title))),
+    h('div.me', health(status),
+      h('span.person', session.me.name, ' ', h('span.dim', session.me.role)),
+      h('button.quiet', {onClick: switchTheme, 'aria-label': 'Light or dark'}, '◐'),
+      action('quiet', 'Log out', logOut)));
+}
+
+let tick;
+
+function countdown({result: status, at}) {
+  if (status?.went_back_to)
+    return h('div.banner.warn', `Generation ${status.generation} was not confirmed. ` +
+      `The policy of generation ${status.went_back_to} is active again.`);
+  if (!status?.trial_s) return null;
+  const left = Math.max(0, Math.round(status.trial_s - (performance.now() - at) / 1000));
+  const run = name => async () => applied(await call(name, {wait_ms: WAIT_MS}));
+  clearTimeout(tick);
+  tick = setTimeout(redraw, 1000);
+  return h('div.banner.warn.countdown',
+    h('b', {role: 'timer'}, `${Math.floor(left / 60)}:${String(left % 60).padStart(2, 0)}`),
+    h('span', `Generation ${status.generation} is rolled back unless you confirm it. `,
+      h('a', {href: '#drops?last=5m'}, 'Look at the drops'), ' first.'),
+    may('policy-confirm') && [action('primary', 'Confirm', run('policy-confirm')),
+      action('', 'Roll back now', run('policy-rollback'))]);
+}
+
+// Says so if the page shows less than all, or an older state.
+function gaps(queries) {
+  const texts = queries.flatMap(({error, result, missing}) => [
+    ...error && result !== undefined ? [`This page is out of date. ${error.message}`] : [],
+    ...(missing ?? []).map(({host, error: why}) =>
+      `This page lacks a part. ${host ? `Host ${host}` : 'Other hosts'}: ${why}`)]);
+  return [...new Set(texts)].slice(0, 4).map(text => h('div.banner.bad', text));
+}
+
+function outcome() {
+  const {text, failed} = session.outcome;
+  const close = () => {
+    session.outcome = null;
+    redraw();
+  };
+  return h('div.banner.outcome', {class: failed ? 'bad' : 'good'}, h('span', text),
+    h('button.quiet', {onClick: close, 'aria-label': 'Dismiss'}, '✕'));
+}
+
+function page() {
+  const values = address();
+  const [title, view] = VIEWS.get(values.view) ?? VIEWS.get('map');
+  const status = may('status') ? query('status') : {};
+  let content;
+  try {
+    content = view(values, status.result);
+  } catch (error) {
+    reportError(error);
+    content = note('bad', `The console cannot show this: ${error.message}`);
+  }
+  const queries = settleQueries();
+  const busy = session.acting || queries.some(entry => entry.loading && entry !== status);
+  document.title = `${title} · dfw`;
+  return h('div.app', topBar(values.view, status),
+    h('div.banners', countdown(status), gaps(queries),
+      h('div', {role: 'status'}, session.outcome && outcome())),
+    h('main', {key: title, 'data-view': values.view, 'aria-busy': String(busy)}, content));
+}
+
+// ---- Start --------------------------------------------------------------------------------------
+
+addEventListener('keydown', event => {
+  if (event.target.matches('input, textarea, select')) return;
+  if (event.key === 'Escape') document.querySelector('.panel .close')?.click();
+  if (event.key !== '/') return;
+  event.preventDefault();
+  document.querySelector('input[type=search]')?.focus();
+});
+addEventListener('hashchange', () => (session.outcome = null));
+
+if (localStorage.theme) document.documentElement.dataset.theme = localStorage.theme;
+if (location.hash.startsWith('#token=')) history.replaceState(null, '', '#map');
+try {
+  session.me = await request('me');
+  mount(page);
+} catch (error) {
+  mount(() => note('bad', error.message));
+}

@@ -1,0 +1,242 @@
+// SPDX-License-Identifier: GPL-2.0
+// The map: applications as cards, and their traffic as lines.
+import {call, query} from './api.js';
+import {fitting, graphOf, kindOf, layout} from './graph.js';
+import {address, change, h, redraw} from './page.js';
+import {action, answer, badge, choice, field, may, panel, range, table, to, toggle}
+  from './parts.js';
+import {openDraft} from './review.js';
+import {VERDICTS, endFilter, shortfalls, verdictChoice} from './traffic.js';
+import {count, number, rangeMs, service} from './words.js';
+
+const TONES = {denied: 'bad', monitored: 'warn'};
+const ICONS = {
+  inside: 'M0,1h16v6h-16zM0,9h16v6h-16zM3,4h2M3,12h2',
+  outside: 'M8,0a8,8 0 0 0 0,16a8,8 0 0 0 0,-16c-5,4 -5,12 0,16c5,-4 5,-12 0,-16M0,8h16',
+};
+
+const phone = matchMedia('(max-width: 600px)');
+addEventListener('resize', redraw);
+
+// ---- Zoom and pan -------------------------------------------------------------------------------
+
+const WHOLE = {zoom: 1, x: 0, y: 0}; // x and y: from the middle of the map to that of the window
+let camera = WHOLE, dragged = 0;
+const pointers = new Map();
+
+function look(next) {
+  camera = {...camera, ...next};
+  redraw();
+}
+
+const zoomBy = factor => look({zoom: Math.min(12, Math.max(0.5, camera.zoom * factor))});
+const pan = (svg, x, y) => look({x: camera.x - x / svg.getScreenCTM().a,
+  y: camera.y - y / svg.getScreenCTM().a});
+
+const STEERING = {
+  onWheel(event) {
+    const svg = event.currentTarget, box = svg.getBoundingClientRect(), before = camera.zoom;
+    event.preventDefault();
+    zoomBy(event.deltaY < 0 ? 1.15 : 1 / 1.15);
+    const part = before / camera.zoom - 1; // the point under the pointer stays there
+    pan(svg, part * (event.clientX - box.x - box.width / 2),
+      part * (event.clientY - box.y - box.height / 2));
+  },
+  onPointerDown(event) {
+    pointers.set(event.pointerId, event);
+    dragged = 0;
+  },
+  onPointerMove(event) {
+    const last = pointers.get(event.pointerId), other = [...pointers.values()].find(
+      ({pointerId}) => pointerId !== event.pointerId);
+    const distance = (a, b) => Math.hypot(a.clientX - b.clientX, a.clientY - b.clientY);
+    if (!last) return;
+    pointers.set(event.pointerId, event);
+    dragged += distance(event, last);
+    if (other) zoomBy(distance(event, other) / (distance(last, other) || 1));
+    else if (dragged > 4)
+      pan(event.currentTarget, event.clientX - last.clientX, event.clientY - last.clientY);
+  },
+  onPointerUp: event => pointers.delete(event.pointerId),
+  onPointerLeave: event => pointers.delete(event.pointerId),
+  onClick: event => dragged > 4 || event.target.closest('.node') || change({focus: null}),
+  onKeyDown({key, currentTarget: svg, ctrlKey}) {
+    const step = {ArrowLeft: [60, 0], ArrowRight: [-60, 0], ArrowUp: [0, 60], ArrowDown: [0, -60]};
+    if (step[key]) pan(svg, ...step[key]);
+    if (!ctrlKey && '+=-'.includes(key)) zoomBy(key === '-' ? 0.8 : 1.25);
+    if (key === '0') look(WHOLE);
+  },
+};
+
+// A small map is not enlarged beyond its natural size.
+function viewBox({width, height}) {
+  const wide = Math.max(width, Math.min(innerWidth, 1000)) / camera.zoom;
+  const high = height / camera.zoom;
+  return [camera.x + (width - wide) / 2, camera.y + (height - high) / 2, wide, high].join(' ');
+}
+
+// ---- The picture --------------------------------------------------------------------------------
+
+const focusIds = () => address().focus?.split(',').map(id => id.replaceAll('\t', ',')) ?? [];
+const focusOn = ids => change({focus: ids.map(id => id.replaceAll(',', '\t')).join()});
+
+// With Shift or Ctrl a card joins the selection, or leaves it.
+function choose(id, {shiftKey, ctrlKey, metaKey}) {
+  const others = focusIds().filter(other => other !== id), was = focusIds().includes(id);
+  if (shiftKey || ctrlKey || metaKey) focusOn(was ? others : [...others, id]);
+  else focusOn(was && !others.length ? [] : [id]);
+}
+
+const box = ({x, y, width, height}, rx) =>
+  h('rect', {x: x - width / 2, y: y - height / 2, width, height, rx});
+
+const hostBox = host => h('g.host', box(host, 12), h('text',
+  {x: host.x - host.width / 2 + 10, y: host.y - host.height / 2 + 16}, `Host ${host.name}`));
+
+function card(place, node, chosen, dimmed) {
+  const left = place.x - place.width / 2, side = node.inside ? 'inside' : 'outside';
+  return h('g.node', {key: node.id, class: [side, chosen && 'chosen', dimmed && 'dimmed'],
+    tabindex: 0, role: 'button', 'aria-pressed': String(chosen), 'aria-label': node.name,
+    onClick: event => dragged > 4 || choose(node.id, event),
+    onKeyDown: event => ['Enter', ' '].includes(event.key) && choose(node.id, event)},
+  h('title', node.name), box(place, node.inside ? 8 : place.height / 2),
+  h('path', {d: ICONS[side], transform: `translate(${left + 13},${place.y - 8})`}),
+  h('text.name', {x: left + 39, y: place.y - 2}, place.name),
+  h('text.detail', {x: left + 39, y: place.y + 13}, place.detail));
+}
+
+function line(place, edge, state) {
+  return h('g.edge', {key: edge.id, class: [TONES[edge.verdict], state]},
+    h('title', `${edge.from.name} → ${edge.to.name}: ${number(edge.flows)} ` +
+      `${VERDICTS[edge.verdict]}, ${[...edge.names].join(', ')}`),
+    h('g', {transform: phone.matches && 'matrix(0 1 1 0 0 0)'},
+      h('path.line', {d: place.path, 'stroke-width': 1 + Math.log10(edge.flows + 1) / 4}),
+      h('path.head', {d: place.head})),
+    box(place, place.height / 2),
+    h('text', {x: place.x, y: place.y + 4}, place.text));
+}
+
+// `lit` has the nodes that are chosen or found; null: nothing is dimmed.
+function picture(nodes, edges, lit, withHosts) {
+  const places = layout(edges, withHosts, phone.matches);
+  const byId = new Map(edges.map(edge => [edge.id, edge]));
+  const touches = edge => lit.has(edge.from) || lit.has(edge.to);
+  const near = lit && new Set(edges.filter(touches).flatMap(edge => [edge.from.id, edge.to.id]));
+  const button = (text, label, onClick) => h('button', {'aria-label': label, onClick}, text);
+  return h('div.canvas',
+    h('svg', {viewBox: viewBox(places), tabindex: 0, 'aria-label': 'Map', ...STEERING},
+      h('g', places.hosts.map(hostBox)),
+      h('g', places.lines.map(place => line(place, byId.get(place.id),
+        lit && (touches(byId.get(place.id)) ? 'lit' : 'dimmed')))),
+      h('g', places.cards.toSorted((a, b) => a.x - b.x || a.y - b.y).map(place => card(place,
+        nodes.get(place.id), focusIds().includes(place.id), near && !near.has(place.id))))),
+    h('div.zoom', button('−', 'Zoom out', () => zoomBy(0.8)),
+      button('+', 'Zoom in', () => zoomBy(1.25)), button('Fit', 'Fit', () => look(WHOLE))));
+}
+
+// Names the busier end of each folded line: the resolver, the scraper.
+function footer(folded, shown, all) {
+  const hubs = new Map();
+  for (const {from, to: end, names} of folded) {
+    const uses = node => node.rows.filter(row => names.has(service(row))).length;
+    const hub = uses(from) > uses(end) ? from : end;
+    hubs.set(hub, new Set([...hubs.get(hub) ?? [], ...names]));
+  }
+  return h('footer',
+    h('div.folded', hubs.size > 0 && 'Folded:', [...hubs].slice(0, 6).map(([hub, names]) =>
+      h('button', {onClick: event => choose(hub.id, event)}, hub.name, ' ',
+        h('span.dim', [...names].join(', ')))),
+    shown < all && badge(`${shown} of ${count(all, 'line')}: search, or click a card`, 'warn')),
+    h('span.key', 'allowed'), h('span.key.bad', 'dropped'), h('span.key.warn', 'would drop'),
+    h('span.key.outside', 'outside'));
+}
+
+// ---- The selection ------------------------------------------------------------------------------
+
+// Puts the suggestion before the first tier or rule of a policy's text, and before its comment.
+const withSuggestion = (text, piece) => `${text.trimEnd()}\n`.replace(
+  /^(#.*\n)*(?=[ \t]*(tier|include|default|[\w.-]+:)\s)|(?![^])/m,
+  comment => `${piece}\n${comment}`);
+
+function suggest({ago_ms, sum_by}, nodes) {
+  return openDraft(async ({main, files}) => {
+    const {result, missing} = await call('policy-suggest',
+      {ago_ms, sum_by, ends: nodes.map(node => node.name)});
+    if (missing?.length) throw new Error(`Host ${missing[0].host} does not answer, so rules ` +
+      'for its traffic would be missing.');
+    const piece = result.text.replace(/^# (try it|Put this text).*\n/gm, '');
+    return {main, files: files.map(({name, text}) =>
+      ({name, text: name === main ? withSuggestion(text, piece) : text}))};
+  });
+}
+
+function selection(chosen, question) {
+  const inside = chosen.filter(node => node.inside && !node.gone), [first] = chosen;
+  const rows = [...new Set(chosen.flatMap(node => node.rows))];
+  const name = node => h('button.name', {onClick: event => choose(node.id, event)}, node.name);
+  const part = (title, from, end, columns) => {
+    const own = rows.filter(row => chosen.includes(row.from) === from &&
+      chosen.includes(row.to) === end);
+    return own.length > 0 && [h('h3', title), table(own.slice(0, 30), {...columns,
+      Service: row => [service(row), ' ',
+        row.verdict !== 'allowed' && badge(VERDICTS[row.verdict])],
+      '#Flows': row => number(row.flows)}),
+    own.length > 30 && h('p.dim', `and ${own.length - 30} more`)];
+  };
+  const From = row => name(row.from), To = row => name(row.to);
+  const tag = first.kind === 'tag' && `${question.sum_by.slice('tag:'.length)}=${first.name}`;
+  const filter = tag ? {tag} : first.kind === 'vport' && {addr: first.name};
+  return panel(chosen.map(node => node.name).join(', '), () => change({focus: null}),
+    h('p.links', h('span.dim', chosen.length > 1 ? `${chosen.length} selected` : kindOf(first)),
+      chosen.length === 1 && filter && [to({view: 'flows', ...filter}, 'Flows'),
+        to({view: 'drops', ...filter}, 'Drops'),
+        to({view: 'vms', find: tag || first.name}, 'VMs')]),
+    inside.length > 0 && may('policy-suggest') && may('policy-edit') && [
+      action('primary', 'Suggest rules', () => suggest(question, inside)),
+      h('p.dim', 'A draft allows the traffic of this range of time, and drops the rest at these ' +
+        'VMs. Shift and a click selects more cards.')],
+    part('Incoming', false, true, {From}), part('Outgoing', true, false, {To}),
+    part('Within', true, true, {From, To}));
+}
+
+// ---- The view -----------------------------------------------------------------------------------
+
+let keys = []; // the tags that exist
+
+export function mapView(values) {
+  const question = {ago_ms: rangeMs(values.last), outside: 'group', verdict: values.verdict,
+    sum_by: values.hosts ? 'vport' : values.by || 'tag', ...endFilter(values.filter)};
+  const history = query('flow-history', question);
+  const {nodes, edges} = history.result ? history.result.graph ??= graphOf(history.result.rows)
+    : graphOf([]);
+  const by = history.result?.sum_by ?? question.sum_by;
+  keys = history.result?.keys ?? keys;
+  const chosen = focusIds().map(id => nodes.get(id)).filter(Boolean);
+  const found = [...nodes.values()].filter(node =>
+    values.find && node.name.toLowerCase().includes(values.find.toLowerCase()));
+  const lit = new Set([...chosen, ...found]);
+  const applications = [...nodes.values()].filter(node => node.inside);
+
+  const draw = result => {
+    // A card with nothing but infrastructure shows that when it is chosen.
+    const hub = node => lit.has(node) && node.rows.every(row => row.common);
+    const open = edge => !edge.common || values.infrastructure ||
+      (chosen.length < 2 && (hub(edge.from) || hub(edge.to)));
+    const wanted = edges.filter(open), shown = fitting(wanted, lit);
+    return [shortfalls(result),
+      shown.length ? picture(nodes, shown, (values.find || lit.size) && lit, values.hosts)
+        : h('div.canvas', h('p.empty', 'No traffic in this range of time matches.')),
+      footer(edges.filter(edge => !open(edge)), shown.length, wanted.length + result.more)];
+  };
+  return [h('div.map',
+    h('div.toolbar', field('find', 'Search', {instant: true}),
+      field('filter', 'Only', {hint: 'name, tag, address'}),
+      choice('by', 'Cards', [...keys.map(key => [`tag:${key}`, `By tag ${key}`]),
+        ['group', 'By group'], ['vport', 'By VM']], by),
+      range(), verdictChoice(),
+      toggle('infrastructure', 'Infrastructure'), toggle('hosts', 'Hosts'),
+      applications.length > 0 && applications.length <= 50 && h('button.last',
+        {onClick: () => focusOn(applications.map(node => node.id))}, 'Select all')),
+    answer(history, draw)),
+  chosen.length > 0 && selection(chosen, {...question, sum_by: by})];
+}

@@ -1,0 +1,115 @@
+// SPDX-License-Identifier: GPL-2.0
+// The pieces that the views share.
+import {act, session} from './api.js';
+import {address, change, h, link, redraw} from './page.js';
+import {RANGES, port} from './words.js';
+
+const TONES = {
+  good: ['allow', 'allowed', 'pass', 'enforcing', 'alive', 'done', 'active'],
+  bad: ['drop', 'dropped', 'reject', 'rejected', 'open', 'blocked', 'quarantined', 'conflict',
+    'duplicate', 'no policy', 'not realised', 'dead', 'error', 'failed', 'refused'],
+  warn: ['would drop', 'monitoring', 'moving', 'suspect', 'warning', 'unused'],
+};
+const toneOf = word => Object.keys(TONES).find(tone => TONES[tone].includes(word));
+
+export const badge = (word, tone = toneOf(word)) => h('span.badge', {class: tone}, word);
+export const note = (tone, ...text) => h('p.note', {class: tone}, text);
+export const to = (values, ...text) => h('a', {href: link(values)}, text);
+export const may = operation => session.me.operations.includes(operation);
+
+// A button for an action that asks the server; see act().
+export const action = (kind, text, run, disabled) => h('button', {type: 'button', class: kind,
+  disabled: Boolean(disabled) || session.acting, onClick: () => act(run)}, text);
+
+// Shows show(result) of a query, or that it has none yet.
+export function answer({loading, result, error}, show) {
+  if (loading) return h('p.empty.loading', 'Loading…');
+  return result === undefined ? note('bad', error?.message ?? 'No host has answered.')
+    : show(result);
+}
+
+// columns: {Heading: row => cell}. A heading that begins with # is a column of numbers.
+// `open` is called for a click on a row, or for Enter.
+export function table(rows, columns, {empty = 'Nothing to show.', open, chosen} = {}) {
+  const cells = Object.entries(columns).map(([name, cell]) =>
+    ({name: name.replace('#', ''), kind: name[0] === '#' && 'number', cell}));
+  const opens = row => open && {
+    tabIndex: 0,
+    class: ['opens', chosen?.(row) && 'chosen'],
+    onClick: event => event.target.closest('a, button') || open(row),
+    onKeyDown: event => event.key === 'Enter' && event.target.matches('tr') && open(row),
+  };
+  if (!rows.length) return h('p.empty', empty);
+  return h('div.table', h('table',
+    h('thead', h('tr', cells.map(({name, kind}) => h('th', {class: kind, scope: 'col'}, name)))),
+    h('tbody', rows.map(row => h('tr', {...opens(row)}, cells.map(({name, kind, cell}) =>
+      h('td', {class: kind, 'data-label': name}, h('div', cell(row)))))))));
+}
+
+// Two lines in a cell: a name, and a detail.
+export const named = (name, detail) =>
+  (name ? [h('b', name), ' ', h('span.dim', detail)] : detail);
+
+export const FLOW_COLUMNS = {
+  From: flow => named(flow.src_name, flow.src ?? flow.mac),
+  To: flow => named(flow.dst_name ?? flow.name, flow.dst),
+  Service: flow => named(flow.service, port(flow).replace('protocol ', '')),
+};
+
+// The server's sentences have commands in backticks.
+export const prose = text => text?.split('`').map((part, i) => (i % 2 ? h('code', part) : part));
+
+export const ruleLink = name => name && to({view: 'policy', find: name}, name);
+
+export const facts = pairs => h('dl', Object.entries(pairs)
+  .filter(([, value]) => value?.length !== 0 && (value ?? false) !== false)
+  .map(([name, value]) => [h('dt', name), h('dd', value)]));
+
+export const panel = (title, close, ...content) => h('aside.panel', {'aria-label': 'Details'},
+  h('header', h('h2', title),
+    h('button.quiet.close', {onClick: close, 'aria-label': 'Close', title: 'Close (Esc)'}, '✕')),
+  content);
+
+export const heading = (title, ...rest) => h('div.heading', h('h1', title), rest);
+
+// ---- Controls for values of the address ---------------------------------------------------------
+
+let typing = null; // {name, text}: not in the address before Enter
+
+// An `instant` field changes the address at each key: it is for filters that ask no server.
+export function field(name, label, {instant, hint} = {}) {
+  return h('label.field', label, h('input', {
+    type: 'search', name, placeholder: hint, autocomplete: 'off',
+    value: typing?.name === name ? typing.text : address()[name] ?? '',
+    onInput({target: {value}}) {
+      typing = {name, text: value};
+      if (instant || !value) history.replaceState(null, '', link({...address(), [name]: value}));
+      redraw();
+    },
+    onChange({target: {value}}) {
+      typing = null;
+      if (value.trim() !== (address()[name] ?? '')) change({[name]: value.trim()});
+    },
+    onBlur: () => (typing = null),
+  }));
+}
+
+// options: [[value, text]]
+export const select = (label, options, chosen, choose) =>
+  h('select', {'aria-label': label, onChange: event => choose(event.target.value)},
+    options.map(([value, text]) => h('option', {value, selected: value === chosen}, text)));
+
+export const choice = (name, label, options, usual = '') =>
+  select(label, options, address()[name] ?? usual, value => change({[name]: value}));
+
+export const range = () => choice('last', 'Range of time',
+  Object.entries(RANGES).map(([value, [text]]) => [value, `Last ${text}`]), '1h');
+
+export const toggle = (name, label) => h('label.toggle', h('input', {type: 'checkbox', name,
+  checked: Boolean(address()[name]), onChange: event => change({[name]: +event.target.checked})}),
+label);
+
+// names: {value of "tab": text}. `kept` has the values that all tabs share.
+export const tabs = (names, kept = {}) => h('nav.tabs', Object.entries(names).map(([tab, text]) =>
+  text && h('a', {href: link({...kept, view: address().view, tab}),
+    'aria-current': (address().tab ?? '') === tab ? 'page' : null}, text)));

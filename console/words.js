@@ -1,0 +1,43 @@
+// SPDX-License-Identifier: GPL-2.0
+// Numbers, times and packets as text.
+
+const compact = new Intl.NumberFormat('en', {notation: 'compact', maximumSignificantDigits: 3});
+
+export const number = n => (n >= 1e5 ? compact.format(n) : (n ?? 0).toLocaleString('en'));
+export const count = (n, noun) => `${number(n)} ${noun}${n === 1 ? '' : 's'}`;
+
+export function bytes(n) {
+  const power = Math.min(4, Math.floor(Math.log10(n || 1) / 3));
+  return `${Number((n / 1000 ** power).toPrecision(3))} ${['B', 'kB', 'MB', 'GB', 'TB'][power]}`;
+}
+
+export function duration(ms) {
+  const [unit, size] = [['d', 864e5], ['h', 36e5], ['min', 6e4]]
+    .find(([, length]) => ms >= 2 * length) ?? ['s', 1e3];
+  return `${Math.floor(ms / size)} ${unit}`;
+}
+
+// The time of day in the browser's zone, with the date unless that is today.
+export function time(text) {
+  const date = new Date(text), today = date.toDateString() === new Date().toDateString();
+  return date.toLocaleString('en-GB', today ? {timeStyle: 'medium'} : {weekday: 'short',
+    day: 'numeric', month: 'short', hour: '2-digit', minute: '2-digit'});
+}
+
+// "a, b +3"
+export const some = (names, most) =>
+  names.slice(0, most).join(', ') + (names.length > most ? ` +${names.length - most}` : '');
+
+// The protocol and port of a flow or drop, as a rule has them.
+export function port({proto, dport, icmp_type: type}) {
+  if (!proto) return '';
+  if (type !== undefined) return `${proto} ${type}`;
+  return dport ? `${proto} ${dport}` : `protocol ${proto}`;
+}
+
+export const service = item => item.service ?? port(item).replace('protocol ', '');
+export const quoted = name => `"${name.replace(/["\\]/g, '\\$&')}"`;
+
+export const RANGES = {'5m': ['5 minutes', 3e5], '1h': ['hour', 36e5], '24h': ['24 hours', 864e5],
+  '7d': ['7 days', 7 * 864e5], '30d': ['30 days', 30 * 864e5]};
+export const rangeMs = name => (RANGES[name] ?? RANGES['1h'])[1];

@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: GPL-2.0
+// Helpers that the tests of the console load into the page.
+
+const all = selector => [...document.querySelectorAll(selector)];
+const the = (selector, text = '') => all(selector).find(({textContent}) =>
+  textContent.includes(text));
+const card = name => the(`.node[aria-label="${name}"] > rect`);
+const cards = (state = '') => all(`.node${state}`).map(node => node.ariaLabel).sort().join(' ');
+const ready = () => Boolean(the('main[aria-busy=false]'));
+const leftToRight = (...names) => names.map(name => card(name).getBBox().x)
+  .every((x, i, list) => !i || x > list[i - 1]);
+
+// The time from the start of the page's request until the view has drawn all its answers.
+let readyMs = 0;
+new MutationObserver(() => {
+  if (!readyMs && ready()) requestAnimationFrame(() => (readyMs ||= Math.round(performance.now())));
+}).observe(document, {subtree: true, childList: true, attributes: true});
+
+// Counts the pairs of labels and cards that overlap, and texts that leave their own box.
+function overlaps() {
+  const boxes = all('.node > rect, .edge rect').map(rect => rect.getBoundingClientRect());
+  const meet = (a, b) =>
+    a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom;
+  const outside = all('.node text, .edge text').filter(text => text.getBoundingClientRect().right >
+    text.parentNode.querySelector('rect').getBoundingClientRect().right);
+  return outside.length + boxes.flatMap((a, i) => boxes.slice(0, i).filter(b => meet(a, b))).length;
+}
+
+// Counts the pairs of lines that cross, and the lines that run through a card.
+function crossings() {
+  const pieces = path => {
+    const points = [];
+    for (let at = 1; at < path.getTotalLength() - 1; at += 6)
+      points.push(path.getPointAtLength(at));
+    return points.slice(1).map((point, i) => [points[i], point]);
+  };
+  const side = ([a, b], c) => Math.sign((b.x - a.x) * (c.y - a.y) - (b.y - a.y) * (c.x - a.x));
+  const parts = (one, [c, d]) => side(one, c) !== side(one, d);
+  const cross = (a, b) => a.some(one => b.some(other => parts(one, other) && parts(other, one)));
+  const lines = all('.edge .line').map(pieces), rects = all('.node > rect');
+  return lines.flatMap((a, i) => lines.slice(0, i).filter(b => cross(a, b))).length +
+    lines.filter(line => line.some(([point]) => rects.some(rect => rect.isPointInFill(point))))
+      .length;
+}
+
+// Whether nothing must be scrolled sideways.
+const fitsWidth = () => all('html, .content, .table, .panel, .top nav')
+  .every(box => box.scrollWidth <= box.clientWidth + 1);

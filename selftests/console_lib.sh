@@ -1,0 +1,61 @@
+# SPDX-License-Identifier: GPL-2.0
+# shellcheck shell=bash disable=SC2015
+#
+# Helpers of the console's tests: the shop, dfw-api on its host a, and a browser there.
+# Expressions may use the functions of console_lib.js. DFW_PICTURES=FOLDER keeps pictures.
+
+# shellcheck source=selftests/shop_lib.sh
+. "$(dirname "${BASH_SOURCE[0]}")/shop_lib.sh"
+# shellcheck source=selftests/api_lib.sh
+. "$HERE/api_lib.sh"
+need_root
+command -v chromium >/dev/null || skip_all "needs chromium"
+! lacking=$(shop_lacks) || skip_all "needs $lacking"
+[[ -e $BUILD/console/index.html ]] || skip_all "the console is not built"
+
+# shellcheck disable=SC2034
+VIEWS=(map flows drops policy vms hosts audit)
+
+console_up() {
+    api_up "${HOST_SPACE[a]}" "${HOST_INSTANCE[a]}" || return 1
+    browser_up "${HOST_SPACE[a]}" about:blank && browse load "$HERE/console_lib.js" &&
+        browse size 1440 800 && browse scheme light && browse open "$API_URL/"
+}
+
+# Prints the page's text and errors.
+page_text() {
+    browse until "document.body.innerText.slice(0, 1500) || 'nothing'" && echo "$SAID"
+    browse errors && echo "$SAID"
+}
+not_on_page() {
+    page_text >"$TMP/page"
+    picture "failed-$FAILED"
+    because "$1: $(cat "$TMP/page")"
+}
+# holds EXPRESSION: waits until it is true, and leaves its value in SAID
+holds() { browse until "${1//$'\n'/ }" && [[ $SAID != "not yet" ]] || not_on_page "not true: $1"; }
+# shows TEXT [SELECTOR]
+shows() { holds "!!the('${2:-body}', '$1')"; }
+click() { browse click "$1" && [[ $SAID == ok ]] || not_on_page "nothing to click: $1"; }
+press() { click "the('${2:-button}', '$1')"; }
+# fill NAME TEXT: types into that field, and presses Enter
+fill() { click "the('input[name=$1]')" && browse type "$2" && browse key Enter; }
+# view ADDRESS: loads the page anew
+view() {
+    browse open "$API_URL/?$((++LOADS))#$1" && holds "location.search == '?$LOADS' && readyMs"
+}
+LOADS=0
+
+send_token() { holds "the('.login button:enabled')" && fill token "$1"; }
+# log_in NAME OPTIONS: makes a token, and types it into the form
+log_in() {
+    local token
+    token=$(ctl_on a token add "$@") && send_token "$token" && shows "$1" .person
+}
+no_errors() { browse errors && [[ $SAID == '[]' ]] || because "$SAID"; }
+picture() {
+    [[ -z ${DFW_PICTURES:-} ]] || {
+        browse until "!the('.loading') && !document.getAnimations().length" &&
+            browse picture "$DFW_PICTURES/$1.png"
+    }
+}
