@@ -16,19 +16,21 @@ must "a person logs in" log_in ann --role operator
 declare -A SHOP_MS=()
 # The median of three loads of each view, from the request of the page to its last answer drawn.
 measure() {
-    local name ms times
+    local name ms times errors=
     for name in "${VIEWS[@]}"; do
         times=()
         for _ in 1 2 3; do
-            view "$name" && holds "!the('main .note.bad') && !the('.banner.bad') && readyMs" ||
-                return 1
+            view "$name" || return 1
             times+=("$SAID")
+            holds "the('main .note.bad, .banner.bad')?.textContent ?? true" || return 1
+            [[ $SAID == true ]] || errors+=" $name: $SAID"
         done
         ms=$(printf '%s\n' "${times[@]}" | sort -n | sed -n 2p)
         : "${SHOP_MS[$name]:=$ms}"
         echo "# $1, $name: $ms ms, $(jq -n "$ms / ${SHOP_MS[$name]} * 10 | round / 10") times"
         picture "$1-$name"
     done
+    [[ -z $errors ]] || because "$errors"
 }
 must "each view shows the shop" measure shop
 
