@@ -249,14 +249,14 @@ class Dfw:
             self.add(vport)
         self.policy(rules)
 
-    def start(self):
+    def start(self, *options):
         """Starts dfwd, and waits until it says that it is ready."""
         with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as ready:
             ready.bind(self.work + "/ready")
             ready.settimeout(120)
             self.daemon = subprocess.Popen(
                 ["nsenter", "--net=/run/netns/" + self.host.space, self.build + "/dfwd", "-i",
-                 self.instance], env=os.environ | {"NOTIFY_SOCKET": self.work + "/ready"},
+                 self.instance, *options], env=os.environ | {"NOTIFY_SOCKET": self.work + "/ready"},
                 stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
             ready.recv(4096)
         os.unlink(self.work + "/ready")
