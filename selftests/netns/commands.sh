@@ -121,6 +121,7 @@ scenario() {
 
 # ---- Running it ----------------------------------------------------------------------------------
 
+EVIDENCE='s/[0-9T:-]{16} to [0-9T:-]{16} UTC/TIME/g' # in a suggested policy
 # Removes from a text the names of hosts, and all that differs from run to run.
 plain_text() {
     awk '!NF { from = 0 }
@@ -129,14 +130,15 @@ plain_text() {
         sed -E -e "s/${ID}[a-d]/INSTANCE/g; s,@[a-z0-9.-]+(/[0-9a-f]{16})?,,g" \
             -e '/^(host|slot|uuid|epoch) /d' \
             -e 's/; active on this host, the others follow//; s/[13] of [13] hosts?$/all hosts/' \
+            -e 's/[A-Z][a-z]{2} [A-Z][a-z]{2} [0-9]{2} [0-9:]{5}/TIME/' -e "$EVIDENCE" \
             -e 's/[0-9]{4}-[0-9-]{5}[ T]?//g; s/(^| )([0-9]{2}:){2}[0-9.]+(Z| |$)/\1TIME\3/g' \
             -e 's/\b([0-9]+(ms|s|m|h))+\b/TIME/g; s/ +/ /g; s/ $//'
 }
 # Removes the same from JSON. ONLY is a filter for the fields that both setups have.
 plain_json() {
     jq "${ONLY:-.}"' | walk(if type == "object" then with_entries(select(.key | test(
-        "^(host|hosts|slot|uuid|epoch|ifindex|who|time|since|frame)$|_(ms|us|s|bps|at)$") | not))
-        else . end)' | sed -E "s/${ID}[a-d]/INSTANCE/g"
+        "^(host|hosts|slot|uuid|epoch|ifindex|who|time|since|first|last|frame)$|" +
+        "_(ms|us|s|bps|at)$") | not)) else . end)' | sed -E "s/${ID}[a-d]/INSTANCE/g; $EVIDENCE"
 }
 
 # answer HOST words..: prints the command's output, its complaints and its exit status

@@ -85,7 +85,7 @@ static bool looks_up(int vm)
 {
 	uint8_t message[] =
 		"\x12\x34\x01\0\0\x01\0\0\0\0\0\0\003api\007example\003org\0\0\x01\0\x01"
-		"\xc0\x0c\0\x01\0\x01\0\0\0\x3c\0\x04\x0a\x4d\x00\x50";
+		"\xc0\x0c\0\x01\0\x01\0\0\0\x05\0\x04\x0a\x4d\x00\x50";
 	struct conversation c = {.vm = vm, .peer = 53, .peer_port = 53};
 	bool passes = true;
 
@@ -179,7 +179,7 @@ static void test_counts(void)
 
 		CHECK(calls(&c));
 		world_is_sleepy = true;
-		passes_seconds(70);
+		passes_seconds(40);
 		moves_clocks(600);
 		world_is_sleepy = false;
 		CHECK(has_rows("--port 8443 --since 1m", ""));
@@ -226,6 +226,21 @@ static void test_changes(void)
 		passes_seconds(2);
 		CHECK(has_rows("--port 5432 --only shop", "{'from':{'name':'shop'},'flows':1}"));
 	}
+	TEST("an address names a vport only within its address space")
+	{
+		on(0);
+		CHECK(does("vport set vm2 --network acme/db") &&
+		      does("vport set shop --network acme/web"));
+		passes_seconds(2);
+		CHECK(vm_calls_vm(3, 2, 9008) && is_called(2, 1, 9008));
+		CHECK(has_rows("--port 9008 --network acme",
+			       "{'from':{'name':'shop'},'network':'acme/db','flows':1}"));
+		CHECK(has_rows("--port 9008 --network default", "{'from':{'name':'10.77.0.2'}}"));
+		on(0);
+		CHECK(does("vport set vm2 --network -acme/db") &&
+		      does("vport set shop --network -acme/web"));
+		passes_seconds(2);
+	}
 	TEST("a host that is away is named, and the other end still has its connections")
 	{
 		syncd_end(2, SIGKILL);
@@ -235,6 +250,7 @@ static void test_changes(void)
 		      strstr(printed, "h2"));
 		on(2);
 		syncd_start(2);
+		on(0);
 		CHECK(until(sees_all));
 	}
 }
