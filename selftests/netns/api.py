@@ -381,11 +381,26 @@ def racing():
 
 
 @test
+def editor():
+    "an editor's objects are those of his tier"
+    ctl("policy", "apply", "-", text=POLICY)
+    token = ctl("token", "add", "ed", "--role", "editor", "--tier", "rest").strip()
+    same([rule["tier"] for rule in ask("GET", "rules", token=token).json["items"]], ["rest"])
+    rule = {"name": "mine", "tier": "rest", "text": "allow in service https"}
+    ask("POST", "rules", rule, 201, token=token)
+    same((ask("GET", "rules/mine", token=token).json, ask("GET", "rules/mine").json), (rule, rule))
+    ask("POST", "rules", rule | {"tier": "shop"}, 422, token=token)
+    ask("DELETE", "rules/web-db", None, 404, token=token)
+    ask("DELETE", "rules/mine", None, 204, token=token)
+    assert POLICY.split("tier rest")[0] in text()
+
+
+@test
 def json_form():
     "a policy in the JSON form stays in it"
     ctl("policy", "apply", "-", text=ctl("-j", "policy", "show"))
-    ask("PUT", "groups/g", {"name": "g", "members": ["10.3.0.0/16"]})
-    assert {"name": "g", "members": [{"address": "10.3.0.0/16"}]} in json.loads(text())["groups"]
+    ask("PUT", "groups/db", {"name": "db", "members": ["10.3.0.0/16"]})
+    assert {"name": "db", "members": [{"address": "10.3.0.0/16"}]} in json.loads(text())["groups"]
 
 
 # ---- Bounds --------------------------------------------------------------------------------------
