@@ -47,6 +47,9 @@ struct follow;
 struct follow_reader {
 	const char *name;
 	const char *settings; /* the KEYs that it takes as KEY=VALUE, separated by blanks */
+	/* Its vports come and go with their devices. The loop then need not list all vports for a
+	 * change of one. */
+	bool knows_devices;
 	/* Sets *state. Returns 0, or fail() for wrong settings; the platform may be away. */
 	int (*open)(struct follow *follow, void **state);
 	/* Puts and removes the objects that have changed. It must not block for long. It is called

@@ -283,6 +283,7 @@ static void close_kubernetes(void *state)
 const struct follow_reader kubernetes_follower = {
 	.name = KUBE_FOLLOWER,
 	.settings = "server ca token certificate key node networks",
+	.knows_devices = true,
 	.open = open_kubernetes,
 	.read = read_kubernetes,
 	.settled = answer_callers,

@@ -879,9 +879,9 @@ static void write_services_of(struct translation *t, const char *namespace, cons
 			     "direction", "out", "to", address_members(addresses)));
 }
 
-static void find_owners(struct translation *t)
+static void find_owners(struct translation *t, const json_t *namespaces)
 {
-	EACH_MEMBER (pods, json_object_get(t->store, "pods"))
+	EACH_MEMBER (pods, namespaces)
 		EACH_MEMBER (pod, pods)
 			EACH_ELEMENT (address, pod_addresses(t, pod, POD_NETWORK))
 				if (!address_is_stale(t, pod, POD_NETWORK, address) &&
@@ -914,7 +914,7 @@ static void write_all_services(struct translation *t)
 		}
 	if (!json_object_size(classes) && !json_object_size(ingress))
 		return;
-	find_owners(t);
+	find_owners(t, json_object_size(classes) ? json_object_get(t->store, "pods") : t->locals);
 	json_array_extend(node_ips, JSON_AT(t->store, "nodes", "", t->node, "addresses"));
 	EACH_MEMBER (services, json_object_get(t->store, "services"))
 		write_services_of(t, KEY_OF(services), classes, ingress, node_ips);

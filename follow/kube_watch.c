@@ -202,6 +202,7 @@ int kube_watch_serve(struct kube_watch *watch, long *wait_ms)
 
 int kube_watch_open(struct kube_watch *watch, struct http_config config, bool pod_network)
 {
+	config.connect_ms = 10000;
 	config.longest = LONGEST_BYTES;
 	watch->store = json_object();
 	for (size_t i = 0; i < KUBE_RESOURCES; i++)

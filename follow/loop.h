@@ -48,6 +48,8 @@ struct follow {
 		json_t *fine;	  /* id: the vport, or null */
 		json_t *prepared; /* name: true, for the migrations that this process has begun */
 		size_t nr;
+		/* The lists of the last round, while the next one may use them; or NULL. */
+		json_t *here, *wanted;
 	} vports;
 };
 
@@ -62,7 +64,9 @@ json_t *follow_complaints(const struct follow *follow);
  * tried again. */
 int follow_tiers(struct follow *follow);
 int follow_vports(struct follow *follow);
-/* members.c: likewise. With `checks` it first asks dfwd for the groups and their sizes. */
+/* vports.c: makes the next round list all vports. */
+void follow_forget_vports(struct follow *follow);
+/* members.c: like follow_vports(). With `checks` it first asks dfwd for the groups' sizes. */
 int follow_members(struct follow *follow, bool checks);
 /* members.c: returns empty definitions of the groups with members that `wanted` defines and
  * `active` does not. Both are texts of policies. */

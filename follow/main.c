@@ -69,7 +69,7 @@ static int follow_objects(struct follow *follow, struct rounds *rounds)
 	_cleanup_close_ int turn = open(run_path(follow->instance, "follow.lock", path),
 					O_RDONLY | O_CREAT | O_CLOEXEC, 0600);
 	bool checks = due;
-	int r = 0;
+	int r = 0, settled;
 
 	if (daemon_running(follow->instance, DFWD) <= 0)
 		return fail(-ECONNREFUSED, "dfwd of instance '%s' does not run", follow->instance);
@@ -93,13 +93,16 @@ static int follow_objects(struct follow *follow, struct rounds *rounds)
 	}
 	if (r == 0 && !follow->partial && (r = follow_members(follow, checks)) < 0)
 		why = strdup(failure_text(r));
-	follow->vports.stale |= state_changed(follow, "vports.json", &rounds->stamps[1]) || due;
+	if (state_changed(follow, "vports.json", &rounds->stamps[1]) || due)
+		follow_forget_vports(follow);
 	/* Running VMs must not get their vports before the first rules. */
 	if (!follow->tiers.present)
 		return fail(-EAGAIN, "%s", why ?: "the policy lacks the follower's tiers");
-	return (follow->vports.stale ? follow_vports(follow) : 0)
-		       ?: r < 0 ? fail(r, "%s", why ?: "no memory")
-				: 0;
+	settled = follow->vports.stale ? follow_vports(follow) : 0;
+	/* The list has this round's changes. An operator's in between wait for the check. */
+	if (follow->vports.here)
+		state_changed(follow, "vports.json", &rounds->stamps[1]);
+	return settled ?: r < 0 ? fail(r, "%s", why ?: "no memory") : 0;
 }
 
 static const char *follower_path(const struct follow *follow, char path[PATH_MAX])
@@ -405,6 +408,7 @@ static void follow_free(struct follow *follow)
 	json_decref(follow->objects);
 	json_decref(follow->tiers.seen);
 	json_decref(follow->members.given);
+	follow_forget_vports(follow);
 	json_decref(follow->vports.faults);
 	json_decref(follow->vports.fine);
 	json_decref(follow->vports.prepared);
@@ -434,7 +438,10 @@ int main(int argc, char **argv)
 		.wake_fd = -1,
 		.settings = json_object(),
 		.objects = json_object(),
-		.vports = {true, json_object(), json_object(), json_object(), 0},
+		.vports = {.stale = true,
+			   .faults = json_object(),
+			   .fine = json_object(),
+			   .prepared = json_object()},
 	};
 	enum task_kind task = FOLLOW;
 	struct rounds rounds = {};

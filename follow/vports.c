@@ -470,7 +470,9 @@ static int settle_all_vports(struct round *round)
 
 	json_object_clear(follow->vports.faults);
 	json_object_foreach (round->wanted, id, one) {
-		int r = follow_one_vport(round, id, json_object_get(one, "vport"));
+		int r = json_equal(one, json_object_get(follow->vports.wanted, id))
+				? 0
+				: follow_one_vport(round, id, json_object_get(one, "vport"));
 
 		if (r == -ECONNREFUSED)
 			return r;
@@ -490,11 +492,36 @@ static int settle_all_vports(struct round *round)
 	return 0;
 }
 
+void follow_forget_vports(struct follow *follow)
+{
+	json_decref(TAKE_PTR(follow->vports.here));
+	json_decref(TAKE_PTR(follow->vports.wanted));
+	follow->vports.stale = true;
+}
+
+/* Returns the last round's list if all its vports enforce and are still wanted, or else NULL. */
+static json_t *kept_vports(struct follow *follow, const json_t *wanted)
+{
+	bool holds = !json_object_size(follow->vports.faults);
+	const char *id;
+	json_t *vport;
+
+	json_object_foreach (follow->vports.fine, id, vport)
+		holds &= json_object_get(wanted, id) && vport_is(vport, "attached") &&
+			 vport_is(vport, "ready");
+	if (!holds)
+		follow_forget_vports(follow);
+	return json_incref(follow->vports.here);
+}
+
 int follow_vports(struct follow *follow)
 {
-	_cleanup_json_ json_t *list = NULL, *here = json_object(), *wanted = wanted_vports(follow);
+	_cleanup_json_ json_t *list = NULL, *wanted = wanted_vports(follow);
+	_cleanup_json_ json_t *here = kept_vports(follow, wanted) ?: json_object();
 	struct round round = {.follow = follow, .here = here, .wanted = wanted};
-	int r = here && wanted ? follow_call(follow, "vport-list", NULL, &list) : -ENOMEM;
+	int r = !here || !wanted      ? -ENOMEM
+		: follow->vports.here ? 0
+				      : follow_call(follow, "vport-list", NULL, &list);
 	json_t *vport;
 	size_t i;
 
@@ -507,6 +534,11 @@ int follow_vports(struct follow *follow)
 		r = settle_all_vports(&round) ?: deleted;
 	}
 	json_decref(round.elsewhere);
+	follow_forget_vports(follow);
+	if (r == 0 && follow->reader->knows_devices) {
+		follow->vports.here = TAKE_PTR(here);
+		follow->vports.wanted = TAKE_PTR(wanted);
+	}
 	follow->vports.stale = r < 0;
 	return r;
 }

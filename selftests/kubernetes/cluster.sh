@@ -59,7 +59,7 @@ await() {
         exit 2
     done
 }
-start() { "$@" >>"$LOGS/$1.log" 2>&1 </dev/null & }
+start() { ("$@" >>"$LOGS/$1.log" 2>&1 </dev/null &); }
 
 # The machine's control groups and global sysctls can be read here, but not changed. kubelet would
 # set six of these, kernel.panic among them, so it is shown files with the values that it wants.
@@ -97,7 +97,6 @@ printf '#!/bin/sh\nexec %s --rootless=true "$@"\n' "$PROGRAMS/debian/usr/sbin/ru
 # A test may end the API server, and start it again by this script.
 cat >bin/api-server <<END
 #!/bin/sh
-echo \$\$ >api-server.pid
 exec kube-apiserver --etcd-servers http://127.0.0.1:2379 --cert-dir certs \
     --token-auth-file tokens.csv --authorization-mode RBAC --service-cluster-ip-range 10.96.0.0/16 \
     --service-account-issuer https://issuer.test --service-account-key-file accounts.key \

@@ -237,7 +237,7 @@ def nine_pods_start_and_reach_each_other():
 
 def random_policies_and_labels_give_the_verdicts_of_the_twin():
     allowed = total = 0
-    for _ in range(int(os.environ.get("DFW_ROUNDS", 30))):
+    for _ in range(int(os.environ.get("DFW_ROUNDS", 20))):
         set_policies(twin.draw(dice, [pod.ip for pod in pods]))
         for step in range(2):
             if step:

@@ -327,6 +327,8 @@ static void test_services(void)
 		CHECK(!passes(GUEST, SERVICE, 8080) && passes(WEB, SERVICE, 8080));
 		add_policy("y", "'egress': [{'to': [{'ipBlock': {'cidr': '" FAR "/32'}}]}]");
 		CHECK(passes(GUEST, SERVICE, 8080));
+		add_service("'externalIPs': ['" OUTSIDE "'],", "'" DB "'");
+		CHECK(passes(GUEST, SERVICE, 8080) && !passes(GUEST, OUTSIDE, 8080));
 	}
 	TEST("no address of a Service leads around a denial, and none is allowed for its sake")
 	{

@@ -30,6 +30,7 @@ struct http {
 	size_t nr_urls;
 	struct pem ca, certificate, key;
 	char *token; /* or NULL */
+	long connect_ms;
 	size_t longest;
 	struct http_call *calls;
 };
@@ -279,7 +280,7 @@ static CURLcode set_options(struct http_call *call, long timeout_ms)
 		long value;
 	} numbers[] = {
 		{CURLOPT_NOSIGNAL, 1},
-		{CURLOPT_CONNECTTIMEOUT_MS, CONNECT_MS},
+		{CURLOPT_CONNECTTIMEOUT_MS, call->http->connect_ms},
 		{CURLOPT_TIMEOUT_MS, timeout_ms},
 		{CURLOPT_TCP_KEEPALIVE, 1},
 		{CURLOPT_TCP_KEEPIDLE, KEEPALIVE_S},
@@ -512,6 +513,7 @@ int http_open(const struct http_config *config, struct http **out)
 		return -ENOMEM;
 	http->epoll = -1;
 	http->timer_ms = INT64_MAX;
+	http->connect_ms = config->connect_ms ?: CONNECT_MS;
 	http->longest = config->longest;
 	r = open_multi(http);
 	if (r < 0)

@@ -23,7 +23,8 @@ struct http_config {
 	const char *ca_file;
 	const char *certificate_file;
 	const char *key_file;
-	size_t longest; /* bytes in an answer or a line; 0: the limits above */
+	long connect_ms; /* to connect, with TLS; 0: as suits a choice of endpoints */
+	size_t longest;	 /* bytes in an answer or a line; 0: the limits above */
 };
 
 struct http;
