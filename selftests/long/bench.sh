@@ -26,6 +26,7 @@ it "the bench measures a small fleet" has_rows "fleet --shrink 50 --changes 6" \
 it "the bench measures a long list" has_rows lists "list, memory of dfwd" "list, block --file / nft"
 it "the bench measures rules by server name" has_rows names "connections under server-name" \
     "a DNS query, more with learn-names on"
+it "the bench measures networks" has_rows networks "1,000 networks / none, new flows"
 it "the bench measures a large table of flows" has_rows "flows --only 100k" \
     "above the bridge, 100k flows" "memory of a flow, of 100k, at rest"
 it "the bench measures packets beside the history of flows and the API" has_rows history \
