@@ -214,6 +214,25 @@ shape_vlans() {
     bond_up && h link set br0 type bridge vlan_filtering 1 && h link set bond0 master br0 &&
         in_host bridge vlan add dev bond0 vid 10
 }
+# protects DEVICE PEER NET: a host's vport on the device filters the wire's device PEER, and leaves
+# the VMs alone
+protects() {
+    local own=("10.$3.0.1" "fd$3::1") far=("10.$3.0.2" "fd$3::2")
+    in_host sysctl -qw "net/ipv6/conf/$1/disable_ipv6=0" && addresses "$HOST" "$1" "${own[@]}" &&
+        addresses "$WIRE" "$2" "${far[@]}" && probe open "$WIRE" "$HOST" "${own[@]}" &&
+        did vport add me --type host --dev "$1" --confirm 0 &&
+        status_has '.host_vports[0].enforcing and all(.guards[]; .fault == null)' &&
+        probe filtered "$WIRE" "$HOST" "${own[@]}" && probe filtered "$HOST" "$WIRE" "${far[@]}" &&
+        filters && did vport del me
+}
+also_vlans() {
+    in_host bridge vlan add dev br0 vid 10 self &&
+        h link add link br0 name br0.10 type vlan id 10 && protects br0 w0 81 &&
+        protects br0.10 w0.10 82
+}
+also_on_vlan() {
+    refuses 1,2 "port of bond0" ctl vport add me --type host --dev up0 && protects bond0 w0 81
+}
 # VM 2 is on a trunk.
 on_vlans() {
     if (($1 != 2)); then
@@ -230,6 +249,7 @@ shape_on_vlan() {
 }
 
 shape_proxmox() { PLUG=on_fwbr; }
+also_proxmox() { protects br0 w0 81; }
 on_fwbr() {
     [[ $(h link show "fwbr$1" 2>/dev/null) ]] ||
         batch "$HOST" "link add fwbr$1 up type bridge mcast_snooping 0" \

@@ -93,12 +93,14 @@ quarantined() {
 # A tenant's client has the address of the wire. The earlier build must not take it for the wire's.
 hidden() {
     runs b vport add tenant --dev none2 --mac 02:00:00:00:99:97 --ip "$WIRE_IP" --tag app=client \
-        --network acme && until_true 30 lists_tenant && closed "$WIRE" "${VM_IP[1]}" 7000 &&
+        --network acme && until_true 30 lists tenant && closed "$WIRE" "${VM_IP[1]}" 7000 &&
         refuses 2 "network.*upgrade it first" ctl_on b migrate prepare tenant --to a &&
         not runs a migrate prepare tenant --to a --wait 3 && runs b vport del tenant
 }
-lists_tenant() { ctl_on a -j vport list | jq -e 'any(.name == "tenant")'; }
-[[ ${DFW_FORMER:-} ]] || it "...or mix a tenant's addresses with its own" hidden
+lists() { ctl_on a -j vport list | jq -e --arg name "$1" 'any(.name == $name)'; }
+# No release 0.2 knows networks, monitor mode or a host's vport.
+is_later() { "$FORMER/dfwctl" --man | grep -q '^.SH NETWORKS'; }
+is_later || it "...or mix a tenant's addresses with its own" hidden
 # It would ignore the filter, and end all flows.
 refuses_names() { refuses 4 "host a" ctl_on b flow kill --service "tcp 9" && talks wire; }
 [[ ${DFW_FORMER:-} ]] || it "...or a filter" refuses_names
@@ -110,7 +112,20 @@ default_space() {
         runs b vport set dmz --vlan 10 --network 10=acme && until_true 30 warns &&
         until_true 30 not sees_dmz && runs b vport del dmz
 }
-[[ ${DFW_FORMER:-} ]] || it "it sees the default space; status warns of a trunk" default_space
+is_later || it "it sees the default space; status warns of a trunk" default_space
+watched() {
+    runs b vport add watched --dev none2 --mac 02:00:00:00:99:95 --mode monitor &&
+        refuses 2 "monitor.*upgrade it first" ctl_on b migrate prepare watched --to a &&
+        runs b vport del watched
+}
+is_later || it "no VM in monitor mode moves to it" watched
+# The vport stays, so all later steps run through it.
+protected() {
+    runs b vport add host-b --type host --dev m0 --tag role=host --confirm 0 &&
+        closed "${HOST_SPACE[a]}" "${HOST_ADDRESS[b]}" 22 && cluster_whole &&
+        until_true 30 lists host-b && runs a status --drift
+}
+[[ -z ${DFW_FORMER:-} ]] || it "the upgraded host protects itself, and stays a member" protected
 must "the VM moves from the earlier build to this one" moves a b 7001 7002
 applies() { policy 7002 && decides 7002 7001; }
 must "a policy from the earlier build becomes active on this one" applies
@@ -159,3 +174,10 @@ finishes() { upgrades a 7002 7001 && moves a b 7002 7001; }
 it "the other host is upgraded under the VM, and the VM moves again" finishes
 kept() { apply_on a --wait 60 <"$TMP/voice" && talks marked && talks wire; }
 it "the connection has kept its first DSCP on the way" kept
+upgraded() {
+    policy 7002 && closed "$WIRE" "${VM_IP[1]}" 7001 &&
+        runs a vport set vm2 --network acme && until_true 30 closed "${VM[2]}" "${VM_IP[1]}" 7000 &&
+        runs a vport set vm1 --network acme && until_true 30 opens "${VM[2]}" "${VM_IP[1]}" 7000 &&
+        runs a vport set vm1 --mode monitor && opens "$WIRE" "${VM_IP[1]}" 7001
+}
+[[ -z ${DFW_FORMER:-} ]] || it "the upgraded vports take a network and monitor mode" upgraded
