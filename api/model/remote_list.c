@@ -352,13 +352,35 @@ static int conflict_with(const struct remote_vport *other, const struct vport_sp
 		    addr_format(address, text), other->vport.name, other->host);
 }
 
+/* Two tenants may choose one name for their share groups, and would then get each other's flows. */
+static int check_share_group(const struct remote_vports *remote, const struct vport_spec *spec)
+{
+	const struct policy_vport vport = vport_of_spec(spec);
+
+	for (size_t i = 0; i < remote->nr; i++) {
+		const struct remote_vport *other = remote->list[i];
+
+		if (other->standing != STANDING_ENDED && strcmp(other->share, spec->share) == 0 &&
+		    memcmp(other->uuid, spec->uuid, sizeof(other->uuid)) != 0 &&
+		    !vports_meet(&vport, &other->vport))
+			return fail(-EEXIST,
+				    "share group %s has vport %s of host %s, which is in another "
+				    "address space; choose another name",
+				    spec->share, other->vport.name, other->host);
+	}
+	return 0;
+}
+
 int remote_vports_conflict(const struct remote_vports *remote, const struct vport_spec *spec,
 			   const struct vport_spec *previous)
 {
 	const struct policy_vport vport = vport_of_spec(spec);
 	struct claim_key keys[CLAIM_KEYS_MAX];
 	const size_t nr = claims_of_vport(&vport, spec->uuid, NULL, keys);
-	int r = 0;
+	/* The members of a group change their network one after the other. */
+	const bool joins =
+		spec->share[0] && (!previous || strcmp(previous->share, spec->share) != 0);
+	int r = joins ? check_share_group(remote, spec) : 0;
 
 	for (size_t i = 0; i < nr; i++) {
 		struct claim_search search = {.key = keys[i]};

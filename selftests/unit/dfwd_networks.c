@@ -52,6 +52,7 @@ static void test_tools(void)
 	}
 	TEST("the dry run and a staged policy judge each packet in its network")
 	{
+		poll(NULL, 0, 2000); /* dfwd hears of desk */
 		CHECK(writes(NEXT_FILE, NEXT));
 		CHECK(shows("-j policy apply --dry-run " NEXT_FILE,
 			    "{'flows':[{'vport':'vm1','dport':80}]}"));
@@ -60,6 +61,15 @@ static void test_tools(void)
 		CHECK(does("stage promote") && soon_reaches(PEER, 2, 80, true));
 		CHECK(!reaches(PEER, 1, 80) && !goes_on(&www));
 		CHECK(does("policy apply --wait 30 " POLICY_FILE) && tenants_are_apart());
+	}
+	TEST("a vport joins no share group of another tenant")
+	{
+		CHECK(does("vport set web --share routers"));
+		CHECK(soon_shows("-j vport show web", "{'share':'routers'}"));
+		poll(NULL, 0, 2000); /* dfwd hears of it */
+		CHECK(fails("vport set vm2 --share routers", 2, "another address space"));
+		CHECK(does("vport set vm1 --share routers"));
+		CHECK(does("vport set vm1 --share=") && does("vport set web --share="));
 	}
 	TEST("lint takes the same address in two networks for two")
 	{
@@ -122,6 +132,8 @@ static void test_hosts(void)
 		CHECK(handshake(&www) && say(move()) && goes_on(&www) && tenants_are_apart());
 		on(home);
 		CHECK(does("vport set vm1 --mode monitor") && handshake(&watched));
+		/* h2 takes the mode from h1 once it knows that the VM runs there. */
+		poll(NULL, 0, 2000);
 		CHECK(say(until(ready_to_leave)));
 		unplug();
 		CHECK(say(until(starts_to_leave)));
