@@ -602,6 +602,7 @@ static const struct field report_fields[] = {
 	{"staged_at", IS_STRING, "time when it was staged"},
 	{"decided", IS_INTEGER, "packets without a flow that were decided by both policies"},
 	{"missed", IS_INTEGER, "packets that are in no row, because a host has 8192 rows"},
+	{"profiles", IS_ARRAY, "names of the vports whose profile would have other settings"},
 	{"differences", IS_ARRAY, "a row for each peer and service, those with most packets first"},
 	{"differences[].vport", IS_STRING, "name of the vport"},
 	{"differences[].direction", IS_STRING, "\"in\": to the VM, \"out\": from it"},

@@ -81,6 +81,16 @@ static void print_vport_names(const json_t *diff, const json_t *names)
 		printf(" and %zu more", nr - max);
 }
 
+static void print_other_profiles(const json_t *result)
+{
+	const json_t *profiles = json_object_get(result, "profiles");
+
+	if (!json_array_size(profiles))
+		return;
+	print_vport_names(result, profiles);
+	printf(": the profile has other settings, which can change verdicts\n");
+}
+
 static const char *past(const json_t *side)
 {
 	const char *action = json_text(side, "action");
@@ -158,10 +168,7 @@ static void print_changes(const struct invocation *call, json_t *diff)
 		print_queries(diff, json_array_get(queries, i));
 	if (json_is_false(json_object_get(diff, "complete")))
 		printf("and more: the policies differ in too much to list all of it\n");
-	if (json_array_size(profiles)) {
-		print_vport_names(diff, profiles);
-		printf(": the profile has other settings, which can change verdicts\n");
-	}
+	print_other_profiles(diff);
 }
 
 enum exit_status print_policy_diff(const struct invocation *call, json_t *before, json_t *after)
@@ -301,6 +308,7 @@ static enum exit_status print_stage_report(const struct invocation *call, const 
 	const json_t *rows = json_object_get(report, "differences"), *row;
 	size_t i;
 
+	print_other_profiles(report);
 	printf("%lld packets without a flow were decided by both since %s",
 	       json_number(report, "decided"), json_text_or(report, "staged_at", "?"));
 	if (json_number(report, "missed"))

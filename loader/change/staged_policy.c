@@ -563,6 +563,27 @@ static void report_row(json_t *row, json_t *list)
 	json_array_append_new(list, row);
 }
 
+/* Returns the names of the vports that would get other settings. No packet shows their effect,
+ * which may be monitor mode. */
+static json_t *staged_profiles(const struct vports *vports)
+{
+	json_t *names = json_array();
+
+	for (size_t i = 0; i < vports->nr; i++) {
+		const struct vport *vport = vports->list[i];
+		const struct compiled_vport *then = staged.tables.of_slot[vport->slot];
+		struct dfw_vport_config config;
+
+		if (!then)
+			continue;
+		config = vport->config;
+		spec_take_profile(vport->spec, &then->profile, &config);
+		if (memcmp(&config.profile, &vport->config.profile, sizeof(config.profile)) != 0)
+			json_array_append_new(names, json_string(vport->spec->name));
+	}
+	return names;
+}
+
 int staged_policy_report(struct realised *realised, json_t **report, struct policy_errors *errors)
 {
 	_cleanup_json_ json_t *result = NULL;
@@ -576,9 +597,10 @@ int staged_policy_report(struct realised *realised, json_t **report, struct poli
 		return r;
 	events_consume(realised->events);
 	r = read_differences(realised);
-	result = json_pack("{s:s, s:I, s:I, s:[]}", "staged_at", staged.staged_at, "decided",
+	result = json_pack("{s:s, s:I, s:I, s:o, s:[]}", "staged_at", staged.staged_at, "decided",
 			   (json_int_t)staged.total.packets, "missed",
-			   (json_int_t)staged.total.missed, "differences");
+			   (json_int_t)staged.total.missed, "profiles",
+			   staged_profiles(realised->vports), "differences");
 	if (r == 0)
 		r = add_endings(realised, &staged.tables, true, result);
 	if (r < 0)

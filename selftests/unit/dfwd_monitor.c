@@ -139,6 +139,26 @@ static void test_states(void)
 		CHECK(shows("policy apply --dry-run " POLICY_FILE, "10.77.0.254:"));
 		CHECK(does("policy apply " POLICY_FILE) && !goes_on(&denied));
 	}
+	TEST("diff and the stage report tell of a profile that begins to monitor")
+	{
+		CHECK(writes(POLICY_FILE, "profile watched { monitor on }\ndefault in drop\n"));
+		CHECK(shows("-j policy apply --dry-run " POLICY_FILE, "{'profiles':['vm1']}"));
+		CHECK(shows("-j policy diff active " POLICY_FILE, "{'profiles':['vm1']}"));
+		CHECK(shows("-j policy lint " POLICY_FILE, "{'findings':[]}"));
+		CHECK(does("policy stage " POLICY_FILE) && !reaches(20, 1, 25));
+		CHECK(shows("stage report", "vm1: the profile has other settings"));
+		CHECK(does("stage promote") && reaches(20, 1, 25));
+		CHECK(does("policy stage " POLICY_FILE));
+		CHECK(shows("-j stage report", "{'profiles':[],'ends':0}"));
+	}
+	TEST("a staged end of monitor mode names the connections that it would end")
+	{
+		CHECK(does("flow kill --vport vm1"));
+		CHECK(writes(POLICY_FILE, "profile watched { }\ndefault in drop\n"));
+		CHECK(handshake(&(struct conversation){.vm = 1, .vm_port = 26}));
+		CHECK(does("policy stage " POLICY_FILE));
+		CHECK(shows("-j stage report", "{'flows':[{'dport':26}]}") && reaches(20, 1, 27));
+	}
 	TEST("a wrong mode changes nothing, and a new vport has no counts of the last one")
 	{
 		CHECK(!host_asks("vport-set", json_pack("{s:s, s:s}", "name", "vm1", "mode", "x")));
