@@ -6,6 +6,7 @@
 
 #include "boxes.h"
 #include "policy/compile/compile.h"
+#include "policy/followed.h"
 #include "lint.h"
 #include "lookup.h"
 #include "queries.h"
@@ -710,6 +711,9 @@ __attribute__((format(printf, 5, 6))) static void add_finding(struct linter *lin
 	struct arena *arena = &linter->out->arena;
 	va_list arguments;
 
+	/* The operator cannot edit a follower's rules. */
+	if (place && file_is_followed(place->file))
+		return;
 	va_start(arguments, format);
 	*list_push(arena, &linter->out->findings) =
 		(struct lint_finding){kind, place, name, arena_vprintf(arena, format, arguments)};

@@ -83,6 +83,11 @@ END
         refused "$WIRE" "${VM_IP[1]}" 81
 }
 it "an operator's tiers stand before and after the follower's" around
+linted() {
+    { ctl policy lint || :; } >"$TMP/out" 2>&1
+    [[ -s $TMP/out ]] && not grep -q ^/dfw-follow "$TMP/out" || because "$(cat "$TMP/out")"
+}
+it "lint names no rule of the follower" linted
 kept() {
     kill -STOP "$FOLLOWER"
     apply <<<"ssh: allow in service ssh" && ctl rule add allow in service dns >/dev/null 2>&1 &&
