@@ -2,7 +2,7 @@
 /*
  * backup, restore. A backup is a tar archive, compressed by gzip, whose checksum shows damage:
  *
- *	state/		the instance's state folder, whole
+ *	state/		the instance's state folder, without the history of flows
  *	dfwd.conf	dfwd's configuration, if there is one
  */
 #include <dirent.h>
@@ -28,7 +28,8 @@
 #define FORMER	     "before-restore" /* in the state folder: the state before the last restore */
 #define TRIES	     10
 #define CONFIG_BYTES (1 << 20)
-#define STARTS_AHEAD 1000 /* the host may have started this often since the backup */
+#define FLOWS	     "flows.db" /* the history of flows: large, and always changing */
+#define STARTS_AHEAD 1000	/* the host may have started this often since the backup */
 
 static const char *path_in(const char *folder, const char *file, char path[PATH_MAX])
 {
@@ -77,6 +78,7 @@ static int write_archive(const char *instance, const char *state, int fd)
 	return tool_run(WORDS("tar", "--create", "--gzip", "--file=-", "--absolute-names",
 			      "--hard-dereference", "--warning=no-file-changed",
 			      "--warning=no-file-removed", ("--exclude=./" FORMER),
+			      ("--exclude=./" FLOWS "*"),
 			      "--transform=s,^/.*,dfwd.conf,;s,^\\.,state,", "--directory", state,
 			      ".", real),
 			-1, fd);
@@ -332,6 +334,7 @@ static enum exit_status keep_enforced(const char *instance, const char *live, co
 	}
 	names_free(names, nr);
 	r = r ?: keep_present_folder(live, state, "departed") ?: keep_audit_log(live, state);
+	r = r ?: keep_present(live, state, FLOWS);
 	return lost ? EXIT_FAILED : r < 0 ? failed_at(live, r) : EXIT_DONE;
 }
 
@@ -459,7 +462,8 @@ const struct command backup_command = {
 	.help = "save all that this host needs into one file",
 	.details = "The file is a compressed tar archive of mode 0600. It has dfwd's configuration "
 		   "and the state folder: vports, policies and their history, the host's key, and "
-		   "the cluster's CA if it is on this host. The daemons may run meanwhile.",
+		   "the cluster's CA if it is on this host. The daemons may run meanwhile. "
+		   "The history of flows is left out, and a restore keeps the present one.",
 	.json = "An object:",
 	FIELDS(backup_fields),
 	.run = run_backup,

@@ -43,3 +43,9 @@ later() {
         grep -q "tcp 5433" "$TMP/suggest" || because "$(cat "$TMP/suggest")"
 }
 it "it also sees flows that have ended" later
+kept() {
+    ctl backup "$TMP/backup" >/dev/null && says_no flows.db tar -tf "$TMP/backup" &&
+        dfwd_end TERM && ctl restore "$TMP/backup" >"$TMP/out" 2>&1 && [[ -s $STATE/flows.db ]] ||
+        because "${FAIL_REASON:-$(cat "$TMP/out")}"
+}
+it "a backup leaves the history out, and a restore keeps it" kept
