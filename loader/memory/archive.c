@@ -45,7 +45,6 @@ enum statement {
 	PUT_SUM,
 	COUNT_PEERS,
 	COUNT_SERVICES,
-	FIND_NAME,
 	GET_SUMS,
 	OLD_PERIOD,
 	DROP_SUMS,
@@ -77,8 +76,6 @@ static const char *const statement_texts[] = {
 	[COUNT_PEERS] = "SELECT count(*) FROM (SELECT 1 FROM sums" OF_SERVICE " LIMIT 256)",
 	[COUNT_SERVICES] = "SELECT count(*)"
 		" FROM (SELECT DISTINCT proto, port FROM sums" OF_CLASS ")",
-	[FIND_NAME] = "SELECT name FROM sums" OF_SERVICE
-		" AND peer = ?8 AND address = ?9 AND name != ''",
 	[GET_SUMS] = "SELECT * FROM sums WHERE span = ?1 AND start > ?2 - ?1 AND last >= ?2"
 		" AND first <= ?3",
 	[OLD_PERIOD] = "SELECT min(start), count(*) FROM periods WHERE span = ?",
@@ -269,7 +266,7 @@ static void write_period(struct archive *archive, const struct period *period)
 	run_statement(archive, PUT_PERIOD, values);
 }
 
-enum sum_column { SPAN, START, PORT = 6, PEER, ADDRESS, NAME, SUM_COLUMNS = 18 };
+enum sum_column { PORT = 6, PEER, ADDRESS, NAME, SUM_COLUMNS = 18 };
 
 /* The steps of folding. */
 enum fold { FOLD_NOTHING, FOLD_ADDRESS, FOLD_PEER, FOLD_PORT };
@@ -298,28 +295,15 @@ static bool period_has_space(struct archive *archive, const struct period *perio
 	return fold == FOLD_PEER || nr < peers[class][fold];
 }
 
-/* A flow may outlive its name from DNS. It keeps the name that it had today or yesterday. */
-static void recall_name(struct archive *archive, struct sql_value *sum, char name[DFW_NAME_MAX])
-{
-	const int64_t today = archive->now - archive->now % DAY;
-
-	sum[SPAN].number = DAY;
-	for (sum[START].number = today; sum[START].number >= today - DAY && !name[0];
-	     sum[START].number -= DAY)
-		snprintf(name, DFW_NAME_MAX, "%s",
-			 column_text(run_statement(archive, FIND_NAME, sum), 0));
-	sum[NAME].data = name;
-}
-
 static void write_talk(struct archive *archive, struct period *period, struct talk *talk)
 {
 	const struct talk_key *key = &talk->key;
 	const enum talk_class class = talk_class_of(talk);
 	const uint32_t bits = addr_is_v4(&key->remote) ? DFW_V4_PREFIX_BITS + 24 : 64;
-	char address[PREFIX_TEXT_LEN], prefix[PREFIX_TEXT_LEN], name[DFW_NAME_MAX] = "";
+	char address[PREFIX_TEXT_LEN], prefix[PREFIX_TEXT_LEN];
 	struct sql_value sum[SUM_COLUMNS] = {
-		{},
-		{},
+		NUMBER(period->span),
+		NUMBER(period->start),
 		NUMBER(store_vport(archive, key->vport)),
 		NUMBER(key->direction),
 		NUMBER(class),
@@ -342,10 +326,6 @@ static void write_talk(struct archive *archive, struct period *period, struct ta
 					       : FOLD_NOTHING;
 	struct dfw_addr network = key->remote;
 
-	if (!talk->flows && !talk->name[0] && !fold && key->direction == DFW_OUT)
-		recall_name(archive, sum, name);
-	sum[SPAN].number = period->span;
-	sum[START].number = period->start;
 	addr_mask(&network, bits);
 	for (; fold <= FOLD_PORT; fold++) {
 		if (fold == FOLD_ADDRESS && !talk->peer)
