@@ -14,5 +14,6 @@ for source in "$HERE"/{unit,bpf}/*.c; do
     "$BUILD/selftests/unit/$name" || status=1
 done
 "$BUILD/sim" --seeds 1..10000 || status=1
+"$BUILD/sim" --scenario apply --hosts 20 --vports 40 --loss 0 || status=1
 bash "$HERE/netns/networks.sh" || status=1
 exit $status

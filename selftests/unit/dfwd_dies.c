@@ -594,7 +594,7 @@ int main(int argc, char **argv)
 {
 	only = argc > 1 ? argv[1] : NULL;
 	if (check_quickly())
-		kill_step = 2;
+		kill_step = 4;
 	if (getenv("DFW_KILL_STEP"))
 		kill_step = upgrade_step = (unsigned int)atoi(getenv("DFW_KILL_STEP"));
 	if (getenv("DFW_SEED"))
