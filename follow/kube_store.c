@@ -264,15 +264,17 @@ static json_t *addresses_of_pod(const json_t *object)
 	return addresses;
 }
 
+/* The first port of a name counts, as for a Service. */
 static void take_named_ports(json_t *ports, const json_t *container)
 {
-	EACH_ELEMENT (port, json_object_get(container, "ports"))
-		if (json_text(port, "name") && protocol_of_port(port) &&
-		    port_number_at(port, "containerPort"))
-			json_array_append_new(
-				ports, json_pack("{s:s, s:s, s:i}", "name", json_text(port, "name"),
-						 "protocol", protocol_of_port(port), "port",
-						 port_number_at(port, "containerPort")));
+	EACH_ELEMENT (port, json_object_get(container, "ports")) {
+		const char *name = json_text(port, "name"), *protocol = protocol_of_port(port);
+		const int number = port_number_at(port, "containerPort");
+
+		if (name && protocol && number && !JSON_AT(ports, name, protocol))
+			json_object_set_new(json_member(ports, name, json_object), protocol,
+					    json_integer(number));
+	}
 }
 
 static json_t *reduce_pod(const json_t *object)
@@ -285,7 +287,7 @@ static json_t *reduce_pod(const json_t *object)
 	if (json_is_true(JSON_AT(object, "spec", "hostNetwork")) ||
 	    !text_within(object, "spec", "nodeName")[0])
 		return NULL;
-	ports = json_array();
+	ports = json_object();
 	EACH_ELEMENT (container, JSON_AT(object, "spec", "containers"))
 		take_named_ports(ports, container);
 	EACH_ELEMENT (sidecar, JSON_AT(object, "spec", "initContainers"))

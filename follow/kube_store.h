@@ -9,7 +9,7 @@
  *   namespace  {tags}
  *   node       {tags, addresses}
  *   pod        {key, namespace, name, uid, mirror, node, tags, addresses: {NETWORK: []},
- *               ports: [{name, protocol, port}], vm, migrates, ends}
+ *               ports: {NAME: {PROTOCOL: number}}, vm, migrates, ends}
  *   VM         {addresses: {NETWORK: []}, macs: {INTERFACE: []}}
  *   service    {title, cluster: [], outer: [], masquerades,
  *               ports: [{name, protocol, port, node_port}]}

@@ -16,6 +16,10 @@
 #define NAMESPACE_BYTES (512L << 10)
 #define ALL_BYTES	(8L << 20)
 #define SEARCH_BYTES	64	     /* the price of a rule that may come to nothing */
+#define MEMBER_BYTES	5	     /* keeps the members of all below GROUP_MEMBERS_MAX */
+#define SERVICE_STEPS	(1L << 18)   /* ports times addresses, in one namespace's Services */
+#define CLOSED_OUTER	1024	     /* ports and outer addresses in the denial of these */
+#define ALL_NODES	"k8s-nodes"  /* the group with the addresses of node ports */
 #define LEARNS		"k8s-learns" /* the profile of a card without IPAM */
 #define NODE_GROUP	"k8s-node"
 #define GROUP_NAME_LEN	(4 + DIGEST_LEN)
@@ -34,7 +38,8 @@ struct translation {
 	json_t *members;  /* {group: [address]} */
 	json_t *locals;	  /* {namespace: {name: pod}} on this node */
 	json_t *attached; /* {pod's key: {network: [address]}} */
-	json_t *taken;	  /* {"NETWORK ADDRESS": true} for these addresses */
+	json_t *taken;	  /* {network: {address: true}} for these addresses */
+	json_t *living;	  /* the same for the addresses of all pods that do not end */
 	json_t *node_ips; /* the addresses from which the node calls its pods */
 	json_t *owners;	  /* {address: its pod} in the pod network; only for Services */
 	json_t *closed;	  /* {namespace: true} if its rules are too many */
@@ -118,21 +123,18 @@ static bool rule_takes_peer(const struct translation *t, const json_t *rule, str
 	return !json_object_get(rule, "peers");
 }
 
-static bool agree_in(const json_t *a, const json_t *b, const char *key)
-{
-	return json_equal(json_object_get(a, key), json_object_get(b, key));
-}
-
 static bool member_is(const json_t *object, const char *key, const char *text)
 {
 	return strcmp(json_text_or(object, key, ""), text) == 0;
 }
 
-/* Whether a rule's `port` names this port of a pod. */
-static bool names_port(const json_t *port, const json_t *own)
+/* Returns the number that a rule's `port` names at this pod, or 0. */
+static json_int_t named_number(const json_t *port, const json_t *pod, const char *protocol)
 {
-	return agree_in(port, own, "name") &&
-	       (!json_text(port, "protocol") || agree_in(port, own, "protocol"));
+	if (!json_text(port, "name") ||
+	    (json_text(port, "protocol") && !member_is(port, "protocol", protocol)))
+		return 0;
+	return json_number(JSON_AT(pod, "ports", json_text(port, "name")), protocol);
 }
 
 /* The node knows a card's addresses first. Without IPAM, only a VM's guest can report them. */
@@ -149,17 +151,24 @@ static json_t *pod_addresses(const struct translation *t, const json_t *pod, con
 	return list;
 }
 
-/* The API may still give an address to a pod that has ended, while a card here has it. */
+/* The API may still give an address to a pod that has ended, while the next one has it. */
 static bool address_is_stale(const struct translation *t, const json_t *pod, const char *network,
 			     const json_t *address)
 {
-	char key[2 * SPEC_TAG_BYTES];
+	const char *text = json_string_value(address);
 
-	if (!member_is(pod, "node", t->node) ||
-	    JSON_AT(t->attached, json_text(pod, "key"), network))
+	if (JSON_AT(t->attached, json_text(pod, "key"), network))
 		return false;
-	snprintf(key, sizeof(key), "%s %s", network, json_string_value(address));
-	return json_is_true(json_object_get(pod, "ends")) || json_object_get(t->taken, key);
+	return JSON_AT(t->taken, network, text) ||
+	       (json_is_true(json_object_get(pod, "ends")) &&
+		(member_is(pod, "node", t->node) || JSON_AT(t->living, network, text)));
+}
+
+static void note_addresses(json_t *known, const char *network, const json_t *addresses)
+{
+	EACH_ELEMENT (address, addresses)
+		json_object_set(json_member(known, network, json_object),
+				json_string_value(address), json_true());
 }
 
 /* ---- Writing an object ----------------------------------------------------------------------- */
@@ -305,6 +314,11 @@ static json_t *rules_for_all(const char *name, const char *action, json_t *vport
 	return rules;
 }
 
+static json_t *empty_group(const char *name)
+{
+	return json_pack("{s:s, s:[]}", "name", name, "members");
+}
+
 static void begin_object(struct translation *t, long bytes)
 {
 	t->groups = json_object();
@@ -319,7 +333,10 @@ static void begin_object(struct translation *t, long bytes)
  * valid. Takes the references of `name` and `closed`. */
 static void end_object(struct translation *t, json_t *name, enum kube_tier tier, json_t *closed)
 {
-	_cleanup_json_ json_t *fallback = tier_policy(tier, json_array(), closed);
+	_cleanup_json_ json_t *fallback = tier_policy(
+		tier,
+		tier == KUBE_SERVICES ? json_pack("[o]", empty_group(ALL_NODES)) : json_array(),
+		closed);
 	_cleanup_json_ json_t *object = json_object(), *groups = json_array();
 
 	EACH_MEMBER (group, t->groups)
@@ -376,7 +393,7 @@ static void write_peer(struct translation *t, json_t *list, const json_t *peer, 
 {
 	const json_t *nodes = json_object_get(peer, "nodes");
 	const char *only = json_text(peer, "only");
-	json_t *members, *addresses;
+	json_t *members, *addresses = NULL;
 
 	if (json_text(peer, "fqdn")) {
 		json_array_append(list, (json_t *)peer);
@@ -404,6 +421,7 @@ static void write_peer(struct translation *t, json_t *list, const json_t *peer, 
 			if (takes_namespace(t, peer, KEY_OF(pods)))
 				add_far_pods(t, addresses, peer, network, pods);
 	}
+	t->left -= MEMBER_BYTES * (long)json_array_size(addresses);
 }
 
 /* Returns NULL if the rule has peers, but none that is valid. */
@@ -455,17 +473,19 @@ static void find_named_ports(const struct translation *t, json_t *found, const j
 			     const char *network, const json_t *pod)
 {
 	const bool in = member_is(rule, "direction", "in");
+	_cleanup_json_ json_t *keys = NULL;
 
-	EACH_ELEMENT (own, json_object_get(pod, "ports")) {
-		bool named = false;
-		char key[32];
+	EACH_ELEMENT (port, json_object_get(rule, "ports"))
+		EACH_MEMBER (own, JSON_AT(pod, "ports", json_text_or(port, "name", ""))) {
+			char key[32];
 
-		EACH_ELEMENT (port, json_object_get(rule, "ports"))
-			named |= names_port(port, own);
-		if (!named)
-			continue;
-		snprintf(key, sizeof(key), "%s/%lld", json_text(own, "protocol"),
-			 json_number(own, "port"));
+			snprintf(key, sizeof(key), "%s/%lld", KEY_OF(own), json_integer_value(own));
+			if (named_number(port, pod, KEY_OF(own)))
+				json_object_set(keys = keys ?: json_object(), key, own);
+		}
+	EACH_MEMBER (number, keys) {
+		const char *key = KEY_OF(number);
+
 		/* The rule is ready before the pod has an address. */
 		if (in || (member_is(pod, "node", t->node) &&
 			   rule_takes_peer(t, rule, (struct kube_end){"", pod})))
@@ -499,6 +519,7 @@ static void write_named_ports(struct translation *t, const json_t *policy, const
 		if (t->left < 0 || !(from = in ? write_peers(t, rule, network) : all_addresses()))
 			return;
 		to = json_array();
+		t->left -= MEMBER_BYTES * (long)json_array_size(addresses);
 		json_array_extend(use_group(t, to,
 					    json_pack("[O, s?, s, s]", rule, only, network, key),
 					    json_array()),
@@ -664,6 +685,11 @@ static json_t *rules_of_pod(const struct translation *t, const json_t *pod, cons
 	EACH_ELEMENT (policy, t->clusters)
 		if (json_number(policy, "tier") == KUBE_ADMIN)
 			gather_rules(t, rules, policy, pod, direction, NULL);
+	if (json_object_get(t->closed, json_text(pod, "namespace"))) {
+		json_array_append_new(
+			rules, json_pack("{s:i, s:s}", "tier", KUBE_NAMESPACES, "action", "drop"));
+		return rules;
+	}
 	EACH_MEMBER (policy, own)
 		gather_rules(t, rules, policy, pod, direction, "allow");
 	EACH_MEMBER (policy, own)
@@ -681,10 +707,8 @@ static bool rule_takes_port(const json_t *rule, const json_t *target, const char
 		if (!json_text(port, "name") && member_is(port, "protocol", protocol) &&
 		    json_number(port, "first") <= number && number <= json_number(port, "last"))
 			return true;
-		EACH_ELEMENT (own, json_object_get(target, "ports"))
-			if (names_port(port, own) && member_is(own, "protocol", protocol) &&
-			    json_number(own, "port") == number)
-				return true;
+		if (number && named_number(port, target, protocol) == number)
+			return true;
 	}
 	return !json_object_get(rule, "ports");
 }
@@ -735,20 +759,26 @@ static bool may_call_all(const struct translation *t, const json_t *rules,
 	return true;
 }
 
-/* Writes a rule for these vports, if there are any. */
-static void write_service_rule(struct translation *t, const struct service_port *at,
-			       const char *action, const json_t *addresses, const char *key,
-			       json_t *vports)
+static json_t *all_nodes(void)
 {
-	const json_int_t port = json_number(at->port, key);
+	return json_pack("[{s:s}]", "group", ALL_NODES);
+}
+
+/* Writes a rule for these vports, if there are any. Without `addresses` it is for the node port. */
+static void write_service_rule(struct translation *t, const struct service_port *at,
+			       const char *action, const json_t *addresses, json_t *vports)
+{
+	const json_int_t port = json_number(at->port, addresses ? "port" : "node_port");
 	char label[48];
 
-	if (!json_array_size(vports) || !json_array_size(addresses) || !port)
+	if (!json_array_size(vports) || !port)
 		return;
+	if (!addresses)
+		json_object_set_new(t->groups, ALL_NODES, empty_group(ALL_NODES));
 	snprintf(label, sizeof(label), "%s%lld", at->protocol, port);
 	emit_rule(t, at->service, label, action,
 		  json_pack("{s:s, s:s, s:o, s:[o], s:O}", "action", action, "direction", "out",
-			    "to", address_members(addresses), "service",
+			    "to", addresses ? address_members(addresses) : all_nodes(), "service",
 			    service_item(at->protocol, port, port), "applied_to", vports));
 }
 
@@ -779,7 +809,7 @@ static void write_masqueraded(struct translation *t, const struct service_port *
 				 pod, at->protocol, port))
 			exposed = json_text(pod, "key");
 	}
-	write_service_rule(t, at, "drop", json_object_get(at->service, "cluster"), "port", vports);
+	write_service_rule(t, at, "drop", json_object_get(at->service, "cluster"), vports);
 	if (exposed)
 		json_array_append_new(
 			t->complaints,
@@ -789,12 +819,10 @@ static void write_masqueraded(struct translation *t, const struct service_port *
 }
 
 static bool may_call_any(const struct translation *t, const json_t *rules, const json_t *addresses,
-			 const struct service_port *at, const char *key)
+			 const struct service_port *at)
 {
-	const json_int_t port = json_number(at->port, key);
-
-	EACH_ELEMENT (address, port ? addresses : NULL)
-		if (may_call(t, rules, address, at->protocol, port))
+	EACH_ELEMENT (address, addresses)
+		if (may_call(t, rules, address, at->protocol, json_number(at->port, "port")))
 			return true;
 	return false;
 }
@@ -808,11 +836,12 @@ static void use_class(struct translation *t, json_t *vports, const json_t *class
 
 /* Anybody can give a Service outer addresses, so they are never allowed for its endpoints' sake. */
 static void write_service_port(struct translation *t, const struct service_port *at,
-			       const json_t *classes, const json_t *node_ips)
+			       const json_t *classes)
 {
 	const json_t *cluster = json_object_get(at->service, "cluster");
 	const json_t *outer = json_object_get(at->service, "outer");
 	_cleanup_json_ json_t *allowed = json_array(), *denied = json_array();
+	_cleanup_json_ json_t *denied_at_nodes = json_array();
 	_cleanup_json_ json_t *fronts = json_copy((json_t *)cluster);
 
 	json_array_extend(fronts, (json_t *)outer);
@@ -821,9 +850,10 @@ static void write_service_port(struct translation *t, const struct service_port 
 		bool open = true;
 
 		if (!may_call_all(t, rules, at)) {
-			if (may_call_any(t, rules, fronts, at, "port") ||
-			    may_call_any(t, rules, node_ips, at, "node_port"))
+			if (may_call_any(t, rules, fronts, at))
 				use_class(t, denied, class);
+			if (json_number(at->port, "node_port"))
+				use_class(t, denied_at_nodes, class);
 			continue;
 		}
 		EACH_ELEMENT (address, cluster)
@@ -832,18 +862,67 @@ static void write_service_port(struct translation *t, const struct service_port 
 		if (!open)
 			use_class(t, allowed, class);
 	}
-	write_service_rule(t, at, "drop", fronts, "port", denied);
-	write_service_rule(t, at, "drop", node_ips, "node_port", denied);
-	write_service_rule(t, at, "allow", cluster, "port", allowed);
+	write_service_rule(t, at, "drop", fronts, denied);
+	write_service_rule(t, at, "drop", NULL, denied_at_nodes);
+	write_service_rule(t, at, "allow", cluster, allowed);
+}
+
+/* Appends a denial. Takes the references of `to` and `service`, which may be NULL. */
+static void close_addresses(json_t *rules, json_t *to, json_t *service)
+{
+	json_array_append_new(rules, json_pack("{s:o, s:s, s:s, s:o, s:o*}", "name",
+					       json_sprintf("closed.%zu", json_array_size(rules)),
+					       "action", "drop", "direction", "out", "to", to,
+					       "service", service));
+}
+
+/* Returns the rules that deny these Services. Other ports of a node or an outer address stay. */
+static json_t *closed_services(const json_t *services)
+{
+	_cleanup_json_ json_t *cluster = json_array(), *node_ports = json_array();
+	json_t *rules = json_array();
+	size_t items = 0;
+
+	EACH_ELEMENT (service, services) {
+		const json_t *outer = json_object_get(service, "outer");
+		const json_t *ports = json_object_get(service, "ports");
+		const size_t nr = json_array_size(outer) + json_array_size(ports);
+		json_t *list = json_array_size(outer) && json_array_size(ports) &&
+					       items + nr <= CLOSED_OUTER
+				       ? json_array()
+				       : NULL;
+
+		json_array_extend(cluster, json_object_get(service, "cluster"));
+		EACH_ELEMENT (port, ports) {
+			const char *protocol = json_text(port, "protocol");
+			const json_int_t own = json_number(port, "port");
+			const json_int_t at_nodes = json_number(port, "node_port");
+
+			if (list)
+				json_array_append_new(list, service_item(protocol, own, own));
+			if (at_nodes)
+				json_array_append_new(node_ports,
+						      service_item(protocol, at_nodes, at_nodes));
+		}
+		if (list) {
+			close_addresses(rules, address_members(outer), list);
+			items += nr;
+		}
+	}
+	if (json_array_size(node_ports))
+		close_addresses(rules, all_nodes(), json_incref(node_ports));
+	close_addresses(rules, address_members(cluster), NULL);
+	return rules;
 }
 
 static void write_services_of(struct translation *t, const char *namespace, const json_t *classes,
-			      const json_t *ingress, const json_t *node_ips)
+			      const json_t *ingress)
 {
 	_cleanup_json_ json_t *services =
 		in_precedence(JSON_AT(t->store, "services", namespace), NULL);
-	_cleanup_json_ json_t *slices = json_object(), *addresses = json_array();
+	_cleanup_json_ json_t *slices = json_object();
 	json_t *title = json_sprintf("services of %s", namespace);
+	size_t steps = 0;
 
 	EACH_MEMBER (slice, JSON_AT(t->store, "endpointslices", namespace))
 		json_array_append(json_member(slices, json_text(slice, "service"), json_array),
@@ -852,7 +931,6 @@ static void write_services_of(struct translation *t, const char *namespace, cons
 	EACH_ELEMENT (service, services) {
 		const char *own = strrchr(json_text(service, "title"), '/');
 
-		json_array_extend(addresses, json_object_get(service, "cluster"));
 		EACH_ELEMENT (port, own ? json_object_get(service, "ports") : NULL) {
 			_cleanup_json_ json_t *endpoints = json_array();
 			const struct service_port at = {service, port, json_text(port, "protocol"),
@@ -867,16 +945,19 @@ static void write_services_of(struct translation *t, const char *namespace, cons
 					json_array_append_new(endpoints,
 							      json_pack("[O, O]", address, number));
 			}
-			if (!json_array_size(endpoints))
+			steps += json_array_size(endpoints) +
+				 json_array_size(json_object_get(slices, own + 1)) +
+				 json_array_size(json_object_get(service, "outer"));
+			if (steps > SERVICE_STEPS)
+				t->left = -1;
+			if (t->left < 0 || !json_array_size(endpoints))
 				continue;
 			write_masqueraded(t, &at, ingress);
-			write_service_port(t, &at, classes, node_ips);
+			write_service_port(t, &at, classes);
 		}
 	}
 	count_share(t);
-	end_object(t, title, KUBE_SERVICES,
-		   json_pack("[{s:s, s:s, s:s, s:o}]", "name", "closed", "action", "drop",
-			     "direction", "out", "to", address_members(addresses)));
+	end_object(t, title, KUBE_SERVICES, closed_services(services));
 }
 
 static void find_owners(struct translation *t, const json_t *namespaces)
@@ -884,9 +965,7 @@ static void find_owners(struct translation *t, const json_t *namespaces)
 	EACH_MEMBER (pods, namespaces)
 		EACH_MEMBER (pod, pods)
 			EACH_ELEMENT (address, pod_addresses(t, pod, POD_NETWORK))
-				if (!address_is_stale(t, pod, POD_NETWORK, address) &&
-				    !(json_is_true(json_object_get(pod, "ends")) &&
-				      json_object_get(t->owners, json_string_value(address))))
+				if (!address_is_stale(t, pod, POD_NETWORK, address))
 					json_object_set(t->owners, json_string_value(address), pod);
 }
 
@@ -894,10 +973,9 @@ static void write_all_services(struct translation *t)
 {
 	/* The pods of a class have the same rules for egress. */
 	_cleanup_json_ json_t *classes = json_object(), *ingress = json_object();
-	_cleanup_json_ json_t *node_ips = json_copy(t->node_ips);
 
 	EACH_MEMBER (pods, t->locals)
-		EACH_MEMBER (pod, json_object_get(t->closed, KEY_OF(pods)) ? NULL : pods) {
+		EACH_MEMBER (pod, pods) {
 			_cleanup_json_ json_t *in = rules_of_pod(t, pod, "in");
 			_cleanup_json_ json_t *out = rules_of_pod(t, pod, "out");
 			char name[DIGEST_LEN];
@@ -915,9 +993,8 @@ static void write_all_services(struct translation *t)
 	if (!json_object_size(classes) && !json_object_size(ingress))
 		return;
 	find_owners(t, json_object_size(classes) ? json_object_get(t->store, "pods") : t->locals);
-	json_array_extend(node_ips, JSON_AT(t->store, "nodes", "", t->node, "addresses"));
 	EACH_MEMBER (services, json_object_get(t->store, "services"))
-		write_services_of(t, KEY_OF(services), classes, ingress, node_ips);
+		write_services_of(t, KEY_OF(services), classes, ingress);
 }
 
 /* ---- Vports ---------------------------------------------------------------------------------- */
@@ -957,14 +1034,10 @@ static void note_card(struct translation *t, const json_t *card, const json_t *p
 	json_t *own = json_member(json_member(t->attached, json_text(pod, "key"), json_object),
 				  network, json_array);
 
-	EACH_ELEMENT (address, json_object_get(card, "ips")) {
-		char key[2 * SPEC_TAG_BYTES];
-
-		snprintf(key, sizeof(key), "%s %s", network, json_string_value(address) ?: "");
-		json_object_set_new(t->taken, key, json_true());
+	EACH_ELEMENT (address, json_object_get(card, "ips"))
 		if (json_is_string(address))
 			json_array_append(own, address);
-	}
+	note_addresses(t->taken, network, own);
 	EACH_ELEMENT (address, strcmp(network, POD_NETWORK) == 0 ? JSON_AT(card, "node_ips") : NULL)
 		if (json_is_string(address) && !kube_lists(t->node_ips, json_string_value(address)))
 			json_array_append(t->node_ips, address);
@@ -981,8 +1054,7 @@ static void write_card(struct translation *t, const char *id, const json_t *card
 		name_of_card(card), "place", "here", "dev", json_text_or(card, "dev", ""), "macs",
 		macs, "ips", ips, "tags", tags, "profile",
 		json_text_or(card, "profile", json_array_size(ips) ? DEFAULT_PROFILE : LEARNS),
-		"networks", "adopt",
-		json_is_true(json_object_get(pod, "migrates")) ? ADOPT_SECONDS : 0);
+		"networks", "adopt", 0);
 
 	/* Each secondary network is an address space, since tenants may use the same addresses. */
 	if (strcmp(network, POD_NETWORK) != 0) {
@@ -990,6 +1062,10 @@ static void write_card(struct translation *t, const char *id, const json_t *card
 
 		kube_digest(json_object_get(card, "network"), space + strlen(space));
 		json_array_append_new(json_object_get(vport, "networks"), json_string(space));
+		/* Any pod can say that it migrates, and an adopted connection may have begun at
+		 * either end. In the pod network that would lead around ClusterNetworkPolicy. */
+		if (json_is_true(json_object_get(pod, "migrates")))
+			json_object_set_new(vport, "adopt", json_integer(ADOPT_SECONDS));
 	}
 	if (pod) {
 		const char *namespace = json_text(pod, "namespace");
@@ -1017,11 +1093,11 @@ static void write_card(struct translation *t, const char *id, const json_t *card
 /* Writes the parts that every node has. */
 static void write_frame(struct translation *t)
 {
-	json_t *node = tier_policy(
-		KUBE_NODE, json_pack("[{s:s, s:[]}]", "name", NODE_GROUP, "members"),
-		json_pack("[{s:s, s:s, s:s, s:[{s:s}], s:o}]", "name", "probes", "action", "allow",
-			  "direction", "in", "from", "group", NODE_GROUP, "applied_to",
-			  selected_vports(NULL, POD_NETWORK)));
+	json_t *node = tier_policy(KUBE_NODE, json_pack("[o]", empty_group(NODE_GROUP)),
+				   json_pack("[{s:s, s:s, s:s, s:[{s:s}], s:o}]", "name", "probes",
+					     "action", "allow", "direction", "in", "from", "group",
+					     NODE_GROUP, "applied_to",
+					     selected_vports(NULL, POD_NETWORK)));
 	json_t *rest = tier_policy(KUBE_DEFAULT, json_array(),
 				   rules_for_all("not-isolated", "allow", NULL));
 
@@ -1029,6 +1105,10 @@ static void write_frame(struct translation *t)
 		rest, "profiles",
 		json_pack("[{s:s, s:{s:b}}]", "name", LEARNS, "flags", "learn-addresses", 1));
 	json_object_set(t->members, NODE_GROUP, t->node_ips);
+	json_object_set_new(t->members, ALL_NODES, json_copy(t->node_ips));
+	EACH_MEMBER (one, JSON_AT(t->store, "nodes", ""))
+		json_array_extend(json_object_get(t->members, ALL_NODES),
+				  json_object_get(one, "addresses"));
 	json_object_set_new(t->objects, "node",
 			    json_pack("{s:o, s:O}", "policy", node, "members", t->members));
 	json_object_set_new(t->objects, "default", json_pack("{s:o}", "policy", rest));
@@ -1041,7 +1121,7 @@ static json_t *translate_within(const json_t *store, const json_t *cards, const 
 	_cleanup_json_ json_t *members = json_object(), *locals = json_object();
 	_cleanup_json_ json_t *attached = json_object(), *taken = json_object();
 	_cleanup_json_ json_t *node_ips = json_array(), *owners = json_object();
-	_cleanup_json_ json_t *closed = json_object();
+	_cleanup_json_ json_t *closed = json_object(), *living = json_object();
 	_cleanup_json_ json_t *clusters =
 		in_precedence(JSON_AT(store, "clusternetworkpolicies", ""), NULL);
 	struct translation t = {
@@ -1053,6 +1133,7 @@ static json_t *translate_within(const json_t *store, const json_t *cards, const 
 		.locals = locals,
 		.attached = attached,
 		.taken = taken,
+		.living = living,
 		.node_ips = node_ips,
 		.owners = owners,
 		.closed = closed,
@@ -1061,10 +1142,14 @@ static json_t *translate_within(const json_t *store, const json_t *cards, const 
 
 	/* A pod counts from the moment that it is scheduled, so its rules precede its card. */
 	EACH_MEMBER (pods, json_object_get(store, "pods"))
-		EACH_MEMBER (pod, pods)
+		EACH_MEMBER (pod, pods) {
+			EACH_MEMBER (list, json_object_get(pod, "addresses"))
+				if (!json_is_true(json_object_get(pod, "ends")))
+					note_addresses(living, KEY_OF(list), list);
 			if (member_is(pod, "node", node) && JSON_AT(pod, "addresses", POD_NETWORK))
 				json_object_set(json_member(locals, KEY_OF(pods), json_object),
 						KEY_OF(pod), pod);
+		}
 	EACH_MEMBER (card, cards)
 		write_card(&t, KEY_OF(card), card);
 	EACH_ELEMENT (policy, clusters)

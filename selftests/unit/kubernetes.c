@@ -490,6 +490,171 @@ static void test_odd_objects(void)
 	}
 }
 
+#define DENY_DB "{'action': 'Deny', 'to': [{'pods': {'podSelector': " APP("db") "}}]}"
+
+/* Returns `nr` texts with commas between them. Each has its index between `head` and `tail`. */
+static json_t *numbered(const char *head, const char *tail, int nr)
+{
+	_cleanup_free_ char *text = NULL;
+	size_t bytes;
+	FILE *out = open_memstream(&text, &bytes);
+
+	for (int i = 1; out && i <= nr; i++)
+		fprintf(out, "%s%s%d%s", i > 1 ? "," : "", head, i, tail);
+	if (!out || fclose(out) != 0)
+		abort();
+	return json_string(text);
+}
+
+static void add_far_node(void)
+{
+	add("{'kind': 'Node', 'metadata': {'name': 'there'}, 'status': {'addresses':"
+	    "[{'address': '10.9.0.1'}]}}");
+}
+
+/* Each port of this Service has all endpoints. */
+static void add_wide_service(int nr_ports, int nr_endpoints)
+{
+	_cleanup_json_ json_t *ports = numbered("{'port': ", "}", nr_ports);
+	_cleanup_json_ json_t *endpoints = numbered("'fd00::", "'", nr_endpoints);
+
+	add("{'kind': 'Service', 'metadata': {'namespace': 'y', 'name': 'wide'}, 'spec':"
+	    "{'clusterIPs': ['10.96.0.8'], 'ports': [%s]}}",
+	    json_string_value(ports));
+	add("{'kind': 'EndpointSlice', 'metadata': {'namespace': 'y', 'name': 'wide', 'labels':"
+	    "{'kubernetes.io/service-name': 'wide'}}, 'ports': [{'port': 80}],"
+	    "'endpoints': [{'addresses': [%s]}]}",
+	    json_string_value(endpoints));
+}
+
+static void test_hostile_tenants(void)
+{
+	TEST("another node's port does not lead around a denial")
+	{
+		begin_cluster();
+		add_far_node();
+		add_cluster_policy("Admin", 1, "'egress': [" DENY_DB "]");
+		add_service("", "'" FAR_DB "'");
+		CHECK(!passes(WEB, "10.9.0.1", 30080));
+		CHECK(passes(WEB, "10.9.0.1", 80) && passes(GUEST, "10.9.0.1", 30080));
+		add_policy("x", "'egress': [{'to': [{'ipBlock': {'cidr': '10.9.0.1/32'}}]}]");
+		CHECK(!passes(WEB, "10.9.0.1", 30080) && passes(WEB, "10.9.0.1", 80));
+	}
+	TEST("Services that are too many are closed at all their addresses")
+	{
+		begin_cluster();
+		add_far_node();
+		add_cluster_policy("Admin", 1,
+				   "'egress': [" DENY_DB ", {'action': 'Deny', 'to': "
+				   "[{'networks': ['fd00::/8']}]}]");
+		add_service("'externalIPs': ['" OUTSIDE "'],", "'" FAR_DB "'");
+		add_wide_service(4000, 1);
+		CHECK(complains("replaced by a denial") && !passes(WEB, SERVICE, 8080));
+		CHECK(!passes(WEB, NODE, 30080) && !passes(WEB, "10.9.0.1", 30080));
+		CHECK(!passes(WEB, OUTSIDE, 8080));
+		CHECK(passes(WEB, OUTSIDE, 80) && passes(WEB, NODE, 80));
+	}
+	TEST("the work for a namespace's Services is bounded")
+	{
+		begin_cluster();
+		add_policy("x", "");
+		add_wide_service(10, 1000);
+		CHECK(passes(WEB, "10.96.0.8", 1) && !complains(""));
+		add_wide_service(300, 1000);
+		CHECK(complains("replaced by a denial"));
+	}
+	TEST("a namespace with too many rules is still subject to Admin at Services")
+	{
+		begin_cluster();
+		add_cluster_policy("Admin", 1,
+				   "'egress': [" DENY_DB ", {'action': 'Accept', 'to': "
+				   "[{'networks': ['10.0.0.0/8']}]}]");
+		for (int i = 0; i < 1500; i++)
+			add_policy("x", "'ingress': [{}]");
+		add_service("", "'" FAR_DB "'");
+		CHECK(!passes(WEB, SERVICE, 8080) && passes(WEB, FAR, 80));
+	}
+	TEST("one namespace cannot take all members that dfwd has")
+	{
+		begin_cluster();
+		for (int i = 0; i < 500; i++)
+			add("{'kind': 'Pod', 'metadata': {'namespace': 'x', 'name': 'f%d'}, 'spec':"
+			    "{'nodeName': 'there'}, 'status': {'podIPs': [{'ip': 'fd00::%d'}]}}",
+			    i, i);
+		for (int nr = 20; nr <= 220; nr += 200) {
+			_cleanup_json_ json_t *peers =
+				numbered("{'podSelector': {'matchExpressions': [{'key': 'k",
+					 "', 'operator': 'DoesNotExist'}]}}", nr);
+
+			add("{'kind': 'NetworkPolicy', 'metadata': {'namespace': 'x', 'name': 'p'},"
+			    "'spec': {'ingress': [{'from': [%s]}]}}",
+			    json_string_value(peers));
+			CHECK(passes(FAR, DB, 1) == (nr == 20) && passes(FAR, GUEST, 1));
+		}
+	}
+	TEST("a pod cannot close another namespace by many ports of one name")
+	{
+		_cleanup_json_ json_t *containers =
+			numbered("{'ports': [{'name': 'web', 'containerPort': ", "}]}", 2000);
+
+		begin_cluster();
+		add_policy("x", "'egress': [{'ports': [{'port': 'web'}]}]");
+		add("{'kind': 'Pod', 'metadata': {'namespace': 'y', 'name': 'db'}, 'spec': "
+		    "{'nodeName': 'there', 'containers': [%s]}, 'status': {'podIPs': [{'ip': "
+		    "'" FAR_DB "'}]}}",
+		    json_string_value(containers));
+		CHECK(passes(WEB, FAR, 80) && passes(WEB, FAR_DB, 1) && !passes(WEB, FAR_DB, 2));
+	}
+	TEST("the next pod with an address does not inherit from a pod on another node")
+	{
+		begin_cluster();
+		add_policy("x", "'ingress': [{'from': [{'podSelector': {}}]}]");
+		add("{'kind': 'Pod', 'metadata': {'namespace': 'x', 'name': 'old', "
+		    "'deletionTimestamp': 'now'}, 'spec': {'nodeName': 'there'}, 'status': "
+		    "{'podIPs': [{'ip': '10.2.0.9'}]}}");
+		CHECK(passes("10.2.0.9", DB, 1) && passes(FAR, DB, 1));
+		add_pod("y", "new", "web", "10.2.0.9", 80);
+		CHECK(!passes("10.2.0.9", DB, 1));
+		add_card("y", "web", "'ips': ['" FAR "']");
+		CHECK(!passes(FAR, DB, 1));
+	}
+	TEST("a label lets no pod pick up connections in the pod network")
+	{
+		begin_cluster();
+		add_card("x", "web", "'network': 'x/lan', 'ips': []");
+		add("{'kind': 'Pod', 'metadata': {'namespace': 'x', 'name': 'web', 'labels':"
+		    "{'kubevirt.io/migrationJobUID': 'a'}}, 'spec': {'nodeName': 'here'}}");
+		CHECK(!json_number(json_array_get(JSON_AT(objects(), "card3", "vports"), 0),
+				   "adopt"));
+		CHECK(json_number(json_array_get(JSON_AT(objects(), "card10", "vports"), 0),
+				  "adopt"));
+	}
+	TEST("odd names and addresses survive the policy's text")
+	{
+		_cleanup_(policy_errors_free) struct policy_errors errors = {};
+		_cleanup_json_ json_t *bundle = NULL;
+		_cleanup_free_ char *text = NULL;
+
+		begin_cluster();
+		add("{'kind': 'Namespace', 'metadata': {'name': '1'}}");
+		add_pod("1", "2", "", "10.1.0.9", 80);
+		add_pod("1", "3", "any", "10.1.0.8", 80);
+		add_policy("1", "'ingress': [{'from': [{'podSelector': " APP(
+					"") "}, {'ipBlock': {'cidr': '1::/16'}}]}]");
+		if (!objects() || !now.policy || policy_to_text(now.policy, &text) < 0)
+			abort();
+		compiled_free(TAKE_PTR(now.compiled));
+		policy_free(TAKE_PTR(now.policy));
+		while (now.nr_vports)
+			spec_free(now.specs[--now.nr_vports]);
+		bundle = bundle_of_text("policy", json_string(text));
+		if (bundle_parse_texts(bundle, &now.policy, &errors) < 0)
+			abort();
+		compile_translated(&now);
+		CHECK(passes("10.1.0.9", "10.1.0.8", 1) && !passes("10.1.0.8", "10.1.0.9", 1));
+	}
+}
+
 int main(void)
 {
 	log_set_level(LOG_CRIT);
@@ -498,6 +663,7 @@ int main(void)
 	test_services();
 	test_secondary_networks();
 	test_odd_objects();
+	test_hostile_tenants();
 	end_cluster();
 	return check_done();
 }
