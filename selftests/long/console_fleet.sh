@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: GPL-2.0
 # The console for the shop, for 300 vports in 15 more groups, and for 10,000 vports in 200 groups.
 # One vport of each added group has a tap, and calls two other groups; the other VMs are off.
-# The times are only printed, not checked.
+# DFW_VPORTS=2000 makes the last fleet smaller. The times are only printed, not checked.
 # shellcheck source=selftests/console_lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../console_lib.sh"
 # shellcheck source=selftests/many_lib.sh
@@ -59,12 +59,13 @@ listed() { [[ $(ctl_on a -j vport list | jq length) == "$1" ]]; }
 
 must "the fleet grows to 300 vports" grow 288 15
 it "each view shows them" measure 300
-must "the fleet grows to 10,000 vports in 200 groups" grow 9988 192
-it "each view shows them" measure 10000
+VPORTS=${DFW_VPORTS:-10000}
+must "the fleet grows to $VPORTS vports in 200 groups" grow $((VPORTS - 12)) 192
+it "each view shows them" measure "$VPORTS"
 finds() {
     view map && shows "lines: search" footer && holds "!overlaps()" && fill find app177 &&
-        holds "card('app177') && card('app88')" && picture 10000-search &&
-        view "vms?find=p9988" && shows p9988 tbody
+        holds "card('app177') && card('app88')" && picture search &&
+        view "vms?find=p$((VPORTS - 12))" && shows "p$((VPORTS - 12))" tbody
 }
 it "the map says that it draws a part, and a search finds any group or VM" finds
 it "no script has failed" no_errors
