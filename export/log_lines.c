@@ -47,6 +47,8 @@ static void write_line(const struct exported_flow *flow, FILE *out)
 	if (flow->protocol == IPPROTO_ICMP || flow->protocol == IPPROTO_ICMPV6)
 		fprintf(out, " TYPE=%u", flow->icmp_type);
 	fprintf(out, " REASON=%s RULE=\"%s\"", flow->reason, flow->rule);
+	if (flow->vlan)
+		fprintf(out, " VLAN=%u", flow->vlan);
 	if (flow->name[0])
 		fprintf(out, " NAME=%s", flow->name);
 	if (flow->network)
@@ -85,6 +87,8 @@ static void write_journal(const struct target *target, const struct exported_flo
 		addr_format(&flow->destination, destination), flow->destination_port);
 	if (flow->would_drop)
 		fputs("DFW_WOULD_DROP=1\n", out);
+	if (flow->vlan)
+		fprintf(out, "DFW_VLAN=%u\n", flow->vlan);
 	if (flow->name[0])
 		fprintf(out, "DFW_NAME=%s\n", flow->name);
 	if (flow->network)

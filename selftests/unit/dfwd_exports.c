@@ -312,6 +312,37 @@ static void test_marks(void)
 	}
 }
 
+static void is_denied_in_vlan(void)
+{
+	struct frame f =
+		conversation_frame(&(struct conversation){.vm = 1, .peer = 71}, true, IPPROTO_UDP);
+
+	frame_udp(&f, 4000, 53, 8);
+	frame_done(&f);
+	frame_tag(&f, 0x8100, 300);
+	CHECK(!device_passes(host->taps[1], true, &f));
+}
+
+static void test_vlan(void)
+{
+	TEST("syslog and IPFIX have the VLAN that a rule has matched")
+	{
+		/* The ports, the VLAN and UDP. */
+		static const uint8_t fields[] = {4000 >> 8, 4000 & 255, 0, 53,
+						 300 >> 8,  300 & 255,	17};
+		_cleanup_close_ int fd = bind_place(SOCK_DGRAM);
+
+		CHECK(does("vport set vm1 --vlan 300"));
+		CHECK(applies("tagged: drop in vlan 300\ndefault in allow\nprofile small { }\n"));
+		export_start("syslog");
+		CHECK(arrives(fd, is_denied_in_vlan, "tagged\" VLAN=300 ", 17));
+		export_end();
+		export_start("ipfix");
+		CHECK(arrives(fd, is_denied_in_vlan, fields, sizeof(fields)));
+		export_end();
+	}
+}
+
 int main(void)
 {
 	host_begin();
@@ -330,5 +361,6 @@ int main(void)
 	test_senders();
 	test_queries();
 	test_marks();
+	test_vlan();
 	return host_end();
 }
