@@ -92,8 +92,8 @@ static __always_inline struct dns *dns_message(void)
 
 /* ---- The question ---------------------------------------------------------------------------- */
 
-/* Converts byte `at` of the name to text: lower case, a dot before each label. name->at counts the
- * bytes that are left of a label. Returns 1 to stop. */
+/* Converts byte `at` of the name to text: lower case, a dot before each label. name->pass.at
+ * counts the bytes that are left of a label. Returns 1 to stop. */
 DFW_STEP int dns_letter(struct host_name *name, __u32 at)
 {
 	__u8 byte;
@@ -101,8 +101,8 @@ DFW_STEP int dns_letter(struct host_name *name, __u32 at)
 	if (!name || at > DFW_NAME_MAX)
 		return 1;
 	byte = name->text[at & (NAME_CAPACITY - 1)];
-	if (name->at) {
-		name->at--;
+	if (name->pass.at) {
+		name->pass.at--;
 		if (byte >= 'A' && byte <= 'Z')
 			byte += 'a' - 'A';
 		if (byte == '.')
@@ -111,7 +111,7 @@ DFW_STEP int dns_letter(struct host_name *name, __u32 at)
 		name->bytes = byte ? 0 : at;
 		return 1;
 	} else {
-		name->at = byte;
+		name->pass.at = byte;
 		byte = '.';
 	}
 	name->text[at & (NAME_CAPACITY - 1)] = byte;
@@ -135,7 +135,7 @@ DFW_STEP bool dns_read_name(context_t *ctx, struct host_name *name, __u32 offset
 
 	if (!name)
 		return false;
-	name->at = name->bytes = 0;
+	name->pass.at = name->bytes = 0;
 	barrier_var(last); /* as in options_walk */
 	if (last >= NAME_CAPACITY)
 		return false;

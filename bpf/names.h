@@ -28,6 +28,16 @@
 #define NAME_STEPS    (1 << 20) /* more than any name needs, see name_step */
 #define NO_TABLES     0xffffffffU
 
+#define NAME_STAR_STEPS (1 << 16) /* for all stars; one in the longest label takes 2,200 */
+
+/* A pass over a name, from its end. The positions count the bytes that are left of the text. */
+struct name_pass {
+	struct dfw_name hash;
+	__u32 at;
+	__u32 skip; /* an outer pass: its star stands for the bytes from here up to `at` */
+	__u8 in_marked_label, in_star_label;
+};
+
 /* A host name, and the policy's names that cover it. */
 struct host_name {
 	struct dfw_addr whole;
@@ -35,10 +45,9 @@ struct host_name {
 	__u32 nr_matches;
 	__u32 found; /* all matches, also those that the ring has lost */
 	__u32 tables;
-	/* The state of name_step. The positions count the bytes that are left of the text. */
-	struct dfw_name hash, starred;
-	__u32 at, skip, starred_at;
-	__u8 in_marked_label, past_label;
+	/* The state of name_step. A pass waits in `outer` while a star is tried at its position. */
+	__u32 stars, star_steps;
+	struct name_pass pass, outer[DFW_NAME_STARS];
 
 	__u8 wanted;
 	__u8 own;   /* dns_guard.h: the VM asks from an address of its own */
@@ -102,64 +111,73 @@ DFW_STEP bool name_look_up(struct host_name *name, const struct dfw_name *hash, 
 	return true;
 }
 
-/* Begins a pass in which a star stands for the bytes from name->skip up to name->at. */
-static __always_inline void name_star(struct host_name *name)
-{
-	name->starred = name->hash;
-	dfw_name_take(&name->starred, '*');
-	name->starred_at = name->skip;
-	name->past_label = false;
-}
-
 static __always_inline __u8 name_byte(const struct host_name *name, __u32 at)
 {
 	barrier_var(at);
 	return name->text[at & (NAME_CAPACITY - 1)];
 }
 
-/* Hashes one more byte of a pass with a star. After its last byte the star takes one more. */
-static __always_inline void name_starred_step(struct host_name *name)
+/* Returns the pass that waits for the newest star. */
+static __always_inline struct name_pass *name_outer(struct host_name *name)
 {
-	const __u8 byte = name_byte(name, --name->starred_at);
+	__u32 index = name->stars - 1;
 
-	dfw_name_take(&name->starred, byte);
-	if (byte != '.')
-		return;
-	if (name->past_label || name_look_up(name, &name->starred, DFW_NAME_MARK))
-		name_look_up(name, &name->starred,
-			     name->starred_at ? DFW_NAME_BELOW : DFW_NAME_WHOLE);
-	else
-		name->starred_at = 0;
-	name->past_label = true;
-	if (!name->starred_at && name_byte(name, --name->skip) != '.')
-		name_star(name);
+	barrier_var(index);
+	return &name->outer[index & (DFW_NAME_STARS - 1)];
+}
+
+/* Makes the pass go on after a star, which stands for the bytes from `skip` up to `at`. */
+static __always_inline void name_star(struct name_pass *pass)
+{
+	dfw_name_take(&pass->hash, '*');
+	pass->at = pass->skip;
+	pass->in_marked_label = false;
+	pass->in_star_label = true;
 }
 
 /* Hashes one more byte, from the end of the text. At the mark of a star, the passes for that star
- * come first. Returns 1 at the end. */
+ * come first: one for each number of bytes that it can stand for. Returns 1 at the end. */
 DFW_STEP int name_step(struct host_name *name)
 {
+	struct name_pass *pass;
 	bool marked;
 	__u8 byte;
 
-	if (!name || !name->at)
+	if (!name)
 		return 1;
-	if (name->starred_at) {
-		name_starred_step(name);
+	pass = &name->pass;
+	if (name->stars && (++name->star_steps > NAME_STAR_STEPS || !pass->at)) {
+		struct name_pass *outer = name_outer(name);
+
+		byte = name_byte(name, --outer->skip);
+		*pass = *outer;
+		if (byte == '.' || name->star_steps > NAME_STAR_STEPS)
+			name->stars--;
+		else
+			name_star(pass);
 		return 0;
 	}
-	byte = name_byte(name, --name->at);
-	dfw_name_take(&name->hash, byte);
-	if (byte == '.')
-		name_look_up(name, &name->hash, name->at ? DFW_NAME_BELOW : DFW_NAME_WHOLE);
-	else if (!name->in_marked_label)
+	if (!pass->at)
+		return 1;
+	byte = name_byte(name, --pass->at);
+	/* A star in the text is a letter that no pattern has. Else patterns would match twice. */
+	dfw_name_take(&pass->hash, byte == '*' ? 'X' : byte);
+	if (byte != '.' && !pass->in_marked_label)
 		return 0;
-	marked = name->at && name_look_up(name, &name->hash, DFW_NAME_MARK);
-	if (byte == '.')
-		name->in_marked_label = marked;
-	if (marked) {
-		name->skip = name->at;
-		name_star(name);
+	marked = name_look_up(name, &pass->hash, DFW_NAME_MARK);
+	if (byte == '.') {
+		if (pass->in_star_label && !marked)
+			pass->at = 0;
+		else
+			name_look_up(name, &pass->hash, pass->at ? DFW_NAME_BELOW : DFW_NAME_WHOLE);
+		pass->in_star_label = false;
+		pass->in_marked_label = marked;
+	}
+	if (marked && pass->at && name->stars < DFW_NAME_STARS) {
+		pass->skip = pass->at;
+		name->stars++;
+		*name_outer(name) = *pass;
+		name_star(pass);
 	}
 	return 0;
 }
@@ -177,19 +195,27 @@ static long name_each_step(__u64 index __attribute__((unused)), void *data)
 	return over & 1;
 }
 
-/* Sets `whole` and the matches from `text` and `bytes`. Returns the number of matches. */
+/* Sets `whole` and the matches from `text` and `bytes`. Returns the number of matches. A name that
+ * takes too many steps has none, and no rule knows its `whole`: a part of the matches could allow
+ * a packet that the rest forbids. */
 DFW_STEP int name_match(struct host_name *name, __u32 tables)
 {
 	struct name_walk walk = {.name = name};
+	enum dfw_name_kind kind = DFW_NAME_WHOLE;
 
 	if (!name)
 		return 0;
 	__builtin_memset(name, 0, offsetof(struct host_name, wanted));
 	name->tables = tables;
-	name->at = name->bytes;
-	dfw_name_begin(&name->hash);
+	name->pass.at = name->bytes;
+	dfw_name_begin(&name->pass.hash);
 	bpf_loop(NAME_STEPS, name_each_step, &walk, 0);
-	dfw_name_address(&name->hash, DFW_NAME_WHOLE, &name->whole);
+	if (name->star_steps > NAME_STAR_STEPS) {
+		__builtin_memset(name->matches, 0, sizeof(name->matches));
+		name->found = 0;
+		kind = DFW_NAME_UNMATCHED;
+	}
+	dfw_name_address(&name->pass.hash, kind, &name->whole);
 	name->nr_matches = name->found < DFW_NAME_MATCHES ? name->found : DFW_NAME_MATCHES;
 	return name->nr_matches;
 }

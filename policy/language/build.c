@@ -222,13 +222,15 @@ static const char *label_before(const char *name, const char *end)
 size_t fqdn_marks(const char *fqdn, struct dfw_addr marks[FQDN_MARKS])
 {
 	const char *star = fqdn ? fqdn_inner_star(fqdn) : NULL;
+	size_t nr = 0;
 
-	if (!star)
-		return 0;
-	marks[0] = hash_name(label_before(fqdn, star), true, DFW_NAME_MARK);
-	marks[1] = hash_name(star + 1, false, DFW_NAME_MARK);
-	marks[2] = hash_name(star + 1 + strcspn(star + 1, "."), false, DFW_NAME_MARK);
-	return star[1] == '.' ? 2 : 3;
+	for (; star && nr + 3 <= FQDN_MARKS; star = strchr(star + 1, '*')) {
+		marks[nr++] = hash_name(label_before(fqdn, star), true, DFW_NAME_MARK);
+		marks[nr++] = hash_name(star + 1, false, DFW_NAME_MARK);
+		if (star[1] != '.')
+			marks[nr++] = hash_name(star + strcspn(star, "."), false, DFW_NAME_MARK);
+	}
+	return nr;
 }
 
 bool policy_name_covers(const char *pattern, const char *name)
@@ -270,19 +272,23 @@ void build_fqdn(struct parser *parser, const struct place *place, const char *te
 				    .place = *place};
 	if (star)
 		parser->policy->new_word = "wildcards within host names";
-	/* One more star may stand in any label but the last. */
+	/* One star may stand in any label but the last. Any other star makes `plain` invalid. */
 	snprintf(plain, sizeof(plain), "%.*s", DFW_NAME_MAX, name);
-	if (star && strchr(star, '.') && star - name < DFW_NAME_MAX)
-		plain[star - name] = 'x';
+	for (int i = 0; i < DFW_NAME_STARS; i++) {
+		char *next = strchr(plain, '*');
+
+		if (next && next[1 + strcspn(next + 1, ".*")] == '.')
+			*next = 'x';
+	}
 	if (policy_name_valid(plain))
 		operand->address = policy_name_address(name, below);
 	else
-		parser_error(
-			parser, place,
-			"'" SHORT_WORD "' is not the name of a host: that is www.example.org, or "
-			"*.example.org for all below it; one more * may stand for letters of a "
-			"label, as in api-*.example.org",
-			text);
+		parser_error(parser, place,
+			     "'" SHORT_WORD
+			     "' is not the name of a host: that is www.example.org, or "
+			     "*.example.org for all below it; up to %d more labels may have one * "
+			     "each, as in api-*.example.org",
+			     text, DFW_NAME_STARS);
 }
 
 void build_pattern(struct parser *parser, const struct place *place, const char *pattern,

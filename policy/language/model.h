@@ -13,6 +13,7 @@
 #include <stdint.h>
 #include <time.h>
 
+#include <dfw/name.h>
 #include <dfw/flow.h>
 #include <dfw/vport.h>
 #include <dfw/ruleset.h>
@@ -366,12 +367,12 @@ const char *utc_text(int64_t time, char text[UTC_TEXT_LEN]);
  * -ENOENT. */
 int profile_complete(const struct policy *policy, const char *name, struct dfw_profile *complete);
 
-/* Returns the star within a host name, apart from a leading "*.", or NULL. */
+/* Returns the first star within a host name, apart from a leading "*.", or NULL. */
 const char *fqdn_inner_star(const char *fqdn);
 
-#define FQDN_MARKS 3
+#define FQDN_MARKS (3 * DFW_NAME_STARS)
 
-/* Makes the marks that the tables need for a name with such a star, see <dfw/name.h>. `fqdn` may be
+/* Makes the marks that the tables need for a name with such stars, see <dfw/name.h>. `fqdn` may be
  * NULL. Returns their number. */
 size_t fqdn_marks(const char *fqdn, struct dfw_addr marks[FQDN_MARKS]);
 

@@ -183,12 +183,13 @@ static void read_lines(enum named_kind kind, const uint8_t *data, size_t bytes)
 
 /* ---- Names of hosts -------------------------------------------------------------------------- */
 
-#define NAMED_HOSTS                                                                         \
-	"fqdn \"*.example.org\", fqdn example.net, fqdn \"a*a.b\", fqdn \"*.a.*.b\", fqdn " \
-	"\"*ab.a.b\""
+#define NAMED_HOSTS                                                                    \
+	"fqdn \"*.example.org\", fqdn example.net, fqdn \"a*a.b\", fqdn \"*.a.*.b\", " \
+	"fqdn \"*ab.a.b\", fqdn \"a*.b.*b.b\", fqdn \"b*.*.*b.a*.b\""
 /* The same names, as a regular expression. */
-#define NAMED_REGEX \
-	"^(.+\\.example\\.org|example\\.net|a[^.]*a\\.b|.+\\.a\\.[^.]+\\.b|[^.]*ab\\.a\\.b)$"
+#define NAMED_REGEX                                                                          \
+	"^(.+\\.example\\.org|example\\.net|a[^.]*a\\.b|.+\\.a\\.[^.]+\\.b|[^.]*ab\\.a\\.b|" \
+	"a[^.]*\\.b\\.[^.]*b\\.b|b[^.]*\\.[^.]+\\.[^.]*b\\.a[^.]*\\.b)$"
 static regex_t named_hosts;
 
 /* Returns the length of the one name that the message asks for, or 0. Sets named.name. */

@@ -1148,7 +1148,8 @@ static void test_queries_slowly(void)
 	TEST("`guard-dns` and the stars within names decide random queries as a slow reader does")
 	{
 		static const char *const patterns[] = {"*.example.org", "example.net", "a*a.b",
-						       "*.a.*.b", "*ab.a.b"};
+						       "*.a.*.b",	"*ab.a.b",     "a*.b.*b.b",
+						       "b*.*.*b.a*.b"};
 		size_t passed = 0;
 
 		for (int i = 0; i < 3000; i++) {
@@ -1160,7 +1161,7 @@ static void test_queries_slowly(void)
 			passed += named.passed;
 			if (!asks_for_host(m.bytes, m.nr))
 				continue;
-			for (size_t k = 0; k < 5; k++)
+			for (size_t k = 0; k < sizeof(patterns) / sizeof(*patterns); k++)
 				covered |= policy_name_covers(patterns[k], named.name + 1);
 			CHECK(covered == host_is_wanted());
 		}

@@ -252,8 +252,9 @@ static void make_rule(struct plan *plan, size_t index)
 					   "network acme",
 					   "network acme/back",
 					   "network default"};
-	static const char *const names[] = {"fqdn a.example.org", "fqdn \"*.example.org\"", "repo",
-					    "fqdn \"b*.example.org\"", "fqdn \"a.ex*.org\""};
+	static const char *const names[] = {
+		"fqdn a.example.org",	   "fqdn \"*.example.org\"", "repo",
+		"fqdn \"b*.example.org\"", "fqdn \"a.ex*.org\"",     "fqdn \"*b.e*e.org\""};
 	static const char *const services[] = {"any",  "any",	 "tcp",	 "tcp 80", "tcp 80-7000",
 					       "ping", "udp 69", "tftp", "tftp",   "udp, tcp 7000"};
 	static const char *const actions[] = {"allow", "allow", "allow",  "allow",

@@ -224,6 +224,106 @@ static void test_server_name(void)
 	}
 }
 
+#define IMAGES "\"images-*.s3.*.example.org\""
+#define A21    "aaaaaaaaaaaaaaaaaaaaa"
+#define A63    A21 A21 A21
+
+/* Applies so many patterns that all fit a name of a's. */
+static bool applies_overlapping(int nr)
+{
+	char policy[4096], *end = stpcpy(policy, GUARD "many: allow out to fqdn \"*.test\"");
+
+	for (int i = 1; i <= nr; i++)
+		end += sprintf(end, ", fqdn \"a*.%.*s*.test\"", i, A63);
+	strcpy(end, "\n");
+	return applies_all(policy);
+}
+
+static void test_stars(void)
+{
+	TEST("two stars within a name: each stays in its label, for queries and answers")
+	{
+		CHECK(applies_all(GUARD GET("images", IMAGES)));
+		on(home);
+		CHECK(resolves(VM, "images-7.s3.eu.example.org", "10.77.0.90") && gets(90));
+		CHECK(asks(VM, "images-.s3.x.example.org") && !asks(VM, "images-7.s3.example.org"));
+		CHECK(!asks(VM, "images-7.x.s3.eu.example.org") &&
+		      !asks(VM, "images-7.s3.eu.x.example.org"));
+		CHECK(!asks(VM, "x.images-7.s3.eu.example.org") &&
+		      !asks(VM, "image-7.s3.eu.example.org"));
+		on(0);
+		CHECK(shows("trace --from vm1 --to 10.77.0.90 tcp 443", "default/images"));
+	}
+	TEST("...in diff and lint")
+	{
+		CHECK(differs(GUARD GET("images", "\"images-*.s3.eu.example.org\""),
+			      "{'queries':[{'names':['images-*.s3.*.example.org'],"
+			      "'except':['images-*.s3.eu.example.org'],'refused':true}]}"));
+		CHECK(lints(GUARD GET("images", IMAGES)
+				    GET("one", "\"images-1*.s3.e*.example.org\""),
+			    "shadowed: default/one"));
+		CHECK(lints(GUARD GET("images", IMAGES) GET("one", "\"im*.s3.e*.example.org\""),
+			    "nothing found"));
+	}
+	TEST("...and for server names")
+	{
+		CHECK(applies_all(ASK GET("images", IMAGES " server-name")));
+		on(home);
+		CHECK(resolves(VM, "images-7.s3.eu.example.org", "10.77.0.80"));
+		CHECK(resolves(VM, "images-7.s4.eu.example.org", "10.77.0.80"));
+		CHECK(requests("images-7.s3.eu.example.org") &&
+		      !requests("images-7.s4.eu.example.org"));
+	}
+	TEST("four stars work; a fifth, two in a label and one in the last label are refused")
+	{
+		CHECK(!applies_all(GUARD GET("five", "\"a*.*.*.*.*.test\"")));
+		CHECK(!applies_all(GUARD GET("two", "\"a*b*.test\"")));
+		CHECK(!applies_all(GUARD GET("last", "\"a*.t*\"")));
+		CHECK(applies_all(GUARD GET("four", "\"*.a*.*.*a.a*a.test\"")));
+		on(home);
+		CHECK(asks(VM, "x.y.a.b.a.aa.test") && !asks(VM, "x.y.a.b.a.a.test"));
+		CHECK(asks(VM, "x." A63 "." A63 "." A63 "." A21 A21 ".test"));
+	}
+	TEST("a name that takes too many steps matches nothing")
+	{
+		CHECK(applies_overlapping(40));
+		on(home);
+		CHECK(asks(VM, A21 "." A63 ".test") && !asks(VM, A63 "." A63 ".test"));
+		CHECK(applies_overlapping(8));
+		on(home);
+		CHECK(asks(VM, A63 "." A63 ".test"));
+	}
+}
+
+/* Does a datagram of the VM in that VLAN pass? With `answer`, one from the peer. */
+static bool passes_tagged(int peer, uint16_t vlan, bool answer)
+{
+	struct frame f = conversation_frame(&(struct conversation){.vm = VM, .peer = peer}, answer,
+					    IPPROTO_UDP);
+
+	on(home);
+	frame_udp(&f, answer ? 7000 : 4000, answer ? 4000 : 7000, 8);
+	frame_done(&f);
+	frame_tag(&f, 0x8100, vlan);
+	return device_passes(host->taps[VM], answer, &f);
+}
+
+static void test_small_words(void)
+{
+	TEST("a range, an exception and a VLAN hold after a move, and their flow goes on")
+	{
+		CHECK(applies_all(
+			"default drop\ngroup some { 10.77.0.100-10.77.0.110, not 10.77.0.105 }\n"
+			"some: allow out to some service udp 7000 vlan 10\n"));
+		on(home);
+		CHECK(does("vport set vm1 --vlan 10,20"));
+		CHECK(passes_tagged(100, 10, false) && passes_tagged(100, 10, true) && say(move()));
+		CHECK(passes_tagged(100, 10, true) && !passes_tagged(101, 10, true));
+		CHECK(passes_tagged(110, 10, false) && !passes_tagged(111, 10, false));
+		CHECK(!passes_tagged(105, 10, false) && !passes_tagged(110, 20, false));
+	}
+}
+
 int main(void)
 {
 	cluster_begin();
@@ -236,5 +336,7 @@ int main(void)
 	test_staging();
 	test_lasting();
 	test_server_name();
+	test_stars();
+	test_small_words();
 	return cluster_end();
 }
