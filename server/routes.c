@@ -8,7 +8,8 @@
 #include "route.h"
 #include "routes.h"
 
-#define LOGIN_BYTES 1024
+#define LOGIN_BYTES  1024
+#define LESSER_BYTES (2 << 20) /* the body of a viewer or an editor; parsed, it grows 50-fold */
 #define CONTENT_POLICY                                                              \
 	"default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; " \
 	"connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
@@ -291,7 +292,11 @@ void api_admit(struct http_exchange *http)
 		return;
 	http->state = monitor_reply(http, MONITOR_IDENTIFY, json_incref(credentials));
 	if (http->state)
-		http->max_body = MONITOR_REQUEST_BYTES;
+		http->max_body =
+			strcmp(json_text_or(json_object_get(http->state, "result"), "role", ""),
+			       "operator") == 0
+				? MONITOR_REQUEST_BYTES
+				: LESSER_BYTES;
 	/* An old cookie would hide a certificate. */
 	if (http->status == 401 && json_text(credentials, "session") &&
 	    !json_text(credentials, "token"))

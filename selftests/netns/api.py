@@ -441,6 +441,9 @@ def sizes():
     huge = {"Content-Length": str(33 << 20), "X-Requested-With": "dfw"}
     ask("PUT", "policy", None, 413, huge)
     ask("PUT", "policy", None, 401, huge, token=None)
+    viewer = ctl("token", "add", "big", "--role", "viewer").strip()
+    ask("POST", "operations/status", "{}" + " " * (2 << 20))
+    ask("POST", "operations/status", None, 413, {"Content-Length": str(1 + (2 << 20))}, viewer)
     ask("POST", "login", iter([b" " * 600] * 2), 413, {"X-Requested-With": "dfw"}, token=None)
     connection = connect()
     connection.request("GET", "/", headers={"X-Long": "x" * 40000})
