@@ -124,6 +124,18 @@ static enum exit_status run_api_certificate(const struct invocation *call)
 
 /* ---- The start ------------------------------------------------------------------------------- */
 
+/* Whether the unit's ProtectHome or PrivateTmp hides the file. */
+static bool is_hidden_from_unit(const char *path)
+{
+	static const char *const folders[] = {"/root/", "/home/", "/run/user/", "/tmp/",
+					      "/var/tmp/"};
+
+	for (size_t i = 0; i < ARRAY_SIZE(folders); i++)
+		if (strncmp(path, folders[i], strlen(folders[i])) == 0)
+			return true;
+	return false;
+}
+
 /* Gives the unit dfw-api's options, and starts it anew. */
 static enum exit_status start_api_unit(const char *instance, const char *const *options)
 {
@@ -135,6 +147,10 @@ static enum exit_status start_api_unit(const char *instance, const char *const *
 
 		if ((*options)[strspn(*options, PLAIN_BYTES "/:[]+@")])
 			return complain_input("%s: systemd would change these characters",
+					      *options);
+		if (is_hidden_from_unit(*options))
+			return complain_input("%s: the service cannot read home or temporary "
+					      "folders: move the file to /etc/dfw",
 					      *options);
 		snprintf(text + used, sizeof(text) - used, "%s%c", *options,
 			 options[1] ? ' ' : '\n');

@@ -108,6 +108,16 @@ own_certificate() {
         far vport list >/dev/null && refuses 3 localhost far --server https://localhost:9443 status
 }
 it "it starts with a given certificate, whose names the client checks" own_certificate
+# With a systemd that does nothing, and a folder of options that is the test's own.
+under_systemd() {
+    # shellcheck disable=SC2016
+    unshare -m sh -c 'mount -t tmpfs none /run && mount -t tmpfs none /etc/default &&
+        mkdir -p /run/systemd/system /run/bin /run/user && ln -s /bin/true /run/bin/systemctl &&
+        cp other.pem "$1" && PATH=/run/bin:$PATH "$2" -i "$3" api start --cert "$1"' \
+        sh "$1" "$DFWCTL" "$ID"
+}
+hidden() { under_systemd /run/a.pem >out && refuses 2 "cannot read" under_systemd /run/user/a.pem; }
+it "a certificate in a folder that the unit hides is refused" hidden
 no_proxy() {
     in_host curl -s --cacert "ca-$ID.pem" --cert proxy.pem -H 'X-User: sue' "$API_URL/api/v1/me" |
         jq -e '.status == 401' >/dev/null
