@@ -5,13 +5,15 @@
 #include "api/control/audit_log.h"
 #include "api/model/tokens.h"
 #include "api/ops/history.h"
+#include "api/ops/naming.h"
 #include "api/pins/view.h"
 #include "clock.h"
 #include "part.h"
 #include "rights.h"
 
-#define PART_NS	   5000000000ULL /* a stream reads the editor's part again after this time */
-#define ENDS_BYTES 16384	 /* half of a request between hosts */
+#define PART_NS	      5000000000ULL /* a stream reads the editor's part again after this time */
+#define COMMENT_BYTES 1024	    /* every host keeps it in the history */
+#define ENDS_BYTES    16384	    /* half of a request between hosts */
 
 /* One call on its way. */
 struct guarded {
@@ -89,6 +91,21 @@ static bool is_within_part(const struct guarded *call, const char *key, const js
 	return true;
 }
 
+/* Reads a service in the editor's view. The operation reads it in the whole policy, whose errors
+ * would suggest hidden names. Returns 0 or fail(). */
+static int check_editors_service(const struct part *part, const char *text)
+{
+	_cleanup_policy_ struct policy *service = NULL;
+	_cleanup_json_ json_t *view = NULL;
+
+	/* A policy in the JSON form has no view, and leaves the built-in services. */
+	if (part_view(part, &view) < 0)
+		failure_forget();
+	return naming_service_in(
+		json_text(json_array_get(json_object_get(view, "files"), 0), "text"), text,
+		&service);
+}
+
 /* Turns "tags" into "tag_changes", so that other tags stay even if they change meanwhile. Refuses
  * keys that are not the editor's: the rest of the policy may give rights by them. */
 static int confine_tags(const struct dfw_context *context, const struct part *part,
@@ -147,7 +164,10 @@ static int confine_arguments(const struct dfw_context *context, struct guarded *
 	const char *key;
 	json_t *value;
 	void *next;
+	int r;
 
+	if (json_string_length(json_object_get(arguments, "comment")) > COMMENT_BYTES)
+		return forbid(context, "an editor's comment has at most %d bytes", COMMENT_BYTES);
 	json_object_foreach_safe (arguments, next, key, value) {
 		if (!among_words(right->arguments, key) && json_is_false(value)) {
 			json_object_del(arguments, key);
@@ -158,6 +178,9 @@ static int confine_arguments(const struct dfw_context *context, struct guarded *
 				      right->operation, key);
 		if (!is_within_part(call, key, value))
 			return forbid(context, "%s: there is no such thing in your part", key);
+		if (among_words("service port", key) && json_is_string(value) &&
+		    (r = check_editors_service(&call->part, json_string_value(value))) < 0)
+			return r;
 		has_needed |= among_words(right->needed, key) &&
 			      part_has_vport(&call->part, json_string_value(value));
 		/* Other people's elements must not use up the number. */
@@ -306,6 +329,8 @@ static int widen_for_editor(void *data, const struct dfw_context *context, const
 static int admit_call(const struct dfw_context *context, struct guarded *call, const char *name,
 		      const json_t *given, json_t *arguments)
 {
+	int r;
+
 	if (!call->row)
 		return fail(-EINVAL, "there is no operation \"%.64s\"", name ?: "");
 	if (!role_may_call(call->person, call->row))
@@ -318,10 +343,14 @@ static int admit_call(const struct dfw_context *context, struct guarded *call, c
 	if (!arguments)
 		return -ENOMEM;
 	call->read_ns = monotonic_ns();
-	return operation_check(call->row, given)
-		       ?: !call->editor ? 0
-					: part_read_active(&call->part, context->instance)
-						  ?: confine_arguments(context, call, arguments);
+	r = operation_check(call->row, given);
+	/* It would gather events without a bound, and go on after the token's end. */
+	if (r == 0 && call->row == OPERATION(watch) && !context->each)
+		return fail(-EINVAL, "watch needs a stream: GET /api/v1/events");
+	if (r < 0 || !call->editor)
+		return r;
+	return part_read_active(&call->part, context->instance)
+		       ?: confine_arguments(context, call, arguments);
 }
 
 /* No daemon hears of a write that the role forbids, so this process records it. */

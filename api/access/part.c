@@ -4,6 +4,7 @@
 #include "api/ops/naming.h"
 #include "part.h"
 #include "policy/compile/vport_bitmaps.h"
+#include "policy/language/words.h"
 
 #define THING_LEN     (sizeof("service ") + SPEC_TAG_BYTES)
 #define SHARED_PREFIX "shared-"
@@ -78,6 +79,10 @@ bool part_owns(const struct part *part, const char *kind, const char *name)
 
 	if (strcmp(kind, "tier") == 0)
 		return name && json_object_get(part->tiers, name);
+	/* A definition would hide the built-in service from everybody, the tier dfw included. */
+	for (size_t i = 0; name && strcmp(kind, "service") == 0 && built_in_services[i].name; i++)
+		if (strcmp(built_in_services[i].name, name) == 0)
+			return false;
 	return is_named_for_editor(part, name) &&
 	       !json_object_get(part->foreign, thing_name(kind, name, thing));
 }

@@ -294,6 +294,17 @@ static int splice_blocks(const struct part *part, const struct part *edited, jso
 	return r == 0 && !*whole ? -ENOMEM : r;
 }
 
+/* Whether a text has a control character other than a tab or the end of a line. */
+static bool steers_terminal(const char *text)
+{
+	for (const unsigned char *at = (const unsigned char *)text; *at; at++)
+		if ((iscntrl(*at) && *at != '\t' && *at != '\n' &&
+		     !(*at == '\r' && at[1] == '\n')) ||
+		    (*at == 0xc2 && at[1] < 0xa0))
+			return true;
+	return false;
+}
+
 int part_widen(const struct dfw_context *context, const struct part *part, const json_t *view,
 	       json_t **whole)
 {
@@ -303,10 +314,16 @@ int part_widen(const struct dfw_context *context, const struct part *part, const
 		json_pack("{s:O*, s:O*}", "main", json_object_get(view, "main"), "files",
 			  json_object_get(view, "files"));
 	_cleanup_json_ json_t *spliced = NULL, *rest_before = NULL, *rest_after = NULL;
+	const json_t *file;
+	size_t i;
 	int r;
 
 	if (json_dumpb(texts, NULL, 0, JSON_COMPACT) > PART_TEXT_MOST)
 		return forbid(context, "an editor's policy has at most %d bytes", PART_TEXT_MOST);
+	/* `dfwctl policy show` prints comments as they are, so one could hide a rule there. */
+	json_array_foreach (json_object_get(texts, "files"), i, file)
+		if (steers_terminal(json_text_or(file, "text", "")))
+			return forbid(context, "an editor's policy cannot have control characters");
 	r = part_read(&edited, texts, &errors);
 	if (r < 0)
 		return policy_errors_fail(context, r, &errors);

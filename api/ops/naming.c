@@ -127,13 +127,21 @@ static int parse_one_text(const char *text, struct policy **policy, struct polic
 
 int naming_service(const char *instance, const char *text, struct policy **service)
 {
-	_cleanup_(policy_errors_free) struct policy_errors errors = {};
 	_cleanup_policy_ struct policy *active = policy_enforced(instance, 0);
-	_cleanup_free_ char *before = NULL, *all = NULL;
-	int r = active ? policy_to_text(active, &before) : 0;
+	_cleanup_free_ char *before = NULL;
 
-	if (r < 0 ||
-	    asprintf(&all, "%s\ntier " SERVICE_TIER " {\n\tit: allow in service %s%s\n}\n",
+	return active && policy_to_text(active, &before) < 0
+		       ? -ENOMEM
+		       : naming_service_in(before, text, service);
+}
+
+int naming_service_in(const char *before, const char *text, struct policy **service)
+{
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
+	_cleanup_free_ char *all = NULL;
+	int r;
+
+	if (asprintf(&all, "%s\ntier " SERVICE_TIER " {\n\tit: allow in service %s%s\n}\n",
 		     before ?: "", text[strspn(text, "0123456789")] ? "" : "tcp ", text) < 0)
 		return -ENOMEM;
 	r = !text[0] || strpbrk(text, "{}#\n") ? -EINVAL : parse_one_text(all, service, &errors);

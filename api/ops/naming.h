@@ -56,6 +56,8 @@ int naming_each_vport(const char *instance, int (*each)(const struct vport_spec 
  * alone is a TCP port. *service is a policy whose rule SERVICE_RULE has that service. Returns 0,
  * -ENOMEM, or -EINVAL by fail(). */
 int naming_service(const char *instance, const char *text, struct policy **service);
+/* Likewise, with the names of the policy whose text is `before`. That may be NULL. */
+int naming_service_in(const char *before, const char *text, struct policy **service);
 #define SERVICE_TIER "service-asked"
 #define SERVICE_RULE policy_rule_id(SERVICE_TIER, "it")
 

@@ -459,6 +459,27 @@ static void test_editor_reads(void)
 		CHECK(editor_cannot("policy-diff", "{'after':1}"));
 		CHECK(editor_cannot("policy-diff", "{'before':1,'after':{}}"));
 	}
+	TEST("an editor's service is read in the own view, so no error suggests a hidden name")
+	{
+		static const char *const spying[][2] = {
+			{"flow-list", "{'service':'globe-sql'}"},
+			{"drops", "{'port':'tcp 1 from globe-db'}"},
+			{"trace", "{'from':'10.77.0.2','to':'vm1','service':'globex-sql'}"},
+		};
+
+		for (size_t i = 0; i < ARRAY_SIZE(spying); i++)
+			CHECK(or_show(calls(tokens[EDITOR], spying[i][0], spying[i][1]) ==
+						      DFW_WRONG_INPUT &&
+					      !strstr(printed, "mean 'globex"),
+				      spying[i][1]));
+		CHECK(editor_gets("flow-list", "{'service':'7002','port':'tcp 7002'}", "vm1"));
+	}
+	TEST("a watch needs a stream, which holds no events and ends with the token")
+	{
+		calls_in(&(struct dfw_context){.instance = "t", .host = "h1"}, tokens[VIEWER],
+			 "watch", json_pack("{s:i, s:i}", "count", 1000000000, "ms", 1));
+		CHECK(or_show(strstr(printed, "needs a stream"), "watch"));
+	}
 	TEST("an editor of a network has its vports, and the tier that is confined to it")
 	{
 		char token[128];
@@ -542,6 +563,28 @@ static void test_editor_writes(void)
 		CHECK(editor_cannot("group-add",
 				    "{'name':'acme-backed-up','members':['10.9.9.9']}"));
 		CHECK(editor_cannot("group-del", "{'name':'dfw-blocked','members':['10.9.9.9']}"));
+	}
+	TEST("an editor does not redefine a built-in service that begins with the tier's name")
+	{
+		_cleanup_json_ json_t *person = json_pack("{s:[s]}", "tiers", "etcd");
+		_cleanup_json_ json_t *texts = bundle_of_text("m", json_string("tier etcd { }"));
+		_cleanup_(policy_errors_free) struct policy_errors errors = {};
+		_cleanup_part_ struct part part = {.person = person};
+
+		CHECK(part_read(&part, texts, &errors) == 0);
+		CHECK(part_owns(&part, "service", "etcd-own") &&
+		      part_owns(&part, "group", "etcd-peer"));
+		CHECK(!part_owns(&part, "service", "etcd-peer"));
+	}
+	TEST("an editor's text cannot steer an operator's terminal, and a comment is short")
+	{
+		_cleanup_free_ char *wordy =
+			host_text("{'rule':'w: drop','tier':'acme','comment':'%01025d'}", 0);
+
+		CHECK(editor_cannot("rule-add", wordy));
+		CHECK(cannot_edit("stays", "stays \302\2332K"));
+		CHECK(cannot_edit("# stays", "#\r  web: drop in service tcp 7001, tcp 7002"));
+		CHECK(edits_view("policy-diff", "# stays", "#\tst\303\244ys \302\247\r") == 0);
 	}
 	TEST("an editor does not confirm an operator's unconfirmed policy by a change")
 	{
