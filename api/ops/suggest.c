@@ -102,8 +102,11 @@ static void take_active_names(struct suggestion_of_policy *made)
 static const char *new_name(struct suggestion_of_policy *made, const char *kind, const char *wish,
 			    char name[NAME_LEN])
 {
+	struct dfw_addr address;
+	uint32_t bits;
 	const bool odd = !isalnum((unsigned char)wish[0]) || strncmp(wish, "dfw", 3) == 0 ||
-			 strcmp(wish, "any") == 0 || strcmp(wish, "any-vport") == 0;
+			 strcmp(wish, "any") == 0 || strcmp(wish, "any-vport") == 0 ||
+			 prefix_parse(wish, &address, &bits) == 0;
 	const int length = snprintf(name, NAME_LEN, "%s%.46s", odd ? "x-" : "", wish);
 	char key[NAME_LEN + 8];
 
@@ -451,7 +454,8 @@ static json_t *widened_ends(const json_t *ends)
 		} else if (addresses > MAX_ADDRESSES) {
 			bits = addr_is_v4(&address) ? DFW_V4_PREFIX_BITS + 24 : 64;
 			addr_mask(&address, bits);
-			name = prefix_format(&address, bits, text);
+			json_object_set(wide, prefix_format(&address, bits, text), yes);
+			continue;
 		}
 		json_object_set(wide, name, yes);
 	}
@@ -492,6 +496,18 @@ static const char *only_group(const json_t *ends)
 		       : "";
 }
 
+/* Whether the ends have a prefix or `any`, which stand for more than the peers that were seen. */
+static bool has_wide_end(const json_t *ends)
+{
+	const char *name;
+	json_t *yes;
+
+	json_object_foreach ((json_t *)ends, name, yes)
+		if (strcmp(name, "any") == 0 || strchr(name, '/'))
+			return true;
+	return false;
+}
+
 /* Writes a rule below its evidence. */
 static void write_suggested_rule(FILE *out, struct suggestion_of_policy *made, const json_t *rule)
 {
@@ -500,13 +516,16 @@ static void write_suggested_rule(FILE *out, struct suggestion_of_policy *made, c
 	const char *service = json_text(rule, "service"), *one = only_group(from),
 		   *other = only_group(to);
 	const bool answered = json_is_true(json_object_get(rule, "answered"));
+	const bool wide = has_wide_end(from) || has_wide_end(to) || strstr(service, "-65535") ||
+			  strstr(service, "protocol icmp");
 	char wish[NAME_LEN], name[NAME_LEN];
 
 	snprintf(wish, sizeof(wish), "%.20s%s%.20s%s%.20s", one, *one ? "-" : "", other,
 		 *other ? "-" : "", service);
-	fprintf(out, "\t# %lld flow%s%s, %.16s to %.16s UTC\n\t%s", json_number(rule, "flows"),
+	fprintf(out, "\t# %lld flow%s%s, %.16s to %.16s UTC%s\n\t%s", json_number(rule, "flows"),
 		json_number(rule, "flows") == 1 ? "" : "s", answered ? "" : " without an answer",
-		json_text(rule, "first"), json_text(rule, "last"), answered ? "" : "# ");
+		json_text(rule, "first"), json_text(rule, "last"),
+		wide ? "; wider than the traffic" : "", answered ? "" : "# ");
 	write_suggested_name(out, new_name(made, "rule", wish, name));
 	fprintf(out, ": allow%s", json_text(rule, "side"));
 	write_suggested_ends(out, " from ", from);
