@@ -63,7 +63,7 @@ static const char *const statement_texts[] = {
 		" RETURNING id",
 	[GET_VPORT] = "SELECT name, mac, tags FROM vports WHERE id = ?",
 	[GET_PERIOD] = "SELECT noise, outside, inside FROM periods WHERE span = ? AND start = ?",
-	[PUT_PERIOD] = "INSERT INTO periods VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT"
+	[PUT_PERIOD] = "INSERT INTO periods VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT"
 		" DO UPDATE SET noise = ?3, outside = ?4, inside = ?5" MEMORY_LOSSES(ADD_LOSS),
 	[GET_LOSSES] = "SELECT 0" MEMORY_LOSSES(SUM_OF_LOSS) " FROM periods"
 		" WHERE span = ?1 AND start > ?2 - ?1 AND start <= ?3",

@@ -123,6 +123,11 @@ static struct memory_vport *find_talk_peer(struct batch *batch, const struct rea
 
 /* ---- Sums ------------------------------------------------------------------------------------ */
 
+bool is_peer_name(const char *name)
+{
+	return policy_name_valid(name) && name[strspn(name, "0123456789.")];
+}
+
 enum talk_class talk_class_of(const struct talk *talk)
 {
 	return !talk->key.answered ? TALK_NOISE : talk->peer ? TALK_INSIDE : TALK_OUTSIDE;
@@ -204,7 +209,7 @@ static void describe_talk(struct batch *batch, const struct realised *realised,
 	name = name
 		       ?: server_names_get(&realised->events->names, realised->instance->name,
 					   spec->name, flow, seen->key.hello);
-	if (name && policy_name_valid(name)) {
+	if (name && is_peer_name(name)) {
 		talk->name = arena_strdup(&batch->arena, name);
 	} else {
 		talk->next_nameless = *seen->nameless;

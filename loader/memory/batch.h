@@ -25,7 +25,8 @@ enum talk_class {
 	X(UNSAMPLED, "unsampled", "dropped or logged packets came too fast to be recorded") \
 	X(UNWRITTEN, "unwritten", "flows could not be stored, and are missing")             \
 	X(FOLDED, "folded", "flows are summed with others, without their address or port")  \
-	X(AWAY, "away", "seconds were not recorded, since dfwd did not run")
+	X(AWAY, "away", "seconds were not recorded, since dfwd did not run")                \
+	X(DAMAGED, "damaged", "damaged files were put aside, with all earlier traffic")
 
 #define MEMORY_LOSS_ENUM(symbol, ...) LOSS_##symbol,
 enum memory_loss { MEMORY_LOSSES(MEMORY_LOSS_ENUM) NR_LOSSES };
@@ -102,6 +103,8 @@ struct sighting {
 };
 
 void batch_add(struct batch *batch, const struct realised *realised, const struct sighting *seen);
+/* Whether a guest's text may name a peer. It must not read as an address. */
+bool is_peer_name(const char *name);
 enum talk_class talk_class_of(const struct talk *talk);
 /* Calls `each` for a copy of each vport of the cluster. */
 void copy_each_vport(struct arena *arena, const struct realised *realised,

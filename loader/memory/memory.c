@@ -60,8 +60,11 @@ static const struct instance *instance_of_memory(const struct memory *memory)
 /* ---- The helper thread ----------------------------------------------------------------------- */
 
 /* Closes the archive after an error, and explains that in `text`. */
-static void give_archive_up(struct archive *archive, char text[256])
+static void give_archive_up(struct memory_job *job, char text[256])
 {
+	struct archive *archive = &job->archive;
+
+	job->batch->losses[LOSS_DAMAGED] += archive->damaged;
 	snprintf(text, 256, "%s: %s%s", ARCHIVE_FILE,
 		 archive->error[0] ? archive->error : "no memory",
 		 archive->damaged ? "; it is put aside, and the history begins anew" : "");
@@ -98,7 +101,7 @@ static void *run_memory_job(void *data)
 	if (job->stored) {
 		memset(job->batch->losses, 0, sizeof(job->batch->losses));
 	} else {
-		give_archive_up(archive, job->trouble);
+		give_archive_up(job, job->trouble);
 		count_unwritten(job->batch);
 	}
 	snprintf(text, sizeof(text), "%llu\n", (unsigned long long)job->until_ns);
@@ -113,7 +116,7 @@ static void *run_memory_job(void *data)
 							   job->trouble, &question->replied);
 		if (question->answer)
 			continue;
-		give_archive_up(archive, question->error);
+		give_archive_up(job, question->error);
 		memcpy(job->trouble, question->error, sizeof(job->trouble));
 	}
 	archive_close(archive);

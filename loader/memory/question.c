@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 #include <netinet/in.h>
 
+#include "api/model/bundle.h"
 #include "api/model/policy_members.h"
 #include "api/ops/instance.h"
 #include "api/pins/view.h"
@@ -317,6 +318,13 @@ static const struct end_label *outsider_of(struct answering *a, const struct arc
 
 /* ---- Lines ----------------------------------------------------------------------------------- */
 
+/* Whether the sum has many peers of a prefix or a host name. Its sample has only one of them. */
+static bool has_many_addresses(const struct archived *sum)
+{
+	return sum->address[0] ? strchr(sum->address, '/') != NULL : sum->name[0];
+}
+
+/* Applies the arguments that need no address and no vport. */
 static bool is_asked_traffic(const struct answering *a, const struct archived *sum)
 {
 	const bool stream = sum->protocol == IPPROTO_TCP || sum->protocol == IPPROTO_SCTP;
@@ -330,11 +338,7 @@ static bool is_asked_traffic(const struct answering *a, const struct archived *s
 	       (a->protocol < 0 || sum->protocol == a->protocol) &&
 	       (!a->port || sum->port == a->port) &&
 	       (!a->network ||
-		network_is_in(sum->network[0] ? sum->network : POLICY_DEFAULT_NETWORK,
-			      a->network)) &&
-	       (!json_text(a->arguments, "addr") ||
-		prefix_has(&a->prefix.address, a->prefix.bits, &sum->sample.remote) ||
-		prefix_has(&a->prefix.address, a->prefix.bits, &sum->sample.local));
+		network_is_in(sum->network[0] ? sum->network : POLICY_DEFAULT_NETWORK, a->network));
 }
 
 static void add_to_line(struct answering *a, const struct line_key *key, const struct archived *sum)
@@ -367,6 +371,7 @@ static void add_to_line(struct answering *a, const struct line_key *key, const s
 static bool take_archived(const struct archived *sum, void *data)
 {
 	struct answering *a = data;
+	const bool by_address = json_text(a->arguments, "addr");
 	const struct known_vport *vport, *peer;
 	struct line_key key = {.port = sum->port,
 			       .direction = sum->direction,
@@ -375,6 +380,11 @@ static bool take_archived(const struct archived *sum, void *data)
 			       .answered = sum->answered};
 
 	if (!is_asked_traffic(a, sum))
+		return true;
+	if ((a->replays || by_address) && has_many_addresses(sum))
+		a->losses[LOSS_FOLDED] += (uint32_t)sum->flows ?: 1;
+	if (by_address && !prefix_has(&a->prefix.address, a->prefix.bits, &sum->sample.remote) &&
+	    !prefix_has(&a->prefix.address, a->prefix.bits, &sum->sample.local))
 		return true;
 	vport = known_vport_of(a, sum->vport);
 	peer = sum->peer ? known_vport_of(a, sum->peer) : NULL;
@@ -399,12 +409,18 @@ static int compare_answer_lines(const void *a, const void *b)
 	return y->key.answered - x->key.answered ?: (x->flows < y->flows) - (x->flows > y->flows);
 }
 
+/* The rules get no times. That would switch the time zone of the process, while dfwd's thread reads
+ * schedules by it. */
 static void read_policy_of_groups(struct answering *a)
 {
 	struct cluster_copy *cluster = a->cluster;
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
+	_cleanup_json_ json_t *bundle = NULL;
+	char file[32];
 
-	if (!cluster->policy && cluster->generation)
-		cluster->policy = policy_enforced(cluster->instance, cluster->generation);
+	snprintf(file, sizeof(file), "policy/%u.json", cluster->generation);
+	if (!cluster->policy && state_json(cluster->instance, file, &bundle) == 0)
+		bundle_parse_texts(bundle_meant(bundle), &cluster->policy, &errors);
 	for (size_t i = 0; i < cluster->members.nr; i++) {
 		struct policy_member member = cluster->members.items[i].member;
 

@@ -109,9 +109,13 @@ static void see_flow(struct visit *visit, const struct dfw_flow_entry *entry)
 	const uint64_t created_ns =
 		(now_cs - (uint64_t)(int32_t)((uint32_t)now_cs - flow->created_cs)) * DFW_NS_PER_CS;
 	const int64_t since_ns = (int64_t)visit->toured->since_ns;
-	/* The previous host has counted the flows that a migration has brought. */
+	/* The previous host has counted the flows that a migration has brought. Their age may
+	 * restart just before the arrival, so there the mark and the datapath's count decide. */
 	const uint64_t here_ns = vport->arrived_ns ?: vport->made_ns;
-	const bool is_new = (int64_t)created_ns >= since_ns &&
+	const bool brought =
+		vport->arrived_ns && created_ns <= vport->arrived_ns &&
+		(flow->leg_flags[DFW_ORIG] & DFW_LEG_RESYNC || visit->counted >= visit->due);
+	const bool is_new = (int64_t)created_ns >= since_ns && !brought &&
 			    (int64_t)(created_ns + CLOCK_LAG_NS) >= (int64_t)here_ns;
 	const unsigned int helper = flow->flags >> DFW_FLOW_HELPER_SHIFT;
 	const bool stream =
@@ -185,24 +189,35 @@ static int compare_with_resolved(const void *address, const void *resolved)
 		      sizeof(struct dfw_addr));
 }
 
-/* Gives each new sum the name that DNS has given last for its address. */
+/* Keeps for each address only the name that DNS has given last. A guest may have thousands. */
+static void keep_newest_names(struct resolved_list *list)
+{
+	size_t nr = 0;
+
+	for (const struct resolved *at = list->items; at < list->items + list->nr; at++) {
+		if (!is_peer_name(at->name))
+			continue;
+		if (!nr || compare_with_resolved(&at->address, &list->items[nr - 1]) != 0)
+			nr++;
+		else if (at->left_ms <= list->items[nr - 1].left_ms)
+			continue;
+		memmove(&list->items[nr - 1], at, sizeof(*at));
+	}
+	list->nr = nr;
+}
+
+/* Gives each new sum the name of its address. */
 static int name_talks(void *data)
 {
-	const struct name_search *search = data;
-	const struct resolved *first = search->list.items, *end = first + search->list.nr;
+	struct name_search *search = data;
 
+	keep_newest_names(&search->list);
 	for (struct talk *talk = search->visit->toured->nameless; talk;
 	     talk = talk->next_nameless) {
-		const struct dfw_addr *address = &talk->key.remote;
-		const struct resolved *best = NULL,
-				      *at = bsearch(address, first, search->list.nr, sizeof(*first),
-						    compare_with_resolved);
+		const struct resolved *best =
+			bsearch(&talk->key.remote, search->list.items, search->list.nr,
+				sizeof(*best), compare_with_resolved);
 
-		while (at && at > first && compare_with_resolved(address, at - 1) == 0)
-			at--;
-		for (; at && at < end && compare_with_resolved(address, at) == 0; at++)
-			if (policy_name_valid(at->name) && (!best || at->left_ms > best->left_ms))
-				best = at;
 		if (best)
 			talk->name = arena_strdup(&search->visit->tour->batch->arena, best->name);
 	}
