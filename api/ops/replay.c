@@ -170,6 +170,29 @@ static bool diff_denies_more(const json_t *diff)
 	return denies;
 }
 
+/* A stateless rule makes no flow. Notes each one whose packets the second policy may deny. */
+static void note_stateless_rules(const struct policy *policy, const json_t *diff, json_t *notes)
+{
+	for (size_t i = 0; i < policy->nr_rules; i++) {
+		const struct rule *rule = policy->rules[i];
+		bool denies = !json_is_true(json_object_get(diff, "complete"));
+		char name[2 * (MODEL_MAX_NAME + 1)];
+		const json_t *change;
+		size_t k;
+
+		if (!rule->stateless)
+			continue;
+		snprintf(name, sizeof(name), "%s/%s", rule->tier->name, rule->name);
+		json_array_foreach (json_object_get(diff, "changes"), k, change)
+			denies |= strncmp(json_text(json_object_get(change, "before"), "rule"),
+					  name, DFW_RULE_NAME_LEN - 1) == 0;
+		if (denies)
+			json_array_append_new(notes, json_sprintf("the rule %s is stateless, so "
+								  "its traffic is not remembered",
+								  name));
+	}
+}
+
 /* A host without its history is no reason to fail a dry run, so it is only named. */
 static json_t *gather_replayed(const struct dfw_context *context)
 {
@@ -213,6 +236,7 @@ int replay_flow_history(const struct dfw_context *context, const struct inventor
 		else if (would_have_blocked(policies, &one, row))
 			more += json_array_append(blocked, row) < 0;
 	past = join_flow_history(context->instance, blocked, NULL, MAX_PAST, &more);
+	note_stateless_rules(policies[0].policy, result, notes);
 	if (json_number(found, "more"))
 		json_array_append_new(notes, json_sprintf("%lld rows were too many to be judged",
 							  json_number(found, "more")));

@@ -84,11 +84,14 @@ static void cell_history_after(struct table *table, const json_t *row, const cha
 	LEFT_COLUMN("FROM", "from", cell_history_end), LEFT_COLUMN("TO", "to", cell_history_end), \
 		LEFT_COLUMN("SERVICE", "proto", cell_history_service)
 
-static void print_history_notes(const json_t *notes)
+/* An editor gets no notes, and only learns whether the answer is complete. */
+static void print_history_notes(const json_t *notes, const json_t *complete)
 {
 	const json_t *note;
 	size_t i;
 
+	if (!notes && json_is_false(complete))
+		puts("incomplete: a part of the history is missing");
 	json_array_foreach (notes, i, note) {
 		_cleanup_free_ char *text = strdup(json_string_value(note) ?: "");
 
@@ -117,7 +120,8 @@ enum exit_status print_past_traffic(const struct invocation *call, const json_t 
 	}
 	if (json_number(diff, "past_gone"))
 		puts("the traffic of deleted vports is not judged");
-	print_history_notes(json_object_get(diff, "past_notes"));
+	print_history_notes(json_object_get(diff, "past_notes"),
+			    json_object_get(diff, "past_complete"));
 	return status;
 }
 
@@ -147,7 +151,8 @@ static enum exit_status print_flow_history(const struct invocation *call, const 
 	status = print_rows_of(call, shown, rows);
 	if (json_number(history, "more"))
 		printf("%lld more rows are left out\n", json_number(history, "more"));
-	print_history_notes(json_object_get(history, "notes"));
+	print_history_notes(json_object_get(history, "notes"),
+			    json_object_get(history, "complete"));
 	return status;
 }
 

@@ -57,6 +57,14 @@ watches() {
     until_true 30 knocked && wait "$LAST" || because "$(cat watch)"
 }
 it "watch gets events as they come" watches
+editors_history() {
+    local token
+    token=$(ctl token add ed --role editor --tier default 2>/dev/null) &&
+        DFW_TOKEN=$token says_no incomplete far flow history --port 1 &&
+        DFW_TOKEN=$token far flow history --most 1 >out 2>&1 && grep -q '^incomplete' out ||
+        because "$(cat out)"
+}
+it "an editor learns that a history is incomplete, although not why" editors_history
 far_top() {
     DFW_SERVER=$API_URL DFW_CA=$TMP/ca-$ID.pem \
         mux_runs 100 "nsenter --net=/run/netns/$HOST $DFWCTL top" &&

@@ -80,15 +80,17 @@ static bool vm_calls_vm(int from, int to, uint16_t port)
 		.vm = to, .peer = from, .vm_port = port, .peer_port = c.vm_port});
 }
 
-/* The VM looks up api.example.org, and gets 10.77.0.80. */
-static bool looks_up(int vm)
+#define API_NAME "\003api\007example\003org"
+
+/* The VM looks up a name of that length, and gets 10.77.0.80. */
+static bool looks_up(int vm, const char *name)
 {
-	uint8_t message[] =
-		"\x12\x34\x01\0\0\x01\0\0\0\0\0\0\003api\007example\003org\0\0\x01\0\x01"
-		"\xc0\x0c\0\x01\0\x01\0\0\0\x05\0\x04\x0a\x4d\x00\x50";
+	uint8_t message[] = "\x12\x34\x01\0\0\x01\0\0\0\0\0\0" API_NAME "\0\0\x01\0\x01"
+			    "\xc0\x0c\0\x01\0\x01\0\0\0\x05\0\x04\x0a\x4d\x00\x50";
 	struct conversation c = {.vm = vm, .peer = 53, .peer_port = 53};
 	bool passes = true;
 
+	memcpy(message + 12, name, sizeof(API_NAME));
 	on_host_of(vm);
 	for (int answer = 0; answer < 2; answer++) {
 		const size_t bytes = sizeof(message) - 1 - (answer ? 0 : 16);
@@ -153,7 +155,7 @@ static void test_counts(void)
 	TEST("rows are summed by tag and group, and the outside by group and host name")
 	{
 		CHECK(is_called(20, 3, 22) && is_called(21, 3, 22) && is_called(40, 3, 22));
-		CHECK(looks_up(3) &&
+		CHECK(looks_up(3, API_NAME) &&
 		      calls(&(struct conversation){.vm = 3, .peer = 80, .peer_port = 443}));
 		CHECK(has_rows("--by tag:app --port 5432",
 			       "{'from':{'kind':'tag','name':'web','inside':true},"
@@ -331,6 +333,60 @@ static void test_users(void)
 	}
 }
 
+static int zone_changes;
+
+/* Replaces the function of the C library, to count its calls. */
+void tzset(void)
+{
+	zone_changes++;
+}
+
+static void test_harm(void)
+{
+	TEST("the helper thread leaves the time zone alone, by which dfwd reads schedules")
+	{
+		int before;
+
+		CHECK(enforces_everywhere(
+			"a: allow service tcp 1 schedule \"sun Asia/Tokyo\"\n" OPEN));
+		before = zone_changes;
+		CHECK(before && has_rows("--by group --port 1", "") && zone_changes == before);
+	}
+	TEST("a dry run tells that it cannot judge the traffic of a stateless rule")
+	{
+		CHECK(enforces_everywhere("s: allow in service udp 514 stateless\n" OPEN));
+		CHECK(dry_run_shows("s: drop in service udp 514\n" OPEN, "",
+				    "incomplete: *default/s is stateless"));
+		CHECK(dry_run_shows("s: allow in service udp 514 stateless\n"
+				    "t: drop in service udp 515\n" OPEN,
+				    "-j", "{'past_complete':true}"));
+		CHECK(enforces_everywhere(OPEN));
+	}
+	TEST("no host name and no tag becomes an address of a suggestion")
+	{
+		passes_seconds(25);
+		CHECK(looks_up(3, "\003100\003100\003100\003100") &&
+		      calls(&(struct conversation){.vm = 3, .peer = 80, .peer_port = 9100}));
+		CHECK(shows("policy suggest", "to 10.77.0.80 service") &&
+		      !strstr(printed, "100.100"));
+		on(0);
+		CHECK(does("vport set vm2 --tag version=1.2.3.4"));
+		passes_seconds(2);
+		CHECK(shows("policy suggest --by tag:version", "to x-1.2.3.4 service postgres") &&
+		      !strstr(printed, "wider"));
+	}
+	TEST("peers that are summed by prefix make a dry run incomplete, and a suggestion wider")
+	{
+		for (int peer = 100; peer < 170; peer++)
+			CHECK(is_called(peer, 3, 9101));
+		CHECK(shows("-j flow history --port 9101", "{'complete':true}"));
+		CHECK(shows("-j flow history --addr 10.77.0.100", "{'complete':false}"));
+		CHECK(dry_run_shows("t: drop in service udp 515\n" OPEN, "",
+				    "incomplete: *6 flows are summed with others"));
+		CHECK(shows("policy suggest", "wider than the traffic *from 10.77.0.0/24 to web"));
+	}
+}
+
 static off_t archive_bytes(void)
 {
 	struct stat file = {};
@@ -405,6 +461,7 @@ static void test_limits(void)
 		CHECK(is_called(20, 3, 9007) && shows("flow history --local", "put aside"));
 		CHECK(is_called(20, 3, 9007) && has_rows("--local", "{'dport':9007,'flows':1}"));
 		CHECK(access(ARCHIVE ".damaged", F_OK) == 0);
+		CHECK(dry_run_shows(NEEDED, "", "incomplete: *h2: 1 damaged files"));
 	}
 }
 
@@ -414,6 +471,7 @@ int main(void)
 	test_counts();
 	test_changes();
 	test_users();
+	test_harm();
 	test_limits();
 	return cluster_end();
 }
