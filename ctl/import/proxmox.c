@@ -165,6 +165,9 @@ static const char *without_alias(struct proxmox_reader *reader, const char *name
 	const char *wanted = local_name(name), *found = NULL;
 	const size_t nr = strlen(wanted);
 
+	/* No alias has such a name, and a set may have many addresses. */
+	if (strpbrk(name, ".:"))
+		return name;
 	for (size_t n = 0; n < 2 && !found && nr; n++) {
 		struct file *file = scope_of(reader, name, n);
 
@@ -513,8 +516,11 @@ static bool read_section_rules(struct proxmox_reader *reader, struct file *file,
 
 const char *proxmox_setting(struct firewall *firewall, const char *text, const char *name)
 {
-	for (const char *line = text; line && *line != '['; line = strchr(line, '\n')) {
+	for (const char *line = text; line; line = strchr(line, '\n')) {
 		line += *line == '\n';
+		/* Snapshots and pending changes follow in sections. */
+		if (*line == '[')
+			break;
 		if (strncmp(line, name, strlen(name)) == 0 && line[strlen(name)] == ':') {
 			line += strlen(name) + 1;
 			line += strspn(line, " ");
