@@ -11,6 +11,7 @@
 #include "json.h"
 #include "loader/state/vports.h"
 #include "log.h"
+#include "policy/followed.h"
 #include "remote_vports.h"
 #include "vport_list.h"
 #include "vport_editor.h"
@@ -73,14 +74,37 @@ const struct vport *vport_equal(const struct vports *vports, const struct vport_
 	return spec_equal(same, vport->spec) ? vport : NULL;
 }
 
-static int read_vport_entry(const json_t *entry, struct vport_spec **spec)
+static bool spec_is_followed(const struct vport_spec *spec)
+{
+	for (size_t i = 0; i < spec->nr_tags; i++)
+		if (strcmp(spec->tags[i].key, FOLLOW_TAG) == 0)
+			return true;
+	return false;
+}
+
+/* A list must not take a vport out of its follower's tiers. spec_read() keeps these tags. */
+static int copy_follower_tags(struct vport_spec *spec, const struct vport *old)
+{
+	int r = 0;
+
+	if (!old || !spec_is_followed(old->spec))
+		return 0;
+	for (size_t i = 0; i < old->spec->nr_tags && r == 0; i++)
+		if (strncmp(old->spec->tags[i].key, "dfw-", 4) == 0)
+			r = spec_add_tag(spec, old->spec->tags[i].key, old->spec->tags[i].value);
+	return r;
+}
+
+static int read_vport_entry(const struct vports *vports, const json_t *entry,
+			    struct vport_spec **spec)
 {
 	_cleanup_spec_ struct vport_spec *read = spec_new();
 	int r = read ? spec_set_name(read, json_text(entry, "name"))
 		     : fail_errno(-ENOMEM, "vport-apply");
 
 	if (r == 0)
-		r = spec_read(read, entry);
+		r = copy_follower_tags(read, vports_find(vports, read->name))
+			    ?: spec_read(read, entry);
 	if (r == 0 && !read->dev[0] && !read->nr_macs)
 		r = fail(-EINVAL,
 			 "vport %s: a vport needs the MAC of its VM, or the name of its device",
@@ -147,7 +171,7 @@ static int plan_entry(struct vport_editor *editor, const struct vport_list *list
 		      const json_t *entry, struct plans *plans)
 {
 	struct plan plan = {};
-	int r = read_vport_entry(entry, &plan.spec);
+	int r = read_vport_entry(editor->vports, entry, &plan.spec);
 
 	if (r < 0)
 		return r;
@@ -191,9 +215,10 @@ static void plan_removals(const struct vports *vports, const struct vport_list *
 	for (i = 0; i < vports->nr; i++) {
 		struct vport *vport = vports->list[i];
 
-		/* A list of the VMs must not open the host. */
+		/* A list of the VMs must not open the host, or a platform's guests. */
 		if (!vport->spec->pattern[0] && !vport->spec->arriving &&
-		    !spec_is_host(vport->spec) && !listed[vport->slot])
+		    !spec_is_host(vport->spec) && !spec_is_followed(vport->spec) &&
+		    !listed[vport->slot])
 			plans->list[plans->nr++] = (struct plan){.vport = vport};
 	}
 }
