@@ -5,7 +5,9 @@
 #include <limits.h>
 #include <net/if.h>
 
+#include "addr.h"
 #include "api/control/request.h"
+#include "api/model/links.h"
 #include "api/model/valid_names.h"
 #include "api/model/vport.h"
 #include "api/ops/instance.h"
@@ -159,7 +161,9 @@ static int tidy_fields(const struct follow *follow, const char *id, const json_t
 		return r;
 	all = spec_to_json(spec);
 	tags = json_object_get(all, "tags");
+	/* A guest's owner must neither begin nor end a quarantine. */
 	json_object_del(tags, POLICY_QUARANTINE);
+	json_object_del(tags, FAULT_TAG);
 	*fields = json_pack("{s:O}", "tags", tags);
 	r = json_object_update_new(
 		tags, json_pack("{s:s, s:s}", FOLLOW_TAG, follow->reader->name, FOLLOW_ID_TAG, id));
@@ -300,13 +304,30 @@ static json_t *free_vport_name(struct round *round, const char *wish)
 	return json_string(name);
 }
 
-/* Returns a vport that has the card's MAC, but no follower. */
-static json_t *foreign_vport(json_t *list, const json_t *given)
+/* Whether a vport with the card's MAC will not filter the card. A guest may have any MAC. */
+static bool is_for_other_card(const json_t *vport, const char *dev, const char *mac)
+{
+	struct link_event link;
+	uint8_t bytes[6];
+
+	if (!*dev || is_found_device(dev) || strcmp(json_text_or(vport, "dev", ""), dev) == 0)
+		return false;
+	if (!if_nametoindex(dev) || links_get(if_nametoindex(dev), &link) < 0)
+		return vport_is(vport, "attached");
+	return mac_parse(mac, bytes) < 0 || !link_has_guest(&link, bytes);
+}
+
+/* Returns the card's vport that has no follower, or NULL. */
+static json_t *foreign_vport(const struct follow *follow, json_t *list, const json_t *given)
 {
 	const char *mac = json_string_value(json_array_get(json_object_get(given, "macs"), 0));
 	json_t *vport = vport_entry(list, "mac", mac, NULL);
 
-	return vport_tag(vport, FOLLOW_TAG) ? NULL : vport;
+	if (!vport || vport_tag(vport, FOLLOW_TAG))
+		return NULL;
+	if (follow->take_over || follow->gentle)
+		return vport;
+	return is_for_other_card(vport, json_text_or(given, "dev", ""), mac) ? NULL : vport;
 }
 
 /* Whether a vport without a VM must go: another host has made it too, or its name shall change. */
@@ -362,8 +383,9 @@ static int follow_one_vport(struct round *round, const char *id, const json_t *g
 	const bool runs = follow->partial || strcmp(place ?: "", "here") == 0 ||
 			  (*dev && if_nametoindex(dev));
 	_cleanup_json_ json_t *start = json_object(), *other = NULL;
-	_cleanup_json_ json_t *vport = json_incref(vport_entry(round->here, "id", id, NULL)
-							   ?: foreign_vport(round->here, given));
+	_cleanup_json_ json_t *vport =
+		json_incref(vport_entry(round->here, "id", id, NULL)
+				    ?: foreign_vport(follow, round->here, given));
 	struct task task = {id, given, vport, start};
 
 	if (vport && !followed_id(follow, vport) && !follow->take_over)
@@ -393,7 +415,7 @@ static int follow_one_vport(struct round *round, const char *id, const json_t *g
 	if (is_host_vport(given) && !follow->tiers.equal)
 		return 1;
 	other = json_incref(vport_entry(vports_elsewhere(round), "id", id, NULL)
-				    ?: foreign_vport(vports_elsewhere(round), given));
+				    ?: foreign_vport(follow, vports_elsewhere(round), given));
 	if (other && !runs)
 		return 1;
 	if (other && !place && vport_is(other, "attached") &&

@@ -100,6 +100,41 @@ kept() {
     return $status
 }
 it "an operator's changes keep the follower's tiers, and cannot edit them" kept
+listed() {
+    local status=0
+    kill -STOP "$FOLLOWER"
+    printf '%s\n' "own --mac ${VM_MAC[9]}" \
+        "web --dev tap101i0 --mac ${VM_MAC[1]} --tag app=listed" >"$TMP/list"
+    ctl vport apply --prune "$TMP/list" >/dev/null &&
+        becomes '.tags | .app == "listed" and .["dfw-id"] == "101.net0"' vport show web &&
+        opens "$WIRE" "${VM_IP[1]}" 82 &&
+        holds '.unchanged == 2' vport apply "$TMP/list" >/dev/null || status=1
+    kill -CONT "$FOLLOWER"
+    return $status
+}
+it "a list of vports keeps the follower's tags" listed
+only_own() {
+    holds '.removed == ["own"]' vport apply --prune --dry-run - </dev/null >/dev/null
+}
+it "a list does not prune the follower's vports" only_own
+snapshot() {
+    put "$PVE/nodes/n1/qemu-server/104.conf" "name: old" "net0: virtio=${VM_MAC[4]},bridge=vmbr0" \
+        "" "[before]" "tags: admin" "net1: virtio=${VM_MAC[5]},bridge=vmbr0" &&
+        becomes 'any(.name == "old")' vport list && ctl -j vport list >"$TMP/out" &&
+        rm "$PVE/nodes/n1/qemu-server/104.conf" && not grep -q 'admin\|old:1' "$TMP/out"
+}
+it "a snapshot gives a guest neither tags nor cards" snapshot
+borrowed_mac() {
+    local status=0
+    vm_up 6 && ip -n "$HOST" link set tap6 down name tap106i0 up && listen "${VM[6]}" 82 &&
+        opens "$WIRE" "${VM_IP[6]}" 82 || return 1
+    put "$PVE/nodes/n1/qemu-server/106.conf" "name: thief" "net0: virtio=${VM_MAC[9]},bridge=vmbr0"
+    becomes '.quarantined == ["thief"]' status && closed "$WIRE" "${VM_IP[6]}" 82 &&
+        becomes '.tags == {}' vport show own || status=1
+    rm "$PVE/nodes/n1/qemu-server/106.conf" && ip -n "$HOST" link del tap106i0 &&
+        becomes '.quarantined == []' status && return $status
+}
+it "a guest with the MAC of an operator's vport is not open" borrowed_mac
 back() {
     rules 1 "IN ACCEPT -p tcp -dport 80,8282" && has_rule 8282 &&
         ctl policy rollback >/dev/null 2>&1 &&
@@ -178,3 +213,11 @@ renamed() {
         becomes 'map([.name, .mode == "monitor"]) == [["e", true], ["own", false]]' vport list
 }
 it "a renamed domain keeps the operator's settings, and an undefined one loses its vport" renamed
+marked() {
+    domain e 4 "tag='dfw-fault=yes,step=1'" && becomes '.tags.step == "1"' vport show e &&
+        ctl quarantine e >/dev/null && domain e 4 "tag='dfw-fault=yes,step=2'" &&
+        becomes '.tags.step == "2"' vport show e && domain f 5 "" &&
+        becomes 'any(.name == "f")' vport list &&
+        holds '.tags["dfw-quarantine"]' vport show e >/dev/null
+}
+it "a guest's tags cannot end an operator's quarantine" marked
