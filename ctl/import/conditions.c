@@ -86,7 +86,7 @@ void rule_group(struct firewall *firewall, struct import_rule *rule, bool destin
 	by.groups[destination].in = group;
 	if (group->unsaid)
 		rule_unsaid(firewall, rule, group->unsaid);
-	else if (group->tag || group->changes || group->filled_at)
+	else if (group->tag || group->changes || group->filled_at || group->expires_at)
 		rule_one_of(firewall, rule, &by, 1, negated);
 	else
 		rule_addresses(firewall, rule, destination, group->addresses, negated);
@@ -330,7 +330,7 @@ void rule_limit(struct firewall *firewall, struct import_rule *rule, struct limi
 	rule->limit = limit;
 }
 
-/* A policy has ports only for TCP, UDP and SCTP. */
+/* A policy has ports only for TCP, UDP and SCTP. nft's `th dport` reads any protocol. */
 void rule_finish(struct firewall *firewall, struct import_rule *rule)
 {
 	struct import_matches before = rule->matches;
@@ -339,7 +339,6 @@ void rule_finish(struct firewall *firewall, struct import_rule *rule)
 	rule->matches = (struct import_matches){};
 	for (size_t i = 0; i < before.nr; i++) {
 		struct import_match match = before.items[i];
-		const struct ranges *protocols = match.fields[MATCH_PROTOCOL];
 
 		if (!match.fields[MATCH_DESTINATION_PORT] && !match.fields[MATCH_SOURCE_PORT]) {
 			*list_push(&firewall->arena, &rule->matches) = match;
@@ -347,14 +346,16 @@ void rule_finish(struct firewall *firewall, struct import_rule *rule)
 		}
 		if (!others.unsaid) {
 			ported.fields[MATCH_PROTOCOL] = ports_parse(&firewall->arena, "6,17,132");
-			others.fields[MATCH_PROTOCOL] = ports_parse(&firewall->arena, "33,136");
+			others.fields[MATCH_PROTOCOL] = ranges_others(
+				&firewall->arena, ported.fields[MATCH_PROTOCOL], UINT8_MAX);
 			others.unsaid =
-				doubt_new(firewall, rule->place, "ports of DCCP or UDP-Lite");
+				doubt_new(firewall, rule->place,
+					  "ports of other protocols than TCP, UDP and SCTP");
 		}
 		if (match_both(firewall, &match, &ported, &both))
 			*list_push(&firewall->arena, &rule->matches) = both;
 		match.fields[MATCH_DESTINATION_PORT] = match.fields[MATCH_SOURCE_PORT] = NULL;
-		if (protocols && match_both(firewall, &match, &others, &both))
+		if (match_both(firewall, &match, &others, &both))
 			*list_push(&firewall->arena, &rule->matches) = both;
 	}
 }

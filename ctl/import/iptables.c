@@ -163,6 +163,26 @@ static void keep_lines(struct firewall *firewall, const char *command, const cha
 	*list_push(&firewall->arena, &firewall->loads) = (struct load_step){command, NULL, kept};
 }
 
+/* Marks the sets that a rule changes. An earlier rule may ask for their members. */
+static void find_changed_sets(struct iptables_reader *reader)
+{
+	char **words = reader->words.items;
+
+	for (size_t i = 0; i + 1 < reader->words.nr && *words[0] != '#'; i++) {
+		struct import_group *group;
+
+		if (!word_listed("--add-set --del-set", words[i]))
+			continue;
+		group = group_add(reader->firewall,
+				  import_text(reader->firewall, "ipset %s", words[i + 1]),
+				  words[i + 1]);
+		/* No file may list the members, so those that the set has are in doubt, too. */
+		group->filled_at = reader_place(reader);
+		if (words[i][2] == 'd')
+			group->expires_at = group->filled_at;
+	}
+}
+
 void read_ipset_text(struct firewall *firewall, const char *file, const char *text)
 {
 	struct iptables_reader reader = {.firewall = firewall, .file = file};
@@ -171,6 +191,8 @@ void read_ipset_text(struct firewall *firewall, const char *file, const char *te
 	while (next_line(&reader, &rest))
 		if (is_ipset_line(reader.text))
 			read_ipset_line(&reader);
+		else
+			find_changed_sets(&reader);
 	keep_lines(firewall, "ipset -! restore", text, rest, true);
 }
 
@@ -302,12 +324,19 @@ static void remove_rules(struct iptables_reader *reader, struct import_chain *ch
 static void flush_table(struct iptables_reader *reader, bool policies)
 {
 	const char *key = table_key(reader);
+	const char *file = import_text(reader->firewall, "%s:", reader->file);
 
 	for (size_t i = 0; i < reader->firewall->chains.nr; i++) {
 		struct import_chain *chain = reader->firewall->chains.items[i];
 
 		if (strcmp(chain->table, key) != 0)
 			continue;
+		/* Both files may be active: for two families, or in iptables-legacy and -nft. */
+		if (policies && strncmp(chain->policy->place, file, strlen(file)) != 0 &&
+		    (chain->rules.nr || chain->policy->verdict != VERDICT_ACCEPT))
+			remark(reader->firewall, RANK_WIDER, chain->policy->place,
+			       "left out, though it may drop: %s replaces its table",
+			       reader_place(reader));
 		remove_rules(reader, chain, 0, chain->rules.nr);
 		if (policies)
 			chain->policy->verdict = VERDICT_ACCEPT;
@@ -435,6 +464,12 @@ static bool read_iptables_line(struct iptables_reader *reader)
 	struct import_chain *chain;
 	int command;
 
+	/* iptables-save says by these comments that it has left rules out. */
+	if (strncmp(reader->text, "# Table `", 9) == 0 ||
+	    strncmp(reader->text, "# Warning: ip", 13) == 0)
+		remark(reader->firewall, RANK_WIDER, reader_place(reader),
+		       "the file lacks rules that may drop: %.*s", (int)strcspn(reader->text, "\n"),
+		       reader->text);
 	if (*word == '#')
 		take_ufw_comment(reader);
 	if (!reader->words.nr || *word == '#' || is_ipset_line(reader->text))
@@ -496,6 +531,9 @@ void read_iptables_text(struct firewall *firewall, const char *file, uint8_t fam
 	while (next_line(&reader, &rest)) {
 		const uint8_t named = family ? 0 : family_of_heading(reader.text);
 
+		if (named == FAMILY_V4 && family_of_name(file) == FAMILY_V6)
+			remark(firewall, RANK_WIDER, reader_place(&reader),
+			       "is read as IPv4 by this heading, though the file's name says IPv6");
 		if (named && named != reader.family) {
 			keep_tables(&reader, text, reader.text);
 			end_table(&reader);

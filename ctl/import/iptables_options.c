@@ -223,16 +223,11 @@ static void take_flags(struct option_reader *reader)
 		rule_tcp_flags(reader->firewall, reader->rule, holds);
 }
 
-static struct import_group *find_ipset(struct option_reader *reader)
-{
-	return group_find(reader->firewall,
-			  import_text(reader->firewall, "ipset %s", reader->values[0]));
-}
-
 /* A set of single addresses looks only at the first of several sides. */
 static void take_set(struct option_reader *reader)
 {
-	struct import_group *group = find_ipset(reader);
+	struct import_group *group = group_find(
+		reader->firewall, import_text(reader->firewall, "ipset %s", reader->values[0]));
 	const char *sides = reader->values[1];
 
 	if (!group)
@@ -483,7 +478,6 @@ static bool take_target_option(struct option_reader *reader)
 {
 	struct import_rule *rule = reader->rule;
 	const char *value = reader->values[0];
-	struct import_group *group = find_ipset(reader);
 	unsigned int port;
 
 	if (rule->verdict == VERDICT_TRANSLATE) {
@@ -504,8 +498,11 @@ static bool take_target_option(struct option_reader *reader)
 	if (word_listed("CT", reader->target) && option_has(reader, "--helper"))
 		remark(reader->firewall, RANK_NARROWER, rule->place,
 		       "the helper %s is left out: see `helper` in dfw-policy(5)", value);
-	if (word_listed("SET", reader->target) && group)
-		group->filled_at = rule->place;
+	/* The option may be a short form of a condition, and this target decides. */
+	if (word_listed("CT", reader->target))
+		return word_listed("--notrack --helper --ctevents --expevents --timeout --zone "
+				   "--zone-orig --zone-reply",
+				   reader->option);
 	return word_listed(harmless_targets, reader->target) ||
 	       (word_listed("REJECT", reader->target) && option_has(reader, "--reject-with"));
 }

@@ -223,6 +223,10 @@ static void apply_payload(struct nft_reader *reader, const json_t *left, const c
 				     VALUE_ADDRESS + v6);
 	} else if (word_listed("ip ip6", protocol) && is(field, v6 ? "nexthdr" : "protocol")) {
 		apply_values(reader, left, op, right, MATCH_PROTOCOL, VALUE_PROTOCOL);
+		if (v6)
+			remark(reader->firewall, RANK_APPROXIMATE, reader->rule->place,
+			       "is judged for packets without extension headers: dfw looks behind "
+			       "these");
 	} else if (word_listed("th tcp udp sctp dccp udplite", protocol) &&
 		   word_listed("dport sport", field)) {
 		apply_values(reader, left, op, right,
@@ -537,7 +541,9 @@ static void take_meter(struct nft_reader *reader, const json_t *value)
 		unwrapped(json_object_get(value, "elem") ?: json_object_get(value, "key"));
 	const enum limit_key key = take_meter_key(reader, element);
 
-	if (set_group(reader, set))
+	if (set_group(reader, set) && is(json_text(value, "op"), "delete"))
+		set_group(reader, set)->expires_at = reader->rule->place;
+	else if (set_group(reader, set))
 		set_group(reader, set)->filled_at = reader->rule->place;
 	inner = inner ? inner : json_object_get(set_find(reader, set), "stmt");
 	for (size_t i = 0; i < (json_is_object(inner) ? 1 : json_array_size(inner)); i++) {
@@ -767,9 +773,14 @@ static void read_nft_set(struct nft_reader *reader, const json_t *object)
 		return;
 	group = group_add(reader->firewall, object_key(reader, "set", name), name);
 	group->changes = !json_array_size(elements) || set_is_dynamic(object);
-	if (elements && set_is_dynamic(object))
-		group->expires_at = import_text(reader->firewall, "%s: %s %s", reader->file,
-						reader->table, name);
+	for (size_t i = 0; i < json_array_size(elements) && !group->expires_at; i++) {
+		const json_t *element = json_object_get(json_array_get(elements, i), "elem");
+
+		if (json_object_get(object, "timeout") || json_object_get(element, "timeout") ||
+		    json_object_get(element, "expires"))
+			group->expires_at = import_text(reader->firewall, "%s: %s %s", reader->file,
+							reader->table, name);
+	}
 	if (elements && add_value(reader, elements, VALUE_ADDRESS + v6, &set) < 0)
 		group->unsaid = import_text(reader->firewall, "a member of the set %s", name);
 	for (size_t i = 0; i < json_array_size(json_object_get(object, "stmt")); i++)
@@ -778,6 +789,23 @@ static void read_nft_set(struct nft_reader *reader, const json_t *object)
 				import_text(reader->firewall, "the limits of the set %s", name);
 	if (!group->addresses[0].group)
 		group->addresses[v6] = set;
+}
+
+/* Marks the sets that a rule changes, since nft 1.0 does not list the flag "dynamic". */
+static void find_dynamic_sets(struct nft_reader *reader, const json_t *rule)
+{
+	json_t *statement;
+	size_t i;
+
+	json_array_foreach (json_object_get(rule, "expr"), i, statement) {
+		const json_t *name = json_object_get(json_object_get(statement, "set"), "set");
+
+		if (set_find(reader, name))
+			json_object_set_new((json_t *)set_find(reader, name), "flags",
+					    json_string("dynamic"));
+		if (set_group(reader, name))
+			set_group(reader, name)->changes = true;
+	}
 }
 
 /* A statement acts on the packets that the conditions before it have let through. */
@@ -829,7 +857,9 @@ static void read_nft_rule(struct nft_reader *reader, const json_t *object)
 			rule->verdict = VERDICT_UNTRACK;
 		else
 			take_statement(reader, statement);
-		if (is(name, "notrack"))
+		/* No later verdict undoes an unknown statement, such as a new port. */
+		if (is(name, "notrack") ||
+		    (rule->verdict == VERDICT_DROP && !word_listed("drop xt", name)))
 			branch_early(reader, chain);
 	}
 	rule_finish(firewall, rule);
@@ -844,7 +874,8 @@ int read_nft_json(struct firewall *firewall, const char *file, const json_t *roo
 		void (*read)(struct nft_reader *reader, const json_t *object);
 	} objects[] = {{"table", read_nft_table}, {"limit", read_nft_limit},
 		       {"chain", read_nft_chain}, {"set", read_nft_set},
-		       {"map", read_nft_set},	  {"rule", read_nft_rule}};
+		       {"map", read_nft_set},	  {"rule", find_dynamic_sets},
+		       {"rule", read_nft_rule}};
 	struct nft_reader reader = {.firewall = firewall, .file = file, .text = text};
 	const json_t *list = json_object_get(root, "nftables");
 	size_t i;

@@ -264,6 +264,11 @@ static json_t *tag_condition(struct nsx_writer *writer, const json_t *condition,
 				add_once(choices,
 					 tag_json(writer, json_text_or(known, "scope", ""),
 						  *tag ? json_text_or(known, "tag", "") : ""));
+	if (!*scope && !json_array_size(json_object_get(writer->firewall->nsx, "VirtualMachine")))
+		remark(writer->firewall, RANK_APPROXIMATE, place,
+		       "lacks the VMs that have the tag %s with a scope: give the list of VMs as a "
+		       "file, too",
+		       tag);
 	if (!whole)
 		remark(writer->firewall, RANK_APPROXIMATE, place,
 		       "has the tags of today's VMs in place of: %s %s", operator, value);
@@ -457,7 +462,7 @@ static bool add_nsx_criterion(struct nsx_writer *writer, struct nsx_object *grou
 static const json_t *add_nsx_expression(struct nsx_writer *writer, struct nsx_object *group,
 					const char *place, json_t *members)
 {
-	const json_t *list = json_object_get(group->json, "expression");
+	const json_t *list = json_object_get(group->json, "expression"), *unsaid = NULL;
 
 	if (json_array_size(json_object_get(group->json, "extended_expression")))
 		return json_object_get(group->json, "extended_expression");
@@ -473,9 +478,9 @@ static const json_t *add_nsx_expression(struct nsx_writer *writer, struct nsx_ob
 			json_array_append_new(members, json_pack("{s:o}", "tag", tags));
 		else if (end != from + 1 ||
 			 !add_nsx_criterion(writer, group, json_array_get(list, from), members))
-			return json_array_get(list, end > from ? end - 1 : from);
+			unsaid = json_array_get(list, end > from ? end - 1 : from);
 	}
-	return NULL;
+	return unsaid;
 }
 
 /* Some files list a group's present members. Adds them all, or those whose tags are not known. */
@@ -923,6 +928,12 @@ static json_t *rules_of_policy(struct nsx_writer *writer, const json_t *policy)
 		remark(writer->firewall, RANK_WIDER, nsx_name(policy),
 		       "the files have only %zu of its %lld rules, and the others may drop",
 		       json_array_size(rules), (long long)json_number(policy, "rule_count"));
+	/* The API's list of policies leaves their rules out. */
+	if (!json_array_size(rules) && json_text(policy, "path") &&
+	    !json_object_get(policy, "rule_count") && !json_object_get(policy, "rules") &&
+	    !json_object_get(policy, "children"))
+		remark(writer->firewall, RANK_WIDER, nsx_name(policy),
+		       "the files do not list its rules, and these may drop");
 	sort_nsx(rules);
 	if (strcmp(rest, "NONE") != 0)
 		json_array_append_new(
@@ -1055,6 +1066,10 @@ bool write_nsx(struct firewall *firewall, struct document *document)
 			remark_other_policy(&writer, object, "SecurityPolicy");
 			continue;
 		}
+		/* The default policy stays behind those without a category, too. */
+		if (nsx_flag(object, "is_default", true) && tier + 1 == last &&
+		    text_is(object, "category", "application"))
+			tier = last;
 		rules = rules_of_policy(&writer, object);
 		json_array_foreach (rules, j, rule)
 			add_nsx_rule(&writer, object, rule, tiers[tier]);

@@ -212,6 +212,8 @@ static void read_openstack_rule(struct openstack_reader *reader, const json_t *j
 		"remote_ip_prefix normalized_cidr remote_group_id remote_address_group_id "
 		"security_group_id tenant_id project_id created_at updated_at revision_number tags "
 		"standard_attr_id belongs_to_default_sg";
+	static const char *const columns[] = {"IP Protocol", "IP Range", "Port Range",
+					      "Remote Security Group"};
 	const char *id = rule_text_field(json, "id", "ID"),
 		   *direction = rule_text_field(json, "direction", "Direction");
 	const char *family = rule_text_field(json, "ethertype", "Ethertype");
@@ -235,6 +237,9 @@ static void read_openstack_rule(struct openstack_reader *reader, const json_t *j
 		rule_family(firewall, rule, v6 ? FAMILY_V6 : FAMILY_V4);
 	else if (family || !field(json, "remote_ip_prefix", "IP Range"))
 		unknown = "a rule without its ethertype";
+	for (size_t i = 0; i < ARRAY_SIZE(columns) && !json_object_get(json, "id"); i++)
+		if (!json_object_get(json, columns[i]))
+			unknown = import_text(firewall, "a list without the column %s", columns[i]);
 	if (unknown)
 		rule_unsaid(firewall, rule, unknown);
 	take_remote(reader, rule, json, out);

@@ -117,8 +117,9 @@ int read_ufw(struct firewall *firewall, const char *folder)
 	size_t nr;
 
 	if (file_read(path, IMPORT_MAX_BYTES, &settings, &nr) < 0)
-		remark(firewall, RANK_APPROXIMATE, path,
-		       "is not there: ufw's defaults are assumed");
+		remark(firewall, RANK_WIDER, path,
+		       "cannot be read: ufw's defaults are assumed, which allow all outbound "
+		       "flows");
 	path = import_text(firewall, "%s/ufw.conf", folder);
 	if (file_read(path, IMPORT_MAX_BYTES, &switches, &nr) == 0 &&
 	    strcasecmp(ufw_setting(firewall, switches, "ENABLED=", "no"), "yes") != 0)

@@ -394,7 +394,7 @@ static void judge_losses(struct firewall *firewall, const struct import_way *way
 		       v6 ? "IPv6" : "IPv4", loss.causes.items[i]->text);
 }
 
-/* The original fills some sets by its own rules. A group of dfw stays as it is. */
+/* The original changes some sets by its own rules, or with time. A group of dfw stays as it is. */
 static void remark_group(struct firewall *firewall, const struct import_group *group, bool allows,
 			 const char *place)
 {
@@ -402,6 +402,10 @@ static void remark_group(struct firewall *firewall, const struct import_group *g
 		remark(firewall, allows ? RANK_NARROWER : RANK_WIDER, place,
 		       "%s adds addresses to %s, but in dfw only `dfwctl group add` does",
 		       group->filled_at, group->name);
+	if (group && group->expires_at && allows)
+		remark(firewall, RANK_WIDER, place,
+		       "%s lets addresses leave %s, but in dfw they stay", group->expires_at,
+		       group->name);
 }
 
 /* Removes the decisions that a policy cannot have, and names them. */

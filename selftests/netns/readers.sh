@@ -61,6 +61,7 @@ it "the firewall of Proxmox VE" proxmox
 if [[ -d /etc/ufw ]]; then
     ufw_rules() {
         cp -r /etc/ufw "$TMP/ufw" && echo ENABLED=yes >"$TMP/ufw/ufw.conf" &&
+            mkdir -p "$TMP/default" && cp /etc/default/ufw "$TMP/default" &&
             watched offline import ufw "$TMP/ufw" --vport '*'
     }
     it "ufw's folder" ufw_rules

@@ -532,6 +532,7 @@ static void test_scopes(void)
 	{
 		read_plain_json("[{'ID': 'r', 'Direction': 'ingress', 'Ethertype': 'IPv4', 'IP "
 				"Protocol': 'icmp', "
+				"'IP Range': null, 'Remote Security Group': null, "
 				"'Port Range': '', 'Security Group': 'g'}]",
 				read_openstack_json);
 		CHECK(remarks("r", "type 0"));
