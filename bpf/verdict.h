@@ -75,7 +75,7 @@ DFW_STEP int count_new_flow(const struct packet *p)
 		p ? vport_counters(p->slot, p->direction) : NULL;
 
 	if (of_direction)
-		of_direction->new_flows++;
+		of_direction->begun.flows++;
 	return 0;
 }
 

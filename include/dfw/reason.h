@@ -205,8 +205,11 @@ struct dfw_direction_counters {
 	DFW_REASONS(DFW_REASON_FIELD)
 #undef DFW_REASON_FIELD
 	struct dfw_reason_counter reserved[DFW_REASON_CAPACITY - DFW_REASON_COUNT - 1];
-	__u64 new_flows; /* flows that a packet of this direction has begun */
-	__u64 zero;
+	/* It is a struct like the others, so that a reader of the pin can treat all alike. */
+	struct {
+		__u64 flows; /* that a packet of this direction has begun */
+		__u64 zero;
+	} begun;
 };
 DFW_ASSERT_SIZE(struct dfw_direction_counters, DFW_REASON_CAPACITY * 16);
 

@@ -285,7 +285,7 @@ static int64_t read_new_flows(const struct object *object, struct toured *toured
 		toured->has_counters = toured->has_counters &&
 				       percpu_sum(map, direction, &counters, sizeof(counters)) == 0;
 		toured->passed += toured->has_counters ? counters.passed.packets : 0;
-		toured->begun += toured->has_counters ? counters.new_flows : 0;
+		toured->begun += toured->has_counters ? counters.begun.flows : 0;
 	}
 	if (!before.has_counters || !toured->has_counters || toured->begun < before.begun)
 		return 0;
