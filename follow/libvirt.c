@@ -116,7 +116,8 @@ void libvirt_network(const json_t *xml, json_t *local)
 	const char *bridge = json_text(xml_child(network, "bridge"), "name");
 
 	/* A network without <forward> is isolated, and the mode is NAT unless it is given. */
-	if (!bridge || strcmp(json_text_or(xml_child(network, "forward"), "mode", "nat"), "nat"))
+	if (!bridge ||
+	    strcmp(json_text_or(xml_child(network, "forward"), "mode", "nat"), "nat") != 0)
 		return;
 	plain = card_vport_name(bridge + strspn(bridge, "_-:."), 0);
 	name = json_pack("s+", "local/", json_string_value(plain));

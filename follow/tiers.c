@@ -128,7 +128,8 @@ static int make_tier_texts(struct follow *follow)
 	if (!last)
 		return -ENOMEM;
 	*cut = '\0';
-	follow->tiers.owed |= !texts[0] || strcmp(texts[0], text) || strcmp(texts[1], last);
+	follow->tiers.owed |=
+		!texts[0] || strcmp(texts[0], text) != 0 || strcmp(texts[1], last) != 0;
 	free(texts[0]);
 	free(texts[1]);
 	texts[0] = TAKE_PTR(text);
