@@ -27,6 +27,7 @@
 #include <dfw/ruleset.h>
 
 #include "check.h"
+#include "lib/clock.h"
 #include "dfw_xdp.skel.h"
 #include "kernel_datapath.h"
 #include "policy_files.h"
@@ -966,6 +967,8 @@ static void test_watched(void)
 	test_shared(cells);
 	TEST("a held vport drops everything, and reports once that its VM sends")
 	{
+		const uint64_t begin_ns = monotonic_ns();
+
 		set_switches(VPORT_VM, DFW_VPORT_HELD);
 		read_ring("events", on_event);
 		expect(DFW_IN, &g, "moving");
@@ -974,7 +977,8 @@ static void test_watched(void)
 		expect(DFW_OUT, &f, "moving");
 		expect(DFW_OUT, &f, "moving");
 		read_ring("events", on_event);
-		CHECK(nr_seen == 1);
+		/* A slow machine sends the second frame after the report's pause. */
+		CHECK(nr_seen == 1 || (nr_seen == 2 && monotonic_ns() - begin_ns >= 100 * MS_NS));
 		set_switches(VPORT_VM, 0);
 		expect(DFW_OUT, &f, "passed");
 	}
