@@ -978,7 +978,8 @@ static void test_watched(void)
 		expect(DFW_OUT, &f, "moving");
 		read_ring("events", on_event);
 		/* A slow machine sends the second frame after the report's pause. */
-		CHECK(nr_seen == 1 || (nr_seen == 2 && monotonic_ns() - begin_ns >= 100 * MS_NS));
+		CHECK(nr_seen == 1 ||
+		      (nr_seen == 2 && monotonic_ns() - begin_ns >= SECOND_NS / 10));
 		set_switches(VPORT_VM, 0);
 		expect(DFW_OUT, &f, "passed");
 	}

@@ -48,6 +48,7 @@ static void test_expiry(void)
 		_cleanup_free_ char *file = host_text("%s/invitation", hosts[2].folder);
 
 		on(0);
+		poll(NULL, 0, 300); /* the other hosts get the policy */
 		CHECK(say(ctl_to(file, host_text("cluster invite h2 --operator"))));
 		on(2);
 		CHECK(say(ctl("cluster join %s", file)) && does("block 10.77.0.21"));
