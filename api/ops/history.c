@@ -3,8 +3,10 @@
 #include <sys/stat.h>
 #include <time.h>
 
+#include "api/control/control.h"
 #include "api/model/followed_files.h"
 #include "api/pins/view.h"
+#include "file.h"
 #include "history.h"
 #include "instance.h"
 
@@ -81,6 +83,20 @@ int history_whole_base(const char *instance, json_t **base)
 			  "files", "name", "policy.dfw", "text",
 			  "default in drop\ndefault out drop\n");
 	return *base ? 0 : -ENOMEM;
+}
+
+bool history_may_be_followed(const char *instance)
+{
+	_cleanup_free_ char *text = NULL;
+	char file[32], path[PATH_MAX];
+	unsigned int active = 0;
+	size_t bytes;
+
+	if (history_active(instance, &active) < 0)
+		return true;
+	snprintf(file, sizeof(file), "policy/%u.json", active);
+	return file_read(state_path(instance, file, path), CONTROL_MAX_BYTES, &text, &bytes) < 0 ||
+	       memmem(text, bytes, FOLLOWED_FOLDER, strlen(FOLLOWED_FOLDER));
 }
 
 json_t *history_with_followed(const char *instance, const json_t *bundle)

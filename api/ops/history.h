@@ -39,6 +39,9 @@ extern const struct policy_lens {
 /* Returns the texts that an apply of `bundle` would make active: see bundle_with_followed(). NULL:
  * no memory. */
 json_t *history_with_followed(const char *instance, const json_t *bundle);
+/* Returns false only if the active policy has no file of a follower. It parses nothing, so it is
+ * quick for a large policy, too. */
+bool history_may_be_followed(const char *instance);
 
 /* Sets *generation to the newest one before `base` that has other texts. A rollback counts as the
  * generation that it restored, so a second rollback goes further. -EINVAL: there is none. */

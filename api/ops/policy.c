@@ -167,7 +167,8 @@ int policy_write(const struct dfw_context *context, const json_t *arguments, con
 		int r;
 
 		/* A policy that cannot be read must not prevent its replacement. */
-		if (!active && history_base(context->instance, &active) < 0)
+		if (!active && (policy_lens || history_may_be_followed(context->instance)) &&
+		    history_base(context->instance, &active) < 0)
 			failure_forget();
 		follows = bundle_nr_followed(bundle_meant(active));
 		texts = bundle_with_followed(bundle, bundle_meant(active));
