@@ -50,7 +50,7 @@ def networks(options):
                 after=lambda: daemon.ctl("flow", "kill", "--vport", "n")),
             Row("denied flood", host, "d", "", "denied", frames=0.25, syns=True, udp=DENIED)]
     ns = {(row.name, kind): [] for row in rows for kind in KINDS}
-    for turn in range(options.rounds):
+    for turn in range(2 * options.rounds):
         progress(f"networks, round {turn + 1}")
         for kind in KINDS if turn % 2 else reversed(KINDS):
             arrange(kind)
