@@ -149,6 +149,7 @@ int kernel_make(const char *folder, const char *object)
 	here = machine;
 	shell("mount -t bpf bpf /sys/fs/bpf && mount -t tmpfs run /run/dfw && "
 	      "mount -t tmpfs etc /etc/dfw && mount --bind %s/var/lib/dfw /var/lib/dfw && "
+	      "touch /etc/dfw/simulated.conf && "
 	      "sysctl -qw net.ipv6.conf.default.disable_ipv6=1",
 	      folder);
 	shell("ip link set lo up && "
