@@ -239,7 +239,8 @@ int main(void)
 		const int64_t many = calls_of_changes();
 
 		printf("# %d and %d calls\n", (int)few, (int)many);
-		CHECK(few > 0 && many <= few + 4);
+		/* The calls after an answer may be missed. A call for each vport would add more. */
+		CHECK(few > 0 && many <= few + 12);
 	}
 	TEST("conflicts follow a vport's address, MAC and device")
 	{

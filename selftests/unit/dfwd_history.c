@@ -329,12 +329,18 @@ static void test_planted(void)
 {
 	TEST("other hosts refuse the entries that a host without the operator's role has made up")
 	{
+		json_int_t before;
+
+		on(0);
+		before = number_of("-j cluster status", "entries_refused");
 		stop_on(2);
 		CHECK(plants_blocks(1, 27));
 		start_on(2);
 		CHECK(passes_on(2, 27, 7000, false));
-		CHECK(soon_shows_on(0,
-				    "{'entries_refused':1,'hosts':[{},{},{'history_lags':true}]}"));
+		CHECK(soon_shows_on(0, "{'hosts':[{},{},{'history_lags':true}]}"));
+		/* The entry is refused at each pull. */
+		poll(NULL, 0, 3000);
+		CHECK(number_of("-j cluster status", "entries_refused") > before);
 		CHECK(passes_on(0, 27, 7000, true) && passes_on(1, 27, 7000, true));
 		stop_on(2);
 		CHECK(unlink("/var/lib/dfw/t/sync/history") == 0);
