@@ -48,6 +48,7 @@ static struct policy_member *list_members(const struct group_members *members,
 		return NULL;
 	json_array_foreach (management, i, entry) {
 		list[*nr].group = policy_group(policy, POLICY_MANAGEMENT);
+		list[*nr].space = DFW_SPACE_DEFAULT;
 		*nr += prefix_parse(json_string_value(entry), &list[*nr].address,
 				    &list[*nr].prefix_bits) == 0;
 	}

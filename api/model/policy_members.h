@@ -16,8 +16,9 @@
 const struct group *members_target(const struct policy *policy, const char *name, uint64_t *space);
 
 /* Lists the group members that the policy's text does not name: those added at run time, and the
- * addresses of `management` (an array of strings) for POLICY_MANAGEMENT. Members of unknown groups
- * are skipped until a policy has the group. Returns *nr members, malloc'd; NULL without memory. */
+ * addresses of `management` (an array of strings) for POLICY_MANAGEMENT. Those hold in the default
+ * space alone, since a tenant may have the same. Members of unknown groups are skipped until a
+ * policy has the group. Returns *nr members, malloc'd; NULL without memory. */
 struct policy_member *policy_members(const struct group_members *members, const json_t *management,
 				     const struct policy *policy, size_t *nr);
 /* Likewise, without the members that belong into the address list: see policy/address_list.h. */

@@ -266,6 +266,8 @@ const char man_conclusion[] =
 	"address that the packets have.\n"
 	"Addresses in the policy hold in every space.\n"
 	"So do those of block and group add, unless they are given \\-\\-network.\n"
+	"The addresses of management in dfwd's configuration hold only in the default space.\n"
+	"For another space, add them to the group dfw\\-management with \\-\\-network.\n"
 	"dfw does not separate the networks themselves: bridges, VLANs or tunnels must do that.\n"
 	".PP\n"
 	"A trunk takes VLAN=NAME for up to 16 VLANs.\n"

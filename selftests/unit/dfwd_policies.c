@@ -255,6 +255,16 @@ static void test_vports(void)
 		CHECK(enforces("default in drop\n") && does("block 10.77.0.200"));
 		CHECK(reaches(200, 1, 22) && !reaches(201, 1, 22));
 	}
+	TEST("a tenant gets no rights by an address that equals one of `management`")
+	{
+		CHECK(does("vport set vm1 --network acme") && !reaches(200, 1, 22));
+		CHECK(reaches(200, 2, 22) && does("unblock 10.77.0.200"));
+		CHECK(reaches(200, 2, 22) && !reaches(200, 1, 22));
+		CHECK(does("group add dfw-management 10.77.0.200 --network acme"));
+		CHECK(reaches(200, 1, 22) && !reaches(201, 1, 22));
+		CHECK(does("group del dfw-management 10.77.0.200 --network acme"));
+		CHECK(does("vport set vm1 --network -acme") && reaches(200, 1, 22));
+	}
 }
 
 /* ---- Changes --------------------------------------------------------------------------------- */
