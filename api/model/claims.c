@@ -311,6 +311,15 @@ static const struct dfw_addr *claimed_address(const struct address_claim *claim)
 			     : &vport->addresses[claim->index];
 }
 
+/* Whether the vport is a host's own. A quarantine would cut that host off from the cluster. */
+static bool is_of_host(const struct policy_vport *vport)
+{
+	for (size_t i = 0; i < vport->nr_tags; i++)
+		if (strcmp(vport->tags[i].key, POLICY_HOST) == 0)
+			return true;
+	return false;
+}
+
 /* Settles the claims to one address, the best first. */
 static void settle_address(const struct address_claim *best, const struct address_claim *end)
 {
@@ -326,7 +335,8 @@ static void settle_address(const struct address_claim *best, const struct addres
 									 claimant->nr_learned;
 		/* Its packets would have the winner's rights. A learned address is forgotten. */
 		const bool shut = !equal && !agrees && !learned &&
-				  (at->rank == RANK_LATE || at->rank == RANK_CROWD);
+				  (at->rank == RANK_LATE || at->rank == RANK_CROWD) &&
+				  !is_of_host(claimant->vport);
 
 		claimant->shut |= shut;
 		if (!agrees)
