@@ -134,6 +134,7 @@ static void clear_foreign_rules(const struct rule_reading *reading, const char *
 				int direction, struct view_rule *rules, size_t nr)
 {
 	const uint32_t management = policy_rule_id(POLICY_FIRST_TIER, "management");
+	const uint32_t of_host = policy_rule_id(POLICY_FIRST_TIER, "management-host");
 	struct policy_prefix prefixes[MAX_LOCAL_PREFIXES];
 	struct group_query query = {.prefixes = prefixes,
 				    .members = reading->members,
@@ -150,6 +151,7 @@ static void clear_foreign_rules(const struct rule_reading *reading, const char *
 	groups = policy_groups_of(reading->policy, &query);
 	for (size_t i = 0; groups && i < nr; i++)
 		if (!rules[i].hits.packets && rules[i].info.id != management &&
+		    rules[i].info.id != of_host &&
 		    !policy_rule_concerns(reading->policy, rules[i].info.id, direction, &query,
 					  groups))
 			rules[i].info.id = 0;

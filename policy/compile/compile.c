@@ -893,13 +893,19 @@ static void build_compiled_hash(struct compiler *compiler)
 	memcpy(out->hash, halves, sizeof(out->hash));
 }
 
+static bool begins_with_group(const struct operand_list *list)
+{
+	return list->nr && list->items[0].kind == OPERAND_GROUP;
+}
+
 static void list_tier(struct compiler *compiler, const struct tier *tier)
 {
 	for (size_t i = 0; i < tier->rules.nr; i++) {
 		const struct rule *rule = tier->rules.items[i];
 
-		if (rule->off || (tier == compiler->policy->first && !rule->applied_to.nr &&
-				  !compiler->built_in_groups))
+		/* The rules of the built-in groups cost nothing while those are empty. */
+		if (rule->off || (tier == compiler->policy->first && !compiler->built_in_groups &&
+				  (begins_with_group(&rule->from) || begins_with_group(&rule->to))))
 			continue;
 		for (; rule; rule = rule->implies) {
 			compiler->rules[compiler->nr_rules] = rule;

@@ -84,7 +84,8 @@ static struct service *add_built_in_service(struct resolver *resolver, const cha
 
 /* Adds the built-in tier and its groups, parsed like a user's file. A policy cannot override them
  * or reuse their names. At the local end `any` means only the VM's own addresses, so a quarantine
- * also names all others. It holds even for a VM that has a management address. */
+ * also names all others. It holds even for a VM that has a management address. A host often
+ * lies in a prefix of management, which must not open all its outgoing connections. */
 static void add_first_tier(struct resolver *resolver)
 {
 	static const char text[] =
@@ -93,7 +94,9 @@ static void add_first_tier(struct resolver *resolver)
 		"tier " POLICY_FIRST_TIER " {\n"
 		"quarantine-out: drop out from any, 0.0.0.0/0, ::/0 applied-to "
 		"tag " POLICY_QUARANTINE "\n"
-		"management: allow from " POLICY_MANAGEMENT "\n"
+		"management: allow from " POLICY_MANAGEMENT " applied-to not tag " POLICY_HOST "\n"
+		"management-host: allow from " POLICY_MANAGEMENT " to any-vport applied-to "
+		"tag " POLICY_HOST "\n"
 		"quarantine-in: drop in to any, 0.0.0.0/0, ::/0 applied-to tag " POLICY_QUARANTINE
 		"\n"
 		"blocked-in: drop in from " POLICY_BLOCKED "\n"

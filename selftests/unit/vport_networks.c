@@ -8,6 +8,7 @@
 #include "addr.h"
 #include "api/model/claims.h"
 #include "api/model/holdings.h"
+#include "api/model/policy_members.h"
 #include "check.h"
 #include "json.h"
 #include "policy/analyse/lookup.h"
@@ -476,6 +477,75 @@ static void test_claims(void)
 	}
 }
 
+/* Makes the vport a host's own. */
+static json_t *of_host(json_t *vport)
+{
+	json_object_set_new(vport, "type", json_string(TYPE_HOST));
+	json_object_set_new(json_object_get(vport, "tags"), POLICY_HOST,
+			    json_string(POLICY_HOST_MEMBER));
+	return vport;
+}
+
+static json_t *late_vport(void)
+{
+	json_t *vport = vport_json(2, NULL, "db");
+
+	json_object_set_new(vport, "late", json_true());
+	return vport;
+}
+
+/* Whether a policy that denies all passes a packet between 10.0.0.1, the address of the vport, and
+ * the peer. `management` is 10.0.0.0/29, and another vport has 10.0.0.9. Frees the vport. */
+static bool managed_passes(json_t *json, enum dfw_direction direction, uint32_t peer)
+{
+	_cleanup_json_ json_t *management = json_pack("[s]", "10.0.0.0/29"), *own = json;
+	_cleanup_policy_ struct policy *denying = must_parse("default drop");
+	const struct policy_packet packet = {.local = address_of(2),
+					     .remote = address_of(2 * peer),
+					     .local_is_own = true,
+					     .protocol = IPPROTO_TCP,
+					     .destination_port = 22};
+	const struct dfw_addr other = address_of(2 * 9);
+	struct policy_vport vports[2] = {
+		[1] = {.name = "other", .addresses = &other, .nr_addresses = 1}};
+	_cleanup_free_ struct policy_member *added = NULL;
+	_cleanup_spec_ struct vport_spec *spec = NULL;
+	const struct compiled_ruleset *rules;
+	struct policy_errors errors;
+	struct compiled *tables;
+	size_t nr;
+	bool passes;
+
+	give(own, "ips", json_string("10.0.0.1"));
+	added = policy_members(&(struct group_members){}, management, denying, &nr);
+	if (!added || spec_from_json(own, &spec) < 0)
+		exit(EXIT_FAILURE);
+	vports[0] = vport_of_spec(spec);
+	if (policy_compile_with(denying, vports, 2, added, nr, &tables, &errors) < 0)
+		exit(EXIT_FAILURE);
+	rules = &tables->rulesets[tables->vports[0].ruleset[direction]];
+	passes = rules->rules[compiled_lookup(tables, rules, &packet)].action == DFW_ACTION_ALLOW;
+	compiled_free(tables);
+	return passes;
+}
+
+static void test_own_host(void)
+{
+	TEST("a host within the prefix of `management` reaches vports, and the policy decides more")
+	{
+		CHECK(managed_passes(of_host(vport_json(1, NULL, "none")), DFW_IN, 2));
+		CHECK(!managed_passes(of_host(vport_json(1, NULL, "none")), DFW_IN, 9));
+		CHECK(managed_passes(of_host(vport_json(1, NULL, "none")), DFW_OUT, 9));
+		CHECK(!managed_passes(of_host(vport_json(1, NULL, "none")), DFW_OUT, 20));
+		CHECK(managed_passes(vport_json(1, NULL, "none"), DFW_OUT, 20));
+	}
+	TEST("a host's vport that is late loses the address, and is not put in quarantine")
+	{
+		CHECK(loss_beside(NULL, late_vport(), NULL) == LOSS_LATE);
+		CHECK(loss_beside(NULL, of_host(late_vport()), NULL) == LOSS_ADDRESS);
+	}
+}
+
 /* Whether the member selects a vport of these networks: in a compile, and for the single vport. */
 static bool selects(const char *member, const char *network, const char *tagged)
 {
@@ -545,6 +615,7 @@ int main(void)
 	}
 	test_claims();
 	test_trunks();
+	test_own_host();
 	test_selector();
 	compiled_free(compiled);
 	holdings_free(&holdings);
