@@ -47,8 +47,8 @@ static size_t write_tcp(uint8_t *l4, const struct frame_spec *spec)
 	static const uint8_t options[] = {2, 4, 5, 0xb4}; /* for a SYN: MSS 1460 */
 	bool syn = spec->tcp_flags & 2;
 
-	l4[7] = 1;
-	l4[11] = spec->tcp_flags & 16 ? 1 : 0;
+	l4[7] = 1 + (spec->tcp_step > 1);
+	l4[11] = spec->tcp_flags & 16 ? 1 + (spec->tcp_step > 0) : 0;
 	l4[12] = syn ? 6 << 4 : 5 << 4;
 	l4[13] = spec->tcp_flags;
 	put16(l4 + 14, 64240);

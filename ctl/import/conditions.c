@@ -21,7 +21,8 @@ void rule_one_of(struct firewall *firewall, struct import_rule *rule,
 	}
 	if (negated) {
 		for (size_t i = 0; i < nr && rule->matches.nr <= MAX_CHOICES; i++)
-			matches_cut(firewall, &rule->matches, &choices[i]);
+			if (!choices[i].only)
+				matches_cut(firewall, &rule->matches, &choices[i]);
 		if (rule->matches.nr > MAX_CHOICES)
 			rule_unsaid(firewall, rule, "so many combinations");
 		return;
@@ -137,34 +138,95 @@ void rule_ports(struct firewall *firewall, struct import_rule *rule, enum match_
 		rule_unsaid(firewall, rule, import_text(firewall, "the ports %s", text));
 }
 
-void rule_tcp_flags(struct firewall *firewall, struct import_rule *rule, uint64_t holds)
+void rule_tcp_flags(struct firewall *firewall, struct import_rule *rule, const bool holds[256])
 {
-	enum { FIN = 1, SYN = 2, RST = 4, PSH = 8, ACK = 16 };
-	const uint64_t ordinary = 1ULL << ACK | 1ULL << (ACK | PSH) | 1ULL << (ACK | FIN);
-	const uint64_t resets = 1ULL << RST | 1ULL << (RST | ACK);
+	enum { FIN = 1, SYN = 2, RST = 4, ACK = 16, FREE = 0xe8 /* PSH, URG, ECE, CWR */ };
+	/* dfw drops the other combinations itself, except for resets. */
+	static const struct {
+		uint8_t plain, free;
+		uint16_t packets;
+	} kinds[] = {{SYN, FREE, PACKET_FIRST},
+		     {SYN | ACK, FREE, PACKET_ANSWER},
+		     {ACK, FREE | FIN, PACKET_LATER | PACKET_LATER_ANSWER}};
+	struct import_match choices[1 + ARRAY_SIZE(kinds)] = {
+		{.families = FAMILIES, .barred = PACKETS}};
+	size_t nr = 1;
 
+	for (size_t i = 0; i < ARRAY_SIZE(kinds); i++) {
+		const bool plain = holds[kinds[i].plain];
+		bool mixed = false;
+
+		for (unsigned int flags = 0; flags <= UINT8_MAX; flags++)
+			mixed |=
+				(flags & ~kinds[i].free) == kinds[i].plain && holds[flags] != plain;
+		if (mixed) {
+			choices[nr] = (struct import_match){.families = FAMILIES,
+							    .barred = PACKETS & ~kinds[i].packets};
+			*(plain ? &choices[nr].lacks : &choices[nr].only) = doubt_new(
+				firewall, rule->place, "segments with FIN, PSH, URG, ECE or CWR");
+			nr++;
+		} else if (plain) {
+			choices[0].barred &= ~kinds[i].packets;
+		}
+	}
 	rule_range(firewall, rule, MATCH_PROTOCOL, IPPROTO_TCP, IPPROTO_TCP, false);
-	rule_bar(firewall, rule,
-		 (holds >> SYN & 1 ? 0 : PACKET_FIRST) |
-			 (holds >> (SYN | ACK) & 1 ? 0 : PACKET_ANSWER) |
-			 (holds >> ACK & 1 ? 0 : PACKET_LATER | PACKET_LATER_ANSWER));
-	/* Flags that no connection uses need no remark, since dfw drops such segments itself. */
-	if (holds >> ACK & 1 ? (holds & ordinary) != ordinary : (holds & (ordinary | resets)) != 0)
+	rule_one_of(firewall, rule, choices, nr, false);
+	if (holds[RST] != holds[ACK] || holds[RST | ACK] != holds[ACK])
 		remark(firewall, RANK_APPROXIMATE, rule->place,
-		       "is judged for the handshake and a plain ACK: dfw passes all valid segments "
-		       "of a connection, or none");
+		       "is not judged for resets: dfw passes the valid reset of an allowed "
+		       "connection");
 }
 
 /* ---- Interfaces and kinds of addresses ------------------------------------------------------- */
 
-/* '+' and '*' at the end of a name stand for any letters. */
 static bool name_fits(const char *pattern, const char *name)
 {
 	size_t nr = strlen(pattern);
 
-	if (nr && (pattern[nr - 1] == '+' || pattern[nr - 1] == '*'))
+	if (nr && pattern[nr - 1] == '+')
 		return strncmp(pattern, name, nr - 1) == 0;
 	return strcmp(pattern, name) == 0;
+}
+
+/* Whether a declared interface leads to all other addresses of the family. */
+static bool has_default_route(const struct firewall *firewall, bool v6)
+{
+	for (size_t i = 0; i < firewall->interfaces.nr; i++) {
+		const struct import_group *group = firewall->interfaces.items[i].addresses;
+
+		for (size_t j = 0; j < group->entries.nr; j++)
+			if (group->entries.items[j].family == (v6 ? FAMILY_V6 : FAMILY_V4) &&
+			    !group->entries.items[j].range.low &&
+			    group->entries.items[j].range.high ==
+				    field_highest(address_field(0, v6)))
+				return true;
+	}
+	return false;
+}
+
+/* Adds the matches for the packets of an interface that leads to addresses. */
+static void add_networks(struct firewall *firewall, const struct import_rule *rule,
+			 const struct import_group *networks, bool out, struct import_match match,
+			 struct import_matches *choices)
+{
+	for (size_t v6 = 0; v6 < 2; v6++) {
+		struct import_match unknown = match;
+
+		if (networks->addresses[v6].nr || has_default_route(firewall, v6))
+			continue;
+		unknown.families = v6 ? FAMILY_V6 : FAMILY_V4;
+		unknown.unsaid =
+			doubt_new(firewall, "--interface",
+				  import_text(firewall, "%s in IPv%d, since it has no such prefix",
+					      networks->name, v6 ? 6 : 4));
+		firewall->unplaced |= unknown.families;
+		*list_push(&firewall->arena, choices) = unknown;
+	}
+	for (size_t v6 = 0; v6 < 2; v6++)
+		match.fields[address_field(out, v6)] = &networks->addresses[v6];
+	if (networks->unsaid)
+		match.unsaid = doubt_new(firewall, rule->place, networks->unsaid);
+	*list_push(&firewall->arena, choices) = match;
 }
 
 void rule_interface(struct firewall *firewall, struct import_rule *rule, bool out, const char *name,
@@ -179,26 +241,19 @@ void rule_interface(struct firewall *firewall, struct import_rule *rule, bool ou
 	size_t own = 0, own_fit = 0;
 	struct doubt *doubt;
 
-	if (word_listed("+ *", name)) {
+	if (strcmp(name, "+") == 0) {
 		rule_one_of(firewall, rule, &MATCH_ALL, 1, negated);
 		return;
 	}
 	for (size_t i = 0; i < firewall->interfaces.nr; i++) {
 		const struct import_interface *interface = &firewall->interfaces.items[i];
-		struct import_match *choice;
 
 		own += interface->own;
 		if (!name_fits(name, interface->name))
 			continue;
 		own_fit += interface->own;
-		choice = list_push(&firewall->arena, &choices);
-		*choice = one;
-		for (size_t v6 = 0; v6 < 2; v6++)
-			choice->fields[address_field(out, v6)] =
-				&interface->addresses->addresses[v6];
-		if (interface->addresses->unsaid)
-			choice->unsaid =
-				doubt_new(firewall, rule->place, interface->addresses->unsaid);
+		if (!interface->own)
+			add_networks(firewall, rule, interface->addresses, out, one, &choices);
 	}
 	/* A VM's packets never use the loopback device. If the VM's own interface is known, they
 	 * use no other. */
@@ -292,7 +347,12 @@ void rule_frame_kind(struct firewall *firewall, struct import_rule *rule, const 
 
 void rule_fragments(struct firewall *firewall, struct import_rule *rule, bool negated)
 {
-	rule_one_of(firewall, rule, NULL, 0, negated);
+	/* At later hooks, connection tracking has put the datagram together. */
+	const struct import_match early = {.families = FAMILIES,
+					   .barred = HOOKS & ~HOOK_INGRESS,
+					   .only = doubt_new(firewall, rule->place, "fragments")};
+
+	rule_one_of(firewall, rule, &early, 1, negated);
 	remark(firewall, RANK_APPROXIMATE, rule->place,
 	       "is judged for whole packets: dfw gives a later fragment the verdict of the first");
 }

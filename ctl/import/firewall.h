@@ -98,6 +98,12 @@ struct set_entry {
 	bool excluded;
 };
 
+struct import_matches {
+	struct import_match *items;
+	size_t nr;
+	size_t capacity;
+};
+
 /* A named set of addresses. Its members are listed, chosen by a tag, or added at run time. */
 struct import_group {
 	const char *name;
@@ -106,8 +112,10 @@ struct import_group {
 	bool changes;			   /* members come at run time */
 	const char *filled_at;		   /* the place of a rule that adds members */
 	const char *expires_at;		   /* the place that lets listed members expire */
+	bool times_out;			   /* so do those without a timeout of their own */
 	const char *unsaid;		   /* a part of the set that no group can express */
 	const char *written;		   /* its name in the policy, once it is there */
+	struct import_matches recorded;	   /* the first packets that `-m recent --set` records */
 	LIST_OF(struct set_entry) entries; /* group_settle() moves these into `addresses` */
 };
 
@@ -133,12 +141,9 @@ struct import_match {
 	uint8_t families;
 	uint16_t barred; /* the circumstances in which it does not hold */
 	const struct doubt *unsaid;
-};
-
-struct import_matches {
-	struct import_match *items;
-	size_t nr;
-	size_t capacity;
+	/* No policy tells some unusual packets from ordinary ones, such as a SYN with URG. */
+	const struct doubt *only;  /* the match has only such packets */
+	const struct doubt *lacks; /* it has the ordinary packets, but not all of these */
 };
 
 enum verdict {
@@ -174,11 +179,16 @@ struct import_rule {
 	const char *target; /* the chain of a jump; the words of a translation */
 	uint16_t port;	    /* a translation changes only the destination port, to this one */
 	bool log;
+	const char *action; /* it does this besides its verdict, such as setting a mark */
 	struct limit limit;
-	const char *comment; /* NULL: none */
-	const char *place;   /* "rules.v4:12"; NULL: the rule is in no file */
-	const char *name;    /* "input-12": for the policy, if there is no comment */
-	const char *words;   /* the rule as its file has it, for a line that deletes it */
+	/* `-m recent` records packets in a list, and its limit counts those in the list. */
+	struct import_group *records_in;
+	struct import_group *counts_in;
+	struct import_matches counted; /* the first packets that come to such a limit */
+	const char *comment;	       /* NULL: none */
+	const char *place;	       /* "rules.v4:12"; NULL: the rule is in no file */
+	const char *name;	       /* "input-12": for the policy, if there is no comment */
+	const char *words;	       /* the rule as its file has it, for a line that deletes it */
 	/* The account: */
 	bool reached;	    /* packets of a VM come to the rule */
 	bool matched;	    /* some of them match */
@@ -247,6 +257,7 @@ struct firewall {
 	uint8_t family;	  /* for files that do not tell theirs; 0: not known */
 	bool lenient;	  /* drops and limits that cannot be expressed are left out */
 	uint8_t families; /* those whose rules are known, even if there are none */
+	uint8_t unplaced; /* those in which the networks behind some interface are not known */
 	LIST_OF(struct import_chain *) chains;
 	struct hash_table chains_by_name;
 	struct hash_table groups_by_name;
@@ -325,6 +336,8 @@ void matches_cut(struct firewall *firewall, struct import_matches *matches,
 /* Turns a match of answers into that of the packets that they answer. False: there are none. */
 bool match_back(struct firewall *firewall, struct import_match *match);
 
+/* Whether it has only neighbour discovery, MLD and the like, which the profile decides. */
+bool match_is_neighbour(const struct import_match *match);
 /* Returns the match for packets to an address of the VM. */
 struct import_match match_own(struct firewall *firewall);
 
@@ -363,8 +376,9 @@ void rule_group(struct firewall *firewall, struct import_rule *rule, bool destin
 void rule_unsaid(struct firewall *firewall, struct import_rule *rule, const char *condition);
 /* Gives the rule a verdict that no policy can express. It may drop, so it counts as a drop. */
 void rule_unknown(struct firewall *firewall, struct import_rule *rule, const char *verdict);
-/* Matches TCP segments whose six flags, as a number, select a bit of `holds`. */
-void rule_tcp_flags(struct firewall *firewall, struct import_rule *rule, uint64_t holds);
+/* Matches TCP segments whose eight flags, as a number, select true in `holds`. */
+void rule_tcp_flags(struct firewall *firewall, struct import_rule *rule, const bool holds[256]);
+/* A '+' at the end of `name` stands for any letters. */
 void rule_interface(struct firewall *firewall, struct import_rule *rule, bool out, const char *name,
 		    bool negated);
 /* Matches the kind of an address. `kinds` is a list such as "local,broadcast". */

@@ -73,7 +73,7 @@ static bool drops_all(const struct chain_walk *walk, const struct chain_frame *f
 		    inner->verdict != VERDICT_REJECT)
 			return false;
 		if (inner->verdict != VERDICT_NONE && !has_limit(inner) && inner->matches.nr &&
-		    !inner->matches.items[0].unsaid &&
+		    !inner->matches.items[0].unsaid && !inner->matches.items[0].only &&
 		    match_within(&(struct import_match){.families = chain->families},
 				 &inner->matches.items[0]))
 			return true;
@@ -88,6 +88,16 @@ static bool may_drop_after(const struct import_chain *chain, size_t at)
 		    chain->rules.items[at]->verdict < VERDICT_RETURN)
 			return true;
 	return chain->policy->verdict != VERDICT_ACCEPT;
+}
+
+/* The policy treats unusual packets like ordinary ones. `wider` says that it may then pass some
+ * that the original drops. */
+static void remark_unusual(struct firewall *firewall, const struct doubt *doubt, bool wider)
+{
+	remark(firewall, wider ? RANK_WIDER : RANK_APPROXIMATE, doubt->place,
+	       "%s: a policy cannot tell apart %s",
+	       wider ? "may allow more than before" : "is judged for ordinary IP packets",
+	       doubt->text);
 }
 
 static void walk_chain(struct chain_walk *walk, struct chain_frame *frame,
@@ -127,11 +137,20 @@ static void walk_rule(struct chain_walk *walk, const struct chain_frame *frame, 
 	const bool leaves = rule->verdict == VERDICT_RETURN || rule->verdict == VERDICT_GOTO;
 	struct decision *decision;
 
+	if (rule->records_in && (walk->now & PACKET_FIRST))
+		*list_push(&walk->firewall->arena, &rule->records_in->recorded) = *match;
+	if (rule->counts_in && (walk->now & PACKET_FIRST))
+		*list_push(&walk->firewall->arena, &rule->counted) = *match;
 	if (rule->verdict == VERDICT_NONE) {
 		if (rule->log)
 			add_decision(walk, rule, match, VERDICT_NONE);
 		return;
 	}
+	if (match->lacks)
+		remark_unusual(walk->firewall, match->lacks,
+			       (leaves || rule->verdict == VERDICT_ACCEPT) &&
+				       !match_is_neighbour(match) &&
+				       (frame->depth || may_drop_after(frame->chain, at)));
 	if (has_limit(rule) && (rule->limit.over ? drops_all(walk, frame, rule)
 						 : leaves && may_drop_after(frame->chain, at))) {
 		decision = add_decision(walk, rule, match, VERDICT_NONE);
@@ -182,6 +201,12 @@ static bool walk_match(struct chain_walk *walk, struct chain_frame *frame, size_
 		walk->cuts += pieces.nr * match_meets(&match, &frame->gone.items[i]);
 		walk->too_much |= walk->steps > MAX_STEPS || walk->cuts > MAX_CUTS;
 		matches_cut(firewall, &pieces, &frame->gone.items[i]);
+	}
+	if (own.only) {
+		rule->matched |= pieces.nr;
+		if (pieces.nr && rule->verdict != VERDICT_NONE)
+			remark_unusual(firewall, own.only, rule->verdict != VERDICT_ACCEPT);
+		return false;
 	}
 	for (size_t i = 0; i < pieces.nr && !walk->too_much; i++) {
 		rule->matched = true;

@@ -259,7 +259,7 @@ static const struct option_spec import_options[] = {
 	 .help = "ipv4 or ipv6, for a file of iptables whose text does not tell (by its name)",
 	 .check = check_import_family},
 	{.name = "--verify",
-	 .help = "send packets through the original, and print where the policy differs"},
+	 .help = "send packets through the original and the policy, and print the differences"},
 	{.name = "--accept",
 	 .argument = "RANK",
 	 .help = "write the policy in spite of remarks of this rank: wider or blocking",
@@ -294,6 +294,8 @@ static const struct field import_fields[] = {
 	{"verified", IS_OBJECT, "only with --verify"},
 	{"verified.flows", IS_INTEGER, "flows that were tried"},
 	{"verified.passed", IS_INTEGER, "those that work in the original"},
+	{"verified.datapath", IS_BOOLEAN,
+	 "false: without root, the policy's compiled tables answered"},
 	{"verified.differences", IS_ARRAY, "array of the flows that fare differently"},
 	{"verified.differences[].passes", IS_STRING,
 	 "policy or original: the one that passes more"},
@@ -326,7 +328,7 @@ const struct command import_command = {
 		"security policies, groups and services, such as that for "
 		"/policy/api/v1/infra?filter=Type-, and the list of VMs if there is one. "
 		"Categories become tiers. Vports need the tag SCOPE=TAG for each tag of their VM, "
-		"or TAG=yes if it has no scope.\n"
+		"or TAG=yes if it has no scope; with the list of VMs, remarks name these tags.\n"
 		"Without --vport, the first three formats describe a firewall between VMs, as "
 		"on a hypervisor or router. Rules for forwarded packets are imported, and "
 		"rules for the host itself are left out. With --vport it is the reverse. All "
@@ -337,15 +339,20 @@ const struct command import_command = {
 		"also lists the rules without effect. If a rule cannot be translated, it is left "
 		"out if it allows, and widened if it drops. Packets that dfw decides without a "
 		"rule are not named, see dfw-policy(5): for example, an ICMP error about an "
-		"allowed flow always passes.\n"
+		"allowed flow always passes. Nor are the prefix of a log and the kind of a "
+		"reject's "
+		"answer.\n"
 		"Each remark has a rank. wider: the policy may allow packets that the original "
 		"drops. blocking: it drops most kinds of traffic that the original allows in one "
 		"direction. narrower: it drops some. approximate: limits, logs or unusual packets "
 		"differ. note: no verdict differs. A remark of the first two ranks makes the "
 		"command fail and write no policy, unless --accept names the rank.\n"
 		"--verify loads the original into a network namespace of its own, and sends up "
-		"to 30,000 flows from the edges of its rules through it. It looks the same flows "
-		"up in the compiled policy. A flow that only the policy passes counts as wider. "
+		"to 30,000 flows from the edges of its rules through it. It sends the same flows "
+		"through a dfwd that enforces the policy in another namespace, apart from the "
+		"host's "
+		"own dfwd. Without root it looks them up in the compiled policy instead, and says "
+		"so. A flow that only the policy passes counts as wider. "
 		"Limits, the difference between drop and reject, and tables of the family bridge "
 		"are not compared. It needs ip, nft and the original's own programs.\n"
 		"Read the policy, then try it: `dfwctl policy apply --dry-run`.",

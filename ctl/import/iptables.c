@@ -94,14 +94,13 @@ static bool read_ipset_options(struct iptables_reader *reader, struct import_gro
 	const char *valued = member ? "comment packets bytes skbmark skbprio skbqueue"
 				    : "family hashsize maxelem bucketsize initval range";
 	struct line_words *words = &reader->words;
-	bool excluded = false;
+	bool excluded = false, expires = member && group->times_out;
 
 	while (words->next < words->nr) {
 		const char *word = next_word(words);
 
 		if (word_listed("timeout", word)) {
-			if (strcmp(next_word(words), "0") != 0 && member && !group->expires_at)
-				group->expires_at = reader_place(reader);
+			expires = strcmp(next_word(words), "0") != 0;
 		} else if (word_listed(valued, word)) {
 			next_word(words);
 		} else if (member && word_listed("nomatch", word)) {
@@ -111,6 +110,10 @@ static bool read_ipset_options(struct iptables_reader *reader, struct import_gro
 						    group->name);
 		}
 	}
+	if (!member)
+		group->times_out = expires;
+	else if (expires && !group->expires_at)
+		group->expires_at = reader_place(reader);
 	return excluded;
 }
 
@@ -154,7 +157,7 @@ static void keep_lines(struct firewall *firewall, const char *command, const cha
 			continue;
 		if (to == kept && bare && *from != '*')
 			to = stpcpy(to, "*filter\n");
-		to = stpcpy(mempcpy(to, from, bytes), "\n");
+		to = stpcpy(mempcpy(to, from, bytes - (from[bytes - 1] == '\r')), "\n");
 	}
 	if (to == kept)
 		return;

@@ -76,13 +76,29 @@ static uint32_t take_number(struct option_reader *reader)
 
 /* ---- Conditions ------------------------------------------------------------------------------ */
 
+/* iptables also takes "10.1/16" for 10.1.0.0/16, and any word before "/0". */
+static const char *spelled_out(struct option_reader *reader, const char *word)
+{
+	const size_t bytes = strspn(word, "0123456789.");
+	int missing = 3;
+
+	if (strcmp(strchr(word, '/') ?: "", "/0") == 0)
+		return reader->v6 ? "::/0" : "0.0.0.0/0";
+	for (size_t i = 0; i < bytes; i++)
+		missing -= word[i] == '.';
+	return word[bytes] != '/' || missing < 1
+		       ? word
+		       : import_text(reader->firewall, "%.*s%.*s%s", (int)bytes, word, 2 * missing,
+				     ".0.0.0", word + bytes);
+}
+
 static void take_addresses(struct option_reader *reader)
 {
 	struct ranges *sets = arena_new(&reader->firewall->arena, struct ranges, 2);
 	char *rest = arena_strdup(&reader->firewall->arena, reader->values[0]), *word;
 
 	while ((word = strsep(&rest, ",")))
-		if (addresses_add(&reader->firewall->arena, sets, word) !=
+		if (addresses_add(&reader->firewall->arena, sets, spelled_out(reader, word)) !=
 		    (reader->v6 ? FAMILY_V6 : FAMILY_V4)) {
 			unsaid_option(reader);
 			return;
@@ -213,10 +229,10 @@ static void take_flags(struct option_reader *reader)
 	const bool syn = option_has(reader, "--syn");
 	const int mask = mask_of_list(reader, syn ? "FIN,SYN,RST,ACK" : reader->values[0], flags);
 	const int value = mask_of_list(reader, syn ? "SYN" : reader->values[1], flags);
-	uint64_t holds = 0;
+	bool holds[256];
 
-	for (int set = 0; set < 64; set++)
-		holds |= (uint64_t)(((set & mask) == value) != reader->negated) << set;
+	for (int set = 0; set < 256; set++)
+		holds[set] = ((set & mask) == value) != reader->negated;
 	if (mask < 0 || value < 0)
 		unsaid_option(reader);
 	else
@@ -263,10 +279,11 @@ static void take_family_flag(struct option_reader *reader)
 		    option_has(reader, "6") ? FAMILY_V6 : FAMILY_V4);
 }
 
-/* dfw always drops packets whose routing header has segments left. */
 static void take_route(struct option_reader *reader)
 {
 	rule_never(reader->rule);
+	remark(reader->firewall, RANK_APPROXIMATE, reader->rule->place,
+	       "left out: dfw drops a routing header with segments left, and ignores any other");
 }
 
 static void take_comment(struct option_reader *reader)
@@ -385,6 +402,7 @@ static void finish_recent(struct option_reader *reader, struct module *module)
 	group->changes = true;
 	if (word_listed("--set", module->check)) {
 		group->filled_at = reader->rule->place;
+		reader->rule->records_in = group;
 		rule_one_of(firewall, reader->rule, &MATCH_ALL, 1, module->negated);
 	} else if (module->check && !max && !module->coarse) {
 		rule_group(firewall, reader->rule, module->destination, group, module->negated);
@@ -393,6 +411,7 @@ static void finish_recent(struct option_reader *reader, struct module *module)
 		module->limit.rate = max - module->limit.burst;
 		module->limit.over = !module->negated;
 		module->counts = true;
+		reader->rule->counts_in = group;
 		remark(firewall, RANK_APPROXIMATE, reader->rule->place,
 		       "counts the flows that it meets itself, not those that other rules record");
 	} else {
@@ -471,6 +490,8 @@ static void take_target(struct option_reader *reader)
 		rule->verdict = VERDICT_TRANSLATE;
 	else if (!word_listed(harmless_targets, target))
 		rule->verdict = option_has(reader, "-g") ? VERDICT_GOTO : VERDICT_JUMP;
+	else if (!rule->log)
+		rule->action = rule->target;
 }
 
 /* Takes an option that no match knows. Returns false if it is not one of the target. */

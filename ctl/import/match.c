@@ -125,7 +125,9 @@ bool match_both(struct firewall *firewall, const struct import_match *a,
 {
 	struct import_match made = {.families = common_families(a, b),
 				    .barred = a->barred | b->barred,
-				    .unsaid = a->unsaid ? a->unsaid : b->unsaid};
+				    .unsaid = a->unsaid ?: b->unsaid,
+				    .only = a->only ?: b->only,
+				    .lacks = a->lacks ?: b->lacks};
 
 	if (!made.families)
 		return false;
@@ -276,6 +278,19 @@ bool match_back(struct firewall *firewall, struct import_match *match)
 			match->fields[MATCH_ICMP + v6] =
 				requests_of(&firewall->arena, answer.fields[MATCH_ICMP + v6], v6);
 	return match_meets(match, match);
+}
+
+bool match_is_neighbour(const struct import_match *match)
+{
+	const struct ranges *types = match->fields[MATCH_ICMP6];
+
+	for (size_t i = 0; types && i < types->nr; i++)
+		if (types->items[i].low < 130 << 8 ||
+		    types->items[i].high > (153 << 8 | UINT8_MAX) ||
+		    (types->items[i].low < 141 << 8 &&
+		     types->items[i].high > (137 << 8 | UINT8_MAX)))
+			return false;
+	return types;
 }
 
 struct import_match match_own(struct firewall *firewall)

@@ -83,10 +83,13 @@ static int one_value(const json_t *json, enum value kind, struct number_range *r
 	return r;
 }
 
+/* Returns the value of an element, or NULL if it matches only within a limit or the like. */
 static const json_t *unwrapped(const json_t *json)
 {
 	const json_t *inner = json_object_get(json, "elem");
 
+	if (unknown_key(inner, "val timeout expires comment counter last"))
+		return NULL;
 	return inner ? json_object_get(inner, "val") : json;
 }
 
@@ -200,20 +203,74 @@ static void apply_protocol(struct nft_reader *reader, unsigned int protocol)
 	rule_range(reader->firewall, reader->rule, MATCH_PROTOCOL, protocol, protocol, false);
 }
 
+/* Matches the packets that have this header. nft adds that condition to each statement that needs
+ * the header, and does not list it. */
+static void apply_header(struct nft_reader *reader, const char *name)
+{
+	unsigned int value;
+
+	if (word_listed("ip ip6 icmp icmpv6", name))
+		rule_family(reader->firewall, reader->rule,
+			    strchr(name, '6') ? FAMILY_V6 : FAMILY_V4);
+	if (word_listed("tcp udp sctp dccp udplite icmp icmpv6 igmp esp", name) &&
+	    protocol_number(name, &value) == 0)
+		apply_protocol(reader, value);
+	if (is(name, "arp"))
+		rule_one_of(reader->firewall, reader->rule,
+			    &(struct import_match){.families = FAMILIES,
+						   .only = doubt_new(reader->firewall,
+								     reader->rule->place,
+								     "kinds of ARP, see arp-nd")},
+			    1, false);
+}
+
+/* Returns the header that an expression reads, or NULL. One inside a tunnel does not count. */
+static const char *header_of(const json_t *json)
+{
+	const json_t *payload =
+		json_object_get(json_array_get(json_object_get(json, "&"), 0) ?: json, "payload");
+
+	return unknown_key(payload, "protocol field") ? NULL : json_text(payload, "protocol");
+}
+
+static bool is_payload(const json_t *json, const char *protocol, const char *field)
+{
+	return is(header_of(json), protocol) &&
+	       is(json_text(json_object_get(json, "payload"), "field"), field);
+}
+
+/* `ip6 nexthdr` sees the first extension header, and dfw the protocol behind the last. */
+static void apply_next_header(struct nft_reader *reader, const json_t *left, const char *op,
+			      const json_t *right)
+{
+	struct firewall *firewall = reader->firewall;
+	struct import_rule *rule = reader->rule, *own = rule_new(firewall, NULL, rule->place, NULL);
+	const struct ranges *headers = ports_parse(&firewall->arena, "0,43,44,60"), *set;
+	const struct doubt *doubt = doubt_new(
+		firewall, rule->place,
+		"packets with extension headers, as ip6 nexthdr does (meta l4proto does not)");
+
+	reader->rule = own;
+	apply_values(reader, left, op, right, MATCH_PROTOCOL, VALUE_PROTOCOL);
+	reader->rule = rule;
+	set = own->matches.nr ? own->matches.items[0].fields[MATCH_PROTOCOL] : NULL;
+	if (set && !ranges_within(headers, set))
+		own->matches.items[0].lacks = doubt;
+	if (set && ranges_meet(headers, set))
+		*list_push(&firewall->arena, &own->matches) =
+			(struct import_match){.families = FAMILIES, .only = doubt};
+	rule_one_of(firewall, rule, own->matches.items, own->matches.nr, false);
+}
+
 static void apply_payload(struct nft_reader *reader, const json_t *left, const char *op,
 			  const json_t *right)
 {
-	const json_t *payload = json_object_get(left, "payload");
-	const char *protocol = json_text(payload, "protocol"), *field = json_text(payload, "field");
+	const char *protocol = header_of(left);
+	const char *field = json_text(json_object_get(left, "payload"), "field");
 	const bool v6 = word_listed("ip6 icmpv6", protocol);
 	struct import_group *group = set_group(reader, right);
-	unsigned int value;
 
-	if (word_listed("ip ip6 icmp icmpv6", protocol))
-		rule_family(reader->firewall, reader->rule, v6 ? FAMILY_V6 : FAMILY_V4);
-	if (word_listed("tcp udp sctp dccp udplite icmp icmpv6 esp", protocol) &&
-	    protocol_number(protocol, &value) == 0)
-		apply_protocol(reader, value);
+	apply_header(reader, protocol);
 	if (word_listed("ip ip6", protocol) && word_listed("saddr daddr", field)) {
 		if (group && word_listed("== !=", op))
 			rule_group(reader->firewall, reader->rule, *field == 'd', group,
@@ -221,12 +278,10 @@ static void apply_payload(struct nft_reader *reader, const json_t *left, const c
 		else
 			apply_values(reader, left, op, right, address_field(*field == 'd', v6),
 				     VALUE_ADDRESS + v6);
-	} else if (word_listed("ip ip6", protocol) && is(field, v6 ? "nexthdr" : "protocol")) {
+	} else if (is(protocol, "ip") && is(field, "protocol")) {
 		apply_values(reader, left, op, right, MATCH_PROTOCOL, VALUE_PROTOCOL);
-		if (v6)
-			remark(reader->firewall, RANK_APPROXIMATE, reader->rule->place,
-			       "is judged for packets without extension headers: dfw looks behind "
-			       "these");
+	} else if (is(protocol, "ip6") && is(field, "nexthdr")) {
+		apply_next_header(reader, left, op, right);
 	} else if (word_listed("th tcp udp sctp dccp udplite", protocol) &&
 		   word_listed("dport sport", field)) {
 		apply_values(reader, left, op, right,
@@ -291,15 +346,15 @@ static void apply_flags(struct nft_reader *reader, const json_t *left, const cha
 	static const struct word flags[] = {{"fin", 1},	 {"syn", 2},   {"rst", 4},
 					    {"psh", 8},	 {"ack", 16},  {"urg", 32},
 					    {"ecn", 64}, {"cwr", 128}, {NULL, 0}};
-	uint64_t holds = 0;
+	bool holds[256];
 
 	if (flags_hold(reader, 0, left, op, right, flags) < 0) {
 		apply_protocol(reader, 6);
 		unsaid_match(reader, left, op, right);
 		return;
 	}
-	for (int set = 0; set < 64; set++)
-		holds |= (uint64_t)(flags_hold(reader, set, left, op, right, flags) > 0) << set;
+	for (int set = 0; set < 256; set++)
+		holds[set] = flags_hold(reader, set, left, op, right, flags) > 0;
 	rule_tcp_flags(reader->firewall, reader->rule, holds);
 }
 
@@ -374,7 +429,12 @@ static bool apply_word(struct nft_reader *reader, const json_t *left, bool negat
 		if (!key[3] && firewall->devices.nr < MAX_DEVICES)
 			*list_push(&firewall->arena, &firewall->devices) =
 				import_text(firewall, "%s", word);
-		rule_interface(firewall, reader->rule, *key == 'o', word, negated);
+		if (strpbrk(word, "+\\"))
+			return false;
+		rule_interface(firewall, reader->rule, *key == 'o',
+			       import_text(firewall, "%.*s%s", (int)strcspn(word, "*"), word,
+					   strchr(word, '*') ? "+" : ""),
+			       negated);
 	} else if (word_listed("iiftype oiftype", key) && is(word, "loopback")) {
 		rule_interface(firewall, reader->rule, *key == 'o', "lo", negated);
 	} else if (is(key, "pkttype")) {
@@ -388,24 +448,17 @@ static bool apply_word(struct nft_reader *reader, const json_t *left, bool negat
 				 (is(word, "reply") != negated
 					  ? PACKET_FIRST | PACKET_LATER
 					  : PACKET_ANSWER | PACKET_LATER_ANSWER));
-	} else if ((word_listed("nfproto protocol", key) ||
-		    (is(json_text(json_object_get(left, "payload"), "protocol"), "ether") &&
-		     is(json_text(json_object_get(left, "payload"), "field"), "type"))) &&
+	} else if ((word_listed("nfproto protocol", key) || is_payload(left, "ether", "type")) &&
 		   word_listed("ip ipv4 ip6 ipv6 arp", word)) {
-		const struct import_match family = {.families = strchr(word, '6') ? FAMILY_V6
-										  : FAMILY_V4};
-
-		rule_one_of(firewall, reader->rule, &family, !is(word, "arp"), negated);
+		if (!is(word, "arp"))
+			rule_family(firewall, reader->rule,
+				    !strchr(word, '6') != negated ? FAMILY_V4 : FAMILY_V6);
+		else if (!negated)
+			apply_header(reader, word);
 	} else {
 		return false;
 	}
 	return true;
-}
-
-static bool is_payload(const json_t *json, const char *protocol, const char *field)
-{
-	return is(json_text(json_object_get(json, "payload"), "protocol"), protocol) &&
-	       is(json_text(json_object_get(json, "payload"), "field"), field);
 }
 
 /* `ip saddr . tcp dport != @set` does not match packets that lack one of these fields. */
@@ -452,7 +505,7 @@ static void apply_match(struct nft_reader *reader, const json_t *left, const cha
 				  json_is_true(right) == (*op == '!'));
 	} else if (is(json_text(json_object_get(left, "meta"), "key"), "l4proto")) {
 		apply_values(reader, left, op, right, MATCH_PROTOCOL, VALUE_PROTOCOL);
-	} else if (json_object_get(left, "payload") && !is_payload(left, "ether", "type")) {
+	} else if (header_of(left) && !is_payload(left, "ether", "type")) {
 		apply_payload(reader, left, op, right);
 	} else if (json_object_get(left, "concat")) {
 		apply_several(reader, left, op, right);
@@ -515,15 +568,8 @@ static enum limit_key take_meter_key(struct nft_reader *reader, const json_t *ke
 
 	for (size_t i = 0; i < (parts ? json_array_size(parts) : 1); i++) {
 		const json_t *part = parts ? json_array_get(parts, i) : key;
-		const json_t *whole = json_array_get(json_object_get(part, "&"), 0) ?: part;
-		const char *protocol = json_text(json_object_get(whole, "payload"), "protocol");
-		unsigned int value;
 
-		if (word_listed("ip ip6", protocol))
-			rule_family(reader->firewall, reader->rule,
-				    protocol[2] ? FAMILY_V6 : FAMILY_V4);
-		else if (protocol && protocol_number(protocol, &value) == 0)
-			apply_protocol(reader, value);
+		apply_header(reader, header_of(part));
 		if (is_payload(part, "ip", "saddr") || is_payload(part, "ip6", "saddr"))
 			found = PER_SOURCE;
 		else if (!found &&
@@ -568,6 +614,7 @@ static void take_translation(struct nft_reader *reader, const char *name, const 
 {
 	const json_int_t port = json_number(value, "port");
 
+	apply_header(reader, json_text(value, "family"));
 	reader->rule->verdict = VERDICT_TRANSLATE;
 	reader->rule->target =
 		import_text(reader->firewall, "nat: %s %s", name, short_text(reader, value));
@@ -588,6 +635,25 @@ static bool sets_harmless(const json_t *key)
 	       json_object_get(key, "tcp option");
 }
 
+/* Takes a statement that decides nothing. It still ends the rule for a packet that lacks its header
+ * or its operand, such as the entry of a map. */
+static void take_action(struct nft_reader *reader, const json_t *statement)
+{
+	const char *name = first_key(statement);
+	const json_t *value = json_object_get(statement, name),
+		     *key = json_object_get(value, "key");
+	const json_t *operand = json_object_get(value, "value") ?: json_object_get(value, "addr");
+
+	apply_header(reader, json_object_get(key, "tcp option") ? "tcp" : header_of(key));
+	if (json_is_object(operand) || json_object_get(value, "map") || is(name, "flow"))
+		rule_unsaid(reader->firewall, reader->rule, short_text(reader, statement));
+	if (is(name, "ct helper"))
+		remark(reader->firewall, RANK_NARROWER, reader->rule->place,
+		       "the helper is left out: see `helper` in dfw-policy(5)");
+	else if (!word_listed("counter continue comment last", name))
+		reader->rule->action = short_text(reader, statement);
+}
+
 static void take_statement(struct nft_reader *reader, const json_t *statement)
 {
 	static const struct word verdicts[] = {{"accept", VERDICT_ACCEPT},
@@ -599,6 +665,7 @@ static void take_statement(struct nft_reader *reader, const json_t *statement)
 					       {NULL, 0}};
 	const char *name = first_key(statement) ?: "?";
 	const json_t *value = json_object_get(statement, name);
+	const char *answer = json_text(value, "type");
 	const int verdict = word_value(verdicts, name);
 	struct import_rule *rule = reader->rule;
 
@@ -606,6 +673,11 @@ static void take_statement(struct nft_reader *reader, const json_t *statement)
 		rule->verdict = (enum verdict)verdict;
 		rule->target =
 			import_text(reader->firewall, "%s", json_text_or(value, "target", "?"));
+		/* A reject is only for the packets that its kind of answer fits. */
+		apply_header(reader, is(answer, "tcp reset") ? "tcp"
+				     : is(answer, "icmp")    ? "ip"
+				     : is(answer, "icmpv6")  ? "ip6"
+							     : NULL);
 	} else if (is(name, "match")) {
 		apply_match(reader, json_object_get(value, "left"), json_text_or(value, "op", "?"),
 			    json_object_get(value, "right"));
@@ -619,33 +691,35 @@ static void take_statement(struct nft_reader *reader, const json_t *statement)
 		take_meter(reader, value);
 	} else if (word_listed("dnat snat masquerade redirect", name)) {
 		take_translation(reader, name, value);
-	} else if (is(name, "ct helper")) {
-		remark(reader->firewall, RANK_NARROWER, rule->place,
-		       "the helper is left out: see `helper` in dfw-policy(5)");
 	} else if (is(name, "quota")) {
 		rule_unsaid(reader->firewall, rule, "a quota");
 	} else if (is(name, "xt")) {
 		rule_unknown(reader->firewall, rule,
 			     "an extension of iptables (import the output of iptables-save)");
-	} else if (!word_listed("counter continue flow dup comment last secmark", name) &&
-		   !is(name, "ct timeout") &&
-		   !(is(name, "mangle") && sets_harmless(json_object_get(value, "key")))) {
+	} else if (word_listed("counter continue flow dup comment last secmark", name) ||
+		   is(name, "ct timeout") || is(name, "ct helper") ||
+		   (is(name, "mangle") && sets_harmless(json_object_get(value, "key")))) {
+		take_action(reader, statement);
+	} else {
 		rule_unknown(reader->firewall, rule, short_text(reader, statement));
 	}
 }
 
-/* Makes a rule of each element of a verdict map. */
+/* Makes a rule of each element of a verdict map. Only the packets of an element with `continue`
+ * come to the statements behind the map. */
 static void take_map(struct nft_reader *reader, struct import_chain *chain, const json_t *map)
 {
 	const json_t *list = set_elements(reader, json_object_get(map, "data"));
 	struct import_rule *rule = reader->rule;
+	struct import_matches continued = {};
 	size_t i;
 	json_t *pair;
 
-	if (!list && !set_find(reader, json_object_get(map, "data")))
-		rule_unknown(reader->firewall, rule, "a map that is not in the file");
-	else if (!list && set_is_dynamic(set_find(reader, json_object_get(map, "data"))))
-		rule_unknown(reader->firewall, rule, "a map that changes at run time");
+	if (!list) {
+		rule_unknown(reader->firewall, rule,
+			     "a map that changes at run time, or is not in the file");
+		return;
+	}
 	json_array_foreach (list, i, pair) {
 		const json_t *key = unwrapped(json_array_get(pair, 0));
 
@@ -656,8 +730,13 @@ static void take_map(struct nft_reader *reader, struct import_chain *chain, cons
 			apply_match(reader, json_object_get(map, "key"), "==", key);
 		take_statement(reader, json_array_get(pair, 1));
 		rule_finish(reader->firewall, reader->rule);
+		for (size_t j = 0;
+		     j < reader->rule->matches.nr && reader->rule->verdict == VERDICT_NONE; j++)
+			*list_push(&reader->firewall->arena, &continued) =
+				reader->rule->matches.items[j];
 		reader->rule = rule;
 	}
+	rule->matches = continued;
 }
 
 /* ---- Objects --------------------------------------------------------------------------------- */
@@ -678,8 +757,15 @@ static struct import_chain *nft_chain(struct nft_reader *reader, const json_t *o
 		return NULL;
 	}
 	if (!word_listed("ip ip6 inet bridge netdev", family)) {
-		remark(reader->firewall, is(family, "arp") ? RANK_APPROXIMATE : RANK_WIDER, place,
-		       "left out: rules decide only IP, see arp-nd in dfw-policy(5)");
+		_cleanup_free_ char *text = must_have(json_dumps(object, 0));
+
+		if (is(family, "arp") && !strstr(text, "\"drop\""))
+			remark(reader->firewall, RANK_NOTE, place,
+			       "left out: the profile decides ARP");
+		else
+			remark(reader->firewall, RANK_WIDER, place,
+			       "left out, though it may drop: rules decide only IP, see arp-nd in "
+			       "dfw-policy(5)");
 		return NULL;
 	}
 	chain = chain_add(reader->firewall, reader->table, name,
@@ -738,7 +824,8 @@ static void read_nft_chain(struct nft_reader *reader, const json_t *object)
 		limit_to_devices(reader, chain, json_object_get(object, "dev"));
 	if (is(json_text(object, "family"), "bridge"))
 		remark(reader->firewall, RANK_APPROXIMATE, chain->policy->place,
-		       "holds for all packets, not only for those that cross a bridge");
+		       "holds for all IP packets, not only for those that cross a bridge; the "
+		       "profile decides other frames");
 }
 
 static void keep_nft_object(struct nft_reader *reader, const char *kind, const char *name,
@@ -753,6 +840,10 @@ static void read_nft_table(struct nft_reader *reader, const json_t *object)
 	reader->table = import_text(reader->firewall, "%s %s", json_text_or(object, "family", "?"),
 				    json_text_or(object, "name", "?"));
 	keep_nft_object(reader, "table", "", object);
+	if (table_find_name(&reader->firewall->chains_by_name, reader->table))
+		remark(reader->firewall, RANK_WIDER, reader->file,
+		       "an earlier file has the table %s, too: import the ruleset that both make",
+		       reader->table);
 }
 
 static void read_nft_limit(struct nft_reader *reader, const json_t *object)
@@ -767,8 +858,16 @@ static void read_nft_set(struct nft_reader *reader, const json_t *object)
 	const bool v6 = is(type, "ipv6_addr");
 	struct import_group *group;
 	struct ranges set = {};
+	bool limits = false;
 
 	keep_nft_object(reader, "set", name, object);
+	if (!elements)
+		json_object_set_new((json_t *)object, "elem", json_array());
+	for (size_t i = 0; i < json_array_size(json_object_get(object, "stmt")); i++)
+		limits |= !is(first_key(json_array_get(json_object_get(object, "stmt"), i)),
+			      "counter");
+	if (limits)
+		json_object_set_new((json_t *)object, "flags", json_string("dynamic"));
 	if (json_object_get(object, "map") || !word_listed("ipv4_addr ipv6_addr", type))
 		return;
 	group = group_add(reader->firewall, object_key(reader, "set", name), name);
@@ -783,10 +882,8 @@ static void read_nft_set(struct nft_reader *reader, const json_t *object)
 	}
 	if (elements && add_value(reader, elements, VALUE_ADDRESS + v6, &set) < 0)
 		group->unsaid = import_text(reader->firewall, "a member of the set %s", name);
-	for (size_t i = 0; i < json_array_size(json_object_get(object, "stmt")); i++)
-		if (!is(first_key(json_array_get(json_object_get(object, "stmt"), i)), "counter"))
-			group->unsaid =
-				import_text(reader->firewall, "the limits of the set %s", name);
+	if (limits)
+		group->unsaid = import_text(reader->firewall, "the limits of the set %s", name);
 	if (!group->addresses[0].group)
 		group->addresses[v6] = set;
 }
@@ -798,7 +895,9 @@ static void find_dynamic_sets(struct nft_reader *reader, const json_t *rule)
 	size_t i;
 
 	json_array_foreach (json_object_get(rule, "expr"), i, statement) {
-		const json_t *name = json_object_get(json_object_get(statement, "set"), "set");
+		const json_t *name =
+			json_object_get(json_object_get(statement, "set"), "set")
+				?: json_object_get(json_object_get(statement, "map"), "map");
 
 		if (set_find(reader, name))
 			json_object_set_new((json_t *)set_find(reader, name), "flags",
@@ -847,7 +946,7 @@ static void read_nft_rule(struct nft_reader *reader, const json_t *object)
 
 		if (word_listed("match vmap notrack", name))
 			branch_early(reader, chain);
-		if (is(name, "match") && (rule->limit.rate || rule->limit.flows))
+		if (word_listed("match vmap", name) && (rule->limit.rate || rule->limit.flows))
 			remark(firewall, RANK_APPROXIMATE, rule->place,
 			       "the limit counts only packets that fulfil the later conditions, "
 			       "too");
@@ -941,8 +1040,24 @@ static int list_in_sandbox(struct firewall *firewall, FILE *out, void *data)
 	const struct load_step list = {"nft -f \"$1\" && exec nft -j list ruleset", data, NULL};
 
 	for (size_t i = 0; i < firewall->devices.nr; i++)
-		sandbox_device(firewall->devices.items[i]);
+		sandbox_device(firewall->devices.items[i], false);
 	return sandbox_run(&list, fileno(out));
+}
+
+/* Returns the ruleset as nft can load it. nft lists a map before the chains that it jumps to. */
+static const char *chains_first(struct firewall *firewall, const json_t *root)
+{
+	_cleanup_json_ json_t *sorted = json_pack("{s:[]}", "nftables");
+	_cleanup_free_ char *text = NULL;
+	json_t *item;
+	size_t i;
+
+	for (size_t early = 2; early--;)
+		json_array_foreach (json_object_get(root, "nftables"), i, item)
+			if (word_listed("metainfo table chain", first_key(item)) == early)
+				json_array_append(json_object_get(sorted, "nftables"), item);
+	text = must_have(json_dumps(sorted, JSON_COMPACT));
+	return arena_strdup(&firewall->arena, text);
 }
 
 int read_nft(struct firewall *firewall, const char *file)
@@ -965,7 +1080,7 @@ int read_nft(struct firewall *firewall, const char *file)
 		    : sandbox_json(firewall, list_in_sandbox, (void *)file);
 	*list_push(&firewall->arena, &firewall->loads) =
 		json ? (struct load_step){"nft -j -f /dev/stdin", NULL,
-					  arena_strdup(&firewall->arena, text)}
+					  chains_first(firewall, root)}
 		     : (struct load_step){"nft -f \"$1\"", file, NULL};
 	if (root)
 		return read_nft_json(firewall, file, root, !json);

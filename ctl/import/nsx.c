@@ -42,6 +42,9 @@ static const struct {
 	{"PolicyExcludeList", "exclude_list"},
 };
 
+/* How a group or a rule may differ from NSX's, if the files do not list the VMs. */
+enum { HAS_FEWER = 1, HAS_MORE = 2 };
+
 /* A group or a service, once it is translated. */
 struct nsx_object {
 	const json_t *json;
@@ -49,13 +52,17 @@ struct nsx_object {
 	const char *unsaid; /* the reason why it has none */
 	bool open;	    /* it is being translated */
 	bool machines;	    /* a group can have VMs */
+	uint8_t differs;
 };
 
 struct nsx_writer {
 	struct firewall *firewall;
 	struct document *document;
 	struct hash_table objects; /* by path */
+	struct hash_table crowded; /* the scopes that one key of a vport cannot hold */
 	unsigned int depth;
+	uint8_t differs; /* the current group or rule differs so */
+	bool names;	 /* some group has VMs by name */
 };
 
 static bool text_is(const json_t *object, const char *key, const char *wanted)
@@ -128,6 +135,8 @@ static void collect_nsx(struct firewall *firewall, const char *file, json_t *jso
 		listed = NULL;
 		for (i = 0; i < ARRAY_SIZE(kinds); i++)
 			listed = word_listed(kinds[i].keys, key) ? kinds[i].kind : listed;
+		if (word_listed("virtual_machines", key))
+			json_object_set_new(firewall->nsx, key, json_true());
 		collect_nsx(firewall, file, value, listed);
 	}
 }
@@ -194,11 +203,44 @@ static const char *tag_word(struct nsx_writer *writer, const char *text)
 	return import_text(writer->firewall, "%s-%08x", word, policy_rule_id("", text));
 }
 
-/* A tag with a scope becomes SCOPE=TAG, and one without becomes TAG=yes. */
+/* A tag with a scope becomes SCOPE=TAG, and one without becomes TAG=yes. In a crowded scope each
+ * tag gets a key of its own. */
 static json_t *tag_json(struct nsx_writer *writer, const char *scope, const char *tag)
 {
+	if (*scope && table_find_name(&writer->crowded, scope))
+		return tag_json(writer, "", import_text(writer->firewall, "%s|%s", scope, tag));
 	return json_pack("{s:s, s:s*}", "key", tag_word(writer, *scope ? scope : tag), "value",
-			 *scope && *tag ? tag_word(writer, tag) : NULL);
+			 !*scope ? "yes"
+			 : *tag	 ? tag_word(writer, tag)
+				 : NULL);
+}
+
+/* A vport has one value for each key. So a scope is crowded if a VM has several tags in it, or if a
+ * tag without a scope has its name. */
+static void find_crowded_scopes(struct nsx_writer *writer)
+{
+	struct arena *arena = &writer->firewall->arena;
+	json_t *machine, *tag;
+	size_t i, j;
+
+	json_array_foreach (json_object_get(writer->firewall->nsx, "VirtualMachine"), i, machine) {
+		struct hash_table own = {};
+
+		json_array_foreach (json_object_get(machine, "tags"), j, tag) {
+			const char *scope = json_text_or(tag, "scope", "");
+
+			if (!*scope || table_find_name(&own, scope))
+				table_add_name(arena, &writer->crowded,
+					       *scope ? scope : json_text_or(tag, "tag", ""), tag);
+			table_add_name(arena, &own, scope, tag);
+		}
+	}
+}
+
+static bool machines_known(const struct nsx_writer *writer)
+{
+	return json_array_size(json_object_get(writer->firewall->nsx, "VirtualMachine")) ||
+	       json_object_get(writer->firewall->nsx, "virtual_machines");
 }
 
 /* Takes the reference of `parts`. */
@@ -263,12 +305,13 @@ static json_t *tag_condition(struct nsx_writer *writer, const json_t *condition,
 			    (!*tag || nsx_text_fits(operator, json_text_or(known, "tag", ""), tag)))
 				add_once(choices,
 					 tag_json(writer, json_text_or(known, "scope", ""),
-						  *tag ? json_text_or(known, "tag", "") : ""));
-	if (!*scope && !json_array_size(json_object_get(writer->firewall->nsx, "VirtualMachine")))
-		remark(writer->firewall, RANK_APPROXIMATE, place,
-		       "lacks the VMs that have the tag %s with a scope: give the list of VMs as a "
-		       "file, too",
-		       tag);
+						  *tag || table_find_name(
+								  &writer->crowded,
+								  json_text_or(known, "scope", ""))
+							  ? json_text_or(known, "tag", "")
+							  : ""));
+	if (!*scope && !machines_known(writer))
+		writer->differs |= word_listed("NOTEQUALS", operator) ? HAS_MORE : HAS_FEWER;
 	if (!whole)
 		remark(writer->firewall, RANK_APPROXIMATE, place,
 		       "has the tags of today's VMs in place of: %s %s", operator, value);
@@ -306,37 +349,37 @@ static json_t *tag_expression(struct nsx_writer *writer, const json_t *list, siz
 	return json_array_size(any) ? joined_tags("or", json_incref(any)) : NULL;
 }
 
-/* Says which tags each VM's vport needs. A vport has one value for each key. */
+/* Says which tags each VM's vport needs. */
 static void remark_machines(struct nsx_writer *writer)
 {
 	struct firewall *firewall = writer->firewall;
+	struct hash_table vports = {};
 	json_t *machine, *tag;
 	size_t i, j;
 
+	if (!machines_known(writer))
+		remark(firewall, RANK_APPROXIMATE, "VMs",
+		       "are not listed: their names and tags must have the case of letters that "
+		       "the groups have");
 	json_array_foreach (json_object_get(firewall->nsx, "VirtualMachine"), i, machine) {
-		_cleanup_json_ json_t *keys = json_object();
-		const char *tags = "";
+		const char *vport = vport_name_of(firewall, nsx_name(machine)), *tags = "";
+		const json_t *first = table_add_name(&firewall->arena, &vports, vport, machine);
 
+		if (writer->names && !json_equal(first, machine))
+			remark(firewall, RANK_WIDER, nsx_name(machine),
+			       "another VM has the vport %s and its groups: rename one", vport);
 		json_array_foreach (json_object_get(machine, "tags"), j, tag) {
 			_cleanup_json_ json_t *own =
 				tag_json(writer, json_text_or(tag, "scope", ""),
 					 json_text_or(tag, "tag", ""));
 
-			if (json_object_get(keys, json_text(own, "key")))
-				remark(firewall, RANK_WIDER, nsx_name(machine),
-				       "has several tags of the scope %s, and a vport only one: "
-				       "name "
-				       "the vport in the groups of the others",
-				       json_text(own, "key"));
-			json_object_set_new(keys, json_text(own, "key"), json_true());
 			tags = import_text(firewall, "%.2000s --tag +%s=%s", tags,
 					   json_text(own, "key"),
 					   json_text_or(own, "value", "yes"));
 		}
 		if (*tags)
 			remark(firewall, RANK_NOTE, nsx_name(machine),
-			       "needs: dfwctl vport set %s%s",
-			       vport_name_of(writer->firewall, nsx_name(machine)), tags);
+			       "needs: dfwctl vport set %s%s", vport, tags);
 	}
 }
 
@@ -375,20 +418,26 @@ static bool add_nsx_path(struct nsx_writer *writer, struct nsx_object *group, co
 	const json_t *segment = find_nsx(writer, "Segment", "path", path);
 	const struct nsx_object *inner = segment || !path ? NULL : nsx_group(writer, path);
 	bool known = true;
+	const char *name;
 	json_t *subnet;
 	size_t i;
 
 	if (!segment) {
 		group->machines |= inner && inner->machines;
+		writer->differs |= inner ? inner->differs : 0;
 		return inner && inner->name &&
 		       json_array_append_new(members, operand_json("group", inner->name, false)) ==
 			       0;
 	}
 	group->machines = true;
-	json_array_append_new(
-		members, json_pack("{s:o}", "tag", tag_json(writer, "segment", nsx_name(segment))));
+	name = tag_word(writer,
+			find_nsx(writer, "Segment", "display_name", nsx_name(segment)) == segment
+				? nsx_name(segment)
+				: path);
+	json_array_append_new(members,
+			      json_pack("{s:{s:s, s:s}}", "tag", "key", "segment", "value", name));
 	remark(writer->firewall, RANK_NOTE, nsx_name(segment), "its vports need the tag segment=%s",
-	       tag_word(writer, nsx_name(segment)));
+	       name);
 	json_array_foreach (json_object_get(segment, "subnets"), i, subnet)
 		known &= add_nsx_addresses(writer,
 					   json_text(subnet, "network")
@@ -404,7 +453,7 @@ static void add_machine(struct nsx_writer *writer, struct nsx_object *group, con
 				       import_text(writer->firewall, "%s%s%s", before,
 						   vport_name_of(writer->firewall, name), after),
 				       false));
-	group->machines = true;
+	group->machines = writer->names = true;
 }
 
 /* NSX ignores the case of letters in names, and a pattern does not. */
@@ -513,6 +562,7 @@ static const struct nsx_object *nsx_group(struct nsx_writer *writer, const char 
 	struct nsx_object *group =
 		table_find_name(&writer->objects, import_text(firewall, "Group %s", path));
 	_cleanup_json_ json_t *members = json_array();
+	const uint8_t outer = writer->differs;
 	const json_t *unsaid;
 	const char *place;
 
@@ -523,7 +573,10 @@ static const struct nsx_object *nsx_group(struct nsx_writer *writer, const char 
 	place = import_text(firewall, "group %s", nsx_name(group->json));
 	group->open = true;
 	writer->depth++;
+	writer->differs = 0;
 	unsaid = add_nsx_expression(writer, group, place, members);
+	group->differs = writer->differs;
+	writer->differs = outer;
 	writer->depth--;
 	if (unsaid) {
 		_cleanup_free_ char *text =
@@ -736,6 +789,10 @@ static const char *set_nsx_side(struct nsx_writer *writer, const json_t *list, b
 
 		if (group && group->unsaid)
 			return group->unsaid;
+		if (group && (group->differs & HAS_FEWER))
+			writer->differs |= negated ? HAS_MORE : HAS_FEWER;
+		if (group && (group->differs & HAS_MORE))
+			writer->differs |= negated ? HAS_FEWER : HAS_MORE;
 		if (group && (!scope || group->machines))
 			json_array_append_new(operands,
 					      operand_json("group", group->name, negated));
@@ -842,6 +899,7 @@ static void add_nsx_rule(struct nsx_writer *writer, const json_t *policy, const 
 		remark(firewall, RANK_UNUSED, place, "it is disabled");
 		return;
 	}
+	writer->differs = 0;
 	unsaid = set_nsx_sides(writer, policy, json, rule);
 	if (json_object_get(rule, "applied_to") &&
 	    !json_array_size(json_object_get(rule, "applied_to"))) {
@@ -858,6 +916,16 @@ static void add_nsx_rule(struct nsx_writer *writer, const json_t *policy, const 
 				     json_text_or(json, "action", "?"));
 	if (unsaid && !remark_doubt(firewall, doubt_new(firewall, place, unsaid), *action == 'a'))
 		return;
+	if (writer->differs)
+		remark(firewall,
+		       writer->differs & (*action == 'a'   ? HAS_MORE
+					  : *action == 'p' ? HAS_MORE | HAS_FEWER
+							   : HAS_FEWER)
+			       ? RANK_WIDER
+			       : RANK_NARROWER,
+		       place,
+		       "a tag without a scope also means that tag in each scope, and these are not "
+		       "known: give the list of VMs as a file, too");
 	/* A jump may lead to a drop, or past one. */
 	if (unsaid && *action == 'p')
 		action = "drop";
@@ -1052,6 +1120,8 @@ bool write_nsx(struct firewall *firewall, struct document *document)
 					       arena_copy(&firewall->arena,
 							  &(struct nsx_object){.json = object},
 							  sizeof(struct nsx_object)));
+	table_add_name(&firewall->arena, &writer.crowded, "segment", firewall);
+	find_crowded_scopes(&writer);
 	sort_nsx(policies);
 	for (i = 0; i < ARRAY_SIZE(tiers); i++)
 		tiers[i] = json_array();

@@ -91,12 +91,15 @@ static struct import_group *security_group(struct openstack_reader *reader, cons
 static struct import_chain *chain_of(struct openstack_reader *reader, const char *id, bool out)
 {
 	struct import_group *group = security_group(reader, id);
+	const json_t *stateful = json_object_get(known_group(reader, id), "stateful");
 	struct import_chain *chains[2];
 
+	if (!stateful)
+		remark(reader->firewall, RANK_APPROXIMATE, reader->file,
+		       "does not say whether its groups are stateful: they are, as by default");
 	if (!chain_find(reader->firewall, group->name, "in"))
 		subject_add(reader->firewall, group->name, (struct subject){.group = group},
-			    !json_is_false(json_object_get(known_group(reader, id), "stateful")),
-			    chains);
+			    !json_is_false(stateful), chains);
 	return chain_find(reader->firewall, group->name, out ? "out" : "in");
 }
 
@@ -165,6 +168,14 @@ static void take_openstack_traffic(struct openstack_reader *reader, struct impor
 		return;
 	}
 	rule_range(firewall, rule, MATCH_PROTOCOL, protocol, protocol, false);
+	/* The client lists the code 0 as it lists no code. An echo has no other. */
+	if (protocol_has_types((uint8_t)protocol) && json_object_get(json, "Port Range") &&
+	    low >= 0 && high < 0 && low != (protocol == 1 ? 8 : 128)) {
+		high = firewall->lenient ? -1 : 0;
+		remark(firewall, firewall->lenient ? RANK_WIDER : RANK_NARROWER, rule->place,
+		       "allows %s: the client lists any code and the code 0 alike",
+		       firewall->lenient ? "any ICMP code" : "only the ICMP code 0");
+	}
 	if (low >= 0 && (protocol == 1 || protocol == 58))
 		rule_range(firewall, rule, MATCH_ICMP + (protocol == 58),
 			   (number)(low << 8 | (high < 0 ? 0 : high)),
@@ -203,6 +214,34 @@ static void take_remote(struct openstack_reader *reader, struct import_rule *rul
 		   false);
 }
 
+/* A list has only the fields that `-c` or `?fields=` asks for, so a missing one does not mean any.
+ * Returns its name, or NULL. */
+static const char *missing_field(struct openstack_reader *reader, const json_t *json)
+{
+	static const char *const names[][2] = {{"protocol", "IP Protocol"},
+					       {"remote_ip_prefix", "IP Range"},
+					       {"port_range_min", "Port Range"},
+					       {"port_range_max", "Port Range"},
+					       {"remote_group_id", "Remote Security Group"}};
+	const bool client = !json_object_get(json, "id");
+	const bool remote = field(json, "remote_ip_prefix", "IP Range") ||
+			    field(json, "remote_group_id", "Remote Security Group");
+
+	for (size_t i = 0; i < ARRAY_SIZE(names); i++)
+		if (!json_object_get(json, names[i][client]) &&
+		    /* A rule has one kind of remote end at most. The client shows 0.0.0.0/0 beside
+		     * a group. */
+		    !(remote && !client && *names[i][0] == 'r') &&
+		    !(strstr(names[i][0], "range") && json_object_get(json, "port_range")))
+			return names[i][client];
+	/* Older releases have no address groups. */
+	if ((client || !remote) &&
+	    !json_object_get(json, client ? "Remote Address Group" : "remote_address_group_id"))
+		remark(reader->firewall, RANK_APPROXIMATE, reader->file,
+		       "has no field for address groups: it is right only if no rule has one");
+	return NULL;
+}
+
 static void read_openstack_rule(struct openstack_reader *reader, const json_t *json,
 				const char *group)
 {
@@ -212,13 +251,13 @@ static void read_openstack_rule(struct openstack_reader *reader, const json_t *j
 		"remote_ip_prefix normalized_cidr remote_group_id remote_address_group_id "
 		"security_group_id tenant_id project_id created_at updated_at revision_number tags "
 		"standard_attr_id belongs_to_default_sg";
-	static const char *const columns[] = {"IP Protocol", "IP Range", "Port Range",
-					      "Remote Security Group"};
 	const char *id = rule_text_field(json, "id", "ID"),
 		   *direction = rule_text_field(json, "direction", "Direction");
 	const char *family = rule_text_field(json, "ethertype", "Ethertype");
 	const char *comment = rule_text_field(json, "description", "Description");
 	const char *unknown = json_object_get(json, "id") ? unknown_key(json, fields) : NULL;
+	/* The rules within a group are always whole. */
+	const char *missing = group ? NULL : missing_field(reader, json);
 	struct firewall *firewall = reader->firewall;
 	const bool out = word_listed("egress", direction), v6 = word_listed("IPv6", family);
 	struct import_rule *rule;
@@ -237,9 +276,8 @@ static void read_openstack_rule(struct openstack_reader *reader, const json_t *j
 		rule_family(firewall, rule, v6 ? FAMILY_V6 : FAMILY_V4);
 	else if (family || !field(json, "remote_ip_prefix", "IP Range"))
 		unknown = "a rule without its ethertype";
-	for (size_t i = 0; i < ARRAY_SIZE(columns) && !json_object_get(json, "id"); i++)
-		if (!json_object_get(json, columns[i]))
-			unknown = import_text(firewall, "a list without the column %s", columns[i]);
+	if (missing)
+		unknown = import_text(firewall, "a list without the column %s", missing);
 	if (unknown)
 		rule_unsaid(firewall, rule, unknown);
 	take_remote(reader, rule, json, out);
@@ -258,9 +296,19 @@ int read_openstack_json(struct firewall *firewall, const char *file, const json_
 		return -EINVAL;
 	json_array_foreach (json_is_array(root) ? root : rules, i, rule)
 		read_openstack_rule(&reader, rule, NULL);
-	json_array_foreach (reader.groups, i, group)
+	json_array_foreach (reader.groups, i, group) {
+		if (!rules && !json_object_get(group, "security_group_rules"))
+			remark(firewall, RANK_NARROWER, json_text_or(group, "id", file),
+			       "the file does not list the rules of this group");
 		json_array_foreach (json_object_get(group, "security_group_rules"), j, rule)
 			read_openstack_rule(&reader, rule, json_text(group, "id"));
+	}
+	json_array_foreach (json_object_get(root, rules ? "security_group_rules_links"
+							: "security_groups_links"),
+			    i, group)
+		if (word_listed("next", json_text(group, "rel")))
+			remark(firewall, RANK_NARROWER, file,
+			       "has one page of a longer list: see that all are given");
 	return 0;
 }
 

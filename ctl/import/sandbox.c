@@ -68,10 +68,10 @@ json_t *sandbox_json(struct firewall *firewall,
 	return json_loadf(file, 0, NULL);
 }
 
-int sandbox_device(const char *name)
+int sandbox_device(const char *name, bool tap)
 {
 	_cleanup_close_ int fd = open("/dev/net/tun", O_RDWR | O_NONBLOCK | O_CLOEXEC);
-	struct ifreq request = {.ifr_flags = IFF_TUN | IFF_NO_PI};
+	struct ifreq request = {.ifr_flags = (tap ? IFF_TAP : IFF_TUN) | IFF_NO_PI};
 
 	if (fd < 0)
 		return -errno;

@@ -15,14 +15,14 @@ json_t *sandbox_json(struct firewall *firewall,
 
 /* These are for `work`. */
 
-/* Makes a tun device that lasts as long as the sandbox. Returns its descriptor, or -errno. */
-int sandbox_device(const char *name);
+/* Makes a tun or a tap that lasts as long as the sandbox. Returns its descriptor, or -errno. */
+int sandbox_device(const char *name, bool tap);
 /* Runs a step with its output going to the descriptor `out`. Returns 0 if it succeeds. */
 int sandbox_run(const struct load_step *step, int out);
 
-/* Loads the original into a sandbox, sends packets at the edges of its rules through it, and looks
- * them up in the compiled policy. Remarks count the differences. Returns {"flows", "passed",
- * "differences"}, or NULL after a complaint. */
+/* Sends packets at the edges of the original's rules through it and through the policy, each in a
+ * sandbox. Remarks count the differences. Returns {"flows", "passed", "datapath", "differences"},
+ * or NULL after a complaint. */
 json_t *verify_import(struct firewall *firewall, const char *policy);
 
 #endif

@@ -2,12 +2,21 @@
 /*
  * Compares a policy with the original that it was made of. The kernel of a sandbox has the original
  * rules, and gets real packets through tun devices and raw sockets. It handles a packet within the
- * call that sends it, so nothing waits. The policy's verdict comes from its compiled tables.
+ * call that sends it, so nothing waits. In a second sandbox, a dfwd enforces the policy on a bridge
+ * between two taps. The compiled tables name the deciding rule. They also stand in for dfwd if the
+ * user may not load its programs.
  */
+#include <bpf/bpf.h>
 #include <errno.h>
+#include <libgen.h>
+#include <linux/capability.h>
 #include <net/ethernet.h>
 #include <netinet/in.h>
+#include <sched.h>
+#include <signal.h>
 #include <string.h>
+#include <sys/mount.h>
+#include <sys/prctl.h>
 #include <sys/socket.h>
 
 #include "addr.h"
@@ -21,7 +30,7 @@
 #include "util.h"
 
 #define MAX_FLOWS  30000
-#define MAX_OWN	   16	/* addresses of the VM in each family */
+#define MAX_OWN	   15	/* addresses of the VM in each family */
 #define MAX_EDGES  8	/* ranges of one field of a rule */
 #define FLOW_STEPS 4	/* the first packet, its answer, and a later packet each way */
 #define HOST	   (-1) /* in place of a device: the VM's own stack */
@@ -72,11 +81,14 @@ static bool is_broadcast_probe(const struct sample *packet)
 static bool begins_flow(const struct sample *packet)
 {
 	const unsigned int protocol = (unsigned int)packet->values[MATCH_PROTOCOL];
+	const number port = packet->values[MATCH_DESTINATION_PORT];
 	static const uint8_t special[] = {0, 2, 33, 43, 44, 51, 59, 60, 135, 136, 255};
 
 	if (protocol_has_types((uint8_t)protocol))
 		return protocol == (packet->v6 ? IPPROTO_ICMPV6 : IPPROTO_ICMP) &&
 		       packet->values[MATCH_ICMP + packet->v6] == (packet->v6 ? 128 << 8 : 8 << 8);
+	if (protocol == IPPROTO_UDP && (port == 67 || port == 68 || port == 546 || port == 547))
+		return false;
 	return !memchr(special, (int)protocol, sizeof(special)) &&
 	       packet->values[MATCH_SOURCE_PORT] && packet->values[MATCH_DESTINATION_PORT];
 }
@@ -253,7 +265,7 @@ static void write_route(void *data, number first, unsigned int bits)
 
 static int add_sandbox_device(struct verifier *verifier, FILE *out, const char *name)
 {
-	const int fd = sandbox_device(name);
+	const int fd = sandbox_device(name, false);
 
 	*list_push(&verifier->firewall->arena, &verifier->devices) = fd;
 	if (fd < 0) {
@@ -304,7 +316,7 @@ static int write_network(struct verifier *verifier, FILE *out)
 				v6 ? " nodad" : "");
 		}
 	for (size_t i = 0; i < firewall->devices.nr; i++)
-		sandbox_device(firewall->devices.items[i]);
+		sandbox_device(firewall->devices.items[i], false);
 	return 0;
 }
 
@@ -417,6 +429,7 @@ static void turn_around(struct frame_spec *spec, int step)
 	spec->service.destination_port = before.service.source_port;
 	spec->service.icmp_type ^= addr_is_v4(&spec->source) ? 8 : 1;
 	spec->tcp_flags = step == 0 ? 0x12 : 0x10;
+	spec->tcp_step++;
 }
 
 static struct frame_spec first_packet(const struct sample *packet)
@@ -431,6 +444,13 @@ static struct frame_spec first_packet(const struct sample *packet)
 			    .destination_port = (uint16_t)packet->values[MATCH_DESTINATION_PORT],
 			    .icmp_type = packet->v6 ? 128 : 8},
 		.tcp_flags = 0x02};
+}
+
+static int steps_of_flow(const struct sample *packet)
+{
+	return is_broadcast_probe(packet) || packet->values[MATCH_PROTOCOL] == IPPROTO_SCTP
+		       ? 1
+		       : FLOW_STEPS;
 }
 
 /* ---- The policy ------------------------------------------------------------------------------ */
@@ -504,6 +524,111 @@ static int compile_verified(struct verifier *verifier)
 	return r;
 }
 
+/* Starts a dfwd with the policy. The tap end0 is the VM's; between VMs, both taps have a vport. */
+static int start_datapath(struct verifier *verifier)
+{
+	static const char script[] =
+		"exec 3<&0 4>&2 >/run/log 2>&1; programs=$1; trap '[ $? = 0 ] || tail /run/log "
+		">&4' EXIT\n"
+		"ctl() { env -i \"$programs/dfwctl\" -i import-verify \"$@\"; }\n"
+		"ip link add wire up type bridge && ip link set end0 up master wire && "
+		"ip link set end1 up master wire || exit\n"
+		"ip link show end0 && ip link show end1 || exit\n" /* now the ports forward */
+		"printf '[daemon]\\nhistory-days = 0\\nlog-limit = 0\\n' >/run/conf\n"
+		"env -i PATH=\"$PATH\" \"$programs/dfwd\" -i import-verify -c /run/conf "
+		"--state-dir /run/state &\n"
+		"for second in $(seq 600); do ctl status --wait 1 >/dev/null 2>&1 && break; kill "
+		"-0 $! || exit; done\n"
+		"add() { ctl vport add \"$@\" --profile import-verify --adopt 0; }\n"
+		"ctl policy apply --force - <&3 && add \"$VPORT\" --dev end0 --mac "
+		"02:00:00:00:00:00";
+	/* The probes are no flood. */
+	static const char profile[] = "profile import-verify { syn-challenge off }";
+	struct firewall *firewall = verifier->firewall;
+	char *name = arena_strdup(&firewall->arena, firewall->vport ?: "vm"), own[PATH_MAX] = "";
+	const char *more =
+		firewall->vport ? "" : " && add other --dev end1 --mac 02:00:00:00:00:01";
+	char text[ADDR_TEXT_LEN];
+
+	while (strpbrk(name, "*?"))
+		*strpbrk(name, "*?") = 'x';
+	for (size_t v6 = 0; v6 < 2; v6++)
+		for (size_t i = 0; i < verifier->nr_own[v6]; i++) {
+			const struct dfw_addr address = address_of_number(verifier->own[v6][i], v6);
+
+			more = import_text(firewall, "%s --ip %s", more,
+					   addr_format(&address, text));
+		}
+	/* dfwd gets folders of its own, and ends with this process, the first of its namespace. */
+	if (prctl(PR_SET_PDEATHSIG, SIGKILL) < 0 || setenv("VPORT", name, 1) < 0 ||
+	    readlink("/proc/self/exe", own, sizeof(own) - 1) < 0 || unshare(CLONE_NEWNS) < 0 ||
+	    mount("none", "/", "none", MS_REC | MS_PRIVATE, NULL) < 0 ||
+	    mount("proc", "/proc", "proc", 0, NULL) < 0 ||
+	    mount("run", "/run", "tmpfs", 0, NULL) < 0 ||
+	    mount("bpf", DFW_BPFFS, "bpf", 0, NULL) < 0) {
+		complain("--verify: no folders for dfwd: %s", strerror(errno));
+		return -EIO;
+	}
+	return sandbox_run(
+		&(struct load_step){import_text(firewall, "%s%s", script, more), dirname(own),
+				    import_text(firewall, "%s\n%s\n", verifier->policy, profile)},
+		STDERR_FILENO);
+}
+
+/* Returns whether the packet gets from tap `from` to the other one. */
+static bool passes_datapath(const int taps[2], bool from, const struct frame_spec *spec,
+			    bool broadcast)
+{
+	const uint8_t macs[2 * ETH_ALEN] = {2, 0, 0, 0, 0, !from, 2, 0, 0, 0, 0, from};
+	uint8_t frame[FRAME_MAX], data[FRAME_MAX];
+	const size_t bytes = frame_write(spec, frame);
+	bool arrived = false;
+
+	memcpy(frame, macs, sizeof(macs));
+	if (broadcast)
+		memset(frame, UINT8_MAX, ETH_ALEN);
+	if (write(taps[from], frame, bytes) < 0)
+		return false;
+	while (read(taps[!from], data, sizeof(data)) > 0)
+		arrived |= memcmp(data, frame, bytes) == 0;
+	/* A reject has an answer. */
+	while (read(taps[from], data, sizeof(data)) > 0)
+		continue;
+	return arrived;
+}
+
+/* Writes an array that says how many packets of each probe pass dfwd's programs. */
+static int try_datapath(struct firewall *firewall, FILE *out, void *data)
+{
+	const int taps[2] = {sandbox_device("end0", true), sandbox_device("end1", true)};
+	struct verifier *verifier = data;
+	json_t *passed = json_array();
+
+	if (taps[0] < 0 || taps[1] < 0 || start_datapath(verifier) < 0)
+		return -EIO;
+	for (size_t i = 0; i < verifier->probes.nr; i++) {
+		const struct probe *probe = &verifier->probes.items[i];
+		const bool first = firewall->vport && !probe->out;
+		struct frame_spec spec = first_packet(&probe->packet);
+		int step = 0;
+
+		while (step < steps_of_flow(&probe->packet) &&
+		       passes_datapath(taps, first != step % 2, &spec,
+				       is_broadcast_probe(&probe->packet)))
+			turn_around(&spec, step++);
+		json_array_append_new(passed, json_integer(step));
+	}
+	return json_dumpf(passed, out, 0);
+}
+
+/* Only a process with CAP_SYS_ADMIN outside of any user namespace may list programs. */
+static bool may_run_dfwd(void)
+{
+	uint32_t id;
+
+	return bpf_prog_get_next_id(0, &id) != -EPERM && prctl(PR_CAPBSET_READ, CAP_BPF) == 1;
+}
+
 /* ---- Both ------------------------------------------------------------------------------------ */
 
 static const char *probe_text(struct verifier *verifier, const struct probe *probe)
@@ -528,28 +653,27 @@ static const char *probe_text(struct verifier *verifier, const struct probe *pro
 }
 
 /* Returns whether the flow works in the original. Adds it to `differences` if the policy passes
- * more of its packets, or breaks it. */
-static bool compare_probe(struct verifier *verifier, const struct probe *probe, json_t *differences)
+ * more of its packets, or breaks it. `sent` is the result of try_datapath(), or NULL. */
+static bool compare_probe(struct verifier *verifier, const struct probe *probe, const json_t *sent,
+			  json_t *differences)
 {
 	const struct sample *packet = &probe->packet;
-	const int steps =
-		is_broadcast_probe(packet) || packet->values[MATCH_PROTOCOL] == IPPROTO_SCTP
-			? 1
-			: FLOW_STEPS;
+	const int steps = steps_of_flow(packet);
 	int end = probe->out
 			  ? HOST
 			  : device_towards(verifier, packet->values[address_field(0, packet->v6)],
 					   packet->v6);
 	struct frame_spec spec = first_packet(packet);
 	const struct dfw_rule_info *rule = NULL;
-	const int policy = steps_of_policy(verifier, probe, steps, &rule);
+	const int compiled = steps_of_policy(verifier, probe, steps, &rule);
+	const int policy = sent ? (int)json_integer_value(sent) : compiled;
 	int original = 0;
 
 	while (original < steps && passes_original(verifier, &spec, &end))
 		turn_around(&spec, original++);
 	/* The probes are a flood, which a limit may stop. */
-	if (rule && (policy > original ? !rule->new_flows && !rule->max_flows
-				       : original == steps && policy < steps))
+	if (rule && !rule->new_flows && !rule->max_flows &&
+	    (policy > original || (original == steps && policy < steps)))
 		json_array_append_new(differences,
 				      json_pack("{s:s, s:s, s:s}", "passes",
 						policy > original ? "policy" : "original", "flow",
@@ -560,16 +684,24 @@ static bool compare_probe(struct verifier *verifier, const struct probe *probe, 
 static int verify_in_sandbox(struct firewall *firewall, FILE *out, void *data)
 {
 	struct verifier verifier = {.firewall = firewall, .policy = data};
-	json_t *differences = json_array();
+	json_t *differences = json_array(), *sent = NULL;
 	int passed = 0, r;
 
 	choose_probes(&verifier);
 	r = compile_verified(&verifier) ?: load_original(&verifier);
+	/* After this, the process can start no other. */
+	if (r == 0 && may_run_dfwd() &&
+	    (unshare(CLONE_NEWPID) < 0 ||
+	     !(sent = sandbox_json(firewall, try_datapath, &verifier))))
+		r = -EIO;
 	for (size_t i = 0; i < verifier.probes.nr && r == 0; i++)
-		passed += compare_probe(&verifier, &verifier.probes.items[i], differences);
+		passed += compare_probe(&verifier, &verifier.probes.items[i],
+					json_array_get(sent, i), differences);
 	return r
-		       ?: json_dumpf(json_pack("{s:i, s:i, s:o}", "flows", (int)verifier.probes.nr,
-					       "passed", passed, "differences", differences),
+		       ?: json_dumpf(json_pack("{s:i, s:i, s:b, s:o}", "flows",
+					       (int)verifier.probes.nr, "passed", passed,
+					       "datapath", sent != NULL, "differences",
+					       differences),
 				     out, 0);
 }
 
@@ -579,11 +711,14 @@ json_t *verify_import(struct firewall *firewall, const char *policy)
 	size_t i, wider = 0;
 
 	if (!result)
-		complain("--verify: the original could not be tried; that needs ip, nft, "
-			 "/dev/net/tun "
-			 "and the original's own programs");
+		complain("--verify: no packets could be sent; that needs ip, nft, /dev/net/tun, "
+			 "the original's own programs, and dfwd in the folder of dfwctl");
 	json_array_foreach (json_object_get(result, "differences"), i, difference)
 		wider += strcmp(json_text(difference, "passes"), "policy") == 0;
+	if (json_is_false(json_object_get(result, "datapath")))
+		remark(firewall, RANK_NOTE, "--verify",
+		       "the policy got no packets, since dfwd needs root: its compiled tables "
+		       "answered");
 	if (wider)
 		remark(firewall, RANK_WIDER, "--verify", "%zu flows pass the policy alone", wider);
 	if (i > wider)

@@ -291,20 +291,6 @@ static bool is_closed(const struct lists *lists)
 
 /* ---- How much is lost ------------------------------------------------------------------------ */
 
-/* Neighbour discovery, MLD and the like. The profile passes these for the vport's own addresses. */
-static bool is_neighbour(const struct import_match *match)
-{
-	const struct ranges *types = match->fields[MATCH_ICMP6];
-
-	for (size_t i = 0; types && i < types->nr; i++)
-		if (types->items[i].low < 130 << 8 ||
-		    types->items[i].high > (153 << 8 | UINT8_MAX) ||
-		    (types->items[i].low < 141 << 8 &&
-		     types->items[i].high > (137 << 8 | UINT8_MAX)))
-			return false;
-	return types;
-}
-
 /* Returns whether a list passes the packet if each unsaid condition turns out in its favour. If
  * the policy drops it all the same, *culprit is the first decision with such a condition. */
 static bool may_pass(const struct decisions *list, const struct import_match *packet,
@@ -377,12 +363,14 @@ static void judge_losses(struct firewall *firewall, const struct import_way *way
 		for (size_t j = 0; j < list->nr; j += 1 + list->nr / MAX_SAMPLES)
 			if (list->items[j].verdict == VERDICT_ACCEPT &&
 			    (list->items[j].match.families & (v6 ? FAMILY_V6 : FAMILY_V4)) &&
-			    !is_neighbour(&list->items[j].match))
+			    !match_is_neighbour(&list->items[j].match))
 				try_packet(firewall, way, &list->items[j].match, v6, &loss);
 	}
 	if (!way->first.nr && (firewall->families & (v6 ? FAMILY_V6 : FAMILY_V4)))
 		try_packet(firewall, way, &all, v6, &loss);
-	if (2 * loss.lost <= loss.tried || (!loss.grave && loss.lost < 3))
+	/* A network without addresses of a family has no traffic of it to lose. */
+	if (2 * loss.lost <= loss.tried || (!loss.grave && loss.lost < 3) ||
+	    (firewall->unplaced & (v6 ? FAMILY_V6 : FAMILY_V4)))
 		return;
 	for (size_t i = 0; i < loss.causes.nr; i++)
 		remark(firewall, RANK_BLOCKING, loss.causes.items[i]->place,
@@ -420,7 +408,7 @@ static void resolve_doubts(struct firewall *firewall, struct decisions *list, bo
 		struct decision decision = list->items[i];
 		const bool allows = decision.verdict == VERDICT_ACCEPT;
 
-		if (allows && is_neighbour(&decision.match)) {
+		if (allows && match_is_neighbour(&decision.match)) {
 			remark(firewall, RANK_NOTE, "ICMPv6",
 			       "neighbour discovery and multicast listeners are left to the "
 			       "profile, see arp-nd and guard-ra in dfw-policy(5)");
@@ -709,8 +697,63 @@ int ways_collect(struct firewall *firewall, const struct subject *subject,
 
 /* ---- The account ----------------------------------------------------------------------------- */
 
+/* Names a drop that is aimed at packets which pass before any rule is asked. */
+static void account_profile(struct firewall *firewall, const struct import_rule *rule)
+{
+	for (size_t i = 0; i < rule->matches.nr; i++) {
+		const struct import_match *match = &rule->matches.items[i];
+		const struct ranges *protocols = match->fields[MATCH_PROTOCOL];
+		const struct ranges *ports =
+			match->fields[MATCH_DESTINATION_PORT] ?: match->fields[MATCH_SOURCE_PORT];
+		const number protocol =
+			protocols && protocols->nr == 1 ? protocols->items[0].high : 0;
+
+		if (match_is_neighbour(match))
+			remark(firewall, RANK_WIDER, rule->place,
+			       "these packets pass unless the vport's profile has `arp-nd off`");
+		else if (protocol == IPPROTO_IGMP ||
+			 (protocol == IPPROTO_UDP && ports &&
+			  ranges_within(ports, ports_parse(&firewall->arena, "67:68,546:547"))))
+			remark(firewall, RANK_APPROXIMATE, rule->place,
+			       "the VM's own IGMP and DHCP pass without a rule: see arp-nd and "
+			       "dhcp in "
+			       "dfw-policy(5)");
+	}
+}
+
+/* Whether each service that comes to a limit of `-m recent` is also recorded in its list. */
+static bool counts_own_flows(const struct import_rule *rule)
+{
+	size_t pairs = 0;
+
+	for (size_t i = 0; i < rule->counted.nr; i++) {
+		const struct import_matches *recorded = &rule->counts_in->recorded;
+		bool found = false;
+
+		for (size_t j = 0; j < recorded->nr && !found && ++pairs < MAX_PAIRS; j++) {
+			struct import_match service = MATCH_ALL;
+
+			for (enum match_field field = MATCH_PROTOCOL; field < MATCH_FIELDS; field++)
+				service.fields[field] = recorded->items[j].fields[field];
+			found = match_within(&rule->counted.items[i], &service);
+		}
+		if (!found)
+			return false;
+	}
+	return true;
+}
+
 static void account_rule(struct firewall *firewall, const struct import_rule *rule)
 {
+	if (rule->limits_kept && !counts_own_flows(rule))
+		remark(firewall, rule->counts_in->filled_at ? RANK_WIDER : RANK_NARROWER,
+		       rule->place, "limits its own flows, though no rule records these in %s",
+		       rule->counts_in->name);
+	if (rule->counts && (rule->verdict == VERDICT_DROP || rule->verdict == VERDICT_REJECT))
+		account_profile(firewall, rule);
+	if (rule->matched && rule->action && rule->verdict != VERDICT_UNTRACK)
+		remark(firewall, RANK_NOTE, rule->place,
+		       "dfw only filters, and does not do this: %s", rule->action);
 	if ((rule->limits_first || rule->limits_later) && !rule->limits_kept)
 		remark(firewall, RANK_WIDER, rule->place,
 		       "not limited: a rule of dfw has one rate and one number of flows, and "

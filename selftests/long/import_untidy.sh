@@ -10,3 +10,8 @@ untidy() {
         because "$(cat "$TMP/out")"
 }
 it "the policies of 480 untidy rule sets pass no more than the kernel does" untidy
+kinds() {
+    VERIFY=1 bash "$HERE/netns/import_kinds.sh" >"$TMP/out" 2>&1 ||
+        because "$(grep -v '^ok' "$TMP/out")"
+}
+it "nor do those of a small rule set of each kind" kinds

@@ -1,9 +1,12 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# `dfwctl import --verify` and the exit status of an import. No dfwd runs.
+# `dfwctl import --verify` and the exit status of an import.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
+
+# Without CAP_BPF, --verify starts no dfwd. That saves seconds.
+PLAIN=(setpriv --bounding-set=-bpf)
 
 untidy() {
     "$HERE/untidy.py" "$BUILD/dfwctl" "$TMP" "$((${DFW_SEED:-0} * 12))" 12 >"$TMP/out" 2>&1 ||
@@ -25,8 +28,8 @@ EOF
 imports() { # STATUS option..
     local status=0
     rm -f "$TMP/policy"
-    "$BUILD/dfwctl" import iptables "$TMP/rules.v4" --vport vm -o "$TMP/policy" "${@:2}" \
-        2>"$TMP/said" || status=$?
+    "${PLAIN[@]}" "$BUILD/dfwctl" import iptables "$TMP/rules.v4" --vport vm -o "$TMP/policy" \
+        "${@:2}" 2>"$TMP/said" || status=$?
     ((status == $1)) || because "status $status: $(cat "$TMP/said")" || return 1
     [[ $status == 0 && -s $TMP/policy || $status != 0 && ! -e $TMP/policy ]]
 }
@@ -34,15 +37,17 @@ said() { grep -q "$1" "$TMP/said" || because "$(cat "$TMP/said")"; }
 
 narrower() {
     imports 0 --verify && said "^only the original passes: in from .* tcp 80 " &&
-        not grep -q "only the policy" "$TMP/said"
+        said "the policy got no packets" && not grep -q "only the policy" "$TMP/said"
 }
 it "--verify prints a flow that the policy drops" narrower
 wider() {
-    imports 1 --verify --lenient &&
+    local PLAIN=()
+    imports 1 --verify --lenient && not grep -q "got no packets" "$TMP/said" &&
+        said "^only the original passes: in from .* tcp 80 " &&
         said "^only the policy passes: in from 10\.255\.255\.255 .* tcp 22 " &&
         not grep -q "only the policy passes: in from 11\." "$TMP/said"
 }
-it "--verify prints a flow that only the policy passes, and the import fails" wider
+it "--verify prints a flow that only dfwd passes, and the import fails" wider
 accepted() { imports 1 --lenient --accept blocking && imports 0 --lenient --accept wider; }
 it "a wider policy is written only if that is accepted" accepted
 blocking() {
@@ -56,7 +61,7 @@ it "so is a policy that drops most of the allowed traffic" blocking
 mkdir "$TMP/in" "$TMP/in/ufw" && cd "$TMP/in" || exit 1
 ends() { # STATUS TEXT ARGUMENT..: the import has this status, and prints the text
     local status=0
-    "$BUILD/dfwctl" import "${@:3}" >"$TMP/said" 2>&1 || status=$?
+    "${PLAIN[@]}" "$BUILD/dfwctl" import "${@:3}" >"$TMP/said" 2>&1 || status=$?
     ((status == $1)) || because "status $status: $(cat "$TMP/said")" || return 1
     said "$2"
 }

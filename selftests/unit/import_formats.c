@@ -594,7 +594,7 @@ static void test_nsx(void)
 	TEST("NSX: groups have their tags and addresses")
 	{
 		read_nsx_rule(jump);
-		CHECK(gives("group db {\n\ttag app=db and prod\n\t10.0.0.5-10.0.0.9\n}"));
+		CHECK(gives("group db {\n\ttag app=db and prod=yes\n\t10.0.0.5-10.0.0.9\n}"));
 	}
 	TEST("NSX: a condition that is not known never allows more")
 	{

@@ -1,0 +1,189 @@
+#!/bin/bash
+# SPDX-License-Identifier: GPL-2.0
+# Small rule sets of each kind for `dfwctl import`: the gravest remark, the exit status, and a text
+# of the result. long/import_untidy.sh sets VERIFY, and then the kernel judges each policy, too.
+# shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
+. "$(dirname "$0")/../lib.sh"
+need_root
+mkdir "$TMP/in" && cd "$TMP/in" || exit 1
+WHERE=(--vport vm --interface eth0)
+
+# judged RANK TEXT FORMAT FILE..: the rank "exact" allows notes only
+judged() {
+    local status=0 wanted=0 command=("$BUILD/dfwctl" -j import "${@:3}" "${WHERE[@]}") found
+    [[ $1 != @(wider|blocking) ]] || wanted=1
+    [[ -z ${VERIFY:-} || $3 != @(iptables|nft) ]] ||
+        command=(setpriv --bounding-set=-bpf "${command[@]}" --verify)
+    "${command[@]}" >result 2>said || status=$?
+    found=$(jq -r --arg text "$2" '[.remarks[] | select(.place != "IPv6" and .place != "--verify")
+        | .rank | select(. != "note")] as $ranks | ($ranks[0] // "exact"),
+        (.verified.differences[]? | select($ranks[0] != "wider" and (.flow | contains(":") and
+            $ARGS.positional[0] == "iptables" | not) and (.passes == "policy" or
+            ($ranks | index("narrower") or index("blocking") | not))) | tojson),
+        (del(.verified) | tojson | select(test($text) | not) | "lacks \($text)")' \
+        --args "$3" <result) || found="no result"
+    [[ $status == "$wanted" && $found == "$1" ]] ||
+        because "status $status, $(head -n 3 <<<"$found"): $(head -c 1500 said result)"
+}
+
+# ipt RANK TEXT LINE..: between a rule for established flows and one for HTTPS
+ipt() {
+    printf '%s\n' '*filter' ':INPUT DROP' '-N c' '-A INPUT -m state --state ESTABLISHED -j ACCEPT' \
+        "${@:3}" '-A INPUT -p tcp --dport 443 -j ACCEPT' COMMIT >r.v4
+    it "iptables: ${*:3}" judged "$1" "$2" iptables sets r.v4
+}
+# nft RANK TEXT RULES [OBJECTS]: likewise
+nft() {
+    printf '%s\n' 'table inet t {' "${4:-}" \
+        'chain i { type filter hook input priority 0; policy drop; ct state established accept' \
+        "$3" 'tcp dport 443 accept; }; }' >r.nft
+    it "nft: $3 ${4:-}" judged "$1" "$2" nft r.nft
+}
+# whole RANK TEXT FORMAT CONTENT
+whole() {
+    echo "$4" >whole.v4
+    it "$3: $(tr -s '\n ' ' ' <<<"${4:0:200}")" judged "$1" "$2" "$3" whole.v4
+}
+printf '%s\n' 'create brief hash:ip timeout 300' 'add brief 10.0.0.1' \
+    'create pairs hash:ip,port' 'add pairs 10.0.0.1,tcp:22' >sets
+
+# ---- Untidy values ----
+
+ipt exact 'from 0.0.0.0/0 service ssh' '-A INPUT -s 0/0 -d any/0 -p tcp --dport 22 -j ACCEPT'
+ipt exact 'drop in from 10.1.0.0/16' '-A INPUT -s 10.1/16 -j DROP'
+ipt exact 'from 10.0.0.0/8' $'[3:180] -A INPUT -s 10.9.9.9/255.0.0.0 -p 6 --dport=ssh -j ACCEPT\r'
+ipt exact 'matches no packet' '-A INPUT -i eth* -j ACCEPT'
+ipt narrower 'left out' '-A INPUT -s 10.0.0.1/255.0.0.255 -j ACCEPT'
+ipt narrower 'left out' '-A INPUT -s 010.0.0.1 -j ACCEPT'
+ipt narrower 'left out' '-A INPUT -m iprange --src-range 10.0.0.9-10.0.0.1 -j ACCEPT'
+nft exact 'service ssh' 'iifname "et*" tcp dport 22 accept'
+nft narrower 'left out' 'iifname "eth+" accept'
+
+# ---- Packets that no policy tells apart ----
+
+ipt wider URG '-A INPUT -p tcp --tcp-flags URG URG -j DROP'
+ipt wider URG '-A INPUT -p tcp --dport 22 --tcp-flags ALL SYN -j ACCEPT'
+ipt approximate URG '-A INPUT -p tcp --dport 22 --tcp-flags URG URG -j ACCEPT'
+ipt exact 'matches no packet' '-A INPUT -p tcp --tcp-flags ALL NONE -j DROP' \
+    '-A INPUT -p tcp --tcp-flags SYN,FIN SYN,FIN -j DROP' \
+    '-A INPUT -p tcp --tcp-flags FIN FIN -j DROP'
+nft wider ECE 'tcp flags & (ecn|cwr) != 0 drop'
+nft wider ECE 'tcp flags == syn tcp dport 22 accept'
+nft wider nexthdr 'ip6 nexthdr udp accept'
+nft wider nexthdr 'ip6 nexthdr != tcp drop'
+nft wider nexthdr 'ip6 nexthdr ipv6-frag drop'
+nft wider nexthdr 'ip6 nexthdr . th dport { udp . 53 } accept'
+nft approximate nexthdr 'ip6 nexthdr udp drop'
+nft approximate nexthdr 'ip6 nexthdr icmpv6 icmpv6 type nd-neighbor-solicit accept'
+nft wider arp-nd 'icmpv6 type nd-router-advert drop'
+ipt approximate DHCP '-A INPUT -p udp --dport 67:68 -j DROP'
+
+# ---- Statements with a condition of their own ----
+
+nft exact 'from 0.0.0.0/0 service ssh' 'tcp dport 22 ip dscp set cs1 accept'
+nft exact 'allow in from ::/0 service https' \
+    'ip saddr 10.0.0.1 accept; reject with icmp type port-unreachable'
+nft exact 'service dns' \
+    'ip saddr 10.0.0.0/8 reject with tcp reset; meta l4proto { tcp, udp } th dport 53 accept'
+nft narrower 'left out' 'meta mark set tcp dport map { 22 : 1 } accept'
+nft narrower 'left out' 'counter name tcp dport map { 22 : "n" } accept' 'counter n { }'
+nft exact 'service smtp' 'tcp dport vmap { 22 : drop, 25 : continue } accept'
+ipt exact 'does not do this: TEE' '-A INPUT -j TEE --gateway 10.0.0.1'
+ipt narrower 'left out' '-A INPUT -p tcp --dport 22 -j MARK --set-mark 1' \
+    '-A INPUT -m mark --mark 1 -j ACCEPT'
+nft narrower 'left out' 'ct mark 1 accept'
+
+# ---- Limits ----
+
+RECENT='-m recent --rcheck --seconds 60 --hitcount 4 -j DROP'
+ipt wider 'no rule records' '-A INPUT -p tcp --dport 23 -m recent --set' "-A INPUT $RECENT"
+ipt approximate 'https .* limit 2/minute' \
+    '-A INPUT -p tcp --dport 443 -m recent --set -j c' "-A c $RECENT"
+
+# ---- Sets, maps and jumps ----
+
+ipt wider 'lets addresses leave' '-A INPUT -m set --match-set brief src -j ACCEPT'
+ipt narrower 'hash:ip,port' '-A INPUT -m set --match-set pairs src,dst -j ACCEPT'
+ipt exact 'service ssh' '-A INPUT -s 10.0.0.0/8 -g c' '-A c -p tcp --dport 22 -j ACCEPT'
+nft exact https 'tcp dport @s drop' 'set s { type inet_service; }'
+nft exact https 'ip saddr . tcp dport @s drop' 'set s { type ipv4_addr . inet_service; }'
+nft exact 10.0.0.0/8 'ip saddr . tcp dport @s accept' \
+    'set s { type ipv4_addr . inet_service; flags interval; elements = { 10.0.0.0/8 . 20-25 }; }'
+nft narrower 'left out' 'tcp dport @s accept' \
+    'set s { type inet_service; timeout 1h; elements = { 22 }; }'
+nft narrower 'left out' 'tcp dport @s accept' \
+    'set s { type inet_service; limit rate 1/hour; elements = { 22 }; }'
+nft exact 'service ssh' 'ip saddr vmap @m' 'chain c { tcp dport 22 accept; }
+    map m { type ipv4_addr : verdict; flags interval; elements = { 10.0.0.0/8 : goto c }; }'
+listed() {
+    unshare -n sh -c 'nft -f r.nft && nft -j list ruleset' >r.json &&
+        VERIFY=1 judged exact 'service ssh' nft r.json
+}
+it "nft: --verify loads that map from nft's JSON, too" listed
+nft exact 'service ssh' 'ct state vmap { new : jump c, invalid : drop }' \
+    'chain c { ip saddr != { 10.0.0.1-10.0.0.9 } return; tcp dport 22 accept; }'
+
+# ---- Other tables and families ----
+
+nft narrower 'drop in from 10.0.0.0/8' '' \
+    'chain p { type filter hook prerouting priority mangle; ip saddr 10.0.0.0/8 drop; }'
+nft narrower nat '' \
+    'chain n { type nat hook prerouting priority -100; tcp dport 80 dnat ip to 172.17.0.2; }'
+INPUT='chain i { type filter hook input priority 0;'
+whole wider arp-nd nft "table inet t { $INPUT }; }
+    table arp a { $INPUT arp operation request drop; }; }"
+whole wider fragments nft 'table netdev t { chain i {
+    type filter hook ingress device eth0 priority 0; ip frag-off & 0x1fff != 0 drop; }; }'
+whole wider ARP nft "table bridge t { $INPUT ether type arp drop; }; }"
+VERIFY='' whole approximate ssh nft "table bridge t { $INPUT
+    ether type != { ip, arp } drop; tcp dport 22 drop; }; }"
+whole wider 'cut short' iptables $'*filter\n-A INPUT -p tcp --dport 22 -j DROP'
+two_files() { judged wider 'an earlier file has the table' nft r.nft r.nft; }
+it "nft: two files with one table" two_files
+rule() { echo '{"rule": {"family": "inet", "table": "t", "chain": "i", "expr": ['"$1]}}"; }
+CHAIN='{"chain": {"family": "inet", "table": "t", "name": "i", "type": "filter", "hook": "input",
+    "prio": 0, "policy": "drop"}}'
+VERIFY='' whole narrower 'left out' nft '{"nftables": ['"$CHAIN, $(rule '{"match": {"op": "==",
+    "left": {"payload": {"tunnel": "vxlan", "protocol": "ip", "field": "saddr"}},
+    "right": "10.0.0.1"}}, {"accept": null}')]}"
+
+WHERE=(--interface lan=10.1.0.0/24 --interface wan=0.0.0.0/0)
+whole narrower 'wan in IPv6' nft 'table inet t { chain f { type filter hook forward priority 0
+    ct state established accept; iifname "wan" drop; }; }'
+
+# ---- Clouds ----
+
+WHERE=()
+RULE='"id": "r", "direction": "ingress", "ethertype": "IPv4", "security_group_id": "g"'
+ANY='"protocol": null, "port_range_min": null, "port_range_max": null, "remote_ip_prefix": null'
+whole narrower 'without the column' openstack "{\"security_group_rules\": [{$RULE}]}"
+whole narrower remote_group_id openstack "{\"security_group_rules\": [{$RULE, $ANY}]}"
+whole approximate 'allow in' openstack \
+    "{\"security_group_rules\": [{$RULE, $ANY, \"remote_group_id\": null}]}"
+whole narrower 'does not list the rules' openstack '{"security_groups": [{"id": "h"},
+    {"id": "g", "security_group_rules": [{'"$RULE}]}]}"
+whole narrower 'icmp (unreachable|3)/0' openstack \
+    '[{"ID": "r", "Direction": "ingress", "Ethertype": "IPv4",
+    "IP Protocol": "icmp", "IP Range": null, "Port Range": "type=3", "Remote Security Group": null,
+    "Security Group": "g"}]'
+
+# nsx RANK TEXT CONDITION RULE [VMS]: the rule is from the group with that condition
+nsx() {
+    echo '{"groups": [{"path": "g", "expression": [{"member_type": "VirtualMachine",
+        "operator": "EQUALS", '"$3"'}]}], "security_policies": [{"category": "Application",
+        "rules": [{"id": "r", "source_groups": ["g"], '"$4"'},
+        {"id": "all", "action": "ALLOW"}]}]'"${5:+, \"virtual_machines\": [$5]}}" >n.json
+    it "NSX: $3, $4 ${5:-}" judged "$1" "$2" nsx n.json
+}
+TAG='"key": "Tag", "value": "prod"'
+nsx wider 'each scope' "$TAG" '"action": "DROP"'
+nsx narrower 'each scope' "$TAG" '"action": "ALLOW"'
+nsx wider 'each scope' "$TAG" '"action": "ALLOW", "sources_excluded": true'
+nsx exact 'prod=yes or env=prod' "$TAG" '"action": "DROP"' \
+    '{"id": "a", "tags": [{"scope": "env", "tag": "prod"}]}'
+nsx exact 'tag app_db-\w+=yes.*--tag \+app_db-' '"key": "Tag", "value": "app|db"' \
+    '"action": "DROP"' \
+    '{"id": "a", "tags": [{"scope": "app", "tag": "web"}, {"scope": "app", "tag": "db"}]}'
+nsx wider 'another VM' '"key": "Name", "value": "a b"' '"action": "ALLOW"' \
+    '{"id": "a b"}, {"id": "a_b"}'
+cd "$OLDPWD" || exit 1
