@@ -49,6 +49,7 @@ struct verifier {
 	LIST_OF(struct probe) probes;
 	struct hash_table tuples; /* each flow needs its own entry of connection tracking */
 	LIST_OF(int) devices;	  /* one for each declared interface, and one for the rest */
+	bool translates;	  /* the original has rules of nat */
 	int senders[2];
 	int receivers[2][UINT8_MAX + 1]; /* by protocol; 0: not open yet */
 };
@@ -108,6 +109,12 @@ static void add_probe(struct verifier *verifier, struct sample packet, bool out)
 
 	tuple[3 + swap] = ported ? packet.values[MATCH_SOURCE_PORT] : 0;
 	tuple[4 - swap] = ported ? packet.values[MATCH_DESTINATION_PORT] : 0;
+	/* Masquerading cannot tell apart two flows without ports to one address. */
+	if (verifier->translates && !ported &&
+	    !protocol_has_types((uint8_t)packet.values[MATCH_PROTOCOL])) {
+		tuple[0] = verifier->firewall->vport ? ends[out] : 0;
+		tuple[1] = 0;
+	}
 	if (verifier->probes.nr >= MAX_FLOWS || !begins_flow(&packet) || ends[0] == ends[1] ||
 	    !is_routable(ends[0], v6) || table_find(&verifier->tuples, tuple, sizeof(tuple)))
 		return;
@@ -212,6 +219,9 @@ static void choose_probes(struct verifier *verifier)
 	struct import_match match = MATCH_ALL;
 	uint64_t pairs;
 
+	for (size_t i = 0; i < firewall->chains.nr; i++)
+		verifier->translates |= firewall->chains.items[i]->translates &&
+					firewall->chains.items[i]->rules.nr;
 	verifier->own[0][0] = 0x2d4f2d13;
 	verifier->own[1][0] = (number)0x2a0f1234 << 96 | 0x13;
 	verifier->nr_own[0] = verifier->nr_own[1] = firewall->vport != NULL;

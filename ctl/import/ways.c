@@ -15,7 +15,8 @@
 struct collector {
 	struct firewall *firewall;
 	LIST_OF(const struct import_chain *) chains; /* the subject's base chains, in order */
-	struct decisions redirects;		     /* they change the port of inbound flows */
+	struct decisions untracked; /* first packets of the current way that are not tracked */
+	struct decisions redirects; /* they change the port of inbound flows */
 };
 
 /* ---- Chains ---------------------------------------------------------------------------------- */
@@ -88,7 +89,13 @@ static void take_translations(struct collector *collector, const struct import_c
 		if (decision->verdict != VERDICT_TRANSLATE)
 			continue;
 		decision->verdict = VERDICT_ACCEPT;
-		if (!inbound) {
+		if (firewall->vport && chain->hook == HOOK_OUTPUT &&
+		    strcasestr(rule->target, "redirect")) {
+			decision->verdict = VERDICT_DROP;
+			remark(firewall, RANK_NARROWER, rule->place,
+			       "is a drop, since these packets never leave the VM: %s",
+			       rule->target);
+		} else if (!inbound) {
 			remark(firewall, RANK_APPROXIMATE, rule->place,
 			       "dfw translates no addresses, and a vport sees those on its device: "
 			       "%s",
@@ -159,6 +166,28 @@ static int flatten_redirected(struct collector *collector, const struct import_c
 	return 0;
 }
 
+/* Appends the chain's decisions for answers to untracked packets. Connection tracking takes such an
+ * answer for a new flow, and a SYN-ACK for invalid. */
+static int flatten_unexpected(struct collector *collector, const struct import_chain *chain,
+			      uint16_t now, struct decisions *list)
+{
+	struct firewall *firewall = collector->firewall;
+	const struct ranges *tcp = ranges_of(&firewall->arena, IPPROTO_TCP, IPPROTO_TCP);
+
+	for (size_t i = 0; i < 2 * collector->untracked.nr; i++) {
+		struct import_match under = collector->untracked.items[i / 2].match;
+		struct import_match kind = {.families = chain->families};
+
+		kind.fields[MATCH_PROTOCOL] =
+			i % 2 ? tcp : ranges_others(&firewall->arena, tcp, UINT8_MAX);
+		if (match_back(firewall, &under) && match_both(firewall, &under, &kind, &under) &&
+		    flatten(firewall, chain, now | (i % 2 ? STATE_INVALID : STATE_NEW), &under,
+			    list) < 0)
+			return -E2BIG;
+	}
+	return 0;
+}
+
 /* Lists a chain's decisions for one kind of packet. *untracked has the packets that earlier chains
  * have exempted from connection tracking, and gets those of this chain. */
 static int flatten_base(struct collector *collector, const struct import_chain *chain,
@@ -177,6 +206,9 @@ static int flatten_base(struct collector *collector, const struct import_chain *
 		if (match_both(firewall, &untracked->items[i].match, &all, &under) &&
 		    flatten(firewall, chain, now | STATE_UNTRACKED, &under, list) < 0)
 			return -E2BIG;
+	if (packet == PACKET_ANSWER && !before_tracking(chain) &&
+	    flatten_unexpected(collector, chain, now, list) < 0)
+		return -E2BIG;
 	if ((inbound && sees_new_port(chain) &&
 	     flatten_redirected(collector, chain, now | state, list) < 0) ||
 	    flatten(firewall, chain, now | state, &all, list) < 0)
@@ -258,6 +290,8 @@ static int gather(struct collector *collector, uint16_t hooks, uint16_t packet, 
 		    (packet == PACKET_FIRST || !lists_have(lists, &list)))
 			*list_push(&firewall->arena, lists) = list;
 	}
+	if (packet == PACKET_FIRST)
+		collector->untracked = untracked;
 	return 0;
 }
 

@@ -37,7 +37,7 @@ nft() {
     printf '%s\n' 'table inet t {' "${4:-}" \
         'chain i { type filter hook input priority 0; policy drop; ct state established accept' \
         "$3" 'tcp dport 443 accept; }; }' >r.nft
-    it "nft: $3 ${4:-}" judged "$1" "$2" nft r.nft
+    it "nft: $3 ${4:+${4%%$'\n'*}}" judged "$1" "$2" nft r.nft
 }
 # whole RANK TEXT FORMAT CONTENT
 whole() {
@@ -137,6 +137,11 @@ whole wider fragments nft 'table netdev t { chain i {
 whole wider ARP nft "table bridge t { $INPUT ether type arp drop; }; }"
 VERIFY='' whole approximate ssh nft "table bridge t { $INPUT
     ether type != { ip, arp } drop; tcp dport 22 drop; }; }"
+whole narrower 'drops answers' nft 'table inet t {
+    chain p { type filter hook prerouting priority raw; tcp dport 80 notrack; }
+    chain o { type filter hook output priority 0; policy drop; ct state established accept; }; }'
+whole narrower 'never leave the VM' nft "table ip t { $INPUT }
+    chain o { type nat hook output priority -100; udp dport 53 redirect to :9053; }; }"
 whole wider 'cut short' iptables $'*filter\n-A INPUT -p tcp --dport 22 -j DROP'
 two_files() { judged wider 'an earlier file has the table' nft r.nft r.nft; }
 it "nft: two files with one table" two_files
