@@ -101,9 +101,10 @@ static int read_host_audit(const struct dfw_context *context, const json_t *argu
 {
 	_cleanup_json_ json_t *found = json_array(), *entries = json_array();
 	_cleanup_json_ json_t *copies = json_array();
+	char path[PATH_MAX];
 	bool more = false;
 
-	if (!instance_exists(context->instance))
+	if (access(state_path(context->instance, NULL, path), F_OK) < 0 && errno == ENOENT)
 		return fail(-EIO, "there is no instance '%s'", context->instance);
 	for (int failed = json_is_true(json_object_get(arguments, "failed")); failed < 2;
 	     failed++) {

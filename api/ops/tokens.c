@@ -29,6 +29,8 @@ int tokens_read(const char *instance, const char *id, json_t **known)
 	if (in_cluster(instance))
 		return daemon_call(&here, DFWSYNCD, "token-records", json_pack("{s:s*}", "id", id),
 				   known);
+	if (access(state_path(instance, NULL, path), F_OK) < 0 && errno == ENOENT)
+		return fail(-EIO, "there is no instance '%s'", instance);
 	r = tokens_file_read(state_path(instance, TOKENS_FILE, path), &records);
 	if (r < 0)
 		return r;

@@ -10,6 +10,17 @@ need_root
 command -v openssl >/dev/null || skip_all "needs openssl"
 cd "$TMP" || exit 1
 
+no_instance() {
+    local words user
+    cp "$DFWCTL" anybodys && chmod 0711 "$TMP" || return 1
+    for words in "token list" audit; do
+        for user in 0 65534; do
+            # shellcheck disable=SC2086
+            refuses 1 "no instance" setpriv --reuid=$user ./anybodys -i "$ID" $words || return 1
+        done
+    done
+}
+it "without an instance there is an error, and no empty list of tokens or changes" no_instance
 begin() { host_up && vm_up 1 && dfwd_start && vport_add 1 && listen "${VM[1]}" 80; }
 must "a host with a VM" begin
 # The programs find the console beside them.
