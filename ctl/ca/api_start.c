@@ -127,19 +127,34 @@ static enum exit_status run_api_certificate(const struct invocation *call)
 /* Whether the unit's ProtectHome or PrivateTmp hides the file. */
 static bool is_hidden_from_unit(const char *path)
 {
+	_cleanup_free_ char *target = *path == '/' ? realpath(path, NULL) : NULL;
 	static const char *const folders[] = {"/root/", "/home/", "/run/user/", "/tmp/",
 					      "/var/tmp/"};
 
 	for (size_t i = 0; i < ARRAY_SIZE(folders); i++)
-		if (strncmp(path, folders[i], strlen(folders[i])) == 0)
+		if (strncmp(path, folders[i], strlen(folders[i])) == 0 ||
+		    strncmp(target ?: "", folders[i], strlen(folders[i])) == 0)
 			return true;
 	return false;
+}
+
+/* After a failed start: a server that has run before gets its options back. */
+static void restore_api_unit(const char *unit, const char *path, const char *former, bool ran)
+{
+	if (former)
+		file_replace(path, former, strlen(former));
+	else
+		unlink(path);
+	tool_run(WORDS("systemctl", ran ? "restart" : "stop", unit), -1, -1);
 }
 
 /* Gives the unit dfw-api's options, and starts it anew. */
 static enum exit_status start_api_unit(const char *instance, const char *const *options)
 {
 	char path[PATH_MAX], unit[128], text[3 * PATH_MAX] = "OPTIONS=";
+	_cleanup_free_ char *former = NULL;
+	size_t bytes;
+	bool ran;
 	int r;
 
 	for (; *options; options++) {
@@ -157,13 +172,19 @@ static enum exit_status start_api_unit(const char *instance, const char *const *
 	}
 	snprintf(path, sizeof(path), API_OPTIONS "%s", instance);
 	snprintf(unit, sizeof(unit), "dfw-api@%s", instance);
-	r = file_replace(path, text, strlen(text));
+	ran = tool_run(WORDS("systemctl", "--quiet", "is-active", unit), -1, -1) == 0;
+	r = file_read(path, sizeof(text), &former, &bytes);
+	if (r == 0 || r == -ENOENT)
+		r = file_replace(path, text, strlen(text));
 	if (r < 0)
 		return complain_failure("%s: %s", path, strerror(-r));
-	if (tool_run(WORDS("systemctl", "--quiet", "enable", unit), -1, -1) ||
-	    tool_run(WORDS("systemctl", "restart", unit), -1, -1))
-		return complain_failure("dfw-api does not start: see `journalctl -u %s`", unit);
-	return EXIT_DONE;
+	if (tool_run(WORDS("systemctl", "restart", unit), -1, -1) == 0 &&
+	    tool_run(WORDS("systemctl", "--quiet", "enable", unit), -1, -1) == 0)
+		return EXIT_DONE;
+	restore_api_unit(unit, path, former, ran);
+	return complain_failure("dfw-api does not start like this, so it keeps its options: see "
+				"`journalctl -u %s`",
+				unit);
 }
 
 static enum exit_status tell_api_url(const struct invocation *call, const char *host,
@@ -226,6 +247,9 @@ static enum exit_status run_api_start(const struct invocation *call)
 		words[nr++] = i < ARRAY_SIZE(files) ? realpath(value, files[i]) : value;
 		if (!words[nr - 1])
 			return complain_input("%s: %s", value, strerror(errno));
+		/* A link stays one: a renewal lets it point to another file. */
+		if (*value == '/')
+			words[nr - 1] = value;
 	}
 	gethostname(hostname, sizeof(hostname) - 1);
 	status = given(call, "--cert")
