@@ -179,7 +179,7 @@ $(REPLAYS): $(T)/fuzz/%: $(call san,selftests/fuzz/%_fuzz.c selftests/fuzz/repla
 $(addprefix $(B)/fuzz/,datapath hello named): $(call fuzzed,$(HOST)) $(B)/obj/loader.a
 $(addprefix $(T)/fuzz/,datapath hello named): $(call san,$(HOST)) $(B)/obj/loader.a
 # The fuzzer of requests plays the monitor.
-API_WORKER := $(filter-out server/main.c server/monitor.c,$(SOURCES_dfw-api))
+API_WORKER := $(filter-out server/main.c server/monitor.c server/share.c,$(SOURCES_dfw-api))
 $(B)/fuzz/request: $(call fuzzed,$(API_WORKER))
 $(T)/fuzz/request: $(call san,$(API_WORKER))
 $(B)/fuzz/request $(T)/fuzz/request: private LDLIBS += \

@@ -87,6 +87,8 @@ void api_operation(const struct api_request *request)
 	const struct operation *row = operation_find(request->name);
 	const bool paged = json_object_get(request->query, "limit") ||
 			   json_object_get(request->query, "offset");
+	const bool dry = json_is_true(json_object_get(request->query, "dry_run"));
+	_cleanup_json_ json_t *condition = request_condition(http);
 	_cleanup_free_ char *text = NULL;
 	json_t *call;
 
@@ -99,8 +101,19 @@ void api_operation(const struct api_request *request)
 			       row->name);
 		return;
 	}
-	/* The monitor refuses the argument if the row lacks it, so nothing is written. */
-	if (json_is_true(json_object_get(request->query, "dry_run")))
+	if (condition && !operation_argument(row, "if_match")) {
+		answer_problem(http, 400,
+			       "%s writes neither a vport nor the policy, so no ETag applies; "
+			       "nothing was done",
+			       row->name);
+		return;
+	}
+	if (dry && !operation_argument(row, "dry_run")) {
+		answer_problem(http, 400, "%s has no dry run; nothing was done", row->name);
+		return;
+	}
+	json_object_set(request->body, "if_match", condition);
+	if (dry)
 		json_object_set_new(request->body, "dry_run", json_true());
 	call = call_request(request, row->name, json_incref(request->body));
 	if (paged)

@@ -23,13 +23,6 @@ void answer_json(struct http_exchange *http, unsigned int status, json_t *json)
 	answer_typed_json(http, status, JSON_TYPE, json);
 }
 
-const char *tag_of_json(const json_t *json, char tag[HTTP_TAG_LEN])
-{
-	_cleanup_free_ char *text = json ? json_dumps(json, JSON_FORM) : NULL;
-
-	return text ? http_tag(text, strlen(text), tag) : "";
-}
-
 /* Splits "FILE:LINE:COLUMN: text". A file that begins with '#' is a member of the body. */
 static json_t *place_of_line(const char *text)
 {
@@ -56,6 +49,8 @@ bool answer_failed_reply(struct http_exchange *http, unsigned int status, const 
 		json_array_append_new(places, place_of_line(json_string_value(line) ?: ""));
 	if (status == 401)
 		http_set(http, "WWW-Authenticate", "Bearer realm=\"dfw\"");
+	if (json_text(reply, "retry_after"))
+		http_set(http, "Retry-After", json_text(reply, "retry_after"));
 	answer_typed_json(http, status, PROBLEM_TYPE,
 			  json_pack("{s:s, s:s, s:i, s:s, s:o*, s:O*, s:O*}", "type", "about:blank",
 				    "title", http_phrase(status), "status", (int)status, "detail",
@@ -153,10 +148,19 @@ json_t *parsed_body(struct http_exchange *http)
 	return NULL;
 }
 
-/* A credential that is not UTF-8 must fail, and not give way to the next one. */
-static json_t *credential_text(const char *text)
+/* A credential or a condition that is not UTF-8 must fail, and not count as absent. */
+static json_t *header_json(const char *text)
 {
 	return text ? json_string(text) ?: json_string("") : NULL;
+}
+
+json_t *request_condition(const struct http_exchange *http)
+{
+	const char *match = http_header(http, "If-Match");
+
+	if (strcmp(http_header(http, "If-None-Match") ?: "", "*") == 0)
+		return json_string(match ? "" : ETAG_ABSENT);
+	return header_json(match);
 }
 
 json_t *request_credentials(const struct http_exchange *http)
@@ -170,12 +174,11 @@ json_t *request_credentials(const struct http_exchange *http)
 
 	return json_pack(
 		"{s:o*, s:o*, s:s*, s:o*}", "token",
-		credential_text(strncasecmp(authorization, "Bearer ", 7) != 0 ? NULL
-									      : authorization + 7),
-		"session", credential_text(http_cookie(http, SESSION_COOKIE)), "certificate",
+		header_json(strncasecmp(authorization, "Bearer ", 7) != 0 ? NULL
+									  : authorization + 7),
+		"session", header_json(http_cookie(http, SESSION_COOKIE)), "certificate",
 		hex ? sodium_bin2hex(hex, 2 * bytes + 1, der, bytes) : NULL, "proxy_user",
-		credential_text(worker->proxy_header ? http_header(http, worker->proxy_header)
-						     : NULL));
+		header_json(worker->proxy_header ? http_header(http, worker->proxy_header) : NULL));
 }
 
 /* ---- The monitor ----------------------------------------------------------------------------- */

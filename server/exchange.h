@@ -5,6 +5,7 @@
 /* The worker's means to read a request, to ask the monitor, and to answer. A function that returns
  * false or NULL has answered with a problem. */
 
+#include "api/model/etag.h"
 #include "api/ops/operation.h"
 #include "http.h"
 #include "monitor.h"
@@ -39,8 +40,6 @@ bool answer_problem(struct http_exchange *http, unsigned int status, const char 
 bool answer_failed_reply(struct http_exchange *http, unsigned int status, const json_t *reply);
 /* Answers with JSON, and takes its reference. Equal objects have equal texts. */
 void answer_json(struct http_exchange *http, unsigned int status, json_t *json);
-/* Returns the ETag that GET gives this JSON; "" for NULL. */
-const char *tag_of_json(const json_t *json, char tag[HTTP_TAG_LEN]);
 
 /* Returns the query with the types of `fields`. An unknown parameter is a problem. */
 json_t *typed_query(struct http_exchange *http, const struct field *fields, size_t nr);
@@ -48,6 +47,8 @@ json_t *typed_query(struct http_exchange *http, const struct field *fields, size
 json_t *parsed_body(struct http_exchange *http);
 /* Returns the request's credentials, as the monitor takes them. Cannot fail. */
 json_t *request_credentials(const struct http_exchange *http);
+/* Returns the condition of the request's headers as etag_check() takes it, or NULL for none. */
+json_t *request_condition(const struct http_exchange *http);
 
 /* Sends a request to the monitor, and takes its reference. Returns the first message's number, and
  * sets the malloc'd *text. Returns 0 after a problem. */

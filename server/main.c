@@ -23,19 +23,20 @@
 #include "privsep.h"
 #include "routes.h"
 
-#define DEFAULT_ADDRESS		":9443"
-#define MAX_CLIENTS		256
-#define MAX_CLIENTS_PER_ADDRESS 64
-#define PEM_BYTES		(1 << 20)
+#define DEFAULT_ADDRESS ":9443"
+#define MAX_STRANGERS	64 /* connections of one address that have no login */
+#define PEM_BYTES	(1 << 20)
 
 struct api_server {
 	const char *instance, *address, *certificate, *key, *console;
 	struct api_worker worker;
 	struct http_site site;
-	int listener, calls;
+	int listener, shared;
+	uint64_t accepted;
 	struct {
 		pid_t monitor; /* 0: the entry is free */
 		struct in6_addr source;
+		uint64_t number; /* in the order of arrival */
 	} clients[MAX_CLIENTS];
 };
 
@@ -43,9 +44,10 @@ struct api_server {
 
 /* Runs in the new process, which splits once more. Returns the exit status of both halves. */
 static int serve_client(struct api_server *server, int fd, const struct sockaddr *peer,
-			socklen_t bytes, const char *name)
+			socklen_t bytes, const char *name, size_t place)
 {
-	struct api_monitor monitor = {server->instance, name, -1, server->calls};
+	struct api_monitor monitor = {
+		server->instance, name, -1, {.file = server->shared, .place = place}};
 	bool worker;
 	int status = 0;
 
@@ -54,7 +56,7 @@ static int serve_client(struct api_server *server, int fd, const struct sockaddr
 	    privsep_fork("dfwapi", &worker, &monitor.worker) < 0)
 		return EXIT_FAILURE;
 	if (worker) {
-		close(server->calls);
+		close(server->shared);
 		/* All workers have one user: none may trace another, or start a process. */
 		if (prctl(PR_SET_DUMPABLE, 0) < 0 ||
 		    setrlimit(RLIMIT_NPROC, &(struct rlimit){}) < 0)
@@ -84,6 +86,55 @@ static struct in6_addr source_of_peer(const struct sockaddr_storage *peer)
 	return source;
 }
 
+/* Returns the oldest connection without a login, of the address that has the most of them with one
+ * more from `source`. So a flood ends its own connections. MAX_CLIENTS: all have a login. */
+static size_t choose_stranger(const struct api_server *server, const struct in6_addr *source,
+			      size_t *most)
+{
+	size_t strangers[MAX_CLIENTS], nr = 0, chosen = MAX_CLIENTS;
+
+	for (size_t i = 0; i < MAX_CLIENTS; i++)
+		if (server->clients[i].monitor && !share_has_login(server->shared, i))
+			strangers[nr++] = i;
+	*most = 0;
+	for (size_t i = 0; i < nr; i++) {
+		const struct in6_addr *own = &server->clients[strangers[i]].source;
+		size_t same = IN6_ARE_ADDR_EQUAL(own, source);
+
+		for (size_t k = 0; k < nr; k++)
+			same += IN6_ARE_ADDR_EQUAL(own, &server->clients[strangers[k]].source);
+		if (chosen == MAX_CLIENTS || same > *most ||
+		    (same == *most &&
+		     server->clients[strangers[i]].number < server->clients[chosen].number)) {
+			chosen = strangers[i];
+			*most = same;
+		}
+	}
+	return chosen;
+}
+
+/* Returns a free entry of `clients`, for which a stranger may give way. MAX_CLIENTS: none. */
+static size_t place_for_client(struct api_server *server, const struct in6_addr *source,
+			       const char *name)
+{
+	for (;;) {
+		size_t vacant = 0, most;
+		const size_t stranger = choose_stranger(server, source, &most);
+
+		while (vacant < MAX_CLIENTS && server->clients[vacant].monitor)
+			vacant++;
+		if (stranger == MAX_CLIENTS || (vacant < MAX_CLIENTS && most <= MAX_STRANGERS))
+			return vacant;
+		if (!share_end_stranger(server->shared, stranger,
+					server->clients[stranger].monitor))
+			continue;
+		log_warning("%s: too many connections: an older one without a login is closed",
+			    name);
+		server->clients[stranger].monitor = 0;
+		return stranger;
+	}
+}
+
 static void accept_client(struct api_server *server)
 {
 	struct sockaddr_storage peer = {};
@@ -91,31 +142,28 @@ static void accept_client(struct api_server *server)
 	_cleanup_close_ int fd = accept4(server->listener, (struct sockaddr *)&peer, &bytes,
 					 SOCK_CLOEXEC | SOCK_NONBLOCK);
 	const struct in6_addr source = source_of_peer(&peer);
-	size_t vacant = MAX_CLIENTS, same = 0;
 	char name[NI_MAXHOST] = "?";
+	size_t vacant;
 	pid_t monitor;
 
 	if (fd < 0)
 		return;
 	getnameinfo((struct sockaddr *)&peer, bytes, name, sizeof(name), NULL, 0, NI_NUMERICHOST);
-	for (size_t i = 0; i < MAX_CLIENTS; i++)
-		if (server->clients[i].monitor)
-			same += IN6_ARE_ADDR_EQUAL(&server->clients[i].source, &source);
-		else
-			vacant = i;
-	if (vacant == MAX_CLIENTS || same >= MAX_CLIENTS_PER_ADDRESS) {
+	vacant = place_for_client(server, &source, name);
+	if (vacant == MAX_CLIENTS) {
 		log_warning("%s: refused: too many connections", name);
 		return;
 	}
 	monitor = fork();
 	if (monitor == 0)
-		_exit(serve_client(server, fd, (struct sockaddr *)&peer, bytes, name));
+		_exit(serve_client(server, fd, (struct sockaddr *)&peer, bytes, name, vacant));
 	if (monitor < 0) {
 		log_errno(-errno, "%s: refused: cannot start a process", name);
 		return;
 	}
 	server->clients[vacant].monitor = monitor;
 	server->clients[vacant].source = source;
+	server->clients[vacant].number = server->accepted++;
 }
 
 static void reap_monitors(struct api_server *server)
@@ -231,8 +279,8 @@ static int open_server(struct api_server *server)
 
 	if (r < 0 || (r = open_console(server)) < 0)
 		return r;
-	server->calls = memfd_create("calls", MFD_CLOEXEC);
-	if (server->calls < 0 || sodium_init() < 0)
+	server->shared = memfd_create("shared", MFD_CLOEXEC);
+	if (server->shared < 0 || sodium_init() < 0)
 		return fail_errno(-errno, "cannot start");
 	server->listener = endpoint_listen(server->address);
 	return server->listener < 0 ? server->listener : 0;

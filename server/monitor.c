@@ -1,12 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The privileged half of a connection. It reads no HTTP, and trusts no token that it has not
  * checked. */
-#include <fcntl.h>
 #include <sodium.h>
 
 #include "api/access/access.h"
+#include "api/model/etag.h"
 #include "clock.h"
-#include "hash.h"
 #include "http.h"
 #include "monitor.h"
 #include "privsep.h"
@@ -43,19 +42,25 @@ static int identify_request(const char *instance, const json_t *request, json_t 
 	return access_identify(instance, &credentials, person);
 }
 
+static void check_login_again(struct monitor_stream *stream)
+{
+	_cleanup_json_ json_t *person = NULL;
+
+	stream->ended |=
+		identify_request(stream->monitor->instance, stream->request, &person) < 0 ||
+		!json_equal(person, stream->person);
+}
+
 /* Once a second it checks the login again, and sends an empty element if there is no other. So a
  * stream ends with its token, and with its client. */
 static int stream_element(json_t *element, void *data)
 {
 	struct monitor_stream *stream = data;
-	_cleanup_json_ json_t *person = NULL;
 
 	if (monotonic_ns() - stream->checked_ns >= SECOND_NS) {
 		stream->checked_ns = monotonic_ns();
 		alarm(HTTP_HANDLE_S);
-		stream->ended |=
-			identify_request(stream->monitor->instance, stream->request, &person) < 0 ||
-			!json_equal(person, stream->person);
+		check_login_again(stream);
 	} else if (!element) {
 		return stream->ended;
 	}
@@ -72,19 +77,32 @@ static int refuse_request(json_t **reply, int http, const char *why)
 	return http;
 }
 
-/* Locks one of the person's bytes. The kernel unlocks it if this process dies. */
-static bool take_call_slot(int calls, const char *name)
+static int refuse_write(json_t **reply, unsigned int seconds)
 {
-	const off_t first = (off_t)(hash_bytes(0, name, strlen(name)) >> 16) * CALLS_PER_PERSON;
-
-	for (off_t i = 0; i < CALLS_PER_PERSON; i++)
-		if (fcntl(calls, F_SETLK,
-			  &(struct flock){.l_type = F_WRLCK, .l_start = first + i, .l_len = 1}) ==
-		    0)
-			return true;
-	return false;
+	*reply = json_pack(
+		"{s:i, s:o, s:o}", "status", DFW_FAILED, "error",
+		json_sprintf("you have written too much: try again in %u s; POST /changes "
+			     "and `policy apply` make many changes in one write",
+			     seconds),
+		"retry_after", json_sprintf("%u", seconds));
+	return 429;
 }
 
+static int http_status_of(enum dfw_status status, const json_t *reply)
+{
+	if (json_object_get(reply, "result"))
+		return 200;
+	if (json_is_true(json_object_get(reply, "forbidden")))
+		return 403;
+	if (strstr(json_text_or(reply, "error", ""), ETAG_FAILED))
+		return 412;
+	return status == DFW_WRONG_INPUT   ? 422
+	       : status == DFW_UNREACHABLE ? 503
+	       : status == DFW_INCOMPLETE  ? 502
+					   : 409;
+}
+
+/* The caller ends the call by share_end_call(). */
 static int call_for_person(const struct api_monitor *monitor, const json_t *person,
 			   const json_t *request, json_t **reply)
 {
@@ -95,31 +113,40 @@ static int call_for_person(const struct api_monitor *monitor, const json_t *pers
 		.local = json_is_true(json_object_get(request, "local")),
 		.each = json_is_true(json_object_get(request, "each")) ? stream_element : NULL,
 		.data = &stream};
-	enum dfw_status status;
+	const char *name = json_text_or(request, "operation", "");
+	const struct operation *row = operation_find(name);
+	json_t *arguments = json_object_get(request, "arguments");
+	const bool limited = row && strcmp(json_text_or(person, "role", ""), "operator") != 0;
+	const bool charged = limited && row->writes;
+	enum dfw_status status = DFW_FAILED;
+	unsigned int seconds;
+	int r = share_begin_call(&monitor->share, !limited || row == OPERATION(watch) ? NO_TURN
+						  : charged || row == OPERATION(policy_diff)
+							  ? WRITE_TURN
+							  : READ_TURN);
 
-	if (!take_call_slot(monitor->calls, json_text_or(person, "name", "")))
+	if (r < 0)
 		return refuse_request(reply, 429,
 				      "you have too many calls under way: wait for one");
-	status = access_call(&context, person, json_text_or(request, "operation", ""),
-			     json_incref(json_object_get(request, "arguments")), reply);
-	fcntl(monitor->calls, F_SETLK, &(struct flock){.l_type = F_UNLCK});
-	if (stream.ended) {
-		json_decref(*reply);
-		return refuse_request(reply, 401, "the login has ended or changed during the call");
+	if (charged && (seconds = share_write_delay(&monitor->share))) {
+		log_warning("%s: %s writes too much, and is refused", monitor->peer,
+			    json_text_or(person, "name", "?"));
+		return refuse_write(reply, seconds);
 	}
-	if (json_object_get(*reply, "result"))
-		return 200;
-	if (json_is_true(json_object_get(*reply, "forbidden")))
-		return 403;
-	return status == DFW_WRONG_INPUT   ? 422
-	       : status == DFW_UNREACHABLE ? 503
-	       : status == DFW_INCOMPLETE  ? 502
-					   : 409;
+	if (r > 0)
+		check_login_again(&stream);
+	if (!stream.ended)
+		status = access_call(&context, person, name, json_incref(arguments), reply);
+	if (charged)
+		share_charge_write(&monitor->share, arguments, json_object_get(*reply, "result"));
+	if (!stream.ended)
+		return http_status_of(status, *reply);
+	json_decref(*reply);
+	return refuse_request(reply, 401, "the login has ended or changed during the call");
 }
 
 /* Returns an HTTP status, and sets *reply. */
-static int answer_verb(const struct api_monitor *monitor, int verb, const json_t *request,
-		       json_t **reply)
+static int answer_verb(struct api_monitor *monitor, int verb, const json_t *request, json_t **reply)
 {
 	_cleanup_json_ json_t *person = NULL;
 	char session[SESSION_TEXT_LEN];
@@ -128,6 +155,8 @@ static int answer_verb(const struct api_monitor *monitor, int verb, const json_t
 	failure_forget();
 	log_set_level(LOG_CRIT); /* fail() would print */
 	r = identify_request(monitor->instance, request, &person);
+	if (!share_claim(&monitor->share, r == 0 ? json_text(person, "name") : NULL))
+		r = fail(-EMFILE, "you have too many connections: close one");
 	if (r == 0 && verb == MONITOR_LOGIN)
 		r = session_begin(monitor->instance, person, session);
 	if (r == 0 && verb == MONITOR_LOGOUT && json_text(request, "session"))
@@ -136,16 +165,23 @@ static int answer_verb(const struct api_monitor *monitor, int verb, const json_t
 	if (r < 0 && json_object_size(request))
 		log_warning("%s: no login: %s", monitor->peer, failure_text(r));
 	if (r < 0)
-		return refuse_request(reply, r == -EACCES ? 401 : 503, failure_text(r));
-	if (verb == MONITOR_CALL)
-		return call_for_person(monitor, person, request, reply);
+		return refuse_request(reply,
+				      r == -EACCES   ? 401
+				      : r == -EMFILE ? 429
+						     : 503,
+				      failure_text(r));
+	if (verb == MONITOR_CALL) {
+		r = call_for_person(monitor, person, request, reply);
+		share_end_call(&monitor->share);
+		return r;
+	}
 	json_object_set_new(person, "operations", access_operations(person));
 	*reply = json_pack("{s:O, s:s*}", "result", person, "session",
 			   verb == MONITOR_LOGIN ? session : NULL);
 	return 200;
 }
 
-static int answer_next_request(const struct api_monitor *monitor)
+static int answer_next_request(struct api_monitor *monitor)
 {
 	_cleanup_json_ json_t *request = NULL, *reply = NULL, *refusal = NULL;
 	_cleanup_free_ char *text = NULL;
@@ -166,7 +202,7 @@ static int answer_next_request(const struct api_monitor *monitor)
 	return send_json(monitor->worker, r, refusal);
 }
 
-void monitor_serve(const struct api_monitor *monitor)
+void monitor_serve(struct api_monitor *monitor)
 {
 	while (answer_next_request(monitor) == 0)
 		;

@@ -13,10 +13,11 @@
  * and a reply as from dfw_call() as its text. With "each", the elements come before the answer.
  */
 
+#include "share.h"
+
 #define MONITOR_REQUEST_BYTES (32 << 20)
 #define MONITOR_ANSWER_BYTES  (256 << 20)
 #define MONITOR_ELEMENT	      100 /* the number of an element; an empty one shows life */
-#define CALLS_PER_PERSON      32  /* at the same time */
 
 enum monitor_verb {
 	MONITOR_IDENTIFY, /* the result is the person */
@@ -29,10 +30,10 @@ struct api_monitor {
 	const char *instance;
 	const char *peer; /* the client's address, for the log */
 	int worker;
-	int calls; /* a file that all monitors share; each call locks a byte of it */
+	struct share share;
 };
 
 /* Answers the worker until it is gone. */
-void monitor_serve(const struct api_monitor *monitor);
+void monitor_serve(struct api_monitor *monitor);
 
 #endif

@@ -42,7 +42,7 @@ static bool answer_errno(struct http_exchange *http, int r, const struct policy_
 	return answer_failed_reply(http,
 				   r == -ENOENT			   ? 404
 				   : r == -EEXIST || r == -ENOTSUP ? 409
-				   : r == -ESTALE		   ? 412
+				   : r == -ECANCELED		   ? 412
 				   : r == -ENOMEM		   ? 503
 								   : 422,
 				   reply);
@@ -51,18 +51,15 @@ static bool answer_errno(struct http_exchange *http, int r, const struct policy_
 /* Checks a change, as in POST /changes, against the object that is there. Returns 0 or fail(). */
 static int check_conditions(const json_t *change, const json_t *present)
 {
-	const char *match = json_text(change, "if_match"), *name = json_text(change, "name");
+	const char *name = json_text(change, "name");
 	const json_t *object = json_object_get(change, "object");
 	const char *own = json_text_or(object, "name", "");
 	const char *slash =
 		json_number(change, "kind") == OBJECT_RULE && name ? strchr(name, '/') : NULL;
-	char tag[HTTP_TAG_LEN];
+	const int r = etag_check(json_text(change, "if_match"), present);
 
-	if (match &&
-	    (!present || (strcmp(match, "*") != 0 && !strstr(match, tag_of_json(present, tag)))))
-		return fail(-ESTALE, "If-Match: it has changed meanwhile; nothing was changed");
-	if (present && json_object_get(change, "if_absent"))
-		return fail(-ESTALE, "If-None-Match: it exists; nothing was changed");
+	if (r < 0)
+		return r;
 	if (!name && present)
 		return fail(-EEXIST, "\"%s\" exists already", own);
 	if (!object && !present)
@@ -87,31 +84,6 @@ static int check_spelling(const json_t *sent, const json_t *read_back)
 }
 
 /* ---- Vports ---------------------------------------------------------------------------------- */
-
-/* Returns the members of a vport that an operator has set. */
-static json_t *vport_object(const json_t *vport)
-{
-	json_t *object = json_pack("{s:O}", "name", json_object_get(vport, "name"));
-	_cleanup_spec_ struct vport_spec *spec = spec_new();
-
-	for (size_t i = 0; i < nr_vport_fields; i++) {
-		const char *key = vport_fields[i].key;
-		json_t *value = json_deep_copy(json_object_get(vport, key));
-
-		json_object_del(value, POLICY_QUARANTINE);
-		json_object_del(value, POLICY_HOST);
-		if (vport_fields[i].option && (json_string_length(value) ||
-					       json_array_size(value) || json_object_size(value)))
-			json_object_set(object, key, value);
-		json_decref(value);
-	}
-	if (strcmp(json_text_or(object, "profile", ""), DEFAULT_PROFILE) == 0)
-		json_object_del(object, "profile");
-	if (json_is_true(json_object_get(vport, "found")) ||
-	    (spec && spec_read(spec, object) == 0 && !spec_names_device(spec)))
-		json_object_del(object, "dev");
-	return object;
-}
 
 /* Sets *object, to NULL if there is no such vport. Returns false after a problem. */
 static bool find_vport_object(const struct api_request *request, const char *name, json_t **object)
@@ -153,8 +125,8 @@ static int check_vport_object(const json_t *object)
 /* Returns the outcome, a Changed of the description. NULL: it has answered with a problem. */
 static json_t *change_vport_object(const struct api_request *request, json_t *change)
 {
-	json_t *object = json_object_get(change, "object");
-	const char *name = json_text(change, "name") ?: json_text(object, "name");
+	json_t *object = json_object_get(change, "object"), *arguments;
+	const char *named = json_text(change, "name"), *name = named ?: json_text(object, "name");
 	_cleanup_json_ json_t *present = NULL, *result = NULL;
 	int r;
 
@@ -166,15 +138,17 @@ static json_t *change_vport_object(const struct api_request *request, json_t *ch
 		return NULL;
 	}
 	json_object_set_new(change, "new", json_boolean(!present));
-	if (object)
-		result = result_of_call(request, "vport-apply",
-					json_pack("{s:[O], s:b}", "vports", object, "dry_run",
-						  is_dry_run(request)));
-	else if (is_dry_run(request))
-		result = json_object();
-	else
-		result = result_of_call(&(struct api_request){.http = request->http}, "vport-del",
-					json_pack("{s:s}", "name", name));
+	/* The vport's dfwd checks the condition again, in one step with the change. */
+	arguments = json_pack("{s:s*, s:o*}", "if_match",
+			      named ? json_text(change, "if_match") : ETAG_ABSENT, "dry_run",
+			      is_dry_run(request) ? json_true() : NULL);
+	json_object_set_new(arguments, object ? "vports" : "name",
+			    object ? json_pack("[O]", object) : json_string(name));
+	result = object ? result_of_call(request, "vport-apply", arguments)
+			: result_of_call(&(struct api_request){.http = request->http}, "vport-del",
+					 arguments);
+	if (!named && request->http->status == 412)
+		answer_problem(request->http, 409, "\"%s\" exists already", name);
 	if (result && !present && !is_dry_run(request) && json_text(request->query, "host"))
 		await_new_vport(request, name);
 	return result ? json_pack("{s:b, s:b}", "changed", !json_number(result, "unchanged"),
@@ -191,9 +165,7 @@ static json_t *active_texts(const struct api_request *request, json_int_t *gener
 		result_of_call(request, "policy-text", json_pack("{s:b}", "to_edit", true));
 
 	*generation = json_number(result, "generation");
-	return result ? json_pack("{s:O?, s:O?}", "main", json_object_get(result, "main"), "files",
-				  json_object_get(result, "files"))
-		      : NULL;
+	return policy_object(result);
 }
 
 static int make_one_change(struct policy_text *text, json_t *change, struct policy_errors *errors)
@@ -348,12 +320,7 @@ void objects_get(const struct api_request *request)
 /* Returns a change with the conditions of the request's headers. Takes the reference of `rest`. */
 static json_t *with_conditions(const struct api_request *request, json_t *rest)
 {
-	const char *match = http_header(request->http, "If-Match");
-
-	if (match)
-		json_object_set_new(rest, "if_match", json_string(match) ?: json_string(""));
-	if (strcmp(http_header(request->http, "If-None-Match") ?: "", "*") == 0)
-		json_object_set_new(rest, "if_absent", json_true());
+	json_object_set_new(rest, "if_match", request_condition(request->http));
 	return rest;
 }
 
@@ -378,7 +345,7 @@ static void answer_written(const struct api_request *request, const json_t *chan
 	const bool created = json_is_true(json_object_get(change, "new"));
 	_cleanup_json_ json_t *id = object_id(request->kind, request->body);
 	_cleanup_json_ json_t *place = json_pack("s++", http->path, "/", json_string_value(id));
-	char tag[HTTP_TAG_LEN];
+	char tag[ETAG_LEN];
 
 	if (strcmp(http->method, "DELETE") == 0) {
 		http_say(http, status_of_outcome(http, outcome, 204), "");
@@ -387,7 +354,7 @@ static void answer_written(const struct api_request *request, const json_t *chan
 	if (place && strcmp(http->method, "POST") == 0)
 		http_set(http, "Location", json_string_value(place));
 	if (request->kind != OBJECT_POLICY)
-		http_set(http, "ETag", tag_of_json(request->body, tag));
+		http_set(http, "ETag", etag_of(request->body, tag));
 	answer_json(http, status_of_outcome(http, outcome, created ? 201 : 200),
 		    json_incref(request->body));
 }

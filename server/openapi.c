@@ -28,6 +28,8 @@ static const struct field reply_members[] = {
 	{"next", IS_INTEGER, "with a limit: the offset of the next page; null: this is the last"},
 };
 
+static const struct field if_match_header = {"If-Match", 0, "the ETag of GET; else status 412"};
+
 /* Returns the schema of a row's "arguments" or "result". */
 static json_t *schema_of_row(const struct operation *row, const char *part)
 {
@@ -115,6 +117,8 @@ static void describe_call(json_t *paths, const struct api_route *route, const st
 							  : true)
 			add_parameter(json_object_get(described, "parameters"), "query", field);
 	}
+	if (operation_argument(row, "if_match"))
+		add_parameter(json_object_get(described, "parameters"), "header", &if_match_header);
 }
 
 static void describe_answers(json_t *responses, json_t *schemas, const struct api_route *route)
@@ -172,8 +176,7 @@ static void describe_route(json_t *paths, json_t *schemas, const struct api_rout
 	for (size_t i = 0; route->query && i < route->query->nr_arguments; i++)
 		add_parameter(parameters, "query", &route->query->arguments[i]);
 	if (route->flags & ROUTE_TAGGED)
-		add_parameter(parameters, "header",
-			      &(struct field){"If-Match", 0, "the ETag of GET; else status 412"});
+		add_parameter(parameters, "header", &if_match_header);
 	if (route->flags & ROUTE_OPEN)
 		json_object_set_new(described, "security", json_array());
 	describe_answers(json_object_get(described, "responses"), schemas, route);

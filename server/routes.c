@@ -117,7 +117,8 @@ static void api_changes(const struct api_request *request);
 extern const struct operation operation_watch;
 
 static const struct api_route api_routes[] = {
-	{"POST", "/operations/{name}", NULL, NULL, api_operation, .query = SHAPE("", call_query)},
+	{"POST", "/operations/{name}", NULL, NULL, api_operation, SHAPE("", call_query),
+	 .flags = ROUTE_TAGGED},
 	{"GET", "/events", "events", "events as they come", api_events, &operation_watch,
 	 .flags = ROUTE_LINK | ROUTE_STREAM},
 	{"POST", "/login", "login", "begin a session, and set its cookie", api_login,
@@ -177,7 +178,10 @@ static void api_changes(const struct api_request *request)
 		int r = operation_check(api_routes[NR_PATHS].body, change);
 
 		if (r == 0 && !route)
-			r = fail(-EINVAL, "the kind must be rule, group, service or tier");
+			r = fail(
+				-EINVAL,
+				"the kind must be rule, group, service or tier; a generation holds "
+				"no vports, and the operation vport-apply changes several");
 		else if (r == 0 && (object || !json_text(change, "name")))
 			r = operation_check(route->body, object);
 		if (r < 0 || !route) {
@@ -322,7 +326,7 @@ static void follow_route(struct http_exchange *http, const struct api_route *rou
 		answer_problem(http, 422, "%s", failure_text(r));
 	else if (http_header(http, "If-Match") && !(route->flags & ROUTE_TAGGED))
 		answer_problem(http, 400,
-			       "only PUT, DELETE and /changes take If-Match; nothing was done");
+			       "this request changes no existing object, so it takes no If-Match");
 	else
 		route->serve(&(struct api_request){http, route->kind,
 						   match_route(route, http->path), query, body});

@@ -9,11 +9,13 @@
 #include "api/pins/view.h"
 #include "clock.h"
 #include "part.h"
+#include "prefix_list.h"
 #include "rights.h"
 
 #define PART_NS	      5000000000ULL /* a stream reads the editor's part again after this time */
 #define COMMENT_BYTES 1024	    /* every host keeps it in the history */
 #define ENDS_BYTES    16384	    /* half of a request between hosts */
+#define MEMBERS_MOST  32768	    /* added to an editor's groups; all groups share a limit */
 
 /* One call on its way. */
 struct guarded {
@@ -23,6 +25,7 @@ struct guarded {
 	const json_t *person;
 	bool editor;
 	struct part part;
+	const char *request; /* an editor's arguments, as JSON */
 	uint64_t read_ns;
 	size_t left; /* elements that the editor still wants */
 };
@@ -155,6 +158,32 @@ static void confine_ends(const struct part *part, json_t *arguments)
 	json_object_del(arguments, "outside");
 }
 
+/* Keeps an editor from using up the members that the operator's blocks need, too. */
+static int check_editors_members(const struct dfw_context *context, const struct part *part,
+				 const json_t *arguments)
+{
+	const char *replaced = json_is_true(json_object_get(arguments, "replace"))
+				       ? json_text(arguments, "name")
+				       : "";
+	_cleanup_prefixes_ struct prefix_list given = {};
+	_cleanup_json_ json_t *groups = NULL;
+	int r = prefix_list_read(&given, json_object_get(arguments, "members"), MEMBERS_MOST)
+			?: dfw_run(context, OPERATION(group_list), NULL, &groups);
+	json_int_t nr = (json_int_t)given.nr;
+	const json_t *group;
+	size_t i;
+
+	json_array_foreach (groups, i, group)
+		if (part_owns(part, "group", json_text(group, "name")) &&
+		    strcmp(json_text(group, "name"), replaced) != 0)
+			nr += json_number(group, "added");
+	return r
+		       ?: nr > MEMBERS_MOST
+			  ? forbid(context, "an editor's groups have at most %d added members",
+				   MEMBERS_MOST)
+			  : 0;
+}
+
 /* Checks and adapts an editor's arguments. Returns 0 or fail(). */
 static int confine_arguments(const struct dfw_context *context, struct guarded *call,
 			     json_t *arguments)
@@ -197,6 +226,8 @@ static int confine_arguments(const struct dfw_context *context, struct guarded *
 				    json_sprintf("%s@", json_text(call->person, "name")));
 	if (operation_argument(call->row, "ends"))
 		confine_ends(&call->part, arguments);
+	if (call->row == OPERATION(group_add))
+		return check_editors_members(context, &call->part, arguments);
 	return operation_argument(call->row, "tags") ? confine_tags(context, &call->part, arguments)
 						     : 0;
 }
@@ -228,6 +259,15 @@ static bool is_editors_element(const struct guarded *call, const json_t *element
 	}
 }
 
+/* Lets "ends" of a result of policy-diff count only the flows that it still lists. */
+static void count_ending_flows(json_t *diff)
+{
+	if (json_object_get(diff, "ends"))
+		json_object_set_new(
+			diff, "ends",
+			json_integer((json_int_t)json_array_size(json_object_get(diff, "flows"))));
+}
+
 /* Takes from an element, or from a result that is an object, all that the role does not see. */
 static void withhold_by_role(const struct guarded *call, json_t *value)
 {
@@ -242,13 +282,15 @@ static void withhold_by_role(const struct guarded *call, json_t *value)
 	json_object_foreach_safe (value, next, key, inner)
 		if (among_words(call->right->withheld, key))
 			json_object_del(value, key);
+	withhold_messages(&call->part, call->request, value);
+	withhold_foreign(&call->part, right_find("policy-diff")->withheld,
+			 json_object_get(value, "diff"));
+	json_object_del(json_object_get(value, "arguments"), "main");
+	count_ending_flows(json_object_get(value, "diff"));
 	if (call->right->concern == ABOUT_POLICY || call->right->concern == ABOUT_CHANGES)
 		return;
 	withhold_foreign(&call->part, call->right->withheld, value);
-	if (json_object_get(value, "ends"))
-		json_object_set_new(
-			value, "ends",
-			json_integer((json_int_t)json_array_size(json_object_get(value, "flows"))));
+	count_ending_flows(value);
 }
 
 /* Implements the context's `each`. */
@@ -281,6 +323,8 @@ static void filter_reply(struct guarded *call, bool newest, json_t *reply)
 		if (call->editor &&
 		    !among_words("status result error errors daemon missing forbidden", key))
 			json_object_del(reply, key);
+	if (call->editor)
+		withhold_messages(&call->part, call->request, reply);
 	if (!json_is_array(result)) {
 		withhold_by_role(call, result);
 		return;
@@ -381,9 +425,12 @@ enum dfw_status access_call(const struct dfw_context *context, const json_t *per
 	const struct policy_lens lens = {&call, narrow_for_editor, widen_for_editor};
 	_cleanup_json_ json_t *given = arguments;
 	_cleanup_json_ json_t *checked = call.row ? operation_arguments(call.row, given) : NULL;
+	_cleanup_free_ char *request =
+		call.editor && given ? json_dumps(given, JSON_COMPACT) : NULL;
 	enum dfw_status status;
 	int r;
 
+	call.request = request;
 	caller.instance = caller.instance ?: DFW_DEFAULT_INSTANCE;
 	own = caller;
 	own.each = caller.each ? pass_element : NULL;

@@ -67,6 +67,9 @@ void withhold_frames(json_t *value);
 /* Removes from a value the elements about other vports, the names of other vports, groups, services
  * and tenants' rules, and the members in `members`. */
 void withhold_foreign(const struct part *part, const char *members, json_t *value);
+/* Replaces the messages of a reply, a result or an element that name something outside the part.
+ * A name in `request`, the JSON of the editor's arguments, is no secret. That may be NULL. */
+void withhold_messages(const struct part *part, const char *request, json_t *value);
 /* Whether the rule "TIER/NAME" is in one of the editor's tiers. `rule` may be NULL. */
 bool part_has_rule(const struct part *part, const char *rule);
 

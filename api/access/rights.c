@@ -10,7 +10,8 @@
 #include "util.h"
 
 #define FILTER	  "vport proto addr from to network port service numeric"
-#define WRITING	  "comment wait_ms"
+#define CAREFUL	  " dry_run if_match"
+#define WRITING	  "comment wait_ms" CAREFUL
 #define OF_OTHERS "notes vports rules" /* in the result of a new generation */
 
 /* clang-format off */
@@ -45,8 +46,9 @@ static const struct right rights[] = {
 	 .arguments = "match on"},
 	{.operation = "vport-show", .concern = ABOUT_VPORTS, .arguments = "vport",
 	 .withheld = "conflict_text held_why"},
-	{.operation = "vport-set", .concern = ABOUT_VPORTS, .arguments = "name tags tag_changes"},
-	{.operation = "quarantine", .concern = ABOUT_VPORTS, .arguments = "name"},
+	{.operation = "vport-set", .concern = ABOUT_VPORTS,
+	 .arguments = "name tags tag_changes" CAREFUL},
+	{.operation = "quarantine", .concern = ABOUT_VPORTS, .arguments = "name" CAREFUL},
 	{.operation = "unquarantine"},
 	{.operation = "vport-on"},
 	{.operation = "vport-add"},
@@ -59,8 +61,9 @@ static const struct right rights[] = {
 	{.operation = "group-list", .concern = ABOUT_GROUPS},
 	{.operation = "group-show", .concern = ABOUT_GROUPS, .arguments = "name"},
 	{.operation = "group-add", .concern = ABOUT_GROUPS,
-	 .arguments = "name members seconds replace"},
-	{.operation = "group-del", .concern = ABOUT_GROUPS, .arguments = "name members seconds"},
+	 .arguments = "name members seconds replace dry_run"},
+	{.operation = "group-del", .concern = ABOUT_GROUPS,
+	 .arguments = "name members seconds dry_run"},
 
 	/* Policy. A confirmation, a rollback and the stage concern all of it. */
 	{.operation = "policy-text", .concern = ABOUT_POLICY, .arguments = "to_edit unconfirmed"},
@@ -71,9 +74,9 @@ static const struct right rights[] = {
 	{.operation = "policy-edit", .concern = ABOUT_POLICY, .withheld = OF_OTHERS,
 	 .arguments = "main files base " WRITING},
 	{.operation = "rule-add", .concern = ABOUT_POLICY, .withheld = OF_OTHERS,
-	 .arguments = "rule tier before after first dry_run " WRITING},
+	 .arguments = "rule tier before after first " WRITING},
 	{.operation = "rule-del", .concern = ABOUT_POLICY, .withheld = OF_OTHERS,
-	 .arguments = "rule tier dry_run " WRITING},
+	 .arguments = "rule tier " WRITING},
 	{.operation = "policy-history", .concern = ABOUT_CHANGES, .withheld = "main"},
 	{.operation = "policy-diff", .concern = ABOUT_NOBODY, .arguments = "after",
 	 .withheld = "remote local text nr_vports past_gone past_notes"},

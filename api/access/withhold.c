@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Takes out of a result all that a role must not see. */
+#include <ctype.h>
+#include <limits.h>
+
 #include "part.h"
 #include "policy/language/model.h"
 
@@ -71,7 +74,7 @@ static bool names_foreign(const struct part *part, const char *key, const char *
 {
 	if (name && strcmp(key, "service") == 0)
 		return part_declaration(part, key, name) && !part_sees(part, key, name);
-	return name && among_words("vport src_name dst_name peer_name", key) &&
+	return name && among_words("vport src_name dst_name peer_name from owner", key) &&
 	       !part_has_vport(part, name);
 }
 
@@ -107,4 +110,88 @@ static void withhold_within(const struct part *part, const char *members, const 
 void withhold_foreign(const struct part *part, const char *members, json_t *value)
 {
 	withhold_within(part, members, "", value);
+}
+
+/* ---- Messages -------------------------------------------------------------------------------- */
+
+#define ELSEWHERE "the reason lies outside your part: ask an operator"
+
+/* Whether the byte can be a part of a name. */
+static bool is_name_byte(char byte)
+{
+	return isalnum((unsigned char)byte) || (byte && strchr("_-.:", byte));
+}
+
+/* Whether the editor's own `request` has the name, as a word of its own. */
+static bool is_named_in(const char *request, const char *name)
+{
+	for (const char *at = request; at && (at = strstr(at, name)); at++)
+		if ((at == request || !is_name_byte(at[-1])) &&
+		    !is_name_byte(at[strlen(name) + (at[strlen(name)] == ':')]))
+			return true;
+	return false;
+}
+
+/* Whether these bytes are the name of a hidden vport, group, service or tenant's tier, and not the
+ * beginning of the name of an editor's file. */
+static bool is_hidden_name(const struct part *part, const char *request, const char *at,
+			   size_t length)
+{
+	char name[MODEL_MAX_NAME + DFW_VPORT_NAME_LEN], file[NAME_MAX];
+
+	snprintf(name, sizeof(name), "%.*s", (int)length, at);
+	snprintf(file, sizeof(file), "%.*s", (int)strcspn(at, ":"), at);
+	return (json_is_false(json_object_get(part->vports, name)) ||
+		(part_declaration(part, "group", name) && !part_sees(part, "group", name)) ||
+		(part_declaration(part, "service", name) && !part_sees(part, "service", name)) ||
+		(json_object_get(part_declaration(part, "tier", name), "applied_to") &&
+		 !part_owns(part, "tier", name))) &&
+	       !is_named_in(request, name) && !is_named_in(request, file);
+}
+
+/* Whether a message has a hidden name. A vport may be called "policy", so a word of small letters
+ * counts only in the place of a name: after its kind, in quotes or a path, or as a heading.
+ * The names of hosts are no secret. */
+static bool tells_hidden_name(const struct part *part, const char *request, const char *text)
+{
+	char before[sizeof("service ")] = "";
+
+	for (const char *at = text, *end; at && *at; at = end + (*end != '\0')) {
+		size_t length;
+
+		for (end = at; is_name_byte(*end);)
+			end++;
+		for (length = (size_t)(end - at); length && strchr(".:", at[length - 1]);)
+			length--;
+		if (strcmp(before, "host") != 0 &&
+		    (among_words("vport group service tier", before) ||
+		     strspn(at, "abcdefghijklmnopqrstuvwxyz") < length || at[length] == ':' ||
+		     *end == '/' || (at > text && strchr("'\"/", at[-1]))) &&
+		    (is_hidden_name(part, request, at, length) ||
+		     is_hidden_name(part, request, at, strcspn(at, ".: "))))
+			return true;
+		snprintf(before, sizeof(before), "%.*s", (int)(end - at), at);
+	}
+	return false;
+}
+
+void withhold_messages(const struct part *part, const char *request, json_t *value)
+{
+	const char *key;
+	json_t *inner;
+	size_t i;
+
+	json_array_foreach (json_object_get(value, "errors"), i, inner)
+		if (tells_hidden_name(part, request, json_string_value(inner)))
+			json_array_set_new(json_object_get(value, "errors"), i,
+					   json_string(ELSEWHERE));
+	json_array_foreach (value, i, inner)
+		withhold_messages(part, request, inner);
+	json_object_foreach (value, key, inner)
+		if (among_words("missing hosts obstacles", key))
+			withhold_messages(part, request, inner);
+		else if (among_words(json_text(value, "host") ? "error note text" : "error note",
+				     key) &&
+			 tells_hidden_name(part, request, json_string_value(inner)))
+			json_object_set_new(value, key, json_string(ELSEWHERE));
 }

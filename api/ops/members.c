@@ -13,12 +13,15 @@
 #define EVERYWHERE_FIELD \
 	{"everywhere", IS_BOOLEAN, "ask the other hosts even if this one is no operator"}
 
+#define COUNT_FIELD {"dry_run", IS_BOOLEAN, "change nothing, and count by this host's members"}
+
 static const struct field members_arguments[] = {
 	{"name", IS_STRING | REQUIRED,
 	 "name of the group; \"dfw-blocked\" for blocks; GROUP%SPACE in one address space"},
 	MEMBERS_FIELD,
 	{"seconds", IS_INTEGER, "added members expire after this time"},
 	EVERYWHERE_FIELD,
+	COUNT_FIELD,
 };
 
 static const struct field add_arguments[] = {
@@ -28,6 +31,7 @@ static const struct field add_arguments[] = {
 	{"seconds", IS_INTEGER, "added members expire after this time"},
 	{"replace", IS_BOOLEAN, "true: then remove all other members that were added at run time"},
 	EVERYWHERE_FIELD,
+	COUNT_FIELD,
 };
 
 static const struct field part_arguments[] = {
@@ -267,12 +271,35 @@ static int replace_members(const struct dfw_context *context, const json_t *argu
 
 /* ---- The operations -------------------------------------------------------------------------- */
 
+/* Sets *result to the numbers that adding (`in`) or removing the members would give here. */
+static int count_members_change(const struct dfw_context *context, const json_t *arguments, bool in,
+				json_t **result)
+{
+	_cleanup_(replacement_free) struct replacement change = {};
+	_cleanup_prefixes_ struct prefix_list given = {};
+	const int r = find_replacement(context, &operation_members_compare, arguments, &change)
+			      ?: unite_prefixes(&given, json_object_get(arguments, "members"));
+	const bool replace = json_is_true(json_object_get(arguments, "replace"));
+	const json_int_t known = change.nr - (json_int_t)change.extra.nr;
+	const json_int_t added = in ? (json_int_t)given.nr - known : 0;
+	const json_int_t removed = !in ? known : replace ? (json_int_t)change.extra.nr : 0;
+
+	if (r < 0)
+		return r;
+	*result = json_pack("{s:O, s:o*, s:I, s:I}", "group", json_object_get(arguments, "name"),
+			    "added", in ? json_integer(added) : NULL, "removed", removed, "members",
+			    change.nr + added - removed);
+	return *result ? 0 : -ENOMEM;
+}
+
 /* Adds the members on all hosts. */
 static int add_members(const struct dfw_context *context, const json_t *arguments, json_t **result)
 {
 	_cleanup_json_ json_t *plain = operation_arguments(&operation_members_add, arguments);
 	int r;
 
+	if (json_is_true(json_object_get(arguments, "dry_run")))
+		return count_members_change(context, arguments, true, result);
 	if (!json_is_true(json_object_get(arguments, "replace")))
 		return change_members(context, &operation_members_add, arguments, result);
 	r = replace_members(context, plain, result);
@@ -286,7 +313,9 @@ static int add_members(const struct dfw_context *context, const json_t *argument
 static int delete_members(const struct dfw_context *context, const json_t *arguments,
 			  json_t **result)
 {
-	return change_members(context, &operation_members_del, arguments, result);
+	return json_is_true(json_object_get(arguments, "dry_run"))
+		       ? count_members_change(context, arguments, false, result)
+		       : change_members(context, &operation_members_del, arguments, result);
 }
 
 #define LOCAL_FIELD \

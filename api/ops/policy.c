@@ -158,24 +158,53 @@ int policy_write_texts(const struct dfw_context *context, const json_t *argument
 	return 0;
 }
 
+int policy_check_match(const json_t *arguments, const json_t *base)
+{
+	_cleanup_json_ json_t *present = policy_object(bundle_meant(base));
+
+	return etag_check(json_text(arguments, "if_match"), present);
+}
+
+/* Sets *result to the effect of `texts` in place of the generation `active`. */
+static int try_policy_texts(const struct dfw_context *context, const json_t *texts,
+			    const json_t *active, json_t **result)
+{
+	_cleanup_json_ json_t *diff = NULL;
+	int r = dfw_run(context, OPERATION(policy_diff),
+			json_pack("{s:o}", "after", policy_object(texts)), &diff);
+
+	if (r < 0)
+		return r;
+	*result = json_pack("{s:b, s:O}", "changed",
+			    !bundle_same_texts(texts, bundle_meant(active)), "diff", diff);
+	return *result ? 0 : -ENOMEM;
+}
+
 int policy_write(const struct dfw_context *context, const json_t *arguments, const json_t *bundle,
 		 const char *cause, const json_t *base, json_t **result)
 {
+	const bool dry = json_is_true(json_object_get(arguments, "dry_run"));
+	const bool conditional = json_text(arguments, "if_match");
+
 	for (int races = 0;; races++) {
 		_cleanup_json_ json_t *active = json_incref((json_t *)base), *texts = NULL;
-		bool follows;
+		bool rests; /* on `active`, which must stay the active generation */
 		int r;
 
 		/* A policy that cannot be read must not prevent its replacement. */
-		if (!active && (policy_lens || history_may_be_followed(context->instance)) &&
+		if (!active &&
+		    (policy_lens || dry || conditional ||
+		     history_may_be_followed(context->instance)) &&
 		    history_base(context->instance, &active) < 0)
 			failure_forget();
-		follows = bundle_nr_followed(bundle_meant(active));
+		rests = conditional || bundle_nr_followed(bundle_meant(active));
 		texts = bundle_with_followed(bundle, bundle_meant(active));
-		r = texts ? policy_write_texts(context, arguments, bundle, texts, cause,
-					       follows ? active : base, result)
-			  : -ENOMEM;
-		if (r != -ESTALE || base || !follows || races == RACES)
+		r = texts ? policy_check_match(arguments, active) : -ENOMEM;
+		if (r < 0 || dry)
+			return r ?: try_policy_texts(context, texts, active, result);
+		r = policy_write_texts(context, arguments, bundle, texts, cause,
+				       rests ? active : base, result);
+		if (r != -ESTALE || base || !rests || races == RACES)
 			return r;
 		sleep_ms(RACE_MS);
 	}
@@ -241,10 +270,13 @@ static int roll_back_policy(const struct dfw_context *context, const json_t *arg
 	if (r < 0 && daemon_running(context->instance, DFWD) == 0)
 		return daemon_fail(context, DFWD, -ECONNREFUSED);
 	snprintf(cause, sizeof(cause), "rollback to %u", from);
-	if (r == 0 && json_is_true(json_object_get(arguments, "dry_run")))
+	if (r == 0 && json_is_true(json_object_get(arguments, "dry_run"))) {
+		r = base ? 0 : history_base(context->instance, &base);
+		r = r ?: policy_check_match(arguments, base);
 		*result = json_object();
-	else if (r == 0)
+	} else if (r == 0) {
 		r = policy_write(context, arguments, bundle, cause, base, result);
+	}
 	if (r == 0)
 		json_object_set_new(*result, "from", json_integer(from));
 	return r;
@@ -333,8 +365,9 @@ const struct operation operation_policy_check = {
 	.run = check_policy_texts,
 };
 
-static const struct field apply_arguments[] = {BUNDLE_ARGUMENTS, WRITE_ARGUMENTS};
-static const struct field apply_fields[] = {WRITE_FIELDS};
+static const struct field apply_arguments[] = {BUNDLE_ARGUMENTS, WRITE_ARGUMENTS, DIFF_ARGUMENT,
+					       IF_POLICY_MATCHES};
+static const struct field apply_fields[] = {WRITE_FIELDS, DIFF_FIELD};
 
 const struct operation operation_policy_apply = {
 	.name = "policy-apply",
@@ -349,6 +382,8 @@ const struct operation operation_policy_apply = {
 static const struct field edit_arguments[] = {
 	BUNDLE_ARGUMENTS,
 	WRITE_ARGUMENTS,
+	DIFF_ARGUMENT,
+	IF_POLICY_MATCHES,
 	{"base", IS_INTEGER | REQUIRED, "the \"generation\" of policy-text before the edit"},
 };
 
@@ -363,13 +398,15 @@ const struct operation operation_policy_edit = {
 
 static const struct field confirm_arguments[] = {
 	{"wait_ms", IS_INTEGER, "wait so long until every active host enforces the policy"},
+	IF_POLICY_MATCHES,
 };
+static const struct field confirm_fields[] = {WRITE_FIELDS};
 
 const struct operation operation_policy_confirm = {
 	.name = "policy-confirm",
 	.help = "keep the policy that waits for its confirmation",
 	ARGUMENTS(confirm_arguments),
-	RESULT(apply_fields),
+	RESULT(confirm_fields),
 	.writes = true,
 	.run = confirm_policy,
 };
@@ -378,6 +415,7 @@ static const struct field rollback_arguments[] = {
 	{"generation", IS_INTEGER, "the generation to return to (the previous policy)"},
 	{"dry_run", IS_BOOLEAN, "change nothing, and return only \"from\""},
 	WRITE_ARGUMENTS,
+	IF_POLICY_MATCHES,
 };
 
 static const struct field rollback_fields[] = {

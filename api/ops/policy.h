@@ -5,6 +5,7 @@
 /* The parts that all operations on policies share. */
 
 #include "api/model/bundle.h"
+#include "api/model/etag.h"
 #include "operation.h"
 
 /* clang-format off */
@@ -17,6 +18,10 @@
 	{"comment", IS_STRING, "the reason, for the history"}, \
 	{"confirm_s", IS_INTEGER, "roll back after so many seconds unless it is confirmed"}, \
 	{"wait_ms", IS_INTEGER, "wait so long until every active host enforces the policy"}
+
+#define IF_POLICY_MATCHES IF_MATCH_ARGUMENT("the active policy")
+#define DIFF_ARGUMENT {"dry_run", IS_BOOLEAN, "change nothing, and return \"changed\" and \"diff\""}
+#define DIFF_FIELD {"diff", IS_OBJECT, "after a dry run of the operation: as from policy-diff"}
 
 #define WRITE_FIELDS \
 	{"generation", IS_INTEGER, "the new generation"}, \
@@ -46,7 +51,8 @@
 /* Makes the texts of `bundle` the next generation, unless they are active already. `arguments` has
  * WRITE_ARGUMENTS. `cause` is for the history. `base` is NULL, or the result of history_base() on
  * which the change rests. Returns 0 and WRITE_FIELDS, or as dfw_run(). -ESTALE: another generation
- * than `base` is active, and nothing was changed. */
+ * than `base` is active, and nothing was changed. `arguments` may also have DIFF_ARGUMENT, and
+ * IF_POLICY_MATCHES, which fails as etag_check(). */
 int policy_write(const struct dfw_context *context, const json_t *arguments, const json_t *bundle,
 		 const char *cause, const json_t *base, json_t **result);
 
@@ -55,6 +61,10 @@ int policy_write(const struct dfw_context *context, const json_t *arguments, con
 int policy_write_texts(const struct dfw_context *context, const json_t *arguments,
 		       const json_t *bundle, const json_t *texts, const char *cause,
 		       const json_t *base, json_t **result);
+
+/* Checks IF_POLICY_MATCHES of `arguments` against the result of history_base(), which may be NULL.
+ * Returns as etag_check(). */
+int policy_check_match(const json_t *arguments, const json_t *base);
 
 /* Returns "USER@HOST" with the name of the login user, even after sudo or su. */
 json_t *author_json(void);

@@ -1,9 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0
 /* A quarantine is the tag POLICY_QUARANTINE of a vport, so it is saved and migrates with it. */
+#include "api/model/etag.h"
 #include "operation.h"
 
 static const struct field quarantine_arguments[] = {
 	{"name", IS_STRING | REQUIRED, "name of the vport"},
+	{"dry_run", IS_BOOLEAN, "only check the change"},
+	IF_MATCH_ARGUMENT("the vport"),
 };
 
 static const struct field quarantine_fields[] = {

@@ -22,7 +22,7 @@ static int try_rule_change(const struct dfw_context *context, const json_t *argu
 				 .before = json_text(arguments, "before"),
 				 .after = json_text(arguments, "after"),
 				 .first = json_is_true(json_object_get(arguments, "first"))};
-	int r = history_base(context->instance, &base);
+	int r = history_base(context->instance, &base) ?: policy_check_match(arguments, base);
 	char cause[64];
 
 	if (r < 0 || (!dry_run && (r = policy_check_settled(arguments, base)) < 0))
@@ -84,6 +84,7 @@ static const struct field add_arguments[] = {
 	{"first", IS_BOOLEAN, "put it at the start of the tier (the first one)"},
 	{"dry_run", IS_BOOLEAN, "change nothing, and return \"main\" and \"files\""},
 	WRITE_ARGUMENTS,
+	IF_POLICY_MATCHES,
 };
 
 static const struct field del_arguments[] = {
@@ -91,6 +92,7 @@ static const struct field del_arguments[] = {
 	{"tier", IS_STRING, "look only in this tier"},
 	{"dry_run", IS_BOOLEAN, "change nothing, and return \"main\" and \"files\""},
 	WRITE_ARGUMENTS,
+	IF_POLICY_MATCHES,
 };
 
 static const struct field rule_fields[] = {

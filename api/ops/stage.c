@@ -64,7 +64,8 @@ static int promote_staged(const struct dfw_context *context, const json_t *argum
 	int r = history_staged(context->instance, &bundle);
 
 	r = r ?: policy_write(context, arguments, bundle, "promote", NULL, result);
-	if (r < 0 || json_is_false(json_object_get(*result, "realised")))
+	if (r < 0 || json_is_false(json_object_get(*result, "realised")) ||
+	    json_is_true(json_object_get(arguments, "dry_run")))
 		return r;
 	r = dfw_run(context, OPERATION(stage_discard), NULL, &hosts);
 	if (r < 0)
@@ -125,8 +126,8 @@ const struct operation operation_policy_stage = {
 	.run = stage_policy,
 };
 
-static const struct field promote_arguments[] = {WRITE_ARGUMENTS};
-static const struct field promote_fields[] = {WRITE_FIELDS};
+static const struct field promote_arguments[] = {WRITE_ARGUMENTS, DIFF_ARGUMENT, IF_POLICY_MATCHES};
+static const struct field promote_fields[] = {WRITE_FIELDS, DIFF_FIELD};
 
 const struct operation operation_stage_promote = {
 	.name = "stage-promote",

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Operations that change vports. */
 #include "api/control/request.h"
+#include "api/model/etag.h"
 #include "api/model/vport.h"
 #include "api/pins/view_pins.h"
 #include "instance.h"
@@ -49,6 +50,11 @@ static int merge_changed_vport(const struct dfw_context *context, const json_t *
 	const uint64_t end = monotonic_ns() + CONFIRMED_MS * 1000000ULL;
 	bool waits;
 
+	if (json_is_true(json_object_get(arguments, "dry_run"))) {
+		*result = json_pack("{s:O, s:b}", "name", json_object_get(arguments, "name"),
+				    "changed", json_is_true(json_object_get(answer, "changed")));
+		return *result ? 0 : -ENOMEM;
+	}
 	for (;; sleep_ms(2)) {
 		int r = dfw_run(&at, &operation_vport_read_back,
 				json_pack("{s:O, s:O}", "name", json_object_get(arguments, "name"),
@@ -80,8 +86,11 @@ static int merge_changed_vport(const struct dfw_context *context, const json_t *
 	{key, IS_OBJECT, help},
 
 /* clang-format off */
+/* Some rows take only the first one or three. */
 static const struct field vport_arguments[] = {
 	{"name", IS_STRING | REQUIRED, "name of the vport"},
+	{"dry_run", IS_BOOLEAN, "only check the change"},
+	IF_MATCH_ARGUMENT("the vport"),
 	VPORT_FIELDS(TEXT_FIELD, LIST_FIELD, LIST_FIELD, TAGS_FIELD)
 	{"tag_changes", IS_OBJECT, "sets single tags; null removes one"},
 	{"force", IS_BOOLEAN, "take a device that carries the host's own traffic"},
@@ -150,7 +159,7 @@ const struct operation operation_vport_del = {
 	.name = "vport-del",
 	.help = "remove a vport and its flows",
 	.arguments = vport_arguments,
-	.nr_arguments = 1,
+	.nr_arguments = 3,
 	RESULT(vport_del_fields),
 	.writes = true,
 	.route = ROUTE_OWNER,
@@ -196,6 +205,7 @@ static const struct field vport_apply_arguments[] = {
 	{"prune", IS_BOOLEAN, "delete the host's vports that are not in the list"},
 	{"dry_run", IS_BOOLEAN, "only return the changes"},
 	{"force", IS_BOOLEAN, "also accept devices that carry the host's own traffic"},
+	IF_MATCH_ARGUMENT("the list's only vport"),
 };
 
 const struct operation operation_apply_here = {

@@ -12,6 +12,7 @@
 #include "loader/realise/realise.h"
 #include "loader/state/vports.h"
 #include "log.h"
+#include "policy/language/model.h"
 #include "vport_editor.h"
 
 /* An address that the operator assigns overrides one learned from a VM. */
@@ -295,6 +296,20 @@ int vport_set(struct vport_editor *editor, struct vport *vport, struct vport_spe
 	vports_reindex(editor->vports, vport);
 	tell_of_vport(editor, "changed", vport);
 	return r;
+}
+
+int vport_try(const struct vport_editor *editor, const struct vport *vport,
+	      const struct vport_spec *spec)
+{
+	const struct policy *policy = editor->realised->policy;
+	struct dfw_profile profile;
+
+	if (policy && profile_complete(policy, spec->profile, &profile) < 0)
+		return fail(-EINVAL, "unknown profile '%s', the policy must define it",
+			    spec->profile);
+	return vports_conflict(editor->vports, spec, vport)
+		       ?: device_check(spec->dev)
+		       ?: check_spec_profile(editor->realised, spec);
 }
 
 /* ---- Del ------------------------------------------------------------------------------------- */

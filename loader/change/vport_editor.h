@@ -37,6 +37,10 @@ int vports_add(struct vport_editor *editor, struct vport_spec **specs, size_t nr
 	       struct policy_errors *errors);
 int vport_set(struct vport_editor *editor, struct vport *vport, struct vport_spec **spec,
 	      struct policy_errors *errors);
+/* For a dry run: checks `spec` as the next one of `vport`, or as a new vport's if that is NULL. It
+ * compiles no rules. Returns 0 or fail(). */
+int vport_try(const struct vport_editor *editor, const struct vport *vport,
+	      const struct vport_spec *spec);
 /* Begins or ends the vport's quarantine. Errors are those of vport_set(). */
 int vport_quarantine(struct vport_editor *editor, struct vport *vport, bool on,
 		     struct policy_errors *errors);

@@ -192,6 +192,8 @@ static int plan_entry(struct vport_editor *editor, const struct vport_list *list
 				     editor->old_host);
 	if (r == 0)
 		r = check_entry(editor->realised, list, &plan);
+	if (r == 0 && list->dry_run)
+		r = vport_try(editor, plan.vport, plan.spec);
 	if (r == 0)
 		r = plans_conflict(plans, plan.spec);
 	vport_index_set(plans->index, (uint32_t)plans->nr, plan.spec, 0);

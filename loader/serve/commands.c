@@ -6,6 +6,7 @@
 
 #include "api/model/packed_tags.h"
 #include "addr.h"
+#include "api/model/etag.h"
 #include "api/model/policy_members.h"
 #include "api/model/tokens.h"
 #include "api/ops/lent.h"
@@ -144,6 +145,30 @@ static int find_named_vport(struct dfwd *d, const json_t *arguments, struct vpor
 	return fail(-EINVAL, "there is no vport \"%s\"", name ? name : "");
 }
 
+static bool only_tries(const json_t *arguments)
+{
+	return json_is_true(json_object_get(arguments, "dry_run"));
+}
+
+/* Checks "if_match" against the vport of "name", or the only one of "vports". */
+static int check_vport_match(const struct dfwd *d, const json_t *arguments)
+{
+	const json_t *list = json_object_get(arguments, "vports");
+	const char *name = json_text(list ? json_array_get(list, 0) : arguments, "name");
+	_cleanup_json_ json_t *stored = NULL, *present = NULL;
+	const struct vport *vport;
+
+	if (!json_text(arguments, "if_match"))
+		return 0;
+	if (!name || json_array_size(list) > 1)
+		return fail(-EINVAL,
+			    "an ETag belongs to one vport, so the list must have just one");
+	vport = vports_find(&d->vports, name);
+	if (vport && !(present = vport_object(stored = spec_to_json(vport->spec))))
+		return -ENOMEM;
+	return etag_check(json_text(arguments, "if_match"), present);
+}
+
 static json_t *changed_json(const struct vport *vport, bool changed)
 {
 	json_t *json = vport_status_json(vport);
@@ -210,6 +235,8 @@ static int serve_vport_add(struct dfwd *d, const json_t *arguments, struct reply
 
 	if (!spec)
 		return fail_errno(-ENOMEM, "vport-add");
+	if (moved && only_tries(arguments))
+		return fail(-EINVAL, "moved: the arrival of a VM has no dry run");
 	r = spec_set_name(spec, json_text(arguments, "name"));
 	if (r == 0 && moved)
 		r = moves_inherit(&d->editor, spec);
@@ -235,8 +262,11 @@ static int serve_vport_add(struct dfwd *d, const json_t *arguments, struct reply
 	if (changed)
 		r = check_guest(d, spec, arguments)
 			    ?: remote_vports_conflict(&d->realised.remote, spec, NULL)
-			    ?: vport_add(&d->editor, &spec, &reply->errors);
-	if (r < 0)
+			    ?: only_tries(arguments) ? vport_try(&d->editor, NULL, spec)
+						     : vport_add(&d->editor, &spec, &reply->errors);
+	if (r == 0 && only_tries(arguments))
+		reply->result = json_pack("{s:b}", "changed", changed);
+	if (r < 0 || only_tries(arguments))
 		return r;
 	vport = vports_find(&d->vports, name);
 	vport->returned = returns && vport->config.flags & DFW_VPORT_HELD;
@@ -284,7 +314,7 @@ static int set_quarantine(struct dfwd *d, const json_t *arguments, bool on, stru
 			    vport->spec->name);
 	reply->result = json_pack("{s:s, s:b, s:b}", "name", vport->spec->name, "quarantined", on,
 				  "changed", spec_is_quarantined(vport->spec) != on);
-	return vport_quarantine(&d->editor, vport, on, &reply->errors);
+	return only_tries(arguments) ? 0 : vport_quarantine(&d->editor, vport, on, &reply->errors);
 }
 
 static int serve_quarantine(struct dfwd *d, const json_t *arguments, struct reply *reply)
@@ -327,7 +357,8 @@ static int serve_vport_set(struct dfwd *d, const json_t *arguments, struct reply
 	if (r == 0)
 		r = remote_vports_conflict(&d->realised.remote, spec, vport->spec);
 	if (r == 0)
-		r = vport_set(&d->editor, vport, &spec, &reply->errors);
+		r = only_tries(arguments) ? vport_try(&d->editor, vport, spec)
+					  : vport_set(&d->editor, vport, &spec, &reply->errors);
 	if (r < 0)
 		return r;
 	reply->result = changed_json(vport, true);
@@ -354,15 +385,16 @@ static int serve_vport_del(struct dfwd *d, const json_t *arguments, struct reply
 	const char *name = json_text_or(arguments, "name", "");
 	struct vport *vport = vports_find(&d->vports, name);
 	const char *type = vport && spec_is_host(vport->spec) ? TYPE_HOST : NULL;
+	const bool dry = only_tries(arguments);
 	int r = vport ? vport_must_be_ours(&d->instance, vport) : 0;
 
 	if (r < 0)
 		return r;
-	if (!vport_forget_departed(&d->editor, name, vport ? vport->spec : NULL) && !vport)
+	if ((dry || !vport_forget_departed(&d->editor, name, vport ? vport->spec : NULL)) && !vport)
 		return find_named_vport(d, arguments, &vport);
 	if (vport && vport->ifindex)
 		strcpy(device, vport->spec->dev);
-	if (vport)
+	if (vport && !dry)
 		r = remote_vports_end(&d->editor, vport, &reply->errors);
 	if (r == 0)
 		reply->result = json_pack("{s:O, s:s?, s:b, s:s*}", "deleted",
@@ -378,7 +410,7 @@ static int apply_vport_list(struct dfwd *d, const json_t *arguments, bool forwar
 	const struct vport_list list = {
 		.entries = json_object_get(arguments, "vports"),
 		.prune = json_is_true(json_object_get(arguments, "prune")),
-		.dry_run = json_is_true(json_object_get(arguments, "dry_run")),
+		.dry_run = only_tries(arguments),
 		.force = json_is_true(json_object_get(arguments, "force")),
 		.forwarded = forwarded,
 	};
@@ -399,6 +431,7 @@ static int serve_apply_part(struct dfwd *d, const json_t *arguments, struct repl
 	if (r < 0 || !whole)
 		return r;
 	return operation_check(OPERATION(apply_here), whole)
+		       ?: check_vport_match(d, whole)
 		       ?: apply_vport_list(d, whole, true, reply);
 }
 
@@ -907,6 +940,7 @@ static int run_row(struct dfwd *d, size_t n, const json_t *arguments, struct rep
 	const bool charged = reply->untrusted && operation->costly;
 	const uint64_t begin_ns = monotonic_ns();
 	int r = operation_check(operation, arguments)
+			?: check_vport_match(d, arguments)
 			?: charged ? allowance_check(&d->allowance)
 				   : 0;
 

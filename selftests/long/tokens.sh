@@ -1,9 +1,12 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# Tokens in a restore, and in a cluster with a host of release 0.2.0. world_roles has the rest.
+# Tokens in a restore, in a cluster with a host of release 0.2.0, after an upgrade from the last
+# release, and at the API of two hosts. world_roles has the rest.
 # shellcheck source=selftests/cluster_lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../cluster_lib.sh"
 need_root
+# shellcheck source=selftests/api_lib.sh
+. "$HERE/api_lib.sh"
 
 runs() { ctl_on "$@" >"$TMP/out" 2>&1 || because "on $*: $(cat "$TMP/out")"; }
 lists() { [[ $(ctl_on "$1" -j token list | jq -r 'map(.name) | join(" ")') == "$2" ]]; }
@@ -15,7 +18,7 @@ goes_back() {
         host_rise a && knows a "kept later" && runs a token revoke later
 }
 
-begin() { cluster_hosts a b && host_rise a && runs a token add kept --role viewer; }
+begin() { cluster_hosts a b c && host_rise a && runs a token add kept --role viewer; }
 must "a lone host has a token" begin
 it "its restore brings no revoked token back, and loses no later one" goes_back ann
 new_disk() {
@@ -45,3 +48,58 @@ unharmed() {
 it "tokens come and go without an error, and that host follows the policy" unharmed
 upgraded() { syncd_end_on b TERM && dfwd_end_on b TERM && host_rise b && knows b "di kept"; }
 it "after its upgrade it has the tokens" upgraded
+
+# ---- At the API ----------------------------------------------------------------------------------
+
+# asks HOST PATH [option of curl]..
+asks() {
+    on "$1" curl -sN --cacert "$TMP/ca-${HOST_INSTANCE[$1]}.pem" -H 'X-Requested-With: dfw' \
+        "$API_URL/api/v1/$2" "${@:3}"
+}
+gives() { [[ $(asks "${@:2}" -o /dev/null -w '%{http_code}') == "$1" ]]; }
+serves() { api_up "${HOST_SPACE[$1]}" "${HOST_INSTANCE[$1]}"; }
+both_serve() { serves a && serves b; }
+must "both hosts serve the API" both_serve
+# logs_in NAME [option]..: on a and b, a new person has a session and a stream of events
+logs_in() {
+    local token host
+    token=$(ctl_on a token add "$@" --role viewer) || return 1
+    for host in a b; do
+        until_true 60 gives 200 $host login -c "$TMP/jar-$host" -d "{\"token\":\"$token\"}" &&
+            background "$1-$host" asks $host events -b "$TMP/jar-$host" &&
+            until_true 30 grep -q '^:' "$TMP/$1-$host" || because "no stream on $host" || return 1
+    done
+}
+# is_out NAME HOST
+is_out() {
+    until_true 90 grep -q 'the login has ended' "$TMP/$1-$2" &&
+        until_true 60 gives 401 "$2" me -b "$TMP/jar-$2" || because "$1 is still in on $2"
+}
+revoked() { logs_in eve && runs a token revoke eve && is_out eve a && is_out eve b; }
+it "a revocation ends sessions and streams on both" revoked
+expired() { logs_in ed --for 20s && is_out ed a && is_out ed b; }
+it "so does the token's end" expired
+away() {
+    logs_in al && part a b && refuses 4 "accepts the token" ctl_on a token revoke al &&
+        is_out al a && gives 200 b me -b "$TMP/jar-b" && heal && is_out al b
+}
+it "a host that is cut off is named, and ends them when it is back" away
+
+FORMER=$(build_of "$(last_release)" -O0) || { it "the build of the last release" false; exit 1; }
+in_place() {
+    local DFWCTL=$FORMER/dfwctl DFWD=$FORMER/dfwd
+    dfwd_on c && apply_on c <<<"web: allow in service http # stays" &&
+        runs c vport add old --dev old --mac 02:00:00:00:00:09 --tag a=b && dfwd_end_on c TERM
+}
+must "a lone host of the last release, with a policy and a vport" in_place
+takes_over() {
+    local tag
+    dfwd_on c && serves c && AS=(--oauth2-bearer "$(ctl_on c token add up --role operator)") &&
+        tag=$(asks c vports/old "${AS[@]}" -o /dev/null -w '%header{etag}') &&
+        gives 204 c vports/old "${AS[@]}" -X DELETE -H "If-Match: $tag" &&
+        gives 200 c rules/web "${AS[@]}" -X PUT \
+            -d '{"name":"web","tier":"default","text":"allow in service https"}' &&
+        runs c policy show && grep -q "https # stays" "$TMP/out" && runs c audit --user up@ &&
+        grep -q vport-del "$TMP/out" && gives 200 c operations/policy-rollback "${AS[@]}" -d '{}'
+}
+it "after its upgrade in place, a token and the API work on both" takes_over

@@ -9,6 +9,7 @@ import http.client
 import json
 import os
 import re
+import signal
 import socket
 import ssl
 import subprocess
@@ -329,8 +330,11 @@ def refused():
     ask("PUT", "groups/db", {"name": "db", "members": [], "more": 1}, 422)
     ask("POST", "vports", {"name": "far", "macs": ["02:00:00:00:99:AA"]}, 422)
     ask("DELETE", "rules/web-db?dryrun=true", status=400)
-    ask("POST", "operations/policy-rollback", None, 400, {"If-Match": '"0"'})
-    ask("POST", "operations/vport-del?dry_run=true", {"name": "vm1"}, 422)
+    ask("POST", "vports", {"name": "far", "dev": "far", "ips": ["10.9.0.0/24", "10.8.0.1"]}, 422)
+    ask("POST", "operations/flow-kill", {"vport": "vm1"}, 400, {"If-Match": '"0"'})
+    ask("POST", "operations/shutdown?dry_run=true", status=400)
+    assert "vport-apply" in ask("POST", "changes", {"changes": [
+        {"kind": "vport", "name": "vm1"}]}, 422).json["detail"]
     same(ask("POST", "rules", '{"name":\n x', 400).json["errors"][0]["line"], 2)
     same(ask("PATCH", "rules", status=405).headers["Allow"], "GET, POST")
     same(text(), POLICY)
@@ -356,8 +360,68 @@ def conditions():
 
 
 @test
+def operations_conditions():
+    "an operation on a vport or on the policy takes If-Match and dry_run"
+    reset()
+    texts = {"main": "m", "files": [{"name": "m", "text": POLICY + "group more { }"}]}
+    two = {"name": "two", "dev": "two", "ips": ["10.9.0.0/24", "10.8.0.1"]}
+    assert ask("POST", "operations/vport-add?dry_run=true", two).json["result"]["changed"]
+    ask("POST", "operations/vport-add?dry_run=true", two | {"profile": "nosuch"}, 422)
+    ask("PUT", "vports/two?dry_run=true", {"name": "two", "dev": "two", "profile": "nosuch"}, 422)
+    ask("GET", "vports/two", status=404)
+    ask("POST", "operations/vport-add", two)
+    ask("POST", "operations/policy-stage", texts)
+    for path, name, body in (("policy", "stage-promote", {}),
+                             ("policy", "rule-add", {"rule": "n: drop", "tier": "shop"}),
+                             ("policy", "policy-apply", texts),
+                             ("policy", "policy-rollback", {}),
+                             ("vports/two", "vport-set", {"name": "two", "tags": {"c": "d"}}),
+                             ("vports/two", "quarantine", {"name": "two"}),
+                             ("vports/two", "vport-del", {"name": "two"})):
+        def changes():
+            return ask("POST", "operations/audit", {"operation": name[:5], "match": '"done"'}).json
+        before, tag = changes(), ask("GET", path).headers["ETag"]
+        ask("POST", f"operations/{name}", body, 412, {"If-Match": '"0"'})
+        ask("POST", f"operations/{name}?dry_run=true", body, 412, {"If-Match": '"0"'})
+        tried = ask("POST", f"operations/{name}?dry_run=true", body, 200, {"If-Match": tag})
+        same("diff" in tried.json["result"], name in ("stage-promote", "policy-apply"))
+        same((changes(), ask("GET", path).headers["ETag"]), (before, tag))
+        done = ask("POST", f"operations/{name}", body, 200, {"If-Match": tag})
+        assert done.json["result"].get("changed", True), name
+    ask("GET", "vports/two", status=404)
+    def counts(name, members, query="?dry_run=true", **more):
+        found = ask("POST", f"operations/group-{name}{query}",
+                    {"name": "web", "members": members} | more).json["result"]
+        return found.get("added", 0), found.get("removed", 0), found["members"]
+    same(counts("add", ["10.4.0.1", "10.4.0.2"], ""), (2, 0, 2))
+    same(counts("del", ["10.4.0.1"]), (0, 1, 1))
+    same(counts("add", ["10.4.0.2", "10.4.0.3"]), (1, 0, 3))
+    same(counts("add", ["10.4.0.2", "10.4.0.3"], replace=True), (1, 1, 2))
+    same(counts("del", ["10.4.0.1", "10.4.0.2"], ""), (0, 2, 0))
+
+
+@test
+def one_winner():
+    "only one of several writers that have read the same vport succeeds"
+    def race(method, path, headers):
+        links = [connect() for _ in range(6)]
+        for link in links:
+            link.connect()
+        for n, link in enumerate(links):
+            link.request(method, f"/api/v1/{path}",
+                         json.dumps({"name": "two", "dev": "two", "tags": {method: str(n)}}),
+                         {"Authorization": f"Bearer {TOKEN}", **headers})
+        return sorted(link.getresponse().status for link in links)
+    same(race("POST", "vports", {}), [201] + [409] * 5)
+    same(race("PUT", "vports/two", {"If-Match": ask("GET", "vports/two").headers["ETag"]}),
+         [200] + [412] * 5)
+    ask("DELETE", "vports/two", status=204)
+
+
+@test
 def together():
     "several changes are one generation, or none"
+    reset()
     changes = [{"kind": "group", "object": {"name": "g", "members": ["10.2.0.0/16"]}},
                {"kind": "rule", "object": {"name": "n", "tier": "shop", "text": "allow from g"}},
                {"kind": "rule", "name": "shop/ssh"}]
@@ -459,8 +523,10 @@ def crowds():
     token = ctl("token", "add", "hog", "--role", "viewer").strip()
     streams = [stream(token, "?drops=true") for _ in range(33)]
     same([answer.status for answer in streams], [200] * 32 + [429])
-    idle = [socket.create_connection(("127.0.0.1", 9443), 10, ("127.0.0.2", 0)) for _ in range(65)]
-    same(idle[-1].recv(1), b"")
+    idle = [socket.create_connection(("127.0.0.1", 9443), 120, ("127.0.0.2", 0)) for _ in range(65)]
+    same(idle[0].recv(1), b"")
+    with open(f"api-{INSTANCE}", encoding="utf-8") as log:
+        eventually(lambda: same("127.0.0.2: too many connections" in log.read(), True))
     ask("POST", "operations/status")
     for one in streams + idle:
         one.close()
@@ -468,7 +534,82 @@ def crowds():
     eventually(lambda: same(children(PID), []))
 
 
+@test
+def writes_limited():
+    "an editor's flood of writes is refused, and its reads and other people's writes go on"
+    token = ctl("token", "add", "flo", "--role", "editor", "--tier", "rest").strip()
+    kept, statuses = connect(), []
+    while 429 not in statuses and len(statuses) < 300:
+        kept.request("POST", "/api/v1/operations/vport-del", json.dumps({"name": "x" * 3000}),
+                     {"Authorization": f"Bearer {token}"})
+        answer = kept.getresponse()
+        answer.read()
+        statuses.append(answer.status)
+    same((statuses[:90], statuses[-1]), ([403] * 90, 429))
+    assert 0 < int(answer.headers["Retry-After"]) <= 40
+    ask("POST", "operations/vport-list", token=token)
+    other = ctl("token", "add", "oz", "--role", "viewer").strip()
+    ask("POST", "operations/vport-del", {"name": "x"}, 403, token=other)
+
+
 if os.environ.get("DFW_API_SLOW"):
+    @test
+    def strangers():
+        "strangers that hold all connections keep no person out, and end no stream"
+        answer = stream(TOKEN, "?ms=120000")
+        idle = [socket.create_connection(("127.0.0.1", 9443), 120, (f"127.0.1.{n // 60 + 1}", 0))
+                for n in range(300)]
+        for source in "127.0.0.1", "127.0.1.1":
+            ask("POST", "operations/status", on=connect(source=source))
+        assert len(children(PID)) <= 256
+        def processes():
+            return int(subprocess.check_output(["pgrep", "-cf", f"dfw-api -i {INSTANCE} "]))
+        for _ in range(50):
+            if processes() > 1 + 2 * 256:
+                time.sleep(0.1)
+        assert processes() <= 1 + 2 * 256
+        reset()
+        assert any(line.startswith(b"data: {") and b"policy" in line for line in answer)
+        for one in idle + [answer]:
+            one.close()
+
+    @test
+    def own_connections():
+        "one person holds only a part of the connections"
+        token = ctl("token", "add", "many", "--role", "viewer").strip()
+        eventually(lambda: same(children(PID), []))
+        links = [connect(source=f"127.0.2.{n + 1}") for n in range(49)]
+        for n, link in enumerate(links):
+            ask("GET", "me", None, 200 if n < 48 else 429, token=token, on=link)
+        ask("GET", "me")
+
+    @test
+    def turns():
+        "an editor's writes wait for each other, and a revocation ends those that wait"
+        reset()
+        token = ctl("token", "add", "tu", "--role", "editor", "--tier", "rest").strip()
+        dfwd, links = json.loads(ctl("-j", "status"))["pid"], [connect() for _ in range(5)]
+        def waiting():
+            monitors = children(PID)
+            with open("/proc/locks", encoding="ascii") as file:
+                return sum("->" in line and line.split()[5] in monitors for line in file)
+        tokens = f"/var/lib/dfw/{INSTANCE}/tokens.json"
+        os.link(tokens, f"{tokens}.valid")
+        ctl("token", "revoke", "tu")
+        os.rename(tokens, f"{tokens}.revoked")
+        os.rename(f"{tokens}.valid", tokens)
+        os.kill(dfwd, signal.SIGSTOP)
+        try:
+            for n, link in enumerate(links):
+                link.request("POST", "/api/v1/operations/rule-add",
+                             json.dumps({"rule": f"drop service tcp {n + 1}", "tier": "rest"}),
+                             {"Authorization": f"Bearer {token}"})
+            eventually(lambda: same(waiting(), 4))
+            os.rename(f"{tokens}.revoked", tokens)
+        finally:
+            os.kill(dfwd, signal.SIGCONT)
+        same(sorted(link.getresponse().status for link in links), [200] + [401] * 4)
+
     @test
     def dribbling():
         "a client that sends its headers byte by byte is cut off"

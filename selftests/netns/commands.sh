@@ -270,8 +270,19 @@ remote_vport() {
         [[ ! $(ask vports/far -X DELETE) && $(ask vports/far) == *'"status":404'* ]] ||
         because "$(ask vports/far)"
 }
+remote_match() {
+    local tag new='{"dev":"far","name":"far","tags":{"a":"c"}}'
+    gives() { [[ $(ask "${@:2}" -o /dev/null -w '%{http_code}') == "$1" ]] || because "not $*"; }
+    ask "vports?host=b" -d '{"dev":"far","name":"far"}' >/dev/null &&
+        tag=$(ask vports/far -o /dev/null -w '%header{etag}') &&
+        gives 412 operations/vport-apply -H 'If-Match: "0"' -d "{\"vports\":[$new]}" &&
+        gives 200 vports/far -X PUT -H "If-Match: $tag" -d "$new" &&
+        gives 412 operations/vport-del -H "If-Match: $tag" -d '{"name":"far"}' &&
+        gives 200 "vports/far?dry_run=true" -X DELETE && [[ $(ask vports/far) == "$new" ]]
+}
 if [[ ${DFW_THROUGH_API:-} ]]; then
     it "another host's vport is an object at once, and until it is deleted" remote_vport
+    it "that host checks If-Match, and does a dry run" remote_match
     exit 0
 fi
 

@@ -495,6 +495,68 @@ static void test_editor_reads(void)
 	}
 }
 
+/* Whether an editor whose request has named "globex-sql" and "blue.dfw" gets this line. */
+static bool editor_reads_error(const struct part *part, const char *line)
+{
+	_cleanup_json_ json_t *failed = json_pack("{s:[s], s:[{s:s, s:s}]}", "errors", line,
+						  "obstacles", "host", "h1", "text", line);
+	_cleanup_json_ json_t *before = json_deep_copy(failed);
+
+	withhold_messages(part, "[\"globex-sql\",\"blue.dfw\"]", failed);
+	CHECK(json_equal(
+		json_array_get(json_object_get(failed, "errors"), 0),
+		json_object_get(json_array_get(json_object_get(failed, "obstacles"), 0), "text")));
+	return json_equal(failed, before);
+}
+
+static void test_editor_messages(void)
+{
+	_cleanup_json_ json_t *person = NULL;
+	_cleanup_part_ struct part part = {};
+
+	CHECK(access_identify("t", &(struct credentials){.token = tokens[EDITOR]}, &person) == 0);
+	part.person = person;
+	CHECK(part_read_active(&part, "t") == 0);
+	TEST("no error of the compiler or of a host names another tenant's things to an editor")
+	{
+		CHECK(!editor_reads_error(&part, "vm2: unknown profile 'p'"));
+		CHECK(!editor_reads_error(&part, "vm1: address belongs to vport 'vm2' already"));
+		CHECK(!editor_reads_error(&part, "more.dfw:2:3: unknown group 'globex-db'."));
+		CHECK(!editor_reads_error(&part, "rule globex/sql has ended"));
+		CHECK(!editor_reads_error(&part, "tier blue decides nothing"));
+		CHECK(editor_reads_error(&part, "vm1: the blue rule acme/web or infra/admin"));
+		CHECK(editor_reads_error(&part, "blue.dfw:1:2: unknown service 'globex-sql'"));
+	}
+	TEST("the event of an address does not name its previous owner to an editor")
+	{
+		_cleanup_json_ json_t *events = json_pack(
+			"[{s:s, s:s}, {s:s, s:s}, {s:s, s:s}]", "vport", "vm1", "from", "vm2",
+			"vport", "vm1", "owner", "vm2", "vport", "vm1", "owner", "vm3");
+
+		withhold_foreign(&part, NULL, events);
+		free(printed);
+		printed = json_dumps(events, JSON_COMPACT);
+		CHECK(or_show(!tells_of_others() && strstr(printed, "vm3"), "events"));
+	}
+	TEST("a trace that fails does not name the vport behind an address")
+	{
+		json_t *packet = json_pack("{s:s, s:s, s:s}", "from", "10.77.0.2", "to", "vm3",
+					   "service", "ssh");
+
+		on(2);
+		syncd_end(2, SIGKILL);
+		json_decref(reply);
+		access_call(&(struct dfw_context){.instance = "t"}, person, "trace", packet,
+			    &reply);
+		free(printed);
+		printed = json_dumps(reply, JSON_COMPACT);
+		CHECK(or_show(strstr(printed, "outside your part") && !tells_of_others(), "trace"));
+		syncd_start(2);
+		on(0);
+		CHECK(say(until(sees_all)));
+	}
+}
+
 static void test_editor_writes(void)
 {
 	TEST("an editor's rule decides only at the own vports, and all other text stays")
@@ -539,6 +601,38 @@ static void test_editor_writes(void)
 				      strstr(printed, "acme/spy") && !tells_of_others() &&
 				      !strstr(printed, "fd77::2"),
 			      "diff"));
+	}
+	TEST("so does the dry run of an apply, which changes nothing")
+	{
+		_cleanup_json_ json_t *texts = NULL;
+
+		texts = bundle_of_text("m", json_string("group acme-all { tag tenant }\n" ACME_HEAD
+							" spy: drop in from acme-all }"));
+		json_object_set_new(texts, "dry_run", json_true());
+		calls_in(&(struct dfw_context){.instance = "t"}, tokens[EDITOR], "policy-apply",
+			 json_incref(texts));
+		CHECK(or_show(has_words(printed, "diff*vm1*acme/spy") && !tells_of_others() &&
+				      !strstr(printed, "fd77::2"),
+			      "dry run"));
+		CHECK(shows("rules", "acme/web") && !strstr(printed, "spy"));
+	}
+	TEST("an editor's groups have a limited number of added members")
+	{
+		char *text = NULL;
+		size_t bytes;
+		FILE *out = open_memstream(&text, &bytes);
+
+		for (int i = 0; i < 32768; i++)
+			fprintf(out, "%s'10.8.%d.%d'",
+				i ? "," : "{'name':'acme-new','dry_run':true,'members':[", i / 256,
+				i % 256);
+		fputs("]}", out);
+		fclose(out);
+		CHECK(editor_cannot("group-add", text));
+		CHECK(editor_gets("group-del", "{'name':'acme-new','members':['10.9.9.9']}",
+				  "{'removed':1}"));
+		CHECK(editor_gets("group-add", text, "{'added':32768}"));
+		free(text);
 	}
 	TEST("an editor cannot reach beyond the part by the policy's text")
 	{
@@ -717,6 +811,7 @@ int main(void)
 	test_joining();
 	test_walk();
 	test_editor_reads();
+	test_editor_messages();
 	test_editor_writes();
 	test_audit();
 	test_cluster();

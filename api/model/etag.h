@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_ETAG_H
+#define DFW_ETAG_H
+
+/* Conditional writes, as with If-Match of RFC 9110. The process that changes a vport or the policy
+ * checks the condition, so no other write comes between. */
+
+#include "json.h"
+
+#define ETAG_LEN    20
+#define ETAG_ABSENT "none"			  /* as a condition: the object does not exist */
+#define ETAG_FAILED "the condition does not hold" /* is in the error's text */
+
+/* clang-format off */
+#define IF_MATCH_ARGUMENT(object) \
+	{"if_match", IS_STRING, "change nothing unless this is the ETag of " object}
+/* clang-format on */
+
+/* Writes the ETag that GET gives this object, with its quotes, and returns it. "" for NULL. */
+const char *etag_of(const json_t *object, char tag[ETAG_LEN]);
+/* `match` is NULL, a list of ETags, "*" or ETAG_ABSENT. `present` is NULL if there is no such
+ * object. Returns 0, or -ECANCELED by fail(). */
+int etag_check(const char *match, const json_t *present);
+
+/* Returns the members that an operator has set, of a vport as from spec_to_json() or vport-show.
+ * NULL: no memory. */
+json_t *vport_object(const json_t *vport);
+/* Returns {"main", "files"} of a bundle. NULL: it lacks them, or no memory. */
+json_t *policy_object(const json_t *bundle);
+
+#endif

@@ -1,0 +1,140 @@
+// SPDX-License-Identifier: GPL-2.0
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <string.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "clock.h"
+#include "hash.h"
+#include "log.h"
+#include "prefix_list.h"
+#include "share.h"
+
+#define CONNECTIONS 48 /* for each person, at a time */
+#define CALLS	    32
+#define READ_TURNS  4
+
+/* Writes cost time, of which a person may owe an hour. So 90 generations displace no whole history,
+ * and the audit log grows by about 64 bytes a second. */
+#define CREDIT_S     3600
+#define GENERATION_S 40
+#define ENTRY_S	     4
+#define PIECE_S	     20
+#define BYTES_PER_S  64
+
+/* A person's bytes. The first eight hold the second of CLOCK_MONOTONIC when all writes are paid. */
+enum {
+	CALLS_AT = CONNECTIONS,
+	READ_TURNS_AT = CALLS_AT + CALLS,
+	WRITE_TURN_AT = READ_TURNS_AT + READ_TURNS,
+	PERSON_BYTES = 128,
+};
+
+/* A length of 0 means all further bytes. */
+static bool lock_shared(int file, int command, short type, off_t first, off_t length)
+{
+	return fcntl(file, command,
+		     &(struct flock){.l_type = type, .l_start = first, .l_len = length}) == 0;
+}
+
+/* Locks the first free one of `nr` bytes, and returns its index. -EBUSY: none is free. */
+static int lock_any_shared(int file, off_t first, int nr)
+{
+	for (int i = 0; i < nr; i++)
+		if (lock_shared(file, F_SETLK, F_WRLCK, first + i, 1))
+			return i;
+	return -EBUSY;
+}
+
+bool share_has_login(int file, size_t place)
+{
+	struct flock lock = {.l_type = F_WRLCK, .l_start = (off_t)place, .l_len = 1};
+
+	return fcntl(file, F_GETLK, &lock) < 0 || lock.l_type != F_UNLCK;
+}
+
+bool share_end_stranger(int file, size_t place, pid_t monitor)
+{
+	if (lock_any_shared(file, (off_t)place, 1) < 0)
+		return false;
+	kill(monitor, SIGKILL);
+	waitpid(monitor, NULL, 0);
+	lock_shared(file, F_SETLK, F_UNLCK, (off_t)place, 1);
+	return true;
+}
+
+bool share_claim(struct share *share, const char *name)
+{
+	const off_t person =
+		name ? MAX_CLIENTS + (off_t)(hash_bytes(0, name, strlen(name)) >> 16) * PERSON_BYTES
+		     : 0;
+
+	if (person == share->person)
+		return true;
+	share->person = 0;
+	lock_shared(share->file, F_SETLK, F_UNLCK, MAX_CLIENTS, 0);
+	if (person && lock_any_shared(share->file, person, CONNECTIONS) >= 0)
+		share->person = person;
+	lock_shared(share->file, F_SETLKW, share->person ? F_WRLCK : F_UNLCK, (off_t)share->place,
+		    1);
+	return share->person == person;
+}
+
+int share_begin_call(const struct share *share, enum turn turn)
+{
+	const int call = lock_any_shared(share->file, share->person + CALLS_AT, CALLS);
+	const off_t first = share->person + (turn == READ_TURN ? READ_TURNS_AT : WRITE_TURN_AT);
+	const int nr = turn == READ_TURN ? READ_TURNS : 1;
+
+	if (call < 0)
+		return call;
+	if (turn == NO_TURN || lock_any_shared(share->file, first, nr) >= 0)
+		return 0;
+	return lock_shared(share->file, F_SETLKW, F_WRLCK, first + call % nr, 1) ? 1 : -EBUSY;
+}
+
+void share_end_call(const struct share *share)
+{
+	lock_shared(share->file, F_SETLK, F_UNLCK, share->person + CALLS_AT,
+		    PERSON_BYTES - CALLS_AT);
+}
+
+static uint64_t seconds_owed(const struct share *share, uint64_t now_s)
+{
+	uint64_t paid_s;
+
+	return pread(share->file, &paid_s, sizeof(paid_s), share->person) == sizeof(paid_s) &&
+			       paid_s > now_s
+		       ? paid_s - now_s
+		       : 0;
+}
+
+unsigned int share_write_delay(const struct share *share)
+{
+	const uint64_t owed = seconds_owed(share, monotonic_ns() / SECOND_NS);
+
+	return owed > CREDIT_S ? (unsigned int)(owed - CREDIT_S) : 0;
+}
+
+void share_charge_write(const struct share *share, const json_t *arguments, const json_t *result)
+{
+	const uint64_t now_s = monotonic_ns() / SECOND_NS;
+	uint64_t cost_s = ENTRY_S + json_dumpb(arguments, NULL, 0, JSON_COMPACT) / BYTES_PER_S;
+	const json_t *members = result ? json_object_get(arguments, "members") : NULL;
+	_cleanup_prefixes_ struct prefix_list list = {};
+	uint64_t paid_s;
+
+	if (result && (json_is_true(json_object_get(arguments, "dry_run")) ||
+		       json_is_false(json_object_get(result, "changed"))))
+		return;
+	if (json_object_get(result, "generation") || cost_s > GENERATION_S)
+		cost_s = GENERATION_S;
+	/* Other hosts get a long list in pieces, and log each of them. */
+	if (members && prefix_list_read(&list, members, SIZE_MAX) == 0)
+		cost_s += list.nr / PREFIX_LIST_SHORT * PIECE_S;
+	paid_s = now_s + seconds_owed(share, now_s) + cost_s;
+	if (pwrite(share->file, &paid_s, sizeof(paid_s), share->person) < 0)
+		log_errno(-errno, "cannot count a write");
+}
