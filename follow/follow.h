@@ -12,8 +12,9 @@
  *
  *   "vports"      Each has arguments of vport-add. The loop keeps the given fields, and leaves the
  *                 others to the operator. It adds the tags FOLLOW_TAG and FOLLOW_ID_TAG. Further:
- *       "id"        unique within the platform ("name"). The name is only a wish: it gets a suffix
- *                   if it is taken, and changes only while the vport has no device.
+ *       "id"        unique within the platform ("name"). Up to its first '/' or '.' it names the
+ *                   guest. The name is only a wish: it gets a suffix if it is taken, and changes
+ *                   only while the vport has no device.
  *       "place"     "defined": the vport is made here unless a host has it. "here": its VM starts
  *                   here, so it is also fetched from another host. Any vport is made or fetched
  *                   when its "dev" appears here; without a place that is a live migration.
@@ -21,12 +22,16 @@
  *       "fallback"  fields that replace the given ones if dfwd refuses those. Without it such a
  *                   vport is in quarantine until it is right.
  *       "fault"     a text: the vport is in quarantine for this reason
+ *   "guest"       the start of its vports' ids. A vport in an operator's quarantine lasts as long
+ *                 as its guest, so that the guest's next card is in quarantine, too.
  *   "policy"      "groups", "services", "profiles" and "tiers" in the JSON form of dfw-policy(5),
  *                 valid by themselves. All hosts must give the same. Definitions of one name in
  *                 several objects must be equal. Tiers of one name are joined in the order of their
  *                 objects' names. A tier also has "order", a number (0): the lowest comes first.
  *                 Each tier should have "applied_to", so that it concerns no other vports.
- *   "fallback"    a policy that takes the place of an invalid one
+ *   "fallback"    a small policy that denies the object's VMs. It takes the place of a policy that
+ *                 is invalid or too large: see budget.c. So each rule belongs into the object that
+ *                 causes it.
  *   "members"     {GROUP: [address]}: all members that the group has at run time, on this host.
  *                 They change without a new policy, and a new group has them before its first rule.
  *   "complaints"  texts for `dfwctl status`
@@ -92,7 +97,7 @@ const char *follow_vport_unready(const struct follow *follow, const char *id);
 const char *follow_instance(const struct follow *follow);
 
 /* Runs an operation on this host, and takes the reference of `arguments`. `result` may be NULL.
- * Returns 0 or fail(). */
+ * Returns 0 or fail(); -ECONNREFUSED: a daemon is away; -E2BIG: the policy cannot take that. */
 int follow_call(const struct follow *follow, const char *operation, json_t *arguments,
 		json_t **result);
 

@@ -264,7 +264,7 @@ json_t *libvirt_domain(const json_t *live, const json_t *defined, const json_t *
 		       const char *profile)
 {
 	_cleanup_json_ json_t *vports = json_array(), *complaints = json_array();
-	_cleanup_json_ json_t *macs = json_object();
+	_cleanup_json_ json_t *macs = json_object(), *uuid = NULL;
 	const json_t *const texts[] = {live, defined}, *device;
 
 	/* A card that only the definition has gets its vport before it is plugged in. */
@@ -277,11 +277,13 @@ json_t *libvirt_domain(const json_t *live, const json_t *defined, const json_t *
 
 		if (!domain && texts[k] && !(k && live))
 			return NULL;
+		uuid = uuid ?: json_incref(json_object_get(xml_child(domain, "uuid"), ">"));
 		json_array_foreach (json_object_get(xml_child(domain, "devices"), "/"), i, device)
 			if (xml_is(device, "interface"))
 				read_interface(&reading, device, card++);
 	}
-	return json_pack("{s:O, s:O}", "vports", vports, "complaints", complaints);
+	return json_pack("{s:O*, s:O, s:O}", "guest", uuid, "vports", vports, "complaints",
+			 complaints);
 }
 
 /* ---- The reader ------------------------------------------------------------------------------ */

@@ -12,6 +12,7 @@
 
 struct follow {
 	const char *instance;
+	char service_instance[64];
 	const struct follow_reader *reader;
 	void *state;
 	json_t *settings;
@@ -20,12 +21,15 @@ struct follow {
 	bool partial;	/* the objects are those of one guest, which starts here */
 	bool gentle;	/* no daemon is set up, so fields that the platform leaves empty stay */
 	bool leaves;	/* all vports go */
+	bool by_hand;	/* the service would have another instance or other settings */
 	int log_level;
-	int lock;	 /* -1: this process is not the daemon */
-	int wake_fd;	 /* the reader's */
-	long wake_ms;	 /* until the next round */
-	char *host;	 /* this host's name; NULL: it is in no cluster */
-	json_t *objects; /* name: {"given", "inputs", "kept", "policy", "fault"} */
+	int lock;     /* -1: this process is not the daemon */
+	int wake_fd;  /* the reader's */
+	long wake_ms; /* until the next round */
+	char *host;   /* this host's name; NULL: it is in no cluster */
+	/* name: {"given", "inputs", "kept", "unread", "fault", "denial", "policy", "costs"}, and
+	 * "reserved" with the costs of a fallback that can replace the policy */
+	json_t *objects;
 
 	struct {
 		bool stale; /* an object's policy has changed since `texts` were made */
@@ -35,6 +39,11 @@ struct follow {
 		bool equal;   /* it has these texts */
 		json_t *seen; /* the active texts while they differ */
 		uint64_t differ_since; /* by monotonic_ns() */
+		bool scarce;	       /* an object is denied for its groups' members */
+		size_t suspects;       /* the objects that may be the cause if dfwd refuses */
+		size_t denials;	       /* so many of them are denied */
+		json_int_t generation; /* the last one that was read or written */
+		bool blameless;	       /* no denial makes dfwd accept these texts */
 	} tiers;
 
 	struct {
@@ -60,12 +69,22 @@ char *follow_policy_text(const json_t *policy);
 /* objects.c: returns [{"object", "text"}], without repeated texts. */
 json_t *follow_complaints(const struct follow *follow);
 
+/* budget.c: returns {KEY: [amount]} for the parts of a policy. "" is for its tiers. */
+json_t *follow_costs(const json_t *policy);
+/* budget.c: gives a "denial" to each object that does not fit, and to the tiers.denials heaviest of
+ * the others. Returns the most that these can be. */
+size_t follow_share_limits(struct follow *follow);
+/* budget.c: whether a change of the groups' members can change the denials. */
+bool follow_members_are_scarce(const struct follow *follow);
+
 /* tiers.c and vports.c: make dfw equal to the objects. They return 0, or fail() if that must be
  * tried again. */
 int follow_tiers(struct follow *follow);
 int follow_vports(struct follow *follow);
 /* vports.c: makes the next round list all vports. */
 void follow_forget_vports(struct follow *follow);
+/* budget.c: returns {group: [address]} of all objects. */
+json_t *follow_all_members(const struct follow *follow);
 /* members.c: like follow_vports(). With `checks` it first asks dfwd for the groups' sizes. */
 int follow_members(struct follow *follow, bool checks);
 /* members.c: returns empty definitions of the groups with members that `wanted` defines and

@@ -23,10 +23,11 @@
 #include "loop.h"
 #include "notify.h"
 
-#define TICK_MS	       1000
-#define CHECK_NS       (10 * SECOND_NS) /* other hosts' vports wake nobody */
-#define ONCE_NS	       (30 * SECOND_NS)
-#define MAX_COMPLAINTS 100
+#define TICK_MS		   1000
+#define CHECK_NS	   (10 * SECOND_NS) /* other hosts' vports wake nobody */
+#define ONCE_NS		   (30 * SECOND_NS)
+#define MAX_COMPLAINTS	   100
+#define SERVICE_FILE_BYTES 65536
 
 static const struct follow_reader *const readers[] = {
 	&kubernetes_follower,
@@ -81,6 +82,7 @@ static int follow_objects(struct follow *follow, struct rounds *rounds)
 		free(follow->host);
 		follow->host = own_host_name(follow->instance);
 	}
+	follow->tiers.stale |= follow->members.stale && follow_members_are_scarce(follow);
 	if (follow->partial) {
 		follow->tiers.present = !follow->tiers.stale || follow_tiers_present(follow);
 	} else if (state_changed(follow, "policy/active", &rounds->stamps[0]) ||
@@ -91,7 +93,9 @@ static int follow_objects(struct follow *follow, struct rounds *rounds)
 		follow->vports.stale |=
 			follow->tiers.equal != was_equal || json_object_size(follow->vports.faults);
 	}
-	if (r == 0 && !follow->partial && (r = follow_members(follow, checks)) < 0)
+	/* The active rules need their members, also while new rules must wait. */
+	settled = follow->partial ? 0 : follow_members(follow, checks);
+	if (r == 0 && (r = settled) < 0)
 		why = strdup(failure_text(r));
 	if (state_changed(follow, "vports.json", &rounds->stamps[1]) || due)
 		follow_forget_vports(follow);
@@ -276,8 +280,7 @@ static int enable_service(const struct follow *follow)
 	pid_t pid;
 
 	snprintf(unit, sizeof(unit), "dfw-follow@%s", follow->reader->name);
-	if (strcmp(follow->instance, "default") != 0 || json_object_size(follow->settings) ||
-	    access("/run/systemd/system", F_OK) < 0) {
+	if (follow->by_hand || access("/run/systemd/system", F_OK) < 0) {
 		printf("Keep dfw-follow running with these settings: see the service %s.\n", unit);
 		return 0;
 	}
@@ -380,24 +383,75 @@ static int follow_usage(FILE *out, int status)
 	return status;
 }
 
+static int take_setting(struct follow *follow, const char *word)
+{
+	_cleanup_free_ char *key = strndup(word, strcspn(word, "="));
+
+	if (!strchr(word, '=') || !word_listed(follow->reader->settings, key) ||
+	    json_object_set_new(follow->settings, key, json_string(strchr(word, '=') + 1)))
+		return fail(-EINVAL, "%s: give KEY=VALUE; the keys are: %s", word,
+			    follow->reader->settings);
+	return 0;
+}
+
+/* Returns the last value of a variable in the service's file, without its quotes. Each line is a
+ * string, up to `end`. */
+static char *service_variable(char *lines, const char *end, const char *start)
+{
+	char *value = NULL;
+
+	for (char *line = lines; line < end; line += strlen(line) + 1) {
+		line += strspn(line, " \t");
+		if (strncmp(line, start, strlen(start)) == 0)
+			value = line + strlen(start);
+	}
+	return value ? value + strspn(value, " \t") : NULL;
+}
+
+/* Takes the service's instance and settings, unless the command line has another instance. So each
+ * task works as the service does. Returns 0 or fail(). */
+static int read_service_file(struct follow *follow)
+{
+	char path[PATH_MAX], *instance, *rest, *word;
+	_cleanup_free_ char *text = NULL;
+	size_t bytes = 0;
+	int r;
+
+	snprintf(path, sizeof(path), "/etc/default/dfw-follow-%s", follow->reader->name);
+	r = file_read(path, SERVICE_FILE_BYTES, &text, &bytes);
+	if (r < 0 && r != -ENOENT)
+		return fail_errno(r, "%s", path);
+	for (size_t i = 0; i < bytes; i++)
+		text[i] = (char)(text[i] == '\n' ? '\0' : strchr("\"'\r", text[i]) ? ' ' : text[i]);
+	instance = text ? service_variable(text, text + bytes, "INSTANCE=") : NULL;
+	rest = text ? service_variable(text, text + bytes, "SETTINGS=") : NULL;
+	snprintf(follow->service_instance, sizeof(follow->service_instance), "%s",
+		 instance ? strsep(&instance, " \t") : "default");
+	follow->instance = follow->instance ?: follow->service_instance;
+	follow->by_hand = strcmp(follow->instance, follow->service_instance) != 0;
+	while (!follow->by_hand && (word = strsep(&rest, " \t")))
+		if (*word && (r = take_setting(follow, word)) < 0)
+			return fail(r, "%s: %s", path, failure_text(r));
+	return 0;
+}
+
 /* Takes PLATFORM and its settings. Returns 0 or fail(). */
 static int read_platform_words(struct follow *follow, char **words)
 {
+	_cleanup_json_ json_t *of_service = NULL;
+	int r;
+
 	for (size_t i = 0; i < ARRAY_SIZE(readers); i++)
 		if (strcmp(readers[i]->name, *words) == 0)
 			follow->reader = readers[i];
 	if (!follow->reader)
 		return fail(-EINVAL, "there is no platform \"%s\"; --help lists them", *words);
-	while (*++words) {
-		_cleanup_free_ char *key = strndup(*words, strcspn(*words, "="));
-
-		if (!strchr(*words, '=') || !word_listed(follow->reader->settings, key) ||
-		    json_object_set_new(follow->settings, key,
-					json_string(strchr(*words, '=') + 1)))
-			return fail(-EINVAL, "%s: give KEY=VALUE; the keys are: %s", *words,
-				    follow->reader->settings);
-	}
-	return instance_name_check(follow->instance);
+	r = read_service_file(follow);
+	of_service = json_copy(follow->settings);
+	while (r == 0 && *++words)
+		r = take_setting(follow, *words);
+	follow->by_hand |= !json_equal(of_service, follow->settings);
+	return r ?: instance_name_check(follow->instance);
 }
 
 static void follow_free(struct follow *follow)
@@ -431,7 +485,6 @@ int main(int argc, char **argv)
 						{"take-over", 0, NULL, 't'},
 						{}};
 	_cleanup_(follow_free) struct follow follow = {
-		.instance = "default",
 		/* A refusal repeats in each round, so only tell_state() logs it. */
 		.log_level = LOG_CRIT,
 		.lock = -1,

@@ -2,18 +2,6 @@
 /* Keeps the members that groups have at run time equal to the objects'. */
 #include "loop.h"
 
-/* Returns {group: [address]} of all objects. */
-static json_t *members_of_objects(const struct follow *follow)
-{
-	json_t *wanted = json_object(), *record;
-	const char *name;
-
-	json_object_foreach (follow->objects, name, record)
-		json_object_update(wanted,
-				   json_object_get(json_object_get(record, "given"), "members"));
-	return wanted;
-}
-
 /* Whether a text that policy_to_text() has made defines the group. */
 static bool defines_group(const char *text, const char *name)
 {
@@ -25,7 +13,7 @@ static bool defines_group(const char *text, const char *name)
 
 json_t *follow_new_groups(const struct follow *follow, const char *active, const char *wanted)
 {
-	_cleanup_json_ json_t *all = members_of_objects(follow);
+	_cleanup_json_ json_t *all = follow_all_members(follow);
 	json_t *text = json_string(""), *list;
 	const char *name;
 
@@ -79,24 +67,32 @@ static int check_members(struct follow *follow, json_t *wanted)
 int follow_members(struct follow *follow, bool checks)
 {
 	_cleanup_json_ json_t *wanted =
-		checks || follow->members.stale ? members_of_objects(follow) : NULL;
+		checks || follow->members.stale ? follow_all_members(follow) : NULL;
 	const char *name;
 	json_t *list;
 	int r = 0;
 
 	if (json_object_size(wanted) && (checks || !follow->members.given))
 		r = check_members(follow, wanted);
-	json_object_foreach (wanted, name, list) {
-		const json_t *given = json_object_get(follow->members.given, name);
+	/* The lists that grow come last, since they may need the space of the others. */
+	for (size_t grows = 0; grows < 2 && follow->members.given && r != -ECONNREFUSED; grows++)
+		json_object_foreach (wanted, name, list) {
+			const json_t *given = json_object_get(follow->members.given, name);
+			int added;
 
-		if (r < 0 || json_is_false(given) || json_equal(given, list))
-			continue;
-		r = follow_call(
-			follow, "group-add",
-			json_pack("{s:s, s:O, s:b}", "name", name, "members", list, "replace", 1),
-			NULL);
-		json_object_set(follow->members.given, name, r < 0 ? json_null() : list);
-	}
+			if (json_is_false(given) || json_equal(given, list) ||
+			    (json_array_size(list) > json_array_size(given)) != grows)
+				continue;
+			added = follow_call(follow, "group-add",
+					    json_pack("{s:s, s:O, s:b}", "name", name, "members",
+						      list, "replace", 1),
+					    NULL);
+			json_object_set(follow->members.given, name,
+					added < 0 ? json_null() : list);
+			r = added ?: r;
+			if (r == -ECONNREFUSED)
+				break;
+		}
 	follow->members.stale = r < 0;
 	return r;
 }

@@ -8,6 +8,8 @@
 #include "api/model/bundle.h"
 #include "loop.h"
 
+#define OBJECT_COMPLAINTS 10 /* more would hide those of other objects */
+
 const char *follow_setting(const struct follow *follow, const char *key, const char *otherwise)
 {
 	const char *value = json_text(follow->settings, key);
@@ -53,6 +55,15 @@ bool follow_all_vports(const struct follow *follow, json_t **vports)
 	return status == DFW_DONE;
 }
 
+/* Whether the reply says that the request is faulty as a policy, or too large. */
+static bool is_excess(const json_t *reply)
+{
+	const char *text = json_text_or(reply, "error", "");
+
+	return json_array_size(json_object_get(reply, "errors")) ||
+	       strstr(text, "different rule sets") || strstr(text, strerror(ENOMEM));
+}
+
 int follow_call(const struct follow *follow, const char *operation, json_t *arguments,
 		json_t **result)
 {
@@ -65,8 +76,10 @@ int follow_call(const struct follow *follow, const char *operation, json_t *argu
 	const char *detail = json_string_value(json_array_get(json_object_get(reply, "errors"), 0));
 
 	if (!json_object_get(reply, "result"))
-		return fail(status == DFW_UNREACHABLE ? -ECONNREFUSED : -EINVAL, "%s",
-			    detail ?: json_text_or(reply, "error", "no memory"));
+		return fail(status == DFW_UNREACHABLE ? -ECONNREFUSED
+			    : is_excess(reply)	      ? -E2BIG
+						      : -EINVAL,
+			    "%s", detail ?: json_text_or(reply, "error", "no memory"));
 	if (result)
 		*result = json_incref(json_object_get(reply, "result"));
 	return 0;
@@ -86,22 +99,39 @@ char *follow_policy_text(const json_t *policy)
 	return text;
 }
 
-/* Returns 0, or fail() if the policy of one object could spoil the whole. */
-static int check_object_policy(const json_t *given)
+/* Returns whether the policy of one object is valid. Otherwise fail() has the reason. */
+static bool is_valid_alone(const json_t *given)
 {
 	_cleanup_json_ json_t *policy = json_deep_copy(given);
 	_cleanup_free_ char *text = NULL;
-	size_t i, rules = 0;
 	json_t *tier;
+	size_t i;
 
-	json_array_foreach (json_object_get(policy, "tiers"), i, tier) {
+	json_array_foreach (json_object_get(policy, "tiers"), i, tier)
 		json_object_del(tier, "order");
-		rules += json_array_size(json_object_get(tier, "rules"));
-	}
 	text = follow_policy_text(policy);
-	if (text && (rules > DFW_MAX_RULES / 2 || strlen(text) > POLICY_MAX_BYTES / 4))
-		return fail(-EINVAL, "they are too many or too long");
-	return text ? 0 : -EINVAL;
+	return text;
+}
+
+/* Enters the object's valid policy and its costs into the record. */
+static void take_object_policy(json_t *record, const json_t *given)
+{
+	json_t *policy = json_object_get(given, "policy");
+	json_t *fallback = json_object_get(given, "fallback");
+
+	fallback = fallback && is_valid_alone(fallback) ? fallback : NULL;
+	json_object_del(record, "fault");
+	json_object_del(record, "reserved");
+	if (policy && !is_valid_alone(policy)) {
+		json_object_set_new(
+			record, "fault",
+			json_sprintf("its rules are not valid: %s", failure_text(-EINVAL)));
+		policy = fallback;
+	}
+	if (policy && fallback && !json_equal(policy, fallback))
+		json_object_set_new(record, "reserved", follow_costs(fallback));
+	json_object_set(record, "policy", policy ?: json_null());
+	json_object_set_new(record, "costs", policy ? follow_costs(policy) : json_null());
 }
 
 /* Returns the record of an object, which is kept from now on. NULL: no memory. */
@@ -123,7 +153,7 @@ static bool same_member(const json_t *a, const json_t *b, const char *key)
 void follow_put(struct follow *follow, const char *name, json_t *object)
 {
 	_cleanup_json_ json_t *given = object;
-	json_t *record = object_record(follow, name), *policy = json_object_get(given, "policy");
+	json_t *record = object_record(follow, name);
 	const json_t *before = json_object_get(record, "given");
 
 	if (!given) {
@@ -135,15 +165,7 @@ void follow_put(struct follow *follow, const char *name, json_t *object)
 	follow->vports.stale |= !same_member(before, given, "vports");
 	follow->members.stale |= !same_member(before, given, "members");
 	if (!same_member(before, given, "policy") || !same_member(before, given, "fallback")) {
-		json_object_del(record, "fault");
-		if (policy && check_object_policy(policy) < 0) {
-			json_object_set_new(
-				record, "fault",
-				json_sprintf("its rules are not valid: %s", failure_text(-EINVAL)));
-			policy = json_object_get(given, "fallback");
-			policy = policy && check_object_policy(policy) == 0 ? policy : NULL;
-		}
-		json_object_set(record, "policy", policy ?: json_null());
+		take_object_policy(record, given);
 		follow->tiers.stale = true;
 	}
 	json_object_set(record, "given", given);
@@ -200,11 +222,22 @@ json_t *follow_complaints(const struct follow *follow)
 	json_object_foreach (follow->vports.faults, name, record)
 		json_array_append(list, record);
 	json_object_foreach (follow->objects, name, record) {
+		const size_t end = json_array_size(list) + OBJECT_COMPLAINTS;
+
 		add_complaint(list, known, name, json_object_get(record, "unread"));
 		add_complaint(list, known, name, json_object_get(record, "fault"));
+		add_complaint(list, known, name, json_object_get(record, "denial"));
 		json_array_foreach (json_object_get(json_object_get(record, "given"), "complaints"),
-				    i, text)
-			add_complaint(list, known, name, text);
+				    i, text) {
+			_cleanup_json_ json_t *more = NULL;
+
+			if (json_array_size(list) == end)
+				more = json_string(
+					"it has more complaints: see `dfw-follow --print`");
+			add_complaint(list, known, name, more ?: text);
+			if (more)
+				break;
+		}
 	}
 	return list;
 }

@@ -11,8 +11,16 @@
 #include "ctl/import/proxmox.h"
 #include "files.h"
 
+#define PVE_MAX_RULES  (DFW_MAX_RULES / 2) /* one object can have no more */
 #define PVE_NODE_TAG   "dfw-node"
 #define PVE_DEVICE_TAG "dfw-device"
+
+/* How Proxmox VE treats the packets that a list of rules allows. */
+enum pve_list {
+	PVE_TRACKED,
+	PVE_OPEN, /* it tracks nothing there */
+	PVE_VNET, /* the card's own rules decide, too */
+};
 
 /* The files that concern all guests and nodes. */
 struct pve_cluster {
@@ -23,6 +31,8 @@ struct pve_cluster {
 	const json_t *sdn;   /* the result of pve_sdn() */
 	const char *members; /* .members */
 	const char *corosync;
+	const json_t *addresses; /* this host's: see pve_own_addresses() */
+	bool nftables;		 /* some node has the firewall for nftables */
 };
 
 struct pve_guest {
@@ -30,7 +40,8 @@ struct pve_guest {
 	const char *node;
 	bool container;
 	const char *configuration;
-	const char *rules; /* NULL: its file cannot be read */
+	const char *rules;   /* NULL: its file cannot be read */
+	const char *network; /* its node's: see pve_node_network() */
 };
 
 /* pve_guests.c: returns the object (follow.h) of a guest, or NULL without memory. */
@@ -42,17 +53,21 @@ json_t *pve_sdn(const char *running, const char *pending, const char *ipam);
 
 /* pve_nodes.c: returns the host's addresses, as [{"dev", "address", "bits"}]. */
 json_t *pve_own_addresses(void);
-/* pve_nodes.c: returns the object of a node. `addresses` are this host's. */
-json_t *pve_node_object(const struct pve_cluster *cluster, const char *node, const char *rules,
-			const json_t *addresses);
+/* pve_nodes.c: returns the network of a node's address, which Proxmox VE trusts for management. */
+const char *pve_node_network(struct firewall *scratch, const struct pve_cluster *cluster,
+			     const char *node);
+/* pve_nodes.c: returns the object of a node. `rules` is its host.fw. */
+json_t *pve_node_object(const struct pve_cluster *cluster, const char *node, const char *rules);
 
+/* pve_rules.c: returns the object of a VNet. `rules` is its file; NULL: that is too long. */
+json_t *pve_vnet_object(const struct pve_cluster *cluster, const char *vnet, const char *rules);
 /* pve_rules.c: returns an object without vports and rules. */
 json_t *pve_object_new(void);
-/* pve_rules.c: adds the rules of a firewall that one card or node has filled, and its complaints.
- * `vports` is their tag expression, whose reference it takes, and `prefix` begins their names. With
- * a NULL firewall the vports are denied. `open` says that Proxmox VE tracks nothing there. */
+/* pve_rules.c: adds the rules of a firewall that one card, node or VNet has filled, and its
+ * complaints. `vports` is their operand, whose reference it takes, and `prefix` begins their names.
+ * With a NULL firewall the vports are denied. */
 void pve_add_rules(json_t *object, struct firewall *firewall, json_t *vports, const char *prefix,
-		   bool open);
+		   enum pve_list list);
 /* pve_rules.c: adds the remarks that an operator must know of. */
 void pve_add_complaints(json_t *object, const struct firewall *firewall);
 /* pve_rules.c: returns the name of the profile for these options. */

@@ -102,27 +102,52 @@ static json_t *pve_vlans(struct firewall *scratch, const char *net, bool open)
 	return vlans;
 }
 
+static size_t count_pve_cards(const char *configuration)
+{
+	_cleanup_(firewall_free) struct firewall scratch = {};
+	size_t nr = 0;
+
+	for (unsigned int card = 0; card < PROXMOX_CARDS; card++)
+		nr += !!proxmox_setting(&scratch, configuration,
+					import_text(&scratch, "net%u", card));
+	return nr;
+}
+
 /* Adds the card's rules to the object, and gives the vport their profile. Returns whether Proxmox
  * VE leaves the card unfiltered. */
 static bool add_card_rules(json_t *object, json_t *vport, const struct pve_cluster *cluster,
 			   const struct pve_guest *guest, unsigned int card, const char *net)
 {
 	_cleanup_(firewall_free) struct firewall firewall = {};
-	const struct proxmox_files files = {cluster->rules, json_text(cluster->sdn, "sets"),
-					    guest->rules ?: "", guest->id};
+	const size_t cards = count_pve_cards(guest->configuration) ?: 1;
+	/* Each card reads the file anew, and the other guests wait meanwhile. */
+	const bool readable = guest->rules && strlen(guest->rules) <= PLATFORM_FILE_BYTES / cards;
+	const struct proxmox_files files = {.cluster = cluster->rules,
+					    .sdn = json_text(cluster->sdn, "sets"),
+					    .own = readable ? guest->rules : "",
+					    .id = guest->id,
+					    .network = guest->network,
+					    .nftables = cluster->nftables,
+					    .max_rules = PVE_MAX_RULES / cards};
 	struct proxmox_card options = read_proxmox_card(&firewall, &files, card, net);
 	json_t *guarded = guarded_addresses(options.ipfilter);
 
-	options.filtered |= !guest->rules;
+	options.filtered |= !readable;
 	json_object_set_new(vport, "profile", pve_profile_name(&options, guarded));
 	json_object_set_new(json_object_get(vport, "fallback"), "profile",
 			    pve_profile_name(&options, false));
 	if (guarded)
 		json_object_set_new(vport, "ips", guarded);
-	pve_add_rules(object, guest->rules ? &firewall : NULL,
-		      json_pack("{s:s, s:O}", "key", FOLLOW_ID_TAG, "value",
+	else if (options.ipfilter)
+		remark(&firewall, RANK_WIDER, import_text(&firewall, "%s.fw", guest->id),
+		       "ipfilter-net%u does not limit ARP and ND: it has exceptions, or more than "
+		       "%d entries",
+		       card, GUARDED_ADDRESSES);
+	pve_add_rules(object, readable ? &firewall : NULL,
+		      json_pack("{s:{s:s, s:O}}", "tag", "key", FOLLOW_ID_TAG, "value",
 				json_object_get(vport, "id")),
-		      import_text(&firewall, "%s.net%u", guest->id, card), !options.filtered);
+		      import_text(&firewall, "%s.net%u", guest->id, card),
+		      options.filtered ? PVE_TRACKED : PVE_OPEN);
 	return !options.filtered;
 }
 
@@ -170,6 +195,7 @@ json_t *pve_guest_object(const struct pve_cluster *cluster, const struct pve_gue
 		word_listed("1", proxmox_setting(&scratch, guest->configuration, "template"));
 	json_t *object = pve_object_new();
 
+	json_object_set_new(object, "guest", json_string(guest->id));
 	for (unsigned int card = 0; card < PROXMOX_CARDS && !template; card++)
 		add_pve_card(object, &scratch, cluster, guest, card);
 	if (!cluster->rules) {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The firewall of a node: host.fw, the rules of cluster.fw, and those that Proxmox VE implies for
  * management and corosync. Each device with an address has a host's vport. */
+#include <ctype.h>
 #include <ifaddrs.h>
 #include <net/if.h>
 #include <netdb.h>
@@ -9,6 +10,15 @@
 #include "pve.h"
 
 #define COROSYNC_PORTS "-p udp -dport 5404:5405"
+
+/* With nftables these come before the rules of the files. */
+static const char implied_by_nftables[] =
+	"[RULES]\n"
+	"IN ACCEPT -source +dc/management -p tcp -dport 22,3128,5900:5999,8006\n"
+	"IN ACCEPT -p udp -dport 5405:5412\n"
+	"IN SMB(REJECT)\n"
+	"IN DROP -p udp -dport 1900\n"
+	"IN DROP -p udp -sport 53\n";
 
 /* ---- Addresses ------------------------------------------------------------------------------- */
 
@@ -105,11 +115,12 @@ static const char *lone_address(struct firewall *scratch, const char *node, cons
 	return found;
 }
 
-/* Returns the network of a node's address, or NULL. All nodes must find the same, so each takes the
- * prefix length of its own address. */
-static const char *node_network(struct firewall *scratch, const struct pve_cluster *cluster,
-				const json_t *members, const char *node, const json_t *own)
+/* All nodes must find the same, so each takes the prefix length of its own address. */
+const char *pve_node_network(struct firewall *scratch, const struct pve_cluster *cluster,
+			     const char *node)
 {
+	_cleanup_json_ json_t *members = json_loads(cluster->members, 0, NULL);
+	const json_t *own = cluster->addresses;
 	const char *alias = proxmox_alias(scratch, cluster->rules, "local_network");
 	const char *mine = alias ? NULL
 				 : member_address(members, cluster->node)
@@ -122,7 +133,7 @@ static const char *node_network(struct firewall *scratch, const struct pve_clust
 			return import_text(scratch, "%s/%lld",
 					   member_address(members, node) ?: mine,
 					   json_number(one, "bits"));
-	return alias;
+	return alias ?: "127.0.0.0/8";
 }
 
 /* ---- Rules ----------------------------------------------------------------------------------- */
@@ -166,13 +177,19 @@ static const char *implied_rules(struct firewall *scratch, const struct pve_clus
 	_cleanup_free_ char *text = NULL;
 	size_t bytes;
 	FILE *out = must_have(open_memstream(&text, &bytes));
+	struct dfw_addr address;
+	char tidy[PREFIX_TEXT_LEN] = "";
+	uint32_t bits;
 
+	/* A rule can have no host bits. */
+	if (prefix_parse(network, &address, &bits) != -EINVAL)
+		prefix_format(&address, bits, tidy);
 	fprintf(out,
 		"[RULES]\n"
 		"IN ACCEPT -source +dc/management -p tcp -dport "
 		"22,3128,5900:5999,8006,60000:60050\n"
 		"OUT ACCEPT -dest %s -p tcp -dport 22,3128,5900:5999,8006\n",
-		network);
+		tidy);
 	write_corosync_rules(out, scratch, members, cluster->corosync, node);
 	if (fclose(out) != 0)
 		out_of_memory();
@@ -184,8 +201,9 @@ static void add_named_devices(json_t *devices, const char *text)
 {
 	char name[IF_NAMESIZE];
 
-	for (const char *at = text; (at = strstr(at, " -i ")); at++)
-		if (sscanf(at, " -i %15[a-zA-Z0-9_.-]", name) == 1)
+	for (const char *at = text; (at = strstr(at, "-i ")); at++)
+		if (at > text && isblank((unsigned char)at[-1]) &&
+		    sscanf(at, "-i %15[a-zA-Z0-9_.-]", name) == 1)
 			json_object_set(devices, name, json_true());
 }
 
@@ -217,11 +235,12 @@ static bool add_node_rules(json_t *object, const struct proxmox_files *files, co
 
 		filters = read_proxmox_node(&firewall, files, device, implied);
 		pve_add_rules(object, &firewall,
-			      json_array_size(tags) > 1 ? json_pack("{s:O}", "and", tags)
-							: json_incref(json_array_get(tags, 0)),
+			      json_array_size(tags) > 1
+				      ? json_pack("{s:{s:O}}", "tag", "and", tags)
+				      : json_pack("{s:O}", "tag", json_array_get(tags, 0)),
 			      import_text(&firewall, "%.12s%s%s", json_string_value(plain),
 					  *device ? "." : "", device),
-			      false);
+			      PVE_TRACKED);
 		json_array_append_new(others, json_pack("{s:o}", "not", own));
 		json_decref(tags);
 	}
@@ -251,23 +270,30 @@ static void add_node_vports(json_t *object, const char *node, const json_t *addr
 	}
 }
 
-json_t *pve_node_object(const struct pve_cluster *cluster, const char *node, const char *rules,
-			const json_t *addresses)
+json_t *pve_node_object(const struct pve_cluster *cluster, const char *node, const char *rules)
 {
 	_cleanup_(firewall_free) struct firewall scratch = {};
 	_cleanup_json_ json_t *members = json_loads(cluster->members, 0, NULL);
-	const char *network = node_network(&scratch, cluster, members, node, addresses);
-	const char *management = network ?: "127.0.0.0/8";
-	const struct proxmox_files files = {
-		import_text(&scratch, "%s\n[IPSET management]\n%s\n", cluster->rules, management),
-		json_text(cluster->sdn, "sets"), rules, "host"};
+	const struct proxmox_files files = {.cluster = cluster->rules,
+					    .sdn = json_text(cluster->sdn, "sets"),
+					    .own = rules,
+					    .id = "host",
+					    .network = pve_node_network(&scratch, cluster, node),
+					    .nftables = proxmox_uses_nftables(&scratch, rules),
+					    .max_rules = PVE_MAX_RULES};
+	const char *implied =
+		files.nftables ? implied_by_nftables
+			       : implied_rules(&scratch, cluster, members, node, files.network);
 	json_t *object = pve_object_new();
 
-	if (add_node_rules(object, &files, node,
-			   implied_rules(&scratch, cluster, members, node, management)) &&
-	    cluster->filters_node && strcmp(node, cluster->node) == 0)
-		add_node_vports(object, node, addresses);
-	read_proxmox_forward(&scratch, "host.fw", rules);
+	if (add_node_rules(object, &files, node, implied) && cluster->filters_node &&
+	    strcmp(node, cluster->node) == 0)
+		add_node_vports(object, node, cluster->addresses);
+	/* The firewall for iptables ignores the rules for routed packets. */
+	if (files.nftables) {
+		read_proxmox_forward(&scratch, "host.fw", rules);
+		read_proxmox_forward(&scratch, "cluster.fw", cluster->rules);
+	}
 	pve_add_complaints(object, &scratch);
 	return object;
 }

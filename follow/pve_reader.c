@@ -29,7 +29,8 @@ struct pve {
 	struct firewall scratch;
 	struct pve_cluster cluster;
 	json_t *sdn;
-	json_t *shared; /* the inputs of every object */
+	json_t *networks; /* node: pve_node_network() */
+	json_t *shared;	  /* the inputs of every object */
 };
 
 static int pve_open(struct follow *follow, void **state)
@@ -90,6 +91,18 @@ static const char *own_node_name(struct pve *pve, const json_t *members)
 	return printable_text(&pve->scratch, given ?: name);
 }
 
+static bool some_node_has_nftables(struct pve *pve)
+{
+	const char *path;
+	json_t *text;
+
+	json_object_foreach (pve->files.texts, path, text)
+		if (strcmp(basename(path), "host.fw") == 0 &&
+		    proxmox_uses_nftables(&pve->scratch, json_string_value(text) ?: ""))
+			return true;
+	return false;
+}
+
 /* Reads the files that concern all. Returns 0, or fail() if the files cannot be trusted. */
 static int read_pve_cluster(struct pve *pve)
 {
@@ -117,9 +130,13 @@ static int read_pve_cluster(struct pve *pve)
 		.sdn = pve->sdn,
 		.members = pve_text(pve, ".members"),
 		.corosync = pve_text(pve, "corosync.conf"),
+		.addresses = pve->addresses,
+		.nftables = some_node_has_nftables(pve),
 	};
-	pve->shared = must_have(
-		json_pack("[s, O?, O]", node, pve_file(pve, "firewall/cluster.fw"), pve->sdn));
+	pve->networks = must_have(json_object());
+	pve->shared =
+		must_have(json_pack("[s, O?, O, b]", node, pve_file(pve, "firewall/cluster.fw"),
+				    pve->sdn, pve->cluster.nftables));
 	return 0;
 }
 
@@ -133,9 +150,15 @@ static void put_pve_guest(struct pve *pve, struct pve_guest *guest, json_t *conf
 	pve->found = true;
 	guest->configuration = json_string_value(configuration);
 	guest->rules = rules ? json_string_value(rules) : "";
+	if (pve->cluster.rules && !json_object_get(pve->networks, guest->node))
+		json_object_set_new(
+			pve->networks, guest->node,
+			json_string(pve_node_network(&pve->scratch, &pve->cluster, guest->node)));
+	guest->network = json_text(pve->networks, guest->node);
 	if (!follow_unchanged(pve->follow, name,
-			      json_pack("[O, O, O?, b, b]", pve->shared, configuration, rules,
-					guest->container, !strcmp(guest->node, pve->cluster.node))))
+			      json_pack("[O, O, O?, s?, b, b]", pve->shared, configuration, rules,
+					guest->network, guest->container,
+					!strcmp(guest->node, pve->cluster.node))))
 		follow_put(pve->follow, name,
 			   guest->configuration ? pve_guest_object(&pve->cluster, guest) : NULL);
 }
@@ -152,12 +175,20 @@ static void put_pve_node(struct pve *pve, const char *node)
 		follow_put(pve->follow, name,
 			   json_is_null(rules) ? NULL
 					       : pve_node_object(&pve->cluster, node,
-								 json_string_value(rules) ?: "",
-								 pve->addresses));
+								 json_string_value(rules) ?: ""));
 }
 
-/* Puts the object of a file, or adds the file's complaints to `common`. */
-static void put_pve_file(struct pve *pve, const char *name, json_t *text, json_t *common)
+static void put_pve_vnet(struct pve *pve, const char *vnet, json_t *rules)
+{
+	const char *name = import_text(&pve->scratch, "vnet %s", vnet);
+
+	if (!follow_unchanged(pve->follow, name, json_pack("[O, O]", pve->shared, rules)))
+		follow_put(pve->follow, name,
+			   pve_vnet_object(&pve->cluster, vnet, json_string_value(rules)));
+}
+
+/* Puts the object of a file, if it has one. */
+static void put_pve_file(struct pve *pve, const char *name, json_t *text)
 {
 	char node[HOST_NAME_MAX + 1], kind[16], id[16], rest[8];
 	const int parts =
@@ -168,34 +199,38 @@ static void put_pve_file(struct pve *pve, const char *name, json_t *text, json_t
 		guest.container = strcmp(kind, "lxc") == 0;
 		put_pve_guest(pve, &guest, text);
 	}
-	if (!common)
+	if (pve->only || !pve->cluster.rules)
 		return;
 	if (parts == 1)
 		put_pve_node(pve, node);
-	if (strcmp(name, "firewall/cluster.fw") == 0 || strncmp(name, "sdn/firewall/", 13) == 0) {
-		_cleanup_(firewall_free) struct firewall firewall = {};
+	if (sscanf(name, "sdn/firewall/%15[a-zA-Z0-9]%7s", id, rest) == 2 &&
+	    strcmp(rest, ".fw") == 0)
+		put_pve_vnet(pve, id, text);
+}
 
-		read_proxmox_forward(&firewall, basename(name), json_string_value(text) ?: "");
-		pve_add_complaints(common, &firewall);
-	}
+/* Frees the results of read_pve_cluster(). */
+static void end_pve_pass(struct pve *pve)
+{
+	firewall_free(&pve->scratch);
+	pve->scratch = (struct firewall){};
+	json_decref(TAKE_PTR(pve->sdn));
+	json_decref(TAKE_PTR(pve->shared));
+	json_decref(TAKE_PTR(pve->networks));
 }
 
 static int put_pve_objects(struct pve *pve)
 {
 	int r = read_pve_cluster(pve);
-	json_t *common = r == 0 && pve->cluster.rules ? pve_common_object() : NULL, *text;
 	const char *path;
+	json_t *text;
 
 	json_object_foreach (r == 0 ? pve->files.texts : NULL, path, text)
-		put_pve_file(pve, path + strlen(pve->folder) + 1, text, pve->only ? NULL : common);
-	if (common)
-		follow_put(pve->follow, "cluster", common);
+		put_pve_file(pve, path + strlen(pve->folder) + 1, text);
+	if (r == 0 && pve->cluster.rules)
+		follow_put(pve->follow, "cluster", pve_common_object());
 	if (r == 0)
 		follow_sweep(pve->follow);
-	firewall_free(&pve->scratch);
-	pve->scratch = (struct firewall){};
-	json_decref(TAKE_PTR(pve->sdn));
-	json_decref(TAKE_PTR(pve->shared));
+	end_pve_pass(pve);
 	return r;
 }
 
@@ -270,25 +305,29 @@ static int guard_pve_bridge(struct follow *follow, const struct if_nameindex *al
 static int pve_setup(struct follow *follow, void *state)
 {
 	struct if_nameindex *all = if_nameindex();
+	struct pve *pve = state;
 	_cleanup_json_ json_t *status = NULL, *guarded = json_object();
 	int r = all ? follow_call(follow, "status", NULL, &status) : fail_errno(-errno, "devices");
 	const json_t *guard;
 	size_t i;
 
-	(void)state;
+	r = r ?: read_pve_cluster(pve);
 	json_array_foreach (json_object_get(status, "guards"), i, guard)
 		json_object_set(guarded, json_text(guard, "name"), json_true());
 	for (const struct if_nameindex *one = all; r == 0 && one->if_index; one++) {
 		struct link_event link;
 
-		if (strncmp(one->if_name, "vmbr", 4) == 0 && links_get(one->if_index, &link) == 0 &&
-		    strcmp(link.kind, "bridge") == 0 && !json_object_get(guarded, one->if_name))
+		if ((strncmp(one->if_name, "vmbr", 4) == 0 ||
+		     json_object_get(json_object_get(pve->sdn, "vnets"), one->if_name)) &&
+		    links_get(one->if_index, &link) == 0 && strcmp(link.kind, "bridge") == 0 &&
+		    !json_object_get(guarded, one->if_name))
 			r = guard_pve_bridge(follow, all, one);
 	}
+	end_pve_pass(pve);
 	if (all)
 		if_freenameindex(all);
 	if (r == 0 && strcmp(follow_setting(follow, "rules", "all"), "all") == 0)
-		puts("Guard the bridges of SDN and Open vSwitch, too: `dfwctl bridge guard`.\n"
+		puts("Guard Open vSwitch and later bridges, too: `dfwctl bridge guard`.\n"
 		     "Both firewalls filter now. If `dfwctl status` has no complaint, end Proxmox "
 		     "VE's own\non this node. No packet is unfiltered meanwhile:\n"
 		     "  systemctl mask --now pve-firewall proxmox-firewall\n"

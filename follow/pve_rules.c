@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Puts the importer's rules into the follower's tiers: "proxmox" has the rules of the files, and
- * "proxmox-policy" their policy_in and policy_out. */
+ * "proxmox-policy" their policy_in and policy_out. "proxmox-vnet" comes before both. */
 #include <netinet/in.h>
 #include <sodium.h>
 
@@ -50,10 +50,9 @@ static void deny_pve_vports(json_t *policy, json_t *vports, const char *prefix)
 {
 	for (size_t out = 0; out < 2; out++)
 		append_pve_rule(policy, 0,
-				json_pack("{s:s+, s:s, s:s, s:[{s:O}]}", "name", prefix,
+				json_pack("{s:s+, s:s, s:s, s:[O]}", "name", prefix,
 					  out ? "-deny-out" : "-deny-in", "action", "drop",
-					  "direction", out ? "out" : "in", "applied_to", "tag",
-					  vports));
+					  "direction", out ? "out" : "in", "applied_to", vports));
 }
 
 /* ---- ICMP ------------------------------------------------------------------------------------ */
@@ -129,7 +128,7 @@ static json_t *imported_json(struct firewall *firewall)
 {
 	_cleanup_(policy_errors_free) struct policy_errors errors = {};
 	_cleanup_free_ char *error = NULL, *json = NULL;
-	_cleanup_free_ char *text = write_policy(firewall, &error);
+	_cleanup_free_ char *text = firewall->refusal ? NULL : write_policy(firewall, &error);
 	_cleanup_json_ json_t *bundle = bundle_of_text("rules", json_string(text));
 	_cleanup_policy_ struct policy *policy = NULL;
 
@@ -178,7 +177,7 @@ static void rename_references(const json_t *list, const char *key, const json_t 
 }
 
 static void adopt_imported(json_t *policy, const json_t *imported, json_t *vports,
-			   const char *prefix, bool open)
+			   const char *prefix, enum pve_list list)
 {
 	_cleanup_json_ json_t *groups = json_object(), *services = json_object();
 	json_t *tier, *rule, *before;
@@ -192,19 +191,22 @@ static void adopt_imported(json_t *policy, const json_t *imported, json_t *vport
 			/* The importer writes "rest" for a list that accepts everything. */
 			const bool policy_rule =
 				strncmp(name, PROXMOX_POLICY, strlen(PROXMOX_POLICY)) == 0;
-			const bool last = policy_rule || strcmp(name, "rest") == 0;
+			const bool last =
+				list != PVE_VNET && (policy_rule || strcmp(name, "rest") == 0);
 
 			rename_references(json_object_get(rule, "from"), "group", groups);
 			rename_references(json_object_get(rule, "to"), "group", groups);
 			rename_references(json_object_get(rule, "service"), "service", services);
 			json_object_del(rule, "comment");
 			json_object_update_new(
-				rule, must_have(json_pack("{s:o, s:[{s:O}]}", "name",
+				rule, must_have(json_pack("{s:o, s:[O]}", "name",
 							  json_sprintf("%.24s.%s.%.28s", prefix,
 								       json_text(rule, "direction"),
 								       name + policy_rule),
-							  "applied_to", "tag", vports)));
-			before = icmp_rule_before(rule, open);
+							  "applied_to", vports)));
+			if (list == PVE_VNET && strcmp(json_text(rule, "action"), "allow") == 0)
+				json_object_set_new(rule, "action", must_have(json_string("pass")));
+			before = icmp_rule_before(rule, list == PVE_OPEN);
 			if (before)
 				append_pve_rule(policy, last, before);
 			append_pve_rule(policy, last, json_incref(rule));
@@ -224,24 +226,50 @@ void pve_add_complaints(json_t *object, const struct firewall *firewall)
 }
 
 void pve_add_rules(json_t *object, struct firewall *firewall, json_t *vports, const char *prefix,
-		   bool open)
+		   enum pve_list list)
 {
-	_cleanup_json_ json_t *tag = must_have(vports);
+	_cleanup_json_ json_t *operand = must_have(vports);
 	_cleanup_json_ json_t *imported = firewall ? imported_json(firewall) : NULL;
 
-	deny_pve_vports(json_object_get(object, "fallback"), tag, prefix);
+	deny_pve_vports(json_object_get(object, "fallback"), operand, prefix);
 	if (imported)
-		adopt_imported(json_object_get(object, "policy"), imported, tag, prefix, open);
+		adopt_imported(json_object_get(object, "policy"), imported, operand, prefix, list);
 	else
-		deny_pve_vports(json_object_get(object, "policy"), tag, prefix);
-	if (firewall)
-		pve_add_complaints(object, firewall);
+		deny_pve_vports(json_object_get(object, "policy"), operand, prefix);
 	if (!imported)
 		json_array_append_new(
 			json_object_get(object, "complaints"),
 			json_sprintf("%s is denied, since its rules cannot be read: %s", prefix,
 				     firewall ? firewall->refusal ?: "no memory"
 					      : "the file is too long"));
+	if (firewall)
+		pve_add_complaints(object, firewall);
+}
+
+json_t *pve_vnet_object(const struct pve_cluster *cluster, const char *vnet, const char *rules)
+{
+	const char *network = json_text(json_object_get(cluster->sdn, "vnets"), vnet);
+	_cleanup_(firewall_free) struct firewall firewall = {};
+	const struct proxmox_files files = {.cluster = cluster->rules,
+					    .sdn = json_text(cluster->sdn, "sets"),
+					    .own = rules ?: "",
+					    .id = vnet,
+					    .nftables = true,
+					    .max_rules = PVE_MAX_RULES};
+	json_t *object;
+
+	if (!network || !(read_proxmox_vnet(&firewall, &files) || !rules))
+		return json_object();
+	if (!cluster->nftables)
+		return json_pack("{s:[s+]}", "complaints", vnet,
+				 ".fw: has no effect: Proxmox VE ignores it without `nftables: 1`");
+	object = must_have(json_pack("{s:[], s:{s:[], s:[], s:[o]}, s:{s:[o]}}", "complaints",
+				     "policy", "groups", "services", "tiers",
+				     pve_tier("proxmox-vnet", -1), "fallback", "tiers",
+				     pve_tier("proxmox-vnet", -1)));
+	pve_add_rules(object, rules ? &firewall : NULL, json_pack("{s:s}", "network", network),
+		      vnet, PVE_VNET);
+	return object;
 }
 
 /* ---- Profiles -------------------------------------------------------------------------------- */
@@ -284,5 +312,5 @@ json_t *pve_common_object(void)
 		append_pve_rule(policy, 0,
 				json_pack("{s:s, s:s, s:s}", "name", out ? "out" : "in", "action",
 					  "drop", "direction", out ? "out" : "in"));
-	return must_have(json_pack("{s:o, s:[]}", "policy", policy, "complaints"));
+	return must_have(json_pack("{s:o}", "policy", policy));
 }

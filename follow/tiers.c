@@ -108,11 +108,18 @@ static int make_tier_texts(struct follow *follow)
 	json_t *record;
 	size_t i, first;
 
-	json_object_foreach (follow->objects, name, record)
-		if (json_is_object(json_object_get(record, "policy")) &&
-		    json_array_append_new(parts, json_pack("{s:s, s:O}", "name", name, "policy",
-							   json_object_get(record, "policy"))) < 0)
+	follow->tiers.suspects = follow_share_limits(follow);
+	json_object_foreach (follow->objects, name, record) {
+		json_t *own =
+			json_object_get(record, "denial")
+				? json_object_get(json_object_get(record, "given"), "fallback")
+				: json_object_get(record, "policy");
+
+		if (json_is_object(own) &&
+		    json_array_append_new(parts,
+					  json_pack("{s:s, s:O}", "name", name, "policy", own)) < 0)
 			return -ENOMEM;
+	}
 	if (json_sort_by(parts, "name") < 0)
 		return -ENOMEM;
 	json_array_foreach (parts, i, record)
@@ -120,7 +127,7 @@ static int make_tier_texts(struct follow *follow)
 	first = sort_joined_tiers(json_object_get(policy, "tiers"));
 	cut = text = follow_policy_text(policy);
 	if (!text)
-		return -EINVAL;
+		return -E2BIG;
 	/* The tiers are the end of the text. */
 	while (*cut && (strncmp(cut, "tier ", 5) != 0 || first--))
 		cut = strchr(cut, '\n') + 1;
@@ -172,10 +179,10 @@ static int await_turn(struct follow *follow, const char *writer, const char *con
 	return fail(-EAGAIN, "host %s has written other tiers than this host would", writer);
 }
 
-/* Writes `more` and the texts on top of *generation, which it advances. Returns 0 or fail(). */
-static int write_tier_texts(struct follow *follow, const char *more, const char *const *texts,
-			    json_int_t *generation)
+/* Writes `more` and the texts onto tiers.generation, and advances that. Returns 0 or fail(). */
+static int write_tier_texts(struct follow *follow, const char *more, const char *const *texts)
 {
+	json_int_t *generation = &follow->tiers.generation;
 	_cleanup_json_ json_t *written = NULL;
 	json_t *first = *texts[0] || *texts[1]
 				? json_sprintf(HEAD "%s\n%s%s", follow->host ?: "-", more, texts[0])
@@ -194,16 +201,22 @@ static int write_tier_texts(struct follow *follow, const char *more, const char 
 	return 0;
 }
 
-int follow_tiers(struct follow *follow)
+/* Returns 0 once the active policy has the texts, or fail(); -E2BIG: they are refused. */
+static int offer_tier_texts(struct follow *follow)
 {
 	char **texts = follow->tiers.texts, writer[128] = "";
-	_cleanup_json_ json_t *base = NULL;
+	_cleanup_json_ json_t *base = NULL, *groups = NULL;
+	int r = history_base(follow->instance, &base);
 	const char *active[2];
-	int r;
 
-	follow->tiers.equal = false;
-	r = follow->tiers.stale ? make_tier_texts(follow) : 0;
-	if (r < 0 || (r = history_base(follow->instance, &base)) < 0)
+	/* The denials for a refusal hold only for the policy that has refused. */
+	if (r == 0 && json_number(base, "generation") != follow->tiers.generation) {
+		follow->tiers.generation = json_number(base, "generation");
+		follow->tiers.stale |= follow->tiers.denials > 0;
+		follow->tiers.denials = 0;
+		follow->tiers.blameless = false;
+	}
+	if (r < 0 || (follow->tiers.stale && (r = make_tier_texts(follow)) < 0))
 		return fail_errno(r, "cannot make the tiers");
 	for (size_t i = 0; i < 2; i++)
 		active[i] = active_text(follow, base, i);
@@ -212,19 +225,38 @@ int follow_tiers(struct follow *follow)
 		sscanf(active[0] + strlen(HEAD), "%127[^\n]", writer);
 		active[0] = strchr(active[0], '\n') + 1;
 	}
-	if (strcmp(active[0], texts[0]) != 0 || strcmp(active[1], texts[1]) != 0) {
-		_cleanup_json_ json_t *groups = follow_new_groups(follow, active[0], texts[0]);
-		json_int_t generation = json_number(base, "generation");
+	if (strcmp(active[0], texts[0]) == 0 && strcmp(active[1], texts[1]) == 0)
+		return 0;
+	r = await_turn(follow, writer, active);
+	if (r < 0)
+		return r;
+	/* A rule with a group that is still empty would end flows, or miss a denial. */
+	groups = follow_new_groups(follow, active[0], texts[0]);
+	if (*active[0] && json_string_length(groups))
+		r = write_tier_texts(follow, json_string_value(groups), active)
+			    ?: follow_members(follow, true);
+	return r ?: write_tier_texts(follow, "", (const char **)texts);
+}
 
-		r = await_turn(follow, writer, active);
-		/* A rule with a group that is still empty would end flows, or miss a denial. */
-		if (r == 0 && *active[0] && json_string_length(groups))
-			r = write_tier_texts(follow, json_string_value(groups), active, &generation)
-				    ?: follow_members(follow, true);
-		r = r ?: write_tier_texts(follow, "", (const char **)texts, &generation);
-		if (r < 0)
-			return r;
+int follow_tiers(struct follow *follow)
+{
+	size_t *denials = &follow->tiers.denials;
+	int r;
+
+	follow->tiers.equal = false;
+	if (follow->tiers.stale) {
+		*denials = 0;
+		follow->tiers.blameless = false;
 	}
+	/* The operator's files may leave less than the budget. A refusal changes nothing, so only
+	 * the denials that mend it take effect. If none do, the last try is without any. */
+	while ((r = offer_tier_texts(follow)) == -E2BIG && !follow->tiers.blameless) {
+		follow->tiers.blameless = *denials >= follow->tiers.suspects;
+		*denials = follow->tiers.blameless ? 0 : *denials + 1 + *denials / 4;
+		follow->tiers.stale = true;
+	}
+	if (r < 0)
+		return r;
 	json_decref(TAKE_PTR(follow->tiers.seen));
 	follow->tiers.present = follow->tiers.equal = true;
 	follow->tiers.owed = false;

@@ -5,23 +5,31 @@
 #include <limits.h>
 #include <net/if.h>
 
+#include <dfw/maps.h>
+
 #include "addr.h"
 #include "api/control/request.h"
 #include "api/model/links.h"
 #include "api/model/valid_names.h"
 #include "api/model/vport.h"
 #include "api/ops/instance.h"
+#include "arena.h"
 #include "loop.h"
 
-#define FAULT_TAG  "dfw-fault" /* "yes": the follower has begun the vport's quarantine */
 #define PREPARE_MS 2000
+/* Each card with rules has two rule sets, and a change of the policy needs as many again. */
+#define MAX_STOPPED (DFW_MAX_RULESETS / 5)
 
-/* Lists of vports, each by id, by "name NAME" and by "mac MAC". */
+/* Lists of vports, each by "id ID", "name NAME", "mac MAC", and "isolated GUEST" for an operator's
+ * quarantine. */
 struct round {
 	struct follow *follow;
 	json_t *here;
 	json_t *elsewhere; /* NULL: not yet needed */
-	json_t *wanted;	   /* id: {"object", "vport"} */
+	/* id: {"object", "vport"}. If another card has its MAC, "rival" is that card's object, and
+	 * "rival_dev" its device. */
+	json_t *wanted;
+	json_t *guests; /* the "guest" of each object: true */
 };
 
 /* ---- The vports that exist ------------------------------------------------------------------- */
@@ -29,6 +37,29 @@ struct round {
 static const char *vport_tag(const json_t *vport, const char *key)
 {
 	return json_text(json_object_get(vport, "tags"), key);
+}
+
+/* Whether the follower has put the vport into quarantine. */
+static bool is_faulty_vport(const json_t *vport)
+{
+	return strcmp(vport_tag(vport, POLICY_QUARANTINE) ?: "", FOLLOW_FAULT) == 0;
+}
+
+/* Whether an operator has put the vport into quarantine. */
+static bool is_isolated_vport(const json_t *vport)
+{
+	return vport_tag(vport, POLICY_QUARANTINE) && !is_faulty_vport(vport);
+}
+
+static const char *guest_of_id(const char *id, char guest[SPEC_TAG_BYTES])
+{
+	snprintf(guest, SPEC_TAG_BYTES, "%.*s", (int)strcspn(id, "/."), id);
+	return guest;
+}
+
+static const char *card_mac(const json_t *card)
+{
+	return json_string_value(json_array_get(json_object_get(card, "macs"), 0));
 }
 
 /* Returns the id of one of the follower's vports, or NULL. */
@@ -42,7 +73,7 @@ static const char *followed_id(const struct follow *follow, const json_t *vport)
 /* Looks a vport up in a list. With `vport` it is entered, and with json_null() removed. */
 static json_t *vport_entry(json_t *list, const char *kind, const char *text, json_t *vport)
 {
-	char key[SPEC_TAG_BYTES + 8];
+	char key[SPEC_TAG_BYTES + 16];
 
 	if (!text)
 		return NULL;
@@ -58,8 +89,12 @@ static void list_vport(const struct follow *follow, json_t *list, json_t *vport,
 {
 	_cleanup_json_ json_t *held = json_incref(vport);
 	json_t *entry = exists ? held : json_null(), *mac;
+	char guest[SPEC_TAG_BYTES];
 	size_t i;
 
+	if (followed_id(follow, vport) && is_isolated_vport(vport))
+		vport_entry(list, "isolated", guest_of_id(followed_id(follow, vport), guest),
+			    entry);
 	vport_entry(list, "name", json_text(vport, "name"), entry);
 	vport_entry(list, "id", followed_id(follow, vport), entry);
 	json_array_foreach (json_object_get(vport, "macs"), i, mac)
@@ -163,7 +198,6 @@ static int tidy_fields(const struct follow *follow, const char *id, const json_t
 	tags = json_object_get(all, "tags");
 	/* A guest's owner must neither begin nor end a quarantine. */
 	json_object_del(tags, POLICY_QUARANTINE);
-	json_object_del(tags, FAULT_TAG);
 	*fields = json_pack("{s:O}", "tags", tags);
 	r = json_object_update_new(
 		tags, json_pack("{s:s, s:s}", FOLLOW_TAG, follow->reader->name, FOLLOW_ID_TAG, id));
@@ -171,7 +205,8 @@ static int tidy_fields(const struct follow *follow, const char *id, const json_t
 		if (json_object_get(given, vport_fields[i].key))
 			r |= json_object_set(*fields, vport_fields[i].key,
 					     json_object_get(all, vport_fields[i].key));
-	if (json_text(*fields, "dev") && is_found_device(json_text(*fields, "dev")))
+	if (card_mac(*fields) && json_text(*fields, "dev") &&
+	    is_found_device(json_text(*fields, "dev")))
 		r |= json_object_set_new(*fields, "dev", json_string(""));
 	return r < 0 ? -ENOMEM : 0;
 }
@@ -202,6 +237,7 @@ struct task {
 	const json_t *given;
 	json_t *vport; /* as this host has it, or NULL */
 	json_t *start; /* for vport-add: "name" and more */
+	bool isolated; /* the new vport's guest is in an operator's quarantine */
 };
 
 /* Removes the changes that would only undo an operator's, unless the card is another one. */
@@ -210,7 +246,7 @@ static void spare_empty_fields(json_t *changes, const json_t *given, const json_
 	const char *key;
 	json_t *value;
 
-	if (json_object_get(changes, "macs") || vport_tag(vport, FAULT_TAG))
+	if (json_object_get(changes, "macs") || is_faulty_vport(vport))
 		return;
 	json_object_foreach ((json_t *)given, key, value)
 		if (json_is_string(value) ? strcmp(json_string_value(value), DEFAULT_PROFILE) == 0
@@ -218,52 +254,47 @@ static void spare_empty_fields(json_t *changes, const json_t *given, const json_
 			json_object_del(changes, key);
 }
 
+/* Ends the follower's own quarantine, if the vport has one. Returns 0 or fail(). */
+static int end_fault(const struct follow *follow, const json_t *vport)
+{
+	int r = 0;
+
+	if (is_faulty_vport(vport))
+		r = follow_call(follow, "unquarantine",
+				json_pack("{s:s}", "name", json_text(vport, "name")), NULL)
+			    ?: json_object_del(json_object_get(vport, "tags"), POLICY_QUARANTINE);
+	return r;
+}
+
 /* Gives the vport these fields, and with `shut` a quarantine. Returns 0 or fail(). */
 static int try_fields(struct round *round, const struct task *task, const json_t *given, bool shut)
 {
-	const char *mark = vport_tag(task->vport, FAULT_TAG),
-		   *name = json_text(task->start, "name");
-	const bool quarantined = vport_tag(task->vport, POLICY_QUARANTINE);
-	const bool lifts = !shut && strcmp(mark ?: "", "yes") == 0;
 	_cleanup_json_ json_t *fields = NULL, *changes = NULL, *result = NULL;
 	int r = tidy_fields(round->follow, task->id, given, &fields);
 
-	if (r == 0 && shut)
-		r = json_object_update_new(
-			json_object_get(fields, "tags"),
-			json_pack("{s:s, s:s}", POLICY_QUARANTINE,
-				  vport_tag(task->vport, POLICY_QUARANTINE) ?: "yes", FAULT_TAG,
-				  mark
-					  ?: quarantined ? "no"
-							 : "yes"));
+	if (r == 0 && (shut || task->isolated) && !vport_tag(task->vport, POLICY_QUARANTINE))
+		r = json_object_set_new(json_object_get(fields, "tags"), POLICY_QUARANTINE,
+					json_string(task->isolated ? "yes" : FOLLOW_FAULT));
 	if (r < 0)
 		return r;
 	changes = task->vport ? differing_fields(fields, task->vport) : json_incref(fields);
 	if (task->vport && round->follow->gentle && !shut)
 		spare_empty_fields(changes, given, task->vport);
-	if (!json_object_size(changes))
-		return 0;
-	/* Addresses that another card has learned are not this one's. */
-	if (task->vport && json_object_get(changes, "macs"))
-		json_object_set_new(changes, "forget", json_pack("[s]", "all"));
-	json_object_update_missing(changes, task->start);
-	/* The mark goes last, so that an end in between leaves no quarantine behind. */
-	if (lifts)
-		json_object_set_new(json_object_get(fields, "tags"), FAULT_TAG, json_string("yes"));
-	r = follow_call(round->follow, task->vport ? "vport-set" : "vport-add",
-			json_incref(changes), &result);
-	if (r == 0 && lifts)
-		r = follow_call(round->follow, "unquarantine", json_pack("{s:s}", "name", name),
-				NULL)
-			    ?: follow_call(round->follow, "vport-set",
-					   json_pack("{s:s, s:{s:n}}", "name", name, "tag_changes",
-						     FAULT_TAG),
-					   NULL);
-	if (r == 0) {
-		log_notice("vport %s is %s", name, task->vport ? "changed" : "added");
+	if (json_object_size(changes)) {
+		/* Addresses that another card has learned are not this one's. */
+		if (task->vport && json_object_get(changes, "macs"))
+			json_object_set_new(changes, "forget", json_pack("[s]", "all"));
+		json_object_update_missing(changes, task->start);
+		r = follow_call(round->follow, task->vport ? "vport-set" : "vport-add",
+				json_incref(changes), &result);
+		if (r < 0)
+			return r;
+		log_notice("vport %s is %s", json_text(task->start, "name"),
+			   task->vport ? "changed" : "added");
+		round->follow->vports.nr += !task->vport;
 		list_vport(round->follow, round->here, result, true);
 	}
-	return r;
+	return shut ? 0 : end_fault(round->follow, result ?: task->vport);
 }
 
 /* Tries the given fields, then the fallback, then a quarantine. Returns 0, or fail() with the
@@ -305,32 +336,80 @@ static json_t *free_vport_name(struct round *round, const char *wish)
 }
 
 /* Whether a vport with the card's MAC will not filter the card. A guest may have any MAC. */
-static bool is_for_other_card(const json_t *vport, const char *dev, const char *mac)
+static bool is_for_other_card(const json_t *vport, bool here, const char *dev, const char *mac)
 {
 	struct link_event link;
 	uint8_t bytes[6];
 
-	if (!*dev || is_found_device(dev) || strcmp(json_text_or(vport, "dev", ""), dev) == 0)
+	if (!*dev || strcmp(json_text_or(vport, "dev", ""), dev) == 0)
 		return false;
+	if (is_found_device(dev))
+		return here && vport_is(vport, "attached") && if_nametoindex(dev);
 	if (!if_nametoindex(dev) || links_get(if_nametoindex(dev), &link) < 0)
 		return vport_is(vport, "attached");
 	return mac_parse(mac, bytes) < 0 || !link_has_guest(&link, bytes);
 }
 
 /* Returns the card's vport that has no follower, or NULL. */
-static json_t *foreign_vport(const struct follow *follow, json_t *list, const json_t *given)
+static json_t *foreign_vport(const struct round *round, json_t *list, const json_t *given)
 {
-	const char *mac = json_string_value(json_array_get(json_object_get(given, "macs"), 0));
-	json_t *vport = vport_entry(list, "mac", mac, NULL);
+	json_t *vport = vport_entry(list, "mac", card_mac(given), NULL);
 
 	if (!vport || vport_tag(vport, FOLLOW_TAG))
 		return NULL;
-	if (follow->take_over || follow->gentle)
+	if (round->follow->take_over || round->follow->gentle)
 		return vport;
-	return is_for_other_card(vport, json_text_or(given, "dev", ""), mac) ? NULL : vport;
+	return is_for_other_card(vport, list == round->here, json_text_or(given, "dev", ""),
+				 card_mac(given))
+		       ? NULL
+		       : vport;
 }
 
-/* Whether a vport without a VM must go: another host has made it too, or its name shall change. */
+/*
+ * Returns why the card must be in quarantine for its MAC, or NULL. dfwd refuses a MAC that another
+ * vport of this host has. Among hosts the first vport keeps it, unless only the other guest runs.
+ * So a guest that runs can migrate to any host. `own` is the card's vport on any host, or NULL.
+ */
+static json_t *mac_fault(struct round *round, const json_t *wanted, const json_t *own, bool runs)
+{
+	const char *mac = card_mac(json_object_get(wanted, "vport"));
+	const char *rival = json_text(wanted, "rival"), *dev = json_text_or(own, "dev", "");
+	const bool has = mac && strcmp(card_mac(own) ?: "", mac) == 0;
+	const json_t *holder;
+
+	/* dfwd has given the vport the first tap with its MAC. */
+	if (has && vport_is(own, "attached") && own == vport_entry(round->here, "mac", mac, NULL) &&
+	    *dev && strcmp(dev, json_text_or(wanted, "rival_dev", "")) == 0)
+		return json_sprintf("%s runs with its MAC %s", rival, mac);
+	if (!mac || (has && (!rival || vport_is(own, "attached"))))
+		return NULL;
+	holder = vport_entry(vports_elsewhere(round), "mac", mac, NULL);
+	if (!holder || holder == own || !(vport_is(holder, "attached") || (!has && (own || !runs))))
+		return NULL;
+	return json_sprintf("mac %s belongs to vport %s of host %s already", mac,
+			    json_text(holder, "name"), json_text_or(holder, "host", "?"));
+}
+
+/* Like write_vport(), but a card that must not have its MAC gets a quarantine. */
+static int write_card_vport(struct round *round, const struct task *task, const json_t *own,
+			    bool runs)
+{
+	json_t *fault = mac_fault(round, json_object_get(round->wanted, task->id), own, runs);
+	_cleanup_json_ json_t *faulty = fault ? must_have(json_copy((json_t *)task->given)) : NULL;
+	struct task other = *task;
+
+	if (!fault)
+		return write_vport(round, task);
+	json_object_set_new(faulty, "fault", fault);
+	/* Without a device's name a vport needs its MAC. */
+	if (!task->vport || *json_text_or(faulty, "dev", ""))
+		json_object_set_new(faulty, "macs", json_array());
+	other.given = faulty;
+	return write_vport(round, &other);
+}
+
+/* Whether a vport without a VM must go: another host has made it too, or its name shall change. Or
+ * it has only the name of a tap that is gone, which another guest may get. */
 static bool must_make_anew(struct round *round, const struct task *task)
 {
 	const char *wish = json_text_or(task->given, "name", "");
@@ -338,6 +417,10 @@ static bool must_make_anew(struct round *round, const struct task *task)
 				     ? vport_entry(vports_elsewhere(round), "id", task->id, NULL)
 				     : NULL;
 
+	if (is_isolated_vport(task->vport))
+		return false;
+	if (!card_mac(task->vport) && !*json_text_or(task->given, "dev", ""))
+		return vport_is_idle(round->follow, task->vport);
 	if (twin ? !vport_is(twin, "attached") &&
 			    strcmp(json_text_or(twin, "host", ""), round->follow->host) > 0
 		 : strcmp(wish, json_text(task->vport, "name")) == 0 || !vport_name_valid(wish) ||
@@ -375,18 +458,26 @@ static void watch_arrival(struct follow *follow, const json_t *vport, bool devic
 	follow_call(follow, "migrate-rollback", json_pack("{s:s}", "vport", name), NULL);
 }
 
+static bool card_runs(const json_t *given)
+{
+	const char *dev = json_text_or(given, "dev", "");
+
+	return strcmp(json_text_or(given, "place", ""), "here") == 0 ||
+	       (*dev && if_nametoindex(dev));
+}
+
 /* Returns 0 if this host has the vport as wanted, 1 if it need not have it, or fail(). */
 static int follow_one_vport(struct round *round, const char *id, const json_t *given)
 {
 	struct follow *follow = round->follow;
-	const char *place = json_text(given, "place"), *dev = json_text_or(given, "dev", "");
-	const bool runs = follow->partial || strcmp(place ?: "", "here") == 0 ||
-			  (*dev && if_nametoindex(dev));
+	const char *place = json_text(given, "place");
+	const bool runs = follow->partial || card_runs(given);
 	_cleanup_json_ json_t *start = json_object(), *other = NULL;
 	_cleanup_json_ json_t *vport =
 		json_incref(vport_entry(round->here, "id", id, NULL)
-				    ?: foreign_vport(follow, round->here, given));
-	struct task task = {id, given, vport, start};
+				    ?: foreign_vport(round, round->here, given));
+	struct task task = {id, given, vport, start, false};
+	char guest[SPEC_TAG_BYTES];
 
 	if (vport && !followed_id(follow, vport) && !follow->take_over)
 		return follow->partial
@@ -407,7 +498,7 @@ static int follow_one_vport(struct round *round, const char *id, const json_t *g
 	}
 	if (task.vport) {
 		json_object_set(start, "name", json_object_get(vport, "name"));
-		return write_vport(round, &task);
+		return write_card_vport(round, &task, vport, runs);
 	}
 	if (!runs && !place)
 		return 1;
@@ -415,9 +506,17 @@ static int follow_one_vport(struct round *round, const char *id, const json_t *g
 	if (is_host_vport(given) && !follow->tiers.equal)
 		return 1;
 	other = json_incref(vport_entry(vports_elsewhere(round), "id", id, NULL)
-				    ?: foreign_vport(follow, vports_elsewhere(round), given));
+				    ?: foreign_vport(round, vports_elsewhere(round), given));
 	if (other && !runs)
 		return 1;
+	if (!runs && follow->tiers.texts[0] && *follow->tiers.texts[0] &&
+	    follow->vports.nr >= MAX_STOPPED)
+		return fail(-ENOSPC, "it gets its vport only when it runs: this host has %d",
+			    MAX_STOPPED);
+	guest_of_id(id, guest);
+	task.isolated = !other && !is_host_vport(given) &&
+			(vport_entry(round->here, "isolated", guest, NULL) ||
+			 vport_entry(vports_elsewhere(round), "isolated", guest, NULL));
 	if (other && !place && vport_is(other, "attached") &&
 	    prepare_arrival(follow, json_text(other, "name")))
 		return 0;
@@ -430,7 +529,7 @@ static int follow_one_vport(struct round *round, const char *id, const json_t *g
 				 is_host_vport(given) ? json_integer(0) : NULL));
 	if (other && !followed_id(follow, other) && !follow->take_over)
 		return follow_call(follow, "vport-add", json_incref(start), NULL);
-	return write_vport(round, &task);
+	return write_card_vport(round, &task, other, runs);
 }
 
 /* ---- All vports ------------------------------------------------------------------------------ */
@@ -446,21 +545,44 @@ static void announce_rate_limit(const char *instance)
 		log_errno(-errno, "%s", path);
 }
 
-static json_t *wanted_vports(const struct follow *follow)
+static void note_rival(json_t *wanted, const json_t *rival)
 {
+	json_t *dev = json_object_get(json_object_get(rival, "vport"), "dev");
+
+	if (!*json_text_or(wanted, "rival_dev", ""))
+		json_object_update_new(wanted, json_pack("{s:O, s:O*}", "rival",
+							 json_object_get(rival, "object"),
+							 "rival_dev", dev));
+}
+
+/* Returns round.wanted, and fills in round.guests. */
+static json_t *wanted_vports(const struct follow *follow, json_t *guests)
+{
+	_cleanup_json_ json_t *by_mac = json_object();
 	json_t *wanted = json_object(), *record, *vport;
 	bool limited = false;
 	const char *name;
 	size_t i;
 
-	json_object_foreach (follow->objects, name, record)
-		json_array_foreach (json_object_get(json_object_get(record, "given"), "vports"), i,
-				    vport) {
-			json_object_set_new(
-				wanted, json_text(vport, "id") ?: json_text(vport, "name"),
-				json_pack("{s:s, s:O}", "object", name, "vport", vport));
+	json_object_foreach (follow->objects, name, record) {
+		const json_t *given = json_object_get(record, "given");
+
+		json_object_set(guests, json_text(given, "guest"), json_true());
+		json_array_foreach (json_object_get(given, "vports"), i, vport) {
+			_cleanup_json_ json_t *one =
+				json_pack("{s:s, s:O}", "object", name, "vport", vport);
+			json_t *first = vport_entry(by_mac, "mac", card_mac(vport), NULL);
+
+			if (first && one) {
+				note_rival(first, one);
+				note_rival(one, first);
+			}
+			vport_entry(by_mac, "mac", card_mac(vport), first ?: one);
+			json_object_set(wanted, json_text(vport, "id") ?: json_text(vport, "name"),
+					one);
 			limited |= vport_is(vport, "limited");
 		}
+	}
 	if (limited)
 		announce_rate_limit(follow->instance);
 	return wanted;
@@ -470,6 +592,7 @@ static json_t *wanted_vports(const struct follow *follow)
 static int delete_unwanted(struct round *round, const json_t *list)
 {
 	struct follow *follow = round->follow;
+	char guest[SPEC_TAG_BYTES];
 	json_t *vport;
 	size_t i;
 	int r = 0;
@@ -477,41 +600,69 @@ static int delete_unwanted(struct round *round, const json_t *list)
 	json_array_foreach (list, i, vport) {
 		const char *id = followed_id(follow, vport);
 
-		if (id && !json_object_get(round->wanted, id) && !follow->partial &&
-		    (follow->leaves || is_host_vport(vport) || vport_is_idle(follow, vport)))
+		if (!id || json_object_get(round->wanted, id) || follow->partial ||
+		    (is_isolated_vport(vport) &&
+		     json_object_get(round->guests, guest_of_id(id, guest))))
+			continue;
+		if (follow->leaves || is_host_vport(vport) || vport_is_idle(follow, vport))
 			r = r ?: delete_followed(round, vport);
 	}
 	return r;
 }
 
+/* Settles one vport, and notes the outcome. Returns 0, or fail() if dfwd is away. */
+static int settle_one_vport(struct round *round, const char *id, const json_t *wanted)
+{
+	struct follow *follow = round->follow;
+	int r = json_equal(wanted, json_object_get(follow->vports.wanted, id))
+			? 0
+			: follow_one_vport(round, id, json_object_get(wanted, "vport"));
+
+	if (r == -ECONNREFUSED)
+		return r;
+	if (r == 0 && json_text(wanted, "rival"))
+		r = fail(-ECANCELED, "%s has its MAC %s, too", json_text(wanted, "rival"),
+			 card_mac(json_object_get(wanted, "vport")));
+	if (r == 0 || r == -ECANCELED)
+		json_object_set(follow->vports.fine, id,
+				vport_entry(round->here, "id", id, NULL) ?: json_null());
+	if (r < 0)
+		json_object_set_new(
+			follow->vports.faults, id,
+			json_pack("{s:O, s:o}", "object", json_object_get(wanted, "object"), "text",
+				  json_string(failure_text(r)) ?: json_string("it is not valid")));
+	return 0;
+}
+
+static size_t count_followed(const struct round *round)
+{
+	const char *key;
+	json_t *vport;
+	size_t nr = 0;
+
+	json_object_foreach (round->here, key, vport)
+		nr += strncmp(key, "id ", 3) == 0;
+	return nr;
+}
+
 static int settle_all_vports(struct round *round)
 {
+	_cleanup_json_ json_t *later = json_object();
 	struct follow *follow = round->follow;
 	const char *id;
 	json_t *one;
+	int r = 0;
 
 	json_object_clear(follow->vports.faults);
-	json_object_foreach (round->wanted, id, one) {
-		int r = json_equal(one, json_object_get(follow->vports.wanted, id))
-				? 0
-				: follow_one_vport(round, id, json_object_get(one, "vport"));
-
-		if (r == -ECONNREFUSED)
-			return r;
-		if (r == 0 || r == -ECANCELED)
-			json_object_set(follow->vports.fine, id,
-					vport_entry(round->here, "id", id, NULL) ?: json_null());
-		if (r < 0)
-			json_object_set_new(follow->vports.faults, id,
-					    json_pack("{s:O, s:o}", "object",
-						      json_object_get(one, "object"), "text",
-						      json_string(failure_text(r))
-							      ?: json_string("it is not valid")));
-	}
-	follow->vports.nr = 0;
-	json_object_foreach (round->here, id, one)
-		follow->vports.nr += strncmp(id, "id ", 3) == 0;
-	return 0;
+	follow->vports.nr = count_followed(round);
+	/* A running guest has the first claim to a MAC, an address and a name. */
+	json_object_foreach (round->wanted, id, one)
+		if (card_runs(json_object_get(one, "vport")) || json_object_set(later, id, one) < 0)
+			r = r ?: settle_one_vport(round, id, one);
+	json_object_foreach (later, id, one)
+		r = r ?: settle_one_vport(round, id, one);
+	follow->vports.nr = count_followed(round);
+	return r;
 }
 
 void follow_forget_vports(struct follow *follow)
@@ -538,12 +689,13 @@ static json_t *kept_vports(struct follow *follow, const json_t *wanted)
 
 int follow_vports(struct follow *follow)
 {
-	_cleanup_json_ json_t *list = NULL, *wanted = wanted_vports(follow);
+	_cleanup_json_ json_t *guests = json_object();
+	_cleanup_json_ json_t *list = NULL, *wanted = wanted_vports(follow, guests);
 	_cleanup_json_ json_t *here = kept_vports(follow, wanted) ?: json_object();
-	struct round round = {.follow = follow, .here = here, .wanted = wanted};
-	int r = !here || !wanted      ? -ENOMEM
-		: follow->vports.here ? 0
-				      : follow_call(follow, "vport-list", NULL, &list);
+	struct round round = {.follow = follow, .here = here, .wanted = wanted, .guests = guests};
+	int r = !here || !wanted || !guests ? -ENOMEM
+		: follow->vports.here	    ? 0
+					    : follow_call(follow, "vport-list", NULL, &list);
 	json_t *vport;
 	size_t i;
 

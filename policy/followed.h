@@ -5,6 +5,8 @@
 #include <stdbool.h>
 #include <string.h>
 
+#include "policy.h"
+
 /* The tiers of dfw-follow(8) are two files of the policy, which are on no disk: FOLLOWED_FOLDER
  * "NAME", and the same with FOLLOWED_LAST behind it. */
 #define FOLLOWED_FOLDER "/dfw-follow/"
@@ -12,6 +14,18 @@
 
 #define FOLLOW_TAG    "dfw-follow" /* marks a follower's vports; its value is the follower's name */
 #define FOLLOW_ID_TAG "dfw-id"
+
+/* This value of the tag POLICY_QUARANTINE says that a follower has begun the quarantine, and will
+ * end it. An operator's `quarantine` replaces it. */
+#define FOLLOW_FAULT "fault"
+
+static inline bool tags_have_fault(const struct policy_tag *tags, size_t nr)
+{
+	for (size_t i = 0; i < nr; i++)
+		if (strcmp(tags[i].key, POLICY_QUARANTINE) == 0)
+			return strcmp(tags[i].value, FOLLOW_FAULT) == 0;
+	return false;
+}
 
 /* Whether a follower writes the file of this name, which may be NULL. */
 static inline bool file_is_followed(const char *name)

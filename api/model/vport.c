@@ -832,6 +832,7 @@ int spec_read(struct vport_spec *spec, const json_t *json)
 {
 	json_t *changes = json_object_get(json, "tag_changes");
 	const bool quarantined = spec_is_quarantined(spec);
+	const bool faulty = tags_have_fault(spec->tags, spec->nr_tags);
 	int r = 0;
 
 	if (json_object_get(json, "dev"))
@@ -844,9 +845,10 @@ int spec_read(struct vport_spec *spec, const json_t *json)
 	}
 	if (r == 0 && changes)
 		r = read_spec_tags(spec, changes, true);
-	/* A script that sets the tags must not end a quarantine. */
+	/* A script that sets the tags must neither end a quarantine nor change its owner. */
 	if (r == 0 && quarantined)
-		r = spec_quarantine(spec, true);
+		r = spec_quarantine(spec, false)
+			    ?: spec_add_tag(spec, POLICY_QUARANTINE, faulty ? FOLLOW_FAULT : "yes");
 	if (r == 0 && spec->nr_macs && !has_own_mac(spec))
 		r = wrong("macs: a cluster's multicast MAC needs the VM's own MAC beside it");
 	if (r == 0 && spec->nr_ips + spec->nr_shared_ips > DFW_VPORT_ADDRESSES)

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The firewall of Proxmox VE: cluster.fw and a file for each guest, in /etc/pve/firewall;
  * pve-firewall(8). Proxmox VE ignores a rule that has an error. */
+#include <ctype.h>
 #include <errno.h>
 #include <glob.h>
+#include <netdb.h>
 #include <string.h>
 #include <sys/stat.h>
 
@@ -13,8 +15,11 @@
 #include "proxmox.h"
 #include "util.h"
 
-#define MAX_BYTES (16U << 20)
-#define MAX_PORTS 15 /* in a list; a range counts as two */
+#define MAX_BYTES      (16U << 20)
+#define MAX_PORTS      15   /* in a list; a range counts as two */
+#define STEPS_PER_RULE 2048 /* lines that searches for names may read, on average */
+#define MAX_GROUP_NAME 18
+#define MAX_SET_NAME   64
 
 /* A line of a section. The heading of a section is a line without text. */
 struct line {
@@ -24,6 +29,7 @@ struct line {
 	const char *place;
 	unsigned int nr;
 	bool used;
+	bool commented; /* it has a '#' */
 };
 
 struct file {
@@ -50,12 +56,16 @@ struct proxmox_reader {
 	struct file *sdn; /* NULL: its sets are not known */
 	const char *card; /* "net0", or a node's device */
 	bool follows;	  /* see proxmox.h */
+	bool forwards;	  /* the rules FORWARD are for both chains, and no others count */
+	struct proxmox_files given;
+	size_t steps;
 	struct import_chain *chains[2];
 	/* The current rule: */
 	struct file *file;
 	struct line *line;
 	const char *options[RULE_OPTIONS];
 	const char *unknown; /* a word that is no option */
+	bool only_v6;	     /* by its macro */
 	struct import_rule *rule;
 };
 
@@ -70,6 +80,61 @@ static char *trimmed(char *text)
 	return text + strspn(text, " \t\r");
 }
 
+static bool is_proxmox_name(const char *name, size_t max)
+{
+	const size_t nr = strlen(name);
+
+	return nr <= max && isalpha((unsigned char)*name) &&
+	       strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789-_") == nr;
+}
+
+/* Returns the section that the line begins, or NULL. Proxmox VE takes a heading that the file
+ * cannot have for a wrong line of the current section. A wrong name begins no section: "". */
+static const char *heading_of(struct firewall *firewall, const struct file *file, const char *line,
+			      bool commented)
+{
+	const bool cluster = !*file->machine;
+	const bool has_sets = cluster || isdigit((unsigned char)*file->machine) ||
+			      strcmp(file->machine, "sdn") == 0;
+	char *name, *kind;
+
+	if (*line != '[' || line[strlen(line) - 1] != ']')
+		return NULL;
+	name = arena_strdup(&firewall->arena, line + 1);
+	name[strlen(name) - 1] = '\0';
+	for (char *letter = name; *letter; letter++)
+		*letter = (char)tolower((unsigned char)*letter);
+	kind = strsep(&name, " \t");
+	if (!name)
+		return !commented && word_listed(has_sets ? "options rules aliases"
+							  : "options rules",
+						 kind)
+			       ? kind
+			       : NULL;
+	name += strspn(name, " \t");
+	if (!*name || strpbrk(name, " \t") ||
+	    !word_listed(cluster ? "ipset group" : "ipset", kind) || !has_sets)
+		return NULL;
+	return is_proxmox_name(name, *kind == 'g' ? MAX_GROUP_NAME : MAX_SET_NAME)
+		       ? import_text(firewall, "%s %s", kind, name)
+		       : "";
+}
+
+/* A second set or group of one name replaces the first. */
+static void drop_replaced_sections(struct firewall *firewall, struct file *file)
+{
+	struct hash_table later = {};
+
+	for (size_t i = file->lines.nr; i-- > 0;) {
+		struct line *line = &file->lines.items[i];
+
+		if (table_find_name(&later, line->section))
+			line->section = "";
+		else if (!*line->text && strchr(line->section, ' '))
+			table_add_name(&firewall->arena, &later, line->section, line);
+	}
+}
+
 static struct file *read_proxmox_lines(struct firewall *firewall, const char *name,
 				       const char *machine, const char *text)
 {
@@ -79,35 +144,45 @@ static struct file *read_proxmox_lines(struct firewall *firewall, const char *na
 
 	file->machine = machine;
 	for (unsigned int nr = 1; (comment = strsep(&rest, "\n")); nr++) {
-		char *line = trimmed(strsep(&comment, "#"));
+		const char *line = trimmed(strsep(&comment, "#"));
+		const char *heading = heading_of(firewall, file, line, comment);
 
 		if (!*line)
 			continue;
-		if (*line == '[' && strchr(line, ']')) {
-			section = line + 1;
-			for (; *line != ']'; line++)
-				*line = (char)(*line >= 'A' && *line <= 'Z' ? *line | 0x20 : *line);
-			*line = '\0';
-		}
+		section = heading ?: section;
 		comment = comment ? trimmed(comment) : NULL;
 		*list_push(&firewall->arena, &file->lines) =
 			(struct line){section,
-				      line,
+				      heading && *heading ? "" : line,
 				      comment && *comment ? comment : NULL,
 				      import_text(firewall, "%s:%u", name, nr),
 				      nr,
-				      !*line};
+				      heading && *heading,
+				      comment != NULL};
 	}
+	drop_replaced_sections(firewall, file);
 	return file;
 }
 
-/* Returns the last value of an option such as "enable: 1", or `initial`. Proxmox VE ignores a
- * policy or a switch with another value than it knows. */
+static bool is_proxmox_number(const char *text)
+{
+	return *text && !text[strspn(text, "0123456789")];
+}
+
+static bool is_option_value(const struct file *file, const char *name, const char *value)
+{
+	if (strncmp(name, "policy", 6) == 0)
+		return !strcasecmp(value, "accept") || !strcasecmp(value, "drop") ||
+		       (!strcasecmp(value, "reject") && strcmp(name, "policy_forward") != 0);
+	if (strncmp(name, "log", 3) == 0 || strcmp(name, "layer2_protocols") == 0)
+		return true;
+	return *file->machine ? word_listed("0 1", value) : is_proxmox_number(value);
+}
+
+/* Returns the last value of an option such as "enable: 1", or `initial`. Proxmox VE ignores a line
+ * with a comment, or with another value than it knows. */
 static const char *option(struct file *file, const char *name, const char *initial)
 {
-	const char *known = strncmp(name, "policy", 6) == 0		      ? "accept drop reject"
-			    : strncmp(name, "log", 3) == 0 || !*file->machine ? NULL
-									      : "0 1";
 	const size_t nr = strlen(name);
 
 	for (size_t i = 0; i < file->lines.nr; i++) {
@@ -117,11 +192,8 @@ static const char *option(struct file *file, const char *name, const char *initi
 		    strncasecmp(line->text, name, nr) == 0 && line->text[nr] == ':') {
 			const char *value =
 				line->text + nr + 1 + strspn(line->text + nr + 1, " \t");
-			char small[8] = "";
 
-			for (size_t k = 0; value[k] && k < sizeof(small) - 1; k++)
-				small[k] = (char)(value[k] | 0x20);
-			line->used = !known || word_listed(known, small);
+			line->used = !line->commented && is_option_value(file, name, value);
 			initial = line->used ? value : initial;
 		}
 	}
@@ -131,6 +203,19 @@ static const char *option(struct file *file, const char *name, const char *initi
 static bool option_is(struct file *file, const char *name, const char *value)
 {
 	return strcasecmp(option(file, name, ""), value) == 0;
+}
+
+/* A file that names a group on each line has far more rules than lines. */
+static bool has_too_many_rules(struct proxmox_reader *reader)
+{
+	const size_t max = reader->given.max_rules;
+
+	if (max && !reader->firewall->refusal &&
+	    (reader->chains[0]->rules.nr + reader->chains[1]->rules.nr > max ||
+	     reader->steps > max * STEPS_PER_RULE))
+		reader->firewall->refusal = import_text(
+			reader->firewall, "they are more than %zu, or take too long", max);
+	return max && reader->firewall->refusal;
 }
 
 /* ---- Addresses ------------------------------------------------------------------------------- */
@@ -159,6 +244,17 @@ static const char *local_name(const char *name)
 	return strchr(name, '/') ? strchr(name, '/') + 1 : name;
 }
 
+/* Whether the text is an address, or a prefix with its length. It may have host bits. */
+static bool is_proxmox_prefix(const char *text)
+{
+	struct number_range range;
+	uint8_t family;
+
+	return !strchr(text, '-') &&
+	       (!strchr(text, '/') || is_proxmox_number(strchr(text, '/') + 1)) &&
+	       addresses_parse(text, &family, &range) == 0;
+}
+
 /* "[ALIASES]: office 10.20.0.0/16". Returns the address, or `name` itself. */
 static const char *without_alias(struct proxmox_reader *reader, const char *name)
 {
@@ -171,14 +267,15 @@ static const char *without_alias(struct proxmox_reader *reader, const char *name
 	for (size_t n = 0; n < 2 && !found && nr; n++) {
 		struct file *file = scope_of(reader, name, n);
 
-		for (size_t i = 0; file && i < file->lines.nr; i++) {
+		for (size_t i = 0; file && i < file->lines.nr; i++, reader->steps++) {
 			struct line *line = &file->lines.items[i];
 
 			if (strcmp(line->section, "aliases") == 0 &&
 			    is_known_by_now(reader, file, line) &&
 			    strncasecmp(line->text, wanted, nr) == 0 &&
-			    (line->text[nr] == ' ' || line->text[nr] == '\t')) {
-				found = line->text + nr + strspn(line->text + nr, " \t");
+			    (line->text[nr] == ' ' || line->text[nr] == '\t') &&
+			    is_proxmox_prefix(line->text + nr + 1)) {
+				found = line->text + nr + 1;
 				line->used = true;
 			}
 		}
@@ -186,18 +283,22 @@ static const char *without_alias(struct proxmox_reader *reader, const char *name
 	return found ? found : name;
 }
 
-/* Proxmox VE ignores an entry that is wrong, and one for all addresses. */
+/* Proxmox VE ignores an entry that is wrong, one for all addresses, and a repeated one. */
 static void enter_set_line(struct proxmox_reader *scope, struct line *line,
-			   struct import_group *group)
+			   struct import_group *group, struct hash_table *seen)
 {
 	const bool negated = *line->text == '!';
+	const bool ranges = scope->given.nftables || scope->file == scope->sdn;
+	const char *entry = line->text + negated + strspn(line->text + negated, " \t");
 	struct number_range range;
 	const char *text;
 	uint8_t family;
 
 	scope->line = line;
-	text = without_alias(scope, line->text + negated + strspn(line->text + negated, " \t"));
-	if (addresses_parse(text, &family, &range) < 0 ||
+	text = without_alias(scope, entry);
+	if ((ranges ? addresses_parse(text, &family, &range) < 0
+		    : !is_proxmox_prefix(text) ||
+			      table_add_name(&scope->firewall->arena, seen, entry, line) != line) ||
 	    strcmp(strchr(line->text, '/') ?: "", "/0") == 0)
 		remark(scope->firewall, RANK_NOTE, line->place,
 		       "has no effect: Proxmox VE ignores it, since a set cannot have %s", text);
@@ -211,19 +312,25 @@ static bool enter_set(struct proxmox_reader *reader, struct file *file, const ch
 {
 	const char *section = import_text(reader->firewall, "ipset %s", name);
 	struct proxmox_reader scope = *reader;
+	struct hash_table seen = {};
 	bool found = false;
 
+	scope.steps = 0;
 	scope.file = file; /* a set of the cluster knows no alias of a guest */
-	for (size_t i = 0; i < file->lines.nr; i++) {
+	for (size_t i = 0; i < file->lines.nr && !has_too_many_rules(reader);
+	     i++, reader->steps++) {
 		struct line *line = &file->lines.items[i];
 
 		if (strcmp(line->section, section) != 0 ||
 		    (!group && !is_known_by_now(reader, file, line)))
 			continue;
-		found = true;
-		line->used |= group != NULL;
-		if (group && *line->text)
-			enter_set_line(&scope, line, group);
+		if (!group)
+			return true;
+		found = line->used = true;
+		if (*line->text)
+			enter_set_line(&scope, line, group, &seen);
+		reader->steps += scope.steps;
+		scope.steps = 0;
 	}
 	return found;
 }
@@ -232,18 +339,25 @@ static struct import_group *find_set(struct proxmox_reader *reader, const char *
 {
 	for (size_t n = 0; n < 3; n++) {
 		struct file *file = scope_of(reader, name, n);
-		const char *key = file ? import_text(reader->firewall, "%s/%s", file->machine,
-						     local_name(name))
-				       : NULL;
-		struct import_group *group = key ? group_find(reader->firewall, key) : NULL;
+		const bool manages = file == reader->cluster && reader->given.network &&
+				     strcmp(local_name(name), "management") == 0;
+		struct import_group *group;
+		const char *key;
 
-		if (!group && file && enter_set(reader, file, local_name(name), NULL)) {
-			group = group_add(reader->firewall, key, key + !*file->machine);
-			enter_set(reader, file, local_name(name), group);
-			group->changes = !group->entries.nr;
-		}
+		/* Only the implied rules know "management" unless cluster.fw has it. */
+		if (!file || !(enter_set(reader, file, local_name(name), NULL) ||
+			       (manages && strcmp(reader->file->machine, "implied") == 0)))
+			continue;
+		key = import_text(reader->firewall, "%s/%s", file->machine, local_name(name));
+		group = group_find(reader->firewall, key);
 		if (group)
 			return group;
+		group = group_add(reader->firewall, key, key + !*file->machine);
+		enter_set(reader, file, local_name(name), group);
+		if (manages)
+			group_enter(reader->firewall, group, reader->given.network, false);
+		group->changes = !group->entries.nr;
+		return group;
 	}
 	return NULL;
 }
@@ -253,6 +367,17 @@ static void ignore_rule(struct proxmox_reader *reader, const char *reason, const
 	remark(reader->firewall, RANK_NOTE, reader->line->place,
 	       "has no effect: Proxmox VE ignores it, since %s%s", reason, word);
 	rule_never(reader->rule);
+}
+
+/* Unlike an alias or a set, a rule can have neither host bits nor a netmask. */
+static bool is_rule_address(const struct proxmox_reader *reader, const char *text)
+{
+	struct dfw_addr address;
+	uint32_t bits;
+
+	return !strchr(text, '/') ||
+	       (is_proxmox_prefix(text) &&
+		(reader->given.nftables || prefix_parse(text, &address, &bits) != -EDOM));
 }
 
 static void take_side(struct proxmox_reader *reader, const char *value, bool destination)
@@ -281,6 +406,7 @@ static void take_side(struct proxmox_reader *reader, const char *value, bool des
 	/* A list has neither aliases nor ranges. */
 	while ((word = strsep(&rest, ",")))
 		if ((strchr(value, ',') && strchr(value, '-')) ||
+		    (strpbrk(word, ".:") && !is_rule_address(reader, word)) ||
 		    !addresses_add(&firewall->arena, sets,
 				   strchr(value, ',') ? word : without_alias(reader, word))) {
 			ignore_rule(reader, "these are no addresses: ", value);
@@ -295,21 +421,59 @@ static void take_side(struct proxmox_reader *reader, const char *value, bool des
 
 /* ---- Rules ----------------------------------------------------------------------------------- */
 
+/* Proxmox VE knows only the first names in /etc/services, and none in a range. */
+static bool is_proxmox_port(char *item)
+{
+	const char *first = strsep(&item, ":");
+	const struct servent *service =
+		is_proxmox_number(first) ? NULL : getservbyname(first, NULL);
+
+	if (service)
+		return !item && strcmp(service->s_name, first) == 0;
+	return is_proxmox_number(first) && (!item || is_proxmox_number(item));
+}
+
 static void take_proxmox_ports(struct proxmox_reader *reader, enum match_field field,
 			       const char *text)
 {
 	const struct ranges *set = ports_parse(&reader->firewall->arena, text);
-	size_t numbers = 1;
+	char *rest = arena_strdup(&reader->firewall->arena, text), *item;
+	size_t numbers = 0;
 
-	for (const char *at = text; (at = strpbrk(at, ",:")); at++) {
-		numbers++;
-		if (*at == ':' && (at == text || at[-1] == ',' || !at[1] || at[1] == ','))
-			set = NULL;
+	while (set && (item = strsep(&rest, ","))) {
+		numbers += strchr(item, ':') ? 2 : 1;
+		set = is_proxmox_port(item) ? set : NULL;
 	}
 	if (!set || numbers > MAX_PORTS)
 		ignore_rule(reader, "these are no ports, or too many: ", text);
-	else if (strcmp(text, "0") != 0)
+	else
 		rule_field(reader->firewall, reader->rule, field, set, false);
+}
+
+/* Proxmox VE knows only the numbers and the first names in /etc/protocols. */
+static bool is_proxmox_protocol(const char *text, unsigned int value)
+{
+	const struct protoent *known = getprotobynumber((int)value);
+
+	return word_listed("0 tcp udp icmp icmpv6", text) ||
+	       (known && (is_proxmox_number(text) || getprotobyname(text)) &&
+		!strpbrk(text, "ABCDEFGHIJKLMNOPQRSTUVWXYZ"));
+}
+
+/* `type` is a name, or with `numbers` also a number. */
+static void take_proxmox_icmp(struct proxmox_reader *reader, const char *type, bool numbers,
+			      bool v6)
+{
+	const char *text = numbers && is_proxmox_number(type)
+				   ? type
+				   : proxmox_icmp_type(reader->firewall, type, v6);
+	struct number_range range;
+
+	if (!text || icmp_parse(text, v6, &range) < 0)
+		ignore_rule(reader, "there is no type of ICMP ", type);
+	else if (v6 || strcmp(text, "255") != 0) /* that is any */
+		rule_range(reader->firewall, reader->rule, MATCH_ICMP + v6, range.low, range.high,
+			   false);
 }
 
 static void take_proxmox_traffic(struct proxmox_reader *reader, const char *protocol,
@@ -317,27 +481,24 @@ static void take_proxmox_traffic(struct proxmox_reader *reader, const char *prot
 {
 	struct import_rule *rule = reader->rule;
 	struct firewall *firewall = reader->firewall;
-	struct number_range type;
 	unsigned int value = 0;
 
-	if (protocol && protocol_number(protocol, &value) < 0) {
+	if (protocol &&
+	    (protocol_number(protocol, &value) < 0 ||
+	     (protocol == reader->options[PROTOCOL] && !is_proxmox_protocol(protocol, value)))) {
 		ignore_rule(reader, "there is no protocol ", protocol);
 		return;
 	}
 	if (value)
 		rule_range(firewall, rule, MATCH_PROTOCOL, value, value, false);
-	if (protocol_has_types((uint8_t)value) && !sources) {
+	if (protocol_has_types((uint8_t)value))
 		rule_family(firewall, rule, value == 1 ? FAMILY_V4 : FAMILY_V6);
-		if (!ports || strcmp(ports, "any") == 0)
-			return;
-		if (icmp_parse(ports, value == 58, &type) < 0)
-			rule_unsaid(firewall, rule,
-				    import_text(firewall, "the ICMP type %s", ports));
-		else
-			rule_range(firewall, rule, MATCH_ICMP + (value == 58), type.low, type.high,
-				   false);
+	sources = sources && strcmp(sources, "0") != 0 ? sources : NULL;
+	if (ports && !sources && word_listed("icmp icmpv6", protocol)) {
+		take_proxmox_icmp(reader, ports, true, value == 58);
 		return;
 	}
+	ports = ports && strcmp(ports, "0") != 0 ? ports : NULL;
 	if ((ports || sources) && !protocol_has_ports((uint8_t)value) && value != 33 &&
 	    value != 136) {
 		ignore_rule(reader, "its ports lack a protocol that has ports", "");
@@ -380,11 +541,17 @@ static void add_proxmox_rule(struct proxmox_reader *reader, bool out, const char
 	if (options[ICMP_TYPE] &&
 	    (options[PORTS] || !word_listed("icmp icmpv6 ipv6-icmp", options[PROTOCOL])))
 		ignore_rule(reader, "its -icmp-type needs ICMP, and no -dport", "");
+	else if (options[ICMP_TYPE])
+		take_proxmox_icmp(reader, options[ICMP_TYPE], false,
+				  strcmp(options[PROTOCOL], "icmp") != 0);
+	if (reader->forwards && rule->verdict == VERDICT_REJECT)
+		ignore_rule(reader, "forwarded packets cannot be rejected", "");
+	if (reader->only_v6)
+		rule_family(firewall, rule, FAMILY_V6);
 	for (size_t side = 0; side < 2; side++)
 		if (options[SOURCE + side])
 			take_side(reader, options[SOURCE + side], side);
-	take_proxmox_traffic(reader, options[PROTOCOL], options[ICMP_TYPE] ?: options[PORTS],
-			     options[SOURCE_PORTS]);
+	take_proxmox_traffic(reader, options[PROTOCOL], options[PORTS], options[SOURCE_PORTS]);
 	if (item) {
 		const char *protocol = strsep(&item, " "), *ports = strsep(&item, " ");
 
@@ -402,6 +569,10 @@ static bool contradicts_macro(const struct proxmox_reader *reader, const char *i
 		for (enum rule_option i = PROTOCOL; i <= SOURCE_PORTS && item; i++) {
 			const char *word = strsep(&item, " ");
 
+			/* A protocol ICMP chooses the macro's items of its family. */
+			if (word_listed("icmp icmpv6", word) &&
+			    word_listed("icmp icmpv6", reader->options[PROTOCOL]))
+				break;
 			if (reader->options[i] &&
 			    strcmp(reader->options[i], word + (*word == '<')) != 0)
 				return true;
@@ -413,9 +584,15 @@ static bool contradicts_macro(const struct proxmox_reader *reader, const char *i
 static void add_macro(struct proxmox_reader *reader, bool out, char *action)
 {
 	const char *name = strsep(&action, "("), *items = proxmox_macro(name);
-	char *rest = items ? arena_strdup(&reader->firewall->arena, items) : NULL, *item;
+	const size_t bytes = strcspn(action, ")");
+	char *rest, *item;
 
-	action[strcspn(action, ")")] = '\0';
+	reader->only_v6 = items && strncmp(items, "6;", 2) == 0;
+	items = reader->only_v6 ? items + 2 : items;
+	rest = items ? arena_strdup(&reader->firewall->arena, items) : NULL;
+	if (strcmp(action + bytes, ")") != 0)
+		reader->unknown = "a macro without its parenthesis";
+	action[bytes] = '\0';
 	if (!items || contradicts_macro(reader, items)) {
 		reader->unknown = import_text(reader->firewall, "%s macro %s",
 					      items ? "options against the" : "the unknown", name);
@@ -447,12 +624,15 @@ static void read_rule_options(struct proxmox_reader *reader, char *rest)
 
 	memset(reader->options, 0, sizeof(reader->options));
 	reader->unknown = NULL;
+	reader->only_v6 = false;
 	while ((word = next_proxmox_word(&rest))) {
 		size_t i = 0;
 
 		while (i < RULE_OPTIONS && !word_listed(names[i], word))
 			i++;
-		if (i == RULE_OPTIONS || !(reader->options[i] = next_proxmox_word(&rest)) ||
+		/* A single blank stands before the value. */
+		if (i == RULE_OPTIONS || !rest || isblank((unsigned char)*rest) ||
+		    !(reader->options[i] = next_proxmox_word(&rest)) ||
 		    (i == LOG_LEVEL &&
 		     !word_listed("emerg alert crit err warning notice info debug "
 				  "nolog",
@@ -476,9 +656,13 @@ static void read_proxmox_rule(struct proxmox_reader *reader, struct file *file, 
 	read_rule_options(reader, rest);
 	if (reader->options[CARD] && strcmp(line->section, "rules") != 0)
 		reader->unknown = "-i within a group";
+	for (enum rule_option i = PROTOCOL; i < RULE_OPTIONS; i++)
+		if (reader->options[i] && strcasecmp(kind, "GROUP") == 0)
+			reader->unknown = "more than -i behind a group";
 	if (!*kind || *kind == '|' ||
 	    (reader->options[CARD] && strcmp(reader->options[CARD], reader->card) != 0) ||
-	    (reader->follows && strcasecmp(kind, "FORWARD") == 0))
+	    (reader->follows && strcasecmp(kind, "GROUP") != 0 &&
+	     (strcasecmp(kind, "FORWARD") == 0) != reader->forwards))
 		return;
 	line->used = true;
 	/* Groups are defined in cluster.fw, and do not nest. */
@@ -488,13 +672,21 @@ static void read_proxmox_rule(struct proxmox_reader *reader, struct file *file, 
 					import_text(firewall, "group %s", action)))
 			remark(firewall, RANK_NOTE, line->place,
 			       "has no effect: there is no group %s", action);
-	} else if (!action || (strcasecmp(kind, "IN") != 0 && strcasecmp(kind, "OUT") != 0)) {
+		return;
+	}
+	if (!action || (strcasecmp(kind, reader->forwards ? "FORWARD" : "IN") != 0 &&
+			strcasecmp(kind, "OUT") != 0)) {
 		remark(firewall, RANK_NOTE, line->place,
 		       "has no effect: it is not a rule for a guest");
-	} else if (strchr(action, '(')) {
-		add_macro(reader, strcasecmp(kind, "OUT") == 0, action);
-	} else {
-		add_proxmox_rule(reader, strcasecmp(kind, "OUT") == 0, action, NULL);
+		return;
+	}
+	for (size_t out = 0; out < 2; out++) {
+		if (!reader->forwards && out != (strcasecmp(kind, "OUT") == 0))
+			continue;
+		if (strchr(action, '('))
+			add_macro(reader, out, arena_strdup(&firewall->arena, action));
+		else
+			add_proxmox_rule(reader, out, action, NULL);
 	}
 }
 
@@ -504,8 +696,10 @@ static bool read_section_rules(struct proxmox_reader *reader, struct file *file,
 {
 	bool found = false;
 
-	for (size_t i = 0; i < file->lines.nr; i++)
+	reader->steps += file->lines.nr;
+	for (size_t i = 0; i < file->lines.nr && !has_too_many_rules(reader); i++)
 		if (strcmp(file->lines.items[i].section, section) == 0) {
+			reader->steps += STEPS_PER_RULE / 4;
 			read_proxmox_rule(reader, file, &file->lines.items[i]);
 			found = true;
 		}
@@ -592,6 +786,41 @@ static struct import_group *add_ipfilter(struct proxmox_reader *reader, const ch
 	return set;
 }
 
+/* Adds a rule that Proxmox VE has in no file. */
+static struct import_rule *add_implied_rule(struct proxmox_reader *reader, bool out,
+					    const char *name, enum verdict verdict)
+{
+	struct import_rule *rule = rule_new(reader->firewall, reader->chains[out], NULL, name);
+
+	rule->verdict = verdict;
+	rule->comment = name;
+	return reader->rule = rule;
+}
+
+/* The policies DROP and REJECT make exceptions for a few ports. */
+static void add_policy_exceptions(struct proxmox_reader *reader, bool out, enum verdict policy)
+{
+	static const struct {
+		enum verdict policy, verdict;
+		const char *name, *protocol, *ports, *sources;
+	} exceptions[] = {
+		{VERDICT_DROP, VERDICT_REJECT, PROXMOX_POLICY "-whois", "tcp", "43", NULL},
+		{VERDICT_REJECT, VERDICT_DROP, PROXMOX_POLICY "-upnp", "udp", "1900", NULL},
+		{VERDICT_REJECT, VERDICT_DROP, PROXMOX_POLICY "-dns", "udp",
+		 "0:134,136,140:444,446:65535", "53"},
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(exceptions); i++) {
+		if (exceptions[i].policy != policy)
+			continue;
+		add_implied_rule(reader, out, exceptions[i].name, exceptions[i].verdict);
+		take_proxmox_traffic(reader, exceptions[i].protocol, exceptions[i].ports,
+				     exceptions[i].sources);
+		rule_family(reader->firewall, reader->rule,
+			    policy == VERDICT_DROP ? FAMILY_V6 : FAMILIES);
+	}
+}
+
 static void set_card_policy(struct proxmox_reader *reader, struct file *file, bool out)
 {
 	const char *policy =
@@ -605,6 +834,59 @@ static void set_card_policy(struct proxmox_reader *reader, struct file *file, bo
 		strcasecmp(option(reader->machine, out ? "log_level_out" : "log_level_in", "nolog"),
 			   "nolog") != 0 &&
 		rest->verdict != VERDICT_ACCEPT;
+	if (reader->follows && !reader->given.nftables)
+		add_policy_exceptions(reader, out, rest->verdict);
+}
+
+/* Whether some neighbour may get this message of ND through the chain. */
+static bool passes_nd(struct firewall *firewall, const struct import_chain *chain, number type)
+{
+	struct import_match nd = {.families = FAMILY_V6};
+
+	nd.fields[MATCH_PROTOCOL] = ranges_of(&firewall->arena, 58, 58);
+	nd.fields[MATCH_ICMP6] = ranges_of(&firewall->arena, type << 8, type << 8);
+	for (size_t i = 0; i < chain->rules.nr; i++) {
+		const struct import_rule *rule = chain->rules.items[i];
+
+		for (size_t k = 0; rule->place && k < rule->matches.nr; k++)
+			if (rule->verdict == VERDICT_ACCEPT
+				    ? match_meets(&rule->matches.items[k], &nd)
+				    : match_within(&nd, &rule->matches.items[k]))
+				return rule->verdict == VERDICT_ACCEPT;
+	}
+	return chain->policy->verdict == VERDICT_ACCEPT;
+}
+
+/* dfw cannot drop ND alone, and no rule drops ARP. If Proxmox VE drops one of them, no neighbour
+ * is found in that family. So a first rule drops the family. Call it after the last rule. */
+static void drop_unresolvable(struct proxmox_reader *reader)
+{
+	struct firewall *firewall = reader->firewall;
+	struct import_chain **chains = reader->chains;
+	const char *protocols = option(reader->machine, "layer2_protocols", "arp");
+	uint8_t families = strcasestr(protocols, "arp") || strstr(protocols, "806") ? 0 : FAMILY_V4;
+
+	if (option_is(reader->machine, "ndp", "0") &&
+	    !(passes_nd(firewall, chains[0], 135) && passes_nd(firewall, chains[1], 136)) &&
+	    !(passes_nd(firewall, chains[1], 135) && passes_nd(firewall, chains[0], 136)))
+		families |= FAMILY_V6;
+	/* These options stay among the remarks. */
+	for (size_t i = 0; i < reader->machine->lines.nr; i++) {
+		struct line *line = &reader->machine->lines.items[i];
+
+		line->used &= strncasecmp(line->text, "ndp:", 4) != 0 &&
+			      strncasecmp(line->text, "layer2_protocols:", 17) != 0;
+	}
+	for (size_t out = 0; out < 2 && families; out++) {
+		struct import_rule *rule =
+			add_implied_rule(reader, out, "no-neighbours", VERDICT_DROP);
+		struct import_rule **rules = chains[out]->rules.items;
+
+		rule_family(firewall, rule, families);
+		/* The rule for established flows stays the first. */
+		memmove(&rules[2], &rules[1], (chains[out]->rules.nr - 2) * sizeof(*rules));
+		rules[1] = rule;
+	}
 }
 
 /* Adds the chains of a vport. They accept everything. */
@@ -649,6 +931,7 @@ static struct proxmox_card read_card_rules(struct proxmox_reader *reader, unsign
 	read_section_rules(reader, reader->machine, "rules");
 	for (size_t out = 0; out < 2; out++)
 		set_card_policy(reader, reader->machine, out);
+	drop_unresolvable(reader);
 	return options;
 }
 
@@ -682,6 +965,9 @@ static bool remark_guest_option(struct firewall *firewall, const struct line *li
 	} options[] = {
 		{"dhcp:", "1", RANK_WIDER, "DHCP passes unless the vport's profile has `dhcp off`"},
 		{"ndp:", "1", RANK_WIDER, "ND passes unless the vport's profile has `arp-nd off`"},
+		{"layer2_protocols:", "", RANK_NARROWER,
+		 "ARP passes, and other frames need the profile's `ethertype`"},
+		{"ips_queues:", "", RANK_UNUSED, "only ips uses it"},
 		{"macfilter:", "1", RANK_NARROWER,
 		 "the vport needs a profile with `guard-mac off`"},
 		{"radv:", "0", RANK_NARROWER, "the vport needs a profile with `guard-ra off`"},
@@ -689,7 +975,8 @@ static bool remark_guest_option(struct firewall *firewall, const struct line *li
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(options); i++)
-		if (strncasecmp(line->text, options[i].name, strlen(options[i].name)) == 0) {
+		if (!line->commented &&
+		    strncasecmp(line->text, options[i].name, strlen(options[i].name)) == 0) {
 			if (line->text[strlen(line->text) - 1] != *options[i].usual)
 				remark(firewall, options[i].rank, line->place, "%s: %s", line->text,
 				       options[i].text);
@@ -788,6 +1075,7 @@ static struct proxmox_reader begin_following(struct firewall *firewall,
 					      files->id, files->own),
 		.sdn = read_proxmox_lines(firewall, "sdn", "sdn", files->sdn),
 		.follows = true,
+		.given = *files,
 	};
 
 	begin_proxmox_chains(&reader, "*");
@@ -813,22 +1101,54 @@ bool read_proxmox_node(struct firewall *firewall, const struct proxmox_files *fi
 		       const char *device, const char *implied)
 {
 	struct proxmox_reader reader = begin_following(firewall, files);
+	struct file *added;
 
 	if (!cluster_is_enabled(reader.cluster) || option_is(reader.machine, "enable", "0"))
 		return false;
 	reader.card = device;
+	added = read_proxmox_lines(firewall, "implied", "implied", implied);
 	drop_blacklisted(&reader);
 	read_section_rules(&reader,
 			   read_proxmox_lines(firewall, "implied", "igmp",
 					      "[RULES]\nIN ACCEPT -p 2\nOUT ACCEPT -p 2\n"),
 			   "rules");
+	if (files->nftables)
+		read_section_rules(&reader, added, "rules");
 	read_section_rules(&reader, reader.machine, "rules");
 	read_section_rules(&reader, reader.cluster, "rules");
-	read_section_rules(&reader, read_proxmox_lines(firewall, "implied", "implied", implied),
-			   "rules");
+	if (!files->nftables)
+		read_section_rules(&reader, added, "rules");
 	for (size_t out = 0; out < 2; out++)
 		set_card_policy(&reader, reader.cluster, out);
+	drop_unresolvable(&reader);
+	for (size_t i = 0; i < reader.machine->lines.nr; i++)
+		if (strncasecmp(reader.machine->lines.items[i].text, "ndp:", 4) == 0)
+			remark_guest_option(firewall, &reader.machine->lines.items[i]);
 	return true;
+}
+
+bool read_proxmox_vnet(struct firewall *firewall, const struct proxmox_files *files)
+{
+	struct proxmox_reader reader = begin_following(firewall, files);
+
+	if (!cluster_is_enabled(reader.cluster) || !option_is(reader.machine, "enable", "1"))
+		return false;
+	reader.card = "";
+	reader.forwards = true;
+	read_section_rules(&reader, reader.machine, "rules");
+	for (size_t out = 0; out < 2 && option_is(reader.machine, "policy_forward", "DROP");
+	     out++) {
+		reader.chains[out]->policy->verdict = VERDICT_DROP;
+		reader.chains[out]->policy->log =
+			strcasecmp(option(reader.machine, "log_level_forward", "nolog"), "nolog") !=
+			0;
+	}
+	return true;
+}
+
+bool proxmox_uses_nftables(struct firewall *firewall, const char *text)
+{
+	return option_is(read_proxmox_lines(firewall, "host.fw", "host", text), "nftables", "1");
 }
 
 void read_proxmox_forward(struct firewall *firewall, const char *name, const char *text)

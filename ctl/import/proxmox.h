@@ -13,9 +13,12 @@
 /* The texts of the files. */
 struct proxmox_files {
 	const char *cluster;
-	const char *sdn; /* the sets of SDN, in the form of cluster.fw */
-	const char *own; /* the guest's or the node's */
-	const char *id;	 /* "100", or "host" */
+	const char *sdn;     /* the sets of SDN, in the form of cluster.fw */
+	const char *own;     /* the guest's or the node's */
+	const char *id;	     /* "100", "host", or a VNet's name */
+	const char *network; /* the nodes' network, which is in the set "management" */
+	bool nftables;	     /* Proxmox VE's firewall is that for nftables */
+	size_t max_rules;    /* more give a refusal */
 };
 
 /* The options of a card that are no rules. */
@@ -31,11 +34,16 @@ struct proxmox_card {
 struct proxmox_card read_proxmox_card(struct firewall *firewall, const struct proxmox_files *files,
 				      unsigned int card, const char *net);
 /* Reads the node's rules for packets on a device; "" is a device that no rule names. `implied` has
- * the section [RULES] that follows those of the files. Returns whether the node filters. */
+ * the section [RULES] that Proxmox VE adds to those of the files. Returns whether the node
+ * filters. */
 bool read_proxmox_node(struct firewall *firewall, const struct proxmox_files *files,
 		       const char *device, const char *implied);
-/* Adds a remark for each line that drops forwarded packets. `name` is the file's. */
+/* Reads the rules of a VNet for both directions of its cards. Returns whether the VNet filters. */
+bool read_proxmox_vnet(struct firewall *firewall, const struct proxmox_files *files);
+/* Adds a remark for each line that drops routed packets. `name` is the file's. */
 void read_proxmox_forward(struct firewall *firewall, const char *name, const char *text);
+/* Whether a host.fw chooses the firewall for nftables. */
+bool proxmox_uses_nftables(struct firewall *firewall, const char *text);
 /* Returns the address of an alias of cluster.fw, or NULL. */
 const char *proxmox_alias(struct firewall *firewall, const char *cluster, const char *name);
 
@@ -44,6 +52,8 @@ const char *proxmox_setting(struct firewall *firewall, const char *text, const c
 /* Returns the value of a part such as "firewall=1" in the line of a card, or "". It ends before a
  * slash. */
 const char *card_setting(struct firewall *firewall, const char *net, const char *name);
+/* Returns the numbers of a named type of ICMP, such as "3/1", or NULL. */
+const char *proxmox_icmp_type(struct firewall *firewall, const char *name, bool v6);
 /* Reads the MAC in the line of a card. Returns whether there is one. */
 bool proxmox_card_mac(const char *net, uint8_t mac[6]);
 

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The macros of pve-firewall(8), appendix "Firewall Macro Definitions": protocol, ports, and source
- * ports behind '<'. */
+ * ports behind '<'. A first item "6" says that the macro is only for IPv6. */
 #include <string.h>
 #include <strings.h>
 
-#include "firewall.h"
+#include "proxmox.h"
 #include "util.h"
 
 static const struct {
@@ -22,7 +22,7 @@ static const struct {
 	{"DAAP", "tcp 3689;udp 3689"},
 	{"DCC", "tcp 6277"},
 	{"DHCPfwd", "udp 67:68 <67:68"},
-	{"DHCPv6", "udp 546:547 <546:547"},
+	{"DHCPv6", "6;udp 546:547 <546:547"},
 	{"Distcc", "tcp 3632"},
 	{"DNS", "udp 53;tcp 53"},
 	{"Finger", "tcp 79"},
@@ -105,4 +105,34 @@ const char *proxmox_macro(const char *name)
 		if (strcasecmp(macros[i].name, name) == 0)
 			return macros[i].items;
 	return NULL;
+}
+
+/* The names of ICMP's types and codes in iptables(8). Proxmox VE takes no others. */
+static const char *const icmp_type_names[] = {
+	" any=255 echo-reply=0 destination-unreachable=3 network-unreachable=3/0 "
+	"host-unreachable=3/1 protocol-unreachable=3/2 port-unreachable=3/3 "
+	"fragmentation-needed=3/4 source-route-failed=3/5 network-unknown=3/6 host-unknown=3/7 "
+	"network-prohibited=3/9 host-prohibited=3/10 TOS-network-unreachable=3/11 "
+	"TOS-host-unreachable=3/12 communication-prohibited=3/13 host-precedence-violation=3/14 "
+	"precedence-cutoff=3/15 source-quench=4 redirect=5 network-redirect=5/0 host-redirect=5/1 "
+	"TOS-network-redirect=5/2 TOS-host-redirect=5/3 echo-request=8 router-advertisement=9 "
+	"router-solicitation=10 time-exceeded=11 ttl-zero-during-transit=11/0 "
+	"ttl-zero-during-reassembly=11/1 parameter-problem=12 ip-header-bad=12/0 "
+	"required-option-missing=12/1 timestamp-request=13 timestamp-reply=14 "
+	"address-mask-request=17 address-mask-reply=18",
+	" destination-unreachable=1 no-route=1/0 communication-prohibited=1/1 beyond-scope=1/2 "
+	"address-unreachable=1/3 port-unreachable=1/4 failed-policy=1/5 reject-route=1/6 "
+	"packet-too-big=2 time-exceeded=3 ttl-zero-during-transit=3/0 "
+	"ttl-zero-during-reassembly=3/1 parameter-problem=4 bad-header=4/0 unknown-header-type=4/1 "
+	"unknown-option=4/2 echo-request=128 echo-reply=129 router-solicitation=133 "
+	"router-advertisement=134 neighbor-solicitation=135 neighbour-solicitation=135 "
+	"neighbor-advertisement=136 neighbour-advertisement=136 redirect=137",
+};
+
+const char *proxmox_icmp_type(struct firewall *firewall, const char *name, bool v6)
+{
+	const char *found = strstr(icmp_type_names[v6], import_text(firewall, " %s=", name));
+
+	found = found ? strchr(found, '=') + 1 : NULL;
+	return found ? import_text(firewall, "%.*s", (int)strcspn(found, " "), found) : NULL;
 }

@@ -13,6 +13,7 @@
 #include "loader/state/vports.h"
 #include "log.h"
 #include "policy/language/model.h"
+#include "policy/followed.h"
 #include "vport_editor.h"
 
 /* An address that the operator assigns overrides one learned from a VM. */
@@ -432,11 +433,13 @@ int vport_quarantine(struct vport_editor *editor, struct vport *vport, bool on,
 	_cleanup_spec_ struct vport_spec *spec = spec_copy(vport->spec);
 	int r;
 
-	if (spec_is_quarantined(vport->spec) == on)
+	if (spec_is_quarantined(vport->spec) == on &&
+	    !tags_have_fault(vport->spec->tags, vport->spec->nr_tags))
 		return 0;
 	if (!spec)
 		return fail_errno(-ENOMEM, "vport %s", vport->spec->name);
-	r = spec_quarantine(spec, on) ?: vport_set(editor, vport, &spec, errors);
+	r = spec_quarantine(spec, false) ?: spec_quarantine(spec, on);
+	r = r ?: vport_set(editor, vport, &spec, errors);
 	if (r == 0)
 		log_notice("vport %s: its quarantine %s", vport->spec->name,
 			   on ? "begins" : "ends");

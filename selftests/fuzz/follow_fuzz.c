@@ -2,8 +2,8 @@
 /*
  * Fuzzes the readers of libvirt and Proxmox VE. Lines "---" divide the input into files. The first
  * letter selects the platform. 'l': a network, and a running and a defined domain. 'p': cluster.fw,
- * the rules of a guest and of its node, its configuration, corosync.conf, and SDN's two files.
- * The rules of each object must be valid.
+ * the rules of a guest and of its node or VNet, its configuration, corosync.conf, and SDN's two
+ * files. The rules of each object must be valid.
  */
 #include <stdint.h>
 
@@ -51,11 +51,14 @@ static void fuzz_proxmox(const char *const *files)
 		.sdn = sdn,
 		.members = "{\"nodelist\": {\"a\": {\"ip\": \"10.0.0.1\"}}}",
 		.corosync = files[4],
+		.addresses = addresses,
+		.nftables = strstr(files[2], "nftables") != NULL,
 	};
 
-	must_be_valid(pve_guest_object(&cluster,
-				       &(struct pve_guest){"100", "a", false, files[3], files[1]}));
-	must_be_valid(pve_node_object(&cluster, "a", files[2], addresses));
+	must_be_valid(pve_guest_object(&cluster, &(struct pve_guest){"100", "a", false, files[3],
+								     files[1], "10.0.0.1/24"}));
+	must_be_valid(pve_node_object(&cluster, "a", files[2]));
+	must_be_valid(pve_vnet_object(&cluster, "v", files[2]));
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes);

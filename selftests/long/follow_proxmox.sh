@@ -78,7 +78,31 @@ cold() {
 }
 it "a guest that starts on another node has its vport there" cold
 
+squatter() {
+    printf '%s\n' "name: squat" "net0: virtio=${VM_MAC[1]},bridge=br0" \
+        >"$TMP/new" && mv "$TMP/new" "$PVE/nodes/b/qemu-server/101.conf" &&
+        becomes b '[.macs, .tags["dfw-quarantine"]] == [[], "fault"]' vport show squat &&
+        becomes a '.followers[0].complaints | any(.object == "guest 100")' status &&
+        cable_to b && role_is prepared && on b ip link del tap100i0 &&
+        becomes b 'map(.name) == ["squat"]' vport list --local
+    local status=$?
+    rm "$PVE/nodes/b/qemu-server/101.conf" && becomes a 'length == 1' vport list &&
+        becomes b 'tostring | test("101.net0") | not' policy show && return $status
+}
+it "a guest of another node cannot take a running guest's MAC, or stop its migration" squatter
+# Host a has made the cluster, so it stores the policy.
+writer_away() {
+    syncd_end_on a KILL && rules 7001,7011 &&
+        echo "tags: late" >>"$PVE/nodes/a/qemu-server/100.conf" &&
+        becomes b '.problems | any(.name == "follower-lag")' status &&
+        becomes a '.[0].tags.late' vport list --local && opens "$WIRE" "${VM_IP[1]}" 7001 &&
+        syncd_on a && has_port a 7011 && has_port b 7011 &&
+        becomes a '.followers[0].why == null' status && becomes b '.followers[0].why == null' status
+}
+it "while the policy's writer is away the rules wait, and then follow" writer_away
+
 takes_over() {
+    BEFORE=$(($(generation_of a) - 4))
     WRITER=$(ctl_on a -j policy history | jq -r 'map(select(.active))[0].generation' |
         xargs -I N sed -n 's/.*this file, on host \([ab]\).*/\1/p' "${HOST_STATE[a]}/policy/N.json")
     OTHER=$(tr ab ba <<<"$WRITER")

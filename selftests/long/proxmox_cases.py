@@ -1,7 +1,13 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: GPL-2.0
 """proxmox_cases.py PREFIX FILE: sends a packet for each case in a file `tests` of pve-firewall, and
-prints the cases with another verdict. The namespaces are those of proxmox_cases.sh."""
+prints the cases with another verdict. The namespaces are those of proxmox_cases.sh.
+
+Proxmox VE's simulator has no kernel, so two kinds of its cases name no real packet:
+- An address such as 239.1.1.1 with `dsttype => 'UNICAST'`. The kernel takes the type from the
+  address. The packet goes to a unicast address.
+- An ICMP error without a cause. Conntrack calls it invalid, and Proxmox VE drops that before the
+  guest's rules. The packet that it quotes is sent first."""
 
 import ctypes
 import ipaddress
@@ -15,9 +21,10 @@ import sys
 import time
 
 PREFIX = sys.argv[1]
-ADDRESSES = {"host": "172.16.1.2", "ct200": "10.0.200.1", "ct201": "10.0.200.2"}
+HOST = "172.16.1.2"
+ZONES = ("host", "outside", "nfvm", "vm100", "ct200")  # a case without an end is for all of these
 ICMP_TYPES = {"host-unreachable": (3, 1), "echo-request": (8, 0), "echo-reply": (0, 0)}
-PROTOCOLS = {"tcp": 6, "udp": 17, "icmp": 1, "icmpv6": 58}
+PROTOCOLS = {"tcp": 6, "udp": 17, "icmp": 1, "icmpv6": 58, "gre": 47}
 WAIT_S = 0.15  # the kernel forwards a packet before send() returns
 
 
@@ -86,33 +93,23 @@ def ip(*words):
     subprocess.run(["ip", "-n", PREFIX + "h", *words], check=False, stderr=subprocess.DEVNULL)
 
 
-def loopback_verdict(port):
-    """No real packet from such an address leaves the host."""
-    with opened("h") as server, opened("h") as client:
-        server.bind(("127.0.0.1", port))
-        server.listen()
-        client.settimeout(5)
-        return "DROP" if client.connect_ex(("127.0.0.1", port)) else "ACCEPT"
-
-
 def verdict(case, port):
     protocol = PROTOCOLS[case.get("proto", "tcp")]
-    ends = [End(case.get(key, "outside"), protocol) for key in ("from", "to")]
-    usual = ("fd00::1", "fd00::2") if protocol == 58 else ("10.11.12.13", "10.11.12.14")
-    source, dest = (ipaddress.ip_address(case.get(key, ADDRESSES.get(end.name, other)))
+    ends = [End(case[key], protocol) for key in ("from", "to")]
+    six = protocol == 58 or ":" in case.get("source", "")
+    usual = ("fd00::1", "fd00::2") if six else ("100.100.1.2", "100.200.3.4")
+    source, dest = (ipaddress.ip_address(case.get(key, HOST if end.host else other))
                     for key, end, other in zip(("source", "dest"), ends, usual))
     if dest.is_multicast and case.get("dsttype") == "UNICAST":
-        dest = ipaddress.ip_address("192.0.2.1")  # no real packet is both
+        dest = ipaddress.ip_address("192.0.2.1")
     own = dest if ends[1].host else source if ends[0].host else None
     if own and own.is_multicast:
         ends[1].socket.setsockopt(socket.IPPROTO_IP, socket.IP_ADD_MEMBERSHIP,
-                                  own.packed + socket.inet_aton(ADDRESSES["host"]))
+                                  own.packed + socket.inet_aton(HOST))
     elif own:
         ip("route", "add", "local", str(own), "dev", "lo", "proto", "99")
-    if source.is_loopback:
-        return loopback_verdict(int(case["dport"]))
     if case.get("dport") == "host-unreachable":
-        ends[1].send(packet(dest, source, 17, (port, 9)), source, ends[0])  # an error needs a cause
+        ends[1].send(packet(dest, source, 17, (port, 9)), source, ends[0])
         time.sleep(WAIT_S)
         ends[0] = End(case["from"], protocol)
     data = packet(source, dest, protocol, (int(case.get("sport", port)), case.get("dport", "4321")))
@@ -123,21 +120,26 @@ def verdict(case, port):
         got = ready[-1].recv(2000)
         if ready[-1] is ends[1].socket and got[12:len(data)] == data[12:]:
             found = "ACCEPT"
-        elif ready[-1] is ends[0].socket and got[12:20] == dest.packed + source.packed:
+        elif ready[-1] is ends[0].socket and got[8 if six else 12:].startswith(
+                dest.packed + source.packed):
             found = "REJECT"
     ip("route", "flush", "table", "local", "proto", "99")
     return found
 
 
 def main():
-    count = 0
+    count = port = 0
     with open(sys.argv[2], encoding="utf-8") as file:
         for line in file:
             case = dict(re.findall(r"(\w+) *=> *'?([^',} ]+)", line.partition("#")[0]))
             count += bool(case)
-            port = 20000 + os.getpid() % 400 * 100 + count
-            if case and (found := verdict(case, port)) != case["action"]:
-                print(f"{found}: {line.strip()}")
+            key = "to" if "from" in case else "from"
+            others = [zone for zone in ZONES if zone not in case.values()]
+            for zone in [] if not case else [case[key]] if key in case else others:
+                port += 1
+                found = verdict({**case, key: zone}, 20000 + os.getpid() % 200 * 200 + port)
+                if found != case["action"]:
+                    print(f"{found}, {key} {zone}: {line.strip()}")
     print(f"{count} cases")
 
 

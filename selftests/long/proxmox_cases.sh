@@ -1,11 +1,10 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# The cases of Proxmox VE's own tests, with real packets. DFW_PROXMOX names the folder test/ of
-# pve-firewall, or a part of it.
+# Cases in the form of Proxmox VE's own tests, with real packets. Those in proxmox/ follow from the
+# source of pve-firewall. DFW_PROXMOX names that program's folder test/, or a part of it.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
-[[ -d ${DFW_PROXMOX:-} ]] || skip_all "DFW_PROXMOX names no folder"
 
 PVE=$TMP/pve
 NODE=$PVE/nodes/n1
@@ -54,13 +53,15 @@ set_up() {
 it "one command filters the guests, and guards their bridges" set_up
 
 cases() {
-    rm -rf "$PVE/firewall" "$NODE/host.fw" && cp -r "$1" "$PVE/firewall" &&
+    rm -rf "$PVE/firewall" "$PVE/sdn" "$NODE/host.fw" && cp -r "$1" "$PVE/firewall" &&
+        { [[ ! -e $1/sdn ]] || cp -r "$1/sdn" "$PVE"; } &&
         { [[ ! -e $1/host.fw ]] || cp "$1/host.fw" "$NODE"; } &&
         follow --once 2>"$TMP/out" &&
         /usr/bin/python3 "$HERE/long/proxmox_cases.py" "$ID" "$1/tests" >"$TMP/out" 2>&1 &&
         [[ $(cat "$TMP/out") =~ ^[1-9][0-9]*\ cases$ ]] && echo "# $(cat "$TMP/out")" ||
         because "$(sed '2,$s/^/# /' "$TMP/out"; ctl drops | tail -n 8)"
 }
-for tests in "$DFW_PROXMOX"/*/tests; do
+[[ -d ${DFW_PROXMOX:-} ]] || skip "Proxmox VE's own cases" "DFW_PROXMOX names no folder"
+for tests in "$HERE"/long/proxmox/*/tests ${DFW_PROXMOX:+"$DFW_PROXMOX"/*/tests}; do
     it "Proxmox VE's verdicts: $(basename "${tests%/*}")" cases "${tests%/*}"
 done

@@ -135,6 +135,31 @@ borrowed_mac() {
         becomes '.quarantined == []' status && return $status
 }
 it "a guest with the MAC of an operator's vport is not open" borrowed_mac
+squatter() {
+    put "$PVE/nodes/n1/qemu-server/99.conf" "name: squat" \
+        "net0: virtio=${VM_MAC[1]},bridge=vmbr0" &&
+        becomes '.followers[0].complaints | map(select(.text | test("mac"; "i")).object) | sort ==
+            ["guest 101", "guest 99"]' status && becomes '.quarantined == ["squat"]' status &&
+        opens "$WIRE" "${VM_IP[1]}" 82
+}
+it "a guest with another's MAC is in quarantine, and both are named" squatter
+taken_over() {
+    ctl quarantine squat >/dev/null &&
+        put "$PVE/nodes/n1/qemu-server/99.conf" "name: squat" "tags: mended" \
+            "net0: virtio=${VM_MAC[7]},bridge=vmbr0" &&
+        becomes '.tags.mended' vport show squat && guest 1 shop "app-shop;later" &&
+        becomes '.tags.later' vport show web && becomes '.quarantined == ["squat"]' status
+}
+it "mending a guest does not end an operator's quarantine" taken_over
+new_card() {
+    put "$PVE/nodes/n1/qemu-server/99.conf" "name: squat" && guest 1 shop "app-shop;last" &&
+        becomes '.tags.last' vport show web &&
+        echo "net1: virtio=${VM_MAC[8]},bridge=vmbr0" >>"$PVE/nodes/n1/qemu-server/99.conf" &&
+        becomes '.quarantined | sort == ["squat", "squat:1"]' status
+    local status=$?
+    rm "$PVE/nodes/n1/qemu-server/99.conf" && becomes '.quarantined == []' status && return $status
+}
+it "a guest's next card is in its quarantine, until the guest is destroyed" new_card
 back() {
     rules 1 "IN ACCEPT -p tcp -dport 80,8282" && has_rule 8282 &&
         ctl policy rollback >/dev/null 2>&1 &&
@@ -174,6 +199,18 @@ outage() {
         becomes 'map(.name) == ["own", "web"]' vport list
 }
 it "after an outage a destroyed guest's vport goes, but only with its device" outage
+as_service() {
+    mkdir -p "$TMP/default" &&
+        put "$TMP/default/dfw-follow-proxmox" "INSTANCE=$ID" "SETTINGS='folder=$PVE node=n1'" &&
+        follow_as_service --once proxmox 2>"$TMP/out" || because "$(cat "$TMP/out")"
+}
+# shellcheck disable=SC2016
+follow_as_service() {
+    nsenter --net="/run/netns/$HOST" unshare -m sh -c 'mount --bind "$0" /etc/default &&
+        exec "$@"' "$TMP/default" \
+        "$BUILD/dfw-follow" "$@"
+}
+it "a task by hand has the instance and the settings of the service" as_service
 leaves() {
     kill "$FOLLOWER" && wait "$FOLLOWER" && follow proxmox --leave &&
         becomes 'map(.name) == ["own"]' vport list && becomes '.followers == []' status &&
@@ -186,7 +223,7 @@ it "a follower that leaves takes only its own along" leaves
 ETC=$TMP/etc/qemu
 # domain NAME N ATTRIBUTES [XML of its interface]
 domain() {
-    put "$ETC/$1.xml" "<domain><name>$1</name><uuid>$2</uuid>" \
+    put "$ETC/$1.xml" "<domain><name>$1</name><uuid>${UUID:-$2}</uuid>" \
         "<metadata><d:vport xmlns:d='urn:dfw' $3/></metadata><devices><interface type='bridge'>" \
         "<mac address='${VM_MAC[$2]}'/>${4:-}</interface></devices></domain>"
 }
@@ -214,10 +251,30 @@ renamed() {
 }
 it "a renamed domain keeps the operator's settings, and an undefined one loses its vport" renamed
 marked() {
-    domain e 4 "tag='dfw-fault=yes,step=1'" && becomes '.tags.step == "1"' vport show e &&
-        ctl quarantine e >/dev/null && domain e 4 "tag='dfw-fault=yes,step=2'" &&
+    domain e 4 "tag='dfw-quarantine=fault,step=1'" && becomes '.tags.step == "1"' vport show e &&
+        ctl quarantine e >/dev/null && domain e 4 "tag='dfw-quarantine=fault,step=2'" &&
         becomes '.tags.step == "2"' vport show e && domain f 5 "" &&
         becomes 'any(.name == "f")' vport list &&
         holds '.tags["dfw-quarantine"]' vport show e >/dev/null
 }
 it "a guest's tags cannot end an operator's quarantine" marked
+# tap N LAST: libvirt's tap vnetN of a guest with the MAC of VM LAST
+tap() {
+    ip -n "$HOST" tuntap add "vnet$1" mode tap &&
+        ip -n "$HOST" link set "vnet$1" address "fe${VM_MAC[$2]:2}"
+}
+second_tap() {
+    tap 1 9 && becomes '[.dev, .attached] == ["vnet1", true]' vport show own && tap 2 9 &&
+        domain c 9 "" "<target dev='vnet2'/>" &&
+        becomes '[.dev, .attached, .tags["dfw-quarantine"]] == ["vnet2", true, "fault"]' \
+            vport show c &&
+                becomes '[.dev, .attached, .tags] == ["vnet1", true, {}]' vport show own &&
+        ip -n "$HOST" link del vnet2 && domain c 9 "" && becomes 'all(.name != "c")' vport list
+}
+it "a second tap with the MAC of an operator's vport is in quarantine" second_tap
+borrowed_vport() {
+    tap 3 5 && UUID=g domain g 5 "" "<target dev='vnet3'/>" &&
+        becomes '[.dev, .tags["dfw-quarantine"]] == ["vnet3", "fault"]' vport show f &&
+        ip -n "$HOST" link del vnet3 && rm "$ETC/g.xml" && becomes '.quarantined == ["e"]' status
+}
+it "a guest with the MAC of a stopped one does not get that one's rights" borrowed_vport

@@ -225,7 +225,7 @@ cat >"$TMP/pve/firewall/100.fw" <<'EOF'
 enable: 1
 
 [IPSET own]
-10.8.0.1-10.8.0.9
+10.8.0.4/30
 
 [RULES]
 |IN Telnet(ACCEPT)

@@ -499,6 +499,17 @@ static void test_scopes(void)
 			"IN DROP -source late",
 			"GROUP card",
 			"GROUP guest",
+			"GROUP all -p udp",
+			"IN DROP -source 10.0.0.1/24",
+			"IN DROP -source 10.0.0.0/255.0.0.0",
+			"IN DROP -source wide",
+			"IN DROP -p TCP",
+			"IN DROP -p  tcp",
+			"IN DROP -p tcp -dport ssh:80",
+			"IN DROP -p 1 -dport 8",
+			"IN DROP -p icmp -icmp-type 8",
+			"IN DROP -p icmp -dport ping",
+			"IN SSH(DROP",
 		};
 		char text[256];
 
@@ -509,6 +520,7 @@ static void test_scopes(void)
 				 i < ARRAY_SIZE(lines) ? lines[i] : "IN DROP -source own");
 			CHECK(proxmox_gives(PVE_ON
 					    "[IPSET s]\n10.0.0.1\n[group card]\nIN DROP -i net0\n"
+					    "[ALIASES]\nwide  10.0.0.4\n[group all]\nIN DROP\n"
 					    "[group guest]\nIN DROP -source own\n",
 					    text,
 					    i < ARRAY_SIZE(lines) ? "tier input {\n\t100-7: allow"

@@ -1,0 +1,164 @@
+#!/bin/bash
+# SPDX-License-Identifier: GPL-2.0
+# dfw-follow at dfw's limits, beside an operator's work, across a restart of dfwd, and with the
+# hookscript of the last release. Guest 101 is innocent, and each change of its rules must hold.
+# shellcheck source=selftests/lib.sh disable=SC2015,SC2031,SC2119,SC2317
+. "$(dirname "$0")/../lib.sh"
+need_root
+
+PVE=$TMP/pve
+CONFIGURATIONS=$PVE/nodes/n1/qemu-server
+PORT=7000
+follow() {
+    $EXEC nsenter --net="/run/netns/$HOST" "$BUILD/dfw-follow" -i "$ID" "$@" proxmox "folder=$PVE" \
+        node=n1 rules=guests
+}
+# guest N: VM 100+N. The first two are the test's VMs.
+guest() {
+    printf 'name: g%d\nnet0: virtio=%s,bridge=vmbr0,firewall=1\n' "$1" \
+        "${VM_MAC[$1]:-02:00:00:00:99:$1}" >"$TMP/new" &&
+        mv "$TMP/new" "$CONFIGURATIONS/$((100 + $1)).conf"
+}
+# rules N: the lines of standard input follow a rule for port 80
+rules() {
+    { printf '[OPTIONS]\nenable: 1\n[RULES]\nIN HTTP(ACCEPT)\n' && cat; } >"$TMP/new" &&
+        mv "$TMP/new" "$PVE/firewall/$((100 + $1)).fw"
+}
+# becomes FILTER COMMAND..: the filter of jq soon holds for the answer of dfwctl
+becomes() {
+    answers() { { ctl -j "${@:2}" || :; } | jq -e "$1"; }
+    until_true 120 answers "$@" ||
+        because "not $1: $(ctl "${@:2}" 2>&1 | tail -n 20) $(tail -n 3 "$TMP/follower")"
+}
+change() { listen "${VM[1]}" $((++PORT)) && rules 1 <<<"IN ACCEPT -p tcp -dport $PORT"; }
+holds() {
+    until_true 120 in_wire nc -z -w 1 "${VM_IP[1]}" $PORT ||
+        because "port $PORT stays closed: $(tail -n 3 "$TMP/follower")" || return 1
+    becomes '.followers[0].why == null' status && closed "$WIRE" "${VM_IP[1]}" $((PORT - 1))
+}
+# denied WORDS OBJECTS: just these have a complaint with the words
+denied() {
+    becomes ".followers[0].complaints | map(select(.text | test(\"$1\")).object) | sort == $2" \
+        status
+}
+
+begin() {
+    host_up && mkdir -p "$CONFIGURATIONS" "$PVE/firewall" && ln -s "$CONFIGURATIONS" "$PVE" ||
+        return 1
+    for n in 1 2; do
+        vm_up $n && ip -n "$HOST" link set "tap$n" down name "tap10${n}i0" up && guest $n &&
+            rules $n </dev/null && listen "${VM[n]}" 80 || return 1
+    done
+    printf '[OPTIONS]\nenable: 1\n' >"$PVE/firewall/cluster.fw" && dfwd_start &&
+        apply <<<"own-a: allow in service tcp 1" && background follower follow && FOLLOWER=$LAST &&
+        becomes 'map(select(.state == "enforcing")) | length == 2' vport list && change && holds
+}
+must "two guests are followed" begin
+
+# ---- The operator --------------------------------------------------------------------------------
+
+has() { becomes "tostring | test(\"$1\")" policy show; }
+staged() {
+    echo "own-b: allow in service tcp 1" >"$TMP/b.dfw" &&
+        ctl policy stage "$TMP/b.dfw" >/dev/null &&
+        change && holds && becomes '.staged_policy' status && kill -STOP "$FOLLOWER" &&
+        ctl stage promote >/dev/null && has own-b && opens "$WIRE" "${VM_IP[1]}" $PORT
+    local status=$?
+    kill -CONT "$FOLLOWER"
+    return $status
+}
+it "a staged policy stays, and its promotion keeps the platform's newest rules" staged
+trial() {
+    echo "own-$1: allow in service tcp 1" >"$TMP/c.dfw" &&
+        ctl policy apply --confirm "$2" "$TMP/c.dfw" >/dev/null 2>&1 && change
+}
+confirmed() {
+    trial c 600 && becomes '.followers[0].why // "" | test("confirmation")' status &&
+        becomes '.trial_s > 0' status && ctl policy confirm >/dev/null && holds && has own-c
+}
+it "a change neither confirms nor ends a commit-confirm, and follows it" confirmed
+expired() { trial d 3 && holds && has own-c; }
+it "a change follows a commit-confirm that expires" expired
+rolled_back() { trial e 600 && ctl policy rollback >/dev/null 2>&1 && holds && has own-c; }
+it "a change follows a commit-confirm that is rolled back" rolled_back
+restarted() {
+    dfwd_end KILL && change && guest 3 &&
+        until_true 30 grep -q dfwd "$STATE/follow/proxmox.json" &&
+        dfwd_start && holds && becomes 'any(.name == "g3")' vport list
+}
+it "the changes that dfwd has missed follow its start" restarted
+
+old_hook() {
+    nsenter --net="/run/netns/$HOST" env "DFW_HOOK_INSTANCE=$ID" "DFW_HOOK_DFWCTL=$DFWCTL" \
+        "DFW_HOOK_LOG=$TMP/log" "DFW_HOOK_PVE=$PVE" "$TMP/contrib/hooks/proxmox" "$1" pre-start \
+        >"$TMP/out" 2>&1 || because "$(cat "$TMP/out")"
+}
+old_hooks() {
+    old_hook 103 && becomes '.tags["dfw-id"] == "103.net0"' vport show g3 &&
+        kill -STOP "$FOLLOWER" && guest 4 && old_hook 104 && kill -CONT "$FOLLOWER" &&
+        denied take-over '["guest 104"]' && follow --once --take-over 2>/dev/null &&
+        becomes '.tags["dfw-id"] == "104.net0"' vport show g4 && denied take-over '[]'
+}
+OLD=$(git -C "$ROOT" log -1 --format=%h --grep='^Release 0\.2\.1$' 2>/dev/null)
+if [[ $OLD ]] && git -C "$ROOT" archive "$OLD" contrib/hooks | tar x -C "$TMP"; then
+    it "a hookscript of 0.2.1 leaves the follower's vports, and its own are named" old_hooks
+else
+    skip "a hookscript of 0.2.1" "needs the repository's history"
+fi
+kill -CONT "$FOLLOWER"
+
+# ---- Limits --------------------------------------------------------------------------------------
+
+# large N COUNT: a set of so many addresses. Each takes 54 bytes of the budget.
+large() {
+    awk -v n="$1" -v count="$2" 'BEGIN {
+        print "[IPSET large]"
+        for (i = 0; i < count; i++)
+            printf "fd%02d:1111:2222:3333:4444:5555:%x:%x\n", n, 4096 + i / 9999,
+                4096 + i % 9999 * 2
+        print "[RULES]\nIN DROP -source +large -p tcp -dport 81\nIN SSH(ACCEPT)" }' | rules "$1"
+}
+# The guests from 110 on are on another node, so only their text counts here.
+far() { guest "$1" && mv "$CONFIGURATIONS/$((100 + $1)).conf" "$PVE/nodes/n2/qemu-server"; }
+too_large() {
+    mkdir -p "$PVE/nodes/n2/qemu-server" && kill -STOP "$FOLLOWER" && large 2 100000 || return 1
+    for n in 10 11 12 13; do
+        far $n && large $n $((83000 + n)) || return 1
+    done
+    change && kill -CONT "$FOLLOWER" && holds &&
+        denied "too many bytes" '["guest 102", "guest 113"]' &&
+        closed "$WIRE" "${VM_IP[2]}" 80
+}
+it "guests that are too large together: the largest are denied, and the others go on" too_large
+mended() {
+    rm "$PVE"/nodes/n2/qemu-server/11[123].conf && denied "too many" '[]' &&
+        becomes '.followers[0].why == null' status && opens "$WIRE" "${VM_IP[2]}" 80
+}
+it "a denied guest has its rules again when they fit" mended
+crowded() {
+    rules 2 </dev/null && change && holds || return 1
+    { yes "# $(printf %0998d 0)" | head -n 11000 &&
+        echo "own-f: allow in service tcp 1"; } | apply &&
+        large 2 100000 && change && holds && denied refuses '["guest 102"]' &&
+        closed "$WIRE" "${VM_IP[2]}" 80 && apply <<<"own-g: allow in service tcp 1" &&
+        denied refuses '[]' && opens "$WIRE" "${VM_IP[2]}" 80
+}
+it "beside a large policy of the operator, the guest that does not fit is denied" crowded
+ranges() {
+    rm "$PVE"/nodes/n2/qemu-server/110.conf || return 1
+    for n in 2 3; do
+        seq 1000 3999 |
+            sed "s/.*/IN DROP -p udp -source fd0$n:&::1-fd0$n:&:ffff:ffff:ffff:ffff:ffff:fffe/" |
+            rules $n
+    done
+    change && holds && denied "ranges" '["guest 102", "guest 103"]'
+}
+it "the same holds for ranges of addresses" ranges
+endless() {
+    { echo "[group many]" &&
+        seq -f "IN DROP -p tcp -dport %g" 1000 1999; } >>"$PVE/firewall/cluster.fw" &&
+        yes "GROUP many" | head -n 100000 | rules 2 && yes "IN WRONG" | head -n 1000 | rules 3 &&
+        change && holds && denied "102.net0 is denied" '["guest 102"]' &&
+        becomes '.followers[0].nr_complaints < 20' status
+}
+it "a guest can neither keep the follower busy nor hide the complaints of others" endless
