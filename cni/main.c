@@ -5,6 +5,7 @@
  */
 #include <arpa/inet.h>
 #include <fcntl.h>
+#include <ifaddrs.h>
 #include <linux/rtnetlink.h>
 #include <net/if.h>
 #include <poll.h>
@@ -131,9 +132,23 @@ static json_t *source_towards(const char *text)
 /* A new bridge's address of IPv6 is tentative at first, and then no source. */
 static bool is_own_address(const json_t *text)
 {
-	_cleanup_json_ json_t *source = source_towards(json_string_value(text) ?: "");
+	struct ifaddrs *all;
+	struct in6_addr address;
+	bool found = false;
 
-	return json_equal(source, text);
+	if (inet_pton(AF_INET6, json_string_value(text) ?: "", &address) != 1) {
+		_cleanup_json_ json_t *source = source_towards(json_string_value(text) ?: "");
+
+		return json_equal(source, text);
+	}
+	if (getifaddrs(&all) < 0)
+		return false;
+	for (const struct ifaddrs *one = all; one; one = one->ifa_next)
+		found |= one->ifa_addr && one->ifa_addr->sa_family == AF_INET6 &&
+			 IN6_ARE_ADDR_EQUAL(&((struct sockaddr_in6 *)one->ifa_addr)->sin6_addr,
+					    &address);
+	freeifaddrs(all);
+	return found;
 }
 
 static int take_result_addresses(json_t *card, const json_t *result)

@@ -28,6 +28,7 @@ struct cni_caller {
 
 struct kubernetes {
 	struct kube_watch watch;
+	struct translation *translation;
 	char node[256];
 	bool pod_network;
 	bool whole; /* the loop has the objects as they are */
@@ -149,7 +150,8 @@ static int save_cards(struct kubernetes *kube)
 		if (r == -ENODEV)
 			kube->unsaved |= json_object_del(kube->cards, id) == 0;
 	}
-	kube->watch.changed |= kube->unsaved;
+	if (kube->unsaved)
+		json_object_set(kube->watch.changes, KUBE_CARDS, json_true());
 	if (!kube->unsaved || kube->listener < 0)
 		return 0;
 	text = json_compact(kube->cards, &bytes);
@@ -159,6 +161,24 @@ static int save_cards(struct kubernetes *kube)
 }
 
 /* ---- The reader ------------------------------------------------------------------------------ */
+
+static void name_foreign_versions(struct follow *follow, const struct kube_watch *watch)
+{
+	for (size_t i = 0; i < watch->nr_streams; i++) {
+		const struct kube_resource *resource = watch->streams[i].resource;
+
+		if (!watch->streams[i].foreign)
+			follow_remove(follow, resource->name);
+		else
+			follow_put(
+				follow, resource->name,
+				json_pack("{s:[o]}", "complaints",
+					  json_sprintf(
+						  "the API server has /%s, but no %s of a version "
+						  "that dfw knows: its policies are not followed",
+						  resource->group, resource->kind)));
+	}
+}
 
 static int read_kubernetes(struct follow *follow, void *state)
 {
@@ -175,13 +195,16 @@ static int read_kubernetes(struct follow *follow, void *state)
 	hear_cni(kube, r < 0 ? why : NULL);
 	r = r < 0 ? fail(r, "%s", why) : save_cards(kube);
 	kube->whole = r == 0;
-	if (r < 0 || !kube->watch.changed)
+	if (r < 0)
 		return r;
-	kube->watch.changed = false;
-	objects = kube_translate(kube->watch.store, kube->cards, kube->node);
+	objects = kube_translate(kube->translation, kube->watch.changes);
+	json_renew(&kube->watch.changes);
 	EACH_MEMBER (object, objects)
-		follow_put(follow, KEY_OF(object), json_incref(object));
-	follow_sweep(follow);
+		if (json_is_null(object))
+			follow_remove(follow, KEY_OF(object));
+		else
+			follow_put(follow, KEY_OF(object), json_incref(object));
+	name_foreign_versions(follow, &kube->watch);
 	return 0;
 }
 
@@ -262,6 +285,8 @@ static int open_kubernetes(struct follow *follow, void **state)
 	r = sodium_init() < 0 ? -EIO : open_api_server(kube, follow);
 	if (r < 0)
 		return r;
+	kube->translation = kube_translation_new(kube->watch.store, kube->cards, kube->node);
+	json_object_set(kube->watch.changes, KUBE_CARDS, json_true());
 	if (epoll_ctl(kube->epoll, EPOLL_CTL_ADD, http_fd(kube->watch.http),
 		      &(struct epoll_event){.events = EPOLLIN}) < 0)
 		return fail_errno(-errno, "cannot watch the API server");
@@ -273,6 +298,7 @@ static void close_kubernetes(void *state)
 {
 	struct kubernetes *kube = state;
 
+	kube_translation_free(kube->translation);
 	kube_watch_close(&kube->watch);
 	json_decref(kube->cards);
 	cleanup_close(&kube->listener);

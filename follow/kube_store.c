@@ -17,8 +17,10 @@
 #define NAME_BYTES	 253
 #define LABEL_BYTES	 63
 #define NETWORK_LEN	 (LABEL_BYTES + NAME_BYTES + 2)
-#define DEEPEST		 64 /* no field that dfw reads lies deeper */
-#define LONGEST_NUMBER	 18 /* digits that fit into json_int_t */
+#define DEEPEST		 64	    /* no field that dfw reads lies deeper */
+#define LONGEST_NUMBER	 18	    /* digits that fit into json_int_t */
+#define POLICIES_BYTES	 (4L << 20) /* in memory they take about 13 times as many */
+#define SLICES_BYTES	 (1L << 20)
 
 /* ---- Texts ----------------------------------------------------------------------------------- */
 
@@ -70,7 +72,8 @@ json_t *kube_parse(char *text, size_t bytes)
 
 const char *kube_digest(const json_t *value, char text[DIGEST_LEN])
 {
-	_cleanup_free_ char *dump = json_dumps(value, JSON_COMPACT | JSON_ENCODE_ANY);
+	_cleanup_free_ char *dump =
+		json_dumps(value, JSON_COMPACT | JSON_ENCODE_ANY | JSON_SORT_KEYS);
 	uint8_t hash[crypto_generichash_BYTES_MIN];
 
 	crypto_generichash(hash, sizeof(hash), (const uint8_t *)dump, dump ? strlen(dump) : 0, NULL,
@@ -277,34 +280,57 @@ static void take_named_ports(json_t *ports, const json_t *container)
 	}
 }
 
+static void take_host_ports(json_t *ports, const json_t *container)
+{
+	EACH_ELEMENT (port, json_object_get(container, "ports")) {
+		_cleanup_json_ json_t *address = tidy_prefix(json_text(port, "hostIP"), false);
+		const char *text = json_string_value(address) ?: "::";
+		const bool any = strcmp(text, "0.0.0.0") == 0 || strcmp(text, "::") == 0;
+
+		if (protocol_of_port(port) && port_number_at(port, "hostPort"))
+			json_array_append_new(ports,
+					      json_pack("{s:s, s:s, s:i, s:i, s:s*}", "name", "",
+							"protocol", protocol_of_port(port), "port",
+							port_number_at(port, "hostPort"), "target",
+							port_number_at(port, "containerPort"),
+							"address", any ? NULL : text));
+	}
+}
+
 static json_t *reduce_pod(const json_t *object)
 {
 	const json_t *metadata = json_object_get(object, "metadata");
 	const char *namespace = json_text_or(metadata, "namespace", "");
 	const char *name = json_text(metadata, "name"), *vm = NULL;
+	_cleanup_json_ json_t *host_ports = json_array();
 	json_t *ports;
 
 	if (json_is_true(JSON_AT(object, "spec", "hostNetwork")) ||
 	    !text_within(object, "spec", "nodeName")[0])
 		return NULL;
 	ports = json_object();
-	EACH_ELEMENT (container, JSON_AT(object, "spec", "containers"))
+	EACH_ELEMENT (container, JSON_AT(object, "spec", "containers")) {
 		take_named_ports(ports, container);
+		take_host_ports(host_ports, container);
+	}
 	EACH_ELEMENT (sidecar, JSON_AT(object, "spec", "initContainers"))
-		if (strcmp(json_text_or(sidecar, "restartPolicy", ""), "Always") == 0)
+		if (strcmp(json_text_or(sidecar, "restartPolicy", ""), "Always") == 0) {
 			take_named_ports(ports, sidecar);
+			take_host_ports(host_ports, sidecar);
+		}
 	EACH_ELEMENT (owner, json_object_get(metadata, "ownerReferences"))
 		if (strcmp(json_text_or(owner, "kind", ""), "VirtualMachineInstance") == 0)
 			vm = json_text(owner, "name");
-	return json_pack("{s:s++, s:s, s:s, s:s, s:s, s:s, s:o, s:o, s:o, s:s*, s:b, s:b}", "key",
-			 namespace, "/", name, "namespace", namespace, "name", name, "uid",
+	return json_pack("{s:s++, s:s, s:s, s:s, s:s, s:s, s:o, s:o, s:o, s:s*, s:b, s:b, s:O*}",
+			 "key", namespace, "/", name, "namespace", namespace, "name", name, "uid",
 			 json_text_or(metadata, "uid", ""), "mirror",
 			 annotation_of(object, "kubernetes.io/config.mirror"), "node",
 			 text_within(object, "spec", "nodeName"), "tags",
 			 tags_of_labels(object, "pod", POD_TAG), "addresses",
 			 addresses_of_pod(object), "ports", ports, "vm", vm, "migrates",
 			 !!JSON_AT(metadata, "labels", "kubevirt.io/migrationJobUID"), "ends",
-			 !!json_text(metadata, "deletionTimestamp"));
+			 !!json_text(metadata, "deletionTimestamp"), "host_ports",
+			 json_array_size(host_ports) ? host_ports : NULL);
 }
 
 static const json_t *element_named(const json_t *array, const char *name)
@@ -771,42 +797,103 @@ static json_t *reduce_cluster_policy(const json_t *object)
 /* ---- The store ------------------------------------------------------------------------------- */
 
 const struct kube_resource kube_resources[KUBE_RESOURCES] = {
-	{"namespaces", "Namespace", "api/v1", false, true, reduce_namespace},
-	{"pods", "Pod", "api/v1", false, true, reduce_pod},
-	{"multi-networkpolicies", "MultiNetworkPolicy", "apis/k8s.cni.cncf.io/v1beta1", true, true,
-	 reduce_multi_policy},
-	{"virtualmachineinstances", "VirtualMachineInstance", "apis/kubevirt.io/v1", true, true,
-	 reduce_vm},
-	{"networkpolicies", "NetworkPolicy", "apis/networking.k8s.io/v1", false, false,
-	 reduce_network_policy},
-	{"clusternetworkpolicies", "ClusterNetworkPolicy", "apis/policy.networking.k8s.io/v1alpha2",
-	 true, false, reduce_cluster_policy},
-	{"nodes", "Node", "api/v1", false, false, reduce_node},
-	{"services", "Service", "api/v1", false, false, reduce_service},
-	{"endpointslices", "EndpointSlice", "apis/discovery.k8s.io/v1", false, false, reduce_slice},
+	{"namespaces", "Namespace", "api", {"v1"}, .secondary = true, .reduce = reduce_namespace},
+	{"pods", "Pod", "api", {"v1"}, .secondary = true, .reduce = reduce_pod},
+	{"multi-networkpolicies", "MultiNetworkPolicy", "apis/k8s.cni.cncf.io",
+	 .versions = {"v1beta2", "v1beta1"}, .custom = true, .secondary = true,
+	 .room = POLICIES_BYTES, .reduce = reduce_multi_policy},
+	{"virtualmachineinstances", "VirtualMachineInstance", "apis/kubevirt.io",
+	 .versions = {"v1"}, .custom = true, .secondary = true, .reduce = reduce_vm},
+	{"networkpolicies", "NetworkPolicy", "apis/networking.k8s.io", .versions = {"v1"},
+	 .room = POLICIES_BYTES, .reduce = reduce_network_policy},
+	{"clusternetworkpolicies", "ClusterNetworkPolicy", "apis/policy.networking.k8s.io",
+	 .versions = {"v1beta1", "v1alpha2", ""}, .custom = true, .reduce = reduce_cluster_policy},
+	{"nodes", "Node", "api", {"v1"}, .reduce = reduce_node},
+	{"services", "Service", "api", {"v1"}, .reduce = reduce_service},
+	{"endpointslices", "EndpointSlice", "apis/discovery.k8s.io", .versions = {"v1"},
+	 .room = SLICES_BYTES, .reduce = reduce_slice},
 };
 
-bool kube_store(json_t *objects, const struct kube_resource *resource, const json_t *object,
-		bool gone)
+bool json_put_within(json_t *object, const char *outer, const char *inner, json_t *value)
+{
+	json_t *within = json_object_get(object, outer);
+	const json_t *before = json_object_get(within, inner);
+	const bool changes = before != value && !json_equal(before, value);
+
+	if (value)
+		json_object_set(within ?: json_member(object, outer, json_object), inner, value);
+	else if (before && json_object_del(within, inner) == 0 && !json_object_size(within))
+		json_object_del(object, outer);
+	return changes;
+}
+
+/* Returns the small object that stands for one without room, and takes the reference. */
+static json_t *shrink_oversized(const struct kube_resource *resource, const json_t *object,
+				json_t *reduced)
+{
+	_cleanup_json_ json_t *whole = reduced;
+	json_t *policy;
+
+	if (json_text(whole, "service"))
+		return json_pack("{s:s, s:b}", "service", "", "oversized", 1);
+	policy = begin_policy(object, resource->kind, KUBE_NAMESPACES,
+			      reduce_pods(NULL, NULL, text_within(object, "metadata", "namespace"),
+					  &(bool){false}));
+	for (size_t gress = 0; gress < ARRAY_SIZE(gresses); gress++)
+		keep_rule(policy, gress, 0, "drop", NULL, NULL);
+	json_object_set(policy, "oversized", json_true());
+	json_object_set_new(policy, "complaint",
+			    json_sprintf("the policies of its namespace take more than %ld MiB: "
+					 "delete it, or delete others and change it",
+					 resource->room >> 20));
+	return policy;
+}
+
+/* The digest is equal for policies that decide egress alike. */
+static void digest_egress(json_t *policy)
+{
+	_cleanup_json_ json_t *parts = json_array();
+	char digest[DIGEST_LEN];
+
+	EACH_ELEMENT (rule, json_object_get(policy, "rules"))
+		if (strcmp(json_text(rule, "direction"), "out") == 0)
+			json_array_append(parts, rule);
+	if (!json_array_size(parts))
+		return;
+	json_array_append(parts, json_object_get(policy, "title"));
+	json_array_append(parts, json_object_get(policy, "priority"));
+	json_object_set_new(policy, "egress", json_string(kube_digest(parts, digest)));
+}
+
+void kube_store(json_t *objects, json_t *used, const struct kube_resource *resource,
+		const json_t *object, bool gone, json_t *changes)
 {
 	const char *namespace = text_within(object, "metadata", "namespace");
 	const char *name = text_within(object, "metadata", "name");
-	json_t *names = json_object_get(objects, namespace);
+	json_int_t bytes = 0, others;
 	_cleanup_json_ json_t *reduced = NULL;
 
 	/* The API server gives no other names. */
 	if (!object_name_valid(name, NAME_BYTES) ||
 	    (namespace[0] && !object_name_valid(namespace, LABEL_BYTES)))
-		return false;
+		return;
 	if (!gone)
 		reduced = resource->reduce(object);
-	if (reduced)
-		return !json_equal(reduced, json_object_get(names, name)) &&
-		       json_object_set(json_member(objects, namespace, json_object), name,
-				       reduced) == 0;
-	if (json_object_del(names, name) < 0)
-		return false;
-	if (!json_object_size(names))
-		json_object_del(objects, namespace);
-	return true;
+	others = json_number(used, namespace) -
+		 json_number(JSON_AT(objects, namespace, name), "bytes");
+	if (reduced && resource->room) {
+		bytes = (json_int_t)json_dumpb(reduced, NULL, 0, JSON_COMPACT);
+		if (others + bytes > resource->room) {
+			reduced = shrink_oversized(resource, object, reduced);
+			bytes = 0;
+		}
+		json_object_set_new(reduced, "bytes", json_integer(bytes));
+	}
+	if (others + bytes)
+		json_object_set_new(used, namespace, json_integer(others + bytes));
+	else
+		json_object_del(used, namespace);
+	digest_egress(reduced);
+	if (json_put_within(objects, namespace, name, reduced))
+		json_put_within(changes, namespace, name, json_true());
 }

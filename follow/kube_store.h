@@ -9,19 +9,22 @@
  *   namespace  {tags}
  *   node       {tags, addresses}
  *   pod        {key, namespace, name, uid, mirror, node, tags, addresses: {NETWORK: []},
- *               ports: {NAME: {PROTOCOL: number}}, vm, migrates, ends}
+ *               ports: {NAME: {PROTOCOL: number}}, vm, migrates, ends,
+ *               host_ports: [{name, protocol, port, target, address}]}
  *   VM         {addresses: {NETWORK: []}, macs: {INTERFACE: []}}
  *   service    {title, cluster: [], outer: [], masquerades,
  *               ports: [{name, protocol, port, node_port}]}
- *   slice      {service, addresses, ports: {NAME: number}}
+ *   slice      {service, addresses, ports: {NAME: number}, bytes, oversized}
  *   policy     {title, kind, tier, priority, networks: {NETWORK: true}, subject: PEER,
- *               rules: [{index, tier, direction, action, peers: [PEER], ports: [PORT]}], complaint}
+ *               rules: [{index, tier, direction, action, peers: [PEER], ports: [PORT]}], complaint,
+ *               egress: a digest if it has such rules, bytes, oversized}
  *
  *   PEER       {namespaces: SELECTOR, pods: SELECTOR, only: NAMESPACE}, {nodes: SELECTOR},
  *              {cidr, except: []} or {fqdn}
  *   SELECTOR   [{key, values, not}]; the keys are those of tags
  *   PORT       {protocol, first, last} or {protocol, name}; the latter may lack the protocol
  *
+ * An object is "oversized" if its namespace has no space for it. It then stands for a denial.
  * A rule without "peers" or "ports" matches all. All addresses are in dfw's spelling.
  */
 
@@ -48,8 +51,11 @@ struct kube_resource {
 	const char *name; /* in the URL, and in the store */
 	const char *kind;
 	const char *group; /* the start of the URL's path */
-	bool custom;	   /* a cluster may lack it */
-	bool secondary;	   /* secondary networks need it */
+	/* The newest comes first. A last "" asks whether the group has other versions. */
+	const char *versions[4];
+	bool custom;	/* a cluster may lack it */
+	bool secondary; /* secondary networks need it */
+	long room;	/* the bytes of JSON that one namespace may take; 0: any */
 	/* Returns the reduced object, or NULL if it does not matter. */
 	json_t *(*reduce)(const json_t *object);
 };
@@ -61,10 +67,10 @@ extern const struct kube_resource kube_resources[KUBE_RESOURCES];
  * would refuse, since one such object would hide a whole list. NULL: it is no JSON. */
 json_t *kube_parse(char *text, size_t bytes);
 
-/* Puts an object into store[RESOURCE], which is `objects`, or removes it if it is `gone`. Returns
- * whether that changed anything. */
-bool kube_store(json_t *objects, const struct kube_resource *resource, const json_t *object,
-		bool gone);
+/* Puts an object into store[RESOURCE], which is `objects`, or removes it if it is `gone`. `used`
+ * counts the bytes of each namespace. A change is noted in changes[NAMESPACE][NAME]. */
+void kube_store(json_t *objects, json_t *used, const struct kube_resource *resource,
+		const json_t *object, bool gone, json_t *changes);
 
 /* Returns a hash of the value that no tenant can match on purpose. */
 const char *kube_digest(const json_t *value, char text[DIGEST_LEN]);
@@ -91,6 +97,18 @@ static inline json_t *json_member(json_t *object, const char *key, json_t *(*mak
 	if (!json_object_get(object, key))
 		json_object_set_new(object, key, make());
 	return json_object_get(object, key);
+}
+
+/* Sets object[outer][inner], or deletes it if `value` is NULL. No empty object[outer] stays.
+ * Returns whether that changed anything. */
+bool json_put_within(json_t *object, const char *outer, const char *inner, json_t *value);
+
+/* Replaces an object by an empty one. json_object_clear() would keep its buckets, and visit them
+ * all at each later call. */
+static inline void json_renew(json_t **object)
+{
+	json_decref(*object);
+	*object = json_object();
 }
 
 /* Loops over the elements of an array, or the values of an object. Both may be NULL. */

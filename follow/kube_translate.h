@@ -5,15 +5,27 @@
 #include "kube_store.h"
 
 #define KUBE_FOLLOWER "kubernetes"
+#define KUBE_CARDS    "cards"
+
+struct translation;
 
 /*
- * Returns {NAME: object of follow.h} for one node. This is a pure function.
+ * Begins the translation for one node. The arguments must outlast it.
  *
  * `cards` has the interfaces that dfw-cni has reported, by the ids of their vports:
  * {namespace, pod, uid, network, interface, dev, mac, ips, node_ips, profile}. The store lacks
  * the resource "networkpolicies" if another program guards the pod network.
  */
-json_t *kube_translate(const json_t *store, const json_t *cards, const char *node);
+struct translation *kube_translation_new(const json_t *store, const json_t *cards,
+					 const char *node);
+void kube_translation_free(struct translation *t);
+
+/*
+ * Returns {NAME: object of follow.h, or null if it is gone} for the objects that the changes
+ * concern. `changes` is {RESOURCE: {NAMESPACE: {NAME: anything}}} for all that has come, gone or
+ * changed in the store since the last call. It has the key KUBE_CARDS if a card has.
+ */
+json_t *kube_translate(struct translation *t, const json_t *changes);
 
 /* Returns the pod of a card, or NULL by fail() if the store lacks it or its namespace. */
 json_t *kube_pod_of(const json_t *store, const json_t *card);

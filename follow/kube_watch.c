@@ -9,6 +9,7 @@
 #include "kube_watch.h"
 
 #define LONGEST_BYTES (64U << 20) /* one object always fits */
+#define PAGE_BYTES    (8U << 20)  /* a parsed page takes many times as much */
 #define PAGE_OBJECTS  500
 #define LIST_MS	      90000
 #define WATCH_S	      300
@@ -48,40 +49,85 @@ static void stream_failed(struct kube_stream *stream, const char *why)
 	set_cursor(stream, NULL);
 }
 
+static json_t *changes_of(const struct kube_stream *stream)
+{
+	return json_member(stream->watch->changes, stream->resource->name, json_object);
+}
+
+/* Notes the objects of `one` that `other` does not have alike. */
+static void note_unequal(const struct kube_stream *stream, const json_t *one, const json_t *other)
+{
+	EACH_MEMBER (names, one)
+		EACH_MEMBER (object, names)
+			if (!json_equal(object, JSON_AT(other, KEY_OF(names), KEY_OF(object))))
+				json_put_within(changes_of(stream), KEY_OF(names), KEY_OF(object),
+						json_true());
+}
+
 static void keep_listed(struct kube_stream *stream, json_t *objects)
 {
 	json_t *store = stream->watch->store;
 
-	if (!json_equal(objects, json_object_get(store, stream->resource->name))) {
-		json_object_set(store, stream->resource->name, objects);
-		stream->watch->changed = true;
-	}
-	json_decref(objects);
+	note_unequal(stream, objects, json_object_get(store, stream->resource->name));
+	note_unequal(stream, json_object_get(store, stream->resource->name), objects);
+	json_object_set_new(store, stream->resource->name, objects);
+	stream->misses = 0;
 	stream->whole = true;
 	stream->why[0] = '\0';
+}
+
+/* Asks for the next version. After the last one the resource is absent. If its group exists, the
+ * objects may live on in a version that dfw does not know, so they stay as they were. */
+static void miss_version(struct kube_stream *stream, bool exists)
+{
+	const char *const *versions = stream->resource->versions;
+	json_t *known = json_object_get(stream->watch->store, stream->resource->name);
+	unsigned int nr = 1;
+
+	while (versions[nr])
+		nr++;
+	if (!versions[stream->version][0])
+		stream->foreign = exists;
+	stream->version = (stream->version + 1) % nr;
+	if (++stream->misses < nr)
+		return;
+	keep_listed(stream, stream->foreign && known ? json_incref(known) : json_object());
+	stream->version = 0;
+	stream->due_ms = watch_now_ms() + ABSENT_MS;
 }
 
 static void on_list_page(void *data, const struct http_result *result)
 {
 	struct kube_stream *stream = data;
-	_cleanup_json_ json_t *page = result->error ? NULL : parse_answer(result->body, result->nr);
+	const bool splits =
+		stream->page > 1 && (result->error == -EMSGSIZE || result->nr > PAGE_BYTES);
+	const bool asks_group = !stream->resource->versions[stream->version][0];
+	_cleanup_json_ json_t *page =
+		result->error || splits ? NULL : parse_answer(result->body, result->nr);
 	const json_t *metadata = json_object_get(page, "metadata");
 
 	stream->call = NULL;
-	if (result->error == -EMSGSIZE && stream->page > 1) {
+	if (splits) {
 		stream->page = (stream->page + 3) / 4;
 	} else if (result->error) {
 		stream_failed(stream, result->text);
-	} else if (result->status == 404 && stream->resource->custom && !stream->cursor) {
-		keep_listed(stream, json_object());
-		stream->due_ms = watch_now_ms() + ABSENT_MS;
+	} else if (asks_group ||
+		   (result->status == 404 && stream->resource->custom && !stream->cursor)) {
+		miss_version(stream, result->status == 200);
 	} else if (result->status != 200 || !json_is_array(json_object_get(page, "items")) ||
 		   !*json_text_or(metadata, "resourceVersion", "")) {
 		stream_failed(stream, json_text_or(page, "message", "the answer is no list"));
 	} else {
-		stream->listed = stream->listed ?: json_object();
+		if (!stream->listed) {
+			json_renew(&stream->listed);
+			json_renew(&stream->used);
+		}
+		stream->foreign = false;
+		if (result->nr < PAGE_BYTES / 4)
+			stream->page = sooner_of(2 * stream->page, PAGE_OBJECTS);
 		EACH_ELEMENT (object, json_object_get(page, "items"))
-			kube_store(stream->listed, stream->resource, object, false);
+			kube_store(stream->listed, stream->used, stream->resource, object, false,
+				   NULL);
 		stream->watches = !*json_text_or(metadata, "continue", "");
 		set_cursor(stream,
 			   json_text(metadata, stream->watches ? "resourceVersion" : "continue"));
@@ -107,9 +153,9 @@ static void on_watch_line(void *data, const char *line, size_t nr)
 		return;
 	}
 	if (strcmp(type, "BOOKMARK") != 0)
-		stream->watch->changed |=
-			kube_store(json_object_get(stream->watch->store, stream->resource->name),
-				   stream->resource, object, strcmp(type, "DELETED") == 0);
+		kube_store(json_object_get(stream->watch->store, stream->resource->name),
+			   stream->used, stream->resource, object, strcmp(type, "DELETED") == 0,
+			   changes_of(stream));
 	set_cursor(stream, version);
 	stream->failures = 0;
 }
@@ -142,19 +188,22 @@ static int read_bearer_token(const struct kube_watch *watch)
 static int begin_stream(struct kube_stream *stream)
 {
 	const struct kube_resource *resource = stream->resource;
+	const char *version = resource->versions[stream->version];
 	char *cursor = curl_easy_escape(NULL, stream->cursor ?: "", 0);
 	_cleanup_json_ json_t *path = NULL;
 	int r = read_bearer_token(stream->watch);
 
 	/* Without a version a watch would begin anew, and miss the deletions. */
 	stream->watches &= stream->cursor != NULL;
-	if (cursor && stream->watches)
-		path = json_sprintf("/%s/%s?watch=1&allowWatchBookmarks=1&timeoutSeconds=%d&"
+	if (!version[0])
+		path = json_sprintf("/%s", resource->group);
+	else if (cursor && stream->watches)
+		path = json_sprintf("/%s/%s/%s?watch=1&allowWatchBookmarks=1&timeoutSeconds=%d&"
 				    "resourceVersion=%s",
-				    resource->group, resource->name, WATCH_S, cursor);
+				    resource->group, version, resource->name, WATCH_S, cursor);
 	else if (cursor)
-		path = json_sprintf("/%s/%s?limit=%u&continue=%s", resource->group, resource->name,
-				    stream->page, cursor);
+		path = json_sprintf("/%s/%s/%s?limit=%u&continue=%s", resource->group, version,
+				    resource->name, stream->page, cursor);
 	curl_free(cursor);
 	if (r < 0 || !path)
 		return r ?: -ENOMEM;
@@ -205,6 +254,7 @@ int kube_watch_open(struct kube_watch *watch, struct http_config config, bool po
 	config.connect_ms = 10000;
 	config.longest = LONGEST_BYTES;
 	watch->store = json_object();
+	watch->changes = json_object();
 	for (size_t i = 0; i < KUBE_RESOURCES; i++)
 		if (pod_network || kube_resources[i].secondary)
 			watch->streams[watch->nr_streams++] =
@@ -219,7 +269,9 @@ void kube_watch_close(struct kube_watch *watch)
 	http_close(watch->http);
 	for (size_t i = 0; i < watch->nr_streams; i++) {
 		json_decref(watch->streams[i].listed);
+		json_decref(watch->streams[i].used);
 		free(watch->streams[i].cursor);
 	}
+	json_decref(watch->changes);
 	json_decref(watch->store);
 }

@@ -11,9 +11,13 @@ struct kube_stream {
 	struct kube_watch *watch;
 	const struct kube_resource *resource;
 	struct http_call *call;
-	json_t *listed; /* the pages of a list so far */
-	char *cursor;	/* the list's next page, or else the version that the watch has reached */
-	bool whole;	/* the store has the resource as the server has it */
+	json_t *listed;	      /* the pages of a list so far */
+	json_t *used;	      /* see kube_store() */
+	unsigned int version; /* the index of the one that it asks for */
+	unsigned int misses;  /* the versions that the server has lacked, in a row */
+	bool foreign;	      /* the server has the resource's group, but in none of the versions */
+	char *cursor; /* the list's next page, or else the version that the watch has reached */
+	bool whole;   /* the store has the resource as the server has it */
 	bool watches;
 	unsigned int page; /* objects */
 	unsigned int failures;
@@ -25,7 +29,7 @@ struct kube_watch {
 	struct http *http;
 	const char *token_file; /* NULL: a certificate is enough */
 	json_t *store;
-	bool changed; /* the caller resets it */
+	json_t *changes; /* see kube_translate(); the caller empties it */
 	struct kube_stream streams[KUBE_RESOURCES];
 	size_t nr_streams;
 };

@@ -26,7 +26,7 @@ XPORT := $(wildcard sync/daemon/xport*.c sync/daemon/limiter.c)
 # The parts of dfwctl and dfwsyncd that unit tests and fuzzers call.
 CTL_PARTS := $(call sources,ctl/cli ctl/import)
 SYNC_PARTS := $(SYNC) $(XPORT) sync/daemon/vport_text.c sync/daemon/entries.c
-KUBERNETES := follow/kube_store.c follow/kube_translate.c
+KUBERNETES := $(patsubst %,follow/kube_%.c,groups parts rules services store translate)
 ARCHIVES += $(addprefix $(B)/san/,libdfw.a sync.a ctl.a tests.a) $(B)/obj/loader.a
 # selftests/lib/installer.h fills maps by this code.
 $(B)/obj/loader.a: $(call obj,$(call sources,$(addprefix loader/,realise state kernel)))

@@ -18,7 +18,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t nr)
 		abort();
 	if (!list)
 		return 0;
-	t.objects = translate_list(list);
+	t.objects = translate_list(list, 24);
 	t.policy = parsed_policy(t.objects, "policy");
 	fallback = parsed_policy(t.objects, "fallback");
 	if (!t.policy || !fallback)

@@ -3,7 +3,8 @@
 #
 # cluster.sh COMMAND...: runs the command on a real Kubernetes of one node, node1, with dfwd and the
 # manifests of contrib/kubernetes. kubectl and dfwctl work there. Pods have the image local/box:1,
-# which is busybox; those of the RuntimeClass `plain` do without dfw-cni.
+# which is busybox, and addresses of both families. Those of the RuntimeClass `plain` do without
+# dfw-cni. Those of the class `multus` need that plugin, whose path is in $DFW_MULTUS.
 #
 # Everything lives in namespaces of its own, and ends with the command. The programs are kept in
 # build/kubernetes, or in $DFW_KUBERNETES. $DFW_KEEP names a folder for the logs. Exit status 77 and
@@ -20,8 +21,8 @@ unavailable() {
 
 fetch() {
     local package
-    command -v busybox conntrack iptables openssl >/dev/null ||
-        unavailable "needs busybox-static, conntrack, iptables and openssl"
+    type busybox conntrack iptables nft openssl >/dev/null 2>&1 ||
+        unavailable "needs busybox-static, conntrack, iptables, nftables and openssl"
     [[ -e /proc/sys/net/bridge ]] || unavailable "needs the kernel's module br_netfilter"
     mkdir -p "$PROGRAMS/debs" || exit 2
     if [[ ! -x $PROGRAMS/conda/bin/kubelet ]]; then
@@ -83,26 +84,36 @@ isolate() {
     mount -t tmpfs none /var/lib && mount -t tmpfs none /var/log && mount --make-rshared / &&
         hostname node1 && ip link set lo up && ip link add eth0 up type veth peer name wire &&
         ip link set wire up && ip address add 192.0.2.1/24 dev eth0 &&
-        ip route add default via 192.0.2.254
+        ip route add default via 192.0.2.254 && ip address add 2001:db8::1/64 dev eth0 nodad &&
+        ip route add default via 2001:db8::fe
 }
 isolate || exit 2
 export LOGS=${DFW_KEEP:-$KUBE_WORK} HOME=$KUBE_WORK KUBECONFIG=$KUBE_WORK/kubeconfig
 export CNI_PATH=$KUBE_WORK/cni PATH=$KUBE_WORK/bin:$BUILD:$PATH:/usr/sbin:/sbin
 unset {http,https,all}_proxy {HTTP,HTTPS,ALL}_PROXY
-mkdir -p "$LOGS" bin cni net/{dfw,plain}
+mkdir -p "$LOGS" bin cni net/{dfw,plain,multus}
 ln -s "$PROGRAMS"/conda/bin/{etcd,kube*} "$PROGRAMS"/debian/usr/bin/{containerd*,ctr} bin/
 ln -s "$PROGRAMS"/debian/usr/lib/cni/* "$BUILD/dfw-cni" cni/
+[[ -z ${DFW_MULTUS:-} ]] || ln -s "$DFW_MULTUS" cni/multus
 # runc does without control groups if it is rootless.
 printf '#!/bin/sh\nexec %s --rootless=true "$@"\n' "$PROGRAMS/debian/usr/sbin/runc" >bin/runc
 # A test may end the API server, and start it again by this script.
 cat >bin/api-server <<END
 #!/bin/sh
 exec kube-apiserver --etcd-servers http://127.0.0.1:2379 --cert-dir certs \
-    --token-auth-file tokens.csv --authorization-mode RBAC --service-cluster-ip-range 10.96.0.0/16 \
+    --token-auth-file tokens.csv --authorization-mode RBAC \
+    --service-cluster-ip-range 10.96.0.0/16,fd96::/112 \
     --service-account-issuer https://issuer.test --service-account-key-file accounts.key \
     --service-account-signing-key-file accounts.key --kubelet-preferred-address-types InternalIP
 END
-chmod +x bin/runc bin/api-server
+# proxy MODE. Without these zeros kube-proxy sets the machine's limits of conntrack.
+cat >bin/proxy <<'END'
+#!/bin/sh
+exec kube-proxy --kubeconfig kubeconfig --proxy-mode "$@" --cluster-cidr 10.244.0.0/24,fd44::/64 \
+    --oom-score-adj 0 --conntrack-max-per-core 0 --conntrack-tcp-timeout-established 0 \
+    --conntrack-tcp-timeout-close-wait 0
+END
+chmod +x bin/runc bin/api-server bin/proxy
 
 openssl genrsa -out accounts.key 2048 2>/dev/null
 echo 'secret,admin,1,system:masters' >tokens.csv
@@ -119,10 +130,16 @@ start api-server
 start dfwd
 
 bridge='{"type": "bridge", "bridge": "cni0", "isDefaultGateway": true, "hairpinMode": true,
-    "ipam": {"type": "host-local", "subnet": "10.244.0.0/24", "rangeEnd": "10.244.0.199"}}'
+    "ipam": {"type": "host-local", "ranges": [
+        [{"subnet": "10.244.0.0/24", "rangeEnd": "10.244.0.199"}], [{"subnet": "fd44::/64"}]]}},
+    {"type": "portmap", "capabilities": {"portMappings": true}}'
 network='{"cniVersion": "1.0.0", "name": "pods", "plugins": ['
 echo "$network$bridge"', {"type": "dfw-cni"}]}' >net/dfw/10.conflist
 echo "$network$bridge]}" >net/plain/10.conflist
+cat >net/multus/10.conf <<END
+{"cniVersion": "1.0.0", "name": "multus", "type": "multus", "kubeconfig": "$KUBECONFIG",
+ "binDir": "$CNI_PATH", "delegates": [$(<net/dfw/10.conflist)]}
+END
 cat >containerd.toml <<END
 version = 2
 [plugins."io.containerd.internal.v1.opt"]
@@ -136,6 +153,7 @@ version = 2
 [plugins."io.containerd.grpc.v1.cri".containerd.runtimes]
   runc = { runtime_type = "io.containerd.runc.v2" }
   plain = { runtime_type = "io.containerd.runc.v2", cni_conf_dir = "$PWD/net/plain" }
+  multus = { runtime_type = "io.containerd.runc.v2", cni_conf_dir = "$PWD/net/multus" }
 END
 start containerd -c containerd.toml
 
@@ -177,19 +195,18 @@ volumePluginDir: $PWD/volumes
 containerRuntimeEndpoint: unix:///run/containerd/containerd.sock
 END
 await kubectl get --raw /readyz
-start kubelet --config kubelet.yaml --kubeconfig kubeconfig --node-ip 192.0.2.1
+start kubelet --config kubelet.yaml --kubeconfig kubeconfig --node-ip 192.0.2.1,2001:db8::1
 start kube-scheduler --kubeconfig kubeconfig --leader-elect=false --secure-port 0
 controllers=daemonset,endpointslice,garbagecollector,namespace,root-ca-cert-publisher,serviceaccount
 start kube-controller-manager --kubeconfig kubeconfig --leader-elect=false --secure-port 0 \
     --controllers "$controllers,statefulset" --root-ca-file certs/apiserver.crt
-# Without these zeros kube-proxy sets the machine's limits of conntrack.
-start kube-proxy --kubeconfig kubeconfig --proxy-mode "${PROXY_MODE:-iptables}" \
-    --cluster-cidr 10.244.0.0/24 --oom-score-adj 0 --conntrack-max-per-core 0 \
-    --conntrack-tcp-timeout-established 0 --conntrack-tcp-timeout-close-wait 0
+start proxy iptables
 await dfwctl status --wait 1
 kubectl create -f "$HERE/../../contrib/kubernetes/dfw.yaml" -f - >/dev/null <<END || exit 2
 {"apiVersion": "node.k8s.io/v1", "kind": "RuntimeClass", "metadata": {"name": "plain"},
  "handler": "plain"}
+{"apiVersion": "node.k8s.io/v1", "kind": "RuntimeClass", "metadata": {"name": "multus"},
+ "handler": "multus"}
 END
 await kubectl taint node node1 node.kubernetes.io/not-ready-
 await test -S /run/dfw/default/cni.sock

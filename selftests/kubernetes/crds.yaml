@@ -34,3 +34,11 @@ items:
       scope: Namespaced
       names: {kind: VirtualMachineInstance, plural: virtualmachineinstances}
       versions: [{name: v1, <<: *anything}]
+  - apiVersion: apiextensions.k8s.io/v1
+    kind: CustomResourceDefinition
+    metadata: {name: network-attachment-definitions.k8s.cni.cncf.io}
+    spec:
+      group: k8s.cni.cncf.io
+      scope: Namespaced
+      names: {kind: NetworkAttachmentDefinition, plural: network-attachment-definitions}
+      versions: [{name: v1, <<: *anything}]

@@ -4,6 +4,7 @@
 Nine pods run on the node. Two more belong to another node: they are namespaces on the same bridge,
 without vports. Arguments name the tests to run; DFW_ROUNDS is the number of random policies.
 """
+import base64
 import glob
 import hashlib
 import http.client
@@ -25,14 +26,16 @@ PATHS = {"Namespace": "api/v1/namespaces", "Pod": "api/v1/pods", "Service": "api
          "NetworkPolicy": "apis/networking.k8s.io/v1/networkpolicies",
          "ClusterNetworkPolicy": "apis/policy.networking.k8s.io/v1alpha2/clusternetworkpolicies",
          "MultiNetworkPolicy": "apis/k8s.cni.cncf.io/v1beta1/multi-networkpolicies",
+         "NetworkAttachmentDefinition": "apis/k8s.cni.cncf.io/v1/network-attachment-definitions",
          "VirtualMachineInstance": "apis/kubevirt.io/v1/virtualmachineinstances"}
 BRIDGE = "10.244.0.1"
 SEED = int(os.environ.get("DFW_SEED", random.randrange(10**6)))
 dice = random.Random(SEED)
 server = http.client.HTTPSConnection(
     "192.0.2.1", 6443, context=ssl.create_default_context(cafile="certs/apiserver.crt"))
-teams = {name: {"team": name} for name in "xyz"}
-pods, policies, services = [], [], {}
+teams = {name: {"team": name, "kubernetes.io/metadata.name": name} for name in "xyz"}
+# {pod: its Service's addresses}, and {pod: the port of the node that leads to it}
+pods, policies, services, node_ports = [], [], {}, {}
 
 
 def run(*words, **more):
@@ -83,10 +86,11 @@ def create_pod(namespace, name, command="exec sleep inf", container=None, spec=N
                         **(container or {})}]}, **metadata)
 
 
-def create_far_pod(namespace, name, address, **more):
+def create_far_pod(namespace, name, *addresses, **more):
     create_pod(namespace, name, spec={"nodeName": "node2"}, **more)
     api("PATCH", "Pod", namespace, name + "/status",
-        {"status": {"phase": "Running", "podIP": address, "podIPs": [{"ip": address}]}})
+        {"status": {"phase": "Running", "podIP": addresses[0],
+                    "podIPs": [{"ip": address} for address in addresses]}})
 
 
 def set_policies(wanted):
@@ -107,7 +111,9 @@ def follower():
 
 
 def complaints():
-    return " ".join(one["text"] for one in follower()["complaints"])
+    """Node ports of isolated pods are part of the test."""
+    return " ".join(one["text"] for one in follower()["complaints"]
+                    if "externalTrafficPolicy" not in one["text"])
 
 
 def pid_of(program):
@@ -122,13 +128,18 @@ def pid_of(program):
 
 class End:
     """A network namespace with servers: see twin.py."""
+    family = 0  # the index of the addresses that probes use
 
-    def __init__(self, path, ip, namespace=None, name=None, labels=None, web=0, here=False):
-        self.path, self.ip, self.namespace, self.name, self.here = path, ip, namespace, name, here
+    def __init__(self, path, ips, namespace=None, name=None, labels=None, web=0, here=False):
+        self.path, self.ips, self.namespace, self.name, self.here = path, ips, namespace, name, here
         self.labels, self.namespace_labels = labels or {}, teams.get(namespace)
         self.named = {("web", "TCP"): web}
         self.space = os.open(path, os.O_RDONLY)
         self.raw = probes.serve(self.space)
+
+    @property
+    def ip(self):
+        return self.ips[End.family]
 
     def __repr__(self):
         return f"{self.namespace}/{self.name}"
@@ -138,18 +149,18 @@ class End:
 
     def relabel(self, app):
         api("PATCH", "Pod", self.namespace, self.name, {"metadata": {"labels": {"app": app}}})
-        self.labels = {} if app is None else {"app": app}
+        self.labels = {"name": self.name} if app is None else {"name": self.name, "app": app}
 
 
 def running(namespace, name):
-    """Returns the network namespace and the address of a pod."""
+    """Returns the network namespace and the addresses of a pod."""
     def status():
         return api("GET", "Pod", namespace, name)["status"]
 
     until(lambda: status()["phase"] == "Running", status)
     container = status()["containerStatuses"][0]["containerID"].split("/")[-1]
     tasks = dict(line.split()[:2] for line in run("ctr", "-n", "k8s.io", "t", "ls").splitlines())
-    return f"/proc/{tasks[container]}/ns/net", status()["podIP"]
+    return f"/proc/{tasks[container]}/ns/net", [one["ip"] for one in status()["podIPs"]]
 
 
 def plain_namespace(name, bridge, address):
@@ -200,7 +211,11 @@ def verdicts():
                 wanted[sender, target.ip, *port] = (out(sender, target, *port)
                                                     and into(sender, target, *port))
             if sender.here and target in services:
-                wanted[sender, services[target], "TCP", 8080] = through(sender, target)
+                wanted[sender, services[target][End.family], "TCP", 8080] = through(sender, target)
+            if sender.here and target in node_ports:
+                port = ("TCP", node_ports[target])
+                wanted[sender, node.ip, *port] = (through(sender, target)
+                                                  and out(sender, node, *port))
         wanted[node, sender.ip, "TCP", 81] = True
         wanted[sender, node.ip, "TCP", 80] = out(sender, node, "TCP", 80)
     return wanted
@@ -208,26 +223,34 @@ def verdicts():
 
 def nine_pods_start_and_reach_each_other():
     global node
-    node = End("/proc/1/ns/net", "192.0.2.1")
+    node = End("/proc/1/ns/net", ["192.0.2.1", "2001:db8::1"])
     for namespace in teams:
         create_namespace(namespace)
     plan = [(namespace, name, 80 + (n + k) % 2) for n, namespace in enumerate(teams)
             for k, name in enumerate("abc")]
-    for namespace, name, web in plan:
-        create_pod(namespace, name, labels={"app": name, "name": name},
-                   container={"ports": [{"name": "web", "containerPort": web}]})
-    for namespace, name, web in plan:
+    # The pods `a` have a cluster IP, `b` also a node port, and `c` a host port.
+    for n, (namespace, name, web) in enumerate(plan):
+        create_pod(namespace, name, labels={"app": name, "name": name}, container={"ports": [
+            {"name": "web", "containerPort": web, "hostPort": 30000 + n if name == "c" else None}]})
+    for n, (namespace, name, web) in enumerate(plan):
         pods.append(End(*running(namespace, name), namespace, name, {"app": name}, web, True))
+        if name != "a":
+            node_ports[pods[-1]] = 30000 + n
         if name != "c":
             services[pods[-1]] = create("Service", namespace, name, {
                 "selector": {"name": name}, "publishNotReadyAddresses": True,
-                "ports": [{"port": 8080, "targetPort": "web"}]})["spec"]["clusterIP"]
-    for namespace, address in [("x", "10.244.0.200"), ("y", "10.244.0.204")]:
-        create_far_pod(namespace, "far", address, labels={"app": "a"},
+                "ipFamilyPolicy": "RequireDualStack", "type": "NodePort" if name == "b" else None,
+                "ports": [{"port": 8080, "targetPort": "web", "nodePort": node_ports.get(pods[-1])}]
+            })["spec"]["clusterIPs"]
+    for namespace, last in [("x", 200), ("y", 204)]:
+        ips = [f"10.244.0.{last}", f"fd44::{last}"]
+        create_far_pod(namespace, "far", *ips, labels={"app": "a"},
                        container={"ports": [{"name": "web", "containerPort": 81}]})
-        pods.append(End(plain_namespace(f"far-{namespace}", "cni0", address), address, namespace,
-                        "far", {"app": "a"}, 81))
-        pods[-1].ip_command(f"route add default via {BRIDGE}")
+        pods.append(End(plain_namespace(f"far-{namespace}", "cni0", ips[0]), ips, namespace, "far",
+                        {"app": "a"}, 81))
+        pods[-1].ip_command(f"route add default via {BRIDGE}",
+                            f"address add {ips[1]}/64 dev eth0 nodad",
+                            "route add default via fd44::1")
     holds(verdicts())
     assert [vport["state"] for vport in ctl("vport", "list")] == ["enforcing"] * 9
     # The follower has begun without the custom resources.
@@ -235,10 +258,25 @@ def nine_pods_start_and_reach_each_other():
     run("kubectl", "wait", "--for=condition=Established", "crd", "--all")
 
 
-def random_policies_and_labels_give_the_verdicts_of_the_twin():
+def the_follower_has_its_account_and_no_other_privilege():
+    process, account = f"/proc/{pid_of('dfw-follow')}", "system:serviceaccount:kube-system:"
+    token = open(process + "/root/var/run/secrets/kubernetes.io/serviceaccount/token").read()
+    claims = json.loads(base64.urlsafe_b64decode(token.split(".")[1] + "=="))
+    assert claims["sub"] == account + "dfw-follow", claims
+    assert "CapBnd:\t0000000000000000" in open(process + "/status").read()
+    ours, anybodys = ({" ".join(line.split()) for line in run(
+        "kubectl", "auth", "can-i", "--list", "--as", account + name).splitlines()}
+        for name in ["dfw-follow", "default"])
+    more = ours - anybodys
+    assert len(more) == 9 and all(line.endswith("[list watch]") for line in more), more
+
+
+def random_rounds(rounds):
+    """Every other round probes by IPv6."""
     allowed = total = 0
-    for _ in range(int(os.environ.get("DFW_ROUNDS", 20))):
-        set_policies(twin.draw(dice, [pod.ip for pod in pods]))
+    for n in range(rounds):
+        End.family = n % 2
+        set_policies(twin.draw(dice, [ip for pod in pods for ip in pod.ips]))
         for step in range(2):
             if step:
                 for pod in dice.sample(pods, 3):
@@ -251,6 +289,47 @@ def random_policies_and_labels_give_the_verdicts_of_the_twin():
             assert not complaints(), complaints()
     print(f"# seed {SEED}: {total} verdicts, {total - allowed} of them denials")
     assert 0 < allowed < total
+
+
+def random_policies_and_labels_give_the_verdicts_of_the_twin():
+    random_rounds(int(os.environ.get("DFW_ROUNDS", 20)))
+
+
+def so_they_do_with_kube_proxy_on_nftables():
+    os.kill(pid_of("kube-proxy"), signal.SIGKILL)
+    until(lambda: not pid_of("kube-proxy"), "kube-proxy stays")
+    with open(os.environ["LOGS"] + "/proxy.log", "a") as log:
+        subprocess.Popen(["proxy", "nftables"], stdout=log, stderr=log)
+    until(lambda: "KUBE-SVC" not in run("iptables-save"), "the old rules stay")
+    random_rounds(6)
+    assert "table ip6 kube-proxy" in run("nft", "list", "tables")
+
+
+def another_version_of_the_api_is_followed_or_named():
+    def serve(version):
+        run("kubectl", "patch", "crd", "clusternetworkpolicies.policy.networking.k8s.io",
+            "--type=merge", "-p", json.dumps({"spec": {"versions": [
+                {"name": name, "served": name == version, "storage": name == "v1alpha2",
+                 "schema": {"openAPIV3Schema": {"type": "object",
+                                                "x-kubernetes-preserve-unknown-fields": True}}}
+                for name in ["v1alpha2", "v1beta1", "v9"]]}}))
+        path = PATHS["ClusterNetworkPolicy"] = \
+            f"apis/policy.networking.k8s.io/{version}/clusternetworkpolicies"
+        until(lambda: not subprocess.run(["kubectl", "get", "--raw", "/" + path],
+                                         capture_output=True).returncode, "it is not served")
+
+    for version, team in [("v1beta1", "x"), ("v1alpha2", "y")]:
+        serve(version)
+        set_policies([{"kind": "ClusterNetworkPolicy", "metadata": {"name": "deny"}, "spec": {
+            "tier": "Admin", "priority": 1,
+            "subject": {"namespaces": {"matchLabels": {"kubernetes.io/metadata.name": team}}},
+            "ingress": [{"action": "Deny", "from": [{"namespaces": {}}]}]}}])
+        holds(verdicts())
+        until(lambda: not complaints(), complaints)
+        if version == "v1beta1":
+            serve("v9")
+            until(lambda: "no ClusterNetworkPolicy of a version" in complaints(), complaints)
+            holds(verdicts())
 
 
 def the_first_packet_of_a_pod_meets_its_policy_and_its_probes_pass():
@@ -294,16 +373,23 @@ def a_changed_selector_ends_no_connection_of_a_far_pod():
                 time.sleep(0.001)
 
 
-def plug(pod, interface, network, address=None, wait=30):
-    """Calls the plugins of a secondary network, as Multus does."""
+def attachment(network, address=None, wait=30):
+    """Returns the configuration in a NetworkAttachmentDefinition."""
     ipam = {"type": "static", "addresses": [{"address": address + "/24"}]} if address else {}
-    config = {"cniVersion": "1.0.0", "name": "lan", "bridge": network.replace("/", "-"),
-              "ipam": ipam, "network": network, "wait": wait}
-    for plugin in ["bridge", "dfw-cni"]:
-        done = subprocess.run([f"cni/{plugin}"], input=json.dumps(config), text=True, env={
-            **os.environ, "CNI_COMMAND": "ADD", "CNI_NETNS": pod.path, "CNI_IFNAME": interface,
-            "CNI_CONTAINERID": f"{pod.namespace}-{pod.name}", "CNI_ARGS":
-            f"IgnoreUnknown=1;K8S_POD_NAMESPACE={pod.namespace};K8S_POD_NAME={pod.name}"},
+    return {"cniVersion": "1.0.0", "name": "lan", "plugins": [
+        {"type": "bridge", "bridge": network.replace("/", "-"), "ipam": ipam},
+        {"type": "dfw-cni", "network": network, "wait": wait}]}
+
+
+def plug(pod, interface, *network, **more):
+    """Calls the plugins of a secondary network, as Multus does."""
+    config = attachment(*network, **more)
+    for plugin in config.pop("plugins"):
+        done = subprocess.run(
+            ["cni/" + plugin["type"]], input=json.dumps({**config, **plugin}), text=True, env={
+                **os.environ, "CNI_COMMAND": "ADD", "CNI_NETNS": pod.path, "CNI_IFNAME": interface,
+                "CNI_CONTAINERID": f"{pod.namespace}-{pod.name}", "CNI_ARGS":
+                f"IgnoreUnknown=1;K8S_POD_NAMESPACE={pod.namespace};K8S_POD_NAME={pod.name}"},
             stdout=subprocess.PIPE)
         config["prevResult"] = json.loads(done.stdout)
     return config["prevResult"].get("msg")
@@ -318,13 +404,23 @@ def secondary_networks_and_a_vm_follow_their_own_policies():
     owner = create("VirtualMachineInstance", "x", "vm", {
         "domain": {"devices": {"interfaces": [{"name": "lan", "macAddress": mac}]}},
         "networks": [{"name": "lan", "multus": {"networkName": "lan"}}]})
-    create_pod("x", "launcher", labels={"app": "db"}, ownerReferences=[
-        {"apiVersion": "kubevirt.io/v1", "kind": owner["kind"], "name": "vm",
-         "uid": owner["metadata"]["uid"]}])
-    vm = End(*running("x", "launcher"), "x", "launcher")
     card = "pod" + hashlib.sha256(b"lan").hexdigest()[:11]
-    assert not plug(vm, card, "x/lan")
-    vm.ip_command(f"link set {card} address {mac}", f"address add 172.16.0.9/24 dev {card}")
+    multus = os.path.exists("cni/multus")
+    print(f"# {'Multus' if multus else 'the test'} calls the plugins for the VM's card")
+    create("NetworkAttachmentDefinition", "x", "lan", {"config": json.dumps(attachment("x/lan"))})
+    create_pod("x", "launcher", labels={"app": "db"},
+               spec={"runtimeClassName": "multus" if multus else None},
+               annotations={"k8s.v1.cni.cncf.io/networks": f"lan@{card}"},
+               ownerReferences=[{"apiVersion": "kubevirt.io/v1", "kind": owner["kind"],
+                                 "name": "vm", "uid": owner["metadata"]["uid"]}])
+    launcher = End(*running("x", "launcher"), "x", "launcher")
+    assert multus or not plug(launcher, card, "x/lan")
+    # As with KubeVirt, a bridge in the pod joins the card and the guest.
+    run("ip", "netns", "add", "guest")
+    launcher.ip_command("link add k6t up type bridge", f"link set {card} master k6t",
+                        "link add tap up master k6t type veth peer name eth0 netns guest")
+    vm = End("/run/netns/guest", ["172.16.0.9"], "x", "vm")
+    vm.ip_command(f"link set eth0 up address {mac}", "address add 172.16.0.9/24 dev eth0")
     for pod, network, address in [(web, "x/lan", "172.16.0.1"), (other, "x/lan", "172.16.0.2"),
                                   (stranger, "x/lan", "172.16.0.3"),
                                   (twin_of_web, "y/lan", "172.16.0.1")]:
@@ -332,7 +428,7 @@ def secondary_networks_and_a_vm_follow_their_own_policies():
     wanted = {(pod, "172.16.0.9", *port): True for pod in [web, other, stranger]
               for port in probes.PORTS}
     wanted.update({(vm, "172.16.0.1", "TCP", 80): True, (other, "172.16.0.1", "TCP", 80): True,
-                   (stranger, vm.ip, "TCP", 81): True})
+                   (stranger, launcher.ip, "TCP", 81): True})
     holds(wanted)
 
     def multi(namespace, name, selector, rule):
@@ -345,8 +441,11 @@ def secondary_networks_and_a_vm_follow_their_own_policies():
                                          "ports": [{"port": 80}]})
     wanted = dict.fromkeys(wanted, False)
     wanted.update({(web, "172.16.0.9", "TCP", 80): True, (vm, "172.16.0.1", "TCP", 80): True,
-                   (stranger, vm.ip, "TCP", 81): True, (web, "172.16.0.3", "TCP", 80): True})
+                   (stranger, launcher.ip, "TCP", 81): True, (web, "172.16.0.3", "TCP", 80): True})
     holds(wanted)
+    for address, passes in [("52:54:00:00:00:66", False), (mac, True)]:
+        vm.ip_command(f"link set eth0 address {address}")
+        holds({(vm, "172.16.0.3", "TCP", 80): passes})
     multi("y", "odd", {}, {"from": [{"podSelector": {"matchLabels": {'"}\n\0': "x"}}}]})
     holds({**wanted, (web, "172.16.0.3", "TCP", 80): False})
     until(lambda: "MultiNetworkPolicy y/odd: spec.ingress[0]" in complaints(), complaints)
@@ -398,13 +497,19 @@ def a_pod_without_the_plugin_is_named_and_starts_as_fast():
     with socket.create_server(("", 7000)) as listener:
         listener.settimeout(90)
         for n in range(2 * int(os.environ.get("DFW_STARTS", 12))):
-            filtered, begin = n % 4 in [1, 2], time.monotonic()
-            create_pod("x", f"start{n}", f"nc {BRIDGE} 7000; exec sleep inf",
-                       spec=api_runtime[filtered])
-            listener.accept()[0].close()
-            seconds[filtered].append(time.monotonic() - begin)
-            if n == 0:
-                until(lambda: "pod x/start0 is not filtered" in complaints(), complaints)
+            filtered, pid = n % 4 in [1, 2], pid_of("dfw-follow")
+            # The follower would also work for a pod without the plugin.
+            os.kill(pid, signal.SIGCONT if filtered else signal.SIGSTOP)
+            try:
+                begin = time.monotonic()
+                create_pod("x", f"start{n}", f"nc {BRIDGE} 7000; exec sleep inf",
+                           spec=api_runtime[filtered])
+                listener.accept()[0].close()
+                seconds[filtered].append(time.monotonic() - begin)
+            finally:
+                os.kill(pid, signal.SIGCONT)
+            running("x", f"start{n}")
+            until(lambda: (f"pod x/start{n} is not" in complaints()) != filtered, complaints)
     ours, plain = statistics.median(seconds[True]), statistics.median(seconds[False])
     print(f"# from the API's call to a pod's first packet: {ours:.3f} s with dfw, {plain:.3f} s "
           f"without: {ours / plain:.2f} times")
@@ -437,22 +542,36 @@ def a_label_costs_no_new_policy_in_a_cluster_of_any_size():
     rule = {"from": [{"podSelector": {"matchLabels": {"app": "a"}}}]}
     changes = {"a label here": lambda n: pods[1].relabel("ab"[n % 2]),
                "a label on another node": lambda n: pods[9].relabel("ab"[n % 2]), "a policy": port}
-    set_policies([isolation("x", ingress=[rule])])
-    small = list(costs())
-    create_namespace("many")
+    # A verdict for a node port or a host port is a rule, so the isolated pod has neither.
+    pods[0].relabel("a")
+    set_policies([isolation("x", podSelector={"matchLabels": {"name": "a"}}, ingress=[rule])])
+    columns = [list(costs())]
     for n in range(1000):
-        create_far_pod("many", f"p{n}", f"10.250.{n // 250}.{n % 250 + 1}", labels={"app": f"a{n}"})
-        if n % 2:
-            create("NetworkPolicy", "many", f"p{n}", {"ingress": [rule]})
-    for name, few, many in zip(changes, small, costs()):
-        print(f"# {name}: {few:.1f} ms of dfwd and dfw-follow; beside 1,000 pods and 500 policies "
-              f"of other nodes {many:.1f} ms: {many / few:.2f} times")
+        namespace = f"many{n // 100}"
+        if n % 100 == 0:
+            create_namespace(namespace)
+        create_far_pod(namespace, f"p{n}", f"10.250.{n // 250}.{n % 250 + 1}",
+                       labels={"app": f"a{n}"})
+        create("NetworkPolicy", namespace, f"p{n}", {"ingress": [rule]})
+    columns.append(list(costs()))
+    for n in range(1000):
+        create("NetworkPolicy", "z", f"p{n}", {"podSelector": {"matchLabels": {"app": f"a{n}"}},
+                                               "ingress": [rule]})
+    until(lambda: "z.p999." in run("dfwctl", "policy", "show", "--file", "/dfw-follow/kubernetes"),
+          follower)
+    columns.append(list(costs()))
+    for name, few, many, here in zip(changes, *columns):
+        print(f"# {name}: {few:.1f} ms of dfwd and dfw-follow; beside 1,000 pods and 1,000 "
+              f"policies of other nodes {many:.1f} ms; with 1,000 more of this node {here:.1f} ms")
 
 
 def main():
     failed = False
     for test in [nine_pods_start_and_reach_each_other,
+                 the_follower_has_its_account_and_no_other_privilege,
                  random_policies_and_labels_give_the_verdicts_of_the_twin,
+                 so_they_do_with_kube_proxy_on_nftables,
+                 another_version_of_the_api_is_followed_or_named,
                  the_first_packet_of_a_pod_meets_its_policy_and_its_probes_pass,
                  a_changed_selector_ends_no_connection_of_a_far_pod,
                  secondary_networks_and_a_vm_follow_their_own_policies,
@@ -463,6 +582,7 @@ def main():
         name = test.__name__.replace("_", " ")
         if pods and sys.argv[1:] and not any(word in name for word in sys.argv[1:]):
             continue
+        End.family = 0
         try:
             test()
             print(f"ok - {name}", flush=True)

@@ -17,16 +17,20 @@ CRC = [functools.reduce(lambda crc, _: crc >> 1 ^ 0x82f63b78 * (crc & 1), range(
        for byte in range(256)]
 libc = ctypes.CDLL(None)
 poller = selectors.DefaultSelector()
-# No probe may meet the flow of an earlier one.
-source_ports = itertools.cycle(range(2000, 30000))
+# No probe may meet the flow of an earlier one, or a port of the node's programs.
+source_ports = itertools.cycle(range(11000, 30000))
 answered = set()
 associations = {}
 
 
-def socket_in(space, *kind):
+def family_of(address):
+    return socket.AF_INET6 if ":" in address else socket.AF_INET
+
+
+def socket_in(space, *kind, family=socket.AF_INET):
     """`space` is the descriptor of a namespace."""
     assert libc.setns(space, CLONE_NEWNET) == 0
-    made = socket.socket(socket.AF_INET, *kind)
+    made = socket.socket(family, *kind)
     assert libc.setns(HOST, CLONE_NEWNET) == 0
     made.setblocking(False)
     return made
@@ -45,7 +49,7 @@ def sctp(source, target, tag, chunk):
 
 def on_sctp(raw):
     packet, sender = raw.recvfrom(200)
-    source, target, chunk = struct.unpack("!HH8xB", packet[20:33])
+    source, target, chunk = struct.unpack_from("!HH8xB", packet, 20 * (":" not in sender[0]))
     if chunk == INIT:
         raw.sendto(sctp(target, source, source, INIT_ACK), sender)
     elif chunk == INIT_ACK and target in associations:
@@ -63,17 +67,23 @@ def on_connection(server):
 
 
 def serve(space):
-    """Opens PORTS in a namespace, and returns its socket for SCTP."""
-    for protocol, port in PORTS:
+    """Opens PORTS in a namespace, and returns its sockets for SCTP, by their families."""
+    raw = {}
+    for family, (protocol, port) in itertools.product([socket.AF_INET, socket.AF_INET6], PORTS):
         kind, handler = {"TCP": ([socket.SOCK_STREAM], on_connection),
                          "UDP": ([socket.SOCK_DGRAM], on_datagram),
                          "SCTP": ([socket.SOCK_RAW, socket.IPPROTO_SCTP], on_sctp)}[protocol]
-        server = socket_in(space, *kind)
-        server.bind(("", port))
+        server = socket_in(space, *kind, family=family)
+        if protocol == "SCTP":
+            raw[family] = server
+        else:
+            if family == socket.AF_INET6:
+                server.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
+            server.bind(("", port))
         if protocol == "TCP":
             server.listen(256)
         poller.register(server, selectors.EVENT_READ, handler)
-    return server
+    return raw
 
 
 def on_answer(probe, client):
@@ -103,10 +113,11 @@ def probe_all(probes, expected):
         source = next(source_ports)
         if protocol == "SCTP":
             associations[source] = probe
-            sender.raw.sendto(sctp(source, port, 0, INIT), (address, 0))
+            sender.raw[family_of(address)].sendto(sctp(source, port, 0, INIT), (address, 0))
         else:
             client = socket_in(sender.space,
-                               socket.SOCK_STREAM if protocol == "TCP" else socket.SOCK_DGRAM)
+                               socket.SOCK_STREAM if protocol == "TCP" else socket.SOCK_DGRAM,
+                               family=family_of(address))
             client.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             client.bind(("", source))
             client.connect_ex((address, port))

@@ -7,8 +7,7 @@
 #include "addr.h"
 #include "api/model/bundle.h"
 #include "api/model/vport.h"
-#include "follow/follow.h"
-#include "follow/kube_translate.h"
+#include "follow/kube_parts.h"
 
 #define MOST_VPORTS 32
 
@@ -21,28 +20,107 @@ struct translated {
 	size_t nr_vports;
 };
 
-/* `list` has objects with their "kind". Those of the kind Card stand for calls of dfw-cni. */
-static inline json_t *translate_list(const json_t *list)
+/* A follower without its API server and its loop. */
+struct fed {
+	json_t *store, *used, *cards, *changes, *objects;
+	struct translation *translation;
+	size_t nr;
+};
+
+static inline struct fed fed_new(void)
 {
-	_cleanup_json_ json_t *store = json_object(), *cards = json_object();
+	struct fed fed = {
+		json_object(), json_object(), json_object(), json_object(), json_object(), NULL, 0};
+
+	for (size_t i = 0; i < KUBE_RESOURCES; i++)
+		json_member(fed.store, kube_resources[i].name, json_object);
+	fed.translation = kube_translation_new(fed.store, fed.cards, "here");
+	return fed;
+}
+
+static inline void fed_free(struct fed *fed)
+{
+	kube_translation_free(fed->translation);
+	json_decref(fed->store);
+	json_decref(fed->used);
+	json_decref(fed->cards);
+	json_decref(fed->changes);
+	json_decref(fed->objects);
+}
+
+/* The object has its "kind", and "gone" if it is deleted. The kind Card stands for a call of
+ * dfw-cni, and may have a number as its "id". */
+static inline void feed_object(struct fed *fed, json_t *object)
+{
+	const char *kind = json_text_or(object, "kind", "");
+	const bool gone = json_is_true(json_object_get(object, "gone"));
+	char id[32];
+
+	for (size_t i = 0; i < KUBE_RESOURCES; i++) {
+		const char *name = kube_resources[i].name;
+
+		if (strcmp(kube_resources[i].kind, kind) == 0)
+			kube_store(json_object_get(fed->store, name),
+				   json_member(fed->used, name, json_object), &kube_resources[i],
+				   object, gone, json_member(fed->changes, name, json_object));
+	}
+	snprintf(id, sizeof(id), "card%zu", (size_t)json_number(object, "id") ?: fed->nr);
+	fed->nr++;
+	if (strcmp(kind, "Card") != 0 || json_object_size(fed->cards) >= MOST_VPORTS ||
+	    (json_object_get(object, "network") &&
+	     !kube_network_valid(json_text_or(object, "network", ""))))
+		return;
+	if (gone)
+		json_object_del(fed->cards, id);
+	else
+		json_object_set(fed->cards, id, object);
+	json_object_set(fed->changes, KUBE_CARDS, json_true());
+}
+
+static inline void translate_fed(struct fed *fed)
+{
+	_cleanup_json_ json_t *objects = kube_translate(fed->translation, fed->changes);
+
+	json_renew(&fed->changes);
+	EACH_MEMBER (object, objects)
+		if (json_is_null(object))
+			json_object_del(fed->objects, KEY_OF(object));
+		else
+			json_object_set(fed->objects, KEY_OF(object), object);
+}
+
+/* Returns the objects in the order of their names, and the members as sets. */
+static inline json_t *fed_objects(const struct fed *fed)
+{
+	_cleanup_json_ json_t *names = kube_sorted_keys(fed->objects);
+	json_t *objects = json_object();
+
+	EACH_ELEMENT (name, names) {
+		json_t *object = json_copy(json_object_get(fed->objects, json_string_value(name)));
+		json_t *sets = json_object();
+
+		EACH_MEMBER (list, json_object_get(object, "members"))
+			EACH_ELEMENT (address, list)
+				json_put_within(sets, KEY_OF(list), json_string_value(address),
+						address);
+		json_object_set_new(object, "members", sets);
+		json_object_set_new(objects, json_string_value(name), object);
+	}
+	return objects;
+}
+
+/* Translates the first `single` objects one by one, and the rest at once. */
+static inline json_t *translate_list(const json_t *list, size_t single)
+{
+	_cleanup_(fed_free) struct fed fed = fed_new();
 
 	EACH_ELEMENT (object, list) {
-		const char *kind = json_text_or(object, "kind", "");
-		char id[32];
-
-		for (size_t i = 0; i < KUBE_RESOURCES; i++) {
-			json_t *objects = json_member(store, kube_resources[i].name, json_object);
-
-			if (strcmp(kube_resources[i].kind, kind) == 0)
-				kube_store(objects, &kube_resources[i], object, false);
-		}
-		snprintf(id, sizeof(id), "card%zu", object_at);
-		if (strcmp(kind, "Card") == 0 && json_object_size(cards) < MOST_VPORTS &&
-		    (!json_object_get(object, "network") ||
-		     kube_network_valid(json_text_or(object, "network", ""))))
-			json_object_set(cards, id, object);
+		feed_object(&fed, object);
+		if (object_at < single)
+			translate_fed(&fed);
 	}
-	return kube_translate(store, cards, "here");
+	translate_fed(&fed);
+	return fed_objects(&fed);
 }
 
 /* Joins the policies as the loop does, for objects that are in the order of their names. */
@@ -112,23 +190,25 @@ static inline void compile_translated(struct translated *t)
 		EACH_ELEMENT (vport, json_object_get(object, "vports")) {
 			struct vport_spec *spec = t->specs[t->nr_vports++] = spec_new();
 
-			if (spec_set_name(spec, KEY_OF(object)) < 0 || spec_read(spec, vport) < 0 ||
+			if (spec_set_name(spec, json_text(vport, "id")) < 0 ||
+			    spec_read(spec, vport) < 0 ||
 			    spec_add_tag(spec, FOLLOW_TAG, KUBE_FOLLOWER) < 0 ||
 			    spec_quarantine(spec, json_text(vport, "fault")) < 0)
 				return;
 			spec_settle(spec);
 			t->vports[t->nr_vports - 1] = vport_of_spec(spec);
 		}
-	EACH_MEMBER (list, JSON_AT(t->objects, "node", "members"))
-		EACH_ELEMENT (address, list) {
-			if (ARRAY_GROW(&members, nr, &capacity, 16) < 0)
-				abort();
-			members[nr] = (struct policy_member){policy_group(t->policy, KEY_OF(list)),
-							     .prefix_bits = DFW_ADDR_BITS,
-							     .space = DFW_SPACE_ALL};
-			nr += members[nr].group &&
-			      addr_parse(json_string_value(address), &members[nr].address) == 0;
-		}
+	EACH_MEMBER (object, t->objects)
+		EACH_MEMBER (list, json_object_get(object, "members"))
+			EACH_MEMBER (address, list) {
+				if (ARRAY_GROW(&members, nr, &capacity, 16) < 0)
+					abort();
+				members[nr] = (struct policy_member){
+					policy_group(t->policy, KEY_OF(list)),
+					.prefix_bits = DFW_ADDR_BITS, .space = DFW_SPACE_ALL};
+				nr += members[nr].group && addr_parse(json_string_value(address),
+								      &members[nr].address) == 0;
+			}
 	policy_compile_with(t->policy, t->vports, t->nr_vports, members, nr, &t->compiled, &errors);
 }
 

@@ -44,7 +44,7 @@ def is_cluster_peer(peer, end):
     if "networks" in peer:
         return any(within(end, cidr) for cidr in peer["networks"])
     if "nodes" in peer:
-        return end.ip == "192.0.2.1"
+        return end.ip in ["192.0.2.1", "2001:db8::1"]
     pods = peer.get("pods") or {"namespaceSelector": peer["namespaces"]}
     return is_peer({"namespaceSelector": {}, **pods}, end, None)
 
@@ -111,11 +111,14 @@ def draw(random, addresses):
         return {"namespaceSelector": selector("team", ["x", "y", "z"])}
 
     def cidr():
-        return f"{random.choice(addresses)}/{random.choice([29, 30, 32])}"
+        address = ip_address(random.choice(addresses))
+        return f"{address}/{address.max_prefixlen - random.choice([3, 2, 0])}"
 
     def peer():
         block = {"cidr": random.choice(["0.0.0.0/0", "10.244.0.0/16"]), "except": [
             f"10.244.0.{random.choice([0, 4, 8, 200])}/30" for _ in range(2)]}
+        block = random.choice([block, {"cidr": random.choice(["::/0", "fd44::/64"]), "except": [
+            f"fd44::{random.choice([0, 4, 8, 200])}/126" for _ in range(2)]}])
         return random.choice([pods(), namespaces(), {**pods(), **namespaces()},
                               {"ipBlock": random.choice([block, {"cidr": cidr()}])}])
 

@@ -22,6 +22,7 @@
 
 #define APP(name) "{'matchLabels': {'app': '" name "'}}"
 #define EVERYBODY "{'namespaces': {}}"
+#define DENY_DB	  "{'action': 'Deny', 'to': [{'pods': {'podSelector': " APP("db") "}}]}"
 
 static json_t *cluster;
 static struct translated now;
@@ -101,6 +102,23 @@ static void add_service(const char *more, const char *endpoints)
 	    endpoints);
 }
 
+static void add_far_node(void)
+{
+	add("{'kind': 'Node', 'metadata': {'name': 'there'}, 'status': {'addresses':"
+	    "[{'address': '10.9.0.1'}]}}");
+}
+
+/* Port 9000 of its node leads to its port 80. Its name is also its label. */
+static void add_host_port(const char *namespace, const char *name, const char *node,
+			  const char *address, const char *host_ip)
+{
+	add("{'kind': 'Pod', 'metadata': {'namespace': '%s', 'name': '%s', 'labels': {'app': "
+	    "'%s'}},"
+	    "'spec': {'nodeName': '%s', 'containers': [{'ports': [{'containerPort': 80,"
+	    "'hostPort': 9000, 'hostIP': '%s'}]}]}, 'status': {'podIPs': [{'ip': '%s'}]}}",
+	    namespace, name, name, node, host_ip, address);
+}
+
 static void end_cluster(void)
 {
 	char path[256];
@@ -128,7 +146,7 @@ static void begin_cluster(void)
 static const json_t *objects(void)
 {
 	if (!now.objects) {
-		now.objects = translate_list(cluster);
+		now.objects = translate_list(cluster, 32);
 		now.policy = parsed_policy(now.objects, "policy");
 		if (now.policy)
 			compile_translated(&now);
@@ -169,6 +187,39 @@ static bool passes_as(uint8_t protocol, const char *from, const char *to, uint16
 static bool passes(const char *from, const char *to, uint16_t port)
 {
 	return passes_as(IPPROTO_TCP, from, to, port);
+}
+
+static const json_t *vport_with(const char *id)
+{
+	EACH_MEMBER (object, objects())
+		EACH_ELEMENT (vport, json_object_get(object, "vports"))
+			if (member_is(vport, "id", id))
+				return vport;
+	return NULL;
+}
+
+/* Returns `nr` texts with commas between them. Each has its index between `head` and `tail`. */
+static json_t *numbered(const char *head, const char *tail, int nr)
+{
+	_cleanup_free_ char *text = NULL;
+	size_t bytes;
+	FILE *out = open_memstream(&text, &bytes);
+
+	for (int i = 1; out && i <= nr; i++)
+		fprintf(out, "%s%s%d%s", i > 1 ? "," : "", head, i, tail);
+	if (!out || fclose(out) != 0)
+		abort();
+	return json_string(text);
+}
+
+/* It allows all calls to the namespace's pods, again and again. */
+static void add_long_policy(const char *namespace, int nr_rules)
+{
+	_cleanup_json_ json_t *rules = numbered("{'n': ", "}", nr_rules);
+
+	add("{'kind': 'NetworkPolicy', 'metadata': {'namespace': '%s', 'name': 'long'}, 'spec':"
+	    "{'ingress': [%s]}}",
+	    namespace, json_string_value(rules));
 }
 
 static bool complains(const char *words)
@@ -359,6 +410,56 @@ static void test_services(void)
 				   "'egress': [{'action': 'Deny', 'to': [" EVERYBODY "]}]");
 		CHECK(!passes(DB, SERVICE, 8080) && passes(GUEST, SERVICE, 8080));
 	}
+	TEST("each family of a Service has the verdict of its own endpoints")
+	{
+		begin_cluster();
+		add_card("y", "web", "'ips': ['fd01::3']");
+		add_policy("y", "'egress': [{'to': [{'ipBlock': {'cidr': '10.2.0.0/16'}}]}]");
+		add_service("", "'" FAR "'");
+		add("{'kind': 'Service', 'metadata': {'namespace': 'y', 'name': 's'}, 'spec':"
+		    "{'clusterIPs': ['" SERVICE "', 'fd96::7'], 'ports': [{'port': 8080}]}}");
+		add("{'kind': 'EndpointSlice', 'metadata': {'namespace': 'y', 'name': 's-6', "
+		    "'labels':"
+		    "{'kubernetes.io/service-name': 's'}}, 'ports': [{'port': 80}],"
+		    "'endpoints': [{'addresses': ['fd02::1']}]}");
+		CHECK(passes(GUEST, SERVICE, 8080) && !passes("fd01::3", "fd96::7", 8080));
+	}
+	TEST("a Service stays open while its slice lists a pod that is gone")
+	{
+		begin_cluster();
+		add_policy("y", "'egress': [{'to': [{'namespaceSelector': {}, 'podSelector': " APP(
+					"web") "}]}]");
+		add_service("", "'" WEB "', '" FAR "'");
+		add("{'kind': 'Pod', 'gone': true, 'metadata': {'namespace': 'x', 'name': 'far'}}");
+		CHECK(passes(GUEST, SERVICE, 8080) && !passes(GUEST, FAR, 80));
+		add_pod("x", "next", "other", FAR, 80);
+		CHECK(!passes(GUEST, SERVICE, 8080));
+	}
+	TEST("a host port leads around no denial, and claims no other address")
+	{
+		begin_cluster();
+		add_far_node();
+		add_host_port("y", "db", "there", FAR_DB, "");
+		add_host_port("x", "db", "here", DB, "");
+		CHECK(passes(WEB, "10.9.0.1", 9000) && passes(GUEST, NODE, 9000));
+		add_cluster_policy("Admin", 1, "'egress': [" DENY_DB "]");
+		CHECK(!passes(WEB, "10.9.0.1", 9000) && passes(WEB, "10.9.0.1", 80));
+		CHECK(passes(GUEST, "10.9.0.1", 9000) && passes(GUEST, NODE, 9000));
+		add_policy("x", "");
+		CHECK(!passes(GUEST, NODE, 9000) && passes(GUEST, NODE, 80) && !complains(""));
+		add_host_port("y", "db", "there", FAR_DB, OUTSIDE);
+		CHECK(passes(WEB, OUTSIDE, 9000));
+	}
+	TEST("a node port leads no pod around the isolation of a pod on any node")
+	{
+		begin_cluster();
+		add_far_node();
+		add_service("'externalTrafficPolicy': 'Cluster',", "'" FAR_DB "'");
+		CHECK(passes(WEB, "10.9.0.1", 30080));
+		add_policy("y", "'podSelector': " APP(
+					"db") ", 'ingress': [{'from': [{'podSelector': {}}]}]");
+		CHECK(!passes(WEB, "10.9.0.1", 30080) && passes(GUEST, "10.9.0.1", 30080));
+	}
 	TEST("a Service that hides its callers from an isolated pod is named")
 	{
 		begin_cluster();
@@ -416,7 +517,7 @@ static void test_secondary_networks(void)
 			    far, far);
 		}
 		add_multi_policy("lan", "'ingress': [{'from': [{'podSelector': {}}]}]");
-		vport = json_array_get(JSON_AT(objects(), "card10", "vports"), 0);
+		vport = vport_with("card10");
 		CHECK(kube_lists(json_object_get(vport, "macs"), "52:54:00:00:00:0a"));
 		CHECK_TEXT(json_text_or(vport, "profile", ""), "k8s-learns");
 		CHECK(passes("172.16.0.11", "172.16.0.2", 1) &&
@@ -484,32 +585,12 @@ static void test_odd_objects(void)
 	TEST("a namespace with too many rules is closed, and no other")
 	{
 		begin_cluster();
-		for (int i = 0; i < 1500; i++)
-			add_policy("x", "'ingress': [{}]");
-		CHECK(!passes(OUTSIDE, DB, 1) && passes(OUTSIDE, GUEST, 1) && complains("512 KiB"));
+		add_long_policy("x", 1500);
+		CHECK(passes(OUTSIDE, DB, 1) && !complains(""));
+		add_long_policy("x", 16000);
+		CHECK(!passes(OUTSIDE, DB, 1) && passes(OUTSIDE, GUEST, 1) &&
+		      complains("too many"));
 	}
-}
-
-#define DENY_DB "{'action': 'Deny', 'to': [{'pods': {'podSelector': " APP("db") "}}]}"
-
-/* Returns `nr` texts with commas between them. Each has its index between `head` and `tail`. */
-static json_t *numbered(const char *head, const char *tail, int nr)
-{
-	_cleanup_free_ char *text = NULL;
-	size_t bytes;
-	FILE *out = open_memstream(&text, &bytes);
-
-	for (int i = 1; out && i <= nr; i++)
-		fprintf(out, "%s%s%d%s", i > 1 ? "," : "", head, i, tail);
-	if (!out || fclose(out) != 0)
-		abort();
-	return json_string(text);
-}
-
-static void add_far_node(void)
-{
-	add("{'kind': 'Node', 'metadata': {'name': 'there'}, 'status': {'addresses':"
-	    "[{'address': '10.9.0.1'}]}}");
 }
 
 /* Each port of this Service has all endpoints. */
@@ -519,7 +600,7 @@ static void add_wide_service(int nr_ports, int nr_endpoints)
 	_cleanup_json_ json_t *endpoints = numbered("'fd00::", "'", nr_endpoints);
 
 	add("{'kind': 'Service', 'metadata': {'namespace': 'y', 'name': 'wide'}, 'spec':"
-	    "{'clusterIPs': ['10.96.0.8'], 'ports': [%s]}}",
+	    "{'clusterIPs': ['fd96::8'], 'ports': [%s]}}",
 	    json_string_value(ports));
 	add("{'kind': 'EndpointSlice', 'metadata': {'namespace': 'y', 'name': 'wide', 'labels':"
 	    "{'kubernetes.io/service-name': 'wide'}}, 'ports': [{'port': 80}],"
@@ -546,7 +627,7 @@ static void test_hostile_tenants(void)
 		add_far_node();
 		add_cluster_policy("Admin", 1,
 				   "'egress': [" DENY_DB ", {'action': 'Deny', 'to': "
-				   "[{'networks': ['fd00::/8']}]}]");
+				   "[{'networks': ['fd00::/16']}]}]");
 		add_service("'externalIPs': ['" OUTSIDE "'],", "'" FAR_DB "'");
 		add_wide_service(4000, 1);
 		CHECK(complains("replaced by a denial") && !passes(WEB, SERVICE, 8080));
@@ -557,11 +638,12 @@ static void test_hostile_tenants(void)
 	TEST("the work for a namespace's Services is bounded")
 	{
 		begin_cluster();
-		add_policy("x", "");
+		add_card("x", "web", "'ips': ['fd01::1']");
+		add_policy("x", "'egress': [{}]");
 		add_wide_service(10, 1000);
-		CHECK(passes(WEB, "10.96.0.8", 1) && !complains(""));
-		add_wide_service(300, 1000);
-		CHECK(complains("replaced by a denial"));
+		CHECK(passes("fd01::1", "fd96::8", 1) && !complains(""));
+		add_wide_service(1100, 1000);
+		CHECK(!passes("fd01::1", "fd96::8", 1) && complains("replaced by a denial"));
 	}
 	TEST("a namespace with too many rules is still subject to Admin at Services")
 	{
@@ -569,8 +651,7 @@ static void test_hostile_tenants(void)
 		add_cluster_policy("Admin", 1,
 				   "'egress': [" DENY_DB ", {'action': 'Accept', 'to': "
 				   "[{'networks': ['10.0.0.0/8']}]}]");
-		for (int i = 0; i < 1500; i++)
-			add_policy("x", "'ingress': [{}]");
+		add_long_policy("x", 16000);
 		add_service("", "'" FAR_DB "'");
 		CHECK(!passes(WEB, SERVICE, 8080) && passes(WEB, FAR, 80));
 	}
@@ -581,7 +662,7 @@ static void test_hostile_tenants(void)
 			add("{'kind': 'Pod', 'metadata': {'namespace': 'x', 'name': 'f%d'}, 'spec':"
 			    "{'nodeName': 'there'}, 'status': {'podIPs': [{'ip': 'fd00::%d'}]}}",
 			    i, i);
-		for (int nr = 20; nr <= 220; nr += 200) {
+		for (int nr = 20; nr <= 520; nr += 500) {
 			_cleanup_json_ json_t *peers =
 				numbered("{'podSelector': {'matchExpressions': [{'key': 'k",
 					 "', 'operator': 'DoesNotExist'}]}}", nr);
@@ -605,6 +686,75 @@ static void test_hostile_tenants(void)
 		    json_string_value(containers));
 		CHECK(passes(WEB, FAR, 80) && passes(WEB, FAR_DB, 1) && !passes(WEB, FAR_DB, 2));
 	}
+	TEST("nor can many pods, with a number each")
+	{
+		begin_cluster();
+		add_policy("x", "'egress': [{'ports': [{'port': 'web'}]}]");
+		for (int i = 1; i <= 900; i++) {
+			char name[16], address[32];
+
+			snprintf(name, sizeof(name), "f%d", i);
+			snprintf(address, sizeof(address), "10.3.%d.%d", i / 256, i % 256);
+			add_pod("y", name, "", address, 1000 + i);
+		}
+		CHECK(passes(WEB, FAR, 80) && passes(WEB, "10.3.0.1", 1001));
+		CHECK(!passes(WEB, "10.3.0.200", 1200) &&
+		      complains("namespace y give a named port"));
+	}
+	TEST("many policies of one namespace close no Service for another one")
+	{
+		_cleanup_json_ json_t *ports = numbered("{'port': ", "}", 600);
+
+		begin_cluster();
+		add("{'kind': 'Namespace', 'metadata': {'name': 'z'}}");
+		add_service("", "'" FAR_DB "'");
+		add("{'kind': 'Service', 'metadata': {'namespace': 'y', 'name': 's'}, 'spec':"
+		    "{'clusterIPs': ['" SERVICE "'], 'ports': [%s]}}",
+		    json_string_value(ports));
+		add_policy("x", "'egress': [{'to': [{'namespaceSelector': {}}]}]");
+		for (int i = 0; i < 100; i++) {
+			add("{'kind': 'Pod', 'metadata': {'namespace': 'z', 'name': 'p%d', "
+			    "'labels':"
+			    "{'app': 'a%d'}}, 'spec': {'nodeName': 'here'}}",
+			    i, i);
+			add("{'kind': 'NetworkPolicy', 'metadata': {'namespace': 'z', 'name': "
+			    "'p%d'},"
+			    "'spec': {'podSelector': " APP("a%d") ", 'egress': [{'to':"
+								  "[{'namespaceSelector': {}}]}, "
+								  "{'ports': [{'port': %d}]}]}}",
+			    i, i, 1000 + i);
+		}
+		CHECK(passes(WEB, SERVICE, 600) && !passes(WEB, SERVICE, 601));
+		CHECK(passes(GUEST, SERVICE, 600));
+	}
+	TEST("the store keeps no more of a namespace's policies than it has space for")
+	{
+		_cleanup_json_ json_t *values = NULL;
+		_cleanup_(fed_free) struct fed fed = fed_new();
+		char head[60] = "'";
+
+		memset(head + 1, 'v', sizeof(head) - 2);
+		values = numbered(head, "'", 15000);
+		begin_cluster();
+		for (int i = 0; i < 6; i++)
+			add("{'kind': 'NetworkPolicy', 'metadata': {'namespace': 'x', 'name': "
+			    "'p%d'},"
+			    "'spec': {'egress': [{}], 'policyTypes': ['Egress'], 'podSelector':"
+			    "{'matchExpressions': [{'key': 'a', 'operator': 'In', 'values': "
+			    "[%s]}]}}}",
+			    i, json_string_value(values));
+		EACH_ELEMENT (object, cluster)
+			feed_object(&fed, object);
+		CHECK(json_dumpb(fed.store, NULL, 0, JSON_COMPACT) < 4 << 20);
+		CHECK(!passes(OUTSIDE, DB, 1) && passes(OUTSIDE, GUEST, 1) && complains("x/p5"));
+		for (int i = 0; i < 6; i++)
+			add("{'kind': 'NetworkPolicy', 'gone': true, 'metadata': {'namespace': 'x',"
+			    "'name': 'p%d'}}",
+			    i);
+		EACH_ELEMENT (object, cluster)
+			feed_object(&fed, json_object_get(object, "gone") ? object : NULL);
+		CHECK(!json_object_size(JSON_AT(fed.used, "networkpolicies")));
+	}
 	TEST("the next pod with an address does not inherit from a pod on another node")
 	{
 		begin_cluster();
@@ -624,10 +774,8 @@ static void test_hostile_tenants(void)
 		add_card("x", "web", "'network': 'x/lan', 'ips': []");
 		add("{'kind': 'Pod', 'metadata': {'namespace': 'x', 'name': 'web', 'labels':"
 		    "{'kubevirt.io/migrationJobUID': 'a'}}, 'spec': {'nodeName': 'here'}}");
-		CHECK(!json_number(json_array_get(JSON_AT(objects(), "card3", "vports"), 0),
-				   "adopt"));
-		CHECK(json_number(json_array_get(JSON_AT(objects(), "card10", "vports"), 0),
-				  "adopt"));
+		CHECK(!json_number(vport_with("card3"), "adopt"));
+		CHECK(json_number(vport_with("card10"), "adopt"));
 	}
 	TEST("odd names and addresses survive the policy's text")
 	{
@@ -655,6 +803,182 @@ static void test_hostile_tenants(void)
 	}
 }
 
+static unsigned int dice = 1;
+static size_t allocations;
+
+static unsigned int roll(unsigned int sides)
+{
+	return (unsigned int)rand_r(&dice) % sides;
+}
+
+#define ONE_OF(...) \
+	((const char *const[]){__VA_ARGS__})[roll(ARRAY_SIZE(((const char *const[]){__VA_ARGS__})))]
+
+/* The pods `a` and `b` take each other's addresses. The endpoints only change their labels. */
+static void add_any_change(void)
+{
+	const char *namespace = ONE_OF("x", "y"), *gone = ONE_OF("true", "false", "false");
+	const char *app = ONE_OF("web", "db"), *name = ONE_OF("a", "b");
+	const char *address = ONE_OF("10.4.0.1", "10.4.0.2"), *gress = ONE_OF("ingress", "egress");
+	const char *side = gress[0] == 'i' ? "from" : "to";
+
+	switch (roll(10)) {
+	case 0:
+		return add("{'kind': 'Namespace', 'metadata': {'name': '%s', 'labels': {'team': "
+			   "'%s'}}}",
+			   namespace, ONE_OF("x", "y"));
+	case 1:
+		return roll(2) ? add_pod("y", "db", app, FAR_DB, 80 + (int)roll(2))
+			       : add_host_port("x", "db", "here", DB, ONE_OF("", OUTSIDE));
+	case 2:
+		return add("{'kind': 'Pod', 'gone': %s, 'metadata': {'namespace': '%s', 'name': "
+			   "'%s', %s"
+			   "'labels': {'app': '%s'}, 'ownerReferences': [{'kind':"
+			   "'VirtualMachineInstance', 'name': '%s'}]}, 'spec': {'nodeName': '%s',"
+			   "'containers': [{'ports': [{'name': 'web', 'containerPort': %u}]}]},"
+			   "'status': {'podIPs': [{'ip': '%s'}]}}",
+			   gone, namespace, name, ONE_OF("", "'deletionTimestamp': 'now',"), app,
+			   name, ONE_OF("here", "there"), 80 + roll(3), address);
+	case 3:
+		return add(
+			"{'kind': 'Card', 'gone': %s, 'id': %u, 'namespace': '%s', 'pod': '%s', %s"
+			"'ips': ['%s'], 'node_ips': ['%s']}",
+			gone, 100 + roll(2), namespace, name, ONE_OF("", "'network': 'x/lan',"),
+			address, ONE_OF(NODE, "10.4.0.254"));
+	case 4:
+		return add(
+			"{'kind': 'VirtualMachineInstance', 'gone': %s, 'metadata': {'namespace':"
+			"'%s', 'name': '%s'}, 'spec': {'networks': [{'name': 'a', 'multus':"
+			"{'networkName': 'x/lan'}}]}, 'status': {'interfaces': [{'name': 'a',"
+			"'ipAddresses': ['%s']}]}}",
+			gone, namespace, name, address);
+	case 5:
+		return add(
+			"{'kind': 'Node', 'gone': %s, 'metadata': {'name': '%s', 'labels': {'app':"
+			"'%s'}}, 'status': {'addresses': [{'address': '%s'}]}}",
+			gone, ONE_OF("here", "there"), app, ONE_OF("10.9.0.1", "10.9.0.2"));
+	case 6:
+		return add_service(ONE_OF("", "'externalTrafficPolicy': 'Cluster',"),
+				   ONE_OF("'" DB "'", "'" FAR_DB "'", "'10.9.0.1'", ""));
+	case 7:
+		return add(
+			"{'kind': 'ClusterNetworkPolicy', 'gone': %s, 'metadata': {'name': '%s'},"
+			"'spec': {'tier': '%s', 'priority': %u, 'subject': {'namespaces':"
+			"{'matchLabels': {'team': '%s'}}}, '%s': [{'action': '%s', '%s': "
+			"[%s]%s}]}}",
+			gone, name, ONE_OF("Admin", "Baseline"), roll(3), namespace, gress,
+			ONE_OF("Accept", "Deny", "Pass"), side,
+			ONE_OF(EVERYBODY, "{'pods': {'podSelector': " APP("db") "}}",
+			       "{'nodes': " APP("db") "}"),
+			ONE_OF("", ", 'protocols': [{'destinationNamedPort': 'web'}]"));
+	default:
+		return add(
+			"{'kind': '%s', 'gone': %s, 'metadata': {'namespace': '%s', 'name': '%s',"
+			"'annotations': {'k8s.v1.cni.cncf.io/policy-for': 'x/lan'}}, 'spec':"
+			"{'podSelector': " APP("%s") ", '%s': [{'%s': [%s], 'ports': [%s]}]}}",
+			ONE_OF("NetworkPolicy", "NetworkPolicy", "MultiNetworkPolicy"), gone,
+			namespace, name, app, gress, side,
+			ONE_OF("", "{'podSelector': " APP("db") "}",
+			       "{'namespaceSelector': {'matchLabels': {'team': 'y'}}}",
+			       "{'ipBlock': {'cidr': '10.4.0.1/32'}}"),
+			ONE_OF("", "{'port': 'web'}", "{'port': 80}"));
+	}
+}
+
+static void *allocate_and_count(size_t bytes)
+{
+	allocations++;
+	return malloc(bytes);
+}
+
+/* Gives the follower the cluster's new objects, and returns the allocations for them. */
+static size_t follow_cluster(struct fed *fed)
+{
+	allocations = 0;
+	while (fed->nr < json_array_size(cluster))
+		feed_object(fed, json_array_get(cluster, fed->nr));
+	translate_fed(fed);
+	return allocations;
+}
+
+/* Each other namespace has ten pods, a Service and ten policies. One of its pods runs here. */
+static void count_changes(int nr_namespaces, size_t counts[3])
+{
+	_cleanup_(fed_free) struct fed fed = fed_new();
+
+	begin_cluster();
+	add_policy("x", "'ingress': [{'from': [{'podSelector': " APP("web") "}]}]");
+	for (int i = 0; i < 10 * nr_namespaces; i++) {
+		char namespace[16], name[16], address[32];
+
+		snprintf(namespace, sizeof(namespace), "n%d", i / 10);
+		snprintf(name, sizeof(name), "p%d", i);
+		snprintf(address, sizeof(address), "10.3.%d.%d", i / 10, i % 10);
+		add_pod(namespace, name, name, address, 80);
+		add_policy(namespace, "'ingress': [{'from': [{'podSelector': {}}]}]");
+		if (i % 10)
+			continue;
+		add("{'kind': 'Namespace', 'metadata': {'name': '%s'}}", namespace);
+		add("{'kind': 'Pod', 'metadata': {'namespace': '%s', 'name': 'here'}, 'spec':"
+		    "{'nodeName': 'here'}}",
+		    namespace);
+		add("{'kind': 'Service', 'metadata': {'namespace': '%s', 'name': 's'}, 'spec':"
+		    "{'clusterIPs': ['10.96.1.%d'], 'ports': [{'port': 80}]}}",
+		    namespace, i / 10);
+	}
+	follow_cluster(&fed);
+	add_pod("x", "far", "other", FAR, 80);
+	counts[0] = follow_cluster(&fed);
+	add("{'kind': 'Pod', 'metadata': {'namespace': 'x', 'name': 'db'}, 'spec': {'nodeName': "
+	    "'here'}}");
+	counts[1] = follow_cluster(&fed);
+	add_policy("x", "'ingress': [{'from': [{'podSelector': " APP("db") "}]}]");
+	counts[2] = follow_cluster(&fed);
+}
+
+static void test_changes(void)
+{
+	TEST("after any changes, the objects are those of a new follower")
+	{
+		_cleanup_(fed_free) struct fed fed = fed_new();
+		bool equal = true;
+
+		begin_cluster();
+		for (int step = 0; equal && step < 400; step++) {
+			_cleanup_(fed_free) struct fed fresh = fed_new();
+			_cleanup_json_ json_t *kept = NULL, *made = NULL;
+
+			do
+				add_any_change();
+			while (!roll(4));
+			follow_cluster(&fed);
+			json_object_update(fresh.store, fed.store);
+			json_object_update(fresh.cards, fed.cards);
+			json_object_update(fresh.changes, fed.store);
+			json_object_set(fresh.changes, KUBE_CARDS, json_true());
+			translate_fed(&fresh);
+			kept = fed_objects(&fed);
+			made = fed_objects(&fresh);
+			equal = CHECK(json_equal(kept, made));
+			EACH_MEMBER (object, equal ? NULL : kept)
+				if (!json_equal(object, json_object_get(made, KEY_OF(object))))
+					printf("# step %d: %s differs\n", step, KEY_OF(object));
+		}
+	}
+	TEST("a label or a policy takes as much work beside 1,000 pods and policies as beside 10")
+	{
+		size_t few[3], many[3];
+
+		json_set_alloc_funcs(allocate_and_count, free);
+		count_changes(1, few);
+		count_changes(100, many);
+		for (int i = 0; i < 3; i++)
+			if (!CHECK(few[i] && many[i] <= few[i] + few[i] / 10))
+				printf("# change %d: %zu and %zu allocations\n", i, few[i],
+				       many[i]);
+	}
+}
+
 int main(void)
 {
 	log_set_level(LOG_CRIT);
@@ -664,6 +988,7 @@ int main(void)
 	test_secondary_networks();
 	test_odd_objects();
 	test_hostile_tenants();
+	test_changes();
 	end_cluster();
 	return check_done();
 }
