@@ -186,8 +186,9 @@ def session():
 
 def certified(name, role, days=1):
     """Returns the TLS context of a new certificate, which is registered if it has a role."""
-    subprocess.run(f"openssl req -new -newkey ed25519 -nodes -keyout {name}.pem -subj /CN=ann |"
-                   f"openssl x509 -req -key {name}.pem -days {days} -out {name}.crt &&"
+    subprocess.run(f"openssl req -new -newkey ed25519 -nodes -keyout {name}.pem -subj /CN=ann "
+                   f"-out {name}.csr && openssl x509 -req -in {name}.csr "
+                   f"-key {name}.pem -days {days} -out {name}.crt &&"
                    f"cat {name}.crt >>{name}.pem", shell=True, check=True, capture_output=True)
     with open(f"{name}.crt", encoding="ascii") as file:
         fingerprint = hashlib.sha256(ssl.PEM_cert_to_DER_cert(file.read())).hexdigest()
@@ -568,7 +569,7 @@ if os.environ.get("DFW_API_SLOW"):
             if processes() > 1 + 2 * 256:
                 time.sleep(0.1)
         assert processes() <= 1 + 2 * 256
-        reset()
+        ctl("policy", "apply", "-", text=POLICY + "group more { }")
         assert any(line.startswith(b"data: {") and b"policy" in line for line in answer)
         for one in idle + [answer]:
             one.close()
