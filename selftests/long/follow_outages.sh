@@ -137,7 +137,7 @@ mended() {
 it "a denied guest has its rules again when they fit" mended
 crowded() {
     rules 2 </dev/null && change && holds || return 1
-    { yes "# $(printf %0998d 0)" | head -n 11000 &&
+    { seq -f "# %0998.0f" 11000 &&
         echo "own-f: allow in service tcp 1"; } | apply &&
         large 2 100000 && change && holds && denied refuses '["guest 102"]' &&
         closed "$WIRE" "${VM_IP[2]}" 80 && apply <<<"own-g: allow in service tcp 1" &&
@@ -157,7 +157,8 @@ it "the same holds for ranges of addresses" ranges
 endless() {
     { echo "[group many]" &&
         seq -f "IN DROP -p tcp -dport %g" 1000 1999; } >>"$PVE/firewall/cluster.fw" &&
-        yes "GROUP many" | head -n 100000 | rules 2 && yes "IN WRONG" | head -n 1000 | rules 3 &&
+        seq -f "GROUP many # %g" 100000 | rules 2 &&
+        seq -f "IN WRONG%g" 1000 | rules 3 &&
         change && holds && denied "102.net0 is denied" '["guest 102"]' &&
         becomes '.followers[0].nr_complaints < 20' status
 }
