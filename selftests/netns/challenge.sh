@@ -87,23 +87,23 @@ under_flood() {
     kill -0 "$FLOOD" 2>/dev/null && "$@" ||
         because "${FAIL_REASON:-the flood has ended: $(tail -n 1 "$TMP/flood")}"
 }
-real() {
+# proves OPTION.. DESTINATION: a client that has not been challenged yet connects by nc. The bucket
+# refills, so its SYN may be one of the four a second that pass as they are. It then connects again.
+proves() {
     local before
     before=$(dropped vm1 syn-proven)
-    under_flood opens "$WIRE" "${VM_IP[1]}" 7000 || return 1
-    (($(dropped vm1 syn-proven) > before)) || because "it opened, but not by proving itself"
+    for _ in 1 2 3 4 5; do
+        in_wire nc -z -w 10 "$@" 7000 || because "does not open" || return 1
+        (($(dropped vm1 syn-proven) == before)) || return 0
+    done
+    because "it opened, but not by proving itself"
 }
-it "a real client resets the challenge, is proven, and its next SYN opens" real
+it "a real client resets the challenge, is proven, and its next SYN opens" \
+    under_flood proves "${VM_IP[1]}"
 it "a proven client is not challenged again" under_flood opens "$WIRE" "${VM_IP[1]}" 7000
 it "a client behind a NAT gets in, too" under_flood opens "$HIDDEN" "${VM_IP[1]}" 7000
 it "and one behind a vport of this firewall" under_flood opens "${VM[2]}" "${VM_IP[1]}" 7000
-six() {
-    local before
-    before=$(dropped vm1 syn-proven)
-    ip netns exec "$WIRE" nc -6 -z -w 5 "${VM_IP6[1]}" 7000 || because "does not open" || return 1
-    (($(dropped vm1 syn-proven) > before)) || because "it opened, but not by proving itself"
-}
-it "IPv6 alike" under_flood six
+it "IPv6 alike" under_flood proves -6 "${VM_IP6[1]}"
 it "open connections are unaffected" under_flood talks live
 forged() {
     local before
@@ -151,15 +151,8 @@ driver() {
 }
 it "XDP on the uplink" under_flood driver
 it "a flood is challenged at the driver" under_flood grows up0 xdp asked sleep 1
-# proven_from FAMILY SOURCE DESTINATION: SOURCE has not been challenged yet
-proven_from() {
-    local before
-    before=$(dropped vm1 syn-proven)
-    ip netns exec "$WIRE" nc "$1" -z -w 5 -s "$2" "$3" 7000 || because "does not open" || return 1
-    (($(dropped vm1 syn-proven) > before)) || because "it opened, but not by proving itself"
-}
-it "a real client proves itself all the same" under_flood proven_from -4 10.77.0.99 "${VM_IP[1]}"
-it "IPv6 alike" under_flood proven_from -6 fd77::99 "${VM_IP6[1]}"
+it "a real client proves itself all the same" under_flood proves -s 10.77.0.99 "${VM_IP[1]}"
+it "IPv6 alike" under_flood proves -6 -s fd77::99 "${VM_IP6[1]}"
 it "a SYN that the rules drop is not challenged at the driver either" \
     under_flood grows up0 xdp dropped \
     refusal

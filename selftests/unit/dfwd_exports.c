@@ -159,7 +159,8 @@ static void test_senders(void)
 		_cleanup_close_ int fd = bind_place(SOCK_DGRAM);
 
 		export_start("syslog");
-		CHECK(arrives(fd, passes_and_is_denied, "SRC=", 4));
+		/* dfwd may read the first test's drop only now. That one has another source. */
+		CHECK(arrives(fd, passes_and_is_denied, "SRC=10.77.0.30", 14));
 		CHECK(has_words((char *)message,
 				"<132>1 *IN= OUT=vm1 SRC=10.77.0.30 DST=10.77.0.1 LEN=40 PROTO=TCP "
 				"SPT=4000 DPT=23 REASON=default *Port: 23 TCP Blocked"));
