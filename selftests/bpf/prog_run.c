@@ -125,13 +125,21 @@ static int run(uint32_t direction, const struct frame *f, uint32_t gso_segs)
 	return r < 0 ? r : (int)options.retval;
 }
 
+static int action_of(const char *reason)
+{
+	if (strcmp(reason, "rejected") == 0 || strcmp(reason, "syn-challenge") == 0 ||
+	    strcmp(reason, "dns-name") == 0 || strstr(reason, "-server-name"))
+		return TC_ACT_REDIRECT;
+	return strcmp(reason, "passed") == 0 ? TC_ACT_UNSPEC : TC_ACT_SHOT;
+}
+
 /* Checks that only the counter of `reason` grows, and that it grows by `segments`. */
 static void expect_segments(uint32_t direction, const struct frame *f, const char *reason,
 			    uint32_t segments)
 {
 	struct dfw_direction_counters before = read_counters(direction), after;
 	const struct dfw_reason_counter *then = (void *)&before, *now = (void *)&after;
-	int action = run(direction, f, segments > 1 ? segments : 0), wanted = TC_ACT_SHOT;
+	int action = run(direction, f, segments > 1 ? segments : 0);
 	const char *found = "none";
 	unsigned int times = 0;
 
@@ -145,12 +153,7 @@ static void expect_segments(uint32_t direction, const struct frame *f, const cha
 		}
 	CHECK(times == 1);
 	CHECK_TEXT(found, reason);
-	if (strcmp(reason, "passed") == 0)
-		wanted = TC_ACT_UNSPEC;
-	if (strcmp(reason, "rejected") == 0 || strcmp(reason, "syn-challenge") == 0 ||
-	    strcmp(reason, "dns-name") == 0 || strstr(reason, "-server-name"))
-		wanted = TC_ACT_REDIRECT;
-	CHECK(action == wanted);
+	CHECK(action == action_of(reason));
 }
 
 static void expect(uint32_t direction, const struct frame *f, const char *reason)
@@ -168,9 +171,10 @@ static enum dfw_reason send_frame(enum dfw_direction direction, const struct fra
 	after = read_counters(direction);
 	while (reason < DFW_REASON_COUNT && now[reason].packets == then[reason].packets)
 		reason++;
-	if (CHECK(reason < DFW_REASON_COUNT))
+	if (CHECK(reason < DFW_REASON_COUNT)) {
 		seen[reason] = true;
-	CHECK(action == (reason == DFW_REASON_PASSED ? TC_ACT_UNSPEC : TC_ACT_SHOT));
+		CHECK(action == action_of(names[reason]));
+	}
 	return reason;
 }
 
@@ -199,6 +203,28 @@ static struct frame tcp(bool out, uint16_t local, uint16_t remote, uint8_t flags
 	frame_tcp(&f, &fields);
 	frame_done(&f);
 	return f;
+}
+
+/* Begins flows to a service, each from a new port, until a limit stops one. Returns that port. A
+ * bucket refills meanwhile, so the number of flows depends on the machine's speed. */
+static uint16_t expect_limit(uint32_t direction, uint8_t protocol, uint16_t service,
+			     const char *reason)
+{
+	static uint16_t port = 30000;
+	const bool out = direction == DFW_OUT;
+	const char *found = "";
+
+	for (int i = 0; i < 32 && strcmp(found, reason) != 0; i++) {
+		const uint16_t source = ++port;
+		const struct frame f =
+			protocol == 6 ? tcp(out, out ? source : service, out ? service : source,
+					    TH_SYN, 1, 0, 0)
+				      : udp(out ? &vm : &peer, out ? &peer : &vm, source, service);
+
+		found = names[send_frame(direction, &f) % DFW_REASON_COUNT];
+	}
+	CHECK_TEXT(found, reason);
+	return port;
 }
 
 static struct frame sctp(bool out, uint32_t tag, uint8_t chunk, const void *value, size_t bytes)
@@ -443,24 +469,13 @@ static void test_rules(void)
 		f = udp(&vm, &everyone, 4100, 25);
 		expect(DFW_OUT, &f, "reject-silent");
 		use_vport(VPORT_TIGHT);
-		f = udp(&vm, &peer, 4100, 25);
-		for (int i = 0; i < 4; i++)
-			run(DFW_OUT, &f, 0);
-		expect(DFW_OUT, &f, "reject-limit");
+		expect_limit(DFW_OUT, 17, 25, "reject-limit");
 		use_vport(VPORT_VM);
 	}
 	TEST("rule-limit, source-limit, flow-limit, rate-limit")
 	{
-		for (uint16_t port = 0; port < 4; port++) {
-			f = udp(&peer, &vm, 5100 + port, 6000);
-			run(DFW_IN, &f, 0);
-			g = udp(&peer, &vm, 5100 + port, 6001);
-			run(DFW_IN, &g, 0);
-		}
-		f = udp(&peer, &vm, 5200, 6000);
-		expect(DFW_IN, &f, "rule-limit");
-		g = udp(&peer, &vm, 5200, 6001);
-		expect(DFW_IN, &g, "source-limit");
+		expect_limit(DFW_IN, 17, 6000, "rule-limit");
+		expect_limit(DFW_IN, 17, 6001, "source-limit");
 		g = udp(&stranger, &vm, 5200, 6001);
 		expect(DFW_IN, &g, "passed");
 
@@ -471,12 +486,7 @@ static void test_rules(void)
 			f = tcp(false, 5300 + port, 7000, TH_SYN | TH_ACK, 5000, 1001, 0);
 			expect(DFW_IN, &f, port == 0 ? "passed" : "flow-limit");
 		}
-		for (uint16_t port = 0; port < 6; port++) {
-			f = udp(&vm, &peer, 5400 + port, 7000);
-			run(DFW_OUT, &f, 0);
-		}
-		f = udp(&vm, &peer, 5500, 7000);
-		expect(DFW_OUT, &f, "rate-limit");
+		expect_limit(DFW_OUT, 17, 7000, "rate-limit");
 		use_vport(VPORT_VM);
 	}
 	TEST("syn-challenge, syn-proven: the number in the answer, and no other, proves its sender")
@@ -487,21 +497,18 @@ static void test_rules(void)
 			__be32 seq, ack;
 			uint8_t offset, flags;
 		} *asked = (const void *)answer;
+		uint16_t port;
 
 		use_vport(VPORT_FLOODED);
-		for (uint16_t port = 0; port < 16; port++) {
-			f = tcp(false, 80, 6100 + port, TH_SYN, 1, 0, 0);
-			run(DFW_IN, &f, 0);
-		}
-		f = tcp(false, 80, 6200, TH_SYN, 1, 0, 0);
-		expect(DFW_IN, &f, "syn-challenge");
+		port = expect_limit(DFW_IN, 6, 80, "syn-challenge");
 		CHECK(asked->flags == TH_ACK && asked->ports[0] == htons(80) &&
-		      asked->ports[1] == htons(6200));
-		g = tcp(false, 80, 6200, TH_RST, ntohl(asked->ack) + 1, 0, 0);
+		      asked->ports[1] == htons(port));
+		g = tcp(false, 80, port, TH_RST, ntohl(asked->ack) + 1, 0, 0);
 		expect(DFW_IN, &g, "tcp-no-flow");
-		expect(DFW_IN, &f, "syn-challenge");
-		g = tcp(false, 80, 6200, TH_RST, ntohl(asked->ack), 0, 0);
+		port = expect_limit(DFW_IN, 6, 80, "syn-challenge");
+		g = tcp(false, 80, port, TH_RST, ntohl(asked->ack), 0, 0);
 		expect(DFW_IN, &g, "syn-proven");
+		f = tcp(false, 80, port, TH_SYN, 1, 0, 0);
 		expect(DFW_IN, &f, "passed");
 		use_vport(VPORT_VM);
 	}
