@@ -449,8 +449,13 @@ background() {
 }
 
 # watch_events [options of watch]: the events in $TMP/watch, a JSON object a line. Other messages,
-# such as dfwd's end, go to another file, because they would stop jq.
-watch_events() { background watch events_only "$@"; }
+# such as dfwd's end, go to another file, because they would stop jq. watch misses the events before
+# its connection, so this waits for that.
+watch_events() {
+    background watch events_only "$@"
+    until_true 30 has_watcher || because "watch does not connect: $(cat "$TMP/watch.said")"
+}
+has_watcher() { in_host ss -Hx | grep -qF "/$ID/events.sock"; }
 events_only() { ctl -j watch "$@" 2>"$TMP/watch.said"; }
 
 # probe_says WORDS SPACE command...: the probe ends with these words. A neighbour request that began
