@@ -432,9 +432,13 @@ of_instance() {
         completes "dfwctl $way vport show v" vm1 && completes "dfwctl vport $way show vm" vm1 &&
             completes "dfwctl flow list --vport=v $way --proto ud" "udp udplite" || return 1
     done
-    completes "dfwctl -i ${ID%?}" "$ID" && completes "dfwctl -ji${ID%?}" "-ji$ID" &&
-        completes "dfwctl --instance=${ID%?}" "$ID" &&
+    # Other tests' instances may begin with this one's name, but go on with digits.
+    mkdir "${PINS}zz" && completes "dfwctl -i ${ID}z" "${ID}zz" &&
+        completes "dfwctl -ji${ID}z" "-ji${ID}zz" &&
+        completes "dfwctl --instance=${ID}z" "${ID}zz" &&
         completes "dfwctl -i $ID vport set vm1 --de" "--dev"
+    local status=$?
+    rmdir "${PINS}zz" && return $status
 }
 it "completion: names come from the right instance, however that is given" of_instance
 values() {
