@@ -50,7 +50,7 @@ closed() {
 it "without dfwd a guest does not start, and virsh says why" closed
 allowed() {
     settings_on a UNGUARDED=allow && starts a web &&
-        grep -q 'web runs all the same: no vport guards vnet' "$TMP/logged" ||
+        until_true 30 grep -q 'web runs all the same: no vport guards vnet' "$TMP/logged" ||
         because "${FAIL_REASON:-the log says $(cat "$TMP/logged")}"
 }
 it "...unless an operator wants it so: then the log says that it is open" allowed
