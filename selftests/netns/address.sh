@@ -85,8 +85,8 @@ client_dhclient() {
 boots() {
     local address
     background client client_dhclient "$1"
-    until_true 30 test -n "$(address4 "$1")" || until_true 20 leased "$1" ||
-        because "no lease: $(tail -n 3 "$TMP/client" "$TMP/dnsmasq")" || return 1
+    until_true 30 leased "$1" || because "no lease: $(tail -n 3 "$TMP/client" "$TMP/dnsmasq")" ||
+        return 1
     address=$(address4 "$1")
     kill "$LAST" 2>/dev/null
     until_true 10 pings_once "${VM[$1]}" "$WIRE_IP" && until_true 10 has "tap$1" "$address" &&

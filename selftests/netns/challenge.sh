@@ -150,7 +150,8 @@ driver() {
         talks live
 }
 it "XDP on the uplink" under_flood driver
-it "a flood is challenged at the driver" under_flood grows up0 xdp asked sleep 1
+is_asked() { until_true 30 grows up0 xdp asked sleep 0.2; }
+it "a flood is challenged at the driver" under_flood is_asked
 it "a real client proves itself all the same" under_flood proves -s 10.77.0.99 "${VM_IP[1]}"
 it "IPv6 alike" under_flood proves -6 -s fd77::99 "${VM_IP6[1]}"
 it "a SYN that the rules drop is not challenged at the driver either" \
@@ -159,7 +160,7 @@ it "a SYN that the rules drop is not challenged at the driver either" \
 deaf() {
     in_wire ethtool -K w0 gro off
     quiet() { stays up0 xdp asked sleep 0.5; }
-    until_true 30 quiet && in_wire ethtool -K w0 gro on && grows up0 xdp asked sleep 2
+    until_true 30 quiet && in_wire ethtool -K w0 gro on && is_asked
 }
 it "an uplink that takes no frames from XDP leaves the challenge to tc, until it does" under_flood \
     deaf

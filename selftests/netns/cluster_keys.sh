@@ -156,7 +156,7 @@ shown() {
 follows() {
     local before
     before=$(generation_of a)
-    apply_on a --wait 60 <<<"default in drop # $RANDOM" &&
+    apply_on a --wait 60 <<<"default in drop # after $before" &&
         [[ $(generation_of c) == $((before + 1)) ]] ||
         because "the policy does not follow:" \
             "$(generation_of a), $(generation_of b), $(generation_of c)"

@@ -107,6 +107,7 @@ started_again() {
 it "...also when the other host starts again" started_again
 
 silent() {
+    pings "$WIRE" "${VM_IP[1]}" || return 1 # its earlier flows may have expired
     kill -STOP "${DFWD_PIDS[b]}"
     not said flow list --host all && says 'host b: ' && says '^a +vm1 +icmp'
     local r=$?

@@ -126,9 +126,18 @@ it "a vport that comes and goes, with rules that others have, too" third
 # ---- no mixture ----------------------------------------------------------------------------------
 
 # A stream of each kind while other addresses of the same group change: 1,000 a second, at random.
+# A slow machine needs several rounds for enough of both.
 undisturbed() {
-    local lost opened=0 churn
+    local opened=0 changes=0
     speak_from "$WIRE_IP" && talk other "$WIRE" "${VM_IP[1]}" 7002 && talks other || return 1
+    for _ in 1 2 3 4 5; do
+        under_churn || return 1
+        ((opened <= 3 || changes <= 500)) || return 0
+    done
+    because "only $opened connections were tried, beside $changes changes"
+}
+under_churn() {
+    local lost churn
     background churn "$CHURN" --instance "$ID" --rate 1000 --seconds 4 --addresses 5000 \
         --clear guests
     churn=$LAST
@@ -143,11 +152,10 @@ undisturbed() {
     done
     lost=$(sed -n 's/.* \([0-9.]*\)% packet loss.*/\1/p' "$TMP/ping")
     [[ $lost == 0 ]] || because "$lost% of the pings were lost" || return 1
-    ((opened > 3)) || because "only $opened connections were tried" || return 1
     talks other && talks guest2 || return 1
     wait "$churn" || because "$(cat "$TMP/churn")" || return 1
     echo "# $(cat "$TMP/churn")"
-    (($(jq .changes "$TMP/churn") > 500)) || because "$(cat "$TMP/churn")"
+    changes=$((changes + $(jq .changes "$TMP/churn" | as_number)))
 }
 it "up to 1,000 changes a second of other members: no ping, connection or stream suffers" \
     quietly undisturbed

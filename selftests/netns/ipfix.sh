@@ -50,7 +50,7 @@ must "nfcapd listens" nfcapd_up
 # The TCP stream is saved as a file for libfixbuf's tools.
 file_up() {
     background file in_space nc -dl 127.0.0.1 4741
-    until_true 30 in_host ss -Hltn "sport = :4741" || because "no nc"
+    until_true 30 tcp_listens "$HOST" 4741 || because "no nc"
 }
 must "a listener saves the stream to a file" file_up
 must "nfacctd listens" pmacct_up

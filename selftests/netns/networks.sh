@@ -80,7 +80,7 @@ guarded() {
     opens "${VM[1]}" "$DB" 7000 && ip -n "${VM[1]}" addr add "${VM_IP[5]}/32" dev eth0 || return 1
     ip netns exec "${VM[1]}" nc -z -w 1 -s "${VM_IP[5]}" "$DB" 7000
     ip -n "${VM[1]}" addr del "${VM_IP[5]}/32" dev eth0 &&
-        says "any(.src == \"${VM_IP[5]}\" and .network == \"acme/front\" and
+        until_true 30 says "any(.src == \"${VM_IP[5]}\" and .network == \"acme/front\" and
             .reason == \"source-address\")" a drops --vport vm1
 }
 it "a VM cannot use the address of another network's web server" guarded

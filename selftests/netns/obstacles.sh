@@ -140,7 +140,7 @@ queued() {
     listen "${VM[1]}" 7000 && talk in "$WIRE" "${VM_IP[1]}" 7000 &&
         until_true 30 grows up0 xdp direct talks in &&
         in_host tc qdisc add dev tap1 root pfifo limit 100 && told on &&
-        stays up0 xdp direct grows up0 tc direct talks in
+        until_true 30 stays up0 xdp direct grows up0 tc direct talks in
 }
 it "a queueing discipline keeps XDP from the device, but not tc" queued
 

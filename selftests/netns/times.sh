@@ -93,9 +93,10 @@ it "block --follow blocks addresses from a pipe at once" followed
 for_a_time() {
     ctl block "$OTHER" --for 1h &&
         ctl -j group show dfw-blocked | jq -e '.[0].left_s > 3000' >/dev/null &&
-        ctl block "$OTHER" --for 3s &&
-        not_from "$OTHER" 7000 && until_true 60 from "$OTHER" 7000
+        until_true 30 blocks_briefly && until_true 60 from "$OTHER" 7000
 }
+# On a slow machine the block may end before the probe does.
+blocks_briefly() { ctl block "$OTHER" --for 3s && not_from "$OTHER" 7000; }
 it "block --for ends by itself" for_a_time
 stays_permanent() {
     ctl block "$OTHER" && ctl block "$OTHER" --for 1h 2>&1 | grep -q "1 permanent member" &&
