@@ -280,6 +280,9 @@ void build_fqdn(struct parser *parser, const struct place *place, const char *te
 		if (next && next[1 + strcspn(next + 1, ".*")] == '.')
 			*next = 'x';
 	}
+	if (star && policy_name_valid(plain))
+		*list_push(&parser->policy->arena, &parser->stars) =
+			(struct star_pattern){name, *place};
 	if (policy_name_valid(plain))
 		operand->address = policy_name_address(name, below);
 	else

@@ -15,6 +15,12 @@ struct parser_file {
 	bool open;	       /* being read: including it now would be a cycle */
 };
 
+/* A host name with a star within, without a leading "*.". */
+struct star_pattern {
+	const char *text;
+	struct place place;
+};
+
 struct parser {
 	struct policy *policy;
 	struct policy_errors *errors;
@@ -25,6 +31,7 @@ struct parser {
 	bool incomplete;       /* an error lost a definition, so unknown names may be defined */
 	struct tier *implicit_tier; /* the tier for rules outside of tiers */
 	LIST_OF(struct parser_file) files;
+	LIST_OF(struct star_pattern) stars;
 };
 
 /* Records an error. The parser continues, to find more errors, and fails at the end. */
@@ -50,6 +57,9 @@ void json_read(struct parser *parser, const char *file, const char *text, size_t
 
 /* Links names to their definitions, and runs the checks that need the whole policy. */
 void policy_resolve(struct parser *parser);
+
+/* Records an error if the datapath may need too many steps to match a name with `stars`. */
+void check_stars(struct parser *parser);
 
 /* As parser_error, without a parser; `place->file` may be NULL. */
 void errors_add(struct policy_errors *errors, const struct place *place, const char *format, ...)

@@ -284,14 +284,22 @@ static void test_stars(void)
 		CHECK(asks(VM, "x.y.a.b.a.aa.test") && !asks(VM, "x.y.a.b.a.a.test"));
 		CHECK(asks(VM, "x." A63 "." A63 "." A63 "." A21 A21 ".test"));
 	}
-	TEST("a name that takes too many steps matches nothing")
+	TEST("patterns that could take too many steps for one name are refused")
 	{
-		CHECK(applies_overlapping(40));
+		CHECK(!applies_overlapping(40) && has_words(printed, "p.dfw:4:*end in '.test'"));
+		CHECK(!applies_overlapping(13) && applies_overlapping(12));
 		on(home);
-		CHECK(asks(VM, A21 "." A63 ".test") && !asks(VM, A63 "." A63 ".test"));
-		CHECK(applies_overlapping(8));
-		on(home);
-		CHECK(asks(VM, A63 "." A63 ".test"));
+		CHECK(asks(VM, A63 "." A63 ".test") && asks(VM, A63 "." A63 "." A63 ".test"));
+	}
+	TEST("...but not many patterns that fit different names")
+	{
+		static char policy[65536];
+		char *end = stpcpy(policy, GUARD "many: allow out to fqdn a.test");
+
+		for (int i = 0; i < 500; i++)
+			end += sprintf(end, ", fqdn \"s%d-*.*.test\", fqdn \"*-%d.*.test\"", i, i);
+		strcpy(end, "\n");
+		CHECK(writes(POLICY_FILE, policy) && does("policy check " POLICY_FILE));
 	}
 }
 
