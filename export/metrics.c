@@ -196,6 +196,24 @@ static void print_guard_drops(FILE *out, const char *instance)
 			(long long)json_integer_value(packets));
 }
 
+static void print_history_losses(FILE *out, const char *instance)
+{
+	_cleanup_json_ json_t *reply = NULL;
+	const char *reason;
+	json_t *count;
+
+	operation_call(&(struct dfw_context){.instance = instance}, OPERATION(status), NULL,
+		       &reply);
+	print_head(out, "dfw_flow_history_losses_total", "counter",
+		   "Flows, events, seconds or files that the history of flows lacks, by reason.");
+	json_object_foreach (
+		json_object_get(json_object_get(json_object_get(reply, "result"), "flow_history"),
+				"losses"),
+		reason, count)
+		fprintf(out, "dfw_flow_history_losses_total{reason=\"%s\"} %lld\n", reason,
+			(long long)json_integer_value(count));
+}
+
 /* Counts the problems by kind. Only dfwd knows which devices are trusted or guarded, so that metric
  * is absent without its answer. */
 static void print_problem_counts(FILE *out, const char *instance)
@@ -217,10 +235,12 @@ static void print_problem_counts(FILE *out, const char *instance)
 		fprintf(out, "dfw_problems{problem=\"%s\",severity=\"%s\"} %zu\n",
 			problem_kinds[k].name, problem_kinds[k].is_error ? "error" : "warning",
 			counts[k]);
-	if (daemon_running(instance, DFWD) > 0 && json_object_get(reply, "result"))
+	if (daemon_running(instance, DFWD) > 0 && json_object_get(reply, "result")) {
 		print_gauge(out, "dfw_unguarded_devices",
 			    "Devices of guests that have no vport, and that no guard blocks.",
 			    counts[PROBLEM_UNGUARDED]);
+		print_history_losses(out, instance);
+	}
 }
 
 static void print_followers(FILE *out, const char *instance)

@@ -467,7 +467,7 @@ static void dfwd_turn(void *data)
 			handle_tick(d);
 		early_block_update(&d->early_block);
 		cluster_link_turn(d);
-		loop_wake(&d->loop, d->tick_ms);
+		loop_wake(&d->loop, memory_hurry(&d->memory) ? d->loop.now_ms : d->tick_ms);
 	}
 	if (d->stop) {
 		d->loop.stop = d->loop.now_ms >= d->stop_ms;

@@ -29,7 +29,8 @@ static const struct right rights[] = {
 	{.operation = "flow-list", .concern = ABOUT_PACKETS,
 	 .arguments = FILTER " state rule older_ms younger_ms min_rate sort most expired"},
 	{.operation = "flow-kill", .concern = ABOUT_NOBODY, .arguments = FILTER, .needed = "vport"},
-	{.operation = "flow-history", .concern = ABOUT_NOBODY, .withheld = "more notes keys",
+	{.operation = "flow-history", .concern = ABOUT_NOBODY, 
+	 .withheld = "more notes keys count reported_by",
 	 .arguments = "ago_ms before_ms sum_by outside ends network addr proto port verdict "
 		      "limit"},
 	{.operation = "drops", .concern = ABOUT_PACKETS, .withheld = "advice",
@@ -79,7 +80,7 @@ static const struct right rights[] = {
 	 .arguments = "rule tier " WRITING},
 	{.operation = "policy-history", .concern = ABOUT_CHANGES, .withheld = "main"},
 	{.operation = "policy-diff", .concern = ABOUT_NOBODY, .arguments = "after",
-	 .withheld = "remote local text nr_vports past_gone past_notes"},
+	 .withheld = "remote local text nr_vports past_gone past_notes count reported_by"},
 	{.operation = "policy-lint"},
 	{.operation = "policy-suggest"},
 	{.operation = "policy-confirm"},

@@ -63,6 +63,10 @@ static bool element_stays(const struct part *part, const char *key, const json_t
 		return part_sees(part, "group", name);
 	if (name && strcmp(key, "rules") == 0)
 		return is_known_rule(part, name);
+	/* The times of the other gaps are those of somebody's traffic. */
+	if (strcmp(key, "gaps") == 0)
+		return among_words("young away off damaged silent",
+				   json_text_or(element, "reason", "?"));
 	if (json_is_object(json_object_get(element, "from")))
 		return is_own_end(part, json_object_get(element, "from")) ||
 		       is_own_end(part, json_object_get(element, "to"));

@@ -434,8 +434,7 @@ static const struct field diff_fields[] = {
 	 "remembered traffic that A allows and B would have blocked, as in `flow history`"},
 	{"past[].after", IS_OBJECT, "rule and action in B"},
 	{"past_gone", IS_INTEGER, "rows that were not judged, since a vport of them is deleted"},
-	{"past_complete", IS_BOOLEAN, "false: a part of the history is missing"},
-	{"past_notes", IS_ARRAY, "the reasons for that"},
+	COVERAGE_FIELDS("past_"),
 };
 
 const struct operation operation_policy_diff = {

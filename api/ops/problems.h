@@ -28,6 +28,9 @@
 	  "correct the guard or its --trust: see GUARDS in dfwctl(8)") \
 	X(DISK_FULL, "disk-full", true, \
 	  "make space in /var/lib/dfw, or mount it for writing; the host then catches up") \
+	X(FLOW_HISTORY, "flow-history", false, \
+	  "make space in /var/lib/dfw, or repair the disk; delete a damaged file that was put " \
+	  "aside. No packet is affected") \
 	X(SECRET, "secret-readable", true, \
 	  "give the file mode 0600; if somebody may have read it, replace the key with " \
 	  "`dfwctl cluster rotate`") \
@@ -107,7 +110,8 @@ struct findings {
 /* Appends a problem with its sentence. */
 void add_problem(struct findings at, enum problem problem, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
-/* Judges the vports, devices and guards of a result of status. Each member may be missing. */
+/* Judges the vports, devices, guards and the history of a result of status.
+ * Each member may be missing. */
 void judge_devices(struct findings at, const json_t *status);
 /* Judges an element of the result of drift. A vport that is listed as open is left out. */
 void judge_drift(struct findings at, const json_t *host);

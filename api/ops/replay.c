@@ -170,26 +170,70 @@ static bool diff_denies_more(const json_t *diff)
 	return denies;
 }
 
-/* A stateless rule makes no flow. Notes each one whose packets the second policy may deny. */
-static void note_stateless_rules(const struct policy *policy, const json_t *diff, json_t *notes)
+/* Whether the diff may deny packets that the rule allows. Without a diff, it may. */
+static bool may_deny_rule(const json_t *diff, const char *name)
 {
-	for (size_t i = 0; i < policy->nr_rules; i++) {
-		const struct rule *rule = policy->rules[i];
-		bool denies = !json_is_true(json_object_get(diff, "complete"));
-		char name[2 * (MODEL_MAX_NAME + 1)];
-		const json_t *change;
-		size_t k;
+	bool denies = !json_is_true(json_object_get(diff, "complete"));
+	const json_t *change;
+	size_t i;
 
-		if (!rule->stateless)
+	json_array_foreach (json_object_get(diff, "changes"), i, change)
+		denies |= strncmp(json_text(json_object_get(change, "before"), "rule"), name,
+				  DFW_RULE_NAME_LEN - 1) == 0;
+	return denies;
+}
+
+/* Returns the packets of all hosts by the rule's id, as a text. NULL: a host does not tell them. */
+static json_t *packets_by_rule(const struct dfw_context *context)
+{
+	_cleanup_json_ json_t *reply = json_object(), *rules = NULL, *packets = json_object();
+	struct dfw_context own = *context;
+	const json_t *rule;
+	char id[24];
+	size_t i;
+
+	own.reply = reply;
+	if (dfw_run(&own, OPERATION(rules), NULL, &rules) < 0 ||
+	    json_object_get(reply, "missing")) {
+		failure_forget();
+		return NULL;
+	}
+	json_array_foreach (rules, i, rule) {
+		snprintf(id, sizeof(id), "%lld", json_number(rule, "id"));
+		if (json_number(rule, "packets") &&
+		    json_object_set_new(
+			    packets, id,
+			    json_integer(json_number(packets, id) +
+					 (json_number(rule, "packets") & (INT64_MAX >> 2)))) < 0)
+			return NULL;
+	}
+	return TAKE_PTR(packets);
+}
+
+void note_stateless_rules(const struct dfw_context *context, const struct policy *policy,
+			  const json_t *diff, json_t *notes)
+{
+	_cleanup_json_ json_t *packets = NULL;
+	bool asked = false;
+
+	for (size_t i = 0; policy && i < policy->nr_rules; i++) {
+		const struct rule *rule = policy->rules[i];
+		char name[2 * (MODEL_MAX_NAME + 1)], id[24], hits[48] = "";
+
+		if (!rule->stateless || rule->action != DFW_ACTION_ALLOW)
 			continue;
 		snprintf(name, sizeof(name), "%s/%s", rule->tier->name, rule->name);
-		json_array_foreach (json_object_get(diff, "changes"), k, change)
-			denies |= strncmp(json_text(json_object_get(change, "before"), "rule"),
-					  name, DFW_RULE_NAME_LEN - 1) == 0;
-		if (denies)
+		snprintf(id, sizeof(id), "%u", rule->id);
+		if (!may_deny_rule(diff, name))
+			continue;
+		packets = asked ? packets : packets_by_rule(context);
+		asked = true;
+		if (packets)
+			snprintf(hits, sizeof(hits), " (%lld packets)", json_number(packets, id));
+		if (!packets || json_number(packets, id))
 			json_array_append_new(notes, json_sprintf("the rule %s is stateless, so "
-								  "its traffic is not remembered",
-								  name));
+								  "its traffic is not remembered%s",
+								  name, hits));
 	}
 }
 
@@ -198,29 +242,24 @@ static json_t *gather_replayed(const struct dfw_context *context)
 {
 	_cleanup_json_ json_t *reply = json_object();
 	struct dfw_context own = *context;
-	const json_t *missing;
 	json_t *found = NULL;
-	size_t i;
 	int r;
 
 	own.reply = reply;
-	r = gather_flow_history(&own, json_pack("{s:b}", "samples", true), &found);
+	r = gather_flow_history(&own, json_pack("{s:b}", "samples", true), WEEK_S, &found);
 	if (r < 0)
-		found = json_pack("{s:[o]}", "notes", json_string_nocheck(failure_text(r)));
+		found = json_pack("{s:[o], s:[]}", "notes", json_string_nocheck(failure_text(r)),
+				  "hosts");
 	failure_forget();
-	json_array_foreach (json_object_get(reply, "missing"), i, missing)
-		json_array_append_new(json_object_get(found, "notes"),
-				      json_sprintf("host %s: %s",
-						   json_text_or(missing, "host", "(all others)"),
-						   json_text_or(missing, "error", "")));
 	return found;
 }
 
 int replay_flow_history(const struct dfw_context *context, const struct inventory *inventory,
 			const struct replayed_policy policies[2], json_t *result)
 {
-	_cleanup_json_ json_t *found =
-		diff_denies_more(result) ? gather_replayed(context) : json_pack("{s:[]}", "notes");
+	_cleanup_json_ json_t *found = diff_denies_more(result)
+					       ? gather_replayed(context)
+					       : json_pack("{s:[], s:[]}", "notes", "hosts");
 	_cleanup_json_ json_t *places = json_object(), *blocked = json_array();
 	_cleanup_naming_ struct naming naming = {.instance = context->instance};
 	json_t *notes = json_object_get(found, "notes"), *row, *past;
@@ -236,16 +275,18 @@ int replay_flow_history(const struct dfw_context *context, const struct inventor
 		else if (would_have_blocked(policies, &one, row))
 			more += json_array_append(blocked, row) < 0;
 	past = join_flow_history(context->instance, blocked, NULL, MAX_PAST, &more);
-	note_stateless_rules(policies[0].policy, result, notes);
+	note_stateless_rules(context, policies[0].policy, result, notes);
 	if (json_number(found, "more"))
 		json_array_append_new(notes, json_sprintf("%lld rows were too many to be judged",
 							  json_number(found, "more")));
 	if (more)
 		json_array_append_new(notes, json_sprintf("%lld more rows are left out", more));
 	return json_object_update_new(result,
-				      json_pack("{s:o, s:I, s:b, s:O}", "past", past, "past_gone",
-						gone, "past_complete", !json_array_size(notes),
-						"past_notes", notes)) < 0
+				      json_pack("{s:o, s:I, s:b, s:O, s:O?, s:O}", "past", past,
+						"past_gone", gone, "past_complete",
+						!json_array_size(notes), "past_notes", notes,
+						"past_since", json_object_get(found, "since"),
+						"past_hosts", json_object_get(found, "hosts"))) < 0
 		       ? -ENOMEM
 		       : 0;
 }

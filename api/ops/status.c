@@ -177,6 +177,10 @@ static const struct field status_fields[] = {
 	FOLLOWER_FIELDS,
 	{"flows", IS_INTEGER, "number of confirmed flows, of all vports"},
 	{"events_lost", IS_INTEGER, "number of events that did not fit into the ring buffer"},
+	{"flow_history.days", IS_INTEGER, "days for which flows are remembered; 0: they are not"},
+	{"flow_history.error", IS_STRING | OR_NULL, "why the history of flows is not written now"},
+	{"flow_history.damaged", IS_STRING | OR_NULL, "a damaged file of it that was put aside"},
+	{"flow_history.losses", IS_OBJECT, "its losses since dfwd's start, by reason; see dfwd(8)"},
 	{"log_suppressed", IS_INTEGER, "number of log lines that the rate limit left out"},
 	{"changes_in_place", IS_INTEGER,
 	 "number of changes of groups and vports, since dfwd's start, that changed the active "

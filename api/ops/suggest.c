@@ -5,6 +5,7 @@
 #include "addr.h"
 #include "api/pins/view.h"
 #include "flow_history.h"
+#include "history_gaps.h"
 #include "instance.h"
 #include "naming.h"
 #include "policy/language/model.h"
@@ -21,7 +22,9 @@
  * address.
  *	names	{"tag web": "web", "name api.example.org": ..}: the groups' names, by their meaning
  *	taken	{"web": true, "rule web-to-db": true, ..}
- *	rules	{KEY: {"service", "from": {END: true}, "to", "side", "flows", "first", "last"}}
+ *	rules	{KEY: {"service", "from": {END: true}, "to", "side", "doubt", "flows", "first",
+ *		"last"}}
+ *	holders	{"tag web": {HOST: true}, ..}: the hosts of an end's vports; "*": one has moved
  */
 struct suggestion_of_policy {
 	const struct policy *active; /* may be NULL */
@@ -30,9 +33,9 @@ struct suggestion_of_policy {
 	bool whole;	       /* false: a piece to put before the active policy */
 	bool loose;	       /* the piece has no tier */
 	const char *selection; /* the piece's " applied-to ...", or "" */
-	json_t *names, *taken, *services, *rules;
+	json_t *names, *taken, *services, *rules, *holders;
 	FILE *groups;
-	json_int_t flows, gone;
+	json_int_t flows, gone, doubted;
 };
 
 /* The member of that name, made as an empty object if it is not there. */
@@ -277,6 +280,60 @@ static const char *suggested_end(struct suggestion_of_policy *made, const json_t
 	return strcmp(kind, "outside") == 0 ? "any" : NULL;
 }
 
+/* ---- Trust ----------------------------------------------------------------------------------- */
+
+/* Returns the hosts of the end's vports, as an object. */
+static json_t *holders_of(struct suggestion_of_policy *made, const char *kind, const char *name)
+{
+	char text[DFW_VPORT_NAME_LEN];
+	_cleanup_json_ json_t *key =
+		json_sprintf("%s %s", kind, strcmp(kind, "vport") == 0 ? stem(name, text) : name);
+
+	return entry(made->holders, json_string_value(key) ?: "");
+}
+
+/* Enters the vport's host for each end that it may be a part of. */
+static void add_holder(struct suggestion_of_policy *made, const json_t *vport, bool by_group)
+{
+	const char *host = EPOCH_HAS_MOVED(json_number(vport, "epoch"))
+				   ? "*"
+				   : json_text_or(vport, "host", "");
+	const char *tag = tag_of(made, vport);
+	_cleanup_spec_ struct vport_spec *spec = NULL;
+	_cleanup_free_ bool *holds = NULL;
+	struct policy_vport whole;
+
+	json_object_set_new(
+		holders_of(made, tag ? "tag" : "vport", tag ?: json_text_or(vport, "name", "")),
+		host, json_true());
+	if (!by_group || !made->active || spec_from_json(vport, &spec) < 0)
+		return;
+	whole = vport_of_spec(spec);
+	holds = policy_groups_of(made->active, &(struct group_query){.vport = &whole});
+	for (size_t i = 0; holds && policy_nth_group(made->active, i); i++)
+		if (holds[i])
+			json_object_set_new(
+				holders_of(made, "group",
+					   group_name(policy_nth_group(made->active, i))),
+				host, json_true());
+}
+
+/* A rule opens its destination, or else its source to the outside. A host alone is believed only
+ * about such vports of its own. Returns the host that reports more than that, or "". */
+static const char *doubted_host(struct suggestion_of_policy *made, const json_t *row)
+{
+	const json_t *reporters = json_object_get(row, "reported_by"),
+		     *to = json_object_get(row, "to");
+	const json_t *end = json_object_get(to, "inside") ? to : json_object_get(row, "from");
+	const char *host = json_string_value(json_array_get(reporters, 0));
+	const json_t *hosts;
+
+	if (json_array_size(reporters) != 1 || !json_is_true(json_object_get(row, "answered")))
+		return "";
+	hosts = holders_of(made, json_text(end, "kind"), json_text(end, "name"));
+	return json_object_get(hosts, host) || json_object_get(hosts, "*") ? "" : host;
+}
+
 /* ---- Rules ----------------------------------------------------------------------------------- */
 
 /* Whether the protocol of this name has ports. */
@@ -338,9 +395,11 @@ static void add_evidence(json_t *rule, const json_t *more)
 /* Returns the count of high ports between the row's ends, as an object with "nr". */
 static json_t *high_ports_of(json_t *counts, const json_t *row)
 {
+	const json_t *from = json_object_get(row, "from"), *to = json_object_get(row, "to");
 	_cleanup_json_ json_t *key = json_sprintf(
-		"%s %s %s", json_text(json_object_get(row, "from"), "name"),
-		json_text(json_object_get(row, "to"), "name"), json_text(row, "proto"));
+		"%d %s %s %s %s %s %s", json_is_true(json_object_get(row, "answered")),
+		json_text_or(row, "doubt", "?"), json_text(from, "kind"), json_text(from, "name"),
+		json_text(to, "kind"), json_text(to, "name"), json_text(row, "proto"));
 
 	return entry(counts, json_string_value(key) ?: "");
 }
@@ -368,6 +427,7 @@ static void suggest_for_row(struct suggestion_of_policy *made, const json_t *row
 	const char *to = suggested_end(made, json_object_get(row, "to"));
 	const char *side = !is_inside(row, "from") ? " in" : !is_inside(row, "to") ? " out" : "";
 	const bool answered = json_is_true(json_object_get(row, "answered"));
+	const char *doubt = json_text_or(row, "doubt", "?");
 	_cleanup_json_ json_t *key = NULL;
 	const char *service;
 	char text[48];
@@ -377,14 +437,16 @@ static void suggest_for_row(struct suggestion_of_policy *made, const json_t *row
 	if (!from || !to)
 		return;
 	service = suggested_service(made, row, many_high, text);
-	key = json_sprintf("%d%s %s %s", answered, side, service, is_inside(row, "to") ? to : from);
+	key = json_sprintf("%d%s%s %s %s", answered, doubt, side, service,
+			   is_inside(row, "to") ? to : from);
 	rule = entry(made->rules, json_string_value(key) ?: "");
-	json_object_update_new(rule, json_pack("{s:s, s:s, s:b}", "service", service, "side", side,
-					       "answered", answered));
+	json_object_update_new(rule, json_pack("{s:s, s:s, s:s, s:b}", "service", service, "side",
+					       side, "doubt", doubt, "answered", answered));
 	json_object_set_new(entry(rule, "from"), from, json_true());
 	json_object_set_new(entry(rule, "to"), to, json_true());
 	add_evidence(rule, row);
-	made->flows += answered ? sooner_of(json_number(row, "flows"), 1LL << 40) : 0;
+	made->doubted += doubt[0] != '\0';
+	made->flows += answered && !doubt[0] ? sooner_of(json_number(row, "flows"), 1LL << 40) : 0;
 }
 
 /* Joins the rules between vports that differ only in their destination, as a scraper's do. */
@@ -397,9 +459,9 @@ static void join_destinations(json_t *rules)
 
 	json_object_foreach_safe (rules, next, name, rule) {
 		_cleanup_json_ json_t *alike =
-			json_pack("[O, O, O, O]", json_object_get(rule, "service"),
-				  json_object_get(rule, "side"), json_object_get(rule, "answered"),
-				  json_object_get(rule, "from"));
+			json_pack("[O, O, O, O, O]", json_object_get(rule, "service"),
+				  json_object_get(rule, "doubt"), json_object_get(rule, "side"),
+				  json_object_get(rule, "answered"), json_object_get(rule, "from"));
 		_cleanup_free_ char *key = json_dumps(alike, JSON_SORT_KEYS);
 		json_t *first = key ? json_object_get(firsts, key) : NULL;
 
@@ -413,13 +475,18 @@ static void join_destinations(json_t *rules)
 	}
 }
 
-/* Makes the rules and their groups for the rows of flow-history. */
-static void suggest_rules(struct suggestion_of_policy *made, const json_t *rows)
+/* Makes the rules and their groups for a result of flow-history. */
+static void suggest_rules(struct suggestion_of_policy *made, const json_t *history)
 {
+	const json_t *rows = json_object_get(history, "rows");
 	_cleanup_json_ json_t *counts = json_object();
-	const json_t *row;
+	json_t *row;
 	size_t i;
 
+	json_array_foreach (made->vports, i, row)
+		add_holder(made, row, strcmp(json_text(history, "sum_by"), "group") == 0);
+	json_array_foreach (rows, i, row)
+		json_object_set_new(row, "doubt", json_string(doubted_host(made, row)));
 	json_array_foreach (rows, i, row)
 		if (deserves_rule(row) && json_number(row, "dport") >= FIRST_HIGH) {
 			json_t *count = high_ports_of(counts, row);
@@ -514,7 +581,7 @@ static void write_suggested_rule(FILE *out, struct suggestion_of_policy *made, c
 	_cleanup_json_ json_t *from = widened_ends(json_object_get(rule, "from"));
 	_cleanup_json_ json_t *to = widened_ends(json_object_get(rule, "to"));
 	const char *service = json_text(rule, "service"), *one = only_group(from),
-		   *other = only_group(to);
+		   *other = only_group(to), *doubt = json_text(rule, "doubt");
 	const bool answered = json_is_true(json_object_get(rule, "answered"));
 	const bool wide = has_wide_end(from) || has_wide_end(to) || strstr(service, "-65535") ||
 			  strstr(service, "protocol icmp");
@@ -522,10 +589,12 @@ static void write_suggested_rule(FILE *out, struct suggestion_of_policy *made, c
 
 	snprintf(wish, sizeof(wish), "%.20s%s%.20s%s%.20s", one, *one ? "-" : "", other,
 		 *other ? "-" : "", service);
-	fprintf(out, "\t# %lld flow%s%s, %.16s to %.16s UTC%s\n\t%s", json_number(rule, "flows"),
-		json_number(rule, "flows") == 1 ? "" : "s", answered ? "" : " without an answer",
-		json_text(rule, "first"), json_text(rule, "last"),
-		wide ? "; wider than the traffic" : "", answered ? "" : "# ");
+	fprintf(out, "\t# %lld flow%s%s, %.16s to %.16s UTC%s%s%s\n\t%s",
+		json_number(rule, "flows"), json_number(rule, "flows") == 1 ? "" : "s",
+		answered ? "" : " without an answer", json_text(rule, "first"),
+		json_text(rule, "last"), wide ? "; wider than the traffic" : "",
+		doubt[0] ? "; not confirmed: reported only by host " : "", doubt,
+		answered && !doubt[0] ? "" : "# ");
 	write_suggested_name(out, new_name(made, "rule", wish, name));
 	fprintf(out, ": allow%s", json_text(rule, "side"));
 	write_suggested_ends(out, " from ", from);
@@ -565,7 +634,7 @@ static size_t write_selection(FILE *out, const struct suggestion_of_policy *made
 
 /* Writes the first comment. It names the hosts and flows that the text lacks. */
 static void write_suggested_head(FILE *out, const struct suggestion_of_policy *made,
-				 const json_t *missing, const json_t *notes)
+				 const json_t *history)
 {
 	const json_t *item;
 	size_t i;
@@ -576,10 +645,9 @@ static void write_suggested_head(FILE *out, const struct suggestion_of_policy *m
 		made->flows, made->whole ? "" : " of the chosen vports");
 	if (!made->whole)
 		fputs("# Put this text before the rules of the active policy.\n", out);
-	json_array_foreach (missing, i, item)
-		fprintf(out, "# Incomplete: the flows of host %s are missing.\n",
-			json_text_or(item, "host", "(all others)"));
-	json_array_foreach (notes, i, item)
+	if (json_text(history, "since"))
+		fprintf(out, "# All hosts remember since %s.\n", json_text(history, "since"));
+	json_array_foreach (json_object_get(history, "notes"), i, item)
 		fprintf(out, "# Incomplete: %.*s\n", (int)strcspn(json_string_value(item), "\r\n"),
 			json_string_value(item));
 	if (made->gone)
@@ -646,13 +714,22 @@ static int write_suggestion(const struct dfw_context *context, const json_t *arg
 	if (json_number(history, "more"))
 		json_array_append_new(notes, json_sprintf("%lld rows of the history were too many",
 							  json_number(history, "more")));
-	suggest_rules(made, json_object_get(history, "rows"));
+	suggest_rules(made, history);
+	if (made->doubted)
+		json_array_append_new(
+			notes, json_sprintf("%lld kinds of traffic are reported only by a host "
+					    "without those vports; their rules are comments",
+					    made->doubted));
+	note_stateless_rules(context, made->active, NULL, notes);
 	write_suggested_tier(out, made);
-	write_suggested_head(top, made, json_object_get(context->reply, "missing"), notes);
+	write_suggested_head(top, made, history);
 	if (fflush(top) != 0 || fflush(out) != 0)
 		return -ENOMEM;
-	*result = json_pack("{s:I, s:s++, s:O, s:s}", "flows", made->flows, "text", head, "\n",
-			    body, "notes", notes, "sum_by", json_text(history, "sum_by"));
+	*result =
+		json_pack("{s:I, s:s++, s:O, s:s, s:O, s:O, s:b}", "flows", made->flows, "text",
+			  head, "\n", body, "notes", notes, "sum_by", json_text(history, "sum_by"),
+			  "since", json_object_get(history, "since"), "hosts",
+			  json_object_get(history, "hosts"), "complete", !json_array_size(notes));
 	return *result ? 0 : -ENOMEM;
 }
 
@@ -661,7 +738,8 @@ static int suggest_policy(const struct dfw_context *context, const json_t *argum
 			  json_t **result)
 {
 	_cleanup_json_ json_t *names = json_object(), *taken = json_object(),
-			      *services = json_object(), *rules = json_object();
+			      *services = json_object(), *rules = json_object(),
+			      *holders = json_object();
 	_cleanup_json_ json_t *asked = json_copy((json_t *)arguments), *vports = NULL,
 			      *history = NULL;
 	_cleanup_policy_ struct policy *active = policy_enforced(context->instance, 0);
@@ -672,6 +750,7 @@ static int suggest_policy(const struct dfw_context *context, const json_t *argum
 		.taken = taken,
 		.services = services,
 		.rules = rules,
+		.holders = holders,
 	};
 	int r = dfw_run(context, OPERATION(vport_list), NULL, &vports);
 
@@ -679,7 +758,7 @@ static int suggest_policy(const struct dfw_context *context, const json_t *argum
 		return r;
 	json_object_update_missing_new(asked, json_pack("{s:s, s:s, s:i}", "sum_by", "tag",
 							"outside", "named", "limit", INT32_MAX));
-	r = dfw_run(context, OPERATION(flow_history), json_incref(asked), &history);
+	r = read_flow_history(context, asked, WEEK_S, &history);
 	if (r < 0)
 		return r;
 	made.vports = vports;
@@ -694,7 +773,7 @@ static const struct field suggest_fields[] = {
 	{"flows", IS_INTEGER, "number of answered flows; one between two vports counts once"},
 	{"text", IS_STRING, "the policy; with \"ends\", a piece to put before the active policy"},
 	{"sum_by", IS_STRING, "how the groups were made; by default, by the most useful tag"},
-	{"notes", IS_ARRAY, "the reasons why flows may be missing; dfwctl prints them on stderr"},
+	COVERAGE_FIELDS(""),
 };
 
 const struct operation operation_policy_suggest = {

@@ -85,11 +85,13 @@ static void cell_history_after(struct table *table, const json_t *row, const cha
 		LEFT_COLUMN("SERVICE", "proto", cell_history_service)
 
 /* An editor gets no notes, and only learns whether the answer is complete. */
-static void print_history_notes(const json_t *notes, const json_t *complete)
+static void print_history_notes(const char *since, const json_t *notes, const json_t *complete)
 {
 	const json_t *note;
 	size_t i;
 
+	if (since)
+		printf("all hosts remember since %s\n", since);
 	if (!notes && json_is_false(complete))
 		puts("incomplete: a part of the history is missing");
 	json_array_foreach (notes, i, note) {
@@ -120,7 +122,7 @@ enum exit_status print_past_traffic(const struct invocation *call, const json_t 
 	}
 	if (json_number(diff, "past_gone"))
 		puts("the traffic of deleted vports is not judged");
-	print_history_notes(json_object_get(diff, "past_notes"),
+	print_history_notes(json_text(diff, "past_since"), json_object_get(diff, "past_notes"),
 			    json_object_get(diff, "past_complete"));
 	return status;
 }
@@ -151,7 +153,7 @@ static enum exit_status print_flow_history(const struct invocation *call, const 
 	status = print_rows_of(call, shown, rows);
 	if (json_number(history, "more"))
 		printf("%lld more rows are left out\n", json_number(history, "more"));
-	print_history_notes(json_object_get(history, "notes"),
+	print_history_notes(json_text(history, "since"), json_object_get(history, "notes"),
 			    json_object_get(history, "complete"));
 	return status;
 }
@@ -182,7 +184,7 @@ const struct command flow_history_command = {
 		"its last.\n"
 		"A row is listed if it had a packet within the time. Its counts are those of whole "
 		"periods: of 5 minutes within the last 2 hours, of an hour within 2 days, else of "
-		"a day. Lines that begin with \"incomplete\" name the hosts' losses.",
+		"a day. Lines that begin with \"incomplete\" name the hosts' gaps.",
 	.operation = "flow-history",
 	.print = print_flow_history,
 };

@@ -505,7 +505,10 @@ const struct command policy_suggest_command = {
 		"names. Ends outside get the active policy's groups, or their host names. Prints "
 		"a rule for each service that was used, with the evidence in comments. Only "
 		"flows with an answer count; a VM's other datagrams get a rule in a comment. All "
-		"else is dropped, so `policy stage` should come before `policy apply`.\n"
+		"else is dropped, so `policy stage` should come before `policy apply`. A rule is a "
+		"comment, too, if only a host without its vports reports the traffic. The first "
+		"lines name the gaps of the history; less than a week is one, unless --since is "
+		"given.\n"
 		"With --only the result is no whole policy. It has one tier that decides all "
 		"traffic of those vports, to be put before the tiers of the active policy.",
 	.operation = "policy-suggest",

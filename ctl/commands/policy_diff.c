@@ -223,7 +223,8 @@ const struct command policy_diff_command = {
 		"end are listed with the rule that allows them and the one that would not.\n"
 		"The history of flows is replayed, too: traffic that A allows and B would have "
 		"blocked is listed with its last time. Each row of the history is judged by one "
-		"packet, with today's vports, at its first and its last time.\n"
+		"packet, with today's vports, at its first and its last time. The gaps of the "
+		"history are named; less than a week is one.\n"
 		"Logging and limits are not compared. Packets that SpoofGuard drops are left out. "
 		"Vports whose profile changes are named. So are the names that guard-dns lets a "
 		"vport ask for in only one of the policies.",

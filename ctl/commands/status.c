@@ -129,6 +129,8 @@ static enum exit_status print_status(const struct invocation *call, const json_t
 	bool ready = json_is_true(json_object_get(status, "ready"));
 	const char *version = json_text(status, "version");
 	char time[DURATION_TEXT_LEN];
+	const char *reason;
+	json_t *lost;
 
 	if (!table)
 		return no_memory();
@@ -156,6 +158,11 @@ static enum exit_status print_status(const struct invocation *call, const json_t
 	follower_lines(table, status);
 	number_line(table, "flows", status, "flows");
 	number_line(table, "events lost", status, "events_lost");
+	json_object_foreach (json_object_get(json_object_get(status, "flow_history"), "losses"),
+			     reason, lost)
+		if (json_integer_value(lost))
+			table_line(table, "flow history lacks", COLOR_NONE, "%lld %s",
+				   json_integer_value(lost), reason);
 	number_line(table, "log lines left out", status, "log_suppressed");
 	number_line(table, "incremental changes", status, "changes_in_place");
 	number_line(table, "full rebuilds", status, "changes_staged");

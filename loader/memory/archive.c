@@ -12,27 +12,26 @@
 #include "json.h"
 
 #define DAY	     86400
-#define FORMAT	     1
+#define FORMAT	     2
 #define SPARED_BYTES (32 << 20) /* left free for the state that enforcement needs */
 #define ROW_BYTES    160	/* with its part of the tree, without its texts */
-
-#define COLUMN_OF_LOSS(symbol, column, ...) ", " column " INTEGER"
-#define SUM_OF_LOSS(symbol, column, ...)    ", sum(" column ")"
-#define ADD_LOSS(symbol, column, ...)	    ", " column " = " column " + excluded." column
 
 /* "side" is an enum dfw_direction. "peer" is 0 outside, and "port" -1 for many. */
 /* clang-format off */
 static const char archive_schema[] =
 	"CREATE TABLE vports (id INTEGER PRIMARY KEY AUTOINCREMENT, name TEXT, mac TEXT, tags TEXT,"
-	" last INTEGER, UNIQUE (name, mac));"
+	" last INTEGER, uuid BLOB, UNIQUE (name, mac, uuid));"
+	"CREATE TABLE recorded (id INTEGER PRIMARY KEY, since INTEGER, until INTEGER);"
 	"CREATE TABLE periods (span INTEGER, start INTEGER, noise INTEGER, outside INTEGER,"
-	" inside INTEGER" MEMORY_LOSSES(COLUMN_OF_LOSS) ", PRIMARY KEY (span, start));"
+	" inside INTEGER, PRIMARY KEY (span, start));"
+	"CREATE TABLE losses (span INTEGER, start INTEGER, reason INTEGER, count INTEGER,"
+	" since INTEGER, until INTEGER, PRIMARY KEY (span, start, reason)) WITHOUT ROWID;"
 	"CREATE TABLE sums (span INTEGER, start INTEGER, vport INTEGER, side INTEGER,"
 	" class INTEGER, proto INTEGER, port INTEGER, peer INTEGER, address TEXT, name TEXT,"
 	" network TEXT, rule TEXT, verdict INTEGER, first INTEGER, last INTEGER, flows INTEGER,"
 	" bytes INTEGER, sample BLOB, PRIMARY KEY (span, start, vport, side, class, proto, port,"
 	" peer, address, name, network, rule, verdict)) WITHOUT ROWID;"
-	"PRAGMA user_version = 1;";
+	"PRAGMA user_version = 2;";
 /* clang-format on */
 
 enum statement {
@@ -40,7 +39,10 @@ enum statement {
 	GET_VPORT,
 	GET_PERIOD,
 	PUT_PERIOD,
+	GET_RECORDED,
+	PUT_RECORDED,
 	GET_LOSSES,
+	PUT_LOSS,
 	ADD_TO_SUM,
 	PUT_SUM,
 	COUNT_PEERS,
@@ -48,6 +50,7 @@ enum statement {
 	GET_SUMS,
 	OLD_PERIOD,
 	DROP_SUMS,
+	DROP_LOSSES,
 	DROP_PERIOD,
 	DROP_VPORTS,
 };
@@ -58,15 +61,18 @@ enum statement {
 
 /* clang-format off */
 static const char *const statement_texts[] = {
-	[PUT_VPORT] = "INSERT INTO vports (name, mac, tags, last) VALUES (?, ?, ?, ?)"
+	[PUT_VPORT] = "INSERT INTO vports (name, mac, tags, last, uuid) VALUES (?, ?, ?, ?, ?)"
 		" ON CONFLICT DO UPDATE SET tags = excluded.tags, last = excluded.last"
 		" RETURNING id",
-	[GET_VPORT] = "SELECT name, mac, tags FROM vports WHERE id = ?",
+	[GET_VPORT] = "SELECT name, mac, tags, uuid FROM vports WHERE id = ?",
 	[GET_PERIOD] = "SELECT noise, outside, inside FROM periods WHERE span = ? AND start = ?",
-	[PUT_PERIOD] = "INSERT INTO periods VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT"
-		" DO UPDATE SET noise = ?3, outside = ?4, inside = ?5" MEMORY_LOSSES(ADD_LOSS),
-	[GET_LOSSES] = "SELECT 0" MEMORY_LOSSES(SUM_OF_LOSS) " FROM periods"
-		" WHERE span = ?1 AND start > ?2 - ?1 AND start <= ?3",
+	[PUT_PERIOD] = "REPLACE INTO periods VALUES (?, ?, ?, ?, ?)",
+	[GET_RECORDED] = "SELECT since, until FROM recorded",
+	[PUT_RECORDED] = "REPLACE INTO recorded VALUES (1, ?, ?)",
+	[GET_LOSSES] = "SELECT reason, count, since, until FROM losses"
+		" WHERE span = ?1 AND until >= ?2 AND since <= ?3",
+	[PUT_LOSS] = "INSERT INTO losses VALUES (?, ?, ?, ?, ?, ?) ON CONFLICT DO UPDATE"
+		" SET count = count + ?4, since = min(since, ?5), until = max(until, ?6)",
 	[ADD_TO_SUM] = "UPDATE sums SET first = min(first, ?14), last = max(last, ?15),"
 		" flows = flows + ?16, bytes = bytes + ?17, sample = ?18" OF_SERVICE
 		" AND peer = ?8 AND address = ?9 AND name = ?10 AND network = ?11 AND rule = ?12"
@@ -80,6 +86,7 @@ static const char *const statement_texts[] = {
 		" AND first <= ?3",
 	[OLD_PERIOD] = "SELECT min(start), count(*) FROM periods WHERE span = ?",
 	[DROP_SUMS] = "DELETE FROM sums WHERE span = ? AND start = ?",
+	[DROP_LOSSES] = "DELETE FROM losses WHERE span = ? AND start = ?",
 	[DROP_PERIOD] = "DELETE FROM periods WHERE span = ? AND start = ?",
 	[DROP_VPORTS] = "DELETE FROM vports WHERE last < (SELECT min(start) FROM periods)",
 };
@@ -183,6 +190,7 @@ static int take_format(void *format, int nr, char **values, char **names)
 /* The file has a rollback journal and is not mapped, so a failing disk raises no SIGBUS. */
 int archive_open(struct archive *archive)
 {
+	sqlite3_stmt *recorded;
 	char settings[200];
 	long format = 0;
 
@@ -198,10 +206,15 @@ int archive_open(struct archive *archive)
 	if (!format && run_sql(archive, "PRAGMA page_size = 4096; PRAGMA auto_vacuum = FULL;"
 					"BEGIN") == 0) {
 		run_sql(archive, archive_schema);
+		RUN(archive, PUT_RECORDED, NUMBER(archive->begun), NUMBER(archive->begun));
 		end_transaction(archive);
 	} else if (format != FORMAT) {
 		sql_result(archive, SQLITE_NOTADB);
 	}
+	recorded = RUN(archive, GET_RECORDED, {});
+	archive->since = column_number(recorded, 0) ?: archive->now;
+	archive->until = column_number(recorded, 1) ?: archive->now;
+	end_statements(archive);
 	return archive->error[0] ? -1 : run_sql(archive, settings);
 }
 
@@ -234,7 +247,8 @@ static int64_t store_vport(struct archive *archive, struct memory_vport *vport)
 				    json_string(vport->vport.tags[i].value));
 	text = json_dumps(tags, JSON_COMPACT);
 	vport->id = column_number(RUN(archive, PUT_VPORT, TEXT(vport->vport.name), TEXT(vport->mac),
-				      TEXT(text ?: "{}"), NUMBER(archive->now)),
+				      TEXT(text ?: "{}"), NUMBER(archive->now),
+				      {sizeof(vport->uuid), vport->uuid}),
 				  0);
 	return vport->id;
 }
@@ -242,7 +256,7 @@ static int64_t store_vport(struct archive *archive, struct memory_vport *vport)
 struct period {
 	int64_t span, start;
 	int64_t used[TALK_CLASSES]; /* bytes */
-	int64_t losses[NR_LOSSES];
+	struct loss losses[NR_LOSSES];
 };
 
 static void read_period(struct archive *archive, struct period *period, int64_t span, int64_t time)
@@ -256,14 +270,14 @@ static void read_period(struct archive *archive, struct period *period, int64_t 
 
 static void write_period(struct archive *archive, const struct period *period)
 {
-	struct sql_value values[2 + TALK_CLASSES + NR_LOSSES] = {NUMBER(period->span),
-								 NUMBER(period->start)};
-
-	for (int i = 0; i < TALK_CLASSES; i++)
-		values[2 + i].number = period->used[i];
+	RUN(archive, PUT_PERIOD, NUMBER(period->span), NUMBER(period->start),
+	    NUMBER(period->used[TALK_NOISE]), NUMBER(period->used[TALK_OUTSIDE]),
+	    NUMBER(period->used[TALK_INSIDE]));
 	for (int i = 0; i < NR_LOSSES; i++)
-		values[2 + TALK_CLASSES + i].number = period->losses[i];
-	run_statement(archive, PUT_PERIOD, values);
+		if (period->losses[i].count)
+			RUN(archive, PUT_LOSS, NUMBER(period->span), NUMBER(period->start),
+			    NUMBER(i), NUMBER(period->losses[i].count),
+			    NUMBER(period->losses[i].since), NUMBER(period->losses[i].until));
 }
 
 enum sum_column { PORT = 6, PEER, ADDRESS, NAME, SUM_COLUMNS = 18 };
@@ -350,7 +364,8 @@ static void write_talk(struct archive *archive, struct period *period, struct ta
 		break;
 	}
 	if (fold >= FOLD_PEER)
-		period->losses[fold > FOLD_PORT ? LOSS_UNWRITTEN : LOSS_FOLDED] += talk->flows;
+		loss_add(&period->losses[fold > FOLD_PORT ? LOSS_FULL : LOSS_FOLDED],
+			 (struct loss){talk->flows ?: 1, talk->first, talk->last});
 }
 
 /* Removes the periods that are too many. A clock may be wrong, so time alone removes only one. */
@@ -368,7 +383,11 @@ static int remove_old_periods(struct archive *archive, bool expires)
 			    !(nr && by_time && start <= archive->now - kept * spans[n]))
 				break;
 			RUN(archive, DROP_SUMS, NUMBER(spans[n]), NUMBER(start));
+			RUN(archive, DROP_LOSSES, NUMBER(spans[n]), NUMBER(start));
 			RUN(archive, DROP_PERIOD, NUMBER(spans[n]), NUMBER(start));
+			if (spans[n] == DAY && archive->since - DAY < start)
+				archive->since = sooner_of(start, archive->now) + DAY;
+			RUN(archive, PUT_RECORDED, NUMBER(archive->since), NUMBER(archive->until));
 		}
 	if (expires)
 		RUN(archive, DROP_VPORTS, {});
@@ -376,29 +395,32 @@ static int remove_old_periods(struct archive *archive, bool expires)
 }
 
 /* All of a batch goes into the periods of the present, although its flows are a little older. */
-int archive_write(struct archive *archive, struct batch *batch, bool expires)
+int archive_write(struct archive *archive, struct batch *batch, const struct loss losses[NR_LOSSES],
+		  bool expires)
 {
 	bool any = batch->first;
 
 	for (int i = 0; i < NR_LOSSES; i++)
-		any |= batch->losses[i] != 0;
-	if ((any || expires) && remove_old_periods(archive, expires) < 0)
+		any |= losses[i].count != 0;
+	if (remove_old_periods(archive, expires) < 0)
 		return -1;
-	if (!any)
-		return 0;
 	if (file_system_free(archive->path) < SPARED_BYTES)
 		return sql_result(archive, SQLITE_FULL);
 	if (run_sql(archive, "BEGIN IMMEDIATE") < 0)
 		return -1;
-	for (size_t n = 0; n < ARRAY_SIZE(spans); n++) {
+	RUN(archive, PUT_RECORDED, NUMBER(archive->since), NUMBER(archive->now));
+	for (size_t n = 0; any && n < ARRAY_SIZE(spans); n++) {
 		struct period period;
 
 		read_period(archive, &period, spans[n], archive->now);
-		memcpy(period.losses, batch->losses, sizeof(period.losses));
 		for (struct talk *talk = batch->first; talk && !archive->error[0];
 		     talk = talk->next)
 			if (talk->last)
 				write_talk(archive, &period, talk);
+		for (int i = 0; i < NR_LOSSES; i++) {
+			archive->crowded[i] = period.losses[i].count;
+			loss_add(&period.losses[i], losses[i]);
+		}
 		write_period(archive, &period);
 	}
 	return end_transaction(archive);
@@ -418,6 +440,8 @@ struct memory_vport *archive_vport(struct archive *archive, struct arena *arena,
 	vport->vport.name = arena_strdup(arena, row ? column_text(row, 0) : "?");
 	vport->vport.tags = list;
 	snprintf(vport->mac, sizeof(vport->mac), "%s", column_text(row, 1));
+	if (row && sqlite3_column_bytes(row, 3) == sizeof(vport->uuid))
+		memcpy(vport->uuid, sqlite3_column_blob(row, 3), sizeof(vport->uuid));
 	json_object_foreach (tags, key, value)
 		list[vport->vport.nr_tags++] =
 			(struct policy_tag){arena_strdup(arena, key),
@@ -451,7 +475,15 @@ static struct archived read_sum(sqlite3_stmt *row)
 	return sum;
 }
 
-int archive_read(struct archive *archive, int64_t since, int64_t until, int64_t losses[NR_LOSSES],
+int64_t archive_start(const struct archive *archive)
+{
+	const int64_t oldest = archive->now - (int64_t)archive->days * DAY;
+
+	return archive->since < oldest ? oldest : sooner_of(archive->since, archive->now);
+}
+
+int archive_read(struct archive *archive, int64_t since, int64_t until,
+		 void (*lost)(enum memory_loss reason, struct loss loss, void *data),
 		 bool (*each)(const struct archived *sum, void *data), void *data)
 {
 	const int64_t oldest = archive->now - (int64_t)archive->days * DAY;
@@ -464,8 +496,13 @@ int archive_read(struct archive *archive, int64_t since, int64_t until, int64_t 
 		n++;
 	since = since < oldest ? oldest : since;
 	row = RUN(archive, GET_LOSSES, NUMBER(spans[n]), NUMBER(since), NUMBER(until));
-	for (int i = 0; i < NR_LOSSES; i++)
-		losses[i] += column_number(row, 1 + i);
+	for (; row && r == SQLITE_ROW; r = sqlite3_step(row))
+		lost((uint64_t)column_number(row, 0) % NR_LOSSES,
+		     (struct loss){column_number(row, 1), column_number(row, 2),
+				   column_number(row, 3)},
+		     data);
+	sql_result(archive, r);
+	r = SQLITE_ROW;
 	row = RUN(archive, GET_SUMS, NUMBER(spans[n]), NUMBER(since), NUMBER(until));
 	for (; row && r == SQLITE_ROW; r = sqlite3_step(row)) {
 		const struct archived sum = read_sum(row);

@@ -11,7 +11,7 @@
 /* ---- Vports ---------------------------------------------------------------------------------- */
 
 static struct memory_vport *copy_vport(struct arena *arena, const struct policy_vport *from,
-				       const char *mac)
+				       const char *mac, const uint8_t uuid[16])
 {
 	struct memory_vport *copy = arena_new(arena, struct memory_vport, 1);
 	struct policy_tag *tags = arena_new(arena, struct policy_tag, from->nr_tags + 1);
@@ -28,6 +28,7 @@ static struct memory_vport *copy_vport(struct arena *arena, const struct policy_
 		.nr_networks = from->nr_networks,
 	};
 	snprintf(copy->mac, sizeof(copy->mac), "%s", mac ?: "");
+	memcpy(copy->uuid, uuid, sizeof(copy->uuid));
 	return copy;
 }
 
@@ -36,14 +37,16 @@ static struct memory_vport *copy_own(struct arena *arena, const struct vport_spe
 	const struct policy_vport vport = vport_of_spec(spec);
 	char mac[MAC_TEXT_LEN];
 
-	return copy_vport(arena, &vport, spec->nr_macs ? mac_format(spec->macs[0].bytes, mac) : "");
+	return copy_vport(arena, &vport, spec->nr_macs ? mac_format(spec->macs[0].bytes, mac) : "",
+			  spec->uuid);
 }
 
 static struct memory_vport *copy_remote(struct arena *arena, const struct remote_vport *remote)
 {
 	struct memory_vport *copy = copy_vport(
 		arena, &remote->vport,
-		json_string_value(json_array_get(json_object_get(remote->json, "macs"), 0)));
+		json_string_value(json_array_get(json_object_get(remote->json, "macs"), 0)),
+		remote->uuid);
 
 	copy->host = arena_strdup(arena, remote->host ?: "");
 	return copy;
@@ -122,6 +125,15 @@ static struct memory_vport *find_talk_peer(struct batch *batch, const struct rea
 }
 
 /* ---- Sums ------------------------------------------------------------------------------------ */
+
+void loss_add(struct loss *sum, struct loss more)
+{
+	if (more.count <= 0)
+		return;
+	sum->since = sum->count ? sooner_of(sum->since, more.since) : more.since;
+	sum->until = sum->count && sum->until > more.until ? sum->until : more.until;
+	sum->count += sooner_of(more.count, 1LL << 40);
+}
 
 bool is_peer_name(const char *name)
 {

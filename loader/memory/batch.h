@@ -5,6 +5,7 @@
 /* The sums of flows that wait for the disk. The functions that add need an arena_try(). */
 
 #include "addr.h"
+#include "api/ops/history_gaps.h"
 #include "hash_table.h"
 #include "loader/realise/realised.h"
 
@@ -19,17 +20,11 @@ enum talk_class {
 	TALK_CLASSES,
 };
 
-/* X(enumerator, column, words after the number) */
-#define MEMORY_LOSSES(X)                                                                    \
-	X(UNSEEN, "unseen", "flows ended before they were read, and are missing")           \
-	X(UNSAMPLED, "unsampled", "dropped or logged packets came too fast to be recorded") \
-	X(UNWRITTEN, "unwritten", "flows could not be stored, and are missing")             \
-	X(FOLDED, "folded", "flows are summed with others, without their address or port")  \
-	X(AWAY, "away", "seconds were not recorded, since dfwd did not run")                \
-	X(DAMAGED, "damaged", "damaged files were put aside, with all earlier traffic")
-
-#define MEMORY_LOSS_ENUM(symbol, ...) LOSS_##symbol,
-enum memory_loss { MEMORY_LOSSES(MEMORY_LOSS_ENUM) NR_LOSSES };
+/* Losses for one reason, between two times in seconds since 1970. */
+struct loss {
+	int64_t count; /* 0: there is none */
+	int64_t since, until;
+};
 
 #define ANY_PORT (-1) /* in a sum of many services */
 
@@ -39,7 +34,8 @@ struct memory_vport {
 	struct policy_vport vport; /* without addresses */
 	char mac[MAC_TEXT_LEN];	   /* "": it has none */
 	const char *host;	   /* NULL: this one */
-	int64_t id;		   /* in the store; 0: not known yet */
+	uint8_t uuid[16];
+	int64_t id; /* in the store; 0: not known yet */
 };
 
 /* The first packet of one of a sum's flows, for a replay. It is stored as it is. */
@@ -103,6 +99,8 @@ struct sighting {
 };
 
 void batch_add(struct batch *batch, const struct realised *realised, const struct sighting *seen);
+/* Adds the count of `more`, and widens the times. */
+void loss_add(struct loss *sum, struct loss more);
 /* Whether a guest's text may name a peer. It must not read as an address. */
 bool is_peer_name(const char *name);
 enum talk_class talk_class_of(const struct talk *talk);

@@ -13,7 +13,10 @@
 
 #define TOUR_NS	      (2 * SECOND_NS)
 #define LONGEST_PAUSE (10 * SECOND_NS) /* after a long tour */
+#define STEP_NS	      3000000LL	       /* the work in one tick, on average */
+#define MOST_CREDIT   (50 * STEP_NS)
 #define WRITE_NS      (60 * SECOND_NS)
+#define RETRY_NS      (10 * SECOND_NS) /* after a write that has failed */
 #define EXPIRE_NS     (3600 * SECOND_NS)
 #define FRESH_NS      (2 * SECOND_NS) /* a question waits so long for a tour */
 #define PATIENCE_NS   (12 * SECOND_NS)
@@ -43,7 +46,11 @@ struct memory_job {
 	struct batch *batch;
 	struct archive archive;
 	bool expires;
-	bool stored;
+	bool stored, wrote;
+	uint64_t began_ns;
+	struct loss losses[NR_LOSSES]; /* that are not on disk */
+	int64_t fresh[NR_LOSSES];      /* the counts that the job itself has added */
+	int64_t batch_began;
 	char trouble[256];
 	char stored_path[PATH_MAX];
 	uint64_t until_ns; /* 0: the batch ends within a tour */
@@ -59,12 +66,35 @@ static const struct instance *instance_of_memory(const struct memory *memory)
 
 /* ---- The helper thread ----------------------------------------------------------------------- */
 
+static void job_loses(struct memory_job *job, enum memory_loss reason, int64_t count)
+{
+	loss_add(&job->losses[reason], (struct loss){count, job->batch_began, job->archive.now});
+	job->fresh[reason] += count;
+}
+
+/* After a boot, only the file knows when dfwd ran last. */
+static int open_job_archive(struct memory_job *job)
+{
+	struct loss *away = &job->losses[LOSS_AWAY];
+
+	if (archive_open(&job->archive) < 0)
+		return -1;
+	if (away->count && !away->since) {
+		away->since = sooner_of(job->archive.until, away->until);
+		away->since = away->since < 1 ? 1 : away->since;
+		away->count += away->until - away->since;
+		job->fresh[LOSS_AWAY] += away->until - away->since;
+	}
+	return 0;
+}
+
 /* Closes the archive after an error, and explains that in `text`. */
 static void give_archive_up(struct memory_job *job, char text[256])
 {
 	struct archive *archive = &job->archive;
 
-	job->batch->losses[LOSS_DAMAGED] += archive->damaged;
+	job_loses(job, LOSS_DAMAGED, archive->damaged);
+	archive->begun = archive->damaged ? archive->now : archive->begun;
 	snprintf(text, 256, "%s: %s%s", ARCHIVE_FILE,
 		 archive->error[0] ? archive->error : "no memory",
 		 archive->damaged ? "; it is put aside, and the history begins anew" : "");
@@ -73,36 +103,43 @@ static void give_archive_up(struct memory_job *job, char text[256])
 	archive->damaged = false;
 }
 
-/* Sets the losses of a batch that is not stored. */
-static void count_unwritten(struct batch *batch)
+/* Counts the flows of a batch that is not stored. */
+static void count_unwritten(struct memory_job *job)
 {
-	for (const struct talk *talk = batch->first; talk; talk = talk->next)
-		batch->losses[LOSS_UNWRITTEN] += talk->flows;
+	int64_t flows = 0;
+
+	for (const struct talk *talk = job->batch->first; talk; talk = talk->next)
+		flows += talk->flows;
+	job_loses(job, LOSS_UNWRITTEN, flows ?: job->batch->first != NULL);
 }
 
-static bool batch_is_empty(const struct batch *batch)
+static bool job_is_empty(const struct memory_job *job)
 {
-	static const int64_t none[NR_LOSSES];
+	bool any = job->batch->first;
 
-	return !batch->first && memcmp(batch->losses, none, sizeof(none)) == 0;
+	for (int i = 0; i < NR_LOSSES; i++)
+		any |= job->losses[i].count != 0;
+	return !any;
 }
 
 static void *run_memory_job(void *data)
 {
 	struct memory_job *job = data;
 	struct archive *archive = &job->archive;
-	const bool idle =
-		batch_is_empty(job->batch) && (!job->expires || access(archive->path, F_OK));
+	const bool idle = job_is_empty(job) && (!job->expires || access(archive->path, F_OK));
 	char text[32];
 
 	setpriority(PRIO_PROCESS, 0, 10); /* Linux sets it for this thread alone. */
-	job->stored = idle || (archive_open(archive) == 0 &&
-			       archive_write(archive, job->batch, job->expires) == 0);
+	job->wrote = !idle && open_job_archive(job) == 0 &&
+		     archive_write(archive, job->batch, job->losses, job->expires) == 0;
+	job->stored = idle || job->wrote;
 	if (job->stored) {
-		memset(job->batch->losses, 0, sizeof(job->batch->losses));
+		memset(job->losses, 0, sizeof(job->losses));
+		for (int i = 0; i < NR_LOSSES; i++)
+			job->fresh[i] += archive->crowded[i];
 	} else {
 		give_archive_up(job, job->trouble);
-		count_unwritten(job->batch);
+		count_unwritten(job);
 	}
 	snprintf(text, sizeof(text), "%llu\n", (unsigned long long)job->until_ns);
 	if (job->stored && job->until_ns)
@@ -110,10 +147,10 @@ static void *run_memory_job(void *data)
 	for (size_t i = 0; i < job->nr_questions; i++) {
 		struct memory_question *question = job->questions[i];
 
-		if (archive->db || archive_open(archive) == 0)
-			question->answer = question_answer(archive, &job->cluster,
-							   question->arguments, job->batch->losses,
-							   job->trouble, &question->replied);
+		if (archive->db || open_job_archive(job) == 0)
+			question->answer =
+				question_answer(archive, &job->cluster, question->arguments,
+						job->losses, job->trouble, &question->replied);
 		if (question->answer)
 			continue;
 		give_archive_up(job, question->error);
@@ -144,12 +181,23 @@ static bool question_is_ripe(const struct memory *memory, const struct memory_qu
 		monotonic_ns() - question->asked_ns > FRESH_NS);
 }
 
+static void memory_loses(struct memory *memory, enum memory_loss reason, struct loss loss)
+{
+	loss_add(&memory->unstored[reason], loss);
+	memory->totals[reason] += loss.count;
+}
+
 static void end_memory_job(struct memory *memory)
 {
 	struct memory_job *job = TAKE_PTR(memory->job);
 
-	for (int i = 0; i < NR_LOSSES; i++)
-		memory->tour.batch->losses[i] += job->batch->losses[i];
+	for (int i = 0; i < NR_LOSSES; i++) {
+		loss_add(&memory->unstored[i], job->losses[i]);
+		memory->totals[i] += job->fresh[i];
+	}
+	memory->written = job->wrote ? job->archive.now : job->archive.begun;
+	if (job->trouble[0])
+		memory->write_ns = monotonic_ns() + RETRY_NS;
 	for (size_t i = 0; i < job->nr_questions; i++)
 		job->questions[i]->done = true;
 	if (job->trouble[0] && strcmp(job->trouble, memory->trouble) != 0)
@@ -187,6 +235,17 @@ static void begin_memory_job(struct memory *memory)
 	job->archive.days = instance->config.history_days;
 	job->archive.max_bytes = (int64_t)instance->config.history_size << 20;
 	job->archive.now = time(NULL);
+	job->archive.begun = memory->written;
+	job->began_ns = now;
+	job->batch_began = sooner_of(memory->batch_began, job->archive.now);
+	memory->batch_began = job->archive.now;
+	memcpy(job->losses, memory->unstored, sizeof(job->losses));
+	memset(memory->unstored, 0, sizeof(memory->unstored));
+	for (int i = 0; i < NR_LOSSES; i++) {
+		loss_add(&job->losses[i],
+			 (struct loss){job->batch->losses[i], job->batch_began, job->archive.now});
+		memory->totals[i] += job->batch->losses[i];
+	}
 	for (size_t i = 0; i < MAX_QUESTIONS; i++)
 		if (question_is_ripe(memory, memory->questions[i])) {
 			memory->questions[i]->in_job = true;
@@ -196,7 +255,7 @@ static void begin_memory_job(struct memory *memory)
 	    pthread_create(&job->thread, NULL, run_memory_job, job) == 0)
 		return;
 	strcpy(job->trouble, "no memory for a thread");
-	count_unwritten(job->batch);
+	count_unwritten(job);
 	arena_free(&job->batch->arena);
 	end_memory_job(memory);
 }
@@ -226,11 +285,57 @@ static void stop_touring(struct memory *memory)
 	memory->tour.since_ns = monotonic_ns();
 }
 
+/* Counts the time while the history is switched off, and the lost events while it is on. */
+static void count_missed(struct memory *memory)
+{
+	const uint64_t lost = memory->tour.realised->events->losses;
+	const bool on = memory_is_on(memory);
+	const int64_t now = on && !memory->off_at ? 0 : time(NULL);
+
+	if (on && lost > memory->events_lost)
+		memory->tour.batch->losses[LOSS_EVENTS] += (int64_t)(lost - memory->events_lost);
+	memory->events_lost = lost;
+	if (memory->off_at && now > memory->off_at)
+		memory_loses(memory, LOSS_OFF,
+			     (struct loss){now - memory->off_at, memory->off_at, now});
+	else if (!on && !memory->off_at)
+		memory_loses(memory, LOSS_OFF, (struct loss){1, now, now});
+	memory->off_at = on ? 0 : now;
+}
+
+static void step_tour(struct memory *memory)
+{
+	const uint64_t began_ns = monotonic_ns();
+	const bool over = tour_step(&memory->tour, began_ns + STEP_NS);
+	const uint64_t now = monotonic_ns();
+	const int64_t took_ns = (int64_t)(now - memory->tour_ns);
+
+	memory->credit_ns -= sooner_of((int64_t)(now - began_ns), memory->credit_ns);
+	if (!over)
+		return;
+	memory->tour_ns += TOUR_NS + (uint64_t)sooner_of(3 * took_ns, LONGEST_PAUSE);
+	memory->touring = false;
+}
+
+bool memory_hurry(struct memory *memory)
+{
+	bool waits = false;
+
+	if (!memory->touring || memory->credit_ns < STEP_NS || !memory_is_on(memory))
+		return false;
+	for (size_t i = 0; i < MAX_QUESTIONS; i++)
+		waits |= memory->questions[i] && !memory->questions[i]->in_job;
+	if (waits)
+		step_tour(memory);
+	return waits;
+}
+
 void memory_tick(struct memory *memory)
 {
 	bool asked = false, ripe = false;
 
 	reap_memory_job(memory);
+	count_missed(memory);
 	if (!memory_is_on(memory)) {
 		stop_touring(memory);
 		return;
@@ -243,18 +348,64 @@ void memory_tick(struct memory *memory)
 		memory->tour_ns = monotonic_ns();
 		memory->touring = true;
 	}
-	if (memory->touring && tour_step(&memory->tour)) {
-		const int64_t took_ns = (int64_t)(monotonic_ns() - memory->tour_ns);
-
-		memory->tour_ns += TOUR_NS + (uint64_t)sooner_of(3 * took_ns, LONGEST_PAUSE);
-		memory->touring = false;
-	}
+	memory->credit_ns = sooner_of(memory->credit_ns + STEP_NS, MOST_CREDIT);
+	if (memory->touring)
+		step_tour(memory);
 	for (size_t i = 0; i < MAX_QUESTIONS; i++)
 		ripe |= question_is_ripe(memory, memory->questions[i]);
 	if (!memory->job && (ripe || memory->tour.batch->talks.nr >= EARLY_TALKS ||
 			     (!memory->touring && monotonic_ns() >= memory->write_ns)))
 		begin_memory_job(memory);
 	reap_memory_job(memory);
+}
+
+json_t *memory_status(const struct memory *memory)
+{
+	static const char *const names[] = {MEMORY_LOSSES(MEMORY_LOSS_NAME)};
+	const struct instance *instance = instance_of_memory(memory);
+	const char *error = memory->job && monotonic_ns() - memory->job->began_ns > WRITE_NS
+				    ? "the disk is too slow"
+				    : memory->trouble;
+	json_t *losses = json_object();
+	char path[PATH_MAX];
+
+	state_dir_path(instance, ARCHIVE_FILE ".damaged", path);
+	for (int i = 0; i < NR_LOSSES && memory->tour.batch; i++)
+		json_object_set_new(
+			losses, names[i],
+			json_integer(memory->totals[i] + memory->tour.batch->losses[i]));
+	return json_pack("{s:I, s:s?, s:s?, s:o}", "days",
+			 (json_int_t)instance->config.history_days, "error",
+			 memory_is_on(memory) && error[0] ? error : NULL, "damaged",
+			 access(path, F_OK) == 0 ? path : NULL, "losses", losses);
+}
+
+/* Returns false without memory. */
+static bool add_first_host(json_t *hosts, const json_t *names, const char *name, const char *host,
+			   uint64_t epoch)
+{
+	if (!json_object_get(names, name))
+		return true;
+	if (!json_object_get(hosts, name))
+		json_object_set_new(hosts, name, json_object());
+	return json_object_set_new(json_object_get(hosts, name),
+				   EPOCH_HAS_MOVED(epoch) ? "*" : host, json_true()) == 0;
+}
+
+json_t *memory_first_hosts(const struct memory *memory, const json_t *names)
+{
+	const struct remote_vports *remote = &memory->tour.realised->remote;
+	const struct vports *vports = memory->tour.realised->vports;
+	_cleanup_json_ json_t *hosts = json_object();
+	bool good = true;
+
+	for (size_t i = 0; i < remote->nr; i++)
+		good &= add_first_host(hosts, names, remote->list[i]->vport.name,
+				       remote->list[i]->host ?: "*", remote->list[i]->epoch);
+	for (size_t i = 0; i < vports->nr; i++)
+		good &= add_first_host(hosts, names, vports->list[i]->spec->name, "",
+				       vports->list[i]->spec->epoch);
+	return good ? TAKE_PTR(hosts) : NULL;
 }
 
 /* ---- Questions ------------------------------------------------------------------------------- */
@@ -332,7 +483,9 @@ static int open_memory(void *part)
 	const uint64_t now = monotonic_ns();
 	_cleanup_free_ char *text = NULL;
 	char path[PATH_MAX];
+	const int64_t wall = time(NULL);
 	uint64_t since_ns = 0;
+	int64_t away;
 	size_t bytes;
 
 	memory->tour.batch = calloc(1, sizeof(*memory->tour.batch));
@@ -342,8 +495,14 @@ static int open_memory(void *part)
 		      &bytes) == 0)
 		since_ns = strtoull(text, NULL, 10);
 	memory->tour.since_ns = since_ns <= now ? since_ns : 0;
+	away = (int64_t)((now - memory->tour.since_ns) / SECOND_NS);
 	if (memory->tour.since_ns && now - since_ns > AWAY_NS)
-		memory->tour.batch->losses[LOSS_AWAY] = (int64_t)((now - since_ns) / SECOND_NS);
+		memory_loses(memory, LOSS_AWAY, (struct loss){away, wall - away, wall});
+	else if (!memory->tour.since_ns &&
+		 access(state_dir_path(instance_of_memory(memory), ARCHIVE_FILE, path), F_OK) == 0)
+		memory_loses(memory, LOSS_AWAY, (struct loss){1, 0, wall});
+	memory->batch_began = memory->written = wall;
+	memory->events_lost = memory->tour.realised->events->losses;
 	memory->tour.batch->salt = hash_mix(now);
 	memory->tour.slot = DFW_MAX_VPORTS;
 	memory->write_ns = now + WRITE_NS;

@@ -28,7 +28,15 @@ struct memory {
 	uint64_t tour_ns;  /* when the next tour is due; while `touring`, when it began */
 	uint64_t write_ns; /* when the next write is due */
 	uint64_t expire_ns;
-	struct memory_job *job; /* the helper thread's work, or NULL */
+	int64_t credit_ns; /* the time that tours have not used lately */
+	/* Seconds since 1970. */
+	int64_t batch_began;
+	int64_t written; /* the last write, or else the start */
+	int64_t off_at;	 /* the last tick while the history is switched off, else 0 */
+	uint64_t events_lost;
+	struct loss unstored[NR_LOSSES];
+	int64_t totals[NR_LOSSES]; /* since the start, without those of the batch */
+	struct memory_job *job;	   /* the helper thread's work, or NULL */
 	struct memory_question *questions[MAX_QUESTIONS];
 	char trouble[256]; /* why the last write has failed, or "" */
 };
@@ -38,6 +46,12 @@ extern const struct listener listener_memory;
 
 /* Called in each tick. */
 void memory_tick(struct memory *memory);
+/* Called between ticks. Goes on with a tour that a question waits for. Returns whether it has. */
+bool memory_hurry(struct memory *memory);
+/* Returns "flow_history" of a status, or NULL without memory. */
+json_t *memory_status(const struct memory *memory);
+/* Answers first-hosts. `names` is an object. Returns NULL without memory. */
+json_t *memory_first_hosts(const struct memory *memory, const json_t *names);
 /* Takes the arguments of host-flow-history, and answers later. Returns 0 or fail(). */
 int memory_ask(struct memory *memory, const json_t *arguments, bool untrusted,
 	       struct memory_asker *asker);

@@ -67,6 +67,7 @@ struct end_label {
 struct known_vport {
 	struct end_label *label;
 	bool chosen, tagged;
+	bool former; /* it was deleted, and another one has got its MAC */
 };
 
 /* A row of the answer. */
@@ -82,6 +83,7 @@ struct answer_line {
 		uint8_t zero[6];
 	} key;
 	const char *rules[MAX_RULES];
+	bool former; /* the vport of one of its sums is */
 	int64_t first, last, flows, bytes;
 	struct talk_sample sample;
 };
@@ -109,7 +111,8 @@ struct answering {
 	LIST_OF(struct answer_line *) list;
 	LIST_OF(struct tag_use *) keys;
 	int64_t more;
-	int64_t losses[NR_LOSSES];
+	const struct loss *unstored;
+	struct loss gaps[NR_LOSSES][MAX_GAPS];
 };
 
 /* Returns the one copy of the text. */
@@ -209,11 +212,17 @@ static void choose_tag_key(struct answering *a)
 
 static void count_tagged_vports(struct answering *a, const char *key)
 {
+	struct hash_table labels = {};
+
 	for (size_t i = 0; i < a->cluster->vports.nr; i++) {
 		const char *value = tag_value(a->cluster->vports.items[i], key, strlen(key));
+		struct end_label *label = value ? table_find_name(&labels, value) : NULL;
 
-		if (value)
-			label_of(a, "tag", value, true, false)->vports++;
+		if (value && !label)
+			label = table_add_name(&a->arena, &labels, value,
+					       label_of(a, "tag", value, true, false));
+		if (label)
+			label->vports++;
 	}
 }
 
@@ -252,6 +261,7 @@ static const struct known_vport *known_vport_of(struct answering *a, int64_t id)
 			    : label_of(a, "vport", vport->name, true, !now);
 	if (!name && now)
 		known->label->host = now->host ?: "";
+	known->former = now && memcmp(now->uuid, stored->uuid, sizeof(now->uuid)) != 0;
 	known->chosen = known->label->chosen || table_find_name(&a->chosen, vport->name);
 	known->tagged =
 		value && (!a->tag[key_length] || strcmp(value, a->tag + key_length + 1) == 0);
@@ -341,7 +351,21 @@ static bool is_asked_traffic(const struct answering *a, const struct archived *s
 		network_is_in(sum->network[0] ? sum->network : POLICY_DEFAULT_NETWORK, a->network));
 }
 
-static void add_to_line(struct answering *a, const struct line_key *key, const struct archived *sum)
+static void take_loss(enum memory_loss reason, struct loss loss, void *data)
+{
+	struct answering *a = data;
+	struct loss *gap = a->gaps[reason];
+
+	/* A replay judges no drops. */
+	if (a->replays && (reason == LOSS_UNSAMPLED || reason == LOSS_EVENTS))
+		return;
+	while (gap < &a->gaps[reason][MAX_GAPS - 1] && gap->count && gap->until < loss.since)
+		gap++;
+	loss_add(gap, loss);
+}
+
+static void add_to_line(struct answering *a, const struct line_key *key, const struct archived *sum,
+			bool former)
 {
 	struct answer_line *line = table_find(&a->lines, key, sizeof(*key));
 	const char *rule = one_text(a, sum->rule);
@@ -361,6 +385,7 @@ static void add_to_line(struct answering *a, const struct line_key *key, const s
 	while (n + 1 < MAX_RULES && line->rules[n] && line->rules[n] != rule)
 		n++;
 	line->rules[n] = rule;
+	line->former |= former;
 	line->first = sooner_of(line->first, sum->first);
 	line->last = sum->last > line->last ? sum->last : line->last;
 	line->sample = sum->sample;
@@ -382,7 +407,8 @@ static bool take_archived(const struct archived *sum, void *data)
 	if (!is_asked_traffic(a, sum))
 		return true;
 	if ((a->replays || by_address) && has_many_addresses(sum))
-		a->losses[LOSS_FOLDED] += (uint32_t)sum->flows ?: 1;
+		take_loss(LOSS_FOLDED,
+			  (struct loss){(uint32_t)sum->flows ?: 1, sum->first, sum->last}, a);
 	if (by_address && !prefix_has(&a->prefix.address, a->prefix.bits, &sum->sample.remote) &&
 	    !prefix_has(&a->prefix.address, a->prefix.bits, &sum->sample.local))
 		return true;
@@ -398,7 +424,7 @@ static bool take_archived(const struct archived *sum, void *data)
 	}
 	if ((!a->tag || vport->tagged || (peer && peer->tagged)) &&
 	    (!a->chosen.nr || vport->chosen || (peer ? peer->chosen : key.peer->chosen)))
-		add_to_line(a, &key, sum);
+		add_to_line(a, &key, sum, vport->former);
 	return !__atomic_load_n(a->abandoned, __ATOMIC_RELAXED);
 }
 
@@ -436,7 +462,8 @@ static int find_lines(void *data)
 	struct answering *a = data;
 	const json_int_t ago_ms = json_number(a->arguments, "ago_ms"),
 			 before_ms = json_number(a->arguments, "before_ms");
-	const int64_t now = a->archive->now;
+	const int64_t since = ago_ms > 0 ? a->archive->now - ago_ms / 1000 : 0,
+		      until = before_ms > 0 ? a->archive->now - before_ms / 1000 : INT64_MAX;
 	const json_t *name;
 	uint32_t bits = 0;
 	size_t i;
@@ -451,10 +478,11 @@ static int find_lines(void *data)
 		count_tagged_vports(a, a->by + 4);
 	if (strcmp(a->by, "group") == 0 || strcmp(a->outside, "address") != 0)
 		read_policy_of_groups(a);
-	if (archive_read(a->archive, ago_ms > 0 ? now - ago_ms / 1000 : 0,
-			 before_ms > 0 ? now - before_ms / 1000 : INT64_MAX, a->losses,
-			 take_archived, a) < 0)
+	if (archive_read(a->archive, since, until, take_loss, take_archived, a) < 0)
 		return -EIO;
+	for (i = 0; i < NR_LOSSES; i++)
+		if (a->unstored[i].until >= since && a->unstored[i].since <= until)
+			take_loss(i, a->unstored[i], a);
 	if (a->list.nr)
 		qsort(a->list.items, a->list.nr, sizeof(*a->list.items), compare_answer_lines);
 	return 0;
@@ -491,6 +519,8 @@ static json_t *line_json(const struct answering *a, const struct answer_line *li
 		(json_int_t)line->last, "rules", line->rules[0], line->rules[1], line->rules[2],
 		line->rules[3], "side", direction_name(key->direction));
 
+	if (line->former)
+		json_object_set_new(json, "former", json_true());
 	if (a->replays)
 		json_object_set_new(json, "sample",
 				    json_pack("{s:s, s:s, s:s, s:i, s:i, s:i, s:i, s:b}", "local",
@@ -502,11 +532,25 @@ static json_t *line_json(const struct answering *a, const struct answer_line *li
 	return json;
 }
 
+static json_t *gaps_json(const struct answering *a)
+{
+	static const char *const names[] = {MEMORY_LOSSES(MEMORY_LOSS_NAME)};
+	_cleanup_json_ json_t *list = json_array();
+
+	for (int i = 0; i < NR_LOSSES; i++)
+		for (const struct loss *gap = a->gaps[i]; gap < a->gaps[i] + MAX_GAPS; gap++)
+			if (gap->count &&
+			    json_array_append_new(list, json_pack("{s:s, s:I, s:I, s:I}", "reason",
+								  names[i], "count",
+								  (json_int_t)gap->count, "since",
+								  (json_int_t)gap->since, "until",
+								  (json_int_t)gap->until)) < 0)
+				return NULL;
+	return TAKE_PTR(list);
+}
+
 static void write_history_answer(FILE *out, struct answering *a, const char *note)
 {
-#define WORDS_OF_LOSS(symbol, column, words) words,
-	static const char *const words[] = {MEMORY_LOSSES(WORDS_OF_LOSS)};
-	_cleanup_json_ json_t *notes = json_pack("[s*]", note[0] ? note : NULL);
 	_cleanup_json_ json_t *keys = json_array(), *rest = NULL;
 	size_t nr = 0;
 
@@ -519,16 +563,12 @@ static void write_history_answer(FILE *out, struct answering *a, const char *not
 		if (line)
 			json_dumpf(line, out, JSON_COMPACT);
 	}
-	/* A replay judges no drops. */
-	a->losses[LOSS_UNSAMPLED] *= !a->replays;
-	for (int i = 0; i < NR_LOSSES; i++)
-		if (a->losses[i])
-			json_array_append_new(
-				notes, json_sprintf("%lld %s", (long long)a->losses[i], words[i]));
 	for (size_t i = 0; i < a->keys.nr && i < MAX_KEYS; i++)
 		json_array_append_new(keys, json_string(a->keys.items[i]->key));
-	rest = json_pack("{s:I, s:O, s:s, s:O}", "more",
-			 (json_int_t)a->more + (json_int_t)(a->list.nr - nr), "notes", notes,
+	rest = json_pack("{s:I, s:s*, s:o, s:I, s:I, s:s, s:O}", "more",
+			 (json_int_t)a->more + (json_int_t)(a->list.nr - nr), "error",
+			 note[0] ? note : NULL, "gaps", gaps_json(a), "since",
+			 (json_int_t)archive_start(a->archive), "now", (json_int_t)a->archive->now,
 			 "sum_by", a->by, "keys", keys);
 	fputs("],", out);
 	json_dumpf(rest, out, JSON_COMPACT | JSON_EMBED);
@@ -536,14 +576,15 @@ static void write_history_answer(FILE *out, struct answering *a, const char *not
 }
 
 char *question_answer(struct archive *archive, struct cluster_copy *cluster,
-		      const json_t *arguments, const int64_t losses[NR_LOSSES], const char *note,
-		      const bool *abandoned)
+		      const json_t *arguments, const struct loss losses[NR_LOSSES],
+		      const char *note, const bool *abandoned)
 {
 	struct answering a = {
 		.archive = archive,
 		.cluster = cluster,
 		.arguments = arguments,
 		.abandoned = abandoned,
+		.unstored = losses,
 		.by = json_text_or(arguments, "sum_by", "vport"),
 		.outside = json_text_or(arguments, "outside", "address"),
 		.tag = json_text(arguments, "tag"),
@@ -557,7 +598,6 @@ char *question_answer(struct archive *archive, struct cluster_copy *cluster,
 	size_t bytes;
 	FILE *out;
 
-	memcpy(a.losses, losses, sizeof(a.losses));
 	out = arena_try(find_lines, &a) == 0 ? open_memstream(&text, &bytes) : NULL;
 	if (out)
 		write_history_answer(out, &a, note);

@@ -29,7 +29,7 @@ void cluster_copy_take(struct cluster_copy *copy, struct arena *arena,
  * are those that the archive lacks, and `note` is a sentence for the answer, or "". The work ends
  * early if another thread sets *abandoned. */
 char *question_answer(struct archive *archive, struct cluster_copy *cluster,
-		      const json_t *arguments, const int64_t losses[NR_LOSSES], const char *note,
-		      const bool *abandoned);
+		      const json_t *arguments, const struct loss losses[NR_LOSSES],
+		      const char *note, const bool *abandoned);
 
 #endif

@@ -12,11 +12,11 @@
 #include "log.h"
 #include "tour.h"
 
-#define STEP_NS	       3000000ULL  /* the work in one tick */
 #define CLOCK_LAG_NS   30000000ULL /* the datapath's clock is coarse */
 #define LAST_PARTS     128	   /* that a last visit reads; the other flows count as unseen */
 #define MAX_COUNTED    (1U << 18)  /* places for the bytes of a vport's open flows */
 #define MAX_NAME_PARTS 8192
+#define REST_TOURS     8 /* a vport without a device is read in one of so many tours */
 
 /* The bytes that open flows had at a visit, by a hash of key and start. */
 struct byte_counts {
@@ -34,8 +34,10 @@ struct toured {
 	uint64_t made_ns;
 	uint64_t since_ns; /* earlier flows are counted */
 	bool has_counters;
+	bool rests;		/* it had no device at the last tour, and no news */
 	uint64_t passed, begun; /* the datapath's counts of packets and flows */
 	int64_t early;		/* flows that were seen, and count in the next visit */
+	int64_t refused; /* flows that were removed for their server name; they count as drops */
 	struct byte_counts counts;
 	struct talk *nameless;
 };
@@ -145,6 +147,8 @@ static void see_flow(struct visit *visit, const struct dfw_flow_entry *entry)
 	if (seen.bytes < 0 || (!is_new && !seen.bytes && (int64_t)flow->last_seen_ns < since_ns))
 		return;
 	visit->counted += is_new;
+	/* Until its server name is read, a connection may still be refused. */
+	seen.key.answered &= !dfw_hello_undecided(seen.key.hello);
 	seen.key.port = service_port(&entry->key, seen.key.direction);
 	/* A flow that a helper has expected counts for the service of its control flow. */
 	if (helper) {
@@ -306,6 +310,7 @@ static struct visit *begin_visit(struct tour *tour, uint32_t slot, uint64_t unti
 	if (!toured || toured->vport->spec->arriving || until_ns <= toured->since_ns)
 		return NULL;
 	begun = read_new_flows(tour->realised->object, toured);
+	toured->rests = begun < 0 && !toured->vport->ifindex;
 	if (begun < 0 && !toured->early && !toured->nameless) {
 		toured->since_ns = until_ns;
 		return NULL;
@@ -372,8 +377,9 @@ static void end_visit(struct visit *visit)
 	/* Early flows that began after the counters were read are due in the next visit anyway. */
 	toured->early = open < 0 ? 0 : sooner_of(open, visit->early);
 	toured->passed -= visit->early > 0; /* so that the next tour does not skip the vport */
-	if (open > visit->early)
-		visit->tour->batch->losses[LOSS_UNSEEN] += open - visit->early;
+	if (open > visit->early + toured->refused)
+		visit->tour->batch->losses[LOSS_UNSEEN] += open - visit->early - toured->refused;
+	toured->refused = 0;
 	free(visit);
 }
 
@@ -383,15 +389,25 @@ void tour_begin(struct tour *tour)
 {
 	tour->until_ns = (monotonic_ns() - CLOCK_LAG_NS) / DFW_NS_PER_CS * DFW_NS_PER_CS;
 	tour->slot = 0;
+	tour->number++;
 }
 
-bool tour_step(struct tour *tour)
+/* A device may come and go between two tours, so even a stopped VM's vport has its turn. */
+static bool skips_slot(const struct tour *tour)
 {
-	const uint64_t end_ns = monotonic_ns() + STEP_NS;
-	struct vport *const *slots = tour->realised->vports->slots;
+	const struct vport *vport = tour->realised->vports->slots[tour->slot];
+	const struct toured *toured = tour->vports[tour->slot];
 
+	if (!vport || !toured)
+		return !vport && !toured;
+	return !tour->visit && toured->rests && !vport->ifindex &&
+	       (tour->number + tour->slot) % REST_TOURS;
+}
+
+bool tour_step(struct tour *tour, uint64_t end_ns)
+{
 	while (tour->slot < DFW_MAX_VPORTS) {
-		if (!slots[tour->slot] && !tour->vports[tour->slot]) {
+		if (skips_slot(tour)) {
 			tour->slot++;
 			continue;
 		}
@@ -467,6 +483,8 @@ void tour_take_drop(struct tour *tour, const struct event_view *view)
 	tour->batch->losses[LOSS_UNSAMPLED] += event->suppressed;
 	if (!toured || event->time_ns + CLOCK_LAG_NS < toured->made_ns)
 		return;
+	toured->refused += event->reason == DFW_REASON_NO_SERVER_NAME ||
+			   event->reason == DFW_REASON_OTHER_SERVER_NAME;
 	drop.seen = (struct sighting){.vport = toured->vport,
 				      .flow = &event->key,
 				      .key = {.rule = event->rule,

@@ -19,12 +19,13 @@ struct tour {
 	uint64_t until_ns; /* this tour counts the flows that began before this time */
 	struct visit *visit;
 	uint32_t slot; /* DFW_MAX_VPORTS: the tour is over */
+	uint32_t number;
 	struct toured *vports[DFW_MAX_VPORTS];
 };
 
 void tour_begin(struct tour *tour);
-/* Goes on for some milliseconds. Returns whether the tour is over. */
-bool tour_step(struct tour *tour);
+/* Goes on until that time of CLOCK_MONOTONIC. Returns whether the tour is over. */
+bool tour_step(struct tour *tour, uint64_t end_ns);
 /* Reads the last flows of a vport that is deleted or has moved away. */
 void tour_last_visit(struct tour *tour, const struct vport *vport);
 /* Adds a packet that a rule has denied. */

@@ -101,6 +101,7 @@ static int serve_status(struct dfwd *d, const json_t *arguments, struct reply *r
 		(json_int_t)d->realised.changes.no_space, "dfwsyncd", d->cluster.link.fd >= 0,
 		"held", moves_held_json(&d->vports), "unguarded", unguarded);
 	bridge_guard_status(&d->bridge_guard, reply->result);
+	json_object_set_new(reply->result, "flow_history", memory_status(&d->memory));
 	json_object_set_new(reply->result, "free_bytes",
 			    json_integer(file_system_free(d->instance.state_dir)));
 	return 0;
@@ -845,6 +846,12 @@ static int serve_host_flow_history(struct dfwd *d, const json_t *arguments, stru
 	/* The drops of the last moment may still be in the ring. */
 	events_consume(&d->events);
 	return memory_ask(&d->memory, arguments, reply->untrusted, &d->asker);
+}
+
+static int serve_first_hosts(struct dfwd *d, const json_t *arguments, struct reply *reply)
+{
+	reply->result = memory_first_hosts(&d->memory, json_object_get(arguments, "vports"));
+	return reply->result ? 0 : -ENOMEM;
 }
 
 /* ---- shutdown -------------------------------------------------------------------------------- */

@@ -2,6 +2,7 @@
 /* Checks the history of flows in a cluster, and its users: the dry run and `policy suggest`. This
  * test is built only as world_memory, where waiting takes no time. It begins on a Friday. */
 #define PER_PROCESS _Thread_local
+#include <sqlite3.h>
 #include <sys/stat.h>
 
 #include "dfwd_cluster.h"
@@ -214,6 +215,8 @@ static void test_changes(void)
 		poll(NULL, 0, 100);
 		CHECK(say(finish_move()) && is_called(20, 1, 9002));
 		CHECK(has_rows("--port 9002", "{'to':{'name':'vm1'},'flows':4}"));
+		on(2);
+		CHECK(has_rows("--port 9002", "{'flows':4,'reported_by':['h0','h1']}"));
 	}
 	TEST("a deleted VM keeps its last flows and its tags, and gets them back under a new name")
 	{
@@ -267,6 +270,12 @@ static bool dry_run_shows(const char *policy, const char *option, const char *wa
 
 #define PAYS "pay: allow out to fqdn \"*.example.org\" service tcp 443, 8443\n"
 
+/* Returns the last suggestion without the notes on stderr, which come first. */
+static const char *suggested_text(void)
+{
+	return strstr(printed, "# Made of") ?: "";
+}
+
 static void test_users(void)
 {
 	TEST("the dry run tells that a change would have blocked the backup of last Sunday")
@@ -298,7 +307,7 @@ static void test_users(void)
 		_cleanup_free_ char *text = NULL;
 
 		CHECK(shows("policy suggest", "group web { tag app=web }"));
-		text = strdup(printed);
+		text = strdup(suggested_text());
 		CHECK(or_show(has_words(text, "# 3 flows*allow from web to db service postgres") &&
 				      has_words(text, "allow in from office to db service rsync") &&
 				      has_words(text, "group office { 10.77.0.16/28 }") &&
@@ -318,14 +327,14 @@ static void test_users(void)
 
 			CHECK(enforces_everywhere(actives[i]) &&
 			      shows("policy suggest --only db", "applied-to tag app=db"));
-			text = host_text("%s%s", printed, actives[i]);
+			text = host_text("%s%s", suggested_text(), actives[i]);
 			CHECK(dry_run_shows(text, "-j", "{'past':[]}") &&
 			      enforces_everywhere(text));
 			CHECK(vm_calls_vm(3, 2, 5432) && !is_called(3, 2, 5433) &&
 			      is_called(2, 3, 5433));
 			/* A second suggestion takes no name of the first. */
 			CHECK(does("policy suggest --only db"));
-			twice = host_text("%s%s", printed, text);
+			twice = host_text("%s%s", suggested_text(), text);
 			CHECK(dry_run_shows(twice, "", ""));
 		}
 		CHECK(fails("policy suggest --only nobody", 2, "selection") &&
@@ -352,11 +361,34 @@ static void test_harm(void)
 		before = zone_changes;
 		CHECK(before && has_rows("--by group --port 1", "") && zone_changes == before);
 	}
-	TEST("a dry run tells that it cannot judge the traffic of a stateless rule")
+	TEST("less than a week of history is complete for no dry run and no suggestion")
+	{
+		CHECK(dry_run_shows("t: drop in service udp 515\n" OPEN, "",
+				    "no remembered*all hosts remember since 2*"
+				    "incomplete: host h0: the history begins only at 2"));
+		CHECK(dry_run_shows("t: drop in service udp 515\n" OPEN, "-j",
+				    "{'past_complete':false,'past_hosts':[{'host':'h0','gaps':"
+				    "[{'reason':'young'}]},{},{}]}"));
+		CHECK(shows("policy suggest", "# Incomplete: host h1: the history begins only at"));
+		CHECK(shows("-j policy suggest", "{'complete':false}") &&
+		      shows("-j policy suggest --since 1d", "{'complete':true}"));
+		CHECK(shows("-j flow history --since 6d", "{'complete':false}") &&
+		      shows("-j flow history --since 4d", "{'complete':true}"));
+		passes_days(2);
+		CHECK(dry_run_shows("t: drop in service udp 515\n" OPEN, "-j",
+				    "{'past_complete':true}"));
+	}
+	TEST("a dry run and a suggestion name a stateless rule that has had hits")
 	{
 		CHECK(enforces_everywhere("s: allow in service udp 514 stateless\n" OPEN));
+		CHECK(dry_run_shows("s: drop in service udp 514\n" OPEN, "-j",
+				    "{'past_complete':true}"));
+		on(2);
+		CHECK(datagram(&(struct conversation){.vm = 3, .peer = 20, .vm_port = 514}, true,
+			       8));
 		CHECK(dry_run_shows("s: drop in service udp 514\n" OPEN, "",
-				    "incomplete: *default/s is stateless"));
+				    "incomplete: *default/s is stateless*(1 packets)"));
+		CHECK(shows("policy suggest", "# Incomplete: the rule default/s is stateless"));
 		CHECK(dry_run_shows("s: allow in service udp 514 stateless\n"
 				    "t: drop in service udp 515\n" OPEN,
 				    "-j", "{'past_complete':true}"));
@@ -424,10 +456,17 @@ static void test_limits(void)
 		CHECK(is_called(20, 3, 9006) && is_called(20, 3, 9006));
 		CHECK(shows("flow history --local --port 9003",
 			    "tcp 9003*disk is full*2 flows could not be stored"));
+		CHECK(dfwctl("status --local") >= 0 &&
+		      or_show(has_words(printed, "warning flow-history*lost 2 flows*disk is full*"
+						 "flow history lacks 2 unwritten"),
+			      "status"));
 		world->disk_full = false;
 		CHECK(is_called(20, 3, 9006) && has_rows("--local --port 9006", "{'flows':1}"));
 		CHECK(strstr(printed, "2 flows could not be stored") &&
 		      !strstr(printed, "is full"));
+		CHECK(shows("-j status",
+			    "{'flow_history':{'error':null,'losses':{'unwritten':2}}}") &&
+		      !strstr(printed, "flow-history"));
 	}
 	TEST("days of scans and floods stay within the size, and displace no other traffic")
 	{
@@ -447,7 +486,7 @@ static void test_limits(void)
 	}
 	TEST("traffic is forgotten after 30 days")
 	{
-		passes_days(21);
+		passes_days(19);
 		CHECK(has_rows("--port 9001", "{'flows':3}"));
 		passes_days(2);
 		CHECK(has_rows("--port 9001", "") && has_rows("--port 9004", "{'flows':3}"));
@@ -461,7 +500,251 @@ static void test_limits(void)
 		CHECK(is_called(20, 3, 9007) && shows("flow history --local", "put aside"));
 		CHECK(is_called(20, 3, 9007) && has_rows("--local", "{'dport':9007,'flows':1}"));
 		CHECK(access(ARCHIVE ".damaged", F_OK) == 0);
-		CHECK(dry_run_shows(NEEDED, "", "incomplete: *h2: 1 damaged files"));
+		CHECK(dry_run_shows(NEEDED, "",
+				    "incomplete: host h2: the history begins*h2: 1 damaged files"));
+		CHECK(shows("doctor", "flow-history: host h2*was damaged"));
+		on(2);
+		CHECK(unlink(ARCHIVE ".damaged") == 0 && does("status") &&
+		      !strstr(printed, "flow-history"));
+	}
+}
+
+/* Restarts dfwd with this configuration after so many seconds. */
+static bool pauses_dfwd(int seconds, const char *configuration)
+{
+	dfwd_end(SIGTERM);
+	host_configure(configuration);
+	world_is_sleepy = true;
+	passes_seconds(seconds);
+	world_is_sleepy = false;
+	return dfwd_start();
+}
+
+static void reloads(const char *configuration)
+{
+	host_configure(configuration);
+	kill(host->dfwd, SIGHUP);
+	passes_seconds(3);
+}
+
+/* Does the history of this host have just these gaps? */
+static bool has_gaps(const char *options, const char *gaps)
+{
+	_cleanup_free_ char *command = host_text("-j flow history --local %s", options);
+	_cleanup_free_ char *wanted = host_text("{'complete':%s,'hosts':[{'gaps':[%s]}]}",
+						gaps[0] ? "false" : "true", gaps);
+
+	return shows(command, wanted);
+}
+
+static void test_gaps(void)
+{
+	TEST("a time without a history stays a gap, also after a restart")
+	{
+		passes_days(1);
+		on(1);
+		CHECK(has_gaps("--since 1h", ""));
+		reloads("[daemon]\nhistory-days = 0\n");
+		CHECK(dry_run_shows(NEEDED, "-j",
+				    "{'past_hosts':[{},{},{'host':'h1','since':null,"
+				    "'gaps':[{'reason':'silent'}]}]}"));
+		on(1);
+		world->clock_offset_s += 600;
+		reloads("");
+		world->clock_offset_s -= 600;
+		moves_clocks(600);
+		on(1);
+		CHECK(has_gaps("--since 1h", "{'reason':'off'}") && pauses_dfwd(1, ""));
+		CHECK(has_gaps("--since 1h --before 5m", "{'reason':'off'}"));
+		CHECK(has_gaps("--since 1h --before 30m", ""));
+		CHECK(dry_run_shows(NEEDED, "", "incomplete: host h1: 6*was switched off (2"));
+	}
+	TEST("so does a time without dfwd, and a boot")
+	{
+		passes_days(1);
+		on(1);
+		CHECK(pauses_dfwd(40, "") && has_gaps("--since 1h", "{'reason':'away'}"));
+		passes_days(1);
+		on(1);
+		CHECK(is_called(20, 2, 9200) && has_gaps("--since 1h", ""));
+		dfwd_end(SIGKILL);
+		CHECK(unlink("/run/dfw/t/flows.stored") == 0 && dfwd_start());
+		CHECK(has_gaps("--since 1h", "{'reason':'away'}"));
+	}
+	TEST("a history that was deleted or shortened begins later")
+	{
+		passes_days(3);
+		on(1);
+		CHECK(is_called(20, 2, 9200) && has_gaps("--since 2d", ""));
+		reloads("[daemon]\nhistory-days = 1\n");
+		CHECK(is_called(20, 2, 9200) && has_gaps("--since 2d", "{'reason':'young'}"));
+		reloads("");
+		CHECK(shows("flow history --local --since 5d", "history begins only"));
+		CHECK(unlink(ARCHIVE) == 0 && has_gaps("--since 1h", "{'reason':'young'}"));
+	}
+}
+
+/* The member changes its own history. */
+static bool forges(const char *statements)
+{
+	sqlite3 *db = NULL;
+	const bool done = does("flow history --local") && sqlite3_open(ARCHIVE, &db) == SQLITE_OK &&
+			  sqlite3_exec(db, statements, NULL, NULL, NULL) == SQLITE_OK;
+
+	sqlite3_close(db);
+	return done;
+}
+
+/* Has the last suggestion a rule that ends so, either active or as a comment? */
+static bool suggests(const char *end, bool active)
+{
+	const char *line = strstr(printed, end);
+
+	while (line && line > printed && line[-1] != '\t')
+		line--;
+	return or_show(line && (*line != '#') == active, end);
+}
+
+static void test_forgery(void)
+{
+	TEST("a row names the hosts that report it")
+	{
+		on(0);
+		CHECK(does("vport set vm2 --tag app=db"));
+		passes_seconds(2);
+		CHECK(vm_calls_vm(3, 2, 9304) && is_called(20, 3, 9301));
+		on(0);
+		CHECK(has_rows("--port 9304", "{'reported_by':['h1','h2']}"));
+		CHECK(has_rows("--port 9301", "{'reported_by':['h2']}"));
+		CHECK(does("policy suggest --since 1h") && suggests("tcp 9301\n", true));
+	}
+	TEST("a member's row about a vport that it has never had is dropped and counted")
+	{
+		on(2);
+		CHECK(forges("UPDATE sums SET vport = (SELECT id FROM vports WHERE name = 'vm2')"
+			     " WHERE port = 9301"));
+		on(0);
+		CHECK(shows("-j flow history --port 9301 --since 1h",
+			    "{'rows':[],'complete':false,'hosts':[{},{},{'host':'h2','gaps':"
+			    "[{'reason':'untrue','count':1}]}]}"));
+	}
+	TEST("no sum of such rows gets a rule, nor a connection that its destination does not "
+	     "confirm")
+	{
+		struct conversation c = {.vm = 3, .peer = 2, .peer_port = 9302};
+
+		/* vm2 gets the SYN, and does not answer. */
+		CHECK(calls(&c));
+		on(1);
+		CHECK(reaches(3, 2, 9302));
+		on(0);
+		for (int by = 0; by < 2; by++) {
+			CHECK(does(by ? "policy suggest --since 1h --by group"
+				      : "policy suggest --since 1h --by tag:app"));
+			CHECK(suggests("tcp 9304\n", true) && suggests("tcp 9301\n", false) &&
+			      suggests("tcp 9302\n", false));
+			CHECK(strstr(printed, "not confirmed: reported only by host h2"));
+		}
+	}
+	TEST("a VM that is added anew on another host keeps its history")
+	{
+		CHECK(is_called(20, 3, 9303) && does("vport del shop"));
+		passes_seconds(2);
+		on(0);
+		CHECK(does("vport add shop --dev tap3 --ip 10.77.0.3 --mac 02:00:00:00:77:03"));
+		passes_seconds(2);
+		CHECK(has_rows("--port 9303", "{'to':{'name':'shop','host':'h0'},'flows':1}"));
+		CHECK(does("vport del shop"));
+		passes_seconds(2);
+		on(2);
+		CHECK(does("vport add shop --dev tap3 --ip 10.77.0.3 --mac 02:00:00:00:77:03 "
+			   "--tag app=web"));
+		passes_seconds(2);
+	}
+}
+
+/* vm3 asks 10.77.0.80 for that Host. Returns whether the request passes. */
+static bool requests_host(const char *name, uint16_t port)
+{
+	_cleanup_free_ char *text = host_text("GET / HTTP/1.1\r\nHost: %s\r\n\r\n", name);
+	struct conversation c = {.vm = 3, .peer = 80, .peer_port = port};
+	struct frame f = conversation_frame(&c, false, IPPROTO_TCP);
+
+	CHECK(calls(&c));
+	frame_tcp(&f, &(struct tcp_fields){.source = c.vm_port,
+					   .destination = port,
+					   .seq = 1,
+					   .ack = 1,
+					   .flags = TH_ACK,
+					   .window = 1000,
+					   .bytes = (uint16_t)strlen(text)});
+	memcpy(f.bytes + f.len - strlen(text), text, strlen(text));
+	frame_done(&f);
+	/* A reset is redirected. */
+	return device_verdict(host->taps[3], false, &f) == PASSES_ON;
+}
+
+#define BY_NAME(name)                                                            \
+	"w: allow out to fqdn \"" name "\" service tcp 9400, 9403 server-name\n" \
+	"x: drop out service tcp 9400\n" OPEN
+
+static void test_features(void)
+{
+	TEST("server names tell apart the hosts behind one address, also for a suggestion and a "
+	     "replay")
+	{
+		passes_days(1);
+		CHECK(enforces_everywhere(BY_NAME("*.example.org")));
+		CHECK(looks_up(3, API_NAME) && looks_up(3, "\003cdn\007example\003org"));
+		CHECK(requests_host("api.example.org", 9400) &&
+		      requests_host("api.example.org", 9400));
+		CHECK(requests_host("cdn.example.org", 9400) &&
+		      !requests_host("evil.example", 9400));
+		CHECK(has_rows("--port 9400 --verdict allowed",
+			       "{'to':{'kind':'name','name':'api.example.org'},'flows':2},"
+			       "{'to':{'name':'cdn.example.org'},'flows':1}"));
+		CHECK(has_rows("--port 9400 --verdict denied", "{'to':{'name':'evil.example'}}"));
+		CHECK(has_gaps("--since 1h", ""));
+		CHECK(shows("policy suggest --since 1h",
+			    "to api.example.org, cdn.example.org service tcp 9400") &&
+		      !strstr(printed, "evil"));
+		CHECK(dry_run_shows(BY_NAME("api.example.org"), "-j",
+				    "{'past':[{'to':{'name':'cdn.example.org'},'flows':1}]}"));
+	}
+	TEST("a connection that has not shown its server name yet gets no rule")
+	{
+		CHECK(calls(&(struct conversation){.vm = 3, .peer = 80, .peer_port = 9403}));
+		CHECK(shows("flow history --port 9403", "tcp 9403 unanswered"));
+		CHECK(does("policy suggest --since 1h") && !strstr(printed, "9403"));
+	}
+	TEST("monitor mode's traffic is remembered as such, and gets a rule")
+	{
+		CHECK(enforces_everywhere(OPEN) && does("vport set vm2 --mode monitor"));
+		CHECK(is_called(20, 2, 7009) && is_called(20, 2, 9401));
+		CHECK(has_rows("--port 7009 --since 1h",
+			       "{'verdict':'monitored','flows':1,'rules':['default/closed']}"));
+		CHECK(has_rows("--port 9401", "{'verdict':'allowed'}"));
+		CHECK(shows("policy suggest --since 1h", "from office to db service tcp 7009"));
+		CHECK(does("vport set vm2 --mode enforce"));
+	}
+	TEST("networks with the same addresses have their own rows, and a replay tells them apart")
+	{
+		for (int i = 0; i < 2; i++) {
+			on(2 * i);
+			CHECK(does(i ? "vport add b2 --dev tap2 --ip 10.77.0.2 --mac "
+				       "02:00:00:00:77:02 --network b"
+				     : "vport add a2 --dev tap2 --ip 10.77.0.2 --mac "
+				       "02:00:00:00:77:02 --network a"));
+			for (int k = 0; k <= i; k++)
+				CHECK(handshake(&(struct conversation){
+					.vm = 2, .peer = 3, .vm_port = 9402}));
+		}
+		passes_seconds(2);
+		CHECK(has_rows("--port 9402", "{'from':{'name':'10.77.0.3'},'to':{'name':'b2'},"
+					      "'network':'b','flows':2},"
+					      "{'to':{'name':'a2'},'network':'a','flows':1}"));
+		CHECK(dry_run_shows("n: drop in service tcp 9402 applied-to network a\n" OPEN, "-j",
+				    "{'past':[{'to':{'name':'a2'}}]}"));
 	}
 }
 
@@ -473,5 +756,8 @@ int main(void)
 	test_users();
 	test_harm();
 	test_limits();
+	test_gaps();
+	test_forgery();
+	test_features();
 	return cluster_end();
 }

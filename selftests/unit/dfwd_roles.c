@@ -602,6 +602,15 @@ static void test_editor_writes(void)
 				      !strstr(printed, "fd77::2"),
 			      "diff"));
 	}
+	TEST("an editor learns that the history is young, but no count and no reporter")
+	{
+		CHECK(or_show(has_json(printed, "{'result':{'past_complete':false,'past_hosts':"
+						"[{'gaps':[{'reason':'young'}]},{},{}]}}") &&
+				      strstr(printed, "past_since") &&
+				      !strstr(printed, "\"count") && !strstr(printed, "notes") &&
+				      !strstr(printed, "reported_by"),
+			      "diff"));
+	}
 	TEST("so does the dry run of an apply, which changes nothing")
 	{
 		_cleanup_json_ json_t *texts = NULL;
