@@ -86,6 +86,23 @@ int remote_file_read(const char *state_dir, json_t **json)
 	return r;
 }
 
+int remote_file_index(const char *state_dir, struct json_index *index, json_t *changes)
+{
+	_cleanup_free_ char *journal = NULL;
+	char path[PATH_MAX];
+	size_t bytes = 0;
+	int r = file_read(remote_path(state_dir, REMOTE_VPORTS_JOURNAL, path), CONTROL_MAX_BYTES,
+			  &journal, &bytes);
+
+	if (r == 0 || r == -ENOENT)
+		r = json_index_read(index, remote_path(state_dir, REMOTE_VPORTS_FILE, path));
+	if (r == 0 && !json_is_array(json_object_get(index->rest, "vports")))
+		r = -EBADMSG;
+	if (r == 0 && journal)
+		r = read_journal(journal, bytes, json_number(index->rest, "journal"), changes);
+	return r;
+}
+
 int remote_file_restore(struct remote_vports *remote, const char *state_dir)
 {
 	_cleanup_json_ json_t *json = NULL;

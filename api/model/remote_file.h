@@ -12,6 +12,7 @@
  * number. A last line without its end is an interrupted write, and does not count.
  */
 
+#include "json_index.h"
 #include "remote_list.h"
 
 #define REMOTE_VPORTS_FILE    "remote-vports.json"
@@ -26,6 +27,10 @@ struct remote_file {
 /* Reads the list with the changes of its journal, in the form of REMOTE_VPORTS_FILE. Returns 0,
  * -ENOENT, -EBADMSG if a file is damaged, or another negative errno. Nothing is logged. */
 int remote_file_read(const char *state_dir, json_t **json);
+
+/* Like remote_file_read(), but only indexes the list. Adds the journal's {UUID: VPORT or null} to
+ * `changes`: they replace those vports of the list. */
+int remote_file_index(const char *state_dir, struct json_index *index, json_t *changes);
 
 /* Fills an empty list from the files. Returns 0, -EBADMSG if one is damaged, or another error of
  * fail(). */

@@ -85,6 +85,7 @@ static int end_set_read(const char *instance, const json_t *arguments, const cha
 	struct end_search search = {set, json_text(arguments, key), strcmp(key, "tag") == 0};
 	struct dfw_addr address;
 	uint32_t bits, commas = 0;
+	const char *word;
 	int r;
 
 	if (!search.text)
@@ -102,7 +103,13 @@ static int end_set_read(const char *instance, const json_t *arguments, const cha
 	set->vports = json_object();
 	if (ARRAY_GROW(&set->members, set->nr, &set->capacity, 8) < 0 || !set->vports)
 		return -ENOMEM;
-	r = naming_each_vport(instance, add_meant_vport, &search);
+	/* A vport that has all the tags has the value of the last. */
+	word = search.tags ? strchr(strrchr(search.text, ',') ?: search.text, '=') : NULL;
+	r = naming_each_with(instance,
+			     !search.tags ? search.text
+			     : word	  ? word + 1
+					  : NULL,
+			     add_meant_vport, &search);
 	if (r < 0)
 		return fail_errno(r, "cannot read the vports of instance '%s'", instance);
 	if (json_object_size(set->vports) == 0)

@@ -73,6 +73,15 @@ int state_vports(const char *instance, bool remote, json_t **json)
 	return r == -EACCES ? -EPERM : r;
 }
 
+int state_vports_index(const char *instance, struct json_index *index)
+{
+	char path[PATH_MAX];
+	int r = json_index_read(index, state_path(instance, "vports.json", path));
+
+	/* See state_json(). */
+	return r == -EBADMSG ? json_index_read(index, path) : r;
+}
+
 int state_json_or_fail(const char *instance, const char *file, const char *missing, json_t **json)
 {
 	char path[PATH_MAX];

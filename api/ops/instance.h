@@ -9,6 +9,7 @@
 
 #include <dfw/api.h>
 
+#include "json_index.h"
 #include "policy/policy.h"
 
 /* Writes "/var/lib/dfw/INSTANCE/FILE" to `path`, which has PATH_MAX bytes, and returns it. */
@@ -32,6 +33,8 @@ bool vport_is_here(const char *instance, const char *vport);
 int state_json(const char *instance, const char *file, json_t **json);
 /* Like state_json(), for {"vports"} of this host, or with `remote` of the other hosts. */
 int state_vports(const char *instance, bool remote, json_t **json);
+/* Indexes the file of this host's vports. Returns as json_index_read(). */
+int state_vports_index(const char *instance, struct json_index *index);
 /* Like state_json(), and explains an error by fail(). `missing` is the text for -ENOENT. */
 int state_json_or_fail(const char *instance, const char *file, const char *missing, json_t **json);
 

@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
 #include "naming.h"
 
+#include <limits.h>
+
 #include "addr.h"
 #include "api/model/bundle.h"
+#include "api/model/remote_file.h"
 #include "instance.h"
 #include "json.h"
 #include "log.h"
@@ -11,8 +14,17 @@
 
 #define PORT_KEY_LEN (MODEL_MAX_NAME + 2)
 
+/* Frees the contents. */
+static void vport_files_free(struct vport_files *files)
+{
+	json_index_free(&files->own);
+	json_index_free(&files->remote);
+	json_decref(files->changes);
+}
+
 void naming_close(struct naming *naming)
 {
+	vport_files_free(&naming->files);
 	json_decref(naming->vports);
 	json_decref(naming->networks);
 	json_decref(naming->services);
@@ -20,30 +32,75 @@ void naming_close(struct naming *naming)
 
 /* ---- Vports ---------------------------------------------------------------------------------- */
 
+struct vport_search {
+	int (*each)(const struct vport_spec *spec, void *data);
+	void *data;
+	bool remote;
+	const json_t *replaced; /* has the uuids of the entries to skip; or NULL */
+};
+
+/* Gives the vport of a file's entry to the search. */
+static int take_stored_vport(json_t *entry, void *data)
+{
+	const struct vport_search *search = data;
+	_cleanup_spec_ struct vport_spec *spec = NULL;
+
+	if (json_is_null(entry) || json_is_true(json_object_get(entry, "ended")) ||
+	    json_object_get(search->replaced, json_text_or(entry, "uuid", "")) ||
+	    spec_from_json(entry, &spec) < 0)
+		return 0;
+	spec_place(spec, search->remote ? json_text(entry, "host") : NULL);
+	return search->each(spec, search->data);
+}
+
+/* Returns the result of reading a file as naming_each_vport() does. A missing file is empty. */
+static int vport_file_error(int r)
+{
+	return r == -ENOENT ? 0 : r == -EACCES ? -EPERM : r;
+}
+
+/* Searches as json_index_each() does, and returns as naming_each_vport(). The first search reads
+ * the files, and gets all vports of the journal. */
+static int search_vport_files(struct vport_files *files, const char *instance, const char *word,
+			      struct vport_search search)
+{
+	const bool first = !files->changes;
+	char path[PATH_MAX];
+	const char *uuid;
+	json_t *entry;
+	int r = 0;
+
+	if (first) {
+		files->changes = json_object();
+		r = files->changes ? vport_file_error(state_vports_index(instance, &files->own))
+				   : -ENOMEM;
+	}
+	r = r ?: json_index_each(&files->own, word, take_stored_vport, &search);
+	if (first && r == 0)
+		r = vport_file_error(remote_file_index(state_path(instance, NULL, path),
+						       &files->remote, files->changes));
+	search.remote = true;
+	search.replaced = files->changes;
+	r = r ?: json_index_each(&files->remote, word, take_stored_vport, &search);
+	search.replaced = NULL;
+	json_object_foreach (first ? files->changes : NULL, uuid, entry)
+		r = r ?: take_stored_vport(entry, &search);
+	return r;
+}
+
+int naming_each_with(const char *instance, const char *word,
+		     int (*each)(const struct vport_spec *spec, void *data), void *data)
+{
+	_cleanup_(vport_files_free) struct vport_files files = {};
+
+	return search_vport_files(&files, instance, word,
+				  (struct vport_search){.each = each, .data = data});
+}
+
 int naming_each_vport(const char *instance, int (*each)(const struct vport_spec *spec, void *data),
 		      void *data)
 {
-	int r = 0;
-
-	for (int remote = 0; remote <= 1 && r == 0; remote++) {
-		_cleanup_json_ json_t *file = NULL;
-		const json_t *entry;
-		size_t k;
-
-		r = state_vports(instance, remote, &file);
-		if (r == -ENOENT)
-			r = 0;
-		json_array_foreach (json_object_get(file, "vports"), k, entry) {
-			_cleanup_spec_ struct vport_spec *spec = NULL;
-
-			if (r != 0 || json_is_true(json_object_get(entry, "ended")) ||
-			    spec_from_json(entry, &spec) < 0)
-				continue;
-			spec_place(spec, remote ? json_text(entry, "host") : NULL);
-			r = each(spec, data);
-		}
-	}
-	return r;
+	return naming_each_with(instance, NULL, each, data);
 }
 
 #define NAMING_KEY_LEN (DFW_VPORT_NAME_LEN + 24)
@@ -82,14 +139,14 @@ static int name_addresses(const struct vport_spec *spec, void *data)
 	return 0;
 }
 
-/* Reads the vports, unless that is done. */
-static void naming_read_vports(struct naming *naming)
+/* Reads the vports that have this name, address or MAC, unless that is done. */
+static void naming_read_vports(struct naming *naming, const char *word)
 {
-	if (naming->vports)
-		return;
-	naming->vports = json_object();
-	naming->networks = json_object();
-	naming_each_vport(naming->instance, name_addresses, naming);
+	naming->vports = naming->vports ?: json_object();
+	naming->networks = naming->networks ?: json_object();
+	if (word && *word)
+		search_vport_files(&naming->files, naming->instance, word,
+				   (struct vport_search){.each = name_addresses, .data = naming});
 }
 
 const char *naming_network(struct naming *naming, const char *vport, json_int_t vlan)
@@ -97,7 +154,7 @@ const char *naming_network(struct naming *naming, const char *vport, json_int_t 
 	char key[NAMING_KEY_LEN];
 	const json_t *network = NULL;
 
-	naming_read_vports(naming);
+	naming_read_vports(naming, vport);
 	if (json_object_size(naming->networks))
 		network = json_object_get(naming->networks, naming_key((uint64_t)vlan, vport, key))
 				  ?: json_object_get(naming->networks, naming_key(0, vport, key));
@@ -109,8 +166,16 @@ const char *naming_network(struct naming *naming, const char *vport, json_int_t 
 const char *naming_address(struct naming *naming, const char *address)
 {
 	char key[NAMING_KEY_LEN];
+	struct dfw_addr parsed;
 
-	naming_read_vports(naming);
+	naming_read_vports(naming, address);
+	/* The files have the MAC in place of the link-local address that is derived from it. */
+	if (address && strncmp(address, "fe80:", 5) == 0 && addr_parse(address, &parsed) == 0) {
+		const uint8_t *id = parsed.bytes + 8;
+		const uint8_t mac[] = {id[0] ^ 0x02, id[1], id[2], id[5], id[6], id[7]};
+
+		naming_read_vports(naming, mac_format(mac, key));
+	}
 	return json_text(naming->vports,
 			 naming_key(naming->space ?: DFW_SPACE_DEFAULT, address, key));
 }

@@ -8,6 +8,7 @@
 #include <jansson.h>
 
 #include "api/model/vport.h"
+#include "json_index.h"
 #include "operation.h"
 
 /* For the rows of operations that call naming_add(). */
@@ -20,13 +21,20 @@
 	{"service", IS_STRING, "the service that has the port dport"}
 /* clang-format on */
 
-/* Set `instance` and zero the rest. The names are read at their first use. */
+/* The files of all hosts' vports. A vport is parsed only when a search needs it. */
+struct vport_files {
+	struct json_index own, remote;
+	json_t *changes; /* see remote_file_index(); NULL: the files are not read yet */
+};
+
+/* Set `instance` and zero the rest. Each name is read at its first use. */
 struct naming {
 	const char *instance;
 	uint64_t space;	  /* where naming_address() looks; 0: in the default space */
 	json_t *vports;	  /* by space and address */
 	json_t *networks; /* by vport, and by vport and VLAN: [name, space] */
 	json_t *services; /* by "tcp 443" */
+	struct vport_files files;
 };
 
 /* Frees the names that were read. */
@@ -51,6 +59,11 @@ void naming_add(struct naming *naming, json_t *item);
  * returns it. Returns the errors of state_json(), too. */
 int naming_each_vport(const char *instance, int (*each)(const struct vport_spec *spec, void *data),
 		      void *data);
+
+/* Like naming_each_vport(), but may skip the vports that lack `word` as their name or as a tag's
+ * value. With NULL it skips none. */
+int naming_each_with(const char *instance, const char *word,
+		     int (*each)(const struct vport_spec *spec, void *data), void *data);
 
 /* Parses a service as a rule has it: "https", "tcp 5432", or a name of the active policy. A number
  * alone is a TCP port. *service is a policy whose rule SERVICE_RULE has that service. Returns 0,

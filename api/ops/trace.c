@@ -59,7 +59,7 @@ static int find_end(const char *instance, const char *key, struct end *end)
 
 	if (!end->given)
 		return 0;
-	r = naming_each_vport(instance, find_end_vport, end);
+	r = naming_each_with(instance, end->is_address ? NULL : end->given, find_end_vport, end);
 	if (r < 0 || !instance_exists(instance))
 		return pins_fail(instance, NULL, r < 0 ? r : -ENOENT);
 	if (end->vport.name[0] || end->is_address)

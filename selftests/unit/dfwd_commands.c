@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* An operator's day with the real dfwctl: each command of one host, on known packets. */
+#include "api/ops/naming.h"
 #include "dfwd_ctl.h"
 #include "dfwd_xdp.h"
 
@@ -141,6 +142,17 @@ static void test_flows(void)
 		CHECK(selects("--rule ssh", "[{'dport':22}]"));
 		CHECK(selects("--older 1h", "[]"));
 		CHECK(selects("--younger 1h --sort bytes --most 2", "[{'dport':80},{'dport':53}]"));
+		CHECK(selects("--sort bytes --most 1", "[{'dport':80,'dst_name':'vm1'}]"));
+		CHECK(selects("--to vm2", "[{'dport':22}]") &&
+		      selects("--tag b=2", "[{'dport':22}]"));
+	}
+	TEST("an address is named by its vport, also one that is derived from the MAC")
+	{
+		_cleanup_naming_ struct naming naming = {.instance = host->instance};
+
+		CHECK(!naming_address(&naming, "10.77.0.20"));
+		CHECK(strcmp(naming_address(&naming, "fe80::ff:fe00:7702") ?: "", "vm2") == 0);
+		CHECK(strcmp(naming_address(&naming, "fd77::1") ?: "", "vm1") == 0);
 	}
 }
 
