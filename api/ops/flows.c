@@ -3,12 +3,47 @@
 #include "api/control/request.h"
 #include "api/pins/drop_log.h"
 #include "api/pins/view_json.h"
+#include "api/pins/view_pins.h"
 #include "filter.h"
 #include "instance.h"
 #include "naming.h"
 #include "rule_names.h"
 
 #define MAX_FLOWS 5000 /* in a host's answer; a narrower filter finds the others */
+
+/* ---- Order ----------------------------------------------------------------------------------- */
+
+/* Returns a number of the flow. Packets and bytes count in both directions. */
+static json_int_t flow_number(const json_t *flow, const char *key)
+{
+	const json_t *legs = json_object_get(flow, key);
+
+	return json_number(flow, key) + json_number(legs, "orig") + json_number(legs, "reply");
+}
+
+/* Orders two flows by the member `key`: texts upwards, numbers downwards. */
+static int compare_flows(const void *a, const void *b, void *key)
+{
+	const json_t *left = *(json_t *const *)a, *right = *(json_t *const *)b;
+	const json_int_t x = flow_number(left, key), y = flow_number(right, key);
+
+	return strcmp(json_text_or(left, key, ""), json_text_or(right, key, ""))
+		       ?: (x < y) - (x > y);
+}
+
+/* Returns the average bits a second. */
+static json_int_t flow_rate(double bytes, json_int_t age_ms)
+{
+	return (json_int_t)(bytes * 8000 / (double)(age_ms > 0 ? age_ms : 1));
+}
+
+/* Sets the flow's "rate_bps". */
+static void add_flow_rate(json_t *flow)
+{
+	json_object_set_new(flow, "rate_bps",
+			    json_integer(flow_rate((double)flow_number(flow, "bytes"),
+						   json_number(flow, "age_ms"))));
+}
 
 /* ---- One host -------------------------------------------------------------------------------- */
 
@@ -21,7 +56,39 @@ struct flow_search {
 	struct filter filter;
 	struct rule_names names;
 	const char *vport;
+	const char *order; /* the member that `found` is sorted by; NULL: none */
+	size_t first;	   /* with `order`: only so many are wanted */
+	json_int_t least;  /* a flow with a lower rate is not among them */
 };
+
+/* Sorts the flows that were found, and keeps the first. Returns 0 or -ENOMEM. */
+static int sort_found_flows(struct flow_search *search)
+{
+	const size_t nr = json_array_size(search->found);
+	_cleanup_free_ json_t **list = calloc(nr + 1, sizeof(*list));
+	_cleanup_json_ json_t *all = json_copy(search->found);
+
+	if (!list || !all)
+		return -ENOMEM;
+	for (size_t i = 0; i < nr; i++)
+		list[i] = json_array_get(all, i);
+	qsort_r(list, nr, sizeof(*list), compare_flows, (void *)search->order);
+	json_array_clear(search->found);
+	for (size_t i = 0; i < nr && i < search->first; i++)
+		json_array_append(search->found, list[i]);
+	if (nr > search->first && strcmp(search->order, "rate_bps") == 0)
+		search->least = json_number(list[search->first - 1], "rate_bps");
+	return 0;
+}
+
+/* Keeps a flow for sorting. At most twice the wanted flows are in memory. */
+static int rank_flow(struct flow_search *search, json_t *flow)
+{
+	add_flow_rate(flow);
+	if (json_array_append(search->found, flow) < 0)
+		return -ENOMEM;
+	return json_array_size(search->found) / 2 < search->first ? 0 : sort_found_flows(search);
+}
 
 /* Gives a flow of the kernel to the search. Returns 1 when the search has enough. */
 static int take_pinned_flow(const struct view_flow *flow, void *data)
@@ -32,6 +99,9 @@ static int take_pinned_flow(const struct view_flow *flow, void *data)
 	search->more = !search->left;
 	if (search->more)
 		return 1;
+	if (flow_rate((double)(flow->flow.legs[DFW_ORIG].bytes + flow->flow.legs[DFW_REPLY].bytes),
+		      flow->age_ms) < search->least)
+		return 0;
 	json = flow_to_json(
 		flow, search->vport,
 		rule_name(&search->names, search->vport, flow->flow.rule, flow->flow.generation));
@@ -44,9 +114,9 @@ static int search_vport(const char *instance, const char *vport, void *data)
 	struct flow_search *search = data;
 
 	search->vport = vport;
-	return search->more ? 0
-			    : view_flows(instance, vport, &search->filter.flow, take_pinned_flow,
-					 search);
+	if (search->more || vport_has_no_flows(instance, vport))
+		return 0;
+	return view_flows(instance, vport, &search->filter.flow, take_pinned_flow, search);
 }
 
 /* Walks this host's flows that match the arguments, in the order of the vports' names. */
@@ -81,10 +151,18 @@ static int read_host_flows(const struct dfw_context *context, const json_t *argu
 	struct flow_search search = {.take = keep_flow,
 				     .found = flows,
 				     .left = max && max < MAX_FLOWS ? max : MAX_FLOWS};
+	const size_t busiest = (size_t)json_number(arguments, "busiest");
 	int r;
 
+	if (busiest && busiest <= MAX_FLOWS) {
+		search.take = rank_flow;
+		search.order = "rate_bps";
+		search.first = busiest;
+	}
 	search.more = !context->remote;
 	r = search_host(context, arguments, &search);
+	if (r == 0 && search.order)
+		r = sort_found_flows(&search);
 	if (r == 0 && context->remote)
 		*result = json_pack("{s:O, s:b}", "flows", flows, "more", search.more);
 	return r;
@@ -98,7 +176,7 @@ struct flow_gathering {
 	const json_t *arguments;
 	int (*take)(struct flow_gathering *gathering,
 		    json_t *flow); /* gets the flows of all hosts */
-	struct naming naming;
+	struct naming *naming;
 	json_t *host;	/* the name of this one */
 	json_t *others; /* the flows of other hosts, by vport */
 	size_t next;	/* the first of them that is not taken yet */
@@ -160,7 +238,6 @@ static int gather_flows(struct flow_gathering *gathering, const json_t *request)
 				    "sent only some of its flows: narrow the search");
 	}
 	gathering->others = others;
-	gathering->naming.instance = context->instance;
 	gathering->search.take = take_own_flow;
 	if (r == 0)
 		r = json_sort_by(others, "vport");
@@ -168,7 +245,6 @@ static int gather_flows(struct flow_gathering *gathering, const json_t *request)
 		r = search_host(context, request, &gathering->search);
 	if (r == 0)
 		r = take_other_flows(gathering, NULL);
-	naming_close(&gathering->naming);
 	return r;
 }
 
@@ -180,38 +256,23 @@ const char *const flow_orders[][2] = {
 	{"src", "src"},	      {"dst", "dst"},	  {NULL, NULL},
 };
 
-/* Returns a number of the flow. Packets and bytes count in both directions. */
-static json_int_t flow_number(const json_t *flow, const char *key)
+/* Gives the flow its names, and adds it to the result. Returns as result_add(). */
+static int add_listed_flow(struct flow_gathering *gathering, json_t *flow)
 {
-	const json_t *legs = json_object_get(flow, key);
-
-	return json_number(flow, key) + json_number(legs, "orig") + json_number(legs, "reply");
+	if (!json_is_true(json_object_get(gathering->arguments, "numeric")))
+		naming_add(gathering->naming, flow);
+	return result_add(gathering->context, gathering->result, flow);
 }
 
-/* Orders two flows by the member `key`: texts upwards, numbers downwards. */
-static int compare_flows(const void *a, const void *b, void *key)
+/* Adds the first of the flows that were kept for sorting to the result. */
+static int add_sorted_flows(struct flow_gathering *gathering)
 {
-	const json_t *left = *(json_t *const *)a, *right = *(json_t *const *)b;
-	const json_int_t x = flow_number(left, key), y = flow_number(right, key);
+	int r = sort_found_flows(&gathering->search);
+	json_t *flow;
+	size_t i;
 
-	return strcmp(json_text_or(left, key, ""), json_text_or(right, key, ""))
-		       ?: (x < y) - (x > y);
-}
-
-/* Gives the first `max` of the flows to the result, in the order of `key`. */
-static int add_sorted_flows(const struct flow_gathering *gathering, const char *key, size_t max)
-{
-	const size_t nr = json_array_size(gathering->search.found);
-	_cleanup_free_ json_t **list = calloc(nr + 1, sizeof(*list));
-	int r = 0;
-
-	if (!list)
-		return -ENOMEM;
-	for (size_t i = 0; i < nr; i++)
-		list[i] = json_array_get(gathering->search.found, i);
-	qsort_r(list, nr, sizeof(*list), compare_flows, (void *)key);
-	for (size_t i = 0; i < nr && i < max && r == 0; i++)
-		r = result_add(gathering->context, gathering->result, list[i]);
+	json_array_foreach (gathering->search.found, i, flow)
+		r = r ?: add_listed_flow(gathering, flow);
 	return r < 0 ? r : 0;
 }
 
@@ -233,19 +294,14 @@ static bool flow_chosen(const json_t *arguments, const json_t *flow)
 /* Lists the flow if it is chosen, or keeps it for sorting. */
 static int list_flow(struct flow_gathering *gathering, json_t *flow)
 {
-	const double age = (double)json_number(flow, "age_ms");
 	int r;
 
-	json_object_set_new(flow, "rate_bps",
-			    json_integer((json_int_t)((double)flow_number(flow, "bytes") * 8000 /
-						      (age > 0 ? age : 1))));
+	add_flow_rate(flow);
 	if (!flow_chosen(gathering->arguments, flow))
 		return 0;
-	if (!json_is_true(json_object_get(gathering->arguments, "numeric")))
-		naming_add(&gathering->naming, flow);
-	if (gathering->search.found)
-		return json_array_append(gathering->search.found, flow) < 0 ? -ENOMEM : 0;
-	r = result_add(gathering->context, gathering->result, flow);
+	if (gathering->search.order)
+		return rank_flow(&gathering->search, flow);
+	r = add_listed_flow(gathering, flow);
 	gathering->left = r > 0 ? 0 : gathering->left - 1;
 	return r < 0 ? r : 0;
 }
@@ -253,18 +309,21 @@ static int list_flow(struct flow_gathering *gathering, json_t *flow)
 /* Lists the flows of the cluster. Only sorting keeps this host's flows in memory. */
 static int list_flows(const struct dfw_context *context, const json_t *arguments, json_t **result)
 {
-	static const char *const choices[] = {"state",	    "rule",	"older_ms",
-					      "younger_ms", "min_rate", "sort"};
+	static const char *const choices[] = {"state", "rule", "older_ms", "younger_ms",
+					      "min_rate"};
+	_cleanup_naming_ struct naming naming = {.instance = context->instance};
 	const char *sort = json_text(arguments, "sort");
 	const size_t max = (size_t)json_number(arguments, "most") ?: SIZE_MAX;
 	_cleanup_json_ json_t *request = json_copy((json_t *)arguments);
 	_cleanup_json_ json_t *found = sort ? json_array() : NULL;
-	struct flow_gathering gathering = {.search = {.found = found, .left = SIZE_MAX},
-					   .context = context,
-					   .arguments = arguments,
-					   .take = list_flow,
-					   .left = max,
-					   .result = *result = json_array()};
+	struct flow_gathering gathering = {
+		.search = {.found = found, .left = SIZE_MAX, .first = max},
+		.naming = &naming,
+		.context = context,
+		.arguments = arguments,
+		.take = list_flow,
+		.left = max,
+		.result = *result = json_array()};
 	size_t order = 0;
 	int r;
 
@@ -275,8 +334,14 @@ static int list_flows(const struct dfw_context *context, const json_t *arguments
 	for (size_t i = 0; i < ARRAY_SIZE(choices); i++)
 		if (json_object_get(arguments, choices[i]))
 			json_object_del(request, "most");
+	if (sort && strcmp(sort, "rate") == 0)
+		json_object_set(request, "busiest", json_object_get(request, "most"));
+	if (sort) {
+		json_object_del(request, "most");
+		gathering.search.order = flow_orders[order][1];
+	}
 	r = gather_flows(&gathering, request);
-	return r == 0 && sort ? add_sorted_flows(&gathering, flow_orders[order][1], max) : r;
+	return r == 0 && sort ? add_sorted_flows(&gathering) : r;
 }
 
 /* ---- flow-find ------------------------------------------------------------------------------- */
@@ -298,7 +363,7 @@ static int pair_flow(struct flow_gathering *gathering, json_t *flow)
 	if (!json_object_get(gathering->index, key)) {
 		json_object_update_new(fresh, json_pack("{s:n, s:n}", "source", "destination"));
 		if (!json_is_true(json_object_get(gathering->arguments, "numeric")))
-			naming_add(&gathering->naming, fresh);
+			naming_add(gathering->naming, fresh);
 		json_object_set(gathering->index, key, fresh);
 		json_array_append(gathering->result, fresh);
 	}
@@ -310,6 +375,7 @@ static int pair_flow(struct flow_gathering *gathering, json_t *flow)
 /* Joins the two ends of each flow, which may be on different hosts. */
 static int find_flows(const struct dfw_context *context, const json_t *arguments, json_t **result)
 {
+	_cleanup_naming_ struct naming naming = {.instance = context->instance};
 	_cleanup_json_ json_t *index = json_object();
 	_cleanup_free_ char *own = own_host_name(context->instance);
 	struct flow_gathering gathering = {.search.left = (size_t)json_number(arguments, "most")
@@ -319,6 +385,7 @@ static int find_flows(const struct dfw_context *context, const json_t *arguments
 					   .take = pair_flow,
 					   .left = SIZE_MAX,
 					   .index = index,
+					   .naming = &naming,
 					   .result = *result = json_array()};
 	int r = gather_flows(&gathering, arguments);
 
@@ -345,11 +412,13 @@ static int kill_flows(const struct dfw_context *context, const json_t *arguments
 
 /* ---- The rows -------------------------------------------------------------------------------- */
 
+/* The last one is only for the hosts. Release 0.2 ignores it. */
 static const struct field find_arguments[] = {
 	{"expired", IS_BOOLEAN, "also expired flows that have no event of their end yet"},
 	FILTER_ARGUMENTS,
 	NUMERIC_ARGUMENT,
 	{"most", IS_INTEGER, "at most so many flows of each host (5000)"},
+	{"busiest", IS_INTEGER, "only so many flows with the highest rates"},
 };
 
 static const struct field list_arguments[] = {
@@ -455,7 +524,8 @@ const struct operation operation_flow_list = {
 const struct operation operation_flow_find = {
 	.name = "flow-find",
 	.help = "flows with both of their ends",
-	ARGUMENTS(find_arguments),
+	.arguments = find_arguments,
+	.nr_arguments = ARRAY_SIZE(find_arguments) - 1,
 	RESULT_ARRAY(find_fields),
 	.run = find_flows,
 };

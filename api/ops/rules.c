@@ -72,6 +72,7 @@ struct rule_reading {
 	struct inventory inventory;
 	struct policy_member *members; /* NULL: no rule is left out */
 	size_t nr_members;
+	bool skips_idle;
 };
 
 /* Frees the inventory and the members. */
@@ -161,8 +162,13 @@ static void clear_foreign_rules(const struct rule_reading *reading, const char *
 static int read_rules_of_vport(const char *instance, const char *vport, void *data)
 {
 	const struct rule_reading *reading = data;
-	_cleanup_json_ json_t *part = json_pack("{s:s, s:[]}", "vport", vport, "rules");
+	_cleanup_json_ json_t *part = NULL;
 
+	/* One vport is always read: only the kernel has the defaults. */
+	if (reading->skips_idle && json_object_size(reading->sums) &&
+	    vport_has_no_hits(instance, vport))
+		return 0;
+	part = json_pack("{s:s, s:[]}", "vport", vport, "rules");
 	for (int direction = 0; direction < DFW_DIRECTIONS; direction++) {
 		_cleanup_free_ struct view_rule *rules = NULL;
 		struct dfw_ruleset header;
@@ -210,7 +216,9 @@ static int read_host_rules(const struct dfw_context *context, const json_t *argu
 	json_t *sum;
 	int r;
 
-	if (policy && inventory_of_host(context->instance, &reading.inventory) == 0)
+	reading.skips_idle = summed && json_is_true(json_object_get(arguments, "only_hits"));
+	if (policy && !reading.skips_idle &&
+	    inventory_of_host(context->instance, &reading.inventory) == 0)
 		reading.members = policy_members(&reading.inventory.members, NULL, policy,
 						 &reading.nr_members);
 	/* In a cluster the sums of a vport come from each host that has it. */
@@ -290,14 +298,19 @@ static void sum_answers(json_t *sums, const json_t *answers, const char *key,
 }
 
 /* Lists each rule once, with its hits on all vports, or on `vport` wherever it has been. */
-static int list_rule_sums(const struct dfw_context *context, const char *vport,
-			  json_int_t unused_ms, json_t **result)
+static int list_rule_sums(const struct dfw_context *context, const json_t *arguments,
+			  json_t **result)
 {
+	const bool only_hits = json_is_true(json_object_get(arguments, "only_hits"));
+	const json_int_t unused_ms = json_number(arguments, "unused_ms");
+	const char *vport = json_text(arguments, "vport");
 	_cleanup_policy_ struct policy *policy =
 		vport ? NULL : policy_enforced(context->instance, 0);
 	_cleanup_json_ json_t *answers = NULL, *sums = json_object();
-	int r = dfw_run(context, OPERATION(host_rules),
-			json_pack("{s:s?, s:b}", "vport", vport, "sum", true), &answers);
+	int r = dfw_run(
+		context, OPERATION(host_rules),
+		json_pack("{s:s?, s:b, s:b}", "vport", vport, "sum", true, "only_hits", only_hits),
+		&answers);
 	const char *key;
 	json_t *sum;
 
@@ -308,6 +321,8 @@ static int list_rule_sums(const struct dfw_context *context, const char *vport,
 	json_object_foreach (sums, key, sum) {
 		const json_t *hit = json_object_get(sum, "last_hit_ms");
 
+		if (only_hits)
+			json_object_del(sum, "vports");
 		if (json_number(sum, "since_ms") >= unused_ms &&
 		    (!json_is_integer(hit) || json_integer_value(hit) >= unused_ms))
 			json_array_append(*result, sum);
@@ -328,7 +343,7 @@ static int list_active_rules(const struct dfw_context *context, const json_t *ar
 	if (vport && json_object_get(arguments, "unused_ms"))
 		return fail(-EINVAL, "rules: --unused applies to the whole policy: omit the vport");
 	if (!vport || json_is_true(json_object_get(arguments, "hits")))
-		return list_rule_sums(&whole, vport, json_number(arguments, "unused_ms"), result);
+		return list_rule_sums(&whole, arguments, result);
 	r = dfw_run(&whole, OPERATION(vport_rules), json_pack("{s:s}", "vport", vport), &parts);
 	*result = json_incref(json_object_get(json_array_get(parts, 0), "rules"));
 	return r < 0 || *result ? r : fail(-EINVAL, "there is no vport '%s' in the cluster", vport);
@@ -338,12 +353,14 @@ static const struct field host_rules_arguments[] = {
 	{"vport", IS_STRING, "only this vport"},
 	{"sum", IS_BOOLEAN, "add up the hits of the vports"},
 	{"brief", IS_BOOLEAN, "leave out texts and history"},
+	{"only_hits", IS_BOOLEAN, "with sum: the counts of vports are not needed"},
 };
 
 static const struct field rules_arguments[] = {
 	{"vport", IS_STRING, "the rules of this vport; else each rule of the policy once"},
 	{"hits", IS_BOOLEAN, "with vport: add the hits on all hosts that have the vport"},
 	{"unused_ms", IS_INTEGER, "only rules that are at least this old, and had no hit since"},
+	{"only_hits", IS_BOOLEAN, "leave out the field vports, which takes long to count"},
 };
 
 static const struct field rules_fields[] = {

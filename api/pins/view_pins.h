@@ -34,6 +34,13 @@ int percpu_sum(int fd, uint32_t index, void *sum, size_t bytes);
 /* Calls `each` for every element. Stops at a nonzero result and returns it. */
 int map_each(int fd, int (*each)(const void *key, const void *value, void *data), void *data);
 
+/* Cheap checks, for walks over all vports. True is certain; after an error they return false. */
+
+/* Whether no packet has ever hit a rule of the vport. */
+bool vport_has_no_hits(const char *instance, const char *vport);
+/* Whether both tables of the vport's flows are empty. */
+bool vport_has_no_flows(const char *instance, const char *vport);
+
 /* Reads the configuration that the datapath uses. A vport's own pin may lag behind a flip. */
 int config_active(const char *instance, uint32_t slot, uint32_t bank,
 		  struct dfw_vport_config *config);

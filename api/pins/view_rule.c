@@ -79,6 +79,21 @@ static int add_totals(const char *instance, const char *vport, enum dfw_directio
 	return 0;
 }
 
+bool vport_has_no_hits(const char *instance, const char *vport)
+{
+	static const struct dfw_direction_counters none[DFW_DIRECTIONS];
+	struct dfw_direction_counters counters[DFW_DIRECTIONS];
+	struct dfw_rule_total_key first;
+	_cleanup_close_ int totals = -1;
+
+	/* Each hit is a packet with a verdict. An upgrade may keep only the totals. */
+	if (view_counters(instance, vport, counters) < 0 ||
+	    memcmp(counters, none, sizeof(none)) != 0)
+		return false;
+	totals = vport_map_open(instance, vport, "rule_totals", sizeof(struct dfw_rule_hits));
+	return totals >= 0 && bpf_map_get_next_key(totals, NULL, &first) == -ENOENT;
+}
+
 /* Reads once for view_rules(). A flip meanwhile makes the result worthless. */
 static int read_vport_rules(const char *instance, const char *vport, enum dfw_direction direction,
 			    struct view_rule **rules, size_t *nr, struct dfw_ruleset *header)

@@ -234,7 +234,8 @@ const struct command flow_list_command = {
 	.help = "active flows, of all hosts",
 	.details =
 		"PACKETS and BYTES show the end that began the flow first, then the other end. "
-		"Each other host sends at most 5000 flows. If one has more, the exit status is 4.",
+		"Each other host sends at most 5000 flows. If one has more, the exit status is 4. "
+		"With --sort rate and --most, each host sends its busiest flows.",
 	.operation = "flow-list",
 	.run = run_flow_list,
 };
