@@ -60,23 +60,34 @@ static int list_own_vports(const char *instance, json_t **result)
 	return r < 0 ? pins_fail(instance, NULL, r) : add_conflicts(instance, *result);
 }
 
+/* Adds an entry of vports.json to the object `stored`, by its name. */
+static int keep_stored_vport(json_t *entry, void *stored)
+{
+	json_object_set(stored, json_text(entry, "name"), entry);
+	return 0;
+}
+
 /* Sets each vport's state. The registry knows only dfwd's last report, so the devices of `own`,
  * this host, are asked. */
 static void settle_states(const char *instance, const char *own, json_t *vports)
 {
 	_cleanup_probe_ struct device_probe probe = {};
-	_cleanup_json_ json_t *stored = NULL;
+	_cleanup_json_index_ struct json_index file = {};
+	_cleanup_json_ json_t *stored = json_object();
 	struct shown_vport vport;
 	json_t *json;
 	size_t i;
 
-	vports_stored(instance, &stored);
+	state_vports_index(instance, &file);
 	device_probe_open(&probe, instance);
 	json_array_foreach (vports, i, json) {
+		const bool here = strcmp(json_text_or(json, "host", ""), own) == 0;
+		const char *name = json_text_or(json, "name", "");
 		enum device_state device = DEVICE_ABSENT;
 
-		if (strcmp(json_text_or(json, "host", ""), own) == 0 &&
-		    vport_read(&probe, json_text_or(json, "name", ""), stored, &vport) == 0) {
+		if (here)
+			json_index_each(&file, name, keep_stored_vport, stored);
+		if (here && vport_read(&probe, name, stored, &vport) == 0) {
 			if (vport_is_monitoring(&vport))
 				json_object_set_new(json, "monitoring", json_true());
 			json_object_update_new(
@@ -98,6 +109,17 @@ static void settle_states(const char *instance, const char *own, json_t *vports)
 	}
 }
 
+/* Whether this host's dfwd has settled the claims of all vports, and none has lost any. */
+static bool has_no_conflicts(const char *instance)
+{
+	_cleanup_json_ json_t *reply = NULL;
+	const json_t *health;
+
+	daemon_request(instance, DFWD, "host-health", NULL, &reply);
+	health = json_object_get(reply, "result");
+	return json_object_get(health, "conflicts") && !json_number(health, "conflicts");
+}
+
 /* Lists the cluster's vports from the registry, which each host has whole. No other host is asked,
  * so a dead one does not delay the hooks that start VMs. */
 static int list_cluster_vports(const struct dfw_context *context, const json_t *arguments,
@@ -111,6 +133,9 @@ static int list_cluster_vports(const struct dfw_context *context, const json_t *
 
 	if (own && context->host)
 		json_object_set_new(asked, "on", json_string(context->host));
+	/* To find conflicts, dfwsyncd would have to read all vports, and not only the first. */
+	if (own && json_number(arguments, "most") > 0 && has_no_conflicts(context->instance))
+		json_object_set_new(asked, "no_conflicts", json_true());
 	r = own ? daemon_call(context, DFWSYNCD, "vport-list", json_incref(asked), &registry) : 0;
 	if (r == -EPERM)
 		return r;

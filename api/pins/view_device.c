@@ -76,6 +76,7 @@ void device_probe_close(struct device_probe *probe)
 	cleanup_close(&probe->home);
 	cleanup_close(&probe->port_slots);
 	link_table_free(&probe->table);
+	json_decref(probe->names);
 	free(probe->devices);
 	*probe = (struct device_probe){};
 }
@@ -137,6 +138,27 @@ struct view_device device_probe_link(struct device_probe *probe, const struct li
 
 /* ---- A vport's device ------------------------------------------------------------------------ */
 
+/* Like links_find(). Once all devices are read, a missing one costs no request. */
+static int find_named(const struct device_probe *probe, const char *name, struct link_event *link)
+{
+	return probe->names && !probe->table.error && !json_object_get(probe->names, name)
+		       ? -ENODEV
+		       : links_find(name, link);
+}
+
+/* Reads all devices, unless that is done. */
+static void read_all_devices(struct device_probe *probe)
+{
+	if (probe->names)
+		return;
+	link_table_read(&probe->table);
+	probe->names = json_object();
+	for (size_t i = 0; i < probe->table.nr; i++)
+		if (json_object_set_nocheck(probe->names, probe->table.links[i].name, json_true()) <
+		    0)
+			probe->table.error = -ENOMEM;
+}
+
 /* Enters an element of `port_slots` into the array of devices by slot. */
 static int note_slot_device(const void *key, const void *value, void *data)
 {
@@ -154,7 +176,8 @@ static int find_attached(struct device_probe *probe, uint32_t slot, const char *
 {
 	if (slot >= DFW_MAX_VPORTS || probe->port_slots < 0)
 		return -ENODEV;
-	if (name && links_find(name, link) == 0 && device_probe_slot(probe, link->ifindex) == slot)
+	if (name && find_named(probe, name, link) == 0 &&
+	    device_probe_slot(probe, link->ifindex) == slot)
 		return 0;
 	if (!probe->devices) {
 		probe->devices = calloc(DFW_MAX_VPORTS, sizeof(*probe->devices));
@@ -185,7 +208,7 @@ static int find_wanted_device(struct device_probe *probe, uint32_t slot, const j
 
 	if (!stored || spec_from_json(stored, &spec) < 0)
 		return -ENODEV;
-	r = links_find(spec->dev, link);
+	r = find_named(probe, spec->dev, link);
 	if (r == 0 && spec_is_named(spec, link) && is_unclaimed(probe, slot, link))
 		return 0;
 	if (r < 0 && r != -ENODEV)
@@ -193,9 +216,7 @@ static int find_wanted_device(struct device_probe *probe, uint32_t slot, const j
 	/* In the answer to a change, dfwd has just searched by the MACs, and found no device. */
 	if (!spec->nr_macs || json_is_false(json_object_get(stored, "attached")))
 		return -ENODEV;
-	if (!probe->has_links)
-		link_table_read(&probe->table);
-	probe->has_links = true;
+	read_all_devices(probe);
 	for (size_t i = 0; i < probe->table.nr; i++) {
 		if (spec_is_tap(spec, &probe->table.links[i]) &&
 		    is_unclaimed(probe, slot, &probe->table.links[i])) {

@@ -30,7 +30,7 @@ struct device_probe {
 	int port_slots;
 	struct hook_probe hooks;
 	struct link_table table;
-	bool has_links;
+	json_t *names;	   /* has the names in `table` as keys; NULL: that is not read yet */
 	uint32_t *devices; /* by slot; NULL: not read yet */
 };
 

@@ -71,7 +71,11 @@ static int run_cluster_vport_list(struct syncd *d, struct control_call *call,
 
 	if (r < 0)
 		return r;
-	all = json_is_true(json_object_get(arguments, "open")) ? remote_open(d) : remote_all(d);
+	if (json_is_true(json_object_get(arguments, "no_conflicts")))
+		all = remote_first(d, arguments);
+	else
+		all = json_is_true(json_object_get(arguments, "open")) ? remote_open(d)
+								       : remote_all(d);
 	kept = all ? vports_narrowed(all, arguments) : NULL;
 	if (!kept)
 		return fail_errno(-ENOMEM, "vport-list");

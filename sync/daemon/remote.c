@@ -7,6 +7,7 @@
 #include "api/model/inventory.h"
 #include "api/model/state_file.h"
 #include "api/ops/operation.h"
+#include "api/ops/vport_view.h"
 #include "json.h"
 #include "log.h"
 #include "sync/daemon/daemon.h"
@@ -297,19 +298,12 @@ static int append_found(const struct syncd *d, json_t *list, const struct found_
 	return (int)bytes;
 }
 
-static json_t *list_vports_of_cluster(const struct syncd *d, bool only_open)
+/* Gives each vport the member "conflict". A removed vport is in conflict with its own host. */
+static void mark_removed(json_t *list)
 {
-	_cleanup_(collection_free) struct collection collection = {.d = d};
-	_cleanup_(free_with_things) struct hostmap shares = {};
-	_cleanup_json_ json_t *list = json_array();
-	int r = collect_vports(&collection);
 	json_t *vport;
 	size_t i;
 
-	for (i = 0; i < collection.nr && r != -ENOMEM; i++)
-		if (!only_open || vport_value_is_open(collection.list[i].entry.description))
-			r = append_found(d, list, &collection.list[i],
-					 share_of_host(&shares, collection.list[i].entry.host));
 	json_array_foreach (list, i, vport) {
 		json_object_set_new(vport, "conflict", json_null());
 		if (json_object_get(vport, "removed"))
@@ -322,6 +316,20 @@ static json_t *list_vports_of_cluster(const struct syncd *d, bool only_open)
 					  "addresses get " DOUBT_TEXT
 					  "; stop the VM, or remove the vport and add it again"));
 	}
+}
+
+static json_t *list_vports_of_cluster(const struct syncd *d, bool only_open)
+{
+	_cleanup_(collection_free) struct collection collection = {.d = d};
+	_cleanup_(free_with_things) struct hostmap shares = {};
+	_cleanup_json_ json_t *list = json_array();
+	int r = collect_vports(&collection);
+
+	for (size_t i = 0; i < collection.nr && r != -ENOMEM; i++)
+		if (!only_open || vport_value_is_open(collection.list[i].entry.description))
+			r = append_found(d, list, &collection.list[i],
+					 share_of_host(&shares, collection.list[i].entry.host));
+	mark_removed(list);
 	if (r == -ENOMEM || inventory_name_conflicts(list, d->vport_records.policy) < 0 ||
 	    json_sort_by(list, "host") < 0 || json_sort_by(list, "name") < 0)
 		return NULL;
@@ -336,6 +344,47 @@ json_t *remote_all(const struct syncd *d)
 json_t *remote_open(const struct syncd *d)
 {
 	return list_vports_of_cluster(d, true);
+}
+
+struct named_vport {
+	char name[WIRE_TEXT_LEN];
+	const struct found_vport *found;
+};
+
+static int by_name_and_host(const void *a, const void *b)
+{
+	const struct named_vport *x = a, *y = b;
+
+	return strcmp(x->name, y->name) ?: strcmp(x->found->host->name, y->found->host->name);
+}
+
+json_t *remote_first(const struct syncd *d, const json_t *arguments)
+{
+	const size_t most = (size_t)json_number(arguments, "most") ?: SIZE_MAX;
+	_cleanup_(collection_free) struct collection all = {.d = d};
+	_cleanup_(free_with_things) struct hostmap shares = {};
+	_cleanup_json_ json_t *list = json_array();
+	int r = collect_vports(&all);
+	_cleanup_free_ struct named_vport *order = calloc(all.nr + 1, sizeof(*order));
+
+	if (r < 0 || !order)
+		return NULL;
+	for (size_t i = 0; i < all.nr; i++) {
+		order[i].found = &all.list[i];
+		vport_text(all.list[i].entry.description, VPORT_NAME, order[i].name);
+	}
+	qsort(order, all.nr, sizeof(*order), by_name_and_host);
+	for (size_t i = 0; i < all.nr && json_array_size(list) < most; i++) {
+		const struct found_vport *found = order[i].found;
+		_cleanup_json_ json_t *one = json_array(), *kept = NULL;
+
+		r = append_found(d, one, found, share_of_host(&shares, found->entry.host));
+		kept = vports_narrowed(one, arguments);
+		if (r == -ENOMEM || json_array_extend(list, kept) < 0)
+			return NULL;
+	}
+	mark_removed(list);
+	return json_incref(list);
 }
 
 bool remote_find(const struct syncd *d, const char *name, struct sync_vport *vport)
