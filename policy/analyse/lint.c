@@ -81,7 +81,7 @@ struct meeting {
 	bool second_more;
 };
 
-#define MEETINGS 65536
+#define MAX_MEETINGS 65536
 
 struct known_meeting {
 	uint32_t columns[2];
@@ -106,6 +106,7 @@ struct seeker {
 	struct box_parts parts[BOX_LEVELS];
 	bool *on_way;
 	struct known_meeting *meetings;
+	size_t nr_meetings;
 	size_t left; /* steps left for this rule */
 	bool gave_up;
 };
@@ -192,7 +193,7 @@ static struct meeting meet(struct seeker *seeker, const struct box_dimension *di
 	struct known_meeting *known =
 		&seeker->meetings[(columns[0] * 2654435761U ^ columns[1] * 40503U ^
 				   (uint32_t)(dimension - &seeker->boxes->services[0]) * 7919U) %
-				  MEETINGS];
+				  seeker->nr_meetings];
 	const struct box_column *a = &dimension->columns[columns[0]];
 	const struct box_column *b = &dimension->columns[columns[1]];
 
@@ -543,7 +544,11 @@ static void init_seeker(struct seeker *seeker)
 						sizeof(ruleset->rules[i].id));
 	seeker->records[nr] = &linter->records[linter->policy->nr_rules];
 	seeker->on_way = arena_new(&boxes->arena, bool, boxes->nr_rules);
-	seeker->meetings = arena_new(&boxes->arena, struct known_meeting, MEETINGS);
+	/* A fleet has hundreds of small rule sets, and clearing a large table takes long. */
+	seeker->nr_meetings = 256;
+	while (seeker->nr_meetings < MAX_MEETINGS && seeker->nr_meetings < 64 * (size_t)nr * nr)
+		seeker->nr_meetings *= 2;
+	seeker->meetings = arena_new(&boxes->arena, struct known_meeting, seeker->nr_meetings);
 	for (enum box_protocol i = 0; i < BOX_PROTOCOLS; i++) {
 		seeker->all[i] = boxes_new_list(boxes);
 		seeker->of_service[i] =
