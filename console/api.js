@@ -3,19 +3,22 @@
 import {redraw} from './page.js';
 
 const LIVE_MS = 3000;
+const LATE_MS = 1000; // a late query waits for the others at most this long
+const PATIENCE_MS = 60000; // for the answer to a live query
 const REST = 10; // a query rests at least so many times as long as it took
 
 export const session = {me: null, acting: false, outcome: null};
 
 // Returns the answer's JSON. Throws an Error with the server's words.
-export async function request(path, body) {
+export async function request(path, body, signal) {
   const answer = await fetch(`api/v1/${path}`, {
     method: body ? 'POST' : 'GET',
     headers: {'Content-Type': 'application/json', 'X-Requested-With': 'dfw'},
     body: body && JSON.stringify(body),
+    signal,
   }).catch(() => Promise.reject(new Error('The server does not answer.')));
   const json = await answer.json().catch(() => null);
-  if (answer.ok) return json;
+  if (answer.ok && !signal?.aborted) return json;
   if (answer.status === 401) location.reload(); // the server then shows the login
   const places = (json?.errors ?? []).map(error => `\n${error.text}`).join('');
   throw new Error((json?.detail ?? `HTTP ${answer.status}`) + places);
@@ -25,7 +28,8 @@ const withoutEmpty = values =>
   Object.fromEntries(Object.entries(values).filter(([, value]) => (value ?? '') !== ''));
 
 // Runs an operation, and returns {result, missing}. Empty arguments are left out.
-export const call = (name, values = {}) => request(`operations/${name}`, withoutEmpty(values));
+export const call = (name, values = {}, signal) =>
+  request(`operations/${name}`, withoutEmpty(values), signal);
 
 // The queries that the page shows now, by their operation and arguments.
 const queries = new Map();
@@ -34,7 +38,8 @@ let asked = new Set();
 async function load(entry) {
   const start = performance.now(), turn = entry.turn = Symbol();
   entry.due = Infinity;
-  const reply = await call(entry.name, entry.values).catch(error => ({error}));
+  const signal = entry.live ? AbortSignal.timeout(PATIENCE_MS) : undefined;
+  const reply = await call(entry.name, entry.values, signal).catch(error => ({error}));
   if (turn !== entry.turn) return;
   const now = performance.now();
   Object.assign(entry, {error: null, missing: null}, reply, {loading: false});
@@ -45,21 +50,24 @@ async function load(entry) {
 
 // Returns {loading, result, error, missing, at} at once; the page is drawn again with the answer.
 // A live query is repeated while a view shows it. After an error it keeps its last result.
-export function query(name, values = {}, {live = true} = {}) {
-  const key = JSON.stringify([name, withoutEmpty(values), live]);
+// A view is ready without its late queries. Another `version` asks again.
+export function query(name, values = {}, {live = true, late = false, version} = {}) {
+  const key = JSON.stringify([name, withoutEmpty(values), live, version]);
   asked.add(key);
-  if (!queries.has(key)) {
-    queries.set(key, {name, values, loading: true, live});
-    load(queries.get(key));
-  }
-  return queries.get(key);
+  if (!queries.has(key))
+    queries.set(key, {name, values, loading: true, live, due: performance.now() + LATE_MS});
+  return Object.assign(queries.get(key), {late});
 }
 
-// Returns the queries since the last call, and ends all others.
+export const awaited = entry => entry.loading && !entry.late;
+
+// Starts and returns the queries since the last call, and ends all others.
 export function settleQueries() {
   for (const key of queries.keys()) if (!asked.has(key)) queries.delete(key);
   asked = new Set();
-  return [...queries.values()];
+  const all = [...queries.values()];
+  for (const entry of all) if (!entry.turn && !(entry.late && all.some(awaited))) load(entry);
+  return all;
 }
 
 const refresh = () => queries.forEach(entry => (entry.live || !entry.loading) && load(entry));

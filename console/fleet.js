@@ -1,12 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
 // VMs, hosts, and the audit log.
-import {call, query, session} from './api.js';
+import {act, call, query} from './api.js';
 import {change, h, redraw} from './page.js';
-import {action, answer, badge, facts, field, heading, may, named, note, panel, prose, table, to,
-  toggle} from './parts.js';
+import {action, answer, badge, facts, field, heading, isEditor, may, more, most, named, note, panel,
+  prose, table, to, toggle} from './parts.js';
 import {duration, number, some, time} from './words.js';
 
-const MOST = 100;
 const QUARANTINE = 'dfw-quarantine'; // the tag of a VM in quarantine
 
 // ---- VMs ----------------------------------------------------------------------------------------
@@ -23,6 +22,7 @@ function tagEditor(vport) {
     return `The tags of ${vport.name} have changed.`;
   };
   const [, key, value] = newTag.trim().match(/^([^=]+)=(.*)/) ?? [];
+  const add = () => set(key, value);
   const type = event => {
     newTag = event.target.value;
     redraw();
@@ -33,7 +33,8 @@ function tagEditor(vport) {
         'may change.') && set(name, null))))),
     may('vport-set') && h('div.toolbar',
       h('input', {name: 'tag', placeholder: 'key=value', 'aria-label': 'New tag', value: newTag,
-        onInput: type}), action('', 'Set the tag', () => set(key, value), !key))];
+        onInput: type, onKeyDown: event => event.key === 'Enter' && key && act(add)}),
+      action('', 'Set the tag', add, !key))];
 }
 
 function quarantine({name, tags}) {
@@ -45,7 +46,8 @@ function quarantine({name, tags}) {
   return may('quarantine') && [h('h3', 'Quarantine'),
     h('p.dim', 'A VM in quarantine is cut off at once, and keeps running.'),
     QUARANTINE in (tags ?? {})
-      ? action('', 'End the quarantine', run('unquarantine', `${name} is out of quarantine.`))
+      ? action('', 'End the quarantine', run('unquarantine', `${name} is out of quarantine.`),
+        !may('unquarantine'))
       : action('danger', 'Quarantine', () => confirm(`Cut ${name} off the network?`) && begin())];
 }
 
@@ -60,8 +62,8 @@ const vmPanel = name => panel(name, () => change({vm: null}),
     tagEditor(vport), quarantine(vport)]));
 
 export function vmsView(values) {
-  const most = session.me.role === 'editor' ? null : MOST; // it would count the others' vports
-  const list = vports => [table(vports.slice(0, MOST), {
+  const first = isEditor() ? null : most(); // it would count the others' vports
+  const list = vports => [table(vports.slice(0, most()), {
     VM: vport => h('b', vport.name),
     State: vport => [stateOf(vport), vport.lost && [' ', badge('host dead', 'bad')]],
     Host: vport => vport.host,
@@ -69,11 +71,11 @@ export function vmsView(values) {
     Tags: vport => tagsOf(vport).map(([key, value]) => h('span.tag', `${key}=${value}`)),
   }, {empty: 'No VM matches.', open: vport => change({vm: vport.name}),
     chosen: vport => vport.name === values.vm}),
-  vports.length >= MOST && h('p.dim', `Only the first ${MOST} are shown. Search for the others.`)];
+  more(vports.length, 'first by name')];
   return [h('div.content', heading('VMs'),
     h('div.toolbar', field('find', 'Search', {hint: 'name, address, app=web'}),
       field('host', 'Host')),
-    answer(query('vport-list', {match: values.find, on: values.host, most}), list)),
+    answer(query('vport-list', {match: values.find, on: values.host, most: first}), list)),
   values.vm && vmPanel(values.vm)];
 }
 
@@ -113,7 +115,8 @@ export const hostsView = () => h('div.content', heading('Hosts'),
     status.cluster ? answer(query('cluster-status'), hostTable)
       : facts({Cluster: 'This host is in none.', Version: status.version,
         Vports: number(status.vports), 'Up for': duration(status.uptime_ms)}),
-    h('h2', 'Health'), status.problems.slice(0, MOST).map(problem),
+    h('h2', 'Health'), status.problems.slice(0, most()).map(problem),
+    more(status.problems.length, 'first problems'),
     !status.problems.length && note('good', 'dfw knows of no problem.')]),
   may('audit') && [h('h2', 'Live migrations'),
     answer(query('audit', {operation: 'migrate', last: 20}), moveTable)]);
@@ -124,14 +127,14 @@ const argumentsOf = entry => Object.entries(entry.arguments ?? {}).map(([key, va
   [h('span.dim', key), ' ', typeof value === 'string' ? value : JSON.stringify(value), ' ']);
 
 export const auditView = values => h('div.content', heading('Audit log'),
-  h('div.toolbar', field('find', 'Search'), field('person', 'Person'),
+  h('div.toolbar', field('find', 'Search'), !isEditor() && field('person', 'Person'),
     field('operation', 'Operation'), toggle('failed', 'Only refused or failed')),
-  answer(query('audit', {last: MOST, match: values.find, who: values.person,
+  answer(query('audit', {last: most(), match: values.find, who: values.person,
     operation: values.operation, failed: values.failed && true}), entries =>
-    table(entries.toReversed(), {
+    [table(entries.toReversed(), {
       Time: entry => time(entry.time),
       Person: entry => entry.who ?? 'dfw',
       Operation: entry => named(entry.operation, entry.host && `on ${entry.host}`),
       Arguments: entry => h('span.long', argumentsOf(entry)),
       Outcome: outcomeOf,
-    }, {empty: 'No entry matches.'})));
+    }, {empty: 'No entry matches.'}), more(entries.length, 'newest')]));

@@ -2,22 +2,19 @@
 // Flows and drops: live tables, and the way from a drop to its trace and to a rule.
 import {call, query} from './api.js';
 import {address, change, h} from './page.js';
-import {FLOW_COLUMNS, action, answer, badge, facts, field, heading, may, note, panel, prose,
-  range, ruleLink, table, tabs, toggle} from './parts.js';
+import {FLOW_COLUMNS, action, answer, badge, facts, field, heading, isEditor, may, more, most,
+  note, panel, prose, range, ruleLink, table, tabs, toggle} from './parts.js';
 import {openDraft} from './review.js';
 import {historyTab} from './traffic.js';
 import {bytes, count, duration, port, quoted, rangeMs, time} from './words.js';
 
-const MOST = 100;
 const FILTERS = {from: 'From', to: 'To', addr: 'Either end', tag: 'Tag',
   service: 'Service', rule: 'Rule'};
 
 const filters = () => Object.fromEntries(Object.keys(FILTERS).map(name => [name, address()[name]]));
-const filterBar = (...more) => h('div.toolbar', {role: 'search'},
-  Object.entries(FILTERS).map(([name, label]) => field(name, label)), more);
+const filterBar = (...controls) => h('div.toolbar', {role: 'search'}, Object.entries(FILTERS)
+  .map(([name, label]) => !(name === 'tag' && isEditor()) && field(name, label)), controls);
 const byRule = ({reason}) => /^(rule$|default$|reject)/.test(reason);
-const limit = (rows, kind) => rows.length >= MOST &&
-  h('p.dim', `Only the ${MOST} ${kind} are read. A filter finds the others.`);
 
 // ---- The trace of a packet ----------------------------------------------------------------------
 
@@ -88,7 +85,7 @@ const activeFlows = flows => [table(connections(flows), {
   State: flow => flow.state.replace(/^\w+-/, ''),
   '#Bytes': flow => bytes(flow.bytes.orig + flow.bytes.reply),
   '#Age': flow => duration(flow.age_ms),
-}, {empty: 'No active flow matches.', open: trace}), limit(flows, 'busiest')];
+}, {empty: 'No active flow matches.', open: trace}), more(flows.length, 'busiest')];
 
 export function flowsView(values) {
   const past = values.tab === 'history';
@@ -96,8 +93,8 @@ export function flowsView(values) {
     heading('Flows', tabs({'': 'Active', history: 'History'}, {addr: values.addr, tag: values.tag}),
       traceButton()),
     past ? historyTab(values) : [filterBar(toggle('paused', 'Pause')),
-      answer(query('flow-list', {...filters(), sort: 'rate', most: MOST}, {live: !values.paused}),
-        activeFlows)]),
+      answer(query('flow-list', {...filters(), sort: 'rate', most: most()},
+        {live: !values.paused}), activeFlows)]),
   values.trace && tracePanel(values)];
 }
 
@@ -115,7 +112,7 @@ function repeats(drops) {
 }
 
 export function dropsView(values) {
-  const drops = query('drops', {...filters(), reason: values.reason, last: MOST, advice: true,
+  const drops = query('drops', {...filters(), reason: values.reason, last: most(), advice: true,
     hides: !values.reason, ago_ms: rangeMs(values.last)}, {live: !values.paused});
   const rows = repeats(drops.result ?? []);
   const chosen = drop => dropId(drop) === values.drop;
@@ -129,7 +126,7 @@ export function dropsView(values) {
       At: drop => `${drop.vport}, ${drop.direction}`,
       Cause: drop => (byRule(drop) ? ruleLink(drop.rule) : drop.reason),
       '#Packets': drop => drop.packets,
-    }, {empty: 'No drop matches.', open: trace, chosen}), limit(all, 'newest'),
+    }, {empty: 'No drop matches.', open: trace, chosen}), more(all.length, 'newest'),
     drops.left_out > 0 &&
       h('p.dim', `${count(drops.left_out, 'more drop')} came too fast to be recorded.`)])),
   values.trace && tracePanel(values, rows.find(chosen))];

@@ -5,6 +5,7 @@ import {count, service, some} from './words.js';
 
 const MOST_CARDS = 20; // more cannot be read on one screen
 const MOST_LINES = 40;
+const HUB = 8; // a card with more lines leads everywhere
 const COMMON = /^(udp (53|67|123|161|514|547)|tcp (53|9100))$/; // DNS, time, logs, metrics
 const CARD_HEIGHT = 48;
 const LABEL_HEIGHT = 20;
@@ -41,21 +42,28 @@ function markInfrastructure(rows, applications) {
       keys(row).some(key => peers.get(key) >= Math.max(5, 0.6 * applications));
 }
 
-// Returns as many edges as fit. They grow from the nodes `seeds`; drops and busy lines come first.
+// Returns as many edges as fit: the nearest to the nodes `seeds`, or else to the first edge. Drops
+// and busy lines come first. The way ends at a hub, so the part that is drawn belongs together.
 export function fitting(edges, seeds) {
   const urgent = edge => edge.verdict !== 'allowed';
-  const seeded = edge => seeds.has(edge.from) || seeds.has(edge.to);
-  const rest = edges.toSorted((a, b) =>
-    seeded(b) - seeded(a) || urgent(b) - urgent(a) || b.flows - a.flows);
-  const cards = new Set(), taken = [];
+  const rest = edges.toSorted((a, b) => urgent(b) - urgent(a) || b.flows - a.flows);
+  const ends = Map.groupBy(edges.flatMap(edge => [edge.from, edge.to]), node => node);
+  const steps = new Map([...seeds].map(node => [node, 0])), cards = new Set(), taken = [];
   const added = edge => !cards.has(edge.from) + !cards.has(edge.to);
-  const fits = edge => cards.size + added(edge) <= MOST_CARDS;
+  const reach = (node, edge) => (!seeds.has(node) && added(edge) && ends.get(node).length > HUB
+    ? Infinity : steps.get(node) ?? Infinity);
+  const far = edge => Math.min(reach(edge.from, edge), reach(edge.to, edge));
+  const enough = () => ends.size > MOST_CARDS && cards.size > (seeds.size ? 0 : MOST_CARDS / 2);
   while (taken.length < MOST_LINES) {
-    const edge = rest.find(next => fits(next) && (seeded(next) || added(next) < 2)) ??
-      rest.find(fits);
-    if (!edge) break;
+    const edge = rest.filter(next => cards.size + added(next) <= MOST_CARDS)
+      .reduce((best, next) => (best && far(best) <= far(next) ? best : next), null);
+    if (!edge || (far(edge) === Infinity && enough())) break;
+    const next = far(edge) === Infinity ? 1 : far(edge) + 1;
+    for (const node of [edge.from, edge.to]) {
+      steps.set(node, steps.get(node) ?? next);
+      cards.add(node);
+    }
     taken.push(...rest.splice(rest.indexOf(edge), 1));
-    cards.add(edge.from).add(edge.to);
   }
   return taken;
 }
@@ -78,11 +86,12 @@ export const kindOf = node => (node.gone ? 'deleted VM'
 // Traffic within a node is written on its card. Only a drop there gets a line.
 const within = edge => edge.from === edge.to && edge.verdict === 'allowed';
 
-function shapeOf(edges, withHosts, upright) {
+function shapeOf(edges, hidden, withHosts, upright) {
   const byId = (a, b) => a.id.localeCompare(b.id);
   const card = node => {
     const own = edges.find(edge => within(edge) && edge.from === node && !edge.common);
     return {id: node.id, name: cut(node.name), host: withHosts && node.host,
+      more: hidden.filter(edge => !within(edge) && [edge.from, edge.to].includes(node)).length,
       detail: cut(kindOf(node) + (own ? ` · ↻ ${some([...own.names].sort(), 1)}` : ''))};
   };
   return {
@@ -171,8 +180,9 @@ let kept = {};
 
 // Returns {width, height, cards, lines, hosts}; x and y are centres. Calls run from left to right,
 // or downwards if `upright`. The same object is returned while only the numbers of flows change.
-export function layout(edges, withHosts, upright) {
-  const shape = shapeOf(edges, withHosts, upright), key = JSON.stringify(shape);
+// A card's `more` counts its edges in `hidden`.
+export function layout(edges, hidden, withHosts, upright) {
+  const shape = shapeOf(edges, hidden, withHosts, upright), key = JSON.stringify(shape);
   if (kept.key !== key) kept = {key, places: place(shape)};
   return kept.places;
 }

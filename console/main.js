@@ -3,7 +3,7 @@
 /*! The built console contains libraries under the MIT licence: Preact, (c) Jason Miller; dagre
  * and graphlib, (c) Chris Pettitt; Lo-Dash, (c) The Dojo Foundation; CodeMirror, (c) Marijn
  * Haverbeke and others. The copyright file of dfw's packages has the licence's text. */
-import {call, query, request, session, settleQueries} from './api.js';
+import {awaited, call, query, request, session, settleQueries} from './api.js';
 import {auditView, hostsView, vmsView} from './fleet.js';
 import {dropsView, flowsView} from './flows.js';
 import {mapView} from './map.js';
@@ -99,7 +99,7 @@ function outcome() {
 function page() {
   const values = address();
   const [title, view] = VIEWS.get(values.view) ?? VIEWS.get('map');
-  const status = may('status') ? query('status') : {};
+  const status = may('status') ? query('status', {}, {late: true}) : {};
   let content;
   try {
     content = view(values, status.result);
@@ -108,7 +108,7 @@ function page() {
     content = note('bad', `The console cannot show this: ${error.message}`);
   }
   const queries = settleQueries();
-  const busy = session.acting || queries.some(entry => entry.loading && entry !== status);
+  const busy = session.acting || queries.some(awaited);
   document.title = `${title} · dfw`;
   return h('div.app', topBar(values.view, status),
     h('div.banners', countdown(status), gaps(queries),
@@ -119,9 +119,10 @@ function page() {
 // ---- Start --------------------------------------------------------------------------------------
 
 addEventListener('keydown', event => {
-  if (event.target.matches('input, textarea, select')) return;
-  if (event.key === 'Escape') document.querySelector('.panel .close')?.click();
-  if (event.key !== '/') return;
+  const typing = event.target.matches('input, textarea');
+  if (event.key === 'Escape' && !(typing && event.target.value))
+    document.querySelector('.panel .close')?.click();
+  if (event.key !== '/' || typing) return;
   event.preventDefault();
   document.querySelector('input[type=search]')?.focus();
 });

@@ -3,10 +3,10 @@
 import {call, query} from './api.js';
 import {fitting, graphOf, kindOf, layout} from './graph.js';
 import {address, change, h, redraw} from './page.js';
-import {action, answer, badge, choice, field, may, panel, range, table, to, toggle}
+import {action, answer, badge, choice, field, isEditor, may, panel, range, table, to, toggle}
   from './parts.js';
 import {openDraft} from './review.js';
-import {VERDICTS, endFilter, shortfalls, verdictChoice} from './traffic.js';
+import {VERDICTS, endFilter, historyGaps, historyStart, verdictChoice} from './traffic.js';
 import {count, number, rangeMs, service} from './words.js';
 
 const TONES = {denied: 'bad', monitored: 'warn'};
@@ -15,6 +15,7 @@ const ICONS = {
   outside: 'M8,0a8,8 0 0 0 0,16a8,8 0 0 0 0,-16c-5,4 -5,12 0,16c5,-4 5,-12 0,-16M0,8h16',
 };
 
+const byName = new Intl.Collator('en', {numeric: true});
 const phone = matchMedia('(max-width: 600px)');
 addEventListener('resize', redraw);
 
@@ -102,7 +103,11 @@ function card(place, node, chosen, dimmed) {
   h('title', node.name), box(place, node.inside ? 8 : place.height / 2),
   h('path', {d: ICONS[side], transform: `translate(${left + 13},${place.y - 8})`}),
   h('text.name', {x: left + 39, y: place.y - 2}, place.name),
-  h('text.detail', {x: left + 39, y: place.y + 13}, place.detail));
+  h('text.detail', {x: left + 39, y: place.y + 13}, place.detail),
+  place.more > 0 && h('g.more', h('title', `${count(place.more, 'line')} not drawn: click`),
+    box({x: left + place.width - 18, y: place.y - place.height / 2, width: 30, height: 16}, 8),
+    h('text', {x: left + place.width - 18, y: place.y - place.height / 2 + 4},
+      `+${Math.min(place.more, 99)}`)));
 }
 
 function line(place, edge, state) {
@@ -117,8 +122,8 @@ function line(place, edge, state) {
 }
 
 // `lit` has the nodes that are chosen or found; null: nothing is dimmed.
-function picture(nodes, edges, lit, withHosts) {
-  const places = layout(edges, withHosts, phone.matches);
+function picture(nodes, edges, hidden, lit, withHosts) {
+  const places = layout(edges, hidden, withHosts, phone.matches);
   const byId = new Map(edges.map(edge => [edge.id, edge]));
   const touches = edge => lit.has(edge.from) || lit.has(edge.to);
   const near = lit && new Set(edges.filter(touches).flatMap(edge => [edge.from.id, edge.to.id]));
@@ -134,8 +139,24 @@ function picture(nodes, edges, lit, withHosts) {
       button('+', 'Zoom in', () => zoomBy(1.25)), button('Fit', 'Fit', () => look(WHOLE))));
 }
 
+// Lists all cards of a map that is too large to draw, those with drops first.
+function directory(nodes, found) {
+  const drops = node =>
+    node.rows.reduce((sum, row) => sum + (row.verdict === 'denied' ? row.flows : 0), 0);
+  const entries = (found || [...nodes.values()]).map(node => ({node, dropped: drops(node)}))
+    .sort((a, b) => b.dropped - a.dropped || byName.compare(a.node.name, b.node.name));
+  return h('div.directory', h('div.dim', found ? `${found.length} of ` : '',
+    count(nodes.size, 'card')),
+  h('select', {size: phone.matches ? 1 : 20, 'aria-label': 'All cards',
+    onChange: event => focusOn([event.target.value])},
+  phone.matches && h('option', {value: ''}, 'Go to a card'),
+  entries.slice(0, 500).map(({node, dropped}) => h('option', {value: node.id,
+    class: dropped && 'bad', selected: focusIds()[0] === node.id},
+  node.name, dropped > 0 && ` · ${number(dropped)} dropped`))));
+}
+
 // Names the busier end of each folded line: the resolver, the scraper.
-function footer(folded, shown, all) {
+function footer(folded, shown, all, start) {
   const hubs = new Map();
   for (const {from, to: end, names} of folded) {
     const uses = node => node.rows.filter(row => names.has(service(row))).length;
@@ -147,6 +168,7 @@ function footer(folded, shown, all) {
       h('button', {onClick: event => choose(hub.id, event)}, hub.name, ' ',
         h('span.dim', [...names].join(', ')))),
     shown < all && badge(`${shown} of ${count(all, 'line')}: search, or click a card`, 'warn')),
+    start && h('span.start', start),
     h('span.key', 'allowed'), h('span.key.bad', 'dropped'), h('span.key.warn', 'would drop'),
     h('span.key.outside', 'outside'));
 }
@@ -223,15 +245,18 @@ export function mapView(values) {
     const open = edge => !edge.common || values.infrastructure ||
       (chosen.length < 2 && (hub(edge.from) || hub(edge.to)));
     const wanted = edges.filter(open), shown = fitting(wanted, lit);
-    return [shortfalls(result),
-      shown.length ? picture(nodes, shown, (values.find || lit.size) && lit, values.hosts)
-        : h('div.canvas', h('p.empty', 'No traffic in this range of time matches.')),
-      footer(edges.filter(edge => !open(edge)), shown.length, wanted.length + result.more)];
+    const hidden = wanted.filter(edge => !shown.includes(edge));
+    return [historyGaps(result), h('div.board',
+      hidden.length > 0 && directory(nodes, values.find && found),
+      shown.length ? picture(nodes, shown, hidden, (values.find || lit.size) && lit, values.hosts)
+        : h('div.canvas', h('p.empty', 'No traffic in this range of time matches.'))),
+    footer(edges.filter(edge => !open(edge)), shown.length, wanted.length + (result.more ?? 0),
+      historyStart(result))];
   };
   return [h('div.map',
     h('div.toolbar', field('find', 'Search', {instant: true}),
-      field('filter', 'Only', {hint: 'name, tag, address'}),
-      choice('by', 'Cards', [...keys.map(key => [`tag:${key}`, `By tag ${key}`]),
+      field('filter', 'Only', {hint: isEditor() ? 'name, address' : 'name, tag, address'}),
+      !isEditor() && choice('by', 'Cards', [...keys.map(key => [`tag:${key}`, `By tag ${key}`]),
         ['group', 'By group'], ['vport', 'By VM']], by),
       range(), verdictChoice(),
       toggle('infrastructure', 'Infrastructure'), toggle('hosts', 'Hosts'),

@@ -15,6 +15,7 @@ const toneOf = word => Object.keys(TONES).find(tone => TONES[tone].includes(word
 export const badge = (word, tone = toneOf(word)) => h('span.badge', {class: tone}, word);
 export const note = (tone, ...text) => h('p.note', {class: tone}, text);
 export const to = (values, ...text) => h('a', {href: link(values)}, text);
+export const isEditor = () => session.me.role === 'editor';
 export const may = operation => session.me.operations.includes(operation);
 
 // A button for an action that asks the server; see act().
@@ -28,6 +29,23 @@ export function answer({loading, result, error}, show) {
     : show(result);
 }
 
+// The number of rows that a list asks for.
+const PAGE = 100, MOST_ROWS = 1000;
+export const most = () => Math.min(MOST_ROWS, Math.max(PAGE, parseInt(address().rows) || 0));
+
+// Ends a list that may have more rows. `kind` says which rows it shows: "newest".
+export const more = (shown, kind) => shown >= most() && h('p.more',
+  h('span.dim', `These are the ${most()} ${kind}. A filter finds the others.`),
+  most() < MOST_ROWS && h('button', {onClick: () => change({rows: most() + PAGE})}, 'Show more'));
+
+// The keyboard goes from a row to its panel, and back.
+let opener;
+
+function enterPanel(row) {
+  opener = row;
+  setTimeout(() => document.querySelector('.panel')?.focus());
+}
+
 // columns: {Heading: row => cell}. A heading that begins with # is a column of numbers.
 // `open` is called for a click on a row, or for Enter.
 export function table(rows, columns, {empty = 'Nothing to show.', open, chosen} = {}) {
@@ -37,7 +55,11 @@ export function table(rows, columns, {empty = 'Nothing to show.', open, chosen} 
     tabIndex: 0,
     class: ['opens', chosen?.(row) && 'chosen'],
     onClick: event => event.target.closest('a, button') || open(row),
-    onKeyDown: event => event.key === 'Enter' && event.target.matches('tr') && open(row),
+    onKeyDown({key, target}) {
+      if (key !== 'Enter' || !target.matches('tr')) return;
+      open(row);
+      enterPanel(target);
+    },
   };
   if (!rows.length) return h('p.empty', empty);
   return h('div.table', h('table',
@@ -65,10 +87,17 @@ export const facts = pairs => h('dl', Object.entries(pairs)
   .filter(([, value]) => value?.length !== 0 && (value ?? false) !== false)
   .map(([name, value]) => [h('dt', name), h('dd', value)]));
 
-export const panel = (title, close, ...content) => h('aside.panel', {'aria-label': 'Details'},
-  h('header', h('h2', title),
-    h('button.quiet.close', {onClick: close, 'aria-label': 'Close', title: 'Close (Esc)'}, '✕')),
-  content);
+export function panel(title, close, ...content) {
+  const onClick = () => {
+    close();
+    opener?.focus();
+    opener = null;
+  };
+  return h('aside.panel', {'aria-label': 'Details', tabIndex: -1},
+    h('header', h('h2', title),
+      h('button.quiet.close', {onClick, 'aria-label': 'Close', title: 'Close (Esc)'}, '✕')),
+    content);
+}
 
 export const heading = (title, ...rest) => h('div.heading', h('h1', title), rest);
 

@@ -2,12 +2,10 @@
 // The policy: its tiers and rules with their hits, and its history.
 import {query} from './api.js';
 import {change, h} from './page.js';
-import {answer, badge, choice, field, heading, may, note, panel, table, tabs, to}
-  from './parts.js';
+import {answer, badge, choice, field, heading, isEditor, may, more, most, note, panel, table, tabs,
+  to} from './parts.js';
 import {applyForm, editTab, hasDraft, review, stagedTab} from './review.js';
 import {count, duration, number, some, time} from './words.js';
-
-const MOST = 100; // rules on the page
 
 // The kernel has a rule once for each direction. A connection between two VMs hits both.
 function joinDirections(rows) {
@@ -58,14 +56,23 @@ function tier(name, rules, findings, model) {
     }));
 }
 
-function rulesTab({find = '', unused}) {
-  const lint = may('policy-lint') ? query('policy-lint') : {};
+function lintBadge({error, result}) {
+  if (!result) return error ? badge(`Lint: ${error.message}`, 'bad') : badge('Lint runs…');
+  const {length} = result.findings;
+  return [badge(`Lint: ${count(length, 'finding')}`, length ? 'warn' : 'good'),
+    result.unsure > 0 && badge(`${count(result.unsure, 'rule')} not checked`, 'warn')];
+}
+
+function rulesTab({find = '', unused}, status) {
+  // Lint compiles the policy for all vports, so the rules do not wait for it.
+  const lint = may('policy-lint') && status
+    ? query('policy-lint', {}, {live: false, late: true, version: status.generation}) : {};
   const model = query('policy-show', {to_edit: true});
   const findings = lint.result?.findings ?? [];
   const shown = rule => `${rule.name} ${rule.text}`.includes(find) &&
     (!unused || rule.idle >= Number(unused)) && (rule.tier !== 'dfw' || rule.packets || find);
   const list = rows => {
-    const all = joinDirections(rows), rules = all.filter(shown), first = rules.slice(0, MOST);
+    const all = joinDirections(rows), rules = all.filter(shown), first = rules.slice(0, most());
     const names = new Set(all.map(rule => rule.name));
     const tiers = [...new Set([...first.map(rule => rule.tier).filter(Boolean), ''])];
     return [
@@ -74,15 +81,14 @@ function rulesTab({find = '', unused}) {
       tiers.map(name => [name, first.filter(rule => rule.tier === name)])
         .map(([name, own]) => own.length > 0 && tier(name, own, findings, model.result)),
       !rules.length && h('p.empty', 'No rule matches.'),
-      rules.length > MOST && h('p.dim', `${count(rules.length - MOST, 'more rule')}: search.`)];
+      more(rules.length - 1, `first of ${rules.length} rules`)];
   };
   return [
     h('div.toolbar', field('find', 'Search', {instant: true}),
       choice('unused', 'Use', [['', 'All rules'], ['Infinity', 'Never hit'],
         ['86400000', 'No hit for a day'], ['2592000000', 'No hit for 30 days']]),
-      lint.error ? badge(`Lint: ${lint.error.message}`, 'bad') : lint.result &&
-        badge(`Lint: ${count(findings.length, 'finding')}`, findings.length ? 'warn' : 'good')),
-    answer(query('rules'), list)];
+      may('policy-lint') && lintBadge(lint)),
+    answer(query('rules', {only_hits: true}), list)];
 }
 
 const historyTab = values => answer(query('policy-history'), rows =>
@@ -93,7 +99,7 @@ const historyTab = values => answer(query('policy-history'), rows =>
     By: row => row.who,
     Cause: row => row.error ?? row.cause,
     Comment: row => row.comment,
-  }, {open: row => change({generation: row.generation}),
+  }, {open: !isEditor() && (row => change({generation: row.generation})),
     chosen: row => String(row.generation) === values.generation}));
 
 function generationPanel(generation, status) {

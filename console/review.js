@@ -4,7 +4,7 @@ import {call, query} from './api.js';
 import {editor} from './editor.js';
 import {change, go, h, redraw} from './page.js';
 import {FLOW_COLUMNS, action, answer, badge, may, note, select, table, to} from './parts.js';
-import {PAST_COLUMNS} from './traffic.js';
+import {PAST_COLUMNS, historyGaps, historyStart} from './traffic.js';
 import {count, number, service, some, time} from './words.js';
 
 export const WAIT_MS = 20000; // for all hosts to enforce a policy
@@ -84,9 +84,18 @@ function verdicts({changes, complete, profiles, queries = [], nr_vports: all}) {
 }
 
 // Green only if all hosts have answered in full.
-function losses(rows, total, whole, [none, some], columns) {
-  if (total) return [note('bad', some), table(rows.slice(0, MOST), columns), shortened(rows)];
-  return whole ? note('good', none) : note('warn', `${none} But the answer is incomplete.`);
+function losses(rows, total, whole, [none, any, why], columns) {
+  const doubt = !whole && (why || 'The answer is incomplete.');
+  if (!total) return note(whole ? 'good' : 'warn', none, ' ', doubt);
+  return [note('bad', any, ' ', doubt), table(rows.slice(0, MOST), columns), shortened(rows)];
+}
+
+function pastLosses({past = [], past_complete: complete, past_since: since, past_hosts: hosts,
+  past_notes: notes}) {
+  const history = {complete, since, hosts, notes};
+  return [losses(past, past.length, complete, ['No past flow would have been blocked.',
+    'These past flows would have been blocked.', historyStart(history)], PAST_COLUMNS),
+  historyGaps(history)];
 }
 
 // Shows the effects of the policy `after`, and then next(), the controls that make it active.
@@ -97,9 +106,7 @@ export function review(after, next) {
     losses(result.flows ?? [], result.ends, result.flows_complete,
       ['No active flow would end.', `${count(result.ends, 'active flow')} would end.`],
       {...FLOW_COLUMNS, Then: ({after: then}) => then.cause ?? `${then.action} by ${then.rule}`}),
-    losses(result.past ?? [], result.past?.length, result.past_complete,
-      ['No past flow would have been blocked.', 'These past flows would have been blocked.'],
-      PAST_COLUMNS),
+    pastLosses(result),
     h('h2', 'Changes'), verdicts(result), next()));
 }
 

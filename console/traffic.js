@@ -2,8 +2,9 @@
 // Rows of the memory of flows, as a table.
 import {query} from './api.js';
 import {change, h} from './page.js';
-import {answer, badge, choice, field, named, note, range, ruleLink, table} from './parts.js';
-import {bytes, count, number, port, rangeMs, time} from './words.js';
+import {answer, badge, choice, field, isEditor, more, most, named, note, range, ruleLink, table}
+  from './parts.js';
+import {bytes, number, port, rangeMs, some, time} from './words.js';
 
 export const VERDICTS = {allowed: 'allowed', denied: 'dropped', monitored: 'would drop'};
 
@@ -19,10 +20,33 @@ export const PAST_COLUMNS = {
 export const endFilter = text => (!text ? {} : text.includes('=') ? {tag: text}
   : /^[\d.]+(\/\d+)?$|:/.test(text) ? {addr: text} : {ends: [text]});
 
-export const shortfalls = ({notes}) => (notes ?? []).slice(0, 3).map(text => note('warn', text));
+const GAPS = {away: 'dfwd did not run', off: 'it is turned off', silent: 'there is no answer',
+  damaged: 'its file was damaged'};
 
-const historyTable = question => answer(query('flow-history', {...question, limit: 100}),
-  history => [shortfalls(history), table(history.rows, {
+// Says where the history lacks something, other than by its youth. An editor gets no notes.
+export function historyGaps({complete, more: left, hosts = [], notes = []}) {
+  const gaps = hosts.flatMap(({host, gaps: own}) => own.map(gap => ({...gap, host})));
+  const kinds = Map.groupBy(gaps.filter(gap => gap.reason !== 'young'),
+    gap => GAPS[gap.reason] ?? 'flows were lost');
+  const where = list => list[0].host
+    ? ` on host ${some([...new Set(list.map(gap => gap.host))], 3)}` : '';
+  const when = ([{since, until}, second]) =>
+    (since && until && !second ? ` from ${time(since)} to ${time(until)}` : '');
+  const text = [...kinds].map(([what, list]) => what + where(list) + when(list)).join('; ');
+  if (!text) return !complete && !left && !gaps.length &&
+    note('warn', 'A part of the history is missing. ', notes[0]);
+  return !notes.length ? note('warn', `The history has gaps: ${text}.`)
+    : h('details.note.warn', h('summary', `The history has gaps: ${text}.`),
+      notes.slice(0, 10).map(line => h('div', line)));
+}
+
+// The start of the history, if the question reaches further back.
+export const historyStart = ({since, hosts = []}) => since &&
+  hosts.some(({gaps}) => gaps.some(gap => gap.reason === 'young')) &&
+  `The history begins at ${time(since)}.`;
+
+const historyTable = question => answer(query('flow-history', {...question, limit: most()}),
+  history => [historyGaps(history), table(history.rows, {
     Verdict: row => badge(VERDICTS[row.verdict]),
     ...PAST_COLUMNS,
     Rules: row => row.rules.map(name => [ruleLink(name), ' ']),
@@ -30,13 +54,13 @@ const historyTable = question => answer(query('flow-history', {...question, limi
   }, {empty: 'No traffic in this range of time matches.', open: row => change({trace: 1,
     trace_from: row.from.name, trace_to: row.to.name, trace_service: port(row),
     trace_network: row.network})}),
-  history.more > 0 && h('p.dim', `A filter finds the other ${count(history.more, 'row')}.`)]);
+  more(history.rows.length, 'busiest'), h('p.dim', historyStart(history))]);
 
 export const verdictChoice = () => choice('verdict', 'Verdict',
   [['', 'All traffic'], ['allowed', 'Allowed'], ['denied', 'Dropped']]);
 
 export const historyTab = ({addr, tag, port: number, verdict, last}) => [
   h('div.toolbar', {role: 'search'}, field('addr', 'Either end'),
-    field('tag', 'Tag'), field('port', 'Port'), verdictChoice(), range()),
+    !isEditor() && field('tag', 'Tag'), field('port', 'Port'), verdictChoice(), range()),
   historyTable({tag, ...endFilter(addr), port: number && (Number(number) || number), verdict,
     ago_ms: rangeMs(last)})];

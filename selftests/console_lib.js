@@ -10,6 +10,18 @@ const ready = () => Boolean(the('main[aria-busy=false]'));
 const leftToRight = (...names) => names.map(name => card(name).getBBox().x)
   .every((x, i, list) => !i || x > list[i - 1]);
 
+const calls = name => performance.getEntriesByType('resource')
+  .filter(entry => entry.name.endsWith(`/${name}`)).length;
+const isDark = () => getComputedStyle(document.body).backgroundColor.match(/\d+/)[0] < 128;
+
+// Puts the editor's cursor at the end of the line that opens the first tier.
+function intoTier() {
+  const editor = the('.CodeMirror').CodeMirror;
+  editor.focus();
+  editor.setCursor(editor.getValue().split('\n').findIndex(line => line.startsWith('tier ')));
+  return true;
+}
+
 // The time from the start of the page's request until the view has drawn all its answers.
 let readyMs = 0;
 new MutationObserver(() => {

@@ -52,6 +52,21 @@ log_in() {
     local token
     token=$(ctl_on a token add "$@") && send_token "$token" && shows "$1" .person
 }
+# log_in_anew NAME OPTIONS
+log_in_anew() { press "Log out" && log_in "$@"; }
+# tab_to EXPRESSION: presses Tab until that element has the focus
+tab_to() {
+    holds "$1" || return 1
+    for _ in {1..80}; do
+        browse key Tab && holds "document.activeElement == $1 ? 'here' : 'on'" || return 1
+        [[ $SAID != '"here"' ]] || return 0
+    done
+    not_on_page "Tab does not reach $1"
+}
+# drafts RULE: types the rule into the editor, as the first of the first tier
+drafts() {
+    view "policy?tab=edit" && holds "intoTier()" && browse type "\\n$1"
+}
 no_errors() { browse errors && [[ $SAID == '[]' ]] || because "$SAID"; }
 picture() {
     [[ -z ${DFW_PICTURES:-} ]] || {

@@ -20,7 +20,8 @@ must "a wrong token is refused, and the right one logs in" login
 chain() {
     holds "leftToRight('clients', 'lb', 'web', 'app', 'db') && card('cache') && card('office')" &&
         shows postgres .edge && shows dns .folded && shows mon .folded &&
-        holds "!card('dns') && !card('mon')" && picture map-open
+        holds "!card('dns') && !card('mon') && card('api.payments.example')" &&
+        shows dropped .key && shows "The history begins" footer && picture map-open
 }
 must "the map has the chain of calls from left to right, and folds the infrastructure" chain
 readable() {
@@ -41,6 +42,13 @@ focus() {
         shows redis .panel && browse key Escape && holds "!cards('.dimmed')"
 }
 it "a click focuses a card and dims the rest" focus
+narrows() {
+    fill filter cache1 && holds "cards() == 'app cache'" &&
+        holds "the('select[aria-label^=Range]').focus() ?? 1" && browse key ArrowUp &&
+        holds "location.hash == '#map?filter=cache1&last=5m' && ready() && card('cache')" &&
+        view map
+}
+it "a filter and a range of time narrow the map, and are in the address" narrows
 by_keyboard() {
     browse key / && browse type cach && holds "cards(':not(.dimmed)') == 'app cache'" &&
         view map && holds "the('.canvas svg').focus() ?? (window.wide = the('.node')
@@ -59,8 +67,8 @@ barred() { closed "${VM[$1]}" "${VM_IP[41]}" 5432; }
 suggests() {
     view map && press "Select all" && press "Suggest rules" &&
         shows "No active flow would end" .note.good &&
-        shows "No past flow would have been blocked" .note.good && shows "will be closed" &&
-        picture review
+        shows "No past flow would have been blocked. The history begins" .note.warn &&
+        shows "will be closed" && picture review
 }
 must "the rules suggested for the selection would end no flow" suggests
 mistake() {
@@ -110,6 +118,33 @@ flows() {
         view "flows?tab=history&addr=cache1" && shows redis tbody && picture history
 }
 it "flows have names, and their filters are in the address" flows
+live() {
+    view "drops?service=7001" && shows "No drop matches" &&
+        knocks_at "${VM[WEB2]}" "${VM_IP[41]}" 7001 && shows web2 tbody &&
+        view "flows?from=app1&to=cache1&service=tcp+6379" &&
+        holds "window.first = the('tbody').textContent" && holds "the('tbody').textContent != first"
+}
+it "a new drop and new flows appear without a reload" live
+rests() {
+    holds "Object.defineProperty(document, 'hidden', {get: () => window.away}) &&
+            (window.away = performance.now())" &&
+        holds "performance.now() > away + 8000" &&
+        holds "performance.getEntriesByType('resource').every(entry => entry.startTime < away) &&
+            (window.before = calls('flow-list')) && !(window.away = 0)" &&
+        holds "calls('flow-list') > before"
+}
+it "a hidden tab asks nothing, and asks again when it is shown" rests
+no_mouse() {
+    local row="the('tbody tr', 'postgres')"
+    view map && tab_to "the('nav a', 'Drops')" && browse key Enter && shows Drops h1 &&
+        browse key / && browse type web1 && browse key Enter && holds "ready() &&
+            location.hash == '#drops?from=web1'" && tab_to "$row" && browse key Enter &&
+        holds "document.activeElement == the('.panel')" && browse key Escape &&
+        holds "!the('.panel') && document.activeElement == $row" && browse key Enter &&
+        tab_to "the('button', 'Add it to a draft')" && browse key Enter &&
+        tab_to "the('button', 'Discard the draft')" && browse key Enter && shows "the active policy"
+}
+it "the keyboard alone goes from a drop to a draft, and through the editor" no_mouse
 allows() {
     view "drops?from=web1&to=db1" && press postgres td && shows web1 .hop &&
         shows 'allow from vport "web1" to vport "db1" service tcp 5432' .remedy && picture drop &&
@@ -124,6 +159,23 @@ rolls_back() {
         holds "!the('[role=timer]')" && segmented
 }
 it "the history rolls that back" rolls_back
+warns() {
+    drafts "cut: drop from db to db" && press "Review the change" &&
+        shows "would end" .note.bad && shows "past flows would have been blocked" .note.bad &&
+        holds "all('.review table').filter(table => /db2.*db1.*postgres/.test(table.textContent))
+            .length == 2" && shows "dropped by seen/cut" .changes && picture review-losses &&
+        press "Discard the draft"
+}
+it "the review names the living and the past flows that a change would end" warns
+lints() {
+    drafts 'one: drop service tcp 7002\ntwo: reject service tcp 7002' &&
+        shows "seen/one comes before it" ".CodeMirror .remark.warn" && press "Review the change" &&
+        press Apply button.primary && shows "seen/one comes before it" .tier &&
+        view "policy?unused=Infinity" && shows unused .tier && shows shadowed .remark &&
+        holds "the('.tier tr', '7002') && !the('.tier tr', 'redis')" && picture lint &&
+        press "Roll back now" && holds "!the('[role=timer]') && !the('.tier tr', '7002')"
+}
+it "lint and unused rules are shown, and the countdown can roll back at once" lints
 overtaken() {
     view "policy?tab=edit" && click "the('.CodeMirror-line')" && browse type ' ' &&
         press "Review the change" && shows "No packet gets another verdict" &&
@@ -139,6 +191,22 @@ isolates() {
         until_true 30 queries "$APP1" && view "audit?operation=quarantine" && shows ann tbody
 }
 it "a VM goes into quarantine and back, and the audit log names the person" isolates
+tagged() { [[ $(ctl_on c -j vport show mon1 | jq -r .tags.owner) == "$1" ]]; }
+tags() {
+    view "vms?vm=mon1" && fill tag owner=ops && shows owner=ops ".panel .tag" &&
+        shows owner=ops tbody && tagged ops && click "the('.panel .tag', 'owner').lastChild" &&
+        holds "!the('.tag', 'owner')" && tagged null
+}
+it "a tag is set and removed on another host" tags
+moves() {
+    vm_on b 90 && view hosts && shows "No live migration" &&
+        ctl_on b migrate prepare vm90 --to c >/dev/null && shows "b → c" tbody &&
+        ip -n "${VM[90]}" link del eth0 && ctl_on b migrate start vm90 >/dev/null &&
+        vm_cable c 90 && ctl_on c migrate activate vm90 >/dev/null && shows arrived tbody &&
+        picture moves && press vm90 a &&
+        holds "the('.panel dt', 'Host').nextSibling.innerText == 'c'"
+}
+it "a live migration appears step by step, and leads to its VM" moves
 
 untiered() {
     ctl_on a policy show >"$TMP/strict" && apply_on a --wait 60 <<<'all: allow' &&
@@ -162,29 +230,66 @@ it "markup in names, tags and comments stays text" markup
 narrow() {
     local name
     browse size 390 800 && browse scheme dark || return 1
-    for name in "${VIEWS[@]}"; do
-        view "$name" && holds "fitsWidth()" && picture "phone-$name" || return 1
+    for name in "${VIEWS[@]}" "map?focus=tag:db" "vms?vm=db1" "policy?tab="{edit,history} \
+        "flows?trace=1&trace_from=web1&trace_to=db1&trace_service=5432"; do
+        view "$name" && holds "fitsWidth() && !overlaps()" && picture "phone-${name//[?=&:]/-}" ||
+            return 1
     done
-    browse size 1440 800 && view map && picture map-dark && browse scheme light
+    view "vms?find=web1" && press web1 td && press Drops ".panel a" && shows postgres tbody
 }
-it "each view fits a phone" narrow
+it "each view and each panel fits a phone" narrow
+dark() {
+    browse size 1440 800 && view policy && holds "isDark()" && picture policy-dark && view map &&
+        picture map-dark && browse scheme light && holds "!isDark()" && press ◐ &&
+        view "policy?tab=edit" && holds "isDark()" && picture editor-dark && press ◐ &&
+        holds "!isDark()"
+}
+it "the colours follow the system, and a switch that outlasts a reload" dark
+by_link() {
+    local token
+    view audit && picture audit && press "Log out" && shows "Log in" &&
+        token=$(ctl_on a token add bob --role viewer) &&
+        browse open "$API_URL/?link#token=$token" && shows bob .person &&
+        holds "location.hash == '#map' && card('web')"
+}
+it "after a logout, a link logs in, and its token leaves the address bar" by_link
 viewer() {
-    view audit && picture audit && press "Log out" && shows "Log in" && log_in bob --role viewer &&
-        view "vms?vm=app1" && shows enforcing .panel && holds "!the('button', 'Quarantine')"
+    view "vms?vm=app1" && shows enforcing .panel &&
+        holds "!the('button', 'Quarantine') && !the('input[name=tag]')" &&
+        view "map?focus=tag:db" && shows Incoming .panel && holds "!the('button', 'Suggest')" &&
+        view "policy?tab=edit" && holds "the('.CodeMirror').CodeMirror.isReadOnly()" &&
+        view "drops?from=web1&to=db1" && press postgres td && shows "would allow it" &&
+        holds "!the('button', 'Add it')"
 }
-it "after a logout, a viewer gets no controls for changes" viewer
+it "a viewer gets no controls for changes" viewer
 editor() {
     local name
-    press "Log out" && log_in eve --role editor --tier seen || return 1
-    for name in map flows drops policy "policy?tab=edit" "policy?tab=history" vms audit; do
+    { printf 'tier front applied-to tag app=web {\n}\n' && ctl_on a policy show; } |
+        apply_on a --wait 60 && log_in_anew eve --role editor --tier front || return 1
+    for name in map flows "flows?tab=history" drops policy "policy?tab="{edit,history} vms audit; do
         view "$name" && holds "!the('main .note.bad')" || return 1
     done
-    picture editor-role && press "Log out" && log_in cy --role viewer
+    view vms && holds "all('tbody b').map(name => name.textContent) == 'web1,web2'" &&
+        view map && holds "card('web1') && !card('db1') && !the('nav a', 'Hosts')" &&
+        picture editor-role && drafts "own: allow in from any service tcp 7003" &&
+        holds "!the('.CodeMirror', 'postgres')" && press "Review the change" &&
+        shows "will be opened" && shows "The history begins" && press Apply button.primary &&
+        shows 7003 .tier && listen "${VM[WEB1]}" 7003 && opens "$WIRE" "${VM_IP[WEB1]}" 7003
 }
-it "an editor's views ask only for his part" editor
+it "an editor sees only his part, and changes it" editor
+gaps() {
+    dfwd_end_on b TERM && nap 12 && dfwd_on b || return 1
+    for _ in editor operator; do
+        view map && shows "dfwd did not run on host b" .note.warn && picture map-gap &&
+            drafts "gap: drop service tcp 7004" && press "Review the change" &&
+            shows "dfwd did not run on host b" ".review .note.warn" && picture review-gap &&
+            press "Discard the draft" && log_in_anew "cy$LOADS" --role operator || return 1
+    done
+}
+it "the map and the review show a gap of the history, also to an editor" gaps
 host_away() {
-    syncd_end_on c KILL && view flows && shows "Host c" .banner.bad && view hosts &&
-        shows dead tbody && picture hosts
+    syncd_end_on c KILL && view flows && shows "Host c" .banner.bad && view map &&
+        shows "no answer on host c" .note.warn && view hosts && shows dead tbody && picture hosts
 }
 it "a host that does not answer is named" host_away
 it "no script has failed, broken the content security policy, or asked another server" no_errors

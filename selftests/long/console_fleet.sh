@@ -14,28 +14,35 @@ must "a browser opens the console" console_up
 must "a person logs in" log_in ann --role operator
 
 declare -A SHOP_MS=()
-# The median of three loads of each view, from the request of the page to its last answer drawn.
+# The median of five loads of each view, from the request of the page to its last answer drawn.
+# The badge of health and lint come later, and each load waits for them.
 measure() {
     local name ms times errors=
     for name in "${VIEWS[@]}"; do
         times=()
-        for _ in 1 2 3; do
+        for _ in {1..5}; do
             view "$name" || return 1
             times+=("$SAID")
+            holds "the('.me .badge') && !the('.badge', 'Lint runs') && performance.now() | 0"
+            ms=$SAID
             holds "the('main .note.bad, .banner.bad')?.textContent ?? true" || return 1
             [[ $SAID == true ]] || errors+=" $name: $SAID"
         done
-        ms=$(printf '%s\n' "${times[@]}" | sort -n | sed -n 2p)
-        : "${SHOP_MS[$name]:=$ms}"
-        echo "# $1, $name: $ms ms, $(jq -n "$ms / ${SHOP_MS[$name]} * 10 | round / 10") times"
+        mapfile -t times < <(printf '%s\n' "${times[@]}" | sort -n)
+        : "${SHOP_MS[$name]:=${times[2]}}"
+        echo "# $1, $name: ${times[2]} ms, $(jq -n "${times[2]} / ${SHOP_MS[$name]} * 10 |
+            round / 10") times the shop's; with its badges $ms ms"
         picture "$1-$name"
     done
-    [[ -z $errors ]] || because "$errors"
+    [[ -z $errors ]] || because "$errors" || return 1
+    browse scheme dark && view map && picture "$1-map-dark" && browse scheme light &&
+        browse size 390 800 && view map && holds "fitsWidth() && !overlaps()" &&
+        picture "$1-map-phone" && browse size 1440 800
 }
 must "each view shows the shop" measure shop
 
-# grow VPORTS GROUPS: vport pN is in group N modulo GROUPS, and on host a, b or c by N modulo 3.
-# The first 192 are on host a, which has the taps.
+# grow VPORTS GROUPS: adds vports, and changes none: each change would be a revision of its own.
+# p1 to p192 are the groups' first vports, on host a with the taps. The others follow from p193.
 TAPS=0
 grow() {
     local i
@@ -44,18 +51,27 @@ grow() {
     {
         seq "$2" | sed 's/.*/group app& { tag app=app& }/'
         echo "tier fleet {"
+        echo "no: drop from app7 to app14"
         seq "$2" | awk '{ print "r" $1 ": allow from app" int($1 / 2 + 0.5) " to app" $1 }'
         printf '}\ndefault in allow\ndefault out allow\n'
     } | apply_on a --wait 120 || return 1
-    many_vports 1 "$1" | awk -v groups="$2" -v to="$TMP/vports" '{
-        print $0, "--tag app=app" (NR - 1) % groups + 1 >(to (NR <= 192 ? 0 : NR % 3)) }'
+    { many_vports 1 "$2" && many_vports 193 $((192 + $1 - $2)); } | awk -v to="$TMP/vports" '{
+        n = substr($1, 2) + 0
+        group = (n - 1) % (n > 192 && n <= 465 ? 15 : 192) + 1
+        print $0, "--tag app=app" group >(to (n <= 192 ? 0 : n % 3)) }'
     for i in 0 1 2; do
         ctl_on "${HOSTS[i]}" vport apply "$TMP/vports$i" >"$TMP/out" 2>&1 ||
             because "$(tail -n 3 "$TMP/out")" || return 1
     done
     until_true 300 listed $(($1 + 12)) && on a python3 "$HERE/netns/many_calls.py" "$2"
 }
-listed() { [[ $(ctl_on a -j vport list | jq length) == "$1" ]]; }
+listed() { [[ $(ask vport-list '{}' | jq length) == "$1" ]]; }
+TOKEN=$(ctl_on a token add script --role viewer)
+# ask OPERATION ARGUMENTS: prints the result
+ask() {
+    on a curl -sf --cacert "$TMP/ca-${HOST_INSTANCE[a]}.pem" --oauth2-bearer "$TOKEN" --json "$2" \
+        "$API_URL/api/v1/operations/$1" | jq -e .result
+}
 
 must "the fleet grows to 300 vports" grow 288 15
 it "each view shows them" measure 300
@@ -63,9 +79,37 @@ VPORTS=${DFW_VPORTS:-10000}
 must "the fleet grows to $VPORTS vports in 200 groups" grow $((VPORTS - 12)) 192
 it "each view shows them" measure "$VPORTS"
 finds() {
-    view map && shows "lines: search" footer && holds "!overlaps()" && fill find app177 &&
+    view map && shows "lines: search" footer && holds "!overlaps() && the('.node .more')" &&
+        holds "all('.directory option').length > 192 && the('.directory option.bad', 'app14')" &&
+        click "the('.directory option', 'app60')" && holds "card('app30') && card('app121')" &&
+        holds "!overlaps()" && picture chosen && browse key Escape && fill find app177 &&
         holds "card('app177') && card('app88')" && picture search &&
-        view "vms?find=p$((VPORTS - 12))" && shows "p$((VPORTS - 12))" tbody
+        view "vms?find=p$((VPORTS - 12))" && shows "p$((VPORTS - 12))" tbody &&
+        view vms && press "Show more" && holds "all('tbody tr').length == 200"
 }
-it "the map says that it draws a part, and a search finds any group or VM" finds
+it "the map lists all groups and draws a part, and a search finds any group or VM" finds
+# same FILTER OPERATION ARGUMENTS ARGUMENTS
+same() {
+    ask "$2" "$3" | jq -e "$1" >"$TMP/one" && ask "$2" "$4" | jq -e "$1" >"$TMP/other" &&
+        diff "$TMP/one" "$TMP/other" >"$TMP/out" || because "$2: $(head "$TMP/out")"
+}
+shortcuts() {
+    same '.[:50]' vport-list '{}' '{"most": 50}' &&
+        same '.[:9]' vport-list '{"match": "app=app7"}' '{"match": "app=app7", "most": 9}' &&
+        same 'map(select(.name | startswith("fleet/")) | [.name, .packets, .flows])' rules '{}' \
+            '{"only_hits": true}' && grep -q '[1-9][0-9],$' "$TMP/one"
+}
+it "a page of the vports, and the hits alone, agree with the whole lists" shortcuts
+busiest() {
+    ctl_on b -j flow list --addr 10.100.0.0/16 --sort rate --most 2 >"$TMP/out" 2>&1 &&
+        jq -e 'map([.src_name, .dst_name]) == [["p49", "p99"], ["p49", "p99"]]' "$TMP/out" \
+            >/dev/null || because "$(head -c 600 "$TMP/out")"
+}
+it "a host with more flows than fit into an answer sends its busiest" busiest
+knows() { ctl_on a flow list --to "$1" >/dev/null 2>&1; }
+journal() {
+    knows p200 && ctl_on c vport del p200 >/dev/null && until_true 60 not knows p200 &&
+        ctl_on c vport add new --mac 02:00:00:02:00:01 >/dev/null && until_true 60 knows new
+}
+it "the names follow the changes on another host" journal
 it "no script has failed" no_errors

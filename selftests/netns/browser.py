@@ -8,7 +8,7 @@ until EXPRESSION    waits up to 200 seconds until this JavaScript is true; print
 load FILE           runs this JavaScript in each page that is opened later
 click EXPRESSION    waits for this element, and clicks its middle with the mouse
 type TEXT           types into the element that has the focus; \\n is a new line
-key NAME            presses a key: Tab, Enter, Escape, Backspace, a letter; Shift+NAME with Shift
+key NAME            presses a key: Tab, Enter, Escape, ArrowUp, a letter; Shift+NAME with Shift
 errors              prints script errors, and requests that were refused or went to another server
 size WIDTH HEIGHT   resizes the window
 scheme light|dark   prefers this colour scheme
@@ -28,7 +28,7 @@ import time
 COMMAND = """exec chromium --headless=new %s --disable-gpu --disable-dev-shm-usage \
     --no-first-run --disable-background-networking --disable-component-update --disable-sync \
     --remote-debugging-pipe --window-size=1280,760 --user-data-dir="$1" about:blank 3<&%d 4>&%d"""
-KEYS = {"Backspace": 8, "Tab": 9, "Enter": 13, "Escape": 27}
+KEYS = {"Backspace": 8, "Tab": 9, "Enter": 13, "Escape": 27, "ArrowUp": 38, "ArrowDown": 40}
 MIDDLE = """(element => {
     if (!element || element.disabled) return null;
     element.scrollIntoView({block: 'nearest'});

@@ -2,7 +2,8 @@
 # SPDX-License-Identifier: GPL-2.0
 """many_calls.py LAST: plays the VMs behind the taps p1 to pLAST of many_lib.sh.
 
-VM n calls the VMs 2n and 2n + 1 by TCP, and each accepts.
+VM n calls the VMs 2n and 2n + 1 by TCP, 16 times each, and each accepts. The last connection to
+VM 99 has the most packets.
 """
 import fcntl
 import os
@@ -41,6 +42,9 @@ subprocess.run(["ip", "-batch", "-"], check=True, text=True,
                input="".join(f"link set p{n} up\n" for n in taps))
 for server in range(2, last + 1):
     client, port = server // 2, PORTS[server % len(PORTS)]
-    send(client, server, (40000 + last, port), SYN, (1, 0))
-    send(server, client, (port, 40000 + last), SYN | ACK, (1, 2))
-    send(client, server, (40000 + last, port), ACK, (2, 2))
+    for source in range(1024 + 16 * last, 1024 + 16 * (last + 1)):
+        send(client, server, (source, port), SYN, (1, 0))
+        send(server, client, (port, source), SYN | ACK, (1, 2))
+        send(client, server, (source, port), ACK, (2, 2))
+    for _ in range(2000 if server == 99 else 0):
+        send(client, server, (source, port), ACK, (2, 2))
