@@ -18,7 +18,8 @@ const isDark = () => getComputedStyle(document.body).backgroundColor.match(/\d+/
 function intoTier() {
   const editor = the('.CodeMirror').CodeMirror;
   editor.focus();
-  editor.setCursor(editor.getValue().split('\n').findIndex(line => line.startsWith('tier ')));
+  const line = editor.getValue().split('\n').findIndex(text => text.startsWith('tier '));
+  editor.setCursor(line, editor.getLine(line).length);
   return true;
 }
 
