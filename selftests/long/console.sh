@@ -166,7 +166,7 @@ warns() {
             .length == 2" && shows "dropped by seen/cut" .changes && picture review-losses &&
         press "Discard the draft"
 }
-it "the review names the living and the past flows that a change would end" warns
+it "the review names the active and the past flows that a change would end" warns
 lints() {
     drafts 'one: drop service tcp 7002\ntwo: reject service tcp 7002' &&
         shows "seen/one comes before it" ".CodeMirror .remark.warn" && press "Review the change" &&
