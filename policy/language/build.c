@@ -280,18 +280,18 @@ void build_fqdn(struct parser *parser, const struct place *place, const char *te
 		if (next && next[1 + strcspn(next + 1, ".*")] == '.')
 			*next = 'x';
 	}
-	if (star && policy_name_valid(plain))
-		*list_push(&parser->policy->arena, &parser->stars) =
-			(struct star_pattern){name, *place};
-	if (policy_name_valid(plain))
+	if (policy_name_valid(plain)) {
+		*list_push(&parser->policy->arena, &parser->names) =
+			(struct name_pattern){name, below, *place};
 		operand->address = policy_name_address(name, below);
-	else
+	} else {
 		parser_error(parser, place,
 			     "'" SHORT_WORD
 			     "' is not the name of a host: that is www.example.org, or "
 			     "*.example.org for all below it; up to %d more labels may have one * "
 			     "each, as in api-*.example.org",
 			     text, DFW_NAME_STARS);
+	}
 }
 
 void build_pattern(struct parser *parser, const struct place *place, const char *pattern,

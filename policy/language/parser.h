@@ -15,9 +15,10 @@ struct parser_file {
 	bool open;	       /* being read: including it now would be a cycle */
 };
 
-/* A host name with a star within, without a leading "*.". */
-struct star_pattern {
-	const char *text;
+/* A host name or a pattern of the policy. */
+struct name_pattern {
+	const char *text; /* without a leading "*." */
+	bool below;	  /* it had that */
 	struct place place;
 };
 
@@ -31,7 +32,7 @@ struct parser {
 	bool incomplete;       /* an error lost a definition, so unknown names may be defined */
 	struct tier *implicit_tier; /* the tier for rules outside of tiers */
 	LIST_OF(struct parser_file) files;
-	LIST_OF(struct star_pattern) stars;
+	LIST_OF(struct name_pattern) names;
 };
 
 /* Records an error. The parser continues, to find more errors, and fails at the end. */
@@ -58,7 +59,8 @@ void json_read(struct parser *parser, const char *file, const char *text, size_t
 /* Links names to their definitions, and runs the checks that need the whole policy. */
 void policy_resolve(struct parser *parser);
 
-/* Records an error if the datapath may need too many steps to match a name with `stars`. */
+/* Records an error if the datapath may need too many steps to match a name with `names`, or if
+ * one tenant's patterns may hide another's. */
 void check_stars(struct parser *parser);
 
 /* As parser_error, without a parser; `place->file` may be NULL. */

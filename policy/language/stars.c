@@ -6,6 +6,9 @@
  * The patterns make a tree of their suffixes, label by label. In the label before a suffix, the
  * datapath tries a star for each text that follows one there, and goes on with each pattern that
  * fits. The bound takes the longest labels, and lets as many patterns fit as one label can.
+ *
+ * A name counts only for its DFW_NAME_MATCHES longest patterns, whichever tiers have them. So a
+ * policy with a confined tier is also refused if more patterns might cover one name.
  */
 #include <ctype.h>
 
@@ -21,12 +24,14 @@
 struct suffix {
 	const char *text;
 	struct suffix *parent; /* without the first label; NULL: that is the last one */
-	const struct star_pattern *pattern;
+	const struct name_pattern *pattern;
 	/* About the labels with a star before it: the most of their heads and tails that fit one
 	 * name, and their number. A head is the text before the star, and a tail the text after
 	 * it. */
 	size_t nr_heads, nr_tails, nr_starred;
 	size_t starred_steps, plain_steps; /* the most that such a child takes */
+	size_t starred_names, plain_names; /* the most that cover a name under such a child */
+	bool whole, below;		   /* the policy has the suffix; it has "*." before it */
 };
 
 struct suffix_tree {
@@ -52,7 +57,7 @@ static bool has_star_part(struct suffix_tree *tree, const struct suffix *suffix,
 
 /* Returns the node of the text, which must last. */
 static struct suffix *suffix_of(struct suffix_tree *tree, const char *text,
-				const struct star_pattern *pattern)
+				const struct name_pattern *pattern)
 {
 	struct suffix *suffix = table_find_name(&tree->by_text, text);
 	const size_t length = strcspn(text, "."), head = strcspn(text, ".*");
@@ -76,18 +81,23 @@ static void raise_to(size_t *most, size_t value)
 	*most = value > *most ? value : *most;
 }
 
+/* Returns the most labels with a star before this suffix that fit one name. */
+static size_t nr_fitting(const struct suffix *suffix)
+{
+	return (size_t)sooner_of((int64_t)(suffix->nr_heads * suffix->nr_tails),
+				 (int64_t)suffix->nr_starred);
+}
+
 /* Returns the most steps from this suffix on, and tells them to its parent. */
 static size_t weigh_suffix(struct suffix_tree *tree, const struct suffix *suffix)
 {
 	const char *text = suffix->text;
 	const size_t length = strcspn(text, "."), head = strcspn(text, ".*");
-	const size_t fitting = (size_t)sooner_of((int64_t)(suffix->nr_heads * suffix->nr_tails),
-						 (int64_t)suffix->nr_starred);
 	/* A label with a star is a mark itself, and each mark has a try without a text after it. */
 	const size_t tries =
 		suffix->nr_tails + ((head < length || suffix->nr_starred) &&
 				    !has_star_part(tree, suffix, true, text, 0, false));
-	const size_t steps = LABEL + tries * ONE_STAR + fitting * suffix->starred_steps +
+	const size_t steps = LABEL + tries * ONE_STAR + nr_fitting(suffix) * suffix->starred_steps +
 			     (suffix->plain_steps ?: DFW_NAME_MAX);
 	struct suffix *parent = suffix->parent;
 	size_t heads = 0, tails = 0;
@@ -105,17 +115,53 @@ static size_t weigh_suffix(struct suffix_tree *tree, const struct suffix *suffix
 	return steps;
 }
 
-void check_stars(struct parser *parser)
+/* Returns the most patterns that cover one name which ends in this suffix, and tells them to its
+ * parent. */
+static size_t count_covering(const struct suffix *suffix)
 {
-	struct suffix_tree tree = {.arena = &parser->policy->arena};
+	const bool has_star = suffix->text[strcspn(suffix->text, ".*")] == '*';
+	size_t nr =
+		suffix->below + nr_fitting(suffix) * suffix->starred_names + suffix->plain_names;
 
-	for (size_t i = 0; i < parser->stars.nr; i++) {
-		char *text = arena_strdup(tree.arena, parser->stars.items[i].text);
+	raise_to(&nr, suffix->whole);
+	if (suffix->parent)
+		raise_to(has_star ? &suffix->parent->starred_names : &suffix->parent->plain_names,
+			 nr);
+	return nr;
+}
 
+/* Makes the tree of all names, or of those with a star within. */
+static void plant(struct suffix_tree *tree, const struct parser *parser, bool of_all)
+{
+	*tree = (struct suffix_tree){.arena = &parser->policy->arena};
+	for (size_t i = 0; i < parser->names.nr; i++) {
+		const struct name_pattern *name = &parser->names.items[i];
+		struct suffix *suffix;
+		char *text;
+
+		if (!of_all && !strchr(name->text, '*'))
+			continue;
+		text = arena_strdup(tree->arena, name->text);
 		for (char *at = text; *at; at++)
 			*at = (char)tolower((unsigned char)*at);
-		suffix_of(&tree, text, &parser->stars.items[i]);
+		suffix = suffix_of(tree, text, name);
+		*(name->below ? &suffix->below : &suffix->whole) = true;
 	}
+}
+
+static bool has_tenants(const struct policy *policy)
+{
+	for (size_t i = 0; i < policy->tiers.nr; i++)
+		if (policy->tiers.items[i]->applied_to.nr)
+			return true;
+	return false;
+}
+
+void check_stars(struct parser *parser)
+{
+	struct suffix_tree tree;
+
+	plant(&tree, parser, false);
 	for (size_t i = tree.all.nr; i-- > 0;) {
 		const struct suffix *suffix = tree.all.items[i];
 
@@ -126,6 +172,22 @@ void check_stars(struct parser *parser)
 			     "matching it could take too long: remove those "
 			     "that others cover",
 			     suffix->text);
+		return;
+	}
+	if (!has_tenants(parser->policy))
+		return;
+	plant(&tree, parser, true);
+	for (size_t i = tree.all.nr; i-- > 0;) {
+		const struct suffix *suffix = tree.all.items[i];
+
+		weigh_suffix(&tree, suffix); /* counts the heads and the tails */
+		if (count_covering(suffix) <= DFW_NAME_MATCHES)
+			continue;
+		parser_error(parser, &suffix->pattern->place,
+			     "more than %d names and patterns that end in '%.80s' can cover one "
+			     "name, so they could hide each other from a confined tier: remove "
+			     "those that others cover",
+			     DFW_NAME_MATCHES, suffix->text);
 		return;
 	}
 }

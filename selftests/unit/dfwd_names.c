@@ -239,6 +239,19 @@ static bool applies_overlapping(int nr)
 	return applies_all(policy);
 }
 
+/* Eight patterns cover ab.repo.test, and then comes `more`. */
+static bool checks_tenants(const char *confinement, const char *more)
+{
+	_cleanup_free_ char *policy = host_text(
+		"tier b %s { r: allow out to fqdn \"a*.repo.test\", fqdn \"ab*.repo.test\", "
+		"fqdn \"*b.repo.test\", fqdn \"a*b.repo.test\", fqdn \"ab.r*.test\", "
+		"fqdn \"a*.r*.test\", fqdn \"*.r*.test\", %s }\n"
+		"tier a { r: drop out to fqdn \"*.repo.test\" }\n",
+		confinement, more);
+
+	return writes(POLICY_FILE, policy) && dfwctl("policy check " POLICY_FILE) == 0;
+}
+
 static void test_stars(void)
 {
 	TEST("two stars within a name: each stays in its label, for queries and answers")
@@ -290,6 +303,18 @@ static void test_stars(void)
 		CHECK(!applies_overlapping(13) && applies_overlapping(12));
 		on(home);
 		CHECK(asks(VM, A63 "." A63 ".test") && asks(VM, A63 "." A63 "." A63 ".test"));
+	}
+	TEST("beside a confined tier, so are more patterns than one name counts for")
+	{
+		static const char *const more[] = {"fqdn \"*ab.repo.test\"", "fqdn ab.repo.test",
+						   "fqdn \"*.test\""};
+
+		for (size_t i = 0; i < ARRAY_SIZE(more); i++) {
+			CHECK(checks_tenants("applied-to tag b", "fqdn other.example"));
+			CHECK(checks_tenants("", more[i]));
+			CHECK(!checks_tenants("applied-to tag b", more[i]) &&
+			      has_words(printed, "p.dfw:*more than 8 names"));
+		}
 	}
 	TEST("...but not many patterns that fit different names")
 	{
