@@ -1,9 +1,13 @@
 # SPDX-License-Identifier: GPL-2.0
 """Rows of a packet's cost with the API and the history of flows, in turns with neither.
 
-Both turns use the same host and tables. During a turn with them, a client asks the API for the map
-every 2 seconds, like a console. A turn lasts longer than the time between two tours."""
+The machine's speed drifts by a tenth within seconds, and the limit is a fiftieth. So turns are
+short, and use the same host and tables. In every other turn dfwd and dfw-api are frozen, so the
+other turns also pay for dfwd's sweeps. A client asks the API for the map, like a console: once in 2
+seconds of the daemons' time. A tour or a question slows few turns, so a round compares the sums of
+many."""
 import http.client
+import itertools
 import json
 import signal
 import ssl
@@ -20,21 +24,12 @@ LOADS = {
     "m": ("established, 100k flows", 102, {"flows": FLOWS["100k"]}),
     "n": ("a new flow", 110, {"flows": 0, "from_": NEW_SOURCE}),
 }
+PAIRS = 16  # turns of each kind in a round
 MAP = json.dumps({"sum_by": "tag", "outside": "group", "ago_ms": 900000})
 
 
 class Remembering(Dfw):
-    """A dfwd whose history can be switched, and the dfw-api beside it."""
-
-    def start(self):
-        self.set_days(30)
-        super().start("-c", self.work + "/conf")
-
-    def set_days(self, days):
-        with open(self.work + "/conf", "w", encoding="ascii") as file:
-            file.write(f"[daemon]\nhistory-days = {days}\n")
-        if self.daemon:
-            self.daemon.send_signal(signal.SIGHUP)
+    """A dfwd with its history, and the dfw-api beside it."""
 
     def serve(self):
         """Starts dfw-api. Returns it, and a function that asks it for the map."""
@@ -71,11 +66,11 @@ class Remembering(Dfw):
 
 
 def while_asking(ask, work):
-    """Returns work(), while a thread asks every 2 seconds. Each answer must have rows."""
+    """Returns work(), while a thread asks every 4 seconds. Each answer must have rows."""
     done, answers = threading.Event(), []
 
     def client():
-        while not answers or not done.wait(2):
+        while not answers or not done.wait(4):
             answers.append(None)
             answers[-1] = ask()
 
@@ -97,27 +92,39 @@ def history_rows(options):
     for vport, count in deep.items():
         host.inject("establish", vport, flows=count)
     api, ask = daemon.serve()
-    frames = options.frames * (2 if options.quick else 12)
+    frames = options.frames // 10
     times = {(vport, on): [] for vport in LOADS for on in (False, True)}
+    turns = itertools.count()
 
-    def measure(vport, turn):
-        begin = {} if vport in deep else {"begin": turn % 2 * frames}
-        return host.inject("measure", vport, frames=frames, **LOADS[vport][2], **begin)[0]
+    def let_run(on):
+        for process in (daemon.daemon, api):
+            process.send_signal(signal.SIGCONT if on else signal.SIGSTOP)
 
-    own = host.inject("measure", "k", frames=frames, drop=True, flows=FLOWS["1k"])[0]
-    for turn in range(options.rounds * (1 if options.quick else 3)):
-        progress(f"history, round {turn}")
-        for vport in LOADS:
-            for on in (turn % 2 == 0, turn % 2 == 1):
-                daemon.set_days(30 if on else 0)
-                api.send_signal(signal.SIGCONT if on else signal.SIGSTOP)
-                time.sleep(0.2)
-                ns = while_asking(ask, lambda v=vport, t=on: measure(v, t)) if on \
-                    else measure(vport, on)
-                times[vport, on].append(ns - own)
+    def one_round(vport):
+        sums = {False: 0, True: 0}
+        try:
+            for on in (False, True, True, False) * (PAIRS // 2):
+                let_run(on)
+                sums[on] += host.inject("measure", vport, frames=frames, **LOADS[vport][2],
+                                        begin=next(turns) % 200 * frames)[0]
+        finally:
+            let_run(True)
+        for on, ns in sums.items():
+            times[vport, on].append(ns / PAIRS - own)
+
+    def all_rounds():
+        for turn in range(options.rounds * (1 if options.quick else 3)):
+            progress(f"history, round {turn}")
+            for vport in LOADS:
+                one_round(vport)
+
+    own = host.inject("measure", "k", frames=options.frames, drop=True, flows=FLOWS["1k"])[0]
+    while_asking(ask, all_rounds)
     rows = []
     for vport, (name, limit, _) in LOADS.items():
         shares = [100 * a / b for a, b in zip(times[vport, True], times[vport, False])]
+        low, _, high = statistics.quantiles(shares)
+        progress(f"history, {name}: half of the rounds have {low:.1f} to {high:.1f} %")
         rows += [{"name": f"no history and API, {name}", "unit": "ns", "limit": None,
                   "figure": statistics.median(times[vport, False])},
                  {"name": f"with history and API, {name}", "unit": "%", "limit": limit,
