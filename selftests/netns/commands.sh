@@ -128,7 +128,7 @@ plain_text() {
         /^[A-Z -]+$/ { from = match($0, /HOST( +|$)/); to = from + RLENGTH }
         { print from ? substr($0, 1, from - 1) substr($0, to) : $0 }' |
         sed -E -e "s/${ID}[a-d]/INSTANCE/g; s,@[a-z0-9.-]+(/[0-9a-f]{16})?,,g" \
-            -e '/^(host|slot|uuid|epoch) /d' \
+            -e '/^(host|slot|uuid|epoch) /d; /the history begins only at/d' \
             -e 's/; active on this host, the others follow//; s/[13] of [13] hosts?$/all hosts/' \
             -e 's/[A-Z][a-z]{2} [A-Z][a-z]{2} [0-9]{2} [0-9:]{5}/TIME/' -e "$EVIDENCE" \
             -e 's/[0-9]{4}-[0-9-]{5}[ T]?//g; s/(^| )([0-9]{2}:){2}[0-9.]+(Z| |$)/\1TIME\3/g' \
@@ -138,7 +138,10 @@ plain_text() {
 plain_json() {
     jq "${ONLY:-.}"' | walk(if type == "object" then with_entries(select(.key | test(
         "^(host|hosts|slot|uuid|epoch|ifindex|who|time|since|first|last|frame)$|" +
-        "_(ms|us|s|bps|at)$") | not)) else . end)' | sed -E "s/${ID}[a-d]/INSTANCE/g; $EVIDENCE"
+        "^(past_since|past_hosts|reported_by)$|_(ms|us|s|bps|at)$") | not))
+        elif type == "array" then map(select(type != "string" or (test("begins only at") | not)))
+        elif type == "string" then gsub("# [^\n]*(remember since|begins only at)[^\n]*\n"; "")
+        else . end)' | sed -E "s/${ID}[a-d]/INSTANCE/g; $EVIDENCE"
 }
 
 # answer HOST words..: prints the command's output, its complaints and its exit status
