@@ -3,11 +3,12 @@
 """proxmox_cases.py PREFIX FILE: sends a packet for each case in a file `tests` of pve-firewall, and
 prints the cases with another verdict. The namespaces are those of proxmox_cases.sh.
 
-Proxmox VE's simulator has no kernel, so two kinds of its cases name no real packet:
+Proxmox VE's simulator has no kernel, so three kinds of its cases name no real packet:
 - An address such as 239.1.1.1 with `dsttype => 'UNICAST'`. The kernel takes the type from the
   address. The packet goes to a unicast address.
 - An ICMP error without a cause. Conntrack calls it invalid, and Proxmox VE drops that before the
-  guest's rules. The packet that it quotes is sent first."""
+  guest's rules. The packet that it quotes is sent first.
+- A packet from 127.0.0.1. None leaves the host, so the host connects to itself."""
 
 import ctypes
 import ipaddress
@@ -93,6 +94,15 @@ def ip(*words):
     subprocess.run(["ip", "-n", PREFIX + "h", *words], check=False, stderr=subprocess.DEVNULL)
 
 
+def loopback_verdict(port):
+    with opened("h") as server, opened("h") as client:
+        server.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        server.bind(("127.0.0.1", port))
+        server.listen()
+        client.settimeout(5)
+        return "DROP" if client.connect_ex(("127.0.0.1", port)) else "ACCEPT"
+
+
 def verdict(case, port):
     protocol = PROTOCOLS[case.get("proto", "tcp")]
     ends = [End(case[key], protocol) for key in ("from", "to")]
@@ -108,6 +118,8 @@ def verdict(case, port):
                                   own.packed + socket.inet_aton(HOST))
     elif own:
         ip("route", "add", "local", str(own), "dev", "lo", "proto", "99")
+    if source.is_loopback:
+        return loopback_verdict(int(case["dport"]))
     if case.get("dport") == "host-unreachable":
         ends[1].send(packet(dest, source, 17, (port, 9)), source, ends[0])
         time.sleep(WAIT_S)
