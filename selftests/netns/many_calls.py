@@ -5,6 +5,7 @@
 VM n calls the VMs 2n and 2n + 1 by TCP, 16 times each, and each accepts. The last connection to
 VM 99 has the most packets.
 """
+import errno
 import fcntl
 import os
 import socket
@@ -30,7 +31,11 @@ def send(source, target, ports, flags, numbers):
                       ip, checksum(ip + ips), ips,
                       tcp, checksum(ips + b"\0\6\0\x14" + tcp), b"\0\0"))
     os.write(taps[source], frame)
-    wire.sendto(frame, (f"p{target}", 0))
+    try:
+        wire.sendto(frame, (f"p{target}", 0))
+    except OSError as error:
+        if error.errno != errno.ENOBUFS:  # the target's vport has dropped it
+            raise
 
 
 last, taps = int(sys.argv[1]), {}
