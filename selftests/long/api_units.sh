@@ -68,10 +68,10 @@ session() {
 it "a login gives a session" session
 reads() {
     local words
-    for words in status doctor drift stats rules drops "flow list" "flow history" audit \
+    for words in status doctor "status --drift" stats rules drops "flow list" "flow history" \
         "vport show web1" "vport on tap1" "uplink list" "group list" "policy lint" "token list" \
         "policy suggest" "policy diff active shop.dfw" "trace --from 10.0.0.1 --to web1 http" \
-        "flow kill --port 9" "watch --seconds 1"; do
+        "flow kill --port 9" "watch --seconds 1" audit; do
         # shellcheck disable=SC2086
         on sh -c "cd ~ann; dfwctl $words" >/dev/null 2>&1
         local wanted=$?

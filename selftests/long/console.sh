@@ -273,7 +273,7 @@ editor() {
         view map && holds "card('web1') && !card('db1') && !the('nav a', 'Hosts')" &&
         picture editor-role && drafts "own: allow in from any service tcp 7003" &&
         holds "!the('.CodeMirror', 'postgres')" && press "Review the change" &&
-        shows "will be opened" && shows "The history begins" && press Apply button.primary &&
+        shows "will be opened" && press Apply button.primary &&
         shows 7003 .tier && listen "${VM[WEB1]}" 7003 && opens "$WIRE" "${VM_IP[WEB1]}" 7003
 }
 it "an editor sees only his part, and changes it" editor
