@@ -280,6 +280,11 @@ static int apply_lists(const struct dfw_context *context, const char *own, json_
 
 		at.host = host;
 		json_object_set(request, "vports", list);
+		/* The condition is for the vport's host. The target's list may be empty. */
+		json_object_del(request, "if_match");
+		if (json_array_size(list))
+			json_object_set(request, "if_match",
+					json_object_get(arguments, "if_match"));
 		r = strcmp(host, own ?: "") == 0
 			    ? dfw_run(context, &operation_apply_here, json_incref(request), &answer)
 			    : send_in_parts(&at, &operation_apply_part, request, &sender, &answer);
@@ -316,6 +321,9 @@ static int apply_vports(const struct dfw_context *context, const json_t *argumen
 	_cleanup_json_ json_t *answers = json_array(), *check = json_copy((json_t *)arguments);
 	int r = 0;
 
+	if (json_text(arguments, "if_match") && json_array_size(vports) != 1)
+		return fail(-EINVAL,
+			    "an ETag belongs to one vport, so the list must have just one");
 	json_object_set_new(check, "dry_run", json_true());
 	if (json_object_size(lists) > 1 && !dry)
 		r = apply_lists(context, own, lists, check, answers);
