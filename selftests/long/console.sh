@@ -277,8 +277,9 @@ editor() {
         shows 7003 .tier && listen "${VM[WEB1]}" 7003 && opens "$WIRE" "${VM_IP[WEB1]}" 7003
 }
 it "an editor sees only his part, and changes it" editor
+# A pause of up to 30 s loses no flow, and is no gap.
 gaps() {
-    dfwd_end_on b TERM && nap 12 && dfwd_on b || return 1
+    dfwd_end_on b TERM && nap 32 && dfwd_on b || return 1
     for _ in editor operator; do
         view map && shows "dfwd did not run on host b" .note.warn && picture map-gap &&
             drafts "gap: drop service tcp 7004" && press "Review the change" &&
