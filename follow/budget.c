@@ -223,11 +223,11 @@ size_t follow_share_limits(struct follow *follow)
 					       "objects may have %lld, and one may have half",
 					       resources[lack].unit, resources[lack].budget)));
 	}
-	while (nr-- && claims[nr].weight >= NEGLIGIBLE)
-		if (!json_object_get(claims[nr].record, "denial") &&
+	for (; nr && claims[nr - 1].weight >= NEGLIGIBLE; nr--)
+		if (!json_object_get(claims[nr - 1].record, "denial") &&
 		    suspects++ < follow->tiers.denials)
 			json_object_set_new(
-				claims[nr].record, "denial",
+				claims[nr - 1].record, "denial",
 				must_have(json_string("it is denied, since it is among the largest "
 						      "objects of a policy that dfwd refuses")));
 	return suspects;
