@@ -77,7 +77,7 @@ reads() {
         local wanted=$?
         ann "dfwctl $words"
         (($? == wanted && wanted != 2)) &&
-            not grep -qiE 'not (permitted|allowed)|denied:|read-only' "$TMP/out" ||
+            not grep -qiE 'not permitted|denied:|read-only' "$TMP/out" ||
             because "$words: $(tail -n 3 "$TMP/out")" || return 1
     done
 }

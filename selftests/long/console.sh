@@ -282,7 +282,7 @@ gaps() {
     dfwd_end_on b TERM && nap 32 && dfwd_on b || return 1
     for _ in editor operator; do
         view map && shows "dfwd did not run on host b" .note.warn && picture map-gap &&
-            drafts "gap: drop service tcp 7004" && press "Review the change" &&
+            drafts "gap: drop service tcp 7003" && press "Review the change" &&
             shows "dfwd did not run on host b" ".review .note.warn" && picture review-gap &&
             press "Discard the draft" && log_in_anew "cy$LOADS" --role operator || return 1
     done
