@@ -5,7 +5,7 @@ import resource
 import statistics
 import subprocess
 import time
-from frames import DENIED, DRAWS, FLOWS, NEW_SOURCE, Row, progress
+from frames import DENIED, DRAWS, FLOWS, NEW_SOURCE, TURNS, Row, progress
 from place import BUILD, DAEMONS, HERE, TOOLS, Dfw, Host, RealHost, inside, rules_of
 from report import given_up
 
@@ -73,7 +73,7 @@ def command_steps(name, build):
 
 
 def frame_steps(name, build, own, options):
-    """As command_steps(). `own` has the rows of the injector's own cost."""
+    """As command_steps(). `own` has the injector's own ns a frame."""
     vports = {"e": rules_of(1), "n": rules_of(1000), "d": rules_of(1)}
     host = Host(name, vports)
     daemon = Dfw(host, vports, {"e": MANY}, build)
@@ -87,8 +87,7 @@ def frame_steps(name, build, own, options):
     ]
 
     def step(row):
-        return lambda turn: {"": row.measure(options.frames, turn) -
-                             own[row.kind].measure(options.frames, turn)}
+        return lambda turn: {"": row.measure(options.frames // TURNS, turn % TURNS) - own[row.kind]}
 
     return {row.name: step(row) for row in rows if options.only in row.name}
 
@@ -97,7 +96,8 @@ def in_pairs(draws, rounds, unit, limit):
     """Rows from pairs of steps: (the release's, this build's). The first round warms up."""
     runs = {}
     for turn in range(rounds + 1):
-        progress(f"against the release, round {turn} of {rounds}")
+        if turn % max(1, rounds // 7) == 0:
+            progress(f"against the release, round {turn} of {rounds}")
         pair = draws[turn % len(draws)]
         for name in pair[0]:
             got = {which: pair[which][name](turn) for which in (turn % 2, 1 - turn % 2)}
@@ -118,12 +118,13 @@ def against_release(options):
         if row["name"].startswith("a start after a boot"):
             row |= given_up(TIME_LIMIT, floor=1.3, bound=2.6)
     bare = Host("rb", ["a"])
-    own = {"flows": Row("", bare, "a", "", "", drop=True, flows=MANY),
-           "syns": Row("", bare, "a", "", "", drop=True, syns=True)}
+    own = {row.kind: statistics.median(row.measure(options.frames, 0) for _ in range(5))
+           for row in (Row("", bare, "a", "", "", drop=True, flows=MANY),
+                       Row("", bare, "a", "", "", drop=True, syns=True))}
     # A host's placement in kernel memory changes its figures, so several hosts take turns.
     draws = [[frame_steps(f"f{name}{draw}", build, own, options) for name, build in builds.items()]
              for draw in range(1 if options.quick else DRAWS)]
-    return rows + in_pairs(draws, options.rounds, "ns", FRAME_LIMIT)
+    return rows + in_pairs(draws, options.rounds * TURNS, "ns", FRAME_LIMIT)
 
 
 def groups(options):

@@ -1,12 +1,13 @@
 # SPDX-License-Identifier: GPL-2.0
-"""The cost of networks: a frame's time beside 1,000 networks with the same addresses. The same host
-and vports take turns with one network, and with none."""
+"""The cost of networks: a frame's time beside 1,000 networks with the same addresses. Hosts with the same
+vports in one network, and in none, take turns with it."""
+import itertools
 import json
 import statistics
-from frames import DENIED, FLOWS, Row, progress
+from frames import DENIED, FLOWS, TURNS, Row, progress
 from place import UDP, Dfw, Host
 
-NETWORKS, REPEATS, MANY = 1000, 5, FLOWS["1k"]
+NETWORKS, MANY = 1000, FLOWS["1k"]
 KINDS = ("many", "one", "none")
 LIMIT = 105  # per cent; this much is noise
 RULES = f"""default in drop
@@ -30,36 +31,38 @@ def vport_lines(host, kind):
                f"--ip 10.90.{high}.{low + 1} --ip 172.{16 + high}.{low}.0/28 {network(i)}\n")
 
 
-def networks(options):
-    host = Host("nw", ["e", "n", "d", "c0"])
+def host_of(kind):
+    """Returns the daemon of a new host, and its rows."""
+    host = Host("nw" + kind, ["e", "n", "d", "c0"])
     daemon = Dfw(host, {}, {"e": MANY})
     with open(daemon.policy_file({}), encoding="ascii") as file:
         profiles = file.read().partition("default in")[0]
+    for what, lines in (("vport", vport_lines(host, kind)), ("policy", [profiles, RULES])):
+        with open(f"{daemon.work}/{what}", "w", encoding="ascii") as file:
+            file.writelines(lines)
+        daemon.ctl(what, "apply", file.name)
+    host.inject("establish", "e", flows=MANY)
+    return daemon, [Row("established", host, "e", "", "in", flows=MANY),
+                    Row("new flows", host, "n", "", "new", frames=0.5, flows=0,
+                        after=lambda: daemon.ctl("flow", "kill", "--vport", "n")),
+                    Row("denied flood", host, "d", "", "denied", syns=True, udp=DENIED)]
 
-    def arrange(kind):
-        # A new policy leaves nothing of the last kind in the tables.
-        for what, lines in (("vport", vport_lines(host, kind)),
-                            ("policy", [profiles, RULES, f"{kind}: allow in service tcp 1\n"])):
-            with open(f"{daemon.work}/{what}", "w", encoding="ascii") as file:
-                file.writelines(lines)
-            daemon.ctl(what, "apply", file.name)
-        host.inject("establish", "e", flows=MANY)
 
-    rows = [Row("established", host, "e", "", "in", frames=0.25, flows=MANY),
-            Row("new flows", host, "n", "", "new", frames=0.1, flows=0,
-                after=lambda: daemon.ctl("flow", "kill", "--vport", "n")),
-            Row("denied flood", host, "d", "", "denied", frames=0.25, syns=True, udp=DENIED)]
+def networks(options):
+    hosts = {kind: host_of(kind) for kind in KINDS}
+    rows = hosts["many"][1]
     ns = {(row.name, kind): [] for row in rows for kind in KINDS}
-    for turn in range(2 * options.rounds):
-        progress(f"networks, round {turn + 1}")
-        for kind in KINDS if turn % 2 else reversed(KINDS):
-            arrange(kind)
-            for row in rows:
-                ns[row.name, kind].append(
-                    min(row.measure(options.frames, 0) for _ in range(REPEATS)))
-    for vport in json.loads(daemon.ctl("-j", "stats", "n")):
-        if vport["in"]["dropped"]["packets"]:
-            raise RuntimeError(f"new flows were dropped: {vport['in']}")
+    # A turn pays for work that the turn before has left. So each kind follows each equally often.
+    orders = list(itertools.permutations(KINDS))
+    for i, row in enumerate(rows):
+        progress(f"networks, {row.name}")
+        for turn in range(options.rounds * TURNS):
+            for kind in orders[turn % len(orders)]:
+                ns[row.name, kind].append(hosts[kind][1][i].measure(options.frames // TURNS, 0))
+    for daemon, _ in hosts.values():
+        for vport in json.loads(daemon.ctl("-j", "stats", "n")):
+            if vport["in"]["dropped"]["packets"]:
+                raise RuntimeError(f"new flows were dropped: {vport['in']}")
     # With any network a decision has more lookups: docs/performance.md.
     return [one for row in rows for one in (
         {"name": f"1,000 networks, {row.name}", "unit": "ns", "limit": None,
