@@ -10,8 +10,8 @@ RULES = {"1": 1, "10": 10, "100": 100, "1k": 1000, "10k": 10000}
 NEW_SOURCE = "10.160.0.1"
 DENIED = 9   # a port that no rule opens
 DRAWS = 3    # hosts of each kind, see Row; dfw's hosts have vports with these flows
-# A machine's speed drifts by a tenth within seconds. So a comparison with a tight limit divides each
-# round into this many short turns, and takes the median of their ratios.
+# A machine's speed drifts by a tenth within seconds. So a comparison with a tight limit divides
+# each round into this many short turns, and takes the median of their ratios.
 TURNS = 12
 SEVERAL = ["1", "1k", "100k"]
 

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0
-"""The cost of networks: a frame's time beside 1,000 networks with the same addresses. Hosts with the same
-vports in one network, and in none, take turns with it."""
+"""The cost of networks: a frame's time beside 1,000 networks with the same addresses. Hosts with
+the same vports in one network, and in none, take turns with it."""
 import itertools
 import json
 import statistics
