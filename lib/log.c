@@ -7,6 +7,7 @@
 
 #include "clock.h"
 #include "log.h"
+#include "utf8.h"
 #include "rate.h"
 
 #define LOG_LINE_BYTES 2048
@@ -108,15 +109,6 @@ void log_tell_left_out(void)
 
 /* ---- Lines ----------------------------------------------------------------------------------- */
 
-/* Replaces control characters: a name from another host must not forge a line or drive a
- * terminal. */
-static void tame(char *line)
-{
-	for (; *line; line++)
-		if ((unsigned char)*line < ' ' || *line == 0x7f)
-			*line = '?';
-}
-
 void log_unlimited(int level, const char *text)
 {
 	char line[LOG_LINE_BYTES];
@@ -124,7 +116,7 @@ void log_unlimited(int level, const char *text)
 	if (level > log_level)
 		return;
 	snprintf(line, sizeof(line), "%s", text);
-	tame(line);
+	hide_controls(line);
 	if (log_journal)
 		fprintf(stderr, "<%d>%s\n", level, line);
 	else

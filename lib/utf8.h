@@ -2,6 +2,7 @@
 #ifndef DFW_UTF8_H
 #define DFW_UTF8_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -26,6 +27,33 @@ static inline size_t character_length(const unsigned char *text, size_t bytes)
 	if (code < lowest[length] || code > 0x10ffff || (code >= 0xd800 && code <= 0xdfff))
 		return 0;
 	return length;
+}
+
+/* Returns the bytes of the control character at `text`, or 0. U+0080 to U+009F take two. */
+static inline size_t control_length(const void *text)
+{
+	const unsigned char *at = text;
+
+	if (*at < ' ' || *at == 0x7f)
+		return 1;
+	return *at == 0xc2 && (at[1] & 0xe0) == 0x80 ? 2 : 0;
+}
+
+/* Whether the string has a control character. */
+static inline bool has_control(const char *text)
+{
+	while (*text && !control_length(text))
+		text++;
+	return *text;
+}
+
+/* Replaces control characters by '?': a name from another host or person must not forge a line or
+ * drive a terminal. `text` may be NULL. */
+static inline void hide_controls(char *text)
+{
+	for (; text && *text; text++)
+		for (size_t i = control_length(text); i--;)
+			text[i] = '?';
 }
 
 #endif

@@ -6,6 +6,7 @@
 #include "json.h"
 #include "log.h"
 #include "packed_tags.h"
+#include "utf8.h"
 #include "vport.h"
 
 #define LEARNED_KEPT  4 /* addresses */
@@ -154,6 +155,16 @@ static bool tags_fit_plain(json_t *tags, size_t bytes)
 	return json_object_size(tags) <= TAGS_PLAIN_MAX && bytes <= VPORT_ENTRY_MAX;
 }
 
+/* Other hosts refuse an entry with a control character, and would not know the vport at all. */
+static bool spec_has_control(const struct vport_spec *spec)
+{
+	bool found = has_control(spec->dev) || has_control(spec->profile);
+
+	for (size_t i = 0; i < spec->nr_tags; i++)
+		found |= has_control(spec->tags[i].key) || has_control(spec->tags[i].value);
+	return found;
+}
+
 int spec_check_entry(const struct vport_spec *spec, const struct vport_spec *before,
 		     const char *old_host)
 {
@@ -165,6 +176,10 @@ int spec_check_entry(const struct vport_spec *spec, const struct vport_spec *bef
 
 	if (!tags)
 		return fail_errno(-ENOMEM, "vport %s", spec->name);
+	if (spec_has_control(spec))
+		return fail(-EINVAL,
+			    "vport %s: a tag, its device or its profile has a control character",
+			    spec->name);
 	if (tags_fit_plain(tags, bytes) ||
 	    (had && json_equal(tags, had) && bytes <= untagged_entry_bytes(before)))
 		return 0;

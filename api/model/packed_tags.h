@@ -23,7 +23,8 @@ int tags_unpack(const uint8_t *packed, size_t nr, char texts[TAGS_UNPACKED_MAX])
 struct vport_spec;
 /* Returns 0, or fail() if the vport's entry would lack space for a quarantine and a few learned
  * addresses, or if `old_host` could not read it. That is the name of a member that reads no packed
- * tags, or "". A change from `before`, which may be NULL, passes if it adds nothing. */
+ * tags, or "". A change from `before`, which may be NULL, passes if it adds nothing. A control
+ * character never passes. */
 int spec_check_entry(const struct vport_spec *spec, const struct vport_spec *before,
 		     const char *old_host);
 

@@ -85,13 +85,6 @@ static void print_rows(struct table *table)
 	table->nr_cells = 0;
 }
 
-void hide_controls(char *text)
-{
-	for (; text && *text; text++)
-		if ((unsigned char)*text < ' ' || *text == 0x7f)
-			*text = '?';
-}
-
 void table_cell(struct table *table, enum color color, const char *format, ...)
 {
 	size_t column, width;

@@ -9,6 +9,7 @@
 #include <stddef.h>
 
 #include "command.h"
+#include "utf8.h"
 #include "util.h"
 
 #define MAX_COLUMNS 16
@@ -32,10 +33,6 @@ struct table;
 
 /* `columns` must outlive the table. NULL, for lack of memory, is a table that loses its cells. */
 struct table *table_new(const struct column *columns, size_t nr, bool color);
-
-/* Replaces control characters by '?': names and tags are untrusted, and could hold terminal
- * escapes. `text` may be NULL. */
-void hide_controls(char *text);
 
 /* Adds the next cell, after hide_controls(). A row ends with its last column. */
 void table_cell(struct table *table, enum color color, const char *format, ...)

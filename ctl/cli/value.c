@@ -9,6 +9,7 @@
 #include "device_name.h"
 #include "json.h"
 #include "policy/language/words.h"
+#include "utf8.h"
 #include "value.h"
 
 #define MAX_SECONDS 1e9
@@ -121,14 +122,6 @@ const char *check_forgotten(const char *value)
 	return strcmp(value, "all") == 0 ? NULL : check_address(value);
 }
 
-static bool is_printable(const char *text)
-{
-	for (; *text; text++)
-		if ((unsigned char)*text < ' ' || *text == 0x7f)
-			return false;
-	return true;
-}
-
 static const char *check_one_tag(const char *tag, size_t len)
 {
 	const char *key = tag + (tag[0] == '+'), *equals = memchr(tag, '=', len);
@@ -144,7 +137,7 @@ static const char *check_one_tag(const char *tag, size_t len)
 
 const char *check_tag(const char *value)
 {
-	const char *wrong = is_printable(value) ? NULL : "is not a tag: it has a control character";
+	const char *wrong = has_control(value) ? "is not a tag: it has a control character" : NULL;
 
 	for (const char *tag = value; !wrong; tag++) {
 		size_t len = strcspn(tag, ",");
@@ -159,14 +152,14 @@ const char *check_tag(const char *value)
 
 const char *check_group(const char *value)
 {
-	return value[0] && strlen(value) < MAX_NAME && is_printable(value)
+	return value[0] && strlen(value) < MAX_NAME && !has_control(value)
 		       ? NULL
 		       : "is not a valid group name: 1 to 63 characters";
 }
 
 const char *check_profile(const char *value)
 {
-	if (value[0] && strlen(value) < MAX_NAME && is_printable(value) && !strchr(value, ' '))
+	if (value[0] && strlen(value) < MAX_NAME && !has_control(value) && !strchr(value, ' '))
 		return NULL;
 	return "is not a valid profile name: 1 to 63 characters, no spaces";
 }

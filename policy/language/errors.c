@@ -17,10 +17,8 @@ static void make_printable(char *text)
 
 	while (bytes) {
 		size_t length = character_length(from, bytes);
-		/* The C1 controls, U+0080 to U+009F, take two bytes. */
-		bool control = *from < ' ' || *from == 0x7f || (*from == 0xc2 && from[1] < 0xa0);
 
-		if (length && !control) {
+		if (length && !control_length(from)) {
 			memmove(to, from, length);
 			to += length;
 		} else {
