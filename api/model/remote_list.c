@@ -365,7 +365,7 @@ static int check_share_group(const struct remote_vports *remote, const struct vp
 		    !vports_meet(&vport, &other->vport))
 			return fail(-EEXIST,
 				    "share group %s has vport %s of host %s, which is in another "
-				    "address space; choose another name",
+				    "address space; give another name by --share",
 				    spec->share, other->vport.name, other->host);
 	}
 	return 0;
@@ -377,9 +377,9 @@ int remote_vports_conflict(const struct remote_vports *remote, const struct vpor
 	const struct policy_vport vport = vport_of_spec(spec);
 	struct claim_key keys[CLAIM_KEYS_MAX];
 	const size_t nr = claims_of_vport(&vport, spec->uuid, NULL, keys);
-	/* The members of a group change their network one after the other. */
-	const bool joins =
-		spec->share[0] && (!previous || strcmp(previous->share, spec->share) != 0);
+	const bool joins = spec->share[0] &&
+			   (!previous || strcmp(previous->share, spec->share) != 0 ||
+			    memcmp(&previous->by_vlan, &spec->by_vlan, sizeof(spec->by_vlan)) != 0);
 	int r = joins ? check_share_group(remote, spec) : 0;
 
 	for (size_t i = 0; i < nr; i++) {

@@ -114,6 +114,9 @@ void judge_devices(struct findings at, const json_t *status)
 	json_array_foreach (json_object_get(status, "monitoring"), i, one)
 		add_problem((struct findings){at.list, at.host, json_string_value(one) ?: "?"},
 			    PROBLEM_VPORT_MONITORING, "it is in monitor mode, and drops nothing");
+	json_array_foreach (json_object_get(status, "rule_gaps"), i, one)
+		add_problem(about(at, one, "vport"), PROBLEM_RULE_GAP, "%s",
+			    json_text_or(one, "text", "?"));
 	json_array_foreach (json_object_get(status, "unguarded"), i, one)
 		if (!json_is_true(json_object_get(one, "shut")))
 			add_problem(about(at, one, "device"), PROBLEM_UNGUARDED,

@@ -22,6 +22,9 @@
 	X(VPORT_MONITORING, "vport-monitoring", false, \
 	  "look at `dfwctl drops`, and end monitor mode with `dfwctl vport set VPORT --mode " \
 	  "enforce`") \
+	X(RULE_GAP, "rule-gap", false, \
+	  "name the addresses in the policy, and remove the prefix or the rules with host names " \
+	  "from the vport; see NETWORKS in dfwctl(8)") \
 	X(UNGUARDED, "unguarded", false, \
 	  "add a vport, or block such devices with `dfwctl bridge guard` or `routed guard`") \
 	X(GUARD, "guard", false, \
@@ -122,7 +125,7 @@ void judge_uplink(struct findings at, const json_t *uplink);
  * it asks dfwsyncd and adds those of the cluster. NULL: no memory. */
 json_t *problems_find(const char *instance, const json_t *status, bool cluster);
 /* Sets "attached", "open" and "shut" of a status from the devices themselves, "quarantined",
- * "monitoring" and "followers". Returns as in view.h. */
+ * "monitoring", "rule_gaps" and "followers". Returns as in view.h. */
 int status_read_back(const char *instance, json_t *status);
 /* Returns an array with a sentence for each secret of the instance that other users can read. */
 json_t *secrets_readable(const char *instance);

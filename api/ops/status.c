@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* status and drift. */
+#include "addr.h"
 #include "api/control/request.h"
 #include "api/pins/view_pins.h"
 #include "followers.h"
@@ -12,12 +13,42 @@
 #define POLL_MS	      100
 #define NAMED_AT_MOST 5
 
+/* Adds the packets that the rules cannot tell apart at this vport to the array `gaps`. */
+static void find_rule_gaps(const char *name, const struct dfw_vport_config *config, json_t *gaps)
+{
+	char prefix[PREFIX_TEXT_LEN];
+	bool several_spaces = false;
+
+	/* With the guard, the VM uses only the addresses that it has learned, and those count. */
+	for (uint32_t i = 0; i < config->nr_addresses && i < DFW_VPORT_ADDRESSES; i++)
+		if (config->address_flags[i] & DFW_ADDRESS_ONCE_USED &&
+		    config->address_bits[i] != DFW_ADDR_BITS &&
+		    !(config->profile.flags & DFW_PROFILE_GUARD_ADDRESS))
+			json_array_append_new(
+				gaps, json_pack("{s:s, s:s++}", "vport", name, "text",
+						"another vport overlaps its prefix ",
+						prefix_format(&config->addresses[i],
+							      config->address_bits[i], prefix),
+						", so allowances and denials by group miss that"));
+	for (size_t i = 0; i < ARRAY_SIZE(config->spaces.vlans); i++)
+		several_spaces |= dfw_space_of(&config->spaces, config->spaces.vlans[i]) !=
+				  dfw_space_of(&config->spaces, 0);
+	if (several_spaces && config->flags & DFW_VPORT_NAMES)
+		json_array_append_new(gaps,
+				      json_pack("{s:s, s:s}", "vport", name, "text",
+						"a DNS answer in one of its address spaces "
+						"counts for its rules with host names in all"));
+}
+
 /* Counts the vport's device in the status. */
 static int count_device(const struct shown_vport *vport, void *status)
 {
 	const struct view_device *device = &vport->device;
 	const bool open = device->state == DEVICE_OPEN;
 
+	if (vport->realised)
+		find_rule_gaps(vport->name, &vport->view.config,
+			       json_object_get(status, "rule_gaps"));
 	if (vport_json_quarantined(vport->stored))
 		json_array_append_new(json_object_get(status, "quarantined"),
 				      json_string(vport->name));
@@ -51,9 +82,9 @@ int status_read_back(const char *instance, json_t *status)
 
 	/* The kernel's vports can be examined even if the file is damaged. */
 	vports_stored(instance, &stored);
-	json_object_update_new(status, json_pack("{s:i, s:[], s:[], s:[], s:[], s:[]}", "attached",
-						 0, "open", "shut", "quarantined", "monitoring",
-						 "host_vports"));
+	json_object_update_new(status, json_pack("{s:i, s:[], s:[], s:[], s:[], s:[], s:[]}",
+						 "attached", 0, "open", "shut", "quarantined",
+						 "monitoring", "host_vports", "rule_gaps"));
 	json_object_set_new(status, "followers", followers_read(instance));
 	r = vports_each_shown(instance, stored, count_device, status);
 	return r == -ENOENT ? 0 : r;
@@ -168,6 +199,10 @@ static const struct field status_fields[] = {
 	 "array of the names of this host's vports that are in quarantine"},
 	{"monitoring", IS_ARRAY,
 	 "array of the names of this host's vports that are in monitor mode"},
+	{"rule_gaps", IS_ARRAY,
+	 "array of the limits that make rules inexact at this host's vports"},
+	{"rule_gaps[].vport", IS_STRING, "name of the vport"},
+	{"rule_gaps[].text", IS_STRING, "the limit, in words"},
 	{"host_vports", IS_ARRAY, "array of the vports that filter the host's own packets"},
 	{"host_vports[].vport", IS_STRING, "its name"},
 	{"host_vports[].dev", IS_STRING | OR_NULL, "its device"},

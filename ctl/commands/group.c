@@ -167,7 +167,7 @@ static const char *changed_group(const struct invocation *call)
 static enum exit_status print_members_changed(const struct invocation *call, const json_t *result)
 {
 	const bool added = json_object_get(result, "added");
-	const char *done = added ? "added" : "removed";
+	const char *done = added ? "added" : "removed", *network = given_value(call, "--network");
 	const json_int_t changed = json_number(result, done), now = json_number(result, "members");
 	const json_int_t permanent = json_number(result, "permanent");
 
@@ -179,6 +179,11 @@ static enum exit_status print_members_changed(const struct invocation *call, con
 		return EXIT_DONE;
 	if (json_object_get(result, "local"))
 		complain("note: only this host has changed: it is no operator");
+	else if (network && network_is_in(network, NETWORK_LOCAL) && !given(call, "--local") &&
+		 !given(call, "--host"))
+		complain("note: each host has a network %s of its own, and this holds in all of "
+			 "them; --host chooses one",
+			 network);
 	if (given(call, "--replace"))
 		printf("group %s: %" JSON_INTEGER_FORMAT " added, %" JSON_INTEGER_FORMAT
 		       " removed, %" JSON_INTEGER_FORMAT " at run time now\n",

@@ -63,6 +63,10 @@ static void open_lines(struct table *table, const json_t *status)
 		table_line(table, "monitoring", COLOR_YELLOW, "vport %s drops nothing",
 			   json_string_value(vport));
 	}
+	json_array_foreach (json_object_get(status, "rule_gaps"), i, vport) {
+		table_line(table, "rule gap", COLOR_YELLOW, "vport %s: %s",
+			   json_text_or(vport, "vport", "?"), json_text_or(vport, "text", "?"));
+	}
 	json_array_foreach (json_object_get(status, "quarantined"), i, vport) {
 		table_line(table, "quarantined", COLOR_RED, "vport %s", json_string_value(vport));
 	}

@@ -69,7 +69,26 @@ static void test_tools(void)
 		poll(NULL, 0, 2000); /* dfwd hears of it */
 		CHECK(fails("vport set vm2 --share routers", 2, "another address space"));
 		CHECK(does("vport set vm1 --share routers"));
+		CHECK(fails("vport set vm1 --network beta", 2, "another address space"));
+		CHECK(does("vport set vm1 --network acme/back") &&
+		      does("vport set vm1 --network acme"));
 		CHECK(does("vport set vm1 --share=") && does("vport set web --share="));
+	}
+	TEST("status names a prefix that denials by group miss, and a trunk that mixes host names")
+	{
+		on(0);
+		CHECK(does("vport add gate --dev tap3 --mac 02:00:00:00:77:05 --ip 10.77.0.0/24 "
+			   "--vlan 10,20 --network acme"));
+		CHECK(shows("-j status", "{'rule_gaps':[]}"));
+		CHECK(does("vport set gate --profile bare"));
+		CHECK(shows("status", "gate*overlaps its prefix 10.77.0.0/24"));
+		CHECK(does("vport set gate --ip 10.78.0.0/24 --network acme --network 20=beta"));
+		CHECK(shows("-j status", "{'rule_gaps':[]}"));
+		CHECK(does("rule add named: allow out to fqdn example.org --wait 30"));
+		CHECK(shows("status", "gate*host names"));
+		CHECK(does("vport set gate --network acme --network 20=acme/back"));
+		CHECK(shows("-j status", "{'rule_gaps':[]}"));
+		CHECK(does("vport del gate") && does("policy apply --wait 30 " POLICY_FILE));
 	}
 	TEST("lint takes the same address in two networks for two")
 	{
@@ -156,6 +175,20 @@ static void test_hosts(void)
 		on(2);
 		CHECK(soon_reaches(PEER, 1, 80, false) && reaches(PEER, 1, 7000));
 		CHECK(shows("-j status --drift", "[{'drifted':[]},{'drifted':[]},{'drifted':[]}]"));
+	}
+	TEST("a block in a local network holds on each host and says so, unless it names a host")
+	{
+		on(0);
+		CHECK(does("block --network local/nat --host h1 10.77.0.9") &&
+		      !strstr(printed, "each host"));
+		on(2);
+		CHECK(reaches(PEER, 1, 7000));
+		on(1);
+		CHECK(!reaches(PEER, 2, 80));
+		on(0);
+		CHECK(shows("block --network local/nat 10.77.0.9", "each host"));
+		on(2);
+		CHECK(!reaches(PEER, 1, 7000));
 	}
 }
 
