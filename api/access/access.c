@@ -4,11 +4,13 @@
 #include "addr.h"
 #include "api/control/audit_log.h"
 #include "api/model/tokens.h"
+#include "api/ops/advice.h"
 #include "api/ops/history.h"
 #include "api/ops/naming.h"
 #include "api/pins/view.h"
 #include "clock.h"
 #include "part.h"
+#include "policy/language/model.h"
 #include "prefix_list.h"
 #include "rights.h"
 
@@ -27,6 +29,7 @@ struct guarded {
 	struct part part;
 	const char *request; /* an editor's arguments, as JSON */
 	uint64_t read_ns;
+	size_t skip; /* elements that the editor wants to leave out first */
 	size_t left; /* elements that the editor still wants */
 };
 
@@ -89,8 +92,9 @@ static bool is_within_part(const struct guarded *call, const char *key, const js
 	if (among_words("addr from to", key))
 		return text && may_name_end(call, text);
 	/* A number would be an earlier generation, with all tiers. */
-	if (strcmp(key, "after") == 0 && call->right->concern != ABOUT_POLICY)
-		return json_is_object(value);
+	if (call->row == OPERATION(policy_diff))
+		return strcmp(key, "after") == 0 ? json_is_object(value)
+						 : text && strcmp(text, "active") == 0;
 	return true;
 }
 
@@ -197,6 +201,14 @@ static int confine_arguments(const struct dfw_context *context, struct guarded *
 
 	if (json_string_length(json_object_get(arguments, "comment")) > COMMENT_BYTES)
 		return forbid(context, "an editor's comment has at most %d bytes", COMMENT_BYTES);
+	if (call->part.trespasser && call->row->writes &&
+	    (right->concern == ABOUT_POLICY || right->concern == ABOUT_GROUPS))
+		return forbid(context,
+			      "tier %s also decides at a host, or at a trunk with other networks: "
+			      "an operator must except that vport from the tier",
+			      call->part.trespasser->name);
+	call->skip = (size_t)json_number(arguments, "skip");
+	json_object_del(arguments, "skip");
 	json_object_foreach_safe (arguments, next, key, value) {
 		if (!among_words(right->arguments, key) && json_is_false(value)) {
 			json_object_del(arguments, key);
@@ -259,9 +271,19 @@ static bool is_editors_element(const struct guarded *call, const json_t *element
 	}
 }
 
-/* Lets "ends" of a result of policy-diff count only the flows that it still lists. */
-static void count_ending_flows(json_t *diff)
+/* Lets "ends" of a result of policy-diff count only the flows that it still lists, and gives each
+ * change a text without addresses. */
+static void mend_withheld_diff(json_t *diff)
 {
+	json_t *change;
+	size_t i;
+
+	json_array_foreach (json_object_get(diff, "changes"), i, change)
+		json_object_set_new(change, "text",
+				    json_sprintf("service %s, with some or all peers%s%s",
+						 json_text_or(change, "service", "?"),
+						 json_text(change, "when") ? ", " : "",
+						 json_text_or(change, "when", "")));
 	if (json_object_get(diff, "ends"))
 		json_object_set_new(
 			diff, "ends",
@@ -274,6 +296,7 @@ static void withhold_by_role(const struct guarded *call, json_t *value)
 	const char *key;
 	json_t *inner;
 	void *next;
+	size_t i;
 
 	if (!token_has(call->person, "role", "operator"))
 		withhold_frames(value);
@@ -286,11 +309,14 @@ static void withhold_by_role(const struct guarded *call, json_t *value)
 	withhold_foreign(&call->part, right_find("policy-diff")->withheld,
 			 json_object_get(value, "diff"));
 	json_object_del(json_object_get(value, "arguments"), "main");
-	count_ending_flows(json_object_get(value, "diff"));
+	mend_withheld_diff(json_object_get(value, "diff"));
 	if (call->right->concern == ABOUT_POLICY || call->right->concern == ABOUT_CHANGES)
 		return;
 	withhold_foreign(&call->part, call->right->withheld, value);
-	count_ending_flows(value);
+	mend_withheld_diff(value);
+	/* The steps of a trace put its members into words, so only those that stay may count. */
+	json_array_foreach (json_object_get(value, "frames"), i, inner)
+		json_object_set_new(inner, "steps", trace_steps(value, inner));
 }
 
 /* Implements the context's `each`. */
@@ -300,9 +326,11 @@ static int pass_element(json_t *element, void *data)
 
 	if (call->editor && call->right->concern == ABOUT_PACKETS &&
 	    monotonic_ns() >= call->read_ns + PART_NS) {
+		const int r = part_read_active(&call->part, call->given->instance);
+
+		if (r < 0)
+			return r;
 		call->read_ns = monotonic_ns();
-		if (part_read_active(&call->part, call->given->instance) < 0)
-			return 1;
 	}
 	if (element && call->editor && !is_editors_element(call, element))
 		return 0;
@@ -315,7 +343,8 @@ static int pass_element(json_t *element, void *data)
 static void filter_reply(struct guarded *call, bool newest, json_t *reply)
 {
 	json_t *result = json_object_get(reply, "result"), *kept, *element;
-	size_t i, nr = 0;
+	_cleanup_json_ json_t *own = NULL;
+	size_t i, nr;
 	const char *key;
 	void *next;
 
@@ -329,15 +358,16 @@ static void filter_reply(struct guarded *call, bool newest, json_t *reply)
 		withhold_by_role(call, result);
 		return;
 	}
-	json_array_foreach (result, i, element)
-		nr += !call->editor || is_editors_element(call, element);
+	own = json_array();
 	kept = json_array();
-	json_array_foreach (result, i, element) {
-		if ((call->editor && !is_editors_element(call, element)) ||
-		    (newest ? nr-- > call->left : json_array_size(kept) >= call->left))
-			continue;
-		withhold_by_role(call, element);
-		json_array_append(kept, element);
+	json_array_foreach (result, i, element)
+		if (!call->editor || is_editors_element(call, element))
+			json_array_append(own, element);
+	nr = json_array_size(own);
+	for (i = newest && nr > call->left ? nr - call->left : call->skip;
+	     i < nr && json_array_size(kept) < call->left; i++) {
+		withhold_by_role(call, json_array_get(own, i));
+		json_array_append(kept, json_array_get(own, i));
 	}
 	if (json_object_set_new(reply, "result", kept) < 0)
 		json_object_del(reply, "result");

@@ -8,7 +8,6 @@
 
 #define THING_LEN     (sizeof("service ") + SPEC_TAG_BYTES)
 #define SHARED_PREFIX "shared-"
-#define OWN_PREFIX    "dfw-"	     /* dfw itself gives these names a meaning */
 #define FOLLOWED      "/dfw-follow/" /* a platform writes these files */
 
 static const char *const sections[][2] = {
@@ -242,53 +241,96 @@ json_t *part_rest(const struct part *part)
 
 /* ---- Vports ---------------------------------------------------------------------------------- */
 
-/* Whether the tier is confined, and to this vport. The compiler selects in the same way. */
-static bool is_confined_to(const struct tier *tier, const struct policy_vport *vport)
+/* Whether the tier is confined to the vport. The compiler selects in the same way. */
+static bool is_confined_to(const struct tier *tier, const struct vport_query *query)
 {
 	bool in = false, only_negated = true;
 
 	for (size_t i = 0; i < tier->applied_to.nr; i++) {
 		const struct operand *operand = &tier->applied_to.items[i];
-		const bool meant = vport_meant(&(struct vport_query){.vport = vport}, operand);
+		const bool meant = vport_meant(query, operand);
 
 		if (operand->negated && meant)
 			return false;
 		in |= meant;
 		only_negated &= operand->negated;
 	}
-	return tier->applied_to.nr && (in || only_negated);
+	return in || only_negated;
 }
 
-/* Whether all of the vport's packets are in the editor's networks. */
-static bool is_in_editors_networks(const struct part *part, const struct policy_vport *vport)
+struct vport_sorting {
+	struct part *part;
+	const struct tier **tiers; /* the editor's confined ones, up to a NULL */
+	unsigned char *known;	   /* for struct vport_query */
+};
+
+/* Returns one of the editor's tiers that is confined to the vport, or NULL. */
+static const struct tier *editors_tier_at(const struct vport_sorting *sorting,
+					  const struct policy_vport *vport)
 {
-	bool untagged = false;
+	const struct tier **tier = sorting->tiers;
 
-	for (size_t i = 0; i < vport->nr_networks; i++) {
-		if (!is_editors_network(part, vport->networks[i].name))
-			return false;
-		untagged |= !vport->networks[i].vlan;
-	}
-	return untagged || is_editors_network(part, POLICY_DEFAULT_NETWORK);
+	memset(sorting->known, 0, sorting->part->policy->groups.nr);
+	while (*tier && !is_confined_to(*tier, &(struct vport_query){vport, sorting->known}))
+		tier++;
+	return *tier;
 }
 
-/* Adds a vport to part->vports. Returns 0 or -ENOMEM. */
+/* Whether the vport would be the editor's if it had only this network. */
+static bool is_editors_in(const struct vport_sorting *sorting, struct policy_vport vport,
+			  struct policy_network network)
+{
+	network.vlan = 0;
+	vport.networks = &network;
+	vport.nr_networks = 1;
+	return is_editors_network(sorting->part, network.name) || editors_tier_at(sorting, &vport);
+}
+
+/* Adds a vport to part->vports. A trunk must be the editor's in each of its networks. Returns 0 or
+ * -ENOMEM. */
 static int part_add_vport(const struct vport_spec *spec, void *data)
 {
 	const struct policy_vport vport = vport_of_spec(spec);
-	struct part *part = data;
-	bool own = is_in_editors_networks(part, &vport);
+	const struct vport_sorting *sorting = data;
+	struct part *part = sorting->part;
+	bool own = true, untagged = false;
 	json_t *tags;
 
-	for (size_t i = 0; i < part->policy->tiers.nr && !own; i++)
-		own = json_object_get(part->tiers, part->policy->tiers.items[i]->name) &&
-		      is_confined_to(part->policy->tiers.items[i], &vport);
+	for (size_t i = 0; i < spec->nr_networks; i++) {
+		own = own && is_editors_in(sorting, vport, spec->networks[i]);
+		untagged |= !spec->networks[i].vlan;
+	}
+	if (own && !untagged)
+		own = is_editors_in(sorting, vport,
+				    (struct policy_network){.name = POLICY_DEFAULT_NETWORK});
+	/* A host's vport is never the editor's. A tier has to name it, and not just its network. */
+	if (spec->type[0] ? !is_editors_in(sorting, vport, (struct policy_network){.name = "?"})
+			  : !own && spec->nr_networks > untagged)
+		part->trespasser = part->trespasser ?: editors_tier_at(sorting, &vport);
 	/* Requests go by name, so all vports of one name must be the editor's. */
 	own &= !spec->type[0] && !json_is_false(json_object_get(part->vports, spec->name));
 	tags = own ? json_object() : json_false();
 	for (size_t i = 0; own && i < spec->nr_tags; i++)
 		json_object_set_new(tags, spec->tags[i].key, json_string(spec->tags[i].value));
 	return json_object_set_new(part->vports, spec->name, tags) < 0 ? -ENOMEM : 0;
+}
+
+/* Fills part->vports. Returns 0 or a negative errno. */
+static int sort_vports(struct part *part, const char *instance)
+{
+	const struct policy *policy = part->policy;
+	_cleanup_free_ const struct tier **tiers =
+		calloc(policy->tiers.nr + 1, sizeof(struct tier *));
+	_cleanup_free_ unsigned char *known = malloc(policy->groups.nr + 1);
+
+	if (!tiers || !known)
+		return -ENOMEM;
+	for (size_t i = 0, nr = 0; i < policy->tiers.nr; i++)
+		if (policy->tiers.items[i]->applied_to.nr &&
+		    part_owns(part, "tier", policy->tiers.items[i]->name))
+			tiers[nr++] = policy->tiers.items[i];
+	return naming_each_vport(instance, part_add_vport,
+				 &(struct vport_sorting){part, tiers, known});
 }
 
 bool part_has_vport(const struct part *part, const char *name)
@@ -304,7 +346,7 @@ int part_read_active(struct part *part, const char *instance)
 
 	if (r < 0)
 		return r;
-	r = part_read(part, saved, &errors) ?: naming_each_vport(instance, part_add_vport, part);
+	r = part_read(part, saved, &errors) ?: sort_vports(part, instance);
 	if (r == 0)
 		return 0;
 	part_free(part);

@@ -11,6 +11,7 @@
 #include "api/ops/operation.h"
 
 #define PART_TEXT_MOST (1 << 20) /* bytes of an editor's policy */
+#define OWN_PREFIX     "dfw-"	 /* dfw itself gives these names a meaning */
 
 /* Set `person`, zero the rest, and call part_read(). The sets are objects. */
 struct part {
@@ -23,6 +24,8 @@ struct part {
 	json_t *foreign;  /* the set of the things that the rest of the policy uses */
 	json_t *visible;  /* the set of the things that the editor may use */
 	json_t *vports;	  /* {name: its tags, or false if it is not the editor's} */
+	/* One of the editor's tiers whose network has another's trunk, or a host; or NULL. */
+	const struct tier *trespasser;
 };
 
 /* ---- part.c ---------------------------------------------------------------------------------- */

@@ -5,6 +5,7 @@
 #include "api/ops/history.h"
 #include "part.h"
 #include "policy/language/model.h"
+#include "utf8.h"
 
 #define VIEW_FILE "policy.dfw"
 
@@ -197,6 +198,11 @@ static int check_edited_view(const struct dfw_context *context, const struct par
 			return forbid(context, "%s: only an operator changes its applied-to",
 				      thing);
 	}
+	/* They need no declaration, and a group around them would show their members. */
+	json_object_foreach (edited->visible, thing, one)
+		if (strstr(thing, "group " OWN_PREFIX) == thing &&
+		    !json_object_get(part->visible, thing))
+			return forbid(context, "only an operator uses the %s", thing);
 	json_object_foreach (part->tiers, thing, one)
 		if (!part_declaration(edited, "tier", thing))
 			return forbid(context, "tier %s is missing: only an operator removes it",
@@ -297,10 +303,8 @@ static int splice_blocks(const struct part *part, const struct part *edited, jso
 /* Whether a text has a control character other than a tab or the end of a line. */
 static bool steers_terminal(const char *text)
 {
-	for (const unsigned char *at = (const unsigned char *)text; *at; at++)
-		if ((iscntrl(*at) && *at != '\t' && *at != '\n' &&
-		     !(*at == '\r' && at[1] == '\n')) ||
-		    (*at == 0xc2 && at[1] < 0xa0))
+	for (const char *at = text; *at; at++)
+		if (control_length(at) && !strchr("\t\n", *at) && strncmp(at, "\r\n", 2) != 0)
 			return true;
 	return false;
 }

@@ -29,7 +29,7 @@ static const struct right rights[] = {
 	{.operation = "flow-list", .concern = ABOUT_PACKETS,
 	 .arguments = FILTER " state rule older_ms younger_ms min_rate sort most expired"},
 	{.operation = "flow-kill", .concern = ABOUT_NOBODY, .arguments = FILTER, .needed = "vport"},
-	{.operation = "flow-history", .concern = ABOUT_NOBODY, 
+	{.operation = "flow-history", .concern = ABOUT_NOBODY,
 	 .withheld = "more notes keys count reported_by",
 	 .arguments = "ago_ms before_ms sum_by outside ends network addr proto port verdict "
 		      "limit"},
@@ -45,7 +45,7 @@ static const struct right rights[] = {
 
 	/* Vports. Only an operator gives out devices, addresses, profiles and modes. */
 	{.operation = "vport-list", .concern = ABOUT_VPORTS, .withheld = "conflict_text",
-	 .arguments = "match on"},
+	 .arguments = "match on most skip"},
 	{.operation = "vport-show", .concern = ABOUT_VPORTS, .arguments = "vport",
 	 .withheld = "conflict_text held_why"},
 	{.operation = "vport-set", .concern = ABOUT_VPORTS,
@@ -80,7 +80,7 @@ static const struct right rights[] = {
 	{.operation = "rule-del", .concern = ABOUT_POLICY, .withheld = OF_OTHERS,
 	 .arguments = "rule tier " WRITING},
 	{.operation = "policy-history", .concern = ABOUT_CHANGES, .withheld = "main"},
-	{.operation = "policy-diff", .concern = ABOUT_NOBODY, .arguments = "after",
+	{.operation = "policy-diff", .concern = ABOUT_NOBODY, .arguments = "before after",
 	 .withheld = "remote local text nr_vports past_gone past_notes count reported_by"},
 	{.operation = "policy-lint"},
 	{.operation = "policy-suggest"},

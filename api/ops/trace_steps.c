@@ -134,6 +134,8 @@ static json_t *said_of_rule(const json_t *frame)
 
 	if (!json_text(frame, "rule"))
 		return json_string("no rule is consulted");
+	if (!json_text(frame, "text"))
+		return json_string(json_text(frame, "rule"));
 	if (file && json_number(frame, "line"))
 		return json_sprintf("%s, %s:%lld: %s", json_text(frame, "rule"), file,
 				    json_number(frame, "line"), json_text(frame, "text"));

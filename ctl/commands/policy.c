@@ -66,6 +66,8 @@ static void print_generation(const struct invocation *call, const json_t *result
 	if (given(call, "--wait"))
 		printf(": active on %zu of %zu host%s", hosts ?: 1, hosts ?: 1,
 		       hosts > 1 ? "s" : "");
+	else if (!from && !json_object_get(result, "vports")) /* an editor gets no numbers */
+		printf(": applied");
 	else if (!from && !vports)
 		printf(": active for each vport that is added, see `dfwctl vport add`");
 	else if (!from)

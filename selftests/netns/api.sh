@@ -76,6 +76,15 @@ editors_history() {
         because "$(cat out)"
 }
 it "an editor learns that a history is incomplete, although not why" editors_history
+editors_dry_run() {
+    local -x DFW_TOKEN
+    DFW_TOKEN=$(ctl token add eda --role editor --tier own 2>/dev/null) &&
+        echo 'tier own applied-to vport vm1 { r: allow out }' | ctl policy apply - >out 2>&1 &&
+        far rule add --dry-run --tier own allow in service ssh >out 2>&1 &&
+        grep -q 'service tcp 22' out && far rule add --tier own allow in service ssh >out 2>&1 &&
+        grep -q ': applied' out && ctl policy apply web.dfw >out || because "$(cat out)"
+}
+it "an editor tries a rule, and adds it" editors_dry_run
 far_top() {
     DFW_SERVER=$API_URL DFW_CA=$TMP/ca-$ID.pem \
         mux_runs 100 "nsenter --net=/run/netns/$HOST $DFWCTL top" &&
