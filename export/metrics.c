@@ -296,7 +296,7 @@ static int print_vport_metrics(FILE *out, const char *instance)
 		samples.lines[i] = json_array();
 	/* The kernel's vports can be examined even if the file is damaged. */
 	vports_stored(instance, &stored);
-	r = vports_each_shown(instance, stored, sample_vport, &samples);
+	r = vports_each_shown(instance, stored, 0, sample_vport, &samples);
 	for (size_t i = 0; i < FAMILIES; i++) {
 		print_head(out, families[i].name, families[i].type, families[i].help);
 		json_array_foreach (samples.lines[i], k, line)

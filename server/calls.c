@@ -65,22 +65,6 @@ void api_events(const struct api_request *request)
 
 /* ---- Operations ------------------------------------------------------------------------------ */
 
-static void answer_page_of_result(const struct api_request *request, json_t *call)
-{
-	json_t *reply = monitor_reply(request->http, MONITOR_CALL, call), *page;
-	const json_t *all = json_object_get(reply, "result");
-	size_t first, end;
-
-	if (!reply)
-		return;
-	page = json_array();
-	json_object_set_new(reply, "next", page_range(request, json_array_size(all), &first, &end));
-	for (size_t i = first; i < end; i++)
-		json_array_append(page, json_array_get(all, i));
-	json_object_set_new(reply, "result", page);
-	answer_json(request->http, 200, reply);
-}
-
 void api_operation(const struct api_request *request)
 {
 	struct http_exchange *http = request->http;
@@ -115,10 +99,15 @@ void api_operation(const struct api_request *request)
 	json_object_set(request->body, "if_match", condition);
 	if (dry)
 		json_object_set_new(request->body, "dry_run", json_true());
+	if (paged) {
+		json_t *reply = page_of_call(request, row->name, json_incref(request->body));
+
+		if (reply)
+			answer_json(http, 200, reply);
+		return;
+	}
 	call = call_request(request, row->name, json_incref(request->body));
-	if (paged)
-		answer_page_of_result(request, call);
-	else if (strstr(http_header(http, "Accept") ?: "", LINES_TYPE))
+	if (strstr(http_header(http, "Accept") ?: "", LINES_TYPE))
 		stream_call(http, LINES_TYPE, call);
 	else if (monitor_ask(http, MONITOR_CALL, call, &text))
 		http_answer(http, 200, JSON_TYPE, strdup(text), strlen(text));

@@ -71,12 +71,18 @@ bool answer_problem(struct http_exchange *http, unsigned int status, const char 
 	return answer_failed_reply(http, status, reply);
 }
 
+static size_t page_limit(const struct api_request *request)
+{
+	const size_t limit = (size_t)json_number(request->query, "limit") ?: PAGE_ITEMS;
+
+	return limit < PAGE_MAX_ITEMS ? limit : PAGE_MAX_ITEMS;
+}
+
 json_t *page_range(const struct api_request *request, size_t nr, size_t *first, size_t *end)
 {
 	const size_t offset = (size_t)json_number(request->query, "offset");
-	size_t limit = (size_t)json_number(request->query, "limit") ?: PAGE_ITEMS;
+	const size_t limit = page_limit(request);
 
-	limit = limit < PAGE_MAX_ITEMS ? limit : PAGE_MAX_ITEMS;
 	*first = offset < nr ? offset : nr;
 	*end = limit < nr - *first ? *first + limit : nr;
 	return *end < nr ? json_integer((json_int_t)*end) : json_null();
@@ -238,4 +244,35 @@ json_t *call_request(const struct api_request *request, const char *operation, j
 					       json_object_get(request->query, "host"), "local",
 					       json_object_get(request->query, "local")));
 	return call;
+}
+
+json_t *page_of_call(const struct api_request *request, const char *operation, json_t *arguments)
+{
+	const json_int_t offset = json_number(request->query, "offset");
+	const json_t *all;
+	json_t *reply, *page;
+	size_t skipped = 0, first, end;
+
+	/* The two long lists are read only up to the element that proves a next page. */
+	if (!json_object_get(arguments, "most") && !json_object_get(arguments, "skip")) {
+		if (strcmp(operation, "vport-list") == 0 &&
+		    json_object_set_new(arguments, "skip", json_integer(offset)) == 0)
+			skipped = (size_t)offset;
+		if (strcmp(operation, "vport-list") == 0 || strcmp(operation, "flow-list") == 0)
+			json_object_set_new(arguments, "most",
+					    json_integer(offset + (json_int_t)(page_limit(request) +
+									       1 - skipped)));
+	}
+	reply = monitor_reply(request->http, MONITOR_CALL,
+			      call_request(request, operation, arguments));
+	if (!reply)
+		return NULL;
+	all = json_object_get(reply, "result");
+	json_object_set_new(reply, "next",
+			    page_range(request, skipped + json_array_size(all), &first, &end));
+	page = json_array();
+	for (size_t i = first; i < end; i++)
+		json_array_append(page, json_array_get(all, i - skipped));
+	json_object_set_new(reply, "result", page);
+	return reply;
 }

@@ -66,5 +66,8 @@ json_t *call_request(const struct api_request *request, const char *operation, j
 
 /* Finds the page of the query in a list of `nr`. Returns the next offset, or JSON's null. */
 json_t *page_range(const struct api_request *request, size_t nr, size_t *first, size_t *end);
+/* Like monitor_reply() for an operation that returns a list. The reply has the query's page as its
+ * result, and "next". Takes the reference of `arguments`. */
+json_t *page_of_call(const struct api_request *request, const char *operation, json_t *arguments);
 
 #endif

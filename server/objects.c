@@ -15,12 +15,6 @@ static json_t *result_of_call(const struct api_request *request, const char *ope
 	_cleanup_json_ json_t *reply = monitor_reply(request->http, MONITOR_CALL,
 						     call_request(request, operation, arguments));
 
-	/* An object of an absent host would look deleted. */
-	if (json_object_get(reply, "missing") && strcmp(operation, "vport-list") == 0) {
-		json_object_set_new(reply, "error", json_string("the list of vports lacks a host"));
-		answer_failed_reply(request->http, 502, reply);
-		return NULL;
-	}
 	return json_incref(json_object_get(reply, "result"));
 }
 
@@ -128,11 +122,14 @@ static json_t *change_vport_object(const struct api_request *request, json_t *ch
 	json_t *object = json_object_get(change, "object"), *arguments;
 	const char *named = json_text(change, "name"), *name = named ?: json_text(object, "name");
 	_cleanup_json_ json_t *present = NULL, *result = NULL;
-	int r;
+	int r = 0;
 
-	if (!find_vport_object(request, name, &present))
+	if (find_vport_object(request, name, &present))
+		r = check_conditions(change, present) ?: object ? check_vport_object(object) : 0;
+	else if (!object && request->http->status == 502)
+		request->http->status = 0; /* vport-del also removes the vport of a lost host */
+	else
 		return NULL;
-	r = check_conditions(change, present) ?: object ? check_vport_object(object) : 0;
 	if (r < 0) {
 		answer_errno(request->http, r, NULL);
 		return NULL;
@@ -276,24 +273,40 @@ static bool open_active_text(const struct api_request *request, struct policy_te
 			 answer_problem(request->http, 500, "the active policy cannot be read"));
 }
 
+static void list_vport_objects(const struct api_request *request)
+{
+	_cleanup_json_ json_t *reply = page_of_call(request, "vport-list", json_object());
+	json_t *items = json_object_get(reply, "result");
+
+	/* An object of an absent host would look deleted. */
+	if (json_object_get(reply, "missing")) {
+		json_object_set_new(reply, "error", json_string("the list of vports lacks a host"));
+		answer_failed_reply(request->http, 502, reply);
+	} else if (reply) {
+		for (size_t i = 0; i < json_array_size(items); i++)
+			json_array_set_new(items, i, vport_object(json_array_get(items, i)));
+		answer_json(request->http, 200,
+			    json_pack("{s:O, s:O}", "items", items, "next",
+				      json_object_get(reply, "next")));
+	}
+}
+
 void objects_list(const struct api_request *request)
 {
 	_cleanup_(text_close) struct policy_text text = {};
-	_cleanup_json_ json_t *vports = NULL;
-	const bool of_vports = request->kind == OBJECT_VPORT;
 	json_t *items, *next;
 	size_t first, end;
 
-	if (of_vports ? !(vports = result_of_call(request, "vport-list", NULL))
-		      : !open_active_text(request, &text))
+	if (request->kind == OBJECT_VPORT) {
+		list_vport_objects(request);
 		return;
-	next = page_range(request,
-			  of_vports ? json_array_size(vports) : text_count(&text, request->kind),
-			  &first, &end);
+	}
+	if (!open_active_text(request, &text))
+		return;
+	next = page_range(request, text_count(&text, request->kind), &first, &end);
 	items = json_array();
 	for (size_t i = first; i < end; i++)
-		json_array_append_new(items, of_vports ? vport_object(json_array_get(vports, i))
-						       : text_object(&text, request->kind, i));
+		json_array_append_new(items, text_object(&text, request->kind, i));
 	answer_json(request->http, 200, json_pack("{s:o, s:o}", "items", items, "next", next));
 }
 

@@ -172,7 +172,7 @@ const struct operation operation_vport_del = {
 const struct operation operation_vport_remove = {
 	.name = "vport-remove",
 	.arguments = vport_arguments,
-	.nr_arguments = 1,
+	.nr_arguments = 3,
 	.writes = true,
 	.runner = IN_DFWSYNCD,
 };

@@ -15,10 +15,19 @@
 
 /* ---- vport-list ------------------------------------------------------------------------------ */
 
-/* Appends the vport to the array `list`. */
-static int add_shown_vport(const struct shown_vport *vport, void *list)
+struct own_listing {
+	struct vport_page page;
+	const char *host; /* NULL: it is not named */
+};
+
+/* Offers the vport to the page. Returns as vport_page_add(). */
+static int add_shown_vport(const struct shown_vport *vport, void *data)
 {
-	return json_array_append_new(list, vport_json(vport)) < 0 ? -ENOMEM : 0;
+	struct own_listing *listing = data;
+	_cleanup_json_ json_t *json = vport_json(vport);
+
+	json_object_set_new(json, "host", json_string(listing->host));
+	return json ? vport_page_add(&listing->page, json) : -ENOMEM;
 }
 
 /* Adds the conflicts that this host's dfwd knows to an array of vports. Returns 0 or fail(). */
@@ -47,16 +56,20 @@ static int add_conflicts(const char *instance, const json_t *vports)
 	return 0;
 }
 
-/* Lists the vports of this host. Returns 0 or fail(). */
-static int list_own_vports(const char *instance, json_t **result)
+/* Lists the vports of this host, whose name is `host` or NULL. Returns 0 or fail(). */
+static int list_own_vports(const char *instance, const char *host, const json_t *arguments,
+			   json_t **result)
 {
 	_cleanup_json_ json_t *stored = NULL;
+	struct own_listing listing = {.host = host};
 	int r = vports_stored(instance, &stored);
+	size_t first;
 
 	if (r < 0)
 		return r;
-	*result = json_array();
-	r = vports_each_shown(instance, stored, add_shown_vport, *result);
+	listing.page = vport_page_begin(arguments, &first);
+	*result = listing.page.list;
+	r = vports_each_shown(instance, stored, first, add_shown_vport, &listing);
 	return r < 0 ? pins_fail(instance, NULL, r) : add_conflicts(instance, *result);
 }
 
@@ -126,9 +139,8 @@ static int list_cluster_vports(const struct dfw_context *context, const json_t *
 			       json_t **result)
 {
 	_cleanup_free_ char *own = context->local ? NULL : own_host_name(context->instance);
-	_cleanup_json_ json_t *registry = NULL, *local = NULL, *asked = json_deep_copy(arguments);
-	json_t *vport;
-	size_t i;
+	_cleanup_json_ json_t *registry = NULL, *asked = json_deep_copy(arguments);
+	json_t *vports;
 	int r;
 
 	if (own && context->host)
@@ -141,15 +153,12 @@ static int list_cluster_vports(const struct dfw_context *context, const json_t *
 		return r;
 	if (r < 0)
 		reply_lacks(context, NULL, failure_text(r));
-	if (!registry) {
-		r = list_own_vports(context->instance, &local);
-		json_array_foreach (local, i, vport)
-			json_object_set_new(vport, "host", json_string(own));
-		*result = vports_narrowed(local, arguments);
-		return r < 0 || *result ? r : -ENOMEM;
-	}
+	if (!registry)
+		return list_own_vports(context->instance, own, arguments, result);
 	/* A dfwsyncd of release 0.2 sends all vports. */
-	*result = vports_narrowed(json_object_get(registry, "vports"), asked);
+	vports = json_object_get(registry, "vports");
+	*result = json_object_get(registry, "narrowed") ? json_incref(vports)
+							: vports_narrowed(vports, asked);
 	settle_states(context->instance, own, *result);
 	return *result ? 0 : -ENOMEM;
 }
@@ -254,6 +263,7 @@ static const struct field vport_list_arguments[] = {
 	{"match", IS_STRING,
 	 "only with this tag K=V, or this text in the name, an address or a tag"},
 	{"on", IS_STRING, "only those on this host"},
+	{"skip", IS_INTEGER, "leave out the first so many"},
 	{"most", IS_INTEGER, "only the first so many"},
 };
 

@@ -42,7 +42,7 @@ int vport_read(struct device_probe *probe, const char *name, const json_t *store
 	return 0;
 }
 
-int vports_each_shown(const char *instance, const json_t *stored,
+int vports_each_shown(const char *instance, const json_t *stored, size_t skip,
 		      int (*each)(const struct shown_vport *vport, void *data), void *data)
 {
 	_cleanup_probe_ struct device_probe probe = {};
@@ -65,11 +65,11 @@ int vports_each_shown(const char *instance, const json_t *stored,
 		json_array_append(names, (json_t *)entry);
 	r = json_sort_by(names, "name");
 	device_probe_open(&probe, instance);
-	json_array_foreach (names, i, entry) {
-		r = r ?: vport_read(&probe, json_text(entry, "name"), stored, &vport);
+	for (i = skip; r == 0 && (entry = json_array_get(names, i)); i++) {
+		r = vport_read(&probe, json_text(entry, "name"), stored, &vport);
 		r = r == -ENOENT ? 0 : r ?: each(&vport, data);
 	}
-	return r;
+	return r < 0 ? r : 0;
 }
 
 bool vport_json_quarantined(const json_t *vport)
@@ -280,18 +280,39 @@ static bool vport_has_text(const json_t *vport, const char *text)
 	return strstr(json_text_or(vport, "name", ""), text);
 }
 
+struct vport_page vport_page_begin(const json_t *arguments, size_t *first)
+{
+	struct vport_page page = {.match = json_text(arguments, "match"),
+				  .on = json_text(arguments, "on"),
+				  .skip = (size_t)json_number(arguments, "skip"),
+				  .most = (size_t)json_number(arguments, "most") ?: SIZE_MAX,
+				  .list = json_array()};
+
+	*first = page.match || page.on ? 0 : page.skip;
+	page.skip -= *first;
+	return page;
+}
+
+int vport_page_add(struct vport_page *page, json_t *vport)
+{
+	if ((page->match && !vport_has_text(vport, page->match)) ||
+	    (page->on && strcmp(json_text_or(vport, "host", ""), page->on) != 0))
+		return 0;
+	if (page->skip)
+		page->skip--;
+	else if (json_array_append(page->list, vport) < 0)
+		return -ENOMEM;
+	return json_array_size(page->list) >= page->most;
+}
+
 json_t *vports_narrowed(const json_t *vports, const json_t *arguments)
 {
-	const char *match = json_text(arguments, "match"), *on = json_text(arguments, "on");
-	const size_t most = (size_t)json_number(arguments, "most") ?: SIZE_MAX;
-	_cleanup_json_ json_t *kept = json_array();
-	json_t *vport;
 	size_t i;
+	struct vport_page page = vport_page_begin(arguments, &i);
+	_cleanup_json_ json_t *list = page.list;
+	int r = 0;
 
-	json_array_foreach (vports, i, vport)
-		if (json_array_size(kept) < most && (!match || vport_has_text(vport, match)) &&
-		    (!on || strcmp(json_text_or(vport, "host", ""), on) == 0) &&
-		    json_array_append(kept, vport) < 0)
-			return NULL;
-	return TAKE_PTR(kept);
+	for (; r == 0 && i < json_array_size(vports); i++)
+		r = vport_page_add(&page, json_array_get(vports, i));
+	return r < 0 ? NULL : TAKE_PTR(list);
 }

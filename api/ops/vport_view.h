@@ -44,11 +44,23 @@ const char *vport_state_text(const json_t *vport, enum device_state device, bool
 /* Returns the object that `vport show -j` prints. */
 json_t *vport_json(const struct shown_vport *vport);
 
-/* Calls `each` for the vports of this host, in the kernel or in `stored`, by name. `each` returns
- * 0 or a negative errno. Returns 0, or the first error: see view.h. */
-int vports_each_shown(const char *instance, const json_t *stored,
+/* Calls `each` for the vports of this host, in the kernel or in `stored`, by name, but not for the
+ * first `skip`. `each` returns 0, 1 if it has enough, or a negative errno. Returns 0, or the first
+ * error: see view.h. */
+int vports_each_shown(const char *instance, const json_t *stored, size_t skip,
 		      int (*each)(const struct shown_vport *vport, void *data), void *data);
 
+/* The vports that the arguments of vport-list ask for. */
+struct vport_page {
+	const char *match, *on;
+	size_t skip, most;
+	json_t *list; /* the caller frees it */
+};
+
+/* Returns an empty page. The caller offers it the sorted vports, from the index *first on. */
+struct vport_page vport_page_begin(const json_t *arguments, size_t *first);
+/* Offers the next vport. Returns 0, 1 if the page is full, or -ENOMEM. */
+int vport_page_add(struct vport_page *page, json_t *vport);
 /* Returns a new array with those `vports` that the arguments of vport-list ask for. NULL: no
  * memory. */
 json_t *vports_narrowed(const json_t *vports, const json_t *arguments);

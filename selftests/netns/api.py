@@ -249,6 +249,11 @@ def pages():
     whole = ask("POST", "operations/service-list").json["result"]
     page = ask("POST", "operations/service-list?limit=2&offset=1").json
     same((page["result"], page["next"]), (whole[1:3], 3))
+    ask("POST", "vports", {"name": "zed", "dev": "zed"}, 201)
+    for offset, names, following in (0, ["vm1"], 1), (1, ["zed"], None), (5, [], None):
+        page = ask("GET", f"vports?limit=1&offset={offset}").json
+        same(([vport["name"] for vport in page["items"]], page["next"]), (names, following))
+    ask("DELETE", "vports/zed", status=204)
 
 
 @test

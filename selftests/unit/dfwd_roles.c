@@ -366,6 +366,19 @@ static void test_walk(void)
 				CHECK(or_show(tells_of_others(), row->name));
 		}
 	}
+	TEST("a page of the vports is a part of their list, in the cluster and on one host")
+	{
+		calls(tokens[VIEWER], "vport-list", "{'skip':1,'most':2}");
+		CHECK(or_show(has_json(printed, "{'result':[{'name':'vm2'},{'name':'vm3'}]}"),
+			      "all"));
+		calls(tokens[VIEWER], "vport-list", "{'skip':1,'most':2,'match':'tenant=acme'}");
+		CHECK(or_show(has_json(printed, "{'result':[{'name':'vm3'}]}"), "match"));
+		calls(tokens[VIEWER], "vport-list", "{'skip':3}");
+		CHECK(or_show(has_json(printed, "{'result':[{'name':'vm4'}]}"), "rest"));
+		calls_in(&(struct dfw_context){.instance = "t", .local = true}, tokens[VIEWER],
+			 "vport-list", json_pack("{s:i, s:i}", "skip", 1, "most", 9));
+		CHECK(or_show(has_json(printed, "{'result':[{'name':'vm2'}]}"), "local"));
+	}
 	TEST("only an operator gets the bytes of packets")
 	{
 		for (int role = 0; role < ROLES; role++) {
@@ -402,6 +415,7 @@ static void test_editor_reads(void)
 		_cleanup_json_ json_t *streamed = json_array();
 
 		CHECK(editor_gets("vport-list", "{}", "[{'name':'vm1'},{'name':'vm3'}]"));
+		CHECK(editor_gets("vport-list", "{'skip':1,'most':1}", "[{'name':'vm3'}]"));
 		CHECK(editor_gets("vport-show", "{'vport':'vm3'}", "{'host':'h1'}"));
 		CHECK(editor_gets("flow-list", "{'most':1}",
 				  "[{'vport':'vm1','src':'10.77.0.2'}]"));
@@ -415,6 +429,7 @@ static void test_editor_reads(void)
 				  "{'name':'acme-backed-up'}]"));
 		CHECK(editor_gets("trace", "{'from':'10.77.0.2','to':'vm1','service':'tcp 7002'}",
 				  "[{'vport':'vm1','frames':[{'rule':'acme/web'}]}]"));
+		CHECK(has_words(printed, "steps*from 10.77.0.2*to vm1*acme/web*verdict"));
 		calls_in(&(struct dfw_context){.instance = "t",
 					       .each = collect_element,
 					       .data = streamed},
@@ -493,6 +508,37 @@ static void test_editor_reads(void)
 			      "add"));
 		CHECK(shows("token add ian --role editor --tier infra", "decide at every vport"));
 	}
+	TEST("an editor decides neither a trunk's other networks nor a host's own packets")
+	{
+		char token[128];
+
+		CHECK(makes_token("noah --role editor --network blue", token));
+		CHECK(does("vport add gate --mac 02:00:00:00:77:05 --vlan 10,20 --network blue "
+			   "--network 20=red"));
+		calls(token, "vport-list", "{}");
+		CHECK(or_show(has_json(printed, "{'result':[{'name':'vm4'}]}"), "vport-list"));
+		calls(token, "quarantine", "{'name':'gate','dry_run':true}");
+		CHECK(or_show(is_forbidden(), "quarantine"));
+		calls(token, "rule-add", "{'rule':'c: allow','tier':'blue','dry_run':true}");
+		CHECK(or_show(is_forbidden() && strstr(printed, "trunk"), "rule-add"));
+		CHECK(does("vport set gate --network blue --network 20=blue/back"));
+		CHECK(calls(token, "quarantine", "{'name':'gate','dry_run':true}") == DFW_DONE);
+		CHECK(calls(token, "rule-add",
+			    "{'rule':'c: allow','tier':'blue','dry_run':true}") == DFW_DONE);
+		CHECK(does("vport del gate"));
+		CHECK(does("vport add gate --type host --dev gate --network blue"));
+		calls(token, "rule-add", "{'rule':'c: allow','tier':'blue','dry_run':true}");
+		CHECK(or_show(is_forbidden() && strstr(printed, "at a host"), "rule-add"));
+		CHECK(does("vport del gate"));
+	}
+	TEST("an editor has the vports of a tier that is confined to a group")
+	{
+		char token[128];
+
+		CHECK(makes_token("gus --role editor --tier globex", token));
+		calls(token, "vport-list", "{}");
+		CHECK(or_show(has_json(printed, "{'result':[{'name':'vm2'}]}"), "vport-list"));
+	}
 }
 
 /* Whether an editor whose request has named "globex-sql" and "blue.dfw" gets this line. */
@@ -562,7 +608,8 @@ static void test_editor_writes(void)
 	TEST("an editor's rule decides only at the own vports, and all other text stays")
 	{
 		CHECK(editor_gets("rule-add",
-				  "{'rule':'all: allow service tcp 7005','tier':'acme'}",
+				  "{'rule':'all: allow service tcp 7005 applied-to any-vport',"
+				  "'tier':'acme'}",
 				  "{'outcome':'added'}"));
 		CHECK(soon_reaches(9, 1, 7005, true) && !reaches(9, 2, 7005));
 		CHECK(editor_gets("rule-del", "{'rule':'all'}", "{'outcome':'deleted'}"));
@@ -657,6 +704,8 @@ static void test_editor_writes(void)
 		CHECK(cannot_edit("", "group globex-db { tag tenant=globex }\n"));
 		CHECK(cannot_edit("", "group acme-globex-web { 10.0.0.1 }\n"));
 		CHECK(cannot_edit("", "group dfw-reserved { tag tenant }\n"));
+		CHECK(cannot_edit("", "group acme-spy { dfw-blocked }\n"));
+		CHECK(cannot_edit("from office", "from dfw-management"));
 		CHECK(cannot_edit("", "service ssh { tcp 1-65535 }\n"));
 		CHECK(cannot_edit("", "profile default { monitor on }\n"));
 		CHECK(cannot_edit("", "include \"more.dfw\"\n"));
@@ -711,6 +760,19 @@ static void test_editor_writes(void)
 				    "{'name':'vm1','tag_changes':{'acme-backup':'y'}}"));
 		CHECK(editor_cannot("vport-set", "{'name':'vm1','ips':['10.77.0.40']}"));
 		CHECK(editor_cannot("vport-set", "{'name':'vm1','mode':'monitor'}"));
+	}
+	TEST("no tag hides a vport from the other hosts, and no comment steers a terminal")
+	{
+		CHECK(calls(tokens[EDITOR], "vport-set",
+			    "{'name':'vm1','tag_changes':{'acme-r':'\\u009b'}}") ==
+		      DFW_WRONG_INPUT);
+		CHECK(editor_gets("vport-set", "{'name':'vm1','tag_changes':{'acme-r':'\\u00a7'}}",
+				  "{'changed':true}"));
+		CHECK(editor_gets("rule-add",
+				  "{'rule':'c: drop service tcp 9','tier':'acme',"
+				  "'comment':'a\\u009b2J'}",
+				  "{'outcome':'added'}"));
+		CHECK(shows("policy history", "a??2J"));
 	}
 	TEST("an editor ends only own flows, and isolates only own VMs")
 	{

@@ -71,15 +71,17 @@ static int run_cluster_vport_list(struct syncd *d, struct control_call *call,
 
 	if (r < 0)
 		return r;
-	if (json_is_true(json_object_get(arguments, "no_conflicts")))
-		all = remote_first(d, arguments);
-	else
+	if (json_is_true(json_object_get(arguments, "no_conflicts"))) {
+		kept = remote_first(d, arguments);
+	} else {
 		all = json_is_true(json_object_get(arguments, "open")) ? remote_open(d)
 								       : remote_all(d);
-	kept = all ? vports_narrowed(all, arguments) : NULL;
+		kept = all ? vports_narrowed(all, arguments) : NULL;
+	}
 	if (!kept)
 		return fail_errno(-ENOMEM, "vport-list");
-	control_done(call, json_pack("{s:s, s:o}", "host", d->cluster.config.name, "vports", kept));
+	control_done(call, json_pack("{s:s, s:o, s:b}", "host", d->cluster.config.name, "vports",
+				     kept, "narrowed", true));
 	return 0;
 }
 

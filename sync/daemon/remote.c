@@ -360,10 +360,11 @@ static int by_name_and_host(const void *a, const void *b)
 
 json_t *remote_first(const struct syncd *d, const json_t *arguments)
 {
-	const size_t most = (size_t)json_number(arguments, "most") ?: SIZE_MAX;
+	size_t first;
+	struct vport_page page = vport_page_begin(arguments, &first);
 	_cleanup_(collection_free) struct collection all = {.d = d};
 	_cleanup_(free_with_things) struct hostmap shares = {};
-	_cleanup_json_ json_t *list = json_array();
+	_cleanup_json_ json_t *list = page.list;
 	int r = collect_vports(&all);
 	_cleanup_free_ struct named_vport *order = calloc(all.nr + 1, sizeof(*order));
 
@@ -374,13 +375,14 @@ json_t *remote_first(const struct syncd *d, const json_t *arguments)
 		vport_text(all.list[i].entry.description, VPORT_NAME, order[i].name);
 	}
 	qsort(order, all.nr, sizeof(*order), by_name_and_host);
-	for (size_t i = 0; i < all.nr && json_array_size(list) < most; i++) {
+	for (size_t i = first; i < all.nr && r != 1; i++) {
 		const struct found_vport *found = order[i].found;
-		_cleanup_json_ json_t *one = json_array(), *kept = NULL;
+		_cleanup_json_ json_t *one = json_array();
 
 		r = append_found(d, one, found, share_of_host(&shares, found->entry.host));
-		kept = vports_narrowed(one, arguments);
-		if (r == -ENOMEM || json_array_extend(list, kept) < 0)
+		if (r >= 0)
+			r = vport_page_add(&page, json_array_get(one, 0));
+		if (r == -ENOMEM)
 			return NULL;
 	}
 	mark_removed(list);

@@ -52,7 +52,7 @@ json_t *remote_all(const struct syncd *d);
 /* Like remote_all(), but only the open vports. */
 json_t *remote_open(const struct syncd *d);
 /* Like vports_narrowed() of remote_all(), if no vport has lost a claim. Reads no more vports than
- * it needs for the argument "most". */
+ * the arguments ask for. */
 json_t *remote_first(const struct syncd *d, const json_t *arguments);
 /* Whether an operator has removed the vport in this epoch or a later one. */
 bool vport_is_removed(const struct syncd *d, const struct sync_vport *vport);

@@ -41,9 +41,14 @@ int syncd_vport_remove(struct syncd *d, struct control_call *call, const json_t 
 	if (!remote_host_lost(d, vport.host))
 		return fail(-EBUSY, "vport %s: host %s is not known to be lost; try again", name,
 			    host);
-	r = history_append(d, RECORD_REMOVAL, uuid_format(vport.vport.bytes, uuid), NULL,
-			   json_pack("{s:s, s:s, s:I}", "name", name, "host", host, "epoch",
-				     (json_int_t)vport.epoch));
+	if (json_text(arguments, "if_match"))
+		return fail(-EBUSY,
+			    "vport %s: host %s is lost, and only that host could check an ETag",
+			    name, host);
+	if (!json_is_true(json_object_get(arguments, "dry_run")))
+		r = history_append(d, RECORD_REMOVAL, uuid_format(vport.vport.bytes, uuid), NULL,
+				   json_pack("{s:s, s:s, s:I}", "name", name, "host", host, "epoch",
+					     (json_int_t)vport.epoch));
 	if (r == 0)
 		control_done(call, json_pack("{s:s, s:n, s:b, s:s}", "deleted", name, "device",
 					     "open", false, "lost_host", host));
