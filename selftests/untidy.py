@@ -22,6 +22,7 @@ NETWORKS = {
 }
 PORTS = [22, 25, 53, 80, 81, 443, 1023, 1024, 8080]
 ROUTER = ["lan=10.1.0.0/16,fd00:1::/32", "dmz=10.1.2.0/24", "wan=0.0.0.0/0,::/0"]
+CONTAINER = {4: "10.1.2.3", 6: "fd00:1::7"}
 
 
 class Maker:
@@ -34,6 +35,11 @@ class Maker:
         self.hooks = ["forward"] if self.router else ["input", "output"]
         self.tracks = self.chance(0.85)
         self.family = 4
+        # The VM leads some inbound flows to containers.
+        self.forwards = not self.router and self.tracks and self.chance(0.4)
+        if self.forwards:
+            self.devices.append("inner")
+            self.hooks.append("forward")
 
     def pick(self, *choices):
         return self.random.choice(choices)
@@ -135,10 +141,17 @@ class Maker:
             lines = self.iptables_table("filter", [hook.upper() for hook in self.hooks],
                                         targets + ["-j REJECT", "-j ACCEPT"])
             if self.chance(0.3):
-                lines += self.iptables_table("raw", ["PREROUTING"], targets)
+                lines += self.iptables_table("raw", ["PREROUTING"],
+                                             targets + ["-j CT --notrack"] * 3 * self.tracks)
             if self.chance(0.3):
                 lines += self.iptables_table("mangle", ["PREROUTING", "POSTROUTING"], targets)
-            if self.family == 4 and self.tracks and not self.router and self.chance(0.3):
+            if self.forwards:
+                host = CONTAINER[4] if self.family == 4 else f"[{CONTAINER[6]}]"
+                lines += ["*nat", f"-A PREROUTING -p tcp --dport {self.ports(':')} -j DNAT "
+                          f"--to {host}:{self.pick(*PORTS)}",
+                          f"-A PREROUTING -s {self.network()} -p udp -j DNAT "
+                          f"--to {CONTAINER[self.family]}", "COMMIT"]
+            elif self.family == 4 and self.tracks and not self.router and self.chance(0.3):
                 lines += ["*nat", f"-A PREROUTING -s {self.network()} -j RETURN",
                           f"-A PREROUTING -p tcp --dport {self.ports(':')} -j REDIRECT "
                           f"--to-ports {self.pick(*PORTS)}", "COMMIT"]
@@ -166,6 +179,8 @@ class Maker:
         ]
         if self.tracks:
             choices += [f"ct state {no()}{self.states()}", f"ct state {no()}{{ {self.states()} }}"]
+        if self.forwards and not self.exact:
+            choices.append("ct status dnat")
         if not self.exact:
             choices += [f"meta length < {self.pick(10, 1000)}", f"meta mark {no()}0"]
         traffic = self.pick(
@@ -211,6 +226,10 @@ class Maker:
         if self.chance(0.4):
             hook = self.pick("prerouting", "postrouting", *self.hooks)
             lines += self.nft_table("more", self.pick("ip", "ip6", "inet"), [hook])
+        if self.forwards:
+            lines += ["table inet nat { chain n { type nat hook prerouting priority -100",
+                      f"tcp dport {self.ports('-')} dnat ip to {CONTAINER[4]}:{self.pick(*PORTS)}",
+                      f"udp dport {self.ports('-')} dnat ip6 to {CONTAINER[6]}; }}; }}"]
         return {"rules.nft": "\n".join(lines) + "\n"}
 
 
@@ -224,6 +243,8 @@ def judge(dfwctl, folder, seed):
             file.write(text)
     where = [f"--interface={one}" for one in ROUTER] if maker.router else [
         "--vport=vm", "--interface=eth0"]
+    if maker.forwards:
+        where.append("--interface=inner=10.1.2.0/24,fd00:1::/64")
     command = [dfwctl, "import", "nft" if maker.nft else "iptables", *paths, *where, "--verify",
                "--accept=blocking"]
     if seed % 13:

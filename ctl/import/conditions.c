@@ -66,9 +66,38 @@ void rule_family(struct firewall *firewall, struct import_rule *rule, uint8_t fa
 	narrow_rule(firewall, rule, (struct import_match){.families = families});
 }
 
-void rule_bar(struct firewall *firewall, struct import_rule *rule, uint16_t barred)
+void rule_bar(struct firewall *firewall, struct import_rule *rule, uint32_t barred)
 {
 	narrow_rule(firewall, rule, (struct import_match){.families = FAMILIES, .barred = barred});
+}
+
+void rule_states(struct firewall *firewall, struct import_rule *rule, uint32_t states, bool negated)
+{
+	const struct doubt *doubt =
+		doubt_new(firewall, rule->place, "whether nat has changed the flow");
+	/* Only a VM's inbound flows are followed through nat, and only to the hooks that filter. */
+	struct import_match choices[] = {
+		{.families = FAMILIES, .barred = STATES & ~states},
+		{.families = FAMILIES, .barred = NAT_NONE},
+		{.families = FAMILIES,
+		 .barred = NAT_DESTINATION | PACKETS_REPLY | HOOK_INPUT | HOOK_FORWARD,
+		 .unsaid = doubt},
+		{.families = FAMILIES,
+		 .barred = NAT_DESTINATION | PACKETS_ORIGINAL | HOOK_OUTPUT | HOOK_FORWARD,
+		 .unsaid = doubt}};
+	size_t nr = states & NAT_DESTINATION ? ARRAY_SIZE(choices) : 1;
+
+	if (states & (firewall->vport ? NAT_SOURCE : NAT_SOURCE | NAT_DESTINATION)) {
+		choices[1] = (struct import_match){.families = FAMILIES, .unsaid = doubt};
+		nr = 2;
+	}
+	rule_one_of(firewall, rule, choices, nr, negated);
+}
+
+void rule_direction(struct firewall *firewall, struct import_rule *rule, bool original)
+{
+	rule_bar(firewall, rule,
+		 STATE_INVALID | STATE_UNTRACKED | (original ? PACKETS_REPLY : PACKETS_ORIGINAL));
 }
 
 void rule_addresses(struct firewall *firewall, struct import_rule *rule, bool destination,
@@ -106,27 +135,6 @@ void rule_unknown(struct firewall *firewall, struct import_rule *rule, const cha
 	rule->verdict = VERDICT_DROP;
 }
 
-const struct ranges *ports_parse(struct arena *arena, const char *text)
-{
-	struct ranges *set = arena_alloc(arena, sizeof(*set));
-	char *rest = arena_strdup(arena, text), *word;
-
-	while ((word = strsep(&rest, ","))) {
-		char *colon = strchr(word, ':');
-		unsigned int low = 0, high = UINT16_MAX;
-
-		if (colon)
-			*colon++ = '\0';
-		if ((*word && port_number(word, &low) < 0) ||
-		    (colon ? *colon && port_number(colon, &high) < 0 : !*word) ||
-		    (colon && high < low))
-			return NULL;
-		ranges_add(arena, set, low, colon ? high : low);
-	}
-	ranges_tidy(set);
-	return set;
-}
-
 void rule_ports(struct firewall *firewall, struct import_rule *rule, enum match_field field,
 		const char *text, bool negated)
 {
@@ -154,16 +162,22 @@ void rule_tcp_flags(struct firewall *firewall, struct import_rule *rule, const b
 
 	for (size_t i = 0; i < ARRAY_SIZE(kinds); i++) {
 		const bool plain = holds[kinds[i].plain];
+		/* The rule is aimed at resets if that flag alone makes the difference. */
+		const bool resets =
+			kinds[i].plain == ACK && (holds[RST | ACK] != plain ||
+						  (holds[RST] != plain && holds[RST] != holds[0]));
 		bool mixed = false;
 
 		for (unsigned int flags = 0; flags <= UINT8_MAX; flags++)
 			mixed |=
 				(flags & ~kinds[i].free) == kinds[i].plain && holds[flags] != plain;
-		if (mixed) {
+		if (mixed || resets) {
 			choices[nr] = (struct import_match){.families = FAMILIES,
 							    .barred = PACKETS & ~kinds[i].packets};
-			*(plain ? &choices[nr].lacks : &choices[nr].only) = doubt_new(
-				firewall, rule->place, "segments with FIN, PSH, URG, ECE or CWR");
+			*(plain ? &choices[nr].lacks : &choices[nr].only) =
+				doubt_new(firewall, rule->place,
+					  resets ? "the valid resets of allowed connections"
+						 : "segments with FIN, PSH, URG, ECE or CWR");
 			nr++;
 		} else if (plain) {
 			choices[0].barred &= ~kinds[i].packets;
@@ -171,10 +185,9 @@ void rule_tcp_flags(struct firewall *firewall, struct import_rule *rule, const b
 	}
 	rule_range(firewall, rule, MATCH_PROTOCOL, IPPROTO_TCP, IPPROTO_TCP, false);
 	rule_one_of(firewall, rule, choices, nr, false);
-	if (holds[RST] != holds[ACK] || holds[RST | ACK] != holds[ACK])
+	if (holds[RST] != holds[ACK] && holds[RST] == holds[0])
 		remark(firewall, RANK_APPROXIMATE, rule->place,
-		       "is not judged for resets: dfw passes the valid reset of an allowed "
-		       "connection");
+		       "takes a valid reset without ACK for one with ACK");
 }
 
 /* ---- Interfaces and kinds of addresses ------------------------------------------------------- */
@@ -204,6 +217,15 @@ static bool has_default_route(const struct firewall *firewall, bool v6)
 	return false;
 }
 
+static size_t own_interfaces(const struct firewall *firewall)
+{
+	size_t nr = 0;
+
+	for (size_t i = 0; i < firewall->interfaces.nr; i++)
+		nr += firewall->interfaces.items[i].own;
+	return nr;
+}
+
 /* Adds the matches for the packets of an interface that leads to addresses. */
 static void add_networks(struct firewall *firewall, const struct import_rule *rule,
 			 const struct import_group *networks, bool out, struct import_match match,
@@ -212,7 +234,8 @@ static void add_networks(struct firewall *firewall, const struct import_rule *ru
 	for (size_t v6 = 0; v6 < 2; v6++) {
 		struct import_match unknown = match;
 
-		if (networks->addresses[v6].nr || has_default_route(firewall, v6))
+		if (networks->addresses[v6].nr || has_default_route(firewall, v6) ||
+		    own_interfaces(firewall))
 			continue;
 		unknown.families = v6 ? FAMILY_V6 : FAMILY_V4;
 		unknown.unsaid =
@@ -237,8 +260,13 @@ void rule_interface(struct firewall *firewall, struct import_rule *rule, bool ou
 				   .barred = out	       ? HOOKS_IN
 					     : firewall->vport ? HOOKS_OUT
 							       : 0};
+	/* If a VM forwards an inbound flow, these packets use the interface behind it. */
+	const uint32_t inner = out ? PACKETS_ORIGINAL : PACKETS_REPLY;
+	const struct import_match behind = {.families = FAMILIES,
+					    .barred = (HOOKS & ~HOOK_FORWARD) | (PACKETS & ~inner)};
+	const size_t own = own_interfaces(firewall);
 	struct import_matches choices = {};
-	size_t own = 0, own_fit = 0;
+	size_t own_fit = 0;
 	struct doubt *doubt;
 
 	if (strcmp(name, "+") == 0) {
@@ -248,19 +276,24 @@ void rule_interface(struct firewall *firewall, struct import_rule *rule, bool ou
 	for (size_t i = 0; i < firewall->interfaces.nr; i++) {
 		const struct import_interface *interface = &firewall->interfaces.items[i];
 
-		own += interface->own;
 		if (!name_fits(name, interface->name))
 			continue;
 		own_fit += interface->own;
 		if (!interface->own)
-			add_networks(firewall, rule, interface->addresses, out, one, &choices);
+			add_networks(firewall, rule, interface->addresses, out, own ? behind : one,
+				     &choices);
+	}
+	if (own && own_fit == own) {
+		one.barred |= HOOK_FORWARD;
+		*list_push(&firewall->arena, &choices) = one;
+		*list_push(&firewall->arena, &choices) = (struct import_match){
+			.families = FAMILIES, .barred = (HOOKS & ~HOOK_FORWARD) | inner};
 	}
 	/* A VM's packets never use the loopback device. If the VM's own interface is known, they
 	 * use no other. */
-	if (strcmp(name, "lo") == 0 || (own && (!own_fit || own_fit == own))) {
-		rule_one_of(firewall, rule, &one, own_fit > 0, negated);
-	} else if (!own && choices.nr) {
-		rule_one_of(firewall, rule, choices.items, choices.nr, negated);
+	if (own ? !own_fit || own_fit == own : choices.nr || strcmp(name, "lo") == 0) {
+		rule_one_of(firewall, rule, choices.items, strcmp(name, "lo") ? choices.nr : 0,
+			    negated);
 	} else {
 		one.unsaid = doubt = doubt_new(
 			firewall, rule->place,
@@ -364,6 +397,34 @@ void rule_reverse_path(struct firewall *firewall, struct import_rule *rule, bool
 	       "is judged for packets with a route back: dfw knows no routes, see guard-address");
 }
 
+void rule_redirect(struct firewall *firewall, struct import_rule *rule, const char *address,
+		   const char *port)
+{
+	struct import_match to = {};
+	struct number_range range = {};
+	unsigned int value = 0;
+	bool v6;
+
+	if ((port && (port_number(port, &value) < 0 || !value)) ||
+	    (address &&
+	     (addresses_parse(address, &to.families, &range) < 0 || range.low != range.high)))
+		return;
+	v6 = to.families == FAMILY_V6;
+	to.fields[address_field(true, v6)] = ranges_of(&firewall->arena, range.low, range.high);
+	for (size_t i = 0; address && i < firewall->interfaces.nr; i++)
+		if (ranges_have(&firewall->interfaces.items[i].addresses->addresses[v6],
+				range.low) &&
+		    own_interfaces(firewall))
+			rule->behind = arena_copy(&firewall->arena, &to, sizeof(to));
+	if (!address || rule->behind)
+		rule->port = (uint16_t)value;
+	else if (firewall->vport)
+		rule->target = import_text(firewall,
+					   "%s (if the address is behind the VM, declare both "
+					   "interfaces: --interface OWN --interface INNER=PREFIX)",
+					   rule->target);
+}
+
 /* ---- Limits ---------------------------------------------------------------------------------- */
 
 void rule_limit(struct firewall *firewall, struct import_rule *rule, struct limit limit)
@@ -390,6 +451,22 @@ void rule_limit(struct firewall *firewall, struct import_rule *rule, struct limi
 	rule->limit = limit;
 }
 
+/* Whether the match has only packets from or to loopback addresses. dfw drops those anyway. */
+static bool only_loopback(const struct import_match *match)
+{
+	static const struct number_range loopback[2] = {{0x7f000000, 0x7fffffff}, {1, 1}};
+	const bool v6 = match->families == FAMILY_V6;
+
+	for (size_t side = 0; side < 2 && match->families != FAMILIES; side++) {
+		const struct ranges *set = match->fields[address_field(side, v6)];
+
+		if (set && set->nr == 1 && set->items[0].low >= loopback[v6].low &&
+		    set->items[0].high <= loopback[v6].high)
+			return true;
+	}
+	return false;
+}
+
 /* A policy has ports only for TCP, UDP and SCTP. nft's `th dport` reads any protocol. */
 void rule_finish(struct firewall *firewall, struct import_rule *rule)
 {
@@ -400,6 +477,8 @@ void rule_finish(struct firewall *firewall, struct import_rule *rule)
 	for (size_t i = 0; i < before.nr; i++) {
 		struct import_match match = before.items[i];
 
+		if (only_loopback(&match))
+			continue;
 		if (!match.fields[MATCH_DESTINATION_PORT] && !match.fields[MATCH_SOURCE_PORT]) {
 			*list_push(&firewall->arena, &rule->matches) = match;
 			continue;

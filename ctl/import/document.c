@@ -11,6 +11,7 @@
 
 #define LONG_GROUP 10000 /* ranges */
 #define NAME_BYTES 48
+#define HEAD_BYTES (256U << 10) /* kept free for the remarks at the head of a policy */
 
 /* ---- Names ----------------------------------------------------------------------------------- */
 
@@ -379,33 +380,62 @@ void document_free(struct document *document)
 	json_decref(document->shared);
 }
 
+/* Writes the long groups into `out`. One that `room` bytes cannot hold stays empty, and its members
+ * go into a list. */
+static void write_long_groups(struct document *document, size_t room, FILE *out)
+{
+	struct firewall *firewall = document->firewall;
+
+	for (size_t i = 0; i < document->long_groups.nr; i++) {
+		const struct long_group *group = &document->long_groups.items[i];
+		const char *file =
+			import_text(firewall, "%s.%s", firewall->output ?: "", group->name);
+		_cleanup_free_ char *text = NULL;
+		size_t bytes;
+		struct address_writer writer = {.out = must_have(open_memstream(&text, &bytes))};
+
+		write_address_sets(&writer, group->sets);
+		if (fclose(writer.out) != 0)
+			out_of_memory();
+		bytes += group->sets[0].nr + group->sets[1].nr; /* the policy indents each line */
+		fprintf(out, "group \"%s\" {\n%s}\n", group->name, bytes <= room ? text : "");
+		if (bytes <= room) {
+			room -= bytes;
+		} else if (firewall->output) {
+			*list_push(&firewall->arena, &firewall->lists) =
+				(struct address_list){file, arena_strdup(&firewall->arena, text)};
+			remark(firewall, RANK_WIDER, group->name,
+			       "is too long for a policy, and empty until: dfwctl group add %s "
+			       "--replace --file %s",
+			       group->name, file);
+		} else {
+			refuse_document(document, group->name,
+					"this set is too long for a policy; with --output it gets "
+					"a file of its own");
+		}
+	}
+}
+
 char *document_text(struct document *document, char **error)
 {
 	_cleanup_free_ char *json = must_have(json_dumps(document->root, JSON_COMPACT));
 	_cleanup_free_ char *head = NULL;
-	struct address_writer writer = {};
+	const size_t room = POLICY_MAX_BYTES - HEAD_BYTES, used = strlen(json);
 	size_t bytes, rules = 0, i;
+	FILE *out = must_have(open_memstream(&head, &bytes));
 	json_t *tier;
 
-	writer.out = must_have(open_memstream(&head, &bytes));
-	fputs("include \"rules\"\n", writer.out);
-	for (i = 0; i < document->long_groups.nr; i++) {
-		fprintf(writer.out, "group \"%s\" {\n", document->long_groups.items[i].name);
-		write_address_sets(&writer, document->long_groups.items[i].sets);
-		fputs("}\n", writer.out);
-	}
-	if (fclose(writer.out) != 0)
+	fputs("include \"rules\"\n", out);
+	write_long_groups(document, used < room ? room - used : 0, out);
+	if (fclose(out) != 0)
 		out_of_memory();
 	json_array_foreach (json_object_get(document->root, "tiers"), i, tier)
 		rules += json_array_size(json_object_get(tier, "rules"));
 	if (i > DFW_MAX_TIERS)
 		refuse_document(document, "the policy",
 				"it would need more tiers than a policy has");
-	if (bytes + strlen(json) > POLICY_MAX_BYTES)
-		refuse_document(
-			document, "the policy",
-			"it would be larger than 16 MiB; import long sets as empty ones, and "
-			"fill their groups by `dfwctl group add --file`");
+	if (used > room)
+		refuse_document(document, "the policy", "it would be larger than 16 MiB");
 	if (rules > DFW_MAX_RULES)
 		remark(document->firewall, RANK_NOTE, "policy",
 		       "it has %zu rules, and a vport takes %d in each direction", rules,

@@ -298,8 +298,8 @@ static void route_around(struct firewall *firewall, const struct import_interfac
 			}
 			*list_push(&firewall->arena, &group->entries) = entry;
 			remark(firewall, RANK_NOTE, "--interface",
-			       "the networks of %s and %s overlap: the longer prefix decides",
-			       interface->name, other->name);
+			       "other networks overlap with those of %s: the longer prefix decides",
+			       interface->name);
 		}
 }
 

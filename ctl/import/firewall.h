@@ -51,7 +51,7 @@ static inline enum match_field address_field(bool destination, bool v6)
 	return (destination ? MATCH_DESTINATION4 : MATCH_SOURCE4) + v6;
 }
 
-/* The circumstances in which a rule sees a packet: one bit of each of three kinds. */
+/* The circumstances in which a rule sees a packet: one bit of each of four kinds. */
 enum {
 	STATE_NEW = 1 << 0,
 	STATE_ESTABLISHED = 1 << 1,
@@ -64,6 +64,8 @@ enum {
 	PACKET_ANSWER = 1 << 6, /* the SYN-ACK */
 	PACKET_LATER = 1 << 7,	/* an ACK of the initiator */
 	PACKET_LATER_ANSWER = 1 << 8,
+	PACKETS_ORIGINAL = PACKET_FIRST | PACKET_LATER,
+	PACKETS_REPLY = PACKET_ANSWER | PACKET_LATER_ANSWER,
 	PACKETS = 0xf << 5,
 
 	/* The hooks, in the order in which a packet passes them. */
@@ -79,6 +81,11 @@ enum {
 	HOOKS_AFTER = HOOK_POSTROUTING | HOOK_EGRESS,
 	HOOKS_IN = HOOKS_BEFORE | HOOK_INPUT,
 	HOOKS_OUT = HOOK_OUTPUT | HOOKS_AFTER,
+
+	NAT_NONE = 1 << 16,
+	NAT_DESTINATION = 1 << 17, /* the VM has given an inbound flow another address or port */
+	NATS = 3 << 16,
+	NAT_SOURCE = 1 << 18, /* only for rule_states() */
 };
 
 /* netfilter's priorities within a hook. */
@@ -139,7 +146,7 @@ struct import_match {
 	const struct ranges *fields[MATCH_FIELDS]; /* NULL: any */
 	struct side_groups groups[2];		   /* source, destination */
 	uint8_t families;
-	uint16_t barred; /* the circumstances in which it does not hold */
+	uint32_t barred; /* the circumstances in which it does not hold */
 	const struct doubt *unsaid;
 	/* No policy tells some unusual packets from ordinary ones, such as a SYN with URG. */
 	const struct doubt *only;  /* the match has only such packets */
@@ -177,7 +184,8 @@ struct import_rule {
 	struct import_matches matches; /* one of them must hold */
 	enum verdict verdict;
 	const char *target; /* the chain of a jump; the words of a translation */
-	uint16_t port;	    /* a translation changes only the destination port, to this one */
+	uint16_t port;	    /* a translation changes the destination port to this one */
+	const struct import_match *behind; /* and the destination to this one behind the VM */
 	bool log;
 	const char *action; /* it does this besides its verdict, such as setting a mark */
 	struct limit limit;
@@ -190,12 +198,13 @@ struct import_rule {
 	const char *name;	       /* "input-12": for the policy, if there is no comment */
 	const char *words;	       /* the rule as its file has it, for a line that deletes it */
 	/* The account: */
-	bool reached;	    /* packets of a VM come to the rule */
-	bool matched;	    /* some of them match */
-	bool counts;	    /* the policy rests on it */
-	bool limits_first;  /* its limit meets first packets that pass */
-	bool limits_later;  /* and later ones */
-	size_t limits_kept; /* the rules of the policy that have its limit */
+	bool reached;			  /* packets of a VM come to the rule */
+	uint32_t matched;		  /* the circumstances in which some of them match */
+	bool counts;			  /* the policy rests on it */
+	bool limits_first;		  /* its limit meets first packets that pass */
+	bool limits_later;		  /* and later ones */
+	size_t limits_kept;		  /* the rules of the policy that have its limit */
+	const struct import_rule *excess; /* it accepts some packets above the limit */
 };
 
 /* The vports that a chain applies to, by name or by group, if a file covers several. */
@@ -272,6 +281,13 @@ struct firewall {
 	json_t *nsx;		       /* the objects of NSX, by kind */
 	const char *refusal;	       /* the reason why there can be no policy */
 	const char *earlier;	       /* the text of a policy that the result is added to */
+	const char *output;	       /* the file for the policy; NULL: none */
+	/* The groups that are too long for a policy. Each gets a file beside `output`. */
+	LIST_OF(struct address_list {
+		const char *file;
+		const char *text;
+	})
+	lists;
 };
 
 void firewall_free(struct firewall *firewall);
@@ -330,14 +346,18 @@ bool match_equal(const struct import_match *a, const struct import_match *b);
 bool match_both(struct firewall *firewall, const struct import_match *a,
 		const struct import_match *b, struct import_match *both);
 /* Removes the packets of `hole` from the matches. If `hole` has an unsaid condition, they stay and
- * get that condition. */
-void matches_cut(struct firewall *firewall, struct import_matches *matches,
-		 const struct import_match *hole);
+ * get that condition. Returns about the memory that this took, in kB. */
+size_t matches_cut(struct firewall *firewall, struct import_matches *matches,
+		   const struct import_match *hole);
 /* Turns a match of answers into that of the packets that they answer. False: there are none. */
 bool match_back(struct firewall *firewall, struct import_match *match);
 
 /* Whether it has only neighbour discovery, MLD and the like, which the profile decides. */
 bool match_is_neighbour(const struct import_match *match);
+/* If a drop in one of the circumstances `now` is aimed at packets that dfw passes without a rule,
+ * sets *exempt to these and returns the text for a remark. Returns NULL otherwise. */
+const char *match_exempt(struct firewall *firewall, const struct import_match *drop, uint32_t now,
+			 struct import_match *exempt);
 /* Returns the match for packets to an address of the VM. */
 struct import_match match_own(struct firewall *firewall);
 
@@ -363,14 +383,17 @@ void rule_addresses(struct firewall *firewall, struct import_rule *rule, bool de
 /* Matches one range of a field. For ICMP types the caller must match the protocol. */
 void rule_range(struct firewall *firewall, struct import_rule *rule, enum match_field field,
 		number low, number high, bool negated);
-/* Parses "80", "80,443", "1000:2000" or ":1023". NULL: the text is none of these. */
-const struct ranges *ports_parse(struct arena *arena, const char *text);
-/* Matches such a text. */
+/* Matches a text as ports_parse() takes it. */
 void rule_ports(struct firewall *firewall, struct import_rule *rule, enum match_field field,
 		const char *text, bool negated);
 void rule_family(struct firewall *firewall, struct import_rule *rule, uint8_t families);
 /* Rules out these circumstances. */
-void rule_bar(struct firewall *firewall, struct import_rule *rule, uint16_t barred);
+void rule_bar(struct firewall *firewall, struct import_rule *rule, uint32_t barred);
+/* Matches one of these states of connection tracking, or kinds of NAT. */
+void rule_states(struct firewall *firewall, struct import_rule *rule, uint32_t states,
+		 bool negated);
+/* Matches the packets that go the way of a flow's first one, or else the answers. */
+void rule_direction(struct firewall *firewall, struct import_rule *rule, bool original);
 void rule_group(struct firewall *firewall, struct import_rule *rule, bool destination,
 		struct import_group *group, bool negated);
 void rule_unsaid(struct firewall *firewall, struct import_rule *rule, const char *condition);
@@ -393,6 +416,9 @@ void rule_fragments(struct firewall *firewall, struct import_rule *rule, bool ne
 void rule_reverse_path(struct firewall *firewall, struct import_rule *rule, bool negated);
 /* Adds a rate or a number of connections. A rate may be for any number of seconds. */
 void rule_limit(struct firewall *firewall, struct import_rule *rule, struct limit limit);
+/* Takes the new destination of a translation, if it can be followed. NULL: that part stays. */
+void rule_redirect(struct firewall *firewall, struct import_rule *rule, const char *address,
+		   const char *port);
 /* Makes the rule match no packet. */
 void rule_never(struct import_rule *rule);
 /* Call it after the last condition. */
@@ -413,6 +439,8 @@ int plain_number(const char *text, uint64_t highest, uint64_t *value);
 int protocol_number(const char *text, unsigned int *protocol);
 int icmp_parse(const char *text, bool v6, struct number_range *range);
 int port_number(const char *text, unsigned int *port);
+/* Parses "80", "80,443", "1000:2000" or ":1023". NULL: the text is none of these. */
+const struct ranges *ports_parse(struct arena *arena, const char *text);
 
 /* ---- Lists ----------------------------------------------------------------------------------- */
 
@@ -436,11 +464,14 @@ struct decisions {
 
 /* Appends a chain's decisions for the packets of `under` in the circumstances `now`. Returns 0, or
  * -E2BIG with a refusal if jumps and returns produce too many. */
-int flatten(struct firewall *firewall, const struct import_chain *chain, uint16_t now,
+int flatten(struct firewall *firewall, const struct import_chain *chain, uint32_t now,
 	    const struct import_match *under, struct decisions *list);
 /* Moves logs and limits to the decisions that they concern, and removes the decisions that no
  * packet reaches. `first` says that the list is for first packets. */
 void decisions_settle(struct firewall *firewall, struct decisions *list, bool first);
+/* Returns decision *at, joined with the next ones as far as they differ only in one address, as the
+ * lines of a block list do. Moves *at to the last one that it has taken. */
+struct decision decisions_join(struct firewall *firewall, const struct decisions *list, size_t *at);
 /* Whether the decision is for all packets of its families. */
 bool decision_for_all(const struct decision *decision);
 

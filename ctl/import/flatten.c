@@ -9,11 +9,12 @@
 #define MAX_STEPS     20000000
 #define MAX_CUTS      200000
 #define MAX_JUMPS     32
+#define RUN_OF_RULES  4	       /* so many rules that differ in one address become one */
 #define MAX_PAIRS     10000000 /* comparisons in the search for hidden decisions */
 
 struct chain_walk {
 	struct firewall *firewall;
-	uint16_t now;
+	uint32_t now;
 	struct decisions *list;
 	size_t steps;
 	size_t cuts;
@@ -23,10 +24,69 @@ struct chain_walk {
 /* One visit of a chain. */
 struct chain_frame {
 	const struct import_chain *chain;
-	struct import_matches gone;  /* the packets that have returned */
+	struct decisions gone; /* the packets that have returned */
+	size_t joined;	       /* the first entries of `gone`, which are as few as they can be */
 	struct import_rule *limited; /* a jump that leads here only within its limit */
 	unsigned int depth;
 };
+
+static bool differ_in_side(const struct decision *a, const struct decision *b, bool side)
+{
+	struct import_match x = a->match, y = b->match;
+	const char *first = a->rule->comment ? a->rule->comment : "";
+
+	for (size_t v6 = 0; v6 < 2; v6++) {
+		const enum match_field field = address_field(side, v6);
+
+		if ((x.fields[field] && x.fields[field]->group) ||
+		    (y.fields[field] && y.fields[field]->group))
+			return false;
+		x.fields[field] = y.fields[field] = NULL;
+	}
+	return a->verdict == b->verdict && a->log == b->log && a->rate == b->rate &&
+	       a->flows == b->flows &&
+	       strcmp(first, b->rule->comment ? b->rule->comment : "") == 0 &&
+	       !decision_for_all(a) && !decision_for_all(b) && match_equal(&x, &y);
+}
+
+static size_t join_addresses(struct firewall *firewall, struct decision *decision,
+			     const struct decision *next, size_t nr, bool side)
+{
+	size_t run = 0;
+
+	while (run < nr && differ_in_side(decision, &next[run], side))
+		run++;
+	if (!run || (run + 1 < RUN_OF_RULES && next[run - 1].rule != decision->rule))
+		return 0;
+	for (size_t v6 = 0; v6 < 2; v6++) {
+		const enum match_field field = address_field(side, v6);
+		struct ranges *all = arena_alloc(&firewall->arena, sizeof(*all));
+
+		for (size_t i = 0; i <= run && all; i++) {
+			const struct ranges *set =
+				(i < run ? &next[i] : decision)->match.fields[field];
+
+			for (size_t j = 0; set && j < set->nr; j++)
+				ranges_add(&firewall->arena, all, set->items[j].low,
+					   set->items[j].high);
+			all = set ? all : NULL;
+		}
+		if (all)
+			ranges_tidy(all);
+		decision->match.fields[field] = all;
+	}
+	return run;
+}
+
+struct decision decisions_join(struct firewall *firewall, const struct decisions *list, size_t *at)
+{
+	struct decision decision = list->items[*at];
+
+	for (size_t side = 0; side < 2; side++)
+		*at += join_addresses(firewall, &decision, &list->items[*at + 1],
+				      list->nr - *at - 1, side);
+	return decision;
+}
 
 static bool has_limit(const struct import_rule *rule)
 {
@@ -149,7 +209,6 @@ static void walk_rule(struct chain_walk *walk, const struct chain_frame *frame, 
 	if (match->lacks)
 		remark_unusual(walk->firewall, match->lacks,
 			       (leaves || rule->verdict == VERDICT_ACCEPT) &&
-				       !match_is_neighbour(match) &&
 				       (frame->depth || may_drop_after(frame->chain, at)));
 	if (has_limit(rule) && (rule->limit.over ? drops_all(walk, frame, rule)
 						 : leaves && may_drop_after(frame->chain, at))) {
@@ -180,6 +239,22 @@ static void walk_rule(struct chain_walk *walk, const struct chain_frame *frame, 
 	rule->counts |= leaves || rule->verdict >= VERDICT_JUMP;
 }
 
+/* Removes the packets that have returned from `pieces`. */
+static void cut_returned(struct chain_walk *walk, struct chain_frame *frame,
+			 struct import_matches *pieces)
+{
+	struct decisions *gone = &frame->gone;
+
+	for (size_t i = frame->joined; i < gone->nr; i++)
+		gone->items[frame->joined++] = decisions_join(walk->firewall, gone, &i);
+	gone->nr = frame->joined;
+	for (size_t i = 0; i < gone->nr && pieces->nr && !walk->too_much; i++) {
+		walk->steps += pieces->nr;
+		walk->cuts += matches_cut(walk->firewall, pieces, &gone->items[i].match);
+		walk->too_much |= walk->steps > MAX_STEPS || walk->cuts > MAX_CUTS;
+	}
+}
+
 /* Returns whether no packet of `under` comes to the next rule. */
 static bool walk_match(struct chain_walk *walk, struct chain_frame *frame, size_t at,
 		       const struct import_match *under, struct import_match own)
@@ -196,31 +271,28 @@ static bool walk_match(struct chain_walk *walk, struct chain_frame *frame, size_
 		return false;
 	pieces.items = arena_copy(&firewall->arena, &match, sizeof(match));
 	pieces.nr = pieces.capacity = 1;
-	for (size_t i = 0; i < frame->gone.nr && pieces.nr && !walk->too_much; i++) {
-		walk->steps += pieces.nr;
-		walk->cuts += pieces.nr * match_meets(&match, &frame->gone.items[i]);
-		walk->too_much |= walk->steps > MAX_STEPS || walk->cuts > MAX_CUTS;
-		matches_cut(firewall, &pieces, &frame->gone.items[i]);
-	}
+	/* It does no harm if a packet returns twice. */
+	if (rule->verdict != VERDICT_RETURN || has_limit(rule) || own.only)
+		cut_returned(walk, frame, &pieces);
 	if (own.only) {
-		rule->matched |= pieces.nr;
+		rule->matched |= pieces.nr ? walk->now : 0;
 		if (pieces.nr && rule->verdict != VERDICT_NONE)
 			remark_unusual(firewall, own.only, rule->verdict != VERDICT_ACCEPT);
 		return false;
 	}
 	for (size_t i = 0; i < pieces.nr && !walk->too_much; i++) {
-		rule->matched = true;
+		rule->matched |= walk->now;
 		walk_rule(walk, frame, at, &pieces.items[i]);
 	}
 	if (leaves && pieces.nr && pieces.items[0].families) {
 		own.unsaid = own.unsaid ? own.unsaid : certain ? NULL : pieces.items[0].unsaid;
-		*list_push(&firewall->arena, &frame->gone) = own;
+		*list_push(&firewall->arena, &frame->gone) =
+			(struct decision){own, .rule = frame->chain->policy};
 	}
 	if (own.unsaid || !certain || !match_within(under, &own))
 		return false;
-	return leaves || rule->verdict == VERDICT_ACCEPT ||
-	       (!has_limit(rule) && rule->verdict != VERDICT_NONE &&
-		rule->verdict != VERDICT_JUMP && rule->verdict != VERDICT_UNTRACK);
+	return leaves || (!has_limit(rule) && rule->verdict != VERDICT_NONE &&
+			  rule->verdict != VERDICT_JUMP && rule->verdict != VERDICT_UNTRACK);
 }
 
 static void walk_chain(struct chain_walk *walk, struct chain_frame *frame,
@@ -240,21 +312,52 @@ static void walk_chain(struct chain_walk *walk, struct chain_frame *frame,
 			if (match->barred & walk->now)
 				continue;
 			if (over)
-				rule->matched |= match_meets(under, match);
+				rule->matched |= match_meets(under, match) ? walk->now : 0;
 			else
 				over = walk_match(walk, frame, i, under, *match);
 		}
 	}
 }
 
-int flatten(struct firewall *firewall, const struct import_chain *chain, uint16_t now,
+/* A rule that accepts within a limit leaves the excess to later rules, but a policy drops it. If
+ * those accept all of it, the limit has no effect. */
+static void follow_excess(struct chain_walk *walk, struct decision *limited)
+{
+	const struct decision *end = walk->list->items + walk->list->nr;
+	bool whole = true;
+
+	for (const struct decision *later = limited + 1; later < end && !walk->too_much; later++) {
+		const bool limits = later->rate || later->flows;
+		bool all;
+
+		walk->too_much |= ++walk->steps > MAX_STEPS;
+		if ((later->verdict == VERDICT_NONE && !limits) ||
+		    !match_meets(&limited->match, &later->match))
+			continue;
+		all = !later->match.unsaid && match_within(&limited->match, &later->match);
+		if (later->verdict == VERDICT_ACCEPT && whole && all && !limits)
+			limited->rate = limited->flows = NULL;
+		else if (later->verdict == VERDICT_ACCEPT && (walk->now & PACKET_FIRST))
+			(limited->rate ?: limited->flows)->excess = later->rule;
+		if (later->verdict == VERDICT_ACCEPT || (all && !limits))
+			return;
+		whole = false;
+	}
+}
+
+int flatten(struct firewall *firewall, const struct import_chain *chain, uint32_t now,
 	    const struct import_match *under, struct decisions *list)
 {
 	struct chain_frame frame = {.chain = chain};
 	struct chain_walk walk = {.firewall = firewall, .now = now, .list = list};
+	const size_t from = list->nr;
 
 	walk_chain(&walk, &frame, under);
 	add_decision(&walk, chain->policy, under, chain->policy->verdict);
+	for (size_t i = from; i < list->nr; i++)
+		if (list->items[i].verdict == VERDICT_ACCEPT &&
+		    (list->items[i].rate || list->items[i].flows))
+			follow_excess(&walk, &list->items[i]);
 	if (walk.too_much)
 		firewall->refusal = import_text(
 			firewall, "the jumps and returns of %s make too many rules", chain->name);

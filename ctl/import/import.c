@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* import */
+#include <ctype.h>
 #include <errno.h>
 #include <string.h>
 
@@ -12,7 +13,9 @@
 #include "sandbox.h"
 #include "util.h"
 
-#define MAX_PRINTED 30 /* remarks of one rank on stderr */
+#define MAX_PRINTED 12	/* texts of one rank on stderr */
+#define MAX_IN_HEAD 100 /* and at the head of the policy */
+#define FEW_PLACES  3	/* the same remark is written in full so often */
 
 static const struct import_format {
 	const char *name;
@@ -96,20 +99,75 @@ static int read_files(struct firewall *firewall, const struct invocation *call)
 	return 0;
 }
 
-/* Writes up to `max` remarks of each rank, the gravest first. */
-static void write_remarks(const struct firewall *firewall, const char *before, size_t max,
-			  FILE *out)
-{
-	for (enum rank rank = 0; rank < RANK_UNUSED; rank++) {
-		size_t nr = 0;
+/* The remarks of one rank and text. */
+struct alike {
+	const char *text;
+	LIST_OF(const char *) places;
+};
 
-		for (size_t i = 0; i < firewall->remarks.nr; i++)
-			if (firewall->remarks.items[i].rank == rank && nr++ < max)
-				fprintf(out, "%s%s: %s: %s\n", before,
-					firewall->remarks.items[i].place, rank_words[rank],
-					firewall->remarks.items[i].text);
-		if (nr > max)
-			fprintf(out, "%s%zu more of the rank %s: see -j\n", before, nr - max,
+/* Writes the first place in full, and up to `max` others without the part that they share. */
+static void write_alike(const struct alike *alike, enum rank rank, const char *before, size_t max,
+			FILE *out)
+{
+	const char *first = alike->places.items[0];
+	const size_t nr = alike->places.nr;
+	size_t shared = strlen(first);
+	int column = 0;
+
+	for (size_t i = 0; i < (nr <= FEW_PLACES ? nr : 1); i++)
+		fprintf(out, "%s%s: %s: %s\n", before, alike->places.items[i], rank_words[rank],
+			alike->text);
+	if (nr <= FEW_PLACES)
+		return;
+	while (shared && isdigit((unsigned char)first[shared - 1]))
+		shared--;
+	for (size_t i = 1; i < nr && i <= max; i++) {
+		const char *place = alike->places.items[i];
+
+		if (i == 1 || column > 90)
+			column = fprintf(out, "%s%s    also", i == 1 ? "" : "\n", before);
+		column += fprintf(
+			out, " %s%s",
+			place + (first[shared] && !strncmp(place, first, shared) ? shared : 0),
+			i + 1 < nr ? "," : "");
+	}
+	if (nr - 1 > max)
+		fprintf(out, " and %zu more", nr - 1 - max);
+	fputc('\n', out);
+}
+
+/* Writes up to `max` texts of each rank, the gravest first, each with up to `max` places. A missing
+ * --interface is always written. */
+static void write_remarks(struct firewall *firewall, const char *before, size_t max, FILE *out)
+{
+	struct arena *arena = &firewall->arena;
+
+	for (enum rank rank = 0; rank < RANK_UNUSED; rank++) {
+		LIST_OF(struct alike *) all = {};
+		struct hash_table by_text = {};
+		size_t left = 0;
+
+		for (size_t i = 0; i < firewall->remarks.nr; i++) {
+			const struct remark *one = &firewall->remarks.items[i];
+			struct alike *alike = table_find_name(&by_text, one->text);
+
+			if (one->rank != rank)
+				continue;
+			if (!alike) {
+				alike = *list_push(arena, &all) =
+					arena_alloc(arena, sizeof(*alike));
+				alike->text = one->text;
+				table_add_name(arena, &by_text, one->text, alike);
+			}
+			*list_push(arena, &alike->places) = one->place;
+		}
+		for (size_t i = 0; i < all.nr; i++)
+			if (i < max || *all.items[i]->places.items[0] == '-')
+				write_alike(all.items[i], rank, before, max, out);
+			else
+				left += all.items[i]->places.nr;
+		if (left)
+			fprintf(out, "%s%zu more of the rank %s: see -j\n", before, left,
 				rank_words[rank]);
 	}
 }
@@ -157,7 +215,11 @@ static char *with_head(const struct invocation *call, struct firewall *firewall,
 		end = strchr(end, '\n') + 1;
 	fprintf(out, "%.*s# Imported from %s by dfwctl.\n", (int)(end - head), head,
 		printable_text(firewall, call->arguments[1]));
-	write_remarks(firewall, "#   ", 1000, out);
+	if (!firewall->earlier)
+		fputs("# ARP, ND, MLD, IGMP, a VM's DHCP client and the ICMP errors of flows need "
+		      "no rule.\n",
+		      out);
+	write_remarks(firewall, "#   ", MAX_IN_HEAD, out);
 	fprintf(out, "\n%s", policy);
 	return must_have(fclose(out) == 0 ? text : NULL);
 }
@@ -177,18 +239,27 @@ static void print_verified(const json_t *verified)
 			(long long)json_number(verified, "passed"), json_array_size(differences));
 }
 
+static bool written(const char *file, const char *text)
+{
+	const int r = file_replace(file, text, strlen(text));
+
+	if (r < 0)
+		complain("%s: %s", file, strerror(-r));
+	return r >= 0;
+}
+
 static enum exit_status write_result(const struct invocation *call, struct firewall *firewall,
 				     const char *policy, json_t *verified)
 {
 	const struct remark *grave = unaccepted(call, firewall);
 	_cleanup_free_ char *text = grave ? NULL : with_head(call, firewall, policy);
-	const char *file = given_value(call, "--output");
-	const int r = text && file ? file_replace(file, text, strlen(text)) : 0;
+	const char *file = firewall->output;
 
-	if (r < 0) {
-		complain("%s: %s", file, strerror(-r));
+	for (size_t i = 0; text && i < firewall->lists.nr; i++)
+		if (!written(firewall->lists.items[i].file, firewall->lists.items[i].text))
+			return EXIT_FAILED;
+	if (text && file && !written(file, text))
 		return EXIT_FAILED;
-	}
 	if (!call->json) {
 		print_verified(verified);
 		write_remarks(firewall, "", MAX_PRINTED, stderr);
@@ -205,10 +276,8 @@ static enum exit_status write_result(const struct invocation *call, struct firew
 			 grave->place);
 	else if (grave)
 		complain("no policy is written, since it would drop most of the allowed traffic "
-			 "(%s); "
-			 "--accept blocking writes it all the same, and --lenient leaves out the "
-			 "drops "
-			 "that cannot be expressed",
+			 "(%s); --accept blocking writes it all the same, and --lenient leaves out "
+			 "the drops that cannot be expressed",
 			 grave->place);
 	return grave ? EXIT_FAILED : EXIT_DONE;
 }
@@ -216,7 +285,8 @@ static enum exit_status write_result(const struct invocation *call, struct firew
 static int import_files(void *data)
 {
 	const struct invocation *call = data;
-	_cleanup_(firewall_free) struct firewall firewall = {.vport = given_value(call, "--vport")};
+	_cleanup_(firewall_free) struct firewall firewall = {
+		.vport = given_value(call, "--vport"), .output = given_value(call, "--output")};
 	_cleanup_free_ char *policy = NULL, *error = NULL;
 	_cleanup_json_ json_t *verified = NULL;
 
@@ -333,20 +403,24 @@ const struct command import_command = {
 		"on a hypervisor or router. Rules for forwarded packets are imported, and "
 		"rules for the host itself are left out. With --vport it is the reverse. All "
 		"tables and hooks count. An interface between VMs stands for the addresses "
-		"behind it; the longest prefix decides.\n"
+		"behind it; the longest prefix decides. If a VM's nat leads inbound flows to its "
+		"containers, declare their network, too, as in --interface eth0 --interface "
+		"docker0=172.17.0.0/16.\n"
 		"The order of rules and the defaults are kept. Each line is translated, has no "
 		"effect, or is named by a remark, on stderr and at the head of the policy. -j "
-		"also lists the rules without effect. If a rule cannot be translated, it is left "
-		"out if it allows, and widened if it drops. Packets that dfw decides without a "
-		"rule are not named, see dfw-policy(5): for example, an ICMP error about an "
-		"allowed flow always passes. Nor are the prefix of a log and the kind of a "
-		"reject's "
-		"answer.\n"
+		"lists all remarks, and the rules without effect. If a rule cannot be translated, "
+		"it is left out if it allows, and widened if it drops. dfw passes some packets "
+		"without a rule, see dfw-policy(5): ARP, ND, MLD, IGMP, a VM's DHCP client, and "
+		"the resets and ICMP errors of allowed flows. A drop that is aimed at these counts "
+		"as wider; a general drop is not named for them. Nor are the prefix of a log and "
+		"the kind of a reject's answer. A set that is too long for a policy gets a file "
+		"beside that of --output, for `dfwctl group add`.\n"
 		"Each remark has a rank. wider: the policy may allow packets that the original "
 		"drops. blocking: it drops most kinds of traffic that the original allows in one "
-		"direction. narrower: it drops some. approximate: limits, logs or unusual packets "
-		"differ. note: no verdict differs. A remark of the first two ranks makes the "
-		"command fail and write no policy, unless --accept names the rank.\n"
+		"direction. narrower: it drops some. approximate: limits, logs or unusual forms of "
+		"packets differ, but nobody gains a service. note: no verdict differs. A remark of "
+		"the first two ranks makes the command fail and write no policy, unless --accept "
+		"names the rank.\n"
 		"--verify loads the original into a network namespace of its own, and sends up "
 		"to 30,000 flows from the edges of its rules through it. It sends the same flows "
 		"through a dfwd that enforces the policy in another namespace, apart from the "

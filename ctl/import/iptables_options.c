@@ -185,40 +185,28 @@ static void take_bridge_port(struct option_reader *reader)
 
 static void take_state(struct option_reader *reader)
 {
-	enum { TRANSLATED = 1 << 16 };
 	static const struct word states[] = {{"NEW", STATE_NEW},
 					     {"ESTABLISHED", STATE_ESTABLISHED},
 					     {"RELATED", STATE_RELATED},
 					     {"INVALID", STATE_INVALID},
 					     {"UNTRACKED", STATE_UNTRACKED},
-					     {"SNAT", TRANSLATED},
-					     {"DNAT", TRANSLATED},
+					     {"SNAT", NAT_SOURCE},
+					     {"DNAT", NAT_DESTINATION},
 					     {NULL, 0}};
 	const int mask = mask_of_list(reader, reader->values[0], states);
-	struct import_match choices[2] = {{.families = FAMILIES, .barred = STATES & ~mask},
-					  MATCH_ALL};
 
-	if (mask < 0) {
+	if (mask < 0)
 		unsaid_option(reader);
-		return;
-	}
-	if (mask & TRANSLATED)
-		choices[1].unsaid = doubt_new(reader->firewall, reader->rule->place,
-					      "the states SNAT and DNAT");
-	rule_one_of(reader->firewall, reader->rule, choices, mask & TRANSLATED ? 2 : 1,
-		    reader->negated);
+	else
+		rule_states(reader->firewall, reader->rule, (uint32_t)mask, reader->negated);
 }
 
 static void take_direction(struct option_reader *reader)
 {
-	const uint16_t original = PACKET_FIRST | PACKET_LATER;
-
-	if (!word_listed("ORIGINAL REPLY", reader->values[0]))
-		unsaid_option(reader);
+	if (word_listed("ORIGINAL REPLY", reader->values[0]))
+		rule_direction(reader->firewall, reader->rule, *reader->values[0] == 'O');
 	else
-		rule_bar(reader->firewall, reader->rule,
-			 STATE_INVALID | STATE_UNTRACKED |
-				 (*reader->values[0] == 'R' ? original : PACKETS & ~original));
+		unsaid_option(reader);
 }
 
 static void take_flags(struct option_reader *reader)
@@ -281,9 +269,11 @@ static void take_family_flag(struct option_reader *reader)
 
 static void take_route(struct option_reader *reader)
 {
+	if (strcmp(reader->values[0], "0") != 0)
+		return;
 	rule_never(reader->rule);
-	remark(reader->firewall, RANK_APPROXIMATE, reader->rule->place,
-	       "left out: dfw drops a routing header with segments left, and ignores any other");
+	remark(reader->firewall, RANK_NOTE, reader->rule->place,
+	       "left out: dfw drops each routing header of type 0");
 }
 
 static void take_comment(struct option_reader *reader)
@@ -494,21 +484,32 @@ static void take_target(struct option_reader *reader)
 		rule->action = rule->target;
 }
 
+/* "10.0.0.1", "10.0.0.1:80", "[fd00::1]:80", ":80" */
+static void take_destination(struct option_reader *reader)
+{
+	char *port = arena_strdup(&reader->firewall->arena, reader->values[0]);
+	const char *address =
+		*port == '['
+			? strsep(&port, "]") + 1
+			: strsep(&port, reader->v6 && (*port != ':' || port[1] == ':') ? "" : ":");
+
+	rule_redirect(reader->firewall, reader->rule, *address ? address : NULL,
+		      port && *port ? port + (*port == ':') : NULL);
+}
+
 /* Takes an option that no match knows. Returns false if it is not one of the target. */
 static bool take_target_option(struct option_reader *reader)
 {
 	struct import_rule *rule = reader->rule;
 	const char *value = reader->values[0];
-	unsigned int port;
 
 	if (rule->verdict == VERDICT_TRANSLATE) {
 		rule->target = import_text(reader->firewall, "%s %s %s", rule->target,
 					   reader->option, value);
-		if (word_listed("DNAT", reader->target) ? *value++ == ':'
-							: word_listed("REDIRECT", reader->target))
-			rule->port = option_has(reader, "--to") && port_number(value, &port) == 0
-					     ? (uint16_t)port
-					     : rule->port;
+		if (word_listed("DNAT", reader->target) && option_has(reader, "--to"))
+			take_destination(reader);
+		if (word_listed("REDIRECT", reader->target) && option_has(reader, "--to"))
+			rule_redirect(reader->firewall, rule, NULL, value);
 		return word_listed(
 			"--to --to-port --to-ports --to-source --to-destination --random "
 			"--random-fully --persistent",

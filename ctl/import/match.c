@@ -6,7 +6,7 @@
 #include "firewall.h"
 #include "util.h"
 
-static const uint16_t circumstances[] = {STATES, PACKETS, HOOKS};
+static const uint32_t circumstances[] = {STATES, PACKETS, HOOKS, NATS};
 
 static uint8_t family_of_field(enum match_field field)
 {
@@ -228,22 +228,28 @@ static void cut_hole(struct cutter *cutter, const struct import_match *hole)
 		*list_push(&cutter->firewall->arena, cutter->pieces) = cutter->rest;
 }
 
-void matches_cut(struct firewall *firewall, struct import_matches *matches,
-		 const struct import_match *hole)
+size_t matches_cut(struct firewall *firewall, struct import_matches *matches,
+		   const struct import_match *hole)
 {
-	size_t before = matches->nr, nr = 0;
+	size_t before = matches->nr, nr = 0, cost = 0;
 
 	for (size_t i = 0; i < before; i++) {
 		struct cutter cutter = {firewall, matches, matches->items[i]};
 
-		if (!match_meets(&cutter.rest, hole) || (hole->unsaid && cutter.rest.unsaid))
+		if (!match_meets(&cutter.rest, hole) || (hole->unsaid && cutter.rest.unsaid)) {
 			matches->items[nr++] = cutter.rest;
-		else
-			cut_hole(&cutter, hole);
+			continue;
+		}
+		cost++;
+		for (enum match_field field = 0; field < MATCH_FIELDS; field++)
+			if (hole->fields[field] && cutter.rest.fields[field])
+				cost += cutter.rest.fields[field]->nr / 32;
+		cut_hole(&cutter, hole);
 	}
 	for (size_t i = before; i < matches->nr; i++)
 		matches->items[nr++] = matches->items[i];
 	matches->nr = nr;
+	return cost;
 }
 
 /* ---- Answers and samples --------------------------------------------------------------------- */
@@ -291,6 +297,77 @@ bool match_is_neighbour(const struct import_match *match)
 		     types->items[i].high > (137 << 8 | UINT8_MAX)))
 			return false;
 	return types;
+}
+
+#define ARP_ND "these packets pass unless the vport's profile has `arp-nd off`"
+#define DHCP   "the VM's DHCP client passes unless the vport's profile has `dhcp off`"
+#define ERRORS "an ICMP error about an allowed flow always passes"
+
+/* The packets that dfw passes without a rule. */
+static const struct exemption {
+	uint8_t families, protocol;
+	uint32_t packet, hook; /* 0: any hook */
+	const char *values;    /* ICMP types or the destination port */
+	const char *source_port;
+	const char *aim; /* a drop is aimed at them if it has no other types or ports than these */
+	const char *text;
+} exemptions[] = {
+	{FAMILY_V4, IPPROTO_IGMP, PACKET_FIRST, 0, NULL, NULL, NULL, ARP_ND},
+	{FAMILY_V6, IPPROTO_ICMPV6, PACKET_FIRST, 0, "130:136,143", NULL, "130:137,141:153",
+	 ARP_ND},
+	{FAMILY_V4, IPPROTO_UDP, PACKET_FIRST, HOOK_INPUT, "68", "67", "67:68,546:547", DHCP},
+	{FAMILY_V4, IPPROTO_UDP, PACKET_FIRST, HOOK_OUTPUT, "67", "68", "67:68,546:547", DHCP},
+	{FAMILY_V6, IPPROTO_UDP, PACKET_FIRST, HOOK_INPUT, "546", "547", "67:68,546:547", DHCP},
+	{FAMILY_V6, IPPROTO_UDP, PACKET_FIRST, HOOK_OUTPUT, "547", "546", "67:68,546:547", DHCP},
+	{FAMILY_V4, IPPROTO_ICMP, PACKET_LATER, 0, "3,11:12", NULL, "3:5,11:12", ERRORS},
+	{FAMILY_V6, IPPROTO_ICMPV6, PACKET_LATER, 0, "1:4", NULL, "1:127", ERRORS},
+};
+
+static const struct ranges *exempt_values(struct arena *arena, enum match_field field,
+					  const char *text)
+{
+	const struct ranges *set = text ? ports_parse(arena, text) : NULL;
+
+	for (size_t i = 0; set && field >= MATCH_ICMP && i < set->nr; i++)
+		set->items[i] = (struct number_range){set->items[i].low << 8,
+						      set->items[i].high << 8 | UINT8_MAX};
+	return set;
+}
+
+const char *match_exempt(struct firewall *firewall, const struct import_match *drop, uint32_t now,
+			 struct import_match *exempt)
+{
+	const struct ranges *protocols = drop->fields[MATCH_PROTOCOL];
+	struct arena *arena = &firewall->arena;
+
+	for (const struct exemption *one = exemptions;
+	     protocols && one < exemptions + ARRAY_SIZE(exemptions); one++) {
+		const enum match_field field = one->source_port
+						       ? MATCH_DESTINATION_PORT
+						       : MATCH_ICMP + (one->families == FAMILY_V6);
+		const struct ranges *named = drop->fields[field] ?: drop->fields[MATCH_SOURCE_PORT];
+		struct import_match packets = {.families = one->families};
+
+		if (!(now & one->packet) || (one->hook && !(now & (one->hook | HOOK_FORWARD))) ||
+		    !ranges_have(protocols, one->protocol) ||
+		    !(one->aim
+			      ? named && ranges_within(named, exempt_values(arena, field, one->aim))
+			      : protocols->nr == 1 &&
+					protocols->items[0].low == protocols->items[0].high))
+			continue;
+		packets.fields[MATCH_PROTOCOL] = ranges_of(arena, one->protocol, one->protocol);
+		packets.fields[field] = exempt_values(arena, field, one->values);
+		packets.fields[MATCH_SOURCE_PORT] =
+			exempt_values(arena, MATCH_SOURCE_PORT, one->source_port);
+		/* The answers of DHCPv6 go from one link-local address to another. */
+		if (one->hook == HOOK_INPUT)
+			packets.fields[MATCH_SOURCE6] = packets.fields[MATCH_DESTINATION6] =
+				ranges_of(arena, (number)0xfe80 << 112,
+					  ((number)0xfe80 << 112) + UINT64_MAX);
+		if (match_both(firewall, drop, &packets, exempt))
+			return one->text;
+	}
+	return NULL;
 }
 
 struct import_match match_own(struct firewall *firewall)

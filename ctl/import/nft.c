@@ -116,6 +116,13 @@ static int add_value(struct nft_reader *reader, const json_t *json, enum value k
 
 		return add_value(reader, text, kind, set);
 	}
+	if (range && kind <= VALUE_ADDRESS6) {
+		_cleanup_json_ json_t *text =
+			json_sprintf("%s-%s", json_string_value(json_array_get(range, 0)) ?: "?",
+				     json_string_value(json_array_get(range, 1)) ?: "?");
+
+		return add_value(reader, text, kind, set);
+	}
 	if (range) {
 		if (one_value(json_array_get(range, 0), kind, &first) < 0 ||
 		    one_value(json_array_get(range, 1), kind, &last) < 0 || last.high < first.low)
@@ -239,7 +246,8 @@ static bool is_payload(const json_t *json, const char *protocol, const char *fie
 	       is(json_text(json_object_get(json, "payload"), "field"), field);
 }
 
-/* `ip6 nexthdr` sees the first extension header, and dfw the protocol behind the last. */
+/* `ip6 nexthdr` sees the first extension header, and dfw the protocol behind the last. A rule that
+ * only misses such packets keeps nobody out, since their sender may leave the header out. */
 static void apply_next_header(struct nft_reader *reader, const json_t *left, const char *op,
 			      const json_t *right)
 {
@@ -255,7 +263,8 @@ static void apply_next_header(struct nft_reader *reader, const json_t *left, con
 	reader->rule = rule;
 	set = own->matches.nr ? own->matches.items[0].fields[MATCH_PROTOCOL] : NULL;
 	if (set && !ranges_within(headers, set))
-		own->matches.items[0].lacks = doubt;
+		remark(firewall, RANK_APPROXIMATE, rule->place,
+		       "also holds behind extension headers, unlike ip6 nexthdr");
 	if (set && ranges_meet(headers, set))
 		*list_push(&firewall->arena, &own->matches) =
 			(struct import_match){.families = FAMILIES, .only = doubt};
@@ -443,11 +452,7 @@ static bool apply_word(struct nft_reader *reader, const json_t *left, bool negat
 		rule_address_kinds(firewall, reader->rule, *side == 'd', word, negated);
 	} else if (is(json_text(json_object_get(left, "ct"), "key"), "direction") &&
 		   word_listed("original reply", word)) {
-		rule_bar(firewall, reader->rule,
-			 STATE_INVALID | STATE_UNTRACKED |
-				 (is(word, "reply") != negated
-					  ? PACKET_FIRST | PACKET_LATER
-					  : PACKET_ANSWER | PACKET_LATER_ANSWER));
+		rule_direction(firewall, reader->rule, is(word, "reply") == negated);
 	} else if ((word_listed("nfproto protocol", key) || is_payload(left, "ether", "type")) &&
 		   word_listed("ip ipv4 ip6 ipv6 arp", word)) {
 		if (!is(word, "arp"))
@@ -491,6 +496,9 @@ static void apply_match(struct nft_reader *reader, const json_t *left, const cha
 		apply_flags(reader, left, op, right);
 	} else if (is(json_text(json_object_get(base, "ct"), "key"), "state")) {
 		apply_state(reader, left, op, right);
+	} else if (is(json_text(json_object_get(left, "ct"), "key"), "status") && is(op, "in") &&
+		   is(word, "dnat")) {
+		rule_states(reader->firewall, reader->rule, NAT_DESTINATION, false);
 	} else if (is_payload(base, "ip", "frag-off") && compares && json_is_integer(right) &&
 		   !json_integer_value(right) &&
 		   json_integer_value(json_array_get(masked, 1)) == 0x1fff) {
@@ -612,15 +620,17 @@ static void take_meter(struct nft_reader *reader, const json_t *value)
 
 static void take_translation(struct nft_reader *reader, const char *name, const json_t *value)
 {
-	const json_int_t port = json_number(value, "port");
+	const json_t *address = json_object_get(value, "addr"),
+		     *port = json_object_get(value, "port");
 
 	apply_header(reader, json_text(value, "family"));
 	reader->rule->verdict = VERDICT_TRANSLATE;
 	reader->rule->target =
 		import_text(reader->firewall, "nat: %s %s", name, short_text(reader, value));
-	if (word_listed("dnat redirect", name) && !json_object_get(value, "addr") && port > 0 &&
-	    port <= UINT16_MAX)
-		reader->rule->port = (uint16_t)port;
+	if (word_listed("dnat redirect", name))
+		rule_redirect(reader->firewall, reader->rule,
+			      address ? json_string_value(address) ?: "?" : NULL,
+			      port ? short_text(reader, port) : NULL);
 }
 
 /* Whether `KEY set VALUE` leaves alone all that a translated condition can ask for. */
@@ -773,6 +783,10 @@ static struct import_chain *nft_chain(struct nft_reader *reader, const json_t *o
 			  : is(family, "ip6") ? FAMILY_V6
 					      : FAMILIES);
 	chain->policy->place = place;
+	if (is(family, "bridge") && (is(key, "chain") || is(json_text(object, "policy"), "drop")))
+		remark(reader->firewall, RANK_APPROXIMATE, place,
+		       "holds for all IP packets, not only for those that cross a bridge; the "
+		       "profile decides other frames");
 	return chain;
 }
 
@@ -822,10 +836,6 @@ static void read_nft_chain(struct nft_reader *reader, const json_t *object)
 		chain->policy->verdict = VERDICT_DROP;
 	if (chain->hook & (HOOK_INGRESS | HOOK_EGRESS))
 		limit_to_devices(reader, chain, json_object_get(object, "dev"));
-	if (is(json_text(object, "family"), "bridge"))
-		remark(reader->firewall, RANK_APPROXIMATE, chain->policy->place,
-		       "holds for all IP packets, not only for those that cross a bridge; the "
-		       "profile decides other frames");
 }
 
 static void keep_nft_object(struct nft_reader *reader, const char *kind, const char *name,

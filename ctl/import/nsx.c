@@ -50,6 +50,7 @@ struct nsx_object {
 	const json_t *json;
 	const char *name;   /* in the policy */
 	const char *unsaid; /* the reason why it has none */
+	const char *exempt; /* a service has packets that pass without a rule: the remark */
 	bool open;	    /* it is being translated */
 	bool machines;	    /* a group can have VMs */
 	uint8_t differs;
@@ -691,7 +692,39 @@ struct nsx_traffic {
 	json_t *items;
 	json_t *apart;
 	const char *unsaid;
+	const char *exempt;
 };
+
+/* Returns the remark for a drop of this item, if that is aimed at packets which pass anyway. */
+static const char *exempt_item(struct firewall *firewall, const json_t *item)
+{
+	const json_t *protocol = json_object_get(item, "protocol"),
+		     *ports = json_object_get(item, "ports");
+	const json_t *type = json_array_get(json_object_get(item, "types"), 0);
+	struct import_match match = MATCH_ALL;
+	struct ranges *values = arena_alloc(&firewall->arena, sizeof(*values));
+	unsigned int value = (unsigned int)json_integer_value(protocol);
+
+	if (json_is_string(protocol) && protocol_number(json_string_value(protocol), &value) < 0)
+		return NULL;
+	match.fields[MATCH_PROTOCOL] = ranges_of(&firewall->arena, value, value);
+	for (size_t i = 0; i < json_array_size(ports); i++) {
+		char *end;
+		const number low = strtoul(json_string_value(json_array_get(ports, i)), &end, 10);
+
+		ranges_add(&firewall->arena, values, low, strtoul(end + 1, NULL, 10));
+	}
+	if (type) {
+		const number low = json_is_string(type) ? strtoul(json_string_value(type), NULL, 10)
+							: (number)json_integer_value(type);
+
+		ranges_add(&firewall->arena, values, low << 8, low << 8 | UINT8_MAX);
+	}
+	ranges_tidy(values);
+	if (values->nr)
+		match.fields[type ? MATCH_ICMP + (value == 58) : MATCH_DESTINATION_PORT] = values;
+	return match_exempt(firewall, &match, PACKET_FIRST | HOOK_FORWARD, &match);
+}
 
 static void add_nsx_service(struct nsx_writer *writer, const char *path,
 			    struct nsx_traffic *traffic);
@@ -706,15 +739,17 @@ static void add_nsx_entries(struct nsx_writer *writer, const json_t *owner, cons
 	json_array_foreach (entries, i, entry) {
 		_cleanup_json_ json_t *item = json_object();
 
-		if (json_text(entry, "nested_service_path"))
+		if (json_text(entry, "nested_service_path")) {
 			add_nsx_service(writer, json_text(entry, "nested_service_path"), traffic);
-		else if (set_nsx_item(writer, entry, place, item))
+		} else if (set_nsx_item(writer, entry, place, item)) {
 			add_once(json_object_get(item, "source_ports") ? traffic->apart
 								       : traffic->items,
 				 json_incref(item));
-		else
+			traffic->exempt = traffic->exempt ?: exempt_item(writer->firewall, item);
+		} else {
 			traffic->unsaid = import_text(writer->firewall, "an entry of %s: %s", place,
 						      json_text_or(entry, "resource_type", "?"));
+		}
 	}
 }
 
@@ -741,6 +776,7 @@ static void add_nsx_service(struct nsx_writer *writer, const char *path,
 				import_text(firewall, "service %s", nsx_name(service->json)), &own);
 		writer->depth--;
 		service->open = false;
+		service->exempt = own.exempt;
 		if (!json_array_size(own.items) && !json_array_size(own.apart))
 			own.unsaid =
 				import_text(firewall, "the service %s, which has no entries", path);
@@ -753,6 +789,7 @@ static void add_nsx_service(struct nsx_writer *writer, const char *path,
 			json_array_extend(traffic->items, own.items);
 		json_decref(own.items);
 	}
+	traffic->exempt = traffic->exempt ?: service->exempt;
 	if (service->name)
 		add_once(traffic->items, json_pack("{s:s}", "service", service->name));
 }
@@ -839,6 +876,9 @@ static const char *unknown_nsx_field(const json_t *policy, const json_t *json)
 {
 	if (!is_any(json_object_get(json, "profiles")))
 		return "context profiles";
+	if (strstr(json_text_or(policy, "path", ""), "/projects/") &&
+	    is_any(json_object_get(policy, "scope")) && is_any(json_object_get(json, "scope")))
+		return "the VMs of its project";
 	if ((nsx_flag(json, "sources_excluded", true) &&
 	     is_any(json_object_get(json, "source_groups"))) ||
 	    (nsx_flag(json, "destinations_excluded", true) &&
@@ -892,7 +932,7 @@ static void add_nsx_rule(struct nsx_writer *writer, const json_t *policy, const 
 				     : "drop";
 	const char *comment = json_text_or(json, "description", ""), *unsaid;
 	_cleanup_json_ json_t *rule = json_object(), *items = json_array(), *apart = json_array();
-	struct nsx_traffic traffic = {items, apart, NULL};
+	struct nsx_traffic traffic = {.items = items, .apart = apart};
 	const json_t *services = json_object_get(json, "services");
 
 	if (nsx_flag(json, "disabled", true) || nsx_flag(json, "marked_for_delete", true)) {
@@ -926,6 +966,8 @@ static void add_nsx_rule(struct nsx_writer *writer, const json_t *policy, const 
 		       place,
 		       "a tag without a scope also means that tag in each scope, and these are not "
 		       "known: give the list of VMs as a file, too");
+	if (traffic.exempt && word_listed("drop reject", action))
+		remark(firewall, RANK_WIDER, place, "%s", traffic.exempt);
 	/* A jump may lead to a drop, or past one. */
 	if (unsaid && *action == 'p')
 		action = "drop";
@@ -1099,6 +1141,33 @@ static void take_nsx_default(struct nsx_writer *writer, json_t *rules)
 	json_array_remove(rules, json_array_size(rules) - 1);
 }
 
+/* Enters the objects of a kind by their paths. `content` is the field that defines one. */
+static void index_nsx(struct nsx_writer *writer, const char *kind, const char *content)
+{
+	struct firewall *firewall = writer->firewall;
+	json_t *json;
+	size_t i;
+
+	json_array_foreach (json_object_get(firewall->nsx, kind), i, json) {
+		const char *path = json_text(json, "path");
+		const json_t *own = json_object_get(json, content), *other;
+		const struct nsx_object *first;
+
+		if (!path)
+			continue;
+		first = table_add_name(&firewall->arena, &writer->objects,
+				       import_text(firewall, "%s %s", kind, path),
+				       arena_copy(&firewall->arena,
+						  &(struct nsx_object){.json = json},
+						  sizeof(*first)));
+		other = json_object_get(first->json, content);
+		if (own && other && !json_equal(own, other))
+			remark(firewall, RANK_WIDER, path,
+			       "is the path of two objects that differ, and the first stands for "
+			       "both");
+	}
+}
+
 bool write_nsx(struct firewall *firewall, struct document *document)
 {
 	/* A policy without a category comes last. */
@@ -1109,17 +1178,8 @@ bool write_nsx(struct firewall *firewall, struct document *document)
 	json_t *tiers[ARRAY_SIZE(categories)];
 	size_t i, j, last = 0, nr = 0;
 
-	for (size_t kind = 0; kind < 2; kind++)
-		json_array_foreach (json_object_get(firewall->nsx, kind ? "Service" : "Group"), i,
-				    object)
-			if (json_text(object, "path"))
-				table_add_name(&firewall->arena, &writer.objects,
-					       import_text(firewall, "%s %s",
-							   kind ? "Service" : "Group",
-							   json_text(object, "path")),
-					       arena_copy(&firewall->arena,
-							  &(struct nsx_object){.json = object},
-							  sizeof(struct nsx_object)));
+	index_nsx(&writer, "Group", "expression");
+	index_nsx(&writer, "Service", "service_entries");
 	table_add_name(&firewall->arena, &writer.crowded, "segment", firewall);
 	find_crowded_scopes(&writer);
 	sort_nsx(policies);

@@ -1018,9 +1018,10 @@ static void account_lines(struct firewall *firewall, const struct file *file, bo
 }
 
 static void read_guest(struct firewall *firewall, struct file *cluster, const char *machine,
-		       const char *configuration, const char *id)
+		       const char *configuration, const char *id, bool nftables)
 {
-	struct proxmox_reader reader = {.firewall = firewall, .cluster = cluster};
+	struct proxmox_reader reader = {
+		.firewall = firewall, .cluster = cluster, .given.nftables = nftables};
 	const char *given = proxmox_setting(firewall, configuration, "name")
 				    ?: proxmox_setting(firewall, configuration, "hostname");
 	const char *name = vport_name_of(firewall, given && *given ? given : id);
@@ -1059,7 +1060,7 @@ void read_proxmox_machine(struct firewall *firewall, const char *cluster, const 
 {
 	struct file *file = read_proxmox_lines(firewall, "cluster.fw", "", cluster);
 
-	read_guest(firewall, file, machine, configuration, id);
+	read_guest(firewall, file, machine, configuration, id, false);
 	finish_cluster(firewall, file);
 }
 
@@ -1187,7 +1188,7 @@ static int read_proxmox_text(struct firewall *firewall, const char *path, const 
 static int read_proxmox_path(struct firewall *firewall, const char *folder, struct file *cluster,
 			     const char *path, struct hash_table *seen)
 {
-	const char *file = strrchr(path, '/') + 1, *text, *rules;
+	const char *file = strrchr(path, '/') + 1, *text, *rules, *node;
 	const char *id = import_text(firewall, "%.*s", (int)strspn(file, "0123456789"), file);
 	const char *suffix = file + strlen(id);
 
@@ -1200,9 +1201,14 @@ static int read_proxmox_path(struct firewall *firewall, const char *folder, stru
 	if (!*id || !word_listed(".conf .fw", suffix) || table_find_name(seen, id))
 		return 0;
 	table_add_name(&firewall->arena, seen, id, firewall);
-	if (read_proxmox_text(firewall, import_text(firewall, "%s/%s.fw", folder, id), &rules) < 0)
+	if (read_proxmox_text(firewall, import_text(firewall, "%s/%s.fw", folder, id), &rules) <
+		    0 ||
+	    read_proxmox_text(firewall,
+			      import_text(firewall, "%.*s../host.fw", (int)(file - path), path),
+			      &node) < 0)
 		return -EINVAL;
-	read_guest(firewall, cluster, rules, suffix[1] == 'c' ? text : NULL, id);
+	read_guest(firewall, cluster, rules, suffix[1] == 'c' ? text : NULL, id,
+		   proxmox_uses_nftables(firewall, node));
 	return 0;
 }
 

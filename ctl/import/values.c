@@ -96,11 +96,12 @@ int addresses_parse(const char *text, uint8_t *family, struct number_range *rang
 
 	if (!dash)
 		return prefix_range(without_netmask(text, plain, sizeof(plain)), family, range);
-	if ((size_t)(dash - text) >= sizeof(first))
+	/* An IPv4-mapped address has no place among the others, see prefix_range(). */
+	if ((size_t)(dash - text) >= sizeof(first) || is_mapped_prefix(dash + 1))
 		return -EINVAL;
 	snprintf(first, sizeof(first), "%.*s", (int)(dash - text), text);
-	if (prefix_range(first, family, range) < 0 || prefix_range(dash + 1, &other, &last) < 0 ||
-	    other != *family || last.high < range->low)
+	if (is_mapped_prefix(first) || prefix_range(first, family, range) < 0 ||
+	    prefix_range(dash + 1, &other, &last) < 0 || other != *family || last.high < range->low)
 		return -EINVAL;
 	range->high = last.high;
 	return 0;
@@ -154,6 +155,27 @@ int port_number(const char *text, unsigned int *port)
 	service = getservbyname(text, NULL);
 	*port = service ? ntohs((uint16_t)service->s_port) : 0;
 	return service ? 0 : -EINVAL;
+}
+
+const struct ranges *ports_parse(struct arena *arena, const char *text)
+{
+	struct ranges *set = arena_alloc(arena, sizeof(*set));
+	char *rest = arena_strdup(arena, text), *word;
+
+	while ((word = strsep(&rest, ","))) {
+		char *colon = strchr(word, ':');
+		unsigned int low = 0, high = UINT16_MAX;
+
+		if (colon)
+			*colon++ = '\0';
+		if ((*word && port_number(word, &low) < 0) ||
+		    (colon ? *colon && port_number(colon, &high) < 0 : !*word) ||
+		    (colon && high < low))
+			return NULL;
+		ranges_add(arena, set, low, colon ? high : low);
+	}
+	ranges_tidy(set);
+	return set;
 }
 
 /* The names that nftables and iptables have besides those of dfw. IANA, "ICMP Type Numbers" and

@@ -48,8 +48,10 @@ struct verifier {
 	size_t nr_own[2];
 	LIST_OF(struct probe) probes;
 	struct hash_table tuples; /* each flow needs its own entry of connection tracking */
-	LIST_OF(int) devices;	  /* one for each declared interface, and one for the rest */
-	bool translates;	  /* the original has rules of nat */
+	LIST_OF(int) devices;	  /* one for each declared network, and a last one for the rest */
+	LIST_OF(const struct import_group *) networks;
+	const char *own_device; /* if it is known, the networks lie behind the VM */
+	bool translates;	/* the original has rules of nat */
 	int senders[2];
 	int receivers[2][UINT8_MAX + 1]; /* by protocol; 0: not open yet */
 };
@@ -73,6 +75,23 @@ static bool is_own(const struct verifier *verifier, number address, bool v6)
 	return false;
 }
 
+/* Returns the index of the device that leads to an address. */
+static size_t device_towards(const struct verifier *verifier, number address, bool v6)
+{
+	size_t i = 0;
+
+	while (i < verifier->networks.nr &&
+	       !ranges_have(&verifier->networks.items[i]->addresses[v6], address))
+		i++;
+	return i;
+}
+
+static bool lies_behind(const struct verifier *verifier, number address, bool v6)
+{
+	return verifier->own_device &&
+	       device_towards(verifier, address, v6) < verifier->networks.nr;
+}
+
 static bool is_broadcast_probe(const struct sample *packet)
 {
 	return !packet->v6 && packet->values[MATCH_DESTINATION4] == UINT32_MAX;
@@ -82,14 +101,16 @@ static bool is_broadcast_probe(const struct sample *packet)
 static bool begins_flow(const struct sample *packet)
 {
 	const unsigned int protocol = (unsigned int)packet->values[MATCH_PROTOCOL];
-	const number port = packet->values[MATCH_DESTINATION_PORT];
 	static const uint8_t special[] = {0, 2, 33, 43, 44, 51, 59, 60, 135, 136, 255};
 
 	if (protocol_has_types((uint8_t)protocol))
 		return protocol == (packet->v6 ? IPPROTO_ICMPV6 : IPPROTO_ICMP) &&
 		       packet->values[MATCH_ICMP + packet->v6] == (packet->v6 ? 128 << 8 : 8 << 8);
-	if (protocol == IPPROTO_UDP && (port == 67 || port == 68 || port == 546 || port == 547))
-		return false;
+	for (const number *port = &packet->values[MATCH_DESTINATION_PORT];
+	     port <= &packet->values[MATCH_SOURCE_PORT]; port++)
+		if (protocol == IPPROTO_UDP &&
+		    (*port == 67 || *port == 68 || *port == 546 || *port == 547))
+			return false;
 	return !memchr(special, (int)protocol, sizeof(special)) &&
 	       packet->values[MATCH_SOURCE_PORT] && packet->values[MATCH_DESTINATION_PORT];
 }
@@ -120,6 +141,7 @@ static void add_probe(struct verifier *verifier, struct sample packet, bool out)
 		return;
 	if (verifier->firewall->vport
 		    ? is_own(verifier, ends[out], v6) || !is_routable(ends[out], v6) ||
+			      lies_behind(verifier, ends[out], v6) ||
 			      !(is_own(verifier, ends[!out], v6) || (broadcast && !out))
 		    : !is_routable(ends[1], v6))
 		return;
@@ -155,7 +177,7 @@ static void choose_own(struct verifier *verifier, const struct import_match *mat
 		probe_sample(verifier, match, v6, out).values[address_field(!out, v6)];
 
 	if (verifier->nr_own[v6] < MAX_OWN && is_routable(address, v6) &&
-	    !is_own(verifier, address, v6))
+	    !is_own(verifier, address, v6) && !lies_behind(verifier, address, v6))
 		verifier->own[v6][verifier->nr_own[v6]++] = address;
 }
 
@@ -219,6 +241,12 @@ static void choose_probes(struct verifier *verifier)
 	struct import_match match = MATCH_ALL;
 	uint64_t pairs;
 
+	for (size_t i = 0; i < firewall->interfaces.nr; i++)
+		if (firewall->interfaces.items[i].own)
+			verifier->own_device = firewall->interfaces.items[i].name;
+		else
+			*list_push(&firewall->arena, &verifier->networks) =
+				firewall->interfaces.items[i].addresses;
 	for (size_t i = 0; i < firewall->chains.nr; i++)
 		verifier->translates |= firewall->chains.items[i]->translates &&
 					firewall->chains.items[i]->rules.nr;
@@ -296,21 +324,17 @@ static int add_sandbox_device(struct verifier *verifier, FILE *out, const char *
 static int write_network(struct verifier *verifier, FILE *out)
 {
 	const struct firewall *firewall = verifier->firewall;
-	const char *rest = "dfw-rest";
+	const char *rest = verifier->own_device ?: "dfw-rest";
 	char text[ADDR_TEXT_LEN];
 
-	for (size_t i = 0; i < firewall->interfaces.nr; i++)
-		rest = firewall->interfaces.items[i].own ? firewall->interfaces.items[i].name
-							 : rest;
-	for (size_t i = 0; i < firewall->interfaces.nr && strcmp(rest, "dfw-rest") == 0; i++) {
-		const struct import_interface *interface = &firewall->interfaces.items[i];
+	for (size_t i = 0; i < verifier->networks.nr; i++) {
+		const struct import_group *network = verifier->networks.items[i];
 
-		if (add_sandbox_device(verifier, out, interface->name) < 0)
+		if (add_sandbox_device(verifier, out, network->name) < 0)
 			return -EIO;
 		for (size_t v6 = 0; v6 < 2; v6++)
-			ranges_prefixes(&interface->addresses->addresses[v6], v6 ? 128 : 32,
-					write_route,
-					&(struct route_writer){out, interface->name, v6});
+			ranges_prefixes(&network->addresses[v6], v6 ? 128 : 32, write_route,
+					&(struct route_writer){out, network->name, v6});
 	}
 	if (add_sandbox_device(verifier, out, rest) < 0)
 		return -EIO;
@@ -366,18 +390,6 @@ static int load_original(struct verifier *verifier)
 	return r;
 }
 
-/* Returns the device that leads to an address. */
-static int device_towards(const struct verifier *verifier, number address, bool v6)
-{
-	size_t i = 0;
-
-	while (i + 1 < verifier->devices.nr &&
-	       !ranges_have(&verifier->firewall->interfaces.items[i].addresses->addresses[v6],
-			    address))
-		i++;
-	return verifier->devices.items[i];
-}
-
 /* Updates *spec from a packet that has arrived, since NAT may have changed it. */
 static void take_arrived(struct frame_spec *spec, const uint8_t *data, bool v6, bool whole)
 {
@@ -396,8 +408,10 @@ static void take_arrived(struct frame_spec *spec, const uint8_t *data, bool v6, 
  * *end to the place. */
 static bool passes_original(struct verifier *verifier, struct frame_spec *spec, int *end)
 {
+	const size_t host = verifier->devices.nr, rest = host - 1;
 	const bool v6 = !addr_is_v4(&spec->source),
-		   inbound = verifier->firewall->vport && *end != HOST;
+		   inbound = verifier->firewall->vport && *end != HOST &&
+			     (!verifier->own_device || *end == verifier->devices.items[rest]);
 	int *receiver = &verifier->receivers[v6][spec->service.protocol];
 	struct sockaddr_in6 to6 = {.sin6_family = AF_INET6};
 	struct sockaddr_in to4 = {.sin_family = AF_INET};
@@ -415,14 +429,14 @@ static bool passes_original(struct verifier *verifier, struct frame_spec *spec, 
 				   v6 ? (void *)&to6 : (void *)&to4,
 				   v6 ? sizeof(to6) : sizeof(to4))) < 0)
 		return false;
-	for (size_t i = 0; i <= verifier->devices.nr; i++) {
-		const int fd = i < verifier->devices.nr ? verifier->devices.items[i] : *receiver;
+	for (size_t i = 0; i <= host; i++) {
+		const int fd = i < host ? verifier->devices.items[i] : *receiver;
 
 		while (fd > 0 && read(fd, data, sizeof(data)) > 0) {
-			if (inbound != (i == verifier->devices.nr))
+			if (inbound != (i == host || (verifier->own_device && i < rest)))
 				continue;
-			take_arrived(spec, data, v6, !inbound || !v6);
-			*end = inbound ? HOST : fd;
+			take_arrived(spec, data, v6, i < host || !v6);
+			*end = i < host ? fd : HOST;
 			arrived = true;
 		}
 	}
@@ -669,10 +683,10 @@ static bool compare_probe(struct verifier *verifier, const struct probe *probe, 
 {
 	const struct sample *packet = &probe->packet;
 	const int steps = steps_of_flow(packet);
-	int end = probe->out
-			  ? HOST
-			  : device_towards(verifier, packet->values[address_field(0, packet->v6)],
-					   packet->v6);
+	int end = probe->out ? HOST
+			     : verifier->devices.items[device_towards(
+				       verifier, packet->values[address_field(0, packet->v6)],
+				       packet->v6)];
 	struct frame_spec spec = first_packet(packet);
 	const struct dfw_rule_info *rule = NULL;
 	const int compiled = steps_of_policy(verifier, probe, steps, &rule);

@@ -11,12 +11,13 @@
 #define MAX_SAMPLES  2000     /* allowing rules that are tried on the lists */
 #define MAX_PAIRS    10000000 /* comparisons in the search for needless drops */
 #define MAX_DIVERTED 2000
+#define MAX_WIDENED  100 /* so many drops block much, even if each has only one address */
 
 struct collector {
 	struct firewall *firewall;
 	LIST_OF(const struct import_chain *) chains; /* the subject's base chains, in order */
-	struct decisions untracked; /* first packets of the current way that are not tracked */
-	struct decisions redirects; /* they change the port of inbound flows */
+	struct decisions untracked; /* those of the flow's previous packets that are not tracked */
+	struct decisions redirects; /* they change the destination of inbound flows */
 };
 
 /* ---- Chains ---------------------------------------------------------------------------------- */
@@ -49,14 +50,20 @@ static bool before_tracking(const struct import_chain *chain)
 					       chain->priority < PRIORITY_TRACKING);
 }
 
-/* Whether the chain sees a redirected flow, or its answers, with the new port. */
-static bool sees_new_port(const struct import_chain *chain)
+/* Whether the chain sees a redirected flow, or its answers, with the new destination. */
+static bool sees_translated(const struct import_chain *chain)
 {
 	if (chain->hook == HOOK_PREROUTING)
 		return chain->priority > PRIORITY_DESTINATION_NAT;
 	if (chain->hook == HOOK_POSTROUTING)
 		return chain->priority < PRIORITY_SOURCE_NAT;
 	return chain->hook & (HOOK_INPUT | HOOK_OUTPUT);
+}
+
+/* Whether this kind of packet of an inbound flow comes to the chain only if the VM forwards it. */
+static bool only_forwarded(const struct import_chain *chain, uint32_t packet)
+{
+	return chain->hook & (HOOK_FORWARD | (packet & PACKETS_REPLY ? HOOKS_BEFORE : HOOKS_AFTER));
 }
 
 /* Adds entry `at` of a list to `diverted`, without the packets that earlier entries decide. */
@@ -75,7 +82,7 @@ static void divert(struct firewall *firewall, const struct decisions *list, size
 }
 
 /* Turns the translations of a list into accepts or drops. The vport of a VM sees an inbound packet
- * before the VM translates it. If it gets another address, no rule for the VM itself decides. */
+ * before the VM translates it. */
 static void take_translations(struct collector *collector, const struct import_chain *chain,
 			      struct decisions *list)
 {
@@ -100,13 +107,13 @@ static void take_translations(struct collector *collector, const struct import_c
 			       "dfw translates no addresses, and a vport sees those on its device: "
 			       "%s",
 			       rule->target);
-		} else if (rule->port && (decision->match.fields[MATCH_DESTINATION_PORT] ||
-					  decision->match.fields[MATCH_SOURCE_PORT])) {
+		} else if (rule->port ? decision->match.fields[MATCH_DESTINATION_PORT] ||
+						decision->match.fields[MATCH_SOURCE_PORT]
+				      : rule->behind != NULL) {
 			divert(firewall, list, i, &collector->redirects);
-			remark(firewall, RANK_APPROXIMATE, rule->place,
+			remark(firewall, RANK_NOTE, rule->place,
 			       "the VM must keep this rule of nat; its packets get the verdict of "
-			       "port %u: %s",
-			       rule->port, rule->target);
+			       "their new destination");
 		} else {
 			decision->verdict = VERDICT_DROP;
 			decision->match.unsaid = doubt_new(firewall, rule->place, rule->target);
@@ -116,12 +123,14 @@ static void take_translations(struct collector *collector, const struct import_c
 
 /* Gives a decision for a redirected flow the address and the port that the flow had before. */
 static void undo_redirect(struct firewall *firewall, struct decision *decision,
-			  const struct import_match *under, const struct import_match *old,
+			  const struct import_match *under, const struct decision *redirect,
 			  bool answer)
 {
+	const struct import_match *old = &redirect->match;
 	const enum match_field port = answer ? MATCH_SOURCE_PORT : MATCH_DESTINATION_PORT;
 	struct import_match *match = &decision->match;
-	bool asks = match->groups[!answer].out[0];
+	bool asks = match->groups[!answer].out[0] ||
+		    match->groups[!answer].in != under->groups[!answer].in;
 
 	for (size_t v6 = 0; v6 < 2; v6++) {
 		const enum match_field field = address_field(!answer, v6);
@@ -133,43 +142,58 @@ static void undo_redirect(struct firewall *firewall, struct decision *decision,
 	if (asks && !match->unsaid)
 		match->unsaid = doubt_new(firewall, decision->rule->place,
 					  "the address that nat redirects to");
-	match->fields[port] = old->fields[MATCH_DESTINATION_PORT];
+	if (redirect->rule->port)
+		match->fields[port] = old->fields[MATCH_DESTINATION_PORT];
 	match->groups[!answer] = old->groups[1];
 }
 
-/* Appends the chain's decisions for redirected flows. Their new address is one of the VM's. */
+/* Appends the chain's decisions for redirected flows. Their new address is one of the VM's, or lies
+ * behind it. The latter flows count as forwarded at each hook, and pass by input and output. */
 static int flatten_redirected(struct collector *collector, const struct import_chain *chain,
-			      uint16_t now, struct decisions *list)
+			      uint32_t now, struct decisions *list)
 {
-	const bool answer = now & (PACKET_ANSWER | PACKET_LATER_ANSWER);
+	const bool answer = now & PACKETS_REPLY;
 	struct firewall *firewall = collector->firewall;
 
+	now ^= NATS;
 	for (size_t i = 0; i < collector->redirects.nr; i++) {
 		const struct decision *redirect = &collector->redirects.items[i];
-		struct import_match under = redirect->match, own = match_own(firewall);
+		struct import_rule *rule = redirect->rule;
+		const struct import_match to = rule->behind ? *rule->behind : match_own(firewall);
+		const bool passes_by = rule->behind && (chain->hook & (HOOK_INPUT | HOOK_OUTPUT));
+		struct import_match under = redirect->match;
 		size_t from = list->nr;
 
-		under.families &= chain->families;
-		under.groups[1] = own.groups[1];
-		under.fields[MATCH_DESTINATION4] = own.fields[MATCH_DESTINATION4];
-		under.fields[MATCH_DESTINATION6] = own.fields[MATCH_DESTINATION6];
-		under.fields[MATCH_DESTINATION_PORT] =
-			ranges_of(&firewall->arena, redirect->rule->port, redirect->rule->port);
-		if (!under.families || (answer && !match_back(firewall, &under)))
+		under.families &= chain->families & to.families;
+		if (!passes_by) {
+			under.groups[1] = to.groups[1];
+			under.fields[MATCH_DESTINATION4] = to.fields[MATCH_DESTINATION4];
+			under.fields[MATCH_DESTINATION6] = to.fields[MATCH_DESTINATION6];
+			if (rule->port)
+				under.fields[MATCH_DESTINATION_PORT] =
+					ranges_of(&firewall->arena, rule->port, rule->port);
+		}
+		if (!under.families || (!rule->behind && only_forwarded(chain, now)) ||
+		    (answer && !match_back(firewall, &under)))
 			continue;
-		if (flatten(firewall, chain, now, &under, list) < 0)
+		if (passes_by) {
+			*list_push(&firewall->arena, list) =
+				(struct decision){under, VERDICT_ACCEPT, .rule = rule};
+			continue;
+		}
+		if (flatten(firewall, chain, rule->behind ? (now & ~HOOKS) | HOOK_FORWARD : now,
+			    &under, list) < 0)
 			return -E2BIG;
 		for (; from < list->nr; from++)
-			undo_redirect(firewall, &list->items[from], &under, &redirect->match,
-				      answer);
+			undo_redirect(firewall, &list->items[from], &under, redirect, answer);
 	}
 	return 0;
 }
 
-/* Appends the chain's decisions for answers to untracked packets. Connection tracking takes such an
- * answer for a new flow, and a SYN-ACK for invalid. */
+/* Appends the chain's decisions for packets that follow untracked ones of the other side. For
+ * connection tracking the flow stays new, and the rest of a handshake is invalid. */
 static int flatten_unexpected(struct collector *collector, const struct import_chain *chain,
-			      uint16_t now, struct decisions *list)
+			      uint32_t now, struct decisions *list)
 {
 	struct firewall *firewall = collector->firewall;
 	const struct ranges *tcp = ranges_of(&firewall->arena, IPPROTO_TCP, IPPROTO_TCP);
@@ -181,8 +205,10 @@ static int flatten_unexpected(struct collector *collector, const struct import_c
 		kind.fields[MATCH_PROTOCOL] =
 			i % 2 ? tcp : ranges_others(&firewall->arena, tcp, UINT8_MAX);
 		if (match_back(firewall, &under) && match_both(firewall, &under, &kind, &under) &&
-		    flatten(firewall, chain, now | (i % 2 ? STATE_INVALID : STATE_NEW), &under,
-			    list) < 0)
+		    flatten(firewall, chain,
+			    now | (i % 2 && !(now & PACKET_LATER_ANSWER) ? STATE_INVALID
+									 : STATE_NEW),
+			    &under, list) < 0)
 			return -E2BIG;
 	}
 	return 0;
@@ -198,18 +224,25 @@ static int flatten_base(struct collector *collector, const struct import_chain *
 			       : packet == PACKET_FIRST ? STATE_NEW
 							: STATE_ESTABLISHED;
 	const struct import_match all = {.families = chain->families};
-	const uint16_t now = packet | chain->hook;
+	const uint32_t now = packet | chain->hook | NAT_NONE;
 	struct firewall *firewall = collector->firewall;
 	struct import_match under;
 
+	if (inbound && firewall->vport && only_forwarded(chain, packet)) {
+		if (flatten_redirected(collector, chain, now | state, list) < 0)
+			return -E2BIG;
+		*list_push(&firewall->arena, list) = (struct decision){
+			all, VERDICT_ACCEPT, .rule = rule_new(firewall, NULL, NULL, "rest")};
+		return 0;
+	}
 	for (size_t i = 0; i < untracked->nr && !chain->translates; i++)
 		if (match_both(firewall, &untracked->items[i].match, &all, &under) &&
 		    flatten(firewall, chain, now | STATE_UNTRACKED, &under, list) < 0)
 			return -E2BIG;
-	if (packet == PACKET_ANSWER && !before_tracking(chain) &&
+	if (packet != PACKET_FIRST && !before_tracking(chain) &&
 	    flatten_unexpected(collector, chain, now, list) < 0)
 		return -E2BIG;
-	if ((inbound && sees_new_port(chain) &&
+	if ((inbound && sees_translated(chain) &&
 	     flatten_redirected(collector, chain, now | state, list) < 0) ||
 	    flatten(firewall, chain, now | state, &all, list) < 0)
 		return -E2BIG;
@@ -275,9 +308,12 @@ static int gather(struct collector *collector, uint16_t hooks, uint16_t packet, 
 
 	for (size_t i = 0; i < collector->chains.nr; i++) {
 		const struct import_chain *chain = collector->chains.items[i];
+		const bool forwarded = inbound && collector->redirects.nr &&
+				       only_forwarded(chain, packet) && !chain->translates;
 		struct decisions list = {};
 
-		if (!(chain->hook & hooks) || (chain->translates && packet != PACKET_FIRST))
+		if (!((chain->hook & hooks) || forwarded) ||
+		    (chain->translates && packet != PACKET_FIRST))
 			continue;
 		if (flatten_base(collector, chain, packet, inbound, &untracked, &list) < 0)
 			return -E2BIG;
@@ -286,12 +322,17 @@ static int gather(struct collector *collector, uint16_t hooks, uint16_t packet, 
 			firewall->samples.items[firewall->samples.nr - 1].barred = HOOKS & ~hooks;
 		}
 		decisions_settle(firewall, &list, packet == PACKET_FIRST);
-		if (list_matters(&list, packet == PACKET_FIRST) &&
-		    (packet == PACKET_FIRST || !lists_have(lists, &list)))
-			*list_push(&firewall->arena, lists) = list;
+		if (!list_matters(&list, packet == PACKET_FIRST) ||
+		    (packet != PACKET_FIRST && lists_have(lists, &list)))
+			continue;
+		*list_push(&firewall->arena, lists) = list;
+		/* The VM's own rules stay the last list, which allows. */
+		if (forwarded) {
+			memmove(&lists->items[1], lists->items, (lists->nr - 1) * sizeof(list));
+			lists->items[0] = list;
+		}
 	}
-	if (packet == PACKET_FIRST)
-		collector->untracked = untracked;
+	collector->untracked = untracked;
 	return 0;
 }
 
@@ -353,7 +394,7 @@ static bool may_pass(const struct decisions *list, const struct import_match *pa
 struct loss {
 	size_t tried; /* packets that the original may pass */
 	size_t lost;
-	bool grave; /* more is lost than an allowing rule with a condition of its own */
+	bool grave; /* more is lost than single services with a condition of their own */
 	LIST_OF(const struct doubt *) causes;
 };
 
@@ -381,7 +422,9 @@ static void try_packet(struct firewall *firewall, const struct import_way *way,
 	if (!culprit || (firewall->lenient && culprit->verdict != VERDICT_ACCEPT))
 		return;
 	loss->lost++;
-	loss->grave |= &culprit->match != allowed || culprit->match.unsaid->interface;
+	loss->grave |= &culprit->match != allowed || culprit->match.unsaid->interface ||
+		       (!allowed->fields[MATCH_PROTOCOL] &&
+			(firewall->vport || way->direction == BOTH_WAYS));
 	*list_push(&firewall->arena, &loss->causes) = culprit->match.unsaid;
 }
 
@@ -430,10 +473,31 @@ static void remark_group(struct firewall *firewall, const struct import_group *g
 		       group->name);
 }
 
+/* Returns a later decision that has all packets of decision `at`, if they pass or fail alike
+ * without the latter. */
+static const struct decision *stand_in(const struct decisions *list, size_t at, size_t *pairs)
+{
+	const struct decision *own = &list->items[at];
+
+	for (const struct decision *later = own + 1;
+	     later < list->items + list->nr && (later == own + 1 || ++*pairs < MAX_PAIRS);
+	     later++) {
+		if (!match_meets(&own->match, &later->match))
+			continue;
+		if ((later->verdict == VERDICT_ACCEPT) != (own->verdict == VERDICT_ACCEPT) ||
+		    later->rate || later->flows)
+			return NULL;
+		if (!later->match.unsaid && match_within(&own->match, &later->match))
+			return later;
+	}
+	return NULL;
+}
+
 /* Removes the decisions that a policy cannot have, and names them. */
 static void resolve_doubts(struct firewall *firewall, struct decisions *list, bool first)
 {
-	size_t nr = 0, end = list->nr;
+	size_t nr = 0, end = list->nr, pairs = 0, widened = 0;
+	const struct doubt *last = NULL;
 
 	/* After the last drop, all packets pass in any case. */
 	while (end && list->items[end - 1].verdict == VERDICT_ACCEPT)
@@ -441,6 +505,8 @@ static void resolve_doubts(struct firewall *firewall, struct decisions *list, bo
 	for (size_t i = 0; i < list->nr; i++) {
 		struct decision decision = list->items[i];
 		const bool allows = decision.verdict == VERDICT_ACCEPT;
+		const struct doubt *doubt = decision.match.unsaid;
+		const struct decision *later = doubt ? stand_in(list, i, &pairs) : NULL;
 
 		if (allows && match_is_neighbour(&decision.match)) {
 			remark(firewall, RANK_NOTE, "ICMPv6",
@@ -448,9 +514,20 @@ static void resolve_doubts(struct firewall *firewall, struct decisions *list, bo
 			       "profile, see arp-nd and guard-ra in dfw-policy(5)");
 			continue;
 		}
-		if (decision.match.unsaid &&
-		    (i >= end || !remark_doubt(firewall, decision.match.unsaid, allows)))
+		if (later && first)
+			remark(firewall,
+			       later->verdict == decision.verdict ? RANK_NOTE : RANK_APPROXIMATE,
+			       doubt->place,
+			       "left out where later rules %s, too: a policy cannot express: %s",
+			       allows ? "allow" : "deny", doubt->text);
+		if (later || (doubt && !remark_doubt(firewall, doubt, allows)))
 			continue;
+		if (doubt && doubt != last && first && ++widened == MAX_WIDENED)
+			remark(firewall, RANK_BLOCKING, doubt->place,
+			       "%d drops or more are widened, as this one: a policy cannot "
+			       "express: %s",
+			       MAX_WIDENED, doubt->text);
+		last = doubt;
 		for (size_t side = 0; side < 2 && i < end; side++) {
 			const struct side_groups *groups = &decision.match.groups[side];
 
@@ -479,6 +556,26 @@ static bool taken_before(const struct decisions *list, size_t nr, const struct i
 		    match_within(match, &list->items[i].match))
 			return true;
 	return false;
+}
+
+/* Names the drops that are aimed at packets which dfw passes without a rule. */
+static void remark_exempt(struct firewall *firewall, const struct lists *lists, uint32_t now)
+{
+	size_t pairs = 0;
+
+	for (const struct decisions *list = lists->items;
+	     lists->nr && list < lists->items + lists->nr; list++)
+		for (size_t i = 0; i < list->nr; i++) {
+			const struct decision *drop = &list->items[i];
+			struct import_match exempt;
+			const char *text =
+				drop->verdict == VERDICT_ACCEPT
+					? NULL
+					: match_exempt(firewall, &drop->match, now, &exempt);
+
+			if (text && !taken_before(list, i, &exempt, true, &pairs))
+				remark(firewall, RANK_WIDER, drop->rule->place, "%s", text);
+		}
 }
 
 /* Whether the drop `at` of a list stops no flow that `first` lets begin. */
@@ -639,7 +736,8 @@ static void complete_last(struct firewall *firewall, struct lists *lists)
 	*last = whole;
 }
 
-static void finish_way(struct firewall *firewall, struct import_way *way)
+/* `hooks` are those whose drops of DHCP count. */
+static void finish_way(struct firewall *firewall, struct import_way *way, uint32_t hooks)
 {
 	struct lists *all[] = {&way->first, &way->later, &way->answers};
 
@@ -647,6 +745,8 @@ static void finish_way(struct firewall *firewall, struct import_way *way)
 		turn_answers(firewall, &way->answers.items[i]);
 	if (way->stateless)
 		way->later.nr = way->answers.nr = 0;
+	remark_exempt(firewall, &way->first, PACKET_FIRST | hooks);
+	remark_exempt(firewall, &way->later, PACKET_LATER);
 	judge_losses(firewall, way, false);
 	judge_losses(firewall, way, true);
 	for (size_t i = 0; i < ARRAY_SIZE(all); i++) {
@@ -705,8 +805,8 @@ int ways_collect(struct firewall *firewall, const struct subject *subject,
 
 		*way = (struct import_way){.direction = nr == 1 ? BOTH_WAYS : i ? WAY_OUT : WAY_IN};
 		if (gather(&collector, hooks[i], PACKET_FIRST, !i, &way->first) < 0 ||
-		    gather(&collector, hooks[i], PACKET_LATER, !i, &way->later) < 0 ||
 		    gather(&collector, hooks[!i], PACKET_ANSWER, !i, &way->answers) < 0 ||
+		    gather(&collector, hooks[i], PACKET_LATER, !i, &way->later) < 0 ||
 		    gather(&collector, hooks[!i], PACKET_LATER_ANSWER, !i, &way->answers) < 0)
 			return -E2BIG;
 	}
@@ -723,7 +823,8 @@ int ways_collect(struct firewall *firewall, const struct subject *subject,
 	/* If no chain tracks connections and some packets are dropped, replies need own rules. */
 	for (int i = 0; i < nr; i++) {
 		ways[i].stateless = closed && !tracks;
-		finish_way(firewall, &ways[i]);
+		/* The platforms accept DHCP before they ask their rules. */
+		finish_way(firewall, &ways[i], subject ? 0 : hooks[i]);
 	}
 	remark_families(&collector);
 	return nr;
@@ -731,32 +832,9 @@ int ways_collect(struct firewall *firewall, const struct subject *subject,
 
 /* ---- The account ----------------------------------------------------------------------------- */
 
-/* Names a drop that is aimed at packets which pass before any rule is asked. */
-static void account_profile(struct firewall *firewall, const struct import_rule *rule)
-{
-	for (size_t i = 0; i < rule->matches.nr; i++) {
-		const struct import_match *match = &rule->matches.items[i];
-		const struct ranges *protocols = match->fields[MATCH_PROTOCOL];
-		const struct ranges *ports =
-			match->fields[MATCH_DESTINATION_PORT] ?: match->fields[MATCH_SOURCE_PORT];
-		const number protocol =
-			protocols && protocols->nr == 1 ? protocols->items[0].high : 0;
-
-		if (match_is_neighbour(match))
-			remark(firewall, RANK_WIDER, rule->place,
-			       "these packets pass unless the vport's profile has `arp-nd off`");
-		else if (protocol == IPPROTO_IGMP ||
-			 (protocol == IPPROTO_UDP && ports &&
-			  ranges_within(ports, ports_parse(&firewall->arena, "67:68,546:547"))))
-			remark(firewall, RANK_APPROXIMATE, rule->place,
-			       "the VM's own IGMP and DHCP pass without a rule: see arp-nd and "
-			       "dhcp in "
-			       "dfw-policy(5)");
-	}
-}
-
-/* Whether each service that comes to a limit of `-m recent` is also recorded in its list. */
-static bool counts_own_flows(const struct import_rule *rule)
+/* Whether each flow that comes to a limit of `-m recent` is also recorded in its list, by its
+ * fields from `first` on. */
+static bool counts_own_flows(const struct import_rule *rule, enum match_field first)
 {
 	size_t pairs = 0;
 
@@ -767,7 +845,7 @@ static bool counts_own_flows(const struct import_rule *rule)
 		for (size_t j = 0; j < recorded->nr && !found && ++pairs < MAX_PAIRS; j++) {
 			struct import_match service = MATCH_ALL;
 
-			for (enum match_field field = MATCH_PROTOCOL; field < MATCH_FIELDS; field++)
+			for (enum match_field field = first; field < MATCH_FIELDS; field++)
 				service.fields[field] = recorded->items[j].fields[field];
 			found = match_within(&rule->counted.items[i], &service);
 		}
@@ -777,14 +855,33 @@ static bool counts_own_flows(const struct import_rule *rule)
 	return true;
 }
 
-static void account_rule(struct firewall *firewall, const struct import_rule *rule)
+/* Whether the rule lets clients ask a DHCP server, and nothing else. */
+static bool serves_dhcp(struct firewall *firewall, const struct import_rule *rule)
 {
-	if (rule->limits_kept && !counts_own_flows(rule))
-		remark(firewall, rule->counts_in->filled_at ? RANK_WIDER : RANK_NARROWER,
-		       rule->place, "limits its own flows, though no rule records these in %s",
+	const struct import_match *match = rule->matches.items;
+	const struct ranges *ports =
+		rule->matches.nr ? match->fields[MATCH_DESTINATION_PORT] : NULL;
+
+	return rule->verdict == VERDICT_ACCEPT && (rule->matched & (HOOK_INPUT | HOOK_FORWARD)) &&
+	       ports && ranges_have(match->fields[MATCH_PROTOCOL], IPPROTO_UDP) &&
+	       ranges_within(ports, ports_parse(&firewall->arena, "67:68,546:547")) &&
+	       (ranges_have(ports, 67) || ranges_have(ports, 547));
+}
+
+static void account_rule(struct firewall *firewall, const struct import_chain *chain,
+			 const struct import_rule *rule)
+{
+	if (rule->limits_kept && !counts_own_flows(rule, MATCH_SOURCE4))
+		remark(firewall,
+		       rule->counts_in->filled_at && !counts_own_flows(rule, MATCH_PROTOCOL)
+			       ? RANK_WIDER
+			       : RANK_NARROWER,
+		       rule->place,
+		       "limits all its flows, though no rule records some of these in %s",
 		       rule->counts_in->name);
-	if (rule->counts && (rule->verdict == VERDICT_DROP || rule->verdict == VERDICT_REJECT))
-		account_profile(firewall, rule);
+	if (rule->counts && !chain->subject && serves_dhcp(firewall, rule))
+		remark(firewall, RANK_NARROWER, rule->place,
+		       "a VM that is a DHCP server also needs a profile with `guard-dhcp off`");
 	if (rule->matched && rule->action && rule->verdict != VERDICT_UNTRACK)
 		remark(firewall, RANK_NOTE, rule->place,
 		       "dfw only filters, and does not do this: %s", rule->action);
@@ -796,6 +893,10 @@ static void account_rule(struct firewall *firewall, const struct import_rule *ru
 	else if (rule->limits_later)
 		remark(firewall, RANK_APPROXIMATE, rule->place,
 		       "the limit counts new flows, not their later packets");
+	if (rule->limits_kept && rule->excess)
+		remark(firewall, RANK_NARROWER, rule->place,
+		       "drops all flows above its limit, though %s accepts some of them",
+		       rule->excess->place ?: "the chain");
 	if (rule->limits_kept > 1)
 		remark(firewall, RANK_APPROXIMATE, rule->place,
 		       "%zu rules of the policy have this limit, and each counts by itself",
@@ -823,8 +924,8 @@ void rules_account(struct firewall *firewall)
 		if (filters && !chain->subject && firewall->vport && chain->hook == HOOK_FORWARD)
 			remark(firewall, chain->rules.nr ? RANK_NOTE : RANK_UNUSED,
 			       chain->policy->place,
-			       "left out: %s filters traffic that the machine forwards, not its "
-			       "own traffic",
+			       "%s counts only for flows that nat leads behind the VM: if the VM "
+			       "forwards others, it must keep this chain",
 			       chain->name);
 		if (filters && !chain->subject && !firewall->vport &&
 		    (chain->hook & (HOOK_INPUT | HOOK_OUTPUT)))
@@ -841,7 +942,7 @@ void rules_account(struct firewall *firewall)
 					firewall->chains.items[i]->rules.items[j];
 
 				if (pass)
-					account_rule(firewall, rule);
+					account_rule(firewall, firewall->chains.items[i], rule);
 				else if (rule->counts && rule->place)
 					table_add_name(&firewall->arena, &firewall->remarked_places,
 						       rule->place, firewall);

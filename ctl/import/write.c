@@ -23,7 +23,6 @@ struct import_writer {
 };
 
 #define ITEMS_IN_RULE 6 /* more become a group or a service */
-#define RUN_OF_RULES  4 /* so many rules that differ in one address become one */
 
 /* ---- Addresses ------------------------------------------------------------------------------- */
 
@@ -472,56 +471,6 @@ static bool join_rule_services(json_t *previous, const json_t *rule)
 	return true;
 }
 
-static bool differ_in_side(const struct decision *a, const struct decision *b, bool side)
-{
-	struct import_match x = a->match, y = b->match;
-	const char *first = a->rule->comment ? a->rule->comment : "";
-
-	for (size_t v6 = 0; v6 < 2; v6++) {
-		const enum match_field field = address_field(side, v6);
-
-		if ((x.fields[field] && x.fields[field]->group) ||
-		    (y.fields[field] && y.fields[field]->group))
-			return false;
-		x.fields[field] = y.fields[field] = NULL;
-	}
-	return a->verdict == b->verdict && a->log == b->log && a->rate == b->rate &&
-	       a->flows == b->flows &&
-	       strcmp(first, b->rule->comment ? b->rule->comment : "") == 0 &&
-	       !decision_for_all(a) && !decision_for_all(b) && match_equal(&x, &y);
-}
-
-/* Joins *decision with the next `nr` decisions as far as they differ only in one address, as the
- * lines of a block list do. Returns how many it has taken. */
-static size_t join_addresses(struct firewall *firewall, struct decision *decision,
-			     const struct decision *next, size_t nr, bool side)
-{
-	size_t run = 0;
-
-	while (run < nr && differ_in_side(decision, &next[run], side))
-		run++;
-	if (!run || (run + 1 < RUN_OF_RULES && next[run - 1].rule != decision->rule))
-		return 0;
-	for (size_t v6 = 0; v6 < 2; v6++) {
-		const enum match_field field = address_field(side, v6);
-		struct ranges *all = arena_alloc(&firewall->arena, sizeof(*all));
-
-		for (size_t i = 0; i <= run && all; i++) {
-			const struct ranges *set =
-				(i < run ? &next[i] : decision)->match.fields[field];
-
-			for (size_t j = 0; set && j < set->nr; j++)
-				ranges_add(&firewall->arena, all, set->items[j].low,
-					   set->items[j].high);
-			all = set ? all : NULL;
-		}
-		if (all)
-			ranges_tidy(all);
-		decision->match.fields[field] = all;
-	}
-	return run;
-}
-
 /* An inbound TCP connection is for one of the VM's own addresses, so a rule need not say that. A
  * decision for other addresses gets no families. */
 static void assume_own(struct firewall *firewall, struct decision *decision)
@@ -640,9 +589,7 @@ static void write_tier(struct import_writer *writer, const char *name,
 				(j == i || (decision.rule->place &&
 					    list->items[j].rule->place == decision.rule->place)) &&
 				!only_connections(&list->items[j].match);
-		for (size_t side = 0; side < 2; side++)
-			i += join_addresses(writer->firewall, &decision, &list->items[i + 1],
-					    list->nr - i - 1, side);
+		decision = decisions_join(writer->firewall, list, &i);
 		rule = imported_rule(writer, &decision, last);
 		if (rule && !join_rule_services(previous, rule))
 			json_array_append(rules, previous = rule);

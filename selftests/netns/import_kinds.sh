@@ -53,9 +53,11 @@ ipt exact 'from 0.0.0.0/0 service ssh' '-A INPUT -s 0/0 -d any/0 -p tcp --dport 
 ipt exact 'drop in from 10.1.0.0/16' '-A INPUT -s 10.1/16 -j DROP'
 ipt exact 'from 10.0.0.0/8' $'[3:180] -A INPUT -s 10.9.9.9/255.0.0.0 -p 6 --dport=ssh -j ACCEPT\r'
 ipt exact 'matches no packet' '-A INPUT -i eth* -j ACCEPT'
+ipt exact 'matches no packet' '-A INPUT -d 127.0.0.1 -j ACCEPT'
 ipt narrower 'left out' '-A INPUT -s 10.0.0.1/255.0.0.255 -j ACCEPT'
 ipt narrower 'left out' '-A INPUT -s 010.0.0.1 -j ACCEPT'
 ipt narrower 'left out' '-A INPUT -m iprange --src-range 10.0.0.9-10.0.0.1 -j ACCEPT'
+nft narrower 'left out' 'ip6 saddr ::ffff:10.0.0.1-fd00:: accept'
 nft exact 'service ssh' 'iifname "et*" tcp dport 22 accept'
 nft narrower 'left out' 'iifname "eth+" accept'
 
@@ -69,14 +71,31 @@ ipt exact 'matches no packet' '-A INPUT -p tcp --tcp-flags ALL NONE -j DROP' \
     '-A INPUT -p tcp --tcp-flags FIN FIN -j DROP'
 nft wider ECE 'tcp flags & (ecn|cwr) != 0 drop'
 nft wider ECE 'tcp flags == syn tcp dport 22 accept'
-nft wider nexthdr 'ip6 nexthdr udp accept'
+nft approximate nexthdr 'ip6 nexthdr udp accept'
 nft wider nexthdr 'ip6 nexthdr != tcp drop'
 nft wider nexthdr 'ip6 nexthdr ipv6-frag drop'
-nft wider nexthdr 'ip6 nexthdr . th dport { udp . 53 } accept'
+nft approximate nexthdr 'ip6 nexthdr . th dport { udp . 53 } accept'
 nft approximate nexthdr 'ip6 nexthdr udp drop'
 nft approximate nexthdr 'ip6 nexthdr icmpv6 icmpv6 type nd-neighbor-solicit accept'
 nft wider arp-nd 'icmpv6 type nd-router-advert drop'
-ipt approximate DHCP '-A INPUT -p udp --dport 67:68 -j DROP'
+ipt wider 'dhcp off' '-A INPUT -p udp --dport 67:68 -j c' '-A c -j DROP'
+ipt exact 'udp 67' '-A INPUT -p udp --dport 67 -j DROP'
+ipt exact 'udp 68' '-A INPUT -p udp --sport 67 -j ACCEPT' '-A INPUT -p udp --dport 68 -j DROP'
+ipt narrower guard-dhcp '-A INPUT -p udp --dport 67 -j ACCEPT'
+ipt wider 'arp-nd off' '-A INPUT -p igmp -j DROP'
+nft wider 'arp-nd off' 'icmpv6 type nd-router-advert jump c' 'chain c { drop; }'
+ipt wider resets '-I INPUT -p tcp --tcp-flags RST RST -j DROP'
+ipt exact 'matches no packet' '-A INPUT -p tcp --tcp-flags RST RST -m state --state NEW -j DROP'
+ipt wider 'ICMP error' '-I INPUT -p icmp --icmp-type 3 -j DROP'
+ipt exact 'icmp unreachable' '-A INPUT -p icmp --icmp-type 3 -j DROP'
+
+# ---- Conditions that no policy has ----
+
+ipt exact 'later rules deny, too' '-A INPUT -p udp -m length --length 99 -j DROP'
+ipt exact 'later rules allow, too' '-A INPUT -p tcp --dport 443 -m mark --mark 1 -j ACCEPT'
+ipt narrower 'drops more' '-A INPUT -s 10.0.0.1 -m length --length 99 -j DROP'
+ipt blocking 'outbound IPv4' '-P OUTPUT DROP' '-A OUTPUT -m state --state ESTABLISHED -j ACCEPT' \
+    '-A OUTPUT -m owner --uid-owner 0 -j ACCEPT'
 
 # ---- Statements with a condition of their own ----
 
@@ -97,14 +116,39 @@ nft narrower 'left out' 'ct mark 1 accept'
 
 RECENT='-m recent --rcheck --seconds 60 --hitcount 4 -j DROP'
 ipt wider 'no rule records' '-A INPUT -p tcp --dport 23 -m recent --set' "-A INPUT $RECENT"
+ipt narrower 'no rule records' '-A INPUT -s 10.0.0.0/8 -m recent --set' "-A INPUT $RECENT"
 ipt approximate 'https .* limit 2/minute' \
     '-A INPUT -p tcp --dport 443 -m recent --set -j c' "-A c $RECENT"
+ipt narrower 'above its limit, though r.v4:6' '-A INPUT -p tcp --syn -m limit --limit 1/s -j ACCEPT'
+ipt exact 'https applied-to vport vm\\n' \
+    '-A INPUT -p tcp --dport 443 -m limit --limit 1/s -j ACCEPT'
 
 # ---- Sets, maps and jumps ----
 
 ipt wider 'lets addresses leave' '-A INPUT -m set --match-set brief src -j ACCEPT'
 ipt narrower 'hash:ip,port' '-A INPUT -m set --match-set pairs src,dst -j ACCEPT'
 ipt exact 'service ssh' '-A INPUT -s 10.0.0.0/8 -g c' '-A c -p tcp --dport 22 -j ACCEPT'
+VERIFY='' ipt exact 'service ssh' '-N TARPIT' '-A TARPIT -p tcp --dport 22 -j ACCEPT' \
+    '-A INPUT -j TARPIT'
+# many RANK TEXT LAST LINE..: the chain c has these lines for each of 2,000 addresses, and then LAST
+many() {
+    local i line
+    for ((i = 0; i < 2000; i++)); do
+        for line in "${@:4}"; do echo "-A c -s 10.$((i / 100)).$((i % 100)).1 $line"; done
+    done >lines
+    printf '%s\n' '*filter' '-N c' '-A INPUT -m state --state NEW -j c' "$(<lines)" "-A c $3" \
+        COMMIT >r.v4
+    judged "$1" "$2" iptables r.v4
+}
+it "iptables: 2,000 returns by address" many exact 10.19.99.1 '-j DROP' '-j RETURN'
+bound() {
+    many blocking '-m mac' '-j RETURN' '-m mac --mac-source 2:0:0:0:0:1 -j RETURN' '-j DROP' &&
+        "$BUILD/dfwctl" import iptables r.v4 "${WHERE[@]}" --lenient --accept wider \
+            2>said >result &&
+        [[ $(wc -l <said) -lt 9 && $(<said) == *"also 6, 8, "*" and 1987 more"* ]] ||
+        because "$(head said)"
+}
+it "iptables: 2,000 addresses that are bound to MACs, in a few lines of remarks" bound
 nft exact https 'tcp dport @s drop' 'set s { type inet_service; }'
 nft exact https 'ip saddr . tcp dport @s drop' 'set s { type ipv4_addr . inet_service; }'
 nft exact 10.0.0.0/8 'ip saddr . tcp dport @s accept' \
@@ -140,17 +184,55 @@ VERIFY='' whole approximate ssh nft "table bridge t { $INPUT
 whole narrower 'drops answers' nft 'table inet t {
     chain p { type filter hook prerouting priority raw; tcp dport 80 notrack; }
     chain o { type filter hook output priority 0; policy drop; ct state established accept; }; }'
+whole narrower 'input-later.*drop in .*http' nft "table inet t {
+    chain o { type filter hook output priority raw; tcp sport 80 notrack; }
+    $INPUT ct state invalid drop; }; }"
 whole narrower 'never leave the VM' nft "table ip t { $INPUT }
     chain o { type nat hook output priority -100; udp dport 53 redirect to :9053; }; }"
 whole wider 'cut short' iptables $'*filter\n-A INPUT -p tcp --dport 22 -j DROP'
+VERIFY='' whole wider ebtables iptables \
+    $'# Generated by ebtables-save\n*filter\n-A INPUT -p IPv4 -j DROP\nCOMMIT'
+host_name() {
+    printf '%s\n' '*filter' ':INPUT DROP' COMMIT >srv6.rules
+    judged wider 'give --family' iptables srv6.rules
+}
+it "iptables: a host's name does not tell the family" host_name
 two_files() { judged wider 'an earlier file has the table' nft r.nft r.nft; }
 it "nft: two files with one table" two_files
 rule() { echo '{"rule": {"family": "inet", "table": "t", "chain": "i", "expr": ['"$1]}}"; }
 CHAIN='{"chain": {"family": "inet", "table": "t", "name": "i", "type": "filter", "hook": "input",
     "prio": 0, "policy": "drop"}}'
-VERIFY='' whole narrower 'left out' nft '{"nftables": ['"$CHAIN, $(rule '{"match": {"op": "==",
+VERIFY='' whole blocking 'left out' nft '{"nftables": ['"$CHAIN, $(rule '{"match": {"op": "==",
     "left": {"payload": {"tunnel": "vxlan", "protocol": "ip", "field": "saddr"}},
     "right": "10.0.0.1"}}, {"accept": null}')]}"
+
+# ---- Containers behind the VM ----
+
+nft exact 'rule 2.,.rank.:.unused' 'ct status dnat accept'
+PUBLISHED='*nat
+-A PREROUTING -m addrtype --dst-type LOCAL ! -i inner -p tcp --dport 8080 -j DNAT --to 172.17.0.2:80
+-A PREROUTING -p udp --dport 53 -j DNAT --to 172.17.0.3
+-A POSTROUTING -s 172.17.0.0/16 ! -o inner -j MASQUERADE
+COMMIT
+*filter
+:INPUT DROP
+:FORWARD DROP
+-A INPUT -m state --state ESTABLISHED -j ACCEPT
+-A INPUT -p tcp --dport 22 -j ACCEPT
+-A FORWARD -i eth0 -s 10.0.0.0/8 -j DROP
+-A FORWARD -i inner -j ACCEPT
+-A FORWARD -o inner -d 172.17.0.2 -p tcp --dport 80 -j ACCEPT
+COMMIT'
+whole narrower 'INNER=PREFIX' iptables "$PUBLISHED"
+WHERE+=(--interface "inner=172.17.0.0/16,fd17::/64")
+whole approximate 'drop in from 10.0.0.0/8 .*drop in .*udp 53.*allow in .*http-alt' \
+    iptables "$PUBLISHED"
+nft exact 'allow in .*tcp 81.*' 'ct status dnat accept' \
+    'chain n { type nat hook prerouting priority -100; tcp dport 81 dnat ip6 to [fd17::2]:80; }
+    chain f { type filter hook forward priority 0; policy drop; ct status dnat accept; }'
+whole narrower 'drops answers' nft 'table inet t {
+    chain n { type nat hook prerouting priority -100; tcp dport 81 dnat ip to 172.17.0.2; }
+    chain p { type filter hook prerouting priority 0; iifname "inner" drop; }; }'
 
 WHERE=(--interface lan=10.1.0.0/24 --interface wan=0.0.0.0/0)
 whole narrower 'wan in IPv6' nft 'table inet t { chain f { type filter hook forward priority 0
@@ -191,4 +273,24 @@ nsx exact 'tag app_db-\w+=yes.*--tag \+app_db-' '"key": "Tag", "value": "app|db"
     '{"id": "a", "tags": [{"scope": "app", "tag": "web"}, {"scope": "app", "tag": "db"}]}'
 nsx wider 'another VM' '"key": "Name", "value": "a b"' '"action": "ALLOW"' \
     '{"id": "a b"}, {"id": "a_b"}'
+UDP='"resource_type": "L4PortSetServiceEntry", "l4_protocol": "UDP", "destination_ports"'
+nsx wider 'dhcp off' "$TAG" '"action": "DROP", "service_entries": [{'"$UDP"': ["67", "68"]}]' '{}'
+nsx exact 'udp 67-69' "$TAG" '"action": "DROP", "service_entries": [{'"$UDP"': ["67-69"]}]' '{}'
+POLICY='"category": "Application", "rules": [{"id": "r", "action": "ALLOW"}]'
+whole narrower 'VMs of its project' nsx \
+    '{"security_policies": [{"path": "/orgs/default/projects/p/infra/s", '"$POLICY}]}"
+whole wider 'two objects' nsx '{"groups": [{"id": "g", "expression": []},
+    {"id": "g", "expression": [{}]}], "security_policies": [{'"$POLICY}]}"
+
+# Only the firewall by nftables takes a rule with host bits.
+node_with() { # NFTABLES TEXT
+    mkdir -p pve/firewall pve/nodes/n/qemu-server
+    printf '[OPTIONS]\nenable: 1\n' | tee pve/firewall/cluster.fw >pve/firewall/100.fw
+    printf '[RULES]\nIN DROP -source 10.0.0.1/24\nIN ACCEPT\n' >>pve/firewall/100.fw
+    printf '[OPTIONS]\nnftables: %s\n' "$1" >pve/nodes/n/host.fw
+    echo 'net0: virtio=02:00:00:00:00:01,firewall=1' >pve/nodes/n/qemu-server/100.conf
+    judged exact "$2" proxmox pve
+}
+both_firewalls() { node_with 0 'Proxmox VE ignores it' && node_with 1 'drop in from 10.0.0.0/24'; }
+it "Proxmox VE: a guest's rules are read as the firewall of its node reads them" both_firewalls
 cd "$OLDPWD" || exit 1

@@ -327,7 +327,8 @@ static void test_ranks(void)
 		{"-A INPUT -p tcp --dport 23 -m recent --set -j DROP\n-A INPUT -m recent --rcheck "
 		 "-j DROP\n",
 		 RANK_WIDER},
-		{"-I INPUT -m state --state ESTABLISHED -m limit --limit 9/s -j ACCEPT\n",
+		{"-I INPUT -m state --state ESTABLISHED -j DROP\n"
+		 "-I INPUT -m state --state ESTABLISHED -m limit --limit 9/s -j ACCEPT\n",
 		 RANK_WIDER},
 		{"-A INPUT -m mac --mac-source 2:0:0:0:0:1 -j DROP\n", RANK_BLOCKING},
 		{"-I INPUT -p tcp -m string --algo bm --string x -j DROP\n", RANK_BLOCKING},
@@ -414,7 +415,7 @@ static void test_tidy(void)
 				       "DROP\n-A INPUT -s 10.0.3.1 -j DROP\n" WEB);
 		CHECK(gives("input-6: drop in from input-6-from\n\tinput-10: allow"));
 	}
-	TEST("the imports of twenty VMs make one policy, and share their equal rules")
+	TEST("the imports of twenty VMs make one policy, and share their equal rules and groups")
 	{
 		char *policy = NULL, *error = NULL, name[16];
 
@@ -424,19 +425,25 @@ static void test_tidy(void)
 			snprintf(name, sizeof(name), "vm%d", i);
 			begin(name);
 			firewall.earlier = earlier;
-			read_iptables_text(&firewall, "v4", FAMILY_V4,
-					   import_text(&firewall,
-						       CLOSED FOLLOWS
-						       "-A INPUT -p udp --dport %d -j ACCEPT\n" WEB
-						       "COMMIT\n",
-						       7000 + i),
-					   false);
+			read_iptables_text(
+				&firewall, "v4", FAMILY_V4,
+				import_text(&firewall,
+					    CLOSED FOLLOWS
+					    "-A INPUT -p udp --dport %d -j ACCEPT\n" WEB
+					    "-A INPUT -s "
+					    "10.0.0.1,10.0.0.3,10.0.0.5,10.0.0.7,10.0.0.9,10.0.0."
+					    "11,10.0.0.13 -p tcp --dport %d -j ACCEPT\n"
+					    "COMMIT\n",
+					    7000 + i, 8100 + i),
+				false);
 			policy = write_policy(&firewall, &error);
 			firewall_free(&firewall);
 			free(earlier);
 		}
 		CHECK(policy && strstr(policy, "service udp 7019 applied-to vport vm19\n"));
 		CHECK(policy && strstr(policy, "service https applied-to vport vm0, vport vm1, "));
+		CHECK(policy && strstr(policy, "from input-8-from service tcp 8119 applied-to"));
+		CHECK(policy && !strstr(policy, "input-8-from-2"));
 		read_v4(CLOSED FOLLOWS WEB);
 		firewall.vport = "vm7";
 		firewall.earlier = policy;
