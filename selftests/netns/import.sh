@@ -274,6 +274,71 @@ it "a policy is made of OpenStack's security groups" openstack
 it "dfw lets in exactly the same packets as OpenStack" judged_in openstack "$TMP/groups.json"
 it "the same holds for outbound packets" judged_out openstack "$TMP/groups.json"
 
+# ---- NSX -----------------------------------------------------------------------------------------
+# NSX does not run here. These rules of nft have its verdicts for vm1, which has the tag app=db.
+
+cat >"$RULES" <<'EOF'
+table inet nsx {
+    chain input {
+        type filter hook input priority filter; policy drop;
+        ct state established accept
+        ip saddr 10.5.0.0/24 drop
+        ip saddr != { 10.6.0.9, 10.7.0.5-10.7.1.9 } tcp dport 5432-5440 drop
+        ip6 saddr != fd00:7::/32 tcp dport 5432-5440 drop
+        ip saddr 10.3.0.0/16 udp dport 53 accept
+        tcp dport { 443, 5432-5440 } accept
+    }
+    chain output {
+        type filter hook output priority filter; policy drop;
+        ct state established accept
+        ip daddr 10.3.0.0/16 accept
+        meta nfproto ipv6 tcp dport 443 accept
+    }
+}
+EOF
+nsx() {
+    jq -n 'def tag($t): {resource_type: "Condition", member_type: "VirtualMachine", key: "Tag",
+            operator: "EQUALS", value: $t};
+        def ports($id; $protocol; $ports): {id: $id, service_entries: [{l4_protocol: $protocol,
+            resource_type: "L4PortSetServiceEntry", destination_ports: [$ports]}]};
+        def group($id): ["/infra/domains/default/groups/\($id)"];
+        def service($id): ["/infra/services/\($id)"];
+        {services: [ports("sql"; "TCP"; "5432-5440"), ports("dns"; "UDP"; "53"),
+            ports("tls"; "TCP"; "443")],
+        groups: [{id: "db", expression: [tag("app|db")]},
+            {id: "mail", expression: [tag("app|mail")]},
+            {id: "clients", expression: [tag("app|web"), {conjunction_operator: "OR"},
+                {resource_type: "IPAddressExpression",
+                    ip_addresses: ["10.7.0.5-10.7.1.9", "fd00:7::/32"]}]}],
+        security_policies: [
+            {category: "Application", rules: [
+                {action: "ALLOW", scope: group("mail")},
+                {action: "ALLOW", direction: "IN", scope: group("db"),
+                    services: (service("sql") + service("tls"))},
+                {action: "ALLOW", direction: "OUT", ip_protocol: "IPV6", services: service("tls")},
+                {action: "DROP"}]},
+            {category: "Environment", rules: [
+                {action: "JUMP_TO_APPLICATION", source_groups: group("clients"),
+                    services: service("sql")},
+                {action: "JUMP_TO_APPLICATION", services: service("tls")},
+                {action: "DROP"}]},
+            {category: "Infrastructure", rules: [
+                {action: "DROP", source_groups: ["10.3.0.0/16"], sources_excluded: true,
+                    direction: "IN", services: service("dns")},
+                {action: "ALLOW", destination_groups: ["10.3.0.0/16"], direction: "OUT"},
+                {action: "DROP", destination_groups: ["10.3.0.0/16"], destinations_excluded: true,
+                    direction: "OUT", services: service("dns")},
+                {action: "ALLOW", services: service("dns")}]},
+            {category: "Emergency", rules: [{action: "DROP", source_groups: ["10.5.0.0/24"]}]}]}' \
+        >"$TMP/nsx.json" || return 1
+    in_original nft 'delete table ip filter; delete table ip6 filter'
+    in_original nft -f "$RULES" && import nsx "$TMP/nsx.json" &&
+        ctl vport set vm1 --tag +app=db >/dev/null && ctl vport set vm2 --tag +app=web >/dev/null
+}
+it "a policy is made of NSX's categories, jumps, scopes, exclusions, groups and services" nsx
+it "dfw lets in exactly the same packets as NSX" to_it
+it "the same holds for outbound packets" from_it
+
 # ---- other kinds of firewalls --------------------------------------------------------------------
 
 cat >"$TMP/rules.v4" <<'EOF'
@@ -288,7 +353,7 @@ cat >"$TMP/rules.v4" <<'EOF'
 COMMIT
 EOF
 stateless() {
-    in_original nft delete table ip filter && in_original nft delete table ip6 filter
+    in_original nft delete table inet nsx
     in_original iptables-restore "$TMP/rules.v4" && in_original ip6tables -P INPUT DROP &&
         in_original ip6tables -P OUTPUT DROP && cp "$TMP/rules.v4" "$RULES" &&
         import iptables --vport '*' "$RULES"
