@@ -61,6 +61,7 @@ static void dequeue_packet(struct sync_link *link)
 	if (!link->first)
 		link->last = NULL;
 	link->nr_waiting--;
+	link->nr_waiting_fds -= packet->nr_fds > 0;
 	link_packet_clear(packet);
 	free(packet);
 }
@@ -107,7 +108,8 @@ static int queue_packet(struct sync_link *link, json_t *json, const int *fds, si
 {
 	struct link_packet *packet;
 
-	if (link->nr_waiting == SYNC_LINK_WAITING)
+	if (link->nr_waiting == SYNC_LINK_WAITING ||
+	    (nr_fds && link->nr_waiting_fds == SYNC_LINK_WAITING_FDS))
 		return -ENOBUFS;
 	packet = calloc(1, sizeof(*packet));
 	if (!packet)
@@ -129,6 +131,7 @@ static int queue_packet(struct sync_link *link, json_t *json, const int *fds, si
 		link->first = packet;
 	link->last = packet;
 	link->nr_waiting++;
+	link->nr_waiting_fds += nr_fds > 0;
 	return 0;
 }
 

@@ -73,11 +73,16 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+#include <dfw/maps.h>
+
 #define SYNC_LINK_SOCKET   "sync.sock"
 #define SYNC_LINK_BYTES	   60000      /* the size of a packet's JSON */
 #define SYNC_LINK_FDS	   8	      /* descriptors per packet */
 #define SYNC_LINK_TEXT_MAX (64 << 20) /* the size of a text in a memfd */
-#define SYNC_LINK_WAITING  4096	      /* queued packets; with more, the link is given up */
+/* Queued packets, and those of them with descriptors; with more, the link is given up. dfwsyncd may
+ * have several requests under way for each vport. dfwd reads no request while an answer waits. */
+#define SYNC_LINK_WAITING     (8 * (size_t)DFW_MAX_VPORTS)
+#define SYNC_LINK_WAITING_FDS 4096
 
 /* A packet that came, or waits to be sent; owns its descriptors. */
 struct link_packet {
@@ -91,7 +96,7 @@ struct link_packet {
 struct sync_link {
 	int fd; /* -1: not connected */
 	struct link_packet *first, *last;
-	size_t nr_waiting;
+	size_t nr_waiting, nr_waiting_fds;
 };
 
 /* Both set *fd. Errors of connect are not logged: -ENOENT and -ECONNREFUSED mean that nobody

@@ -191,7 +191,7 @@ void cluster_link_turn(struct dfwd *d)
 	    sync_link_waits(&d->cluster.link) != d->cluster.watches_capacity) {
 		d->cluster.watches_capacity = !d->cluster.watches_capacity;
 		check_watched(loop_change(&d->loop, d->cluster.link.fd,
-					  EPOLLIN | (d->cluster.watches_capacity ? EPOLLOUT : 0U)));
+					  d->cluster.watches_capacity ? EPOLLOUT : EPOLLIN));
 	}
 }
 
@@ -242,7 +242,7 @@ static void cluster_link_serve(void *data, uint32_t events __attribute__((unused
 	if (d->instance.detached)
 		return;
 	r = sync_link_flush(&d->cluster.link);
-	for (int i = 0; i < SERVE_AT_ONCE && r == 0; i++) {
+	for (int i = 0; i < SERVE_AT_ONCE && r == 0 && !sync_link_waits(&d->cluster.link); i++) {
 		struct link_packet packet;
 
 		r = sync_link_receive(&d->cluster.link, &packet);

@@ -66,7 +66,7 @@ int main(void)
 	}
 	TEST("only so many packets wait for a reader that has stopped")
 	{
-		for (int i = 0; i < 100 * SYNC_LINK_WAITING && r == 0; i++)
+		for (int i = 0; i < 2 * (int)SYNC_LINK_WAITING && r == 0; i++)
 			r = send_number(i);
 		CHECK(r == -ENOBUFS && ends[0].nr_waiting == SYNC_LINK_WAITING);
 	}
