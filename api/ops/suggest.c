@@ -483,8 +483,6 @@ static void suggest_rules(struct suggestion_of_policy *made, const json_t *histo
 	json_t *row;
 	size_t i;
 
-	json_array_foreach (made->vports, i, row)
-		add_holder(made, row, strcmp(json_text(history, "sum_by"), "group") == 0);
 	json_array_foreach (rows, i, row)
 		json_object_set_new(row, "doubt", json_string(doubted_host(made, row)));
 	json_array_foreach (rows, i, row)
@@ -608,8 +606,7 @@ static void write_suggested_rule(FILE *out, struct suggestion_of_policy *made, c
 }
 
 /* Writes the vports that the names select, as the members of `applied-to`. Returns their number. */
-static size_t write_selection(FILE *out, const struct suggestion_of_policy *made,
-			      const json_t *ends)
+static size_t write_selection(FILE *out, struct suggestion_of_policy *made, const json_t *ends)
 {
 	const json_t *end, *vport;
 	size_t i, k, nr = 0;
@@ -625,6 +622,10 @@ static size_t write_selection(FILE *out, const struct suggestion_of_policy *made
 		if (is_tag) {
 			fputs(nr++ ? ", " : " applied-to ", out);
 			write_suggested_tag(out, made->key, name);
+		}
+		if (json_object_size(holders_of(made, "group", name))) {
+			fputs(nr++ ? ", " : " applied-to ", out);
+			write_suggested_name(out, name);
 		}
 		if (is_vport)
 			fprintf(out, "%svport \"%s\"", nr++ ? ", " : " applied-to ", name);
@@ -696,16 +697,19 @@ static int write_suggestion(const struct dfw_context *context, const json_t *arg
 {
 	json_t *notes = json_object_get(history, "notes");
 	_cleanup_free_ char *head = NULL, *body = NULL, *selection = NULL;
-	size_t bytes[3];
+	const json_t *vport;
+	size_t bytes[3], i;
 	_cleanup_fclose_ FILE *top = open_memstream(&head, &bytes[0]);
 	_cleanup_fclose_ FILE *out = made->groups = open_memstream(&body, &bytes[1]);
 	_cleanup_fclose_ FILE *chosen = open_memstream(&selection, &bytes[2]);
 
 	if (!top || !out || !chosen)
 		return -ENOMEM;
+	json_array_foreach (made->vports, i, vport)
+		add_holder(made, vport, strcmp(json_text(history, "sum_by"), "group") == 0);
 	if (!write_selection(chosen, made, json_object_get(arguments, "ends")) && !made->whole)
-		return fail(-EINVAL, "the selection has no vport, and no value of the tag %s",
-			    made->key ?: "that makes the groups");
+		return fail(-EINVAL, "the selection has no vport, and no %s%s with one",
+			    made->key ? "value of the tag " : "group", made->key ?: "");
 	if (fflush(chosen) != 0)
 		return -ENOMEM;
 	made->selection = selection;

@@ -143,14 +143,17 @@ static struct end_label *label_of(struct answering *a, const char *kind, const c
 	return table_add_name(&a->arena, &a->labels, key, label);
 }
 
-/* Returns the name of the policy's first group that holds the query, or NULL. */
-static const char *first_group(const struct answering *a, const struct group_query *query)
+/* Returns the name of the policy's first group that holds the query, or NULL. With `among`, only
+ * the groups of these names count. */
+static const char *first_group(const struct answering *a, const struct group_query *query,
+			       const struct hash_table *among)
 {
 	const struct policy *policy = a->cluster->policy;
 	_cleanup_free_ bool *holds = policy ? must_have(policy_groups_of(policy, query)) : NULL;
 
 	for (size_t i = 0; holds && policy_nth_group(policy, i); i++)
-		if (holds[i])
+		if (holds[i] &&
+		    (!among || table_find_name(among, group_name(policy_nth_group(policy, i)))))
 			return group_name(policy_nth_group(policy, i));
 	return NULL;
 }
@@ -254,7 +257,7 @@ static const struct known_vport *known_vport_of(struct answering *a, int64_t id)
 	if (strncmp(a->by, "tag:", 4) == 0)
 		name = tag_value(vport, a->by + 4, strlen(a->by + 4));
 	else if (strcmp(a->by, "group") == 0)
-		name = first_group(a, &(struct group_query){.vport = vport});
+		name = first_group(a, &(struct group_query){.vport = vport}, NULL);
 	value = a->tag ? tag_value(vport, a->tag, key_length) : NULL;
 	known = arena_new(&a->arena, struct known_vport, 1);
 	known->label = name ? label_of(a, a->by[0] == 't' ? "tag" : "group", name, true, false)
@@ -263,6 +266,9 @@ static const struct known_vport *known_vport_of(struct answering *a, int64_t id)
 		known->label->host = now->host ?: "";
 	known->former = now && memcmp(now->uuid, stored->uuid, sizeof(now->uuid)) != 0;
 	known->chosen = known->label->chosen || table_find_name(&a->chosen, vport->name);
+	/* A suggestion for a group binds all its vports, also those of an earlier group. */
+	if (name && a->by[0] == 'g' && a->chosen.nr && !known->chosen)
+		known->chosen = first_group(a, &(struct group_query){.vport = vport}, &a->chosen);
 	known->tagged =
 		value && (!a->tag[key_length] || strcmp(value, a->tag + key_length + 1) == 0);
 	return table_add(&a->arena, &a->vports, arena_copy(&a->arena, &id, sizeof(id)), sizeof(id),
@@ -295,10 +301,10 @@ static const char *group_of_outsider(const struct answering *a, const struct arc
 	/* A group of names says more than one of addresses. */
 	groups.prefixes = query.prefixes + 1;
 	groups.nr_prefixes = query.nr - 1;
-	group = query.nr > 1 ? first_group(a, &groups) : NULL;
+	group = query.nr > 1 ? first_group(a, &groups, NULL) : NULL;
 	groups.prefixes = query.prefixes;
 	groups.nr_prefixes = 1;
-	return group ?: first_group(a, &groups);
+	return group ?: first_group(a, &groups, NULL);
 }
 
 static const struct end_label *outsider_of(struct answering *a, const struct archived *sum)
