@@ -146,6 +146,13 @@ void attach_drop(struct attaching *attaching)
 		slot_remove(hooks->object, attaching->ifindex);
 }
 
+static void give_device(struct vport *vport, uint32_t ifindex)
+{
+	vport->ifindex = ifindex;
+	vport->devices++;
+	vport->late = attach_is_late(ifindex);
+}
+
 int attach_keep(struct attaching *attaching, struct vport *vport)
 {
 	const struct hooks *hooks = attaching->hooks;
@@ -165,8 +172,7 @@ int attach_keep(struct attaching *attaching, struct vport *vport)
 	if (r < 0)
 		return r;
 	attaching->hooks = NULL;
-	vport->ifindex = attaching->ifindex;
-	vport->late = attach_is_late(vport->ifindex);
+	give_device(vport, attaching->ifindex);
 	return 0;
 }
 
@@ -188,8 +194,7 @@ static bool take_blocker_links(const struct hooks *hooks, struct vport *vport, u
 	    hooks_pass(hooks, &blocked, &owner) < 0 ||
 	    hooks_update(hooks, &owner, ifindex, &hooks->object->programs) < 0)
 		return false;
-	vport->ifindex = ifindex;
-	vport->late = attach_is_late(ifindex);
+	give_device(vport, ifindex);
 	return true;
 }
 
@@ -223,8 +228,7 @@ int attach_pass(const struct hooks *hooks, struct vport *from, struct vport *to)
 				  to->spec->name, to->spec->dev, from->spec->name);
 	}
 	from->ifindex = 0;
-	to->ifindex = ifindex;
-	to->late = attach_is_late(ifindex);
+	give_device(to, ifindex);
 	return 0;
 }
 

@@ -33,6 +33,7 @@ struct vport {
 	uint32_t slot;
 	uint32_t maps;	    /* serial number; changes when the maps are replaced */
 	uint32_t ifindex;   /* the attached device; 0: the device does not exist */
+	uint32_t devices;   /* counts the devices that this dfwd has attached it to */
 	bool attach_failed; /* the device exists but is not enforced; retried each second */
 	bool inspected;	    /* false: the next inspect_vports() takes it */
 	uint8_t open;	    /* enum open_reason; 0: it is not open */

@@ -20,11 +20,11 @@
 #define EXPIRE_NS     (3600 * SECOND_NS)
 #define FRESH_NS      (2 * SECOND_NS) /* a question waits so long for a tour */
 #define PATIENCE_NS   (12 * SECOND_NS)
-#define AWAY_NS	      (30 * SECOND_NS) /* the shortest timeout of a flow, by default */
+#define AWAY_NS	      (30 * SECOND_NS) /* a shorter pause counts only by its lost flows */
 #define EARLY_TALKS   32768	       /* so many sums are written before their time */
 #define CLOSE_MS      3000
 #define MAX_UNTRUSTED 4
-/* In the run directory: the time up to which the flows are on disk. It has the datapath's clock. */
+/* In the run directory: the tour_marks up to which the flows are on disk. */
 #define STORED_FILE "flows.stored"
 
 struct memory_question {
@@ -53,7 +53,7 @@ struct memory_job {
 	int64_t batch_began;
 	char trouble[256];
 	char stored_path[PATH_MAX];
-	uint64_t until_ns; /* 0: the batch ends within a tour */
+	struct tour_marks *marks; /* NULL: the batch ends within a tour */
 	struct cluster_copy cluster;
 	struct memory_question *questions[MAX_QUESTIONS];
 	size_t nr_questions;
@@ -127,7 +127,6 @@ static void *run_memory_job(void *data)
 	struct memory_job *job = data;
 	struct archive *archive = &job->archive;
 	const bool idle = job_is_empty(job) && (!job->expires || access(archive->path, F_OK));
-	char text[32];
 
 	setpriority(PRIO_PROCESS, 0, 10); /* Linux sets it for this thread alone. */
 	job->wrote = !idle && open_job_archive(job) == 0 &&
@@ -141,9 +140,8 @@ static void *run_memory_job(void *data)
 		give_archive_up(job, job->trouble);
 		count_unwritten(job);
 	}
-	snprintf(text, sizeof(text), "%llu\n", (unsigned long long)job->until_ns);
-	if (job->stored && job->until_ns)
-		file_replace(job->stored_path, text, strlen(text));
+	if (job->stored && job->marks)
+		file_replace(job->stored_path, job->marks, TOUR_MARKS_BYTES(job->marks->nr));
 	for (size_t i = 0; i < job->nr_questions; i++) {
 		struct memory_question *question = job->questions[i];
 
@@ -205,6 +203,7 @@ static void end_memory_job(struct memory *memory)
 	else if (!job->trouble[0] && memory->trouble[0])
 		log_notice("the history of flows is kept again");
 	memcpy(memory->trouble, job->trouble, sizeof(memory->trouble));
+	free(job->marks);
 	free(job->batch);
 	free(job);
 }
@@ -229,7 +228,10 @@ static void begin_memory_job(struct memory *memory)
 	job->batch = memory->tour.batch;
 	next->salt = job->batch->salt;
 	memory->tour.batch = TAKE_PTR(next);
-	job->until_ns = memory->touring || instance->detached ? 0 : memory->tour.until_ns;
+	if (!memory->touring && !instance->detached && memory->tour.until_ns)
+		job->marks = tour_mark(&memory->tour);
+	if (job->marks)
+		job->marks->events_lost = memory->events_lost;
 	run_dir_path(instance, STORED_FILE, job->stored_path);
 	state_dir_path(instance, ARCHIVE_FILE, job->archive.path);
 	job->archive.days = instance->config.history_days;
@@ -278,7 +280,7 @@ static bool memory_is_on(const struct memory *memory)
 /* While the history is switched off, no flow is due. */
 static void stop_touring(struct memory *memory)
 {
-	if (memory->tour.until_ns)
+	if (memory->tour.until_ns || memory->tour.marks)
 		tour_close(&memory->tour);
 	memory->touring = false;
 	memory->tour.until_ns = 0;
@@ -477,32 +479,56 @@ json_t *memory_next_reply(struct memory *memory, struct memory_asker *asker)
 
 /* ---- The listener ---------------------------------------------------------------------------- */
 
+/* Returns the malloc'd marks of the previous dfwd, or NULL. */
+static struct tour_marks *read_marks(const struct instance *instance)
+{
+	const struct tour_marks *marks;
+	char path[PATH_MAX], *data;
+	size_t bytes;
+
+	if (file_read(run_dir_path(instance, STORED_FILE, path), TOUR_MARKS_BYTES(DFW_MAX_VPORTS),
+		      &data, &bytes) < 0)
+		return NULL;
+	marks = (void *)data;
+	if (bytes >= sizeof(*marks) && marks->nr <= DFW_MAX_VPORTS &&
+	    bytes == TOUR_MARKS_BYTES(marks->nr) && marks->until_ns <= monotonic_ns())
+		return (void *)data;
+	free(data);
+	return NULL;
+}
+
+/* The datapath's counts tell what a pause has lost, unless the datapath is new. */
+static void resume_memory(struct memory *memory, const struct tour_marks *marks, int64_t wall)
+{
+	const uint64_t away_ns = monotonic_ns() - marks->until_ns;
+	const int64_t away = (int64_t)(away_ns / SECOND_NS) ?: 1;
+
+	memory->tour.since_ns = marks->until_ns;
+	memory->batch_began = wall - away;
+	if (marks->events_lost < memory->events_lost)
+		memory->events_lost = marks->events_lost;
+	if (away_ns > AWAY_NS || !memory->tour.realised->object->reopened)
+		memory_loses(memory, LOSS_AWAY, (struct loss){away, wall - away, wall});
+}
+
 static int open_memory(void *part)
 {
 	struct memory *memory = part;
+	const struct instance *instance = instance_of_memory(memory);
 	const uint64_t now = monotonic_ns();
-	_cleanup_free_ char *text = NULL;
-	char path[PATH_MAX];
 	const int64_t wall = time(NULL);
-	uint64_t since_ns = 0;
-	int64_t away;
-	size_t bytes;
+	char path[PATH_MAX];
 
 	memory->tour.batch = calloc(1, sizeof(*memory->tour.batch));
 	if (!memory->tour.batch)
 		return fail(-ENOMEM, "no memory for the history of flows");
-	if (file_read(run_dir_path(instance_of_memory(memory), STORED_FILE, path), 32, &text,
-		      &bytes) == 0)
-		since_ns = strtoull(text, NULL, 10);
-	memory->tour.since_ns = since_ns <= now ? since_ns : 0;
-	away = (int64_t)((now - memory->tour.since_ns) / SECOND_NS);
-	if (memory->tour.since_ns && now - since_ns > AWAY_NS)
-		memory_loses(memory, LOSS_AWAY, (struct loss){away, wall - away, wall});
-	else if (!memory->tour.since_ns &&
-		 access(state_dir_path(instance_of_memory(memory), ARCHIVE_FILE, path), F_OK) == 0)
-		memory_loses(memory, LOSS_AWAY, (struct loss){1, 0, wall});
 	memory->batch_began = memory->written = wall;
 	memory->events_lost = memory->tour.realised->events->losses;
+	memory->tour.marks = read_marks(instance);
+	if (memory->tour.marks)
+		resume_memory(memory, memory->tour.marks, wall);
+	else if (access(state_dir_path(instance, ARCHIVE_FILE, path), F_OK) == 0)
+		memory_loses(memory, LOSS_AWAY, (struct loss){1, 0, wall});
 	memory->tour.batch->salt = hash_mix(now);
 	memory->tour.slot = DFW_MAX_VPORTS;
 	memory->write_ns = now + WRITE_NS;
@@ -540,16 +566,16 @@ static bool await_memory_job(struct memory *memory)
 static void close_memory(void *part)
 {
 	struct memory *memory = part;
+	bool idle;
 
-	tour_close(&memory->tour);
 	for (size_t i = 0; i < MAX_QUESTIONS; i++)
 		if (memory->questions[i])
 			__atomic_store_n(&memory->questions[i]->replied, true, __ATOMIC_RELAXED);
-	if (!memory->tour.batch || !await_memory_job(memory))
-		return;
-	if (memory_is_on(memory) && memory->tour.until_ns)
+	idle = memory->tour.batch && await_memory_job(memory);
+	if (idle && memory_is_on(memory) && memory->tour.until_ns)
 		begin_memory_job(memory);
-	if (!await_memory_job(memory))
+	tour_close(&memory->tour);
+	if (!idle || !await_memory_job(memory))
 		return;
 	for (size_t i = 0; i < MAX_QUESTIONS; i++)
 		if (memory->questions[i])

@@ -16,7 +16,6 @@
 #define LAST_PARTS     128	   /* that a last visit reads; the other flows count as unseen */
 #define MAX_COUNTED    (1U << 18)  /* places for the bytes of a vport's open flows */
 #define MAX_NAME_PARTS 8192
-#define REST_TOURS     8 /* a vport without a device is read in one of so many tours */
 
 /* The bytes that open flows had at a visit, by a hash of key and start. */
 struct byte_counts {
@@ -35,6 +34,7 @@ struct toured {
 	uint64_t since_ns; /* earlier flows are counted */
 	bool has_counters;
 	bool rests;		/* it had no device at the last tour, and no news */
+	uint32_t devices;	/* the vport's, at that tour */
 	uint64_t passed, begun; /* the datapath's counts of packets and flows */
 	int64_t early;		/* flows that were seen, and count in the next visit */
 	int64_t refused; /* flows that were removed for their server name; they count as drops */
@@ -241,18 +241,23 @@ static void forget_toured(struct tour *tour, uint32_t slot)
 static struct toured *toured_of(struct tour *tour, uint32_t slot)
 {
 	const struct vport *vport = tour->realised->vports->slots[slot];
+	const struct tour_marks *marks = tour->marks;
 	struct toured *toured = tour->vports[slot];
 
 	if (toured && vport && toured->vport == vport && toured->made_ns == vport->made_ns)
 		return toured;
 	forget_toured(tour, slot);
 	toured = tour->vports[slot] = vport ? malloc(sizeof(*toured)) : NULL;
+	if (!toured)
+		return NULL;
 	/* A new vport's counters begin at 0, and its tables are empty. */
-	if (toured)
-		*toured = (struct toured){.vport = vport,
-					  .made_ns = vport->made_ns,
-					  .since_ns = tour->since_ns,
-					  .has_counters = vport->made_ns > tour->since_ns};
+	*toured = (struct toured){.vport = vport,
+				  .made_ns = vport->made_ns,
+				  .since_ns = tour->since_ns,
+				  .has_counters = vport->made_ns > tour->since_ns || marks};
+	if (marks && !vport->made_ns && slot < marks->nr &&
+	    memcmp(marks->slots[slot].uuid, vport->spec->uuid, sizeof(vport->spec->uuid)) == 0)
+		toured->begun = marks->slots[slot].begun;
 	return toured;
 }
 
@@ -310,8 +315,10 @@ static struct visit *begin_visit(struct tour *tour, uint32_t slot, uint64_t unti
 	if (!toured || toured->vport->spec->arriving || until_ns <= toured->since_ns)
 		return NULL;
 	begun = read_new_flows(tour->realised->object, toured);
-	toured->rests = begun < 0 && !toured->vport->ifindex;
+	toured->devices = toured->vport->devices;
+	toured->rests = false;
 	if (begun < 0 && !toured->early && !toured->nameless) {
+		toured->rests = !toured->vport->ifindex;
 		toured->since_ns = until_ns;
 		return NULL;
 	}
@@ -389,10 +396,9 @@ void tour_begin(struct tour *tour)
 {
 	tour->until_ns = (monotonic_ns() - CLOCK_LAG_NS) / DFW_NS_PER_CS * DFW_NS_PER_CS;
 	tour->slot = 0;
-	tour->number++;
 }
 
-/* A device may come and go between two tours, so even a stopped VM's vport has its turn. */
+/* A vport without a device gets no packet. But a device may come and go between two tours. */
 static bool skips_slot(const struct tour *tour)
 {
 	const struct vport *vport = tour->realised->vports->slots[tour->slot];
@@ -401,7 +407,7 @@ static bool skips_slot(const struct tour *tour)
 	if (!vport || !toured)
 		return !vport && !toured;
 	return !tour->visit && toured->rests && !vport->ifindex &&
-	       (tour->number + tour->slot) % REST_TOURS;
+	       toured->devices == vport->devices && toured->made_ns == vport->made_ns;
 }
 
 bool tour_step(struct tour *tour, uint64_t end_ns)
@@ -509,8 +515,33 @@ void tour_leave_batch(struct tour *tour)
 			tour->vports[slot]->nameless = NULL;
 }
 
+struct tour_marks *tour_mark(const struct tour *tour)
+{
+	struct tour_marks *marks;
+	uint32_t nr = DFW_MAX_VPORTS;
+
+	while (nr && !(tour->vports[nr - 1] && tour->vports[nr - 1]->begun))
+		nr--;
+	marks = calloc(1, TOUR_MARKS_BYTES(nr));
+	if (!marks)
+		return NULL;
+	marks->until_ns = tour->until_ns;
+	marks->nr = nr;
+	for (uint32_t slot = 0; slot < nr; slot++) {
+		const struct vport *vport = tour->realised->vports->slots[slot];
+		const struct toured *toured = tour->vports[slot];
+
+		if (!toured || !toured->begun || !vport || toured->made_ns != vport->made_ns)
+			continue;
+		memcpy(marks->slots[slot].uuid, vport->spec->uuid, sizeof(vport->spec->uuid));
+		marks->slots[slot].begun = toured->begun - (uint64_t)toured->early;
+	}
+	return marks;
+}
+
 void tour_close(struct tour *tour)
 {
+	free(TAKE_PTR(tour->marks));
 	if (tour->visit)
 		end_visit(TAKE_PTR(tour->visit));
 	for (uint32_t slot = 0; slot < DFW_MAX_VPORTS; slot++)

@@ -4,13 +4,26 @@
 
 /*
  * A tour reads the flow tables of all vports, and adds their news to a batch. So packets pay for no
- * event. An ended flow stays in its table for 30 s or more, and tours come much more often. A flow
- * counts in the one tour whose time includes its start. The datapath counts all new flows, so the
- * number of those that no tour has seen is known.
+ * event. By default an ended flow stays in its table for 30 s or more, and tours come much more
+ * often. A flow counts in the one tour whose time includes its start. The datapath counts all new
+ * flows, so the number of those that no tour has seen is known, also after a restart.
  */
 
 #include "api/pins/flow_table.h"
 #include "batch.h"
+
+/* The end of a tour, for the next dfwd. Its file has it as it is. */
+struct tour_marks {
+	uint64_t until_ns;
+	uint64_t events_lost; /* the datapath's count */
+	uint64_t nr;
+	struct tour_mark {
+		uint8_t uuid[16];
+		uint64_t begun; /* the datapath's count of the flows before `until_ns` */
+	} slots[];		/* all other vports have had no flow */
+};
+
+#define TOUR_MARKS_BYTES(nr) (sizeof(struct tour_marks) + (nr) * sizeof(struct tour_mark))
 
 struct tour {
 	const struct realised *realised;
@@ -18,8 +31,8 @@ struct tour {
 	uint64_t since_ns; /* the previous dfwd has counted the flows before this time */
 	uint64_t until_ns; /* this tour counts the flows that began before this time */
 	struct visit *visit;
-	uint32_t slot; /* DFW_MAX_VPORTS: the tour is over */
-	uint32_t number;
+	uint32_t slot;		  /* DFW_MAX_VPORTS: the tour is over */
+	struct tour_marks *marks; /* the previous dfwd's, or NULL */
 	struct toured *vports[DFW_MAX_VPORTS];
 };
 
@@ -32,6 +45,8 @@ void tour_last_visit(struct tour *tour, const struct vport *vport);
 void tour_take_drop(struct tour *tour, const struct event_view *view);
 /* Must be called before the batch is replaced. */
 void tour_leave_batch(struct tour *tour);
+/* Returns the malloc'd marks of the tour that has ended, without `events_lost`. NULL: no memory. */
+struct tour_marks *tour_mark(const struct tour *tour);
 void tour_close(struct tour *tour);
 
 #endif

@@ -340,6 +340,17 @@ static void test_users(void)
 		CHECK(fails("policy suggest --only nobody", 2, "selection") &&
 		      enforces_everywhere(OPEN));
 	}
+	TEST("a suggestion for a group keeps the traffic of all its vports")
+	{
+		static const char active[] = "group web { tag app=web }\n"
+					     "group both { tag app=web, tag app=db }\n" OPEN;
+		_cleanup_free_ char *text = NULL;
+
+		CHECK(enforces_everywhere(active) &&
+		      shows("policy suggest --by group --only both", "applied-to both"));
+		text = host_text("%s%s", suggested_text(), active);
+		CHECK(dry_run_shows(text, "-j", "{'past':[]}") && enforces_everywhere(OPEN));
+	}
 }
 
 static int zone_changes;
@@ -571,6 +582,25 @@ static void test_gaps(void)
 		CHECK(unlink("/run/dfw/t/flows.stored") == 0 && dfwd_start());
 		CHECK(has_gaps("--since 1h", "{'reason':'away'}"));
 	}
+	TEST("a short pause of dfwd is a gap only if a flow was lost in it")
+	{
+		struct conversation c = {.vm = 2, .peer = 20, .vm_port = 9201};
+
+		passes_days(1);
+		CHECK(enforces_everywhere(
+			GROUPS "profile default { timeout udp-new 2s }\ndefault allow\n"));
+		on(1);
+		CHECK(does("flow history --local"));
+		dfwd_end(SIGTERM);
+		CHECK(is_called(20, 2, 9201) && dfwd_start() && has_gaps("--since 1h", ""));
+		dfwd_end(SIGTERM);
+		CHECK(datagram(&c, true, 8));
+		passes_seconds(3);
+		/* This flow takes the place of the first. */
+		CHECK(datagram(&c, true, 8) && dfwd_start());
+		CHECK(has_gaps("--since 1h", "{'reason':'unseen','count':1}"));
+		CHECK(enforces_everywhere(OPEN));
+	}
 	TEST("a history that was deleted or shortened begins later")
 	{
 		passes_days(3);
@@ -726,6 +756,18 @@ static void test_features(void)
 		CHECK(has_rows("--port 9401", "{'verdict':'allowed'}"));
 		CHECK(shows("policy suggest --since 1h", "from office to db service tcp 7009"));
 		CHECK(does("vport set vm2 --mode enforce"));
+	}
+	TEST("a stopped VM that runs for a moment between two tours has its flows remembered")
+	{
+		on(2);
+		for (int run = 0; run < 2; run++) {
+			kernel_remove_device(host->taps[3]);
+			passes_seconds(1);
+			CHECK(has_rows("--port 9404", run ? "{'flows':1}" : ""));
+			CHECK(does("flow history --local") && does("flow history --local"));
+			host->taps[3] = kernel_add_device("tap3");
+			CHECK(does("vport on --wait 10 tap3") && (run || is_called(20, 3, 9404)));
+		}
 	}
 	TEST("networks with the same addresses have their own rows, and a replay tells them apart")
 	{
