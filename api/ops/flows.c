@@ -8,6 +8,7 @@
 #include "instance.h"
 #include "naming.h"
 #include "rule_names.h"
+#include "vport_view.h"
 
 #define MAX_FLOWS 5000 /* in a host's answer; a narrower filter finds the others */
 
@@ -56,9 +57,10 @@ struct flow_search {
 	struct filter filter;
 	struct rule_names names;
 	const char *vport;
-	const char *order; /* the member that `found` is sorted by; NULL: none */
-	size_t first;	   /* with `order`: only so many are wanted */
-	json_int_t least;  /* a flow with a lower rate is not among them */
+	const char *order;	/* the member that `found` is sorted by; NULL: none */
+	size_t first;		/* with `order`: only so many are wanted */
+	json_int_t least;	/* a flow with a lower rate is not among them */
+	const json_t *attached; /* if set: the half-open flows of other vports are not among them */
 };
 
 /* Sorts the flows that were found, and keeps the first. Returns 0 or -ENOMEM. */
@@ -77,7 +79,7 @@ static int sort_found_flows(struct flow_search *search)
 	for (size_t i = 0; i < nr && i < search->first; i++)
 		json_array_append(search->found, list[i]);
 	if (nr > search->first && strcmp(search->order, "rate_bps") == 0)
-		search->least = json_number(list[search->first - 1], "rate_bps");
+		search->least = json_number(list[search->first - 1], "rate_bps") + 1;
 	return 0;
 }
 
@@ -114,7 +116,9 @@ static int search_vport(const char *instance, const char *vport, void *data)
 	struct flow_search *search = data;
 
 	search->vport = vport;
-	if (search->more || vport_has_no_flows(instance, vport))
+	if (search->more ||
+	    vport_has_no_flows(instance, vport,
+			       !search->attached || json_object_get(search->attached, vport)))
 		return 0;
 	return view_flows(instance, vport, &search->filter.flow, take_pinned_flow, search);
 }
@@ -123,12 +127,19 @@ static int search_vport(const char *instance, const char *vport, void *data)
 static int search_host(const struct dfw_context *context, const json_t *arguments,
 		       struct flow_search *search)
 {
+	/* A vport without a device and without a confirmed flow has none of the busiest. */
+	_cleanup_json_ json_t *attached = json_number(arguments, "busiest") > 0 && !search->more &&
+							  !json_text(arguments, "vport")
+						  ? vports_attached(context->instance)
+						  : NULL;
 	int r = filter_read(context->instance, arguments, &search->filter);
 
+	search->attached = attached;
 	search->filter.flow.expired = json_is_true(json_object_get(arguments, "expired"));
 	search->names.instance = context->instance;
 	if (r == 0)
 		r = each_asked_vport(context, json_text(arguments, "vport"), search_vport, search);
+	search->attached = NULL;
 	rule_names_close(&search->names);
 	filter_close(&search->filter);
 	return r;
@@ -430,7 +441,8 @@ static const struct field list_arguments[] = {
 	{"younger_ms", IS_INTEGER, "only flows that are at most this old"},
 	{"min_rate", IS_INTEGER, "only flows with at least this rate_bps"},
 	{"sort", IS_STRING, "by rate, bytes, age, idle, state, rule, vport, host, src or dst"},
-	{"most", IS_INTEGER, "only the first so many"},
+	{"most", IS_INTEGER,
+	 "only the first so many; by rate, the unanswered flows of stopped VMs may be left out"},
 	{"expired", IS_BOOLEAN, "also expired flows that have no event of their end yet"},
 };
 

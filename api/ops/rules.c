@@ -143,7 +143,8 @@ static void clear_foreign_rules(const struct rule_reading *reading, const char *
 	_cleanup_free_ bool *groups = NULL;
 	struct view_vport view;
 
-	for (size_t i = 0; reading->members && i < reading->inventory.nr; i++)
+	/* This host's vports come first. */
+	for (size_t i = 0; reading->members && !query.vport && i < reading->inventory.nr; i++)
 		if (strcmp(reading->inventory.vports[i].name, vport) == 0)
 			query.vport = &reading->inventory.vports[i];
 	if (!query.vport || view_vport(reading->context->instance, vport, &view) < 0)
@@ -394,6 +395,7 @@ const struct operation operation_host_rules = {
 	ARGUMENTS(host_rules_arguments),
 	.route = ROUTE_ALL,
 	.asker = ANY_HOST,
+	.patience_ms = 15000, /* thousands of vports take seconds */
 	.run = read_host_rules,
 };
 

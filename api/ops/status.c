@@ -86,7 +86,7 @@ int status_read_back(const char *instance, json_t *status)
 						 "attached", 0, "open", "shut", "quarantined",
 						 "monitoring", "host_vports", "rule_gaps"));
 	json_object_set_new(status, "followers", followers_read(instance));
-	r = vports_each_shown(instance, stored, 0, count_device, status);
+	r = vports_each_device(instance, stored, count_device, status);
 	return r == -ENOENT ? 0 : r;
 }
 

@@ -27,13 +27,58 @@ int vports_stored(const char *instance, json_t **stored)
 	return *stored ? 0 : -ENOMEM;
 }
 
-int vport_read(struct device_probe *probe, const char *name, const json_t *stored,
-	       struct shown_vport *vport)
+struct attached_search {
+	const char *instance;
+	uint32_t bank;
+	json_t *names;
+};
+
+/* Takes an element of `port_slots`. */
+static int add_attached_name(const void *ifindex, const void *slot, void *data)
+{
+	const struct attached_search *search = data;
+	struct dfw_vport_config config;
+	int r = config_active(search->instance, *(const uint32_t *)slot, search->bank, &config);
+
+	(void)ifindex;
+	if (r != 0)
+		return r;
+	return json_object_setn_new_nocheck(search->names, config.name,
+					    strnlen(config.name, sizeof(config.name)), json_true());
+}
+
+json_t *vports_attached(const char *instance)
+{
+	_cleanup_close_ int slots = instance_map_open(instance, "port_slots", sizeof(uint32_t));
+	_cleanup_json_ json_t *names = json_object();
+	struct dfw_revision revision;
+	struct dfw_layout layout;
+
+	if (slots < 0 || view_active(instance, &layout, &revision) < 0 ||
+	    map_each(slots, add_attached_name,
+		     &(struct attached_search){instance, revision.bank, names}) < 0)
+		return NULL;
+	return TAKE_PTR(names);
+}
+
+/* Reads only the pin of the vport's config. */
+static int read_pinned_config(const char *instance, const char *name, struct view_vport *view)
+{
+	_cleanup_close_ int fd = vport_name_valid(name) ? vport_map_open(instance, name, "config",
+									 sizeof(view->config))
+							: -ENOENT;
+
+	return fd < 0 ? fd : array_read(fd, 0, &view->config);
+}
+
+/* Implements vport_read(). `read` fills in the view. */
+static int read_shown_vport(struct device_probe *probe, const char *name, const json_t *stored,
+			    struct shown_vport *vport, typeof(view_vport) *read)
 {
 	int r;
 
 	*vport = (struct shown_vport){.name = name, .stored = json_object_get(stored, name)};
-	r = view_vport(probe->instance, name, &vport->view);
+	r = read(probe->instance, name, &vport->view);
 	vport->realised = r == 0;
 	if (r < 0 && (r != -ENOENT || !vport->stored || !bpffs_mounted()))
 		return r;
@@ -42,8 +87,16 @@ int vport_read(struct device_probe *probe, const char *name, const json_t *store
 	return 0;
 }
 
-int vports_each_shown(const char *instance, const json_t *stored, size_t skip,
-		      int (*each)(const struct shown_vport *vport, void *data), void *data)
+int vport_read(struct device_probe *probe, const char *name, const json_t *stored,
+	       struct shown_vport *vport)
+{
+	return read_shown_vport(probe, name, stored, vport, view_vport);
+}
+
+/* Implements vports_each_shown(). With `whole`, only the vports that it names are read whole. */
+static int walk_shown_vports(const char *instance, const json_t *stored, const json_t *whole,
+			     size_t skip, int (*each)(const struct shown_vport *vport, void *data),
+			     void *data)
 {
 	_cleanup_probe_ struct device_probe probe = {};
 	_cleanup_json_ json_t *names = json_array();
@@ -66,10 +119,27 @@ int vports_each_shown(const char *instance, const json_t *stored, size_t skip,
 	r = json_sort_by(names, "name");
 	device_probe_open(&probe, instance);
 	for (i = skip; r == 0 && (entry = json_array_get(names, i)); i++) {
-		r = vport_read(&probe, json_text(entry, "name"), stored, &vport);
+		name = json_text(entry, "name");
+		r = read_shown_vport(&probe, name, stored, &vport,
+				     !whole || json_object_get(whole, name) ? view_vport
+									    : read_pinned_config);
 		r = r == -ENOENT ? 0 : r ?: each(&vport, data);
 	}
 	return r < 0 ? r : 0;
+}
+
+int vports_each_shown(const char *instance, const json_t *stored, size_t skip,
+		      int (*each)(const struct shown_vport *vport, void *data), void *data)
+{
+	return walk_shown_vports(instance, stored, NULL, skip, each, data);
+}
+
+int vports_each_device(const char *instance, const json_t *stored,
+		       int (*each)(const struct shown_vport *vport, void *data), void *data)
+{
+	_cleanup_json_ json_t *attached = vports_attached(instance);
+
+	return walk_shown_vports(instance, stored, attached, 0, each, data);
 }
 
 bool vport_json_quarantined(const json_t *vport)

@@ -49,6 +49,14 @@ json_t *vport_json(const struct shown_vport *vport);
  * error: see view.h. */
 int vports_each_shown(const char *instance, const json_t *stored, size_t skip,
 		      int (*each)(const struct shown_vport *vport, void *data), void *data);
+/* Like vports_each_shown(), and several times as fast for a vport without a device: its state is
+ * not read, and its config may lag behind a flip. */
+int vports_each_device(const char *instance, const json_t *stored,
+		       int (*each)(const struct shown_vport *vport, void *data), void *data);
+
+/* Returns the names of the vports that have a device in the kernel, as the keys of an object. NULL:
+ * they cannot be read. */
+json_t *vports_attached(const char *instance);
 
 /* The vports that the arguments of vport-list ask for. */
 struct vport_page {

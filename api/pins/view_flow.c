@@ -87,20 +87,29 @@ static int walk_table(const char *instance, const char *vport, const char *pin,
 	return flow_table_each(table, more, each, data);
 }
 
-bool vport_has_no_flows(const char *instance, const char *vport)
+/* Half-open flows are not counted, so this reads their table. */
+static bool has_no_half_open(const char *instance, const char *vport)
 {
 	const struct dfw_flow_entry *entries[FLOW_PAGE_ENTRIES];
-	struct dfw_vport_state state;
 	struct dfw_flow_page page;
 	_cleanup_close_ int half_open = vport_map_open(instance, vport, "half_open", sizeof(page));
-	_cleanup_close_ int counts = -1;
 	int r = half_open < 0 ? -EBADF : 0;
 
-	/* Half-open flows are not counted. They come first, since they become confirmed ones. */
 	for (uint32_t i = 0; r == 0 && (r = array_read(half_open, i, &page)) == 0; i++)
 		if (page.elsewhere || flow_page_entries(&page, entries))
 			return false;
-	counts = r == -ENOENT ? vport_map_open(instance, vport, "state", sizeof(state)) : -1;
+	return r == -ENOENT;
+}
+
+bool vport_has_no_flows(const char *instance, const char *vport, bool or_half_open)
+{
+	struct dfw_vport_state state;
+	/* Half-open flows come first, since they become confirmed ones. */
+	_cleanup_close_ int counts =
+		!or_half_open || has_no_half_open(instance, vport)
+			? vport_map_open(instance, vport, "state", sizeof(state))
+			: -1;
+
 	return counts >= 0 && array_read(counts, 0, &state) == 0 && !state.flows &&
 	       !state.overflows;
 }

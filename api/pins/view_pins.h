@@ -38,8 +38,8 @@ int map_each(int fd, int (*each)(const void *key, const void *value, void *data)
 
 /* Whether no packet has ever hit a rule of the vport. */
 bool vport_has_no_hits(const char *instance, const char *vport);
-/* Whether both tables of the vport's flows are empty. */
-bool vport_has_no_flows(const char *instance, const char *vport);
+/* Whether the vport's table of confirmed flows is empty. With `or_half_open`, the other one too. */
+bool vport_has_no_flows(const char *instance, const char *vport, bool or_half_open);
 
 /* Reads the configuration that the datapath uses. A vport's own pin may lag behind a flip. */
 int config_active(const char *instance, uint32_t slot, uint32_t bank,
