@@ -21,7 +21,8 @@ export async function request(path, body, signal) {
   if (answer.ok && !signal?.aborted) return json;
   if (answer.status === 401) location.reload(); // the server then shows the login
   const places = (json?.errors ?? []).map(error => `\n${error.text}`).join('');
-  throw new Error((json?.detail ?? `HTTP ${answer.status}`) + places);
+  throw Object.assign(new Error((json?.detail ?? `HTTP ${answer.status}`) + places),
+    {passes: answer.status === 429});
 }
 
 const withoutEmpty = values =>
@@ -44,12 +45,13 @@ async function load(entry) {
   const now = performance.now();
   Object.assign(entry, {error: null, missing: null}, reply, {loading: false});
   if (!reply.error) entry.at = now;
-  if (entry.live) entry.due = now + Math.max(LIVE_MS, REST * (now - start));
+  if (entry.live || reply.error?.passes) entry.due = now + Math.max(LIVE_MS, REST * (now - start));
   redraw();
 }
 
 // Returns {loading, result, error, missing, at} at once; the page is drawn again with the answer.
 // A live query is repeated while a view shows it. After an error it keeps its last result.
+// Any query is repeated if the person had too many calls under way.
 // A view is ready without its late queries. Another `version` asks again.
 export function query(name, values = {}, {live = true, late = false, version} = {}) {
   const key = JSON.stringify([name, withoutEmpty(values), live, version]);

@@ -110,21 +110,30 @@ const moveTable = entries => table(entries.toReversed(), {
   Outcome: outcomeOf,
 }, {empty: 'No live migration is in the audit log.'});
 
-export const hostsView = () => h('div.content', heading('Hosts'),
-  answer(query('status'), status => [
-    status.cluster ? answer(query('cluster-status'), hostTable)
-      : facts({Cluster: 'This host is in none.', Version: status.version,
-        Vports: number(status.vports), 'Up for': duration(status.uptime_ms)}),
-    h('h2', 'Health'), status.problems.slice(0, most()).map(problem),
-    more(status.problems.length, 'first problems'),
-    !status.problems.length && note('good', 'dfw knows of no problem.')]),
-  may('audit') && [h('h2', 'Live migrations'),
-    answer(query('audit', {operation: 'migrate', last: 20}), moveTable)]);
+// Both questions go out at once. Outside a cluster the second one fails, and is not asked again.
+export function hostsView(values, known) {
+  const cluster = (!known || known.cluster) && query('cluster-status');
+  return h('div.content', heading('Hosts'),
+    answer(query('status'), status => [
+      status.cluster ? answer(cluster, hostTable)
+        : facts({Cluster: 'This host is in none.', Version: status.version,
+          Vports: number(status.vports), 'Up for': duration(status.uptime_ms)}),
+      h('h2', 'Health'), status.problems.slice(0, most()).map(problem),
+      more(status.problems.length, 'first problems'),
+      !status.problems.length && note('good', 'dfw knows of no problem.')]),
+    may('audit') && [h('h2', 'Live migrations'),
+      answer(query('audit', {operation: 'migrate', last: 20}), moveTable)]);
+}
 
 // ---- The audit log ------------------------------------------------------------------------------
 
-const argumentsOf = entry => Object.entries(entry.arguments ?? {}).map(([key, value]) =>
-  [h('span.dim', key), ' ', typeof value === 'string' ? value : JSON.stringify(value), ' ']);
+const LONG_VALUE = 160; // a longer one is folded
+
+const argumentsOf = entry => Object.entries(entry.arguments ?? {}).map(([key, value]) => {
+  const name = h('span.dim', key), text = typeof value === 'string' ? value : JSON.stringify(value);
+  return text.length <= LONG_VALUE ? [name, ' ', text, ' ']
+    : h('details', h('summary', name, ` ${text.slice(0, 70)}…`), text);
+});
 
 export const auditView = values => h('div.content', heading('Audit log'),
   h('div.toolbar', field('find', 'Search'), !isEditor() && field('person', 'Person'),

@@ -5,6 +5,8 @@ import {count, service, some} from './words.js';
 
 const MOST_CARDS = 20; // more cannot be read on one screen
 const MOST_LINES = 40;
+const PHONE_CARDS = 8; // of a map that is too large anyway
+const FAR = 2; // steps from the seeds; a longer chain would make the cards too small
 const HUB = 8; // a card with more lines leads everywhere
 const COMMON = /^(udp (53|67|123|161|514|547)|tcp (53|9100))$/; // DNS, time, logs, metrics
 const CARD_HEIGHT = 48;
@@ -44,18 +46,20 @@ function markInfrastructure(rows, applications) {
 
 // Returns as many edges as fit: the nearest to the nodes `seeds`, or else to the first edge. Drops
 // and busy lines come first. The way ends at a hub, so the part that is drawn belongs together.
-export function fitting(edges, seeds) {
+export function fitting(edges, seeds, upright) {
   const urgent = edge => edge.verdict !== 'allowed';
   const rest = edges.toSorted((a, b) => urgent(b) - urgent(a) || b.flows - a.flows);
   const ends = Map.groupBy(edges.flatMap(edge => [edge.from, edge.to]), node => node);
   const steps = new Map([...seeds].map(node => [node, 0])), cards = new Set(), taken = [];
   const added = edge => !cards.has(edge.from) + !cards.has(edge.to);
-  const reach = (node, edge) => (!seeds.has(node) && added(edge) && ends.get(node).length > HUB
+  const large = ends.size > MOST_CARDS, most = large && upright ? PHONE_CARDS : MOST_CARDS;
+  const leadsOn = node => ends.get(node)?.length <= HUB && !(large && steps.get(node) >= FAR);
+  const reach = (node, edge) => (!seeds.has(node) && added(edge) && !leadsOn(node)
     ? Infinity : steps.get(node) ?? Infinity);
   const far = edge => Math.min(reach(edge.from, edge), reach(edge.to, edge));
-  const enough = () => ends.size > MOST_CARDS && cards.size > (seeds.size ? 0 : MOST_CARDS / 2);
+  const enough = () => large && cards.size > (seeds.size ? 0 : most / 2);
   while (taken.length < MOST_LINES) {
-    const edge = rest.filter(next => cards.size + added(next) <= MOST_CARDS)
+    const edge = rest.filter(next => cards.size + added(next) <= most)
       .reduce((best, next) => (best && far(best) <= far(next) ? best : next), null);
     if (!edge || (far(edge) === Infinity && enough())) break;
     const next = far(edge) === Infinity ? 1 : far(edge) + 1;

@@ -149,7 +149,8 @@ function directory(nodes, found) {
     count(nodes.size, 'card')),
   h('select', {size: phone.matches ? 1 : 20, 'aria-label': 'All cards',
     onChange: event => focusOn([event.target.value])},
-  phone.matches && h('option', {value: ''}, 'Go to a card'),
+  h('option', {value: '', selected: !focusIds().length},
+    phone.matches ? 'Go to a card' : 'Overview'),
   entries.slice(0, 500).map(({node, dropped}) => h('option', {value: node.id,
     class: dropped && 'bad', selected: focusIds()[0] === node.id},
   node.name, dropped > 0 && ` · ${number(dropped)} dropped`))));
@@ -244,7 +245,7 @@ export function mapView(values) {
     const hub = node => lit.has(node) && node.rows.every(row => row.common);
     const open = edge => !edge.common || values.infrastructure ||
       (chosen.length < 2 && (hub(edge.from) || hub(edge.to)));
-    const wanted = edges.filter(open), shown = fitting(wanted, lit);
+    const wanted = edges.filter(open), shown = fitting(wanted, lit, phone.matches);
     const hidden = wanted.filter(edge => !shown.includes(edge));
     return [historyGaps(result), h('div.board',
       hidden.length > 0 && directory(nodes, values.find && found),

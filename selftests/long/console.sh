@@ -262,6 +262,24 @@ viewer() {
         holds "!the('button', 'Add it')"
 }
 it "a viewer gets no controls for changes" viewer
+# A person may have 32 calls under way. The streams of events take them all.
+too_many() {
+    local token i streams=()
+    token=$(ctl_on a token add dan --role viewer) && press "Log out" && send_token "$token" &&
+        shows dan .person && browse open "$API_URL/icon.svg" || return 1
+    for ((i = 0; i < 80; i++)); do
+        background "stream$i" on a curl -siN --cacert "$TMP/ca-${HOST_INSTANCE[a]}.pem" \
+            --oauth2-bearer "$token" "$API_URL/api/v1/events"
+        streams+=("$LAST")
+        until_true 60 grep -q ^HTTP "$TMP/stream$i" || because "no stream $i" || return 1
+        ((i < 32)) || ! grep -q "^HTTP.* 429" "$TMP/stream$i" || break
+    done
+    view "flows?paused=1" && shows "too many calls" .note.bad && shows "Health unknown" .badge ||
+        return 1
+    kill "${streams[@]}" 2>/dev/null
+    shows postgres tbody && holds "!the('.note.bad') && !the('.badge', 'Health unknown')"
+}
+it "a person with too many calls is told so, and the view comes when they end" too_many
 editor() {
     local name
     { printf 'tier front applied-to tag app=web {\n}\n' && ctl_on a policy show; } |
@@ -277,7 +295,7 @@ editor() {
         shows 7003 .tier && listen "${VM[WEB1]}" 7003 && opens "$WIRE" "${VM_IP[WEB1]}" 7003
 }
 it "an editor sees only his part, and changes it" editor
-# A pause of up to 30 s loses no flow, and is no gap.
+# A shorter pause is no gap, unless it loses a flow.
 gaps() {
     dfwd_end_on b TERM && nap 32 && dfwd_on b || return 1
     for _ in editor operator; do

@@ -2,44 +2,68 @@
 # SPDX-License-Identifier: GPL-2.0
 # The console for the shop, for 300 vports in 15 more groups, and for 10,000 vports in 200 groups.
 # One vport of each added group has a tap, and calls two other groups; the other VMs are off.
-# DFW_VPORTS=2000 makes the last fleet smaller. The times are only printed, not checked.
+# DFW_VPORTS=2000 makes the last fleet smaller. The median times are only printed, not checked.
 # shellcheck source=selftests/console_lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../console_lib.sh"
 # shellcheck source=selftests/many_lib.sh
 . "$HERE/many_lib.sh"
 (($(awk '/^MemAvailable/ { print $2 }' /proc/meminfo) > 6000000)) || skip_all "needs 6 GB of memory"
 
+# load VIEW: sets READY to the milliseconds from the page's request until its last answer is drawn,
+# and BADGES to those until health and lint are drawn, too. Any error on the page fails.
+load() {
+    view "$1" && READY=$SAID &&
+        holds "the('.me .badge') && !the('.badge', 'Lint runs') && performance.now() | 0" &&
+        BADGES=$SAID && holds "the('main .note.bad, .banner.bad')?.textContent ?? true" || return 1
+    [[ $SAID == true ]] || because "$1: $SAID"
+}
+# A page that stayed would go on asking.
+leave() { browse open "$API_URL/icon.svg"; }
+
+# The script starts itself a second time. That shop does not grow, and loads views on request.
+if [[ ${1:-} != reference ]]; then
+    mkfifo "$TMP/times"
+    exec {REQUESTS}> >(exec bash "$0" reference 3>"$TMP/times" >"$TMP/reference" 2>&1)
+    REFERENCE=$!
+    exec {TIMES}<"$TMP/times"
+fi
 must "the shop runs" shop_up
 must "a browser opens the console" console_up
 must "a person logs in" log_in ann --role operator
-
-declare -A SHOP_MS=()
-# The median of five loads of each view, from the request of the page to its last answer drawn.
-# The badge of health and lint come later, and each load waits for them.
-measure() {
-    local name ms times errors=
-    for name in "${VIEWS[@]}"; do
-        times=()
-        for _ in {1..5}; do
-            view "$name" || return 1
-            times+=("$SAID")
-            holds "the('.me .badge') && !the('.badge', 'Lint runs') && performance.now() | 0"
-            ms=$SAID
-            holds "the('main .note.bad, .banner.bad')?.textContent ?? true" || return 1
-            [[ $SAID == true ]] || errors+=" $name: $SAID"
-        done
-        mapfile -t times < <(printf '%s\n' "${times[@]}" | sort -n)
-        : "${SHOP_MS[$name]:=${times[2]}}"
-        echo "# $1, $name: ${times[2]} ms, $(jq -n "${times[2]} / ${SHOP_MS[$name]} * 10 |
-            round / 10") times the shop's; with its badges $ms ms"
-        picture "$1-$name"
+leave
+if [[ ${1:-} == reference ]]; then
+    while read -r name && [[ $name ]]; do
+        load "$name" && leave && echo "$READY" >&3 || echo "failed: $FAIL_REASON" >&3
     done
-    [[ -z $errors ]] || because "$errors" || return 1
+    exit
+fi
+# load_shop VIEW: sets READY
+load_shop() {
+    READY=
+    echo "$1" >&"$REQUESTS" && read -r -u "$TIMES" READY && [[ $READY =~ ^[0-9]+$ ]] ||
+        because "the second shop: $READY $(tail -n 3 "$TMP/reference")"
+}
+
+median() { printf '%s\n' "$@" | sort -n | sed -n "$(($# / 2 + 1))p"; }
+# measure NAME LOADS: both consoles load each view in turns, so a busy machine slows them alike.
+measure() {
+    local name own shop ms shop_ms i
+    for name in "${VIEWS[@]}"; do
+        own=() shop=()
+        for ((i = 1; i <= $2; i++)); do
+            load_shop "$name" && shop+=("$READY") && load "$name" && own+=("$READY") || return 1
+            ((i < $2)) || picture "$1-$name"
+            leave
+        done
+        ms=$(median "${own[@]}") shop_ms=$(median "${shop[@]}")
+        echo "# $1, $name: $ms ms, $(jq -n "$ms / $shop_ms * 10 | round / 10") times the shop's" \
+            "$shop_ms ms; with its badges $BADGES ms"
+    done
     browse scheme dark && view map && picture "$1-map-dark" && browse scheme light &&
         browse size 390 800 && view map && holds "fitsWidth() && !overlaps()" &&
-        picture "$1-map-phone" && browse size 1440 800
+        picture "$1-map-phone" && browse size 1440 800 && leave
 }
-must "each view shows the shop" measure shop
+must "each view shows the shop" measure shop 1
 
 # grow VPORTS GROUPS: adds vports, and changes none: each change would be a revision of its own.
 # p1 to p192 are the groups' first vports, on host a with the taps. The others follow from p193.
@@ -74,12 +98,21 @@ ask() {
 }
 
 must "the fleet grows to 300 vports" grow 288 15
-it "each view shows them" measure 300
+it "each view shows them" measure 300 3
 VPORTS=${DFW_VPORTS:-10000}
 must "the fleet grows to $VPORTS vports in 200 groups" grow $((VPORTS - 12)) 192
-it "each view shows them" measure "$VPORTS"
+# A new link begins with several requests for each vport. The question comes after them.
+link_holds() {
+    syncd_end_on c TERM && syncd_on c && cluster_whole &&
+        until_true 120 ctl_on a flow history --most 1 || because "host c is silent" || return 1
+    ! grep -m 1 "cannot tell dfw" "$TMP"/dfw*d-?.log >"$TMP/out" ||
+        because "$(cat "$TMP/out")"
+}
+must "the daemons keep their link, also after a restart of dfwsyncd" link_holds
+it "each view shows them" measure "$VPORTS" 7
 finds() {
     view map && shows "lines: search" footer && holds "!overlaps() && the('.node .more')" &&
+        holds "card('app14').getBoundingClientRect().height >= 36" &&
         holds "all('.directory option').length > 192 && the('.directory option.bad', 'app14')" &&
         click "the('.directory option', 'app60')" && holds "card('app30') && card('app121')" &&
         holds "!overlaps()" && picture chosen && browse key Escape && fill find app177 &&
@@ -113,3 +146,5 @@ journal() {
 }
 it "the names follow the changes on another host" journal
 it "no script has failed" no_errors
+echo >&"$REQUESTS"
+wait "$REFERENCE"
