@@ -5,7 +5,7 @@ import {count, service, some} from './words.js';
 
 const MOST_CARDS = 20; // more cannot be read on one screen
 const MOST_LINES = 40;
-const PHONE_CARDS = 8; // of a map that is too large anyway
+const PHONE_CARDS = 8; // a phone draws so many cards of a larger map
 const FAR = 2; // steps from the seeds; a longer chain would make the cards too small
 const HUB = 8; // a card with more lines leads everywhere
 const COMMON = /^(udp (53|67|123|161|514|547)|tcp (53|9100))$/; // DNS, time, logs, metrics

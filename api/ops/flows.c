@@ -127,11 +127,11 @@ static int search_vport(const char *instance, const char *vport, void *data)
 static int search_host(const struct dfw_context *context, const json_t *arguments,
 		       struct flow_search *search)
 {
+	const bool busiest =
+		json_number(arguments, "busiest") > 0 && !json_text(arguments, "vport");
 	/* A vport without a device and without a confirmed flow has none of the busiest. */
-	_cleanup_json_ json_t *attached = json_number(arguments, "busiest") > 0 && !search->more &&
-							  !json_text(arguments, "vport")
-						  ? vports_attached(context->instance)
-						  : NULL;
+	_cleanup_json_ json_t *attached =
+		busiest && !search->more ? vports_with_devices(context->instance) : NULL;
 	int r = filter_read(context->instance, arguments, &search->filter);
 
 	search->attached = attached;

@@ -47,7 +47,7 @@ static int add_attached_name(const void *ifindex, const void *slot, void *data)
 					    strnlen(config.name, sizeof(config.name)), json_true());
 }
 
-json_t *vports_attached(const char *instance)
+json_t *vports_with_devices(const char *instance)
 {
 	_cleanup_close_ int slots = instance_map_open(instance, "port_slots", sizeof(uint32_t));
 	_cleanup_json_ json_t *names = json_object();
@@ -137,7 +137,7 @@ int vports_each_shown(const char *instance, const json_t *stored, size_t skip,
 int vports_each_device(const char *instance, const json_t *stored,
 		       int (*each)(const struct shown_vport *vport, void *data), void *data)
 {
-	_cleanup_json_ json_t *attached = vports_attached(instance);
+	_cleanup_json_ json_t *attached = vports_with_devices(instance);
 
 	return walk_shown_vports(instance, stored, attached, 0, each, data);
 }

@@ -56,7 +56,7 @@ int vports_each_device(const char *instance, const json_t *stored,
 
 /* Returns the names of the vports that have a device in the kernel, as the keys of an object. NULL:
  * they cannot be read. */
-json_t *vports_attached(const char *instance);
+json_t *vports_with_devices(const char *instance);
 
 /* The vports that the arguments of vport-list ask for. */
 struct vport_page {

@@ -497,7 +497,7 @@ static struct tour_marks *read_marks(const struct instance *instance)
 	return NULL;
 }
 
-/* The datapath's counts tell what a pause has lost, unless the datapath is new. */
+/* The datapath's counts tell the losses of a pause, unless the datapath is new. */
 static void resume_memory(struct memory *memory, const struct tour_marks *marks, int64_t wall)
 {
 	const uint64_t away_ns = monotonic_ns() - marks->until_ns;
