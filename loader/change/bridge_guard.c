@@ -823,6 +823,7 @@ int bridge_open(struct bridge_guard *guard, const char *name, bool routed)
 /* The guard needs only the indices of filtered devices, and the names of uplinks. */
 struct stand_ins {
 	struct vports vports;
+	struct vport_spec spec; /* empty, for all of them */
 	struct uplink named[DFW_MAX_UPLINKS], *uplinks[DFW_MAX_UPLINKS];
 	size_t capacity;
 	struct hook_probe probe;
@@ -846,6 +847,7 @@ static void stand_in_vport(const struct link_event *link, void *data)
 	    !(vport = calloc(1, sizeof(*vport))))
 		return;
 	vport->ifindex = link->ifindex;
+	vport->spec = &all->spec;
 	all->vports.list[all->vports.nr++] = vport;
 }
 

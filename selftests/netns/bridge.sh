@@ -73,6 +73,10 @@ other_name() {
     ip -n "$HOST" link set tap3 down && ip -n "$HOST" link set tap3 name other3 up && silent_vm 3
 }
 it "...also under another name" other_name
+guards_once() {
+    nsenter --net="/run/netns/$HOST" "$DFWD" -i "$ID" --guard && silent_vm 3 && speaks 1
+}
+it "...and dfwd --guard, which is for Open vSwitch, changes neither" guards_once
 
 # Recreates the state after a boot, then acts as dfw-guard.service.
 boots() {
