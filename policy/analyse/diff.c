@@ -45,6 +45,12 @@ struct differ {
 
 /* ---- Sets in words --------------------------------------------------------------------------- */
 
+/* The name of an overlap of two patterns ends with the regions, so the result needs a copy. */
+static const char *lasting_name(struct differ *differ, const struct region *region)
+{
+	return region->fqdn ? arena_printf(&differ->out->arena, "%s", region->fqdn) : NULL;
+}
+
 /* Lists those of the regions whose rows are in the set. *whole: all of them are. */
 static void list_regions(struct differ *differ, const struct region *regions, size_t nr,
 			 const struct box_dimension *dimension, const bool *rows,
@@ -71,7 +77,7 @@ static void list_regions(struct differ *differ, const struct region *regions, si
 			(struct diff_prefix){.address = region->address,
 					     .bits = region->bits,
 					     .out = !in[i],
-					     .fqdn = region->fqdn};
+					     .fqdn = lasting_name(differ, region)};
 	}
 }
 
@@ -93,7 +99,7 @@ static void list_named(struct differ *differ, const struct joint_class *named,
 			}
 			differ->named_left--;
 			*list_push(&differ->out->arena, prefixes) = (struct diff_prefix){
-				at->address, at->bits, false, name->fqdn, true};
+				at->address, at->bits, false, lasting_name(differ, name), true};
 		}
 }
 

@@ -267,7 +267,14 @@ static void test_stars(void)
 		on(0);
 		CHECK(shows("trace --from vm1 --to 10.77.0.90 tcp 443", "default/images"));
 	}
-	TEST("...in diff and lint")
+	TEST("the diff names the overlap of two patterns")
+	{
+		CHECK(writes(POLICY_FILE,
+			     GUARD "no: drop out to fqdn \"*7.s3.*.example.org\"\n" GET("images",
+											IMAGES)));
+		CHECK(shows("policy diff active " POLICY_FILE, "fqdn images-*7.s3.*.example.org"));
+	}
+	TEST("two stars in diff and lint")
 	{
 		CHECK(differs(GUARD GET("images", "\"images-*.s3.eu.example.org\""),
 			      "{'queries':[{'names':['images-*.s3.*.example.org'],"
