@@ -27,7 +27,14 @@
 #define VERSIONS	 "0.3.0", "0.3.1", "0.4.0", "1.0.0", "1.1.0"
 
 /* The error codes of the CNI specification. */
-enum { CNI_WRONG_CONFIGURATION = 7, CNI_TRY_LATER = 11, CNI_NOT_AVAILABLE = 50 };
+enum {
+	CNI_WRONG_VERSION = 1,
+	CNI_WRONG_VARIABLE = 4,
+	CNI_NO_JSON = 6,
+	CNI_WRONG_CONFIGURATION = 7,
+	CNI_TRY_LATER = 11,
+	CNI_NOT_AVAILABLE = 50,
+};
 
 struct veth_end {
 	char name[IF_NAMESIZE];
@@ -256,11 +263,45 @@ static int await_vport(const char *instance, const json_t *card, json_int_t wait
 }
 
 /* Returns 0, or an error code after fail(). */
+static int check_cni_call(const char *command, const json_t *config)
+{
+	static const char *const versions[] = {VERSIONS};
+	static const char *const variables[] = {"CNI_CONTAINERID", "CNI_NETNS", "CNI_IFNAME"};
+	const char *version = json_text_or(config, "cniVersion", "");
+	bool known = false;
+
+	if (!json_is_object(config)) {
+		fail(-EINVAL, "the configuration is no JSON object");
+		return CNI_NO_JSON;
+	}
+	for (size_t i = 0; i < ARRAY_SIZE(versions); i++)
+		known |= strcmp(versions[i], version) == 0;
+	if (!known) {
+		fail(-EINVAL, "cniVersion \"%s\" is unknown: give one from %s to %s", version,
+		     versions[0], versions[ARRAY_SIZE(versions) - 1]);
+		return CNI_WRONG_VERSION;
+	}
+	if (strcmp(command, "STATUS") == 0)
+		return 0;
+	if (strcmp(command, "ADD") != 0 && strcmp(command, "CHECK") != 0) {
+		fail(-EINVAL, "CNI_COMMAND \"%s\" is unknown", command);
+		return CNI_WRONG_VARIABLE;
+	}
+	for (size_t i = 0; i < ARRAY_SIZE(variables); i++)
+		if (!*cni_variable(variables[i])) {
+			fail(-EINVAL, "%s is missing", variables[i]);
+			return CNI_WRONG_VARIABLE;
+		}
+	return 0;
+}
+
+/* Returns 0, or an error code after fail(). */
 static int run_cni_command(const char *command, const json_t *config, json_t **output)
 {
 	const char *instance = json_text_or(config, "instance", "default");
 	const json_int_t wait_s = json_number(config, "wait");
 	_cleanup_json_ json_t *card = NULL;
+	int code;
 
 	if (strcmp(command, "VERSION") == 0)
 		*output = json_pack("{s:s, s:[s, s, s, s, s]}", "cniVersion",
@@ -268,15 +309,14 @@ static int run_cni_command(const char *command, const json_t *config, json_t **o
 				    "supportedVersions", VERSIONS);
 	if (*output || strcmp(command, "DEL") == 0 || strcmp(command, "GC") == 0)
 		return 0;
+	code = check_cni_call(command, config);
+	if (code)
+		return code;
 	if (instance_name_check(instance) < 0)
 		return CNI_WRONG_CONFIGURATION;
 	if (strcmp(command, "STATUS") == 0)
 		return ask_follower(instance, NULL, 0) < 0 ? CNI_NOT_AVAILABLE : 0;
-	if (strcmp(command, "ADD") != 0 && strcmp(command, "CHECK") != 0)
-		fail(-EINVAL, "CNI_COMMAND \"%s\" is unknown", command);
-	else if (describe_card(config, &card) < 0)
-		json_decref(TAKE_PTR(card));
-	if (!card)
+	if (describe_card(config, &card) < 0)
 		return CNI_WRONG_CONFIGURATION;
 	if (await_vport(instance, card, wait_s > 0 ? wait_s : WAIT_S) < 0)
 		return CNI_TRY_LATER;

@@ -93,6 +93,8 @@ void follow_sweep(struct follow *follow);
 const char *follow_vport_fault(const struct follow *follow, const char *id);
 /* Like follow_vport_fault(), but the vport must also enforce the current rules on its device. */
 const char *follow_vport_unready(const struct follow *follow, const char *id);
+/* Makes the loop ask dfwd for all vports again. Otherwise these answers may be ten seconds old. */
+void follow_forget_vports(struct follow *follow);
 
 const char *follow_instance(const struct follow *follow);
 

@@ -96,12 +96,14 @@ static int check_card(const struct kubernetes *kube, json_t *card)
 	if (strcmp(json_text(pod, "node"), kube->node) != 0)
 		return fail(-EINVAL, "the pod is on the node %s, but dfw-follow has node=%s",
 			    json_text(pod, "node"), kube->node);
-	/* A later pod of this name is another one. */
-	return json_object_set(card, "uid", json_object_get(pod, "uid"));
+	/* A later pod of this name is another one. But a static pod may get a new mirror. */
+	return *json_text_or(card, "uid", "")
+		       ? 0
+		       : json_object_set(card, "uid", json_object_get(pod, "uid"));
 }
 
 /* `away` is NULL, or the reason why no pod can start now. */
-static void hear_cni(struct kubernetes *kube, const char *away)
+static void hear_cni(struct follow *follow, struct kubernetes *kube, const char *away)
 {
 	for (size_t tries = 0; tries < CALLERS && kube->nr_callers < CALLERS; tries++) {
 		struct cni_caller *caller = &kube->callers[kube->nr_callers];
@@ -124,7 +126,11 @@ static void hear_cni(struct kubernetes *kube, const char *away)
 		}
 		snprintf(caller->id, sizeof(caller->id), "%.64s/%.16s",
 			 json_text(card, "container"), json_text(card, "interface"));
-		kube->unsaved |= !json_equal(card, json_object_get(kube->cards, caller->id));
+		/* A CHECK or a second try needs the vport's present state. */
+		if (json_equal(card, json_object_get(kube->cards, caller->id)))
+			follow_forget_vports(follow);
+		else
+			kube->unsaved = true;
 		json_object_set(kube->cards, caller->id, card);
 		kube->nr_callers++;
 	}
@@ -192,7 +198,7 @@ static int read_kubernetes(struct follow *follow, void *state)
 		 r == -EINPROGRESS ? "dfw-follow waits for the API server" : failure_text(r));
 	follow_wake_in(follow, wait_ms);
 	listen_for_cni(kube);
-	hear_cni(kube, r < 0 ? why : NULL);
+	hear_cni(follow, kube, r < 0 ? why : NULL);
 	r = r < 0 ? fail(r, "%s", why) : save_cards(kube);
 	kube->whole = r == 0;
 	if (r < 0)

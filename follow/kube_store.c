@@ -365,17 +365,22 @@ static json_t *reduce_vm(const json_t *object)
 			JSON_AT(object, "spec", "domain", "devices", "interfaces"), name);
 		char network[NETWORK_LEN], interface[16] = "pod";
 		uint8_t hash[crypto_hash_sha256_BYTES];
+		const bool first = json_object_get(entry, "pod") ||
+				   json_is_true(JSON_AT(entry, "multus", "default"));
 		json_t *list;
 
-		if (!whole_network(object, text_within(entry, "multus", "networkName"), network))
+		/* With `masquerade`, the pod network does not see the guest's MAC. */
+		if (whole_network(object, text_within(entry, "multus", "networkName"), network))
+			take_reported(addresses, network, json_object_get(card, "ipAddresses"));
+		else if (!first || !json_object_get(wish, "bridge"))
 			continue;
-		take_reported(addresses, network, json_object_get(card, "ipAddresses"));
 		/* KubeVirt names the pod's interface by eleven digits of this hash. */
 		crypto_hash_sha256(hash, (const uint8_t *)name, strlen(name));
 		hex_format(hash, 6, interface + 3);
 		interface[14] = '\0';
-		list = json_member(macs, json_text_or(card, "podInterfaceName", interface),
-				   json_array);
+		list = json_member(
+			macs, json_text_or(card, "podInterfaceName", first ? "eth0" : interface),
+			json_array);
 		take_mac(list, json_text(wish, "macAddress"));
 		take_mac(list, json_text(card, "mac"));
 	}

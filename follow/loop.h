@@ -81,8 +81,6 @@ bool follow_members_are_scarce(const struct follow *follow);
  * tried again. */
 int follow_tiers(struct follow *follow);
 int follow_vports(struct follow *follow);
-/* vports.c: makes the next round list all vports. */
-void follow_forget_vports(struct follow *follow);
 /* budget.c: returns {group: [address]} of all objects. */
 json_t *follow_all_members(const struct follow *follow);
 /* members.c: like follow_vports(). With `checks` it first asks dfwd for the groups' sizes. */

@@ -91,7 +91,7 @@ isolate || exit 2
 export LOGS=${DFW_KEEP:-$KUBE_WORK} HOME=$KUBE_WORK KUBECONFIG=$KUBE_WORK/kubeconfig
 export CNI_PATH=$KUBE_WORK/cni PATH=$KUBE_WORK/bin:$BUILD:$PATH:/usr/sbin:/sbin
 unset {http,https,all}_proxy {HTTP,HTTPS,ALL}_PROXY
-mkdir -p "$LOGS" bin cni net/{dfw,plain,multus}
+mkdir -p "$LOGS" bin cni static net/{dfw,plain,multus}
 ln -s "$PROGRAMS"/conda/bin/{etcd,kube*} "$PROGRAMS"/debian/usr/bin/{containerd*,ctr} bin/
 ln -s "$PROGRAMS"/debian/usr/lib/cni/* "$BUILD/dfw-cni" cni/
 [[ -z ${DFW_MULTUS:-} ]] || ln -s "$DFW_MULTUS" cni/multus
@@ -191,6 +191,7 @@ authorization: {mode: AlwaysAllow}
 evictionHard: {nodefs.available: 1Mi}
 imageGCHighThresholdPercent: 100
 resolvConf: ""
+staticPodPath: $PWD/static
 volumePluginDir: $PWD/volumes
 containerRuntimeEndpoint: unix:///run/containerd/containerd.sock
 END

@@ -5,6 +5,7 @@ Nine pods run on the node. Two more belong to another node: they are namespaces 
 without vports. Arguments name the tests to run; DFW_ROUNDS is the number of random policies.
 """
 import base64
+import ctypes
 import glob
 import hashlib
 import http.client
@@ -15,6 +16,7 @@ import signal
 import socket
 import ssl
 import statistics
+import struct
 import subprocess
 import sys
 import time
@@ -114,6 +116,10 @@ def complaints():
     """Node ports of isolated pods are part of the test."""
     return " ".join(one["text"] for one in follower()["complaints"]
                     if "externalTrafficPolicy" not in one["text"])
+
+
+def states():
+    return {vport["name"]: vport["state"] for vport in ctl("vport", "list")}
 
 
 def pid_of(program):
@@ -217,7 +223,8 @@ def verdicts():
                 wanted[sender, node.ip, *port] = (through(sender, target)
                                                   and out(sender, node, *port))
         wanted[node, sender.ip, "TCP", 81] = True
-        wanted[sender, node.ip, "TCP", 80] = out(sender, node, "TCP", 80)
+        for port in probes.PORTS:
+            wanted[sender, node.ip, *port] = out(sender, node, *port)
     return wanted
 
 
@@ -252,7 +259,7 @@ def nine_pods_start_and_reach_each_other():
                             f"address add {ips[1]}/64 dev eth0 nodad",
                             "route add default via fd44::1")
     holds(verdicts())
-    assert [vport["state"] for vport in ctl("vport", "list")] == ["enforcing"] * 9
+    assert list(states().values()) == ["enforcing"] * 9
     # The follower has begun without the custom resources.
     run("kubectl", "create", "-f", os.path.dirname(__file__) + "/crds.yaml")
     run("kubectl", "wait", "--for=condition=Established", "crd", "--all")
@@ -381,18 +388,153 @@ def attachment(network, address=None, wait=30):
         {"type": "dfw-cni", "network": network, "wait": wait}]}
 
 
+def call_plugin(command, config, pod, interface, **variables):
+    """Returns the plugin's result or error."""
+    done = subprocess.run(
+        "cni/" + config["type"], input=json.dumps(config), text=True, stdout=subprocess.PIPE, env={
+            **os.environ, "CNI_COMMAND": command, "CNI_NETNS": pod.path, "CNI_IFNAME": interface,
+            "CNI_CONTAINERID": f"{pod.namespace}-{pod.name}", "CNI_ARGS":
+            f"IgnoreUnknown=1;K8S_POD_NAMESPACE={pod.namespace};K8S_POD_NAME={pod.name}",
+            **variables})
+    answer = json.loads(done.stdout or "{}")
+    assert ("code" in answer) == bool(done.returncode), answer
+    return answer
+
+
 def plug(pod, interface, *network, **more):
     """Calls the plugins of a secondary network, as Multus does."""
     config = attachment(*network, **more)
     for plugin in config.pop("plugins"):
-        done = subprocess.run(
-            ["cni/" + plugin["type"]], input=json.dumps({**config, **plugin}), text=True, env={
-                **os.environ, "CNI_COMMAND": "ADD", "CNI_NETNS": pod.path, "CNI_IFNAME": interface,
-                "CNI_CONTAINERID": f"{pod.namespace}-{pod.name}", "CNI_ARGS":
-                f"IgnoreUnknown=1;K8S_POD_NAMESPACE={pod.namespace};K8S_POD_NAME={pod.name}"},
-            stdout=subprocess.PIPE)
-        config["prevResult"] = json.loads(done.stdout)
+        config["prevResult"] = call_plugin("ADD", {**config, **plugin}, pod, interface)
     return config["prevResult"].get("msg")
+
+
+def the_plugin_answers_each_command_of_the_specification():
+    def code(command, variables=None, **changes):
+        return call_plugin(command, {**config, **changes}, pod, "net1",
+                           **(variables or {})).get("code")
+
+    pod, head = pods[8], {"cniVersion": "1.0.0", "name": "lan"}
+    bridge, ours = attachment("z/lan", "172.16.0.1", wait=1)["plugins"]
+    result = call_plugin("ADD", {**head, **bridge}, pod, "net1")
+    config = {**head, **ours, "prevResult": result}
+    assert call_plugin("ADD", {**config, "wait": 30}, pod, "net1") == result
+    for version in call_plugin("VERSION", config, pod, "")["supportedVersions"]:
+        assert not code("CHECK", cniVersion=version, wait=30), version
+    assert [code("ADD", cniVersion="9.0.0"), code("ADD", {"CNI_CONTAINERID": ""}), code("OTHER"),
+            code("ADD", network=None), code("ADD", {"CNI_ARGS": "K8S_POD_NAMESPACE=z"}),
+            code("ADD", {"CNI_ARGS": "K8S_POD_NAMESPACE=z;K8S_POD_NAME=c;K8S_POD_UID=earlier"}),
+            code("STATUS"), code("STATUS", instance="none")] == [1, 4, 4, 7, 7, 11, None, 50]
+    # A program of XDP that passes all runs before dfw's, so the vport is open.
+    libbpf = ctypes.CDLL("libbpf.so.1")
+    program = libbpf.bpf_prog_load(6, None, b"GPL", struct.pack("BBhiBBhi", 0xb7, 0, 0, 2,
+                                                                0x95, 0, 0, 0), 2, None)
+    link = libbpf.bpf_link_create(program, socket.if_nametoindex(result["interfaces"][1]["name"]),
+                                  37, None)
+    checked = code("CHECK")
+    os.close(link)
+    assert checked == 11
+    assert not code("CHECK", wait=30)
+    assert not code("DEL", {"CNI_NETNS": ""}, prevResult=None) and not code("GC")
+    assert "z:c:net1" in states(), "the device is still there"
+    pod.ip_command("link del net1")
+    until(lambda: "z:c:net1" not in states(), "its vport stays")
+
+
+def a_name_or_an_address_that_is_used_again_has_no_old_rights():
+    caller, target = pods[0], pods[1]
+    caller.relabel("a")
+    set_policies([isolation("x", ingress=[
+        {"from": [{"podSelector": {"matchLabels": {"app": "a"}}}]}])])
+    ends = []
+    for app in "ab":
+        create_pod("x", "again", labels={"app": app}, spec={"terminationGracePeriodSeconds": 60})
+        ends.append(End(*running("x", "again"), "x", "again"))
+        holds({(caller, target.ip, "TCP", 80): True,
+               **{(end, target.ip, "TCP", 80): app == "a" for end in ends}})
+        api("DELETE", "Pod", "x", "again?gracePeriodSeconds=0")
+    create("MultiNetworkPolicy", "x", "again", policies[0]["spec"],
+           annotations={"k8s.v1.cni.cncf.io/policy-for": "x/again"})
+    pods[2].relabel("c")
+    assert not plug(target, "net2", "x/again", "172.17.0.2")
+    for pod in [caller, pods[2], caller]:
+        assert not plug(pod, "net2", "x/again", "172.17.0.1")
+        holds({(pod, "172.17.0.2", "TCP", 80): pod is caller})
+        pod.ip_command("link del net2")
+    target.ip_command("link del net2")
+    api("DELETE", "MultiNetworkPolicy", "x", "again")
+    until(lambda: len(states()) == 9, states)
+
+
+def finished_pods_and_pods_of_the_node_have_no_vport():
+    set_policies([isolation("x", policyTypes=["Ingress", "Egress"])])
+    create_pod("x", "job", "exit", spec={"restartPolicy": "Never"})
+    create_pod("x", "host", spec={"hostNetwork": True})
+    running("x", "host")
+    until(lambda: api("GET", "Pod", "x", "job")["status"]["phase"] == "Succeeded", "it runs")
+    until(lambda: len(states()) == 9 and not complaints(), lambda: (states(), complaints()))
+    holds(verdicts())
+    for name in ["job", "host"]:
+        api("DELETE", "Pod", "x", name)
+
+
+def a_static_pod_outlasts_its_mirror():
+    def mirror():
+        return next((pod["metadata"]["uid"] for pod in api("GET", "Pod", "y")["items"]
+                     if pod["metadata"]["name"] == "static-node1"), None)
+
+    set_policies([isolation("x")])
+    with open("static.json", "w") as manifest:
+        json.dump({"apiVersion": "v1", "kind": "Pod",
+                   "metadata": {"namespace": "y", "name": "static"},
+                   "spec": {"terminationGracePeriodSeconds": 1,
+                            "containers": [{"name": "c", "image": "local/box:1"}]}}, manifest)
+    os.rename("static.json", "static/pod.json")
+    try:
+        first = until(mirror, "it has no mirror")
+        pod = End(*running("y", "static-node1"), "y", "static")
+        wanted = {(pod, pods[0].ip, "TCP", 80): False, (pod, pods[3].ip, "TCP", 80): True}
+        holds(wanted)
+        api("DELETE", "Pod", "y", "static-node1?gracePeriodSeconds=0")
+        until(lambda: mirror() not in [None, first], "it has no new mirror", 180)
+        holds(wanted)
+    finally:
+        os.unlink("static/pod.json")
+    until(lambda: len(states()) == 9, states)
+
+
+def domain_names_take_the_answers_of_a_resolver_behind_a_service():
+    def resolve(name):
+        question = b"".join(bytes([len(label)]) + label for label in name.split(b"."))
+        question += struct.pack("!BHH", 0, 1, 1)
+        client.sendto(struct.pack("!6H", 7, 0x100, 1, 0, 0, 0) + question, (address, 53))
+        try:
+            resolver.sendto(struct.pack("!6H", 7, 0x8180, 1, 1, 0, 0) + question
+                            + struct.pack("!3HIH", 0xc00c, 1, 1, 60, 4) + socket.inet_aton(far.ip),
+                            resolver.recvfrom(200)[1])
+            return client.recv(200)
+        except TimeoutError:
+            # conntrack would keep a call that has come before the Service.
+            run("conntrack", "-F", stderr=subprocess.DEVNULL)
+            return None
+
+    caller, far = pods[0], pods[9]
+    address = create("Service", "y", "dns", {
+        "selector": {"name": "a"}, "ports": [{"protocol": "UDP", "port": 53}]})["spec"]["clusterIP"]
+    set_policies([{"kind": "ClusterNetworkPolicy", "metadata": {"name": "names"}, "spec": {
+        "tier": "Admin", "priority": 1, "subject": {"namespaces": {}}, "egress": [
+            {"action": "Accept", "to": [{"domainNames": ["*.Example.org."]}]},
+            {"action": "Accept", "to": [{"namespaces": {}}], "protocols": [{"udp": {}}]},
+            {"action": "Deny", "to": [{"networks": ["0.0.0.0/0"]}]}]}}])
+    with probes.socket_in(pods[3].space, socket.SOCK_DGRAM) as resolver, \
+            probes.socket_in(caller.space, socket.SOCK_DGRAM) as client:
+        resolver.bind(("", 53))
+        resolver.settimeout(1)
+        client.settimeout(1)
+        for name, passes in [(b"example.org", False), (b"a.b.example.org", True)]:
+            until(lambda: resolve(name), "the resolver is not reached")
+            holds({(caller, far.ip, "TCP", 80): passes, (pods[1], far.ip, "TCP", 80): False})
+    api("DELETE", "Service", "y", "dns")
 
 
 def secondary_networks_and_a_vm_follow_their_own_policies():
@@ -472,6 +614,49 @@ def an_api_server_that_goes_away_changes_no_verdict():
     until(lambda: not follower()["away"], follower, 240)
     holds(verdicts())
     assert ctl("status")["generation"] == before
+
+
+def a_watch_that_has_expired_misses_no_deletion():
+    def deny(name, team):
+        return {"kind": "ClusterNetworkPolicy", "metadata": {"name": name}, "spec": {
+            "tier": "Admin", "priority": 1,
+            "subject": {"namespaces": {"matchLabels": {"kubernetes.io/metadata.name": team}}},
+            "ingress": [{"action": "Deny", "from": [{"namespaces": {}}]}]}}
+
+    def expired():
+        return '"code":410' in run("kubectl", "get", "--raw", f"/{PATHS['ClusterNetworkPolicy']}"
+                                   f"?watch=1&timeoutSeconds=1&resourceVersion={version}")
+
+    set_policies([deny("old", "x")])
+    holds(verdicts())
+    version = api("GET", "ClusterNetworkPolicy", None)["metadata"]["resourceVersion"]
+    pid = pid_of("dfw-follow")
+    os.kill(pid, signal.SIGSTOP)
+    try:
+        # The API server then ends the watches, and forgets the old versions.
+        run("kubectl", "patch", "crd", "clusternetworkpolicies.policy.networking.k8s.io",
+            "--type=merge", "-p", json.dumps({"spec": {"names": {"shortNames": ["changed"]}}}))
+        until(expired, "the version stays")
+        set_policies([deny("new", "y")])
+    finally:
+        os.kill(pid, signal.SIGCONT)
+    holds(verdicts())
+
+
+def no_pod_starts_without_dfwd_and_a_new_dfwd_gets_the_changes():
+    set_policies([isolation("x")])
+    wanted = verdicts()
+    holds(wanted)
+    os.kill(pid_of("dfwd"), signal.SIGKILL)
+    until(lambda: not pid_of("dfwd"), "dfwd stays")
+    set_policies([isolation("z", podSelector={"matchLabels": {"app": "late"}})])
+    pods[6].relabel("late")
+    assert "dfwd" in plug(pods[2], "net1", "x/lan", "172.16.0.4", wait=1)
+    pods[2].ip_command("link del net1")
+    holds(wanted)
+    with open(os.environ["LOGS"] + "/dfwd.log", "a") as log:
+        subprocess.Popen(["dfwd"], stdout=log, stderr=log)
+    holds(verdicts())
 
 
 def a_new_follower_goes_on_with_the_same_vports():
@@ -574,8 +759,15 @@ def main():
                  another_version_of_the_api_is_followed_or_named,
                  the_first_packet_of_a_pod_meets_its_policy_and_its_probes_pass,
                  a_changed_selector_ends_no_connection_of_a_far_pod,
+                 the_plugin_answers_each_command_of_the_specification,
+                 a_name_or_an_address_that_is_used_again_has_no_old_rights,
+                 finished_pods_and_pods_of_the_node_have_no_vport,
+                 a_static_pod_outlasts_its_mirror,
+                 domain_names_take_the_answers_of_a_resolver_behind_a_service,
                  secondary_networks_and_a_vm_follow_their_own_policies,
                  an_api_server_that_goes_away_changes_no_verdict,
+                 a_watch_that_has_expired_misses_no_deletion,
+                 no_pod_starts_without_dfwd_and_a_new_dfwd_gets_the_changes,
                  a_new_follower_goes_on_with_the_same_vports,
                  a_pod_without_the_plugin_is_named_and_starts_as_fast,
                  a_label_costs_no_new_policy_in_a_cluster_of_any_size]:

@@ -12,6 +12,8 @@ import time
 PORTS = [("TCP", 80), ("TCP", 81), ("UDP", 80), ("SCTP", 80)]
 INIT, INIT_ACK, ABORT = 1, 2, 6
 CLONE_NEWNET = 0x40000000
+PKTINFO = {socket.AF_INET: (socket.IPPROTO_IP, 8),
+           socket.AF_INET6: (socket.IPPROTO_IPV6, socket.IPV6_RECVPKTINFO)}
 HOST = os.open("/proc/self/ns/net", os.O_RDONLY)
 CRC = [functools.reduce(lambda crc, _: crc >> 1 ^ 0x82f63b78 * (crc & 1), range(8), byte)
        for byte in range(256)]
@@ -47,18 +49,26 @@ def sctp(source, target, tag, chunk):
     return head + struct.pack("<I", crc ^ 0xffffffff) + rest
 
 
+def receive(server):
+    """Returns a packet, its sender, and a function that answers from the called address. A node has
+    several addresses."""
+    packet, called, _, sender = server.recvmsg(200, 100)
+    return packet, sender, lambda answer: server.sendmsg([answer], called, 0, sender)
+
+
 def on_sctp(raw):
-    packet, sender = raw.recvfrom(200)
+    packet, sender, answer = receive(raw)
     source, target, chunk = struct.unpack_from("!HH8xB", packet, 20 * (":" not in sender[0]))
     if chunk == INIT:
-        raw.sendto(sctp(target, source, source, INIT_ACK), sender)
+        answer(sctp(target, source, source, INIT_ACK))
     elif chunk == INIT_ACK and target in associations:
         answered.add(associations.pop(target))
-        raw.sendto(sctp(target, source, source, ABORT), sender)
+        answer(sctp(target, source, source, ABORT))
 
 
 def on_datagram(server):
-    server.sendto(*server.recvfrom(200))
+    packet, _, answer = receive(server)
+    answer(packet)
 
 
 def on_connection(server):
@@ -74,6 +84,7 @@ def serve(space):
                          "UDP": ([socket.SOCK_DGRAM], on_datagram),
                          "SCTP": ([socket.SOCK_RAW, socket.IPPROTO_SCTP], on_sctp)}[protocol]
         server = socket_in(space, *kind, family=family)
+        server.setsockopt(*PKTINFO[family], 1)
         if protocol == "SCTP":
             raw[family] = server
         else:

@@ -523,6 +523,24 @@ static void test_secondary_networks(void)
 		CHECK(passes("172.16.0.11", "172.16.0.2", 1) &&
 		      !passes("172.16.0.10", "172.16.0.2", 1));
 	}
+	TEST("a VM has its own MAC in the pod network, unless its pod masquerades it")
+	{
+		for (int bridged = 0; bridged < 2; bridged++) {
+			begin_cluster();
+			add_card("x", "vm", "'interface': 'eth0', 'ips': ['10.1.0.9']");
+			add("{'kind': 'Pod', 'metadata': {'namespace': 'x', 'name': 'vm',"
+			    "'ownerReferences': [{'kind': 'VirtualMachineInstance', 'name': "
+			    "'vm'}]},"
+			    "'spec': {'nodeName': 'here'}}");
+			add("{'kind': 'VirtualMachineInstance', 'metadata': {'namespace': 'x',"
+			    "'name': 'vm'}, 'spec': {'networks': [{'name': 'a', 'pod': {}}],"
+			    "'domain': {'devices': {'interfaces': [{'name': 'a', '%s': {},"
+			    "'macAddress': '52:54:00:00:00:0a'}]}}}}",
+			    bridged ? "bridge" : "masquerade");
+			CHECK(kube_lists(json_object_get(vport_with("card10"), "macs"),
+					 "52:54:00:00:00:0a") == bridged);
+		}
+	}
 }
 
 static void test_odd_objects(void)
