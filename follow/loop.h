@@ -27,14 +27,18 @@ struct follow {
 	int wake_fd;  /* the reader's */
 	long wake_ms; /* until the next round */
 	char *host;   /* this host's name; NULL: it is in no cluster */
-	/* name: {"given", "inputs", "kept", "unread", "fault", "denial", "policy", "costs"}, and
-	 * "reserved" with the costs of a fallback that can replace the policy */
+	/* name: {"given", "inputs", "kept", "unread", "fault", "denial", "costs"}, and "reserved"
+	 * with the costs of a fallback that can replace the policy. "texts" has the policy, and
+	 * "closed" the fallback, as {"definitions": {head: text}, "tiers": [{"name", "order",
+	 * "head", "rules"}]}. */
 	json_t *objects;
 
 	struct {
 		bool stale; /* an object's policy has changed since `texts` were made */
 		char *texts[2];
-		bool owed;    /* the texts have changed since they were last active */
+		json_t *definitions; /* those in `texts`, by their heads */
+		bool redefined;	     /* the last follow_tiers() has added or removed one */
+		bool owed;	     /* the texts have changed since they were last active */
 		bool present; /* the active policy has texts of this follower, or needs none */
 		bool equal;   /* it has these texts */
 		json_t *seen; /* the active texts while they differ */
@@ -64,8 +68,6 @@ struct follow {
 
 /* objects.c: sets *vports to those of all hosts. Returns false if some may be missing. */
 bool follow_all_vports(const struct follow *follow, json_t **vports);
-/* objects.c: returns the text of a policy in the JSON form, malloc'd; or NULL after fail(). */
-char *follow_policy_text(const json_t *policy);
 /* objects.c: returns [{"object", "text"}], without repeated texts. */
 json_t *follow_complaints(const struct follow *follow);
 

@@ -15,6 +15,7 @@
 #include "api/model/links.h"
 #include "api/model/valid_names.h"
 #include "api/ops/followers.h"
+#include "api/ops/history.h"
 #include "api/ops/instance.h"
 #include "clock.h"
 #include "ctl/import/firewall.h"
@@ -61,6 +62,16 @@ static bool state_changed(const struct follow *follow, const char *file, struct 
 	return !same;
 }
 
+/* Spares the next round the policy that this one has written. */
+static void note_own_generation(const struct follow *follow, struct timespec *stamp)
+{
+	unsigned int active;
+
+	if (state_changed(follow, "policy/active", stamp) &&
+	    (history_active(follow->instance, &active) < 0 || active != follow->tiers.generation))
+		*stamp = (struct timespec){};
+}
+
 /* Makes dfw equal to the objects, where either has changed. Returns 0 or fail(). */
 static int follow_objects(struct follow *follow, struct rounds *rounds)
 {
@@ -69,7 +80,7 @@ static int follow_objects(struct follow *follow, struct rounds *rounds)
 	char path[PATH_MAX];
 	_cleanup_close_ int turn = open(run_path(follow->instance, "follow.lock", path),
 					O_RDONLY | O_CREAT | O_CLOEXEC, 0600);
-	bool checks = due;
+	bool checks = due, foreign;
 	int r = 0, settled;
 
 	if (daemon_running(follow->instance, DFWD) <= 0)
@@ -85,11 +96,13 @@ static int follow_objects(struct follow *follow, struct rounds *rounds)
 	follow->tiers.stale |= follow->members.stale && follow_members_are_scarce(follow);
 	if (follow->partial) {
 		follow->tiers.present = !follow->tiers.stale || follow_tiers_present(follow);
-	} else if (state_changed(follow, "policy/active", &rounds->stamps[0]) ||
+	} else if ((foreign = state_changed(follow, "policy/active", &rounds->stamps[0])) ||
 		   follow->tiers.stale || !follow->tiers.equal) {
 		r = follow_tiers(follow);
 		why = r < 0 ? strdup(failure_text(r)) : NULL;
-		checks = true;
+		checks |= foreign || !was_equal || r < 0 || follow->tiers.redefined;
+		if (r == 0)
+			note_own_generation(follow, &rounds->stamps[0]);
 		follow->vports.stale |=
 			follow->tiers.equal != was_equal || json_object_size(follow->vports.faults);
 	}
@@ -461,6 +474,7 @@ static void follow_free(struct follow *follow)
 	json_decref(follow->settings);
 	json_decref(follow->objects);
 	json_decref(follow->tiers.seen);
+	json_decref(follow->tiers.definitions);
 	json_decref(follow->members.given);
 	follow_forget_vports(follow);
 	json_decref(follow->vports.faults);

@@ -72,7 +72,10 @@ int follow_members(struct follow *follow, bool checks)
 	json_t *list;
 	int r = 0;
 
-	if (json_object_size(wanted) && (checks || !follow->members.given))
+	/* The policy may lack a new group, as that of a denied object. */
+	json_object_foreach (wanted, name, list)
+		checks |= !json_object_get(follow->members.given, name);
+	if (json_object_size(wanted) && checks)
 		r = check_members(follow, wanted);
 	/* The lists that grow come last, since they may need the space of the others. */
 	for (size_t grows = 0; grows < 2 && follow->members.given && r != -ECONNREFUSED; grows++)

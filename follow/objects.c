@@ -6,6 +6,7 @@
 #include <dfw/api.h>
 
 #include "api/model/bundle.h"
+#include "arena.h"
 #include "loop.h"
 
 #define OBJECT_COMPLAINTS 10 /* more would hide those of other objects */
@@ -85,7 +86,8 @@ int follow_call(const struct follow *follow, const char *operation, json_t *argu
 	return 0;
 }
 
-char *follow_policy_text(const json_t *policy)
+/* Returns the text of a policy in the JSON form, malloc'd; or NULL after fail(). */
+static char *follow_policy_text(const json_t *policy)
 {
 	_cleanup_(policy_errors_free) struct policy_errors errors = {};
 	_cleanup_free_ char *json = json_dumps(policy, JSON_COMPACT);
@@ -99,38 +101,71 @@ char *follow_policy_text(const json_t *policy)
 	return text;
 }
 
-/* Returns whether the policy of one object is valid. Otherwise fail() has the reason. */
-static bool is_valid_alone(const json_t *given)
+/* Cuts a text of policy_to_text() into its blocks. `tiers` are those of its JSON form. */
+static json_t *cut_policy_text(const char *text, const json_t *tiers)
 {
-	_cleanup_json_ json_t *policy = json_deep_copy(given);
+	json_t *definitions = must_have(json_object()), *parts = must_have(json_array());
+	const char *end;
+	int r = 0;
+
+	for (; (end = strstr(text, "\n}\n\n")); text = end + 4) {
+		const json_t *tier = json_array_get(tiers, json_array_size(parts));
+		const size_t head = strcspn(text, "\n") + 1;
+
+		if (strncmp(text, "tier ", 5) != 0)
+			r |= json_object_setn_new(definitions, text, head,
+						  json_stringn(text, (size_t)(end + 4 - text)));
+		else
+			r |= json_array_append_new(
+				parts,
+				json_pack("{s:s, s:I, s:s%, s:s%}", "name", json_text(tier, "name"),
+					  "order", json_number(tier, "order"), "head", text, head,
+					  "rules", text + head, (size_t)(end + 1 - text) - head));
+	}
+	return must_have(
+		r < 0 ? NULL : json_pack("{s:o, s:o}", "definitions", definitions, "tiers", parts));
+}
+
+/* Returns the texts of one object's policy, or NULL after fail() if that is not valid alone. */
+static json_t *texts_of_policy(const json_t *given)
+{
+	_cleanup_json_ json_t *policy = json_copy((json_t *)given), *tiers = json_array();
 	_cleanup_free_ char *text = NULL;
 	json_t *tier;
 	size_t i;
 
-	json_array_foreach (json_object_get(policy, "tiers"), i, tier)
-		json_object_del(tier, "order");
+	json_array_foreach (json_object_get(given, "tiers"), i, tier) {
+		json_array_append_new(tiers, json_copy(tier));
+		json_object_del(json_array_get(tiers, i), "order");
+	}
+	if (i && (json_array_size(tiers) != i || json_object_set(policy, "tiers", tiers) < 0))
+		abort();
 	text = follow_policy_text(policy);
-	return text;
+	return text ? cut_policy_text(text, json_object_get(given, "tiers")) : NULL;
 }
 
-/* Enters the object's valid policy and its costs into the record. */
+/* Enters the texts of the object's valid policy, and its costs, into the record. So a change of
+ * another object does not read this one again. */
 static void take_object_policy(json_t *record, const json_t *given)
 {
 	json_t *policy = json_object_get(given, "policy");
 	json_t *fallback = json_object_get(given, "fallback");
+	_cleanup_json_ json_t *closed = fallback ? texts_of_policy(fallback) : NULL;
+	_cleanup_json_ json_t *texts = policy ? texts_of_policy(policy) : NULL;
 
-	fallback = fallback && is_valid_alone(fallback) ? fallback : NULL;
 	json_object_del(record, "fault");
 	json_object_del(record, "reserved");
-	if (policy && !is_valid_alone(policy)) {
+	if (policy && !texts) {
 		json_object_set_new(
 			record, "fault",
 			json_sprintf("its rules are not valid: %s", failure_text(-EINVAL)));
-		policy = fallback;
+		policy = closed ? fallback : NULL;
+		texts = json_incref(closed);
 	}
-	if (policy && fallback && !json_equal(policy, fallback))
+	if (policy && closed && !json_equal(policy, fallback))
 		json_object_set_new(record, "reserved", follow_costs(fallback));
-	json_object_set(record, "policy", policy ?: json_null());
+	json_object_set(record, "texts", texts ?: json_null());
+	json_object_set(record, "closed", closed ?: json_null());
 	json_object_set_new(record, "costs", policy ? follow_costs(policy) : json_null());
 }
 

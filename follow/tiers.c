@@ -7,8 +7,11 @@
  * only if its own texts have changed, and the active ones have not followed within PATIENCE_NS.
  * Hosts that disagree thus write once for each change of their own, and then complain.
  */
+#include <dfw/ruleset.h>
+
 #include "api/model/followed_files.h"
 #include "api/ops/history.h"
+#include "arena.h"
 #include "clock.h"
 #include "loop.h"
 
@@ -17,130 +20,131 @@
 
 /* ---- The wanted texts ------------------------------------------------------------------------ */
 
-struct joining {
-	json_t *policy;
-	json_t *known; /* "KIND NAME": the definition; the ids of rules */
-};
-
-/* Returns the definition of this kind and name. A new one is `given`. */
-static json_t *join_definition(struct joining *all, const char *kind, json_t *given)
+/* Rules are known by a hash of their names, so a rule whose hash is taken gets another name. */
+static void join_rules(FILE *out, json_t *ids, const char *tier, const char *lines)
 {
-	char key[96];
+	while (*lines) {
+		const char *rest = strchr(lines, ':'), *end = strchr(rest, '\n') + 1;
+		const int bytes = (int)(rest - lines - 1);
+		char name[DFW_RULE_NAME_LEN + 16];
+		uint32_t id;
 
-	snprintf(key, sizeof(key), "%s %s", kind, json_text_or(given, "name", ""));
-	if (!json_object_get(all->known, key)) {
-		json_object_set(all->known, key, given);
-		json_array_append(json_object_get(all->policy, kind), given);
+		snprintf(name, sizeof(name), "%.*s", bytes, lines + 1);
+		for (unsigned int n = 2; id = policy_rule_id(tier, name),
+				  json_object_getn(ids, (const char *)&id, sizeof(id));
+		     n++)
+			snprintf(name, sizeof(name), "%.*s_%u", bytes < 54 ? bytes : 54, lines + 1,
+				 n);
+		if (json_object_setn_nocheck(ids, (const char *)&id, sizeof(id), json_true()) < 0)
+			abort();
+		fprintf(out, "\t%s%.*s", name, (int)(end - rest), rest);
+		lines = end;
 	}
-	return json_object_get(all->known, key);
 }
 
-/* Rules are known by a hash of their names, so a rule whose hash is taken gets another name. */
-static void join_rule(struct joining *all, json_t *tier, json_t *rule)
+/* Adds an object's texts. The first definition of a name counts, and so does a tier's first head.
+ * `tiers` is {name: {"first", "key" for sorting, "parts": [rules]}}. */
+static void join_texts(json_t *definitions, json_t *tiers, const json_t *texts)
 {
-	json_t *copy = json_copy(rule);
-	char id[16];
+	int r = json_object_update_missing(definitions, json_object_get(texts, "definitions"));
+	json_t *part;
+	size_t i;
 
-	for (unsigned int n = 2; copy; n++) {
-		snprintf(id, sizeof(id), "%u",
-			 policy_rule_id(json_text(tier, "name"), json_text(copy, "name")));
-		if (!json_object_get(all->known, id))
-			break;
-		json_object_set_new(copy, "name",
-				    json_sprintf("%.54s_%u", json_text(rule, "name"), n));
+	json_array_foreach (json_object_get(texts, "tiers"), i, part) {
+		const char *name = json_text(part, "name");
+		const unsigned long long order = (unsigned long long)json_number(part, "order");
+
+		if (!json_object_get(tiers, name))
+			r |= json_object_set_new(
+				tiers, name,
+				json_pack("{s:O, s:o, s:[]}", "first", part, "key",
+					  json_sprintf("%020llu %s", order + (1ULL << 63), name),
+					  "parts"));
+		r |= json_array_append(json_object_get(json_object_get(tiers, name), "parts"),
+				       json_object_get(part, "rules"));
 	}
-	if (json_array_append_new(json_object_get(tier, "rules"), copy) < 0 ||
-	    json_object_set(all->known, id, json_true()) < 0)
+	if (r < 0)
 		abort(); /* without memory: a policy that lacks a rule must not be written */
 }
 
-static void join_policy(struct joining *all, const json_t *policy)
+/* Returns the definitions and the tiers before FOLLOW_LAST, or with `last` the other tiers. */
+static char *joined_text(json_t *definitions, const json_t *tiers, bool last, json_t *ids)
 {
-	static const char *const kinds[] = {"groups", "services", "profiles"};
-	json_t *one, *rule;
-	size_t i, k;
+	char *text = NULL;
+	size_t bytes, i, k;
+	FILE *out = must_have(open_memstream(&text, &bytes));
+	json_t *one, *rules;
+	const char *name;
 
-	for (k = 0; k < ARRAY_SIZE(kinds); k++)
-		json_array_foreach (json_object_get(policy, kinds[k]), i, one)
-			join_definition(all, kinds[k], one);
-	json_array_foreach (json_object_get(policy, "tiers"), i, one) {
-		_cleanup_json_ json_t *empty = json_copy(one);
-		json_t *tier;
+	json_object_foreach (last ? NULL : definitions, name, one)
+		fputs(json_string_value(one), out);
+	json_array_foreach (tiers, i, one) {
+		const json_t *first = json_object_get(one, "first");
 
-		json_object_set_new(empty, "rules", json_array());
-		tier = join_definition(all, "tiers", empty);
-		json_array_foreach (json_object_get(one, "rules"), k, rule)
-			join_rule(all, tier, rule);
+		if ((json_number(first, "order") >= FOLLOW_LAST) != last)
+			continue;
+		fputs(json_text(first, "head"), out);
+		json_array_foreach (json_object_get(one, "parts"), k, rules)
+			join_rules(out, ids, json_text(first, "name"), json_string_value(rules));
+		fputs("}\n\n", out);
 	}
+	if (ferror(out) || fclose(out) != 0)
+		abort();
+	return must_have(text);
 }
 
-/* Sorts the tiers, and takes their orders away. Returns how many stand before FOLLOW_LAST. */
-static size_t sort_joined_tiers(json_t *tiers)
+/* Notes whether the policy gains or loses a definition. */
+static void keep_definitions(struct follow *follow, json_t *definitions)
 {
-	size_t i, first = 0;
-	json_t *tier;
+	const json_t *before = follow->tiers.definitions;
+	const char *name;
+	json_t *text;
 
-	json_array_foreach (tiers, i, tier) {
-		const json_int_t order = json_number(tier, "order");
-
-		first += order < FOLLOW_LAST;
-		json_object_set_new(tier, "order",
-				    json_sprintf("%020llu %s",
-						 (unsigned long long)order + (1ULL << 63),
-						 json_text(tier, "name")));
-	}
-	if (json_sort_by(tiers, "order") < 0)
-		abort();
-	json_array_foreach (tiers, i, tier)
-		json_object_del(tier, "order");
-	return first;
+	follow->tiers.redefined |= json_object_size(before) != json_object_size(definitions);
+	json_object_foreach (definitions, name, text)
+		follow->tiers.redefined |= !json_object_get(before, name);
+	json_decref(follow->tiers.definitions);
+	follow->tiers.definitions = json_incref(definitions);
 }
 
 static int make_tier_texts(struct follow *follow)
 {
-	_cleanup_json_ json_t *parts = json_array(), *known = json_object();
-	_cleanup_json_ json_t *policy =
-		json_pack("{s:[], s:[], s:[], s:[]}", "groups", "services", "profiles", "tiers");
-	_cleanup_free_ char *text = NULL, *last = NULL;
-	struct joining all = {policy, known};
-	char **texts = follow->tiers.texts, *cut;
+	_cleanup_json_ json_t *parts = must_have(json_array()), *tiers = must_have(json_array());
+	_cleanup_json_ json_t *definitions = must_have(json_object());
+	_cleanup_json_ json_t *by_name = must_have(json_object()), *ids = must_have(json_object());
+	char **texts = follow->tiers.texts, *text, *last;
 	const char *name;
-	json_t *record;
-	size_t i, first;
+	json_t *one;
+	size_t i;
 
 	follow->tiers.suspects = follow_share_limits(follow);
-	json_object_foreach (follow->objects, name, record) {
+	json_object_foreach (follow->objects, name, one) {
 		json_t *own =
-			json_object_get(record, "denial")
-				? json_object_get(json_object_get(record, "given"), "fallback")
-				: json_object_get(record, "policy");
+			json_object_get(one, json_object_get(one, "denial") ? "closed" : "texts");
 
 		if (json_is_object(own) &&
 		    json_array_append_new(parts,
-					  json_pack("{s:s, s:O}", "name", name, "policy", own)) < 0)
+					  json_pack("{s:s, s:O}", "name", name, "texts", own)) < 0)
 			return -ENOMEM;
 	}
 	if (json_sort_by(parts, "name") < 0)
 		return -ENOMEM;
-	json_array_foreach (parts, i, record)
-		join_policy(&all, json_object_get(record, "policy"));
-	first = sort_joined_tiers(json_object_get(policy, "tiers"));
-	cut = text = follow_policy_text(policy);
-	if (!text)
-		return -E2BIG;
-	/* The tiers are the end of the text. */
-	while (*cut && (strncmp(cut, "tier ", 5) != 0 || first--))
-		cut = strchr(cut, '\n') + 1;
-	last = strdup(cut);
-	if (!last)
+	json_array_foreach (parts, i, one)
+		join_texts(definitions, by_name, json_object_get(one, "texts"));
+	json_object_foreach (by_name, name, one)
+		if (json_array_append(tiers, one) < 0)
+			return -ENOMEM;
+	if (json_sort_by(tiers, "key") < 0)
 		return -ENOMEM;
-	*cut = '\0';
+	keep_definitions(follow, definitions);
+	text = joined_text(definitions, tiers, false, ids);
+	last = joined_text(definitions, tiers, true, ids);
 	follow->tiers.owed |=
 		!texts[0] || strcmp(texts[0], text) != 0 || strcmp(texts[1], last) != 0;
 	free(texts[0]);
 	free(texts[1]);
-	texts[0] = TAKE_PTR(text);
-	texts[1] = TAKE_PTR(last);
+	texts[0] = text;
+	texts[1] = last;
 	follow->tiers.stale = false;
 	return 0;
 }
@@ -243,7 +247,7 @@ int follow_tiers(struct follow *follow)
 	size_t *denials = &follow->tiers.denials;
 	int r;
 
-	follow->tiers.equal = false;
+	follow->tiers.equal = follow->tiers.redefined = false;
 	if (follow->tiers.stale) {
 		*denials = 0;
 		follow->tiers.blameless = false;

@@ -705,8 +705,9 @@ def a_pod_without_the_plugin_is_named_and_starts_as_fast():
 
 def a_label_costs_no_new_policy_in_a_cluster_of_any_size():
     def work():
-        return sum(int(open(path).read().split()[0]) for program in ["dfwd", "dfw-follow"]
-                   for path in glob.glob(f"/proc/{pid_of(program)}/task/*/schedstat")) / 1e6
+        return [sum(int(open(path).read().split()[0]) / 1e6
+                    for path in glob.glob(f"/proc/{pid_of(program)}/task/*/schedstat"))
+                for program in ["dfwd", "dfw-follow"]]
 
     def port(n):
         api("PATCH", "NetworkPolicy", "x", "isolation",
@@ -719,10 +720,10 @@ def a_label_costs_no_new_policy_in_a_cluster_of_any_size():
             for n in range(10):
                 change(n)
                 time.sleep(0.3)
-            spent = work() - before
+            spent = " + ".join(f"{(now - then) / 10:.1f}" for then, now in zip(before, work()))
             holds(verdicts())
             assert (ctl("status")["generation"] == generation) == (change is not port), name
-            yield spent / 10
+            yield spent
 
     rule = {"from": [{"podSelector": {"matchLabels": {"app": "a"}}}]}
     changes = {"a label here": lambda n: pods[1].relabel("ab"[n % 2]),
@@ -746,8 +747,8 @@ def a_label_costs_no_new_policy_in_a_cluster_of_any_size():
           follower)
     columns.append(list(costs()))
     for name, few, many, here in zip(changes, *columns):
-        print(f"# {name}: {few:.1f} ms of dfwd and dfw-follow; beside 1,000 pods and 1,000 "
-              f"policies of other nodes {many:.1f} ms; with 1,000 more of this node {here:.1f} ms")
+        print(f"# {name}: {few} ms of dfwd + dfw-follow; beside 1,000 pods and 1,000 "
+              f"policies of other nodes {many} ms; with 1,000 more of this node {here} ms")
 
 
 def main():
