@@ -64,7 +64,8 @@ struct translation {
 
 	/* See kube_services.c. */
 	json_t *ways;	 /* {namespace: {services, owners: {address: pod}, oversized}} */
-	json_t *senders; /* {owner: {key: {name, rules, vports}}} */
+	json_t *senders; /* {owner: {key: {name, rules, vports unless it has that tag}}} */
+	json_t *strays;	 /* {namespace: {key: {class: vports}}} if a card has another class */
 	json_t *classes; /* {owner: {name: {rules, vports}}} */
 	json_t *pairs;	 /* {owner: {namespace: {calls, complaint}}} */
 	long steps;	 /* that the part may still take */
@@ -131,6 +132,8 @@ void kube_write_members(struct translation *t, const char *name);
  * unless those are const. */
 json_t *kube_selected_vports(const json_t *peer, const char *network);
 json_t *kube_vports_of_pod(const json_t *pod);
+/* The vports with this tag, but for `pods`, a list of results of kube_vports_of_pod(). */
+json_t *kube_vports_but(const char *key, const char *value, const json_t *pods);
 json_t *kube_address_members(const json_t *addresses);
 json_t *kube_service_item(const char *protocol, json_int_t first, json_int_t last);
 json_t *kube_node_groups(void);

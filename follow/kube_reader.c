@@ -109,6 +109,7 @@ static void hear_cni(struct follow *follow, struct kubernetes *kube, const char 
 		struct cni_caller *caller = &kube->callers[kube->nr_callers];
 		_cleanup_json_ json_t *card = NULL;
 		char packet[DFW_CNI_BYTES];
+		const json_t *known;
 		ssize_t bytes;
 		int r;
 
@@ -126,8 +127,12 @@ static void hear_cni(struct follow *follow, struct kubernetes *kube, const char 
 		}
 		snprintf(caller->id, sizeof(caller->id), "%.64s/%.16s",
 			 json_text(card, "container"), json_text(card, "interface"));
+		known = json_object_get(kube->cards, caller->id);
+		json_object_set(card, "class",
+				known ? json_object_get(known, "class")
+				      : kube_class_of(kube->translation, card));
 		/* A CHECK or a second try needs the vport's present state. */
-		if (json_equal(card, json_object_get(kube->cards, caller->id)))
+		if (json_equal(card, known))
 			follow_forget_vports(follow);
 		else
 			kube->unsaved = true;

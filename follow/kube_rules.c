@@ -64,6 +64,15 @@ json_t *kube_vports_of_pod(const json_t *pod)
 			 tag_with(POD_TAG, json_text(pod, "name")));
 }
 
+json_t *kube_vports_but(const char *key, const char *value, const json_t *pods)
+{
+	json_t *all = json_pack("[o]", tag_with(key, value));
+
+	EACH_ELEMENT (pod, pods)
+		json_array_append_new(all, json_pack("{s:O}", "not", json_object_get(pod, "tag")));
+	return json_pack("{s:o}", "tag", join_tags("and", all));
+}
+
 /* At the vport's own end, `any` would leave out multicast and broadcast. */
 static json_t *all_addresses(void)
 {

@@ -8,6 +8,10 @@
  * The pods of a class have the same rules for egress. Their namespace owns the class, or the
  * cluster if only ClusterNetworkPolicies select them. Each pair of an owner and a namespace with
  * ways has bounds of its own. So too much of either closes only the calls of that pair.
+ *
+ * A new card has its pod's class as a tag, so the pod needs no new policy. That tag never changes,
+ * since the policy and a vport cannot change at once. The policy names the pods that have left or
+ * joined a class since.
  */
 #include <limits.h>
 
@@ -350,18 +354,41 @@ static bool bars_pod(struct translation *t, const struct service_port *at, const
 			  !member_is(pod, "key", json_text(target.pod, "key")));
 }
 
+static json_t *vports_of_pods(const json_t *pods)
+{
+	_cleanup_json_ json_t *keys = kube_sorted_keys(pods);
+	json_t *list = json_array();
+
+	EACH_ELEMENT (key, keys)
+		json_array_append_new(
+			list, kube_vports_of_pod(json_object_get(pods, json_string_value(key))));
+	return list;
+}
+
 /* Writes denials of the Service's addresses under `key` for the pods {key: pod}. */
 static void write_barred(struct translation *t, const struct service_port *at, const char *key,
 			 const json_t *pods)
 {
-	_cleanup_json_ json_t *keys = kube_sorted_keys(pods), *vports = json_array();
-	json_t *members = json_array(), *rule;
+	_cleanup_json_ json_t *others = json_object(), *vports = json_array();
 	char name[GROUP_NAME_LEN] = "k8s-", label[48];
+	json_t *members, *rule;
 
-	EACH_ELEMENT (one, keys)
-		json_array_append_new(
-			members, kube_vports_of_pod(json_object_get(pods, json_string_value(one))));
-	kube_digest(keys, name + strlen(name));
+	/* The shorter list is less likely to change with a new pod. */
+	if (json_object_size(pods) > 1) {
+		kube_reads(t, "locals", "");
+		EACH_MEMBER (locals, t->locals)
+			EACH_MEMBER (pod, locals)
+				if (!json_object_get(pods, KEY_OF(pod)))
+					json_object_set(others, KEY_OF(pod), pod);
+	}
+	if (json_object_size(pods) > 1 && json_object_size(others) < json_object_size(pods)) {
+		_cleanup_json_ json_t *spared = vports_of_pods(others);
+
+		members = json_pack("[o]", kube_vports_but(NETWORK_TAG, POD_NETWORK, spared));
+	} else {
+		members = vports_of_pods(pods);
+	}
+	kube_digest(members, name + strlen(name));
 	kube_use_group(t, vports, name, members);
 	snprintf(label, sizeof(label), "%s%lld", at->protocol, json_number(at->port, "port"));
 	rule = rule_for_way(at, "drop", key, vports);
@@ -468,28 +495,63 @@ void kube_write_callers(struct translation *t, const char *namespace)
 
 void kube_classify(struct translation *t, const char *key, const char *namespace, const json_t *pod)
 {
-	_cleanup_json_ json_t *names = json_object(), *sender = NULL;
+	_cleanup_json_ json_t *names = json_object(), *left = json_object(), *sender = NULL;
 	_cleanup_json_ json_t *rules = pod ? rules_of_pod(t, pod, names) : NULL;
 	char name[GROUP_NAME_LEN] = "k8s-";
-	bool own = false;
+	bool own = false, strays;
 
 	EACH_ELEMENT (rule, rules)
 		own |= json_number(rule, "tier") == KUBE_NAMESPACES;
 	kube_digest(names, name + strlen(name));
+	EACH_MEMBER (card, pod ? json_object_get(t->cards_of, key) : NULL)
+		if (strcmp(json_text_or(card, "network", POD_NETWORK), POD_NETWORK) == 0 &&
+		    !member_is(card, "class", name))
+			json_object_set_new(left, json_text_or(card, "class", ""),
+					    kube_vports_of_pod(pod));
 	if (json_array_size(rules))
-		sender = json_pack("{s:s, s:O, s:o}", "name", name, "rules", rules, "vports",
-				   kube_vports_of_pod(pod));
-	if (json_put_within(t->senders, namespace, key, own ? sender : NULL))
+		sender = json_pack("{s:s, s:O, s:o*}", "name", name, "rules", rules, "vports",
+				   json_object_size(left) ? kube_vports_of_pod(pod) : NULL);
+	json_object_del(left, "");
+	strays = json_put_within(t->strays, namespace, key, json_object_size(left) ? left : NULL);
+	if (json_put_within(t->senders, namespace, key, own ? sender : NULL) || strays)
 		kube_redo(t, STAGE_CLASSES, namespace);
-	if (json_put_within(t->senders, CLUSTER, key, own ? NULL : sender))
+	if (json_put_within(t->senders, CLUSTER, key, own ? NULL : sender) || strays)
 		kube_redo(t, STAGE_CLASSES, CLUSTER);
+}
+
+json_t *kube_class_of(const struct translation *t, const json_t *card)
+{
+	const char *namespace = json_text_or(card, "namespace", "");
+	const char *key = json_text_or(
+		JSON_AT(t->store, "pods", namespace, json_text_or(card, "pod", "")), "key", "");
+
+	if (strcmp(json_text_or(card, "network", POD_NETWORK), POD_NETWORK) != 0)
+		return NULL;
+	return JSON_AT(t->senders, namespace, key, "name")
+		       ?: JSON_AT(t->senders, CLUSTER, key, "name");
+}
+
+/* Returns the vports that have the tag of a class, and are still in it. */
+static json_t *vports_of_class(const struct translation *t, const char *owner, const char *name)
+{
+	_cleanup_json_ json_t *strays = json_object(), *list = json_array(), *keys = NULL;
+
+	EACH_MEMBER (pods, t->strays)
+		EACH_MEMBER (left, strcmp(owner, CLUSTER) == 0 || strcmp(owner, KEY_OF(pods)) == 0
+					   ? pods
+					   : NULL)
+			json_object_set(strays, KEY_OF(left), json_object_get(left, name));
+	keys = kube_sorted_keys(strays);
+	EACH_ELEMENT (key, keys)
+		json_array_append(list, json_object_get(strays, json_string_value(key)));
+	return kube_vports_but(CLASS_TAG, name, list);
 }
 
 void kube_find_classes(struct translation *t, const char *owner)
 {
 	_cleanup_json_ json_t *keys = kube_sorted_keys(json_object_get(t->senders, owner));
 	_cleanup_json_ json_t *before = kube_sorted_keys(json_object_get(t->classes, owner));
-	_cleanup_json_ json_t *after = NULL;
+	_cleanup_json_ json_t *old = json_incref(json_object_get(t->classes, owner)), *after = NULL;
 
 	json_object_del(t->classes, owner);
 	EACH_ELEMENT (key, keys) {
@@ -498,11 +560,17 @@ void kube_find_classes(struct translation *t, const char *owner)
 					    json_text(sender, "name"), json_object);
 
 		json_object_set(class, "rules", json_object_get(sender, "rules"));
-		json_array_append(json_member(class, "vports", json_array),
+		if (!json_object_get(class, "vports"))
+			json_object_set_new(
+				class, "vports",
+				json_pack("[o]",
+					  vports_of_class(t, owner, json_text(sender, "name"))));
+		json_array_append(json_object_get(class, "vports"),
 				  json_object_get(sender, "vports"));
 	}
 	after = kube_sorted_keys(json_object_get(t->classes, owner));
-	kube_redo(t, STAGE_CALLS, owner);
+	if (!json_equal(old, json_object_get(t->classes, owner)))
+		kube_redo(t, STAGE_CALLS, owner);
 	if (json_equal(before, after))
 		return;
 	json_object_del(t->pairs, owner);

@@ -36,6 +36,7 @@
 #define NAMESPACE_TAG "k8s:namespace"
 #define POD_TAG	      "k8s:pod"
 #define NETWORK_TAG   "k8s:network"
+#define CLASS_TAG     "k8s:class"
 #define DIGEST_LEN    21
 
 enum kube_tier {

@@ -148,6 +148,7 @@ static json_t *vport_of_card(const struct translation *t, const char *id, const 
 		json_object_update(tags, JSON_AT(t->store, "namespaces", "", namespace, "tags"));
 		json_object_update(tags, json_object_get(pod, "tags"));
 		json_object_set_new(tags, NETWORK_TAG, json_string(network));
+		json_object_set_new(tags, CLASS_TAG, json_string(json_text(card, "class")));
 		EACH_ELEMENT (mac, JSON_AT(t->store, "virtualmachineinstances", namespace,
 					   json_text_or(pod, "vm", ""), "macs",
 					   json_text_or(card, "interface", "")))
@@ -346,10 +347,11 @@ struct translation *kube_translation_new(const json_t *store, const json_t *card
 	if (!t)
 		abort();
 	*t = (struct translation){.store = store, .cards = cards, .node = node};
-	json_t **const lasting[] = {
-		&t->reads,    &t->readers, &t->cards_of, &t->node_ips, &t->attached, &t->claims,
-		&t->holders,  &t->taken,   &t->locals,	 &t->hosted,   &t->searches, &t->scopes,
-		&t->clusters, &t->titles,  &t->ways,	 &t->senders,  &t->classes,  &t->pairs};
+	json_t **const lasting[] = {&t->reads,	  &t->readers, &t->cards_of, &t->node_ips,
+				    &t->attached, &t->claims,  &t->holders,  &t->taken,
+				    &t->locals,	  &t->hosted,  &t->searches, &t->scopes,
+				    &t->clusters, &t->titles,  &t->ways,     &t->senders,
+				    &t->classes,  &t->pairs,   &t->strays};
 
 	t->owned = json_array();
 	for (size_t i = 0; i < ARRAY_SIZE(lasting); i++)

@@ -679,6 +679,8 @@ def a_pod_without_the_plugin_is_named_and_starts_as_fast():
     seconds = {True: [], False: []}
     set_policies([isolation("x", policyTypes=["Ingress", "Egress"], egress=[
         {"to": [{"namespaceSelector": {}}]}, {"ports": [{"port": 7000}]}])])
+    holds(verdicts())
+    generation = ctl("status")["generation"]
     with socket.create_server(("", 7000)) as listener:
         listener.settimeout(90)
         for n in range(2 * int(os.environ.get("DFW_STARTS", 12))):
@@ -698,6 +700,7 @@ def a_pod_without_the_plugin_is_named_and_starts_as_fast():
     ours, plain = statistics.median(seconds[True]), statistics.median(seconds[False])
     print(f"# from the API's call to a pod's first packet: {ours:.3f} s with dfw, {plain:.3f} s "
           f"without: {ours / plain:.2f} times")
+    assert ctl("status")["generation"] == generation, "a pod has cost a new policy"
     for n in range(2 * len(seconds[True])):
         api("DELETE", "Pod", "x", f"start{n}")
     until(lambda: len(api("GET", "Pod", "x")["items"]) <= 5, "the pods stay")

@@ -63,7 +63,8 @@ static void add_pod(const char *namespace, const char *name, const char *app, co
 	    "%d}]}]},"
 	    "'status': {'podIPs': [{'ip': '%s'}]}}",
 	    namespace, name, app, here ? "here" : "there", web, address);
-	snprintf(more, sizeof(more), "'ips': ['%s'], 'node_ips': ['" NODE "']", address);
+	snprintf(more, sizeof(more), "'ips': ['%s'], 'node_ips': ['" NODE "'], 'class': true",
+		 address);
 	if (here)
 		add_card(namespace, name, more);
 }
@@ -459,6 +460,35 @@ static void test_services(void)
 		add_policy("y", "'podSelector': " APP(
 					"db") ", 'ingress': [{'from': [{'podSelector': {}}]}]");
 		CHECK(!passes(WEB, "10.9.0.1", 30080) && passes(GUEST, "10.9.0.1", 30080));
+	}
+	TEST("a new pod with the verdicts of others needs no new policy, and may get other ones")
+	{
+		static const char relabel[] =
+			"{'kind': 'Pod', 'metadata': {'namespace': 'x', 'name':"
+			"'new', 'labels': {'app': '%s'}}, 'spec': {'nodeName': 'here'}}";
+		_cleanup_json_ json_t *before = NULL, *after = NULL;
+
+		begin_cluster();
+		add_far_node();
+		add_service("'externalTrafficPolicy': 'Cluster',", "'" FAR_DB "'");
+		add_policy(
+			"x",
+			"'podSelector': " APP(
+				"web") ", 'policyTypes': ['Egress'],"
+				       "'egress': [{'ports': [{'port': 8080}, {'port': 30080}]}]");
+		add_policy("y", "'podSelector': " APP(
+					"db") ", 'ingress': [{'from': [{'podSelector': {}}]}]");
+		before = joined_policy(objects(), "policy");
+		add_pod("x", "new", "web", "10.1.0.9", 80);
+		after = joined_policy(objects(), "policy");
+		CHECK(json_equal(before, after) && !passes("10.1.0.9", SERVICE, 8080));
+		add(relabel, "other");
+		CHECK(passes("10.1.0.9", SERVICE, 8080) && !passes(WEB, SERVICE, 8080));
+		CHECK(!passes("10.1.0.9", "10.9.0.1", 30080) && passes(GUEST, "10.9.0.1", 30080));
+		add(relabel, "web");
+		CHECK(!passes("10.1.0.9", SERVICE, 8080));
+		add_pod("y", "new", "web", "10.1.0.10", 80);
+		CHECK(passes("10.1.0.10", "10.9.0.1", 30080) && !passes(DB, "10.9.0.1", 30080));
 	}
 	TEST("a Service that hides its callers from an isolated pod is named")
 	{
@@ -860,7 +890,7 @@ static void add_any_change(void)
 	case 3:
 		return add(
 			"{'kind': 'Card', 'gone': %s, 'id': %u, 'namespace': '%s', 'pod': '%s', %s"
-			"'ips': ['%s'], 'node_ips': ['%s']}",
+			"'ips': ['%s'], 'node_ips': ['%s'], 'class': true}",
 			gone, 100 + roll(2), namespace, name, ONE_OF("", "'network': 'x/lan',"),
 			address, ONE_OF(NODE, "10.4.0.254"));
 	case 4:
