@@ -516,8 +516,6 @@ char *write_policy(struct firewall *firewall, char **error);
 int read_nft(struct firewall *firewall, const char *file);
 int read_ufw(struct firewall *firewall, const char *folder);
 int read_proxmox(struct firewall *firewall, const char *folder);
-int read_openstack(struct firewall *firewall, const char *file);
-int read_nsx(struct firewall *firewall, const char *file);
 /* Reads all files at once, since sets may follow the rules that use them. */
 int read_iptables(struct firewall *firewall, const char *const *files, size_t nr);
 

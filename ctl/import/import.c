@@ -19,15 +19,16 @@
 
 static const struct import_format {
 	const char *name;
-	int (*read)(struct firewall *firewall, const char *file); /* NULL: read_iptables() */
+	int (*read)(struct firewall *firewall, const char *file);
+	int (*read_json)(struct firewall *firewall, const char *file, const json_t *root);
 	bool netfilter;
 } formats[] = {
-	{"nft", read_nft, true},
-	{"iptables", NULL, true},
-	{"ufw", read_ufw, true},
-	{"proxmox", read_proxmox, false},
-	{"openstack", read_openstack, false},
-	{"nsx", read_nsx, false},
+	{"nft", read_nft, NULL, true},
+	{"iptables", NULL, NULL, true}, /* read_iptables() takes all files at once */
+	{"ufw", read_ufw, NULL, true},
+	{"proxmox", read_proxmox, NULL, false},
+	{"openstack", NULL, read_openstack_json, false},
+	{"nsx", NULL, read_nsx_json, false},
 };
 
 static const char *const rank_words[RANKS] = {"wider",	     "blocking", "narrower",
@@ -73,6 +74,25 @@ static int read_earlier(struct firewall *firewall, const char *file)
 	return 0;
 }
 
+static int read_import_file(struct firewall *firewall, const struct import_format *format,
+			    const char *file)
+{
+	_cleanup_free_ char *text = NULL;
+	_cleanup_json_ json_t *root = NULL;
+	json_error_t error;
+	size_t nr;
+
+	if (format->read)
+		return format->read(firewall, file);
+	if (input_read(file, IMPORT_MAX_BYTES, &text, &nr) != EXIT_DONE)
+		return -EINVAL;
+	root = json_loadb(text, nr, 0, &error);
+	if (root)
+		return format->read_json(firewall, file, root);
+	complain("%s:%d:%d: %s", file, error.line, error.column, error.text);
+	return -EINVAL;
+}
+
 static int read_files(struct firewall *firewall, const struct invocation *call)
 {
 	const struct import_format *format = find_format(call->arguments[0]);
@@ -91,10 +111,10 @@ static int read_files(struct firewall *firewall, const struct invocation *call)
 	if (interfaces_declare(firewall, interfaces, nr) < 0 ||
 	    (given(call, "--add-to") && read_earlier(firewall, given_value(call, "--add-to")) < 0))
 		return -EINVAL;
-	if (!format->read)
+	if (!format->read && !format->read_json)
 		return read_iptables(firewall, call->arguments + 1, call->nr_arguments - 1);
 	for (size_t n = 1; n < call->nr_arguments; n++)
-		if (format->read(firewall, call->arguments[n]) < 0)
+		if (read_import_file(firewall, format, call->arguments[n]) < 0)
 			return -EINVAL;
 	return 0;
 }
@@ -105,13 +125,12 @@ struct alike {
 	LIST_OF(const char *) places;
 };
 
-/* Writes the first place in full, and up to `max` others without the part that they share. */
+/* Writes the first place in full, and up to `max` others. These lack the part before their number
+ * if the previous one has it, too. */
 static void write_alike(const struct alike *alike, enum rank rank, const char *before, size_t max,
 			FILE *out)
 {
-	const char *first = alike->places.items[0];
 	const size_t nr = alike->places.nr;
-	size_t shared = strlen(first);
 	int column = 0;
 
 	for (size_t i = 0; i < (nr <= FEW_PLACES ? nr : 1); i++)
@@ -119,16 +138,17 @@ static void write_alike(const struct alike *alike, enum rank rank, const char *b
 			alike->text);
 	if (nr <= FEW_PLACES)
 		return;
-	while (shared && isdigit((unsigned char)first[shared - 1]))
-		shared--;
 	for (size_t i = 1; i < nr && i <= max; i++) {
-		const char *place = alike->places.items[i];
+		const char *place = alike->places.items[i], *last = alike->places.items[i - 1];
+		size_t shared = strlen(last);
 
+		while (shared && isdigit((unsigned char)last[shared - 1]))
+			shared--;
 		if (i == 1 || column > 90)
 			column = fprintf(out, "%s%s    also", i == 1 ? "" : "\n", before);
 		column += fprintf(
 			out, " %s%s",
-			place + (first[shared] && !strncmp(place, first, shared) ? shared : 0),
+			place + (last[shared] && !strncmp(place, last, shared) ? shared : 0),
 			i + 1 < nr ? "," : "");
 	}
 	if (nr - 1 > max)
@@ -424,9 +444,8 @@ const struct command import_command = {
 		"--verify loads the original into a network namespace of its own, and sends up "
 		"to 30,000 flows from the edges of its rules through it. It sends the same flows "
 		"through a dfwd that enforces the policy in another namespace, apart from the "
-		"host's "
-		"own dfwd. Without root it looks them up in the compiled policy instead, and says "
-		"so. A flow that only the policy passes counts as wider. "
+		"host's own dfwd. Without root it looks them up in the compiled policy instead, "
+		"and says so. A flow that only the policy passes counts as wider. "
 		"Limits, the difference between drop and reject, and tables of the family bridge "
 		"are not compared. It needs ip, nft and the original's own programs.\n"
 		"Read the policy, then try it: `dfwctl policy apply --dry-run`.",

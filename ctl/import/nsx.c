@@ -6,11 +6,8 @@
  * NSX decides as dfw does: at each VM, by the first rule that matches. So there are no chains to
  * flatten. A category becomes a tier, and groups, services and rules keep their shape.
  */
-#include <errno.h>
 #include <string.h>
 
-#include "ctl/cli/input.h"
-#include "ctl/cli/output.h"
 #include "document.h"
 #include "json.h"
 #include "policy/language/words.h"
@@ -151,22 +148,6 @@ int read_nsx_json(struct firewall *firewall, const char *file, const json_t *roo
 	}
 	collect_nsx(firewall, file, (json_t *)root, NULL);
 	return 0;
-}
-
-int read_nsx(struct firewall *firewall, const char *file)
-{
-	_cleanup_free_ char *text = NULL;
-	_cleanup_json_ json_t *root = NULL;
-	json_error_t error;
-	size_t nr;
-
-	if (input_read(file, IMPORT_MAX_BYTES, &text, &nr) != EXIT_DONE)
-		return -EINVAL;
-	root = json_loadb(text, nr, 0, &error);
-	if (root)
-		return read_nsx_json(firewall, file, root);
-	complain("%s:%d:%d: %s", file, error.line, error.column, error.text);
-	return -EINVAL;
 }
 
 /* Returns the list `key` of an object, with its children of that kind. */

@@ -11,7 +11,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "ctl/cli/input.h"
+#include "ctl/cli/output.h"
 #include "firewall.h"
 #include "json.h"
 #include "policy/language/build.h"
@@ -137,8 +137,7 @@ static void take_listed_icmp(struct openstack_reader *reader, struct import_rule
 		rule_range(firewall, rule, MATCH_ICMP + v6, 0, UINT8_MAX, false);
 	remark(firewall, firewall->lenient ? RANK_WIDER : RANK_NARROWER, rule->place,
 	       "allows %s: the client lists any ICMP and the type 0 alike; import the answer of "
-	       "the "
-	       "network API instead",
+	       "the network API instead",
 	       firewall->lenient ? "any ICMP" : "only the ICMP type 0, so no ping");
 }
 
@@ -292,8 +291,12 @@ int read_openstack_json(struct firewall *firewall, const char *file, const json_
 	json_t *group, *rule;
 
 	reader.groups = json_object_get(root, "security_groups");
-	if (!json_is_array(root) && !rules && !reader.groups)
+	if (!json_is_array(root) && !rules && !reader.groups) {
+		complain("%s: this is neither the output of `openstack security group rule list "
+			 "--long -f json` nor an answer of the network API",
+			 file);
 		return -EINVAL;
+	}
 	json_array_foreach (json_is_array(root) ? root : rules, i, rule)
 		read_openstack_rule(&reader, rule, NULL);
 	json_array_foreach (reader.groups, i, group) {
@@ -310,21 +313,4 @@ int read_openstack_json(struct firewall *firewall, const char *file, const json_
 			remark(firewall, RANK_NARROWER, file,
 			       "has one page of a longer list: see that all are given");
 	return 0;
-}
-
-int read_openstack(struct firewall *firewall, const char *file)
-{
-	_cleanup_free_ char *text = NULL;
-	_cleanup_json_ json_t *root = NULL;
-	size_t nr;
-
-	if (input_read(file, IMPORT_MAX_BYTES, &text, &nr) != EXIT_DONE)
-		return -EINVAL;
-	root = json_loads(text, 0, NULL);
-	if (root && read_openstack_json(firewall, file, root) == 0)
-		return 0;
-	complain("%s: this is neither the output of `openstack security group rule list --long -f "
-		 "json` nor an answer of the network API",
-		 file);
-	return -EINVAL;
 }
