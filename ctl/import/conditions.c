@@ -292,6 +292,14 @@ void rule_interface(struct firewall *firewall, struct import_rule *rule, bool ou
 	/* A VM's packets never use the loopback device. If the VM's own interface is known, they
 	 * use no other. */
 	if (own ? !own_fit || own_fit == own : choices.nr || strcmp(name, "lo") == 0) {
+		if (!choices.nr && strcmp(name, "lo") != 0)
+			remark(firewall, RANK_NOTE, "--interface",
+			       "%s is not declared, so no packet of the vport uses it", name);
+		else if (choices.nr && !own)
+			remark(firewall, RANK_APPROXIMATE, "--interface",
+			       "an interface stands for its addresses: no rule tells a forged "
+			       "source "
+			       "from a true one, and flows within one network get the rules, too");
 		rule_one_of(firewall, rule, choices.items, strcmp(name, "lo") ? choices.nr : 0,
 			    negated);
 	} else {
@@ -374,6 +382,8 @@ void rule_frame_kind(struct firewall *firewall, struct import_rule *rule, const 
 		rule_address_kinds(firewall, rule, true, "broadcast,multicast", !negated);
 	else if (word_listed("broadcast multicast", kind))
 		rule_address_kinds(firewall, rule, true, kind, negated);
+	else if (word_listed("other otherhost", kind)) /* only ingress sees those */
+		rule_one_of(firewall, rule, NULL, 0, negated);
 	else
 		rule_unsaid(firewall, rule, import_text(firewall, "the packet type %s", kind));
 }
@@ -388,6 +398,13 @@ void rule_fragments(struct firewall *firewall, struct import_rule *rule, bool ne
 	rule_one_of(firewall, rule, &early, 1, negated);
 	remark(firewall, RANK_APPROXIMATE, rule->place,
 	       "is judged for whole packets: dfw gives a later fragment the verdict of the first");
+}
+
+void rule_source_route(struct firewall *firewall, struct import_rule *rule)
+{
+	rule_never(rule);
+	remark(firewall, RANK_NOTE, rule->place,
+	       "left out: dfw drops each routing header of type 0");
 }
 
 void rule_reverse_path(struct firewall *firewall, struct import_rule *rule, bool negated)

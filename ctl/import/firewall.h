@@ -412,6 +412,8 @@ void rule_frame_kind(struct firewall *firewall, struct import_rule *rule, const 
 		     bool negated);
 /* Matches later fragments of a datagram. */
 void rule_fragments(struct firewall *firewall, struct import_rule *rule, bool negated);
+/* Matches packets with an IPv6 routing header of type 0. */
+void rule_source_route(struct firewall *firewall, struct import_rule *rule);
 /* Matches packets that came in where the route to their source goes out. */
 void rule_reverse_path(struct firewall *firewall, struct import_rule *rule, bool negated);
 /* Adds a rate or a number of connections. A rate may be for any number of seconds. */

@@ -269,11 +269,8 @@ static void take_family_flag(struct option_reader *reader)
 
 static void take_route(struct option_reader *reader)
 {
-	if (strcmp(reader->values[0], "0") != 0)
-		return;
-	rule_never(reader->rule);
-	remark(reader->firewall, RANK_NOTE, reader->rule->place,
-	       "left out: dfw drops each routing header of type 0");
+	if (strcmp(reader->values[0], "0") == 0)
+		rule_source_route(reader->firewall, reader->rule);
 }
 
 static void take_comment(struct option_reader *reader)
@@ -396,9 +393,9 @@ static void finish_recent(struct option_reader *reader, struct module *module)
 		rule_one_of(firewall, reader->rule, &MATCH_ALL, 1, module->negated);
 	} else if (module->check && !max && !module->coarse) {
 		rule_group(firewall, reader->rule, module->destination, group, module->negated);
-	} else if (module->check && max > 1 && module->limit.seconds) {
-		module->limit.burst = max / 2;
-		module->limit.rate = max - module->limit.burst;
+	} else if (module->check && max && module->limit.seconds) {
+		module->limit.burst = max / 2 ?: 1;
+		module->limit.rate = max - max / 2;
 		module->limit.over = !module->negated;
 		module->counts = true;
 		reader->rule->counts_in = group;

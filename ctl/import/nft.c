@@ -31,12 +31,42 @@ static bool is(const char *text, const char *wanted)
 	return text && strcmp(text, wanted) == 0;
 }
 
-/* Returns the JSON as short text, for a remark. */
+static const char *first_key(const json_t *object)
+{
+	return json_object_size(object) == 1
+		       ? json_object_iter_key(json_object_iter((json_t *)object))
+		       : NULL;
+}
+
+/* Returns the JSON as short text for a remark, about as nft writes it: "ip ttl", "meta mark". */
 static const char *short_text(struct nft_reader *reader, const json_t *json)
 {
-	_cleanup_free_ char *text = json_dumps(json, JSON_COMPACT | JSON_ENCODE_ANY);
+	const char *name = first_key(json), *text = "", *key;
+	const json_t *inner = name ? json_object_get(json, name) : json;
+	const bool infix = name && *name < 'a' && json_is_array(inner);
+	json_t *part;
+	size_t i;
 
-	return import_text(reader->firewall, "%.120s", text ? text : "?");
+	if (json_is_string(json))
+		return import_text(reader->firewall, "%.120s", json_string_value(json));
+	if (json_is_integer(json))
+		return import_text(reader->firewall, "%lld", (long long)json_integer_value(json));
+	if (json_is_boolean(json))
+		return json_is_true(json) ? "exists" : "missing";
+	if (name && !infix && !word_listed("payload key name", name))
+		text = name;
+	if (name && !infix)
+		return import_text(reader->firewall, "%.20s%s%.100s", text, *text ? " " : "",
+				   short_text(reader, inner));
+	for (i = 0; i < json_array_size(inner) && strlen(text) < 120; i++)
+		text = import_text(reader->firewall, "%s%s%s%s%s", text, i ? " " : "",
+				   i && infix ? name : "", i && infix ? " " : "",
+				   short_text(reader, json_array_get(inner, i)));
+	json_object_foreach ((json_t *)inner, key, part)
+		if (strlen(text) < 120)
+			text = import_text(reader->firewall, "%s%s%s", text, *text ? " " : "",
+					   json_is_true(part) ? key : short_text(reader, part));
+	return import_text(reader->firewall, "%.120s", text);
 }
 
 static void unsaid_match(struct nft_reader *reader, const json_t *left, const char *op,
@@ -429,8 +459,7 @@ static bool apply_word(struct nft_reader *reader, const json_t *left, bool negat
 {
 	const json_t *fib = json_object_get(left, "fib"), *flags = json_object_get(fib, "flags");
 	const char *key = json_text(json_object_get(left, "meta"), "key");
-	const char *side =
-		json_string_value(json_array_size(flags) == 1 ? json_array_get(flags, 0) : flags);
+	const char *side = short_text(reader, flags);
 	struct firewall *firewall = reader->firewall;
 
 	if (word_listed("iifname oifname", key) ||
@@ -448,7 +477,11 @@ static bool apply_word(struct nft_reader *reader, const json_t *left, bool negat
 		rule_interface(firewall, reader->rule, *key == 'o', "lo", negated);
 	} else if (is(key, "pkttype")) {
 		rule_frame_kind(firewall, reader->rule, word, negated);
-	} else if (is(json_text(fib, "result"), "type") && word_listed("saddr daddr", side)) {
+	} else if (is_payload(left, "ether", "daddr") && is(word, "ff:ff:ff:ff:ff:ff")) {
+		rule_frame_kind(firewall, reader->rule, "broadcast", negated);
+	} else if (is(json_text(fib, "result"), "type") &&
+		   (word_listed("saddr daddr", side) ||
+		    (is(side, "daddr iif") && firewall->vport))) {
 		rule_address_kinds(firewall, reader->rule, *side == 'd', word, negated);
 	} else if (is(json_text(json_object_get(left, "ct"), "key"), "direction") &&
 		   word_listed("original reply", word)) {
@@ -475,10 +508,12 @@ static void apply_several(struct nft_reader *reader, const json_t *left, const c
 	size_t i;
 	json_t *part;
 
+	json_array_foreach (parts, i, part)
+		apply_header(reader, header_of(part));
 	if (is(op, "==") && json_array_size(values) == json_array_size(parts) && values)
 		json_array_foreach (parts, i, part)
 			apply_match(reader, part, op, json_array_get(values, i));
-	else if (is(op, "==") && set_elements(reader, right))
+	else if (word_listed("== !=", op) && set_elements(reader, right))
 		apply_any_of(reader, left, op, set_elements(reader, right));
 	else
 		unsaid_match(reader, left, op, right);
@@ -490,8 +525,12 @@ static void apply_match(struct nft_reader *reader, const json_t *left, const cha
 	const json_t *masked = json_object_get(left, "&"), *fib = json_object_get(left, "fib");
 	const json_t *base = masked ? json_array_get(masked, 0) : left;
 	const char *word = json_string_value(right);
+	const char *header = short_text(reader, json_object_get(left, "exthdr"));
+	const json_int_t mask = json_integer_value(json_array_get(masked, 1));
 	const bool compares = word_listed("== !=", op);
 
+	if (*header)
+		apply_header(reader, "ip6");
 	if (is_payload(base, "tcp", "flags")) {
 		apply_flags(reader, left, op, right);
 	} else if (is(json_text(json_object_get(base, "ct"), "key"), "state")) {
@@ -500,10 +539,13 @@ static void apply_match(struct nft_reader *reader, const json_t *left, const cha
 		   is(word, "dnat")) {
 		rule_states(reader->firewall, reader->rule, NAT_DESTINATION, false);
 	} else if (is_payload(base, "ip", "frag-off") && compares && json_is_integer(right) &&
-		   !json_integer_value(right) &&
-		   json_integer_value(json_array_get(masked, 1)) == 0x1fff) {
+		   !json_integer_value(right) && mask && !(mask & ~0x3fff)) {
 		rule_family(reader->firewall, reader->rule, FAMILY_V4);
 		rule_fragments(reader->firewall, reader->rule, *op == '=');
+	} else if (is(header, "frag") && compares && json_is_boolean(right)) {
+		rule_fragments(reader->firewall, reader->rule, json_is_true(right) == (*op == '!'));
+	} else if (is(header, "rt type") && is(op, "==") && is(short_text(reader, right), "0")) {
+		rule_source_route(reader->firewall, reader->rule);
 	} else if (is(json_text(fib, "result"), "oif") && compares &&
 		   is(json_string_value(json_array_get(json_object_get(fib, "flags"), 0)),
 		      "saddr") &&
@@ -513,7 +555,7 @@ static void apply_match(struct nft_reader *reader, const json_t *left, const cha
 				  json_is_true(right) == (*op == '!'));
 	} else if (is(json_text(json_object_get(left, "meta"), "key"), "l4proto")) {
 		apply_values(reader, left, op, right, MATCH_PROTOCOL, VALUE_PROTOCOL);
-	} else if (header_of(left) && !is_payload(left, "ether", "type")) {
+	} else if (header_of(left) && !is(header_of(left), "ether")) {
 		apply_payload(reader, left, op, right);
 	} else if (json_object_get(left, "concat")) {
 		apply_several(reader, left, op, right);
@@ -559,13 +601,6 @@ static void take_count(struct nft_reader *reader, const json_t *value, enum limi
 		   (struct limit){.flows = max > 0 && max < 1000000000 ? (uint32_t)max : 0,
 				  .key = key,
 				  .over = json_is_true(json_object_get(value, "inv"))});
-}
-
-static const char *first_key(const json_t *object)
-{
-	return json_object_size(object) == 1
-		       ? json_object_iter_key(json_object_iter((json_t *)object))
-		       : NULL;
 }
 
 /* Returns the address that the key of a meter has whole, and matches the key's family. */
@@ -1092,6 +1127,11 @@ int read_nft(struct firewall *firewall, const char *file)
 		json ? (struct load_step){"nft -j -f /dev/stdin", NULL,
 					  chains_first(firewall, root)}
 		     : (struct load_step){"nft -f \"$1\"", file, NULL};
+	if (root && !json && strstr(text, "dormant") &&
+	    !strstr(chains_first(firewall, root), "\"dormant\""))
+		remark(firewall, RANK_NARROWER, file,
+		       "if a table is dormant, it counts all the same: this nft does not list that "
+		       "flag");
 	if (root)
 		return read_nft_json(firewall, file, root, !json);
 	complain("%s: %s", file,

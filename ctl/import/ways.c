@@ -888,8 +888,7 @@ static void account_rule(struct firewall *firewall, const struct import_chain *c
 	if ((rule->limits_first || rule->limits_later) && !rule->limits_kept)
 		remark(firewall, RANK_WIDER, rule->place,
 		       "not limited: a rule of dfw has one rate and one number of flows, and "
-		       "limits "
-		       "only new flows that it tracks");
+		       "limits only new flows that it tracks");
 	else if (rule->limits_later)
 		remark(firewall, RANK_APPROXIMATE, rule->place,
 		       "the limit counts new flows, not their later packets");

@@ -53,6 +53,7 @@ ipt exact 'from 0.0.0.0/0 service ssh' '-A INPUT -s 0/0 -d any/0 -p tcp --dport 
 ipt exact 'drop in from 10.1.0.0/16' '-A INPUT -s 10.1/16 -j DROP'
 ipt exact 'from 10.0.0.0/8' $'[3:180] -A INPUT -s 10.9.9.9/255.0.0.0 -p 6 --dport=ssh -j ACCEPT\r'
 ipt exact 'matches no packet' '-A INPUT -i eth* -j ACCEPT'
+ipt exact 'ens3 is not declared' '-A INPUT -i ens3 -j DROP'
 ipt exact 'matches no packet' '-A INPUT -d 127.0.0.1 -j ACCEPT'
 ipt narrower 'left out' '-A INPUT -s 10.0.0.1/255.0.0.255 -j ACCEPT'
 ipt narrower 'left out' '-A INPUT -s 010.0.0.1 -j ACCEPT'
@@ -93,6 +94,14 @@ ipt exact 'icmp unreachable' '-A INPUT -p icmp --icmp-type 3 -j DROP'
 
 ipt exact 'later rules deny, too' '-A INPUT -p udp -m length --length 99 -j DROP'
 ipt exact 'later rules allow, too' '-A INPUT -p tcp --dport 443 -m mark --mark 1 -j ACCEPT'
+nft narrower 'express: ip ttl < 2' 'ip saddr 10.0.0.1 ip ttl < 2 drop'
+nft approximate 'whole packets' 'ip frag-off & 0x3fff != 0 drop'
+nft exact 'type 0' 'rt type 0 drop'
+nft narrower 'allow in from 0.0.0.0/0 service https' 'udp dport 53 accept; exthdr hbh exists drop'
+nft approximate 'whole packets' 'exthdr frag exists drop'
+nft exact https 'meta pkttype other drop; ether daddr ff:ff:ff:ff:ff:ff drop'
+nft exact https 'fib daddr . iif type != { local, broadcast, multicast } drop'
+nft exact 'not 10.0.0.1' 'ip saddr . tcp dport != { 10.0.0.1 . 443 } drop'
 ipt narrower 'drops more' '-A INPUT -s 10.0.0.1 -m length --length 99 -j DROP'
 ipt blocking 'outbound IPv4' '-P OUTPUT DROP' '-A OUTPUT -m state --state ESTABLISHED -j ACCEPT' \
     '-A OUTPUT -m owner --uid-owner 0 -j ACCEPT'
@@ -117,6 +126,7 @@ nft narrower 'left out' 'ct mark 1 accept'
 RECENT='-m recent --rcheck --seconds 60 --hitcount 4 -j DROP'
 ipt wider 'no rule records' '-A INPUT -p tcp --dport 23 -m recent --set' "-A INPUT $RECENT"
 ipt narrower 'no rule records' '-A INPUT -s 10.0.0.0/8 -m recent --set' "-A INPUT $RECENT"
+ipt approximate 'limit 1/minute' '-A INPUT -m recent --set' "-A INPUT ${RECENT/4/2}"
 ipt approximate 'https .* limit 2/minute' \
     '-A INPUT -p tcp --dport 443 -m recent --set -j c' "-A c $RECENT"
 ipt narrower 'above its limit, though r.v4:6' '-A INPUT -p tcp --syn -m limit --limit 1/s -j ACCEPT'
@@ -197,6 +207,11 @@ host_name() {
     judged wider 'give --family' iptables srv6.rules
 }
 it "iptables: a host's name does not tell the family" host_name
+dormant() {
+    echo "table ip d { flags dormant; $INPUT policy drop; }; }; table ip t { $INPUT }; }" >d.nft
+    "$BUILD/dfwctl" import nft d.nft "${WHERE[@]}" 2>&1 | grep 'd.nft.*table is dormant' >/dev/null
+}
+it "nft: a dormant table is named" dormant
 two_files() { judged wider 'an earlier file has the table' nft r.nft r.nft; }
 it "nft: two files with one table" two_files
 rule() { echo '{"rule": {"family": "inet", "table": "t", "chain": "i", "expr": ['"$1]}}"; }
@@ -237,6 +252,8 @@ whole narrower 'drops answers' nft 'table inet t {
 WHERE=(--interface lan=10.1.0.0/24 --interface wan=0.0.0.0/0)
 whole narrower 'wan in IPv6' nft 'table inet t { chain f { type filter hook forward priority 0
     ct state established accept; iifname "wan" drop; }; }'
+whole approximate forged nft 'table ip t { chain f { type filter hook forward priority 0
+    iifname "wan" ip saddr 10.1.0.0/24 drop; }; }'
 
 # ---- Clouds ----
 
