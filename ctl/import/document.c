@@ -7,7 +7,6 @@
 #include "addr.h"
 #include "json.h"
 #include "policy/language/words.h"
-#include "policy/policy.h"
 
 #define LONG_GROUP 10000 /* ranges */
 #define NAME_BYTES 48
@@ -260,7 +259,6 @@ void document_default(struct document *document, const char *direction, const ch
 
 /* ---- Text ------------------------------------------------------------------------------------ */
 
-/* `data` has the main text and the text that it includes. */
 static int read_written_text(void *data, const char *from, const char *name, char **text,
 			     size_t *bytes, char **resolved)
 {
@@ -274,16 +272,21 @@ static int read_written_text(void *data, const char *from, const char *name, cha
 	return *text && *resolved ? 0 : -ENOMEM;
 }
 
+int document_parse(const char *texts[2], struct policy **policy, struct policy_errors *errors)
+{
+	return policy_parse(&(struct policy_reader){.read = read_written_text, .data = texts},
+			    "import", policy, errors);
+}
+
 /* Parses the texts, and returns the policy in another form, malloc'd. NULL: *error may say why. */
 static char *convert_policy(const char *texts[2], int (*form)(const struct policy *, char **),
 			    char **error)
 {
-	const struct policy_reader reader = {.read = read_written_text, .data = texts};
 	struct policy_errors errors = {};
 	struct policy *policy = NULL;
 	char *text = NULL;
 
-	if (policy_parse(&reader, "import", &policy, &errors) == 0 && form(policy, &text) < 0)
+	if (document_parse(texts, &policy, &errors) == 0 && form(policy, &text) < 0)
 		text = NULL;
 	if (!text && errors.nr)
 		*error = strdup(errors.list[0].text);

@@ -6,6 +6,7 @@
  * functions make them valid and unique. They take the references of their JSON arguments. */
 
 #include "firewall.h"
+#include "policy/policy.h"
 
 struct document {
 	struct firewall *firewall;
@@ -44,6 +45,8 @@ void document_rules(struct document *document, const char *tier, json_t *rules, 
 void document_default(struct document *document, const char *direction, const char *action,
 		      bool log);
 
+/* Like policy_parse(), for a main text and the text that it includes, which may be NULL. */
+int document_parse(const char *texts[2], struct policy **policy, struct policy_errors *errors);
 /* Returns the checked policy as malloc'd text, or NULL as write_policy() does. */
 char *document_text(struct document *document, char **error);
 

@@ -22,6 +22,7 @@
 #include "addr.h"
 #include "api/ops/frame.h"
 #include "ctl/cli/output.h"
+#include "document.h"
 #include "file.h"
 #include "json.h"
 #include "policy/analyse/lookup.h"
@@ -514,21 +515,9 @@ static int steps_of_policy(const struct verifier *verifier, const struct probe *
 	return steps;
 }
 
-static int read_verified_text(void *data, const char *from, const char *name, char **text,
-			      size_t *bytes, char **resolved)
-{
-	(void)from;
-	*text = strdup(data);
-	*resolved = strdup(name);
-	*bytes = strlen(data);
-	return *text && *resolved ? 0 : -ENOMEM;
-}
-
 /* The sandbox ends soon, so nothing here is freed. */
 static int compile_verified(struct verifier *verifier)
 {
-	const struct policy_reader reader = {.read = read_verified_text,
-					     .data = (void *)verifier->policy};
 	struct arena *arena = &verifier->firewall->arena;
 	struct dfw_addr *addresses = arena_new(arena, struct dfw_addr, 2 * MAX_OWN);
 	struct policy_vport *vport = arena_alloc(arena, sizeof(*vport));
@@ -542,7 +531,7 @@ static int compile_verified(struct verifier *verifier)
 		for (size_t i = 0; i < verifier->nr_own[v6]; i++)
 			addresses[vport->nr_addresses++] =
 				address_of_number(verifier->own[v6][i], v6);
-	r = policy_parse(&reader, "import", &policy, &errors)
+	r = document_parse((const char *[2]){verifier->policy}, &policy, &errors)
 		    ?: policy_compile(policy, vport, 1, &verifier->compiled, &errors);
 	policy_errors_print(&errors, stderr);
 	return r;
