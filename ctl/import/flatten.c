@@ -150,6 +150,30 @@ static bool may_drop_after(const struct import_chain *chain, size_t at)
 	return chain->policy->verdict != VERDICT_ACCEPT;
 }
 
+/* Returns a later rule of the chain that may accept some packets of the match, or NULL. */
+static const struct import_rule *accepts_after(struct chain_walk *walk,
+					       const struct import_chain *chain, size_t at,
+					       const struct import_match *match)
+{
+	while (++at < chain->rules.nr) {
+		const struct import_rule *rule = chain->rules.items[at];
+
+		for (size_t i = 0; rule->verdict != VERDICT_NONE && i < rule->matches.nr; i++) {
+			struct import_match later = rule->matches.items[i];
+
+			walk->steps++;
+			if ((later.barred & walk->now) || !match_meets(match, &later))
+				continue;
+			if (rule->verdict == VERDICT_ACCEPT)
+				return rule;
+			later.barred = 0;
+			if (!later.unsaid && match_within(match, &later))
+				return NULL;
+		}
+	}
+	return NULL;
+}
+
 /* The policy treats unusual packets like ordinary ones. `wider` says that it may then pass some
  * that the original drops. */
 static void remark_unusual(struct firewall *firewall, const struct doubt *doubt, bool wider)
@@ -219,6 +243,8 @@ static void walk_rule(struct chain_walk *walk, const struct chain_frame *frame, 
 			match->families = 0;
 			return;
 		}
+		if (!rule->excess && (walk->now & PACKET_FIRST))
+			rule->excess = accepts_after(walk, frame->chain, at, match);
 	} else if (has_limit(rule) && (rule->limit.over || !leaves)) {
 		limited = rule;
 	}

@@ -583,7 +583,7 @@ static void take_limit(struct nft_reader *reader, const json_t *value, enum limi
 
 	if (!is(json_text_or(limit, "rate_unit", "packets"), "packets") || seconds < 0 ||
 	    rate < 1 || rate > 1000000000 || burst < 0 || burst > 1000000000)
-		rule_unsaid(reader->firewall, reader->rule, short_text(reader, value));
+		rule_unsaid(reader->firewall, reader->rule, "this limit");
 	else
 		rule_limit(reader->firewall, reader->rule,
 			   (struct limit){.rate = (uint32_t)rate,

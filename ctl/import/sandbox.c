@@ -72,13 +72,18 @@ int sandbox_device(const char *name, bool tap)
 {
 	_cleanup_close_ int fd = open("/dev/net/tun", O_RDWR | O_NONBLOCK | O_CLOEXEC);
 	struct ifreq request = {.ifr_flags = (tap ? IFF_TAP : IFF_TUN) | IFF_NO_PI};
+	/* nft would list `iif 2` with the name of the device that has this index here. */
+	static int index = 1 << 20;
 
 	if (fd < 0)
 		return -errno;
 	if (strlen(name) >= sizeof(request.ifr_name) || if_nametoindex(name))
 		return -EINVAL;
 	memcpy(request.ifr_name, name, strlen(name));
-	return ioctl(fd, TUNSETIFF, &request) < 0 ? -errno : TAKE_FD(fd);
+	index++;
+	if (ioctl(fd, TUNSETIFINDEX, &index) < 0 || ioctl(fd, TUNSETIFF, &request) < 0)
+		return -errno;
+	return TAKE_FD(fd);
 }
 
 int sandbox_run(const struct load_step *step, int out)

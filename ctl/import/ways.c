@@ -892,7 +892,7 @@ static void account_rule(struct firewall *firewall, const struct import_chain *c
 	else if (rule->limits_later)
 		remark(firewall, RANK_APPROXIMATE, rule->place,
 		       "the limit counts new flows, not their later packets");
-	if (rule->limits_kept && rule->excess)
+	if (rule->excess && (rule->limits_kept || rule->verdict != VERDICT_ACCEPT))
 		remark(firewall, RANK_NARROWER, rule->place,
 		       "drops all flows above its limit, though %s accepts some of them",
 		       rule->excess->place ?: "the chain");

@@ -61,6 +61,7 @@ ipt narrower 'left out' '-A INPUT -m iprange --src-range 10.0.0.9-10.0.0.1 -j AC
 nft narrower 'left out' 'ip6 saddr ::ffff:10.0.0.1-fd00:: accept'
 nft exact 'service ssh' 'iifname "et*" tcp dport 22 accept'
 nft narrower 'left out' 'iifname "eth+" accept'
+nft narrower 'iif == 2' 'iif 2 accept; iif eth0 tcp dport 22 accept'
 
 # ---- Packets that no policy tells apart ----
 
@@ -130,6 +131,8 @@ ipt approximate 'limit 1/minute' '-A INPUT -m recent --set' "-A INPUT ${RECENT/4
 ipt approximate 'https .* limit 2/minute' \
     '-A INPUT -p tcp --dport 443 -m recent --set -j c' "-A c $RECENT"
 ipt narrower 'above its limit, though r.v4:6' '-A INPUT -p tcp --syn -m limit --limit 1/s -j ACCEPT'
+ipt narrower 'limit, though r.v4:7' '-A INPUT -j c' '-A c -m limit --limit 1/s -j RETURN' \
+    '-A c -s 10.0.0.1 -j ACCEPT' '-A c -j DROP'
 ipt exact 'https applied-to vport vm\\n' \
     '-A INPUT -p tcp --dport 443 -m limit --limit 1/s -j ACCEPT'
 
