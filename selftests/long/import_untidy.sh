@@ -34,7 +34,9 @@ EOF
     "$BUILD/dfwctl" import iptables "$TMP"/{sets,r.v4,r.v6} --vport vm1 -o "$TMP/big" "${@:3}" \
         2>"$TMP/out" || because "$(cat "$TMP/out")"
 }
-start() { host_up && vm_up 1 && dfwd_start && vport_add 1 && apply_open && listen "${VM[1]}" 7000; }
+start() {
+    host_up && vm_up 1 && dfwd_start && vport_add 1 && apply_open 7000 && listen "${VM[1]}" 7000
+}
 must "a VM behind dfw" start
 in_policy() {
     opens "$WIRE" "${VM_IP[1]}" 7000 && set_of 4 "$WIRE_IP" && apply <"$TMP/big" &&
