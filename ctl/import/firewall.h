@@ -349,8 +349,9 @@ bool match_both(struct firewall *firewall, const struct import_match *a,
  * get that condition. Returns about the memory that this took, in kB. */
 size_t matches_cut(struct firewall *firewall, struct import_matches *matches,
 		   const struct import_match *hole);
-/* Turns a match of answers into that of the packets that they answer. False: there are none. */
-bool match_back(struct firewall *firewall, struct import_match *match);
+/* Turns a match of answers into that of the packets that they answer, or with `to_answers` the
+ * reverse. False: there are none. */
+bool match_back(struct firewall *firewall, struct import_match *match, bool to_answers);
 
 /* Whether it has only neighbour discovery, MLD and the like, which the profile decides. */
 bool match_is_neighbour(const struct import_match *match);

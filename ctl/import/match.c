@@ -254,35 +254,37 @@ size_t matches_cut(struct firewall *firewall, struct import_matches *matches,
 
 /* ---- Answers and samples --------------------------------------------------------------------- */
 
-/* Returns the requests whose replies are in `types`. RFC 792, RFC 950, RFC 4443, RFC 4620. */
-static const struct ranges *requests_of(struct arena *arena, const struct ranges *types, bool v6)
+/* Returns the replies to the requests in `types`, or else the requests for the replies in it.
+ * RFC 792, RFC 950, RFC 4443, RFC 4620. */
+static const struct ranges *partner_types(struct arena *arena, const struct ranges *types, bool v6,
+					  bool replies)
 {
 	static const uint8_t pairs[][3] = {{0, 8, 0},	{0, 13, 14},   {0, 15, 16},
 					   {0, 17, 18}, {1, 128, 129}, {1, 139, 140}};
-	struct ranges *requests = arena_alloc(arena, sizeof(*requests));
+	struct ranges *partners = arena_alloc(arena, sizeof(*partners));
 
 	for (size_t i = 0; i < ARRAY_SIZE(pairs); i++)
-		if (pairs[i][0] == v6 && ranges_have(types, (number)pairs[i][2] << 8))
-			ranges_add(arena, requests, (number)pairs[i][1] << 8,
-				   (number)pairs[i][1] << 8 | UINT8_MAX);
-	return requests;
+		if (pairs[i][0] == v6 && ranges_have(types, (number)pairs[i][2 - replies] << 8))
+			ranges_add(arena, partners, (number)pairs[i][1 + replies] << 8,
+				   (number)pairs[i][1 + replies] << 8 | UINT8_MAX);
+	return partners;
 }
 
-bool match_back(struct firewall *firewall, struct import_match *match)
+bool match_back(struct firewall *firewall, struct import_match *match, bool to_answers)
 {
-	const struct import_match answer = *match;
+	const struct import_match given = *match;
 
 	for (size_t side = 0; side < 2; side++) {
-		match->fields[address_field(side, 0)] = answer.fields[address_field(!side, 0)];
-		match->fields[address_field(side, 1)] = answer.fields[address_field(!side, 1)];
-		match->groups[side] = answer.groups[!side];
+		match->fields[address_field(side, 0)] = given.fields[address_field(!side, 0)];
+		match->fields[address_field(side, 1)] = given.fields[address_field(!side, 1)];
+		match->groups[side] = given.groups[!side];
 	}
-	match->fields[MATCH_SOURCE_PORT] = answer.fields[MATCH_DESTINATION_PORT];
-	match->fields[MATCH_DESTINATION_PORT] = answer.fields[MATCH_SOURCE_PORT];
+	match->fields[MATCH_SOURCE_PORT] = given.fields[MATCH_DESTINATION_PORT];
+	match->fields[MATCH_DESTINATION_PORT] = given.fields[MATCH_SOURCE_PORT];
 	for (size_t v6 = 0; v6 < 2; v6++)
-		if (answer.fields[MATCH_ICMP + v6])
-			match->fields[MATCH_ICMP + v6] =
-				requests_of(&firewall->arena, answer.fields[MATCH_ICMP + v6], v6);
+		if (given.fields[MATCH_ICMP + v6])
+			match->fields[MATCH_ICMP + v6] = partner_types(
+				&firewall->arena, given.fields[MATCH_ICMP + v6], v6, to_answers);
 	return match_meets(match, match);
 }
 

@@ -266,7 +266,7 @@ static void choose_probes(struct verifier *verifier)
 				match = own->items[k];
 				match.barred = 0;
 				*list_push(&firewall->arena, all) = match;
-				if (match_back(firewall, &match))
+				if (match_back(firewall, &match, false))
 					*list_push(&firewall->arena, all) = match;
 			}
 		}

@@ -174,7 +174,7 @@ static int flatten_redirected(struct collector *collector, const struct import_c
 					ranges_of(&firewall->arena, rule->port, rule->port);
 		}
 		if (!under.families || (!rule->behind && only_forwarded(chain, now)) ||
-		    (answer && !match_back(firewall, &under)))
+		    (answer && !match_back(firewall, &under, true)))
 			continue;
 		if (passes_by) {
 			*list_push(&firewall->arena, list) =
@@ -191,24 +191,26 @@ static int flatten_redirected(struct collector *collector, const struct import_c
 }
 
 /* Appends the chain's decisions for packets that follow untracked ones of the other side. For
- * connection tracking the flow stays new, and the rest of a handshake is invalid. */
+ * connection tracking the flow stays new; the rest of a handshake or an ICMP reply is invalid. */
 static int flatten_unexpected(struct collector *collector, const struct import_chain *chain,
 			      uint32_t now, struct decisions *list)
 {
 	struct firewall *firewall = collector->firewall;
-	const struct ranges *tcp = ranges_of(&firewall->arena, IPPROTO_TCP, IPPROTO_TCP);
+	const struct ranges *invalid =
+		ports_parse(&firewall->arena, now & PACKET_LATER    ? "6"
+					      : now & PACKET_ANSWER ? "1,6,58"
+								    : "1,58");
 
 	for (size_t i = 0; i < 2 * collector->untracked.nr; i++) {
 		struct import_match under = collector->untracked.items[i / 2].match;
 		struct import_match kind = {.families = chain->families};
 
 		kind.fields[MATCH_PROTOCOL] =
-			i % 2 ? tcp : ranges_others(&firewall->arena, tcp, UINT8_MAX);
-		if (match_back(firewall, &under) && match_both(firewall, &under, &kind, &under) &&
-		    flatten(firewall, chain,
-			    now | (i % 2 && !(now & PACKET_LATER_ANSWER) ? STATE_INVALID
-									 : STATE_NEW),
-			    &under, list) < 0)
+			i % 2 ? invalid : ranges_others(&firewall->arena, invalid, UINT8_MAX);
+		if (match_back(firewall, &under, now & PACKETS_REPLY) &&
+		    match_both(firewall, &under, &kind, &under) &&
+		    flatten(firewall, chain, now | (i % 2 ? STATE_INVALID : STATE_NEW), &under,
+			    list) < 0)
 			return -E2BIG;
 	}
 	return 0;
@@ -235,10 +237,15 @@ static int flatten_base(struct collector *collector, const struct import_chain *
 			all, VERDICT_ACCEPT, .rule = rule_new(firewall, NULL, NULL, "rest")};
 		return 0;
 	}
-	for (size_t i = 0; i < untracked->nr && !chain->translates; i++)
-		if (match_both(firewall, &untracked->items[i].match, &all, &under) &&
-		    flatten(firewall, chain, now | STATE_UNTRACKED, &under, list) < 0)
+	for (size_t i = 0; i < untracked->nr; i++) {
+		if (!match_both(firewall, &untracked->items[i].match, &all, &under))
+			continue;
+		if (chain->translates) /* nat sees no untracked packet */
+			*list_push(&firewall->arena, list) = (struct decision){
+				under, VERDICT_ACCEPT, .rule = untracked->items[i].rule};
+		else if (flatten(firewall, chain, now | STATE_UNTRACKED, &under, list) < 0)
 			return -E2BIG;
+	}
 	if (packet != PACKET_FIRST && !before_tracking(chain) &&
 	    flatten_unexpected(collector, chain, now, list) < 0)
 		return -E2BIG;
@@ -345,7 +352,7 @@ static void turn_answers(struct firewall *firewall, struct decisions *list)
 
 		if (decision.verdict == VERDICT_REJECT)
 			decision.verdict = VERDICT_DROP;
-		if (match_back(firewall, &decision.match))
+		if (match_back(firewall, &decision.match, false))
 			list->items[nr++] = decision;
 	}
 	list->nr = nr;

@@ -200,6 +200,9 @@ whole narrower 'drops answers' nft 'table inet t {
 whole narrower 'input-later.*drop in .*http' nft "table inet t {
     chain o { type filter hook output priority raw; tcp sport 80 notrack; }
     $INPUT ct state invalid drop; }; }"
+whole narrower 'input-answers.*drop in .*icmp-echo' nft 'table ip t {
+    chain p { type filter hook prerouting priority raw; icmp type echo-request notrack; }
+    chain o { type filter hook output priority 0; ct state invalid drop; }; }'
 whole narrower 'never leave the VM' nft "table ip t { $INPUT }
     chain o { type nat hook output priority -100; udp dport 53 redirect to :9053; }; }"
 whole wider 'cut short' iptables $'*filter\n-A INPUT -p tcp --dport 22 -j DROP'
@@ -248,6 +251,10 @@ whole approximate 'drop in from 10.0.0.0/8 .*drop in .*udp 53.*allow in .*http-a
 nft exact 'allow in .*tcp 81.*' 'ct status dnat accept' \
     'chain n { type nat hook prerouting priority -100; tcp dport 81 dnat ip6 to [fd17::2]:80; }
     chain f { type filter hook forward priority 0; policy drop; ct status dnat accept; }'
+whole approximate 'drop in [^:]*tcp 82 ' nft 'table ip t {
+    chain p { type filter hook prerouting priority raw; tcp dport 81 notrack; }
+    chain n { type nat hook prerouting priority -100; tcp dport 81-82 dnat to 172.17.0.2; }
+    chain f { type filter hook forward priority 0; policy drop; ct state established accept; }; }'
 whole narrower 'drops answers' nft 'table inet t {
     chain n { type nat hook prerouting priority -100; tcp dport 81 dnat ip to 172.17.0.2; }
     chain p { type filter hook prerouting priority 0; iifname "inner" drop; }; }'
