@@ -250,6 +250,19 @@ int vport_add(struct vport_editor *editor, struct vport_spec **spec, struct poli
 
 /* ---- Set ------------------------------------------------------------------------------------- */
 
+/* Gives a device that a vport has left to another that waits for it. Two vports name one tap if the
+ * first has found it by its MAC. */
+static void hand_on_device(struct vport_editor *editor, uint32_t ifindex)
+{
+	struct link_event link;
+	struct vport *owner = ifindex && links_get(ifindex, &link) == 0
+				      ? vports_find_owner(editor->vports, &link)
+				      : NULL;
+
+	if (owner && !owner->ifindex)
+		owner->attach_failed = device_enforce(editor->enforcer, owner) < 0;
+}
+
 int vport_set(struct vport_editor *editor, struct vport *vport, struct vport_spec **spec,
 	      struct policy_errors *errors)
 {
@@ -257,6 +270,7 @@ int vport_set(struct vport_editor *editor, struct vport *vport, struct vport_spe
 	_cleanup_vports_write_ struct vports_write file = {};
 	_cleanup_attaching_ struct attaching attaching = {};
 	bool moves = strcmp(vport->spec->dev, (*spec)->dev) != 0;
+	const uint32_t ifindex = vport->ifindex;
 	int r = host_spec_prepare(editor, vport->spec, *spec)
 			?: vports_conflict(editor->vports, *spec, vport);
 
@@ -296,6 +310,8 @@ int vport_set(struct vport_editor *editor, struct vport *vport, struct vport_spe
 	}
 	vports_reindex(editor->vports, vport);
 	tell_of_vport(editor, "changed", vport);
+	if (moves)
+		hand_on_device(editor, ifindex);
 	return r;
 }
 
@@ -319,6 +335,7 @@ int vport_del(struct vport_editor *editor, struct vport *vport, struct policy_er
 {
 	_cleanup_revision_ struct revision *revision = NULL;
 	_cleanup_vports_write_ struct vports_write file = {};
+	const uint32_t ifindex = vport->ifindex;
 	int r = prepare_change(editor->realised, vport, NULL, &revision, &file, errors);
 
 	if (r == 0)
@@ -338,6 +355,7 @@ int vport_del(struct vport_editor *editor, struct vport *vport, struct policy_er
 	bridge_guard_blocked(editor->bridge_guard, vport->ifindex);
 	vports_take(editor->vports, vport);
 	vport_remove(editor->vports, vport);
+	hand_on_device(editor, ifindex);
 	return 0;
 }
 
