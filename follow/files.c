@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 #include <time.h>
 
+#include "clock.h"
 #include "file.h"
 #include "files.h"
 
@@ -14,6 +15,16 @@ static int stops_glob(const char *path, int error)
 {
 	(void)path;
 	return error != ENOENT && error != ENOTDIR;
+}
+
+/* Whether a file that has changed or gone keeps its old text for now. */
+static bool is_held_back(const struct platform_files *old, const struct platform_files *now,
+			 const char *path)
+{
+	const json_int_t time = (json_int_t)monotonic_ns();
+	const json_int_t end = json_number(old->held, path) ?: time + (json_int_t)old->patience_ns;
+
+	return time < end && json_object_set_new_nocheck(now->held, path, json_integer(end)) == 0;
 }
 
 /* Enters a file into `now`, from `old` if it is unchanged. Returns 0 or fail(). */
@@ -36,21 +47,41 @@ static int scan_platform_file(const struct platform_files *old, const struct pla
 		r = S_ISREG(file.st_mode) ? file_read(path, PLATFORM_FILE_BYTES, &data, &bytes) : 0;
 		if (r < 0 && r != -EFBIG)
 			return r == -ENOENT ? 0 : fail_errno(r, "%s", path);
+		/* A NUL would hide the rest of the text. */
+		for (size_t i = 0; data && i < bytes; i++)
+			data[i] = (char)(data[i] ?: '\1');
 		text = r < 0 ? json_null() : json_stringn_nocheck(data ?: "", bytes);
-		known = json_equal(text, known) ? known : text;
+		if (!known || (!json_equal(text, known) && !is_held_back(old, now, path)))
+			known = text;
 	}
-	if (time(NULL) - file.st_mtime > FRESH_S)
+	/* The files that pmxcfs makes up, such as .members, have no time. */
+	if (file.st_mtime && time(NULL) - file.st_mtime > FRESH_S &&
+	    !json_object_get(now->held, path))
 		json_object_set_nocheck(now->stamps, path, stamp);
 	return json_object_set_nocheck(now->texts, path, known) < 0
 		       ? fail_errno(-ENOMEM, "%s", path)
 		       : 0;
 }
 
+/* Keeps the texts of files that have just gone. Returns whether any file has come or gone. */
+static bool settle_paths(const struct platform_files *old, const struct platform_files *now)
+{
+	bool gone = false;
+	const char *path;
+	json_t *text;
+
+	json_object_foreach (old->texts, path, text)
+		if (!json_object_get(now->texts, path))
+			gone |= !is_held_back(old, now, path) ||
+				json_object_set_nocheck(now->texts, path, text) < 0;
+	return gone || json_object_size(now->texts) != json_object_size(old->texts);
+}
+
 int platform_files_scan(struct platform_files *files, const char *const *patterns)
 {
 	for (int scan = 0; scan < SCANS; scan++) {
-		_cleanup_(platform_files_free) struct platform_files now = {json_object(),
-									    json_object(), false};
+		_cleanup_(platform_files_free) struct platform_files now = {
+			json_object(), json_object(), json_object(), files->patience_ns, false};
 		const struct platform_files old = *files;
 		int r = 0;
 
@@ -65,21 +96,21 @@ int platform_files_scan(struct platform_files *files, const char *const *pattern
 		}
 		if (r < 0)
 			return r;
-		now.changed = !json_equal(now.texts, old.texts);
+		r = settle_paths(&old, &now);
+		now.changed = old.changed || !json_equal(now.texts, old.texts);
 		*files = now;
-		files->changed |= old.changed;
-		r = now.changed;
 		now = old;
 		if (!r)
 			return 0;
 	}
-	return fail(-EINPROGRESS, "its files change all the time");
+	return fail(-EINPROGRESS, "its files come and go all the time");
 }
 
 void platform_files_free(struct platform_files *files)
 {
 	json_decref(files->texts);
 	json_decref(files->stamps);
+	json_decref(files->held);
 }
 
 json_t *card_vport_name(const char *machine, unsigned int card)

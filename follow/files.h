@@ -13,12 +13,16 @@
 struct platform_files {
 	json_t *texts;	/* path: its text, which need not be UTF-8; null: it is too long */
 	json_t *stamps; /* path: its size, inode and time */
-	bool changed;	/* the reader clears it */
+	json_t *held;	/* path: the time of monotonic_ns() until which it keeps its old text */
+	/* An editor empties or removes a file before it writes it. So a file's change counts only
+	 * if it is still there after this time. The reader sets it. */
+	uint64_t patience_ns;
+	bool changed; /* the reader clears it */
 };
 
 /* Reads the files that match the shell patterns, which end with NULL, as far as they have changed.
- * A folder has an empty text. It repeats that until nothing changes, so that a file that moves is
- * not missed. Returns 0 or fail(). */
+ * A folder has an empty text. It repeats that until no file comes or goes, so that a file that
+ * moves is not missed. Returns 0 or fail(). */
 int platform_files_scan(struct platform_files *files, const char *const *patterns);
 void platform_files_free(struct platform_files *files);
 

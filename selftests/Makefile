@@ -58,6 +58,7 @@ $(call tests,sync_%): $(call san,$(wildcard sync/*.c))
 $(call tests,etcd_% history_% secure_% xport_% vport_forms): $(B)/san/sync.a
 $(call tests,ctl_% import_%): $(B)/san/ctl.a
 $(call tests,kubernetes): $(call san,$(KUBERNETES))
+$(call tests,platform_files): $(call san,follow/files.c)
 $(call tests,flow_io): $(call san,sync/daemon/flow_io.c)
 $(call tests,syncd_datapath): $(call obj,$(filter-out %/main.c,$(SOURCES_dfwsyncd))) $(B)/obj/sync.a
 

@@ -1,0 +1,64 @@
+// SPDX-License-Identifier: GPL-2.0
+/* A platform's file that an editor is writing keeps its old text. */
+#include <unistd.h>
+
+#include "check.h"
+#include "clock.h"
+#include "file.h"
+#include "follow/files.h"
+
+static char folder[] = "/tmp/dfw-platform-XXXXXX";
+static char path[64];
+static struct platform_files files = {.patience_ns = 3600 * SECOND_NS};
+
+/* Returns the file's text after a scan. */
+static const char *scanned(void)
+{
+	CHECK(platform_files_scan(&files, (const char *[]){path, NULL}) == 0);
+	return json_text_or(files.texts, path, "(none)");
+}
+
+/* Lets the time for an editor be over. */
+static void lose_patience(void)
+{
+	json_object_set_new(files.held, path, json_integer(1));
+}
+
+int main(void)
+{
+	if (!mkdtemp(folder))
+		return 1;
+	snprintf(path, sizeof(path), "%s/100.fw", folder);
+
+	TEST("a new file counts at once, with the text behind a NUL")
+	{
+		CHECK(file_replace(path, "old\0end", 7) == 0);
+		CHECK_TEXT(scanned(), "old\1end");
+	}
+	TEST("a file that is emptied or removed keeps its text for a moment")
+	{
+		files.changed = false;
+		CHECK(truncate(path, 0) == 0);
+		CHECK_TEXT(scanned(), "old\1end");
+		CHECK(unlink(path) == 0);
+		CHECK_TEXT(scanned(), "old\1end");
+		CHECK(!files.changed);
+	}
+	TEST("then its new text counts")
+	{
+		CHECK(file_replace(path, "new", 3) == 0);
+		lose_patience();
+		CHECK_TEXT(scanned(), "new");
+		CHECK(files.changed);
+	}
+	TEST("so does its removal")
+	{
+		CHECK(unlink(path) == 0);
+		CHECK_TEXT(scanned(), "new");
+		lose_patience();
+		CHECK_TEXT(scanned(), "(none)");
+	}
+	platform_files_free(&files);
+	rmdir(folder);
+	return check_done();
+}
