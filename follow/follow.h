@@ -79,8 +79,13 @@ void follow_wake_on(struct follow *follow, int fd);
 /* Asks for the next call of `read` within so many milliseconds. */
 void follow_wake_in(struct follow *follow, long ms);
 
+/* For a reader whose cards have rules of their own, by their ids: at most so many of this host get
+ * them. Its tiers must leave out the vports in quarantine. */
+void follow_limit_cards(struct follow *follow, size_t max);
+
 /* Adds or replaces an object, and takes the reference. An equal object costs only the comparison.
- * NULL, as after a failed json_pack(), keeps the previous object with a complaint. */
+ * NULL, as after a failed json_pack(), keeps the previous object with a complaint, and puts its
+ * vports into quarantine. */
 void follow_put(struct follow *follow, const char *name, json_t *object);
 void follow_remove(struct follow *follow, const char *name);
 /* Whether the object was made from equal `inputs`, whose reference it takes. Such an object is

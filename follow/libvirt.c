@@ -9,7 +9,7 @@
 #include "files.h"
 #include "libvirt.h"
 
-#define XML_DEPTH 64
+#define XML_DEPTH 64 /* deeper elements are left out */
 #define METADATA  "urn:dfw vport"
 /* The frames of these types of interfaces pass no device of the host. */
 #define UNSEEN "hostdev user vhostuser vdpa mcast udp server client null vds"
@@ -19,7 +19,6 @@
 /* An element is a JSON object with its attributes, "<" for its name, ">" for its text, and "/" for
  * its children. */
 struct xml_tree {
-	XML_Parser parser;
 	json_t *open[XML_DEPTH + 1];
 	size_t depth;
 	bool failed;
@@ -28,18 +27,17 @@ struct xml_tree {
 static void xml_begins(void *data, const char *name, const char **attributes)
 {
 	struct xml_tree *tree = data;
-	json_t *element = json_pack("{s:s, s:s, s:[]}", "<", name, ">", "", "/");
+	json_t *element;
 
+	if (++tree->depth > XML_DEPTH)
+		return;
+	element = json_pack("{s:s, s:s, s:[]}", "<", name, ">", "", "/");
 	for (; *attributes; attributes += 2)
 		tree->failed |=
 			json_object_set_new(element, attributes[0], json_string(attributes[1]));
 	tree->failed |=
-		json_array_append_new(json_object_get(tree->open[tree->depth], "/"), element) ||
-		tree->depth == XML_DEPTH;
-	if (tree->failed)
-		XML_StopParser(tree->parser, false);
-	else
-		tree->open[++tree->depth] = element;
+		json_array_append_new(json_object_get(tree->open[tree->depth - 1], "/"), element);
+	tree->open[tree->depth] = tree->failed ? NULL : element;
 }
 
 static void xml_ends(void *data, const char *name)
@@ -47,17 +45,17 @@ static void xml_ends(void *data, const char *name)
 	struct xml_tree *tree = data;
 
 	(void)name;
-	tree->depth -= !tree->failed;
+	tree->depth--;
 }
 
 /* Only short texts are needed: names and uuids. */
 static void xml_text(void *data, const char *text, int bytes)
 {
 	const struct xml_tree *tree = data;
-	json_t *element = tree->open[tree->depth];
+	json_t *element = tree->depth > XML_DEPTH ? NULL : tree->open[tree->depth];
 	const char *before = json_text_or(element, ">", "");
 
-	if (strlen(before) < NAME_MAX)
+	if (element && strlen(before) < NAME_MAX)
 		json_object_set_new(element, ">", json_pack("s+#", before, text, bytes));
 }
 
@@ -83,17 +81,18 @@ static json_t *xml_child(const json_t *element, const char *name)
 static json_t *xml_read(const json_t *text, const char *name)
 {
 	_cleanup_json_ json_t *top = json_pack("{s:[]}", "/");
-	struct xml_tree tree = {.parser = XML_ParserCreateNS(NULL, ' '), .open = {top}};
+	XML_Parser parser = XML_ParserCreateNS(NULL, ' ');
+	struct xml_tree tree = {.open = {top}};
 	const json_t *root;
 
-	if (!tree.parser)
+	if (!parser)
 		return NULL;
-	XML_SetUserData(tree.parser, &tree);
-	XML_SetElementHandler(tree.parser, xml_begins, xml_ends);
-	XML_SetCharacterDataHandler(tree.parser, xml_text);
-	tree.failed |= XML_Parse(tree.parser, json_string_value(text) ?: "",
+	XML_SetUserData(parser, &tree);
+	XML_SetElementHandler(parser, xml_begins, xml_ends);
+	XML_SetCharacterDataHandler(parser, xml_text);
+	tree.failed |= XML_Parse(parser, json_string_value(text) ?: "",
 				 (int)json_string_length(text), true) != XML_STATUS_OK;
-	XML_ParserFree(tree.parser);
+	XML_ParserFree(parser);
 	root = json_array_get(json_object_get(top, "/"), 0);
 	return tree.failed ? NULL : json_incref(xml_child(top, name) ?: xml_child(root, name));
 }
@@ -176,7 +175,9 @@ struct domain_reading {
 	const char *profile;
 	json_t *vports;
 	json_t *complaints;
-	json_t *macs; /* those that are done */
+	json_t *macs; /* MAC: the number of this text's cards that have it */
+	json_t *ids;  /* those that are done */
+	const char *place;
 };
 
 /* Returns the guest's wishes for a card: its <card>, or else those for all. */
@@ -230,11 +231,17 @@ static void read_interface(struct domain_reading *reading, const json_t *interfa
 	const char *type = json_text_or(actual, "type", "");
 	const json_t *vlan = xml_child(actual, "vlan") ?: xml_child(interface, "vlan");
 	const json_t *limit = xml_child(actual, "bandwidth") ?: xml_child(interface, "bandwidth");
+	const char *uuid = json_text_or(xml_child(reading->domain, "uuid"), ">", name);
+	/* libvirt lets the cards of a guest have one MAC. Each has a tap that needs a vport. */
+	const json_int_t twins = json_number(reading->macs, mac ?: "");
+	_cleanup_json_ json_t *id = twins ? json_sprintf("%s/%s/%lld", uuid, mac ?: "", twins)
+					  : json_sprintf("%s/%s", uuid, mac ?: "");
 
+	json_object_set_new(reading->macs, mac ?: "", json_integer(twins + 1));
 	if (strcmp(json_text_or(all, "enforce", ""), "no") == 0 ||
-	    json_object_get(reading->macs, mac ?: ""))
+	    json_object_get(reading->ids, json_string_value(id) ?: ""))
 		return;
-	json_object_set(reading->macs, mac, json_true());
+	json_object_set(reading->ids, json_string_value(id), json_true());
 	if (word_listed(UNSEEN, type))
 		json_array_append_new(
 			reading->complaints,
@@ -246,13 +253,11 @@ static void read_interface(struct domain_reading *reading, const json_t *interfa
 #define WISH(key) json_text_or(own, key, json_text(all, key))
 	json_array_append_new(
 		reading->vports,
-		json_pack("{s:o, s:s++, s:s, s:[s], s:s, s:o, s:o, s:s, s:o, s:o, s:b}", "name",
-			  card_vport_name(name, card), "id",
-			  json_text_or(xml_child(reading->domain, "uuid"), ">", name), "/", mac,
-			  "place", "defined", "macs", mac, "dev",
-			  json_text_or(xml_child(interface, "target"), "dev", ""), "ips",
-			  interface_addresses(interface, json_text(own ?: all, "ip")), "tags",
-			  attribute_tags(WISH("tag")), "profile",
+		json_pack("{s:o, s:O, s:s*, s:[s], s:s, s:o, s:o, s:s, s:o, s:o, s:b}", "name",
+			  card_vport_name(name, card), "id", id, "place", reading->place, "macs",
+			  mac, "dev", json_text_or(xml_child(interface, "target"), "dev", ""),
+			  "ips", interface_addresses(interface, json_text(own ?: all, "ip")),
+			  "tags", attribute_tags(WISH("tag")), "profile",
 			  *(WISH("profile") ?: "") ? WISH("profile") : reading->profile, "vlans",
 			  WISH("vlan") ? attribute_words(WISH("vlan")) : trunk_vlans(vlan),
 			  "networks", interface_networks(reading, interface, WISH("network")),
@@ -264,14 +269,18 @@ json_t *libvirt_domain(const json_t *live, const json_t *defined, const json_t *
 		       const char *profile)
 {
 	_cleanup_json_ json_t *vports = json_array(), *complaints = json_array();
-	_cleanup_json_ json_t *macs = json_object(), *uuid = NULL;
+	_cleanup_json_ json_t *ids = json_object(), *uuid = NULL;
+	_cleanup_json_ json_t *job = live ? xml_read(live, "job") : NULL;
+	const bool arrives = strcmp(json_text_or(job, "async", ""), "migration in") == 0;
 	const json_t *const texts[] = {live, defined}, *device;
 
 	/* A card that only the definition has gets its vport before it is plugged in. */
 	for (size_t k = 0; k < ARRAY_SIZE(texts); k++) {
 		_cleanup_json_ json_t *domain = texts[k] ? xml_read(texts[k], "domain") : NULL;
-		struct domain_reading reading = {domain, (json_t *)local, profile,
-						 vports, complaints,	  macs};
+		_cleanup_json_ json_t *macs = json_object();
+		struct domain_reading reading = {
+			domain, (json_t *)local,	   profile, vports, complaints, macs,
+			ids,	arrives ? NULL : "defined"};
 		unsigned int card = 0;
 		size_t i;
 

@@ -57,10 +57,12 @@ struct follow {
 
 	struct {
 		bool stale;
-		json_t *faults;	  /* id: {"object", "text"} */
-		json_t *fine;	  /* id: the vport, or null */
-		json_t *prepared; /* name: true, for the migrations that this process has begun */
+		json_t *faults; /* id: {"object", "text"} */
+		json_t *fine;	/* id: the vport, or null */
+		json_t *seen; /* name: true, for the vports whose device the last round has seen */
 		size_t nr;
+		size_t max_cards;  /* see follow_limit_cards(); 0: any number */
+		json_t *ruled_for; /* with max_cards: the wanted vports of the active tiers */
 		/* The lists of the last round, while the next one may use them; or NULL. */
 		json_t *here, *wanted;
 	} vports;

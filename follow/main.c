@@ -479,7 +479,8 @@ static void follow_free(struct follow *follow)
 	follow_forget_vports(follow);
 	json_decref(follow->vports.faults);
 	json_decref(follow->vports.fine);
-	json_decref(follow->vports.prepared);
+	json_decref(follow->vports.seen);
+	json_decref(follow->vports.ruled_for);
 	free(follow->tiers.texts[0]);
 	free(follow->tiers.texts[1]);
 	free(follow->host);
@@ -508,7 +509,7 @@ int main(int argc, char **argv)
 		.vports = {.stale = true,
 			   .faults = json_object(),
 			   .fine = json_object(),
-			   .prepared = json_object()},
+			   .seen = json_object()},
 	};
 	enum task_kind task = FOLLOW;
 	struct rounds rounds = {};

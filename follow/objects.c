@@ -34,6 +34,11 @@ void follow_wake_in(struct follow *follow, long ms)
 		follow->wake_ms = ms;
 }
 
+void follow_limit_cards(struct follow *follow, size_t max)
+{
+	follow->vports.max_cards = max;
+}
+
 /* As dfw_call(), which may take long, and ends with the usual level of the log. */
 static enum dfw_status follow_ask(const struct follow *follow, bool local, const char *operation,
 				  json_t *arguments, json_t **reply)
@@ -191,9 +196,9 @@ void follow_put(struct follow *follow, const char *name, json_t *object)
 	json_t *record = object_record(follow, name);
 	const json_t *before = json_object_get(record, "given");
 
+	follow->vports.stale |= !given != !!json_object_get(record, "unread");
 	if (!given) {
-		json_object_set_new(record, "unread",
-				    json_string("it cannot be read, so its last state holds"));
+		json_object_set_new(record, "unread", json_string("it cannot be read"));
 		return;
 	}
 	json_object_del(record, "unread");

@@ -5,8 +5,6 @@
 #include <limits.h>
 #include <net/if.h>
 
-#include <dfw/maps.h>
-
 #include "addr.h"
 #include "api/control/request.h"
 #include "api/model/links.h"
@@ -14,22 +12,23 @@
 #include "api/model/vport.h"
 #include "api/ops/instance.h"
 #include "arena.h"
+#include "ctl/import/firewall.h"
 #include "loop.h"
 
-#define PREPARE_MS 2000
-/* Each card with rules has two rule sets, and a change of the policy needs as many again. */
-#define MAX_STOPPED (DFW_MAX_RULESETS / 5)
+#define PREPARE_MS   2000
+#define HOST_IS_FULL "this host has %zu cards with rules, and takes no more"
 
 /* Lists of vports, each by "id ID", "name NAME", "mac MAC", and "isolated GUEST" for an operator's
- * quarantine. */
+ * quarantine. In `here`, "ruled" lists by "id ID" the cards that are in no quarantine. */
 struct round {
 	struct follow *follow;
 	json_t *here;
 	json_t *elsewhere; /* NULL: not yet needed */
 	/* id: {"object", "vport"}. If another card has its MAC, "rival" is that card's object, and
-	 * "rival_dev" its device. */
+	 * "rival_dev" its device. "yields" is an object that shares one of its addresses. */
 	json_t *wanted;
 	json_t *guests; /* the "guest" of each object: true */
+	bool again;	/* the list has caught a vport in the middle of a change */
 };
 
 /* ---- The vports that exist ------------------------------------------------------------------- */
@@ -62,6 +61,12 @@ static const char *card_mac(const json_t *card)
 	return json_string_value(json_array_get(json_object_get(card, "macs"), 0));
 }
 
+/* A guest's number may be used again, so an id alone does not make a card the same. */
+static bool is_same_card(const json_t *a, const json_t *b)
+{
+	return strcmp(card_mac(a) ?: "", card_mac(b) ?: "") == 0;
+}
+
 /* Returns the id of one of the follower's vports, or NULL. */
 static const char *followed_id(const struct follow *follow, const json_t *vport)
 {
@@ -85,6 +90,11 @@ static json_t *vport_entry(json_t *list, const char *kind, const char *text, jso
 	return json_object_get(list, key);
 }
 
+static bool is_host_vport(const json_t *vport)
+{
+	return *json_text_or(vport, "type", "");
+}
+
 static void list_vport(const struct follow *follow, json_t *list, json_t *vport, bool exists)
 {
 	_cleanup_json_ json_t *held = json_incref(vport);
@@ -97,6 +107,9 @@ static void list_vport(const struct follow *follow, json_t *list, json_t *vport,
 			    entry);
 	vport_entry(list, "name", json_text(vport, "name"), entry);
 	vport_entry(list, "id", followed_id(follow, vport), entry);
+	vport_entry(json_object_get(list, "ruled"), "id", followed_id(follow, vport),
+		    is_host_vport(vport) || vport_tag(vport, POLICY_QUARANTINE) ? json_null()
+										: entry);
 	json_array_foreach (json_object_get(vport, "macs"), i, mac)
 		vport_entry(list, "mac", json_string_value(mac), entry);
 }
@@ -121,11 +134,6 @@ static json_t *vports_elsewhere(struct round *round)
 static bool vport_is(const json_t *vport, const char *key)
 {
 	return json_is_true(json_object_get(vport, key));
-}
-
-static bool is_host_vport(const json_t *vport)
-{
-	return *json_text_or(vport, "type", "");
 }
 
 /* Whether the vport has neither a device nor a migration, so that its removal opens nothing. */
@@ -255,15 +263,27 @@ static void spare_empty_fields(json_t *changes, const json_t *given, const json_
 }
 
 /* Ends the follower's own quarantine, if the vport has one. Returns 0 or fail(). */
-static int end_fault(const struct follow *follow, const json_t *vport)
+static int end_fault(struct round *round, json_t *vport)
 {
-	int r = 0;
+	int r;
 
-	if (is_faulty_vport(vport))
-		r = follow_call(follow, "unquarantine",
-				json_pack("{s:s}", "name", json_text(vport, "name")), NULL)
-			    ?: json_object_del(json_object_get(vport, "tags"), POLICY_QUARANTINE);
+	if (!is_faulty_vport(vport))
+		return 0;
+	r = follow_call(round->follow, "unquarantine",
+			json_pack("{s:s}", "name", json_text(vport, "name")), NULL)
+		    ?: json_object_del(json_object_get(vport, "tags"), POLICY_QUARANTINE);
+	list_vport(round->follow, round->here, vport, true);
 	return r;
+}
+
+/* Takes away another card's learned addresses, monitor mode and share group. */
+static void forget_other_card(json_t *changes, const json_t *vport)
+{
+	json_object_set_new(changes, "forget", json_pack("[s]", "all"));
+	if (strcmp(json_text_or(vport, "mode", ""), MODE_MONITOR) == 0)
+		json_object_set_new(changes, "mode", json_string(""));
+	if (*json_text_or(vport, "share", ""))
+		json_object_set_new(changes, "share", json_string(""));
 }
 
 /* Gives the vport these fields, and with `shut` a quarantine. Returns 0 or fail(). */
@@ -281,9 +301,8 @@ static int try_fields(struct round *round, const struct task *task, const json_t
 	if (task->vport && round->follow->gentle && !shut)
 		spare_empty_fields(changes, given, task->vport);
 	if (json_object_size(changes)) {
-		/* Addresses that another card has learned are not this one's. */
 		if (task->vport && json_object_get(changes, "macs"))
-			json_object_set_new(changes, "forget", json_pack("[s]", "all"));
+			forget_other_card(changes, task->vport);
 		json_object_update_missing(changes, task->start);
 		r = follow_call(round->follow, task->vport ? "vport-set" : "vport-add",
 				json_incref(changes), &result);
@@ -291,10 +310,9 @@ static int try_fields(struct round *round, const struct task *task, const json_t
 			return r;
 		log_notice("vport %s is %s", json_text(task->start, "name"),
 			   task->vport ? "changed" : "added");
-		round->follow->vports.nr += !task->vport;
 		list_vport(round->follow, round->here, result, true);
 	}
-	return shut ? 0 : end_fault(round->follow, result ?: task->vport);
+	return shut ? 0 : end_fault(round, result ?: task->vport);
 }
 
 /* Tries the given fields, then the fallback, then a quarantine. Returns 0, or fail() with the
@@ -390,19 +408,55 @@ static json_t *mac_fault(struct round *round, const json_t *wanted, const json_t
 			    json_text(holder, "name"), json_text_or(holder, "host", "?"));
 }
 
-/* Like write_vport(), but a card that must not have its MAC gets a quarantine. */
+/* Whether the host has rule sets for the card. One that runs takes those of a stopped one.
+ * Stopped cards leave one place free, or a card that stays in quarantine would displace one in each
+ * round. */
+static bool has_rule_sets(struct round *round, const struct task *task, bool runs)
+{
+	const size_t max = round->follow->vports.max_cards;
+	json_t *ruled = json_object_get(round->here, "ruled"), *vport;
+	const char *key;
+
+	if (!max || json_object_size(ruled) + !runs < max || is_host_vport(task->given) ||
+	    vport_entry(ruled, "id", task->id, NULL))
+		return true;
+	json_object_foreach (runs ? ruled : NULL, key, vport)
+		if (!*json_text_or(vport, "mode", "") && !*json_text_or(vport, "share", "") &&
+		    vport_is_idle(round->follow, vport) && delete_followed(round, vport) == 0)
+			return true;
+	return false;
+}
+
+/* Returns why the card must be in quarantine for lack of its rules, or NULL. */
+static json_t *rules_fault(struct round *round, const struct task *task, bool runs)
+{
+	const struct follow *follow = round->follow;
+	const json_t *before = json_object_get(follow->vports.ruled_for, task->id);
+
+	if (before && !is_same_card(json_object_get(before, "vport"), task->given))
+		return json_string("the active rules are those of an earlier card");
+	return has_rule_sets(round, task, runs)
+		       ? NULL
+		       : json_sprintf(HOST_IS_FULL, follow->vports.max_cards);
+}
+
+/* Like write_vport(), but a card that must not have its MAC, or lacks its rules, gets a
+ * quarantine. */
 static int write_card_vport(struct round *round, const struct task *task, const json_t *own,
 			    bool runs)
 {
 	json_t *fault = mac_fault(round, json_object_get(round->wanted, task->id), own, runs);
-	_cleanup_json_ json_t *faulty = fault ? must_have(json_copy((json_t *)task->given)) : NULL;
+	const bool for_mac = fault;
+	_cleanup_json_ json_t *faulty = NULL;
 	struct task other = *task;
 
+	fault = fault ?: rules_fault(round, task, runs);
 	if (!fault)
 		return write_vport(round, task);
+	faulty = must_have(json_copy((json_t *)task->given));
 	json_object_set_new(faulty, "fault", fault);
 	/* Without a device's name a vport needs its MAC. */
-	if (!task->vport || *json_text_or(faulty, "dev", ""))
+	if (for_mac && (!task->vport || *json_text_or(faulty, "dev", "")))
 		json_object_set_new(faulty, "macs", json_array());
 	other.given = faulty;
 	return write_vport(round, &other);
@@ -442,20 +496,32 @@ static bool prepare_arrival(struct follow *follow, const char *name)
 	if (!vport_is_here(follow->instance, name))
 		return false;
 	log_notice("vport %s arrives", name);
-	json_object_set(follow->vports.prepared, name, json_true());
+	json_object_set(follow->vports.seen, name, json_true());
 	return true;
 }
 
-/* Ends a migration that this process has prepared, if the VM has not come after all. */
-static void watch_arrival(struct follow *follow, const json_t *vport, bool device)
+static bool is_prepared_here(const struct follow *follow, const char *name)
+{
+	_cleanup_json_ json_t *move = NULL;
+
+	follow_call(follow, "migrate-status", json_pack("{s:s}", "vport", name), &move);
+	return word_listed("prepared staged", json_text_or(move, "role", ""));
+}
+
+/* Ends a migration to this host if its device has been here, and is gone again. Returns whether the
+ * device has just come. */
+static bool watch_arrival(struct follow *follow, const json_t *vport, bool device)
 {
 	const char *name = json_text(vport, "name");
+	const bool seen = json_object_del(follow->vports.seen, name) == 0;
 
-	if ((vport_is(vport, "held") && device) ||
-	    json_object_del(follow->vports.prepared, name) < 0 || !vport_is(vport, "held"))
-		return;
-	log_notice("vport %s does not arrive", name);
-	follow_call(follow, "migrate-rollback", json_pack("{s:s}", "vport", name), NULL);
+	if (device) {
+		json_object_set(follow->vports.seen, name, json_true());
+	} else if (seen && vport_is(vport, "held") && is_prepared_here(follow, name)) {
+		log_notice("vport %s does not arrive", name);
+		follow_call(follow, "migrate-rollback", json_pack("{s:s}", "vport", name), NULL);
+	}
+	return device && !seen;
 }
 
 static bool card_runs(const json_t *given)
@@ -479,21 +545,32 @@ static int follow_one_vport(struct round *round, const char *id, const json_t *g
 	struct task task = {id, given, vport, start, false};
 	char guest[SPEC_TAG_BYTES];
 
+	/* Only dfwd's file has the profile and the tags. It changes before or after the kernel. */
+	if (vport && !json_text(vport, "profile") && !follow->partial) {
+		round->again = true;
+		return fail(-EAGAIN, "dfwd is adding or removing vport %s",
+			    json_text(vport, "name"));
+	}
 	if (vport && !followed_id(follow, vport) && !follow->take_over)
 		return follow->partial
 			       ? 0
 			       : fail(-EEXIST,
 				      "an operator's vport, %s, has its MAC: see --take-over",
 				      json_text(vport, "name"));
-	if (vport)
-		watch_arrival(follow, vport, runs);
+	/* dfwd itself holds a vport for a guest that comes back, but does not fetch its flows. */
+	if (vport && watch_arrival(follow, vport, runs) && vport_is(vport, "held") && !place &&
+	    vport_is(vport_entry(vports_elsewhere(round), "id", id, NULL), "attached") &&
+	    !is_prepared_here(follow, json_text(vport, "name")))
+		prepare_arrival(follow, json_text(vport, "name"));
 	if (vport_is(vport, "held"))
 		return 0;
 	if (vport && must_make_anew(round, &task) && delete_followed(round, vport) == 0) {
-		json_object_update_new(start, json_pack("{s:s*, s:s*, s:O*}", "mode",
-							json_text(vport, "mode"), "share",
-							json_text(vport, "share"), "shared_ips",
-							json_object_get(vport, "shared_ips")));
+		if (is_same_card(vport, given))
+			json_object_update_new(start,
+					       json_pack("{s:s*, s:s*, s:O*}", "mode",
+							 json_text(vport, "mode"), "share",
+							 json_text(vport, "share"), "shared_ips",
+							 json_object_get(vport, "shared_ips")));
 		task.vport = NULL;
 	}
 	if (task.vport) {
@@ -509,10 +586,11 @@ static int follow_one_vport(struct round *round, const char *id, const json_t *g
 				    ?: foreign_vport(round, vports_elsewhere(round), given));
 	if (other && !runs)
 		return 1;
-	if (!runs && follow->tiers.texts[0] && *follow->tiers.texts[0] &&
-	    follow->vports.nr >= MAX_STOPPED)
-		return fail(-ENOSPC, "it gets its vport only when it runs: this host has %d",
-			    MAX_STOPPED);
+	/* A guest that is on its way still needs its vport where it is. */
+	if ((!runs || (!place && vport_is(other, "attached"))) &&
+	    !has_rule_sets(round, &task, runs))
+		return fail(-ENOSPC, "it has no vport yet: " HOST_IS_FULL,
+			    follow->vports.max_cards);
 	guest_of_id(id, guest);
 	task.isolated = !other && !is_host_vport(given) &&
 			(vport_entry(round->here, "isolated", guest, NULL) ||
@@ -555,6 +633,44 @@ static void note_rival(json_t *wanted, const json_t *rival)
 							 "rival_dev", dev));
 }
 
+/* Replaces a field of a wanted vport, and takes the reference of the value. */
+static void change_wanted(json_t *wanted, const char *key, json_t *value)
+{
+	json_t *vport = must_have(json_copy(json_object_get(wanted, "vport")));
+
+	if (json_object_set_new(vport, key, value) < 0 ||
+	    json_object_set_new(wanted, "vport", vport) < 0)
+		out_of_memory();
+}
+
+/* dfwd refuses an address that is shared and exclusive. The platform lets a card with "shared_ips"
+ * send only from those, so the other card yields. */
+static void yield_shared_addresses(json_t *all)
+{
+	_cleanup_json_ json_t *holders = json_object();
+	json_t *wanted, *address, *holder;
+	const char *id;
+	size_t i;
+
+	for (size_t yields = 0; yields < 2; yields++)
+		json_object_foreach (all, id, wanted) {
+			const json_t *vport = json_object_get(wanted, "vport");
+			const char *network = json_string_value(
+				json_array_get(json_object_get(vport, "networks"), 0));
+
+			json_array_foreach (json_object_get(vport, yields ? "ips" : "shared_ips"),
+					    i, address) {
+				holder = vport_entry(
+					holders, network ?: "", json_string_value(address),
+					yields ? NULL : json_object_get(wanted, "object"));
+				if (yields && holder)
+					json_object_set(wanted, "yields", holder);
+			}
+			if (json_text(wanted, "yields"))
+				change_wanted(wanted, "ips", json_array());
+		}
+}
+
 /* Returns round.wanted, and fills in round.guests. */
 static json_t *wanted_vports(const struct follow *follow, json_t *guests)
 {
@@ -573,6 +689,9 @@ static json_t *wanted_vports(const struct follow *follow, json_t *guests)
 				json_pack("{s:s, s:O}", "object", name, "vport", vport);
 			json_t *first = vport_entry(by_mac, "mac", card_mac(vport), NULL);
 
+			if (one && json_text(record, "unread"))
+				change_wanted(one, "fault",
+					      json_string("its object cannot be read"));
 			if (first && one) {
 				note_rival(first, one);
 				note_rival(one, first);
@@ -583,6 +702,7 @@ static json_t *wanted_vports(const struct follow *follow, json_t *guests)
 			limited |= vport_is(vport, "limited");
 		}
 	}
+	yield_shared_addresses(wanted);
 	if (limited)
 		announce_rate_limit(follow->instance);
 	return wanted;
@@ -600,9 +720,11 @@ static int delete_unwanted(struct round *round, const json_t *list)
 	json_array_foreach (list, i, vport) {
 		const char *id = followed_id(follow, vport);
 
-		if (!id || json_object_get(round->wanted, id) || follow->partial ||
-		    (is_isolated_vport(vport) &&
-		     json_object_get(round->guests, guest_of_id(id, guest))))
+		if (!id || json_object_get(round->wanted, id) || follow->partial)
+			continue;
+		watch_arrival(follow, vport, false);
+		if (is_isolated_vport(vport) &&
+		    json_object_get(round->guests, guest_of_id(id, guest)))
 			continue;
 		if (follow->leaves || is_host_vport(vport) || vport_is_idle(follow, vport))
 			r = r ?: delete_followed(round, vport);
@@ -623,6 +745,9 @@ static int settle_one_vport(struct round *round, const char *id, const json_t *w
 	if (r == 0 && json_text(wanted, "rival"))
 		r = fail(-ECANCELED, "%s has its MAC %s, too", json_text(wanted, "rival"),
 			 card_mac(json_object_get(wanted, "vport")));
+	if (r == 0 && json_text(wanted, "yields"))
+		r = fail(-ECANCELED, "%s has its address, too; its vport does without",
+			 json_text(wanted, "yields"));
 	if (r == 0 || r == -ECANCELED)
 		json_object_set(follow->vports.fine, id,
 				vport_entry(round->here, "id", id, NULL) ?: json_null());
@@ -654,11 +779,16 @@ static int settle_all_vports(struct round *round)
 	int r = 0;
 
 	json_object_clear(follow->vports.faults);
-	follow->vports.nr = count_followed(round);
-	/* A running guest has the first claim to a MAC, an address and a name. */
+	/* A running guest has the first claim to a MAC, an address and a name. But a card that
+	 * yields an address must let it go before that. */
 	json_object_foreach (round->wanted, id, one)
-		if (card_runs(json_object_get(one, "vport")) || json_object_set(later, id, one) < 0)
+		if (json_text(one, "yields") && vport_entry(round->here, "id", id, NULL))
 			r = r ?: settle_one_vport(round, id, one);
+	json_object_foreach (round->wanted, id, one)
+		if (!json_text(one, "yields") || !vport_entry(round->here, "id", id, NULL))
+			if (card_runs(json_object_get(one, "vport")) ||
+			    json_object_set(later, id, one) < 0)
+				r = r ?: settle_one_vport(round, id, one);
 	json_object_foreach (later, id, one)
 		r = r ?: settle_one_vport(round, id, one);
 	follow->vports.nr = count_followed(round);
@@ -691,17 +821,26 @@ int follow_vports(struct follow *follow)
 {
 	_cleanup_json_ json_t *guests = json_object();
 	_cleanup_json_ json_t *list = NULL, *wanted = wanted_vports(follow, guests);
-	_cleanup_json_ json_t *here = kept_vports(follow, wanted) ?: json_object();
+	_cleanup_json_ json_t *here = kept_vports(follow, wanted) ?: json_pack("{s:{}}", "ruled");
 	struct round round = {.follow = follow, .here = here, .wanted = wanted, .guests = guests};
 	int r = !here || !wanted || !guests ? -ENOMEM
 		: follow->vports.here	    ? 0
 					    : follow_call(follow, "vport-list", NULL, &list);
+	const char *name;
 	json_t *vport;
+	void *next;
 	size_t i;
 
+	if (follow->vports.max_cards && follow->tiers.equal) {
+		json_decref(follow->vports.ruled_for);
+		follow->vports.ruled_for = json_incref(wanted);
+	}
 	json_object_clear(follow->vports.fine);
 	json_array_foreach (list, i, vport)
 		list_vport(follow, here, vport, true);
+	json_object_foreach_safe (r == 0 ? follow->vports.seen : NULL, next, name, vport)
+		if (!vport_entry(here, "name", name, NULL))
+			json_object_del(follow->vports.seen, name);
 	if (r == 0) {
 		const int deleted = delete_unwanted(&round, list);
 
@@ -713,7 +852,7 @@ int follow_vports(struct follow *follow)
 		follow->vports.here = TAKE_PTR(here);
 		follow->vports.wanted = TAKE_PTR(wanted);
 	}
-	follow->vports.stale = r < 0;
+	follow->vports.stale = r < 0 || round.again;
 	return r;
 }
 

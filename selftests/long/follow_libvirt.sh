@@ -42,15 +42,53 @@ plugged() {
         vports_are '["web a enforcing", "web:1 a enforcing"]'
 }
 it "a card that is plugged in gets a vport" plugged
+# migrates FROM TO
 migrates() {
     local uuid
     uuid=$(ctl_on a -j vport show web | jq .uuid)
-    tells a migrate --live --persistent --undefinesource web \
-        "qemu+unix:///system?socket=$TMP/libvirt-b/run/libvirt-sock" "tcp://${HOST_ADDRESS[b]}" &&
-        vports_are '["web b enforcing", "web:1 b enforcing"]' &&
-        becomes a ".uuid == $uuid" vport show web && becomes a 'length == 0' vport list --local
+    tells "$1" migrate --live --persistent --undefinesource web \
+        "qemu+unix:///system?socket=$TMP/libvirt-$2/run/libvirt-sock" "tcp://${HOST_ADDRESS[$2]}" &&
+        vports_are "[\"web $2 enforcing\", \"web:1 $2 enforcing\"]" &&
+        becomes a ".uuid == $uuid and .tags.app == \"web\"" vport show web &&
+        becomes "$1" 'length == 0' vport list --local
 }
-it "the vports migrate with their guest" migrates
+it "the vports migrate with their guest" migrates a b
+
+hooks_are() { sed -i "s| exec [^ ]*| exec $1|" "$TMP"/libvirt-[ab]/etc/hooks/qemu; }
+# The migration is too slow to end. Meanwhile the source must keep the vports.
+aborted() {
+    tells b migrate-setspeed web 1 &&
+        background migration virsh_on b migrate --live web \
+            "qemu+unix:///system?socket=$TMP/libvirt-a/run/libvirt-sock" \
+            "tcp://${HOST_ADDRESS[a]}" &&
+        becomes a '.role == "prepared"' migrate status web:1 &&
+        tells b domjobabort web && becomes a 'length == 0' vport list --local && runs b web &&
+        tells b migrate-setspeed web 1000 &&
+        vports_are '["web b enforcing", "web:1 b enforcing"]'
+}
+unhooked() { hooks_are true && aborted; }
+it "without a hook, a migration that is aborted leaves the vports on its source" unhooked
+it "...and one that ends takes them along" migrates b a
+# A transient domain has no file before it starts, so that hook makes an operator's vport.
+transient() {
+    guest a new 02 && tells a undefine new && becomes a 'all(.name != "new")' vport list &&
+        tells a create "$TMP/new.xml" && guarded a new &&
+        becomes a '.followers[0].complaints | any(.text | test("take-over"))' status &&
+        stops a new && ctl_on a vport del new >/dev/null
+}
+OLD=$(git -C "$ROOT" log -1 --format=%h --grep='^Release 0\.2\.1$' 2>/dev/null)
+if [[ $OLD ]] && git -C "$ROOT" archive "$OLD" contrib/hooks | tar x -C "$TMP"; then
+    hooks_are "$TMP/contrib/hooks/libvirt"
+    it "the hook of 0.2.1 migrates the follower's vports" migrates a b
+    it "...and leaves them on the source after an abort" aborted
+    it "...and a vport of its own is named" transient
+    restarted() { stops b web && starts b web && guarded b web; }
+    it "...and starts a guest with the follower's vport" restarted
+else
+    skip "the hook of 0.2.1" "needs the repository's history"
+    migrates a b
+fi
+hooks_are "$ROOT/contrib/hooks/libvirt"
 twice() {
     stops b web && vports_are '["web b no device"]' &&
         virsh_on b dumpxml web >"$TMP/web.xml" && tells a define "$TMP/web.xml" && starts a web &&

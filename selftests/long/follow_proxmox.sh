@@ -62,6 +62,21 @@ aborted() {
         on b ip link del tap100i0 && becomes b 'length == 0' vport list --local && talks first
 }
 it "a migration that fails leaves the vport on its source" aborted
+# The follower of b has made a whole round since.
+seen_on_b() {
+    echo "net0: virtio=${VM_MAC[5]},bridge=br0" >"$PVE/nodes/b/qemu-server/105.conf" &&
+        becomes b 'length == 2' vport list --local && rm "$PVE/nodes/b/qemu-server/105.conf" &&
+        becomes b 'length == 1' vport list --local &&
+        becomes b 'tostring | test("105.net0") | not' policy show &&
+        becomes a '.followers[0].why == null' status && BEFORE=$(($(generation_of a) - 4))
+}
+# The hookscript prepares the vport before the tap comes.
+hooked() {
+    follow_on b --guest 100 "folder=$PVE" rules=guests && role_is prepared && cable_to b &&
+        becomes b '.[0].attached' vport list --local && seen_on_b &&
+        on b ip link del tap100i0 && becomes b 'length == 0' vport list --local && talks first
+}
+it "so does one that a hookscript has begun" hooked
 migrates() {
     cable_to b && role_is prepared && ip -n "${VM[1]}" link set to-a nomaster && runs_on b &&
         announces && talks first && mv "$PVE"/nodes/{a,b}/qemu-server/100.conf &&
@@ -77,6 +92,34 @@ cold() {
         opens "$WIRE" "${VM_IP[1]}" 7001
 }
 it "a guest that starts on another node has its vport there" cold
+
+# dfwd of b remembers the vport, and is first to see the tap.
+comes_back() {
+    kill -STOP "${FOLLOWERS[b]}" && cable_to b && becomes b '.[0].held' vport list --local
+    local status=$?
+    kill -CONT "${FOLLOWERS[b]}" && role_is prepared && on b ip link del tap100i0 &&
+        becomes b 'length == 0' vport list --local &&
+        becomes a '.phase == "none"' migrate status web && return $status
+}
+it "a migration back to an earlier node is prepared, too" comes_back
+# Each node makes the first round of a follower that has just started.
+new_rounds() {
+    for host in a b; do
+        follow_on $host --once "folder=$PVE" rules=guests >"$TMP/out" 2>&1 ||
+            because "$host: $(cat "$TMP/out")" || return 1
+    done
+}
+# moves FROM TO: the guest resumes after its configuration has moved, and its old tap goes last
+moves() {
+    cable_to "$2" && becomes "$2" '.role == "prepared"' migrate status web && new_rounds &&
+        talks second && mv "$PVE"/nodes/{"$1","$2"}/qemu-server/100.conf && new_rounds &&
+        talks second && ip -n "${VM[1]}" link set "to-$1" nomaster && runs_on "$2" && announces &&
+        talks second && new_rounds && talks second && on "$1" ip link del tap100i0 &&
+        becomes "$2" '.role == "active"' migrate status web && new_rounds &&
+        becomes "$1" 'length == 0' vport list --local && talks second
+}
+there_and_back() { talk second "$WIRE" "${VM_IP[1]}" 7001 && moves a b && moves b a; }
+it "followers that start anew at each step of a migration keep its connection" there_and_back
 
 squatter() {
     printf '%s\n' "name: squat" "net0: virtio=${VM_MAC[1]},bridge=br0" \
