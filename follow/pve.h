@@ -14,12 +14,13 @@
 #define PVE_MAX_RULES  (DFW_MAX_RULES / 2) /* one object can have no more */
 #define PVE_NODE_TAG   "dfw-node"
 #define PVE_DEVICE_TAG "dfw-device"
+#define PVE_ROUTER_TAG "dfw-router" /* this node routes the card's packets */
 
 /* How Proxmox VE treats the packets that a list of rules allows. */
 enum pve_list {
 	PVE_TRACKED,
-	PVE_OPEN, /* it tracks nothing there */
-	PVE_VNET, /* the card's own rules decide, too */
+	PVE_OPEN,    /* it tracks nothing there */
+	PVE_FORWARD, /* the card's own rules decide, too */
 };
 
 /* The files that concern all guests and nodes. */
@@ -33,6 +34,7 @@ struct pve_cluster {
 	const char *corosync;
 	const json_t *addresses; /* this host's: see pve_own_addresses() */
 	bool nftables;		 /* some node has the firewall for nftables */
+	bool masked;		 /* this node's firewall for iptables is switched off */
 };
 
 struct pve_guest {
@@ -42,16 +44,19 @@ struct pve_guest {
 	const char *configuration;
 	const char *rules;   /* NULL: its file cannot be read */
 	const char *network; /* its node's: see pve_node_network() */
+	bool nftables;	     /* its node has that firewall */
 };
 
 /* pve_guests.c: returns the object (follow.h) of a guest, or NULL without memory. */
 json_t *pve_guest_object(const struct pve_cluster *cluster, const struct pve_guest *guest);
-/* pve_sdn.c: returns {"vnets": {VNET: its network}, "sets": a text, "macs": {MAC: [addresses]}}.
+/* pve_sdn.c: returns {"vnets": {VNET: its network}, "sets": a text, "macs": {MAC: [addresses]},
+ * "subnets": {VNET: [prefixes]}}.
  * `running` is sdn/.running-config. If it is empty, `pending` counts: the texts of vnets.cfg and
  * subnets.cfg. `ipam` is pve-ipam-state.json. */
 json_t *pve_sdn(const char *running, const char *pending, const char *ipam);
 
-/* pve_nodes.c: returns the host's addresses, as [{"dev", "address", "bits"}]. */
+/* pve_nodes.c: returns the host's addresses, as [{"dev", "address", "bits", "forwards",
+ * "routes"}]. "routes": the host forwards there, and knows no other router on that device. */
 json_t *pve_own_addresses(void);
 /* pve_nodes.c: returns the network of a node's address, which Proxmox VE trusts for management. */
 const char *pve_node_network(struct firewall *scratch, const struct pve_cluster *cluster,
@@ -61,6 +66,13 @@ json_t *pve_node_object(const struct pve_cluster *cluster, const char *node, con
 
 /* pve_rules.c: returns the object of a VNet. `rules` is its file; NULL: that is too long. */
 json_t *pve_vnet_object(const struct pve_cluster *cluster, const char *vnet, const char *rules);
+/* pve_rules.c: returns the object for the packets that a node routes. `rules` is its host.fw, and
+ * `network` its pve_node_network(). */
+json_t *pve_router_object(const struct pve_cluster *cluster, const char *node, const char *rules,
+			  const char *network);
+/* pve_rules.c: returns the object that exempts the packets within a VNet from those rules. Its name
+ * must sort before the routers'. */
+json_t *pve_link_object(const char *network, const json_t *subnets);
 /* pve_rules.c: returns an object without vports and rules. */
 json_t *pve_object_new(void);
 /* pve_rules.c: adds the rules of a firewall that one card, node or VNet has filled, and its
@@ -68,8 +80,6 @@ json_t *pve_object_new(void);
  * With a NULL firewall the vports are denied. */
 void pve_add_rules(json_t *object, struct firewall *firewall, json_t *vports, const char *prefix,
 		   enum pve_list list);
-/* pve_rules.c: adds the remarks that an operator must know of. */
-void pve_add_complaints(json_t *object, const struct firewall *firewall);
 /* pve_rules.c: returns the name of the profile for these options. */
 json_t *pve_profile_name(const struct proxmox_card *card, bool guards_addresses);
 /* pve_rules.c: returns the object that has the profiles, and denies the vports without rules. */

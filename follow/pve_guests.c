@@ -5,7 +5,7 @@
 #include "addr.h"
 #include "pve.h"
 
-#define GUARDED_ADDRESSES (DFW_VPORT_ADDRESSES - 2) /* dfwd may add link-local ones */
+#define GUARDED_ENTRIES 256 /* each costs a pass over its set */
 
 /* "app-web" is the tag app=web. Each tag is also a key, with a value that release 0.2 can read. */
 static json_t *pve_tags(struct firewall *scratch, const char *text)
@@ -28,20 +28,24 @@ static json_t *pve_tags(struct firewall *scratch, const char *text)
 	return tags;
 }
 
+static void add_new_text(json_t *list, const char *text)
+{
+	const json_t *known;
+	size_t i;
+
+	json_array_foreach (list, i, known)
+		if (strcmp(json_string_value(known), text) == 0)
+			return;
+	json_array_append_new(list, json_string(text));
+}
+
 static void add_new_address(json_t *ips, const char *text)
 {
 	char tidy[ADDR_TEXT_LEN];
 	struct dfw_addr address;
-	const json_t *known;
-	size_t i;
 
-	if (!text || addr_parse(text, &address) < 0)
-		return;
-	addr_format(&address, tidy);
-	json_array_foreach (ips, i, known)
-		if (strcmp(json_string_value(known), tidy) == 0)
-			return;
-	json_array_append_new(ips, json_string(tidy));
+	if (text && addr_parse(text, &address) == 0)
+		add_new_text(ips, addr_format(&address, tidy));
 }
 
 /* The addresses of a container, of cloud-init, and of SDN's IPAM. */
@@ -59,33 +63,79 @@ static json_t *configured_addresses(struct firewall *scratch, const struct pve_c
 	return ips;
 }
 
-/* Returns the addresses of a set ipfilter-netN for dfw's guard, which also checks ARP. NULL: the
- * guard cannot hold them, so only the rule filters. */
-static json_t *guarded_addresses(const struct import_group *set)
+struct guarded {
+	json_t *ips;
+	bool v6;
+};
+
+static void add_guarded_prefix(void *data, number first, unsigned int bits)
 {
-	_cleanup_json_ json_t *ips = json_array();
+	const struct guarded *guarded = data;
+	const struct dfw_addr address = address_of_number(first, guarded->v6);
+	const unsigned int byte = (unsigned int)(first >> (guarded->v6 ? 120 : 24));
+	char text[PREFIX_TEXT_LEN];
 
-	if (!set || set->entries.nr > GUARDED_ADDRESSES)
-		return NULL;
-	for (size_t i = 0; i < set->entries.nr; i++) {
+	/* No packet comes from these. */
+	if (!first || byte == 255 || (!guarded->v6 && (!byte || byte == 127 || byte >> 4 == 14)))
+		return;
+	bits += guarded->v6 ? 0 : DFW_V4_PREFIX_BITS;
+	if (json_array_size(guarded->ips) <= DFW_VPORT_ADDRESSES)
+		add_new_text(guarded->ips, bits == DFW_ADDR_BITS
+						   ? addr_format(&address, text)
+						   : prefix_format(&address, bits, text));
+}
+
+/* Returns the addresses of a set ipfilter-netN for dfw's guard, which also checks ARP and ND. NULL:
+ * no vport can have them, so only the rule filters. */
+static json_t *guarded_addresses(struct firewall *firewall, struct import_group *set,
+				 const char *place, unsigned int card)
+{
+	_cleanup_json_ json_t *ips = must_have(json_array());
+	size_t i, tries = 0;
+
+	group_settle(&firewall->arena, set);
+	for (i = 0; i < set->entries.nr && tries <= GUARDED_ENTRIES; i++) {
 		const struct set_entry *entry = &set->entries.items[i];
-		const struct dfw_addr low =
-			address_of_number(entry->range.low, entry->family == FAMILY_V6);
-		number hosts = entry->range.high - entry->range.low;
-		uint32_t bits = DFW_ADDR_BITS;
-		char text[PREFIX_TEXT_LEN];
+		struct guarded guarded = {ips, entry->family == FAMILY_V6};
 
-		if (entry->excluded || (hosts & (hosts + 1)) || (entry->range.low & hosts))
+		if (entry->excluded)
+			continue;
+		if (!entry->range.low && entry->range.high >> (guarded.v6 ? 120 : 24)) {
+			remark(firewall, RANK_WIDER, place,
+			       "ipfilter-net%u begins at zero, so it limits neither ARP nor ND",
+			       card);
 			return NULL;
-		for (; hosts; hosts >>= 1)
-			bits--;
-		prefix_format(&low, bits, text);
-		if (bits == DFW_ADDR_BITS)
-			add_new_address(ips, text);
-		else
-			json_array_append_new(ips, json_string(text));
+		}
+		ranges_prefixes(ranges_both(&firewall->arena, &set->addresses[guarded.v6],
+					    ranges_of(&firewall->arena, entry->range.low,
+						      entry->range.high)),
+				guarded.v6 ? 128 : 32, add_guarded_prefix, &guarded);
+		tries = json_array_size(ips) > DFW_VPORT_ADDRESSES ? SIZE_MAX : tries + 1;
 	}
+	if (tries > GUARDED_ENTRIES)
+		remark(firewall, RANK_NARROWER, place,
+		       "ipfilter-net%u: the card can send from only %d of its addresses and "
+		       "prefixes",
+		       card, DFW_VPORT_ADDRESSES);
+	json_array_remove(ips, DFW_VPORT_ADDRESSES);
 	return TAKE_PTR(ips);
+}
+
+static bool node_routes_for(const struct pve_cluster *cluster, struct firewall *scratch,
+			    const char *net)
+{
+	const char *bridge = card_setting(scratch, net, "bridge");
+	const char *tag = card_setting(scratch, net, "tag");
+	const char *devices =
+		*tag ? import_text(scratch, "%s.%s %sv%s", bridge, tag, bridge, tag) : bridge;
+	const json_t *one;
+	size_t i;
+
+	json_array_foreach (cluster->addresses, i, one)
+		if (json_is_true(json_object_get(one, "routes")) &&
+		    word_listed(devices, json_text(one, "dev")))
+			return true;
+	return false;
 }
 
 /* A card without a tag gets all VLANs of its bridge. Only an unfiltered one keeps that. */
@@ -127,22 +177,27 @@ static bool add_card_rules(json_t *object, json_t *vport, const struct pve_clust
 					    .own = readable ? guest->rules : "",
 					    .id = guest->id,
 					    .network = guest->network,
-					    .nftables = cluster->nftables,
+					    .nftables = guest->nftables,
 					    .max_rules = PVE_MAX_RULES / cards};
 	struct proxmox_card options = read_proxmox_card(&firewall, &files, card, net);
-	json_t *guarded = guarded_addresses(options.ipfilter);
+	json_t *guarded =
+		options.ipfilter
+			? guarded_addresses(&firewall, options.ipfilter,
+					    import_text(&firewall, "%s.fw", guest->id), card)
+			: NULL;
 
 	options.filtered |= !readable;
 	json_object_set_new(vport, "profile", pve_profile_name(&options, guarded));
-	json_object_set_new(json_object_get(vport, "fallback"), "profile",
-			    pve_profile_name(&options, false));
+	/* An ipfilter lets the card use its addresses, but forbids them to no other sender. */
+	json_object_set_new(vport, "shared_ips", guarded ?: json_array());
 	if (guarded)
-		json_object_set_new(vport, "ips", guarded);
-	else if (options.ipfilter)
-		remark(&firewall, RANK_WIDER, import_text(&firewall, "%s.fw", guest->id),
-		       "ipfilter-net%u does not limit ARP and ND: it has exceptions, or more than "
-		       "%d entries",
-		       card, GUARDED_ADDRESSES);
+		json_object_set_new(vport, "ips", json_array());
+	if (options.ips && cluster->masked)
+		json_object_set_new(vport, "fault",
+				    json_string("`ips: 1` needs pve-firewall, which is masked"));
+	if (cluster->nftables && node_routes_for(cluster, &firewall, net))
+		json_object_set_new(json_object_get(vport, "tags"), PVE_ROUTER_TAG,
+				    json_string(cluster->node));
 	pve_add_rules(object, readable ? &firewall : NULL,
 		      json_pack("{s:{s:s, s:O}}", "tag", "key", FOLLOW_ID_TAG, "value",
 				json_object_get(vport, "id")),

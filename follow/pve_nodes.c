@@ -7,8 +7,10 @@
 #include <netdb.h>
 
 #include "addr.h"
+#include "file.h"
 #include "pve.h"
 
+#define PROC_BYTES     4096 /* the default route is the first */
 #define COROSYNC_PORTS "-p udp -dport 5404:5405"
 
 /* With nftables these come before the rules of the files. */
@@ -41,6 +43,34 @@ static bool socket_address_text(const struct sockaddr *address, char text[NI_MAX
 			   NI_NUMERICHOST) == 0;
 }
 
+/* Whether a file of /proc has the text. */
+static bool proc_has(const char *path, const char *text)
+{
+	_cleanup_free_ char *data = NULL;
+	size_t bytes;
+
+	return file_read(path, PROC_BYTES, &data, &bytes) == 0 && strstr(data, text);
+}
+
+static json_t *own_address_json(const struct ifaddrs *one, const char *address)
+{
+	const int bytes = (int)strcspn(one->ifa_name, ":");
+	char setting[64], route[IF_NAMESIZE + 16];
+	bool forwards;
+
+	snprintf(setting, sizeof(setting), "/proc/sys/net/ipv4/conf/%.*s/forwarding", bytes,
+		 one->ifa_name);
+	snprintf(route, sizeof(route), "\n%.*s\t00000000\t", bytes, one->ifa_name);
+	forwards =
+		strncmp(address, "fe80:", 5) != 0 &&
+		proc_has(strchr(address, ':') ? "/proc/sys/net/ipv6/conf/all/forwarding" : setting,
+			 "1");
+	return json_pack("{s:s#, s:s%, s:i, s:b, s:b}", "dev", one->ifa_name, bytes, "address",
+			 address, strcspn(address, "%"), "bits", netmask_bits(one->ifa_netmask),
+			 "forwards", forwards, "routes",
+			 forwards && !proc_has("/proc/net/route", route));
+}
+
 json_t *pve_own_addresses(void)
 {
 	struct ifaddrs *all;
@@ -55,11 +85,7 @@ json_t *pve_own_addresses(void)
 		if (!(one->ifa_flags & IFF_LOOPBACK) && one->ifa_netmask &&
 		    socket_address_text(one->ifa_addr, text) &&
 		    (strncmp(text, "fe80:", 5) != 0 || strncmp(one->ifa_name, "vmbr", 4) == 0))
-			json_array_append_new(list,
-					      json_pack("{s:s%, s:s%, s:i}", "dev", one->ifa_name,
-							strcspn(one->ifa_name, ":"), "address",
-							text, strcspn(text, "%"), "bits",
-							netmask_bits(one->ifa_netmask)));
+			json_array_append_new(list, own_address_json(one, text));
 	freeifaddrs(all);
 	return list;
 }
@@ -212,12 +238,11 @@ static json_t *pve_tag_is(const char *key, const char *value)
 	return json_pack("{s:s, s:s}", "key", key, "value", value);
 }
 
-/* Adds the rules for each device that a rule names, and for all others. Returns whether the node
- * filters. */
+/* Adds the rules for each device that a rule names, and for all others. `devices` gets those names.
+ * Returns whether the node filters. */
 static bool add_node_rules(json_t *object, const struct proxmox_files *files, const char *node,
-			   const char *implied)
+			   const char *implied, json_t *devices)
 {
-	_cleanup_json_ json_t *devices = json_object();
 	_cleanup_json_ json_t *others = json_pack("[o]", pve_tag_is(PVE_NODE_TAG, node));
 	_cleanup_json_ json_t *plain = card_vport_name(node, 0);
 	const char *device;
@@ -247,7 +272,21 @@ static bool add_node_rules(json_t *object, const struct proxmox_files *files, co
 	return filters;
 }
 
-static void add_node_vports(json_t *object, const char *node, const json_t *addresses)
+/* Returns the name that the rules have for a device. It may be an alternative name. */
+static const char *name_in_rules(json_t *devices, const char *dev)
+{
+	const unsigned int index = json_object_get(devices, dev) ? 0 : if_nametoindex(dev);
+	const char *name;
+	json_t *value;
+
+	json_object_foreach (index ? devices : NULL, name, value)
+		if (if_nametoindex(name) == index)
+			return name;
+	return dev;
+}
+
+static void add_node_vports(json_t *object, const char *node, const json_t *addresses,
+			    json_t *devices)
 {
 	_cleanup_json_ json_t *done = json_object();
 	const json_t *one;
@@ -266,7 +305,7 @@ static void add_node_vports(json_t *object, const char *node, const json_t *addr
 						"name", card_vport_name(name, 0), "id", name,
 						"place", "here", "type", "host", "dev", dev,
 						"profile", "pve-open", "tags", PVE_NODE_TAG, node,
-						PVE_DEVICE_TAG, dev));
+						PVE_DEVICE_TAG, name_in_rules(devices, dev)));
 	}
 }
 
@@ -284,16 +323,11 @@ json_t *pve_node_object(const struct pve_cluster *cluster, const char *node, con
 	const char *implied =
 		files.nftables ? implied_by_nftables
 			       : implied_rules(&scratch, cluster, members, node, files.network);
+	_cleanup_json_ json_t *devices = json_object();
 	json_t *object = pve_object_new();
 
-	if (add_node_rules(object, &files, node, implied) && cluster->filters_node &&
+	if (add_node_rules(object, &files, node, implied, devices) && cluster->filters_node &&
 	    strcmp(node, cluster->node) == 0)
-		add_node_vports(object, node, cluster->addresses);
-	/* The firewall for iptables ignores the rules for routed packets. */
-	if (files.nftables) {
-		read_proxmox_forward(&scratch, "host.fw", rules);
-		read_proxmox_forward(&scratch, "cluster.fw", cluster->rules);
-	}
-	pve_add_complaints(object, &scratch);
+		add_node_vports(object, node, cluster->addresses, devices);
 	return object;
 }

@@ -3,11 +3,18 @@
 #include <limits.h>
 #include <net/if.h>
 
+#include <dfw/maps.h>
+
 #include "api/model/links.h"
 #include "clock.h"
 #include "pve.h"
 
 #define ADDRESSES_NS (5 * SECOND_NS)
+#define EDITOR_MS    200 /* see patience_ns */
+/* A masked unit is an empty file, or a link to /dev/null. */
+#define PVE_UNIT "/etc/systemd/system/pve-firewall.service"
+/* A card takes two rule sets, and two more during a change. An eighth is left for the operator. */
+#define PVE_MAX_CARDS (DFW_MAX_RULESETS / 4 * 7 / 8)
 
 static const char *const pve_patterns[] = {
 	".members",	      "corosync.conf",		"firewall/*.fw",
@@ -19,7 +26,7 @@ struct pve {
 	struct follow *follow;
 	struct arena arena;
 	const char *folder;
-	const char *patterns[ARRAY_SIZE(pve_patterns) + 1];
+	const char *patterns[ARRAY_SIZE(pve_patterns) + 2];
 	struct platform_files files;
 	json_t *addresses;
 	uint64_t addresses_ns;
@@ -29,13 +36,15 @@ struct pve {
 	struct firewall scratch;
 	struct pve_cluster cluster;
 	json_t *sdn;
-	json_t *networks; /* node: pve_node_network() */
-	json_t *shared;	  /* the inputs of every object */
+	json_t *nodes;	/* node: {"network": see pve_node_network(), "nftables"} */
+	json_t *shared; /* the inputs of every object */
 };
 
 static int pve_open(struct follow *follow, void **state)
 {
 	struct pve *pve = *state = calloc(1, sizeof(*pve));
+	const char *cards = follow_setting(follow, "cards", NULL);
+	uint64_t max = PVE_MAX_CARDS;
 	size_t i;
 
 	if (!pve)
@@ -46,8 +55,14 @@ static int pve_open(struct follow *follow, void **state)
 		return fail(-EINVAL, "folder=%s: it has an odd name", pve->folder);
 	if (!word_listed("all guests none", follow_setting(follow, "rules", "all")))
 		return fail(-EINVAL, "rules: give all, guests or none");
+	if (cards && (plain_number(cards, PVE_MAX_CARDS, &max) < 0 || !max))
+		return fail(-EINVAL, "cards: give a number from 1 to %d", PVE_MAX_CARDS);
+	if (strcmp(follow_setting(follow, "rules", "all"), "none") != 0)
+		follow_limit_cards(follow, max);
+	pve->files.patience_ns = EDITOR_MS * (SECOND_NS / 1000);
 	for (i = 0; i < ARRAY_SIZE(pve_patterns); i++)
 		pve->patterns[i] = arena_printf(&pve->arena, "%s/%s", pve->folder, pve_patterns[i]);
+	pve->patterns[i] = PVE_UNIT;
 	return 0;
 }
 
@@ -132,32 +147,48 @@ static int read_pve_cluster(struct pve *pve)
 		.corosync = pve_text(pve, "corosync.conf"),
 		.addresses = pve->addresses,
 		.nftables = some_node_has_nftables(pve),
+		.masked = !*json_text_or(pve->files.texts, PVE_UNIT, "none"),
 	};
-	pve->networks = must_have(json_object());
-	pve->shared =
-		must_have(json_pack("[s, O?, O, b]", node, pve_file(pve, "firewall/cluster.fw"),
-				    pve->sdn, pve->cluster.nftables));
+	pve->nodes = must_have(json_object());
+	pve->shared = must_have(
+		json_pack("[s, O?, O, O, b, b]", node, pve_file(pve, "firewall/cluster.fw"),
+			  pve->sdn, pve->addresses, pve->cluster.nftables, pve->cluster.masked));
 	return 0;
 }
 
 /* ---- Objects --------------------------------------------------------------------------------- */
 
+static const char *host_rules(struct pve *pve, const char *node)
+{
+	return pve_text(pve, import_text(&pve->scratch, "nodes/%s/host.fw", node));
+}
+
+/* Returns the node's entry of pve.nodes, or NULL if rules are not followed. */
+static json_t *pve_node_facts(struct pve *pve, const char *node)
+{
+	if (pve->cluster.rules && !json_object_get(pve->nodes, node))
+		json_object_set_new(
+			pve->nodes, node,
+			json_pack("{s:s, s:b}", "network",
+				  pve_node_network(&pve->scratch, &pve->cluster, node), "nftables",
+				  proxmox_uses_nftables(&pve->scratch, host_rules(pve, node))));
+	return json_object_get(pve->nodes, node);
+}
+
 static void put_pve_guest(struct pve *pve, struct pve_guest *guest, json_t *configuration)
 {
 	json_t *rules = pve_file(pve, import_text(&pve->scratch, "firewall/%s.fw", guest->id));
 	const char *name = import_text(&pve->scratch, "guest %s", guest->id);
+	json_t *node = pve_node_facts(pve, guest->node);
 
 	pve->found = true;
 	guest->configuration = json_string_value(configuration);
 	guest->rules = rules ? json_string_value(rules) : "";
-	if (pve->cluster.rules && !json_object_get(pve->networks, guest->node))
-		json_object_set_new(
-			pve->networks, guest->node,
-			json_string(pve_node_network(&pve->scratch, &pve->cluster, guest->node)));
-	guest->network = json_text(pve->networks, guest->node);
+	guest->network = json_text(node, "network");
+	guest->nftables = json_is_true(json_object_get(node, "nftables"));
 	if (!follow_unchanged(pve->follow, name,
-			      json_pack("[O, O, O?, s?, b, b]", pve->shared, configuration, rules,
-					guest->network, guest->container,
+			      json_pack("[O, O, O?, O?, b, b]", pve->shared, configuration, rules,
+					node, guest->container,
 					!strcmp(guest->node, pve->cluster.node))))
 		follow_put(pve->follow, name,
 			   guest->configuration ? pve_guest_object(&pve->cluster, guest) : NULL);
@@ -166,16 +197,21 @@ static void put_pve_guest(struct pve *pve, struct pve_guest *guest, json_t *conf
 static void put_pve_node(struct pve *pve, const char *node)
 {
 	json_t *rules = pve_file(pve, import_text(&pve->scratch, "nodes/%s/host.fw", node));
+	_cleanup_json_ json_t *inputs =
+		json_pack("[O, O?, O?, O?]", pve->shared, rules, pve_file(pve, ".members"),
+			  pve_file(pve, "corosync.conf"));
 	const char *name = import_text(&pve->scratch, "node %s", node);
+	const char *text = json_is_null(rules) ? NULL : host_rules(pve, node);
 
-	if (!follow_unchanged(pve->follow, name,
-			      json_pack("[O, O?, O?, O?, O]", pve->shared, rules,
-					pve_file(pve, ".members"), pve_file(pve, "corosync.conf"),
-					pve->addresses)))
+	if (!follow_unchanged(pve->follow, name, json_incref(inputs)))
 		follow_put(pve->follow, name,
-			   json_is_null(rules) ? NULL
-					       : pve_node_object(&pve->cluster, node,
-								 json_string_value(rules) ?: ""));
+			   text ? pve_node_object(&pve->cluster, node, text) : NULL);
+	name = import_text(&pve->scratch, "router %s", node);
+	if (!follow_unchanged(pve->follow, name, json_incref(inputs)))
+		follow_put(pve->follow, name,
+			   text ? pve_router_object(&pve->cluster, node, text,
+						    json_text(pve_node_facts(pve, node), "network"))
+				: NULL);
 }
 
 static void put_pve_vnet(struct pve *pve, const char *vnet, json_t *rules)
@@ -215,7 +251,21 @@ static void end_pve_pass(struct pve *pve)
 	pve->scratch = (struct firewall){};
 	json_decref(TAKE_PTR(pve->sdn));
 	json_decref(TAKE_PTR(pve->shared));
-	json_decref(TAKE_PTR(pve->networks));
+	json_decref(TAKE_PTR(pve->nodes));
+}
+
+/* Only a node with nftables has rules for routed packets. */
+static void put_pve_links(struct pve *pve)
+{
+	const json_t *subnets = json_object_get(pve->sdn, "subnets");
+	const char *vnet;
+	json_t *network;
+
+	json_object_foreach (json_object_get(pve->sdn, "vnets"), vnet, network)
+		if (pve->cluster.nftables && json_array_size(json_object_get(subnets, vnet)))
+			follow_put(pve->follow, import_text(&pve->scratch, "link %s", vnet),
+				   pve_link_object(json_string_value(network),
+						   json_object_get(subnets, vnet)));
 }
 
 static int put_pve_objects(struct pve *pve)
@@ -225,9 +275,12 @@ static int put_pve_objects(struct pve *pve)
 	json_t *text;
 
 	json_object_foreach (r == 0 ? pve->files.texts : NULL, path, text)
-		put_pve_file(pve, path + strlen(pve->folder) + 1, text);
-	if (r == 0 && pve->cluster.rules)
+		if (strcmp(path, PVE_UNIT) != 0)
+			put_pve_file(pve, path + strlen(pve->folder) + 1, text);
+	if (r == 0 && pve->cluster.rules) {
 		follow_put(pve->follow, "cluster", pve_common_object());
+		put_pve_links(pve);
+	}
 	if (r == 0)
 		follow_sweep(pve->follow);
 	end_pve_pass(pve);
@@ -240,7 +293,8 @@ static int pve_read(struct follow *follow, void *state)
 	struct pve *pve = state;
 	int r = platform_files_scan(&pve->files, pve->patterns);
 
-	(void)follow;
+	if (json_object_size(pve->files.held))
+		follow_wake_in(follow, EDITOR_MS);
 	if (r == 0 && monotonic_ns() >= pve->addresses_ns) {
 		json_t *addresses = pve_own_addresses();
 
@@ -337,7 +391,7 @@ static int pve_setup(struct follow *follow, void *state)
 
 const struct follow_reader proxmox_follower = {
 	.name = "proxmox",
-	.settings = "folder node rules profile",
+	.settings = "folder node rules profile cards",
 	.open = pve_open,
 	.read = pve_read,
 	.close = pve_close,

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Puts the importer's rules into the follower's tiers: "proxmox" has the rules of the files, and
- * "proxmox-policy" their policy_in and policy_out. "proxmox-vnet" comes before both. */
+ * "proxmox-policy" their policy_in and policy_out. "proxmox-routed" and "proxmox-vnet" come
+ * before both. */
 #include <netinet/in.h>
 #include <sodium.h>
 
@@ -10,10 +11,14 @@
 /* The bits of a profile's number. */
 enum { MACFILTER = 1, RADV = 2, DHCP = 4, IPFILTER = 8, PVE_PROFILES = 16 };
 
+enum pve_order { ORDER_ROUTED = -2, ORDER_VNET };
+
+/* The vports in quarantine get none of these tiers, so they all share their rule sets. */
 static json_t *pve_tier(const char *name, int order)
 {
-	return json_pack("{s:s, s:i, s:[{s:{s:s, s:s}}], s:[]}", "name", name, "order", order,
-			 "applied_to", "tag", "key", FOLLOW_TAG, "value", "proxmox", "rules");
+	return json_pack("{s:s, s:i, s:[{s:{s:[{s:s, s:s}, {s:{s:s}}]}}], s:[]}", "name", name,
+			 "order", order, "applied_to", "tag", "and", "key", FOLLOW_TAG, "value",
+			 "proxmox", "not", "key", POLICY_QUARANTINE, "rules");
 }
 
 static json_t *pve_policy_new(void)
@@ -192,7 +197,7 @@ static void adopt_imported(json_t *policy, const json_t *imported, json_t *vport
 			const bool policy_rule =
 				strncmp(name, PROXMOX_POLICY, strlen(PROXMOX_POLICY)) == 0;
 			const bool last =
-				list != PVE_VNET && (policy_rule || strcmp(name, "rest") == 0);
+				list != PVE_FORWARD && (policy_rule || strcmp(name, "rest") == 0);
 
 			rename_references(json_object_get(rule, "from"), "group", groups);
 			rename_references(json_object_get(rule, "to"), "group", groups);
@@ -204,7 +209,7 @@ static void adopt_imported(json_t *policy, const json_t *imported, json_t *vport
 								       json_text(rule, "direction"),
 								       name + policy_rule),
 							  "applied_to", vports)));
-			if (list == PVE_VNET && strcmp(json_text(rule, "action"), "allow") == 0)
+			if (list == PVE_FORWARD && strcmp(json_text(rule, "action"), "allow") == 0)
 				json_object_set_new(rule, "action", must_have(json_string("pass")));
 			before = icmp_rule_before(rule, list == PVE_OPEN);
 			if (before)
@@ -213,7 +218,8 @@ static void adopt_imported(json_t *policy, const json_t *imported, json_t *vport
 		}
 }
 
-void pve_add_complaints(json_t *object, const struct firewall *firewall)
+/* Adds the remarks that an operator must know of. */
+static void pve_add_complaints(json_t *object, const struct firewall *firewall)
 {
 	for (size_t i = 0; i < firewall->remarks.nr; i++) {
 		const struct remark *one = &firewall->remarks.items[i];
@@ -246,6 +252,16 @@ void pve_add_rules(json_t *object, struct firewall *firewall, json_t *vports, co
 		pve_add_complaints(object, firewall);
 }
 
+/* ---- Forwarded packets ----------------------------------------------------------------------- */
+
+/* Returns an object whose rules are in one tier before those of the cards. */
+static json_t *forward_object_new(const char *tier, int order)
+{
+	return must_have(json_pack("{s:[], s:{s:[], s:[], s:[o]}, s:{s:[o]}}", "complaints",
+				   "policy", "groups", "services", "tiers", pve_tier(tier, order),
+				   "fallback", "tiers", pve_tier(tier, order)));
+}
+
 json_t *pve_vnet_object(const struct pve_cluster *cluster, const char *vnet, const char *rules)
 {
 	const char *network = json_text(json_object_get(cluster->sdn, "vnets"), vnet);
@@ -258,17 +274,70 @@ json_t *pve_vnet_object(const struct pve_cluster *cluster, const char *vnet, con
 					    .max_rules = PVE_MAX_RULES};
 	json_t *object;
 
-	if (!network || !(read_proxmox_vnet(&firewall, &files) || !rules))
+	if (!network || !(read_proxmox_forward(&firewall, &files, false) || !rules))
 		return json_object();
 	if (!cluster->nftables)
 		return json_pack("{s:[s+]}", "complaints", vnet,
 				 ".fw: has no effect: Proxmox VE ignores it without `nftables: 1`");
-	object = must_have(json_pack("{s:[], s:{s:[], s:[], s:[o]}, s:{s:[o]}}", "complaints",
-				     "policy", "groups", "services", "tiers",
-				     pve_tier("proxmox-vnet", -1), "fallback", "tiers",
-				     pve_tier("proxmox-vnet", -1)));
+	object = forward_object_new("proxmox-vnet", ORDER_VNET);
 	pve_add_rules(object, rules ? &firewall : NULL, json_pack("{s:s}", "network", network),
-		      vnet, PVE_VNET);
+		      vnet, PVE_FORWARD);
+	return object;
+}
+
+/* No vport of a node sees the packets that it routes, so the guests' vports judge them. */
+json_t *pve_router_object(const struct pve_cluster *cluster, const char *node, const char *rules,
+			  const char *network)
+{
+	_cleanup_(firewall_free) struct firewall firewall = {};
+	_cleanup_json_ json_t *plain = card_vport_name(node, 0);
+	const struct proxmox_files files = {.cluster = cluster->rules,
+					    .sdn = json_text(cluster->sdn, "sets"),
+					    .own = rules,
+					    .id = "host",
+					    .network = network,
+					    .nftables = true,
+					    .max_rules = PVE_MAX_RULES};
+	bool forwards = false;
+	json_t *object, *one;
+	size_t i;
+
+	if (!proxmox_uses_nftables(&firewall, rules) ||
+	    !read_proxmox_forward(&firewall, &files, true))
+		return json_object();
+	json_array_foreach (cluster->addresses, i, one)
+		forwards |= json_is_true(json_object_get(one, "forwards"));
+	if (forwards && strcmp(node, cluster->node) == 0)
+		remark(&firewall, RANK_WIDER, "host.fw",
+		       "the rules FORWARD hold only for the guests with the tag " PVE_ROUTER_TAG
+		       ": other routed packets need Proxmox VE's own firewall");
+	object = forward_object_new("proxmox-routed", ORDER_ROUTED);
+	pve_add_rules(object, &firewall,
+		      json_pack("{s:{s:s, s:s}}", "tag", "key", PVE_ROUTER_TAG, "value", node),
+		      import_text(&firewall, "%.12s", json_string_value(plain)), PVE_FORWARD);
+	return object;
+}
+
+json_t *pve_link_object(const char *network, const json_t *subnets)
+{
+	static const char *const unrouted[] = {"0.0.0.0", "255.255.255.255", "224.0.0.0/4",
+					       "fe80::/10", "ff00::/8"};
+	_cleanup_json_ json_t *near = json_array(), *plain = card_vport_name(network, 0);
+	json_t *object = forward_object_new("proxmox-routed", ORDER_ROUTED), *prefix;
+	size_t i;
+
+	for (i = 0; i < ARRAY_SIZE(unrouted); i++)
+		json_array_append_new(near, json_pack("{s:s}", "address", unrouted[i]));
+	json_array_foreach (subnets, i, prefix)
+		json_array_append_new(near, json_pack("{s:O}", "address", prefix));
+	for (size_t out = 0; out < 2; out++)
+		append_pve_rule(
+			json_object_get(object, "policy"), 0,
+			json_pack("{s:o, s:s, s:s, s:O, s:[{s:s}]}", "name",
+				  json_sprintf("%.40s.%s.unrouted", json_string_value(plain),
+					       out ? "out" : "in"),
+				  "action", "pass", "direction", out ? "out" : "in",
+				  out ? "to" : "from", near, "applied_to", "network", network));
 	return object;
 }
 

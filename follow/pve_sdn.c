@@ -41,17 +41,21 @@ static void sdn_set_add(struct firewall *scratch, json_t *sets, const char *owne
 }
 
 /* A subnet's id is "ZONE-10.0.0.0-24". */
-static void add_sdn_subnet(struct firewall *scratch, json_t *sets, const char *id,
+static void add_sdn_subnet(struct firewall *scratch, json_t *sets, json_t *subnets, const char *id,
 			   const json_t *subnet)
 {
 	const char *vnet = json_text_or(subnet, "vnet", ""),
 		   *gateway = json_text(subnet, "gateway");
 	char *prefix = arena_strdup(&scratch->arena, strchr(id, '-') ? strchr(id, '-') + 1 : id);
+	struct dfw_addr address;
 	const json_t *range;
+	uint32_t bits;
 	size_t i;
 
 	if (strchr(prefix, '-'))
 		*strchr(prefix, '-') = '/';
+	if (prefix_parse(prefix, &address, &bits) == 0)
+		json_array_append_new(json_object_get(subnets, vnet), json_string(prefix));
 	sdn_set_add(scratch, sets, vnet, "all", prefix);
 	sdn_set_add(scratch, sets, vnet, "gateway", gateway);
 	sdn_set_add(scratch, sets, vnet, "no-gateway", prefix);
@@ -112,19 +116,21 @@ json_t *pve_sdn(const char *running, const char *pending, const char *ipam)
 	_cleanup_json_ json_t *config =
 		json_loads(running, 0, NULL) ?: sdn_sections(&scratch, pending);
 	_cleanup_json_ json_t *addresses = json_loads(ipam, 0, NULL), *sets = json_object();
-	json_t *vnets = json_object(), *macs = json_object(), *one, *subnet;
+	json_t *vnets = json_object(), *macs = json_object(), *subnets = json_object();
+	json_t *one, *subnet;
 	const char *id, *prefix;
 
 	json_object_foreach (json_object_get(json_object_get(config, "vnets"), "ids"), id, one) {
 		json_object_set_new(vnets, id, json_pack("s++", json_text(one, "zone"), "/", id));
+		json_object_set_new(subnets, id, json_array());
 		for (size_t i = 0; i < ARRAY_SIZE(kinds); i++)
 			sdn_set_add(&scratch, sets, id, kinds[i], NULL);
 	}
 	json_object_foreach (json_object_get(json_object_get(config, "subnets"), "ids"), id, one)
-		add_sdn_subnet(&scratch, sets, id, one);
+		add_sdn_subnet(&scratch, sets, subnets, id, one);
 	json_object_foreach (json_object_get(addresses, "zones"), id, one)
 		json_object_foreach (json_object_get(one, "subnets"), prefix, subnet)
 			add_ipam_subnet(&scratch, sets, macs, subnet);
-	return must_have(json_pack("{s:o, s:o, s:o}", "vnets", vnets, "sets", sdn_sets_text(sets),
-				   "macs", macs));
+	return must_have(json_pack("{s:o, s:o, s:o, s:o}", "vnets", vnets, "sets",
+				   sdn_sets_text(sets), "macs", macs, "subnets", subnets));
 }

@@ -34,6 +34,7 @@ struct line {
 
 struct file {
 	const char *machine; /* "100"; "" for cluster.fw */
+	bool nftables;	     /* that firewall reads it, which takes more forms */
 	LIST_OF(struct line) lines;
 };
 
@@ -169,6 +170,17 @@ static bool is_proxmox_number(const char *text)
 	return *text && !text[strspn(text, "0123456789")];
 }
 
+/* Returns "1" or "0" for a word such as "Yes" or "off", and else the text. */
+static const char *proxmox_boolean(const char *text)
+{
+	static const char *const words[] = {"on", "off", "yes", "no", "true", "false"};
+
+	for (size_t i = 0; i < ARRAY_SIZE(words); i++)
+		if (strcasecmp(text, words[i]) == 0)
+			return i % 2 ? "0" : "1";
+	return text;
+}
+
 static bool is_option_value(const struct file *file, const char *name, const char *value)
 {
 	if (strncmp(name, "policy", 6) == 0)
@@ -193,6 +205,7 @@ static const char *option(struct file *file, const char *name, const char *initi
 			const char *value =
 				line->text + nr + 1 + strspn(line->text + nr + 1, " \t");
 
+			value = file->nftables ? proxmox_boolean(value) : value;
 			line->used = !line->commented && is_option_value(file, name, value);
 			initial = line->used ? value : initial;
 		}
@@ -232,11 +245,12 @@ static struct file *scope_of(struct proxmox_reader *reader, const char *name, si
 										      : NULL;
 }
 
-/* Whether the current rule can refer to a line. Proxmox VE checks each rule as it reads it. */
+/* Whether the current rule can refer to a line. With iptables each rule is checked at once. */
 static bool is_known_by_now(const struct proxmox_reader *reader, const struct file *file,
 			    const struct line *line)
 {
-	return file != reader->file || !reader->line || line->nr < reader->line->nr;
+	return file != reader->file || !reader->line || line->nr < reader->line->nr ||
+	       file->nftables;
 }
 
 static const char *local_name(const char *name)
@@ -269,13 +283,17 @@ static const char *without_alias(struct proxmox_reader *reader, const char *name
 
 		for (size_t i = 0; file && i < file->lines.nr; i++, reader->steps++) {
 			struct line *line = &file->lines.items[i];
+			const char *address;
 
-			if (strcmp(line->section, "aliases") == 0 &&
-			    is_known_by_now(reader, file, line) &&
-			    strncasecmp(line->text, wanted, nr) == 0 &&
-			    (line->text[nr] == ' ' || line->text[nr] == '\t') &&
-			    is_proxmox_prefix(line->text + nr + 1)) {
-				found = line->text + nr + 1;
+			if (strcmp(line->section, "aliases") != 0 ||
+			    !is_known_by_now(reader, file, line) ||
+			    strncasecmp(line->text, wanted, nr) != 0 ||
+			    !isblank((unsigned char)line->text[nr]))
+				continue;
+			address = line->text + nr +
+				  (file->nftables ? strspn(line->text + nr, " \t") : 1);
+			if (is_proxmox_prefix(address)) {
+				found = address;
 				line->used = true;
 			}
 		}
@@ -306,6 +324,12 @@ static void enter_set_line(struct proxmox_reader *scope, struct line *line,
 		group_enter(scope->firewall, group, text, negated);
 }
 
+/* With iptables a heading's capitals are lost, so a rule that has them finds nothing. */
+static bool is_in_section(const struct file *file, const struct line *line, const char *section)
+{
+	return (file->nftables ? strcasecmp : strcmp)(line->section, section) == 0;
+}
+
 /* Enters the lines of "[IPSET name]" into the group. Returns false if the file has no such set. */
 static bool enter_set(struct proxmox_reader *reader, struct file *file, const char *name,
 		      struct import_group *group)
@@ -321,7 +345,7 @@ static bool enter_set(struct proxmox_reader *reader, struct file *file, const ch
 	     i++, reader->steps++) {
 		struct line *line = &file->lines.items[i];
 
-		if (strcmp(line->section, section) != 0 ||
+		if (!is_in_section(file, line, section) ||
 		    (!group && !is_known_by_now(reader, file, line)))
 			continue;
 		if (!group)
@@ -380,12 +404,27 @@ static bool is_rule_address(const struct proxmox_reader *reader, const char *tex
 		(reader->given.nftables || prefix_parse(text, &address, &bits) != -EDOM));
 }
 
+/* A rule may leave out the last zeros of an address: "10/8" is 10.0.0.0/8. */
+static const char *with_last_zeros(struct firewall *firewall, const char *word)
+{
+	const int bytes = (int)strspn(word, "0123456789.");
+	int dots = 0;
+
+	for (int i = 0; i < bytes; i++)
+		dots += word[i] == '.';
+	return bytes && dots < 3 && strchr("/", word[bytes])
+		       ? import_text(firewall, "%.*s%.*s%s", bytes, word, 6 - 2 * dots, ".0.0.0",
+				     word + bytes)
+		       : word;
+}
+
 static void take_side(struct proxmox_reader *reader, const char *value, bool destination)
 {
 	struct firewall *firewall = reader->firewall;
 	struct ranges *sets = arena_new(&firewall->arena, struct ranges, 2);
 	struct import_group *group = *value == '+' ? find_set(reader, value + 1) : NULL;
-	char *rest = arena_strdup(&firewall->arena, value), *word;
+	char *rest = arena_strdup(&firewall->arena, value);
+	const char *word;
 
 	if (group) {
 		rule_group(firewall, reader->rule, destination, group, false);
@@ -394,7 +433,8 @@ static void take_side(struct proxmox_reader *reader, const char *value, bool des
 	/* A set without a scope may be one of SDN's, which are in no file. */
 	if ((*value == '+' && reader->sdn) || strncmp(value, "+dc/", 4) == 0 ||
 	    strncmp(value, "+guest/", 7) == 0 ||
-	    (without_alias(reader, value) == value && !strpbrk(value, "+.:,"))) {
+	    (without_alias(reader, value) == value && !strpbrk(value, "+.:,") &&
+	     !isdigit((unsigned char)*value))) {
 		ignore_rule(reader, "there is no ", value);
 		return;
 	}
@@ -403,15 +443,17 @@ static void take_side(struct proxmox_reader *reader, const char *value, bool des
 			    import_text(firewall, "the addresses %s", value));
 		return;
 	}
-	/* A list has neither aliases nor ranges. */
-	while ((word = strsep(&rest, ",")))
-		if ((strchr(value, ',') && strchr(value, '-')) ||
+	/* A list has no aliases, and with iptables no ranges. */
+	while ((word = strsep(&rest, ","))) {
+		word = with_last_zeros(firewall, word);
+		if ((strchr(value, ',') && strchr(value, '-') && !reader->given.nftables) ||
 		    (strpbrk(word, ".:") && !is_rule_address(reader, word)) ||
 		    !addresses_add(&firewall->arena, sets,
 				   strchr(value, ',') ? word : without_alias(reader, word))) {
 			ignore_rule(reader, "these are no addresses: ", value);
 			return;
 		}
+	}
 	ranges_tidy(&sets[0]);
 	ranges_tidy(&sets[1]);
 	if (sets[0].nr && sets[1].nr)
@@ -444,7 +486,7 @@ static void take_proxmox_ports(struct proxmox_reader *reader, enum match_field f
 		numbers += strchr(item, ':') ? 2 : 1;
 		set = is_proxmox_port(item) ? set : NULL;
 	}
-	if (!set || numbers > MAX_PORTS)
+	if (!set || (numbers > MAX_PORTS && !reader->given.nftables))
 		ignore_rule(reader, "these are no ports, or too many: ", text);
 	else
 		rule_field(reader->firewall, reader->rule, field, set, false);
@@ -630,8 +672,9 @@ static void read_rule_options(struct proxmox_reader *reader, char *rest)
 
 		while (i < RULE_OPTIONS && !word_listed(names[i], word))
 			i++;
-		/* A single blank stands before the value. */
-		if (i == RULE_OPTIONS || !rest || isblank((unsigned char)*rest) ||
+		/* With iptables a single blank stands before the value. */
+		if (i == RULE_OPTIONS || !rest ||
+		    (isblank((unsigned char)*rest) && !reader->given.nftables) ||
 		    !(reader->options[i] = next_proxmox_word(&rest)) ||
 		    (i == LOG_LEVEL &&
 		     !word_listed("emerg alert crit err warning notice info debug "
@@ -698,7 +741,7 @@ static bool read_section_rules(struct proxmox_reader *reader, struct file *file,
 
 	reader->steps += file->lines.nr;
 	for (size_t i = 0; i < file->lines.nr && !has_too_many_rules(reader); i++)
-		if (strcmp(file->lines.items[i].section, section) == 0) {
+		if (is_in_section(file, &file->lines.items[i], section)) {
 			reader->steps += STEPS_PER_RULE / 4;
 			read_proxmox_rule(reader, file, &file->lines.items[i]);
 			found = true;
@@ -708,20 +751,27 @@ static bool read_section_rules(struct proxmox_reader *reader, struct file *file,
 
 /* ---- Guests ---------------------------------------------------------------------------------- */
 
+/* Whether a line with a '[' begins a snapshot or the pending changes. */
+static bool begins_section(const char *line)
+{
+	const char *end = line + strcspn(line, "]\n");
+
+	return *end == ']' && strchr("\n", end[1 + strspn(end + 1, " \t\r")]);
+}
+
 const char *proxmox_setting(struct firewall *firewall, const char *text, const char *name)
 {
+	const size_t nr = strlen(name);
+	const char *found = NULL;
+
 	for (const char *line = text; line; line = strchr(line, '\n')) {
 		line += *line == '\n';
-		/* Snapshots and pending changes follow in sections. */
-		if (*line == '[')
+		if (*line == '[' && begins_section(line))
 			break;
-		if (strncmp(line, name, strlen(name)) == 0 && line[strlen(name)] == ':') {
-			line += strlen(name) + 1;
-			line += strspn(line, " ");
-			return trimmed(arena_copy(&firewall->arena, line, strcspn(line, "\n")));
-		}
+		if (strncmp(line, name, nr) == 0 && line[nr] == ':' && !strchr("\n", line[nr + 1]))
+			found = line + nr + 1;
 	}
-	return NULL;
+	return found ? trimmed(arena_copy(&firewall->arena, found, strcspn(found, "\n"))) : NULL;
 }
 
 const char *card_setting(struct firewall *firewall, const char *net, const char *name)
@@ -757,26 +807,30 @@ static void drop_by_set(struct proxmox_reader *reader, bool out, struct import_g
 }
 
 /* A card sends only from the addresses of its set ipfilter-netN, and from a container's own. The
- * set filters even without the option. The profile guards link-local addresses. */
+ * set filters even without the option. With nftables it needs the option, and gets no container's
+ * address. The profile guards link-local addresses. */
 static struct import_group *add_ipfilter(struct proxmox_reader *reader, const char *net)
 {
 	struct firewall *firewall = reader->firewall;
 	const char *name = import_text(firewall, "ipfilter-%s", reader->card);
 	const char *key = import_text(firewall, "%s-%s", reader->machine->machine, name);
 	struct import_group *set = group_add(firewall, key, key);
+	const bool listed = enter_set(reader, reader->machine, name, set);
+	const bool nftables = reader->given.nftables;
 	char link_local[ADDR_TEXT_LEN] = "fe80::/64";
 	uint8_t mac[6];
 
-	if (!(enter_set(reader, reader->machine, name, set) |
-	      option_is(reader->machine, "ipfilter", "1")))
+	if (!option_is(reader->machine, "ipfilter", "1") && (nftables || !listed))
 		return NULL;
+	if (reader->follows && !nftables)
+		group_enter(firewall, set, "fe80::/10", true);
 	if (reader->follows && proxmox_card_mac(net, mac)) {
 		const struct dfw_addr derived = addr_of_mac(mac);
 
 		addr_format(&derived, link_local);
 	}
 	group_enter(firewall, set, link_local, false);
-	for (size_t v6 = 0; v6 < 2; v6++) {
+	for (size_t v6 = 0; v6 < 2 && !(nftables && listed); v6++) {
 		const char *own = card_setting(firewall, net, v6 ? "ip6" : "ip");
 
 		if (strpbrk(own, ".:"))
@@ -867,8 +921,9 @@ static void drop_unresolvable(struct proxmox_reader *reader)
 	uint8_t families = strcasestr(protocols, "arp") || strstr(protocols, "806") ? 0 : FAMILY_V4;
 
 	if (option_is(reader->machine, "ndp", "0") &&
-	    !(passes_nd(firewall, chains[0], 135) && passes_nd(firewall, chains[1], 136)) &&
-	    !(passes_nd(firewall, chains[1], 135) && passes_nd(firewall, chains[0], 136)))
+	    (reader->given.nftables ||
+	     (!(passes_nd(firewall, chains[0], 135) && passes_nd(firewall, chains[1], 136)) &&
+	      !(passes_nd(firewall, chains[1], 135) && passes_nd(firewall, chains[0], 136)))))
 		families |= FAMILY_V6;
 	/* These options stay among the remarks. */
 	for (size_t i = 0; i < reader->machine->lines.nr; i++) {
@@ -912,7 +967,25 @@ static void drop_blacklisted(struct proxmox_reader *reader)
 
 static bool card_has_firewall(struct firewall *firewall, const char *net)
 {
-	return word_listed("1 on yes true", card_setting(firewall, net, "firewall"));
+	return strcmp(proxmox_boolean(card_setting(firewall, net, "firewall")), "1") == 0;
+}
+
+/* `text` has a section [RULES] that Proxmox VE has in no file. */
+static void read_implied_rules(struct proxmox_reader *reader, const char *name, const char *text)
+{
+	read_section_rules(reader, read_proxmox_lines(reader->firewall, "implied", name, text),
+			   "rules");
+}
+
+static void drop_in_place_of_rejecting(struct import_chain *chain)
+{
+	for (size_t i = 0; i <= chain->rules.nr; i++) {
+		struct import_rule *rule =
+			i < chain->rules.nr ? chain->rules.items[i] : chain->policy;
+
+		if (rule->verdict == VERDICT_REJECT)
+			rule->verdict = VERDICT_DROP;
+	}
 }
 
 static struct proxmox_card read_card_rules(struct proxmox_reader *reader, unsigned int card,
@@ -928,9 +1001,18 @@ static struct proxmox_card read_card_rules(struct proxmox_reader *reader, unsign
 	if (!options.filtered)
 		return options;
 	options.ipfilter = add_ipfilter(reader, net);
+	if (reader->given.nftables && option_is(reader->machine, "dhcp", "0"))
+		read_implied_rules(reader, "dhcp",
+				   "[RULES]\nIN DROP -p udp -sport 67 -dport 68\n"
+				   "IN DROP -p udp -sport 547 -dport 546\n"
+				   "OUT DROP -p udp -sport 68 -dport 67\n"
+				   "OUT DROP -p udp -sport 546 -dport 547\n");
 	read_section_rules(reader, reader->machine, "rules");
 	for (size_t out = 0; out < 2; out++)
 		set_card_policy(reader, reader->machine, out);
+	/* nftables cannot answer at the hook where it filters packets to a guest. */
+	if (reader->given.nftables)
+		drop_in_place_of_rejecting(reader->chains[0]);
 	drop_unresolvable(reader);
 	return options;
 }
@@ -1079,6 +1161,7 @@ static struct proxmox_reader begin_following(struct firewall *firewall,
 		.given = *files,
 	};
 
+	reader.cluster->nftables = reader.machine->nftables = files->nftables;
 	begin_proxmox_chains(&reader, "*");
 	return reader;
 }
@@ -1095,6 +1178,7 @@ struct proxmox_card read_proxmox_card(struct firewall *firewall, const struct pr
 	options.radv = option_is(reader.machine, "radv", "1");
 	options.dhcp = !option_is(reader.machine, "dhcp", "0");
 	account_lines(firewall, reader.machine, options.filtered);
+	options.ips = options.filtered && !files->nftables && option_is(reader.machine, "ips", "1");
 	return options;
 }
 
@@ -1102,59 +1186,58 @@ bool read_proxmox_node(struct firewall *firewall, const struct proxmox_files *fi
 		       const char *device, const char *implied)
 {
 	struct proxmox_reader reader = begin_following(firewall, files);
-	struct file *added;
 
 	if (!cluster_is_enabled(reader.cluster) || option_is(reader.machine, "enable", "0"))
 		return false;
 	reader.card = device;
-	added = read_proxmox_lines(firewall, "implied", "implied", implied);
 	drop_blacklisted(&reader);
-	read_section_rules(&reader,
-			   read_proxmox_lines(firewall, "implied", "igmp",
-					      "[RULES]\nIN ACCEPT -p 2\nOUT ACCEPT -p 2\n"),
-			   "rules");
+	read_implied_rules(&reader, "igmp", "[RULES]\nIN ACCEPT -p 2\nOUT ACCEPT -p 2\n");
 	if (files->nftables)
-		read_section_rules(&reader, added, "rules");
+		read_implied_rules(&reader, "implied", implied);
 	read_section_rules(&reader, reader.machine, "rules");
 	read_section_rules(&reader, reader.cluster, "rules");
 	if (!files->nftables)
-		read_section_rules(&reader, added, "rules");
+		read_implied_rules(&reader, "implied", implied);
 	for (size_t out = 0; out < 2; out++)
 		set_card_policy(&reader, reader.cluster, out);
 	drop_unresolvable(&reader);
 	for (size_t i = 0; i < reader.machine->lines.nr; i++)
 		if (strncasecmp(reader.machine->lines.items[i].text, "ndp:", 4) == 0)
 			remark_guest_option(firewall, &reader.machine->lines.items[i]);
+	if (option_is(reader.machine, "protection_synflood", "1"))
+		remark(firewall, RANK_WIDER, "host.fw",
+		       "protection_synflood: dfw challenges a flood of SYNs, but sets no such "
+		       "rate");
 	return true;
 }
 
-bool read_proxmox_vnet(struct firewall *firewall, const struct proxmox_files *files)
+bool read_proxmox_forward(struct firewall *firewall, const struct proxmox_files *files, bool node)
 {
 	struct proxmox_reader reader = begin_following(firewall, files);
+	bool drops = option_is(node ? reader.cluster : reader.machine, "policy_forward", "DROP");
 
-	if (!cluster_is_enabled(reader.cluster) || !option_is(reader.machine, "enable", "1"))
+	if (!cluster_is_enabled(reader.cluster) ||
+	    strcmp(option(reader.machine, "enable", node ? "1" : "0"), "1") != 0)
 		return false;
 	reader.card = "";
 	reader.forwards = true;
 	read_section_rules(&reader, reader.machine, "rules");
-	for (size_t out = 0; out < 2 && option_is(reader.machine, "policy_forward", "DROP");
-	     out++) {
+	if (node)
+		read_section_rules(&reader, reader.cluster, "rules");
+	for (size_t out = 0; out < 2 && drops; out++) {
 		reader.chains[out]->policy->verdict = VERDICT_DROP;
 		reader.chains[out]->policy->log =
 			strcasecmp(option(reader.machine, "log_level_forward", "nolog"), "nolog") !=
 			0;
 	}
-	return true;
+	for (size_t i = 0; i < reader.chains[0]->rules.nr; i++)
+		drops |= reader.chains[0]->rules.items[i]->verdict == VERDICT_DROP;
+	return drops || !node || firewall->refusal;
 }
 
 bool proxmox_uses_nftables(struct firewall *firewall, const char *text)
 {
 	return option_is(read_proxmox_lines(firewall, "host.fw", "host", text), "nftables", "1");
-}
-
-void read_proxmox_forward(struct firewall *firewall, const char *name, const char *text)
-{
-	account_lines(firewall, read_proxmox_lines(firewall, name, "", text), true);
 }
 
 const char *proxmox_alias(struct firewall *firewall, const char *cluster, const char *name)
@@ -1195,7 +1278,7 @@ static int read_proxmox_path(struct firewall *firewall, const char *folder, stru
 	if (read_proxmox_text(firewall, path, &text) < 0)
 		return -EINVAL;
 	if (strcmp(file, "host.fw") == 0 || strstr(path, "/sdn/firewall/")) {
-		read_proxmox_forward(firewall, path, text);
+		account_lines(firewall, read_proxmox_lines(firewall, path, "", text), true);
 		return 0;
 	}
 	if (!*id || !word_listed(".conf .fw", suffix) || table_find_name(seen, id))

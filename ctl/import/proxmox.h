@@ -27,7 +27,8 @@ struct proxmox_card {
 	bool macfilter;
 	bool radv;
 	bool dhcp;
-	const struct import_group *ipfilter; /* NULL: none */
+	bool ips; /* an intrusion prevention system decides the packets that the rules accept */
+	struct import_group *ipfilter; /* NULL: none */
 };
 
 /* `net` is the line of that card in the guest's configuration. */
@@ -38,16 +39,15 @@ struct proxmox_card read_proxmox_card(struct firewall *firewall, const struct pr
  * filters. */
 bool read_proxmox_node(struct firewall *firewall, const struct proxmox_files *files,
 		       const char *device, const char *implied);
-/* Reads the rules of a VNet for both directions of its cards. Returns whether the VNet filters. */
-bool read_proxmox_vnet(struct firewall *firewall, const struct proxmox_files *files);
-/* Adds a remark for each line that drops routed packets. `name` is the file's. */
-void read_proxmox_forward(struct firewall *firewall, const char *name, const char *text);
+/* Reads the rules FORWARD of a VNet, or of a `node`, for both directions of a card. Returns whether
+ * they filter. */
+bool read_proxmox_forward(struct firewall *firewall, const struct proxmox_files *files, bool node);
 /* Whether a host.fw chooses the firewall for nftables. */
 bool proxmox_uses_nftables(struct firewall *firewall, const char *text);
 /* Returns the address of an alias of cluster.fw, or NULL. */
 const char *proxmox_alias(struct firewall *firewall, const char *cluster, const char *name);
 
-/* Returns the value of a line such as "name: web1" in the guest's configuration, or NULL. */
+/* Returns the last value of a line such as "name: web1" in the guest's configuration, or NULL. */
 const char *proxmox_setting(struct firewall *firewall, const char *text, const char *name);
 /* Returns the value of a part such as "firewall=1" in the line of a card, or "". It ends before a
  * slash. */

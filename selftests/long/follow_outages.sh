@@ -11,8 +11,9 @@ CONFIGURATIONS=$PVE/nodes/n1/qemu-server
 PORT=7000
 follow() {
     $EXEC nsenter --net="/run/netns/$HOST" "$BUILD/dfw-follow" -i "$ID" "$@" proxmox "folder=$PVE" \
-        node=n1 rules=guests
+        node=n1 rules=guests "cards=${CARDS:-}"
 }
+follower_end() { kill "$FOLLOWER" 2>/dev/null && wait "$FOLLOWER" || :; }
 # guest N: VM 100+N. The first two are the test's VMs.
 guest() {
     printf 'name: g%d\nnet0: virtio=%s,bridge=vmbr0,firewall=1\n' "$1" \
@@ -81,6 +82,17 @@ expired() { trial d 3 && holds && has own-c; }
 it "a change follows a commit-confirm that expires" expired
 rolled_back() { trial e 600 && ctl policy rollback >/dev/null 2>&1 && holds && has own-c; }
 it "a change follows a commit-confirm that is rolled back" rolled_back
+same_number() {
+    local configuration=$CONFIGURATIONS/102.conf
+    opens "$WIRE" "${VM_IP[2]}" 80 && trial f 600 && rules 2 <<<"IN SSH(ACCEPT)" &&
+        becomes '.followers[0].why // "" | test("confirmation")' status &&
+        sed -i "s/${VM_MAC[2]}/${VM_MAC[8]}/" "$configuration" &&
+        denied "earlier card" '["guest 102"]' && becomes '.quarantined == ["g2"]' status
+    local status=$?
+    ctl policy confirm >/dev/null && holds && becomes '.quarantined == []' status && guest 2 &&
+        becomes ".macs == [\"${VM_MAC[2]}\"]" vport show g2 && return $status
+}
+it "while the rules wait, a guest does not get those of an earlier one with its number" same_number
 restarted() {
     dfwd_end KILL && change && guest 3 &&
         until_true 30 grep -q dfwd "$STATE/follow/proxmox.json" &&
@@ -107,7 +119,51 @@ else
 fi
 kill -CONT "$FOLLOWER"
 
+# once_masked: one round on a node whose pve-firewall is masked
+once_masked() {
+    mkdir -p "$TMP/units/system" && ln -sf /dev/null "$TMP/units/system/pve-firewall.service" &&
+        EXEC=masked follow --once 2>/dev/null
+}
+# shellcheck disable=SC2016
+masked() { unshare -m sh -c 'mount --bind "$0" /etc/systemd && exec "$@"' "$TMP/units" "$@"; }
+inspected() {
+    printf '[OPTIONS]\nips: 1\n' | rules 2 && denied intrusion '["guest 102"]' &&
+        opens "$WIRE" "${VM_IP[2]}" 80 && follower_end && once_masked &&
+        closed "$WIRE" "${VM_IP[2]}" 80 && opens "$WIRE" "${VM_IP[1]}" 80
+    local status=$?
+    rules 2 </dev/null && follower_end
+    return $status
+}
+it "a guest with ips is denied once Proxmox VE's firewall is off" inspected
+# dfwd changes the kernel and its file one after the other.
+half_made() {
+    cp "$STATE/vports.json" "$TMP/whole" &&
+        jq 'del(.vports[] | select(.name == "g3"))' "$TMP/whole" >"$STATE/vports.json" &&
+        follow --once 2>"$TMP/out"
+    cp "$TMP/whole" "$STATE/vports.json" && grep -q "adding or removing vport g3" "$TMP/out" ||
+        because "$(cat "$TMP/out")"
+}
+it "a vport that dfwd is removing is not taken for an operator's" half_made
+
 # ---- Limits --------------------------------------------------------------------------------------
+
+tap() { ip -n "$HOST" tuntap add "tap$((100 + $1))i0" mode tap; }
+rule_sets() {
+    bpftool -j map dump pinned "$PINS/vports/$1/config" | jq -ce '.[0].formatted.value.ruleset'
+}
+# The guests 101 and 102 run, and 103 and 104 are stopped.
+full() {
+    guest 4 && CARDS=4 background follower follow && FOLLOWER=$LAST && guest 5 && guest 6 &&
+        guest 7 && guest 8 && denied "no vport yet" '[range(105; 109) | "guest \(.)"]' &&
+        tap 5 && tap 6 && becomes 'map(.name) == ["g1", "g2", "g5", "g6"]' vport list &&
+        tap 7 && tap 8 && becomes '.quarantined | sort == ["g7", "g8"]' status &&
+        [[ $(rule_sets g7) == "$(rule_sets g8)" && $(rule_sets g7) != "$(rule_sets g6)" ]] &&
+        change && holds && ip -n "$HOST" link del tap105i0 && ip -n "$HOST" link del tap106i0 &&
+        becomes '.quarantined == []' status
+    local status=$?
+    follower_end && background follower follow && FOLLOWER=$LAST && return $status
+}
+it "on a full host, cards that run displace stopped ones, and further ones share a denial" full
 
 # large N COUNT: a set of so many addresses. Each takes 54 bytes of the budget.
 large() {

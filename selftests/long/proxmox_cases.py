@@ -8,7 +8,9 @@ Proxmox VE's simulator has no kernel, so three kinds of its cases name no real p
   address. The packet goes to a unicast address.
 - An ICMP error without a cause. Conntrack calls it invalid, and Proxmox VE drops that before the
   guest's rules. The packet that it quotes is sent first.
-- A packet from 127.0.0.1. None leaves the host, so the host connects to itself."""
+- A packet from 127.0.0.1. None leaves the host, so the host connects to itself.
+
+Beyond that simulator, `proto => 'arp'` is a request of ARP."""
 
 import ctypes
 import ipaddress
@@ -25,7 +27,7 @@ PREFIX = sys.argv[1]
 HOST = "172.16.1.2"
 ZONES = ("host", "outside", "nfvm", "vm100", "ct200")  # a case without an end is for all of these
 ICMP_TYPES = {"host-unreachable": (3, 1), "echo-request": (8, 0), "echo-reply": (0, 0)}
-PROTOCOLS = {"tcp": 6, "udp": 17, "icmp": 1, "icmpv6": 58, "gre": 47}
+PROTOCOLS = {"tcp": 6, "udp": 17, "icmp": 1, "icmpv6": 58, "gre": 47, "arp": None}
 WAIT_S = 0.15  # the kernel forwards a packet before send() returns
 
 
@@ -77,7 +79,7 @@ class End:
             self.socket.bind((self.name, 3))
             self.mac = self.socket.getsockname()[4]
 
-    def send(self, data, dest, to):
+    def send(self, data, dest, to, ethertype=0):
         if self.host:
             ip("neigh", "replace", str(dest), "lladdr", to.mac.hex(":"), "dev", "vmbr0")
             try:
@@ -87,7 +89,8 @@ class End:
             return
         group = b"\1\0\x5e" + (int(dest) & 0x7fffff).to_bytes(3, "big")
         mac = group if dest.is_multicast else to.mac
-        self.socket.sendto(data, (self.name, 0x86dd if dest.version == 6 else 0x800, 0, 0, mac))
+        ethertype = ethertype or (0x86dd if dest.version == 6 else 0x800)
+        self.socket.sendto(data, (self.name, ethertype, 0, 0, mac))
 
 
 def ip(*words):
@@ -124,8 +127,13 @@ def verdict(case, port):
         ends[1].send(packet(dest, source, 17, (port, 9)), source, ends[0])
         time.sleep(WAIT_S)
         ends[0] = End(case["from"], protocol)
-    data = packet(source, dest, protocol, (int(case.get("sport", port)), case.get("dport", "4321")))
-    ends[0].send(data, dest, ends[1])
+    if protocol:
+        data = packet(source, dest, protocol,
+                      (int(case.get("sport", port)), case.get("dport", "4321")))
+    else:
+        data = (struct.pack("!HHBBH", 1, 0x800, 6, 4, 1) + ends[0].mac + source.packed + bytes(6) +
+                dest.packed)
+    ends[0].send(data, dest, ends[1], 0 if protocol else 0x806)
     found, end = "DROP", time.monotonic() + WAIT_S
     while found != "ACCEPT" and (ready := select.select(
             [one.socket for one in ends], [], [], max(0, end - time.monotonic()))[0]):

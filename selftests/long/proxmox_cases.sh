@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
 # Cases in the form of Proxmox VE's own tests, with real packets. Those in proxmox/ follow from the
-# source of pve-firewall. DFW_PROXMOX names that program's folder test/, or a part of it.
+# source of its two firewalls. DFW_PROXMOX names pve-firewall's folder test/, or a part of it.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
@@ -31,11 +31,19 @@ begin() {
         ((n)) && ip -n "$HOST" link add up$n up master vmbr$n type veth peer name down$n &&
             ip -n "$HOST" link set down$n master vmbr0 up
     done
+    ip -n "$HOST" link property add dev vmbr0 altname lan &&
+        ip -n "$HOST" addr add 10.9.0.254/24 dev vmbr1 &&
+        in_host sysctl -qw net.ipv4.conf.vmbr{0,1}.forwarding=1 || return 1
     ip -n "$HOST" addr add 172.16.1.2/24 dev vmbr0 && ip -n "$HOST" route add default dev vmbr0 &&
         port eth0 outside vmbr0 02 && port tap900i0 nfvm vmbr0 03 && card vm 100 0 vmbr0 10 &&
         card vm 100 1 vmbr1 11 && card vm 100 2 vmbr2 12 && card vm 101 0 vmbr0 13 &&
         card vm 110 0 vmbr1 14 && card ct 200 0 vmbr0 20 ,ip=10.0.200.1/24 &&
         card ct 201 0 vmbr0 21 ,ip=10.0.200.2/24 || return 1
+    # With iptables, Proxmox VE puts a bridge between a filtered card and its vmbr.
+    printf '%s\n' "link add fwbr101i0 up type bridge mcast_snooping 0" \
+        "link add fwln101i0 up master fwbr101i0 type veth peer name fwpr101p0" \
+        "link set fwpr101p0 up master vmbr0" "link set tap101i0 master fwbr101i0" |
+        ip -n "$HOST" -b - || return 1
     echo "net0: virtio=02:00:00:00:00:03,bridge=vmbr0" >"$NODE/qemu-server/900.conf"
     { ring 1 2 2 2 3 3 3 11 11 && printf 'totem {\n transport: udp\n}\n'; } >"$PVE/corosync.conf"
     dfwd_start
@@ -46,8 +54,9 @@ follow() {
 }
 set_up() {
     follow --setup >"$TMP/out" 2>&1 && grep -q "systemctl mask --now pve-firewall" "$TMP/out" &&
-        { ctl -j status || :; } | jq -e '.attached == 8 and (.guards | length) == 3 and
-            (.guards[0].trust | sort) == ["down1", "down2", "eth0"]' >/dev/null ||
+        { ctl -j status || :; } | jq -e '.attached == 8 and (.guards | INDEX(.name) |
+            (keys | map(select(startswith("vmbr")))) == ["vmbr0", "vmbr1", "vmbr2"] and
+            (.vmbr0.trust | sort) == ["down1", "down2", "eth0"])' >/dev/null ||
         because "$(cat "$TMP/out"; ctl status)"
 }
 it "one command filters the guests, and guards their bridges" set_up

@@ -124,6 +124,15 @@ snapshot() {
         rm "$PVE/nodes/n1/qemu-server/104.conf" && not grep -q 'admin\|old:1' "$TMP/out"
 }
 it "a snapshot gives a guest neither tags nor cards" snapshot
+untidy() {
+    printf '%s\n' "net0: virtio=${VM_MAC[4]},bridge=vmbr0" "[no section" "tags: a@b" \
+        "net0: virtio=${VM_MAC[4]},bridge=vmbr0,firewall=TRUE" | tr @ '\0' >"$TMP/new" &&
+        mv "$TMP/new" "$PVE/nodes/n2/qemu-server/107.conf" && rules 7 &&
+        (follow --print proxmox "folder=$PVE" node=n1 >"$TMP/out") &&
+        rm "$PVE/nodes/n2/qemu-server/107.conf" &&
+        jq -e '.["guest 107"].vports | map(.profile) == ["pve"]' "$TMP/out" >/dev/null
+}
+it "the last line of a card holds, also behind lines that are wrong" untidy
 borrowed_mac() {
     local status=0
     vm_up 6 && ip -n "$HOST" link set tap6 down name tap106i0 up && listen "${VM[6]}" 82 &&
@@ -176,12 +185,29 @@ away() {
         (($(generation) == before))
 }
 it "a platform that is away changes nothing" away
+# pmxcfs gives this file no time, and its size stays.
+quorate() {
+    kill -STOP "$FOLLOWER"
+    echo "{\"cluster\": {\"quorate\": $1}}" 1<>"$PVE/.members" && touch -d @0 "$PVE/.members"
+    kill -CONT "$FOLLOWER" && becomes ".followers[0].away == ($1 == 0)" status
+}
+quorum() {
+    quorate 0 && rules 1 "IN ACCEPT -p tcp -dport 80,8383" && opens "$WIRE" "${VM_IP[1]}" 80 &&
+        says_no 8383 ctl policy show && quorate 1 && has_rule 8383
+}
+it "a node without quorum changes nothing until it has one again" quorum
 same_address() {
     guest 3 clone && sed -i "s/${VM_IP[3]}/${VM_IP[1]}/" "$PVE/nodes/n1/qemu-server/103.conf" &&
         becomes '.followers[0].complaints | any(.object == "guest 103")' status &&
         becomes '.ips == [] and .tags["dfw-quarantine"] == null' vport show clone
 }
 it "a guest with another's address is named, and has its rules all the same" same_address
+same_number() {
+    ctl vport set clone --mode monitor >/dev/null &&
+        sed -i "s/${VM_MAC[3]}/${VM_MAC[5]}/" "$PVE/nodes/n1/qemu-server/103.conf" &&
+        becomes ".macs == [\"${VM_MAC[5]}\"] and .mode != \"monitor\"" vport show clone
+}
+it "a guest with the number of a destroyed one is not in its monitor mode" same_number
 sdn() {
     put "$PVE/sdn/.running-config" '{"vnets": {"ids": {"front": {"zone": "acme"}}},' \
         '"subnets": {"ids": {"acme-10.88.0.0-24": {"vnet": "front"}}}}' &&
@@ -258,6 +284,16 @@ marked() {
         holds '.tags["dfw-quarantine"]' vport show e >/dev/null
 }
 it "a guest's tags cannot end an operator's quarantine" marked
+deep() {
+    domain f 5 "tag='step=deep'" "$(printf '<a>%.0s' {1..99})$(printf '</a>%.0s' {1..99})" &&
+        becomes '.tags.step == "deep"' vport show f
+}
+it "deep XML does not hide a domain's changes" deep
+unread() {
+    put "$ETC/f.xml" "<domain" && becomes '.quarantined | sort == ["e", "f"]' status &&
+        domain f 5 "" && becomes '.quarantined == ["e"]' status
+}
+it "a domain that cannot be read any more is in quarantine" unread
 # tap N LAST: libvirt's tap vnetN of a guest with the MAC of VM LAST
 tap() {
     ip -n "$HOST" tuntap add "vnet$1" mode tap &&
@@ -278,3 +314,10 @@ borrowed_vport() {
         ip -n "$HOST" link del vnet3 && rm "$ETC/g.xml" && becomes '.quarantined == ["e"]' status
 }
 it "a guest with the MAC of a stopped one does not get that one's rights" borrowed_vport
+twin_card() {
+    local second="</interface><interface><mac address='${VM_MAC[7]}'/><target dev='vnet5'/>"
+    tap 4 7 && tap 5 7 && domain h 7 "" "<target dev='vnet4'/>$second" &&
+        becomes 'map(select(.attached and (.open | not) and (.name | test("^h"))).dev) | sort ==
+            ["vnet4", "vnet5"]' vport list
+}
+it "two cards of a domain with one MAC are both filtered" twin_card
