@@ -190,6 +190,8 @@ static int take_format(void *format, int nr, char **values, char **names)
 /* The file has a rollback journal and is not mapped, so a failing disk raises no SIGBUS. */
 int archive_open(struct archive *archive)
 {
+	/* One thread has the file. SQLite would take a lock for each column of each row. */
+	const int flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOMUTEX;
 	sqlite3_stmt *recorded;
 	char settings[200];
 	long format = 0;
@@ -198,7 +200,7 @@ int archive_open(struct archive *archive)
 		 "PRAGMA temp_store = MEMORY; PRAGMA trusted_schema = OFF; PRAGMA mmap_size = 0;"
 		 "PRAGMA synchronous = NORMAL; PRAGMA max_page_count = %lld",
 		 (long long)archive->max_bytes / 4096);
-	if (sql_result(archive, sqlite3_open(archive->path, &archive->db)) < 0 ||
+	if (sql_result(archive, sqlite3_open_v2(archive->path, &archive->db, flags, NULL)) < 0 ||
 	    sql_result(archive, sqlite3_busy_timeout(archive->db, 2000)) < 0 ||
 	    sql_result(archive, sqlite3_exec(archive->db, "PRAGMA user_version", take_format,
 					     &format, NULL)) < 0)

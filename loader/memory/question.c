@@ -102,7 +102,7 @@ struct answering {
 	const bool *abandoned;
 	struct arena arena;
 	const char *by, *outside, *tag, *network;
-	bool replays, only_denied;
+	bool replays, only_denied, by_address;
 	int protocol;
 	int64_t port;
 	struct policy_prefix prefix;
@@ -402,7 +402,6 @@ static void add_to_line(struct answering *a, const struct line_key *key, const s
 static bool take_archived(const struct archived *sum, void *data)
 {
 	struct answering *a = data;
-	const bool by_address = json_text(a->arguments, "addr");
 	const struct known_vport *vport, *peer;
 	struct line_key key = {.port = sum->port,
 			       .direction = sum->direction,
@@ -412,10 +411,10 @@ static bool take_archived(const struct archived *sum, void *data)
 
 	if (!is_asked_traffic(a, sum))
 		return true;
-	if ((a->replays || by_address) && has_many_addresses(sum))
+	if ((a->replays || a->by_address) && has_many_addresses(sum))
 		take_loss(LOSS_FOLDED,
 			  (struct loss){(uint32_t)sum->flows ?: 1, sum->first, sum->last}, a);
-	if (by_address && !prefix_has(&a->prefix.address, a->prefix.bits, &sum->sample.remote) &&
+	if (a->by_address && !prefix_has(&a->prefix.address, a->prefix.bits, &sum->sample.remote) &&
 	    !prefix_has(&a->prefix.address, a->prefix.bits, &sum->sample.local))
 		return true;
 	vport = known_vport_of(a, sum->vport);
@@ -597,6 +596,7 @@ char *question_answer(struct archive *archive, struct cluster_copy *cluster,
 		.network = json_text(arguments, "network"),
 		.replays = json_is_true(json_object_get(arguments, "samples")),
 		.only_denied = strcmp(json_text_or(arguments, "verdict", ""), "denied") == 0,
+		.by_address = json_text(arguments, "addr"),
 		.protocol = protocol_parse(json_text_or(arguments, "proto", "")),
 		.port = json_number(arguments, "port"),
 	};

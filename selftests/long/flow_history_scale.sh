@@ -37,8 +37,8 @@ times_of() {
     mapfile -t times < <(printf '%s\n' "${times[@]}" | sort -n)
     : "${FEW_MS[$1]:=${times[4]}}"
     echo "# by $1, $2: ${times[4]} ms, against ${FEW_MS[$1]} ms for 12 vports"
-    jq -e "[.rows[] | select(.from.inside and .from.kind == \"$1\")] | length == $TAPS - 1" \
-        "$TMP/out" >/dev/null || because "$(head -c 600 "$TMP/out")"
+    jq -e "[.rows[] | select(.from.inside and .to.inside and .from.kind == \"$1\")] |
+        length == $TAPS - 1" "$TMP/out" >/dev/null || because "$(head -c 600 "$TMP/out")"
 }
 sums() { times_of tag 15m && times_of group 15m; }
 
@@ -48,7 +48,7 @@ it "the history sums them by tag and by group" sums
 must "$VPORTS vports, and 200 of them talk" grow "$VPORTS" 200
 it "the history sums them, too" sums
 
-# Each earlier hour and day gets 64 clients for each of the 200 servers, as many as it keeps.
+# Each earlier hour and day gets 64 peers outside for each service that a VM offers or uses.
 fills() {
     python3 - "$STATE/flows.db" <<'EOF'
 import sqlite3, sys
