@@ -45,19 +45,22 @@ async function load(entry) {
   const now = performance.now();
   Object.assign(entry, {error: null, missing: null}, reply, {loading: false});
   if (!reply.error) entry.at = now;
-  if (entry.live || reply.error?.passes) entry.due = now + Math.max(LIVE_MS, REST * (now - start));
+  if (entry.live || reply.error?.passes)
+    entry.due = now + Math.max(reply.error ? LIVE_MS : entry.pause, REST * (now - start));
   redraw();
 }
 
 // Returns {loading, result, error, missing, at} at once; the page is drawn again with the answer.
-// A live query is repeated while a view shows it. After an error it keeps its last result.
+// A live query is repeated while a view shows it, after at least `pause` milliseconds. After an
+// error it keeps its last result.
 // Any query is repeated if the person had too many calls under way.
 // A view is ready without its late queries. Another `version` asks again.
-export function query(name, values = {}, {live = true, late = false, version} = {}) {
+export function query(name, values = {},
+  {live = true, late = false, pause = LIVE_MS, version} = {}) {
   const key = JSON.stringify([name, withoutEmpty(values), live, version]);
   asked.add(key);
   if (!queries.has(key))
-    queries.set(key, {name, values, loading: true, live, due: performance.now() + LATE_MS});
+    queries.set(key, {name, values, loading: true, live, pause, due: performance.now() + LATE_MS});
   return Object.assign(queries.get(key), {late});
 }
 

@@ -81,10 +81,21 @@ export function vmsView(values) {
 
 // ---- Hosts --------------------------------------------------------------------------------------
 
+// The problems of all hosts. A status lacks those of the other hosts' vports and devices.
+export const checkUp = () => query('doctor', {no_drift: true}, {late: true, pause: 10000});
+
 const problem = ({severity, host, subject, text, advice}) =>
   note(severity === 'error' ? 'bad' : 'warn',
     h('b', subject && `${subject} on `, host ? `host ${host}` : 'dfw'), ': ', prose(text), h('br'),
     h('span.dim', prose(advice)));
+
+function healthList({loading, error, missing, result}, status) {
+  const problems = result ?? status.problems;
+  return [problems.slice(0, most()).map(problem), more(problems.length, 'first problems'),
+    loading ? h('p.dim.loading', 'The other hosts are being asked…')
+      : error ? note('bad', error.message)
+        : !problems.length && !missing?.length && note('good', 'dfw knows of no problem.')];
+}
 
 const hostTable = ({hosts}) => table(hosts, {
   Host: host => [to({view: 'vms', host: host.host}, h('b', host.host)), ' ',
@@ -118,9 +129,7 @@ export function hostsView(values, known) {
       status.cluster ? answer(cluster, hostTable)
         : facts({Cluster: 'This host is in none.', Version: status.version,
           Vports: number(status.vports), 'Up for': duration(status.uptime_ms)}),
-      h('h2', 'Health'), status.problems.slice(0, most()).map(problem),
-      more(status.problems.length, 'first problems'),
-      !status.problems.length && note('good', 'dfw knows of no problem.')]),
+      h('h2', 'Health'), healthList(checkUp(), status)]),
     may('audit') && [h('h2', 'Live migrations'),
       answer(query('audit', {operation: 'migrate', last: 20}), moveTable)]);
 }

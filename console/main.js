@@ -4,7 +4,7 @@
  * and graphlib, (c) Chris Pettitt; Lo-Dash, (c) The Dojo Foundation; CodeMirror, (c) Marijn
  * Haverbeke and others. The copyright file of dfw's packages has the licence's text. */
 import {awaited, call, query, request, session, settleQueries} from './api.js';
-import {auditView, hostsView, vmsView} from './fleet.js';
+import {auditView, checkUp, hostsView, vmsView} from './fleet.js';
 import {dropsView, flowsView} from './flows.js';
 import {mapView} from './map.js';
 import {address, h, link, mount, redraw} from './page.js';
@@ -37,22 +37,22 @@ function switchTheme() {
   localStorage.theme = dataset.theme = dark ? 'light' : 'dark';
 }
 
-function health({result, error}) {
-  if (error) return h('a.badge.bad', {href: '#hosts', title: error.message}, 'Health unknown');
-  if (!result) return null;
-  const problems = result.problems ?? [];
+function health({result: problems, error, missing}) {
+  if (error || (missing?.length && !problems?.length))
+    return h('a.badge.bad', {href: '#hosts', title: error?.message}, 'Health unknown');
+  if (!problems) return null;
   const [tone, noun] = problems.some(problem => problem.severity === 'error')
     ? ['bad', 'problem'] : ['warn', 'warning'];
   return h('a.badge', {href: '#hosts', class: problems.length ? tone : 'good'},
     problems.length ? count(problems.length, noun) : 'Healthy');
 }
 
-function topBar(view, status) {
+function topBar(view, problems) {
   return h('header.top',
     h('a.brand', {href: '#map'}, h('img', {src: 'icon.svg', alt: '', width: 24}), 'dfw'),
     h('nav', {'aria-label': 'Views'}, [...VIEWS].map(([name, [title, , needs]]) => may(needs) &&
       h('a', {href: link({view: name}), 'aria-current': name === view ? 'page' : null}, title))),
-    h('div.me', health(status),
+    h('div.me', health(problems),
       h('span.person', session.me.name, ' ', h('span.dim', session.me.role)),
       h('button.quiet', {onClick: switchTheme, 'aria-label': 'Light or dark'}, '◐'),
       action('quiet', 'Log out', logOut)));
@@ -100,6 +100,7 @@ function page() {
   const values = address();
   const [title, view] = VIEWS.get(values.view) ?? VIEWS.get('map');
   const status = may('status') ? query('status', {}, {late: true}) : {};
+  const problems = may('doctor') ? checkUp() : {};
   let content;
   try {
     content = view(values, status.result);
@@ -110,7 +111,7 @@ function page() {
   const queries = settleQueries();
   const busy = session.acting || queries.some(awaited);
   document.title = `${title} · dfw`;
-  return h('div.app', topBar(values.view, status),
+  return h('div.app', topBar(values.view, problems),
     h('div.banners', countdown(status), gaps(queries),
       h('div', {role: 'status'}, session.outcome && outcome())),
     h('main', {key: title, 'data-view': values.view, 'aria-busy': String(busy)}, content));

@@ -143,4 +143,13 @@ shop_close() {
     for pid in "${SHOP_PIDS[@]}"; do pid_end "$pid" TERM || return 1; done
 }
 
-shop_up() { cluster_up a b c && shop_open; }
+# The cluster is healthy: it has several operators, and trusts the hosts' own cables.
+shop_up() {
+    local host
+    INVITE=--operator cluster_up a b c || return 1
+    for host in a b c; do
+        { ctl_on $host bridge guard br0 --trust up0 && ctl_on $host routed guard m0 --trust m0; } \
+            >"$TMP/out" 2>&1 || because "$(cat "$TMP/out")" || return 1
+    done
+    shop_open
+}

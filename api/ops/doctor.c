@@ -47,7 +47,8 @@ static int run_checks(const struct dfw_context *context, const json_t *arguments
 			judge_answers(&others, OPERATION(host_devices), list, judge_devices);
 			judge_answers(&others, &everywhere, list, judge_devices);
 		}
-		judge_answers(context, OPERATION(drift), list, judge_drift);
+		if (!json_is_true(json_object_get(arguments, "no_drift")))
+			judge_answers(context, OPERATION(drift), list, judge_drift);
 		judge_answers(context, OPERATION(uplink_list), list, judge_uplink);
 	}
 	*result = TAKE_PTR(list);
@@ -56,6 +57,7 @@ static int run_checks(const struct dfw_context *context, const json_t *arguments
 
 static const struct field doctor_arguments[] = {
 	{"quick", IS_BOOLEAN, "only the problems that status lists"},
+	{"no_drift", IS_BOOLEAN, "do not compare the kernels with the policy, which takes longest"},
 };
 
 static const struct field doctor_fields[] = {PROBLEM_FIELDS("")};

@@ -163,7 +163,8 @@ warns() {
     drafts "cut: drop from db to db" && press "Review the change" &&
         shows "would end" .note.bad && shows "past flows would have been blocked" .note.bad &&
         holds "all('.review table').filter(table => /db2.*db1.*postgres/.test(table.textContent))
-            .length == 2" && shows "dropped by seen/cut" .changes && picture review-losses &&
+            .map(table => table.tBodies[0].rows.length) == '1,1'" && shows "1 active flow would" &&
+        shows "dropped by seen/cut" .changes && picture review-losses &&
         press "Discard the draft"
 }
 it "the review names the active and the past flows that a change would end" warns
@@ -198,6 +199,13 @@ tags() {
         holds "!the('.tag', 'owner')" && tagged null
 }
 it "a tag is set and removed on another host" tags
+health() {
+    view hosts && shows Healthy ".me .badge" && shows "no problem" .note.good &&
+        ctl_on c vport set mon1 --mode monitor >/dev/null 2>&1 && shows "mon1 on host c" .note &&
+        shows "1 warning" ".me .badge" && picture health &&
+        ctl_on c vport set mon1 --mode enforce >/dev/null && shows Healthy ".me .badge"
+}
+it "the health includes the vports of another host" health
 moves() {
     vm_on b 90 && view hosts && shows "No live migration" &&
         ctl_on b migrate prepare vm90 --to c >/dev/null && shows "b → c" tbody &&
@@ -235,7 +243,8 @@ narrow() {
         view "$name" && holds "fitsWidth() && !overlaps()" && picture "phone-${name//[?=&:]/-}" ||
             return 1
     done
-    view "vms?find=web1" && press web1 td && press Drops ".panel a" && shows postgres tbody
+    view "map?focus=tag:db" && holds "card('db').getBoundingClientRect().height >= 24" &&
+        view "vms?find=web1" && press web1 td && press Drops ".panel a" && shows postgres tbody
 }
 it "each view and each panel fits a phone" narrow
 dark() {
