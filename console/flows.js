@@ -5,7 +5,7 @@ import {address, change, h} from './page.js';
 import {FLOW_COLUMNS, action, answer, badge, facts, field, heading, isEditor, may, more, most,
   note, panel, prose, range, ruleLink, table, tabs, toggle} from './parts.js';
 import {openDraft} from './review.js';
-import {historyTab} from './traffic.js';
+import {connections, historyTab} from './traffic.js';
 import {bytes, count, duration, port, quoted, rangeMs, time} from './words.js';
 
 const FILTERS = {from: 'From', to: 'To', addr: 'Either end', tag: 'Tag',
@@ -67,16 +67,6 @@ function tracePanel({trace_from: from, trace_to: to, trace_service: service, ...
 const traceButton = () => h('button', {onClick: () => trace({})}, 'Trace a packet');
 
 // ---- The tables ---------------------------------------------------------------------------------
-
-// Both vports of a connection report it. It is listed once, with a drop at either end.
-function connections(flows) {
-  const found = new Map();
-  for (const flow of flows) {
-    const key = [flow.network, flow.proto, flow.src, flow.sport, flow.dst, flow.dport].join();
-    if (!found.has(key) || flow.would_drop) found.set(key, flow);
-  }
-  return [...found.values()];
-}
 
 const activeFlows = flows => [table(connections(flows), {
   Verdict: flow => badge(flow.would_drop ? 'would drop' : 'allowed'),

@@ -9,6 +9,8 @@ const PHONE_CARDS = 8; // a phone draws so many cards of a larger map
 const FAR = 2; // steps from the seeds; a longer chain would make the cards too small
 const HUB = 8; // a card with more lines leads everywhere
 const COMMON = /^(udp (53|67|123|161|514|547)|tcp (53|9100))$/; // DNS, time, logs, metrics
+const ATTEMPTS = 4; // to draw a part of the map without crossings
+const MARGIN = 24;
 const CARD_HEIGHT = 48;
 const LABEL_HEIGHT = 20;
 
@@ -152,10 +154,26 @@ function loop({x, y, width}, card) {
 const mirror = box =>
   Object.assign(box, {x: box.y, y: box.x, width: box.height, height: box.width});
 
-function place(shape) {
+// Counts the crossings of lines. A line has a stop in each column on its way.
+function tangle(lines, cards) {
+  const pieces = lines.flatMap(({from, to, stops}) => [...stops, cards.get(to)].map((end, i) =>
+    [stops[i - 1] ?? cards.get(from), end].sort((a, b) => a.x - b.x)));
+  return pieces.flatMap(([a, b]) =>
+    pieces.filter(([c, d]) => a.x === c.x && a.y < c.y && b.y > d.y)).length;
+}
+
+// Returns the list in another order for each attempt.
+function reordered(list, attempt) {
+  const at = Math.floor(list.length * (attempt & ~1) / ATTEMPTS);
+  const turned = [...list.slice(at), ...list.slice(0, at)];
+  return attempt % 2 ? turned.reverse() : turned;
+}
+
+// Lays out one part of the map, below `top`.
+function placePart(shape, top, attempt) {
   const ranksep = shape.upright ? 64 : shape.lines.length > 14 ? 120 : 64; // steep lines need more
   const graph = new dagre.graphlib.Graph({multigraph: true, compound: true})
-    .setGraph({rankdir: 'LR', nodesep: 22, edgesep: 10, ranksep, marginx: 20, marginy: 20});
+    .setGraph({rankdir: 'LR', nodesep: 22, edgesep: 10, ranksep, marginx: MARGIN});
   const cards = new Map(shape.cards.map(card => [card.id, {...card, height: CARD_HEIGHT, width:
     54 + Math.max(44, widthOf(card.name, '600 14px'), widthOf(card.detail, '11px'))}]));
   const lines = shape.lines.map(line => ({...line, labelpos: 'c', height: LABEL_HEIGHT,
@@ -163,10 +181,12 @@ function place(shape) {
   const hosts = new Map(shape.cards.filter(card => card.host)
     .map(({host}) => [`host ${host}`, {name: host}]));
   if (shape.upright) [...cards.values(), ...lines].forEach(mirror);
-  for (const [id, box] of [...hosts, ...cards]) graph.setNode(id, box);
+  for (const [id, box] of reordered([...hosts, ...cards], attempt)) graph.setNode(id, box);
   for (const {id, host} of shape.cards) if (host) graph.setParent(id, `host ${host}`);
-  for (const line of lines) graph.setEdge(line.from, line.to, line, line.id);
+  for (const line of reordered(lines, attempt)) graph.setEdge(line.from, line.to, line, line.id);
   dagre.layout(graph);
+  const boxes = [...cards.values(), ...lines, ...hosts.values()];
+  for (const point of [...boxes, ...lines.flatMap(line => line.points)]) point.y += top;
 
   const columns = new Map(), between = lines.filter(line => line.from !== line.to);
   for (const {x, width} of [...cards.values(), ...between])
@@ -175,9 +195,41 @@ function place(shape) {
   dock(between, cards);
   for (const line of lines)
     Object.assign(line, line.stops ? route(line, columns) : loop(line, cards.get(line.from)));
-  const places = {...graph.graph(), cards: [...cards.values()], lines, hosts: [...hosts.values()]};
-  if (shape.upright) [places, ...places.cards, ...lines, ...places.hosts].forEach(mirror);
-  return places;
+  const crossings = tangle(between, cards);
+  if (shape.upright) boxes.forEach(mirror);
+  return {...graph.graph(), cards: [...cards.values()], lines, hosts: [...hosts.values()],
+    crossings};
+}
+
+// Splits the shape into the parts that no line and no host's box joins.
+function partsOf(shape) {
+  const part = new Map(shape.cards.map((card, i) => [card.id, i]));
+  const join = (a, b) => {
+    const stays = part.get(a), gone = part.get(b);
+    part.forEach((number, id) => number === gone && part.set(id, stays));
+  };
+  for (const {from, to} of shape.lines) join(from, to);
+  for (const {id, host} of shape.cards)
+    if (host) join(shape.cards.find(card => card.host === host).id, id);
+  return [...Map.groupBy(shape.cards, card => part.get(card.id))].map(([number, cards]) =>
+    ({...shape, cards, lines: shape.lines.filter(line => part.get(line.from) === number)}));
+}
+
+// dagre would interleave the parts, so they are stacked. Its result depends on the order of its
+// input, so a part with crossings gets more attempts.
+function place(shape) {
+  const places = {width: 0, height: MARGIN, cards: [], lines: [], hosts: []};
+  for (const part of partsOf(shape)) {
+    let best = {crossings: Infinity};
+    for (let attempt = 0; attempt < ATTEMPTS && best.crossings; attempt++) {
+      const next = placePart(part, places.height, attempt);
+      if (next.crossings < best.crossings) best = next;
+    }
+    places.width = Math.max(places.width, best.width);
+    places.height += best.height + MARGIN;
+    for (const kind of ['cards', 'lines', 'hosts']) places[kind].push(...best[kind]);
+  }
+  return shape.upright ? mirror(places) : places;
 }
 
 let kept = {};

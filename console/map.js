@@ -170,8 +170,8 @@ function footer(folded, shown, all, start) {
         h('span.dim', [...names].join(', ')))),
     shown < all && badge(`${shown} of ${count(all, 'line')}: search, or click a card`, 'warn')),
     start && h('span.start', start),
-    h('span.key', 'allowed'), h('span.key.bad', 'dropped'), h('span.key.warn', 'would drop'),
-    h('span.key.outside', 'outside'));
+    h('div.links', h('span.key', 'allowed'), h('span.key.bad', 'dropped'),
+      h('span.key.warn', 'would drop'), h('span.key.outside', 'outside')));
 }
 
 // ---- The selection ------------------------------------------------------------------------------
@@ -245,7 +245,9 @@ export function mapView(values) {
     const hub = node => lit.has(node) && node.rows.every(row => row.common);
     const open = edge => !edge.common || values.infrastructure ||
       (chosen.length < 2 && (hub(edge.from) || hub(edge.to)));
-    const wanted = edges.filter(open), shown = fitting(wanted, lit, phone.matches);
+    // Above the details, a phone has space only for the lines of the chosen cards.
+    const near = edge => !phone.matches || !chosen.length || lit.has(edge.from) || lit.has(edge.to);
+    const wanted = edges.filter(open), shown = fitting(wanted.filter(near), lit, phone.matches);
     const hidden = wanted.filter(edge => !shown.includes(edge));
     return [historyGaps(result), h('div.board',
       hidden.length > 0 && directory(nodes, values.find && found),

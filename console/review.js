@@ -4,7 +4,7 @@ import {call, query} from './api.js';
 import {editor} from './editor.js';
 import {change, go, h, redraw} from './page.js';
 import {FLOW_COLUMNS, action, answer, badge, may, note, select, table, to} from './parts.js';
-import {PAST_COLUMNS, historyGaps, historyStart} from './traffic.js';
+import {PAST_COLUMNS, connections, historyGaps, historyStart} from './traffic.js';
 import {count, number, service, some, time} from './words.js';
 
 export const WAIT_MS = 20000; // for all hosts to enforce a policy
@@ -61,7 +61,8 @@ const shortened = rows => rows.length > MOST && h('p.dim', `and ${rows.length - 
 const PAST = {allow: 'allowed', drop: 'dropped', reject: 'rejected'};
 
 function verdicts({changes, complete, profiles, queries = [], nr_vports: all}) {
-  const names = vports => (vports.length === all && all > 1 ? `all ${all} VMs` : some(vports, 4));
+  const names = vports =>
+    (vports.length === all && all > 1 ? `all ${all} VMs` : some(vports.toSorted(), 4));
   const opens = item => item.after.action === 'allow';
   const list = (items, title) => items.length > 0 && h('details', {open: true},
     h('summary', count(items.length, 'kind'), ' of traffic ', title),
@@ -90,6 +91,14 @@ function losses(rows, total, whole, [none, any, why], columns) {
   return [note('bad', any, ' ', doubt), table(rows.slice(0, MOST), columns), shortened(rows)];
 }
 
+// `ends` counts a connection at each of its vports, and also those that are not listed.
+function activeLosses({flows = [], ends, flows_complete: complete}) {
+  const rows = connections(flows), total = ends > flows.length ? ends : rows.length;
+  return losses(rows, total, complete,
+    ['No active flow would end.', `${count(total, 'active flow')} would end.`],
+    {...FLOW_COLUMNS, Then: ({after}) => after.cause ?? `${after.action} by ${after.rule}`});
+}
+
 function pastLosses({past = [], past_complete: complete, past_since: since, past_hosts: hosts,
   past_notes: notes}) {
   const history = {complete, since, hosts, notes};
@@ -103,10 +112,7 @@ export function review(after, next) {
   const diff = query('policy-diff', {after}, {live: false});
   return answer(diff, result => h('div.review',
     h('h2', 'Effect on real traffic'),
-    losses(result.flows ?? [], result.ends, result.flows_complete,
-      ['No active flow would end.', `${count(result.ends, 'active flow')} would end.`],
-      {...FLOW_COLUMNS, Then: ({after: then}) => then.cause ?? `${then.action} by ${then.rule}`}),
-    pastLosses(result),
+    activeLosses(result), pastLosses(result),
     h('h2', 'Changes'), verdicts(result), next()));
 }
 

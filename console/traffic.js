@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-// Rows of the memory of flows, as a table.
+// Active flows and rows of the memory of flows, for the tables of several views.
 import {query} from './api.js';
 import {change, h} from './page.js';
 import {answer, badge, choice, field, isEditor, more, most, named, note, range, ruleLink, table}
@@ -16,6 +16,16 @@ export const PAST_COLUMNS = {
   Last: row => time(row.last),
 };
 
+// Both vports of a connection report it. It is listed once, with a drop at either end.
+export function connections(flows) {
+  const found = new Map();
+  for (const flow of flows) {
+    const key = [flow.network, flow.proto, flow.src, flow.sport, flow.dst, flow.dport].join();
+    if (!found.has(key) || flow.would_drop) found.set(key, flow);
+  }
+  return [...found.values()];
+}
+
 // A filter in the address is a tag, an address or prefix, or else a name.
 export const endFilter = text => (!text ? {} : text.includes('=') ? {tag: text}
   : /^[\d.]+(\/\d+)?$|:/.test(text) ? {addr: text} : {ends: [text]});
@@ -27,7 +37,7 @@ const GAPS = {away: 'dfwd did not run', off: 'it is turned off', silent: 'there 
 export function historyGaps({complete, more: left, hosts = [], notes = []}) {
   const gaps = hosts.flatMap(({host, gaps: own}) => own.map(gap => ({...gap, host})));
   const kinds = Map.groupBy(gaps.filter(gap => gap.reason !== 'young'),
-    gap => GAPS[gap.reason] ?? 'flows were lost');
+    gap => GAPS[gap.reason] ?? 'some flows were not recorded');
   const where = list => list[0].host
     ? ` on host ${some([...new Set(list.map(gap => gap.host))], 3)}` : '';
   const when = ([{since, until}, second]) =>

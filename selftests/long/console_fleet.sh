@@ -112,7 +112,7 @@ must "the daemons keep their link, also after a restart of dfwsyncd" link_holds
 it "each view shows them" measure "$VPORTS" 7
 finds() {
     view map && shows "lines: search" footer && holds "!overlaps() && the('.node .more')" &&
-        holds "card('app14').getBoundingClientRect().height >= 36" &&
+        holds "!crossings() && card('app14').getBoundingClientRect().height >= 36" &&
         holds "all('.directory option').length > 192 && the('.directory option.bad', 'app14')" &&
         click "the('.directory option', 'app60')" && holds "card('app30') && card('app121')" &&
         holds "!overlaps()" && picture chosen && browse key Escape && fill find app177 &&
@@ -121,6 +121,21 @@ finds() {
         view vms && press "Show more" && holds "all('tbody tr').length == 200"
 }
 it "the map lists all groups and draws a part, and a search finds any group or VM" finds
+others() {
+    local name
+    for name in "$@"; do
+        view "$name" && echo "# $name: $SAID ms" && holds "!the('main .note.bad, .banner.bad')" ||
+            return 1
+    done
+}
+it "the tabs and options of the views work" others "map?"{hosts=1,by=group,last=30d} \
+    "flows?tab=history" "policy?tab="{edit,history} "vms?vm=p5000"
+reviews() {
+    view "map?focus=tag:app60" && press "Suggest rules" && shows "No active flow would end" &&
+        shows "No past flow would have been blocked" && holds "performance.now() | 0" &&
+        echo "# from the map to the review: $SAID ms" && picture review && press "Discard the draft"
+}
+it "a suggestion for one group is reviewed" reviews
 # same FILTER OPERATION ARGUMENTS ARGUMENTS
 same() {
     ask "$2" "$3" | jq -e "$1" >"$TMP/one" && ask "$2" "$4" | jq -e "$1" >"$TMP/other" &&
@@ -145,6 +160,12 @@ journal() {
         ctl_on c vport add new --mac 02:00:00:02:00:01 >/dev/null && until_true 60 knows new
 }
 it "the names follow the changes on another host" journal
+editor() {
+    { printf 'tier own applied-to tag app=app60 {\n}\n' && ctl_on a policy show; } |
+        apply_on a --wait 120 && view audit && log_in_anew eve --role editor --tier own &&
+        others map flows drops policy vms && holds "all('tbody tr').length < 100"
+}
+it "an editor gets his part" editor
 it "no script has failed" no_errors
 echo >&"$REQUESTS"
 wait "$REFERENCE"
