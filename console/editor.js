@@ -57,7 +57,7 @@ class Editor extends preact.Component {
     }
     if (line && line !== this.line) {
       editor.setCursor(line - 1, 0);
-      editor.scrollIntoView(null, 120);
+      editor.scrollTo(null, editor.heightAtLine(line - 1, 'local') - 60);
       editor.focus();
     }
     this.line = line;

@@ -10,6 +10,7 @@ import {count, number, service, some, time} from './words.js';
 export const WAIT_MS = 20000; // for all hosts to enforce a policy
 const PAUSE_MS = 400; // after the last key, before the text is checked
 const MOST = 50; // rows of a list
+const UNFOLDED = 3; // remarks beside the editor
 
 // ---- The draft ----------------------------------------------------------------------------------
 
@@ -35,6 +36,16 @@ function reset(next) {
   keep(checked = next);
 }
 
+// Returns {file, line} of the first difference.
+function firstChange(before, after) {
+  for (const {name, text} of after) {
+    const old = before.find(file => file.name === name)?.text.split('\n') ?? [];
+    const line = text.split('\n').findIndex((now, i) => now !== old[i]) + 1;
+    if (line) return {file: name, line};
+  }
+  return {};
+}
+
 // Opens make(active texts) as the draft, with its review. The generation is read first, so that a
 // change by another person meanwhile makes the apply fail.
 export async function openDraft(make) {
@@ -42,7 +53,7 @@ export async function openDraft(make) {
   const {result: active} = await call('policy-text', {to_edit: true});
   reset({base: active.generation ?? 0, ...texts(await make(active))});
   reviewed = draft;
-  go({view: 'policy', tab: 'edit'});
+  go({view: 'policy', tab: 'edit', ...firstChange(active.files, draft.files)});
 }
 
 function edit(from, name, text) {
@@ -159,6 +170,15 @@ function remarksOf(check, lint) {
     ...(lint?.findings ?? []).map(toned('warn'))];
 }
 
+// Folds all but the first remarks, so that the review below them stays in sight.
+function remarkList(remarks, values) {
+  const notes = remarks.slice(0, MOST).map(({tone, file, line, text}) =>
+    note(tone, line > 0 && [to({...values, file, line}, `Line ${line}`), ': '], text));
+  return [notes.slice(0, UNFOLDED), notes.length > UNFOLDED && h('details',
+    h('summary', count(remarks.length - UNFOLDED, 'more remark')), notes.slice(UNFOLDED),
+    shortened(remarks))];
+}
+
 function draftSteps(check, status) {
   const discard = action('quiet', 'Discard the draft', () => reset(null));
   const stage = async () => {
@@ -185,7 +205,7 @@ export function editTab(values, status) {
       policy.files[0];
     const check = checked ? query('policy-check', texts(checked), {live: false}) : {};
     const lint = may('policy-lint') && (!checked || check.result?.valid) &&
-      query('policy-lint', {policy: checked && texts(checked)}, {live: false});
+      query('policy-lint', {policy: checked && texts(checked)}, {live: false, late: !checked});
     const remarks = remarksOf(check.result, lint?.result);
     return h('div.workbench',
       h('div.text', policy.files.length > 1 && select('File',
@@ -195,9 +215,7 @@ export function editTab(values, status) {
         remarks: remarks.filter(remark => remark.line && remark.file === file.name),
         onEdit: text => edit(draft ?? policy, file.name, text)})),
       h('div.steps',
-        remarks.slice(0, MOST).map(remark => note(remark.tone, remark.line > 0 &&
-          [to({...values, file: remark.file, line: remark.line}, `Line ${remark.line}`), ': '],
-        remark.text)),
+        remarkList(remarks, values),
         draft ? draftSteps(check, status) : h('p.dim', 'This is the active policy. ',
           may('policy-edit') && 'Your changes are a draft until you review and apply them.')));
   };

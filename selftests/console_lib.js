@@ -10,6 +10,7 @@ const ready = () => Boolean(the('main[aria-busy=false]'));
 const leftToRight = (...names) => names.map(name => card(name).getBBox().x)
   .every((x, i, list) => !i || x > list[i - 1]);
 
+const inSight = element => element?.getBoundingClientRect().bottom < innerHeight;
 const calls = name => performance.getEntriesByType('resource')
   .filter(entry => entry.name.endsWith(`/${name}`)).length;
 const isDark = () => getComputedStyle(document.body).backgroundColor.match(/\d+/)[0] < 128;

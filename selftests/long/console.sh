@@ -107,8 +107,8 @@ it "the application reaches the database, and the web server does not" segmented
 hits() {
     view policy && holds "/[1-9].* ago/.test(the('.tier tr', 'postgres').textContent)" &&
         picture policy && view map && shows postgres .edge.bad && readable 5 && picture map &&
-        browse size 1280 540 && view "map?last=1h" && picture readme && browse size 1440 800 &&
-        click "card('db')" && shows dropped .panel && picture map-focus
+        browse size 1280 540 && view "map?last=1h" && shows Healthy .badge && picture readme &&
+        browse size 1440 800 && click "card('db')" && shows dropped .panel && picture map-focus
 }
 it "the rules have hits, and the map has the drop" hits
 flows() {

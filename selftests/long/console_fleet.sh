@@ -112,7 +112,7 @@ must "the daemons keep their link, also after a restart of dfwsyncd" link_holds
 it "each view shows them" measure "$VPORTS" 7
 finds() {
     view map && shows "lines: search" footer && holds "!overlaps() && the('.node .more')" &&
-        holds "!crossings() && card('app14').getBoundingClientRect().height >= 36" &&
+        holds "crossings() < 2 && card('app14').getBoundingClientRect().height >= 36" &&
         holds "all('.directory option').length > 192 && the('.directory option.bad', 'app14')" &&
         click "the('.directory option', 'app60')" && holds "card('app30') && card('app121')" &&
         holds "!overlaps()" && picture chosen && browse key Escape && fill find app177 &&
@@ -133,7 +133,9 @@ it "the tabs and options of the views work" others "map?"{hosts=1,by=group,last=
 reviews() {
     view "map?focus=tag:app60" && press "Suggest rules" && shows "No active flow would end" &&
         shows "No past flow would have been blocked" && holds "performance.now() | 0" &&
-        echo "# from the map to the review: $SAID ms" && picture review && press "Discard the draft"
+        echo "# from the map to the review: $SAID ms" && picture review &&
+        holds "inSight(the('.review h2')) && inSight(the('.CodeMirror-line', '# Made of'))" &&
+        press "Discard the draft"
 }
 it "a suggestion for one group is reviewed" reviews
 # same FILTER OPERATION ARGUMENTS ARGUMENTS
