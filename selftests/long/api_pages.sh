@@ -64,3 +64,8 @@ costs() {
     (((page - least) * 4 < whole - least))
 }
 it "the last page costs a small part of the whole list" costs
+editors() {
+    TOKEN=$(ctl_on a token add ed --role editor --network default) && walks vports items 4000 &&
+        echo "# CPU time of an editor: a page $(cost_ms 2 vports) ms"
+}
+it "an editor's pages have each vport once, too" editors
