@@ -36,12 +36,15 @@ must "a cluster of two, with the API on one" begin
 
 # ---- Ansible -------------------------------------------------------------------------------------
 
-# plays CHANGES PLAYBOOK [option]..
+# plays CHANGES PLAYBOOK [option]..: with the variables that the collection's README exports
 plays() {
-    on a env DFW_SERVER="$API_URL" DFW_CA="$CA" DFW_TOKEN="$TOKEN" ansible-playbook \
-        "$CONTRIB/ansible/$2.yml" -e "file=$TMP/policy.dfw" -e hypervisor=b --diff "${@:3}" \
-        >"$TMP/log" 2>&1 </dev/null
-    says "changed=$1 .*failed=${FAILED:-0}"
+    local exports
+    exports=$(sed -n "/^    export /s,https://hv1:9443,$API_URL,p" "$CONTRIB/ansible/README.md")
+    cp "$CA" "$TMP/ca.pem" && echo "$TOKEN" >"$TMP/token" || return 1
+    on a env -C "$TMP" bash -c "$exports && exec \"\$@\"" - ansible-playbook \
+        "${PLAYBOOKS:-$CONTRIB/ansible}/$2.yml" -e "file=$TMP/policy.dfw" -e hypervisor=b --diff \
+        "${@:3}" >"$TMP/log" 2>&1 </dev/null
+    says "changed=$1 .*failed=${FAILS:-0}"
 }
 installs() {
     ansible-galaxy collection install "$CONTRIB/ansible" >"$TMP/log" 2>&1 </dev/null &&
@@ -75,10 +78,15 @@ removes() {
     plays 2 example -e state=absent && plays 0 example -e state=absent &&
         not runs b vport show web1 && not runs a group show office
 }
+by_device() {
+    local task='{"dfw.firewall.vport": {"name": "pod", "dev": "pod0"}}'
+    echo "[{hosts: localhost, gather_facts: false, tasks: [$task]}]" >"$TMP/pod.yml"
+    PLAYBOOKS=$TMP plays 1 pod && PLAYBOOKS=$TMP plays 0 pod && runs a vport del pod
+}
 complains() {
     echo "tier x { r: allow from nosuch }" >"$TMP/policy.dfw"
-    FAILED=1 plays 0 policy --check && says "policy.dfw:1:[0-9]+:.*nosuch" &&
-        TOKEN=$(ctl_on a token add vera --role viewer) FAILED=1 plays 0 example &&
+    FAILS=1 plays 0 policy --check && says "policy.dfw:1:[0-9]+:.*nosuch" &&
+        TOKEN=$(ctl_on a token add vera --role viewer) FAILS=1 plays 0 example &&
         says "role viewer"
 }
 edits() {
@@ -94,6 +102,7 @@ if command -v ansible-playbook >/dev/null; then
     it "group and vport: likewise, and the vport is on the named host" adds
     it "a change by hand shows in the diff, and is undone" repairs
     it "state=absent removes both" removes
+    it "a vport may have a device in place of a MAC" by_device
     it "an error of the policy has its place, and a viewer changes nothing" complains
     it "an editor's policy replaces only that part" edits
 else

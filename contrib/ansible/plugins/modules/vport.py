@@ -49,7 +49,7 @@ FIELDS = dict(name=dict(TEXT, required=True), dev=TEXT, macs=TEXTS, ips=TEXTS, s
 
 def main():
     module = api_module(dict(FIELDS, state=STATE, host=TEXT),
-                        required_if=[("state", "present", ["macs"])])
+                        required_if=[("state", "present", ["macs", "dev"], True)])
     wanted = {key: module.params[key] for key in FIELDS if module.params[key]}
     # The server takes only the spelling that it gives back.
     if "macs" in wanted:
