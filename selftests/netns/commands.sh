@@ -38,7 +38,7 @@ echo -e '*filter\n:INPUT DROP [0:0]\n-A INPUT -p tcp --dport 22 -j ACCEPT\nCOMMI
 # "@N" stands for the option --host with the host of VM N. The scenario ends as it began, but for
 # generations and counters.
 scenario() {
-    local n
+    local n hits
     applies policy apply one.dfw
     applies policy apply one.dfw
     for n in 1 2 3; do
@@ -114,10 +114,15 @@ scenario() {
     changes bridge open later1 @3
     changes routed guard 'later*' @3
     changes routed open 'later*' @3
+    hits=$(all_hits)
     for n in 1 2 3; do
         changes vport del "vm$n"
     done
+    # The hits of a deleted vport are back in `rules` only at dfwd's next tick.
+    until_true 20 has_hits "$hits" || DIFFERENCES+=$'\n'"# $hits hits, and now $(all_hits)"
 }
+all_hits() { ctl_on "$ASKER" -j rules | jq 'map(select(.default | not).flows) | add'; }
+has_hits() { (($(all_hits) >= $1)); }
 
 # ---- Running it ----------------------------------------------------------------------------------
 
@@ -194,10 +199,18 @@ reads() {
         soon same "$host" "$@" || { differs "$host" "$@" && break; }
     done
 }
+# The entries of the audit log that name a person of the API, and a token.
+by_person() { ctl_on a -j audit --last 9999 | jq 'map(select(.who // "" | test("^root@.*/")))'; }
 changes() {
+    local before
     step "$@" || return 0
+    [[ $CTL == ctl_on ]] || before=$(by_person | jq length)
     same "$ASKER" "$@" || differs "$ASKER" "$@"
     until_true 20 settled
+    [[ $CTL == ctl_on || $* == *--dry-run* || $(tail -n 1 got) != *" 0" ]] ||
+        grep -qE '(:|vport [^ ]+) unchanged|"changed": false' got ||
+        (($(by_person | jq length) > before)) ||
+        DIFFERENCES+=$'\n'"# the audit log lacks the person of: $*"
 }
 applies() { ONLY='del(.realised)' changes "$@"; }
 # All hosts know the same vports, and have the same policy.
@@ -286,8 +299,9 @@ remote_match() {
 if [[ ${DFW_THROUGH_API:-} ]]; then
     it "another host's vport is an object at once, and until it is deleted" remote_vport
     it "that host checks If-Match, and does a dry run" remote_match
-    exit 0
 fi
+# The roles of hosts do not concern the API, and long/api_away.sh has a host that is away.
+on_hosts() { [[ ${DFW_THROUGH_API:-} ]] || "$@"; }
 
 # ---- Roles ---------------------------------------------------------------------------------------
 
@@ -323,13 +337,14 @@ shutdown --detach --host b
 END
     has_tag b vm2 web && has_tag c vm3 web && works c vport set vm3 --tag app=db && has_tag a vm3 db
 }
-it "a host that is no operator changes only its own vports" own_only
+on_hosts it "a host that is no operator changes only its own vports" own_only
 blocks_for_itself() {
     refuses 4 "host b: only hosts that are operators" ctl_on c block --everywhere 192.0.2.1 &&
         blocked_on c && not blocked_on b && works c unblock 192.0.2.1 && not blocked_on c
 }
-it "its block holds for its own vports, and names the hosts that refuse" blocks_for_itself
-it "--local does not reach another host's vport" \
+on_hosts it "its block holds for its own vports, and names the hosts that refuse" \
+    blocks_for_itself
+on_hosts it "--local does not reach another host's vport" \
     refuses 2 "no vport" ctl_on a vport del vm2 --local
 keeps_its_vm() {
     local line
@@ -339,7 +354,7 @@ keeps_its_vm() {
             works a vport apply stale --force --dry-run && works b vport on tap2 || return 1
     done
 }
-it "another host's list does not take a vport from its running VM" keeps_its_vm
+on_hosts it "another host's list does not take a vport from its running VM" keeps_its_vm
 long_lists() {
     local n
     for n in {1..250}; do
@@ -351,15 +366,18 @@ long_lists() {
         [[ $(ctl_on a block --file addresses) == "1200 blocked, 1200 blocked now" ]] &&
         works b unblock --file addresses && not blocked_on c
 }
-it "lists that are longer than a request between hosts arrive whole" long_lists
+on_hosts it "lists that are longer than a request between hosts arrive whole" long_lists
 
 # ---- Commands that have no equal on a lone host --------------------------------------------------
 
 of_cluster() {
-    local words
+    local words host
     while read -ra words; do
-        RUN[${words[0]}]=1 RUN[${words[*]:0:2}]=1
-        works c "${words[@]}" || return 1
+        RUN[${words[0]}]=1 RUN[${words[*]:0:2}]=1 host=c
+        # The API of a host that is no operator only reads.
+        [[ $CTL == ctl_on || ${words[0]} != migrate ]] || host=a
+        [[ $host == c || ${words[1]} != activate ]] || words+=(--host c)
+        works $host "${words[@]}" || return 1
     done <<END
 status
 doctor
@@ -384,6 +402,14 @@ of_people() {
         works b token revoke ann
 }
 it "a token of one host is known on all" of_people
+has_person() {
+    local lacking
+    lacking=$(by_person | jq -c '["migrate-" + ("prepare", "start", "rollback", "activate"),
+        "vport-grant", "cluster-takeover", "policy-offer", "token-add", "token-revoke"] -
+        map(.operation)')
+    [[ $lacking == "[]" ]] || because "$lacking"
+}
+[[ ! ${DFW_THROUGH_API:-} ]] || it "the audit log has the person of these writes, too" has_person
 
 # ---- A host is away ------------------------------------------------------------------------------
 
@@ -407,7 +433,7 @@ stats
 END
     grep -q '^vm2 ' "$TMP/out" && blocked_on b && works a stats --local && works a stats vm2
 }
-it "an answer that lacks a host says so, and the exit status is 4" without_c
+on_hosts it "an answer that lacks a host says so, and the exit status is 4" without_c
 without_dfwsyncd() {
     syncd_end_on a KILL && lacks a "other hosts are missing" <<END || return 1
 vport list
@@ -420,10 +446,10 @@ END
     grep -q '^vm1 ' "$TMP/out" && not blocked_on a && works a vport set vm1 --tag app=db &&
         refuses 3 "dfwsyncd.*does not run" ctl_on a vport set vm2 --tag app=db
 }
-it "without dfwsyncd a host answers for itself" without_dfwsyncd
-it "shutdown --detach names the way that needs no dfwd" \
+on_hosts it "without dfwsyncd a host answers for itself" without_dfwsyncd
+on_hosts it "shutdown --detach names the way that needs no dfwd" \
     refuses 3 "dfwd -i ${HOST_INSTANCE[c]} --detach" ctl_on c shutdown --detach
-ends() { RUN[shutdown]=1 && works d shutdown; }
+ends() { RUN[shutdown]=1 && works "$([[ $CTL == ctl_on ]] && echo d || echo a)" shutdown; }
 it "shutdown ends dfwd" ends
 
 # ---- All commands, and the schema ----------------------------------------------------------------

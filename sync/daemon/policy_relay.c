@@ -94,9 +94,9 @@ int policy_relay(struct syncd *d, struct control_call *call, const json_t *argum
 		d, call, writer, 0, relay->text, strlen(relay->text), d->generations.relays};
 	randombytes_buf(&relay->id, sizeof(relay->id));
 	r = query_ask(d, writer,
-		      json_pack("{s:s, s:s, s:{s:I, s:I}}", "what", "command", "command",
+		      json_pack("{s:s, s:s, s:{s:I, s:I}, s:s*}", "what", "command", "command",
 				"policy-offer", "arguments", "from", (json_int_t)d->cluster.host,
-				"id", relay->id),
+				"id", relay->id, "by", json_text(arguments, "who")),
 		      WRITER_MS, on_writer_reply, relay);
 	if (r < 0)
 		return fail_errno(r, "cannot ask the writer");
