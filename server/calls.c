@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 #include "calls.h"
+#include "route.h"
 
 /* ---- Streams --------------------------------------------------------------------------------- */
 
@@ -88,6 +89,13 @@ void api_operation(const struct api_request *request)
 	if (condition && !operation_argument(row, "if_match")) {
 		answer_problem(http, 400,
 			       "%s writes neither a vport nor the policy, so no ETag applies; "
+			       "nothing was done",
+			       row->name);
+		return;
+	}
+	if (json_text(request->query, "host") && !call_takes_host(row)) {
+		answer_problem(http, 400,
+			       "?host: %s concerns the whole cluster, or the server's own host; "
 			       "nothing was done",
 			       row->name);
 		return;

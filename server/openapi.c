@@ -114,6 +114,7 @@ static void describe_call(json_t *paths, const struct api_route *route, const st
 
 		if (field->type & IS_INTEGER		  ? row->returns_array
 		    : strcmp(field->name, "dry_run") == 0 ? !!operation_argument(row, "dry_run")
+		    : strcmp(field->name, "host") == 0	  ? call_takes_host(row)
 							  : true)
 			add_parameter(json_object_get(described, "parameters"), "query", field);
 	}

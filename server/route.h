@@ -2,6 +2,7 @@
 #ifndef DFW_SERVER_ROUTE_H
 #define DFW_SERVER_ROUTE_H
 
+#include "api/access/part.h"
 #include "exchange.h"
 
 enum route_flag {
@@ -33,6 +34,15 @@ struct api_route {
 	{"limit", IS_INTEGER, "the size of a page (100, at most 10000)"}, \
 	{"offset", IS_INTEGER, "the \"next\" of the previous page"}
 /* clang-format on */
+
+/* Whether the operation takes the parameter "host". The others would run as without it. */
+static inline bool call_takes_host(const struct operation *row)
+{
+	return row->asker != NO_OTHER_HOST ||
+	       among_words("drops flow-history flow-kill flow-list group-add group-del open-vports "
+			   "rules shutdown vport-apply vport-list vport-show watch",
+			   row->name);
+}
 
 /* Returns the OpenAPI description of these routes, and of all operations. */
 json_t *openapi_describe(const struct api_route *routes, size_t nr);

@@ -134,8 +134,10 @@ static int confine_tags(const struct dfw_context *context, const struct part *pa
 		if (!part_owns(part, "key", key))
 			return forbid(context,
 				      "the tag %.64s is not yours: an editor sets only tags "
-				      "\"TIER-...\" that the rest of the policy does not use",
-				      key);
+				      "\"TIER-...\" that the rest of the policy does not use%s",
+				      key,
+				      tags ? "; `--tag +K=V`, or \"tag_changes\", keeps the others"
+					   : "");
 	json_object_del(arguments, "tags");
 	return json_object_set(arguments, "tag_changes", changes) < 0 ? -ENOMEM : 0;
 }
@@ -218,7 +220,10 @@ static int confine_arguments(const struct dfw_context *context, struct guarded *
 			return forbid(context, "%s: an editor cannot give the argument \"%s\"",
 				      right->operation, key);
 		if (!is_within_part(call, key, value))
-			return forbid(context, "%s: there is no such thing in your part", key);
+			return forbid(context, "%s: there is no such thing in your part",
+				      strcmp(key, "name") != 0	       ? key
+				      : right->concern == ABOUT_VPORTS ? "vport"
+								       : "group");
 		if (among_words("service port", key) && json_is_string(value) &&
 		    (r = check_editors_service(&call->part, json_string_value(value))) < 0)
 			return r;

@@ -143,13 +143,17 @@ static int list_cluster_vports(const struct dfw_context *context, const json_t *
 	json_t *vports;
 	int r;
 
-	if (own && context->host)
-		json_object_set_new(asked, "on", json_string(context->host));
+	if (context->host && !own)
+		return fail(-EINVAL, "there is no host \"%s\": this host is in no cluster",
+			    context->host);
+	if (context->host)
+		json_object_update_new(
+			asked, json_pack("{s:s, s:s}", "on", context->host, "host", context->host));
 	/* To find conflicts, dfwsyncd would have to read all vports, and not only the first. */
 	if (own && json_number(arguments, "most") > 0 && has_no_conflicts(context->instance))
 		json_object_set_new(asked, "no_conflicts", json_true());
 	r = own ? daemon_call(context, DFWSYNCD, "vport-list", json_incref(asked), &registry) : 0;
-	if (r == -EPERM)
+	if (r == -EPERM || (r == -EINVAL && context->host))
 		return r;
 	if (r < 0)
 		reply_lacks(context, NULL, failure_text(r));

@@ -1,6 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# The API of a cluster while a host is dead, for a user without root.
+# The API of a cluster, for a user without root: on a second host, after a restart, and while a host
+# is dead.
 # shellcheck source=selftests/cluster_lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../cluster_lib.sh"
 need_root
@@ -20,10 +21,44 @@ FAR='{"name":"far","macs":["02:00:00:00:00:07"],"ips":["10.1.0.7"],"tags":{"a":"
 begin() {
     cluster_up a b && apply_on a --wait 60 <<<"default out allow" &&
         DFW_TOKEN=$(ctl_on a token add ann --role operator 2>/dev/null) && export DFW_TOKEN &&
-        api_up "${HOST_SPACE[a]}" "${HOST_INSTANCE[a]}" && gives 201 'vports?host=b' -d "$FAR" &&
-        gives 200 vports && has ".items == [$FAR]"
+        serves && gives 201 'vports?host=b' -d "$FAR" && gives 200 vports && has ".items == [$FAR]"
 }
+serves() { api_up "${HOST_SPACE[a]}" "${HOST_INSTANCE[a]}" && API=$LAST; }
 must "a cluster of two, with a vport on the host without the API" begin
+
+one_ca() {
+    at_b() { desk "${HOST_SPACE[b]}" "${HOST_INSTANCE[a]}" "$@"; }
+    ctl_on a api certificate "$TMP/b.pem" --name 127.0.0.1 >/dev/null &&
+        background api-b exec nsenter --net="/run/netns/${HOST_SPACE[b]}" \
+            "$DFWCTL" -i "${HOST_INSTANCE[b]}" api start --foreground --cert "$TMP/b.pem" &&
+        until_true 60 at_b vport show far && refuses 2 "only reads" at_b vport del far &&
+        pid_end "$LAST" TERM
+}
+it "a host without the CA serves with a certificate from it; as no operator, it only reads" one_ca
+no_such_host() {
+    local name
+    for name in vport-list stats flow-list drops rules audit group-list; do
+        gives 200 "operations/$name?host=b" -X POST &&
+            gives 422 "operations/$name?host=typo" -X POST || return 1
+    done
+    gives 422 'vports?host=typo' -d '{"name":"x","dev":"x"}'
+}
+it "a misspelt host is an error, and no empty list" no_such_host
+not_here() {
+    gives 400 'operations/cluster-leave?host=b' -X POST &&
+        gives 400 'operations/status?host=b' -X POST &&
+        gives 400 'operations/rule-add?host=b' -d '{"rule":"allow"}' && all_alive a b &&
+        (($(generation_of a) == 1))
+}
+it "an operation that cannot be confined to a host does not run as if none was named" not_here
+restarts() {
+    local jar=(-b "$TMP/jar" -c "$TMP/jar" -H 'X-Requested-With: dfw' -H Authorization:)
+    gives 200 login "${jar[@]}" -d "{\"token\":\"$DFW_TOKEN\"}" && pid_end "$API" TERM &&
+        host_die a && serves && gives 503 me && host_rise a && until_true 90 gives 200 vports &&
+        has ".items == [$FAR]" && gives 200 me "${jar[@]}" && gives 401 me -H Authorization:
+}
+it "nobody logs in without dfwsyncd; tokens and sessions outlast a restart of all three" restarts
+
 is_lost() { ctl_on a -j vport list | jq -e '.[0].lost' >/dev/null; }
 dies() { host_die b && until_true 120 is_lost; }
 must "that host dies" dies

@@ -144,6 +144,12 @@ def described():
     public = json.loads(ctl("--schema"))["$defs"]
     for name in ask("GET", "me").json["operations"]:
         assert (f"/operations/{name}" in DESCRIPTION["paths"]) == (name in public), name
+        if name not in public:
+            continue
+        # commands.sh validates the answers of all commands against that schema.
+        call = DESCRIPTION["paths"][f"/operations/{name}"]["post"]
+        reply = call["responses"]["200"]["content"]["application/json"]["schema"]
+        same(reply["properties"]["result"], public[name]["properties"]["result"])
     for name in "status vport-list stats rules drops flow-list policy-history audit doctor".split():
         ask("POST", f"operations/{name}")
     same(ask("GET", "me").json["name"], "ann")
@@ -214,6 +220,36 @@ def certificates():
     for kind, status in ("text/plain", 403), ("application/json", 200):
         ask("POST", "operations/status", None, status, {"Content-Type": kind}, None, connect(bob))
     ask("DELETE", "rules/web", None, 403, None, None, connect(bob))
+
+
+@test
+def roles():
+    "every operation and every object answers each role as SECURITY.md says"
+    reset()
+    kept, wrong = connect(), {"unknown": 1}
+    names = [path.split("/")[2] for path in DESCRIPTION["paths"] if path.startswith("/operations/")]
+    for role, *more in ["operator"], ["viewer"], ["editor", "--tier", "rest"]:
+        token = ctl("token", "add", f"any-{role}", "--role", role, *more).strip()
+        # world_roles has its own list of each role's operations.
+        allowed = ask("GET", "me", token=token, on=kept).json["operations"]
+        same((set(names) <= set(allowed), "rule-add" in allowed, "status" in allowed),
+             (role == "operator", role != "viewer", role != "editor"))
+        for name in names:
+            ask("POST", f"operations/{name}", wrong, 422 if name in allowed else 403, token=token,
+                on=kept)
+    viewer = ctl("token", "add", "looker", "--role", "viewer").strip()
+    ask("POST", "groups", {"name": "spare", "members": []}, 201)
+    ask("POST", "services", {"name": "spare", "items": ["tcp 1"]}, 201)
+    ask("POST", "tiers", {"name": "spare"}, 201)
+    before = text()
+    for path in "rules/web-db", "groups/spare", "services/spare", "tiers/spare", "vports/vm1":
+        body = ask("GET", path, token=viewer, on=kept).json
+        ask("PUT", path, body, 403, token=viewer, on=kept)
+        ask("DELETE", path, None, 403, token=viewer, on=kept)
+        ask("POST", path.split("/")[0], body | {"name": "new"}, 403, token=viewer, on=kept)
+    ask("PUT", "policy", ask("GET", "policy", token=viewer).json, 403, token=viewer)
+    ask("POST", "changes", {"changes": [{"kind": "rule", "name": "web-db"}]}, 403, token=viewer)
+    same(text(), before)
 
 
 # ---- Objects -------------------------------------------------------------------------------------
@@ -342,6 +378,10 @@ def refused():
     assert "vport-apply" in ask("POST", "changes", {"changes": [
         {"kind": "vport", "name": "vm1"}]}, 422).json["detail"]
     same(ask("POST", "rules", '{"name":\n x', 400).json["errors"][0]["line"], 2)
+    for body, member in (({"name": 5, "dev": "x"}, "name"), ({"name": "x", "macs": ["z"]}, "mac")):
+        assert ask("POST", "vports", body, 422).json["detail"].startswith(member)
+    ask("POST", "operations/vport-list?host=nosuch", status=422)
+    ask("POST", "operations/rule-del?host=nosuch", {"rule": "web-db"}, 400)
     same(ask("PATCH", "rules", status=405).headers["Allow"], "GET, POST")
     same(text(), POLICY)
 

@@ -82,9 +82,12 @@ editors_dry_run() {
         echo 'tier own applied-to vport vm1 { r: allow out }' | ctl policy apply - >out 2>&1 &&
         far rule add --dry-run --tier own allow in service ssh >out 2>&1 &&
         grep -q 'service tcp 22' out && far rule add --tier own allow in service ssh >out 2>&1 &&
-        grep -q ': applied' out && ctl policy apply web.dfw >out || because "$(cat out)"
+        grep -q ': applied' out && ctl vport set vm1 --tag a=b >out &&
+        refuses 2 "keeps the others" far vport set vm1 --tag own-a=1 &&
+        far vport set vm1 --tag +own-a=1 >out 2>&1 && ctl vport set vm1 --tag -a,-own-a >out &&
+        ctl policy apply web.dfw >out || because "$(cat out)"
 }
-it "an editor tries a rule, and adds it" editors_dry_run
+it "an editor tries a rule and adds it, and learns how to add a tag" editors_dry_run
 far_top() {
     DFW_SERVER=$API_URL DFW_CA=$TMP/ca-$ID.pem \
         mux_runs 100 "nsenter --net=/run/netns/$HOST $DFWCTL top" &&
@@ -107,6 +110,11 @@ it "it refuses an open token file, a local command, plain HTTP and an unknown CA
 requests() { in_host /usr/bin/python3 "$HERE/netns/api.py" "$DFWCTL" "$ID" "$API" || FAILED=1; }
 requests
 it "no process of the server has failed" says_no "failed\|signal" cat "api-$ID"
+only_hashed() {
+    grep -rqF "$(printf %s "${DFW_TOKEN##*_}" | sha256sum | cut -c -64)" "$STATE" &&
+        not grep -rqsF "${DFW_TOKEN##*_}" "$STATE" "/run/dfw/$ID" "api-$ID"
+}
+it "the host's files and the log have a token's hash, and not its secret" only_hashed
 
 found() {
     local sent='{"macs":["52:54:00:00:00:07"],"name":"guest"}'

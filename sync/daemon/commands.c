@@ -65,12 +65,15 @@ static int syncd_cluster_leave(struct syncd *d, struct control_call *call, const
 static int run_cluster_vport_list(struct syncd *d, struct control_call *call,
 				  const json_t *arguments)
 {
+	const char *host = json_text(arguments, "host");
 	_cleanup_json_ json_t *all = NULL;
 	json_t *kept;
 	int r = cluster_ready(d);
 
 	if (r < 0)
 		return r;
+	if (host && !cluster_host_find(d, host))
+		return fail(-EINVAL, "there is no host \"%s\" in the cluster", host);
 	if (json_is_true(json_object_get(arguments, "no_conflicts"))) {
 		kept = remote_first(d, arguments);
 	} else {
