@@ -49,7 +49,7 @@ static inline void fed_free(struct fed *fed)
 }
 
 /* The object has its "kind", and "gone" if it is deleted. The kind Card stands for a call of
- * dfw-cni, and may have a number as its "id". Its "class" is that of its pod if it is true. */
+ * dfw-cni, and may have a number as its "id". A "class" becomes that of its pod. */
 static inline void feed_object(struct fed *fed, json_t *object)
 {
 	const char *kind = json_text_or(object, "kind", "");
@@ -70,7 +70,7 @@ static inline void feed_object(struct fed *fed, json_t *object)
 	    (json_object_get(object, "network") &&
 	     !kube_network_valid(json_text_or(object, "network", ""))))
 		return;
-	if (json_is_true(json_object_get(object, "class")))
+	if (json_object_get(object, "class"))
 		json_object_set(object, "class",
 				kube_class_of(fed->translation, object) ?: json_null());
 	if (gone)
