@@ -683,7 +683,7 @@ def a_pod_without_the_plugin_is_named_and_starts_as_fast():
     generation = ctl("status")["generation"]
     with socket.create_server(("", 7000)) as listener:
         listener.settimeout(90)
-        for n in range(2 * int(os.environ.get("DFW_STARTS", 12))):
+        for n in range(2 * int(os.environ.get("DFW_STARTS", 24))):
             filtered, pid = n % 4 in [1, 2], pid_of("dfw-follow")
             # The follower would also work for a pod without the plugin.
             os.kill(pid, signal.SIGCONT if filtered else signal.SIGSTOP)
@@ -697,9 +697,10 @@ def a_pod_without_the_plugin_is_named_and_starts_as_fast():
                 os.kill(pid, signal.SIGCONT)
             running("x", f"start{n}")
             until(lambda: (f"pod x/start{n} is not" in complaints()) != filtered, complaints)
-    ours, plain = statistics.median(seconds[True]), statistics.median(seconds[False])
-    print(f"# from the API's call to a pod's first packet: {ours:.3f} s with dfw, {plain:.3f} s "
-          f"without: {ours / plain:.2f} times")
+    for average in [statistics.median, statistics.mean]:
+        ours, plain = average(seconds[True]), average(seconds[False])
+        print(f"# from the API's call to a pod's first packet, {average.__name__}: {ours:.3f} s "
+              f"with dfw, {plain:.3f} s without: {ours / plain:.2f} times")
     assert ctl("status")["generation"] == generation, "a pod has cost a new policy"
     for n in range(2 * len(seconds[True])):
         api("DELETE", "Pod", "x", f"start{n}")
@@ -712,46 +713,61 @@ def a_label_costs_no_new_policy_in_a_cluster_of_any_size():
                     for path in glob.glob(f"/proc/{pid_of(program)}/task/*/schedstat"))
                 for program in ["dfwd", "dfw-follow"]]
 
-    def port(n):
-        api("PATCH", "NetworkPolicy", "x", "isolation",
-            {"spec": {"ingress": [rule, {"ports": [{"port": 1000 + n}]}]}})
+    def rules():
+        return run("dfwctl", "policy", "show", "--file", "/dfw-follow/kubernetes")
 
-    def costs():
-        for name, change in changes.items():
-            holds(verdicts())
+    def port(namespace, name):
+        api("PATCH", "NetworkPolicy", namespace, name,
+            {"spec": {"ingress": [rule, {"ports": [{"port": next(ports)}]}]}})
+
+    def measure(side):
+        holds(verdicts())
+        for name, (change, on_sides) in changes.items():
             generation, before = ctl("status")["generation"], work()
-            for n in range(10):
+            for n in range(8):
+                written = os.lstat(active).st_mtime_ns
                 change(n)
-                time.sleep(0.3)
-            spent = " + ".join(f"{(now - then) / 10:.1f}" for then, now in zip(before, work()))
+                time.sleep(0.5)
+                # A slow follower would take two changes as one.
+                until(lambda: side not in on_sides or os.lstat(active).st_mtime_ns != written,
+                      name)
+            spent.setdefault(name, {}).setdefault(side, []).append(
+                [(now - then) / 8 for then, now in zip(before, work())])
             holds(verdicts())
-            assert (ctl("status")["generation"] == generation) == (change is not port), name
-            yield spent
+            assert (ctl("status")["generation"] > generation) == (side in on_sides), (name, side)
 
     rule = {"from": [{"podSelector": {"matchLabels": {"app": "a"}}}]}
-    changes = {"a label here": lambda n: pods[1].relabel("ab"[n % 2]),
-               "a label on another node": lambda n: pods[9].relabel("ab"[n % 2]), "a policy": port}
+    ports, spent, active = iter(range(1000, 2000)), {}, "/var/lib/dfw/default/policy/active"
+    alone, far, here = "alone", "beside 1,000 pods and policies of other nodes", "with these here"
+    # Each change has the sides on which it costs a generation.
+    changes = {"nothing": (lambda n: None, []),
+               "a label here": (lambda n: pods[1].relabel("ab"[n % 2]), []),
+               "a label on another node": (lambda n: pods[9].relabel("ab"[n % 2]), []),
+               "a policy": (lambda n: port("x", "isolation"), [alone, far, here])}
     # A verdict for a node port or a host port is a rule, so the isolated pod has neither.
-    pods[0].relabel("a")
+    for pod, app in [(pods[0], "a"), (pods[1], "b"), (pods[9], "b")]:
+        pod.relabel(app)
     set_policies([isolation("x", podSelector={"matchLabels": {"name": "a"}}, ingress=[rule])])
-    columns = [list(costs())]
+    measure(alone)
+    create_namespace("many")
     for n in range(1000):
-        namespace = f"many{n // 100}"
-        if n % 100 == 0:
-            create_namespace(namespace)
-        create_far_pod(namespace, f"p{n}", f"10.250.{n // 250}.{n % 250 + 1}",
-                       labels={"app": f"a{n}"})
-        create("NetworkPolicy", namespace, f"p{n}", {"ingress": [rule]})
-    columns.append(list(costs()))
-    for n in range(1000):
-        create("NetworkPolicy", "z", f"p{n}", {"podSelector": {"matchLabels": {"app": f"a{n}"}},
-                                               "ingress": [rule]})
-    until(lambda: "z.p999." in run("dfwctl", "policy", "show", "--file", "/dfw-follow/kubernetes"),
-          follower)
-    columns.append(list(costs()))
-    for name, few, many, here in zip(changes, *columns):
-        print(f"# {name}: {few} ms of dfwd + dfw-follow; beside 1,000 pods and 1,000 "
-              f"policies of other nodes {many} ms; with 1,000 more of this node {here} ms")
+        create_far_pod("many", f"p{n}", f"10.250.{n // 250}.{n % 250 + 1}", labels={"app": f"a{n}"})
+        create("NetworkPolicy", "many", f"p{n}",
+               {"podSelector": {"matchLabels": {"app": f"a{n}"}}, "ingress": [rule]})
+    changes["one of the 1,000"] = (lambda n: port("many", "p0"), [here])
+    # A pod brings the policies of its namespace to the node, so the sides can take turns.
+    for turn in range(2):
+        create_pod("many", f"near{turn}", labels={"app": "a0"})
+        running("many", f"near{turn}")
+        until(lambda: "many.p999." in rules(), follower)
+        measure(here)
+        api("DELETE", "Pod", "many", f"near{turn}")
+        until(lambda: "many.p999." not in rules() and f"many:near{turn}" not in states(), follower)
+        measure(far)
+    for name, sides in spent.items():
+        print(f"# {name}, ms of dfwd + dfw-follow: " + "; ".join(
+            " + ".join(f"{statistics.mean(times):.1f}" for times in zip(*turns)) + f" {side}"
+            for side, turns in sides.items()))
 
 
 def main():
