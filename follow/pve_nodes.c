@@ -122,23 +122,30 @@ static const char *member_address(const json_t *members, const char *node)
 	return json_text(json_object_get(json_object_get(members, "nodelist"), node), "ip");
 }
 
-/* Returns the address of a lone node: the one that its name has, or else its first. */
-static const char *lone_address(struct firewall *scratch, const char *node, const json_t *own)
+/* Returns the address of a lone node: the one that /etc/hosts gives it, or else its first. DNS is
+ * not asked, since its outage would stall the follower and change the rules. */
+static const char *lone_address(const char *node, const json_t *own)
 {
-	const char *found = json_text(json_array_get(own, 0), "address");
-	struct addrinfo *named = NULL;
-	char text[NI_MAXHOST];
+	_cleanup_free_ char *hosts = NULL;
+	char *rest, *line, tidy[ADDR_TEXT_LEN];
+	struct dfw_addr address;
 	const json_t *one;
-	size_t i;
+	size_t i, bytes;
 
-	if (getaddrinfo(node, NULL, NULL, &named) != 0)
-		return found;
-	json_array_foreach (own, i, one)
-		if (socket_address_text(named->ai_addr, text) &&
-		    strcmp(json_text(one, "address"), text) == 0)
-			found = arena_strdup(&scratch->arena, text);
-	freeaddrinfo(named);
-	return found;
+	rest = file_read("/etc/hosts", PLATFORM_FILE_BYTES, &hosts, &bytes) == 0 ? hosts : NULL;
+	while ((line = strsep(&rest, "\n"))) {
+		char *words = NULL, *word;
+
+		line[strcspn(line, "#")] = '\0';
+		word = strtok_r(line, " \t", &words);
+		if (!word || addr_parse(word, &address) < 0)
+			continue;
+		while ((word = strtok_r(NULL, " \t\r", &words)))
+			json_array_foreach (strcasecmp(word, node) == 0 ? own : NULL, i, one)
+				if (!strcmp(json_text(one, "address"), addr_format(&address, tidy)))
+					return json_text(one, "address");
+	}
+	return json_text(json_array_get(own, 0), "address");
 }
 
 /* All nodes must find the same, so each takes the prefix length of its own address. */
@@ -150,7 +157,7 @@ const char *pve_node_network(struct firewall *scratch, const struct pve_cluster 
 	const char *alias = proxmox_alias(scratch, cluster->rules, "local_network");
 	const char *mine = alias ? NULL
 				 : member_address(members, cluster->node)
-					   ?: lone_address(scratch, cluster->node, own);
+					   ?: lone_address(cluster->node, own);
 	const json_t *one;
 	size_t i;
 

@@ -74,3 +74,17 @@ cases() {
 for tests in "$HERE"/long/proxmox/*/tests ${DFW_PROXMOX:+"$DFW_PROXMOX"/*/tests}; do
     it "Proxmox VE's verdicts: $(basename "${tests%/*}")" cases "${tests%/*}"
 done
+
+# manages_from PREFIX LINE..: the node's rules have the prefix if /etc/hosts has these lines
+# shellcheck disable=SC2016
+manages_from() {
+    printf '[OPTIONS]\nenable: 1\n' >"$PVE/firewall/cluster.fw" && rm -f "$NODE/host.fw" &&
+        printf '%s\n' "${@:2}" >"$TMP/hosts" &&
+        in_host unshare -m sh -c 'mount --bind "$0" /etc/hosts && exec "$@"' "$TMP/hosts" \
+            "$BUILD/dfw-follow" --print proxmox "folder=$PVE" node=n1 >"$TMP/out" &&
+        jq -e --arg prefix "$1" '.["node n1"].policy | tostring | contains($prefix)' "$TMP/out" \
+            >/dev/null
+}
+it "a lone node is managed from the network of its address in /etc/hosts" \
+    manages_from 10.9.0.0/24 "127.0.1.1 n1" $'10.9.0.254\tn1.example n1'
+it "...or else from that of its first address" manages_from 172.16.1.0/24 "10.9.0.254 n11 # n1"
