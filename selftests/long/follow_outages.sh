@@ -135,9 +135,10 @@ inspected() {
     return $status
 }
 it "a guest with ips is denied once Proxmox VE's firewall is off" inspected
-# dfwd changes the kernel and its file one after the other.
+# dfwd changes the kernel and its file one after the other. The first round makes all changes,
+# so dfwd does not write that file meanwhile.
 half_made() {
-    cp "$STATE/vports.json" "$TMP/whole" &&
+    follow --once 2>/dev/null && cp "$STATE/vports.json" "$TMP/whole" &&
         jq 'del(.vports[] | select(.name == "g3"))' "$TMP/whole" >"$STATE/vports.json" &&
         follow --once 2>"$TMP/out"
     cp "$TMP/whole" "$STATE/vports.json" && grep -q "adding or removing vport g3" "$TMP/out" ||
