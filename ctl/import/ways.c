@@ -184,8 +184,13 @@ static int flatten_redirected(struct collector *collector, const struct import_c
 		if (flatten(firewall, chain, rule->behind ? (now & ~HOOKS) | HOOK_FORWARD : now,
 			    &under, list) < 0)
 			return -E2BIG;
-		for (; from < list->nr; from++)
+		for (; from < list->nr; from++) {
+			/* nat does not translate an untracked answer back, so the flow breaks. */
+			if (answer && list->items[from].verdict == VERDICT_UNTRACK &&
+			    before_tracking(chain))
+				list->items[from].verdict = VERDICT_DROP;
 			undo_redirect(firewall, &list->items[from], &under, redirect, answer);
+		}
 	}
 	return 0;
 }

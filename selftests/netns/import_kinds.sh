@@ -251,6 +251,10 @@ whole approximate 'drop in from 10.0.0.0/8 .*drop in .*udp 53.*allow in .*http-a
 nft exact 'allow in .*tcp 81.*' 'ct status dnat accept' \
     'chain n { type nat hook prerouting priority -100; tcp dport 81 dnat ip6 to [fd17::2]:80; }
     chain f { type filter hook forward priority 0; policy drop; ct status dnat accept; }'
+whole narrower 'input-answers.*drop in [^:]*udp 81 ' nft 'table ip t {
+    chain p { type filter hook prerouting priority raw; udp sport 81 notrack; }
+    chain n { type nat hook prerouting priority -100; udp dport 81 dnat to 172.17.0.2; }
+    chain f { type filter hook forward priority 0; ct state untracked drop; }; }'
 whole approximate 'drop in [^:]*tcp 82 ' nft 'table ip t {
     chain p { type filter hook prerouting priority raw; tcp dport 81 notrack; }
     chain n { type nat hook prerouting priority -100; tcp dport 81-82 dnat to 172.17.0.2; }
