@@ -83,7 +83,8 @@ function gaps(queries) {
     ...error && result !== undefined ? [`This page is out of date. ${error.message}`] : [],
     ...(missing ?? []).map(({host, error: why}) =>
       `This page lacks a part. ${host ? `Host ${host}` : 'Other hosts'}: ${why}`)]);
-  return [...new Set(texts)].slice(0, 4).map(text => h('div.banner.bad', text));
+  return [...new Set(texts)].filter(text => !texts.some(other => other.startsWith(`${text};`)))
+    .slice(0, 4).map(text => h('div.banner.bad', text));
 }
 
 function outcome() {
