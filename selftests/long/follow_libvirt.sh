@@ -55,14 +55,16 @@ migrates() {
 it "the vports migrate with their guest" migrates a b
 
 hooks_are() { sed -i "s| exec [^ ]*| exec $1|" "$TMP"/libvirt-[ab]/etc/hooks/qemu; }
-# The migration is too slow to end. Meanwhile the source must keep the vports.
+# The migration is too slow to end. Meanwhile the source must keep the vports. The target has
+# removed its domain only when virsh has ended.
 aborted() {
     tells b migrate-setspeed web 1 &&
         background migration virsh_on b migrate --live web \
             "qemu+unix:///system?socket=$TMP/libvirt-a/run/libvirt-sock" \
             "tcp://${HOST_ADDRESS[a]}" &&
         becomes a '.role == "prepared"' migrate status web:1 &&
-        tells b domjobabort web && becomes a 'length == 0' vport list --local && runs b web &&
+        tells b domjobabort web && not wait "$LAST" &&
+        becomes a 'length == 0' vport list --local && runs b web &&
         tells b migrate-setspeed web 1000 &&
         vports_are '["web b enforcing", "web:1 b enforcing"]'
 }
