@@ -665,6 +665,16 @@ static const char *probe_text(struct verifier *verifier, const struct probe *pro
 				   : import_text(firewall, "protocol %u", service->protocol));
 }
 
+/* Whether an answer comes from the address and port that were asked. nat skips untracked ones. */
+static bool comes_back(const struct sample *packet, const struct frame_spec *answer)
+{
+	const struct frame_spec first = first_packet(packet);
+
+	return memcmp(&answer->source, &first.destination, sizeof(first.destination)) == 0 &&
+	       (!protocol_has_ports(first.service.protocol) ||
+		answer->service.source_port == first.service.destination_port);
+}
+
 /* Returns whether the flow works in the original. Adds it to `differences` if the policy passes
  * more of its packets, or breaks it. `sent` is the result of try_datapath(), or NULL. */
 static bool compare_probe(struct verifier *verifier, const struct probe *probe, const json_t *sent,
@@ -682,8 +692,13 @@ static bool compare_probe(struct verifier *verifier, const struct probe *probe, 
 	const int policy = sent ? (int)json_integer_value(sent) : compiled;
 	int original = 0;
 
-	while (original < steps && passes_original(verifier, &spec, &end))
+	while (original < steps && passes_original(verifier, &spec, &end) &&
+	       (original % 2 == 0 || probe->out || comes_back(packet, &spec)))
 		turn_around(&spec, original++);
+	/* If nat leads two probes to one port, the later one gets another source port. */
+	if (original == 1 && steps > 1 && protocol_has_ports(spec.service.protocol) &&
+	    spec.service.destination_port != packet->values[MATCH_SOURCE_PORT])
+		return false;
 	/* The probes are a flood, which a limit may stop. */
 	if (rule && !rule->new_flows && !rule->max_flows &&
 	    (policy > original || (original == steps && policy < steps)))
