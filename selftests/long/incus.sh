@@ -59,8 +59,10 @@ must "a container" configured
 
 starts() { saying on incus start web1; }
 stops() { saying on incus stop --force web1; }
+# After a failed start, Incus lists a container as running or broken until it has cleaned up.
+is_stopped() { [[ $(on incus list -f csv -c s) == STOPPED ]]; }
 without_dfwd() {
-    on systemctl stop dfwd && not starts && [[ $(on incus list -f csv -c s) != RUNNING ]] ||
+    on systemctl stop dfwd && not starts && until_true 30 is_stopped ||
         because "it runs: $(on incus list -f csv)" || return 1
     FAIL_REASON=
     on systemctl start dfwd && ready
