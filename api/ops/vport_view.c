@@ -73,7 +73,8 @@ static int read_pinned_config(const char *instance, const char *name, struct vie
 
 /* Implements vport_read(). `read` fills in the view. */
 static int read_shown_vport(struct device_probe *probe, const char *name, const json_t *stored,
-			    struct shown_vport *vport, typeof(view_vport) *read)
+			    struct shown_vport *vport,
+			    int (*read)(const char *, const char *, struct view_vport *))
 {
 	int r;
 
