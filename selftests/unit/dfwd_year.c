@@ -1423,6 +1423,13 @@ static void test_clone(void)
 		tell(linger, 0);
 		settle();
 	}
+	STORY("...also if one host has accepted the clone, and the other the original")
+	{
+		tell(cut_link, 1);
+		tell(clone_host, 1);
+		tell(linger, 0);
+		settle();
+	}
 }
 
 static const struct step *draw_step(void)

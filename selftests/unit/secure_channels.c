@@ -744,6 +744,22 @@ static void test_identities(void)
 		CHECK_TEXT(channels_clone(A->channels, 1) ?: "", "10.0.0.3:7472");
 		world_end();
 	}
+	TEST("only the accepted machine's leave frees its place for the refused one")
+	{
+		for (int leaver = 1; leaver <= 3; leaver += 2) {
+			world_begin(75, 2);
+			meet(1, 2);
+			start_twin(true);
+			CHECK(twin_talks(10) == 0);
+			channels_leave(world.hosts[leaver].channels);
+			twin_talks(1);
+			host_stop(1);
+			twin_talks(10);
+			CHECK(twin_talks(5) == (leaver == 1 ? 10 : 0));
+			CHECK(!channels_clone(B->channels, 1) == (leaver == 1));
+			world_end();
+		}
+	}
 	TEST("one member cannot make a host take itself for a clone, while others talk to it")
 	{
 		world_begin(74, 2);

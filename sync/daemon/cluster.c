@@ -422,8 +422,10 @@ int cluster_leave(struct syncd *d, struct control_call *call)
 		return cluster_ready(d);
 	if (d->cluster.leave_call)
 		return fail(-EALREADY, "this host is leaving already");
-	if (d->cluster.sync)
+	if (d->cluster.sync) {
 		sync_leave(d->cluster.sync);
+		xport_leave(d->cluster.xport);
+	}
 	d->cluster.leave_ms = d->loop.now_ms + LEAVE_MS;
 	d->cluster.leave_call = call;
 	return 0;

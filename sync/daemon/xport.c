@@ -927,6 +927,11 @@ void xport_forget(struct xport *xport, uint32_t host)
 	channels_forget(xport->channels, host);
 }
 
+void xport_leave(struct xport *xport)
+{
+	channels_leave(xport->channels);
+}
+
 int xport_identity(struct xport *xport, struct identity *identity)
 {
 	return channels_identity(xport->channels, identity);

@@ -76,6 +76,8 @@ int xport_bulk(struct xport *xport, uint32_t to, const void *bytes, size_t nr);
 int xport_peer(struct xport *xport, uint32_t host, const char *address);
 /* The host left or is forgotten: session and connections go. */
 void xport_forget(struct xport *xport, uint32_t host);
+/* As channels_leave. */
+void xport_leave(struct xport *xport);
 
 /* Takes ownership of this host's new key, certificate or trust bundle. Sessions continue and are
  * renewed one by one. -EXDEV: another cluster's identity. -EINVAL: another host's. */

@@ -34,6 +34,8 @@
 #define RIVALS_MAX   4	   /* other addresses that claim one host's id */
 #define CHALLENGE_MS 5000  /* the known address has this long to answer */
 #define RIVAL_MS     15000 /* a silent rival is forgotten at the next sweep */
+#define LEAVING_MS   3000  /* a machine that has left may still answer this long */
+#define FAREWELL_MS  250   /* a machine that leaves says so this often */
 
 /* Rate limits for handshakes that need signature checks. Each known host has its own bucket; all
  * strangers share one. */
@@ -59,6 +61,7 @@ enum message_kind {
 	KIND_TRUST_BUNDLE = 6,
 	KIND_CERTIFICATE = 7, /* the receiver's renewed certificate */
 	KIND_CLONE = 8,	      /* the receiver is a clone of the host at this address */
+	KIND_LEAVING = 9,     /* the sending machine leaves the cluster */
 };
 
 #define DATAGRAM_HEAD 5
@@ -142,7 +145,7 @@ struct channel {
 	struct channel *incumbent; /* set in a rival */
 	int64_t challenged_ms;	   /* when the rival proved its key, or NEVER */
 	bool clone;
-	bool left;		/* it has left the cluster, so its last answers refuse no rival */
+	int64_t gone_ms;	/* it has left the cluster: no answer before then refuses a rival */
 	int64_t talks_until_ms; /* it has sent data, so it takes this host for no clone */
 
 	int64_t next_ms;
@@ -174,6 +177,7 @@ struct channels {
 	size_t spread; /* index of the next host to get the trust bundle */
 	int64_t spread_ms;
 	int64_t sweep_ms;
+	int64_t farewell_ms;	      /* when to send KIND_LEAVING, or NEVER */
 	char original[WIRE_TEXT_LEN]; /* a peer says that this host is a clone of that one */
 	int64_t original_ms;
 	int64_t now;
@@ -987,7 +991,8 @@ static bool incumbent_answered(const struct channel *rival)
 {
 	const struct session *session = rival->incumbent->current;
 
-	return session && session->made_ms >= rival->challenged_ms && !rival->incumbent->left;
+	return session && session->made_ms >= rival->challenged_ms &&
+	       session->made_ms >= rival->incumbent->gone_ms;
 }
 
 /* An older certificate never takes the place of a newer one. */
@@ -1037,7 +1042,6 @@ static int64_t tick_rivals(struct channels *channels, struct channel *channel)
 		close_channel(channels, channel);
 		memcpy(channel->address, rival->address, sizeof(channel->address));
 		channel->stamp = rival->stamp;
-		channel->left = false;
 		channel->wanted_ms = channels->now;
 		drop_channel(channels, &channel->rivals[i]);
 		begin_handshake(channels, channel);
@@ -1047,6 +1051,35 @@ static int64_t tick_rivals(struct channels *channels, struct channel *channel)
 				channel->rivals[j]->challenged_ms = NEVER;
 	}
 	return next;
+}
+
+/* The gossip is about ids, so a rival that other hosts accept refutes the leave of this machine.
+ * Only the machine's own word tells that its place is free. */
+static void on_leaving(struct channels *channels, struct channel *channel)
+{
+	channel->gone_ms = channels->now + LEAVING_MS;
+	for (size_t i = 0; i < RIVALS_MAX; i++) {
+		if (!channel->rivals[i])
+			continue;
+		channel->rivals[i]->clone = false;
+		channel->rivals[i]->challenged_ms = NEVER;
+	}
+}
+
+static void say_farewell(struct channels *channels)
+{
+	channels->farewell_ms = channels->now + FAREWELL_MS;
+	for (size_t i = 0; i < channels->map.nr; i++) {
+		struct channel *channel = channels->map.things[i];
+
+		if (channel->current)
+			send_in(channels, channel, channel->current, KIND_LEAVING, NULL, 0);
+	}
+}
+
+void channels_leave(struct channels *channels)
+{
+	channels->farewell_ms = channels->next_ms = channels->now;
 }
 
 /* Law I3: a member's word counts only while no third host talks to this one. */
@@ -1501,6 +1534,9 @@ static void receive_in(struct channels *channels, struct channel *channel, struc
 	case KIND_CLONE:
 		on_clone_notice(channels, channel, reader);
 		break;
+	case KIND_LEAVING:
+		on_leaving(channels, channel);
+		break;
 	default:
 		channels->counters.unknown_type++;
 	}
@@ -1768,7 +1804,6 @@ int channels_peer(struct channels *channels, uint32_t host, const char *address)
 	channel = get_channel(channels, host);
 	if (!channel)
 		return -ENOSPC;
-	channel->left &= strcmp(channel->address, address) != 0;
 	/* The challenge decides about a rival, not the gossip. */
 	rival = find_rival(channel, address);
 	if (strcmp(channel->address, address) == 0 || (rival && rival->challenged_ms != NEVER))
@@ -1778,6 +1813,7 @@ int channels_peer(struct channels *channels, uint32_t host, const char *address)
 		return 0;
 	strcpy(channel->address, address);
 	channel->address_announced = false;
+	channel->gone_ms = 0;
 	return 0;
 }
 
@@ -1789,7 +1825,7 @@ void channels_forget(struct channels *channels, uint32_t host)
 	if (!channel)
 		return;
 	close_channel(channels, channel);
-	channel->left = true;
+	channel->gone_ms = channels->now + LEAVING_MS;
 	/* A clone that came first has left, so the original may challenge it again. */
 	for (size_t i = 0; i < RIVALS_MAX; i++)
 		drop_channel(channels, &channel->rivals[i]);
@@ -1926,7 +1962,10 @@ void channels_tick(struct channels *channels, int64_t now)
 		channels->sweep_ms = channels->now + SWEEP_MS;
 	if (channels->now >= channels->spread_ms)
 		spread_trust_bundle(channels);
+	if (channels->now >= channels->farewell_ms)
+		say_farewell(channels);
 	channels->next_ms = sooner_of(channels->sweep_ms, channels->spread_ms);
+	channels->next_ms = sooner_of(channels->next_ms, channels->farewell_ms);
 	for (size_t i = 0; i < channels->map.nr + channels->nr_seeds; i++) {
 		struct channel *channel = i < channels->map.nr
 						  ? channels->map.things[i]
@@ -1969,7 +2008,7 @@ struct channels *channels_new(const struct channels_config *config, const struct
 	channels->env = *env;
 	channels->now = now;
 	channels->strangers = (struct token_bucket){now, STRANGER_BURST * 1000};
-	channels->spread_ms = NEVER;
+	channels->spread_ms = channels->farewell_ms = NEVER;
 	channels->sweep_ms = channels->next_ms = now + SWEEP_MS;
 	gate_init(&channels->gate, &channels->identity->trust_bundle.cluster);
 	return channels;

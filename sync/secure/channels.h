@@ -126,6 +126,9 @@ int channels_bulk(struct channels *channels, uint32_t to, const void *bytes, siz
 
 int channels_peer(struct channels *channels, uint32_t host, const char *address);
 void channels_forget(struct channels *channels, uint32_t host);
+/* Tells each peer from now on that this machine leaves, so that a machine which the peer refuses as
+ * its clone can take its place. */
+void channels_leave(struct channels *channels);
 int channels_identity(struct channels *channels, struct identity *identity);
 int channels_trust_bundle(struct channels *channels, const void *bytes, size_t nr);
 int channels_renew(struct channels *channels, const struct certificate *certificate);
