@@ -619,10 +619,14 @@ static void remove_taps(void)
 /* Starts a VM as the hooks do: with the vport that it has had, or a new one, but not without. */
 static bool start_vm(struct cast cast)
 {
+	/* Release 0.2.0 takes only the uuid from the registry, so its hooks name the address. */
+	_cleanup_free_ char *moved = host_text(
+		is_former(cast.host) ? "--moved --ip 10.77.0.%d" : "--moved", cast.vm + 1);
+
 	if (hosts[cast.host].off || vms[cast.vm].devices[cast.host] ||
 	    (copies_of(cast.vm) && (is_former(cast.host) || is_former(host_of(cast.vm)))))
 		return false;
-	if (!has_vport(cast.vm, cast.host) && !add_vport(cast.vm, cast.host, "--moved"))
+	if (!has_vport(cast.vm, cast.host) && !add_vport(cast.vm, cast.host, moved))
 		return create_vm(cast.vm, cast.host, "guest");
 	plug(cast.vm, cast.host);
 	/* The vport may have gone to another host just before the device came. */
