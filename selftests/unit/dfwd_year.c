@@ -28,18 +28,19 @@
 #include "ground.h"
 #include "random.h"
 
-#define FOLLOWS_S  5
-#define SETTLES_S  30
-#define TO_WEB	   7003 /* open on the VMs with the tag app=web */
-#define FROM_WEB   7004 /* open to them */
-#define FROM_GUEST 7005 /* open to the VMs with the tag app=guest */
-#define FIRST_PORT 7100 /* each policy opens one port of its own, from this one on */
-#define STORY_MAX  8	/* steps; the first SEEDS stories have half as many */
-#define YEAR_SEEDS 25
-#define SEEDS	   200
-#define CLONE	   HOSTS /* the spare machine */
-#define NEVER	   INT64_MAX
-#define UNUSED	   __attribute__((unused))
+#define FOLLOWS_S    5
+#define SETTLES_S    30
+#define OVERTAKES_MS 2000
+#define TO_WEB	     7003 /* open on the VMs with the tag app=web */
+#define FROM_WEB     7004 /* open to them */
+#define FROM_GUEST   7005 /* open to the VMs with the tag app=guest */
+#define FIRST_PORT   7100 /* each policy opens one port of its own, from this one on */
+#define STORY_MAX    8	  /* steps; the first SEEDS stories have half as many */
+#define YEAR_SEEDS   25
+#define SEEDS	     200
+#define CLONE	     HOSTS /* the spare machine */
+#define NEVER	     INT64_MAX
+#define UNUSED	     __attribute__((unused))
 
 /* The first VMs wander. Each host also has a witness, which stays and starts with the host. */
 #define WANDERERS     2
@@ -746,6 +747,11 @@ static bool restore(struct cast cast)
 		vms[vm].sure_ms = NEVER;
 	copy_disk(cast.host, "backup", cast.host, DISK);
 	power_on(cast);
+	/* The host learns that it is behind, starts its core again, and is dialled again (I4). */
+	EACH_HOST (h)
+		if (contact_ms[h][cast.host] != NEVER)
+			contact_ms[h][cast.host] = contact_ms[cast.host][h] =
+				now_ms() + OVERTAKES_MS;
 	live(1);
 	return true;
 }
