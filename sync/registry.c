@@ -357,6 +357,9 @@ static int apply_entry(struct registry *registry, struct origin *origin,
 
 int registry_overtake(struct registry *registry, uint64_t version)
 {
+	/* Another start with our incarnation has written it. */
+	if (version <= registry->base_version && version >> 32 == registry->base_version >> 32)
+		registry->overtaken = true;
 	if (version <= registry->last_version)
 		return 0;
 	if (version > UINT64_MAX / 2)
@@ -606,12 +609,12 @@ int registry_retire(struct registry *registry)
 }
 
 int registry_init(struct registry *registry, struct gossip *gossip, uint32_t host,
-		  uint32_t incarnation)
+		  uint64_t base_version)
 {
 	memset(registry, 0, sizeof(*registry));
 	registry->gossip = gossip;
 	gossip->put[RUMOUR_ENTRY] = put_registry_rumour;
-	registry->last_version = (uint64_t)incarnation << 32;
+	registry->last_version = registry->base_version = base_version;
 	registry->nr_buckets = 16;
 	registry->buckets = calloc(registry->nr_buckets, sizeof(struct entry *));
 	if (!registry->buckets)

@@ -54,6 +54,7 @@ struct registry {
 	struct hostmap origins;
 	struct origin *own;
 	bool overtaken; /* other hosts had versions of ours that this start has not written */
+	uint64_t base_version; /* this start's versions are above it */
 	uint64_t last_version; /* given to an entry of this host */
 	struct entry **buckets;
 	size_t nr_buckets; /* a power of two */
@@ -66,9 +67,9 @@ struct registry {
 	void *data;
 };
 
-/* Returns 0 or -ENOMEM. */
+/* This host's entries get the versions after `base_version`. Returns 0 or -ENOMEM. */
 int registry_init(struct registry *registry, struct gossip *gossip, uint32_t host,
-		  uint32_t incarnation);
+		  uint64_t base_version);
 void registry_free(struct registry *registry);
 
 /* Write or delete an entry of this host. They return 0, -EMSGSIZE or -ENOMEM. Deleting a missing

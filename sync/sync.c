@@ -574,7 +574,8 @@ struct sync *sync_new(const struct sync_config *config, const struct sync_env *e
 	sync->env = env;
 	sync->now = sync->wall = sync->ticked = now;
 	gossip_init(&sync->gossip, env);
-	if (registry_init(&sync->registry, &sync->gossip, config->host, config->incarnation)) {
+	if (registry_init(&sync->registry, &sync->gossip, config->host,
+			  (uint64_t)config->incarnation << 32 | config->base_version)) {
 		registry_free(&sync->registry);
 		free(sync);
 		return NULL;

@@ -17,8 +17,9 @@
 struct sync;
 
 struct sync_config {
-	uint32_t host;	      /* 1 .. 2^24 - 1, from the certificate */
-	uint32_t incarnation; /* counts the starts of this host's dfwsyncd */
+	uint32_t host;	       /* 1 .. 2^24 - 1, from the certificate */
+	uint32_t incarnation;  /* counts the starts of this host's dfwsyncd */
+	uint32_t base_version; /* below 2^30; two starts with one incarnation must differ (I4) */
 	const char *name;
 	const char *address;
 	const char *const *seeds; /* addresses; must outlive sync */

@@ -1352,6 +1352,22 @@ static void test_decisions(void)
 		tell(pause_briefly, 0);
 		settle();
 	}
+	STORY("a restored host that repeats its last incarnation, with more vports, is heard")
+	{
+		tell(migrate, 0);
+		tell_of(1, start_vm, 0);
+		tell(back_up, 0);
+		tell(migrate, 1);
+		tell_of(1, migrate, 1);
+		tell(restart_syncds, 0);
+		tell(pause_briefly, 0);
+		/* The restore takes this tag back, on all hosts. */
+		on(0);
+		CHECK(say(ctl("vport set %s --tag app=web", name_of(WITNESS(0)))));
+		live(1);
+		tell(restore, 0);
+		settle();
+	}
 	STORY("two writers in a partition end with one policy")
 	{
 		tell(isolate, 0);

@@ -44,7 +44,7 @@ static void host_init(struct host *host, uint32_t id)
 {
 	memset(host, 0, sizeof(*host));
 	gossip_init(&host->gossip, &env);
-	registry_init(&host->registry, &host->gossip, id, 1);
+	registry_init(&host->registry, &host->gossip, id, 1ULL << 32);
 	host->registry.changed = no_change;
 	host->registry.data = &host->changes;
 }
@@ -189,6 +189,18 @@ static void forgotten_incarnation(void)
 		CHECK(known(&b, 1) == known(&reborn, 1) &&
 		      registry_origin(&b.registry, 1)->nr == 1);
 		registry_free(&reborn.registry);
+	}
+	TEST("a host notices the lower versions of another start with its incarnation")
+	{
+		static struct host twin;
+
+		gossip_init(&twin.gossip, &env);
+		CHECK(registry_init(&twin.registry, &twin.gossip, 1, (1ULL << 32) + 1000) == 0);
+		CHECK(registry_overtake(&twin.registry, (1ULL << 32) - 1) == 0);
+		CHECK(!twin.registry.overtaken);
+		CHECK(registry_overtake(&twin.registry, (1ULL << 32) + 5) == 0);
+		CHECK(twin.registry.overtaken);
+		registry_free(&twin.registry);
 	}
 }
 

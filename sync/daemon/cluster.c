@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "log.h"
@@ -180,12 +181,22 @@ static int restore_manifest(struct syncd *d)
 	return sync_policy_restore(d->cluster.sync, &manifest, writer);
 }
 
+/* I4. The number falls with the time, so a recent start with the same incarnation is ahead. */
+static uint32_t choose_base_version(void)
+{
+	struct timespec now;
+
+	clock_gettime(CLOCK_REALTIME, &now);
+	return (uint32_t)~(now.tv_sec * 10000LL + now.tv_nsec / 100000) % (1U << 30);
+}
+
 static int start_core(struct syncd *d)
 {
 	struct cluster *cluster = &d->cluster;
 	const struct sync_config config = {
 		.host = cluster->host,
 		.incarnation = cluster->incarnation,
+		.base_version = choose_base_version(),
 		.name = cluster->config.name,
 		.address = cluster->config.address,
 		.seeds = cluster->config.seeds,
