@@ -21,7 +21,8 @@ rules() {
 # becomes HOST FILTER COMMAND..: the filter of jq soon holds for the answer of dfwctl
 becomes() {
     answers() { { ctl_on "$1" -j "${@:3}" || :; } | jq -e "$2"; }
-    until_true 25 answers "$@" ||
+    # A write to a writer that has just died takes 24 s to fail.
+    until_true 60 answers "$@" ||
         because "not $2: $(ctl_on "$1" "${@:3}" 2>&1; tail -n 4 "$TMP"/follower-?)"
 }
 has_port() { becomes "$1" "tostring | test(\"$2\")" policy show; }
@@ -62,18 +63,18 @@ aborted() {
         on b ip link del tap100i0 && becomes b 'length == 0' vport list --local && talks first
 }
 it "a migration that fails leaves the vport on its source" aborted
-# The follower of b has made a whole round since.
+# seen_on_b VPORTS: the follower of b, which has so many vports, has made a whole round since
 seen_on_b() {
     echo "net0: virtio=${VM_MAC[5]},bridge=br0" >"$PVE/nodes/b/qemu-server/105.conf" &&
-        becomes b 'length == 2' vport list --local && rm "$PVE/nodes/b/qemu-server/105.conf" &&
-        becomes b 'length == 1' vport list --local &&
+        becomes b "length > $1" vport list --local && rm "$PVE/nodes/b/qemu-server/105.conf" &&
+        becomes b "length == $1" vport list --local &&
         becomes b 'tostring | test("105.net0") | not' policy show &&
         becomes a '.followers[0].why == null' status && BEFORE=$(($(generation_of a) - 4))
 }
 # The hookscript prepares the vport before the tap comes.
 hooked() {
     follow_on b --guest 100 "folder=$PVE" rules=guests && role_is prepared && cable_to b &&
-        becomes b '.[0].attached' vport list --local && seen_on_b &&
+        becomes b '.[0].attached' vport list --local && seen_on_b 1 &&
         on b ip link del tap100i0 && becomes b 'length == 0' vport list --local && talks first
 }
 it "so does one that a hookscript has begun" hooked
@@ -95,6 +96,7 @@ it "a guest that starts on another node has its vport there" cold
 
 # dfwd of b remembers the vport, and is first to see the tap.
 comes_back() {
+    seen_on_b 0 || return 1
     kill -STOP "${FOLLOWERS[b]}" && cable_to b && becomes b '.[0].held' vport list --local
     local status=$?
     kill -CONT "${FOLLOWERS[b]}" && role_is prepared && on b ip link del tap100i0 &&
