@@ -412,11 +412,8 @@ build_of() (
 # Prints the commit of the oldest release that must be upgraded in place, or nothing without the
 # repository's history.
 first_release() { git -C "$ROOT" log -1 --format=%h --grep='^Release 0\.2\.0$' 2>/dev/null; }
-# Prints the last release, or nothing if the repository's history has none.
-last_release() {
-    git -C "$ROOT" describe --tags --abbrev=0 2>/dev/null ||
-        git -C "$ROOT" log -1 --format=%h --grep='^Release [0-9.]*$' 2>/dev/null
-}
+# Prints the last release before this commit, or nothing if the repository's history has none.
+last_release() { git -C "$ROOT" log -1 --format=%h --grep='^Release [0-9.]*$' HEAD^ 2>/dev/null; }
 
 # Restarts dfwd on pins that seem to be another build's, so that it moves all flows into new maps.
 dfwd_takes_over() {

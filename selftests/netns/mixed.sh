@@ -11,7 +11,7 @@ commit=${DFW_FORMER:-$(first_release)}
 FORMER=$(build_of "$commit" -O0) || { it "the build of $commit" false; exit 1; }
 
 # Each host is operated with the dfwctl of its own build.
-declare -A BUILDS=([a]=$FORMER [b]=$FORMER)
+declare -A BUILDS=([a]=$FORMER [b]=$FORMER [c]=$BUILD)
 ctl_on() { on "$1" "${BUILDS[$1]}/dfwctl" -i "${HOST_INSTANCE[$1]}" "${@:2}"; }
 runs() { ctl_on "$@" >"$TMP/out" 2>&1 || because "on $*: $(cat "$TMP/out")"; }
 
@@ -53,8 +53,9 @@ upgrades() {
 
 begin() {
     local port
-    DFWD=$FORMER/dfwd DFWSYNCD=$FORMER/dfwsyncd INVITE=--operator cluster_up a b &&
-        vm_on a 1 --tag app=web &&
+    local DFWD=$FORMER/dfwd DFWSYNCD=$FORMER/dfwsyncd INVITE=--operator
+    cluster_hosts a b c && HOSTS=(a b) && host_rise a && host_rise b && cluster_init a &&
+        cluster_join a b && cluster_whole && vm_on a 1 --tag app=web &&
         vm_on b 2 --tag app=client && policy 7001 && listen "$WIRE" 7000 || return 1
     for port in 7000 7001 7002; do
         listen "${VM[1]}" "$port" || return 1
@@ -170,6 +171,11 @@ by_number() {
         because "$(cat "$TMP/out")"
 }
 [[ ${DFW_FORMER:-} ]] || it "LAG and --wait say that 0.2.0 tells only its policy's number" by_number
+visits() {
+    host_rise c && cluster_join a c && until_true 60 all_alive a b c && runs c cluster leave &&
+        until_true 30 sees a c left && cluster_whole && decides 7002 7001
+}
+it "a third host of this build joins by the earlier one's invitation, and leaves" visits
 finishes() { upgrades a 7002 7001 && moves a b 7002 7001; }
 it "the other host is upgraded under the VM, and the VM moves again" finishes
 kept() { apply_on a --wait 60 <"$TMP/voice" && talks marked && talks wire; }

@@ -617,6 +617,16 @@ static void remove_taps(void)
 	}
 }
 
+/* May a host that is out of touch hold a claim to the vport that the others have not seen? Release
+ * 0.2.0 gives the vport of a running VM up for such a claim, see docs/limits.md. */
+static bool has_unseen_claim(int vm)
+{
+	EACH_HOST (h)
+		if (troubled[h] && vms[vm].sure_ms == NEVER && has_vport(vm, h))
+			return true;
+	return false;
+}
+
 /* Starts a VM as the hooks do: with the vport that it has had, or a new one, but not without. */
 static bool start_vm(struct cast cast)
 {
@@ -625,7 +635,8 @@ static bool start_vm(struct cast cast)
 		is_former(cast.host) ? "--moved --ip 10.77.0.%d" : "--moved", cast.vm + 1);
 
 	if (hosts[cast.host].off || vms[cast.vm].devices[cast.host] ||
-	    (copies_of(cast.vm) && (is_former(cast.host) || is_former(host_of(cast.vm)))))
+	    (copies_of(cast.vm) && (is_former(cast.host) || is_former(host_of(cast.vm)))) ||
+	    (is_former(cast.host) && has_unseen_claim(cast.vm)))
 		return false;
 	if (!has_vport(cast.vm, cast.host) && !add_vport(cast.vm, cast.host, moved))
 		return create_vm(cast.vm, cast.host, "guest");
