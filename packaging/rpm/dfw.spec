@@ -47,10 +47,11 @@ Requires: dfw = %{version}-%{release}, openssl
 The program dfw-api, which serves the firewall's API and console over HTTPS.
 
 %package devel
-Summary:  Stateful firewall for virtual machines: moves by a call from C
+Summary:  Stateful firewall for virtual machines: library for C
+Requires: jansson-devel, nanomsg-devel
 %description devel
-A static library and its header, for programs that move a virtual machine to
-another host and let dfw hand its connections over.
+A static library and its headers. With them a program calls each operation of
+dfwctl, or moves a virtual machine with its connections.
 
 %package doc
 Summary:   Stateful firewall for virtual machines: documentation
@@ -67,8 +68,7 @@ make %{?tree:-C %{tree}} %{?_smp_mflags} all
 %install
 make %{?tree:-C %{tree}} install DESTDIR=%{buildroot} PREFIX=/usr UNITDIR=%{_unitdir}
 install -d %{buildroot}/etc/dfw %{buildroot}%{_docdir}/dfw-doc
-cp -r %{lists}/../../README.md %{lists}/../../docs/*.md %{lists}/../../docs/*.??g \
-    %{buildroot}%{_docdir}/dfw-doc/
+(cd %{lists}/../.. && cp $(cat packaging/debian/dfw-doc.docs) %{buildroot}%{_docdir}/dfw-doc/)
 for package in dfw-sync dfw-export dfw-api; do
     install -D -m 0644 %{lists}/$package.sysusers %{buildroot}/usr/lib/sysusers.d/$package.conf
 done
@@ -113,6 +113,11 @@ systemd-sysusers dfw-export.conf || :
 
 %preun export
 [ "$1" != 0 ] || systemctl stop 'dfw-export@*.service' || :
+
+# Releases up to 0.2.1 had the exporter web.
+%posttrans export
+systemctl --quiet disable --now dfw-export@web.service 2>/dev/null || :
+systemctl try-restart 'dfw-export@*.service' || :
 
 %post api
 systemd-sysusers dfw-api.conf || :

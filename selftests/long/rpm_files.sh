@@ -30,6 +30,15 @@ same() {
     done
 }
 it "they have the files of the Debian packages" same
+documents() {
+    local name
+    for name in CHANGELOG.md SECURITY.md operating.md; do
+        [[ $(rpm -qpl "$BUILD"/rpm/dfw-doc-*.rpm) == *"/$name"* &&
+            $(dpkg-deb -c "$BUILD"/deb/dfw-doc_*.deb) == *"/$name"* ]] ||
+            because "$name is missing" || return 1
+    done
+}
+it "dfw-doc has the guide, and the documents that it names" documents
 # rpm expands percent signs in its scripts.
 removal() {
     rpm -qp --scripts "$BUILD"/rpm/dfw-[0-9]*.rpm | grep -q -F "\${instance%%%*}" ||
