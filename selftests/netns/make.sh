@@ -27,10 +27,15 @@ parallel() {
 }
 it "goals that install packages use all processors" parallel
 
-moves_link() {
-    printf '%s\n' '#include <dfw/migrate.h>' \
-        'int main(void) { return dfw_move_status("none", "vm", 0) >= 0; }' >"$TMP/move.c"
-    cc -I"$ROOT/include" -o "$TMP/move" "$TMP/move.c" -L"$BUILD" -ldfw -lnanomsg -ljansson \
-        2>"$TMP/out" && "$TMP/move" || because "$(head -n 3 "$TMP/out")"
+# links HEADER CONDITION: the header names the libraries that a program needs.
+links() {
+    local libraries
+    read -r -a libraries < <(grep -o -- '-ldfw[ a-z-]*' "$ROOT/include/dfw/$1")
+    printf '#include <dfw/%s>\nint main(void) { return !(%s); }\n' "$@" >"$TMP/calls.c"
+    cc -I"$ROOT/include" -o "$TMP/calls" "$TMP/calls.c" -L"$BUILD" "${libraries[@]}" \
+        2>"$TMP/out" && "$TMP/calls" || because "$(head -n 3 "$TMP/out")"
 }
-it "a program that only moves VMs links with -ldfw -lnanomsg -ljansson" moves_link
+it "a program that only moves VMs links as its header says" \
+    links migrate.h 'dfw_move_status("none", "vm", 0) < 0'
+it "...and so does one that calls an operation" links api.h \
+    'dfw_call(&(struct dfw_context){"none"}, "status", 0, &(json_t *){0}) == DFW_UNREACHABLE'
