@@ -322,6 +322,14 @@ static int verify_record(const struct registry *registry, const struct origin *o
 				 entry_signed(origin->host, record, bytes));
 }
 
+/* R1: a version names one entry, and entry_remove() finds the entry by it. */
+static bool has_version(const struct origin *origin, uint64_t version)
+{
+	const size_t at = upper(origin, version);
+
+	return at && origin->entries[at - 1]->version == version;
+}
+
 /* Returns 0, -ENOMEM, -ENOSPC, or the error of verify. */
 static int apply_entry(struct registry *registry, struct origin *origin,
 		       const struct entry_record *record, uint64_t previous, bool rumour)
@@ -336,6 +344,8 @@ static int apply_entry(struct registry *registry, struct origin *origin,
 		return 0;
 	}
 	if (record->version <= origin->known || (old && old->version > record->version))
+		return 0;
+	if (has_version(origin, record->version))
 		return 0;
 	if (!old && origin->nr >= ENTRIES_MAX)
 		return -ENOSPC;

@@ -204,6 +204,34 @@ static void forgotten_incarnation(void)
 	}
 }
 
+/* A restored host may repeat a version, and a stolen one may do so on purpose. */
+static void repeated_version(void)
+{
+	TEST("a version names one entry, also if the entries come early")
+	{
+		static struct host one, twin, reader;
+		const struct origin *origin;
+		uint64_t gap;
+
+		host_init(&one, 1);
+		host_init(&twin, 1);
+		host_init(&reader, 2);
+		put(&one, 1, 1, 1);
+		put(&twin, 1, 1, 1);
+		gap = known(&one, 1);
+		put(&one, 2, 1, 1);
+		put(&twin, 3, 1, 1);
+		CHECK(pass(&one, &reader, 1, gap) && pass(&twin, &reader, 1, gap));
+		put(&one, 2, 2, 1);
+		CHECK(pass(&one, &reader, 1, gap));
+		origin = registry_origin(&reader.registry, 1);
+		CHECK(origin->nr == 1 && origin->entries[0]->version == known(&one, 1));
+		registry_free(&one.registry);
+		registry_free(&twin.registry);
+		registry_free(&reader.registry);
+	}
+}
+
 static void rebase_order(void)
 {
 	TEST("a rebase begins with the certificate, ends with the host entry, and has each entry "
@@ -334,6 +362,7 @@ int main(void)
 	higher_epoch();
 	foreign_epoch();
 	forgotten_incarnation();
+	repeated_version();
 	rebase_order();
 	max_entries();
 	removed_later();
