@@ -13,18 +13,25 @@
 #define CHUNK_BYTES	 32768
 #define OBJECT_MAX	 (16U << 20)
 
-/* A host that has the generation; the writer when no other is found. */
+/* A host that has the generation; the writer when no other is found. A host that has just not
+ * answered comes last: it may be alive, and yet out of this host's reach. */
 static uint32_t holder(const struct sync *sync, uint32_t generation)
 {
+	const struct policy_state *policy = &sync->policy;
+	uint32_t found = policy->writer;
+
 	for (size_t tries = 0; tries < 8; tries++) {
 		uint32_t host = members_random(&sync->members);
 		struct host_info info;
 
-		if (host && !sync_host_info(sync, host, &info) &&
-		    (info.prepared == generation || info.active == generation))
-			return host;
+		if (!host || sync_host_info(sync, host, &info) ||
+		    (info.prepared != generation && info.active != generation))
+			continue;
+		found = host;
+		if (!policy->is_fetching || host != policy->fetch_from)
+			break;
 	}
-	return sync->policy.writer;
+	return found;
 }
 
 static void send_object_get(struct sync *sync)
