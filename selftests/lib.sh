@@ -409,11 +409,15 @@ build_of() (
     fi
     echo "$folder/build"
 )
-# Prints the commit of the oldest release that must be upgraded in place, or nothing without the
-# repository's history.
-first_release() { git -C "$ROOT" log -1 --format=%h --grep='^Release 0\.2\.0$' 2>/dev/null; }
-# Prints the last release before this commit, or nothing if the repository's history has none.
-last_release() { git -C "$ROOT" log -1 --format=%h --grep='^Release [0-9.]*$' HEAD^ 2>/dev/null; }
+# release PATTERN: prints the newest such release before this commit. Prints nothing without git or
+# the repository's history.
+release() {
+    ! command -v git >/dev/null ||
+        git -C "$ROOT" log -1 --format=%h --grep="^Release $1\$" HEAD^ 2>/dev/null
+}
+# The oldest release that must be upgraded in place.
+first_release() { release '0\.2\.0'; }
+last_release() { release '[0-9.]*'; }
 
 # Restarts dfwd on pins that seem to be another build's, so that it moves all flows into new maps.
 dfwd_takes_over() {

@@ -124,7 +124,7 @@ fi
 status=0
 for package in "${left_out[@]}"; do
     reason=$(apt-get install -s -qq --no-install-recommends "$package" 2>&1 |
-        sed -n 's/^Remv \([^ ]*\).*/\1/p' | tr '\n' ' ')
+        sed -n 's/^Remv \([^ ]*\).*/\1/p' | tr '\n' ' ') || :
     [[ -z $reason ]] && reason="apt cannot install it here" || reason="apt would remove ${reason% }"
     if [[ " ${PACKAGES[build]} ${PACKAGES[deb]} " =~ [[:space:]]"$package"[[:space:]] ]]; then
         echo "deps.sh: $package is missing, and dfw cannot be built without it: $reason" >&2

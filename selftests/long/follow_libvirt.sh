@@ -78,7 +78,7 @@ transient() {
         becomes a '.followers[0].complaints | any(.text | test("take-over"))' status &&
         stops a new && ctl_on a vport del new >/dev/null
 }
-OLD=$(git -C "$ROOT" log -1 --format=%h --grep='^Release 0\.2\.1$' 2>/dev/null)
+OLD=$(release '0\.2\.1')
 if [[ $OLD ]] && git -C "$ROOT" archive "$OLD" contrib/hooks | tar x -C "$TMP"; then
     hooks_are "$TMP/contrib/hooks/libvirt"
     it "the hook of 0.2.1 migrates the follower's vports" migrates a b

@@ -111,7 +111,7 @@ old_hooks() {
         denied take-over '["guest 104"]' && follow --once --take-over 2>/dev/null &&
         becomes '.tags["dfw-id"] == "104.net0"' vport show g4 && denied take-over '[]'
 }
-OLD=$(git -C "$ROOT" log -1 --format=%h --grep='^Release 0\.2\.1$' 2>/dev/null)
+OLD=$(release '0\.2\.1')
 if [[ $OLD ]] && git -C "$ROOT" archive "$OLD" contrib/hooks | tar x -C "$TMP"; then
     it "a hookscript of 0.2.1 leaves the follower's vports, and its own are named" old_hooks
 else
