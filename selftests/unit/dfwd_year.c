@@ -1407,6 +1407,37 @@ static void test_decisions(void)
 	}
 }
 
+static json_int_t term_of(int h)
+{
+	_cleanup_json_ json_t *status = ask(h, "cluster status");
+
+	return json_number(status, "term");
+}
+
+static void test_terms(void)
+{
+	STORY("a restored writer that records its old term again learns the later one")
+	{
+		tell(back_up, 0);
+		tell(take_over, 0);
+		tell(pause_briefly, 0);
+		/* No other operator's host is left to record the later term again. */
+		tell(power_off, 1);
+		tell(isolate, 0);
+		tell(restore, 0);
+		tell(power_off, 0);
+		on(0);
+		remove_part(DISK "/sync/history");
+		tell(power_on, 0);
+		live(20);
+		CHECK(term_of(0) < term_of(2));
+		tell(heal, 0);
+		tell(linger, 0);
+		CHECK(term_of(0) == term_of(2));
+		settle();
+	}
+}
+
 static bool admits_stranger(int h)
 {
 	return syn_passes(WITNESS(h), h, host_side(99), true, 7000);
@@ -1546,8 +1577,8 @@ static void show_status(void)
 /* Lives one year, up to the seed `last`. Year 0 has the written stories. */
 static int live_year(long year, long last, long wanted)
 {
-	static void (*const written[])(void) = {test_ownership, test_restart, test_decisions,
-						test_catching_up, test_clone};
+	static void (*const written[])(void) = {test_ownership, test_restart,	  test_decisions,
+						test_terms,	test_catching_up, test_clone};
 	static char release[PATH_MAX];
 	bool mixed = year % 8 == 2;
 

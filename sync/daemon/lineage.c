@@ -112,6 +112,22 @@ static bool precedes(const struct lineage *lineage, const json_t *entry, const j
 		!has_policy_entry(lineage, previous));
 }
 
+/* All entries count, not only each writer's latest: a restored writer repeats an old term. */
+static uint64_t highest_takeover(const struct entries *set)
+{
+	uint64_t highest = 0;
+
+	for (size_t i = 0; i < set->nr; i++) {
+		const json_t *entry = set->list[i].json;
+		const uint64_t rank = (uint64_t)entry_number(entry, "term") << 32 |
+				      (uint64_t)entry_number(entry, "writer");
+
+		if (entry_is_kind(entry, "takeover") && rank > highest)
+			highest = rank;
+	}
+	return highest;
+}
+
 /* Follows the line from the policy that holds. Entries without a term come last, and give a lost
  * policy its new number. */
 static void trace_lineage(struct lineage *lineage, const struct entries *set)
@@ -128,6 +144,7 @@ static void trace_lineage(struct lineage *lineage, const struct entries *set)
 	lineage->lost = json_object();
 	lineage->changes = set->changes;
 	lineage->highest = 0;
+	lineage->takeover = highest_takeover(set);
 	json_array_foreach (lineage->policies, i, entry) {
 		const char *object = entry_text(entry, "object");
 		const json_int_t number = entry_number(entry, "generation");
@@ -200,16 +217,8 @@ json_t *forks_json(const struct syncd *d)
 /* Raises *term and *writer to the history's highest. Returns whether the history has that one. */
 static bool highest_writer(const struct syncd *d, uint32_t *term, uint32_t *writer)
 {
-	json_t *records = json_object_get(d->history.set.records, "takeover"), *entry;
-	uint64_t highest = 0;
-	const char *key;
+	const uint64_t highest = d->lineage.takeover;
 
-	json_object_foreach (records, key, entry) {
-		const uint64_t rank = (uint64_t)entry_number(entry, "term") << 32 |
-				      (uint64_t)entry_number(entry, "writer");
-
-		highest = rank > highest ? rank : highest;
-	}
 	if (highest < ((uint64_t)*term << 32 | *writer))
 		return false;
 	*term = (uint32_t)(highest >> 32);

@@ -15,11 +15,12 @@ struct syncd;
  */
 
 struct lineage {
-	uint64_t changes;   /* the history's count when the next four were computed */
+	uint64_t changes;   /* the history's count when the next five were computed */
 	json_t *policies;   /* the entries, by rank: the first one holds */
 	json_t *line;	    /* {object: generation} for that one and its ancestors */
 	json_t *lost;	    /* {object: {"entry", "generation": its number now, or 0}} */
 	uint32_t highest;   /* the highest generation in the history */
+	uint64_t takeover;  /* the highest one in the history: term << 32 | writer */
 	int64_t missing_ms; /* since when the history lacks something that this host could add */
 	json_t *saved;	    /* {"GENERATION OBJECT": tries to fetch it; true: dfwd needs nothing} */
 	int64_t save_ms;    /* when to look for the next generation that dfwd may lack */
