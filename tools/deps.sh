@@ -74,16 +74,24 @@ install() {
 }
 possible() { install -s "$@" >/dev/null 2>&1; }
 
+# choose PACKAGE...: sorts them into `chosen` and `left_out`. It tries halves, since apt may take
+# seconds for each answer.
+choose() {
+    local half=$(($# / 2))
+    if possible "${chosen[@]}" "$@"; then
+        chosen+=("$@")
+    elif ((half)); then
+        choose "${@:1:half}"
+        choose "${@:half+1}"
+    else
+        left_out+=("$1")
+    fi
+}
+chosen=() left_out=()
 # The lists may be missing or old: only then are they fetched.
-possible "${missing[@]}" || apt-get update -qq
-left_out=()
 if ! possible "${missing[@]}"; then
-    chosen=()
-    for package in "${missing[@]}"; do
-        if possible "${chosen[@]}" "$package"; then chosen+=("$package")
-        else left_out+=("$package")
-        fi
-    done
+    apt-get update -qq
+    choose "${missing[@]}"
     missing=("${chosen[@]}")
 fi
 
