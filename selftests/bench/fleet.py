@@ -29,6 +29,7 @@ PACE = 0.5     # seconds from one change to the next
 QUIET = 4000   # bytes a second: a host that sends less has no rumours left
 PATIENCE = 120
 AT_REST = 12   # seconds until dfwd has read its new vports back
+LINGER = 8     # seconds in which the release's dfwsyncd works again after a change
 # The UDP port that an address reaches, by the role of its vport. None: it has no vport.
 PORTS = {"red": 7001, "blue": 7002, None: 7003}
 TUNSETIFF, TUNSETPERSIST, TAP = 0x400454CA, 0x400454CB, 0x1002
@@ -349,6 +350,7 @@ def against_release(options, wanted, changes):
             # The release pauses after a change, so the second of a pair shows its pace.
             old.change(0.5)
             old.change(1)
+            time.sleep(LINGER)  # that work takes all processors, and would delay the other fleet
             for _ in range(math.ceil(changes / rounds)):
                 new.change(0.1)
         rows += [row(f"{vports:,}: a host's work, {kind}", new.cost(kind), "ms", 0.01,
