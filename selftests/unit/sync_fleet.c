@@ -332,6 +332,24 @@ static void test_reports(void)
 	}
 }
 
+/* All hosts have generation 0. No request is delivered, so each one times out. */
+static void test_fetch(void)
+{
+	TEST("after a timeout, another host is asked for a policy")
+	{
+		struct sync *sync = hosts[1].sync;
+		uint32_t asked = 0, repeats = 0;
+
+		for (int i = 0; i < 100; i++, now += 1000) {
+			sync_clock(sync, now);
+			objects_fetch(sync, &(struct digest){{1}}, 0);
+			repeats += sync->policy.fetch_from == asked;
+			asked = sync->policy.fetch_from;
+		}
+		CHECK(asked > 1 && repeats == 0);
+	}
+}
+
 int main(void)
 {
 	TEST("ten hosts make a cluster")
@@ -344,6 +362,7 @@ int main(void)
 	test_sizes();
 	test_copies();
 	test_reports();
+	test_fetch();
 	for (uint32_t id = 1; id <= HOSTS; id++)
 		stop(id);
 	deliver();
