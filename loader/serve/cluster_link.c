@@ -5,6 +5,7 @@
 #include "cluster_requests.h"
 #include "dfwd.h"
 #include "json.h"
+#include "loader/change/devices.h"
 #include "loader/change/moves.h"
 #include "loader/change/remote_vports.h"
 #include "loader/state/vports.h"
@@ -216,6 +217,10 @@ static void serve_packet(struct dfwd *d, const struct link_packet *packet)
 	const json_t *id = json_object_get(packet->json, "id");
 	json_t *json;
 
+	/* A request must not overtake the kernel's news: a VM's tap comes just before its vport is
+	 * activated. */
+	if (!d->instance.detached)
+		devices_read(&d->devices);
 	d->asker = (struct memory_asker){.id = json_integer_value(id),
 					 .connection = d->cluster.connections};
 	json = cluster_request_run(d, packet, &reply);

@@ -1231,12 +1231,40 @@ static json_int_t epoch_of(int vm, int h)
 }
 
 /* VM 0 begins and ends each of these stories on h1. */
+/* Whether the last line of this host's log with `first` comes before the last with `second`. */
+static bool has_logged(const char *first, const char *second)
+{
+	_cleanup_free_ char *command =
+		host_text("grep -e '%s' -e '%s' %s | tail -n 1 | grep -q '%s'", first, second,
+			  host->log, second);
+
+	return system(command) == 0;
+}
+
 static void test_ownership(void)
 {
 	STORY("a tag that is set during a migration arrives, and no device is open afterwards")
 	{
 		tell(migrate, 2);
 		tell(abort_move, 0);
+		tell(migrate, 1);
+		settle();
+	}
+	STORY("dfwd attaches a device that is there, before it activates the device's vport")
+	{
+		bool web;
+
+		CHECK(hand_over((struct cast){2, 0}, &web));
+		on(2);
+		kill(host->dfwd, SIGSTOP);
+		ctl("migrate activate %s", name_of(0));
+		plug(0, 2);
+		kill(host->dfwd, SIGCONT);
+		live(2);
+		on(2);
+		CHECK(has_logged("is enforced", "is active here"));
+		pull_plug(0, 1);
+		settle();
 		tell(migrate, 1);
 		settle();
 	}
