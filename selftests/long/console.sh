@@ -79,10 +79,11 @@ mistake() {
 }
 must "the editor marks a mistake in its place" mistake
 stages() {
-    press Stage && shows "Both policies agree" && picture staged &&
+    press Stage && shows 203.0.113.66 tbody && holds "all('[data-label=From]')
+            .every(cell => cell.textContent == '203.0.113.66')" && picture staged &&
         fill comment "Segment the shop"
 }
-must "the staged policy agrees with the real traffic" stages
+must "the staged policy would drop the scanner, and nothing else of the real traffic" stages
 applies() {
     press "Apply the staged policy" && holds "the('[role=timer]')" && shows "on 3 hosts" &&
         picture countdown && press Confirm && holds "!the('[role=timer]')" &&
