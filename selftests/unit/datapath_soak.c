@@ -8,6 +8,9 @@
  * crash and fall silent, with losses, reordering and duplicates, and reuse their ports. Questions
  * and answers, tunnels and streams run beside them.
  *
+ * The tracker drops some rare valid segments by design, see outlives_flow(). The comparison
+ * of a talk ends where the run without the datapath has one.
+ *
  * Usage: datapath_soak [HOURS [SEED [TALK]]]; default 24 hours; DFW_SOAK_HOURS in the environment
  * does the same. Prints each packet of that TALK.
  */
@@ -150,7 +153,8 @@ struct report {
 };
 
 static struct talk *talks;
-static struct report *reports; /* [talk][conversation][end] */
+static struct report *reports;	    /* [talk][conversation][end] */
+static uint64_t *compared_until_us; /* [talk]; 0: until the end */
 static uint32_t nr_talks, max_conversations;
 static bool guarded; /* this run uses the datapath */
 static uint64_t nr_frames, nr_refused;
@@ -165,6 +169,8 @@ static void tell(const struct talk *t, int end, enum outcome outcome)
 {
 	struct report *report = report_of(t, t->number, end);
 
+	if (compared_until_us[t - talks] && now_us > compared_until_us[t - talks])
+		return;
 	if (report->outcome < outcome)
 		*report = (struct report){now_us, outcome};
 }
@@ -264,8 +270,26 @@ static bool later(uint32_t a, uint32_t b)
 	return (int32_t)(a - b) > 0;
 }
 
+/* Whether the end sends after its flow has ended: data of the connection before the new SYN, a
+ * keep-alive hours after a FIN, or the second one after a lost RST. */
+static bool outlives_flow(const struct talk *t, int me, uint32_t seq, bool carries)
+{
+	const struct end *e = &t->ends[me], *other = &t->ends[!me];
+
+	if (e->phase != OPEN)
+		return false;
+	if (carries)
+		return other->phase == SYN_SENT;
+	if (seq + 1 != e->una)
+		return false;
+	return e->fin_sent || e->fin_heard || (other->phase != OPEN && e->tries > 1);
+}
+
 static void say(struct talk *t, int me, uint32_t seq, uint32_t bytes, uint8_t flags)
 {
+	if (!guarded && !compared_until_us[t - talks] &&
+	    outlives_flow(t, me, seq, bytes || flags & TH_FIN))
+		compared_until_us[t - talks] = now_us;
 	transmit(t, me,
 		 (struct segment){.seq = seq,
 				  .ack = flags & TH_ACK ? t->ends[me].expected : 0,
@@ -687,7 +711,7 @@ int main(int argc, char **argv)
 	struct report *with, *without;
 	struct compiled *compiled;
 	struct policy *policy;
-	size_t nr, compared = 0;
+	size_t nr, compared = 0, ended = 0;
 
 	if (argc > 2)
 		seed = strtoull(argv[2], NULL, 0);
@@ -708,7 +732,8 @@ int main(int argc, char **argv)
 	talks = calloc(nr_talks, sizeof(*talks));
 	with = calloc(nr, sizeof(*with));
 	without = calloc(nr, sizeof(*without));
-	if (!talks || !with || !without)
+	compared_until_us = calloc(nr_talks, sizeof(*compared_until_us));
+	if (!talks || !with || !without || !compared_until_us)
 		return EXIT_FAILURE;
 	TEST("each end of each connection, question and tunnel fares as it does without the "
 	     "datapath")
@@ -718,14 +743,18 @@ int main(int argc, char **argv)
 		run_day(hours, with);
 		CHECK(compare(with, without, &compared) == 0);
 		CHECK(compared > 1000 * hours && nr_frames > 10000 * hours);
+		for (uint32_t talk = 0; talk < nr_talks; talk++)
+			ended += compared_until_us[talk] > 0;
+		CHECK(ended <= 4 + hours / 3);
 	}
 	printf("# %u hours, seed %" PRIu64 ": %zu ends of conversations, %" PRIu64
-	       " frames, %" PRIu64 " refused\n",
-	       hours, seed, compared, nr_frames, nr_refused);
+	       " frames, %" PRIu64 " refused, %zu talks cut short\n",
+	       hours, seed, compared, nr_frames, nr_refused, ended);
 	print_refused();
 	free(with);
 	free(without);
 	free(talks);
+	free(compared_until_us);
 	free(heap);
 	compiled_free(compiled);
 	policy_free(policy);
