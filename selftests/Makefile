@@ -98,17 +98,14 @@ $(WORLD_TESTS): $(T)/unit/world_%: $(B)/obj/selftests/unit/dfwd_%.o $(WORLD_PROG
 		$(call obj,$(WORLD) $(KERNEL)) $(B)/libdfw.a | $(T)/kernel.so $(BPF_OBJECTS)
 $(WORLD_TESTS): private LDLIBS := $(filter-out -lnanomsg,$(LDLIBS)) \
 	${shell sed -n 's/^REPLACE(\([a-z_]*\),.*/-Wl,--wrap=\1/p' $(WORLD)}
-# world_year also has release 0.2.0, and a copy of the daemons for each host.
+# world_year has a copy of the daemons for each host.
 WORLD_COPIES := $(foreach copy,second third,$(patsubst %,$(T)/world/$(copy)_%.o,dfwd dfwsyncd))
 $(filter %_dfwd.o,$(WORLD_COPIES)): $(T)/world/dfwd.o
 $(filter %_dfwsyncd.o,$(WORLD_COPIES)): $(T)/world/dfwsyncd.o
 $(WORLD_COPIES): $(T)/world/%.o:
 	$(Q)$(OBJCOPY) --redefine-sym $(basename $(<F))_main=$*_main \
 		--rename-section $(basename $(<F))_statics=$*_statics $< $@
-$(T)/world/former.o: selftests/world/former.sh
-	$(call say,FORMER,$@)
-	$(Q)DFW_BUILD=$(abspath $(B)) $< $(T)
-$(call tests,world_year): $(WORLD_COPIES) $(T)/world/former.o
+$(call tests,world_year): $(WORLD_COPIES)
 $(call tests,world_certificates world_history world_member world_roles world_theft): \
 		$(B)/obj/sync.a
 $(call tests,world_member): $(call obj,sync/daemon/ledger.c sync/daemon/vport_text.c)
@@ -128,10 +125,10 @@ $(B)/sim: $(call obj,$(wildcard selftests/sim/*.c sync/*.c))
 
 # The test world_year on real namespaces, for selftests/long/year.sh.
 $(T)/year: $(call obj,selftests/unit/dfwd_year.c selftests/spaces/ground.c) $(B)/libdfw.a \
-		| $(T)/kernel.so $(T)/world/former.o
+		| $(T)/kernel.so
 
 # A stand-in for the next release: this tree with a higher layout version for its maps.
-LATER := $(shell grep -l DFW_LAYOUT_VERSION $(call sources,api ctl loader))
+LATER := $(shell grep -l DFW_LAYOUT_VERSION $(call sources,api ctl loader sync))
 later = $(call obj,$(filter-out $(LATER),$(1))) \
 	$(patsubst %.c,$(T)/later/%.o,$(filter $(LATER),$(1)))
 $(T)/later/%.o: %.c | $(SKELETONS) $(GENERATED_HEADERS)
@@ -140,6 +137,7 @@ ARCHIVES += $(T)/later/libdfw.a
 $(T)/later/libdfw.a: $(call later,$(LIBRARY))
 $(T)/later/dfwd: $(call later,$(SOURCES_dfwd)) $(T)/later/libdfw.a
 $(T)/later/dfwctl: $(call later,$(SOURCES_dfwctl)) $(T)/later/libdfw.a $(B)/obj/sync.a
+$(T)/later/dfwsyncd: $(call later,$(SOURCES_dfwsyncd)) $(T)/later/libdfw.a $(B)/obj/sync.a
 
 BENCH_TOOLS := $(addprefix $(T)/bench/,churn classify inject moves talk)
 $(BENCH_TOOLS): $(T)/bench/%: $(B)/obj/selftests/bench/%.o $(B)/libdfw.a
@@ -149,7 +147,7 @@ $(T)/bench/inject: | $(T)/bench/inject.bpf.o
 $(T)/bench/inject.bpf.o: BPF_CFLAGS += -Wno-unused-parameter
 
 TOOLS := $(addprefix $(T)/,etcd_host handshakes liar frame senders verifier year \
-	later/dfwd later/dfwctl)
+	later/dfwd later/dfwctl later/dfwsyncd)
 
 # ---- Fuzzers -------------------------------------------------------------------------------------
 
@@ -197,7 +195,7 @@ LINK_FLAGS = $(if $(filter $(B)/san/%,$^),$(SANITIZE))
 demo: all ## show the main job on real packets (root)
 	@selftests/demo.sh
 
-bench: all ## speed and memory, against no firewall, nftables and 0.2.0 (root; ARGS=--help)
+bench: all ## speed and memory, against no firewall, nftables and 0.3.0 (root; ARGS=--help)
 	@selftests/bench/run $(ARGS)
 bench-tools: $(BENCH_TOOLS)
 

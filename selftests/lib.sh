@@ -392,7 +392,7 @@ stays() {
 hooked() { [[ $(hook_of "$1") == "$2" ]] || because "$(ctl uplink list)"; }
 hook_of() { ctl -j uplink list | jq -r --arg n "$1" '.[] | select(.name == $n) | .hook'; }
 
-# ---- earlier builds ------------------------------------------------------------------------------
+# ---- other builds --------------------------------------------------------------------------------
 
 # build_of COMMIT [-O0]: builds the commit's daemons and dfwctl once, and prints their folder. -O0
 # takes a third of the time, and leaves the datapath as it is.
@@ -415,9 +415,13 @@ release() {
     ! command -v git >/dev/null ||
         git -C "$ROOT" log -1 --format=%h --grep="^Release $1\$" HEAD^ 2>/dev/null
 }
-# The oldest release that must be upgraded in place.
-first_release() { release '0\.2\.0'; }
-last_release() { release '[0-9.]*'; }
+# Builds this tree with a later layout version, to stand for the next release, and prints the
+# programs' folder.
+later_build() {
+    make -s -C "$ROOT" build/selftests/later/{dfwd,dfwctl,dfwsyncd} >"$TMP/make" 2>&1 ||
+        { tail -n 5 "$TMP/make" >&2; return 1; }
+    echo "$ROOT/build/selftests/later"
+}
 
 # Restarts dfwd on pins that seem to be another build's, so that it moves all flows into new maps.
 dfwd_takes_over() {

@@ -16,11 +16,11 @@ MANY = FLOWS["1k"]
 
 
 def release_build():
-    script = f'. {HERE}/../lib.sh; echo "$(build_of "$(first_release)")"'
+    script = f'. {HERE}/../lib.sh; echo "$(build_of "$(release 0.3.0)")"'
     said = subprocess.run(["bash", "-c", script], stdout=subprocess.PIPE, text=True, check=False)
     folder = said.stdout.partition("\n")[0]
     if not folder.endswith("/build"):
-        raise RuntimeError("release 0.2.0 is not in the repository's history: give --against")
+        raise RuntimeError("release 0.3.0 is not in the repository's history: give --against")
     return folder
 
 

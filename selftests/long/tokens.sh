@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# Tokens in a restore, in a cluster with a host of release 0.2.0, after an upgrade from the last
-# release, and at the API of two hosts. world_roles has the rest.
+# Tokens in a restore, on a host that joins, after an upgrade in place, and at the API of two hosts.
+# world_roles has the rest.
 # shellcheck source=selftests/cluster_lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../cluster_lib.sh"
 need_root
@@ -30,24 +30,12 @@ founds() { cluster_init a && knows a kept && [[ ! -e ${HOST_STATE[a]}/tokens.jso
 must "it takes the token into its new cluster" founds
 it "a member's restore keeps the present tokens, without another host's help" goes_back bob
 
-commit=$(first_release)
-[[ $commit ]] || { skip "a host of release 0.2.0" "needs the repository's history"; exit 0; }
-FORMER=$(build_of "$commit" -O0) || { it "the build of $commit" false; exit 1; }
-old_joins() {
-    ctl_on a cluster invite b >"$TMP/invitation" 2>/dev/null &&
-        DFWCTL=$FORMER/dfwctl DFWD=$FORMER/dfwd DFWSYNCD=$FORMER/dfwsyncd host_rise b &&
-        DFWCTL=$FORMER/dfwctl runs b cluster join "$TMP/invitation" \
-            --address "${HOST_ADDRESS[b]}" &&
-        until_true 60 sees a b alive
-}
-must "a host of release 0.2.0 joins" old_joins
-unharmed() {
+joins() {
     runs a token add cy --role viewer && runs a token add di --role viewer &&
-        runs a token revoke cy && apply_on a --wait 60 <<<"default in allow" && sees a b alive
+        runs a token revoke cy && host_rise b && cluster_join a b &&
+        until_true 60 sees a b alive && knows b "di kept"
 }
-it "tokens come and go without an error, and that host follows the policy" unharmed
-upgraded() { syncd_end_on b TERM && dfwd_end_on b TERM && host_rise b && knows b "di kept"; }
-it "after its upgrade it has the tokens" upgraded
+must "a host that joins gets the tokens, but no revoked one" joins
 
 # ---- At the API ----------------------------------------------------------------------------------
 
@@ -85,13 +73,13 @@ away() {
 }
 it "a host that is cut off is named, and ends them when it is back" away
 
-FORMER=$(build_of "$(last_release)" -O0) || { it "the build of the last release" false; exit 1; }
+OTHER=$(later_build) || { it "the build of another layout" false; exit 1; }
 in_place() {
-    local DFWCTL=$FORMER/dfwctl DFWD=$FORMER/dfwd
+    local DFWCTL=$OTHER/dfwctl DFWD=$OTHER/dfwd
     dfwd_on c && apply_on c <<<"web: allow in service http # stays" &&
         runs c vport add old --dev old --mac 02:00:00:00:00:09 --tag a=b && dfwd_end_on c TERM
 }
-must "a lone host of the last release, with a policy and a vport" in_place
+must "a lone host with another layout of the maps, a policy and a vport" in_place
 takes_over() {
     local tag
     dfwd_on c && serves c && AS=(--oauth2-bearer "$(ctl_on c token add up --role operator)") &&

@@ -39,12 +39,3 @@ it "a program that only moves VMs links as its header says" \
     links migrate.h 'dfw_move_status("none", "vm", 0) < 0'
 it "...and so does one that calls an operation" links api.h \
     'dfw_call(&(struct dfw_context){"none"}, "status", 0, &(json_t *){0}) == DFW_UNREACHABLE'
-
-# A tree from a tar archive, on a machine without git.
-without_git() {
-    mkdir "$TMP/bin" && cp -rs /usr/{s,}bin/. "$TMP/bin" 2>/dev/null
-    rm -f "$TMP/bin/git"
-    PATH=$TMP/bin "$HERE/world/former.sh" "$TMP/former" >"$TMP/out" 2>&1 ||
-        because "$(cat "$TMP/out")"
-}
-it "the tests are built without git" without_git

@@ -1,20 +1,13 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# Upgrade from release 0.2.0, and to maps with another layout: under traffic no connection is lost
-# and no packet is decided wrongly. DFW_LONG adds the last release, and a build with one more drop
-# reason. Releases come from the repository's history.
+# An upgrade in place, to maps with another layout and back: under traffic no connection is lost and
+# no packet is decided wrongly. DFW_LONG adds a build with one more drop reason.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
 command -v iperf3 >/dev/null || skip_all "needs iperf3"
 OURS=$DFWD
 
-# Builds this tree with a later layout number, to stand for the next release.
-later_build() {
-    make -s -C "$ROOT" build/selftests/later/{dfwd,dfwctl} >"$TMP/make" 2>&1 ||
-        { tail -n 5 "$TMP/make" >&2; return 1; }
-    echo "$ROOT/build/selftests/later"
-}
 # Builds a copy of this tree with one more drop reason, which its datapath gives instead of
 # "default". To save time, only the files that depend on the number of reasons are compiled again.
 reason_build() (
@@ -32,9 +25,6 @@ reason_build() (
         { tail -n 5 "$TMP/make" >&2; return 1; }
     echo "$PWD/build"
 )
-# The traffic begins on the first release. A shallow clone has none.
-first=$(first_release) release=$first
-[[ -z ${DFW_LONG:-} ]] || release=$(last_release)
 
 host_up
 vm_up 1
@@ -119,27 +109,15 @@ keeps_hits() {
     [[ "$(hits vm1) $(hits)" == "$HITS $HITS" ]] ||
         because "vm1 had $HITS; now it has $(hits vm1), and the host $(hits)"
 }
-if [[ $first ]]; then
-    FIRST=$(build_of "$first" -O0) || { it "the build of $first" false; exit 1; }
-    DFWD=$FIRST/dfwd DFWCTL=$FIRST/dfwctl
-    must "$first: two vports, a policy, and traffic" begin
-    must "$first: a block" blocks
-    must "$first: hits of rules" counts_hits
-    it "$first: upgrade: no connection is lost, no packet decided wrongly" changes_to "$TREE"
-    it "$first: upgrade: the block holds, and only for its address" still_blocks
-    it "$first: upgrade: a vport keeps its hits, and the host has them once" keeps_hits
-else
-    skip "upgrades from earlier builds" "needs the repository's history (git fetch --unshallow)"
-    must "two vports, a policy, and traffic" begin
-fi
-
-back_and_again() { [[ $1 ]] && changes_to "$1" && changes_to "$TREE"; }
-if [[ $release ]]; then
-    it "back to $release, and again: no connection is lost, no packet decided wrongly" \
-        back_and_again "$(build_of "$release" -O0)"
-else
-    skip "back to the last release, and again" "the repository's history has no release"
-fi
+LATER=$(later_build) || { it "the build of a later layout" false; exit 1; }
+must "two vports, a policy, and traffic" begin
+must "a block" blocks
+must "hits of rules" counts_hits
+it "to a later layout: no connection is lost, no packet decided wrongly" changes_to "$LATER"
+it "the block holds, and only for its address" still_blocks
+it "a vport keeps its hits, and the host has them once" keeps_hits
+back_and_again() { changes_to "$TREE" && changes_to "$LATER" && changes_to "$TREE"; }
+it "back, and both ways again: no connection is lost, no packet decided wrongly" back_and_again
 
 flows_map() { bpftool -j map show pinned "$PINS/flows" | jq .id; }
 one_more_reason() {
@@ -155,8 +133,3 @@ one_more_reason() {
 [[ -z ${DFW_LONG:-} ]] ||
     it "to one more drop reason and back, on the same maps: nothing is lost or decided wrongly" \
         one_more_reason
-
-later=$(later_build)
-there_and_back() { back_and_again "$later" && back_and_again "$later"; }
-it "to a later layout, back, and again: no connection is lost, no packet decided wrongly" \
-    there_and_back

@@ -50,8 +50,7 @@ static struct host {
 	char *folder, *log, *config;
 	char *counter; /* see DIE_AT */
 	int64_t *calls_left;
-	const char *build;   /* the folder of the dfwd to run; NULL: our build */
-	const char *release; /* the same for all its programs */
+	const char *build; /* the folder of the dfwd to run; NULL: our build */
 	pid_t dfwd;
 	uint32_t taps[TAPS + 1]; /* from 1 on */
 	char said[512];		 /* why the last request was refused */
@@ -244,7 +243,7 @@ static inline pid_t host_spawn(const char *name, const char *output, char *const
 	char program[PATH_MAX], library[PATH_MAX], path[PATH_MAX];
 	const bool found = realpath(host_program("selftests/kernel.so", path), library),
 		   is_dfwd = strcmp(name, "dfwd") == 0;
-	const char *build = is_dfwd && host->build ? host->build : host->release;
+	const char *build = is_dfwd ? host->build : NULL;
 	_cleanup_free_ char *preload = host_text("LD_PRELOAD=%s", library),
 			    *kernel = host_text(KERNEL_FOLDER "=%s", host->folder),
 			    *counter = host_text(DIE_AT "=%s", host->counter);

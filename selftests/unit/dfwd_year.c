@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
  * An operator's year in a cluster: hosts are cut off, lose power or their disks, are restored,
- * cloned and upgraded, and take over. VMs move, stop, start elsewhere and get old addresses. It is
+ * cloned and restarted, and take over. VMs move, stop, start elsewhere and get old addresses. It is
  * built as world_year, and as `year` for real namespaces, see <ground.h>. A story is a list of
  * steps, written down or drawn by a seed. These must hold:
  *
@@ -14,10 +14,6 @@
  * Usage: world_year [SEED [STORIES]], or DFW_SEED and DFW_STORIES. Each seed draws one story, and
  * seed 0 tells the written ones. The default is 0 and the seeds 1 to 200. A *year* is one cluster
  * that lives the stories of 25 seeds in a row, so a run begins with the first seed of its year.
- *
- * Every eighth year begins with the real programs of release 0.2.0, and upgrades host by host. A
- * host of 0.2.0 is spared the steps that its release does not survive, and is not asked for its
- * status. Its packets are checked like all others.
  *
  * A new kind of event is a function and a row of STEPS.
  */
@@ -84,20 +80,6 @@ static int64_t now_ms(void)
 
 	clock_gettime(CLOCK_MONOTONIC, &now);
 	return now.tv_sec * 1000LL + now.tv_nsec / 1000000;
-}
-
-static bool is_former(int h)
-{
-	return h >= 0 && hosts[h].release;
-}
-
-static int nr_former(void)
-{
-	int nr = 0;
-
-	EACH_HOST (h)
-		nr += is_former(h);
-	return nr;
 }
 
 /* ---- VMs ------------------------------------------------------------------------------------- */
@@ -328,8 +310,8 @@ static bool host_is_green(int h, bool or_decided)
 	size_t i;
 
 	json_decref(TAKE_PTR(problems[h]));
-	if (hosts[h].off || is_former(h))
-		return !hosts[h].off;
+	if (hosts[h].off)
+		return false;
 	status = ask(h, "status");
 	problems[h] = json_incref(json_object_get(status, "problems"));
 	/* The host's own devices are virtual here, so dfw takes them for VMs without a vport. */
@@ -364,8 +346,7 @@ static bool is_named(int vm)
 	EACH_HOST (h) {
 		if (vms[vm].devices[h] && reports(h, "vport-blocked", name_of(vm)))
 			return true;
-		on_all &= is_former(h) || reports(h, "conflict", "") ||
-			  reports(h, "duplicate", name_of(vm));
+		on_all &= reports(h, "conflict", "") || reports(h, "duplicate", name_of(vm));
 	}
 	return on_all || because("%s runs twice, unreported", name_of(vm));
 }
@@ -407,9 +388,9 @@ static bool is_in_list(const json_t *list, int vm, int h)
 
 static bool is_listed_right(int vm, int h)
 {
-	_cleanup_json_ json_t *list = is_former(h) ? NULL : ask(h, "vport list");
+	_cleanup_json_ json_t *list = ask(h, "vport list");
 
-	return is_former(h) || is_in_list(list, vm, h);
+	return is_in_list(list, vm, h);
 }
 
 /* ---- The hosts' verdicts --------------------------------------------------------------------- */
@@ -478,7 +459,7 @@ static bool green_is_true(void)
 
 static bool decides_right(int h)
 {
-	_cleanup_json_ json_t *list = is_former(h) ? NULL : ask(h, "vport list");
+	_cleanup_json_ json_t *list = ask(h, "vport list");
 
 	if (policies.holds && !has_last_policy(h))
 		return false;
@@ -617,28 +598,12 @@ static void remove_taps(void)
 	}
 }
 
-/* May a host that is out of touch hold a claim to the vport that the others have not seen? Release
- * 0.2.0 gives the vport of a running VM up for such a claim, see docs/limits.md. */
-static bool has_unseen_claim(int vm)
-{
-	EACH_HOST (h)
-		if (troubled[h] && vms[vm].sure_ms == NEVER && has_vport(vm, h))
-			return true;
-	return false;
-}
-
 /* Starts a VM as the hooks do: with the vport that it has had, or a new one, but not without. */
 static bool start_vm(struct cast cast)
 {
-	/* Release 0.2.0 takes only the uuid from the registry, so its hooks name the address. */
-	_cleanup_free_ char *moved = host_text(
-		is_former(cast.host) ? "--moved --ip 10.77.0.%d" : "--moved", cast.vm + 1);
-
-	if (hosts[cast.host].off || vms[cast.vm].devices[cast.host] ||
-	    (copies_of(cast.vm) && (is_former(cast.host) || is_former(host_of(cast.vm)))) ||
-	    (is_former(cast.host) && has_unseen_claim(cast.vm)))
+	if (hosts[cast.host].off || vms[cast.vm].devices[cast.host])
 		return false;
-	if (!has_vport(cast.vm, cast.host) && !add_vport(cast.vm, cast.host, moved))
+	if (!has_vport(cast.vm, cast.host) && !add_vport(cast.vm, cast.host, "--moved"))
 		return create_vm(cast.vm, cast.host, "guest");
 	plug(cast.vm, cast.host);
 	/* The vport may have gone to another host just before the device came. */
@@ -686,14 +651,13 @@ static bool power_on(struct cast cast)
 	return true;
 }
 
-static bool upgrade(struct cast cast)
+static bool restart_daemons(struct cast cast)
 {
-	if (!is_former(cast.host) || hosts[cast.host].off || full[cast.host])
+	if (hosts[cast.host].off || full[cast.host])
 		return false;
 	on(cast.host);
 	syncd_end(cast.host, SIGTERM);
 	dfwd_end(SIGTERM);
-	host->release = NULL;
 	troubled[cast.host] = true;
 	start_daemons(cast.host);
 	return true;
@@ -745,11 +709,9 @@ static bool restore(struct cast cast)
 		policies.holds &= !troubled[h];
 		policies.may_fork |= troubled[h];
 	}
-	/* Hosts of 0.2.0 keep no history from which it could learn, so an operator must decide. */
-	policies.may_fork |= nr_former() == HOSTS - 1;
 	/* The host loses the policy that it has written, and must learn it from another. */
 	EACH_HOST (h)
-		if (policies.host == cast.host && !is_former(h))
+		if (policies.host == cast.host)
 			policies.host = h;
 	if (policies.oldest > backed_up_policy[cast.host])
 		policies.oldest = backed_up_policy[cast.host];
@@ -770,8 +732,7 @@ static bool restore(struct cast cast)
 /* The first host has the CA. It forgets the host, and invites the new installation. */
 static bool lose_disk(struct cast cast)
 {
-	if (cast.host == 0 || cast.host == cloned || is_former(0) || troubled[0] ||
-	    cut[0][cast.host])
+	if (cast.host == 0 || cast.host == cloned || troubled[0] || cut[0][cast.host])
 		return false;
 	if (cast.host == policies.host && troubled[cast.host])
 		policies.holds = false;
@@ -795,9 +756,6 @@ static bool clone_host(struct cast cast)
 {
 	if (cloned >= 0)
 		return false;
-	EACH_HOST (h)
-		if (is_former(h))
-			return false;
 	host = &hosts[CLONE];
 	if (host->folder)
 		make_kernel(CLONE);
@@ -898,7 +856,7 @@ static bool reuse_address(struct cast cast)
 	live(FOLLOWS_S);
 	EACH_HOST (h)
 		if (are_connected(from, h) && CHECK(say(knows_tag(h, cast.vm, false))) &&
-		    are_connected(cast.host, h) && !is_former(h))
+		    are_connected(cast.host, h))
 			CHECK(syn_passes(WITNESS(h), h, side_of(cast.vm), true, FROM_GUEST));
 	return true;
 }
@@ -907,7 +865,6 @@ static bool reuse_address(struct cast cast)
 static bool hand_over(struct cast cast, bool *web)
 {
 	const int from = host_of(cast.vm);
-	const bool retags = !is_former(from) && !is_former(cast.host); /* 0.2.0 would lose them */
 
 	if (!is_calm(cast.vm) || from == cast.host || !are_connected(from, cast.host))
 		return false;
@@ -916,10 +873,9 @@ static bool hand_over(struct cast cast, bool *web)
 		ctl("migrate rollback %s", name_of(cast.vm));
 		return false;
 	}
-	*web = retags ? change_tag(cast.vm, from) : is_web(cast.vm, from);
+	*web = change_tag(cast.vm, from);
 	CHECK(say(ctl("migrate start %s", name_of(cast.vm))));
-	if (retags)
-		*web = change_tag(cast.vm, from);
+	*web = change_tag(cast.vm, from);
 	return true;
 }
 
@@ -930,7 +886,7 @@ static void resume(struct cast cast, bool web)
 	CHECK(is_reached(cast.vm, cast.host, TO_WEB) == web);
 }
 
-/* The device stays at the source for a while, as QEMU's does. Release 0.2.0 would open it. */
+/* The device stays at the source for a while, as QEMU's does. */
 static bool migrate(struct cast cast)
 {
 	const int from = host_of(cast.vm);
@@ -938,14 +894,10 @@ static bool migrate(struct cast cast)
 
 	if (!hand_over(cast, &web))
 		return false;
-	if (is_former(from))
-		pull_plug(cast.vm, from);
 	resume(cast, web);
 	live(2);
-	if (!is_former(from)) {
-		CHECK(!is_reached(cast.vm, from, 7000));
-		pull_plug(cast.vm, from);
-	}
+	CHECK(!is_reached(cast.vm, from, 7000));
+	pull_plug(cast.vm, from);
 	live(1);
 	CHECK(!has_vport(cast.vm, from) && is_web(cast.vm, cast.host) == web);
 	return true;
@@ -1026,43 +978,39 @@ static bool take_over(struct cast cast)
 	return ctl("cluster takeover");
 }
 
-/* The hosts of a step that must not run release 0.2.0. */
-enum spared { NONE, HOST = 1, VMS_HOST = 2, BOTH = 3 };
+/* X(function, its weight in a drawn story, its description) */
+#define STEPS(X)                                                           \
+	X(isolate, 6, "the host is cut off")                               \
+	X(cut_link, 2, "the host is cut off from the next")                \
+	X(heal, 3, "the network is whole")                                 \
+	X(pause_briefly, 4, "5 s pass")                                    \
+	X(linger, 3, "15 s pass")                                          \
+	X(power_off, 3, "the host loses power")                            \
+	X(power_on, 4, "the host boots")                                   \
+	X(restart_syncds, 2, "each dfwsyncd restarts")                     \
+	X(restart_daemons, 1, "both daemons of the host restart")          \
+	X(start_vm, 10, "the VM starts on the host")                       \
+	X(stop_vm, 3, "the VM stops")                                      \
+	X(delete_vm, 2, "the VM is deleted")                               \
+	X(retag, 4, "the VM gets another tag")                             \
+	X(migrate, 4, "the VM migrates to the host")                       \
+	X(roll_back_late, 4, "its move to the host is rolled back late")   \
+	X(abort_move, 2, "its move to the host is given up")               \
+	X(claim, 4, "the host claims the VM's vport")                      \
+	X(reuse_address, 2, "a guest on the host gets the VM's address")   \
+	X(jump_clock, 2, "the host's clock jumps by two hours")            \
+	X(fill_disk, 2, "the host's disk is full")                         \
+	X(back_up, 1, "the host's disk is backed up")                      \
+	X(restore, 1, "the host is restored from its backup")              \
+	X(lose_disk, 2, "the host loses its disk, and is installed again") \
+	X(clone_host, 1, "the host is cloned")                             \
+	X(take_over, 4, "the host becomes the writer")                     \
+	X(apply, 8, "a policy is applied on the host")
 
-/* X(function, its weight in a drawn story, enum spared, its description) */
-#define STEPS(X)                                                                 \
-	X(isolate, 6, NONE, "the host is cut off")                               \
-	X(cut_link, 2, NONE, "the host is cut off from the next")                \
-	X(heal, 3, NONE, "the network is whole")                                 \
-	X(pause_briefly, 4, NONE, "5 s pass")                                    \
-	X(linger, 3, NONE, "15 s pass")                                          \
-	X(power_off, 3, HOST, "the host loses power")                            \
-	X(power_on, 4, NONE, "the host boots")                                   \
-	X(restart_syncds, 2, NONE, "each dfwsyncd restarts")                     \
-	X(upgrade, 1, NONE, "the host is upgraded from 0.2.0")                   \
-	X(start_vm, 10, NONE, "the VM starts on the host")                       \
-	X(stop_vm, 3, NONE, "the VM stops")                                      \
-	X(delete_vm, 2, NONE, "the VM is deleted")                               \
-	X(retag, 4, NONE, "the VM gets another tag")                             \
-	X(migrate, 4, NONE, "the VM migrates to the host")                       \
-	X(roll_back_late, 4, BOTH, "its move to the host is rolled back late")   \
-	X(abort_move, 2, BOTH, "its move to the host is given up")               \
-	X(claim, 4, BOTH, "the host claims the VM's vport")                      \
-	X(reuse_address, 2, BOTH, "a guest on the host gets the VM's address")   \
-	X(jump_clock, 2, NONE, "the host's clock jumps by two hours")            \
-	X(fill_disk, 2, HOST, "the host's disk is full")                         \
-	X(back_up, 1, NONE, "the host's disk is backed up")                      \
-	X(restore, 1, HOST, "the host is restored from its backup")              \
-	X(lose_disk, 2, HOST, "the host loses its disk, and is installed again") \
-	X(clone_host, 1, NONE, "the host is cloned")                             \
-	X(take_over, 4, HOST, "the host becomes the writer")                     \
-	X(apply, 8, NONE, "a policy is applied on the host")
-
-#define STEP_ROW(function, weight, spared, text) {function, weight, spared, text},
+#define STEP_ROW(function, weight, text) {function, weight, text},
 static const struct step {
 	bool (*happens)(struct cast cast);
 	uint32_t weight;
-	enum spared spared;
 	const char *text;
 } steps[] = {STEPS(STEP_ROW)};
 
@@ -1070,8 +1018,7 @@ static bool happens(const struct step *step, struct cast cast)
 {
 	const int64_t began_ms = now_ms();
 
-	if ((step->spared & HOST && is_former(cast.host)) ||
-	    (step->spared & VMS_HOST && is_former(host_of(cast.vm))) || !step->happens(cast))
+	if (!step->happens(cast))
 		return false;
 	fprintf(story, "# %7.1f s: %s (h%d, %s)\n", (double)began_ms / 1000, step->text, cast.host,
 		name_of(cast.vm));
@@ -1138,12 +1085,6 @@ static bool decide(void)
 	EACH_HOST (h)
 		if (reports(h, "vport-blocked", "") || any_reports("conflict"))
 			remove_idle_vports(h);
-	for (int h = 0; h < operators && any_reports("newer-policy"); h++)
-		if (is_former(h)) {
-			fprintf(story, "# h%d has the newer policy, and takes over\n", h);
-			on(h);
-			CHECK(say(ctl("cluster takeover") && write_policy(h)));
-		}
 	if (any_reports("fork"))
 		CHECK(say(write_policy(0)));
 	return true;
@@ -1544,16 +1485,12 @@ static const struct step *draw_step(void)
 static void test_drawn(long seed, bool wanted)
 {
 	_cleanup_free_ char *name = host_text("the story of seed %ld", seed), *text = NULL;
-	const int former = nr_former();
 	size_t bytes;
 
 	random_state = (uint64_t)seed * 0x9e3779b97f4a7c15ULL + 1;
 	story = wanted ? stdout : open_memstream(&text, &bytes);
 	TEST(name)
 	{
-		EACH_HOST (h)
-			if (is_former(h))
-				fprintf(story, "# h%d runs 0.2.0\n", h);
 		for (int told = 0;
 		     told < (seed <= SEEDS ? STORY_MAX / 2 : STORY_MAX) && check_state.ok;) {
 			const struct step *step = draw_step();
@@ -1562,7 +1499,7 @@ static void test_drawn(long seed, bool wanted)
 			told += happens(step, (struct cast){h, (int)below(WANDERERS)});
 		}
 		settle();
-		if (former || seed % 5 == 0)
+		if (seed % 5 == 0)
 			collect();
 		if (!wanted && fclose(story) == 0 && !check_state.ok)
 			fputs(text, stdout);
@@ -1570,10 +1507,8 @@ static void test_drawn(long seed, bool wanted)
 	story = stdout;
 }
 
-static void begin_year(const char *release)
+static void begin_year(void)
 {
-	EACH_HOST (h)
-		hosts[h].release = release;
 	CHECK(say(make_cluster() && write_policy(0)));
 	EACH_HOST (h) {
 		on(h);
@@ -1582,8 +1517,6 @@ static void begin_year(const char *release)
 	}
 	CHECK(say(create_vm(0, 1, "web")) && say(create_vm(1, 2, "guest")));
 	live(1);
-	if (release)
-		tell(upgrade, (int)below(HOSTS));
 	settle();
 	EACH_HOST (h)
 		back_up((struct cast){.host = h});
@@ -1607,21 +1540,15 @@ static int live_year(long year, long last, long wanted)
 {
 	static void (*const written[])(void) = {test_ownership, test_restart,	  test_decisions,
 						test_terms,	test_catching_up, test_clone};
-	static char release[PATH_MAX];
-	bool mixed = year % 8 == 2;
 
 	story = stdout;
 	subnet = ground.subnet;
 	operators = 2;
 	random_state = (uint64_t)year * 0xd1342543de82ef95ULL + 1;
 	ground.begin((uint64_t)year, year);
-	if (mixed && access(host_program("selftests/former", release), F_OK) < 0) {
-		puts("ok - hosts of release 0.2.0 # SKIP needs the repository's history");
-		mixed = false;
-	}
 	TEST("three hosts make a cluster, with VMs and a policy")
 	{
-		begin_year(mixed ? release : NULL);
+		begin_year();
 	}
 	for (size_t i = 0; i < ARRAY_SIZE(written) && !year && !check_state.failed; i++)
 		written[i]();

@@ -25,18 +25,15 @@ _Thread_local struct process *self = processes;
 /* ---- Static variables ------------------------------------------------------------------------ */
 
 /* The Makefile renames each program's main(), and gathers its variables in one section. A test may
- * also have release 0.2.0, and further copies of a program, which spare most swaps of variables.
+ * also have further copies of a program, which spare most swaps of variables.
  * X(the prefix of its symbols, the end of its path) */
-#define PROGRAMS(X)                            \
-	X(former_dfwd, "/former/dfwd")         \
-	X(former_dfwsyncd, "/former/dfwsyncd") \
-	X(former_dfwctl, "/former/dfwctl")     \
-	X(dfwd, "/dfwd")                       \
-	X(second_dfwd, "/dfwd")                \
-	X(third_dfwd, "/dfwd")                 \
-	X(dfwsyncd, "/dfwsyncd")               \
-	X(second_dfwsyncd, "/dfwsyncd")        \
-	X(third_dfwsyncd, "/dfwsyncd")         \
+#define PROGRAMS(X)                     \
+	X(dfwd, "/dfwd")                \
+	X(second_dfwd, "/dfwd")         \
+	X(third_dfwd, "/dfwd")          \
+	X(dfwsyncd, "/dfwsyncd")        \
+	X(second_dfwsyncd, "/dfwsyncd") \
+	X(third_dfwsyncd, "/dfwsyncd")  \
 	X(dfwctl, "/dfwctl")
 #define DECLARE(name, path)                                           \
 	__attribute__((weak)) int name##_main(int argc, char **argv); \
@@ -57,7 +54,7 @@ static struct program {
 /* Returns the copy with the fewest processes. */
 static struct program *program_at(const char *path)
 {
-	const char *end = strstr(path, "/former/dfw") ?: strrchr(path, '/');
+	const char *end = strrchr(path, '/');
 	struct program *found = NULL;
 
 	for (struct program *one = programs; one < programs + sizeof(programs) / sizeof(*one);
@@ -115,28 +112,6 @@ void process_load_statics(void)
 	else
 		memcpy(program->statics, program->initial, bytes);
 	program->loaded = self;
-}
-
-/* Release 0.2.0 registers a handler of programs. All processes share libbpf's variables, so the
- * handler is registered once, and skips the other programs. */
-static libbpf_prog_prepare_load_fn_t former_handler;
-
-static int prepare_load(struct bpf_program *program, struct bpf_prog_load_opts *options,
-			long cookie)
-{
-	return strstr(self->name, "former") ? former_handler(program, options, cookie) : 0;
-}
-
-REPLACE(libbpf_register_prog_handler, int, const char *section, int type, int attach,
-	const struct libbpf_prog_handler_opts *options)
-{
-	LIBBPF_OPTS(libbpf_prog_handler_opts, ours, .prog_prepare_load_fn = prepare_load);
-	static int handler;
-
-	former_handler = options->prog_prepare_load_fn;
-	if (!handler)
-		handler = REAL(libbpf_register_prog_handler)(section, type, attach, &ours);
-	return handler;
 }
 
 /* ---- Mapped files ---------------------------------------------------------------------------- */
