@@ -40,20 +40,18 @@ $(B)/san/tests.a: $(call san,$(TESTLIB))
 # selftests/unit/NAME.c becomes the test NAME, selftests/bpf/NAME.c the test bpf_NAME.
 names = $(basename $(notdir $(wildcard selftests/$(1)/*.c)))
 unit = $(addprefix $(T)/unit/,$(1))
-PLAIN_TESTS := $(call unit,$(filter-out \
-	$(addprefix dfwd_,certificates fleet history lists member memory names networks \
-	registry remote theft times repair roles watched year), \
-	$(call names,unit)))
+PLAIN_TESTS := $(call unit,$(filter-out world_%,$(call names,unit)))
 BPF_TESTS := $(call unit,$(addprefix bpf_,$(call names,bpf)))
-WORLD_TESTS := $(call unit,\
-	$(addprefix world_,certificates fleet history hosts judge lists member memory moves \
-	names networks registry remote repair roles theft times watched year))
-UNIT_TESTS := $(PLAIN_TESTS) $(BPF_TESTS) $(WORLD_TESTS)
+WORLD_TESTS := $(call unit,$(filter world_%,$(call names,unit)))
+# For selftests/long/, these world tests are also built with a real process for each daemon.
+LONG_TESTS := $(call unit,dfwd_hosts dfwd_judge dfwd_moves)
+UNIT_TESTS := $(PLAIN_TESTS) $(BPF_TESTS) $(WORLD_TESTS) $(LONG_TESTS)
 tests = $(filter $(call unit,$(1)),$(UNIT_TESTS))
 
 $(PLAIN_TESTS): $(T)/unit/%: $(B)/san/selftests/unit/%.o
+$(LONG_TESTS): $(T)/unit/dfwd_%: $(B)/san/selftests/unit/world_%.o
 $(BPF_TESTS): $(T)/unit/bpf_%: $(B)/san/selftests/bpf/%.o | $(BPF_OBJECTS) $(T)/bench/classify.bpf.o
-$(filter-out $(call tests,sync_%),$(PLAIN_TESTS) $(BPF_TESTS)): $(B)/san/libdfw.a $(B)/san/tests.a
+$(filter-out $(call tests,sync_% world_%),$(UNIT_TESTS)): $(B)/san/libdfw.a $(B)/san/tests.a
 $(call tests,sync_%): $(call san,$(wildcard sync/*.c))
 $(call tests,etcd_% history_% secure_% xport_% vport_forms): $(B)/san/sync.a
 $(call tests,ctl_% import_%): $(B)/san/ctl.a
@@ -83,7 +81,7 @@ $(T)/kernel.so: $(KERNEL) $(wildcard selftests/kernel/*.h)
 $(call tests,dfwd_% bpf_same_kernel): $(call san,$(KERNEL))
 $(call tests,dfwd_%): | $(T)/kernel.so $(T)/later/dfwd $(addprefix $(B)/,$(PROGRAMS))
 
-# world_NAME is the test dfwd_NAME with all its programs in one process: selftests/world/world.h.
+# A world test runs all programs of a cluster in one process: selftests/world/world.h.
 WORLD := $(wildcard selftests/world/*.c)
 WORLD_PROGRAMS := $(patsubst %,$(T)/world/%.o,dfwd dfwsyncd dfwctl)
 $(foreach name,dfwd dfwsyncd dfwctl,$(eval $(T)/world/$(name).o: $(call obj,$(SOURCES_$(name)))))
@@ -94,7 +92,7 @@ $(WORLD_PROGRAMS): $(T)/world/%.o: selftests/world/statics.ld $(B)/obj/sync.a $(
 	$(Q)$(OBJCOPY) --redefine-sym main=$*_main -G $*_main --rename-section statics=$*_statics $@
 $(call obj,$(WORLD) $(KERNEL)): CPPFLAGS += -DPER_PROCESS=_Thread_local
 $(call obj,$(WORLD) $(KERNEL)): FORTIFY := -U_FORTIFY_SOURCE
-$(WORLD_TESTS): $(T)/unit/world_%: $(B)/obj/selftests/unit/dfwd_%.o $(WORLD_PROGRAMS) \
+$(WORLD_TESTS): $(T)/unit/%: $(B)/obj/selftests/unit/%.o $(WORLD_PROGRAMS) \
 		$(call obj,$(WORLD) $(KERNEL)) $(B)/libdfw.a | $(T)/kernel.so $(BPF_OBJECTS)
 $(WORLD_TESTS): private LDLIBS := $(filter-out -lnanomsg,$(LDLIBS)) \
 	${shell sed -n 's/^REPLACE(\([a-z_]*\),.*/-Wl,--wrap=\1/p' $(WORLD)}
@@ -109,7 +107,7 @@ $(call tests,world_year): $(WORLD_COPIES)
 $(call tests,world_certificates world_history world_member world_roles world_theft): \
 		$(B)/obj/sync.a
 $(call tests,world_member): $(call obj,sync/daemon/ledger.c sync/daemon/vport_text.c)
-$(call tests,world_replay): | $(T)/unit/world_hosts
+$(call tests,seed_replay): | $(T)/unit/world_hosts
 
 # ---- The tests' tools ----------------------------------------------------------------------------
 
@@ -124,7 +122,7 @@ $(T)/verifier: $(call obj,selftests/bpf/verifier_stats.c)
 $(B)/sim: $(call obj,$(wildcard selftests/sim/*.c sync/*.c))
 
 # The test world_year on real namespaces, for selftests/long/year.sh.
-$(T)/year: $(call obj,selftests/unit/dfwd_year.c selftests/spaces/ground.c) $(B)/libdfw.a \
+$(T)/year: $(call obj,selftests/unit/world_year.c selftests/spaces/ground.c) $(B)/libdfw.a \
 		| $(T)/kernel.so
 
 # A stand-in for the next release: this tree with a higher layout version for its maps.
@@ -205,8 +203,6 @@ bench-tools: $(BENCH_TOOLS)
 ROOT_TESTS := bpf_% ctl_client view_pins
 SLOW_TESTS := datapath_soak datapath_table dfwd_hosts dfwd_judge dfwd_moves policy_classbench \
 	world_moves world_registry
-# `make check` leaves these to selftests/long/simulated_cluster.sh. world_* runs the same sources.
-LONG_TESTS := $(call unit,dfwd_hosts dfwd_judge dfwd_moves)
 QUICK_TESTS := $(filter-out $(ROOT_TESTS) $(SLOW_TESTS),$(notdir $(UNIT_TESTS)))
 QUICK_SETTINGS := DFW_KILL_STEP=61 DFW_QUICK=1 DFW_STORIES=0
 QUICK_SEEDS := 1..200

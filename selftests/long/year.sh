@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# year.sh [SEED [STORIES]]: the stories and the checker of unit/dfwd_year.c, on real daemons in
+# year.sh [SEED [STORIES]]: the stories and the checker of unit/world_year.c, on real daemons in
 # namespaces, with real packets. The default is the written stories and twenty drawn ones.
 # All hosts share the machine's clock, so no clock jumps here.
 # shellcheck source=selftests/lib.sh

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Real namespaces as the ground of dfwd_year.c, see <ground.h>. This file replaces the calls for
+ * Real namespaces as the ground of world_year.c, see <ground.h>. This file replaces the calls for
  * tests of <kernel.h>, so the test starts the real programs on the real kernel.
  *
  * A machine is a network namespace and a mount namespace, with its own bpffs and folders. A power

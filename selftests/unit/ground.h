@@ -3,7 +3,7 @@
 #define SELFTESTS_GROUND_H
 
 /*
- * The machines and the network under dfwd_year.c, beside the calls for tests in <kernel.h>.
+ * The machines and the network under world_year.c, beside the calls for tests in <kernel.h>.
  * selftests/world/ground.c simulates them. selftests/spaces/ground.c makes real namespaces.
  */
 

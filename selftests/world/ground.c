@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The world as the ground of dfwd_year.c, see <ground.h>. */
+/* The world as the ground of world_year.c, see <ground.h>. */
 #include "ground.h"
 #include "selftests/kernel/kernel.h"
 #include "world.h"

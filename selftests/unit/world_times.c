@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Checks in a cluster the time of rules, the members of groups, and quarantine. This test
- * is built only as world_times, where waiting takes no time. */
+/* Checks in a cluster the time of rules, the members of groups, and quarantine. */
 #include "addr.h"
 #include "dfwd_cluster.h"
 #include "dfwd_ctl.h"

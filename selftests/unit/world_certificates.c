@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Checks the renewal and expiry of certificates, and the CA after a restore. h0 has the CA. This
- * test is built only as world_certificates, where each host has a clock of its own. */
+/* Checks the renewal and expiry of certificates, and the CA after a restore. h0 has the CA. */
 #define PER_PROCESS _Thread_local
 #include <sys/stat.h>
 

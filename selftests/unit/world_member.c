@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks that a stolen member hurts its own VMs only. h0 is the operator's host and watches, h1 has
- * the victim vm2, and h2 is stolen. This test is built only as world_member. */
+ * the victim vm2, and h2 is stolen. */
 
 /* The simulated kernel has a struct object, too. */
 #define object message_object

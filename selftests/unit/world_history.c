@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks that hosts catch up on the cluster's decisions after an absence, a restore, a fork or a
- * damaged file. h0 and h1 are operators. This test is built only as world_history. */
+ * damaged file. h0 and h1 are operators. */
 #include "dfwd_forge.h"
 
 #define PAGE_BYTES (256 << 10)

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Networks and monitor mode in a cluster. This test is built only as world_networks.
+ * Networks and monitor mode in a cluster.
  *
  *     acme:  vm1 on h0, with a connection     web, 10.77.0.9, on h1
  *     beta:  vm2 on h0                        desk, 10.77.0.9, on h2

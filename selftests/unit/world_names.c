@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks `guard-dns`, resolved names and `server-name` in a cluster: in diff, lint and staging,
- * after a restart and after a move. This test is built only as world_names. */
+ * after a restart and after a move. */
 #include "dfwd_cluster.h"
 #include "dfwd_dns.h"
 

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks how soon dfwd notices the changes that the kernel does not announce. Many vports make sure
- * that the check without a cause, one a second, does not find them. This test is built only as
- * world_repair, whose clock is exact. */
+ * that the check without a cause, one a second, does not find them. */
 #include <sys/select.h>
 
 #include "dfwd_ctl.h"

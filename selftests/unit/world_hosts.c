@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
  * A cluster of hosts, each with the real dfwd and dfwsyncd on a simulated kernel. A VM moves,
- * policies change and daemons die, in an order that a seed gives. Usage: dfwd_hosts [SEED [STEPS]]
+ * policies change and daemons die, in an order that a seed gives. Usage: world_hosts [SEED [STEPS]]
  */
 #include "dfwd_cluster.h"
 #include "random.h"

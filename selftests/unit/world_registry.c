@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks which vport an address counts for, and that the registry outlives the daemons. Only h0 is
- * an operator's host. This test is built only as world_registry, where waiting takes no time. */
+ * an operator's host. */
 #include "dfwd_cluster.h"
 #include "dfwd_ctl.h"
 

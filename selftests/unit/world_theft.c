@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks that the harm of a stolen operator's host ends with its revocation. All hosts are
- * operators after test_modes(), and h0 has the CA. This test is built only as world_theft. */
+ * operators after test_modes(), and h0 has the CA. */
 #include "dfwd_forge.h"
 
 #define CEILING(version) ((json_int_t)((1 << 28) + ((version) << 18)))

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks people's logins and roles, on a lone host and then in a cluster whose only operator is h0.
- * The test calls api/access/ as dfw-api does. It is built only as world_roles. */
+ * The test calls api/access/ as dfw-api does. */
 #define PER_PROCESS _Thread_local
 #include "api/access/access.h"
 #include "api/access/part.h"

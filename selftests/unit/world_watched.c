@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks in a cluster the safety nets, the list of problems and the audit log. Only h0 is an
- * operator's host. This test is built only as world_watched, where waiting takes no time. */
+ * operator's host. */
 #define PER_PROCESS _Thread_local
 #include <sys/stat.h>
 

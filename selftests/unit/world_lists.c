@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks long lists of members by their effect on packets: random changes against a plain table of
- * the members. This test is built only as world_lists. */
+ * the members. */
 #include <sys/random.h>
 
 #include <dfw/maps.h>

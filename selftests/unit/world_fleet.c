@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Counts the work of dfwsyncd with few and with many vports. It is built only as world_fleet. */
+/* Counts the work of dfwsyncd with few and with many vports. */
 #include "dfwd_cluster.h"
 #include "dfwd_ctl.h"
 

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Checks the commands that reach other hosts of a cluster. Only h0 is an operator's host. This test
- * is built only as world_remote, where waiting takes no time. */
+/* Checks the commands that reach other hosts of a cluster. Only h0 is an operator's host. */
 #include "dfwd_cluster.h"
 #include "dfwd_ctl.h"
 
