@@ -118,6 +118,7 @@ kept: $(GENERATED) $(BPF_OBJECTS) $(SKELETONS)
 ##@ Build
 .PHONY: all deps install uninstall deb rpm
 all: $(LINKED) ## build everything
+	@tools/compile_commands.sh $(B)
 
 deps: ; @: ## install the Debian packages that building needs (root)
 
@@ -156,10 +157,11 @@ $(call obj,$(SOURCES_dfwd)): | $(SKELETONS)
 # libfixbuf needs GLib.
 $(call obj,$(SOURCES_dfw-export)): private CPPFLAGS += $(GLIB)
 
-# compile WORD, COMMAND: the recipe for an object
+# compile WORD, COMMAND: the recipe for an object. The .cmd file is for compile_commands.json.
 define compile
 $(call say,$(1),$<)
 @mkdir -p $(@D)
+@printf '%s\n' $(2) -c $< -o $@ >$@.cmd
 $(Q)$(2) $(if $(filter $(GENERATED),$<),$(GENERATED_CFLAGS)) -c $< -o $@
 endef
 $(B)/obj/%.o: %.c

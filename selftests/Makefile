@@ -5,7 +5,7 @@ $(error run make at the top of the tree)
 endif
 
 OBJCOPY ?= objcopy
-T := $(B)/selftests
+S := $(B)/selftests
 SANITIZE := -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-frame-pointer -O1
 # The datapath's headers, compiled for this machine's CPU.
 HOST_FLAGS := -DDFW_HOST -Iselftests/host -fno-strict-aliasing
@@ -39,7 +39,7 @@ $(B)/san/tests.a: $(call san,$(TESTLIB))
 
 # selftests/unit/NAME.c becomes the test NAME, selftests/bpf/NAME.c the test bpf_NAME.
 names = $(basename $(notdir $(wildcard selftests/$(1)/*.c)))
-unit = $(addprefix $(T)/unit/,$(1))
+unit = $(addprefix $(S)/unit/,$(1))
 PLAIN_TESTS := $(call unit,$(filter-out world_%,$(call names,unit)))
 BPF_TESTS := $(call unit,$(addprefix bpf_,$(call names,bpf)))
 WORLD_TESTS := $(call unit,$(filter world_%,$(call names,unit)))
@@ -48,9 +48,9 @@ LONG_TESTS := $(call unit,dfwd_hosts dfwd_judge dfwd_moves)
 UNIT_TESTS := $(PLAIN_TESTS) $(BPF_TESTS) $(WORLD_TESTS) $(LONG_TESTS)
 tests = $(filter $(call unit,$(1)),$(UNIT_TESTS))
 
-$(PLAIN_TESTS): $(T)/unit/%: $(B)/san/selftests/unit/%.o
-$(LONG_TESTS): $(T)/unit/dfwd_%: $(B)/san/selftests/unit/world_%.o
-$(BPF_TESTS): $(T)/unit/bpf_%: $(B)/san/selftests/bpf/%.o | $(BPF_OBJECTS) $(T)/bench/classify.bpf.o
+$(PLAIN_TESTS): $(S)/unit/%: $(B)/san/selftests/unit/%.o
+$(LONG_TESTS): $(S)/unit/dfwd_%: $(B)/san/selftests/unit/world_%.o
+$(BPF_TESTS): $(S)/unit/bpf_%: $(B)/san/selftests/bpf/%.o | $(BPF_OBJECTS) $(S)/bench/classify.bpf.o
 $(filter-out $(call tests,sync_% world_%),$(UNIT_TESTS)): $(B)/san/libdfw.a $(B)/san/tests.a
 $(call tests,sync_%): $(call san,$(wildcard sync/*.c))
 $(call tests,etcd_% history_% secure_% xport_% vport_forms): $(B)/san/sync.a
@@ -73,78 +73,78 @@ $(patsubst %,$(B)/san/selftests/unit/%.o,$(filter-out $(OPTIMISED_TESTS),$(HOST_
 $(call unit,policy_memory): private LDLIBS += -Wl,--wrap=calloc -Wl,--wrap=realloc
 
 # dfwd itself runs in a simulated kernel: selftests/kernel/kernel.h.
-$(T)/kernel.so: $(KERNEL) $(wildcard selftests/kernel/*.h)
+$(S)/kernel.so: $(KERNEL) $(wildcard selftests/kernel/*.h)
 	$(call say,LINK,$@)
 	@mkdir -p $(@D)
 	$(Q)$(CC) $(CPPFLAGS) $(filter-out -MMD -MP,$(CFLAGS)) -shared -fPIC -o $@ \
 		$(KERNEL) -lmnl -lpthread
 $(call tests,dfwd_% bpf_same_kernel): $(call san,$(KERNEL))
-$(call tests,dfwd_%): | $(T)/kernel.so $(T)/later/dfwd $(addprefix $(B)/,$(PROGRAMS))
+$(call tests,dfwd_%): | $(S)/kernel.so $(S)/later/dfwd $(addprefix $(B)/,$(PROGRAMS))
 
 # A world test runs all programs of a cluster in one process: selftests/world/world.h.
 WORLD := $(wildcard selftests/world/*.c)
-WORLD_PROGRAMS := $(patsubst %,$(T)/world/%.o,dfwd dfwsyncd dfwctl)
-$(foreach name,dfwd dfwsyncd dfwctl,$(eval $(T)/world/$(name).o: $(call obj,$(SOURCES_$(name)))))
-$(WORLD_PROGRAMS): $(T)/world/%.o: selftests/world/statics.ld $(B)/obj/sync.a $(B)/libdfw.a
+WORLD_PROGRAMS := $(patsubst %,$(S)/world/%.o,dfwd dfwsyncd dfwctl)
+$(foreach name,dfwd dfwsyncd dfwctl,$(eval $(S)/world/$(name).o: $(call obj,$(SOURCES_$(name)))))
+$(WORLD_PROGRAMS): $(S)/world/%.o: selftests/world/statics.ld $(B)/obj/sync.a $(B)/libdfw.a
 	$(call say,LINK,$@)
 	@mkdir -p $(@D)
 	$(Q)$(LD) -r -o $@ -T $< $(filter %.o,$^) --start-group $(filter %.a,$^) --end-group
 	$(Q)$(OBJCOPY) --redefine-sym main=$*_main -G $*_main --rename-section statics=$*_statics $@
 $(call obj,$(WORLD) $(KERNEL)): CPPFLAGS += -DPER_PROCESS=_Thread_local
 $(call obj,$(WORLD) $(KERNEL)): FORTIFY := -U_FORTIFY_SOURCE
-$(WORLD_TESTS): $(T)/unit/%: $(B)/obj/selftests/unit/%.o $(WORLD_PROGRAMS) \
-		$(call obj,$(WORLD) $(KERNEL)) $(B)/libdfw.a | $(T)/kernel.so $(BPF_OBJECTS)
+$(WORLD_TESTS): $(S)/unit/%: $(B)/obj/selftests/unit/%.o $(WORLD_PROGRAMS) \
+		$(call obj,$(WORLD) $(KERNEL)) $(B)/libdfw.a | $(S)/kernel.so $(BPF_OBJECTS)
 $(WORLD_TESTS): private LDLIBS := $(filter-out -lnanomsg,$(LDLIBS)) \
 	${shell sed -n 's/^REPLACE(\([a-z_]*\),.*/-Wl,--wrap=\1/p' $(WORLD)}
 # world_year has a copy of the daemons for each host.
-WORLD_COPIES := $(foreach copy,second third,$(patsubst %,$(T)/world/$(copy)_%.o,dfwd dfwsyncd))
-$(filter %_dfwd.o,$(WORLD_COPIES)): $(T)/world/dfwd.o
-$(filter %_dfwsyncd.o,$(WORLD_COPIES)): $(T)/world/dfwsyncd.o
-$(WORLD_COPIES): $(T)/world/%.o:
+WORLD_COPIES := $(foreach copy,second third,$(patsubst %,$(S)/world/$(copy)_%.o,dfwd dfwsyncd))
+$(filter %_dfwd.o,$(WORLD_COPIES)): $(S)/world/dfwd.o
+$(filter %_dfwsyncd.o,$(WORLD_COPIES)): $(S)/world/dfwsyncd.o
+$(WORLD_COPIES): $(S)/world/%.o:
 	$(Q)$(OBJCOPY) --redefine-sym $(basename $(<F))_main=$*_main \
 		--rename-section $(basename $(<F))_statics=$*_statics $< $@
 $(call tests,world_year): $(WORLD_COPIES)
 $(call tests,world_certificates world_history world_member world_roles world_theft): \
 		$(B)/obj/sync.a
 $(call tests,world_member): $(call obj,sync/daemon/ledger.c sync/daemon/vport_text.c)
-$(call tests,seed_replay): | $(T)/unit/world_hosts
+$(call tests,seed_replay): | $(S)/unit/world_hosts
 
 # ---- The tests' tools ----------------------------------------------------------------------------
 
 # A host's core and etcd client without the rest: selftests/netns/etcd.sh drives it.
-$(T)/etcd_host: $(call san,selftests/etcd/host.c)
+$(S)/etcd_host: $(call san,selftests/etcd/host.c)
 # These play a stranger and a stolen host for selftests/long/strangers.sh.
-$(T)/handshakes $(T)/liar: $(T)/%: $(B)/san/selftests/secure/%.o
-$(T)/etcd_host $(T)/handshakes $(T)/liar: $(B)/san/sync.a $(B)/san/libdfw.a
+$(S)/handshakes $(S)/liar: $(S)/%: $(B)/san/selftests/secure/%.o
+$(S)/etcd_host $(S)/handshakes $(S)/liar: $(B)/san/sync.a $(B)/san/libdfw.a
 # For other kernels in qemu: without sanitizers, which slow an emulated machine.
-$(T)/frame $(T)/senders: $(T)/%: $(B)/obj/selftests/qemu/%.o
-$(T)/verifier: $(call obj,selftests/bpf/verifier_stats.c)
+$(S)/frame $(S)/senders: $(S)/%: $(B)/obj/selftests/qemu/%.o
+$(S)/verifier: $(call obj,selftests/bpf/verifier_stats.c)
 $(B)/sim: $(call obj,$(wildcard selftests/sim/*.c sync/*.c))
 
 # The test world_year on real namespaces, for selftests/long/year.sh.
-$(T)/year: $(call obj,selftests/unit/world_year.c selftests/spaces/ground.c) $(B)/libdfw.a \
-		| $(T)/kernel.so
+$(S)/year: $(call obj,selftests/unit/world_year.c selftests/spaces/ground.c) $(B)/libdfw.a \
+		| $(S)/kernel.so
 
 # A stand-in for the next release: this tree with a higher layout version for its maps.
 LATER := $(shell grep -l DFW_LAYOUT_VERSION $(call sources,api ctl loader sync))
 later = $(call obj,$(filter-out $(LATER),$(1))) \
-	$(patsubst %.c,$(T)/later/%.o,$(filter $(LATER),$(1)))
-$(T)/later/%.o: %.c | $(SKELETONS) $(GENERATED_HEADERS)
+	$(patsubst %.c,$(S)/later/%.o,$(filter $(LATER),$(1)))
+$(S)/later/%.o: %.c | $(SKELETONS) $(GENERATED_HEADERS)
 	$(call compile,LATER,$(CC) $(CPPFLAGS) -DDFW_LAYOUT_VERSION=99 $(CFLAGS))
-ARCHIVES += $(T)/later/libdfw.a
-$(T)/later/libdfw.a: $(call later,$(LIBRARY))
-$(T)/later/dfwd: $(call later,$(SOURCES_dfwd)) $(T)/later/libdfw.a
-$(T)/later/dfwctl: $(call later,$(SOURCES_dfwctl)) $(T)/later/libdfw.a $(B)/obj/sync.a
-$(T)/later/dfwsyncd: $(call later,$(SOURCES_dfwsyncd)) $(T)/later/libdfw.a $(B)/obj/sync.a
+ARCHIVES += $(S)/later/libdfw.a
+$(S)/later/libdfw.a: $(call later,$(LIBRARY))
+$(S)/later/dfwd: $(call later,$(SOURCES_dfwd)) $(S)/later/libdfw.a
+$(S)/later/dfwctl: $(call later,$(SOURCES_dfwctl)) $(S)/later/libdfw.a $(B)/obj/sync.a
+$(S)/later/dfwsyncd: $(call later,$(SOURCES_dfwsyncd)) $(S)/later/libdfw.a $(B)/obj/sync.a
 
-BENCH_TOOLS := $(addprefix $(T)/bench/,churn classify inject moves talk)
-$(BENCH_TOOLS): $(T)/bench/%: $(B)/obj/selftests/bench/%.o $(B)/libdfw.a
-$(T)/bench/classify: $(call obj,$(TESTLIB) selftests/bench/dpdk.c) $(B)/obj/loader.a | \
-	$(T)/bench/classify.bpf.o
-$(T)/bench/inject: | $(T)/bench/inject.bpf.o
-$(T)/bench/inject.bpf.o: BPF_CFLAGS += -Wno-unused-parameter
+BENCH_TOOLS := $(addprefix $(S)/bench/,churn classify inject moves talk)
+$(BENCH_TOOLS): $(S)/bench/%: $(B)/obj/selftests/bench/%.o $(B)/libdfw.a
+$(S)/bench/classify: $(call obj,$(TESTLIB) selftests/bench/dpdk.c) $(B)/obj/loader.a | \
+	$(S)/bench/classify.bpf.o
+$(S)/bench/inject: | $(S)/bench/inject.bpf.o
+$(S)/bench/inject.bpf.o: BPF_CFLAGS += -Wno-unused-parameter
 
-TOOLS := $(addprefix $(T)/,etcd_host handshakes liar frame senders verifier year \
+TOOLS := $(addprefix $(S)/,etcd_host handshakes liar frame senders verifier year \
 	later/dfwd later/dfwctl later/dfwsyncd)
 
 # ---- Fuzzers -------------------------------------------------------------------------------------
@@ -156,7 +156,7 @@ FUZZ_SECONDS ?= 60
 FUZZ_CFLAGS := -std=gnu17 -g -O1 -fsanitize=address,undefined -fno-sanitize-recover=all -MMD -MP
 FUZZERS := $(patsubst selftests/fuzz/%_fuzz.c,%,$(wildcard selftests/fuzz/*_fuzz.c))
 SEARCHERS := $(FUZZERS:%=$(B)/fuzz/%)
-REPLAYS := $(FUZZERS:%=$(T)/fuzz/%)
+REPLAYS := $(FUZZERS:%=$(S)/fuzz/%)
 FUZZED := $(LIBRARY) $(SYNC_PARTS) $(CTL_PARTS) selftests/lib/installer.c
 FUZZED += $(sort $(KUBERNETES) $(filter-out %/main.c,$(SOURCES_dfw-follow)))
 fuzzed = $(patsubst %.c,$(B)/fuzz/obj/%.o,$(1))
@@ -171,18 +171,18 @@ $(B)/fuzz/obj/fuzzed.a: $(call fuzzed,$(FUZZED))
 $(B)/san/fuzzed.a: $(call san,$(FUZZED))
 $(SEARCHERS): $(B)/fuzz/%: $(B)/fuzz/obj/selftests/fuzz/%_fuzz.o $(B)/fuzz/obj/fuzzed.a
 $(SEARCHERS): private LINKER = $(CLANG) $(FUZZ_CFLAGS) -fsanitize=fuzzer
-$(REPLAYS): $(T)/fuzz/%: $(call san,selftests/fuzz/%_fuzz.c selftests/fuzz/replay.c) \
+$(REPLAYS): $(S)/fuzz/%: $(call san,selftests/fuzz/%_fuzz.c selftests/fuzz/replay.c) \
 		$(B)/san/fuzzed.a
 $(addprefix $(B)/fuzz/,datapath hello named): $(call fuzzed,$(HOST)) $(B)/obj/loader.a
-$(addprefix $(T)/fuzz/,datapath hello named): $(call san,$(HOST)) $(B)/obj/loader.a
+$(addprefix $(S)/fuzz/,datapath hello named): $(call san,$(HOST)) $(B)/obj/loader.a
 # The fuzzer of requests plays the monitor.
 API_WORKER := $(filter-out server/main.c server/monitor.c server/share.c,$(SOURCES_dfw-api))
 $(B)/fuzz/request: $(call fuzzed,$(API_WORKER))
-$(T)/fuzz/request: $(call san,$(API_WORKER))
-$(B)/fuzz/request $(T)/fuzz/request: private LDLIBS += \
+$(S)/fuzz/request: $(call san,$(API_WORKER))
+$(B)/fuzz/request $(S)/fuzz/request: private LDLIBS += \
 	-Wl,--wrap=privsep_send -Wl,--wrap=privsep_receive
 # A fuzzer would never get past a real signature check, so these fuzzers replace the check.
-$(B)/fuzz/secure_% $(T)/fuzz/secure_%: private LDLIBS += -Wl,--wrap=signature_right
+$(B)/fuzz/secure_% $(S)/fuzz/secure_%: private LDLIBS += -Wl,--wrap=signature_right
 
 # A program that has an object with sanitizers is linked with them.
 LINKED += $(UNIT_TESTS) $(TOOLS) $(BENCH_TOOLS) $(B)/sim $(SEARCHERS) $(REPLAYS)
@@ -206,9 +206,34 @@ SLOW_TESTS := datapath_soak datapath_table dfwd_hosts dfwd_judge dfwd_moves poli
 QUICK_TESTS := $(filter-out $(ROOT_TESTS) $(SLOW_TESTS),$(notdir $(UNIT_TESTS)))
 QUICK_SETTINGS := DFW_KILL_STEP=61 DFW_QUICK=1 DFW_STORIES=0
 QUICK_SEEDS := 1..200
-test: $(call unit,$(QUICK_TESTS)) $(B)/sim ## quick tests without root: about a minute
-	@$(QUICK_SETTINGS) selftests/run -j 2 unit $(QUICK_TESTS)
-	@$(B)/sim --seeds $(QUICK_SEEDS)
+ifeq ($(origin T),command line)
+# Each word of T selects the test of that name, or else all tests whose names contain it.
+containing = $(foreach name,$(notdir $(filter-out $(LONG_TESTS),$(UNIT_TESTS))),\
+	$(if $(findstring $(1),$(name)),$(name)))
+SELECTED := $(foreach word,$(T),$(or $(notdir $(call tests,$(word))),\
+	$(strip $(call containing,$(word))),$(error no unit test has "$(word)" in its name)))
+else
+SELECTED := $(QUICK_TESTS)
+test: $(B)/sim
+endif
+test: export DFW_BUILD = $(B)
+test: export DFW_CASE = $(CASE)
+test: $(call unit,$(SELECTED)) ## quick tests without root; a single one: T=roles CASE='a viewer'
+	@tools/compile_commands.sh $(B)
+	@$(QUICK_SETTINGS) selftests/run -j 2 --exact unit $(SELECTED)
+	@$(if $(filter $(B)/sim,$^),$(B)/sim --seeds $(QUICK_SEEDS))
+
+# -fdata-sections lets selftests/world/statics.ld tell gcov's counters from a program's variables.
+.PHONY: coverage
+coverage: ## the branches that `make test` takes (T as above; ARGS=follow/ lists the missed lines)
+	@[ ! -d $(B)/coverage ] || find $(B)/coverage -name '*.gcda' -delete
+	+@CFLAGS=-O0 $(MAKE) --no-print-directory B=$(B)/coverage SANITIZE= FORTIFY= WERROR= \
+		COVERAGE='--coverage -fdata-sections' test
+	@tools/coverage.py $(B)/coverage $(ARGS)
+# The simulated kernel interprets the datapath, which is too slow with counters and no optimisation.
+ifdef COVERAGE
+CFLAGS += $(if $(filter $(KERNEL) $(WORLD),$<),-O2,$(COVERAGE))
+endif
 
 .PHONY: mutants
 mutants: ## plant faults in a copy of the tree; `make test` must find 9 in 10 (ARGS=NAME..)
@@ -221,7 +246,8 @@ check-long: all unit-tests $(LONG_TESTS) $(B)/sim deb ## the slow tests, or thos
 	@selftests/run long $(ARGS)
 
 unit-tests: $(filter-out $(LONG_TESTS),$(UNIT_TESTS)) ## build the unit tests (with ASan and UBSan)
-unit-tests: $(TOOLS) $(T)/bench/churn $(T)/bench/inject $(REPLAYS)
+unit-tests: $(TOOLS) $(S)/bench/churn $(S)/bench/inject $(REPLAYS)
+	@tools/compile_commands.sh $(B)
 
 kernels: all $(B)/selftests/verifier ## run the verifiers of other kernels (ARGS="-k 7.0 -c 19")
 	@selftests/kernels $(ARGS)

@@ -12,6 +12,10 @@
  *		}
  *		return check_done();
  *	}
+ *
+ * DFW_CASE=TEXT selects the first case whose name contains TEXT. A case may build on the state that
+ * earlier ones have left, so those still run, but are reported only if they fail. Later cases do
+ * not run.
  */
 
 #include <stdbool.h>
@@ -24,11 +28,22 @@ static struct {
 	unsigned int nr;
 	unsigned int failed;
 	bool ok;
-	bool broken; /* any check has failed */
+	bool broken;   /* any check has failed */
+	bool finished; /* the case that DFW_CASE selects has run */
 } check_state;
+
+/* Returns the text that selects one case, or NULL if all cases run. */
+static inline const char *check_selection(void)
+{
+	const char *text = getenv("DFW_CASE");
+
+	return text && *text ? text : NULL;
+}
 
 static inline bool check_begin(const char *name)
 {
+	if (check_state.finished)
+		return false;
 	check_state.name = name;
 	check_state.ok = true;
 	return true;
@@ -36,8 +51,16 @@ static inline bool check_begin(const char *name)
 
 static inline bool check_end(void)
 {
+	const char *selection = check_selection();
+
+	if (selection) {
+		check_state.finished = strstr(check_state.name, selection);
+		if (!check_state.finished && check_state.ok)
+			return false;
+	}
 	check_state.nr++;
-	check_state.failed += !check_state.ok;
+	if (!check_state.ok)
+		check_state.failed++;
 	printf("%s %u - %s\n", check_state.ok ? "ok" : "not ok", check_state.nr, check_state.name);
 	fflush(stdout);
 	return false;
@@ -45,7 +68,8 @@ static inline bool check_end(void)
 
 static inline bool check_that(bool holds, const char *file, int line, const char *condition)
 {
-	if (!holds) {
+	/* A check between two cases may depend on a case that was skipped. */
+	if (!holds && !check_state.finished) {
 		printf("# %s:%d: does not hold: %s\n", file, line, condition);
 		check_state.ok = false;
 		check_state.broken = true;
@@ -70,6 +94,11 @@ static inline int check_done(void)
 		check_state.name = check_state.name ? check_state.name : "the preparation";
 		check_state.ok = false;
 		check_end();
+	}
+	if (check_selection() && !check_state.finished) {
+		printf("not ok %u - no case has \"%s\" in its name\n", ++check_state.nr,
+		       check_selection());
+		check_state.failed++;
 	}
 	printf("1..%u\n", check_state.nr);
 	return check_state.failed ? EXIT_FAILURE : EXIT_SUCCESS;

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Checks the history of flows in a cluster, and its users: the dry run and `policy suggest`. It begins on a Friday. */
+/* Checks the history of flows in a cluster, and its users: the dry run and `policy suggest`.
+ * It begins on a Friday. */
 #define PER_PROCESS _Thread_local
 #include <sqlite3.h>
 #include <sys/stat.h>

@@ -379,7 +379,7 @@ static void test_walk(void)
 			 "vport-list", json_pack("{s:i, s:i}", "skip", 1, "most", 9));
 		CHECK(or_show(has_json(printed, "{'result':[{'name':'vm2'}]}"), "local"));
 	}
-	TEST("only an operator gets the bytes of packets")
+	TEST("an operator gets the bytes of packets, but a viewer or an editor does not")
 	{
 		for (int role = 0; role < ROLES; role++) {
 			calls(tokens[role], "drops", "{'last':1}");

@@ -4,5 +4,7 @@
 SECTIONS
 {
 	.data.rel.ro 0 : { *(.data.rel.ro .data.rel.ro.*) }
+	/* All processes add to the same counters of `make coverage`. */
+	.bss 0 : { *(.bss.__gcov*) }
 	statics 0 : ALIGN(65536) { *(.data .data.* .bss .bss.*) . = ALIGN(65536); }
 }
