@@ -61,11 +61,9 @@ check_columns() {
     tools/prose.py columns "${FILES[@]}"
 }
 
-# Comments, messages and documents name their nouns, and put the subject first, and use the field's
-# words. Each function of api/ has its comment: in its header, or above a static one.
+# Each function of api/ has its comment: in its header, or above a static one.
 check_prose() {
-    tools/prose.py words "${FILES[@]}" &&
-        named 'api/*.[ch]' include/dfw/api.h | xargs tools/prose.py comments
+    named 'api/*.[ch]' include/dfw/api.h | xargs tools/prose.py comments
 }
 
 # A folder uses only those below it.

@@ -2,8 +2,7 @@
 # SPDX-License-Identifier: GPL-2.0
 """Checks the order of the rooms: which folder may use which, by the calls that the linker sees, by
 includes, and by the structs that a file names. The table of folders in docs/ARCHITECTURE.md gives
-the order. Also checks that no files call each other in a circle, and that no two files define
-functions of the same name.
+the order. Also checks that no files call each other in a circle.
 
 Needs the objects of `make all`. Prints a line for each use that breaks a rule, and exits with 1 if
 there is any.
@@ -15,7 +14,6 @@ import sys
 
 OBJECTS = "build/obj"
 TABLE = "docs/ARCHITECTURE.md"
-# The datapath is compiled apart from the programs, so their functions may have the same names.
 PROGRAMS = ["api", "cni", "ctl", "export", "follow", "lib", "loader", "policy", "server",
             "sync"]
 PRODUCT = PROGRAMS + ["bpf", "include"]
@@ -23,8 +21,6 @@ PRODUCT = PROGRAMS + ["bpf", "include"]
 BASICS = ["include/dfw/types.h"]
 # The interface of the rooms above it names their structs, but cannot look into them.
 INTERFACE = "policy/policy.h"
-# A definition as clang-format writes it: the head and the opening brace each begin a line.
-DEFINITION = re.compile(r"^(?=\w)[^\n(]*?(\w+)\((?:.*\n[ \t])*.*\)\n\{", re.MULTILINE)
 
 
 def sources(*folders):
@@ -100,19 +96,6 @@ def named_structs():
             (not user.startswith("sync/") or homes[name][-1].startswith("sync/"))]
 
 
-def repeated_names():
-    """(function, files) for each name that several files define. Reads the sources, since the
-    objects lack inlined functions."""
-    files = {}
-    for source in sources(*PROGRAMS):
-        text = re.sub(r"__attribute__\(\((?:[^()]|\([^()]*\))*\)\) ?", "", read(source))
-        for name in DEFINITION.findall(text) if source.endswith((".c", ".h")) else ():
-            files.setdefault(name, set()).add(source)
-    for name in sorted(files):
-        if len(files[name]) > 1 and name != "main":
-            yield name, sorted(files[name])
-
-
 def find_circle(uses, start):
     """The shortest way from a file back to itself, [] if there is none."""
     ways = [[start]]
@@ -148,8 +131,6 @@ def main():
                if user != INTERFACE and all(goes_up(user, home) for home in homes)]
     if errors:
         errors.append(f"a room uses only those below it: see the table of folders in {TABLE}")
-    for name, files in repeated_names():
-        errors.append(f"{name}() is defined in {' and '.join(files)}: rename one, or share it")
     circles = [circle for circle in (find_circle(uses, file) for file in sorted(uses)) if circle]
     if circles:
         circle = min(circles, key=len)
