@@ -85,7 +85,8 @@ static struct service *add_built_in_service(struct resolver *resolver, const cha
 /* Adds the built-in tier and its groups, parsed like a user's file. A policy cannot override them
  * or reuse their names. At the local end `any` means only the VM's own addresses, so a quarantine
  * also names all others. It holds even for a VM that has a management address. A host often
- * lies in a prefix of management, which must not open all its outgoing connections. */
+ * lies in a prefix of management, which must not open all its outgoing connections. The
+ * cluster's ports come before the blocks, so that `unblock` always reaches every host. */
 static void add_first_tier(struct resolver *resolver)
 {
 	static const char text[] =
@@ -99,15 +100,15 @@ static void add_first_tier(struct resolver *resolver)
 		"tag " POLICY_HOST "\n"
 		"quarantine-in: drop in to any, 0.0.0.0/0, ::/0 applied-to tag " POLICY_QUARANTINE
 		"\n"
-		"blocked-in: drop in from " POLICY_BLOCKED "\n"
-		"blocked-out: drop out to " POLICY_BLOCKED "\n"
-		"blocked-vm-in: drop in to " POLICY_BLOCKED "\n"
-		"blocked-vm-out: drop out from " POLICY_BLOCKED "\n"
 		"sync-out: allow out service dfw-sync applied-to tag " POLICY_HOST "\n"
 		"sync-in: allow in service dfw-sync applied-to " MEMBERS "\n"
 		"etcd-out: allow out service etcd, etcd-peer applied-to " MEMBERS "\n"
 		"etcd-in: allow in from " MEMBERS " service etcd, etcd-peer applied-to " MEMBERS
 		"\n"
+		"blocked-in: drop in from " POLICY_BLOCKED "\n"
+		"blocked-out: drop out to " POLICY_BLOCKED "\n"
+		"blocked-vm-in: drop in to " POLICY_BLOCKED "\n"
+		"blocked-vm-out: drop out from " POLICY_BLOCKED "\n"
 		"}\n";
 	struct policy *policy = resolver->policy;
 	size_t groups = policy->groups.nr;
