@@ -2,8 +2,8 @@
 # SPDX-License-Identifier: GPL-2.0
 #
 # lint.sh [CHECK...]: checks the sources without running them. It prints a line a check, and exits
-# with 1 if any fails. Without an argument it runs all: format columns prose rooms tidy sparse shell
-# man packages first-line leftovers faults.
+# with 1 if any fails. Without an argument it runs all: format columns prose plain rooms tidy sparse
+# shell man packages first-line leftovers faults.
 #
 # lint.sh --list prints those names. --quick, before the checks, is for `make check`. It runs no
 # make, so the programs and the packages must be there. And shellcheck does not read the files that
@@ -15,7 +15,7 @@ set -u -o pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 export LC_ALL=C
 
-CHECKS=(format columns prose rooms tidy sparse shell man packages first-line leftovers faults)
+CHECKS=(format columns prose plain rooms tidy sparse shell man packages first-line leftovers faults)
 JOBS=$(nproc)
 BUILD=build
 SHELLCHECK=(-n 8 shellcheck -x)
@@ -64,6 +64,11 @@ check_columns() {
 # Each function of api/ has its comment: in its header, or above a static one.
 check_prose() {
     named 'api/*.[ch]' include/dfw/api.h | xargs tools/prose.py comments
+}
+
+# No code is short at the cost of being clear.
+check_plain() {
+    tools/plain.py
 }
 
 # A folder uses only those below it.
