@@ -91,6 +91,9 @@ void judge_devices(struct findings at, const json_t *status)
 	const json_t *one, *history = json_object_get(status, "flow_history");
 	size_t i;
 
+	if (json_text(status, "not_realised"))
+		add_problem(at, PROBLEM_NOT_REALISED, "its kernel lacks the wanted state: %s",
+			    json_text(status, "not_realised"));
 	if (json_text(history, "error"))
 		add_problem(at, PROBLEM_FLOW_HISTORY,
 			    "its history of flows is not kept, and has lost %lld flows: %s",

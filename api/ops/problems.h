@@ -14,6 +14,8 @@
 	  "start it: `systemctl start dfwd`; `journalctl -u dfwd` says why it has ended") \
 	X(DFWSYNCD_DOWN, "dfwsyncd-down", true, \
 	  "start it: `systemctl start dfwsyncd`; `journalctl -u dfwsyncd` says why it has ended") \
+	X(NOT_REALISED, "not-realised", true, \
+	  "remove the cause, or run `dfwctl policy rollback`; dfwd keeps trying, see dfwd(8)") \
 	X(VPORT_OPEN, "vport-open", true, \
 	  "remove the cause: see OPEN VPORTS in dfwctl(8)") \
 	X(VPORT_BLOCKED, "vport-blocked", false, \

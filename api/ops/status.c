@@ -176,6 +176,8 @@ static const struct field status_fields[] = {
 	{"version", IS_STRING, "version of dfwd"},
 	{"pid", IS_INTEGER, "its process id"},
 	{"ready", IS_BOOLEAN, "true: dfwd has started, and its policy is active"},
+	{"not_realised", IS_STRING | OR_NULL,
+	 "why the kernel lacks the wanted policy, vports or members; null: it has them"},
 	{"uptime_ms", IS_INTEGER, "time since dfwd started"},
 	{"generation", IS_INTEGER, "the active policy generation, 0: none"},
 	{"trial_s", IS_INTEGER,

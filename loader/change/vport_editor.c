@@ -546,8 +546,14 @@ int vports_realise(struct realised *realised)
 		leave_out(realised);
 		r = prepare_all(realised, &revision, &errors);
 	}
-	log_policy_errors(&errors);
-	return r < 0 ? r : revision_commit(revision);
+	if (errors.nr)
+		fail(r, "%s: %s", errors.list[0].file, errors.list[0].text);
+	policy_errors_free(&errors);
+	if (r == 0)
+		r = revision_commit(revision);
+	if (r < 0)
+		snprintf(realised->failure, sizeof(realised->failure), "%s", failure_text(r));
+	return r;
 }
 
 int vports_settle(struct realised *realised)

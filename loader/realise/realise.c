@@ -504,6 +504,7 @@ static int commit_rebuilt(struct revision *revision)
 		realised->listed =
 			rule_texts_pin(realised->object, revision->policy, revision->generation);
 	live_take(&realised->live, revision);
+	realised->failure[0] = '\0';
 	take_specs(revision);
 	took(&revision->took.settle_us, &since);
 	return 0;

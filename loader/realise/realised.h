@@ -22,6 +22,7 @@ struct realised {
 	uint64_t active_since_ns;
 	struct policy *policy; /* NULL: none, every vport denies */
 	struct live live;
+	char failure[512]; /* why the kernel lacks the wanted state; empty: it has that state */
 	uint32_t serial; /* the newest rule set's */
 	bool untidy;	 /* the kernel still holds the previous revision's tables */
 	bool listed;	 /* the pin `rules` has this policy */
@@ -39,5 +40,11 @@ struct realised {
 	char policy_object[POLICY_OBJECT_LEN]; /* the policy's name in the cluster, or "" */
 	struct remote_vports remote;
 };
+
+/* Whether the kernel lacks the wanted state, because a realisation has failed. */
+static inline bool realised_lags(const struct realised *realised)
+{
+	return realised->failure[0] != '\0';
+}
 
 #endif

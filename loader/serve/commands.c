@@ -74,6 +74,18 @@ static void count_vports(const struct dfwd *d, json_int_t *attached, json_int_t 
 	}
 }
 
+/* Returns why the kernel lacks the wanted state, or a JSON null. */
+static json_t *not_realised_json(const struct realised *realised)
+{
+	json_t *text;
+
+	if (!realised_lags(realised))
+		return json_null();
+	/* The text may quote a damaged file, and then it need not be valid UTF-8. */
+	text = json_string(realised->failure);
+	return text ? text : json_string("see dfwd's log");
+}
+
 static int serve_status(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	json_t *unguarded = unguarded_devices(&d->bridge_guard);
@@ -101,6 +113,7 @@ static int serve_status(struct dfwd *d, const json_t *arguments, struct reply *r
 		(json_int_t)d->realised.changes.no_space, "dfwsyncd", d->cluster.link.fd >= 0,
 		"held", moves_held_json(&d->vports), "unguarded", unguarded);
 	bridge_guard_status(&d->bridge_guard, reply->result);
+	json_object_set_new(reply->result, "not_realised", not_realised_json(&d->realised));
 	json_object_set_new(reply->result, "flow_history", memory_status(&d->memory));
 	json_object_set_new(reply->result, "free_bytes",
 			    json_integer(file_system_free(d->instance.state_dir)));
