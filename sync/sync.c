@@ -560,12 +560,34 @@ int64_t sync_next(const struct sync *sync)
 
 /* ---- Setup and teardown ---------------------------------------------------------------------- */
 
+/* A message or a saved registry entry can lead to any callback, whatever the host is used for. */
+static bool env_is_complete(const struct sync_env *env, const struct sync_config *config)
+{
+	const bool network = env->send && env->send_seed && env->bulk;
+	const bool ledger = env->ledger_write && env->ledger_drop;
+	const bool moves = env->vport_prepare && env->vport_pause && env->vport_activate &&
+			   env->vport_release && env->move_event;
+	const bool vport_state = env->vport_flows && env->vport_late && env->vport_stranded &&
+				 env->vport_epoch && env->vport_active && env->vport_gone;
+	const bool flows = env->flow_apply && env->flow_share && env->flows_held;
+	const bool policy = env->object_get && env->object_put && env->policy_prepare &&
+			    env->policy_flip && env->policy_keep;
+
+	if (config->shared_store && (!env->policy_commit || !env->object_want))
+		return false;
+	return env->random && network && ledger && moves && vport_state && flows && policy;
+}
+
+/* Returns NULL for an invalid configuration, if a required callback is missing, or without
+ * memory. */
 struct sync *sync_new(const struct sync_config *config, const struct sync_env *env, int64_t now)
 {
 	struct sync *sync;
 
 	if (!config->host || config->host >> EPOCH_HOST_BITS || !config->incarnation ||
 	    config->incarnation > INT32_MAX || config->replicas > 2)
+		return NULL;
+	if (!env_is_complete(env, config))
 		return NULL;
 	sync = calloc(1, sizeof(*sync));
 	if (!sync)

@@ -22,6 +22,7 @@
 
 #include "file.h"
 #include "log.h"
+#include "selftests/host/idle_env.h"
 #include "sync/etcd/etcd.h"
 #include "sync/sync.h"
 #include "util.h"
@@ -373,7 +374,7 @@ int main(int argc, char **argv)
 						{"key", required_argument, NULL, 'k'},
 						{0}};
 	static struct host host;
-	const struct sync_env env = {
+	struct sync_env env = {
 		.data = &host,
 		.random = random_number,
 		.send = send_nowhere,
@@ -423,7 +424,7 @@ int main(int argc, char **argv)
 	objects_load(&host);
 	if (etcd_open(&config, now_ms(), &host.etcd) < 0)
 		return EXIT_FAILURE;
-	host.sync = sync_new(&core, &env, now_ms());
+	host.sync = sync_new(&core, with_idle_callbacks(&env), now_ms());
 	if (!host.sync)
 		return EXIT_FAILURE;
 	restore(&host);

@@ -7,6 +7,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "selftests/host/idle_env.h"
 #include "sync/hash.h"
 #include "sync/registry_format.h"
 
@@ -42,10 +43,10 @@ static void append_part(struct image *image, size_t nr)
 static int load(const uint8_t *bytes, size_t nr, struct image *saved)
 {
 	uint64_t random = 1;
-	const struct sync_env env = {.data = &random, .random = next_random};
+	struct sync_env env = {.data = &random, .random = next_random};
 	const struct sync_config config = {
 		.host = HOST, .incarnation = 1, .name = "a", .address = "a"};
-	struct sync *sync = sync_new(&config, &env, 0);
+	struct sync *sync = sync_new(&config, with_idle_callbacks(&env), 0);
 	size_t length;
 	int r;
 
@@ -55,6 +56,7 @@ static int load(const uint8_t *bytes, size_t nr, struct image *saved)
 	for (bool anew = true; saved && (length = registry_next_part(sync, anew, &part));
 	     anew = false)
 		append_part(saved, length);
+	sync_tick(sync, 1); /* the core acts on the loaded entries */
 	sync_free(sync);
 	return r;
 }

@@ -128,33 +128,25 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t nr);
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t nr)
 {
 	uint64_t random = 1;
-	const struct sync_env env = {
+	struct sync_env env = {
 		.data = &random,
 		.random = world_random,
 		.send = world_send,
 		.send_seed = world_send_seed,
 		.bulk = world_bulk,
-		.ledger_write = idle_ledger_write,
-		.ledger_drop = idle_on_vport,
 		.vport_prepare = vport_prepare,
 		.vport_pause = vport_pause,
 		.vport_activate = vport_activate,
-		.vport_release = idle_on_vport,
-		.vport_flows = idle_none,
 		.vport_late = vport_late,
 		.vport_stranded = vport_late,
-		.vport_epoch = idle_none,
 		.vport_active = vport_late,
 		.vport_gone = vport_gone,
 		.flow_apply = flow_apply,
 		.flow_share = flow_share,
 		.flows_held = flows_held,
-		.move_event = idle_move_event,
 		.object_get = object_get,
 		.object_put = object_put,
 		.policy_prepare = policy_prepare,
-		.policy_flip = idle_policy_flip,
-		.policy_keep = idle_policy_keep,
 	};
 	const struct sync_config config = {.host = 1,
 					   .incarnation = 1,
@@ -163,7 +155,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t nr)
 					   .replicas = 1,
 					   .replica_capacity = 100,
 					   .writer = true};
-	struct sync *sync = sync_new(&config, &env, 0);
+	struct sync *sync = sync_new(&config, with_idle_callbacks(&env), 0);
 	int64_t now = 0;
 
 	if (!sync || sync_vport_add(sync, (struct uuid){{1}}, (struct slice){0}, false) ||

@@ -111,4 +111,83 @@ IDLE int idle_object_put(void *data, const struct digest *name, const uint8_t *b
 	return 0;
 }
 
+IDLE const uint8_t *idle_object_get(void *data, const struct digest *name, uint32_t *nr)
+{
+	(void)data;
+	(void)name;
+	*nr = 0;
+	return NULL;
+}
+
+IDLE void idle_flow_share(void *data, struct uuid vport, const struct flow_record *record,
+			  enum share_how how)
+{
+	(void)data;
+	(void)vport;
+	(void)record;
+	(void)how;
+}
+
+IDLE void idle_send(void *data, uint32_t to, const void *bytes, size_t nr)
+{
+	(void)data;
+	(void)to;
+	(void)bytes;
+	(void)nr;
+}
+
+IDLE void idle_send_seed(void *data, const char *address, const void *bytes, size_t nr)
+{
+	(void)data;
+	(void)address;
+	(void)bytes;
+	(void)nr;
+}
+
+IDLE int idle_bulk(void *data, uint32_t to, const void *bytes, size_t nr)
+{
+	(void)data;
+	(void)to;
+	(void)bytes;
+	(void)nr;
+	return 0;
+}
+
+IDLE int idle_flows_held(void *data, struct uuid vport)
+{
+	(void)data;
+	(void)vport;
+	return 0;
+}
+
+/* Sets the missing callbacks that sync_new() requires, except `random`. Returns `env`. */
+IDLE const struct sync_env *with_idle_callbacks(struct sync_env *env)
+{
+	env->send = env->send ?: idle_send;
+	env->send_seed = env->send_seed ?: idle_send_seed;
+	env->bulk = env->bulk ?: idle_bulk;
+	env->ledger_write = env->ledger_write ?: idle_ledger_write;
+	env->ledger_drop = env->ledger_drop ?: idle_on_vport;
+	env->vport_prepare = env->vport_prepare ?: idle_vport_prepare;
+	env->vport_pause = env->vport_pause ?: idle_vport_pause;
+	env->vport_activate = env->vport_activate ?: idle_vport_activate;
+	env->vport_release = env->vport_release ?: idle_on_vport;
+	env->vport_flows = env->vport_flows ?: idle_none;
+	env->vport_late = env->vport_late ?: idle_no;
+	env->vport_stranded = env->vport_stranded ?: idle_no;
+	env->vport_epoch = env->vport_epoch ?: idle_none;
+	env->vport_active = env->vport_active ?: idle_no;
+	env->vport_gone = env->vport_gone ?: idle_no;
+	env->flow_apply = env->flow_apply ?: idle_flow_apply;
+	env->flow_share = env->flow_share ?: idle_flow_share;
+	env->flows_held = env->flows_held ?: idle_flows_held;
+	env->move_event = env->move_event ?: idle_move_event;
+	env->object_get = env->object_get ?: idle_object_get;
+	env->object_put = env->object_put ?: idle_object_put;
+	env->policy_prepare = env->policy_prepare ?: idle_policy_prepare;
+	env->policy_flip = env->policy_flip ?: idle_policy_flip;
+	env->policy_keep = env->policy_keep ?: idle_policy_keep;
+	return env;
+}
+
 #endif

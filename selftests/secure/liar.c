@@ -170,27 +170,12 @@ static void invent_members(void)
 
 static void start(const char *folder, const char *address, const char *const *seeds)
 {
-	static const struct sync_env env = {
+	static struct sync_env env = {
 		.random = env_random,
 		.send = env_send,
 		.send_seed = env_send_seed,
 		.bulk = env_bulk,
-		.ledger_write = idle_ledger_write,
-		.ledger_drop = idle_on_vport,
-		.vport_activate = idle_vport_activate,
-		.vport_release = idle_on_vport,
-		.vport_late = idle_no,
-		.vport_stranded = idle_no,
-		.vport_epoch = idle_none,
-		.vport_active = idle_no,
-		.vport_gone = idle_no,
-		.move_event = idle_move_event,
-		.vport_flows = idle_none,
 		.object_get = env_object_get,
-		.object_put = idle_object_put,
-		.policy_prepare = idle_policy_prepare,
-		.policy_flip = idle_policy_flip,
-		.policy_keep = idle_policy_keep,
 		.entry_sign = env_entry_sign,
 		.entry_verify = env_entry_verify,
 		.member_changed = env_member_changed,
@@ -211,7 +196,7 @@ static void start(const char *folder, const char *address, const char *const *se
 	liar.secret = network.identity->secret;
 	config.host = liar.host = certificate.host;
 	config.name = certificate.name;
-	liar.sync = sync_new(&config, &env, now_ms());
+	liar.sync = sync_new(&config, with_idle_callbacks(&env), now_ms());
 	if (!liar.sync || xport_open(&network, now_ms(), &liar.xport) < 0 ||
 	    sync_certificate(liar.sync, (struct slice){certificate.bytes, certificate.nr}) < 0) {
 		fprintf(stderr, "liar: cannot listen at %s\n", address);

@@ -94,19 +94,9 @@ static void start(uint32_t id)
 				      .send = send_datagram,
 				      .send_seed = send_seed,
 				      .bulk = send_frame,
-				      .ledger_write = idle_ledger_write,
-				      .ledger_drop = idle_on_vport,
 				      .vport_changed = count_change,
 				      .vport_ticked = count_tick,
-				      .vport_prepare = idle_vport_prepare,
-				      .vport_activate = idle_vport_activate,
-				      .vport_release = idle_on_vport,
-				      .vport_late = idle_no,
-				      .vport_gone = idle_no,
-				      .vport_stranded = idle_no,
-				      .vport_epoch = idle_none,
-				      .flows_held = flows_held,
-				      .move_event = idle_move_event};
+				      .flows_held = flows_held};
 	host->sync = sync_new(&(struct sync_config){.host = id,
 						    .incarnation = ++host->starts,
 						    .name = host->address,
@@ -115,7 +105,7 @@ static void start(uint32_t id)
 						    .nr_seeds = id > 1,
 						    .replicas = 1,
 						    .replica_capacity = 1},
-			      &host->env, now);
+			      with_idle_callbacks(&host->env), now);
 	CHECK(host->sync && sync_start(host->sync) == 0);
 }
 

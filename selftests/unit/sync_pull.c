@@ -110,24 +110,15 @@ static void env_flow_apply(void *data, struct uuid vport, const struct flow_reco
 			(struct slot){!(record->flags & FLOW_GONE), record->idle_ms, record->state};
 }
 
-static const struct sync_env env = {
+static struct sync_env env = {
 	.random = env_random,
 	.send = env_send,
 	.send_seed = env_send_seed,
 	.bulk = env_bulk,
 	.ledger_write = env_ledger_write,
 	.ledger_drop = env_ledger_drop,
-	.vport_prepare = idle_vport_prepare,
 	.vport_pause = env_vport_pause,
 	.vport_activate = env_vport_activate,
-	.vport_release = idle_on_vport,
-	.vport_flows = idle_none,
-	.vport_late = idle_no,
-	.vport_stranded = idle_no,
-	.vport_epoch = idle_none,
-	.vport_active = idle_no,
-	.vport_gone = idle_no,
-	.move_event = idle_move_event,
 	.flow_apply = env_flow_apply,
 };
 
@@ -221,7 +212,7 @@ static void begin(const struct ledger *ledger)
 	struct writer writer;
 	uint16_t nr = 0;
 
-	sync = sync_new(&config, &env, now);
+	sync = sync_new(&config, with_idle_callbacks(&env), now);
 	CHECK(sync && sync_restore(sync, ledger) == 0 && sync_start(sync) == 0);
 	meet(OWNER);
 	meet(REPLICA_HOST);

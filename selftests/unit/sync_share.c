@@ -159,7 +159,7 @@ static void start(struct host *host, uint32_t incarnation)
 					   .min_age_ms = 2000,
 					   .replica_capacity = 1000};
 
-	host->sync = sync_new(&config, &envs[host->id - 1], now);
+	host->sync = sync_new(&config, with_idle_callbacks(&envs[host->id - 1]), now);
 	if (!host->sync || (host->ledger.role && sync_restore(host->sync, &host->ledger)) ||
 	    sync_start(host->sync))
 		abort();
@@ -176,15 +176,7 @@ static void begin(void)
 			.send_seed = send_seed,
 			.bulk = bulk,
 			.ledger_write = ledger_write,
-			.ledger_drop = idle_on_vport,
-			.vport_prepare = idle_vport_prepare,
-			.vport_activate = idle_vport_activate,
-			.vport_release = idle_on_vport,
-			.vport_flows = idle_none,
-			.vport_stranded = idle_no,
-			.vport_gone = idle_no,
 			.vport_epoch = vport_epoch,
-			.move_event = idle_move_event,
 			.flow_share = flow_share,
 		};
 		start(&hosts[i], 1);

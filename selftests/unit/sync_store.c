@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Tests a host's writes to a shared store. See S1-S5 in docs/sync-design.md. */
+/* Tests a host's writes to a shared store, and the manifests that it accepts from other hosts. See
+ * S1-S5 and P1 in docs/sync-design.md. */
 #include <errno.h>
 
 #include "check.h"
+#include "selftests/host/idle_env.h"
 #include "sync/sync.h"
 
 struct host {
@@ -16,6 +18,7 @@ struct host {
 	bool have; /* the objects */
 	unsigned int told;
 	int result;
+	unsigned int kept; /* calls of policy_keep */
 };
 
 static uint64_t random_number(void *data)
@@ -54,7 +57,7 @@ static int policy_flip(void *data, uint32_t generation)
 
 static int policy_keep(void *data, const struct manifest *manifest, uint32_t writer)
 {
-	(void)data;
+	((struct host *)data)->kept++;
 	(void)manifest;
 	(void)writer;
 	return 0;
@@ -105,7 +108,7 @@ static void begin(void)
 		.policy_commit = policy_commit,
 		.object_want = object_want,
 	};
-	host.sync = sync_new(&config, &env, host.now);
+	host.sync = sync_new(&config, with_idle_callbacks(&env), host.now);
 	if (!host.sync || sync_start(host.sync))
 		abort();
 }
@@ -315,11 +318,81 @@ static void fetching(void)
 	}
 }
 
+#define OPERATOR 1
+#define MEMBER	 3
+
+static const struct sync_config local_store = {
+	.host = 2, .incarnation = 1, .name = "b", .address = "b"};
+
+static bool is_operator(void *data, uint32_t id)
+{
+	(void)data;
+	return id == OPERATOR;
+}
+
+/* Gives a new core a manifest entry of `origin`, as a message or as a part of the registry file.
+ * Returns whether the core follows the manifest. */
+static bool follows_entry(uint32_t origin, struct slice value, bool from_file)
+{
+	uint8_t bytes[WIRE_DATAGRAM], *start;
+	struct writer packet;
+
+	packet_begin(&packet, bytes, sizeof(bytes));
+	start = tlv_begin(&packet, MESSAGE_ENTRIES);
+	put_entries_head(&packet, &(struct entries_head){.origin = origin});
+	put_entry_record(&packet, &(struct entry_record){
+					  .kind = ENTRY_POLICY, .version = 1, .value = value});
+	tlv_end(&packet, start);
+
+	host = (struct host){.have = true, .now = 1};
+	env = (struct sync_env){.data = &host,
+				.random = random_number,
+				.policy_keep = policy_keep,
+				.policy_writer = is_operator};
+	host.sync = sync_new(&local_store, with_idle_callbacks(&env), host.now);
+	if (!host.sync || sync_start(host.sync))
+		abort();
+	if (from_file)
+		sync_load(host.sync, bytes, writer_used(&packet));
+	else
+		sync_on_message(host.sync, host.now, origin, bytes, writer_used(&packet));
+	run(200);
+	end();
+	return host.kept > 0;
+}
+
+static void following(void)
+{
+	TEST("a manifest from the network or the registry file counts only if an operator wrote it")
+	{
+		const struct manifest manifest = manifest_of(5, 0);
+		uint8_t value[ENTRY_VALUE_MAX];
+		uint16_t nr;
+
+		CHECK(manifest_encode(&manifest, value, &nr) == 0);
+		for (int from_file = 0; from_file < 2; from_file++) {
+			CHECK(follows_entry(OPERATOR, (struct slice){value, nr}, from_file));
+			CHECK(!follows_entry(MEMBER, (struct slice){value, nr}, from_file));
+			for (uint16_t length = 0; length < nr; length++)
+				CHECK(!follows_entry(OPERATOR, (struct slice){value, length},
+						     from_file));
+		}
+	}
+	TEST("a core does not start without a callback that another host can trigger")
+	{
+		env.policy_keep = NULL;
+		host.sync = sync_new(&local_store, &env, 0);
+		CHECK(!host.sync);
+		end();
+	}
+}
+
 int main(void)
 {
 	writing();
 	flipping();
 	mending();
 	fetching();
+	following();
 	return check_done();
 }

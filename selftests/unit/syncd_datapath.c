@@ -10,6 +10,7 @@
 #include "check.h"
 #include "file.h"
 #include "json.h"
+#include "selftests/host/idle_env.h"
 #include "sync/daemon/daemon.h"
 
 static const struct uuid id = {.bytes = {7}};
@@ -90,14 +91,14 @@ static bool connect_dfwd(void)
 
 int main(void)
 {
-	static const struct sync_env env = {.random = env_random};
+	static struct sync_env env = {.random = env_random};
 	const struct sync_config config = {
 		.host = 1, .incarnation = 1, .name = "host", .address = "h"};
 	struct datapath_vport *vport;
 
 	strcpy(d.run_dir, "/tmp/dfw-syncd.XXXXXX");
 	datapath_init(&d);
-	d.cluster.sync = sync_new(&config, &env, 1);
+	d.cluster.sync = sync_new(&config, with_idle_callbacks(&env), 1);
 	if (!d.cluster.sync || !mkdtemp(d.run_dir) || loop_open(&d.loop) < 0 ||
 	    dfwd_link_open(&d, NULL, datapath_on_link_lost) < 0 || !connect_dfwd())
 		return EXIT_FAILURE;
