@@ -259,18 +259,26 @@ conformance: all ## the catalogue of packet sequences, a TAP line a case (root; 
 sim: $(B)/sim ## the distribution layer, a thousand hosts in one process (ARGS=...)
 	@$(B)/sim $(ARGS)
 
-fuzz: $(SEARCHERS) ## run every fuzzer for FUZZ_SECONDS
-	@for name in $(FUZZERS); do \
-		echo "== $$name, $(FUZZ_SECONDS) s"; \
-		mkdir -p $(B)/fuzz/corpus-$$name $(B)/fuzz/found-$$name \
-			selftests/fuzz/corpus/$$name; \
-		$(B)/fuzz/$$name -max_total_time=$(FUZZ_SECONDS) -print_final_stats=1 \
-			-artifact_prefix=$(B)/fuzz/found-$$name/ \
-			$(B)/fuzz/corpus-$$name selftests/fuzz/corpus/$$name \
-			>$(B)/fuzz/$$name.log 2>&1 || \
-			{ tail -n 80 $(B)/fuzz/$$name.log; exit 1; }; \
-		tail -n 12 $(B)/fuzz/$$name.log; \
-	done
+# A search records its failure in a file and succeeds, so that make goes on with the others.
+SEARCHES := $(FUZZERS:%=search-%)
+.PHONY: $(SEARCHES)
+$(SEARCHES): search-%: $(B)/fuzz/%
+	@mkdir -p $(B)/fuzz/corpus-$* $(B)/fuzz/found-$* selftests/fuzz/corpus/$*
+	@rm -f $<.failed
+	@echo "fuzzing $* for $(FUZZ_SECONDS) s"
+	@$< -max_total_time=$(FUZZ_SECONDS) -timeout=60 -artifact_prefix=$(B)/fuzz/found-$*/ \
+		$(B)/fuzz/corpus-$* selftests/fuzz/corpus/$* >$<.log 2>&1 || touch $<.failed
+
+fuzz: $(SEARCHES) ## run every fuzzer, or those of FUZZERS, for FUZZ_SECONDS; -j runs several
+	@status=0; for path in $(SEARCHERS); do \
+		if [ -e $$path.failed ]; then \
+			echo "not ok - $$path: see $$path.log"; \
+			tail -n 60 $$path.log | sed 's/^/# /'; \
+			status=1; \
+		else \
+			echo "ok - $$path: $$(grep -a '^Done ' $$path.log)"; \
+		fi; \
+	done; exit $$status
 
 lint: ## formatting, prose, static analysis, shellcheck, man pages
 	@tools/lint.sh
