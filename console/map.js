@@ -176,24 +176,17 @@ function footer(folded, shown, all, start) {
 
 // ---- The selection ------------------------------------------------------------------------------
 
-// Puts the suggestion before the first tier or rule of a policy's text, and before its comment.
-const withSuggestion = (text, piece) => `${text.trimEnd()}\n`.replace(
-  /^(#.*\n)*(?=[ \t]*(tier|include|default|[\w.-]+:)\s)|(?![^])/m,
-  comment => `${piece}\n${comment}`);
-
-function suggest({ago_ms, sum_by}, nodes) {
-  return openDraft(async ({main, files}) => {
-    const {result, missing} = await call('policy-suggest',
-      {ago_ms, sum_by, ends: nodes.map(node => node.name)});
+// Without `ends` the suggestion covers all VMs, including those that have no card.
+function suggest({ago_ms, sum_by}, ends) {
+  return openDraft(async () => {
+    const {result, missing} = await call('policy-suggest', {ago_ms, sum_by, ends});
     if (missing?.length) throw new Error(`Host ${missing[0].host} does not answer, so rules ` +
       'for its traffic would be missing.');
-    const piece = result.text.replace(/^# (try it|Put this text).*\n/gm, '');
-    return {main, files: files.map(({name, text}) =>
-      ({name, text: name === main ? withSuggestion(text, piece) : text}))};
+    return result;
   });
 }
 
-function selection(chosen, question) {
+function selection(chosen, question, allVms) {
   const inside = chosen.filter(node => node.inside && !node.gone), [first] = chosen;
   const rows = [...new Set(chosen.flatMap(node => node.rows))];
   const name = node => h('button.name', {onClick: event => choose(node.id, event)}, node.name);
@@ -215,9 +208,11 @@ function selection(chosen, question) {
         to({view: 'drops', ...filter}, 'Drops'),
         to({view: 'vms', find: tag || first.name}, 'VMs')]),
     inside.length > 0 && may('policy-suggest') && may('policy-edit') && [
-      action('primary', 'Suggest rules', () => suggest(question, inside)),
-      h('p.dim', 'A draft allows the traffic of this range of time, and drops the rest at these ' +
-        'VMs. Shift and a click selects more cards.')],
+      action('primary', 'Suggest rules', () =>
+        suggest(question, allVms ? undefined : inside.map(node => node.name))),
+      h('p.dim', 'The draft allows the traffic of this time range and drops the rest at ' +
+        `${allVms ? 'all' : 'these'} VMs. Existing denials stay in force. ` +
+        'Shift-click to select more.')],
     part('Incoming', false, true, {From}), part('Outgoing', true, false, {To}),
     part('Within', true, true, {From, To}));
 }
@@ -239,6 +234,8 @@ export function mapView(values) {
     values.find && node.name.toLowerCase().includes(values.find.toLowerCase()));
   const lit = new Set([...chosen, ...found]);
   const applications = [...nodes.values()].filter(node => node.inside);
+  const allVms = !values.filter && !values.verdict &&
+    applications.every(node => node.gone || chosen.includes(node));
 
   const draw = result => {
     // A card with nothing but infrastructure shows that when it is chosen.
@@ -266,5 +263,5 @@ export function mapView(values) {
       applications.length > 0 && applications.length <= 50 && h('button.last',
         {onClick: () => focusOn(applications.map(node => node.id))}, 'Select all')),
     answer(history, draw)),
-  chosen.length > 0 && selection(chosen, {...question, sum_by: by})];
+  chosen.length > 0 && selection(chosen, {...question, sum_by: by}, allVms)];
 }

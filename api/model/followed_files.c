@@ -2,8 +2,10 @@
 #include "followed_files.h"
 #include "json.h"
 #include "log.h"
+#include "rule_edit.h"
 
-#define ADDED_INCLUDE "include \"%s\" # placed by dfw\n"
+#define ADDED_MARK    " # placed by dfw\n"
+#define ADDED_INCLUDE "include \"%s\"" ADDED_MARK
 
 size_t bundle_nr_followed(const json_t *bundle)
 {
@@ -68,6 +70,19 @@ static void remove_added_includes(json_t *file, const char *name)
 		json_object_set_new(
 			file, "text",
 			json_pack("s%+", text, (size_t)(at - text), at + json_string_length(line)));
+}
+
+int bundle_fix_followed_order(json_t *bundle)
+{
+	json_t *text = file_to_change(bundle, json_text(bundle, "main"));
+	const char *mark;
+	int r = 0;
+
+	if (!text)
+		return -ENOMEM;
+	while (r == 0 && (mark = strstr(json_string_value(text), ADDED_MARK)))
+		r = splice_text(text, mark, mark + strlen(ADDED_MARK), json_string("\n"));
+	return r;
 }
 
 /* Appends an include to the main file. The JSON form has none, so it gets a main file above it. */

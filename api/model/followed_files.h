@@ -13,6 +13,10 @@
  * has not included. A malformed bundle stays as it is. NULL: no memory. */
 json_t *bundle_with_followed(const json_t *bundle, const json_t *active);
 
+/* Turns the includes that bundle_with_followed() has added into the operator's own, so that they no
+ * longer move to the end of the main file. Changes the bundle in place. Returns 0 or -ENOMEM. */
+int bundle_fix_followed_order(json_t *bundle);
+
 /* Returns the number of the followers' files. */
 size_t bundle_nr_followed(const json_t *bundle);
 

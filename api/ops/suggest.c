@@ -1,13 +1,17 @@
 // SPDX-License-Identifier: GPL-2.0
-/* policy suggest: a policy that allows the remembered traffic, with the evidence. */
+/* policy suggest: makes rules that allow the recorded traffic, with the evidence in comments.
+ * api/model/suggestion_merge.h decides their position in the active policy. */
 #include <ctype.h>
 
 #include "addr.h"
+#include "api/model/suggestion_merge.h"
 #include "api/pins/view.h"
 #include "flow_history.h"
+#include "history.h"
 #include "history_gaps.h"
 #include "instance.h"
 #include "naming.h"
+#include "policy/followed.h"
 #include "policy/language/model.h"
 #include "policy/language/words.h"
 
@@ -16,6 +20,9 @@
 #define MAX_PORTS     8	 /* high ports between two ends; more become a range */
 #define FIRST_HIGH    1024
 #define NAME_LEN      (MODEL_MAX_NAME + 1)
+
+/* At the VM's end of a rule, `any` would leave out multicast and routed addresses. */
+#define ALL_ADDRESSES "0.0.0.0/0, ::/0"
 
 /*
  * JSON objects serve as maps that keep the order of insertion. An end is the name of a group, or an
@@ -27,13 +34,14 @@
  *	holders	{"tag web": {HOST: true}, ..}: the hosts of an end's vports; "*": one has moved
  */
 struct suggestion_of_policy {
-	const struct policy *active; /* may be NULL */
+	const struct merge_plan *plan;
+	const struct policy *active;
 	const json_t *vports;
+	const json_t *ends;    /* the names that select vports; empty or NULL: all vports */
 	const char *key;       /* the tag that makes the groups, or NULL */
-	bool whole;	       /* false: a piece to put before the active policy */
-	bool loose;	       /* the piece has no tier */
-	const char *selection; /* the piece's " applied-to ...", or "" */
-	json_t *names, *taken, *services, *rules, *holders;
+	bool by_group;	       /* the ends are groups of the active policy */
+	const char *selection; /* " applied-to ...", or "" for all vports */
+	json_t *names, *taken, *rules, *holders;
 	FILE *groups;
 	json_int_t flows, gone, doubted;
 };
@@ -65,20 +73,6 @@ static void write_suggested_name(FILE *out, const char *name)
 		write_suggested_string(out, name);
 }
 
-/* Whether the policy's rules stand outside of any tier. Then it cannot have one. */
-static bool lacks_tiers(const struct policy *policy)
-{
-	for (size_t i = 0; policy && i < policy->tiers.nr; i++) {
-		const struct tier *tier = policy->tiers.items[i];
-
-		if (tier->rules.nr && tier->place.line && strcmp(tier->name, "default") == 0 &&
-		    tier->place.line == tier->rules.items[0]->place.line &&
-		    tier->place.column == tier->rules.items[0]->place.column)
-			return true;
-	}
-	return false;
-}
-
 /* Keeps new_name() from giving this name. */
 static void reserve_name(struct suggestion_of_policy *made, const char *kind, const char *name)
 {
@@ -88,16 +82,19 @@ static void reserve_name(struct suggestion_of_policy *made, const char *kind, co
 	json_object_set_new(made->taken, key, json_true());
 }
 
-/* A whole policy may get the active one's groups. A piece stands beside all of it. */
+/* Reserves the names that the active policy contributes to the result. */
 static void take_active_names(struct suggestion_of_policy *made)
 {
+	const struct merge_plan *plan = made->plan;
 	const struct policy *active = made->active;
+	const size_t nr_rules = plan->all_vports ? plan->nr_rules_before : active->nr_rules;
 
-	for (size_t i = 0; active && policy_nth_group(active, i); i++)
+	for (size_t i = 0; policy_nth_group(active, i); i++)
 		reserve_name(made, "group", group_name(policy_nth_group(active, i)));
-	for (size_t i = 0; active && !made->whole && i < active->tiers.nr; i++)
-		reserve_name(made, "tier", active->tiers.items[i]->name);
-	for (size_t i = 0; made->loose && i < active->nr_rules; i++)
+	for (size_t i = 0; i < active->tiers.nr; i++)
+		if (merge_keeps_tier(plan, i))
+			reserve_name(made, "tier", active->tiers.items[i]->name);
+	for (size_t i = 0; plan->joins_tier && i < nr_rules; i++)
 		reserve_name(made, "rule", active->rules[i]->name);
 }
 
@@ -180,40 +177,11 @@ static void write_suggested_tag(FILE *out, const char *key, const char *value)
 		write_suggested_string(out, value);
 }
 
-/* Writes a group of the active policy as it is, once. */
-static int copy_active_group(const struct member_part *part, void *data)
-{
-	struct suggestion_of_policy *made = data;
-	const struct group *group = part->group;
-	char key[NAME_LEN + 8];
-
-	if (!group || group_built_in(group))
-		return 0;
-	snprintf(key, sizeof(key), "copied %s", group_name(group));
-	if (json_object_get(made->taken, key))
-		return 0;
-	json_object_set_new(made->taken, key, json_true());
-	fputs("group ", made->groups);
-	write_suggested_name(made->groups, group_name(group));
-	fputs(" {", made->groups);
-	for (size_t i = 0; i < group_size(group); i++) {
-		_cleanup_free_ char *member = NULL;
-
-		if (group_member_text(group, i, &member) == 0)
-			fprintf(made->groups, "%s %s", i ? "," : "", member);
-	}
-	fputs(" }\n", made->groups);
-	for (size_t i = 0; i < group_size(group); i++)
-		group_walk_member(made->active, group, i,
-				  &(struct member_walk){.each = copy_active_group, .data = made});
-	return 0;
-}
-
 /* Whether the active policy has a group of this name with just this member. */
 static bool active_group_is(const struct suggestion_of_policy *made, const char *name,
 			    const char *member)
 {
-	const struct group *group = made->active ? policy_group(made->active, name) : NULL;
+	const struct group *group = policy_group(made->active, name);
 	_cleanup_free_ char *text = NULL;
 
 	return group && group_size(group) == 1 && group_member_text(group, 0, &text) == 0 &&
@@ -243,10 +211,6 @@ static const char *define_group(struct suggestion_of_policy *made, const char *k
 		return NULL;
 	if (active_group_is(made, wish, members)) {
 		snprintf(name, sizeof(name), "%s", wish);
-		if (made->whole)
-			copy_active_group(
-				&(struct member_part){.group = policy_group(made->active, wish)},
-				made);
 	} else {
 		fputs("group ", made->groups);
 		write_suggested_name(made->groups, new_name(made, "group", wish, name));
@@ -260,7 +224,7 @@ static const char *define_group(struct suggestion_of_policy *made, const char *k
 static const char *suggested_end(struct suggestion_of_policy *made, const json_t *end)
 {
 	const char *kind = json_text(end, "kind"), *name = json_text(end, "name");
-	const struct group *group = made->active ? policy_group(made->active, name) : NULL;
+	const struct group *group = policy_group(made->active, name);
 	char text[DFW_VPORT_NAME_LEN];
 	struct dfw_addr address;
 	uint32_t bits;
@@ -271,8 +235,6 @@ static const char *suggested_end(struct suggestion_of_policy *made, const json_t
 		return define_group(made, kind, stem(name, text));
 	if (strcmp(kind, "name") == 0 && policy_name_valid(name))
 		return define_group(made, kind, name);
-	if (strcmp(kind, "group") == 0 && group && made->whole)
-		copy_active_group(&(struct member_part){.group = group}, made);
 	if (strcmp(kind, "group") == 0 && group)
 		return name;
 	if (strcmp(kind, "address") == 0 && prefix_parse(name, &address, &bits) == 0)
@@ -292,24 +254,30 @@ static json_t *holders_of(struct suggestion_of_policy *made, const char *kind, c
 	return entry(made->holders, json_string_value(key) ?: "");
 }
 
+/* Returns policy_groups_of() for a vport, or NULL unless the ends are groups. */
+static bool *groups_of_vport(const struct suggestion_of_policy *made, const json_t *vport)
+{
+	_cleanup_spec_ struct vport_spec *spec = NULL;
+	struct policy_vport model;
+
+	if (!made->by_group || spec_from_json(vport, &spec) < 0)
+		return NULL;
+	model = vport_of_spec(spec);
+	return policy_groups_of(made->active, &(struct group_query){.vport = &model});
+}
+
 /* Enters the vport's host for each end that it may be a part of. */
-static void add_holder(struct suggestion_of_policy *made, const json_t *vport, bool by_group)
+static void add_holder(struct suggestion_of_policy *made, const json_t *vport)
 {
 	const char *host = EPOCH_HAS_MOVED(json_number(vport, "epoch"))
 				   ? "*"
 				   : json_text_or(vport, "host", "");
 	const char *tag = tag_of(made, vport);
-	_cleanup_spec_ struct vport_spec *spec = NULL;
-	_cleanup_free_ bool *holds = NULL;
-	struct policy_vport whole;
+	_cleanup_free_ bool *holds = groups_of_vport(made, vport);
 
 	json_object_set_new(
 		holders_of(made, tag ? "tag" : "vport", tag ?: json_text_or(vport, "name", "")),
 		host, json_true());
-	if (!by_group || !made->active || spec_from_json(vport, &spec) < 0)
-		return;
-	whole = vport_of_spec(spec);
-	holds = policy_groups_of(made->active, &(struct group_query){.vport = &whole});
 	for (size_t i = 0; holds && policy_nth_group(made->active, i); i++)
 		if (holds[i])
 			json_object_set_new(
@@ -342,13 +310,16 @@ static bool has_ports(const char *protocol)
 	return !strcmp(protocol, "tcp") || !strcmp(protocol, "udp") || !strcmp(protocol, "sctp");
 }
 
-/* Notes a service of the active policy, so that a whole policy defines it with the port. */
-static void note_own_service(struct suggestion_of_policy *made, const char *name, const char *item)
+/* Whether the service of this name, the policy's own or a built-in one, has a helper. */
+static bool has_helper(const struct policy *policy, const char *name)
 {
-	for (size_t i = 0; made->whole && made->active && i < made->active->services.nr; i++)
-		if (!made->active->services.items[i]->built_in &&
-		    strcmp(made->active->services.items[i]->name, name) == 0)
-			json_object_set_new(entry(made->services, name), item, json_true());
+	for (size_t i = 0; i < policy->services.nr; i++)
+		if (strcmp(policy->services.items[i]->name, name) == 0)
+			return policy->services.items[i]->traffic.helpers[0].kind != 0;
+	for (size_t i = 0; built_in_services[i].name; i++)
+		if (strcmp(built_in_services[i].name, name) == 0)
+			return strstr(built_in_services[i].text, " helper ") != NULL;
+	return false;
 }
 
 /* Returns the service of a row: a name, or an item as a rule has it. Many high ports are negotiated
@@ -373,8 +344,9 @@ static const char *suggested_service(struct suggestion_of_policy *made, const js
 		snprintf(text, 48, "%s %d-65535", protocol, FIRST_HIGH);
 	} else {
 		snprintf(text, 48, "%s %d", protocol, port);
-		if (name)
-			note_own_service(made, name, text);
+		/* A helper's data connections bypass all rules, also the denials before ours. */
+		if (name && made->plan->nr_rules_before && has_helper(made->active, name))
+			return text;
 		return name ?: text;
 	}
 	return text;
@@ -602,16 +574,16 @@ static void write_suggested_rule(FILE *out, struct suggestion_of_policy *made, c
 		fputs(service, out);
 	else
 		write_suggested_name(out, service);
-	fprintf(out, "%s\n", made->loose ? made->selection : "");
+	fprintf(out, "%s\n", made->plan->joins_tier ? made->selection : "");
 }
 
 /* Writes the vports that the names select, as the members of `applied-to`. Returns their number. */
-static size_t write_selection(FILE *out, struct suggestion_of_policy *made, const json_t *ends)
+static size_t write_selection(FILE *out, struct suggestion_of_policy *made)
 {
 	const json_t *end, *vport;
 	size_t i, k, nr = 0;
 
-	json_array_foreach (ends, i, end) {
+	json_array_foreach (made->ends, i, end) {
 		const char *name = json_string_value(end);
 		bool is_tag = false, is_vport = false;
 
@@ -633,19 +605,114 @@ static size_t write_selection(FILE *out, struct suggestion_of_policy *made, cons
 	return nr;
 }
 
-/* Writes the first comment. It names the hosts and flows that the text lacks. */
+/* Whether the selection has this name, which may be NULL. */
+static bool is_selected(const struct suggestion_of_policy *made, const char *name)
+{
+	const json_t *end;
+	size_t i;
+
+	json_array_foreach (made->ends, i, end)
+		if (name && strcmp(json_string_value(end), name) == 0)
+			return true;
+	return false;
+}
+
+/* Writes a vport outside the selection as a member of `applied-to`: by its tag or its first group,
+ * or else by its name. `written` has the members so far as its keys. */
+static void write_unselected_vport(FILE *out, const struct suggestion_of_policy *made,
+				   const json_t *vport, json_t *written)
+{
+	const char *name = json_text_or(vport, "name", ""), *tag = tag_of(made, vport),
+		   *group = NULL;
+	_cleanup_free_ bool *holds = groups_of_vport(made, vport);
+	_cleanup_json_ json_t *key = NULL;
+
+	if (is_selected(made, name) || is_selected(made, tag))
+		return;
+	for (size_t i = 0; holds && i < made->active->groups.nr; i++) {
+		const struct group *holder = made->active->groups.items[i];
+		const bool only_vports = !holder->has_addresses && !holder->excepts_addresses;
+
+		if (holds[i] && is_selected(made, holder->name))
+			return;
+		if (holds[i] && !group && only_vports && !file_is_followed(holder->place.file))
+			group = holder->name;
+	}
+	if (tag || group)
+		key = json_sprintf("group %s", tag ?: group);
+	else
+		key = json_sprintf("vport %s", name);
+	if (json_object_get(written, json_string_value(key)))
+		return;
+	fputs(json_object_size(written) ? ",\n\t\t" : " applied-to ", out);
+	json_object_set_new(written, json_string_value(key), json_true());
+	if (tag) {
+		write_suggested_tag(out, made->key, tag);
+	} else if (group) {
+		write_suggested_name(out, group);
+	} else {
+		fputs("vport ", out);
+		write_suggested_string(out, name);
+	}
+}
+
+/* The result has no `default allow`. Writes the rules that replace it for the existing groups
+ * outside the selection. Returns 0 or -ENOMEM. */
+static int write_unsegmented(FILE *out, struct suggestion_of_policy *made)
+{
+	static const struct {
+		const char *name, *text;
+	} rules[DFW_DIRECTIONS] = {
+		[DFW_IN] = {"open-in", "allow in to " ALL_ADDRESSES},
+		[DFW_OUT] = {"open-out", "allow out from " ALL_ADDRESSES},
+	};
+	const struct default_rule *defaults = made->active->defaults;
+	const bool untiered = made->plan->untiered;
+	_cleanup_json_ json_t *written = json_object();
+	_cleanup_free_ char *others = NULL;
+	bool allows[DFW_DIRECTIONS];
+	char name[NAME_LEN];
+	const json_t *vport;
+	size_t bytes, i;
+	_cleanup_fclose_ FILE *members = open_memstream(&others, &bytes);
+
+	if (!members || !written)
+		return -ENOMEM;
+	for (i = 0; i < DFW_DIRECTIONS; i++)
+		allows[i] = defaults[i].given && defaults[i].action == DFW_ACTION_ALLOW;
+	if (made->plan->all_vports || (!allows[DFW_IN] && !allows[DFW_OUT]))
+		return 0;
+	json_array_foreach (made->vports, i, vport)
+		write_unselected_vport(members, made, vport, written);
+	if (fflush(members) != 0)
+		return -ENOMEM;
+	if (!others[0])
+		return 0;
+	fputs("# These VMs were not selected and stay open. Any other VM gets the default.\n", out);
+	if (!untiered)
+		fprintf(out, "tier %s%s {\n", new_name(made, "tier", "unsegmented", name), others);
+	for (i = 0; i < DFW_DIRECTIONS; i++)
+		if (allows[i])
+			fprintf(out, "\t%s: %s%s%s\n", new_name(made, "rule", rules[i].name, name),
+				rules[i].text, untiered ? others : "",
+				defaults[i].log ? " log" : "");
+	if (!untiered)
+		fputs("}\n", out);
+	return 0;
+}
+
+/* Writes the comment above the rules. It names the hosts and flows that the text lacks. */
 static void write_suggested_head(FILE *out, const struct suggestion_of_policy *made,
 				 const json_t *history)
 {
 	const json_t *item;
 	size_t i;
 
-	fprintf(out,
-		"# Made of %lld answered flows. All other traffic%s is dropped:\n"
-		"# try it with `dfwctl policy apply --dry-run` and `dfwctl policy stage` first.\n",
-		made->flows, made->whole ? "" : " of the chosen vports");
-	if (!made->whole)
-		fputs("# Put this text before the rules of the active policy.\n", out);
+	fprintf(out, "# Made of %lld answered flows. All other traffic%s is dropped.\n",
+		made->flows, made->plan->all_vports ? "" : " of the selected vports");
+	if (made->plan->nr_rules_before)
+		fputs("# The existing rules above take precedence, whether they deny or allow.\n",
+		      out);
 	if (json_text(history, "since"))
 		fprintf(out, "# All hosts remember since %s.\n", json_text(history, "since"));
 	json_array_foreach (json_object_get(history, "notes"), i, item)
@@ -656,64 +723,51 @@ static void write_suggested_head(FILE *out, const struct suggestion_of_policy *m
 			made->gone);
 }
 
-/* Writes all after the groups. */
+/* Writes the rules, in a new tier unless they join an existing one. */
 static void write_suggested_tier(FILE *out, struct suggestion_of_policy *made)
 {
-	const char *key, *item;
-	json_t *value, *yes;
+	const bool new_tier = !made->plan->joins_tier;
 	char name[NAME_LEN];
+	const char *key;
+	json_t *rule;
 
-	json_object_foreach (made->services, key, value) {
-		const char *before = " { ";
-
-		fputs("service ", out);
-		write_suggested_name(out, key);
-		json_object_foreach (value, item, yes) {
-			fprintf(out, "%s%s", before, item);
-			before = ", ";
-		}
-		fputs(" }\n", out);
-	}
-	if (made->loose)
-		fputc('\n', out);
-	else
-		fprintf(out, "\ntier %s%s {\n", new_name(made, "tier", "seen", name),
+	if (new_tier)
+		fprintf(out, "tier %s%s {\n", new_name(made, "tier", "seen", name),
 			made->selection);
-	json_object_foreach (made->rules, key, value)
-		write_suggested_rule(out, made, value);
-	if (!made->whole)
-		fprintf(out, "\t%s: drop log%s\n", new_name(made, "rule", "rest", name),
-			made->loose ? made->selection : "");
-	fputs(made->whole   ? "}\ndefault in drop log\ndefault out drop log\n"
-	      : made->loose ? ""
-			    : "}\n",
-	      out);
+	json_object_foreach (made->rules, key, rule)
+		write_suggested_rule(out, made, rule);
+	if (!made->plan->all_vports)
+		fprintf(out, "\t%s: drop from " ALL_ADDRESSES " to " ALL_ADDRESSES " log%s\n",
+			new_name(made, "rule", "rest", name), new_tier ? "" : made->selection);
+	if (new_tier)
+		fputs("}\n", out);
 }
 
 /* Sets *result for an answer of flow-history. */
-static int write_suggestion(const struct dfw_context *context, const json_t *arguments,
-			    struct suggestion_of_policy *made, const json_t *history,
-			    json_t **result)
+static int write_suggestion(const struct dfw_context *context, struct suggestion_of_policy *made,
+			    const json_t *history, json_t **result)
 {
 	json_t *notes = json_object_get(history, "notes");
-	_cleanup_free_ char *head = NULL, *body = NULL, *selection = NULL;
+	_cleanup_free_ char *groups = NULL, *rules = NULL, *last = NULL, *selection = NULL;
+	_cleanup_json_ json_t *merged = NULL;
 	const json_t *vport;
-	size_t bytes[3], i;
-	_cleanup_fclose_ FILE *top = open_memstream(&head, &bytes[0]);
-	_cleanup_fclose_ FILE *out = made->groups = open_memstream(&body, &bytes[1]);
-	_cleanup_fclose_ FILE *chosen = open_memstream(&selection, &bytes[2]);
+	size_t bytes[4], i;
+	_cleanup_fclose_ FILE *groups_out = made->groups = open_memstream(&groups, &bytes[0]);
+	_cleanup_fclose_ FILE *rules_out = open_memstream(&rules, &bytes[1]);
+	_cleanup_fclose_ FILE *last_out = open_memstream(&last, &bytes[2]);
+	_cleanup_fclose_ FILE *chosen = open_memstream(&selection, &bytes[3]);
+	int r;
 
-	if (!top || !out || !chosen)
+	if (!groups_out || !rules_out || !last_out || !chosen)
 		return -ENOMEM;
 	json_array_foreach (made->vports, i, vport)
-		add_holder(made, vport, strcmp(json_text(history, "sum_by"), "group") == 0);
-	if (!write_selection(chosen, made, json_object_get(arguments, "ends")) && !made->whole)
+		add_holder(made, vport);
+	if (!write_selection(chosen, made) && !made->plan->all_vports)
 		return fail(-EINVAL, "the selection has no vport, and no %s%s with one",
 			    made->key ? "value of the tag " : "group", made->key ?: "");
 	if (fflush(chosen) != 0)
 		return -ENOMEM;
 	made->selection = selection;
-	made->loose = !made->whole && lacks_tiers(made->active);
 	take_active_names(made);
 	if (json_number(history, "more"))
 		json_array_append_new(notes, json_sprintf("%lld rows of the history were too many",
@@ -725,16 +779,24 @@ static int write_suggestion(const struct dfw_context *context, const json_t *arg
 					    "without those vports; their rules are comments",
 					    made->doubted));
 	note_stateless_rules(context, made->active, NULL, notes);
-	write_suggested_tier(out, made);
-	write_suggested_head(top, made, history);
-	if (fflush(top) != 0 || fflush(out) != 0)
+	write_suggested_head(rules_out, made, history);
+	write_suggested_tier(rules_out, made);
+	if (write_unsegmented(last_out, made) < 0 || fflush(groups_out) != 0 ||
+	    fflush(rules_out) != 0 || fflush(last_out) != 0)
 		return -ENOMEM;
-	*result =
-		json_pack("{s:I, s:s++, s:O, s:s, s:O, s:O, s:b}", "flows", made->flows, "text",
-			  head, "\n", body, "notes", notes, "sum_by", json_text(history, "sum_by"),
-			  "since", json_object_get(history, "since"), "hosts",
-			  json_object_get(history, "hosts"), "complete", !json_array_size(notes));
-	return *result ? 0 : -ENOMEM;
+	r = merge_suggestion(made->plan, &(struct suggested_texts){groups, rules, last}, &merged);
+	if (r < 0)
+		return r;
+	r = json_object_update_new(merged,
+				   json_pack("{s:I, s:O, s:s, s:O, s:O, s:b}", "flows", made->flows,
+					     "notes", notes, "sum_by", json_text(history, "sum_by"),
+					     "since", json_object_get(history, "since"), "hosts",
+					     json_object_get(history, "hosts"), "complete",
+					     !json_array_size(notes)));
+	if (r < 0)
+		return -ENOMEM;
+	*result = TAKE_PTR(merged);
+	return 0;
 }
 
 /* Runs policy-suggest. */
@@ -742,17 +804,15 @@ static int suggest_policy(const struct dfw_context *context, const json_t *argum
 			  json_t **result)
 {
 	_cleanup_json_ json_t *names = json_object(), *taken = json_object(),
-			      *services = json_object(), *rules = json_object(),
-			      *holders = json_object();
+			      *rules = json_object(), *holders = json_object();
 	_cleanup_json_ json_t *asked = json_copy((json_t *)arguments), *vports = NULL,
-			      *history = NULL;
-	_cleanup_policy_ struct policy *active = policy_enforced(context->instance, 0);
+			      *history = NULL, *active = NULL;
+	_cleanup_(merge_plan_free) struct merge_plan plan = {};
 	struct suggestion_of_policy made = {
-		.active = active,
-		.whole = !json_array_size(json_object_get(arguments, "ends")),
+		.plan = &plan,
+		.ends = json_object_get(arguments, "ends"),
 		.names = names,
 		.taken = taken,
-		.services = services,
 		.rules = rules,
 		.holders = holders,
 	};
@@ -765,17 +825,29 @@ static int suggest_policy(const struct dfw_context *context, const json_t *argum
 	r = read_flow_history(context, asked, WEEK_S, &history);
 	if (r < 0)
 		return r;
+	r = history_base(context->instance, &active);
+	if (r < 0)
+		return r;
+	r = merge_plan_make(bundle_meant(active), json_array_size(made.ends) == 0, &plan);
+	if (r < 0)
+		return r;
+	made.active = plan.policy;
+	made.by_group = strcmp(json_text(history, "sum_by"), "group") == 0;
 	made.vports = vports;
 	if (strncmp(json_text(history, "sum_by"), "tag:", 4) == 0)
 		made.key = json_text(history, "sum_by") + 4;
-	return write_suggestion(context, arguments, &made, history, result);
+	return write_suggestion(context, &made, history, result);
 }
 
 static const struct field suggest_arguments[] = {HISTORY_ARGUMENTS};
 
 static const struct field suggest_fields[] = {
 	{"flows", IS_INTEGER, "number of answered flows; one between two vports counts once"},
-	{"text", IS_STRING, "the policy; with \"ends\", a piece to put before the active policy"},
+	{"text", IS_STRING, "the active policy with the suggested rules, as a single file"},
+	{"main", IS_STRING, "the name of the main file in \"files\""},
+	{"files", IS_ARRAY, "the same policy, divided into the files of the active one"},
+	{"files[].name", IS_STRING, "a file's name"},
+	{"files[].text", IS_STRING, "its text"},
 	{"sum_by", IS_STRING, "how the groups were made; by default, by the most useful tag"},
 	COVERAGE_FIELDS(""),
 };

@@ -511,8 +511,14 @@ const struct command policy_suggest_command = {
 		"comment, too, if only a host without its vports reports the traffic. The first "
 		"lines name the gaps of the history; less than a week is one, unless --since is "
 		"given.\n"
-		"With --only the result is no whole policy. It has one tier that decides all "
-		"traffic of those vports, to be put before the tiers of the active policy.",
+		"The result is a whole policy. It keeps the groups, services and profiles of the "
+		"active one, and all rules up to the last that drops, rejects or limits traffic. "
+		"The suggested rules come after these and after the tiers of dfw-follow, so they "
+		"never open what a rule denies. They replace the remaining rules. `default allow` "
+		"becomes `default drop`, so a VM that fits no group is closed.\n"
+		"With --only the suggested rules apply to those vports alone, and no rule is "
+		"removed. If the default was to allow, a last tier keeps the other existing groups "
+		"open.",
 	.operation = "policy-suggest",
 	.run = run_policy_suggest,
 };

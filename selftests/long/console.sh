@@ -223,6 +223,17 @@ untiered() {
         press "Discard the draft" && apply_on a --wait 60 <"$TMP/strict"
 }
 it "a suggestion for one card fits into a policy without tiers" untiered
+keeps_denial() {
+    printf 'tier security { no: drop from vport app1 to vport db1 }\ndefault allow\n' |
+        apply_on a --wait 60 &&
+        view map && press "Select all" && press "Suggest rules" &&
+        holds "/tier security.*tier seen {.*default drop/s
+            .test(the('.CodeMirror').CodeMirror.getValue())" &&
+        press Apply button.primary && shows "on 3 hosts" && press Confirm &&
+        holds "!the('[role=timer]')" && barred "$APP1" && queries $((APP1 + 1)) &&
+        barred "$WEB1" && apply_on a --wait 60 <"$TMP/strict"
+}
+it "a suggestion follows an existing denial, and ends in a default that drops" keeps_denial
 
 MARKUP='<img/src=x/onerror=alert(1)><b>bold</b>'
 markup() {

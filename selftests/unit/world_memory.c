@@ -270,10 +270,13 @@ static bool dry_run_shows(const char *policy, const char *option, const char *wa
 
 #define PAYS "pay: allow out to fqdn \"*.example.org\" service tcp 443, 8443\n"
 
-/* Returns the last suggestion without the notes on stderr, which come first. */
-static const char *suggested_text(void)
+/* Returns the malloc'd text of a suggestion. */
+static char *suggested_text(const char *options)
 {
-	return strstr(printed, "# Made of") ?: "";
+	_cleanup_free_ char *command = host_text("-j policy suggest %s", options);
+	_cleanup_json_ json_t *result = does(command) ? json_within(printed) : NULL;
+
+	return strdup(json_text_or(result, "text", ""));
 }
 
 static void test_users(void)
@@ -307,17 +310,17 @@ static void test_users(void)
 		_cleanup_free_ char *text = NULL;
 
 		CHECK(shows("policy suggest", "group web { tag app=web }"));
-		text = strdup(suggested_text());
+		text = suggested_text("");
 		CHECK(or_show(has_words(text, "# 3 flows*allow from web to db service postgres") &&
 				      has_words(text, "allow in from office to db service rsync") &&
 				      has_words(text, "group office { 10.77.0.16/28 }") &&
 				      has_words(text, "to api.example.org service https") &&
-				      !strstr(text, "telnet"),
+				      !strstr(text, "service telnet"),
 			      "policy suggest"));
 		CHECK(dry_run_shows(text, "-j", "{'past':[]}"));
 		CHECK(shows("policy suggest --since 1d", "Made of 0 "));
 	}
-	TEST("a suggestion for some vports goes before the active policy, and binds only those")
+	TEST("a suggestion for some vports binds only those")
 	{
 		static const char *const actives[] = {OPEN, GROUPS "tier seen {\n" RULES
 								   "}\ndefault allow\n"};
@@ -327,14 +330,13 @@ static void test_users(void)
 
 			CHECK(enforces_everywhere(actives[i]) &&
 			      shows("policy suggest --only db", "applied-to tag app=db"));
-			text = host_text("%s%s", suggested_text(), actives[i]);
+			text = suggested_text("--only db");
 			CHECK(dry_run_shows(text, "-j", "{'past':[]}") &&
 			      enforces_everywhere(text));
 			CHECK(vm_calls_vm(3, 2, 5432) && !is_called(3, 2, 5433) &&
 			      is_called(2, 3, 5433));
 			/* A second suggestion takes no name of the first. */
-			CHECK(does("policy suggest --only db"));
-			twice = host_text("%s%s", suggested_text(), text);
+			twice = suggested_text("--only db");
 			CHECK(dry_run_shows(twice, "", ""));
 		}
 		CHECK(fails("policy suggest --only nobody", 2, "selection") &&
@@ -348,7 +350,7 @@ static void test_users(void)
 
 		CHECK(enforces_everywhere(active) &&
 		      shows("policy suggest --by group --only both", "applied-to both"));
-		text = host_text("%s%s", suggested_text(), active);
+		text = suggested_text("--by group --only both");
 		CHECK(dry_run_shows(text, "-j", "{'past':[]}") && enforces_everywhere(OPEN));
 	}
 }
@@ -745,7 +747,7 @@ static void test_features(void)
 	{
 		CHECK(calls(&(struct conversation){.vm = 3, .peer = 80, .peer_port = 9403}));
 		CHECK(shows("flow history --port 9403", "tcp 9403 unanswered"));
-		CHECK(does("policy suggest --since 1h") && !strstr(printed, "9403"));
+		CHECK(does("policy suggest --since 1h") && !strstr(printed, "tcp 9403"));
 	}
 	TEST("monitor mode's traffic is remembered as such, and gets a rule")
 	{

@@ -1,0 +1,50 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_SUGGESTION_MERGE_H
+#define DFW_SUGGESTION_MERGE_H
+
+/*
+ * Merges suggested rules into the texts of the active policy. The result has these properties:
+ *
+ *   - All rules up to the last one that can deny a packet stay unchanged, and come before the
+ *     suggested rules. So do the tiers of dfw-follow, which can get such a rule at any time. So a
+ *     suggestion never opens what an explicit rule denies, whatever the vports and the time.
+ *   - No default allows. A vport that no rule covers is closed.
+ *   - A suggestion for all vports replaces the remaining rules, which only allow or pass. A
+ *     suggestion for a selection goes before them, and the other vports keep their verdicts.
+ *   - Groups, services and profiles stay.
+ */
+
+#include "bundle.h"
+
+/* The active policy, and the position of the suggested rules in it. */
+struct merge_plan {
+	json_t *bundle;
+	struct policy *policy;
+	bool all_vports;
+	size_t nr_tiers_before; /* tiers that begin before the suggested rules */
+	size_t nr_rules_before;
+	bool joins_tier; /* the rules go into the last of those tiers, not into a new one */
+	bool untiered;	 /* that tier is the implicit one of rules outside any tier */
+};
+
+/* The parts of a suggestion, as whole lines of the policy language. */
+struct suggested_texts {
+	const char *groups;
+	const char *rules; /* a tier, or bare rules if the plan has `joins_tier` */
+	const char *last;  /* goes after all other rules; bare rules if the plan has `untiered` */
+};
+
+/* Fills in a zeroed plan for the bundle `active`. The caller frees the plan, also after an error.
+ * Returns 0, -ENOMEM, or -EINVAL by fail(). */
+int merge_plan_make(const json_t *active, bool all_vports, struct merge_plan *plan);
+/* Frees the plan's members. */
+void merge_plan_free(struct merge_plan *plan);
+/* Whether the merged policy still has the tier with this index. */
+bool merge_keeps_tier(const struct merge_plan *plan, size_t index);
+
+/* Sets *merged to {"main", "files", "text"}: the bundle with the suggestion, and the same policy as
+ * a single file. Returns 0, -ENOMEM, or -EINVAL by fail() if it exceeds a limit of the language. */
+int merge_suggestion(const struct merge_plan *plan, const struct suggested_texts *texts,
+		     json_t **merged);
+
+#endif

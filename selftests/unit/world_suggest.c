@@ -1,0 +1,393 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * Applies random policies, asks `policy suggest` for each, and compares the verdicts of both for a
+ * grid of packets. The grid includes VMs that are created only after the suggestion.
+ *
+ *	world_suggest [SEED [POLICIES]]
+ */
+#include "addr.h"
+#include "api/model/followed_files.h"
+#include "api/ops/history.h"
+#include "dfwd_ctl.h"
+#include "policy/analyse/lookup.h"
+#include "policy/language/model.h"
+
+#define INCLUDED_FILE "/etc/dfw/included.dfw"
+#define OUTSIDER      20
+#define UNUSED_PORT   23
+
+extern const struct operation operation_policy_follow;
+
+/* VM N has the address 10.77.0.N. The first five exist, and the first three have traffic. */
+#define EXISTING_VMS 5
+static const struct vm {
+	const char *name, *app, *env;
+	bool fits_a_group;
+} vms[] = {
+	{"vm1", "web", "prod", true},	    {"vm2", "db", "prod", true},
+	{"vm3", "web", "staging", true},    {"vm4", "idle", "prod", true},
+	{"vm5", NULL, "staging", true},	    {"vm6", "db", "staging", true},
+	{"vm7", "misspelt", "prod", false}, {"vm8", NULL, "prod", false},
+};
+#define NR_VMS ((int)ARRAY_SIZE(vms))
+
+static const struct connection {
+	int from, to;
+	uint16_t port;
+} recorded[] = {{1, 2, 5432}, {OUTSIDER, 1, 80}, {OUTSIDER, 2, 22},
+		{2, 3, 22},   {2, OUTSIDER, 80}, {1, 2, 21}};
+
+static unsigned int seed;
+/* How often each property was put to the test. */
+static struct {
+	unsigned int denied, recorded, unselected, closed;
+} covered;
+
+/* ---- Random policies ------------------------------------------------------------------------- */
+
+static size_t below(size_t limit)
+{
+	return (size_t)rand_r(&seed) % limit;
+}
+
+#define ONE_OF(...)        \
+	((const char *[]){ \
+		__VA_ARGS__}[below(sizeof((const char *[]){__VA_ARGS__}) / sizeof(char *))])
+
+static const char *random_end(void)
+{
+	return ONE_OF("any", "any", "tag env=staging", "tag env=prod", "tag app=db", "vport vm1",
+		      "10.77.0.20", "not tag app=web");
+}
+
+static void write_rules(FILE *out)
+{
+	static int number;
+
+	for (size_t left = below(4); left; left--)
+		fprintf(out, "%sr%d: %s%s from %s to %s%s%s%s", ONE_OF("", "\t", "# why }\n  "),
+			++number, ONE_OF("allow", "allow", "allow", "drop", "reject", "pass"),
+			ONE_OF("", "", " in", " out"), random_end(), random_end(),
+			ONE_OF("", " service ssh", " service tcp 80,\n 5432"),
+			ONE_OF("", "", " comment \"}#\"", " schedule \"sun\""),
+			ONE_OF("\n", "\n", "; ", " # allow\n"));
+}
+
+static void write_tiers(FILE *out, const char *prefix)
+{
+	for (size_t left = below(3); left; left--) {
+		fprintf(out, "tier %s-%zu%s {%s", prefix, left,
+			ONE_OF("", "", " applied-to tag env=prod"), ONE_OF("\n", " "));
+		write_rules(out);
+		fputs(ONE_OF("}\n", "}\n\n", "}; "), out);
+	}
+}
+
+/* Sets the tiers of a follower, mostly to none. */
+static bool follows_random_platform(void)
+{
+	_cleanup_json_ json_t *reply = NULL;
+	_cleanup_free_ char *text = NULL;
+	size_t bytes;
+	FILE *out = open_memstream(&text, &bytes);
+
+	if (below(4) == 0) {
+		fputs("group of-platform { 192.0.2.1 }\n", out);
+		write_tiers(out, "platform");
+	}
+	fclose(out);
+	return operation_call(&(struct dfw_context){.instance = "t"}, &operation_policy_follow,
+			      json_pack("{s:s, s:s, s:s, s:I}", "name", "f", "text", text,
+					"last_text", "", "base",
+					number_of("-j status", "generation")),
+			      &reply) == DFW_DONE;
+}
+
+static bool applies_random_policy(void)
+{
+	const char *defaults = ONE_OF("default allow\n", "default allow log\n",
+				      "default in reject\ndefault out allow\n",
+				      "default in allow; default out drop\n", "default drop\n");
+	const bool tiered = below(3), defaults_first = below(3) == 0;
+	FILE *main_file = fopen(POLICY_FILE, "we"), *included = fopen(INCLUDED_FILE, "we");
+
+	fprintf(main_file, "%s%s",
+		ONE_OF("", "group db { tag app=db }\n", "group web { 10.1.0.0/16 }\n"),
+		defaults_first ? defaults : "");
+	if (tiered) {
+		write_tiers(main_file, "seen");
+		write_tiers(included, "included");
+	} else {
+		write_rules(main_file);
+		write_rules(included);
+	}
+	fprintf(main_file, "%s%s", ONE_OF("", "", "include \"included.dfw\"\n"),
+		defaults_first ? "# no newline" : defaults);
+	fclose(main_file);
+	fclose(included);
+	if (!does("policy apply " POLICY_FILE))
+		return false;
+	if (below(8) == 0 && does("-j policy show") && !strstr(printed, "platform") &&
+	    !enforces(printed))
+		return false;
+	return follows_random_platform();
+}
+
+/* ---- Verdicts -------------------------------------------------------------------------------- */
+
+struct evaluator {
+	struct policy *policy;
+	struct compiled *compiled;
+};
+
+static void evaluator_free(struct evaluator *evaluator)
+{
+	compiled_free(evaluator->compiled);
+	policy_free(evaluator->policy);
+}
+
+static struct dfw_addr address_of(int number)
+{
+	_cleanup_free_ char *text = host_text("10.77.0.%d", number);
+	struct dfw_addr address;
+	uint32_t bits;
+
+	prefix_parse(text, &address, &bits);
+	return address;
+}
+
+/* Compiles the bundle as an apply over `active` would, with all timed rules in force. */
+static bool compiles(const json_t *bundle, const json_t *active, struct evaluator *evaluator)
+{
+	static struct policy_tag tags[NR_VMS][2];
+	static struct dfw_addr addresses[NR_VMS];
+	static struct policy_vport vports[NR_VMS];
+	_cleanup_json_ json_t *applied = bundle_with_followed(bundle, active);
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
+
+	for (int i = 0; i < NR_VMS; i++) {
+		tags[i][0] = (struct policy_tag){"env", vms[i].env};
+		tags[i][1] = (struct policy_tag){"app", vms[i].app};
+		addresses[i] = address_of(i + 1);
+		vports[i] = (struct policy_vport){.name = vms[i].name,
+						  .tags = tags[i],
+						  .nr_tags = vms[i].app ? 2 : 1,
+						  .addresses = &addresses[i],
+						  .nr_addresses = 1,
+						  .here = true};
+	}
+	return bundle_parse_texts(applied, &evaluator->policy, &errors) == 0 &&
+	       policy_compile(evaluator->policy, vports, NR_VMS, &evaluator->compiled, &errors) ==
+		       0;
+}
+
+struct probe {
+	int vm, peer;
+	enum dfw_direction direction;
+	uint16_t port;
+	bool routed; /* the local address is not the VM's own */
+};
+
+static const struct dfw_rule_info *verdict(const struct evaluator *evaluator,
+					   const struct probe *probe)
+{
+	const struct compiled *compiled = evaluator->compiled;
+	const struct compiled_ruleset *set =
+		&compiled->rulesets[compiled->vports[probe->vm - 1].ruleset[probe->direction]];
+	const struct policy_packet packet = {.local = address_of(probe->routed ? 99 : probe->vm),
+					     .remote = address_of(probe->peer),
+					     .local_is_own = !probe->routed,
+					     .protocol = IPPROTO_TCP,
+					     .source_port = 40000,
+					     .destination_port = probe->port};
+
+	return &set->rules[compiled_lookup(compiled, set, &packet)];
+}
+
+static bool is_recorded(const struct probe *probe)
+{
+	const int from = probe->direction == DFW_IN ? probe->peer : probe->vm;
+	const int to = probe->direction == DFW_IN ? probe->vm : probe->peer;
+
+	for (size_t i = 0; i < ARRAY_SIZE(recorded); i++)
+		if (recorded[i].from == from && recorded[i].to == to &&
+		    recorded[i].port == probe->port)
+			return !probe->routed;
+	return false;
+}
+
+/* Whether the rule is a follower's, or a denial or a follower's tier may come after it. */
+static bool precedes_denial(const struct policy *policy, uint32_t id, bool whole_tier)
+{
+	const struct rule *own = policy_rule_by_id(policy, id);
+
+	for (size_t i = 0; i < policy->tiers.nr; i++)
+		if (file_is_followed(policy->tiers.items[i]->place.file))
+			return true;
+	for (size_t i = 0; i < policy->nr_rules; i++) {
+		const struct rule *rule = policy->rules[i];
+		const bool denies =
+			rule->action == DFW_ACTION_DROP || rule->action == DFW_ACTION_REJECT;
+
+		if (denies && (rule->order > own->order || (whole_tier && rule->tier == own->tier)))
+			return true;
+	}
+	return false;
+}
+
+/* `only` is the selected value of the tag "app", or NULL for all vports. */
+static bool verdict_is_right(const struct evaluator *active, const struct evaluator *suggested,
+			     const char *only, const struct probe *probe)
+{
+	const struct dfw_rule_info *before = verdict(active, probe),
+				   *after = verdict(suggested, probe);
+	const struct vm *vm = &vms[probe->vm - 1];
+	const bool selected = !only || (vm->app && strcmp(vm->app, only) == 0);
+	const bool by_rule = !(before->flags & DFW_RULE_DEFAULT);
+
+	if (by_rule && before->action != DFW_ACTION_ALLOW) {
+		covered.denied++;
+		return CHECK(after->id == before->id && after->action == before->action);
+	}
+	if (!selected && (vm->fits_a_group || by_rule)) {
+		covered.unselected++;
+		return CHECK(after->action == before->action);
+	}
+	if (is_recorded(probe)) {
+		covered.recorded++;
+		return CHECK(after->action == DFW_ACTION_ALLOW);
+	}
+	if (vm->fits_a_group && probe->port != UNUSED_PORT)
+		return true; /* a suggested rule covers whole groups */
+	if (by_rule && precedes_denial(active->policy, before->id, only != NULL))
+		return true;
+	covered.closed++;
+	return CHECK(after->action != DFW_ACTION_ALLOW);
+}
+
+static bool verdicts_are_right(const json_t *active, const json_t *bundle, const char *only)
+{
+	static const int peers[] = {1, 2, 3, 6, 7, OUTSIDER, OUTSIDER + 1};
+	static const uint16_t ports[] = {22, 80, 5432, UNUSED_PORT};
+	_cleanup_(evaluator_free) struct evaluator before = {}, after = {};
+
+	if (!CHECK(compiles(active, active, &before) && compiles(bundle, active, &after)))
+		return false;
+	for (size_t n = 0; n < NR_VMS * ARRAY_SIZE(peers) * ARRAY_SIZE(ports) * 4; n++) {
+		const size_t ends = n / 4 / ARRAY_SIZE(ports);
+		const struct probe probe = {.routed = n & 1,
+					    .direction = n & 2 ? DFW_IN : DFW_OUT,
+					    .port = ports[n / 4 % ARRAY_SIZE(ports)],
+					    .vm = (int)(ends % NR_VMS) + 1,
+					    .peer = peers[ends / NR_VMS]};
+
+		if (!verdict_is_right(&before, &after, only, &probe)) {
+			printf("# vm%d, peer %d, port %u: %s, then %s\n", probe.vm, probe.peer,
+			       probe.port, verdict(&before, &probe)->name,
+			       verdict(&after, &probe)->name);
+			return false;
+		}
+	}
+	return true;
+}
+
+/* Checks both forms of a suggestion: dfwctl prints "text", and the console takes "files". Leaves
+ * the text in POLICY_FILE. */
+static bool suggests_safely(const char *only)
+{
+	_cleanup_free_ char *command =
+		host_text("-j policy suggest --by tag:app %s%s", only ? "--only " : "", only ?: "");
+	_cleanup_json_ json_t *active = NULL, *result = NULL, *single = NULL;
+	bool right;
+
+	if (history_base("t", &active) < 0 || !does(command))
+		return false;
+	result = json_within(printed);
+	single = bundle_of_text("suggested", json_incref(json_object_get(result, "text")));
+	right = verdicts_are_right(active, single, only) &&
+		verdicts_are_right(active, result, only);
+	return or_show(right, command) && writes(POLICY_FILE, json_text(result, "text"));
+}
+
+/* ---- Tests ----------------------------------------------------------------------------------- */
+
+static bool records(const struct connection *connection)
+{
+	struct conversation out = {
+		.vm = connection->from, .peer = connection->to, .peer_port = connection->port};
+	struct conversation in = {
+		.vm = connection->to, .peer = connection->from, .vm_port = connection->port};
+
+	if (connection->from != OUTSIDER &&
+	    !(segment(&out, false, TH_SYN, 0) && segment(&out, true, TH_SYN | TH_ACK, 0) &&
+	      segment(&out, false, TH_ACK, 0)))
+		return false;
+	in.peer_port = out.vm_port;
+	return connection->to == OUTSIDER || handshake(&in);
+}
+
+int main(int argc, char **argv)
+{
+	const int usual = check_quickly() ? 50 : 500;
+	const int policies = argc > 2 ? atoi(argv[2]) : usual;
+
+	seed = argc > 1 ? (unsigned int)atoi(argv[1]) : 1;
+	printf("# seed %u\n", seed);
+	host_begin();
+	TEST("traffic is recorded under an open policy")
+	{
+		CHECK(dfwd_start() && enforces("default allow\n"));
+		for (int i = 0; i < EXISTING_VMS; i++) {
+			_cleanup_free_ char *tags =
+				host_text("--tag env=%s%s%s", vms[i].env, vms[i].app ? ",app=" : "",
+					  vms[i].app ?: "");
+
+			CHECK(adds_vport(i + 1, tags));
+		}
+		for (size_t i = 0; i < ARRAY_SIZE(recorded); i++)
+			CHECK(records(&recorded[i]));
+	}
+	TEST("a helper is suggested only if there is no denial for it to bypass")
+	{
+		CHECK(shows("policy suggest --by tag:app", "to db service ftp"));
+		CHECK(enforces("no: drop service tcp 6379\ndefault allow\n"));
+		CHECK(shows("policy suggest --by tag:app", "to db service tcp 21"));
+	}
+	TEST("comments, reserved tags, profiles and limits stay")
+	{
+		static const char kept[] =
+			"# Our site\ngroup dfw-reserved { tag app=db }\nprofile default { "
+			"max-flows 999 }\ntier t { slow: allow in service ssh limit 1/minute }\n";
+
+		CHECK(enforces(kept) && does("policy suggest") &&
+		      or_show(strstr(printed, kept), "policy suggest"));
+	}
+	TEST("a suggestion for all vports replaces the previous one")
+	{
+		CHECK(enforces("default allow\n") && suggests_safely(NULL) &&
+		      does("policy apply " POLICY_FILE));
+		CHECK(suggests_safely(NULL) && !strstr(printed, "seen-2"));
+	}
+	TEST("applications are segmented one after the other")
+	{
+		CHECK(enforces("default allow\n") && suggests_safely("db") &&
+		      does("policy apply " POLICY_FILE));
+		CHECK(suggests_safely("web") && does("policy apply " POLICY_FILE));
+		CHECK(reaches(1, 2, 5432) && reaches(2, 3, 22) && !reaches(2, 3, UNUSED_PORT));
+		CHECK(does("vport set vm2 --tag app=misspelt") &&
+		      !reaches(OUTSIDER, 2, UNUSED_PORT));
+		CHECK(does("vport set vm2 --tag app=db,env=prod"));
+	}
+	TEST("denials stay, recorded traffic passes, and a VM that fits no group is closed")
+	{
+		for (int i = 0; i < policies; i++)
+			if (!CHECK(applies_random_policy() && suggests_safely(NULL) &&
+				   suggests_safely(ONE_OF("db", "web"))))
+				break;
+		printf("# verdicts: %u denied, %u recorded, %u unselected, %u closed\n",
+		       covered.denied, covered.recorded, covered.unselected, covered.closed);
+		CHECK(covered.denied && covered.recorded && covered.unselected && covered.closed);
+	}
+	host_remove();
+	return check_done();
+}
