@@ -101,12 +101,17 @@ int file_replace(const char *path, const void *data, size_t bytes)
 
 int file_read(const char *path, size_t longest, char **data, size_t *bytes)
 {
+	return file_read_flags(path, 0, longest, data, bytes);
+}
+
+int file_read_flags(const char *path, int flags, size_t longest, char **data, size_t *bytes)
+{
 	_cleanup_free_ char *content = NULL;
 	_cleanup_close_ int fd = -1;
 	struct stat stat;
 	size_t used = 0, size;
 
-	fd = open(path, O_RDONLY | O_CLOEXEC);
+	fd = open(path, O_RDONLY | O_CLOEXEC | flags);
 	if (fd < 0 || fstat(fd, &stat) < 0)
 		return -errno;
 	if (!S_ISREG(stat.st_mode))

@@ -35,6 +35,8 @@ int file_replace(const char *path, const void *data, size_t bytes);
 /* Reads a whole file; *data is malloc'd and NUL-terminated. -EFBIG: longer than `longest`.
  * A file of /proc tells no size, and only its first 4 KiB are read. */
 int file_read(const char *path, size_t longest, char **data, size_t *bytes);
+/* Like file_read(), with further flags for open(2). */
+int file_read_flags(const char *path, int flags, size_t longest, char **data, size_t *bytes);
 
 /* Returns the bytes that any user may still write to the file system of `path`. 0: it is full,
  * read-only or out of inodes, or it cannot be examined. */

@@ -188,7 +188,8 @@ static int start_kernel(struct dfwd *d)
 	int r = previous_settle(d->instance.name, d->instance.run_dir);
 
 	if (r == 0)
-		r = object_open(&d->object, d->instance.name, vports_fit, previous_finish);
+		r = object_open(&d->object, d->instance.name, PINS_LOCK, vports_fit,
+				previous_finish);
 	if (r == 0)
 		r = takeover_begin(&d->takeover);
 	if (r == 0)
@@ -314,6 +315,7 @@ int daemon_start(struct dfwd *d)
 	d->started_ns = d->realised.active_since_ns = monotonic_ns();
 	d->realised.untidy = true; /* the previous dfwd may not have tidied up */
 	d->cluster.link.fd = -1;
+	watchdog_wait_for_revert(&d->instance);
 	r = directory_make(d->instance.state_dir, 0711);
 	if (r < 0)
 		return fail_errno(r, "%s", d->instance.state_dir);
@@ -325,6 +327,7 @@ int daemon_start(struct dfwd *d)
 	if (r == 0)
 		r = start_devices(d);
 	if (r == 0) {
+		policies_record_revert(&d->policies);
 		rule_history_open(&d->vports);
 		rule_history_follow(&d->vports, d->realised.policy);
 	}
@@ -335,6 +338,80 @@ int daemon_start(struct dfwd *d)
 	refusal_forget(&d->instance);
 	early_block_update(&d->early_block);
 	become_ready(d);
+	return 0;
+}
+
+/* ---- In the commit-confirm watchdog ---------------------------------------------------------- */
+
+/* The part of a start that builds the kernel's tables. It attaches and serves nothing. */
+static int realise_saved_state(struct dfwd *d, const struct watchdog *watchdog)
+{
+	static const struct listening no_listeners[1];
+	const enum pins_access access_mode = watchdog->fenced ? PINS_FENCED : PINS_LOCK;
+	int r;
+
+	connect_parts(d);
+	object_hear_libbpf();
+	d->realised.untidy = true;
+	r = object_open(&d->object, d->instance.name, access_mode, vports_fit, previous_finish);
+	if (r == 0 && !d->object.reopened)
+		r = fail(-ESTALE, "the kernel has the datapath of another version");
+	if (r == 0)
+		r = hooks_init(&d->hooks, &d->object, d->instance.run_dir,
+			       d->instance.config.clsact);
+	if (r == 0)
+		r = realised_read(&d->realised);
+	if (r == 0)
+		r = events_open(&d->events, no_listeners);
+	if (r == 0)
+		r = vports_restore(&d->realised);
+	if (r == 0)
+		r = start_policy(d);
+	if (r < 0)
+		return r;
+	/* The deadline has passed, even if the time of day says otherwise. */
+	if (d->policies.store.confirm_ms)
+		d->policies.store.confirm_ms = 1;
+	vports_remove_strangers(&d->realised);
+	remote_vports_note_devices(&d->vports);
+	policies_tick(&d->policies);
+	return vports_realise(&d->realised);
+}
+
+int daemon_revert(struct dfwd *d, const struct watchdog *watchdog)
+{
+	struct instance *instance = &d->instance;
+	char state_dir[sizeof(instance->state_dir)];
+	int r;
+
+	strcpy(state_dir, instance->state_dir);
+	if (snprintf(instance->state_dir, sizeof(state_dir), "%s/" SNAPSHOT_DIRECTORY,
+		     instance->run_dir) >= (int)sizeof(state_dir))
+		return fail_errno(-ENAMETOOLONG, "%s", instance->run_dir);
+	instance->config = watchdog->snapshot.config;
+	log_set_level(LOG_CRIT); /* the journal may wait for the disk, too */
+	r = snapshot_write(&watchdog->snapshot, instance->state_dir);
+	if (r == 0)
+		r = realise_saved_state(d, watchdog);
+	directory_remove(instance->state_dir);
+	log_set_level(LOG_INFO);
+	if (r < 0)
+		return fail(r,
+			    "policy generation %u was not confirmed, but cannot be taken back: %s",
+			    watchdog->generation, failure_text(r));
+	if (watchdog->fenced) {
+		log_warning("dfwd hangs: the watchdog has reverted policy generation %u, and dfwd "
+			    "restarts as soon as it can",
+			    watchdog->generation);
+		return 0;
+	}
+	/* A dfwd that starts when this process exits must find the lock of the pins free. */
+	object_close(&d->object);
+	r = store_open(&d->policies.store, state_dir);
+	if (r < 0)
+		return r;
+	d->policies.store.active = watchdog->generation;
+	policies_record_revert(&d->policies);
 	return 0;
 }
 

@@ -184,7 +184,7 @@ static int give_up(struct dfwd *d, int error, int *lock)
 	const bool refused = refusal_lasts(&d->object, error);
 	/* The devices may be those of another dfwd. */
 	const bool ours = error != -EBUSY && namespace_is_ours(d->instance.name);
-	const bool blocks = ours && !d->once && guest_devices_any(&d->early_block.devices);
+	const bool blocks = ours && guest_devices_any(&d->early_block.devices);
 
 	if (d->object.load_log)
 		refusal_tell(&d->object, &d->instance, error);
@@ -232,7 +232,7 @@ static int serve_instance(struct dfwd *d)
 		r = locked < 0 ? fail_errno(locked, "%s", instance->run_dir) : daemon_start(d);
 	if (r < 0)
 		return give_up(d, r, &lock);
-	r = d->once ? 0 : daemon_run(d);
+	r = daemon_run(d);
 	daemon_stop(d);
 	return r;
 }
@@ -248,6 +248,8 @@ static int detach_instance(const struct instance *instance)
 		log_error("--detach is for a dead dfwd; while one runs, `dfwctl -i %s shutdown "
 			  "--detach` ends it and all filtering",
 			  instance->name);
+	if (r == 0)
+		watchdog_wait_for_revert(instance);
 	if (r == 0)
 		r = namespace_check(instance->name);
 	if (r == 0)
@@ -273,6 +275,14 @@ static int detach_instance(const struct instance *instance)
 	if (r == 0)
 		log_notice("detached: enforcement of instance %s has ended", instance->name);
 	return r;
+}
+
+static int run_watchdog(struct dfwd *d, const char *ticket)
+{
+	static struct watchdog watchdog;
+
+	watchdog = (struct watchdog){.instance = &d->instance, .ticket = ticket};
+	return watchdog_wait(&watchdog) ? daemon_revert(d, &watchdog) : 0;
 }
 
 int main(int argc, char **argv)
@@ -304,14 +314,9 @@ int main(int argc, char **argv)
 	if (r == 0)
 		r = set_directory(instance->state_dir, sizeof(instance->state_dir),
 				  arguments.state_dir, CONTROL_STATE_DIR, instance->name);
-	if (r == 0 && arguments.keep) {
-		if (!watchdog_wait(instance->name, instance->run_dir, instance->state_dir,
-				   arguments.keep))
-			return EXIT_SUCCESS;
-		d.once = true;
-	} else if (r == 0) {
-		watchdog_arguments(argc, argv);
-	}
+	if (r == 0 && arguments.keep)
+		return run_watchdog(&d, arguments.keep) < 0 ? EXIT_FAILURE : EXIT_SUCCESS;
+	watchdog_init(argc, argv);
 	if (r == 0)
 		r = check_privileges();
 	if (r == 0 && arguments.guard) {

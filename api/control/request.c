@@ -95,10 +95,8 @@ pid_t daemon_pid(const char *instance, enum daemon_id daemon)
 	return fd < 0 ? 0 : owner(fd);
 }
 
-/* Returns the daemon's CPU time in us, or 0 if it is unknown. */
-static int64_t daemon_worked_us(const char *instance, enum daemon_id daemon)
+int64_t process_cpu_us(pid_t pid)
 {
-	pid_t pid = daemon_pid(instance, daemon);
 	struct timespec time;
 	clockid_t clock;
 
@@ -196,7 +194,7 @@ static int wait_for_socket(const struct connection *to, short events, long limit
 			return -errno;
 		if (daemon_running(to->instance, to->daemon) == 0)
 			return -ECONNRESET;
-		worked = daemon_worked_us(to->instance, to->daemon);
+		worked = process_cpu_us(daemon_pid(to->instance, to->daemon));
 		if (daemon_hurry_ms || to->daemon != DFWD || !before || worked - before < BUSY_US)
 			waited += REPLY_SLICE_MS;
 	}

@@ -25,6 +25,8 @@ const char *daemon_name(enum daemon_id daemon);
 int daemon_running(const char *instance, enum daemon_id daemon);
 /* Returns the pid that the daemon has or last had, or 0. */
 pid_t daemon_pid(const char *instance, enum daemon_id daemon);
+/* Returns the CPU time of a process in microseconds, or 0 if it is unknown. */
+int64_t process_cpu_us(pid_t pid);
 
 /* Sends a request and waits for the whole *reply. Takes the reference of `arguments` (may be NULL).
  * Errors: -ECONNREFUSED: the daemon is not running; -ENOTCONN: connecting timed out; -ETIMEDOUT: no

@@ -57,12 +57,20 @@ static int activate_generation(struct policies *policies, struct new_generation 
 {
 	int r = store_place(new);
 
+	if (r == 0 && new->confirm_ms)
+		watchdog_start(policies->instance, new->number, new->confirm_ms);
 	if (r == 0)
 		r = revision_commit(revision);
 	if (r < 0) {
+		if (new->confirm_ms)
+			watchdog_cancel(policies->instance, new->number);
 		store_abort(&policies->store, new);
 		return r;
 	}
+	/* A cluster's generation may have the number of the one that it replaces. */
+	if (policies->store.confirm_ms &&
+	    (!new->confirm_ms || new->number != policies->store.active))
+		watchdog_cancel(policies->instance, policies->store.active);
 	applied->generation = new->number;
 	applied->vports = policies->realised->vports->nr;
 	applied->took = *revision_took(revision);
@@ -84,10 +92,8 @@ static void take_policy(struct policies *policies, struct policy **policy, const
 	groups_settle(policies->realised);
 	policies->looked = time(NULL);
 	report_policy(policies, cause, applied);
-	if (policies->store.confirm_ms) {
+	if (policies->store.confirm_ms)
 		store_prepare_end(&policies->store);
-		watchdog_start(policies->store.active, policies->store.confirm_ms);
-	}
 }
 
 static int begin_confirm(const json_t *given, json_t **bundle)
@@ -314,8 +320,23 @@ static void audit_revert(const struct policies *policies)
 		audit_append(policies->instance->name, entry);
 }
 
+void policies_record_revert(struct policies *policies)
+{
+	if (!policies->reverted)
+		return;
+	policies->reverted = false;
+	watchdog_cancel(policies->instance, policies->store.active);
+	log_notice("nobody has confirmed policy generation %u: the previous policy is active again",
+		   policies->store.active);
+	policies->store.end_unsaved = true;
+	if (store_save_end(&policies->store) < 0)
+		log_error("cannot record in %s that generation %u was not confirmed",
+			  policies->store.dir, policies->store.active);
+	audit_revert(policies);
+}
+
 /* The generation keeps its number but now means the previous texts, so each host reverts on its
- * own. A disk that cannot be written does not prevent that. */
+ * own. It writes nothing, since the disk may be full or stalled. */
 static int go_back(struct policies *policies)
 {
 	_cleanup_revision_ struct revision *revision = NULL;
@@ -325,7 +346,7 @@ static int go_back(struct policies *policies)
 	int r = store_load(&policies->store, policies->store.active, &saved);
 
 	if (r == 0) {
-		store_end_confirm(&policies->store, saved);
+		confirm_end(saved, time(NULL));
 		r = parse_bundle(saved, &policy, &errors);
 	}
 	if (r == 0) {
@@ -342,7 +363,6 @@ static int go_back(struct policies *policies)
 
 		policies->realised->policy = TAKE_PTR(policy);
 		policy_free(previous);
-		groups_settle(policies->realised);
 	} else {
 		leave_out_again(policies->realised);
 	}
@@ -363,9 +383,9 @@ void policies_tick(struct policies *policies)
 		return;
 	}
 	policies->store.confirm_ms = 0;
-	audit_revert(policies);
-	log_notice("nobody has confirmed policy generation %u: the previous policy is active again",
-		   generation);
+	policies->reverted = true;
+	policies_record_revert(policies);
+	groups_settle(policies->realised);
 	events_publish(policies->realised->events, EVENT_TOPIC_DAEMON, "policy",
 		       json_pack("{s:I, s:s}", "generation", (json_int_t)generation, "cause",
 				 "not confirmed"));
@@ -378,7 +398,7 @@ void policies_follow_time(struct policies *policies)
 	const bool set_back = now < policies->looked;
 
 	policies->looked = now;
-	store_retry_end(&policies->store);
+	store_save_end(&policies->store);
 	if (!realised->policy ||
 	    !(durations_watch(&policies->durations, policies->instance, realised->policy) ||
 	      set_back || now >= policy_next_time(realised->policy)) ||
@@ -397,16 +417,15 @@ static void resume_confirm(struct policies *policies, json_t *saved)
 {
 	policies->store.confirm_ms = commit_confirm_resume_ms(saved);
 	if (policies->store.confirm_ms > 1) {
-		watchdog_start(policies->store.active, policies->store.confirm_ms);
+		watchdog_start(policies->instance, policies->store.active,
+			       policies->store.confirm_ms);
 		return;
 	}
 	if (!policies->store.confirm_ms)
 		return;
 	policies->store.confirm_ms = 0;
-	log_notice("nobody has confirmed policy generation %u: the previous policy becomes active",
-		   policies->store.active);
-	store_end_confirm(&policies->store, saved);
-	audit_revert(policies);
+	confirm_end(saved, time(NULL));
+	policies->reverted = true;
 }
 
 /* ---- At a start ------------------------------------------------------------------------------ */

@@ -17,6 +17,7 @@ struct policies {
 	struct policy_store store;
 	struct durations durations;
 	int64_t looked; /* the time of the last policies_follow_time() */
+	bool reverted;	/* a commit-confirm has expired, and policies_record_revert() is due */
 	/* The cluster's next generation, ready to be flipped to. */
 	struct {
 		struct new_generation new; /* number 0: none */
@@ -47,6 +48,9 @@ bool policies_active(const struct policies *policies, const json_t *bundle,
 		     struct applied *applied);
 /* Reverts an unconfirmed policy (see bundle.h) at its deadline. */
 void policies_tick(struct policies *policies);
+/* If a commit-confirm has expired, writes that to the disk and the logs. Call it only once the
+ * kernel has the previous policy, since a write may hang. */
+void policies_record_revert(struct policies *policies);
 /* Called each second. Switches timed rules on and off, also if the clock has jumped. */
 void policies_follow_time(struct policies *policies);
 

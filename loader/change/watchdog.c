@@ -1,32 +1,75 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Starts and runs the process that reverts an unconfirmed policy for a dead or hung dfwd. */
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <signal.h>
 #include <spawn.h>
 #include <string.h>
 #include <sys/file.h>
-#include <fcntl.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
 #include <sys/wait.h>
 
+#include "api/control/request.h"
+#include "api/pins/view.h"
 #include "file.h"
-#include "watchdog.h"
 #include "loader/state/commit_confirm.h"
 #include "log.h"
-#include "api/pins/view.h"
+#include "watchdog.h"
 
-#define LOOK_MS	    1000 /* between checks that the commit-confirm still runs */
-#define PATIENCE_MS 2000 /* time for a running or restarting dfwd to revert */
-#define MAX_WORDS   32
+#define POLL_MS	     1000
+#define GRACE_MS     2000   /* the time that dfwd gets to revert by itself ... */
+#define BUSY_US	     100000 /* ... which is extended while it uses so much CPU time in it ... */
+#define GRACE_MAX_MS 30000  /* ... up to this limit */
+#define MAX_WORDS    32
+#define TICKET_LEN   64
+#define FENCE_SIGNAL SIGUSR2
+#define REVERT_LOCK  "revert.lock"
 
 static struct {
 	int argc;
 	char **argv;
 } own;
 
-void watchdog_arguments(int argc, char **argv)
+/* A watchdog is responsible for its generation as long as this file holds its ticket. */
+static const char *ticket_path(const struct instance *instance, uint32_t generation, char *path)
 {
+	snprintf(path, PATH_MAX, "%s/unconfirmed.%" PRIu32, instance->run_dir, generation);
+	return path;
+}
+
+/* ---- In dfwd --------------------------------------------------------------------------------- */
+
+static void restart_dfwd(int signal)
+{
+	(void)signal;
+	execv("/proc/self/exe", own.argv);
+	_exit(EXIT_FAILURE);
+}
+
+void watchdog_init(int argc, char **argv)
+{
+	/* Without SA_NODEFER the restarted dfwd would inherit the signal as blocked. */
+	const struct sigaction action = {.sa_handler = restart_dfwd, .sa_flags = SA_NODEFER};
+
 	own.argc = argc;
 	own.argv = argv;
+	sigaction(FENCE_SIGNAL, &action, NULL);
+	/* After a restart the process is named "exe". */
+	prctl(PR_SET_NAME, program_invocation_short_name, 0, 0, 0);
+}
+
+void watchdog_wait_for_revert(const struct instance *instance)
+{
+	char path[PATH_MAX];
+	_cleanup_close_ int lock =
+		open(run_dir_path(instance, REVERT_LOCK, path), O_RDONLY | O_CLOEXEC);
+
+	if (lock < 0 || flock(lock, LOCK_EX) < 0)
+		return;
+	/* A watchdog that was killed has left this behind. */
+	directory_remove(run_dir_path(instance, SNAPSHOT_DIRECTORY, path));
 }
 
 static int spawn(char **argv, pid_t *pid)
@@ -44,78 +87,158 @@ static int spawn(char **argv, pid_t *pid)
 	return -r;
 }
 
-void watchdog_start(uint32_t generation, uint64_t until_ms)
+void watchdog_start(const struct instance *instance, uint32_t generation, uint64_t until_ms)
 {
-	char option[] = "--" WATCHDOG_OPTION, value[48], *argv[MAX_WORDS + 3] = {};
+	char option[] = "--" WATCHDOG_OPTION, ticket[TICKET_LEN], *argv[MAX_WORDS + 3] = {};
 	int nr = own.argc < MAX_WORDS ? own.argc : MAX_WORDS, r;
+	char path[PATH_MAX];
 	pid_t pid;
 
 	if (!nr)
 		return;
 	memcpy(argv, own.argv, (size_t)nr * sizeof(*argv));
-	snprintf(value, sizeof(value), "%" PRIu32 ":%" PRIu64, generation, until_ms);
+	snprintf(ticket, sizeof(ticket), "%" PRIu32 ":%" PRIu64 ":%" PRIu64, generation, until_ms,
+		 boot_ms());
 	argv[nr] = option;
-	argv[nr + 1] = value;
+	argv[nr + 1] = ticket;
 	r = spawn(argv, &pid);
-	/* The watchdog forks at once, so this wait is short. */
+	/* The child exits when the watchdog is ready and has written its ticket. */
 	if (r == 0 && waitpid(pid, NULL, 0) < 0)
+		r = -errno;
+	if (r == 0 && access(ticket_path(instance, generation, path), F_OK) < 0)
 		r = -errno;
 	if (r < 0)
 		log_errno(r, "if dfwd dies now, the policy will not be rolled back");
 }
 
+void watchdog_cancel(const struct instance *instance, uint32_t generation)
+{
+	char path[PATH_MAX];
+
+	unlink(ticket_path(instance, generation, path));
+}
+
 /* ---- In the watchdog ------------------------------------------------------------------------- */
 
-static bool still_runs(const char *instance, const char *state_dir, uint32_t generation)
+/* Returns the process that holds dfwd's lock, or 0. */
+static pid_t running_dfwd(const struct instance *instance)
 {
-	_cleanup_free_ char *text = NULL;
+	char path[PATH_MAX], text[16] = "";
+	_cleanup_close_ int fd =
+		open(run_dir_path(instance, "dfwd.lock", path), O_RDONLY | O_CLOEXEC);
+	pid_t pid;
+
+	if (fd < 0 || read(fd, text, sizeof(text) - 1) <= 0)
+		return 0;
+	/* Check the pid first: probing the lock could make a starting dfwd give up. */
+	pid = (pid_t)strtol(text, NULL, 10);
+	if (pid <= 0 || kill(pid, 0) < 0 || flock(fd, LOCK_SH | LOCK_NB) == 0)
+		return 0;
+	return pid;
+}
+
+/* Whether the unconfirmed policy is in the kernel, or dfwd may still put it there. */
+static bool is_needed(struct watchdog *watchdog)
+{
+	const struct instance *instance = watchdog->instance;
+	_cleanup_free_ char *ticket = NULL;
+	struct dfw_revision active;
+	struct dfw_layout layout;
 	char path[PATH_MAX];
 	size_t bytes;
 
-	if (access(pin_path(instance, NULL, path), F_OK) < 0)
+	ticket_path(instance, watchdog->generation, path);
+	if (file_read(path, TICKET_LEN, &ticket, &bytes) < 0 ||
+	    strcmp(ticket, watchdog->ticket) != 0)
 		return false;
-	snprintf(path, sizeof(path), "%s/policy/active", state_dir);
-	return file_read(path, 64, &text, &bytes) == 0 && strtoul(text, NULL, 10) == generation;
-}
-
-static bool is_served(const char *run_dir)
-{
-	_cleanup_close_ int fd = -1;
-	char path[PATH_MAX];
-
-	snprintf(path, sizeof(path), "%s/dfwd.lock", run_dir);
-	fd = open(path, O_RDWR | O_CLOEXEC);
-	return fd >= 0 && flock(fd, LOCK_EX | LOCK_NB) < 0;
-}
-
-static void watchdog_sleep_ms(uint64_t ms)
-{
-	const struct timespec time = {(time_t)(ms / 1000), (long)(ms % 1000) * 1000000};
-
-	nanosleep(&time, NULL);
-}
-
-bool watchdog_wait(const char *instance, const char *run_dir, const char *state_dir,
-		   const char *value)
-{
-	uint32_t generation;
-	uint64_t until, now;
-
-	if (sscanf(value, "%" SCNu32 ":%" SCNu64, &generation, &until) != 2)
+	if (view_active(instance->name, &layout, &active) < 0)
 		return false;
-	if (daemon(0, 1) < 0)
-		log_errno(-errno, "if dfwd dies now, the policy will not be rolled back");
-	while ((now = boot_ms()) < until) {
-		watchdog_sleep_ms(until - now < LOOK_MS ? until - now : LOOK_MS);
-		if (!still_runs(instance, state_dir, generation))
-			return false;
+	if (active.generation == watchdog->generation) {
+		watchdog->was_active = true;
+		return true;
 	}
-	if (is_served(run_dir))
-		watchdog_sleep_ms(PATIENCE_MS);
-	if (is_served(run_dir) || !still_runs(instance, state_dir, generation))
+	if (!watchdog->was_active && running_dfwd(instance))
+		return true;
+	unlink(path);
+	return false;
+}
+
+/* Gives a running dfwd the chance to revert by itself, even if it was stopped by a signal. */
+static void wait_for_dfwd(struct watchdog *watchdog)
+{
+	for (long waited = 0; waited < GRACE_MAX_MS && is_needed(watchdog); waited += GRACE_MS) {
+		const pid_t pid = running_dfwd(watchdog->instance);
+		const int64_t before_us = process_cpu_us(pid);
+
+		if (!pid)
+			return;
+		kill(pid, SIGCONT);
+		sleep_ms(GRACE_MS);
+		if (process_cpu_us(pid) - before_us < BUSY_US)
+			return;
+	}
+}
+
+/* Keeps every dfwd away from the kernel. Returns false if there is nothing to revert any more. */
+static bool fence_dfwd(struct watchdog *watchdog)
+{
+	char path[PATH_MAX];
+	pid_t pid;
+	/* The lock is held until the process exits. */
+	const int lock = open(run_dir_path(watchdog->instance, REVERT_LOCK, path),
+			      O_RDONLY | O_CREAT | O_CLOEXEC, 0600);
+
+	if (lock < 0 || flock(lock, LOCK_EX) < 0) {
+		log_errno(-errno, "cannot revert the unconfirmed policy: %s", path);
 		return false;
-	log_notice("dfwd does not run, and nobody has confirmed policy generation %" PRIu32
-		   ": taking it back",
-		   generation);
+	}
+	if (!is_needed(watchdog))
+		return false;
+	pid = running_dfwd(watchdog->instance);
+	watchdog->fenced = pid && tgkill(pid, pid, FENCE_SIGNAL) == 0;
+	return true;
+}
+
+/* Reads all that the revert needs from the disk, including the program itself, and detaches. */
+static int become_ready(struct watchdog *watchdog)
+{
+	char path[PATH_MAX];
+	int r = snapshot_update(&watchdog->snapshot, watchdog->instance, watchdog->generation);
+
+	if (r < 0)
+		return r;
+	mlockall(MCL_CURRENT);
+	r = file_replace(ticket_path(watchdog->instance, watchdog->generation, path),
+			 watchdog->ticket, strlen(watchdog->ticket));
+	if (r < 0)
+		return r;
+	if (daemon(1, 1) < 0)
+		return -errno;
+	mlockall(MCL_CURRENT); /* a child inherits no memory locks */
+	return 0;
+}
+
+bool watchdog_wait(struct watchdog *watchdog)
+{
+	uint64_t until_ms;
+	int r;
+
+	if (sscanf(watchdog->ticket, "%" SCNu32 ":%" SCNu64, &watchdog->generation, &until_ms) != 2)
+		return false;
+	r = become_ready(watchdog);
+	if (r < 0) {
+		log_errno(r, "the commit-confirm watchdog cannot start");
+		return false;
+	}
+	while (boot_ms() < until_ms || !watchdog->was_active) {
+		sleep_ms(POLL_MS);
+		if (!is_needed(watchdog))
+			return false;
+		snapshot_update(&watchdog->snapshot, watchdog->instance, watchdog->generation);
+	}
+	wait_for_dfwd(watchdog);
+	if (!is_needed(watchdog) || !fence_dfwd(watchdog))
+		return false;
+	snapshot_update(&watchdog->snapshot, watchdog->instance, watchdog->generation);
 	return true;
 }

@@ -5,24 +5,52 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "loader/state/snapshot.h"
+
 /*
- * The watchdog reverts an unconfirmed policy even if dfwd dies. It is a separate process: dfwd with
- * one more option. If no dfwd serves the instance at the deadline, the watchdog runs as dfwd just
- * long enough to restore the previous policy. It exits early if another generation is active or
- * enforcement has ended.
+ * The commit-confirm watchdog reverts an unconfirmed policy if dfwd is dead or hangs at the
+ * deadline. It is a separate process: dfwd with one more option.
+ *
+ * Invariants:
+ *   - The watchdog runs before the kernel gets the policy, which may cut off the host's storage.
+ *   - It does not wait for the disk before the revert: it works from a snapshot of dfwd's files.
+ *   - dfwd and the watchdog never change the kernel at the same time. A process that is stuck in a
+ *     write cannot be killed, and keeps its locks. So the watchdog fences dfwd with a signal
+ *     instead. Its handler is the next code that dfwd's main thread runs, and restarts dfwd. A
+ *     starting dfwd waits for the watchdog, and then reads the kernel's state as after a crash.
  */
 #define WATCHDOG_OPTION "keep-trial"
 
-/* Saves the command line, which the watchdog gets with its option added. `argv` must stay valid. */
-void watchdog_arguments(int argc, char **argv);
+/* ---- In dfwd --------------------------------------------------------------------------------- */
 
-/* Starts the watchdog. `until_ms` is by boot_ms(). Errors are only logged, since dfwd also watches
- * the deadline. */
-void watchdog_start(uint32_t generation, uint64_t until_ms);
+/* Saves the command line, and installs the handler that restarts dfwd with it. Call it before dfwd
+ * takes its lock. `argv` must stay valid. */
+void watchdog_init(int argc, char **argv);
 
-/* In the watchdog, waits for the deadline in the option's value. Returns true if the watchdog must
- * revert the policy. */
-bool watchdog_wait(const char *instance, const char *run_dir, const char *state_dir,
-		   const char *value);
+/* Waits while a watchdog is reverting. Call it with dfwd's lock, before the pins are opened. */
+void watchdog_wait_for_revert(const struct instance *instance);
+
+/* Starts a watchdog for a generation that is on disk, and replaces any earlier one of it.
+ * `until_ms` is by boot_ms(). Errors are only logged, since dfwd also watches the deadline. */
+void watchdog_start(const struct instance *instance, uint32_t generation, uint64_t until_ms);
+
+/* Ends the watchdog of a generation whose unconfirmed policy is no longer in the kernel. */
+void watchdog_cancel(const struct instance *instance, uint32_t generation);
+
+/* ---- In the watchdog ------------------------------------------------------------------------- */
+
+struct watchdog {
+	const struct instance *instance;
+	const char *ticket; /* the value of WATCHDOG_OPTION */
+	uint32_t generation;
+	bool was_active; /* the kernel has had the generation */
+	bool fenced;	 /* dfwd hangs, and restarts as soon as it can run */
+	struct snapshot snapshot;
+};
+
+/* Detaches from dfwd and waits for the deadline; `instance` and `ticket` must be set. Returns true
+ * if the caller must revert the policy. The snapshot is current then, and no dfwd changes the kernel
+ * until this process exits. */
+bool watchdog_wait(struct watchdog *watchdog);
 
 #endif

@@ -479,7 +479,7 @@ static int open_skeleton(struct object *object)
 	return 0;
 }
 
-int object_open(struct object *object, const char *instance,
+int object_open(struct object *object, const char *instance, enum pins_access access_mode,
 		bool (*maps_fit)(const struct object *object),
 		int (*finish_previous)(const struct object *object))
 {
@@ -493,9 +493,11 @@ int object_open(struct object *object, const char *instance,
 				  .previous = NO_PROGRAMS,
 				  .grace = -1,
 				  .grace_inner = -1};
-	r = pins_lock_or_make(instance, &object->lock);
-	if (r < 0)
-		return r;
+	if (access_mode == PINS_LOCK) {
+		r = pins_lock_or_make(instance, &object->lock);
+		if (r < 0)
+			return r;
+	}
 	object->reopened = access(pin_path(instance, NULL, path), F_OK) == 0;
 	object->unfinished = !object->reopened;
 

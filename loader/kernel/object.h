@@ -114,6 +114,11 @@ int log_from_library(const char *prefix, const char *format, va_list arguments);
 /* Returns 0, or -ENODEV (logged) if no bpffs is mounted. */
 int object_check_bpffs(void);
 
+enum pins_access {
+	PINS_LOCK,   /* take the lock of the pins, and fail if another process holds it */
+	PINS_FENCED, /* the caller has made sure that the lock's holder no longer uses them */
+};
+
 /*
  * Loads the programs. Reuses the instance's pinned maps if they exist; otherwise creates and pins
  * new ones. Call object_check_bpffs first.
@@ -122,7 +127,7 @@ int object_check_bpffs(void);
  * `finish_previous` (see previous_finish) is called before they are set aside. Attaches nothing,
  * and changes nothing else that packets see. Errors are logged.
  */
-int object_open(struct object *object, const char *instance,
+int object_open(struct object *object, const char *instance, enum pins_access access_mode,
 		bool (*maps_fit)(const struct object *object),
 		int (*finish_previous)(const struct object *object));
 void object_close(struct object *object);

@@ -55,7 +55,6 @@ struct dfwd {
 	struct memory_asker asker; /* the sender of the request that is being served */
 	uint64_t started_ns;
 	bool stop;
-	bool once; /* start, apply due changes, and exit: see <watchdog.h> */
 	struct loop loop;
 	int64_t stop_ms; /* when to exit; leaves time for the last reply */
 	int64_t tick_ms; /* when the next tick is due */

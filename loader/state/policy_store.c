@@ -132,28 +132,24 @@ static bool use_spare(const struct policy_store *store, const json_t *saved)
 	       rename(spare, generation_path(store, store->active, path)) == 0;
 }
 
-void store_end_confirm(struct policy_store *store, json_t *saved)
+int store_save_end(struct policy_store *store)
 {
-	const bool told = store->end_unsaved;
+	_cleanup_json_ json_t *saved = NULL;
 	char path[PATH_MAX];
 	int r;
 
+	if (!store->end_unsaved)
+		return 0;
+	r = store_load(store, store->active, &saved);
+	if (r < 0)
+		return r;
 	confirm_end(saved, time(NULL));
 	r = write_saved(generation_path(store, store->active, path), saved);
-	store->end_unsaved = r < 0 && !use_spare(store, saved);
-	if (!store->end_unsaved)
-		unlink(spare_path(store, path));
-	else if (!told)
-		log_errno(r, "cannot record in %s that generation %u was not confirmed", store->dir,
-			  store->active);
-}
-
-void store_retry_end(struct policy_store *store)
-{
-	_cleanup_json_ json_t *saved = NULL;
-
-	if (store->end_unsaved && store_load(store, store->active, &saved) == 0)
-		store_end_confirm(store, saved);
+	if (r < 0 && !use_spare(store, saved))
+		return r;
+	store->end_unsaved = false;
+	unlink(spare_path(store, path));
+	return 0;
 }
 
 /* ---- A new generation ------------------------------------------------------------------------ */

@@ -83,9 +83,8 @@ int store_load(const struct policy_store *store, uint32_t generation, json_t **b
 /* Writes beside the active, unconfirmed generation the file that will record its end. So a disk
  * that fills meanwhile needs only a rename. */
 void store_prepare_end(const struct policy_store *store);
-/* Records in `saved`, the active generation, and on disk that its commit-confirm has ended. If the
- * disk refuses, store_retry_end() tries again. */
-void store_end_confirm(struct policy_store *store, json_t *saved);
-void store_retry_end(struct policy_store *store);
+/* While `end_unsaved` is set, tries to record on disk that the active generation's commit-confirm
+ * has ended. Returns 0 or a negative errno. */
+int store_save_end(struct policy_store *store);
 
 #endif
