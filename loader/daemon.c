@@ -18,6 +18,7 @@
 #include "loader/change/learn.h"
 #include "loader/change/moves.h"
 #include "loader/change/policies.h"
+#include "loader/change/recovery.h"
 #include "loader/change/remote_vports.h"
 #include "loader/change/staged_policy.h"
 #include "loader/change/sweep.h"
@@ -206,6 +207,8 @@ static int start_vports(struct dfwd *d)
 		return r;
 	moves_find_returned(&d->vports);
 	r = takeover_hold(&d->takeover);
+	if (r == 0)
+		r = recovery_hold_vports(&d->vports);
 	if (r < 0)
 		return r;
 	vports_remove_strangers(&d->realised);
@@ -488,6 +491,7 @@ static void handle_tick(struct dfwd *d)
 	trace_tick();
 	log_tell_left_out();
 	moves_tick(&d->vports);
+	recovery_tick(&d->vports);
 	remote_vports_tick(&d->editor);
 	own_host_tick(&d->own_host, &d->editor);
 	groups_tick(&d->realised);
@@ -606,6 +610,7 @@ void daemon_stop(struct dfwd *d)
 	departed_free(&d->vports.departed);
 	list_file_forget(&d->vports.file);
 	json_decref(d->vports.news.gone);
+	json_decref(d->vports.restored);
 	members_sync(&d->realised.members);
 	listed_close(&d->realised.lists);
 	members_close(&d->realised.members);

@@ -2,6 +2,7 @@
 #include <errno.h>
 
 #include "sync/core.h"
+#include "sync/hash.h"
 
 /* Queries about other hosts: members, host entries, and the owners of vports. */
 
@@ -139,6 +140,7 @@ int sync_vport_find(const struct sync *sync, struct uuid id, struct sync_vport *
 	*found = (struct sync_vport){.vport = id,
 				     .host = owner->origin->host,
 				     .epoch = owner->epoch,
+				     .version = owner->version,
 				     .description = entry_value(owner),
 				     .duplicate = find_duplicate(sync, owner),
 				     .ended = registry_ended(&sync->registry, id) > owner->epoch &&
@@ -169,6 +171,53 @@ void sync_each_vport(const struct sync *sync,
 				each(data, &vport);
 		}
 	}
+}
+
+void sync_each_vport_of(const struct sync *sync, uint32_t host,
+			void (*each)(void *data, const struct sync_vport *vport), void *data)
+{
+	const struct origin *origin = registry_origin(&sync->registry, host);
+
+	for (size_t i = 0; origin && i < origin->nr; i++) {
+		const struct entry *entry = origin->entries[i];
+		const struct sync_vport vport = {.vport = entry->id,
+						 .host = host,
+						 .epoch = entry->epoch,
+						 .version = entry->version,
+						 .description = entry_value(entry)};
+
+		if (entry->kind == ENTRY_VPORT && !entry->deleted)
+			each(data, &vport);
+	}
+}
+
+uint64_t sync_vport_epoch(const struct sync *sync, struct uuid vport)
+{
+	const struct entry *owner = registry_owner(&sync->registry, vport);
+
+	return owner ? owner->epoch : 0;
+}
+
+uint64_t sync_version(const struct sync *sync, uint32_t host)
+{
+	const struct origin *origin = registry_origin(&sync->registry, host);
+
+	return origin ? origin->known : 0;
+}
+
+static void add_to_checksum(void *data, const struct sync_vport *vport)
+{
+	struct sync_origin *origin = data;
+
+	origin->checksum = sync_hash_mix(origin->checksum ^ vport->version);
+}
+
+struct sync_origin sync_origin(const struct sync *sync, uint32_t host)
+{
+	struct sync_origin origin = {.version = sync_version(sync, host)};
+
+	sync_each_vport_of(sync, host, add_to_checksum, &origin);
+	return origin;
 }
 
 bool sync_in_step(const struct sync *sync)

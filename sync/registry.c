@@ -367,6 +367,8 @@ static int apply_entry(struct registry *registry, struct origin *origin,
 
 int registry_overtake(struct registry *registry, uint64_t version)
 {
+	if (registry->withheld)
+		return 0;
 	/* Another start with our incarnation has written it. */
 	if (version <= registry->base_version && version >> 32 == registry->base_version >> 32)
 		registry->overtaken = true;
@@ -530,7 +532,8 @@ static int write_own(struct registry *registry, struct entry_record *record)
 		entry_remove(registry, old);
 	registry->last_version = own->known = record->version;
 	registry->news = true;
-	gossip_tell(registry->gossip, &entry->rumour);
+	if (!registry->withheld)
+		gossip_tell(registry->gossip, &entry->rumour);
 	registry->changed(registry->data, entry);
 	return 0;
 }
@@ -633,16 +636,44 @@ int registry_init(struct registry *registry, struct gossip *gossip, uint32_t hos
 	return registry->own ? 0 : -ENOMEM;
 }
 
+static void origin_free(struct origin *origin)
+{
+	for (size_t i = 0; i < origin->nr; i++)
+		free(origin->entries[i]);
+	free(origin->entries);
+	free(origin);
+}
+
+int registry_withhold(struct registry *registry)
+{
+	struct origin *own = calloc(1, sizeof(*own));
+
+	if (!own)
+		return -ENOMEM;
+	own->host = registry->own->host;
+	registry->own = own;
+	registry->withheld = true;
+	return 0;
+}
+
+void registry_reclaim(struct registry *registry)
+{
+	const size_t at = hostmap_lower(&registry->origins, registry->own->host);
+	struct origin *former = registry->origins.things[at];
+
+	while (former->nr)
+		entry_remove(registry, former->entries[former->nr - 1]);
+	origin_free(former);
+	registry->origins.things[at] = registry->own;
+	registry->withheld = false;
+}
+
 void registry_free(struct registry *registry)
 {
-	for (size_t i = 0; i < registry->origins.nr; i++) {
-		struct origin *origin = registry->origins.things[i];
-
-		for (size_t j = 0; j < origin->nr; j++)
-			free(origin->entries[j]);
-		free(origin->entries);
-		free(origin);
-	}
+	for (size_t i = 0; i < registry->origins.nr; i++)
+		origin_free(registry->origins.things[i]);
+	if (registry->withheld)
+		origin_free(registry->own);
 	hostmap_free(&registry->origins);
 	free(registry->buckets);
 }

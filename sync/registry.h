@@ -53,6 +53,9 @@ struct registry {
 	struct gossip *gossip;
 	struct hostmap origins;
 	struct origin *own;
+	/* `own` is neither in `origins` nor told to other hosts. In its place are the entries that
+	 * this host has published before, as other hosts relay them. */
+	bool withheld;
 	bool overtaken; /* other hosts had versions of ours that this start has not written */
 	uint64_t base_version; /* this start's versions are above it */
 	uint64_t last_version; /* given to an entry of this host */
@@ -71,6 +74,11 @@ struct registry {
 int registry_init(struct registry *registry, struct gossip *gossip, uint32_t host,
 		  uint64_t base_version);
 void registry_free(struct registry *registry);
+
+/* Sets `withheld`, before any entry is written. Returns 0 or -ENOMEM. */
+int registry_withhold(struct registry *registry);
+/* Drops the earlier entries, and puts `own` in their place. A rebase must follow. */
+void registry_reclaim(struct registry *registry);
 
 /* Write or delete an entry of this host. They return 0, -EMSGSIZE or -ENOMEM. Deleting a missing
  * entry is not an error. */

@@ -21,6 +21,9 @@ int sync_restore(struct sync *sync, const struct ledger *ledger)
 	vport = vport_get(sync, ledger->vport);
 	if (!vport)
 		return -ENOMEM;
+	/* A restored host may have become a replica host before it reads its ledger. */
+	if (vport->role != VPORT_NONE)
+		return 0;
 	vport->role = (uint8_t)ledger->role;
 	vport->epoch = vport->fence = ledger->epoch;
 	vport->move.peer = ledger->peer;
@@ -414,7 +417,7 @@ static void entry_changed(void *data, const struct entry *entry)
 
 	if (entry->kind == ENTRY_VPORT && sync->env->vport_changed)
 		sync->env->vport_changed(sync->env->data, entry->id);
-	if (entry->origin == sync->registry.own)
+	if (entry->origin->host == sync->config.host)
 		return;
 	switch (entry->kind) {
 	case ENTRY_VPORT:
@@ -597,7 +600,8 @@ struct sync *sync_new(const struct sync_config *config, const struct sync_env *e
 	sync->now = sync->wall = sync->ticked = now;
 	gossip_init(&sync->gossip, env);
 	if (registry_init(&sync->registry, &sync->gossip, config->host,
-			  (uint64_t)config->incarnation << 32 | config->base_version)) {
+			  (uint64_t)config->incarnation << 32 | config->base_version) ||
+	    (config->restored && registry_withhold(&sync->registry))) {
 		registry_free(&sync->registry);
 		free(sync);
 		return NULL;
@@ -646,6 +650,12 @@ int sync_start(struct sync *sync)
 	return 0;
 }
 
+void sync_reclaim_entries(struct sync *sync)
+{
+	registry_reclaim(&sync->registry);
+	sync->started = false;
+}
+
 int sync_certificate(struct sync *sync, struct slice certificate)
 {
 	int r = registry_put(&sync->registry, ENTRY_CERTIFICATE, (struct uuid){0}, 0, certificate);
@@ -656,6 +666,8 @@ int sync_certificate(struct sync *sync, struct slice certificate)
 
 void sync_leave(struct sync *sync)
 {
+	if (sync->registry.withheld)
+		registry_reclaim(&sync->registry);
 	if (registry_retire(&sync->registry))
 		sync->counters.no_memory++;
 	members_leave(&sync->members);

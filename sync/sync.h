@@ -29,6 +29,7 @@ struct sync_config {
 	uint64_t replica_capacity; /* most flows that this host keeps for others */
 	bool writer;		   /* this host writes the policy, in the local store */
 	bool shared_store;	   /* the manifest is in a store that all hosts share (S1-S5) */
+	bool restored; /* publish nothing, and take no vport, until sync_reclaim_entries() */
 };
 
 /* Counters since the start. Every drop and refusal shows here. */
@@ -77,6 +78,9 @@ int sync_restore(struct sync *sync, const struct ledger *ledger);
 int sync_certificate(struct sync *sync, struct slice certificate);
 /* Call it after all vports are added. Publishes them, and voids the entries of earlier starts. */
 int sync_start(struct sync *sync);
+/* For a core that was made with `restored`: forgets the entries that other hosts have kept of this
+ * one. Go on as with a new core: sync_restore, sync_vport_add, sync_start. */
+void sync_reclaim_entries(struct sync *sync);
 
 void sync_tick(struct sync *sync, int64_t now_ms);
 int64_t sync_next(const struct sync *sync);
@@ -107,6 +111,7 @@ struct sync_vport {
 	struct uuid vport;
 	uint32_t host;
 	uint64_t epoch;
+	uint64_t version; /* the entry's; its high half counts the starts of its host */
 	struct slice description;
 	uint32_t duplicate; /* another host on which the VM runs too (O3); 0: none */
 	bool contested;	    /* another host has an entry for it, or a tombstone */
@@ -118,6 +123,19 @@ int sync_vport_find(const struct sync *sync, struct uuid vport, struct sync_vpor
 /* Calls `each` with the owner's entry of every vport in the registry, local ones too. */
 void sync_each_vport(const struct sync *sync,
 		     void (*each)(void *data, const struct sync_vport *vport), void *data);
+/* Calls `each` with every vport entry of one host, whoever owns the vport now. */
+void sync_each_vport_of(const struct sync *sync, uint32_t host,
+			void (*each)(void *data, const struct sync_vport *vport), void *data);
+/* Returns the highest epoch in which a host has an entry for the vport, or 0. */
+uint64_t sync_vport_epoch(const struct sync *sync, struct uuid vport);
+/* Returns the version up to which all entries of the host are here, or 0. */
+uint64_t sync_version(const struct sync *sync, uint32_t host);
+/* Sums up a host's entries. Two hosts with the same vport entries of it get the same result. */
+struct sync_origin {
+	uint64_t version;
+	uint64_t checksum;
+};
+struct sync_origin sync_origin(const struct sync *sync, uint32_t host);
 /* Has another host had the same members and registry since this start? */
 bool sync_in_step(const struct sync *sync);
 /* -ENOENT: the host's entry has not arrived. */

@@ -17,7 +17,8 @@
  *                  generation, the highest number ever, and the policy's name in the cluster (its
  *                  hash). Descriptors: the maps changes and change_losses, the program exchange,
  *                  the maps exchange and tombstones (see <dfw/change.h>, <dfw/exchange.h>,
- *                  <dfw/tombstone.h>). This is the first packet.
+ *                  <dfw/tombstone.h>). This is the first packet. "restored": dfwd holds the vports
+ *                  of a backup until recovery-end.
  *   vports         memfd: an array of all vports, at hello. Each has the
  *                  keys of VPORT_FIELDS (api/model/vport.h), and "name", "uuid", "epoch",
  *                  "learned", "slot", "maps", "attached", "ready", "held", "seen", "late", "asks",
@@ -65,6 +66,10 @@
  *   port-release   {"uuid", "host"}: removes the vport. "host" is its new owner; the vport stays
  *                  in its groups as a vport of that host. While its device exists, the vport is
  *                  only held, emptied and marked "released"
+ *   recovery-vports memfd: {"vports": [this host's, as published after its backup], "unknown":
+ *                  [uuid of a vport that no host has]} -> memfd: {"failures": [sentence],
+ *                  "reported": no notice of a change is outstanding}
+ *   recovery-end   memfd: [sentence], for the report. The vports may be activated from now on
  *   audit          memfd: {"entries"}, for the audit log
  *   operation      memfd: a request as in <control.h>, of another host -> memfd: the reply
  */

@@ -191,6 +191,20 @@ static const struct field inherit_arguments[] = {
 const struct operation operation_policy_inherit = {
 	.name = "policy-inherit", ARGUMENTS(inherit_arguments), .runner = IN_DFWSYNCD};
 
+static const struct field compare_arguments[] = {
+	{"origin", IS_INTEGER | REQUIRED, "the id of the restored host"},
+};
+
+/* Tells a restored host which of its registry entries this host has. */
+const struct operation operation_recovery_compare = {.name = "recovery-compare",
+						     ARGUMENTS(compare_arguments),
+						     .asker = ANY_HOST,
+						     .runner = IN_DFWSYNCD};
+
+/* For `restore --force`: a restored host stops waiting for the other hosts. */
+const struct operation operation_recovery_force = {
+	.name = "recovery-force", .writes = true, .runner = IN_DFWSYNCD};
+
 static const struct field sync_counters_fields[] = {
 	{"network", IS_OBJECT, "object: counters of sessions and messages between hosts"},
 	{"core", IS_OBJECT,

@@ -9,6 +9,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <ftw.h>
+#include <poll.h>
 #include <sodium.h>
 #include <stdio.h>
 #include <string.h>
@@ -16,20 +17,27 @@
 
 #include "api/control/control.h"
 #include "api/control/request.h"
+#include "api/model/group_members.h"
+#include "api/model/recovery_files.h"
+#include "api/model/remote_file.h"
 #include "api/model/tokens.h"
+#include "api/model/vport.h"
 #include "api/ops/instance.h"
 #include "cluster_folder.h"
+#include "ctl/cli/client.h"
 #include "ctl/cli/options.h"
 #include "ctl/cli/output.h"
 #include "json.h"
 #include "private_file.h"
 #include "program.h"
 
-#define FORMER	     "before-restore" /* in the state folder: the state before the last restore */
-#define TRIES	     10
-#define CONFIG_BYTES (1 << 20)
-#define FLOWS	     "flows.db" /* the history of flows: large, and always changing */
-#define STARTS_AHEAD 1000	/* the host may have started this often since the backup */
+#define FORMER	       "before-restore" /* in the state folder: the state before the last restore */
+#define REPORT_WAIT_MS 30000
+#define REPORT_POLL_MS 100
+#define TRIES	       10
+#define CONFIG_BYTES   (1 << 20)
+#define FLOWS	       "flows.db" /* the history of flows: large, and always changing */
+#define STARTS_AHEAD   1000	  /* the host may have started this often since the backup */
 
 static const char *path_in(const char *folder, const char *file, char path[PATH_MAX])
 {
@@ -75,10 +83,11 @@ static int write_archive(const char *instance, const char *state, int fd)
 
 	if (ftruncate(fd, 0) < 0 || lseek(fd, 0, SEEK_SET) < 0)
 		return -errno;
-	return tool_run(WORDS("tar", "--create", "--gzip", "--file=-", "--absolute-names",
-			      "--hard-dereference", "--warning=no-file-changed",
+	/* Sorted, so that vports.json is at least as new as sync/published says. */
+	return tool_run(WORDS("tar", "--create", "--sort=name", "--gzip", "--file=-",
+			      "--absolute-names", "--hard-dereference", "--warning=no-file-changed",
 			      "--warning=no-file-removed", ("--exclude=./" FORMER),
-			      ("--exclude=./" FLOWS "*"),
+			      ("--exclude=./" FLOWS "*"), ("--exclude=./" RECOVERY_REPORT_FILE),
 			      "--transform=s,^/.*,dfwd.conf,;s,^\\.,state,", "--directory", state,
 			      ".", real),
 			-1, fd);
@@ -338,6 +347,195 @@ static enum exit_status keep_enforced(const char *instance, const char *live, co
 	return lost ? EXIT_FAILED : r < 0 ? failed_at(live, r) : EXIT_DONE;
 }
 
+/* ---- What is newer than the backup ----------------------------------------------------------- */
+
+/* Returns the content of vports.json in `folder`, or NULL if it is missing or damaged. */
+static json_t *load_vports(const char *folder)
+{
+	char path[PATH_MAX];
+	_cleanup_json_ json_t *file = json_load_file(path_in(folder, "vports.json", path), 0, NULL);
+	const json_t *list = json_object_get(file, "vports"), *vport;
+	size_t i;
+
+	json_array_foreach (list, i, vport) {
+		_cleanup_spec_ struct vport_spec *spec = NULL;
+
+		if (spec_from_json(vport, &spec) < 0)
+			return NULL;
+	}
+	return json_is_array(list) ? json_incref(file) : NULL;
+}
+
+/* Returns {uuid: vport} for the state in `folder`. NULL: no memory. */
+static json_t *index_vports(const char *folder)
+{
+	_cleanup_json_ json_t *file = load_vports(folder);
+
+	return vports_by_uuid(json_object_get(file, "vports"));
+}
+
+static int save_json(const char *folder, const char *file, const json_t *json)
+{
+	_cleanup_free_ char *text = json_dumps(json, JSON_COMPACT);
+	char path[PATH_MAX];
+
+	if (!text)
+		return -ENOMEM;
+	return file_replace(path_in(folder, file, path), text, strlen(text));
+}
+
+static time_t vports_changed_at(const char *folder)
+{
+	char path[PATH_MAX];
+	struct stat file;
+
+	return stat(path_in(folder, "vports.json", path), &file) == 0 ? file.st_mtime : 0;
+}
+
+/* Whether `live` is an intact, later state of the host that has made the backup in `state`. A host
+ * outside a cluster has no identity, so it is known by the uuids of its vports. */
+static bool continues_backup(const char *live, const char *state)
+{
+	_cleanup_json_ json_t *present = load_vports(live), *saved = index_vports(state);
+	struct group_members members = {};
+	const json_t *vport;
+	char path[PATH_MAX];
+	size_t i;
+	int r;
+
+	if (!present || has_entry(live, RECOVERY_PENDING_FILE) ||
+	    vports_changed_at(live) < vports_changed_at(state))
+		return false;
+	r = members_read(&members, path_in(live, GROUP_MEMBERS_FILE, path));
+	members_close(&members);
+	if (r < 0)
+		return false;
+	if (has_entry(state, CONTROL_CLUSTER_FILE))
+		return is_same_member(live, state);
+	json_array_foreach (json_object_get(present, "vports"), i, vport)
+		if (json_object_get(saved, json_text(vport, "uuid")))
+			return true;
+	return false;
+}
+
+/* Keeps the vports, the blocks, and all that a member has heard from its cluster. */
+static int keep_later_state(const char *live, const char *state)
+{
+	static const char *const files[] = {"vports.json", GROUP_MEMBERS_FILE, REMOTE_VPORTS_FILE,
+					    REMOTE_VPORTS_JOURNAL, RECOVERY_PENDING_FILE};
+	int r = 0;
+
+	for (size_t i = 0; i < ARRAY_SIZE(files) && r == 0; i++)
+		r = keep_present(live, state, files[i]);
+	if (r < 0 || !is_same_member(live, state))
+		return r;
+	r = keep_present_folder(live, state, "sync");
+	if (r < 0)
+		return r;
+	return keep_present_folder(live, state, "sync/objects");
+}
+
+static bool has_intact_policy(const char *folder)
+{
+	char path[PATH_MAX], file[48];
+	_cleanup_json_ json_t *active =
+		json_load_file(path_in(folder, "policy/active", path), JSON_DECODE_ANY, NULL);
+	_cleanup_json_ json_t *policy = NULL;
+
+	snprintf(file, sizeof(file), "policy/%lld.json", json_integer_value(active));
+	policy = json_load_file(path_in(folder, file, path), 0, NULL);
+	return policy != NULL;
+}
+
+/* Makes dfwd hold the restored vports until the host has caught up with its cluster. */
+static int require_recovery(const char *state)
+{
+	_cleanup_json_ json_t *vports = load_vports(state) ?: json_object();
+
+	return save_json(state, RECOVERY_PENDING_FILE, vports);
+}
+
+/* Lets the restored `state` have all that is newer on this disk, and writes the report. */
+static enum exit_status keep_newer(const char *instance, const char *live, const char *state)
+{
+	_cleanup_json_ json_t *saved = index_vports(state), *kept = NULL, *report = json_array();
+	const bool continues = continues_backup(live, state);
+	struct dfw_revision revision;
+	struct dfw_layout layout;
+	/* Such a host is as up to date as after any restart of its daemons. */
+	const bool is_current = continues && view_active(instance, &layout, &revision) == 0;
+	int r = 0;
+
+	if (keep_enforced(instance, live, state) != EXIT_DONE)
+		return EXIT_FAILED;
+	if (continues) {
+		r = keep_later_state(live, state);
+		json_array_append_new(
+			report,
+			json_string("blocks and members of groups stay as they are on this disk"));
+	}
+	/* The vports may need profiles of the present policy. */
+	if (r == 0 && continues && !is_current && has_intact_policy(live))
+		r = keep_present_policies(live, state);
+	if (r == 0 && has_entry(state, CONTROL_CLUSTER_FILE) && !is_current)
+		r = require_recovery(state);
+	kept = index_vports(state);
+	recovery_report_vports(report, saved, kept);
+	if (r == 0)
+		r = recovery_report_save(state, report);
+	return r < 0 ? failed_at(live, r) : EXIT_DONE;
+}
+
+/* Prints the report of the state in `live`. `text` is the last line. */
+static enum exit_status print_report(const struct invocation *call, const char *live,
+				     const char *text)
+{
+	char path[PATH_MAX];
+	_cleanup_json_ json_t *report =
+		json_load_file(path_in(live, RECOVERY_REPORT_FILE, path), 0, NULL);
+	const char *file = given_argument(call);
+	const json_t *sentence;
+	size_t i;
+
+	if (!report) {
+		complain("%s cannot be read: was this host restored?", path);
+		return EXIT_FAILED;
+	}
+	if (call->json)
+		return print_json(json_pack("{s:s?, s:b, s:O, s:b}", "file", file, "ca",
+					    has_entry(live, "ca/ca.key"), "newer", report,
+					    "pending", has_entry(live, RECOVERY_PENDING_FILE)));
+	json_array_foreach (report, i, sentence)
+		printf("%s\n", json_string_value(sentence) ?: "?");
+	if (file)
+		printf("%s: ", file);
+	printf("%s\n", text);
+	return EXIT_DONE;
+}
+
+/* --report and --force */
+static enum exit_status await_recovery(const struct invocation *call)
+{
+	_cleanup_json_ json_t *result = NULL;
+	char live[PATH_MAX];
+
+	path_in(CONTROL_STATE_DIR, call->instance, live);
+	if (given(call, "--force") &&
+	    call_operation(call, "recovery-force", NULL, &result) != EXIT_DONE)
+		return EXIT_FAILED;
+	for (int ms = 0; ms < REPORT_WAIT_MS; ms += REPORT_POLL_MS) {
+		if (!has_entry(live, RECOVERY_PENDING_FILE))
+			return print_report(call, live, "the restore is complete");
+		poll(NULL, 0, REPORT_POLL_MS);
+	}
+	complain(
+		"this host has not caught up with its cluster, and blocks its VMs; `dfwctl status` "
+		"says why. If the other hosts are lost, run `dfwctl restore --force`");
+	return EXIT_FAILED;
+}
+
+/* ---- Replacing the state --------------------------------------------------------------------- */
+
 /* Puts `new` in the place of `live` in one step. Afterwards the previous content is at `former`. */
 static int replace_folder(const char *new, const char *live, const char *former)
 {
@@ -383,18 +581,24 @@ static enum exit_status restore_state(const struct invocation *call, const char 
 				      const char *state)
 {
 	char live[PATH_MAX], former[PATH_MAX];
-	const bool ca = has_entry(state, "ca/ca.key");
 	int r;
 
-	if (keep_enforced(call->instance, path_in(CONTROL_STATE_DIR, call->instance, live),
-			  state) != EXIT_DONE)
+	if (keep_newer(call->instance, path_in(CONTROL_STATE_DIR, call->instance, live), state) !=
+	    EXIT_DONE)
 		return EXIT_FAILED;
 	r = chmod(state, 0711) < 0 ? -errno : skip_starts(state);
 	r = r ?: replace_folder(state, live, path_in(live, FORMER, former));
 	if (r < 0)
 		return failed_at(live, r);
-	return restore_config(call, folder)
-		       ?: print_backup(call, ca, "restored; start the daemons");
+	if (restore_config(call, folder) != EXIT_DONE)
+		return EXIT_FAILED;
+	if (!has_entry(live, RECOVERY_PENDING_FILE))
+		return print_report(call, live, "restored; start the daemons");
+	return print_report(
+		call, live,
+		"restored; start the daemons\n"
+		"VMs are blocked until this host has the cluster's newer state, such as "
+		"quarantines and tags.\n`dfwctl restore --report` then lists it.");
 }
 
 static enum exit_status restore_ca(const struct invocation *call, const char *state)
@@ -424,8 +628,15 @@ static enum exit_status restore_ca(const struct invocation *call, const char *st
 static enum exit_status run_restore(const struct invocation *call)
 {
 	char folder[] = CONTROL_STATE_DIR "/.restore.XXXXXX", state[PATH_MAX];
+	const bool afterwards = given(call, "--report") || given(call, "--force");
 	enum exit_status status;
 
+	if (afterwards && !given_argument(call) && !given(call, "--ca"))
+		return await_recovery(call);
+	if (afterwards || !given_argument(call)) {
+		complain("restore takes either FILE, or later --report or --force");
+		return EXIT_INPUT;
+	}
 	if (!given(call, "--ca") && (daemon_running(call->instance, DFWD) > 0 ||
 				     daemon_running(call->instance, DFWSYNCD) > 0)) {
 		complain("stop the daemons first: `systemctl stop dfwsyncd dfwd`; the kernel goes "
@@ -444,10 +655,22 @@ static enum exit_status run_restore(const struct invocation *call)
 }
 
 #define BACKUP_ARGUMENT \
-	{.name = "FILE", .help = "the backup", .check = check_file, .completion = COMPLETE_FILE}
+	.name = "FILE", .help = "the backup", .check = check_file, .completion = COMPLETE_FILE
 
 static const struct option_spec restore_options[] = {
 	{.name = "--ca", .help = "take only the cluster's CA, onto another member"},
+	{.name = "--report",
+	 .help = "wait until the restored host has caught up, and list what was newer"},
+	{.name = "--force",
+	 .help = "stop waiting for lost hosts; later changes of vports may be lost"},
+};
+
+static const struct field restore_fields[] = {
+	{"file", IS_STRING | OR_NULL, "the backup; null with --report and --force"},
+	{"ca", IS_BOOLEAN, "true: this host has the cluster's CA"},
+	{"newer", IS_ARRAY, "sentences that name what is newer than the backup; not with --ca"},
+	{"pending", IS_BOOLEAN,
+	 "true: the host must still catch up with its cluster; not with --ca"},
 };
 
 static const struct field backup_fields[] = {
@@ -458,7 +681,7 @@ static const struct field backup_fields[] = {
 const struct command backup_command = {
 	.name = "backup",
 	.audited = true,
-	.argument = BACKUP_ARGUMENT,
+	.argument = {BACKUP_ARGUMENT},
 	.help = "save all that this host needs into one file",
 	.details = "The file is a compressed tar archive of mode 0600. It has dfwd's configuration "
 		   "and the state folder: vports, policies and their history, the host's key, and "
@@ -472,16 +695,20 @@ const struct command backup_command = {
 const struct command restore_command = {
 	.name = "restore",
 	.audited = true,
-	.argument = BACKUP_ARGUMENT,
+	.argument = {BACKUP_ARGUMENT, .optional = true},
 	OPTIONS(restore_options),
 	.help = "put a backup in the place of this host's state",
 	.details = "The daemons must be stopped, except with --ca. A damaged file changes nothing. "
 		   "The previous state stays in the folder " FORMER " of the state folder, until "
-		   "the next restore. An existing configuration stays. So do the present vports "
-		   "and policy, "
-		   "if the kernel enforces newer ones than the backup has, and the present tokens. "
-		   "A member of a cluster learns the later decisions from the other hosts.",
+		   "the next restore. An existing configuration stays.\n"
+		   "What is newer than the backup wins, and is listed. If the disk still has an "
+		   "intact later state of this host, its vports, policy, blocks and tokens stay. "
+		   "Otherwise a member of a cluster gets them from the other hosts when its "
+		   "daemons start. Until then its VMs are blocked, and it accepts no login.\n"
+		   "The host waits for one host that was not restored, or else for all hosts. "
+		   "--report waits up to 30 seconds for that. --force ends the wait: the vports "
+		   "then replace what the absent hosts know of them, even a quarantine.",
 	.json = "An object:",
-	FIELDS(backup_fields),
+	FIELDS(restore_fields),
 	.run = run_restore,
 };

@@ -184,7 +184,9 @@ void moves_follow_owners(struct vport_editor *editor, const json_t *changed)
 				: NULL;
 		struct vport *vport = owners ? vports_find_uuid(editor->vports, uuid) : NULL;
 
-		if (vport && (vport->spec->arriving || vport->pulled))
+		/* A restored host may see the entry of an earlier owner, until it has published. */
+		if (vport &&
+		    (vport->spec->arriving || (vport->pulled && !editor->vports->restored)))
 			follow(editor, vport, owners->json, false);
 	}
 }
@@ -286,6 +288,8 @@ int run_vport_activate(struct vport_editor *editor, const struct link_packet *pa
 	(void)reply;
 	if (r < 0)
 		return r;
+	if (editor->vports->restored)
+		return fail(-EBUSY, "this host has not caught up since its restore");
 	if (epoch < 1)
 		return fail(-EINVAL, "vport %s: its epoch is missing", vport->spec->name);
 	r = follow(editor, vport, json_object_get(packet->json, "vport"), false);
@@ -532,7 +536,7 @@ int moves_confirm_return(struct vport_editor *editor, struct vport *vport)
 	}
 	vport->spec->arriving = vport->spec->released = false;
 	vports_touch(editor->vports, vport, true);
-	if (!editor->cluster_member)
+	if (!editor->cluster_member && !editor->vports->restored)
 		return switches_set(editor->object, vport, 0, DFW_VPORT_HELD);
 	/* dfwsyncd pulls the vport already if its VM has sent. */
 	vport->pulled = vport->seen;
@@ -611,7 +615,7 @@ int run_member(struct vport_editor *editor, const struct link_packet *packet,
 static void give_up_vport(struct vports *vports, struct vport *vport)
 {
 	vport->answer_ns = 0;
-	if (switches_set(vports->object, vport, 0, DFW_VPORT_HELD) == 0)
+	if (!vports->restored && switches_set(vports->object, vport, 0, DFW_VPORT_HELD) == 0)
 		log_notice("vport %s: dfwsyncd has not reported whether another host has the "
 			   "vport, so the vport becomes active here",
 			   vport->spec->name);
@@ -640,8 +644,10 @@ void moves_link_lost(struct vport_editor *editor)
 	}
 }
 
-static const char *held_why(const struct vport *vport)
+static const char *held_why(const struct vports *vports, const struct vport *vport)
 {
+	if (vports->restored)
+		return "this host was restored, and has not caught up with its cluster";
 	if (vport->answer_ns)
 		return "it is new, and may be on another host";
 	if (vport->returned && vport->spec->released && !vport->seen)
@@ -670,7 +676,7 @@ json_t *moves_held_json(const struct vports *vports)
 					since ? json_integer((json_int_t)((monotonic_ns() - since) /
 									  1000000))
 					      : json_null(),
-					"why", held_why(vport)));
+					"why", held_why(vports, vport)));
 	}
 	return list;
 }

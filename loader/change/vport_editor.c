@@ -143,6 +143,8 @@ static int make_vports(struct vport_editor *editor, struct new_vport *new, size_
 		if (r == 0)
 			r = attach_adopts(new[i].vport);
 		if (r == 0)
+			r = switches_hold_restored(editor->vports, new[i].vport);
+		if (r == 0)
 			r = vports_insert(editor->vports, new[i].vport);
 		vports[i] = new[i].vport;
 	}

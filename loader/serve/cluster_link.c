@@ -93,12 +93,13 @@ static void tell_hello(struct dfwd *d)
 	int fds[HELLO_FDS], nr = moves_hello_fds(&d->object, fds);
 
 	check_sent(d, sync_link_send(&d->cluster.link,
-				     json_pack("{s:s, s:s, s:s, s:I, s:I, s:s}", "notice", "hello",
-					       "instance", d->instance.name, "version", DFW_VERSION,
-					       "generation",
+				     json_pack("{s:s, s:s, s:s, s:I, s:I, s:s, s:b}", "notice",
+					       "hello", "instance", d->instance.name, "version",
+					       DFW_VERSION, "generation",
 					       (json_int_t)d->realised.revision.generation, "last",
 					       (json_int_t)d->policies.store.last, "object",
-					       d->realised.policy_object),
+					       d->realised.policy_object, "restored",
+					       d->vports.restored != NULL),
 				     fds, (size_t)nr));
 }
 

@@ -13,6 +13,7 @@
 #include "loader/change/groups.h"
 #include "loader/change/moves.h"
 #include "loader/change/policies.h"
+#include "loader/change/recovery.h"
 #include "loader/change/remote_vports.h"
 #include "log.h"
 #include "uuid.h"
@@ -185,6 +186,8 @@ static const struct request_handler {
 	{"port-copied", .edit = run_vport_copied},
 	{"port-maps", .edit = run_vport_maps},
 	{"member", .edit = run_member},
+	{"recovery-vports", .edit = run_recovery_vports},
+	{"recovery-end", .edit = run_recovery_end},
 	{"operation", .run = run_for_host},
 	{"audit", .run = run_audit_entries},
 };

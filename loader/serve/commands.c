@@ -321,7 +321,7 @@ static int set_quarantine(struct dfwd *d, const json_t *arguments, bool on, stru
 
 	if (r < 0)
 		return r;
-	if (vport->config.flags & DFW_VPORT_HELD)
+	if (vport->config.flags & DFW_VPORT_HELD && (!d->vports.restored || vport->spec->arriving))
 		return fail(-EBUSY,
 			    "vport %s is held here, as in a live migration: name its owner with "
 			    "--host, or try again",

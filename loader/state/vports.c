@@ -560,6 +560,15 @@ void switches_hold_new(const struct object *object, bool cluster_member, struct 
 	vport->answer_ns = monotonic_ns() + ANSWER_NS;
 }
 
+int switches_hold_restored(const struct vports *vports, struct vport *vport)
+{
+	if (!vports->restored || spec_is_host(vport->spec))
+		return 0;
+	/* Like a vport that is being pulled, it accepts an operator's changes while held. */
+	vport->pulled = true;
+	return switches_set(vports->object, vport, DFW_VPORT_HELD, DFW_VPORT_COPIED);
+}
+
 int switches_share(const struct object *object, struct vport *vport)
 {
 	bool shares = vport->spec->share[0];

@@ -36,6 +36,8 @@ struct vports {
 	struct list_file file;	  /* vports.json */
 	bool unsaved;		  /* its last write has failed */
 	struct departed departed; /* after a change of it, count one in `changes` */
+	/* {uuid: vport} of the backup, until a restored host has caught up; otherwise NULL. */
+	json_t *restored;
 	/* The vports whose inactive bank may have another config or other rules. */
 	struct slot_set uneven;
 	/* Work that is deferred until a request has been answered. vports_touch() notes it, and
@@ -170,6 +172,9 @@ int switches_write(const struct object *object, struct vport *vport,
 /* In a cluster, a new vport may still run on another host. Holds it until dfwsyncd has checked,
  * with a short timeout. */
 void switches_hold_new(const struct object *object, bool cluster_member, struct vport *vport);
+
+/* Holds a VM's vport if `vports->restored` is set. Returns 0 or fail(). */
+int switches_hold_restored(const struct vports *vports, struct vport *vport);
 
 /* Sets DFW_VPORT_SHARED if the spec names a share group, and clears it otherwise. */
 int switches_share(const struct object *object, struct vport *vport);

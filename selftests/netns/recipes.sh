@@ -94,10 +94,13 @@ bad_backups() {
     [[ $(files_of d) == "$before" ]] && host_rise d
 }
 it "a damaged or foreign file is not restored, and changes nothing" bad_backups
+has_later_tag() { runs "$1" vport list && grep -q later=yes out; }
 empty_disk() {
     local id
     id=$(id_of a) && listen "${VM[1]}" 7010 && listen "${VM[1]}" 7011 && applies a 7010 &&
+        runs a vport set vm1 --tag later=yes && until_true 60 has_later_tag b &&
         loses_disk a && until_true 60 sees b a dead && types "A host is restored" 2 &&
+        grep -q 'vm1: tags.*later' out && has_later_tag a && has_later_tag b &&
         cluster_whole && status_is b '.hosts | length == 3' && [[ $(id_of a) == "$id" ]] &&
         all_have 7010 a && until_true 60 has_blocks a && opens "$WIRE" "${VM_IP[1]}" 7010 &&
         closed "$WIRE" "${VM_IP[1]}" 7011 && applies a 7011 && all_have 7011 b c

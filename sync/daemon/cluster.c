@@ -162,20 +162,13 @@ static int open_xport(struct syncd *d, struct identity *identity)
 
 /* ---- The core -------------------------------------------------------------------------------- */
 
-static void restore_record(void *data, const struct ledger *record)
-{
-	struct syncd *d = data;
-
-	if (sync_restore(d->cluster.sync, record) < 0)
-		log_warning("a record of the ledger cannot be read, and is left out");
-}
-
 static int restore_manifest(struct syncd *d)
 {
 	struct manifest manifest;
 	uint32_t writer;
 
 	history_start(d);
+	d->recovery.backup_entries = d->history.set.nr;
 	if (disk_manifest_read(&d->disk, &manifest, &writer) < 0)
 		return 0;
 	return sync_policy_restore(d->cluster.sync, &manifest, writer);
@@ -206,6 +199,7 @@ static int start_core(struct syncd *d)
 		.replica_capacity = REPLICA_CAPACITY,
 		.writer = cluster->config.writer,
 		.shared_store = cluster->config.etcd != NULL,
+		.restored = d->recovery.pending,
 	};
 	int r;
 
@@ -216,11 +210,12 @@ static int start_core(struct syncd *d)
 		return fail_errno(-ENOMEM, "cannot start the cluster's state machine");
 	/* The datapath comes first, since it resolves the intents in the ledger. */
 	datapath_start(d);
-	ledger_each(&d->disk.ledger, restore_record, d);
 	r = signatures_publish(d);
 	if (r < 0)
 		return fail_errno(r, "cannot sign this host's messages");
-	vports_start(d);
+	recovery_start(d);
+	if (!recovery_withholds(&d->recovery))
+		vports_start(d);
 	r = restore_manifest(d);
 	if (r == 0)
 		r = shared_store_open(d);
@@ -257,6 +252,7 @@ static void stop(struct syncd *d)
 	struct cluster *cluster = &d->cluster;
 
 	if (cluster->sync) {
+		recovery_stop(d);
 		queries_stop(d);
 		generations_stop(d);
 		group_changes_stop(d);

@@ -24,6 +24,8 @@ static const char *decisions_error(const struct syncd *d)
 {
 	const char *error = d->group_changes.error[0] ? d->group_changes.error : d->history.error;
 
+	if (d->recovery.step != RECOVERY_NONE)
+		return d->recovery.waits_for;
 	return generations_error(d) ?: error[0] ? error : NULL;
 }
 

@@ -43,6 +43,7 @@ static void on_dfwd_hello(struct syncd *d, const struct link_packet *packet)
 {
 	const char *version = json_text(packet->json, "version");
 
+	d->recovery.pending = json_is_true(json_object_get(packet->json, "restored"));
 	datapath_on_hello(d, packet);
 	generations_on_hello(d, packet);
 	remote_resend(d);
@@ -104,6 +105,7 @@ static void turn(void *data)
 	registry_file_turn(d);
 	vport_records_turn(d);
 	remote_turn(d);
+	recovery_turn(d);
 	audit_turn(d);
 	dfwd_link_turn(d);
 	log_tell_left_out();

@@ -20,6 +20,7 @@
 #include "sync/daemon/peers.h"
 #include "sync/daemon/moves.h"
 #include "sync/daemon/queries.h"
+#include "sync/daemon/recovery.h"
 #include "sync/daemon/registry_file.h"
 #include "sync/daemon/remote.h"
 #include "sync/daemon/signatures.h"
@@ -42,6 +43,7 @@ struct syncd {
 	struct cluster cluster;
 	struct local_vports vports;
 	struct registry_file registry_file;
+	struct recovery recovery;
 	struct remote remote;
 	struct vport_records vport_records;
 	struct peers peers;

@@ -465,6 +465,8 @@ static void follow_activate(struct syncd *d, struct datapath_vport *vport)
 {
 	bool followed = sync_vport_followed(d->cluster.sync, vport->id);
 
+	if (d->recovery.pending)
+		return;
 	if (!vport->epoch || vport->activate_asked || !dfwd_connected(d) || !vport->here ||
 	    !request_is_due(d, vport, RETRY_ACTIVATE))
 		return;
@@ -632,6 +634,8 @@ int datapath_prepare(void *data, struct uuid id, struct slice description, uint6
 					ignore_answer);
 		return 0;
 	}
+	if (d->recovery.pending)
+		return -EINPROGRESS;
 	switch (vport->prepare) {
 	case PREPARE_NONE:
 		return ask_prepare(d, vport, description, flows);
@@ -705,6 +709,8 @@ int datapath_here(struct syncd *d, const struct local_vport *vport, bool strict)
 	const struct slice description = {.bytes = vport->value, .nr = vport->nr};
 	int r;
 
+	if (recovery_withholds(&d->recovery))
+		return -EAGAIN;
 	d->datapath.adding = true;
 	r = sync_vport_add(d->cluster.sync, vport->id, description, strict);
 	d->datapath.adding = false;
@@ -717,7 +723,7 @@ void datapath_add(struct syncd *d, const struct local_vport *local)
 	struct datapath_vport *vport = find_awake(d, local->id);
 	int r;
 
-	if (!vport)
+	if (!vport || recovery_withholds(&d->recovery))
 		return;
 	if (role == VPORT_PREPARED || role == VPORT_COMPLETE) {
 		if (vport->seen) {

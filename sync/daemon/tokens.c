@@ -62,6 +62,14 @@ int syncd_token_drop(struct syncd *d, struct control_call *call, const json_t *a
 	return r;
 }
 
+/* A backup may have tokens that were revoked long ago, so a restored host has no timeout. */
+static bool knows_revocations(const struct syncd *d)
+{
+	if (d->recovery.pending)
+		return false;
+	return d->history.informed || d->loop.now_ms >= d->started_ms + INFORMED_MS;
+}
+
 int syncd_token_records(struct syncd *d, struct control_call *call, const json_t *arguments)
 {
 	int r = cluster_ready(d);
@@ -71,7 +79,6 @@ int syncd_token_records(struct syncd *d, struct control_call *call, const json_t
 	control_done(call, json_pack("{s:o, s:b, s:b}", "tokens",
 				     recorded_tokens(d, json_text(arguments, "id")), "operator",
 				     signatures_operator(d, d->cluster.host), "informed",
-				     d->history.informed ||
-					     d->loop.now_ms >= d->started_ms + INFORMED_MS));
+				     knows_revocations(d)));
 	return 0;
 }

@@ -135,8 +135,17 @@ static void drop_missing(void *data, const struct ledger *record)
 		sync_vport_remove(d->cluster.sync, record->vport);
 }
 
+static void restore_record(void *data, const struct ledger *record)
+{
+	struct syncd *d = data;
+
+	if (sync_restore(d->cluster.sync, record) < 0)
+		log_warning("a record of the ledger cannot be read, and is left out");
+}
+
 void vports_start(struct syncd *d)
 {
+	ledger_each(&d->disk.ledger, restore_record, d);
 	for (size_t i = 0; i < d->vports.nr; i++)
 		datapath_add(d, d->vports.list[i]);
 	ledger_each(&d->disk.ledger, drop_missing, d);

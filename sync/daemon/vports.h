@@ -32,7 +32,7 @@ struct local_vports {
 /* Handle dfwd's notices "vports" and "vport-changes". */
 void vports_on_list(struct syncd *d, const struct link_packet *packet);
 void vports_on_changes(struct syncd *d, const struct link_packet *packet);
-/* Adds all vports to a new core, after its ledger is restored. */
+/* Gives a new core the ledger and all vports. */
 void vports_start(struct syncd *d);
 
 /* ---- vport_list.c ---- */

@@ -1,0 +1,310 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * dfwd's part of the recovery after a restore. It holds the vports of the backup, so that they deny
+ * everything, and applies the later changes that dfwsyncd gets from the other hosts. See "Recovery"
+ * in docs/sync-design.md.
+ */
+#include <errno.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "api/model/recovery_files.h"
+#include "api/model/state_file.h"
+#include "enforce.h"
+#include "json.h"
+#include "loader/state/vports.h"
+#include "log.h"
+#include "policy/language/model.h"
+#include "recovery.h"
+#include "uuid.h"
+
+/* Returns {uuid: vport} for this host's vports. NULL: no memory. */
+static json_t *present_vports(const struct vports *vports)
+{
+	_cleanup_json_ json_t *list = json_array();
+
+	for (size_t i = 0; i < vports->nr; i++)
+		if (json_array_append_new(list, spec_to_json(vports->list[i]->spec)) < 0)
+			return NULL;
+	return vports_by_uuid(list);
+}
+
+int recovery_hold_vports(struct vports *vports)
+{
+	_cleanup_json_ json_t *file = NULL;
+	char path[PATH_MAX];
+	int r = state_file_read(state_dir_path(vports->instance, RECOVERY_PENDING_FILE, path),
+				&file);
+
+	if (r == -ENOENT)
+		return 0;
+	/* A damaged file still shows that the host was restored. */
+	if (r < 0)
+		vports->restored = present_vports(vports);
+	else
+		vports->restored = vports_by_uuid(json_object_get(file, "vports"));
+	if (!vports->restored)
+		return fail_errno(-ENOMEM, "%s", path);
+	log_notice("this host was restored: its VMs are blocked until it has caught up");
+	for (size_t i = 0; i < vports->nr; i++) {
+		r = switches_hold_restored(vports, vports->list[i]);
+		if (r < 0)
+			return r;
+	}
+	return 0;
+}
+
+/* ---- Applying the cluster's changes ---------------------------------------------------------- */
+
+/* One pass over the changes. A vport that fails does not stop the others. */
+struct merge {
+	struct vport_editor *editor;
+	json_t *missing;  /* the vports to add at the end of the pass */
+	json_t *failures; /* sentences */
+	struct policy_errors errors;
+};
+
+static void note_failure(struct merge *merge, const char *name, const char *why)
+{
+	json_array_append_new(merge->failures,
+			      json_sprintf("vport %s: cannot take its later state: %s", name, why));
+}
+
+static void note_result(struct merge *merge, const json_t *vport, int r)
+{
+	if (r < 0)
+		note_failure(merge, json_text_or(vport, "name", "?"),
+			     merge->errors.nr ? merge->errors.list[0].text : failure_text(r));
+	policy_errors_free(&merge->errors);
+	merge->errors = (struct policy_errors){};
+	failure_forget();
+}
+
+static struct vport *find_by_uuid(const struct vports *vports, const json_t *description)
+{
+	uint8_t uuid[16];
+
+	if (uuid_parse(json_text(description, "uuid"), uuid) < 0)
+		return NULL;
+	return vports_find_uuid(vports, uuid);
+}
+
+/* The device is blocked first, since another vport may be about to get it. */
+static int remove_vport(struct merge *merge, struct vport *vport)
+{
+	struct vport_editor *editor = merge->editor;
+
+	if (vport->ifindex && !spec_is_host(vport->spec)) {
+		const int r = editor->block(editor->early_block, vport->ifindex);
+
+		if (r < 0)
+			return r;
+	}
+	return vport_del(editor, vport, &merge->errors);
+}
+
+/* The vport's profile may exist only in a later policy, which in turn may lack the profile of the
+ * backup. The default profile lets that policy become active; a later pass sets the right one. */
+static void defer_unknown_profile(struct merge *merge, struct vport_spec *spec)
+{
+	const struct policy *policy = merge->editor->realised->policy;
+	struct dfw_profile profile;
+
+	if (strcmp(spec->profile, DEFAULT_PROFILE) == 0 ||
+	    (policy && profile_complete(policy, spec->profile, &profile) == 0))
+		return;
+	note_failure(merge, spec->name, "the policy on this host lacks its profile");
+	strcpy(spec->profile, DEFAULT_PROFILE);
+}
+
+/* A host's own vport that was enforcing needs no second commit-confirm. */
+static void keep_confirmation(struct vport_spec *spec, const json_t *description)
+{
+	const bool enforced = json_is_true(json_object_get(description, "ready")) &&
+			      !json_is_true(json_object_get(description, "monitoring"));
+
+	if (spec_is_host(spec) && enforced) {
+		spec->host.asked = true;
+		spec->host.asked_s = 0;
+	}
+}
+
+/* Takes the fields that have changed since the backup, so that other changes since the restore
+ * stay. A quarantine that has begun since the restore always stays. */
+static int merge_fields(struct vport_spec *spec, const json_t *backup, const json_t *description)
+{
+	const char *device = json_text_or(description, "dev", "");
+	const bool new_quarantine =
+		spec_is_quarantined(spec) &&
+		!json_object_get(json_object_get(backup, "tags"), POLICY_QUARANTINE);
+	const int r = spec_follow(spec, backup, description);
+
+	if (r < 0)
+		return r;
+	if (spec_names_device(spec) && strcmp(spec->dev, json_text_or(backup, "dev", "")) == 0)
+		snprintf(spec->dev, sizeof(spec->dev), "%s", device);
+	if (new_quarantine && !spec_is_quarantined(spec))
+		return spec_quarantine(spec, true);
+	return 0;
+}
+
+static int update_vport(struct merge *merge, json_t *description)
+{
+	struct vports *vports = merge->editor->vports;
+	const json_t *backup = json_object_get(vports->restored, json_text(description, "uuid"));
+	struct vport *vport = find_by_uuid(vports, description);
+	_cleanup_spec_ struct vport_spec *spec = NULL;
+	int r;
+
+	/* A hook or a pattern may have made the vport again, with another uuid. */
+	if (!vport)
+		vport = vports_find(vports, json_text_or(description, "name", ""));
+	if (!vport && json_is_true(json_object_get(description, "by_pattern")))
+		return 0;
+	if (!vport)
+		return json_array_append(merge->missing, description) < 0 ? -ENOMEM : 0;
+	spec = spec_copy(vport->spec);
+	if (!spec)
+		return -ENOMEM;
+	r = merge_fields(spec, backup, description);
+	if (r < 0)
+		return r;
+	defer_unknown_profile(merge, spec);
+	/* A host's addresses are those of its device. */
+	if (spec_is_host(spec)) {
+		memcpy(spec->learned, vport->spec->learned, sizeof(spec->learned));
+		spec->nr_learned = vport->spec->nr_learned;
+		spec_settle(spec);
+	}
+	if (spec_equal(spec, vport->spec))
+		return 0;
+	keep_confirmation(spec, description);
+	r = vport_set(merge->editor, vport, &spec, &merge->errors);
+	if (r != -EEXIST || !spec)
+		return r;
+	/* Two vports may have swapped an address, so that neither can change first. */
+	if (json_array_append_new(merge->missing, spec_to_json(spec)) < 0)
+		return -ENOMEM;
+	return remove_vport(merge, vport);
+}
+
+static int add_missing_vport(struct merge *merge, const json_t *description)
+{
+	struct vports *vports = merge->editor->vports;
+	_cleanup_spec_ struct vport_spec *spec = NULL;
+	int r = spec_from_json(description, &spec);
+
+	if (r < 0)
+		return r;
+	spec->epoch = 1;
+	spec->attached = false;
+	if (!spec_names_device(spec))
+		spec->dev[0] = '\0';
+	defer_unknown_profile(merge, spec);
+	keep_confirmation(spec, description);
+	r = device_find(merge->editor->enforcer, spec);
+	if (r == 0)
+		r = vport_add(merge->editor, &spec, &merge->errors);
+	/* The device of a departed vport is blocked. Without that, this VM would be open. */
+	if (r < 0 && spec && !spec_is_host(spec) &&
+	    !departed_of_uuid(&vports->departed, spec->uuid)) {
+		departed_add(&vports->departed, spec);
+		vports->changes++;
+	}
+	return r;
+}
+
+int run_recovery_vports(struct vport_editor *editor, const struct link_packet *packet,
+			struct cluster_reply *reply)
+{
+	_cleanup_json_ json_t *message = NULL, *missing = json_array(), *failures = json_array();
+	struct merge merge = {.editor = editor, .missing = missing, .failures = failures};
+	struct vports *vports = editor->vports;
+	json_t *element;
+	bool reported;
+	size_t i;
+	const int r = link_packet_text(packet, &message);
+
+	if (r < 0)
+		return fail_errno(r, "cannot read the vports that dfwsyncd has recovered");
+	if (!vports->restored)
+		return fail(-EINVAL, "this host was not restored");
+	json_array_foreach (json_object_get(message, "unknown"), i, element) {
+		const json_t *backup =
+			json_object_get(vports->restored, json_string_value(element));
+		struct vport *vport = find_by_uuid(vports, backup);
+
+		if (vport && !vport->spec->pattern[0])
+			note_result(&merge, backup, remove_vport(&merge, vport));
+	}
+	json_array_foreach (json_object_get(message, "vports"), i, element)
+		note_result(&merge, element, update_vport(&merge, element));
+	json_array_foreach (missing, i, element)
+		note_result(&merge, element, add_missing_vport(&merge, element));
+	reported = !vports->news.untold.nr && !vports->news.gone;
+	reply->text = json_pack("{s:O, s:b}", "failures", failures, "reported", reported);
+	return reply->text ? 0 : -ENOMEM;
+}
+
+/* ---- The end --------------------------------------------------------------------------------- */
+
+/* Writes the report, with the further `sentences` (may be NULL). Returns 0 or fail(). */
+static int end_recovery(struct vports *vports, json_t *sentences)
+{
+	_cleanup_json_ json_t *report = json_array(), *now = present_vports(vports);
+	const json_t *sentence;
+	char path[PATH_MAX];
+	size_t i;
+	int r;
+
+	if (!now)
+		return fail_errno(-ENOMEM, "cannot list the vports");
+	recovery_report_vports(report, vports->restored, now);
+	json_array_extend(report, sentences);
+	r = recovery_report_save(vports->instance->state_dir, report);
+	if (r < 0)
+		log_errno(r, "cannot write " RECOVERY_REPORT_FILE);
+	state_dir_path(vports->instance, RECOVERY_PENDING_FILE, path);
+	if (unlink(path) < 0 && errno != ENOENT)
+		return fail_errno(-errno, "%s", path);
+	json_array_foreach (report, i, sentence)
+		log_notice("restore: %s", json_string_value(sentence) ?: "?");
+	json_decref(TAKE_PTR(vports->restored));
+	return 0;
+}
+
+int run_recovery_end(struct vport_editor *editor, const struct link_packet *packet,
+		     struct cluster_reply *reply)
+{
+	_cleanup_json_ json_t *sentences = NULL;
+	const int r = link_packet_text(packet, &sentences);
+
+	(void)reply;
+	if (r < 0)
+		return fail_errno(r, "cannot read the report of dfwsyncd");
+	if (!editor->vports->restored)
+		return 0;
+	return end_recovery(editor->vports, sentences);
+}
+
+void recovery_tick(struct vports *vports)
+{
+	char path[PATH_MAX];
+
+	if (!vports->restored)
+		return;
+	state_dir_path(vports->instance, CONTROL_CLUSTER_FILE, path);
+	if (access(path, F_OK) == 0 || errno != ENOENT)
+		return;
+	/* Outside a cluster, no dfwsyncd activates the vports. */
+	for (size_t i = 0; i < vports->nr; i++) {
+		struct vport *vport = vports->list[i];
+
+		if (vport->spec->arriving)
+			continue;
+		if (switches_set(vports->object, vport, 0, DFW_VPORT_HELD) < 0)
+			return;
+		vports_touch(vports, vport, false);
+	}
+	end_recovery(vports, NULL);
+}

@@ -1,0 +1,466 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * Lets a host that was restored from a backup catch up with its cluster. The other hosts still have
+ * the signed registry entries that it published after the backup. It takes them back before it
+ * publishes anything. See "Recovery" in docs/sync-design.md.
+ */
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "json.h"
+#include "log.h"
+#include "sync/daemon/control.h"
+#include "sync/daemon/daemon.h"
+#include "sync/daemon/vport_text.h"
+#include "uuid.h"
+
+#define POLL_MS	  250
+#define RETRY_MS  2000
+#define ANSWER_MS 3000
+#define SEARCH_MS 10000 /* the other hosts have found one that was dead by then (M4) */
+
+/* `detail` may be "". */
+static void wait_for(struct syncd *d, const char *what, const char *detail)
+{
+	snprintf(d->recovery.waits_for, sizeof(d->recovery.waits_for),
+		 "it was restored, and blocks its VMs until it has caught up: %s%.200s; see "
+		 "`dfwctl restore --help`",
+		 what, detail);
+}
+
+/* ---- The age of a backup --------------------------------------------------------------------- */
+
+/* The file `published` has this host's last registry version, and its complement as a checksum. */
+static int open_published(const struct syncd *d, int flags)
+{
+	char path[PATH_MAX];
+
+	snprintf(path, sizeof(path), "%s/published", d->disk.dir);
+	return open(path, flags | O_CLOEXEC, 0600);
+}
+
+static uint64_t read_published(const struct syncd *d)
+{
+	_cleanup_close_ int fd = open_published(d, O_RDONLY);
+	uint64_t words[2];
+
+	if (fd < 0 || read(fd, words, sizeof(words)) != sizeof(words) || words[0] != ~words[1])
+		return 0;
+	return words[0];
+}
+
+static struct sync_origin own_entries(const struct syncd *d)
+{
+	return sync_origin(d->cluster.sync, d->cluster.host);
+}
+
+/* The write is not synced. If it is lost, the cluster's entries merely win more often. */
+static void write_published(struct syncd *d)
+{
+	const uint64_t version = sync_version(d->cluster.sync, d->cluster.host);
+	const uint64_t words[2] = {version, ~version};
+	_cleanup_close_ int fd = -1;
+
+	if (version == d->recovery.saved_version)
+		return;
+	d->recovery.saved_version = version;
+	fd = open_published(d, O_WRONLY | O_CREAT);
+	if (fd < 0 || pwrite(fd, words, sizeof(words), 0) < 0)
+		log_errno(-errno, "cannot write %s/published", d->disk.dir);
+}
+
+/* ---- Merging --------------------------------------------------------------------------------- */
+
+struct merge {
+	struct syncd *d;
+	json_t *epochs; /* {uuid: epoch} of the ledger */
+	json_t *newer;	/* the descriptions that were published after the backup */
+	json_t *listed; /* {uuid: true} for all of this host's entries */
+	int error;
+};
+
+static void note_epoch(void *data, const struct ledger *record)
+{
+	struct merge *merge = data;
+	char uuid[UUID_TEXT_LEN];
+
+	if (json_object_set_new(merge->epochs, uuid_format(record->vport.bytes, uuid),
+				json_integer((json_int_t)record->epoch)) < 0)
+		merge->error = -ENOMEM;
+}
+
+/* Whether another host has claimed the vport in `epoch` or later. */
+static bool has_moved_away(const struct syncd *d, struct uuid id, uint64_t epoch)
+{
+	const uint64_t highest = sync_vport_epoch(d->cluster.sync, id);
+
+	return highest && highest >= epoch && epoch_host(highest) != d->cluster.host;
+}
+
+/* The ledger gets the entry's epoch, so that the vport goes on as after a reboot. */
+static int take_entry(struct merge *merge, const struct sync_vport *entry)
+{
+	const struct ledger record = {
+		.vport = entry->vport, .epoch = entry->epoch, .role = VPORT_ACTIVE};
+	struct syncd *d = merge->d;
+	char uuid[UUID_TEXT_LEN];
+	json_t *description;
+	int r;
+
+	uuid_format(entry->vport.bytes, uuid);
+	if (json_object_set_new(merge->listed, uuid, json_true()) < 0)
+		return -ENOMEM;
+	if (entry->version <= d->recovery.saved_version || !entry->description.nr ||
+	    has_moved_away(d, entry->vport, entry->epoch))
+		return 0;
+	if ((uint64_t)json_number(merge->epochs, uuid) < entry->epoch) {
+		r = ledger_write(&d->disk.ledger, &record);
+		if (r < 0)
+			return r;
+	}
+	r = vport_to_json(entry->vport, entry->epoch, entry->description, &description);
+	if (r < 0)
+		return r;
+	return json_array_append_new(merge->newer, description) < 0 ? -ENOMEM : 0;
+}
+
+static void on_own_entry(void *data, const struct sync_vport *entry)
+{
+	struct merge *merge = data;
+
+	if (merge->error == 0)
+		merge->error = take_entry(merge, entry);
+}
+
+/* Gives up the vports that other hosts have now. Appends to `unknown` those that no host has.
+ * Returns 0 or a negative errno. */
+static int find_lost_vports(const struct merge *merge, json_t *unknown)
+{
+	struct syncd *d = merge->d;
+	const bool cluster_is_newer = own_entries(d).version > d->recovery.saved_version;
+
+	for (size_t i = 0; i < d->vports.nr; i++) {
+		const struct local_vport *vport = d->vports.list[i];
+		const char *uuid = json_text(vport->json, "uuid");
+
+		if (has_moved_away(d, vport->id, (uint64_t)json_number(merge->epochs, uuid))) {
+			d->cluster.env.ledger_drop(d, vport->id);
+			if (!json_is_true(json_object_get(vport->json, "released")))
+				datapath_release(d, vport->id);
+		} else if (cluster_is_newer && !json_object_get(merge->listed, uuid) &&
+			   json_array_append_new(unknown, json_string(uuid)) < 0) {
+			return -ENOMEM;
+		}
+	}
+	return 0;
+}
+
+static void begin_publishing(struct syncd *d)
+{
+	int r;
+
+	d->recovery.step = RECOVERY_PUBLISH;
+	sync_reclaim_entries(d->cluster.sync);
+	vports_start(d);
+	remote_resend(d);
+	r = sync_start(d->cluster.sync);
+	if (r < 0) {
+		log_errno(r, "cannot publish the recovered vports");
+		d->loop.stop = true;
+	}
+	d->recovery.merged_version = own_entries(d).version;
+}
+
+static void on_merged(void *data, int status, const struct link_packet *packet)
+{
+	struct syncd *d = data;
+	struct recovery *recovery = &d->recovery;
+	_cleanup_json_ json_t *answer = NULL;
+	const char *failure;
+	json_t *failures;
+
+	recovery->asking = false;
+	if (recovery->step != RECOVERY_MERGE || d->cluster.leave_ms)
+		return;
+	if (status == 0)
+		status = link_packet_text(packet, &answer);
+	failures = json_object_get(answer, "failures");
+	failure = status < 0 ? strerror(-status) : json_string_value(json_array_get(failures, 0));
+	if (status < 0 || (failure && !recovery->forced)) {
+		wait_for(d, "", failure);
+		recovery->next_ms = d->loop.now_ms + RETRY_MS;
+		return;
+	}
+	/* dfwd reports changed vports after its answer, so one more pass is needed then. */
+	if (!json_is_true(json_object_get(answer, "reported")))
+		return;
+	json_array_extend(recovery->report, failures);
+	begin_publishing(d);
+}
+
+static int ask_dfwd_to_merge(struct syncd *d)
+{
+	_cleanup_json_ json_t *epochs = json_object(), *listed = json_object();
+	_cleanup_json_ json_t *message = json_pack("{s:[], s:[]}", "vports", "unknown");
+	struct merge merge = {d, epochs, json_object_get(message, "vports"), listed, 0};
+	int r;
+
+	ledger_each(&d->disk.ledger, note_epoch, &merge);
+	sync_each_vport_of(d->cluster.sync, d->cluster.host, on_own_entry, &merge);
+	if (merge.error < 0)
+		return merge.error;
+	r = find_lost_vports(&merge, json_object_get(message, "unknown"));
+	if (r < 0)
+		return r;
+	return dfwd_request_text(d, json_pack("{s:s}", "request", "recovery-vports"), message,
+				 on_merged, d);
+}
+
+/* ---- The end --------------------------------------------------------------------------------- */
+
+/* Returns what dfwd still lacks of the cluster's state, or NULL. */
+static const char *missing_in_dfwd(const struct syncd *d)
+{
+	if (!history_caught_up(d))
+		return "the cluster's decisions";
+	if (generations_behind(d, sync_own_info(d->cluster.sync)))
+		return "the cluster's policy";
+	if (d->group_changes.sent || d->group_changes.survey || d->group_changes.repeat ||
+	    json_object_size(d->history.set.changed))
+		return "the blocks and the members of groups";
+	if (d->remote.changed || d->remote.under_way ||
+	    (!d->registry_file.whole && sync_alive(d->cluster.sync) > 1))
+		return "the vports of other hosts";
+	return NULL;
+}
+
+static void on_ended(void *data, int status, const struct link_packet *packet)
+{
+	struct syncd *d = data;
+
+	(void)packet;
+	d->recovery.asking = false;
+	if (status < 0) {
+		wait_for(d, "dfwd cannot end the recovery: ", strerror(-status));
+		return;
+	}
+	d->recovery.pending = false;
+}
+
+static int ask_dfwd_to_end(struct syncd *d)
+{
+	const struct recovery *recovery = &d->recovery;
+	const uint32_t generation = sync_policy_active(d->cluster.sync);
+	_cleanup_json_ json_t *report = json_copy(recovery->report);
+
+	if (generation != recovery->backup_generation)
+		json_array_append_new(report,
+				      json_sprintf("policy: generation %u; the backup had %u",
+						   generation, recovery->backup_generation));
+	if (d->history.set.nr > recovery->backup_entries)
+		json_array_append_new(
+			report,
+			json_sprintf("later decisions, such as blocks and tokens: %zu; see `dfwctl "
+				     "audit`",
+				     d->history.set.nr - recovery->backup_entries));
+	if (recovery->forced)
+		json_array_append_new(report, json_string("--force has ended the wait for other "
+							  "hosts: later changes may be lost"));
+	return dfwd_request_text(d, json_pack("{s:s}", "request", "recovery-end"), report, on_ended,
+				 d);
+}
+
+/* ---- Comparing with the other hosts ---------------------------------------------------------- */
+
+int syncd_recovery_compare(struct syncd *d, struct control_call *call, const json_t *arguments)
+{
+	struct sync_origin askers;
+	const int r = cluster_ready(d);
+
+	if (r < 0)
+		return r;
+	askers = sync_origin(d->cluster.sync, (uint32_t)json_number(arguments, "origin"));
+	control_done(call,
+		     json_pack("{s:I, s:I, s:I, s:b, s:b}", "version", (json_int_t)askers.version,
+			       "checksum", (json_int_t)askers.checksum, "own_version",
+			       (json_int_t)sync_version(d->cluster.sync, d->cluster.host),
+			       "restored", d->recovery.pending, "withholds",
+			       recovery_withholds(&d->recovery)));
+	return 0;
+}
+
+/* Whether the exchange of entries with a host is complete for the present step. */
+static bool is_in_step_with(const struct syncd *d, uint32_t host, const json_t *answer)
+{
+	const struct sync_origin own = own_entries(d);
+	const uint64_t version = (uint64_t)json_number(answer, "version");
+	const uint64_t theirs = (uint64_t)json_number(answer, "own_version");
+
+	if (!answer)
+		return false;
+	/* A host that relays entries cannot forge one, but it could leave one out. */
+	if (d->recovery.step == RECOVERY_FETCH)
+		return version == own.version &&
+		       (uint64_t)json_number(answer, "checksum") == own.checksum;
+	return version >= d->recovery.merged_version &&
+	       sync_version(d->cluster.sync, host) >= theirs;
+}
+
+static void count_member(void *count, const struct member_record *member)
+{
+	(void)member;
+	++*(size_t *)count;
+}
+
+/* A backup from just after the join may have the address of a seed, but no member yet. */
+static bool knows_members(const struct syncd *d)
+{
+	size_t count = 0;
+
+	sync_each_member(d->cluster.sync, count_member, &count);
+	return count || !d->cluster.config.nr_seeds;
+}
+
+/* Whether the answers of query_gather() complete the present step (B3). */
+static bool hosts_agree(struct syncd *d, const json_t *answers)
+{
+	const char *absent = NULL;
+	const json_t *response;
+	bool any_intact = false;
+	size_t i;
+
+	json_array_foreach (answers, i, response) {
+		const json_t *answer = json_object_get(response, "answer");
+		const char *name = json_text_or(response, "host", "?");
+
+		if (json_number(response, "status") == -EHOSTDOWN) {
+			absent = name;
+			continue;
+		}
+		if (!is_in_step_with(d, (uint32_t)json_number(response, "id"), answer)) {
+			wait_for(d, "it is not in step with host ", name);
+			return false;
+		}
+		if (json_is_false(json_object_get(answer, "restored")))
+			any_intact = true;
+		if (d->recovery.step == RECOVERY_PUBLISH &&
+		    json_is_true(json_object_get(answer, "withholds")))
+			absent = name;
+	}
+	if (any_intact)
+		return sync_in_step(d->cluster.sync);
+	if (absent) {
+		wait_for(d, "it waits for host ", absent);
+		return false;
+	}
+	return knows_members(d) && d->loop.now_ms >= d->recovery.search_ms;
+}
+
+static void on_compared(void *data, json_t *answers)
+{
+	_cleanup_json_ json_t *owned = answers;
+	struct syncd *d = data;
+	struct recovery *recovery = &d->recovery;
+
+	recovery->asking = false;
+	if (recovery->step == RECOVERY_NONE)
+		return;
+	recovery->agreed = hosts_agree(d, owned);
+}
+
+/* ---- Steps ----------------------------------------------------------------------------------- */
+
+int syncd_recovery_force(struct syncd *d, struct control_call *call, const json_t *arguments)
+{
+	const int r = cluster_ready(d);
+
+	(void)arguments;
+	if (r < 0)
+		return r;
+	d->recovery.forced = d->recovery.pending;
+	control_done(call, NULL);
+	return 0;
+}
+
+/* Sends the next request. Returns 0, -EAGAIN if there is none yet, or another negative errno. */
+static int ask_next(struct syncd *d)
+{
+	struct recovery *recovery = &d->recovery;
+	const bool agreed = recovery->agreed || recovery->forced;
+	const char *missing;
+
+	if (recovery->step == RECOVERY_FETCH && agreed) {
+		recovery->step = RECOVERY_MERGE;
+		recovery->agreed = false;
+		/* All live hosts have been heard, so R10 need not wait for them. */
+		d->registry_file.whole_ms = d->loop.now_ms;
+	}
+	if (recovery->step == RECOVERY_MERGE)
+		return ask_dfwd_to_merge(d);
+	if (!agreed)
+		return query_gather(d, QUERY_OTHERS,
+				    json_pack("{s:s, s:I}", "what", "recovery-compare", "origin",
+					      (json_int_t)d->cluster.host),
+				    ANSWER_MS, on_compared, d);
+	missing = missing_in_dfwd(d);
+	if (!missing || recovery->forced)
+		return ask_dfwd_to_end(d);
+	wait_for(d, "it lacks ", missing);
+	/* The hosts may be gone when it has come, and the history then counts as caught up. */
+	recovery->agreed = false;
+	return -EAGAIN;
+}
+
+void recovery_turn(struct syncd *d)
+{
+	struct recovery *recovery = &d->recovery;
+	int r;
+
+	if (!d->cluster.sync || d->cluster.leave_ms)
+		return;
+	if (!recovery_withholds(recovery))
+		write_published(d);
+	if (recovery->step == RECOVERY_NONE || recovery->asking)
+		return;
+	if (!recovery->pending) {
+		if (recovery_withholds(recovery))
+			begin_publishing(d);
+		recovery->step = RECOVERY_NONE;
+		recovery->forced = false;
+		log_notice("this host has caught up after its restore");
+		return;
+	}
+	if (d->loop.now_ms >= recovery->next_ms) {
+		recovery->next_ms = d->loop.now_ms + POLL_MS;
+		recovery->asking = true;
+		r = ask_next(d);
+		if (r < 0)
+			recovery->asking = false;
+		if (r < 0 && r != -EAGAIN)
+			wait_for(d, "a step has failed: ", strerror(-r));
+	}
+	loop_wake(&d->loop, recovery->next_ms);
+}
+
+void recovery_start(struct syncd *d)
+{
+	struct recovery *recovery = &d->recovery;
+
+	if (!recovery->pending)
+		return;
+	recovery->step = RECOVERY_FETCH;
+	recovery->agreed = false;
+	recovery->saved_version = read_published(d);
+	recovery->search_ms = d->loop.now_ms + SEARCH_MS;
+	recovery->backup_generation = d->generations.dfwd_generation;
+	recovery->report = json_array();
+	wait_for(d, "it looks for the other hosts", "");
+}
+
+void recovery_stop(struct syncd *d)
+{
+	d->recovery.step = RECOVERY_NONE;
+	json_decref(TAKE_PTR(d->recovery.report));
+}

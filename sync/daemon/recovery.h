@@ -1,0 +1,53 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef SYNC_DAEMON_RECOVERY_H
+#define SYNC_DAEMON_RECOVERY_H
+
+#include <jansson.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+struct control_call;
+struct syncd;
+
+/* The steps by which a restored host catches up. See "Recovery" in docs/sync-design.md. */
+enum recovery_step {
+	RECOVERY_NONE,
+	RECOVERY_FETCH,	  /* it publishes nothing, and fetches its own registry entries */
+	RECOVERY_MERGE,	  /* dfwd takes those that are newer than the backup */
+	RECOVERY_PUBLISH, /* the other hosts get the result, and dfwd their decisions */
+};
+
+struct recovery {
+	bool pending; /* dfwd holds its vports until the request recovery-end */
+	bool forced;  /* an operator has ended the wait for other hosts */
+	bool asking;  /* a request to dfwd or to the other hosts is under way */
+	bool agreed;  /* the last comparison with the other hosts has completed the step */
+	enum recovery_step step;
+	int64_t next_ms;
+	int64_t search_ms;	 /* until then, hosts that the backup does not know may turn up */
+	uint64_t saved_version;	 /* the content of the file `published` */
+	uint64_t merged_version; /* this host's registry version after RECOVERY_MERGE */
+	uint32_t backup_generation; /* the policy at dfwd's start */
+	size_t backup_entries;	    /* the length of the history at the start */
+	json_t *report;		    /* sentences for the operator, or NULL */
+	char waits_for[384];	    /* for `status` */
+};
+
+/* Whether the core must stay without this host's vports, since they may be out of date. */
+static inline bool recovery_withholds(const struct recovery *recovery)
+{
+	return recovery->step == RECOVERY_FETCH || recovery->step == RECOVERY_MERGE;
+}
+
+/* Called with a new core, before it gets any vport. */
+void recovery_start(struct syncd *d);
+/* Called before the core's queries are cancelled. */
+void recovery_stop(struct syncd *d);
+/* Once in each turn of the loop. */
+void recovery_turn(struct syncd *d);
+
+/* The operations recovery-compare and recovery-force. */
+int syncd_recovery_compare(struct syncd *d, struct control_call *call, const json_t *arguments);
+int syncd_recovery_force(struct syncd *d, struct control_call *call, const json_t *arguments);
+
+#endif
