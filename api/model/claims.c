@@ -33,6 +33,7 @@ enum rank {
 	RANK_ENDED,
 	RANK_VACANT,
 	RANK_LATE,
+	RANK_STALE, /* learned on a host that has died since */
 	RANK_NO_DEVICE,
 	RANK_FRESH,
 	RANK_CROWD,
@@ -48,6 +49,8 @@ static enum rank rank_of(const struct claimant *claimant, bool learned)
 		return claimant->standing == STANDING_ENDED ? RANK_ENDED : RANK_VACANT;
 	if (claimant->entry && claimant->entry->late)
 		return RANK_LATE;
+	if (learned && claimant->remote && claimant->remote->learned_stale)
+		return RANK_STALE;
 	if (claimant->standing == STANDING_NO_DEVICE)
 		return RANK_NO_DEVICE;
 	if (!learned && claimant->remote && claimant->remote->fresh_ns)
@@ -451,6 +454,9 @@ json_t *claimant_loss_text(const struct claimant *claimant)
 			"vport %s of host %s has %s too, so the address gets " DOUBT_TEXT
 			"; change or remove one of the two",
 			rival->vport.name, rival->host, text);
+	if (claimant->remote && claimant->remote->learned_stale)
+		return json_sprintf("its host is down, and %s counts for vport %s of host %s now",
+				    text, rival->vport.name, rival->host);
 	return json_sprintf("%s counts for vport %s of host %s, and not for this one; change or "
 			    "remove this vport",
 			    text, rival->vport.name, rival->host);

@@ -59,6 +59,7 @@ static struct remote_vport *remote_vport_new(json_t *json, const struct vport_sp
 		.epoch = spec->epoch,
 		.standing = standing_of(json),
 		.lost = json_is_true(json_object_get(json, "lost")),
+		.learned_stale = json_is_true(json_object_get(json, "learned_stale")),
 		.late = json_is_true(json_object_get(json, "late")),
 		.crowd = json_is_true(json_object_get(json, "crowd")),
 		.nr_learned = spec->nr_learned,
@@ -199,6 +200,13 @@ static int put_remote_vport(struct remote_vports *remote, json_t *json, size_t *
 	size_t at;
 	int r;
 
+	/* null: dfwsyncd cannot tell yet, so the previous value stays. */
+	if (json_is_null(json_object_get(json, "learned_stale"))) {
+		if (vport && vport->learned_stale)
+			json_object_set_new(json, "learned_stale", json_true());
+		else
+			json_object_del(json, "learned_stale");
+	}
 	if (vport && json_equal(vport->json, json))
 		return 0;
 	r = spec_from_json(json, &spec);

@@ -37,7 +37,8 @@ struct remote_vport {
 	uint8_t uuid[16];
 	uint64_t epoch;
 	enum standing standing;
-	bool lost; /* its host is dead; that changes no verdict */
+	bool lost;	    /* its host is dead */
+	bool learned_stale; /* so its learned addresses lose to any live claim (A10) */
 	/* See A7 in docs/sync-design.md. */
 	bool ran;	   /* its VM has run since the vport was last vacant */
 	bool late;	   /* an operator's host has recorded that */

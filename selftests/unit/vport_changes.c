@@ -67,7 +67,8 @@ static void give(json_t *vport, const char *key, json_t *address)
 static json_t *random_vport(unsigned int id, unsigned int name)
 {
 	static const char *const roles[] = {"web", "db", "root", "none"};
-	static const char *const marks[] = {"ended", "vacant", "plain", "late", "lost", "crowd"};
+	static const char *const marks[] = {"ended", "vacant", "plain",	       "late",
+					    "lost",  "crowd",  "learned_stale"};
 	json_t *vport = vport_json(id, name, roles[below(ARRAY_SIZE(roles))]);
 	const uint32_t first = below(ADDRESSES), size = 1 + below(5);
 
@@ -398,6 +399,42 @@ static void test_crowd(void)
 	}
 }
 
+/* Puts a vport that has learned 10.1.0.1. Takes the reference of `stale`, which may be NULL. */
+static void put_learner(unsigned int id, json_t *stale)
+{
+	json_t *vport = vport_json(id, id, "web");
+
+	give(vport, "learned", json_string("10.1.0.1"));
+	json_object_update_new(vport,
+			       json_pack("{s:b, s:o*}", "attached", true, "learned_stale", stale));
+	put(vport);
+}
+
+static enum loss loss_of(size_t index)
+{
+	_cleanup_(settlement_free) struct settlement all = {};
+
+	CHECK(settle_all(&all, &(struct vport_change){.policy = policy, .remote = &remote}) == 0);
+	return all.now.claimants[index].loss;
+}
+
+static void test_stale_addresses(void)
+{
+	TEST("an address that a dead host has learned loses to a live one, also across restarts")
+	{
+		put_learner(0, json_true());
+		CHECK(loss_of(0) == LOSS_NONE);
+		put_learner(1, NULL);
+		CHECK(loss_of(0) == LOSS_ADDRESS && loss_of(1) == LOSS_NONE);
+		put_learner(0, json_null());
+		put_learner(1, json_null());
+		CHECK(loss_of(0) == LOSS_ADDRESS && loss_of(1) == LOSS_NONE);
+		put_learner(0, NULL);
+		CHECK(loss_of(0) == LOSS_DOUBT && loss_of(1) == LOSS_DOUBT);
+		remote_vports_free(&remote);
+	}
+}
+
 /* ---- The journal ----------------------------------------------------------------------------- */
 
 static bool disk_has(const json_t *wanted)
@@ -486,6 +523,7 @@ int main(void)
 	test_sizes();
 	test_journal();
 	test_crowd();
+	test_stale_addresses();
 	directory_remove(folder);
 	return check_done();
 }

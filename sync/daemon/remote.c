@@ -113,6 +113,7 @@ struct host_view {
 	bool plain; /* no operator */
 	bool crowd; /* it has too many late vports */
 	bool dead;
+	bool unheard; /* `dead` only because this daemon has just started */
 	bool left;
 	bool old; /* a member that reads no packed tags */
 };
@@ -123,6 +124,7 @@ struct found_vport {
 	json_t *grant;
 	bool removed; /* by an operator, but its VM runs */
 	bool late;
+	bool previous_start; /* its host has restarted, and will replace the entry */
 };
 
 /* The registry's vports. It points into the core, so it lasts only until the core runs again. */
@@ -180,6 +182,7 @@ static void look_at_host(const struct syncd *d, uint32_t host, struct host_view 
 	view->crowd = record_content(history_records(d, RECORD_LATE), view->name);
 	view->dead =
 		sync_member(d->cluster.sync, host, &member) == 0 && member.state == MEMBER_DEAD;
+	view->unheard = view->dead && !remote_host_lost(d, host);
 	view->left = member.state == MEMBER_LEFT;
 	view->old = !view->left && !view->revoked && !cluster_bans(d, host) &&
 		    sync_host_info(d->cluster.sync, host, &info) == 0 &&
@@ -224,6 +227,14 @@ static const struct host_view *view_of_host(struct collection *collection, uint3
 	return view;
 }
 
+static bool is_of_previous_start(const struct syncd *d, const struct sync_vport *entry)
+{
+	struct member_record member;
+
+	return sync_member(d->cluster.sync, entry->host, &member) == 0 &&
+	       entry->version >> 32 < member.incarnation >> 32;
+}
+
 static void collect_remote(void *data, const struct sync_vport *entry)
 {
 	struct collection *collection = data;
@@ -239,8 +250,12 @@ static void collect_remote(void *data, const struct sync_vport *entry)
 								VPORT_DEVICE_PRESENT)))
 		return;
 	found = &collection->list[collection->nr++];
-	*found = (struct found_vport){*entry, host, NULL, removed,
-				      vport_is_late(collection->d, entry)};
+	*found = (struct found_vport){*entry,
+				      host,
+				      NULL,
+				      removed,
+				      vport_is_late(collection->d, entry),
+				      is_of_previous_start(collection->d, entry)};
 	found->entry.ended |= removed;
 	if (host->plain && grant_counts_on(collection->d, entry->vport, entry->host))
 		found->grant = vport_granted(collection->d, entry->vport);
@@ -259,6 +274,18 @@ static int collect_vports(struct collection *collection)
 	if (collection->nr)
 		qsort(collection->list, collection->nr, sizeof(*collection->list), by_vport_id);
 	return collection->failed ? -ENOMEM : 0;
+}
+
+/* Marks the learned addresses of a dead host, which nobody confirms any more (A10). While a daemon
+ * restarts that is unknown, and dfwd keeps what it knew. */
+static void mark_stale_addresses(json_t *vport, const struct found_vport *found)
+{
+	if (!json_array_size(json_object_get(vport, "learned")))
+		return;
+	if (found->host->dead && !found->host->unheard)
+		json_object_set_new(vport, "learned_stale", json_true());
+	else if (found->host->unheard || found->previous_start)
+		json_object_set_new(vport, "learned_stale", json_null());
 }
 
 /* Adds the vport's bytes to `share`, and returns them. Errors: -EBADMSG for the entry of a faulty
@@ -291,6 +318,7 @@ static int append_found(const struct syncd *d, json_t *list, const struct found_
 		json_object_set_new(json, "crowd", json_true());
 	if (found->removed)
 		json_object_set_new(json, "removed", json_true());
+	mark_stale_addresses(json, found);
 	bytes = json_dumpb(json, NULL, 0, JSON_COMPACT);
 	if (json_array_append_new(list, json) < 0 || r < 0)
 		return -ENOMEM;
@@ -410,12 +438,18 @@ bool remote_find(const struct syncd *d, const char *name, struct sync_vport *vpo
 	return best;
 }
 
+/* Whether this daemon has run long enough to have heard of all live hosts. */
+static bool knows_liveness(const struct syncd *d)
+{
+	return sync_in_step(d->cluster.sync) || d->loop.now_ms >= d->registry_file.whole_ms;
+}
+
 bool remote_host_lost(const struct syncd *d, uint32_t host)
 {
 	struct member_record member;
 
 	return sync_member(d->cluster.sync, host, &member) == 0 && member.state >= MEMBER_DEAD &&
-	       (sync_in_step(d->cluster.sync) || d->loop.now_ms >= d->registry_file.whole_ms);
+	       knows_liveness(d);
 }
 
 static json_int_t count_listed_conflicts(const struct syncd *d)
@@ -491,6 +525,8 @@ static uint64_t hash_of_found(const struct found_vport *found)
 				sync_hash_mix(entry->epoch) ^
 					(entry->duplicate << 2 | found->late << 1 | entry->ended));
 
+	if (found->previous_start)
+		hash = sync_hash_mix(hash);
 	if (found->grant)
 		json_dump_callback(found->grant, hash_text, &hash, JSON_COMPACT);
 	return sync_hash_bytes(entry->description.bytes, entry->description.nr, hash);
@@ -787,6 +823,10 @@ void remote_turn(struct syncd *d)
 
 	if (remote->under_way || !dfwd_connected(d) || !(d->cluster.sync || remote->left))
 		return;
+	if (d->cluster.sync && remote->knew_liveness != knows_liveness(d)) {
+		remote->knew_liveness = knows_liveness(d);
+		remote_hosts_changed(d);
+	}
 	remote->changed |= d->loop.now_ms >= remote->vacant_ms;
 	if (remote->changed && d->loop.now_ms >= remote->retry_ms)
 		send_remote_vports(d);

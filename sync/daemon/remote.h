@@ -19,6 +19,7 @@ struct remote {
 	bool resend;	    /* dfwd's list is not known */
 	bool under_way;	    /* dfwd has not answered yet */
 	bool left;	    /* the cluster was left: there are no remote vports */
+	bool knew_liveness; /* dead hosts could be told from those not heard yet */
 	int64_t retry_ms;   /* earliest next send after a failure */
 	int64_t vacant_ms;  /* when a vport of this host may become vacant, or INT64_MAX */
 	uint64_t hosts;	    /* a hash of all that the hosts add to their vports */
