@@ -113,6 +113,13 @@ struct vport_spec {
 		uint32_t asked_s;
 		uint32_t trial_until_s;
 		uint8_t mac[6];
+		bool followed; /* `learned` was read from the device, not from a file */
+		/* The learned addresses that the device has lost, and when they expire. */
+		struct absent_address {
+			struct dfw_addr address;
+			uint32_t until_s;
+		} absent[DFW_VPORT_ADDRESSES];
+		size_t nr_absent;
 	} host;
 	uint8_t uuid[16];
 	uint64_t epoch;

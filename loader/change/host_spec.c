@@ -15,6 +15,10 @@
 #include "netlink.h"
 #include "vport_editor.h"
 
+/* How long a host keeps an address that its device has lost. A reload of the network removes the
+ * addresses for seconds, and other hosts would end the connections that they allow by group. */
+#define ADDRESS_GRACE_S 60
+
 uint32_t trial_clock_s(void)
 {
 	return (uint32_t)(monotonic_ns() / 1000000000);
@@ -65,8 +69,66 @@ const char *host_tag_now(const struct vport_editor *editor)
 								 : POLICY_HOST_ALONE;
 }
 
+/* Returns when the absent address expires, or 0 if it is not absent. */
+static uint32_t absent_until(const struct vport_spec *spec, const struct dfw_addr *address)
+{
+	for (size_t i = 0; i < spec->host.nr_absent; i++)
+		if (memcmp(&spec->host.absent[i].address, address, sizeof(*address)) == 0)
+			return spec->host.absent[i].until_s;
+	return 0;
+}
+
+/* Whether another vport, here or on a live host, has the address now. */
+static bool is_taken_over(const struct vport_editor *editor, const struct vport_spec *spec,
+			  const struct dfw_addr *address)
+{
+	const struct policy_vport own = vport_of_spec(spec);
+	struct claim_search search = {
+		.key = claim_of_prefix(vport_space(&own, 0), address, DFW_ADDR_BITS)};
+	const struct remote_vport *remote;
+
+	while ((remote = claim_index_next(&editor->realised->remote.index, &search)))
+		if (remote->standing == STANDING_DEVICE && !remote->learned_stale &&
+		    memcmp(remote->uuid, spec->uuid, sizeof(spec->uuid)) != 0)
+			return true;
+	for (size_t i = 0; i < editor->vports->nr; i++) {
+		const struct vport_spec *other = editor->vports->list[i]->spec;
+
+		if (strcmp(other->name, spec->name) != 0 && specs_meet(spec, other) &&
+		    spec_has_learned(other, address))
+			return true;
+	}
+	return false;
+}
+
+/* Adds the addresses of `before` that the device has lost only recently, if there is space. */
+static void keep_absent_addresses(const struct vport_editor *editor, struct vport_spec *spec,
+				  const struct vport_spec *before)
+{
+	const uint32_t now_s = trial_clock_s();
+
+	spec->host.nr_absent = 0;
+	spec->host.followed = true;
+	if (!before->host.followed)
+		return;
+	for (size_t i = 0; i < before->nr_learned; i++) {
+		const struct dfw_addr *address = &before->learned[i];
+		uint32_t until_s = absent_until(before, address);
+
+		if (!until_s)
+			until_s = now_s + ADDRESS_GRACE_S;
+		if (spec_has(spec, address) || now_s >= until_s ||
+		    is_taken_over(editor, spec, address))
+			continue;
+		if (spec_learn(spec, address) == 0)
+			spec->host.absent[spec->host.nr_absent++] =
+				(struct absent_address){*address, until_s};
+	}
+}
+
 int follow_host(const struct vport_editor *editor, struct vport_spec *spec)
 {
+	const struct vport_spec before = *spec;
 	struct address_dump dump = {.spec = spec};
 	struct link_event link = {};
 	int r = 0;
@@ -85,6 +147,7 @@ int follow_host(const struct vport_editor *editor, struct vport_spec *spec)
 	if (dump.left_out)
 		log_warning("vport %s: %zu addresses of %s do not fit; name their prefix with --ip",
 			    spec->name, dump.left_out, spec->dev);
+	keep_absent_addresses(editor, spec, &before);
 	for (size_t i = 0; i < editor->vports->nr; i++) {
 		const struct vport_spec *other = editor->vports->list[i]->spec;
 

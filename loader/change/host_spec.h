@@ -13,7 +13,8 @@ struct vport_spec;
  * addresses, its tag and its deadline. Returns 0 or fail(). */
 int host_spec_prepare(const struct vport_editor *editor, const struct vport_spec *old,
 		      struct vport_spec *spec);
-/* Gives the spec the present MAC and addresses of its device, and its tag. Returns 0 or fail(). */
+/* Gives the spec the present MAC and addresses of its device, and its tag. An address that the
+ * device has lost stays for a minute, unless another vport takes it. Returns 0 or fail(). */
 int follow_host(const struct vport_editor *editor, struct vport_spec *spec);
 /* Returns the value that the tag POLICY_HOST must have now. */
 const char *host_tag_now(const struct vport_editor *editor);

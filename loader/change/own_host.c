@@ -60,9 +60,14 @@ static int update_host(struct vport_editor *editor, struct vport *vport, bool tr
 	struct policy_errors errors = {};
 	int r = spec ? follow_host(editor, spec) : -ENOMEM;
 
-	if (r < 0 || (!trial_over && spec_equal(spec, vport->spec) &&
-		      memcmp(spec->host.mac, vport->spec->host.mac, sizeof(spec->host.mac)) == 0))
+	if (r < 0)
 		return r;
+	if (!trial_over && spec_equal(spec, vport->spec) &&
+	    memcmp(spec->host.mac, vport->spec->host.mac, sizeof(spec->host.mac)) == 0) {
+		/* Only the timers of absent addresses may have changed. */
+		vport->spec->host = spec->host;
+		return 0;
+	}
 	if (trial_over)
 		spec->host.trial_until_s = 0;
 	r = vport_set(editor, vport, &spec, &errors);
@@ -92,7 +97,8 @@ void own_host_tick(struct own_host *host, struct vport_editor *editor)
 				      &host->addresses);
 			host->stale = true;
 		}
-		if (trial_over || host->stale || host_has_changed(editor, vport->spec))
+		if (trial_over || host->stale || vport->spec->host.nr_absent ||
+		    host_has_changed(editor, vport->spec))
 			failed |= update_host(editor, vport, trial_over) < 0;
 	}
 	host->stale = failed;

@@ -78,6 +78,9 @@ static void mark_vacant(struct vports *vports, struct vport *vport)
 {
 	if (!vport || vport->ifindex || vport->config.flags & DFW_VPORT_HELD || vport->spec->vacant)
 		return;
+	/* A reload of the network may remove a host's bridge or bond along with its addresses. */
+	if (vport->spec->host.nr_absent)
+		return;
 	vport->spec->vacant = true;
 	vports_touch(vports, vport, true);
 }

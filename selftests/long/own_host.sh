@@ -166,7 +166,7 @@ fi
 new_address() {
     ip -n "$HOST" addr add 10.77.0.101/24 dev br0 && until_true 10 follows 10.77.0.101 &&
         opens "$WIRE" 10.77.0.101 22 && ip -n "$HOST" addr del 10.77.0.101/24 dev br0 &&
-        until_true 10 not follows 10.77.0.101
+        until_true 70 not follows 10.77.0.101
 }
 it "the device's addresses are followed" new_address
 
