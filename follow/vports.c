@@ -532,6 +532,15 @@ static bool card_runs(const json_t *given)
 	       (*dev && if_nametoindex(dev));
 }
 
+/* Brings here a vport that an operator has made on another host. It keeps all fields but the
+ * device, whose name is valid on one host only. `arguments` are those of vport-add. */
+static int fetch_operators_vport(struct follow *follow, json_t *arguments, const char *dev)
+{
+	if (!is_found_device(dev))
+		json_object_set_new(arguments, "dev", json_string(dev));
+	return follow_call(follow, "vport-add", json_incref(arguments), NULL);
+}
+
 /* Returns 0 if this host has the vport as wanted, 1 if it need not have it, or fail(). */
 static int follow_one_vport(struct round *round, const char *id, const json_t *given)
 {
@@ -606,7 +615,7 @@ static int follow_one_vport(struct round *round, const char *id, const json_t *g
 				 json_object_get(given, "adopt"), "confirm",
 				 is_host_vport(given) ? json_integer(0) : NULL));
 	if (other && !followed_id(follow, other) && !follow->take_over)
-		return follow_call(follow, "vport-add", json_incref(start), NULL);
+		return fetch_operators_vport(follow, start, json_text_or(given, "dev", ""));
 	return write_card_vport(round, &task, other, runs);
 }
 

@@ -192,9 +192,9 @@ def options(vport, device):
     return [word for option, values in pairs for value in values for word in (option, value)]
 
 
-def known_vport(card):
-    """The vport of the card, on any host; None: there is none."""
-    for vport in json.loads(dfwctl("-j", "vport", "list")):
+def known_vport(card, *scope):
+    """The vport of the card, on any host or with "--local" on this one; None: there is none."""
+    for vport in json.loads(dfwctl("-j", "vport", "list", *scope)):
         if card.mac in [mac.lower() for mac in vport.get("macs") or []]:
             return vport
     return None
@@ -202,10 +202,9 @@ def known_vport(card):
 
 def adopt(card):
     """Makes the card's vport, or fetches it from the host where it is. No error when it is here."""
-    vport = known_vport(card)
-    here = vport and vport["name"] in [
-        local["name"] for local in json.loads(dfwctl("-j", "vport", "list", "--local"))
-    ]
+    # While a vport arrives, the cluster's list still shows it with the device of its former host.
+    here = known_vport(card, "--local")
+    vport = here or known_vport(card)
     if vport and vport.get("vlans") and card.no_trunk:
         # An operator may have set them.
         tell(f"vport {vport['name']} keeps its VLANs {','.join(map(str, vport['vlans']))}, "

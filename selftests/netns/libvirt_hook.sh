@@ -40,3 +40,22 @@ other_failure() {
 it "another failure stops a migration only with STRICT=yes" other_failure
 it "...or if no vport could take the guest, since dfwsyncd does not run" \
     refuses 1 "dfwsyncd .* does not run" hook no
+
+ha_restart() {
+    syncd_on b && cluster_whole && vm_on a 2 && until_true 30 b_knows_vm2 && host_die a &&
+        hook_starts b && ctl_on b vport on tap2 >/dev/null
+}
+b_knows_vm2() { ctl_on b vport list | grep -q 'vm2.*tap2'; }
+# hook_starts HOST: vm2 starts there, on a device with a fixed name
+hook_starts() {
+    vm_cable "$1" 2 || return 1
+    on "$1" env DFW_HOOK_SETTINGS=/dev/null DFW_HOOK_LOG="$TMP/no-log" \
+        DFW_HOOK_INSTANCE="${HOST_INSTANCE[$1]}" DFW_HOOK_DFWCTL="$DFWCTL" \
+        "$ROOT/contrib/hooks/libvirt" vm2 start begin - 2>"$TMP/out" <<END ||
+<domain><name>vm2</name><uuid>00000000-0000-4000-8000-000000000002</uuid><devices>
+  <interface type='bridge'><mac address='${VM_MAC[2]}'/><target dev='tap2'/></interface>
+</devices></domain>
+END
+        because "on $1: $(cat "$TMP/out")"
+}
+it "the hook accepts the first restart of a dead host's guest" ha_restart
