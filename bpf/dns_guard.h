@@ -72,6 +72,8 @@ DFW_STEP int name_rule_step(const struct packet *p, struct host_name *name)
 	index = name->way / DFW_DIRECTIONS;
 	barrier_var(index);
 	index = name_class(header->tables, &name->matches[index & (DFW_NAME_MATCHES - 1)], 0);
+	if (unlikely(header->overridden))
+		override_prepare(p);
 	if (header->spaces)
 		classes_in_space(p, header->tables);
 	local = name_class(header->tables, &p->key.local,

@@ -9,6 +9,7 @@
 #include <dfw/flow.h>
 #include <dfw/tombstone.h>
 #include <dfw/maps.h>
+#include <dfw/override.h>
 #include <dfw/path.h>
 #include <dfw/vport.h>
 #include <dfw/reason.h>
@@ -193,6 +194,14 @@ struct {
 	__type(key, __u32);
 	__type(value, struct dfw_staged_policy);
 } staged_rulesets SEC(".maps");
+
+struct {
+	__uint(type, BPF_MAP_TYPE_LPM_TRIE);
+	__uint(max_entries, DFW_MAX_OVERRIDES);
+	__uint(map_flags, BPF_F_NO_PREALLOC);
+	__type(key, struct dfw_override_key);
+	__type(value, struct dfw_override);
+} overrides SEC(".maps");
 
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);

@@ -729,6 +729,8 @@ DFW_STEP int names_walk(struct packet *p, __u32 ruleset, __u32 own, __u32 first)
  * skips rules, or a name is in the row of a rule only because it is not among the rule's `not`. */
 static __always_inline int classify_names(struct packet *p, __u32 ruleset, __u32 own, int slot)
 {
+	if (unlikely(slot == NO_RULE_SLOT))
+		return slot;
 	if (names_gather(p, ruleset) > CACHED_NAMES)
 		return names_walk(p, ruleset, own, 0);
 	for (__u32 i = 0; i < CACHED_NAMES && names_put_on(p, i); i++) {

@@ -221,32 +221,25 @@ static int start_vports(struct dfwd *d)
 	return r;
 }
 
-/* In a cluster dfwsyncd replaces a damaged policy, and the vports deny until then. A kernel that
- * still enforces the policy is left alone, unless dfwsyncd is there to do so at once. */
-static bool policy_comes_again(const struct dfwd *d)
-{
-	char path[PATH_MAX];
-
-	snprintf(path, sizeof(path), "%s/" CONTROL_CLUSTER_FILE, d->instance.state_dir);
-	return access(path, F_OK) == 0 &&
-	       (!d->realised.revision.generation || daemon_running(d->instance.name, DFWSYNCD) > 0);
-}
-
 static int start_policy(struct dfwd *d)
 {
-	int r = store_open(&d->policies.store, d->instance.state_dir);
+	int r;
 
-	if (r == 0)
-		r = policies_restore(&d->policies);
-	if ((r == -EBADMSG || r == -ENOENT) && policy_comes_again(d)) {
-		log_error("the saved policy is damaged: vports deny until the cluster's is here");
-		d->policies.store.active = 0;
-		d->policies.store.confirm_ms = 0;
-		r = 0;
-	}
-	if (r == 0)
-		r = remote_vports_open(&d->realised);
+	policies_restore(&d->policies);
+	r = remote_vports_open(&d->realised);
 	return r < 0 ? r : groups_restore(&d->realised);
+}
+
+/* dfwd starts even if this fails, so that an operator can repair the cause. Only an upgrade to new
+ * maps gives up, since it would replace a working datapath by one without rules. */
+static int realise_at_start(struct dfwd *d)
+{
+	/* The previous dfwd may have died before its overrides took effect. */
+	d->realised.overrides.changed = true;
+	vports_realise(&d->realised);
+	if (realised_lags(&d->realised) && d->object.joins)
+		return fail(-EIO, "%s", d->realised.failure);
+	return 0;
 }
 
 static int start_devices(struct dfwd *d)
@@ -262,7 +255,7 @@ static int start_devices(struct dfwd *d)
 	if (r == 0) {
 		devices_forget_previous(&d->vports);
 		remote_vports_note_devices(&d->vports);
-		r = vports_realise(&d->realised);
+		r = realise_at_start(d);
 	}
 	if (r == 0)
 		r = takeover_finish(&d->takeover);
@@ -496,6 +489,9 @@ static void handle_tick(struct dfwd *d)
 	own_host_tick(&d->own_host, &d->editor);
 	groups_tick(&d->realised);
 	policies_follow_time(&d->policies);
+	policies_retry(&d->policies);
+	if (d->vports.unsaved)
+		vports_save(&d->vports);
 	link_macs_update(&d->enforcer.link_macs);
 	devices_retry(&d->devices);
 	uplinks_retry(&d->uplinks);
@@ -616,6 +612,7 @@ void daemon_stop(struct dfwd *d)
 	members_close(&d->realised.members);
 	live_forget(&d->realised.live);
 	policy_free(d->realised.policy);
+	policy_free(d->realised.unconfirmed);
 	policies_unstage(&d->policies);
 	json_decref(d->policies.durations.deadlines);
 	remote_vports_free(&d->realised.remote);

@@ -115,6 +115,8 @@ void policy_set_start(struct policy *policy, uint32_t id, int64_t start);
 bool policy_inherit_starts(struct policy *policy, const struct policy *previous, int64_t now);
 /* Selects all rules, for policy_diff() and policy_lint(): they judge all times from now on. */
 void policy_select_all(struct policy *policy);
+/* Whether every rule is selected. */
+bool policy_selects_all(const struct policy *policy);
 /* Returns when to call policy_set_time() again; INT64_MAX: never. */
 int64_t policy_next_time(const struct policy *policy);
 
@@ -465,6 +467,13 @@ static inline int policy_compile(const struct policy *policy, const struct polic
 {
 	return policy_compile_with(policy, vports, nr_vports, NULL, 0, compiled, errors);
 }
+/* Checks a new policy against the compiler's limits, for all times at once: selects all rules,
+ * whatever their `schedule`, `until` or `for`, and calls policy_compile_beside(). They stay
+ * selected until the next policy_set_time(). */
+int policy_admit(struct policy *policy, const struct policy_vport *vports, size_t nr_vports,
+		 const struct policy_member *members, size_t nr_members,
+		 const struct address_list *list, struct compiled **compiled,
+		 struct policy_errors *errors);
 void compiled_free(struct compiled *compiled);
 
 /* ---- Changes of membership ------------------------------------------------------------------- */

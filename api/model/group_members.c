@@ -278,6 +278,33 @@ static int write_to_journal(int journal, bool in, const char *group, const struc
 	return r;
 }
 
+/* The group's list must have space for an addition. */
+static void change_in_memory(struct group_members *members, struct member_group *found,
+			     const struct prefix_list *list, bool in)
+{
+	members->unsynced = true;
+	members->nr -= found->list.nr;
+	if (in)
+		prefix_list_put(&found->list, list);
+	else
+		prefix_list_remove(&found->list, list);
+	members->nr += found->list.nr;
+	for (size_t i = 0; in && i < list->nr; i++)
+		note_end(members, list->items[i].until);
+}
+
+int members_change_unsaved(struct group_members *members, const char *group,
+			   const struct prefix_list *list, bool in)
+{
+	struct member_group *found = members_group(members, group);
+
+	if (!found || (in && prefix_list_reserve(&found->list, list->nr) < 0))
+		return -ENOMEM;
+	change_in_memory(members, found, list, in);
+	members->outdated = true;
+	return 0;
+}
+
 int members_change(struct group_members *members, const char *group, const struct prefix_list *list,
 		   bool in)
 {
@@ -295,15 +322,7 @@ int members_change(struct group_members *members, const char *group, const struc
 	}
 	members->journal_bytes = bytes;
 	members->journal_lines += list->nr;
-	members->unsynced = true;
-	members->nr -= found->list.nr;
-	if (in)
-		prefix_list_put(&found->list, list);
-	else
-		prefix_list_remove(&found->list, list);
-	members->nr += found->list.nr;
-	for (size_t i = 0; in && i < list->nr; i++)
-		note_end(members, list->items[i].until);
+	change_in_memory(members, found, list, in);
 	return 0;
 }
 
@@ -349,7 +368,7 @@ void members_shift(struct group_members *members, int64_t seconds)
 	if (!members->next_end)
 		return;
 	members->next_end = shifted_time(members->next_end, seconds);
-	members->shifted = members->unsynced = true;
+	members->outdated = members->unsynced = true;
 }
 
 int members_sync(struct group_members *members)
@@ -358,13 +377,13 @@ int members_sync(struct group_members *members)
 
 	if (!members->unsynced)
 		return 0;
-	if (members->shifted ||
+	if (members->outdated ||
 	    (members->journal_lines > LEAST_LINES && members->journal_lines > 2 * members->nr))
 		r = compact(members);
 	else if (fdatasync(members->journal) < 0)
 		r = -errno;
 	file_reserve(members->journal, members->journal_bytes);
 	members->unsynced = r < 0;
-	members->shifted &= r < 0;
+	members->outdated &= r < 0;
 	return r < 0 ? fail_errno(r, "%s", members->path) : 0;
 }

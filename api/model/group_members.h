@@ -33,7 +33,7 @@ struct group_members {
 	size_t journal_bytes;
 	size_t journal_lines;
 	bool unsynced;
-	bool shifted;	   /* the journal has the times from before members_shift() */
+	bool outdated;	   /* the journal lacks a change, and must be rewritten */
 	uint32_t next_end; /* the earliest `until`, or before it; 0: all stay */
 };
 
@@ -67,6 +67,9 @@ int members_ended(struct group_members *members, uint32_t now, const char **name
  * changes nothing. Returns 0 or a negative errno. */
 int members_change(struct group_members *members, const char *group, const struct prefix_list *list,
 		   bool in);
+/* Likewise, when the journal cannot be written. members_sync() saves the change once it can. */
+int members_change_unsaved(struct group_members *members, const char *group,
+			   const struct prefix_list *list, bool in);
 
 /* Adds `seconds` to each `until`, after a jump of the clock. members_sync() saves that. */
 void members_shift(struct group_members *members, int64_t seconds);

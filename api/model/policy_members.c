@@ -5,6 +5,23 @@
 #include "networks.h"
 #include "policy_members.h"
 
+uint64_t members_space(const char *name)
+{
+	const char *zone = strchr(name, MEMBERS_ZONE);
+
+	return zone ? network_space(zone + 1, NULL) : DFW_SPACE_ALL;
+}
+
+bool members_are_blocks(const char *name)
+{
+	const size_t length = strlen(POLICY_BLOCKED);
+
+	if (strncmp(name, POLICY_BLOCKED, length) != 0)
+		return false;
+	return !name[length] ||
+	       (name[length] == MEMBERS_ZONE && policy_network_valid(name + length + 1));
+}
+
 const struct group *members_target(const struct policy *policy, const char *name, uint64_t *space)
 {
 	const char *zone = strchrnul(name, MEMBERS_ZONE);
@@ -14,7 +31,7 @@ const struct group *members_target(const struct policy *policy, const char *name
 	    (*zone && !policy_network_valid(zone + 1)))
 		return NULL;
 	if (space)
-		*space = *zone ? network_space(zone + 1, NULL) : DFW_SPACE_ALL;
+		*space = members_space(name);
 	memcpy(group, name, (size_t)(zone - name));
 	group[zone - name] = '\0';
 	return policy_group(policy, group);

@@ -15,6 +15,11 @@
  * to their space or DFW_SPACE_ALL, unless `space` is NULL. */
 const struct group *members_target(const struct policy *policy, const char *name, uint64_t *space);
 
+/* Returns the address space of the members of this valid name, or DFW_SPACE_ALL. */
+uint64_t members_space(const char *name);
+/* Whether the name is valid and means POLICY_BLOCKED, in one address space or in all. */
+bool members_are_blocks(const char *name);
+
 /* Lists the group members that the policy's text does not name: those added at run time, and the
  * addresses of `management` (an array of strings) for POLICY_MANAGEMENT. Those hold in the default
  * space alone, since a tenant may have the same. Members of unknown groups are skipped until a

@@ -116,13 +116,12 @@ static int read_side(const struct dfw_context *context, const struct inventory *
 		size_t nr;
 
 		policy_inherit_starts(side->policy, previous, 0);
-		policy_select_all(side->policy);
 		side->members = policy_members(&inventory->members, inventory->management,
 					       side->policy, &side->nr_members);
 		if (!side->members || inventory_for(inventory, side->policy, &vports, &nr) < 0)
 			return -ENOMEM;
-		r = policy_compile_with(side->policy, vports, nr, side->members, side->nr_members,
-					&side->compiled, &errors);
+		r = policy_admit(side->policy, vports, nr, side->members, side->nr_members, NULL,
+				 &side->compiled, &errors);
 	}
 	if (!errors.nr)
 		return r == -EBADMSG ? fail(-EINVAL, BUNDLE_FORM_TEXT) : r;

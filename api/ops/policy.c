@@ -251,6 +251,22 @@ static int confirm_policy(const struct dfw_context *context, const json_t *argum
 	return policy_write(context, kept, base, cause, base, result);
 }
 
+/* Finds the target of a plain rollback. *base gets the active generation, unless its file is
+ * damaged. */
+static int find_previous(const char *instance, json_t **base, unsigned int *generation)
+{
+	_cleanup_json_ json_t *damaged = NULL;
+	unsigned int active;
+	int r = history_base(instance, base);
+
+	if (r == 0)
+		return history_rollback_target(instance, *base, generation);
+	if (policy_lens || history_active(instance, &active) < 0)
+		return r;
+	damaged = json_pack("{s:I}", "generation", (json_int_t)active);
+	return history_rollback_target(instance, damaged, generation);
+}
+
 /* Applies the texts of an earlier generation, which every host has. */
 static int roll_back_policy(const struct dfw_context *context, const json_t *arguments,
 			    json_t **result)
@@ -264,8 +280,7 @@ static int roll_back_policy(const struct dfw_context *context, const json_t *arg
 	if (given && (!from || from != json_integer_value(given)))
 		return fail(-EINVAL, "generation: must be a number from 1");
 	if (!given)
-		r = history_base(context->instance, &base)
-			    ?: history_rollback_target(context->instance, base, &from);
+		r = find_previous(context->instance, &base, &from);
 	r = r ?: history_read(context->instance, from, &bundle);
 	if (r < 0 && daemon_running(context->instance, DFWD) == 0)
 		return daemon_fail(context, DFWD, -ECONNREFUSED);

@@ -25,6 +25,7 @@
  *   rules             ARRAY struct dfw_rule_text: the active policy's rules, in their order
  *   addr_exact, addr_prefix4, addr_prefix, addr_spaces, l4_classes
  *                     ARRAY_OF_MAPS [tables]; addr_exact also has [DFW_LISTED]
+ *   overrides         LPM_TRIE struct dfw_override_key -> struct dfw_override
  *   decisions         PERCPU_ARRAY struct dfw_decision_index
  *   staged_rulesets   ARRAY[slot] struct dfw_staged_policy
  *   disagreements     HASH        struct dfw_difference_key -> struct dfw_difference
@@ -67,7 +68,7 @@
 /* Raise this when a map changes its shape or meaning. A new member in `reserved` (see
  * <dfw/types.h>) needs no new version. */
 #ifndef DFW_LAYOUT_VERSION /* the upgrade test builds a later version */
-#define DFW_LAYOUT_VERSION 17
+#define DFW_LAYOUT_VERSION 18
 #endif
 /* The oldest layout that stores flows as this one does. */
 #define DFW_FLOWS_SINCE 12

@@ -111,7 +111,7 @@ struct dfw_ruleset {
 	__u32 tables; /* index of the generation's tables */
 	__u32 base[DFW_DIMENSIONS];
 	__u32 nr_classes[DFW_DIMENSIONS]; /* a class beyond it has an empty row */
-	__u32 nr_tiers;
+	__u32 overridden;		  /* 1: the overrides apply, see <dfw/override.h> */
 	__u32 serial;	 /* unique among all rule sets ever made; 0: cache no decisions */
 	__u8 hash[16];	 /* the rules' hash: equal rule sets are shared; also for drift checks */
 	__u32 nr_passes; /* rules with the action `pass` */

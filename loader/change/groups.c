@@ -11,6 +11,7 @@
 #include "groups.h"
 #include "json.h"
 #include "loader/realise/live.h"
+#include "loader/realise/overrides.h"
 #include "loader/realise/realise.h"
 #include "loader/realise/realised.h"
 #include "loader/state/commit_confirm.h"
@@ -72,23 +73,67 @@ static int enforce_members(struct realised *realised, const char *name,
 	return r == 0 && changed ? revision_bump(realised) : r;
 }
 
-/* Makes a change in which each prefix joins or leaves the group. After an error it is undone. */
-static int change_members_now(struct realised *realised, const char *group,
-			      const struct prefix_list *list, bool in)
+/* Notes a change in dfwd's address list alone. The next build writes that list to the kernel. */
+static int defer_members(struct realised *realised, const char *name,
+			 const struct prefix_list *list, bool in)
 {
+	struct address_list *addresses = &realised->lists.list;
+
+	if (members_space(name) != DFW_SPACE_ALL)
+		return 0;
+	if (address_list_plan(addresses, name, list, in) < 0) {
+		address_list_cancel(addresses);
+		return fail_errno(-ENOMEM, "group %s", name);
+	}
+	address_list_commit(addresses);
+	realised->lists.stale = true;
+	return 0;
+}
+
+/* Writes a change to the journal. A block and an expiry go ahead even if the disk fails. */
+static int record_members(struct realised *realised, const char *group,
+			  const struct prefix_list *list, bool in)
+{
+	bool urgent = !in || members_are_blocks(group);
 	int r = members_change(&realised->members, group, list, in);
 
+	if (r == 0)
+		return 0;
+	fail_errno(r, "cannot write %s", realised->members.path);
+	for (size_t i = 0; !in && urgent && i < list->nr; i++)
+		urgent = list->items[i].until && list->items[i].until <= time(NULL);
+	return urgent ? members_change_unsaved(&realised->members, group, list, in) : r;
+}
+
+/* Makes a change in which each prefix joins or leaves the group. If the tables cannot follow, a
+ * change that is `binding` stays, and overrides enforce it. After an error the change is undone. */
+static int change_members_now(struct realised *realised, const char *group,
+			      const struct prefix_list *list, bool in, bool binding)
+{
+	int r;
+
+	if (realised_lags(realised) && !binding)
+		return fail(-EIO,
+			    "group %s cannot grow while the kernel lacks the wanted state: %s",
+			    group, realised->failure);
+	r = record_members(realised, group, list, in);
 	if (r < 0)
-		return fail_errno(r, "cannot write %s", realised->members.path);
+		return r;
 	realised->trim |= list->nr > PREFIX_LIST_SHORT;
 	/* The address list keeps the name, so it gets the one that lasts. */
 	group = members_group(&realised->members, group)->name;
-	r = enforce_members(realised, group, list, in);
+	if (!realised_lags(realised)) {
+		r = enforce_members(realised, group, list, in);
+		if (r == 0)
+			return 0;
+		realised_fail(realised, r);
+	}
+	if (binding)
+		r = overrides_change_members(realised, group, list, in);
 	if (r == 0)
-		return 0;
-	live_forget(&realised->live); /* it may or may not have the prefixes */
-	if (members_change(&realised->members, group, list, !in) == 0)
-		enforce_members(realised, group, list, !in);
+		r = defer_members(realised, group, list, in);
+	if (r < 0 && record_members(realised, group, list, !in) == 0)
+		defer_members(realised, group, list, !in);
 	return r;
 }
 
@@ -110,7 +155,7 @@ static void forget_groups(struct realised *realised, bool enforced)
 		r = prefix_list_reserve(&all, group->list.nr);
 		if (r == 0) {
 			prefix_list_put(&all, &group->list);
-			r = enforced ? change_members_now(realised, group->name, &all, false)
+			r = enforced ? change_members_now(realised, group->name, &all, false, true)
 				     : members_change(&realised->members, group->name, &all, false);
 		}
 		if (r < 0)
@@ -120,7 +165,8 @@ static void forget_groups(struct realised *realised, bool enforced)
 
 void groups_settle(struct realised *realised)
 {
-	forget_groups(realised, true);
+	if (!realised_lags(realised))
+		forget_groups(realised, true);
 }
 
 int groups_restore(struct realised *realised)
@@ -188,7 +234,8 @@ void groups_tick(struct realised *realised)
 {
 	end_members(realised);
 	members_sync(&realised->members);
-	listed_tidy(&realised->lists, realised->object);
+	if (!realised_lags(realised))
+		listed_tidy(&realised->lists, realised->object);
 	/* malloc keeps the memory that a long list has needed, unless it is told not to. */
 	if (realised->trim)
 		malloc_trim(0);
@@ -231,7 +278,8 @@ static int check_not_within(const struct realised *realised, const char *group,
 static int select_prefixes(const struct realised *realised, const char *group,
 			   struct prefix_list *list, bool in, struct prefix_list *renewed)
 {
-	const bool built_in = group_built_in(members_target(realised->policy, group, NULL));
+	const struct group *target = members_target(realised->policy, group, NULL);
+	const bool built_in = target ? group_built_in(target) : members_are_blocks(group);
 	const struct prefix_list *members = members_of(&realised->members, group);
 	size_t nr = 0;
 
@@ -261,14 +309,24 @@ static void report_group(struct events *events, const char *group, size_t nr, bo
 				 group, "members", (json_int_t)nr));
 }
 
-int groups_change(struct realised *realised, const char *group, struct prefix_list *list, bool in,
-		  size_t *changed)
+/* Whether the group can be changed. A kernel that lags may have groups that dfwd's policy lacks. */
+static bool group_exists(const struct realised *realised, const char *group)
+{
+	if (members_target(realised->policy, group, NULL))
+		return true;
+	return realised_lags(realised) &&
+	       (members_are_blocks(group) || members_of(&realised->members, group)->nr);
+}
+
+/* Like groups_change(). `binding` is as in change_members_now(). */
+static int change_members(struct realised *realised, const char *group, struct prefix_list *list,
+			  bool in, bool binding, size_t *changed)
 {
 	_cleanup_prefixes_ struct prefix_list renewed = {};
 	int r;
 
 	*changed = 0;
-	if (!members_target(realised->policy, group, NULL))
+	if (!group_exists(realised, group))
 		return fail(-EINVAL, "there is no group \"%s\" in the active policy", group);
 	r = select_prefixes(realised, group, list, in, &renewed);
 	if (r < 0)
@@ -283,12 +341,18 @@ int groups_change(struct realised *realised, const char *group, struct prefix_li
 		return fail_errno(r, "cannot write %s", realised->members.path);
 	if (list->nr == 0)
 		return 0;
-	r = change_members_now(realised, group, list, in);
+	r = change_members_now(realised, group, list, in, binding);
 	if (r < 0)
 		return r;
 	*changed = list->nr;
 	report_group(realised->events, group, list->nr, in);
 	return 0;
+}
+
+int groups_change(struct realised *realised, const char *group, struct prefix_list *list, bool in,
+		  size_t *changed)
+{
+	return change_members(realised, group, list, in, !in || members_are_blocks(group), changed);
 }
 
 /* ---- The cluster's members ------------------------------------------------------------------- */
@@ -336,7 +400,7 @@ static int follow_group(struct realised *realised, const char *group, json_t *ch
 	}
 	if (prefix_list_sort(&list) < 0)
 		return fail_errno(-ENOMEM, "group %s", group);
-	return list.nr ? groups_change(realised, group, &list, in, &changed) : 0;
+	return list.nr ? change_members(realised, group, &list, in, true, &changed) : 0;
 }
 
 int groups_follow(struct realised *realised, json_t *changes, json_t *counts)
@@ -347,7 +411,7 @@ int groups_follow(struct realised *realised, json_t *changes, json_t *counts)
 
 	groups_time(realised);
 	json_object_foreach (changes, group, members) {
-		const bool known = members_target(realised->policy, group, NULL);
+		const bool known = group_exists(realised, group);
 
 		/* Additions come first, so that a block that is replaced leaves no gap. */
 		if (known)

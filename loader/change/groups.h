@@ -24,7 +24,7 @@ int64_t groups_time(struct realised *realised);
 
 /* Adds prefixes to the group (`in`) or removes them, all or nothing. *changed counts those really
  * added or removed. -EINVAL: no such group, or no such member to remove. Errors are logged. The
- * items of `list` are overwritten. */
+ * items of `list` are overwritten. Blocks and removals need no successful compile. */
 int groups_change(struct realised *realised, const char *group, struct prefix_list *list, bool in,
 		  size_t *changed);
 

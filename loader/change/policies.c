@@ -4,13 +4,16 @@
 
 #include "api/control/audit_log.h"
 #include "api/model/bundle.h"
+#include "api/model/policy_members.h"
 #include "groups.h"
 #include "json.h"
 #include "loader/state/vports.h"
 #include "watchdog.h"
 #include "loader/realise/live.h"
+#include "loader/realise/overrides.h"
 #include "loader/realise/realise.h"
 #include "loader/state/commit_confirm.h"
+#include "loader/state/rule_history.h"
 #include "log.h"
 #include "hash.h"
 #include "policies.h"
@@ -18,7 +21,8 @@
 #include "vport_editor.h"
 #include "api/model/zones.h"
 
-#define AGAIN_MS 1000
+#define AGAIN_MS	  1000
+#define RETRY_PAUSE_MAX_S 8
 
 /* Gives another chance to the pattern vports that the previous policy refused. */
 static void include_all(const struct vports *vports)
@@ -157,6 +161,48 @@ static uint64_t texts_hash(const json_t *bundle)
 	return hash ? hash : 1;
 }
 
+int policies_admit(struct realised *realised, struct policy *policy, struct policy_errors *errors)
+{
+	_cleanup_free_ struct policy_member *members = NULL;
+	_cleanup_free_ struct policy_vport *vports = NULL;
+	struct compiled *compiled = NULL;
+	size_t nr_vports, nr_members;
+	int r;
+
+	if (policy_selects_all(policy))
+		return 0;
+	members = policy_prefix_members(&realised->members, realised->instance->config.management,
+					policy, &nr_members);
+	if (!members)
+		return fail_errno(-ENOMEM, "cannot compile the policy");
+	r = policies_vports(realised, policy, &vports, &nr_vports);
+	if (r < 0)
+		return r;
+	r = policy_admit(policy, vports, nr_vports, members, nr_members, &realised->lists.list,
+			 &compiled, errors);
+	compiled_free(compiled);
+	policy_set_time(policy, &host_zones, 0, time(NULL));
+	return r;
+}
+
+static bool is_rollback(const char *cause)
+{
+	unsigned int generation;
+
+	return cause && sscanf(cause, "rollback to %9u", &generation) == 1;
+}
+
+/* Compiles a generation for all vports, with the rules that hold now. */
+static int prepare_generation(struct realised *realised, const struct policy *policy,
+			      uint32_t number, const char *cause, struct revision **revision,
+			      struct policy_errors *errors)
+{
+	include_all(realised->vports);
+	if (is_rollback(cause))
+		return revision_prepare_rollback(realised, policy, number, revision, errors);
+	return revision_prepare(realised, policy, number, revision, errors);
+}
+
 int policies_apply(struct policies *policies, const json_t *given, const char *cause,
 		   struct applied *applied, struct policy_errors *errors)
 {
@@ -173,11 +219,13 @@ int policies_apply(struct policies *policies, const json_t *given, const char *c
 	*applied = (struct applied){.parse_us = (monotonic_ns() - begin) / 1000};
 	if (r < 0)
 		return r;
-	include_all(policies->realised->vports);
 	r = settle_starts(policies, bundle, cause, policy);
 	durations_select(&policies->durations, policies->instance, policy);
+	if (r == 0 && !is_rollback(cause))
+		r = policies_admit(policies->realised, policy, errors);
 	if (r == 0)
-		r = revision_prepare(policies->realised, policy, number, &revision, errors);
+		r = prepare_generation(policies->realised, policy, number, cause, &revision,
+				       errors);
 	if (r == 0)
 		r = store_prepare(&policies->store, number, bundle, cause, &new);
 	if (r == 0)
@@ -216,7 +264,8 @@ bool policies_active(const struct policies *policies, const json_t *bundle, stru
 	_cleanup_json_ json_t *active = NULL;
 
 	*applied = (struct applied){.generation = policies->store.active};
-	if (!policies->realised->policy || !policies->store.active ||
+	if (!policies->realised->policy || realised_lags(policies->realised) ||
+	    !policies->store.active ||
 	    policies->realised->revision.generation != policies->store.active)
 		return false;
 	for (size_t i = 0; i < policies->realised->vports->nr; i++)
@@ -242,13 +291,15 @@ int policies_check(struct policies *policies, json_t *bundle, struct policy_erro
 
 	if (r < 0)
 		return r;
-	include_all(realised->vports);
 	/* The host that wrote a generation has settled its starts, unless it runs release 0.2. */
 	if (!json_object_get(bundle, "object") ||
 	    (!json_object_get(bundle, "started") && bundle_meant(bundle) == bundle))
 		r = settle_starts(policies, bundle, json_text(bundle, "cause"), policy);
+	if (r == 0 && !is_rollback(json_text(bundle, "cause")))
+		r = policies_admit(realised, policy, errors);
 	if (r == 0)
-		r = revision_prepare(realised, policy, 0, &revision, errors);
+		r = prepare_generation(realised, policy, 0, json_text(bundle, "cause"), &revision,
+				       errors);
 	leave_out_again(realised);
 	policy_free(policy);
 	return r;
@@ -295,10 +346,9 @@ int policies_flip(struct policies *policies, uint32_t generation, struct applied
 	*applied = (struct applied){};
 	if (!generation || policies->prepared.new.number != generation)
 		return fail(-ESTALE, "policy generation %u is not prepared here", generation);
-	include_all(policies->realised->vports);
 	durations_select(&policies->durations, policies->instance, policies->prepared.policy);
-	r = revision_prepare(policies->realised, policies->prepared.policy, generation, &revision,
-			     errors);
+	r = prepare_generation(policies->realised, policies->prepared.policy, generation,
+			       policies->prepared.cause, &revision, errors);
 	if (r == 0)
 		r = activate_generation(policies, &policies->prepared.new, revision, applied);
 	policies->store.texts = 0;
@@ -352,8 +402,8 @@ static int go_back(struct policies *policies)
 	if (r == 0) {
 		durations_select(&policies->durations, policies->instance, policy);
 		include_all(policies->realised->vports);
-		r = revision_prepare(policies->realised, policy, policies->store.active, &revision,
-				     &errors);
+		r = revision_prepare_rollback(policies->realised, policy, policies->store.active,
+					      &revision, &errors);
 	}
 	if (r == 0)
 		r = revision_commit(revision);
@@ -379,6 +429,7 @@ void policies_tick(struct policies *policies)
 	if (go_back(policies) < 0) {
 		log_error("policy generation %u was not confirmed, but cannot be taken back: %s",
 			  generation, failure_text(-EIO));
+		realised_fail(policies->realised, -EIO);
 		policies->store.confirm_ms = boot_ms() + AGAIN_MS;
 		return;
 	}
@@ -407,8 +458,61 @@ void policies_follow_time(struct policies *policies)
 	log_notice("the policy changes: the times of some rules have begun or ended");
 	/* The compiled tables have the previous rules. */
 	live_forget(&realised->live);
-	if (vports_realise(realised) < 0)
-		log_error("the rules for the current time cannot be activated");
+	vports_realise(realised);
+}
+
+static bool any_left_out(const struct vports *vports)
+{
+	for (size_t i = 0; i < vports->nr; i++)
+		if (vports->list[i]->left_out)
+			return true;
+	return false;
+}
+
+/* Does the work that had to wait while the kernel lagged. */
+static void catch_up(struct realised *realised)
+{
+	groups_settle(realised);
+	rule_history_follow(realised->vports, realised->policy);
+	if (realised->policy && any_left_out(realised->vports)) {
+		include_all(realised->vports);
+		vports_realise(realised);
+	}
+}
+
+void policies_retry(struct policies *policies)
+{
+	struct realised *realised = policies->realised;
+	const bool revert_is_due =
+		policies->store.confirm_ms && policies->store.confirm_ms <= boot_ms() + AGAIN_MS;
+
+	if (!realised_lags(realised)) {
+		if (policies->retry.pause)
+			catch_up(realised);
+		policies->retry.wait = policies->retry.pause = 0;
+		return;
+	}
+	if (realised->overrides.incomplete)
+		overrides_update(realised);
+	/* A policy that is being reverted is not wanted any more. */
+	if (revert_is_due || (policies->retry.wait && --policies->retry.wait))
+		return;
+	if (policies->retry.pause < RETRY_PAUSE_MAX_S)
+		policies->retry.pause++;
+	policies->retry.wait = policies->retry.pause;
+	if (realised->unreadable && !policies->prepared.policy)
+		policies_restore(policies);
+	vports_realise(realised);
+	policies_record_revert(policies);
+}
+
+/* Keeps an unconfirmed policy, so that its rules can be withdrawn if the previous one fails. */
+static void keep_unconfirmed(struct realised *realised, const json_t *saved)
+{
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
+
+	policy_free(TAKE_PTR(realised->unconfirmed));
+	bundle_parse(saved, &realised->unconfirmed, &errors);
 }
 
 /* Call it before the texts are parsed. A commit-confirm that has expired meanwhile counts as
@@ -423,6 +527,7 @@ static void resume_confirm(struct policies *policies, json_t *saved)
 	}
 	if (!policies->store.confirm_ms)
 		return;
+	keep_unconfirmed(policies->realised, saved);
 	policies->store.confirm_ms = 0;
 	confirm_end(saved, time(NULL));
 	policies->reverted = true;
@@ -430,7 +535,7 @@ static void resume_confirm(struct policies *policies, json_t *saved)
 
 /* ---- At a start ------------------------------------------------------------------------------ */
 
-int policies_restore(struct policies *policies)
+static int read_active_policy(struct policies *policies)
 {
 	_cleanup_json_ json_t *bundle = NULL;
 	struct policy_errors errors = {};
@@ -445,10 +550,8 @@ int policies_restore(struct policies *policies)
 		else if (r == -ENOENT)
 			fail(r,
 			     "the kernel enforces policy generation %u, but %s has no such "
-			     "generation. Enforcement goes on. Restore the directory, or end "
-			     "enforcement by `dfwd -i %s --detach`",
-			     policies->realised->revision.generation, policies->store.dir,
-			     policies->instance->name);
+			     "generation",
+			     policies->realised->revision.generation, policies->store.dir);
 		if (r < 0)
 			return r;
 		log_notice("policy generation %u is active in the kernel: the disk was out of date "
@@ -470,12 +573,21 @@ int policies_restore(struct policies *policies)
 		snprintf(policies->realised->policy_object,
 			 sizeof(policies->realised->policy_object), "%s",
 			 json_text(bundle, "object"));
-	for (size_t i = 0; i < errors.nr; i++)
-		log_error("%s:%u:%u: %s", errors.list[i].file, errors.list[i].line,
-			  errors.list[i].column, errors.list[i].text);
-	policy_errors_free(&errors);
+	return fail_policy(r, &errors);
+}
+
+void policies_restore(struct policies *policies)
+{
+	struct realised *realised = policies->realised;
+	int r;
+
+	failure_forget();
+	r = store_open(&policies->store, policies->instance->state_dir);
+	/* A kernel that enforces a policy knows its number, even if the disk has lost it. */
+	if (r == 0 || (r == -EBADMSG && realised->revision.generation))
+		r = read_active_policy(policies);
+	realised->unreadable = r < 0;
 	if (r < 0)
-		log_error("policy generation %u cannot be read back from %s",
-			  policies->store.active, policies->store.dir);
-	return r;
+		realised_fail(realised,
+			      fail(r, "the saved policy cannot be read: %s", failure_text(r)));
 }

@@ -18,6 +18,9 @@ struct policies {
 	struct durations durations;
 	int64_t looked; /* the time of the last policies_follow_time() */
 	bool reverted;	/* a commit-confirm has expired, and policies_record_revert() is due */
+	struct {
+		unsigned int wait, pause; /* in seconds; a pause of 0: the kernel did not lag */
+	} retry;
 	/* The cluster's next generation, ready to be flipped to. */
 	struct {
 		struct new_generation new; /* number 0: none */
@@ -43,6 +46,9 @@ int policies_notes(struct realised *realised, struct policy_errors *notes);
 /* The vports that a new policy would be for, as realised_vports(). */
 int policies_vports(struct realised *realised, const struct policy *policy,
 		    struct policy_vport **vports, size_t *nr);
+/* Checks by policy_admit() that the policy also compiles with the rules that do not hold now. If
+ * there are none, the caller's own compile is that check. The selection of rules stays. */
+int policies_admit(struct realised *realised, struct policy *policy, struct policy_errors *errors);
 /* Whether the same texts are already active on every vport. Sets applied->generation. */
 bool policies_active(const struct policies *policies, const json_t *bundle,
 		     struct applied *applied);
@@ -53,6 +59,8 @@ void policies_tick(struct policies *policies);
 void policies_record_revert(struct policies *policies);
 /* Called each second. Switches timed rules on and off, also if the clock has jumped. */
 void policies_follow_time(struct policies *policies);
+/* Called each second. While realised_lags(), tries again with growing pauses. */
+void policies_retry(struct policies *policies);
 
 /* policies_apply in steps, for a cluster's generation. policies_check tests whether this host would
  * accept it, and adds "started" to the bundle. policies_prepare does all work that can be done in
@@ -64,7 +72,8 @@ int policies_flip(struct policies *policies, uint32_t generation, struct applied
 		  struct policy_errors *errors);
 void policies_unstage(struct policies *policies);
 
-/* Reconciles the disk with the kernel's generation, and reads the active one. */
-int policies_restore(struct policies *policies);
+/* Opens the store, reconciles it with the kernel's generation, and reads the active one. A failure
+ * sets realised->unreadable, and leaves the kernel as it is. */
+void policies_restore(struct policies *policies);
 
 #endif

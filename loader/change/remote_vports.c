@@ -109,9 +109,9 @@ int remote_vports_set(struct vport_editor *editor, const json_t *message,
 	if (r < 0)
 		return fail_errno(r, "cannot keep the vports of other hosts");
 	take_vacant(editor->vports, json_object_get(message, "vacant"));
-	r = vports_settle(realised);
+	vports_settle(realised);
 	reply->result = json_pack("{s:o}", "late", claims_late(&realised->remote));
-	return r;
+	return 0;
 }
 
 /* ---- This host's own claims ------------------------------------------------------------------ */
@@ -165,23 +165,10 @@ static void find_vacant(const struct vport_editor *editor)
 	}
 }
 
-/* Whether a change that has failed is due again. Backs off, since the cause may last. */
-static bool retry_is_due(struct vport_editor *editor)
-{
-	if (editor->realised->remote.unsettled) {
-		editor->unsettled.wait = editor->unsettled.pause = 0;
-		return false;
-	}
-	if (editor->unsettled.wait-- > 0)
-		return false;
-	editor->unsettled.wait = editor->unsettled.pause = 2 * editor->unsettled.pause % 64 + 1;
-	return true;
-}
-
 void remote_vports_tick(struct vport_editor *editor)
 {
 	find_vacant(editor);
-	if (settle_fresh(&editor->realised->remote) || retry_is_due(editor))
+	if (settle_fresh(&editor->realised->remote))
 		vports_settle(editor->realised);
 }
 

@@ -150,8 +150,10 @@ int staged_policy_dry_run(struct realised *realised, const json_t *bundle, json_
 
 	if (r == 0) {
 		policy_inherit_starts(policy, realised->policy, 0);
-		r = load_for_vports(realised, policy, &tables, errors);
+		r = policies_admit(realised, policy, errors);
 	}
+	if (r == 0)
+		r = load_for_vports(realised, policy, &tables, errors);
 	if (r == 0)
 		r = add_endings(realised, &tables, false, result);
 	staged_tables_free(&tables);
@@ -354,7 +356,9 @@ static int try(struct realised *realised, const json_t *bundle, time_t staged_at
 	if (r < 0)
 		return r;
 	policy_inherit_starts(policy, realised->policy, 0);
-	r = realise_staged_policy(realised, policy, errors);
+	r = policies_admit(realised, policy, errors);
+	if (r == 0)
+		r = realise_staged_policy(realised, policy, errors);
 	if (r < 0) {
 		policy_free(policy);
 		return r;

@@ -9,6 +9,7 @@
 #include "enforce.h"
 #include "host_spec.h"
 #include "loader/kernel/attach.h"
+#include "loader/realise/overrides.h"
 #include "loader/realise/realise.h"
 #include "loader/state/vports.h"
 #include "log.h"
@@ -447,19 +448,53 @@ void vport_guard_by_pattern(struct vport_editor *editor, const char *device)
 		make_vports(editor, &(struct new_vport){.spec = &spec}, 1, NULL);
 }
 
+/* Gives the vport a spec that differs only in its quarantine. Needs neither new tables nor the
+ * disk. The spec stays the wanted state even after an error. */
+static int force_quarantine(struct vport_editor *editor, struct vport *vport,
+			    struct vport_spec **spec)
+{
+	struct realised *realised = editor->realised;
+	int r = 0;
+
+	spec_free(vport->spec);
+	vport->spec = TAKE_PTR(*spec);
+	vports_reindex(editor->vports, vport);
+	vports_touch(editor->vports, vport, true);
+	vports_settle(realised);
+	if (realised_lags(realised))
+		r = overrides_update(realised);
+	vports_save_touched(editor->vports);
+	tell_of_vport(editor, "changed", vport);
+	return r;
+}
+
 int vport_quarantine(struct vport_editor *editor, struct vport *vport, bool on,
 		     struct policy_errors *errors)
 {
 	_cleanup_spec_ struct vport_spec *spec = spec_copy(vport->spec);
+	const bool lags = realised_lags(editor->realised);
+	/* An override cannot end a quarantine that is compiled into the tables. */
+	const bool may_force =
+		!spec_is_host(vport->spec) && (on || (lags && !vport_has_quarantine_rules(vport)));
 	int r;
 
 	if (spec_is_quarantined(vport->spec) == on &&
 	    !tags_have_fault(vport->spec->tags, vport->spec->nr_tags))
-		return 0;
+		return lags ? overrides_update(editor->realised) : 0;
 	if (!spec)
 		return fail_errno(-ENOMEM, "vport %s", vport->spec->name);
-	r = spec_quarantine(spec, false) ?: spec_quarantine(spec, on);
-	r = r ?: vport_set(editor, vport, &spec, errors);
+	r = spec_quarantine(spec, false);
+	if (r == 0)
+		r = spec_quarantine(spec, on);
+	if (r < 0)
+		return r;
+	if (!lags || !may_force)
+		r = vport_set(editor, vport, &spec, errors);
+	/* vport_set() has taken the spec if the kernel has it. */
+	if (spec && may_force) {
+		policy_errors_free(errors);
+		r = force_quarantine(editor, vport, &spec);
+	}
 	if (r == 0)
 		log_notice("vport %s: its quarantine %s", vport->spec->name,
 			   on ? "begins" : "ends");
@@ -518,12 +553,17 @@ static bool may_leave_out(const struct vport *vport)
 	return vport->spec->pattern[0] && !(vport->config.flags & DFW_VPORT_READY);
 }
 
-/* Marks the vports made by patterns that the policy refuses, unless they are already active. */
-static void leave_out(struct realised *realised)
+/* Marks the vports made by patterns that the policy refuses, unless they are already active.
+ * Returns whether the policy compiles without them. */
+static bool leave_out(struct realised *realised)
 {
+	bool any = false;
+
 	for (size_t i = 0; i < realised->vports->nr; i++)
 		if (may_leave_out(realised->vports->list[i]))
-			realised->vports->list[i]->left_out = true;
+			any = realised->vports->list[i]->left_out = true;
+	if (!any || !prepares(realised))
+		return false;
 	for (size_t i = 0; i < realised->vports->nr; i++) {
 		struct vport *vport = realised->vports->list[i];
 
@@ -535,45 +575,51 @@ static void leave_out(struct realised *realised)
 			log_warning("vport %s: the policy does not accept it; it denies everything",
 				    vport->spec->name);
 	}
+	return true;
 }
 
 int vports_realise(struct realised *realised)
 {
 	_cleanup_revision_ struct revision *revision = NULL;
 	struct policy_errors errors = {};
-	int r = prepare_all(realised, &revision, &errors);
+	int r;
 
-	if (r < 0 && realised->policy) {
+	failure_forget();
+	r = prepare_all(realised, &revision, &errors);
+	if (r == -EINVAL && realised->policy && leave_out(realised)) {
 		policy_errors_free(&errors);
-		leave_out(realised);
 		r = prepare_all(realised, &revision, &errors);
 	}
-	if (errors.nr)
-		fail(r, "%s: %s", errors.list[0].file, errors.list[0].text);
-	policy_errors_free(&errors);
+	fail_policy(r, &errors);
 	if (r == 0)
 		r = revision_commit(revision);
-	if (r < 0)
-		snprintf(realised->failure, sizeof(realised->failure), "%s", failure_text(r));
+	if (r < 0) {
+		realised_fail(realised, r);
+		overrides_update(realised);
+	}
 	return r;
 }
 
-int vports_settle(struct realised *realised)
+void vports_settle(struct realised *realised)
 {
 	struct remote_vports *remote = &realised->remote;
 	_cleanup_revision_ struct revision *revision = NULL;
 	struct policy_errors errors = {};
-	int r;
 
 	if (remote->unsettled && !json_object_size(remote->unsettled) &&
 	    !realised->vports->news.unsettled.nr)
-		return 0;
-	r = revision_prepare_vports(realised, &(struct wanted){}, NULL, &revision, &errors);
-	policy_errors_free(&errors);
-	r = r < 0 ? vports_realise(realised) : revision_commit(revision);
-	if (r == 0)
-		return 0;
+		return;
+	if (!realised_lags(realised)) {
+		int r = revision_prepare_vports(realised, &(struct wanted){}, NULL, &revision,
+						&errors);
+
+		policy_errors_free(&errors);
+		if (r == 0)
+			r = revision_commit(revision);
+		if (r == 0 || vports_realise(realised) == 0)
+			return;
+	}
+	/* The build that ends the lag looks at all vports. */
 	realised->vports->news.unsettled = (struct slot_set){};
 	json_decref(TAKE_PTR(remote->unsettled));
-	return r;
 }

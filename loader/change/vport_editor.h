@@ -25,9 +25,6 @@ struct vport_editor {
 	bool cluster_member; /* dfwsyncd says that this host is in a cluster */
 	bool tell_changes;   /* it takes the notice vport-changes */
 	char old_host[64];   /* a member that reads no packed tags; "": none */
-	struct {
-		unsigned int wait, pause; /* in seconds */
-	} unsettled;			  /* the next try after a failed vports_settle() */
 };
 
 /* Takes ownership of the spec and sets *spec to NULL. After an error, *spec may still be set. */
@@ -63,10 +60,11 @@ int vport_may_change(const struct vport *vport, const struct vport_spec *spec);
  * exists. */
 int vport_must_be_ours(const struct instance *instance, const struct vport *vport);
 
-/* Compiles the active policy for all current vports. The kernel gets only differences. */
+/* Compiles the active policy for all current vports. The kernel gets only differences. After a
+ * failure realised_lags() holds, the overrides are up to date, and policies_retry() goes on. */
 int vports_realise(struct realised *realised);
 /* Brings to the kernel the changes of other hosts' vports, and those that vports_touch() has noted.
- * Errors are logged. The next call then makes up for them. */
-int vports_settle(struct realised *realised);
+ * A failure is handled as in vports_realise(). */
+void vports_settle(struct realised *realised);
 
 #endif

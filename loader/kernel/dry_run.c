@@ -63,6 +63,7 @@ struct dry_run {
 	uint32_t packet_bytes;
 	uint32_t key_offset;
 	uint32_t now_offset;
+	uint32_t rule_offset;
 	int cpus;
 
 	const struct vport *vport; /* the vport given to dry_run_begin() */
@@ -86,7 +87,7 @@ static bool is_only_read(const char *name)
 	static const char *const names[] = {
 		"active",      "secrets",     "rulesets",   "staged_rulesets", "configs",
 		"rule_infos",  "row_refs",    "row_chunks", "addr_exact",      "addr_prefix4",
-		"addr_prefix", "addr_spaces", "l4_classes"};
+		"addr_prefix", "addr_spaces", "l4_classes", "overrides"};
 
 	for (size_t i = 0; i < ARRAY_SIZE(names); i++)
 		if (strcmp(name, names[i]) == 0)
@@ -139,14 +140,16 @@ static int find_packets(struct dry_run *dry)
 	const int packet = btf__find_by_name_kind(btf, "packet", BTF_KIND_STRUCT);
 	const struct btf_member *key = btf_find_member(btf, packet, "key");
 	const struct btf_member *now = btf_find_member(btf, packet, "now_ns");
+	const struct btf_member *rule = btf_find_member(btf, packet, "rule");
 
-	if (!map || !key || !now)
+	if (!map || !key || !now || !rule)
 		return -ENOENT;
 	dry->packets = bpf_map__fd(map);
 	dry->packet_bytes = (bpf_map__value_size(map) + 7) & ~7U;
 	dry->cpus = libbpf_num_possible_cpus();
 	dry->key_offset = key->offset / 8;
 	dry->now_offset = now->offset / 8;
+	dry->rule_offset = rule->offset / 8;
 	return 0;
 }
 
@@ -522,8 +525,9 @@ static int read_matched_rule(const struct dry_run *dry, struct dry_result *resul
 	return r;
 }
 
-/* Reads the flow key from the CPU that ran the program. */
-static int read_key(const struct dry_run *dry, struct dfw_flow_key *key)
+/* Reads the flow key from the CPU that ran the program, and the rule of a drop by an override,
+ * which has no hit counter. */
+static int read_packet(const struct dry_run *dry, struct dry_result *result)
 {
 	_cleanup_free_ uint8_t *packets = calloc((size_t)dry->cpus, dry->packet_bytes);
 	int r = packets ? map_get(dry->packets, ONLY_KEY, packets) : -ENOMEM;
@@ -533,8 +537,12 @@ static int read_key(const struct dry_run *dry, struct dfw_flow_key *key)
 		uint64_t now;
 
 		memcpy(&now, packet + dry->now_offset, sizeof(now));
-		if (now)
-			memcpy(key, packet + dry->key_offset, sizeof(*key));
+		if (!now)
+			continue;
+		memcpy(&result->key, packet + dry->key_offset, sizeof(result->key));
+		if (result->reason == DFW_REASON_RULE && !result->rule.rule)
+			memcpy(&result->rule.rule, packet + dry->rule_offset,
+			       sizeof(result->rule.rule));
 	}
 	return r;
 }
@@ -622,7 +630,7 @@ int dry_run_frame(struct dry_run *dry, enum dfw_direction direction, const uint8
 	if (r == 0)
 		r = read_matched_rule(dry, result);
 	if (r == 0)
-		r = read_key(dry, &result->key);
+		r = read_packet(dry, result);
 	if (r < 0)
 		return fail_errno(r, "cannot run the program on a frame of %zu bytes", bytes);
 	look_up(dry, &result->key, &result->before);

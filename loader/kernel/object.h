@@ -26,6 +26,7 @@
 	X(secrets)         \
 	X(proven)          \
 	X(rulesets)        \
+	X(overrides)       \
 	X(decisions)       \
 	X(events)          \
 	X(event_losses)    \

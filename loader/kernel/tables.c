@@ -443,7 +443,8 @@ int ruleset_equal(const struct object *object, uint32_t index,
 	uint64_t rules = 0, rows = 0;
 	int r = map_get(object->rulesets, &index, &header);
 
-	if (r == 0 && memcmp(header.hash, ruleset->header.hash, sizeof(header.hash)) != 0)
+	if (r == 0 && (header.overridden ||
+		       memcmp(header.hash, ruleset->header.hash, sizeof(header.hash)) != 0))
 		return 0;
 	if (r == 0)
 		r = ruleset_hash(object, index, &rules) ?: rows_hash(object, index, ruleset, &rows);

@@ -172,8 +172,15 @@ int drift_check(struct realised *realised, json_t **result)
 	struct drift drift = {.probe = &probe, .realised = realised, .drifted = drifted};
 	struct policy_errors errors = {};
 	const size_t nr = realised->vports->nr;
-	int r = revision_prepare_check(realised, &revision, &errors);
+	int r;
 
+	if (realised_lags(realised)) {
+		json_array_append_new(drifted, json_pack("{s:s, s:s}", "vport", "*", "what",
+							 "the kernel lacks the wanted state"));
+		*result = drift_result_json(&drift, nr);
+		return 0;
+	}
+	r = revision_prepare_check(realised, &revision, &errors);
 	policy_errors_free(&errors);
 	drift.revision = revision;
 	if (r == 0 && revision->in_place)

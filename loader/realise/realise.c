@@ -10,6 +10,7 @@
 #include "loader/state/vports.h"
 #include "loader/state/rule_history.h"
 #include "log.h"
+#include "overrides.h"
 #include "realise.h"
 #include "revision.h"
 #include "clock.h"
@@ -62,6 +63,37 @@ void log_policy_errors(struct policy_errors *errors)
 	for (size_t i = 0; i < errors->nr; i++)
 		log_error("%s: %s", errors->list[i].file ?: "policy", errors->list[i].text);
 	policy_errors_free(errors);
+}
+
+int fail_policy(int r, struct policy_errors *errors)
+{
+	/* The text of the last call stays. */
+	for (size_t i = errors->nr; i-- > 0;) {
+		const struct policy_error *error = &errors->list[i];
+
+		if (error->line)
+			fail(r, "%s:%u:%u: %s", error->file, error->line, error->column,
+			     error->text);
+		else
+			fail(r, "%s: %s", error->file ?: "policy", error->text);
+	}
+	policy_errors_free(errors);
+	return r;
+}
+
+int realised_fail(struct realised *realised, int r)
+{
+	const bool begins = !realised_lags(realised);
+
+	snprintf(realised->failure, sizeof(realised->failure), "%s", failure_text(r));
+	if (begins)
+		log_error("the kernel lacks the wanted state: %s", realised->failure);
+	/* A change in place would build on outdated tables. */
+	live_forget(&realised->live);
+	/* Overrides name built-in rules that the tables may lack. */
+	if (begins && realised->policy)
+		events_set_policy(realised->events, realised->policy);
+	return r;
 }
 
 const struct took *revision_took(const struct revision *revision)
@@ -176,6 +208,10 @@ static int compile_revision(struct revision *revision, struct policy_errors *err
 	uint64_t since;
 	int r;
 
+	/* The kernel goes on enforcing a policy that dfwd cannot read. */
+	if (!revision->policy && revision->realised->unreadable &&
+	    revision->realised->revision.generation)
+		return fail(-EIO, "%s", revision->realised->failure);
 	revision_clear(revision);
 	r = list_revision_vports(revision, true);
 	if (r < 0 || !revision->policy)
@@ -267,6 +303,24 @@ int revision_prepare(struct realised *realised, const struct policy *policy, uin
 				errors);
 }
 
+int revision_prepare_rollback(struct realised *realised, const struct policy *policy,
+			      uint32_t generation, struct revision **revision,
+			      struct policy_errors *errors)
+{
+	int r = revision_prepare(realised, policy, generation, revision, errors);
+
+	if (!realised->policy || (r == -EINVAL && !realised_lags(realised)))
+		return r;
+	if (r < 0) {
+		*revision = revision_new(realised, policy, generation);
+		if (!*revision)
+			return r;
+		(*revision)->compile_error = fail_policy(r, errors);
+	}
+	(*revision)->rollback = true;
+	return 0;
+}
+
 int revision_prepare_check(struct realised *realised, struct revision **revision,
 			   struct policy_errors *errors)
 {
@@ -288,6 +342,9 @@ int revision_prepare_vports(struct realised *realised, struct wanted *wanted,
 		return r;
 	new = revision_new(realised, realised->policy, realised->revision.generation);
 	if (new) {
+		/* After a boot, a kernel that lags has no generation yet. */
+		if (realised->policy && !new->generation)
+			new->generation = realised->store->active;
 		new->wanted = *wanted;
 		*wanted = (struct wanted){};
 	}
@@ -296,44 +353,10 @@ int revision_prepare_vports(struct realised *realised, struct wanted *wanted,
 
 /* ---- Flip ------------------------------------------------------------------------------------ */
 
-/* Revision numbers wrap after 65535. A flow that was idle for so long must not mistake its old
- * verdict for a current one, so all flows forget their verdicts. */
-static int forget_verdicts(const struct vports *vports)
-{
-	for (size_t i = 0; i < vports->nr; i++) {
-		int r = object_sweep(vports->object, vports->list[i]->slot, DFW_SWEEP_STALE);
-
-		if (r < 0)
-			return fail_errno(r, "vport %s: cannot mark its flows stale",
-					  vports->list[i]->spec->name);
-	}
-	return 0;
-}
-
-/* Activates a bank as the next revision. */
-static int activate(struct realised *realised, uint32_t generation, uint16_t bank)
-{
-	struct dfw_revision next = {.generation = generation,
-				    .revision = (uint16_t)(realised->revision.revision + 1),
-				    .bank = bank};
-	int r = 0;
-
-	if (!next.revision) {
-		next.revision = 1;
-		r = forget_verdicts(realised->vports);
-	}
-	if (r < 0)
-		return r;
-	object_activate(realised->object, next);
-	realised->revision = next;
-	realised->active_since_ns = monotonic_ns();
-	return 0;
-}
-
 static int flip_revision(struct revision *revision)
 {
 	struct realised *realised = revision->realised;
-	int r = activate(realised, revision->generation, !realised->revision.bank);
+	int r = revision_activate(realised, revision->generation, !realised->revision.bank);
 
 	if (r < 0)
 		return fail_errno(r, "cannot activate the revision");
@@ -341,13 +364,6 @@ static int flip_revision(struct revision *revision)
 	realised->unwatched = false;
 	realised->vports->uneven = (struct slot_set){};
 	return 0;
-}
-
-int revision_bump(struct realised *realised)
-{
-	int r = activate(realised, realised->revision.generation, realised->revision.bank);
-
-	return r < 0 ? fail_errno(r, "cannot have flows decided again by the new rules") : 0;
 }
 
 /* ---- After the flip -------------------------------------------------------------------------- */
@@ -372,8 +388,21 @@ static void settle_vport(struct realised *realised, struct vport *vport,
 				  previous.config.hits_count);
 	}
 	free(previous.rules);
-	if (!installed->same_config || !installed->same_rules)
-		vport_pin_bank(realised->object, vport, realised->revision.bank);
+	if ((!installed->same_config || !installed->same_rules) &&
+	    vport_pin_bank(realised->object, vport, realised->revision.bank) < 0)
+		realised->stale_pins = true;
+}
+
+/* A vport's switches are written through its pin, so they would be lost while that is stale. */
+static int renew_stale_pins(struct realised *realised)
+{
+	const struct vports *vports = realised->vports;
+	int r = 0;
+
+	for (size_t i = 0; realised->stale_pins && i < vports->nr && r == 0; i++)
+		r = vport_pin_bank(realised->object, vports->list[i], realised->revision.bank);
+	realised->stale_pins = r < 0;
+	return r;
 }
 
 static bool counts_move(const struct revision *revision)
@@ -473,6 +502,27 @@ static int install_with_list(struct revision *revision)
 	return r == 0 && revision->changed && !changed ? install_in_kernel(revision) : r;
 }
 
+/* The new tables hold the whole wanted state, so they need no overrides. */
+static void end_lag(const struct revision *revision)
+{
+	struct realised *realised = revision->realised;
+	int r;
+
+	if (realised->unreadable && !revision->policy)
+		return;
+	realised->unreadable = false;
+	policy_free(TAKE_PTR(realised->unconfirmed));
+	r = overrides_clear(realised);
+	if (r == 0)
+		r = renew_stale_pins(realised);
+	if (r < 0) {
+		realised_fail(realised, r);
+	} else if (realised_lags(realised)) {
+		realised->failure[0] = '\0';
+		log_notice("the kernel has the wanted state again");
+	}
+}
+
 /* Builds the new tables beside the active ones, then flips. */
 static int commit_rebuilt(struct revision *revision)
 {
@@ -504,8 +554,8 @@ static int commit_rebuilt(struct revision *revision)
 		realised->listed =
 			rule_texts_pin(realised->object, revision->policy, revision->generation);
 	live_take(&realised->live, revision);
-	realised->failure[0] = '\0';
 	take_specs(revision);
+	end_lag(revision);
 	took(&revision->took.settle_us, &since);
 	return 0;
 }
@@ -552,12 +602,11 @@ static int commit_in_place(struct revision *revision)
 	if (r == 0 && revision->changed)
 		settle(revision);
 	if (r == 0)
+		r = renew_stale_pins(realised);
+	if (r == 0)
 		r = open_new_vports(revision);
-	if (r < 0) {
-		/* The tables are ahead of the vports. */
-		live_forget(&realised->live);
-		return r;
-	}
+	if (r < 0) /* the tables are ahead of the vports */
+		return realised_fail(realised, r);
 	take_specs(revision);
 	realised->changes.in_place += revision->policy && (changed || revision->changed);
 	return 0;
@@ -569,10 +618,27 @@ static int compile_after_all(struct revision *revision)
 	struct policy_errors errors = {};
 	int r = compile_revision(revision, &errors);
 
-	for (size_t i = errors.nr; i-- > 0;)
-		fail(r, "%s: %s", errors.list[i].file, errors.list[i].text);
-	policy_errors_free(&errors);
+	fail_policy(r, &errors);
 	return r < 0 ? fail_errno(r, "cannot compile the policy") : 0;
+}
+
+/* Activates the new tables if possible, and else corrects the active ones by overrides. */
+static int commit_rollback(struct revision *revision)
+{
+	struct realised *realised = revision->realised;
+	int r = revision->compile_error;
+
+	if (r == 0)
+		r = commit_rebuilt(revision);
+	if (r == 0)
+		return 0;
+	realised_fail(realised, r);
+	r = overrides_roll_back(realised, realised->policy, revision->policy);
+	if (r < 0)
+		return r;
+	/* A restart takes the kernel's generation for the wanted one. */
+	realised->listed = false;
+	return revision_activate(realised, revision->generation, realised->revision.bank);
 }
 
 int revision_commit(struct revision *revision)
@@ -580,6 +646,8 @@ int revision_commit(struct revision *revision)
 	struct realised *realised = revision->realised;
 	int r;
 
+	if (revision->rollback)
+		return commit_rollback(revision);
 	if (revision->in_place) {
 		r = commit_in_place(revision);
 		if (r != -ENOSPC && r != -ENOTSUP)

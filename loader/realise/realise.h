@@ -47,6 +47,12 @@ void revision_free(struct revision **revision);
  * *errors is filled. */
 int revision_prepare(struct realised *realised, const struct policy *policy, uint32_t generation,
 		     struct revision **revision, struct policy_errors *errors);
+/* Like revision_prepare(), for an earlier policy. If its tables cannot be built, both steps succeed
+ * all the same: the commit calls overrides_roll_back() and realised_fail(). Only a host that does
+ * not lag refuses a policy with errors, since it has a working one. */
+int revision_prepare_rollback(struct realised *realised, const struct policy *policy,
+			      uint32_t generation, struct revision **revision,
+			      struct policy_errors *errors);
 /* Prepares the active policy for a change of vports, and for all changes that were noted since the
  * last revision. Takes `wanted`. Prepares vports.json too, unless `file` is NULL. */
 int revision_prepare_vports(struct realised *realised, struct wanted *wanted,
@@ -80,6 +86,12 @@ int realised_vports(struct realised *realised, const struct policy *policy,
 int realised_compile(const struct realised *realised, const struct policy *policy,
 		     const struct policy_vport *vports, size_t nr, struct compiled **compiled,
 		     struct policy_errors *errors);
+
+/* Records that the kernel lacks the wanted state because of the failure `r`, and returns `r`.
+ * realised_lags() holds from now until new tables are active. */
+int realised_fail(struct realised *realised, int r);
+/* Like fail(), with the first of the errors as the text. Frees them. */
+int fail_policy(int r, struct policy_errors *errors);
 
 /* Logs errors that no operator waits for, and frees them. */
 void log_policy_errors(struct policy_errors *errors);

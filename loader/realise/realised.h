@@ -23,7 +23,15 @@ struct realised {
 	struct policy *policy; /* NULL: none, every vport denies */
 	struct live live;
 	char failure[512]; /* why the kernel lacks the wanted state; empty: it has that state */
+	bool unreadable;   /* there is a saved policy, but `policy` is NULL: it cannot be read */
+	/* A policy whose commit-confirm ended while no dfwd ran. The kernel still has it. */
+	struct policy *unconfirmed;
+	struct {
+		bool changed;	 /* some were written, but are not in effect yet */
+		bool incomplete; /* a write has failed */
+	} overrides;
 	uint32_t serial; /* the newest rule set's */
+	bool stale_pins; /* some vports' pins still name the previous revision's maps */
 	bool untidy;	 /* the kernel still holds the previous revision's tables */
 	bool listed;	 /* the pin `rules` has this policy */
 	bool unwatched;	 /* a grace period has passed since that revision was active */

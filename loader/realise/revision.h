@@ -22,6 +22,8 @@ struct revision {
 	struct realised *realised;
 	const struct policy *policy; /* NULL: none */
 	uint32_t generation;
+	bool rollback;	   /* if it cannot be built, overrides stand in for it */
+	int compile_error; /* of a rollback: a negative errno, or 0 */
 	/* In place, these two have only the vports that the change concerns. */
 	struct wanted wanted;
 	struct settlement settlement; /* empty without a policy */
@@ -67,5 +69,7 @@ int stage_fill_rules(const struct compiled *tables, const uint32_t *rulesets,
 		     const struct compiled_vport *vport, struct installed_vport *installed);
 /* Queues the maps that the inactive bank lacks. */
 int install_vports(struct revision *revision);
+/* Activates a bank as the next revision. Returns 0 or a negative errno. */
+int revision_activate(struct realised *realised, uint32_t generation, uint16_t bank);
 
 #endif

@@ -695,6 +695,11 @@ static void add_notes(struct dfwd *d, json_t *result)
 	if (policies_notes(&d->realised, &notes) == 0)
 		json_object_set_new(result, "notes", policy_errors_json(&notes));
 	policy_errors_free(&notes);
+	if (realised_lags(&d->realised))
+		json_array_insert_new(
+			json_object_get(result, "notes"), 0,
+			json_sprintf("the kernel enforces this policy only in part: %s",
+				     d->realised.failure));
 }
 
 static int serve_policy_write(struct dfwd *d, const json_t *arguments, struct reply *reply)
@@ -702,13 +707,14 @@ static int serve_policy_write(struct dfwd *d, const json_t *arguments, struct re
 	const char *cause = json_text(arguments, "cause");
 	struct applied applied;
 	uint64_t begin = monotonic_ns();
+	/* After a boot, a kernel that lags has no generation yet. */
+	const uint32_t active = d->realised.revision.generation ?: d->policies.store.active;
 	int r = refuse_in_cluster(d);
 
 	if (r == 0 && json_object_get(arguments, "base") &&
-	    json_number(arguments, "base") != d->realised.revision.generation) {
+	    json_number(arguments, "base") != active) {
 		reply->result =
-			json_pack("{s:I, s:b}", "generation",
-				  (json_int_t)d->realised.revision.generation, "stale", true);
+			json_pack("{s:I, s:b}", "generation", (json_int_t)active, "stale", true);
 		return 0;
 	}
 	if (r == 0)

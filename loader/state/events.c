@@ -27,11 +27,28 @@ static int compare_rule_ids(const void *a, const void *b)
 	return (left->id > right->id) - (left->id < right->id);
 }
 
-/* Many rule sets hold the same rules: one name of each is kept. */
+/* Takes ownership of `rules`. Many rule sets hold the same rules: one name of each is kept. */
+static void take_rule_names(struct events *events, struct rule_name *rules, size_t capacity)
+{
+	struct rule_name *smaller;
+	size_t nr = 0;
+
+	qsort(rules, capacity, sizeof(*rules), compare_rule_ids);
+	for (size_t i = 0; i < capacity; i++)
+		if (nr == 0 || rules[nr - 1].id != rules[i].id)
+			rules[nr++] = rules[i];
+	smaller = realloc(rules, (nr + 1) * sizeof(*rules));
+	free(events->former_rules);
+	events->former_rules = events->rules;
+	events->nr_former_rules = events->nr_rules;
+	events->rules = smaller ? smaller : rules;
+	events->nr_rules = nr;
+}
+
 void events_set_rules(struct events *events, const struct compiled *compiled)
 {
 	size_t capacity = 0, nr = 0;
-	struct rule_name *rules, *smaller;
+	struct rule_name *rules;
 
 	for (size_t i = 0; i < compiled->nr_rulesets; i++)
 		capacity += compiled->rulesets[i].header.nr_rules + 1;
@@ -46,17 +63,24 @@ void events_set_rules(struct events *events, const struct compiled *compiled)
 			memcpy(rules[nr].name, compiled->rulesets[i].rules[k].name,
 			       DFW_RULE_NAME_LEN);
 		}
-	qsort(rules, capacity, sizeof(*rules), compare_rule_ids);
-	nr = 0;
-	for (size_t i = 0; i < capacity; i++)
-		if (nr == 0 || rules[nr - 1].id != rules[i].id)
-			rules[nr++] = rules[i];
-	smaller = realloc(rules, (nr + 1) * sizeof(*rules));
-	free(events->former_rules);
-	events->former_rules = events->rules;
-	events->nr_former_rules = events->nr_rules;
-	events->rules = smaller ? smaller : rules;
-	events->nr_rules = nr;
+	take_rule_names(events, rules, nr);
+}
+
+void events_set_policy(struct events *events, const struct policy *policy)
+{
+	_cleanup_free_ struct dfw_rule_text *texts = NULL;
+	struct rule_name *rules = NULL;
+	size_t nr;
+
+	if (policy_rule_texts(policy, 0, &texts, &nr) == 0)
+		rules = calloc(nr + 1, sizeof(*rules));
+	if (!rules)
+		return;
+	for (size_t i = 0; i < nr; i++) {
+		rules[i].id = texts[i].id;
+		memcpy(rules[i].name, texts[i].name, DFW_RULE_NAME_LEN);
+	}
+	take_rule_names(events, rules, nr);
 }
 
 static const char *find_rule_name(const struct rule_name *rules, size_t nr, uint32_t id)

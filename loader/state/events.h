@@ -61,6 +61,8 @@ void events_vport_leaves(struct events *events, const struct vport *vport);
 
 /* Names for the ids of rules. */
 void events_set_rules(struct events *events, const struct compiled *compiled);
+/* Likewise, for a policy that is not compiled. Without memory the previous names stay. */
+void events_set_policy(struct events *events, const struct policy *policy);
 /* Returns "" if the active policy has no such rule. */
 const char *events_rule_name(const struct events *events, uint32_t id);
 /* Likewise, and also finds a rule that the last change has removed. */

@@ -68,9 +68,15 @@ int store_open(struct policy_store *store, const char *state_dir)
 	r = directory_make(store->dir, 0700);
 	if (r < 0)
 		return fail_errno(r, "%s", store->dir);
-	r = read_active(store) ?: saved_generations(store->dir, &saved);
-	store->last = r > 0 && saved[0] > store->active ? saved[0] : store->active;
-	return r < 0 ? r : 0;
+	r = saved_generations(store->dir, &saved);
+	if (r < 0)
+		return r;
+	if (r > 0)
+		store->last = saved[0];
+	r = read_active(store);
+	if (store->active > store->last)
+		store->last = store->active;
+	return r;
 }
 
 int store_load(const struct policy_store *store, uint32_t generation, json_t **bundle)

@@ -1012,6 +1012,16 @@ int policy_compile_beside(const struct policy *policy, const struct policy_vport
 	return 0;
 }
 
+int policy_admit(struct policy *policy, const struct policy_vport *vports, size_t nr_vports,
+		 const struct policy_member *members, size_t nr_members,
+		 const struct address_list *list, struct compiled **compiled,
+		 struct policy_errors *errors)
+{
+	policy_select_all(policy);
+	return policy_compile_beside(policy, vports, nr_vports, members, nr_members, list, compiled,
+				     errors);
+}
+
 void compiled_free(struct compiled *compiled)
 {
 	struct compiler *compiler = compiled ? compiled->compiler : NULL;

@@ -541,7 +541,6 @@ void ruleset_build(const struct policy *policy, const struct rule_match *matches
 	ruleset->header.span_shift = rows->span_shift;
 	ruleset->header.nr_rules = (uint32_t)list->nr;
 	ruleset->header.spaces = classes->spaces;
-	ruleset->header.nr_tiers = (uint32_t)policy->tiers.nr;
 	builder.base = arena_alloc(scratch, row_bytes(kept));
 	builder.bits = arena_alloc(scratch, row_bytes(kept));
 	build_infos(&builder, policy);

@@ -299,6 +299,14 @@ void policy_select_all(struct policy *policy)
 		policy->rules_by_id[i]->off = false;
 }
 
+bool policy_selects_all(const struct policy *policy)
+{
+	for (size_t i = 0; policy->timed && i < policy->nr_rules; i++)
+		if (policy->rules[i]->off)
+			return false;
+	return true;
+}
+
 int64_t policy_next_time(const struct policy *policy)
 {
 	return policy->timed ? policy->next : INT64_MAX;

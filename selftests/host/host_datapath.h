@@ -81,6 +81,7 @@ static inline void host_begin(void)
 	HOST_MAP(scratches);
 	HOST_MAP(packets);
 	HOST_MAP(queries);
+	HOST_MAP(overrides);
 	HOST_MAP(decisions);
 	HOST_MAP(hellos);
 	HOST_MAP(dns_messages);

@@ -629,7 +629,7 @@ static long call_bpf(int command, void *attr, size_t bytes)
 		return -E2BIG;
 	memcpy(&copy, attr, bytes);
 	kernel_lock();
-	r = bpf(command, &copy);
+	r = call_fails(command) ? -ENOMEM : bpf(command, &copy);
 	kernel_unlock();
 	memcpy(attr, &copy, bytes);
 	return r;

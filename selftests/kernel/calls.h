@@ -4,6 +4,7 @@
 
 #include <dlfcn.h>
 #include <fcntl.h>
+#include <stdbool.h>
 #include <stdint.h>
 
 /* The function that this library overrides. */
@@ -19,6 +20,8 @@
 /* Call this before each change of the kernel or the disk. It kills the process when the counter of
  * DIE_AT runs out. */
 void count_call(void);
+/* Whether this command of bpf(2) is to fail, see `struct world`. */
+bool call_fails(int command);
 
 /* Returns NULL if there is no such device. */
 struct device *device_of(uint32_t ifindex);

@@ -85,6 +85,15 @@ void count_call(void)
 	}
 }
 
+bool call_fails(int command)
+{
+	if (!calls_left) /* only dfwd has it */
+		return false;
+	if (world->no_new_maps && command == BPF_MAP_CREATE)
+		return true;
+	return world->fail_at > 0 && --world->fail_at == 0;
+}
+
 /* A test may have killed the lock's last holder. The data that others still read is complete. */
 void kernel_lock(void)
 {

@@ -74,6 +74,9 @@ struct world {
 	bool disk_full;			/* writes to files in /var/lib/dfw fail */
 	bool no_zones;			/* the host lacks the package tzdata */
 	bool disk_stuck;		/* renames there fail */
+	/* Faults of dfwd's bpf(2) calls, which then return ENOMEM: */
+	bool no_new_maps; /* no map can be created */
+	int fail_at;	  /* counts the calls down; the call that reaches 0 fails */
 	struct device devices[MAX_DEVICES];
 	struct attached attached[MAX_ATTACHED];
 	uint32_t nr_attached;

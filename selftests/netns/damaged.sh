@@ -90,9 +90,28 @@ vports_shut() {
     reboot && "$1" "$STATE/$2" && start_fails "$2" "all others are blocked" && are_shut 1 3 &&
         come_shut 1 3 && is_open 2
 }
-for file in uplinks.json policy/active; do
-    it "$file at boot: only the devices of vports and patterns are blocked" vports_shut junk $file
+it "uplinks.json at boot: only the devices of vports and patterns are blocked" \
+    vports_shut junk uplinks.json
+# policy_damaged FILE
+policy_damaged() {
+    reboot && junk "$STATE/$1" && dfwd_start -c "$CONFIG" && not ctl status >"$TMP/out" 2>&1 &&
+        grep -q "$1" "$TMP/out" && closed "$WIRE" "${VM_IP[1]}" 7000 && are_shut 1 3 && is_open 2 &&
+        cp "$TMP/good/$1" "$STATE/$1" && until_true 30 ctl status >/dev/null && works
+}
+for file in policy/active policy/1.json; do
+    it "$file at boot: dfwd starts and names it; vports deny until it is restored" \
+        policy_damaged $file
 done
+# shuts COMMAND ARGUMENT: the command closes VM 1, and its opposite opens it again.
+shuts() {
+    ctl "$1" "$2" >/dev/null && closed "$WIRE" "${VM_IP[1]}" 7000 &&
+        ctl "un$1" "$2" >/dev/null && works
+}
+overridden() {
+    dfwd_end TERM && junk "$STATE/policy/1.json" && dfwd_start -c "$CONFIG" && works &&
+        shuts block "$WIRE_IP" && shuts quarantine vm1
+}
+it "a damaged policy at a restart: its rules stay, and block and quarantine work" overridden
 read_only() {
     local status
     reboot && mount -o remount,ro "$STATE" || return 1

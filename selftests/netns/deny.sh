@@ -109,12 +109,10 @@ all_damaged() {
         ctl policy apply "$TMP/more.dfw" >/dev/null &&
         ctl group add test 10.0.0.2 >/dev/null && ctl uplink add later0 >/dev/null &&
         dfwd_end KILL || return 1
-    damaged "policy/$(cat "$STATE/policy/active").json" "" "policy/[0-9]+.json" tap3 &&
-        damaged policy/active $'\n' "policy/active" tap3 &&
-        damaged groups.journal $'garbage\n' "groups.journal" tap3 &&
+    damaged groups.journal $'garbage\n' "groups.journal" tap3 &&
         damaged uplinks.json '{"uplinks": [' "uplinks.json:1:[0-9]+:"
 }
-it "a boot with a damaged policy, journal or list of uplinks: dfwd names it and ends, vports deny" \
+it "a boot with a damaged journal or list of uplinks: dfwd names it and ends, vports deny" \
     all_damaged
 replugged() {
     rm -rf "$PINS"

@@ -1,0 +1,47 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_OVERRIDE_H
+#define DFW_OVERRIDE_H
+
+#include <dfw/types.h>
+
+/*
+ * Overrides correct the active rule sets while dfwd cannot build new ones. They are the elements of
+ * the LPM trie `overrides`, which is empty at all other times. The classifier consults it only for
+ * a rule set whose header has `overridden`. A new rule set never has that mark, so the overrides
+ * end with the same atomic write that activates the rules which replace them.
+ */
+
+#define DFW_MAX_OVERRIDES (1 << 20)
+
+enum dfw_override_kind {
+	/* These drop packets, like the rules of the built-in tier. */
+	DFW_OVERRIDE_QUARANTINE, /* the subject is a vport's slot */
+	DFW_OVERRIDE_BLOCK,	 /* a blocked prefix; the subject is 0 */
+	DFW_OVERRIDE_EXPIRED,	 /* a prefix that a group no longer exempts; the subject is 0 */
+	/* These make the classifier skip a rule. The subject is the rule's id. */
+	DFW_OVERRIDE_ENDED,	/* the rule does not hold at this time */
+	DFW_OVERRIDE_WITHDRAWN, /* it was rolled back, or the prefix has left one of its groups */
+};
+
+/* An override for all packets has a prefix length that ends after `subject`. Any other matches the
+ * packets whose local or remote address is in its prefix. */
+struct dfw_override_key {
+	__u32 prefix_bits;
+	__u32 kind; /* enum dfw_override_kind */
+	__u32 subject;
+	__u32 v4;    /* 1 for IPv4, so that ::/0 does not cover IPv4-mapped addresses */
+	__u64 space; /* an address space, or DFW_SPACE_ALL */
+	struct dfw_addr address;
+};
+DFW_ASSERT_SIZE(struct dfw_override_key, 40);
+
+#define DFW_OVERRIDE_SUBJECT_BITS 64  /* the prefix length up to and including `subject` */
+#define DFW_OVERRIDE_SPACE_BITS	  160 /* likewise, `space` */
+
+struct dfw_override {
+	__u32 prefix_bits;	    /* as in the key, which a lookup does not return */
+	__u32 rule[DFW_DIRECTIONS]; /* the id of the rule that a drop is attributed to */
+};
+DFW_ASSERT_SIZE(struct dfw_override, 12);
+
+#endif

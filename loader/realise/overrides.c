@@ -1,0 +1,433 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Writes the overrides that correct the active rule sets while no new ones can be built. */
+#include <errno.h>
+
+#include <bpf/bpf.h>
+#include <dfw/override.h>
+
+#include "addr.h"
+#include "api/model/policy_members.h"
+#include "loader/kernel/maps.h"
+#include "log.h"
+#include "overrides.h"
+#include "policy/language/model.h"
+#include "realise.h"
+
+/* Up to this many blocks are all copied into the overrides. Of a longer list, only new ones are. */
+#define COPIED_BLOCKS_MAX 4096
+
+/* ---- The map --------------------------------------------------------------------------------- */
+
+static struct dfw_override_key subject_key(enum dfw_override_kind kind, uint32_t subject)
+{
+	return (struct dfw_override_key){
+		.prefix_bits = DFW_OVERRIDE_SUBJECT_BITS, .kind = kind, .subject = subject};
+}
+
+/* Adds (`wanted`) or removes an override, unless the map is already as wanted. */
+static int set_override(struct realised *realised, struct dfw_override_key key, bool wanted)
+{
+	const int map = realised->object->overrides;
+	struct dfw_override value;
+	int r = map_get(map, &key, &value);
+	const bool exists = r == 0 && value.prefix_bits == key.prefix_bits;
+
+	if (r < 0 && r != -ENOENT)
+		return r;
+	if (exists == wanted)
+		return 0;
+	realised->overrides.changed = true;
+	if (!wanted)
+		return map_remove(map, &key);
+	value.prefix_bits = key.prefix_bits;
+	if (key.kind == DFW_OVERRIDE_QUARANTINE) {
+		value.rule[DFW_IN] = policy_rule_id(POLICY_FIRST_TIER, "quarantine-in");
+		value.rule[DFW_OUT] = policy_rule_id(POLICY_FIRST_TIER, "quarantine-out");
+	} else {
+		value.rule[DFW_IN] = policy_rule_id(POLICY_FIRST_TIER, "blocked-in");
+		value.rule[DFW_OUT] = policy_rule_id(POLICY_FIRST_TIER, "blocked-out");
+	}
+	return map_put(map, &key, &value);
+}
+
+/* Like set_override(), for each prefix of the list, in the address space of the group `name`. */
+static int set_prefixes(struct realised *realised, struct dfw_override_key key, const char *name,
+			const struct prefix_list *list, bool wanted)
+{
+	int r = 0;
+
+	key.space = members_space(name);
+	for (size_t i = 0; i < list->nr && r == 0; i++) {
+		key.prefix_bits = DFW_OVERRIDE_SPACE_BITS + list->items[i].bits;
+		key.address = list->items[i].address;
+		key.v4 = addr_is_v4(&key.address);
+		r = set_override(realised, key, wanted);
+	}
+	return r;
+}
+
+/* Like set_override(), for a rule and the rules that it implies. */
+static int set_rule(struct realised *realised, enum dfw_override_kind kind, const struct rule *rule,
+		    bool wanted)
+{
+	int r = 0;
+
+	for (; rule && r == 0; rule = rule->implies)
+		r = set_override(realised, subject_key(kind, rule->id), wanted);
+	return r;
+}
+
+/* Makes the vport's rule sets consult the overrides. */
+static int mark_rulesets(const struct object *object, const struct dfw_vport_config *config)
+{
+	int r = 0;
+
+	for (int direction = 0; direction < DFW_DIRECTIONS && r == 0; direction++) {
+		struct dfw_ruleset header;
+
+		r = map_get(object->rulesets, &config->ruleset[direction], &header);
+		if (r < 0 || header.overridden)
+			continue;
+		/* Only one byte changes, so no packet can read half of this update. */
+		header.overridden = 1;
+		r = map_put(object->rulesets, &config->ruleset[direction], &header);
+	}
+	return r;
+}
+
+/* Puts the written overrides into effect, and has each flow decided again. */
+static int activate_overrides(struct realised *realised)
+{
+	const struct vports *vports = realised->vports;
+	int r = 0;
+
+	if (!realised->overrides.changed)
+		return 0;
+	for (size_t i = 0; i < vports->nr && r == 0; i++)
+		if (vports->list[i]->config.flags & DFW_VPORT_READY)
+			r = mark_rulesets(realised->object, &vports->list[i]->config);
+	if (r == 0)
+		r = revision_bump(realised);
+	realised->overrides.changed = r < 0;
+	return r;
+}
+
+/* Ends a series of writes whose result is `written`. Those before an error take effect, too. */
+static int finish_writes(struct realised *realised, int written)
+{
+	int r = activate_overrides(realised);
+
+	if (written < 0)
+		r = written;
+	if (r == 0)
+		return 0;
+	realised->overrides.incomplete = true;
+	return fail_errno(r, "cannot override the active rules");
+}
+
+int overrides_clear(struct realised *realised)
+{
+	const int map = realised->object->overrides;
+	struct dfw_override_key key;
+	int r = bpf_map_get_next_key(map, NULL, &key);
+
+	/* Packets may still be reading the rule sets that were just replaced. */
+	if (r == 0)
+		r = object_grace_period(realised->object);
+	while (r == 0) {
+		r = bpf_map_delete_elem(map, &key);
+		if (r == 0)
+			r = bpf_map_get_next_key(map, NULL, &key);
+	}
+	if (r != -ENOENT)
+		return fail_errno(r, "cannot remove the overrides");
+	realised->overrides.changed = realised->overrides.incomplete = false;
+	return 0;
+}
+
+/* ---- Quarantines, times and blocks ----------------------------------------------------------- */
+
+bool vport_has_quarantine_rules(const struct vport *vport)
+{
+	const uint32_t id = policy_rule_id(POLICY_FIRST_TIER, "quarantine-in");
+
+	for (uint32_t i = 0; vport->rules && i < vport->config.hits_count; i++)
+		if (vport->rules[i].rule == id)
+			return true;
+	return false;
+}
+
+static int follow_quarantine(struct realised *realised, struct vport *vport)
+{
+	const bool needed = spec_is_quarantined(vport->spec) && !vport_has_quarantine_rules(vport);
+	int r = set_override(realised, subject_key(DFW_OVERRIDE_QUARANTINE, vport->slot), needed);
+
+	if (r < 0 || !needed || !(vport->config.flags & DFW_VPORT_MONITOR))
+		return r;
+	/* A quarantine suspends monitor mode. */
+	realised->overrides.changed = true;
+	return switches_set(realised->object, vport, 0, DFW_VPORT_MONITOR);
+}
+
+static bool rule_denies(const struct rule *rule)
+{
+	return rule->action == DFW_ACTION_DROP || rule->action == DFW_ACTION_REJECT;
+}
+
+static bool scheduled_denial_holds(const struct policy *policy)
+{
+	for (size_t i = 0; i < policy->nr_rules; i++) {
+		const struct rule *rule = policy->rules[i];
+
+		if (rule_denies(rule) && rule->times && rule->times->schedule.nr && !rule->off)
+			return true;
+	}
+	return false;
+}
+
+/* Ends the rules whose time is over. A denial stays while the schedule of another one holds: that
+ * may be its successor, which the kernel lacks. */
+static int follow_times(struct realised *realised, const struct policy *policy)
+{
+	const bool denials_stay = scheduled_denial_holds(policy);
+	int r = 0;
+
+	for (size_t i = 0; i < policy->nr_rules && r == 0; i++) {
+		const struct rule *rule = policy->rules[i];
+		const bool stays = !rule->off || (denials_stay && rule_denies(rule));
+
+		if (rule->times)
+			r = set_rule(realised, DFW_OVERRIDE_ENDED, rule, !stays);
+	}
+	return r;
+}
+
+static bool blocks_are_few(const struct group_members *members)
+{
+	size_t nr = 0;
+
+	for (size_t i = 0; i < members->nr_groups; i++)
+		if (members_are_blocks(members->groups[i].name))
+			nr += members->groups[i].list.nr;
+	return nr <= COPIED_BLOCKS_MAX;
+}
+
+static int copy_blocks(struct realised *realised)
+{
+	int r = 0;
+
+	for (size_t i = 0; i < realised->members.nr_groups && r == 0; i++) {
+		const struct member_group *group = &realised->members.groups[i];
+
+		if (members_are_blocks(group->name))
+			r = set_prefixes(realised, subject_key(DFW_OVERRIDE_BLOCK, 0), group->name,
+					 &group->list, true);
+	}
+	return r;
+}
+
+int overrides_update(struct realised *realised)
+{
+	int r = 0;
+
+	realised->overrides.incomplete = false;
+	if (realised->unconfirmed && realised->policy &&
+	    overrides_roll_back(realised, realised->unconfirmed, realised->policy) == 0)
+		policy_free(TAKE_PTR(realised->unconfirmed));
+	for (size_t i = 0; i < realised->vports->nr && r == 0; i++)
+		r = follow_quarantine(realised, realised->vports->list[i]);
+	if (r == 0 && realised->policy)
+		r = follow_times(realised, realised->policy);
+	if (r == 0 && blocks_are_few(&realised->members))
+		r = copy_blocks(realised);
+	return finish_writes(realised, r);
+}
+
+/* ---- Members of groups ----------------------------------------------------------------------- */
+
+/* How a rule or a group depends on the members of one group. */
+struct group_use {
+	bool includes;
+	bool excludes; /* through `not` or an exception */
+	bool known;
+};
+
+/* Adds the operands' dependency to *use. `groups` caches that of each group, by its index. */
+static void find_use(const struct operand_list *list, struct group_use *groups,
+		     struct group_use *use)
+{
+	for (size_t i = 0; i < list->nr; i++) {
+		const struct operand *operand = &list->items[i];
+		struct group_use *inner;
+
+		if (operand->kind != OPERAND_GROUP)
+			continue;
+		inner = &groups[operand->group->index];
+		if (!inner->known) {
+			inner->known = true;
+			find_use(&operand->group->members, groups, inner);
+			find_use(&operand->group->exceptions, groups, inner);
+		}
+		use->includes |= operand->negated ? inner->excludes : inner->includes;
+		use->excludes |= operand->negated ? inner->includes : inner->excludes;
+	}
+}
+
+/* Takes from former members of the group `name` whatever the tier's rules granted them. A rule that
+ * denied them goes on doing so, since it may cover them in another way, too. The built-in denials
+ * are the exception, if the remaining blocks have been copied. */
+static int leave_tier(struct realised *realised, const struct tier *tier, struct group_use *groups,
+		      const char *name, const struct prefix_list *list)
+{
+	const bool unblocks = tier == realised->policy->first && members_are_blocks(name) &&
+			      blocks_are_few(&realised->members);
+	int r = unblocks ? copy_blocks(realised) : 0;
+
+	for (size_t i = 0; i < tier->rules.nr && r == 0; i++) {
+		const struct rule *rule = tier->rules.items[i];
+		const bool allows = rule->action == DFW_ACTION_ALLOW;
+		struct group_use use = {};
+		bool exempted;
+
+		find_use(&rule->from, groups, &use);
+		find_use(&rule->to, groups, &use);
+		exempted = (use.excludes && !allows) ||
+			   (use.includes && rule->action == DFW_ACTION_PASS);
+		if (exempted)
+			r = set_prefixes(realised, subject_key(DFW_OVERRIDE_EXPIRED, 0), name, list,
+					 true);
+		else if (use.includes && (allows || unblocks))
+			r = set_prefixes(realised, subject_key(DFW_OVERRIDE_WITHDRAWN, rule->id),
+					 name, list, true);
+	}
+	return r;
+}
+
+static int leave_group(struct realised *realised, const char *name, const struct prefix_list *list)
+{
+	const struct policy *policy = realised->policy;
+	const struct group *group = members_target(policy, name, NULL);
+	_cleanup_free_ struct group_use *groups = NULL;
+	int r;
+
+	if (group)
+		groups = calloc(policy->groups.nr, sizeof(*groups));
+	if (!groups && members_are_blocks(name))
+		return 0;
+	/* Without the policy or without memory, it is unknown what the group has granted. */
+	if (!groups)
+		return set_prefixes(realised, subject_key(DFW_OVERRIDE_EXPIRED, 0), name, list,
+				    true);
+	groups[group->index] = (struct group_use){.includes = true, .known = true};
+	r = leave_tier(realised, policy->first, groups, name, list);
+	for (size_t i = 0; i < policy->tiers.nr && r == 0; i++)
+		r = leave_tier(realised, policy->tiers.items[i], groups, name, list);
+	return r;
+}
+
+int overrides_change_members(struct realised *realised, const char *name,
+			     const struct prefix_list *list, bool in)
+{
+	int r = 0;
+
+	if (members_are_blocks(name))
+		r = set_prefixes(realised, subject_key(DFW_OVERRIDE_BLOCK, 0), name, list, in);
+	if (r == 0 && !in)
+		r = leave_group(realised, name, list);
+	return finish_writes(realised, r);
+}
+
+/* ---- Rollback -------------------------------------------------------------------------------- */
+
+/* Whether both policies have the rule or default with the same text. False without memory. */
+static bool same_rule(const struct policy *a, const struct policy *b, uint32_t id)
+{
+	_cleanup_free_ char *text_a = NULL, *text_b = NULL;
+
+	return policy_rule_text(a, id, &text_a) == 0 && policy_rule_text(b, id, &text_b) == 0 &&
+	       strcmp(text_a, text_b) == 0;
+}
+
+/* Whether `policy` has the defaults and all the denials of `target`. */
+static bool has_denials_of(const struct policy *policy, const struct policy *target)
+{
+	for (size_t i = 0; i < target->nr_rules; i++)
+		if (rule_denies(target->rules[i]) &&
+		    !same_rule(policy, target, target->rules[i]->id))
+			return false;
+	return same_rule(policy, target, policy_rule_id("default", "in")) &&
+	       same_rule(policy, target, policy_rule_id("default", "out"));
+}
+
+/* Whether the policy `other` gives the group the same members. False without memory. */
+static bool same_group(const struct group *group, const struct policy *other)
+{
+	const struct group *twin = policy_group(other, group->name);
+
+	if (!twin || group_size(twin) != group_size(group))
+		return false;
+	for (size_t i = 0; i < group_size(group); i++) {
+		_cleanup_free_ char *text = NULL, *twin_text = NULL;
+
+		if (group_member_text(group, i, &text) < 0 ||
+		    group_member_text(twin, i, &twin_text) < 0 || strcmp(text, twin_text) != 0)
+			return false;
+	}
+	return true;
+}
+
+static bool same_ranges(const struct range_list *a, const struct range_list *b)
+{
+	return a->nr == b->nr &&
+	       (!a->nr || memcmp(a->items, b->items, a->nr * sizeof(*a->items)) == 0);
+}
+
+/* Whether the groups and services of a rule that `target` has, too, mean the same there. */
+static bool same_definitions(const struct rule *rule, const struct policy *target,
+			     struct group_use *changed_groups)
+{
+	const struct traffic *twin = policy_rule_by_id(target, rule->id)->traffic;
+	struct group_use use = {};
+
+	find_use(&rule->from, changed_groups, &use);
+	find_use(&rule->to, changed_groups, &use);
+	find_use(&rule->applied_to, changed_groups, &use);
+	return !use.includes && !use.excludes && rule->traffic->any == twin->any &&
+	       same_ranges(&rule->traffic->values, &twin->values) &&
+	       same_ranges(&rule->traffic->sources, &twin->sources);
+}
+
+int overrides_roll_back(struct realised *realised, const struct policy *policy,
+			const struct policy *target)
+{
+	const bool denials_stay = !has_denials_of(policy, target);
+	_cleanup_free_ struct group_use *groups = calloc(policy->groups.nr, sizeof(*groups));
+	int r = 0;
+
+	if (!groups)
+		return fail_errno(-ENOMEM, "cannot compare the policies");
+	for (size_t i = 0; i < policy->groups.nr; i++)
+		if (!same_group(policy->groups.items[i], target))
+			groups[i] = (struct group_use){.includes = true, .known = true};
+	/* An earlier rollback may have withdrawn a denial that is wanted again. */
+	for (size_t i = 0; i < target->nr_rules && r == 0; i++) {
+		const struct rule *rule = target->rules[i];
+
+		if (rule_denies(rule) && !policy_rule_by_id(policy, rule->id))
+			r = set_rule(realised, DFW_OVERRIDE_WITHDRAWN, rule, false);
+	}
+	for (size_t i = 0; i < policy->nr_rules && r == 0; i++) {
+		const struct rule *rule = policy->rules[i];
+		bool stays = same_rule(policy, target, rule->id);
+
+		if (rule_denies(rule))
+			stays = stays || denials_stay;
+		else
+			stays = stays && same_definitions(rule, target, groups);
+		if (!stays)
+			r = set_rule(realised, DFW_OVERRIDE_WITHDRAWN, rule, true);
+	}
+	if (r == 0)
+		r = follow_times(realised, target);
+	return finish_writes(realised, r);
+}
