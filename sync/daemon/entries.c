@@ -301,6 +301,7 @@ void entries_drop(struct entries *set,
 	set->nr = nr;
 	set->changes++;
 	set->record_changes++;
+	set->policy_changes++;
 	fold_anew(set);
 	note_differences(set, before);
 }
@@ -327,6 +328,8 @@ int entries_add(struct entries *set, struct history_entry *entry)
 	set->nr++;
 	set->bytes += strlen(own.line);
 	set->changes++;
+	if (entry_is_kind(own.json, "policy") || entry_is_kind(own.json, "takeover"))
+		set->policy_changes++;
 	own = (struct history_entry){};
 	fold_entry(set, set->list[at].json, true);
 	if (checkpoint) {
@@ -344,7 +347,8 @@ void entries_free(struct entries *set)
 	free(set->list);
 	forget_state(set);
 	json_decref(set->changed);
-	*set = (struct entries){.changes = set->changes + 1};
+	*set = (struct entries){.changes = set->changes + 1,
+				.policy_changes = set->policy_changes + 1};
 }
 
 int64_t entries_next_clock(const struct entries *set, int64_t now_ms)

@@ -37,6 +37,7 @@ struct entries {
 	size_t kept, kept_bytes; /* by the last checkpoint */
 	uint64_t changes;	 /* grows with each entry */
 	uint64_t record_changes; /* grows with each change of `records` */
+	uint64_t policy_changes; /* grows when a policy or takeover is added, or entries go */
 	json_t *names;		 /* {name: entry} */
 	json_t *parents;	 /* {name: true} for each name that an entry has as a parent */
 	json_t *heads;		 /* {name: true} for each other entry */

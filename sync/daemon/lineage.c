@@ -142,7 +142,7 @@ static void trace_lineage(struct lineage *lineage, const struct entries *set)
 	lineage->policies = ranked_policies(set);
 	lineage->line = json_object();
 	lineage->lost = json_object();
-	lineage->changes = set->changes;
+	lineage->changes = set->policy_changes;
 	lineage->highest = 0;
 	lineage->takeover = highest_takeover(set);
 	json_array_foreach (lineage->policies, i, entry) {
@@ -483,7 +483,7 @@ static void save_generations(struct syncd *d)
 
 static void update_lineage(struct syncd *d)
 {
-	if (d->lineage.changes == d->history.set.changes)
+	if (d->lineage.changes == d->history.set.policy_changes)
 		return;
 	trace_lineage(&d->lineage, &d->history.set);
 	d->lineage.save_ms = 0;

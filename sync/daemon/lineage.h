@@ -15,7 +15,7 @@ struct syncd;
  */
 
 struct lineage {
-	uint64_t changes;   /* the history's count when the next five were computed */
+	uint64_t changes;   /* the history's policy_changes when the next five were computed */
 	json_t *policies;   /* the entries, by rank: the first one holds */
 	json_t *line;	    /* {object: generation} for that one and its ancestors */
 	json_t *lost;	    /* {object: {"entry", "generation": its number now, or 0}} */
