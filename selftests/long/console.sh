@@ -60,7 +60,7 @@ it "the keyboard searches, zooms and selects" by_keyboard
 
 # ---- From open to segmented ----------------------------------------------------------------------
 
-WEB1=21 WEB2=22 APP1=31
+LB1=11 WEB1=21 WEB2=22 APP1=31
 # queries N: VM n reaches the database
 queries() { opens "${VM[$1]}" "${VM_IP[41]}" 5432; }
 barred() { closed "${VM[$1]}" "${VM_IP[41]}" 5432; }
@@ -231,7 +231,7 @@ keeps_denial() {
             .test(the('.CodeMirror').CodeMirror.getValue())" &&
         press Apply button.primary && shows "on 3 hosts" && press Confirm &&
         holds "!the('[role=timer]')" && barred "$APP1" && queries $((APP1 + 1)) &&
-        barred "$WEB1" && apply_on a --wait 60 <"$TMP/strict"
+        barred "$LB1" && apply_on a --wait 60 <"$TMP/strict"
 }
 it "a suggestion follows an existing denial, and ends in a default that drops" keeps_denial
 
