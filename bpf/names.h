@@ -408,8 +408,7 @@ static __always_inline __u32 way_after(__u32 way, bool used)
 
 enum way_content { WAY_FREE, WAY_USED, WAY_OF_NAME };
 
-/* Refreshes an address's entry. Returns an enum way_content. An entry of release 0.2 lacks the name
- * that was asked for, so the longest match stands for it. */
+/* Refreshes an address's entry. Returns an enum way_content. */
 DFW_STEP int name_use_way(const struct packet *p, struct host_name *name,
 			  const struct dfw_addr *address, __u32 way)
 {
@@ -420,10 +419,7 @@ DFW_STEP int name_use_way(const struct packet *p, struct host_name *name,
 	flow = &name->entry.flow;
 	if (dfw_name_asked_is(flow, &name->whole))
 		return WAY_OF_NAME;
-	return !flow->legs[0].bytes && name->found &&
-			       addr_equal(dfw_leg_address(&flow->legs[0]), name_longest(name, 0))
-		       ? WAY_OF_NAME
-		       : WAY_USED;
+	return WAY_USED;
 }
 
 /* Refreshes all entries of the address. Returns true if one of them is of the name. name->way, not

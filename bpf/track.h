@@ -487,7 +487,7 @@ DFW_STEP bool flow_give_way(struct packet *p)
 /* Returns the interval between new flows that the rule's limit allows; 0: no limit. */
 static __always_inline __u64 rule_step_ns(const struct dfw_rule_info *info)
 {
-	__u64 seconds = info->limit_seconds ? info->limit_seconds : 1;
+	__u64 seconds = info->limit_seconds;
 
 	return info->new_flows ? seconds * NS_PER_SECOND / info->new_flows : 0;
 }
@@ -669,7 +669,7 @@ DFW_STEP int revalidate_begin(struct packet *p, struct dfw_flow_entry *entry)
 	return reason;
 }
 
-/* A flow of an older build takes its match fields from a packet of the end that began it. */
+/* A flow whose match fields are unknown takes them from a packet of the end that began it. */
 static __always_inline void revalidate_learn(context_t *ctx, struct packet *p)
 {
 	if (!dfw_fields_known(p->fields) && p->view.direction == p->direction &&

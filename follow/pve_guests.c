@@ -7,7 +7,7 @@
 
 #define GUARDED_ENTRIES 256 /* each costs a pass over its set */
 
-/* "app-web" is the tag app=web. Each tag is also a key, with a value that release 0.2 can read. */
+/* "app-web" is the tag app=web. Each tag is also a key, with the value "yes". */
 static json_t *pve_tags(struct firewall *scratch, const char *text)
 {
 	char *rest = arena_strdup(&scratch->arena, printable_text(scratch, text ?: "")), *tag;

@@ -79,9 +79,6 @@ bool policy_is_void(const struct policy *policy);
 	"there is no rule and no default in it, so it would drop every packet of every vport; " \
 	"add --force if that is meant"
 
-/* Names a part of the policy that release 0.2 lacks, as in "the word `dscp`". NULL: none. */
-const char *policy_new_word(const struct policy *policy);
-
 struct policy_vport;
 
 /* Adds probable mistakes to *notes: a rule that has ended, a tag that no vport has, a rule that

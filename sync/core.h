@@ -268,8 +268,6 @@ void vport_leave(struct sync *sync, struct core_vport *vport);
 
 /* known.c */
 int host_info_publish(struct sync *sync);
-/* Does the host keep filtering a device whose vport it loses? Release 0.2.0 does not. */
-bool keeps_devices(const struct sync *sync, uint32_t host);
 /* Is the entry's host alive, and does it have the vport's device? */
 bool entry_has_vm(const struct sync *sync, const struct entry *entry);
 

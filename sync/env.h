@@ -71,7 +71,7 @@ enum move_result {
 	MOVE_PEER_DEAD = 10,
 	MOVE_NO_STATE = 11, /* no host has the flows */
 	MOVE_ABORTED = 12,  /* by command */
-	/* The source finds this itself. It is never sent, since older hosts would ignore it. */
+	/* The source finds this itself, and never sends it. */
 	MOVE_NO_POLICY = 13,
 	MOVE_RESULTS
 };

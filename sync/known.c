@@ -17,8 +17,6 @@ int host_info_publish(struct sync *sync)
 	sync->info.prepared = sync->policy.prepared;
 	sync->info.active = sync->policy.active;
 	sync->info.object = sync->policy.active_object;
-	sync->info.features =
-		HOST_MANY_VLANS | HOST_QUARANTINES | HOST_KEEPS_DEVICES | HOST_NETWORKS;
 	r = host_info_encode(&sync->info, value, &nr);
 	if (r < 0)
 		return r;
@@ -64,13 +62,6 @@ size_t sync_alive(const struct sync *sync)
 	return sync->members.nr_alive;
 }
 
-bool keeps_devices(const struct sync *sync, uint32_t host)
-{
-	struct host_info info;
-
-	return sync_host_info(sync, host, &info) == 0 && info.features & HOST_KEEPS_DEVICES;
-}
-
 bool entry_has_vm(const struct sync *sync, const struct entry *entry)
 {
 	return vport_device_of(entry_value(entry)) == VPORT_DEVICE_PRESENT &&
@@ -86,8 +77,7 @@ static bool vm_runs(const struct sync *sync, const struct entry *entry)
 /* Has the entry's host said that the VM runs, and not only before a death or a partition? */
 static bool vm_surely_runs(const struct sync *sync, const struct entry *entry)
 {
-	return vm_runs(sync, entry) && entry->version > entry->origin->outdated &&
-	       (entry->origin == sync->registry.own || keeps_devices(sync, entry->origin->host));
+	return vm_runs(sync, entry) && entry->version > entry->origin->outdated;
 }
 
 static bool is_rival_entry(const struct entry *entry, const struct entry *owner)

@@ -166,8 +166,7 @@ void get_flows_head(struct reader *reader, struct flows_head *head)
 		reader->bad = true;
 }
 
-/* A record is a u16 length and attributes (u8 type, u8 length). Attributes that an older host did
- * not send stay zero. */
+/* A record is a u16 length and attributes (u8 type, u8 length). Absent attributes are zero. */
 enum flow_attribute {
 	FLOW_ATTRIBUTE_ORDER = 1, /* sequence, epoch, version */
 	FLOW_ATTRIBUTE_KEY4 = 2,
@@ -501,7 +500,6 @@ int host_info_encode(const struct host_info *info, uint8_t value[ENTRY_VALUE_MAX
 	put_u32(&writer, info->prepared);
 	put_u32(&writer, info->active);
 	put_u64(&writer, info->store);
-	put_u64(&writer, info->features);
 	put_digest(&writer, info->object);
 	put_digest(&writer, info->head);
 	return value_end(&writer, nr);
@@ -515,16 +513,9 @@ int host_info_decode(struct slice value, struct host_info *info)
 	get_text(&reader, info->name);
 	get_u32(&reader, &info->prepared);
 	get_u32(&reader, &info->active);
-	info->store = info->features = 0;
-	if (reader_left(&reader)) /* version 0.1.0 ends here */
-		get_u64(&reader, &info->store);
-	if (reader_left(&reader)) /* version 0.2 ends here */
-		get_u64(&reader, &info->features);
-	info->object = info->head = (struct digest){0};
-	if (reader_left(&reader)) {
-		get_digest(&reader, &info->object);
-		get_digest(&reader, &info->head);
-	}
+	get_u64(&reader, &info->store);
+	get_digest(&reader, &info->object);
+	get_digest(&reader, &info->head);
 	return reader.bad ? -EBADMSG : 0;
 }
 

@@ -296,13 +296,11 @@ bool next_value(struct reader *reader, uint8_t *number, struct reader *value);
  * that are not listed here. */
 enum vport_number {
 	VPORT_NAME = 1,
-	VPORT_STATE = 6,  /* one byte, enum vport_state_bit */
-	VPORT_SHARE = 10, /* as in <vport.h>: members of a share group find each other by it */
-	/* In monitor mode: one byte, the VPORT_READY that VPORT_STATE then lacks. So a host that
-	 * skips this does not show the vport as enforcing. */
-	VPORT_MONITORING = 14,
-	VPORT_VACANT = 20,    /* no bytes: the VM has ended, so the addresses are in doubt (A2) */
-	VPORT_SUCCESSOR = 40, /* u32: the host that the vport was handed over to (O4) */
+	VPORT_STATE = 6,       /* one byte, enum vport_state_bit */
+	VPORT_SHARE = 10,      /* as in <vport.h>: members of a share group find each other by it */
+	VPORT_MONITORING = 14, /* no bytes: the vport is in monitor mode */
+	VPORT_VACANT = 20,     /* no bytes: the VM has ended, so the addresses are in doubt (A2) */
+	VPORT_SUCCESSOR = 40,  /* u32: the host that the vport was handed over to (O4) */
 };
 
 enum vport_state_bit {
@@ -311,8 +309,7 @@ enum vport_state_bit {
 	VPORT_HELD = 1 << 2,	   /* denies: in the middle of a move */
 	VPORT_BY_PATTERN = 1 << 3, /* a [vports] section made it: it ends with its device */
 };
-/* The upper bits are an enum open_reason. An open vport is not VPORT_ATTACHED, so that a host that
- * ignores these bits does not show it as enforcing. */
+/* The upper bits are an enum open_reason. An open vport is not VPORT_ATTACHED. */
 #define VPORT_OPEN_SHIFT 4
 
 enum vport_device {
@@ -335,22 +332,11 @@ void vport_mark_held(uint8_t *bytes, uint16_t nr);
 /* Extracts one text attribute; "" if it is absent. Returns 0 or -EBADMSG. */
 int vport_text(struct slice value, uint8_t number, char text[WIRE_TEXT_LEN]);
 
-enum host_feature {
-	HOST_MANY_VLANS = 1 << 0,	  /* reads vports with more than VLANS_FEW VLANs */
-	HOST_QUARANTINES = 1 << 1,	  /* enforces the tag POLICY_QUARANTINE */
-	HOST_PACKING = HOST_QUARANTINES,  /* reads packed tags, since the same release */
-	HOST_KEEPS_DEVICES = 1 << 2,	  /* a higher epoch does not open its VMs (O1, O2) */
-	HOST_MONITORS = HOST_QUARANTINES, /* knows monitor mode, which came in the same release */
-	HOST_NETWORKS = 1 << 5,		  /* sees vports that have a network */
-};
-
 struct host_info {
 	char name[WIRE_TEXT_LEN];
-	uint32_t prepared; /* policy generation that could be flipped to at once */
-	uint32_t active;   /* policy generation that is realised */
-	uint64_t store;	   /* identity of the shared policy store that the host reads; 0: none */
-	uint64_t features; /* enum host_feature */
-	/* Both are zero for a host of release 0.2. */
+	uint32_t prepared;    /* policy generation that could be flipped to at once */
+	uint32_t active;      /* policy generation that is realised */
+	uint64_t store;	      /* identity of the shared policy store that the host reads; 0: none */
 	struct digest object; /* the first object of the generation `active` */
 	struct digest head;   /* the head of its history */
 };

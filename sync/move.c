@@ -1481,7 +1481,7 @@ int sync_move_insist(struct sync *sync, struct uuid id)
 
 	if (!vport || vport->role != VPORT_PULLING || !owner || owner->origin == sync->registry.own)
 		return -ENOENT;
-	if (vport->move.strict || !keeps_devices(sync, owner->origin->host))
+	if (vport->move.strict)
 		return -EPERM;
 	vport->move.peer = owner->origin->host;
 	claim_vport(sync, vport);
@@ -1495,8 +1495,7 @@ static bool yields_to(const struct sync *sync, struct core_vport *vport, const s
 	bool is_new = owner->epoch != vport->rival;
 
 	vport->rival = owner->epoch;
-	if (epoch_round(owner->epoch) == epoch_round(vport->epoch) &&
-	    keeps_devices(sync, owner->origin->host))
+	if (epoch_round(owner->epoch) == epoch_round(vport->epoch))
 		return false;
 	return entry_has_vm(sync, owner) ||
 	       (is_new && vport_device_of(entry_value(owner)) == VPORT_DEVICE_PRESENT);

@@ -28,7 +28,7 @@
  *                  enforced; "asks": new, held until port-activate says that no other host has it;
  *                  "arriving": made by port-prepare, or released; "released": see port-release
  *   vport-changes  memfd: {"vports": [those that are new or may have changed], "gone": [uuid]};
- *                  "gone" comes first. A dfwsyncd that has not asked for it gets "vports" instead.
+ *                  "gone" comes first.
  *   audited        memfd: {"entries"}: new changes in the audit log, for another host's copy
  * Requests of dfwsyncd:
  *   remote-vports  memfd: {"vports": [as in the notice, with "host", "ended" and "lost"], "gone":
@@ -46,9 +46,8 @@
  *                  the cluster's previous until (true: for good; false: none), the time of the
  *                  decision]}} -> memfd:
  *                  {GROUP: the number of its members, or null if the policy lacks it}
- *   member         {"member", "changes"}: the host is in a cluster. A new vport is then held until
- *                  port-activate, or for 3 s if no request names it. "changes" asks for
- *                  vport-changes
+ *   member         {"member"}: the host is in a cluster. A new vport is then held until
+ *                  port-activate, or for 3 s if no request names it.
  *   port-watch     {"uuid", "on"}: the vport's changes go to the ring, until the link closes
  *   port-maps      {"uuid", "layout": DFW_FLOWS_SINCE} -> {"slot"}, descriptors to read: flows,
  *                  more_flows, half_open, state

@@ -11,6 +11,10 @@
 
 #define LEARNED_KEPT  4 /* addresses */
 #define PACKING_SLACK 8 /* bytes, since another order of the tags packs differently */
+/* A window of 8 KiB holds the dictionary and all tags. The sign selects a stream without header and
+ * checksum. zlib's default state would be five times as large, and is set up for each vport. */
+#define WINDOW_BITS  (-13)
+#define MEMORY_LEVEL 5
 
 /* zlib's preset dictionary: common labels of Kubernetes. It is a part of the wire format. */
 static const char dictionary[] =
@@ -57,10 +61,12 @@ int tags_pack(json_t *tags, uint8_t packed[TAGS_PACKED_MAX])
 	if (!fits_escaped(texts, (size_t)(end - texts)))
 		return -EMSGSIZE;
 	stream.avail_in = (uInt)(end - texts);
-	if (deflateInit(&stream, Z_BEST_COMPRESSION) != Z_OK)
+	if (deflateInit2(&stream, Z_BEST_COMPRESSION, Z_DEFLATED, WINDOW_BITS, MEMORY_LEVEL,
+			 Z_DEFAULT_STRATEGY) != Z_OK)
 		return -ENOMEM;
-	r = deflateSetDictionary(&stream, (const Bytef *)dictionary, sizeof(dictionary))
-		    ?: deflate(&stream, Z_FINISH);
+	r = deflateSetDictionary(&stream, (const Bytef *)dictionary, sizeof(dictionary));
+	if (r == Z_OK)
+		r = deflate(&stream, Z_FINISH);
 	deflateEnd(&stream);
 	return r == Z_STREAM_END ? (int)stream.total_out : -EMSGSIZE;
 }
@@ -74,12 +80,11 @@ int tags_unpack(const uint8_t *packed, size_t nr, char texts[TAGS_UNPACKED_MAX])
 	size_t bytes;
 	int r;
 
-	if (inflateInit(&stream) != Z_OK)
+	if (inflateInit2(&stream, WINDOW_BITS) != Z_OK)
 		return -ENOMEM;
-	r = inflate(&stream, Z_FINISH);
-	if (r == Z_NEED_DICT)
-		r = inflateSetDictionary(&stream, (const Bytef *)dictionary, sizeof(dictionary))
-			    ?: inflate(&stream, Z_FINISH);
+	r = inflateSetDictionary(&stream, (const Bytef *)dictionary, sizeof(dictionary));
+	if (r == Z_OK)
+		r = inflate(&stream, Z_FINISH);
 	bytes = stream.total_out;
 	inflateEnd(&stream);
 	if (r == Z_MEM_ERROR)
@@ -101,11 +106,9 @@ static size_t field_entry_bytes(const struct vport_spec *spec, const struct vpor
 	if (field->at == offsetof(struct vport_spec, dev))
 		return 2 + sizeof(spec->dev);
 	if (!kind->set)
-		return field->max ? *(const size_t *)(base + field->count_at) *
-					    (2 + (kind->wire_max ?: kind->wire_bytes))
-				  : 3 + strlen(base + field->at);
-	if (vlans_count(&spec->vlans) <= VLANS_FEW)
-		return 4 * (size_t)vlans_count(&spec->vlans);
+		return field->max
+			       ? *(const size_t *)(base + field->count_at) * (2 + kind->wire_bytes)
+			       : 3 + strlen(base + field->at);
 	for (size_t i = 0; i < ARRAY_SIZE(spec->vlans.words); i++)
 		runs += spec->vlans.words[i] &&
 			(i == 0 || spec->vlans.words[i] != spec->vlans.words[i - 1]);
@@ -139,22 +142,6 @@ static json_t *tags_with_built_in(const struct vport_spec *spec)
 	return json_incref(tags);
 }
 
-/* Whether the tags need no packing in an entry that has `bytes` without them. */
-static bool tags_fit_plain(json_t *tags, size_t bytes)
-{
-	const char *key;
-	json_t *value;
-
-	json_object_foreach (tags, key, value) {
-		const size_t nr = strlen(key) + 1 + json_string_length(value);
-
-		if (nr > UINT8_MAX || !json_string_length(value))
-			return false;
-		bytes += 2 + nr;
-	}
-	return json_object_size(tags) <= TAGS_PLAIN_MAX && bytes <= VPORT_ENTRY_MAX;
-}
-
 /* Other hosts refuse an entry with a control character, and would not know the vport at all. */
 static bool spec_has_control(const struct vport_spec *spec)
 {
@@ -165,8 +152,7 @@ static bool spec_has_control(const struct vport_spec *spec)
 	return found;
 }
 
-int spec_check_entry(const struct vport_spec *spec, const struct vport_spec *before,
-		     const char *old_host)
+int spec_check_entry(const struct vport_spec *spec, const struct vport_spec *before)
 {
 	_cleanup_json_ json_t *tags = tags_with_built_in(spec);
 	_cleanup_json_ json_t *had = before ? tags_with_built_in(before) : NULL;
@@ -180,8 +166,7 @@ int spec_check_entry(const struct vport_spec *spec, const struct vport_spec *bef
 		return fail(-EINVAL,
 			    "vport %s: a tag, its device or its profile has a control character",
 			    spec->name);
-	if (tags_fit_plain(tags, bytes) ||
-	    (had && json_equal(tags, had) && bytes <= untagged_entry_bytes(before)))
+	if (had && json_equal(tags, had) && bytes <= untagged_entry_bytes(before))
 		return 0;
 	r = tags_pack(tags, packed);
 	if (r < 0 && r != -EMSGSIZE)
@@ -193,16 +178,11 @@ int spec_check_entry(const struct vport_spec *spec, const struct vport_spec *bef
 			"bytes, and %d when compressed; leave out those that the policy does not "
 			"need",
 			spec->name, TAGS_UNPACKED_MAX, TAGS_PACKED_MAX);
-	/* Each of the three pieces has a head of three bytes. */
-	if (bytes + (size_t)r + PACKING_SLACK + 9 > VPORT_ENTRY_MAX)
+	/* The tags take up to three attributes, each with a header of two bytes. */
+	if (bytes + (size_t)r + PACKING_SLACK + 6 > VPORT_ENTRY_MAX)
 		return fail(-EINVAL,
 			    "vport %s: its addresses, VLANs and tags together are too large for a "
 			    "cluster, which has %d bytes for them; give it fewer",
 			    spec->name, VPORT_ENTRY_MAX);
-	if (!old_host[0])
-		return 0;
-	return fail(-EINVAL,
-		    "vport %s has many, long or empty tags, which the dfw of host %s cannot read: "
-		    "upgrade it first",
-		    spec->name, old_host);
+	return 0;
 }

@@ -2,16 +2,14 @@
 #ifndef DFW_PACKED_TAGS_H
 #define DFW_PACKED_TAGS_H
 
-/* A vport's entry in the cluster is one datagram. Tags that are many or long go into it packed:
- * each key and each value with its NUL, and all of that compressed (RFC 1950, with a preset
- * dictionary). */
+/* A vport's entry in the cluster is one datagram, so its tags are packed: each key and each value
+ * with its NUL, and all of that compressed (RFC 1951, with a preset dictionary). */
 
 #include <jansson.h>
 #include <stddef.h>
 #include <stdint.h>
 
 #define TAGS_UNPACKED_MAX 4096 /* bytes; '"' and '\' count twice, as in JSON */
-#define TAGS_PLAIN_MAX	  64 /* the most that release 0.2 takes; nor does it take an empty value */
 #define VPORT_ENTRY_MAX	  1000 /* bytes */
 #define TAGS_PACKED_MAX	  750  /* the rest of an entry is for the name and the addresses */
 
@@ -22,10 +20,8 @@ int tags_unpack(const uint8_t *packed, size_t nr, char texts[TAGS_UNPACKED_MAX])
 
 struct vport_spec;
 /* Returns 0, or fail() if the vport's entry would lack space for a quarantine and a few learned
- * addresses, or if `old_host` could not read it. That is the name of a member that reads no packed
- * tags, or "". A change from `before`, which may be NULL, passes if it adds nothing. A control
+ * addresses. A change from `before`, which may be NULL, passes if it adds nothing. A control
  * character never passes. */
-int spec_check_entry(const struct vport_spec *spec, const struct vport_spec *before,
-		     const char *old_host);
+int spec_check_entry(const struct vport_spec *spec, const struct vport_spec *before);
 
 #endif

@@ -25,7 +25,7 @@ struct vport_spec;
 enum standing {
 	STANDING_ENDED,	    /* it was removed, and its host does not know or still runs the VM */
 	STANDING_VACANT,    /* its device has been missing for seconds, outside a migration */
-	STANDING_NO_DEVICE, /* its device has just gone, or its host runs 0.2.0 */
+	STANDING_NO_DEVICE, /* its device has just gone */
 	STANDING_DEVICE,
 };
 

@@ -11,7 +11,7 @@
 
 /* The VLANs of a trunk, as text and as JSON. */
 
-/* Version 0.2.0 knows no more VLANs than these, and no ranges. */
+/* Up to this many VLANs are listed one by one in JSON, without ranges. */
 #define VLANS_FEW 8
 
 /* Puts the VLANs of `text` into the set, or takes them out if `add` is false. The text has ids and

@@ -88,11 +88,9 @@ static int read_device(const json_t *json, void *cell)
 		*(char *)cell = '\0';
 		return 0;
 	}
-	/* Files of release 0.2.0 may hold a name with a colon, which no device ever gets. */
-	if (!device_name_valid(dev) &&
-	    !(dev && strchr(dev, ':') && strlen(dev) < IF_NAMESIZE && !strpbrk(dev, "/ \t\n")))
+	if (!device_name_valid(dev))
 		return wrong("dev \"%s\": not the name of a device (1 to %d characters, no "
-			     "blanks, no '/')",
+			     "blanks, no '/' or ':')",
 			     dev ? dev : "", IF_NAMESIZE - 1);
 	if (strcmp(dev, "lo") == 0)
 		return wrong("dev \"lo\": the loopback device belongs to no VM");
@@ -277,8 +275,7 @@ static const struct vport_kind kind_network = {
 	.noun = "network",
 	.plural = "networks",
 	.bytes = sizeof(struct policy_network),
-	.wire_bytes = 24,
-	.wire_max = sizeof(struct policy_network),
+	.wire_bytes = sizeof(struct policy_network),
 	.read = read_spec_network,
 	.json = spec_network_json,
 };
@@ -299,8 +296,7 @@ static const struct vport_kind kind_address = {
 	.noun = "ip",
 	.plural = "addresses",
 	.bytes = sizeof(struct vport_address),
-	.wire_bytes = 16,
-	.wire_max = 17,
+	.wire_bytes = 17,
 	.read = read_spec_address,
 	.json = address_json,
 };

@@ -236,8 +236,7 @@ struct vport_kind {
 	const char *noun; /* singular */
 	const char *plural;
 	size_t bytes;	   /* the size of an element of a list, in memory */
-	size_t wire_bytes; /* on the wire, if the remaining bytes are zero */
-	size_t wire_max;   /* on the wire otherwise; 0: they are always zero */
+	size_t wire_bytes; /* the most that an element takes on the wire */
 	/* Convert from JSON (logs -EINVAL for a bad value) and to JSON (a new reference, or NULL
 	 * for a value that has no text). */
 	int (*read)(const json_t *json, void *element);

@@ -8,10 +8,6 @@
 #include "log.h"
 #include "naming.h"
 
-/* Hosts of 0.2.0 ignore the arguments that they do not know, and would list or end too many flows.
- * So a request with such arguments has this mark at the start of "addr", which they refuse. */
-#define NEWER_MARK '*'
-
 /* ---- Ends ------------------------------------------------------------------------------------ */
 
 /* Adds a prefix to the set. Returns 0 or -ENOMEM. */
@@ -93,11 +89,6 @@ static int end_set_read(const char *instance, const json_t *arguments, const cha
 	for (const char *at = search.text; search.tags && (at = strchr(at, ',')); at++)
 		if (++commas == SPEC_TAGS)
 			return fail(-EINVAL, "tag: a vport has at most %d tags", SPEC_TAGS);
-	if (strcmp(key, "addr") == 0 && search.text[0] == NEWER_MARK) {
-		search.text++;
-		if (!search.text[0])
-			return 0;
-	}
 	if (!search.tags && prefix_parse(search.text, &address, &bits) == 0)
 		return end_set_add(set, DFW_SPACE_ALL, &address, bits);
 	set->vports = json_object();
@@ -267,11 +258,5 @@ int filter_run(const struct dfw_context *context, const struct operation *part,
 
 	if (r < 0)
 		return r;
-	if ((filter.tag.members || filter.from.members || filter.to.members || filter.service ||
-	     filter.network) &&
-	    json_object_set_new(
-		    request, "addr",
-		    json_sprintf("%c%s", NEWER_MARK, json_text_or(arguments, "addr", ""))) < 0)
-		return -ENOMEM;
 	return request ? dfw_run(context, part, json_incref(request), result) : -ENOMEM;
 }

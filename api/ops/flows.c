@@ -423,7 +423,7 @@ static int kill_flows(const struct dfw_context *context, const json_t *arguments
 
 /* ---- The rows -------------------------------------------------------------------------------- */
 
-/* The last one is only for the hosts. Release 0.2 ignores it. */
+/* The last one is only for the hosts. */
 static const struct field find_arguments[] = {
 	{"expired", IS_BOOLEAN, "also expired flows that have no event of their end yet"},
 	FILTER_ARGUMENTS,

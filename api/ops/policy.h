@@ -44,7 +44,6 @@
 	{"hosts[].host", IS_STRING, "its name"}, \
 	{"hosts[].active", IS_INTEGER, "its active generation"}, \
 	{"hosts[].realised", IS_BOOLEAN, "true: it has the new generation, or a later one"}, \
-	{"hosts[].by_number", IS_BOOLEAN, "true: it runs release 0.2, so its text is unknown"}, \
 	{"hosts[].error", IS_STRING | OR_NULL, "why the host lacks the generation, if known"}
 /* clang-format on */
 

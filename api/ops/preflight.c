@@ -29,17 +29,6 @@ const struct operation operation_policy_probe = {
 	.patience_ms = PATIENCE_MS,
 };
 
-/* Returns why release 0.2 cannot take the policy, or NULL. That release cannot be asked. */
-static json_t *lack_of_0_2(const json_t *bundle)
-{
-	_cleanup_(policy_errors_free) struct policy_errors errors = {};
-	_cleanup_policy_ struct policy *policy = NULL;
-
-	if (bundle_parse(bundle, &policy, &errors) < 0 || !policy_new_word(policy))
-		return NULL;
-	return json_sprintf("its release of dfw lacks %s", policy_new_word(policy));
-}
-
 /* Returns why the host of this entry of `answers` will not follow in time, or NULL. */
 static json_t *delay_text(const json_t *entry, size_t bytes)
 {
@@ -101,9 +90,6 @@ int preflight_policy(const struct dfw_context *context, const json_t *bundle, bo
 		if ((word = json_text(json_object_get(entry, "answer"), "error")))
 			add_obstacle(obstacles, entry,
 				     json_sprintf("it cannot read the policy: %s", word));
-	json_array_foreach (json_object_get(reply, "missing"), i, entry)
-		if (strstr(json_text(entry, "error"), "older version"))
-			add_obstacle(obstacles, entry, lack_of_0_2(texts));
 	entry = json_array_get(obstacles, 0);
 	if (entry && is_faulty(texts))
 		return json_array_clear(obstacles);

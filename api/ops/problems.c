@@ -164,8 +164,8 @@ static void judge_identity(struct findings at, const json_t *host)
 			    time_text(expires, text));
 }
 
-/* Judges a host that is not known to be down. `generation` is the cluster's. */
-static void judge_living_host(struct findings at, const json_t *host, json_int_t generation)
+/* Judges a host that is not known to be down. */
+static void judge_living_host(struct findings at, const json_t *host)
 {
 	const json_int_t offset_ms = json_number(host, "clock_offset_ms");
 	const json_int_t behind = json_number(host, "behind");
@@ -175,22 +175,13 @@ static void judge_living_host(struct findings at, const json_t *host, json_int_t
 	if (json_is_false(json_object_get(host, "dfwd")) && !self)
 		add_problem(at, PROBLEM_DFWD_DOWN,
 			    "its dfwd does not run, so it follows no change");
-	/* A host of release 0.2 names no object, and keeps no history to learn from. */
-	if (json_number(host, "active") > generation && !json_text(host, "object") && !self)
-		add_problem(at, PROBLEM_NEWER_POLICY,
-			    "it enforces generation %lld, but this host knows only generation %lld",
-			    json_number(host, "active"), generation);
-	else if (behind)
+	if (behind)
 		add_problem(at, PROBLEM_LAG, "it enforces another policy than the cluster's%s%s",
 			    error ? ": " : "", error ?: "");
 	else if (json_is_true(json_object_get(host, "history_lags")))
 		add_problem(at, PROBLEM_LAG, "it lacks decisions of the cluster, such as blocks");
 	else if (error && json_object_get(host, "version"))
 		add_problem(at, PROBLEM_LAG, "it cannot follow the cluster: %s", error);
-	if (json_number(host, "unseen_trunks"))
-		add_problem(at, PROBLEM_LAG,
-			    "its release does not see this host's trunks with networks, so its "
-			    "denials by group miss them: upgrade it");
 	if (!json_object_get(host, "version"))
 		add_problem(at, PROBLEM_HOST_SILENT,
 			    "it has not answered, so its state is unknown");
@@ -202,7 +193,7 @@ static void judge_living_host(struct findings at, const json_t *host, json_int_t
 }
 
 /* Judges the "hosts" of cluster-status. */
-static void judge_hosts(json_t *list, const json_t *hosts, json_int_t generation)
+static void judge_hosts(json_t *list, const json_t *hosts)
 {
 	size_t i, members = 0, operators = 0;
 	const json_t *host;
@@ -227,7 +218,7 @@ static void judge_hosts(json_t *list, const json_t *hosts, json_int_t generation
 					? "; it writes the policy, see `dfwctl cluster takeover`"
 					: "");
 		else
-			judge_living_host(at, host, generation);
+			judge_living_host(at, host);
 	}
 	if (known && members > 1 && operators < 2)
 		add_problem(
@@ -242,7 +233,7 @@ static void judge_cluster(struct findings here, const json_t *cluster)
 	const json_t *etcd = json_object_get(cluster, "etcd"), *one;
 	size_t i;
 
-	judge_hosts(at.list, json_object_get(cluster, "hosts"), json_number(cluster, "generation"));
+	judge_hosts(at.list, json_object_get(cluster, "hosts"));
 	if (json_text(cluster, "clone_of"))
 		add_problem(here, PROBLEM_CLONE, "it is a clone of the machine at %s",
 			    json_text(cluster, "clone_of"));

@@ -46,9 +46,6 @@
 	  "if it lasts, check the host's load, its daemons and the network") \
 	X(LAG, "lag", true, \
 	  "if it lasts for more than seconds, remove the reason; the host then catches up") \
-	X(NEWER_POLICY, "newer-policy", true, \
-	  "if it lasts, this host was restored and cannot fetch that policy: run `dfwctl cluster " \
-	  "takeover` on an operator's host that has it") \
 	X(FORK, "fork", true, \
 	  "compare the two policies with `dfwctl policy history` and `policy diff`, and apply " \
 	  "the right one") \
@@ -59,7 +56,7 @@
 	X(LOST_VPORTS, "lost-vports", false, \
 	  "start the VMs elsewhere with `dfwctl vport add --moved`, or delete their vports") \
 	X(OVERSIZED, "oversized-vports", true, \
-	  "give them fewer tags or addresses, and upgrade all hosts of release 0.2") \
+	  "give them fewer tags or addresses") \
 	X(CLONE, "clone", true, \
 	  "on the clone, run `dfwctl cluster leave`, and join with an invitation of its own") \
 	X(CLOCK, "clock", true, \

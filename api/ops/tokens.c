@@ -63,7 +63,7 @@ static json_t *shown_token(const char *id, json_t *record)
 }
 
 /* Waits until the other hosts have the record, or with `gone` until they lack it. A host that keeps
- * a revoked one goes into the reply. Hosts of release 0.2 have no logins. */
+ * a revoked one goes into the reply. */
 static void await_token(const struct dfw_context *context, const char *id, bool gone)
 {
 	const uint64_t end_ns = monotonic_ns() + SPREAD_NS;
@@ -92,7 +92,7 @@ static void await_token(const struct dfw_context *context, const char *id, bool 
 		}
 		late |= !lags;
 		json_array_foreach (json_object_get(reply, "missing"), i, entry)
-			if (late && gone && !strstr(json_text(entry, "error"), "older version"))
+			if (late && gone)
 				reply_lacks(context, json_text(entry, "host"),
 					    "accepts the token until it reaches another host");
 	}

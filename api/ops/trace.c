@@ -275,7 +275,8 @@ static int resolve_end(const struct dfw_context *context, struct end *end)
 	if (!end->name || r < 0)
 		return r;
 	if (!name)
-		return fail(-EIO, "trace: the vport's host runs an older version: give an address");
+		return fail(-EIO,
+			    "trace: the vport's host did not resolve the name: give an address");
 	if (!json_array_size(list))
 		list = json_object_get(name, "assumed");
 	for (size_t i = 0; i < 2; i++)

@@ -140,7 +140,6 @@ static int list_cluster_vports(const struct dfw_context *context, const json_t *
 {
 	_cleanup_free_ char *own = context->local ? NULL : own_host_name(context->instance);
 	_cleanup_json_ json_t *registry = NULL, *asked = json_deep_copy(arguments);
-	json_t *vports;
 	int r;
 
 	if (context->host && !own)
@@ -159,10 +158,7 @@ static int list_cluster_vports(const struct dfw_context *context, const json_t *
 		reply_lacks(context, NULL, failure_text(r));
 	if (!registry)
 		return list_own_vports(context->instance, own, arguments, result);
-	/* A dfwsyncd of release 0.2 sends all vports. */
-	vports = json_object_get(registry, "vports");
-	*result = json_object_get(registry, "narrowed") ? json_incref(vports)
-							: vports_narrowed(vports, asked);
+	*result = json_incref(json_object_get(registry, "vports"));
 	settle_states(context->instance, own, *result);
 	return *result ? 0 : -ENOMEM;
 }

@@ -57,12 +57,9 @@ int tcx_list(uint32_t ifindex, bool egress, struct tcx_programs *programs)
 	return r == -EINVAL || r == -EOPNOTSUPP ? 0 : r;
 }
 
-/* Tells by these two numbers whether a filter is ours, and which one. */
-static enum filter_role role_of_filter(uint32_t priority, uint32_t handle)
+/* Tells by its handle whether a filter is ours, and which one. */
+static enum filter_role role_of_filter(uint32_t handle)
 {
-	/* Up to release 0.2.0, all filters have one handle, and the priority tells them apart. */
-	if (handle == FILTER_MAIN && priority >= FILTER_FRONT && priority <= FILTER_BLOCKER)
-		return (enum filter_role)priority;
 	if (handle == FILTER_MAIN_AGAIN)
 		return FILTER_MAIN;
 	return handle >= FILTER_FRONT && handle <= FILTER_LEAVE ? (enum filter_role)handle
@@ -93,7 +90,7 @@ static bool read_tc_filter(const struct nlmsghdr *message, struct tc_filter *fil
 	if (bpf && !tc->tcm_handle)
 		return false; /* the heading of a priority */
 	if (filter->shares && !chain)
-		filter->role = role_of_filter(filter->priority, filter->handle);
+		filter->role = role_of_filter(filter->handle);
 	if (filter->shares && netlink_number(options, TCA_BPF_FLAGS) & TCA_BPF_FLAG_ACT_DIRECT)
 		filter->program = netlink_number(options, TCA_BPF_ID);
 	filter->redirects = filter->role == FILTER_FOREIGN &&

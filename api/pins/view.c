@@ -108,6 +108,6 @@ int view_would_drops(const char *instance, uint32_t slot,
 	memset(counters, 0, DFW_DIRECTIONS * sizeof(*counters));
 	for (uint32_t i = 0; fd >= 0 && i < DFW_DIRECTIONS && (r == 0 || r == -ENOENT); i++)
 		r = bpf_map_lookup_elem(fd, &(uint32_t){slot * DFW_DIRECTIONS + i}, &counters[i]);
-	/* The pins of release 0.2 lack the map. */
+	/* A direction has no element until monitor mode passes one of its packets. */
 	return r == -ENOENT ? 0 : r;
 }

@@ -16,7 +16,6 @@
 #include "file.h"
 #include "api/ops/instance.h"
 #include "json.h"
-#include "takealong.h"
 #include "ctl/cli/output.h"
 
 #define KEY_FILE   "ca.key"
@@ -88,13 +87,7 @@ static json_int_t key_place(const struct authority *authority)
 static enum exit_status keep_hosts(const struct authority *authority)
 {
 	_cleanup_free_ char *text = NULL;
-	json_t *host;
-	size_t i;
 
-	/* Release 0.2.0 reads the revocations from here. */
-	json_array_foreach (authority_hosts(authority), i, host)
-		if (authority_revoked(authority, host))
-			json_object_set_new(host, "revoked", json_true());
 	json_object_set_new(authority->hosts, "place", json_integer(key_place(authority)));
 	text = json_dumps(authority->hosts, JSON_INDENT(2));
 	return text ? keep_file(authority, HOSTS_FILE, text, strlen(text)) : no_memory();
@@ -443,8 +436,8 @@ enum exit_status authority_make(const struct invocation *call, struct authority 
 	trust_bundle_trust(&new->trust_bundle, &key);
 	sodium_bin2hex(cluster, sizeof(cluster), new->trust_bundle.cluster.bytes,
 		       sizeof(struct uuid));
-	new->hosts = json_pack("{s:s, s:i, s:i, s:b, s:[]}", "cluster", cluster, "next", 1,
-			       "serial", 1, "members", true, "hosts");
+	new->hosts = json_pack("{s:s, s:i, s:i, s:[]}", "cluster", cluster, "next", 1, "serial", 1,
+			       "hosts");
 	if (!new->hosts)
 		return no_memory();
 	/* Write the key last: a CA without a key does not count, and is created again. */
@@ -719,30 +712,6 @@ static void record_hosts(const struct authority *authority)
 	}
 }
 
-/* Law G6, for a CA that an earlier release has made. */
-static enum exit_status record_common_members(const struct authority *authority)
-{
-	_cleanup_json_ json_t *names = json_array();
-	const json_t *host;
-	size_t i;
-
-	if (json_object_get(authority->hosts, "members") || !authority->known ||
-	    !(json_number(find_by_id(authority, json_number(authority->hosts, "holder")), "roles") &
-	      ROLE_OPERATOR))
-		return EXIT_DONE;
-	json_array_foreach (authority_hosts(authority), i, host)
-		if (authority_known(authority, host) && !authority_revoked(authority, host))
-			json_array_append(names, json_object_get(host, "name"));
-	if (takealong_members(authority->call, names)) {
-		json_object_set_new(authority->hosts, "members", json_true());
-		return keep_hosts(authority);
-	}
-	complain("note: a new host gets the blocks and members of groups from before the upgrade "
-		 "only "
-		 "after `cluster renew` has reached all hosts in this release");
-	return EXIT_DONE;
-}
-
 enum exit_status authority_publish(struct authority *authority)
 {
 	enum exit_status status = keep_hosts(authority);
@@ -760,7 +729,7 @@ enum exit_status authority_publish(struct authority *authority)
 	if (identity_stamp(directory) != stamp)
 		cluster_folder_changed(authority->call);
 	record_hosts(authority);
-	return record_common_members(authority);
+	return EXIT_DONE;
 }
 
 enum exit_status authority_revocation(int r)

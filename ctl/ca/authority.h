@@ -12,7 +12,7 @@
  *
  *	ca.key		the secret keys; the first signs certificates, all sign the trust bundle
  *	hosts.json	{"cluster": "hex", "next": 4, "serial": 7, "hosts": [{"id", "name",
- *			"serial", "roles", "certificate", "revoked"}]}: every host ever certified,
+ *			"serial", "roles", "certificate"}]}: every host ever certified,
  *			so that no id or serial is given twice
  *	trust bundle	the newest trust bundle
  *
@@ -22,7 +22,6 @@
  *	holder		the id of the host that has the CA
  *	copied		true: the next new host skips ids (I1)
  *	restored	true: the holder was restored, and has met no other host since (I2)
- *	members		true: the history has the members from before an upgrade (G6)
  *	hosts[].join_by	the deadline of an invitation that has not been used (I6)
  *	hosts[].renewed	true: dfwsyncd hands the certificate to its host
  *	hosts[].missed	the number of runs of `cluster renew` since the host was alive (I5)

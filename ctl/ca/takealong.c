@@ -81,66 +81,46 @@ static enum exit_status bring_generations(const struct invocation *call, json_in
 	return status;
 }
 
-/* Returns the result of an operation on one host without a complaint, or NULL. */
-static json_t *ask_one_host(const struct invocation *call, const char *host, const char *name,
-			    json_t *arguments)
+/* Returns the result of an operation on this host, or NULL. Prints no error. */
+static json_t *ask_this_host(const struct invocation *call, const char *name, json_t *arguments)
 {
 	_cleanup_json_ json_t *reply = NULL;
 
-	dfw_call(&(struct dfw_context){.instance = call->instance, .host = host, .local = !host},
-		 name, arguments, &reply);
+	dfw_call(&(struct dfw_context){.instance = call->instance, .local = true}, name, arguments,
+		 &reply);
 	return json_incref(json_object_get(reply, "result"));
 }
 
-/* Returns {member: seconds left, or -1} for the added members that `host` has, and `common` too
- * unless it is NULL. Takes the reference of `common`. NULL: the host does not answer. */
-static json_t *common_members(const struct invocation *call, const char *host, const char *group,
-			      json_t *common)
+/* Adds the group's run-time members again, which records them in the cluster's history. Members
+ * that expire at the same time share one request. */
+static bool bring_group(const struct invocation *call, const char *group)
 {
-	_cleanup_json_ json_t *rows =
-		ask_one_host(call, host, "group-show", json_pack("{s:s}", "name", group));
-	json_t *members = rows ? json_object() : NULL, *row;
-	size_t i;
-
-	json_array_foreach (rows, i, row) {
-		const char *member = json_text_or(row, "member", "");
-		const json_t *left = json_object_get(row, "left_s"),
-			     *other = json_object_get(common, member);
-		json_int_t seconds = json_is_integer(left) ? json_integer_value(left) : -1;
-
-		if (other && (uint64_t)json_integer_value(other) < (uint64_t)seconds)
-			seconds = json_integer_value(other);
-		if (json_is_true(json_object_get(row, "added")) && seconds && (other || !common))
-			json_object_set_new(members, member, json_integer(seconds));
-	}
-	json_decref(common);
-	return members;
-}
-
-/* Adds the members that this host and all `hosts` have again, which records them. Those with one
- * end go together. */
-static bool bring_group(const struct invocation *call, const char *group, const json_t *hosts)
-{
-	_cleanup_json_ json_t *members = common_members(call, NULL, group, NULL),
-			      *by_end = json_object();
+	_cleanup_json_ json_t *members =
+		ask_this_host(call, "group-show", json_pack("{s:s}", "name", group));
+	_cleanup_json_ json_t *by_end = json_object();
 	const char *key;
 	json_t *one;
 	size_t i;
 
-	json_array_foreach (hosts, i, one)
-		if (members)
-			members = common_members(call, json_string_value(one), group, members);
-	json_object_foreach (members, key, one) {
+	json_array_foreach (members, i, one) {
+		json_t *left = json_object_get(one, "left_s"), *request;
+		const json_int_t seconds = json_integer_value(left); /* 0 for a permanent member */
+		const bool expired = json_is_integer(left) && seconds == 0;
 		char end[24];
 
-		snprintf(end, sizeof(end), "%lld", json_integer_value(one));
-		if (!json_object_get(by_end, end))
-			json_object_set_new(by_end, end,
-					    json_pack("{s:s, s:[], s:O*}", "name", group, "members",
-						      "seconds",
-						      json_integer_value(one) > 0 ? one : NULL));
-		json_array_append_new(json_object_get(json_object_get(by_end, end), "members"),
-				      json_string(key));
+		if (!json_is_true(json_object_get(one, "added")) || expired)
+			continue;
+		snprintf(end, sizeof(end), "%lld", seconds);
+		request = json_object_get(by_end, end);
+		if (!request) {
+			request = json_pack("{s:s, s:[]}", "name", group, "members");
+			if (seconds > 0)
+				json_object_set(request, "seconds", left);
+			if (json_object_set_new(by_end, end, request) < 0)
+				return false;
+		}
+		json_array_append(json_object_get(request, "members"),
+				  json_object_get(one, "member"));
 	}
 	json_object_foreach (by_end, key, one)
 		if (call_for_effect(call, "group-add", json_incref(one)) != EXIT_DONE)
@@ -148,16 +128,16 @@ static bool bring_group(const struct invocation *call, const char *group, const 
 	return members;
 }
 
-bool takealong_members(const struct invocation *call, const json_t *hosts)
+static bool takealong_members(const struct invocation *call)
 {
-	_cleanup_json_ json_t *groups = ask_one_host(call, NULL, "group-list", NULL);
+	_cleanup_json_ json_t *groups = ask_this_host(call, "group-list", NULL);
 	const json_t *group;
 	bool all = groups;
 	size_t i;
 
 	json_array_foreach (groups, i, group)
-		all = all && (!json_number(group, "added") ||
-			      bring_group(call, json_text(group, "name"), hosts));
+		all = all &&
+		      (!json_number(group, "added") || bring_group(call, json_text(group, "name")));
 	return all;
 }
 
@@ -200,7 +180,7 @@ enum exit_status takealong(const struct invocation *call, json_t *policy, json_i
 		return status;
 	}
 	*generation = json_number(result, "generation");
-	status = takealong_members(call, NULL) ? EXIT_DONE : EXIT_FAILED;
+	status = takealong_members(call) ? EXIT_DONE : EXIT_FAILED;
 	if (status != EXIT_DONE)
 		complain("other hosts may lack this host's blocks and added members: add them "
 			 "again");

@@ -14,9 +14,6 @@ enum exit_status takealong_check(const struct invocation *call, json_t **policy)
 /* Afterwards: makes `policy`, which may be NULL, the cluster's *generation. Adds the newest earlier
  * generations, the blocked addresses and the added members of groups to the cluster's history. */
 enum exit_status takealong(const struct invocation *call, json_t *policy, json_int_t *generation);
-/* Adds the blocked addresses and added members that this host and all of `hosts` have to the
- * history. `hosts` has names. Returns false if a host does not answer, or a change fails. */
-bool takealong_members(const struct invocation *call, const json_t *hosts);
 /* Ends the tokens that this host had alone. With `keep` they first enter the cluster's history. */
 void takealong_tokens(const struct invocation *call, bool keep);
 

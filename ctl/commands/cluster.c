@@ -38,11 +38,7 @@ static void host_row(struct table *table, const json_t *host)
 	table_cell(table, state_color(state), "%s", state);
 	table_cell(table, COLOR_NONE, "%" JSON_INTEGER_FORMAT, json_number(host, "staged"));
 	table_cell(table, COLOR_NONE, "%" JSON_INTEGER_FORMAT, json_number(host, "active"));
-	if (!behind && json_number(host, "active") && !json_text(host, "object"))
-		table_cell(table, COLOR_YELLOW, "?");
-	else
-		table_cell(table, behind ? COLOR_YELLOW : COLOR_NONE, "%" JSON_INTEGER_FORMAT,
-			   behind);
+	table_cell(table, behind ? COLOR_YELLOW : COLOR_NONE, "%" JSON_INTEGER_FORMAT, behind);
 	table_cell(table, COLOR_NONE, "%s%s%s",
 		   json_is_true(json_object_get(host, "writer")) ? "writer" : "",
 		   json_is_true(json_object_get(host, "writer")) && operates ? ", " : "",
@@ -189,8 +185,7 @@ const struct command cluster_status_command = {
 	.help = "the hosts of the cluster and its policy",
 	.details =
 		"STATE is as this host sees it. LAG counts the generations that a host is behind, "
-		"and is at least 1 if the host has another policy. It is ? for a host of release "
-		"0.2 with the right number: only `dfwctl status --drift` compares its text.\n"
+		"and is at least 1 if the host has another policy.\n"
 		"A fork arises if two hosts write the policy without hearing each other. The "
 		"policy "
 		"of the later takeover then holds on all hosts, or else the one with the higher "

@@ -35,11 +35,6 @@ static size_t count_realised(const struct invocation *call, const json_t *result
 	json_array_foreach (json_object_get(result, "hosts"), i, host) {
 		const char *error = json_text(host, "error");
 
-		if (json_is_true(json_object_get(host, "by_number")))
-			fprintf(stderr,
-				"note: host %s runs release 0.2, and reports only its policy's "
-				"number: `dfwctl status --drift` compares the text\n",
-				json_text(host, "host"));
 		if (json_is_true(json_object_get(host, "realised")))
 			nr++;
 		else

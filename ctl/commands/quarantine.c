@@ -25,9 +25,7 @@ const struct command quarantine_command = {
 		"profile passes without a rule, such as ARP and DHCP.\n"
 		"The vport gets the tag dfw-quarantine, which only `unquarantine` removes. The tag "
 		"stays through restarts, live migrations and `vport apply`. It goes when the vport "
-		"is "
-		"deleted. Hosts of release 0.2 do not enforce it, so `migrate prepare` refuses "
-		"them.",
+		"is deleted.",
 	.if_open = IF_OPEN_WARNS,
 	.operation = "quarantine",
 	.print = print_quarantine,

@@ -44,7 +44,7 @@
 /*
  * The fields of the IP header are one word of 16 bits: the rows from the highest bit down, then a
  * set bit, then zeros. The set bit shows how many fields the build knew that wrote the word. A word
- * that ends too early counts as unknown, like the 0 in a flow of release 0.2.0.
+ * that ends too early counts as unknown, and so does 0.
  *
  * The value that is classified has these fields and then the VLAN, so each bit doubles that part of
  * l4_classes. The values of an unknown word follow, one for each VLAN.

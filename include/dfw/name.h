@@ -104,7 +104,7 @@ DFW_NAME_INLINE void dfw_name_address(const struct dfw_name *name, enum dfw_name
  *
  * An address has a way for each of its names: DFW_NAME_WAYS for wanted names, then as many for
  * others. The legs' `bytes` hold the name that the VM asked for. The legs' addresses are the two
- * longest names of the policy that cover it. Release 0.2 has only those, and only way 0.
+ * longest names of the policy that cover it.
  */
 #define DFW_NAME_WAYS	  16 /* a power of two */
 #define DFW_NAME_ALL_WAYS (2 * DFW_NAME_WAYS)

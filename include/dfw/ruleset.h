@@ -186,7 +186,7 @@ struct dfw_rule_info {
 	__u32 new_flows; /* limit on new flows in `limit_seconds`, 0: none */
 	__u32 burst;
 	char name[DFW_RULE_NAME_LEN]; /* "tier/name", "default in"; NUL-terminated, cut if longer */
-	__u32 limit_seconds;	      /* 0, in rule sets of older builds, means 1 */
+	__u32 limit_seconds;	      /* at least 1 if there is a limit */
 	struct dfw_helper_ports helpers[DFW_HELPER_PORTS];
 };
 DFW_ASSERT_SIZE(struct dfw_rule_info, 112);

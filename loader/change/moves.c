@@ -606,9 +606,6 @@ int run_member(struct vport_editor *editor, const struct link_packet *packet,
 {
 	(void)reply;
 	editor->cluster_member = json_is_true(json_object_get(packet->json, "member"));
-	editor->tell_changes = json_is_true(json_object_get(packet->json, "changes"));
-	snprintf(editor->old_host, sizeof(editor->old_host), "%s",
-		 json_text_or(packet->json, "old_host", ""));
 	return 0;
 }
 
@@ -634,7 +631,7 @@ void moves_tick(struct vports *vports)
 
 void moves_link_lost(struct vport_editor *editor)
 {
-	editor->cluster_member = editor->tell_changes = false;
+	editor->cluster_member = false;
 	for (size_t i = 0; i < editor->vports->nr; i++) {
 		struct vport *vport = editor->vports->list[i];
 

@@ -291,9 +291,8 @@ int policies_check(struct policies *policies, json_t *bundle, struct policy_erro
 
 	if (r < 0)
 		return r;
-	/* The host that wrote a generation has settled its starts, unless it runs release 0.2. */
-	if (!json_object_get(bundle, "object") ||
-	    (!json_object_get(bundle, "started") && bundle_meant(bundle) == bundle))
+	/* In a cluster, the host that wrote a generation has set its rules' start times. */
+	if (!json_object_get(bundle, "object"))
 		r = settle_starts(policies, bundle, json_text(bundle, "cause"), policy);
 	if (r == 0 && !is_rollback(json_text(bundle, "cause")))
 		r = policies_admit(realised, policy, errors);

@@ -22,28 +22,24 @@
 
 /* ---- From dfwsyncd --------------------------------------------------------------------------- */
 
-/* Drops the vports that a complete list lacks. A dfwsyncd of 0.2.0 names the hosts whose part is
- * complete. Returns whether any was dropped, or -ENOMEM. */
+/* Drops the vports that a complete list lacks. Returns whether any was dropped, or -ENOMEM. */
 static int drop_unlisted(struct remote_vports *remote, const json_t *message)
 {
 	const bool whole = json_is_true(json_object_get(message, "whole"));
-	_cleanup_json_ json_t *listed = json_object(), *hosts = json_object();
+	_cleanup_json_ json_t *listed = json_object();
 	const size_t nr = remote->nr;
 	json_t *entry;
 	size_t i;
 	int r = 0;
 
-	if (!whole && !json_object_get(message, "hosts"))
+	if (!whole)
 		return false;
 	json_array_foreach (json_object_get(message, "vports"), i, entry)
 		r |= json_object_set(listed, json_text_or(entry, "uuid", ""), entry);
-	json_array_foreach (json_object_get(message, "hosts"), i, entry)
-		r |= json_object_set(hosts, json_string_value(entry), entry);
-	for (i = nr; i > 0 && r == 0 && (whole || json_object_size(hosts)); i--) {
+	for (i = nr; i > 0 && r == 0; i--) {
 		const struct remote_vport *vport = remote->list[i - 1];
 
-		if ((whole || json_object_get(hosts, vport->host)) &&
-		    !json_object_get(listed, json_text(vport->json, "uuid")))
+		if (!json_object_get(listed, json_text(vport->json, "uuid")))
 			remote_vports_drop(remote, vport->uuid);
 	}
 	return r < 0 ? -ENOMEM : remote->nr != nr;

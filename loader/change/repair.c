@@ -474,13 +474,6 @@ int repair_open(struct repair *repair)
 	repair_configure(repair);
 	suspect_all(repair);
 	examine_suspects(repair, UINT64_MAX);
-	for (size_t i = 0; i < repair->vports->nr; i++) {
-		const struct vport *vport = repair->vports->list[i];
-		const struct hook_owner owner = attach_owner(vport);
-
-		if (vport->ifindex && hooks_advance(repair->hooks, &owner, vport->ifindex) < 0)
-			log_warning("vport %s: its filters keep their priority", vport->spec->name);
-	}
 	return 0;
 }
 

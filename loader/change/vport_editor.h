@@ -23,8 +23,6 @@ struct vport_editor {
 	int (*block)(struct early_block *early_block, uint32_t ifindex);
 
 	bool cluster_member; /* dfwsyncd says that this host is in a cluster */
-	bool tell_changes;   /* it takes the notice vport-changes */
-	char old_host[64];   /* a member that reads no packed tags; "": none */
 };
 
 /* Takes ownership of the spec and sets *spec to NULL. After an error, *spec may still be set. */

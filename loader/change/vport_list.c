@@ -188,8 +188,7 @@ static int plan_entry(struct vport_editor *editor, const struct vport_list *list
 			    ?: device_find(editor->enforcer, plan.spec);
 	}
 	if (r == 0 && editor->cluster_member)
-		r = spec_check_entry(plan.spec, plan.vport ? plan.vport->spec : NULL,
-				     editor->old_host);
+		r = spec_check_entry(plan.spec, plan.vport ? plan.vport->spec : NULL);
 	if (r == 0)
 		r = check_entry(editor->realised, list, &plan);
 	if (r == 0 && list->dry_run)

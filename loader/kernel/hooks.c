@@ -566,18 +566,6 @@ bool hooks_need_detour(const struct hooks *hooks, uint32_t ifindex)
 		access(clsact_mark(hooks->run_dir, ifindex, path), F_OK) == 0);
 }
 
-int hooks_advance(const struct hooks *hooks, const struct hook_owner *owner, uint32_t ifindex)
-{
-	const struct filter_pair pair = filters_of_owner(hooks, owner);
-	const struct tc_filter *ours;
-	struct tc_filters filters;
-	int r = hooks->hook == HOOK_CLSACT ? filters_list(ifindex, false, &filters) : 1;
-
-	ours = r == 0 ? filters_find(&filters, FILTER_MAIN) : NULL;
-	return ours && ours->priority == FILTER_MAIN ? set_filter_pair(ifindex, &pair)
-						     : (r < 0 ? r : 0);
-}
-
 int hooks_divert(const struct hooks *hooks, const struct hook_owner *owner, uint32_t ifindex)
 {
 	const struct filter_pair pair = filters_of_owner(hooks, owner);

@@ -77,8 +77,6 @@ int hooks_detach(const struct hooks *hooks, const struct hook_owner *owner, uint
 enum hook_layout hooks_layout(const struct hook_owner *owner);
 /* Attaches the programs that are missing, and moves them before other software's, without a gap. */
 int hooks_repair(const struct hooks *hooks, const struct hook_owner *owner, uint32_t ifindex);
-/* Moves filters from the priority that they have up to release 0.2.0 to the first. */
-int hooks_advance(const struct hooks *hooks, const struct hook_owner *owner, uint32_t ifindex);
 
 /*
  * For rate limits without tcx; see detour.h.

@@ -68,7 +68,7 @@ static json_t *vport_notice_json(const struct vport *vport)
 static void tell_vports(struct dfwd *d)
 {
 	const struct vports *vports = &d->vports;
-	const bool all = vports->news.all || !d->editor.tell_changes;
+	const bool all = vports->news.all;
 	_cleanup_json_ json_t *list = json_array(), *text = NULL;
 	int r = 0;
 
@@ -202,7 +202,7 @@ void cluster_link_close(struct dfwd *d)
 	d->cluster.save_ns = 1;
 	if (!d->instance.detached)
 		save_lists(d);
-	/* A previous version would not read the journal. */
+	/* Compact the journal, so that the next start has none to replay. */
 	if (!d->instance.detached && d->cluster.remote_file.changes)
 		remote_file_save(&d->cluster.remote_file, &d->realised.remote,
 				 d->instance.state_dir, true);

@@ -228,7 +228,7 @@ static int confirm_return(struct dfwd *d, struct vport *vport, const json_t *arg
 	int r = spec ? spec_read(spec, arguments) ?: device_find(&d->enforcer, spec) : -ENOMEM;
 
 	if (r == 0 && !vport_equal(&d->vports, spec))
-		r = spec_check_entry(spec, vport->spec, d->editor.old_host)
+		r = spec_check_entry(spec, vport->spec)
 			    ?: check_guest(d, spec, arguments)
 			    ?: remote_vports_conflict(&d->realised.remote, spec, vport->spec)
 			    ?: vport_set(&d->editor, vport, &spec, &reply->errors);
@@ -260,7 +260,7 @@ static int serve_vport_add(struct dfwd *d, const json_t *arguments, struct reply
 	if (r == 0)
 		r = spec_read(spec, arguments) ?: read_trial(spec, arguments);
 	if (r == 0 && d->editor.cluster_member)
-		r = spec_check_entry(spec, NULL, d->editor.old_host);
+		r = spec_check_entry(spec, NULL);
 	if (r == 0)
 		r = device_find(&d->enforcer, spec);
 	if (r < 0)
@@ -356,7 +356,7 @@ static int serve_vport_set(struct dfwd *d, const json_t *arguments, struct reply
 		return fail_errno(-ENOMEM, "vport-set");
 	r = spec_read(spec, arguments) ?: read_trial(spec, arguments);
 	if (r == 0 && d->editor.cluster_member)
-		r = spec_check_entry(spec, vport->spec, d->editor.old_host);
+		r = spec_check_entry(spec, vport->spec);
 	if (r == 0 && (json_object_get(arguments, "dev") || json_object_get(arguments, "macs")))
 		r = device_find(&d->enforcer, spec);
 	if (r == 0)

@@ -358,7 +358,7 @@ int trace_run(struct realised *realised, const json_t *arguments, json_t **resul
 	size_t i;
 	int r = read_traced_direction(arguments, &wanted);
 
-	/* A host of 0.2.0 asks all hosts, and takes the answer that is not empty. */
+	/* The caller takes an empty answer to mean that the vport is not on this host. */
 	if (!vport)
 		return 0;
 	if (r == 0 && json_array_size(frames) > MAX_FRAMES)

@@ -58,8 +58,6 @@ void build_members(struct parser *parser, struct group *group, struct operand_li
 			*list_push(&parser->policy->arena, &group->exceptions) = operands.items[i];
 		else
 			group->members.items[group->members.nr++] = operands.items[i];
-	if (group->exceptions.nr)
-		parser->policy->new_word = "exceptions in a group";
 	if (group->exceptions.nr && !group->members.nr)
 		parser_error(parser, &group->place,
 			     "group '" SHORT_WORD
@@ -137,7 +135,6 @@ static void build_address_range(struct parser *parser, const struct place *place
 		parser_error(parser, place, "'%.100s' %s", text, fault);
 		return;
 	}
-	parser->policy->new_word = "ranges of addresses";
 	operand->range = range;
 	range->text = arena_printf(arena, "%s-%s", addr_format(&rest.first, first),
 				   addr_format(&rest.last, last));
@@ -262,7 +259,7 @@ void build_fqdn(struct parser *parser, const struct place *place, const char *te
 		struct operand *operand)
 {
 	bool below = text[0] == '*' && text[1] == '.';
-	const char *name = below ? text + 2 : text, *star = fqdn_inner_star(text);
+	const char *name = below ? text + 2 : text;
 	char plain[DFW_NAME_MAX + 1];
 
 	*operand = (struct operand){.kind = OPERAND_PREFIX,
@@ -270,8 +267,6 @@ void build_fqdn(struct parser *parser, const struct place *place, const char *te
 				    .prefix_bits = DFW_ADDR_BITS,
 				    .fqdn = text,
 				    .place = *place};
-	if (star)
-		parser->policy->new_word = "wildcards within host names";
 	/* One star may stand in any label but the last. Any other star makes `plain` invalid. */
 	snprintf(plain, sizeof(plain), "%.*s", DFW_NAME_MAX, name);
 	for (int i = 0; i < DFW_NAME_STARS; i++) {
@@ -359,10 +354,8 @@ struct tag_expr *build_tag_pattern(struct parser *parser, const struct place *pl
 {
 	struct tag_expr *expr = build_tag(parser, place, key, value);
 
-	/* Any other word is a plain value, as in release 0.2. */
+	/* Any other word is a plain value. */
 	expr->pattern = strchr(value, '*') && !value[strspn(value, ALPHANUMERIC "._-:@/+*")];
-	if (expr->pattern)
-		parser->policy->new_word = "wildcards in tags";
 	return expr;
 }
 
@@ -480,7 +473,6 @@ void build_field(struct parser *parser, const struct place *place, const struct 
 {
 	int value;
 
-	parser->policy->new_word = field->new_word;
 	if (*text < 'A' || !field->names[0].name) {
 		build_numbers(parser, place, field->keyword, text, (1U << field->bits) - 1, list);
 		return;
@@ -606,10 +598,6 @@ void build_flag(struct parser *parser, const struct place *place, struct profile
 	flag = 1U << bit;
 	if (setting_twice(parser, place, name, profile->flags_given & flag))
 		return;
-	if (flag == DFW_PROFILE_MONITOR)
-		parser->policy->new_word = "the setting `monitor`";
-	if (flag & (DFW_PROFILE_LEARN_NAMES | DFW_PROFILE_GUARD_DNS))
-		parser->policy->new_word = "the settings `learn-names` and `guard-dns`";
 	profile->flags_given |= flag;
 	profile->flags |= on ? flag : 0;
 }
@@ -789,7 +777,6 @@ void build_network(struct parser *parser, const struct place *place, const char 
 	operand->kind = OPERAND_NETWORK;
 	operand->place = *place;
 	operand->pattern = name;
-	parser->policy->new_word = "the word `network`";
 	if (!policy_network_valid(name))
 		parser_error(parser, place,
 			     "'" SHORT_WORD "' names no network, it must be NAME or SPACE/NAME, of "

@@ -666,7 +666,6 @@ default:
   DEFAULT direction action log	{ build_default(PARSER, &@1, $2, $3, $4); }
 | DEFAULT action log
 	{
-		PARSER->policy->new_word = "`default` without a direction";
 		if (build_default(PARSER, &@1, DFW_IN, $2, $3))
 			build_default(PARSER, &@1, DFW_OUT, $2, $3);
 	}

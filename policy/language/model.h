@@ -344,7 +344,6 @@ struct policy {
 	struct tier *first;		  /* built in; comes before all others */
 	bool timed;			  /* some rules hold only at times, see policy_set_time() */
 	const struct policy_zones *zones; /* as given to policy_set_time(); NULL: not called */
-	const char *new_word;		  /* see policy_new_word() */
 	int64_t now;
 	int64_t next;
 };

@@ -15,11 +15,6 @@ void policy_free(struct policy *policy)
 	free(policy);
 }
 
-const char *policy_new_word(const struct policy *policy)
-{
-	return policy->new_word;
-}
-
 /* A file is read once: twice would define all its names twice. */
 static bool open_file(struct parser *parser, const char *name, const struct place *place)
 {

@@ -454,7 +454,6 @@ static void check_server_name(struct resolver *resolver, const struct rule *rule
 	const char *needs = NULL;
 	bool names = rule->to.nr;
 
-	resolver->policy->new_word = "the word `server-name`";
 	for (size_t i = 0; i < rule->to.nr; i++)
 		names &= operand_has_names(&rule->to.items[i]);
 	if (rule->action != DFW_ACTION_ALLOW || rule->direction != RULE_OUT || rule->stateless)
@@ -635,9 +634,7 @@ static void check_tiers(struct resolver *resolver)
 
 		resolve_operands(resolver, &tier->applied_to);
 		check_applied_to(resolver, &tier->applied_to);
-		if (tier->applied_to.nr)
-			resolver->policy->new_word = "confined tiers";
-		else if (open++ == DFW_MAX_TIERS)
+		if (!tier->applied_to.nr && open++ == DFW_MAX_TIERS)
 			parser_error(resolver->parser, &tier->place,
 				     "a policy has at most %d tiers without applied-to",
 				     DFW_MAX_TIERS);

@@ -125,13 +125,7 @@ const struct word helper_words[] = {
 const struct word switch_words[] = {{"on", 1}, {"off", 0}, {NULL, 0}};
 
 #define MATCH_FIELD(key, keyword, bits, ip4_bit, ip6_bit, usual, help, ...) \
-	{#key,                                                              \
-	 keyword,                                                           \
-	 bits,                                                              \
-	 {ip4_bit, ip6_bit},                                                \
-	 usual,                                                             \
-	 "the word `" keyword "`",                                          \
-	 (const struct word[]){__VA_ARGS__{}}},
+	{#key, keyword, bits, {ip4_bit, ip6_bit}, usual, (const struct word[]){__VA_ARGS__{}}},
 const struct header_field match_fields[] = {DFW_MATCH_FIELDS(MATCH_FIELD){}};
 
 const struct header_field *match_field_named(const char *keyword)

@@ -46,7 +46,6 @@ struct header_field {
 	uint32_t bits;
 	uint32_t header_bit[2]; /* in IPv4 and in IPv6 */
 	uint32_t usual;
-	const char *new_word; /* see policy_new_word() */
 	const struct word *names;
 };
 extern const struct header_field match_fields[]; /* a NULL key ends it */

@@ -71,25 +71,7 @@ aborted() {
 unhooked() { hooks_are true && aborted; }
 it "without a hook, a migration that is aborted leaves the vports on its source" unhooked
 it "...and one that ends takes them along" migrates b a
-# A transient domain has no file before it starts, so that hook makes an operator's vport.
-transient() {
-    guest a new 02 && tells a undefine new && becomes a 'all(.name != "new")' vport list &&
-        tells a create "$TMP/new.xml" && guarded a new &&
-        becomes a '.followers[0].complaints | any(.text | test("take-over"))' status &&
-        stops a new && ctl_on a vport del new >/dev/null
-}
-OLD=$(release '0\.2\.1')
-if [[ $OLD ]] && git -C "$ROOT" archive "$OLD" contrib/hooks | tar x -C "$TMP"; then
-    hooks_are "$TMP/contrib/hooks/libvirt"
-    it "the hook of 0.2.1 migrates the follower's vports" migrates a b
-    it "...and leaves them on the source after an abort" aborted
-    it "...and a vport of its own is named" transient
-    restarted() { stops b web && starts b web && guarded b web; }
-    it "...and starts a guest with the follower's vport" restarted
-else
-    skip "the hook of 0.2.1" "needs the repository's history"
-    migrates a b
-fi
+it "...and so does the way back" migrates a b
 hooks_are "$ROOT/contrib/hooks/libvirt"
 twice() {
     stops b web && vports_are '["web b no device"]' &&

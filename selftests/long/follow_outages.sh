@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# dfw-follow at dfw's limits, beside an operator's work, across a restart of dfwd, and with the
-# hookscript of the last release. Guest 101 is innocent, and each change of its rules must hold.
+# dfw-follow at dfw's limits, beside an operator's work, and across a restart of dfwd.
+# Guest 101 is innocent, and each change of its rules must hold.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2031,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
@@ -100,24 +100,12 @@ restarted() {
 }
 it "the changes that dfwd has missed follow its start" restarted
 
-old_hook() {
-    nsenter --net="/run/netns/$HOST" env "DFW_HOOK_INSTANCE=$ID" "DFW_HOOK_DFWCTL=$DFWCTL" \
-        "DFW_HOOK_LOG=$TMP/log" "DFW_HOOK_PVE=$PVE" "$TMP/contrib/hooks/proxmox" "$1" pre-start \
-        >"$TMP/out" 2>&1 || because "$(cat "$TMP/out")"
-}
-old_hooks() {
-    old_hook 103 && becomes '.tags["dfw-id"] == "103.net0"' vport show g3 &&
-        kill -STOP "$FOLLOWER" && guest 4 && old_hook 104 && kill -CONT "$FOLLOWER" &&
+operators_vport() {
+    ctl vport add g4 --dev tap104i0 --mac "${VM_MAC[4]}" >/dev/null && guest 4 &&
         denied take-over '["guest 104"]' && follow --once --take-over 2>/dev/null &&
         becomes '.tags["dfw-id"] == "104.net0"' vport show g4 && denied take-over '[]'
 }
-OLD=$(release '0\.2\.1')
-if [[ $OLD ]] && git -C "$ROOT" archive "$OLD" contrib/hooks | tar x -C "$TMP"; then
-    it "a hookscript of 0.2.1 leaves the follower's vports, and its own are named" old_hooks
-else
-    skip "a hookscript of 0.2.1" "needs the repository's history"
-fi
-kill -CONT "$FOLLOWER"
+it "an operator's vport with a guest's MAC is named, and followed on request" operators_vport
 
 # once_masked: one round on a node whose pve-firewall is masked
 once_masked() {

@@ -111,7 +111,7 @@ static void forget_fields(struct dfw_flow_entry *entry, void *data __attribute__
 	entry->flow.legs[DFW_REPLY].saved = DFW_FIELDS_UNKNOWN;
 }
 
-/* Begins a flow as release 0.2.0 did. */
+/* Begins a flow whose match fields are unknown. */
 static void begin_unknown(void)
 {
 	rules("all: allow in");

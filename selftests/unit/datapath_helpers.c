@@ -791,17 +791,6 @@ static void resolve_others(uint32_t nr, bool at_server)
 	}
 }
 
-/* Rewrites the entries as release 0.2 has them: addresses, with the policy's names alone. */
-static void make_old(struct dfw_flow_entry *entry, void *data)
-{
-	(void)data;
-	if (entry->key.protocol != DFW_NAME_PROTOCOL)
-		return;
-	entry->flow.legs[0].bytes = entry->flow.legs[1].bytes = entry->flow.generation = 0;
-	if (entry->key.remote_port)
-		entry->flow.last_seen_ns = 0;
-}
-
 static void test_names_before_rules(void)
 {
 	struct connection c = call(&vm, 2000, &server, 443, false);
@@ -866,19 +855,6 @@ static void test_names_before_rules(void)
 			enforce(ONLY("*.example.net"));
 			CHECK(reaches(false));
 		}
-	}
-	TEST("the addresses that release 0.2 has learned stay known")
-	{
-		begin_names(BY_NAME);
-		resolve("www.example.org", "www.example.org", 5);
-		host_flows_each(0, true, make_old, NULL);
-		enforce(BY_NAME);
-		host_sweep(0, DFW_SWEEP_EXPIRED, NULL);
-		resolve("example.net", "example.net", 5);
-		enforce(ONLY("*.example.org"));
-		CHECK(reaches(false));
-		enforce(ONLY("www.example.org"));
-		CHECK(!connects(&vm, 2001, &server, 443, false));
 	}
 }
 

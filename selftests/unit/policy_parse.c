@@ -542,38 +542,6 @@ static void test_ids(void)
 	policy_free(policy);
 }
 
-static bool has_new_word(const char *text)
-{
-	_cleanup_policy_ struct policy *policy = must_parse(text);
-
-	return policy_new_word(policy);
-}
-
-static void test_new_words(void)
-{
-	static const char *const texts[] = {
-		"default drop",
-		"r: allow from 10.0.0.1-10.0.0.5",
-		"r: allow out to fqdn \"a*.example.org\"",
-		"r: allow out to fqdn example.org service https server-name",
-		"r: allow from tag app=d*",
-		"r: allow from network acme",
-		"r: allow vlan 10",
-		"r: allow dscp ef",
-		"group g { 10.0.0.0/8, not 10.0.0.1 }",
-		"tier t applied-to tag a { r: allow }",
-		"profile p { monitor on }",
-		"profile p { guard-dns on }",
-	};
-
-	TEST("each word that release 0.2 lacks is noted, so that such a host is named in advance")
-	{
-		for (size_t i = 0; i < ARRAY_SIZE(texts); i++)
-			CHECK_TEXT(has_new_word(texts[i]) ? "" : texts[i], "");
-		CHECK(!has_new_word("default in drop\nr: allow from tag app=\"d*\""));
-	}
-}
-
 int main(void)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(good); i++)
@@ -583,7 +551,6 @@ int main(void)
 	test_includes();
 	test_bundles();
 	test_ids();
-	test_new_words();
 	if (check_quickly())
 		return check_done();
 	test_chain();

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
  * Tests a vport's two forms: an entry of vports.json, and the value that hosts exchange. The
- * samples are older than the table of fields. They keep hosts and files of all versions compatible.
+ * samples fix both formats: a change that breaks one needs a new protocol or state format number.
  */
 #include <errno.h>
 #include <zlib.h>
@@ -32,10 +32,11 @@ static const struct sample {
 	 " \"dev\": \"tap1\", \"profile\": \"learns\", \"share\": \"pair\","
 	 " \"macs\": [\"52:54:00:12:34:56\", \"52:54:00:12:34:57\"],"
 	 " \"ips\": [\"10.77.0.1\", \"fd77::1\"], \"learned\": [\"10.77.0.9\"],"
-	 " \"vlans\": [10, 4094], \"tags\": {\"app\": \"web\", \"tier\": \"front\"},"
+	 " \"vlans\": [10, 4094], \"tags\": {\"k\": \"v\", \"x\": \"y\"},"
 	 " \"attached\": true, \"ready\": true, \"held\": false}",
 	 "0106057765622d31040504746170310507066c6561726e730a050470616972060103070652540012345607065"
-	 "2540012345708020a000802fe0f020761707000776562020a746965720066726f6e7403100000000000000000"
+	 "25400123457080a00000004000000000000080a3f3f0000000000000040"
+	 "020acb662863a860a864000003100000000000000000"
 	 "0000ffff0a4d00010310fd770000000000000000000000000001091000000000000000000000ffff0a4d000"
 	 "9"},
 	{"{\"name\": \"bare\", \"uuid\": \"00112233-4455-4677-8899-aabbccddeeff\", \"epoch\": 7,"
@@ -80,8 +81,8 @@ static bool same_attributes(const uint8_t *a, size_t nr_a, const uint8_t *b, siz
 	return nr_a == nr_b;
 }
 
-/* Adds the fields that previous versions did not know, with empty values. */
-static void add_later_fields(json_t *vport)
+/* Adds the fields that the samples leave out, with empty values. */
+static void add_default_fields(json_t *vport)
 {
 	json_object_set_new(vport, "shared_ips", json_array());
 	json_object_set_new(vport, "networks", json_array());
@@ -89,18 +90,18 @@ static void add_later_fields(json_t *vport)
 	json_object_set_new(vport, "type", json_string(""));
 }
 
-/* Also adds the newer states that hosts exchange with the fields. */
-static void add_later_states(json_t *told)
+/* Also adds the states that hosts exchange with the fields. */
+static void add_default_states(json_t *told)
 {
-	add_later_fields(told);
+	add_default_fields(told);
 	json_object_set_new(told, "by_pattern", json_false());
 	json_object_set_new(told, "open", json_null());
 }
 
-/* Also adds the newer members that exist only in vports.json. */
-static void add_later_members(json_t *vport)
+/* Also adds the members that exist only in vports.json. */
+static void add_default_members(json_t *vport)
 {
-	add_later_fields(vport);
+	add_default_fields(vport);
 	json_object_set_new(vport, "found", json_false());
 }
 
@@ -110,7 +111,7 @@ static void check_sample(const struct sample *sample)
 	uint8_t previous[ENTRY_VALUE_MAX], value[ENTRY_VALUE_MAX];
 	uint16_t nr_previous = read_hex(sample->value, previous), nr = 0;
 
-	add_later_states(told);
+	add_default_states(told);
 	CHECK(vport_to_json(id, 7, (struct slice){previous, nr_previous}, &read) == 0);
 	CHECK(json_equal(read, told));
 	CHECK(vport_from_json(told, value, &nr) == 0);
@@ -141,43 +142,43 @@ static void check_vlans(struct dfw_vlans *vlans, const char *list, const char *w
 	CHECK_TEXT(text, wanted);
 }
 
-/* Sends the set to another host. Returns how many VLANs a host of version 0.2.0 reads. */
+/* Sends the set to another host. Returns the number of runs on the wire. */
 static size_t send_vlans(const struct dfw_vlans *vlans)
 {
 	_cleanup_json_ json_t *told = json_loads(samples[0].json, 0, NULL), *read = NULL;
 	uint8_t value[ENTRY_VALUE_MAX], found[ENTRY_VALUE_MAX];
 	uint16_t nr = 0;
 
-	add_later_states(told);
+	add_default_states(told);
 	json_object_set_new(told, "vlans", vlans_to_json(vlans));
 	CHECK(vport_from_json(told, value, &nr) == 0);
 	CHECK(vport_to_json(id, 7, (struct slice){value, nr}, &read) == 0);
 	CHECK(json_equal(read, told));
-	return collect(value, nr, 8, found) / 4;
+	return collect(value, nr, 8, found) / 12;
 }
 
 static void test_vlans(void)
 {
 	struct dfw_vlans vlans = {};
 
-	TEST("VLANs are given as ids and ranges, and a few are written as earlier versions do")
+	TEST("VLANs are given as ids and ranges, and a few are written one by one")
 	{
 		check_vlans(&vlans, "[30, \"10-12,11\"]", "[10,11,12,30]");
 		check_vlans(&vlans, "[\"+2-4094\"]", "[\"2-4094\"]");
 		check_vlans(&vlans, "[\"-3,64-127\", \"+100\"]", "[2,\"4-63\",100,\"128-4094\"]");
 		check_vlans(&vlans, "[]", "[]");
 	}
-	TEST("any set of VLANs reaches other hosts; earlier hosts read all of it or nothing")
+	TEST("any set of VLANs reaches other hosts")
 	{
 		check_vlans(&vlans, "[\"1-8\"]", "[1,2,3,4,5,6,7,8]");
-		CHECK(send_vlans(&vlans) == 8);
+		CHECK(send_vlans(&vlans) == 1);
 		check_vlans(&vlans, "[\"+4094\"]", "[\"1-8\",4094]");
-		CHECK(send_vlans(&vlans) == 0);
+		CHECK(send_vlans(&vlans) == 2);
 		check_vlans(&vlans, "[\"1-4094\"]", "[\"1-4094\"]");
-		CHECK(send_vlans(&vlans) == 0);
+		CHECK(send_vlans(&vlans) == 3);
 		for (uint32_t i = 0; i < ARRAY_SIZE(vlans.words); i++)
 			vlans.words[i] &= 0x9e3779b97f4a7c15ULL * (i + 1);
-		CHECK(send_vlans(&vlans) == 0);
+		CHECK(send_vlans(&vlans) == 64);
 	}
 }
 
@@ -212,17 +213,17 @@ int main(void)
 		CHECK(vport_to_json(id, 7, (struct slice){value, nr}, &read) == 0);
 		CHECK(json_equal(json_object_get(read, "open"), json_object_get(told, "open")));
 	}
-	TEST("many, long and empty tags reach other hosts, and release 0.2 refuses such an entry")
+	TEST("many, long and empty tags reach other hosts")
 	{
 		for (int kind = 0; kind < 6; kind++) {
 			_cleanup_json_ json_t *told = json_loads(samples[0].json, 0, NULL),
 					      *read = NULL;
 			json_t *tags = json_object_get(told, "tags");
-			uint8_t value[ENTRY_VALUE_MAX], found[ENTRY_VALUE_MAX] = {};
+			uint8_t value[ENTRY_VALUE_MAX];
 			char key[SPEC_TAG_BYTES] = "";
 			uint16_t nr = 0;
 
-			/* Kind 0 stays plain, and kind 5 does not fit. */
+			/* Kind 5 does not fit. */
 			for (int i = 0; i < (const int[]){62, 63, 50, 1, 1, 254}[kind]; i++) {
 				snprintf(key, sizeof(key), "%s%0*x",
 					 kind == 2 ? "example.org/label-" : "", kind == 3 ? 317 : 1,
@@ -234,8 +235,6 @@ int main(void)
 				continue;
 			CHECK(vport_to_json(id, 7, (struct slice){value, nr}, &read) == 0 &&
 			      json_equal(json_object_get(read, "tags"), tags));
-			/* The third byte is the first of the first key. */
-			CHECK(collect(value, nr, 2, found) > 2 && !found[2] == (kind > 0));
 		}
 	}
 	TEST("no tags prevent a quarantine")
@@ -256,7 +255,7 @@ int main(void)
 	}
 	TEST("a vport that a cluster accepts fits its entry, also in quarantine")
 	{
-		for (int kind = 0; kind < 8; kind++) {
+		for (int kind = 0; kind < 4; kind++) {
 			_cleanup_spec_ struct vport_spec *spec = spec_new();
 			unsigned int i = 0;
 
@@ -269,7 +268,7 @@ int main(void)
 				else
 					spec->ips[spec->nr_ips++].address = ip;
 			}
-			for (; spec_check_entry(spec, NULL, kind & 2 ? "old" : "") == 0; i++) {
+			for (; spec_check_entry(spec, NULL) == 0; i++) {
 				_cleanup_spec_ struct vport_spec *shut = spec_copy(spec);
 				_cleanup_json_ json_t *told = NULL;
 				uint8_t value[ENTRY_VALUE_MAX];
@@ -279,13 +278,11 @@ int main(void)
 				CHECK(spec_quarantine(shut, true) == 0);
 				told = spec_to_json(shut);
 				CHECK(vport_from_json(told, value, &nr) == 0);
-				CHECK(!(kind & 2) ||
-				      !vport_value_is_packed((struct slice){value, nr}));
-				snprintf(key, sizeof(key), "%x", kind & 4 ? i * 2654435761U : i);
+				snprintf(key, sizeof(key), "%x", kind & 2 ? i * 2654435761U : i);
 				if (spec_add_tag(spec, key, "v") < 0)
 					break;
 			}
-			CHECK(i > 20 && spec_check_entry(spec, spec, "old") == 0);
+			CHECK(i > 20 && spec_check_entry(spec, spec) == 0);
 		}
 	}
 	TEST("a cluster takes 75 labels of a pod and its namespace")
@@ -327,7 +324,7 @@ int main(void)
 			text[strcspn(text, "=")] = '\0';
 			CHECK(spec_add_tag(spec, text, text + strlen(text) + 1) == 0);
 		}
-		CHECK(spec->nr_tags == 75 && spec_check_entry(spec, NULL, "") == 0);
+		CHECK(spec->nr_tags == 75 && spec_check_entry(spec, NULL) == 0);
 	}
 	TEST("packed tags expand to at most 4 KB of JSON")
 	{
@@ -342,10 +339,11 @@ int main(void)
 			tags = json_pack("{s:s}", text, text + 2);
 			CHECK((tags_pack(tags, packed) > 0) == (kind == 0));
 			CHECK(compress(packed, &nr, (const Bytef *)text, bytes) == Z_OK);
-			CHECK((tags_unpack(packed, nr, texts) > 0) == (kind == 0));
+			/* Without zlib's header and checksum. */
+			CHECK((tags_unpack(packed + 2, nr - 6, texts) > 0) == (kind == 0));
 		}
 	}
-	TEST("an entry says whether the device exists, also an entry of an earlier host")
+	TEST("an entry says whether the device exists")
 	{
 		uint8_t value[ENTRY_VALUE_MAX];
 
@@ -355,18 +353,18 @@ int main(void)
 		      VPORT_DEVICE_ABSENT);
 		CHECK(vport_device_of((struct slice){}) == VPORT_DEVICE_UNKNOWN);
 	}
-	TEST("an entry of an earlier vports.json is read, and written as it was")
+	TEST("an entry of vports.json is read, and written as it was")
 	{
 		_cleanup_json_ json_t *previous = json_loads(file_entry, 0, NULL), *again = NULL;
 		_cleanup_spec_ struct vport_spec *spec = NULL;
 
 		CHECK(spec_from_json(previous, &spec) == 0);
 		again = spec_to_json(spec);
-		add_later_members(previous);
+		add_default_members(previous);
 		CHECK(json_equal(previous, again));
 		CHECK(spec->nr_addresses == 5); /* two of its MACs, and the learned one */
 	}
-	TEST("this version and earlier hosts understand each other's vports")
+	TEST("a vport has the bytes on the wire that the protocol fixes")
 	{
 		for (size_t i = 0; i < ARRAY_SIZE(samples); i++)
 			check_sample(&samples[i]);
@@ -413,7 +411,7 @@ int main(void)
 	TEST("a prefix that is shorter than all of IPv4 is refused, and not read as 10.0.0.0/8")
 	{
 		_cleanup_json_ json_t *read = NULL;
-		uint8_t value[] = {0x83, 17, [12] = 0xff, 0xff, 10, 0, 0, 0, 8};
+		uint8_t value[] = {3, 17, [12] = 0xff, 0xff, 10, 0, 0, 0, 8};
 
 		CHECK(vport_to_json(id, 1, (struct slice){value, sizeof(value)}, &read) ==
 		      -EBADMSG);
@@ -428,20 +426,19 @@ int main(void)
 		CHECK(vport_to_json(id, 1, (struct slice){value, sizeof(value)}, &read) == 0);
 		CHECK(strcmp(json_text(read, "profile"), DEFAULT_PROFILE) == 0);
 	}
-	TEST("a prefix is sent under a number of its own, which earlier hosts leave out")
+	TEST("a prefix takes one byte more than an address")
 	{
 		_cleanup_json_ json_t *told = json_loads(samples[0].json, 0, NULL), *read = NULL;
 		uint8_t value[ENTRY_VALUE_MAX], found[ENTRY_VALUE_MAX];
 		uint16_t nr = 0;
 
-		add_later_states(told);
+		add_default_states(told);
 		json_object_set_new(
 			told, "ips",
 			json_pack("[s, s, s]", "10.77.0.1", "10.1.0.0/16", "fd77::/64"));
 		json_object_set_new(told, "shared_ips", json_pack("[s]", "10.77.0.200"));
 		CHECK(vport_from_json(told, value, &nr) == 0);
-		CHECK(collect(value, nr, 3, found) == 18 &&
-		      collect(value, nr, 3 | 0x80, found) == 2 * 19);
+		CHECK(collect(value, nr, 3, found) == 18 + 2 * 19);
 		CHECK(vport_to_json(id, 7, (struct slice){value, nr}, &read) == 0);
 		CHECK(json_equal(read, told));
 	}

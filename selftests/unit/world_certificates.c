@@ -162,32 +162,11 @@ static void test_recorded(void)
 	}
 }
 
-static void test_upgraded(void)
-{
-	TEST("the blocks that all hosts had before an upgrade enter the history, and no others")
-	{
-		_cleanup_json_ json_t *ca = json_load_file("/var/lib/dfw/t/ca/hosts.json", 0, NULL);
-
-		CHECK(does("block --local 10.77.0.23 10.77.0.24") &&
-		      does("block --host h1 10.77.0.23"));
-		CHECK(does("cluster renew") && does("unblock --local 10.77.0.23") &&
-		      dfwd_restarts());
-		poll(NULL, 0, 3000);
-		CHECK(reaches(23, 1, 7000) && does("block --local 10.77.0.23"));
-		CHECK(json_object_del(ca, "members") == 0 &&
-		      json_dump_file(ca, "/var/lib/dfw/t/ca/hosts.json", 0) == 0);
-		CHECK(does("cluster renew") && does("unblock --local 10.77.0.23 10.77.0.24") &&
-		      dfwd_restarts());
-		CHECK(soon_reaches(23, 1, 7000, false) && reaches(24, 1, 7000));
-	}
-}
-
 int main(void)
 {
 	cluster_begin();
 	test_expiry();
 	test_restored();
 	test_recorded();
-	test_upgraded();
 	return cluster_end();
 }

@@ -267,8 +267,7 @@ static bool must_follow(int h, int from, int64_t change_ms)
 /* ---- The hosts' reports ---------------------------------------------------------------------- */
 
 /* The problems of `dfwctl status` that only an operator can end. */
-static const char *const decisions[] = {"duplicate", "conflict",      "fork",
-					"clone",     "vport-blocked", "newer-policy"};
+static const char *const decisions[] = {"duplicate", "conflict", "fork", "clone", "vport-blocked"};
 
 static json_t *problems[HOSTS]; /* as the last look has found them */
 

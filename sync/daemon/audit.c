@@ -67,7 +67,7 @@ void audit_refusal(struct syncd *d, const char *operation, const json_t *request
 	queue_audited(d, entry, reply);
 }
 
-/* If the link broke, the entries are sent again. A dfwd of release 0.2 has no audit log. */
+/* If the link broke, the entries are sent again. If dfwd refuses them, they are logged here. */
 static void on_audit_taken(void *data, int status, const struct link_packet *packet)
 {
 	struct audit_queue *queue = &((struct syncd *)data)->audit;

@@ -85,8 +85,7 @@ static int run_cluster_vport_list(struct syncd *d, struct control_call *call,
 	}
 	if (!kept)
 		return fail_errno(-ENOMEM, "vport-list");
-	control_done(call, json_pack("{s:s, s:o, s:b}", "host", d->cluster.config.name, "vports",
-				     kept, "narrowed", true));
+	control_done(call, json_pack("{s:s, s:o}", "host", d->cluster.config.name, "vports", kept));
 	return 0;
 }
 

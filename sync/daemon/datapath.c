@@ -1018,21 +1018,15 @@ void datapath_on_gone(struct syncd *d, struct uuid id)
 static void tell_membership(struct syncd *d)
 {
 	const bool member = d->cluster.sync != NULL;
-	char name[WIRE_TEXT_LEN];
 	int r;
 
-	if (!dfwd_connected(d) ||
-	    (d->datapath.member_reported == member && !d->datapath.members_changed))
+	if (!dfwd_connected(d) || d->datapath.member_reported == member)
 		return;
-	r = dfwd_request(d,
-			 json_pack("{s:s, s:b, s:b, s:s}", "request", "member", "member", member,
-				   "changes", true, "old_host",
-				   member ? remote_old_host(d, name) : ""),
-			 NULL, 0, NULL, NULL);
+	r = dfwd_request(d, json_pack("{s:s, s:b}", "request", "member", "member", member), NULL, 0,
+			 NULL, NULL);
 	if (r < 0)
 		return;
 	d->datapath.member_reported = member;
-	d->datapath.members_changed = false;
 }
 
 static void read_ring(struct syncd *d)

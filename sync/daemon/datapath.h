@@ -130,7 +130,6 @@ struct datapath {
 	bool tombstones_wanted;	  /* the ring may have missed a kill */
 	bool adding;		  /* the core is adding a vport that dfwd already has */
 	bool member_reported;	  /* dfwd knows that this host is a member */
-	bool members_changed;	  /* dfwd must hear of remote_old_host() again */
 	uint64_t losses;	  /* the ring's count of losses, as last read */
 	uint64_t losses_reported; /* rescans that they led to */
 	int64_t ring_ms;	  /* when to read the ring next; 0: when it is readable */

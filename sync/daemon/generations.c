@@ -217,11 +217,6 @@ const char *generations_error(const struct syncd *d)
 						  : "dfwd gave no reason";
 }
 
-static bool names_object(const struct host_info *info)
-{
-	return !digest_equal(&info->object, &(struct digest){});
-}
-
 int64_t generations_flipped_ago_us(const struct syncd *d)
 {
 	return d->generations.flipped ? now_us() - d->generations.flipped_us : -1;
@@ -236,7 +231,7 @@ uint32_t generations_behind(const struct syncd *d, const struct host_info *info)
 	if (info->active < manifest.active.number)
 		return manifest.active.number - info->active;
 	return info->active > manifest.active.number ||
-	       (names_object(info) && !digest_equal(&info->object, &manifest.active.objects[0]));
+	       !digest_equal(&info->object, &manifest.active.objects[0]);
 }
 
 /* ---- Waiting for hosts ----------------------------------------------------------------------- */
@@ -270,7 +265,7 @@ static bool has_realised(const struct syncd *d, const struct host_info *info, ui
 	if (info->active < generation || info->active > manifest.active.number ||
 	    (written->number == generation && !lineage_has(d, &written->objects[0])))
 		return false;
-	return !names_object(info) || lineage_has(d, &info->object);
+	return !info->active || lineage_has(d, &info->object);
 }
 
 static void add_host_generation(struct hosts *hosts, uint32_t host, const struct host_info *info,
@@ -282,12 +277,10 @@ static void add_host_generation(struct hosts *hosts, uint32_t host, const struct
 	if (!error && info->active >= hosts->wait->generation)
 		error = "has another policy: see `dfwctl cluster status`";
 	hosts->complete &= realised;
-	json_array_append_new(hosts->list,
-			      json_pack("{s:s, s:I, s:b, s:b, s:s?}", "host",
-					cluster_host_name(hosts->d, host, name), "active",
-					(json_int_t)info->active, "realised", realised, "by_number",
-					info->active && !names_object(info), "error",
-					realised ? NULL : error));
+	json_array_append_new(hosts->list, json_pack("{s:s, s:I, s:b, s:s?}", "host",
+						     cluster_host_name(hosts->d, host, name),
+						     "active", (json_int_t)info->active, "realised",
+						     realised, "error", realised ? NULL : error));
 }
 
 static void add_member_generation(void *data, const struct member_record *member)
@@ -347,7 +340,7 @@ static void find_newest_host(void *data, const struct member_record *member)
 	newest->generation = info.active;
 }
 
-/* A generation of a writer of release 0.2 may be in no history. */
+/* Another host may enforce a generation that this host's history lacks. */
 static int become_writer(struct syncd *d, struct control_call *call, bool force)
 {
 	struct newest_host newest = {.d = d, .generation = next_generation_number(d) - 1};
@@ -724,7 +717,6 @@ static void on_policy_checked(void *data, int status, const struct link_packet *
 	if (status == 0) {
 		_cleanup_json_ json_t *result = NULL;
 
-		/* A dfwd of release 0.2 sends no result. */
 		if (link_packet_text(packet, &result) == 0)
 			json_object_set(apply->object, "started",
 					json_object_get(result, "started"));

@@ -78,7 +78,7 @@ uint32_t history_ceiling(const struct syncd *d);
 bool history_caught_up(const struct syncd *d);
 /* Does this host lack an entry that the seal names, and that no later checkpoint has ended? */
 bool history_lacks_sealed(const struct syncd *d);
-/* Does the host name another head than this one? A host of release 0.2 names none, and does not. */
+/* Does the host name another head than this one? False if it has named none yet. */
 bool history_lags(const struct syncd *d, const struct host_info *info);
 /* Pulls from the host at once, since it has just made an entry. */
 void history_expect(struct syncd *d, uint32_t host);

@@ -288,7 +288,7 @@ static void follow_lineage(struct syncd *d)
 
 /* ---- Recording ------------------------------------------------------------------------------- */
 
-/* A bundle of release 0.2 names neither its term nor its parent. */
+/* Appends the manifest's active policy to the history, in the term in which it was written. */
 static void record_policy(struct syncd *d, const struct manifest *manifest, uint32_t writer,
 			  const char *object)
 {
@@ -338,7 +338,7 @@ static void record_lost(struct syncd *d, const json_t *entry)
 }
 
 /* Adds the manifest's policy and writer to the history. The writer does so at once. Other operators
- * stand in for a writer that is lost, or runs release 0.2. */
+ * stand in for a writer that is lost. */
 static void record_manifest(struct syncd *d)
 {
 	struct lineage *lineage = &d->lineage;

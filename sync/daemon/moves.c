@@ -322,50 +322,6 @@ static int find_named_host(struct syncd *d, const json_t *arguments, uint32_t *h
 		    name ? name : "");
 }
 
-/* An older host would make the vport without its VLANs, and so cut off the VM. It would also end
- * a quarantine, and monitor mode. */
-static int check_host_features(struct syncd *d, const struct local_vport *vport, uint32_t host)
-{
-	const json_t *list = json_object_get(vport->json, "vlans");
-	struct dfw_vlans vlans = {};
-	struct host_info info;
-
-	if (json_text_or(vport->json, "type", "")[0])
-		return fail(-EINVAL, "vport %s is a host's own: it never moves", vport->name);
-	if (sync_host_info(d->cluster.sync, host, &info) < 0)
-		return 0;
-	if (!(info.features & HOST_QUARANTINES) &&
-	    json_object_get(json_object_get(vport->json, "tags"), POLICY_QUARANTINE))
-		return fail(-EINVAL,
-			    "vport %s is in quarantine, which the dfw of host %s would end: "
-			    "upgrade it first",
-			    vport->name, info.name);
-	if (!(info.features & HOST_PACKING) &&
-	    vport_value_is_packed((struct slice){vport->value, vport->nr}))
-		return fail(
-			-EINVAL,
-			"vport %s has many, long or empty tags, which the dfw of host %s cannot "
-			"read: upgrade it first",
-			vport->name, info.name);
-	if (!(info.features & HOST_MONITORS) && json_object_get(vport->json, "monitoring"))
-		return fail(-EINVAL,
-			    "vport %s is in monitor mode, which the dfw of host %s would end: "
-			    "upgrade it first, or let the vport enforce",
-			    vport->name, info.name);
-	if (!(info.features & HOST_NETWORKS) &&
-	    json_array_size(json_object_get(vport->json, "networks")))
-		return fail(-EINVAL,
-			    "vport %s has a network, and the dfw of host %s knows none: upgrade it "
-			    "first",
-			    vport->name, info.name);
-	if (!list || vlans_read(list, &vlans) < 0 || vlans_count(&vlans) <= VLANS_FEW ||
-	    info.features & HOST_MANY_VLANS)
-		return 0;
-	return fail(-EINVAL,
-		    "vport %s has %u VLANs, and the dfw of host %s takes %d: upgrade it first",
-		    vport->name, vlans_count(&vlans), info.name, VLANS_FEW);
-}
-
 static int64_t given_wait_ms(const json_t *arguments)
 {
 	json_int_t ms = json_number(arguments, "wait_ms");
@@ -381,10 +337,10 @@ int syncd_migrate_begin(struct syncd *d, struct control_call *call, const json_t
 
 	if (r == 0)
 		r = find_named_host(d, arguments, &host);
-	if (r == 0)
-		r = check_host_features(d, vport, host);
 	if (r < 0)
 		return r;
+	if (json_text_or(vport->json, "type", "")[0])
+		return fail(-EINVAL, "vport %s is a host's own: it never moves", vport->name);
 	forget_result(d, vport->id);
 	r = sync_move_begin(d->cluster.sync, vport->id, host,
 			    json_is_true(json_object_get(arguments, "strict")));

@@ -43,15 +43,11 @@ static int writer_fail(struct syncd *d, uint32_t writer, int r, const char *why)
 
 static int take_writer_reply(const struct offer *relay, int status, json_t *reply)
 {
-	const char *error = json_string_value(reply) ?: json_text_or(reply, "error", "");
 	json_t *result = json_object_get(reply, "result");
 
 	if (status == -EACCES)
 		return writer_fail(relay->d, relay->peer, -EPERM,
 				   "takes it only from operators' hosts");
-	if (strstr(error, "there is no command"))
-		return writer_fail(relay->d, relay->peer, -EPERM,
-				   "runs an older version of dfw: apply it there");
 	if (status < 0 || !json_is_integer(json_object_get(reply, "status")))
 		return writer_fail(relay->d, relay->peer, -EIO,
 				   "does not answer; the policy may or may not become active");

@@ -115,7 +115,6 @@ struct host_view {
 	bool dead;
 	bool unheard; /* `dead` only because this daemon has just started */
 	bool left;
-	bool old; /* a member that reads no packed tags */
 };
 
 struct found_vport {
@@ -174,7 +173,6 @@ static struct host_share *share_of_host(struct hostmap *shares, uint32_t host)
 static void look_at_host(const struct syncd *d, uint32_t host, struct host_view *view)
 {
 	struct member_record member = {};
-	struct host_info info;
 
 	cluster_host_name(d, host, view->name);
 	view->revoked = signatures_revoked(d, host);
@@ -184,31 +182,6 @@ static void look_at_host(const struct syncd *d, uint32_t host, struct host_view 
 		sync_member(d->cluster.sync, host, &member) == 0 && member.state == MEMBER_DEAD;
 	view->unheard = view->dead && !remote_host_lost(d, host);
 	view->left = member.state == MEMBER_LEFT;
-	view->old = !view->left && !view->revoked && !cluster_bans(d, host) &&
-		    sync_host_info(d->cluster.sync, host, &info) == 0 &&
-		    !(info.features & HOST_PACKING);
-}
-
-struct old_host_search {
-	const struct syncd *d;
-	char *name;
-};
-
-static void note_old_host(void *data, const struct member_record *member)
-{
-	struct old_host_search *search = data;
-	struct host_view view = {};
-
-	look_at_host(search->d, member->host, &view);
-	if (view.old)
-		snprintf(search->name, WIRE_TEXT_LEN, "%s", view.name[0] ? view.name : "?");
-}
-
-const char *remote_old_host(const struct syncd *d, char name[WIRE_TEXT_LEN])
-{
-	name[0] = '\0';
-	sync_each_member(d->cluster.sync, note_old_host, &(struct old_host_search){d, name});
-	return name;
 }
 
 /* NULL: no memory. */
@@ -468,16 +441,11 @@ static json_int_t count_listed_conflicts(const struct syncd *d)
  * of other hosts that exceed their share. */
 static json_int_t count_oversized(const struct syncd *d)
 {
-	char name[WIRE_TEXT_LEN];
-	const bool mixed = remote_old_host(d, name)[0];
 	json_int_t nr = 0;
 
-	for (size_t i = 0; i < d->vports.nr; i++) {
-		const struct local_vport *vport = d->vports.list[i];
-
-		nr += vport->oversized ||
-		      (mixed && vport_value_is_packed((struct slice){vport->value, vport->nr}));
-	}
+	for (size_t i = 0; i < d->vports.nr; i++)
+		if (d->vports.list[i]->oversized)
+			nr++;
 	for (size_t i = 0; i < d->remote.shares.nr; i++)
 		nr += (json_int_t)((const struct host_share *)d->remote.shares.things[i])->left_out;
 	return nr;
@@ -704,7 +672,7 @@ static void compare_hosts(struct syncd *d)
 	hash_host(&hosts, &(struct member_record){.host = d->cluster.host});
 	sync_each_member(d->cluster.sync, hash_host, &hosts);
 	if (hosts.hash != d->remote.hosts) {
-		d->remote.all_changed = d->datapath.members_changed = true;
+		d->remote.all_changed = true;
 		loop_wake(&d->loop, d->loop.now_ms);
 	}
 	d->remote.hosts = hosts.hash;

@@ -65,8 +65,6 @@ uint32_t vport_stopped_on(const struct syncd *d, struct uuid vport);
 bool remote_find(const struct syncd *d, const char *name, struct sync_vport *vport);
 /* Whether the host is dead, and not merely unheard of since this start. */
 bool remote_host_lost(const struct syncd *d, uint32_t host);
-/* Returns `name` with that of a member that reads no packed tags; "" if all members read them. */
-const char *remote_old_host(const struct syncd *d, char name[WIRE_TEXT_LEN]);
 /* Sets "conflicts", "lost_vports" and "oversized_vports" of the cluster's status. `health` is
  * dfwd's answer to host-health, or NULL. */
 void remote_count(const struct syncd *d, const json_t *health, json_t *status);

@@ -63,19 +63,6 @@ struct status {
 	uint32_t writer;
 };
 
-/* Counts this host's trunks that are in the default space, but hidden from that host (N6). */
-static json_int_t unseen_trunks(const struct syncd *d, const struct host_info *info)
-{
-	json_int_t nr = 0;
-
-	if (!info->name[0] || info->features & HOST_NETWORKS)
-		return 0;
-	for (size_t i = 0; i < d->vports.nr; i++)
-		nr += vport_space_kinds(d->vports.list[i]->json) ==
-		      (IN_DEFAULT_SPACE | IN_OTHER_SPACE);
-	return nr;
-}
-
 static void add_host_status(struct status *status, uint32_t host, const char *address,
 			    const char *state, const struct host_info *info,
 			    const struct certificate *certificate)
@@ -85,7 +72,7 @@ static void add_host_status(struct status *status, uint32_t host, const char *ad
 
 	json_array_append_new(
 		status->hosts,
-		json_pack("{s:s, s:I, s:s, s:s, s:b, s:b, s:I, s:I, s:I, s:o, s:o, s:b, s:I, s:o}",
+		json_pack("{s:s, s:I, s:s, s:s, s:b, s:b, s:I, s:I, s:I, s:o, s:o, s:b, s:o}",
 			  "host", cluster_host_name(d, host, name), "id", (json_int_t)host,
 			  "address", address, "state", state, "self", host == d->cluster.host,
 			  "writer", host == status->writer, "staged", (json_int_t)info->prepared,
@@ -93,7 +80,6 @@ static void add_host_status(struct status *status, uint32_t host, const char *ad
 			  (json_int_t)generations_behind(d, info), "object",
 			  digest_json(&info->object), "head", digest_json(&info->head),
 			  "history_lags", host != d->cluster.host && history_lags(d, info),
-			  "unseen_trunks", host == d->cluster.host ? 0 : unseen_trunks(d, info),
 			  "certificate", certificate_json(d, certificate)));
 }
 

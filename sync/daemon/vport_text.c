@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "json.h"
 #include "api/model/open_reason.h"
@@ -28,46 +29,16 @@ static int put_text_field(struct writer *writer, uint8_t number, const char *tex
 	return 0;
 }
 
-/* Marks an element that is longer than older hosts know, so that they skip it. */
-#define NUMBER_WHOLE 0x80
-
-/* Marks the fields of a vport in another space than the default one. A host of 0.2 would take its
- * addresses for those of the default space. It skips these numbers, and leaves out a vport without
- * a device and a MAC. */
-#define NUMBER_NETWORK 0x40
-
-unsigned int vport_space_kinds(const json_t *json)
-{
-	unsigned int untagged = IN_DEFAULT_SPACE, tagged = 0;
-	const json_t *entry;
-	size_t i;
-
-	json_array_foreach (json_object_get(json, "networks"), i, entry) {
-		struct policy_network network = {};
-		const bool is_default =
-			network_parse(json_string_value(entry) ?: "", &network) == 0 &&
-			network_is_in(network.name, POLICY_DEFAULT_NETWORK);
-		const unsigned int kind = is_default ? IN_DEFAULT_SPACE : IN_OTHER_SPACE;
-
-		if (network.vlan)
-			tagged |= kind;
-		else
-			untagged = kind;
-	}
-	return untagged | tagged;
-}
-
+/* An element is sent without its trailing zero bytes. */
 static void put_element(struct writer *writer, const struct vport_field *field,
 			const union vport_element *element)
 {
-	const struct vport_kind *kind = field->kind;
 	const uint8_t *bytes = (const uint8_t *)element;
-	bool whole = false;
+	size_t nr = field->kind->wire_bytes;
 
-	for (size_t i = kind->wire_bytes; i < kind->wire_max; i++)
-		whole |= bytes[i];
-	put_value(writer, field->wire | (whole ? NUMBER_WHOLE : 0), element,
-		  whole ? kind->wire_max : kind->wire_bytes);
+	while (nr > 0 && bytes[nr - 1] == 0)
+		nr--;
+	put_value(writer, field->wire, element, nr);
 }
 
 static int put_list(struct writer *writer, const struct vport_field *field, const json_t *list)
@@ -88,18 +59,15 @@ static int put_list(struct writer *writer, const struct vport_field *field, cons
 	return 0;
 }
 
-/* A few VLANs are single elements. A larger set has NUMBER_WHOLE, and an attribute for each run of
- * equal words of struct dfw_vlans: u8 first word, u8 last word, u64 bits. */
+/* The set has an attribute for each run of equal words of struct dfw_vlans: u8 first word, u8 last
+ * word, u64 bits. */
 static int put_vlans(struct writer *writer, const struct vport_field *field, const json_t *list)
 {
 	struct dfw_vlans vlans = {};
 	int r = list ? vlans_read(list, &vlans) : 0;
 
-	if (vlans_count(&vlans) <= VLANS_FEW) {
-		for (uint16_t vlan = 0; (vlan = vlans_next(&vlans, vlan));)
-			put_value(writer, field->wire, &vlan, sizeof(vlan));
+	if (r < 0)
 		return r;
-	}
 	for (size_t first = 0, last; first < ARRAY_SIZE(vlans.words); first = last + 1) {
 		uint8_t bytes[10];
 		struct writer run;
@@ -112,68 +80,43 @@ static int put_vlans(struct writer *writer, const struct vport_field *field, con
 		put_u8(&run, last);
 		put_u64(&run, vlans.words[first]);
 		if (vlans.words[first])
-			put_value(writer, field->wire | NUMBER_WHOLE, bytes, sizeof(bytes));
+			put_value(writer, field->wire, bytes, sizeof(bytes));
 	}
 	return 0;
 }
 
 _Static_assert(VPORT_ENTRY_MAX == ENTRY_VALUE_MAX, "spec_check_entry() counts with that size");
 
-/* A tag is its key, NUL, its value. -EMSGSIZE: the tags must be packed. */
+/* The packed tags are split over as many attributes as they need. */
 static int put_tags(struct writer *writer, const struct vport_field *field, json_t *tags)
 {
-	const char *key;
-	json_t *value;
+	uint8_t packed[TAGS_PACKED_MAX];
+	int bytes;
 
-	if (json_object_size(tags) > TAGS_PLAIN_MAX)
-		return -EMSGSIZE;
-	json_object_foreach (tags, key, value) {
-		size_t key_nr = strlen(key) + 1, nr = key_nr + json_string_length(value);
-		char text[UINT8_MAX];
-
-		if (!json_is_string(value))
-			return -EINVAL;
-		if (nr > sizeof(text) || nr == key_nr)
-			return -EMSGSIZE;
-		memcpy(text, key, key_nr);
-		memcpy(text + key_nr, json_string_value(value), nr - key_nr);
-		put_value(writer, field->wire, text, nr);
-	}
+	if (!json_object_size(tags))
+		return 0;
+	bytes = tags_pack(tags, packed);
+	if (bytes < 0)
+		return bytes;
+	for (int at = 0; at < bytes; at += UINT8_MAX)
+		put_value(writer, field->wire, &packed[at], (size_t)MIN(bytes - at, UINT8_MAX));
 	return 0;
 }
 
-/* Each piece of the packed tags looks like a tag without a key. Release 0.2 therefore refuses the
- * entry, and neither uses nor takes over a vport of which it knows only some tags. */
-static int put_packed_tags(struct writer *writer, const struct vport_field *field, json_t *tags)
-{
-	uint8_t packed[TAGS_PACKED_MAX], piece[UINT8_MAX] = {};
-	const int bytes = json_object_size(tags) ? tags_pack(tags, packed) : 0;
-
-	for (int at = 0, nr; at < bytes; at += nr) {
-		nr = bytes - at < UINT8_MAX ? bytes - at : UINT8_MAX - 1;
-		memcpy(&piece[1], &packed[at], (size_t)nr);
-		put_value(writer, field->wire, piece, (size_t)nr + 1);
-	}
-	return bytes < 0 ? bytes : 0;
-}
-
-static int put_field(struct writer *writer, const struct vport_field *field, json_t *value,
-		     bool pack)
+static int put_field(struct writer *writer, const struct vport_field *field, json_t *value)
 {
 	if (!field->kind)
-		return (pack ? put_packed_tags : put_tags)(writer, field, value);
+		return put_tags(writer, field, value);
 	if (field->kind->set)
 		return put_vlans(writer, field, value);
 	return field->max ? put_list(writer, field, value)
 			  : put_text_field(writer, field->wire, json_string_value(value));
 }
 
-static int put_vport_value(const json_t *json, bool pack, uint8_t value[ENTRY_VALUE_MAX],
-			   uint16_t *nr)
+int vport_from_json(const json_t *json, uint8_t value[ENTRY_VALUE_MAX], uint16_t *nr)
 {
 	const char *name = json_text(json, "name");
 	const enum open_reason open = open_reason_parse(json_text(json, "open"));
-	const bool hidden = vport_space_kinds(json) & IN_OTHER_SPACE;
 	struct writer writer;
 	uint8_t state = 0;
 	int r;
@@ -185,40 +128,25 @@ static int put_vport_value(const json_t *json, bool pack, uint8_t value[ENTRY_VA
 			state |= states[i].bit;
 	if (open)
 		state = (uint8_t)((state & ~VPORT_ATTACHED) | open << VPORT_OPEN_SHIFT);
-	if (json_is_true(json_object_get(json, "monitoring"))) {
-		put_value(&writer, VPORT_MONITORING, &(uint8_t){state & VPORT_READY}, 1);
-		state &= (uint8_t)~VPORT_READY;
-	}
+	if (json_is_true(json_object_get(json, "monitoring")))
+		put_value(&writer, VPORT_MONITORING, NULL, 0);
 	put_value(&writer, VPORT_STATE, &state, sizeof(state));
 	if (json_is_true(json_object_get(json, "vacant")))
 		put_value(&writer, VPORT_VACANT, NULL, 0);
 	for (size_t i = 0; i < nr_vport_fields && r == 0; i++) {
-		struct vport_field field = vport_fields[i];
+		const struct vport_field *field = &vport_fields[i];
 
-		if (hidden && field.wire != VPORT_SHARE)
-			field.wire |= NUMBER_NETWORK;
-		r = put_field(&writer, &field, json_object_get(json, field.key), pack);
+		r = put_field(&writer, field, json_object_get(json, field->key));
 	}
 	return r < 0 ? r : value_end(&writer, nr);
-}
-
-int vport_from_json(const json_t *json, uint8_t value[ENTRY_VALUE_MAX], uint16_t *nr)
-{
-	const int r = put_vport_value(json, false, value, nr);
-
-	return r == -EMSGSIZE ? put_vport_value(json, true, value, nr) : r;
 }
 
 /* ---- To dfwd --------------------------------------------------------------------------------- */
 
 static const struct vport_field *find_field(uint8_t number)
 {
-	number &= (uint8_t)~NUMBER_NETWORK;
 	for (size_t i = 0; i < nr_vport_fields; i++)
-		if (vport_fields[i].wire == number ||
-		    (vport_fields[i].kind &&
-		     (vport_fields[i].kind->wire_max || vport_fields[i].kind->set) &&
-		     (vport_fields[i].wire | NUMBER_WHOLE) == number))
+		if (vport_fields[i].wire == number)
 			return &vport_fields[i];
 	return NULL;
 }
@@ -231,34 +159,26 @@ static int get_text_field(struct reader *value, const char *key, json_t *json)
 	return value->bad ? -EBADMSG : json_object_set_new(json, key, json_string(text));
 }
 
-static int get_element(struct reader *value, const struct vport_field *field, bool whole,
-		       json_t *list)
+static int get_element(struct reader *value, const struct vport_field *field, json_t *list)
 {
 	union vport_element element = {};
 
-	get_bytes(value, &element, whole ? field->kind->wire_max : field->kind->wire_bytes);
-	return value->bad || json_array_size(list) == field->max
-		       ? -EBADMSG
-		       : json_array_append_new(list, field->kind->json(&element));
+	if (reader_left(value) > field->kind->wire_bytes || json_array_size(list) == field->max)
+		return -EBADMSG;
+	get_bytes(value, &element, reader_left(value));
+	return json_array_append_new(list, field->kind->json(&element));
 }
 
 /* Adds the VLANs of one attribute, see put_vlans. */
-static int get_vlans(struct reader *value, bool whole, struct dfw_vlans *vlans)
+static int get_vlans(struct reader *value, struct dfw_vlans *vlans)
 {
-	uint16_t vlan = 0;
 	uint8_t first, last;
 	uint64_t bits;
 
-	if (whole) {
-		get_u8(value, &first);
-		get_u8(value, &last);
-		get_u64(value, &bits);
-	} else {
-		get_bytes(value, &vlan, sizeof(vlan));
-		first = last = (uint8_t)(vlan / 64);
-		bits = 1ULL << vlan % 64;
-	}
-	if (value->bad || vlan > DFW_VLAN_LAST || last >= ARRAY_SIZE(vlans->words))
+	get_u8(value, &first);
+	get_u8(value, &last);
+	get_u64(value, &bits);
+	if (value->bad || last >= ARRAY_SIZE(vlans->words))
 		return -EBADMSG;
 	while (first <= last)
 		vlans->words[first++] |= bits;
@@ -279,12 +199,7 @@ static int get_tag(const struct reader *value, json_t *tags)
 				   json_stringn((const char *)nul + 1, value_nr));
 }
 
-static bool is_packed_piece(const struct vport_field *field, const struct reader *value)
-{
-	return field && !field->kind && reader_left(value) > 1 && !*value->at;
-}
-
-/* Adds the tags that put_packed_tags() has written. */
+/* Adds the tags that put_tags() has written. */
 static int get_packed_tags(const struct writer *pieces, const uint8_t *packed, json_t *tags)
 {
 	char texts[TAGS_UNPACKED_MAX];
@@ -305,14 +220,11 @@ static int get_packed_tags(const struct writer *pieces, const uint8_t *packed, j
 	return bytes < 0 ? bytes : 0;
 }
 
-static int get_field(struct reader *value, const struct vport_field *field, bool whole,
-		     json_t *json)
+static int get_field(struct reader *value, const struct vport_field *field, json_t *json)
 {
 	json_t *list = json_object_get(json, field->key);
 
-	if (!field->kind)
-		return get_tag(value, list);
-	return field->max ? get_element(value, field, whole, list)
+	return field->max ? get_element(value, field, list)
 			  : get_text_field(value, field->key, json);
 }
 
@@ -343,18 +255,6 @@ bool vport_value_is_open(struct slice slice)
 	return state >> VPORT_OPEN_SHIFT;
 }
 
-bool vport_value_is_packed(struct slice slice)
-{
-	struct reader reader, value;
-	uint8_t number;
-
-	reader_init(&reader, slice.bytes, slice.nr);
-	while (next_value(&reader, &number, &value))
-		if (is_packed_piece(find_field(number), &value))
-			return true;
-	return false;
-}
-
 /* Returns the defaults for the fields that a value leaves out. */
 static json_t *empty_json(struct uuid vport, uint64_t epoch)
 {
@@ -380,7 +280,7 @@ int vport_to_json(struct uuid vport, uint64_t epoch, struct slice slice, json_t 
 	uint8_t packed[TAGS_PACKED_MAX];
 	struct reader reader, value;
 	struct writer pieces;
-	uint8_t number, ready = 0;
+	uint8_t number;
 	int r = read ? 0 : -ENOMEM;
 
 	writer_init(&pieces, packed, sizeof(packed));
@@ -389,21 +289,19 @@ int vport_to_json(struct uuid vport, uint64_t epoch, struct slice slice, json_t 
 		const struct vport_field *field = find_field(number);
 
 		if (field && field->kind && field->kind->set)
-			r = get_vlans(&value, number & NUMBER_WHOLE, &vlans);
-		else if (is_packed_piece(field, &value))
-			put_bytes(&pieces, value.at + 1, reader_left(&value) - 1);
+			r = get_vlans(&value, &vlans);
+		else if (field && !field->kind)
+			put_bytes(&pieces, value.at, reader_left(&value));
 		else if (field)
-			r = get_field(&value, field, number & NUMBER_WHOLE, read);
+			r = get_field(&value, field, read);
 		else if (number == VPORT_NAME)
 			r = get_text_field(&value, "name", read);
 		else if (number == VPORT_STATE)
 			get_state(&value, read);
 		else if (number == VPORT_VACANT)
 			r = json_object_set_new(read, "vacant", json_true());
-		if (number == VPORT_MONITORING) {
-			get_u8(&value, &ready);
+		else if (number == VPORT_MONITORING)
 			r = json_object_set_new(read, "monitoring", json_true());
-		}
 		if (r < 0 || value.bad)
 			return -EBADMSG;
 	}
@@ -411,8 +309,6 @@ int vport_to_json(struct uuid vport, uint64_t epoch, struct slice slice, json_t 
 		r = get_packed_tags(&pieces, packed, json_object_get(read, "tags"));
 	if (r < 0 || reader.bad)
 		return r < 0 ? r : -EBADMSG;
-	if (ready)
-		json_object_set_new(read, "ready", json_true());
 	if (json_object_set_new(read, "vlans", vlans_to_json(&vlans)) < 0)
 		return -ENOMEM;
 	/* An empty text means the same as none, as in put_text_field(). */

@@ -14,15 +14,7 @@ int vport_from_json(const json_t *json, uint8_t value[ENTRY_VALUE_MAX], uint16_t
 /* Adds "uuid" and "epoch", so that dfwd can create the vport. Errors: -EBADMSG, -ENOMEM. */
 int vport_to_json(struct uuid vport, uint64_t epoch, struct slice value, json_t **json);
 
-enum { IN_DEFAULT_SPACE = 1, IN_OTHER_SPACE = 2 };
-
-/* Returns where the vport's addresses count, as a mask of these values. A trunk may have both. */
-unsigned int vport_space_kinds(const json_t *json);
-
 /* Whether the value says that the vport is open. */
 bool vport_value_is_open(struct slice slice);
-
-/* Whether the value has packed tags, which release 0.2 cannot read. */
-bool vport_value_is_packed(struct slice value);
 
 #endif

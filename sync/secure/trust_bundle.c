@@ -26,8 +26,8 @@ static bool trust_bundle_well_formed(const struct trust_bundle *trust_bundle)
 	return true;
 }
 
-/* The time, a bit for each revocation, and the seal. Release 0.2.0 only passes them on. */
-static void put_later_fields(struct writer *writer, const struct trust_bundle *trust_bundle)
+/* The time, a bit for each revocation that says whether its host is forgotten, and the seal. */
+static void put_trailer(struct writer *writer, const struct trust_bundle *trust_bundle)
 {
 	uint8_t bits[TRUST_BUNDLE_REVOKED / 8] = {};
 
@@ -38,18 +38,13 @@ static void put_later_fields(struct writer *writer, const struct trust_bundle *t
 	put_bytes(writer, trust_bundle->seal, sizeof(trust_bundle->seal));
 }
 
-static void get_later_fields(struct reader *reader, struct trust_bundle *trust_bundle)
+static void get_trailer(struct reader *reader, struct trust_bundle *trust_bundle)
 {
 	uint8_t bits[TRUST_BUNDLE_REVOKED / 8] = {};
 
-	trust_bundle->time = 0;
-	if (reader_left(reader)) {
-		get_u64(reader, &trust_bundle->time);
-		get_bytes(reader, bits, (trust_bundle->nr_revoked + 7U) / 8);
-	}
-	memset(trust_bundle->seal, 0, sizeof(trust_bundle->seal));
-	if (reader_left(reader))
-		get_bytes(reader, trust_bundle->seal, sizeof(trust_bundle->seal));
+	get_u64(reader, &trust_bundle->time);
+	get_bytes(reader, bits, (trust_bundle->nr_revoked + 7U) / 8);
+	get_bytes(reader, trust_bundle->seal, sizeof(trust_bundle->seal));
 	for (size_t i = 0; i < trust_bundle->nr_revoked; i++)
 		trust_bundle->revoked[i].forgotten = bits[i / 8] >> i % 8 & 1;
 }
@@ -73,7 +68,7 @@ int trust_bundle_sign(struct trust_bundle *trust_bundle, const struct secret_key
 		put_u32(&writer, trust_bundle->revoked[i].host);
 		put_u64(&writer, trust_bundle->revoked[i].below);
 	}
-	put_later_fields(&writer, trust_bundle);
+	put_trailer(&writer, trust_bundle);
 	nr = writer_used(&writer);
 	for (size_t i = 0; i < nr_cas; i++) {
 		trust_bundle->signers[i] = secret_key_public(&cas[i]);
@@ -133,7 +128,7 @@ int trust_bundle_open(struct trust_bundle *trust_bundle, const void *bytes, size
 		get_u32(&reader, &trust_bundle->revoked[i].host);
 		get_u64(&reader, &trust_bundle->revoked[i].below);
 	}
-	get_later_fields(&reader, trust_bundle);
+	get_trailer(&reader, trust_bundle);
 	if (reader.bad || !trust_bundle_well_formed(trust_bundle))
 		return -EBADMSG;
 
