@@ -49,7 +49,7 @@ int dfw_move_prepare(const char *instance, const char *vport, const char *to, un
 
 	move = move ? move : &unwanted;
 	*move = (struct dfw_move){};
-	r = request_move(instance, "migrate-prepare",
+	r = request_move(instance, "migrate-begin",
 			 json_pack("{s:s, s:s, s:b, s:i}", "vport", vport, "to", to, "strict",
 				   (flags & DFW_MOVE_STRICT) != 0, "wait_ms",
 				   (int)(wait_ms < WAIT_SLICE_MS ? wait_ms : WAIT_SLICE_MS)),

@@ -25,13 +25,13 @@ const struct operation *operation_find(const char *name)
 	return NULL;
 }
 
-const struct operation *operation_for_hosts(const char *request)
+const struct operation *operation_for_hosts(const char *name)
 {
-	for (size_t i = 0; request && i < nr_operations; i++)
-		if (operations[i]->asker != NO_OTHER_HOST &&
-		    strcmp(operation_request(operations[i]), request) == 0)
-			return operations[i];
-	return NULL;
+	const struct operation *operation = operation_find(name);
+
+	if (!operation || operation->asker == NO_OTHER_HOST)
+		return NULL;
+	return operation;
 }
 
 enum dfw_status dfw_call(const struct dfw_context *context, const char *name, json_t *arguments,

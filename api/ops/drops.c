@@ -145,7 +145,6 @@ static const struct field drop_fields[] = {
 /* A vport's drops stay on the host that it has left, so all hosts are asked. */
 const struct operation operation_host_drops = {
 	.name = "host-drops",
-	.request = "drops",
 	ARGUMENTS(drops_arguments),
 	.route = ROUTE_ALL,
 	.asker = ANY_HOST,

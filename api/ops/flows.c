@@ -517,7 +517,6 @@ static const struct field kill_fields[] = {
 
 const struct operation operation_host_flows = {
 	.name = "host-flows",
-	.request = "flow-find",
 	ARGUMENTS(find_arguments),
 	.route = ROUTE_ALL,
 	.vport = "vport",
@@ -544,7 +543,7 @@ const struct operation operation_flow_find = {
 
 const struct operation operation_flow_kill = {
 	.name = "host-flow-kill",
-	.request = "flow-kill",
+	.audited_as = "flow-kill",
 	ARGUMENTS(host_kill_arguments),
 	.writes = true,
 	.route = ROUTE_ALL,

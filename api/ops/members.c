@@ -59,9 +59,9 @@ static int merge_members(const struct dfw_context *context, const json_t *argume
 	return 0;
 }
 
-#define MEMBERS_PART(own, wire)     \
+#define MEMBERS_PART(own, public)   \
 	{.name = own,               \
-	 .request = wire,           \
+	 .audited_as = public,      \
 	 ARGUMENTS(part_arguments), \
 	 .writes = true,            \
 	 .route = ROUTE_ALL,        \

@@ -112,7 +112,7 @@ static int merge_arrival(const struct dfw_context *context, const json_t *argume
 #define MIGRATE_STEP(text) .help = text, RESULT(migrate_fields), .writes = true
 
 const struct operation operation_migrate_begin =
-	MIGRATE_ROW("migrate-begin", 4, .request = "migrate-prepare", .writes = true, AT_OWNER);
+	MIGRATE_ROW("migrate-begin", 4, .audited_as = "migrate-prepare", .writes = true, AT_OWNER);
 const struct operation operation_migrate_wait = MIGRATE_ROW("migrate-wait", 2, AT_OWNER);
 const struct operation operation_migrate_start = MIGRATE_ROW(
 	"migrate-start", 1, MIGRATE_STEP("hand the vport over"), AT_OWNER, .merge = merge_move);

@@ -2,9 +2,9 @@
 /* Checks of arguments, and the usual ways to merge answers. */
 #include "operation.h"
 
-const char *operation_request(const struct operation *operation)
+const char *operation_audit_name(const struct operation *operation)
 {
-	return operation->request ?: operation->name;
+	return operation->audited_as ?: operation->name;
 }
 
 const char *operation_returns(const struct operation *operation)

@@ -26,7 +26,7 @@ enum field_type {
 };
 
 /* A member of the arguments or of the result. "a.b" is a member of the object "a", and "a[].b" one
- * of each element of the array "a". No argument may be named "what", "host", "others" or "by". */
+ * of each element of the array "a". */
 struct field {
 	const char *name;
 	unsigned int type;
@@ -72,9 +72,8 @@ typedef int operation_merge(const struct dfw_context *context, const json_t *arg
 			    json_t *answers, json_t **result);
 
 struct operation {
-	const char *name;    /* "vport-add" */
-	const char *request; /* its name for daemons and other hosts; NULL: `name` */
-	const char *help;    /* one line; NULL: a part of other operations, and not in the schema */
+	const char *name; /* "vport-add" */
+	const char *help; /* one line; NULL: a part of other operations, and not in the schema */
 	const struct field *arguments;
 	size_t nr_arguments;
 	const char *returns; /* optional; see operation_returns() */
@@ -82,6 +81,8 @@ struct operation {
 	const struct field *result;
 	size_t nr_result;
 	bool writes; /* the daemon that runs it records it in the audit log */
+	/* For a step of another operation: that operation's name, which the audit log shows. */
+	const char *audited_as;
 	bool costly; /* hosts that are no operators get a tenth of dfwd's time for such rows */
 	enum route route;
 	const char *vport; /* the argument that names the vport, for ROUTE_OWNER and ROUTE_ALL */
@@ -105,8 +106,8 @@ extern const struct operation *const operations[];
 extern const size_t nr_operations;
 /* Returns the row of this name, or NULL. */
 const struct operation *operation_find(const char *name);
-/* Returns the row that other hosts may ask for by this request, or NULL. */
-const struct operation *operation_for_hosts(const char *request);
+/* Returns the row of this name if other hosts may ask for it, or else NULL. */
+const struct operation *operation_for_hosts(const char *name);
 /* Adds a row that is not in the table to a result of dfw_schema(). */
 void schema_add(json_t *schema, const struct operation *row);
 
@@ -136,8 +137,8 @@ struct dfw_context context_at(const struct dfw_context *context, const json_t *a
 
 /* ---- operation.c ----------------------------------------------------------------------------- */
 
-/* Returns the name of the operation for daemons and other hosts. */
-const char *operation_request(const struct operation *operation);
+/* Returns the name of the operation in the audit log. */
+const char *operation_audit_name(const struct operation *operation);
 /* Returns the description of the result, for the schema and for -j in dfwctl(8). */
 const char *operation_returns(const struct operation *operation);
 /* Returns the argument of this name, or NULL. */

@@ -312,7 +312,7 @@ static const struct field write_arguments[] = {
 
 const struct operation operation_policy_write = {
 	.name = "policy-write",
-	.request = "policy-apply",
+	.audited_as = "policy-apply",
 	ARGUMENTS(write_arguments),
 	.writes = true,
 	.route = ROUTE_WRITER,

@@ -156,9 +156,8 @@ static int answer_here(const struct routing *call)
 	_cleanup_json_ json_t *answer = NULL;
 	int r = operation->runner == IN_CALLER
 			? run_in_caller(call, &answer)
-			: daemon_call(call->context, in_syncd ? DFWSYNCD : DFWD,
-				      operation_request(operation), json_incref(call->arguments),
-				      &answer);
+			: daemon_call(call->context, in_syncd ? DFWSYNCD : DFWD, operation->name,
+				      json_incref(call->arguments), &answer);
 	const json_int_t end_us = (json_int_t)(monotonic_ns() / 1000);
 
 	if (r < 0)
@@ -172,36 +171,22 @@ static int answer_here(const struct routing *call)
 
 /* ---- Other hosts ----------------------------------------------------------------------------- */
 
-/* Asks `host`, or all other hosts if it is NULL. Takes the reference of `request`. *entries is as
- * in query_gather(). */
-static int ask_through_dfwsyncd(const struct routing *call, const char *host, json_t *request,
-				json_t **entries)
+/* Asks `host`, or all other hosts if it is NULL. *entries is as in query_gather(). */
+static int ask_through_dfwsyncd(const struct routing *call, const char *host, json_t **entries)
 {
+	json_t *request = json_pack("{s:s, s:O, s:s*}", "command", call->operation->name,
+				    "arguments", call->arguments, "host", host);
 	_cleanup_json_ json_t *result = NULL;
-	int r;
+	int r = daemon_call(call->context, DFWSYNCD, "ask", request, &result);
 
-	json_object_set_new(request, host ? "host" : "others",
-			    host ? json_string(host) : json_true());
-	r = daemon_call(call->context, DFWSYNCD, "ask", request, &result);
 	*entries = json_incref(json_object_get(result, "answers"));
 	return r;
-}
-
-/* Returns the request in the short form, whose answer is the result alone. */
-static json_t *short_request(const struct routing *call)
-{
-	json_t *request = json_copy(call->arguments);
-
-	json_object_set_new(request, "what", json_string(operation_request(call->operation)));
-	return request;
 }
 
 /* Returns why the entry has no answer. */
 static const char *entry_error(const json_t *entry)
 {
-	return json_number(entry, "status") == -ENOSYS
-		       ? "runs an older version of dfw, which cannot do this for another host"
-		       : json_text_or(entry, "error", "gave no reason");
+	return json_text_or(entry, "error", "gave no reason");
 }
 
 /* Adds the answers of all hosts. One host's failure is the call's only if no other has answered. */
@@ -217,7 +202,7 @@ static int answer_everywhere(const struct routing *call)
 	/* Hosts differ in the members of groups, so a write may be valid for the others. */
 	if (here == -EPERM || here == -ENOMEM || (here == -EINVAL && !call->operation->writes))
 		return here;
-	r = ask_through_dfwsyncd(call, NULL, short_request(call), &entries);
+	r = ask_through_dfwsyncd(call, NULL, &entries);
 	if (r < 0)
 		reply_lacks(call->context, NULL, failure_text(r));
 	json_array_foreach (entries, i, entry)
@@ -250,36 +235,23 @@ static int host_fail(const struct routing *call, const char *host, const json_t 
 			    : "");
 }
 
-/* Adds the answer of one other host. A write gets the whole reply, with its lines of errors. */
+/* Adds the answer of one other host. A write that fails there is reported as if it had failed here,
+ * with all its error lines. */
 static int answer_there(const struct routing *call, const char *host)
 {
 	const struct operation *operation = call->operation;
-	const bool whole = operation->writes && operation->route != ROUTE_ALL;
-	_cleanup_json_ json_t *entries = NULL;
-	json_t *entry, *answer;
-	int r = ask_through_dfwsyncd(call, host,
-				     whole ? json_pack("{s:s, s:s, s:O}", "what", "command",
-						       "command", operation_request(operation),
-						       "arguments", call->arguments)
-					   : short_request(call),
-				     &entries);
+	_cleanup_json_ json_t *entries = NULL, *unused = NULL;
+	json_t *entry, *failure;
+	int r = ask_through_dfwsyncd(call, host, &entries);
 
+	if (r < 0)
+		return r;
 	entry = json_array_get(entries, 0);
-	answer = json_object_get(entry, "answer");
-	if (r < 0 || !answer)
-		return r ?: host_fail(call, host, entry);
-	/* 0.2.0 runs only the commands of migrations for another host. */
-	if (whole && (strstr(json_text_or(answer, "error", ""), "there is no command \"") ||
-		      strstr(json_text_or(answer, "error", ""), "\" cannot be run for another"))) {
-		json_object_set_new(entry, "status", json_integer(-ENOSYS));
+	failure = json_object_get(entry, "reply");
+	if (failure && operation->writes && operation->route != ROUTE_ALL)
+		return take_daemon_reply(call->context, DFWSYNCD, failure, &unused);
+	if (!json_object_get(entry, "answer"))
 		return host_fail(call, host, entry);
-	}
-	if (whole) {
-		r = take_daemon_reply(call->context, DFWSYNCD, answer, &answer);
-		if (r < 0)
-			return r;
-		json_object_set_new(entry, "answer", answer ?: json_object());
-	}
 	return json_array_append(call->answers, entry) < 0 ? -ENOMEM : 0;
 }
 

@@ -391,7 +391,6 @@ static const struct field rules_fields[] = {
 
 const struct operation operation_host_rules = {
 	.name = "host-rules",
-	.request = "rules",
 	ARGUMENTS(host_rules_arguments),
 	.route = ROUTE_ALL,
 	.asker = ANY_HOST,
@@ -401,11 +400,11 @@ const struct operation operation_host_rules = {
 
 const struct operation operation_vport_rules = {
 	.name = "vport-rules",
-	.request = "rules",
 	ARGUMENTS(host_rules_arguments),
 	.route = ROUTE_OWNER,
 	.vport = "vport",
 	.asker = ANY_HOST,
+	.patience_ms = 15000,
 	.run = read_host_rules,
 };
 

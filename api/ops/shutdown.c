@@ -17,7 +17,7 @@ static const struct field shutdown_arguments[] = {
 
 const struct operation operation_dfwd_exit = {
 	.name = "dfwd-exit",
-	.request = "shutdown",
+	.audited_as = "shutdown",
 	ARGUMENTS(shutdown_arguments),
 	.writes = true,
 	.asker = OPERATOR_HOST,

@@ -157,7 +157,6 @@ const struct operation operation_stats = {
 
 const struct operation operation_host_counters = {
 	.name = "host-counters",
-	.request = "counters",
 	.route = ROUTE_ALL,
 	.asker = ANY_HOST,
 	.run = read_host_counters,

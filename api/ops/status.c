@@ -130,7 +130,7 @@ static int read_host_status(const struct dfw_context *context, const json_t *arg
 	const char *instance = context->instance;
 	int r;
 
-	while ((r = daemon_call(context, DFWD, "status", NULL, result)) != -EPERM &&
+	while ((r = daemon_call(context, DFWD, "dfwd-status", NULL, result)) != -EPERM &&
 	       !json_is_true(json_object_get(*result, "ready")) && monotonic_ns() < end) {
 		json_decref(TAKE_PTR(*result));
 		json_object_del(context->reply, "daemon");
@@ -267,7 +267,6 @@ static const struct field drift_fields[] = {
 
 const struct operation operation_status = {
 	.name = "dfwd-status",
-	.request = "status",
 	.asker = ANY_HOST,
 	.runner = IN_DFWD,
 };

@@ -304,7 +304,7 @@ static const struct field store_arguments[] = {
 };
 
 const struct operation operation_token_store = {.name = "token-store",
-						.request = "token-add",
+						.audited_as = "token-add",
 						ARGUMENTS(store_arguments),
 						.writes = true,
 						.runner = IN_EITHER};
@@ -316,7 +316,7 @@ static const struct field drop_arguments[] = {
 };
 
 const struct operation operation_token_drop = {.name = "token-drop",
-					       .request = "token-revoke",
+					       .audited_as = "token-revoke",
 					       ARGUMENTS(drop_arguments),
 					       .writes = true,
 					       .runner = IN_EITHER};

@@ -450,7 +450,6 @@ static const struct field trace_fields[] = {
 
 const struct operation operation_trace = {
 	.name = "host-trace",
-	.request = "trace",
 	ARGUMENTS(host_trace_arguments),
 	.route = ROUTE_OWNER,
 	.vport = "vport",

@@ -210,7 +210,7 @@ static const struct field vport_apply_arguments[] = {
 
 const struct operation operation_apply_here = {
 	.name = "apply-here",
-	.request = "vport-apply",
+	.audited_as = "vport-apply",
 	ARGUMENTS(vport_apply_arguments),
 	.writes = true,
 	.runner = IN_DFWD,

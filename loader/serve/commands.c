@@ -985,7 +985,7 @@ static int run_row(struct dfwd *d, size_t n, const json_t *arguments, struct rep
 static json_t *run_audited(struct dfwd *d, size_t n, const json_t *request, struct reply *reply)
 {
 	_cleanup_json_ json_t *entry =
-		operations[n]->writes ? audit_begin(operation_request(operations[n]), request)
+		operations[n]->writes ? audit_begin(operation_audit_name(operations[n]), request)
 				      : NULL;
 	json_t *json =
 		finish_reply(run_row(d, n, json_object_get(request, "arguments"), reply), reply);
@@ -999,19 +999,19 @@ static json_t *run_audited(struct dfwd *d, size_t n, const json_t *request, stru
 static json_t *run_request(struct dfwd *d, const json_t *request, bool for_host)
 {
 	const char *name = json_text_or(request, "command", "");
-	const struct operation *asked = for_host ? operation_for_hosts(name) : NULL;
+	const bool runs_for_caller =
+		for_host ? operation_for_hosts(name) != NULL : operation_is_lent(name);
 	struct reply reply = {.untrusted = for_host &&
 					   !json_is_true(json_object_get(request, "operator")),
 			      .from = for_host ? json_text(request, "from") : NULL};
 
 	failure_forget();
-	for (size_t i = 0; i < nr_operations; i++)
-		if (asked && asked->runner == IN_CALLER
-			    ? operations[i] == asked
-			    : (served[i] ||
-			       (!for_host && operation_is_lent(operations[i]->name))) &&
-				      strcmp(operation_request(operations[i]), name) == 0)
+	for (size_t i = 0; i < nr_operations; i++) {
+		if (strcmp(operations[i]->name, name) != 0)
+			continue;
+		if (served[i] || (operations[i]->runner == IN_CALLER && runs_for_caller))
 			return run_audited(d, i, request, &reply);
+	}
 	return finish_reply(fail(-EINVAL, "there is no command \"%s\"", name), &reply);
 }
 

@@ -78,7 +78,7 @@ static uint32_t draw_below(struct churn *churn, uint32_t limit)
 static void ask(struct churn *churn, bool add, json_t *members)
 {
 	json_t *request =
-		json_pack("{s:s, s:{s:s, s:o}}", "command", add ? "group-add" : "group-del",
+		json_pack("{s:s, s:{s:s, s:o}}", "command", add ? "members-add" : "members-del",
 			  "arguments", "name", churn->group, "members", members);
 	char *text = json_dumps(request, JSON_COMPACT);
 	void *answer = NULL;

@@ -46,11 +46,10 @@ int main(void)
 	{
 		EACH_ROW(row->runner == listed[i] && !row->run == (row->runner != IN_CALLER));
 	}
-	TEST("a name stands for one row, and rows with the same request need the same role")
+	TEST("a name stands for one row, and the audit log shows names of operations")
 	{
 		EACH_ROW(operation_find(row->name) == row);
-		EACH_ROW(!row->asker ||
-			 operation_for_hosts(operation_request(row))->asker == row->asker);
+		EACH_ROW(operation_find(operation_audit_name(row)));
 	}
 	TEST("a row that writes needs a role")
 	{
@@ -60,8 +59,6 @@ int main(void)
 	{
 		EACH_ROW(row->asker || row->route == ROUTE_HERE || row->route == ROUTE_WRITER);
 		EACH_ROW(row->vport ? has_argument(row, row->vport) : row->route != ROUTE_OWNER);
-		EACH_ROW(!row->asker || (!has_argument(row, "what") && !has_argument(row, "host") &&
-					 !has_argument(row, "others")));
 	}
 	TEST("a row of the schema describes its result")
 	{

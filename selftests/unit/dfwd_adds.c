@@ -104,7 +104,7 @@ static int64_t calls;
 
 static json_int_t compilations(void)
 {
-	_cleanup_json_ json_t *reply = host_request("status", NULL);
+	_cleanup_json_ json_t *reply = host_request("dfwd-status", NULL);
 
 	return json_number(json_object_get(reply, "result"), "changes_staged");
 }

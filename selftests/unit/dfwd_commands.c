@@ -205,8 +205,8 @@ static bool trace_sees_flow(const char *vport, bool continues)
 	frame_done(&f);
 	for (size_t i = 0; i < f.len; i++)
 		sprintf(hex + 2 * i, "%02x", f.bytes[i]);
-	reply = host_request("trace", json_pack("{s:s,s:b,s:[s]}", "vport", vport, "goes_on",
-						continues, "frames", hex));
+	reply = host_request("host-trace", json_pack("{s:s,s:b,s:[s]}", "vport", vport, "goes_on",
+						     continues, "frames", hex));
 	frames = json_object_get(json_object_get(reply, "result"), "frames");
 	return json_is_object(json_object_get(json_array_get(frames, 0), "flow_before"));
 }

@@ -167,13 +167,13 @@ static enum state policy_by_packets(void)
 
 static bool befriend(void)
 {
-	return host_asks("group-add",
+	return host_asks("members-add",
 			 json_pack("{s:s,s:[s]}", "name", "friends", "members", "10.77.0.254"));
 }
 
 static bool part(void)
 {
-	return host_asks("group-del",
+	return host_asks("members-del",
 			 json_pack("{s:s,s:[s]}", "name", "friends", "members", "10.77.0.254"));
 }
 
@@ -421,7 +421,7 @@ static bool each_call_of_a_boot(void)
 	unsigned int call = first_call;
 
 	for (bool died = true; died; call += step) {
-		if (!host_asks("shutdown", json_pack("{s:b}", "detach", true)))
+		if (!host_asks("dfwd-exit", json_pack("{s:b}", "detach", true)))
 			return complain("a boot", call, "dfwd does not detach");
 		dfwd_end(SIGTERM);
 		kernel_collect();

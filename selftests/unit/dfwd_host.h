@@ -230,7 +230,7 @@ static inline bool host_asks(const char *command, json_t *arguments)
 
 static inline bool host_is_ready(void)
 {
-	_cleanup_json_ json_t *reply = host_request("status", NULL);
+	_cleanup_json_ json_t *reply = host_request("dfwd-status", NULL);
 
 	return json_is_true(json_object_get(json_object_get(reply, "result"), "ready"));
 }
@@ -513,7 +513,7 @@ static inline bool connects(void)
 
 static inline bool applies(const char *policy)
 {
-	return host_asks("policy-apply", json_pack("{s:s,s:[{s:s,s:s}]}", "main", "p.dfw", "files",
+	return host_asks("policy-write", json_pack("{s:s,s:[{s:s,s:s}]}", "main", "p.dfw", "files",
 						   "name", "p.dfw", "text", policy));
 }
 

@@ -663,7 +663,7 @@ static json_t *trace_all(const struct probe *probes, size_t nr)
 	at_vm(probes->talk.vm);
 	PATIENTLY () {
 		json_decref(reply);
-		reply = host_request("trace",
+		reply = host_request("host-trace",
 				     json_pack("{s:s, s:O}", "vport", name, "frames", frames));
 		if (!json_object_get(json_object_get(reply, "result"), "loading"))
 			break;

@@ -49,7 +49,7 @@ static bool writes_heavy(const char *rules)
 
 static bool lags(void)
 {
-	_cleanup_json_ json_t *reply = host_request("status", NULL);
+	_cleanup_json_ json_t *reply = host_request("dfwd-status", NULL);
 
 	return json_text(json_object_get(reply, "result"), "not_realised");
 }

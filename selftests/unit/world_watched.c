@@ -173,9 +173,9 @@ static bool asks_h1(int number, int sender, int bytes, int offset, const char *w
 
 	on(number);
 	daemon_request("t", DFWSYNCD, "ask",
-		       json_pack("{s:s, s:s, s:i, s:i, s:i, s:s}", "what", "policy-flows", "host",
-				 "h1", "sender", sender, "bytes", bytes, "offset", offset, "text",
-				 " "),
+		       json_pack("{s:s, s:s, s:{s:i, s:i, s:i, s:s}}", "command", "policy-flows",
+				 "host", "h1", "arguments", "sender", sender, "bytes", bytes,
+				 "offset", offset, "text", " "),
 		       &reply);
 	text = json_dumps(reply, 0);
 	return text && strstr(text, wanted);

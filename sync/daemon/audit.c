@@ -144,10 +144,11 @@ static void copy_changes(struct syncd *d)
 		queue->copy_ms = d->loop.now_ms + (queue->skipped ? COPY_WAIT_MS : COPY_MS);
 		queue->copying = queue->copying ?: take_uncopied(queue->uncopied);
 		sync_each_member(d->cluster.sync, consider_keeper, d);
-		if (queue->keeper && query_ask(d, queue->keeper,
-					       json_pack("{s:s, s:O}", "what", "audit-keep",
-							 "entries", queue->copying),
-					       COPY_WAIT_MS, on_copied, d) < 0)
+		if (queue->keeper &&
+		    query_ask(d, queue->keeper,
+			      query_request("audit-keep",
+					    json_pack("{s:O}", "entries", queue->copying)),
+			      COPY_WAIT_MS, on_copied, d) < 0)
 			queue->keeper = 0;
 	}
 	loop_wake(&d->loop, queue->copy_ms);

@@ -99,14 +99,23 @@ static void on_answers(void *call, json_t *answers)
 	control_done(call, json_pack("{s:o}", "answers", answers));
 }
 
-/* The arguments are a request (queries.h), plus "host": a name, or null for all hosts; or "others":
- * all but this one. Replies {"answers"}, as in query_gather(). */
+/* Returns how long another host may take for the operation, which may be NULL. */
+static int64_t ask_timeout_ms(const struct operation *operation)
+{
+	if (!operation)
+		return ASK_MS;
+	if (operation->writes && operation->route != ROUTE_ALL)
+		return ASK_WRITE_MS;
+	return operation->patience_ms ? operation->patience_ms : ASK_MS;
+}
+
+/* The arguments are a request (queries.h), plus the name of the "host" to ask. Without it, all
+ * other hosts are asked. Replies {"answers"}, as in query_gather(). */
 static int run_ask(struct syncd *d, struct control_call *call, const json_t *arguments)
 {
 	const char *host = json_text(arguments, "host");
-	const struct operation *operation = operation_for_hosts(json_text(arguments, "what"));
-	const int64_t ms = operation && operation->patience_ms ? operation->patience_ms : ASK_MS;
-	int64_t id = json_object_get(arguments, "others") ? QUERY_OTHERS : 0;
+	const struct operation *operation = operation_for_hosts(json_text(arguments, "command"));
+	int64_t id = QUERY_OTHERS;
 	int r = cluster_ready(d);
 
 	if (r < 0)
@@ -115,8 +124,7 @@ static int run_ask(struct syncd *d, struct control_call *call, const json_t *arg
 		id = cluster_host_find(d, host);
 	if (host && !id)
 		return fail(-EINVAL, "there is no host \"%s\" in the cluster", host);
-	r = query_gather(d, id, json_deep_copy(arguments),
-			 json_object_get(arguments, "command") ? ASK_WRITE_MS : ms, on_answers,
+	r = query_gather(d, id, json_deep_copy(arguments), ask_timeout_ms(operation), on_answers,
 			 call);
 	return r < 0 ? fail_errno(r, "cannot ask the hosts") : 0;
 }
@@ -152,7 +160,7 @@ static syncd_function *const functions[] = {
 static int run_writing(struct syncd *d, struct control_call *call, size_t n, const json_t *request)
 {
 	struct control_call *audited =
-		audit_call(d, call, operation_request(operations[n]), request);
+		audit_call(d, call, operation_audit_name(operations[n]), request);
 	int r;
 
 	if (!audited)
@@ -174,7 +182,7 @@ static int run_listed(struct syncd *d, struct control_call *call, const json_t *
 		const struct operation *operation = operations[i];
 		uint32_t owner = 0;
 
-		if (!functions[i] || strcmp(operation_request(operation), name) != 0)
+		if (!functions[i] || strcmp(operation->name, name) != 0)
 			continue;
 		if (operation_check(operation, arguments) < 0)
 			return -EINVAL;

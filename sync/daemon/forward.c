@@ -29,23 +29,21 @@ uint32_t forward_owner(const struct syncd *d, const json_t *arguments)
 static void on_forwarded_answer(void *data, const struct query *query, json_t *answer)
 {
 	struct control_call *call = data;
-	int status = query_status(query);
+	json_t *reply = query_reply(query);
 
-	if (status == 0 && json_is_object(answer))
-		control_reply(call, json_incref(answer));
+	if (reply)
+		control_reply(call, json_incref(reply));
+	else if (json_is_string(answer))
+		control_failed(call, DFW_FAILED, json_string_value(answer), NULL);
 	else
-		control_failed(call, DFW_FAILED,
-			       json_is_string(answer) ? json_string_value(answer)
-			       : status < 0	      ? strerror(-status)
-						      : "the owner's answer is not understood",
-			       NULL);
+		control_failed(call, DFW_FAILED, strerror(-query_status(query)), NULL);
 }
 
 int forward_command(struct syncd *d, uint32_t host, struct control_call *call,
 		    const json_t *request)
 {
 	int r = query_ask(d, host,
-			  json_pack("{s:s, s:O, s:O, s:O*}", "what", "command", "command",
+			  json_pack("{s:O, s:O, s:O*}", "command",
 				    json_object_get(request, "command"), "arguments",
 				    json_object_get(request, "arguments"), "by",
 				    json_object_get(request, "by")),

@@ -569,8 +569,9 @@ static query_done on_page;
 static void ask_page(struct syncd *d, const char *after)
 {
 	if (query_ask(d, d->history.pulling,
-		      json_pack("{s:s, s:o, s:s*}", "what", "history-fetch", "marks",
-				entries_marks(&d->history.set), "after", after),
+		      query_request("history-fetch",
+				    json_pack("{s:o, s:s*}", "marks",
+					      entries_marks(&d->history.set), "after", after)),
 		      PULL_MS, on_page, d) < 0)
 		end_pull(d, false);
 }

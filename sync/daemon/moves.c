@@ -451,7 +451,7 @@ bool moves_concern(const struct syncd *d, uint32_t host, const char *command,
 
 	if (strcmp(command, "migrate-status") == 0 || strcmp(command, "migrate-wait") == 0)
 		return true;
-	if (strcmp(command, "migrate-prepare") == 0)
+	if (strcmp(command, "migrate-begin") == 0)
 		return to && cluster_host_find(d, to) == host;
 	if (!vport || strcmp(command, "migrate-rollback") != 0)
 		return false;

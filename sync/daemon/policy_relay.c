@@ -48,25 +48,26 @@ static int take_writer_reply(const struct offer *relay, int status, json_t *repl
 	if (status == -EACCES)
 		return writer_fail(relay->d, relay->peer, -EPERM,
 				   "takes it only from operators' hosts");
-	if (status < 0 || !json_is_integer(json_object_get(reply, "status")))
+	if (!reply)
 		return writer_fail(relay->d, relay->peer, -EIO,
 				   "does not answer; the policy may or may not become active");
-	if (json_is_object(result))
+	if (status == 0 && json_is_object(result))
 		return generations_await(relay->d, relay->call, REALISE_MS, json_incref(result));
 	control_reply(relay->call, json_incref(reply));
 	return 0;
 }
 
-static void on_writer_reply(void *data, const struct query *query, json_t *reply)
+static void on_writer_reply(void *data, const struct query *query, json_t *answer)
 {
 	_cleanup_(relay_free) struct offer *relay = data;
 	struct offer **at = &relay->d->generations.relays;
 	int r;
 
+	(void)answer;
 	while (*at != relay)
 		at = &(*at)->next;
 	*at = relay->next;
-	r = take_writer_reply(relay, query_status(query), reply);
+	r = take_writer_reply(relay, query_status(query), query_reply(query));
 	if (r < 0)
 		control_failed_errno(relay->call, r);
 }
@@ -90,9 +91,9 @@ int policy_relay(struct syncd *d, struct control_call *call, const json_t *argum
 		d, call, writer, 0, relay->text, strlen(relay->text), d->generations.relays};
 	randombytes_buf(&relay->id, sizeof(relay->id));
 	r = query_ask(d, writer,
-		      json_pack("{s:s, s:s, s:{s:I, s:I}, s:s*}", "what", "command", "command",
-				"policy-offer", "arguments", "from", (json_int_t)d->cluster.host,
-				"id", relay->id, "by", json_text(arguments, "who")),
+		      json_pack("{s:s, s:{s:I, s:I}, s:s*}", "command", "policy-offer", "arguments",
+				"from", (json_int_t)d->cluster.host, "id", relay->id, "by",
+				json_text(arguments, "who")),
 		      WRITER_MS, on_writer_reply, relay);
 	if (r < 0)
 		return fail_errno(r, "cannot ask the writer");
@@ -124,10 +125,11 @@ static query_done on_slice;
 /* Asks for the next slice. On success the query owns *relay. */
 static int fetch_slice(struct offer **relay)
 {
-	int r = query_ask((*relay)->d, (*relay)->peer,
-			  json_pack("{s:s, s:I, s:I}", "what", "policy-fetch", "id", (*relay)->id,
-				    "offset", (json_int_t)(*relay)->bytes),
-			  FETCH_MS, on_slice, *relay);
+	int r = query_ask(
+		(*relay)->d, (*relay)->peer,
+		query_request("policy-fetch", json_pack("{s:I, s:I}", "id", (*relay)->id, "offset",
+							(json_int_t)(*relay)->bytes)),
+		FETCH_MS, on_slice, *relay);
 
 	if (r < 0)
 		return fail_errno(r, "the writer cannot fetch the policy");

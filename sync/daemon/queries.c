@@ -5,6 +5,8 @@
 
 #include <sodium.h>
 
+#include <dfw/api.h>
+
 #include "json.h"
 #include "log.h"
 #include "sync/daemon/daemon.h"
@@ -34,6 +36,7 @@ struct query {
 	char *text; /* the answer, as far as it is here */
 	uint32_t nr;
 	uint32_t total;
+	json_t *reply; /* parsed from `text` */
 	bool ended;
 	int status;
 	struct query *next;
@@ -44,8 +47,19 @@ int query_status(const struct query *query)
 	return query->status;
 }
 
+json_t *query_reply(const struct query *query)
+{
+	return query->reply;
+}
+
+json_t *query_request(const char *operation, json_t *arguments)
+{
+	return json_pack("{s:s, s:o}", "command", operation, "arguments", arguments);
+}
+
 static void query_free(struct query *query)
 {
+	json_decref(query->reply);
 	free(query->request);
 	free(query->text);
 	free(query);
@@ -169,15 +183,38 @@ static void on_query_answer(struct syncd *d, uint32_t from, const struct answer_
 		query_end(d, query, r < 0 ? r : -(int)(message->status & 0xfff));
 }
 
+/* Sets the query's status from a host's reply. Returns the result, or else the first error text or
+ * NULL; all are borrowed from the reply. */
+static json_t *take_reply(struct query *query, json_t *reply)
+{
+	const json_t *status = json_object_get(reply, "status");
+	const bool done = json_integer_value(status) == DFW_DONE;
+	json_t *result = json_object_get(reply, "result");
+	json_t *first_error = json_array_get(json_object_get(reply, "errors"), 0);
+
+	if (!json_is_integer(status) || (done && !result)) {
+		query->status = -EBADMSG;
+		return NULL;
+	}
+	query->reply = json_incref(reply);
+	if (done)
+		return result;
+	query->status = json_integer_value(status) == DFW_WRONG_INPUT ? -EINVAL : -EIO;
+	if (json_is_string(first_error))
+		return first_error;
+	return json_object_get(reply, "error");
+}
+
 static void deliver(struct query *query)
 {
 	_cleanup_json_ json_t *answer = NULL;
 
 	if (query->text && query->nr == query->total)
 		answer = json_loadb(query->text, query->nr, JSON_ALLOW_NUL | JSON_DECODE_ANY, NULL);
-	if (query->status == 0 && !answer)
-		query->status = -EBADMSG;
-	query->done(query->data, query, answer);
+	if (query->status == 0)
+		query->done(query->data, query, take_reply(query, answer));
+	else
+		query->done(query->data, query, answer);
 }
 
 static void turn_asked(struct syncd *d)
@@ -487,6 +524,8 @@ static void on_gathered(void *data, const struct query *query, json_t *answer)
 	struct gathering *gathering = data;
 	json_t *entry = add_answer(gathering, query->host, query->status, answer);
 
+	if (query->status < 0 && query->reply)
+		json_object_set(entry, "reply", query->reply);
 	json_object_set_new(entry, "at_us", json_integer(query->asked_us + query->took_us));
 	json_object_set_new(entry, "took_us", json_integer(query->took_us));
 	if (--gathering->waiting == 0)

@@ -10,10 +10,10 @@
 struct syncd;
 
 /*
- * Requests between hosts: JSON in, JSON out. A request is an object of a few kilobytes that names
- * a row of the table in query_answers.c. The answer comes in chunks over the bulk plane. Both carry
- * a random id from the asker. The asker repeats a request until it times out. A repeated request
- * is answered from memory, so nothing is done twice.
+ * Requests between hosts. Request and reply are the JSON objects of api/control/control.h.
+ * The reply comes in chunks over the bulk plane. Both carry a random id from the asker. The asker
+ * repeats a request until it times out. A repeated request is answered from memory, so
+ * nothing is done twice.
  */
 
 #define QUERY_BYTES   32768	 /* the size of a request */
@@ -37,6 +37,12 @@ struct queries {
 struct query;
 typedef void query_done(void *data, const struct query *query, json_t *answer);
 int query_status(const struct query *query);
+/* Returns the host's whole reply, borrowed, whether the operation has succeeded or not. NULL: the
+ * host has not answered, or has refused to run the operation. */
+json_t *query_reply(const struct query *query);
+
+/* Returns a new request for an operation. Takes the reference of `arguments`. NULL: no memory. */
+json_t *query_request(const char *operation, json_t *arguments);
 
 /* Asks a host, which may be this one. Takes the reference of `request`. Unless this returns an
  * error, `done` is called once, later. */
@@ -46,7 +52,8 @@ int query_ask(struct syncd *d, uint32_t host, json_t *request, int64_t timeout_m
 /* Asks `host`; or every member if it is 0; or all but this one. The callback, which may be called
  * at once, owns the result: an array of {"host": name, "id", "answer": ..} or {"host", "id",
  * "error": text, "status": -errno}. A dead host has -EHOSTDOWN. "took_us" is an answer's round-trip
- * time, and "at_us" its arrival (CLOCK_MONOTONIC). */
+ * time, and "at_us" its arrival (CLOCK_MONOTONIC). If the operation has run and failed, "reply" is
+ * the whole reply. */
 #define QUERY_OTHERS (-1)
 typedef void query_gathered(void *data, json_t *answers);
 int query_gather(struct syncd *d, int64_t host, json_t *request, int64_t timeout_ms,

@@ -10,25 +10,10 @@
 #include "sync/daemon/daemon.h"
 #include "sync/daemon/query_answers.h"
 
-static bool wants_whole_reply(const struct peer_request *peer)
-{
-	return strcmp(json_text_or(peer_request_text(peer), "what", ""), "command") == 0;
-}
-
-/* Answers with a reply as in control.h, or with only its result. Takes the reference. */
+/* Answers with a reply as in control.h. Takes the reference. */
 static void on_operation_reply(void *peer, json_t *reply)
 {
-	_cleanup_json_ json_t *owned = reply;
-	const json_int_t status = json_number(reply, "status");
-	const char *first = json_string_value(json_array_get(json_object_get(reply, "errors"), 0));
-
-	if (wants_whole_reply(peer))
-		peer_request_answer(peer, json_incref(reply));
-	else if (status == DFW_DONE)
-		peer_request_answer(peer, json_incref(json_object_get(reply, "result")));
-	else
-		peer_request_refuse(peer, status == DFW_WRONG_INPUT ? -EINVAL : -EIO,
-				    first ?: json_text_or(reply, "error", "failed"));
+	peer_request_answer(peer, reply);
 }
 
 static void on_dfwd_operation(void *peer, int status, const struct link_packet *packet)
@@ -50,7 +35,7 @@ static bool may_ask(struct syncd *d, uint32_t asker, const struct operation *ope
 {
 	return operation->asker == ANY_HOST || signatures_operator(d, asker) ||
 	       (operation->asker == MOVE_PEER &&
-		moves_concern(d, asker, operation_request(operation), arguments));
+		moves_concern(d, asker, operation->name, arguments));
 }
 
 /* Only the row's arguments reach the daemon that runs it. */
@@ -58,7 +43,7 @@ static void answer_operation(struct syncd *d, struct peer_request *peer,
 			     const struct operation *operation, const json_t *members)
 {
 	_cleanup_json_ json_t *request =
-		json_pack("{s:s, s:o}", "command", operation_request(operation), "arguments",
+		json_pack("{s:s, s:o}", "command", operation->name, "arguments",
 			  operation_arguments(operation, members));
 	const json_t *arguments = json_object_get(request, "arguments");
 	const uint32_t asker = peer_request_sender(peer);
@@ -82,7 +67,7 @@ static void answer_operation(struct syncd *d, struct peer_request *peer,
 
 		d->queries.refused++;
 		if (operation->writes)
-			audit_refusal(d, operation_request(operation), request, why);
+			audit_refusal(d, operation_audit_name(operation), request, why);
 		peer_request_refuse(peer, -EACCES, why);
 		return;
 	}
@@ -111,15 +96,11 @@ static void answer_operation(struct syncd *d, struct peer_request *peer,
 void query_run(struct syncd *d, struct peer_request *peer)
 {
 	const json_t *text = peer_request_text(peer);
-	const bool whole = wants_whole_reply(peer);
-	const char *what = json_text(text, "what");
-	const struct operation *operation =
-		operation_for_hosts(whole ? json_text(text, "command") : what);
+	const struct operation *operation = operation_for_hosts(json_text(text, "command"));
 
-	if (operation) {
-		answer_operation(d, peer, operation,
-				 whole ? json_object_get(text, "arguments") : text);
-		return;
-	}
-	peer_request_refuse(peer, -ENOSYS, "this dfwsyncd does not know the question");
+	if (operation)
+		answer_operation(d, peer, operation, json_object_get(text, "arguments"));
+	else
+		peer_request_refuse(peer, -ENOSYS,
+				    "its dfw " DFW_VERSION " cannot do this for another host");
 }

@@ -255,11 +255,11 @@ int syncd_cluster_status(struct syncd *d, struct control_call *call, const json_
 		status->writer = d->cluster.host;
 	add_self(status);
 	sync_each_member(d->cluster.sync, add_member_status, status);
-	r = query_gather(d, 0, json_pack("{s:s}", "what", "host"), ASK_MS, on_dfwsyncds, status);
+	r = query_gather(d, 0, query_request("host", json_object()), ASK_MS, on_dfwsyncds, status);
 	if (r < 0) {
 		json_decref(status->hosts);
 		free(status);
-	} else if (query_gather(d, d->cluster.host, json_pack("{s:s}", "what", "host-health"),
+	} else if (query_gather(d, d->cluster.host, query_request("host-health", json_object()),
 				ASK_MS, on_own_dfwd, status) < 0) {
 		on_own_dfwd(status, NULL);
 	}

@@ -80,7 +80,7 @@ def before(step):
     SAID = None
     if len(step.frame) > MOST: SEEN["long"] += 1; return
     BEFORE = counted()
-    SAID = dfwd("trace", vport=dfw.VPORT, direction=WAY[step.side], frames=[step.frame.hex()])[
+    SAID = dfwd("host-trace", vport=dfw.VPORT, direction=WAY[step.side], frames=[step.frame.hex()])[
         "frames"
     ][0]
 
