@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0
-"""Rows in turns with the first release, and rows of changes to a large group or host."""
+"""Rows in turns with release 0.3.0, and rows of changes to a large group or host."""
 import json
 import resource
 import statistics
@@ -7,10 +7,10 @@ import subprocess
 import time
 from frames import DENIED, DRAWS, FLOWS, NEW_SOURCE, TURNS, Row, progress
 from place import BUILD, DAEMONS, HERE, TOOLS, Dfw, Host, RealHost, inside, rules_of
-from report import given_up
 
 TIME_LIMIT = 2      # a command or a start may take twice its time in the release
 FRAME_LIMIT = 1.05  # a frame may take no longer; this much is noise
+MEMORY_LIMIT = 1.1  # the same for memory
 EDIT_LIMIT = 3      # `vport set` and `vport del` may take three times as long as `vport add`
 MANY = FLOWS["1k"]
 
@@ -114,9 +114,6 @@ def against_release(options):
     builds = {"r": options.against or release_build(), "t": BUILD}
     commands = [command_steps("c" + name, build) for name, build in builds.items()]
     rows = in_pairs([commands], options.rounds, "ms", TIME_LIMIT)
-    for row in rows:
-        if row["name"].startswith("a start after a boot"):
-            row |= given_up(TIME_LIMIT, floor=1.3, bound=2.6)
     bare = Host("rb", ["a"])
     own = {row.kind: statistics.median(row.measure(options.frames, 0) for _ in range(5))
            for row in (Row("", bare, "a", "", "", drop=True, flows=MANY),

@@ -1,13 +1,13 @@
 # SPDX-License-Identifier: GPL-2.0
 """The classifier on the ClassBench sets in DFW_CLASSBENCH: its time, also in turns with DPDK's, and
-the memory of its tables against the first release."""
+the memory of its tables against release 0.3.0."""
 import glob
 import json
 import os
 import statistics
 import struct
 import subprocess
-from changes import release_build
+from changes import MEMORY_LIMIT, release_build
 from frames import progress
 from place import BUILD, ROOT, Dfw, Host
 from report import given_up
@@ -55,8 +55,8 @@ def memory_row(paths, options):
     pairs = [[table_kib(daemon, policy) for daemon in daemons]
              for policy in (classify(path, "--policy") for path in paths)]
     then, now = (statistics.geometric_mean(side) for side in zip(*pairs))
-    return {"name": f"classifier, tables, mean of {len(paths)} sets", "unit": "KiB", "limit": 1,
-            "release": then, "figure": now, "ratio": now / then}
+    return {"name": f"classifier, tables, mean of {len(paths)} sets", "unit": "KiB",
+            "limit": MEMORY_LIMIT, "release": then, "figure": now, "ratio": now / then}
 
 
 def dpdk_rows(figures):

@@ -1,18 +1,15 @@
 # SPDX-License-Identifier: GPL-2.0
-"""Rows of large flow tables, in turns with the first release: a frame's time, a flow's memory."""
+"""Rows of large flow tables, in turns with release 0.3.0: a frame's time, a flow's memory."""
 import json
 import os
 import time
-from changes import in_pairs, release_build
+from changes import MEMORY_LIMIT, in_pairs, release_build
 from frames import FLOWS, progress
 from place import BUILD, PINS, Dfw, Host, rules_of, sh
 from real import memlock, of_flows
-from report import given_up
 
 # A large table's place in memory changes its time by a tenth.
-SIZED_TIME = given_up(0.6, floor=0.7, bound=1.15)
-DEFAULT_TIME = given_up(0.6, floor=0.76, bound=0.9)
-MEMORY_AIM, MEMORY_BOUND = 0.55, 0.9
+TIME_LIMIT = 1.15
 V4_KEY, FLOW = 16, 104  # bytes: the smallest key, and struct dfw_flow
 ROUNDS = 31           # many short rounds: a difference from the bridge has the noise of both
 STREAM_SECONDS = 2.1  # a UDP flow becomes a stream with its first packet after this time
@@ -55,10 +52,10 @@ def bare_hash(flows=130000):
     return size / flows
 
 
-def memory_row(when, floor, then, now):
+def memory_row(when, then, now):
     return {"name": f"memory of a flow, of 100k, {when}", "unit": "B", "release": then,
             "figure": now, "ratio": now / then,
-            **given_up(MEMORY_AIM, round(floor / then, 2), MEMORY_BOUND)}
+            "limit": MEMORY_LIMIT}
 
 
 def against_release(options):
@@ -83,11 +80,10 @@ def against_release(options):
 
     steps = [{f"above the bridge, {TABLES[vport][0]}": step(tables, vport) for vport in vports}
              for tables in pair]
-    rows = [row | (SIZED_TIME if vport in SIZED else DEFAULT_TIME)
-            for vport, row in zip(vports, in_pairs([steps], ROUNDS, "ns", None))]
+    rows = in_pairs([steps], ROUNDS, "ns", TIME_LIMIT)
     floor = bare_hash()
     time.sleep(max(0, swept - time.monotonic()))
     return rows + [{"name": "memory of a flow in a bare hash map, IPv4 only", "unit": "B",
                     "figure": floor, "limit": None},
-                   memory_row("just filled", floor, *filled),
-                   memory_row("at rest", floor, *(tables.bytes_a_flow("k") for tables in pair))]
+                   memory_row("just filled", *filled),
+                   memory_row("at rest", *(tables.bytes_a_flow("k") for tables in pair))]

@@ -1,11 +1,11 @@
 # SPDX-License-Identifier: GPL-2.0
-"""Rows of a list of a million blocked addresses, in turns with nftables and the first release."""
+"""Rows of a list of a million blocked addresses, in turns with nftables and release 0.3.0."""
 import json
 import random
 import socket
 import statistics
 import time
-from changes import release_build, timed
+from changes import MEMORY_LIMIT, release_build, timed
 from frames import progress
 from place import Dfw, Host, inside
 from report import given_up
@@ -101,7 +101,7 @@ def lists(options):
 
     memory = max(got["memory"] for got in rounds)
     return [{"name": "list, memory of dfwd", "unit": "MB", "figure": memory, "release": then,
-             "ratio": memory / then, "limit": 0.25},
+             "ratio": memory / then, "limit": MEMORY_LIMIT},
             {"name": "list, block --replace / block --file", "figure": percent("replace", "load"),
              "unit": "%", **given_up(20, floor=14, bound=33)}] + [
         {"name": "list, " + name, "figure": figure, "unit": unit, "limit": limit}

@@ -1,15 +1,14 @@
 # SPDX-License-Identifier: GPL-2.0
-"""The kernel memory of an idle vport on a host with many processors, against the first release.
+"""The kernel memory of an idle vport on a host with many processors, against release 0.3.0.
 
 The kernel reserves per-CPU memory for each possible processor. So a guest with two processors and
 empty sockets for the others has the memory of a large host. processors.guest runs in it."""
 import os
 import subprocess
 import tempfile
-from changes import release_build
+from changes import MEMORY_LIMIT, release_build
 from frames import progress
 from place import BUILD, HERE
-from report import given_up
 
 GUEST = HERE + "/../qemu/guest.sh"
 PROCESSORS = 192
@@ -53,4 +52,4 @@ def processors(options):
     then, now = (sum(kinds.values()) for kinds in kib.values())
     return [{"name": f"idle vport, 200 rules, {PROCESSORS} processors", "unit": "KiB",
              "release": then, "figure": now, "ratio": now / then,
-             **given_up(0.2, floor=0.33, bound=0.7)}]
+             "limit": MEMORY_LIMIT}]
