@@ -94,7 +94,7 @@ LIBRARY := $(call sources,api policy lib) $(GENERATED)
 SYNC := $(wildcard sync/*.c) $(call sources,sync/secure sync/etcd)
 SOURCES_dfwd := $(call sources,loader)
 SOURCES_dfwsyncd := $(call sources,sync/daemon)
-SOURCES_dfwctl := $(call sources,ctl)
+SOURCES_dfwctl := $(call sources,ctl import)
 SOURCES_dfw-export := $(call sources,export)
 SOURCES_dfw-follow := $(call sources,follow)
 SOURCES_dfw-cni := $(call sources,cni)
@@ -147,7 +147,7 @@ $(B)/libdfw.a: $(call obj,$(LIBRARY))
 $(B)/obj/sync.a: $(call obj,$(SYNC))
 $(foreach name,$(PROGRAMS),$(eval $(B)/$(name): $(call obj,$(SOURCES_$(name))) $(B)/libdfw.a))
 $(B)/dfwsyncd $(B)/dfwctl: $(B)/obj/sync.a
-$(B)/obj/import.a: $(call obj,$(call sources,ctl/import ctl/cli))
+$(B)/obj/import.a: $(call obj,$(call sources,import))
 $(B)/dfw-follow: $(B)/obj/import.a $(B)/obj/sync.a
 
 $(call obj,$(shell grep -rl --include='*.c' DFW_VERSION api cni ctl export follow loader \

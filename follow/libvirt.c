@@ -5,7 +5,7 @@
 #include <limits.h>
 #include <sys/inotify.h>
 
-#include "ctl/import/firewall.h"
+#include "import/firewall.h"
 #include "files.h"
 #include "libvirt.h"
 

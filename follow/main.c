@@ -18,7 +18,7 @@
 #include "api/ops/history.h"
 #include "api/ops/instance.h"
 #include "clock.h"
-#include "ctl/import/firewall.h"
+#include "import/firewall.h"
 #include "file.h"
 #include "lock.h"
 #include "loop.h"

@@ -4,11 +4,11 @@
 
 /*
  * Follows Proxmox VE. pve_reader.c watches /etc/pve. pve_guests.c and pve_nodes.c make the objects,
- * from texts alone. The importer (ctl/import/proxmox.c) reads the rules, and pve_rules.c gives them
+ * from texts alone. The importer (import/proxmox.c) reads the rules, and pve_rules.c gives them
  * their tiers.
  */
 
-#include "ctl/import/proxmox.h"
+#include "import/proxmox.h"
 #include "files.h"
 
 #define PVE_MAX_RULES  (DFW_MAX_RULES / 2) /* one object can have no more */

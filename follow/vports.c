@@ -12,7 +12,7 @@
 #include "api/model/vport.h"
 #include "api/ops/instance.h"
 #include "arena.h"
-#include "ctl/import/firewall.h"
+#include "import/firewall.h"
 #include "loop.h"
 
 #define PREPARE_MS   2000

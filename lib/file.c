@@ -216,3 +216,31 @@ int directory_remove(const char *path)
 	r = nftw(path, remove_one, 16, FTW_DEPTH | FTW_PHYS | FTW_MOUNT);
 	return r == -1 ? -errno : r;
 }
+
+int file_read_stream(int fd, size_t longest, char **text, size_t *nr)
+{
+	_cleanup_free_ char *buffer = malloc(longest + 1);
+	size_t used = 0;
+	ssize_t got;
+
+	if (!buffer)
+		return -ENOMEM;
+	while ((got = read(fd, buffer + used, longest + 1 - used)) != 0) {
+		if (got < 0 && errno != EINTR)
+			return -errno;
+		used += got > 0 ? (size_t)got : 0;
+		if (used > longest)
+			return -EFBIG;
+	}
+	buffer[used] = '\0';
+	*text = TAKE_PTR(buffer);
+	*nr = used;
+	return 0;
+}
+
+int file_read_input(const char *path, size_t longest, char **text, size_t *nr)
+{
+	if (strcmp(path, "-") == 0)
+		return file_read_stream(STDIN_FILENO, longest, text, nr);
+	return file_read(path, longest, text, nr);
+}

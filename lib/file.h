@@ -35,6 +35,10 @@ int file_replace(const char *path, const void *data, size_t bytes);
 /* Reads a whole file; *data is malloc'd and NUL-terminated. -EFBIG: longer than `longest`.
  * A file of /proc tells no size, and only its first 4 KiB are read. */
 int file_read(const char *path, size_t longest, char **data, size_t *bytes);
+/* Like file_read(), for a descriptor whose size is unknown, such as a pipe. */
+int file_read_stream(int fd, size_t longest, char **text, size_t *nr);
+/* Like file_read(), but the path "-" means the standard input. */
+int file_read_input(const char *path, size_t longest, char **text, size_t *nr);
 /* Like file_read(), with further flags for open(2). */
 int file_read_flags(const char *path, int flags, size_t longest, char **data, size_t *bytes);
 

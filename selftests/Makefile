@@ -24,7 +24,7 @@ TESTLIB := $(wildcard selftests/lib/*.c)
 KERNEL := $(wildcard selftests/kernel/*.c)
 XPORT := $(wildcard sync/daemon/xport*.c sync/daemon/limiter.c)
 # The parts of dfwctl and dfwsyncd that unit tests and fuzzers call.
-CTL_PARTS := $(call sources,ctl/cli ctl/import)
+CTL_PARTS := $(call sources,ctl/cli import)
 SYNC_PARTS := $(SYNC) $(XPORT) sync/daemon/vport_text.c sync/daemon/entries.c
 KUBERNETES := $(patsubst %,follow/kube_%.c,groups parts rules services store translate)
 ARCHIVES += $(addprefix $(B)/san/,libdfw.a sync.a ctl.a tests.a) $(B)/obj/loader.a

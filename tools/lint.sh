@@ -82,7 +82,7 @@ check_tidy() {
     # -DDFW_HOST is for the tests that run the datapath on the host, see
     # selftests/host/host_context.h.
     named 'lib/*.c' 'api/*.c' 'cni/*.c' 'ctl/*.c' 'export/*.c' 'follow/*.c' 'loader/*.c' \
-        'policy/*.c' 'server/*.c' 'sync/*.c' "$TIDY_TESTS" 'selftests/lib/*.c' \
+        'import/*.c' 'policy/*.c' 'server/*.c' 'sync/*.c' "$TIDY_TESTS" 'selftests/lib/*.c' \
         'selftests/sim/*.c' 'selftests/bench/*.c' 'selftests/host/*.c' | grep -v '\.bpf\.c$' |
         tidy -std=gnu17 -DDFW_HOST "${INCLUDES[@]}" "${DEFINES[@]}" || status=1
     named 'bpf/*.bpf.c' 'selftests/*.bpf.c' |
@@ -106,7 +106,7 @@ tidy() {
 check_sparse() {
     local found
     found=$(named 'lib/*.c' 'api/*.c' 'loader/*.c' 'ctl/*.c' 'export/*.c' 'follow/*.c' \
-        'server/*.c' |
+        'import/*.c' 'server/*.c' |
         xargs -P "$JOBS" -n 1 sparse -D__CHECK_ENDIAN__ -Dmax_align_t=long -Wno-decl \
         "${INCLUDES[@]/-isystem/-I}" \
         '-D_Static_assert(...)=_Static_assert(1, "")' "${DEFINES[@]}" 2>&1 |

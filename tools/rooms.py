@@ -14,8 +14,8 @@ import sys
 
 OBJECTS = "build/obj"
 TABLE = "docs/ARCHITECTURE.md"
-PROGRAMS = ["api", "cni", "ctl", "export", "follow", "lib", "loader", "policy", "server",
-            "sync"]
+PROGRAMS = ["api", "cni", "ctl", "export", "follow", "import", "lib", "loader", "policy",
+            "server", "sync"]
 PRODUCT = PROGRAMS + ["bpf", "include"]
 # Every room may use these: they know no firewall.
 BASICS = ["include/dfw/types.h"]

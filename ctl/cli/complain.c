@@ -11,7 +11,7 @@
 static char *complaints;
 static bool quiet;
 
-static void remember_complaint(const char *text)
+void remember_complaint(const char *text)
 {
 	char *all;
 

@@ -8,6 +8,8 @@
 
 /* Prints a line such as "FILE:LINE:COLUMN: ..." on stderr, without the prefix "dfwctl:". */
 void complain_line(const char *text);
+/* Records an error that is on stderr already, so that -j reports it too. */
+void remember_complaint(const char *text);
 
 /* Keeps complaints off stderr while a full-screen view is on the terminal. */
 void complain_quietly(bool yes);

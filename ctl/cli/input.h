@@ -4,9 +4,6 @@
 
 #include "command.h"
 
-/* Reads to the end, which may be a pipe's or never come. Returns as file_read(). */
-int input_read_all(int fd, size_t longest, char **text, size_t *nr);
-
 /* Reads a file ("-": the standard input) into a malloc'd, NUL-terminated *text. Complains. */
 enum exit_status input_read(const char *file, size_t longest, char **text, size_t *nr);
 

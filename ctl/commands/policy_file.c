@@ -53,7 +53,7 @@ static int read_policy_file(void *data, const char *from, const char *name, char
 	} else {
 		fd = standard_input ? fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 0)
 				    : open(path, O_RDONLY | O_CLOEXEC);
-		r = fd < 0 ? -errno : input_read_all(fd, POLICY_MAX_BYTES, &read, bytes);
+		r = fd < 0 ? -errno : file_read_stream(fd, POLICY_MAX_BYTES, &read, bytes);
 	}
 	if (r == 0)
 		r = add_text(reading->files, path, read, *bytes);

@@ -14,7 +14,7 @@ reason_build() (
     local line='X(ONE_MORE, one_more, "one-more", "a test", "nothing")'
     mkdir -p "$TMP/tree/build" && cd "$TMP/tree" &&
         cp -a "$ROOT"/{Makefile,api,bpf,ctl,include,lib,loader,packaging,policy,sync} . &&
-        cp -a "$ROOT"/{cni,console,export,follow,server} . &&
+        cp -a "$ROOT"/{cni,console,export,follow,import,server} . &&
         cp -a "$ROOT/selftests" . &&
         cp -a "$ROOT"/build/{bpf,obj,policy} build/ &&
         sed -i "/^#define DFW_REASONS/,/[^\\]\$/ s/[^\\]\$/& $line/" include/dfw/reason.h &&

@@ -11,8 +11,8 @@
 #include <sys/mman.h>
 #include <sys/wait.h>
 
-#include "ctl/cli/output.h"
 #include "file.h"
+#include "log.h"
 #include "util.h"
 
 struct sandbox_work {
@@ -38,10 +38,9 @@ static int enter_sandbox(void *data)
 	if (unshare(CLONE_NEWNET) < 0) {
 		_cleanup_fclose_ FILE *map = NULL;
 
-		if (unshare(CLONE_NEWUSER | CLONE_NEWNET) < 0) {
-			complain("no network namespace can be made: %s", strerror(errno));
-			return -EPERM;
-		}
+		if (unshare(CLONE_NEWUSER | CLONE_NEWNET) < 0)
+			return fail(-EPERM, "no network namespace can be made: %s",
+				    strerror(errno));
 		map = fopen("/proc/self/uid_map", "we");
 		if (map)
 			fprintf(map, "0 %u 1", user);

@@ -11,9 +11,9 @@
 #include <errno.h>
 #include <string.h>
 
-#include "ctl/cli/output.h"
 #include "firewall.h"
 #include "json.h"
+#include "log.h"
 #include "policy/language/build.h"
 #include "util.h"
 
@@ -291,12 +291,11 @@ int read_openstack_json(struct firewall *firewall, const char *file, const json_
 	json_t *group, *rule;
 
 	reader.groups = json_object_get(root, "security_groups");
-	if (!json_is_array(root) && !rules && !reader.groups) {
-		complain("%s: this is neither the output of `openstack security group rule list "
-			 "--long -f json` nor an answer of the network API",
-			 file);
-		return -EINVAL;
-	}
+	if (!json_is_array(root) && !rules && !reader.groups)
+		return fail(-EINVAL,
+			    "%s: this is neither the output of `openstack security group rule list "
+			    "--long -f json` nor an answer of the network API",
+			    file);
 	json_array_foreach (json_is_array(root) ? root : rules, i, rule)
 		read_openstack_rule(&reader, rule, NULL);
 	json_array_foreach (reader.groups, i, group) {

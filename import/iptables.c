@@ -8,8 +8,7 @@
 #include <string.h>
 
 #include "addr.h"
-#include "ctl/cli/input.h"
-#include "ctl/cli/output.h"
+#include "log.h"
 #include "policy/language/words.h"
 #include "util.h"
 
@@ -583,12 +582,10 @@ int read_iptables(struct firewall *firewall, const char *const *files, size_t nr
 		_cleanup_free_ char *text = NULL;
 		size_t bytes;
 
-		if (input_read(files[i], IMPORT_MAX_BYTES, &text, &bytes) != EXIT_DONE)
+		if (import_read(files[i], IMPORT_MAX_BYTES, &text, &bytes) < 0)
 			return -EINVAL;
-		if (memchr(text, 0, bytes)) {
-			complain("%s: this is not a text", files[i]);
-			return -EINVAL;
-		}
+		if (memchr(text, 0, bytes))
+			return fail(-EINVAL, "%s: this is not a text", files[i]);
 		texts[i] = arena_copy(&firewall->arena, text, bytes);
 		read_ipset_text(firewall, files[i], texts[i]);
 	}

@@ -9,8 +9,8 @@
 #include <sys/stat.h>
 
 #include "addr.h"
-#include "ctl/cli/output.h"
 #include "file.h"
+#include "log.h"
 #include "policy/language/build.h"
 #include "proxmox.h"
 #include "util.h"
@@ -1262,8 +1262,8 @@ static int read_proxmox_text(struct firewall *firewall, const char *path, const 
 
 	*text = arena_strdup(&firewall->arena, r < 0 ? "" : data);
 	if (r < 0 && r != -ENOENT)
-		complain("%s: %s", path, strerror(-r));
-	return r < 0 && r != -ENOENT ? -EINVAL : 0;
+		return fail(-EINVAL, "%s: %s", path, strerror(-r));
+	return 0;
 }
 
 /* Takes a guest's configuration or rules, or the rules of a node or a VNet. *seen has the guests
@@ -1314,11 +1314,9 @@ int read_proxmox(struct firewall *firewall, const char *folder)
 
 	if (stat(inner, &stat_of) == 0)
 		folder = inner;
-	if (stat(import_text(firewall, "%s/.", folder), &stat_of) < 0) {
-		complain("%s: %s; name the folder /etc/pve, or a copy of it", folder,
-			 strerror(errno));
-		return -EINVAL;
-	}
+	if (stat(import_text(firewall, "%s/.", folder), &stat_of) < 0)
+		return fail(-EINVAL, "%s: %s; name the folder /etc/pve, or a copy of it", folder,
+			    strerror(errno));
 	if (read_proxmox_text(firewall, import_text(firewall, "%s/cluster.fw", folder), &text) < 0)
 		return -EINVAL;
 	cluster = read_proxmox_lines(firewall, "cluster.fw", "", text);

@@ -328,7 +328,7 @@ void group_enter(struct firewall *firewall, struct import_group *group, const ch
 		 bool excluded);
 /* Call it after the last entry. */
 void group_settle(struct arena *arena, struct import_group *group);
-/* Takes the values of --interface. Returns 0, or -EINVAL after a complaint. */
+/* Takes the values of --interface. Returns 0, or -EINVAL by fail(). */
 int interfaces_declare(struct firewall *firewall, const char *const *values, size_t nr);
 
 /* ---- Matches --------------------------------------------------------------------------------- */
@@ -515,7 +515,10 @@ char *write_policy(struct firewall *firewall, char **error);
 
 #define IMPORT_MAX_BYTES (256U << 20) /* the limit for one file */
 
-/* Each reads a file, or a folder, into the firewall. 0, or -EINVAL after a complaint. */
+/* Like file_read_input(), but each error is -EINVAL by fail(), and names the file. */
+int import_read(const char *file, size_t longest, char **text, size_t *bytes);
+
+/* Each reads a file, or a folder, into the firewall. 0, or -EINVAL by fail(). */
 int read_nft(struct firewall *firewall, const char *file);
 int read_ufw(struct firewall *firewall, const char *folder);
 int read_proxmox(struct firewall *firewall, const char *folder);

@@ -19,12 +19,14 @@
 #include <sys/prctl.h>
 #include <sys/socket.h>
 
+#include <dfw/maps.h>
+
 #include "addr.h"
 #include "api/ops/frame.h"
-#include "ctl/cli/output.h"
 #include "document.h"
 #include "file.h"
 #include "json.h"
+#include "log.h"
 #include "policy/analyse/lookup.h"
 #include "policy/language/build.h"
 #include "sandbox.h"
@@ -307,11 +309,9 @@ static int add_sandbox_device(struct verifier *verifier, FILE *out, const char *
 	const int fd = sandbox_device(name, false);
 
 	*list_push(&verifier->firewall->arena, &verifier->devices) = fd;
-	if (fd < 0) {
-		complain("--verify: the tun device %s cannot be made: %s", name,
-			 fd == -EACCES ? "this user may not open /dev/net/tun" : strerror(-fd));
-		return -EIO;
-	}
+	if (fd < 0)
+		return fail(-EIO, "--verify: the tun device %s cannot be made: %s", name,
+			    fd == -EACCES ? "this user may not open /dev/net/tun" : strerror(-fd));
 	fprintf(out, "link set dev %s up\n", name);
 	/* Masquerading needs an address. */
 	if (!verifier->firewall->vport)
@@ -578,10 +578,8 @@ static int start_datapath(struct verifier *verifier)
 	    mount("none", "/", "none", MS_REC | MS_PRIVATE, NULL) < 0 ||
 	    mount("proc", "/proc", "proc", 0, NULL) < 0 ||
 	    mount("run", "/run", "tmpfs", 0, NULL) < 0 ||
-	    mount("bpf", DFW_BPFFS, "bpf", 0, NULL) < 0) {
-		complain("--verify: no folders for dfwd: %s", strerror(errno));
-		return -EIO;
-	}
+	    mount("bpf", DFW_BPFFS, "bpf", 0, NULL) < 0)
+		return fail(-EIO, "--verify: no folders for dfwd: %s", strerror(errno));
 	return sandbox_run(
 		&(struct load_step){import_text(firewall, "%s%s", script, more), dirname(own),
 				    import_text(firewall, "%s\n%s\n", verifier->policy, profile)},
@@ -739,8 +737,8 @@ json_t *verify_import(struct firewall *firewall, const char *policy)
 	size_t i, wider = 0;
 
 	if (!result)
-		complain("--verify: no packets could be sent; that needs ip, nft, /dev/net/tun, "
-			 "the original's own programs, and dfwd in the folder of dfwctl");
+		fail(-EIO, "--verify: no packets could be sent; that needs ip, nft, /dev/net/tun, "
+			   "the original's own programs, and dfwd in the folder of dfwctl");
 	json_array_foreach (json_object_get(result, "differences"), i, difference)
 		wider += strcmp(json_text(difference, "passes"), "policy") == 0;
 	if (json_is_false(json_object_get(result, "datapath")))

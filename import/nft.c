@@ -4,9 +4,8 @@
 #include <errno.h>
 #include <string.h>
 
-#include "ctl/cli/input.h"
-#include "ctl/cli/output.h"
 #include "json.h"
+#include "log.h"
 #include "policy/language/words.h"
 #include "sandbox.h"
 #include "util.h"
@@ -1026,10 +1025,8 @@ int read_nft_json(struct firewall *firewall, const char *file, const json_t *roo
 	json_t *item;
 
 	firewall->families = FAMILIES;
-	if (!json_is_array(list)) {
-		complain("%s: this is not the output of `nft -j list ruleset`", file);
-		return -EINVAL;
-	}
+	if (!json_is_array(list))
+		return fail(-EINVAL, "%s: this is not the output of `nft -j list ruleset`", file);
 	for (size_t kind = 0; kind < ARRAY_SIZE(objects); kind++)
 		json_array_foreach (list, i, item) {
 			const json_t *object = json_object_get(item, objects[kind].name);
@@ -1112,13 +1109,13 @@ int read_nft(struct firewall *firewall, const char *file)
 	size_t nr;
 	bool json;
 
-	if (input_read(file, IMPORT_MAX_BYTES, &text, &nr) != EXIT_DONE)
+	if (import_read(file, IMPORT_MAX_BYTES, &text, &nr) < 0)
 		return -EINVAL;
 	json = text[strspn(text, " \t\r\n")] == '{';
-	if (!json && strcmp(file, "-") == 0) {
-		complain("the standard input can be JSON only, as `nft -j list ruleset` writes it");
-		return -EINVAL;
-	}
+	if (!json && strcmp(file, "-") == 0)
+		return fail(
+			-EINVAL,
+			"the standard input can be JSON only, as `nft -j list ruleset` writes it");
 	if (!json)
 		find_devices(firewall, text);
 	root = json ? json_loads(text, 0, NULL)
@@ -1134,9 +1131,9 @@ int read_nft(struct firewall *firewall, const char *file)
 		       "flag");
 	if (root)
 		return read_nft_json(firewall, file, root, !json);
-	complain("%s: %s", file,
-		 json ? "this is not valid JSON"
-		      : "nft (which reads texts for dfwctl) did not accept it; the output of `nft "
-			"-j list ruleset` can be imported without nft");
-	return -EINVAL;
+	return fail(
+		-EINVAL, "%s: %s", file,
+		json ? "this is not valid JSON"
+		     : "nft (which reads texts for dfwctl) did not accept it; the output of `nft "
+		       "-j list ruleset` can be imported without nft");
 }

@@ -1,16 +1,17 @@
 // SPDX-License-Identifier: GPL-2.0
-/* import */
+/* dfwctl import: translates another firewall's rules by the readers in import/. */
 #include <ctype.h>
 #include <errno.h>
 #include <string.h>
 
-#include "ctl/cli/input.h"
+#include "ctl/cli/complain.h"
 #include "ctl/cli/options.h"
 #include "ctl/cli/output.h"
 #include "file.h"
+#include "import/sandbox.h"
 #include "json.h"
+#include "log.h"
 #include "policy/policy.h"
-#include "sandbox.h"
 #include "util.h"
 
 #define MAX_PRINTED 12	/* texts of one rank on stderr */
@@ -64,11 +65,9 @@ static int read_earlier(struct firewall *firewall, const char *file)
 	_cleanup_free_ char *text = NULL;
 	size_t nr;
 
-	if (!firewall->vport || strpbrk(firewall->vport, "*?")) {
-		complain("--add-to needs the name of one vport: give --vport");
-		return -EINVAL;
-	}
-	if (input_read(file, POLICY_MAX_BYTES, &text, &nr) != EXIT_DONE)
+	if (!firewall->vport || strpbrk(firewall->vport, "*?"))
+		return fail(-EINVAL, "--add-to needs the name of one vport: give --vport");
+	if (import_read(file, POLICY_MAX_BYTES, &text, &nr) < 0)
 		return -EINVAL;
 	firewall->earlier = arena_copy(&firewall->arena, text, nr);
 	return 0;
@@ -84,13 +83,12 @@ static int read_import_file(struct firewall *firewall, const struct import_forma
 
 	if (format->read)
 		return format->read(firewall, file);
-	if (input_read(file, IMPORT_MAX_BYTES, &text, &nr) != EXIT_DONE)
+	if (import_read(file, IMPORT_MAX_BYTES, &text, &nr) < 0)
 		return -EINVAL;
 	root = json_loadb(text, nr, 0, &error);
 	if (root)
 		return format->read_json(firewall, file, root);
-	complain("%s:%d:%d: %s", file, error.line, error.column, error.text);
-	return -EINVAL;
+	return fail(-EINVAL, "%s:%d:%d: %s", file, error.line, error.column, error.text);
 }
 
 static int read_files(struct firewall *firewall, const struct invocation *call)
@@ -100,10 +98,9 @@ static int read_files(struct firewall *firewall, const struct invocation *call)
 	const char *family = given_value(call, "--family");
 	size_t nr = 0;
 
-	if (!format->netfilter && (given(call, "--verify") || given(call, "--add-to"))) {
-		complain("--verify and --add-to are for the formats nft, iptables and ufw");
-		return -EINVAL;
-	}
+	if (!format->netfilter && (given(call, "--verify") || given(call, "--add-to")))
+		return fail(-EINVAL,
+			    "--verify and --add-to are for the formats nft, iptables and ufw");
 	firewall->family = !family ? 0 : strchr(family, '6') ? FAMILY_V6 : FAMILY_V4;
 	firewall->lenient = given(call, "--lenient");
 	while ((interfaces[nr] = given_nth(call, "--interface", nr)))
@@ -310,11 +307,15 @@ static int import_files(void *data)
 	_cleanup_free_ char *policy = NULL, *error = NULL;
 	_cleanup_json_ json_t *verified = NULL;
 
-	if (read_files(&firewall, call) < 0)
+	if (read_files(&firewall, call) < 0) {
+		remember_complaint(failure_text(-EINVAL));
 		return EXIT_INPUT;
+	}
 	policy = write_policy(&firewall, &error);
-	if (policy && given(call, "--verify") && !(verified = verify_import(&firewall, policy)))
+	if (policy && given(call, "--verify") && !(verified = verify_import(&firewall, policy))) {
+		remember_complaint(failure_text(-EIO));
 		return EXIT_FAILED;
+	}
 	if (policy)
 		return write_result(call, &firewall, policy, verified);
 	write_remarks(&firewall, "", MAX_PRINTED, stderr);
@@ -326,8 +327,10 @@ static int import_files(void *data)
 
 static enum exit_status run_import(const struct invocation *call)
 {
-	int status = arena_try(import_files, (void *)call);
+	int status;
 
+	log_init("dfwctl"); /* the readers print their errors by fail() */
+	status = arena_try(import_files, (void *)call);
 	return status < 0 ? no_memory() : (enum exit_status)status;
 }
 

@@ -22,7 +22,7 @@ int sandbox_run(const struct load_step *step, int out);
 
 /* Sends packets at the edges of the original's rules through it and through the policy, each in a
  * sandbox. Remarks count the differences. Returns {"flows", "passed", "datapath", "differences"},
- * or NULL after a complaint. */
+ * or NULL after fail(-EIO). */
 json_t *verify_import(struct firewall *firewall, const char *policy);
 
 #endif

@@ -4,9 +4,9 @@
 #include <errno.h>
 #include <string.h>
 
-#include "ctl/cli/output.h"
 #include "file.h"
 #include "firewall.h"
+#include "log.h"
 #include "util.h"
 
 /* The chains that ufw-init makes before it reads the files. %1$s is "" or "6". %2$s is a hook's
@@ -76,10 +76,8 @@ static int read_ufw_file(struct firewall *firewall, const char *folder, const ch
 	size_t nr;
 	int r = file_read(path, IMPORT_MAX_BYTES, &text, &nr);
 
-	if (r < 0) {
-		complain("%s: %s", path, strerror(-r));
-		return -EINVAL;
-	}
+	if (r < 0)
+		return fail(-EINVAL, "%s: %s", path, strerror(-r));
 	read_iptables_text(firewall, path, family, arena_strdup(&firewall->arena, text), true);
 	return 0;
 }

@@ -6,8 +6,9 @@
 #include <stdarg.h>
 #include <string.h>
 
-#include "ctl/cli/output.h"
+#include "file.h"
 #include "json.h"
+#include "log.h"
 #include "utf8.h"
 
 void firewall_free(struct firewall *firewall)
@@ -314,25 +315,23 @@ int interfaces_declare(struct firewall *firewall, const char *const *values, siz
 			word, !rest,
 			group_add(firewall, import_text(firewall, "interface %s", word), word)};
 		*list_push(&firewall->arena, &firewall->devices) = word;
-		if (interface->addresses->entries.nr) {
-			complain("--interface: %s is declared twice; separate its networks by "
-				 "commas",
-				 word);
-			return -EINVAL;
-		}
-		if (interface->own && !firewall->vport) {
-			complain("--interface %s: an interface without addresses is that of a VM; "
-				 "name the VM by --vport, or give %s=PREFIX,..",
-				 word, word);
-			return -EINVAL;
-		}
+		if (interface->addresses->entries.nr)
+			return fail(-EINVAL,
+				    "--interface: %s is declared twice; separate its networks by "
+				    "commas",
+				    word);
+		if (interface->own && !firewall->vport)
+			return fail(
+				-EINVAL,
+				"--interface %s: an interface without addresses is that of a VM; "
+				"name the VM by --vport, or give %s=PREFIX,..",
+				word, word);
 		while ((word = strsep(&rest, ","))) {
 			group_enter(firewall, interface->addresses, word, false);
-			if (interface->addresses->unsaid) {
-				complain("--interface: '%s' is neither an address nor a prefix",
-					 word);
-				return -EINVAL;
-			}
+			if (interface->addresses->unsaid)
+				return fail(-EINVAL,
+					    "--interface: '%s' is neither an address nor a prefix",
+					    word);
 		}
 	}
 	for (size_t i = 0; i < nr; i++)
@@ -342,5 +341,14 @@ int interfaces_declare(struct firewall *firewall, const char *const *values, siz
 					     &firewall->interfaces.items[j]);
 	for (size_t i = 0; i < nr; i++)
 		group_settle(&firewall->arena, firewall->interfaces.items[i].addresses);
+	return 0;
+}
+
+int import_read(const char *file, size_t longest, char **text, size_t *bytes)
+{
+	const int r = file_read_input(file, longest, text, bytes);
+
+	if (r < 0)
+		return fail(-EINVAL, "%s: %s", file, strerror(-r));
 	return 0;
 }
