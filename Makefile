@@ -81,7 +81,7 @@ GENERATED_CFLAGS := -Wno-error -Wno-unused-function -Wno-shadow -Wno-unused-para
 	-Wno-sign-compare
 
 # A program gets only the libraries, and the members of archives, that it uses.
-LDLIBS := -lxdp -lbpf -lelf -lz -lnanomsg -lmnl -ljansson -lsodium -lcurl -lmicrohttpd -lfixbuf \
+LDLIBS := -lxdp -lbpf -lelf -lz -lnanomsg -lmnl -ljansson -lsodium -lmicrohttpd -lfixbuf \
 	-lglib-2.0 -lsqlite3 -lpcap -lncursesw -ltinfo -lresolv -lexpat -lgnutls -lm -lpthread
 GLIB = $(patsubst -I%,-isystem %,$(shell pkg-config --cflags glib-2.0))
 
@@ -148,7 +148,9 @@ $(B)/obj/sync.a: $(call obj,$(SYNC))
 $(foreach name,$(PROGRAMS),$(eval $(B)/$(name): $(call obj,$(SOURCES_$(name))) $(B)/libdfw.a))
 $(B)/dfwsyncd $(B)/dfwctl: $(B)/obj/sync.a
 $(B)/obj/import.a: $(call obj,$(call sources,import))
-$(B)/dfw-follow: $(B)/obj/import.a $(B)/obj/sync.a
+$(B)/dfw-follow: $(B)/obj/import.a
+# lib/http_client.c finds libcurl by dlopen(). These load it at their start, before any sandbox.
+%/dfwsyncd %/dfw-follow: private LDLIBS += -Wl,--push-state,--no-as-needed -lcurl -Wl,--pop-state
 
 $(call obj,$(shell grep -rl --include='*.c' DFW_VERSION api cni ctl export follow loader \
 	server sync)): $(CHANGELOG)

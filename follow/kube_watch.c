@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0
-#include <curl/curl.h>
 #include <poll.h>
 #include <sodium.h>
 
@@ -189,7 +188,7 @@ static int begin_stream(struct kube_stream *stream)
 {
 	const struct kube_resource *resource = stream->resource;
 	const char *version = resource->versions[stream->version];
-	char *cursor = curl_easy_escape(NULL, stream->cursor ?: "", 0);
+	_cleanup_free_ char *cursor = http_escape(stream->cursor ?: "");
 	_cleanup_json_ json_t *path = NULL;
 	int r = read_bearer_token(stream->watch);
 
@@ -204,7 +203,6 @@ static int begin_stream(struct kube_stream *stream)
 	else if (cursor)
 		path = json_sprintf("/%s/%s/%s?limit=%u&continue=%s", resource->group, version,
 				    resource->name, stream->page, cursor);
-	curl_free(cursor);
 	if (r < 0 || !path)
 		return r ?: -ENOMEM;
 	/* A server that ends each watch at once must not be asked without a pause. */

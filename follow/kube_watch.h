@@ -5,7 +5,7 @@
 /* Keeps the store equal to the API server: it lists each resource, and then watches it. */
 
 #include "kube_store.h"
-#include "sync/etcd/http.h"
+#include "http_client.h"
 
 struct kube_stream {
 	struct kube_watch *watch;

@@ -1,99 +1,54 @@
 // SPDX-License-Identifier: GPL-2.0
-#include <dlfcn.h>
+/* dfwctl --server: runs operations through the HTTPS API of another machine. */
+#include <poll.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 
-#define CURL_DISABLE_TYPECHECK
-#include <curl/curl.h>
-
+#include "clock.h"
+#include "http_client.h"
 #include "input.h"
 #include "remote.h"
 
-#define CURL_LIBRARY	  "libcurl.so.4" /* loaded on demand: it would slow down every start */
+#define SCHEME		  "https://"
 #define TOKEN_BYTES	  256
 #define REMOTE_LINE_BYTES (512 << 20)
-#define CONNECT_S	  20L
+#define CONNECT_MS	  20000
+#define POLL_MS		  200 /* how often `watch` is asked whether to go on */
 
-#define CURL_FUNCTIONS(X) \
-	X(easy_init)      \
-	X(easy_setopt)    \
-	X(easy_perform)   \
-	X(easy_getinfo)   \
-	X(easy_strerror)  \
-	X(easy_cleanup)   \
-	X(global_cleanup)
-
-#define CURL_MEMBER(name) __typeof__(&curl_##name) name;
 static struct {
-	CURL_FUNCTIONS(CURL_MEMBER)
-	CURL *handle;
+	struct http *http;
 	const char *url;
-	char error[CURL_ERROR_SIZE];
-} curl;
+	const char *path; /* the part of `url` after the host and port */
+} server;
 
 bool remote_in_use(void)
 {
-	return curl.url;
+	return server.url;
 }
 
 /* ---- A call ---------------------------------------------------------------------------------- */
 
 struct remote_answer {
 	const struct dfw_context *context;
-	char *text; /* the bytes after the last whole line */
-	size_t bytes, capacity;
+	json_t *last_line; /* of a stream; an error answer has only this line */
 	json_t *reply;
 	bool enough; /* `each` has ended the call */
-	bool watches;
+	bool done;   /* the HTTP call has ended */
 };
 
 /* Takes a line of a stream: {"element"}, {"reply"}, or {} as a sign of life. */
-static void take_stream_line(struct remote_answer *answer, const char *line, size_t bytes)
+static void take_stream_line(void *data, const char *line, size_t bytes)
 {
-	_cleanup_json_ json_t *json = json_loadb(line, bytes, JSON_ALLOW_NUL, NULL);
+	struct remote_answer *answer = data;
+	json_t *json = json_loadb(line, bytes, JSON_ALLOW_NUL, NULL);
 	json_t *element = json_object_get(json, "element");
 
 	if (element && !answer->enough)
 		answer->enough = answer->context->each(element, answer->context->data) != 0;
 	if (!answer->reply)
 		answer->reply = json_incref(json_object_get(json, "reply"));
-}
-
-static size_t take_remote_bytes(char *piece, size_t one, size_t bytes, void *data)
-{
-	struct remote_answer *answer = data;
-	size_t done = 0, searched = answer->bytes;
-	long status = 0;
-
-	(void)one;
-	while (answer->bytes + bytes >= answer->capacity)
-		if (answer->capacity > REMOTE_LINE_BYTES ||
-		    array_double(&answer->text, &answer->capacity, 4096, 1) < 0)
-			return 0;
-	memcpy(answer->text + answer->bytes, piece, bytes);
-	answer->bytes += bytes;
-	curl.easy_getinfo(curl.handle, CURLINFO_RESPONSE_CODE, &status);
-	for (const char *end;
-	     status == 200 && answer->context->each &&
-	     (end = memchr(answer->text + searched, '\n', answer->bytes - searched));
-	     done = searched) {
-		searched = (size_t)(end + 1 - answer->text);
-		take_stream_line(answer, answer->text + done, searched - done);
-	}
-	answer->bytes -= done;
-	if (done)
-		memmove(answer->text, answer->text + done, answer->bytes);
-	return answer->enough ? 0 : bytes;
-}
-
-/* libcurl calls this at least once a second. */
-static int ask_whether_enough(void *data, curl_off_t a, curl_off_t b, curl_off_t c, curl_off_t d)
-{
-	struct remote_answer *answer = data;
-
-	(void)a, (void)b, (void)c, (void)d;
-	if (answer->watches && !answer->enough)
-		answer->enough = answer->context->each(NULL, answer->context->data) != 0;
-	return answer->enough;
+	json_decref(answer->last_line);
+	answer->last_line = json;
 }
 
 /* Turns a problem of RFC 9457 back into a reply. */
@@ -121,68 +76,108 @@ static json_t *reply_of_problem(long http, const json_t *problem)
 			 json_text(problem, "detail")
 				 ? json_sprintf("%s%s", json_text(problem, "detail"), advice)
 				 : json_sprintf("%s: unexpected answer, with the status %ld",
-						curl.url, http),
+						server.url, http),
 			 "errors", lines, "missing", json_object_get(problem, "missing"), "daemon",
 			 json_object_get(problem, "daemon"));
 }
 
-static json_t *reply_of_answer(struct remote_answer *answer, CURLcode code)
+static json_t *reply_unreachable(const char *why, bool untrusted)
 {
-	_cleanup_json_ json_t *json = NULL;
-	long http = 0;
+	const char *advice = untrusted ? "; name the server's CA by --ca-file or DFW_CA" : "";
 
-	if (answer->reply)
-		return TAKE_PTR(answer->reply);
-	if (answer->enough)
-		return json_pack("{s:i, s:[]}", "status", DFW_DONE, "result");
-	if (code != CURLE_OK)
-		return json_pack(
-			"{s:i, s:o}", "status", DFW_UNREACHABLE, "error",
-			json_sprintf("%s: %s%s", curl.url,
-				     curl.error[0] ? curl.error : curl.easy_strerror(code),
-				     code == CURLE_PEER_FAILED_VERIFICATION
-					     ? "; name the server's CA by --ca-file or DFW_CA"
-					     : ""));
-	curl.easy_getinfo(curl.handle, CURLINFO_RESPONSE_CODE, &http);
-	json = json_loadb(answer->text ?: "", answer->bytes, JSON_ALLOW_NUL, NULL);
-	return http == 200 && json_object_get(json, "result") ? TAKE_PTR(json)
-							      : reply_of_problem(http, json);
+	return json_pack("{s:i, s:o}", "status", DFW_UNREACHABLE, "error",
+			 json_sprintf("%s: %s%s", server.url, why, advice));
+}
+
+static void on_call_done(void *data, const struct http_result *result)
+{
+	struct remote_answer *answer = data;
+	_cleanup_json_ json_t *json = NULL;
+
+	answer->done = true;
+	if (answer->reply || answer->enough)
+		return;
+	if (result->error) {
+		answer->reply = reply_unreachable(result->text, result->untrusted);
+		return;
+	}
+	if (result->nr)
+		json = json_loadb(result->body, result->nr, JSON_ALLOW_NUL, NULL);
+	else
+		json = json_incref(answer->last_line);
+	if (result->status == 200 && json_object_get(json, "result"))
+		answer->reply = TAKE_PTR(json);
+	else
+		answer->reply = reply_of_problem(result->status, json);
+}
+
+/* Serves the connection until the call has ended, or its caller wants no more elements. */
+static void await_answer(struct remote_answer *answer, bool watches)
+{
+	struct pollfd ready = {.fd = http_fd(server.http), .events = POLLIN};
+
+	for (;;) {
+		const int64_t now_ms = (int64_t)(monotonic_ns() / 1000000);
+		int64_t wait_ms;
+
+		http_serve(server.http, now_ms);
+		if (watches && !answer->done && !answer->enough)
+			answer->enough = answer->context->each(NULL, answer->context->data) != 0;
+		if (answer->done || answer->enough)
+			return;
+		wait_ms = MAX(http_next(server.http) - now_ms, 0);
+		poll(&ready, 1, (int)MIN(wait_ms, POLL_MS));
+	}
+}
+
+/* Returns the path and query of an operation as a JSON string. NULL: the host's name is invalid. */
+static json_t *operation_path(const struct dfw_context *context, const char *name)
+{
+	const char *host = context->host ?: "";
+	const char *local = context->local ? "true" : "false";
+	size_t length = strlen(server.path);
+
+	if (strpbrk(host, "&#%+ "))
+		return NULL;
+	if (length && server.path[length - 1] == '/')
+		length--;
+	return json_sprintf("%.*s/api/v1/operations/%s?local=%s%s%s", (int)length, server.path,
+			    name, local, *host ? "&host=" : "", host);
 }
 
 static json_t *call_server(const struct dfw_context *context, const char *name,
 			   const json_t *arguments)
 {
-	struct remote_answer answer = {context, .watches = context->each && !strcmp(name, "watch")};
 	_cleanup_free_ char *body = arguments ? json_dumps(arguments, JSON_COMPACT) : strdup("{}");
-	struct curl_slist accept = {.data = "Accept: application/x-ndjson"};
-	struct curl_slist headers = {"Content-Type: application/json",
-				     context->each ? &accept : NULL};
-	const char *host = context->host ?: "";
-	const size_t length = strlen(curl.url);
-	_cleanup_json_ json_t *url =
-		json_sprintf("%.*s/api/v1/operations/%s?local=%s%s%s",
-			     (int)length - (curl.url[length - 1] == '/'), curl.url, name,
-			     context->local ? "true" : "false", *host ? "&host=" : "", host);
-	json_t *reply;
+	_cleanup_json_ json_t *path = operation_path(context, name);
+	struct remote_answer answer = {.context = context};
+	struct http_call *call;
+	int r;
 
-	if (!body || !url || host[strcspn(host, "&#%+ ")])
+	if (!body || !path)
 		return json_pack("{s:i, s:s}", "status", DFW_WRONG_INPUT, "error",
 				 "an argument is not UTF-8, or is not the name of a host");
-	curl.error[0] = '\0';
-	curl.easy_setopt(curl.handle, CURLOPT_URL, json_string_value(url));
-	curl.easy_setopt(curl.handle, CURLOPT_HTTPHEADER, &headers);
-	curl.easy_setopt(curl.handle, CURLOPT_POSTFIELDS, body);
-	curl.easy_setopt(curl.handle, CURLOPT_WRITEDATA, &answer);
-	curl.easy_setopt(curl.handle, CURLOPT_XFERINFODATA, &answer);
-	reply = reply_of_answer(&answer, curl.easy_perform(curl.handle));
-	free(answer.text);
-	return reply;
+	if (context->each)
+		r = http_stream(server.http, 0, json_string_value(path), TAKE_PTR(body),
+				take_stream_line, on_call_done, &answer, &call);
+	else
+		r = http_post(server.http, 0, json_string_value(path), TAKE_PTR(body), 0,
+			      on_call_done, &answer, &call);
+	if (r < 0)
+		return reply_unreachable(strerror(-r), false);
+	await_answer(&answer, context->each && strcmp(name, "watch") == 0);
+	if (!answer.done)
+		http_cancel(call);
+	json_decref(answer.last_line);
+	if (!answer.reply && answer.enough)
+		return json_pack("{s:i, s:[]}", "status", DFW_DONE, "result");
+	return answer.reply;
 }
 
 enum dfw_status ctl_call(const struct dfw_context *context, const char *name, json_t *arguments,
 			 json_t **reply)
 {
-	if (!curl.url)
+	if (!server.url)
 		return dfw_call(context, name, arguments, reply);
 	*reply = call_server(context, name, arguments);
 	json_decref(arguments);
@@ -199,24 +194,12 @@ static const char *remote_setting(const struct invocation *call, const char *opt
 	return value && *value ? value : NULL;
 }
 
-static enum exit_status load_curl(void)
-{
-	void *library = dlopen(CURL_LIBRARY, RTLD_NOW);
-	bool whole = library;
-
-#define CURL_SYMBOL(name) whole = whole && (curl.name = dlsym(library, "curl_" #name));
-	CURL_FUNCTIONS(CURL_SYMBOL)
-	if (!whole)
-		return complain_failure("--server needs libcurl: %s", dlerror());
-	curl.handle = curl.easy_init();
-	return curl.handle ? EXIT_DONE : no_memory();
-}
-
 /* A token is never a word of the command line, which other users can see. */
 static enum exit_status set_remote_token(const struct invocation *call)
 {
 	const char *file = given_value(call, "--token-file"), *given_token = getenv("DFW_TOKEN");
 	_cleanup_free_ char *token = NULL;
+	char header[sizeof("Bearer ") + TOKEN_BYTES];
 	enum exit_status status;
 	struct stat found;
 	size_t bytes;
@@ -231,15 +214,48 @@ static enum exit_status set_remote_token(const struct invocation *call)
 	if (!token)
 		return EXIT_DONE;
 	token[strcspn(token, " \r\n")] = '\0';
-	curl.easy_setopt(curl.handle, CURLOPT_HTTPAUTH, (long)CURLAUTH_BEARER);
-	curl.easy_setopt(curl.handle, CURLOPT_XOAUTH2_BEARER, token);
+	snprintf(header, sizeof(header), "Bearer %s", token);
+	if (http_authorize(server.http, header) < 0)
+		return no_memory();
+	return EXIT_DONE;
+}
+
+static enum exit_status open_client(const struct invocation *call, const char *url)
+{
+	const char *path = strchrnul(url + strlen(SCHEME), '/');
+	const char *certificate = getenv("DFW_CERT");
+	_cleanup_free_ char *origin = strndup(url, (size_t)(path - url));
+	const struct http_config config = {
+		.urls = (const char *[]){origin},
+		.nr_urls = 1,
+		.ca_file = remote_setting(call, "--ca-file", "DFW_CA"),
+		.certificate_file = certificate && *certificate ? certificate : NULL,
+		.system_cas = true,
+		.use_proxy = true,
+		.no_reuse = true, /* a write must not run twice */
+		.stream_accept = "Accept: application/x-ndjson",
+		.connect_ms = CONNECT_MS,
+		.longest = REMOTE_LINE_BYTES,
+	};
+	int r;
+
+	if (!origin)
+		return no_memory();
+	log_set_level(LOG_CRIT); /* fail() would print */
+	r = http_open(&config, &server.http);
+	log_set_level(LOG_INFO);
+	if (r == -ELIBACC)
+		return complain_failure("--server: %s", failure_text(r));
+	if (r < 0)
+		return complain_input("--server: %s", failure_text(r));
+	server.url = url;
+	server.path = path;
 	return EXIT_DONE;
 }
 
 enum exit_status remote_begin(const struct invocation *call)
 {
 	const char *url = remote_setting(call, "--server", "DFW_SERVER");
-	const char *ca = remote_setting(call, "--ca-file", "DFW_CA"), *own = getenv("DFW_CERT");
 	enum exit_status status;
 
 	if (!url)
@@ -250,33 +266,15 @@ enum exit_status remote_begin(const struct invocation *call)
 				      call->command->name);
 	if (given(call, "--instance"))
 		return complain_input("--instance: the server at %s has only its own", url);
-	if (strncmp(url, "https://", 8) != 0)
+	if (strncmp(url, SCHEME, strlen(SCHEME)) != 0)
 		return complain_input("--server: must be like https://HOST:9443");
-	status = load_curl() ?: set_remote_token(call);
+	status = open_client(call, url);
 	if (status != EXIT_DONE)
 		return status;
-	curl.url = url;
-	if (ca) {
-		curl.easy_setopt(curl.handle, CURLOPT_CAINFO, ca);
-		curl.easy_setopt(curl.handle, CURLOPT_CAPATH, NULL);
-	}
-	if (own && *own)
-		curl.easy_setopt(curl.handle, CURLOPT_SSLCERT, own);
-	curl.easy_setopt(curl.handle, CURLOPT_CONNECTTIMEOUT, CONNECT_S);
-	curl.easy_setopt(curl.handle, CURLOPT_TCP_KEEPALIVE, 1L);
-	curl.easy_setopt(curl.handle, CURLOPT_ERRORBUFFER, curl.error);
-	curl.easy_setopt(curl.handle, CURLOPT_WRITEFUNCTION, take_remote_bytes);
-	curl.easy_setopt(curl.handle, CURLOPT_XFERINFOFUNCTION, ask_whether_enough);
-	curl.easy_setopt(curl.handle, CURLOPT_NOPROGRESS, 0L);
-	/* libcurl repeats a request that a kept connection has lost. A write must not run twice. */
-	curl.easy_setopt(curl.handle, CURLOPT_FORBID_REUSE, 1L);
-	return EXIT_DONE;
+	return set_remote_token(call);
 }
 
 void remote_end(void)
 {
-	if (!curl.handle)
-		return;
-	curl.easy_cleanup(TAKE_PTR(curl.handle));
-	curl.global_cleanup();
+	http_close(TAKE_PTR(server.http));
 }

@@ -2,7 +2,7 @@
 #ifndef SYNC_ETCD_ETCD_H
 #define SYNC_ETCD_ETCD_H
 
-#include "sync/etcd/http.h"
+#include "http_client.h"
 #include "sync/messages.h"
 
 /*

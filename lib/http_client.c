@@ -1,20 +1,22 @@
 // SPDX-License-Identifier: GPL-2.0
+/* The HTTP client of dfwctl, dfw-follow and the etcd store: a wrapper of libcurl. */
 #include <curl/curl.h>
+#include <dlfcn.h>
 #include <errno.h>
 #include <sodium.h>
 #include <string.h>
 #include <sys/epoll.h>
 
 #include "file.h"
+#include "http_client.h"
 #include "log.h"
-#include "sync/etcd/http.h"
 #include "util.h"
 
 #define CONNECT_MS     1500
 #define KEEPALIVE_S    10L
 #define CONNECTIONS    4L
 #define EVENTS_AT_ONCE 8
-#define PEM_MAX	       (256 << 10)
+#define PEM_MAX	       (1 << 20)
 
 struct pem {
 	char *bytes;
@@ -32,6 +34,8 @@ struct http {
 	char *token; /* or NULL */
 	long connect_ms;
 	size_t longest;
+	bool use_proxy, no_reuse;
+	const char *stream_accept;
 	struct http_call *calls;
 };
 
@@ -50,6 +54,55 @@ struct http_call {
 	http_done *done;
 	void *data;
 };
+
+/* ---- Loading libcurl ------------------------------------------------------------------------- */
+
+/* libcurl and its dependencies would slow down every start of dfwctl, which rarely needs them, so
+ * they are loaded on demand. The daemons are linked with libcurl, and find it loaded already. */
+#define CURL_LIBRARY "libcurl.so.4"
+#define CURL_FUNCTIONS(X)      \
+	X(easy_cleanup)        \
+	X(easy_escape)         \
+	X(easy_getinfo)        \
+	X(easy_init)           \
+	X(easy_setopt)         \
+	X(easy_strerror)       \
+	X(free)                \
+	X(global_init)         \
+	X(multi_add_handle)    \
+	X(multi_cleanup)       \
+	X(multi_info_read)     \
+	X(multi_init)          \
+	X(multi_remove_handle) \
+	X(multi_setopt)        \
+	X(multi_socket_action) \
+	X(slist_append)        \
+	X(slist_free_all)      \
+	X(url)                 \
+	X(url_cleanup)         \
+	X(url_get)             \
+	X(url_set)
+
+#define CURL_MEMBER(name) __typeof__(&curl_##name) name;
+static struct {
+	CURL_FUNCTIONS(CURL_MEMBER)
+	bool loaded;
+} curl;
+
+static int load_libcurl(void)
+{
+	void *library;
+
+	if (curl.loaded)
+		return 0;
+	library = dlopen(CURL_LIBRARY, RTLD_NOW);
+	curl.loaded = library != NULL;
+#define CURL_SYMBOL(name) curl.loaded = curl.loaded && (curl.name = dlsym(library, "curl_" #name));
+	CURL_FUNCTIONS(CURL_SYMBOL)
+	if (!curl.loaded)
+		return fail(-ELIBACC, "HTTP needs libcurl: %s", dlerror());
+	return 0;
+}
 
 /* ---- libcurl and epoll ----------------------------------------------------------------------- */
 
@@ -176,10 +229,10 @@ static void call_free(struct http_call *call)
 	if (*at)
 		*at = call->next;
 	if (call->easy) {
-		curl_multi_remove_handle(call->http->multi, call->easy);
-		curl_easy_cleanup(call->easy);
+		curl.multi_remove_handle(call->http->multi, call->easy);
+		curl.easy_cleanup(call->easy);
 	}
-	curl_slist_free_all(call->headers);
+	curl.slist_free_all(call->headers);
 	wipe(call->request);
 	free(call->url);
 	free(call->body);
@@ -192,18 +245,19 @@ static void call_end(struct http_call *call, CURLcode code)
 				     .body = call->body,
 				     .nr = call->nr,
 				     .text = call->error[0] ? call->error
-							    : curl_easy_strerror(code)};
+							    : curl.easy_strerror(code)};
 	http_done *done = call->done;
 	void *data = call->data;
 	curl_off_t sent_us = 0;
 
-	curl_easy_getinfo(call->easy, CURLINFO_RESPONSE_CODE, &result.status);
-	curl_easy_getinfo(call->easy, CURLINFO_PRETRANSFER_TIME_T, &sent_us);
+	curl.easy_getinfo(call->easy, CURLINFO_RESPONSE_CODE, &result.status);
+	curl.easy_getinfo(call->easy, CURLINFO_PRETRANSFER_TIME_T, &sent_us);
 	result.sent = sent_us > 0;
+	result.untrusted = code == CURLE_PEER_FAILED_VERIFICATION;
 	if (call->too_long)
 		result.text = "the answer is too long";
 	/* The callback may begin the next call, but must not cancel this one. */
-	curl_multi_remove_handle(call->http->multi, call->easy);
+	curl.multi_remove_handle(call->http->multi, call->easy);
 	done(data, &result);
 	call_free(call);
 }
@@ -213,12 +267,12 @@ static void calls_end(struct http *http)
 	const CURLMsg *message;
 	int left;
 
-	while ((message = curl_multi_info_read(http->multi, &left))) {
+	while ((message = curl.multi_info_read(http->multi, &left))) {
 		struct http_call *call = NULL;
 
 		if (message->msg != CURLMSG_DONE)
 			continue;
-		curl_easy_getinfo(message->easy_handle, CURLINFO_PRIVATE, &call);
+		curl.easy_getinfo(message->easy_handle, CURLINFO_PRIVATE, &call);
 		call_end(call, message->data.result);
 	}
 }
@@ -245,11 +299,11 @@ void http_serve(struct http *http, int64_t now_ms)
 			   (events[i].events & EPOLLOUT ? CURL_CSELECT_OUT : 0) |
 			   (events[i].events & (EPOLLERR | EPOLLHUP) ? CURL_CSELECT_ERR : 0);
 
-		curl_multi_socket_action(http->multi, events[i].data.fd, what, &running);
+		curl.multi_socket_action(http->multi, events[i].data.fd, what, &running);
 	}
 	if (http->timer_ms <= now_ms) {
 		http->timer_ms = INT64_MAX;
-		curl_multi_socket_action(http->multi, CURL_SOCKET_TIMEOUT, 0, &running);
+		curl.multi_socket_action(http->multi, CURL_SOCKET_TIMEOUT, 0, &running);
 	}
 	calls_end(http);
 }
@@ -265,11 +319,14 @@ static CURLcode set_tls(const struct http *http, CURL *easy)
 	CURLcode code = CURLE_OK;
 
 	if (ca.data)
-		code = curl_easy_setopt(easy, CURLOPT_CAINFO_BLOB, &ca);
+		code = curl.easy_setopt(easy, CURLOPT_CAINFO_BLOB, &ca);
+	/* Trust only that CA. A TLS backend without a CA directory refuses the option. */
+	if (ca.data)
+		curl.easy_setopt(easy, CURLOPT_CAPATH, NULL);
 	if (code == CURLE_OK && certificate.data)
-		code = curl_easy_setopt(easy, CURLOPT_SSLCERT_BLOB, &certificate);
+		code = curl.easy_setopt(easy, CURLOPT_SSLCERT_BLOB, &certificate);
 	if (code == CURLE_OK && key.data)
-		code = curl_easy_setopt(easy, CURLOPT_SSLKEY_BLOB, &key);
+		code = curl.easy_setopt(easy, CURLOPT_SSLKEY_BLOB, &key);
 	return code;
 }
 
@@ -286,6 +343,7 @@ static CURLcode set_options(struct http_call *call, long timeout_ms)
 		{CURLOPT_TCP_KEEPIDLE, KEEPALIVE_S},
 		{CURLOPT_TCP_KEEPINTVL, KEEPALIVE_S / 2},
 		{CURLOPT_HTTP_VERSION, CURL_HTTP_VERSION_1_1},
+		{CURLOPT_FORBID_REUSE, call->http->no_reuse},
 		{CURLOPT_HTTP09_ALLOWED, 0},
 		{CURLOPT_SSLVERSION, CURL_SSLVERSION_TLSv1_2},
 		{CURLOPT_POSTFIELDSIZE, (long)strlen(call->request)},
@@ -296,7 +354,7 @@ static CURLcode set_options(struct http_call *call, long timeout_ms)
 	} pointers[] = {
 		{CURLOPT_URL, call->url},
 		{CURLOPT_PROTOCOLS_STR, "http,https"},
-		{CURLOPT_PROXY, ""},
+		{CURLOPT_PROXY, call->http->use_proxy ? NULL : ""},
 		{CURLOPT_HTTPHEADER, call->headers},
 		{CURLOPT_POSTFIELDS, call->request},
 		{CURLOPT_ERRORBUFFER, call->error},
@@ -306,19 +364,19 @@ static CURLcode set_options(struct http_call *call, long timeout_ms)
 	CURLcode code = set_tls(call->http, call->easy);
 
 	for (size_t i = 0; code == CURLE_OK && i < ARRAY_SIZE(numbers); i++)
-		code = curl_easy_setopt(call->easy, numbers[i].option, numbers[i].value);
+		code = curl.easy_setopt(call->easy, numbers[i].option, numbers[i].value);
 	for (size_t i = 0; code == CURLE_OK && i < ARRAY_SIZE(pointers); i++)
-		code = curl_easy_setopt(call->easy, pointers[i].option, pointers[i].value);
+		code = curl.easy_setopt(call->easy, pointers[i].option, pointers[i].value);
 	if (code == CURLE_OK)
-		code = curl_easy_setopt(call->easy, CURLOPT_WRITEFUNCTION, on_bytes);
+		code = curl.easy_setopt(call->easy, CURLOPT_WRITEFUNCTION, on_bytes);
 	if (code == CURLE_OK && call->gets)
-		code = curl_easy_setopt(call->easy, CURLOPT_HTTPGET, 1L);
+		code = curl.easy_setopt(call->easy, CURLOPT_HTTPGET, 1L);
 	return code;
 }
 
 static bool add_header(struct http_call *call, const char *line)
 {
-	struct curl_slist *longer = curl_slist_append(call->headers, line);
+	struct curl_slist *longer = curl.slist_append(call->headers, line);
 
 	if (longer)
 		call->headers = longer;
@@ -331,7 +389,7 @@ static int prepare_call(struct http_call *call, size_t endpoint, const char *pat
 	char *line = NULL;
 	bool ok;
 
-	call->easy = curl_easy_init();
+	call->easy = curl.easy_init();
 	if (!call->request || !call->easy ||
 	    asprintf(&call->url, "%s%s", http->urls[endpoint], path) < 0)
 		return -ENOMEM;
@@ -341,10 +399,12 @@ static int prepare_call(struct http_call *call, size_t endpoint, const char *pat
 	ok = add_header(call, "Content-Type: application/json") && add_header(call, "Expect:") &&
 	     (!line || add_header(call, line));
 	wipe(line);
+	if (ok && call->line && http->stream_accept)
+		ok = add_header(call, http->stream_accept);
 	if (!ok)
 		return -ENOMEM;
 	if (set_options(call, timeout_ms) != CURLE_OK ||
-	    curl_multi_add_handle(http->multi, call->easy) != CURLM_OK)
+	    curl.multi_add_handle(http->multi, call->easy) != CURLM_OK)
 		return -EINVAL;
 	return 0;
 }
@@ -427,38 +487,55 @@ int http_authorize(struct http *http, const char *token)
 
 static bool url_part(CURLU *url, CURLUPart part, char **text)
 {
-	return curl_url_get(url, part, text, 0) == CURLUE_OK;
+	return curl.url_get(url, part, text, 0) == CURLUE_OK;
 }
 
 const char *http_url_error(const char *url)
 {
 	static const CURLUPart foreign[] = {CURLUPART_USER, CURLUPART_PASSWORD, CURLUPART_QUERY,
 					    CURLUPART_FRAGMENT};
-	CURLU *parsed = curl_url();
+	CURLU *parsed;
 	const char *error = NULL;
 	char *text;
 
+	if (load_libcurl() < 0)
+		return "libcurl is not installed";
+	parsed = curl.url();
 	if (!parsed)
 		return "no memory";
-	if (curl_url_set(parsed, CURLUPART_URL, url, CURLU_DISALLOW_USER) != CURLUE_OK)
+	if (curl.url_set(parsed, CURLUPART_URL, url, CURLU_DISALLOW_USER) != CURLUE_OK)
 		error = "no URL like http://HOST:PORT";
 	if (!error && url_part(parsed, CURLUPART_SCHEME, &text)) {
 		if (strcmp(text, "http") != 0 && strcmp(text, "https") != 0)
 			error = "neither http nor https";
-		curl_free(text);
+		curl.free(text);
 	}
 	if (!error && url_part(parsed, CURLUPART_PATH, &text)) {
 		if (strcmp(text, "/") != 0)
 			error = "has a path";
-		curl_free(text);
+		curl.free(text);
 	}
 	for (size_t i = 0; !error && i < ARRAY_SIZE(foreign); i++)
 		if (url_part(parsed, foreign[i], &text)) {
 			error = "has more than scheme, host and port";
-			curl_free(text);
+			curl.free(text);
 		}
-	curl_url_cleanup(parsed);
+	curl.url_cleanup(parsed);
 	return error;
+}
+
+char *http_escape(const char *text)
+{
+	char *escaped, *copy;
+
+	if (load_libcurl() < 0)
+		return NULL;
+	escaped = curl.easy_escape(NULL, text, 0);
+	if (!escaped)
+		return NULL;
+	copy = strdup(escaped);
+	curl.free(escaped);
+	return copy;
 }
 
 static int add_url(struct http *http, const char *url, bool have_ca)
@@ -467,10 +544,10 @@ static int add_url(struct http *http, const char *url, bool have_ca)
 	size_t nr = strlen(url);
 
 	if (error) {
-		return fail(-EINVAL, "etcd endpoint \"%s\": %s", url, error);
+		return fail(-EINVAL, "endpoint \"%s\": %s", url, error);
 	}
 	if (!strncasecmp(url, "https:", 6) && !have_ca) {
-		return fail(-EINVAL, "etcd endpoint \"%s\": https needs the file of a CA", url);
+		return fail(-EINVAL, "endpoint \"%s\": https needs the file of a CA", url);
 	}
 	http->urls[http->nr_urls] = strndup(url, url[nr - 1] == '/' ? nr - 1 : nr);
 	if (!http->urls[http->nr_urls])
@@ -491,45 +568,50 @@ static int open_multi(struct http *http)
 	http->epoll = epoll_create1(EPOLL_CLOEXEC);
 	if (http->epoll < 0)
 		return -errno;
-	if (curl_global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK)
+	if (curl.global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK)
 		return -EIO;
-	http->multi = curl_multi_init();
+	http->multi = curl.multi_init();
 	if (!http->multi ||
-	    curl_multi_setopt(http->multi, CURLMOPT_SOCKETFUNCTION, on_socket) != CURLM_OK ||
-	    curl_multi_setopt(http->multi, CURLMOPT_SOCKETDATA, http) != CURLM_OK ||
-	    curl_multi_setopt(http->multi, CURLMOPT_TIMERFUNCTION, on_timer) != CURLM_OK ||
-	    curl_multi_setopt(http->multi, CURLMOPT_TIMERDATA, http) != CURLM_OK ||
-	    curl_multi_setopt(http->multi, CURLMOPT_MAXCONNECTS, CONNECTIONS) != CURLM_OK)
+	    curl.multi_setopt(http->multi, CURLMOPT_SOCKETFUNCTION, on_socket) != CURLM_OK ||
+	    curl.multi_setopt(http->multi, CURLMOPT_SOCKETDATA, http) != CURLM_OK ||
+	    curl.multi_setopt(http->multi, CURLMOPT_TIMERFUNCTION, on_timer) != CURLM_OK ||
+	    curl.multi_setopt(http->multi, CURLMOPT_TIMERDATA, http) != CURLM_OK ||
+	    curl.multi_setopt(http->multi, CURLMOPT_MAXCONNECTS, CONNECTIONS) != CURLM_OK)
 		return -ENOMEM;
 	return 0;
 }
 
 int http_open(const struct http_config *config, struct http **out)
 {
-	struct http *http = calloc(1, sizeof(*http));
-	int r;
+	struct http *http;
+	int r = load_libcurl();
 
+	if (r < 0)
+		return r;
+	http = calloc(1, sizeof(*http));
 	if (!http)
 		return -ENOMEM;
 	http->epoll = -1;
 	http->timer_ms = INT64_MAX;
 	http->connect_ms = config->connect_ms ?: CONNECT_MS;
 	http->longest = config->longest;
+	http->use_proxy = config->use_proxy;
+	http->no_reuse = config->no_reuse;
+	http->stream_accept = config->stream_accept;
 	r = open_multi(http);
 	if (r < 0)
-		log_errno(r, "cannot speak HTTP");
+		fail_errno(r, "cannot speak HTTP");
 	if (r == 0)
 		r = read_pem(config->ca_file, &http->ca);
 	if (r == 0)
 		r = read_pem(config->certificate_file, &http->certificate);
 	if (r == 0)
 		r = read_pem(config->key_file, &http->key);
-	if (r == 0 && (!config->nr_urls || config->nr_urls > HTTP_URLS_MAX)) {
-		log_error("etcd has 1 to %d endpoints, not %zu", HTTP_URLS_MAX, config->nr_urls);
-		r = -EINVAL;
-	}
+	if (r == 0 && (!config->nr_urls || config->nr_urls > HTTP_URLS_MAX))
+		r = fail(-EINVAL, "1 to %d endpoints are needed, not %zu", HTTP_URLS_MAX,
+			 config->nr_urls);
 	for (size_t i = 0; r == 0 && i < config->nr_urls; i++)
-		r = add_url(http, config->urls[i], config->ca_file);
+		r = add_url(http, config->urls[i], config->ca_file || config->system_cas);
 	if (r < 0)
 		http_close(http);
 	else
@@ -550,7 +632,7 @@ void http_close(struct http *http)
 		return;
 	while (http->calls)
 		call_free(http->calls);
-	curl_multi_cleanup(http->multi);
+	curl.multi_cleanup(http->multi);
 	cleanup_close(&http->epoll);
 	for (size_t i = 0; i < http->nr_urls; i++)
 		free(http->urls[i]);

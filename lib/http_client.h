@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0 */
-#ifndef SYNC_ETCD_HTTP_H
-#define SYNC_ETCD_HTTP_H
+#ifndef DFW_HTTP_CLIENT_H
+#define DFW_HTTP_CLIENT_H
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -19,12 +19,17 @@
 struct http_config {
 	const char *const *urls; /* http://HOST:PORT or https://HOST:PORT, no path */
 	size_t nr_urls;
-	/* For https, which needs at least the CA's file. NULL: none. */
+	/* For https, which needs `ca_file` or `system_cas`. NULL: none. */
 	const char *ca_file;
 	const char *certificate_file;
-	const char *key_file;
-	long connect_ms; /* to connect, with TLS; 0: as suits a choice of endpoints */
-	size_t longest;	 /* bytes in an answer or a line; 0: the limits above */
+	const char *key_file; /* NULL: the key is in the certificate's file */
+	bool system_cas;      /* without `ca_file`, trust the CAs of this machine */
+	bool use_proxy;	      /* obey https_proxy and its like in the environment */
+	/* libcurl repeats a request that a kept connection has lost. This prevents that. */
+	bool no_reuse;
+	const char *stream_accept; /* a stream's "Accept: ..." header, not copied; NULL: none */
+	long connect_ms;	   /* to connect, with TLS; 0: as suits a choice of endpoints */
+	size_t longest;		   /* bytes in an answer or a line; 0: the limits above */
 };
 
 struct http;
@@ -35,7 +40,8 @@ struct http_result {
 	 * broke, or the answer was cut short. -ETIMEDOUT. -EMSGSIZE: the answer is too long.
 	 * -EPROTO: not HTTP, or TLS failed. */
 	int error;
-	bool sent; /* the other end may have acted on it */
+	bool sent;	/* the other end may have acted on it */
+	bool untrusted; /* the server's certificate could not be verified */
 	long status;
 	const char *body;
 	size_t nr;
@@ -49,8 +55,10 @@ typedef void http_line(void *data, const char *line, size_t nr);
 
 /* Returns why an endpoint's URL is invalid, or NULL. */
 const char *http_url_error(const char *url);
+/* Returns the malloc'd percent-encoding of a text (RFC 3986, 2.1). NULL: no memory or libcurl. */
+char *http_escape(const char *text);
 
-/* Errors are logged. */
+/* Returns 0, or fail() if libcurl or a file is missing, or an endpoint is invalid. */
 int http_open(const struct http_config *config, struct http **http);
 void http_close(struct http *http);
 
