@@ -5,6 +5,7 @@
 #include <string.h>
 #include <sys/signalfd.h>
 
+#include "api/model/state_format.h"
 #include "api/control/control.h"
 #include "api/control/request.h"
 #include "daemon.h"
@@ -315,7 +316,9 @@ int daemon_start(struct dfwd *d)
 	r = directory_make(d->instance.state_dir, 0711);
 	if (r < 0)
 		return fail_errno(r, "%s", d->instance.state_dir);
-	r = start_kernel(d);
+	r = state_format_claim(d->instance.state_dir);
+	if (r == 0)
+		r = start_kernel(d);
 	if (r == 0)
 		r = start_vports(d);
 	if (r == 0)

@@ -136,20 +136,20 @@ bool tlv_next(struct reader *reader, uint16_t *type, struct reader *value)
 void packet_begin(struct writer *writer, void *bytes, size_t nr)
 {
 	writer_init(writer, bytes, nr);
-	put_u8(writer, WIRE_VERSION);
-	put_u8(writer, WIRE_OLDEST);
+	put_u8(writer, 0);
+	put_u8(writer, PROTOCOL_VERSION);
 }
 
 int packet_open(struct reader *reader, const void *bytes, size_t nr)
 {
-	uint8_t version, oldest;
+	uint8_t reserved, version;
 
 	reader_init(reader, bytes, nr);
+	get_u8(reader, &reserved);
 	get_u8(reader, &version);
-	get_u8(reader, &oldest);
 	if (reader->bad)
 		return -EBADMSG;
-	if (oldest > WIRE_VERSION)
+	if (version != PROTOCOL_VERSION)
 		return -EPROTO;
 	return 0;
 }

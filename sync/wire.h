@@ -13,8 +13,10 @@
  * `bad` and gives zeros. So a codec is a plain list of fields, and one check at its end is enough.
  */
 
-#define WIRE_VERSION	1
-#define WIRE_OLDEST	1 /* oldest version that can read our packets */
+/* The version of all that hosts exchange: packets, certificates and the records in etcd. Any other
+ * version is refused. The releases before 0.4.0 have version 1. */
+#define PROTOCOL_VERSION 2
+
 #define WIRE_DATAGRAM	1200
 #define WIRE_FRAME	60000
 #define WIRE_TEXT_LEN	64 /* with the NUL */
@@ -125,7 +127,8 @@ bool tlv_end(struct writer *writer, uint8_t *begin);
 /* Returns false at the end of the bytes, and also when the rest is malformed (then reader->bad). */
 bool tlv_next(struct reader *reader, uint16_t *type, struct reader *value);
 
-/* The header of a packet. packet_open: 0; -EBADMSG: cut short; -EPROTO: needs a newer reader. */
+/* The header of a packet is a reserved byte and PROTOCOL_VERSION. packet_open() returns 0, -EBADMSG
+ * if it is cut short, or -EPROTO for another version. */
 void packet_begin(struct writer *writer, void *bytes, size_t nr);
 int packet_open(struct reader *reader, const void *bytes, size_t nr);
 

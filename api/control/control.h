@@ -25,6 +25,7 @@
  *   /var/lib/dfw/INSTANCE/        0711 vports.json, remote-vports.json, remote-vports.journal,
  *                                 uplinks.json (0600), policy/ (0700), cluster/ and sync/ (0700,
  *                                 dfwsyncd's)
+ *   format-N                      empty; see api/model/state_format.h
  *   policy/GENERATION.json        {"generation","applied_at","cause","main",
  *                                 "files":[{"name","text"}],"object","who","comment","confirm",
  *                                 "started"}

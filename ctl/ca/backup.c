@@ -20,6 +20,7 @@
 #include "api/model/group_members.h"
 #include "api/model/recovery_files.h"
 #include "api/model/remote_file.h"
+#include "api/model/state_format.h"
 #include "api/model/tokens.h"
 #include "api/model/vport.h"
 #include "api/ops/instance.h"
@@ -142,11 +143,16 @@ static int vet_unpacked(const char *path, const struct stat *entry, int kind, st
 static const char *state_fault(const char *state, bool ca_only)
 {
 	_cleanup_identity_ struct identity *identity = NULL;
+	const int format = state_format_of(state);
 	char path[PATH_MAX];
 
 	if (!has_entry(state, "vports.json") && !has_entry(state, "policy") &&
 	    !has_entry(state, "cluster"))
 		return "it has no state of dfw";
+	if (format == STATE_FORMAT_UNMARKED)
+		return "it is of a release before 0.4.0, and only that release can restore it";
+	if (format != STATE_FORMAT)
+		return "it has another state format, and needs the release that made it";
 	if (ca_only && !has_entry(state, "ca/ca.key"))
 		return "it has no CA";
 	if (has_entry(state, CONTROL_CLUSTER_FILE) &&
@@ -630,6 +636,7 @@ static enum exit_status run_restore(const struct invocation *call)
 	char folder[] = CONTROL_STATE_DIR "/.restore.XXXXXX", state[PATH_MAX];
 	const bool afterwards = given(call, "--report") || given(call, "--force");
 	enum exit_status status;
+	int r;
 
 	if (afterwards && !given_argument(call) && !given(call, "--ca"))
 		return await_recovery(call);
@@ -644,6 +651,12 @@ static enum exit_status run_restore(const struct invocation *call)
 			 "enforcing meanwhile");
 		return EXIT_FAILED;
 	}
+	/* Parts of the present state stay, so the formats must agree. */
+	log_set_level(LOG_CRIT); /* fail() would print */
+	r = state_format_check(state_path(call->instance, NULL, state));
+	log_set_level(LOG_INFO);
+	if (r == -EPROTO)
+		return complain_failure("%s", failure_text(r));
 	if ((mkdir(CONTROL_STATE_DIR, 0755) < 0 && errno != EEXIST) || !mkdtemp(folder))
 		return failed_at(CONTROL_STATE_DIR, -errno);
 	status = unpack(call, folder, path_in(folder, "state", state));

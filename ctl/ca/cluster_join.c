@@ -77,6 +77,10 @@ static enum exit_status read_invitation(const char *file, struct invitation *inv
 		return status;
 	if (r == -ENOMEM)
 		return no_memory();
+	if (r == -EPROTO)
+		return complain_input("%s: is the invitation of a release with another protocol "
+				      "version: install the same release on all hosts",
+				      file);
 	if (r < 0) {
 		complain("%s: is not an invitation of `cluster invite`%s", file,
 			 r == -EKEYREJECTED ? ": it was changed, or is for a revoked host" : "");

@@ -70,8 +70,8 @@
 #ifndef DFW_LAYOUT_VERSION /* the upgrade test builds a later version */
 #define DFW_LAYOUT_VERSION 18
 #endif
-/* The oldest layout that stores flows as this one does. */
-#define DFW_FLOWS_SINCE 12
+/* The oldest layout whose flows this build takes over. dfwd refuses pins with another number. */
+#define DFW_FLOWS_SINCE 18
 
 #define DFW_MAX_VPORTS	 10000
 #define DFW_NEAR_SLOTS	 65536

@@ -323,7 +323,7 @@ struct vport *previous_find_device(const struct previous *previous, uint32_t ifi
 
 /* ---- Flows ----------------------------------------------------------------------------------- */
 
-_Static_assert(DFW_FLOWS_SINCE == 12, "the flows of released layouts need a reader of their own");
+_Static_assert(DFW_FLOWS_SINCE == 18, "the flows of released layouts need a reader of their own");
 
 int previous_flows(const struct previous *previous, const struct vport *vport, bool half_open,
 		   int (*each)(const struct dfw_flow_entry *entry, void *data), void *data)

@@ -123,7 +123,7 @@ garbage() { floods bytes 0 && floods bytes 1 && floods lengths 0 && floods lengt
 it "garbage, and messages said to be longer than any" flooded "" garbage
 shapes() { floods messages 0 && floods messages 1; }
 it "messages of every shape: dropped and counted by name" flooded \
-    "truncated oversized unknown_type wrong_cluster" shapes
+    "truncated oversized unknown_type other_protocol wrong_cluster" shapes
 looked_at() {
     "$HANDSHAKES" "${HOST_STATE[b]}/cluster" 2000 >"$TMP/handshakes" &&
         floods handshakes 0 "$TMP/handshakes"

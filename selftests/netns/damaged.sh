@@ -129,6 +129,40 @@ for file in vports.json dfwd.conf; do
     it "$file at a restart: dfwd remembers the vports' devices, and blocks only new ones" \
         restarted $file
 done
+
+# The releases before 0.4.0 differ from this one by the mark in their state, and by the layout that
+# their pins name.
+old_state() {
+    reboot && rm "$STATE"/format-* && start_fails "before 0.4.0" "all others are blocked" &&
+        are_shut 1 3 && come_shut 1 3 && is_open 2 &&
+        refuses 1 "before 0.4.0" in_host timeout 60 "$BUILD/dfwsyncd" -i "$ID" &&
+        diff -r -x 'format-*' "$TMP/good" "$STATE" && not compgen -G "$STATE/format-*"
+}
+it "both daemons refuse the state of a release before 0.4.0, and leave it as it is" old_state
+old_backup() {
+    ctl backup "$TMP/old.tar" >/dev/null && reboot &&
+        refuses 2 "no usable backup.*before 0.4.0" ctl restore "$TMP/old.tar" &&
+        ctl backup "$TMP/new.tar" >/dev/null && rm "$STATE"/format-* &&
+        refuses 1 "before 0.4.0" ctl restore "$TMP/new.tar"
+}
+it "its backup is not restored, and no backup is mixed into it" old_backup
+later_state() {
+    reboot && mv "$STATE"/format-* "$STATE/format-99" &&
+        start_fails "state format 99" "all others are blocked" && are_shut 1 3
+}
+it "the state of a later format is refused, too" later_state
+old_pins() {
+    local layout
+    reboot && dfwd_start -c "$CONFIG" && dfwd_end TERM || return 1
+    # The members `version` and `flows` of struct dfw_layout.
+    read -r -a layout < <(bpftool -j map lookup pinned "$PINS/layout" key 0 0 0 0 |
+        jq -r '.value | .[0] = "17" | .[52] = "12" | join(" ")')
+    bpftool map update pinned "$PINS/layout" key 0 0 0 0 value "${layout[@]}" &&
+        refuses 1 "layout version 17.*--detach" \
+            nsenter --net="/run/netns/$HOST" timeout 60 "$DFWD" -i "$ID" -c "$CONFIG" &&
+        works && come_shut 1 3
+}
+it "the pins of a release before 0.4.0 are refused and go on; new devices are blocked" old_pins
 it "dfwd --detach opens them, and later ones" eval 'detach && is_open 1 && replug 1 && is_open 1'
 
 # A FIFO in place of a file holds dfwd in open(2) for as long as the test wants.

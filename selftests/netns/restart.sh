@@ -65,7 +65,7 @@ upgrade() {
     # A build records its version in the pins. Pins of an older build are upgraded at start.
     # shellcheck disable=SC2046
     bpftool map update pinned "$PINS/layout" key hex 00 00 00 00 value hex $(layout_version) 00 00 \
-        00 00 00 00 00 30 2e 30 2e 30 $(printf '00 %.0s' {1..39}) 0c $(printf '00 %.0s' {1..11}) \
+        00 00 00 00 00 30 2e 30 2e 30 $(printf '00 %.0s' {1..39}) 12 $(printf '00 %.0s' {1..11}) \
         2>"$TMP/bpftool" ||
         because "cannot mark the pins as build 0.0.0: $(cat "$TMP/bpftool")" || return 1
     dfwd_start || return 1

@@ -535,7 +535,7 @@ static void reading(void)
 	{
 		open_both(&server, &host);
 		nr = record_of(&five, 3, bytes);
-		bytes[0] = bytes[1] = 2;
+		bytes[1] = PROTOCOL_VERSION + 1;
 		server.range = range_of(9, pair_of(PREFIX "manifest", 8, bytes, nr));
 		UNTIL(30000, &server, &host, etcd_counters(host.etcd)->too_new);
 		CHECK(!host.learned && !host.empty);

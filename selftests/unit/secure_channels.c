@@ -275,13 +275,24 @@ static void test_changes(void)
 		CHECK(B->datagrams == 1);
 		world_end();
 	}
+	TEST("a handshake of another protocol version is refused under that name")
+	{
+		uint8_t packet[HANDSHAKE_MAX] = {SECURE_HANDSHAKE, PROTOCOL_VERSION - 1};
+
+		world_begin(23, 2);
+		channels_receive(B->channels, world.now, packet, sizeof(packet));
+		CHECK(COUNTER(2, other_protocol) == 1);
+		meet(1, 2);
+		CHECK(COUNTER(2, other_protocol) == 1);
+		world_end();
+	}
 	TEST("oversized messages are dropped unread")
 	{
 		static uint8_t large[CHANNEL_FRAME_MAX + 1];
 
 		world_begin(23, 2);
 		large[0] = SECURE_DATAGRAM;
-		large[1] = SESSION_VERSION;
+		large[1] = PROTOCOL_VERSION;
 		channels_receive(B->channels, world.now, large, CHANNEL_PACKET_MAX + 1);
 		channels_receive_frame(B->channels, world.now, large, sizeof(large));
 		CHECK(COUNTER(2, oversized) == 2);
@@ -1056,7 +1067,7 @@ static void test_floods(void)
 {
 	TEST("a stranger costs one MAC a message")
 	{
-		uint8_t packet[HANDSHAKE_MAX] = {SECURE_HANDSHAKE, SESSION_VERSION};
+		uint8_t packet[HANDSHAKE_MAX] = {SECURE_HANDSHAKE, PROTOCOL_VERSION};
 		double begin;
 
 		world_begin(80, 2);

@@ -106,14 +106,14 @@ static void newer_messages(void)
 
 static void newer_packets(void)
 {
-	TEST("a packet that needs a newer reader is told from a broken one")
+	TEST("a packet of another protocol version is told from a broken one")
 	{
 		struct reader reader;
 
-		CHECK(packet_open(&reader, (uint8_t[]){WIRE_VERSION + 1, WIRE_VERSION}, 2) == 0);
-		CHECK(packet_open(&reader, (uint8_t[]){WIRE_VERSION + 1, WIRE_VERSION + 1}, 2) ==
-		      -EPROTO);
-		CHECK(packet_open(&reader, (uint8_t[]){WIRE_VERSION}, 1) == -EBADMSG);
+		CHECK(packet_open(&reader, (uint8_t[]){0, PROTOCOL_VERSION}, 2) == 0);
+		CHECK(packet_open(&reader, (uint8_t[]){0, PROTOCOL_VERSION + 1}, 2) == -EPROTO);
+		CHECK(packet_open(&reader, (uint8_t[]){1, 1}, 2) == -EPROTO); /* before 0.4.0 */
+		CHECK(packet_open(&reader, (uint8_t[]){0}, 1) == -EBADMSG);
 	}
 }
 

@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "api/model/state_format.h"
 #include "api/control/control.h"
 #include <sodium.h>
 
@@ -82,7 +83,9 @@ int disk_make(struct syncd *d)
 
 	if (r < 0)
 		return fail_errno(r, "%s", d->state_dir);
-	r = open_way(CONTROL_STATE_DIR);
+	r = state_format_claim(d->state_dir);
+	if (r == 0)
+		r = open_way(CONTROL_STATE_DIR);
 	if (r == 0)
 		r = make_disk_folder(d, "cluster");
 	if (r == 0)

@@ -25,6 +25,7 @@
 
 #include <util.h>
 
+#include "log.h"
 #include "sync/daemon/xport.h"
 #include "sync/secure/address.h"
 
@@ -110,6 +111,7 @@ struct xport {
 	int64_t eager_ms; /* until then, look every LOOK_MS */
 	int64_t sweep_ms;
 	int64_t now;
+	bool warned_of_protocol;
 };
 
 /* ---- Addresses ------------------------------------------------------------------------------- */
@@ -375,6 +377,17 @@ static void way_learn(struct xport *xport, struct peer_route *way, const struct 
 	way_use(xport, way, key);
 }
 
+/* Such a hello is not authenticated, and is repeated, so only the first one is logged. */
+static void warn_of_protocol(struct xport *xport, uint8_t version)
+{
+	if (xport->warned_of_protocol)
+		return;
+	xport->warned_of_protocol = true;
+	log_warning("a host that speaks protocol %u is refused, since this release speaks protocol "
+		    "%d: install the same release on all hosts",
+		    version, PROTOCOL_VERSION);
+}
+
 static void on_peer_hello(struct xport *xport, const struct pipe_key *key, uint8_t *packet,
 			  size_t nr)
 {
@@ -398,7 +411,8 @@ static void on_peer_hello(struct xport *xport, const struct pipe_key *key, uint8
 		counters->wrong_cluster++;
 		return;
 	case EPROTO:
-		counters->unknown_type++;
+		counters->other_protocol++;
+		warn_of_protocol(xport, packet[1]);
 		return;
 	default:
 		counters->forged++;

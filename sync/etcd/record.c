@@ -3,9 +3,6 @@
 
 #include "sync/etcd/record.h"
 
-#define RECORD_VERSION 1
-#define RECORD_OLDEST  1 /* oldest version that can read our records */
-
 /* Keeps a signature made for another purpose from being valid for a record. */
 static const char purpose[] = "dfw policy manifest";
 
@@ -20,9 +17,7 @@ int record_begin(const struct manifest *manifest, uint32_t writer, uint8_t bytes
 	r = manifest_encode(manifest, value, &value_nr);
 	if (r < 0)
 		return r;
-	writer_init(&record, bytes, RECORD_MAX);
-	put_u8(&record, RECORD_VERSION);
-	put_u8(&record, RECORD_OLDEST);
+	packet_begin(&record, bytes, RECORD_MAX);
 	put_u32(&record, writer);
 	put_slice(&record, (struct slice){value, value_nr});
 	*nr = (uint16_t)writer_used(&record);
@@ -44,18 +39,17 @@ int record_end(struct slice signature, uint8_t bytes[RECORD_MAX], uint16_t *nr)
 int record_parse(struct slice bytes, struct record *record)
 {
 	struct reader reader;
-	uint8_t version, oldest;
 	struct slice manifest;
+	int r;
 
-	if (bytes.nr > RECORD_MAX)
+	/* The reserved byte tells a later version's record from junk, which is replaced. */
+	if (bytes.nr > RECORD_MAX || !bytes.nr || bytes.bytes[0] != 0)
 		return -EBADMSG;
-	reader_init(&reader, bytes.bytes, bytes.nr);
-	get_u8(&reader, &version);
-	get_u8(&reader, &oldest);
-	if (reader.bad || !version || oldest > version)
+	r = packet_open(&reader, bytes.bytes, bytes.nr);
+	if (r == -EPROTO && bytes.bytes[1] < PROTOCOL_VERSION)
 		return -EBADMSG;
-	if (oldest > RECORD_VERSION)
-		return -EPROTO;
+	if (r < 0)
+		return r;
 	get_u32(&reader, &record->writer);
 	get_slice(&reader, &manifest);
 	record->body = (struct slice){bytes.bytes, (uint16_t)(reader.at - bytes.bytes)};

@@ -5,7 +5,7 @@
 #include "sync/messages.h"
 
 /*
- * A manifest as it is stored: `version, oldest reader`, writer, manifest, and the writer's opaque
+ * A manifest as it is stored: a packet's header, writer, manifest, and the writer's opaque
  * signature. The signature covers the prefix of the cluster's keys and all bytes before the
  * signature. So another cluster's record is invalid here.
  */

@@ -1621,7 +1621,7 @@ static void receive_gated(struct channels *channels, uint8_t *packet, size_t nr)
 		channels->counters.truncated++;
 		break;
 	case EPROTO:
-		channels->counters.unknown_type++;
+		channels->counters.other_protocol++;
 		break;
 	case EXDEV:
 		channels->counters.wrong_cluster++;
@@ -1642,8 +1642,8 @@ static uint8_t type_of(struct channels *channels, const uint8_t *packet, size_t 
 		channels->counters.oversized++;
 		return 0;
 	}
-	if (packet[1] != SESSION_VERSION) {
-		channels->counters.unknown_type++;
+	if (packet[1] != PROTOCOL_VERSION) {
+		channels->counters.other_protocol++;
 		return 0;
 	}
 	return packet[0];

@@ -31,7 +31,8 @@ struct channels;
 	X(sessions, "sessions made, including those that replace old keys")                    \
 	X(truncated, "messages too short for their type, dropped")                             \
 	X(oversized, "messages above the size limit, dropped")                                 \
-	X(unknown_type, "messages of unknown types or versions, dropped")                      \
+	X(unknown_type, "messages of unknown types, dropped")                                  \
+	X(other_protocol, "messages of a release with another protocol version, dropped")      \
 	X(wrong_cluster, "messages of another cluster, dropped")                               \
 	X(forged, "messages whose seal is wrong, dropped")                                     \
 	X(malformed, "authentic messages that cannot be decoded, dropped")                     \

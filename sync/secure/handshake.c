@@ -44,7 +44,7 @@ size_t gate_seal(const struct gate *gate, enum secure_type type, const struct ra
 
 	writer_init(&head, packet, GATE_HEAD);
 	put_u8(&head, (uint8_t)type);
-	put_u8(&head, SESSION_VERSION);
+	put_u8(&head, PROTOCOL_VERSION);
 	put_u16(&head, gate->tag);
 	random->fill(random->data, nonce, NONCE_BYTES);
 	crypto_aead_xchacha20poly1305_ietf_encrypt(plain, NULL, plain, nr, packet, GATE_HEAD, NULL,
@@ -66,7 +66,7 @@ int gate_open(const struct gate *gate, uint8_t *packet, size_t nr, struct reader
 	get_u8(&head, &type);
 	get_u8(&head, &version);
 	get_u16(&head, &tag);
-	if (version != SESSION_VERSION)
+	if (version != PROTOCOL_VERSION)
 		return -EPROTO;
 	if (tag != gate->tag)
 		return -EXDEV;

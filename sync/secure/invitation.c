@@ -158,7 +158,11 @@ static int read_certificate(struct invitation *invitation, const json_t *body)
 	uint8_t bytes[CERTIFICATE_MAX];
 	ssize_t nr = json_bytes(body, "certificate", bytes, sizeof(bytes));
 
-	return nr < 0 ? -EBADMSG : certificate_open(&invitation->certificate, bytes, (size_t)nr);
+	if (nr < 0)
+		return -EBADMSG;
+	if (packet_open(&(struct reader){}, bytes, (size_t)nr) == -EPROTO)
+		return -EPROTO;
+	return certificate_open(&invitation->certificate, bytes, (size_t)nr);
 }
 
 static int read_trust_bundle(struct invitation *invitation, const json_t *body)

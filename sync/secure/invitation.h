@@ -44,7 +44,8 @@ int request_write(const char *name, const struct secret_key *secret, char **text
 int request_read(struct request *request, const char *text, size_t nr);
 
 int invitation_write(const struct invitation *invitation, char **text);
-/* -EBADMSG: no invitation; -EKEYREJECTED: parts of it do not belong together. */
+/* -EBADMSG: no invitation; -EKEYREJECTED: parts of it do not belong together; -EPROTO: it is of
+ * another protocol version. */
 int invitation_read(struct invitation *invitation, const char *text, size_t nr);
 void invitation_free(struct invitation *invitation); /* wipes the key */
 

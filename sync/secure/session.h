@@ -14,10 +14,9 @@
  *	u64 counter, sealed bytes
  */
 
-#define SESSION_HEAD	16
-#define SESSION_MAC	16
-#define SESSION_VERSION 1
-#define REPLAY_WORDS	16 /* a window of 1,024 datagrams */
+#define SESSION_HEAD 16
+#define SESSION_MAC  16
+#define REPLAY_WORDS 16 /* a window of 1,024 datagrams */
 
 /* Types of messages on both planes. Never renumber. */
 enum secure_type {

@@ -1,0 +1,100 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * Keeps the programs from misreading the state directory of another release. The format is the name
+ * of an empty file, such as "format-2": it has no content that a crash or a full disk could damage.
+ */
+#include <dirent.h>
+#include <errno.h>
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "file.h"
+#include "log.h"
+#include "state_format.h"
+#include "util.h"
+
+#define MARK_PREFIX "format-"
+
+/* Whether the directory has a file or a subdirectory of this name. */
+static bool has_entry(const char *directory, const char *name)
+{
+	char path[PATH_MAX];
+
+	snprintf(path, sizeof(path), "%s/%s", directory, name);
+	return access(path, F_OK) == 0;
+}
+
+/* Returns the format that a file's name stands for, or 0. */
+static int format_of_name(const char *name)
+{
+	char *end;
+	long format;
+
+	if (strncmp(name, MARK_PREFIX, strlen(MARK_PREFIX)) != 0)
+		return 0;
+	format = strtol(name + strlen(MARK_PREFIX), &end, 10);
+	if (*end || format < 0 || format > INT_MAX)
+		return 0;
+	return (int)format;
+}
+
+int state_format_of(const char *directory)
+{
+	/* Each daemon of every release makes one of these. They are looked for before the mark,
+	 * because the other daemon may be making the mark and its own directory right now. */
+	const bool used = has_entry(directory, "policy") || has_entry(directory, "sync");
+	DIR *entries = opendir(directory);
+	int highest = 0;
+
+	if (!entries)
+		return errno == ENOENT ? STATE_FORMAT : -errno;
+	for (const struct dirent *entry; (entry = readdir(entries));) {
+		const int format = format_of_name(entry->d_name);
+
+		if (format > highest)
+			highest = format;
+	}
+	closedir(entries);
+	if (highest)
+		return highest;
+	return used ? STATE_FORMAT_UNMARKED : STATE_FORMAT;
+}
+
+int state_format_check(const char *directory)
+{
+	const int format = state_format_of(directory);
+
+	if (format < 0)
+		return fail_errno(format, "%s", directory);
+	if (format == STATE_FORMAT)
+		return 0;
+	if (format == STATE_FORMAT_UNMARKED)
+		return fail(-EPROTO,
+			    "%s lacks the file " MARK_PREFIX "%d, so it is the state of a release "
+			    "before 0.4.0, which this one cannot read. Go back to that release; or "
+			    "stop the VMs, run `dfwd --detach`, move the directory aside, and "
+			    "apply the policy and the vports again",
+			    directory, STATE_FORMAT);
+	return fail(-EPROTO,
+		    "%s has state format %d, and this release reads only format %d: install the "
+		    "release that wrote it",
+		    directory, format, STATE_FORMAT);
+}
+
+int state_format_claim(const char *directory)
+{
+	char mark[PATH_MAX];
+	int r = state_format_check(directory);
+
+	if (r < 0)
+		return r;
+	snprintf(mark, sizeof(mark), "%s/" MARK_PREFIX "%d", directory, STATE_FORMAT);
+	if (access(mark, F_OK) == 0)
+		return 0;
+	r = file_replace(mark, "", 0);
+	/* If both daemons write the mark at once, the second rename fails. */
+	if (r < 0 && access(mark, F_OK) < 0)
+		return fail_errno(r, "%s", mark);
+	return 0;
+}

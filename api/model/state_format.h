@@ -1,0 +1,20 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_STATE_FORMAT_H
+#define DFW_STATE_FORMAT_H
+
+/* One number covers all files of a state directory, and so of a backup. The releases before 0.4.0
+ * recorded none, and count as STATE_FORMAT_UNMARKED. */
+#define STATE_FORMAT	      2
+#define STATE_FORMAT_UNMARKED 1
+
+/* Returns the format of a state directory, or a negative errno. A directory that is missing, or
+ * that no daemon has used, has STATE_FORMAT. */
+int state_format_of(const char *directory);
+/* Returns 0 if this build can use the directory. Otherwise fail() names the format and gives
+ * advice, with -EPROTO. Changes nothing. */
+int state_format_check(const char *directory);
+/* Like state_format_check(), and then records the format. The directory must exist. A daemon calls
+ * this before it writes anything else there. */
+int state_format_claim(const char *directory);
+
+#endif
