@@ -7,7 +7,6 @@
 #include "cluster_folder.h"
 #include "ctl/cli/options.h"
 #include "ctl/cli/output.h"
-#include "etcd_setup.h"
 #include "json.h"
 #include "store.h"
 
@@ -35,18 +34,6 @@ static enum exit_status run_cluster_store(const struct invocation *call)
 	if (status != EXIT_DONE)
 		return status;
 	state_path(call->instance, "cluster", directory);
-	if (given(call, "--setup") || given(call, "--join")) {
-		if (value || given(call, "--setup") == given(call, "--join")) {
-			complain("give one of STORE, --setup and --join");
-			return EXIT_INPUT;
-		}
-		status =
-			given(call, "--setup") ? etcd_setup(call, &store) : etcd_join(call, &store);
-		status = status
-				 ?: cluster_config_set(directory, config, "store",
-						       json_incref(store));
-		return status ?: print_store(call, store);
-	}
 	if (!value) {
 		store = json_incref(json_object_get(config, "store"));
 		if (!store)
@@ -63,21 +50,6 @@ static enum exit_status run_cluster_store(const struct invocation *call)
 }
 
 static const struct option_spec cluster_store_options[] = {
-	{.name = "--setup",
-	 .argument = "A,B,C",
-	 .help = "on the CA's host: run Debian's etcd on these three hosts, and make a file for "
-		 "each other host",
-	 .check = check_file},
-	{.name = "--out",
-	 .argument = "DIR",
-	 .help = "with --setup: where the files go (the current folder)",
-	 .check = check_file,
-	 .completion = COMPLETE_FILE},
-	{.name = "--join",
-	 .argument = "FILE",
-	 .help = "use the etcd of --setup, and run it if this host is one of the three",
-	 .check = check_file,
-	 .completion = COMPLETE_FILE},
 	STORE_OPTIONS,
 };
 

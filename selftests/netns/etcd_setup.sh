@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# Tests dfwctl cluster store --setup and --join with Debian's etcd. Each host has an /etc and a
+# Runs the steps "Setting up etcd" of dfw-etcd(7) with Debian's etcd. Each host has an /etc and a
 # /var/lib/etcd of its own, and no systemd: the test starts etcd as its unit would.
 # shellcheck source=selftests/cluster_lib.sh disable=SC2015,SC2016,SC2119,SC2317
 . "$(dirname "$0")/../cluster_lib.sh"
@@ -16,7 +16,16 @@ at() {
         [[ ! -d /run/systemd ]] || mount -t tmpfs none /run/systemd
         exec "$@"' "$TMP/machine-$1" "${@:2}"
 }
-store() { at "$1" "$DFWCTL" -i "${HOST_INSTANCE[$1]}" cluster store "${@:2}"; }
+# step N: prints the N-th block of commands in the manual.
+step() {
+    awk -v wanted="$1" '/^\.Ed/ { inside = 0 } inside; /^\.Bd/ { inside = ++n == wanted }' \
+        "$ROOT/docs/man/dfw-etcd.7" | sed 's/\\e/\\/; /^systemctl /d'
+}
+# step_on HOST N: runs it in the host's folder.
+step_on() {
+    runs at "$1" bash -ec "dfwctl() { '$DFWCTL' -i ${HOST_INSTANCE[$1]} \"\$@\"; }
+        cd $1; $(step "$2")"
+}
 runs() { "$@" >out 2>&1 || because "$*: $(cat out)"; }
 etcd_on() {
     background "etcd-$1" at "$1" bash -ac '. /etc/default/etcd
@@ -36,27 +45,19 @@ begin() {
     INVITE=--operator cluster_up a b c d && apply_on a --wait 60 <<<"default in drop"
 }
 must "four hosts with a policy" begin
-wrong() {
-    refuses 2 "three different hosts" store a --setup a,b,b &&
-        refuses 2 'no host "x"' store a --setup a,b,x &&
-        refuses 1 "CA is not on this host" store b --setup a,b,c &&
-        echo ETCD_NAME=other >machine-a/etc/default/etcd &&
-        refuses 1 "settings of its own" store a --setup a,b,c && : >machine-a/etc/default/etcd &&
-        [[ $(store a) == local && ! -e b.etcd ]]
-}
-it "wrong input, and an etcd that serves others, change nothing" wrong
 set_up() {
     local host
-    runs store a --setup a,b,c && [[ $(stat -c %a b.etcd) == 600 ]] &&
-        refuses 2 "not the file" store c --join b.etcd || return 1
-    for host in b c d; do runs store $host --join $host.etcd || return 1; done
-    for host in a b c; do etcd_on $host; done
+    runs bash -ec "$(step 1)
+        A=${HOST_ADDRESS[a]} B=${HOST_ADDRESS[b]} C=${HOST_ADDRESS[c]}
+        $(step 2)" && [[ $(stat -c %a b) == 700 ]] || return 1
+    for host in a b c; do step_on $host 3 && etcd_on $host || return 1; done
+    for host in a b c d; do step_on $host 4 || return 1; done
     for host in a b c d; do
         until_true 90 reads $host || because "$host: $(ctl_on $host cluster status | head -n 2) $(
             tail -n 3 etcd-a)" || return 1
     done
 }
-must "one command on each host sets up etcd, and the policy moves there" set_up
+must "the manual's steps set up etcd, and the policy moves there" set_up
 health() {
     on b curl -sf -m 20 --http1.1 --cacert "$PEM-ca.pem" "${@:2}" \
         "https://${HOST_ADDRESS[a]}:$1/version"
@@ -64,8 +65,8 @@ health() {
 guarded() {
     PEM=${HOST_STATE[d]}/cluster/etcd
     runs health 2379 --cert "$PEM-cert.pem" --key "$PEM-key.pem" && not health 2379 &&
-        runs health 2380 --cert machine-b/etc/etcd/dfw/cert.pem \
-            --key machine-b/etc/etcd/dfw/key.pem &&
+        runs health 2380 --cert machine-b/etc/etcd/dfw/member.pem \
+            --key machine-b/etc/etcd/dfw/member.key &&
         not health 2380 --cert "$PEM-cert.pem" --key "$PEM-key.pem"
 }
 it "etcd wants a certificate, and a member's at its peer port" guarded
