@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Arenas, which are freed all at once, and the growing lists that live in them. */
 #include <errno.h>
 #include <setjmp.h>
 #include <stdalign.h>
@@ -8,15 +9,24 @@
 #include <string.h>
 
 #include "arena.h"
+#include "util.h"
 
-#define BLOCK_BYTES (64U << 10)
-#define ALIGNMENT   alignof(max_align_t)
+/* Blocks double in size, so that an arena for one small record stays small. */
+#define MIN_BLOCK_BYTES 1024U
+#define MAX_BLOCK_BYTES (64U << 10)
+#define ALIGNMENT	alignof(max_align_t)
 
 struct arena_block {
 	struct arena_block *next;
 	size_t used;
 	size_t capacity;
 	alignas(max_align_t) unsigned char bytes[];
+};
+
+struct arena_cleanup {
+	struct arena_cleanup *next;
+	void (*release)(void *object);
+	void *object;
 };
 
 static _Thread_local jmp_buf *innermost_try;
@@ -51,11 +61,34 @@ void arena_free(struct arena *arena)
 {
 	struct arena_block *next;
 
+	for (; arena->cleanups; arena->cleanups = arena->cleanups->next)
+		arena->cleanups->release(arena->cleanups->object);
 	for (struct arena_block *block = arena->blocks; block; block = next) {
 		next = block->next;
 		free(block);
 	}
 	arena->blocks = NULL;
+}
+
+void arena_on_free(struct arena *arena, void (*release)(void *object), void *object)
+{
+	struct arena_cleanup *cleanup = arena_new(arena, struct arena_cleanup, 1);
+
+	*cleanup = (struct arena_cleanup){arena->cleanups, release, object};
+	arena->cleanups = cleanup;
+}
+
+/* Returns the size of the block that follows `last`, which may be NULL, and has to hold `bytes`. */
+static size_t next_block_bytes(const struct arena_block *last, size_t bytes)
+{
+	size_t capacity = MIN_BLOCK_BYTES;
+
+	if (bytes > MAX_BLOCK_BYTES / 4)
+		return bytes;
+	while (capacity < MAX_BLOCK_BYTES &&
+	       (capacity <= bytes || (last && capacity <= last->capacity)))
+		capacity *= 2;
+	return capacity;
 }
 
 void *arena_alloc(struct arena *arena, size_t bytes)
@@ -68,7 +101,7 @@ void *arena_alloc(struct arena *arena, size_t bytes)
 		out_of_memory();
 	bytes = (bytes + ALIGNMENT - 1) & ~(ALIGNMENT - 1);
 	if (!block || bytes > block->capacity - block->used) {
-		capacity = bytes > BLOCK_BYTES / 4 ? bytes : BLOCK_BYTES;
+		capacity = next_block_bytes(block, bytes);
 		/* calloc, since the pages of a big block come zeroed from the kernel. */
 		block = must_have(calloc(1, sizeof(*block) + capacity));
 		block->capacity = capacity;
@@ -141,7 +174,32 @@ void *list_push_bytes(struct arena *arena, void **items, size_t *nr, size_t *cap
 		*capacity = more;
 	}
 	last = (unsigned char *)*items + (*nr)++ * bytes;
-	if (!arena)
-		memset(last, 0, bytes);
+	memset(last, 0, bytes);
 	return last;
+}
+
+/* Compares two pointers to items by the items, and then by their position. */
+static int compare_stably(const void *a, const void *b, void *data)
+{
+	int (*const *compare)(const void *, const void *) = data;
+	const char *left = *(const char *const *)a;
+	const char *right = *(const char *const *)b;
+	const int order = (*compare)(left, right);
+
+	if (order != 0)
+		return order;
+	return COMPARE(left, right);
+}
+
+void sort_stably(void *items, size_t nr, size_t bytes, int (*compare)(const void *, const void *))
+{
+	_cleanup_arena_ struct arena scratch = {};
+	const char *unsorted = arena_copy(&scratch, items, nr * bytes);
+	const char **order = arena_new(&scratch, const char *, nr);
+
+	for (size_t i = 0; i < nr; i++)
+		order[i] = unsorted + i * bytes;
+	qsort_r(order, nr, sizeof(*order), compare_stably, &compare);
+	for (size_t i = 0; i < nr; i++)
+		memcpy((char *)items + i * bytes, order[i], bytes);
 }

@@ -16,7 +16,10 @@
  */
 struct arena {
 	struct arena_block *blocks;
+	struct arena_cleanup *cleanups;
 };
+
+#define _cleanup_arena_ __attribute__((cleanup(arena_free)))
 
 /* Returns work(data), or -ENOMEM if the work has called out_of_memory(). */
 int arena_try(int (*work)(void *data), void *data);
@@ -27,6 +30,8 @@ void *must_have(void *memory) __attribute__((returns_nonnull));
 
 /* Frees the memory. The arena is empty afterwards, and can be used again. */
 void arena_free(struct arena *arena);
+/* Lets arena_free() call release(object), in the reverse order of these calls. */
+void arena_on_free(struct arena *arena, void (*release)(void *object), void *object);
 
 /* Zeroed and aligned for anything. */
 void *arena_alloc(struct arena *arena, size_t bytes) __attribute__((returns_nonnull));
@@ -54,5 +59,15 @@ char *arena_vprintf(struct arena *arena, const char *format, va_list arguments)
 						    &(list)->capacity, sizeof(*(list)->items)))
 void *list_push_bytes(struct arena *arena, void **items, size_t *nr, size_t *capacity,
 		      size_t bytes);
+
+/* Declares `item`, and points it at each item of *list in turn. */
+#define list_for_each(item, list)                              \
+	for (__typeof__(*(list)->items) *item = (list)->items; \
+	     item && item < (list)->items + (list)->nr; item++)
+
+/* Sorts a list by a function as for qsort(). Items that compare equal keep their order. */
+#define list_sort(list, compare) \
+	sort_stably((list)->items, (list)->nr, sizeof(*(list)->items), compare)
+void sort_stably(void *items, size_t nr, size_t bytes, int (*compare)(const void *, const void *));
 
 #endif

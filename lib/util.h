@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h> /* MIN and MAX */
 #include <unistd.h>
 
 /*
@@ -37,6 +38,30 @@
 #define EXIT_USAGE 2 /* a daemon's exit status for a wrong command line */
 
 #define ARRAY_SIZE(array) (sizeof(array) / sizeof((array)[0]))
+
+/* Returns -1, 0 or 1 if the number `a` is below, equal to or above `b`. */
+#define COMPARE(a, b) order_of((a) < (b), (a) > (b))
+
+static inline int order_of(bool below, bool above)
+{
+	if (below)
+		return -1;
+	return above;
+}
+
+/* Returns `text`, or `fallback` if it is NULL. */
+static inline const char *string_or(const char *text, const char *fallback)
+{
+	return text ? text : fallback;
+}
+
+/* Whether two strings are equal. NULL equals only NULL. */
+static inline bool streq(const char *a, const char *b)
+{
+	if (!a || !b)
+		return a == b;
+	return strcmp(a, b) == 0;
+}
 
 static inline void cleanup_free(void *ptr)
 {
