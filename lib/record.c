@@ -463,10 +463,12 @@ static int decode_map(const struct decoder *at, const struct value_type *type, c
 static int decode_enum(const struct decoder *at, const struct value_type *type, const json_t *json,
 		       void *value)
 {
-	const int number = enum_parse(type, json_string_value(json));
+	int number = enum_parse(type, json_string_value(json));
 	const char *reason = "must be one of";
 	const char *separator = " ";
 
+	if (number < 0 && !at->author)
+		number = enum_parse(type, "unknown");
 	if (number >= 0) {
 		set_enum(type, value, number);
 		return 0;
@@ -516,7 +518,7 @@ static int decode(const struct decoder *at, const struct value_type *type, const
 	abort();
 }
 
-static void make_empty(const struct value_type *type, void *value)
+void value_clear(const struct value_type *type, void *value)
 {
 	memset(value, 0, type->size);
 	fill_empty(type, value);
@@ -528,13 +530,13 @@ int value_decode(const struct value_type *type, const json_t *json, const struct
 	const struct decoder top = {.author = author, .arena = arena};
 	int r = 0;
 
-	make_empty(type, value);
+	value_clear(type, value);
 	if (json && !json_is_null(json))
 		r = decode(&top, type, json, value);
 	else if (type->kind == TYPE_RECORD)
 		r = decode_fields(&top, type, NULL, value);
 	if (r < 0)
-		make_empty(type, value);
+		value_clear(type, value);
 	return r;
 }
 

@@ -70,7 +70,8 @@ struct value_type {
 		       void *value); /* copies what it points to, if anything */
 	const char *schema; /* optional: further keywords of its JSON schema, as a JSON object */
 
-	/* TYPE_ENUM: the name of each value. If names[0] is NULL, 0 is encoded as null. */
+	/* TYPE_ENUM: the name of each value. If names[0] is NULL, 0 is encoded as null. A value
+	 * named "unknown" stands for the names that a later version adds to its replies. */
 	const char *const *names;
 	size_t nr_names;
 
@@ -299,6 +300,8 @@ json_t *value_encode_request(const struct value_type *type, const void *value);
 int value_decode(const struct value_type *type, const json_t *json, const struct audience *author,
 		 struct arena *arena, void *value);
 
+/* Makes the value empty, as the decoder would: no field of the type `string` is NULL. */
+void value_clear(const struct value_type *type, void *value);
 /* Makes a deep copy in `arena`. */
 void value_copy(const struct value_type *type, struct arena *arena, void *to, const void *from);
 /* Whether both values have the same JSON. The order of a map's entries does not count. */

@@ -81,7 +81,7 @@ void api_operation(const struct api_request *request)
 		answer_problem(http, 404, "there is no operation \"%s\"", request->name);
 		return;
 	}
-	if (paged && !row->returns_array) {
+	if (paged && !operation_returns_array(row)) {
 		answer_problem(http, 400, "the result of %s is no list, and has no pages",
 			       row->name);
 		return;

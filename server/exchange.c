@@ -91,19 +91,19 @@ json_t *page_range(const struct api_request *request, size_t nr, size_t *first, 
 /* ---- Requests -------------------------------------------------------------------------------- */
 
 /* Returns NULL if the text is not of the field's type. Commas separate an array's elements. */
-static json_t *typed_value(const struct field *field, const char *text)
+static json_t *typed_value(unsigned int types, const char *text)
 {
 	const size_t digits = strspn(text, "0123456789");
 	json_t *array;
 
-	if (field->type & IS_BOOLEAN)
+	if (types & IS_BOOLEAN)
 		return strcmp(text, "false") == 0	     ? json_false()
 		       : !*text || strcmp(text, "true") == 0 ? json_true()
 							     : NULL;
-	if (field->type & IS_INTEGER && digits && digits < 16 && !text[digits])
+	if (types & IS_INTEGER && digits && digits < 16 && !text[digits])
 		return json_integer(strtoll(text, NULL, 10));
-	if (!(field->type & IS_ARRAY))
-		return field->type & IS_STRING ? json_string(text) : NULL;
+	if (!(types & IS_ARRAY))
+		return types & IS_STRING ? json_string(text) : NULL;
 	array = json_array();
 	for (size_t length; *text; text += length + (text[length] == ',')) {
 		length = strcspn(text, ",");
@@ -124,13 +124,13 @@ json_t *typed_query(struct http_exchange *http, const struct field *fields, size
 		return NULL;
 	}
 	json_object_foreach (texts, key, text) {
-		const struct field *field = operation_argument(&row, key);
+		const unsigned int types = operation_argument(&row, key);
 
-		if (field && json_object_set_new(query, key,
-						 typed_value(field, json_string_value(text))) == 0)
+		if (types && json_object_set_new(query, key,
+						 typed_value(types, json_string_value(text))) == 0)
 			continue;
 		answer_problem(http, 400, "?%s: %s", key,
-			       field ? "the value has the wrong type"
+			       types ? "the value has the wrong type"
 				     : "this request has no such parameter");
 		return NULL;
 	}

@@ -112,7 +112,7 @@ static void describe_call(json_t *paths, const struct api_route *route, const st
 	for (size_t i = 0; i < route->query->nr_arguments; i++) {
 		const struct field *field = &route->query->arguments[i];
 
-		if (field->type & IS_INTEGER		  ? row->returns_array
+		if (field->type & IS_INTEGER		  ? operation_returns_array(row)
 		    : strcmp(field->name, "dry_run") == 0 ? !!operation_argument(row, "dry_run")
 		    : strcmp(field->name, "host") == 0	  ? call_takes_host(row)
 							  : true)

@@ -251,6 +251,48 @@ static int confine_arguments(const struct dfw_context *context, struct guarded *
 
 /* ---- Results --------------------------------------------------------------------------------- */
 
+/* Returns the part of a value that the rows of its type show to the caller, as a new reference.
+ * Returns NULL if all of it is hidden, or if it is not of that type. */
+static json_t *visible_part(const struct guarded *call, const struct value_type *type, json_t *json)
+{
+	struct audience audience = {.role = VISIBLE_TO_VIEWER};
+	_cleanup_arena_ struct arena arena = {};
+	void *value = arena_alloc(&arena, type->size);
+
+	if (token_has(call->person, "role", "operator"))
+		return json_incref(json);
+	if (call->editor)
+		audience = (struct audience){VISIBLE_TO_TENANT, part_may_see, &call->part};
+	if (value_decode(type, json, NULL, &arena, value) < 0)
+		return NULL;
+	return value_encode(type, value, &audience);
+}
+
+/* Replaces the result under `key` by its visible part. */
+static void redact_member(const struct guarded *call, json_t *object, const char *key)
+{
+	json_t *visible =
+		visible_part(call, call->row->signature().result, json_object_get(object, key));
+
+	if (json_object_set_new(object, key, visible) < 0)
+		json_object_del(object, key);
+}
+
+/* Redacts the reply's result, or each host's answer if the operation does not merge them. */
+static void redact_result(const struct guarded *call, json_t *reply)
+{
+	json_t *result = json_object_get(reply, "result");
+
+	if (!result || !call->row->signature)
+		return;
+	if (call->row->route != ROUTE_ALL || call->row->merge) {
+		redact_member(call, reply, "result");
+		return;
+	}
+	for (size_t i = 0; i < json_array_size(result); i++)
+		redact_member(call, json_array_get(result, i), "answer");
+}
+
 /* Whether an element of the result is the editor's. */
 static bool is_editors_element(const struct guarded *call, const json_t *element)
 {
@@ -327,6 +369,7 @@ static void withhold_by_role(const struct guarded *call, json_t *value)
 /* Implements the context's `each`. */
 static int pass_element(json_t *element, void *data)
 {
+	_cleanup_json_ json_t *visible = NULL;
 	struct guarded *call = data;
 
 	if (call->editor && call->right->concern == ABOUT_PACKETS &&
@@ -336,6 +379,12 @@ static int pass_element(json_t *element, void *data)
 		if (r < 0)
 			return r;
 		call->read_ns = monotonic_ns();
+	}
+	if (element && call->row->signature && operation_returns_array(call->row)) {
+		visible = visible_part(call, call->row->signature().result->element, element);
+		if (!visible)
+			return 0;
+		element = visible;
 	}
 	if (element && call->editor && !is_editors_element(call, element))
 		return 0;
@@ -485,6 +534,7 @@ enum dfw_status access_call(const struct dfw_context *context, const json_t *per
 		policy_lens = call.editor ? &lens : NULL;
 		status = operation_call(&own, call.row, json_incref(checked), reply);
 		policy_lens = NULL;
+		redact_result(&call, *reply);
 		filter_reply(&call, json_object_get(given, "last"), *reply);
 	}
 	if (call.row && call.row->writes && json_object_get(*reply, "forbidden"))

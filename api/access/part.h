@@ -65,6 +65,8 @@ int part_widen(const struct dfw_context *context, const struct part *part, const
 
 /* ---- withhold.c ------------------------------------------------------------------------------ */
 
+/* Implements audience.may_see for a struct part. `kind` is an enum reference. */
+bool part_may_see(const void *data, int kind, const char *name);
 /* Empties each "frame" within the value. */
 void withhold_frames(json_t *value);
 /* Removes from a value the elements about other vports, the names of other vports, groups, services

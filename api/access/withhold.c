@@ -44,6 +44,25 @@ static bool is_known_rule(const struct part *part, const char *rule)
 	       part_has_rule(part, rule) || (tier && !json_object_get(tier, "applied_to"));
 }
 
+bool part_may_see(const void *data, int kind, const char *name)
+{
+	const struct part *part = data;
+
+	switch ((enum reference)kind) {
+	case REF_VPORT:
+		return part_has_vport(part, name);
+	case REF_GROUP:
+		return part_sees(part, "group", name);
+	case REF_SERVICE:
+		return !part_declaration(part, "service", name) || part_sees(part, "service", name);
+	case REF_RULE:
+		return is_known_rule(part, name);
+	case REF_OWN_RULE:
+		return part_has_rule(part, name);
+	}
+	return false;
+}
+
 /* Whether the end of a remembered flow is one of the editor's vports. */
 static bool is_own_end(const struct part *part, const json_t *end)
 {

@@ -7,19 +7,52 @@ const char *operation_audit_name(const struct operation *operation)
 	return operation->audited_as ?: operation->name;
 }
 
-const char *operation_returns(const struct operation *operation)
+bool operation_returns_array(const struct operation *operation)
 {
-	return operation->returns
-		       ?: operation->returns_array ? "An array of objects:"
-						   : "An object:";
+	if (!operation->signature)
+		return operation->returns_array;
+	return operation->signature().result->kind == TYPE_LIST;
 }
 
-const struct field *operation_argument(const struct operation *operation, const char *name)
+const char *operation_returns(const struct operation *operation)
 {
+	if (operation->returns)
+		return operation->returns;
+	if (operation_returns_array(operation))
+		return "An array of objects:";
+	return "An object:";
+}
+
+json_t *operation_encode_arguments(const struct operation *operation, const void *arguments)
+{
+	if (!arguments)
+		return NULL;
+	return value_encode_request(operation->signature().arguments, arguments);
+}
+
+unsigned int operation_argument(const struct operation *operation, const char *name)
+{
+	const struct record_field *field;
+
 	for (size_t i = 0; i < operation->nr_arguments; i++)
 		if (strcmp(operation->arguments[i].name, name) == 0)
-			return &operation->arguments[i];
-	return NULL;
+			return operation->arguments[i].type;
+	if (!operation->signature)
+		return 0;
+	field = field_find(operation->signature().arguments, name);
+	if (!field)
+		return 0;
+	return type_json_types(field->type);
+}
+
+/* Returns 0 if the arguments can be decoded, or -EINVAL by fail(). */
+static int check_record(const struct operation *operation, const json_t *arguments)
+{
+	const struct value_type *type = operation->signature().arguments;
+	const struct audience author = {.role = VISIBLE_TO_OPERATOR};
+	_cleanup_arena_ struct arena arena = {};
+
+	return value_decode(type, arguments, &author, &arena, arena_alloc(&arena, type->size));
 }
 
 /* Returns the bits of enum field_type that admit the value. */
@@ -43,13 +76,15 @@ int operation_check(const struct operation *operation, const json_t *arguments)
 	if (arguments && !json_is_object(arguments))
 		return fail(-EINVAL, "the arguments must be an object");
 	json_object_foreach ((json_t *)arguments, name, value) {
-		const struct field *field = operation_argument(operation, name);
+		const unsigned int types = operation_argument(operation, name);
 
-		if (!field)
+		if (!types)
 			return fail(-EINVAL, "%s has no argument \"%s\"", operation->name, name);
-		if (!(field->type & types_of(value)))
+		if (!(types & types_of(value)))
 			return fail(-EINVAL, "%s: the value has the wrong type", name);
 	}
+	if (operation->signature)
+		return check_record(operation, arguments);
 	for (size_t i = 0; i < operation->nr_arguments; i++) {
 		name = operation->arguments[i].name;
 		value = json_object_get(arguments, name);

@@ -10,20 +10,11 @@
 
 #include <dfw/api.h>
 
-#include "json.h"
+#include "api/model/field_types.h"
 #include "log.h"
 
-/* The JSON types that a field may have; combine them with |. */
-enum field_type {
-	IS_STRING = 1 << 0,
-	IS_INTEGER = 1 << 1,
-	IS_NUMBER = 1 << 2,
-	IS_BOOLEAN = 1 << 3,
-	IS_ARRAY = 1 << 4,
-	IS_OBJECT = 1 << 5,
-	OR_NULL = 1 << 6,  /* for results; an argument that is null counts as absent */
-	REQUIRED = 1 << 7, /* for arguments */
-};
+/* For `type` of an argument, beside the bits of enum json_types. */
+enum { REQUIRED = 1 << 7 };
 
 /* A member of the arguments or of the result. "a.b" is a member of the object "a", and "a[].b" one
  * of each element of the array "a". */
@@ -71,9 +62,15 @@ typedef int operation_run(const struct dfw_context *context, const json_t *argum
 typedef int operation_merge(const struct dfw_context *context, const json_t *arguments,
 			    json_t *answers, json_t **result);
 
+struct signature {
+	const struct value_type *arguments; /* a record */
+	const struct value_type *result;    /* a record, or a list of records */
+};
+
 struct operation {
 	const char *name; /* "vport-add" */
 	const char *help; /* one line; NULL: a part of other operations, and not in the schema */
+	struct signature (*signature)(void); /* signature_of_NAME, from OPERATION_DECLARE() */
 	const struct field *arguments;
 	size_t nr_arguments;
 	const char *returns; /* optional; see operation_returns() */
@@ -100,6 +97,72 @@ struct operation {
 		&operation_##name;                              \
 	})
 
+/* ---- Typed calls ----------------------------------------------------------------------------- */
+
+/* Where and when an answer was given. */
+struct answer_origin {
+	const char *host; /* NULL outside a cluster */
+	int64_t took_us;
+	int64_t at_us; /* its arrival, by CLOCK_MONOTONIC */
+};
+
+/* Declares an operation with the types of its arguments and its result. */
+#define OPERATION_DECLARE(name, argument_type, result_type)                            \
+	typedef ctype_##argument_type arguments_of_##name;                             \
+	typedef ctype_##result_type result_of_##name;                                  \
+	struct name##_answer {                                                         \
+		struct answer_origin origin;                                           \
+		result_of_##name *result;                                              \
+	};                                                                             \
+	struct name##_answers {                                                        \
+		struct name##_answer *items;                                           \
+		size_t nr;                                                             \
+	};                                                                             \
+	static inline struct signature signature_of_##name(void)                       \
+	{                                                                              \
+		return (struct signature){&type_##argument_type, &type_##result_type}; \
+	}                                                                              \
+	extern const struct operation operation_##name
+
+/* Like dfw_run(), with records. `arguments` may be NULL. *result is allocated from `arena`, and is
+ * empty after a failure. */
+#define operation_invoke(name, context, arena, arguments, result)                               \
+	invoke_row(context, &operation_##name, arena, (const arguments_of_##name *){arguments}, \
+		   (result_of_##name *){result})
+/* Like operation_invoke(), but gives each host's own result, sorted by host, in a struct
+ * NAME_answers. A host whose answer cannot be decoded counts as missing. */
+#define operation_gather(name, context, arena, arguments, answers)                              \
+	gather_row(context, &operation_##name, arena, (const arguments_of_##name *){arguments}, \
+		   (struct name##_answers *){answers})
+
+/*
+ * Defines the function `stub`, which decodes a request, calls
+ *
+ *	int handler(context_type context, struct arena *, const ARGUMENTS *, RESULT *result)
+ *
+ * and encodes the result, unless the handler has returned fail(). *result begins zeroed, and
+ * whatever it points to must outlive the handler: allocate it from the arena.
+ */
+#define OPERATION_STUB(stub, name, context_type, handler)                                     \
+	static int stub(context_type context, const json_t *request, json_t **reply)          \
+	{                                                                                     \
+		const struct signature signature = signature_of_##name();                     \
+		_cleanup_arena_ struct arena arena = {};                                      \
+		arguments_of_##name arguments;                                                \
+		result_of_##name result = {};                                                 \
+		int r = value_decode(signature.arguments, request, NULL, &arena, &arguments); \
+                                                                                              \
+		if (r == 0)                                                                   \
+			r = handler(context, &arena, &arguments, &result);                    \
+		if (r >= 0)                                                                   \
+			*reply = value_encode(signature.result, &result, NULL);               \
+		return r;                                                                     \
+	}                                                                                     \
+	extern const struct operation operation_##name
+/* Defines stub_NAME, the `run` of an operation that runs in the caller. */
+#define OPERATION_RUNS(name, handler) \
+	OPERATION_STUB(stub_##name, name, const struct dfw_context *, handler)
+
 /* ---- call.c ---------------------------------------------------------------------------------- */
 
 extern const struct operation *const operations[];
@@ -122,6 +185,12 @@ enum dfw_status operation_call(const struct dfw_context *context, const struct o
  * answered; -ECONNREFUSED, -ECONNRESET, -ENOTCONN and -ETIMEDOUT, as daemon_request(). */
 int dfw_run(const struct dfw_context *context, const struct operation *operation, json_t *arguments,
 	    json_t **result);
+/* Implements operation_invoke(). */
+int invoke_row(const struct dfw_context *context, const struct operation *operation,
+	       struct arena *arena, const void *arguments, void *result);
+/* Implements operation_gather(). */
+int gather_row(const struct dfw_context *context, const struct operation *operation,
+	       struct arena *arena, const void *arguments, void *answers);
 /* Sends one request to a daemon of this host, and takes the reference of `arguments`. Returns as
  * dfw_run(). `daemon` is an enum daemon_id. */
 int daemon_call(const struct dfw_context *context, int daemon, const char *request,
@@ -141,8 +210,12 @@ struct dfw_context context_at(const struct dfw_context *context, const json_t *a
 const char *operation_audit_name(const struct operation *operation);
 /* Returns the description of the result, for the schema and for -j in dfwctl(8). */
 const char *operation_returns(const struct operation *operation);
-/* Returns the argument of this name, or NULL. */
-const struct field *operation_argument(const struct operation *operation, const char *name);
+/* Whether the result is an array. */
+bool operation_returns_array(const struct operation *operation);
+/* Encodes a record of arguments. Returns a new reference, or NULL if `arguments` is NULL. */
+json_t *operation_encode_arguments(const struct operation *operation, const void *arguments);
+/* Returns the bits of enum json_types that the argument of this name may have; 0: there is none. */
+unsigned int operation_argument(const struct operation *operation, const char *name);
 /* Returns 0, or -EINVAL by fail() if an argument is unknown, missing or of a wrong type. */
 int operation_check(const struct operation *operation, const json_t *arguments);
 /* Returns a new object with only those `members` that are arguments of the row and not null. */

@@ -308,27 +308,128 @@ static int collect_answers(const struct routing *call)
 						       : answer_at_owner(call, vport);
 }
 
-int dfw_run(const struct dfw_context *context, const struct operation *operation, json_t *arguments,
-	    json_t **result)
+/* Runs the operation where it belongs, and appends each host's entry to `answers`. */
+static int run_on_hosts(const struct dfw_context *context, const struct operation *operation,
+			const json_t *arguments, json_t *answers)
 {
-	_cleanup_json_ json_t *given = arguments, *answers = json_array();
-	_cleanup_json_ json_t *checked = operation_arguments(operation, given);
+	_cleanup_json_ json_t *checked = must_have(operation_arguments(operation, arguments));
 	_cleanup_free_ char *name = own_host_name(context->instance);
 	const struct routing call = {context, operation, checked, name, answers};
-	int r = checked && answers ? operation_check(operation, given) : -ENOMEM;
+	int r = operation_check(operation, arguments);
 
 	json_object_del(context->reply, "daemon");
 	json_object_del(context->reply, "errors");
-	if (r == 0)
-		r = collect_answers(&call);
 	if (r < 0)
 		return r;
-	if (operation->merge)
+	return collect_answers(&call);
+}
+
+/* Decodes the result in a host's entry. If that fails, notes the host as missing and returns NULL,
+ * so that one faulty host cannot spoil the answers of the others. */
+static void *decode_answer(const struct dfw_context *context, const struct operation *operation,
+			   const json_t *entry, struct arena *arena)
+{
+	const struct value_type *type = operation->signature().result;
+	void *result = arena_alloc(arena, type->size);
+	int r = value_decode(type, json_object_get(entry, "answer"), NULL, arena, result);
+
+	if (r == 0)
+		return result;
+	reply_lacks(context, json_text(entry, "host"),
+		    arena_printf(arena, "its answer is malformed: %s", failure_text(r)));
+	return NULL;
+}
+
+/* Removes the entries that decode_answer() refuses. */
+static void drop_malformed(const struct dfw_context *context, const struct operation *operation,
+			   json_t *answers)
+{
+	for (size_t i = json_array_size(answers); i > 0; i--) {
+		_cleanup_arena_ struct arena arena = {};
+
+		if (!decode_answer(context, operation, json_array_get(answers, i - 1), &arena))
+			json_array_remove(answers, i - 1);
+	}
+}
+
+int dfw_run(const struct dfw_context *context, const struct operation *operation, json_t *arguments,
+	    json_t **result)
+{
+	_cleanup_json_ json_t *given = arguments;
+	_cleanup_json_ json_t *answers = must_have(json_array());
+	int r = run_on_hosts(context, operation, given, answers);
+
+	if (r < 0)
+		return r;
+	if (operation->signature && operation->route == ROUTE_ALL)
+		drop_malformed(context, operation, answers);
+	if (operation->merge) {
+		_cleanup_json_ json_t *checked = operation_arguments(operation, given);
+
 		return operation->merge(context, checked, answers, result);
-	*result = json_incref(operation->route == ROUTE_ALL
-				      ? answers
-				      : json_object_get(json_array_get(answers, 0), "answer"));
+	}
+	if (operation->route == ROUTE_ALL)
+		*result = TAKE_PTR(answers);
+	else
+		*result = json_incref(json_object_get(json_array_get(answers, 0), "answer"));
 	return 0;
+}
+
+int invoke_row(const struct dfw_context *context, const struct operation *operation,
+	       struct arena *arena, const void *arguments, void *result)
+{
+	const struct value_type *type = operation->signature().result;
+	_cleanup_json_ json_t *json = NULL;
+	int r = dfw_run(context, operation, operation_encode_arguments(operation, arguments),
+			&json);
+
+	value_clear(type, result);
+	if (r < 0)
+		return r;
+	r = value_decode(type, json, NULL, arena, result);
+	if (r < 0)
+		return fail(-EBADMSG, "the answer to %s is malformed: %s", operation->name,
+			    failure_text(r));
+	return 0;
+}
+
+/* The layout of each struct NAME_answers. */
+struct any_answers {
+	struct any_answer {
+		struct answer_origin origin;
+		void *result;
+	} *items;
+	size_t nr;
+};
+
+int gather_row(const struct dfw_context *context, const struct operation *operation,
+	       struct arena *arena, const void *arguments, void *answers)
+{
+	_cleanup_json_ json_t *request = operation_encode_arguments(operation, arguments);
+	_cleanup_json_ json_t *entries = must_have(json_array());
+	const int r = run_on_hosts(context, operation, request, entries);
+	struct any_answers all = {
+		.items = arena_new(arena, struct any_answer, json_array_size(entries))};
+	const json_t *entry;
+	size_t i;
+
+	json_array_foreach (entries, i, entry) {
+		const char *host = json_text(entry, "host");
+		struct any_answer answer = {
+			.origin.took_us = json_number(entry, "took_us"),
+			.origin.at_us = json_number(entry, "at_us"),
+			.result = decode_answer(context, operation, entry, arena),
+		};
+
+		if (host)
+			answer.origin.host = arena_strdup(arena, host);
+		if (answer.result)
+			all.items[all.nr++] = answer;
+	}
+	memcpy(answers, &all, sizeof(all));
+	if (r == 0 && !all.nr && !context->others)
+		return fail(-EHOSTUNREACH, "no host has given a usable answer");
+	return r;
 }
 
 enum dfw_status operation_call(const struct dfw_context *context, const struct operation *operation,

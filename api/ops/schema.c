@@ -38,6 +38,18 @@ static void describe_field(json_t *object, const struct field *field, bool argum
 				      json_string(field->name));
 }
 
+/* Returns the schema of an operation's {"arguments", "result"}. */
+static json_t *describe_signature(const struct operation *operation)
+{
+	const struct signature signature = operation->signature();
+	json_t *result = reply_schema(signature.result);
+
+	json_object_set_new(result, "description", json_string(operation_returns(operation)));
+	return json_pack("{s:s, s:b, s:{s:o, s:o}}", "description", operation->help, "readOnly",
+			 !operation->writes, "properties", "arguments",
+			 request_schema(signature.arguments), "result", result);
+}
+
 /* Returns the schema of {"arguments", "result"}. Later versions may add members to a result. */
 static json_t *describe_operation(const struct operation *operation)
 {
@@ -60,7 +72,8 @@ static json_t *describe_operation(const struct operation *operation)
 
 void schema_add(json_t *schema, const struct operation *row)
 {
-	json_object_set_new(json_object_get(schema, "$defs"), row->name, describe_operation(row));
+	json_object_set_new(json_object_get(schema, "$defs"), row->name,
+			    row->signature ? describe_signature(row) : describe_operation(row));
 	json_array_append_new(json_object_get(schema, "oneOf"),
 			      json_pack("{s:{s:{s:s}}, s:s+}", "properties", "operation", "const",
 					row->name, "$ref", "#/$defs/", row->name));

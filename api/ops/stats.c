@@ -1,72 +1,89 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Reads the vports' packet counters from the pinned maps. */
+#include "stats.h"
 #include "api/pins/view.h"
 #include "instance.h"
-#include "operation.h"
 
-/* Returns {"packets", "bytes"}. */
-static json_t *counter_json(const struct dfw_reason_counter *counter)
+RECORD_DEFINE(stats_arguments, STATS_ARGUMENTS_FIELDS);
+RECORD_DEFINE(packet_count, PACKET_COUNT_FIELDS);
+RECORD_DEFINE(reason_count, REASON_COUNT_FIELDS);
+RECORD_DEFINE(direction_stats, DIRECTION_STATS_FIELDS);
+RECORD_DEFINE(vport_stats, VPORT_STATS_FIELDS);
+
+/* Lists the drop reasons that have occurred. */
+static struct reason_count_list list_reasons(struct arena *arena,
+					     const struct dfw_direction_counters *counters)
 {
-	return json_pack("{s:I, s:I}", "packets", (json_int_t)counter->packets, "bytes",
-			 (json_int_t)counter->bytes);
-}
+	const struct dfw_reason_counter *by_reason = (const void *)counters;
+	struct reason_count_list reasons = {};
 
-/* Lists the reasons that have occurred, and adds them to *drops. */
-static json_t *reasons_json(const struct dfw_direction_counters *counters,
-			    struct dfw_reason_counter *drops)
-{
-	const struct dfw_reason_counter *each = (const void *)counters;
-	json_t *reasons = json_array();
+	for (enum dfw_reason reason = DFW_REASON_PASSED + 1; reason < DFW_REASON_COUNT; reason++) {
+		const struct packet_count count = {by_reason[reason].packets,
+						   by_reason[reason].bytes};
 
-	for (int i = DFW_REASON_PASSED + 1; i < DFW_REASON_COUNT; i++) {
-		if (!each[i].packets)
-			continue;
-		drops->packets += each[i].packets;
-		drops->bytes += each[i].bytes;
-		json_array_append_new(reasons,
-				      json_pack("{s:s, s:I, s:I}", "reason", reason_name(i),
-						"packets", (json_int_t)each[i].packets, "bytes",
-						(json_int_t)each[i].bytes));
+		if (count.packets)
+			*list_push(arena, &reasons) = (struct reason_count){reason, count};
 	}
 	return reasons;
 }
 
-/* Returns "in" or "out" of the result. `spared` has the counts of monitor mode. */
-static json_t *direction_json(const struct dfw_direction_counters *counters,
-			      const struct dfw_direction_counters *spared)
+/* `would_drop` counts the packets that monitor mode has let pass. */
+static struct direction_stats summarise_direction(struct arena *arena,
+						  const struct dfw_direction_counters *counters,
+						  const struct dfw_direction_counters *would_drop)
 {
-	struct dfw_reason_counter drops = {}, would = {};
-	json_t *reasons = reasons_json(counters, &drops);
-	_cleanup_json_ json_t *would_drop = reasons_json(spared, &would);
+	struct direction_stats stats = {
+		.passed = {counters->passed.packets, counters->passed.bytes},
+		.reasons = list_reasons(arena, counters),
+		.would_drop = list_reasons(arena, would_drop),
+	};
 
-	return json_pack("{s:o, s:o, s:o, s:O*}", "passed", counter_json(&counters->passed),
-			 "dropped", counter_json(&drops), "reasons", reasons, "would_drop",
-			 would.packets ? would_drop : NULL);
+	list_for_each (reason, &stats.reasons) {
+		stats.dropped.packets += reason->count.packets;
+		stats.dropped.bytes += reason->count.bytes;
+	}
+	return stats;
 }
 
-/* Appends the vport's counters to the array `list`. */
-static int add_vport_stats(const char *instance, const char *vport, void *list)
-{
-	struct dfw_direction_counters counters[DFW_DIRECTIONS], spared[DFW_DIRECTIONS];
-	struct view_vport view;
-	int r = view_counters(instance, vport, counters) ?: view_vport(instance, vport, &view)
-		?: view_would_drops(instance, view.config.slot, spared);
+struct stats_reader {
+	struct arena *arena;
+	struct vport_stats_list *vports;
+};
 
+/* Appends one vport's counters to the list of a struct stats_reader. */
+static int add_vport_stats(const char *instance, const char *vport, void *data)
+{
+	struct dfw_direction_counters counters[DFW_DIRECTIONS], would_drop[DFW_DIRECTIONS];
+	const struct stats_reader *reader = data;
+	struct view_vport view;
+	int r;
+
+	r = view_counters(instance, vport, counters);
 	if (r < 0)
 		return r;
-	r = json_array_append_new(
-		list, json_pack("{s:s, s:o, s:o}", "vport", vport, "in",
-				direction_json(&counters[DFW_IN], &spared[DFW_IN]), "out",
-				direction_json(&counters[DFW_OUT], &spared[DFW_OUT])));
-	return r < 0 ? -ENOMEM : 0;
+	r = view_vport(instance, vport, &view);
+	if (r < 0)
+		return r;
+	r = view_would_drops(instance, view.config.slot, would_drop);
+	if (r < 0)
+		return r;
+	*list_push(reader->arena, reader->vports) = (struct vport_stats){
+		.vport = arena_strdup(reader->arena, vport),
+		.in = summarise_direction(reader->arena, &counters[DFW_IN], &would_drop[DFW_IN]),
+		.out = summarise_direction(reader->arena, &counters[DFW_OUT], &would_drop[DFW_OUT]),
+	};
+	return 0;
 }
 
 /* Reads the counters of this host's vports. */
-static int read_stats(const struct dfw_context *context, const json_t *arguments, json_t **result)
+static int read_stats(const struct dfw_context *context, struct arena *arena,
+		      const struct stats_arguments *arguments, struct vport_stats_list *result)
 {
-	*result = json_array();
-	return each_pinned_vport(context->instance, json_text(arguments, "vport"), add_vport_stats,
-				 *result);
+	struct stats_reader reader = {arena, result};
+
+	return each_pinned_vport(context->instance, arguments->vport, add_vport_stats, &reader);
 }
+OPERATION_RUNS(stats, read_stats);
 
 /* Joins the hosts' vports, by name. */
 static int merge_stats(const struct dfw_context *context, const json_t *arguments, json_t *answers,
@@ -117,41 +134,15 @@ static int read_host_counters(const struct dfw_context *context, const json_t *a
 	return each_pinned_vport(context->instance, NULL, add_brief_counters, *result);
 }
 
-static const struct field stats_arguments[] = {
-	{"vport", IS_STRING, "only this vport"},
-};
-
-static const struct field stats_fields[] = {
-	{"vport", IS_STRING, "name of the vport"},
-	{"host", IS_STRING, "its host, in a cluster"},
-	{"in", IS_OBJECT, "packets to the VM"},
-	{"in.passed.packets", IS_INTEGER, "passed"},
-	{"in.passed.bytes", IS_INTEGER, "their IP bytes"},
-	{"in.dropped.packets", IS_INTEGER, "dropped, for all reasons"},
-	{"in.dropped.bytes", IS_INTEGER, "their IP bytes"},
-	{"in.reasons", IS_ARRAY, "array of the reasons that occurred"},
-	{"in.reasons[].reason", IS_STRING, "name of the reason, see REASONS"},
-	{"in.reasons[].packets", IS_INTEGER, "packets dropped for this reason"},
-	{"in.reasons[].bytes", IS_INTEGER, "their IP bytes"},
-	{"in.would_drop", IS_ARRAY,
-	 "like reasons, for passed packets that would have been dropped, "
-	 "but for monitor mode; missing if there were none"},
-	{"in.would_drop[].reason", IS_STRING, "name of the reason"},
-	{"in.would_drop[].packets", IS_INTEGER, "packets; a denied connection counts once"},
-	{"in.would_drop[].bytes", IS_INTEGER, "their IP bytes"},
-	{"out", IS_OBJECT, "packets from the VM, with the same members"},
-};
-
 const struct operation operation_stats = {
 	.name = "stats",
 	.help = "packets passed, and dropped by reason",
-	ARGUMENTS(stats_arguments),
+	.signature = signature_of_stats,
 	.returns = "An array of objects, even for one vport:",
-	RESULT_ARRAY(stats_fields),
 	.route = ROUTE_ALL,
 	.vport = "vport",
 	.asker = ANY_HOST,
-	.run = read_stats,
+	.run = stub_stats,
 	.merge = merge_stats,
 };
 

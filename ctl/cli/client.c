@@ -1,52 +1,77 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Turns a command line into a call of libdfw, and prints the errors of the reply. */
 #include "client.h"
 #include "api/ops/operation.h"
 #include "complain.h"
 #include "output.h"
 #include "value.h"
 
-/* Sets an argument, if the row has it, to a word that has passed `check`. NULL: a switch. */
-static void set_argument(json_t *arguments, const struct field *field, value_check *check,
-			 const char *word)
+/* Returns the JSON for a word that has passed `check`, as the argument `name` with these bits of enum
+ * json_types. `word` is NULL for a switch. */
+static json_t *argument_value(const char *name, unsigned int types, value_check *check,
+			      const char *word)
 {
-	const bool ms = field && strcmp(field->name + strlen(field->name) - 2, "ms") == 0;
-	json_t *value;
+	const size_t length = strlen(name);
+	const bool in_ms = length >= 2 && streq(name + length - 2, "ms");
+	const int unit_ms = in_ms ? 1 : 1000;
 
-	if (!field)
-		return;
-	if (field->type & IS_BOOLEAN)
-		value = json_boolean(!word || strcmp(word, "on") == 0);
-	else if (check == check_duration)
-		value = json_integer(duration_value_ms(word) / (ms ? 1 : 1000));
-	else if (check == check_seconds)
-		value = json_integer((json_int_t)(seconds_value(word) * (ms ? 1000 : 1)));
-	else if (field->type & IS_INTEGER && is_number(word))
-		value = json_integer((json_int_t)number_value(word));
-	else
-		value = json_string_nocheck(word);
-	if (!(field->type & IS_ARRAY))
-		json_object_set_new(arguments, field->name, value);
-	else if (json_object_get(arguments, field->name))
-		json_array_append_new(json_object_get(arguments, field->name), value);
-	else
-		json_object_set_new(arguments, field->name, json_pack("[o]", value));
+	if (types & IS_BOOLEAN)
+		return json_boolean(!word || streq(word, "on"));
+	if (check == check_duration)
+		return json_integer(duration_value_ms(word) / unit_ms);
+	if (check == check_seconds)
+		return json_integer((json_int_t)(seconds_value(word) * 1000) / unit_ms);
+	if (types & IS_INTEGER && is_number(word))
+		return json_integer((json_int_t)number_value(word));
+	return json_string_nocheck(word);
 }
 
-/* Returns the argument that an option sets, or NULL. */
-static const struct field *argument_of_option(const struct operation *row,
-					      const struct option_spec *spec)
+/* Sets or extends the argument `name`. Returns false if the operation has no such argument. */
+static bool set_argument(json_t *arguments, const struct operation *row, const char *name,
+			 value_check *check, const char *word)
+{
+	const unsigned int types = operation_argument(row, name);
+	json_t *value;
+
+	if (!types)
+		return false;
+	value = argument_value(name, types, check, word);
+	if (!(types & IS_ARRAY))
+		json_object_set_new(arguments, name, value);
+	else if (json_object_get(arguments, name))
+		json_array_append_new(json_object_get(arguments, name), value);
+	else
+		json_object_set_new(arguments, name, json_pack("[o]", value));
+	return true;
+}
+
+static void set_option(json_t *arguments, const struct operation *row,
+		       const struct option_spec *spec, const char *word)
 {
 	static const char *const units[] = {"", "_ms", "_s"};
-	const struct field *field = NULL;
 	char name[64];
 
-	for (size_t i = 0; i < ARRAY_SIZE(units) && !field; i++) {
-		snprintf(name, sizeof(name), "%s%s", spec->key ?: spec->name + 2, units[i]);
+	for (size_t i = 0; i < ARRAY_SIZE(units); i++) {
+		snprintf(name, sizeof(name), "%s%s", string_or(spec->key, spec->name + 2),
+			 units[i]);
 		for (char *dash = name; (dash = strchr(dash, '-'));)
 			*dash = '_';
-		field = operation_argument(row, name);
+		if (set_argument(arguments, row, name, spec->check, word))
+			return;
 	}
-	return field;
+}
+
+/* Returns the name of the operation's first argument, or "". */
+static const char *first_argument(const struct operation *row)
+{
+	const struct record_field *field;
+
+	if (!row->signature)
+		return row->arguments ? row->arguments->name : "";
+	field = row->signature().arguments->fields();
+	while (field->embedded)
+		field = field->type->fields();
+	return string_or(field_key(field), "");
 }
 
 json_t *given_arguments(const struct invocation *call, const char *operation)
@@ -56,13 +81,46 @@ json_t *given_arguments(const struct invocation *call, const char *operation)
 	json_t *arguments = json_object();
 
 	for (size_t i = 0; i < call->nr_options; i++)
-		set_argument(arguments, argument_of_option(row, call->options[i].spec),
-			     call->options[i].spec->check, call->options[i].value);
+		set_option(arguments, row, call->options[i].spec, call->options[i].value);
 	for (size_t i = 0; i < call->nr_arguments; i++)
-		set_argument(arguments,
-			     own->key ? operation_argument(row, own->key) : row->arguments,
-			     own->check, call->arguments[i]);
+		set_argument(arguments, row, string_or(own->key, first_argument(row)), own->check,
+			     call->arguments[i]);
 	return arguments;
+}
+
+/* Like value_decode(), but leaves it to the caller to print the error. */
+static int decode_quietly(const struct value_type *type, const json_t *json, struct arena *arena,
+			  void *value)
+{
+	int r;
+
+	log_set_level(LOG_CRIT);
+	r = value_decode(type, json, NULL, arena, value);
+	log_set_level(LOG_INFO);
+	return r;
+}
+
+enum exit_status given_record(const struct invocation *call, const struct operation *row,
+			      struct arena *arena, void *arguments)
+{
+	_cleanup_json_ json_t *json = given_arguments(call, row->name);
+	int r = decode_quietly(row->signature().arguments, json, arena, arguments);
+
+	if (r == 0)
+		return EXIT_DONE;
+	complain("%s", failure_text(r));
+	return (enum exit_status)DFW_WRONG_INPUT;
+}
+
+enum exit_status decode_result(const struct value_type *type, const json_t *json,
+			       struct arena *arena, void *result)
+{
+	int r = decode_quietly(type, json, arena, result);
+
+	if (r == 0)
+		return EXIT_DONE;
+	complain("the answer is malformed, perhaps from another version: %s", failure_text(r));
+	return EXIT_FAILED;
 }
 
 /* Prints each line of a failure's text. `command` is its prefix, or NULL. */
@@ -140,6 +198,19 @@ enum exit_status call_operation(const struct invocation *call, const char *name,
 
 	ctl_call(&context, name, arguments, &reply);
 	return take_call_reply(call, reply, result);
+}
+
+enum exit_status call_row(const struct invocation *call, const struct operation *row,
+			  struct arena *arena, const void *arguments, void *result)
+{
+	_cleanup_json_ json_t *json = NULL;
+	enum exit_status status =
+		call_operation(call, row->name, operation_encode_arguments(row, arguments), &json);
+
+	value_clear(row->signature().result, result);
+	if (status != EXIT_DONE)
+		return status;
+	return decode_result(row->signature().result, json, arena, result);
 }
 
 enum exit_status call_command(const struct invocation *call, json_t **result)

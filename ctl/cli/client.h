@@ -6,6 +6,7 @@
 
 #include <dfw/api.h>
 
+#include "api/ops/operation.h"
 #include "command.h"
 #include "remote.h"
 
@@ -29,6 +30,37 @@ enum exit_status run_operation(const struct invocation *call, json_t *arguments,
 struct dfw_context context_of(const struct invocation *call);
 enum exit_status take_call_reply(const struct invocation *call, const json_t *reply,
 				 json_t **result);
+
+/* Like given_arguments(), into the operation's record. Complains unless it returns EXIT_DONE. */
+#define command_arguments(name, call, arena, arguments) \
+	given_record(call, &operation_##name, arena, (arguments_of_##name *){arguments})
+enum exit_status given_record(const struct invocation *call, const struct operation *row,
+			      struct arena *arena, void *arguments);
+/* Like call_operation(), with records. `arguments` may be NULL. */
+#define command_invoke(name, call, arena, arguments, result)                               \
+	call_row(call, &operation_##name, arena, (const arguments_of_##name *){arguments}, \
+		 (result_of_##name *){result})
+enum exit_status call_row(const struct invocation *call, const struct operation *row,
+			  struct arena *arena, const void *arguments, void *result);
+/* Decodes a result. Complains unless it returns EXIT_DONE. */
+enum exit_status decode_result(const struct value_type *type, const json_t *json,
+			       struct arena *arena, void *result);
+
+/* Defines FUNCTION_stub, a result_printer that calls function(call, const RESULT *). */
+#define RESULT_PRINTER(name, function)                                                             \
+	static enum exit_status function##_stub(const struct invocation *call, const json_t *json) \
+	{                                                                                          \
+		_cleanup_arena_ struct arena arena = {};                                           \
+		result_of_##name result;                                                           \
+		enum exit_status status =                                                          \
+			decode_result(signature_of_##name().result, json, &arena, &result);        \
+                                                                                                   \
+		if (status != EXIT_DONE)                                                           \
+			return status;                                                             \
+		return function(call, &result);                                                    \
+	}                                                                                          \
+	extern const struct operation operation_##name
+
 bool answer_was_incomplete(void);
 /* Lets the next call name its missing hosts again. */
 void forget_missing_hosts(void);

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Prints the elements of a result as the rows of a table. */
 #include "columns.h"
+#include "api/ops/operation.h"
 
 const char *end_text(const json_t *item, const char *end, char text[END_TEXT_LEN])
 {
@@ -116,4 +118,40 @@ enum exit_status print_rows_of(const struct invocation *call, const struct json_
 	for (size_t i = 0; i < json_array_size(array); i++)
 		print_row_of(json_array_get(array, i), &rows);
 	return rows_end(&rows);
+}
+
+static struct json_column column_of(const struct record_field *field)
+{
+	static cell_printer *const printers[] = {
+		[FORMAT_PLAIN] = cell_text,
+		[FORMAT_BOLD] = cell_bold,
+		[FORMAT_QUANTITY] = cell_quantity,
+		[FORMAT_DURATION] = cell_duration,
+	};
+	const bool is_number = type_json_types(field->type) & IS_INTEGER;
+	struct json_column column = {field->column, field_key(field), printers[field->format],
+				     is_number};
+
+	if (is_number && field->format == FORMAT_PLAIN)
+		column.cell = cell_number;
+	return column;
+}
+
+static void add_columns(const struct value_type *record, struct json_column *columns, size_t *nr)
+{
+	for_each_field (field, record)
+		if (field->embedded)
+			add_columns(field->type, columns, nr);
+		else if (field->column && *nr < MAX_COLUMNS)
+			columns[(*nr)++] = column_of(field);
+}
+
+enum exit_status print_columns(const struct invocation *call, const json_t *result)
+{
+	const struct operation *operation = operation_find(call->command->operation);
+	struct json_column columns[MAX_COLUMNS + 1] = {};
+	size_t nr = 0;
+
+	add_columns(operation->signature().result->element, columns, &nr);
+	return print_rows_of(call, columns, result);
 }

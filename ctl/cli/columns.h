@@ -4,8 +4,8 @@
 
 /* Prints the objects of a result as a table, a row each. Any member may be missing. */
 
-#include "json.h"
 #include "output.h"
+#include "record.h"
 
 /* Adds the cell for the member `key` of the row. */
 typedef void cell_printer(struct table *table, const json_t *row, const char *key);
@@ -44,6 +44,9 @@ enum exit_status rows_end(struct rows *rows);
 /* Prints a whole array. */
 enum exit_status print_rows_of(const struct invocation *call, const struct json_column *columns,
 			       const json_t *array);
+
+/* A command's `print` for a list of records: a table of the fields whose rows have a `.column`. */
+enum exit_status print_columns(const struct invocation *call, const json_t *result);
 
 #define END_TEXT_LEN 136
 /* Returns `text`: the end "src" or "dst" of a flow or a packet, by its names if it has them.

@@ -3,6 +3,7 @@
 
 #include "api/ops/problems.h"
 #include "command.h"
+#include "hash_table.h"
 #include "man_text.h"
 #include "output.h"
 #include "api/model/open_reason.h"
@@ -124,14 +125,78 @@ enum exit_status print_schema(void)
 	return print_json(schema);
 }
 
+/* The records that one command's section has described, so that none is described twice. */
+struct described {
+	struct arena arena;
+	struct hash_table paths; /* by the address of a record's rows */
+};
+
+/* Returns the type within lists, maps and optional values, and extends *path to it. */
+static const struct value_type *innermost_type(struct arena *arena, const struct value_type *type,
+					       const char **path)
+{
+	for (; type->element; type = type->element)
+		if (type->kind == TYPE_LIST)
+			*path = arena_printf(arena, "%s[]", *path);
+		else if (type->kind == TYPE_MAP)
+			*path = arena_printf(arena, "%s.*", *path);
+	return type;
+}
+
+static void print_record_fields(struct described *done, const struct value_type *record,
+				const char *prefix);
+
+static void print_record_field(struct described *done, const struct record_field *field,
+			       const char *prefix)
+{
+	const char *path = arena_printf(&done->arena, "%s%s", prefix, field_key(field));
+	const struct value_type *type = innermost_type(&done->arena, field->type, &path);
+	const char *earlier = table_find(&done->paths, &type->fields, sizeof(type->fields));
+	const char *help = field->help;
+
+	if (earlier)
+		help = arena_printf(&done->arena, "%s; with the fields of `%s`", help, earlier);
+	print_tagged(".B", path, help);
+	if (type->kind != TYPE_RECORD || earlier)
+		return;
+	table_add(&done->arena, &done->paths, &type->fields, sizeof(type->fields), (void *)path);
+	print_record_fields(done, type, arena_printf(&done->arena, "%s.", path));
+}
+
+static void print_record_fields(struct described *done, const struct value_type *record,
+				const char *prefix)
+{
+	for_each_field (field, record)
+		if (field->embedded)
+			print_record_fields(done, field->type, prefix);
+		else
+			print_record_field(done, field, prefix);
+}
+
+static void print_result_fields(const struct value_type *type)
+{
+	struct described done = {};
+
+	if (type->element)
+		type = type->element;
+	if (type->kind != TYPE_RECORD || !type->fields()->name)
+		return;
+	puts(".RS");
+	print_record_fields(&done, type, "");
+	puts(".RE");
+	arena_free(&done.arena);
+}
+
 static void print_json_fields(const struct command *command)
 {
 	const struct operation row = command_row(command);
 
-	if (!row.returns && !row.nr_result)
+	if (!row.returns && !row.nr_result && !row.signature)
 		return;
 	puts(".PP\nWith\n.BR \\-j :");
 	print_man_line(operation_returns(&row));
+	if (row.signature)
+		print_result_fields(row.signature().result);
 	if (!row.nr_result)
 		return;
 	puts(".RS");

@@ -1,63 +1,58 @@
 // SPDX-License-Identifier: GPL-2.0
-#include "api/pins/view.h"
-#include "ctl/cli/client.h"
-#include "ctl/cli/columns.h"
-#include "json.h"
-#include "ctl/cli/options.h"
+/* The command `stats`: a table of each vport's passed packets, and of its drops by reason. */
+#include "api/ops/stats.h"
 #include "api/model/reasons.h"
+#include "ctl/cli/client.h"
+#include "ctl/cli/options.h"
+#include "ctl/cli/output.h"
 
-static void reason_row(struct table *table, const char *vport, const char *direction,
-		       const char *reason, const json_t *counter, bool spared)
+static void add_row(struct table *table, const char *vport, const char *direction,
+		    const struct reason_count *counter, bool would_drop)
 {
-	const uint32_t i = reason_parse(reason);
+	const struct reason_text *reason = &reason_texts[counter->reason];
+	char text[QUANTITY_TEXT_LEN];
 
 	table_cell(table, COLOR_BOLD, "%s", vport);
 	table_cell(table, COLOR_NONE, "%s", direction);
-	table_cell(table,
-		   i == DFW_REASON_PASSED ? COLOR_GREEN
-		   : spared		  ? COLOR_YELLOW
-					  : COLOR_RED,
-		   "%s%s", spared ? "would drop: " : "", reason);
-	cell_quantity(table, counter, "packets");
-	cell_quantity(table, counter, "bytes");
-	table_cell(table, COLOR_NONE, "%s", reason_texts[i].help);
+	if (would_drop)
+		table_cell(table, COLOR_YELLOW, "would drop: %s", reason->name);
+	else if (counter->reason == DFW_REASON_PASSED)
+		table_cell(table, COLOR_GREEN, "%s", reason->name);
+	else
+		table_cell(table, COLOR_RED, "%s", reason->name);
+	table_cell(table, COLOR_NONE, "%s", quantity_text(counter->count.packets, text));
+	table_cell(table, COLOR_NONE, "%s", quantity_text(counter->count.bytes, text));
+	table_cell(table, COLOR_NONE, "%s", reason->help);
 }
 
-/* `passed` always, drops when there were some. */
-static void vport_rows(struct table *table, const json_t *vport)
+static void add_direction(struct table *table, const char *vport, const char *direction,
+			  const struct direction_stats *stats)
 {
-	const char *name = json_text_or(vport, "vport", "?");
+	const struct reason_count passed = {DFW_REASON_PASSED, stats->passed};
 
-	for (int direction = 0; direction < DFW_DIRECTIONS; direction++) {
-		const json_t *counters = json_object_get(vport, direction_name(direction)), *drops;
-		size_t i;
-
-		reason_row(table, name, direction_name(direction),
-			   reason_texts[DFW_REASON_PASSED].name,
-			   json_object_get(counters, "passed"), false);
-		json_array_foreach (json_object_get(counters, "reasons"), i, drops)
-			reason_row(table, name, direction_name(direction),
-				   json_text_or(drops, "reason", "?"), drops, false);
-		json_array_foreach (json_object_get(counters, "would_drop"), i, drops)
-			reason_row(table, name, direction_name(direction),
-				   json_text_or(drops, "reason", "?"), drops, true);
-	}
+	add_row(table, vport, direction, &passed, false);
+	list_for_each (counter, &stats->reasons)
+		add_row(table, vport, direction, counter, false);
+	list_for_each (counter, &stats->would_drop)
+		add_row(table, vport, direction, counter, true);
 }
 
-static enum exit_status print_stats(const struct invocation *call, const json_t *vports)
+static enum exit_status print_stats(const struct invocation *call,
+				    const struct vport_stats_list *vports)
 {
 	static const struct column columns[] = {
 		COLUMN("VPORT"),    COLUMN("DIR"),    COLUMN("REASON"),
 		NUMBERS("PACKETS"), NUMBERS("BYTES"), COLUMN("MEANING"),
 	};
 	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);
-	const json_t *vport;
-	size_t i;
 
-	json_array_foreach (vports, i, vport)
-		vport_rows(table, vport);
+	list_for_each (stats, vports) {
+		add_direction(table, stats->vport, "in", &stats->in);
+		add_direction(table, stats->vport, "out", &stats->out);
+	}
 	return finish_table(table);
 }
+RESULT_PRINTER(stats, print_stats);
 
 const struct command stats_command = {
 	.name = "stats",
@@ -67,5 +62,5 @@ const struct command stats_command = {
 		     .completion = COMPLETE_VPORT,
 		     .optional = true},
 	.operation = "stats",
-	.print = print_stats,
+	.print = print_stats_stub,
 };

@@ -41,18 +41,12 @@
 #include "loader/state/vports.h"
 #include "loader/state/commit_confirm.h"
 #include "log.h"
+#include "request.h"
 #include "trace.h"
 #include "api/pins/view_pins.h"
 
 #define MS_NS	 1000000
 #define LEAVE_MS 200 /* how long a last reply has to get out */
-
-struct reply {
-	json_t *result;		     /* NULL: {} */
-	struct policy_errors errors; /* the policy's errors */
-	bool untrusted;		     /* the request comes from a host that is no operator */
-	const char *from;	     /* the asking host, by its certificate; NULL: this one */
-};
 
 /* ---- status ---------------------------------------------------------------------------------- */
 
@@ -919,6 +913,12 @@ static int serve_dfwd_exit(struct dfwd *d, const json_t *arguments, struct reply
 }
 
 /* ---- All of them ----------------------------------------------------------------------------- */
+
+#define CALLER(name)
+#define DFWD(name) int serve_##name(struct dfwd *d, const json_t *arguments, struct reply *reply);
+#define DFWSYNCD   CALLER
+#define EITHER	   DFWD
+#include "api/ops/list.h"
 
 /* The function for each of `operations`; NULL: dfwd does not run it. */
 static int (*const served[])(struct dfwd *d, const json_t *arguments, struct reply *reply) = {

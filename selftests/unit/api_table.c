@@ -21,14 +21,6 @@ static const enum runner listed[] = {
 		CHECK(condition);                                  \
 	}
 
-static bool has_argument(const struct operation *row, const char *name)
-{
-	for (size_t i = 0; i < row->nr_arguments; i++)
-		if (strcmp(row->arguments[i].name, name) == 0)
-			return true;
-	return false;
-}
-
 /* Whether the call is wrong input, and its error contains `words`. */
 static bool is_refused(const char *name, const char *arguments, const char *words)
 {
@@ -58,11 +50,12 @@ int main(void)
 	TEST("a row that goes to other hosts may be asked by them, and names its vport")
 	{
 		EACH_ROW(row->asker || row->route == ROUTE_HERE || row->route == ROUTE_WRITER);
-		EACH_ROW(row->vport ? has_argument(row, row->vport) : row->route != ROUTE_OWNER);
+		EACH_ROW(row->vport ? operation_argument(row, row->vport)
+				    : row->route != ROUTE_OWNER);
 	}
 	TEST("a row of the schema describes its result")
 	{
-		EACH_ROW(!row->help || row->returns || row->nr_result);
+		EACH_ROW(!row->help || row->signature || row->returns || row->nr_result);
 	}
 	TEST("wrong arguments are refused before any daemon is asked")
 	{

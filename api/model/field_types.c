@@ -1,0 +1,8 @@
+// SPDX-License-Identifier: GPL-2.0
+/* The names that the datapath's enums have in records. */
+#include "field_types.h"
+
+ENUM_DEFINE(dfw_direction, [DFW_IN] = "in", [DFW_OUT] = "out");
+
+#define REASON_NAME(symbol, field, name, help, advice) [DFW_REASON_##symbol] = name,
+ENUM_DEFINE(dfw_reason, [DFW_REASON_COUNT] = "unknown", DFW_REASONS(REASON_NAME));
