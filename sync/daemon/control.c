@@ -21,8 +21,8 @@ struct syncd_control {
 	int fd; /* readable when a request waits */
 };
 
-/* A raw socket gives us the asker's header, so that we can answer at any later time. */
-struct asker {
+/* A raw socket gives us the requester's header, so that we can answer at any later time. */
+struct requester {
 	int socket;
 	void *header; /* nanomsg's header */
 };
@@ -49,7 +49,7 @@ static int open_control_socket(struct syncd_control *control, const char *addres
 
 static void send_reply(void *data, json_t *reply)
 {
-	_cleanup_free_ struct asker *asker = data;
+	_cleanup_free_ struct requester *requester = data;
 	_cleanup_json_ json_t *owned = reply;
 	char *text = owned ? json_dumps(owned, JSON_COMPACT) : NULL;
 	const char *sent =
@@ -57,13 +57,13 @@ static void send_reply(void *data, json_t *reply)
 	struct nn_iovec iov = {.iov_base = (void *)sent, .iov_len = strlen(sent)};
 	struct nn_msghdr message = {.msg_iov = &iov,
 				    .msg_iovlen = 1,
-				    .msg_control = &asker->header,
+				    .msg_control = &requester->header,
 				    .msg_controllen = NN_MSG};
 
-	/* The asker may have gone. */
-	if (nn_sendmsg(asker->socket, &message, NN_DONTWAIT) < 0) {
+	/* The requester may have gone. */
+	if (nn_sendmsg(requester->socket, &message, NN_DONTWAIT) < 0) {
 		log_debug("cannot send a reply: %s", nn_strerror(errno));
-		nn_freemsg(asker->header);
+		nn_freemsg(requester->header);
 	}
 	free(text);
 }
@@ -88,24 +88,24 @@ static void serve_call(struct syncd *d, struct control_call *call, const char *b
 
 static bool receive(struct syncd *d)
 {
-	_cleanup_free_ struct asker *asker = calloc(1, sizeof(*asker));
-	_cleanup_free_ struct control_call *call = control_call_new(send_reply, asker);
+	_cleanup_free_ struct requester *requester = calloc(1, sizeof(*requester));
+	_cleanup_free_ struct control_call *call = control_call_new(send_reply, requester);
 	void *bytes = NULL;
 	struct nn_iovec iov = {.iov_base = &bytes, .iov_len = NN_MSG};
 	struct nn_msghdr message = {.msg_iov = &iov, .msg_iovlen = 1, .msg_controllen = NN_MSG};
 	int nr;
 
-	if (!asker || !call)
+	if (!requester || !call)
 		return false;
-	asker->socket = d->control->socket;
-	message.msg_control = &asker->header;
+	requester->socket = d->control->socket;
+	message.msg_control = &requester->header;
 	nr = nn_recvmsg(d->control->socket, &message, NN_DONTWAIT);
 	if (nr < 0) {
 		if (errno != EAGAIN && errno != EINTR)
 			log_warning("cannot receive a request: %s", nn_strerror(errno));
 		return false;
 	}
-	asker = NULL; /* the call owns it now */
+	requester = NULL; /* the call owns it now */
 	serve_call(d, TAKE_PTR(call), bytes, (size_t)nr);
 	nn_freemsg(bytes);
 	return true;
