@@ -158,7 +158,7 @@ static bool is_own_address(const json_t *text)
 	return found;
 }
 
-static int take_result_addresses(json_t *card, const json_t *result)
+static int take_result_addresses(json_t *nic, const json_t *result)
 {
 	const json_t *ip;
 	size_t i;
@@ -173,22 +173,22 @@ static int take_result_addresses(json_t *card, const json_t *result)
 		char text[ADDR_TEXT_LEN];
 
 		if (index &&
-		    strcmp(json_text_or(interface, "name", ""), json_text(card, "interface")) != 0)
+		    strcmp(json_text_or(interface, "name", ""), json_text(nic, "interface")) != 0)
 			continue;
 		snprintf(text, sizeof(text), "%.*s", (int)strcspn(given, "/"), given);
 		if (addr_parse(text, &address) < 0)
 			return fail(-EINVAL, "prevResult: \"%s\" is no address", given);
-		if (json_array_append_new(json_object_get(card, "ips"),
+		if (json_array_append_new(json_object_get(nic, "ips"),
 					  json_string(addr_format(&address, text))) < 0)
 			return -ENOMEM;
-		json_array_append_new(json_object_get(card, "node_ips"),
+		json_array_append_new(json_object_get(nic, "node_ips"),
 				      is_own_address(gateway) ? json_incref(gateway)
 							      : source_towards(text));
 	}
 	return 0;
 }
 
-static int describe_card(const json_t *config, json_t **card)
+static int describe_nic(const json_t *config, json_t **nic)
 {
 	const json_t *result = json_object_get(config, "prevResult");
 	const char *interface = cni_variable("CNI_IFNAME"), *network = json_text(config, "network");
@@ -207,16 +207,16 @@ static int describe_card(const json_t *config, json_t **card)
 	r = find_veth(result, &pod, &host);
 	if (r < 0)
 		return r;
-	*card = json_pack("{s:s, s:s, s:o, s:o, s:o*, s:s, s:s, s:i, s:s, s:[], s:[], s:s*}",
-			  "container", cni_variable("CNI_CONTAINERID"), "interface", interface,
-			  "namespace", cni_argument("K8S_POD_NAMESPACE"), "pod",
-			  cni_argument("K8S_POD_NAME"), "uid", cni_argument("K8S_POD_UID"),
-			  "network", network ?: DFW_CNI_POD_NETWORK, "dev", host.name, "ifindex",
-			  host.ifindex, "mac", mac_format(pod.mac, mac), "ips", "node_ips",
-			  "profile", json_text(config, "profile"));
-	if (!*card)
+	*nic = json_pack("{s:s, s:s, s:o, s:o, s:o*, s:s, s:s, s:i, s:s, s:[], s:[], s:s*}",
+			 "container", cni_variable("CNI_CONTAINERID"), "interface", interface,
+			 "namespace", cni_argument("K8S_POD_NAMESPACE"), "pod",
+			 cni_argument("K8S_POD_NAME"), "uid", cni_argument("K8S_POD_UID"),
+			 "network", network ?: DFW_CNI_POD_NETWORK, "dev", host.name, "ifindex",
+			 host.ifindex, "mac", mac_format(pod.mac, mac), "ips", "node_ips",
+			 "profile", json_text(config, "profile"));
+	if (!*nic)
 		return fail(-EINVAL, "CNI_ARGS lacks K8S_POD_NAMESPACE or K8S_POD_NAME");
-	return take_result_addresses(*card, result);
+	return take_result_addresses(*nic, result);
 }
 
 /* Only connects if `text` is NULL. */
@@ -245,10 +245,10 @@ static int ask_follower(const char *instance, const char *text, int wait_ms)
 	return 0;
 }
 
-static int await_vport(const char *instance, const json_t *card, json_int_t wait_s)
+static int await_vport(const char *instance, const json_t *nic, json_int_t wait_s)
 {
 	const int64_t end_ms = (int64_t)(monotonic_ns() / 1000000) + 1000 * sooner_of(wait_s, 3600);
-	_cleanup_free_ char *text = json_dumps(card, JSON_COMPACT);
+	_cleanup_free_ char *text = json_dumps(nic, JSON_COMPACT);
 	int r = -ENOMEM;
 
 	for (int64_t pause_ms = 5; text; pause_ms = sooner_of(2 * pause_ms, LONGEST_PAUSE_MS)) {
@@ -300,7 +300,7 @@ static int run_cni_command(const char *command, const json_t *config, json_t **o
 {
 	const char *instance = json_text_or(config, "instance", "default");
 	const json_int_t wait_s = json_number(config, "wait");
-	_cleanup_json_ json_t *card = NULL;
+	_cleanup_json_ json_t *nic = NULL;
 	int code;
 
 	if (strcmp(command, "VERSION") == 0)
@@ -316,9 +316,9 @@ static int run_cni_command(const char *command, const json_t *config, json_t **o
 		return CNI_WRONG_CONFIGURATION;
 	if (strcmp(command, "STATUS") == 0)
 		return ask_follower(instance, NULL, 0) < 0 ? CNI_NOT_AVAILABLE : 0;
-	if (describe_card(config, &card) < 0)
+	if (describe_nic(config, &nic) < 0)
 		return CNI_WRONG_CONFIGURATION;
-	if (await_vport(instance, card, wait_s > 0 ? wait_s : WAIT_S) < 0)
+	if (await_vport(instance, nic, wait_s > 0 ? wait_s : WAIT_S) < 0)
 		return CNI_TRY_LATER;
 	if (strcmp(command, "ADD") == 0)
 		*output = json_incref(json_object_get(config, "prevResult"));

@@ -249,7 +249,7 @@ static void print_followers(FILE *out, const char *instance)
 		{"dfw_follower_running", "Whether the follower of a platform runs."},
 		{"dfw_follower_lag_seconds",
 		 "Time since dfw was last known to equal the platform."},
-		{"dfw_follower_complaints", "Complaints about objects of the platform."},
+		{"dfw_follower_warnings", "Warnings about objects of the platform."},
 	};
 	_cleanup_json_ json_t *followers = followers_read(instance);
 	const json_t *one;
@@ -259,7 +259,7 @@ static void print_followers(FILE *out, const char *instance)
 		json_array_foreach (followers, i, one) {
 			const json_int_t values[] = {json_is_true(json_object_get(one, "running")),
 						     json_number(one, "lag_ms") / 1000,
-						     json_number(one, "nr_complaints")};
+						     json_number(one, "nr_warnings")};
 
 			if (i == 0)
 				print_head(out, metrics[k][0], "gauge", metrics[k][1]);

@@ -21,13 +21,13 @@
 #include "import/firewall.h"
 #include "file.h"
 #include "lock.h"
-#include "loop.h"
+#include "follow/core/loop.h"
 #include "notify.h"
 
 #define TICK_MS		   1000
 #define CHECK_NS	   (10 * SECOND_NS) /* other hosts' vports wake nobody */
 #define ONCE_NS		   (30 * SECOND_NS)
-#define MAX_COMPLAINTS	   100
+#define MAX_WARNINGS	   100
 #define SERVICE_FILE_BYTES 65536
 
 static const struct follow_reader *const readers[] = {
@@ -130,23 +130,23 @@ static const char *follower_path(const struct follow *follow, char path[PATH_MAX
 	return state_path(follow->instance, file, path);
 }
 
-/* Logs the reason of a lag and the complaints, unless the previous state has them. */
+/* Logs the reason of a lag and the warnings, unless the previous state has them. */
 static void log_news(const json_t *state, const json_t *previous)
 {
-	const json_t *known = json_object_get(previous, "complaints"), *complaint;
+	const json_t *known = json_object_get(previous, "warnings"), *warning;
 	const char *why = json_text(state, "why");
 	size_t i, k;
 
 	if (why && strcmp(why, json_text_or(previous, "why", "")) != 0)
 		log_unlimited(LOG_WARNING, why);
-	json_array_foreach (json_object_get(state, "complaints"), i, complaint) {
+	json_array_foreach (json_object_get(state, "warnings"), i, warning) {
 		char line[1024];
 
 		for (k = 0; k < json_array_size(known); k++)
-			if (json_equal(complaint, json_array_get(known, k)))
+			if (json_equal(warning, json_array_get(known, k)))
 				break;
-		snprintf(line, sizeof(line), "%s: %s", json_text(complaint, "object"),
-			 json_text(complaint, "text"));
+		snprintf(line, sizeof(line), "%s: %s", json_text(warning, "object"),
+			 json_text(warning, "text"));
 		if (k == json_array_size(known))
 			log_unlimited(LOG_WARNING, line);
 	}
@@ -156,19 +156,19 @@ static void log_news(const json_t *state, const json_t *previous)
 static void tell_state(const struct follow *follow, struct rounds *rounds, const char *why,
 		       bool away, bool saves)
 {
-	_cleanup_json_ json_t *complaints = follow_complaints(follow), *state = NULL;
-	const size_t nr = json_array_size(complaints);
+	_cleanup_json_ json_t *warnings = follow_warnings(follow), *state = NULL;
+	const size_t nr = json_array_size(warnings);
 	_cleanup_free_ char *text = NULL;
 	char path[PATH_MAX];
 	size_t bytes;
 
-	for (size_t i = nr; i > MAX_COMPLAINTS; i--)
-		json_array_remove(complaints, i - 1);
+	for (size_t i = nr; i > MAX_WARNINGS; i--)
+		json_array_remove(warnings, i - 1);
 	state = json_pack("{s:I, s:o?, s:b, s:I, s:I, s:I, s:O, s:O}", "behind_since",
 			  (json_int_t)rounds->behind_since, "why", json_string(why), "away", away,
 			  "objects", (json_int_t)json_object_size(follow->objects), "vports",
-			  (json_int_t)follow->vports.nr, "nr_complaints", (json_int_t)nr,
-			  "complaints", complaints, "settings", follow->settings);
+			  (json_int_t)follow->vports.nr, "nr_warnings", (json_int_t)nr, "warnings",
+			  warnings, "settings", follow->settings);
 	if (json_equal(state, rounds->saved))
 		return;
 	log_set_level(LOG_INFO);

@@ -26,7 +26,7 @@ XPORT := $(wildcard sync/daemon/xport*.c sync/daemon/limiter.c)
 # The parts of dfwctl and dfwsyncd that unit tests and fuzzers call.
 CTL_PARTS := $(call sources,ctl/cli import)
 SYNC_PARTS := $(SYNC) $(XPORT) sync/daemon/vport_text.c sync/daemon/entries.c
-KUBERNETES := $(patsubst %,follow/kube_%.c,groups parts rules services store translate)
+KUBERNETES := $(patsubst %,follow/kubernetes/%.c,groups parts rules services store translate)
 ARCHIVES += $(addprefix $(B)/san/,libdfw.a sync.a ctl.a tests.a) $(B)/obj/loader.a
 # selftests/lib/installer.h fills maps by this code.
 $(B)/obj/loader.a: $(call obj,$(call sources,$(addprefix loader/,realise state kernel)))
@@ -56,7 +56,7 @@ $(call tests,sync_%): $(call san,$(wildcard sync/*.c))
 $(call tests,etcd_% history_% secure_% xport_% vport_forms): $(B)/san/sync.a
 $(call tests,ctl_% import_%): $(B)/san/ctl.a
 $(call tests,kubernetes): $(call san,$(KUBERNETES))
-$(call tests,platform_files): $(call san,follow/files.c)
+$(call tests,platform_files): $(call san,follow/core/files.c)
 $(call tests,flow_io): $(call san,sync/daemon/flow_io.c)
 $(call tests,syncd_datapath): $(call obj,$(filter-out %/main.c,$(SOURCES_dfwsyncd))) $(B)/obj/sync.a
 

@@ -31,7 +31,7 @@ static bool follower_runs(const char *instance, const char *name, time_t *beat)
 static json_t *follower_json(const char *instance, const char *path)
 {
 	_cleanup_json_ json_t *saved = json_load_file(path, 0, NULL);
-	json_t *complaints = json_object_get(saved, "complaints");
+	json_t *warnings = json_object_get(saved, "warnings");
 	time_t since = json_number(saved, "behind_since"), beat;
 	char name[NAME_MAX + 1];
 	struct stat file;
@@ -47,8 +47,8 @@ static json_t *follower_json(const char *instance, const char *path)
 			 "why", json_text(saved, "why"), "away",
 			 json_is_true(json_object_get(saved, "away")), "objects",
 			 json_number(saved, "objects"), "vports", json_number(saved, "vports"),
-			 "nr_complaints", json_number(saved, "nr_complaints"), "complaints",
-			 json_is_array(complaints) ? json_incref(complaints) : json_array());
+			 "nr_warnings", json_number(saved, "nr_warnings"), "warnings",
+			 json_is_array(warnings) ? json_incref(warnings) : json_array());
 }
 
 json_t *followers_read(const char *instance)

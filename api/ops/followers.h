@@ -23,10 +23,10 @@
 	{"followers[].away", IS_BOOLEAN, "true: the platform cannot be read"}, \
 	{"followers[].objects", IS_INTEGER, "number of the platform's objects"}, \
 	{"followers[].vports", IS_INTEGER, "number of its vports on this host"}, \
-	{"followers[].nr_complaints", IS_INTEGER, "number of complaints about objects"}, \
-	{"followers[].complaints", IS_ARRAY, "array of the first hundred"}, \
-	{"followers[].complaints[].object", IS_STRING, "name of the object"}, \
-	{"followers[].complaints[].text", IS_STRING, "its fault"}
+	{"followers[].nr_warnings", IS_INTEGER, "number of warnings about objects"}, \
+	{"followers[].warnings", IS_ARRAY, "array of the first hundred"}, \
+	{"followers[].warnings[].object", IS_STRING, "name of the object"}, \
+	{"followers[].warnings[].text", IS_STRING, "its fault"}
 /* clang-format on */
 
 /* Returns the array "followers" of FOLLOWER_FIELDS. NULL: no memory. */

@@ -65,7 +65,7 @@ json_t *secrets_readable(const char *instance)
 /* `followers` is that member of a status, or NULL. */
 static void judge_followers(struct findings at, const json_t *followers)
 {
-	const json_t *follower, *complaint;
+	const json_t *follower, *warning;
 	size_t i, k;
 
 	json_array_foreach (followers, i, follower) {
@@ -79,10 +79,10 @@ static void judge_followers(struct findings at, const json_t *followers)
 		else if (lag_ms >= LAGS_AFTER_MS || json_is_true(json_object_get(follower, "away")))
 			add_problem(at, PROBLEM_FOLLOWER_LAG, "its follower is %lld s behind: %s",
 				    lag_ms / 1000, json_text_or(follower, "why", "?"));
-		json_array_foreach (json_object_get(follower, "complaints"), k, complaint)
-			add_problem(at, PROBLEM_FOLLOWER_COMPLAINT, "%s: %s",
-				    json_text_or(complaint, "object", "?"),
-				    json_text_or(complaint, "text", "?"));
+		json_array_foreach (json_object_get(follower, "warnings"), k, warning)
+			add_problem(at, PROBLEM_FOLLOWER_WARNING, "%s: %s",
+				    json_text_or(warning, "object", "?"),
+				    json_text_or(warning, "text", "?"));
 	}
 }
 

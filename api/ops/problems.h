@@ -75,7 +75,7 @@
 	  "PLATFORM --leave`") \
 	X(FOLLOWER_LAG, "follower-lag", true, \
 	  "remove the reason; the follower then catches up") \
-	X(FOLLOWER_COMPLAINT, "follower-complaint", false, \
+	X(FOLLOWER_WARNING, "follower-warning", false, \
 	  "correct the object on its platform; see dfw-follow(8)") \
 	X(DRIFT, "drift", true, \
 	  "restart dfwd, and find the program that has changed the kernel's maps") \

@@ -1,12 +1,12 @@
 # SPDX-License-Identifier: GPL-2.0
 """Common code of the hooks for libvirt, Proxmox VE, LXC and Incus: a machine runs only when dfw
-guards its network cards.
+guards its NICs.
 
 Settings, as KEY=VALUE lines in /etc/default/dfw-hooks:
 
-  UNGUARDED=refuse   a machine with a card that no vport guards does not start; "allow": it starts,
+  UNGUARDED=refuse   a machine with a NIC that no vport guards does not start; "allow": it starts,
                      and the log says so
-  ADOPT=yes          make a vport for a card that has none; "no": `dfwctl vport add` does it
+  ADOPT=yes          make a vport for a NIC that has none; "no": `dfwctl vport add` does it
   PROFILE=           the profile of such a vport ("default")
   STRICT=no          libvirt: "yes": a guest whose flows cannot all come along does not migrate
   INSTANCE=default   the instance of dfw
@@ -110,8 +110,8 @@ def spelled(device):
     return re.sub("[\udc80-\udcff]", lambda byte: f"/{ord(byte[0]) & 0xff:02x}", text)
 
 
-class Card:
-    """A network card of a machine, as its manager describes it."""
+class NIC:
+    """A NIC of a machine, as its manager describes it."""
 
     def __init__(self, machine, number, mac, device="", ips=(), tags=(), profile="", vlans=()):
         name = re.sub(r"[^A-Za-z0-9_:-]", "_", machine)
@@ -119,7 +119,7 @@ class Card:
         self.machine, self.mac, self.device = machine, mac.lower(), spelled(device)
         self.ips, self.tags = [ip.partition("/")[0] for ip in ips], list(tags)
         self.profile, self.vlans = profile or SETTINGS["PROFILE"], [str(vlan) for vlan in vlans]
-        self.no_trunk = False  # the manager knows of trunks, and this card is none
+        self.no_trunk = False  # the manager knows of trunks, and this NIC is none
         self.limited = False  # the manager limits the rate at which the machine sends
 
     def json(self):
@@ -136,18 +136,18 @@ class Platform:
     def is_followed(self):
         return os.path.exists(f"/var/lib/dfw/{SETTINGS['INSTANCE']}/follow/{self.name}.json")
 
-    def cards(self, *words, given="", warn=False):
-        """The cards of the guest that `--guest` names, or else of all guests on this host."""
+    def nics(self, *words, given="", warn=False):
+        """The NICs of the guest that `--guest` names, or else of all guests on this host."""
         found = []
         printed = dfwctl("--print", *self.words, *words, program="dfw-follow", given=given)
         for guest in json.loads(printed).values():
-            for complaint in guest.get("complaints", []) if warn else []:
-                tell(complaint)
+            for warning in guest.get("warnings", []) if warn else []:
+                tell(warning)
             for vport in guest.get("vports", []):
                 if vport["macs"] and ("place" in vport or "--guest" in words):
                     tags = [f"{key}={value}" for key, value in vport["tags"].items()]
                     profile = vport["profile"] if vport["profile"] != "default" else ""
-                    found.append(Card(vport["name"], 0, vport["macs"][0], vport["dev"],
+                    found.append(NIC(vport["name"], 0, vport["macs"][0], vport["dev"],
                                       vport["ips"], tags, profile, vport["vlans"]))
                     found[-1].limited = vport["limited"]
         return found
@@ -164,17 +164,17 @@ def heard_addresses(mac):
         return [words[0] for words in map(str.split, file) if words[3].lower() == mac]
 
 
-def print_missing(cards):
-    """A line for each card without a vport, as `dfwctl vport apply` takes them."""
+def print_missing(nics):
+    """A line for each NIC without a vport, as `dfwctl vport apply` takes them."""
     known = {
         mac.lower()
         for vport in json.loads(dfwctl("-j", "vport", "list"))
         for mac in vport.get("macs") or []
     }
-    for card in cards:
-        card.ips = card.ips or heard_addresses(card.mac)
-        if card.mac not in known:
-            print(shlex.join([card.name, *options(card.json(), card.device)]))
+    for nic in nics:
+        nic.ips = nic.ips or heard_addresses(nic.mac)
+        if nic.mac not in known:
+            print(shlex.join([nic.name, *options(nic.json(), nic.device)]))
 
 
 def found_by_mac(device):
@@ -183,7 +183,7 @@ def found_by_mac(device):
 
 
 def options(vport, device):
-    """The options of `vport add` for the fields of Card.json()."""
+    """The options of `vport add` for the fields of NIC.json()."""
     vlans = ",".join(map(str, vport.get("vlans") or []))
     pairs = [("--mac", vport["macs"]), ("--ip", vport["ips"]), ("--tag", vport["tags"]),
              ("--vlan", [vlans] if vlans else []),
@@ -192,49 +192,49 @@ def options(vport, device):
     return [word for option, values in pairs for value in values for word in (option, value)]
 
 
-def known_vport(card, *scope):
-    """The vport of the card, on any host or with "--local" on this one; None: there is none."""
+def known_vport(nic, *scope):
+    """The vport of the NIC, on any host or with "--local" on this one; None: there is none."""
     for vport in json.loads(dfwctl("-j", "vport", "list", *scope)):
-        if card.mac in [mac.lower() for mac in vport.get("macs") or []]:
+        if nic.mac in [mac.lower() for mac in vport.get("macs") or []]:
             return vport
     return None
 
 
-def adopt(card):
-    """Makes the card's vport, or fetches it from the host where it is. No error when it is here."""
+def adopt(nic):
+    """Makes the NIC's vport, or fetches it from the host where it is. No error when it is here."""
     # While a vport arrives, the cluster's list still shows it with the device of its former host.
-    here = known_vport(card, "--local")
-    vport = here or known_vport(card)
-    if vport and vport.get("vlans") and card.no_trunk:
+    here = known_vport(nic, "--local")
+    vport = here or known_vport(nic)
+    if vport and vport.get("vlans") and nic.no_trunk:
         # An operator may have set them.
         tell(f"vport {vport['name']} keeps its VLANs {','.join(map(str, vport['vlans']))}, "
-             "although its card has no trunks: `dfwctl vport set --vlan ''` removes them")
+             "although its NIC has no trunks: `dfwctl vport set --vlan ''` removes them")
     if here:
-        if card.device and card.device != vport.get("dev") and not found_by_mac(card.device):
-            dfwctl("--local", "vport", "set", vport["name"], "--dev", card.device)
-        if card.vlans:
-            dfwctl("--local", "vport", "set", vport["name"], "--vlan", ",".join(card.vlans))
+        if nic.device and nic.device != vport.get("dev") and not found_by_mac(nic.device):
+            dfwctl("--local", "vport", "set", vport["name"], "--dev", nic.device)
+        if nic.vlans:
+            dfwctl("--local", "vport", "set", vport["name"], "--vlan", ",".join(nic.vlans))
         return
     if vport:
         # --moved keeps all that is not named here.
-        given = {"macs": vport["macs"], "ips": [], "tags": [], "vlans": card.vlans}
-        dfwctl("vport", "add", vport["name"], *options(given, card.device), "--moved")
+        given = {"macs": vport["macs"], "ips": [], "tags": [], "vlans": nic.vlans}
+        dfwctl("vport", "add", vport["name"], *options(given, nic.device), "--moved")
         tell(
             f"vport {vport['name']} has come from host {vport.get('host')} "
             "without having been prepared"
         )
     elif SETTINGS["ADOPT"] == "yes":
-        dfwctl("vport", "add", card.name, *options(card.json(), card.device))
+        dfwctl("vport", "add", nic.name, *options(nic.json(), nic.device))
 
 
 def exists(device):
     return device in [spelled(name) for _, name in socket.if_nameindex()]
 
 
-def announce_rate_limits(cards):
+def announce_rate_limits(nics):
     """Before Linux 6.6, dfwd must know of a rate limit before the device appears; see dfwd(8).
     Raises Refused if the limit cannot work."""
-    if not any(card.limited for card in cards):
+    if not any(nic.limited for nic in nics):
         return
     refusal = pathlib.Path(f"/run/dfw/{SETTINGS['INSTANCE']}/rate-limits-refused")
     if refusal.exists():
@@ -244,10 +244,10 @@ def announce_rate_limits(cards):
         mark.touch()
 
 
-def guard(cards, admit):
-    """Raises Refused unless a vport is enforced on the device of each card. Where the device is not
+def guard(nics, admit):
+    """Raises Refused unless a vport is enforced on the device of each NIC. Where the device is not
     there yet, it is enough that there is a vport, which is enforced as soon as the device comes."""
-    devices = [card.device for card in cards if exists(card.device)]
+    devices = [nic.device for nic in nics if exists(nic.device)]
     if not devices:
         dfwctl("status", "--wait", str(GUARD_SECONDS))
     reasons = []
@@ -255,18 +255,18 @@ def guard(cards, admit):
         admit()
     except Refused as reason:
         reasons = [str(reason)]
-    if not reasons and len(devices) == len(cards) and enforced(devices, 0):
+    if not reasons and len(devices) == len(nics) and enforced(devices, 0):
         return
-    for card in [] if reasons else cards:
+    for nic in [] if reasons else nics:
         try:
-            adopt(card)
+            adopt(nic)
         except Refused as reason:
             reasons.append(str(reason))
     missing = devices if devices and not enforced(devices, 0 if reasons else GUARD_SECONDS) else []
     if missing and not reasons:
         reasons = open_vports(missing)
     if missing or reasons:
-        raise Refused(f"no vport guards {' '.join(open_ones(missing)) or 'its network card'}: " +
+        raise Refused(f"no vport guards {' '.join(open_ones(missing)) or 'its NIC'}: " +
                       ("; ".join(reasons) or "`dfwctl vport add` makes one") +
                       f". UNGUARDED=allow in {SETTINGS_FILE} lets it run without a firewall")
 
@@ -292,15 +292,15 @@ def open_ones(devices):
     return [device for device in devices if not enforced([device], 0)]
 
 
-def guard_or_allow(machine, find_cards, early=False, admit=lambda: None):
-    """The exit status of a hook that may stop the machine from running. find_cards() returns the
-    machine's cards. An `early` call only announces their rate limits. admit() makes
+def guard_or_allow(machine, find_nics, early=False, admit=lambda: None):
+    """The exit status of a hook that may stop the machine from running. find_nics() returns the
+    machine's NICs. An `early` call only announces their rate limits. admit() makes
     their vports."""
     try:
-        cards = find_cards()
-        announce_rate_limits(cards)
-        if cards and not early:
-            guard(cards, admit)
+        nics = find_nics()
+        announce_rate_limits(nics)
+        if nics and not early:
+            guard(nics, admit)
     except (Refused, ValueError, KeyError, OSError) as reason:
         allowed = SETTINGS["UNGUARDED"] == "allow"
         tell(f"{machine} {'runs all the same' if allowed else 'does not start'}: {reason}")

@@ -105,24 +105,24 @@ static void unguarded_lines(struct table *table, const json_t *status)
 
 static void follower_lines(struct table *table, const json_t *status)
 {
-	const json_t *follower, *complaint;
+	const json_t *follower, *warning;
 	size_t i, k;
 
 	json_array_foreach (json_object_get(status, "followers"), i, follower) {
 		const bool runs = json_is_true(json_object_get(follower, "running"));
 
 		table_line(table, "follows", runs ? COLOR_NONE : COLOR_RED,
-			   "%s%s: lag %lld s, objects %lld, vports %lld, complaints %lld",
+			   "%s%s: lag %lld s, objects %lld, vports %lld, warnings %lld",
 			   json_text_or(follower, "name", "?"), runs ? "" : " (not running)",
 			   json_number(follower, "lag_ms") / 1000, json_number(follower, "objects"),
-			   json_number(follower, "vports"), json_number(follower, "nr_complaints"));
+			   json_number(follower, "vports"), json_number(follower, "nr_warnings"));
 		if (json_text(follower, "why"))
 			table_line(table, "  behind", COLOR_YELLOW, "%s",
 				   json_text(follower, "why"));
-		json_array_foreach (json_object_get(follower, "complaints"), k, complaint)
-			table_line(table, "  complaint", COLOR_YELLOW, "%s: %s",
-				   json_text_or(complaint, "object", "?"),
-				   json_text_or(complaint, "text", "?"));
+		json_array_foreach (json_object_get(follower, "warnings"), k, warning)
+			table_line(table, "  warning", COLOR_YELLOW, "%s: %s",
+				   json_text_or(warning, "object", "?"),
+				   json_text_or(warning, "text", "?"));
 	}
 }
 

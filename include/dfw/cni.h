@@ -7,7 +7,7 @@
  *
  *   {container, interface, namespace, pod, uid, network, dev, ifindex, mac, ips, node_ips, profile}
  *
- * The answer is {} once the card's vport enforces, or else {error}. The socket is of the type
+ * The answer is {} once the NIC's vport enforces, or else {error}. The socket is of the type
  * SOCK_SEQPACKET, and its path takes the name of the instance.
  */
 #define DFW_CNI_SOCKET	    "/run/dfw/%s/cni.sock"

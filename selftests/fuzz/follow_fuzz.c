@@ -7,9 +7,9 @@
  */
 #include <stdint.h>
 
-#include "follow/libvirt.h"
-#include "follow/loop.h"
-#include "follow/pve.h"
+#include "follow/libvirt/libvirt.h"
+#include "follow/core/loop.h"
+#include "follow/proxmox/pve.h"
 
 #define FILES 7
 

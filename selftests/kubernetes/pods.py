@@ -112,9 +112,9 @@ def follower():
     return ctl("status")["followers"][0]
 
 
-def complaints():
+def warnings():
     """Node ports of isolated pods are part of the test."""
-    return " ".join(one["text"] for one in follower()["complaints"]
+    return " ".join(one["text"] for one in follower()["warnings"]
                     if "externalTrafficPolicy" not in one["text"])
 
 
@@ -293,7 +293,7 @@ def random_rounds(rounds):
                 api("PATCH", "Namespace", None, name, {"metadata": {"labels": teams[name]}})
             wanted = verdicts()
             allowed, total = allowed + holds(wanted), total + len(wanted)
-            assert not complaints(), complaints()
+            assert not warnings(), warnings()
     print(f"# seed {SEED}: {total} verdicts, {total - allowed} of them denials")
     assert 0 < allowed < total
 
@@ -332,10 +332,10 @@ def another_version_of_the_api_is_followed_or_named():
             "subject": {"namespaces": {"matchLabels": {"kubernetes.io/metadata.name": team}}},
             "ingress": [{"action": "Deny", "from": [{"namespaces": {}}]}]}}])
         holds(verdicts())
-        until(lambda: not complaints(), complaints)
+        until(lambda: not warnings(), warnings)
         if version == "v1beta1":
             serve("v9")
-            until(lambda: "no ClusterNetworkPolicy of a version" in complaints(), complaints)
+            until(lambda: "no ClusterNetworkPolicy of a version" in warnings(), warnings)
             holds(verdicts())
 
 
@@ -472,7 +472,7 @@ def finished_pods_and_pods_of_the_node_have_no_vport():
     create_pod("x", "host", spec={"hostNetwork": True})
     running("x", "host")
     until(lambda: api("GET", "Pod", "x", "job")["status"]["phase"] == "Succeeded", "it runs")
-    until(lambda: len(states()) == 9 and not complaints(), lambda: (states(), complaints()))
+    until(lambda: len(states()) == 9 and not warnings(), lambda: (states(), warnings()))
     holds(verdicts())
     for name in ["job", "host"]:
         api("DELETE", "Pod", "x", name)
@@ -590,7 +590,7 @@ def secondary_networks_and_a_vm_follow_their_own_policies():
         holds({(vm, "172.16.0.3", "TCP", 80): passes})
     multi("y", "odd", {}, {"from": [{"podSelector": {"matchLabels": {'"}\n\0': "x"}}}]})
     holds({**wanted, (web, "172.16.0.3", "TCP", 80): False})
-    until(lambda: "MultiNetworkPolicy y/odd: spec.ingress[0]" in complaints(), complaints)
+    until(lambda: "MultiNetworkPolicy y/odd: spec.ingress[0]" in warnings(), warnings)
     api("DELETE", "MultiNetworkPolicy", "y", "odd")
     holds(wanted)
 
@@ -696,7 +696,7 @@ def a_pod_without_the_plugin_is_named_and_starts_as_fast():
             finally:
                 os.kill(pid, signal.SIGCONT)
             running("x", f"start{n}")
-            until(lambda: (f"pod x/start{n} is not" in complaints()) != filtered, complaints)
+            until(lambda: (f"pod x/start{n} is not" in warnings()) != filtered, warnings)
     for average in [statistics.median, statistics.mean]:
         ours, plain = average(seconds[True]), average(seconds[False])
         print(f"# from the API's call to a pod's first packet, {average.__name__}: {ours:.3f} s "

@@ -7,7 +7,7 @@
 #include "addr.h"
 #include "api/model/bundle.h"
 #include "api/model/vport.h"
-#include "follow/kube_parts.h"
+#include "follow/kubernetes/parts.h"
 
 #define MOST_VPORTS 32
 
@@ -22,7 +22,7 @@ struct translated {
 
 /* A follower without its API server and its loop. */
 struct fed {
-	json_t *store, *used, *cards, *changes, *objects;
+	json_t *store, *used, *nics, *changes, *objects;
 	struct translation *translation;
 	size_t nr;
 };
@@ -34,7 +34,7 @@ static inline struct fed fed_new(void)
 
 	for (size_t i = 0; i < KUBE_RESOURCES; i++)
 		json_member(fed.store, kube_resources[i].name, json_object);
-	fed.translation = kube_translation_new(fed.store, fed.cards, "here");
+	fed.translation = kube_translation_new(fed.store, fed.nics, "here");
 	return fed;
 }
 
@@ -43,12 +43,12 @@ static inline void fed_free(struct fed *fed)
 	kube_translation_free(fed->translation);
 	json_decref(fed->store);
 	json_decref(fed->used);
-	json_decref(fed->cards);
+	json_decref(fed->nics);
 	json_decref(fed->changes);
 	json_decref(fed->objects);
 }
 
-/* The object has its "kind", and "gone" if it is deleted. The kind Card stands for a call of
+/* The object has its "kind", and "gone" if it is deleted. The kind NIC stands for a call of
  * dfw-cni, and may have a number as its "id". A "class" becomes that of its pod. */
 static inline void feed_object(struct fed *fed, json_t *object)
 {
@@ -64,9 +64,9 @@ static inline void feed_object(struct fed *fed, json_t *object)
 				   json_member(fed->used, name, json_object), &kube_resources[i],
 				   object, gone, json_member(fed->changes, name, json_object));
 	}
-	snprintf(id, sizeof(id), "card%zu", (size_t)json_number(object, "id") ?: fed->nr);
+	snprintf(id, sizeof(id), "nic%zu", (size_t)json_number(object, "id") ?: fed->nr);
 	fed->nr++;
-	if (strcmp(kind, "Card") != 0 || json_object_size(fed->cards) >= MOST_VPORTS ||
+	if (strcmp(kind, "NIC") != 0 || json_object_size(fed->nics) >= MOST_VPORTS ||
 	    (json_object_get(object, "network") &&
 	     !kube_network_valid(json_text_or(object, "network", ""))))
 		return;
@@ -74,10 +74,10 @@ static inline void feed_object(struct fed *fed, json_t *object)
 		json_object_set(object, "class",
 				kube_class_of(fed->translation, object) ?: json_null());
 	if (gone)
-		json_object_del(fed->cards, id);
+		json_object_del(fed->nics, id);
 	else
-		json_object_set(fed->cards, id, object);
-	json_object_set(fed->changes, KUBE_CARDS, json_true());
+		json_object_set(fed->nics, id, object);
+	json_object_set(fed->changes, KUBE_NICS, json_true());
 }
 
 static inline void translate_fed(struct fed *fed)

@@ -41,7 +41,7 @@ plugged() {
     tells a attach-interface web bridge br0 --model virtio --mac 52:54:00:00:77:11 --live &&
         vports_are '["web a enforcing", "web:1 a enforcing"]'
 }
-it "a card that is plugged in gets a vport" plugged
+it "a NIC that is plugged in gets a vport" plugged
 # migrates FROM TO
 migrates() {
     local uuid

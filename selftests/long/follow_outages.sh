@@ -11,7 +11,7 @@ CONFIGURATIONS=$PVE/nodes/n1/qemu-server
 PORT=7000
 follow() {
     $EXEC nsenter --net="/run/netns/$HOST" "$BUILD/dfw-follow" -i "$ID" "$@" proxmox "folder=$PVE" \
-        node=n1 rules=guests "cards=${CARDS:-}"
+        node=n1 rules=guests "cards=${NICS:-}"
 }
 follower_end() { kill "$FOLLOWER" 2>/dev/null && wait "$FOLLOWER" || :; }
 # guest N: VM 100+N. The first two are the test's VMs.
@@ -37,9 +37,9 @@ holds() {
         because "port $PORT stays closed: $(tail -n 3 "$TMP/follower")" || return 1
     becomes '.followers[0].why == null' status && closed "$WIRE" "${VM_IP[1]}" $((PORT - 1))
 }
-# denied WORDS OBJECTS: just these have a complaint with the words
+# denied WORDS OBJECTS: just these have a warning with the words
 denied() {
-    becomes ".followers[0].complaints | map(select(.text | test(\"$1\")).object) | sort == $2" \
+    becomes ".followers[0].warnings | map(select(.text | test(\"$1\")).object) | sort == $2" \
         status
 }
 
@@ -87,7 +87,7 @@ same_number() {
     opens "$WIRE" "${VM_IP[2]}" 80 && trial f 600 && rules 2 <<<"IN SSH(ACCEPT)" &&
         becomes '.followers[0].why // "" | test("confirmation")' status &&
         sed -i "s/${VM_MAC[2]}/${VM_MAC[8]}/" "$configuration" &&
-        denied "earlier card" '["guest 102"]' && becomes '.quarantined == ["g2"]' status
+        denied "earlier NIC" '["guest 102"]' && becomes '.quarantined == ["g2"]' status
     local status=$?
     ctl policy confirm >/dev/null && holds && becomes '.quarantined == []' status && guest 2 &&
         becomes ".macs == [\"${VM_MAC[2]}\"]" vport show g2 && return $status
@@ -142,7 +142,7 @@ rule_sets() {
 }
 # The guests 101 and 102 run, and 103 and 104 are stopped.
 full() {
-    guest 4 && CARDS=4 background follower follow && FOLLOWER=$LAST && guest 5 && guest 6 &&
+    guest 4 && NICS=4 background follower follow && FOLLOWER=$LAST && guest 5 && guest 6 &&
         guest 7 && guest 8 && denied "no vport yet" '[range(105; 109) | "guest \(.)"]' &&
         tap 5 && tap 6 && becomes 'map(.name) == ["g1", "g2", "g5", "g6"]' vport list &&
         tap 7 && tap 8 && becomes '.quarantined | sort == ["g7", "g8"]' status &&
@@ -152,7 +152,7 @@ full() {
     local status=$?
     follower_end && background follower follow && FOLLOWER=$LAST && return $status
 }
-it "on a full host, cards that run displace stopped ones, and further ones share a denial" full
+it "on a full host, NICs that run displace stopped ones, and further ones share a denial" full
 
 # large N COUNT: a set of so many addresses. Each takes 54 bytes of the budget.
 large() {
@@ -205,6 +205,6 @@ endless() {
         seq -f "GROUP many # %g" 100000 | rules 2 &&
         seq -f "IN WRONG%g" 1000 | rules 3 &&
         change && holds && denied "102.net0 is denied" '["guest 102"]' &&
-        becomes '.followers[0].nr_complaints < 20' status
+        becomes '.followers[0].nr_warnings < 20' status
 }
-it "a guest can neither keep the follower busy nor hide the complaints of others" endless
+it "a guest can neither keep the follower busy nor hide the warnings of others" endless

@@ -27,7 +27,7 @@ becomes() {
 }
 has_port() { becomes "$1" "tostring | test(\"$2\")" policy show; }
 generations() { (($(generation_of a) == $1)) || because "$(ctl_on a policy history)"; }
-# The VM has one card, which is a bridge of its cables to both hosts.
+# The VM has one NIC, which is a bridge of its cables to both hosts.
 cable_to() {
     ip link add "to-$1" netns "${VM[1]}" type veth peer name tap100i0 netns "${HOST_SPACE[$1]}" &&
         no_ipv6 "${HOST_SPACE[$1]}" tap100i0 && no_ipv6 "${VM[1]}" "to-$1" &&
@@ -127,7 +127,7 @@ squatter() {
     printf '%s\n' "name: squat" "net0: virtio=${VM_MAC[1]},bridge=br0" \
         >"$TMP/new" && mv "$TMP/new" "$PVE/nodes/b/qemu-server/101.conf" &&
         becomes b '[.macs, .tags["dfw-quarantine"]] == [[], "fault"]' vport show squat &&
-        becomes a '.followers[0].complaints | any(.object == "guest 100")' status &&
+        becomes a '.followers[0].warnings | any(.object == "guest 100")' status &&
         cable_to b && role_is prepared && on b ip link del tap100i0 &&
         becomes b 'map(.name) == ["squat"]' vport list --local
     local status=$?

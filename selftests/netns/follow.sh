@@ -50,15 +50,15 @@ must "the guests get their vports and Proxmox VE's verdicts" first
 changed() {
     rules 1 "IN ACCEPT -p tcp -dport 82" "IN ACCEPT -dport 80" "IN REJECT -p tcp -dport 81,8181" &&
         has_rule 8181 && opens "$WIRE" "${VM_IP[1]}" 82 && closed "$WIRE" "${VM_IP[1]}" 80 &&
-        becomes '.followers[0].complaints[0].text | test("101.fw:5: .*ignores")' status &&
-        becomes 'any(.name == "follower-complaint")' doctor
+        becomes '.followers[0].warnings[0].text | test("101.fw:5: .*ignores")' status &&
+        becomes 'any(.name == "follower-warning")' doctor
 }
 it "a changed file holds, and its wrong line is named and ignored" changed
 measured() {
     metric() { in_host curl -sf 127.0.0.1:9472/metrics | grep -qx "$1"; }
     background export exec nsenter --net="/run/netns/$HOST" "$BUILD/dfw-export" -i "$ID" metrics \
         127.0.0.1:9472
-    until_true 30 metric 'dfw_follower_complaints{platform="proxmox"} 1' &&
+    until_true 30 metric 'dfw_follower_warnings{platform="proxmox"} 1' &&
         metric 'dfw_follower_running{platform="proxmox"} 1' && kill "$LAST"
 }
 it "the metrics have the follower" measured
@@ -123,7 +123,7 @@ snapshot() {
         becomes 'any(.name == "old")' vport list && ctl -j vport list >"$TMP/out" &&
         rm "$PVE/nodes/n1/qemu-server/104.conf" && not grep -q 'admin\|old:1' "$TMP/out"
 }
-it "a snapshot gives a guest neither tags nor cards" snapshot
+it "a snapshot gives a guest neither tags nor NICs" snapshot
 untidy() {
     printf '%s\n' "net0: virtio=${VM_MAC[4]},bridge=vmbr0" "[no section" "tags: a@b" \
         "net0: virtio=${VM_MAC[4]},bridge=vmbr0,firewall=TRUE" | tr @ '\0' >"$TMP/new" &&
@@ -132,7 +132,7 @@ untidy() {
         rm "$PVE/nodes/n2/qemu-server/107.conf" &&
         jq -e '.["guest 107"].vports | map(.profile) == ["pve"]' "$TMP/out" >/dev/null
 }
-it "the last line of a card holds, also behind lines that are wrong" untidy
+it "the last line of a NIC holds, also behind lines that are wrong" untidy
 borrowed_mac() {
     local status=0
     vm_up 6 && ip -n "$HOST" link set tap6 down name tap106i0 up && listen "${VM[6]}" 82 &&
@@ -147,7 +147,7 @@ it "a guest with the MAC of an operator's vport is not open" borrowed_mac
 squatter() {
     put "$PVE/nodes/n1/qemu-server/99.conf" "name: squat" \
         "net0: virtio=${VM_MAC[1]},bridge=vmbr0" &&
-        becomes '.followers[0].complaints | map(select(.text | test("mac"; "i")).object) | sort ==
+        becomes '.followers[0].warnings | map(select(.text | test("mac"; "i")).object) | sort ==
             ["guest 101", "guest 99"]' status && becomes '.quarantined == ["squat"]' status &&
         opens "$WIRE" "${VM_IP[1]}" 82
 }
@@ -160,7 +160,7 @@ taken_over() {
         becomes '.tags.later' vport show web && becomes '.quarantined == ["squat"]' status
 }
 it "mending a guest does not end an operator's quarantine" taken_over
-new_card() {
+new_nic() {
     put "$PVE/nodes/n1/qemu-server/99.conf" "name: squat" && guest 1 shop "app-shop;last" &&
         becomes '.tags.last' vport show web &&
         echo "net1: virtio=${VM_MAC[8]},bridge=vmbr0" >>"$PVE/nodes/n1/qemu-server/99.conf" &&
@@ -168,7 +168,7 @@ new_card() {
     local status=$?
     rm "$PVE/nodes/n1/qemu-server/99.conf" && becomes '.quarantined == []' status && return $status
 }
-it "a guest's next card is in its quarantine, until the guest is destroyed" new_card
+it "a guest's next NIC is in its quarantine, until the guest is destroyed" new_nic
 back() {
     rules 1 "IN ACCEPT -p tcp -dport 80,8282" && has_rule 8282 &&
         ctl policy rollback >/dev/null 2>&1 &&
@@ -198,7 +198,7 @@ quorum() {
 it "a node without quorum changes nothing until it has one again" quorum
 same_address() {
     guest 3 clone && sed -i "s/${VM_IP[3]}/${VM_IP[1]}/" "$PVE/nodes/n1/qemu-server/103.conf" &&
-        becomes '.followers[0].complaints | any(.object == "guest 103")' status &&
+        becomes '.followers[0].warnings | any(.object == "guest 103")' status &&
         becomes '.ips == [] and .tags["dfw-quarantine"] == null' vport show clone
 }
 it "a guest with another's address is named, and has its rules all the same" same_address
@@ -265,7 +265,7 @@ defined() {
 }
 it "a domain of libvirt gets its vport, in the network of its NAT" defined
 bad() {
-    becomes '.followers[0].complaints | map(.object) | sort == ["b", "c", "d"]' status &&
+    becomes '.followers[0].warnings | map(.object) | sort == ["b", "c", "d"]' status &&
         becomes '.quarantined == ["b"]' status && becomes '.tags == {}' vport show own &&
         sed -i s/999/5/ "$ETC/b.xml" && becomes '.quarantined == []' status &&
         becomes '[.ips, .vlans] == [["10.0.0.5"], [5, 6]]' vport show b
@@ -314,10 +314,10 @@ borrowed_vport() {
         ip -n "$HOST" link del vnet3 && rm "$ETC/g.xml" && becomes '.quarantined == ["e"]' status
 }
 it "a guest with the MAC of a stopped one does not get that one's rights" borrowed_vport
-twin_card() {
+twin_nic() {
     local second="</interface><interface><mac address='${VM_MAC[7]}'/><target dev='vnet5'/>"
     tap 4 7 && tap 5 7 && domain h 7 "" "<target dev='vnet4'/>$second" &&
         becomes 'map(select(.attached and (.open | not) and (.name | test("^h"))).dev) | sort ==
             ["vnet4", "vnet5"]' vport list
 }
-it "two cards of a domain with one MAC are both filtered" twin_card
+it "two NICs of a domain with one MAC are both filtered" twin_nic

@@ -43,9 +43,9 @@ __attribute__((format(printf, 1, 2))) static void add(const char *format, ...)
 	translated_free(&now);
 }
 
-static void add_card(const char *namespace, const char *pod, const char *more)
+static void add_nic(const char *namespace, const char *pod, const char *more)
 {
-	add("{'kind': 'Card', 'namespace': '%s', 'pod': '%s', 'dev': 'veth%zu',"
+	add("{'kind': 'NIC', 'namespace': '%s', 'pod': '%s', 'dev': 'veth%zu',"
 	    "'mac': '02:00:00:00:00:%02zx', %s}",
 	    namespace, pod, json_array_size(cluster), json_array_size(cluster) & 255, more);
 }
@@ -66,7 +66,7 @@ static void add_pod(const char *namespace, const char *name, const char *app, co
 	snprintf(more, sizeof(more), "'ips': ['%s'], 'node_ips': ['" NODE "'], 'class': true",
 		 address);
 	if (here)
-		add_card(namespace, name, more);
+		add_nic(namespace, name, more);
 }
 
 static void add_policy(const char *namespace, const char *spec)
@@ -223,11 +223,11 @@ static void add_long_policy(const char *namespace, int nr_rules)
 	    namespace, json_string_value(rules));
 }
 
-static bool complains(const char *words)
+static bool warns(const char *words)
 {
 	EACH_MEMBER (object, objects())
-		EACH_ELEMENT (complaint, json_object_get(object, "complaints"))
-			if (strstr(json_string_value(complaint), words))
+		EACH_ELEMENT (warning, json_object_get(object, "warnings"))
+			if (strstr(json_string_value(warning), words))
 				return true;
 	return false;
 }
@@ -237,7 +237,7 @@ static void test_network_policies(void)
 	TEST("only a selected pod is isolated, and its node may still call it")
 	{
 		begin_cluster();
-		CHECK(passes(OUTSIDE, DB, 80) && passes(DB, OUTSIDE, 80) && !complains(""));
+		CHECK(passes(OUTSIDE, DB, 80) && passes(DB, OUTSIDE, 80) && !warns(""));
 		add_policy("x", "'podSelector': " APP(
 					"db") ", 'policyTypes': ['Ingress'], 'egress': [{}]");
 		CHECK(!passes(OUTSIDE, DB, 80) && !passes(WEB, DB, 80));
@@ -273,7 +273,7 @@ static void test_network_policies(void)
 		add_policy("x",
 			   "'ingress': [{'from': [{'ipBlock': {'cidr': '010.0.0.5/08', 'except':"
 			   "['::ffff:10.2.0.0/112']}}, {'ipBlock': {'cidr': '10.2.0.2/32'}}]}]");
-		CHECK(passes(GUEST, DB, 1) && passes(FAR_DB, DB, 1) && !complains(""));
+		CHECK(passes(GUEST, DB, 1) && passes(FAR_DB, DB, 1) && !warns(""));
 		CHECK(!passes(FAR, DB, 1) && !passes("8.0.0.1", DB, 1));
 	}
 	TEST("a named port is the destination's own")
@@ -302,7 +302,7 @@ static void test_network_policies(void)
 		CHECK(json_equal(before, after) && !passes(FAR, DB, 80) &&
 		      passes("10.1.0.9", DB, 80));
 	}
-	TEST("a finished pod has lost its address, and a card without its pod is closed")
+	TEST("a finished pod has lost its address, and a NIC without its pod is closed")
 	{
 		begin_cluster();
 		add_policy("x", "'ingress': [{'from': [{'podSelector': {}}]}]");
@@ -310,7 +310,7 @@ static void test_network_policies(void)
 		add("{'kind': 'Pod', 'metadata': {'namespace': 'x', 'name': 'far'}, 'spec': "
 		    "{'nodeName':"
 		    "'there'}, 'status': {'phase': 'Failed', 'podIPs': [{'ip': '" FAR "'}]}}");
-		add_card("y", "web", "'uid': 'an earlier one', 'ips': ['10.1.0.9']");
+		add_nic("y", "web", "'uid': 'an earlier one', 'ips': ['10.1.0.9']");
 		CHECK(!passes(FAR, DB, 80) && !passes("10.1.0.9", OUTSIDE, 80));
 	}
 }
@@ -351,7 +351,7 @@ static void test_cluster_policies(void)
 					   "db") "}, {'domainNames':"
 						 "['*.example.org.']}]}, {'action': 'Deny', 'to': "
 						 "[{'networks': ['10.0.0.0/8']}]}]");
-		CHECK(passes(WEB, "10.9.0.1", 1) && passes(WEB, OUTSIDE, 1) && !complains(""));
+		CHECK(passes(WEB, "10.9.0.1", 1) && passes(WEB, OUTSIDE, 1) && !warns(""));
 		CHECK(!passes(WEB, "10.9.0.2", 1) && !passes(WEB, GUEST, 1));
 	}
 	TEST("a peer of an unknown kind makes an Accept void, and a Pass deny all")
@@ -362,7 +362,7 @@ static void test_cluster_policies(void)
 				   "]}, {'action': 'Pass',"
 				   "'to': [{}], 'protocols': [{'udp': {}}]}]");
 		CHECK(!passes(WEB, GUEST, 1) && !passes(WEB, OUTSIDE, 1) && passes(GUEST, WEB, 1));
-		CHECK(complains("spec.egress[0] is not valid"));
+		CHECK(warns("spec.egress[0] is not valid"));
 	}
 }
 
@@ -403,7 +403,7 @@ static void test_services(void)
 		begin_cluster();
 		add_service("", "'" WEB "'");
 		add_policy("x", "");
-		CHECK(passes(WEB, SERVICE, 8080) && !complains(""));
+		CHECK(passes(WEB, SERVICE, 8080) && !warns(""));
 		add_cluster_policy("Admin", 1,
 				   "'ingress': [{'action': 'Deny', 'from': [" EVERYBODY "]}]");
 		CHECK(!passes(WEB, SERVICE, 8080));
@@ -414,7 +414,7 @@ static void test_services(void)
 	TEST("each family of a Service has the verdict of its own endpoints")
 	{
 		begin_cluster();
-		add_card("y", "web", "'ips': ['fd01::3']");
+		add_nic("y", "web", "'ips': ['fd01::3']");
 		add_policy("y", "'egress': [{'to': [{'ipBlock': {'cidr': '10.2.0.0/16'}}]}]");
 		add_service("", "'" FAR "'");
 		add("{'kind': 'Service', 'metadata': {'namespace': 'y', 'name': 's'}, 'spec':"
@@ -447,7 +447,7 @@ static void test_services(void)
 		CHECK(!passes(WEB, "10.9.0.1", 9000) && passes(WEB, "10.9.0.1", 80));
 		CHECK(passes(GUEST, "10.9.0.1", 9000) && passes(GUEST, NODE, 9000));
 		add_policy("x", "");
-		CHECK(!passes(GUEST, NODE, 9000) && passes(GUEST, NODE, 80) && !complains(""));
+		CHECK(!passes(GUEST, NODE, 9000) && passes(GUEST, NODE, 80) && !warns(""));
 		add_host_port("y", "db", "there", FAR_DB, OUTSIDE);
 		CHECK(passes(WEB, OUTSIDE, 9000));
 	}
@@ -494,9 +494,9 @@ static void test_services(void)
 	{
 		begin_cluster();
 		add_service("'externalTrafficPolicy': 'Cluster',", "'" WEB "'");
-		CHECK(!complains(""));
+		CHECK(!warns(""));
 		add_policy("x", "");
-		CHECK(complains("Service y/s lets everybody reach the isolated pod x/web"));
+		CHECK(warns("Service y/s lets everybody reach the isolated pod x/web"));
 	}
 }
 
@@ -505,10 +505,10 @@ static void test_secondary_networks(void)
 	TEST("a MultiNetworkPolicy holds in its networks, and in no others")
 	{
 		begin_cluster();
-		add_card("x", "db", "'network': 'x/lan', 'ips': ['172.16.0.2']");
-		add_card("x", "web", "'network': 'x/lan', 'ips': ['172.16.0.1']");
-		add_card("y", "web", "'network': 'x/lan', 'ips': ['172.16.0.3']");
-		add_card("x", "db", "'network': 'y/lan', 'ips': ['172.17.0.2']");
+		add_nic("x", "db", "'network': 'x/lan', 'ips': ['172.16.0.2']");
+		add_nic("x", "web", "'network': 'x/lan', 'ips': ['172.16.0.1']");
+		add_nic("y", "web", "'network': 'x/lan', 'ips': ['172.16.0.3']");
+		add_nic("x", "db", "'network': 'y/lan', 'ips': ['172.17.0.2']");
 		add("{'kind': 'Pod', 'metadata': {'namespace': 'x', 'name': 'two', 'annotations':"
 		    "{'k8s.v1.cni.cncf.io/network-status': '[{\\'name\\': \\'x/lan\\', \\'ips\\':"
 		    "[\\'172.16.0.9\\']}, {\\'name\\': \\'y/lan\\', \\'ips\\': "
@@ -522,15 +522,15 @@ static void test_secondary_networks(void)
 		CHECK(!passes("172.16.0.3", "172.16.0.2", 80) &&
 		      !passes("172.16.0.8", "172.16.0.2", 80));
 		CHECK(!passes(NODE, "172.16.0.2", 80) && !passes(FAR, "172.16.0.2", 80));
-		CHECK(passes(OUTSIDE, DB, 1) && passes(OUTSIDE, "172.17.0.2", 1) && !complains(""));
+		CHECK(passes(OUTSIDE, DB, 1) && passes(OUTSIDE, "172.17.0.2", 1) && !warns(""));
 	}
 	TEST("a VM has its own MAC, learns its addresses, and is a peer by its guest's report")
 	{
 		const json_t *vport;
 
 		begin_cluster();
-		add_card("x", "vm", "'network': 'x/lan', 'interface': 'net1', 'ips': []");
-		add_card("x", "db", "'network': 'x/lan', 'ips': ['172.16.0.2']");
+		add_nic("x", "vm", "'network': 'x/lan', 'interface': 'net1', 'ips': []");
+		add_nic("x", "db", "'network': 'x/lan', 'ips': ['172.16.0.2']");
 		for (int far = 0; far < 2; far++) {
 			add("{'kind': 'Pod', 'metadata': {'namespace': 'x', 'name': 'vm%s', "
 			    "'ownerReferences':"
@@ -547,7 +547,7 @@ static void test_secondary_networks(void)
 			    far, far);
 		}
 		add_multi_policy("lan", "'ingress': [{'from': [{'podSelector': {}}]}]");
-		vport = vport_with("card10");
+		vport = vport_with("nic10");
 		CHECK(kube_lists(json_object_get(vport, "macs"), "52:54:00:00:00:0a"));
 		CHECK_TEXT(json_text_or(vport, "profile", ""), "k8s-learns");
 		CHECK(passes("172.16.0.11", "172.16.0.2", 1) &&
@@ -557,7 +557,7 @@ static void test_secondary_networks(void)
 	{
 		for (int bridged = 0; bridged < 2; bridged++) {
 			begin_cluster();
-			add_card("x", "vm", "'interface': 'eth0', 'ips': ['10.1.0.9']");
+			add_nic("x", "vm", "'interface': 'eth0', 'ips': ['10.1.0.9']");
 			add("{'kind': 'Pod', 'metadata': {'namespace': 'x', 'name': 'vm',"
 			    "'ownerReferences': [{'kind': 'VirtualMachineInstance', 'name': "
 			    "'vm'}]},"
@@ -567,7 +567,7 @@ static void test_secondary_networks(void)
 			    "'domain': {'devices': {'interfaces': [{'name': 'a', '%s': {},"
 			    "'macAddress': '52:54:00:00:00:0a'}]}}}}",
 			    bridged ? "bridge" : "masquerade");
-			CHECK(kube_lists(json_object_get(vport_with("card10"), "macs"),
+			CHECK(kube_lists(json_object_get(vport_with("nic10"), "macs"),
 					 "52:54:00:00:00:0a") == bridged);
 		}
 	}
@@ -594,11 +594,11 @@ static void test_odd_objects(void)
 
 		for (size_t i = 0; i < ARRAY_SIZE(specs); i++) {
 			begin_cluster();
-			add_card("x", "db", "'network': 'x/lan', 'ips': ['172.16.0.2']");
-			add_card("y", "web", "'network': 'x/lan', 'ips': ['172.16.0.3']");
+			add_nic("x", "db", "'network': 'x/lan', 'ips': ['172.16.0.2']");
+			add_nic("y", "web", "'network': 'x/lan', 'ips': ['172.16.0.3']");
 			add_multi_policy("lan", specs[i]);
 			if (!CHECK(!passes("172.16.0.3", "172.16.0.2", 1) &&
-				   complains("is not valid") && passes(OUTSIDE, "172.16.0.3", 1)))
+				   warns("is not valid") && passes(OUTSIDE, "172.16.0.3", 1)))
 				printf("# %s\n", specs[i]);
 		}
 	}
@@ -634,10 +634,9 @@ static void test_odd_objects(void)
 	{
 		begin_cluster();
 		add_long_policy("x", 1500);
-		CHECK(passes(OUTSIDE, DB, 1) && !complains(""));
+		CHECK(passes(OUTSIDE, DB, 1) && !warns(""));
 		add_long_policy("x", 16000);
-		CHECK(!passes(OUTSIDE, DB, 1) && passes(OUTSIDE, GUEST, 1) &&
-		      complains("too many"));
+		CHECK(!passes(OUTSIDE, DB, 1) && passes(OUTSIDE, GUEST, 1) && warns("too many"));
 	}
 }
 
@@ -678,7 +677,7 @@ static void test_hostile_tenants(void)
 				   "[{'networks': ['fd00::/16']}]}]");
 		add_service("'externalIPs': ['" OUTSIDE "'],", "'" FAR_DB "'");
 		add_wide_service(4000, 1);
-		CHECK(complains("replaced by a denial") && !passes(WEB, SERVICE, 8080));
+		CHECK(warns("replaced by a denial") && !passes(WEB, SERVICE, 8080));
 		CHECK(!passes(WEB, NODE, 30080) && !passes(WEB, "10.9.0.1", 30080));
 		CHECK(!passes(WEB, OUTSIDE, 8080));
 		CHECK(passes(WEB, OUTSIDE, 80) && passes(WEB, NODE, 80));
@@ -686,12 +685,12 @@ static void test_hostile_tenants(void)
 	TEST("the work for a namespace's Services is bounded")
 	{
 		begin_cluster();
-		add_card("x", "web", "'ips': ['fd01::1']");
+		add_nic("x", "web", "'ips': ['fd01::1']");
 		add_policy("x", "'egress': [{}]");
 		add_wide_service(10, 1000);
-		CHECK(passes("fd01::1", "fd96::8", 1) && !complains(""));
+		CHECK(passes("fd01::1", "fd96::8", 1) && !warns(""));
 		add_wide_service(1100, 1000);
-		CHECK(!passes("fd01::1", "fd96::8", 1) && complains("replaced by a denial"));
+		CHECK(!passes("fd01::1", "fd96::8", 1) && warns("replaced by a denial"));
 	}
 	TEST("a namespace with too many rules is still subject to Admin at Services")
 	{
@@ -746,8 +745,7 @@ static void test_hostile_tenants(void)
 			add_pod("y", name, "", address, 1000 + i);
 		}
 		CHECK(passes(WEB, FAR, 80) && passes(WEB, "10.3.0.1", 1001));
-		CHECK(!passes(WEB, "10.3.0.200", 1200) &&
-		      complains("namespace y give a named port"));
+		CHECK(!passes(WEB, "10.3.0.200", 1200) && warns("namespace y give a named port"));
 	}
 	TEST("many policies of one namespace close no Service for another one")
 	{
@@ -794,7 +792,7 @@ static void test_hostile_tenants(void)
 		EACH_ELEMENT (object, cluster)
 			feed_object(&fed, object);
 		CHECK(json_dumpb(fed.store, NULL, 0, JSON_COMPACT) < 4 << 20);
-		CHECK(!passes(OUTSIDE, DB, 1) && passes(OUTSIDE, GUEST, 1) && complains("x/p5"));
+		CHECK(!passes(OUTSIDE, DB, 1) && passes(OUTSIDE, GUEST, 1) && warns("x/p5"));
 		for (int i = 0; i < 6; i++)
 			add("{'kind': 'NetworkPolicy', 'gone': true, 'metadata': {'namespace': 'x',"
 			    "'name': 'p%d'}}",
@@ -813,17 +811,17 @@ static void test_hostile_tenants(void)
 		CHECK(passes("10.2.0.9", DB, 1) && passes(FAR, DB, 1));
 		add_pod("y", "new", "web", "10.2.0.9", 80);
 		CHECK(!passes("10.2.0.9", DB, 1));
-		add_card("y", "web", "'ips': ['" FAR "']");
+		add_nic("y", "web", "'ips': ['" FAR "']");
 		CHECK(!passes(FAR, DB, 1));
 	}
 	TEST("a label lets no pod pick up connections in the pod network")
 	{
 		begin_cluster();
-		add_card("x", "web", "'network': 'x/lan', 'ips': []");
+		add_nic("x", "web", "'network': 'x/lan', 'ips': []");
 		add("{'kind': 'Pod', 'metadata': {'namespace': 'x', 'name': 'web', 'labels':"
 		    "{'kubevirt.io/migrationJobUID': 'a'}}, 'spec': {'nodeName': 'here'}}");
-		CHECK(!json_number(vport_with("card3"), "adopt"));
-		CHECK(json_number(vport_with("card10"), "adopt"));
+		CHECK(!json_number(vport_with("nic3"), "adopt"));
+		CHECK(json_number(vport_with("nic10"), "adopt"));
 	}
 	TEST("odd names and addresses survive the policy's text")
 	{
@@ -889,7 +887,7 @@ static void add_any_change(void)
 			   name, ONE_OF("here", "there"), 80 + roll(3), address);
 	case 3:
 		return add(
-			"{'kind': 'Card', 'gone': %s, 'id': %u, 'namespace': '%s', 'pod': '%s', %s"
+			"{'kind': 'NIC', 'gone': %s, 'id': %u, 'namespace': '%s', 'pod': '%s', %s"
 			"'ips': ['%s'], 'node_ips': ['%s'], 'class': true}",
 			gone, 100 + roll(2), namespace, name, ONE_OF("", "'network': 'x/lan',"),
 			address, ONE_OF(NODE, "10.4.0.254"));
@@ -1001,9 +999,9 @@ static void test_changes(void)
 			while (!roll(4));
 			follow_cluster(&fed);
 			json_object_update(fresh.store, fed.store);
-			json_object_update(fresh.cards, fed.cards);
+			json_object_update(fresh.nics, fed.nics);
 			json_object_update(fresh.changes, fed.store);
-			json_object_set(fresh.changes, KUBE_CARDS, json_true());
+			json_object_set(fresh.changes, KUBE_NICS, json_true());
 			translate_fed(&fresh);
 			kept = fed_objects(&fed);
 			made = fed_objects(&fresh);

@@ -5,7 +5,7 @@
 #include "check.h"
 #include "clock.h"
 #include "file.h"
-#include "follow/files.h"
+#include "follow/core/files.h"
 
 static char folder[] = "/tmp/dfw-platform-XXXXXX";
 static char path[64];

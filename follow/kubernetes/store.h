@@ -16,7 +16,7 @@
  *               ports: [{name, protocol, port, node_port}]}
  *   slice      {service, addresses, ports: {NAME: number}, bytes, oversized}
  *   policy     {title, kind, tier, priority, networks: {NETWORK: true}, subject: PEER,
- *               rules: [{index, tier, direction, action, peers: [PEER], ports: [PORT]}], complaint,
+ *               rules: [{index, tier, direction, action, peers: [PEER], ports: [PORT]}], warning,
  *               egress: a digest if it has such rules, bytes, oversized}
  *
  *   PEER       {namespaces: SELECTOR, pods: SELECTOR, only: NAMESPACE}, {nodes: SELECTOR},

@@ -2,7 +2,7 @@
 /* Writes objects, and the rules of the three kinds of policies. */
 #include <dfw/ruleset.h>
 
-#include "kube_parts.h"
+#include "parts.h"
 
 /* The bytes of JSON at which the work on an object ends. The loop shares dfw's room among them. */
 #define NAMESPACE_BYTES (4L << 20)
@@ -161,7 +161,7 @@ void kube_begin_object(struct translation *t, long bytes)
 	t->rules = json_array();
 	t->names = json_object();
 	t->members = json_object();
-	t->complaints = json_array();
+	t->warnings = json_array();
 	t->left = bytes;
 }
 
@@ -174,8 +174,8 @@ json_t *kube_end_object(struct translation *t, enum kube_tier tier, json_t *clos
 	EACH_MEMBER (group, t->groups)
 		json_array_append(groups, group);
 	if (t->left < 0) {
-		json_array_append_new(t->complaints, json_string("its rules are too many, so they "
-								 "are replaced by a denial"));
+		json_array_append_new(t->warnings, json_string("its rules are too many, so they "
+							       "are replaced by a denial"));
 		json_object_set(object, "policy", fallback);
 	} else if (json_array_size(t->rules)) {
 		json_object_set_new(
@@ -185,13 +185,13 @@ json_t *kube_end_object(struct translation *t, enum kube_tier tier, json_t *clos
 	}
 	if (json_object_size(t->members))
 		json_object_set(object, "members", t->members);
-	if (json_array_size(t->complaints))
-		json_object_set(object, "complaints", t->complaints);
+	if (json_array_size(t->warnings))
+		json_object_set(object, "warnings", t->warnings);
 	json_decref(t->groups);
 	json_decref(t->rules);
 	json_decref(t->names);
 	json_decref(t->members);
-	json_decref(t->complaints);
+	json_decref(t->warnings);
 	return object;
 }
 
@@ -334,13 +334,13 @@ static void write_kube_policy(struct translation *t, const json_t *policy, const
 				write_kube_rule(t, policy, rule, KEY_OF(network));
 }
 
-static void pass_complaint(struct translation *t, const json_t *policy)
+static void pass_warning(struct translation *t, const json_t *policy)
 {
-	if (json_text(policy, "complaint"))
-		json_array_append_new(t->complaints,
+	if (json_text(policy, "warning"))
+		json_array_append_new(t->warnings,
 				      json_sprintf("%s %s: %s", json_text(policy, "kind"),
 						   json_text(policy, "title"),
-						   json_text(policy, "complaint")));
+						   json_text(policy, "warning")));
 }
 
 static int by_precedence(const void *a, const void *b)
@@ -380,7 +380,7 @@ void kube_write_namespace(struct translation *t, const char *name)
 					      JSON_AT(t->store, "multi-networkpolicies", name));
 	kube_begin_object(t, NAMESPACE_BYTES);
 	EACH_ELEMENT (policy, policies) {
-		pass_complaint(t, policy);
+		pass_warning(t, policy);
 		t->left = json_object_get(policy, "oversized") ? -1 : t->left;
 		write_kube_policy(t, policy, "allow");
 	}
@@ -406,7 +406,7 @@ void kube_write_cluster_policy(struct translation *t, const char *name)
 	json_object_set_new(t->titles, name,
 			    json_sprintf("%05lld %s", json_number(policy, "priority"), name));
 	kube_begin_object(t, CLUSTER_BYTES);
-	pass_complaint(t, policy);
+	pass_warning(t, policy);
 	write_kube_policy(t, policy, NULL);
 	kube_put(t, "priority", json_text(t->titles, name),
 		 kube_end_object(

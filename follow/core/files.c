@@ -113,15 +113,15 @@ void platform_files_free(struct platform_files *files)
 	json_decref(files->held);
 }
 
-json_t *card_vport_name(const char *machine, unsigned int card)
+json_t *nic_vport_name(const char *machine, unsigned int nic)
 {
 	char name[64];
 
-	snprintf(name, card ? 60 : sizeof(name), "%s", *machine ? machine : "_");
+	snprintf(name, nic ? 60 : sizeof(name), "%s", *machine ? machine : "_");
 	for (char *letter = name; *letter; letter++)
 		if (!isalnum((unsigned char)*letter) && !strchr("-:", *letter))
 			*letter = '_';
-	return card ? json_sprintf("%s:%u", name, card) : json_string(name);
+	return nic ? json_sprintf("%s:%u", name, nic) : json_string(name);
 }
 
 json_t *ascii_json(const char *text, size_t bytes)

@@ -251,7 +251,7 @@ static bool add_node_rules(json_t *object, const struct proxmox_files *files, co
 			   const char *implied, json_t *devices)
 {
 	_cleanup_json_ json_t *others = json_pack("[o]", pve_tag_is(PVE_NODE_TAG, node));
-	_cleanup_json_ json_t *plain = card_vport_name(node, 0);
+	_cleanup_json_ json_t *plain = nic_vport_name(node, 0);
 	const char *device;
 	bool filters = false;
 	json_t *value;
@@ -309,7 +309,7 @@ static void add_node_vports(json_t *object, const char *node, const json_t *addr
 		snprintf(name, sizeof(name), "%.40s:%s", node, dev);
 		json_array_append_new(json_object_get(object, "vports"),
 				      json_pack("{s:o, s:s, s:s, s:s, s:s, s:s, s:{s:s, s:s}}",
-						"name", card_vport_name(name, 0), "id", name,
+						"name", nic_vport_name(name, 0), "id", name,
 						"place", "here", "type", "host", "dev", dev,
 						"profile", "pve-open", "tags", PVE_NODE_TAG, node,
 						PVE_DEVICE_TAG, name_in_rules(devices, dev)));

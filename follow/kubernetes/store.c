@@ -10,7 +10,7 @@
 
 #include "addr.h"
 #include "api/model/vport.h"
-#include "kube_store.h"
+#include "store.h"
 
 #define LOWER_AND_DIGITS "abcdefghijklmnopqrstuvwxyz0123456789"
 #define LABEL_LETTERS	 LOWER_AND_DIGITS "ABCDEFGHIJKLMNOPQRSTUVWXYZ-_."
@@ -168,7 +168,7 @@ static json_t *append_tidy(json_t *list, const json_t *from, const char *key)
 	return list;
 }
 
-/* Adds the addresses of a card that its owner reports. A vport cannot have more. */
+/* Adds the addresses of a NIC that its owner reports. A vport cannot have more. */
 static void take_reported(json_t *addresses, const char *network, const json_t *from)
 {
 	json_t *list = append_tidy(json_member(addresses, network, json_array), from, "");
@@ -250,7 +250,7 @@ static json_t *addresses_of_pod(const json_t *object)
 {
 	_cleanup_free_ char *text =
 		strdup(annotation_of(object, "k8s.v1.cni.cncf.io/network-status"));
-	_cleanup_json_ json_t *cards = text ? kube_parse(text, strlen(text)) : NULL;
+	_cleanup_json_ json_t *nics = text ? kube_parse(text, strlen(text)) : NULL;
 	const char *phase = text_within(object, "status", "phase");
 	json_t *addresses = json_object();
 	char network[NETWORK_LEN];
@@ -260,10 +260,10 @@ static json_t *addresses_of_pod(const json_t *object)
 		return addresses;
 	json_object_set_new(addresses, POD_NETWORK,
 			    append_tidy(json_array(), JSON_AT(object, "status", "podIPs"), "ip"));
-	EACH_ELEMENT (card, cards)
-		if (!json_is_true(json_object_get(card, "default")) &&
-		    whole_network(object, json_text_or(card, "name", ""), network))
-			take_reported(addresses, network, json_object_get(card, "ips"));
+	EACH_ELEMENT (nic, nics)
+		if (!json_is_true(json_object_get(nic, "default")) &&
+		    whole_network(object, json_text_or(nic, "name", ""), network))
+			take_reported(addresses, network, json_object_get(nic, "ips"));
 	return addresses;
 }
 
@@ -360,7 +360,7 @@ static json_t *reduce_vm(const json_t *object)
 
 	EACH_ELEMENT (entry, JSON_AT(object, "spec", "networks")) {
 		const char *name = json_text_or(entry, "name", "");
-		const json_t *card = element_named(JSON_AT(object, "status", "interfaces"), name);
+		const json_t *nic = element_named(JSON_AT(object, "status", "interfaces"), name);
 		const json_t *wish = element_named(
 			JSON_AT(object, "spec", "domain", "devices", "interfaces"), name);
 		char network[NETWORK_LEN], interface[16] = "pod";
@@ -371,7 +371,7 @@ static json_t *reduce_vm(const json_t *object)
 
 		/* With `masquerade`, the pod network does not see the guest's MAC. */
 		if (whole_network(object, text_within(entry, "multus", "networkName"), network))
-			take_reported(addresses, network, json_object_get(card, "ipAddresses"));
+			take_reported(addresses, network, json_object_get(nic, "ipAddresses"));
 		else if (!first || !json_object_get(wish, "bridge"))
 			continue;
 		/* KubeVirt names the pod's interface by eleven digits of this hash. */
@@ -379,10 +379,10 @@ static json_t *reduce_vm(const json_t *object)
 		hex_format(hash, 6, interface + 3);
 		interface[14] = '\0';
 		list = json_member(
-			macs, json_text_or(card, "podInterfaceName", first ? "eth0" : interface),
+			macs, json_text_or(nic, "podInterfaceName", first ? "eth0" : interface),
 			json_array);
 		take_mac(list, json_text(wish, "macAddress"));
-		take_mac(list, json_text(card, "mac"));
+		take_mac(list, json_text(nic, "mac"));
 	}
 	return json_pack("{s:o, s:o}", "addresses", addresses, "macs", macs);
 }
@@ -602,11 +602,11 @@ static json_t *begin_policy(const json_t *object, const char *kind, enum kube_ti
 			 "rules");
 }
 
-/* Keeps the first complaint. */
+/* Keeps the first warning. */
 static void blame_rule(json_t *policy, size_t gress, size_t index, const char *effect)
 {
-	if (!json_object_get(policy, "complaint"))
-		json_object_set_new(policy, "complaint",
+	if (!json_object_get(policy, "warning"))
+		json_object_set_new(policy, "warning",
 				    json_sprintf("spec.%s[%zu] is not valid: %s",
 						 gresses[gress].rules, index, effect));
 }
@@ -646,7 +646,7 @@ static json_t *reduce_namespaced(const json_t *object, const char *kind)
 		       strcmp(json_string_value(type) ?: "", gresses[1].type) != 0;
 	if (bad)
 		json_object_set_new(
-			policy, "complaint",
+			policy, "warning",
 			json_string("spec.podSelector or spec.policyTypes is not valid: "
 				    "it isolates pods, and allows nothing"));
 	for (size_t gress = 0; gress < ARRAY_SIZE(gresses); gress++) {
@@ -681,7 +681,7 @@ static json_t *reduce_multi_policy(const json_t *object)
 			good &= whole_network(object, name, network) &&
 				json_object_set_new(networks, network, json_true()) == 0;
 	if (!good || !json_object_size(networks))
-		json_object_set_new(policy, "complaint",
+		json_object_set_new(policy, "warning",
 				    json_string("the annotation k8s.v1.cni.cncf.io/policy-for is "
 						"missing, or names something that is no network"));
 	return policy;
@@ -790,7 +790,7 @@ static json_t *reduce_cluster_policy(const json_t *object)
 	json_object_set_new(policy, "priority", json_integer(port_number_at(spec, "priority")));
 	if (bad)
 		json_object_set_new(
-			policy, "complaint",
+			policy, "warning",
 			json_string("spec.subject or spec.tier is not valid: it accepts "
 				    "nothing, and its other rules deny"));
 	for (size_t gress = 0; gress < ARRAY_SIZE(gresses); gress++)
@@ -847,7 +847,7 @@ static json_t *shrink_oversized(const struct kube_resource *resource, const json
 	for (size_t gress = 0; gress < ARRAY_SIZE(gresses); gress++)
 		keep_rule(policy, gress, 0, "drop", NULL, NULL);
 	json_object_set(policy, "oversized", json_true());
-	json_object_set_new(policy, "complaint",
+	json_object_set_new(policy, "warning",
 			    json_sprintf("the policies of its namespace take more than %ld MiB: "
 					 "delete it, or delete others and change it",
 					 resource->room >> 20));

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The books of the parts, and the questions about pods that all stages ask. */
-#include "kube_parts.h"
+#include "parts.h"
 
 /* ---- Parts ----------------------------------------------------------------------------------- */
 

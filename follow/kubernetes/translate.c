@@ -1,18 +1,18 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Turns the store into the vports and the policy of one node: the pods and the frame. */
 #include "api/model/vport.h"
-#include "kube_parts.h"
+#include "parts.h"
 #include "log.h"
 
-#define LEARNS	   "k8s-learns" /* the profile of a card without IPAM */
+#define LEARNS	   "k8s-learns" /* the profile of a NIC without IPAM */
 #define NODE_GROUP "k8s-node"
 
 /* ---- Pods ------------------------------------------------------------------------------------ */
 
-json_t *kube_pod_of(const json_t *store, const json_t *card)
+json_t *kube_pod_of(const json_t *store, const json_t *nic)
 {
-	const char *namespace = json_text_or(card, "namespace", "");
-	const char *name = json_text_or(card, "pod", ""), *uid = json_text_or(card, "uid", "");
+	const char *namespace = json_text_or(nic, "namespace", "");
+	const char *name = json_text_or(nic, "pod", ""), *uid = json_text_or(nic, "uid", "");
 	json_t *pod = JSON_AT(store, "pods", namespace, name);
 
 	/* The runtime knows a static pod by the UID that its mirror names. */
@@ -47,22 +47,22 @@ static void claim_addresses(struct translation *t, const char *key, const json_t
 			json_put_within(t->claims, key, KEY_OF(list), list);
 }
 
-static void attach_card(struct translation *t, const char *key, const json_t *card)
+static void attach_nic(struct translation *t, const char *key, const json_t *nic)
 {
 	json_t *own;
 
-	if (!kube_pod_of(t->store, card)) {
+	if (!kube_pod_of(t->store, nic)) {
 		failure_forget();
 		return;
 	}
 	own = json_member(json_member(t->attached, key, json_object),
-			  json_text_or(card, "network", POD_NETWORK), json_array);
-	EACH_ELEMENT (address, json_object_get(card, "ips"))
+			  json_text_or(nic, "network", POD_NETWORK), json_array);
+	EACH_ELEMENT (address, json_object_get(nic, "ips"))
 		if (json_is_string(address))
 			json_array_append(own, address);
 }
 
-/* Takes in a change of the pod, or of its namespace, its VM or its cards. */
+/* Takes in a change of the pod, or of its namespace, its VM or its NICs. */
 static void index_pod(struct translation *t, const char *key)
 {
 	char namespace[TOPIC_LEN];
@@ -74,9 +74,9 @@ static void index_pod(struct translation *t, const char *key)
 	hold_addresses(t, key, NULL);
 	json_object_del(t->claims, key);
 	json_object_del(t->attached, key);
-	EACH_MEMBER (card, pod ? json_object_get(t->cards_of, key) : NULL)
-		attach_card(t, key, card);
-	/* The node knows a card's addresses first. Without IPAM, only a guest can report them. */
+	EACH_MEMBER (nic, pod ? json_object_get(t->nics_of, key) : NULL)
+		attach_nic(t, key, nic);
+	/* The node knows a NIC's addresses first. Without IPAM, only a guest can report them. */
 	if (lives && json_text(pod, "vm"))
 		claim_addresses(t, key,
 				JSON_AT(t->store, "virtualmachineinstances", namespace,
@@ -86,13 +86,13 @@ static void index_pod(struct translation *t, const char *key)
 	hold_addresses(t, key, pod);
 	kube_redo(t, STAGE_POD, key);
 
-	/* A pod counts from the moment that it is scheduled, so its rules precede its card. */
+	/* A pod counts from the moment that it is scheduled, so its rules precede its NIC. */
 	local = json_object_get(t->attached, key) || (lives && member_is(pod, "node", t->node));
 	if (json_put_within(t->locals, namespace, key, local ? pod : NULL) || local) {
 		kube_redo(t, STAGE_LOCAL, key);
 		kube_wake(t, "locals", "");
 	}
-	if (json_object_get(t->cards_of, key))
+	if (json_object_get(t->nics_of, key))
 		kube_redo(t, STAGE_LOCAL, key);
 	if (had_pods != !!json_object_get(t->locals, namespace))
 		kube_redo(t, STAGE_NAMESPACE, namespace);
@@ -104,38 +104,38 @@ static void index_pod(struct translation *t, const char *key)
 /* ---- Vports ---------------------------------------------------------------------------------- */
 
 /* Returns a name that tells the pod. The loop makes it unique. */
-static json_t *name_of_card(const json_t *card)
+static json_t *name_of_nic(const json_t *nic)
 {
 	char name[DFW_VPORT_NAME_LEN];
-	const bool first = member_is(card, "network", POD_NETWORK);
+	const bool first = member_is(nic, "network", POD_NETWORK);
 
-	snprintf(name, sizeof(name), "%.16s:%.30s%s%.15s", json_text_or(card, "namespace", ""),
-		 json_text_or(card, "pod", ""), first ? "" : ":",
-		 first ? "" : json_text_or(card, "interface", ""));
+	snprintf(name, sizeof(name), "%.16s:%.30s%s%.15s", json_text_or(nic, "namespace", ""),
+		 json_text_or(nic, "pod", ""), first ? "" : ":",
+		 first ? "" : json_text_or(nic, "interface", ""));
 	for (char *at = name; *at; at++)
 		if (!strchr("abcdefghijklmnopqrstuvwxyz0123456789:-", *at))
 			*at = '_';
 	return json_string(name);
 }
 
-static json_t *vport_of_card(const struct translation *t, const char *id, const json_t *card)
+static json_t *vport_of_nic(const struct translation *t, const char *id, const json_t *nic)
 {
-	const char *network = json_text_or(card, "network", POD_NETWORK);
-	const json_t *pod = kube_pod_of(t->store, card);
-	json_t *ips = json_object_get(card, "ips"), *tags = json_object();
-	json_t *macs = json_pack("[s]", json_text_or(card, "mac", ""));
+	const char *network = json_text_or(nic, "network", POD_NETWORK);
+	const json_t *pod = kube_pod_of(t->store, nic);
+	json_t *ips = json_object_get(nic, "ips"), *tags = json_object();
+	json_t *macs = json_pack("[s]", json_text_or(nic, "mac", ""));
 	json_t *vport = json_pack(
 		"{s:s, s:o, s:s, s:s, s:o, s:O*, s:o, s:s, s:[], s:i}", "id", id, "name",
-		name_of_card(card), "place", "here", "dev", json_text_or(card, "dev", ""), "macs",
+		name_of_nic(nic), "place", "here", "dev", json_text_or(nic, "dev", ""), "macs",
 		macs, "ips", ips, "tags", tags, "profile",
-		json_text_or(card, "profile", json_array_size(ips) ? DEFAULT_PROFILE : LEARNS),
+		json_text_or(nic, "profile", json_array_size(ips) ? DEFAULT_PROFILE : LEARNS),
 		"networks", "adopt", 0);
 
 	/* Each secondary network is an address space, since tenants may use the same addresses. */
 	if (strcmp(network, POD_NETWORK) != 0) {
 		char space[GROUP_NAME_LEN] = "k8s-";
 
-		kube_digest(json_object_get(card, "network"), space + strlen(space));
+		kube_digest(json_object_get(nic, "network"), space + strlen(space));
 		json_array_append_new(json_object_get(vport, "networks"), json_string(space));
 		/* Any pod can say that it migrates, and an adopted connection may have begun at
 		 * either end. In the pod network that would lead around ClusterNetworkPolicy. */
@@ -148,10 +148,10 @@ static json_t *vport_of_card(const struct translation *t, const char *id, const 
 		json_object_update(tags, JSON_AT(t->store, "namespaces", "", namespace, "tags"));
 		json_object_update(tags, json_object_get(pod, "tags"));
 		json_object_set_new(tags, NETWORK_TAG, json_string(network));
-		json_object_set_new(tags, CLASS_TAG, json_string(json_text(card, "class")));
+		json_object_set_new(tags, CLASS_TAG, json_string(json_text(nic, "class")));
 		EACH_ELEMENT (mac, JSON_AT(t->store, "virtualmachineinstances", namespace,
 					   json_text_or(pod, "vm", ""), "macs",
-					   json_text_or(card, "interface", "")))
+					   json_text_or(nic, "interface", "")))
 			if (!kube_lists(macs, json_string_value(mac)))
 				json_array_append(macs, mac);
 	} else {
@@ -174,7 +174,7 @@ static void write_local_pod(struct translation *t, const char *key)
 {
 	char namespace[TOPIC_LEN];
 	const json_t *pod = kube_pod_at(t, key, namespace);
-	_cleanup_json_ json_t *ids = kube_sorted_keys(json_object_get(t->cards_of, key));
+	_cleanup_json_ json_t *ids = kube_sorted_keys(json_object_get(t->nics_of, key));
 	json_t *object = json_object();
 
 	pod = JSON_AT(t->locals, namespace, key) ? pod : NULL;
@@ -182,14 +182,14 @@ static void write_local_pod(struct translation *t, const char *key)
 	EACH_ELEMENT (id, ids)
 		json_array_append_new(
 			json_member(object, "vports", json_array),
-			vport_of_card(t, json_string_value(id),
-				      JSON_AT(t->cards_of, key, json_string_value(id))));
+			vport_of_nic(t, json_string_value(id),
+				     JSON_AT(t->nics_of, key, json_string_value(id))));
 	EACH_MEMBER (list, json_object_get(pod, "addresses"))
 		if (json_array_size(list) && !json_is_true(json_object_get(pod, "ends")) &&
 		    !JSON_AT(t->attached, key, KEY_OF(list)) &&
 		    network_has_policies(t, namespace, KEY_OF(list)))
 			json_array_append_new(
-				json_member(object, "complaints", json_array),
+				json_member(object, "warnings", json_array),
 				json_sprintf("pod %s is not filtered in the network %s: chain "
 					     "dfw-cni there, and start the pod again",
 					     key, KEY_OF(list)));
@@ -225,30 +225,30 @@ static void write_frame(struct translation *t, const char *name)
 	kube_put(t, "default of", name, json_pack("{s:o}", "policy", rest));
 }
 
-/* Adds the keys of the pods whose cards have changed. */
-static void take_cards(struct translation *t, json_t *keys)
+/* Adds the keys of the pods whose NICs have changed. */
+static void take_nics(struct translation *t, json_t *keys)
 {
-	_cleanup_json_ json_t *before = json_copy(t->cards_of), *ips = json_copy(t->node_ips);
+	_cleanup_json_ json_t *before = json_copy(t->nics_of), *ips = json_copy(t->node_ips);
 
-	json_object_clear(t->cards_of);
+	json_object_clear(t->nics_of);
 	json_object_clear(t->node_ips);
-	EACH_MEMBER (card, t->cards) {
+	EACH_MEMBER (nic, t->nics) {
 		char key[TOPIC_LEN];
 
-		snprintf(key, sizeof(key), "%.64s/%.256s", json_text_or(card, "namespace", ""),
-			 json_text_or(card, "pod", ""));
-		json_put_within(t->cards_of, key, KEY_OF(card), card);
-		if (strcmp(json_text_or(card, "network", POD_NETWORK), POD_NETWORK) == 0)
-			EACH_ELEMENT (address, json_object_get(card, "node_ips"))
+		snprintf(key, sizeof(key), "%.64s/%.256s", json_text_or(nic, "namespace", ""),
+			 json_text_or(nic, "pod", ""));
+		json_put_within(t->nics_of, key, KEY_OF(nic), nic);
+		if (strcmp(json_text_or(nic, "network", POD_NETWORK), POD_NETWORK) == 0)
+			EACH_ELEMENT (address, json_object_get(nic, "node_ips"))
 				json_object_set(t->node_ips, json_string_value(address),
 						json_true());
 	}
 	for (int now = 0; now < 2; now++)
-		EACH_MEMBER (cards, now ? t->cards_of : before)
-			if (!json_equal(cards, json_object_get(now ? before : t->cards_of,
-							       KEY_OF(cards)))) {
-				json_object_set(keys, KEY_OF(cards), json_true());
-				kube_redo(t, STAGE_LOCAL, KEY_OF(cards));
+		EACH_MEMBER (nics, now ? t->nics_of : before)
+			if (!json_equal(nics,
+					json_object_get(now ? before : t->nics_of, KEY_OF(nics)))) {
+				json_object_set(keys, KEY_OF(nics), json_true());
+				kube_redo(t, STAGE_LOCAL, KEY_OF(nics));
 			}
 	if (!json_equal(ips, t->node_ips))
 		kube_wake(t, "nodes", "");
@@ -318,8 +318,8 @@ json_t *kube_translate(struct translation *t, const json_t *changes)
 	_cleanup_json_ json_t *keys = json_object();
 
 	t->objects = json_object();
-	if (json_object_get(changes, KUBE_CARDS))
-		take_cards(t, keys);
+	if (json_object_get(changes, KUBE_NICS))
+		take_nics(t, keys);
 	EACH_MEMBER (resource, changes)
 		EACH_MEMBER (names, resource)
 			take_resource(t, KEY_OF(resource), KEY_OF(names), names, keys);
@@ -340,14 +340,14 @@ json_t *kube_translate(struct translation *t, const json_t *changes)
 	return TAKE_PTR(t->objects);
 }
 
-struct translation *kube_translation_new(const json_t *store, const json_t *cards, const char *node)
+struct translation *kube_translation_new(const json_t *store, const json_t *nics, const char *node)
 {
 	struct translation *t = calloc(1, sizeof(*t));
 
 	if (!t)
 		abort();
-	*t = (struct translation){.store = store, .cards = cards, .node = node};
-	json_t **const lasting[] = {&t->reads,	  &t->readers, &t->cards_of, &t->node_ips,
+	*t = (struct translation){.store = store, .nics = nics, .node = node};
+	json_t **const lasting[] = {&t->reads,	  &t->readers, &t->nics_of,  &t->node_ips,
 				    &t->attached, &t->claims,  &t->holders,  &t->taken,
 				    &t->locals,	  &t->hosted,  &t->searches, &t->scopes,
 				    &t->clusters, &t->titles,  &t->ways,     &t->senders,

@@ -26,8 +26,8 @@ struct platform_files {
 int platform_files_scan(struct platform_files *files, const char *const *patterns);
 void platform_files_free(struct platform_files *files);
 
-/* Returns the name of the vport for a machine's card; the first card has the number 0. */
-json_t *card_vport_name(const char *machine, unsigned int card);
+/* Returns the name of the vport for a machine's NIC; the first NIC has the number 0. */
+json_t *nic_vport_name(const char *machine, unsigned int nic);
 /* Returns the text as a JSON string, with '?' for each byte that is not printable ASCII. */
 json_t *ascii_json(const char *text, size_t bytes);
 

@@ -23,7 +23,7 @@
  *                   vport is in quarantine until it is right.
  *       "fault"     a text: the vport is in quarantine for this reason
  *   "guest"       the start of its vports' ids. A vport in an operator's quarantine lasts as long
- *                 as its guest, so that the guest's next card is in quarantine, too.
+ *                 as its guest, so that the guest's next NIC is in quarantine, too.
  *   "policy"      "groups", "services", "profiles" and "tiers" in the JSON form of dfw-policy(5),
  *                 valid by themselves. All hosts must give the same. Definitions of one name in
  *                 several objects must be equal. Tiers of one name are joined in the order of their
@@ -34,7 +34,7 @@
  *                 causes it.
  *   "members"     {GROUP: [address]}: all members that the group has at run time, on this host.
  *                 They change without a new policy, and a new group has them before its first rule.
- *   "complaints"  texts for `dfwctl status`
+ *   "warnings"  texts for `dfwctl status`
  *
  * A vport that no object lists is deleted once it has no device.
  */
@@ -79,12 +79,12 @@ void follow_wake_on(struct follow *follow, int fd);
 /* Asks for the next call of `read` within so many milliseconds. */
 void follow_wake_in(struct follow *follow, long ms);
 
-/* For a reader whose cards have rules of their own, by their ids: at most so many of this host get
+/* For a reader whose NICs have rules of their own, by their ids: at most so many of this host get
  * them. Its tiers must leave out the vports in quarantine. */
-void follow_limit_cards(struct follow *follow, size_t max);
+void follow_limit_nics(struct follow *follow, size_t max);
 
 /* Adds or replaces an object, and takes the reference. An equal object costs only the comparison.
- * NULL, as after a failed json_pack(), keeps the previous object with a complaint, and puts its
+ * NULL, as after a failed json_pack(), keeps the previous object with a warning, and puts its
  * vports into quarantine. */
 void follow_put(struct follow *follow, const char *name, json_t *object);
 void follow_remove(struct follow *follow, const char *name);

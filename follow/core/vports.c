@@ -16,15 +16,15 @@
 #include "loop.h"
 
 #define PREPARE_MS   2000
-#define HOST_IS_FULL "this host has %zu cards with rules, and takes no more"
+#define HOST_IS_FULL "this host has %zu NICs with rules, and takes no more"
 
 /* Lists of vports, each by "id ID", "name NAME", "mac MAC", and "isolated GUEST" for an operator's
- * quarantine. In `here`, "ruled" lists by "id ID" the cards that are in no quarantine. */
+ * quarantine. In `here`, "ruled" lists by "id ID" the NICs that are in no quarantine. */
 struct round {
 	struct follow *follow;
 	json_t *here;
 	json_t *elsewhere; /* NULL: not yet needed */
-	/* id: {"object", "vport"}. If another card has its MAC, "rival" is that card's object, and
+	/* id: {"object", "vport"}. If another NIC has its MAC, "rival" is that NIC's object, and
 	 * "rival_dev" its device. "yields" is an object that shares one of its addresses. */
 	json_t *wanted;
 	json_t *guests; /* the "guest" of each object: true */
@@ -56,15 +56,15 @@ static const char *guest_of_id(const char *id, char guest[SPEC_TAG_BYTES])
 	return guest;
 }
 
-static const char *card_mac(const json_t *card)
+static const char *nic_mac(const json_t *nic)
 {
-	return json_string_value(json_array_get(json_object_get(card, "macs"), 0));
+	return json_string_value(json_array_get(json_object_get(nic, "macs"), 0));
 }
 
-/* A guest's number may be used again, so an id alone does not make a card the same. */
-static bool is_same_card(const json_t *a, const json_t *b)
+/* A guest's number may be used again, so an id alone does not make a NIC the same. */
+static bool is_same_nic(const json_t *a, const json_t *b)
 {
-	return strcmp(card_mac(a) ?: "", card_mac(b) ?: "") == 0;
+	return strcmp(nic_mac(a) ?: "", nic_mac(b) ?: "") == 0;
 }
 
 /* Returns the id of one of the follower's vports, or NULL. */
@@ -213,7 +213,7 @@ static int tidy_fields(const struct follow *follow, const char *id, const json_t
 		if (json_object_get(given, vport_fields[i].key))
 			r |= json_object_set(*fields, vport_fields[i].key,
 					     json_object_get(all, vport_fields[i].key));
-	if (card_mac(*fields) && json_text(*fields, "dev") &&
+	if (nic_mac(*fields) && json_text(*fields, "dev") &&
 	    is_found_device(json_text(*fields, "dev")))
 		r |= json_object_set_new(*fields, "dev", json_string(""));
 	return r < 0 ? -ENOMEM : 0;
@@ -248,7 +248,7 @@ struct task {
 	bool isolated; /* the new vport's guest is in an operator's quarantine */
 };
 
-/* Removes the changes that would only undo an operator's, unless the card is another one. */
+/* Removes the changes that would only undo an operator's, unless the NIC is another one. */
 static void spare_empty_fields(json_t *changes, const json_t *given, const json_t *vport)
 {
 	const char *key;
@@ -276,8 +276,8 @@ static int end_fault(struct round *round, json_t *vport)
 	return r;
 }
 
-/* Takes away another card's learned addresses, monitor mode and share group. */
-static void forget_other_card(json_t *changes, const json_t *vport)
+/* Takes away another NIC's learned addresses, monitor mode and share group. */
+static void forget_other_nic(json_t *changes, const json_t *vport)
 {
 	json_object_set_new(changes, "forget", json_pack("[s]", "all"));
 	if (strcmp(json_text_or(vport, "mode", ""), MODE_MONITOR) == 0)
@@ -302,7 +302,7 @@ static int try_fields(struct round *round, const struct task *task, const json_t
 		spare_empty_fields(changes, given, task->vport);
 	if (json_object_size(changes)) {
 		if (task->vport && json_object_get(changes, "macs"))
-			forget_other_card(changes, task->vport);
+			forget_other_nic(changes, task->vport);
 		json_object_update_missing(changes, task->start);
 		r = follow_call(round->follow, task->vport ? "vport-set" : "vport-add",
 				json_incref(changes), &result);
@@ -353,8 +353,8 @@ static json_t *free_vport_name(struct round *round, const char *wish)
 	return json_string(name);
 }
 
-/* Whether a vport with the card's MAC will not filter the card. A guest may have any MAC. */
-static bool is_for_other_card(const json_t *vport, bool here, const char *dev, const char *mac)
+/* Whether a vport with the NIC's MAC will not filter the NIC. A guest may have any MAC. */
+static bool is_for_other_nic(const json_t *vport, bool here, const char *dev, const char *mac)
 {
 	struct link_event link;
 	uint8_t bytes[6];
@@ -368,31 +368,31 @@ static bool is_for_other_card(const json_t *vport, bool here, const char *dev, c
 	return mac_parse(mac, bytes) < 0 || !link_has_guest(&link, bytes);
 }
 
-/* Returns the card's vport that has no follower, or NULL. */
+/* Returns the NIC's vport that has no follower, or NULL. */
 static json_t *foreign_vport(const struct round *round, json_t *list, const json_t *given)
 {
-	json_t *vport = vport_entry(list, "mac", card_mac(given), NULL);
+	json_t *vport = vport_entry(list, "mac", nic_mac(given), NULL);
 
 	if (!vport || vport_tag(vport, FOLLOW_TAG))
 		return NULL;
 	if (round->follow->take_over || round->follow->gentle)
 		return vport;
-	return is_for_other_card(vport, list == round->here, json_text_or(given, "dev", ""),
-				 card_mac(given))
+	return is_for_other_nic(vport, list == round->here, json_text_or(given, "dev", ""),
+				nic_mac(given))
 		       ? NULL
 		       : vport;
 }
 
 /*
- * Returns why the card must be in quarantine for its MAC, or NULL. dfwd refuses a MAC that another
+ * Returns why the NIC must be in quarantine for its MAC, or NULL. dfwd refuses a MAC that another
  * vport of this host has. Among hosts the first vport keeps it, unless only the other guest runs.
- * So a guest that runs can migrate to any host. `own` is the card's vport on any host, or NULL.
+ * So a guest that runs can migrate to any host. `own` is the NIC's vport on any host, or NULL.
  */
 static json_t *mac_fault(struct round *round, const json_t *wanted, const json_t *own, bool runs)
 {
-	const char *mac = card_mac(json_object_get(wanted, "vport"));
+	const char *mac = nic_mac(json_object_get(wanted, "vport"));
 	const char *rival = json_text(wanted, "rival"), *dev = json_text_or(own, "dev", "");
-	const bool has = mac && strcmp(card_mac(own) ?: "", mac) == 0;
+	const bool has = mac && strcmp(nic_mac(own) ?: "", mac) == 0;
 	const json_t *holder;
 
 	/* dfwd has given the vport the first tap with its MAC. */
@@ -408,12 +408,12 @@ static json_t *mac_fault(struct round *round, const json_t *wanted, const json_t
 			    json_text(holder, "name"), json_text_or(holder, "host", "?"));
 }
 
-/* Whether the host has rule sets for the card. One that runs takes those of a stopped one.
- * Stopped cards leave one place free, or a card that stays in quarantine would displace one in each
+/* Whether the host has rule sets for the NIC. One that runs takes those of a stopped one.
+ * Stopped NICs leave one place free, or a NIC that stays in quarantine would displace one in each
  * round. */
 static bool has_rule_sets(struct round *round, const struct task *task, bool runs)
 {
-	const size_t max = round->follow->vports.max_cards;
+	const size_t max = round->follow->vports.max_nics;
 	json_t *ruled = json_object_get(round->here, "ruled"), *vport;
 	const char *key;
 
@@ -427,23 +427,23 @@ static bool has_rule_sets(struct round *round, const struct task *task, bool run
 	return false;
 }
 
-/* Returns why the card must be in quarantine for lack of its rules, or NULL. */
+/* Returns why the NIC must be in quarantine for lack of its rules, or NULL. */
 static json_t *rules_fault(struct round *round, const struct task *task, bool runs)
 {
 	const struct follow *follow = round->follow;
 	const json_t *before = json_object_get(follow->vports.ruled_for, task->id);
 
-	if (before && !is_same_card(json_object_get(before, "vport"), task->given))
-		return json_string("the active rules are those of an earlier card");
+	if (before && !is_same_nic(json_object_get(before, "vport"), task->given))
+		return json_string("the active rules are those of an earlier NIC");
 	return has_rule_sets(round, task, runs)
 		       ? NULL
-		       : json_sprintf(HOST_IS_FULL, follow->vports.max_cards);
+		       : json_sprintf(HOST_IS_FULL, follow->vports.max_nics);
 }
 
-/* Like write_vport(), but a card that must not have its MAC, or lacks its rules, gets a
+/* Like write_vport(), but a NIC that must not have its MAC, or lacks its rules, gets a
  * quarantine. */
-static int write_card_vport(struct round *round, const struct task *task, const json_t *own,
-			    bool runs)
+static int write_nic_vport(struct round *round, const struct task *task, const json_t *own,
+			   bool runs)
 {
 	json_t *fault = mac_fault(round, json_object_get(round->wanted, task->id), own, runs);
 	const bool for_mac = fault;
@@ -473,7 +473,7 @@ static bool must_make_anew(struct round *round, const struct task *task)
 
 	if (is_isolated_vport(task->vport))
 		return false;
-	if (!card_mac(task->vport) && !*json_text_or(task->given, "dev", ""))
+	if (!nic_mac(task->vport) && !*json_text_or(task->given, "dev", ""))
 		return vport_is_idle(round->follow, task->vport);
 	if (twin ? !vport_is(twin, "attached") &&
 			    strcmp(json_text_or(twin, "host", ""), round->follow->host) > 0
@@ -524,7 +524,7 @@ static bool watch_arrival(struct follow *follow, const json_t *vport, bool devic
 	return device && !seen;
 }
 
-static bool card_runs(const json_t *given)
+static bool nic_runs(const json_t *given)
 {
 	const char *dev = json_text_or(given, "dev", "");
 
@@ -546,7 +546,7 @@ static int follow_one_vport(struct round *round, const char *id, const json_t *g
 {
 	struct follow *follow = round->follow;
 	const char *place = json_text(given, "place");
-	const bool runs = follow->partial || card_runs(given);
+	const bool runs = follow->partial || nic_runs(given);
 	_cleanup_json_ json_t *start = json_object(), *other = NULL;
 	_cleanup_json_ json_t *vport =
 		json_incref(vport_entry(round->here, "id", id, NULL)
@@ -574,7 +574,7 @@ static int follow_one_vport(struct round *round, const char *id, const json_t *g
 	if (vport_is(vport, "held"))
 		return 0;
 	if (vport && must_make_anew(round, &task) && delete_followed(round, vport) == 0) {
-		if (is_same_card(vport, given))
+		if (is_same_nic(vport, given))
 			json_object_update_new(start,
 					       json_pack("{s:s*, s:s*, s:O*}", "mode",
 							 json_text(vport, "mode"), "share",
@@ -584,7 +584,7 @@ static int follow_one_vport(struct round *round, const char *id, const json_t *g
 	}
 	if (task.vport) {
 		json_object_set(start, "name", json_object_get(vport, "name"));
-		return write_card_vport(round, &task, vport, runs);
+		return write_nic_vport(round, &task, vport, runs);
 	}
 	if (!runs && !place)
 		return 1;
@@ -598,8 +598,7 @@ static int follow_one_vport(struct round *round, const char *id, const json_t *g
 	/* A guest that is on its way still needs its vport where it is. */
 	if ((!runs || (!place && vport_is(other, "attached"))) &&
 	    !has_rule_sets(round, &task, runs))
-		return fail(-ENOSPC, "it has no vport yet: " HOST_IS_FULL,
-			    follow->vports.max_cards);
+		return fail(-ENOSPC, "it has no vport yet: " HOST_IS_FULL, follow->vports.max_nics);
 	guest_of_id(id, guest);
 	task.isolated = !other && !is_host_vport(given) &&
 			(vport_entry(round->here, "isolated", guest, NULL) ||
@@ -616,7 +615,7 @@ static int follow_one_vport(struct round *round, const char *id, const json_t *g
 				 is_host_vport(given) ? json_integer(0) : NULL));
 	if (other && !followed_id(follow, other) && !follow->take_over)
 		return fetch_operators_vport(follow, start, json_text_or(given, "dev", ""));
-	return write_card_vport(round, &task, other, runs);
+	return write_nic_vport(round, &task, other, runs);
 }
 
 /* ---- All vports ------------------------------------------------------------------------------ */
@@ -652,8 +651,8 @@ static void change_wanted(json_t *wanted, const char *key, json_t *value)
 		out_of_memory();
 }
 
-/* dfwd refuses an address that is shared and exclusive. The platform lets a card with "shared_ips"
- * send only from those, so the other card yields. */
+/* dfwd refuses an address that is shared and exclusive. The platform lets a NIC with "shared_ips"
+ * send only from those, so the other NIC yields. */
 static void yield_shared_addresses(json_t *all)
 {
 	_cleanup_json_ json_t *holders = json_object();
@@ -696,7 +695,7 @@ static json_t *wanted_vports(const struct follow *follow, json_t *guests)
 		json_array_foreach (json_object_get(given, "vports"), i, vport) {
 			_cleanup_json_ json_t *one =
 				json_pack("{s:s, s:O}", "object", name, "vport", vport);
-			json_t *first = vport_entry(by_mac, "mac", card_mac(vport), NULL);
+			json_t *first = vport_entry(by_mac, "mac", nic_mac(vport), NULL);
 
 			if (one && json_text(record, "unread"))
 				change_wanted(one, "fault",
@@ -705,7 +704,7 @@ static json_t *wanted_vports(const struct follow *follow, json_t *guests)
 				note_rival(first, one);
 				note_rival(one, first);
 			}
-			vport_entry(by_mac, "mac", card_mac(vport), first ?: one);
+			vport_entry(by_mac, "mac", nic_mac(vport), first ?: one);
 			json_object_set(wanted, json_text(vport, "id") ?: json_text(vport, "name"),
 					one);
 			limited |= vport_is(vport, "limited");
@@ -753,7 +752,7 @@ static int settle_one_vport(struct round *round, const char *id, const json_t *w
 		return r;
 	if (r == 0 && json_text(wanted, "rival"))
 		r = fail(-ECANCELED, "%s has its MAC %s, too", json_text(wanted, "rival"),
-			 card_mac(json_object_get(wanted, "vport")));
+			 nic_mac(json_object_get(wanted, "vport")));
 	if (r == 0 && json_text(wanted, "yields"))
 		r = fail(-ECANCELED, "%s has its address, too; its vport does without",
 			 json_text(wanted, "yields"));
@@ -788,14 +787,14 @@ static int settle_all_vports(struct round *round)
 	int r = 0;
 
 	json_object_clear(follow->vports.faults);
-	/* A running guest has the first claim to a MAC, an address and a name. But a card that
+	/* A running guest has the first claim to a MAC, an address and a name. But a NIC that
 	 * yields an address must let it go before that. */
 	json_object_foreach (round->wanted, id, one)
 		if (json_text(one, "yields") && vport_entry(round->here, "id", id, NULL))
 			r = r ?: settle_one_vport(round, id, one);
 	json_object_foreach (round->wanted, id, one)
 		if (!json_text(one, "yields") || !vport_entry(round->here, "id", id, NULL))
-			if (card_runs(json_object_get(one, "vport")) ||
+			if (nic_runs(json_object_get(one, "vport")) ||
 			    json_object_set(later, id, one) < 0)
 				r = r ?: settle_one_vport(round, id, one);
 	json_object_foreach (later, id, one)
@@ -840,7 +839,7 @@ int follow_vports(struct follow *follow)
 	void *next;
 	size_t i;
 
-	if (follow->vports.max_cards && follow->tiers.equal) {
+	if (follow->vports.max_nics && follow->tiers.equal) {
 		json_decref(follow->vports.ruled_for);
 		follow->vports.ruled_for = json_incref(wanted);
 	}

@@ -9,7 +9,7 @@
 #include "arena.h"
 #include "loop.h"
 
-#define OBJECT_COMPLAINTS 10 /* more would hide those of other objects */
+#define OBJECT_WARNINGS 10 /* more would hide those of other objects */
 
 const char *follow_setting(const struct follow *follow, const char *key, const char *otherwise)
 {
@@ -34,9 +34,9 @@ void follow_wake_in(struct follow *follow, long ms)
 		follow->wake_ms = ms;
 }
 
-void follow_limit_cards(struct follow *follow, size_t max)
+void follow_limit_nics(struct follow *follow, size_t max)
 {
-	follow->vports.max_cards = max;
+	follow->vports.max_nics = max;
 }
 
 /* As dfw_call(), which may take long, and ends with the usual level of the log. */
@@ -240,7 +240,7 @@ void follow_sweep(struct follow *follow)
 			follow_remove(follow, name);
 }
 
-static void add_complaint(json_t *list, json_t *known, const char *object, const json_t *text)
+static void add_warning(json_t *list, json_t *known, const char *object, const json_t *text)
 {
 	const char *words = json_string_value(text);
 
@@ -252,7 +252,7 @@ static void add_complaint(json_t *list, json_t *known, const char *object, const
 		json_object_set(known, words, json_true());
 }
 
-json_t *follow_complaints(const struct follow *follow)
+json_t *follow_warnings(const struct follow *follow)
 {
 	_cleanup_json_ json_t *known = json_object();
 	json_t *list = json_array(), *record, *text;
@@ -262,19 +262,19 @@ json_t *follow_complaints(const struct follow *follow)
 	json_object_foreach (follow->vports.faults, name, record)
 		json_array_append(list, record);
 	json_object_foreach (follow->objects, name, record) {
-		const size_t end = json_array_size(list) + OBJECT_COMPLAINTS;
+		const size_t end = json_array_size(list) + OBJECT_WARNINGS;
 
-		add_complaint(list, known, name, json_object_get(record, "unread"));
-		add_complaint(list, known, name, json_object_get(record, "fault"));
-		add_complaint(list, known, name, json_object_get(record, "denial"));
-		json_array_foreach (json_object_get(json_object_get(record, "given"), "complaints"),
+		add_warning(list, known, name, json_object_get(record, "unread"));
+		add_warning(list, known, name, json_object_get(record, "fault"));
+		add_warning(list, known, name, json_object_get(record, "denial"));
+		json_array_foreach (json_object_get(json_object_get(record, "given"), "warnings"),
 				    i, text) {
 			_cleanup_json_ json_t *more = NULL;
 
 			if (json_array_size(list) == end)
 				more = json_string(
-					"it has more complaints: see `dfw-follow --print`");
-			add_complaint(list, known, name, more ?: text);
+					"it has more warnings: see `dfw-follow --print`");
+			add_warning(list, known, name, more ?: text);
 			if (more)
 				break;
 		}

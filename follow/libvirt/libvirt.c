@@ -6,7 +6,7 @@
 #include <sys/inotify.h>
 
 #include "import/firewall.h"
-#include "files.h"
+#include "follow/core/files.h"
 #include "libvirt.h"
 
 #define XML_DEPTH 64 /* deeper elements are left out */
@@ -118,7 +118,7 @@ void libvirt_network(const json_t *xml, json_t *local)
 	if (!bridge ||
 	    strcmp(json_text_or(xml_child(network, "forward"), "mode", "nat"), "nat") != 0)
 		return;
-	plain = card_vport_name(bridge + strspn(bridge, "_-:."), 0);
+	plain = nic_vport_name(bridge + strspn(bridge, "_-:."), 0);
 	name = json_pack("s+", "local/", json_string_value(plain));
 	local_network(local, "network", json_text(xml_child(network, "name"), ">"), name);
 	local_network(local, "bridge", bridge, name);
@@ -174,21 +174,21 @@ struct domain_reading {
 	json_t *local;
 	const char *profile;
 	json_t *vports;
-	json_t *complaints;
-	json_t *macs; /* MAC: the number of this text's cards that have it */
+	json_t *warnings;
+	json_t *macs; /* MAC: the number of this text's NICs that have it */
 	json_t *ids;  /* those that are done */
 	const char *place;
 };
 
-/* Returns the guest's wishes for a card: its <card>, or else those for all. */
-static const json_t *card_wishes(const json_t *wishes, const char *mac)
+/* Returns the guest's wishes for a NIC: its <card>, or else those for all. */
+static const json_t *nic_wishes(const json_t *wishes, const char *mac)
 {
-	const json_t *card;
+	const json_t *nic;
 	size_t i;
 
-	json_array_foreach (json_object_get(wishes, "/"), i, card)
-		if (strcasecmp(json_text_or(card, "mac", ""), mac) == 0)
-			return card;
+	json_array_foreach (json_object_get(wishes, "/"), i, nic)
+		if (strcasecmp(json_text_or(nic, "mac", ""), mac) == 0)
+			return nic;
 	return NULL;
 }
 
@@ -222,7 +222,7 @@ static json_t *interface_networks(const struct domain_reading *reading, const js
 }
 
 static void read_interface(struct domain_reading *reading, const json_t *interface,
-			   unsigned int card)
+			   unsigned int nic)
 {
 	const json_t *actual = xml_child(interface, "actual") ?: interface;
 	const json_t *all = xml_child(xml_child(reading->domain, "metadata"), METADATA), *own;
@@ -232,7 +232,7 @@ static void read_interface(struct domain_reading *reading, const json_t *interfa
 	const json_t *vlan = xml_child(actual, "vlan") ?: xml_child(interface, "vlan");
 	const json_t *limit = xml_child(actual, "bandwidth") ?: xml_child(interface, "bandwidth");
 	const char *uuid = json_text_or(xml_child(reading->domain, "uuid"), ">", name);
-	/* libvirt lets the cards of a guest have one MAC. Each has a tap that needs a vport. */
+	/* libvirt lets the NICs of a guest have one MAC. Each has a tap that needs a vport. */
 	const json_int_t twins = json_number(reading->macs, mac ?: "");
 	_cleanup_json_ json_t *id = twins ? json_sprintf("%s/%s/%lld", uuid, mac ?: "", twins)
 					  : json_sprintf("%s/%s", uuid, mac ?: "");
@@ -244,20 +244,20 @@ static void read_interface(struct domain_reading *reading, const json_t *interfa
 	json_object_set(reading->ids, json_string_value(id), json_true());
 	if (word_listed(UNSEEN, type))
 		json_array_append_new(
-			reading->complaints,
-			json_sprintf("%s has a card of type %s, which dfw cannot filter", name,
+			reading->warnings,
+			json_sprintf("%s has a NIC of type %s, which dfw cannot filter", name,
 				     type));
 	if (!mac || word_listed(UNSEEN, type))
 		return;
-	own = card_wishes(all, mac);
+	own = nic_wishes(all, mac);
 #define WISH(key) json_text_or(own, key, json_text(all, key))
 	json_array_append_new(
 		reading->vports,
 		json_pack("{s:o, s:O, s:s*, s:[s], s:s, s:o, s:o, s:s, s:o, s:o, s:b}", "name",
-			  card_vport_name(name, card), "id", id, "place", reading->place, "macs",
-			  mac, "dev", json_text_or(xml_child(interface, "target"), "dev", ""),
-			  "ips", interface_addresses(interface, json_text(own ?: all, "ip")),
-			  "tags", attribute_tags(WISH("tag")), "profile",
+			  nic_vport_name(name, nic), "id", id, "place", reading->place, "macs", mac,
+			  "dev", json_text_or(xml_child(interface, "target"), "dev", ""), "ips",
+			  interface_addresses(interface, json_text(own ?: all, "ip")), "tags",
+			  attribute_tags(WISH("tag")), "profile",
 			  *(WISH("profile") ?: "") ? WISH("profile") : reading->profile, "vlans",
 			  WISH("vlan") ? attribute_words(WISH("vlan")) : trunk_vlans(vlan),
 			  "networks", interface_networks(reading, interface, WISH("network")),
@@ -268,20 +268,20 @@ static void read_interface(struct domain_reading *reading, const json_t *interfa
 json_t *libvirt_domain(const json_t *live, const json_t *defined, const json_t *local,
 		       const char *profile)
 {
-	_cleanup_json_ json_t *vports = json_array(), *complaints = json_array();
+	_cleanup_json_ json_t *vports = json_array(), *warnings = json_array();
 	_cleanup_json_ json_t *ids = json_object(), *uuid = NULL;
 	_cleanup_json_ json_t *job = live ? xml_read(live, "job") : NULL;
 	const bool arrives = strcmp(json_text_or(job, "async", ""), "migration in") == 0;
 	const json_t *const texts[] = {live, defined}, *device;
 
-	/* A card that only the definition has gets its vport before it is plugged in. */
+	/* A NIC that only the definition has gets its vport before it is plugged in. */
 	for (size_t k = 0; k < ARRAY_SIZE(texts); k++) {
 		_cleanup_json_ json_t *domain = texts[k] ? xml_read(texts[k], "domain") : NULL;
 		_cleanup_json_ json_t *macs = json_object();
 		struct domain_reading reading = {
-			domain, (json_t *)local,	   profile, vports, complaints, macs,
+			domain, (json_t *)local,	   profile, vports, warnings, macs,
 			ids,	arrives ? NULL : "defined"};
-		unsigned int card = 0;
+		unsigned int nic = 0;
 		size_t i;
 
 		if (!domain && texts[k] && !(k && live))
@@ -289,10 +289,9 @@ json_t *libvirt_domain(const json_t *live, const json_t *defined, const json_t *
 		uuid = uuid ?: json_incref(json_object_get(xml_child(domain, "uuid"), ">"));
 		json_array_foreach (json_object_get(xml_child(domain, "devices"), "/"), i, device)
 			if (xml_is(device, "interface"))
-				read_interface(&reading, device, card++);
+				read_interface(&reading, device, nic++);
 	}
-	return json_pack("{s:O*, s:O, s:O}", "guest", uuid, "vports", vports, "complaints",
-			 complaints);
+	return json_pack("{s:O*, s:O, s:O}", "guest", uuid, "vports", vports, "warnings", warnings);
 }
 
 /* ---- The reader ------------------------------------------------------------------------------ */
@@ -436,7 +435,7 @@ static int libvirt_setup(struct follow *follow, void *state)
 	     "flows:\n"
 	     "  ln -s /usr/share/dfw/hooks/libvirt /etc/libvirt/hooks/qemu\n"
 	     "  systemctl restart libvirtd\n"
-	     "Guard the guests' bridges, so that a card that is plugged in waits for its vport:\n"
+	     "Guard the guests' bridges, so that a NIC that is plugged in waits for its vport:\n"
 	     "  dfwctl bridge guard br0 --trust eno1");
 	return 0;
 }

@@ -5,7 +5,7 @@
 #include "clock.h"
 #include "file.h"
 #include "log.h"
-#include "kube_watch.h"
+#include "watch.h"
 
 #define LONGEST_BYTES (64U << 20) /* one object always fits */
 #define PAGE_BYTES    (8U << 20)  /* a parsed page takes many times as much */

@@ -61,8 +61,8 @@ struct follow {
 		json_t *fine;	/* id: the vport, or null */
 		json_t *seen; /* name: true, for the vports whose device the last round has seen */
 		size_t nr;
-		size_t max_cards;  /* see follow_limit_cards(); 0: any number */
-		json_t *ruled_for; /* with max_cards: the wanted vports of the active tiers */
+		size_t max_nics;   /* see follow_limit_nics(); 0: any number */
+		json_t *ruled_for; /* with max_nics: the wanted vports of the active tiers */
 		/* The lists of the last round, while the next one may use them; or NULL. */
 		json_t *here, *wanted;
 	} vports;
@@ -71,7 +71,7 @@ struct follow {
 /* objects.c: sets *vports to those of all hosts. Returns false if some may be missing. */
 bool follow_all_vports(const struct follow *follow, json_t **vports);
 /* objects.c: returns [{"object", "text"}], without repeated texts. */
-json_t *follow_complaints(const struct follow *follow);
+json_t *follow_warnings(const struct follow *follow);
 
 /* budget.c: returns {KEY: [amount]} for the parts of a policy. "" is for its tiers. */
 json_t *follow_costs(const json_t *policy);

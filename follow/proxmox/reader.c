@@ -13,8 +13,8 @@
 #define EDITOR_MS    200 /* see patience_ns */
 /* A masked unit is an empty file, or a link to /dev/null. */
 #define PVE_UNIT "/etc/systemd/system/pve-firewall.service"
-/* A card takes two rule sets, and two more during a change. An eighth is left for the operator. */
-#define PVE_MAX_CARDS (DFW_MAX_RULESETS / 4 * 7 / 8)
+/* A NIC takes two rule sets, and two more during a change. An eighth is left for the operator. */
+#define PVE_MAX_NICS (DFW_MAX_RULESETS / 4 * 7 / 8)
 
 static const char *const pve_patterns[] = {
 	".members",	      "corosync.conf",		"firewall/*.fw",
@@ -43,8 +43,8 @@ struct pve {
 static int pve_open(struct follow *follow, void **state)
 {
 	struct pve *pve = *state = calloc(1, sizeof(*pve));
-	const char *cards = follow_setting(follow, "cards", NULL);
-	uint64_t max = PVE_MAX_CARDS;
+	const char *nics = follow_setting(follow, "cards", NULL);
+	uint64_t max = PVE_MAX_NICS;
 	size_t i;
 
 	if (!pve)
@@ -55,10 +55,10 @@ static int pve_open(struct follow *follow, void **state)
 		return fail(-EINVAL, "folder=%s: it has an odd name", pve->folder);
 	if (!word_listed("all guests none", follow_setting(follow, "rules", "all")))
 		return fail(-EINVAL, "rules: give all, guests or none");
-	if (cards && (plain_number(cards, PVE_MAX_CARDS, &max) < 0 || !max))
-		return fail(-EINVAL, "cards: give a number from 1 to %d", PVE_MAX_CARDS);
+	if (nics && (plain_number(nics, PVE_MAX_NICS, &max) < 0 || !max))
+		return fail(-EINVAL, "cards: give a number from 1 to %d", PVE_MAX_NICS);
 	if (strcmp(follow_setting(follow, "rules", "all"), "none") != 0)
-		follow_limit_cards(follow, max);
+		follow_limit_nics(follow, max);
 	pve->files.patience_ns = EDITOR_MS * (SECOND_NS / 1000);
 	for (i = 0; i < ARRAY_SIZE(pve_patterns); i++)
 		pve->patterns[i] = arena_printf(&pve->arena, "%s/%s", pve->folder, pve_patterns[i]);
@@ -382,7 +382,7 @@ static int pve_setup(struct follow *follow, void *state)
 		if_freenameindex(all);
 	if (r == 0 && strcmp(follow_setting(follow, "rules", "all"), "all") == 0)
 		puts("Guard Open vSwitch and later bridges, too: `dfwctl bridge guard`.\n"
-		     "Both firewalls filter now. If `dfwctl status` has no complaint, end Proxmox "
+		     "Both firewalls filter now. If `dfwctl status` has no warning, end Proxmox "
 		     "VE's own\non this node. No packet is unfiltered meanwhile:\n"
 		     "  systemctl mask --now pve-firewall proxmox-firewall\n"
 		     "Leave `enable: 1` and `firewall=1` as they are: dfw obeys them.");

@@ -11,8 +11,8 @@
  * node gets only the policies of the namespaces that have a pod on it.
  */
 
-#include "follow.h"
-#include "kube_translate.h"
+#include "follow/core/follow.h"
+#include "translate.h"
 
 #define ALL_NODES_4    "k8s-nodes4" /* the groups with the addresses of node ports */
 #define ALL_NODES_6    "k8s-nodes6"
@@ -37,7 +37,7 @@ enum kube_stage {
 /* A pod's key is "NAMESPACE/NAME", and a place is "NETWORK ADDRESS". */
 struct translation {
 	const json_t *store;
-	const json_t *cards;
+	const json_t *nics;
 	const char *node;
 	json_t *owned;	 /* holds all that lasts from call to call */
 	json_t *objects; /* the result */
@@ -48,26 +48,26 @@ struct translation {
 	json_t *readers;	  /* {topic: {part: true}} */
 	json_t *unread;		  /* {topic: true} if it has lost a reader */
 
-	json_t *cards_of; /* {key: {id: card}} */
+	json_t *nics_of;  /* {key: {id: NIC}} */
 	json_t *node_ips; /* {address: true}, from which the node calls its pods */
-	json_t *attached; /* {key: {network: [address]}}, as the cards have them */
+	json_t *attached; /* {key: {network: [address]}}, as the NICs have them */
 	json_t *claims;	  /* the same for all pods, from any source */
 	json_t *holders;  /* {place: {key: pod}} for the claims */
-	json_t *taken;	  /* the same for the cards' addresses */
+	json_t *taken;	  /* the same for the NICs' addresses */
 	json_t *locals;	  /* {namespace: {key: pod}} on this node */
 	json_t *hosted;	  /* {namespace: {key: pod}} with host ports */
 
-	json_t *searches; /* {group: search}: see kube_groups.c */
+	json_t *searches; /* {group: search}: see groups.c */
 	json_t *scopes;	  /* {its only namespace, or "": {group: search}} */
 	json_t *clusters; /* {"list": the ClusterNetworkPolicies, in their order} */
 	json_t *titles;	  /* {ClusterNetworkPolicy: the name of its object} */
 
-	/* See kube_services.c. */
+	/* See services.c. */
 	json_t *ways;	 /* {namespace: {services, owners: {address: pod}, oversized}} */
 	json_t *senders; /* {owner: {key: {name, rules, vports unless it has that tag}}} */
-	json_t *strays;	 /* {namespace: {key: {class: vports}}} if a card has another class */
+	json_t *strays;	 /* {namespace: {key: {class: vports}}} if a NIC has another class */
 	json_t *classes; /* {owner: {name: {rules, vports}}} */
-	json_t *pairs;	 /* {owner: {namespace: {calls, complaint}}} */
+	json_t *pairs;	 /* {owner: {namespace: {calls, warning}}} */
 	long steps;	 /* that the part may still take */
 
 	/* The object that is being written. */
@@ -75,7 +75,7 @@ struct translation {
 	json_t *rules;
 	json_t *names; /* {a rule's name: true} */
 	json_t *members;
-	json_t *complaints;
+	json_t *warnings;
 	long left; /* bytes; below 0 it is too large */
 };
 
@@ -90,7 +90,7 @@ static inline bool member_is(const json_t *object, const char *key, const char *
 	return strcmp(json_text_or(object, key, ""), text) == 0;
 }
 
-/* ---- kube_parts.c ---------------------------------------------------------------------------- */
+/* ---- parts.c --------------------------------------------------------------------------------- */
 
 /* Returns "KIND NAME". */
 const char *kube_topic(const char *kind, const char *name, char topic[TOPIC_LEN]);
@@ -110,7 +110,7 @@ json_t *kube_addresses(const struct translation *t, const json_t *pod, const cha
 /* Reads and returns the pod that has an address of the pod network, or NULL. */
 json_t *kube_holder(struct translation *t, const char *address);
 
-/* ---- kube_groups.c --------------------------------------------------------------------------- */
+/* ---- groups.c -------------------------------------------------------------------------------- */
 
 bool kube_selects(const json_t *selector, const json_t *object);
 bool kube_takes_pod(const struct translation *t, const json_t *peer, const json_t *pod);
@@ -126,7 +126,7 @@ void kube_end_search(struct translation *t, const char *name);
 void kube_place_pod(struct translation *t, const char *key);
 void kube_write_members(struct translation *t, const char *name);
 
-/* ---- kube_rules.c ---------------------------------------------------------------------------- */
+/* ---- rules.c --------------------------------------------------------------------------------- */
 
 /* These return pieces of a policy in its JSON form, and take the references of their arguments
  * unless those are const. */
@@ -158,7 +158,7 @@ json_t *kube_end_object(struct translation *t, enum kube_tier tier, json_t *clos
 void kube_write_cluster_policy(struct translation *t, const char *name);
 void kube_write_namespace(struct translation *t, const char *name);
 
-/* ---- kube_services.c ------------------------------------------------------------------------- */
+/* ---- services.c ------------------------------------------------------------------------------ */
 
 /* Puts a pod of this node into its class. NULL: it is gone. */
 void kube_classify(struct translation *t, const char *key, const char *namespace,

@@ -5,7 +5,7 @@
  * All hosts of a cluster make the same texts, but not at the same moment. So the first line names
  * the host that has written them, and that host writes each change at once. Another host writes
  * only if its own texts have changed, and the active ones have not followed within PATIENCE_NS.
- * Hosts that disagree thus write once for each change of their own, and then complain.
+ * Hosts that disagree thus write once for each change of their own, and then warn.
  */
 #include <dfw/ruleset.h>
 

@@ -29,7 +29,7 @@ static json_t *pve_policy_new(void)
 
 json_t *pve_object_new(void)
 {
-	return must_have(json_pack("{s:[], s:[], s:o, s:o}", "vports", "complaints", "policy",
+	return must_have(json_pack("{s:[], s:[], s:o, s:o}", "vports", "warnings", "policy",
 				   pve_policy_new(), "fallback", pve_policy_new()));
 }
 
@@ -219,14 +219,14 @@ static void adopt_imported(json_t *policy, const json_t *imported, json_t *vport
 }
 
 /* Adds the remarks that an operator must know of. */
-static void pve_add_complaints(json_t *object, const struct firewall *firewall)
+static void pve_add_warnings(json_t *object, const struct firewall *firewall)
 {
 	for (size_t i = 0; i < firewall->remarks.nr; i++) {
 		const struct remark *one = &firewall->remarks.items[i];
 
 		if (one->rank <= RANK_NARROWER || strncmp(one->text, "has no effect: ", 15) == 0 ||
 		    strncmp(one->text, "left out: this line", 19) == 0)
-			json_array_append_new(json_object_get(object, "complaints"),
+			json_array_append_new(json_object_get(object, "warnings"),
 					      json_sprintf("%s: %s", one->place, one->text));
 	}
 }
@@ -244,22 +244,22 @@ void pve_add_rules(json_t *object, struct firewall *firewall, json_t *vports, co
 		deny_pve_vports(json_object_get(object, "policy"), operand, prefix);
 	if (!imported)
 		json_array_append_new(
-			json_object_get(object, "complaints"),
+			json_object_get(object, "warnings"),
 			json_sprintf("%s is denied, since its rules cannot be read: %s", prefix,
 				     firewall ? firewall->refusal ?: "no memory"
 					      : "the file is too long"));
 	if (firewall)
-		pve_add_complaints(object, firewall);
+		pve_add_warnings(object, firewall);
 }
 
 /* ---- Forwarded packets ----------------------------------------------------------------------- */
 
-/* Returns an object whose rules are in one tier before those of the cards. */
+/* Returns an object whose rules are in one tier before those of the NICs. */
 static json_t *forward_object_new(const char *tier, int order)
 {
-	return must_have(json_pack("{s:[], s:{s:[], s:[], s:[o]}, s:{s:[o]}}", "complaints",
-				   "policy", "groups", "services", "tiers", pve_tier(tier, order),
-				   "fallback", "tiers", pve_tier(tier, order)));
+	return must_have(json_pack("{s:[], s:{s:[], s:[], s:[o]}, s:{s:[o]}}", "warnings", "policy",
+				   "groups", "services", "tiers", pve_tier(tier, order), "fallback",
+				   "tiers", pve_tier(tier, order)));
 }
 
 json_t *pve_vnet_object(const struct pve_cluster *cluster, const char *vnet, const char *rules)
@@ -277,7 +277,7 @@ json_t *pve_vnet_object(const struct pve_cluster *cluster, const char *vnet, con
 	if (!network || !(read_proxmox_forward(&firewall, &files, false) || !rules))
 		return json_object();
 	if (!cluster->nftables)
-		return json_pack("{s:[s+]}", "complaints", vnet,
+		return json_pack("{s:[s+]}", "warnings", vnet,
 				 ".fw: has no effect: Proxmox VE ignores it without `nftables: 1`");
 	object = forward_object_new("proxmox-vnet", ORDER_VNET);
 	pve_add_rules(object, rules ? &firewall : NULL, json_pack("{s:s}", "network", network),
@@ -290,7 +290,7 @@ json_t *pve_router_object(const struct pve_cluster *cluster, const char *node, c
 			  const char *network)
 {
 	_cleanup_(firewall_free) struct firewall firewall = {};
-	_cleanup_json_ json_t *plain = card_vport_name(node, 0);
+	_cleanup_json_ json_t *plain = nic_vport_name(node, 0);
 	const struct proxmox_files files = {.cluster = cluster->rules,
 					    .sdn = json_text(cluster->sdn, "sets"),
 					    .own = rules,
@@ -322,7 +322,7 @@ json_t *pve_link_object(const char *network, const json_t *subnets)
 {
 	static const char *const unrouted[] = {"0.0.0.0", "255.255.255.255", "224.0.0.0/4",
 					       "fe80::/10", "ff00::/8"};
-	_cleanup_json_ json_t *near = json_array(), *plain = card_vport_name(network, 0);
+	_cleanup_json_ json_t *near = json_array(), *plain = nic_vport_name(network, 0);
 	json_t *object = forward_object_new("proxmox-routed", ORDER_ROUTED), *prefix;
 	size_t i;
 
@@ -350,11 +350,11 @@ static json_t *pve_profile_of(int bits)
 			    bits & IPFILTER ? "-ipfilter" : "");
 }
 
-json_t *pve_profile_name(const struct proxmox_card *card, bool guards_addresses)
+json_t *pve_profile_name(const struct proxmox_card *nic, bool guards_addresses)
 {
-	if (!card->filtered)
+	if (!nic->filtered)
 		return json_string("pve-open");
-	return pve_profile_of(card->macfilter * MACFILTER | card->radv * RADV | card->dhcp * DHCP |
+	return pve_profile_of(nic->macfilter * MACFILTER | nic->radv * RADV | nic->dhcp * DHCP |
 			      guards_addresses * IPFILTER);
 }
 

@@ -15,7 +15,7 @@
  *   weight    the number of members, rounded up to a power of 2
  */
 #include "addr.h"
-#include "kube_parts.h"
+#include "parts.h"
 
 #define MEMBER_BYTES 16 /* the price of a member, in bytes of rules */
 #define MOST_NUMBERS 64 /* that one namespace's pods can add to a rule of others */
@@ -165,8 +165,8 @@ void kube_place_pod(struct translation *t, const char *key)
 				kube_redo(t, STAGE_MEMBERS, KEY_OF(search));
 }
 
-/* Charges one more number to a namespace of these pods. If none has room, it complains. */
-static bool admit_number(json_t *counts, const json_t *pods, json_t *complaints)
+/* Charges one more number to a namespace of these pods. If none has room, it warns. */
+static bool admit_number(json_t *counts, const json_t *pods, json_t *warnings)
 {
 	_cleanup_json_ json_t *keys = kube_sorted_keys(pods);
 	char namespace[TOPIC_LEN] = "";
@@ -181,11 +181,11 @@ static bool admit_number(json_t *counts, const json_t *pods, json_t *complaints)
 		if (count < MOST_NUMBERS)
 			return true;
 	}
-	if (!json_array_size(complaints))
+	if (!json_array_size(warnings))
 		json_array_append_new(
-			complaints, json_sprintf("the pods of namespace %s give a named port more "
-						 "than %d numbers: rules do not match the others",
-						 namespace, MOST_NUMBERS));
+			warnings, json_sprintf("the pods of namespace %s give a named port more "
+					       "than %d numbers: rules do not match the others",
+					       namespace, MOST_NUMBERS));
 	return false;
 }
 
@@ -195,7 +195,7 @@ void kube_write_members(struct translation *t, const char *name)
 	_cleanup_json_ json_t *all = kube_sorted_keys(json_object_get(search, "found"));
 	_cleanup_json_ json_t *suffixes = json_array(), *counts = json_object();
 	const bool shared = json_object_get(search, "ports") && !json_object_get(search, "only");
-	json_t *complaints = json_array();
+	json_t *warnings = json_array();
 	json_int_t weight = 1, nr = 0;
 
 	if (json_object_get(search, "peer"))
@@ -204,7 +204,7 @@ void kube_write_members(struct translation *t, const char *name)
 		const json_t *pods = JSON_AT(search, "found", json_string_value(suffix));
 		char group[GROUP_NAME_LEN + 32];
 
-		if (shared && !admit_number(counts, pods, complaints))
+		if (shared && !admit_number(counts, pods, warnings))
 			continue;
 		snprintf(group, sizeof(group), "%s%s", name, json_string_value(suffix));
 		EACH_MEMBER (addresses, pods)
@@ -221,7 +221,7 @@ void kube_write_members(struct translation *t, const char *name)
 	json_object_set_new(search, "weight", json_integer(weight));
 	json_object_set(search, "suffixes", suffixes);
 	kube_put(t, "group", name,
-		 json_pack("{s:o, s:o}", "members", members, "complaints", complaints));
+		 json_pack("{s:o, s:o}", "members", members, "warnings", warnings));
 }
 
 static void begin_search(struct translation *t, json_t *search, const char *name)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The reader of Kubernetes. The API server tells of pods and policies, and dfw-cni of cards. */
+/* The reader of Kubernetes. The API server tells of pods and policies, and dfw-cni of NICs. */
 #include <limits.h>
 #include <poll.h>
 #include <sodium.h>
@@ -11,13 +11,13 @@
 #include "api/control/request.h"
 #include "api/model/links.h"
 #include "file.h"
-#include "follow.h"
+#include "follow/core/follow.h"
 #include "log.h"
-#include "kube_translate.h"
-#include "kube_watch.h"
+#include "translate.h"
+#include "watch.h"
 
 #define ACCOUNT	   "/var/run/secrets/kubernetes.io/serviceaccount/"
-#define CARDS_FILE "cni-cards.json"
+#define NICS_FILE  "cni-nics.json"
 #define CALLERS	   64
 #define REQUEST_MS 100 /* dfw-cni sends its request at once, and tries again if that is late */
 
@@ -35,14 +35,14 @@ struct kubernetes {
 	int epoll;
 	int listener;
 	struct sockaddr_un address;
-	json_t *cards; /* {id of its vport: the request of dfw-cni} */
+	json_t *nics; /* {id of its vport: the request of dfw-cni} */
 	bool unsaved;
-	char cards_path[PATH_MAX];
+	char nics_path[PATH_MAX];
 	struct cni_caller callers[CALLERS];
 	size_t nr_callers;
 };
 
-/* ---- Cards ----------------------------------------------------------------------------------- */
+/* ---- NICs ----------------------------------------------------------------------------------- */
 
 /* Leaves the socket to a follower that has it, as with --print beside the service. */
 static void listen_for_cni(struct kubernetes *kube)
@@ -78,28 +78,27 @@ static void answer_cni(int fd, const char *error)
 	close(fd);
 }
 
-static int check_card(const struct kubernetes *kube, json_t *card)
+static int check_nic(const struct kubernetes *kube, json_t *nic)
 {
-	const char *network = json_text_or(card, "network", "");
+	const char *network = json_text_or(nic, "network", "");
 	const json_t *pod;
 
-	if (!json_text(card, "container") || !json_text(card, "interface") ||
-	    !json_text(card, "dev"))
+	if (!json_text(nic, "container") || !json_text(nic, "interface") || !json_text(nic, "dev"))
 		return fail(-EINVAL, "the request is not valid");
 	if (strcmp(network, POD_NETWORK) == 0 && !kube->pod_network)
 		return fail(-EINVAL, "dfw-follow runs with networks=secondary");
 	if (strcmp(network, POD_NETWORK) != 0 && !kube_network_valid(network))
 		return fail(-EINVAL, "\"network\" must be NAMESPACE/NAME, not \"%s\"", network);
-	pod = kube_pod_of(kube->watch.store, card);
+	pod = kube_pod_of(kube->watch.store, nic);
 	if (!pod)
 		return -ENOENT;
 	if (strcmp(json_text(pod, "node"), kube->node) != 0)
 		return fail(-EINVAL, "the pod is on the node %s, but dfw-follow has node=%s",
 			    json_text(pod, "node"), kube->node);
 	/* A later pod of this name is another one. But a static pod may get a new mirror. */
-	return *json_text_or(card, "uid", "")
+	return *json_text_or(nic, "uid", "")
 		       ? 0
-		       : json_object_set(card, "uid", json_object_get(pod, "uid"));
+		       : json_object_set(nic, "uid", json_object_get(pod, "uid"));
 }
 
 /* `away` is NULL, or the reason why no pod can start now. */
@@ -107,7 +106,7 @@ static void hear_cni(struct follow *follow, struct kubernetes *kube, const char 
 {
 	for (size_t tries = 0; tries < CALLERS && kube->nr_callers < CALLERS; tries++) {
 		struct cni_caller *caller = &kube->callers[kube->nr_callers];
-		_cleanup_json_ json_t *card = NULL;
+		_cleanup_json_ json_t *nic = NULL;
 		char packet[DFW_CNI_BYTES];
 		const json_t *known;
 		ssize_t bytes;
@@ -118,57 +117,57 @@ static void hear_cni(struct follow *follow, struct kubernetes *kube, const char 
 			return;
 		poll(&(struct pollfd){caller->fd, POLLIN, 0}, 1, REQUEST_MS);
 		bytes = recv(caller->fd, packet, sizeof(packet), 0);
-		card = bytes > 0 ? kube_parse(packet, (size_t)bytes) : NULL;
-		r = away ? -EAGAIN : check_card(kube, card);
+		nic = bytes > 0 ? kube_parse(packet, (size_t)bytes) : NULL;
+		r = away ? -EAGAIN : check_nic(kube, nic);
 		if (r < 0) {
 			answer_cni(caller->fd, away ?: failure_text(r));
 			failure_forget();
 			continue;
 		}
-		snprintf(caller->id, sizeof(caller->id), "%.64s/%.16s",
-			 json_text(card, "container"), json_text(card, "interface"));
-		known = json_object_get(kube->cards, caller->id);
-		json_object_set(card, "class",
+		snprintf(caller->id, sizeof(caller->id), "%.64s/%.16s", json_text(nic, "container"),
+			 json_text(nic, "interface"));
+		known = json_object_get(kube->nics, caller->id);
+		json_object_set(nic, "class",
 				known ? json_object_get(known, "class")
-				      : kube_class_of(kube->translation, card));
+				      : kube_class_of(kube->translation, nic));
 		/* A CHECK or a second try needs the vport's present state. */
-		if (json_equal(card, known))
+		if (json_equal(nic, known))
 			follow_forget_vports(follow);
 		else
 			kube->unsaved = true;
-		json_object_set(kube->cards, caller->id, card);
+		json_object_set(kube->nics, caller->id, nic);
 		kube->nr_callers++;
 	}
 }
 
-/* A card lasts as long as its device. The file lets a new follower go on with the cards. */
-static int save_cards(struct kubernetes *kube)
+/* A NIC lasts as long as its device. The file lets a new follower go on with the NICs. */
+static int save_nics(struct kubernetes *kube)
 {
 	_cleanup_free_ char *text = NULL;
 	char name[DEVICE_NAME_LEN];
 	const char *id;
-	json_t *card;
+	json_t *nic;
 	size_t bytes;
 	void *next;
 	int r;
 
-	json_object_foreach_safe (kube->cards, next, id, card) {
+	json_object_foreach_safe (kube->nics, next, id, nic) {
 		struct link_event link;
 
-		r = links_name((uint32_t)json_number(card, "ifindex"), name)
+		r = links_name((uint32_t)json_number(nic, "ifindex"), name)
 			    ? 0
-			    : links_get((uint32_t)json_number(card, "ifindex"), &link);
+			    : links_get((uint32_t)json_number(nic, "ifindex"), &link);
 		if (r == -ENODEV)
-			kube->unsaved |= json_object_del(kube->cards, id) == 0;
+			kube->unsaved |= json_object_del(kube->nics, id) == 0;
 	}
 	if (kube->unsaved)
-		json_object_set(kube->watch.changes, KUBE_CARDS, json_true());
+		json_object_set(kube->watch.changes, KUBE_NICS, json_true());
 	if (!kube->unsaved || kube->listener < 0)
 		return 0;
-	text = json_compact(kube->cards, &bytes);
-	r = text ? file_replace(kube->cards_path, text, bytes) : -ENOMEM;
+	text = json_compact(kube->nics, &bytes);
+	r = text ? file_replace(kube->nics_path, text, bytes) : -ENOMEM;
 	kube->unsaved = r < 0;
-	return r < 0 ? fail_errno(r, "%s", kube->cards_path) : 0;
+	return r < 0 ? fail_errno(r, "%s", kube->nics_path) : 0;
 }
 
 /* ---- The reader ------------------------------------------------------------------------------ */
@@ -183,7 +182,7 @@ static void name_foreign_versions(struct follow *follow, const struct kube_watch
 		else
 			follow_put(
 				follow, resource->name,
-				json_pack("{s:[o]}", "complaints",
+				json_pack("{s:[o]}", "warnings",
 					  json_sprintf(
 						  "the API server has /%s, but no %s of a version "
 						  "that dfw knows: its policies are not followed",
@@ -204,7 +203,7 @@ static int read_kubernetes(struct follow *follow, void *state)
 	follow_wake_in(follow, wait_ms);
 	listen_for_cni(kube);
 	hear_cni(follow, kube, r < 0 ? why : NULL);
-	r = r < 0 ? fail(r, "%s", why) : save_cards(kube);
+	r = r < 0 ? fail(r, "%s", why) : save_nics(kube);
 	kube->whole = r == 0;
 	if (r < 0)
 		return r;
@@ -225,7 +224,7 @@ static void answer_callers(struct follow *follow, void *state)
 
 	for (size_t i = 0; i < kube->nr_callers; i++)
 		answer_cni(kube->callers[i].fd,
-			   !kube->whole ? "dfw-follow cannot save the card"
+			   !kube->whole ? "dfw-follow cannot save the NIC"
 					: follow_vport_unready(follow, kube->callers[i].id));
 	kube->nr_callers = 0;
 }
@@ -287,17 +286,17 @@ static int open_kubernetes(struct follow *follow, void **state)
 	kube->address.sun_family = AF_UNIX;
 	snprintf(kube->address.sun_path, sizeof(kube->address.sun_path), DFW_CNI_SOCKET,
 		 follow_instance(follow));
-	run_path(follow_instance(follow), CARDS_FILE, kube->cards_path);
-	kube->cards = access(kube->cards_path, F_OK) < 0 && errno == ENOENT
-			      ? json_object()
-			      : json_load_file(kube->cards_path, 0, NULL);
-	if (!json_is_object(kube->cards))
-		return fail(-EINVAL, "%s cannot be read", kube->cards_path);
+	run_path(follow_instance(follow), NICS_FILE, kube->nics_path);
+	kube->nics = access(kube->nics_path, F_OK) < 0 && errno == ENOENT
+			     ? json_object()
+			     : json_load_file(kube->nics_path, 0, NULL);
+	if (!json_is_object(kube->nics))
+		return fail(-EINVAL, "%s cannot be read", kube->nics_path);
 	r = sodium_init() < 0 ? -EIO : open_api_server(kube, follow);
 	if (r < 0)
 		return r;
-	kube->translation = kube_translation_new(kube->watch.store, kube->cards, kube->node);
-	json_object_set(kube->watch.changes, KUBE_CARDS, json_true());
+	kube->translation = kube_translation_new(kube->watch.store, kube->nics, kube->node);
+	json_object_set(kube->watch.changes, KUBE_NICS, json_true());
 	if (epoll_ctl(kube->epoll, EPOLL_CTL_ADD, http_fd(kube->watch.http),
 		      &(struct epoll_event){.events = EPOLLIN}) < 0)
 		return fail_errno(-errno, "cannot watch the API server");
@@ -311,7 +310,7 @@ static void close_kubernetes(void *state)
 
 	kube_translation_free(kube->translation);
 	kube_watch_close(&kube->watch);
-	json_decref(kube->cards);
+	json_decref(kube->nics);
 	cleanup_close(&kube->listener);
 	cleanup_close(&kube->epoll);
 	free(kube);

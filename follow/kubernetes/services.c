@@ -9,13 +9,13 @@
  * cluster if only ClusterNetworkPolicies select them. Each pair of an owner and a namespace with
  * ways has bounds of its own. So too much of either closes only the calls of that pair.
  *
- * A new card has its pod's class as a tag, so the pod needs no new policy. That tag never changes,
+ * A new NIC has its pod's class as a tag, so the pod needs no new policy. That tag never changes,
  * since the policy and a vport cannot change at once. The policy names the pods that have left or
  * joined a class since.
  */
 #include <limits.h>
 
-#include "kube_parts.h"
+#include "parts.h"
 
 #define CLUSTER	      "Cluster"	   /* an owner; no namespace has a capital letter */
 #define PAIR_STEPS    (1L << 20)   /* endpoints times the rules, peers and ports that they meet */
@@ -334,7 +334,7 @@ static json_t *closed_services(const json_t *services)
  * The node gives some calls its own address, and the node may call every pod. So the sender's vport
  * gives the verdict of the receiver's rules. Such calls are a pod's to itself, and those to a node
  * port, an outer address or a host port that masquerades. Calls from outside cannot be told apart,
- * and get a complaint.
+ * and get a warning.
  */
 
 /* Whether the rules of the endpoint `target` deny a pod's call. NetworkPolicy leaves its call to
@@ -452,8 +452,8 @@ static void write_masqueraded(struct translation *t, const struct service_port *
 			     "node: set its externalTrafficPolicy to Local",
 			     json_text(at->service, "title"), exposed);
 
-	if (!kube_lists(t->complaints, json_string_value(text)))
-		json_array_append(t->complaints, text);
+	if (!kube_lists(t->warnings, json_string_value(text)))
+		json_array_append(t->warnings, text);
 }
 
 /* By their names these objects precede those of kube_write_calls(), which may allow. */
@@ -479,7 +479,7 @@ void kube_write_callers(struct translation *t, const char *namespace)
 							       JSON_AT(ways, "owners")},
 					ingress);
 	if (json_object_get(ways, "oversized"))
-		json_array_append_new(t->complaints,
+		json_array_append_new(t->warnings,
 				      json_string("its EndpointSlices are too large: delete some, "
 						  "and change the others"));
 	if (t->steps < 0 || json_object_get(ways, "oversized"))
@@ -503,10 +503,10 @@ void kube_classify(struct translation *t, const char *key, const char *namespace
 	EACH_ELEMENT (rule, rules)
 		own |= json_number(rule, "tier") == KUBE_NAMESPACES;
 	kube_digest(names, name + strlen(name));
-	EACH_MEMBER (card, pod ? json_object_get(t->cards_of, key) : NULL)
-		if (strcmp(json_text_or(card, "network", POD_NETWORK), POD_NETWORK) == 0 &&
-		    !member_is(card, "class", name))
-			json_object_set_new(left, json_text_or(card, "class", ""),
+	EACH_MEMBER (nic, pod ? json_object_get(t->nics_of, key) : NULL)
+		if (strcmp(json_text_or(nic, "network", POD_NETWORK), POD_NETWORK) == 0 &&
+		    !member_is(nic, "class", name))
+			json_object_set_new(left, json_text_or(nic, "class", ""),
 					    kube_vports_of_pod(pod));
 	if (json_array_size(rules))
 		sender = json_pack("{s:s, s:O, s:o*}", "name", name, "rules", rules, "vports",
@@ -519,13 +519,13 @@ void kube_classify(struct translation *t, const char *key, const char *namespace
 		kube_redo(t, STAGE_CLASSES, CLUSTER);
 }
 
-json_t *kube_class_of(const struct translation *t, const json_t *card)
+json_t *kube_class_of(const struct translation *t, const json_t *nic)
 {
-	const char *namespace = json_text_or(card, "namespace", "");
+	const char *namespace = json_text_or(nic, "namespace", "");
 	const char *key = json_text_or(
-		JSON_AT(t->store, "pods", namespace, json_text_or(card, "pod", "")), "key", "");
+		JSON_AT(t->store, "pods", namespace, json_text_or(nic, "pod", "")), "key", "");
 
-	if (strcmp(json_text_or(card, "network", POD_NETWORK), POD_NETWORK) != 0)
+	if (strcmp(json_text_or(nic, "network", POD_NETWORK), POD_NETWORK) != 0)
 		return NULL;
 	return JSON_AT(t->senders, namespace, key, "name")
 		       ?: JSON_AT(t->senders, CLUSTER, key, "name");
@@ -687,7 +687,7 @@ void kube_judge_pair(struct translation *t, const char *name)
 		closed = closed_services(json_object_get(ways, "services"));
 		json_object_clear(calls);
 		json_object_set_new(
-			pair, "complaint",
+			pair, "warning",
 			json_sprintf("the Services of %s take too many rules or steps "
 				     "with its policies, so they are replaced by a denial",
 				     namespace));
@@ -716,7 +716,7 @@ void kube_write_calls(struct translation *t, const char *owner)
 	EACH_ELEMENT (namespace, namespaces) {
 		const json_t *pair = json_object_get(pairs, json_string_value(namespace));
 
-		json_array_append(t->complaints, json_object_get(pair, "complaint"));
+		json_array_append(t->warnings, json_object_get(pair, "warning"));
 		EACH_MEMBER (rule, json_object_get(pair, "calls"))
 			merge_call(calls, KEY_OF(rule), rule);
 	}

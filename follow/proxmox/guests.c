@@ -88,7 +88,7 @@ static void add_guarded_prefix(void *data, number first, unsigned int bits)
 /* Returns the addresses of a set ipfilter-netN for dfw's guard, which also checks ARP and ND. NULL:
  * no vport can have them, so only the rule filters. */
 static json_t *guarded_addresses(struct firewall *firewall, struct import_group *set,
-				 const char *place, unsigned int card)
+				 const char *place, unsigned int nic)
 {
 	_cleanup_json_ json_t *ips = must_have(json_array());
 	size_t i, tries = 0;
@@ -103,7 +103,7 @@ static json_t *guarded_addresses(struct firewall *firewall, struct import_group 
 		if (!entry->range.low && entry->range.high >> (guarded.v6 ? 120 : 24)) {
 			remark(firewall, RANK_WIDER, place,
 			       "ipfilter-net%u begins at zero, so it limits neither ARP nor ND",
-			       card);
+			       nic);
 			return NULL;
 		}
 		ranges_prefixes(ranges_both(&firewall->arena, &set->addresses[guarded.v6],
@@ -114,9 +114,9 @@ static json_t *guarded_addresses(struct firewall *firewall, struct import_group 
 	}
 	if (tries > GUARDED_ENTRIES)
 		remark(firewall, RANK_NARROWER, place,
-		       "ipfilter-net%u: the card can send from only %d of its addresses and "
+		       "ipfilter-net%u: the NIC can send from only %d of its addresses and "
 		       "prefixes",
-		       card, DFW_VPORT_ADDRESSES);
+		       nic, DFW_VPORT_ADDRESSES);
 	json_array_remove(ips, DFW_VPORT_ADDRESSES);
 	return TAKE_PTR(ips);
 }
@@ -138,7 +138,7 @@ static bool node_routes_for(const struct pve_cluster *cluster, struct firewall *
 	return false;
 }
 
-/* A card without a tag gets all VLANs of its bridge. Only an unfiltered one keeps that. */
+/* A NIC without a tag gets all VLANs of its bridge. Only an unfiltered one keeps that. */
 static json_t *pve_vlans(struct firewall *scratch, const char *net, bool open)
 {
 	char *rest = arena_strdup(&scratch->arena, card_setting(scratch, net, "trunks")), *word;
@@ -152,43 +152,43 @@ static json_t *pve_vlans(struct firewall *scratch, const char *net, bool open)
 	return vlans;
 }
 
-static size_t count_pve_cards(const char *configuration)
+static size_t count_pve_nics(const char *configuration)
 {
 	_cleanup_(firewall_free) struct firewall scratch = {};
 	size_t nr = 0;
 
-	for (unsigned int card = 0; card < PROXMOX_CARDS; card++)
+	for (unsigned int nic = 0; nic < PROXMOX_CARDS; nic++)
 		nr += !!proxmox_setting(&scratch, configuration,
-					import_text(&scratch, "net%u", card));
+					import_text(&scratch, "net%u", nic));
 	return nr;
 }
 
-/* Adds the card's rules to the object, and gives the vport their profile. Returns whether Proxmox
- * VE leaves the card unfiltered. */
-static bool add_card_rules(json_t *object, json_t *vport, const struct pve_cluster *cluster,
-			   const struct pve_guest *guest, unsigned int card, const char *net)
+/* Adds the NIC's rules to the object, and gives the vport their profile. Returns whether Proxmox
+ * VE leaves the NIC unfiltered. */
+static bool add_nic_rules(json_t *object, json_t *vport, const struct pve_cluster *cluster,
+			  const struct pve_guest *guest, unsigned int nic, const char *net)
 {
 	_cleanup_(firewall_free) struct firewall firewall = {};
-	const size_t cards = count_pve_cards(guest->configuration) ?: 1;
-	/* Each card reads the file anew, and the other guests wait meanwhile. */
-	const bool readable = guest->rules && strlen(guest->rules) <= PLATFORM_FILE_BYTES / cards;
+	const size_t nics = count_pve_nics(guest->configuration) ?: 1;
+	/* Each NIC reads the file anew, and the other guests wait meanwhile. */
+	const bool readable = guest->rules && strlen(guest->rules) <= PLATFORM_FILE_BYTES / nics;
 	const struct proxmox_files files = {.cluster = cluster->rules,
 					    .sdn = json_text(cluster->sdn, "sets"),
 					    .own = readable ? guest->rules : "",
 					    .id = guest->id,
 					    .network = guest->network,
 					    .nftables = guest->nftables,
-					    .max_rules = PVE_MAX_RULES / cards};
-	struct proxmox_card options = read_proxmox_card(&firewall, &files, card, net);
+					    .max_rules = PVE_MAX_RULES / nics};
+	struct proxmox_card options = read_proxmox_card(&firewall, &files, nic, net);
 	json_t *guarded =
 		options.ipfilter
 			? guarded_addresses(&firewall, options.ipfilter,
-					    import_text(&firewall, "%s.fw", guest->id), card)
+					    import_text(&firewall, "%s.fw", guest->id), nic)
 			: NULL;
 
 	options.filtered |= !readable;
 	json_object_set_new(vport, "profile", pve_profile_name(&options, guarded));
-	/* An ipfilter lets the card use its addresses, but forbids them to no other sender. */
+	/* An ipfilter lets the NIC use its addresses, but forbids them to no other sender. */
 	json_object_set_new(vport, "shared_ips", guarded ?: json_array());
 	if (guarded)
 		json_object_set_new(vport, "ips", json_array());
@@ -201,19 +201,18 @@ static bool add_card_rules(json_t *object, json_t *vport, const struct pve_clust
 	pve_add_rules(object, readable ? &firewall : NULL,
 		      json_pack("{s:{s:s, s:O}}", "tag", "key", FOLLOW_ID_TAG, "value",
 				json_object_get(vport, "id")),
-		      import_text(&firewall, "%s.net%u", guest->id, card),
+		      import_text(&firewall, "%s.net%u", guest->id, nic),
 		      options.filtered ? PVE_TRACKED : PVE_OPEN);
 	return !options.filtered;
 }
 
-static void add_pve_card(json_t *object, struct firewall *scratch,
-			 const struct pve_cluster *cluster, const struct pve_guest *guest,
-			 unsigned int card)
+static void add_pve_nic(json_t *object, struct firewall *scratch, const struct pve_cluster *cluster,
+			const struct pve_guest *guest, unsigned int nic)
 {
 	const char *text = guest->configuration;
 	const char *const lines[2] = {
-		proxmox_setting(scratch, text, import_text(scratch, "net%u", card)),
-		proxmox_setting(scratch, text, import_text(scratch, "ipconfig%u", card))};
+		proxmox_setting(scratch, text, import_text(scratch, "net%u", nic)),
+		proxmox_setting(scratch, text, import_text(scratch, "ipconfig%u", nic))};
 	const char *name = proxmox_setting(scratch, text, guest->container ? "hostname" : "name");
 	const char *net = lines[0], *bridge = card_setting(scratch, net ?: "", "bridge");
 	char mac[MAC_TEXT_LEN] = "";
@@ -221,7 +220,7 @@ static void add_pve_card(json_t *object, struct firewall *scratch,
 	json_t *vport;
 	bool open;
 
-	/* A card without a bridge has no device on the host. */
+	/* A NIC without a bridge has no device on the host. */
 	if (!net || (!*bridge && !guest->container))
 		return;
 	if (proxmox_card_mac(net, bytes))
@@ -229,17 +228,17 @@ static void add_pve_card(json_t *object, struct firewall *scratch,
 	/* Proxmox VE lets two guests have one address, and filters both. */
 	vport = must_have(json_pack(
 		"{s:o, s:o, s:s*, s:o, s:[s*], s:o, s:o, s:[O*], s:s, s:b, s:{s:[]}}", "name",
-		card_vport_name(name && *name ? name : guest->id, card), "id",
-		json_sprintf("%s.net%u", guest->id, card), "place",
+		nic_vport_name(name && *name ? name : guest->id, nic), "id",
+		json_sprintf("%s.net%u", guest->id, nic), "place",
 		strcmp(guest->node, cluster->node) == 0 ? "defined" : NULL, "dev",
-		json_sprintf("%s%si%u", guest->container ? "veth" : "tap", guest->id, card), "macs",
+		json_sprintf("%s%si%u", guest->container ? "veth" : "tap", guest->id, nic), "macs",
 		*mac ? mac : NULL, "ips", configured_addresses(scratch, cluster, lines, mac),
 		"tags", pve_tags(scratch, proxmox_setting(scratch, text, "tags")), "networks",
 		json_object_get(json_object_get(cluster->sdn, "vnets"), bridge), "profile",
 		cluster->profile, "limited", strtod(card_setting(scratch, net, "rate"), NULL) > 0,
 		"fallback", "ips"));
 	json_array_append_new(json_object_get(object, "vports"), vport);
-	open = cluster->rules && add_card_rules(object, vport, cluster, guest, card, net);
+	open = cluster->rules && add_nic_rules(object, vport, cluster, guest, nic, net);
 	json_object_set_new(vport, "vlans", pve_vlans(scratch, net, open));
 }
 
@@ -251,8 +250,8 @@ json_t *pve_guest_object(const struct pve_cluster *cluster, const struct pve_gue
 	json_t *object = pve_object_new();
 
 	json_object_set_new(object, "guest", json_string(guest->id));
-	for (unsigned int card = 0; card < PROXMOX_CARDS && !template; card++)
-		add_pve_card(object, &scratch, cluster, guest, card);
+	for (unsigned int nic = 0; nic < PROXMOX_CARDS && !template; nic++)
+		add_pve_nic(object, &scratch, cluster, guest, nic);
 	if (!cluster->rules) {
 		json_object_del(object, "policy");
 		json_object_del(object, "fallback");

@@ -4,7 +4,7 @@
 
 /* Keeps the store equal to the API server: it lists each resource, and then watches it. */
 
-#include "kube_store.h"
+#include "store.h"
 #include "http_client.h"
 
 struct kube_stream {
