@@ -58,6 +58,7 @@ static struct mask {
 	{.pattern = "\\+/- ([0-9.]+)", .replacement = "DURATION"},
 	{.pattern = "_bps\": ?([0-9]+)", .replacement = "RATE"},
 	{.pattern = "\"expires\": ?([0-9]+)", .replacement = "TIME"},
+	{.pattern = "\"count\": ?(60[0-9]{4})", .replacement = "DURATION"}, /* a week, in s */
 	{.pattern = "\"free_bytes\": ?([0-9]+)", .replacement = "SIZE"},
 	{.pattern = "\\b([0-9a-f]{8}-[0-9a-f-]{27}|[0-9a-f]{16,})\\b", .replacement = "ID"},
 	{.pattern = "\\b(" DFW_VERSION ")\\b", .replacement = "VERSION"},
@@ -223,7 +224,9 @@ static void change_vports(void)
 	change("vport apply " VPORT_LIST);
 	change("vport del spare");
 	change("migrate prepare vm3 --to h1");
-	command("migrate status vm3 --host h2");
+	on(2);
+	command("migrate status vm3 --local");
+	on(0);
 	change("migrate rollback vm3");
 	change("vport del vm1");
 	change("vport del vm2");
@@ -326,6 +329,10 @@ static void prepare(void)
 	setenv("TZ", "UTC", 1);
 	subnet = "127.0.0";
 	CHECK(say(make_cluster()));
+	/* vm3 is to migrate to h1, where its device does not exist yet. */
+	on(1);
+	kernel_remove_device(host->taps[3]);
+	on(0);
 	CHECK(writes(FIRST_POLICY, SHOP("5432")) && writes(SECOND_POLICY, SHOP("5433")));
 	CHECK(writes(VPORT_LIST, "spare --dev none0 --mac 02:00:00:00:99:01 --ip 10.77.0.99\n"));
 	CHECK(writes(IPTABLES_DUMP, "*filter\n:INPUT DROP [0:0]\n"
