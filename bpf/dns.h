@@ -4,15 +4,17 @@
 
 #include "helpers.h"
 #include "names.h"
+#include "resolver.h"
 
 /*
  * Reads a VM's own DNS questions and answers. They decide which addresses have a name, for this VM
  * alone (names.h).
  *
  * Invariants:
- *   - An answer counts only on a flow that the VM began to a resolver, and only if the VM asked for
- *     that name from that port with that id. Only the answer section counts. The addresses get the
- *     name of the question, regardless of aliases.
+ *   - An answer counts only on a flow that the VM began to a trusted resolver (resolver.h), and
+ *     only if the VM asked for that name from that port with that id.
+ *   - Only the answer section of a successful standard query counts. Other replies may repeat
+ *     records that the VM itself has sent. The addresses get the name of the question.
  *   - The addresses are stored before the answer passes.
  *   - Over TCP (RFC 7766 8), a message is parsed only if it starts a segment or follows another
  *     message in it, at a true message boundary of the stream (like lines in helpers.h). The part
@@ -26,6 +28,9 @@
 #define DNS_ADDRESSES	 64 /* per answer; a power of two */
 #define DNS_MESSAGES	 4  /* per segment: a client asks for both families at once */
 #define DNS_TTL_MAX	 86400
+
+#define DNS_OPCODE_MASK 0x78 /* in the first byte of the flags (RFC 1035 4.1.1) */
+#define DNS_RCODE_MASK	0x0f /* in the second */
 
 enum dns_type {
 	DNS_A = 1,
@@ -376,6 +381,8 @@ DFW_STEP bool dns_look(context_t *ctx, struct packet *p, const struct dfw_vport_
 	    !context_load(ctx, offset, &header, sizeof(header)) || header.queries != bpf_htons(1) ||
 	    header.flags[0] >> 7 != (p->direction == DFW_IN))
 		return false;
+	if (header.flags[0] & DNS_OPCODE_MASK || header.flags[1] & DNS_RCODE_MASK)
+		return false;
 	offset += sizeof(header);
 	bytes -= sizeof(header);
 	if (!dns_read_name(ctx, name, offset, bytes))
@@ -405,7 +412,7 @@ DFW_STEP bool dns_look(context_t *ctx, struct packet *p, const struct dfw_vport_
 static __always_inline void dns_look_all(context_t *ctx, struct packet *p,
 					 const struct dfw_vport_config *config)
 {
-	if (p->rule_direction != DFW_OUT || p->flags & PACKET_QUIET)
+	if (p->rule_direction != DFW_OUT || p->flags & PACKET_QUIET || !resolver_trusted(p, config))
 		return;
 	for (int i = 0; i < DNS_MESSAGES && (!i || p->named_port); i++)
 		if (dns_look(ctx, p, config))

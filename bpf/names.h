@@ -704,7 +704,7 @@ DFW_STEP int names_step(struct packet *p, __u32 ruleset, __u32 own, __u32 first)
 		return -1;
 	if (slot != by_address && !(info->flags & DFW_RULE_NAMES))
 		return -3 - slot;
-	return rule_passes(info, query) ? -2 - info->next_tier : slot;
+	return rule_passes(info, query) ? -2 - info->next_tier : (int)slot;
 }
 
 /* Takes the address and the query's names through the rules together, from the slot `first` on. Too

@@ -71,7 +71,7 @@ function edit(from, name, text) {
 const shortened = rows => rows.length > MOST && h('p.dim', `and ${rows.length - MOST} more`);
 const PAST = {allow: 'allowed', drop: 'dropped', reject: 'rejected'};
 
-function verdicts({changes, complete, profiles, queries = [], nr_vports: all}) {
+function verdicts({changes, complete, profiles, queries = [], resolvers = [], nr_vports: all}) {
   const names = vports =>
     (vports.length === all && all > 1 ? `all ${all} VMs` : some(vports.toSorted(), 4));
   const opens = item => item.after.action === 'allow';
@@ -88,10 +88,11 @@ function verdicts({changes, complete, profiles, queries = [], nr_vports: all}) {
     list(changes.filter(item => !opens(item)), 'will be closed'),
     !complete && note('warn', 'The policies differ in too much to list all of it.'),
     profiles.length > 0 && note('warn', `The profile of ${names(profiles)} has other settings.`),
+    resolvers.length > 0 && note('warn', `Other resolvers are trusted for ${names(resolvers)}.`),
     queries.slice(0, MOST).map(item => note('warn', `DNS queries of ${names(item.vports)} for ` +
       `${some(item.names ?? [], 4)} will be ${item.refused ? 'refused' : 'allowed'}`,
     item.except?.length > 0 && `, except ${some(item.except, 4)}`, item.when && ` ${item.when}`)),
-    complete && ![changes, profiles, queries].flat().length &&
+    complete && ![changes, profiles, queries, resolvers].flat().length &&
       h('p', 'No packet gets another verdict.')];
 }
 

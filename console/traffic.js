@@ -8,9 +8,13 @@ import {bytes, number, port, rangeMs, some, time} from './words.js';
 
 export const VERDICTS = {allowed: 'allowed', denied: 'dropped', monitored: 'would drop'};
 
+// A host name is only a resolver's claim, so its address is shown beside it.
+const end = ({kind, name}, {address}) =>
+  h('span', h('b', name), kind === 'name' && address && h('span.dim', ` ${address}`));
+
 export const PAST_COLUMNS = {
-  From: row => h('b', row.from.name),
-  To: row => h('b', row.to.name),
+  From: row => end(row.from, row),
+  To: row => end(row.to, row),
   Service: row => named(row.service, port(row).replace('protocol ', '')),
   '#Flows': row => number(row.flows),
   Last: row => time(row.last),

@@ -38,6 +38,9 @@ shop_policy() {
 group office  { 192.0.2.0/28 }
 group clients { 198.51.100.0/24 }
 
+# Names of hosts are learned only from this resolver.
+tier resolvers { dns: allow out to vport dns1 service dns }
+
 default allow
 EOP
 }

@@ -416,6 +416,8 @@ static void add_to_joint_row(json_t *joint, const json_t *row)
 						 json_text(row, "verdict"), "answered", false,
 						 "first", json_number(row, "first"), "rules"));
 	}
+	if (json_text(row, "address") && json_number(row, "last") >= json_number(joint, "last"))
+		json_object_set(joint, "address", json_object_get(row, "address"));
 	if (json_text(row, "network") && (in || !json_text(joint, "network")))
 		json_object_set(joint, "network", json_object_get(row, "network"));
 	if (row_has(row, "verdict", "monitored"))
@@ -582,6 +584,7 @@ static const struct field flow_history_fields[] = {
 	{"rows[].to", IS_OBJECT, "the other end, likewise"},
 	{"rows[].network", IS_STRING, "the network, if the vport has one"},
 	{"rows[].proto", IS_STRING, "protocol"},
+	{"rows[].address", IS_STRING, "if an end is a host name: its address in a recent flow"},
 	{"rows[].dport", IS_INTEGER, "destination port; missing for the many ports of a scan"},
 	{"rows[].icmp_type", IS_INTEGER, "for ICMP, in place of dport"},
 	{"rows[].service", IS_STRING, "the service that has this port"},

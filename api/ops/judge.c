@@ -302,11 +302,12 @@ static int compare_sides(const char *instance, const struct inventory *inventory
 					  change_json(inventory, diff->changes.items[i], &words));
 	}
 	if (r == 0)
-		*result = json_pack("{s:O, s:o, s:b, s:n, s:b, s:o, s:I}", "changes", changes,
-				    "queries", queries_json(inventory, diff), "complete",
-				    !diff->cut, "flows", "flows_complete", true, "profiles",
-				    changed_profiles(inventory, sides), "nr_vports",
-				    (json_int_t)inventory->nr);
+		*result = json_pack(
+			"{s:O, s:o, s:o, s:b, s:n, s:b, s:o, s:I}", "changes", changes, "resolvers",
+			vport_names_json(inventory, diff->resolvers.items, diff->resolvers.nr),
+			"queries", queries_json(inventory, diff), "complete", !diff->cut, "flows",
+			"flows_complete", true, "profiles", changed_profiles(inventory, sides),
+			"nr_vports", (json_int_t)inventory->nr);
 	policy_diff_free(diff);
 	return r == 0 && *result ? 0 : -ENOMEM;
 }
@@ -424,6 +425,7 @@ static const struct field diff_fields[] = {
 	{"queries[].names", IS_ARRAY, "names and patterns as after `fqdn`; \"*\": all names"},
 	{"queries[].except", IS_ARRAY, "names and patterns among those that are not meant"},
 	{"queries[].refused", IS_BOOLEAN, "true: B refuses them, false: A does"},
+	{"resolvers", IS_ARRAY, "names of the vports with rules by name and other resolvers in B"},
 	{"complete", IS_BOOLEAN, "false: the lists are incomplete"},
 	{"profiles", IS_ARRAY, "names of the vports whose profile has other settings in B"},
 	{"nr_vports", IS_INTEGER, "number of all vports"},
@@ -539,7 +541,7 @@ static const struct field lint_arguments[] = {
 static const struct field lint_fields[] = {
 	{"findings", IS_ARRAY, "array, in the order of the policy, groups and profiles first"},
 	{"findings[].kind", IS_STRING,
-	 "never, shadowed, redundant, conflict, wide, empty, nameless or dns"},
+	 "never, shadowed, redundant, conflict, wide, empty, nameless, dns or resolver"},
 	{"findings[].name", IS_STRING,
 	 "\"tier/name\" of the rule, or the name of a group or profile"},
 	{"findings[].file", IS_STRING | OR_NULL, "the file that defines it"},

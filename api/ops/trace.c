@@ -421,6 +421,7 @@ static const struct field trace_fields[] = {
 	{"generation", IS_INTEGER, "the active policy generation there"},
 	{"open", IS_STRING, "only if the vport is open: the reason, see OPEN VPORTS"},
 	{"name.name", IS_STRING, "only if the other end is a host name: that name"},
+	{"name.resolver", IS_BOOLEAN, "false: no rule names a resolver for the vport"},
 	{"name.learned", IS_ARRAY,
 	 "addresses that the VM has learned for it, one of each IP version"},
 	{"name.assumed", IS_ARRAY, "example addresses that stand in for the others"},

@@ -176,6 +176,10 @@ static json_t *advice(const json_t *hop, const json_t *frame)
 /* Says how a host name got its address. */
 static json_t *said_of_name(const json_t *name)
 {
+	if (!json_array_size(json_object_get(name, "learned")) &&
+	    json_is_false(json_object_get(name, "resolver")))
+		return json_sprintf("no rule names a resolver for the VM, so %s gets no address",
+				    json_text_or(name, "name", "?"));
 	return json_sprintf(json_array_size(json_object_get(name, "learned"))
 				    ? "the VM has learned this address for %s, or for a name that "
 				      "the same rules cover"

@@ -10,7 +10,12 @@
 static void cell_history_end(struct table *table, const json_t *row, const char *key)
 {
 	const json_t *end = json_object_get(row, key);
+	const char *address = json_text(row, "address");
 
+	if (address && strcmp(json_text_or(end, "kind", ""), "name") == 0) {
+		table_cell(table, COLOR_NONE, "%s (%s)", json_text_or(end, "name", "?"), address);
+		return;
+	}
 	table_cell(table, json_object_get(end, "inside") ? COLOR_BOLD : COLOR_NONE, "%s%s",
 		   json_text_or(end, "name", "?"),
 		   json_object_get(end, "gone") ? " (deleted)" : "");

@@ -143,9 +143,10 @@ static void print_changes(const struct invocation *call, json_t *diff)
 	json_t *changes = json_object_get(diff, "changes");
 	const json_t *profiles = json_object_get(diff, "profiles");
 	const json_t *queries = json_object_get(diff, "queries");
+	const json_t *resolvers = json_object_get(diff, "resolvers");
 
 	if (!json_array_size(changes) && !json_array_size(profiles) && !json_array_size(queries) &&
-	    json_is_true(json_object_get(diff, "complete")))
+	    !json_array_size(resolvers) && json_is_true(json_object_get(diff, "complete")))
 		printf("no packet gets another verdict\n");
 	while (json_array_size(changes)) {
 		_cleanup_json_ json_t *first = json_incref(json_array_get(changes, 0));
@@ -166,6 +167,10 @@ static void print_changes(const struct invocation *call, json_t *diff)
 	}
 	for (size_t i = 0; i < json_array_size(queries); i++)
 		print_queries(diff, json_array_get(queries, i));
+	if (json_array_size(resolvers)) {
+		print_vport_names(diff, resolvers);
+		printf(": other resolvers are trusted, which can change the verdicts by name\n");
+	}
 	if (json_is_false(json_object_get(diff, "complete")))
 		printf("and more: the policies differ in too much to list all of it\n");
 	print_other_profiles(diff);
@@ -282,7 +287,8 @@ const struct command policy_lint_command = {
 		   "internet. empty: a group without address or vport. nameless: it has "
 		   "server-name for a protocol that begins with no hello, such as SMTP. dns: "
 		   "guard-dns refuses every query of a vport, the rule lets DNS over TLS or HTTPS "
-		   "evade that guard, or it does nothing but let its names be asked.\n"
+		   "evade that guard, or it does nothing but let its names be asked. "
+		   "resolver: it has host names, but no rule names a resolver for a vport.\n"
 		   "A stopped VM counts as running. But a rule is not called never, shadowed or "
 		   "redundant if it matters while that VM's addresses are in doubt.",
 	.operation = "policy-lint",

@@ -175,13 +175,18 @@ DFW_ASSERT_SIZE(struct dfw_helper_ports, 4);
 /* The `kind` of the first helper of a rule with `server-name`. Such a rule has no others. */
 #define DFW_HELPER_HELLO (1 << 5)
 
+#define DFW_NO_RESOLVER 0xffff
+
 struct dfw_rule_info {
 	__u32 id; /* stable: hash of tier and name, never an index */
 	enum dfw_action action;
 	enum dfw_on_change on_change;
 	__u8 flags; /* enum dfw_rule_flag */
 	__u8 tier;
-	__u32 next_tier; /* DFW_ACTION_PASS: the rule to go on with */
+	__u16 next_tier; /* DFW_ACTION_PASS: the rule to go on with */
+	/* The first rule, from this one on, whose destinations are trusted DNS resolvers (see
+	 * bpf/resolver.h), or DFW_NO_RESOLVER. */
+	__u16 next_resolver;
 	__u32 max_flows; /* limit on live flows of this rule, 0: none */
 	__u32 new_flows; /* limit on new flows in `limit_seconds`, 0: none */
 	__u32 burst;

@@ -524,6 +524,9 @@ static json_t *line_json(const struct answering *a, const struct answer_line *li
 		(json_int_t)line->last, "rules", line->rules[0], line->rules[1], line->rules[2],
 		line->rules[3], "side", direction_name(key->direction));
 
+	if (strcmp(key->peer->kind, "name") == 0)
+		json_object_set_new(json, "address",
+				    json_string(addr_format(&sample->remote, remote)));
 	if (line->former)
 		json_object_set_new(json, "former", json_true());
 	if (a->replays)

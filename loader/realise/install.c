@@ -273,6 +273,8 @@ int stage_fill_rules(const struct compiled *tables, const uint32_t *rulesets,
 
 		installed->actions[direction] =
 			ruleset_actions(ruleset->rules, ruleset->header.nr_rules + 1);
+		if (ruleset->rules[0].next_resolver != DFW_NO_RESOLVER)
+			config->flags |= DFW_VPORT_HAS_RESOLVER;
 		for (uint32_t i = 0; i <= ruleset->header.nr_rules; i++) {
 			installed->rules[next++] = (struct dfw_rule_total_key){
 				.rule = ruleset->rules[i].id, .direction = direction};

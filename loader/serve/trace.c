@@ -285,21 +285,25 @@ static int find_resolved(const char *name, struct dfw_addr *address)
 	return r;
 }
 
-/* Sets *result to {"name", "learned", "assumed"}. Where the VM has learned no address of a family,
- * one for examples stands in (RFC 5737, RFC 3849), and the dry run takes it as learned. */
-static int resolve_traced_name(const char *name, json_t **result)
+/* Sets *result to {"name", "learned", "assumed", "resolver"}. Where the VM has learned no address
+ * of a family, one for examples stands in (RFC 5737, RFC 3849). The dry run takes it as learned,
+ * unless the vport has no trusted resolver to learn it from. */
+static int resolve_traced_name(const struct vport *vport, const char *name, json_t **result)
 {
+	const bool has_resolver = vport->config.flags & DFW_VPORT_HAS_RESOLVER;
 	struct dfw_addr address;
 	char text[ADDR_TEXT_LEN];
 
 	if (!policy_name_valid(name))
 		return fail(-EINVAL, "name: \"%.80s\" is not a host name", name);
-	*result = json_pack("{s:s, s:[], s:[]}", "name", name, "learned", "assumed");
+	*result = json_pack("{s:s, s:[], s:[], s:b}", "name", name, "learned", "assumed",
+			    "resolver", has_resolver);
 	for (int v6 = 0; v6 < 2; v6++) {
 		int r = addr_parse(v6 ? "2001:db8::1" : "192.0.2.1", &address)
 				?: find_resolved(name, &address);
 
-		r = r ?: dry_run_learn(dry, name, &address);
+		if (r == 0 && has_resolver)
+			r = dry_run_learn(dry, name, &address);
 		if (r < 0)
 			return fail_errno(r, "cannot trace the name %s", name);
 		json_array_append_new(json_object_get(*result, r ? "learned" : "assumed"),
@@ -377,7 +381,7 @@ int trace_run(struct realised *realised, const json_t *arguments, json_t **resul
 		return 0;
 	}
 	if (r == 0 && json_text(arguments, "name"))
-		r = resolve_traced_name(json_text(arguments, "name"), &name);
+		r = resolve_traced_name(vport, json_text(arguments, "name"), &name);
 	json_array_foreach (frames, i, entry) {
 		uint8_t frame[DFW_DRY_FRAME_BYTES];
 		struct dry_result found;

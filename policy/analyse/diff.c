@@ -39,6 +39,7 @@ struct differ {
 	char *text; /* malloc'd; the latest key of that table */
 	struct hash_table queries_by_text;
 	struct hash_table vports_of_queries;
+	struct hash_table vports_of_resolvers;
 	size_t work;
 	size_t named_left; /* so many names at addresses may still be listed */
 };
@@ -492,6 +493,76 @@ static void compare_queries(struct differ *differ)
 	differ->out->cut |= !differ->work;
 }
 
+/* ---- Resolvers ------------------------------------------------------------------------------- */
+
+/* Whether a rule of the outbound rule set names the addresses of this class as resolvers. */
+static bool trusts_class(struct differ *differ, const struct compiled_ruleset *ruleset,
+			 uint32_t address_class)
+{
+	const size_t words = ruleset->header.nr_rules / 64 + 1;
+	uint64_t row[DFW_MAX_RULES / 64 + 1];
+
+	memset(row, 0, words * sizeof(*row));
+	ruleset_add_row(ruleset, DFW_DIM_REMOTE, address_class, row);
+	queries_spend(&differ->work, words);
+	for (uint32_t rule = ruleset->rules[0].next_resolver; rule != DFW_NO_RESOLVER;
+	     rule = ruleset->rules[rule + 1].next_resolver)
+		if (row[rule / 64] & 1ULL << rule % 64)
+			return true;
+	return false;
+}
+
+static bool resolvers_differ(struct differ *differ, const struct pair *pair)
+{
+	const struct compiled_ruleset *before =
+		&differ->compiled[0]->rulesets[pair->key.rulesets[0]];
+	const struct compiled_ruleset *after =
+		&differ->compiled[1]->rulesets[pair->key.rulesets[1]];
+
+	if (before->rules[0].next_resolver == DFW_NO_RESOLVER &&
+	    after->rules[0].next_resolver == DFW_NO_RESOLVER)
+		return false;
+	for (size_t i = 0; i < differ->regions.first_named && differ->work; i++) {
+		const struct joint_class *joint = &differ->regions.address_classes.items[i];
+
+		if (joint->size && trusts_class(differ, before, joint->classes[0]) !=
+					   trusts_class(differ, after, joint->classes[1]))
+			return true;
+	}
+	return false;
+}
+
+static bool has_rule_with_names(const struct compiled *compiled, const struct compiled_vport *vport)
+{
+	for (int direction = 0; direction < DFW_DIRECTIONS; direction++) {
+		const struct compiled_ruleset *ruleset =
+			&compiled->rulesets[vport->ruleset[direction]];
+
+		for (uint32_t i = 0; i < ruleset->header.nr_rules; i++)
+			if (ruleset->rules[i].flags & DFW_RULE_NAMES)
+				return true;
+	}
+	return false;
+}
+
+/* Other resolvers can change what a rule with names covers, even if all DNS passes as before. */
+static void compare_resolvers(struct differ *differ, const struct pair *pair)
+{
+	if (!resolvers_differ(differ, pair))
+		return;
+	for (size_t i = 0; i < pair->vports.nr; i++) {
+		const struct compiled_vport *vport =
+			&differ->compiled[1]->vports[pair->vports.items[i]];
+		const uint32_t number = (uint32_t)vport->vport;
+		uint32_t unused;
+
+		if (has_rule_with_names(differ->compiled[1], vport) &&
+		    table_number(&differ->arena, &differ->vports_of_resolvers, &number,
+				 sizeof(number), &unused))
+			*list_push(&differ->out->arena, &differ->out->resolvers) = number;
+	}
+}
+
 /* ---- Policies -------------------------------------------------------------------------------- */
 
 /* Compares the vports of the regions' address space. */
@@ -513,8 +584,10 @@ static void compare_space(struct differ *differ)
 		for (int direction = 0; direction < DFW_DIRECTIONS; direction++)
 			add_to_pair(differ, i, direction);
 	}
-	for (size_t i = 0; i < differ->pairs.nr; i++)
+	for (size_t i = 0; i < differ->pairs.nr; i++) {
 		compare_pair(differ, &differ->pairs.items[i]);
+		compare_resolvers(differ, &differ->pairs.items[i]);
+	}
 	compare_queries(differ);
 }
 

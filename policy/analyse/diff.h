@@ -71,6 +71,8 @@ struct policy_diff {
 	struct arena arena;
 	LIST_OF(struct diff_change *) changes;
 	LIST_OF(struct diff_queries) queries;
+	/* The vports whose rules with names get their addresses from other resolvers. */
+	LIST_OF(uint32_t) resolvers;
 	/* The list is correct but incomplete: the rest is too long, or too slow to find. */
 	bool cut;
 };

@@ -21,7 +21,7 @@
 const char *const lint_kind_names[LINT_KINDS] = {
 	[LINT_NEVER] = "never",	      [LINT_SHADOWED] = "shadowed", [LINT_REDUNDANT] = "redundant",
 	[LINT_CONFLICT] = "conflict", [LINT_WIDE] = "wide",	    [LINT_EMPTY] = "empty",
-	[LINT_NAMELESS] = "nameless", [LINT_DNS] = "dns",
+	[LINT_NAMELESS] = "nameless", [LINT_DNS] = "dns",	    [LINT_RESOLVER] = "resolver",
 };
 
 /* The results for one rule, over all vports. */
@@ -36,6 +36,7 @@ struct rule_record {
 	bool unsure;		   /* the search for `used` or `needed` gave up */
 	const struct dfw_rule_info *hidden_by; /* a single rule that hides all of it */
 	const struct dfw_rule_info *conflict;
+	const char *lacks_resolver; /* a vport that has this rule with names, but no resolver */
 };
 
 /* The vports that use a rule set. */
@@ -62,6 +63,7 @@ struct linter {
 	size_t nr_members;
 	struct boxes boxes; /* the current rule set's; their arena holds its search, too */
 	size_t work, dns_work;
+	bool has_names;	   /* a rule of the policy has host names */
 	const char **mute; /* by profile: one of its vports that may ask for no name, or NULL */
 };
 
@@ -624,6 +626,55 @@ static void lint_rulesets(struct linter *linter, enum lint_query query)
 	}
 }
 
+/* ---- Resolvers ------------------------------------------------------------------------------- */
+
+static void mark_rules_with_names(struct linter *linter, const struct compiled_ruleset *ruleset,
+				  const char *vport)
+{
+	for (uint32_t i = 0; i < ruleset->header.nr_rules; i++) {
+		const struct dfw_rule_info *info = &ruleset->rules[i];
+		struct rule_record *record;
+
+		if (!(info->flags & DFW_RULE_NAMES))
+			continue;
+		record = table_find(&linter->record_by_id, &info->id, sizeof(info->id));
+		record->lacks_resolver = vport;
+	}
+}
+
+/* Finds the rules with names that apply to a vport without a trusted resolver. */
+static void lint_resolvers(struct linter *linter)
+{
+	const struct compiled *compiled = linter->compiled;
+	bool *marked = arena_new(&linter->arena, bool, compiled->nr_rulesets + 1);
+
+	for (size_t i = 0; i < linter->policy->nr_rules; i++)
+		linter->has_names |= linter->policy->rules[i]->names;
+	for (size_t i = 0; i < compiled->nr_vports; i++) {
+		const struct compiled_vport *vport = &compiled->vports[i];
+		const struct compiled_ruleset *out = &compiled->rulesets[vport->ruleset[DFW_OUT]];
+
+		if (out->rules[0].next_resolver != DFW_NO_RESOLVER)
+			continue;
+		for (int direction = 0; direction < DFW_DIRECTIONS; direction++) {
+			const size_t index = vport->ruleset[direction];
+
+			if (!marked[index])
+				mark_rules_with_names(linter, &compiled->rulesets[index],
+						      linter->vports[vport->vport].name);
+			marked[index] = true;
+		}
+	}
+}
+
+/* A rule names its resolver even if an earlier rule allows the queries. */
+static bool only_names_resolver(const struct linter *linter, const struct rule_record *record)
+{
+	const bool denied = record->hidden_by && record->hidden_by->action != DFW_ACTION_ALLOW;
+
+	return linter->has_names && record->rule->resolver && !record->used && !denied;
+}
+
 /* ---- guard-dns ------------------------------------------------------------------------------- */
 
 /* Implements askers.granted. */
@@ -716,8 +767,8 @@ __attribute__((format(printf, 5, 6))) static void add_finding(struct linter *lin
 	struct arena *arena = &linter->out->arena;
 	va_list arguments;
 
-	/* The operator cannot edit a follower's rules. */
-	if (place && file_is_followed(place->file))
+	/* The operator cannot edit a follower's rules, but can name a resolver for them. */
+	if (place && file_is_followed(place->file) && kind != LINT_RESOLVER)
 		return;
 	va_start(arguments, format);
 	*list_push(arena, &linter->out->findings) =
@@ -795,6 +846,11 @@ static void tell_linted_rule(struct linter *linter, const struct rule_record *re
 			    utc_text(rule_end(rule), end));
 		return;
 	}
+	if (record->lacks_resolver)
+		add_finding(linter, LINT_RESOLVER, place, name,
+			    "its host names get no addresses, since no rule names a resolver for "
+			    "%s: " RESOLVER_ADVICE,
+			    record->lacks_resolver);
 	if (record->asks && !record->used && !record->unsure) {
 		add_finding(linter, LINT_DNS, place, name,
 			    "it decides no packet, and only lets its names pass guard-dns");
@@ -807,6 +863,8 @@ static void tell_linted_rule(struct linter *linter, const struct rule_record *re
 	linter->out->nr_unsure += !record->matches || (record->unsure && !record->needed);
 	if (!record->matches || (!record->used && record->unsure))
 		return;
+	if (only_names_resolver(linter, record))
+		return;
 	if (!record->used) {
 		if (record->hidden_by)
 			add_finding(linter, LINT_SHADOWED, place, name,
@@ -817,7 +875,7 @@ static void tell_linted_rule(struct linter *linter, const struct rule_record *re
 				    "rules before it together decide all of it");
 		return;
 	}
-	if (!record->needed && !record->unsure && !record->asks)
+	if (!record->needed && !record->unsure && !record->asks && !rule->resolver)
 		add_finding(linter, LINT_REDUNDANT, place, name,
 			    "without it, later rules would decide the same");
 	if (record->conflict)
@@ -904,6 +962,7 @@ static int lint_policy(void *data)
 		lint_queries(linter);
 	}
 	lint_groups(linter);
+	lint_resolvers(linter);
 	for (size_t i = 0; i < policy->profiles.nr; i++)
 		if (linter->mute[i])
 			add_finding(linter, LINT_DNS, &policy->profiles.items[i]->place,

@@ -146,6 +146,26 @@ static void look_at_defaults(struct notes *notes)
 			   "dropped without a log line");
 }
 
+/* Notes the first rule with names if the policy has no resolver at all. The lint checks each
+ * vport. */
+static void look_at_resolvers(struct notes *notes)
+{
+	const struct policy *policy = notes->policy;
+	const struct rule *by_name = NULL;
+
+	for (size_t i = 0; i < policy->nr_rules; i++) {
+		if (policy->rules[i]->resolver)
+			return;
+		if (!by_name && policy->rules[i]->names)
+			by_name = policy->rules[i];
+	}
+	if (by_name)
+		errors_add(
+			notes->errors, &by_name->place,
+			"rule '%s' has host names, but no rule names a resolver: " RESOLVER_ADVICE,
+			by_name->name);
+}
+
 static int look_at_policy(void *data)
 {
 	struct notes *notes = data;
@@ -154,6 +174,7 @@ static int look_at_policy(void *data)
 	for (size_t i = 0; i < policy->nr_rules; i++)
 		look_at_end(notes, policy->rules[i]);
 	look_at_defaults(notes);
+	look_at_resolvers(notes);
 	if (!notes->given)
 		return 0;
 	if (vport_bitmaps_init(&notes->vports, &notes->arena, policy, notes->given,

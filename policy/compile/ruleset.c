@@ -435,6 +435,7 @@ static void build_infos(struct builder *builder, const struct policy *policy)
 	struct dfw_rule_info *infos = must_have(calloc(nr + 1, sizeof(*infos)));
 
 	builder->out->rules = infos;
+	infos[nr].next_resolver = DFW_NO_RESOLVER;
 	for (size_t i = nr; i-- > 0;) {
 		const struct rule *rule = match_of(builder, i)->rule;
 		struct dfw_rule_info *info = &infos[i];
@@ -457,7 +458,10 @@ static void build_infos(struct builder *builder, const struct policy *policy)
 		if (rule->server_name)
 			info->helpers[0].kind = DFW_HELPER_HELLO;
 		info->tier = (uint8_t)rule->tier->index;
-		info->next_tier = rule->action == DFW_ACTION_PASS ? (uint32_t)next : 0;
+		info->next_tier = rule->action == DFW_ACTION_PASS ? (uint16_t)next : 0;
+		info->next_resolver = infos[i + 1].next_resolver;
+		if (rule->resolver && builder->list->direction == DFW_OUT)
+			info->next_resolver = (uint16_t)i;
 		builder->out->header.nr_passes += rule->action == DFW_ACTION_PASS;
 		info->max_flows = rule->max_flows;
 		info->new_flows = rule->limit;

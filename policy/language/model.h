@@ -143,6 +143,7 @@ struct group {
 	bool has_addresses; /* members of members too */
 	bool has_vports;
 	bool has_names;
+	bool is_unspecific;	/* a member stands for all vports or much of the internet */
 	bool excepts_addresses; /* in its exceptions, or in those of a group in it */
 	bool excepts_vports;
 };
@@ -199,6 +200,7 @@ enum port_protocol {
  * is in `values` and its source value in `sources`. */
 struct traffic {
 	bool any;
+	bool names_dns; /* an item has port 53 by itself, not merely within a range */
 	struct port_pairs ports[PORT_PROTOCOLS];
 	struct range_list others;			   /* values of protocols without ports */
 	struct dfw_helper_ports helpers[DFW_HELPER_PORTS]; /* sorted; those in use first */
@@ -275,7 +277,10 @@ struct rule {
 	struct rule *implies; /* it follows this rule, and is not written; or NULL */
 	bool off;	      /* not active now, see policy_set_time() */
 	bool names;	      /* it uses host names */
+	bool resolver;	      /* its destinations are trusted DNS resolvers */
 };
+
+#define RESOLVER_ADVICE "write `allow out to ADDRESS service dns` in a tier without applied-to"
 
 #define RULE_MAX_LIMIT 1000000000 /* the maximum of limit, burst and max-flows */
 

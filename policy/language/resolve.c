@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "addr.h"
 #include "policy/followed.h"
 #include "build.h"
 #include "hash_table.h"
@@ -261,6 +262,25 @@ static void leave_definition(struct resolver *resolver, const char *what, enum w
 	}
 }
 
+/* A shorter prefix is a part of the internet, not a network that somebody runs. */
+#define SPECIFIC_PREFIX_BITS 8
+
+/* Whether the operand is `any`, `any-vport`, a prefix such as 0.0.0.0/0, or a group with one. */
+static bool operand_is_unspecific(const struct operand *operand)
+{
+	struct model_prefix prefix;
+
+	if (operand->kind == OPERAND_GROUP)
+		return operand->group && operand->group->is_unspecific;
+	for (size_t i = 0; operand_prefix(operand, i, &prefix); i++) {
+		if (addr_is_v4(&prefix.address))
+			prefix.bits -= DFW_V4_PREFIX_BITS;
+		if (prefix.bits < SPECIFIC_PREFIX_BITS)
+			return true;
+	}
+	return operand->kind == OPERAND_ANY || operand->kind == OPERAND_ANY_VPORT;
+}
+
 static void walk_group(struct resolver *resolver, struct group *group, const struct place *place);
 
 static void walk_operand(struct resolver *resolver, struct group *group, struct operand *operand)
@@ -282,6 +302,8 @@ static void walk_operand(struct resolver *resolver, struct group *group, struct 
 	group->excepts_addresses |= inner->excepts_addresses;
 	group->excepts_vports |= inner->excepts_vports;
 	group->has_names |= inner->has_names;
+	if (!operand->negated && operand_is_unspecific(operand))
+		group->is_unspecific = true;
 	if (group->nesting < inner->nesting)
 		group->nesting = inner->nesting;
 	/* A name would bring back an excepted address, see check_names(). */
@@ -506,6 +528,30 @@ static void add_quic_rule(struct resolver *resolver, struct rule *rule)
 	rule->implies = *list_push(arena, &resolver->policy->implied) = quic;
 }
 
+/* Whether the rule makes its destinations trusted resolvers. A resolver decides which addresses the
+ * rules with names cover, so only an operator may name one, and only on purpose: the rule must
+ * name both the DNS service and the servers. Editors write confined tiers, and a platform's tenants
+ * write followed ones. */
+static bool names_resolver(const struct rule *rule)
+{
+	const bool by_operator = !rule->tier->applied_to.nr && !file_is_followed(rule->place.file);
+	const bool allows_dns = rule->action == DFW_ACTION_ALLOW && rule->direction != RULE_IN &&
+				rule->traffic && rule->traffic->names_dns;
+	bool has_destination = false;
+
+	/* Answers are read only on tracked flows, and no answer may appoint another resolver. */
+	if (!by_operator || !allows_dns || rule->stateless || rule->names)
+		return false;
+	for (size_t i = 0; i < rule->to.nr; i++) {
+		if (rule->to.items[i].negated)
+			continue;
+		if (operand_is_unspecific(&rule->to.items[i]))
+			return false;
+		has_destination = true;
+	}
+	return has_destination;
+}
+
 static void resolve_rule(struct resolver *resolver, struct rule *rule)
 {
 	struct parser *parser = resolver->parser;
@@ -518,6 +564,7 @@ static void resolve_rule(struct resolver *resolver, struct rule *rule)
 	check_names(resolver, rule, &rule->to);
 	check_applied_to(resolver, &rule->applied_to);
 	resolve_services(resolver, rule);
+	rule->resolver = names_resolver(rule);
 	if (rule->server_name)
 		check_server_name(resolver, rule);
 	if (rule->action != DFW_ACTION_ALLOW && (rule->limit || rule->max_flows))

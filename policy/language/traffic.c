@@ -143,6 +143,7 @@ static int add_service(struct arena *arena, struct traffic *traffic, const struc
 
 	append_list(arena, &traffic->others, &more->others, 0);
 	traffic->any |= more->any;
+	traffic->names_dns |= more->names_dns;
 	for (size_t i = 0; r == 0 && i < DFW_HELPER_PORTS && more->helpers[i].kind; i++)
 		r = add_helper(traffic, more->helpers[i]);
 	for (size_t i = 0; r == 0 && i < PORT_PROTOCOLS; i++)
@@ -162,6 +163,21 @@ static struct range_list sorted_copy(struct arena *arena, const struct range_lis
 	return list->nr ? copy : all;
 }
 
+#define DNS_PORT 53
+
+static bool item_names_dns(const struct service_item *item)
+{
+	if (item->protocol != IPPROTO_UDP && item->protocol != IPPROTO_TCP)
+		return false;
+	for (size_t i = 0; i < item->destinations.nr; i++) {
+		const struct range *ports = &item->destinations.items[i];
+
+		if (ports->low == DNS_PORT && ports->high == DNS_PORT)
+			return true;
+	}
+	return false;
+}
+
 int traffic_add(struct arena *arena, struct traffic *traffic, const struct service_item *item)
 {
 	const struct range_list destinations = sorted_copy(arena, &item->destinations);
@@ -170,6 +186,7 @@ int traffic_add(struct arena *arena, struct traffic *traffic, const struct servi
 
 	if (item->kind == ITEM_SERVICE)
 		return add_service(arena, traffic, &item->service->traffic);
+	traffic->names_dns |= item_names_dns(item);
 	for (size_t i = 0; i < PORT_PROTOCOLS; i++)
 		if (item->protocol == port_protocols[i].protocol)
 			return add_helpers(traffic, item, &destinations)

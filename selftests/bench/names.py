@@ -13,7 +13,7 @@ NAME, SERVER = b"api.payments.example", "10.98.0.254"
 ROUNDS, SECONDS = 60, 0.1
 # The same daemon and VM serve both rules, so only the rule differs.
 PORTS = {"fqdn": 8001, "server-name": 8002}
-POLICY = f"""ask: allow out service dns
+POLICY = f"""ask: allow out to {SERVER} service dns
 plain: allow out to fqdn "*.payments.example" service tcp {PORTS["fqdn"]}
 named: allow out to fqdn "*.payments.example" service tcp {PORTS["server-name"]} server-name
 """
@@ -22,8 +22,8 @@ QUERY = (bytes.fromhex("000701000001000000000000") +
          bytes.fromhex("0000010001"))
 # Only the last profile's vport has a rule with names, whose answers are always read.
 PROFILES = "learn-names off", "learn-names on", "guard-dns on"
-DNS_POLICY = "".join(f"profile p{i} {{ {setting} }}\n" for i, setting in enumerate(PROFILES)) + """
-ask: allow out service dns
+DNS_POLICY = "".join(f"profile p{i} {{ {setting} }}\n" for i, setting in enumerate(PROFILES)) + f"""
+ask: allow out to {SERVER} service dns
 get: allow out to fqdn "*.payments.example" applied-to tag profile=2
 """
 

@@ -66,7 +66,7 @@ static const char policy_text[] =
 
 static const char policy_with_names[] =
 	"profile tight {}\nprofile flooded {}\ndefault out drop\n"
-	"ask: allow out service dns\n"
+	"ask: allow out to 10.1.0.1 service dns\n"
 	"named: allow out to fqdn a.b service tcp 8443 server-name\n";
 
 static const char *const names[] = {

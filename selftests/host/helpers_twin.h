@@ -265,7 +265,8 @@ static void read_answers(const uint8_t *data, size_t bytes)
 	ns_msg message;
 	ns_rr record;
 
-	if (!asks_for_host(data, bytes))
+	/* The opcode must be QUERY, and the result NOERROR. */
+	if (!asks_for_host(data, bytes) || get16(data + 2) & 0x780f)
 		return;
 	named.vague = ns_initparse(data, (int)bytes, &message) < 0;
 	for (int i = 0; !named.vague && i < ns_msg_count(message, ns_s_an); i++) {

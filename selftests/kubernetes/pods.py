@@ -521,6 +521,8 @@ def domain_names_take_the_answers_of_a_resolver_behind_a_service():
     caller, far = pods[0], pods[9]
     address = create("Service", "y", "dns", {
         "selector": {"name": "a"}, "ports": [{"protocol": "UDP", "port": 53}]})["spec"]["clusterIP"]
+    run("dfwctl", "policy", "apply", "--force", "-",
+        input=f"dns: allow out to {address} service dns\n")
     set_policies([{"kind": "ClusterNetworkPolicy", "metadata": {"name": "names"}, "spec": {
         "tier": "Admin", "priority": 1, "subject": {"namespaces": {}}, "egress": [
             {"action": "Accept", "to": [{"domainNames": ["*.Example.org."]}]},
@@ -534,6 +536,7 @@ def domain_names_take_the_answers_of_a_resolver_behind_a_service():
         for name, passes in [(b"example.org", False), (b"a.b.example.org", True)]:
             until(lambda: resolve(name), "the resolver is not reached")
             holds({(caller, far.ip, "TCP", 80): passes, (pods[1], far.ip, "TCP", 80): False})
+    run("dfwctl", "policy", "apply", "--force", "-", input="default drop\n")
     api("DELETE", "Service", "y", "dns")
 
 

@@ -81,7 +81,8 @@ it "one VM's answers open nothing for another" others
 # holds POLICY..: a connection to one.repo.test outlasts each policy.
 holds() {
     local policy i=0 client
-    ctl vport del vm1 >/dev/null && vport_add 1 && apply <<<"all: allow out" || return 1
+    ctl vport del vm1 >/dev/null && vport_add 1 &&
+        apply <<<"ask: allow out to $WIRE_IP service dns; all: allow out" || return 1
     background client exec ip netns exec "${VM[1]}" /usr/bin/python3 -u -c '
 import os, socket, sys, time
 s = socket.create_connection((socket.gethostbyname("a.repo.test"), 8000), 20)
@@ -109,7 +110,7 @@ assert b"200" in s.recv(100)' "$TMP" "$#"
     wait "$client" || because "$(cat "$TMP/client")"
 }
 only() {
-    printf 'group repo { fqdn "%s" }\nask: allow out service dns\n' "$1"
+    printf 'group repo { fqdn "%s" }\nask: allow out to 10.77.0.254 service dns\n' "$1"
     echo "get: allow out to repo service tcp 8000"
 }
 resolver "$WIRE_IP"

@@ -207,7 +207,7 @@ static void test_segments(void)
 
 /* ---- Connections ----------------------------------------------------------------------------- */
 
-#define DNS	"ask: allow out service udp 53\n"
+#define DNS	"ask: allow out to 10.1.0.0/16, fd01::/16 service udp 53\n"
 #define PAY	"pay: allow out to fqdn \"*.pay.test\" service https, http server-name\n"
 #define UPDATES "updates: allow out to fqdn \"updates.test\" service https server-name\n"
 

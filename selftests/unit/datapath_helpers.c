@@ -571,6 +571,82 @@ static void test_names(void)
 	}
 }
 
+/* Enforces these tiers before one that allows HTTPS by name, and all DNS. */
+static void enforce_tiers(const char *tiers)
+{
+	char policy[1024];
+
+	snprintf(policy, sizeof(policy),
+		 "%s\ntier last { get: allow out to fqdn a.org service https; "
+		 "rest: allow out service udp }\n",
+		 tiers);
+	enforce(policy);
+}
+
+static void test_resolvers(void)
+{
+	static const struct {
+		bool trusted;
+		const char *tiers;
+	} cases[] = {
+		{true, "tier t { r: allow out to 10.1.0.1 service dns }"},
+		{true, "tier t { r: allow to 10.1.0.0/24, not 10.1.0.9 service udp 53, 123 }"},
+		{true, "group g { 10.1.0.1 }; service s { dns, ntp }; tier t { r: allow to g "
+		       "service s }"},
+		{true, "tier c applied-to any-vport { all: allow out service udp }\n"
+		       "tier t { q: allow out to 10.1.0.9 service dns; all: allow out service udp\n"
+		       "r: allow out to 10.1.0.1 service dns }"},
+		{false, ""},
+		{false, "tier t { r: allow out to 10.1.0.9 service dns }"},
+		{false, "tier t { r: allow out from 10.9.9.9 to 10.1.0.1 service dns }"},
+		{false, "tier t { r: allow out to 10.1.0.1 }"},
+		{false, "tier t { r: allow out to 10.1.0.1 service udp 1-1023 }"},
+		{false, "tier t { r: allow out service dns }"},
+		{false, "tier t { r: allow out to any service dns }"},
+		{false, "tier t { r: allow out to not 10.9.9.9 service dns }"},
+		{false,
+		 "group g { 0.0.0.0/1 }; group h { g }; tier t { r: allow to h service dns }"},
+		{false, "tier t { r: pass out to 10.1.0.1 service dns }"},
+		{false, "tier c applied-to any-vport { r: allow out to 10.1.0.1 service dns }"},
+	};
+
+	TEST("only an operator's rule for DNS to a specific server makes that server a resolver")
+	{
+		for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
+			enforce_tiers(cases[i].tiers);
+			host_forget(0);
+			resolve("a.org", "a.org", 5);
+			CHECK(reaches(false) == cases[i].trusted);
+		}
+	}
+	TEST("a flow that outlives its rule does not keep the trust")
+	{
+		enforce_tiers("tier t { r: allow out to 10.1.0.1 service dns on-change keep }");
+		host_forget(0);
+		resolve("b.org", "b.org", 5);
+		enforce_tiers("");
+		resolve("a.org", "a.org", 5);
+		CHECK(!reaches(false));
+		enforce_tiers(cases[0].tiers);
+		resolve("a.org", "a.org", 5);
+		CHECK(reaches(false));
+	}
+	TEST("records in an error, or in the reply to an update, teach nothing")
+	{
+		static const uint16_t flags[] = {0x8181, 0x8185, 0xa800, 0x8180};
+		struct message question = dns(5, "a.org", 0), answer = dns(5, "a.org", 1);
+
+		host_forget(0);
+		put_record(&answer, NULL, ns_t_a, server.ip4, 4);
+		for (size_t i = 0; i < 4; i++) {
+			put16(answer.bytes + 2, flags[i]);
+			CHECK(tells(&vm, 4000, &peer, 53, &question));
+			CHECK(tells(&peer, 53, &vm, 4000, &answer));
+			CHECK(reaches(false) == (flags[i] == 0x8180));
+		}
+	}
+}
+
 static void test_dns_records(void)
 {
 	TEST("aliases, hints of service bindings and records between are read")
@@ -657,17 +733,17 @@ static void test_names_in_rules(void)
 {
 	TEST("an earlier rule decides, even if it matches by address")
 	{
-		begin_names(
-			"group repo { fqdn \"*.example.org\" }\ntier t {\n not: drop out to "
-			"192.0.2.0/24\n"
-			" ask: allow out service dns\n get: allow out to repo service https\n}\n");
+		begin_names("group repo { fqdn \"*.example.org\" }\ntier t {\n not: drop out to "
+			    "192.0.2.0/24\n"
+			    " ask: allow out to 10.1.0.1, fd01::1 service dns\n get: allow out to "
+			    "repo service https\n}\n");
 		resolve("www.example.org", "www.example.org", 5);
 		CHECK(!reaches(false));
 		CHECK(reaches(true));
 	}
 	TEST("a name does not bring its address past a `not`")
 	{
-		begin_names("ask: allow out service dns\n"
+		begin_names("ask: allow out to 10.1.0.1, fd01::1 service dns\n"
 			    "far: allow out to not 192.0.2.0/24 service http, https\n"
 			    "get: allow out to fqdn \"*.example.org\" service http\n");
 		resolve("www.example.org", "www.example.org", 5);
@@ -676,7 +752,7 @@ static void test_names_in_rules(void)
 	}
 	TEST("an address with a name leaves its tier by `pass`")
 	{
-		begin_names("tier t {\n ask: allow out service dns\n"
+		begin_names("tier t {\n ask: allow out to 10.1.0.1, fd01::1 service dns\n"
 			    " on: pass out to 192.0.2.0/24\n"
 			    " get: allow out to fqdn \"*.example.org\"\n}\n"
 			    "tier u {\n web: allow out to fqdn www.example.org service http\n}\n");
@@ -767,9 +843,11 @@ static void test_names_and_connections(void)
 	}
 }
 
-#define OPEN	   "all: allow out\n"
-#define ONLY(name) "ask: allow out service dns\nget: allow out to fqdn \"" name "\" service https\n"
-#define LABEL_63   "a23456789012345678901234567890123456789012345678901234567890123"
+#define OPEN "ask: allow out to 10.1.0.1 service dns\nall: allow out\n"
+#define ONLY(name)                                                                        \
+	"ask: allow out to 10.1.0.1, fd01::1 service dns\nget: allow out to fqdn \"" name \
+	"\" service https\n"
+#define LABEL_63 "a23456789012345678901234567890123456789012345678901234567890123"
 #define LONGEST                            \
 	LABEL_63 "." LABEL_63 "." LABEL_63 \
 		 ".b234567890123456789012345678901234567890123456789.example.net"
@@ -819,7 +897,7 @@ static void test_names_before_rules(void)
 	}
 	TEST("an address keeps all the names that it was resolved for")
 	{
-		begin_names("ask: allow out service dns\n"
+		begin_names("ask: allow out to 10.1.0.1, fd01::1 service dns\n"
 			    "a: allow out to fqdn a.org service tcp 1\n"
 			    "b: allow out to fqdn b.org service tcp 2\n"
 			    "c: allow out to fqdn c.org service tcp 3\n"
@@ -832,9 +910,9 @@ static void test_names_before_rules(void)
 	}
 	TEST("a rule for a short name holds beside two longer ones")
 	{
-		begin_names(
-			"no: drop out to fqdn \"*.org\" service https\nask: allow out service dns\n"
-			"a: allow out to fqdn \"*.a.org\", fqdn www.a.org\n");
+		begin_names("no: drop out to fqdn \"*.org\" service https\nask: allow out to "
+			    "10.1.0.1, fd01::1 service dns\n"
+			    "a: allow out to fqdn \"*.a.org\", fqdn www.a.org\n");
 		resolve("www.a.org", "www.a.org", 5);
 		CHECK(!reaches(false) && connects(&vm, 2000, &server, 80, false));
 	}
@@ -865,7 +943,7 @@ static void test_names_before_rules(void)
 	"get: allow out to fqdn \"*.example.org\" service https\n"                  \
 	"back: allow in from fqdn back.net\n"                                       \
 	"others: allow out from 10.0.0.3 to fqdn others.net\n"
-#define ASKS "ask: allow out service dns\nall: allow service tcp 1\n"
+#define ASKS "ask: allow out to 10.1.0.1, fd01::1 service dns\nall: allow service tcp 1\n"
 
 #define NO_ANSWER (-1)
 #define PASSED	  (-2)
@@ -1192,6 +1270,7 @@ int main(void)
 	test_ftp_elsewhere();
 	test_others_elsewhere();
 	test_names();
+	test_resolvers();
 	test_dns_records();
 	test_forgetting_names();
 	test_names_in_rules();

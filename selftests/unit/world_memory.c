@@ -16,7 +16,8 @@ extern bool world_is_sleepy;
 #define GROUPS	    "group office { 10.77.0.16/28 }\ngroup backend { tag app=db }\n"
 #define RULES	    "closed: drop in service tcp 7009\ntelnet: drop in to backend service tcp 23\n"
 #define SHORT_NAMES "profile default { timeout other-replied 20s }\n"
-#define OPEN	    GROUPS RULES SHORT_NAMES "default allow\n"
+#define RESOLVER    "dns: allow out to 10.77.0.53 service udp 53\n"
+#define OPEN	    GROUPS RULES RESOLVER SHORT_NAMES "default allow\n"
 #define NEEDED                                                                                     \
 	GROUPS "a: allow service tcp 7000, 5432, 22, 9000-9999, udp 53\nb: allow in service udp\n" \
 	       "default drop\n"
@@ -169,6 +170,7 @@ static void test_counts(void)
 		CHECK(has_rows("--addr 10.77.0.40",
 			       "{'from':{'kind':'address','name':'10.77.0.40'}}"));
 		CHECK(has_rows("--port 443", "{'to':{'kind':'name','name':'api.example.org'}}"));
+		CHECK(shows("flow history --port 443", "api.example.org (10.77.0.80)"));
 		CHECK(has_rows("--tag app=db --port 22", "") && has_rows("--network other", ""));
 		CHECK(shows("-j flow history --by tag --port 5432",
 			    "{'sum_by':'tag:app','keys':['app'],'rows':[{'from':{'vports':2}}]}"));

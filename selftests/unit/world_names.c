@@ -94,6 +94,56 @@ static bool stages(const char *policy)
 	return writes(POLICY_FILE, policy) && does("policy stage " POLICY_FILE);
 }
 
+/* Does the VM's SYN reach 10.77.0.PEER? */
+static bool gets(int peer)
+{
+	on(home);
+	return segment(&(struct conversation){.vm = VM, .peer = peer, .peer_port = 443}, false,
+		       TH_SYN, 0);
+}
+
+#define ASK_ANY "default drop\nany-dns: allow out service dns\n"
+#define TRUST	"trust: allow out to 10.77.0.53 service dns\n"
+
+static void test_resolvers(void)
+{
+	TEST("lint and check find a rule by name without a resolver")
+	{
+		CHECK(lints(ASK_ANY REPO,
+			    "resolver: default/repo: *no rule names a resolver for vm1"));
+		CHECK(shows("policy check " POLICY_FILE, "'repo' has host names, but no rule"));
+		CHECK(lints(REPO "r: allow out to 10.77.0.53 service dns applied-to vport vm2\n",
+			    "resolver: default/repo"));
+	}
+	TEST("a rule that only names the resolver is neither shadowed nor redundant")
+	{
+		CHECK(lints(ASK_ANY TRUST REPO, "nothing found"));
+		CHECK(lints(TRUST ASK_ANY REPO, "nothing found"));
+	}
+	TEST("diff tells of other resolvers, although the same queries pass")
+	{
+		CHECK(applies_all(ASK_ANY TRUST REPO));
+		CHECK(differs(TRUST ASK_ANY REPO, "no packet gets another verdict"));
+		CHECK(differs(ASK_ANY REPO, "{'changes':[],'resolvers':['vm1']}"));
+		CHECK(differs(ASK_ANY REPO, "vm1: other resolvers are trusted"));
+	}
+	TEST("trace assumes no answer for a VM without a resolver")
+	{
+		CHECK(shows("trace --from vm1 --to x.repo.test tcp 443", "default/repo"));
+		CHECK(applies_all(ASK_ANY REPO));
+		dfwctl("trace --from vm1 --to x.repo.test tcp 443");
+		CHECK(has_words(printed, "no rule names a resolver*default out"));
+	}
+	TEST("a staged policy's resolver counts only while no active rule has names")
+	{
+		CHECK(stages(ASK REPO) && resolves(VM, "x.repo.test", "10.77.0.70"));
+		CHECK(does("stage discard") && applies_all(ASK_ANY) && stages(ASK REPO));
+		CHECK(resolves(VM, "x.repo.test", "10.77.0.71"));
+		CHECK(does("stage discard") && applies_all(ASK REPO));
+		CHECK(!gets(70) && gets(71) && does("flow kill --vport vm1"));
+	}
+}
+
 static void test_staging(void)
 {
 	TEST("the stage report lists the asked names that a staged guard would refuse")
@@ -140,14 +190,6 @@ static bool guards(void)
 	return asks(VM, "a.repo.test") && !asks(VM, "evil.test");
 }
 
-/* Does the VM's SYN reach 10.77.0.PEER? */
-static bool gets(int peer)
-{
-	on(home);
-	return segment(&(struct conversation){.vm = VM, .peer = peer, .peer_port = 443}, false,
-		       TH_SYN, 0);
-}
-
 static void test_lasting(void)
 {
 	TEST("the guard holds without dfwd, after its restart, and after a move")
@@ -162,7 +204,7 @@ static void test_lasting(void)
 	{
 		struct conversation c = {.vm = VM, .peer = 81, .peer_port = 443};
 
-		CHECK(applies_all("default in drop\ndefault out allow\n"));
+		CHECK(applies_all(ASK "all: allow out\n"));
 		on(home);
 		CHECK(resolves(VM, "one.early.test", "10.77.0.81"));
 		CHECK(resolves(VM, "two.early.test", "10.77.0.82"));
@@ -373,6 +415,7 @@ int main(void)
 	}
 	test_diff();
 	test_lint();
+	test_resolvers();
 	test_staging();
 	test_lasting();
 	test_server_name();

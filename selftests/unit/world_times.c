@@ -193,11 +193,12 @@ static bool looks_up(int vm)
 	return passes;
 }
 
-#define GROUPS                                                                                 \
-	BASE "group pay { fqdn \"*.example.org\", fqdn www.example.net }\ngroup guests { "     \
-	     "10.9.0.0/16 }\n"                                                                 \
-	     "group all { vport vm2, vport vm3, guests, pay }\n"                               \
-	     "dns: allow out service udp 53\npay: allow from vport vm3 to pay service https\n" \
+#define GROUPS                                                                                \
+	BASE "group pay { fqdn \"*.example.org\", fqdn www.example.net }\ngroup guests { "    \
+	     "10.9.0.0/16 }\n"                                                                \
+	     "group all { vport vm2, vport vm3, guests, pay }\n"                              \
+	     "dns: allow out to 10.77.0.53 service udp 53\npay: allow from vport vm3 to pay " \
+	     "service https\n"                                                                \
 	     "guest: allow from guests to vport vm2 service ssh\nrest: drop out service tcp\n"
 
 static void test_groups(void)
