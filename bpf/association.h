@@ -52,7 +52,7 @@ DFW_STEP int association_note(struct packet *p, __u32 tag, __u32 direction)
 	*dfw_leg_address(&scratch->flow.legs[0]) = p->key.local;
 	*dfw_leg_address(&scratch->flow.legs[1]) = p->key.remote;
 	association_key(&scratch->key, tag, direction);
-	half_open_insert(p->slot, scratch, flow_hash(&scratch->key), PUT_REPLACE);
+	auxiliary_put(p->slot, scratch);
 	return 0;
 }
 

@@ -6,16 +6,13 @@
 
 /* The log of changes, see <dfw/change.h>. A vport that is not watched pays one flag test. */
 
-/* Reports a change of the flow with this key. Call it after unlocking the flow, where possible. A
- * reader that collects the flow in between gets a needless report, but never misses one. */
-DFW_STEP int change_tell(const struct dfw_flow_key *key, __u32 slot, __u32 kind, __u32 incarnation)
+static __always_inline int change_submit(const struct dfw_flow_key *key, __u32 slot, __u32 kind,
+					 __u32 incarnation)
 {
 	struct dfw_change *change;
 	__u32 zero = 0;
 	__u64 *losses;
 
-	if (!key)
-		return 0;
 	change = bpf_ringbuf_reserve(&changes, sizeof(*change), 0);
 	if (!change) {
 		losses = bpf_map_lookup_elem(&change_losses, &zero);
@@ -30,6 +27,29 @@ DFW_STEP int change_tell(const struct dfw_flow_key *key, __u32 slot, __u32 kind,
 	__builtin_memcpy(&change->key, key, sizeof(change->key));
 	bpf_ringbuf_submit(change, 0);
 	return 0;
+}
+
+/* Reports a change of the flow with this key. Call it after unlocking the flow, where possible. A
+ * reader that collects the flow in between gets a needless report, but never misses one. */
+DFW_STEP int change_tell(const struct dfw_flow_key *key, __u32 slot, __u32 kind, __u32 incarnation)
+{
+	if (!key)
+		return 0;
+	return change_submit(key, slot, kind, incarnation);
+}
+
+/* Reports that an auxiliary entry was written or removed, if its vport is watched. */
+DFW_STEP int change_tell_auxiliary(const struct dfw_flow_key *key, __u32 slot)
+{
+	const struct dfw_vport_config *config;
+	struct dfw_revision current;
+
+	if (!key || !read_active(&current))
+		return 0;
+	config = vport_config(slot, current.bank);
+	if (!config || !(config->flags & DFW_VPORT_WATCHED))
+		return 0;
+	return change_submit(key, slot, DFW_CHANGE_STATE, 0);
 }
 
 /* Marks a locked flow as changed. Returns true if the mark is new and must be reported. */

@@ -46,6 +46,33 @@ static __always_inline void expect_fill(const struct packet *p, struct dfw_flow 
 	flow->legs[DFW_REPLY].saved = p->fields;
 }
 
+/* Stores an expectation. In a share group it must outrank a used one with the same key. */
+static __always_inline void expectation_put(const struct packet *p, struct dfw_flow_entry *entry)
+{
+	if (p->flags & PACKET_SHARED)
+		entry->flow.incarnation =
+			tombstone_next_incarnation(vport_config(p->slot, p->bank), &entry->key);
+	auxiliary_put(p->slot, entry);
+}
+
+/* Ends a locked expectation that a flow has used. In a share group it ends like a killed flow, so
+ * that no other member admits a second flow or brings the expectation back. */
+static __always_inline void expectation_end(const struct packet *p,
+					    const struct dfw_vport_config *config,
+					    struct dfw_flow_entry *entry)
+{
+	__u32 kind = DFW_CHANGE_STATE;
+
+	if (p->flags & PACKET_SHARED) {
+		tombstone_set(config, &entry->key, entry->flow.incarnation, p->now_ns,
+			      TOMBSTONE_PACKET);
+		kind = DFW_CHANGE_KILLED;
+	}
+	entry->flow.state = DFW_FLOW_DEAD;
+	if (p->flags & PACKET_WATCHED)
+		change_tell(&entry->key, p->slot, kind, entry->flow.incarnation);
+}
+
 /* Expects the answer to a TFTP request from any port of the server. If the insert fails, the client
  * will repeat its request. */
 DFW_STEP int expect_answer(struct packet *p)
@@ -57,7 +84,7 @@ DFW_STEP int expect_answer(struct packet *p)
 	scratch->key = p->key;
 	expect_fill(p, &scratch->flow, p->direction, p->rule, p->helper, p->asked_port);
 	expectation_key(&scratch->key, !p->direction);
-	half_open_insert(p->slot, scratch, flow_hash(&scratch->key), PUT_REPLACE);
+	expectation_put(p, scratch);
 	return 0;
 }
 
@@ -115,7 +142,7 @@ DFW_STEP bool expected_begin(struct packet *p)
 		track_segment(p, &segment);
 		tcp_begin(&scratch->flow, &segment, true);
 	}
-	entry->flow.state = DFW_FLOW_DEAD;
+	expectation_end(p, config, entry);
 	flow_vanish(p->slot, entry, hash, true);
 	if (!half_open_put(p, scratch))
 		return false;

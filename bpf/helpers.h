@@ -286,7 +286,7 @@ DFW_STEP int helper_expect(struct packet *p, __u32 port, __u32 helper, __u32 sta
 	else
 		scratch->key.remote_port = port;
 	expectation_key(&scratch->key, !p->direction);
-	half_open_insert(p->slot, scratch, flow_hash(&scratch->key), PUT_REPLACE);
+	expectation_put(p, scratch);
 	return 0;
 }
 

@@ -50,8 +50,9 @@ struct host_name {
 	struct name_pass pass, outer[DFW_NAME_STARS];
 
 	__u8 wanted;
-	__u8 own;   /* dns_guard.h: the VM asks from an address of its own */
-	__u32 read; /* dns_guard.h: so many bytes after the IP header are read */
+	__u8 changed; /* `entry` differs from what other hosts know */
+	__u8 own;     /* dns_guard.h: the VM asks from an address of its own */
+	__u32 read;   /* dns_guard.h: so many bytes after the IP header are read */
 	__u32 rulesets[DFW_DIRECTIONS]; /* dns_guard.h: those of the policy that is asked */
 	__s32 staged_result;		/* dns_guard.h: under the staged policy */
 	__u32 bytes;
@@ -249,17 +250,8 @@ DFW_STEP int name_weigh(const struct packet *p, const struct dfw_vport_config *c
 
 /* ---- The entries ----------------------------------------------------------------------------- */
 
-/* Delays the expiry of an entry. No lock is needed: a race only makes it expire a little sooner or
- * later. */
-static __always_inline void known_use(struct dfw_flow *flow, __u64 until_ns)
-{
-	if ((__s64)(until_ns - flow->last_seen_ns) > 0)
-		flow->last_seen_ns = until_ns;
-}
-
 /* Copies the entry about a name or an address to name->entry, and keeps it until name->until_ns.
- * Without a live entry, makes a blank one there and returns false. The key's local end is the
- * vport's first address, so that the entry can move with the vport. */
+ * Without a live entry, makes a blank one there and returns false. */
 DFW_STEP bool known_load(const struct packet *p, struct host_name *name,
 			 const struct dfw_addr *about, __u32 port, __u32 number)
 {
@@ -268,13 +260,14 @@ DFW_STEP bool known_load(const struct packet *p, struct host_name *name,
 
 	if (!config || !name || !about)
 		return false;
-	name->entry.key.local = config->addresses[0];
+	name->entry.key.local = (struct dfw_addr){};
 	name->entry.key.remote = *about;
 	key_end(&name->entry.key, port, number, DFW_KEY_EXPECTED, DFW_NAME_PROTOCOL);
 	barrier(); /* or the compiler keeps the key's words on the scarce stack */
 	entry = flow_search(p->slot, &name->entry.key, flow_hash(&name->entry.key), true);
 	if (entry && !flow_expired(config, &entry->flow, p->now_ns)) {
-		known_use(&entry->flow, name->until_ns);
+		note_prolong(config, entry, name->until_ns);
+		name->changed = false;
 		name->entry.flow = entry->flow;
 		/* Another CPU may have reused the entry meanwhile. */
 		barrier();
@@ -284,6 +277,7 @@ DFW_STEP bool known_load(const struct packet *p, struct host_name *name,
 	__builtin_memset(&name->entry.flow, 0, sizeof(name->entry.flow));
 	name->entry.flow.state = port ? DFW_FLOW_OTHER_NEW : DFW_FLOW_OTHER_REPLIED;
 	name->entry.flow.last_seen_ns = name->until_ns;
+	name->changed = true;
 	return false;
 }
 
@@ -292,12 +286,16 @@ DFW_STEP int known_put(const struct packet *p, struct host_name *name)
 {
 	if (!p || !name)
 		return 0;
-	if (name->wanted)
+	if (name->wanted && name->entry.flow.initiator != DFW_OUT) {
 		name->entry.flow.initiator = DFW_OUT;
+		name->changed = true;
+	}
 	name->entry.flow.created_cs = p->now_ns / DFW_NS_PER_CS;
 	if (half_open_insert(p->slot, &name->entry, flow_hash(&name->entry.key), PUT_REPLACE) ==
 	    ERRNO_BUSY)
 		name_evicted(p->slot, &name->entry);
+	else if (name->changed)
+		change_tell_auxiliary(&name->entry.key, p->slot);
 	return 0;
 }
 
@@ -375,8 +373,10 @@ DFW_STEP int name_way_fill(const struct packet *p, struct host_name *name,
 	while (i < DFW_NAME_WAYS &&
 	       !name_try_way(p, name, address, i + !name->wanted * DFW_NAME_WAYS))
 		i++;
-	if (i == DFW_NAME_WAYS && known_load(p, name, address, 0, name->way))
+	if (i == DFW_NAME_WAYS && known_load(p, name, address, 0, name->way)) {
 		name_evicted(p->slot, &name->entry);
+		name->changed = true;
+	}
 	flow = &name->entry.flow;
 	dfw_name_asked_put(flow, &name->whole);
 	*dfw_leg_address(&flow->legs[0]) = *name_longest(name, 0);
@@ -511,7 +511,7 @@ DFW_STEP int server_name_live(const struct packet *p, const struct dfw_flow_entr
 		entry = flow_search(p->slot, &key, flow_hash(&key), true);
 		if (!entry)
 			break;
-		known_use(&entry->flow, p->now_ns);
+		note_prolong(vport_config(p->slot, p->bank), entry, p->now_ns);
 	}
 	return 0;
 }

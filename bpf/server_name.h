@@ -19,7 +19,8 @@
  *   - The initiator's leg has DFW_LEG_LINE until the server has acknowledged the hello, and the
  *     other leg until the name has been checked against the active rules. Either keeps the flow off
  *     the lane. The flags never leave the host: revalidation sets them again (flow_set_rule).
- *   - Data of the server make an undecided flow nameless. So does the loss of a note.
+ *   - Data of the server make an undecided flow nameless. So does the loss of a note. In a share
+ *     group and during a move, the flow first waits for the other host's news (hello_may_lag).
  *   - Until the hello is acknowledged, the VM sends no fragments and no urgent data: the server
  *     would take other bytes for the stream than the reader. No SYN carries data.
  *   - The transcript changes only under its flow's lock.
@@ -74,6 +75,9 @@ DFW_STEP bool note_read_part(const struct packet *p, struct hello *hello, __u32 
 		hello->stamp = entry->flow.rule;
 	valid = hello->stamp == entry->flow.rule && !flow_expired(config, &entry->flow, p->now_ns);
 	*note_part(hello, tag, part) = *(const struct note_part *)entry->flow.legs;
+	/* The parts of another host's transcript arrive one by one. */
+	if (!tag && entry->flow.incarnation < hello->transcript.known)
+		valid = false;
 	flow_unlock(entry);
 	return valid;
 }
@@ -102,10 +106,11 @@ DFW_STEP bool note_write_part(const struct packet *p, struct hello *hello, __u32
 	expect_fill(p, &scratch->flow, tag ? DFW_IN : DFW_OUT, hello->stamp, DFW_HELPER_NONE, 0);
 	scratch->flow.state = tag ? DFW_FLOW_OTHER_REPLIED : DFW_FLOW_OTHER_NEW;
 	*(struct note_part *)scratch->flow.legs = *note_part(hello, tag, part);
+	if (!tag)
+		scratch->flow.incarnation = hello->transcript.known;
 	scratch->key = p->key;
 	dfw_note_key(&scratch->key, tag, part);
-	return half_open_insert(p->slot, scratch, flow_hash(&scratch->key), PUT_REPLACE) !=
-	       ERRNO_BUSY;
+	return auxiliary_put(p->slot, scratch);
 }
 
 /* The first part is written last: it says how much of the others is valid. */
@@ -133,6 +138,7 @@ DFW_STEP int note_remove_part(const struct packet *p, __u32 part)
 	if (!entry || flow_hold(entry, &key) != STEP_PASS)
 		return 0;
 	entry->flow.state = DFW_FLOW_DEAD;
+	change_tell_auxiliary(&entry->key, p->slot);
 	return flow_vanish(p->slot, entry, hash, true);
 }
 
@@ -268,6 +274,12 @@ static __always_inline int hello_segment(context_t *ctx, const struct packet *p,
 	return hello_read(ctx, hello);
 }
 
+/* Returns the enum hello_result for a flow whose transcript lacks what the packet needs. */
+static __always_inline int hello_incomplete(const struct packet *p, const struct dfw_flow *flow)
+{
+	return hello_may_lag(p, flow) ? HELLO_REFUSED : HELLO_NAMELESS;
+}
+
 /* Takes data of a locked flow that is undecided. Returns enum hello_result. */
 DFW_STEP int hello_undecided(context_t *ctx, struct packet *p, struct dfw_flow *flow)
 {
@@ -276,6 +288,8 @@ DFW_STEP int hello_undecided(context_t *ctx, struct packet *p, struct dfw_flow *
 
 	if (!p || !flow || !hello || !(flow->leg_flags[DFW_ORIG] & DFW_LEG_SYN_ACKED))
 		return HELLO_REFUSED;
+	if (p->direction != DFW_OUT && dfw_flow_hello(flow) == DFW_HELLO_PARTLY)
+		return hello_incomplete(p, flow);
 	if (p->direction != DFW_OUT ||
 	    (__s32)flow_age_cs(flow, p->now_ns) > DFW_HELLO_SECONDS * 100)
 		return HELLO_NAMELESS;
@@ -283,7 +297,7 @@ DFW_STEP int hello_undecided(context_t *ctx, struct packet *p, struct dfw_flow *
 		hello->transcript.begin = flow->legs[DFW_REPLY].ack;
 		hello->transcript.known = hello->transcript.nr = 0;
 	} else if (!note_read(p, hello, 0, 0)) {
-		return HELLO_NAMELESS;
+		return hello_incomplete(p, flow);
 	}
 	result = hello_segment(ctx, p, hello);
 	if (result != HELLO_MORE && result != HELLO_NAMED)
@@ -303,7 +317,7 @@ DFW_STEP int hello_unacked(context_t *ctx, struct packet *p, struct dfw_flow *fl
 	if (!p || !flow || !hello)
 		return HELLO_REFUSED;
 	if (!note_read_part(p, hello, 0, 0))
-		return HELLO_NAMELESS;
+		return hello_incomplete(p, flow);
 	if (!seq_before(flow->legs[DFW_REPLY].ack,
 			hello->transcript.begin + hello->transcript.known)) {
 		for (__u32 part = 0; part < DFW_NOTE_PARTS && part < note_parts(hello, 0); part++)
@@ -314,7 +328,9 @@ DFW_STEP int hello_unacked(context_t *ctx, struct packet *p, struct dfw_flow *fl
 	}
 	if (p->direction != DFW_OUT || !packet_affects_stream(p))
 		return HELLO_NAMED;
-	return note_read(p, hello, 0, 1) ? hello_segment(ctx, p, hello) : HELLO_NAMELESS;
+	if (!note_read(p, hello, 0, 1))
+		return hello_incomplete(p, flow);
+	return hello_segment(ctx, p, hello);
 }
 
 /* Gives a locked flow the name that was just read. */
@@ -394,6 +410,17 @@ static __always_inline int hello_judge(struct packet *p, const struct dfw_vport_
 	return slot;
 }
 
+/* Has another host read the flow's name, and the note with that name not arrived yet? */
+static __always_inline bool hello_awaits_name(const struct packet *p, const struct dfw_flow *flow)
+{
+	const struct hello *hello = hello_scratch();
+
+	if (!hello || !hello_may_lag(p, flow) || !dfw_hello_tag(dfw_flow_hello(flow)))
+		return false;
+	server_name_recall(p, dfw_flow_hello(flow));
+	return !hello->name.bytes;
+}
+
 /* Moves the state of a locked flow on by the packet. Returns enum hello_result. */
 static __always_inline int hello_advance(context_t *ctx, struct packet *p, struct dfw_flow *flow)
 {
@@ -402,10 +429,14 @@ static __always_inline int hello_advance(context_t *ctx, struct packet *p, struc
 
 	if (p->tcp_flags & TCP_SYN && packet_affects_stream(p))
 		return HELLO_REFUSED;
+	if (hello_awaits_name(p, flow))
+		return HELLO_REFUSED;
 	if (dfw_hello_undecided(state))
 		result = packet_affects_stream(p) ? hello_undecided(ctx, p, flow) : HELLO_MORE;
 	else if (state & DFW_HELLO_UNACKED)
 		result = hello_unacked(ctx, p, flow);
+	else /* Another host may have seen the acknowledgement. */
+		flow->leg_flags[DFW_ORIG] &= ~DFW_LEG_LINE;
 	if (result == HELLO_NAMELESS) {
 		hello_set_nameless(flow);
 	} else if (result == HELLO_NAMED && dfw_hello_undecided(state)) {
@@ -452,7 +483,8 @@ static __always_inline int hello_decide(context_t *ctx, struct packet *p,
 		flow->leg_flags[DFW_REPLY] &= ~DFW_LEG_LINE;
 		stays = true;
 	}
-	track_done(p, entry, flow->state);
+	/* The hello's progress is reported as a change of state, to keep up with its notes. */
+	track_done(p, entry, p->server_name == before ? flow->state : DFW_FLOW_DEAD);
 	if (stays)
 		return reason;
 	p->resets = reason > STEP_PASS;

@@ -151,6 +151,14 @@ static __always_inline void hello_set_nameless(struct dfw_flow *flow)
 	flow->leg_flags[DFW_REPLY] |= DFW_LEG_LINE;
 }
 
+/* May another host have read more of the flow's hello than it has told this one yet? A packet that
+ * depends on that part is dropped, and its retransmission finds the news. */
+static __always_inline bool hello_may_lag(const struct packet *p, const struct dfw_flow *flow)
+{
+	return p->flags & PACKET_SHARED &&
+	       (__s32)flow_age_cs(flow, p->now_ns) <= DFW_HELLO_SECONDS * 100;
+}
+
 /* Sets p->hello if the packet of a locked flow with a hello needs server_name.h. */
 DFW_STEP int track_hello(struct packet *p, const struct dfw_flow *flow)
 {
@@ -203,8 +211,11 @@ DFW_STEP int track_stream(const struct packet *p, struct dfw_flow *flow)
 	if ((__s32)(segment.ack - flow->legs[DFW_REPLY].ack) >
 		    (flow->leg_flags[DFW_ORIG] & DFW_LEG_FIN &&
 		     segment.ack == flow->legs[DFW_ORIG].end) &&
-	    tcp_in_window(flow, &segment, DFW_REPLY, segment.seq + segment.bytes) == TCP_PASS)
+	    tcp_in_window(flow, &segment, DFW_REPLY, segment.seq + segment.bytes) == TCP_PASS) {
+		if (hello_may_lag(p, flow))
+			return DFW_REASON_HELLO_SEGMENT;
 		hello_set_nameless(flow);
+	}
 	return STEP_PASS;
 }
 
@@ -785,6 +796,10 @@ DFW_STEP int revalidate_end(struct packet *p, struct dfw_flow_entry *entry, int 
 	if (reason == STEP_PASS)
 		return flow_take_rule(p, entry, info,
 				      asker == flow->initiator ? slot : NO_RULE_SLOT, helper, port);
+	/* Until a move is complete, the name that allows the flow may still be on its way. */
+	if (reason > STEP_PASS && config->flags & DFW_VPORT_COPIED &&
+	    config->flags & DFW_VPORT_NAMES)
+		return DFW_REASON_MOVING;
 	p->rule_slot = slot;
 	p->rule_direction = asker;
 	flow_remove(p, p->flags & PACKET_HALF_OPEN, reason == TRACK_RETRY ? STEP_PASS : reason);

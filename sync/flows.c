@@ -60,6 +60,8 @@ static void account(struct flow_table *table, const struct flow_entry *entry, in
 		table->count += (uint64_t)sign;
 		if (entry->record.flags & FLOW_HALF_OPEN)
 			table->half_open += (uint64_t)sign;
+		if (entry->record.flags & FLOW_HALF_OPEN && dfw_key_is_note(&entry->record.key))
+			table->notes += (uint64_t)sign;
 		table->hash += (uint64_t)sign * entry->hash;
 	}
 }

@@ -45,12 +45,19 @@ struct flow_table {
 	uint64_t floor; /* tombstones up to here are gone: a peer below must restart at 0 */
 	uint64_t count; /* live flows, the young ones too */
 	uint64_t young;
-	uint64_t half_open;
-	uint64_t dead; /* tombstones */
+	uint64_t half_open; /* with the auxiliary entries */
+	uint64_t notes;	    /* those of `half_open` that are notes, see <dfw/flow.h> */
+	uint64_t dead;	    /* tombstones */
 	/* The newest dropped tombstone. A missing flow that is no newer may have been deleted. */
 	uint64_t purged_epoch, purged_version;
 	uint64_t hash; /* the hash of the live flows, independent of their order */
 };
+
+/* Returns the number of flows that count towards a vport's max-flows. */
+static inline uint64_t flows_confirmed(const struct flow_table *table)
+{
+	return table->count - table->half_open;
+}
 
 /* The hash that two hosts compare. It leaves out the ages, the flags and the incarnation. */
 uint64_t flow_record_hash(const struct flow_record *record);

@@ -260,12 +260,13 @@ static void send_prepare(struct sync *sync, struct core_vport *vport)
 	struct writer packet;
 
 	packet_begin(&packet, bytes, sizeof(bytes));
-	put_move_prepare(&packet, &(struct move_prepare){.vport = vport->id,
-							 .move = vport->move.id,
-							 .epoch = vport->epoch,
-							 .flows = higher(vport->flows.count, flows),
-							 .flags = vport->move.strict,
-							 .description = description_of(vport)});
+	put_move_prepare(&packet, &(struct move_prepare){
+					  .vport = vport->id,
+					  .move = vport->move.id,
+					  .epoch = vport->epoch,
+					  .flows = higher(flows_confirmed(&vport->flows), flows),
+					  .flags = vport->move.strict,
+					  .description = description_of(vport)});
 	send_move_packet(sync, vport->move.peer, &packet);
 	vport->move.send_ms = sync->now + SEND_MS;
 }

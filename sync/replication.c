@@ -412,7 +412,7 @@ void vport_feed(struct sync *sync, struct core_vport *vport)
 {
 	for (struct flow_entry *entry = flows_after(&vport->flows, 0); entry;
 	     entry = flows_next(&vport->flows, entry)) {
-		/* The owner reports the expiry of confirmed flows only, so the others age here. */
+		/* A confirmed flow lives until its owner reports the end. The others age here. */
 		const struct flow_record record = entry->record.flags & FLOW_HALF_OPEN
 							  ? flow_record_at(entry, sync->now)
 							  : entry->record;

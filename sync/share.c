@@ -9,16 +9,17 @@
 #include "sync/hash.h"
 #include "util.h"
 
-/* Share groups; see H1-H8 in docs/sync-design.md. */
+/* Share groups; see H1-H9 in docs/sync-design.md. */
 
 /* a tombstone lasts this long, unless there are more than TOMBSTONES_MAX. */
 #define TOMBSTONE_MS   (DFW_TOMBSTONE_SECONDS * 1000)
 #define TOMBSTONES_MAX 65536
 
-#define HALF_OPEN_MAX 8192 /* bounds the cost of a flood of first packets */
-#define HALF_OPEN_MS  60000
-#define PRUNE_MS      30000
-#define REBORN_MS     1000 /* clocks of kernel and core differ by less */
+#define HALF_OPEN_MAX  8192 /* bounds the cost of a flood of first packets */
+#define HALF_OPEN_MS   60000
+#define EXPECTATION_MS 3600000 /* longer than a call rings */
+#define PRUNE_MS       30000
+#define REBORN_MS      1000 /* clocks of kernel and core differ by less */
 
 /* ---- Members --------------------------------------------------------------------------------- */
 
@@ -143,6 +144,11 @@ static bool is_alive(const struct flow_entry *entry)
 static bool is_half_open(const struct flow_record *record)
 {
 	return (record->flags & (FLOW_GONE | FLOW_HALF_OPEN)) == FLOW_HALF_OPEN;
+}
+
+static bool half_open_is_full(const struct core_vport *vport)
+{
+	return vport->flows.half_open - vport->flows.notes >= HALF_OPEN_MAX;
 }
 
 static struct dfw_flow flow_of(const struct flow_record *record)
@@ -270,6 +276,8 @@ bool share_report(struct sync *sync, struct core_vport *vport, const struct flow
 	const uint64_t incarnation = record->incarnation;
 
 	vport->version = higher(vport->version, record->version);
+	if (dfw_key_is_note(&record->key))
+		return is_alive(old) || !(record->flags & FLOW_GONE);
 	if (!(record->flags & FLOW_GONE) && has_tombstone(tombstone, record)) {
 		end_tombstoned(sync, vport, tombstone);
 		return false;
@@ -290,7 +298,7 @@ bool share_report(struct sync *sync, struct core_vport *vport, const struct flow
 		merge_records(record, &old->record);
 		record->idle_ms = idle_ms;
 	}
-	if (!is_half_open(record) || is_alive(old) || vport->flows.half_open < HALF_OPEN_MAX)
+	if (!is_half_open(record) || is_alive(old) || !half_open_is_full(vport))
 		return true;
 	sync->counters.share_full++;
 	return false;
@@ -373,6 +381,11 @@ void share_take(struct sync *sync, struct core_vport *vport, const struct flow_r
 			take_shared_end(sync, vport, record, here);
 		return;
 	}
+	/* The datapath merges notes, and reports those that are new to it (H9). */
+	if (dfw_key_is_note(&record->key)) {
+		tell_datapath_shared(sync, vport, &next);
+		return;
+	}
 	if (has_tombstone(tombstone, record)) {
 		remind(sync, vport, tombstone, here);
 		return;
@@ -386,7 +399,7 @@ void share_take(struct sync *sync, struct core_vport *vport, const struct flow_r
 		    next.flags == here->record.flags)
 			return;
 	}
-	if (!known && is_half_open(&next) && vport->flows.half_open >= HALF_OPEN_MAX) {
+	if (!known && is_half_open(&next) && half_open_is_full(vport)) {
 		sync->counters.share_full++;
 		return;
 	}
@@ -436,8 +449,9 @@ void share_feed(struct sync *sync)
 
 /* ---- Time ------------------------------------------------------------------------------------ */
 
-/* Half-open flows are evicted or expire without a report, so they are aged out here. Their
- * tombstones are appended to the log, so the walk stops at the old head. */
+/* Half-open flows are evicted or expire without a report, so they are aged out here. So are
+ * expectations that the datapath has refused. Their tombstones are appended to the log, so the
+ * walk stops at the old head. */
 static void prune(struct sync *sync, struct core_vport *vport)
 {
 	uint64_t head = vport->flows.head;
@@ -445,10 +459,13 @@ static void prune(struct sync *sync, struct core_vport *vport)
 
 	for (entry = flows_after(&vport->flows, 0); entry && entry->sequence <= head;
 	     entry = next) {
+		const struct dfw_flow_key *key = &entry->record.key;
+		const int64_t life_ms = dfw_key_is_auxiliary(key) ? EXPECTATION_MS : HALF_OPEN_MS;
+
 		next = flows_next(&vport->flows, entry);
-		if (!is_half_open(&entry->record))
+		if (!is_half_open(&entry->record) || dfw_key_is_note(key))
 			continue;
-		if (sync->now - entry->changed_ms > HALF_OPEN_MS) {
+		if (sync->now - entry->changed_ms > life_ms) {
 			struct flow_record end = entry->record;
 
 			end.flags = FLOW_GONE;

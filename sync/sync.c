@@ -83,7 +83,8 @@ int sync_vport_add(struct sync *sync, struct uuid id, struct slice description, 
 		return sync_move_activate(sync, id);
 	default:
 		/* The vport denies until its owner is known and its flows are here. */
-		r = sync->env->vport_prepare(sync->env->data, id, description, vport->flows.count);
+		r = sync->env->vport_prepare(sync->env->data, id, description,
+					     flows_confirmed(&vport->flows));
 		if (r < 0)
 			return r;
 		vport->attached = true;
@@ -156,6 +157,9 @@ static bool takes_reports(const struct core_vport *vport)
 
 static bool known_as_it_is(const struct flow_entry *old, const struct flow_record *record)
 {
+	/* An auxiliary entry's life may have been prolonged without any other change. */
+	if (dfw_key_is_auxiliary(&record->key))
+		return false;
 	return old && !((old->record.flags | record->flags) & FLOW_GONE) &&
 	       !((old->record.flags ^ record->flags) & FLOW_RESYNC) &&
 	       flow_record_same(&old->record, record, false);
@@ -164,9 +168,11 @@ static bool known_as_it_is(const struct flow_entry *old, const struct flow_recor
 static int put_report(struct sync *sync, struct core_vport *vport, const struct flow_record *record,
 		      uint64_t key_hash, struct flow_entry **entry)
 {
-	/* No flow waits in a share group: another member may see its next packet. */
+	/* No flow waits in a share group: another member may see its next packet. No auxiliary
+	 * entry waits either: an older flow may depend on it. */
 	bool young = !vport->share[0] && vport->move.state == MOVE_IDLE &&
-		     record->age_ms < sync->config.min_age_ms;
+		     record->age_ms < sync->config.min_age_ms &&
+		     !dfw_key_is_auxiliary(&record->key);
 
 	return flows_put_found(&vport->flows, sync->now, record, key_hash, young, entry);
 }
@@ -196,6 +202,11 @@ static int flow_report(struct sync *sync, struct core_vport *vport, struct flow_
 	return r;
 }
 
+static bool is_half_open_flow(const struct flow_record *record)
+{
+	return record->flags & FLOW_HALF_OPEN && !dfw_key_is_auxiliary(&record->key);
+}
+
 int sync_flow_update(struct sync *sync, struct uuid id, const struct flow_record *record)
 {
 	struct core_vport *vport = vport_find(sync, id);
@@ -204,7 +215,7 @@ int sync_flow_update(struct sync *sync, struct uuid id, const struct flow_record
 	if (!takes_reports(vport))
 		return -ENOENT;
 	/* F8. Any confirmed flow with this key has ended. */
-	if (record->flags & FLOW_HALF_OPEN && !vport->share[0] && vport->move.state != MOVE_PAUSING)
+	if (is_half_open_flow(record) && !vport->share[0] && vport->move.state != MOVE_PAUSING)
 		return sync_flow_remove(sync, id, &record->key, record->version);
 	mine.epoch = vport->epoch;
 	mine.flags &= (uint8_t)~FLOW_GONE;
@@ -250,8 +261,6 @@ int sync_flow_kill(struct sync *sync, struct uuid id, const struct dfw_flow_key 
  * stops at the old head. */
 static int tombstone_unseen(struct sync *sync, struct core_vport *vport, uint64_t version)
 {
-	/* A scan does not cover the half-open table. Only a share group keeps those flows (F8). */
-	const uint8_t spared = FLOW_GONE | (vport->share[0] ? FLOW_HALF_OPEN : 0);
 	uint64_t head = vport->flows.head;
 	struct flow_entry *entry, *next;
 	int r = 0;
@@ -264,7 +273,10 @@ static int tombstone_unseen(struct sync *sync, struct core_vport *vport, uint64_
 	for (entry = flows_after(&vport->flows, 0); entry && entry->sequence <= head && r == 0;
 	     entry = next) {
 		next = flows_next(&vport->flows, entry);
-		if (entry->stream != vport->scan && !(entry->record.flags & spared))
+		/* A scan skips half-open flows. Only a share group keeps them in the log (F8). */
+		if (vport->share[0] && is_half_open_flow(&entry->record))
+			continue;
+		if (entry->stream != vport->scan && !(entry->record.flags & FLOW_GONE))
 			r = sync_flow_remove(sync, vport->id, &entry->record.key, version);
 	}
 	return r;
@@ -306,7 +318,8 @@ int sync_flows(const struct sync *sync, struct uuid id, struct sync_flows *flows
 		return -ENOENT;
 	*flows = (struct sync_flows){.count = vport->flows.count,
 				     .hash = vport->flows.hash,
-				     .half_open = vport->flows.half_open};
+				     .half_open = vport->flows.half_open,
+				     .notes = vport->flows.notes};
 	return 0;
 }
 

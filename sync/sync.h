@@ -214,6 +214,8 @@ struct sync_flows {
 	uint64_t hash;
 	/* how many of `count` are half-open */
 	uint64_t half_open;
+	/* how many of those are notes, such as resolved names */
+	uint64_t notes;
 };
 int sync_flows(const struct sync *sync, struct uuid vport, struct sync_flows *flows);
 

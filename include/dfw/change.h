@@ -14,6 +14,9 @@
  * flags. So any later change is reported again, and the reader lacks only the keys that it has not
  * collected. A record does not describe the change: a removed flow is simply not found. Only vports
  * of a share group report half-open flows.
+ *
+ * Auxiliary entries (<dfw/flow.h>) have no such flag. Every watched vport reports each write,
+ * removal and eviction of one, before the change of any flow that depends on it.
  */
 
 enum dfw_change_kind {

@@ -22,6 +22,9 @@
  *		the VM of a copied vport runs, the removal of a closed connection spares an open
  *		one.
  *
+ * While packets use a vport's tables, put and join add a note (<dfw/flow.h>) to those of this host,
+ * and remove leaves it to expire.
+ *
  * With DFW_VPORT_JOINING, put works as in a held vport and join as in a share group.
  */
 

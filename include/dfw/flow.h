@@ -59,11 +59,25 @@ struct dfw_flow_key {
 };
 DFW_ASSERT_SIZE(struct dfw_flow_key, 40);
 
-/* A flag in `vlan` that no packet's key has. It marks an entry in `half_open` that lets another
- * flow begin, see bpf/expect.h. */
+/* A flag in `vlan` that no packet's key has. It marks an auxiliary entry, see below. */
 #define DFW_KEY_EXPECTED 0x8000
 /* With that flag, the protocol of the entries about host names, see <dfw/name.h>. */
 #define DFW_NAME_PROTOCOL 255
+
+/* An auxiliary entry is stored among the half-open flows, but is not a flow: it is an expectation
+ * (bpf/expect.h) or a note. Verdicts depend on these entries, so they are replicated to other hosts
+ * like confirmed flows. */
+DFW_INLINE _Bool dfw_key_is_auxiliary(const struct dfw_flow_key *key)
+{
+	return key->vlan & DFW_KEY_EXPECTED;
+}
+
+/* A note holds data in place of a flow's legs: a resolved name, a part of a TLS or HTTP hello, or
+ * the addresses of an SCTP association. Expectations are always for TCP or UDP. */
+DFW_INLINE _Bool dfw_key_is_note(const struct dfw_flow_key *key)
+{
+	return dfw_key_is_auxiliary(key) && key->protocol != 6 && key->protocol != 17;
+}
 
 /* The state of one end of a flow. TCP names follow van Rooij, "Real Stateful TCP Packet Filtering
  * in IP Filter" (2001). Sequence numbers are in host byte order, modulo 2^32. Other uses of these

@@ -95,7 +95,8 @@ DFW_NAME_INLINE void dfw_name_address(const struct dfw_name *name, enum dfw_name
 
 /*
  * A VM's resolved names are stored among its half-open flows. The keys have DFW_KEY_EXPECTED and
- * DFW_NAME_PROTOCOL. `initiator` is DFW_OUT if a policy wants the name.
+ * DFW_NAME_PROTOCOL. Their local address is zero, so that they are the same for all members of a
+ * share group. `initiator` is DFW_OUT if a policy wants the name.
  *
  *	              remote       local_port  remote_port
  *	a question    the name     its port    its id

@@ -10,7 +10,8 @@
  * The flow has 16 bits, see dfw_flow_hello(). Longer data are notes: entries of `half_open` whose
  * legs hold 64 bytes each. So they are bounded for each vport, and move with its VM. A flow has a
  * note with its transcript until the server has acknowledged the hello. All flows between two
- * addresses share the note with a name. A note's parts have the same stamp in `rule`.
+ * addresses share the note with a name. A note's parts have the same stamp in `rule`. The parts
+ * of a transcript have the length of the stream that it covers in `incarnation`.
  */
 
 #define DFW_HELLO_BYTES	  16384 /* the hello must end within so many bytes of the stream */

@@ -571,12 +571,10 @@ int dry_run_resolved(const struct dry_run *dry, struct resolved_list *list)
 }
 
 /* Makes an entry of <dfw/name.h>. */
-static struct dfw_flow_entry name_entry(const struct dry_run *dry, const struct dfw_addr *about,
-					uint32_t number)
+static struct dfw_flow_entry name_entry(const struct dfw_addr *about, uint32_t number)
 {
 	return (struct dfw_flow_entry){
-		.key = {.local = dry->vport->config.addresses[0],
-			.remote = *about,
+		.key = {.remote = *about,
 			.remote_port = (uint16_t)number,
 			.vlan = DFW_KEY_EXPECTED,
 			.protocol = DFW_NAME_PROTOCOL},
@@ -591,7 +589,7 @@ int dry_run_learn(struct dry_run *dry, const char *name, const struct dfw_addr *
 	uint8_t text[DFW_NAME_PARTS * DFW_NAME_PART] __attribute__((aligned(8))) = ".";
 	const struct dfw_addr whole = policy_name_address(name, false);
 	_cleanup_(flow_filler_end) struct flow_filler filler = {};
-	struct dfw_flow_entry new = name_entry(dry, address, 0);
+	struct dfw_flow_entry new = name_entry(address, 0);
 	uint32_t bytes = 1;
 	int r = flow_filler_begin(&filler, dry->maps[HALF_OPEN], dry->object->secret_words.flows);
 
@@ -600,7 +598,7 @@ int dry_run_learn(struct dry_run *dry, const char *name, const struct dfw_addr *
 	dfw_name_asked_put(&new.flow, &whole);
 	r = r ?: flow_filler_put(&filler, &new);
 	for (uint32_t part = 0; r == 0 && part * DFW_NAME_PART < bytes; part++) {
-		new = name_entry(dry, &whole, DFW_NAME_TEXT + part);
+		new = name_entry(&whole, DFW_NAME_TEXT + part);
 		dfw_name_part_put(&new.flow, text + part * DFW_NAME_PART, bytes);
 		r = flow_filler_put(&filler, &new);
 	}

@@ -226,7 +226,6 @@ static bool host_is_wanted(void)
 static void want_host(const uint8_t *address, size_t bytes)
 {
 	struct dfw_flow_key key = {
-		.local = {{[10] = 0xff, 0xff, 10, 0, 0, 2}},
 		.remote_port = host_is_wanted() ? 0 : DFW_NAME_WAYS,
 		.vlan = DFW_KEY_EXPECTED,
 		.protocol = 255,

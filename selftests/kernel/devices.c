@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
+#include <sys/eventfd.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
@@ -346,14 +347,23 @@ int ioctl(int fd, unsigned long request, ...)
 	return -1;
 }
 
-/* epoll cannot watch the file behind a ring, so dfwd reads the ring at its next tick. */
+bool kernel_polls_changes;
+
+/* epoll cannot watch the file behind a ring. So dfwd reads its events at its next tick, and
+ * dfwsyncd reads its changes only in a move, unless a test sets kernel_polls_changes. */
 int epoll_ctl(int epoll, int op, int fd, struct epoll_event *event)
 {
+	static PER_PROCESS int always_readable = -1;
+	const bool by_libbpf = event && event->data.fd != fd;
 	struct stat stat;
 
-	if (world && fstat(fd, &stat) == 0 && S_ISREG(stat.st_mode))
+	if (!world || fstat(fd, &stat) < 0 || !S_ISREG(stat.st_mode))
+		return NEXT(epoll_ctl)(epoll, op, fd, event);
+	if (by_libbpf || !kernel_polls_changes)
 		return 0;
-	return NEXT(epoll_ctl)(epoll, op, fd, event);
+	if (always_readable < 0)
+		always_readable = eventfd(1, EFD_CLOEXEC);
+	return NEXT(epoll_ctl)(epoll, op, always_readable, event);
 }
 
 /* ---- For tests ------------------------------------------------------------------------------- */

@@ -164,6 +164,9 @@ uint32_t map_next(struct handle *map, uint32_t slot, void **key, void **value);
 /* The slot of a key, or 0. */
 uint32_t map_slot(struct handle *map, const void *key);
 
+/* A world test sets this to let each dfwsyncd read its ring of changes every 10 ms. */
+extern bool kernel_polls_changes;
+
 void *ring_reserve(struct handle *map, uint64_t bytes);
 void ring_submit(void *record);
 uint64_t ring_query(struct handle *map, uint64_t what);

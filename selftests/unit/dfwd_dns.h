@@ -7,10 +7,12 @@
 
 #include "dfwd_ctl.h"
 
+static uint16_t dns_ttl = 4096; /* of the answers, in seconds */
+
 /* Sends the query for a name, or the answer with that address. Returns whether it passes. */
 static inline bool dns_passes(struct conversation *c, const char *name, const char *address)
 {
-	static const uint8_t record[] = {0xc0, 12, 0, 1, 0, 1, 0, 0, 0x10, 0, 0, 4};
+	static const uint8_t record[] = {0xc0, 12, 0, 1, 0, 1, 0, 0, 0, 0, 0, 4};
 	uint8_t message[300] = {0, 1, address ? 0x81 : 1, 0, 0, 1, 0, !!address};
 	struct frame f = conversation_frame(c, address, IPPROTO_UDP);
 	size_t bytes = 12;
@@ -25,6 +27,7 @@ static inline bool dns_passes(struct conversation *c, const char *name, const ch
 	bytes += 5;
 	if (address) {
 		memcpy(&message[bytes], record, sizeof(record));
+		put16(&message[bytes + 8], dns_ttl);
 		inet_pton(AF_INET, address, &message[bytes + sizeof(record)]);
 		bytes += sizeof(record) + 4;
 	}

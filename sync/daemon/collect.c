@@ -156,7 +156,8 @@ struct report {
 	struct syncd *d;
 	struct datapath_vport *vport;
 	uint64_t now_ns;
-	bool half_open;
+	bool half_open; /* the walk reads that table */
+	bool auxiliary; /* it reports the auxiliary entries, and not the flows */
 };
 
 static struct report report_begin(struct syncd *d, struct datapath_vport *vport)
@@ -392,7 +393,8 @@ int64_t collect_next(const struct syncd *d, const struct datapath_vport *vport)
 /* The ring may have lost the record of a marked flow. Collecting the flow clears the mark. */
 static void report_walked(const struct report *report, const struct dfw_flow_entry *entry)
 {
-	if (entry->flow.state == DFW_FLOW_DEAD)
+	if (entry->flow.state == DFW_FLOW_DEAD ||
+	    dfw_key_is_auxiliary(&entry->key) != report->auxiliary)
 		return;
 	/* A SYN on a live connection may be forged. Report only the connection. */
 	if (report->half_open &&
@@ -437,9 +439,27 @@ static int scan_begin(struct syncd *d, struct datapath_vport *vport)
 	int r = sync_scan_begin(d->cluster.sync, vport->id);
 
 	if (r == 0)
-		r = flow_walk_begin(&vport->walk, vport->flows_map, vport->more_flows_map);
+		r = flow_walk_begin(&vport->walk, vport->half_open_map, vport->more_flows_map);
+	vport->walks_auxiliary = true;
 	vport->scanning = r == 0;
 	return r;
+}
+
+/* Reports the next part of a scan. Returns 1 if more follows, 0 at the end, or a negative errno. */
+static int scan_part(struct report *report, struct datapath_vport *vport)
+{
+	int r;
+
+	report->half_open = report->auxiliary = vport->walks_auxiliary;
+	r = report_part(report, &vport->walk);
+	if (r != 0 || !vport->walks_auxiliary)
+		return r;
+	flow_walk_end(&vport->walk);
+	vport->walks_auxiliary = false;
+	r = flow_walk_begin(&vport->walk, vport->flows_map, vport->more_flows_map);
+	if (r < 0)
+		return r;
+	return 1;
 }
 
 void collect_scan(struct syncd *d, struct datapath_vport *vport)
@@ -456,7 +476,7 @@ void collect_scan(struct syncd *d, struct datapath_vport *vport)
 			return;
 	}
 	for (int i = 0; i < SCAN_AT_ONCE && r > 0; i++)
-		r = report_part(&report, &vport->walk);
+		r = scan_part(&report, vport);
 	if (r > 0)
 		return;
 	vport->scanning = false;

@@ -100,7 +100,8 @@ struct datapath_vport {
 	bool scan_wanted, scanning;
 	int64_t scan_ms; /* earliest start of the scan */
 	struct flow_walk walk;
-	struct key_queue urgent;  /* state changes */
+	bool walks_auxiliary;	 /* the scan is at the auxiliary entries, which precede the flows */
+	struct key_queue urgent; /* state changes */
 	struct key_queue touched; /* packets have passed */
 	/* Flows that could not be ended because another CPU held them. Collecting waits. */
 	struct key_queue unended;

@@ -121,7 +121,7 @@ static json_t *move_json(const struct syncd *d, const char *name, struct uuid id
 			 "share", sync_vport_share(d->cluster.sync, id), "host",
 			 d->cluster.config.name, "role", role_names[role], "phase",
 			 phase_names[move.phase], "epoch", (json_int_t)epoch, "flows",
-			 (json_int_t)flows.count, "strict", move.strict, "held",
+			 (json_int_t)(flows.count - flows.notes), "strict", move.strict, "held",
 			 vport && vport->held, "peers", peers_json(d, id));
 	if (move.phase != PHASE_NONE && move.peer)
 		add_peer(d, id, move.peer, json);
