@@ -68,7 +68,7 @@ static __always_inline void count_reason(struct packet *p, __u32 reason)
 	count_packets(vport_counters(p->slot, p->direction), reason, p->segments, p->bytes);
 }
 
-/* Counts a new flow, so that dfwd knows how many it has missed: see loader/memory/tour.h. */
+/* Counts a new flow, so that dfwd knows how many it has missed: see loader/flowlog/scan.h. */
 DFW_STEP int count_new_flow(const struct packet *p)
 {
 	struct dfw_direction_counters *of_direction =

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-// Active flows and rows of the memory of flows, for the tables of several views.
+// Active flows and rows of the flow log, for the tables of several views.
 import {query} from './api.js';
 import {change, h} from './page.js';
 import {answer, badge, choice, field, isEditor, more, most, named, note, range, ruleLink, table}

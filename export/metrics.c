@@ -196,7 +196,7 @@ static void print_guard_drops(FILE *out, const char *instance)
 			(long long)json_integer_value(packets));
 }
 
-static void print_history_losses(FILE *out, const char *instance)
+static void print_flow_log_losses(FILE *out, const char *instance)
 {
 	_cleanup_json_ json_t *reply = NULL;
 	const char *reason;
@@ -204,13 +204,13 @@ static void print_history_losses(FILE *out, const char *instance)
 
 	operation_call(&(struct dfw_context){.instance = instance}, OPERATION(status), NULL,
 		       &reply);
-	print_head(out, "dfw_flow_history_losses_total", "counter",
-		   "Flows, events, seconds or files that the history of flows lacks, by reason.");
+	print_head(out, "dfw_flow_log_losses_total", "counter",
+		   "Flows, events, seconds or files that the flow log lacks, by reason.");
 	json_object_foreach (
-		json_object_get(json_object_get(json_object_get(reply, "result"), "flow_history"),
+		json_object_get(json_object_get(json_object_get(reply, "result"), "flow_log"),
 				"losses"),
 		reason, count)
-		fprintf(out, "dfw_flow_history_losses_total{reason=\"%s\"} %lld\n", reason,
+		fprintf(out, "dfw_flow_log_losses_total{reason=\"%s\"} %lld\n", reason,
 			(long long)json_integer_value(count));
 }
 
@@ -239,7 +239,7 @@ static void print_problem_counts(FILE *out, const char *instance)
 		print_gauge(out, "dfw_unguarded_devices",
 			    "Devices of guests that have no vport, and that no guard blocks.",
 			    counts[PROBLEM_UNGUARDED]);
-		print_history_losses(out, instance);
+		print_flow_log_losses(out, instance);
 	}
 }
 

@@ -38,7 +38,7 @@
 #include "loader/state/events.h"
 #include "loader/state/listener.h"
 #include "loader/state/refusal.h"
-#include "loader/state/rule_history.h"
+#include "loader/state/rule_stats.h"
 #include "log.h"
 #include "netlink.h"
 #include "notify.h"
@@ -76,11 +76,11 @@ static const struct listener moves = {
 /* All listeners with their parts, in the order in which they get events. */
 static const struct listening *listeners_of(struct dfwd *d)
 {
-	static struct drop_history drop_history;
+	static struct drop_recorder drop_recorder;
 	const struct listening table[] = {
 		{&listener_verdict_log, &d->instance},
-		{&listener_drop_log, &drop_history},
-		{&listener_memory, &d->memory},
+		{&listener_drop_log, &drop_recorder},
+		{&listener_flow_log, &d->flow_log},
 		{&learning, &d->learn},
 		{&moves, &d->vports},
 		{&listener_staged_policy, &d->realised},
@@ -89,7 +89,7 @@ static const struct listening *listeners_of(struct dfwd *d)
 	};
 	static struct listening kept[ARRAY_SIZE(table)];
 
-	drop_history = (struct drop_history){&d->vports, &d->realised.remote};
+	drop_recorder = (struct drop_recorder){&d->vports, &d->realised.remote};
 	return memcpy(kept, table, sizeof(table));
 }
 
@@ -111,7 +111,7 @@ static void connect_parts(struct dfwd *d)
 	d->realised.vports = &d->vports;
 	d->realised.events = &d->events;
 	d->realised.store = &d->policies.store;
-	d->memory.tour.realised = &d->realised;
+	d->flow_log.scan.realised = &d->realised;
 	d->sweep.instance = &d->instance;
 	d->sweep.events = &d->events;
 	d->sweep.object = &d->object;
@@ -327,8 +327,8 @@ int daemon_start(struct dfwd *d)
 		r = start_devices(d);
 	if (r == 0) {
 		policies_record_revert(&d->policies);
-		rule_history_open(&d->vports);
-		rule_history_follow(&d->vports, d->realised.policy);
+		rule_stats_open(&d->vports);
+		rule_stats_follow(&d->vports, d->realised.policy);
 	}
 	if (r == 0)
 		r = control_open(d);
@@ -472,7 +472,7 @@ static void handle_tick(struct dfwd *d)
 	repair_tick(&d->repair);
 	bridges_tick(&d->bridges);
 	bridge_guard_tick(&d->bridge_guard);
-	memory_tick(&d->memory);
+	flow_log_tick(&d->flow_log);
 	send_late_replies(d);
 	sweep_some(&d->sweep);
 	realise_tidy(&d->realised);
@@ -483,7 +483,7 @@ static void handle_tick(struct dfwd *d)
 	d->slow_ms = d->loop.now_ms + SECOND_MS;
 	events_tick(&d->events);
 	long_flows_tell(&d->events);
-	rule_history_tick(&d->vports, d->realised.policy);
+	rule_stats_tick(&d->vports, d->realised.policy);
 	trace_tick();
 	log_tell_left_out();
 	moves_tick(&d->vports);
@@ -547,7 +547,7 @@ static void dfwd_turn(void *data)
 			handle_tick(d);
 		early_block_update(&d->early_block);
 		cluster_link_turn(d);
-		loop_wake(&d->loop, memory_hurry(&d->memory) ? d->loop.now_ms : d->tick_ms);
+		loop_wake(&d->loop, flow_log_hurry(&d->flow_log) ? d->loop.now_ms : d->tick_ms);
 	}
 	if (d->stop) {
 		d->loop.stop = d->loop.now_ms >= d->stop_ms;
@@ -591,7 +591,7 @@ void daemon_stop(struct dfwd *d)
 	early_block_end(&d->early_block);
 	control_close(d);
 	cluster_link_close(d);
-	rule_history_close(&d->vports, d->realised.policy);
+	rule_stats_close(&d->vports, d->realised.policy);
 	long_flows_close();
 	trace_close();
 	events_close(&d->events);

@@ -142,7 +142,7 @@ static int confine_tags(const struct dfw_context *context, const struct part *pa
 	return json_object_set(arguments, "tag_changes", changes) < 0 ? -ENOMEM : 0;
 }
 
-/* Asks the memory of flows for the editor's vports, each alone. Sums would include other vports. */
+/* Asks the flow log for the editor's vports, each alone. Sums would include other vports. */
 static void confine_ends(const struct part *part, json_t *arguments)
 {
 	json_t *asked = json_object_get(arguments, "ends"), *ends = json_array(), *value;

@@ -10,7 +10,7 @@
 #include "api/model/policy_members.h"
 #include "api/model/zones.h"
 #include "api/pins/view.h"
-#include "flow_history.h"
+#include "flow_log.h"
 #include "history.h"
 #include "instance.h"
 #include "naming.h"
@@ -385,11 +385,11 @@ static int run_diff(const struct dfw_context *context, const json_t *arguments, 
 		r = add_changes_of_doubt(context, arguments, &inventory, found);
 	if (r == 0 && names_active(before))
 		r = add_ending_flows(context, sides[1].bundle, found)
-			    ?: replay_flow_history(context, &inventory,
-						   (struct replayed_policy[]){
-							   {sides[0].policy, sides[0].compiled},
-							   {sides[1].policy, sides[1].compiled}},
-						   found);
+			    ?: replay_flow_log(context, &inventory,
+					       (struct replayed_policy[]){
+						       {sides[0].policy, sides[0].compiled},
+						       {sides[1].policy, sides[1].compiled}},
+					       found);
 	side_free(&sides[0]);
 	side_free(&sides[1]);
 	*result = r == 0 ? TAKE_PTR(found) : NULL;

@@ -88,22 +88,21 @@ static void judge_followers(struct findings at, const json_t *followers)
 
 void judge_devices(struct findings at, const json_t *status)
 {
-	const json_t *one, *history = json_object_get(status, "flow_history");
+	const json_t *one, *history = json_object_get(status, "flow_log");
 	size_t i;
 
 	if (json_text(status, "not_realised"))
 		add_problem(at, PROBLEM_NOT_REALISED, "its kernel lacks the wanted state: %s",
 			    json_text(status, "not_realised"));
 	if (json_text(history, "error"))
-		add_problem(at, PROBLEM_FLOW_HISTORY,
-			    "its history of flows is not kept, and has lost %lld flows: %s",
+		add_problem(at, PROBLEM_FLOW_LOG,
+			    "its flow log is not kept, and has lost %lld flows: %s",
 			    json_number(json_object_get(history, "losses"), "unwritten"),
 			    json_text(history, "error"));
 	else if (json_text(history, "damaged"))
-		add_problem(
-			at, PROBLEM_FLOW_HISTORY,
-			"its history of flows was damaged, and has begun anew; the old one is %s",
-			json_text(history, "damaged"));
+		add_problem(at, PROBLEM_FLOW_LOG,
+			    "its flow log was damaged, and has begun anew; the old one is %s",
+			    json_text(history, "damaged"));
 	json_array_foreach (json_object_get(status, "open"), i, one)
 		add_problem(about(at, one, "vport"), PROBLEM_VPORT_OPEN, "%s",
 			    json_text_or(one, "why", "?"));

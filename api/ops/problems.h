@@ -33,7 +33,7 @@
 	  "correct the guard or its --trust: see GUARDS in dfwctl(8)") \
 	X(DISK_FULL, "disk-full", true, \
 	  "make space in /var/lib/dfw, or mount it for writing; the host then catches up") \
-	X(FLOW_HISTORY, "flow-history", false, \
+	X(FLOW_LOG, "flow-log", false, \
 	  "make space in /var/lib/dfw, or repair the disk; delete a damaged file that was put " \
 	  "aside. No packet is affected") \
 	X(SECRET, "secret-readable", true, \

@@ -7,7 +7,7 @@
 #include "addr.h"
 #include "api/model/zones.h"
 #include "api/pins/view.h"
-#include "flow_history.h"
+#include "flow_log.h"
 #include "naming.h"
 #include "policy/analyse/lookup.h"
 #include "policy/language/model.h"
@@ -246,7 +246,7 @@ static json_t *gather_replayed(const struct dfw_context *context)
 	int r;
 
 	own.reply = reply;
-	r = gather_flow_history(&own, json_pack("{s:b}", "samples", true), WEEK_S, &found);
+	r = gather_flow_log(&own, json_pack("{s:b}", "samples", true), WEEK_S, &found);
 	if (r < 0)
 		found = json_pack("{s:[o], s:[]}", "notes", json_string_nocheck(failure_text(r)),
 				  "hosts");
@@ -254,8 +254,8 @@ static json_t *gather_replayed(const struct dfw_context *context)
 	return found;
 }
 
-int replay_flow_history(const struct dfw_context *context, const struct inventory *inventory,
-			const struct replayed_policy policies[2], json_t *result)
+int replay_flow_log(const struct dfw_context *context, const struct inventory *inventory,
+		    const struct replayed_policy policies[2], json_t *result)
 {
 	_cleanup_json_ json_t *found = diff_denies_more(result)
 					       ? gather_replayed(context)
@@ -274,7 +274,7 @@ int replay_flow_history(const struct dfw_context *context, const struct inventor
 			gone++;
 		else if (would_have_blocked(policies, &one, row))
 			more += json_array_append(blocked, row) < 0;
-	past = join_flow_history(context->instance, blocked, NULL, MAX_PAST, &more);
+	past = join_flow_log(context->instance, blocked, NULL, MAX_PAST, &more);
 	note_stateless_rules(context, policies[0].policy, result, notes);
 	if (json_number(found, "more"))
 		json_array_append_new(notes, json_sprintf("%lld rows were too many to be judged",

@@ -6,9 +6,9 @@
 #include "addr.h"
 #include "api/model/suggestion_merge.h"
 #include "api/pins/view.h"
-#include "flow_history.h"
+#include "flow_log.h"
 #include "history.h"
-#include "history_gaps.h"
+#include "flow_log_gaps.h"
 #include "instance.h"
 #include "naming.h"
 #include "policy/followed.h"
@@ -822,7 +822,7 @@ static int suggest_policy(const struct dfw_context *context, const json_t *argum
 		return r;
 	json_object_update_missing_new(asked, json_pack("{s:s, s:s, s:i}", "sum_by", "tag",
 							"outside", "named", "limit", INT32_MAX));
-	r = read_flow_history(context, asked, WEEK_S, &history);
+	r = read_flow_log(context, asked, WEEK_S, &history);
 	if (r < 0)
 		return r;
 	r = history_base(context->instance, &active);
@@ -839,7 +839,7 @@ static int suggest_policy(const struct dfw_context *context, const json_t *argum
 	return write_suggestion(context, &made, history, result);
 }
 
-static const struct field suggest_arguments[] = {HISTORY_ARGUMENTS};
+static const struct field suggest_arguments[] = {FLOW_LOG_ARGUMENTS};
 
 static const struct field suggest_fields[] = {
 	{"flows", IS_INTEGER, "number of answered flows; one between two vports counts once"},

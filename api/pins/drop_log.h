@@ -2,7 +2,7 @@
 #ifndef DFW_DROP_LOG_H
 #define DFW_DROP_LOG_H
 
-/* The history of dropped packets: records in the fixed-size file /run/dfw/INSTANCE/drops.
+/* The drop log: records in the fixed-size file /run/dfw/INSTANCE/drops.
  * dfwd writes it and continues it after a restart. Readers neither need nor block dfwd. */
 
 #include <stdbool.h>

@@ -94,9 +94,9 @@ groups:
           summary: events were lost on {{ $labels.instance }}
           description: >-
             Too many events occurred at once. Exported flows and logged drops are not complete.
-      - alert: DfwHistoryLost
-        expr: increase(dfw_flow_history_losses_total{reason=~"unwritten|full|damaged"}[10m]) > 0
+      - alert: DfwFlowLogLost
+        expr: increase(dfw_flow_log_losses_total{reason=~"unwritten|full|damaged"}[10m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: the history of flows on {{ $labels.instance }} loses flows ({{ $labels.reason }})
+          summary: the flow log on {{ $labels.instance }} loses flows ({{ $labels.reason }})
           description: Dry runs and suggestions will be incomplete. See `dfwctl status` there.

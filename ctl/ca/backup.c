@@ -2,7 +2,7 @@
 /*
  * backup, restore. A backup is a tar archive, compressed by gzip, whose checksum shows damage:
  *
- *	state/		the instance's state folder, without the history of flows
+ *	state/		the instance's state folder, without the flow log
  *	dfwd.conf	dfwd's configuration, if there is one
  */
 #include <dirent.h>
@@ -37,7 +37,7 @@
 #define REPORT_POLL_MS 100
 #define TRIES	       10
 #define CONFIG_BYTES   (1 << 20)
-#define FLOWS	       "flows.db" /* the history of flows: large, and always changing */
+#define FLOWS	       "flows.db" /* the flow log: large, and always changing */
 #define STARTS_AHEAD   1000	  /* the host may have started this often since the backup */
 
 static const char *path_in(const char *folder, const char *file, char path[PATH_MAX])
@@ -699,7 +699,7 @@ const struct command backup_command = {
 	.details = "The file is a compressed tar archive of mode 0600. It has dfwd's configuration "
 		   "and the state folder: vports, policies and their history, the host's key, and "
 		   "the cluster's CA if it is on this host. The daemons may run meanwhile. "
-		   "The history of flows is left out, and a restore keeps the present one.",
+		   "The flow log is left out, and a restore keeps the present one.",
 	.json = "An object:",
 	FIELDS(backup_fields),
 	.run = run_backup,

@@ -164,7 +164,7 @@ static enum exit_status print_flow_history(const struct invocation *call, const 
 }
 
 static const struct option_spec flow_history_options[] = {
-	HISTORY_OPTIONS,
+	FLOW_LOG_OPTIONS,
 	TEXT_OPTION("--outside", "HOW",
 		    "sum the other ends by address (with host names), named (with the policy's "
 		    "groups, too) or group (all nameless addresses are one)"),
@@ -182,8 +182,7 @@ const struct command flow_history_command = {
 	.name = "flow history",
 	OPTIONS(flow_history_options),
 	.details =
-		"Each host remembers the traffic of its vports for 30 days: see THE HISTORY OF "
-		"FLOWS "
+		"Each host remembers the traffic of its vports for 30 days: see THE FLOW LOG "
 		"in dfwd(8). Flows that are still open are included. A connection between two "
 		"vports counts once. Vports have their present names and tags; a deleted one has "
 		"its last.\n"

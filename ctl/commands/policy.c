@@ -488,7 +488,7 @@ const struct command policy_rollback_command = {
 };
 
 static const struct option_spec policy_suggest_options[] = {
-	HISTORY_OPTIONS,
+	FLOW_LOG_OPTIONS,
 	DURATION_OPTION("--for", "DURATION", "first wait so long, for more traffic"),
 	{.name = "--from-flows", .help = "has no effect", .rare = true},
 };
@@ -497,7 +497,7 @@ const struct command policy_suggest_command = {
 	.name = "policy suggest",
 	OPTIONS(policy_suggest_options),
 	.details =
-		"Reads the history of flows of all hosts, see `flow history`. Groups the vports by "
+		"Reads the flow log of all hosts, see `flow history`. Groups the vports by "
 		"their most useful tag, and those without it by the first letters of their "
 		"names. Ends outside get the active policy's groups, or their host names. Prints "
 		"a rule for each service that was used, with the evidence in comments. Only "

@@ -62,9 +62,9 @@ void service_cell(struct table *table, const json_t *row);
 /* Prints the past traffic of a result of policy-diff. */
 enum exit_status print_past_traffic(const struct invocation *call, const json_t *diff);
 
-/* The options that choose a part of the history of flows. */
+/* The options that choose a part of the flow log. */
 /* clang-format off */
-#define HISTORY_OPTIONS                                                                            \
+#define FLOW_LOG_OPTIONS                                                                           \
 	DURATION_OPTION("--since", "TIME", "only traffic not older than this: 10m, 2h, 7d",        \
 			.key = "ago_ms"),                                                          \
 	DURATION_OPTION("--before", "TIME", "only traffic older than this"),                       \

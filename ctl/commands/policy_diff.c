@@ -226,7 +226,7 @@ const struct command policy_diff_command = {
 		"doubt follow, with the words \"while VMs are stopped\".\n"
 		"When A is \"active\", all hosts are asked for active flows, and those that would "
 		"end are listed with the rule that allows them and the one that would not.\n"
-		"The history of flows is replayed, too: traffic that A allows and B would have "
+		"The flow log is replayed, too: traffic that A allows and B would have "
 		"blocked is listed with its last time. Each row of the history is judged by one "
 		"packet, with today's vports, at its first and its last time. The gaps of the "
 		"history are named; less than a week is one.\n"

@@ -162,10 +162,10 @@ static enum exit_status print_status(const struct invocation *call, const json_t
 	follower_lines(table, status);
 	number_line(table, "flows", status, "flows");
 	number_line(table, "events lost", status, "events_lost");
-	json_object_foreach (json_object_get(json_object_get(status, "flow_history"), "losses"),
-			     reason, lost)
+	json_object_foreach (json_object_get(json_object_get(status, "flow_log"), "losses"), reason,
+			     lost)
 		if (json_integer_value(lost))
-			table_line(table, "flow history lacks", COLOR_NONE, "%lld %s",
+			table_line(table, "flow log lacks", COLOR_NONE, "%lld %s",
 				   json_integer_value(lost), reason);
 	number_line(table, "log lines left out", status, "log_suppressed");
 	number_line(table, "incremental changes", status, "changes_in_place");

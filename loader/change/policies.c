@@ -13,7 +13,7 @@
 #include "loader/realise/overrides.h"
 #include "loader/realise/realise.h"
 #include "loader/state/commit_confirm.h"
-#include "loader/state/rule_history.h"
+#include "loader/state/rule_stats.h"
 #include "log.h"
 #include "hash.h"
 #include "policies.h"
@@ -472,7 +472,7 @@ static bool any_left_out(const struct vports *vports)
 static void catch_up(struct realised *realised)
 {
 	groups_settle(realised);
-	rule_history_follow(realised->vports, realised->policy);
+	rule_stats_follow(realised->vports, realised->policy);
 	if (realised->policy && any_left_out(realised->vports)) {
 		include_all(realised->vports);
 		vports_realise(realised);

@@ -8,7 +8,7 @@
 #include "loader/kernel/maps.h"
 #include "api/model/policy_members.h"
 #include "loader/state/vports.h"
-#include "loader/state/rule_history.h"
+#include "loader/state/rule_stats.h"
 #include "log.h"
 #include "overrides.h"
 #include "realise.h"
@@ -425,7 +425,7 @@ static void settle(struct revision *revision)
 	if (revision->compiled)
 		events_set_rules(realised->events, revision->compiled);
 	if (revision->policy != realised->policy)
-		rule_history_follow(realised->vports, revision->policy);
+		rule_stats_follow(realised->vports, revision->policy);
 }
 
 /* The kernel has all changes now. */

@@ -222,8 +222,8 @@ static void serve_packet(struct dfwd *d, const struct link_packet *packet)
 	 * activated. */
 	if (!d->instance.detached)
 		devices_read(&d->devices);
-	d->asker = (struct memory_asker){.id = json_integer_value(id),
-					 .connection = d->cluster.connections};
+	d->asker = (struct flow_log_requester){.id = json_integer_value(id),
+					       .connection = d->cluster.connections};
 	json = cluster_request_run(d, packet, &reply);
 	if (id)
 		json_object_set(json, "id", (json_t *)id);

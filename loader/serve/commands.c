@@ -37,7 +37,7 @@
 #include "loader/kernel/maps.h"
 #include "loader/realise/drift.h"
 #include "loader/state/listener.h"
-#include "loader/state/rule_history.h"
+#include "loader/state/rule_stats.h"
 #include "loader/state/vports.h"
 #include "loader/state/commit_confirm.h"
 #include "log.h"
@@ -108,7 +108,7 @@ static int serve_status(struct dfwd *d, const json_t *arguments, struct reply *r
 		"held", moves_held_json(&d->vports), "unguarded", unguarded);
 	bridge_guard_status(&d->bridge_guard, reply->result);
 	json_object_set_new(reply->result, "not_realised", not_realised_json(&d->realised));
-	json_object_set_new(reply->result, "flow_history", memory_status(&d->memory));
+	json_object_set_new(reply->result, "flow_log", flow_log_status(&d->flow_log));
 	json_object_set_new(reply->result, "free_bytes",
 			    json_integer(file_system_free(d->instance.state_dir)));
 	return 0;
@@ -854,16 +854,16 @@ static int serve_trace(struct dfwd *d, const json_t *arguments, struct reply *re
 	return trace_run(&d->realised, arguments, &reply->result);
 }
 
-static int serve_host_flow_history(struct dfwd *d, const json_t *arguments, struct reply *reply)
+static int serve_host_flow_log(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	/* The drops of the last moment may still be in the ring. */
 	events_consume(&d->events);
-	return memory_ask(&d->memory, arguments, reply->untrusted, &d->asker);
+	return flow_log_ask(&d->flow_log, arguments, reply->untrusted, &d->asker);
 }
 
 static int serve_first_hosts(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
-	reply->result = memory_first_hosts(&d->memory, json_object_get(arguments, "vports"));
+	reply->result = flow_log_first_hosts(&d->flow_log, json_object_get(arguments, "vports"));
 	return reply->result ? 0 : -ENOMEM;
 }
 
@@ -877,7 +877,7 @@ static int instance_detach(struct dfwd *d)
 	int r = 0, one;
 
 	early_block_pause(&d->early_block);
-	rule_history_settle(vports, d->realised.policy);
+	rule_stats_flush(vports, d->realised.policy);
 	for (size_t i = 0; i < vports->nr; i++) {
 		one = vports->list[i]->ifindex ? detach_device(vports->hooks, vports->list[i]) : 0;
 		r = r < 0 ? r : one;

@@ -17,7 +17,7 @@ int control_open(struct dfwd *d);
 void control_close(struct dfwd *d);
 /* Serves the pending requests. */
 void control_serve(struct dfwd *d);
-/* Sends the replies that the memory of flows has ready, here or to dfwsyncd. */
+/* Sends the replies that the flow log has ready, here or to dfwsyncd. */
 void send_late_replies(struct dfwd *d);
 
 #endif

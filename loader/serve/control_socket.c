@@ -90,7 +90,7 @@ void control_serve(struct dfwd *d)
 				log_warning("cannot receive a request: %s", nn_strerror(errno));
 			return;
 		}
-		d->asker = (struct memory_asker){.header = header};
+		d->asker = (struct flow_log_requester){.header = header};
 		reply = answer_request(d, message, (size_t)bytes);
 		nn_freemsg(message);
 		if (!d->asker.waits)
@@ -100,10 +100,10 @@ void control_serve(struct dfwd *d)
 
 void send_late_replies(struct dfwd *d)
 {
-	struct memory_asker asker;
+	struct flow_log_requester asker;
 	json_t *reply;
 
-	while ((reply = memory_next_reply(&d->memory, &asker))) {
+	while ((reply = flow_log_next_reply(&d->flow_log, &asker))) {
 		if (asker.header)
 			reply_send(&d->control, asker.header, reply);
 		else if (asker.connection == d->cluster.connections)

@@ -17,7 +17,7 @@
 #include "loader/change/takeover.h"
 #include "loader/change/uplinks.h"
 #include "loader/change/vport_editor.h"
-#include "loader/memory/memory.h"
+#include "loader/flowlog/flow_log.h"
 #include "loop.h"
 
 /* The process: all parts, the lowest first, and the loop. A single thread runs all but the early
@@ -44,7 +44,7 @@ struct dfwd {
 	struct devices devices;
 	struct repair repair;
 	struct own_host own_host;
-	struct memory memory;
+	struct flow_log flow_log;
 
 	struct control {
 		bool open;
@@ -52,7 +52,7 @@ struct dfwd {
 		int fd;	    /* readable when a request waits */
 	} control;
 	struct cluster_link cluster;
-	struct memory_asker asker; /* the sender of the request that is being served */
+	struct flow_log_requester asker; /* the sender of the request that is being served */
 	uint64_t started_ns;
 	bool stop;
 	struct loop loop;

@@ -44,12 +44,12 @@ struct listening {
 	void *part;
 };
 
-struct drop_history {
+struct drop_recorder {
 	const struct vports *vports;
 	const struct remote_vports *remote;
 };
 
-/* Its part is a struct drop_history. */
+/* Its part is a struct drop_recorder. */
 extern const struct listener listener_drop_log;
 
 /* Their part is the instance. */

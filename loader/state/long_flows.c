@@ -17,22 +17,22 @@ static struct {
 	uint32_t slot;	   /* DFW_MAX_VPORTS: the round is over */
 	bool walks;	   /* the walk of that vport has begun */
 	struct flow_walk walk;
-} tour = {.slot = DFW_MAX_VPORTS};
+} scan = {.slot = DFW_MAX_VPORTS};
 
 static void leave_vport(void)
 {
-	if (!tour.walks)
+	if (!scan.walks)
 		return;
-	cleanup_close(&tour.walk.maps[0]);
-	cleanup_close(&tour.walk.maps[1]);
-	flow_walk_end(&tour.walk);
-	tour.walks = false;
+	cleanup_close(&scan.walk.maps[0]);
+	cleanup_close(&scan.walk.maps[1]);
+	flow_walk_end(&scan.walk);
+	scan.walks = false;
 }
 
 void long_flows_close(void)
 {
 	leave_vport();
-	tour.slot = DFW_MAX_VPORTS;
+	scan.slot = DFW_MAX_VPORTS;
 }
 
 /* Opens its own descriptors, since the vport may be removed during the walk. */
@@ -40,13 +40,13 @@ static int enter_vport(const struct object *object, const struct vport *vport)
 {
 	int table = vport_open_map(object, vport, "flows");
 	int more = vport_open_map(object, vport, "more_flows");
-	int r = table < 0 ? table : flow_walk_begin(&tour.walk, table, more);
+	int r = table < 0 ? table : flow_walk_begin(&scan.walk, table, more);
 
 	if (r < 0) {
 		cleanup_close(&table);
 		cleanup_close(&more);
 	}
-	tour.walks = r == 0;
+	scan.walks = r == 0;
 	return r;
 }
 
@@ -55,7 +55,7 @@ static void report_long_flow(struct events *events, const struct dfw_flow_entry 
 	const struct dfw_flow *flow = &entry->flow;
 	struct dfw_event event = {
 		.time_ns = monotonic_ns(),
-		.slot = tour.slot,
+		.slot = scan.slot,
 		.rule = flow->rule,
 		.generation = flow->generation,
 		.type = DFW_EVENT_FLOW_ACTIVE,
@@ -79,12 +79,12 @@ static void report_long_flow(struct events *events, const struct dfw_flow_entry 
 
 static void tell_part(struct events *events)
 {
-	const uint32_t begin_cs = (uint32_t)(tour.begin_ns / DFW_NS_PER_CS);
+	const uint32_t begin_cs = (uint32_t)(scan.begin_ns / DFW_NS_PER_CS);
 	const int32_t interval_cs =
 		(int32_t)(events->instance->config.flow_interval * (SECOND_NS / DFW_NS_PER_CS));
 
-	for (uint32_t i = 0; i < tour.walk.nr; i++) {
-		const struct dfw_flow_entry *entry = tour.walk.entries[i];
+	for (uint32_t i = 0; i < scan.walk.nr; i++) {
+		const struct dfw_flow_entry *entry = scan.walk.entries[i];
 
 		if ((int32_t)(begin_cs - entry->flow.created_cs) >= interval_cs &&
 		    entry->flow.state != DFW_FLOW_DEAD)
@@ -95,18 +95,18 @@ static void tell_part(struct events *events)
 /* False: the round is over. */
 static bool find_walked_vport(const struct vports *vports)
 {
-	while (tour.slot < DFW_MAX_VPORTS && !tour.walks && !vports->slots[tour.slot])
-		tour.slot++;
-	return tour.slot < DFW_MAX_VPORTS;
+	while (scan.slot < DFW_MAX_VPORTS && !scan.walks && !vports->slots[scan.slot])
+		scan.slot++;
+	return scan.slot < DFW_MAX_VPORTS;
 }
 
 /* Reports the next part of the vport's flows. */
 static void step(struct events *events)
 {
-	int r = tour.walks ? 0 : enter_vport(events->object, events->vports->slots[tour.slot]);
+	int r = scan.walks ? 0 : enter_vport(events->object, events->vports->slots[scan.slot]);
 
 	if (r == 0)
-		r = flow_walk_next(&tour.walk);
+		r = flow_walk_next(&scan.walk);
 	if (r >= 0)
 		tell_part(events);
 	if (r > 0)
@@ -114,7 +114,7 @@ static void step(struct events *events)
 	if (r < 0)
 		log_errno(r, "cannot report the long-lived flows");
 	leave_vport();
-	tour.slot++;
+	scan.slot++;
 }
 
 void long_flows_tell(struct events *events)
@@ -124,9 +124,9 @@ void long_flows_tell(struct events *events)
 
 	if (!interval_ns || !events->heard)
 		return;
-	if (tour.slot == DFW_MAX_VPORTS && now - tour.begin_ns >= interval_ns) {
-		tour.begin_ns = now;
-		tour.slot = 0;
+	if (scan.slot == DFW_MAX_VPORTS && now - scan.begin_ns >= interval_ns) {
+		scan.begin_ns = now;
+		scan.slot = 0;
 	}
 	for (int part = 0; part < PARTS_AT_ONCE && find_walked_vport(events->vports); part++)
 		step(events);

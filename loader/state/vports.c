@@ -13,7 +13,7 @@
 #include "log.h"
 #include "uuid.h"
 #include "vports.h"
-#include "rule_history.h"
+#include "rule_stats.h"
 #include "api/pins/view.h"
 #include "api/pins/view_device.h"
 
@@ -284,7 +284,7 @@ void vport_remove(const struct vports *vports, struct vport *vport)
 {
 	if (vport->ifindex)
 		detach_device(vports->hooks, vport);
-	rule_history_take(vports->object, vport);
+	rule_stats_take(vports->object, vport);
 	vport_destroy(vports->object, vport->spec->name, vport->slot);
 	vport_free(vport);
 }

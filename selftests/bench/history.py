@@ -1,10 +1,10 @@
 # SPDX-License-Identifier: GPL-2.0
-"""Rows of a packet's cost with the API and the history of flows, in turns with neither.
+"""Rows of a packet's cost with the API and the flow log, in turns with neither.
 
 The machine's speed drifts by a tenth within seconds, and the limit is a fiftieth. So turns are
 short, and use the same host and tables. In every other turn dfwd and dfw-api are frozen, so the
 other turns also pay for dfwd's sweeps. A client asks the API for the map, like a console: once in 2
-seconds of the daemons' time. A tour or a question slows few turns, so a round compares the sums of
+seconds of the daemons' time. A scan or a query slows few turns, so a round compares the sums of
 many."""
 import http.client
 import itertools

@@ -29,5 +29,5 @@ it "the bench measures rules by server name" has_rows names "connections under s
 it "the bench measures networks" has_rows networks "1,000 networks / none, new flows"
 it "the bench measures a large table of flows" has_rows "flows --only 100k" \
     "above the bridge, 100k flows" "memory of a flow, of 100k, at rest"
-it "the bench measures packets beside the history of flows and the API" has_rows history \
+it "the bench measures packets beside the flow log and the API" has_rows history \
     "with history and API, established, 1k flows" "with history and API, a new flow"

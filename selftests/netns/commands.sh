@@ -133,7 +133,7 @@ plain_text() {
         /^[A-Z -]+$/ { from = match($0, /HOST( +|$)/); to = from + RLENGTH }
         { print from ? substr($0, 1, from - 1) substr($0, to) : $0 }' |
         sed -E -e "s/${ID}[a-d]/INSTANCE/g; s,@[a-z0-9.-]+(/[0-9a-f]{16})?,,g" \
-            -e '/^(host|slot|uuid|epoch) /d; /the history begins only at/d' \
+            -e '/^(host|slot|uuid|epoch) /d; /the flow log begins only at/d' \
             -e 's/; active on this host, the others follow//; s/[13] of [13] hosts?$/all hosts/' \
             -e 's/[A-Z][a-z]{2} [A-Z][a-z]{2} [0-9]{2} [0-9:]{5}/TIME/' -e "$EVIDENCE" \
             -e 's/[0-9]{4}-[0-9-]{5}[ T]?//g; s/(^| )([0-9]{2}:){2}[0-9.]+(Z| |$)/\1TIME\3/g' \

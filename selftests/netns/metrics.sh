@@ -58,14 +58,14 @@ problems() {
 }
 it "...and count the problems, such as a member of a cluster without its dfwsyncd" problems
 damaged() {
-    local losses='dfw_flow_history_losses_total{reason="damaged"}'
-    local problem='dfw_problems{problem="flow-history",severity="warning"}'
+    local losses='dfw_flow_log_losses_total{reason="damaged"}'
+    local problem='dfw_problems{problem="flow-log",severity="warning"}'
     metric "$losses 0" && metric "$problem 0" && seq 1000 >"$STATE/flows.db" || return 1
     ctl flow history >/dev/null 2>&1
     metric "$losses 1" && metric "$problem 1" && rm "$STATE/flows.db.damaged" &&
         ctl flow history >/dev/null && metric "$problem 0"
 }
-it "...and the losses of the history of flows" damaged
+it "...and the losses of the flow log" damaged
 
 silent_promtool() {
     scrape && promtool check metrics <"$TMP/metrics" >"$TMP/said" 2>&1 && [[ ! -s $TMP/said ]] ||
@@ -85,15 +85,15 @@ tests:
       - {series: 'dfw_vport_open{vport="vm2",reason="xdp"}', values: '1+0x20'}
       - {series: 'dfw_problems{problem="lag",severity="error"}', values: '1+0x20'}
       - {series: 'dfw_problems{problem="fork",severity="error"}', values: '0+0x20'}
-      - {series: 'dfw_flow_history_losses_total{reason="unwritten"}', values: '0+5x20'}
-      - {series: 'dfw_flow_history_losses_total{reason="folded"}', values: '0+5x20'}
+      - {series: 'dfw_flow_log_losses_total{reason="unwritten"}', values: '0+5x20'}
+      - {series: 'dfw_flow_log_losses_total{reason="folded"}', values: '0+5x20'}
     alert_rule_test:
       - eval_time: 3m
-        alertname: DfwHistoryLost
+        alertname: DfwFlowLogLost
         exp_alerts:
           - exp_labels: {severity: warning, reason: unwritten}
             exp_annotations:
-              summary: the history of flows on  loses flows (unwritten)
+              summary: the flow log on  loses flows (unwritten)
               description: Dry runs and suggestions will be incomplete. See \`dfwctl status\` there.
       - eval_time: 3m
         alertname: DfwProblem

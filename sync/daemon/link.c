@@ -141,7 +141,7 @@ int dfwd_request_text(struct syncd *d, json_t *request, const json_t *text, dfwd
 	return r < 0 ? r : dfwd_request(d, json_incref(owned), &fd, 1, answer, data);
 }
 
-/* Answers come in the order of the requests, except for those about the history of flows. The
+/* Answers come in the order of the requests, except for those about the flow log. The
  * answer to an unrecorded request is ignored. */
 static void on_dfwd_answer(struct syncd *d, uint64_t id, const struct link_packet *packet)
 {

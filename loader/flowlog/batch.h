@@ -2,22 +2,22 @@
 #ifndef DFW_LOADER_BATCH_H
 #define DFW_LOADER_BATCH_H
 
-/* The sums of flows that wait for the disk. The functions that add need an arena_try(). */
+/* The aggregates of flows that wait for the disk. The functions that add need an arena_try(). */
 
 #include "addr.h"
-#include "api/ops/history_gaps.h"
+#include "api/ops/flow_log_gaps.h"
 #include "hash_table.h"
 #include "loader/realise/realised.h"
 
-enum talk_verdict { TALK_ALLOWED, TALK_DENIED, TALK_MONITORED };
+enum traffic_verdict { TRAFFIC_ALLOWED, TRAFFIC_DENIED, TRAFFIC_MONITORED };
 
 /* Each class has its own limits, so that a scan displaces no real traffic, and the internet's
  * clients no traffic between VMs. */
-enum talk_class {
-	TALK_NOISE,   /* denied, or not answered */
-	TALK_OUTSIDE, /* answered, and the other end is no vport */
-	TALK_INSIDE,
-	TALK_CLASSES,
+enum aggregate_class {
+	CLASS_UNANSWERED, /* denied, or not answered */
+	CLASS_OUTSIDE,	  /* answered, and the other end is no vport */
+	CLASS_INSIDE,
+	AGGREGATE_CLASSES,
 };
 
 /* Losses for one reason, between two times in seconds since 1970. */
@@ -26,11 +26,11 @@ struct loss {
 	int64_t since, until;
 };
 
-#define ANY_PORT (-1) /* in a sum of many services */
+#define ANY_PORT (-1) /* in an aggregate of many services */
 
 /* A copy of a vport. Its MAC tells it from a later vport of that name, and finds it under a new
  * name. */
-struct memory_vport {
+struct logged_vport {
 	struct policy_vport vport; /* without addresses */
 	char mac[MAC_TEXT_LEN];	   /* "": it has none */
 	const char *host;	   /* NULL: this one */
@@ -38,8 +38,8 @@ struct memory_vport {
 	int64_t id; /* in the store; 0: not known yet */
 };
 
-/* The first packet of one of a sum's flows, for a replay. It is stored as it is. */
-struct talk_sample {
+/* The first packet of one of an aggregate's flows, for a replay. It is stored as it is. */
+struct aggregate_sample {
 	struct dfw_addr local;
 	struct dfw_addr remote;
 	uint16_t source_port;
@@ -51,10 +51,10 @@ struct talk_sample {
 };
 
 /* The flows between a vport and a peer, with the same service, rule and verdict. */
-struct talk {
-	struct talk_key {
-		uint64_t salt; /* a stranger cannot make keys collide */
-		struct memory_vport *vport;
+struct aggregate {
+	struct aggregate_key {
+		uint64_t salt; /* an attacker cannot make keys collide */
+		struct logged_vport *vport;
 		struct dfw_addr remote;
 		uint32_t rule;
 		int32_t port;
@@ -66,23 +66,23 @@ struct talk {
 		bool answered;
 		uint64_t any_peer; /* 1: `remote` is left out */
 	} key;
-	struct memory_vport *peer; /* NULL: outside */
+	struct logged_vport *peer; /* NULL: outside */
 	const char *rule;
 	const char *network; /* "": none */
 	const char *name;    /* the peer's host name; "": none */
-	struct talk_sample sample;
+	struct aggregate_sample sample;
 	int64_t first, last; /* seconds since 1970; 0: it has no flow */
 	int64_t flows, bytes;
-	uint32_t nr_within; /* with `any_peer`: the sums that it would take in */
-	struct talk *next;
-	struct talk *next_nameless;
+	uint32_t nr_within; /* with `any_peer`: the aggregates that it would take in */
+	struct aggregate *next;
+	struct aggregate *next_nameless;
 };
 
 struct batch {
 	struct arena arena;
-	struct hash_table talks;
+	struct hash_table aggregates;
 	struct hash_table vports; /* by uuid */
-	struct talk *first;
+	struct aggregate *first;
 	uint64_t salt;
 	int64_t losses[NR_LOSSES];
 };
@@ -91,11 +91,12 @@ struct batch {
 struct sighting {
 	const struct vport *vport;
 	const struct dfw_flow_key *flow;
-	struct talk_key key; /* without `salt`, `vport` and the members of `flow` */
+	struct aggregate_key key; /* without `salt`, `vport` and the members of `flow` */
 	uint16_t fields;
 	const char *name; /* NULL: the server name of key.hello, if any */
 	int64_t first, last, flows, bytes;
-	struct talk **nameless; /* the list of the vport's sums that DNS may have a name for */
+	struct aggregate *
+		*nameless; /* the list of the vport's aggregates that DNS may have a name for */
 };
 
 void batch_add(struct batch *batch, const struct realised *realised, const struct sighting *seen);
@@ -103,9 +104,9 @@ void batch_add(struct batch *batch, const struct realised *realised, const struc
 void loss_add(struct loss *sum, struct loss more);
 /* Whether a guest's text may name a peer. It must not read as an address. */
 bool is_peer_name(const char *name);
-enum talk_class talk_class_of(const struct talk *talk);
+enum aggregate_class aggregate_class_of(const struct aggregate *aggregate);
 /* Calls `each` for a copy of each vport of the cluster. */
 void copy_each_vport(struct arena *arena, const struct realised *realised,
-		     void (*each)(struct memory_vport *copy, void *data), void *data);
+		     void (*each)(struct logged_vport *copy, void *data), void *data);
 
 #endif

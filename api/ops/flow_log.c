@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
-/* flow-history: joins the hosts' memories of flows. loader/memory/ keeps them. */
-#include "flow_history.h"
+/* flow-history: joins the hosts' flow logs. loader/flowlog/ keeps them. */
+#include "flow_log.h"
 
 #include "addr.h"
 #include "api/model/bundle.h"
 #include "api/pins/view.h"
-#include "history_gaps.h"
+#include "flow_log_gaps.h"
 #include "instance.h"
 #include "naming.h"
 
@@ -213,8 +213,8 @@ static void add_gap(json_t *host, json_t *notes, json_t *gap, json_t *sentence)
 static void add_reported_gap(json_t *host, json_t *notes, const json_t *gap)
 {
 #define WORDS_OF_LOSS(symbol, name, words) words,
-	static const char *const words[] = {MEMORY_LOSSES(WORDS_OF_LOSS)};
-	static const char *const names[] = {MEMORY_LOSSES(MEMORY_LOSS_NAME)};
+	static const char *const words[] = {FLOW_LOG_LOSSES(WORDS_OF_LOSS)};
+	static const char *const names[] = {FLOW_LOG_LOSSES(FLOW_LOG_LOSS_NAME)};
 	const json_int_t count = json_number(gap, "count");
 	char since[32], until[32];
 	size_t n = 0;
@@ -248,7 +248,7 @@ static json_t *host_coverage(const char *name, const json_t *answer, json_int_t 
 			json_pack("{s:s, s:s, s:s, s:I}", "reason", "young", "since",
 				  history_time(wanted, text), "until", since, "count",
 				  start - wanted),
-			json_sprintf("the history begins only at %s", since));
+			json_sprintf("the flow log begins only at %s", since));
 	if (json_text(answer, "error"))
 		add_gap(host, notes, NULL, json_incref(json_object_get(answer, "error")));
 	json_array_foreach (json_object_get(answer, "gaps"), i, gap)
@@ -321,14 +321,13 @@ static int check_history_arguments(const json_t *arguments)
 	return 0;
 }
 
-int gather_flow_history(const struct dfw_context *context, json_t *arguments, json_int_t least_s,
-			json_t **result)
+int gather_flow_log(const struct dfw_context *context, json_t *arguments, json_int_t least_s,
+		    json_t **result)
 {
 	_cleanup_json_ json_t *given = arguments, *found = NULL;
 	const json_int_t ago_ms = json_number(given, "ago_ms");
 	int r = check_history_arguments(given)
-			?: dfw_run(context, OPERATION(host_flow_history), json_incref(given),
-				   &found);
+			?: dfw_run(context, OPERATION(host_flow_log), json_incref(given), &found);
 
 	if (r == 0)
 		r = drop_foreign_rows(context->instance, found)
@@ -502,8 +501,8 @@ static json_t *joint_rows_of(const json_t *rows)
 	return TAKE_PTR(joint);
 }
 
-json_t *join_flow_history(const char *instance, const json_t *rows, const char *verdict,
-			  size_t limit, json_int_t *more)
+json_t *join_flow_log(const char *instance, const json_t *rows, const char *verdict, size_t limit,
+		      json_int_t *more)
 {
 	_cleanup_naming_ struct naming naming = {.instance = instance};
 	_cleanup_json_ json_t *joint = joint_rows_of(rows);
@@ -529,19 +528,19 @@ json_t *join_flow_history(const char *instance, const json_t *rows, const char *
 
 /* ---- The operations -------------------------------------------------------------------------- */
 
-int read_flow_history(const struct dfw_context *context, const json_t *arguments,
-		      json_int_t least_s, json_t **result)
+int read_flow_log(const struct dfw_context *context, const json_t *arguments, json_int_t least_s,
+		  json_t **result)
 {
 	_cleanup_json_ json_t *found = NULL, *rows = NULL;
 	json_int_t more;
-	int r = gather_flow_history(context, json_copy((json_t *)arguments), least_s, &found);
+	int r = gather_flow_log(context, json_copy((json_t *)arguments), least_s, &found);
 
 	if (r < 0)
 		return r;
 	more = json_number(found, "more");
-	rows = join_flow_history(context->instance, json_object_get(found, "rows"),
-				 json_text(arguments, "verdict"),
-				 (size_t)json_number(arguments, "limit") ?: USUAL_ROWS, &more);
+	rows = join_flow_log(context->instance, json_object_get(found, "rows"),
+			     json_text(arguments, "verdict"),
+			     (size_t)json_number(arguments, "limit") ?: USUAL_ROWS, &more);
 	r = json_object_update_new(
 		found, json_pack("{s:O, s:I, s:b}", "rows", rows, "more", more, "complete",
 				 !more && !json_array_size(json_object_get(found, "notes"))));
@@ -553,12 +552,12 @@ int read_flow_history(const struct dfw_context *context, const json_t *arguments
 static int list_flow_history(const struct dfw_context *context, const json_t *arguments,
 			     json_t **result)
 {
-	return read_flow_history(context, arguments, 0, result);
+	return read_flow_log(context, arguments, 0, result);
 }
 
 /* The last one is only for the hosts. */
 static const struct field flow_history_arguments[] = {
-	HISTORY_ARGUMENTS,
+	FLOW_LOG_ARGUMENTS,
 	{"outside", IS_STRING,
 	 "how ends outside are summed. \"address\": by host name, or else address; \"named\": by "
 	 "the policy's first group, or else likewise; \"group\": like \"named\", but all addresses "
@@ -606,8 +605,8 @@ static const struct field flow_history_fields[] = {
 };
 
 /* A vport's history stays on the hosts that it has left, so all hosts are asked. */
-const struct operation operation_host_flow_history = {
-	.name = "host-flow-history",
+const struct operation operation_host_flow_log = {
+	.name = "host-flow-log",
 	ARGUMENTS(flow_history_arguments),
 	.costly = true,
 	.route = ROUTE_ALL,

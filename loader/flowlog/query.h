@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: GPL-2.0 */
-#ifndef DFW_LOADER_QUESTION_H
-#define DFW_LOADER_QUESTION_H
+#ifndef DFW_LOADER_QUERY_H
+#define DFW_LOADER_QUERY_H
 
-/* Answers host-flow-history from the archive. This runs in the helper thread. */
+/* Answers host-flow-log from the database. This runs in the helper thread. */
 
-#include "archive.h"
+#include "database.h"
 
 /* The cluster as dfwd knew it when the thread began. */
 struct cluster_copy {
 	const char *instance;
 	uint32_t generation;
-	struct hash_table by_name, by_mac; /* struct memory_vport */
+	struct hash_table by_name, by_mac; /* struct logged_vport */
 	LIST_OF(const struct policy_vport *) vports;
 	/* The members that small groups got at run time. */
 	LIST_OF(struct copied_member {
@@ -25,10 +25,10 @@ struct cluster_copy {
 void cluster_copy_take(struct cluster_copy *copy, struct arena *arena,
 		       const struct realised *realised);
 
-/* Returns the answer as a malloc'd JSON text, or NULL if the memory or the archive fails. `losses`
- * are those that the archive lacks, and `note` is a sentence for the answer, or "". The work ends
+/* Returns the answer as a malloc'd JSON text, or NULL if the memory or the database fails. `losses`
+ * are those that the database lacks, and `note` is a sentence for the answer, or "". The work ends
  * early if another thread sets *abandoned. */
-char *question_answer(struct archive *archive, struct cluster_copy *cluster,
+char *flow_log_answer(struct flow_db *database, struct cluster_copy *cluster,
 		      const json_t *arguments, const struct loss losses[NR_LOSSES],
 		      const char *note, const bool *abandoned);
 

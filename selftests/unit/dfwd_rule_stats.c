@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Checks dfwd's history of rules while large policies come and go. */
+/* Checks dfwd's rule statistics while large policies come and go. */
 #include "dfwd_host.h"
 
 #define RULES 45000 /* three policies have more than dfwd remembers */

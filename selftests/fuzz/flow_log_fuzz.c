@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Fuzzes the reader of a host's answer about the history of flows. Two hosts give the input. */
+/* Fuzzes the reader of a host's answer about the flow log. Two hosts give the input. */
 #include <stdint.h>
 #include <stdlib.h>
 
-#include "api/ops/flow_history.h"
+#include "api/ops/flow_log.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -18,10 +18,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	const struct dfw_context context = {.instance = "no-such-instance", .reply = reply};
 	json_int_t more = 0;
 
-	if (OPERATION(host_flow_history)->merge(&context, asked, answers, &found) < 0 ||
+	if (OPERATION(host_flow_log)->merge(&context, asked, answers, &found) < 0 ||
 	    describe_coverage(found, json_object_get(reply, "missing"), WEEK_S) < 0)
 		abort();
-	rows = join_flow_history(context.instance, json_object_get(found, "rows"), NULL, 3, &more);
+	rows = join_flow_log(context.instance, json_object_get(found, "rows"), NULL, 3, &more);
 	if (json_array_size(rows) > 3)
 		abort();
 	return 0;

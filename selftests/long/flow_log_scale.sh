@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# The history of flows for 12 vports, and for 10,000 in 200 groups, of which 200 have traffic. Then
+# The flow log for 12 vports, and for 10,000 in 200 groups, of which 200 have traffic. Then
 # its file gets the size of a busy month. The times are only printed, not checked.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"

@@ -6,7 +6,7 @@
 #include "api/ops/instance.h"
 #include "api/pins/view.h"
 #include "json.h"
-#include "question.h"
+#include "query.h"
 
 #define MAX_MEMBERS	1024 /* a larger list at run time names no end */
 #define MAX_LINES	200000
@@ -22,10 +22,10 @@ struct copying {
 	struct arena *arena;
 };
 
-static void index_copy(struct memory_vport *vport, void *data)
+static void index_copy(struct logged_vport *vport, void *data)
 {
 	const struct copying *to = data;
-	struct memory_vport *first;
+	struct logged_vport *first;
 
 	if (table_add_name(to->arena, &to->copy->by_name, vport->vport.name, vport) == vport)
 		*list_push(to->arena, &to->copy->vports) = &vport->vport;
@@ -83,9 +83,9 @@ struct answer_line {
 		uint8_t zero[6];
 	} key;
 	const char *rules[MAX_RULES];
-	bool former; /* the vport of one of its sums is */
+	bool former; /* the vport of one of its aggregates is */
 	int64_t first, last, flows, bytes;
-	struct talk_sample sample;
+	struct aggregate_sample sample;
 };
 
 /* The use of a tag's key in the cluster. */
@@ -96,7 +96,7 @@ struct tag_use {
 };
 
 struct answering {
-	struct archive *archive;
+	struct flow_db *database;
 	struct cluster_copy *cluster;
 	const json_t *arguments;
 	const bool *abandoned;
@@ -230,10 +230,10 @@ static void count_tagged_vports(struct answering *a, const char *key)
 }
 
 /* Returns the vport of today that a stored one has become, or NULL if it was deleted. */
-static const struct memory_vport *successor_of(const struct answering *a,
-					       const struct memory_vport *stored)
+static const struct logged_vport *successor_of(const struct answering *a,
+					       const struct logged_vport *stored)
 {
-	const struct memory_vport *now = table_find_name(&a->cluster->by_name, stored->vport.name);
+	const struct logged_vport *now = table_find_name(&a->cluster->by_name, stored->vport.name);
 
 	if (now && strcmp(now->mac, stored->mac) == 0)
 		return now;
@@ -244,14 +244,14 @@ static const struct memory_vport *successor_of(const struct answering *a,
 static const struct known_vport *known_vport_of(struct answering *a, int64_t id)
 {
 	struct known_vport *known = table_find(&a->vports, &id, sizeof(id));
-	const struct memory_vport *stored, *now;
+	const struct logged_vport *stored, *now;
 	const struct policy_vport *vport;
 	const char *name = NULL, *value;
 	const size_t key_length = a->tag ? strcspn(a->tag, "=") : 0;
 
 	if (known)
 		return known;
-	stored = archive_vport(a->archive, &a->arena, id);
+	stored = flow_db_vport(a->database, &a->arena, id);
 	now = successor_of(a, stored);
 	vport = &(now ?: stored)->vport;
 	if (strncmp(a->by, "tag:", 4) == 0)
@@ -290,7 +290,7 @@ static void add_covering_name(const char *fqdn, const struct dfw_addr *address, 
 		query->prefixes[query->nr++] = (struct policy_prefix){*address, DFW_ADDR_BITS, {}};
 }
 
-static const char *group_of_outsider(const struct answering *a, const struct archived *sum)
+static const char *group_of_outsider(const struct answering *a, const struct stored_aggregate *sum)
 {
 	struct outside_query query = {sum->name, {{sum->sample.remote, DFW_ADDR_BITS, {}}}, 1};
 	struct group_query groups = {.members = a->members.items, .nr_members = a->members.nr};
@@ -307,7 +307,7 @@ static const char *group_of_outsider(const struct answering *a, const struct arc
 	return group ?: first_group(a, &groups, NULL);
 }
 
-static const struct end_label *outsider_of(struct answering *a, const struct archived *sum)
+static const struct end_label *outsider_of(struct answering *a, const struct stored_aggregate *sum)
 {
 	const bool any = sum->address[0] || sum->name[0];
 	const struct end_label *label;
@@ -334,30 +334,31 @@ static const struct end_label *outsider_of(struct answering *a, const struct arc
 
 /* ---- Lines ----------------------------------------------------------------------------------- */
 
-/* Whether the sum has many peers of a prefix or a host name. Its sample has only one of them. */
-static bool has_many_addresses(const struct archived *sum)
+/* Whether the aggregate has many peers of a prefix or a host name. Its sample has only one of
+ * them. */
+static bool has_many_addresses(const struct stored_aggregate *sum)
 {
 	return sum->address[0] ? strchr(sum->address, '/') != NULL : sum->name[0];
 }
 
 /* Applies the arguments that need no address and no vport. */
-static bool is_asked_traffic(const struct answering *a, const struct archived *sum)
+static bool is_asked_traffic(const struct answering *a, const struct stored_aggregate *sum)
 {
 	const bool stream = sum->protocol == IPPROTO_TCP || sum->protocol == IPPROTO_SCTP;
 
 	/* A VM may well send datagrams that get no answer, as for syslog. */
 	if (a->replays &&
-	    (sum->verdict == TALK_DENIED ||
+	    (sum->verdict == TRAFFIC_DENIED ||
 	     (!sum->answered && (stream || (sum->direction == DFW_IN && !sum->peer)))))
 		return false;
-	return (!a->only_denied || sum->verdict == TALK_DENIED) &&
+	return (!a->only_denied || sum->verdict == TRAFFIC_DENIED) &&
 	       (a->protocol < 0 || sum->protocol == a->protocol) &&
 	       (!a->port || sum->port == a->port) &&
 	       (!a->network ||
 		network_is_in(sum->network[0] ? sum->network : POLICY_DEFAULT_NETWORK, a->network));
 }
 
-static void take_loss(enum memory_loss reason, struct loss loss, void *data)
+static void take_loss(enum flow_log_loss reason, struct loss loss, void *data)
 {
 	struct answering *a = data;
 	struct loss *gap = a->gaps[reason];
@@ -370,8 +371,8 @@ static void take_loss(enum memory_loss reason, struct loss loss, void *data)
 	loss_add(gap, loss);
 }
 
-static void add_to_line(struct answering *a, const struct line_key *key, const struct archived *sum,
-			bool former)
+static void add_to_line(struct answering *a, const struct line_key *key,
+			const struct stored_aggregate *sum, bool former)
 {
 	struct answer_line *line = table_find(&a->lines, key, sizeof(*key));
 	const char *rule = one_text(a, sum->rule);
@@ -387,7 +388,7 @@ static void add_to_line(struct answering *a, const struct line_key *key, const s
 		*line = (struct answer_line){.key = *key, .first = sum->first};
 		table_add(&a->arena, &a->lines, &line->key, sizeof(*key), line);
 	}
-	/* The sums come in the order of time, so the newest rule takes the last place. */
+	/* The aggregates come in the order of time, so the newest rule takes the last place. */
 	while (n + 1 < MAX_RULES && line->rules[n] && line->rules[n] != rule)
 		n++;
 	line->rules[n] = rule;
@@ -399,7 +400,7 @@ static void add_to_line(struct answering *a, const struct line_key *key, const s
 	line->bytes = (int64_t)((uint64_t)line->bytes + (uint64_t)sum->bytes);
 }
 
-static bool take_archived(const struct archived *sum, void *data)
+static bool take_aggregate(const struct stored_aggregate *sum, void *data)
 {
 	struct answering *a = data;
 	const struct known_vport *vport, *peer;
@@ -467,8 +468,8 @@ static int find_lines(void *data)
 	struct answering *a = data;
 	const json_int_t ago_ms = json_number(a->arguments, "ago_ms"),
 			 before_ms = json_number(a->arguments, "before_ms");
-	const int64_t since = ago_ms > 0 ? a->archive->now - ago_ms / 1000 : 0,
-		      until = before_ms > 0 ? a->archive->now - before_ms / 1000 : INT64_MAX;
+	const int64_t since = ago_ms > 0 ? a->database->now - ago_ms / 1000 : 0,
+		      until = before_ms > 0 ? a->database->now - before_ms / 1000 : INT64_MAX;
 	const json_t *name;
 	uint32_t bits = 0;
 	size_t i;
@@ -483,7 +484,7 @@ static int find_lines(void *data)
 		count_tagged_vports(a, a->by + 4);
 	if (strcmp(a->by, "group") == 0 || strcmp(a->outside, "address") != 0)
 		read_policy_of_groups(a);
-	if (archive_read(a->archive, since, until, take_loss, take_archived, a) < 0)
+	if (flow_db_read(a->database, since, until, take_loss, take_aggregate, a) < 0)
 		return -EIO;
 	for (i = 0; i < NR_LOSSES; i++)
 		if (a->unstored[i].until >= since && a->unstored[i].since <= until)
@@ -507,7 +508,7 @@ static json_t *line_json(const struct answering *a, const struct answer_line *li
 {
 	static const char *const verdicts[] = {"allowed", "denied", "monitored"};
 	const struct line_key *key = &line->key;
-	const struct talk_sample *sample = &line->sample;
+	const struct aggregate_sample *sample = &line->sample;
 	const bool out = key->direction == DFW_OUT;
 	const bool icmp = key->protocol == IPPROTO_ICMP || key->protocol == IPPROTO_ICMPV6;
 	char protocol[16], local[ADDR_TEXT_LEN], remote[ADDR_TEXT_LEN];
@@ -542,7 +543,7 @@ static json_t *line_json(const struct answering *a, const struct answer_line *li
 
 static json_t *gaps_json(const struct answering *a)
 {
-	static const char *const names[] = {MEMORY_LOSSES(MEMORY_LOSS_NAME)};
+	static const char *const names[] = {FLOW_LOG_LOSSES(FLOW_LOG_LOSS_NAME)};
 	_cleanup_json_ json_t *list = json_array();
 
 	for (int i = 0; i < NR_LOSSES; i++)
@@ -576,19 +577,19 @@ static void write_history_answer(FILE *out, struct answering *a, const char *not
 	rest = json_pack("{s:I, s:s*, s:o, s:I, s:I, s:s, s:O}", "more",
 			 (json_int_t)a->more + (json_int_t)(a->list.nr - nr), "error",
 			 note[0] ? note : NULL, "gaps", gaps_json(a), "since",
-			 (json_int_t)archive_start(a->archive), "now", (json_int_t)a->archive->now,
-			 "sum_by", a->by, "keys", keys);
+			 (json_int_t)flow_db_start(a->database), "now",
+			 (json_int_t)a->database->now, "sum_by", a->by, "keys", keys);
 	fputs("],", out);
 	json_dumpf(rest, out, JSON_COMPACT | JSON_EMBED);
 	fputc('}', out);
 }
 
-char *question_answer(struct archive *archive, struct cluster_copy *cluster,
+char *flow_log_answer(struct flow_db *database, struct cluster_copy *cluster,
 		      const json_t *arguments, const struct loss losses[NR_LOSSES],
 		      const char *note, const bool *abandoned)
 {
 	struct answering a = {
-		.archive = archive,
+		.database = database,
 		.cluster = cluster,
 		.arguments = arguments,
 		.abandoned = abandoned,

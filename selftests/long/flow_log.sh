@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# The history of flows on the real kernel: exact counts, and a disk that hangs.
+# The flow log on the real kernel: exact counts, and a disk that hangs.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root

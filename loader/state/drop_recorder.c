@@ -147,7 +147,7 @@ static struct drop_log *drops;
 /* A failure is not fatal: enforcement does not depend on this log. */
 static int open_drops(void *part)
 {
-	const struct instance *instance = ((const struct drop_history *)part)->vports->instance;
+	const struct instance *instance = ((const struct drop_recorder *)part)->vports->instance;
 	char path[PATH_MAX];
 	int r;
 
@@ -158,7 +158,7 @@ static int open_drops(void *part)
 	return 0;
 }
 
-static bool is_harmless(const struct drop_history *watchdog, const struct dfw_packet_event *packet)
+static bool is_harmless(const struct drop_recorder *watchdog, const struct dfw_packet_event *packet)
 {
 	const struct vport *vport = watchdog->vports->slots[packet->event.slot];
 	struct dfw_addr used;

@@ -12,7 +12,7 @@
 #include "loader/kernel/maps.h"
 #include "log.h"
 #include "vports.h"
-#include "rule_history.h"
+#include "rule_stats.h"
 #include "api/model/state_file.h"
 #include "api/pins/view.h"
 #include "api/pins/view_pins.h"
@@ -28,7 +28,7 @@ struct counts {
 	int64_t last_hit;
 };
 
-struct history_entry {
+struct stats_entry {
 	struct dfw_rule_total_key rule;
 	uint8_t action;	      /* the counts are of this action; 0: not known yet */
 	int64_t since;	      /* when the rule appeared */
@@ -39,14 +39,14 @@ struct history_entry {
 };
 
 static struct {
-	struct history_entry *entries;
+	struct stats_entry *entries;
 	json_t *places; /* each entry's index, by the bytes of its `rule`; NULL: not open */
 	size_t nr;
 	size_t capacity;
 	size_t next;	    /* index of the next vport to read */
 	unsigned int pause; /* seconds until the next round */
 	bool unsaved;
-} history;
+} stats;
 
 static int64_t now_ms(void)
 {
@@ -58,23 +58,23 @@ static int64_t now_ms(void)
 
 static bool note_place(const struct dfw_rule_total_key *rule, size_t index)
 {
-	return json_object_setn_new_nocheck(history.places, (const char *)rule, sizeof(*rule),
+	return json_object_setn_new_nocheck(stats.places, (const char *)rule, sizeof(*rule),
 					    json_integer((json_int_t)index)) == 0;
 }
 
 /* Finds the entry, or makes it. NULL: no memory, or too many. */
-static struct history_entry *entry_of_rule(const struct dfw_rule_total_key *rule)
+static struct stats_entry *entry_of_rule(const struct dfw_rule_total_key *rule)
 {
-	const json_t *place = json_object_getn(history.places, (const char *)rule, sizeof(*rule));
+	const json_t *place = json_object_getn(stats.places, (const char *)rule, sizeof(*rule));
 
 	if (place)
-		return &history.entries[json_integer_value(place)];
-	if (history.nr == MAX_ENTRIES ||
-	    ARRAY_GROW(&history.entries, history.nr, &history.capacity, 64) < 0 ||
-	    !note_place(rule, history.nr))
+		return &stats.entries[json_integer_value(place)];
+	if (stats.nr == MAX_ENTRIES ||
+	    ARRAY_GROW(&stats.entries, stats.nr, &stats.capacity, 64) < 0 ||
+	    !note_place(rule, stats.nr))
 		return NULL;
-	history.entries[history.nr] = (struct history_entry){.rule = *rule, .since = now_ms()};
-	return &history.entries[history.nr++];
+	stats.entries[stats.nr] = (struct stats_entry){.rule = *rule, .since = now_ms()};
+	return &stats.entries[stats.nr++];
 }
 
 static void add_counts(struct counts *sum, const struct counts *more)
@@ -103,11 +103,11 @@ static void write_counts(FILE *file, const char *name, const struct counts *coun
 			name, counts->packets, counts->bytes, counts->flows, counts->last_hit);
 }
 
-static void write_history(FILE *file)
+static void write_stats(FILE *file)
 {
 	fputs("{\"rules\":[", file);
-	for (size_t i = 0; i < history.nr; i++) {
-		const struct history_entry *entry = &history.entries[i];
+	for (size_t i = 0; i < stats.nr; i++) {
+		const struct stats_entry *entry = &stats.entries[i];
 
 		fprintf(file, "%s{\"id\":%u,\"direction\":\"%s\",\"action\":%u,\"since\":%" PRId64,
 			i ? "," : "", entry->rule.rule, direction_name(entry->rule.direction),
@@ -139,17 +139,17 @@ static void save(const struct instance *instance)
 	int r;
 
 	if (file)
-		write_history(file);
+		write_stats(file);
 	state_dir_path(instance, CONTROL_RULE_HITS_FILE, path);
 	r = file && fclose(file) == 0 ? file_replace(path, text, bytes) : -ENOMEM;
 	if (r < 0)
 		log_errno(r, "%s: the hits of rules are not kept", path);
-	history.unsaved = false;
+	stats.unsaved = false;
 }
 
 /* ---- The vports ------------------------------------------------------------------------------ */
 
-typedef void take_counts(struct history_entry *entry, const struct counts *counts);
+typedef void take_counts(struct stats_entry *entry, const struct counts *counts);
 
 struct look {
 	take_counts *take;
@@ -162,7 +162,7 @@ static void look_at_rule_hits(const struct look *look, const struct dfw_rule_tot
 {
 	struct counts counts = {
 		.packets = hits->packets, .bytes = hits->bytes, .flows = hits->flows};
-	struct history_entry *entry = entry_of_rule(rule);
+	struct stats_entry *entry = entry_of_rule(rule);
 
 	if (hits->last_hit_ns)
 		counts.last_hit =
@@ -197,12 +197,12 @@ static void look_at_vport(const struct object *object, const struct vport *vport
 			look_at_rule_hits(&look, &vport->rules[i % count], &hits[i]);
 }
 
-static void take_in_round(struct history_entry *entry, const struct counts *counts)
+static void take_in_round(struct stats_entry *entry, const struct counts *counts)
 {
 	add_counts(&entry->coming, counts);
 }
 
-static void take_for_good(struct history_entry *entry, const struct counts *counts)
+static void take_for_good(struct stats_entry *entry, const struct counts *counts)
 {
 	add_counts(&entry->gone, counts);
 	subtract_count(&entry->now.packets, counts->packets);
@@ -212,9 +212,9 @@ static void take_for_good(struct history_entry *entry, const struct counts *coun
 
 static void begin_round(void)
 {
-	for (size_t i = 0; i < history.nr; i++)
-		history.entries[i].coming = (struct counts){};
-	history.next = 0;
+	for (size_t i = 0; i < stats.nr; i++)
+		stats.entries[i].coming = (struct counts){};
+	stats.next = 0;
 }
 
 /* Keeps an entry for each rule of the policy, even if no vport has the rule. */
@@ -225,7 +225,7 @@ static void want_rules(const struct policy *policy)
 	for (size_t i = 0; policy && policy_nth_rule(policy, i, &rule); i++)
 		for (uint32_t direction = 0; direction < DFW_DIRECTIONS; direction++) {
 			const struct dfw_rule_total_key key = {rule.id, direction};
-			struct history_entry *entry =
+			struct stats_entry *entry =
 				rule.asked[direction] ? entry_of_rule(&key) : NULL;
 
 			if (entry)
@@ -239,54 +239,54 @@ static void forget_previous(void)
 {
 	size_t kept = 0;
 
-	json_object_clear(history.places);
-	for (size_t i = 0; i < history.nr; i++) {
-		const struct history_entry *entry = &history.entries[i];
+	json_object_clear(stats.places);
+	for (size_t i = 0; i < stats.nr; i++) {
+		const struct stats_entry *entry = &stats.entries[i];
 
 		if ((entry->wanted || entry->coming.packets) && note_place(&entry->rule, kept))
-			history.entries[kept++] = *entry;
+			stats.entries[kept++] = *entry;
 	}
-	history.nr = kept;
+	stats.nr = kept;
 }
 
 static void end_round(const struct instance *instance, const struct policy *policy)
 {
-	for (size_t i = 0; i < history.nr; i++)
-		history.entries[i].wanted = false;
+	for (size_t i = 0; i < stats.nr; i++)
+		stats.entries[i].wanted = false;
 	want_rules(policy);
-	if (history.nr == MAX_ENTRIES) {
+	if (stats.nr == MAX_ENTRIES) {
 		forget_previous();
 		want_rules(policy);
 	}
-	for (size_t i = 0; i < history.nr; i++)
-		history.entries[i].now = history.entries[i].coming;
+	for (size_t i = 0; i < stats.nr; i++)
+		stats.entries[i].now = stats.entries[i].coming;
 	save(instance);
 	begin_round();
 }
 
-void rule_history_follow(const struct vports *vports, const struct policy *policy)
+void rule_stats_follow(const struct vports *vports, const struct policy *policy)
 {
 	_cleanup_free_ struct dfw_rule_total_key *changed = NULL;
 	size_t nr = 0;
 
-	if (!history.places || !policy)
+	if (!stats.places || !policy)
 		return;
 	want_rules(policy);
 	entry_of_rule(&(struct dfw_rule_total_key){policy_rule_id("default", "in"), DFW_IN});
 	entry_of_rule(&(struct dfw_rule_total_key){policy_rule_id("default", "out"), DFW_OUT});
-	changed = calloc(history.nr + 1, sizeof(*changed));
-	for (size_t i = 0; changed && i < history.nr; i++) {
-		struct history_entry *entry = &history.entries[i];
+	changed = calloc(stats.nr + 1, sizeof(*changed));
+	for (size_t i = 0; changed && i < stats.nr; i++) {
+		struct stats_entry *entry = &stats.entries[i];
 		const uint8_t action = (uint8_t)policy_rule_action(policy, entry->rule.rule);
 
 		if (!action || action == entry->action)
 			continue;
 		if (entry->action) {
 			changed[nr++] = entry->rule;
-			*entry = (struct history_entry){.rule = entry->rule, .since = now_ms()};
+			*entry = (struct stats_entry){.rule = entry->rule, .since = now_ms()};
 		}
 		entry->action = action;
-		history.unsaved = true;
+		stats.unsaved = true;
 	}
 	for (size_t i = 0; nr && i < vports->nr; i++) {
 		_cleanup_close_ int totals =
@@ -299,46 +299,46 @@ void rule_history_follow(const struct vports *vports, const struct policy *polic
 		save(vports->instance);
 }
 
-void rule_history_take(const struct object *object, const struct vport *vport)
+void rule_stats_take(const struct object *object, const struct vport *vport)
 {
-	if (!history.places)
+	if (!stats.places)
 		return;
 	look_at_vport(object, vport, take_for_good);
 	begin_round();
-	history.pause = 0;
-	history.unsaved = true;
+	stats.pause = 0;
+	stats.unsaved = true;
 }
 
-void rule_history_tick(const struct vports *vports, const struct policy *policy)
+void rule_stats_tick(const struct vports *vports, const struct policy *policy)
 {
 	size_t some = vports->nr / ROUND_SECONDS + 1;
 
-	if (!history.places)
+	if (!stats.places)
 		return;
-	if (history.unsaved)
+	if (stats.unsaved)
 		save(vports->instance);
-	if (history.pause) {
-		history.pause--;
+	if (stats.pause) {
+		stats.pause--;
 		return;
 	}
-	while (some-- && history.next < vports->nr)
-		look_at_vport(vports->object, vports->list[history.next++], take_in_round);
-	if (history.next < vports->nr)
+	while (some-- && stats.next < vports->nr)
+		look_at_vport(vports->object, vports->list[stats.next++], take_in_round);
+	if (stats.next < vports->nr)
 		return;
 	end_round(vports->instance, policy);
-	history.pause = vports->nr < ROUND_SECONDS ? ROUND_SECONDS - (unsigned int)vports->nr : 0;
+	stats.pause = vports->nr < ROUND_SECONDS ? ROUND_SECONDS - (unsigned int)vports->nr : 0;
 }
 
 /* ---- Start and stop -------------------------------------------------------------------------- */
 
-void rule_history_open(const struct vports *vports)
+void rule_stats_open(const struct vports *vports)
 {
 	_cleanup_json_ json_t *json = NULL;
 	char path[PATH_MAX];
 	const json_t *rule;
 	size_t i;
 
-	history.places = json_object();
+	stats.places = json_object();
 	state_file_read(state_dir_path(vports->instance, CONTROL_RULE_HITS_FILE, path), &json);
 	json_array_foreach (json_object_get(json, "rules"), i, rule) {
 		const char *way = json_text_or(rule, "direction", "");
@@ -346,7 +346,7 @@ void rule_history_open(const struct vports *vports)
 			.rule = (uint32_t)json_number(rule, "id"),
 			.direction = strcmp(way, "out") == 0 ? DFW_OUT : DFW_IN,
 		};
-		struct history_entry *entry = entry_of_rule(&key);
+		struct stats_entry *entry = entry_of_rule(&key);
 
 		if (!entry)
 			continue;
@@ -358,14 +358,14 @@ void rule_history_open(const struct vports *vports)
 		if (!vports->object->reopened && !vports->object->took_over) {
 			add_counts(&entry->gone, &entry->now);
 			entry->now = (struct counts){};
-			history.unsaved = true;
+			stats.unsaved = true;
 		}
 	}
 }
 
-void rule_history_settle(const struct vports *vports, const struct policy *policy)
+void rule_stats_flush(const struct vports *vports, const struct policy *policy)
 {
-	if (!history.places)
+	if (!stats.places)
 		return;
 	begin_round();
 	for (size_t i = 0; i < vports->nr; i++)
@@ -373,11 +373,11 @@ void rule_history_settle(const struct vports *vports, const struct policy *polic
 	end_round(vports->instance, policy);
 }
 
-void rule_history_close(const struct vports *vports, const struct policy *policy)
+void rule_stats_close(const struct vports *vports, const struct policy *policy)
 {
 	if (!vports->instance->detached)
-		rule_history_settle(vports, policy);
-	free(history.entries);
-	json_decref(history.places);
-	memset(&history, 0, sizeof(history));
+		rule_stats_flush(vports, policy);
+	free(stats.entries);
+	json_decref(stats.places);
+	memset(&stats, 0, sizeof(stats));
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0 */
-#ifndef DFW_LOADER_RULE_HISTORY_H
-#define DFW_LOADER_RULE_HISTORY_H
+#ifndef DFW_LOADER_RULE_STATS_H
+#define DFW_LOADER_RULE_STATS_H
 
 /*
  * Rule hits that the kernel no longer has: those of removed vports, and those from before a reboot.
@@ -14,17 +14,17 @@ struct vport;
 struct vports;
 
 /* Reads the file. Call it once the policy and vports exist. After an error, which is logged, the
- * history starts empty. */
-void rule_history_open(const struct vports *vports);
-/* Call it when a policy has become active, and after rule_history_open(). Forgets the hits of each
+ * statistics start empty. */
+void rule_stats_open(const struct vports *vports);
+/* Call it when a policy has become active, and after rule_stats_open(). Forgets the hits of each
  * rule that has another action than when it was last seen, here and in the vports' totals. */
-void rule_history_follow(const struct vports *vports, const struct policy *policy);
+void rule_stats_follow(const struct vports *vports, const struct policy *policy);
 /* Called each second. Reads some vports, and writes the file after a full round. */
-void rule_history_tick(const struct vports *vports, const struct policy *policy);
+void rule_stats_tick(const struct vports *vports, const struct policy *policy);
 /* Saves a vport's hits before its maps are removed. */
-void rule_history_take(const struct object *object, const struct vport *vport);
+void rule_stats_take(const struct object *object, const struct vport *vport);
 /* Reads all vports and writes the file now, before the kernel may lose the counts. */
-void rule_history_settle(const struct vports *vports, const struct policy *policy);
-void rule_history_close(const struct vports *vports, const struct policy *policy);
+void rule_stats_flush(const struct vports *vports, const struct policy *policy);
+void rule_stats_close(const struct vports *vports, const struct policy *policy);
 
 #endif

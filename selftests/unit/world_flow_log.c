@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Checks the history of flows in a cluster, and its users: the dry run and `policy suggest`.
+/* Checks the flow log in a cluster, and its users: the dry run and `policy suggest`.
  * It begins on a Friday. */
 #define PER_PROCESS _Thread_local
 #include <sqlite3.h>
@@ -10,7 +10,7 @@
 
 extern bool world_is_sleepy;
 
-#define ARCHIVE	    "/var/lib/dfw/t/flows.db"
+#define DATABASE    "/var/lib/dfw/t/flows.db"
 #define OTHER	    "/etc/dfw/other.dfw"
 #define DAY	    86400
 #define GROUPS	    "group office { 10.77.0.16/28 }\ngroup backend { tag app=db }\n"
@@ -380,11 +380,12 @@ static void test_harm(void)
 	{
 		CHECK(dry_run_shows("t: drop in service udp 515\n" OPEN, "",
 				    "no remembered*all hosts remember since 2*"
-				    "incomplete: host h0: the history begins only at 2"));
+				    "incomplete: host h0: the flow log begins only at 2"));
 		CHECK(dry_run_shows("t: drop in service udp 515\n" OPEN, "-j",
 				    "{'past_complete':false,'past_hosts':[{'host':'h0','gaps':"
 				    "[{'reason':'young'}]},{},{}]}"));
-		CHECK(shows("policy suggest", "# Incomplete: host h1: the history begins only at"));
+		CHECK(shows("policy suggest",
+			    "# Incomplete: host h1: the flow log begins only at"));
 		CHECK(shows("-j policy suggest", "{'complete':false}") &&
 		      shows("-j policy suggest --since 1d", "{'complete':true}"));
 		CHECK(shows("-j flow history --since 6d", "{'complete':false}") &&
@@ -434,11 +435,11 @@ static void test_harm(void)
 	}
 }
 
-static off_t archive_bytes(void)
+static off_t database_bytes(void)
 {
 	struct stat file = {};
 
-	stat(ARCHIVE, &file);
+	stat(DATABASE, &file);
 	return file.st_size;
 }
 
@@ -458,7 +459,7 @@ static bool floods(int nr)
 
 static void test_limits(void)
 {
-	TEST("flows that come and go between two tours are counted")
+	TEST("flows that come and go between two scans are counted")
 	{
 		passes_seconds(1);
 		CHECK(is_called(20, 3, 9005) && does("flow kill --local --port 9005"));
@@ -472,16 +473,15 @@ static void test_limits(void)
 		CHECK(shows("flow history --local --port 9003",
 			    "tcp 9003*disk is full*2 flows could not be stored"));
 		CHECK(dfwctl("status --local") >= 0 &&
-		      or_show(has_words(printed, "warning flow-history*lost 2 flows*disk is full*"
-						 "flow history lacks 2 unwritten"),
+		      or_show(has_words(printed, "warning flow-log*lost 2 flows*disk is full*"
+						 "flow log lacks 2 unwritten"),
 			      "status"));
 		world->disk_full = false;
 		CHECK(is_called(20, 3, 9006) && has_rows("--local --port 9006", "{'flows':1}"));
 		CHECK(strstr(printed, "2 flows could not be stored") &&
 		      !strstr(printed, "is full"));
-		CHECK(shows("-j status",
-			    "{'flow_history':{'error':null,'losses':{'unwritten':2}}}") &&
-		      !strstr(printed, "flow-history"));
+		CHECK(shows("-j status", "{'flow_log':{'error':null,'losses':{'unwritten':2}}}") &&
+		      !strstr(printed, "flow-log"));
 	}
 	TEST("days of scans and floods stay within the size, and displace no other traffic")
 	{
@@ -495,7 +495,7 @@ static void test_limits(void)
 			CHECK(floods(600) && vm_calls_vm(2, 3, 9004));
 		}
 		CHECK(shows("flow history --local", "(many)*incomplete: *summed with others"));
-		CHECK(archive_bytes() > 0 && archive_bytes() < 400 << 10);
+		CHECK(database_bytes() > 0 && database_bytes() < 400 << 10);
 		CHECK(has_rows("--local --port 9004", "{'from':{'name':'vm2'},'flows':3}"));
 		CHECK(has_rows("--local --port 9003", "{'flows':1}"));
 	}
@@ -506,21 +506,21 @@ static void test_limits(void)
 		passes_days(2);
 		CHECK(has_rows("--port 9001", "") && has_rows("--port 9004", "{'flows':3}"));
 	}
-	TEST("a damaged file is put aside, and the history begins anew")
+	TEST("a damaged file is put aside, and the flow log begins anew")
 	{
 		on(2);
-		CHECK(writes(ARCHIVE,
+		CHECK(writes(DATABASE,
 			     "This is no database, although it is long enough for a header."
 			     "This is no database, although it is long enough for a header."));
 		CHECK(is_called(20, 3, 9007) && shows("flow history --local", "put aside"));
 		CHECK(is_called(20, 3, 9007) && has_rows("--local", "{'dport':9007,'flows':1}"));
-		CHECK(access(ARCHIVE ".damaged", F_OK) == 0);
+		CHECK(access(DATABASE ".damaged", F_OK) == 0);
 		CHECK(dry_run_shows(NEEDED, "",
 				    "incomplete: host h2: the history begins*h2: 1 damaged files"));
-		CHECK(shows("doctor", "flow-history: host h2*was damaged"));
+		CHECK(shows("doctor", "flow-log: host h2*was damaged"));
 		on(2);
-		CHECK(unlink(ARCHIVE ".damaged") == 0 && does("status") &&
-		      !strstr(printed, "flow-history"));
+		CHECK(unlink(DATABASE ".damaged") == 0 && does("status") &&
+		      !strstr(printed, "flow-log"));
 	}
 }
 
@@ -613,8 +613,8 @@ static void test_gaps(void)
 		reloads("[daemon]\nhistory-days = 1\n");
 		CHECK(is_called(20, 2, 9200) && has_gaps("--since 2d", "{'reason':'young'}"));
 		reloads("");
-		CHECK(shows("flow history --local --since 5d", "history begins only"));
-		CHECK(unlink(ARCHIVE) == 0 && has_gaps("--since 1h", "{'reason':'young'}"));
+		CHECK(shows("flow history --local --since 5d", "flow log begins only"));
+		CHECK(unlink(DATABASE) == 0 && has_gaps("--since 1h", "{'reason':'young'}"));
 	}
 }
 
@@ -622,7 +622,8 @@ static void test_gaps(void)
 static bool forges(const char *statements)
 {
 	sqlite3 *db = NULL;
-	const bool done = does("flow history --local") && sqlite3_open(ARCHIVE, &db) == SQLITE_OK &&
+	const bool done = does("flow history --local") &&
+			  sqlite3_open(DATABASE, &db) == SQLITE_OK &&
 			  sqlite3_exec(db, statements, NULL, NULL, NULL) == SQLITE_OK;
 
 	sqlite3_close(db);
@@ -761,7 +762,7 @@ static void test_features(void)
 		CHECK(shows("policy suggest --since 1h", "from office to db service tcp 7009"));
 		CHECK(does("vport set vm2 --mode enforce"));
 	}
-	TEST("a stopped VM that runs for a moment between two tours has its flows remembered")
+	TEST("a stopped VM that runs for a moment between two scans has its flows remembered")
 	{
 		on(2);
 		for (int run = 0; run < 2; run++) {

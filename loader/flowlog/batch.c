@@ -4,16 +4,16 @@
 #include "batch.h"
 #include "json.h"
 
-#define MAX_PEERS    512 /* for a vport's service, unless they are vports that have answered */
-#define MAX_SERVICES 256 /* for a vport, in each direction and for each verdict */
-#define MAX_TALKS    (1 << 17)
+#define MAX_PEERS      512 /* for a vport's service, unless they are vports that have answered */
+#define MAX_SERVICES   256 /* for a vport, in each direction and for each verdict */
+#define MAX_AGGREGATES (1 << 17)
 
 /* ---- Vports ---------------------------------------------------------------------------------- */
 
-static struct memory_vport *copy_vport(struct arena *arena, const struct policy_vport *from,
+static struct logged_vport *copy_vport(struct arena *arena, const struct policy_vport *from,
 				       const char *mac, const uint8_t uuid[16])
 {
-	struct memory_vport *copy = arena_new(arena, struct memory_vport, 1);
+	struct logged_vport *copy = arena_new(arena, struct logged_vport, 1);
 	struct policy_tag *tags = arena_new(arena, struct policy_tag, from->nr_tags + 1);
 
 	for (size_t i = 0; i < from->nr_tags; i++)
@@ -32,7 +32,7 @@ static struct memory_vport *copy_vport(struct arena *arena, const struct policy_
 	return copy;
 }
 
-static struct memory_vport *copy_own(struct arena *arena, const struct vport_spec *spec)
+static struct logged_vport *copy_own(struct arena *arena, const struct vport_spec *spec)
 {
 	const struct policy_vport vport = vport_of_spec(spec);
 	char mac[MAC_TEXT_LEN];
@@ -41,9 +41,9 @@ static struct memory_vport *copy_own(struct arena *arena, const struct vport_spe
 			  spec->uuid);
 }
 
-static struct memory_vport *copy_remote(struct arena *arena, const struct remote_vport *remote)
+static struct logged_vport *copy_remote(struct arena *arena, const struct remote_vport *remote)
 {
-	struct memory_vport *copy = copy_vport(
+	struct logged_vport *copy = copy_vport(
 		arena, &remote->vport,
 		json_string_value(json_array_get(json_object_get(remote->json, "macs"), 0)),
 		remote->uuid);
@@ -53,7 +53,7 @@ static struct memory_vport *copy_remote(struct arena *arena, const struct remote
 }
 
 void copy_each_vport(struct arena *arena, const struct realised *realised,
-		     void (*each)(struct memory_vport *copy, void *data), void *data)
+		     void (*each)(struct logged_vport *copy, void *data), void *data)
 {
 	for (size_t i = 0; i < realised->remote.nr; i++)
 		if (realised->remote.list[i]->standing != STANDING_ENDED)
@@ -64,7 +64,7 @@ void copy_each_vport(struct arena *arena, const struct realised *realised,
 }
 
 /* Returns the batch's copy of `spec`, or else of `remote`. */
-static struct memory_vport *batch_vport(struct batch *batch, const struct vport_spec *spec,
+static struct logged_vport *batch_vport(struct batch *batch, const struct vport_spec *spec,
 					const struct remote_vport *remote)
 {
 	const uint8_t *uuid = spec ? spec->uuid : remote->uuid;
@@ -89,8 +89,9 @@ static bool has_whole_address(const struct policy_vport *vport, const struct dfw
 }
 
 /* Finds the vport at the flow's other end. A running VM comes before a stopped one. */
-static struct memory_vport *find_talk_peer(struct batch *batch, const struct realised *realised,
-					   const struct sighting *seen)
+static struct logged_vport *find_aggregate_peer(struct batch *batch,
+						const struct realised *realised,
+						const struct sighting *seen)
 {
 	const struct dfw_addr *address = &seen->flow->remote;
 	const uint64_t space = dfw_space_of(&seen->vport->spec->by_vlan, seen->flow->vlan);
@@ -140,71 +141,74 @@ bool is_peer_name(const char *name)
 	return policy_name_valid(name) && name[strspn(name, "0123456789.")];
 }
 
-enum talk_class talk_class_of(const struct talk *talk)
+enum aggregate_class aggregate_class_of(const struct aggregate *aggregate)
 {
-	return !talk->key.answered ? TALK_NOISE : talk->peer ? TALK_INSIDE : TALK_OUTSIDE;
+	return !aggregate->key.answered ? CLASS_UNANSWERED
+	       : aggregate->peer	? CLASS_INSIDE
+					: CLASS_OUTSIDE;
 }
 
-static struct talk *find_talk(const struct batch *batch, const struct talk_key *key)
+static struct aggregate *find_aggregate(const struct batch *batch, const struct aggregate_key *key)
 {
-	return table_find(&batch->talks, key, sizeof(*key));
+	return table_find(&batch->aggregates, key, sizeof(*key));
 }
 
-static struct talk *make_talk(struct batch *batch, const struct talk_key *key)
+static struct aggregate *make_aggregate(struct batch *batch, const struct aggregate_key *key)
 {
-	struct talk *talk = arena_new(&batch->arena, struct talk, 1);
+	struct aggregate *aggregate = arena_new(&batch->arena, struct aggregate, 1);
 
-	*talk = (struct talk){.key = *key, .name = "", .next = batch->first};
-	table_add(&batch->arena, &batch->talks, &talk->key, sizeof(*key), talk);
-	return batch->first = talk;
+	*aggregate = (struct aggregate){.key = *key, .name = "", .next = batch->first};
+	table_add(&batch->arena, &batch->aggregates, &aggregate->key, sizeof(*key), aggregate);
+	return batch->first = aggregate;
 }
 
-/* Returns the sum for a key that has none yet. A vport with too many peers or services gets a sum
- * for all further ones. */
-static struct talk *place_talk(struct batch *batch, const struct realised *realised,
-			       const struct sighting *seen, const struct talk_key *key)
+/* Returns the aggregate for a key that has none yet. A vport with too many peers or services gets
+ * an aggregate for all further ones. */
+static struct aggregate *place_aggregate(struct batch *batch, const struct realised *realised,
+					 const struct sighting *seen,
+					 const struct aggregate_key *key)
 {
-	struct memory_vport *peer = find_talk_peer(batch, realised, seen);
-	struct talk_key wider = *key, widest;
-	struct talk *service, *all, *talk;
+	struct logged_vport *peer = find_aggregate_peer(batch, realised, seen);
+	struct aggregate_key wider = *key, widest;
+	struct aggregate *service, *all, *aggregate;
 
 	wider.remote = (struct dfw_addr){};
 	wider.hello = 0;
 	wider.any_peer = 1;
-	service = find_talk(batch, &wider);
+	service = find_aggregate(batch, &wider);
 	if (!service) {
 		widest = wider;
 		widest.port = ANY_PORT;
-		all = find_talk(batch, &widest) ?: make_talk(batch, &widest);
+		all = find_aggregate(batch, &widest) ?: make_aggregate(batch, &widest);
 		if (all->nr_within >= MAX_SERVICES)
 			return all;
 		all->nr_within++;
-		service = make_talk(batch, &wider);
+		service = make_aggregate(batch, &wider);
 	}
 	if (!(peer && key->answered) && service->nr_within++ >= MAX_PEERS)
 		return service;
-	talk = make_talk(batch, key);
-	talk->peer = peer;
-	return talk;
+	aggregate = make_aggregate(batch, key);
+	aggregate->peer = peer;
+	return aggregate;
 }
 
-/* Fills in a sum at its first flow. */
-static void describe_talk(struct batch *batch, const struct realised *realised,
-			  const struct sighting *seen, struct talk *talk)
+/* Fills in an aggregate at its first flow. */
+static void describe_aggregate(struct batch *batch, const struct realised *realised,
+			       const struct sighting *seen, struct aggregate *aggregate)
 {
 	const struct vport_spec *spec = seen->vport->spec;
 	const struct dfw_flow_key *flow = seen->flow;
-	const char *rule = events_recent_rule_name(realised->events, talk->key.rule),
+	const char *rule = events_recent_rule_name(realised->events, aggregate->key.rule),
 		   *name = seen->name;
-	const bool out = talk->key.direction == DFW_OUT;
+	const bool out = aggregate->key.direction == DFW_OUT;
 
-	talk->first = seen->first;
-	talk->rule = rule[0] ? arena_strdup(&batch->arena, rule)
-			     : arena_printf(&batch->arena, "#%08x", talk->key.rule);
-	talk->network = network_of_vlan(talk->key.vport->vport.networks,
-					talk->key.vport->vport.nr_networks, flow->vlan)
-				?: "";
-	talk->sample = (struct talk_sample){
+	aggregate->first = seen->first;
+	aggregate->rule = rule[0] ? arena_strdup(&batch->arena, rule)
+				  : arena_printf(&batch->arena, "#%08x", aggregate->key.rule);
+	aggregate->network = network_of_vlan(aggregate->key.vport->vport.networks,
+					     aggregate->key.vport->vport.nr_networks, flow->vlan)
+				     ?: "";
+	aggregate->sample = (struct aggregate_sample){
 		.local = flow->local,
 		.remote = flow->remote,
 		.source_port = out ? flow->local_port : flow->remote_port,
@@ -216,39 +220,39 @@ static void describe_talk(struct batch *batch, const struct realised *realised,
 		       spec_has_within(spec, &flow->local) ||
 		       (spec_is_host(spec) && flow->local.bytes[0] != 0xff),
 	};
-	if (!out || talk->key.any_peer)
+	if (!out || aggregate->key.any_peer)
 		return;
 	name = name
 		       ?: server_names_get(&realised->events->names, realised->instance->name,
 					   spec->name, flow, seen->key.hello);
 	if (name && is_peer_name(name)) {
-		talk->name = arena_strdup(&batch->arena, name);
+		aggregate->name = arena_strdup(&batch->arena, name);
 	} else {
-		talk->next_nameless = *seen->nameless;
-		*seen->nameless = talk;
+		aggregate->next_nameless = *seen->nameless;
+		*seen->nameless = aggregate;
 	}
 }
 
 void batch_add(struct batch *batch, const struct realised *realised, const struct sighting *seen)
 {
-	struct talk_key key = seen->key;
-	struct talk *talk;
+	struct aggregate_key key = seen->key;
+	struct aggregate *aggregate;
 
 	key.salt = batch->salt;
 	key.vport = batch_vport(batch, seen->vport->spec, NULL);
 	key.remote = seen->flow->remote;
 	key.vlan = seen->flow->vlan;
 	key.hello = dfw_hello_tag(key.hello);
-	talk = find_talk(batch, &key);
-	if (!talk && batch->talks.nr >= MAX_TALKS) {
+	aggregate = find_aggregate(batch, &key);
+	if (!aggregate && batch->aggregates.nr >= MAX_AGGREGATES) {
 		batch->losses[LOSS_UNWRITTEN] += seen->flows;
 		return;
 	}
-	talk = talk ?: place_talk(batch, realised, seen, &key);
-	if (!talk->last)
-		describe_talk(batch, realised, seen, talk);
-	talk->first = sooner_of(talk->first, seen->first);
-	talk->last = seen->last > talk->last ? seen->last : talk->last;
-	talk->flows += seen->flows;
-	talk->bytes += seen->bytes;
+	aggregate = aggregate ?: place_aggregate(batch, realised, seen, &key);
+	if (!aggregate->last)
+		describe_aggregate(batch, realised, seen, aggregate);
+	aggregate->first = sooner_of(aggregate->first, seen->first);
+	aggregate->last = seen->last > aggregate->last ? seen->last : aggregate->last;
+	aggregate->flows += seen->flows;
+	aggregate->bytes += seen->bytes;
 }

@@ -1,0 +1,588 @@
+// SPDX-License-Identifier: GPL-2.0
+#include <pthread.h>
+#include <sys/resource.h>
+
+#include <dfw/api.h>
+
+#include "clock.h"
+#include "hash.h"
+#include "json.h"
+#include "log.h"
+#include "flow_log.h"
+#include "query.h"
+
+#define SCAN_NS		 (2 * SECOND_NS)
+#define LONGEST_PAUSE	 (10 * SECOND_NS) /* after a long scan */
+#define STEP_NS		 3000000LL	  /* the work in one tick, on average */
+#define CREDIT_MAX	 (50 * STEP_NS)
+#define WRITE_NS	 (60 * SECOND_NS)
+#define RETRY_NS	 (10 * SECOND_NS) /* after a write that has failed */
+#define EXPIRE_NS	 (3600 * SECOND_NS)
+#define FRESH_NS	 (2 * SECOND_NS) /* a query waits so long for a scan */
+#define TIMEOUT_NS	 (12 * SECOND_NS)
+#define AWAY_NS		 (30 * SECOND_NS) /* a shorter pause counts only by its lost flows */
+#define EARLY_AGGREGATES 32768		  /* so many aggregates are written before their time */
+#define CLOSE_MS	 3000
+#define MAX_UNTRUSTED	 4
+/* In the run directory: the scan_marks up to which the flows are on disk. */
+#define STORED_FILE "flows.stored"
+
+struct flow_log_query {
+	json_t *arguments;
+	struct flow_log_requester requester;
+	uint64_t asked_ns;
+	bool untrusted;
+	bool in_job;
+	bool replied; /* the helper thread reads it */
+	bool done;
+	char *answer; /* NULL: see `error` */
+	char error[256];
+};
+
+/* Until `done`, all of it belongs to the helper thread. */
+struct flow_log_job {
+	pthread_t thread;
+	bool done;
+	struct batch *batch;
+	struct flow_db database;
+	bool expires;
+	bool stored, wrote;
+	uint64_t began_ns;
+	struct loss losses[NR_LOSSES]; /* that are not on disk */
+	int64_t fresh[NR_LOSSES];      /* the counts that the job itself has added */
+	int64_t batch_began;
+	char trouble[256];
+	char stored_path[PATH_MAX];
+	struct scan_marks *marks; /* NULL: the batch ends within a scan */
+	struct cluster_copy cluster;
+	struct flow_log_query *queries[MAX_QUERIES];
+	size_t nr_queries;
+};
+
+static const struct instance *instance_of(const struct flow_log *log)
+{
+	return log->scan.realised->instance;
+}
+
+/* ---- The helper thread ----------------------------------------------------------------------- */
+
+static void job_loses(struct flow_log_job *job, enum flow_log_loss reason, int64_t count)
+{
+	loss_add(&job->losses[reason], (struct loss){count, job->batch_began, job->database.now});
+	job->fresh[reason] += count;
+}
+
+/* After a boot, only the file knows when dfwd ran last. */
+static int open_job_database(struct flow_log_job *job)
+{
+	struct loss *away = &job->losses[LOSS_AWAY];
+
+	if (flow_db_open(&job->database) < 0)
+		return -1;
+	if (away->count && !away->since) {
+		away->since = sooner_of(job->database.until, away->until);
+		away->since = away->since < 1 ? 1 : away->since;
+		away->count += away->until - away->since;
+		job->fresh[LOSS_AWAY] += away->until - away->since;
+	}
+	return 0;
+}
+
+/* Closes the database after an error, and explains that in `text`. */
+static void give_database_up(struct flow_log_job *job, char text[256])
+{
+	struct flow_db *database = &job->database;
+
+	job_loses(job, LOSS_DAMAGED, database->damaged);
+	database->begun = database->damaged ? database->now : database->begun;
+	snprintf(text, 256, "%s: %s%s", FLOW_DB_FILE,
+		 database->error[0] ? database->error : "no memory",
+		 database->damaged ? "; it is put aside, and the flow log begins anew" : "");
+	flow_db_close(database);
+	database->error[0] = '\0';
+	database->damaged = false;
+}
+
+/* Counts the flows of a batch that is not stored. */
+static void count_unwritten(struct flow_log_job *job)
+{
+	int64_t flows = 0;
+
+	for (const struct aggregate *aggregate = job->batch->first; aggregate;
+	     aggregate = aggregate->next)
+		flows += aggregate->flows;
+	job_loses(job, LOSS_UNWRITTEN, flows ?: job->batch->first != NULL);
+}
+
+static bool job_is_empty(const struct flow_log_job *job)
+{
+	bool any = job->batch->first;
+
+	for (int i = 0; i < NR_LOSSES; i++)
+		any |= job->losses[i].count != 0;
+	return !any;
+}
+
+static void *run_job(void *data)
+{
+	struct flow_log_job *job = data;
+	struct flow_db *database = &job->database;
+	const bool idle = job_is_empty(job) && (!job->expires || access(database->path, F_OK));
+
+	setpriority(PRIO_PROCESS, 0, 10); /* Linux sets it for this thread alone. */
+	job->wrote = !idle && open_job_database(job) == 0 &&
+		     flow_db_write(database, job->batch, job->losses, job->expires) == 0;
+	job->stored = idle || job->wrote;
+	if (job->stored) {
+		memset(job->losses, 0, sizeof(job->losses));
+		for (int i = 0; i < NR_LOSSES; i++)
+			job->fresh[i] += database->overflows[i];
+	} else {
+		give_database_up(job, job->trouble);
+		count_unwritten(job);
+	}
+	if (job->stored && job->marks)
+		file_replace(job->stored_path, job->marks, SCAN_MARKS_BYTES(job->marks->nr));
+	for (size_t i = 0; i < job->nr_queries; i++) {
+		struct flow_log_query *query = job->queries[i];
+
+		if (database->db || open_job_database(job) == 0)
+			query->answer = flow_log_answer(database, &job->cluster, query->arguments,
+							job->losses, job->trouble, &query->replied);
+		if (query->answer)
+			continue;
+		give_database_up(job, query->error);
+		memcpy(job->trouble, query->error, sizeof(job->trouble));
+	}
+	flow_db_close(database);
+	policy_free(job->cluster.policy);
+	arena_free(&job->batch->arena);
+	__atomic_store_n(&job->done, true, __ATOMIC_RELEASE);
+	return NULL;
+}
+
+/* ---- Jobs ------------------------------------------------------------------------------------ */
+
+static int copy_cluster_for_job(void *data)
+{
+	struct flow_log *log = data;
+
+	cluster_copy_take(&log->job->cluster, &log->job->batch->arena, log->scan.realised);
+	return 0;
+}
+
+/* Whether the query need not wait for a scan any longer. */
+static bool query_is_ready(const struct flow_log *log, const struct flow_log_query *query)
+{
+	return query && !query->in_job && !query->replied &&
+	       ((!log->scanning && log->scan.until_ns > query->asked_ns) ||
+		monotonic_ns() - query->asked_ns > FRESH_NS);
+}
+
+static void count_loss(struct flow_log *log, enum flow_log_loss reason, struct loss loss)
+{
+	loss_add(&log->unstored[reason], loss);
+	log->totals[reason] += loss.count;
+}
+
+static void end_job(struct flow_log *log)
+{
+	struct flow_log_job *job = TAKE_PTR(log->job);
+
+	for (int i = 0; i < NR_LOSSES; i++) {
+		loss_add(&log->unstored[i], job->losses[i]);
+		log->totals[i] += job->fresh[i];
+	}
+	log->written = job->wrote ? job->database.now : job->database.begun;
+	if (job->trouble[0])
+		log->write_ns = monotonic_ns() + RETRY_NS;
+	for (size_t i = 0; i < job->nr_queries; i++)
+		job->queries[i]->done = true;
+	if (job->trouble[0] && strcmp(job->trouble, log->trouble) != 0)
+		log_warning("the flow log is not kept: %s", job->trouble);
+	else if (!job->trouble[0] && log->trouble[0])
+		log_notice("the flow log is kept again");
+	memcpy(log->trouble, job->trouble, sizeof(log->trouble));
+	free(job->marks);
+	free(job->batch);
+	free(job);
+}
+
+/* Hands the batch and the ready queries to a new helper thread. Without memory they wait. */
+static void begin_job(struct flow_log *log)
+{
+	const struct instance *instance = instance_of(log);
+	_cleanup_free_ struct flow_log_job *new = calloc(1, sizeof(*new));
+	_cleanup_free_ struct batch *next = calloc(1, sizeof(*next));
+	struct flow_log_job *job = new;
+	const uint64_t now = monotonic_ns();
+
+	if (!job || !next)
+		return;
+	log->job = TAKE_PTR(new);
+	log->write_ns = now + WRITE_NS;
+	job->expires = now >= log->expire_ns;
+	if (job->expires)
+		log->expire_ns = now + EXPIRE_NS;
+	scan_leave_batch(&log->scan);
+	job->batch = log->scan.batch;
+	next->salt = job->batch->salt;
+	log->scan.batch = TAKE_PTR(next);
+	if (!log->scanning && !instance->detached && log->scan.until_ns)
+		job->marks = scan_mark(&log->scan);
+	if (job->marks)
+		job->marks->events_lost = log->events_lost;
+	run_dir_path(instance, STORED_FILE, job->stored_path);
+	state_dir_path(instance, FLOW_DB_FILE, job->database.path);
+	job->database.days = instance->config.history_days;
+	job->database.max_bytes = (int64_t)instance->config.history_size << 20;
+	job->database.now = time(NULL);
+	job->database.begun = log->written;
+	job->began_ns = now;
+	job->batch_began = sooner_of(log->batch_began, job->database.now);
+	log->batch_began = job->database.now;
+	memcpy(job->losses, log->unstored, sizeof(job->losses));
+	memset(log->unstored, 0, sizeof(log->unstored));
+	for (int i = 0; i < NR_LOSSES; i++) {
+		loss_add(&job->losses[i],
+			 (struct loss){job->batch->losses[i], job->batch_began, job->database.now});
+		log->totals[i] += job->batch->losses[i];
+	}
+	for (size_t i = 0; i < MAX_QUERIES; i++)
+		if (query_is_ready(log, log->queries[i])) {
+			log->queries[i]->in_job = true;
+			job->queries[job->nr_queries++] = log->queries[i];
+		}
+	if ((!job->nr_queries || arena_try(copy_cluster_for_job, log) == 0) &&
+	    pthread_create(&job->thread, NULL, run_job, job) == 0)
+		return;
+	strcpy(job->trouble, "no memory for a thread");
+	count_unwritten(job);
+	arena_free(&job->batch->arena);
+	end_job(log);
+}
+
+/* Returns whether no helper thread runs now. */
+static bool reap_job(struct flow_log *log)
+{
+	if (log->job && __atomic_load_n(&log->job->done, __ATOMIC_ACQUIRE)) {
+		pthread_join(log->job->thread, NULL);
+		end_job(log);
+	}
+	return !log->job;
+}
+
+static bool is_enabled(const struct flow_log *log)
+{
+	return log->scan.batch && instance_of(log)->config.history_days;
+}
+
+/* While the flow log is switched off, no flow is due. */
+static void stop_scanning(struct flow_log *log)
+{
+	if (log->scan.until_ns || log->scan.marks)
+		scan_close(&log->scan);
+	log->scanning = false;
+	log->scan.until_ns = 0;
+	log->scan.since_ns = monotonic_ns();
+}
+
+/* Counts the time while the flow log is switched off, and the lost events while it is on. */
+static void count_missed(struct flow_log *log)
+{
+	const uint64_t lost = log->scan.realised->events->losses;
+	const bool on = is_enabled(log);
+	const int64_t now = on && !log->off_at ? 0 : time(NULL);
+
+	if (on && lost > log->events_lost)
+		log->scan.batch->losses[LOSS_EVENTS] += (int64_t)(lost - log->events_lost);
+	log->events_lost = lost;
+	if (log->off_at && now > log->off_at)
+		count_loss(log, LOSS_OFF, (struct loss){now - log->off_at, log->off_at, now});
+	else if (!on && !log->off_at)
+		count_loss(log, LOSS_OFF, (struct loss){1, now, now});
+	log->off_at = on ? 0 : now;
+}
+
+static void step_scan(struct flow_log *log)
+{
+	const uint64_t began_ns = monotonic_ns();
+	const bool over = scan_step(&log->scan, began_ns + STEP_NS);
+	const uint64_t now = monotonic_ns();
+	const int64_t took_ns = (int64_t)(now - log->scan_ns);
+
+	log->credit_ns -= sooner_of((int64_t)(now - began_ns), log->credit_ns);
+	if (!over)
+		return;
+	log->scan_ns += SCAN_NS + (uint64_t)sooner_of(3 * took_ns, LONGEST_PAUSE);
+	log->scanning = false;
+}
+
+bool flow_log_hurry(struct flow_log *log)
+{
+	bool waits = false;
+
+	if (!log->scanning || log->credit_ns < STEP_NS || !is_enabled(log))
+		return false;
+	for (size_t i = 0; i < MAX_QUERIES; i++)
+		waits |= log->queries[i] && !log->queries[i]->in_job;
+	if (waits)
+		step_scan(log);
+	return waits;
+}
+
+void flow_log_tick(struct flow_log *log)
+{
+	bool asked = false, ready = false;
+
+	reap_job(log);
+	count_missed(log);
+	if (!is_enabled(log)) {
+		stop_scanning(log);
+		return;
+	}
+	for (size_t i = 0; i < MAX_QUERIES; i++)
+		asked |= log->queries[i] && !log->queries[i]->in_job &&
+			 log->queries[i]->asked_ns >= log->scan.until_ns;
+	if (!log->scanning && (asked || monotonic_ns() >= log->scan_ns)) {
+		scan_begin(&log->scan);
+		log->scan_ns = monotonic_ns();
+		log->scanning = true;
+	}
+	log->credit_ns = sooner_of(log->credit_ns + STEP_NS, CREDIT_MAX);
+	if (log->scanning)
+		step_scan(log);
+	for (size_t i = 0; i < MAX_QUERIES; i++)
+		ready |= query_is_ready(log, log->queries[i]);
+	if (!log->job && (ready || log->scan.batch->aggregates.nr >= EARLY_AGGREGATES ||
+			  (!log->scanning && monotonic_ns() >= log->write_ns)))
+		begin_job(log);
+	reap_job(log);
+}
+
+json_t *flow_log_status(const struct flow_log *log)
+{
+	static const char *const names[] = {FLOW_LOG_LOSSES(FLOW_LOG_LOSS_NAME)};
+	const struct instance *instance = instance_of(log);
+	const char *error = log->job && monotonic_ns() - log->job->began_ns > WRITE_NS
+				    ? "the disk is too slow"
+				    : log->trouble;
+	json_t *losses = json_object();
+	char path[PATH_MAX];
+
+	state_dir_path(instance, FLOW_DB_FILE ".damaged", path);
+	for (int i = 0; i < NR_LOSSES && log->scan.batch; i++)
+		json_object_set_new(losses, names[i],
+				    json_integer(log->totals[i] + log->scan.batch->losses[i]));
+	return json_pack("{s:I, s:s?, s:s?, s:o}", "days",
+			 (json_int_t)instance->config.history_days, "error",
+			 is_enabled(log) && error[0] ? error : NULL, "damaged",
+			 access(path, F_OK) == 0 ? path : NULL, "losses", losses);
+}
+
+/* Returns false without memory. */
+static bool add_first_host(json_t *hosts, const json_t *names, const char *name, const char *host,
+			   uint64_t epoch)
+{
+	if (!json_object_get(names, name))
+		return true;
+	if (!json_object_get(hosts, name))
+		json_object_set_new(hosts, name, json_object());
+	return json_object_set_new(json_object_get(hosts, name),
+				   EPOCH_HAS_MOVED(epoch) ? "*" : host, json_true()) == 0;
+}
+
+json_t *flow_log_first_hosts(const struct flow_log *log, const json_t *names)
+{
+	const struct remote_vports *remote = &log->scan.realised->remote;
+	const struct vports *vports = log->scan.realised->vports;
+	_cleanup_json_ json_t *hosts = json_object();
+	bool good = true;
+
+	for (size_t i = 0; i < remote->nr; i++)
+		good &= add_first_host(hosts, names, remote->list[i]->vport.name,
+				       remote->list[i]->host ?: "*", remote->list[i]->epoch);
+	for (size_t i = 0; i < vports->nr; i++)
+		good &= add_first_host(hosts, names, vports->list[i]->spec->name, "",
+				       vports->list[i]->spec->epoch);
+	return good ? TAKE_PTR(hosts) : NULL;
+}
+
+/* ---- Queries --------------------------------------------------------------------------------- */
+
+int flow_log_ask(struct flow_log *log, const json_t *arguments, bool untrusted,
+		 struct flow_log_requester *requester)
+{
+	struct flow_log_query *query, **place = NULL;
+	size_t nr_untrusted = 0;
+
+	if (!is_enabled(log))
+		return fail(-EIO, "no flow log is kept: history-days is 0");
+	for (size_t i = 0; i < MAX_QUERIES; i++) {
+		nr_untrusted += log->queries[i] && log->queries[i]->untrusted;
+		place = place ?: log->queries[i] ? NULL : &log->queries[i];
+	}
+	if (!place || (untrusted && nr_untrusted >= MAX_UNTRUSTED))
+		return fail(-EBUSY, "too many queries about the flow log wait: try again");
+	query = malloc(sizeof(*query));
+	if (!query)
+		return -ENOMEM;
+	*query = (struct flow_log_query){.arguments = json_deep_copy(arguments),
+					 .requester = *requester,
+					 .asked_ns = monotonic_ns(),
+					 .untrusted = untrusted};
+	if (arguments && !query->arguments) {
+		free(query);
+		return -ENOMEM;
+	}
+	*place = query;
+	requester->waits = true;
+	return 0;
+}
+
+static void free_query(struct flow_log_query **query)
+{
+	json_decref((*query)->arguments);
+	free((*query)->answer);
+	free(TAKE_PTR(*query));
+}
+
+json_t *flow_log_next_reply(struct flow_log *log, struct flow_log_requester *requester)
+{
+	json_t *reply = NULL;
+
+	for (size_t i = 0; i < MAX_QUERIES && !reply; i++) {
+		struct flow_log_query *query = log->queries[i];
+
+		if (!query || (!query->done && monotonic_ns() - query->asked_ns < TIMEOUT_NS))
+			continue;
+		/* As one string, a long answer costs dfwd and dfwsyncd little time. */
+		if (!query->replied && query->done && query->answer)
+			reply = json_pack("{s:i, s:{s:o}}", "status", DFW_DONE, "result", "text",
+					  json_string_nocheck(query->answer));
+		else if (!query->replied)
+			reply = json_pack("{s:i, s:s+}", "status", DFW_FAILED, "error",
+					  "cannot read the flow log: ",
+					  query->done ? query->error : "the disk is too slow");
+		*requester = query->requester;
+		__atomic_store_n(&query->replied, true, __ATOMIC_RELAXED);
+		if (query->done || !query->in_job)
+			free_query(&log->queries[i]);
+	}
+	return reply;
+}
+
+/* ---- The listener ---------------------------------------------------------------------------- */
+
+/* Returns the malloc'd marks of the previous dfwd, or NULL. */
+static struct scan_marks *read_marks(const struct instance *instance)
+{
+	const struct scan_marks *marks;
+	char path[PATH_MAX], *data;
+	size_t bytes;
+
+	if (file_read(run_dir_path(instance, STORED_FILE, path), SCAN_MARKS_BYTES(DFW_MAX_VPORTS),
+		      &data, &bytes) < 0)
+		return NULL;
+	marks = (void *)data;
+	if (bytes >= sizeof(*marks) && marks->nr <= DFW_MAX_VPORTS &&
+	    bytes == SCAN_MARKS_BYTES(marks->nr) && marks->until_ns <= monotonic_ns())
+		return (void *)data;
+	free(data);
+	return NULL;
+}
+
+/* The datapath's counts tell the losses of a pause, unless the datapath is new. */
+static void resume_flow_log(struct flow_log *log, const struct scan_marks *marks, int64_t wall)
+{
+	const uint64_t away_ns = monotonic_ns() - marks->until_ns;
+	const int64_t away = (int64_t)(away_ns / SECOND_NS) ?: 1;
+
+	log->scan.since_ns = marks->until_ns;
+	log->batch_began = wall - away;
+	if (marks->events_lost < log->events_lost)
+		log->events_lost = marks->events_lost;
+	if (away_ns > AWAY_NS || !log->scan.realised->object->reopened)
+		count_loss(log, LOSS_AWAY, (struct loss){away, wall - away, wall});
+}
+
+static int open_flow_log(void *part)
+{
+	struct flow_log *log = part;
+	const struct instance *instance = instance_of(log);
+	const uint64_t now = monotonic_ns();
+	const int64_t wall = time(NULL);
+	char path[PATH_MAX];
+
+	log->scan.batch = calloc(1, sizeof(*log->scan.batch));
+	if (!log->scan.batch)
+		return fail(-ENOMEM, "no memory for the flow log");
+	log->batch_began = log->written = wall;
+	log->events_lost = log->scan.realised->events->losses;
+	log->scan.marks = read_marks(instance);
+	if (log->scan.marks)
+		resume_flow_log(log, log->scan.marks, wall);
+	else if (access(state_dir_path(instance, FLOW_DB_FILE, path), F_OK) == 0)
+		count_loss(log, LOSS_AWAY, (struct loss){1, 0, wall});
+	log->scan.batch->salt = hash_mix(now);
+	log->scan.slot = DFW_MAX_VPORTS;
+	log->write_ns = now + WRITE_NS;
+	log->expire_ns = now + WRITE_NS;
+	return 0;
+}
+
+static void on_drop(void *part, const struct event_view *view)
+{
+	struct flow_log *log = part;
+
+	if (is_enabled(log))
+		scan_take_drop(&log->scan, view);
+}
+
+static void on_vport_leaves(void *part, const struct vport *vport)
+{
+	struct flow_log *log = part;
+
+	if (is_enabled(log))
+		scan_leaving_vport(&log->scan, vport);
+	else
+		stop_scanning(log);
+}
+
+static bool await_job(struct flow_log *log)
+{
+	for (int ms = 0; !reap_job(log) && ms < CLOSE_MS; ms++)
+		usleep(1000);
+	if (log->job)
+		log_warning("the last flows are not in the flow log: the disk is too slow");
+	return !log->job;
+}
+
+static void close_flow_log(void *part)
+{
+	struct flow_log *log = part;
+	bool idle;
+
+	for (size_t i = 0; i < MAX_QUERIES; i++)
+		if (log->queries[i])
+			__atomic_store_n(&log->queries[i]->replied, true, __ATOMIC_RELAXED);
+	idle = log->scan.batch && await_job(log);
+	if (idle && is_enabled(log) && log->scan.until_ns)
+		begin_job(log);
+	scan_close(&log->scan);
+	if (!idle || !await_job(log))
+		return;
+	for (size_t i = 0; i < MAX_QUERIES; i++)
+		if (log->queries[i])
+			free_query(&log->queries[i]);
+	arena_free(&log->scan.batch->arena);
+	free(TAKE_PTR(log->scan.batch));
+}
+
+const struct listener listener_flow_log = {
+	.types = HEARS(DFW_EVENT_DROP) | HEARS(DFW_EVENT_VERDICT),
+	.open = open_flow_log,
+	.take = on_drop,
+	.vport_leaves = on_vport_leaves,
+	.close = close_flow_log,
+};

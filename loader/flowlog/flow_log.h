@@ -1,0 +1,61 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_LOADER_FLOW_LOG_H
+#define DFW_LOADER_FLOW_LOG_H
+
+/*
+ * The flow log. dfwd's thread sums them in RAM (scan.h, batch.h). Once a minute, and for each
+ * query, a helper thread takes the aggregates to the disk (database.h) and answers (query.h).
+ * dfwd's thread never waits for it. While the disk hangs, the aggregates grow up to their limit,
+ * further flows are counted as lost, and queries are refused after some seconds.
+ */
+
+#include "loader/state/listener.h"
+#include "scan.h"
+
+#define MAX_QUERIES 16
+
+/* The way back to a requester: nanomsg's header, or else the id of dfwsyncd's request. */
+struct flow_log_requester {
+	void *header;
+	json_int_t id;
+	uint64_t connection;
+	bool waits; /* flow_log_ask() has taken the request */
+};
+
+struct flow_log {
+	struct scan scan; /* set its `realised`, and zero the rest */
+	bool scanning;
+	uint64_t scan_ns;  /* when the next scan is due; while `scanning`, when it began */
+	uint64_t write_ns; /* when the next write is due */
+	uint64_t expire_ns;
+	int64_t credit_ns; /* the time that scans have not used lately */
+	/* Seconds since 1970. */
+	int64_t batch_began;
+	int64_t written; /* the last write, or else the start */
+	int64_t off_at;	 /* the last tick while the flow log is switched off, else 0 */
+	uint64_t events_lost;
+	struct loss unstored[NR_LOSSES];
+	int64_t totals[NR_LOSSES]; /* since the start, without those of the batch */
+	struct flow_log_job *job;  /* the helper thread's work, or NULL */
+	struct flow_log_query *queries[MAX_QUERIES];
+	char trouble[256]; /* why the last write has failed, or "" */
+};
+
+/* Its part is the struct flow_log. */
+extern const struct listener listener_flow_log;
+
+/* Called in each tick. */
+void flow_log_tick(struct flow_log *log);
+/* Called between ticks. Goes on with a scan that a query waits for. Returns whether it has. */
+bool flow_log_hurry(struct flow_log *log);
+/* Returns "flow_log" of a status, or NULL without memory. */
+json_t *flow_log_status(const struct flow_log *log);
+/* Answers first-hosts. `names` is an object. Returns NULL without memory. */
+json_t *flow_log_first_hosts(const struct flow_log *log, const json_t *names);
+/* Takes the arguments of host-flow-log, and answers later. Returns 0 or fail(). */
+int flow_log_ask(struct flow_log *log, const json_t *arguments, bool untrusted,
+		 struct flow_log_requester *requester);
+/* Returns the next reply that is ready, as in control.h, or NULL. */
+json_t *flow_log_next_reply(struct flow_log *log, struct flow_log_requester *requester);
+
+#endif

@@ -1,0 +1,558 @@
+// SPDX-License-Identifier: GPL-2.0
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+
+#include <dfw/reason.h>
+
+#include "api/pins/event_text.h"
+#include "api/pins/resolved.h"
+#include "api/pins/view_pins.h"
+#include "hash.h"
+#include "loader/kernel/maps.h"
+#include "log.h"
+#include "scan.h"
+
+#define CLOCK_LAG_NS   30000000ULL /* the datapath's clock is coarse */
+#define LAST_PARTS     128	   /* that a last scan reads; the other flows count as unseen */
+#define MAX_COUNTED    (1U << 18)  /* places for the bytes of a vport's open flows */
+#define MAX_NAME_PARTS 8192
+
+/* The bytes that open flows had at a scan, by a hash of key and start. */
+struct byte_counts {
+	struct byte_count {
+		uint64_t id; /* 0: free */
+		uint64_t bytes;
+	} *places;
+	uint32_t capacity; /* a power of two */
+	uint32_t nr;
+};
+
+/* The state of a vport between two scans. */
+struct scanned_vport {
+	const struct vport *vport;
+	uint64_t made_ns;
+	uint64_t since_ns; /* earlier flows are counted */
+	bool has_counters;
+	bool rests;		/* it had no device at the last scan, and no news */
+	uint32_t devices;	/* the vport's, at that scan */
+	uint64_t passed, begun; /* the datapath's counts of packets and flows */
+	int64_t early;		/* flows that were seen, and count in the next scan */
+	int64_t refused; /* flows that were removed for their server name; they count as drops */
+	struct byte_counts counts;
+	struct aggregate *nameless;
+};
+
+struct vport_scan {
+	struct scan *scan;
+	struct scanned_vport *scanned;
+	uint64_t until_ns, now_ns;
+	int64_t now_s;
+	bool confirmed; /* the walk has come to the second table */
+	struct flow_walk walk;
+	int64_t due; /* new flows that the scan should find */
+	int64_t counted, early;
+	struct byte_counts counts;
+	LIST_OF(struct dfw_flow_entry) names;
+};
+
+/* ---- Flows ----------------------------------------------------------------------------------- */
+
+/* Returns the place of the id, or the free one for it. NULL: there is no table. */
+static struct byte_count *find_byte_count(const struct byte_counts *counts, uint64_t id)
+{
+	uint32_t at = (uint32_t)(id >> 32);
+
+	while (counts->places && counts->places[at &= counts->capacity - 1].id &&
+	       counts->places[at].id != id)
+		at++;
+	return counts->places ? &counts->places[at] : NULL;
+}
+
+/* Returns the flow's bytes since the last scan, or -1 if this scan has seen it already. */
+static int64_t new_bytes(struct vport_scan *vport_scan, const struct dfw_flow_entry *entry,
+			 bool is_new)
+{
+	const struct dfw_flow *flow = &entry->flow;
+	const uint64_t bytes = flow->legs[DFW_ORIG].bytes + flow->legs[DFW_REPLY].bytes;
+	const uint64_t id = hash_bytes(vport_scan->scan->batch->salt + flow->created_cs,
+				       &entry->key, sizeof(entry->key)) |
+			    1;
+	struct byte_count *now = find_byte_count(&vport_scan->counts, id);
+	const struct byte_count *before = find_byte_count(&vport_scan->scanned->counts, id);
+
+	if (now && now->id)
+		return -1;
+	if (now && !(flow->flags & DFW_FLOW_OVER) &&
+	    vport_scan->counts.nr < vport_scan->counts.capacity / 2) {
+		*now = (struct byte_count){id, bytes};
+		vport_scan->counts.nr++;
+	}
+	return (int64_t)(is_new						 ? bytes
+			 : before && before->id && before->bytes < bytes ? bytes - before->bytes
+									 : 0);
+}
+
+static int32_t service_port(const struct dfw_flow_key *key, uint8_t direction)
+{
+	if (key->protocol == IPPROTO_ICMP || key->protocol == IPPROTO_ICMPV6)
+		return key->remote_port & 0xff;
+	return direction == DFW_OUT ? key->remote_port : key->local_port;
+}
+
+static int64_t wall_seconds(const struct vport_scan *vport_scan, uint64_t time_ns)
+{
+	return vport_scan->now_s - (int64_t)(vport_scan->now_ns - time_ns) / (int64_t)SECOND_NS;
+}
+
+static void see_flow(struct vport_scan *vport_scan, const struct dfw_flow_entry *entry)
+{
+	const struct dfw_flow *flow = &entry->flow;
+	const struct vport *vport = vport_scan->scanned->vport;
+	const uint64_t now_cs = vport_scan->now_ns / DFW_NS_PER_CS;
+	const uint64_t created_ns =
+		(now_cs - (uint64_t)(int32_t)((uint32_t)now_cs - flow->created_cs)) * DFW_NS_PER_CS;
+	const int64_t since_ns = (int64_t)vport_scan->scanned->since_ns;
+	/* The previous host has counted the flows that a migration has brought. Their age may
+	 * restart just before the arrival, so there the mark and the datapath's count decide. */
+	const uint64_t here_ns = vport->arrived_ns ?: vport->made_ns;
+	const bool brought = vport->arrived_ns && created_ns <= vport->arrived_ns &&
+			     (flow->leg_flags[DFW_ORIG] & DFW_LEG_RESYNC ||
+			      vport_scan->counted >= vport_scan->due);
+	const bool is_new = (int64_t)created_ns >= since_ns && !brought &&
+			    (int64_t)(created_ns + CLOCK_LAG_NS) >= (int64_t)here_ns;
+	const unsigned int helper = flow->flags >> DFW_FLOW_HELPER_SHIFT;
+	const bool stream =
+		entry->key.protocol == IPPROTO_TCP || entry->key.protocol == IPPROTO_SCTP;
+	struct sighting seen = {
+		.vport = vport,
+		.flow = &entry->key,
+		.key = {.rule = flow->rule,
+			.hello = dfw_flow_hello(flow),
+			.direction = flow->initiator & 1,
+			.protocol = entry->key.protocol,
+			.verdict = flow->on_change == DFW_ON_CHANGE_MONITORED ? TRAFFIC_MONITORED
+									      : TRAFFIC_ALLOWED,
+			.answered =
+				stream ? vport_scan->confirmed : flow->legs[DFW_REPLY].packets > 0},
+		.fields = dfw_flow_fields(flow),
+		.first = wall_seconds(vport_scan, is_new ? created_ns : flow->last_seen_ns),
+		.last = wall_seconds(vport_scan, flow->last_seen_ns),
+		.flows = is_new,
+		.nameless = &vport_scan->scanned->nameless,
+	};
+
+	if ((int64_t)created_ns >= (int64_t)vport_scan->until_ns) {
+		vport_scan->early++;
+		return;
+	}
+	seen.bytes = new_bytes(vport_scan, entry, is_new);
+	if (seen.bytes < 0 || (!is_new && !seen.bytes && (int64_t)flow->last_seen_ns < since_ns))
+		return;
+	vport_scan->counted += is_new;
+	/* Until its server name is read, a connection may still be refused. */
+	seen.key.answered &= !dfw_hello_undecided(seen.key.hello);
+	seen.key.port = service_port(&entry->key, seen.key.direction);
+	/* A flow that a helper has expected counts for the service of its control flow. */
+	if (helper) {
+		seen.key.direction ^=
+			helper == DFW_HELPER_FTP_BACK || helper == DFW_HELPER_SIP_BACK;
+		seen.key.protocol = dfw_asked_protocol(&entry->key, flow);
+		seen.key.port = dfw_asked_port(flow);
+	}
+	batch_add(vport_scan->scan->batch, vport_scan->scan->realised, &seen);
+}
+
+static int see_part(void *data)
+{
+	struct vport_scan *vport_scan = data;
+
+	vport_scan->now_ns = monotonic_ns();
+	vport_scan->now_s = event_time_us(vport_scan->now_ns) / 1000000;
+	for (uint32_t i = 0; i < vport_scan->walk.nr; i++) {
+		const struct dfw_flow_entry *entry = vport_scan->walk.entries[i];
+
+		if (entry->flow.state == DFW_FLOW_DEAD)
+			continue;
+		if (!(entry->key.vlan & DFW_KEY_EXPECTED))
+			see_flow(vport_scan, entry);
+		else if (entry->key.protocol == DFW_NAME_PROTOCOL &&
+			 vport_scan->names.nr < MAX_NAME_PARTS)
+			*list_push(NULL, &vport_scan->names) = *entry;
+	}
+	return 0;
+}
+
+/* ---- Host names ------------------------------------------------------------------------------ */
+
+struct name_search {
+	struct vport_scan *vport_scan;
+	struct resolved_list list;
+};
+
+static int compare_with_resolved(const void *address, const void *resolved)
+{
+	return memcmp(address, &((const struct resolved *)resolved)->address,
+		      sizeof(struct dfw_addr));
+}
+
+/* Keeps for each address only the name that DNS has given last. A guest may have thousands. */
+static void keep_newest_names(struct resolved_list *list)
+{
+	size_t nr = 0;
+
+	for (const struct resolved *at = list->items; at < list->items + list->nr; at++) {
+		if (!is_peer_name(at->name))
+			continue;
+		if (!nr || compare_with_resolved(&at->address, &list->items[nr - 1]) != 0)
+			nr++;
+		else if (at->left_ms <= list->items[nr - 1].left_ms)
+			continue;
+		memmove(&list->items[nr - 1], at, sizeof(*at));
+	}
+	list->nr = nr;
+}
+
+/* Gives each new aggregate the name of its address. */
+static int name_aggregates(void *data)
+{
+	struct name_search *search = data;
+
+	keep_newest_names(&search->list);
+	for (struct aggregate *aggregate = search->vport_scan->scanned->nameless; aggregate;
+	     aggregate = aggregate->next_nameless) {
+		const struct resolved *best =
+			bsearch(&aggregate->key.remote, search->list.items, search->list.nr,
+				sizeof(*best), compare_with_resolved);
+
+		if (best)
+			aggregate->name =
+				arena_strdup(&search->vport_scan->scan->batch->arena, best->name);
+	}
+	return 0;
+}
+
+/* ---- Scans of vports ------------------------------------------------------------------------- */
+
+static void forget_scanned(struct scan *scan, uint32_t slot)
+{
+	if (scan->vports[slot])
+		free(scan->vports[slot]->counts.places);
+	free(TAKE_PTR(scan->vports[slot]));
+}
+
+/* Returns the state of the slot's vport. NULL: there is no vport, or no memory. */
+static struct scanned_vport *scanned_of(struct scan *scan, uint32_t slot)
+{
+	const struct vport *vport = scan->realised->vports->slots[slot];
+	const struct scan_marks *marks = scan->marks;
+	struct scanned_vport *scanned = scan->vports[slot];
+
+	if (scanned && vport && scanned->vport == vport && scanned->made_ns == vport->made_ns)
+		return scanned;
+	forget_scanned(scan, slot);
+	scanned = scan->vports[slot] = vport ? malloc(sizeof(*scanned)) : NULL;
+	if (!scanned)
+		return NULL;
+	/* A new vport's counters begin at 0, and its tables are empty. */
+	*scanned = (struct scanned_vport){.vport = vport,
+					  .made_ns = vport->made_ns,
+					  .since_ns = scan->since_ns,
+					  .has_counters = vport->made_ns > scan->since_ns || marks};
+	if (marks && !vport->made_ns && slot < marks->nr &&
+	    memcmp(marks->slots[slot].uuid, vport->spec->uuid, sizeof(vport->spec->uuid)) == 0)
+		scanned->begun = marks->slots[slot].begun;
+	return scanned;
+}
+
+static void close_table(struct vport_scan *vport_scan)
+{
+	cleanup_close(&vport_scan->walk.maps[0]);
+	cleanup_close(&vport_scan->walk.maps[1]);
+	flow_walk_end(&vport_scan->walk);
+}
+
+static int open_table(struct vport_scan *vport_scan, const char *pin)
+{
+	const struct object *object = vport_scan->scan->realised->object;
+	_cleanup_close_ int table = vport_open_map(object, vport_scan->scanned->vport, pin);
+	_cleanup_close_ int more = vport_open_map(object, vport_scan->scanned->vport, "more_flows");
+	int r = table < 0 ? table : flow_walk_begin(&vport_scan->walk, table, more);
+
+	vport_scan->walk.maps[0] = r < 0 ? -1 : TAKE_FD(table);
+	vport_scan->walk.maps[1] = r < 0 ? -1 : TAKE_FD(more);
+	return r;
+}
+
+/* Reads the vport's counters. Returns the number of flows that have begun since the last call, or
+ * -1 if no packet has passed. */
+static int64_t read_new_flows(const struct object *object, struct scanned_vport *scanned)
+{
+	_cleanup_close_ int map = vport_open_map(object, scanned->vport, "counters");
+	const struct scanned_vport before = *scanned;
+	struct dfw_direction_counters counters;
+
+	scanned->passed = scanned->begun = 0;
+	scanned->has_counters = map >= 0;
+	for (uint32_t direction = 0; direction < DFW_DIRECTIONS; direction++) {
+		scanned->has_counters =
+			scanned->has_counters &&
+			percpu_sum(map, direction, &counters, sizeof(counters)) == 0;
+		scanned->passed += scanned->has_counters ? counters.passed.packets : 0;
+		scanned->begun += scanned->has_counters ? counters.begun.flows : 0;
+	}
+	if (!before.has_counters || !scanned->has_counters || scanned->begun < before.begun)
+		return 0;
+	return scanned->passed == before.passed && scanned->begun == before.begun
+		       ? -1
+		       : (int64_t)(scanned->begun - before.begun);
+}
+
+/* Returns NULL if the slot has nothing new. */
+static struct vport_scan *begin_vport_scan(struct scan *scan, uint32_t slot, uint64_t until_ns)
+{
+	struct scanned_vport *scanned = scanned_of(scan, slot);
+	struct dfw_vport_state state = {};
+	struct vport_scan *vport_scan;
+	uint32_t capacity = 64;
+	int64_t begun;
+
+	if (!scanned || scanned->vport->spec->arriving || until_ns <= scanned->since_ns)
+		return NULL;
+	begun = read_new_flows(scan->realised->object, scanned);
+	scanned->devices = scanned->vport->devices;
+	scanned->rests = false;
+	if (begun < 0 && !scanned->early && !scanned->nameless) {
+		scanned->rests = !scanned->vport->ifindex;
+		scanned->since_ns = until_ns;
+		return NULL;
+	}
+	begun = begun < 0 ? 0 : begun;
+	map_get(scanned->vport->state, ONLY_KEY, &state);
+	while (capacity < MAX_COUNTED &&
+	       capacity / 2 < state.flows - state.over + begun + scanned->counts.nr + 16)
+		capacity *= 2;
+	vport_scan = malloc(sizeof(*vport_scan));
+	if (!vport_scan) {
+		scan->batch->losses[LOSS_UNSEEN] += begun;
+		return NULL;
+	}
+	*vport_scan = (struct vport_scan){
+		.scan = scan,
+		.scanned = scanned,
+		.until_ns = until_ns,
+		.walk.maps = {-1, -1},
+		.due = begun + scanned->early,
+		.counts = {calloc(capacity, sizeof(struct byte_count)), capacity}};
+	return vport_scan;
+}
+
+/* Reads a part of the vport's flows. A flow that is confirmed meanwhile moves to the table that is
+ * read last. Returns false at the end. */
+static bool scan_part(struct vport_scan *vport_scan)
+{
+	int r = vport_scan->walk.pages
+			? 0
+			: open_table(vport_scan, vport_scan->confirmed ? "flows" : "half_open");
+
+	if (r == 0)
+		r = flow_walk_next(&vport_scan->walk);
+	if (r >= 0)
+		r = arena_try(see_part, vport_scan) ?: r;
+	if (r < 0)
+		log_errno(r, "vport %s: cannot read its flows for the flow log",
+			  vport_scan->scanned->vport->spec->name);
+	if (r > 0)
+		return true;
+	close_table(vport_scan);
+	vport_scan->confirmed = !vport_scan->confirmed;
+	return r == 0 && vport_scan->confirmed;
+}
+
+static void end_vport_scan(struct vport_scan *vport_scan)
+{
+	struct scanned_vport *scanned = vport_scan->scanned;
+	const int64_t open = vport_scan->due - vport_scan->counted;
+	struct name_search search = {.vport_scan = vport_scan};
+
+	close_table(vport_scan);
+	if (scanned->nameless && vport_scan->names.nr &&
+	    resolved_collect(vport_scan->names.items, vport_scan->names.nr,
+			     scanned->vport->config.profile.timeouts_ns[DFW_FLOW_OTHER_REPLIED],
+			     &search.list) == 0)
+		arena_try(name_aggregates, &search);
+	free(search.list.items);
+	free(vport_scan->names.items);
+	free(scanned->counts.places);
+	scanned->nameless = NULL;
+	scanned->counts = vport_scan->counts;
+	scanned->since_ns = vport_scan->until_ns;
+	/* Early flows that began after the counters were read are due in the next scan anyway. */
+	scanned->early = open < 0 ? 0 : sooner_of(open, vport_scan->early);
+	scanned->passed -=
+		vport_scan->early > 0; /* so that the next scan does not skip the vport */
+	if (open > vport_scan->early + scanned->refused)
+		vport_scan->scan->batch->losses[LOSS_UNSEEN] +=
+			open - vport_scan->early - scanned->refused;
+	scanned->refused = 0;
+	free(vport_scan);
+}
+
+/* ---- Scans ----------------------------------------------------------------------------------- */
+
+void scan_begin(struct scan *scan)
+{
+	scan->until_ns = (monotonic_ns() - CLOCK_LAG_NS) / DFW_NS_PER_CS * DFW_NS_PER_CS;
+	scan->slot = 0;
+}
+
+/* A vport without a device gets no packet. But a device may come and go between two scans. */
+static bool skips_slot(const struct scan *scan)
+{
+	const struct vport *vport = scan->realised->vports->slots[scan->slot];
+	const struct scanned_vport *scanned = scan->vports[scan->slot];
+
+	if (!vport || !scanned)
+		return !vport && !scanned;
+	return !scan->vport_scan && scanned->rests && !vport->ifindex &&
+	       scanned->devices == vport->devices && scanned->made_ns == vport->made_ns;
+}
+
+bool scan_step(struct scan *scan, uint64_t end_ns)
+{
+	while (scan->slot < DFW_MAX_VPORTS) {
+		if (skips_slot(scan)) {
+			scan->slot++;
+			continue;
+		}
+		scan->vport_scan =
+			scan->vport_scan ?: begin_vport_scan(scan, scan->slot, scan->until_ns);
+		if (scan->vport_scan && !scan_part(scan->vport_scan))
+			end_vport_scan(TAKE_PTR(scan->vport_scan));
+		scan->slot += !scan->vport_scan;
+		if (monotonic_ns() >= end_ns)
+			break;
+	}
+	server_names_close(&scan->realised->events->names);
+	return scan->slot == DFW_MAX_VPORTS;
+}
+
+static void finish_vport_scan(struct vport_scan *vport_scan)
+{
+	for (int part = 0; vport_scan && part < LAST_PARTS && scan_part(vport_scan); part++)
+		;
+	if (vport_scan)
+		end_vport_scan(vport_scan);
+}
+
+void scan_leaving_vport(struct scan *scan, const struct vport *vport)
+{
+	if (scan->vport_scan && scan->vport_scan->scanned->vport == vport)
+		finish_vport_scan(TAKE_PTR(scan->vport_scan));
+	finish_vport_scan(begin_vport_scan(scan, vport->slot,
+					   (monotonic_ns() / DFW_NS_PER_CS + 1) * DFW_NS_PER_CS));
+	server_names_close(&scan->realised->events->names);
+}
+
+/* ---- Drops ----------------------------------------------------------------------------------- */
+
+/* Whether the rules have denied the start of a flow. Monitor mode makes a flow instead. */
+static bool denies_start(const struct dfw_event *event)
+{
+	switch (event->would_drop ? DFW_REASON_PASSED : event->reason) {
+	case DFW_REASON_RULE:
+	case DFW_REASON_DEFAULT:
+	case DFW_REASON_REJECTED:
+	case DFW_REASON_REJECT_LIMIT:
+	case DFW_REASON_REJECT_SILENT:
+		return event->key.protocol != IPPROTO_TCP || event->server_name ||
+		       (event->tcp_flags & (TH_SYN | TH_ACK)) == TH_SYN;
+	case DFW_REASON_NO_SERVER_NAME:
+	case DFW_REASON_OTHER_SERVER_NAME:
+		return true;
+	default:
+		return false;
+	}
+}
+
+struct seen_drop {
+	struct scan *scan;
+	struct sighting seen;
+};
+
+static int add_seen_drop(void *data)
+{
+	const struct seen_drop *drop = data;
+
+	batch_add(drop->scan->batch, drop->scan->realised, &drop->seen);
+	return 0;
+}
+
+void scan_take_drop(struct scan *scan, const struct event_view *view)
+{
+	const struct dfw_event *event = view->event;
+	struct scanned_vport *scanned = denies_start(event) ? scanned_of(scan, event->slot) : NULL;
+	const uint8_t direction = event->initiator & 1;
+	struct seen_drop drop = {.scan = scan};
+
+	scan->batch->losses[LOSS_UNSAMPLED] += event->suppressed;
+	if (!scanned || event->time_ns + CLOCK_LAG_NS < scanned->made_ns)
+		return;
+	scanned->refused += event->reason == DFW_REASON_NO_SERVER_NAME ||
+			    event->reason == DFW_REASON_OTHER_SERVER_NAME;
+	drop.seen = (struct sighting){.vport = scanned->vport,
+				      .flow = &event->key,
+				      .key = {.rule = event->rule,
+					      .port = service_port(&event->key, direction),
+					      .hello = event->server_name,
+					      .direction = direction,
+					      .protocol = event->key.protocol,
+					      .verdict = TRAFFIC_DENIED},
+				      .name = view->name,
+				      .first = view->time_us / 1000000,
+				      .last = view->time_us / 1000000,
+				      .flows = 1,
+				      .nameless = &scanned->nameless};
+	if (arena_try(add_seen_drop, &drop) < 0)
+		scan->batch->losses[LOSS_UNWRITTEN]++;
+}
+
+void scan_leave_batch(struct scan *scan)
+{
+	for (uint32_t slot = 0; slot < DFW_MAX_VPORTS; slot++)
+		if (scan->vports[slot])
+			scan->vports[slot]->nameless = NULL;
+}
+
+struct scan_marks *scan_mark(const struct scan *scan)
+{
+	struct scan_marks *marks;
+	uint32_t nr = DFW_MAX_VPORTS;
+
+	while (nr && !(scan->vports[nr - 1] && scan->vports[nr - 1]->begun))
+		nr--;
+	marks = calloc(1, SCAN_MARKS_BYTES(nr));
+	if (!marks)
+		return NULL;
+	marks->until_ns = scan->until_ns;
+	marks->nr = nr;
+	for (uint32_t slot = 0; slot < nr; slot++) {
+		const struct vport *vport = scan->realised->vports->slots[slot];
+		const struct scanned_vport *scanned = scan->vports[slot];
+
+		if (!scanned || !scanned->begun || !vport || scanned->made_ns != vport->made_ns)
+			continue;
+		memcpy(marks->slots[slot].uuid, vport->spec->uuid, sizeof(vport->spec->uuid));
+		marks->slots[slot].begun = scanned->begun - (uint64_t)scanned->early;
+	}
+	return marks;
+}
+
+void scan_close(struct scan *scan)
+{
+	free(TAKE_PTR(scan->marks));
+	if (scan->vport_scan)
+		end_vport_scan(TAKE_PTR(scan->vport_scan));
+	for (uint32_t slot = 0; slot < DFW_MAX_VPORTS; slot++)
+		forget_scanned(scan, slot);
+	scan->slot = DFW_MAX_VPORTS;
+}

@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_LOADER_SCAN_H
+#define DFW_LOADER_SCAN_H
+
+/*
+ * A scan reads the flow tables of all vports, and adds their news to a batch. So packets pay for no
+ * event. By default an ended flow stays in its table for 30 s or more, and scans come much more
+ * often. A flow counts in the one scan whose time includes its start. The datapath counts all new
+ * flows, so the number of those that no scan has seen is known, also after a restart.
+ */
+
+#include "api/pins/flow_table.h"
+#include "batch.h"
+
+/* The end of a scan, for the next dfwd. Its file has it as it is. */
+struct scan_marks {
+	uint64_t until_ns;
+	uint64_t events_lost; /* the datapath's count */
+	uint64_t nr;
+	struct scan_mark {
+		uint8_t uuid[16];
+		uint64_t begun; /* the datapath's count of the flows before `until_ns` */
+	} slots[];		/* all other vports have had no flow */
+};
+
+#define SCAN_MARKS_BYTES(nr) (sizeof(struct scan_marks) + (nr) * sizeof(struct scan_mark))
+
+struct scan {
+	const struct realised *realised;
+	struct batch *batch;
+	uint64_t since_ns; /* the previous dfwd has counted the flows before this time */
+	uint64_t until_ns; /* this scan counts the flows that began before this time */
+	struct vport_scan *vport_scan;
+	uint32_t slot;		  /* DFW_MAX_VPORTS: the scan is over */
+	struct scan_marks *marks; /* the previous dfwd's, or NULL */
+	struct scanned_vport *vports[DFW_MAX_VPORTS];
+};
+
+void scan_begin(struct scan *scan);
+/* Goes on until that time of CLOCK_MONOTONIC. Returns whether the scan is over. */
+bool scan_step(struct scan *scan, uint64_t end_ns);
+/* Reads the last flows of a vport that is deleted or has moved away. */
+void scan_leaving_vport(struct scan *scan, const struct vport *vport);
+/* Adds a packet that a rule has denied. */
+void scan_take_drop(struct scan *scan, const struct event_view *view);
+/* Must be called before the batch is replaced. */
+void scan_leave_batch(struct scan *scan);
+/* Returns the malloc'd marks of the scan that has ended, without `events_lost`. NULL: no memory. */
+struct scan_marks *scan_mark(const struct scan *scan);
+void scan_close(struct scan *scan);
+
+#endif
