@@ -19,7 +19,8 @@ const isDark = () => getComputedStyle(document.body).backgroundColor.match(/\d+/
 function intoTier() {
   const editor = the('.CodeMirror').CodeMirror;
   editor.focus();
-  const line = editor.getValue().split('\n').findIndex(text => text.startsWith('tier '));
+  const line = editor.getValue().split('\n').findIndex(text => text.startsWith('tier ') &&
+    !text.startsWith('tier resolvers'));
   editor.setCursor(line, editor.getLine(line).length);
   return true;
 }

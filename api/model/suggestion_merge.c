@@ -116,6 +116,15 @@ static bool tier_can_be_skipped(const struct tier *tier)
 	return tier->applied_to.nr > 0;
 }
 
+/* Whether a rule has host names, or names a trusted resolver. */
+static bool uses_host_names(const struct policy *policy)
+{
+	for (size_t i = 0; i < policy->nr_rules; i++)
+		if (policy->rules[i]->names || policy->rules[i]->resolver)
+			return true;
+	return false;
+}
+
 /* Whether the files can be edited in place. JSON cannot hold the suggestion's comments, and rules
  * outside any tier cannot be followed by a new tier, if one is needed. */
 static bool is_editable(const struct merge_plan *plan)
@@ -134,7 +143,7 @@ static bool is_editable(const struct merge_plan *plan)
 	}
 	for (i = 0; i < policy->tiers.nr; i++)
 		if (tier_is_implicit(policy->tiers.items[i]))
-			return policy->tiers.nr == 1 &&
+			return policy->tiers.nr == 1 && !plan->confined &&
 			       !tier_can_be_skipped(policy->tiers.items[i]);
 	return true;
 }
@@ -176,7 +185,7 @@ static void choose_position(struct merge_plan *plan)
 	}
 	if (plan->all_vports || !rest_of_tier)
 		return;
-	if (tier_can_be_skipped(policy->tiers.items[plan->nr_tiers_before - 1]))
+	if (plan->confined || tier_can_be_skipped(policy->tiers.items[plan->nr_tiers_before - 1]))
 		plan->nr_rules_before += rest_of_tier;
 	else
 		plan->joins_tier = true;
@@ -198,6 +207,7 @@ int merge_plan_make(const json_t *active, bool all_vports, struct merge_plan *pl
 
 	if (r < 0)
 		return r;
+	plan->confined = uses_host_names(plan->policy);
 	if (!is_editable(plan)) {
 		_cleanup_json_ json_t *flat = bundle_of_text("policy.dfw", flatten(active));
 
@@ -218,11 +228,20 @@ void merge_plan_free(struct merge_plan *plan)
 	policy_free(TAKE_PTR(plan->policy));
 }
 
-/* A confined tier stays even without rules, since it may be the scope of an editor's token. */
 bool merge_keeps_tier(const struct merge_plan *plan, size_t index)
 {
-	return !plan->all_vports || index < plan->nr_tiers_before ||
-	       plan->policy->tiers.items[index]->applied_to.nr;
+	const struct tier *tier = plan->policy->tiers.items[index];
+
+	if (!plan->all_vports || index < plan->nr_tiers_before)
+		return true;
+	for (size_t i = 0; i < tier->rules.nr; i++)
+		if (tier->rules.items[i]->resolver)
+			return true;
+	/* A tier for some vports stays even without rules: it may be the scope of an editor. */
+	for (size_t i = 0; i < tier->applied_to.nr; i++)
+		if (tier->applied_to.items[i].kind != OPERAND_ANY_VPORT)
+			return true;
+	return false;
 }
 
 /* ---- Editing a file -------------------------------------------------------------------------- */
@@ -339,9 +358,9 @@ static void remove_replaced(struct file_editor *file, const struct merge_plan *p
 		}
 		for (size_t k = 0; k < tier->rules.nr; k++, nr_rules++) {
 			const struct rule *rule = tier->rules.items[k];
+			const bool replaced = nr_rules >= plan->nr_rules_before && !rule->resolver;
 
-			if (!whole_tier && nr_rules >= plan->nr_rules_before &&
-			    file_has(file, &rule->place))
+			if (!whole_tier && replaced && file_has(file, &rule->place))
 				remove_statement(file, rule_start(file->text, rule),
 						 text_at(file->text, &rule->end));
 		}

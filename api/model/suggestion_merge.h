@@ -11,6 +11,8 @@
  *   - No default allows. A vport that no rule covers is closed.
  *   - A suggestion for all vports replaces the remaining rules, which only allow or pass. A
  *     suggestion for a selection goes before them, and the other vports keep their verdicts.
+ *   - A policy that uses host names keeps its trusted resolvers, and gets no new ones. Otherwise
+ *     any server that a VM has asked on port 53 could redefine the names in the existing rules.
  *   - Groups, services and profiles stay.
  */
 
@@ -21,6 +23,7 @@ struct merge_plan {
 	json_t *bundle;
 	struct policy *policy;
 	bool all_vports;
+	bool confined; /* the rules need a tier with `applied-to`, which names no resolver */
 	size_t nr_tiers_before; /* tiers that begin before the suggested rules */
 	size_t nr_rules_before;
 	bool joins_tier; /* the rules go into the last of those tiers, not into a new one */

@@ -768,6 +768,8 @@ static int write_suggestion(const struct dfw_context *context, struct suggestion
 	if (fflush(chosen) != 0)
 		return -ENOMEM;
 	made->selection = selection;
+	if (made->plan->all_vports && made->plan->confined)
+		made->selection = " applied-to any-vport";
 	take_active_names(made);
 	if (json_number(history, "more"))
 		json_array_append_new(notes, json_sprintf("%lld rows of the history were too many",

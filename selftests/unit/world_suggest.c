@@ -34,8 +34,8 @@ static const struct vm {
 static const struct connection {
 	int from, to;
 	uint16_t port;
-} recorded[] = {{1, 2, 5432}, {OUTSIDER, 1, 80}, {OUTSIDER, 2, 22},
-		{2, 3, 22},   {2, OUTSIDER, 80}, {1, 2, 21}};
+} recorded[] = {{1, 2, 5432},	   {OUTSIDER, 1, 80}, {OUTSIDER, 2, 22}, {2, 3, 22},
+		{2, OUTSIDER, 80}, {1, 2, 21},	      {2, OUTSIDER, 53}};
 
 static unsigned int seed;
 /* How often each property was put to the test. */
@@ -68,7 +68,7 @@ static void write_rules(FILE *out)
 		fprintf(out, "%sr%d: %s%s from %s to %s%s%s%s", ONE_OF("", "\t", "# why }\n  "),
 			++number, ONE_OF("allow", "allow", "allow", "drop", "reject", "pass"),
 			ONE_OF("", "", " in", " out"), random_end(), random_end(),
-			ONE_OF("", " service ssh", " service tcp 80,\n 5432"),
+			ONE_OF("", " service ssh", " service dns", " service tcp 80,\n 5432"),
 			ONE_OF("", "", " comment \"}#\"", " schedule \"sun\""),
 			ONE_OF("\n", "\n", "; ", " # allow\n"));
 }
@@ -309,6 +309,25 @@ static bool suggests_safely(const char *only)
 	return or_show(right, command) && writes(POLICY_FILE, json_text(result, "text"));
 }
 
+/* Whether the suggested policy has exactly one rule that names a resolver, and that is "dns". */
+static bool keeps_only_resolver(const char *command)
+{
+	_cleanup_json_ json_t *result = does(command) ? json_within(printed) : NULL;
+	_cleanup_(evaluator_free) struct evaluator suggested = {};
+	bool kept = false;
+
+	if (!compiles(result, NULL, &suggested))
+		return false;
+	for (size_t i = 0; i < suggested.policy->nr_rules; i++) {
+		const struct rule *rule = suggested.policy->rules[i];
+
+		if (rule->resolver && strcmp(rule->name, "dns") != 0)
+			return false;
+		kept |= rule->resolver;
+	}
+	return kept;
+}
+
 /* ---- Tests ----------------------------------------------------------------------------------- */
 
 static bool records(const struct connection *connection)
@@ -362,10 +381,17 @@ int main(int argc, char **argv)
 		CHECK(enforces(kept) && does("policy suggest") &&
 		      or_show(strstr(printed, kept), "policy suggest"));
 	}
+	TEST("the trusted resolver stays, and a server that a VM has asked does not become one")
+	{
+		CHECK(enforces("no: drop service tcp 6379\ndns: allow out to 10.77.0.53 service "
+			       "dns\ndefault allow\n"));
+		CHECK(keeps_only_resolver("-j policy suggest --by tag:app"));
+		CHECK(keeps_only_resolver("-j policy suggest --by tag:app --only db"));
+	}
 	TEST("a suggestion for all vports replaces the previous one")
 	{
-		CHECK(enforces("default allow\n") && suggests_safely(NULL) &&
-		      does("policy apply " POLICY_FILE));
+		CHECK(enforces("dns: allow out to 10.77.0.53 service dns\ndefault allow\n") &&
+		      suggests_safely(NULL) && does("policy apply " POLICY_FILE));
 		CHECK(suggests_safely(NULL) && !strstr(printed, "seen-2"));
 	}
 	TEST("applications are segmented one after the other")
