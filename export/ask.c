@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
+#include <poll.h>
+
 #include "ask.h"
+#include "lib/notify.h"
 #include "lib/privsep.h"
 
 /* Answers one request. Returns 0 or the socket's negative errno. */
@@ -27,8 +30,11 @@ int ask_serve(int fd, const char *instance, const struct monitor_request *reques
 {
 	int r = 0;
 
-	while (r == 0)
-		r = answer_worker(fd, instance, requests);
+	while (r == 0) {
+		notify_alive();
+		if (poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, NOTIFY_ALIVE_MS) > 0)
+			r = answer_worker(fd, instance, requests);
+	}
 	return r == -EPIPE || r == -ECONNRESET ? 0 : r;
 }
 

@@ -90,6 +90,7 @@ static int export(const struct exporter *exporter, const char *instance, const c
 		return exporter->speak(address, fd, monitor);
 	cleanup_close(&fd);
 	notify("READY=1");
+	notify_alive_while_busy();
 	r = ask_serve(monitor, instance, exporter->requests);
 	return r < 0 ? fail_errno(r, "%s", exporter->name)
 		     : fail(-EPIPE, "%s: the process that serves the network has ended",

@@ -241,11 +241,13 @@ static int follow_for_good(struct follow *follow, struct rounds *rounds)
 	if (signals < 0 || links_open(&links) < 0)
 		return fail_errno(-errno, "cannot watch the devices");
 	notify("READY=1");
+	notify_alive_while_busy();
 	for (;;) {
 		struct pollfd fds[] = {
 			{signals, POLLIN, 0}, {links.fd, POLLIN, 0}, {-1, POLLIN, 0}};
 
 		run_round(follow, rounds);
+		notify_alive();
 		fds[2].fd = follow->wake_fd;
 		poll(fds, ARRAY_SIZE(fds), (int)follow->wake_ms);
 		if (fds[0].revents)

@@ -5,6 +5,7 @@
 #include "clock.h"
 #include "log.h"
 #include "loop.h"
+#include "notify.h"
 #include "util.h"
 
 #define EVENTS_AT_ONCE 32
@@ -103,6 +104,7 @@ int loop_run(struct loop *loop, void (*turn)(void *data), void *data)
 				source.ready(source.data, events[i].events);
 		}
 		turn(data);
+		notify_alive();
 	}
 	return 0;
 }

@@ -222,6 +222,7 @@ static int serve_instance(struct dfwd *d)
 		return locked;
 	raise_limits();
 	come_first();
+	notify_alive_while_busy();
 	r = daemon_guard(d, configured);
 	if (r < 0)
 		return r;

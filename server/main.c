@@ -303,6 +303,7 @@ int main(int argc, char **argv)
 	for (;;) {
 		const int ready = poll(&(struct pollfd){server.listener, POLLIN, 0}, 1, 1000);
 
+		notify_alive();
 		reap_monitors(&server);
 		log_tell_left_out();
 		if (ready > 0)

@@ -19,6 +19,7 @@
 #include "loader/kernel/blocker.h"
 #include "loader/state/vports.h"
 #include "log.h"
+#include "notify.h"
 #include "vport_editor.h"
 
 #define DISMISSED_MS 500 /* how soon a dismissed process ends */
@@ -161,8 +162,10 @@ static bool asked_to_end(int signals)
 
 void early_block_stay(struct early_block *early_block, int signals)
 {
-	while (wait_for_links(early_block, signals, -1) || !asked_to_end(signals))
+	while (wait_for_links(early_block, signals, NOTIFY_ALIVE_MS) || !asked_to_end(signals)) {
 		early_block_catch_up(early_block);
+		notify_alive();
+	}
 }
 
 /* The process lives as long as this file. It holds the file's lock while it blocks devices. */

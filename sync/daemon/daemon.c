@@ -82,9 +82,11 @@ int syncd_start(struct syncd *d)
 		r = privileges_drop(d);
 	if (r == 0)
 		r = disk_open(d);
-	if (r == 0)
-		notify("READY=1");
-	return r;
+	if (r < 0)
+		return r;
+	notify("READY=1");
+	notify_alive_while_busy();
+	return 0;
 }
 
 /* ---- Run ------------------------------------------------------------------------------------- */
