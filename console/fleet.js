@@ -81,7 +81,7 @@ export function vmsView(values) {
 
 // ---- Hosts --------------------------------------------------------------------------------------
 
-// The problems of all hosts. A status lacks those of the other hosts' vports and devices.
+// The problems of all hosts and their kernels. A status lacks the warnings of other hosts.
 export const checkUp = () => query('doctor', {no_drift: true}, {late: true, pause: 10000});
 
 const problem = ({severity, host, subject, text, advice}) =>

@@ -112,6 +112,7 @@ static void connect_parts(struct dfwd *d)
 	d->realised.events = &d->events;
 	d->realised.store = &d->policies.store;
 	d->flow_log.scan.realised = &d->realised;
+	d->self_check.realised = &d->realised;
 	d->sweep.instance = &d->instance;
 	d->sweep.events = &d->events;
 	d->sweep.object = &d->object;
@@ -500,6 +501,7 @@ static void handle_tick(struct dfwd *d)
 	uplinks_retry(&d->uplinks);
 	repair_pins(&d->repair);
 	inspect_tick(&d->enforcer);
+	self_check_tick(&d->self_check);
 }
 
 static int fd_of(const struct mnl_socket *socket)
@@ -598,6 +600,7 @@ void daemon_stop(struct dfwd *d)
 	links_close(&d->devices.links);
 	link_macs_close(&d->enforcer.link_macs);
 	repair_close(&d->repair);
+	self_check_free(&d->self_check);
 	own_host_close(&d->own_host);
 	bridges_close(&d->bridges);
 	bridge_guard_close(&d->bridge_guard);

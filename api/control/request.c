@@ -184,7 +184,9 @@ static int wait_for_socket(const struct connection *to, short events, long limit
 	struct pollfd ready = {.fd = to->fd, .events = events};
 	int64_t worked = 0;
 
-	for (long waited = 0; waited < (daemon_hurry_ms ?: limit_ms);) {
+	if (daemon_hurry_ms && daemon_hurry_ms < limit_ms)
+		limit_ms = daemon_hurry_ms;
+	for (long waited = 0; waited < limit_ms;) {
 		int64_t before = worked;
 		int r = poll(&ready, 1, REPLY_SLICE_MS);
 

@@ -69,6 +69,7 @@
  *                  [uuid of a vport that no host has]} -> memfd: {"failures": [sentence],
  *                  "reported": no notice of a change is outstanding}
  *   recovery-end   memfd: [sentence], for the report. The vports may be activated from now on
+ *   ping           does nothing; its answer shows that dfwd does not hang
  *   audit          memfd: {"entries"}, for the audit log
  *   operation      memfd: a request as in <control.h>, of another host -> memfd: the reply
  */

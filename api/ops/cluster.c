@@ -76,6 +76,7 @@ static const struct field cluster_status_fields[] = {
 	{"hosts[].starts", IS_INTEGER, "number of starts of its dfwsyncd"},
 	{"hosts[].uptime_ms", IS_INTEGER, "time since dfwsyncd started"},
 	{"hosts[].dfwd", IS_BOOLEAN, "true: its dfwd is running"},
+	{"hosts[].dfwd_silent", IS_BOOLEAN, "true: its dfwd is running, but does not answer"},
 	{"hosts[].secrets", IS_ARRAY, "a sentence for each of its secrets that others can read"},
 	{"hosts[].free_bytes", IS_INTEGER,
 	 "the space on its disk; this field and the next are missing if it does not answer"},

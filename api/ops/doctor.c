@@ -24,32 +24,34 @@ static int run_checks(const struct dfw_context *context, const json_t *arguments
 {
 	_cleanup_free_ char *name = own_host_name(context->instance);
 	_cleanup_json_ json_t *status = NULL, *list = json_array();
-	struct dfw_context others = *context;
-	struct operation everywhere = *OPERATION(status);
-	int r = dfw_run(context, OPERATION(host_status), NULL, &status);
+	const bool quick = json_is_true(json_object_get(arguments, "quick"));
+	_cleanup_json_ json_t *asked = json_pack("{s:b}", "warnings", !quick);
+	struct dfw_context answering = *context;
+	int r = dfw_run(context, OPERATION(host_status), json_incref(asked), &status);
+	const bool silent =
+		r == -ETIMEDOUT || (r == -ENOTCONN && json_text(context->reply, "daemon"));
 
 	if (r < 0 && (status_of(r) != DFW_UNREACHABLE || !instance_exists(context->instance)))
 		return r;
 	if (r < 0) {
-		add_problem((struct findings){list, name, NULL}, PROBLEM_DFWD_DOWN, "%s",
+		add_problem((struct findings){list, name, NULL},
+			    silent ? PROBLEM_DFWD_SILENT : PROBLEM_DFWD_DOWN, "%s",
 			    failure_text(r));
 		json_decref(status);
 		status = json_object();
 		status_read_back(context->instance, status);
-		json_object_set_new(status, "problems",
-				    problems_find(context->instance, status, !context->local));
+		json_object_set_new(
+			status, "problems",
+			problems_find(context->instance, status, status_scope(context, asked)));
 	}
 	json_array_extend(list, json_object_get(status, "problems"));
-	others.others = true;
-	everywhere.route = ROUTE_ALL;
-	if (!json_is_true(json_object_get(arguments, "quick"))) {
-		if (name && !context->local) {
-			judge_answers(&others, OPERATION(host_devices), list, judge_devices);
-			judge_answers(&others, &everywhere, list, judge_devices);
-		}
+	/* A daemon that hangs is not asked again. */
+	if (problems_have(list, PROBLEM_DFWSYNCD_SILENT, name))
+		answering.local = true;
+	if (!quick && !silent) {
 		if (!json_is_true(json_object_get(arguments, "no_drift")))
-			judge_answers(context, OPERATION(drift), list, judge_drift);
-		judge_answers(context, OPERATION(uplink_list), list, judge_uplink);
+			judge_answers(&answering, OPERATION(drift), list, judge_drift);
+		judge_answers(&answering, OPERATION(uplink_list), list, judge_uplink);
 	}
 	*result = TAKE_PTR(list);
 	return json_sort_by(*result, "name") ?: json_sort_by(*result, "severity");
@@ -57,7 +59,8 @@ static int run_checks(const struct dfw_context *context, const json_t *arguments
 
 static const struct field doctor_arguments[] = {
 	{"quick", IS_BOOLEAN, "only the problems that status lists"},
-	{"no_drift", IS_BOOLEAN, "do not compare the kernels with the policy, which takes longest"},
+	{"no_drift", IS_BOOLEAN,
+	 "take the drift that status finds, and do not wait for a complete comparison"},
 };
 
 static const struct field doctor_fields[] = {PROBLEM_FIELDS("")};

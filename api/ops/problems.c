@@ -14,6 +14,7 @@
 #define DAY_S	       86400
 #define EXPIRES_SOON_S (60 * DAY_S)
 #define LAGS_AFTER_MS  15000
+#define REPORTED_MAX   100 /* problems of one kind in the report for another host */
 
 #define PROBLEM_KIND(id, ...) [PROBLEM_##id] = {__VA_ARGS__},
 const struct problem_kind problem_kinds[NR_PROBLEMS] = {PROBLEMS(PROBLEM_KIND)};
@@ -35,6 +36,33 @@ void add_problem(struct findings at, enum problem problem, const char *format, .
 					at.host, "subject", at.subject, "text",
 					json_string(text) ?: json_string(kind->name), "advice",
 					kind->advice));
+}
+
+/* Returns NR_PROBLEMS for an unknown name. */
+static enum problem kind_of(const json_t *problem)
+{
+	const char *name = json_text_or(problem, "name", "");
+	enum problem kind = 0;
+
+	while (kind < NR_PROBLEMS && strcmp(problem_kinds[kind].name, name) != 0)
+		kind++;
+	return kind;
+}
+
+static bool is_on_host(const json_t *problem, const char *host)
+{
+	return strcmp(json_text_or(problem, "host", ""), host ? host : "") == 0;
+}
+
+bool problems_have(const json_t *list, enum problem kind, const char *host)
+{
+	const json_t *problem;
+	size_t i;
+
+	json_array_foreach (list, i, problem)
+		if (is_on_host(problem, host) && kind_of(problem) == kind)
+			return true;
+	return false;
 }
 
 /* Returns the place of the vport or device that the member `key` names. */
@@ -128,6 +156,7 @@ void judge_devices(struct findings at, const json_t *status)
 			add_problem(about(at, one, "name"), PROBLEM_GUARD, "%s",
 				    json_text(one, "fault"));
 	judge_followers(at, json_object_get(status, "followers"));
+	judge_drift(at, status);
 }
 
 /* `host` may have "free_bytes" and "secrets". */
@@ -174,6 +203,9 @@ static void judge_living_host(struct findings at, const json_t *host)
 	if (json_is_false(json_object_get(host, "dfwd")) && !self)
 		add_problem(at, PROBLEM_DFWD_DOWN,
 			    "its dfwd does not run, so it follows no change");
+	if (json_is_true(json_object_get(host, "dfwd_silent")) && !self)
+		add_problem(at, PROBLEM_DFWD_SILENT,
+			    "its dfwd does not answer, so it follows no change");
 	if (behind)
 		add_problem(at, PROBLEM_LAG, "it enforces another policy than the cluster's%s%s",
 			    error ? ": " : "", error ?: "");
@@ -183,7 +215,7 @@ static void judge_living_host(struct findings at, const json_t *host)
 		add_problem(at, PROBLEM_LAG, "it cannot follow the cluster: %s", error);
 	if (!json_object_get(host, "version"))
 		add_problem(at, PROBLEM_HOST_SILENT,
-			    "it has not answered, so its state is unknown");
+			    "its dfwsyncd does not answer, so its state is unknown");
 	if (llabs(offset_ms) > CLOCK_DIFFERS_MS)
 		add_problem(at, PROBLEM_CLOCK, "its clock is %lld s %s the other hosts'",
 			    (llabs(offset_ms) + 500) / 1000, offset_ms > 0 ? "ahead of" : "behind");
@@ -266,28 +298,143 @@ static void judge_cluster(struct findings here, const json_t *cluster)
 			    json_number(cluster, "lost_vports"));
 }
 
-json_t *problems_find(const char *instance, const json_t *status, bool cluster)
+/* ---- The reports of other hosts -------------------------------------------------------------- */
+
+static void add_reported(json_t *report, enum problem kind, const char *subject, const char *text)
 {
-	_cleanup_json_ json_t *reply = json_object(), *result = NULL;
+	json_array_append_new(report,
+			      json_pack("{s:s, s:s?, s:s}", "name", problem_kinds[kind].name,
+					"subject", subject, "text", text));
+}
+
+json_t *problems_report(const json_t *problems, bool warnings)
+{
+	size_t i, counts[NR_PROBLEMS] = {};
+	json_t *report = json_array();
+	const json_t *problem;
+	char text[64];
+
+	json_array_foreach (problems, i, problem) {
+		const enum problem kind = kind_of(problem);
+
+		if (kind == NR_PROBLEMS || (!warnings && !problem_kinds[kind].is_error))
+			continue;
+		if (++counts[kind] <= REPORTED_MAX)
+			add_reported(report, kind, json_text(problem, "subject"),
+				     json_text(problem, "text"));
+	}
+	for (enum problem kind = 0; kind < NR_PROBLEMS; kind++) {
+		if (counts[kind] <= REPORTED_MAX)
+			continue;
+		snprintf(text, sizeof(text), "`dfwctl doctor` there lists %zu more",
+			 counts[kind] - REPORTED_MAX);
+		add_reported(report, kind, NULL, text);
+	}
+	return json_pack("{s:o}", "problems", report);
+}
+
+/* A host can report only about itself, and chooses neither severity nor advice. A kind that only a
+ * newer release knows counts as an error. */
+static void take_report(struct findings at, const json_t *report)
+{
+	size_t i, counts[NR_PROBLEMS] = {};
+	const json_t *problem;
+
+	json_array_foreach (json_object_get(report, "problems"), i, problem) {
+		enum problem kind = kind_of(problem);
+
+		if (kind == NR_PROBLEMS)
+			kind = PROBLEM_UNCHECKED;
+		at.subject = json_text(problem, "subject");
+		if (counts[kind]++ <= REPORTED_MAX)
+			add_problem(at, kind, "%s", json_text_or(problem, "text", "?"));
+	}
+}
+
+/* A host without a report is an error. `entry` has the reason, as "status" and "error". */
+static void judge_missing_report(struct findings at, const json_t *entry)
+{
+	static const enum problem causes[] = {PROBLEM_HOST_DOWN, PROBLEM_HOST_SILENT,
+					      PROBLEM_DFWD_DOWN, PROBLEM_DFWD_SILENT};
+
+	for (size_t i = 0; i < ARRAY_SIZE(causes); i++)
+		if (problems_have(at.list, causes[i], at.host))
+			return;
+	if (json_number(entry, "status") == -ETIMEDOUT)
+		add_problem(at, PROBLEM_DFWD_SILENT,
+			    "its dfwd does not answer, so it follows no change");
+	else
+		add_problem(at, PROBLEM_UNCHECKED, "the state of its kernel is unknown: %s",
+			    json_text_or(entry, "error", "?"));
+}
+
+/* Adds the problems of the cluster and of the other hosts. Returns as dfw_run(). */
+static int ask_cluster(const struct dfw_context *context, struct findings here, bool warnings)
+{
+	_cleanup_json_ json_t *cluster = NULL, *reports = NULL;
+	const json_t *entry;
+	size_t i;
+	int r = dfw_run(context, OPERATION(cluster_status), NULL, &cluster);
+
+	if (r < 0)
+		return r;
+	judge_cluster(here, cluster);
+	r = daemon_call(context, DFWSYNCD, "ask",
+			json_pack("{s:s, s:{s:b}}", "command", OPERATION(host_problems)->name,
+				  "arguments", "warnings", warnings),
+			&reports);
+	json_array_foreach (json_object_get(reports, "answers"), i, entry) {
+		const struct findings at = {here.list, json_text_or(entry, "host", "?"), NULL};
+
+		if (json_object_get(entry, "answer"))
+			take_report(at, json_object_get(entry, "answer"));
+		else
+			judge_missing_report(at, entry);
+	}
+	return r;
+}
+
+/* ---- All problems ---------------------------------------------------------------------------- */
+
+/* `error` is the result of a request to this host's dfwsyncd. */
+static void judge_dfwsyncd(struct findings here, int error)
+{
+	const char *why = failure_text(error);
+	enum problem kind = PROBLEM_DFWSYNCD_DOWN;
+
+	if (error == -ETIMEDOUT || error == -ENOTCONN) {
+		kind = PROBLEM_DFWSYNCD_SILENT;
+		why = "its dfwsyncd does not answer";
+	} else if (error == -EIO) {
+		kind = PROBLEM_NOT_JOINED;
+	}
+	add_problem(here, kind,
+		    "%s, so this host gets no policies, vports or flows from the cluster", why);
+}
+
+json_t *problems_find(const char *instance, const json_t *status, enum problem_scope scope)
+{
+	_cleanup_json_ json_t *reply = json_object();
 	_cleanup_json_ json_t *own =
 		json_pack("{s:O*, s:o*}", "free_bytes", json_object_get(status, "free_bytes"),
 			  "secrets", secrets_readable(instance));
 	const struct dfw_context context = {.instance = instance, .reply = reply};
 	_cleanup_free_ char *name = own_host_name(instance);
 	const struct findings here = {json_array(), name, NULL};
+	const long hurry_ms = daemon_hurry_ms;
 	int r = 0;
 
 	judge_devices(here, status);
 	judge_disk(here, own);
+	daemon_hurry_ms = STATUS_TIMEOUT_MS;
 	if (name && daemon_running(instance, DFWSYNCD) == 0)
 		r = daemon_fail(&context, DFWSYNCD, -ECONNREFUSED);
-	else if (name && cluster)
-		r = dfw_run(&context, OPERATION(cluster_status), NULL, &result);
+	else if (name && scope != PROBLEMS_OF_HOST)
+		r = ask_cluster(&context, here, scope == PROBLEMS_OF_ALL);
+	daemon_hurry_ms = hurry_ms;
 	if (r < 0)
-		add_problem(here, PROBLEM_DFWSYNCD_DOWN,
-			    "%s, so this host gets no policies, vports or flows from the cluster",
-			    failure_text(r));
-	judge_cluster(here, result);
+		judge_dfwsyncd(here, r);
+	json_sort_by(here.list, "host");
 	json_sort_by(here.list, "name");
 	json_sort_by(here.list, "severity");
 	return here.list;
@@ -295,28 +442,20 @@ json_t *problems_find(const char *instance, const json_t *status, bool cluster)
 
 /* ---- The slower checks ----------------------------------------------------------------------- */
 
-/* Whether the list names the vport of `at` as open. */
-static bool is_named_open(const json_t *list, struct findings at)
-{
-	const json_t *problem;
-	size_t i;
-
-	json_array_foreach (list, i, problem)
-		if (strcmp(json_text(problem, "name"), problem_kinds[PROBLEM_VPORT_OPEN].name) ==
-			    0 &&
-		    strcmp(json_text_or(problem, "host", ""), at.host ?: "") == 0 &&
-		    strcmp(json_text(problem, "subject"), at.subject) == 0)
-			return true;
-	return false;
-}
-
 void judge_drift(struct findings at, const json_t *host)
 {
-	const json_t *one;
+	const json_t *one, *drifted = json_object_get(host, "drifted");
+	_cleanup_json_ json_t *listed = json_object();
 	size_t i;
 
-	json_array_foreach (json_object_get(host, "drifted"), i, one)
-		if (!is_named_open(at.list, about(at, one, "vport")))
+	if (!json_array_size(drifted))
+		return;
+	json_array_foreach (at.list, i, one)
+		if (is_on_host(one, at.host) &&
+		    (kind_of(one) == PROBLEM_VPORT_OPEN || kind_of(one) == PROBLEM_DRIFT))
+			json_object_set_new(listed, json_text_or(one, "subject", ""), json_true());
+	json_array_foreach (drifted, i, one)
+		if (!json_object_get(listed, json_text_or(one, "vport", "?")))
 			add_problem(about(at, one, "vport"), PROBLEM_DRIFT, "%s",
 				    json_text_or(one, "what", "?"));
 }

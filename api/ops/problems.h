@@ -16,6 +16,13 @@
 	  "start it: `systemctl start dfwsyncd`; `journalctl -u dfwsyncd` says why it has ended") \
 	X(NOT_REALISED, "not-realised", true, \
 	  "remove the cause, or run `dfwctl policy rollback`; dfwd keeps trying, see dfwd(8)") \
+	X(DFWD_SILENT, "dfwd-silent", true, \
+	  "unless it is starting or compiling a large policy, check the host's disk and load, and " \
+	  "run `systemctl restart dfwd`") \
+	X(DFWSYNCD_SILENT, "dfwsyncd-silent", true, \
+	  "check the host's disk and load, and run `systemctl restart dfwsyncd`") \
+	X(NOT_JOINED, "not-joined", true, \
+	  "remove the reason; if the host has a new address, run `dfwctl cluster address ADDRESS`") \
 	X(VPORT_OPEN, "vport-open", true, \
 	  "remove the cause: see OPEN VPORTS in dfwctl(8)") \
 	X(VPORT_BLOCKED, "vport-blocked", false, \
@@ -42,8 +49,10 @@
 	X(HOST_DOWN, "host-down", true, \
 	  "start the host and its dfwsyncd, or repair the network; revoke a host that is lost " \
 	  "for good") \
-	X(HOST_SILENT, "host-silent", false, \
+	X(HOST_SILENT, "host-silent", true, \
 	  "if it lasts, check the host's load, its daemons and the network") \
+	X(UNCHECKED, "host-unchecked", true, \
+	  "run `dfwctl doctor` on that host") \
 	X(LAG, "lag", true, \
 	  "if it lasts for more than seconds, remove the reason; the host then catches up") \
 	X(FORK, "fork", true, \
@@ -112,17 +121,34 @@ struct findings {
 /* Appends a problem with its sentence. */
 void add_problem(struct findings at, enum problem problem, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
-/* Judges the vports, devices, guards and the history of a result of status.
- * Each member may be missing. */
+/* Judges all that a host finds out about itself: the vports, devices, guards, drift and so on in a
+ * result of status. Each member may be missing. Other hosts get these problems by host-problems. */
 void judge_devices(struct findings at, const json_t *status);
-/* Judges an element of the result of drift. A vport that is listed as open is left out. */
+/* Judges an element of the result of drift. A vport that is listed already is left out. */
 void judge_drift(struct findings at, const json_t *host);
 /* Judges an element of the result of uplink-list. */
 void judge_uplink(struct findings at, const json_t *uplink);
 
-/* Returns the problems of this host by its `status`, as an array of PROBLEM_FIELDS. With `cluster`,
- * it asks dfwsyncd and adds those of the cluster. NULL: no memory. */
-json_t *problems_find(const char *instance, const json_t *status, bool cluster);
+/* How long `status` waits for a daemon of this host, and for the dfwd of another host. */
+#define STATUS_TIMEOUT_MS	 6000
+#define HOST_PROBLEMS_TIMEOUT_MS 3000
+
+enum problem_scope {
+	PROBLEMS_OF_HOST,    /* no other host is asked */
+	PROBLEMS_OF_CLUSTER, /* also those of the cluster, and the errors that other hosts report */
+	PROBLEMS_OF_ALL,     /* also the warnings that other hosts report */
+};
+
+/* Returns the scope that a call of status with these arguments asks for. */
+enum problem_scope status_scope(const struct dfw_context *context, const json_t *arguments);
+/* Returns the problems of this host by its `status`, and the others in the scope, as an array of
+ * PROBLEM_FIELDS. NULL: no memory. */
+json_t *problems_find(const char *instance, const json_t *status, enum problem_scope scope);
+/* Returns {"problems": [{"name", "subject", "text"}]} for another host: the errors in `problems`,
+ * and perhaps the warnings. Beyond 100 of a kind, one more counts the rest. NULL: no memory. */
+json_t *problems_report(const json_t *problems, bool warnings);
+/* Whether the list has a problem of this kind on the host, which is NULL outside a cluster. */
+bool problems_have(const json_t *list, enum problem kind, const char *host);
 /* Sets "attached", "open" and "shut" of a status from the devices themselves, "quarantined",
  * "monitoring", "rule_gaps" and "followers". Returns as in view.h. */
 int status_read_back(const char *instance, json_t *status);

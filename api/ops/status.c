@@ -122,15 +122,41 @@ static int dfwd_dead_fail(const char *instance)
 	return r;
 }
 
+/* Unless the caller waits for dfwd's start, the answer has the drift, and a deadline. */
+static int ask_dfwd(const struct dfw_context *context, bool waits, json_t **result)
+{
+	const long hurry_ms = daemon_hurry_ms;
+	int r;
+
+	if (!waits && !hurry_ms)
+		daemon_hurry_ms = STATUS_TIMEOUT_MS;
+	r = daemon_call(context, DFWD, "dfwd-status",
+			waits ? NULL : json_pack("{s:b}", "drift", true), result);
+	daemon_hurry_ms = hurry_ms;
+	if (r == -ETIMEDOUT)
+		return fail(r, "dfwd of instance '%s' runs but does not answer", context->instance);
+	return r;
+}
+
+enum problem_scope status_scope(const struct dfw_context *context, const json_t *arguments)
+{
+	if (context->local || json_number(arguments, "wait_ms"))
+		return PROBLEMS_OF_HOST;
+	if (json_is_true(json_object_get(arguments, "warnings")))
+		return PROBLEMS_OF_ALL;
+	return PROBLEMS_OF_CLUSTER;
+}
+
 /* Asks this host's dfwd until it is ready, or "wait_ms" are over. The last answer counts. */
 static int read_host_status(const struct dfw_context *context, const json_t *arguments,
 			    json_t **result)
 {
-	const uint64_t end = monotonic_ns() + (uint64_t)json_number(arguments, "wait_ms") * 1000000;
+	const uint64_t wait_ms = (uint64_t)json_number(arguments, "wait_ms");
+	const uint64_t end = monotonic_ns() + wait_ms * 1000000;
 	const char *instance = context->instance;
 	int r;
 
-	while ((r = daemon_call(context, DFWD, "dfwd-status", NULL, result)) != -EPERM &&
+	while ((r = ask_dfwd(context, wait_ms > 0, result)) != -EPERM &&
 	       !json_is_true(json_object_get(*result, "ready")) && monotonic_ns() < end) {
 		json_decref(TAKE_PTR(*result));
 		json_object_del(context->reply, "daemon");
@@ -147,25 +173,15 @@ static int read_host_status(const struct dfw_context *context, const json_t *arg
 	r = status_read_back(instance, *result);
 	if (r < 0)
 		return pins_fail(instance, NULL, r);
-	r = json_object_set_new(
-		*result, "problems",
-		problems_find(instance, *result,
-			      !context->local && !json_number(arguments, "wait_ms")));
+	r = json_object_set_new(*result, "problems",
+				problems_find(instance, *result, status_scope(context, arguments)));
+	json_object_del(*result, "drifted");
 	return r < 0 ? -ENOMEM : 0;
-}
-
-/* Answers with the members of status_read_back(). */
-static int read_host_devices(const struct dfw_context *context, const json_t *arguments,
-			     json_t **result)
-{
-	int r = status_read_back(context->instance, *result = json_object());
-
-	(void)arguments;
-	return r < 0 ? pins_fail(context->instance, NULL, r) : 0;
 }
 
 static const struct field status_arguments[] = {
 	{"wait_ms", IS_INTEGER, "wait up to this long until dfwd is ready"},
+	{"warnings", IS_BOOLEAN, "also list the warnings about the vports of other hosts"},
 };
 
 static const struct field status_fields[] = {
@@ -265,18 +281,29 @@ static const struct field drift_fields[] = {
 	{"drifted[].what", IS_STRING, "the difference"},
 };
 
+static const struct field dfwd_status_arguments[] = {
+	{"drift", IS_BOOLEAN, "add \"drifted\", as in the result of drift"},
+};
+
 const struct operation operation_status = {
 	.name = "dfwd-status",
+	ARGUMENTS(dfwd_status_arguments),
 	.asker = ANY_HOST,
 	.runner = IN_DFWD,
 };
 
-const struct operation operation_host_devices = {
-	.name = "host-devices",
-	.costly = true,
+static const struct field host_problems_arguments[] = {
+	{"warnings", IS_BOOLEAN, "not only the errors"},
+};
+
+/* Answers with problems_report(). dfwd limits its cost for all askers alike. */
+const struct operation operation_host_problems = {
+	.name = "host-problems",
+	ARGUMENTS(host_problems_arguments),
 	.route = ROUTE_ALL,
 	.asker = ANY_HOST,
-	.run = read_host_devices,
+	.runner = IN_DFWD,
+	.patience_ms = HOST_PROBLEMS_TIMEOUT_MS,
 };
 
 const struct operation operation_host_status = {

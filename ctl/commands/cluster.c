@@ -47,6 +47,8 @@ static void host_row(struct table *table, const json_t *host)
 		table_cell(table, COLOR_NONE, "revoked");
 	else if (json_is_true(json_object_get(certificate, "expired")))
 		table_cell(table, COLOR_YELLOW, "its certificate has expired");
+	else if (json_is_true(json_object_get(host, "dfwd_silent")))
+		table_cell(table, COLOR_YELLOW, "its dfwd does not answer");
 	else if (json_text(host, "clone"))
 		table_cell(table, COLOR_YELLOW, "a clone at %s is refused",
 			   json_text(host, "clone"));

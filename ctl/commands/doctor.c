@@ -28,7 +28,7 @@ void problem_lines(struct table *table, const json_t *problems, bool all)
 		const char *host = json_text(problem, "host"),
 			   *subject = json_text(problem, "subject");
 
-		if (subject && !all)
+		if (subject && !all && !is_an_error(problem))
 			continue;
 		table_line(table, json_text(problem, "severity"),
 			   is_an_error(problem) ? COLOR_RED : COLOR_YELLOW, "%s: %s%s%s%s%s%s",
@@ -69,9 +69,8 @@ const struct command doctor_command = {
 	.name = "doctor",
 	.help = "check this host and the cluster, and give advice",
 	.details = "It lists the problems of `status`, also while dfwd does not run. It also "
-		   "examines the "
-		   "devices, guards and uplinks of all hosts, and compares their kernels with the "
-		   "policy. "
+		   "lists the warnings about the vports and uplinks of all hosts, and waits for a "
+		   "complete comparison of their kernels with the policy. "
 		   "See PROBLEMS. The exit status is 1 if there is an error; warnings do not "
 		   "change it.",
 	.operation = "doctor",

@@ -252,12 +252,16 @@ const struct command status_command = {
 	.name = "status",
 	OPTIONS(status_options),
 	.help = "whether dfwd is running, and which policy is active",
-	.details = "The exit status is 1 if this host or its cluster has an error of PROBLEMS, "
-		   "such as an open vport "
-		   "or a dead dfwsyncd. It is 3 if dfwd is not running. Open vports are named in "
-		   "both cases. "
+	.details = "The exit status is 1 if any host or the cluster has an error of PROBLEMS, such "
+		   "as an open vport, drift, or a daemon that is dead or does not answer. It is 3 "
+		   "if dfwd is not running or does not answer within 6 s. If dfwd is not running, "
+		   "open vports are named all the same. "
+
 		   "Warnings do not change the exit status. --local and --wait leave out the other "
 		   "hosts.\n"
+		   "Each host checks its own kernel within a budget of time. On a host with "
+		   "thousands of vports the result may be some seconds old, and drift may show "
+		   "only in a later call; --drift and `doctor` wait for a complete comparison.\n"
 		   "With --wait the command waits until dfwd is ready, and its exit status tells "
 		   "only that: 0, or when the time is over 3 (not running) or 1 (not ready).",
 	.operation = "status",

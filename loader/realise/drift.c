@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <inttypes.h>
 
+#include "clock.h"
 #include "drift.h"
 #include "json.h"
 #include "live.h"
@@ -14,13 +15,21 @@
 #include "api/pins/view.h"
 #include "api/pins/view_device.h"
 
+/* The hashes of a rule set. Many vports share one, so it is read only once. */
+struct ruleset_hashes {
+	const struct compiled_ruleset *ruleset; /* the wanted one; NULL: not read yet */
+	int r;
+	uint64_t found, wanted;
+};
+
 struct drift {
-	struct device_probe *probe;
+	struct device_probe *probe; /* NULL: devices are not examined */
 	struct realised *realised;
 	const struct revision *revision;
 	json_t *drifted;
 	uint64_t found, wanted; /* hashes */
 	bool tables_differ;
+	struct ruleset_hashes *rules, *rows; /* by the index in the kernel */
 };
 
 static void add_drift(const struct drift *drift, const struct vport *vport, const char *what)
@@ -60,13 +69,17 @@ static int compare_vport_rules(struct drift *drift, const struct vport *vport,
 	int r = 0;
 
 	for (int direction = 0; direction < DFW_DIRECTIONS && r == 0; direction++) {
-		uint64_t found = 0;
+		const struct compiled_ruleset *ruleset =
+			&compiled->rulesets[wanted->ruleset[direction]];
+		const uint32_t index = config->ruleset[direction];
+		struct ruleset_hashes *hashes = &drift->rules[index];
 
-		r = ruleset_hash(drift->realised->object, config->ruleset[direction], &found);
-		r = compare_hashes(
-			drift, r, found,
-			compiled_ruleset_hash(&compiled->rulesets[wanted->ruleset[direction]]),
-			&differ);
+		if (hashes->ruleset != ruleset) {
+			hashes->ruleset = ruleset;
+			hashes->wanted = compiled_ruleset_hash(ruleset);
+			hashes->r = ruleset_hash(drift->realised->object, index, &hashes->found);
+		}
+		r = compare_hashes(drift, hashes->r, hashes->found, hashes->wanted, &differ);
 	}
 	if (differ)
 		add_drift(drift, vport, "the rules differ");
@@ -85,11 +98,16 @@ static int compare_vport_rows(struct drift *drift, const struct vport *vport,
 	for (int direction = 0; direction < DFW_DIRECTIONS && r == 0; direction++) {
 		const struct compiled_ruleset *ruleset =
 			&live->compiled->rulesets[wanted->ruleset[direction]];
-		uint64_t found = 0;
+		const uint32_t index = config->ruleset[direction];
+		struct ruleset_hashes *hashes = &drift->rows[index];
 
-		r = rows_hash(drift->realised->object, config->ruleset[direction], ruleset, &found);
-		r = compare_hashes(drift, r, found, compiled_rows_hash(ruleset, live->tables),
-				   &differ);
+		if (hashes->ruleset != ruleset) {
+			hashes->ruleset = ruleset;
+			hashes->wanted = compiled_rows_hash(ruleset, live->tables);
+			hashes->r =
+				rows_hash(drift->realised->object, index, ruleset, &hashes->found);
+		}
+		r = compare_hashes(drift, hashes->r, hashes->found, hashes->wanted, &differ);
 	}
 	if (differ)
 		add_drift(drift, vport, "the rows of its rules differ");
@@ -119,6 +137,18 @@ static int compare_tables(struct drift *drift)
 	return compare_hashes(drift, r, found, wanted, &drift->tables_differ);
 }
 
+static void compare_device(const struct drift *drift, const struct vport *vport)
+{
+	const struct view_device device =
+		vport_examine(drift->realised->vports, drift->probe, vport);
+
+	if (device.open)
+		add_drift(drift, vport, open_reason_text(device.open));
+	else if (device.state != DEVICE_FILTERED &&
+		 (vport->ifindex || device.state == DEVICE_BLOCKED))
+		add_drift(drift, vport, "its device is not enforced");
+}
+
 static int compare_vport(struct drift *drift, size_t i)
 {
 	const struct revision *revision = drift->revision;
@@ -126,7 +156,6 @@ static int compare_vport(struct drift *drift, size_t i)
 	const struct compiled_vport *wanted = revision->of_vport[i];
 	struct dfw_vport_config config;
 	int r = read_vport_config(drift, vport, &config);
-	struct view_device device;
 
 	if (r == -ENOENT) {
 		add_drift(drift, vport, "it is not in the kernel");
@@ -134,12 +163,8 @@ static int compare_vport(struct drift *drift, size_t i)
 	}
 	if (r < 0)
 		return r;
-	device = vport_examine(drift->realised->vports, drift->probe, vport);
-	if (device.open)
-		add_drift(drift, vport, open_reason_text(device.open));
-	else if (device.state != DEVICE_FILTERED &&
-		 (vport->ifindex || device.state == DEVICE_BLOCKED))
-		add_drift(drift, vport, "its device is not enforced");
+	if (drift->probe)
+		compare_device(drift, vport);
 	if (!wanted != !(config.flags & DFW_VPORT_READY)) {
 		add_drift(drift, vport,
 			  wanted ? "it has no rules" : "it has rules that belong to no policy");
@@ -147,6 +172,11 @@ static int compare_vport(struct drift *drift, size_t i)
 	}
 	if (!wanted)
 		return 0;
+	if (config.ruleset[DFW_IN] >= DFW_MAX_RULESETS ||
+	    config.ruleset[DFW_OUT] >= DFW_MAX_RULESETS) {
+		add_drift(drift, vport, "the rules differ");
+		return 0;
+	}
 	r = compare_vport_rules(drift, vport, &config, wanted);
 	return r == 0 && revision->in_place ? compare_vport_rows(drift, vport, &config, wanted) : r;
 }
@@ -164,31 +194,86 @@ static json_t *drift_result_json(const struct drift *drift, size_t nr)
 			 wanted, "drifted", drift->drifted);
 }
 
+/* Compares the shared tables, and then the vports from number *next on for up to `budget_ns`. Sets
+ * *next to the first vport that is left, or to 0 if there is none. */
+static int compare_kernel(struct drift *drift, size_t *next, uint64_t budget_ns)
+{
+	_cleanup_free_ struct ruleset_hashes *rules = calloc(DFW_MAX_RULESETS, sizeof(*rules));
+	_cleanup_free_ struct ruleset_hashes *rows = calloc(DFW_MAX_RULESETS, sizeof(*rows));
+	_cleanup_revision_ struct revision *revision = NULL;
+	const size_t nr = drift->realised->vports->nr;
+	struct policy_errors errors = {};
+	uint64_t begin_ns;
+	int r = -ENOMEM;
+
+	if (rules && rows)
+		r = revision_prepare_check(drift->realised, &revision, &errors);
+	policy_errors_free(&errors);
+	drift->revision = revision;
+	drift->rules = rules;
+	drift->rows = rows;
+	if (r == 0 && revision->in_place)
+		r = compare_tables(drift);
+	begin_ns = monotonic_ns();
+	while (r == 0 && *next < nr && monotonic_ns() - begin_ns < budget_ns)
+		r = compare_vport(drift, (*next)++);
+	if (r < 0 || *next >= nr)
+		*next = 0;
+	return r < 0 ? fail_errno(r, "cannot compare the kernel with the policy") : 0;
+}
+
 int drift_check(struct realised *realised, json_t **result)
 {
-	_cleanup_revision_ struct revision *revision = NULL;
 	_cleanup_json_ json_t *drifted = json_array();
 	_cleanup_probe_ struct device_probe probe = {};
 	struct drift drift = {.probe = &probe, .realised = realised, .drifted = drifted};
-	struct policy_errors errors = {};
-	const size_t nr = realised->vports->nr;
-	int r;
+	size_t next = 0;
+	int r = 0;
 
-	if (realised_lags(realised)) {
+	if (realised_lags(realised))
 		json_array_append_new(drifted, json_pack("{s:s, s:s}", "vport", "*", "what",
 							 "the kernel lacks the wanted state"));
-		*result = drift_result_json(&drift, nr);
-		return 0;
-	}
-	r = revision_prepare_check(realised, &revision, &errors);
-	policy_errors_free(&errors);
-	drift.revision = revision;
-	if (r == 0 && revision->in_place)
-		r = compare_tables(&drift);
-	for (size_t i = 0; i < nr && r == 0; i++)
-		r = compare_vport(&drift, i);
+	else
+		r = compare_kernel(&drift, &next, UINT64_MAX);
+	if (r == 0)
+		*result = drift_result_json(&drift, realised->vports->nr);
+	return r;
+}
+
+void drift_scan_step(struct drift_scan *scan, struct realised *realised, uint64_t budget_ns)
+{
+	struct drift drift = {.realised = realised};
+	int r = 0;
+
+	if (!scan->found)
+		scan->found = json_array();
+	drift.drifted = scan->found;
+	/* Without its copy of the active tables, dfwd would have to compile the policy. A kernel
+	 * that is known to lag is a problem of its own. */
+	if (realised->live.compiled && !realised_lags(realised))
+		r = compare_kernel(&drift, &scan->next, budget_ns);
+	else
+		scan->next = 0;
 	if (r < 0)
-		return fail_errno(r, "cannot compare the kernel with the policy");
-	*result = drift_result_json(&drift, nr);
-	return 0;
+		json_array_append_new(scan->found, json_pack("{s:s, s:s}", "vport", "*", "what",
+							     failure_text(r)));
+	if (scan->next)
+		return;
+	json_decref(scan->drifted);
+	scan->drifted = TAKE_PTR(scan->found);
+}
+
+json_t *drift_scan_result(const struct drift_scan *scan)
+{
+	json_t *result = json_array();
+
+	json_array_extend(result, json_array_size(scan->drifted) ? scan->drifted : scan->found);
+	return result;
+}
+
+void drift_scan_free(struct drift_scan *scan)
+{
+	json_decref(scan->found);
+	json_decref(scan->drifted);
+	*scan = (struct drift_scan){};
 }

@@ -3,6 +3,7 @@
 #define DFW_LOADER_DRIFT_H
 
 #include <jansson.h>
+#include <stdint.h>
 
 struct realised;
 
@@ -16,5 +17,19 @@ struct realised;
  * knows the active tables (<live.h>), that is, until a write to them fails. Errors are logged.
  */
 int drift_check(struct realised *realised, json_t **result);
+
+/* The same comparison in steps, for `status`, which examines the devices by itself. */
+struct drift_scan {
+	size_t next;	 /* the vport at which the scan goes on; 0: no scan is under way */
+	json_t *found;	 /* the differences so far */
+	json_t *drifted; /* those of the last complete scan */
+};
+
+/* Begins or continues a scan, and spends up to `budget_ns` on vports. A failure to read the kernel
+ * counts as a difference of the vport "*". */
+void drift_scan_step(struct drift_scan *scan, struct realised *realised, uint64_t budget_ns);
+/* Returns the known differences as a new array, like "drifted" of drift_check(). */
+json_t *drift_scan_result(const struct drift_scan *scan);
+void drift_scan_free(struct drift_scan *scan);
 
 #endif

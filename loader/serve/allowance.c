@@ -9,6 +9,11 @@
 #define BURST_NS (30 * SECOND_NS) /* so 3 s of work */
 #define LEAST_NS 2000000ULL	  /* for reading a request and sending its answer */
 
+bool allowance_is_left(const struct allowance *allowance)
+{
+	return allowance->paid_ns <= monotonic_ns() + BURST_NS;
+}
+
 int allowance_check(const struct allowance *allowance)
 {
 	const uint64_t limit = monotonic_ns() + BURST_NS;

@@ -162,6 +162,14 @@ static int run_audit_entries(struct dfwd *d, const struct link_packet *packet,
 	return r;
 }
 
+static int serve_ping(struct dfwd *d, const struct link_packet *packet, struct cluster_reply *reply)
+{
+	(void)d;
+	(void)packet;
+	(void)reply;
+	return 0;
+}
+
 /* ---- All of them ----------------------------------------------------------------------------- */
 
 static const struct request_handler {
@@ -189,6 +197,7 @@ static const struct request_handler {
 	{"recovery-vports", .edit = run_recovery_vports},
 	{"recovery-end", .edit = run_recovery_end},
 	{"operation", .run = run_for_host},
+	{"ping", .run = serve_ping},
 	{"audit", .run = run_audit_entries},
 };
 

@@ -9,6 +9,7 @@
 #include "api/model/etag.h"
 #include "api/model/policy_members.h"
 #include "api/model/tokens.h"
+#include "api/ops/problems.h"
 #include "api/ops/lent.h"
 #include "api/ops/operation.h"
 #include "cluster_link.h"
@@ -85,7 +86,6 @@ static int serve_status(struct dfwd *d, const json_t *arguments, struct reply *r
 	json_t *unguarded = unguarded_devices(&d->bridge_guard);
 	json_int_t attached, flows;
 
-	(void)arguments;
 	if (!unguarded)
 		return -EIO;
 	count_vports(d, &attached, &flows);
@@ -107,11 +107,31 @@ static int serve_status(struct dfwd *d, const json_t *arguments, struct reply *r
 		(json_int_t)d->realised.changes.no_space, "dfwsyncd", d->cluster.link.fd >= 0,
 		"held", moves_held_json(&d->vports), "unguarded", unguarded);
 	bridge_guard_status(&d->bridge_guard, reply->result);
+	if (json_is_true(json_object_get(arguments, "drift")))
+		json_object_set_new(reply->result, "drifted", self_check_drift(&d->self_check));
 	json_object_set_new(reply->result, "not_realised", not_realised_json(&d->realised));
 	json_object_set_new(reply->result, "flow_log", flow_log_status(&d->flow_log));
 	json_object_set_new(reply->result, "free_bytes",
 			    json_integer(file_system_free(d->instance.state_dir)));
 	return 0;
+}
+
+static int serve_host_problems(struct dfwd *d, const json_t *arguments, struct reply *reply)
+{
+	const bool warnings = json_is_true(json_object_get(arguments, "warnings"));
+
+	if (self_check_is_due(&d->self_check)) {
+		const uint64_t begin_ns = monotonic_ns();
+		int r = serve_status(d, NULL, reply);
+
+		if (r == 0)
+			r = self_check_judge(&d->self_check, reply->result, begin_ns);
+		json_decref(TAKE_PTR(reply->result));
+		if (r < 0)
+			return r;
+	}
+	reply->result = problems_report(d->self_check.problems, warnings);
+	return reply->result ? 0 : -ENOMEM;
 }
 
 static int serve_host_health(struct dfwd *d, const json_t *arguments, struct reply *reply)

@@ -19,6 +19,7 @@
 #include "loader/change/vport_editor.h"
 #include "loader/flowlog/flow_log.h"
 #include "loop.h"
+#include "self_check.h"
 
 /* The process: all parts, the lowest first, and the loop. A single thread runs all but the early
  * block and the disk of `memory`. The rooms below this one take only parts; see
@@ -45,6 +46,7 @@ struct dfwd {
 	struct repair repair;
 	struct own_host own_host;
 	struct flow_log flow_log;
+	struct self_check self_check;
 
 	struct control {
 		bool open;

@@ -292,6 +292,20 @@ static bool is_soon_green(void)
 	return all && does("doctor");
 }
 
+/* Changes a vport in the kernel behind dfwd's back. */
+static bool flips_ready_flag(const char *vport)
+{
+	_cleanup_free_ char *path = host_text(DFW_PIN_ROOT "/t/vports/%s/config", vport);
+	_cleanup_close_ int map = bpf_obj_get(path);
+	struct dfw_vport_config config;
+	const uint32_t key = 0;
+
+	if (bpf_map_lookup_elem(map, &key, &config) < 0)
+		return false;
+	config.flags ^= DFW_VPORT_READY;
+	return bpf_map_update_elem(map, &key, &config, BPF_ANY) == 0;
+}
+
 static void test_problems(void)
 {
 	TEST("a warning alone leaves the status green")
@@ -317,6 +331,18 @@ static void test_problems(void)
 		      soon_reports(1, "dfwd-down: host h2"));
 		on(2);
 		CHECK(dfwd_start() && is_soon_green());
+	}
+	TEST("drift in the kernel of one host is an error on all")
+	{
+		on(1);
+		CHECK(flips_ready_flag("vm2"));
+		for (int i = 0; i < HOSTS; i++) {
+			on(i);
+			CHECK(fails("status", 1, "drift: host h1: vm2: it has no rules"));
+		}
+		CHECK(does("status --local") && fails("doctor", 1, "drift: host h1: vm2"));
+		on(1);
+		CHECK(flips_ready_flag("vm2") && is_soon_green());
 	}
 	TEST("all hosts name the same wrong clock")
 	{

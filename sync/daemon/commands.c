@@ -33,11 +33,11 @@ static int syncd_host(struct syncd *d, struct control_call *call, const json_t *
 {
 	(void)arguments;
 	control_done(call,
-		     json_pack("{s:s, s:I, s:I, s:b, s:I, s:s?, s:I, s:o, s:I, s:I}", "version",
-			       DFW_VERSION, "starts", (json_int_t)d->cluster.incarnation,
+		     json_pack("{s:s, s:I, s:I, s:b, s:b, s:I, s:s?, s:I, s:o, s:I, s:I}",
+			       "version", DFW_VERSION, "starts", (json_int_t)d->cluster.incarnation,
 			       "uptime_ms", (json_int_t)(d->loop.now_ms - d->started_ms), "dfwd",
-			       dfwd_connected(d), "flipped_ago_us",
-			       (json_int_t)generations_flipped_ago_us(d), "error",
+			       dfwd_connected(d), "dfwd_silent", dfwd_is_silent(d),
+			       "flipped_ago_us", (json_int_t)generations_flipped_ago_us(d), "error",
 			       decisions_error(d), "flipped", (json_int_t)d->generations.flipped,
 			       "secrets", secrets_readable(d->instance), "clock_ms",
 			       (json_int_t)event_time_us(monotonic_ns()) / 1000, "free_bytes",

@@ -4,11 +4,14 @@
 #include <string.h>
 #include <sys/socket.h>
 
+#include "clock.h"
 #include "json.h"
 #include "log.h"
 #include "sync/daemon/daemon.h"
 
-#define SERVE_AT_ONCE 64 /* packets, before other things have their turn */
+#define SERVE_AT_ONCE 64   /* packets, before other things have their turn */
+#define PING_MS	      2000 /* the silence after which dfwd gets a ping */
+#define ANSWER_MS     3000 /* its time to answer */
 
 struct dfwd_request {
 	uint64_t id;
@@ -22,6 +25,20 @@ static void on_link_ready(void *data, uint32_t events);
 bool dfwd_connected(const struct syncd *d)
 {
 	return d->dfwd.link.fd >= 0;
+}
+
+bool dfwd_is_silent(const struct syncd *d)
+{
+	return dfwd_connected(d) && d->dfwd.pinged_ms &&
+	       d->loop.now_ms - d->dfwd.pinged_ms > ANSWER_MS;
+}
+
+static void ping_dfwd(struct syncd *d)
+{
+	if (!d->cluster.sync || d->dfwd.pinged_ms || d->loop.now_ms - d->dfwd.heard_ms < PING_MS)
+		return;
+	if (dfwd_request(d, json_pack("{s:s}", "request", "ping"), NULL, 0, NULL, NULL) == 0)
+		d->dfwd.pinged_ms = (int64_t)(monotonic_ns() / 1000000);
 }
 
 /* ---- Connections ----------------------------------------------------------------------------- */
@@ -94,6 +111,8 @@ void dfwd_link_turn(struct syncd *d)
 {
 	struct dfwd_link *dfwd = &d->dfwd;
 
+	if (dfwd_connected(d))
+		ping_dfwd(d);
 	if (dfwd->link.fd < 0 || sync_link_waits(&dfwd->link) == dfwd->watches_capacity)
 		return;
 	dfwd->watches_capacity = !dfwd->watches_capacity;
@@ -178,6 +197,8 @@ static void on_packet(struct syncd *d, const struct link_packet *packet)
 {
 	const char *notice = json_text(packet->json, "notice");
 
+	d->dfwd.heard_ms = d->loop.now_ms;
+	d->dfwd.pinged_ms = 0;
 	if (notice)
 		on_notice(d, notice, packet);
 	else

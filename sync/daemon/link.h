@@ -26,6 +26,8 @@ struct dfwd_link {
 	struct sync_link link;
 	bool watches_capacity;
 	uint64_t last_id;
+	int64_t heard_ms;		   /* when dfwd's last packet came */
+	int64_t pinged_ms;		   /* when a ping was sent after that; 0: none was */
 	struct dfwd_request *first, *last; /* unanswered, in order */
 };
 
@@ -39,6 +41,8 @@ void dfwd_link_break(struct syncd *d);
 void dfwd_link_turn(struct syncd *d);
 
 bool dfwd_connected(const struct syncd *d);
+/* Whether dfwd is connected, but has answered nothing for about five seconds. */
+bool dfwd_is_silent(const struct syncd *d);
 
 /* Sends `request`, {"request": NAME, ...}, and takes its reference. The caller keeps the
  * descriptors. Unless this returns an error, `answer` (may be NULL) is called once, later.

@@ -73,6 +73,13 @@ static void answer_operation(struct syncd *d, struct peer_request *peer,
 	}
 	if (operation == OPERATION(members_add) || operation == OPERATION(members_del))
 		history_expect(d, asker);
+	/* Monitoring repeats these. Behind a hung dfwd they would use up the asker's requests. */
+	if (dfwd_is_silent(d) &&
+	    (operation == OPERATION(host_problems) ||
+	     (operation == OPERATION(host_health) && asker == d->cluster.host))) {
+		peer_request_refuse(peer, -ETIMEDOUT, "its dfwd does not answer");
+		return;
+	}
 	if (operation->runner == IN_CALLER || operation->runner == IN_DFWD) {
 		r = dfwd_request_text(d, json_pack("{s:s}", "request", "operation"), request,
 				      on_dfwd_operation, peer);

@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_LOADER_SELF_CHECK_H
+#define DFW_LOADER_SELF_CHECK_H
+
+#include <stdbool.h>
+
+#include "allowance.h"
+#include "loader/realise/drift.h"
+
+/*
+ * Reads this host's kernel and devices back, for `status` on this host and on all others.
+ *
+ * Invariant: however often hosts ask, each of the two checks stays within its allowance of
+ * time. Beyond that, a request gets the previous result. Nothing is checked while nobody asks.
+ */
+struct self_check {
+	struct realised *realised;
+
+	struct drift_scan drift;
+	json_t *problems; /* the last result of self_check_judge() */
+	struct allowance drift_time, problems_time;
+};
+
+/* Advances the scan for drift if there is time for it, and returns drift_scan_result(). */
+json_t *self_check_drift(struct self_check *check);
+/* Whether there is time to renew `problems`. */
+bool self_check_is_due(const struct self_check *check);
+/* Renews `problems` from dfwd's answer to "status", which it began to make at `begin_ns`. Returns 0
+ * or fail(). */
+int self_check_judge(struct self_check *check, json_t *status, uint64_t begin_ns);
+/* Continues a scan that a request has begun. Call it once a second. */
+void self_check_tick(struct self_check *check);
+void self_check_free(struct self_check *check);
+
+#endif
