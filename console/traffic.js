@@ -35,6 +35,7 @@ export const endFilter = text => (!text ? {} : text.includes('=') ? {tag: text}
   : /^[\d.]+(\/\d+)?$|:/.test(text) ? {addr: text} : {ends: [text]});
 
 const GAPS = {away: 'dfwd did not run', off: 'it is turned off', silent: 'there is no answer',
+  removed: 'it was lost with the removal from the cluster',
   damaged: 'its file was damaged', folded: 'some flows are summed without their address or port'};
 
 // Says where the history lacks something, other than by its youth. An editor gets no notes.

@@ -11,8 +11,8 @@ int daemon_guard(struct dfwd *d, bool configured);
 /* Loads or reopens the datapath, enforces every vport whose device exists, and opens the control
  * socket. Errors are logged. */
 int daemon_start(struct dfwd *d);
-/* Instead of all other functions here, after watchdog_wait(): activates the previous policy from the
- * watchdog's snapshot. The process must exit afterwards. Errors are logged. */
+/* Instead of all other functions here, after watchdog_wait(): activates the previous policy from
+ * the watchdog's snapshot. The process must exit afterwards. Errors are logged. */
 int daemon_revert(struct dfwd *d, const struct watchdog *watchdog);
 /* Serves until a signal or a request ends it. */
 int daemon_run(struct dfwd *d);

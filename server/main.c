@@ -8,14 +8,17 @@
 #include <poll.h>
 #include <signal.h>
 #include <sodium.h>
+#include <sys/file.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/wait.h>
 
 #include <bpf/libbpf.h>
+#include <gnutls/x509.h>
 
 #include "api/ops/instance.h"
+#include "api/ops/problems.h"
 #include "api/pins/view.h"
 #include "endpoint.h"
 #include "file.h"
@@ -32,6 +35,8 @@ struct api_server {
 	struct api_worker worker;
 	struct http_site site;
 	int listener, shared;
+	time_t expires;	 /* the end of the certificate */
+	int expiry_lock; /* see API_EXPIRY_FILE */
 	uint64_t accepted;
 	struct {
 		pid_t monitor; /* 0: the entry is free */
@@ -52,6 +57,7 @@ static int serve_client(struct api_server *server, int fd, const struct sockaddr
 	int status = 0;
 
 	close(server->listener);
+	cleanup_close(&server->expiry_lock);
 	if (prctl(PR_SET_PDEATHSIG, SIGTERM) < 0 ||
 	    privsep_fork("dfwapi", &worker, &monitor.worker) < 0)
 		return EXIT_FAILURE;
@@ -247,6 +253,36 @@ static int open_console(struct api_server *server)
 	return 0;
 }
 
+/* Returns the end of the first certificate in a PEM text, or -1. */
+static time_t certificate_expiry(char *pem)
+{
+	const gnutls_datum_t text = {(unsigned char *)pem, (unsigned int)strlen(pem)};
+	gnutls_x509_crt_t certificate;
+	time_t expires = -1;
+
+	if (gnutls_x509_crt_init(&certificate) < 0)
+		return -1;
+	if (gnutls_x509_crt_import(certificate, &text, GNUTLS_X509_FMT_PEM) == 0)
+		expires = gnutls_x509_crt_get_expiration_time(certificate);
+	gnutls_x509_crt_deinit(certificate);
+	return expires;
+}
+
+/* Lets `status` watch the certificate that is served, which may be older than its file. */
+static void publish_expiry(struct api_server *server)
+{
+	char path[PATH_MAX], text[24];
+	const int length = snprintf(text, sizeof(text), "%lld\n", (long long)server->expires);
+
+	state_path(server->instance, API_EXPIRY_FILE, path);
+	if (server->expires > 0 && file_replace(path, text, (size_t)length) == 0)
+		server->expiry_lock = open(path, O_RDONLY | O_CLOEXEC);
+	if (server->expiry_lock < 0 || flock(server->expiry_lock, LOCK_EX) < 0)
+		log_warning(
+			"cannot write %s: `dfwctl status` will not warn of the certificate's end",
+			path);
+}
+
 static int prepare_tls(struct api_server *server)
 {
 	_cleanup_free_ char *certificate = NULL, *key = NULL;
@@ -269,6 +305,7 @@ static int prepare_tls(struct api_server *server)
 					  .key = key,
 					  .deadlines = true};
 	r = http_prepare(&server->site);
+	server->expires = certificate_expiry(certificate);
 	server->site.certificate = server->site.key = NULL;
 	return r;
 }
@@ -288,7 +325,7 @@ static int open_server(struct api_server *server)
 
 int main(int argc, char **argv)
 {
-	static struct api_server server = {.instance = DFW_DEFAULT_INSTANCE};
+	static struct api_server server = {.instance = DFW_DEFAULT_INSTANCE, .expiry_lock = -1};
 
 	log_init("dfw-api");
 	log_limit();
@@ -298,6 +335,7 @@ int main(int argc, char **argv)
 		return EXIT_USAGE;
 	if (open_server(&server) < 0)
 		return EXIT_FAILURE;
+	publish_expiry(&server);
 	log_info("listening at %s", server.address);
 	notify("READY=1");
 	for (;;) {

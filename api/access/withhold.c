@@ -84,7 +84,7 @@ static bool element_stays(const struct part *part, const char *key, const json_t
 		return is_known_rule(part, name);
 	/* The times of the other gaps are those of somebody's traffic. */
 	if (strcmp(key, "gaps") == 0)
-		return among_words("young away off damaged silent",
+		return among_words("young away off damaged silent removed",
 				   json_text_or(element, "reason", "?"));
 	if (json_is_object(json_object_get(element, "from")))
 		return is_own_end(part, json_object_get(element, "from")) ||

@@ -43,6 +43,7 @@ static const struct field cluster_status_fields[] = {
 	{"forks[].object", IS_STRING, "its hash"},
 	{"clone_of", IS_STRING | OR_NULL,
 	 "this host is refused as a clone of the host at this address; null: it is not"},
+	{"void_tokens", IS_INTEGER, "tokens that have ended because their host was revoked"},
 	{"lost_vports", IS_INTEGER, "vports of dead hosts; they stay in their groups"},
 	{"oversized_vports", IS_INTEGER,
 	 "vports of this host that other hosts know only in part, and of others that it leaves "

@@ -3,16 +3,18 @@
 #include "flow_log.h"
 
 #include "addr.h"
+#include "api/control/request.h"
 #include "api/model/bundle.h"
 #include "api/pins/view.h"
 #include "flow_log_gaps.h"
 #include "instance.h"
 #include "naming.h"
 
-#define USUAL_ROWS  10000
-#define MAX_RULES   8 /* that a row names */
-#define MAX_HOSTS   8 /* likewise */
-#define PATIENCE_MS 15000
+#define USUAL_RETENTION_S (30 * 86400LL) /* the default of history-days */
+#define USUAL_ROWS	  10000
+#define MAX_RULES	  8 /* that a row names */
+#define MAX_HOSTS	  8 /* likewise */
+#define PATIENCE_MS	  15000
 
 /* ---- The hosts' answers ---------------------------------------------------------------------- */
 
@@ -289,6 +291,42 @@ int describe_coverage(json_t *found, const json_t *missing, json_int_t wanted_s)
 		       : 0;
 }
 
+/* A host that is revoked or forgotten takes its flow history along. Adds a gap for each one that
+ * was removed in the last `wanted_s` seconds. */
+static void describe_removed_hosts(const char *instance, json_t *found, json_int_t wanted_s)
+{
+	_cleanup_json_ json_t *reply = NULL, *seen = json_object();
+	const json_t *entry;
+	char start[32];
+	size_t i;
+
+	history_time(time(NULL) - wanted_s, start);
+	/* Without dfwsyncd, all other hosts are named as missing anyway. */
+	if (daemon_request(instance, DFWSYNCD, "history-list", json_pack("{s:s}", "kind", "host"),
+			   &reply) < 0)
+		return;
+	json_array_foreach (json_object_get(reply, "result"), i, entry) {
+		const json_t *record = json_object_get(entry, "content");
+		const char *id = json_text_or(entry, "key", "");
+		const char *at = json_text_or(entry, "at", "");
+		json_t *host;
+
+		if (!record || row_has(record, "state", "admitted") || json_object_get(seen, id))
+			continue;
+		json_object_set_new(seen, id, json_true());
+		if (strcmp(at, start) < 0)
+			continue;
+		host = json_pack("{s:s, s:n, s:[]}", "host", json_text_or(record, "name", "?"),
+				 "since", "gaps");
+		add_gap(host, json_object_get(found, "notes"),
+			json_pack("{s:s, s:s, s:s}", "reason", "removed", "since", start, "until",
+				  at),
+			json_sprintf("its flows are missing: it was removed from the cluster at %s",
+				     at));
+		json_array_append_new(json_object_get(found, "hosts"), host);
+	}
+}
+
 /* ---- Asking ---------------------------------------------------------------------------------- */
 
 /* Returns 0, or -EINVAL by fail() for a wrong value. */
@@ -333,6 +371,9 @@ int gather_flow_log(const struct dfw_context *context, json_t *arguments, json_i
 		r = drop_foreign_rows(context->instance, found)
 			    ?: describe_coverage(found, json_object_get(context->reply, "missing"),
 						 ago_ms ? ago_ms / 1000 : least_s);
+	if (r == 0 && !context->local && !context->host && in_cluster(context->instance))
+		describe_removed_hosts(context->instance, found,
+				       ago_ms ? ago_ms / 1000 : USUAL_RETENTION_S);
 	*result = r == 0 ? TAKE_PTR(found) : NULL;
 	return r;
 }

@@ -28,8 +28,8 @@
 	 "the time from which it remembers; null: it has not answered"}, \
 	{prefix "hosts[].gaps", IS_ARRAY, "its gaps within the time, see dfwd(8)"}, \
 	{prefix "hosts[].gaps[].reason", IS_STRING, \
-	 "young, away, off, damaged, unwritten, full, folded, unseen, unsampled, events, untrue " \
-	 "or silent"}, \
+	 "young, away, off, damaged, unwritten, full, folded, unseen, unsampled, events, untrue, " \
+	 "silent or removed"}, \
 	{prefix "hosts[].gaps[].since", IS_STRING, "the gap's start, if it has one"}, \
 	{prefix "hosts[].gaps[].until", IS_STRING, "its end"}, \
 	{prefix "hosts[].gaps[].count", IS_INTEGER, "the missing seconds, flows or rows"}, \

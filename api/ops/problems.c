@@ -11,10 +11,11 @@
 #include "preflight.h"
 #include "problems.h"
 
-#define DAY_S	       86400
-#define EXPIRES_SOON_S (60 * DAY_S)
-#define LAGS_AFTER_MS  15000
-#define REPORTED_MAX   100 /* problems of one kind in the report for another host */
+#define DAY_S		   86400
+#define EXPIRES_SOON_S	   (60 * DAY_S)
+#define API_EXPIRES_SOON_S (14 * DAY_S) /* later than ACME clients renew */
+#define LAGS_AFTER_MS	   15000
+#define REPORTED_MAX	   100 /* problems of one kind in the report for another host */
 
 #define PROBLEM_KIND(id, ...) [PROBLEM_##id] = {__VA_ARGS__},
 const struct problem_kind problem_kinds[NR_PROBLEMS] = {PROBLEMS(PROBLEM_KIND)};
@@ -114,6 +115,19 @@ static void judge_followers(struct findings at, const json_t *followers)
 	}
 }
 
+/* `expires` is in seconds since 1970, or 0 if dfw-api does not run. */
+static void judge_api_certificate(struct findings at, json_int_t expires)
+{
+	const json_int_t now = time(NULL);
+	char text[32];
+
+	if (expires && expires <= now)
+		add_problem(at, PROBLEM_API_EXPIRED, "the certificate of its API has expired");
+	else if (expires && expires < now + API_EXPIRES_SOON_S)
+		add_problem(at, PROBLEM_API_EXPIRES, "the certificate of its API expires at %s",
+			    time_text(expires, text));
+}
+
 void judge_devices(struct findings at, const json_t *status)
 {
 	const json_t *one, *history = json_object_get(status, "flow_log");
@@ -157,6 +171,7 @@ void judge_devices(struct findings at, const json_t *status)
 				    json_text(one, "fault"));
 	judge_followers(at, json_object_get(status, "followers"));
 	judge_drift(at, status);
+	judge_api_certificate(at, json_number(status, "api_certificate_expires"));
 }
 
 /* `host` may have "free_bytes" and "secrets". */
@@ -186,7 +201,9 @@ static void judge_identity(struct findings at, const json_t *host)
 		add_problem(at, PROBLEM_CLONE, "a second machine, at %s, has its identity",
 			    json_text(host, "clone"));
 	if (json_is_true(json_object_get(certificate, "expired")) || (expires && expires <= now))
-		add_problem(at, PROBLEM_CERTIFICATE_EXPIRED, "its certificate has expired");
+		add_problem(at, PROBLEM_CERTIFICATE_EXPIRED,
+			    "its certificate has expired, and needs `dfwctl cluster renew %s`",
+			    at.host);
 	else if (expires && expires < now + EXPIRES_SOON_S)
 		add_problem(at, PROBLEM_CERTIFICATE_EXPIRES, "its certificate expires at %s",
 			    time_text(expires, text));
@@ -257,6 +274,30 @@ static void judge_hosts(json_t *list, const json_t *hosts)
 			"only one host is an operator: without it nobody can change the policy");
 }
 
+/* A host is not told why others refuse it, and the CA may have declared its certificate expired. */
+static void judge_isolation(struct findings here, const json_t *hosts)
+{
+	const json_t *host;
+	size_t i, down = 0;
+
+	json_array_foreach (hosts, i, host) {
+		const char *state = json_text_or(host, "state", "");
+
+		if (json_is_true(json_object_get(host, "self")) ||
+		    json_is_true(json_object_get(host, "revoked")) || strcmp(state, "left") == 0)
+			continue;
+		if (strcmp(state, "dead") != 0)
+			return;
+		down++;
+	}
+	if (down)
+		add_problem(here, PROBLEM_ISOLATED,
+			    "it reaches no other host; if they run, it is cut off, or its "
+			    "certificate has "
+			    "expired (`dfwctl cluster renew %s`) or was revoked",
+			    here.host);
+}
+
 /* Judges the result of cluster-status, which may be NULL. */
 static void judge_cluster(struct findings here, const json_t *cluster)
 {
@@ -265,6 +306,12 @@ static void judge_cluster(struct findings here, const json_t *cluster)
 	size_t i;
 
 	judge_hosts(at.list, json_object_get(cluster, "hosts"));
+	judge_isolation(here, json_object_get(cluster, "hosts"));
+	if (json_number(cluster, "void_tokens"))
+		add_problem(at, PROBLEM_VOID_TOKENS,
+			    "tokens are void, since the host that added them was revoked or "
+			    "forgotten: %lld",
+			    json_number(cluster, "void_tokens"));
 	if (json_text(cluster, "clone_of"))
 		add_problem(here, PROBLEM_CLONE, "it is a clone of the machine at %s",
 			    json_text(cluster, "clone_of"));

@@ -17,12 +17,12 @@
 	X(NOT_REALISED, "not-realised", true, \
 	  "remove the cause, or run `dfwctl policy rollback`; dfwd keeps trying, see dfwd(8)") \
 	X(DFWD_SILENT, "dfwd-silent", true, \
-	  "unless it is starting or compiling a large policy, check the host's disk and load, and " \
+	  "unless it is starting or compiling a large policy, check disk and load, and " \
 	  "run `systemctl restart dfwd`") \
 	X(DFWSYNCD_SILENT, "dfwsyncd-silent", true, \
 	  "check the host's disk and load, and run `systemctl restart dfwsyncd`") \
 	X(NOT_JOINED, "not-joined", true, \
-	  "remove the reason; if the host has a new address, run `dfwctl cluster address ADDRESS`") \
+	  "remove the reason; after a change of address, run `dfwctl cluster address ADDRESS`") \
 	X(VPORT_OPEN, "vport-open", true, \
 	  "remove the cause: see OPEN VPORTS in dfwctl(8)") \
 	X(VPORT_BLOCKED, "vport-blocked", false, \
@@ -71,14 +71,24 @@
 	X(CLOCK, "clock", true, \
 	  "synchronise the clocks by NTP: rules by time and --confirm depend on them") \
 	X(CERTIFICATE_EXPIRED, "certificate-expired", true, \
-	  "run `dfwctl cluster renew` on the host that has the CA") \
+	  "run `dfwctl cluster renew HOST` on the host that has the CA") \
+	X(ISOLATED, "isolated", false, \
+	  "run `dfwctl doctor` on the host that has the CA; `dfwctl cluster renew HOST` there " \
+	  "admits a host whose certificate has expired") \
+	X(API_EXPIRED, "api-certificate-expired", true, \
+	  "run `dfwctl api start` again with its options, after renewing the file of --cert") \
+	X(API_EXPIRES, "api-certificate-expires", false, \
+	  "run `dfwctl api start` again with its options, after renewing the file of --cert") \
+	X(VOID_TOKENS, "void-tokens", false, \
+	  "`dfwctl token list` names them until the next `token add`; replace or revoke them") \
 	X(CERTIFICATE_EXPIRES, "certificate-expires", false, \
 	  "start the host that has the CA, or restore the CA elsewhere; run `dfwctl cluster " \
 	  "renew` there") \
 	X(ONE_OPERATOR, "single-operator", false, \
 	  "invite a second host with `dfwctl cluster invite NAME --operator`, and join it again") \
 	X(ETCD, "etcd-down", true, \
-	  "restore etcd's quorum or the way to it; see dfw-etcd(7)") \
+	  "restore etcd's quorum or the way to it, see dfw-etcd(7); the hosts' firewalls admit " \
+	  "only a host with a vport of its own: `dfwctl vport add NAME --type host`") \
 	X(FOLLOWER_DOWN, "follower-down", true, \
 	  "start it: `systemctl start dfw-follow@PLATFORM`; or end it for good with `dfw-follow " \
 	  "PLATFORM --leave`") \
@@ -128,6 +138,10 @@ void judge_devices(struct findings at, const json_t *status);
 void judge_drift(struct findings at, const json_t *host);
 /* Judges an element of the result of uplink-list. */
 void judge_uplink(struct findings at, const json_t *uplink);
+
+/* In the state directory: when the certificate of dfw-api ends, in seconds since 1970. It counts
+ * only while dfw-api holds its lock. */
+#define API_EXPIRY_FILE "api-certificate-expires"
 
 /* How long `status` waits for a daemon of this host, and for the dfwd of another host. */
 #define STATUS_TIMEOUT_MS	 6000

@@ -1,5 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /* status and drift. */
+#include <fcntl.h>
+#include <limits.h>
+#include <sys/file.h>
+
 #include "addr.h"
 #include "api/control/request.h"
 #include "api/pins/view_pins.h"
@@ -75,6 +79,18 @@ static int count_device(const struct shown_vport *vport, void *status)
 	return 0;
 }
 
+static void read_api_expiry(const char *instance, json_t *status)
+{
+	char path[PATH_MAX], text[24] = "";
+	_cleanup_close_ int fd =
+		open(state_path(instance, API_EXPIRY_FILE, path), O_RDONLY | O_CLOEXEC);
+	const bool api_runs = fd >= 0 && flock(fd, LOCK_SH | LOCK_NB) < 0;
+
+	if (api_runs && read(fd, text, sizeof(text) - 1) > 0)
+		json_object_set_new(status, "api_certificate_expires",
+				    json_integer(strtoll(text, NULL, 10)));
+}
+
 int status_read_back(const char *instance, json_t *status)
 {
 	_cleanup_json_ json_t *stored = NULL;
@@ -86,6 +102,7 @@ int status_read_back(const char *instance, json_t *status)
 						 "attached", 0, "open", "shut", "quarantined",
 						 "monitoring", "host_vports", "rule_gaps"));
 	json_object_set_new(status, "followers", followers_read(instance));
+	read_api_expiry(instance, status);
 	r = vports_each_device(instance, stored, count_device, status);
 	return r == -ENOENT ? 0 : r;
 }
@@ -228,6 +245,8 @@ static const struct field status_fields[] = {
 	{"host_vports[].trial_s", IS_INTEGER,
 	 "seconds left for `vport confirm`; 0: no commit-confirm"},
 	FOLLOWER_FIELDS,
+	{"api_certificate_expires", IS_INTEGER,
+	 "only while dfw-api runs: the end of its certificate, in seconds since 1970"},
 	{"flows", IS_INTEGER, "number of confirmed flows, of all vports"},
 	{"events_lost", IS_INTEGER, "number of events that did not fit into the ring buffer"},
 	{"flow_log.days", IS_INTEGER, "days for which flows are remembered; 0: they are not"},

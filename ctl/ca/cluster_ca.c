@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <time.h>
 
+#include "api/ops/tokens.h"
 #include "authority.h"
 #include "ctl/cli/client.h"
 #include "cluster_config.h"
@@ -323,6 +324,24 @@ static void succeed_writer(const struct invocation *call)
 			"that host wrote the policy: run `cluster takeover` on an operator's host");
 }
 
+/* A revoked host may have been stolen, so the tokens that it has added end with it. */
+static void name_void_tokens(const struct invocation *call)
+{
+	_cleanup_json_ json_t *known = NULL;
+	const json_t *record;
+	const char *id;
+
+	if (tokens_read(call->instance, NULL, &known) < 0)
+		complain("note: all tokens that were added on that host are void");
+	json_object_foreach (json_object_get(known, "tokens"), id, record)
+		if (json_object_get(record, "void") && !token_expired(record))
+			complain("note: the token of %s (%s) is void, since a revoked host has "
+				 "added it; "
+				 "`dfwctl token add` makes a new one",
+				 json_text_or(record, "name", "?"),
+				 json_text_or(record, "role", "?"));
+}
+
 /* Publishes the CA's changes, and says `done`. */
 static enum exit_status print_trust_bundle(const struct invocation *call,
 					   struct authority *authority, const char *done)
@@ -333,6 +352,8 @@ static enum exit_status print_trust_bundle(const struct invocation *call,
 		return status;
 	if (authority->revoking && authority->revoking == authority->writer)
 		succeed_writer(call);
+	if (authority->revoking)
+		name_void_tokens(call);
 	if (call->json)
 		return print_json(
 			json_pack("{s:I}", "charter", (json_int_t)authority->trust_bundle.version));
@@ -616,6 +637,9 @@ const struct command cluster_invite_command = {
 	.run = run_cluster_invite,
 };
 
+#define LOST_WITH_HOST \
+	"The tokens that were added on it become void, and its flow history is no longer read."
+
 const struct command cluster_revoke_command = {
 	.name = "cluster revoke",
 	.audited = true,
@@ -626,7 +650,7 @@ const struct command cluster_revoke_command = {
 		   "host ends its sessions with the revoked one at once. The revoked host's own "
 		   "vports stay as they are.\n"
 		   "Its decisions that have reached this host stay. All hosts drop its other ones. "
-		   "If it was the writer of the policy, this host takes over.",
+		   "If it was the writer of the policy, this host takes over. " LOST_WITH_HOST,
 	.json = "An object:",
 	FIELDS(trust_bundle_fields),
 	.run = run_cluster_revoke,
@@ -640,7 +664,7 @@ const struct command cluster_forget_command = {
 	.help = "on the CA's host: revoke a host, and take it out of all lists",
 	.details = "Use it for a host that is lost for good, has left, or was installed again. Its "
 		   "vports leave their groups, and a new host can take its name. If it is the "
-		   "writer of the policy, this host takes over.",
+		   "writer of the policy, this host takes over. " LOST_WITH_HOST,
 	.json = "An object:",
 	FIELDS(trust_bundle_fields),
 	.run = run_cluster_forget,

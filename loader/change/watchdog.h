@@ -49,8 +49,8 @@ struct watchdog {
 };
 
 /* Detaches from dfwd and waits for the deadline; `instance` and `ticket` must be set. Returns true
- * if the caller must revert the policy. The snapshot is current then, and no dfwd changes the kernel
- * until this process exits. */
+ * if the caller must revert the policy. The snapshot is current then, and no dfwd changes the
+ * kernel until this process exits. */
 bool watchdog_wait(struct watchdog *watchdog);
 
 #endif

@@ -5,8 +5,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Limits one kind of work to a tenth of dfwd's time, after a burst. The costly requests of all hosts
- * that are no operators share one allowance. */
+/* Limits one kind of work to a tenth of dfwd's time, after a burst. The costly requests of all
+ * hosts that are no operators share one allowance. */
 struct allowance {
 	uint64_t paid_ns; /* by CLOCK_MONOTONIC: when all work so far will be paid for */
 };

@@ -51,6 +51,19 @@ it "the first status after dfwd has stopped names it" while_stopped "${DFWD_PIDS
 dfwsyncd_is_named() { names a status 'host-silent|host-down' && names b status dfwsyncd-silent; }
 it "likewise for dfwsyncd" while_stopped "${SYNCD_PIDS[b]}" dfwsyncd_is_named
 
+warns_of_api() { ctl_on a doctor | grep "api-certificate-expires: host b" >/dev/null; }
+api() {
+    local pid
+    openssl req -x509 -newkey ed25519 -nodes -days 2 -subj /CN=b -keyout "$TMP/key" \
+        -out "$TMP/cert" 2>/dev/null && not warns_of_api || return 1
+    background api on b "$BUILD/dfw-api" -i "${HOST_INSTANCE[b]}" --cert "$TMP/cert" \
+        --key "$TMP/key"
+    pid=${PIDS[-1]}
+    until_true 30 warns_of_api && until_true 30 has_reported "$pid" && pid_end "$pid" TERM &&
+        not warns_of_api
+}
+it "dfw-api reports to the watchdog, and the end of its certificate is named while it runs" api
+
 lost_address() {
     ip -n "${HOST_SPACE[b]}" addr flush dev m0 && until_true 30 names b status not-joined &&
         grep -q "advice.*cluster address" "$TMP/named" && not grep -q "start dfwsyncd" "$TMP/named"

@@ -20,6 +20,7 @@ opens_up() {
     background sockets exec ip netns exec "${HOST_SPACE[a]}" /usr/bin/python3 -S \
         "$HERE/netns/open.py" tap1
     lists b "open packet-socket" && refuses 1 "a switch in user space" ctl_on b status --drift &&
+        not ctl_on b status >"$TMP/out" && grep -q "vport-open: host a" "$TMP/out" &&
         ctl_on b block --local 192.0.2.1 >"$TMP/out" 2>&1 &&
         grep -q "vport vm1 on host a is open" "$TMP/out" || because "$FAIL_REASON $(cat "$TMP/out")"
 }

@@ -101,6 +101,10 @@ static void test_expiry(void)
 		on(1);
 		CHECK(shows("cluster status", "h2 * dead * its certificate has expired"));
 		CHECK(shows("vport list", "vm3"));
+		CHECK(fails("status", 1, "certificate-expired: host h2*cluster renew h2"));
+		on(2);
+		CHECK(soon_ends_with("status", 1, "isolated: host h2*cluster renew h2"));
+		on(1);
 	}
 	TEST("its earlier decisions hold, and no host takes a later one")
 	{

@@ -311,6 +311,7 @@ static void test_cluster(void)
 		CHECK(dfwd_restarts() && until(sees_all));
 		on(0);
 		CHECK(dfwctl("group add vendors 10.77.0.33") > 0 && has_words(printed, LAGS));
+		CHECK(fails("status", 1, "not-realised: host h1"));
 		CHECK(does("block 10.77.0.60"));
 		CHECK(soon_shows("quarantine vm3", ""));
 		on(1);

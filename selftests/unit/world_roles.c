@@ -865,6 +865,8 @@ static void test_cluster(void)
 		CHECK(makes_token("thief --role operator", token));
 		on(0);
 		CHECK(logs_in(token, "thief") == 0 && does("cluster revoke h2"));
+		CHECK(strstr(printed, "the token of thief (operator) is void"));
+		CHECK(dfwctl("doctor") >= 0 && strstr(printed, "void-tokens"));
 		CHECK(soon_shows("token list", "thief * void"));
 		CHECK(logs_in(token, "thief") == -EACCES && logs_in(tokens[VIEWER], "vera") == 0);
 	}

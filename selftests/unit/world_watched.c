@@ -4,6 +4,9 @@
 #define PER_PROCESS _Thread_local
 #include <sys/stat.h>
 
+#include <dfw/maps.h>
+#include <dfw/vport.h>
+
 #include "api/control/audit_log.h"
 #include "api/control/request.h"
 #include "dfwd_cluster.h"
@@ -376,6 +379,15 @@ static void test_problems(void)
 		CHECK(does("doctor") && !strstr(printed, "host h1: tap2") && does("vport del vm2"));
 		on(0);
 		CHECK(shows("doctor", "unguarded: host h1: tap2"));
+	}
+	TEST("a forgotten host is a gap in the flow history of the time before")
+	{
+		CHECK(does("flow history --since 1h") && !strstr(printed, "removed"));
+		CHECK(does("cluster forget h2"));
+		on(1);
+		CHECK(soon_shows("flow history --since 1h", "incomplete: host h2*was removed"));
+		passes_seconds(20);
+		CHECK(does("flow history --since 10s") && !strstr(printed, "removed"));
 	}
 }
 

@@ -11,6 +11,7 @@
 #include "sync/daemon/health.h"
 #include "sync/daemon/shared_store.h"
 #include "sync/daemon/status.h"
+#include "sync/daemon/tokens.h"
 #include "sync/daemon/vport_text.h"
 
 #define ASK_MS 1500 /* how long the status waits for a live host's answer */
@@ -215,6 +216,7 @@ static void on_status_answers(void *data, json_t *answers)
 			   (json_int_t)d->history.set.nr, "entries_refused",
 			   (json_int_t)d->history.refused, "forks", forks_json(d), "clone_of",
 			   xport_clone(d->cluster.xport, d->cluster.host), "hosts", status->hosts);
+	json_object_set_new(result, "void_tokens", json_integer((json_int_t)tokens_count_void(d)));
 	remote_count(d, json_object_get(json_array_get(dfwd, 0), "answer"), result);
 	control_done(status->call, result);
 }

@@ -29,6 +29,19 @@ static json_t *recorded_tokens(const struct syncd *d, const char *only)
 	return tokens;
 }
 
+size_t tokens_count_void(const struct syncd *d)
+{
+	_cleanup_json_ json_t *tokens = recorded_tokens(d, NULL);
+	const json_t *record;
+	const char *id;
+	size_t nr = 0;
+
+	json_object_foreach (tokens, id, record)
+		if (json_object_get(record, "void") && !token_expired(record))
+			nr++;
+	return nr;
+}
+
 int syncd_token_store(struct syncd *d, struct control_call *call, const json_t *arguments)
 {
 	_cleanup_json_ json_t *tokens = recorded_tokens(d, NULL);

@@ -13,4 +13,7 @@ int syncd_token_store(struct syncd *d, struct control_call *call, const json_t *
 int syncd_token_drop(struct syncd *d, struct control_call *call, const json_t *arguments);
 int syncd_token_records(struct syncd *d, struct control_call *call, const json_t *arguments);
 
+/* Counts the tokens that would still be valid if their host had not been revoked. */
+size_t tokens_count_void(const struct syncd *d);
+
 #endif
