@@ -162,6 +162,27 @@ static struct prefix_list slice_of(const struct prefix_list *list, size_t begin,
 				    .nr = end - begin};
 }
 
+const struct group_prefix *prefix_list_covering(const struct prefix_list *list,
+						const struct dfw_addr *address,
+						const struct prefix_list *except)
+{
+	size_t at = 0, except_at = 0;
+
+	while (at < list->nr) {
+		struct group_prefix wanted = {.address = *address, .bits = list->items[at].bits};
+		const struct group_prefix next_length = {.bits = wanted.bits + 1};
+		const struct group_prefix *found;
+
+		addr_mask(&wanted.address, wanted.bits);
+		found = prefix_list_seek(list, &at, &wanted);
+		if (found && prefix_has(&found->address, found->bits, address) &&
+		    !(except && prefix_list_seek(except, &except_at, found)))
+			return found;
+		prefix_list_seek(list, &at, &next_length);
+	}
+	return NULL;
+}
+
 struct prefix_list prefix_list_within(const struct prefix_list *list,
 				      const struct dfw_addr *address, uint32_t bits)
 {

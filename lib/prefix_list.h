@@ -50,6 +50,11 @@ int prefix_list_sort(struct prefix_list *list);
  * the prefix, else NULL. The time is the logarithm of the distance. */
 struct group_prefix *prefix_list_seek(const struct prefix_list *list, size_t *at,
 				      const struct group_prefix *prefix);
+/* Returns the widest item that covers the address and is not in `except`, which may be NULL. NULL:
+ * there is none. It takes one search for each prefix length that the list has. */
+const struct group_prefix *prefix_list_covering(const struct prefix_list *list,
+						const struct dfw_addr *address,
+						const struct prefix_list *except);
 /* Returns the list's whole addresses within a prefix of `bits` out of 128. The result points into
  * the list, and must not be freed. */
 struct prefix_list prefix_list_within(const struct prefix_list *list,

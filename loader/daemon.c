@@ -435,6 +435,10 @@ static void reload(struct dfwd *d)
 			live_forget(&d->realised.live);
 			vports_realise(&d->realised);
 		}
+		/* A host's vport tells the cluster whether there are management addresses. */
+		for (size_t i = 0; others && i < d->vports.nr; i++)
+			if (spec_is_host(d->vports.list[i]->spec))
+				vports_touch(&d->vports, d->vports.list[i], false);
 		repair_configure(&d->repair);
 		uplinks_configure(&d->uplinks);
 		bridges_changed(&d->bridges);
@@ -601,6 +605,7 @@ void daemon_stop(struct dfwd *d)
 	link_macs_close(&d->enforcer.link_macs);
 	repair_close(&d->repair);
 	self_check_free(&d->self_check);
+	free(d->editor.endpoints.items);
 	own_host_close(&d->own_host);
 	bridges_close(&d->bridges);
 	bridge_guard_close(&d->bridge_guard);

@@ -139,6 +139,7 @@ static json_t *change_vport_object(const struct api_request *request, json_t *ch
 	arguments = json_pack("{s:s*, s:o*}", "if_match",
 			      named ? json_text(change, "if_match") : ETAG_ABSENT, "dry_run",
 			      is_dry_run(request) ? json_true() : NULL);
+	json_object_set(arguments, "force", json_object_get(request->query, "force"));
 	json_object_set_new(arguments, object ? "vports" : "name",
 			    object ? json_pack("[O]", object) : json_string(name));
 	result = object ? result_of_call(request, "vport-apply", arguments)

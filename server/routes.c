@@ -85,10 +85,11 @@ static const struct field person_members[] = {
 };
 
 static const struct field page_query[] = {PAGE_PARAMETERS};
-static const struct field policy_query[] = {DRY_RUN, WRITE_ARGUMENTS};
-static const struct field ordered_query[] = {DRY_RUN, WRITE_ARGUMENTS, POSITION};
+static const struct field policy_query[] = {DRY_RUN, FORCE_ARGUMENT, WRITE_ARGUMENTS};
+static const struct field ordered_query[] = {DRY_RUN, FORCE_ARGUMENT, WRITE_ARGUMENTS, POSITION};
 static const struct field vport_query[] = {
 	DRY_RUN,
+	FORCE_ARGUMENT,
 	{"host", IS_STRING, "the host of a new vport (that of the server)"},
 };
 static const struct field call_query[] = {

@@ -14,6 +14,8 @@
 /* Frees a vport that is in the index. */
 static void remote_vport_free(struct remote_vports *remote, struct remote_vport *vport)
 {
+	if (vport->is_host)
+		remote->nr_hosts--;
 	claim_index_remove(&remote->index, vport->keys, nr_claims(&vport->vport));
 	json_decref(vport->json);
 	free(vport);
@@ -58,6 +60,7 @@ static struct remote_vport *remote_vport_new(json_t *json, const struct vport_sp
 		.share = json_text_or(json, "share", ""),
 		.epoch = spec->epoch,
 		.standing = standing_of(json),
+		.is_host = spec_is_host(spec),
 		.lost = json_is_true(json_object_get(json, "lost")),
 		.learned_stale = json_is_true(json_object_get(json, "learned_stale")),
 		.late = json_is_true(json_object_get(json, "late")),
@@ -236,6 +239,8 @@ static int put_remote_vport(struct remote_vports *remote, json_t *json, size_t *
 		memmove(remote->list + at + 1, remote->list + at,
 			(remote->nr++ - at) * sizeof(struct remote_vport *));
 	remote->list[at] = vport;
+	if (vport->is_host)
+		remote->nr_hosts++;
 	return 1;
 }
 

@@ -39,6 +39,7 @@ struct remote_vport {
 	enum standing standing;
 	bool lost;	    /* its host is dead */
 	bool learned_stale; /* so its learned addresses lose to any live claim (A10) */
+	bool is_host;	    /* it filters its host's own packets */
 	/* See A7 in docs/sync-design.md. */
 	bool ran;	   /* its VM has run since the vport was last vacant */
 	bool late;	   /* an operator's host has recorded that */
@@ -57,6 +58,7 @@ struct remote_vports {
 	struct remote_vport **list; /* sorted by uuid */
 	size_t nr;
 	size_t capacity;
+	size_t nr_hosts;   /* the vports with `is_host` */
 	uint64_t fresh_ns; /* the time for a vport that is put with new claims */
 	bool any_late;	   /* a vport may have `seems_late` */
 	struct claim_index index;

@@ -640,6 +640,14 @@ int spec_quarantine(struct vport_spec *spec, bool on)
 	return on && !spec_is_quarantined(spec) ? spec_add_tag(spec, POLICY_QUARANTINE, "yes") : 0;
 }
 
+bool spec_is_followed(const struct vport_spec *spec)
+{
+	for (size_t i = 0; i < spec->nr_tags; i++)
+		if (strcmp(spec->tags[i].key, FOLLOW_TAG) == 0)
+			return true;
+	return false;
+}
+
 bool spec_is_host(const struct vport_spec *spec)
 {
 	return spec->type[0];

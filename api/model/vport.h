@@ -167,6 +167,8 @@ size_t spec_tag_bytes(const struct vport_spec *spec);
 bool spec_is_quarantined(const struct vport_spec *spec);
 /* Adds or removes that tag. spec_read() never removes it. Returns as spec_add_tag(). */
 int spec_quarantine(struct vport_spec *spec, bool on);
+/* Whether dfw-follow maintains the vport. */
+bool spec_is_followed(const struct vport_spec *spec);
 /* Whether the vport filters the host's own packets. */
 bool spec_is_host(const struct vport_spec *spec);
 /* Returns the value of the tag POLICY_HOST, or NULL. */

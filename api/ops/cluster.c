@@ -165,12 +165,33 @@ const struct operation operation_cluster_takeover = {
 	.runner = IN_DFWSYNCD,
 };
 
+/* The two steps of cluster-leave. */
+const struct operation operation_leave_check = {.name = "leave-check", .runner = IN_DFWD};
+const struct operation operation_leave_now = {
+	.name = "leave-now", .audited_as = "cluster-leave", .writes = true, .runner = IN_DFWSYNCD};
+
+/* Leaves unless the lockout check refuses. A host must be able to leave without its dfwd. */
+static int leave_cluster(const struct dfw_context *context, const json_t *arguments,
+			 json_t **result)
+{
+	const bool force = json_is_true(json_object_get(arguments, "force"));
+	_cleanup_json_ json_t *checked = NULL;
+
+	if (!force && dfw_run(context, &operation_leave_check, NULL, &checked) == -ENOLINK)
+		return -ENOLINK;
+	failure_forget();
+	return dfw_run(context, &operation_leave_now, NULL, result);
+}
+
+static const struct field leave_arguments[] = {FORCE_ARGUMENT};
+
 const struct operation operation_cluster_leave = {
 	.name = "cluster-leave",
 	.help = "leave the cluster",
+	ARGUMENTS(leave_arguments),
 	.returns = "An empty object.",
 	.writes = true,
-	.runner = IN_DFWSYNCD,
+	.run = leave_cluster,
 };
 
 /* Makes dfwsyncd read its configuration and certificates again. */

@@ -172,6 +172,7 @@ static int add_ending_flows(const struct dfw_context *context, const json_t *bun
 	if (r < 0)
 		return r;
 	json_object_set(result, "flows", json_object_get(endings, "flows"));
+	json_object_set(result, "lockout", json_object_get(endings, "lockout"));
 	json_add_number(result, endings, "ends");
 	return json_object_set_new(result, "flows_complete",
 				   json_boolean(!json_object_get(context->reply, "missing") &&
@@ -430,6 +431,7 @@ static const struct field diff_fields[] = {
 	{"profiles", IS_ARRAY, "names of the vports whose profile has other settings in B"},
 	{"nr_vports", IS_INTEGER, "number of all vports"},
 	ENDING_FIELDS,
+	{"lockout", IS_STRING, "why the lockout check would refuse B; missing: it would not"},
 	{"flows_complete", IS_BOOLEAN, "false: more flows would end, or a host is missing"},
 	{"past", IS_ARRAY,
 	 "remembered traffic that A allows and B would have blocked, as in `flow history`"},

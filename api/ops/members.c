@@ -22,6 +22,7 @@ static const struct field members_arguments[] = {
 	{"seconds", IS_INTEGER, "added members expire after this time"},
 	EVERYWHERE_FIELD,
 	COUNT_FIELD,
+	FORCE_ARGUMENT,
 };
 
 static const struct field add_arguments[] = {
@@ -32,6 +33,7 @@ static const struct field add_arguments[] = {
 	{"replace", IS_BOOLEAN, "true: then remove all other members that were added at run time"},
 	EVERYWHERE_FIELD,
 	COUNT_FIELD,
+	FORCE_ARGUMENT,
 };
 
 static const struct field part_arguments[] = {
@@ -39,6 +41,7 @@ static const struct field part_arguments[] = {
 	MEMBERS_FIELD,
 	{"seconds", IS_INTEGER, "added members expire after this time"},
 	{"recorded", IS_BOOLEAN, "true: the history may have removed the members already"},
+	FORCE_ARGUMENT,
 };
 
 /* An address counts once, however many hosts have it: each number is the highest of any host. */
@@ -90,6 +93,9 @@ const struct operation operation_members_record = {.name = "members-record",
 static const struct field compare_arguments[] = {
 	{"name", IS_STRING | REQUIRED, "name of the group"},
 	MEMBERS_FIELD,
+	{"replace", IS_BOOLEAN, "for the lockout check: the list is to replace the members"},
+	{"remove", IS_BOOLEAN, "likewise: it is to be removed; by default it is to be added"},
+	FORCE_ARGUMENT,
 };
 
 /* These compare a list with the group in dfwd, and in the history: see members_compare(). */
@@ -165,8 +171,11 @@ static int change_members(const struct dfw_context *context, const struct operat
 	if (context->local || context->host || !in_cluster(context->instance))
 		return change_in_pieces(context, part, arguments, result);
 	here.local = others.others = true;
+	r = change_in_pieces(&here, part, arguments, &own);
+	if (r == -ENOLINK)
+		return r;
 	/* Hosts differ in the members of groups, so the change may be valid for the others. */
-	if (change_in_pieces(&here, part, arguments, &own) < 0) {
+	if (r < 0) {
 		r = change_in_pieces(context, part, arguments, result);
 		if (r == 0)
 			record_change(context, part, arguments, false);
@@ -178,6 +187,8 @@ static int change_members(const struct dfw_context *context, const struct operat
 		return json_object_set_new(*result, "local", json_true()) < 0 ? -ENOMEM : 0;
 	}
 	json_object_set_new(arguments, "recorded", json_true());
+	/* This host has made the lockout check for all. */
+	json_object_set_new(arguments, "force", json_true());
 	r = change_in_pieces(&others, part, arguments, &theirs);
 	answers = json_pack("[{s:O}, {s:O}]", "answer", own, "answer", theirs);
 	return r ?: merge_members(context, arguments, answers, result);
@@ -228,6 +239,8 @@ static int replace_part(const struct dfw_context *context, const struct operatio
 {
 	_cleanup_json_ json_t *given = arguments, *done = NULL;
 
+	/* The replacement has passed the lockout check as a whole. */
+	json_object_set_new(given, "force", json_true());
 	return given ? change_members(context, part, given, &done)
 			       ?: json_object_update(result, done)
 		     : -ENOMEM;
@@ -295,14 +308,13 @@ static int count_members_change(const struct dfw_context *context, const json_t 
 /* Adds the members on all hosts. */
 static int add_members(const struct dfw_context *context, const json_t *arguments, json_t **result)
 {
-	_cleanup_json_ json_t *plain = operation_arguments(&operation_members_add, arguments);
 	int r;
 
 	if (json_is_true(json_object_get(arguments, "dry_run")))
 		return count_members_change(context, arguments, true, result);
 	if (!json_is_true(json_object_get(arguments, "replace")))
 		return change_members(context, &operation_members_add, arguments, result);
-	r = replace_members(context, plain, result);
+	r = replace_members(context, arguments, result);
 	if (r == 0 && json_object_get(*result, "local") &&
 	    json_is_true(json_object_get(arguments, "everywhere")))
 		reply_lacks(context, NULL, "they obey only hosts that are operators");
@@ -313,9 +325,14 @@ static int add_members(const struct dfw_context *context, const json_t *argument
 static int delete_members(const struct dfw_context *context, const json_t *arguments,
 			  json_t **result)
 {
-	return json_is_true(json_object_get(arguments, "dry_run"))
-		       ? count_members_change(context, arguments, false, result)
-		       : change_members(context, &operation_members_del, arguments, result);
+	_cleanup_json_ json_t *removal = NULL;
+
+	if (!json_is_true(json_object_get(arguments, "dry_run")))
+		return change_members(context, &operation_members_del, arguments, result);
+	removal = json_copy((json_t *)arguments);
+	if (json_object_set_new(removal, "remove", json_true()) < 0)
+		return -ENOMEM;
+	return count_members_change(context, removal, false, result);
 }
 
 #define LOCAL_FIELD \

@@ -24,6 +24,8 @@ struct field {
 	const char *help;
 };
 
+#define FORCE_ARGUMENT {"force", IS_BOOLEAN, "make the change even if it may lock a host out"}
+
 #define ARGUMENTS(list)	   .arguments = (list), .nr_arguments = ARRAY_SIZE(list)
 #define RESULT(list)	   .result = (list), .nr_result = ARRAY_SIZE(list)
 #define RESULT_ARRAY(list) RESULT(list), .returns_array = true
@@ -182,7 +184,8 @@ enum dfw_status operation_call(const struct dfw_context *context, const struct o
 /* Runs an operation as a part of another: like dfw_call(), and takes the reference of `arguments`.
  * Missing hosts are added to the context's reply. To ask one host, pass a copy of the context.
  * Returns 0 and sets *result, or returns fail(): -EINVAL, wrong input; -EHOSTUNREACH, no host has
- * answered; -ECONNREFUSED, -ECONNRESET, -ENOTCONN and -ETIMEDOUT, as daemon_request(). */
+ * answered; -ECONNREFUSED, -ECONNRESET, -ENOTCONN and -ETIMEDOUT, as daemon_request();
+ * -ENOLINK, dfwd's lockout check has refused the change. */
 int dfw_run(const struct dfw_context *context, const struct operation *operation, json_t *arguments,
 	    json_t **result);
 /* Implements operation_invoke(). */

@@ -108,6 +108,9 @@ int policy_write_texts(const struct dfw_context *context, const json_t *argument
 	_cleanup_json_ json_t *obstacles = json_array(), *whole = NULL;
 	const bool force = !policy_lens &&
 			   (bundle != arguments || json_is_true(json_object_get(bundle, "force")));
+	/* A confirmation shows that the operator still has access. */
+	const bool allow_lockout =
+		bundle == base || json_is_true(json_object_get(arguments, "force"));
 	const uint64_t end_ns = monotonic_ns() + (uint64_t)json_integer_value(seconds) * 1000000000;
 	int r = seconds && !base ? history_base(context->instance, &own_base) : 0;
 
@@ -125,15 +128,17 @@ int policy_write_texts(const struct dfw_context *context, const json_t *argument
 	if (r < 0)
 		return r;
 	r = dfw_run(context, OPERATION(policy_write),
-		    json_pack("{s:O, s:O, s:b, s:s, s:o?, s:O?, s:o?, s:O?, s:O?, s:O?}", "main",
-			      json_object_get(texts, "main"), "files",
+		    json_pack("{s:O, s:O, s:b, s:s, s:o?, s:O?, s:o?, s:O?, s:O?, s:O?, s:b, s:O?}",
+			      "main", json_object_get(texts, "main"), "files",
 			      json_object_get(texts, "files"), "force", force, "cause", cause,
 			      "who", author_json(), "comment",
 			      json_object_get(arguments, "comment"), "confirm",
 			      seconds ? confirm_json(seconds, base) : NULL, "base",
 			      json_object_get(base, "generation"), "base_object",
 			      json_object_get(base, "object"), "confirms",
-			      bundle == base ? json_object_get(base, "generation") : NULL),
+			      bundle == base ? json_object_get(base, "generation") : NULL,
+			      "allow_lockout", allow_lockout, "by_follower",
+			      json_object_get(arguments, "by_follower")),
 		    &written);
 	if (r < 0)
 		return r;
@@ -307,6 +312,8 @@ static const struct field write_arguments[] = {
 	{"confirm", IS_OBJECT, "see <bundle.h>"},
 	{"confirms", IS_INTEGER, "the generation that must still wait for its confirmation"},
 	{"base", IS_INTEGER, "answer \"stale\" unless this generation is the active one"},
+	{"allow_lockout", IS_BOOLEAN, "skip the lockout check"},
+	{"by_follower", IS_BOOLEAN, "for that check: the policy comes from a platform"},
 	{"base_object", IS_STRING, "the \"object\" of that generation, in a cluster"},
 };
 
@@ -429,6 +436,7 @@ const struct operation operation_policy_confirm = {
 static const struct field rollback_arguments[] = {
 	{"generation", IS_INTEGER, "the generation to return to (the previous policy)"},
 	{"dry_run", IS_BOOLEAN, "change nothing, and return only \"from\""},
+	FORCE_ARGUMENT,
 	WRITE_ARGUMENTS,
 	IF_POLICY_MATCHES,
 };

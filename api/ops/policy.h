@@ -12,7 +12,7 @@
 #define BUNDLE_ARGUMENTS \
 	{"main", IS_STRING | REQUIRED, "the name of the main file"}, \
 	{"files", IS_ARRAY | REQUIRED, "all files of the policy, each {\"name\", \"text\"}"}, \
-	{"force", IS_BOOLEAN, "accept a policy that is empty, or that a host cannot read"}
+	{"force", IS_BOOLEAN, "accept an empty policy, a lockout, or a host that cannot read it"}
 
 #define WRITE_ARGUMENTS \
 	{"comment", IS_STRING, "the reason, for the history"}, \

@@ -27,6 +27,7 @@ static int write_followed(const struct dfw_context *context, const json_t *argum
 {
 	const char *name = json_text(arguments, "name");
 	_cleanup_json_ json_t *base = NULL, *next = NULL, *bundle = NULL;
+	_cleanup_json_ json_t *options = json_pack("{s:b}", "by_follower", true);
 	int r = history_base(context->instance, &base);
 	char cause[80];
 
@@ -44,7 +45,7 @@ static int write_followed(const struct dfw_context *context, const json_t *argum
 	    !(bundle = bundle_with_followed(bundle_meant(base), next)))
 		return -ENOMEM;
 	snprintf(cause, sizeof(cause), "follow %s", name);
-	return policy_write_texts(context, bundle, bundle, bundle, cause, base, result);
+	return policy_write_texts(context, options, bundle, bundle, cause, base, result);
 }
 
 static const struct field follow_arguments[] = {

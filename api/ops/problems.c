@@ -158,6 +158,10 @@ void judge_devices(struct findings at, const json_t *status)
 	json_array_foreach (json_object_get(status, "monitoring"), i, one)
 		add_problem((struct findings){at.list, at.host, json_string_value(one) ?: "?"},
 			    PROBLEM_VPORT_MONITORING, "it is in monitor mode, and drops nothing");
+	json_array_foreach (json_object_get(status, "blocked_hosts"), i, one)
+		add_problem(at, PROBLEM_HOST_BLOCKED, "host %s at %s is blocked by `block %s`",
+			    json_text_or(one, "name", "?"), json_text_or(one, "address", "?"),
+			    json_text_or(one, "block", "?"));
 	json_array_foreach (json_object_get(status, "rule_gaps"), i, one)
 		add_problem(about(at, one, "vport"), PROBLEM_RULE_GAP, "%s",
 			    json_text_or(one, "text", "?"));

@@ -31,6 +31,9 @@
 	X(VPORT_MONITORING, "vport-monitoring", false, \
 	  "look at `dfwctl drops`, and end monitor mode with `dfwctl vport set VPORT --mode " \
 	  "enforce`") \
+	X(HOST_BLOCKED, "host-blocked", false, \
+	  "end the block with `dfwctl unblock ADDRESS`, and exempt the hosts in its source, such " \
+	  "as fail2ban's ignoreip") \
 	X(RULE_GAP, "rule-gap", false, \
 	  "name the addresses in the policy, and remove the prefix or the rules with host names " \
 	  "from the vport; see NETWORKS in dfwctl(8)") \

@@ -7,6 +7,7 @@ static const struct field quarantine_arguments[] = {
 	{"name", IS_STRING | REQUIRED, "name of the vport"},
 	{"dry_run", IS_BOOLEAN, "only check the change"},
 	IF_MATCH_ARGUMENT("the vport"),
+	FORCE_ARGUMENT,
 };
 
 static const struct field quarantine_fields[] = {

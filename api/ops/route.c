@@ -15,6 +15,7 @@ enum dfw_status status_of(int r)
 	case EINVAL:
 	case EEXIST:
 	case EMSGSIZE:
+	case ENOLINK:
 		return DFW_WRONG_INPUT;
 	case ECONNREFUSED:
 	case ECONNRESET:
@@ -103,6 +104,8 @@ static int take_daemon_reply(const struct dfw_context *context, int daemon, cons
 	json_object_set_new(context->reply, "daemon", json_string(daemon_name(daemon)));
 	if (errors)
 		json_object_set(context->reply, "errors", errors);
+	if (json_is_true(json_object_get(reply, "lockout")))
+		return fail(-ENOLINK, "%s", json_text_or(reply, "error", "risk of a lockout"));
 	return fail(json_integer_value(status) == DFW_WRONG_INPUT ? -EINVAL : -EIO, "%s",
 		    json_text_or(reply, "error", "failed, and the daemon gave no reason"));
 }

@@ -83,6 +83,7 @@ static const struct field add_arguments[] = {
 	{"after", IS_STRING, "put it after the rule of this name"},
 	{"first", IS_BOOLEAN, "put it at the start of the tier (the first one)"},
 	{"dry_run", IS_BOOLEAN, "change nothing, and return \"main\" and \"files\""},
+	FORCE_ARGUMENT,
 	WRITE_ARGUMENTS,
 	IF_POLICY_MATCHES,
 };
@@ -91,6 +92,7 @@ static const struct field del_arguments[] = {
 	{"rule", IS_STRING | REQUIRED, "NAME, TIER/NAME, or the rule in the policy language"},
 	{"tier", IS_STRING, "look only in this tier"},
 	{"dry_run", IS_BOOLEAN, "change nothing, and return \"main\" and \"files\""},
+	FORCE_ARGUMENT,
 	WRITE_ARGUMENTS,
 	IF_POLICY_MATCHES,
 };

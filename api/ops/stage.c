@@ -126,7 +126,8 @@ const struct operation operation_policy_stage = {
 	.run = stage_policy,
 };
 
-static const struct field promote_arguments[] = {WRITE_ARGUMENTS, DIFF_ARGUMENT, IF_POLICY_MATCHES};
+static const struct field promote_arguments[] = {FORCE_ARGUMENT, WRITE_ARGUMENTS, DIFF_ARGUMENT,
+						 IF_POLICY_MATCHES};
 static const struct field promote_fields[] = {WRITE_FIELDS, DIFF_FIELD};
 
 const struct operation operation_stage_promote = {

@@ -86,14 +86,14 @@ static int merge_changed_vport(const struct dfw_context *context, const json_t *
 	{key, IS_OBJECT, help},
 
 /* clang-format off */
-/* Some rows take only the first one or three. */
+/* Some rows take only the first one or four. */
 static const struct field vport_arguments[] = {
 	{"name", IS_STRING | REQUIRED, "name of the vport"},
 	{"dry_run", IS_BOOLEAN, "only check the change"},
 	IF_MATCH_ARGUMENT("the vport"),
+	{"force", IS_BOOLEAN, "risk a lockout, or take a device with the host's own traffic"},
 	VPORT_FIELDS(TEXT_FIELD, LIST_FIELD, LIST_FIELD, TAGS_FIELD)
 	{"tag_changes", IS_OBJECT, "sets single tags; null removes one"},
-	{"force", IS_BOOLEAN, "take a device that carries the host's own traffic"},
 	{"forget", IS_ARRAY, "vport-set: learned addresses to forget, or [\"all\"]"},
 	{"moved", IS_BOOLEAN, "vport-add: the VM has come from the host that still has the vport"},
 	{"adopt", IS_INTEGER, "vport-add: seconds for which existing connections are picked up"},
@@ -159,7 +159,7 @@ const struct operation operation_vport_del = {
 	.name = "vport-del",
 	.help = "remove a vport and its flows",
 	.arguments = vport_arguments,
-	.nr_arguments = 3,
+	.nr_arguments = 4,
 	RESULT(vport_del_fields),
 	.writes = true,
 	.route = ROUTE_OWNER,
@@ -172,7 +172,7 @@ const struct operation operation_vport_del = {
 const struct operation operation_vport_remove = {
 	.name = "vport-remove",
 	.arguments = vport_arguments,
-	.nr_arguments = 3,
+	.nr_arguments = 4,
 	.writes = true,
 	.runner = IN_DFWSYNCD,
 };
@@ -204,7 +204,7 @@ static const struct field vport_apply_arguments[] = {
 	{"vports", IS_ARRAY | REQUIRED, "as vport-add takes them; \"host\" places a new one"},
 	{"prune", IS_BOOLEAN, "delete the host's vports that are not in the list"},
 	{"dry_run", IS_BOOLEAN, "only return the changes"},
-	{"force", IS_BOOLEAN, "also accept devices that carry the host's own traffic"},
+	{"force", IS_BOOLEAN, "risk a lockout, or take devices with the host's own traffic"},
 	IF_MATCH_ARGUMENT("the list's only vport"),
 };
 

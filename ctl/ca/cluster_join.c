@@ -8,6 +8,9 @@
 #include <time.h>
 
 #include "api/model/bundle.h"
+#include "api/model/vport.h"
+#include "api/ops/instance.h"
+#include "ctl/cli/client.h"
 #include "cluster_config.h"
 #include "cluster_folder.h"
 #include "takealong.h"
@@ -172,6 +175,48 @@ static enum exit_status check_member(const char *directory, const struct invitat
 	return EXIT_DONE;
 }
 
+/* The cluster's policy and blocks are unknown until the host has joined, so they cannot be checked
+ * for a lockout. Each confirmed vport of the host begins a commit-confirm instead. */
+static enum exit_status begin_commit_confirms(const struct invocation *call)
+{
+	_cleanup_json_ json_t *stored = NULL;
+	json_int_t seconds = HOST_TRIAL_SECONDS;
+	const json_t *vport;
+	size_t i;
+	int r;
+
+	if (given(call, "--confirm"))
+		seconds = (duration_value_ms(given_value(call, "--confirm")) + 999) / 1000;
+	if (!seconds || given(call, "--force"))
+		return EXIT_DONE;
+	r = state_vports(call->instance, false, &stored);
+	if (r < 0 && r != -ENOENT) {
+		complain("cannot read this host's vports: %s; --force joins anyway", strerror(-r));
+		return EXIT_FAILED;
+	}
+	json_array_foreach (json_object_get(stored, "vports"), i, vport) {
+		const char *name = json_text_or(vport, "name", "");
+		_cleanup_json_ json_t *result = NULL;
+		enum exit_status status;
+
+		if (!json_is_true(json_object_get(vport, "confirmed")))
+			continue;
+		status = call_operation(call, "vport-set",
+					json_pack("{s:s, s:I}", "name", name, "confirm", seconds),
+					&result);
+		if (status != EXIT_DONE) {
+			complain("the cluster's policy may lock this host out, and vport %s cannot "
+				 "begin a commit-confirm; --force joins anyway",
+				 name);
+			return status;
+		}
+		complain("warning: vport %s returns to monitor mode in %lld s. Once this host has "
+			 "the cluster's policy, log in anew and run `dfwctl vport confirm %s`",
+			 name, seconds, name);
+	}
+	return EXIT_DONE;
+}
+
 static enum exit_status run_cluster_join(const struct invocation *call)
 {
 	_cleanup_invitation_ struct invitation *invitation = calloc(1, sizeof(*invitation));
@@ -198,6 +243,8 @@ static enum exit_status run_cluster_join(const struct invocation *call)
 	if (status == EXIT_DONE)
 		status = certify_by_invitation(directory, invitation);
 	if (status == EXIT_DONE && !member)
+		status = begin_commit_confirms(call);
+	if (status == EXIT_DONE && !member)
 		status =
 			cluster_config_write(call, directory, certificate->name, invitation, false);
 	if (status != EXIT_DONE)
@@ -215,8 +262,13 @@ static enum exit_status run_cluster_join(const struct invocation *call)
 }
 
 static const struct option_spec cluster_join_options[] = {
-	OWN_ADDRESS(false), REPLICAS,
-	OWN_STORE("where the policy is kept (default: as on the inviting host)"), STORE_OPTIONS};
+	OWN_ADDRESS(false),
+	REPLICAS,
+	DURATION_OPTION("--confirm", "DURATION",
+			"the time for `vport confirm` of the host's own vports (2m)"),
+	{.name = "--force", .help = "join without that commit-confirm"},
+	OWN_STORE("where the policy is kept (default: as on the inviting host)"),
+	STORE_OPTIONS};
 
 static const struct field cluster_join_fields[] = {
 	{"host", IS_STRING, "name of this host"},
@@ -242,7 +294,9 @@ const struct command cluster_join_command = {
 	OPTIONS(cluster_join_options),
 	.help = "join a cluster with an invitation",
 	.details = "A host that is a member already takes the new certificate; it needs no "
-		   "--address.",
+		   "--address.\nThe cluster's policy replaces the host's own. So each confirmed "
+		   "vport of --type host begins a commit-confirm, and returns to monitor mode "
+		   "unless `vport confirm` follows.",
 	.json = "An object:",
 	FIELDS(cluster_join_fields),
 	.run = run_cluster_join,

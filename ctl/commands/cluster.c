@@ -220,11 +220,14 @@ const struct command cluster_takeover_command = {
 	.run = run_takeover,
 };
 
+static const struct option_spec cluster_leave_options[] = {LOCKOUT_OPTION};
+
 const struct command cluster_leave_command = {
 	.name = "cluster leave",
 	.help = "leave the cluster",
 	.details = "The other hosts are told. Key and certificate are deleted. The policy stays "
 		   "active, but its groups contain only the vports of this host.",
+	OPTIONS(cluster_leave_options),
 	.operation = "cluster-leave",
 	.print = print_leave,
 };

@@ -210,20 +210,45 @@ static json_t *members_name(const struct invocation *call)
 			    network);
 }
 
-static enum exit_status send_members(const struct invocation *call, struct prefix_list *list)
+static enum exit_status send_sorted_members(const struct invocation *call,
+					    const struct prefix_list *list)
 {
 	const char *time = given_value(call, "--for");
-	json_t *members = prefix_list_sort(list) < 0 ? NULL : prefix_list_json(list);
+	json_t *members = prefix_list_json(list);
 
 	if (!members)
 		return no_memory();
 	return run_operation(call,
-			     json_pack("{s:o, s:b, s:o, s:o*, s:o*}", "name", members_name(call),
-				       "everywhere", given(call, "--everywhere"), "members",
-				       members, "seconds",
+			     json_pack("{s:o, s:b, s:o, s:o*, s:o*, s:o*}", "name",
+				       members_name(call), "everywhere",
+				       given(call, "--everywhere"), "members", members, "seconds",
 				       time ? json_integer(duration_value_ms(time) / 1000) : NULL,
-				       "replace", given(call, "--replace") ? json_true() : NULL),
+				       "replace", given(call, "--replace") ? json_true() : NULL,
+				       "force", given(call, "--force") ? json_true() : NULL),
 			     print_members_changed);
+}
+
+static enum exit_status send_members(const struct invocation *call, struct prefix_list *list)
+{
+	if (prefix_list_sort(list) < 0)
+		return no_memory();
+	return send_sorted_members(call, list);
+}
+
+/* Sends a sorted list. If it is refused, sends its halves, so that one refused address does not
+ * take the others with it. Returns whether all were accepted. */
+static bool send_accepted_members(const struct invocation *call, const struct prefix_list *list)
+{
+	const size_t half = list->nr / 2;
+	const enum exit_status status = send_sorted_members(call, list);
+
+	if (status == EXIT_INPUT && half) {
+		send_accepted_members(call,
+				      &(struct prefix_list){.items = list->items, .nr = half});
+		send_accepted_members(call, &(struct prefix_list){.items = list->items + half,
+								  .nr = list->nr - half});
+	}
+	return status == EXIT_DONE;
 }
 
 /* Applies all complete lines of `text` as one change, and returns their length in bytes. An invalid
@@ -240,7 +265,9 @@ static size_t change_lines(const struct invocation *call, char *text, unsigned i
 			*status = EXIT_INPUT;
 		line = end + 1;
 	}
-	if (list.nr && send_members(call, &list) != EXIT_DONE)
+	if (prefix_list_sort(&list) < 0)
+		*status = no_memory();
+	else if (list.nr && !send_accepted_members(call, &list))
 		*status = EXIT_FAILED;
 	return (size_t)(line - text);
 }
@@ -302,7 +329,7 @@ static enum exit_status run_group_change(const struct invocation *call)
 	 .completion = COMPLETE_FILE}
 
 #define MEMBER_OPTIONS                                                                      \
-	MEMBER_FILE,                                                                        \
+	MEMBER_FILE, LOCKOUT_OPTION,                                                        \
 		{.name = "--follow",                                                        \
 		 .help = "read the standard input until it ends, and apply lines as they "  \
 			 "come"},                                                           \
@@ -405,19 +432,22 @@ const struct command block_command = {
 	.argument = MEMBER_ARGUMENTS("an address, a prefix, or a range as FIRST-LAST"),
 	OPTIONS(group_add_options),
 	.help = "drop all packets from or to an address",
-	.details = "A block comes before all rules, and stays when the policy changes. Active "
-		   "flows end, too. A block of a VM's own address stops that address at the VM's "
-		   "vport; "
-		   "`quarantine` isolates a VM with all its addresses. Addresses in `management` "
-		   "of dfwd's configuration still "
-		   "reach vports. `group show dfw-blocked` lists the blocked addresses. For "
-		   "fail2ban there is an action in /usr/share/dfw/fail2ban.\n"
-		   "In a cluster the command blocks on all hosts, as `group add` does. Other hosts "
-		   "obey only a host that is an operator, so that an intruder on one host cannot "
-		   "block addresses for all. Any other host blocks for its own vports and says so. "
-		   "With --everywhere it names the hosts that refuse, and exits with 4.\n"
-		   "Each run takes some milliseconds. To block hundreds of addresses a second, "
-		   "write them to one `block --follow`.",
+	.details =
+		"A block comes before all rules, and stays when the policy changes. Active "
+		"flows end, too. A block of a VM's own address stops that address at the VM's "
+		"vport; "
+		"`quarantine` isolates a VM with all its addresses. Addresses in `management` "
+		"of dfwd's configuration still "
+		"reach vports. `group show dfw-blocked` lists the blocked addresses. For "
+		"fail2ban there is an action in /usr/share/dfw/fail2ban.\n"
+		"If hosts have vports of their own, a block that covers a host or a member of the "
+		"cluster needs --force. The cluster's ports stay open even then.\n"
+		"In a cluster the command blocks on all hosts, as `group add` does. Other hosts "
+		"obey only a host that is an operator, so that an intruder on one host cannot "
+		"block addresses for all. Any other host blocks for its own vports and says so. "
+		"With --everywhere it names the hosts that refuse, and exits with 4.\n"
+		"Each run takes some milliseconds. To block hundreds of addresses a second, "
+		"write them to one `block --follow`.",
 	.if_open = IF_OPEN_WARNS,
 	.operation = "group-add",
 	.run = run_group_change,

@@ -357,8 +357,9 @@ static enum exit_status run_policy_suggest(const struct invocation *call)
 
 /* ---- The commands ---------------------------------------------------------------------------- */
 
-static const struct option_spec policy_rollback_options[] = {WRITE_OPTIONS, DRY_RUN_OPTION};
-static const struct option_spec stage_promote_options[] = {WRITE_OPTIONS};
+static const struct option_spec policy_rollback_options[] = {WRITE_OPTIONS, LOCKOUT_OPTION,
+							     DRY_RUN_OPTION};
+static const struct option_spec stage_promote_options[] = {WRITE_OPTIONS, LOCKOUT_OPTION};
 static const struct option_spec policy_confirm_options[] = {WAIT_OPTION};
 static const struct option_spec policy_new_options[] = {WRITE_OPTIONS, FORCE_OPTION,
 							DRY_RUN_OPTION};

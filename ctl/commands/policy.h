@@ -22,8 +22,9 @@
 			"roll back after this time (60s, 5m) unless `policy confirm` is run"), \
 		TEXT_OPTION("--comment", "TEXT", "the reason, shown by `policy history`")
 
-#define FORCE_OPTION \
-	{.name = "--force", .help = "accept a policy that is empty, or that a host cannot read"}
+#define FORCE_OPTION        \
+	{.name = "--force", \
+	 .help = "accept a policy that is empty, may lock a host out, or that a host cannot read"}
 
 #define DRY_RUN_OPTION                                                                  \
 	{.name = "--dry-run",                                                           \

@@ -186,6 +186,8 @@ enum exit_status print_policy_diff(const struct invocation *call, json_t *before
 	if (status != EXIT_DONE || call->json)
 		return status ?: print_json(json_incref(diff));
 	print_changes(call, diff);
+	if (json_text(diff, "lockout"))
+		complain("warning: %s", json_text(diff, "lockout"));
 	if (!json_is_array(json_object_get(diff, "flows")))
 		return EXIT_DONE;
 	return print_endings(call, diff) ?: print_past_traffic(call, diff);

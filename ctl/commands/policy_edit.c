@@ -183,12 +183,14 @@ static const struct option_spec rule_add_options[] = {
 	TEXT_OPTION("--after", "RULE", "put it after this rule"),
 	{.name = "--first", .help = "put it at the start of its tier (the first one)"},
 	WRITE_OPTIONS,
+	LOCKOUT_OPTION,
 	DRY_RUN_OPTION,
 };
 
 static const struct option_spec rule_del_options[] = {
 	TEXT_OPTION("--tier", "TIER", "look only in this tier"),
 	WRITE_OPTIONS,
+	LOCKOUT_OPTION,
 	DRY_RUN_OPTION,
 };
 

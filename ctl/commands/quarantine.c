@@ -14,6 +14,8 @@ static enum exit_status print_quarantine(const struct invocation *call, const js
 	return EXIT_DONE;
 }
 
+static const struct option_spec quarantine_options[] = {LOCKOUT_OPTION};
+
 const struct command quarantine_command = {
 	.name = "quarantine",
 	.argument = VPORT_ARGUMENT("name of the vport"),
@@ -27,6 +29,7 @@ const struct command quarantine_command = {
 		"stays through restarts, live migrations and `vport apply`. It goes when the vport "
 		"is deleted.",
 	.if_open = IF_OPEN_WARNS,
+	OPTIONS(quarantine_options),
 	.operation = "quarantine",
 	.print = print_quarantine,
 };
@@ -34,6 +37,7 @@ const struct command quarantine_command = {
 const struct command unquarantine_command = {
 	.name = "unquarantine",
 	.argument = VPORT_ARGUMENT("name of the vport"),
+	OPTIONS(quarantine_options),
 	.operation = "unquarantine",
 	.print = print_quarantine,
 };

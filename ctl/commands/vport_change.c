@@ -288,7 +288,7 @@ static enum exit_status print_deleted_vport(const struct invocation *call, const
 
 #define FORCE_DEVICE        \
 	{.name = "--force", \
-	 .help = "take a device that carries the host's own traffic: a bridge, a network card"}
+	 .help = "risk a lockout, or take a device with the host's own traffic, as a bridge"}
 
 #define TRIAL_OPTION                                                                              \
 	DURATION_OPTION("--confirm", "DURATION",                                                  \
@@ -389,6 +389,8 @@ const struct command vport_confirm_command = {
 	.print = print_confirmed_vport,
 };
 
+static const struct option_spec vport_del_options[] = {LOCKOUT_OPTION};
+
 const struct command vport_del_command = {
 	.name = "vport del",
 	.argument = VPORT_ARGUMENT("name of the vport"),
@@ -401,6 +403,7 @@ const struct command vport_del_command = {
 		   "dead, an operator's host "
 		   "removes the vport for all hosts, also for those that are away. Its own host "
 		   "deletes it when it is back, unless the VM runs there.",
+	OPTIONS(vport_del_options),
 	.operation = "vport-del",
 	.print = print_deleted_vport,
 };

@@ -2,6 +2,7 @@
 #ifndef DFW_LOADER_VPORT_EDITOR_H
 #define DFW_LOADER_VPORT_EDITOR_H
 
+#include "cluster_endpoints.h"
 #include "loader/realise/realised.h"
 #include "policy/policy.h"
 
@@ -21,6 +22,8 @@ struct vport_editor {
 	/* early_block_device(), whose file calls this one. */
 	struct early_block *early_block;
 	int (*block)(struct early_block *early_block, uint32_t ifindex);
+
+	struct cluster_endpoints endpoints; /* as dfwsyncd has last reported them */
 
 	bool cluster_member; /* dfwsyncd says that this host is in a cluster */
 };

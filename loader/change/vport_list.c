@@ -10,8 +10,8 @@
 #include "enforce.h"
 #include "json.h"
 #include "loader/state/vports.h"
+#include "lockout.h"
 #include "log.h"
-#include "policy/followed.h"
 #include "remote_vports.h"
 #include "vport_list.h"
 #include "vport_editor.h"
@@ -72,14 +72,6 @@ const struct vport *vport_equal(const struct vports *vports, const struct vport_
 	if (!same || inherit(same, vport->spec) < 0)
 		return NULL;
 	return spec_equal(same, vport->spec) ? vport : NULL;
-}
-
-static bool spec_is_followed(const struct vport_spec *spec)
-{
-	for (size_t i = 0; i < spec->nr_tags; i++)
-		if (strcmp(spec->tags[i].key, FOLLOW_TAG) == 0)
-			return true;
-	return false;
 }
 
 /* A list must not take a vport out of its follower's tiers. spec_read() keeps these tags. */
@@ -253,6 +245,21 @@ static int make_plans(struct vport_editor *editor, const struct vport_list *list
 	return 0;
 }
 
+static int check_lockout(const struct vport_editor *editor, const struct plans *plans)
+{
+	_cleanup_free_ struct proposed_vport *vports = calloc(plans->nr + 1, sizeof(*vports));
+	const struct proposed_change change = {.vports = vports, .nr_vports = plans->nr};
+
+	if (!vports)
+		return fail_errno(-ENOMEM, "vport-apply");
+	for (size_t i = 0; i < plans->nr; i++) {
+		vports[i].spec = plans->list[i].spec;
+		if (plans->list[i].vport)
+			vports[i].old = plans->list[i].vport->spec;
+	}
+	return lockout_check(editor, &change);
+}
+
 static json_t *tell_plans(const struct plans *plans)
 {
 	json_t *added = json_array(), *changed = json_array(), *removed = json_array();
@@ -330,6 +337,8 @@ int vports_apply(struct devices *devices, const struct vport_list *list, json_t 
 	_cleanup_json_ json_t *names = NULL;
 	int r = make_plans(devices->editor, list, &plans);
 
+	if (r == 0 && !list->force)
+		r = check_lockout(devices->editor, &plans);
 	if (r < 0)
 		return r;
 	names = tell_plans(&plans);

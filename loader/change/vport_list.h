@@ -16,7 +16,7 @@ struct vport_list {
 	const json_t *entries; /* an array of objects as vport-add has them */
 	bool prune;	/* remove vports not in the list, unless a pattern or a move made them */
 	bool dry_run;	/* nothing changes */
-	bool force;	/* accept the host's own devices, too, and see `forwarded` */
+	bool force;	/* accept the host's own devices and a lockout, and see `forwarded` */
 	bool forwarded; /* by another host: without `force`, no vport may leave its running VM */
 };
 

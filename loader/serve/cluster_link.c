@@ -46,7 +46,7 @@ static void check_sent(struct dfwd *d, int r)
 }
 
 /* NULL: no memory. */
-static json_t *vport_notice_json(const struct vport *vport)
+static json_t *vport_notice_json(const struct dfwd *d, const struct vport *vport)
 {
 	_cleanup_json_ json_t *json = spec_to_json(vport->spec);
 	json_t *state = json_pack("{s:I, s:I, s:b, s:s*, s:b, s:b, s:b, s:b, s:b, s:b}", "slot",
@@ -60,6 +60,8 @@ static json_t *vport_notice_json(const struct vport *vport)
 
 	if (dfw_vport_monitors(&vport->config, monotonic_ns()))
 		json_object_set_new(state, "monitoring", json_true());
+	if (spec_is_host(vport->spec) && d->instance.config.management)
+		json_object_set_new(state, "managed", json_true());
 	if (vport->returned)
 		json_object_set_new(state, "returned", json_true());
 	return json_object_update_new(json, state) < 0 ? NULL : json_incref(json);
@@ -73,10 +75,10 @@ static void tell_vports(struct dfwd *d)
 	int r = 0;
 
 	for (size_t i = 0; all && i < vports->nr; i++)
-		r |= json_array_append_new(list, vport_notice_json(vports->list[i]));
+		r |= json_array_append_new(list, vport_notice_json(d, vports->list[i]));
 	slot_set_foreach (&vports->news.untold, slot)
 		if (!all)
-			r |= json_array_append_new(list, vport_notice_json(vports->slots[slot]));
+			r |= json_array_append_new(list, vport_notice_json(d, vports->slots[slot]));
 	text = all ? json_incref(list)
 		   : json_pack("{s:O, s:o}", "vports", list, "gone",
 			       json_incref(vports->news.gone) ?: json_array());

@@ -11,6 +11,7 @@
 #include "flows.h"
 #include "json.h"
 #include "loader/change/groups.h"
+#include "loader/change/lockout.h"
 #include "loader/change/moves.h"
 #include "loader/change/policies.h"
 #include "loader/change/recovery.h"
@@ -41,6 +42,8 @@ static int serve_cluster_check(struct dfwd *d, const struct link_packet *packet,
 	_cleanup_json_ json_t *bundle = NULL;
 	int r = read_bundle(packet, &bundle);
 
+	if (r == 0)
+		r = lockout_check_policy(&d->editor, bundle);
 	if (r == 0)
 		r = policies_check(&d->policies, bundle, &reply->errors);
 	if (r == 0)
@@ -97,6 +100,18 @@ static int serve_cluster_members(struct dfwd *d, const struct link_packet *packe
 		return fail_errno(r, "cannot read the members that dfwsyncd sends");
 	reply->text = json_object();
 	return groups_follow(&d->realised, changes, reply->text);
+}
+
+static int serve_endpoints(struct dfwd *d, const struct link_packet *packet,
+			   struct cluster_reply *reply)
+{
+	_cleanup_json_ json_t *report = NULL;
+	int r = link_packet_text(packet, &report);
+
+	(void)reply;
+	if (r < 0)
+		return fail_errno(r, "cannot read the addresses that dfwsyncd sends");
+	return cluster_endpoints_read(&d->editor.endpoints, report);
 }
 
 /* ---- Vports ---------------------------------------------------------------------------------- */
@@ -196,6 +211,7 @@ static const struct request_handler {
 	{"member", .edit = run_member},
 	{"recovery-vports", .edit = run_recovery_vports},
 	{"recovery-end", .edit = run_recovery_end},
+	{"endpoints", .run = serve_endpoints},
 	{"operation", .run = run_for_host},
 	{"ping", .run = serve_ping},
 	{"audit", .run = run_audit_entries},

@@ -27,6 +27,7 @@
 #include "loader/change/devices.h"
 #include "loader/change/enforce.h"
 #include "loader/change/groups.h"
+#include "loader/change/lockout.h"
 #include "loader/change/moves.h"
 #include "loader/change/policies.h"
 #include "loader/change/remote_vports.h"
@@ -106,6 +107,7 @@ static int serve_status(struct dfwd *d, const json_t *arguments, struct reply *r
 		(json_int_t)d->realised.changes.rebuilt, "changes_no_room",
 		(json_int_t)d->realised.changes.no_space, "dfwsyncd", d->cluster.link.fd >= 0,
 		"held", moves_held_json(&d->vports), "unguarded", unguarded);
+	json_object_set_new(reply->result, "blocked_hosts", lockout_blocked_hosts(&d->editor));
 	bridge_guard_status(&d->bridge_guard, reply->result);
 	if (json_is_true(json_object_get(arguments, "drift")))
 		json_object_set_new(reply->result, "drifted", self_check_drift(&d->self_check));
@@ -178,6 +180,11 @@ static bool only_tries(const json_t *arguments)
 	return json_is_true(json_object_get(arguments, "dry_run"));
 }
 
+static bool is_forced(const json_t *arguments)
+{
+	return json_is_true(json_object_get(arguments, "force"));
+}
+
 /* Checks "if_match" against the vport of "name", or the only one of "vports". */
 static int check_vport_match(const struct dfwd *d, const json_t *arguments)
 {
@@ -211,7 +218,7 @@ static int check_guest(struct dfwd *d, const struct vport_spec *spec, const json
 	const char *dev = json_text(arguments, "dev");
 	int r;
 
-	if (json_is_true(json_object_get(arguments, "force")) || spec_is_host(spec))
+	if (is_forced(arguments) || spec_is_host(spec))
 		return 0;
 	r = dev && dev[0] ? device_check_guest(&d->vports, dev) : 0;
 	return r == 0 && (dev || json_object_get(arguments, "macs"))
@@ -252,6 +259,24 @@ static int confirm_return(struct dfwd *d, struct vport *vport, const json_t *arg
 	return r;
 }
 
+static int add_checked_vport(struct dfwd *d, struct vport_spec **spec, const json_t *arguments,
+			     struct reply *reply)
+{
+	/* A VM that has moved runs here already. A refusal would leave it without a vport. */
+	const bool moved = json_is_true(json_object_get(arguments, "moved"));
+	int r = check_guest(d, *spec, arguments);
+
+	if (r == 0)
+		r = remote_vports_conflict(&d->realised.remote, *spec, NULL);
+	if (r == 0 && !moved && !is_forced(arguments))
+		r = lockout_check_vport(&d->editor, NULL, *spec);
+	if (r < 0)
+		return r;
+	if (only_tries(arguments))
+		return vport_try(&d->editor, NULL, *spec);
+	return vport_add(&d->editor, spec, &reply->errors);
+}
+
 static int serve_vport_add(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	_cleanup_spec_ struct vport_spec *spec = spec_new();
@@ -288,10 +313,7 @@ static int serve_vport_add(struct dfwd *d, const json_t *arguments, struct reply
 	changed = !vport_equal(&d->vports, spec) ||
 		  (vport && vport->returned && vport->spec->released);
 	if (changed)
-		r = check_guest(d, spec, arguments)
-			    ?: remote_vports_conflict(&d->realised.remote, spec, NULL)
-			    ?: only_tries(arguments) ? vport_try(&d->editor, NULL, spec)
-						     : vport_add(&d->editor, &spec, &reply->errors);
+		r = add_checked_vport(d, &spec, arguments, reply);
 	if (r == 0 && only_tries(arguments))
 		reply->result = json_pack("{s:b}", "changed", changed);
 	if (r < 0 || only_tries(arguments))
@@ -328,6 +350,20 @@ static int forget_learned(struct vport_spec *spec, const json_t *addresses)
 	return 0;
 }
 
+/* The VM may be the one from which operators log in to the hosts. */
+static int check_quarantine(const struct dfwd *d, const struct vport *vport, bool on)
+{
+	_cleanup_spec_ struct vport_spec *spec = spec_copy(vport->spec);
+	int r;
+
+	if (!spec)
+		return -ENOMEM;
+	r = spec_quarantine(spec, on);
+	if (r < 0)
+		return r;
+	return lockout_check_vport(&d->editor, vport->spec, spec);
+}
+
 static int set_quarantine(struct dfwd *d, const json_t *arguments, bool on, struct reply *reply)
 {
 	struct vport *vport;
@@ -340,6 +376,10 @@ static int set_quarantine(struct dfwd *d, const json_t *arguments, bool on, stru
 			    "vport %s is held here, as in a live migration: name its owner with "
 			    "--host, or try again",
 			    vport->spec->name);
+	if (!is_forced(arguments) && spec_is_quarantined(vport->spec) != on)
+		r = check_quarantine(d, vport, on);
+	if (r < 0)
+		return r;
 	reply->result = json_pack("{s:s, s:b, s:b}", "name", vport->spec->name, "quarantined", on,
 				  "changed", spec_is_quarantined(vport->spec) != on);
 	return only_tries(arguments) ? 0 : vport_quarantine(&d->editor, vport, on, &reply->errors);
@@ -384,6 +424,8 @@ static int serve_vport_set(struct dfwd *d, const json_t *arguments, struct reply
 		r = vport_may_change(vport, spec) ?: check_guest(d, spec, arguments);
 	if (r == 0)
 		r = remote_vports_conflict(&d->realised.remote, spec, vport->spec);
+	if (r == 0 && !is_forced(arguments))
+		r = lockout_check_vport(&d->editor, vport->spec, spec);
 	if (r == 0)
 		r = only_tries(arguments) ? vport_try(&d->editor, vport, spec)
 					  : vport_set(&d->editor, vport, &spec, &reply->errors);
@@ -416,6 +458,8 @@ static int serve_vport_del(struct dfwd *d, const json_t *arguments, struct reply
 	const bool dry = only_tries(arguments);
 	int r = vport ? vport_must_be_ours(&d->instance, vport) : 0;
 
+	if (r == 0 && vport && !is_forced(arguments))
+		r = lockout_check_vport(&d->editor, vport->spec, NULL);
 	if (r < 0)
 		return r;
 	if ((dry || !vport_forget_departed(&d->editor, name, vport ? vport->spec : NULL)) && !vport)
@@ -439,7 +483,7 @@ static int apply_vport_list(struct dfwd *d, const json_t *arguments, bool forwar
 		.entries = json_object_get(arguments, "vports"),
 		.prune = json_is_true(json_object_get(arguments, "prune")),
 		.dry_run = only_tries(arguments),
-		.force = json_is_true(json_object_get(arguments, "force")),
+		.force = is_forced(arguments),
 		.forwarded = forwarded,
 	};
 
@@ -590,6 +634,17 @@ static int serve_routed_open(struct dfwd *d, const json_t *arguments, struct rep
 
 /* ---- group-* --------------------------------------------------------------------------------- */
 
+static int check_members(const struct dfwd *d, const json_t *arguments,
+			 const struct prefix_list *list, enum members_action action)
+{
+	const struct proposed_change change = {
+		.group = json_text(arguments, "name"), .members = list, .action = action};
+
+	if (is_forced(arguments))
+		return 0;
+	return lockout_check(&d->editor, &change);
+}
+
 static int change_group(struct dfwd *d, const json_t *arguments, bool in, struct reply *reply)
 {
 	const char *name = json_text(arguments, "name");
@@ -618,7 +673,9 @@ static int change_group(struct dfwd *d, const json_t *arguments, bool in, struct
 			list.items[nr++] = list.items[i];
 	}
 	list.nr = nr;
-	r = groups_change(&d->realised, name, &list, in, &changed);
+	r = check_members(d, arguments, &list, in ? MEMBERS_ADD : MEMBERS_REMOVE);
+	if (r == 0)
+		r = groups_change(&d->realised, name, &list, in, &changed);
 	if (r == 0)
 		reply->result = json_pack("{s:s, s:I, s:I}", "group", name,
 					  in ? "added" : "removed", (json_int_t)changed, "members",
@@ -657,10 +714,24 @@ static int serve_audit_keep(struct dfwd *d, const json_t *arguments, struct repl
 static int serve_members_compare(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	const char *name = json_text(arguments, "name");
+	_cleanup_prefixes_ struct prefix_list list = {};
+	enum members_action action = MEMBERS_ADD;
+	int r = 0;
 
 	if (!members_target(d->realised.policy, name, NULL))
 		return fail(-EINVAL, "there is no group \"%s\" in the active policy", name);
 	d->realised.trim = true;
+	if (json_is_true(json_object_get(arguments, "replace")))
+		action = MEMBERS_REPLACE;
+	else if (json_is_true(json_object_get(arguments, "remove")))
+		action = MEMBERS_REMOVE;
+	if (lockout_possible(&d->editor))
+		r = prefix_list_read(&list, json_object_get(arguments, "members"),
+				     GROUP_MEMBERS_MAX);
+	if (r == 0)
+		r = check_members(d, arguments, &list, action);
+	if (r < 0)
+		return r;
 	return members_compare(members_of(&d->realised.members, name),
 			       json_object_get(arguments, "members"), &reply->result);
 }
@@ -738,6 +809,8 @@ static int serve_policy_write(struct dfwd *d, const json_t *arguments, struct re
 					  (json_int_t)applied.generation, "changed", false);
 		return 0;
 	}
+	if (r == 0)
+		r = lockout_check_policy(&d->editor, arguments);
 	if (r == 0)
 		r = policies_apply(&d->policies, arguments, cause ? cause : "apply", &applied,
 				   &reply->errors);
@@ -817,6 +890,10 @@ static int serve_policy_flows(struct dfwd *d, const json_t *arguments, struct re
 	/* An unchanged policy makes no generation, so not even `on-change kill` ends a flow. */
 	if (r < 0 || !bundle || policies_active(&d->policies, bundle, &applied))
 		return r;
+	if (!reply->from && lockout_check_policy(&d->editor, bundle) == -ENOLINK) {
+		json_object_set_new(reply->result, "lockout", json_string(failure_text(-ENOLINK)));
+		failure_forget();
+	}
 	return staged_policy_dry_run(&d->realised, bundle, reply->result, &reply->errors);
 }
 
@@ -887,6 +964,14 @@ static int serve_first_hosts(struct dfwd *d, const json_t *arguments, struct rep
 	return reply->result ? 0 : -ENOMEM;
 }
 
+/* ---- cluster-leave --------------------------------------------------------------------------- */
+
+static int serve_leave_check(struct dfwd *d, const json_t *arguments, struct reply *reply)
+{
+	(void)arguments, (void)reply;
+	return lockout_check(&d->editor, &(struct proposed_change){.leaves_cluster = true});
+}
+
 /* ---- shutdown -------------------------------------------------------------------------------- */
 
 /* Ends enforcement and removes every trace of the instance in the kernel, and its run directory. */
@@ -951,14 +1036,17 @@ static int (*const served[])(struct dfwd *d, const json_t *arguments, struct rep
 
 static json_t *failed_reply(int r, const struct reply *reply)
 {
-	enum dfw_status status =
-		r == -EINVAL || r == -EEXIST || r == -EBADMSG ? DFW_WRONG_INPUT : DFW_FAILED;
+	enum dfw_status status = r == -EINVAL || r == -EEXIST || r == -EBADMSG || r == -ENOLINK
+					 ? DFW_WRONG_INPUT
+					 : DFW_FAILED;
 	const char *text = failure_text(r);
 	json_t *json;
 
 	if (reply->errors.nr)
 		text = "the policy has errors; nothing was changed";
 	json = json_pack("{s:i, s:s}", "status", status, "error", text);
+	if (r == -ENOLINK)
+		json_object_set_new(json, "lockout", json_true());
 	if (reply->errors.nr)
 		json_object_set_new(json, "errors", policy_errors_json(&reply->errors));
 	return json;

@@ -38,7 +38,10 @@ begin() {
     closed "$A" "${HOST_ADDRESS[b]}" 22
 }
 must "two lone hosts protect themselves" begin
-join() { cluster_init a && INVITE=--operator cluster_join a b && cluster_whole; }
+join() {
+    cluster_init a && INVITE=--operator cluster_join a b && cluster_whole &&
+        says '.host_vports[0].trial_s > 0' b status && runs b vport confirm host-b
+}
 must "they make a cluster, although no rule allows it" join
 
 by_tag() {
@@ -51,6 +54,17 @@ etcd_ports() {
         closed "$SWITCH" "${HOST_ADDRESS[b]}" 2379
 }
 it "etcd's port is open to members alone" etcd_ports
+
+blocks() {
+    printf '%s\n' 198.51.100.7 "${HOST_ADDRESS[b]}" 198.51.100.8 >"$TMP/bans"
+    refuses 1 "risk of a lockout" ctl_on a block --follow <"$TMP/bans" &&
+        says 'map(.member) == ["198.51.100.7", "198.51.100.8"]' b group show dfw-blocked &&
+        runs a block --force 10.0.0.0/8 && closed "$A" "${HOST_ADDRESS[b]}" 22 &&
+        opens "$A" "${HOST_ADDRESS[b]}" 2379 &&
+        says 'any(.name == "host-blocked")' b doctor &&
+        runs a unblock 10.0.0.0/8 && opens "$A" "${HOST_ADDRESS[b]}" 22
+}
+it "a block of a member is left out, and a forced one can be undone from another host" blocks
 
 tools() {
     policy '' >"$TMP/next.dfw"
@@ -92,7 +106,7 @@ it "an operator confirms from another host" confirms
 
 reboots() {
     host_die b && rm -r "/sys/fs/bpf/dfw/${HOST_INSTANCE[b]}" &&
-        apply_on a < <(policy "more: allow in from hosts service tcp 23") && host_rise b &&
+        apply_on a --force < <(policy "more: allow in from hosts service tcp 23") && host_rise b &&
         cluster_whole && listen "$B" 23 && until_true 30 opens "$A" "${HOST_ADDRESS[b]}" 23 &&
         closed "$A" "${HOST_ADDRESS[b]}" 22
 }

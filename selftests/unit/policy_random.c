@@ -14,6 +14,7 @@
 #include "random.h"
 #include "util.h"
 #include "policy/analyse/lookup.h"
+#include "policy/compile/evaluate.h"
 
 /* ---- Random numbers -------------------------------------------------------------------------- */
 
@@ -916,6 +917,59 @@ static bool groups_agree(const struct policy *policy)
 	return good;
 }
 
+static bool has_model_member(const void *data, const struct group *group,
+			     const struct dfw_addr *address)
+{
+	(void)data;
+	for (int i = 0; i < model.nr_members; i++)
+		if (model.members[i].group == (int)group->index &&
+		    in_prefix(&model.members[i].prefix, address))
+			return true;
+	return false;
+}
+
+/* Whether evaluate_packet() finds the rule that the definition finds. */
+static bool evaluation_agrees(const char *text, const struct policy *policy)
+{
+	struct evaluator evaluator = {.policy = policy, .has_member = has_model_member};
+
+	list_random_vports();
+	for (int n = 0; n < 50 * nr_vports; n++) {
+		const struct random_vport *vport = &vports[n % nr_vports];
+		const enum dfw_direction direction = (enum dfw_direction)below(2);
+		struct policy_packet packet = random_packet(vport);
+		const struct random_vport *peer = remote_end(&packet.remote, false).vport;
+		struct connection_end local = {.address = &packet.local,
+					       .vport = &list[n % nr_vports]};
+		struct connection_end remote = {.address = &packet.remote,
+						.vport = peer ? &list[peer - vports] : NULL};
+		struct connection_end *source = direction == DFW_IN ? &remote : &local;
+		struct connection_end *destination = direction == DFW_IN ? &local : &remote;
+		struct evaluation result = {};
+		char is[32], wanted[32];
+
+		if (!packet.local_is_own)
+			continue;
+		packet.protocol = IPPROTO_TCP;
+		packet.fields = dfw_fields_word(0);
+		packet.vlan = 0;
+		source->port = packet.source_port;
+		destination->port = packet.destination_port;
+		CHECK(evaluate_packet(&evaluator, direction, source, destination, &result) == 0);
+		if (result.rule)
+			snprintf(is, sizeof(is), "%s/%s", result.rule->tier->name,
+				 result.rule->name);
+		else
+			snprintf(is, sizeof(is), "default %s", direction == DFW_IN ? "in" : "out");
+		decide(vport, direction, &packet, wanted, sizeof(wanted));
+		if (strcmp(is, wanted) != 0) {
+			print_failure(text, vport, direction, &packet, is, wanted);
+			return false;
+		}
+	}
+	return true;
+}
+
 static struct policy_member member_of(const struct policy *policy, int i)
 {
 	char name[8];
@@ -1339,7 +1393,8 @@ static int run(uint64_t seed)
 		policy = reformed(policy, seed);
 		result = policy &&
 			 policy_compile(policy, list, (size_t)nr_vports, &compiled, &errors) == 0 &&
-			 compare(text, compiled, 200) && change(text, policy, &compiled);
+			 compare(text, compiled, 200) && change(text, policy, &compiled) &&
+			 evaluation_agrees(text, policy);
 	}
 	if (result == 0) {
 		printf("# seed %" PRIu64 "\n", seed);

@@ -56,7 +56,7 @@ static int syncd_cluster_reload(struct syncd *d, struct control_call *call, cons
 }
 
 /* Answered when it is done: cluster_leave keeps the call. */
-static int syncd_cluster_leave(struct syncd *d, struct control_call *call, const json_t *arguments)
+static int syncd_leave_now(struct syncd *d, struct control_call *call, const json_t *arguments)
 {
 	(void)arguments;
 	return cluster_leave(d, call);

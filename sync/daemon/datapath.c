@@ -1015,6 +1015,49 @@ void datapath_on_gone(struct syncd *d, struct uuid id)
 
 /* ---- Turns ----------------------------------------------------------------------------------- */
 
+#define ENDPOINTS_MS 250 /* batches changes of the membership */
+
+struct member_addresses {
+	const struct syncd *d;
+	json_t *by_name;
+};
+
+static void add_member_address(void *data, const struct member_record *member)
+{
+	const struct member_addresses *all = data;
+	char name[WIRE_TEXT_LEN];
+
+	if (member->state != MEMBER_LEFT && !cluster_bans(all->d, member->host))
+		json_object_set_new(all->by_name, cluster_host_name(all->d, member->host, name),
+				    json_string(member->address));
+}
+
+/* Tells dfwd where the members and etcd listen, for its lockout check. */
+static void tell_endpoints(struct syncd *d)
+{
+	const struct cluster_config *config = &d->cluster.config;
+	_cleanup_json_ json_t *report = NULL;
+
+	if (!dfwd_connected(d) || !d->datapath.endpoints_changed)
+		return;
+	if (d->loop.now_ms < d->datapath.endpoints_ms) {
+		loop_wake(&d->loop, d->datapath.endpoints_ms);
+		return;
+	}
+	d->datapath.endpoints_ms = d->loop.now_ms + ENDPOINTS_MS;
+	if (d->cluster.sync) {
+		report = json_pack("{s:{s:s}, s:O*}", "members", config->name, config->address,
+				   "etcd", config->etcd);
+		sync_each_member(d->cluster.sync, add_member_address,
+				 &(struct member_addresses){d, json_object_get(report, "members")});
+	} else {
+		report = json_object();
+	}
+	if (report && dfwd_request_text(d, json_pack("{s:s}", "request", "endpoints"), report, NULL,
+					NULL) == 0)
+		d->datapath.endpoints_changed = false;
+}
+
 static void tell_membership(struct syncd *d)
 {
 	const bool member = d->cluster.sync != NULL;
@@ -1027,6 +1070,7 @@ static void tell_membership(struct syncd *d)
 	if (r < 0)
 		return;
 	d->datapath.member_reported = member;
+	d->datapath.endpoints_changed = true;
 }
 
 static void read_ring(struct syncd *d)
@@ -1127,6 +1171,7 @@ void datapath_turn(struct syncd *d)
 	struct datapath_vport *vport, *next;
 
 	tell_membership(d);
+	tell_endpoints(d);
 	if (!d->cluster.sync)
 		return;
 	read_ring(d);

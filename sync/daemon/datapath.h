@@ -130,6 +130,8 @@ struct datapath {
 	bool open;		  /* exchange, ring and tombstones */
 	bool tombstones_wanted;	  /* the ring may have missed a kill */
 	bool adding;		  /* the core is adding a vport that dfwd already has */
+	bool endpoints_changed;	  /* dfwd lacks the members' present names and addresses */
+	int64_t endpoints_ms;	  /* it is not told before this time */
 	bool member_reported;	  /* dfwd knows that this host is a member */
 	uint64_t losses;	  /* the ring's count of losses, as last read */
 	uint64_t losses_reported; /* rescans that they led to */

@@ -48,6 +48,7 @@ static void env_member_changed(void *data, const struct member_record *member)
 		xport_forget(d->cluster.xport, member->host);
 	else if (member->address[0])
 		xport_peer(d->cluster.xport, member->host, member->address);
+	d->datapath.endpoints_changed = true;
 	peers_changed(d);
 	history_on_host(d);
 	remote_hosts_changed(d);
@@ -55,6 +56,9 @@ static void env_member_changed(void *data, const struct member_record *member)
 
 static void env_host_changed(void *data)
 {
+	struct syncd *d = data;
+
+	d->datapath.endpoints_changed = true;
 	history_on_host(data);
 	remote_hosts_changed(data);
 }

@@ -724,7 +724,9 @@ static void on_policy_checked(void *data, int status, const struct link_packet *
 		apply->state = APPLY_READY;
 		return;
 	}
-	control_failed(apply->call, lines || status == -EINVAL ? DFW_WRONG_INPUT : DFW_FAILED,
+	control_failed(apply->call,
+		       lines || status == -EINVAL || status == -ENOLINK ? DFW_WRONG_INPUT
+									: DFW_FAILED,
 		       lines   ? "the policy has errors; nothing was changed"
 		       : error ? error
 			       : "dfwd of this host has gone",
@@ -757,6 +759,9 @@ static int may_write_policy(struct syncd *d)
 	return -EPERM;
 }
 
+/* Arguments that dfwd's check needs, and that are no part of the generation. */
+static const char *const check_options[] = {"force", "allow_lockout", "by_follower"};
+
 int generations_apply(struct syncd *d, struct control_call *call, const json_t *arguments)
 {
 	_cleanup_json_ json_t *object = object_json(arguments);
@@ -776,10 +781,13 @@ int generations_apply(struct syncd *d, struct control_call *call, const json_t *
 				.call = call,
 				.learn_ms = d->loop.now_ms + LEARN_MS,
 				.deadline_ms = d->loop.now_ms + PATIENCE_MS};
-	json_object_set(object, "force", json_object_get(arguments, "force"));
+	for (size_t i = 0; i < ARRAY_SIZE(check_options); i++)
+		json_object_set(object, check_options[i],
+				json_object_get(arguments, check_options[i]));
 	r = dfwd_request_text(d, json_pack("{s:s}", "request", "policy-check"), object,
 			      on_policy_checked, apply);
-	json_object_del(object, "force");
+	for (size_t i = 0; i < ARRAY_SIZE(check_options); i++)
+		json_object_del(object, check_options[i]);
 	if (r == -ENOTCONN)
 		fail(r,
 		     "dfwd of this host does not run, so the policy cannot be checked: start dfwd");

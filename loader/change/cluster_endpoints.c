@@ -1,0 +1,47 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Keeps the addresses of the cluster's own services, which the lockout check must leave open. */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "addr.h"
+#include "cluster_endpoints.h"
+
+/* Appends "10.0.0.1:7472" or "[2001:db8::1]:7472", which may be part of a URL. */
+static void add_endpoint(struct cluster_endpoints *endpoints, const char *name, const char *text,
+			 bool etcd)
+{
+	struct cluster_endpoint endpoint = {.etcd = etcd};
+	char address[ADDR_TEXT_LEN];
+
+	if (!text)
+		return;
+	if (strstr(text, "://"))
+		text = strstr(text, "://") + strlen("://");
+	if (sscanf(text, "[%45[^]]]:%5hu", address, &endpoint.port) != 2 &&
+	    sscanf(text, "%45[^:]:%5hu", address, &endpoint.port) != 2)
+		return;
+	snprintf(endpoint.name, sizeof(endpoint.name), "%s", name);
+	if (addr_parse(address, &endpoint.address) == 0)
+		endpoints->items[endpoints->nr++] = endpoint;
+}
+
+int cluster_endpoints_read(struct cluster_endpoints *endpoints, const json_t *report)
+{
+	json_t *members = json_object_get(report, "members"), *value;
+	const json_t *urls = json_object_get(report, "etcd");
+	struct cluster_endpoint *items =
+		calloc(json_object_size(members) + json_array_size(urls) + 1, sizeof(*items));
+	const char *name;
+	size_t i;
+
+	if (!items)
+		return -ENOMEM;
+	free(endpoints->items);
+	*endpoints = (struct cluster_endpoints){.items = items};
+	json_object_foreach (members, name, value)
+		add_endpoint(endpoints, name, json_string_value(value), false);
+	json_array_foreach (urls, i, value)
+		add_endpoint(endpoints, "etcd", json_string_value(value), true);
+	return 0;
+}

@@ -1,0 +1,27 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_LOADER_CLUSTER_ENDPOINTS_H
+#define DFW_LOADER_CLUSTER_ENDPOINTS_H
+
+#include <jansson.h>
+#include <stdbool.h>
+
+#include <dfw/types.h>
+
+/* An address at which a member's dfwsyncd or an etcd server listens. */
+struct cluster_endpoint {
+	char name[64]; /* the member's, or "etcd" */
+	struct dfw_addr address;
+	uint16_t port; /* host byte order; dfwsyncd also uses the next one */
+	bool etcd;
+};
+
+struct cluster_endpoints {
+	struct cluster_endpoint *items; /* malloc'd */
+	size_t nr;
+};
+
+/* Replaces the list by dfwsyncd's report: {"members": {NAME: "ADDRESS:PORT"}, "etcd": [URL]}. URLs
+ * with a host name are left out. Returns 0 or -ENOMEM. */
+int cluster_endpoints_read(struct cluster_endpoints *endpoints, const json_t *report);
+
+#endif

@@ -1,0 +1,76 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_LOADER_PROPOSED_STATE_H
+#define DFW_LOADER_PROPOSED_STATE_H
+
+/* A read-only view of the cluster as it would be after a change, for the lockout check. */
+
+#include "policy/compile/evaluate.h"
+#include "vport_editor.h"
+
+enum members_action { MEMBERS_ADD, MEMBERS_REMOVE, MEMBERS_REPLACE };
+
+/* A change of one vport of this host. */
+struct proposed_vport {
+	const struct vport_spec *old;  /* NULL: it is added */
+	const struct vport_spec *spec; /* NULL: it is deleted */
+};
+
+/* A zeroed struct changes nothing. */
+struct proposed_change {
+	const struct policy *policy;
+	bool by_follower; /* nobody is there to confirm the policy */
+
+	const char *group; /* GROUP or GROUP%SPACE, whose run-time members change */
+	const struct prefix_list *members;
+	enum members_action action;
+
+	const struct proposed_vport *vports;
+	size_t nr_vports;
+
+	bool leaves_cluster;
+};
+
+struct proposed_state {
+	const struct vport_editor *editor;
+	const struct proposed_change *change;
+	struct evaluator evaluator; /* its policy is NULL if there is none */
+	int error;		    /* 0 or the first error; later answers are meaningless */
+};
+
+/* An address, and the vport that has it. At most one of the pointers is set. */
+struct peer {
+	struct dfw_addr address;
+	const struct vport_spec *local;
+	const struct remote_vport *remote;
+};
+
+/* Whether the spec, which may be NULL, has the address in any way and in any space. */
+bool spec_covers(const struct vport_spec *spec, const struct dfw_addr *address);
+
+/* Returns the peer's vport. Its name is NULL if there is none. */
+struct policy_vport peer_vport(const struct peer *peer);
+/* Returns the address space of the peer's untagged packets. */
+uint64_t peer_space(const struct peer *peer);
+/* Whether the peer's vport is a host's own. */
+bool peer_is_host(const struct peer *peer);
+
+/* Returns a peer of the present state with the vport that it has after the change. */
+struct peer state_update_peer(const struct proposed_state *state, const struct peer *peer);
+/* Returns the address with the vport that has it in this address space. */
+struct peer state_find_peer(const struct proposed_state *state, uint64_t space,
+			    const struct dfw_addr *address);
+/* Whether the peer has a vport that drops denied packets. */
+bool state_enforces(const struct proposed_state *state, const struct peer *peer);
+/* Returns the member that was added to the group at run time and covers the address, or NULL. */
+const struct group_prefix *state_find_member(const struct proposed_state *state, const char *group,
+					     uint64_t space, const struct dfw_addr *address);
+
+/* Whether the vports of both peers admit a TCP connection to the server's port. If not, *denial is
+ * the rule that denies it, or NULL for a default. */
+bool state_connects(struct proposed_state *state, const struct peer *client,
+		    const struct peer *server, uint16_t port, const struct rule **denial);
+/* Whether the rule matches connections to the server's port from some client. */
+bool state_rule_applies(struct proposed_state *state, const struct rule *rule,
+			const struct peer *server, uint16_t port);
+
+#endif

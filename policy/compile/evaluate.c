@@ -1,0 +1,238 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Decides a TCP connection without compiling the policy. The test policy_random compares the
+ * result with the definition of the language. */
+#include <errno.h>
+#include <stdlib.h>
+
+#include "addr.h"
+#include "evaluate.h"
+#include "util.h"
+#include "vport_bitmaps.h"
+
+struct cached_group {
+	bool known[2]; /* both are indexed by `in_denial`, see operand_matches() */
+	bool matches[2];
+};
+
+/* An address or a vport that is compared with operands. */
+struct subject {
+	struct evaluator *evaluator;
+	const struct dfw_addr *address; /* NULL for `applied-to`, which selects only vports */
+	const struct policy_vport *vport;
+	bool ambiguous;		     /* it is not known which vport has the address */
+	struct cached_group *groups; /* by group index */
+};
+
+struct subjects {
+	struct subject vport, local, remote;
+	struct cached_group *cache;
+};
+
+static void subjects_free(struct subjects *subjects)
+{
+	free(subjects->cache);
+}
+
+static int subjects_init(struct subjects *subjects, struct evaluator *evaluator,
+			 const struct connection_end *local, const struct connection_end *remote)
+{
+	const size_t nr = evaluator->policy->groups.nr;
+	const bool ambiguous = remote->vport && remote->vport->doubted;
+	struct cached_group *cache = calloc(3 * nr, sizeof(*cache));
+
+	if (!cache)
+		return -ENOMEM;
+	*subjects = (struct subjects){
+		.vport = {evaluator, NULL, local->vport, false, cache},
+		.local = {evaluator, local->address, local->vport, false, cache + nr},
+		.remote = {evaluator, remote->address, remote->vport, ambiguous, cache + 2 * nr},
+		.cache = cache,
+	};
+	return 0;
+}
+
+static bool group_matches(const struct subject *subject, const struct group *group, bool in_denial);
+
+/* An ambiguous address matches each selector of vports that leads to a denial, and no other. */
+static bool operand_matches(const struct subject *subject, const struct operand *operand,
+			    bool in_denial)
+{
+	struct model_prefix prefix;
+
+	subject->evaluator->steps++;
+	switch (operand->kind) {
+	case OPERAND_ANY:
+		return true;
+	case OPERAND_GROUP:
+		return group_matches(subject, operand->group, in_denial);
+	case OPERAND_PREFIX:
+		for (size_t n = 0; subject->address && operand_prefix(operand, n, &prefix); n++)
+			if (prefix_has(&prefix.address, prefix.bits, subject->address))
+				return true;
+		return false;
+	default:
+		if (subject->ambiguous)
+			return in_denial;
+		return subject->vport &&
+		       vport_meant(&(struct vport_query){.vport = subject->vport}, operand);
+	}
+}
+
+/* Whether one of the negated operands matches. */
+static bool is_excluded(const struct subject *subject, const struct operand_list *list,
+			bool in_denial)
+{
+	for (size_t i = 0; i < list->nr; i++)
+		if (list->items[i].negated && operand_matches(subject, &list->items[i], !in_denial))
+			return true;
+	return false;
+}
+
+static bool group_matches(const struct subject *subject, const struct group *group, bool in_denial)
+{
+	const struct evaluator *evaluator = subject->evaluator;
+	struct cached_group *cached = &subject->groups[group->index];
+	bool included;
+
+	if (cached->known[in_denial])
+		return cached->matches[in_denial];
+	included =
+		subject->address && evaluator->has_member(evaluator->data, group, subject->address);
+	for (size_t i = 0; i < group->members.nr && !included; i++)
+		included = operand_matches(subject, &group->members.items[i], in_denial);
+	cached->matches[in_denial] =
+		included && !is_excluded(subject, &group->exceptions, in_denial);
+	cached->known[in_denial] = true;
+	return cached->matches[in_denial];
+}
+
+/* A list that is empty, or has only negated operands, starts from `any`. */
+static bool list_matches(const struct subject *subject, const struct operand_list *list,
+			 bool in_denial)
+{
+	bool included = true;
+
+	for (size_t i = 0; i < list->nr; i++) {
+		if (list->items[i].negated)
+			continue;
+		included = operand_matches(subject, &list->items[i], in_denial);
+		if (included)
+			break;
+	}
+	return included && !is_excluded(subject, list, in_denial);
+}
+
+static bool ranges_have(const struct range_list *ranges, uint32_t value)
+{
+	for (size_t i = 0; i < ranges->nr; i++)
+		if (ranges->items[i].low <= value && value <= ranges->items[i].high)
+			return true;
+	return false;
+}
+
+static bool rule_covers_port(const struct rule *rule, enum dfw_direction direction, uint16_t port)
+{
+	const enum rule_direction opposite = direction == DFW_IN ? RULE_OUT : RULE_IN;
+
+	if (rule->direction == opposite || rule->server_name)
+		return false;
+	for (int i = 0; i < DFW_FIELDS; i++)
+		if (rule->fields[i].nr && !ranges_have(&rule->fields[i], 0))
+			return false;
+	return rule->traffic->any || rule_has_tcp_port(rule, port);
+}
+
+bool rule_covers_incoming_port(const struct rule *rule, uint16_t port)
+{
+	return rule_covers_port(rule, DFW_IN, port);
+}
+
+static bool rule_covers_source_port(const struct rule *rule, uint16_t port)
+{
+	return rule->traffic->any_source ||
+	       ranges_have(&rule->traffic->sources, DFW_L4_SOURCE_TCP + port);
+}
+
+static bool rule_denies(const struct rule *rule)
+{
+	return rule->action == DFW_ACTION_DROP || rule->action == DFW_ACTION_REJECT;
+}
+
+static bool rule_is_active(const struct evaluator *evaluator, const struct rule *rule)
+{
+	if (!evaluator->worst_time || !rule->times)
+		return !rule->off;
+	return rule_denies(rule) && rule_end(rule) > evaluator->policy->now;
+}
+
+static bool local_end_matches(const struct subjects *subjects, const struct rule *rule,
+			      enum dfw_direction direction)
+{
+	const struct operand_list *local = direction == DFW_IN ? &rule->to : &rule->from;
+
+	return list_matches(&subjects->vport, &rule->tier->applied_to, false) &&
+	       list_matches(&subjects->vport, &rule->applied_to, false) &&
+	       list_matches(&subjects->local, local, false);
+}
+
+/* Returns the rule of the tier that decides, or NULL if the packet goes on to the next tier. */
+static const struct rule *match_tier(const struct subjects *subjects, const struct tier *tier,
+				     enum dfw_direction direction, uint16_t source_port,
+				     uint16_t destination_port)
+{
+	struct evaluator *evaluator = subjects->vport.evaluator;
+
+	for (size_t i = 0; i < tier->rules.nr; i++) {
+		const struct rule *rule = tier->rules.items[i];
+		const struct operand_list *remote = direction == DFW_IN ? &rule->from : &rule->to;
+
+		evaluator->steps++;
+		if (!rule_is_active(evaluator, rule) ||
+		    !rule_covers_port(rule, direction, destination_port) ||
+		    !rule_covers_source_port(rule, source_port))
+			continue;
+		if (local_end_matches(subjects, rule, direction) &&
+		    list_matches(&subjects->remote, remote, rule_denies(rule)))
+			return rule->action == DFW_ACTION_PASS ? NULL : rule;
+	}
+	return NULL;
+}
+
+int evaluate_packet(struct evaluator *evaluator, enum dfw_direction direction,
+		    const struct connection_end *source, const struct connection_end *destination,
+		    struct evaluation *result)
+{
+	_cleanup_(subjects_free) struct subjects subjects = {};
+	const struct policy *policy = evaluator->policy;
+	const struct rule *rule;
+	int r;
+
+	if (direction == DFW_IN)
+		r = subjects_init(&subjects, evaluator, destination, source);
+	else
+		r = subjects_init(&subjects, evaluator, source, destination);
+	if (r < 0)
+		return r;
+	rule = match_tier(&subjects, policy->first, direction, source->port, destination->port);
+	for (size_t i = 0; i < policy->tiers.nr && !rule; i++)
+		rule = match_tier(&subjects, policy->tiers.items[i], direction, source->port,
+				  destination->port);
+	result->rule = rule;
+	if (rule)
+		result->allowed = rule->action == DFW_ACTION_ALLOW;
+	else
+		result->allowed = policy->defaults[direction].action == DFW_ACTION_ALLOW;
+	return 0;
+}
+
+int evaluate_destination(struct evaluator *evaluator, const struct rule *rule,
+			 const struct connection_end *destination)
+{
+	_cleanup_(subjects_free) struct subjects subjects = {};
+	int r = subjects_init(&subjects, evaluator, destination, &(struct connection_end){});
+
+	if (r < 0)
+		return r;
+	return rule_covers_incoming_port(rule, destination->port) &&
+	       local_end_matches(&subjects, rule, DFW_IN);
+}

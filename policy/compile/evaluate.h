@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef POLICY_EVALUATE_H
+#define POLICY_EVALUATE_H
+
+/*
+ * Decides a TCP connection by reading the rules in order. It needs no compiled tables, so it also
+ * works for a policy that does not compile, and for a state that does not exist yet. The packet has
+ * no VLAN, its other match fields are 0, and its addresses have no host names.
+ */
+
+#include "policy/language/model.h"
+#include "policy/policy.h"
+
+/* One end of a connection. */
+struct connection_end {
+	const struct dfw_addr *address;
+	const struct policy_vport *vport; /* the owner of the address; NULL: none */
+	uint16_t port;			  /* host byte order */
+};
+
+struct evaluator {
+	const struct policy *policy;
+	/* Whether the address was added to the group at run time, alone or within a prefix. */
+	bool (*has_member)(const void *data, const struct group *group,
+			   const struct dfw_addr *address);
+	const void *data;
+	/* Assume that each timed rule is active if it denies, and inactive if it allows. */
+	bool worst_time;
+	size_t steps; /* counts the rules and operands that were read */
+};
+
+struct evaluation {
+	const struct rule *rule; /* NULL: the default */
+	bool allowed;
+};
+
+/* Decides a packet at the vport of the destination (DFW_IN) or of the source (DFW_OUT). That end
+ * must have a vport. Returns 0 or -ENOMEM. */
+int evaluate_packet(struct evaluator *evaluator, enum dfw_direction direction,
+		    const struct connection_end *source, const struct connection_end *destination,
+		    struct evaluation *result);
+
+/* Returns 1 if the rule matches incoming packets for `destination` from some source, 0 if it does
+ * not, or -ENOMEM. */
+int evaluate_destination(struct evaluator *evaluator, const struct rule *rule,
+			 const struct connection_end *destination);
+
+/* Whether the rule matches incoming packets for this TCP port at some vport. */
+bool rule_covers_incoming_port(const struct rule *rule, uint16_t port);
+
+#endif

@@ -1,0 +1,434 @@
+// SPDX-License-Identifier: GPL-2.0
+/*
+ * Three hosts filter their own packets, and get random writes without --force. After each write,
+ * packets show that the hosts reach each other and that the operator reaches them. Each operation
+ * that writes must have examples here. Usage: world_lockout [SEED]
+ */
+#include "api/ops/operation.h"
+#include "dfwd_cluster.h"
+#include "dfwd_ctl.h"
+#include "random.h"
+
+/* The last bytes of addresses in 10.77.0.0/24. The hosts have 1 to 3. */
+#define JUMP_VM	 50 /* on h1 */
+#define DESK	 200
+#define STRANGER 222
+
+#define SETTLE_MS  1200
+#define CONFIRM_MS 4000 /* the examples' commit-confirms have ended by then */
+
+#define CLOSED "default in drop; default out allow; group admins { }; group bad { }; "
+#define SSH(from)                       \
+	CLOSED "no: drop in from bad; " \
+	       "ssh: allow in from " from " to tag role=host service ssh"
+#define TEXTS(policy)	       "'main':'p','files':[{'name':'p','text':'" policy "'}]"
+#define MEMBER(group, address) "'name':'" group "','members':['" address "']"
+
+#define JUMP_VPORT "'name':'jump','dev':'tap2','macs':['02:00:00:00:77:32'],'ips':['10.77.0.50']"
+
+/* The ways in which an operator can get at the hosts. */
+static const struct site {
+	const char *name;
+	const char *policy;
+	int client;
+	const char *group; /* has the desk's address; NULL: none */
+} sites[] = {
+	{"no write ends ssh from anywhere", SSH("any"), DESK, NULL},
+	{"no write ends ssh from a group's member", SSH("admins, 192.0.2.0/24"), DESK, "admins"},
+	{"no write ends ssh from a jump host", SSH("tag role=jump"), JUMP_VM, NULL},
+	{"no write cuts a management address off", SSH("192.0.2.0/24"), DESK, "dfw-management"},
+};
+
+/* The arguments are the members of a JSON object, with ' for ". */
+static const struct example {
+	const char *operation;
+	const char *arguments;
+} examples[] = {
+	{"group-add", MEMBER("dfw-blocked", "10.0.0.0/8")},
+	{"group-add", MEMBER("dfw-blocked", "10.77.0.2")},
+	{"group-add", MEMBER("dfw-blocked%default", "10.77.0.0/25") ",'replace':true"},
+	{"group-add", MEMBER("dfw-blocked", "10.77.0.50")},
+	{"group-add", MEMBER("dfw-blocked", "198.51.100.0/24")},
+	{"group-add", MEMBER("bad", "10.77.0.0/16")},
+	{"group-add", MEMBER("admins", "192.0.2.9") ",'replace':true"},
+	{"group-del", MEMBER("admins", "10.77.0.200")},
+	{"group-del", MEMBER("dfw-management", "10.77.0.200")},
+	{"policy-apply", TEXTS(CLOSED)},
+	{"policy-apply", TEXTS(SSH("192.0.2.0/24"))},
+	{"policy-apply", TEXTS(SSH("any") " for 1s")},
+	{"policy-apply", TEXTS(SSH("any") "; service dfw-sync { tcp 9 }")},
+	{"policy-apply", TEXTS("all: drop") ",'confirm_s':2"},
+	{"policy-edit", TEXTS(CLOSED)},
+	{"policy-follow", "'name':'f','text':'tier f { x: drop out service ssh }','last_text':''"},
+	{"policy-confirm", ""},
+	{"policy-rollback", "'generation':1"},
+	{"rule-add", "'rule':'drop in service tcp 1-1000','first':true"},
+	{"rule-add", "'rule':'drop out from tag role=jump','first':true"},
+	{"rule-add", "'rule':'allow in service http'"},
+	{"rule-del", "'rule':'ssh'"},
+	{"policy-stage", TEXTS(CLOSED)},
+	{"stage-promote", ""},
+	{"stage-discard", ""},
+	{"vport-add", "'name':'vm','dev':'tap3','ips':['10.77.0.60']"},
+	{"vport-add", "'name':'card','dev':'m0'"},
+	{"vport-set", "'name':'hv1','tags':{'role':'none'}"},
+	{"vport-set", "'name':'hv1','tags':{'role':'none'},'confirm':0"},
+	{"vport-set", "'name':'hv2','tags':{'role':'none'},'confirm':1"},
+	{"vport-set", "'name':'hv2','mode':'enforce','confirm':1"},
+	{"vport-set", "'name':'hv0','networks':['other']"},
+	{"vport-set", "'name':'jump','tags':{'role':'none'}"},
+	{"vport-set", "'name':'jump','networks':['other']"},
+	{"vport-confirm", "'name':'hv2'"},
+	{"vport-grant", "'name':'jump'"},
+	{"vport-del", "'name':'jump'"},
+	{"vport-apply", "'vports':[],'prune':true"},
+	{"vport-apply", "'vports':[{" JUMP_VPORT ",'host':'h1'}]"},
+	{"vport-apply", "'vports':[{'name':'hv0','type':'host','dev':'m0','ips':['10.77.0.1']}]"},
+	{"quarantine", "'name':'jump'"},
+	{"quarantine", "'name':'hv1'"},
+	{"unquarantine", "'name':'jump'"},
+	{"flow-kill", "'vport':'hv1'"},
+	{"uplink-add", "'name':'m0'"},
+	{"uplink-set", "'name':'m0'"},
+	{"uplink-del", "'name':'m0'"},
+	{"bridge-guard", "'name':'m0'"},
+	{"bridge-open", "'name':'m0'"},
+	{"routed-guard", "'name':'m0'"},
+	{"routed-open", "'name':'m0'"},
+	{"migrate-prepare", "'vport':'hv1','to':'h0'"},
+	{"migrate-start", "'vport':'hv1'"},
+	{"migrate-activate", "'vport':'hv1'"},
+	{"migrate-rollback", "'vport':'hv1'"},
+	{"cluster-takeover", ""},
+	{"cluster-reload", ""},
+	{"recovery-force", ""},
+};
+
+static const char *const without_examples[] = {
+	/* Steps of operations that have examples. */
+	"members-add", "members-del", "members-record", "policy-write", "policy-offer",
+	"stage-part", "apply-here", "vport-apply-part", "vport-remove", "migrate-begin",
+	"history-append", "host-flow-kill",
+	/* These deny no packet. */
+	"token-add", "token-revoke", "token-store", "token-drop", "shutdown", "dfwd-exit",
+	/* See test_membership(). */
+	"cluster-leave", "leave-now"};
+
+static uint32_t cards[HOSTS];
+
+static void settle(void)
+{
+	poll(NULL, 0, SETTLE_MS);
+}
+
+/* ---- Packets --------------------------------------------------------------------------------- */
+
+static bool syn_passes(uint32_t ifindex, bool egress, int from, int to, uint16_t port)
+{
+	const struct side client = host_side(from), server = host_side(to);
+	const struct tcp_fields syn = new_syn(port);
+	struct frame frame = frame_ip(&client, &server, false, IPPROTO_TCP);
+
+	frame_tcp(&frame, &syn);
+	frame_done(&frame);
+	return device_passes(ifindex, egress, &frame);
+}
+
+static bool reaches_host(int client, int number, uint16_t port)
+{
+	bool sent = true;
+
+	if (client == JUMP_VM) {
+		on(1);
+		sent = syn_passes(host->taps[2], false, client, number + 1, port);
+	} else if (client <= HOSTS) {
+		on(client - 1);
+		sent = syn_passes(cards[client - 1], true, client, number + 1, port);
+	}
+	on(number);
+	return sent && syn_passes(cards[number], false, client, number + 1, port);
+}
+
+static bool cluster_is_open(void)
+{
+	for (int i = 0; i < HOSTS; i++)
+		if (!reaches_host(i + 1, (i + 1) % HOSTS, 7472) ||
+		    !reaches_host(i + 1, (i + 2) % HOSTS, 7473))
+			return false;
+	return true;
+}
+
+static bool logs_in(int client)
+{
+	for (int i = 0; i < HOSTS; i++)
+		if (!reaches_host(client, i, 22))
+			return false;
+	return true;
+}
+
+/* ---- Writes ---------------------------------------------------------------------------------- */
+
+/* Calls an operation on the current host, as the API and the followers do. Sets `said`. */
+static bool call(const char *name, const char *members)
+{
+	_cleanup_free_ char *text = host_text("{%s}", members);
+	const struct operation *row = operation_find(name);
+	_cleanup_json_ json_t *reply = NULL;
+	enum dfw_status status;
+	json_t *arguments;
+
+	for (char *at = text; (at = strchr(at, '\''));)
+		*at = '"';
+	arguments = json_loads(text, 0, NULL);
+	if (operation_argument(row, "base"))
+		json_object_set_new(arguments, "base",
+				    json_integer(number_of("-j cluster status", "generation")));
+	CHECK(arguments && operation_check(row, arguments) == 0);
+	status = dfw_call(&(struct dfw_context){.instance = host->instance}, name, arguments,
+			  &reply);
+	snprintf(said, sizeof(said), "h%d: %s %s: %s", (int)(host - hosts), name, members,
+		 json_text_or(reply, "error", "done"));
+	return status == DFW_DONE;
+}
+
+static bool is_refused(const char *command)
+{
+	return fails(command, 2, "risk of a lockout");
+}
+
+static void empty_group(const char *group)
+{
+	_cleanup_free_ char *arguments =
+		host_text("'name':'%s','members':[],'replace':true,'force':true", group);
+
+	CHECK(say(call("group-add", arguments)));
+}
+
+static void set_up(const struct site *site)
+{
+	static const char *const groups[] = {"admins", "bad", "dfw-blocked", "dfw-management"};
+
+	on(0);
+	CHECK(writes(POLICY_FILE, site->policy) &&
+	      does("policy apply --force " POLICY_FILE " --wait"));
+	for (size_t i = 0; i < ARRAY_SIZE(groups); i++)
+		empty_group(groups[i]);
+	if (site->group)
+		CHECK(say(ctl("group add %s 10.77.0.200", site->group)));
+	for (int i = 0; i < HOSTS; i++) {
+		_cleanup_free_ char *arguments = host_text("'name':'hv%d','tags':{'role':'host'},'"
+							   "networks':[],'confirm':0,'force':true",
+							   i);
+
+		CHECK(say(call("vport-set", arguments)));
+	}
+	on(1);
+	CHECK(say(call("vport-apply",
+		       "'force':true,'vports':[{" JUMP_VPORT ",'tags':{'role':'jump'}}]")));
+	CHECK(does("unquarantine jump"));
+	CHECK(say(call("policy-follow", "'name':'f','text':'','last_text':''")));
+	settle();
+	CHECK(logs_in(site->client) && cluster_is_open());
+	for (int i = 0; i < HOSTS; i++)
+		CHECK(!reaches_host(STRANGER, i, 23));
+	on(0);
+}
+
+/* Makes all example writes in a random order, each on a random host. */
+static void write_at_random(const struct site *site)
+{
+	const struct example *order[ARRAY_SIZE(examples)] = {};
+	unsigned int accepted = 0;
+
+	for (uint32_t i = 0; i < ARRAY_SIZE(examples); i++) {
+		const uint32_t other = below(i + 1);
+
+		order[i] = order[other];
+		order[other] = &examples[i];
+	}
+	for (size_t i = 0; i < ARRAY_SIZE(order); i++) {
+		on((int)below(HOSTS));
+		if (call(order[i]->operation, order[i]->arguments)) {
+			accepted++;
+			poll(NULL, 0,
+			     strstr(order[i]->arguments, "confirm") ? CONFIRM_MS : SETTLE_MS);
+		}
+		if (!CHECK(say(cluster_is_open() && logs_in(site->client))))
+			return;
+	}
+	CHECK(accepted >= 10);
+}
+
+static bool is_covered(const char *operation)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(examples); i++)
+		if (strcmp(examples[i].operation, operation) == 0)
+			return true;
+	for (size_t i = 0; i < ARRAY_SIZE(without_examples); i++)
+		if (strcmp(without_examples[i], operation) == 0)
+			return true;
+	printf("# the operation %s has no example\n", operation);
+	return false;
+}
+
+/* ---- Single cases ---------------------------------------------------------------------------- */
+
+static void test_blocks(void)
+{
+	TEST("a forced block of all hosts spares the cluster, is named, and can be undone")
+	{
+		set_up(&sites[0]);
+		CHECK(is_refused("block 10.0.0.0/8"));
+		CHECK(!call("group-add", MEMBER("dfw-blocked", "10.77.0.2") ",'dry_run':true"));
+		CHECK(does("block 10.0.0.0/8 --force"));
+		CHECK(!logs_in(DESK) && cluster_is_open());
+		dfwctl("doctor");
+		CHECK(or_show(has_words(printed, "h1 at 10.77.0.2 is blocked"), "doctor"));
+		CHECK(does("unblock 10.0.0.0/8") && logs_in(DESK));
+	}
+	TEST("an ssh client is blocked, and a VM is quarantined, while a host is down")
+	{
+		set_up(&sites[0]);
+		on(2);
+		syncd_end(2, SIGKILL);
+		CHECK(reaches_host(STRANGER, 1, 22));
+		CHECK(fails("block 10.77.0.222", 4, "1 blocked") && !reaches_host(STRANGER, 1, 22));
+		CHECK(does("quarantine jump"));
+		CHECK(is_refused("block 10.77.0.3"));
+		on(2);
+		syncd_start(2);
+		CHECK(until(sees_all));
+	}
+}
+
+static void configure(int number, const char *text)
+{
+	on(number);
+	host_configure(text);
+	kill(host->dfwd, SIGHUP);
+	settle();
+	on(0);
+}
+
+static void test_policies(void)
+{
+	TEST("the dry run warns, and --force overrides each refusal")
+	{
+		set_up(&sites[2]);
+		CHECK(writes(POLICY_FILE, CLOSED));
+		CHECK(shows("policy apply --dry-run " POLICY_FILE, "risk of a lockout"));
+		CHECK(is_refused("quarantine jump") && does("quarantine jump --force"));
+		CHECK(!logs_in(JUMP_VM) && does("unquarantine jump"));
+		settle();
+		CHECK(is_refused("rule del ssh") && does("rule del ssh --force --wait"));
+		CHECK(!logs_in(JUMP_VM) && does("policy rollback --wait") && logs_in(JUMP_VM));
+		CHECK(is_refused("policy rollback 1") && does("policy rollback 1 --force --wait"));
+	}
+	TEST("a change during a commit-confirm must keep the way back open")
+	{
+		set_up(&sites[1]);
+		CHECK(writes(POLICY_FILE, CLOSED) &&
+		      does("policy apply --confirm 60 " POLICY_FILE));
+		CHECK(is_refused("group del admins 10.77.0.200"));
+		CHECK(is_refused("policy apply " POLICY_FILE));
+		CHECK(does("policy confirm --wait") && !logs_in(DESK));
+	}
+	TEST("a commit-confirm brings back the members of a group that the new policy lacked")
+	{
+		set_up(&sites[0]);
+		CHECK(does("group add admins 10.77.0.200 --local"));
+		CHECK(writes(POLICY_FILE, "all: drop") &&
+		      does("policy apply --confirm 3 " POLICY_FILE));
+		CHECK(dfwd_restarts());
+		CHECK(soon_shows("group show admins", "10.77.0.200"));
+		settle();
+	}
+	TEST("a follower may take ssh from one source, but not from all")
+	{
+		set_up(&sites[1]);
+		CHECK(say(call("policy-follow", "'name':'f','last_text':'','text':'tier f { x: "
+						"allow in from 10.77.0.222, 10.77.0.223 }'")));
+		CHECK(does("rule del ssh --force --wait"));
+		CHECK(say(call("policy-follow", "'name':'f','last_text':'','text':'tier f { x: "
+						"allow in from 10.77.0.222 }'")));
+		CHECK(!call("policy-follow", "'name':'f','text':'','last_text':''"));
+		CHECK(say(strstr(said, "risk of a lockout")) && logs_in(STRANGER));
+	}
+	TEST("ssh may be closed once each host has a management address in its configuration")
+	{
+		set_up(&sites[0]);
+		for (int i = 0; i < HOSTS; i++) {
+			CHECK(is_refused("rule del ssh"));
+			configure(i, "[daemon]\nmanagement = 10.77.0.200\n");
+		}
+		CHECK(does("rule del ssh --wait") && logs_in(DESK) && !logs_in(STRANGER));
+		CHECK(is_refused("vport set hv1 --network other"));
+		for (int i = 0; i < HOSTS; i++)
+			configure(i, "");
+	}
+}
+
+static void test_membership(void)
+{
+	TEST("a host does not leave the cluster that has its jump host")
+	{
+		set_up(&sites[2]);
+		on(2);
+		CHECK(is_refused("cluster leave") && does("cluster leave --force"));
+		settle();
+		CHECK(!reaches_host(JUMP_VM, 2, 22));
+	}
+	TEST("a host that joins a cluster whose policy locks it out returns to monitor mode")
+	{
+		_cleanup_free_ char *invitation = host_text("%s/invitation", host->folder);
+
+		CHECK(enforces(SSH("any")) && reaches_host(DESK, 2, 22));
+		on(0);
+		CHECK(say(ctl_to(invitation, host_text("cluster invite h3"))));
+		on(2);
+		CHECK(say(
+			ctl("cluster join %s --address %s --confirm 20", invitation, address(2))));
+		CHECK(soon_shows("policy show", "role=jump") && !reaches_host(DESK, 2, 22));
+		poll(NULL, 0, 22000);
+		CHECK(reaches_host(DESK, 2, 22));
+	}
+}
+
+static bool protect_hosts(void)
+{
+	for (int i = 0; i < HOSTS; i++) {
+		on(i);
+		cards[i] = kernel_add_device_of("m0", "veth", 0);
+		if (!ctl("vport add hv%d --type host --dev m0 --ip %s", i, address(i)))
+			return false;
+	}
+	settle();
+	return true;
+}
+
+int main(int argc, char **argv)
+{
+	if (argc > 1)
+		random_state = strtoull(argv[1], NULL, 10);
+	printf("# seed %llu\n", (unsigned long long)random_state);
+	subnet = "10.77.0";
+	operators = HOSTS;
+	if (!CHECK(say(make_cluster() && enforces(CLOSED) && protect_hosts())))
+		return cluster_end();
+	TEST("each operation that writes has examples")
+	{
+		for (size_t i = 0; i < nr_operations; i++)
+			CHECK(!operations[i]->writes || is_covered(operations[i]->name));
+	}
+	for (size_t i = 0; i < ARRAY_SIZE(sites); i++) {
+		TEST(sites[i].name)
+		{
+			set_up(&sites[i]);
+			write_at_random(&sites[i]);
+		}
+	}
+	test_blocks();
+	test_policies();
+	test_membership();
+	return cluster_end();
+}
