@@ -142,6 +142,9 @@ static int change_members_now(struct realised *realised, const char *group,
 /* `enforced`: the kernel has the members. */
 static void forget_groups(struct realised *realised, bool enforced)
 {
+	/* The policy to which a commit-confirm returns needs its groups as they were. */
+	if (realised->store->confirm_ms)
+		return;
 	for (size_t i = 0; realised->policy && i < realised->members.nr_groups; i++) {
 		const struct member_group *group = &realised->members.groups[i];
 		_cleanup_prefixes_ struct prefix_list all = {};
@@ -309,12 +312,13 @@ static void report_group(struct events *events, const char *group, size_t nr, bo
 				 group, "members", (json_int_t)nr));
 }
 
-/* Whether the group can be changed. A kernel that lags may have groups that dfwd's policy lacks. */
+/* Whether the group can be changed. A kernel that lags may have groups that dfwd's policy lacks,
+ * and so may the policy to which a commit-confirm returns. */
 static bool group_exists(const struct realised *realised, const char *group)
 {
 	if (members_target(realised->policy, group, NULL))
 		return true;
-	return realised_lags(realised) &&
+	return (realised_lags(realised) || realised->store->confirm_ms) &&
 	       (members_are_blocks(group) || members_of(&realised->members, group)->nr);
 }
 
@@ -403,6 +407,15 @@ static int follow_group(struct realised *realised, const char *group, json_t *ch
 	return list.nr ? change_members(realised, group, &list, in, true, &changed) : 0;
 }
 
+/* Returns the number of the group's members, null if the group is gone, or false if it may return
+ * at the end of a commit-confirm. */
+static json_t *count_json(const struct realised *realised, const char *group)
+{
+	if (group_exists(realised, group))
+		return json_integer((json_int_t)members_of(&realised->members, group)->nr);
+	return realised->store->confirm_ms ? json_false() : json_null();
+}
+
 int groups_follow(struct realised *realised, json_t *changes, json_t *counts)
 {
 	const char *group;
@@ -417,10 +430,7 @@ int groups_follow(struct realised *realised, json_t *changes, json_t *counts)
 		if (known)
 			r = r	       ?: follow_group(realised, group, members, true)
 				       ?: follow_group(realised, group, members, false);
-		json_object_set_new(
-			counts, group,
-			known ? json_integer((json_int_t)members_of(&realised->members, group)->nr)
-			      : json_null());
+		json_object_set_new(counts, group, count_json(realised, group));
 	}
 	return r ?: members_sync(&realised->members);
 }

@@ -127,7 +127,8 @@ static void repeat_group(struct syncd *d, const char *group)
 	holding_members(d, group, json_branch(d->history.set.changed, group));
 }
 
-/* Law G3. `counts` has the number of members of each group, or null if the policy lacks it. */
+/* Law G3. `counts` has the number of members of each group, or null if the policy lacks it,
+ * or false if that policy still waits for its confirmation. */
 static void follow_groups(struct syncd *d, json_t *counts)
 {
 	struct group_changes *changes = &d->group_changes;
@@ -148,6 +149,8 @@ static void follow_groups(struct syncd *d, json_t *counts)
 		}
 		changes->left_out = changes->left_out ?: json_object();
 		json_object_set_new(changes->left_out, group, json_true());
+		if (json_is_false(count))
+			continue;
 		if (!changes->surveying || changes->survey || writer != d->cluster.host ||
 		    !history_caught_up(d) ||
 		    !digest_equal(&d->generations.flip.object, &manifest.active.objects[0]))
