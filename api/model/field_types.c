@@ -2,6 +2,8 @@
 /* The names that the datapath's enums have in records. */
 #include "field_types.h"
 
+ENUM_DEFINE(dfw_action, [DFW_ACTION_NONE] = "none", [DFW_ACTION_ALLOW] = "allow",
+	    [DFW_ACTION_DROP] = "drop", [DFW_ACTION_REJECT] = "reject", [DFW_ACTION_PASS] = "pass");
 ENUM_DEFINE(dfw_direction, [DFW_IN] = "in", [DFW_OUT] = "out");
 
 #define REASON_NAME(symbol, field, name, help, advice) [DFW_REASON_##symbol] = name,

@@ -17,6 +17,7 @@ enum reference {
 	REF_OWN_RULE,  /* only the rules of its own tiers */
 };
 
+ENUM_DECLARE(dfw_action);
 ENUM_DECLARE(dfw_direction);
 ENUM_DECLARE(dfw_reason);
 

@@ -16,7 +16,13 @@
 	X(DAMAGED, "damaged", "damaged files were put aside, with all earlier traffic")
 
 #define FLOW_LOG_LOSS_ENUM(symbol, ...) LOSS_##symbol,
-enum flow_log_loss { FLOW_LOG_LOSSES(FLOW_LOG_LOSS_ENUM) NR_LOSSES };
+enum flow_log_loss {
+	FLOW_LOG_LOSSES(FLOW_LOG_LOSS_ENUM) NR_LOSSES,
+	/* The querying host finds these gaps itself, so they are never stored. */
+	LOSS_YOUNG = NR_LOSSES, /* a flow log begins within the queried time */
+	LOSS_UNTRUE,		/* a host has sent rows that cannot be true */
+	LOSS_SILENT,		/* a host has not answered */
+};
 
 #define FLOW_LOG_LOSS_NAME(symbol, name, ...) name,
 

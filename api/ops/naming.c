@@ -281,6 +281,17 @@ const char *naming_port(struct naming *naming, const char *protocol, json_int_t 
 	return json_text(naming->services, key);
 }
 
+struct flow_names naming_tuple(struct naming *naming, const char *vport, uint16_t vlan,
+			       const struct flow_tuple *tuple)
+{
+	struct flow_names names = {.network = naming_network(naming, vport, vlan)};
+
+	names.src_name = naming_address(naming, tuple->src);
+	names.dst_name = naming_address(naming, tuple->dst);
+	names.service = naming_port(naming, tuple->proto, tuple->dport.value);
+	return names;
+}
+
 void naming_add(struct naming *naming, json_t *item)
 {
 	const char *network =

@@ -8,6 +8,7 @@
 #include <jansson.h>
 
 #include "api/model/vport.h"
+#include "api/pins/flow_records.h"
 #include "json_index.h"
 #include "operation.h"
 
@@ -50,6 +51,11 @@ const char *naming_address(struct naming *naming, const char *address);
 /* Returns the service whose only port of the protocol ("tcp") is `port`, so that the name hides
  * nothing. The policy's services come before the built-in ones. NULL: there is none. */
 const char *naming_port(struct naming *naming, const char *protocol, json_int_t port);
+
+/* Returns the names for the tuple of a packet at `vport`, on a VLAN. Without a vport (NULL), the
+ * addresses are those of the default space. The strings last until naming_close(). */
+struct flow_names naming_tuple(struct naming *naming, const char *vport, uint16_t vlan,
+			       const struct flow_tuple *tuple);
 
 /* Adds "network", "src_name", "dst_name" and "service" to an object with "vport", "vlan", "proto",
  * "src", "dst" and "dport". A member is left out if there is no name for it. */

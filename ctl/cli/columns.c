@@ -29,6 +29,48 @@ void cell_end(struct table *table, const json_t *row, const char *key)
 	table_cell(table, COLOR_NONE, name ? "%s (%s)" : "%s", end_text(row, key, text), name);
 }
 
+static const char *format_end(const char *address, int64_t port, const char *service,
+			      char text[END_TEXT_LEN])
+{
+	char number[24];
+
+	snprintf(number, sizeof(number), "%lld", (long long)port);
+	address = string_or(address, "-");
+	if (!port)
+		snprintf(text, END_TEXT_LEN, "%s", address);
+	else if (strchr(address, ':'))
+		snprintf(text, END_TEXT_LEN, "[%s]:%s", address, string_or(service, number));
+	else
+		snprintf(text, END_TEXT_LEN, "%s:%s", address, string_or(service, number));
+	return text;
+}
+
+const char *source_text(const struct flow_tuple *tuple, const struct flow_names *names,
+			char text[END_TEXT_LEN])
+{
+	return format_end(string_or(names->src_name, tuple->src), tuple->sport.value, NULL, text);
+}
+
+const char *destination_text(const struct flow_tuple *tuple, const struct flow_names *names,
+			     char text[END_TEXT_LEN])
+{
+	return format_end(string_or(names->dst_name, tuple->dst), tuple->dport.value,
+			  names->service, text);
+}
+
+void tuple_cells(struct table *table, const struct flow_tuple *tuple,
+		 const struct flow_names *names, const char *server_name)
+{
+	char text[END_TEXT_LEN];
+
+	table_cell(table, COLOR_NONE, "%s", source_text(tuple, names, text));
+	destination_text(tuple, names, text);
+	if (server_name)
+		table_cell(table, COLOR_NONE, "%s (%s)", text, server_name);
+	else
+		table_cell(table, COLOR_NONE, "%s", text);
+}
+
 void cell_text(struct table *table, const json_t *row, const char *key)
 {
 	const char *text = json_text_or(row, key, "");

@@ -4,6 +4,7 @@
 
 /* Prints the objects of a result as a table, a row each. Any member may be missing. */
 
+#include "api/pins/flow_records.h"
 #include "output.h"
 #include "record.h"
 
@@ -52,5 +53,15 @@ enum exit_status print_columns(const struct invocation *call, const json_t *resu
 /* Returns `text`: the end "src" or "dst" of a flow or a packet, by its names if it has them.
  * "web1:38924", "db1:postgres", "[2001:db8::1]:80"; without a port, "10.0.0.1"; else "-". */
 const char *end_text(const json_t *item, const char *end, char text[END_TEXT_LEN]);
+
+/* These return `text`: an end of a tuple, by its names if it has them. "web1:38924",
+ * "db1:postgres", "[2001:db8::1]:80"; without a port, "10.0.0.1"; without an address, "-". */
+const char *source_text(const struct flow_tuple *tuple, const struct flow_names *names,
+			char text[END_TEXT_LEN]);
+const char *destination_text(const struct flow_tuple *tuple, const struct flow_names *names,
+			     char text[END_TEXT_LEN]);
+/* Adds two cells: the source, and the destination with `server_name`, which may be NULL. */
+void tuple_cells(struct table *table, const struct flow_tuple *tuple,
+		 const struct flow_names *names, const char *server_name);
 
 #endif

@@ -5,11 +5,9 @@
 /* The aggregates of flows that wait for the disk. The functions that add need an arena_try(). */
 
 #include "addr.h"
-#include "api/ops/flow_log_gaps.h"
+#include "api/ops/flow_log_records.h"
 #include "hash_table.h"
 #include "loader/realise/realised.h"
-
-enum traffic_verdict { TRAFFIC_ALLOWED, TRAFFIC_DENIED, TRAFFIC_MONITORED };
 
 /* Each class has its own limits, so that a scan displaces no real traffic, and the internet's
  * clients no traffic between VMs. */
