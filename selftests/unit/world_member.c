@@ -229,6 +229,8 @@ static void test_running_vm(void)
 		on(VICTIM);
 		CHECK(adds_vport(2, "--tag app=web") && is_listed_on(VICTIM));
 		CHECK(soon_reaches(2, VM, FROM_WEB, true));
+		on(THIEF);
+		CHECK(soon_shows("vport list", "vm2 h1"));
 		plug(THIEF, true);
 		CHECK(claims_round(5) && stays(2, FROM_WEB, true));
 		CHECK(shows("-j vport list", "[{},{'host':'h1','duplicate':'h2'}]"));
