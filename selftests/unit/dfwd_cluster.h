@@ -17,6 +17,7 @@
 static pid_t syncds[HOSTS + SPARES];
 static const char *subnet; /* the first three bytes of the hosts' addresses; NULL: loopback */
 static int operators = 1;  /* the first hosts */
+static int replicas = 1;   /* hosts that keep a copy of each vport's flows */
 static int home;	   /* where the VM runs */
 static char said[512];
 
@@ -236,7 +237,7 @@ static bool make_cluster(void)
 		syncd_start(i);
 	}
 	on(0);
-	if (!ctl("cluster init --name h0 --address %s", address(0)))
+	if (!ctl("cluster init --name h0 --address %s --replicas %d", address(0), replicas))
 		return false;
 	for (int i = 1; i < HOSTS; i++)
 		if (!joins(i))

@@ -328,6 +328,7 @@ static void prepare(void)
 		CHECK(regcomp(&masks[i].compiled, masks[i].pattern, REG_EXTENDED) == 0);
 	setenv("TZ", "UTC", 1);
 	subnet = "127.0.0";
+	replicas = 0; /* their choice would depend on random uuids */
 	CHECK(say(make_cluster()));
 	/* vm3 is to migrate to h1, where its device does not exist yet. */
 	on(1);
