@@ -8,6 +8,11 @@
  * could change the firewall's state alone (Ptacek and Newsham 1998, "insertion"). A packet is not
  * summed again if the hardware or the sender's own stack vouches for it. */
 
+static __always_inline bool checksum_vouched(enum ip_summed summed)
+{
+	return summed == CHECKSUM_UNNECESSARY || summed == CHECKSUM_PARTIAL;
+}
+
 static __always_inline __u16 checksum_fold(__u64 sum)
 {
 	sum = (sum & 0xffffffff) + (sum >> 32);
@@ -252,7 +257,7 @@ DFW_STEP bool checksum_ok_anywhere(context_t *ctx, struct packet *p, __u64 seed)
 
 	if (!p)
 		return false;
-	if (context_vouched(ctx))
+	if (checksum_vouched(context_ip_summed(ctx)))
 		return true;
 	if (p->key.protocol == PROTOCOL_SCTP)
 		return checksum_sctp_ok(ctx, p);

@@ -6,6 +6,8 @@
  * buffer. The selftests supply their own context, so that the same headers run in user space under
  * a fuzzer. */
 
+#include <dfw/types.h>
+
 #define ETHERNET_BYTES 14
 #define VLAN_BYTES     4
 #define VLAN_VID_MASK  0x0fff
@@ -35,6 +37,31 @@
 					    : false)
 #define unlikely(condition) (!likely(!(condition)))
 
+/* Where checksum offload will write. The sender chooses both numbers, so they may be anything. */
+struct checksum_request {
+	__u32 start; /* the frame offset at which the sum begins */
+	__u32 field; /* the offset of the result, counted from `start` */
+};
+
+/* The frame offsets at which segmentation offload expects the headers of a UDP tunnel. */
+struct tunnel_offsets {
+	__u32 outer_transport;
+	__u32 inner_network;
+};
+
+/* The kernel's SKB_GSO_* flags. Their enum has no name, so CO-RE cannot relocate them. */
+enum gso_type {
+	GSO_TCPV4 = 1 << 0,
+	GSO_UNTRUSTED = 1 << 1, /* DODGY: the metadata come from a guest or a packet socket */
+	GSO_TCPV6 = 1 << 4,
+	GSO_IP_TUNNELS = 0xf << 6 | 1 << 15, /* GRE, GRE_CSUM, IPXIP4, IPXIP6, ESP */
+	GSO_UDP_TUNNELS = 3 << 10,	     /* without and with an outer checksum */
+	GSO_SCTP = 1 << 14,
+	GSO_UDP_FRAGMENTS = 1 << 16,
+	GSO_UDP_SEGMENTS = 1 << 17,
+	GSO_PROTOCOLS = GSO_TCPV4 | GSO_TCPV6 | GSO_SCTP | GSO_UDP_FRAGMENTS | GSO_UDP_SEGMENTS,
+};
+
 #ifdef DFW_HOST
 #include "host_context.h"
 #else
@@ -47,8 +74,6 @@
 #include <bpf/bpf_core_read.h>
 #include <bpf/bpf_endian.h>
 #include <bpf/bpf_helpers.h>
-
-#include <dfw/types.h>
 
 enum ip_summed {
 	CHECKSUM_NONE = 0,
@@ -134,16 +159,6 @@ static __always_inline enum ip_summed context_ip_summed(context_t *ctx __attribu
 	return CHECKSUM_NONE;
 }
 
-static __always_inline bool context_shows(void)
-{
-	return true;
-}
-
-static __always_inline bool context_vouched(context_t *ctx __attribute__((unused)))
-{
-	return false;
-}
-
 /* One frame is one segment: no driver hands merged ones to XDP. */
 static __always_inline __u32 context_gso_size(context_t *ctx __attribute__((unused)))
 {
@@ -167,6 +182,18 @@ static __always_inline bool context_tag(context_t *ctx __attribute__((unused)), 
 /* The few kernel fields that __sk_buff does not show. */
 struct sk_buff {
 	__u8 ip_summed : 2;
+	__u16 csum_offset;
+	/* These four count from `head`. */
+	__u16 csum_start;
+	__u16 transport_header;
+	__u16 inner_network_header;
+	unsigned int end; /* where struct skb_shared_info is */
+	unsigned char *head;
+	unsigned char *data;
+} __attribute__((preserve_access_index));
+
+struct skb_shared_info {
+	unsigned int gso_type;
 } __attribute__((preserve_access_index));
 
 static __always_inline long context_load_bytes(context_t *ctx, __u32 offset, void *to, __u32 bytes)
@@ -180,6 +207,7 @@ static __always_inline __u32 context_bytes(context_t *ctx)
 }
 
 void *bpf_cast_to_kern_ctx(void *ctx) __ksym __weak;
+void *bpf_rdonly_cast(const void *object, __u32 btf_id) __ksym __weak;
 
 /* Can the skb be read without a helper call? True since Linux 6.2. */
 static __always_inline bool context_shows(void)
@@ -236,14 +264,6 @@ static __always_inline enum ip_summed context_ip_summed(context_t *ctx)
 	return BPF_CORE_READ_BITFIELD_PROBED(skb, ip_summed);
 }
 
-/* Does the hardware or the sender's own stack vouch for the transport checksum? */
-static __always_inline bool context_vouched(context_t *ctx)
-{
-	enum ip_summed summed = context_ip_summed(ctx);
-
-	return summed == CHECKSUM_UNNECESSARY || summed == CHECKSUM_PARTIAL;
-}
-
 static __always_inline __u32 context_gso_size(context_t *ctx)
 {
 	return ctx->gso_size;
@@ -252,6 +272,66 @@ static __always_inline __u32 context_gso_size(context_t *ctx)
 static __always_inline __u32 context_gso_segs(context_t *ctx)
 {
 	return ctx->gso_segs;
+}
+
+/* Reads a field of the kernel's skb. Neither this macro nor the three functions that use it may run
+ * if context_infers() is true. They test kernel_is_hidden only for the verifier, which checks each
+ * global function on its own. */
+#define SKB_FIELD(ctx, field)                                                                \
+	({                                                                                   \
+		__u64 value = 0;                                                             \
+                                                                                             \
+		if (context_shows())                                                         \
+			value = (__u64)((struct sk_buff *)bpf_cast_to_kern_ctx(ctx))->field; \
+		else if (!kernel_is_hidden)                                                  \
+			value = (__u64)BPF_CORE_READ((struct sk_buff *)(ctx), field);        \
+		value;                                                                       \
+	})
+
+/* For a frame with CHECKSUM_PARTIAL. */
+static __always_inline struct checksum_request context_checksum_request(context_t *ctx)
+{
+	const __u32 headroom = SKB_FIELD(ctx, data) - SKB_FIELD(ctx, head);
+
+	return (struct checksum_request){
+		.start = SKB_FIELD(ctx, csum_start) - headroom,
+		.field = SKB_FIELD(ctx, csum_offset),
+	};
+}
+
+/* For a frame with one of GSO_UDP_TUNNELS. */
+static __always_inline struct tunnel_offsets context_tunnel_offsets(context_t *ctx)
+{
+	const __u32 headroom = SKB_FIELD(ctx, data) - SKB_FIELD(ctx, head);
+
+	return (struct tunnel_offsets){
+		.outer_transport = SKB_FIELD(ctx, transport_header) - headroom,
+		.inner_network = SKB_FIELD(ctx, inner_network_header) - headroom,
+	};
+}
+
+/* Returns the flags of enum gso_type. */
+static __always_inline __u32 context_gso_type(context_t *ctx)
+{
+	struct skb_shared_info *info = (void *)(SKB_FIELD(ctx, head) + SKB_FIELD(ctx, end));
+
+	if (context_shows()) {
+		info = bpf_rdonly_cast(info, bpf_core_type_id_kernel(struct skb_shared_info));
+		return info->gso_type;
+	}
+	if (kernel_is_hidden)
+		return GSO_UNTRUSTED;
+	return BPF_CORE_READ(info, gso_type);
+}
+
+/* Does the checksum that a guest requests start at the frame offset `offset` or later? This works
+ * without reading the skb, because the kernel refuses to cut a frame before that start. (Without
+ * commit 3b55f350c68a, the bound is the end of the checksum field.) On false the frame is cut. */
+static __always_inline bool context_checksum_not_before(context_t *ctx, __u32 offset)
+{
+	const long invalid = -22; /* EINVAL */
+
+	return bpf_skb_change_tail(ctx, offset - 1, 0) == invalid;
 }
 
 /* Has the device received a frame for another station's MAC? */

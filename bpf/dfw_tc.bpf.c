@@ -2,9 +2,9 @@
 /*
  * The datapath at a vport's device. dfw_out sees packets from the VM (the device's ingress), dfw_in
  * packets to the VM (egress). They run the lane, and hand other packets to the full path:
- * dfw_parse (parse.h, spoof.h) and dfw_decide (flow.h, track.h, classify.h, verdict.h). A few go on
- * to dfw_hello (server_name.h). At an uplink, dfw_wire_in and dfw_wire_out decide nothing; they
- * only serve the fast path (path.h).
+ * dfw_parse (parse.h, offload.h, spoof.h) and dfw_decide (flow.h, track.h, classify.h, verdict.h).
+ * A few go on to dfw_hello (server_name.h). At an uplink, dfw_wire_in and dfw_wire_out decide
+ * nothing; they only serve the fast path (path.h).
  */
 #include "context.h"
 #include "maps.h"
@@ -24,6 +24,7 @@
 #include "lane.h"
 #include "helpers.h"
 #include "monitor.h"
+#include "offload.h"
 #include "own_host.h"
 #include "path.h"
 #include "reject.h"
@@ -542,6 +543,16 @@ static __always_inline bool vm_has_come(struct packet *p, const struct dfw_vport
 	return config->flags & DFW_VPORT_COPIED && vport_was_seen(p->slot);
 }
 
+static __always_inline int decide_non_ip(context_t *ctx, struct packet *p,
+					 const struct dfw_vport_config *config)
+{
+	if (!offload_ok(ctx, p, config))
+		return DFW_REASON_OFFLOAD;
+	if (p->ethertype == ETH_P_ARP || p->ethertype == ETH_P_RARP)
+		return spoof_arp(ctx, p);
+	return decide_ethertype(ctx, p);
+}
+
 /* Parses the packet's headers. Returns STEP_GO_ON or a final result. */
 DFW_STEP int parse_packet(context_t *ctx, struct packet *p)
 {
@@ -565,11 +576,8 @@ DFW_STEP int parse_packet(context_t *ctx, struct packet *p)
 	case ETH_P_IPV6:
 		result = parse_ip6(ctx, p);
 		break;
-	case ETH_P_ARP:
-	case ETH_P_RARP:
-		return held ? DFW_REASON_MOVING : spoof_arp(ctx, p);
 	default:
-		return held ? DFW_REASON_MOVING : decide_ethertype(ctx, p);
+		return held ? DFW_REASON_MOVING : decide_non_ip(ctx, p, config);
 	}
 	/* Only now, so that the report of the drop has the addresses. */
 	if (held)
@@ -580,13 +588,16 @@ DFW_STEP int parse_packet(context_t *ctx, struct packet *p)
 		result = fragment_sane(p);
 		if (result)
 			return result;
-		if (p->flags & PACKET_FRAGMENT_LATER)
-			return config->flags & DFW_VPORT_READY ? fragment_follow(p)
-							       : DFW_REASON_NOT_READY;
 	}
-	result = parse_transport(ctx, p, config->profile.flags);
-	if (result)
-		return result;
+	if (!(p->flags & PACKET_FRAGMENT_LATER)) {
+		result = parse_transport(ctx, p, config->profile.flags);
+		if (result)
+			return result;
+	}
+	if (!offload_ok(ctx, p, config))
+		return DFW_REASON_OFFLOAD;
+	if (p->flags & PACKET_FRAGMENT_LATER)
+		return config->flags & DFW_VPORT_READY ? fragment_follow(p) : DFW_REASON_NOT_READY;
 	return p->key.protocol == PROTOCOL_IGMP ? spoof_igmp(ctx, p) : STEP_GO_ON;
 }
 
@@ -881,6 +892,17 @@ int dfw_full(struct __sk_buff *skb)
 	return handle_upgrading(skb, p, config);
 }
 
+/* The two checks share ip_summed, because reading it costs a helper call on Linux 6.1. */
+static __always_inline bool sum_and_offload_ok(context_t *ctx, const struct lane *lane,
+					       const struct packet *p,
+					       const struct dfw_vport_config *config)
+{
+	const enum ip_summed summed = context_ip_summed(ctx);
+
+	return lane_sum_ok(ctx, lane, p, config, summed) &&
+	       offload_fast_ok(ctx, p, summed == CHECKSUM_PARTIAL);
+}
+
 static __always_inline int handle(context_t *ctx, const __u32 direction)
 {
 	const struct dfw_vport_config *config;
@@ -906,7 +928,7 @@ static __always_inline int handle(context_t *ctx, const __u32 direction)
 	if (likely((config->flags & (DFW_VPORT_READY | DFW_VPORT_HELD | DFW_VPORT_UPGRADING)) ==
 			   DFW_VPORT_READY &&
 		   lane_parse(ctx, &lane, p, config, direction) &&
-		   lane_sum_ok(ctx, &lane, p, config))) {
+		   sum_and_offload_ok(ctx, &lane, p, config))) {
 		struct dfw_flow_entry *entry = lane_find(&lane, p, direction);
 
 		if (likely(entry && lane_pass(&lane, p, entry, config, direction)))

@@ -110,12 +110,13 @@ DFW_STEP int decide_known(struct xdp_md *ctx, struct packet *p, __u32 path_flags
 		return DFW_WAY_NOT_PLAIN;
 	entry = lane_find(&lane, p, DFW_IN);
 	if (!entry)
-		return lane_sum_ok(ctx, &lane, p, config) ? STEP_GO_ON : DFW_WAY_NOT_PLAIN;
+		return lane_sum_ok(ctx, &lane, p, config, CHECKSUM_NONE) ? STEP_GO_ON
+									 : DFW_WAY_NOT_PLAIN;
 	if (!(path_flags & DFW_PATH_XMIT) || !may_redirect())
 		return DFW_WAY_NO_XMIT;
 	if (is_bulk(p, &entry->flow))
 		return DFW_WAY_BULK;
-	if (!lane_sum_ok(ctx, &lane, p, config))
+	if (!lane_sum_ok(ctx, &lane, p, config, CHECKSUM_NONE))
 		return DFW_WAY_NOT_PLAIN;
 	return lane_pass(&lane, p, entry, config, DFW_IN) ? DFW_WAY_DIRECT : DFW_WAY_UNDECIDED;
 }

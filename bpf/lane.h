@@ -265,11 +265,11 @@ static __always_inline bool lane_parse(context_t *ctx, struct lane *lane, struct
 	       lane_check(ctx, lane, p, config);
 }
 
-/* Is the transport checksum right, or not required? Asks the skb first, unless summing a short
- * packet is faster. */
+/* Is the transport checksum right, or not required? `summed` is the frame's context_ip_summed. */
 static __always_inline bool lane_sum_ok(context_t *ctx, const struct lane *lane,
 					const struct packet *p,
-					const struct dfw_vport_config *config)
+					const struct dfw_vport_config *config,
+					enum ip_summed summed)
 {
 	const struct udp *udp = lane->transport;
 
@@ -278,7 +278,7 @@ static __always_inline bool lane_sum_ok(context_t *ctx, const struct lane *lane,
 	/* RFC 768: 0 means no checksum. lane_check_udp has checked whether one is required. */
 	if (lane->protocol == PROTOCOL_UDP && !udp->checksum)
 		return true;
-	if ((context_shows() || p->l4_bytes > CHECKSUM_DIRECT_BYTES) && context_vouched(ctx))
+	if (checksum_vouched(summed))
 		return true;
 	return checksum_linear_ok(ctx, p->l4_offset, p->l4_bytes, checksum_pseudo(p, p->l4_bytes));
 }

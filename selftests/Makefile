@@ -117,7 +117,7 @@ $(S)/etcd_host: $(call san,selftests/etcd/host.c)
 $(S)/handshakes $(S)/liar: $(S)/%: $(B)/san/selftests/secure/%.o
 $(S)/etcd_host $(S)/handshakes $(S)/liar: $(B)/san/sync.a $(B)/san/libdfw.a
 # For other kernels in qemu: without sanitizers, which slow an emulated machine.
-$(S)/frame $(S)/senders: $(S)/%: $(B)/obj/selftests/qemu/%.o
+$(S)/frame $(S)/offloads $(S)/senders: $(S)/%: $(B)/obj/selftests/qemu/%.o
 $(S)/verifier: $(call obj,selftests/bpf/verifier_stats.c)
 $(B)/sim: $(call obj,$(wildcard selftests/sim/*.c sync/*.c))
 
@@ -144,7 +144,7 @@ $(S)/bench/classify: $(call obj,$(TESTLIB) selftests/bench/dpdk.c) $(B)/obj/load
 $(S)/bench/inject: | $(S)/bench/inject.bpf.o
 $(S)/bench/inject.bpf.o: BPF_CFLAGS += -Wno-unused-parameter
 
-TOOLS := $(addprefix $(S)/,etcd_host handshakes liar frame senders verifier year \
+TOOLS := $(addprefix $(S)/,etcd_host handshakes liar frame offloads senders verifier year \
 	later/dfwd later/dfwctl later/dfwsyncd)
 
 # ---- Fuzzers -------------------------------------------------------------------------------------

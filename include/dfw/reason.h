@@ -182,7 +182,11 @@
 	X(DNS_UNREADABLE, dns_unreadable, "dns-unreadable",                                        \
 	  "a packet to port 53 that is not a plain DNS query, under `guard-dns`",                  \
 	  "look at the VM: it may try to send data past the guard; give `dfwctl trace` a name "    \
-	  "with --query")
+	  "with --query")                                                                          \
+	X(OFFLOAD, offload, "offload",                                                             \
+	  "checksum or segmentation offload that does not match the packet's headers",             \
+	  "look at the sender: its driver is broken, or it tries to have the packet changed "      \
+	  "behind the firewall; `ethtool -K DEVICE tx off` in the guest avoids a driver's fault")
 
 enum dfw_reason {
 #define DFW_REASON_ENUM(symbol, field, name, help, advice) DFW_REASON_##symbol,

@@ -461,6 +461,16 @@ static bool kernel_hides_memory(void)
 	       0;
 }
 
+/* Can programs read an skb directly, which lockdown does not forbid? True since Linux 6.2. */
+static bool kernel_shows_skb(void)
+{
+	struct btf *btf = btf__load_vmlinux_btf();
+	bool found = btf && btf__find_by_name_kind(btf, "bpf_cast_to_kern_ctx", BTF_KIND_FUNC) > 0;
+
+	btf__free(btf);
+	return found;
+}
+
 static int open_skeleton(struct object *object)
 {
 	size_t bytes;
@@ -472,6 +482,9 @@ static int open_skeleton(struct object *object)
 	if (!object->skeleton)
 		return fail_errno(-errno, "cannot open the BPF object");
 	object->skeleton->rodata->kernel_is_hidden = kernel_hides_memory();
+	if (object->skeleton->rodata->kernel_is_hidden && !kernel_shows_skb())
+		log_warning("this kernel hides offload metadata, so dfw checks them only in part: "
+			    "see SECURITY.md, and use Linux 6.2 or later, or lockdown=integrity");
 	object->skeleton->rodata->preemption = preemption_of_kernel();
 	if (libbpf_num_possible_cpus() == (int)hits_parts())
 		object->skeleton->rodata->shared_parts = 0;

@@ -391,6 +391,9 @@ static bool send_frame(const uint8_t *bytes, size_t nr, uint8_t op, uint8_t arg)
 	int action;
 
 	host_skb_put(&skb, bytes, (uint32_t)nr, (uint32_t)nr);
+	host_describe_offload(&skb, bytes, nr);
+	if (arg >> 4 == 15) /* any place, so that the search for a tunneled packet runs */
+		skb.checksum.start = (uint32_t)nr / 2;
 	segments = skb.gso_segs ? skb.gso_segs : 1;
 	max = segments;
 	/* A tap gives no segment count, so derive it from the payload. */

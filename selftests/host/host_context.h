@@ -72,7 +72,10 @@ struct __sk_buff {
 	__u32 mtu; /* the egress device's MTU */
 	__u32 gso_segs;
 	__u32 gso_size;
+	__u32 gso_type;
+	struct tunnel_offsets tunnel;
 	enum ip_summed ip_summed;
+	struct checksum_request checksum;
 	__u32 redirect_ifindex; /* the argument of bpf_redirect, if it was called */
 	__u64 redirect_flags;
 	bool redirected;
@@ -340,14 +343,29 @@ static __always_inline __u32 context_map_entries(void *map)
 	return host_map_entries(map);
 }
 
-static __always_inline bool context_shows(void)
+static __always_inline bool context_infers(void)
 {
-	return true;
+	return false;
 }
 
-static __always_inline bool context_vouched(context_t *ctx)
+static __always_inline struct checksum_request context_checksum_request(context_t *ctx)
 {
-	return ctx->ip_summed == CHECKSUM_UNNECESSARY || ctx->ip_summed == CHECKSUM_PARTIAL;
+	return ctx->checksum;
+}
+
+static __always_inline bool context_checksum_not_before(context_t *ctx, __u32 offset)
+{
+	return ctx->checksum.start >= offset;
+}
+
+static __always_inline struct tunnel_offsets context_tunnel_offsets(context_t *ctx)
+{
+	return ctx->tunnel;
+}
+
+static __always_inline __u32 context_gso_type(context_t *ctx)
+{
+	return ctx->gso_type;
 }
 
 static __always_inline __u32 context_gso_size(context_t *ctx)

@@ -15,6 +15,7 @@
 #include "bpf/dfw_tc.bpf.c"
 
 #include "api/pins/flow_table.h"
+#include "frames.h"
 #include "host_loader.h"
 #include "installer.h"
 
@@ -380,5 +381,18 @@ static const char *const host_reason_names[] __attribute__((unused)) = {
 	DFW_REASONS(HOST_REASON_NAME)
 #undef HOST_REASON_NAME
 };
+
+/* Sets the offload metadata that a correct sender would give this frame. */
+static inline void host_describe_offload(context_t *skb, const uint8_t *frame, size_t bytes)
+{
+	const struct strict_options how = {.gso = true, .trust_checksum = true};
+	const struct strict headers = strict_look(frame, bytes, &how);
+
+	skb->checksum.start = (uint32_t)headers.l4;
+	skb->checksum.field = checksum_field(headers.protocol) & 0xffff;
+	skb->gso_type = GSO_UDP_SEGMENTS;
+	if (headers.protocol == PROTOCOL_TCP)
+		skb->gso_type = headers.v6 ? GSO_TCPV6 : GSO_TCPV4;
+}
 
 #endif

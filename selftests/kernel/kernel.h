@@ -179,7 +179,7 @@ struct skb {
 		struct xdp_md xdp;
 	};
 	bool in_xdp;
-	uint8_t summed; /* the only field of the kernel's struct sk_buff that programs read */
+	uint8_t summed; /* all that programs read of struct sk_buff if a frame has no offload */
 	uint8_t *data;
 	uint32_t bytes;
 	uint32_t headroom, capacity; /* the buffer's bytes before `data`, and from `data` on */

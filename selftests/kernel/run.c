@@ -370,7 +370,7 @@ static uint64_t run_call(const struct bpf_insn *insn, const uint64_t *r)
 {
 	if (insn->src_reg == BPF_PSEUDO_CALL)
 		return run(insn + insn->imm + 1, r + 1);
-	/* The datapath calls only one kfunc: bpf_cast_to_kern_ctx. */
+	/* For frames without offload, the only kfunc is bpf_cast_to_kern_ctx. */
 	if (insn->src_reg == BPF_PSEUDO_KFUNC_CALL)
 		return (uintptr_t)&current->summed;
 	return call(insn->imm, r + 1);

@@ -167,11 +167,117 @@ static void test_checksums(void)
 
 		for (size_t i = 0; i < 4; i++) {
 			struct frame f = udp_frame(&vm, &peer, false, 4002, 5000, 200);
-			context_t how = {.ip_summed = cases[i].summed};
+			context_t how = {.ip_summed = cases[i].summed, .checksum = {34, 6}};
 
 			f.bytes[f.len - 1] ^= 1;
 			CHECK(send_skb(0, DFW_OUT, &f, &how) == cases[i].reason);
 		}
+	}
+}
+
+/* ---- Offload metadata ------------------------------------------------------------------------ */
+
+/* Both directions must agree. Other checks, which come later, may still drop the frame. */
+static bool offload_accepted(const struct frame *f, context_t how)
+{
+	bool accepted;
+
+	how.ip_summed = CHECKSUM_PARTIAL;
+	accepted = send_skb(1, DFW_OUT, f, &how) != DFW_REASON_OFFLOAD;
+	CHECK(accepted == (send_skb(1, DFW_IN, f, &how) != DFW_REASON_OFFLOAD));
+	return accepted;
+}
+
+/* Tries all checksum requests. Only `outer` and `inner` may be accepted, if their start is set. */
+static void check_checksum_requests(const struct frame *f, struct checksum_request outer,
+				    struct checksum_request inner)
+{
+	for (uint32_t start = 1; start < f->len + 4; start++) {
+		for (uint32_t field = 0; field < 24; field++) {
+			const bool right = (start == outer.start && field == outer.field) ||
+					   (start == inner.start && field == inner.field);
+
+			CHECK(offload_accepted(f, (context_t){.checksum = {start, field}}) ==
+			      right);
+		}
+	}
+}
+
+/* Returns a packet of this protocol that has `inner` as its payload. */
+static struct frame wrapped(const struct frame *inner, bool v6, uint8_t protocol, uint16_t port)
+{
+	struct frame f = frame_ip(&vm, &peer, v6, protocol);
+	const struct tcp_fields tcp = {
+		.source = 4000, .destination = port, .flags = TH_ACK, .bytes = inner->len};
+
+	if (protocol == PROTOCOL_TCP)
+		frame_tcp(&f, &tcp);
+	else if (protocol == PROTOCOL_UDP)
+		frame_udp(&f, 4000, port, inner->len);
+	else
+		frame_add(&f, NULL, 8 + inner->len);
+	memcpy(f.bytes + f.len - inner->len, inner->bytes, inner->len);
+	frame_done(&f);
+	return f;
+}
+
+static void test_offloads_of_family(bool v6)
+{
+	const uint32_t l4 = v6 ? 54 : 34, tcp_type = v6 ? GSO_TCPV6 : GSO_TCPV4;
+	const struct checksum_request none = {}, tcp = {l4, 16}, udp = {l4, 6}, gre = {l4, 4};
+	const struct checksum_request inner = {l4 + 8 + l4, 16};
+	struct tcp_fields fields = {.source = 1, .destination = 2, .flags = TH_ACK, .bytes = 20};
+	const struct frame segment = tcp_frame(&vm, &peer, v6, fields);
+	const struct frame tunnel = wrapped(&segment, v6, PROTOCOL_UDP, 4789);
+	context_t plain = {.checksum = tcp, .gso_size = 8};
+	context_t tunneled = {.checksum = inner, .gso_size = 8, .tunnel = {l4, l4 + 8 + 14}};
+	struct frame f;
+
+	check_checksum_requests(&tunnel, udp, inner);
+	f = wrapped(&segment, v6, PROTOCOL_GRE, 0);
+	check_checksum_requests(&f, gre, inner);
+	f = wrapped(&segment, v6, PROTOCOL_TCP, 443);
+	check_checksum_requests(&f, tcp, none);
+	f = wrapped(&segment, v6, PROTOCOL_UDP, 53);
+	check_checksum_requests(&f, udp, none);
+	f = frame_fragment(&tunnel, 0, 64, true, 1);
+	check_checksum_requests(&f, none, none);
+	f = frame_fragment(&tunnel, 64, 16, false, 1);
+	check_checksum_requests(&f, none, none);
+	f = frame_ethernet(&vm, &peer, ETH_P_ARP);
+	frame_add(&f, segment.bytes, segment.len);
+	check_checksum_requests(&f, none, none);
+
+	for (uint32_t type = 1; type <= GSO_UDP_SEGMENTS; type <<= 1) {
+		plain.gso_type = tunneled.gso_type = GSO_UNTRUSTED | type;
+		CHECK(offload_accepted(&segment, plain) == (type == tcp_type));
+		CHECK(!offload_accepted(&tunnel, tunneled));
+		plain.gso_type = tunneled.gso_type = GSO_UNTRUSTED | GSO_UDP_TUNNELS | type;
+		CHECK(!offload_accepted(&segment, plain));
+		CHECK(offload_accepted(&tunnel, tunneled) == (type == tcp_type));
+	}
+	tunneled.gso_type = GSO_UNTRUSTED | GSO_UDP_TUNNELS | tcp_type;
+	for (uint32_t at = 0; at < tunnel.len; at++) {
+		tunneled.tunnel = (struct tunnel_offsets){at, l4 + 8 + 14};
+		CHECK(offload_accepted(&tunnel, tunneled) == (at == l4));
+		tunneled.tunnel = (struct tunnel_offsets){l4, at};
+		CHECK(offload_accepted(&tunnel, tunneled) == (at == l4 + 8 + 14));
+	}
+	plain.gso_type = GSO_UNTRUSTED | tcp_type;
+	f = segment;
+	frame_add(&f, NULL, 1);
+	CHECK(!offload_accepted(&f, plain));
+	fields.flags = TH_SYN;
+	f = tcp_frame(&vm, &peer, v6, fields);
+	CHECK(!offload_accepted(&f, plain));
+}
+
+static void test_offloads(void)
+{
+	TEST("offload metadata are accepted only if they describe the outer or a tunneled header")
+	{
+		test_offloads_of_family(false);
+		test_offloads_of_family(true);
 	}
 }
 
@@ -973,6 +1079,7 @@ int main(int argc, char **argv)
 	test_spoiled(&vm, &peer, send_frame);
 	host_forget(0);
 	test_checksums();
+	test_offloads();
 	test_options();
 	test_extension_headers();
 	test_fragments();

@@ -215,6 +215,11 @@ static bool send_one(uint32_t vport, bool out, struct frame *f)
 		how.gso_size = 100 + below(1400);
 		how.gso_segs = one_in(2) ? 1 + below(40) : 0;
 	}
+	host_describe_offload(&how, f->bytes, f->len);
+	if (one_in(20))
+		how.checksum.field += 2;
+	if (one_in(20))
+		how.gso_type ^= 1U << below(18);
 	return send_both(vport, out, f, &how);
 }
 

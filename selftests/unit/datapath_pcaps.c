@@ -61,14 +61,14 @@ static void complain(bool *ok, const char *capture, size_t packet, const char *s
 	printf("# %s packet %zu %s: %s %s\n", capture, packet, side, what, more);
 }
 
-/* Sends a frame. With `partial`, its checksums are left to the hardware. */
+/* Sends a frame. With `partial`, the hardware vouches for its checksums. */
 static enum dfw_reason replay(uint32_t slot, enum dfw_direction direction, const uint8_t *frame,
 			      size_t bytes, bool partial, unsigned int *times)
 {
 	struct dfw_direction_counters before = *host_counters(slot, direction);
 	const struct dfw_reason_counter *then = (void *)&before,
 					*now = (void *)host_counters(slot, direction);
-	context_t skb = {.ip_summed = partial ? CHECKSUM_PARTIAL : CHECKSUM_NONE};
+	context_t skb = {.ip_summed = partial ? CHECKSUM_UNNECESSARY : CHECKSUM_NONE};
 	enum dfw_reason reason = DFW_REASON_COUNT;
 	int action;
 
