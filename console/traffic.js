@@ -49,7 +49,7 @@ export function historyGaps({complete, more: left, hosts = [], notes = []}) {
     (since && until && !second ? ` from ${time(since)} to ${time(until)}` : '');
   const text = [...kinds].map(([what, list]) => what + where(list) + when(list)).join('; ');
   if (!text) return !complete && !left && !gaps.length &&
-    note('warn', 'A part of the history is missing. ', notes[0]);
+    note('warn', 'A part of the flow log is missing. ', notes[0]);
   return !notes.length ? note('warn', `The history has gaps: ${text}.`)
     : h('details.note.warn', h('summary', `The history has gaps: ${text}.`),
       notes.slice(0, 10).map(line => h('div', line)));

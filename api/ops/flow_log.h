@@ -1,11 +1,16 @@
 /* SPDX-License-Identifier: GPL-2.0 */
-#ifndef DFW_FLOW_LOG_H
-#define DFW_FLOW_LOG_H
+#ifndef DFW_OPS_FLOW_LOG_H
+#define DFW_OPS_FLOW_LOG_H
 
-/* The flow log, for the operations that build on it. */
+/* Reads the flow logs of all hosts, for `flow history`, a policy's dry run and `policy suggest`. */
 
 #include "api/model/inventory.h"
+#include "flow_log_records.h"
 #include "operation.h"
+
+OPERATION_DECLARE(flow_history, flow_log_arguments, flow_log_result);
+OPERATION_DECLARE(host_flow_log, flow_log_request, packed_report);
+OPERATION_DECLARE(first_hosts, vport_origin_arguments, vport_origin_list);
 
 /* clang-format off */
 /* The arguments that choose a part of the history. */
@@ -37,25 +42,78 @@
 	{prefix "complete", IS_BOOLEAN, "false: a host, a time, a row or a flow is missing"}
 /* clang-format on */
 
-/* A dry run or a suggestion from a shorter history would miss the weekly jobs. */
+/* A dry run or a suggestion from a shorter flow log would miss the weekly jobs. */
 #define WEEK_S (7 * 86400)
 
-/* Asks all hosts with the arguments of host-flow-log, and takes their reference. *result gets
- * "rows" as the hosts have them, with a "host", a "side" and times in seconds. It gets "more", and
- * "since", "hosts" and "notes" of COVERAGE_FIELDS. Without "ago_ms", a host that remembers less
- * than `least_s` seconds has a gap. Returns as dfw_run(). */
-int gather_flow_log(const struct dfw_context *context, json_t *arguments, json_int_t least_s,
-		    json_t **result);
-/* Gives the merged answers of host-flow-log their "since", "hosts" and "notes". `missing` is
- * that member of a reply, or NULL. Each host should remember `wanted_s` seconds. 0 or -ENOMEM. */
-int describe_coverage(json_t *found, const json_t *missing, json_int_t wanted_s);
+/* ---- flow_log.c ------------------------------------------------------------------------------ */
+
+struct host_report {
+	const char *host; /* NULL outside a cluster */
+	struct flow_log_report report;
+	uint64_t refused; /* its rows that cannot be true */
+};
+
+struct gathered_row {
+	struct reported_row row;
+	struct host_report *reporter;
+	struct blocking_rule *after; /* set by a dry run */
+};
+
+struct gathered_rows {
+	struct gathered_row *items;
+	size_t nr;
+	size_t capacity;
+};
+
+/* The hosts' reports, before the two ends of each connection are joined. */
+struct gathered_log {
+	LIST_OF(struct host_report *) hosts;
+	struct gathered_rows rows;
+	const char *sum_by;
+	struct string_list keys;
+	uint64_t more;			   /* rows that the hosts have left out */
+	struct flow_log_coverage coverage; /* without `complete` */
+};
+
+/* Queries all hosts, and fills *log from the arena. If the query has no start, a host whose flow
+ * log is younger than `least_s` seconds has a gap. Returns as dfw_run(). */
+int gather_flow_log(const struct dfw_context *context, struct arena *arena,
+		    const struct flow_log_request *request, int64_t least_s,
+		    struct gathered_log *log);
+
 /* Runs flow-history, with `least_s` as above. Returns as dfw_run(). */
-int read_flow_log(const struct dfw_context *context, const json_t *arguments, json_int_t least_s,
-		  json_t **result);
-/* Returns the rows of flow-history for such rows, at most `limit`. Adds the number of the others to
- * *more. `verdict` selects rows, or is NULL. NULL: no memory. */
-json_t *join_flow_log(const char *instance, const json_t *rows, const char *verdict, size_t limit,
-		      json_int_t *more);
+int read_flow_log(const struct dfw_context *context, struct arena *arena,
+		  const struct flow_log_arguments *arguments, int64_t least_s,
+		  struct flow_log_result *result);
+
+/* Decodes and checks the hosts' untrusted answers to a query with this `sum_by`. A host whose
+ * answer is unusable is added to the context's missing hosts. */
+struct gathered_log unpack_reports(const struct dfw_context *context, struct arena *arena,
+				   const char *sum_by, const struct host_flow_log_answers *answers);
+
+/* ---- flow_log_coverage.c --------------------------------------------------------------------- */
+
+/* Fills in log->coverage from the reports and from the context's missing hosts. Each host's flow
+ * log should reach `wanted_s` seconds back. */
+void describe_coverage(const struct dfw_context *context, struct arena *arena,
+		       struct gathered_log *log, int64_t wanted_s);
+
+/* A host that is revoked or forgotten takes its flow log with it. Adds a gap for each host that was
+ * removed in the last `wanted_s` seconds. */
+void describe_removed_hosts(const char *instance, struct arena *arena,
+			    struct flow_log_coverage *coverage, int64_t wanted_s);
+
+/* ---- flow_log_join.c ------------------------------------------------------------------------- */
+
+/* Joins the rows that the two ends of a connection have reported. Returns the `limit` rows with
+ * most flows, and adds the number of the others to *more. `verdict` selects rows, unless it is
+ * NULL. */
+struct flow_log_row_list join_flow_log(const char *instance, struct arena *arena,
+				       const struct gathered_rows *rows,
+				       const enum traffic_verdict *verdict, size_t limit,
+				       uint64_t *more);
+
+/* ---- replay.c -------------------------------------------------------------------------------- */
 
 /* A policy, compiled for all vports of the inventory. */
 struct replayed_policy {
@@ -63,13 +121,22 @@ struct replayed_policy {
 	const struct compiled *compiled;
 };
 
-/* Adds a sentence to `notes` for each stateless rule of the policy that has passed packets. With a
- * result of policy-diff, only for those whose packets the other policy may deny. */
-void note_stateless_rules(const struct dfw_context *context, const struct policy *policy,
-			  const json_t *diff, json_t *notes);
-/* Adds "past" and the members that begin so to a result of policy-diff: the remembered traffic
- * that the first policy allows and the second would have blocked. Returns 0 or -ENOMEM. */
-int replay_flow_log(const struct dfw_context *context, const struct inventory *inventory,
-		    const struct replayed_policy policies[2], json_t *result);
+/* The allowing rules of one policy, some of whose packets another policy denies. */
+struct denied_rules {
+	bool unknown; /* the comparison is incomplete, so any rule may be among them */
+	struct string_list names;
+};
+
+/* Stateless rules make no flows, so the flow log lacks their traffic. Adds a sentence to `notes`
+ * for each such rule that has passed packets; with `denied`, only for the rules in it. */
+void note_stateless_rules(const struct dfw_context *context, struct arena *arena,
+			  const struct policy *policy, const struct denied_rules *denied,
+			  struct string_list *notes);
+
+/* Finds the logged traffic that the first policy allows and the second would have blocked. A host
+ * that cannot be queried is only named in the notes. */
+void replay_flow_log(const struct dfw_context *context, struct arena *arena,
+		     const struct inventory *inventory, const struct replayed_policy policies[2],
+		     const struct denied_rules *denied, struct past_traffic *past);
 
 #endif

@@ -21,10 +21,9 @@ enum flow_log_loss {
 	/* The querying host finds these gaps itself, so they are never stored. */
 	LOSS_YOUNG = NR_LOSSES, /* a flow log begins within the queried time */
 	LOSS_UNTRUE,		/* a host has sent rows that cannot be true */
+	LOSS_REMOVED,		/* a host has left the cluster, with its flow log */
 	LOSS_SILENT,		/* a host has not answered */
 };
-
-#define FLOW_LOG_LOSS_NAME(symbol, name, ...) name,
 
 /* In a cluster an epoch counts the vport's owners above the 24 bits of a host (sync/env.h). */
 #define EPOCH_HAS_MOVED(epoch) ((uint64_t)(epoch) >> 24 > 1)

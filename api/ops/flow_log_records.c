@@ -34,9 +34,8 @@ TIME_DEFINE(flow_log_time, IS_STRING);
 TIME_DEFINE(optional_flow_log_time, IS_STRING | OR_NULL);
 
 #define LOSS_NAME(symbol, name, words) [LOSS_##symbol] = name,
-ENUM_DEFINE(
-	flow_log_loss, [LOSS_YOUNG] = "young", [LOSS_UNTRUE] = "untrue", [LOSS_SILENT] = "silent",
-	FLOW_LOG_LOSSES(LOSS_NAME));
+ENUM_DEFINE(flow_log_loss, [LOSS_YOUNG] = "young", [LOSS_UNTRUE] = "untrue",
+	    [LOSS_REMOVED] = "removed", [LOSS_SILENT] = "silent", FLOW_LOG_LOSSES(LOSS_NAME));
 ENUM_DEFINE(traffic_verdict, [TRAFFIC_ALLOWED] = "allowed", [TRAFFIC_DENIED] = "denied",
 	    [TRAFFIC_MONITORED] = "monitored");
 OPTIONAL_DEFINE(traffic_verdict);

@@ -371,6 +371,26 @@ static int add_changes_of_doubt(const struct dfw_context *context, const json_t 
 	return r;
 }
 
+/* Adds the members of struct past_traffic to a diff. */
+static int add_past_traffic(const struct dfw_context *context, const struct inventory *inventory,
+			    const struct replayed_policy policies[2], json_t *diff)
+{
+	struct denied_rules denied = {.unknown = !json_is_true(json_object_get(diff, "complete"))};
+	_cleanup_arena_ struct arena arena = {};
+	struct past_traffic past;
+	const json_t *change;
+	size_t i;
+
+	json_array_foreach (json_object_get(diff, "changes"), i, change) {
+		const json_t *before = json_object_get(change, "before");
+
+		if (streq(json_text(before, "action"), "allow"))
+			*list_push(&arena, &denied.names) = json_text(before, "rule");
+	}
+	replay_flow_log(context, &arena, inventory, policies, &denied, &past);
+	return json_object_update_new(diff, record_encode(past_traffic, &past)) < 0 ? -ENOMEM : 0;
+}
+
 /* Compares two policies. Only the active policy has flows that another can end. */
 static int run_diff(const struct dfw_context *context, const json_t *arguments, json_t **result)
 {
@@ -386,11 +406,11 @@ static int run_diff(const struct dfw_context *context, const json_t *arguments, 
 		r = add_changes_of_doubt(context, arguments, &inventory, found);
 	if (r == 0 && names_active(before))
 		r = add_ending_flows(context, sides[1].bundle, found)
-			    ?: replay_flow_log(context, &inventory,
-					       (struct replayed_policy[]){
-						       {sides[0].policy, sides[0].compiled},
-						       {sides[1].policy, sides[1].compiled}},
-					       found);
+			    ?: add_past_traffic(context, &inventory,
+						(struct replayed_policy[]){
+							{sides[0].policy, sides[0].compiled},
+							{sides[1].policy, sides[1].compiled}},
+						found);
 	side_free(&sides[0]);
 	side_free(&sides[1]);
 	*result = r == 0 ? TAKE_PTR(found) : NULL;

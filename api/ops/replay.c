@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Judges the remembered traffic by the tables of two policies, with the vports of today. */
+/* A policy's dry run: judges the logged traffic by two compiled policies, with today's vports. */
 #include <netinet/in.h>
 
 #include <dfw/name.h>
@@ -8,13 +8,15 @@
 #include "api/model/zones.h"
 #include "api/pins/view.h"
 #include "flow_log.h"
+#include "hash_table.h"
 #include "naming.h"
+#include "rules.h"
 #include "policy/analyse/lookup.h"
 #include "policy/language/model.h"
 
 #define MAX_PAST 1000 /* rows of the result */
 
-/* A remembered first packet at a vport. */
+/* A logged first packet at a vport. */
 struct replayed {
 	size_t vport; /* in the inventory */
 	enum dfw_direction direction;
@@ -93,200 +95,195 @@ static void follow_renumbering(const struct policy_vport *vport, struct dfw_addr
 		    addr_is_link_local6(own) == addr_is_link_local6(address))
 			first = own;
 	}
-	*address = first ? *first : *address;
+	if (first)
+		*address = *first;
 }
 
-/* Reads a host's row. Returns false if a vport of it no longer exists. */
-static bool read_replayed(const struct inventory *inventory, const json_t *places,
-			  struct naming *naming, const json_t *row, struct replayed *one)
+/* Makes a packet of today from a host's row. `vports` has those of the inventory, by name. Returns
+ * false if a vport of the row no longer exists. */
+static bool read_replayed(const struct inventory *inventory, const struct hash_table *vports,
+			  struct naming *naming, const struct reported_row *row,
+			  struct replayed *one)
 {
-	const bool out = strcmp(json_text(row, "side"), "out") == 0;
-	const json_t *sample = json_object_get(row, "sample");
-	const json_t *own = json_object_get(row, out ? "from" : "to");
-	const json_t *other = json_object_get(row, out ? "to" : "from");
-	const json_t *place = json_object_get(places, json_text(own, "name"));
-	const json_t *peer = json_object_get(places, json_text(other, "name"));
-	const bool inside = json_object_get(other, "inside");
+	const struct traffic_end *own = row->side == DFW_OUT ? &row->path.from : &row->path.to;
+	const struct traffic_end *other = row->side == DFW_OUT ? &row->path.to : &row->path.from;
+	const struct policy_vport *vport = table_find_name(vports, own->name);
+	const struct policy_vport *peer = table_find_name(vports, other->name);
+	const struct sample_packet *sample = row->sample;
 	struct policy_packet *packet = &one->packet;
 
-	*one = (struct replayed){
-		.vport = (size_t)json_integer_value(place),
-		.direction = out ? DFW_OUT : DFW_IN,
-		.name = json_text_or(sample, "name", ""),
-		.packet = {.local_is_own = json_is_true(json_object_get(sample, "own")),
-			   .protocol = (uint8_t)protocol_parse(json_text(row, "proto")),
-			   .source_port = (uint16_t)json_number(sample, "sport"),
-			   .destination_port = (uint16_t)json_number(sample, "port"),
-			   .icmp_type = (uint8_t)json_number(sample, "port"),
-			   .fields = (uint16_t)json_number(sample, "fields"),
-			   .vlan = json_number(sample, "vlan") & 0xfff}};
-	if (!place || (inside && !peer) || json_object_get(own, "gone") ||
-	    json_object_get(other, "gone") ||
-	    addr_parse(json_text_or(sample, "local", ""), &packet->local) < 0 ||
-	    addr_parse(json_text_or(sample, "remote", ""), &packet->remote) < 0)
+	if (!sample || !vport || (other->inside && !peer) || own->gone || other->gone)
 		return false;
+	*one = (struct replayed){
+		.vport = (size_t)(vport - inventory->vports),
+		.direction = row->side,
+		.name = sample->name,
+	};
+	*packet = (struct policy_packet){
+		.local = sample->local,
+		.remote = sample->remote,
+		.local_is_own = sample->own,
+		.space = vport_space(vport, 0),
+		.protocol = (uint8_t)protocol_parse(row->path.proto),
+		.source_port = sample->sport,
+		.destination_port = sample->port,
+		.icmp_type = (uint8_t)sample->port,
+		.fields = sample->fields,
+		.vlan = sample->vlan & 0xfff,
+	};
 	if (packet->local_is_own)
-		follow_renumbering(&inventory->vports[one->vport], &packet->local);
-	if (inside)
-		follow_renumbering(&inventory->vports[json_integer_value(peer)], &packet->remote);
-	packet->space = vport_space(&inventory->vports[one->vport], 0);
-	if (vport_nr_spaces(&inventory->vports[one->vport]) > 1) {
-		naming_network(naming, json_text(own, "name"), packet->vlan);
+		follow_renumbering(vport, &packet->local);
+	if (other->inside)
+		follow_renumbering(peer, &packet->remote);
+	if (vport_nr_spaces(vport) > 1) {
+		naming_network(naming, own->name, packet->vlan);
 		packet->space = naming->space;
 	}
 	return true;
 }
 
-/* Sets the row's "after" if the second policy would have blocked its first or its last packet. */
-static bool would_have_blocked(const struct replayed_policy policies[2], struct replayed *one,
-			       json_t *row)
+/* Returns the second policy's rule if it blocks the packet at that time, and the first policy
+ * allows it. Otherwise returns NULL. */
+static struct blocking_rule *blocked_at(struct arena *arena,
+					const struct replayed_policy policies[2],
+					struct replayed *one, int64_t seconds)
 {
-	for (int last = 1; last >= 0; last--) {
-		const struct dfw_rule_info *rule;
+	const struct dfw_rule_info *rule;
+	struct blocking_rule *blocking;
 
-		one->time = (uint32_t)json_number(row, last ? "last" : "first");
-		rule = replay_by(&policies[1], one);
-		if (rule->action == DFW_ACTION_ALLOW ||
-		    replay_by(&policies[0], one)->action != DFW_ACTION_ALLOW)
-			continue;
-		json_object_set_new(row, "after",
-				    json_pack("{s:s, s:s}", "rule", rule->name, "action",
-					      action_name(rule->action)));
+	one->time = (uint32_t)seconds;
+	rule = replay_by(&policies[1], one);
+	if (rule->action == DFW_ACTION_ALLOW ||
+	    replay_by(&policies[0], one)->action != DFW_ACTION_ALLOW)
+		return NULL;
+	blocking = arena_new(arena, struct blocking_rule, 1);
+	*blocking = (struct blocking_rule){arena_strdup(arena, rule->name), rule->action};
+	return blocking;
+}
+
+/* The compiled tables cut long names, so only that many bytes count. */
+static bool may_be_denied(const struct denied_rules *denied, const char *name)
+{
+	if (!denied || denied->unknown)
 		return true;
-	}
+	list_for_each (listed, &denied->names)
+		if (strncmp(*listed, name, DFW_RULE_NAME_LEN - 1) == 0)
+			return true;
 	return false;
 }
 
-/* Whether the diff has packets that are allowed now, and denied then. */
-static bool diff_denies_more(const json_t *diff)
+/* Reads the rules' hits on all hosts. Returns false if a host does not tell them. */
+static bool read_all_hits(const struct dfw_context *context, struct arena *arena,
+			  struct active_rule_list *rules)
 {
-	bool denies = !json_is_true(json_object_get(diff, "complete"));
-	const json_t *change;
-	size_t i;
-
-	json_array_foreach (json_object_get(diff, "changes"), i, change)
-		denies |= strcmp(json_text(json_object_get(change, "before"), "action"), "allow") ==
-			  0;
-	return denies;
-}
-
-/* Whether the diff may deny packets that the rule allows. Without a diff, it may. */
-static bool may_deny_rule(const json_t *diff, const char *name)
-{
-	bool denies = !json_is_true(json_object_get(diff, "complete"));
-	const json_t *change;
-	size_t i;
-
-	json_array_foreach (json_object_get(diff, "changes"), i, change)
-		denies |= strncmp(json_text(json_object_get(change, "before"), "rule"), name,
-				  DFW_RULE_NAME_LEN - 1) == 0;
-	return denies;
-}
-
-/* Returns the packets of all hosts by the rule's id, as a text. NULL: a host does not tell them. */
-static json_t *packets_by_rule(const struct dfw_context *context)
-{
-	_cleanup_json_ json_t *reply = json_object(), *rules = NULL, *packets = json_object();
 	struct dfw_context own = *context;
-	const json_t *rule;
-	char id[24];
-	size_t i;
+	int r;
 
-	own.reply = reply;
-	if (dfw_run(&own, OPERATION(rules), NULL, &rules) < 0 ||
-	    json_object_get(reply, "missing")) {
-		failure_forget();
-		return NULL;
-	}
-	json_array_foreach (rules, i, rule) {
-		snprintf(id, sizeof(id), "%lld", json_number(rule, "id"));
-		if (json_number(rule, "packets") &&
-		    json_object_set_new(
-			    packets, id,
-			    json_integer(json_number(packets, id) +
-					 (json_number(rule, "packets") & (INT64_MAX >> 2)))) < 0)
-			return NULL;
-	}
-	return TAKE_PTR(packets);
+	own.reply = arena_take_json(arena, json_object());
+	r = operation_invoke(rules, &own, arena, NULL, rules);
+	failure_forget();
+	return r == 0 && !json_object_get(own.reply, "missing");
 }
 
-void note_stateless_rules(const struct dfw_context *context, const struct policy *policy,
-			  const json_t *diff, json_t *notes)
+static unsigned long long packets_of_rule(const struct active_rule_list *rules, uint32_t id)
 {
-	_cleanup_json_ json_t *packets = NULL;
-	bool asked = false;
+	uint64_t packets = 0;
+
+	list_for_each (rule, rules)
+		if (rule->id == id)
+			packets = add_saturating(packets, rule->packets);
+	return packets;
+}
+
+void note_stateless_rules(const struct dfw_context *context, struct arena *arena,
+			  const struct policy *policy, const struct denied_rules *denied,
+			  struct string_list *notes)
+{
+	struct active_rule_list hits = {};
+	bool asked = false, knows_hits = false;
 
 	for (size_t i = 0; policy && i < policy->nr_rules; i++) {
 		const struct rule *rule = policy->rules[i];
-		char name[2 * (MODEL_MAX_NAME + 1)], id[24], hits[48] = "";
+		unsigned long long packets;
+		const char *name, *note;
 
 		if (!rule->stateless || rule->action != DFW_ACTION_ALLOW)
 			continue;
-		snprintf(name, sizeof(name), "%s/%s", rule->tier->name, rule->name);
-		snprintf(id, sizeof(id), "%u", rule->id);
-		if (!may_deny_rule(diff, name))
+		name = arena_printf(arena, "%s/%s", rule->tier->name, rule->name);
+		if (!may_be_denied(denied, name))
 			continue;
-		packets = asked ? packets : packets_by_rule(context);
+		if (!asked)
+			knows_hits = read_all_hits(context, arena, &hits);
 		asked = true;
-		if (packets)
-			snprintf(hits, sizeof(hits), " (%lld packets)", json_number(packets, id));
-		if (!packets || json_number(packets, id))
-			json_array_append_new(notes, json_sprintf("the rule %s is stateless, so "
-								  "its traffic is not remembered%s",
-								  name, hits));
+		packets = packets_of_rule(&hits, rule->id);
+		note = arena_printf(
+			arena, "the rule %s is stateless, so its traffic is not remembered", name);
+		if (!knows_hits)
+			*list_push(arena, notes) = note;
+		else if (packets)
+			*list_push(arena, notes) =
+				arena_printf(arena, "%s (%llu packets)", note, packets);
 	}
 }
 
-/* A host without its history is no reason to fail a dry run, so it is only named. */
-static json_t *gather_replayed(const struct dfw_context *context)
+/* A host without its flow log is no reason to fail a dry run, so it is only named. */
+static void gather_samples(const struct dfw_context *context, struct arena *arena,
+			   struct gathered_log *log)
 {
-	_cleanup_json_ json_t *reply = json_object();
+	const struct flow_log_request request = {.samples = true};
 	struct dfw_context own = *context;
-	json_t *found = NULL;
 	int r;
 
-	own.reply = reply;
-	r = gather_flow_log(&own, json_pack("{s:b}", "samples", true), WEEK_S, &found);
+	own.reply = arena_take_json(arena, json_object());
+	r = gather_flow_log(&own, arena, &request, WEEK_S, log);
 	if (r < 0)
-		found = json_pack("{s:[o], s:[]}", "notes", json_string_nocheck(failure_text(r)),
-				  "hosts");
+		*list_push(arena, &log->coverage.notes) = arena_strdup(arena, failure_text(r));
 	failure_forget();
-	return found;
 }
 
-int replay_flow_log(const struct dfw_context *context, const struct inventory *inventory,
-		    const struct replayed_policy policies[2], json_t *result)
+void replay_flow_log(const struct dfw_context *context, struct arena *arena,
+		     const struct inventory *inventory, const struct replayed_policy policies[2],
+		     const struct denied_rules *denied, struct past_traffic *past)
 {
-	_cleanup_json_ json_t *found = diff_denies_more(result)
-					       ? gather_replayed(context)
-					       : json_pack("{s:[], s:[]}", "notes", "hosts");
-	_cleanup_json_ json_t *places = json_object(), *blocked = json_array();
 	_cleanup_naming_ struct naming naming = {.instance = context->instance};
-	json_t *notes = json_object_get(found, "notes"), *row, *past;
-	json_int_t more = 0, gone = 0;
-	struct replayed one;
-	size_t i;
+	struct gathered_rows blocked = {};
+	struct gathered_log log = {};
+	struct hash_table vports = {};
+	uint64_t more = 0;
 
-	for (i = 0; i < inventory->nr; i++)
-		json_object_set_new(places, inventory->vports[i].name, json_integer((json_int_t)i));
-	json_array_foreach (json_object_get(found, "rows"), i, row)
-		if (!read_replayed(inventory, places, &naming, row, &one))
-			gone++;
-		else if (would_have_blocked(policies, &one, row))
-			more += json_array_append(blocked, row) < 0;
-	past = join_flow_log(context->instance, blocked, NULL, MAX_PAST, &more);
-	note_stateless_rules(context, policies[0].policy, result, notes);
-	if (json_number(found, "more"))
-		json_array_append_new(notes, json_sprintf("%lld rows were too many to be judged",
-							  json_number(found, "more")));
+	if (denied->unknown || denied->names.nr)
+		gather_samples(context, arena, &log);
+	*past = (struct past_traffic){
+		.notes = log.coverage.notes,
+		.since = log.coverage.since,
+		.hosts = log.coverage.hosts,
+	};
+	/* Of two vports with one name, the later one counts. */
+	for (size_t i = inventory->nr; i > 0; i--)
+		table_add_name(arena, &vports, inventory->vports[i - 1].name,
+			       &inventory->vports[i - 1]);
+	list_for_each (gathered, &log.rows) {
+		struct replayed one;
+
+		if (!read_replayed(inventory, &vports, &naming, &gathered->row, &one)) {
+			past->gone++;
+			continue;
+		}
+		gathered->after = blocked_at(arena, policies, &one, gathered->row.last);
+		if (!gathered->after)
+			gathered->after = blocked_at(arena, policies, &one, gathered->row.first);
+		if (gathered->after)
+			*list_push(arena, &blocked) = *gathered;
+	}
+	past->rows = join_flow_log(context->instance, arena, &blocked, NULL, MAX_PAST, &more);
+
+	note_stateless_rules(context, arena, policies[0].policy, denied, &past->notes);
+	if (log.more)
+		*list_push(arena, &past->notes) =
+			arena_printf(arena, "%llu rows were too many to be judged",
+				     (unsigned long long)log.more);
 	if (more)
-		json_array_append_new(notes, json_sprintf("%lld more rows are left out", more));
-	return json_object_update_new(result,
-				      json_pack("{s:o, s:I, s:b, s:O, s:O?, s:O}", "past", past,
-						"past_gone", gone, "past_complete",
-						!json_array_size(notes), "past_notes", notes,
-						"past_since", json_object_get(found, "since"),
-						"past_hosts", json_object_get(found, "hosts"))) < 0
-		       ? -ENOMEM
-		       : 0;
+		*list_push(arena, &past->notes) = arena_printf(arena, "%llu more rows are left out",
+							       (unsigned long long)more);
+	past->complete = !past->notes.nr;
 }

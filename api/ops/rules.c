@@ -7,59 +7,86 @@
 #include "api/control/control.h"
 #include "api/model/policy_members.h"
 #include "api/pins/event_text.h"
-#include "api/pins/view_json.h"
+#include "api/pins/flow_records.h"
 #include "api/pins/view_pins.h"
 #include "groups.h"
+#include "hash_table.h"
 #include "instance.h"
-#include "operation.h"
+#include "rules.h"
+#include "stream.h"
 
-#define SUM_KEY_LEN 32
+static json_t *encode_rate(const void *value)
+{
+	const double rate = *(const double *)value;
+
+	if (rate >= 0 && rate <= UINT32_MAX && rate == (uint32_t)rate)
+		return json_integer((uint32_t)rate);
+	return json_real(rate);
+}
+
+static const char *decode_rate(const json_t *json, struct arena *arena, void *value)
+{
+	return type_real.decode(json, arena, value);
+}
+
+const struct value_type type_flow_rate_limit = {
+	.kind = TYPE_SCALAR,
+	.size = sizeof(double),
+	.json_types = IS_NUMBER,
+	.encode = encode_rate,
+	.decode = decode_rate,
+};
+OPTIONAL_DEFINE(flow_rate_limit);
+ENUM_DEFINE(dfw_on_change, [DFW_ON_CHANGE_REVALIDATE] = "revalidate", [DFW_ON_CHANGE_KEEP] = "keep",
+	    [DFW_ON_CHANGE_KILL] = "kill");
+OPTIONAL_DEFINE(dfw_on_change);
+
+RECORD_DEFINE(rules_arguments, RULES_ARGUMENTS_FIELDS);
+RECORD_DEFINE(vport_rule_details, VPORT_RULE_DETAILS_FIELDS);
+RECORD_DEFINE(active_rule, ACTIVE_RULE_FIELDS);
+RECORD_DEFINE(host_rules_arguments, HOST_RULES_ARGUMENTS_FIELDS);
+RECORD_DEFINE(rule_section, RULE_SECTION_FIELDS);
 
 /* ---- Sums ------------------------------------------------------------------------------------ */
 
-/* Returns `key`, the rule's key in an object of sums. */
-static const char *sum_key(const json_t *rule, char key[SUM_KEY_LEN])
-{
-	snprintf(key, SUM_KEY_LEN, "%.3s %lld", json_text_or(rule, "direction", ""),
-		 json_number(rule, "id"));
-	return key;
-}
+/* One sum for each rule and direction, in the order in which they were first added. */
+struct rule_sums {
+	struct arena *arena;
+	struct hash_table by_id[DFW_DIRECTIONS];
+	LIST_OF(struct active_rule *) list;
+};
 
 /* Adds the counters of `hits` to the sum, and keeps the later of their last hits. */
-static void add_to_sum(json_t *sum, const json_t *hits, json_t *last_hit_ms)
+static void add_hits(struct active_rule *sum, const struct active_rule *hits)
 {
-	const json_t *last = json_object_get(sum, "last_hit_ms");
-
-	json_add_number(sum, hits, "packets");
-	json_add_number(sum, hits, "bytes");
-	json_add_number(sum, hits, "flows");
-	if (json_is_integer(last_hit_ms) &&
-	    (!json_is_integer(last) || json_integer_value(last_hit_ms) < json_integer_value(last)))
-		json_object_set(sum, "last_hit_ms", last_hit_ms);
+	sum->packets = add_saturating(sum->packets, hits->packets);
+	sum->bytes = add_saturating(sum->bytes, hits->bytes);
+	sum->flows = add_saturating(sum->flows, hits->flows);
+	if (!hits->last_hit_ms.set)
+		return;
+	if (!sum->last_hit_ms.set || hits->last_hit_ms.value < sum->last_hit_ms.value)
+		sum->last_hit_ms = hits->last_hit_ms;
 }
 
-/* Adds a vport's rule, or a host's sum, to the object `sums`. */
-static void sum_rule(json_t *sums, const json_t *rule)
+/* Adds a vport's rule, or a host's sum. */
+static void sum_rule(struct rule_sums *sums, const struct active_rule *rule)
 {
-	const json_t *vports = json_object_get(rule, "vports");
-	char key[SUM_KEY_LEN];
-	json_t *sum = json_object_get(sums, sum_key(rule, key));
+	struct hash_table *by_id = &sums->by_id[rule->direction];
+	struct active_rule *sum = table_find(by_id, &rule->id, sizeof(rule->id));
+	const uint32_t vports = rule->vports.set ? (uint32_t)rule->vports.value : 1;
 
-	if (!sum) {
-		sum = json_pack("{s:O, s:O, s:O, s:O, s:O?, s:O?, s:b, s:i, s:i, s:i, s:n}",
-				"direction", json_object_get(rule, "direction"), "id",
-				json_object_get(rule, "id"), "name", json_object_get(rule, "name"),
-				"action", json_object_get(rule, "action"), "text",
-				json_object_get(rule, "text"), "left_s",
-				json_object_get(rule, "left_s"), "default",
-				json_is_true(json_object_get(rule, "default")), "packets", 0,
-				"bytes", 0, "flows", 0, "last_hit_ms");
-		json_object_set_new(sums, key, sum);
+	if (sum) {
+		add_hits(sum, rule);
+		sum->vports.value += vports;
+		return;
 	}
-	add_to_sum(sum, rule, json_object_get(rule, "last_hit_ms"));
-	json_object_set_new(sum, "vports",
-			    json_integer(json_number(sum, "vports") +
-					 (vports ? json_integer_value(vports) : 1)));
+	sum = arena_new(sums->arena, struct active_rule, 1);
+	record_copy(active_rule, sums->arena, sum, rule);
+	sum->details = (struct vport_rule_details){};
+	sum->vports = SOME_I64(vports);
+	sum->since_ms = 0;
+	table_add(sums->arena, by_id, &sum->id, sizeof(sum->id), sum);
+	*list_push(sums->arena, &sums->list) = sum;
 }
 
 /* ---- One host -------------------------------------------------------------------------------- */
@@ -67,8 +94,9 @@ static void sum_rule(json_t *sums, const json_t *rule)
 struct rule_reading {
 	const struct dfw_context *context;
 	const struct policy *policy; /* gives the texts; NULL: there are none */
-	json_t *sums;		     /* NULL: each vport is listed */
-	json_t *result;
+	struct rule_sums *sums;	     /* NULL: each vport is listed */
+	struct arena *arena;
+	struct rule_section_list *result;
 	struct inventory inventory;
 	struct policy_member *members; /* NULL: no rule is left out */
 	size_t nr_members;
@@ -82,27 +110,53 @@ static void rule_reading_free(struct rule_reading *reading)
 	free(reading->members);
 }
 
-/* Sets the rule's "text" and "left_s", if the policy has the rule. All that a default says is in
- * the kernel. */
-static void add_rule_text(const struct policy *policy, json_t *rule)
+/* Describes a rule in the kernel, without its text. */
+static struct active_rule describe_rule(struct arena *arena, enum dfw_direction direction,
+					size_t slot, const struct view_rule *pinned)
+{
+	const struct dfw_rule_info *info = &pinned->info;
+	const double rate = (double)info->new_flows / MAX(info->limit_seconds, 1);
+	const enum dfw_on_change on_change = info->on_change;
+	const uint64_t now_ns = monotonic_ns();
+	struct active_rule rule = {
+		.direction = direction,
+		.id = info->id,
+		.name = arena_copy(arena, info->name, strnlen(info->name, sizeof(info->name))),
+		.action = info->action,
+		.is_default = info->flags & DFW_RULE_DEFAULT,
+		.packets = pinned->hits.packets,
+		.bytes = pinned->hits.bytes,
+		.flows = pinned->hits.flows,
+		.details.slot = SOME_I64(slot),
+		.details.on_change = arena_copy(arena, &on_change, sizeof(on_change)),
+		.details.log = SOME_BOOLEAN(info->flags & DFW_RULE_LOG),
+		.details.stateless = SOME_BOOLEAN(info->flags & DFW_RULE_STATELESS),
+		.details.max_flows = SOME_I64(info->max_flows),
+		.details.new_per_second = arena_copy(arena, &rate, sizeof(rate)),
+	};
+
+	if (pinned->hits.last_hit_ns)
+		rule.last_hit_ms =
+			SOME_I64((now_ns - MIN(pinned->hits.last_hit_ns, now_ns)) / 1000000);
+	return rule;
+}
+
+/* Sets the rule's `text` and `left_s` from the policy, which may be NULL. The text of a default
+ * needs no policy. */
+static void add_rule_text(struct arena *arena, const struct policy *policy,
+			  struct active_rule *rule)
 {
 	_cleanup_free_ char *text = NULL;
 	struct policy_rule known;
 	const int64_t now = time(NULL);
-	const bool ends = policy &&
-			  policy_find_rule(policy, (uint32_t)json_number(rule, "id"), &known) &&
-			  known.end < INT64_MAX;
 
-	json_object_set_new(rule, "left_s",
-			    ends ? json_integer(known.end > now ? known.end - now : 0)
-				 : json_null());
-	if (policy && policy_rule_text(policy, (uint32_t)json_number(rule, "id"), &text) == 0)
-		json_object_set_new(rule, "text", json_string(text));
-	else if (json_is_true(json_object_get(rule, "default")))
-		json_object_set_new(
-			rule, "text",
-			json_sprintf("%s %s%s", json_text(rule, "name"), json_text(rule, "action"),
-				     json_is_true(json_object_get(rule, "log")) ? " log" : ""));
+	if (policy && policy_find_rule(policy, rule->id, &known) && known.end < INT64_MAX)
+		rule->left_s = SOME_I64(MAX(known.end, now) - now);
+	if (policy && policy_rule_text(policy, rule->id, &text) == 0)
+		rule->text = arena_strdup(arena, text);
+	else if (rule->is_default)
+		rule->text = arena_printf(arena, "%s %s%s", rule->name, action_name(rule->action),
+					  rule->details.log.value ? " log" : "");
 }
 
 #define MAX_LOCAL_PREFIXES (DFW_VPORT_ADDRESSES + 3)
@@ -159,17 +213,16 @@ static void clear_foreign_rules(const struct rule_reading *reading, const char *
 			rules[i].info.id = 0;
 }
 
-/* Adds the vport's rules to the sums, or {"vport", "rules"} to the result. */
+/* Adds the vport's rules to the sums, or as a section to the result. */
 static int read_rules_of_vport(const char *instance, const char *vport, void *data)
 {
 	const struct rule_reading *reading = data;
-	_cleanup_json_ json_t *part = NULL;
+	_cleanup_arena_ struct arena scratch = {};
+	struct rule_section section = {.vport = vport};
 
 	/* One vport is always read: only the kernel has the defaults. */
-	if (reading->skips_idle && json_object_size(reading->sums) &&
-	    vport_has_no_hits(instance, vport))
+	if (reading->skips_idle && reading->sums->list.nr && vport_has_no_hits(instance, vport))
 		return 0;
-	part = json_pack("{s:s, s:[]}", "vport", vport, "rules");
 	for (int direction = 0; direction < DFW_DIRECTIONS; direction++) {
 		_cleanup_free_ struct view_rule *rules = NULL;
 		struct dfw_ruleset header;
@@ -180,241 +233,224 @@ static int read_rules_of_vport(const char *instance, const char *vport, void *da
 			return r;
 		clear_foreign_rules(reading, vport, direction, rules, nr);
 		for (size_t i = 0; i < nr; i++) {
-			_cleanup_json_ json_t *rule = NULL;
+			struct active_rule rule;
 
 			if (!rules[i].info.id)
 				continue;
-			rule = rule_to_json(direction, i, &rules[i]);
+			rule = describe_rule(&scratch, direction, i, &rules[i]);
 			if (reading->sums) {
-				sum_rule(reading->sums, rule);
+				sum_rule(reading->sums, &rule);
 				continue;
 			}
-			add_rule_text(reading->policy, rule);
-			json_array_append(json_object_get(part, "rules"), rule);
+			add_rule_text(&scratch, reading->policy, &rule);
+			*list_push(&scratch, &section.rules) = rule;
 		}
 	}
-	return reading->sums ? 0 : result_add(reading->context, reading->result, part);
+	if (reading->sums)
+		return 0;
+	return stream_item(rule_section, reading->context, reading->arena, reading->result,
+			   &section);
 }
 
-/* Returns [{"vport", "rules"}]. With "sum" there is one part, since an answer's size is limited.
- * For all vports, a last part {"history"} has the hits that the kernel has forgotten. */
-static int read_host_rules(const struct dfw_context *context, const json_t *arguments,
-			   json_t **result)
+/* Adds the section with the hits of deleted vports, and those from before a reboot. */
+static void add_stored_hits(const char *instance, struct arena *arena,
+			    struct rule_section_list *result)
 {
-	const bool brief = json_is_true(json_object_get(arguments, "brief"));
-	const bool summed = json_is_true(json_object_get(arguments, "sum"));
-	const char *vport = json_text(arguments, "vport"), *key;
-	_cleanup_policy_ struct policy *policy =
-		brief ? NULL : policy_enforced(context->instance, 0);
-	_cleanup_json_ json_t *sums = summed ? json_object() : NULL, *rules = json_array();
-	_cleanup_json_ json_t *history = NULL;
-	_cleanup_(rule_reading_free) struct rule_reading reading = {.context = context,
-								    .policy = policy,
-								    .sums = sums,
-								    .result = *result =
-									    json_array()};
+	_cleanup_json_ json_t *json = NULL;
+	struct rule_hits_file file;
+
+	if (state_json(instance, CONTROL_RULE_HITS_FILE, &json) == 0 &&
+	    record_decode(rule_hits_file, json, arena, &file) == 0)
+		list_push(arena, result)->stored = file.rules;
+}
+
+/* Reads the rules of this host's vports. Other hosts ask for their sum, which is much smaller. */
+static int read_host_rules(const struct dfw_context *context, struct arena *arena,
+			   const struct host_rules_arguments *arguments,
+			   struct rule_section_list *result)
+{
+	_cleanup_(rule_reading_free) struct rule_reading reading = {
+		.context = context,
+		.arena = arena,
+		.result = result,
+	};
+	_cleanup_policy_ struct policy *policy = NULL;
+	struct rule_sums sums = {.arena = arena};
 	struct dfw_context lenient = *context;
-	json_t *sum;
 	int r;
 
-	reading.skips_idle = summed && json_is_true(json_object_get(arguments, "only_hits"));
+	if (!arguments->brief)
+		reading.policy = policy = policy_enforced(context->instance, 0);
+	if (arguments->sum) {
+		reading.sums = &sums;
+		reading.skips_idle = arguments->only_hits;
+		/* Each host is asked for a vport's sums, so it is no error if this one lacks it. */
+		lenient.remote |= in_cluster(context->instance);
+	}
 	if (policy && !reading.skips_idle &&
 	    inventory_of_host(context->instance, &reading.inventory) == 0)
 		reading.members = policy_members(&reading.inventory.members, NULL, policy,
 						 &reading.nr_members);
-	/* In a cluster the sums of a vport come from each host that has it. */
-	lenient.remote |= summed && in_cluster(context->instance);
-	r = each_asked_vport(&lenient, vport, read_rules_of_vport, &reading);
-	/* Formatting a rule is slow, so it is done once for a sum, not for each vport. */
-	json_object_foreach (sums, key, sum) {
-		add_rule_text(policy, sum);
-		json_array_append(rules, sum);
+	r = each_asked_vport(&lenient, arguments->vport, read_rules_of_vport, &reading);
+	if (arguments->sum) {
+		struct rule_section *section = list_push(arena, result);
+
+		/* Formatting a rule is slow, so it is done once for a sum, not for each vport. */
+		list_for_each (sum, &sums.list) {
+			add_rule_text(arena, policy, *sum);
+			*list_push(arena, &section->rules) = **sum;
+		}
 	}
-	if (summed)
-		json_array_append_new(*result, json_pack("{s:O}", "rules", rules));
-	if (!vport && !brief &&
-	    state_json(context->instance, CONTROL_RULE_HITS_FILE, &history) == 0)
-		json_array_append_new(
-			*result, json_pack("{s:O}", "history", json_object_get(history, "rules")));
+	if (!arguments->vport && !arguments->brief)
+		add_stored_hits(context->instance, arena, result);
 	return r;
 }
+OPERATION_RUNS(host_rules, read_host_rules);
 
 /* ---- All hosts ------------------------------------------------------------------------------- */
 
 /* Starts the sums with the policy's rules, so that they have its order, and lack no rule. */
-static void sum_policy(json_t *sums, const struct policy *policy)
+static void sum_policy(struct rule_sums *sums, const char *instance)
 {
+	_cleanup_policy_ struct policy *policy = policy_enforced(instance, 0);
 	struct policy_rule rule;
 
 	for (size_t i = 0; policy && policy_nth_rule(policy, i, &rule); i++) {
-		for (int direction = 0; direction < DFW_DIRECTIONS; direction++) {
-			_cleanup_json_ json_t *idle =
-				json_pack("{s:s, s:I, s:o, s:s, s:i}", "direction",
-					  direction_name(direction), "id", (json_int_t)rule.id,
-					  "name", json_sprintf("%s/%s", rule.tier, rule.name),
-					  "action", action_name(rule.action), "vports", 0);
+		struct active_rule idle = {
+			.id = rule.id,
+			.name = arena_printf(sums->arena, "%s/%s", rule.tier, rule.name),
+			.action = rule.action,
+			.vports = SOME_I64(0),
+		};
 
-			if (!rule.asked[direction])
-				continue;
-			add_rule_text(policy, idle);
-			sum_rule(sums, idle);
+		add_rule_text(sums->arena, policy, &idle);
+		for (int direction = 0; direction < DFW_DIRECTIONS; direction++) {
+			idle.direction = direction;
+			if (rule.asked[direction])
+				sum_rule(sums, &idle);
 		}
 	}
 }
 
 /* Returns the time since `then`, which is in milliseconds since 1970 by any host's clock. */
-static json_int_t history_ago_ms(json_int_t then)
+static int64_t ms_since(int64_t then)
 {
-	const json_int_t now = event_time_us(monotonic_ns()) / 1000;
+	const int64_t now = event_time_us(monotonic_ns()) / 1000;
 
-	return then >= 0 && then < now ? now - then : 0;
+	if (then < 0 || then >= now)
+		return 0;
+	return now - then;
 }
 
-/* Adds an entry of a host's CONTROL_RULE_HITS_FILE, if its rule has a sum. */
-static void sum_forgotten(json_t *sums, const json_t *rule)
+/* Adds the hits that a host's kernel no longer has, if their rule still exists. */
+static void sum_stored(struct rule_sums *sums, const struct stored_hits *stored)
 {
-	const json_t *gone = json_object_get(rule, "gone");
-	const json_int_t since = history_ago_ms(json_number(rule, "since"));
-	const json_int_t last = json_number(gone, "last_hit");
-	_cleanup_json_ json_t *hit = last ? json_integer(history_ago_ms(last)) : NULL;
-	char key[SUM_KEY_LEN];
-	json_t *sum = json_object_get(sums, sum_key(rule, key));
+	struct active_rule *sum =
+		table_find(&sums->by_id[stored->direction], &stored->id, sizeof(stored->id));
+	const int64_t since_ms = ms_since(stored->since);
+	struct active_rule hits = {
+		.packets = stored->gone.packets,
+		.bytes = stored->gone.bytes,
+		.flows = stored->gone.flows,
+	};
 
-	add_to_sum(sum, gone, hit);
-	if (since > json_number(sum, "since_ms"))
-		json_object_set_new(sum, "since_ms", json_integer(since));
+	if (!sum)
+		return;
+	if (stored->gone.last_hit)
+		hits.last_hit_ms = SOME_I64(ms_since(stored->gone.last_hit));
+	add_hits(sum, &hits);
+	sum->since_ms = MAX(sum->since_ms, since_ms);
 }
 
-/* Calls `add` for each element of the member `key` in the parts of the hosts' answers. */
-static void sum_answers(json_t *sums, const json_t *answers, const char *key,
-			void (*add)(json_t *sums, const json_t *rule))
+static bool is_unused_for(const struct active_rule *rule, int64_t ms)
 {
-	const json_t *entry, *part, *rule;
-	size_t i, j, k;
-
-	json_array_foreach (answers, i, entry)
-		json_array_foreach (json_object_get(entry, "answer"), j, part)
-			json_array_foreach (json_object_get(part, key), k, rule)
-				add(sums, rule);
+	return rule->since_ms >= ms && (!rule->last_hit_ms.set || rule->last_hit_ms.value >= ms);
 }
 
-/* Lists each rule once, with its hits on all vports, or on `vport` wherever it has been. */
-static int list_rule_sums(const struct dfw_context *context, const json_t *arguments,
-			  json_t **result)
+/* Lists each rule once, with its hits on all vports, or on one vport wherever it has been. */
+static int list_rule_sums(const struct dfw_context *context, struct arena *arena,
+			  const struct rules_arguments *arguments, struct active_rule_list *result)
 {
-	const bool only_hits = json_is_true(json_object_get(arguments, "only_hits"));
-	const json_int_t unused_ms = json_number(arguments, "unused_ms");
-	const char *vport = json_text(arguments, "vport");
-	_cleanup_policy_ struct policy *policy =
-		vport ? NULL : policy_enforced(context->instance, 0);
-	_cleanup_json_ json_t *answers = NULL, *sums = json_object();
-	int r = dfw_run(
-		context, OPERATION(host_rules),
-		json_pack("{s:s?, s:b, s:b}", "vport", vport, "sum", true, "only_hits", only_hits),
-		&answers);
-	const char *key;
-	json_t *sum;
+	const struct host_rules_arguments request = {
+		.vport = arguments->vport,
+		.sum = true,
+		.only_hits = arguments->only_hits,
+	};
+	struct rule_sums sums = {.arena = arena};
+	struct host_rules_answers answers;
+	int r = operation_gather(host_rules, context, arena, &request, &answers);
 
-	sum_policy(sums, policy);
-	sum_answers(sums, answers, "rules", sum_rule);
-	sum_answers(sums, answers, "history", sum_forgotten);
-	*result = json_array();
-	json_object_foreach (sums, key, sum) {
-		const json_t *hit = json_object_get(sum, "last_hit_ms");
-
-		if (only_hits)
-			json_object_del(sum, "vports");
-		if (json_number(sum, "since_ms") >= unused_ms &&
-		    (!json_is_integer(hit) || json_integer_value(hit) >= unused_ms))
-			json_array_append(*result, sum);
+	if (r < 0)
+		return r;
+	if (!arguments->vport)
+		sum_policy(&sums, context->instance);
+	list_for_each (answer, &answers)
+		list_for_each (section, answer->result)
+			list_for_each (rule, &section->rules)
+				sum_rule(&sums, rule);
+	list_for_each (answer, &answers)
+		list_for_each (section, answer->result)
+			list_for_each (stored, &section->stored)
+				sum_stored(&sums, stored);
+	list_for_each (sum, &sums.list) {
+		if (arguments->only_hits)
+			(*sum)->vports = (struct optional_i64){};
+		if (is_unused_for(*sum, arguments->unused_ms.value))
+			*list_push(arena, result) = **sum;
 	}
-	return r;
+	return 0;
 }
 
 /* Lists the rules of a vport as its owner has them, or sums. */
-static int list_active_rules(const struct dfw_context *context, const json_t *arguments,
-			     json_t **result)
+static int list_active_rules(const struct dfw_context *context, struct arena *arena,
+			     const struct rules_arguments *arguments,
+			     struct active_rule_list *result)
 {
-	const char *vport = json_text(arguments, "vport");
-	_cleanup_json_ json_t *parts = NULL;
+	const struct host_rules_arguments request = {.vport = arguments->vport};
 	struct dfw_context whole = *context;
+	struct rule_section_list sections;
 	int r;
 
 	whole.each = NULL;
-	if (vport && json_object_get(arguments, "unused_ms"))
+	if (arguments->vport && arguments->unused_ms.set)
 		return fail(-EINVAL, "rules: --unused applies to the whole policy: omit the vport");
-	if (!vport || json_is_true(json_object_get(arguments, "hits")))
-		return list_rule_sums(&whole, arguments, result);
-	r = dfw_run(&whole, OPERATION(vport_rules), json_pack("{s:s}", "vport", vport), &parts);
-	*result = json_incref(json_object_get(json_array_get(parts, 0), "rules"));
-	return r < 0 || *result ? r : fail(-EINVAL, "there is no vport '%s' in the cluster", vport);
+	if (!arguments->vport || arguments->hits)
+		return list_rule_sums(&whole, arena, arguments, result);
+	r = operation_invoke(vport_rules, &whole, arena, &request, &sections);
+	if (r < 0)
+		return r;
+	if (!sections.nr)
+		return fail(-EINVAL, "there is no vport '%s' in the cluster", arguments->vport);
+	*result = sections.items[0].rules;
+	return 0;
 }
-
-static const struct field host_rules_arguments[] = {
-	{"vport", IS_STRING, "only this vport"},
-	{"sum", IS_BOOLEAN, "add up the hits of the vports"},
-	{"brief", IS_BOOLEAN, "leave out texts and history"},
-	{"only_hits", IS_BOOLEAN, "with sum: the counts of vports are not needed"},
-};
-
-static const struct field rules_arguments[] = {
-	{"vport", IS_STRING, "the rules of this vport; else each rule of the policy once"},
-	{"hits", IS_BOOLEAN, "with vport: add the hits on all hosts that have the vport"},
-	{"unused_ms", IS_INTEGER, "only rules that are at least this old, and had no hit since"},
-	{"only_hits", IS_BOOLEAN, "leave out the field vports, which takes long to count"},
-};
-
-static const struct field rules_fields[] = {
-	{"direction", IS_STRING, "\"in\": to the VM, \"out\": from it"},
-	{"slot", IS_INTEGER,
-	 "index in the order of rules of that direction, from 0; the default is the last"},
-	{"id", IS_INTEGER, "stable id: it stays when rules around it come and go"},
-	{"name", IS_STRING, "\"tier/name\", or \"default in\", \"default out\""},
-	{"action", IS_STRING, "allow, drop, reject or pass"},
-	{"text", IS_STRING | OR_NULL,
-	 "the rule in the language; null when dfwd's copy of the policy is not there"},
-	{"left_s", IS_INTEGER | OR_NULL,
-	 "seconds until it ends by `for` or `until`; 0: it has ended; null: it stays"},
-	{"packets", IS_INTEGER, "packets that it decided, including all packets of its flows"},
-	{"bytes", IS_INTEGER, "their IP bytes"},
-	{"flows", IS_INTEGER, "flows it allowed"},
-	{"last_hit_ms", IS_INTEGER | OR_NULL, "time since the last of these packets; null: never"},
-	{"on_change", IS_STRING, "revalidate, keep or kill"},
-	{"log", IS_BOOLEAN, "true: verdicts are logged"},
-	{"stateless", IS_BOOLEAN, "true: it makes no flows"},
-	{"default", IS_BOOLEAN, "true: it applies when no rule matches"},
-	{"max_flows", IS_INTEGER, "limit on its active flows, 0: none"},
-	{"new_per_second", IS_NUMBER, "limit on its new flows, 0: none"},
-	{"vports", IS_INTEGER, "with --hits: how many vports have it"},
-	{"since_ms", IS_INTEGER, "upper bound of the rule's age; without VPORT only"},
-};
+OPERATION_RUNS(rules, list_active_rules);
 
 const struct operation operation_host_rules = {
 	.name = "host-rules",
-	ARGUMENTS(host_rules_arguments),
+	.signature = signature_of_host_rules,
 	.route = ROUTE_ALL,
 	.asker = ANY_HOST,
 	.patience_ms = 15000, /* thousands of vports take seconds */
-	.run = read_host_rules,
+	.run = stub_host_rules,
 };
 
 const struct operation operation_vport_rules = {
 	.name = "vport-rules",
-	ARGUMENTS(host_rules_arguments),
+	.signature = signature_of_vport_rules,
 	.route = ROUTE_OWNER,
 	.vport = "vport",
 	.asker = ANY_HOST,
 	.patience_ms = 15000,
-	.run = read_host_rules,
+	.run = stub_host_rules,
 };
 
 const struct operation operation_rules = {
 	.name = "rules",
 	.help = "the active rules, read back from the kernel, with hits",
-	ARGUMENTS(rules_arguments),
+	.signature = signature_of_rules,
 	.returns =
 		"An array of objects. Without VPORT, or with --hits, they have the field vports, "
 		"and lack slot, on_change, log, stateless and the limits:",
-	RESULT_ARRAY(rules_fields),
-	.run = list_active_rules,
+	.run = stub_rules,
 };

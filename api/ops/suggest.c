@@ -744,8 +744,8 @@ static void write_suggested_tier(FILE *out, struct suggestion_of_policy *made)
 }
 
 /* Sets *result for an answer of flow-history. */
-static int write_suggestion(const struct dfw_context *context, struct suggestion_of_policy *made,
-			    const json_t *history, json_t **result)
+static int write_suggestion(struct suggestion_of_policy *made, const json_t *history,
+			    json_t **result)
 {
 	json_t *notes = json_object_get(history, "notes");
 	_cleanup_free_ char *groups = NULL, *rules = NULL, *last = NULL, *selection = NULL;
@@ -780,7 +780,6 @@ static int write_suggestion(const struct dfw_context *context, struct suggestion
 			notes, json_sprintf("%lld kinds of traffic are reported only by a host "
 					    "without those vports; their rules are comments",
 					    made->doubted));
-	note_stateless_rules(context, made->active, NULL, notes);
 	write_suggested_head(rules_out, made, history);
 	write_suggested_tier(rules_out, made);
 	if (write_unsegmented(last_out, made) < 0 || fflush(groups_out) != 0 ||
@@ -818,13 +817,19 @@ static int suggest_policy(const struct dfw_context *context, const json_t *argum
 		.rules = rules,
 		.holders = holders,
 	};
+	_cleanup_arena_ struct arena arena = {};
+	struct flow_log_arguments query;
+	struct flow_log_result log;
 	int r = dfw_run(context, OPERATION(vport_list), NULL, &vports);
 
 	if (r < 0)
 		return r;
 	json_object_update_missing_new(asked, json_pack("{s:s, s:s, s:i}", "sum_by", "tag",
 							"outside", "named", "limit", INT32_MAX));
-	r = read_flow_log(context, asked, WEEK_S, &history);
+	r = record_decode(flow_log_arguments, asked, &arena, &query);
+	if (r < 0)
+		return r;
+	r = read_flow_log(context, &arena, &query, WEEK_S, &log);
 	if (r < 0)
 		return r;
 	r = history_base(context->instance, &active);
@@ -834,11 +839,13 @@ static int suggest_policy(const struct dfw_context *context, const json_t *argum
 	if (r < 0)
 		return r;
 	made.active = plan.policy;
+	note_stateless_rules(context, &arena, made.active, NULL, &log.coverage.notes);
+	history = record_encode(flow_log_result, &log);
 	made.by_group = strcmp(json_text(history, "sum_by"), "group") == 0;
 	made.vports = vports;
 	if (strncmp(json_text(history, "sum_by"), "tag:", 4) == 0)
 		made.key = json_text(history, "sum_by") + 4;
-	return write_suggestion(context, &made, history, result);
+	return write_suggestion(&made, history, result);
 }
 
 static const struct field suggest_arguments[] = {FLOW_LOG_ARGUMENTS};

@@ -86,31 +86,3 @@ json_t *flow_to_json(const struct view_flow *flow, const char *vport, const char
 		json_object_set_new(json, "vlan", json_integer(flow->key.vlan));
 	return json;
 }
-
-/* Returns an integer if the limit is given per second. */
-static json_t *new_per_second(const struct dfw_rule_info *info)
-{
-	return info->limit_seconds > 1 ? json_real((double)info->new_flows / info->limit_seconds)
-				       : json_integer(info->new_flows);
-}
-
-json_t *rule_to_json(enum dfw_direction direction, size_t slot, const struct view_rule *rule)
-{
-	const struct dfw_rule_info *info = &rule->info;
-	const uint64_t then = rule->hits.last_hit_ns, now = monotonic_ns();
-	const json_int_t ago_ms = then < now ? (json_int_t)((now - then) / 1000000) : 0;
-
-	return json_pack(
-		"{s:s, s:I, s:I, s:s#, s:s, s:n, s:I, s:I, s:I, s:o, s:s, s:b, s:b, s:b, s:I, "
-		"s:o}",
-		"direction", direction_name(direction), "slot", (json_int_t)slot, "id",
-		(json_int_t)info->id, "name", info->name,
-		(int)strnlen(info->name, sizeof(info->name)), "action", action_name(info->action),
-		"text", "packets", (json_int_t)rule->hits.packets, "bytes",
-		(json_int_t)rule->hits.bytes, "flows", (json_int_t)rule->hits.flows, "last_hit_ms",
-		then ? json_integer(ago_ms) : json_null(), "on_change",
-		word_name(on_change_words, info->on_change) ?: "unknown", "log",
-		!!(info->flags & DFW_RULE_LOG), "stateless", !!(info->flags & DFW_RULE_STATELESS),
-		"default", !!(info->flags & DFW_RULE_DEFAULT), "max_flows",
-		(json_int_t)info->max_flows, "new_per_second", new_per_second(info));
-}

@@ -11,7 +11,4 @@
 /* Returns the flow with its initiator as the source. NULL: no memory. */
 json_t *flow_to_json(const struct view_flow *flow, const char *vport, const char *rule);
 
-/* Returns the rule, with null as its "text". NULL: no memory. */
-json_t *rule_to_json(enum dfw_direction direction, size_t slot, const struct view_rule *rule);
-
 #endif

@@ -71,11 +71,28 @@ void tuple_cells(struct table *table, const struct flow_tuple *tuple,
 		table_cell(table, COLOR_NONE, "%s", text);
 }
 
+void text_cell(struct table *table, const char *text)
+{
+	table_cell(table, COLOR_NONE, "%s", text && text[0] ? text : "-");
+}
+
+void quantity_cell(struct table *table, uint64_t number)
+{
+	char text[QUANTITY_TEXT_LEN];
+
+	text_cell(table, quantity_text(number, text));
+}
+
+void duration_cell(struct table *table, int64_t ms)
+{
+	char text[DURATION_TEXT_LEN];
+
+	text_cell(table, duration_text(ms, text));
+}
+
 void cell_text(struct table *table, const json_t *row, const char *key)
 {
-	const char *text = json_text_or(row, key, "");
-
-	table_cell(table, COLOR_NONE, "%s", text[0] ? text : "-");
+	text_cell(table, json_text(row, key));
 }
 
 void cell_bold(struct table *table, const json_t *row, const char *key)
@@ -93,18 +110,14 @@ void cell_number(struct table *table, const json_t *row, const char *key)
 
 void cell_quantity(struct table *table, const json_t *row, const char *key)
 {
-	char text[QUANTITY_TEXT_LEN];
-
-	table_cell(table, COLOR_NONE, "%s", quantity_text((uint64_t)json_number(row, key), text));
+	quantity_cell(table, (uint64_t)json_number(row, key));
 }
 
 void cell_duration(struct table *table, const json_t *row, const char *key)
 {
 	const json_t *ms = json_object_get(row, key);
-	char text[DURATION_TEXT_LEN];
 
-	table_cell(table, COLOR_NONE, "%s",
-		   duration_text(json_is_integer(ms) ? json_integer_value(ms) : -1, text));
+	duration_cell(table, json_is_integer(ms) ? json_integer_value(ms) : -1);
 }
 
 static bool column_is_shown(const struct json_column *column, const struct rows *rows)

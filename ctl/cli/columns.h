@@ -49,6 +49,11 @@ enum exit_status print_rows_of(const struct invocation *call, const struct json_
 /* A command's `print` for a list of records: a table of the fields whose rows have a `.column`. */
 enum exit_status print_columns(const struct invocation *call, const json_t *result);
 
+/* These add a cell without colour. It is "-" for NULL, an empty text or a negative time. */
+void text_cell(struct table *table, const char *text);
+void quantity_cell(struct table *table, uint64_t number);
+void duration_cell(struct table *table, int64_t ms);
+
 #define END_TEXT_LEN 136
 /* Returns `text`: the end "src" or "dst" of a flow or a packet, by its names if it has them.
  * "web1:38924", "db1:postgres", "[2001:db8::1]:80"; without a port, "10.0.0.1"; else "-". */

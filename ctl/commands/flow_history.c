@@ -1,25 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0
-/* flow history, and the past traffic of a dry run */
+/* Prints rows of the flow log: the command `flow history`, and the past traffic of a dry run. */
 #include <time.h>
 
+#include "api/model/bundle.h"
+#include "api/ops/flow_log.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
 #include "ctl/cli/options.h"
 #include "policy.h"
-
-static void cell_history_end(struct table *table, const json_t *row, const char *key)
-{
-	const json_t *end = json_object_get(row, key);
-	const char *address = json_text(row, "address");
-
-	if (address && strcmp(json_text_or(end, "kind", ""), "name") == 0) {
-		table_cell(table, COLOR_NONE, "%s (%s)", json_text_or(end, "name", "?"), address);
-		return;
-	}
-	table_cell(table, json_object_get(end, "inside") ? COLOR_BOLD : COLOR_NONE, "%s%s",
-		   json_text_or(end, "name", "?"),
-		   json_object_get(end, "gone") ? " (deleted)" : "");
-}
 
 void service_cell(struct table *table, const json_t *row)
 {
@@ -36,132 +24,159 @@ void service_cell(struct table *table, const json_t *row)
 		table_cell(table, COLOR_NONE, "%s", protocol);
 }
 
-static void cell_history_service(struct table *table, const json_t *row, const char *key)
+static void add_end_cell(struct table *table, const struct traffic_end *end)
 {
-	(void)key;
-	service_cell(table, row);
+	const enum color color = end->inside ? COLOR_BOLD : COLOR_NONE;
+
+	if (end->gone)
+		table_cell(table, color, "%s (deleted)", end->name);
+	else
+		table_cell(table, color, "%s", end->name);
 }
 
-static void cell_history_verdict(struct table *table, const json_t *row, const char *key)
+/* Adds the cells FROM, TO and SERVICE. */
+static void add_path_cells(struct table *table, const struct flow_log_row *row)
 {
-	const char *verdict = json_text_or(row, key, "?");
-	const bool allowed = strcmp(verdict, "allowed") == 0,
-		   denied = strcmp(verdict, "denied") == 0;
-	const bool answered = json_is_true(json_object_get(row, "answered"));
+	const struct traffic_path *path = &row->path;
 
-	table_cell(table,
-		   denied		 ? COLOR_RED
-		   : allowed && answered ? COLOR_GREEN
-					 : COLOR_YELLOW,
-		   "%s", allowed && !answered ? "unanswered" : verdict);
+	add_end_cell(table, &path->from);
+	add_end_cell(table, &path->to);
+	if (path->icmp_type.set)
+		table_cell(table, COLOR_NONE, "%s %d", path->proto, (int)path->icmp_type.value);
+	else if (row->service)
+		table_cell(table, COLOR_NONE, "%s %u (%s)", path->proto, path->dport, row->service);
+	else if (path->dport)
+		table_cell(table, COLOR_NONE, "%s %u", path->proto, path->dport);
+	else
+		text_cell(table, path->proto);
 }
 
-static void cell_history_time(struct table *table, const json_t *row, const char *key)
+static void add_verdict_cell(struct table *table, const struct flow_log_row *row)
 {
-	const time_t then = time_parse_us(json_text(row, key)) / 1000000;
+	if (row->verdict == TRAFFIC_DENIED)
+		table_cell(table, COLOR_RED, "denied");
+	else if (row->verdict == TRAFFIC_MONITORED)
+		table_cell(table, COLOR_YELLOW, "monitored");
+	else if (row->answered)
+		table_cell(table, COLOR_GREEN, "allowed");
+	else
+		table_cell(table, COLOR_YELLOW, "unanswered");
+}
+
+static void add_time_cell(struct table *table, time_t then)
+{
 	char text[32] = "?";
 	struct tm tm;
 
 	if (then)
 		strftime(text, sizeof(text), "%a %b %d %H:%M", localtime_r(&then, &tm));
-	table_cell(table, COLOR_NONE, "%s", text);
+	text_cell(table, text);
 }
 
-static void cell_history_rules(struct table *table, const json_t *row, const char *key)
+static void add_rules_cell(struct table *table, const struct string_list *rules)
 {
-	const json_t *rules = json_object_get(row, key);
-	const char *second = json_string_value(json_array_get(rules, 1));
-
-	table_cell(table, COLOR_NONE, "%s%s%s%s",
-		   json_string_value(json_array_get(rules, 0)) ?: "-", second ? ", " : "",
-		   second ?: "", json_array_size(rules) > 2 ? ", ..." : "");
+	if (rules->nr == 0)
+		text_cell(table, "-");
+	else if (rules->nr == 1)
+		text_cell(table, rules->items[0]);
+	else if (rules->nr == 2)
+		table_cell(table, COLOR_NONE, "%s, %s", rules->items[0], rules->items[1]);
+	else
+		table_cell(table, COLOR_NONE, "%s, %s, ...", rules->items[0], rules->items[1]);
 }
 
-static void cell_history_after(struct table *table, const json_t *row, const char *key)
+/* An editor gets no notes, and only learns that something is missing. */
+static void print_coverage(int64_t since, const struct string_list *notes, bool has_gaps)
 {
-	const json_t *after = json_object_get(row, key);
-
-	table_cell(table, COLOR_RED, "%s by %s", json_text_or(after, "action", "?"),
-		   json_text_or(after, "rule", "?"));
-}
-
-#define PATH_COLUMNS                                                                              \
-	LEFT_COLUMN("FROM", "from", cell_history_end), LEFT_COLUMN("TO", "to", cell_history_end), \
-		LEFT_COLUMN("SERVICE", "proto", cell_history_service)
-
-/* An editor gets no notes, and only learns whether the answer is complete. */
-static void print_history_notes(const char *since, const json_t *notes, const json_t *complete)
-{
-	const json_t *note;
-	size_t i;
+	char time[32];
 
 	if (since)
-		printf("all hosts remember since %s\n", since);
-	if (!notes && json_is_false(complete))
-		puts("incomplete: a part of the history is missing");
-	json_array_foreach (notes, i, note) {
-		_cleanup_free_ char *text = strdup(json_string_value(note) ?: "");
+		printf("all hosts remember since %s\n", time_text(since, time));
+	if (has_gaps && !notes->nr)
+		puts("incomplete: a part of the flow log is missing");
+	list_for_each (note, notes) {
+		_cleanup_free_ char *text = must_have(strdup(*note));
 
 		hide_controls(text);
-		printf("incomplete: %s\n", text ?: "");
+		printf("incomplete: %s\n", text);
 	}
 }
 
-enum exit_status print_past_traffic(const struct invocation *call, const json_t *diff)
+static enum exit_status print_blocked_rows(const struct invocation *call,
+					   const struct flow_log_row_list *rows)
 {
-	static const struct json_column columns[] = {
-		PATH_COLUMNS,
-		RIGHT_COLUMN("FLOWS", "flows", cell_quantity),
-		LEFT_COLUMN("LAST", "last", cell_history_time),
-		LEFT_COLUMN("THEN", "after", cell_history_after),
-		{},
+	static const struct column columns[] = {
+		COLUMN("FROM"),	  COLUMN("TO"),	  COLUMN("SERVICE"),
+		NUMBERS("FLOWS"), COLUMN("LAST"), COLUMN("THEN"),
 	};
-	const json_t *past = json_object_get(diff, "past");
+	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);
+
+	list_for_each (row, rows) {
+		add_path_cells(table, row);
+		quantity_cell(table, row->flows);
+		add_time_cell(table, row->last);
+		if (row->after)
+			table_cell(table, COLOR_RED, "%s by %s", action_name(row->after->action),
+				   row->after->rule);
+		else
+			text_cell(table, "?");
+	}
+	return finish_table(table);
+}
+
+enum exit_status print_past_traffic(const struct invocation *call, const struct past_traffic *past)
+{
 	enum exit_status status = EXIT_DONE;
 
-	if (json_array_size(past)) {
+	if (past->rows.nr) {
 		puts("\nthis change would have blocked past traffic:");
-		status = print_rows_of(call, columns, past);
+		status = print_blocked_rows(call, &past->rows);
 	} else {
 		puts("\nno remembered traffic would have been blocked");
 	}
-	if (json_number(diff, "past_gone"))
+	if (past->gone)
 		puts("the traffic of deleted vports is not judged");
-	print_history_notes(json_text(diff, "past_since"), json_object_get(diff, "past_notes"),
-			    json_object_get(diff, "past_complete"));
+	print_coverage(past->since, &past->notes, !past->complete);
 	return status;
 }
 
-static enum exit_status print_flow_history(const struct invocation *call, const json_t *history)
+static enum exit_status print_flow_history(const struct invocation *call,
+					   const struct flow_log_result *log)
 {
-	static const struct json_column columns[] = {
-		PATH_COLUMNS,
-		LEFT_COLUMN("VERDICT", "verdict", cell_history_verdict),
-		RIGHT_COLUMN("FLOWS", "flows", cell_quantity),
-		RIGHT_COLUMN("BYTES", "bytes", cell_quantity),
-		LEFT_COLUMN("LAST", "last", cell_history_time),
-		LEFT_COLUMN("RULES", "rules", cell_history_rules),
-		TEXT_COLUMN("NETWORK", "network"),
-		{},
+	static const struct column columns[] = {
+		COLUMN("FROM"),	   COLUMN("TO"),     COLUMN("SERVICE"),
+		COLUMN("VERDICT"), NUMBERS("FLOWS"), NUMBERS("BYTES"),
+		COLUMN("LAST"),	   COLUMN("RULES"),  COLUMN("NETWORK"),
 	};
-	struct json_column shown[ARRAY_SIZE(columns)];
-	const json_t *rows = json_object_get(history, "rows"), *row;
+	_cleanup_table_ struct table *table = NULL;
+	size_t nr_columns = ARRAY_SIZE(columns);
+	bool has_networks = false;
 	enum exit_status status;
-	bool networks = false;
-	size_t i;
 
-	json_array_foreach (rows, i, row)
-		networks |= json_text(row, "network") != NULL;
-	memcpy(shown, columns, sizeof(shown));
-	if (!networks)
-		shown[ARRAY_SIZE(shown) - 2].header = NULL;
-	status = print_rows_of(call, shown, rows);
-	if (json_number(history, "more"))
-		printf("%lld more rows are left out\n", json_number(history, "more"));
-	print_history_notes(json_text(history, "since"), json_object_get(history, "notes"),
-			    json_object_get(history, "complete"));
+	list_for_each (row, &log->rows)
+		if (row->path.network)
+			has_networks = true;
+	if (!has_networks)
+		nr_columns--;
+	table = table_new(columns, nr_columns, call->color);
+	list_for_each (row, &log->rows) {
+		add_path_cells(table, row);
+		add_verdict_cell(table, row);
+		quantity_cell(table, row->flows);
+		quantity_cell(table, row->bytes);
+		add_time_cell(table, row->last);
+		add_rules_cell(table, &row->rules);
+		if (has_networks)
+			text_cell(table, row->path.network);
+	}
+	status = finish_table(table);
+	if (log->more)
+		printf("%llu more rows are left out\n", (unsigned long long)log->more);
+	print_coverage(log->coverage.since, &log->coverage.notes,
+		       !log->coverage.complete && !log->more);
 	return status;
 }
+RESULT_PRINTER(flow_history, print_flow_history);
 
 static const struct option_spec flow_history_options[] = {
 	FLOW_LOG_OPTIONS,
@@ -190,5 +205,5 @@ const struct command flow_history_command = {
 		"periods: of 5 minutes within the last 2 hours, of an hour within 2 days, else of "
 		"a day. Lines that begin with \"incomplete\" name the hosts' gaps.",
 	.operation = "flow-history",
-	.print = print_flow_history,
+	.print = print_flow_history_stub,
 };

@@ -4,6 +4,7 @@
 
 /* The parts that the commands which change the policy share. */
 
+#include "api/ops/flow_log_records.h"
 #include "api/model/bundle.h"
 #include "ctl/cli/table.h"
 #include "json.h"
@@ -61,7 +62,7 @@ struct table;
 /* Adds the cell for "proto", "dport" or "icmp_type", and "service" of a row. */
 void service_cell(struct table *table, const json_t *row);
 /* Prints the past traffic of a result of policy-diff. */
-enum exit_status print_past_traffic(const struct invocation *call, const json_t *diff);
+enum exit_status print_past_traffic(const struct invocation *call, const struct past_traffic *past);
 
 /* The options that choose a part of the flow log. */
 /* clang-format off */

@@ -178,6 +178,8 @@ static void print_changes(const struct invocation *call, json_t *diff)
 
 enum exit_status print_policy_diff(const struct invocation *call, json_t *before, json_t *after)
 {
+	_cleanup_arena_ struct arena arena = {};
+	struct past_traffic past;
 	_cleanup_json_ json_t *diff = NULL;
 	enum exit_status status =
 		call_operation(call, "policy-diff",
@@ -190,7 +192,9 @@ enum exit_status print_policy_diff(const struct invocation *call, json_t *before
 		complain("warning: %s", json_text(diff, "lockout"));
 	if (!json_is_array(json_object_get(diff, "flows")))
 		return EXIT_DONE;
-	return print_endings(call, diff) ?: print_past_traffic(call, diff);
+	if (decode_result(&type_past_traffic, diff, &arena, &past) != EXIT_DONE)
+		return EXIT_FAILED;
+	return print_endings(call, diff) ?: print_past_traffic(call, &past);
 }
 
 enum exit_status diff_policies(const struct invocation *call, const char *before, const char *after,

@@ -1,64 +1,97 @@
 // SPDX-License-Identifier: GPL-2.0
+/* The command `rules`: a table of the active rules and their hits. */
+#include "api/ops/rules.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
 #include "ctl/cli/options.h"
 
-#define RULE_COLUMNS                                                                          \
-	LEFT_COLUMN("RULE", "name", cell_bold), LEFT_COLUMN("ACTION", "action", cell_action), \
-		RIGHT_COLUMN("PACKETS", "packets", cell_quantity),                            \
-		RIGHT_COLUMN("BYTES", "bytes", cell_quantity),                                \
-		RIGHT_COLUMN("FLOWS", "flows", cell_quantity),                                \
-		RIGHT_COLUMN("LAST HIT", "last_hit_ms", cell_duration)
+#define HIT_COLUMNS                                                                               \
+	COLUMN("RULE"), COLUMN("ACTION"), NUMBERS("PACKETS"), NUMBERS("BYTES"), NUMBERS("FLOWS"), \
+		NUMBERS("LAST HIT")
 
-static void cell_action(struct table *table, const json_t *rule, const char *key)
+static enum color color_of_action(enum dfw_action action)
 {
-	const char *action = json_text_or(rule, key, "-");
+	switch (action) {
+	case DFW_ACTION_ALLOW:
+		return COLOR_GREEN;
+	case DFW_ACTION_DROP:
+		return COLOR_RED;
+	case DFW_ACTION_REJECT:
+		return COLOR_YELLOW;
+	default:
+		return COLOR_NONE;
+	}
+}
 
-	table_cell(table,
-		   strcmp(action, "allow") == 0	   ? COLOR_GREEN
-		   : strcmp(action, "drop") == 0   ? COLOR_RED
-		   : strcmp(action, "reject") == 0 ? COLOR_YELLOW
-						   : COLOR_NONE,
-		   "%s", action);
+static void add_hit_cells(struct table *table, const struct active_rule *rule)
+{
+	const int64_t last_hit_ms = rule->last_hit_ms.set ? rule->last_hit_ms.value : -1;
+
+	table_cell(table, COLOR_BOLD, "%s", rule->name);
+	table_cell(table, color_of_action(rule->action), "%s", action_name(rule->action));
+	quantity_cell(table, rule->packets);
+	quantity_cell(table, rule->bytes);
+	quantity_cell(table, rule->flows);
+	duration_cell(table, last_hit_ms);
 }
 
 /* The time left follows the text as a comment. */
-static void cell_rule_text(struct table *table, const json_t *rule, const char *key)
+static void add_text_cell(struct table *table, const struct active_rule *rule)
 {
-	const json_int_t left = json_number(rule, "left_s");
-	char text[DURATION_TEXT_LEN];
+	const char *text = string_or(rule->text, "-");
+	const int64_t left_s = rule->left_s.value;
+	char left[DURATION_TEXT_LEN];
 
-	if (!json_is_integer(json_object_get(rule, "left_s")))
-		cell_text(table, rule, key);
-	else if (left > 0 && left < INT64_MAX / 1000)
-		table_cell(table, COLOR_NONE, "%s  # %s left", json_text_or(rule, key, "-"),
-			   duration_text(left * 1000, text));
+	if (!rule->left_s.set)
+		text_cell(table, text);
+	else if (left_s > 0 && left_s < INT64_MAX / 1000)
+		table_cell(table, COLOR_NONE, "%s  # %s left", text,
+			   duration_text(left_s * 1000, left));
 	else
-		table_cell(table, COLOR_YELLOW, "%s  # ended", json_text_or(rule, key, "-"));
+		table_cell(table, COLOR_YELLOW, "%s  # ended", text);
 }
+
+static bool lists_sums(const struct invocation *call)
+{
+	return !given_argument(call) || given(call, "--hits");
+}
+
+static enum exit_status print_rules(const struct invocation *call,
+				    const struct active_rule_list *rules)
+{
+	static const struct column of_vport[] = {COLUMN("DIR"), NUMBERS("SLOT"), HIT_COLUMNS,
+						 COLUMN("TEXT")};
+	static const struct column of_sums[] = {COLUMN("DIR"), HIT_COLUMNS, NUMBERS("VPORTS"),
+						COLUMN("TEXT")};
+	const bool sums = lists_sums(call);
+	_cleanup_table_ struct table *table =
+		table_new(sums ? of_sums : of_vport, ARRAY_SIZE(of_sums), call->color);
+
+	list_for_each (rule, rules) {
+		text_cell(table, direction_name(rule->direction));
+		if (!sums)
+			table_cell(table, COLOR_NONE, "%lld", (long long)rule->details.slot.value);
+		add_hit_cells(table, rule);
+		if (sums)
+			table_cell(table, COLOR_NONE, "%lld", (long long)rule->vports.value);
+		add_text_cell(table, rule);
+	}
+	return finish_table(table);
+}
+RESULT_PRINTER(rules, print_rules);
 
 static enum exit_status run_rules(const struct invocation *call)
 {
-	static const struct json_column of_vport[] = {
-		TEXT_COLUMN("DIR", "direction"),
-		RIGHT_COLUMN("SLOT", "slot", cell_number),
-		RULE_COLUMNS,
-		LEFT_COLUMN("TEXT", "text", cell_rule_text),
-		{},
-	};
-	static const struct json_column of_sums[] = {
-		TEXT_COLUMN("DIR", "direction"),
-		RULE_COLUMNS,
-		RIGHT_COLUMN("VPORTS", "vports", cell_number),
-		LEFT_COLUMN("TEXT", "text", cell_rule_text),
-		{},
-	};
 	_cleanup_json_ json_t *rules = NULL;
 	const enum exit_status status = call_command(call, &rules);
 
-	if (status != EXIT_DONE || (given_argument(call) && !given(call, "--hits")))
-		return status ?: print_rows_of(call, of_vport, rules);
-	return call->json ? print_json(json_incref(rules)) : print_rows_of(call, of_sums, rules);
+	if (status != EXIT_DONE)
+		return status;
+	if (!call->json)
+		return print_rules_stub(call, rules);
+	if (lists_sums(call))
+		return print_json(TAKE_PTR(rules));
+	return print_json_array(rules);
 }
 
 static const struct option_spec rules_options[] = {

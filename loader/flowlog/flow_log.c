@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Runs the flow log: schedules the scans of the flow tables, hands batches and queries to a helper
+ * thread, and counts all that could not be logged. */
 #include <pthread.h>
 #include <sys/resource.h>
 
@@ -28,7 +30,8 @@
 #define STORED_FILE "flows.stored"
 
 struct flow_log_query {
-	json_t *arguments;
+	struct flow_log_request request;
+	struct arena arena; /* of the request */
 	struct flow_log_requester requester;
 	uint64_t asked_ns;
 	bool untrusted;
@@ -147,7 +150,7 @@ static void *run_job(void *data)
 		struct flow_log_query *query = job->queries[i];
 
 		if (database->db || open_job_database(job) == 0)
-			query->answer = flow_log_answer(database, &job->cluster, query->arguments,
+			query->answer = flow_log_answer(database, &job->cluster, &query->request,
 							job->losses, job->trouble, &query->replied);
 		if (query->answer)
 			continue;
@@ -360,57 +363,30 @@ void flow_log_tick(struct flow_log *log)
 	reap_job(log);
 }
 
-json_t *flow_log_status(const struct flow_log *log)
+struct flow_log_status flow_log_status(const struct flow_log *log, struct arena *arena)
 {
-	static const char *const names[] = {FLOW_LOG_LOSSES(FLOW_LOG_LOSS_NAME)};
 	const struct instance *instance = instance_of(log);
-	const char *error = log->job && monotonic_ns() - log->job->began_ns > WRITE_NS
-				    ? "the disk is too slow"
-				    : log->trouble;
-	json_t *losses = json_object();
+	struct flow_log_status status = {.days = instance->config.history_days};
+	const char *trouble = log->trouble;
 	char path[PATH_MAX];
 
-	state_dir_path(instance, FLOW_DB_FILE ".damaged", path);
+	if (log->job && monotonic_ns() - log->job->began_ns > WRITE_NS)
+		trouble = "the disk is too slow";
+	if (is_enabled(log) && trouble[0])
+		status.error = arena_strdup(arena, trouble);
+	if (access(state_dir_path(instance, FLOW_DB_FILE ".damaged", path), F_OK) == 0)
+		status.damaged = arena_strdup(arena, path);
 	for (int i = 0; i < NR_LOSSES && log->scan.batch; i++)
-		json_object_set_new(losses, names[i],
-				    json_integer(log->totals[i] + log->scan.batch->losses[i]));
-	return json_pack("{s:I, s:s?, s:s?, s:o}", "days",
-			 (json_int_t)instance->config.history_days, "error",
-			 is_enabled(log) && error[0] ? error : NULL, "damaged",
-			 access(path, F_OK) == 0 ? path : NULL, "losses", losses);
-}
-
-/* Returns false without memory. */
-static bool add_first_host(json_t *hosts, const json_t *names, const char *name, const char *host,
-			   uint64_t epoch)
-{
-	if (!json_object_get(names, name))
-		return true;
-	if (!json_object_get(hosts, name))
-		json_object_set_new(hosts, name, json_object());
-	return json_object_set_new(json_object_get(hosts, name),
-				   EPOCH_HAS_MOVED(epoch) ? "*" : host, json_true()) == 0;
-}
-
-json_t *flow_log_first_hosts(const struct flow_log *log, const json_t *names)
-{
-	const struct remote_vports *remote = &log->scan.realised->remote;
-	const struct vports *vports = log->scan.realised->vports;
-	_cleanup_json_ json_t *hosts = json_object();
-	bool good = true;
-
-	for (size_t i = 0; i < remote->nr; i++)
-		good &= add_first_host(hosts, names, remote->list[i]->vport.name,
-				       remote->list[i]->host ?: "*", remote->list[i]->epoch);
-	for (size_t i = 0; i < vports->nr; i++)
-		good &= add_first_host(hosts, names, vports->list[i]->spec->name, "",
-				       vports->list[i]->spec->epoch);
-	return good ? TAKE_PTR(hosts) : NULL;
+		*list_push(arena, &status.losses) = (struct u64_entry){
+			enum_name(&type_flow_log_loss, i),
+			(uint64_t)(log->totals[i] + log->scan.batch->losses[i]),
+		};
+	return status;
 }
 
 /* ---- Queries --------------------------------------------------------------------------------- */
 
-int flow_log_ask(struct flow_log *log, const json_t *arguments, bool untrusted,
+int flow_log_ask(struct flow_log *log, const struct flow_log_request *request, bool untrusted,
 		 struct flow_log_requester *requester)
 {
 	struct flow_log_query *query, **place = NULL;
@@ -419,22 +395,20 @@ int flow_log_ask(struct flow_log *log, const json_t *arguments, bool untrusted,
 	if (!is_enabled(log))
 		return fail(-EIO, "no flow log is kept: history-days is 0");
 	for (size_t i = 0; i < MAX_QUERIES; i++) {
-		nr_untrusted += log->queries[i] && log->queries[i]->untrusted;
-		place = place ?: log->queries[i] ? NULL : &log->queries[i];
+		if (log->queries[i] && log->queries[i]->untrusted)
+			nr_untrusted++;
+		if (!log->queries[i] && !place)
+			place = &log->queries[i];
 	}
 	if (!place || (untrusted && nr_untrusted >= MAX_UNTRUSTED))
 		return fail(-EBUSY, "too many queries about the flow log wait: try again");
-	query = malloc(sizeof(*query));
-	if (!query)
-		return -ENOMEM;
-	*query = (struct flow_log_query){.arguments = json_deep_copy(arguments),
-					 .requester = *requester,
-					 .asked_ns = monotonic_ns(),
-					 .untrusted = untrusted};
-	if (arguments && !query->arguments) {
-		free(query);
-		return -ENOMEM;
-	}
+	query = must_have(malloc(sizeof(*query)));
+	*query = (struct flow_log_query){
+		.requester = *requester,
+		.asked_ns = monotonic_ns(),
+		.untrusted = untrusted,
+	};
+	record_copy(flow_log_request, &query->arena, &query->request, request);
 	*place = query;
 	requester->waits = true;
 	return 0;
@@ -442,7 +416,7 @@ int flow_log_ask(struct flow_log *log, const json_t *arguments, bool untrusted,
 
 static void free_query(struct flow_log_query **query)
 {
-	json_decref((*query)->arguments);
+	arena_free(&(*query)->arena);
 	free((*query)->answer);
 	free(TAKE_PTR(*query));
 }

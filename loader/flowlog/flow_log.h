@@ -48,12 +48,11 @@ extern const struct listener listener_flow_log;
 void flow_log_tick(struct flow_log *log);
 /* Called between ticks. Goes on with a scan that a query waits for. Returns whether it has. */
 bool flow_log_hurry(struct flow_log *log);
-/* Returns "flow_log" of a status, or NULL without memory. */
-json_t *flow_log_status(const struct flow_log *log);
-/* Answers first-hosts. `names` is an object. Returns NULL without memory. */
-json_t *flow_log_first_hosts(const struct flow_log *log, const json_t *names);
-/* Takes the arguments of host-flow-log, and answers later. Returns 0 or fail(). */
-int flow_log_ask(struct flow_log *log, const json_t *arguments, bool untrusted,
+/* Returns the flow log's part of dfwd's status, in the arena. */
+struct flow_log_status flow_log_status(const struct flow_log *log, struct arena *arena);
+/* Queues a query, whose reply comes from flow_log_next_reply(). `untrusted`: it is from a host that
+ * is no operator. Returns 0 or fail(). */
+int flow_log_ask(struct flow_log *log, const struct flow_log_request *request, bool untrusted,
 		 struct flow_log_requester *requester);
 /* Returns the next reply that is ready, as in control.h, or NULL. */
 json_t *flow_log_next_reply(struct flow_log *log, struct flow_log_requester *requester);

@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Answers a query of the flow log: selects the stored aggregates, names their ends by today's
+ * vports, tags and groups, and sums them into the rows of this host's report. */
 #include <netinet/in.h>
 
 #include "api/model/bundle.h"
@@ -54,20 +56,17 @@ void cluster_copy_take(struct cluster_copy *copy, struct arena *arena,
 
 /* ---- Ends ------------------------------------------------------------------------------------ */
 
-/* An end of a line. Equal ones have the same address. */
+/* An end of a row. Each exists once, so ends are compared by their pointers. */
 struct end_label {
-	const char *kind, *name;
-	bool inside, gone;
-	bool chosen;	  /* the argument "ends" has its name */
-	const char *host; /* a vport's; "": this one */
-	int vports;	  /* that have a tag's value */
+	struct traffic_end end;
+	bool chosen; /* the argument "ends" has its name */
 };
 
 /* A stored vport, by its present name and tags if it still exists. */
 struct known_vport {
 	struct end_label *label;
 	bool chosen, tagged;
-	bool former; /* it was deleted, and another one has got its MAC */
+	bool recreated; /* it was deleted, and another one has got its MAC */
 };
 
 /* A row of the answer. */
@@ -83,7 +82,7 @@ struct answer_line {
 		uint8_t zero[6];
 	} key;
 	const char *rules[MAX_RULES];
-	bool former; /* the vport of one of its aggregates is */
+	bool recreated; /* the vport of one of its aggregates is */
 	int64_t first, last, flows, bytes;
 	struct aggregate_sample sample;
 };
@@ -98,13 +97,12 @@ struct tag_use {
 struct answering {
 	struct flow_db *database;
 	struct cluster_copy *cluster;
-	const json_t *arguments;
+	const struct flow_log_arguments *query;
 	const bool *abandoned;
 	struct arena arena;
-	const char *by, *outside, *tag, *network;
-	bool replays, only_denied, by_address;
-	int protocol;
-	int64_t port;
+	const char *by; /* "sum_by" of the query, with the tag key that was chosen */
+	bool replays;	/* a dry run asks for sample packets */
+	int protocol;	/* negative: any */
 	struct policy_prefix prefix;
 	struct hash_table chosen, texts, labels, vports, outsiders, lines;
 	LIST_OF(struct policy_member) members;
@@ -126,20 +124,18 @@ static const char *one_text(struct answering *a, const char *text)
 	return table_add_name(&a->arena, &a->texts, copy, copy);
 }
 
-static struct end_label *label_of(struct answering *a, const char *kind, const char *name,
+static struct end_label *label_of(struct answering *a, enum traffic_end_kind kind, const char *name,
 				  bool inside, bool gone)
 {
-	const char *key = arena_printf(&a->arena, "%s %d%d %s", kind, inside, gone, name);
+	const char *key = arena_printf(&a->arena, "%d %d%d %s", kind, inside, gone, name);
 	struct end_label *label = table_find_name(&a->labels, key);
 
 	if (label)
 		return label;
 	label = arena_new(&a->arena, struct end_label, 1);
-	*label = (struct end_label){.kind = kind,
-				    .name = one_text(a, name),
-				    .inside = inside,
-				    .gone = gone,
-				    .chosen = table_find_name(&a->chosen, name)};
+	label->end = (struct traffic_end){
+		.kind = kind, .name = one_text(a, name), .inside = inside, .gone = gone};
+	label->chosen = table_find_name(&a->chosen, name);
 	return table_add_name(&a->arena, &a->labels, key, label);
 }
 
@@ -172,17 +168,20 @@ static size_t usefulness(const struct tag_use *use)
 {
 	if (strcmp(use->key, "app") == 0 || strcmp(use->key, "role") == 0)
 		return 8 * use->vports;
-	return use->values.nr < 2	      ? 0
-	       : use->values.nr < use->vports ? 4 * use->vports
-					      : use->vports;
+	if (use->values.nr < 2)
+		return 0;
+	if (use->values.nr < use->vports)
+		return 4 * use->vports;
+	return use->vports;
 }
 
 static int compare_tag_uses(const void *a, const void *b)
 {
 	const struct tag_use *x = *(void *const *)a, *y = *(void *const *)b;
 
-	return (usefulness(x) < usefulness(y)) - (usefulness(x) > usefulness(y))
-		       ?: strcmp(x->key, y->key);
+	if (usefulness(x) != usefulness(y))
+		return COMPARE(usefulness(y), usefulness(x));
+	return strcmp(x->key, y->key);
 }
 
 /* Lists the keys of tags, the most useful first. All hosts find the same. */
@@ -206,11 +205,11 @@ static void choose_tag_key(struct answering *a)
 			use->vports++;
 			table_add_name(&a->arena, &use->values, tag->value, use);
 		}
-	if (a->keys.nr)
-		qsort(a->keys.items, a->keys.nr, sizeof(*a->keys.items), compare_tag_uses);
-	a->by = a->keys.nr && usefulness(a->keys.items[0])
-			? arena_printf(&a->arena, "tag:%s", a->keys.items[0]->key)
-			: "vport";
+	list_sort(&a->keys, compare_tag_uses);
+	if (a->keys.nr && usefulness(a->keys.items[0]))
+		a->by = arena_printf(&a->arena, "tag:%s", a->keys.items[0]->key);
+	else
+		a->by = "vport";
 }
 
 static void count_tagged_vports(struct answering *a, const char *key)
@@ -219,13 +218,15 @@ static void count_tagged_vports(struct answering *a, const char *key)
 
 	for (size_t i = 0; i < a->cluster->vports.nr; i++) {
 		const char *value = tag_value(a->cluster->vports.items[i], key, strlen(key));
-		struct end_label *label = value ? table_find_name(&labels, value) : NULL;
+		struct end_label *label;
 
-		if (value && !label)
+		if (!value)
+			continue;
+		label = table_find_name(&labels, value);
+		if (!label)
 			label = table_add_name(&a->arena, &labels, value,
-					       label_of(a, "tag", value, true, false));
-		if (label)
-			label->vports++;
+					       label_of(a, END_KIND_TAG, value, true, false));
+		label->end.vports++;
 	}
 }
 
@@ -241,36 +242,57 @@ static const struct logged_vport *successor_of(const struct answering *a,
 	return now && !now->id ? now : NULL;
 }
 
+/* Whether the vport has the tag "KEY=VALUE", or any value of "KEY". */
+static bool has_tag(const struct policy_vport *vport, const char *tag)
+{
+	const size_t key_length = strcspn(tag, "=");
+	const char *value = tag_value(vport, tag, key_length);
+
+	return value && (!tag[key_length] || streq(value, tag + key_length + 1));
+}
+
+/* Returns the tag or group under which the query sums the vport, or NULL if it stands alone. */
+static struct end_label *shared_label(struct answering *a, const struct policy_vport *vport)
+{
+	enum traffic_end_kind kind = END_KIND_TAG;
+	const char *name = NULL;
+
+	if (strncmp(a->by, "tag:", 4) == 0) {
+		name = tag_value(vport, a->by + 4, strlen(a->by + 4));
+	} else if (streq(a->by, "group")) {
+		kind = END_KIND_GROUP;
+		name = first_group(a, &(struct group_query){.vport = vport}, NULL);
+	}
+	if (!name)
+		return NULL;
+	return label_of(a, kind, name, true, false);
+}
+
 static const struct known_vport *known_vport_of(struct answering *a, int64_t id)
 {
 	struct known_vport *known = table_find(&a->vports, &id, sizeof(id));
 	const struct logged_vport *stored, *now;
 	const struct policy_vport *vport;
-	const char *name = NULL, *value;
-	const size_t key_length = a->tag ? strcspn(a->tag, "=") : 0;
 
 	if (known)
 		return known;
 	stored = flow_db_vport(a->database, &a->arena, id);
 	now = successor_of(a, stored);
-	vport = &(now ?: stored)->vport;
-	if (strncmp(a->by, "tag:", 4) == 0)
-		name = tag_value(vport, a->by + 4, strlen(a->by + 4));
-	else if (strcmp(a->by, "group") == 0)
-		name = first_group(a, &(struct group_query){.vport = vport}, NULL);
-	value = a->tag ? tag_value(vport, a->tag, key_length) : NULL;
+	vport = now ? &now->vport : &stored->vport;
 	known = arena_new(&a->arena, struct known_vport, 1);
-	known->label = name ? label_of(a, a->by[0] == 't' ? "tag" : "group", name, true, false)
-			    : label_of(a, "vport", vport->name, true, !now);
-	if (!name && now)
-		known->label->host = now->host ?: "";
-	known->former = now && memcmp(now->uuid, stored->uuid, sizeof(now->uuid)) != 0;
+	known->label = shared_label(a, vport);
+	if (!known->label) {
+		known->label = label_of(a, END_KIND_VPORT, vport->name, true, !now);
+		if (now)
+			known->label->end.host = string_or(now->host, "");
+	}
+	known->recreated = now && memcmp(now->uuid, stored->uuid, sizeof(now->uuid)) != 0;
 	known->chosen = known->label->chosen || table_find_name(&a->chosen, vport->name);
-	/* A suggestion for a group binds all its vports, also those of an earlier group. */
-	if (name && a->by[0] == 'g' && a->chosen.nr && !known->chosen)
+	/* A rule for a chosen group covers all its vports, also those that are summed under an
+	 * earlier group. */
+	if (known->label->end.kind == END_KIND_GROUP && a->chosen.nr && !known->chosen)
 		known->chosen = first_group(a, &(struct group_query){.vport = vport}, &a->chosen);
-	known->tagged =
-		value && (!a->tag[key_length] || strcmp(value, a->tag + key_length + 1) == 0);
+	known->tagged = a->query->tag && has_tag(vport, a->query->tag);
 	return table_add(&a->arena, &a->vports, arena_copy(&a->arena, &id, sizeof(id)), sizeof(id),
 			 known);
 }
@@ -312,22 +334,24 @@ static const struct end_label *outsider_of(struct answering *a, const struct sto
 	const bool any = sum->address[0] || sum->name[0];
 	const struct end_label *label;
 	char key[PREFIX_TEXT_LEN + DFW_NAME_MAX];
-	const char *group;
+	const char *group = NULL;
 
 	snprintf(key, sizeof(key), "%s %s", sum->address, sum->name);
 	label = table_find_name(&a->outsiders, key);
 	if (label)
 		return label;
-	group = any && strcmp(a->outside, "address") != 0 ? group_of_outsider(a, sum) : NULL;
+	if (any && a->query->outside != OUTSIDE_BY_ADDRESS)
+		group = group_of_outsider(a, sum);
 	if (group)
-		label = label_of(a, "group", group, false, false);
+		label = label_of(a, END_KIND_GROUP, group, false, false);
 	else if (sum->name[0])
-		label = label_of(a, "name", sum->name, false, false);
-	else if (strcmp(a->outside, "group") == 0)
-		label = label_of(a, "outside", "outside", false, false);
+		label = label_of(a, END_KIND_NAME, sum->name, false, false);
+	else if (a->query->outside == OUTSIDE_BY_GROUP)
+		label = label_of(a, END_KIND_OUTSIDE, "outside", false, false);
+	else if (any)
+		label = label_of(a, END_KIND_ADDRESS, sum->address, false, false);
 	else
-		label = label_of(a, any ? "address" : "outside", any ? sum->address : "(many)",
-				 false, false);
+		label = label_of(a, END_KIND_OUTSIDE, "(many)", false, false);
 	return table_add_name(&a->arena, &a->outsiders, arena_strdup(&a->arena, key),
 			      (void *)label);
 }
@@ -344,6 +368,8 @@ static bool has_many_addresses(const struct stored_aggregate *sum)
 /* Applies the arguments that need no address and no vport. */
 static bool is_asked_traffic(const struct answering *a, const struct stored_aggregate *sum)
 {
+	const struct flow_log_arguments *query = a->query;
+	const char *network = sum->network[0] ? sum->network : POLICY_DEFAULT_NETWORK;
 	const bool stream = sum->protocol == IPPROTO_TCP || sum->protocol == IPPROTO_SCTP;
 
 	/* A VM may well send datagrams that get no answer, as for syslog. */
@@ -351,11 +377,14 @@ static bool is_asked_traffic(const struct answering *a, const struct stored_aggr
 	    (sum->verdict == TRAFFIC_DENIED ||
 	     (!sum->answered && (stream || (sum->direction == DFW_IN && !sum->peer)))))
 		return false;
-	return (!a->only_denied || sum->verdict == TRAFFIC_DENIED) &&
-	       (a->protocol < 0 || sum->protocol == a->protocol) &&
-	       (!a->port || sum->port == a->port) &&
-	       (!a->network ||
-		network_is_in(sum->network[0] ? sum->network : POLICY_DEFAULT_NETWORK, a->network));
+	/* The other verdicts can be selected only after the rows of both ends are joined. */
+	if (query->verdict && *query->verdict == TRAFFIC_DENIED && sum->verdict != TRAFFIC_DENIED)
+		return false;
+	if (a->protocol >= 0 && sum->protocol != a->protocol)
+		return false;
+	if (query->port && sum->port != query->port)
+		return false;
+	return !query->selection.network || network_is_in(network, query->selection.network);
 }
 
 static void take_loss(enum flow_log_loss reason, struct loss loss, void *data)
@@ -372,7 +401,7 @@ static void take_loss(enum flow_log_loss reason, struct loss loss, void *data)
 }
 
 static void add_to_line(struct answering *a, const struct line_key *key,
-			const struct stored_aggregate *sum, bool former)
+			const struct stored_aggregate *sum, bool recreated)
 {
 	struct answer_line *line = table_find(&a->lines, key, sizeof(*key));
 	const char *rule = one_text(a, sum->rule);
@@ -392,9 +421,9 @@ static void add_to_line(struct answering *a, const struct line_key *key,
 	while (n + 1 < MAX_RULES && line->rules[n] && line->rules[n] != rule)
 		n++;
 	line->rules[n] = rule;
-	line->former |= former;
+	line->recreated |= recreated;
 	line->first = sooner_of(line->first, sum->first);
-	line->last = sum->last > line->last ? sum->last : line->last;
+	line->last = MAX(line->last, sum->last);
 	line->sample = sum->sample;
 	line->flows = (int64_t)((uint64_t)line->flows + (uint64_t)sum->flows);
 	line->bytes = (int64_t)((uint64_t)line->bytes + (uint64_t)sum->bytes);
@@ -412,10 +441,11 @@ static bool take_aggregate(const struct stored_aggregate *sum, void *data)
 
 	if (!is_asked_traffic(a, sum))
 		return true;
-	if ((a->replays || a->by_address) && has_many_addresses(sum))
+	if ((a->replays || a->query->addr) && has_many_addresses(sum))
 		take_loss(LOSS_FOLDED,
 			  (struct loss){(uint32_t)sum->flows ?: 1, sum->first, sum->last}, a);
-	if (a->by_address && !prefix_has(&a->prefix.address, a->prefix.bits, &sum->sample.remote) &&
+	if (a->query->addr &&
+	    !prefix_has(&a->prefix.address, a->prefix.bits, &sum->sample.remote) &&
 	    !prefix_has(&a->prefix.address, a->prefix.bits, &sum->sample.local))
 		return true;
 	vport = known_vport_of(a, sum->vport);
@@ -428,9 +458,9 @@ static bool take_aggregate(const struct stored_aggregate *sum, void *data)
 		key.remote = sum->sample.remote;
 		key.vlan = sum->sample.vlan;
 	}
-	if ((!a->tag || vport->tagged || (peer && peer->tagged)) &&
+	if ((!a->query->tag || vport->tagged || (peer && peer->tagged)) &&
 	    (!a->chosen.nr || vport->chosen || (peer ? peer->chosen : key.peer->chosen)))
-		add_to_line(a, &key, sum, vport->former);
+		add_to_line(a, &key, sum, vport->recreated);
 	return !__atomic_load_n(a->abandoned, __ATOMIC_RELAXED);
 }
 
@@ -438,7 +468,9 @@ static int compare_answer_lines(const void *a, const void *b)
 {
 	const struct answer_line *x = *(void *const *)a, *y = *(void *const *)b;
 
-	return y->key.answered - x->key.answered ?: (x->flows < y->flows) - (x->flows > y->flows);
+	if (x->key.answered != y->key.answered)
+		return COMPARE(y->key.answered, x->key.answered);
+	return COMPARE(y->flows, x->flows);
 }
 
 /* The rules get no times. That would switch the time zone of the process, while dfwd's thread reads
@@ -466,153 +498,158 @@ static void read_policy_of_groups(struct answering *a)
 static int find_lines(void *data)
 {
 	struct answering *a = data;
-	const json_int_t ago_ms = json_number(a->arguments, "ago_ms"),
-			 before_ms = json_number(a->arguments, "before_ms");
-	const int64_t since = ago_ms > 0 ? a->database->now - ago_ms / 1000 : 0,
-		      until = before_ms > 0 ? a->database->now - before_ms / 1000 : INT64_MAX;
-	const json_t *name;
+	const struct flow_log_selection *selection = &a->query->selection;
+	int64_t since = 0, until = INT64_MAX;
 	uint32_t bits = 0;
-	size_t i;
 
-	json_array_foreach (json_object_get(a->arguments, "ends"), i, name)
-		table_add_name(&a->arena, &a->chosen, json_string_value(name) ?: "", a);
-	prefix_parse(json_text_or(a->arguments, "addr", ""), &a->prefix.address, &bits);
+	if (selection->ago_ms)
+		since = a->database->now - (int64_t)(selection->ago_ms / 1000);
+	if (selection->before_ms)
+		until = a->database->now - (int64_t)(selection->before_ms / 1000);
+	list_for_each (name, &selection->ends)
+		table_add_name(&a->arena, &a->chosen, *name, a);
+	prefix_parse(string_or(a->query->addr, ""), &a->prefix.address, &bits);
 	a->prefix.bits = (uint8_t)bits;
 	if (strcmp(a->by, "tag") == 0)
 		choose_tag_key(a);
 	if (strncmp(a->by, "tag:", 4) == 0)
 		count_tagged_vports(a, a->by + 4);
-	if (strcmp(a->by, "group") == 0 || strcmp(a->outside, "address") != 0)
+	if (strcmp(a->by, "group") == 0 || a->query->outside != OUTSIDE_BY_ADDRESS)
 		read_policy_of_groups(a);
 	if (flow_db_read(a->database, since, until, take_loss, take_aggregate, a) < 0)
 		return -EIO;
-	for (i = 0; i < NR_LOSSES; i++)
+	for (int i = 0; i < NR_LOSSES; i++)
 		if (a->unstored[i].until >= since && a->unstored[i].since <= until)
 			take_loss(i, a->unstored[i], a);
-	if (a->list.nr)
-		qsort(a->list.items, a->list.nr, sizeof(*a->list.items), compare_answer_lines);
+	list_sort(&a->list, compare_answer_lines);
 	return 0;
 }
 
 /* ---- The answer ------------------------------------------------------------------------------ */
 
-static json_t *label_json(const struct end_label *label)
+/* The row points into `line`, and into the arena. */
+static struct reported_row report_line(struct arena *arena, struct answer_line *line,
+				       bool with_sample)
 {
-	return json_pack("{s:s, s:s, s:o*, s:o*, s:s*, s:o*}", "kind", label->kind, "name",
-			 label->name, "inside", label->inside ? json_true() : NULL, "gone",
-			 label->gone ? json_true() : NULL, "host", label->host, "vports",
-			 label->vports ? json_integer(label->vports) : NULL);
-}
-
-static json_t *line_json(const struct answering *a, const struct answer_line *line)
-{
-	static const char *const verdicts[] = {"allowed", "denied", "monitored"};
 	const struct line_key *key = &line->key;
 	const struct aggregate_sample *sample = &line->sample;
-	const bool out = key->direction == DFW_OUT;
 	const bool icmp = key->protocol == IPPROTO_ICMP || key->protocol == IPPROTO_ICMPV6;
-	char protocol[16], local[ADDR_TEXT_LEN], remote[ADDR_TEXT_LEN];
-	json_t *json = json_pack(
-		"{s:o, s:o, s:s*, s:s, s:o*, s:s, s:b, s:I, s:I, s:I, s:I, s:[s*, s*, s*, s*], "
-		"s:s}",
-		"from", label_json(out ? key->vport : key->peer), "to",
-		label_json(out ? key->peer : key->vport), "network",
-		key->network[0] ? key->network : NULL, "proto",
-		protocol_name(key->protocol, protocol), icmp ? "icmp_type" : "dport",
-		key->port > 0 || (icmp && !key->port) ? json_integer(key->port) : NULL, "verdict",
-		verdicts[key->verdict], "answered", key->answered, "flows", (json_int_t)line->flows,
-		"bytes", (json_int_t)line->bytes, "first", (json_int_t)line->first, "last",
-		(json_int_t)line->last, "rules", line->rules[0], line->rules[1], line->rules[2],
-		line->rules[3], "side", direction_name(key->direction));
+	struct reported_row row = {
+		.path.from = key->vport->end,
+		.path.to = key->peer->end,
+		.path.proto = protocol_name(key->protocol, arena_alloc(arena, 16)),
+		.side = key->direction,
+		.verdict = key->verdict,
+		.answered = key->answered,
+		.flows = line->flows,
+		.bytes = line->bytes,
+		.first = line->first,
+		.last = line->last,
+		.rules.items = line->rules,
+		.recreated = line->recreated,
+	};
 
-	if (strcmp(key->peer->kind, "name") == 0)
-		json_object_set_new(json, "address",
-				    json_string(addr_format(&sample->remote, remote)));
-	if (line->former)
-		json_object_set_new(json, "former", json_true());
-	if (a->replays)
-		json_object_set_new(json, "sample",
-				    json_pack("{s:s, s:s, s:s, s:i, s:i, s:i, s:i, s:b}", "local",
-					      addr_format(&sample->local, local), "remote",
-					      addr_format(&sample->remote, remote), "name",
-					      key->name, "sport", sample->source_port, "port",
-					      sample->port, "fields", sample->fields, "vlan",
-					      sample->vlan, "own", sample->own));
-	return json;
-}
-
-static json_t *gaps_json(const struct answering *a)
-{
-	static const char *const names[] = {FLOW_LOG_LOSSES(FLOW_LOG_LOSS_NAME)};
-	_cleanup_json_ json_t *list = json_array();
-
-	for (int i = 0; i < NR_LOSSES; i++)
-		for (const struct loss *gap = a->gaps[i]; gap < a->gaps[i] + MAX_GAPS; gap++)
-			if (gap->count &&
-			    json_array_append_new(list, json_pack("{s:s, s:I, s:I, s:I}", "reason",
-								  names[i], "count",
-								  (json_int_t)gap->count, "since",
-								  (json_int_t)gap->since, "until",
-								  (json_int_t)gap->until)) < 0)
-				return NULL;
-	return TAKE_PTR(list);
-}
-
-static void write_history_answer(FILE *out, struct answering *a, const char *note)
-{
-	_cleanup_json_ json_t *keys = json_array(), *rest = NULL;
-	size_t nr = 0;
-
-	fputs("{\"rows\":[", out);
-	for (size_t i = 0; i < a->list.nr && ftell(out) < MAX_ANSWER; i++) {
-		_cleanup_json_ json_t *line = line_json(a, a->list.items[i]);
-
-		if (line && nr++)
-			fputc(',', out);
-		if (line)
-			json_dumpf(line, out, JSON_COMPACT);
+	if (key->direction == DFW_IN) {
+		row.path.from = key->peer->end;
+		row.path.to = key->vport->end;
 	}
+	if (key->network[0])
+		row.path.network = key->network;
+	if (key->port >= 0 && icmp)
+		row.path.icmp_type = SOME_I64(key->port);
+	else if (key->port >= 0)
+		row.path.dport = (uint16_t)key->port;
+	while (row.rules.nr < MAX_RULES && line->rules[row.rules.nr])
+		row.rules.nr++;
+	if (!with_sample)
+		return row;
+	row.sample = arena_new(arena, struct sample_packet, 1);
+	*row.sample = (struct sample_packet){
+		.local = sample->local,
+		.remote = sample->remote,
+		.name = key->name,
+		.sport = sample->source_port,
+		.port = sample->port,
+		.fields = sample->fields,
+		.vlan = sample->vlan,
+		.own = sample->own,
+	};
+	return row;
+}
+
+/* Writes the rows that fit into an answer, and returns their number. */
+static size_t write_rows(FILE *out, const struct answering *a)
+{
+	size_t nr;
+
+	for (nr = 0; nr < a->list.nr && ftell(out) < MAX_ANSWER; nr++) {
+		_cleanup_arena_ struct arena scratch = {};
+		const struct reported_row row =
+			report_line(&scratch, a->list.items[nr], a->replays);
+		_cleanup_json_ json_t *json = record_encode(reported_row, &row);
+
+		if (nr)
+			fputc(',', out);
+		json_dumpf(json, out, JSON_COMPACT);
+	}
+	return nr;
+}
+
+static void write_report(FILE *out, struct answering *a, const char *error)
+{
+	_cleanup_json_ json_t *json = NULL;
+	struct flow_log_report report = {
+		.error = error,
+		.since = (uint32_t)flow_db_start(a->database),
+		.now = (uint32_t)a->database->now,
+		.sum_by = a->by,
+	};
+	size_t written;
+
 	for (size_t i = 0; i < a->keys.nr && i < MAX_KEYS; i++)
-		json_array_append_new(keys, json_string(a->keys.items[i]->key));
-	rest = json_pack("{s:I, s:s*, s:o, s:I, s:I, s:s, s:O}", "more",
-			 (json_int_t)a->more + (json_int_t)(a->list.nr - nr), "error",
-			 note[0] ? note : NULL, "gaps", gaps_json(a), "since",
-			 (json_int_t)flow_db_start(a->database), "now",
-			 (json_int_t)a->database->now, "sum_by", a->by, "keys", keys);
+		*list_push(&a->arena, &report.keys) = a->keys.items[i]->key;
+	for (enum flow_log_loss reason = 0; reason < NR_LOSSES; reason++) {
+		for (size_t i = 0; i < MAX_GAPS; i++) {
+			const struct loss *loss = &a->gaps[reason][i];
+
+			if (loss->count)
+				*list_push(&a->arena, &report.gaps) = (struct flow_log_gap){
+					reason, loss->since, loss->until, (uint64_t)loss->count};
+		}
+	}
+	fputs("{\"rows\":[", out);
+	written = write_rows(out, a);
 	fputs("],", out);
-	json_dumpf(rest, out, JSON_COMPACT | JSON_EMBED);
+	report.more = (uint32_t)((size_t)a->more + a->list.nr - written);
+	json = record_encode(flow_log_report, &report);
+	json_dumpf(json, out, JSON_COMPACT | JSON_EMBED);
 	fputc('}', out);
 }
 
 char *flow_log_answer(struct flow_db *database, struct cluster_copy *cluster,
-		      const json_t *arguments, const struct loss losses[NR_LOSSES],
+		      const struct flow_log_request *request, const struct loss losses[NR_LOSSES],
 		      const char *note, const bool *abandoned)
 {
 	struct answering a = {
 		.database = database,
 		.cluster = cluster,
-		.arguments = arguments,
+		.query = &request->query,
 		.abandoned = abandoned,
 		.unstored = losses,
-		.by = json_text_or(arguments, "sum_by", "vport"),
-		.outside = json_text_or(arguments, "outside", "address"),
-		.tag = json_text(arguments, "tag"),
-		.network = json_text(arguments, "network"),
-		.replays = json_is_true(json_object_get(arguments, "samples")),
-		.only_denied = strcmp(json_text_or(arguments, "verdict", ""), "denied") == 0,
-		.by_address = json_text(arguments, "addr"),
-		.protocol = protocol_parse(json_text_or(arguments, "proto", "")),
-		.port = json_number(arguments, "port"),
+		.by = string_or(request->query.selection.sum_by, "vport"),
+		.replays = request->samples,
+		.protocol = protocol_parse(string_or(request->query.proto, "")),
 	};
 	char *text = NULL;
 	size_t bytes;
-	FILE *out;
 
-	out = arena_try(find_lines, &a) == 0 ? open_memstream(&text, &bytes) : NULL;
-	if (out)
-		write_history_answer(out, &a, note);
-	if (out && fclose(out) != 0)
-		free(TAKE_PTR(text));
+	if (arena_try(find_lines, &a) == 0) {
+		FILE *out = must_have(open_memstream(&text, &bytes));
+
+		write_report(out, &a, note);
+		if (fclose(out) != 0)
+			free(TAKE_PTR(text));
+	}
 	arena_free(&a.arena);
 	return text;
 }

@@ -29,7 +29,7 @@ void cluster_copy_take(struct cluster_copy *copy, struct arena *arena,
  * are those that the database lacks, and `note` is a sentence for the answer, or "". The work ends
  * early if another thread sets *abandoned. */
 char *flow_log_answer(struct flow_db *database, struct cluster_copy *cluster,
-		      const json_t *arguments, const struct loss losses[NR_LOSSES],
+		      const struct flow_log_request *request, const struct loss losses[NR_LOSSES],
 		      const char *note, const bool *abandoned);
 
 #endif

@@ -84,6 +84,8 @@ static json_t *not_realised_json(const struct realised *realised)
 
 static int serve_status(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
+	_cleanup_arena_ struct arena arena = {};
+	const struct flow_log_status flow_log = flow_log_status(&d->flow_log, &arena);
 	json_t *unguarded = unguarded_devices(&d->bridge_guard);
 	json_int_t attached, flows;
 
@@ -112,7 +114,7 @@ static int serve_status(struct dfwd *d, const json_t *arguments, struct reply *r
 	if (json_is_true(json_object_get(arguments, "drift")))
 		json_object_set_new(reply->result, "drifted", self_check_drift(&d->self_check));
 	json_object_set_new(reply->result, "not_realised", not_realised_json(&d->realised));
-	json_object_set_new(reply->result, "flow_log", flow_log_status(&d->flow_log));
+	json_object_set_new(reply->result, "flow_log", record_encode(flow_log_status, &flow_log));
 	json_object_set_new(reply->result, "free_bytes",
 			    json_integer(file_system_free(d->instance.state_dir)));
 	return 0;
@@ -949,19 +951,6 @@ static int serve_events(struct dfwd *d, const json_t *arguments, struct reply *r
 static int serve_trace(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	return trace_run(&d->realised, arguments, &reply->result);
-}
-
-static int serve_host_flow_log(struct dfwd *d, const json_t *arguments, struct reply *reply)
-{
-	/* The drops of the last moment may still be in the ring. */
-	events_consume(&d->events);
-	return flow_log_ask(&d->flow_log, arguments, reply->untrusted, &d->asker);
-}
-
-static int serve_first_hosts(struct dfwd *d, const json_t *arguments, struct reply *reply)
-{
-	reply->result = flow_log_first_hosts(&d->flow_log, json_object_get(arguments, "vports"));
-	return reply->result ? 0 : -ENOMEM;
 }
 
 /* ---- cluster-leave --------------------------------------------------------------------------- */

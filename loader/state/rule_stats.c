@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Keeps the hits of rules beyond the removal of a vport, and beyond a reboot. */
 #include <errno.h>
 #include <inttypes.h>
 #include <limits.h>
@@ -8,7 +9,8 @@
 #include <time.h>
 
 #include "file.h"
-#include "json.h"
+#include "api/model/rule_hits.h"
+#include "hash_table.h"
 #include "loader/kernel/maps.h"
 #include "log.h"
 #include "vports.h"
@@ -20,27 +22,21 @@
 #define ROUND_SECONDS 300 /* to read all vports once */
 #define MAX_ENTRIES   (2 * (DFW_MAX_RULES + 1))
 
-/* The counts of a rule in one direction. Times are ms since 1970; 0: never. */
-struct counts {
-	uint64_t packets;
-	uint64_t bytes;
-	uint64_t flows;
-	int64_t last_hit;
-};
-
 struct stats_entry {
 	struct dfw_rule_total_key rule;
-	uint8_t action;	      /* the counts are of this action; 0: not known yet */
-	int64_t since;	      /* when the rule appeared */
-	struct counts gone;   /* counts that the kernel no longer has */
-	struct counts now;    /* the kernel's counts in the last round; a reboot clears them */
-	struct counts coming; /* sum of the current round */
-	bool wanted;	      /* see forget_previous() */
+	uint8_t action;		  /* the counts are of this action; 0: not known yet */
+	int64_t since;		  /* when the rule appeared */
+	struct hit_counts gone;	  /* counts that the kernel no longer has */
+	struct hit_counts now;	  /* the kernel's counts in the last round; a reboot clears them */
+	struct hit_counts coming; /* sum of the current round */
+	bool wanted;		  /* see forget_previous() */
 };
 
 static struct {
-	struct stats_entry *entries;
-	json_t *places; /* each entry's index, by the bytes of its `rule`; NULL: not open */
+	struct stats_entry *items;
+	struct hash_table index; /* numbers the entries by their `rule` */
+	struct arena arena;	 /* of the index */
+	bool open;
 	size_t nr;
 	size_t capacity;
 	size_t next;	    /* index of the next vport to read */
@@ -56,28 +52,19 @@ static int64_t now_ms(void)
 	return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
 }
 
-static bool note_place(const struct dfw_rule_total_key *rule, size_t index)
-{
-	return json_object_setn_new_nocheck(stats.places, (const char *)rule, sizeof(*rule),
-					    json_integer((json_int_t)index)) == 0;
-}
-
-/* Finds the entry, or makes it. NULL: no memory, or too many. */
+/* Finds the entry, or makes it. Returns NULL if there are too many. */
 static struct stats_entry *entry_of_rule(const struct dfw_rule_total_key *rule)
 {
-	const json_t *place = json_object_getn(stats.places, (const char *)rule, sizeof(*rule));
+	uint32_t number;
 
-	if (place)
-		return &stats.entries[json_integer_value(place)];
-	if (stats.nr == MAX_ENTRIES ||
-	    ARRAY_GROW(&stats.entries, stats.nr, &stats.capacity, 64) < 0 ||
-	    !note_place(rule, stats.nr))
+	if (stats.nr == MAX_ENTRIES && !table_find(&stats.index, rule, sizeof(*rule)))
 		return NULL;
-	stats.entries[stats.nr] = (struct stats_entry){.rule = *rule, .since = now_ms()};
-	return &stats.entries[stats.nr++];
+	if (table_number(&stats.arena, &stats.index, rule, sizeof(*rule), &number))
+		*list_push(NULL, &stats) = (struct stats_entry){.rule = *rule, .since = now_ms()};
+	return &stats.items[number];
 }
 
-static void add_counts(struct counts *sum, const struct counts *more)
+static void add_counts(struct hit_counts *sum, const struct hit_counts *more)
 {
 	sum->packets += more->packets;
 	sum->bytes += more->bytes;
@@ -88,13 +75,13 @@ static void add_counts(struct counts *sum, const struct counts *more)
 
 static void subtract_count(uint64_t *from, uint64_t number)
 {
-	*from -= number < *from ? number : *from;
+	*from -= MIN(number, *from);
 }
 
 /* ---- The file -------------------------------------------------------------------------------- */
 
 /* Writes nothing if nothing has been counted. */
-static void write_counts(FILE *file, const char *name, const struct counts *counts)
+static void write_counts(FILE *file, const char *name, const struct hit_counts *counts)
 {
 	if (counts->packets || counts->last_hit)
 		fprintf(file,
@@ -107,7 +94,7 @@ static void write_stats(FILE *file)
 {
 	fputs("{\"rules\":[", file);
 	for (size_t i = 0; i < stats.nr; i++) {
-		const struct stats_entry *entry = &stats.entries[i];
+		const struct stats_entry *entry = &stats.items[i];
 
 		fprintf(file, "%s{\"id\":%u,\"direction\":\"%s\",\"action\":%u,\"since\":%" PRId64,
 			i ? "," : "", entry->rule.rule, direction_name(entry->rule.direction),
@@ -117,16 +104,6 @@ static void write_stats(FILE *file)
 		fputc('}', file);
 	}
 	fputs("]}", file);
-}
-
-static struct counts read_counts(const json_t *json)
-{
-	return (struct counts){
-		.packets = (uint64_t)json_number(json, "packets"),
-		.bytes = (uint64_t)json_number(json, "bytes"),
-		.flows = (uint64_t)json_number(json, "flows"),
-		.last_hit = json_number(json, "last_hit"),
-	};
 }
 
 /* Each removal of a vport saves the file. jansson would take ten times as long to write it. */
@@ -149,7 +126,7 @@ static void save(const struct instance *instance)
 
 /* ---- The vports ------------------------------------------------------------------------------ */
 
-typedef void take_counts(struct stats_entry *entry, const struct counts *counts);
+typedef void take_counts(struct stats_entry *entry, const struct hit_counts *counts);
 
 struct look {
 	take_counts *take;
@@ -160,7 +137,7 @@ struct look {
 static void look_at_rule_hits(const struct look *look, const struct dfw_rule_total_key *rule,
 			      const struct dfw_rule_hits *hits)
 {
-	struct counts counts = {
+	struct hit_counts counts = {
 		.packets = hits->packets, .bytes = hits->bytes, .flows = hits->flows};
 	struct stats_entry *entry = entry_of_rule(rule);
 
@@ -197,12 +174,12 @@ static void look_at_vport(const struct object *object, const struct vport *vport
 			look_at_rule_hits(&look, &vport->rules[i % count], &hits[i]);
 }
 
-static void take_in_round(struct stats_entry *entry, const struct counts *counts)
+static void take_in_round(struct stats_entry *entry, const struct hit_counts *counts)
 {
 	add_counts(&entry->coming, counts);
 }
 
-static void take_for_good(struct stats_entry *entry, const struct counts *counts)
+static void take_for_good(struct stats_entry *entry, const struct hit_counts *counts)
 {
 	add_counts(&entry->gone, counts);
 	subtract_count(&entry->now.packets, counts->packets);
@@ -213,7 +190,7 @@ static void take_for_good(struct stats_entry *entry, const struct counts *counts
 static void begin_round(void)
 {
 	for (size_t i = 0; i < stats.nr; i++)
-		stats.entries[i].coming = (struct counts){};
+		stats.items[i].coming = (struct hit_counts){};
 	stats.next = 0;
 }
 
@@ -237,29 +214,31 @@ static void want_rules(const struct policy *policy)
  * space. */
 static void forget_previous(void)
 {
-	size_t kept = 0;
+	arena_free(&stats.arena);
+	stats.index = (struct hash_table){};
+	list_for_each (entry, &stats) {
+		uint32_t number;
 
-	json_object_clear(stats.places);
-	for (size_t i = 0; i < stats.nr; i++) {
-		const struct stats_entry *entry = &stats.entries[i];
-
-		if ((entry->wanted || entry->coming.packets) && note_place(&entry->rule, kept))
-			stats.entries[kept++] = *entry;
+		if (!entry->wanted && !entry->coming.packets)
+			continue;
+		table_number(&stats.arena, &stats.index, &entry->rule, sizeof(entry->rule),
+			     &number);
+		stats.items[number] = *entry;
 	}
-	stats.nr = kept;
+	stats.nr = stats.index.nr;
 }
 
 static void end_round(const struct instance *instance, const struct policy *policy)
 {
 	for (size_t i = 0; i < stats.nr; i++)
-		stats.entries[i].wanted = false;
+		stats.items[i].wanted = false;
 	want_rules(policy);
 	if (stats.nr == MAX_ENTRIES) {
 		forget_previous();
 		want_rules(policy);
 	}
 	for (size_t i = 0; i < stats.nr; i++)
-		stats.entries[i].now = stats.entries[i].coming;
+		stats.items[i].now = stats.items[i].coming;
 	save(instance);
 	begin_round();
 }
@@ -269,14 +248,14 @@ void rule_stats_follow(const struct vports *vports, const struct policy *policy)
 	_cleanup_free_ struct dfw_rule_total_key *changed = NULL;
 	size_t nr = 0;
 
-	if (!stats.places || !policy)
+	if (!stats.open || !policy)
 		return;
 	want_rules(policy);
 	entry_of_rule(&(struct dfw_rule_total_key){policy_rule_id("default", "in"), DFW_IN});
 	entry_of_rule(&(struct dfw_rule_total_key){policy_rule_id("default", "out"), DFW_OUT});
 	changed = calloc(stats.nr + 1, sizeof(*changed));
 	for (size_t i = 0; changed && i < stats.nr; i++) {
-		struct stats_entry *entry = &stats.entries[i];
+		struct stats_entry *entry = &stats.items[i];
 		const uint8_t action = (uint8_t)policy_rule_action(policy, entry->rule.rule);
 
 		if (!action || action == entry->action)
@@ -301,7 +280,7 @@ void rule_stats_follow(const struct vports *vports, const struct policy *policy)
 
 void rule_stats_take(const struct object *object, const struct vport *vport)
 {
-	if (!stats.places)
+	if (!stats.open)
 		return;
 	look_at_vport(object, vport, take_for_good);
 	begin_round();
@@ -313,7 +292,7 @@ void rule_stats_tick(const struct vports *vports, const struct policy *policy)
 {
 	size_t some = vports->nr / ROUND_SECONDS + 1;
 
-	if (!stats.places)
+	if (!stats.open)
 		return;
 	if (stats.unsaved)
 		save(vports->instance);
@@ -335,29 +314,30 @@ void rule_stats_open(const struct vports *vports)
 {
 	_cleanup_json_ json_t *json = NULL;
 	char path[PATH_MAX];
-	const json_t *rule;
-	size_t i;
+	_cleanup_arena_ struct arena arena = {};
+	struct rule_hits_file file;
 
-	stats.places = json_object();
+	stats.open = true;
 	state_file_read(state_dir_path(vports->instance, CONTROL_RULE_HITS_FILE, path), &json);
-	json_array_foreach (json_object_get(json, "rules"), i, rule) {
-		const char *way = json_text_or(rule, "direction", "");
+	if (record_decode(rule_hits_file, json, &arena, &file) < 0)
+		log_warning("%s is damaged: the hits of rules begin anew", path);
+	list_for_each (stored, &file.rules) {
 		const struct dfw_rule_total_key key = {
-			.rule = (uint32_t)json_number(rule, "id"),
-			.direction = strcmp(way, "out") == 0 ? DFW_OUT : DFW_IN,
+			.rule = stored->id,
+			.direction = stored->direction,
 		};
 		struct stats_entry *entry = entry_of_rule(&key);
 
 		if (!entry)
 			continue;
-		entry->action = (uint8_t)json_number(rule, "action");
-		entry->since = json_number(rule, "since");
-		entry->gone = read_counts(json_object_get(rule, "gone"));
-		entry->now = read_counts(json_object_get(rule, "now"));
+		entry->action = (uint8_t)stored->action;
+		entry->since = stored->since;
+		entry->gone = stored->gone;
+		entry->now = stored->now;
 		/* The kernel's counts have restarted from zero. */
 		if (!vports->object->reopened && !vports->object->took_over) {
 			add_counts(&entry->gone, &entry->now);
-			entry->now = (struct counts){};
+			entry->now = (struct hit_counts){};
 			stats.unsaved = true;
 		}
 	}
@@ -365,7 +345,7 @@ void rule_stats_open(const struct vports *vports)
 
 void rule_stats_flush(const struct vports *vports, const struct policy *policy)
 {
-	if (!stats.places)
+	if (!stats.open)
 		return;
 	begin_round();
 	for (size_t i = 0; i < vports->nr; i++)
@@ -377,7 +357,7 @@ void rule_stats_close(const struct vports *vports, const struct policy *policy)
 {
 	if (!vports->instance->detached)
 		rule_stats_flush(vports, policy);
-	free(stats.entries);
-	json_decref(stats.places);
+	free(stats.items);
+	arena_free(&stats.arena);
 	memset(&stats, 0, sizeof(stats));
 }

@@ -9,20 +9,22 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	_cleanup_json_ json_t *text = json_stringn_nocheck(size ? (const char *)data : "", size);
-	_cleanup_json_ json_t *answers =
-		json_pack("[{s:s, s:{s:O}}, {s:n, s:{s:O}}]", "host", "a", "answer", "text", text,
-			  "host", "answer", "text", text);
-	_cleanup_json_ json_t *reply = json_object(), *found = NULL, *rows = NULL;
-	_cleanup_json_ json_t *asked = json_pack("{s:s}", "sum_by", "tag");
-	const struct dfw_context context = {.instance = "no-such-instance", .reply = reply};
-	json_int_t more = 0;
+	_cleanup_arena_ struct arena arena = {};
+	struct packed_report report = {arena_copy(&arena, data, size)};
+	struct host_flow_log_answer items[] = {{{.host = "a"}, &report}, {{}, &report}};
+	const struct host_flow_log_answers answers = {items, ARRAY_SIZE(items)};
+	const struct dfw_context context = {.instance = "no-such-instance",
+					    .reply = arena_take_json(&arena, json_object())};
+	struct flow_log_result result = {};
+	struct gathered_log log;
 
-	if (OPERATION(host_flow_log)->merge(&context, asked, answers, &found) < 0 ||
-	    describe_coverage(found, json_object_get(reply, "missing"), WEEK_S) < 0)
+	log_set_level(LOG_CRIT);
+	log = unpack_reports(&context, &arena, "tag", &answers);
+	describe_coverage(&context, &arena, &log, WEEK_S);
+	result.coverage = log.coverage;
+	result.rows = join_flow_log(context.instance, &arena, &log.rows, NULL, 3, &result.more);
+	if (result.rows.nr > 3)
 		abort();
-	rows = join_flow_log(context.instance, json_object_get(found, "rows"), NULL, 3, &more);
-	if (json_array_size(rows) > 3)
-		abort();
+	json_decref(record_encode(flow_log_result, &result));
 	return 0;
 }

@@ -1,0 +1,182 @@
+// SPDX-License-Identifier: GPL-2.0
+/* A connection between two vports is logged at both. Joins such rows, so that it counts once. */
+#include "flow_log.h"
+#include "hash_table.h"
+#include "naming.h"
+
+#define MAX_NAMES 8 /* of rules, and of hosts, in a row */
+
+struct joint_row {
+	const char *key;
+	struct flow_log_row row;	 /* with the counts of the destination */
+	uint64_t sent_flows, sent_bytes; /* the counts of the source */
+};
+
+struct join {
+	struct arena *arena; /* for the result */
+	struct arena *scratch;
+	struct hash_table by_key;
+	struct hash_table arrived; /* the paths that a destination has reported */
+	LIST_OF(struct joint_row *) rows;
+};
+
+static const char *key_of_end(struct arena *arena, const struct traffic_end *end)
+{
+	return arena_printf(arena, "%s %d%d %s", enum_name(&type_traffic_end_kind, end->kind),
+			    !end->inside, !end->gone, end->name);
+}
+
+/* Returns a text that is the same for the rows of both ends. Their networks may differ, so it has
+ * only the address space: "acme" of "acme/db". It also orders the rows with equal counts. */
+static const char *key_of_path(struct arena *arena, const struct traffic_path *path)
+{
+	const char *network = string_or(path->network, POLICY_DEFAULT_NETWORK);
+	const char *port = "many";
+
+	if (path->dport)
+		port = arena_printf(arena, "%u", path->dport);
+	else if (path->icmp_type.set)
+		port = arena_printf(arena, "icmp %lld", (long long)path->icmp_type.value);
+	return arena_printf(arena, "%.*s\n%s\n%s\n%s\n%s\n", (int)strcspn(network, "/"), network,
+			    path->proto, port, key_of_end(arena, &path->from),
+			    key_of_end(arena, &path->to));
+}
+
+/* Denied traffic has a row of its own, while allowed and monitored traffic share one. */
+static struct joint_row *find_joint_row(struct join *join, const char *path,
+					const struct gathered_row *gathered)
+{
+	const struct reported_row *row = &gathered->row;
+	const char *key = arena_printf(join->scratch, "%s%d", path, row->verdict == TRAFFIC_DENIED);
+	struct joint_row *joint = table_find_name(&join->by_key, key);
+
+	if (joint)
+		return joint;
+	joint = arena_new(join->scratch, struct joint_row, 1);
+	joint->key = key;
+	joint->row = (struct flow_log_row){
+		.path = row->path,
+		.verdict = row->verdict,
+		.first = row->first,
+		.after = gathered->after,
+	};
+	*list_push(join->scratch, &join->rows) = joint;
+	return table_add_name(join->scratch, &join->by_key, key, joint);
+}
+
+static void add_name(struct arena *arena, struct string_list *names, const char *name)
+{
+	if (name && name[0] && names->nr < MAX_NAMES && !string_list_has(names, name))
+		*list_push(arena, names) = name;
+}
+
+/* If any host saw a reply, `reported_by` lists only the hosts that saw one. */
+static void add_reporter(struct arena *arena, struct flow_log_row *sum,
+			 const struct gathered_row *gathered)
+{
+	if (gathered->row.answered && !sum->answered) {
+		sum->answered = true;
+		sum->reported_by.nr = 0;
+	}
+	if (gathered->row.answered == sum->answered)
+		add_name(arena, &sum->reported_by, gathered->reporter->host);
+}
+
+static void add_to_joint_row(struct arena *arena, struct joint_row *joint,
+			     const struct gathered_row *gathered)
+{
+	const struct reported_row *row = &gathered->row;
+	struct flow_log_row *sum = &joint->row;
+
+	if (row->path.network && (row->side == DFW_IN || !sum->path.network))
+		sum->path.network = row->path.network;
+	if (row->verdict == TRAFFIC_MONITORED)
+		sum->verdict = TRAFFIC_MONITORED;
+	sum->first = MIN(sum->first, row->first);
+	sum->last = MAX(sum->last, row->last);
+	/* A packet is denied at only one end, so the denials of both ends add up. */
+	if (row->side == DFW_IN || row->verdict == TRAFFIC_DENIED) {
+		sum->flows = add_saturating(sum->flows, (uint64_t)row->flows);
+		sum->bytes = add_saturating(sum->bytes, (uint64_t)row->bytes);
+	} else {
+		joint->sent_flows = add_saturating(joint->sent_flows, (uint64_t)row->flows);
+		joint->sent_bytes = add_saturating(joint->sent_bytes, (uint64_t)row->bytes);
+	}
+	add_reporter(arena, sum, gathered);
+	list_for_each (rule, &row->rules)
+		add_name(arena, &sum->rules, *rule);
+}
+
+/* Adds the rows that were seen at one side. The destinations (DFW_IN) must come first. */
+static void join_side(struct join *join, const struct gathered_rows *rows, enum dfw_direction side)
+{
+	list_for_each (gathered, rows) {
+		const struct reported_row *row = &gathered->row;
+		const bool unanswered = !row->answered && row->verdict != TRAFFIC_DENIED;
+		const char *path;
+
+		if (row->side != side)
+			continue;
+		path = key_of_path(join->scratch, &row->path);
+		/* An unanswered packet may have been denied at its destination, so it counts
+		 * there. */
+		if (side == DFW_OUT && unanswered && table_find_name(&join->arrived, path))
+			continue;
+		if (side == DFW_IN)
+			table_add_name(join->scratch, &join->arrived, path, gathered);
+		add_to_joint_row(join->arena, find_joint_row(join, path, gathered), gathered);
+	}
+}
+
+/* Both ends have counted the same connections. The larger count has missed fewer. */
+static void finish_joint_row(struct joint_row *joint)
+{
+	joint->row.flows = MAX(joint->row.flows, joint->sent_flows);
+	joint->row.bytes = MAX(joint->row.bytes, joint->sent_bytes);
+	/* Another host's times must be fit for gmtime(). */
+	joint->row.first = MIN(joint->row.first, (int64_t)UINT32_MAX);
+	joint->row.last = MIN(joint->row.last, (int64_t)UINT32_MAX);
+}
+
+/* Orders by flows, the most first. */
+static int compare_joint_rows(const void *a, const void *b)
+{
+	const struct joint_row *left = *(void *const *)a, *right = *(void *const *)b;
+
+	if (left->row.flows != right->row.flows)
+		return COMPARE(right->row.flows, left->row.flows);
+	return strcmp(left->key, right->key);
+}
+
+struct flow_log_row_list join_flow_log(const char *instance, struct arena *arena,
+				       const struct gathered_rows *rows,
+				       const enum traffic_verdict *verdict, size_t limit,
+				       uint64_t *more)
+{
+	_cleanup_naming_ struct naming naming = {.instance = instance};
+	_cleanup_arena_ struct arena scratch = {};
+	struct join join = {.arena = arena, .scratch = &scratch};
+	struct flow_log_row_list result = {};
+
+	join_side(&join, rows, DFW_IN);
+	join_side(&join, rows, DFW_OUT);
+	list_for_each (joint, &join.rows)
+		finish_joint_row(*joint);
+	list_sort(&join.rows, compare_joint_rows);
+	list_for_each (joint, &join.rows) {
+		struct flow_log_row row = (*joint)->row;
+		const char *service;
+
+		if (verdict && row.verdict != *verdict)
+			continue;
+		if (result.nr == limit) {
+			(*more)++;
+			continue;
+		}
+		service = naming_port(&naming, row.path.proto, row.path.dport);
+		if (service)
+			row.service = arena_strdup(arena, service);
+		*list_push(arena, &result) = row;
+	}
+	return result;
+}
