@@ -64,8 +64,8 @@ function countdown({result: status, at}) {
   if (status?.went_back_to)
     return h('div.banner.warn', `Generation ${status.generation} was not confirmed. ` +
       `The policy of generation ${status.went_back_to} is active again.`);
-  if (!status?.trial_s) return null;
-  const left = Math.max(0, Math.round(status.trial_s - (performance.now() - at) / 1000));
+  if (!status?.confirm_left_s) return null;
+  const left = Math.max(0, Math.round(status.confirm_left_s - (performance.now() - at) / 1000));
   const run = name => async () => applied(await call(name, {wait_ms: WAIT_MS}));
   clearTimeout(tick);
   tick = setTimeout(redraw, 1000);

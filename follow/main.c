@@ -15,7 +15,7 @@
 #include "api/model/links.h"
 #include "api/model/valid_names.h"
 #include "api/ops/followers.h"
-#include "api/ops/history.h"
+#include "api/ops/revisions.h"
 #include "api/ops/instance.h"
 #include "clock.h"
 #include "import/firewall.h"
@@ -68,7 +68,7 @@ static void note_own_generation(const struct follow *follow, struct timespec *st
 	unsigned int active;
 
 	if (state_changed(follow, "policy/active", stamp) &&
-	    (history_active(follow->instance, &active) < 0 || active != follow->tiers.generation))
+	    (revisions_active(follow->instance, &active) < 0 || active != follow->tiers.generation))
 		*stamp = (struct timespec){};
 }
 

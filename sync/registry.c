@@ -659,11 +659,11 @@ int registry_withhold(struct registry *registry)
 void registry_reclaim(struct registry *registry)
 {
 	const size_t at = hostmap_lower(&registry->origins, registry->own->host);
-	struct origin *former = registry->origins.things[at];
+	struct origin *previous = registry->origins.things[at];
 
-	while (former->nr)
-		entry_remove(registry, former->entries[former->nr - 1]);
-	origin_free(former);
+	while (previous->nr)
+		entry_remove(registry, previous->entries[previous->nr - 1]);
+	origin_free(previous);
 	registry->origins.things[at] = registry->own;
 	registry->withheld = false;
 }

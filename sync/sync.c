@@ -687,7 +687,7 @@ void sync_leave(struct sync *sync)
 	wake(sync, sync->now);
 }
 
-uint32_t sync_former_incarnation(const struct sync *sync)
+uint32_t sync_previous_incarnation(const struct sync *sync)
 {
 	uint64_t known = higher(sync->members.self.incarnation, sync->registry.last_version) >> 32;
 

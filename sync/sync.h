@@ -92,7 +92,7 @@ void sync_on_message(struct sync *sync, int64_t now_ms, uint32_t from, const voi
 void sync_leave(struct sync *sync);
 /* Returns the incarnation of an earlier start that other hosts know, if this start's is not above
  * it. Else 0. Start again above it (I4), or other hosts refuse this host's streams. */
-uint32_t sync_former_incarnation(const struct sync *sync);
+uint32_t sync_previous_incarnation(const struct sync *sync);
 
 const struct sync_counters *sync_counters(const struct sync *sync);
 

@@ -5,7 +5,7 @@
 #include "api/control/audit_log.h"
 #include "api/model/tokens.h"
 #include "api/ops/advice.h"
-#include "api/ops/history.h"
+#include "api/ops/revisions.h"
 #include "api/ops/naming.h"
 #include "api/pins/view.h"
 #include "clock.h"

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Finds the tiers, groups, services, tags and vports of an editor. */
-#include "api/ops/history.h"
+#include "api/ops/revisions.h"
 #include "api/ops/naming.h"
 #include "part.h"
 #include "policy/compile/vport_bitmaps.h"
@@ -342,7 +342,7 @@ int part_read_active(struct part *part, const char *instance)
 {
 	_cleanup_(policy_errors_free) struct policy_errors errors = {};
 	_cleanup_json_ json_t *saved = NULL;
-	int r = history_whole_base(instance, &saved);
+	int r = revisions_whole_base(instance, &saved);
 
 	if (r < 0)
 		return r;

@@ -16,7 +16,7 @@
 /* Set `person`, zero the rest, and call part_read(). The sets are objects. */
 struct part {
 	const json_t *person;
-	json_t *saved; /* the generation, as from history_base() */
+	json_t *saved; /* the generation, as from revisions_base() */
 	struct policy *policy;
 	json_t *model;	  /* its JSON form */
 	json_t *declared; /* {thing: its element of `model`} */

@@ -2,7 +2,7 @@
 /* An editor's view of the policy, and its way back into the policy's texts. */
 #include <ctype.h>
 
-#include "api/ops/history.h"
+#include "api/ops/revisions.h"
 #include "part.h"
 #include "policy/language/model.h"
 #include "utf8.h"

@@ -193,14 +193,14 @@ const json_t *bundle_meant(const json_t *saved)
 {
 	const json_t *ended = confirm_of(saved, true);
 
-	return ended ? json_object_get(ended, "former") : saved;
+	return ended ? json_object_get(ended, "previous") : saved;
 }
 
 unsigned int bundle_went_back_to(const json_t *saved)
 {
 	const json_t *ended = confirm_of(saved, true);
 
-	return (unsigned int)json_number(json_object_get(ended, "former"), "generation");
+	return (unsigned int)json_number(json_object_get(ended, "previous"), "generation");
 }
 
 unsigned int bundle_rolled_back_to(const json_t *saved)

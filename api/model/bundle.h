@@ -53,8 +53,8 @@ char *bundle_resolve(const char *from, const char *name);
 const json_t *bundle_text(const json_t *files, const char *name);
 
 /*
- * an unconfirmed policy must be confirmed to stay. Its bundle has "confirm": {"seconds", "former":
- * {"generation", "main", "files"}}. On disk this also has the deadline
+ * An unconfirmed policy must be confirmed to stay. Its bundle has "confirm": {"seconds",
+ "previous": * {"generation", "main", "files"}}. On disk this also has the deadline
  * (loader/state/commit_confirm.h), or {"ended": TIME} once the previous texts have taken over this
  * generation.
  */

@@ -889,7 +889,7 @@ void spec_take_profile(const struct vport_spec *spec, const struct dfw_profile *
 			    DFW_PROFILE_GUARD_DHCP | DFW_PROFILE_GUARD_RA | DFW_PROFILE_LEARN);
 	config->profile.flags |= DFW_PROFILE_ALLOW_ARP_ND;
 	config->flags |= DFW_VPORT_HOST | (spec->host.confirmed ? 0 : DFW_VPORT_MONITOR);
-	config->trial_until_s = monitors ? 0 : spec->host.trial_until_s;
+	config->trial_until_s = monitors ? 0 : spec->host.confirm_until_s;
 	memcpy(config->macs[0].bytes, spec->host.mac, sizeof(spec->host.mac));
 }
 

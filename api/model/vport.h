@@ -26,15 +26,15 @@
  * datapath, see fill_identity() in loader/realise/install.c.
  */
 
-#define SPEC_TAGS	   256
-#define SPEC_TAG_BYTES	   320	 /* the size of a key or value, with the NUL */
-#define SPEC_TAGS_BYTES	   32768 /* the size of all keys and values, likewise */
-#define SPEC_PROFILE_LEN   64
-#define DEFAULT_PROFILE	   "default"
-#define MODE_MONITOR	   "monitor"
-#define MODE_ENFORCE	   "enforce"
-#define TYPE_HOST	   "host"
-#define HOST_TRIAL_SECONDS 120
+#define SPEC_TAGS	     256
+#define SPEC_TAG_BYTES	     320   /* the size of a key or value, with the NUL */
+#define SPEC_TAGS_BYTES	     32768 /* the size of all keys and values, likewise */
+#define SPEC_PROFILE_LEN     64
+#define DEFAULT_PROFILE	     "default"
+#define MODE_MONITOR	     "monitor"
+#define MODE_ENFORCE	     "enforce"
+#define TYPE_HOST	     "host"
+#define HOST_CONFIRM_SECONDS 120
 
 /*
  * The fields that an operator sets. TEXT: a char array. LIST: an array, with its length in
@@ -111,7 +111,7 @@ struct vport_spec {
 		bool confirmed;
 		bool asked; /* this change waits asked_s seconds for a confirmation */
 		uint32_t asked_s;
-		uint32_t trial_until_s;
+		uint32_t confirm_until_s;
 		uint8_t mac[6];
 		bool followed; /* `learned` was read from the device, not from a file */
 		/* The learned addresses that the device has lost, and when they expire. */

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The cluster, as dfwsyncd knows it. */
-#include "history.h"
+#include "revisions.h"
 #include "operation.h"
 
 static const struct field cluster_status_fields[] = {
@@ -17,9 +17,9 @@ static const struct field cluster_status_fields[] = {
 	{"term", IS_INTEGER, "number of writers so far"},
 	{"generation", IS_INTEGER, "the active policy generation in the cluster, 0: none"},
 	{"staged", IS_INTEGER, "the generation that all hosts are preparing, 0: none"},
-	{"trial_s", IS_INTEGER,
+	{"confirm_left_s", IS_INTEGER,
 	 "seconds until the policy is rolled back unless it is confirmed; 0: never"},
-	HISTORY_STATUS_FIELDS,
+	REVISIONS_STATUS_FIELDS,
 	{"skew_ms", IS_NUMBER | OR_NULL,
 	 "time from the first to the last host that activated the generation; null: the time is "
 	 "known for fewer than two hosts"},
@@ -92,7 +92,7 @@ static int add_policy_state(const struct dfw_context *context, const json_t *arg
 {
 	(void)arguments;
 	*result = json_incref(json_object_get(json_array_get(answers, 0), "answer"));
-	history_status(context->instance, *result);
+	revisions_status(context->instance, *result);
 	return 0;
 }
 

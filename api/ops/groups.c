@@ -11,7 +11,7 @@
 #include "api/model/remote_file.h"
 #include "api/pins/view.h"
 #include "groups.h"
-#include "history.h"
+#include "revisions.h"
 #include "instance.h"
 #include "operation.h"
 
@@ -71,7 +71,7 @@ static int group_reading_begin(struct group_reading *reading)
 {
 	_cleanup_(policy_errors_free) struct policy_errors errors = {};
 	_cleanup_json_ json_t *bundle = NULL;
-	int r = history_read(reading->context->instance, 0, &bundle);
+	int r = revisions_read(reading->context->instance, 0, &bundle);
 
 	if (r == 0 && bundle_parse(bundle, &reading->policy, &errors) < 0)
 		return fail(-EIO, "the active policy cannot be read: is dfwd of another version?");

@@ -11,7 +11,7 @@
 #include "api/model/zones.h"
 #include "api/pins/view.h"
 #include "flow_log.h"
-#include "history.h"
+#include "revisions.h"
 #include "instance.h"
 #include "naming.h"
 #include "parts.h"
@@ -82,14 +82,14 @@ static int find_texts(const char *instance, const json_t *which, json_t **bundle
 
 	if (json_is_object(which)) {
 		*bundle = json_copy((json_t *)which);
-		return json_object_update_new(*bundle, history_with_followed(instance, which)) < 0
+		return json_object_update_new(*bundle, revisions_with_followed(instance, which)) < 0
 			       ? -ENOMEM
 			       : 0;
 	}
 	if (!names_active(which) && (generation < 1 || generation > UINT_MAX))
 		return fail(-EINVAL,
 			    "a policy must be \"active\", a generation from 1 on, or texts");
-	r = history_read(instance, (unsigned int)generation, bundle);
+	r = revisions_read(instance, (unsigned int)generation, bundle);
 	if (r != -ENOENT)
 		return r;
 	*bundle = bundle_of_text("nothing", json_string(""));

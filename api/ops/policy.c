@@ -5,7 +5,7 @@
 #include "api/control/request.h"
 #include "api/model/followed_files.h"
 #include "api/pins/view_pins.h"
-#include "history.h"
+#include "revisions.h"
 #include "policy.h"
 #include "preflight.h"
 
@@ -67,14 +67,15 @@ json_t *author_json(void)
  * for their own confirmation. */
 static json_t *confirm_json(json_t *seconds, const json_t *base)
 {
-	const json_t *former = json_object_get(json_object_get(base, "confirm"), "former") ?: base;
+	const json_t *previous =
+		json_object_get(json_object_get(base, "confirm"), "previous") ?: base;
 
-	return json_pack("{s:O, s:{s:O, s:O*, s:O*, s:O, s:O}}", "seconds", seconds, "former",
-			 "generation", json_object_get(former, "generation"), "applied_at",
-			 json_object_get(former, "applied_at"), "started",
-			 json_object_get(former, "started"), "main",
-			 json_object_get(former, "main"), "files",
-			 json_object_get(former, "files"));
+	return json_pack("{s:O, s:{s:O, s:O*, s:O*, s:O, s:O}}", "seconds", seconds, "previous",
+			 "generation", json_object_get(previous, "generation"), "applied_at",
+			 json_object_get(previous, "applied_at"), "started",
+			 json_object_get(previous, "started"), "main",
+			 json_object_get(previous, "main"), "files",
+			 json_object_get(previous, "files"));
 }
 
 /* Extends `result`, which covers this host, to all active hosts. Waits up to `ms` for them. */
@@ -112,7 +113,7 @@ int policy_write_texts(const struct dfw_context *context, const json_t *argument
 	const bool allow_lockout =
 		bundle == base || json_is_true(json_object_get(arguments, "force"));
 	const uint64_t end_ns = monotonic_ns() + (uint64_t)json_integer_value(seconds) * 1000000000;
-	int r = seconds && !base ? history_base(context->instance, &own_base) : 0;
+	int r = seconds && !base ? revisions_base(context->instance, &own_base) : 0;
 
 	if (r == 0 && policy_lens)
 		r = policy_lens->widen(policy_lens->data, context, texts, &whole, &base)
@@ -153,7 +154,7 @@ int policy_write_texts(const struct dfw_context *context, const json_t *argument
 		return r;
 	if (wait && seconds && json_object_get(written, "hosts") &&
 	    json_is_true(json_object_get(written, "changed")))
-		preflight_trial(context, end_ns, written);
+		preflight_confirm(context, end_ns, written);
 	if (json_array_size(obstacles))
 		json_object_set(written, "obstacles", obstacles);
 	if (!json_object_get(written, "notes") &&
@@ -199,8 +200,8 @@ int policy_write(const struct dfw_context *context, const json_t *arguments, con
 		/* A policy that cannot be read must not prevent its replacement. */
 		if (!active &&
 		    (policy_lens || dry || conditional ||
-		     history_may_be_followed(context->instance)) &&
-		    history_base(context->instance, &active) < 0)
+		     revisions_may_be_followed(context->instance)) &&
+		    revisions_base(context->instance, &active) < 0)
 			failure_forget();
 		rests = conditional || bundle_nr_followed(bundle_meant(active));
 		texts = bundle_with_followed(bundle, bundle_meant(active));
@@ -227,7 +228,7 @@ static int apply_edited_texts(const struct dfw_context *context, const json_t *a
 			      json_t **result)
 {
 	_cleanup_json_ json_t *base = NULL;
-	int r = history_base(context->instance, &base);
+	int r = revisions_base(context->instance, &base);
 
 	if (r == 0 && json_number(base, "generation") != json_number(arguments, "base"))
 		return fail(-ESTALE, "%s has made generation %lld meanwhile; nothing was changed",
@@ -242,7 +243,7 @@ static int confirm_policy(const struct dfw_context *context, const json_t *argum
 			  json_t **result)
 {
 	_cleanup_json_ json_t *base = NULL, *kept = json_copy((json_t *)arguments);
-	int r = history_base(context->instance, &base);
+	int r = revisions_base(context->instance, &base);
 	char cause[32];
 
 	if (r < 0)
@@ -262,14 +263,14 @@ static int find_previous(const char *instance, json_t **base, unsigned int *gene
 {
 	_cleanup_json_ json_t *damaged = NULL;
 	unsigned int active;
-	int r = history_base(instance, base);
+	int r = revisions_base(instance, base);
 
 	if (r == 0)
-		return history_rollback_target(instance, *base, generation);
-	if (policy_lens || history_active(instance, &active) < 0)
+		return revisions_rollback_target(instance, *base, generation);
+	if (policy_lens || revisions_active(instance, &active) < 0)
 		return r;
 	damaged = json_pack("{s:I}", "generation", (json_int_t)active);
-	return history_rollback_target(instance, damaged, generation);
+	return revisions_rollback_target(instance, damaged, generation);
 }
 
 /* Applies the texts of an earlier generation, which every host has. */
@@ -286,12 +287,12 @@ static int roll_back_policy(const struct dfw_context *context, const json_t *arg
 		return fail(-EINVAL, "generation: must be a number from 1");
 	if (!given)
 		r = find_previous(context->instance, &base, &from);
-	r = r ?: history_read(context->instance, from, &bundle);
+	r = r ?: revisions_read(context->instance, from, &bundle);
 	if (r < 0 && daemon_running(context->instance, DFWD) == 0)
 		return daemon_fail(context, DFWD, -ECONNREFUSED);
 	snprintf(cause, sizeof(cause), "rollback to %u", from);
 	if (r == 0 && json_is_true(json_object_get(arguments, "dry_run"))) {
-		r = base ? 0 : history_base(context->instance, &base);
+		r = base ? 0 : revisions_base(context->instance, &base);
 		r = r ?: policy_check_match(arguments, base);
 		*result = json_object();
 	} else if (r == 0) {

@@ -48,7 +48,7 @@
 /* clang-format on */
 
 /* Makes the texts of `bundle` the next generation, unless they are active already. `arguments` has
- * WRITE_ARGUMENTS. `cause` is for the history. `base` is NULL, or the result of history_base() on
+ * WRITE_ARGUMENTS. `cause` is for the history. `base` is NULL, or the result of revisions_base() on
  * which the change rests. Returns 0 and WRITE_FIELDS, or as dfw_run(). -ESTALE: another generation
  * than `base` is active, and nothing was changed. `arguments` may also have DIFF_ARGUMENT, and
  * IF_POLICY_MATCHES, which fails as etag_check(). */
@@ -61,8 +61,8 @@ int policy_write_texts(const struct dfw_context *context, const json_t *argument
 		       const json_t *bundle, const json_t *texts, const char *cause,
 		       const json_t *base, json_t **result);
 
-/* Checks IF_POLICY_MATCHES of `arguments` against the result of history_base(), which may be NULL.
- * Returns as etag_check(). */
+/* Checks IF_POLICY_MATCHES of `arguments` against the result of revisions_base(), which may be
+NULL. * Returns as etag_check(). */
 int policy_check_match(const json_t *arguments, const json_t *base);
 
 /* Returns "USER@HOST" with the name of the login user, even after sudo or su. */

@@ -3,7 +3,7 @@
  * which only reads the followers' state does not link the compiler. */
 #include "api/model/followed_files.h"
 #include "api/model/valid_names.h"
-#include "history.h"
+#include "revisions.h"
 #include "instance.h"
 #include "policy.h"
 
@@ -28,7 +28,7 @@ static int write_followed(const struct dfw_context *context, const json_t *argum
 	const char *name = json_text(arguments, "name");
 	_cleanup_json_ json_t *base = NULL, *next = NULL, *bundle = NULL;
 	_cleanup_json_ json_t *options = json_pack("{s:b}", "by_follower", true);
-	int r = history_base(context->instance, &base);
+	int r = revisions_base(context->instance, &base);
 	char cause[80];
 
 	if (r < 0 || (r = policy_check_settled(arguments, base)) < 0)

@@ -108,7 +108,7 @@ int preflight_policy(const struct dfw_context *context, const json_t *bundle, bo
 	return 0;
 }
 
-void preflight_trial(const struct dfw_context *context, uint64_t end_ns, json_t *written)
+void preflight_confirm(const struct dfw_context *context, uint64_t end_ns, json_t *written)
 {
 	_cleanup_json_ json_t *reply = json_object(), *answers = NULL;
 	const struct dfw_context all = {.instance = context->instance, .reply = reply};

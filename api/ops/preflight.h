@@ -16,6 +16,6 @@ int preflight_policy(const struct dfw_context *context, const json_t *bundle, bo
 		     json_t *obstacles);
 /* Marks in `written`, a result of policy_write(), the hosts that have skipped its commit-confirm.
  * It cannot have ended anywhere before `end_ns`, of CLOCK_MONOTONIC. */
-void preflight_trial(const struct dfw_context *context, uint64_t end_ns, json_t *written);
+void preflight_confirm(const struct dfw_context *context, uint64_t end_ns, json_t *written);
 
 #endif

@@ -2,7 +2,7 @@
 /* rule-add and rule-del: one rule of the active policy. */
 #include "api/model/followed_files.h"
 #include "api/model/rule_edit.h"
-#include "history.h"
+#include "revisions.h"
 #include "policy.h"
 
 #define MAX_TRIES 50 /* each lost race is another writer's success */
@@ -22,7 +22,7 @@ static int try_rule_change(const struct dfw_context *context, const json_t *argu
 				 .before = json_text(arguments, "before"),
 				 .after = json_text(arguments, "after"),
 				 .first = json_is_true(json_object_get(arguments, "first"))};
-	int r = history_base(context->instance, &base) ?: policy_check_match(arguments, base);
+	int r = revisions_base(context->instance, &base) ?: policy_check_match(arguments, base);
 	char cause[64];
 
 	if (r < 0 || (!dry_run && (r = policy_check_settled(arguments, base)) < 0))

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The staged policy: it runs beside the active one on all hosts, and decides nothing. */
-#include "history.h"
+#include "revisions.h"
 #include "parts.h"
 #include "policy.h"
 
@@ -40,7 +40,8 @@ static int stage_policy(const struct dfw_context *context, const json_t *argumen
 
 	if (r < 0)
 		return r;
-	if (json_object_update_new(texts, history_with_followed(context->instance, arguments)) < 0)
+	if (json_object_update_new(texts, revisions_with_followed(context->instance, arguments)) <
+	    0)
 		return -ENOMEM;
 	r = send_in_parts(context, OPERATION(stage_part), texts, &sender, &answers);
 	r = r ?: check_all_reached(context) ?: end_parts(context, sender, true);
@@ -61,7 +62,7 @@ static int promote_staged(const struct dfw_context *context, const json_t *argum
 			  json_t **result)
 {
 	_cleanup_json_ json_t *bundle = NULL, *hosts = NULL;
-	int r = history_staged(context->instance, &bundle);
+	int r = revisions_staged(context->instance, &bundle);
 
 	r = r ?: policy_write(context, arguments, bundle, "promote", NULL, result);
 	if (r < 0 || json_is_false(json_object_get(*result, "realised")) ||

@@ -8,7 +8,7 @@
 #include "api/control/request.h"
 #include "api/pins/view_pins.h"
 #include "followers.h"
-#include "history.h"
+#include "revisions.h"
 #include "instance.h"
 #include "operation.h"
 #include "problems.h"
@@ -66,7 +66,7 @@ static int count_device(const struct shown_vport *vport, void *status)
 						vport->realised &&
 							device->state == DEVICE_FILTERED &&
 							!vport_is_monitoring(vport),
-						"trial_s", vport_trial_seconds(vport)));
+						"confirm_left_s", vport_confirm_left_s(vport)));
 	if (device->state == DEVICE_FILTERED)
 		json_object_set_new(status, "attached",
 				    json_integer(json_number(status, "attached") + 1));
@@ -186,7 +186,7 @@ static int read_host_status(const struct dfw_context *context, const json_t *arg
 					    : daemon_running(instance, DFWSYNCD)
 						    ? "member"
 						    : "dfwsyncd-dead"));
-	history_status(instance, *result);
+	revisions_status(instance, *result);
 	r = status_read_back(instance, *result);
 	if (r < 0)
 		return pins_fail(instance, NULL, r);
@@ -213,9 +213,9 @@ static const struct field status_fields[] = {
 	 "why the kernel lacks the wanted policy, vports or members; null: it has them"},
 	{"uptime_ms", IS_INTEGER, "time since dfwd started"},
 	{"generation", IS_INTEGER, "the active policy generation, 0: none"},
-	{"trial_s", IS_INTEGER,
+	{"confirm_left_s", IS_INTEGER,
 	 "seconds until that policy is rolled back, unless it is confirmed; 0: it stays"},
-	HISTORY_STATUS_FIELDS,
+	REVISIONS_STATUS_FIELDS,
 	{"revision", IS_INTEGER,
 	 "number of changes that became active on this host: policies and vports"},
 	{"active_since_ms", IS_INTEGER, "time since the last of these changes"},
@@ -247,7 +247,7 @@ static const struct field status_fields[] = {
 	{"host_vports[].vport", IS_STRING, "its name"},
 	{"host_vports[].dev", IS_STRING | OR_NULL, "its device"},
 	{"host_vports[].enforcing", IS_BOOLEAN, "true: the kernel enforces it now"},
-	{"host_vports[].trial_s", IS_INTEGER,
+	{"host_vports[].confirm_left_s", IS_INTEGER,
 	 "seconds left for `vport confirm`; 0: no commit-confirm"},
 	FOLLOWER_FIELDS,
 	{"api_certificate_expires", IS_INTEGER,

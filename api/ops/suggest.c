@@ -7,7 +7,7 @@
 #include "api/model/suggestion_merge.h"
 #include "api/pins/view.h"
 #include "flow_log.h"
-#include "history.h"
+#include "revisions.h"
 #include "flow_log_gaps.h"
 #include "instance.h"
 #include "naming.h"
@@ -832,7 +832,7 @@ static int suggest_policy(const struct dfw_context *context, const json_t *argum
 	r = read_flow_log(context, &arena, &query, WEEK_S, &log);
 	if (r < 0)
 		return r;
-	r = history_base(context->instance, &active);
+	r = revisions_base(context->instance, &active);
 	if (r < 0)
 		return r;
 	r = merge_plan_make(bundle_meant(active), json_array_size(made.ends) == 0, &plan);

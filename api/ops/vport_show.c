@@ -297,7 +297,7 @@ static const struct field vport_show_fields[] = {
 	{"share", IS_STRING | OR_NULL, "the share group that it is a member of; \"\": none"},
 	{"mode", IS_STRING | OR_NULL, "\"monitor\", \"enforce\", or \"\": as its profile says"},
 	{"type", IS_STRING | OR_NULL, "\"host\": it filters the host's own packets; \"\": a VM's"},
-	{"trial_s", IS_INTEGER,
+	{"confirm_left_s", IS_INTEGER,
 	 "only during a commit-confirm: seconds until it returns to monitor mode"},
 	{"monitoring", IS_BOOLEAN, "only if it is in monitor mode now, and so drops nothing"},
 	{"pattern", IS_STRING | OR_NULL,

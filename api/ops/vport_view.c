@@ -176,7 +176,7 @@ bool vport_is_monitoring(const struct shown_vport *vport)
 	return vport->realised && dfw_vport_monitors(&vport->view.config, monotonic_ns());
 }
 
-json_int_t vport_trial_seconds(const struct shown_vport *vport)
+json_int_t vport_confirm_left_s(const struct shown_vport *vport)
 {
 	const struct dfw_vport_config *config = &vport->view.config;
 
@@ -289,8 +289,9 @@ json_t *vport_json(const struct shown_vport *vport)
 	json_object_update_new(json, unrealised);
 	if (vport_is_monitoring(vport))
 		json_object_set_new(json, "monitoring", json_true());
-	if (vport_trial_seconds(vport))
-		json_object_set_new(json, "trial_s", json_integer(vport_trial_seconds(vport)));
+	if (vport_confirm_left_s(vport))
+		json_object_set_new(json, "confirm_left_s",
+				    json_integer(vport_confirm_left_s(vport)));
 	if (json_is_true(json_object_get(vport->stored, "vacant")))
 		json_object_set_new(json, "vacant", json_true());
 	if (json_is_true(json_object_get(vport->stored, "found")))

@@ -37,7 +37,7 @@ bool vport_json_quarantined(const json_t *vport);
 /* Whether the kernel has the vport in monitor mode now. */
 bool vport_is_monitoring(const struct shown_vport *vport);
 /* Returns the seconds for which an unconfirmed host's vport still enforces, or 0. */
-json_int_t vport_trial_seconds(const struct shown_vport *vport);
+json_int_t vport_confirm_left_s(const struct shown_vport *vport);
 /* Returns "enforcing", "no policy", ... for a vport of vport_json() or of dfwsyncd's registry. */
 const char *vport_state_text(const json_t *vport, enum device_state device, bool realised);
 

@@ -273,12 +273,12 @@ int hook_probe_init(struct hook_probe *probe, const char *instance)
 {
 	/* A vport's programs use the first map, and an uplink's the second. */
 	static const char *const pins[] = {"port_slots", "path_state"};
-	char path[PATH_MAX], previous[INSTANCE_NAME_LEN + sizeof("%former")];
+	char path[PATH_MAX], previous[INSTANCE_NAME_LEN + sizeof("%previous")];
 	int r = 0;
 
 	*probe = (struct hook_probe){};
 	/* During an upgrade, a device may have only the previous build's programs. */
-	snprintf(previous, sizeof(previous), "%s%%former", instance);
+	snprintf(previous, sizeof(previous), "%s%%previous", instance);
 	for (size_t i = 0; i < ARRAY_SIZE(probe->maps) && r == 0; i++) {
 		const bool ours = i < ARRAY_SIZE(pins);
 		_cleanup_close_ int map = bpf_obj_get(

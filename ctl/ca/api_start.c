@@ -139,10 +139,10 @@ static bool is_hidden_from_unit(const char *path)
 }
 
 /* After a failed start: a server that has run before gets its options back. */
-static void restore_api_unit(const char *unit, const char *path, const char *former, bool ran)
+static void restore_api_unit(const char *unit, const char *path, const char *previous, bool ran)
 {
-	if (former)
-		file_replace(path, former, strlen(former));
+	if (previous)
+		file_replace(path, previous, strlen(previous));
 	else
 		unlink(path);
 	tool_run(WORDS("systemctl", ran ? "restart" : "stop", unit), -1, -1);
@@ -152,7 +152,7 @@ static void restore_api_unit(const char *unit, const char *path, const char *for
 static enum exit_status start_api_unit(const char *instance, const char *const *options)
 {
 	char path[PATH_MAX], unit[128], text[3 * PATH_MAX] = "OPTIONS=";
-	_cleanup_free_ char *former = NULL;
+	_cleanup_free_ char *previous = NULL;
 	size_t bytes;
 	bool ran;
 	int r;
@@ -173,7 +173,7 @@ static enum exit_status start_api_unit(const char *instance, const char *const *
 	snprintf(path, sizeof(path), API_OPTIONS "%s", instance);
 	snprintf(unit, sizeof(unit), "dfw-api@%s", instance);
 	ran = tool_run(WORDS("systemctl", "--quiet", "is-active", unit), -1, -1) == 0;
-	r = file_read(path, sizeof(text), &former, &bytes);
+	r = file_read(path, sizeof(text), &previous, &bytes);
 	if (r == 0 || r == -ENOENT)
 		r = file_replace(path, text, strlen(text));
 	if (r < 0)
@@ -181,7 +181,7 @@ static enum exit_status start_api_unit(const char *instance, const char *const *
 	if (tool_run(WORDS("systemctl", "restart", unit), -1, -1) == 0 &&
 	    tool_run(WORDS("systemctl", "--quiet", "enable", unit), -1, -1) == 0)
 		return EXIT_DONE;
-	restore_api_unit(unit, path, former, ran);
+	restore_api_unit(unit, path, previous, ran);
 	return complain_failure("dfw-api does not start like this, so it keeps its options: see "
 				"`journalctl -u %s`",
 				unit);

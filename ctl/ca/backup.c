@@ -32,7 +32,7 @@
 #include "private_file.h"
 #include "program.h"
 
-#define FORMER	       "before-restore" /* in the state folder: the state before the last restore */
+#define PREVIOUS       "before-restore" /* in the state folder: the state before the last restore */
 #define REPORT_WAIT_MS 30000
 #define REPORT_POLL_MS 100
 #define TRIES	       10
@@ -87,7 +87,7 @@ static int write_archive(const char *instance, const char *state, int fd)
 	/* Sorted, so that vports.json is at least as new as sync/published says. */
 	return tool_run(WORDS("tar", "--create", "--sort=name", "--gzip", "--file=-",
 			      "--absolute-names", "--hard-dereference", "--warning=no-file-changed",
-			      "--warning=no-file-removed", ("--exclude=./" FORMER),
+			      "--warning=no-file-removed", ("--exclude=./" PREVIOUS),
 			      ("--exclude=./" FLOWS "*"), ("--exclude=./" RECOVERY_REPORT_FILE),
 			      "--transform=s,^/.*,dfwd.conf,;s,^\\.,state,", "--directory", state,
 			      ".", real),
@@ -542,8 +542,8 @@ static enum exit_status await_recovery(const struct invocation *call)
 
 /* ---- Replacing the state --------------------------------------------------------------------- */
 
-/* Puts `new` in the place of `live` in one step. Afterwards the previous content is at `former`. */
-static int replace_folder(const char *new, const char *live, const char *former)
+/* Puts `new` in the place of `live` in one step. Afterwards the previous content is at `previous`.
+*/ static int replace_folder(const char *new, const char *live, const char *previous)
 {
 	_cleanup_close_ int fd = open(new, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	char older[PATH_MAX];
@@ -554,10 +554,10 @@ static int replace_folder(const char *new, const char *live, const char *former)
 		return rename(new, live) < 0 ? -errno : 0;
 	if (renameat2(AT_FDCWD, new, AT_FDCWD, live, RENAME_EXCHANGE) < 0)
 		return -errno;
-	directory_remove(path_in(new, FORMER, older));
-	directory_remove(former);
+	directory_remove(path_in(new, PREVIOUS, older));
+	directory_remove(previous);
 	chmod(new, 0700);
-	return rename(new, former) < 0 ? -errno : 0;
+	return rename(new, previous) < 0 ? -errno : 0;
 }
 
 /* The configuration may be managed by other means, so an existing one stays. */
@@ -586,14 +586,14 @@ static enum exit_status restore_config(const struct invocation *call, const char
 static enum exit_status restore_state(const struct invocation *call, const char *folder,
 				      const char *state)
 {
-	char live[PATH_MAX], former[PATH_MAX];
+	char live[PATH_MAX], previous[PATH_MAX];
 	int r;
 
 	if (keep_newer(call->instance, path_in(CONTROL_STATE_DIR, call->instance, live), state) !=
 	    EXIT_DONE)
 		return EXIT_FAILED;
 	r = chmod(state, 0711) < 0 ? -errno : skip_starts(state);
-	r = r ?: replace_folder(state, live, path_in(live, FORMER, former));
+	r = r ?: replace_folder(state, live, path_in(live, PREVIOUS, previous));
 	if (r < 0)
 		return failed_at(live, r);
 	if (restore_config(call, folder) != EXIT_DONE)
@@ -626,7 +626,7 @@ static enum exit_status restore_ca(const struct invocation *call, const char *st
 		complain("there is a CA in %s already; to replace it, remove that folder", live);
 		return EXIT_INPUT;
 	}
-	r = replace_folder(ca, live, path_in(state, FORMER, (char[PATH_MAX]){}));
+	r = replace_folder(ca, live, path_in(state, PREVIOUS, (char[PATH_MAX]){}));
 	return r < 0 ? failed_at(live, r)
 		     : print_backup(call, true, "this host has the cluster's CA now");
 }
@@ -712,7 +712,7 @@ const struct command restore_command = {
 	OPTIONS(restore_options),
 	.help = "put a backup in the place of this host's state",
 	.details = "The daemons must be stopped, except with --ca. A damaged file changes nothing. "
-		   "The previous state stays in the folder " FORMER " of the state folder, until "
+		   "The previous state stays in the folder " PREVIOUS " of the state folder, until "
 		   "the next restore. An existing configuration stays.\n"
 		   "What is newer than the backup wins, and is listed. If the disk still has an "
 		   "intact later state of this host, its vports, policy, blocks and tokens stay. "

@@ -180,7 +180,7 @@ static enum exit_status check_member(const char *directory, const struct invitat
 static enum exit_status begin_commit_confirms(const struct invocation *call)
 {
 	_cleanup_json_ json_t *stored = NULL;
-	json_int_t seconds = HOST_TRIAL_SECONDS;
+	json_int_t seconds = HOST_CONFIRM_SECONDS;
 	const json_t *vport;
 	size_t i;
 	int r;

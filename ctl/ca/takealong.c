@@ -6,7 +6,7 @@
 #include "api/control/request.h"
 #include "api/model/state_file.h"
 #include "api/model/tokens.h"
-#include "api/ops/history.h"
+#include "api/ops/revisions.h"
 #include "api/ops/instance.h"
 #include "cluster_folder.h"
 #include "ctl/cli/client.h"
@@ -22,9 +22,10 @@ enum exit_status takealong_check(const struct invocation *call, json_t **policy)
 
 	log_set_level(LOG_CRIT); /* fail() would print */
 	if (instance_exists(call->instance))
-		r = history_active(call->instance, &active);
+		r = revisions_active(call->instance, &active);
 	if (r == 0 && active)
-		r = history_base(call->instance, &base) ?: history_read(call->instance, 0, policy);
+		r = revisions_base(call->instance, &base)
+			    ?: revisions_read(call->instance, 0, policy);
 	if (r == 0 && active && bundle_unconfirmed(base))
 		r = fail(-EINVAL, "it waits for `dfwctl policy confirm`");
 	if (r == 0 && active && daemon_running(call->instance, DFWD) <= 0)
@@ -68,7 +69,7 @@ static enum exit_status bring_generations(const struct invocation *call, json_in
 	enum exit_status status = EXIT_DONE;
 
 	for (json_int_t at = first - 1;
-	     status == EXIT_DONE && at > 0 && at > first - CONTROL_POLICY_HISTORY; at--) {
+	     status == EXIT_DONE && at > 0 && at > first - POLICY_REVISIONS_KEPT; at--) {
 		_cleanup_json_ json_t *bundle = NULL;
 		char file[48];
 

@@ -149,11 +149,12 @@ void policy_status_lines(struct table *table, const json_t *status)
 	const json_int_t generation = json_number(status, "generation");
 	char time[DURATION_TEXT_LEN];
 
-	if (json_number(status, "trial_s")) {
+	if (json_number(status, "confirm_left_s")) {
 		table_line(table, "unconfirmed", COLOR_YELLOW,
 			   "generation %lld is rolled back in %s unless you run `dfwctl policy "
 			   "confirm`",
-			   generation, duration_text(json_number(status, "trial_s") * 1000, time));
+			   generation,
+			   duration_text(json_number(status, "confirm_left_s") * 1000, time));
 	}
 	if (json_number(status, "went_back_to")) {
 		table_line(table, "rolled back", COLOR_YELLOW,
@@ -282,9 +283,9 @@ static void history_row(struct table *table, const json_t *entry, json_int_t mar
 	else if (json_number(entry, "went_back_to"))
 		table_cell(table, COLOR_YELLOW, "not confirmed, went back to %lld",
 			   json_number(entry, "went_back_to"));
-	else if (json_is_integer(json_object_get(entry, "trial_s")))
+	else if (json_is_integer(json_object_get(entry, "confirm_left_s")))
 		table_cell(table, COLOR_YELLOW, "goes back in %lld s unless confirmed",
-			   json_number(entry, "trial_s"));
+			   json_number(entry, "confirm_left_s"));
 	else
 		table_cell(table, COLOR_NONE, "%s", json_text_or(entry, "comment", "-"));
 }

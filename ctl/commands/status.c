@@ -50,11 +50,11 @@ static void open_lines(struct table *table, const json_t *status)
 		if (!json_is_true(json_object_get(vport, "enforcing")))
 			table_line(table, "this host", COLOR_YELLOW, "vport %s does not protect %s",
 				   name, dev);
-		else if (json_number(vport, "trial_s"))
+		else if (json_number(vport, "confirm_left_s"))
 			table_line(table, "this host", COLOR_YELLOW,
 				   "vport %s protects %s for %lld s more, unless `vport confirm` "
 				   "keeps it",
-				   name, dev, json_number(vport, "trial_s"));
+				   name, dev, json_number(vport, "confirm_left_s"));
 		else
 			table_line(table, "this host", COLOR_GREEN, "vport %s protects %s", name,
 				   dev);

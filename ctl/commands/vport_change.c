@@ -147,10 +147,10 @@ static void print_changed_vport(const char *name, const char *done, const json_t
 	else if (strcmp(state, "no device") == 0)
 		state = "it is filtered as soon as its device appears";
 	printf("vport %s %s: %s\n", name, changed ? done : "unchanged", state);
-	if (json_number(vport, "trial_s"))
+	if (json_number(vport, "confirm_left_s"))
 		printf("it returns to monitor mode in %lld s, unless you log in anew and run "
 		       "`dfwctl vport confirm %s`\n",
-		       json_number(vport, "trial_s"), name);
+		       json_number(vport, "confirm_left_s"), name);
 	if (json_text_or(vport, "type", "")[0])
 		return;
 	if (changed && strcmp(done, "added") == 0 && json_number(vport, "adopts_s"))
@@ -290,7 +290,7 @@ static enum exit_status print_deleted_vport(const struct invocation *call, const
 	{.name = "--force", \
 	 .help = "risk a lockout, or take a device with the host's own traffic, as a bridge"}
 
-#define TRIAL_OPTION                                                                              \
+#define HOST_CONFIRM_OPTION                                                                       \
 	DURATION_OPTION("--confirm", "DURATION",                                                  \
 			"a host's vport returns to monitor mode unless `vport confirm` comes in " \
 			"this time (2m); 0: no commit-confirm")
@@ -304,7 +304,7 @@ static const struct option_spec vport_add_options[] = {
 		"--adopt", "SECONDS",
 		"how long to pick up existing connections that the policy allows; 0: never (600 "
 		"if the device is in use already, else 0)"),
-	TRIAL_OPTION,
+	HOST_CONFIRM_OPTION,
 	FORCE_DEVICE,
 	HOST_OPTION,
 };
@@ -316,7 +316,7 @@ static const struct option_spec vport_set_options[] = {
 		.help = "forget a learned address, or \"all\"; an address in use is learned again",
 		.check = check_forgotten,
 		.repeats = true},
-	TRIAL_OPTION, FORCE_DEVICE};
+	HOST_CONFIRM_OPTION, FORCE_DEVICE};
 
 const struct command vport_add_command = {
 	.name = "vport add",

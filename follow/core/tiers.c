@@ -10,7 +10,7 @@
 #include <dfw/ruleset.h>
 
 #include "api/model/followed_files.h"
-#include "api/ops/history.h"
+#include "api/ops/revisions.h"
 #include "arena.h"
 #include "clock.h"
 #include "loop.h"
@@ -165,7 +165,7 @@ bool follow_tiers_present(const struct follow *follow)
 {
 	_cleanup_json_ json_t *base = NULL;
 
-	return history_base(follow->instance, &base) == 0 && *active_text(follow, base, false);
+	return revisions_base(follow->instance, &base) == 0 && *active_text(follow, base, false);
 }
 
 /* Returns 0 if this host shall write now, or else fail(). `writer` has written the active texts. */
@@ -210,7 +210,7 @@ static int offer_tier_texts(struct follow *follow)
 {
 	char **texts = follow->tiers.texts, writer[128] = "";
 	_cleanup_json_ json_t *base = NULL, *groups = NULL;
-	int r = history_base(follow->instance, &base);
+	int r = revisions_base(follow->instance, &base);
 	const char *active[2];
 
 	/* The denials for a refusal hold only for the policy that has refused. */

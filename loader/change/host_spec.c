@@ -19,7 +19,7 @@
  * addresses for seconds, and other hosts would end the connections that they allow by group. */
 #define ADDRESS_GRACE_S 60
 
-uint32_t trial_clock_s(void)
+uint32_t confirm_clock_s(void)
 {
 	return (uint32_t)(monotonic_ns() / 1000000000);
 }
@@ -105,7 +105,7 @@ static bool is_taken_over(const struct vport_editor *editor, const struct vport_
 static void keep_absent_addresses(const struct vport_editor *editor, struct vport_spec *spec,
 				  const struct vport_spec *before)
 {
-	const uint32_t now_s = trial_clock_s();
+	const uint32_t now_s = confirm_clock_s();
 
 	spec->host.nr_absent = 0;
 	spec->host.followed = true;
@@ -194,21 +194,21 @@ static int check_host_spec(const struct vport_spec *spec)
 }
 
 /* Begins a commit-confirm if the vport is about to enforce on a device where it has not done so. */
-static void plan_trial(const struct vports *vports, const struct vport_spec *old,
-		       struct vport_spec *spec)
+static void plan_confirmation(const struct vports *vports, const struct vport_spec *old,
+			      struct vport_spec *spec)
 {
 	const struct vport *vport = old ? vports_find(vports, old->name) : NULL;
 	const bool enforces =
 		vport && old->host.confirmed && !(vport->config.flags & DFW_VPORT_MONITOR);
-	const uint32_t seconds = spec->host.asked ? spec->host.asked_s : HOST_TRIAL_SECONDS;
+	const uint32_t seconds = spec->host.asked ? spec->host.asked_s : HOST_CONFIRM_SECONDS;
 
 	if (strcmp(spec->mode, MODE_MONITOR) == 0) {
 		spec->host.confirmed = false;
-		spec->host.trial_until_s = 0;
+		spec->host.confirm_until_s = 0;
 	} else if (!old || spec->host.asked || strcmp(old->dev, spec->dev) != 0 ||
 		   (!enforces && strcmp(old->mode, spec->mode) != 0)) {
 		spec->host.confirmed = !seconds;
-		spec->host.trial_until_s = seconds ? trial_clock_s() + seconds + 1 : 0;
+		spec->host.confirm_until_s = seconds ? confirm_clock_s() + seconds + 1 : 0;
 	}
 	spec->host.asked = false;
 }
@@ -234,6 +234,6 @@ int host_spec_prepare(const struct vport_editor *editor, const struct vport_spec
 		return r;
 	if (spec->adopt_seconds == ADOPT_IF_BUSY)
 		spec->adopt_seconds = ADOPT_SECONDS;
-	plan_trial(editor->vports, old, spec);
+	plan_confirmation(editor->vports, old, spec);
 	return follow_host(editor, spec);
 }

@@ -18,7 +18,7 @@ int host_spec_prepare(const struct vport_editor *editor, const struct vport_spec
 int follow_host(const struct vport_editor *editor, struct vport_spec *spec);
 /* Returns the value that the tag POLICY_HOST must have now. */
 const char *host_tag_now(const struct vport_editor *editor);
-/* Returns the clock of trial_until_s. */
-uint32_t trial_clock_s(void);
+/* Returns the clock of confirm_until_s. */
+uint32_t confirm_clock_s(void);
 
 #endif

@@ -464,8 +464,8 @@ static struct policy *fallback_policy(const struct policy_store *store)
 	struct policy *policy = NULL;
 
 	if (store->confirm_ms && store_load(store, store->active, &saved) == 0)
-		bundle_parse(json_object_get(json_object_get(saved, "confirm"), "former"), &policy,
-			     &errors);
+		bundle_parse(json_object_get(json_object_get(saved, "confirm"), "previous"),
+			     &policy, &errors);
 	return policy;
 }
 
@@ -518,7 +518,7 @@ static int complete_vport(const struct vport_editor *editor, struct proposed_vpo
 	/* A vport with a commit-confirm counts as monitoring, since it returns to that mode. An
 	 * operator who turns a vport on with `--confirm 0` has declined this protection. */
 	waived = !(change.old && change.old->host.confirmed) && !spec_is_followed(spec);
-	spec->host.trial_until_s = 0;
+	spec->host.confirm_until_s = 0;
 	if (waived)
 		spec->host.confirmed = false;
 	return r;

@@ -31,7 +31,7 @@ int own_host_confirm(struct vport_editor *editor, struct vport *vport, struct po
 	if (!spec)
 		return fail_errno(-ENOMEM, "vport %s", name);
 	spec->host.confirmed = true;
-	spec->host.trial_until_s = 0;
+	spec->host.confirm_until_s = 0;
 	return vport_set(editor, vport, &spec, errors);
 }
 
@@ -54,7 +54,7 @@ static bool host_has_changed(const struct vport_editor *editor, const struct vpo
 	       strcmp(spec_host_tag(spec) ?: "", host_tag_now(editor)) != 0;
 }
 
-static int update_host(struct vport_editor *editor, struct vport *vport, bool trial_over)
+static int update_host(struct vport_editor *editor, struct vport *vport, bool confirm_expired)
 {
 	_cleanup_spec_ struct vport_spec *spec = spec_copy(vport->spec);
 	struct policy_errors errors = {};
@@ -62,17 +62,17 @@ static int update_host(struct vport_editor *editor, struct vport *vport, bool tr
 
 	if (r < 0)
 		return r;
-	if (!trial_over && spec_equal(spec, vport->spec) &&
+	if (!confirm_expired && spec_equal(spec, vport->spec) &&
 	    memcmp(spec->host.mac, vport->spec->host.mac, sizeof(spec->host.mac)) == 0) {
 		/* Only the timers of absent addresses may have changed. */
 		vport->spec->host = spec->host;
 		return 0;
 	}
-	if (trial_over)
-		spec->host.trial_until_s = 0;
+	if (confirm_expired)
+		spec->host.confirm_until_s = 0;
 	r = vport_set(editor, vport, &spec, &errors);
 	policy_errors_free(&errors);
-	if (r == 0 && trial_over)
+	if (r == 0 && confirm_expired)
 		log_warning("vport %s was not confirmed in time: it is in monitor mode, and drops "
 			    "nothing",
 			    vport->spec->name);
@@ -87,8 +87,8 @@ void own_host_tick(struct own_host *host, struct vport_editor *editor)
 		host->stale = true;
 	for (size_t i = 0; i < editor->vports->nr; i++) {
 		struct vport *vport = editor->vports->list[i];
-		const uint32_t until_s = vport->spec->host.trial_until_s;
-		const bool trial_over = until_s && trial_clock_s() >= until_s;
+		const uint32_t until_s = vport->spec->host.confirm_until_s;
+		const bool confirm_expired = until_s && confirm_clock_s() >= until_s;
 
 		if (!spec_is_host(vport->spec))
 			continue;
@@ -97,9 +97,9 @@ void own_host_tick(struct own_host *host, struct vport_editor *editor)
 				      &host->addresses);
 			host->stale = true;
 		}
-		if (trial_over || host->stale || vport->spec->host.nr_absent ||
+		if (confirm_expired || host->stale || vport->spec->host.nr_absent ||
 		    host_has_changed(editor, vport->spec))
-			failed |= update_host(editor, vport, trial_over) < 0;
+			failed |= update_host(editor, vport, confirm_expired) < 0;
 	}
 	host->stale = failed;
 }

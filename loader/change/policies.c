@@ -104,7 +104,7 @@ static int begin_confirm(const json_t *given, json_t **bundle)
 {
 	*bundle = commit_confirm_begin(given);
 	return *bundle ? 0
-		       : fail(-EINVAL, "confirm: must be {\"seconds\": from 1, \"former\": "
+		       : fail(-EINVAL, "confirm: must be {\"seconds\": from 1, \"previous\": "
 				       "{\"main\", \"files\"}}");
 }
 

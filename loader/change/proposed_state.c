@@ -139,7 +139,7 @@ bool state_enforces(const struct proposed_state *state, const struct peer *peer)
 		return remote_enforces(state, peer->remote);
 	if (!spec || !policy)
 		return false;
-	if (spec_is_host(spec) && !spec->host.confirmed && !spec->host.trial_until_s)
+	if (spec_is_host(spec) && !spec->host.confirmed && !spec->host.confirm_until_s)
 		return false;
 	return spec_is_quarantined(spec) || settings_enforce(policy, spec->mode, spec->profile);
 }

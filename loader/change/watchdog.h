@@ -19,7 +19,7 @@
  *     instead. Its handler is the next code that dfwd's main thread runs, and restarts dfwd. A
  *     starting dfwd waits for the watchdog, and then reads the kernel's state as after a crash.
  */
-#define WATCHDOG_OPTION "keep-trial"
+#define WATCHDOG_OPTION "watchdog"
 
 /* ---- In dfwd --------------------------------------------------------------------------------- */
 

@@ -46,7 +46,7 @@ int object_check_bpffs(void)
 	return 0;
 }
 
-/* INSTANCE and INSTANCE%former share this path. */
+/* INSTANCE and INSTANCE%previous share this path. */
 static const char *gone_path(const char *instance, char *path)
 {
 	snprintf(path, PATH_MAX, "%s/%.*s%%gone", DFW_PIN_ROOT, (int)strcspn(instance, "%"),

@@ -27,7 +27,7 @@ const char *pins_unfinished_path(const char *instance, const char *part, char *p
 
 const char *pins_previous(const char *instance, char name[PREVIOUS_NAME_LEN])
 {
-	snprintf(name, PREVIOUS_NAME_LEN, "%s%%former", instance);
+	snprintf(name, PREVIOUS_NAME_LEN, "%s%%previous", instance);
 	return name;
 }
 

@@ -18,7 +18,7 @@ const char *pins_previous(const char *instance, char name[PREVIOUS_NAME_LEN]);
 
 /* Renames the pins of instance `from` to `to`, which must have none. Errors are logged. */
 int pins_move(const char *from, const char *to);
-/* Renames the instance's pins to INSTANCE%former, and marks our unfinished pins as joining. */
+/* Renames the instance's pins to INSTANCE%previous, and marks our unfinished pins as joining. */
 int pins_set_aside(const char *instance);
 
 /* Keep *lock open while using the pins. -ENOENT: there are no pins. -EBUSY and other errors are

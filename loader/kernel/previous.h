@@ -17,7 +17,7 @@
 /*
  * Upgrade from a build whose maps ours cannot use.
  *
- * That build's pins are set aside as INSTANCE%former and keep enforcing. Ours are created as at a
+ * That build's pins are set aside as INSTANCE%previous and keep enforcing. Ours are created as at a
  * first start, and our programs run first on each device. The phases:
  *
  *   - joining: The previous datapath decides. Ours tracks each new flow without a verdict; older
@@ -33,7 +33,7 @@
  */
 
 struct previous {
-	struct object object; /* only instance (INSTANCE%former) and port_slots are set */
+	struct object object; /* only instance (INSTANCE%previous) and port_slots are set */
 	struct hooks hooks;
 	char instance[PREVIOUS_NAME_LEN];
 	struct btf *btf; /* from the map that was read last */

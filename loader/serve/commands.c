@@ -97,7 +97,7 @@ static int serve_status(struct dfwd *d, const json_t *arguments, struct reply *r
 		"s:I, s:b, s:o, s:o}",
 		"instance", d->instance.name, "version", DFW_VERSION, "pid", (int)getpid(), "ready",
 		d->instance.ready, "uptime_ms", (json_int_t)ago_ms(d->started_ns), "generation",
-		(json_int_t)d->realised.revision.generation, "trial_s",
+		(json_int_t)d->realised.revision.generation, "confirm_left_s",
 		(json_int_t)(d->policies.store.confirm_ms
 				     ? commit_confirm_seconds_left(d->policies.store.confirm_ms)
 				     : 0),
@@ -229,10 +229,10 @@ static int check_guest(struct dfwd *d, const struct vport_spec *spec, const json
 }
 
 /* "confirm" asks for a commit-confirm. So does "mode" for a host's vport that is not confirmed. */
-static int read_trial(struct vport_spec *spec, const json_t *arguments)
+static int read_confirm_time(struct vport_spec *spec, const json_t *arguments)
 {
 	const bool given = json_is_integer(json_object_get(arguments, "confirm"));
-	const json_int_t seconds = given ? json_number(arguments, "confirm") : HOST_TRIAL_SECONDS;
+	const json_int_t seconds = given ? json_number(arguments, "confirm") : HOST_CONFIRM_SECONDS;
 
 	if (seconds < 0 || seconds > 86400)
 		return fail(-EINVAL, "confirm: a commit-confirm lasts a day at most");
@@ -299,7 +299,7 @@ static int serve_vport_add(struct dfwd *d, const json_t *arguments, struct reply
 	if (vport && vport->returned)
 		return confirm_return(d, vport, arguments, reply);
 	if (r == 0)
-		r = spec_read(spec, arguments) ?: read_trial(spec, arguments);
+		r = spec_read(spec, arguments) ?: read_confirm_time(spec, arguments);
 	if (r == 0 && d->editor.cluster_member)
 		r = spec_check_entry(spec, NULL);
 	if (r == 0)
@@ -410,7 +410,7 @@ static int serve_vport_set(struct dfwd *d, const json_t *arguments, struct reply
 	spec = spec_copy(vport->spec);
 	if (!spec)
 		return fail_errno(-ENOMEM, "vport-set");
-	r = spec_read(spec, arguments) ?: read_trial(spec, arguments);
+	r = spec_read(spec, arguments) ?: read_confirm_time(spec, arguments);
 	if (r == 0 && d->editor.cluster_member)
 		r = spec_check_entry(spec, vport->spec);
 	if (r == 0 && (json_object_get(arguments, "dev") || json_object_get(arguments, "macs")))

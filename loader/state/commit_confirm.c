@@ -51,13 +51,13 @@ json_t *commit_confirm_begin(const json_t *bundle)
 	if (!given || !dated)
 		return dated;
 	if (seconds < 1 || seconds > MAX_SECONDS ||
-	    !json_is_object(json_object_get(given, "former"))) {
+	    !json_is_object(json_object_get(given, "previous"))) {
 		json_decref(dated);
 		return NULL;
 	}
 	boot = boot_name();
-	confirm = json_pack("{s:I, s:O, s:s?, s:I, s:I}", "seconds", seconds, "former",
-			    json_object_get(given, "former"), "boot", boot, "boot_ms",
+	confirm = json_pack("{s:I, s:O, s:s?, s:I, s:I}", "seconds", seconds, "previous",
+			    json_object_get(given, "previous"), "boot", boot, "boot_ms",
 			    (json_int_t)boot_ms() + seconds * 1000, "until",
 			    (json_int_t)time(NULL) + seconds);
 	json_object_set_new(dated, "confirm", confirm);

@@ -38,9 +38,9 @@ static void take_rule_names(struct events *events, struct rule_name *rules, size
 		if (nr == 0 || rules[nr - 1].id != rules[i].id)
 			rules[nr++] = rules[i];
 	smaller = realloc(rules, (nr + 1) * sizeof(*rules));
-	free(events->former_rules);
-	events->former_rules = events->rules;
-	events->nr_former_rules = events->nr_rules;
+	free(events->previous_rules);
+	events->previous_rules = events->rules;
+	events->nr_previous_rules = events->nr_rules;
 	events->rules = smaller ? smaller : rules;
 	events->nr_rules = nr;
 }
@@ -94,13 +94,17 @@ static const char *find_rule_name(const struct rule_name *rules, size_t nr, uint
 
 const char *events_rule_name(const struct events *events, uint32_t id)
 {
-	return find_rule_name(events->rules, events->nr_rules, id) ?: "";
+	const char *name = find_rule_name(events->rules, events->nr_rules, id);
+
+	if (!name)
+		name = find_rule_name(events->previous_rules, events->nr_previous_rules, id);
+	return string_or(name, "");
 }
 
 const char *events_recent_rule_name(const struct events *events, uint32_t id)
 {
 	return find_rule_name(events->rules, events->nr_rules, id)
-		       ?: find_rule_name(events->former_rules, events->nr_former_rules, id) ?: "";
+		       ?: find_rule_name(events->previous_rules, events->nr_previous_rules, id) ?: "";
 }
 
 /* ---- To the listeners ------------------------------------------------------------------------ */
@@ -279,6 +283,6 @@ void events_close(struct events *events)
 		at->listener->close(at->part);
 	free(TAKE_PTR(events->rules));
 	events->listeners = NULL;
-	free(TAKE_PTR(events->former_rules));
-	events->nr_rules = events->nr_former_rules = 0;
+	free(TAKE_PTR(events->previous_rules));
+	events->nr_rules = events->nr_previous_rules = 0;
 }

@@ -35,8 +35,8 @@ struct events {
 	const struct listening *listeners; /* ends with an empty entry */
 	struct rule_name *rules;	   /* the active revision's, sorted by id */
 	size_t nr_rules;
-	struct rule_name *former_rules; /* those of the revision before */
-	size_t nr_former_rules;
+	struct rule_name *previous_rules; /* those of the revision before */
+	size_t nr_previous_rules;
 	struct server_names names; /* open only during a round of events */
 	uint64_t losses;	   /* the datapath's count of lost events at the last tick */
 	unsigned int left;	   /* events that this call of events_consume() may still take */

@@ -258,13 +258,13 @@ void store_abort(const struct policy_store *store, struct new_generation *new)
 	*new = (struct new_generation){};
 }
 
-static void trim_history(const struct policy_store *store)
+static void trim_revisions(const struct policy_store *store)
 {
 	_cleanup_free_ uint32_t *saved = NULL;
 	const int nr = saved_generations(store->dir, &saved);
 	char path[PATH_MAX];
 
-	for (int i = CONTROL_POLICY_HISTORY; i < nr; i++)
+	for (int i = POLICY_REVISIONS_KEPT; i < nr; i++)
 		if (saved[i] != store->active)
 			unlink(generation_path(store, saved[i], path));
 }
@@ -284,7 +284,7 @@ int store_commit(struct policy_store *store, struct new_generation *new)
 	if (r < 0)
 		return fail_errno(r, "generation %u is active, but cannot be marked so on disk",
 				  store->active);
-	trim_history(store);
+	trim_revisions(store);
 	return 0;
 }
 

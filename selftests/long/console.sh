@@ -89,7 +89,7 @@ applies() {
         picture countdown && press Confirm && holds "!the('[role=timer]')" &&
         ctl_on a -j policy history | jq -e 'any(.[]; .comment == "Segment the shop" and
             (.who | startswith("ann")))' >/dev/null &&
-        [[ $(ctl_on b -j status | jq .trial_s) == 0 ]]
+        [[ $(ctl_on b -j status | jq .confirm_left_s) == 0 ]]
 }
 must "it is applied with a countdown, and confirmed" applies
 echo "# the walk took $((SECONDS - begin)) s"

@@ -69,22 +69,22 @@ staged() {
     return $status
 }
 it "a staged policy stays, and its promotion keeps the platform's newest rules" staged
-trial() {
+try() {
     echo "own-$1: allow in service tcp 1" >"$TMP/c.dfw" &&
         ctl policy apply --confirm "$2" "$TMP/c.dfw" >/dev/null 2>&1 && change
 }
 confirmed() {
-    trial c 600 && becomes '.followers[0].why // "" | test("confirmation")' status &&
-        becomes '.trial_s > 0' status && ctl policy confirm >/dev/null && holds && has own-c
+    try c 600 && becomes '.followers[0].why // "" | test("confirmation")' status &&
+        becomes '.confirm_left_s > 0' status && ctl policy confirm >/dev/null && holds && has own-c
 }
 it "a change neither confirms nor ends a commit-confirm, and follows it" confirmed
-expired() { trial d 3 && holds && has own-c; }
+expired() { try d 3 && holds && has own-c; }
 it "a change follows a commit-confirm that expires" expired
-rolled_back() { trial e 600 && ctl policy rollback >/dev/null 2>&1 && holds && has own-c; }
+rolled_back() { try e 600 && ctl policy rollback >/dev/null 2>&1 && holds && has own-c; }
 it "a change follows a commit-confirm that is rolled back" rolled_back
 same_number() {
     local configuration=$CONFIGURATIONS/102.conf
-    opens "$WIRE" "${VM_IP[2]}" 80 && trial f 600 && rules 2 <<<"IN SSH(ACCEPT)" &&
+    opens "$WIRE" "${VM_IP[2]}" 80 && try f 600 && rules 2 <<<"IN SSH(ACCEPT)" &&
         becomes '.followers[0].why // "" | test("confirmation")' status &&
         sed -i "s/${VM_MAC[2]}/${VM_MAC[8]}/" "$configuration" &&
         denied "earlier NIC" '["guest 102"]' && becomes '.quarantined == ["g2"]' status

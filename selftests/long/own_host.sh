@@ -81,12 +81,12 @@ without_policy() {
 }
 it "without a policy the host's vport drops nothing, and cannot be confirmed" without_policy
 
-first_trial() {
+first_enforcement() {
     policy && talk ssh "$WIRE" "$HOST_IP" 22 && talk other "$WIRE" "$HOST_IP" 81 &&
         says "vport confirm me" vport add me --type host --dev br0 --tag role=host &&
         talks ssh && silent other && says "protects br0 for" status
 }
-must "enforcing keeps a running connection that is allowed, and stops another" first_trial
+must "enforcing keeps a running connection that is allowed, and stops another" first_enforcement
 
 filters() {
     opens "$WIRE" "$HOST_IP" 22 && opens "$WIRE" "$HOST_IP6" 22 &&

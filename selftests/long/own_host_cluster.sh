@@ -40,7 +40,7 @@ begin() {
 must "two lone hosts protect themselves" begin
 join() {
     cluster_init a && INVITE=--operator cluster_join a b && cluster_whole &&
-        says '.host_vports[0].trial_s > 0' b status && runs b vport confirm host-b
+        says '.host_vports[0].confirm_left_s > 0' b status && runs b vport confirm host-b
 }
 must "they make a cluster, although no rule allows it" join
 
@@ -100,7 +100,7 @@ it "a policy that drops everything spares the cluster, and goes back on both hos
 
 confirms() {
     runs b vport set host-b --confirm 600 && runs a vport confirm host-b &&
-        says '.host_vports[0] | .enforcing and .trial_s == 0' b status
+        says '.host_vports[0] | .enforcing and .confirm_left_s == 0' b status
 }
 it "an operator confirms from another host" confirms
 

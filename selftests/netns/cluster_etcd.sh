@@ -182,27 +182,27 @@ back() {
 }
 it "etcd comes back, and the next policy is active on all hosts" back
 
-# trial_on HOST PORT TIME: with commit-confirm, everywhere
-trial_on() {
+# try_on HOST PORT TIME: with commit-confirm, everywhere
+try_on() {
     policy "$2" | apply_on "$1" --wait 60 --confirm "$3" && GENERATION=$(generation_of "$1") &&
         everywhere "$GENERATION"
 }
-on_trial() {
+pending() {
     local host
     for host in "${HOSTS[@]}"; do
-        (($(ctl_on "$host" -j status | jq .trial_s) > 0)) || return 1
+        (($(ctl_on "$host" -j status | jq .confirm_left_s) > 0)) || return 1
     done
 }
 confirmed() {
-    trial_on b 80 1h && on_trial && ctl_on a policy confirm --wait 60 >"$TMP/out" 2>&1 ||
+    try_on b 80 1h && pending && ctl_on a policy confirm --wait 60 >"$TMP/out" 2>&1 ||
         because "$(cat "$TMP/out")" || return 1
     GENERATION=$((GENERATION + 1))
-    everywhere "$GENERATION" && not on_trial && opens "${VM[3]}" "${VM_IP[2]}" 80
+    everywhere "$GENERATION" && not pending && opens "${VM[3]}" "${VM_IP[2]}" 80
 }
 it "a pending policy is confirmed on another host, and stays on all" confirmed
 went_back() { [[ $(ctl_on "$1" -j policy history | jq -r '.[0].went_back') == 2* ]]; }
 alone() {
-    trial_on b 81 20s && opens "${VM[3]}" "${VM_IP[2]}" 81 && etcd_down && host_die b && part a c ||
+    try_on b 81 20s && opens "${VM[3]}" "${VM_IP[2]}" 81 && etcd_down && host_die b && part a c ||
         return 1
     until_true 60 opens "${VM[3]}" "${VM_IP[2]}" 80 && closed "${VM[3]}" "${VM_IP[2]}" 81 &&
         until_true 60 went_back a && until_true 60 went_back c || return 1

@@ -43,10 +43,11 @@ told() {
 it "history says so, with author and reason; the texts of both can be read" told
 
 stays() {
-    try 1h && of_active '.trial_s > 3000' && (($(ctl -j status | jq .trial_s) > 3000)) &&
+    try 1h && of_active '.confirm_left_s > 3000' &&
+        (($(ctl -j status | jq .confirm_left_s) > 3000)) &&
         ctl policy confirm >/dev/null &&
-        [[ $(ctl -j status | jq .trial_s) == 0 ]] &&
-        of_active '.cause == "confirm 3" and .trial_s == null' &&
+        [[ $(ctl -j status | jq .confirm_left_s) == 0 ]] &&
+        of_active '.cause == "confirm 3" and .confirm_left_s == null' &&
         opens "$WIRE" "${VM_IP[1]}" 7001 &&
         ctl policy history 4 >"$TMP/out" && grep -q "confirm 3" "$TMP/out"
 }
@@ -67,7 +68,7 @@ dies() {
 it "dfwd dies meanwhile: the previous policy returns without it, and stays at its next start" dies
 # Kills the watchdog. Then only dfwd's next start can notice that the
 # commit-confirm is over.
-alone() { for pid in $(pgrep -f -- "-i $ID --keep-trial"); do kill "$pid"; done; }
+alone() { for pid in $(pgrep -f -- "-i $ID --watchdog"); do kill "$pid"; done; }
 slept() {
     try 6s && alone && dfwd_end KILL && sleep 6 && opens "$WIRE" "${VM_IP[1]}" 7001 && dfwd_start &&
         old_again
@@ -79,6 +80,6 @@ rollback() {
         until_true 60 opens "$WIRE" "${VM_IP[1]}" 7001
 }
 it "an unconfirmed rollback with commit-confirm is undone" rollback
-no_keeper() { ! pgrep -f -- "-i $ID --keep-trial" >/dev/null; }
+no_keeper() { ! pgrep -f -- "-i $ID --watchdog" >/dev/null; }
 leaves() { try 1h && ctl shutdown --detach >/dev/null && until_true 30 no_keeper; }
 it "the timer process ends with enforcement" leaves

@@ -81,7 +81,8 @@ it "the kernel evaluates the staged policy while dfwd is dead, and after its sta
 promote() {
     ctl stage promote --confirm 1h >/dev/null && closed "$WIRE" "${VM_IP[1]}" 7000 &&
         opens "$WIRE" "${VM_IP[1]}" 7002 && nothing &&
-        ctl -j policy history | jq -e '.[0].cause == "promote" and .[0].trial_s > 0' >/dev/null
+        ctl -j policy history |
+            jq -e '.[0].cause == "promote" and .[0].confirm_left_s > 0' >/dev/null
 }
 it "promoted with commit-confirm: it is active, and nothing is staged" promote
 discard() {

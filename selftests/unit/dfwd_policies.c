@@ -447,9 +447,9 @@ static void test_generations(void)
 	TEST("a restart keeps the deadline of `--confirm`, and `policy confirm` lifts it")
 	{
 		CHECK(tries("policy apply --confirm 1h " POLICY_FILE) && dfwd_restarts());
-		CHECK(number_of("-j status", "trial_s") > 0);
+		CHECK(number_of("-j status", "confirm_left_s") > 0);
 		CHECK(reaches(20, 1, 2) && !reaches(20, 1, 1));
-		CHECK(does("policy confirm") && shows("-j status", "{'trial_s':0}"));
+		CHECK(does("policy confirm") && shows("-j status", "{'confirm_left_s':0}"));
 		CHECK(reaches(20, 1, 2));
 	}
 	TEST("a policy that nobody confirms is rolled back")
@@ -459,13 +459,13 @@ static void test_generations(void)
 	}
 	TEST("the history keeps the newest generations, and a rollback goes back through them")
 	{
-		for (int port = 1; port < CONTROL_POLICY_HISTORY + 4; port++) {
+		for (int port = 1; port < POLICY_REVISIONS_KEPT + 4; port++) {
 			_cleanup_free_ char *text = host_text("r: allow in service tcp %d\n", port);
 
 			CHECK(applies(text));
 		}
 		CHECK(fails("policy show 1", 2, ""));
-		for (uint16_t port = CONTROL_POLICY_HISTORY + 2; port > CONTROL_POLICY_HISTORY;
+		for (uint16_t port = POLICY_REVISIONS_KEPT + 2; port > POLICY_REVISIONS_KEPT;
 		     port--)
 			CHECK(does("policy rollback") && reaches(20, 1, port) &&
 			      !reaches(20, 1, port + 1));

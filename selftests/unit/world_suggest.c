@@ -7,7 +7,7 @@
  */
 #include "addr.h"
 #include "api/model/followed_files.h"
-#include "api/ops/history.h"
+#include "api/ops/revisions.h"
 #include "dfwd_ctl.h"
 #include "policy/analyse/lookup.h"
 #include "policy/language/model.h"
@@ -300,7 +300,7 @@ static bool suggests_safely(const char *only)
 	_cleanup_json_ json_t *active = NULL, *result = NULL, *single = NULL;
 	bool right;
 
-	if (history_base("t", &active) < 0 || !does(command))
+	if (revisions_base("t", &active) < 0 || !does(command))
 		return false;
 	result = json_within(printed);
 	single = bundle_of_text("suggested", json_incref(json_object_get(result, "text")));

@@ -256,7 +256,7 @@ static void stop(struct syncd *d)
 		queries_stop(d);
 		generations_stop(d);
 		group_changes_stop(d);
-		lineage_stop(d);
+		ancestry_stop(d);
 		history_stop(d);
 		moves_stop(d);
 		datapath_stop(d);
@@ -381,7 +381,7 @@ static void follow_identity(struct syncd *d)
  * place of another machine with its id. */
 static bool must_overtake(struct cluster *cluster)
 {
-	uint32_t former = sync_former_incarnation(cluster->sync);
+	uint32_t former = sync_previous_incarnation(cluster->sync);
 
 	if (!former && cluster->was_refused && !xport_clone(cluster->xport, cluster->host))
 		former = cluster->incarnation;

@@ -101,7 +101,7 @@ static void turn(void *data)
 	moves_turn(d);
 	queries_turn(d);
 	history_turn(d);
-	lineage_turn(d);
+	ancestry_turn(d);
 	generations_turn(d);
 	group_changes_turn(d);
 	registry_file_turn(d);

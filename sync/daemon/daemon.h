@@ -14,7 +14,7 @@
 #include "sync/daemon/generations.h"
 #include "sync/daemon/group_changes.h"
 #include "sync/daemon/history.h"
-#include "sync/daemon/lineage.h"
+#include "sync/daemon/ancestry.h"
 #include "sync/daemon/link.h"
 #include "loop.h"
 #include "sync/daemon/peers.h"
@@ -49,7 +49,7 @@ struct syncd {
 	struct peers peers;
 	struct generations generations;
 	struct history history;
-	struct lineage lineage;
+	struct ancestry ancestry;
 	struct group_changes group_changes;
 	struct queries queries;
 	struct audit_queue audit;

@@ -270,7 +270,7 @@ const uint8_t *disk_object_get(struct disk *disk, const struct digest *name, uin
 
 /* As many as dfwd keeps generations, and some that never became active. A host that fetches missed
  * ones stores them after the active one, which must still be among these. */
-#define OBJECTS_KEPT (CONTROL_POLICY_HISTORY + DISK_OBJECTS)
+#define OBJECTS_KEPT (POLICY_REVISIONS_KEPT + DISK_OBJECTS)
 
 struct old_object {
 	char name[DIGEST_TEXT_LEN];

@@ -100,7 +100,7 @@ static void on_flipped(void *data, int status, const struct link_packet *packet)
 		d->group_changes.survey = true;
 	}
 	if (status == 0 && d->cluster.sync) {
-		lineage_saved(d, generations->flipped, &generations->flip.object);
+		ancestry_saved(d, generations->flipped, &generations->flip.object);
 		report_stray_flip(d, &generations->flip);
 	}
 	step_end(d, &generations->flip, status);
@@ -263,9 +263,9 @@ static bool has_realised(const struct syncd *d, const struct host_info *info, ui
 
 	sync_policy_manifest(d->cluster.sync, &manifest, &writer);
 	if (info->active < generation || info->active > manifest.active.number ||
-	    (written->number == generation && !lineage_has(d, &written->objects[0])))
+	    (written->number == generation && !ancestry_has(d, &written->objects[0])))
 		return false;
-	return !info->active || lineage_has(d, &info->object);
+	return !info->active || ancestry_has(d, &info->object);
 }
 
 static void add_host_generation(struct hosts *hosts, uint32_t host, const struct host_info *info,
@@ -580,11 +580,11 @@ int syncd_policy_inherit(struct syncd *d, struct control_call *call, const json_
 
 	if (r < 0)
 		return r;
-	lineage_turn(d);
-	json_array_foreach (d->lineage.policies, i, entry)
+	ancestry_turn(d);
+	json_array_foreach (d->ancestry.policies, i, entry)
 		if (json_number(json_object_get(entry, "content"), "generation") <= number)
 			break;
-	if (number < 1 || i == 0 || i < json_array_size(d->lineage.policies))
+	if (number < 1 || i == 0 || i < json_array_size(d->ancestry.policies))
 		return fail(-EINVAL, "generation: must be below all that the cluster has");
 	r = keep_object(d, bundle, &name);
 	r = r
@@ -647,7 +647,7 @@ static bool is_unchanged(const struct apply *apply)
 }
 
 /* Law P7: the object names its term and its parent. */
-static void place_in_lineage(const struct apply *apply)
+static void place_in_ancestry(const struct apply *apply)
 {
 	const struct syncd *d = apply->d;
 	char parent[DIGEST_TEXT_LEN];
@@ -682,7 +682,7 @@ static void commit(struct apply *apply)
 	}
 	apply->next = (struct generation){.number = next_generation_number(d), .nr_objects = 1};
 	apply->state = APPLY_COMMITTING;
-	place_in_lineage(apply);
+	place_in_ancestry(apply);
 	if (r == 0)
 		r = keep_starts(apply, &active);
 	if (r == 0 && (r = keep_object(d, apply->object, &apply->next.objects[0])) < 0) {

@@ -668,7 +668,7 @@ static void survey_head(void *data, const struct member_record *member)
 		survey->unheard++;
 		return;
 	}
-	for (size_t i = 0; i < HISTORY_FORMER_HEADS; i++)
+	for (size_t i = 0; i < HISTORY_PREVIOUS_HEADS; i++)
 		if (!names_head(&info) || digest_equal(&info.head, &history->heads[i]))
 			return;
 	pulled = json_object_get(history->pulled, host_key(member->host, key));

@@ -13,12 +13,12 @@ struct syncd;
  * docs/sync-design.md.
  */
 
-#define HISTORY_FORMER_HEADS 32
+#define HISTORY_PREVIOUS_HEADS 32
 
 struct history {
 	struct entries set;
 	/* The head, and before it the earlier ones: a host that names one has nothing new. */
-	struct digest heads[HISTORY_FORMER_HEADS];
+	struct digest heads[HISTORY_PREVIOUS_HEADS];
 	uint64_t headed;     /* set.changes when heads[0] was computed */
 	int64_t announce_ms; /* earliest time to tell other hosts of a new head */
 	int64_t look_ms;     /* when to compare the heads of other hosts */
@@ -41,7 +41,7 @@ struct history {
 	int64_t vouch_ms; /* when to vouch for the heads, if there is no seal */
 	json_t *sealed;	  /* {name: true}: the parents of the trust bundle's seal; NULL: not here */
 	struct history_entry next_seal; /* made for the CA; no trust bundle names it yet */
-	int64_t voided_ms; /* when a policy or takeover became void, until lineage.c resets it */
+	int64_t voided_ms; /* when a policy or takeover became void, until ancestry.c resets it */
 	/* The file */
 	bool rewrite;  /* it lacks entries, or has some that a checkpoint has ended */
 	bool torn;     /* it may end within a line */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0 */
-#ifndef SYNC_DAEMON_LINEAGE_H
-#define SYNC_DAEMON_LINEAGE_H
+#ifndef SYNC_DAEMON_ANCESTRY_H
+#define SYNC_DAEMON_ANCESTRY_H
 
 #include <jansson.h>
 
@@ -14,7 +14,7 @@ struct syncd;
  * P6-P9 in docs/sync-design.md.
  */
 
-struct lineage {
+struct ancestry {
 	uint64_t changes;   /* the history's policy_changes when the next five were computed */
 	json_t *policies;   /* the entries, by rank: the first one holds */
 	json_t *line;	    /* {object: generation} for that one and its ancestors */
@@ -28,17 +28,17 @@ struct lineage {
 };
 
 /* Once in each turn of the loop. */
-void lineage_turn(struct syncd *d);
-void lineage_stop(struct syncd *d);
+void ancestry_turn(struct syncd *d);
+void ancestry_stop(struct syncd *d);
 /* Notes that dfwd has saved this generation. */
-void lineage_saved(struct syncd *d, uint32_t generation, const struct digest *object);
+void ancestry_saved(struct syncd *d, uint32_t generation, const struct digest *object);
 
 /* Returns the generation's bundle, or NULL if it is not on disk. */
 json_t *stored_bundle(struct syncd *d, const struct generation *generation);
 /* Returns a number above those of all known generations. */
 uint32_t next_generation_number(const struct syncd *d);
 /* Is the object the cluster's active policy, or one of its ancestors? */
-bool lineage_has(const struct syncd *d, const struct digest *object);
+bool ancestry_has(const struct syncd *d, const struct digest *object);
 /* Returns an array of the lost policies that no later policy has answered yet; see "forks" of
  * cluster-status. */
 json_t *forks_json(const struct syncd *d);

@@ -7,14 +7,14 @@
 #include "api/model/followed_files.h"
 #include "api/pins/view.h"
 #include "file.h"
-#include "history.h"
+#include "revisions.h"
 #include "instance.h"
 
-#define STAGED_FILE "policy/candidate.json"
+#define STAGED_FILE "policy/staged.json"
 
 /* ---- Reading --------------------------------------------------------------------------------- */
 
-int history_active(const char *instance, unsigned int *generation)
+int revisions_active(const char *instance, unsigned int *generation)
 {
 	_cleanup_json_ json_t *stored = NULL;
 	struct dfw_revision revision;
@@ -32,11 +32,11 @@ int history_active(const char *instance, unsigned int *generation)
 	return 0;
 }
 
-int history_read(const char *instance, unsigned int generation, json_t **bundle)
+int revisions_read(const char *instance, unsigned int generation, json_t **bundle)
 {
 	_cleanup_json_ json_t *saved = NULL;
 	unsigned int number = generation;
-	int r = number ? 0 : history_active(instance, &number);
+	int r = number ? 0 : revisions_active(instance, &number);
 	char file[32];
 
 	if (r < 0)
@@ -55,55 +55,55 @@ int history_read(const char *instance, unsigned int generation, json_t **bundle)
 	return 0;
 }
 
-int history_staged(const char *instance, json_t **bundle)
+int revisions_staged(const char *instance, json_t **bundle)
 {
 	return state_json_or_fail(instance, STAGED_FILE, "no policy is staged", bundle);
 }
 
 const struct policy_lens *policy_lens;
 
-int history_base(const char *instance, json_t **base)
+int revisions_base(const char *instance, json_t **base)
 {
 	_cleanup_json_ json_t *whole = NULL;
 
 	if (!policy_lens)
-		return history_whole_base(instance, base);
-	return history_whole_base(instance, &whole)
+		return revisions_whole_base(instance, base);
+	return revisions_whole_base(instance, &whole)
 		       ?: policy_lens->narrow(policy_lens->data, whole, base);
 }
 
-int history_whole_base(const char *instance, json_t **base)
+int revisions_whole_base(const char *instance, json_t **base)
 {
 	unsigned int active;
-	int r = history_active(instance, &active);
+	int r = revisions_active(instance, &active);
 
 	if (r < 0 || active)
-		return r ?: history_read(instance, active, base);
+		return r ?: revisions_read(instance, active, base);
 	*base = json_pack("{s:i, s:s, s:[{s:s, s:s}]}", "generation", 0, "main", "policy.dfw",
 			  "files", "name", "policy.dfw", "text",
 			  "default in drop\ndefault out drop\n");
 	return *base ? 0 : -ENOMEM;
 }
 
-bool history_may_be_followed(const char *instance)
+bool revisions_may_be_followed(const char *instance)
 {
 	_cleanup_free_ char *text = NULL;
 	char file[32], path[PATH_MAX];
 	unsigned int active = 0;
 	size_t bytes;
 
-	if (history_active(instance, &active) < 0)
+	if (revisions_active(instance, &active) < 0)
 		return true;
 	snprintf(file, sizeof(file), "policy/%u.json", active);
 	return file_read(state_path(instance, file, path), CONTROL_MAX_BYTES, &text, &bytes) < 0 ||
 	       memmem(text, bytes, FOLLOWED_FOLDER, strlen(FOLLOWED_FOLDER));
 }
 
-json_t *history_with_followed(const char *instance, const json_t *bundle)
+json_t *revisions_with_followed(const char *instance, const json_t *bundle)
 {
 	_cleanup_json_ json_t *active = NULL;
 
-	if (history_read(instance, 0, &active) < 0)
+	if (revisions_read(instance, 0, &active) < 0)
 		failure_forget();
 	return bundle_with_followed(bundle, active);
 }
@@ -134,7 +134,7 @@ static bool is_lost(const char *instance, unsigned int generation)
 {
 	_cleanup_json_ json_t *saved = NULL;
 
-	return history_read(instance, generation, &saved) == 0 && json_object_get(saved, "lost");
+	return revisions_read(instance, generation, &saved) == 0 && json_object_get(saved, "lost");
 }
 
 /* Returns the generation whose policy was active right before `generation`, or 0. */
@@ -144,7 +144,7 @@ static unsigned int active_before(const char *instance, unsigned int generation)
 	_cleanup_json_ json_t *saved = NULL;
 	unsigned int origin = 0;
 
-	while (found && history_read(instance, found, &saved) == 0 &&
+	while (found && revisions_read(instance, found, &saved) == 0 &&
 	       json_object_get(saved, "lost")) {
 		json_decref(TAKE_PTR(saved));
 		found = saved_below(instance, found);
@@ -154,7 +154,7 @@ static unsigned int active_before(const char *instance, unsigned int generation)
 	return origin && origin < found ? origin : found;
 }
 
-int history_rollback_target(const char *instance, const json_t *base, unsigned int *generation)
+int revisions_rollback_target(const char *instance, const json_t *base, unsigned int *generation)
 {
 	unsigned int at = (unsigned int)json_number(base, "generation"), origin;
 	_cleanup_json_ json_t *saved = json_incref((json_t *)base);
@@ -162,12 +162,12 @@ int history_rollback_target(const char *instance, const json_t *base, unsigned i
 	while ((origin = bundle_rolled_back_to(saved)) && origin < at) {
 		at = origin;
 		json_decref(TAKE_PTR(saved));
-		history_read(instance, at, &saved);
+		revisions_read(instance, at, &saved);
 	}
 	do {
 		at = active_before(instance, at);
 		json_decref(TAKE_PTR(saved));
-	} while (at && history_read(instance, at, &saved) == 0 &&
+	} while (at && revisions_read(instance, at, &saved) == 0 &&
 		 same_own_texts(saved, bundle_meant(base)));
 	*generation = at;
 	return at ? 0 : fail(-EINVAL, "there is no generation before the active one");
@@ -188,18 +188,18 @@ static json_t *went_back_json(const json_t *saved)
 	return bundle_went_back_to(saved) ? json_integer(bundle_went_back_to(saved)) : json_null();
 }
 
-void history_status(const char *instance, json_t *status)
+void revisions_status(const char *instance, json_t *status)
 {
 	_cleanup_json_ json_t *base = NULL, *staged = NULL;
 	char path[PATH_MAX], at[32] = "";
 	struct stat file;
 
-	history_base(instance, &base);
+	revisions_base(instance, &base);
 	if (stat(state_path(instance, STAGED_FILE, path), &file) == 0 &&
-	    history_staged(instance, &staged) == 0)
+	    revisions_staged(instance, &staged) == 0)
 		time_text(file.st_mtime, at);
-	if (!json_object_get(status, "trial_s"))
-		json_object_set_new(status, "trial_s",
+	if (!json_object_get(status, "confirm_left_s"))
+		json_object_set_new(status, "confirm_left_s",
 				    seconds_to_rollback(base) ?: json_integer(0));
 	json_object_set_new(status, "went_back_to", went_back_json(base));
 	json_object_set_new(status, "staged_policy",
@@ -241,7 +241,7 @@ static json_t *history_entry(const char *instance, unsigned int generation, cons
 		(json_int_t)generation, "applied_at", json_object_get(saved, "applied_at"), "cause",
 		json_object_get(saved, "cause"), "who", json_object_get(saved, "who"), "comment",
 		json_object_get(saved, "comment"), "main", json_object_get(saved, "main"), "active",
-		active, "trial_s", active ? seconds_to_rollback(saved) : NULL, "went_back",
+		active, "confirm_left_s", active ? seconds_to_rollback(saved) : NULL, "went_back",
 		json_object_get(json_object_get(saved, "confirm"), "ended"), "went_back_to",
 		went_back_json(saved), "previous", previous ? json_integer(previous) : NULL);
 }
@@ -263,14 +263,14 @@ static int list_history(const struct dfw_context *context, const json_t *argumen
 	const unsigned int only = (unsigned int)json_number(arguments, "generation");
 	_cleanup_json_ json_t *list = json_array();
 	unsigned int active = 0;
-	int r = history_active(context->instance, &active);
+	int r = revisions_active(context->instance, &active);
 
 	for (unsigned int at = only ?: listed_below(context->instance, UINT_MAX, active);
 	     r == 0 && at; at = only ? 0 : listed_below(context->instance, at, active)) {
 		_cleanup_json_ json_t *saved = NULL;
 		json_t *entry;
 
-		r = history_read(context->instance, at, &saved);
+		r = revisions_read(context->instance, at, &saved);
 		if (r == -EPERM || (r < 0 && only))
 			return r;
 		entry = history_entry(context->instance, at, saved, at == active);
@@ -289,9 +289,9 @@ static int read_shown(const char *instance, const json_t *arguments, json_t **sa
 {
 	const unsigned int generation = (unsigned int)json_number(arguments, "generation");
 	const bool staged = json_is_true(json_object_get(arguments, "staged"));
-	int r = staged	     ? history_staged(instance, saved)
-		: generation ? history_read(instance, generation, saved)
-			     : history_base(instance, saved);
+	int r = staged	     ? revisions_staged(instance, saved)
+		: generation ? revisions_read(instance, generation, saved)
+			     : revisions_base(instance, saved);
 
 	if (r < 0)
 		return r;
@@ -366,7 +366,7 @@ static const struct field history_fields[] = {
 	{"comment", IS_STRING | OR_NULL, "the comment given with it; null: none"},
 	{"main", IS_STRING | OR_NULL, "name of the main file"},
 	{"active", IS_BOOLEAN, "true: the kernel has this number; see went_back_to for its policy"},
-	{"trial_s", IS_INTEGER | OR_NULL,
+	{"confirm_left_s", IS_INTEGER | OR_NULL,
 	 "seconds after which it is rolled back unless it is confirmed; null: it stays"},
 	{"went_back", IS_STRING | OR_NULL,
 	 "time when it was rolled back for lack of confirmation; null: it was not"},

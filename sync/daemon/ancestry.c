@@ -53,7 +53,7 @@ uint32_t next_generation_number(const struct syncd *d)
 	sync_policy_manifest(d->cluster.sync, &manifest, &writer);
 	number = manifest.active.number > manifest.prepared.number ? manifest.active.number
 								   : manifest.prepared.number;
-	number = number > d->lineage.highest ? number : d->lineage.highest;
+	number = number > d->ancestry.highest ? number : d->ancestry.highest;
 	/* A cluster's first generation is above those that the host had on its own. */
 	return (number > d->generations.dfwd_last || number ? number : d->generations.dfwd_last) +
 	       1;
@@ -91,25 +91,25 @@ static json_t *ranked_policies(const struct entries *set)
 	return policies;
 }
 
-static bool has_policy_entry(const struct lineage *lineage, const char *object)
+static bool has_policy_entry(const struct ancestry *ancestry, const char *object)
 {
 	const json_t *entry;
 	size_t i;
 
-	json_array_foreach (lineage->policies, i, entry)
+	json_array_foreach (ancestry->policies, i, entry)
 		if (entry_number(entry, "term") && strcmp(entry_text(entry, "object"), object) == 0)
 			return true;
 	return false;
 }
 
 /* Is the entry the parent of `child`? Where the parent is unknown, the numbers decide. */
-static bool precedes(const struct lineage *lineage, const json_t *entry, const json_t *child)
+static bool precedes(const struct ancestry *ancestry, const json_t *entry, const json_t *child)
 {
 	const char *previous = entry_text(child, "previous");
 
 	return strcmp(entry_text(entry, "object"), previous) == 0 ||
 	       (entry_number(entry, "generation") < entry_number(child, "generation") &&
-		!has_policy_entry(lineage, previous));
+		!has_policy_entry(ancestry, previous));
 }
 
 /* All entries count, not only each writer's latest: a restored writer repeats an old term. */
@@ -130,55 +130,56 @@ static uint64_t highest_takeover(const struct entries *set)
 
 /* Follows the line from the policy that holds. Entries without a term come last, and give a lost
  * policy its new number. */
-static void trace_lineage(struct lineage *lineage, const struct entries *set)
+static void trace_ancestry(struct ancestry *ancestry, const struct entries *set)
 {
 	_cleanup_json_ json_t *taken = json_object();
 	json_t *entry, *last = NULL;
 	size_t i;
 
-	json_decref(lineage->policies);
-	json_decref(lineage->line);
-	json_decref(lineage->lost);
-	lineage->policies = ranked_policies(set);
-	lineage->line = json_object();
-	lineage->lost = json_object();
-	lineage->changes = set->policy_changes;
-	lineage->highest = 0;
-	lineage->takeover = highest_takeover(set);
-	json_array_foreach (lineage->policies, i, entry) {
+	json_decref(ancestry->policies);
+	json_decref(ancestry->line);
+	json_decref(ancestry->lost);
+	ancestry->policies = ranked_policies(set);
+	ancestry->line = json_object();
+	ancestry->lost = json_object();
+	ancestry->changes = set->policy_changes;
+	ancestry->highest = 0;
+	ancestry->takeover = highest_takeover(set);
+	json_array_foreach (ancestry->policies, i, entry) {
 		const char *object = entry_text(entry, "object");
 		const json_int_t number = entry_number(entry, "generation");
-		json_t *lost = json_object_get(lineage->lost, object);
+		json_t *lost = json_object_get(ancestry->lost, object);
 		char key[24];
 
 		snprintf(key, sizeof(key), "%" JSON_INTEGER_FORMAT, number);
-		lineage->highest = number > lineage->highest ? (uint32_t)number : lineage->highest;
+		ancestry->highest =
+			number > ancestry->highest ? (uint32_t)number : ancestry->highest;
 		if (!entry_number(entry, "term")) {
 			if (!lost || json_number(lost, "generation") || json_object_get(taken, key))
 				continue;
 			json_object_set_new(lost, "generation", json_integer(number));
-		} else if (lost || json_object_get(lineage->line, object)) {
+		} else if (lost || json_object_get(ancestry->line, object)) {
 			continue;
-		} else if (last && !precedes(lineage, entry, last)) {
-			json_object_set_new(lineage->lost, object,
+		} else if (last && !precedes(ancestry, entry, last)) {
+			json_object_set_new(ancestry->lost, object,
 					    json_pack("{s:O}", "entry", entry));
 			continue;
 		} else {
-			json_object_set_new(lineage->line, object, json_integer(number));
+			json_object_set_new(ancestry->line, object, json_integer(number));
 			last = entry;
 		}
 		json_object_set_new(taken, key, json_true());
 	}
 }
 
-static const json_t *holding_policy(const struct lineage *lineage)
+static const json_t *current_revision(const struct ancestry *ancestry)
 {
-	const json_t *first = json_array_get(lineage->policies, 0);
+	const json_t *first = json_array_get(ancestry->policies, 0);
 
 	return entry_number(first, "term") ? first : NULL;
 }
 
-bool lineage_has(const struct syncd *d, const struct digest *object)
+bool ancestry_has(const struct syncd *d, const struct digest *object)
 {
 	char text[DIGEST_TEXT_LEN];
 	struct manifest manifest;
@@ -186,16 +187,16 @@ bool lineage_has(const struct syncd *d, const struct digest *object)
 
 	sync_policy_manifest(d->cluster.sync, &manifest, &writer);
 	return digest_equal(object, &manifest.active.objects[0]) ||
-	       json_object_get(d->lineage.line, digest_format(object, text));
+	       json_object_get(d->ancestry.line, digest_format(object, text));
 }
 
 json_t *forks_json(const struct syncd *d)
 {
-	const json_int_t active = entry_number(holding_policy(&d->lineage), "generation");
+	const json_int_t active = entry_number(current_revision(&d->ancestry), "generation");
 	json_t *forks = json_array(), *lost;
 	const char *object;
 
-	json_object_foreach (d->lineage.lost, object, lost) {
+	json_object_foreach (d->ancestry.lost, object, lost) {
 		const json_t *entry = json_object_get(lost, "entry");
 		const json_int_t number = json_number(lost, "generation");
 
@@ -217,7 +218,7 @@ json_t *forks_json(const struct syncd *d)
 /* Raises *term and *writer to the history's highest. Returns whether the history has that one. */
 static bool highest_writer(const struct syncd *d, uint32_t *term, uint32_t *writer)
 {
-	const uint64_t highest = d->lineage.takeover;
+	const uint64_t highest = d->ancestry.takeover;
 
 	if (highest < ((uint64_t)*term << 32 | *writer))
 		return false;
@@ -227,19 +228,19 @@ static bool highest_writer(const struct syncd *d, uint32_t *term, uint32_t *writ
 }
 
 /* Law P6. A generation that the history lacks may be newer: its entry is on its way. */
-static bool is_overruled(const struct lineage *lineage, const struct manifest *manifest)
+static bool is_overruled(const struct ancestry *ancestry, const struct manifest *manifest)
 {
-	const json_t *holding = holding_policy(lineage);
+	const json_t *current = current_revision(ancestry);
 	char object[DIGEST_TEXT_LEN];
 
 	digest_format(&manifest->active.objects[0], object);
-	if (!holding || strcmp(object, entry_text(holding, "object")) == 0)
+	if (!current || strcmp(object, entry_text(current, "object")) == 0)
 		return false;
-	if (!manifest->active.number || has_policy_entry(lineage, object))
+	if (!manifest->active.number || has_policy_entry(ancestry, object))
 		return true;
-	if (entry_number(holding, "term") != manifest->term)
-		return entry_number(holding, "term") > manifest->term;
-	return entry_number(holding, "generation") > manifest->active.number;
+	if (entry_number(current, "term") != manifest->term)
+		return entry_number(current, "term") > manifest->term;
+	return entry_number(current, "generation") > manifest->active.number;
 }
 
 /* Law P10: may the manifest come from a host after its revocation? */
@@ -248,9 +249,9 @@ static bool is_doubted(const struct syncd *d, uint32_t writer)
 	return d->history.voided_ms || (d->history.sealed && cluster_bans(d, writer));
 }
 
-static void follow_lineage(struct syncd *d)
+static void follow_ancestry(struct syncd *d)
 {
-	const json_t *holding = holding_policy(&d->lineage);
+	const json_t *current = current_revision(&d->ancestry);
 	struct manifest manifest, next;
 	uint32_t writer, next_writer;
 	bool overruled;
@@ -258,11 +259,11 @@ static void follow_lineage(struct syncd *d)
 	sync_policy_manifest(d->cluster.sync, &manifest, &writer);
 	next = manifest;
 	next_writer = writer;
-	overruled = is_overruled(&d->lineage, &manifest);
-	if (holding && is_doubted(d, writer) &&
+	overruled = is_overruled(&d->ancestry, &manifest);
+	if (current && is_doubted(d, writer) &&
 	    (history_caught_up(d) ||
 	     (d->loop.now_ms >= d->history.voided_ms + STAND_IN_MS && !history_lacks_sealed(d)))) {
-		next = (struct manifest){.active = generation_of_entry(holding)};
+		next = (struct manifest){.active = generation_of_entry(current)};
 		next_writer = 0;
 		overruled = manifest.prepared.number ||
 			    next.active.number != manifest.active.number ||
@@ -270,12 +271,12 @@ static void follow_lineage(struct syncd *d)
 		d->history.voided_ms = 0;
 	}
 	if (overruled)
-		next.active = generation_of_entry(holding);
+		next.active = generation_of_entry(current);
 	if (!d->cluster.config.etcd)
 		highest_writer(d, &next.term, &next_writer);
-	if (entry_number(holding, "term") > next.term) {
-		next.term = (uint32_t)entry_number(holding, "term");
-		next_writer = (uint32_t)json_number(holding, "host");
+	if (entry_number(current, "term") > next.term) {
+		next.term = (uint32_t)entry_number(current, "term");
+		next_writer = (uint32_t)json_number(current, "host");
 	}
 	if (!overruled && next.term == manifest.term && next_writer == writer)
 		return;
@@ -311,13 +312,13 @@ static void record_policy(struct syncd *d, const struct manifest *manifest, uint
 }
 
 /* Returns a lost policy that has no number yet, the oldest first. */
-static const json_t *unnumbered_policy(const struct lineage *lineage)
+static const json_t *unnumbered_policy(const struct ancestry *ancestry)
 {
 	const json_t *found = NULL;
 	const char *object;
 	json_t *lost;
 
-	json_object_foreach (lineage->lost, object, lost)
+	json_object_foreach (ancestry->lost, object, lost)
 		if (!json_number(lost, "generation"))
 			found = json_object_get(lost, "entry");
 	return found;
@@ -341,8 +342,8 @@ static void record_lost(struct syncd *d, const json_t *entry)
  * stand in for a writer that is lost. */
 static void record_manifest(struct syncd *d)
 {
-	struct lineage *lineage = &d->lineage;
-	const json_t *lost = unnumbered_policy(lineage);
+	struct ancestry *ancestry = &d->ancestry;
+	const json_t *lost = unnumbered_policy(ancestry);
 	char object[DIGEST_TEXT_LEN], key[16];
 	struct manifest manifest;
 	uint32_t writer, term, recorded;
@@ -352,17 +353,17 @@ static void record_manifest(struct syncd *d)
 	digest_format(&manifest.active.objects[0], object);
 	term = manifest.term;
 	recorded = writer;
-	policy = manifest.active.number && !has_policy_entry(lineage, object);
+	policy = manifest.active.number && !has_policy_entry(ancestry, object);
 	takeover = term && !d->cluster.config.etcd && !highest_writer(d, &term, &recorded);
-	if (is_doubted(d, writer) && (holding_policy(lineage) || cluster_bans(d, writer)))
+	if (is_doubted(d, writer) && (current_revision(ancestry) || cluster_bans(d, writer)))
 		policy = takeover = false;
 	if (!policy && !takeover && !lost) {
-		lineage->missing_ms = 0;
+		ancestry->missing_ms = 0;
 		return;
 	}
-	lineage->missing_ms = lineage->missing_ms ?: d->loop.now_ms;
+	ancestry->missing_ms = ancestry->missing_ms ?: d->loop.now_ms;
 	/* Not later than that: a stolen host can keep this one from catching up. */
-	if (d->loop.now_ms < lineage->missing_ms + STAND_IN_MS &&
+	if (d->loop.now_ms < ancestry->missing_ms + STAND_IN_MS &&
 	    !(writer == d->cluster.host && history_caught_up(d)) &&
 	    !(policy &&
 	      digest_equal(&d->generations.written.objects[0], &manifest.active.objects[0])))
@@ -391,22 +392,22 @@ static const char *saved_key(uint32_t generation, const struct digest *object,
 	return key;
 }
 
-void lineage_saved(struct syncd *d, uint32_t generation, const struct digest *object)
+void ancestry_saved(struct syncd *d, uint32_t generation, const struct digest *object)
 {
 	char key[SAVED_KEY_LEN];
 
-	if (!d->lineage.saved || json_object_size(d->lineage.saved) > ENTRIES_POLICIES) {
-		json_decref(d->lineage.saved);
-		d->lineage.saved = json_object();
+	if (!d->ancestry.saved || json_object_size(d->ancestry.saved) > ENTRIES_POLICIES) {
+		json_decref(d->ancestry.saved);
+		d->ancestry.saved = json_object();
 	}
-	json_object_set_new(d->lineage.saved, saved_key(generation, object, key), json_true());
+	json_object_set_new(d->ancestry.saved, saved_key(generation, object, key), json_true());
 }
 
 static void on_generation_saved(void *data, int status, const struct link_packet *packet)
 {
 	struct syncd *d = data;
 
-	d->lineage.saving = false;
+	d->ancestry.saving = false;
 	if (status < 0 && packet)
 		log_warning("`policy history` lacks a generation on this host: %s",
 			    json_text_or(packet->json, "error", "dfwd gave no reason"));
@@ -420,18 +421,18 @@ static bool save_generation(struct syncd *d, const json_t *entry, json_int_t num
 	_cleanup_json_ json_t *bundle = NULL;
 	char key[SAVED_KEY_LEN], cause[128];
 	const json_t *state =
-		json_object_get(d->lineage.saved, saved_key((uint32_t)number, object, key));
+		json_object_get(d->ancestry.saved, saved_key((uint32_t)number, object, key));
 	const json_int_t tries = json_integer_value(state);
 
 	if (json_is_true(state) || tries == FETCH_TRIES)
 		return false;
-	lineage_saved(d, (uint32_t)number, object);
+	ancestry_saved(d, (uint32_t)number, object);
 	bundle = stored_bundle(d, &generation);
 	if (!bundle) {
-		json_object_set_new(d->lineage.saved, key, json_integer(tries + 1));
+		json_object_set_new(d->ancestry.saved, key, json_integer(tries + 1));
 		sync_policy_fetch(d->cluster.sync, d->loop.now_ms, object,
 				  tries % 8 < 2 ? (uint32_t)json_number(entry, "host") : 0);
-		d->lineage.save_ms = d->loop.now_ms + FETCH_MS;
+		d->ancestry.save_ms = d->loop.now_ms + FETCH_MS;
 		return true;
 	}
 	/* Only a host that had it knows how a commit-confirm has ended. */
@@ -445,7 +446,7 @@ static bool save_generation(struct syncd *d, const json_t *entry, json_int_t num
 		json_object_set_new(bundle, "cause", json_string(cause));
 		json_object_set_new(bundle, "lost", json_integer(generation.number));
 	}
-	d->lineage.saving =
+	d->ancestry.saving =
 		dfwd_request_text(
 			d, json_pack("{s:s, s:I}", "request", "policy-save", "generation", number),
 			bundle, on_generation_saved, d) == 0;
@@ -455,57 +456,57 @@ static bool save_generation(struct syncd *d, const json_t *entry, json_int_t num
 /* Law P9. */
 static void save_generations(struct syncd *d)
 {
-	struct lineage *lineage = &d->lineage;
-	const json_t *holding = holding_policy(lineage), *entry;
-	const struct generation active = generation_of_entry(holding);
+	struct ancestry *ancestry = &d->ancestry;
+	const json_t *current = current_revision(ancestry), *entry;
+	const struct generation active = generation_of_entry(current);
 	size_t i;
 
-	if (lineage->saving || d->loop.now_ms < lineage->save_ms || !dfwd_connected(d) ||
+	if (ancestry->saving || d->loop.now_ms < ancestry->save_ms || !dfwd_connected(d) ||
 	    !digest_equal(&sync_own_info(d->cluster.sync)->object, &active.objects[0]))
 		return;
-	json_array_foreach (lineage->policies, i, entry) {
+	json_array_foreach (ancestry->policies, i, entry) {
 		const char *object = entry_text(entry, "object");
-		const json_t *lost = json_object_get(lineage->lost, object);
-		const json_int_t number =
-			lost ? json_number(lost, "generation") : json_number(lineage->line, object);
+		const json_t *lost = json_object_get(ancestry->lost, object);
+		const json_int_t number = lost ? json_number(lost, "generation")
+					       : json_number(ancestry->line, object);
 
 		if (!entry_number(entry, "term") || !number || number == active.number ||
-		    number + CONTROL_POLICY_HISTORY <= lineage->highest ||
+		    number + POLICY_REVISIONS_KEPT <= ancestry->highest ||
 		    !save_generation(d, entry, number, lost))
 			continue;
-		loop_wake(&d->loop, lineage->save_ms);
+		loop_wake(&d->loop, ancestry->save_ms);
 		return;
 	}
-	lineage->save_ms = INT64_MAX;
+	ancestry->save_ms = INT64_MAX;
 }
 
 /* ---- Turns ----------------------------------------------------------------------------------- */
 
-static void update_lineage(struct syncd *d)
+static void update_ancestry(struct syncd *d)
 {
-	if (d->lineage.changes == d->history.set.policy_changes)
+	if (d->ancestry.changes == d->history.set.policy_changes)
 		return;
-	trace_lineage(&d->lineage, &d->history.set);
-	d->lineage.save_ms = 0;
+	trace_ancestry(&d->ancestry, &d->history.set);
+	d->ancestry.save_ms = 0;
 }
 
-void lineage_turn(struct syncd *d)
+void ancestry_turn(struct syncd *d)
 {
 	if (!d->cluster.sync)
 		return;
-	update_lineage(d);
-	follow_lineage(d);
+	update_ancestry(d);
+	follow_ancestry(d);
 	if (history_may_record(d))
 		record_manifest(d);
-	update_lineage(d);
+	update_ancestry(d);
 	save_generations(d);
 }
 
-void lineage_stop(struct syncd *d)
+void ancestry_stop(struct syncd *d)
 {
-	json_decref(d->lineage.policies);
-	json_decref(d->lineage.line);
-	json_decref(d->lineage.lost);
-	json_decref(d->lineage.saved);
-	d->lineage = (struct lineage){};
+	json_decref(d->ancestry.policies);
+	json_decref(d->ancestry.line);
+	json_decref(d->ancestry.lost);
+	json_decref(d->ancestry.saved);
+	d->ancestry = (struct ancestry){};
 }

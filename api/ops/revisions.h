@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0 */
-#ifndef DFW_HISTORY_H
-#define DFW_HISTORY_H
+#ifndef DFW_REVISIONS_H
+#define DFW_REVISIONS_H
 
 /* The policies that dfwd has saved on this host. Reading them needs no daemon. All functions return
  * 0 or a negative errno with its text, see fail(). */
@@ -10,23 +10,23 @@
 
 /* Sets *generation to the number that the kernel enforces; 0: none. The kernel may briefly be ahead
  * of the disk. After boot the disk decides. */
-int history_active(const char *instance, unsigned int *generation);
+int revisions_active(const char *instance, unsigned int *generation);
 
 /* Sets *bundle (<bundle.h>) to a generation as it was applied; -EINVAL: this host does not have it.
  * Generation 0 means the active texts, see bundle_meant(); -ENOENT: there is no policy yet. */
-int history_read(const char *instance, unsigned int generation, json_t **bundle);
+int revisions_read(const char *instance, unsigned int generation, json_t **bundle);
 
 /* Sets *bundle to the staged policy. -ENOENT: none is staged. */
-int history_staged(const char *instance, json_t **bundle);
+int revisions_staged(const char *instance, json_t **bundle);
 
 /* Sets *base to the active generation as it is saved, to build a change on. Without a policy it is
  * generation 0, whose text drops everything. */
-int history_base(const char *instance, json_t **base);
-/* Like history_base(), but never through the lens. */
-int history_whole_base(const char *instance, json_t **base);
+int revisions_base(const char *instance, json_t **base);
+/* Like revisions_base(), but never through the lens. */
+int revisions_whole_base(const char *instance, json_t **base);
 
 /* While this is set, the operations work on an editor's view of the policy, see api/access/.
- * history_base() gives the view. policy_write() and policy-diff take a changed one. */
+ * revisions_base() gives the view. policy_write() and policy-diff take a changed one. */
 extern const struct policy_lens {
 	void *data;
 	/* Sets *view, with its "generation". `saved` is the active generation. */
@@ -38,14 +38,14 @@ extern const struct policy_lens {
 
 /* Returns the texts that an apply of `bundle` would make active: see bundle_with_followed(). NULL:
  * no memory. */
-json_t *history_with_followed(const char *instance, const json_t *bundle);
+json_t *revisions_with_followed(const char *instance, const json_t *bundle);
 /* Returns false only if the active policy has no file of a follower. It parses nothing, so it is
  * quick for a large policy, too. */
-bool history_may_be_followed(const char *instance);
+bool revisions_may_be_followed(const char *instance);
 
 /* Sets *generation to the newest one before `base` that has other texts. A rollback counts as the
  * generation that it restored, so a second rollback goes further. -EINVAL: there is none. */
-int history_rollback_target(const char *instance, const json_t *base, unsigned int *generation);
+int revisions_rollback_target(const char *instance, const json_t *base, unsigned int *generation);
 
 /* Returns -EINVAL by fail() if `base` waits for its confirmation and `arguments` has no
  * "confirm_s": a change to its texts would confirm them unnoticed. Else 0. */
@@ -57,7 +57,7 @@ int policy_errors_fail(const struct dfw_context *context, int r,
 		       const struct policy_errors *errors);
 
 /* clang-format off */
-#define HISTORY_STATUS_FIELDS \
+#define REVISIONS_STATUS_FIELDS \
 	{"went_back_to", IS_INTEGER | OR_NULL, "the generation whose policy is active again, " \
 	 "since the newest was not confirmed; null: the newest is active"}, \
 	{"staged_policy", IS_OBJECT | OR_NULL, "the policy of `policy stage`; null: none"}, \
@@ -65,8 +65,8 @@ int policy_errors_fail(const struct dfw_context *context, int r,
 	{"staged_policy.staged_at", IS_STRING, "when it was staged"}
 /* clang-format on */
 
-/* Adds HISTORY_STATUS_FIELDS to `status`, and "trial_s" unless it is there. Cannot fail: a policy
- * that cannot be read counts as absent. */
-void history_status(const char *instance, json_t *status);
+/* Adds REVISIONS_STATUS_FIELDS to `status`, and "confirm_left_s" unless it is there. Cannot fail: a
+policy * that cannot be read counts as absent. */
+void revisions_status(const char *instance, json_t *status);
 
 #endif
