@@ -10,7 +10,7 @@ const QUARANTINE = 'dfw-quarantine'; // the tag of a VM in quarantine
 
 // ---- VMs ----------------------------------------------------------------------------------------
 
-const stateOf = vport => badge(vport.state === 'shut' ? 'blocked' : vport.state);
+const stateOf = vport => badge(vport.state);
 const addresses = vport => [vport.ips, vport.shared_ips, vport.learned_ips].flat().filter(Boolean);
 const tagsOf = vport => Object.entries(vport.tags ?? {}).filter(([key]) => key !== QUARANTINE);
 let newTag = '';

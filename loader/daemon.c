@@ -188,7 +188,7 @@ static int upgrade(struct dfwd *d)
 
 static int start_kernel(struct dfwd *d)
 {
-	int r = previous_settle(d->instance.name, d->instance.run_dir);
+	int r = previous_recover(d->instance.name, d->instance.run_dir);
 
 	if (r == 0)
 		r = object_open(&d->object, d->instance.name, PINS_LOCK, vports_fit,
@@ -203,7 +203,7 @@ static int start_kernel(struct dfwd *d)
 /* Enforces every known device before the policy is read; new vports deny. */
 static int start_vports(struct dfwd *d)
 {
-	int r = departed_read(&d->vports.departed, &d->instance) ?: vports_restore(&d->realised);
+	int r = migrated_read(&d->vports.migrated, &d->instance) ?: vports_restore(&d->realised);
 
 	if (r < 0)
 		return r;
@@ -614,7 +614,7 @@ void daemon_stop(struct dfwd *d)
 	for (size_t i = 0; i < d->vports.nr; i++)
 		vport_free(d->vports.list[i]);
 	free(d->vports.list);
-	departed_free(&d->vports.departed);
+	migrated_free(&d->vports.migrated);
 	list_file_forget(&d->vports.file);
 	json_decref(d->vports.news.gone);
 	json_decref(d->vports.restored);

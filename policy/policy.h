@@ -236,8 +236,8 @@ struct space_address {
 /* Patterns ignore a name from this character on, so it can tell two vports of one name apart. */
 #define POLICY_ALIAS '@'
 
-/* The name of the vports that stand for addresses in doubt. It alone may repeat. */
-#define POLICY_DOUBT_NAME "(in doubt)"
+/* The name of the vports that stand for ambiguous addresses. It alone may repeat. */
+#define POLICY_AMBIGUOUS_NAME "(ambiguous)"
 
 #define POLICY_DEFAULT_NETWORK "default" /* has the vports without a network */
 
@@ -269,10 +269,10 @@ struct policy_vport {
 	size_t nr_prefixes;
 	const char *profile; /* NULL: "default" */
 	bool here;	     /* on this host: rule sets are wanted for it */
-	/* These two concern only the rules of other vports. An address in doubt is in no group. It
+	/* These two concern only the rules of other vports. An ambiguous address is in no group. It
 	 * matches every denial that names vports, and no allowance that excludes vports. */
-	bool doubted;
-	uint32_t ceded; /* bit i: addresses[i] is another vport's after all */
+	bool ambiguous;
+	uint32_t lost_addresses; /* bit i: addresses[i] is another vport's after all */
 	const struct policy_network *networks;
 	size_t nr_networks;
 	const uint64_t *spaces; /* the address spaces in which its addresses count */
@@ -319,7 +319,7 @@ static inline bool vport_enters_space(const struct policy_vport *now,
 /* Whether vport->addresses[i] counts for the vport. */
 static inline bool vport_keeps(const struct policy_vport *vport, size_t i)
 {
-	return i >= 32 || !(vport->ceded >> i & 1);
+	return i >= 32 || !(vport->lost_addresses >> i & 1);
 }
 
 /* Whether the text is a host name, such as www.example.org. */

@@ -477,7 +477,7 @@ status_has() {
     jq -e "$1" "$TMP/status" >/dev/null || because "not $1: $(jq -c . "$TMP/status")"
 }
 # names JSON: the unguarded devices. The uplink is a veth here, and may look like a guest's.
-names() { status_has "[.unguarded[] | select(.device != \"up0\") | [.device, .shut]] == $1"; }
+names() { status_has "[.unguarded[] | select(.device != \"up0\") | [.device, .blocked]] == $1"; }
 did() { ctl "$@" >"$TMP/out" 2>&1 || because "$*: $(cat "$TMP/out")"; }
 
 check_control() {

@@ -124,13 +124,13 @@ static size_t place_for_client(struct api_server *server, const struct in6_addr 
 			       const char *name)
 {
 	for (;;) {
-		size_t vacant = 0, most;
+		size_t vm_stopped = 0, most;
 		const size_t stranger = choose_stranger(server, source, &most);
 
-		while (vacant < MAX_CLIENTS && server->clients[vacant].monitor)
-			vacant++;
-		if (stranger == MAX_CLIENTS || (vacant < MAX_CLIENTS && most <= MAX_STRANGERS))
-			return vacant;
+		while (vm_stopped < MAX_CLIENTS && server->clients[vm_stopped].monitor)
+			vm_stopped++;
+		if (stranger == MAX_CLIENTS || (vm_stopped < MAX_CLIENTS && most <= MAX_STRANGERS))
+			return vm_stopped;
 		if (!share_end_stranger(server->shared, stranger,
 					server->clients[stranger].monitor))
 			continue;
@@ -149,27 +149,27 @@ static void accept_client(struct api_server *server)
 					 SOCK_CLOEXEC | SOCK_NONBLOCK);
 	const struct in6_addr source = source_of_peer(&peer);
 	char name[NI_MAXHOST] = "?";
-	size_t vacant;
+	size_t vm_stopped;
 	pid_t monitor;
 
 	if (fd < 0)
 		return;
 	getnameinfo((struct sockaddr *)&peer, bytes, name, sizeof(name), NULL, 0, NI_NUMERICHOST);
-	vacant = place_for_client(server, &source, name);
-	if (vacant == MAX_CLIENTS) {
+	vm_stopped = place_for_client(server, &source, name);
+	if (vm_stopped == MAX_CLIENTS) {
 		log_warning("%s: refused: too many connections", name);
 		return;
 	}
 	monitor = fork();
 	if (monitor == 0)
-		_exit(serve_client(server, fd, (struct sockaddr *)&peer, bytes, name, vacant));
+		_exit(serve_client(server, fd, (struct sockaddr *)&peer, bytes, name, vm_stopped));
 	if (monitor < 0) {
 		log_errno(-errno, "%s: refused: cannot start a process", name);
 		return;
 	}
-	server->clients[vacant].monitor = monitor;
-	server->clients[vacant].source = source;
-	server->clients[vacant].number = server->accepted++;
+	server->clients[vm_stopped].monitor = monitor;
+	server->clients[vm_stopped].source = source;
+	server->clients[vm_stopped].number = server->accepted++;
 }
 
 static void reap_monitors(struct api_server *server)

@@ -144,17 +144,17 @@ struct core_vport {
 	bool chooses; /* its replica hosts are chosen at its next tick */
 	struct stream_reading reading;
 	struct move move;
-	struct ledger disk; /* its record in the ledger */
-	bool owes;	    /* the record must be rewritten once no VM is paused */
-	int64_t owes_ms;    /* since when */
-	int64_t still_ms;   /* when the VM was paused, if it is */
-	bool doubtful;	    /* HANDOVER after a restart: FINAL may never have left (V1a) */
-	uint64_t aborted;   /* id of a move that was aborted and must not begin again */
-	uint64_t rival;	    /* ACTIVE: the last epoch of another host that claimed it (O3) */
-	int64_t yields_ms;  /* ACTIVE: no rival is outbid before this time */
-	int64_t repeats_ms; /* ACTIVE: when an outbid owner says again that its VM runs (O4) */
-	uint32_t marks;	    /* counts streams read and scans together: an entry has one mark */
-	uint32_t scan;	    /* the last scan's mark; entries that it has seen carry it */
+	struct ledger disk;  /* its record in the ledger */
+	bool owes;	     /* the record must be rewritten once no VM is paused */
+	int64_t owes_ms;     /* since when */
+	int64_t still_ms;    /* when the VM was paused, if it is */
+	bool doubtful;	     /* HANDOVER after a restart: FINAL may never have left (V1a) */
+	uint64_t aborted;    /* id of a move that was aborted and must not begin again */
+	uint64_t competitor; /* ACTIVE: the last epoch of another host that claimed it (O3) */
+	int64_t yields_ms;   /* ACTIVE: no competing host is outbid before this time */
+	int64_t repeats_ms;  /* ACTIVE: when an outbid owner says again that its VM runs (O4) */
+	uint32_t marks;	     /* counts streams read and scans together: an entry has one mark */
+	uint32_t scan;	     /* the last scan's mark; entries that it has seen carry it */
 	bool scanning;
 	int64_t expires_ms;  /* RELEASED and NONE: when to forget the vport */
 	int64_t withdraw_ms; /* when to delete our registry entry (R8); 0: never */

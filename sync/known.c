@@ -80,7 +80,7 @@ static bool vm_surely_runs(const struct sync *sync, const struct entry *entry)
 	return vm_runs(sync, entry) && entry->version > entry->origin->outdated;
 }
 
-static bool is_rival_entry(const struct entry *entry, const struct entry *owner)
+static bool is_competitor_entry(const struct entry *entry, const struct entry *owner)
 {
 	return entry != owner && !memcmp(&entry->id, &owner->id, sizeof(owner->id)) &&
 	       epoch_host(entry->epoch) == entry->origin->host;
@@ -93,7 +93,7 @@ static const struct entry *first_running(const struct sync *sync, const struct e
 
 	for (const struct entry *entry = registry_bucket(&sync->registry, owner->id);
 	     entry && owner->origin != sync->registry.own; entry = entry->next_in_bucket)
-		if (is_rival_entry(entry, owner) && vm_surely_runs(sync, entry) &&
+		if (is_competitor_entry(entry, owner) && vm_surely_runs(sync, entry) &&
 		    (!vm_runs(sync, first) || entry->runs_ms < first->runs_ms))
 			first = entry;
 	return first;
@@ -113,8 +113,8 @@ static uint32_t find_duplicate(const struct sync *sync, const struct entry *owne
 {
 	for (const struct entry *entry = registry_bucket(&sync->registry, owner->id); entry;
 	     entry = entry->next_in_bucket)
-		if (is_rival_entry(entry, owner) && vm_runs(sync, entry) && vm_runs(sync, owner) &&
-		    !may_be_move(sync, entry, owner))
+		if (is_competitor_entry(entry, owner) && vm_runs(sync, entry) &&
+		    vm_runs(sync, owner) && !may_be_move(sync, entry, owner))
 			return entry->origin->host;
 	return 0;
 }
@@ -137,7 +137,7 @@ int sync_vport_find(const struct sync *sync, struct uuid id, struct sync_vport *
 					      !vm_surely_runs(sync, owner)};
 	for (const struct entry *entry = registry_bucket(&sync->registry, id); entry;
 	     entry = entry->next_in_bucket)
-		found->contested |= is_rival_entry(entry, owner);
+		found->contested |= is_competitor_entry(entry, owner);
 	/* R8: we gave the vport away, and the new owner's entry has not arrived yet. */
 	if (owner->origin == sync->registry.own && vport && vport->withdraw_ms) {
 		found->host = epoch_host(vport->fence);

@@ -299,7 +299,7 @@ enum vport_number {
 	VPORT_STATE = 6,       /* one byte, enum vport_state_bit */
 	VPORT_SHARE = 10,      /* as in <vport.h>: members of a share group find each other by it */
 	VPORT_MONITORING = 14, /* no bytes: the vport is in monitor mode */
-	VPORT_VACANT = 20,     /* no bytes: the VM has ended, so the addresses are in doubt (A2) */
+	VPORT_VM_STOPPED = 20, /* no bytes: the VM has ended, so the addresses are ambiguous (A2) */
 	VPORT_MANAGED = 29,    /* no bytes: a host's vport, whose dfwd has management addresses */
 	VPORT_SUCCESSOR = 40,  /* u32: the host that the vport was handed over to (O4) */
 };

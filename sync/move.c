@@ -21,7 +21,7 @@
 #define OWED_MS	     1000 /* delays writing an intent's outcome until the VM runs again */
 #define OWED_MAX_MS  5000
 #define STILL_MS     2000 /* longest time that a paused VM delays ledger writes */
-#define YIELD_MS     3000 /* a rival's VM must be gone this long; it may be in a move */
+#define YIELD_MS     3000 /* a competing host's VM must be gone this long; it may be in a move */
 
 static const struct sync_env *env_of(const struct sync *sync)
 {
@@ -1489,13 +1489,13 @@ int sync_move_insist(struct sync *sync, struct uuid id)
 	return vport->role == VPORT_ACTIVE ? 0 : -EIO;
 }
 
-/* O3: must the vport be left to the host of this entry for now? A new rival may look dead just
- * after a partition. */
+/* O3: must the vport be left to the host of this entry for now? A new competing host may look dead
+ * just after a partition. */
 static bool yields_to(const struct sync *sync, struct core_vport *vport, const struct entry *owner)
 {
-	bool is_new = owner->epoch != vport->rival;
+	bool is_new = owner->epoch != vport->competitor;
 
-	vport->rival = owner->epoch;
+	vport->competitor = owner->epoch;
 	if (epoch_round(owner->epoch) == epoch_round(vport->epoch))
 		return false;
 	return entry_has_vm(sync, owner) ||

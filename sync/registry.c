@@ -257,11 +257,11 @@ static void note_running(const struct registry *registry, struct entry *entry,
 		entry->runs_ms = old && old->runs_ms ? old->runs_ms : registry->now_ms ?: 1;
 	else if (old)
 		entry->ran_ms = old->runs_ms ?: old->ran_ms;
-	for (struct entry *rival = *bucket_of(registry, entry->id); rival;
-	     rival = rival->next_in_bucket)
-		if (rival != old && !memcmp(&rival->id, &entry->id, sizeof(entry->id))) {
-			pass_on_running(entry, rival);
-			pass_on_running(rival, entry);
+	for (struct entry *competitor = *bucket_of(registry, entry->id); competitor;
+	     competitor = competitor->next_in_bucket)
+		if (competitor != old && !memcmp(&competitor->id, &entry->id, sizeof(entry->id))) {
+			pass_on_running(entry, competitor);
+			pass_on_running(competitor, entry);
 		}
 }
 

@@ -25,17 +25,18 @@
  *                  "arriving", and "open", "released" and "returned" (O6) if it is.
  *                  "maps" changes when the vport's maps are replaced; "seen": held,
  *                  and its VM sends, so it runs here; "late": its VM had sent before the device was
- *                  enforced; "asks": new, held until port-activate says that no other host has it;
- *                  "arriving": made by port-prepare, or released; "released": see port-release
+ *                  enforced; "asks": new, held until vport-activate says that no other host has it;
+ *                  "arriving": made by vport-prepare, or released; "released": see vport-release
  *   vport-changes  memfd: {"vports": [those that are new or may have changed], "gone": [uuid]};
  *                  "gone" comes first.
  *   audited        memfd: {"entries"}: new changes in the audit log, for another host's copy
  * Requests of dfwsyncd:
  *   remote-vports  memfd: {"vports": [as in the notice, with "host", "ended" and "lost"], "gone":
- *                  [uuid], "whole": bool, "vacant": [uuid]}. The vports of other hosts that are new
- *                  or changed, and those that are gone. "whole": there are no others. "vacant":
- *                  vports of this host whose VM has ended. A vport of this host is listed only if
- *                  it is "late" or "crowd". -> "late": the result of claims_late() (A7)
+ *                  [uuid], "whole": bool, "vm_stopped": [uuid]}. The vports of other hosts that are
+ *                  new or changed, and those that are gone. "whole": there are no others.
+ *                  "vm_stopped": vports of this host whose VM has ended. A vport of this host is
+ *                  listed only if it is "duplicate_claim" or "over_quota". -> "duplicate_claims":
+ *                  the result of claims_duplicates() (A7)
  *   policy-check   memfd: the bundle -> memfd: {"started", "generation": the active one}.
  *                  -EINVAL: "errors", lines
  *   policy-stage   {"generation"}, memfd: the bundle as in policy/GENERATION.json. "errors" as
@@ -47,22 +48,22 @@
  *                  decision]}} -> memfd:
  *                  {GROUP: the number of its members, or null if the policy lacks it}
  *   member         {"member"}: the host is in a cluster. A new vport is then held until
- *                  port-activate, or for 3 s if no request names it.
- *   port-watch     {"uuid", "on"}: the vport's changes go to the ring, until the link closes
- *   port-maps      {"uuid", "layout": DFW_FLOWS_SINCE} -> {"slot"}, descriptors to read: flows,
+ *                  vport-activate, or for 3 s if no request names it.
+ *   vport-watch    {"uuid", "on"}: the vport's changes go to the ring, until the link closes
+ *   vport-maps     {"uuid", "layout": DFW_FLOWS_SINCE} -> {"slot"}, descriptors to read: flows,
  *                  more_flows, half_open, state
- *   port-prepare   {"vport": as in vports, "flows"}: makes the vport if necessary, and holds it.
+ *   vport-prepare  {"vport": as in vports, "flows"}: makes the vport if necessary, and holds it.
  *                  -> {"slot"}; -ENOSPC: its profile has no space for so many flows; -EEXIST,
  *                  -EINVAL
- *   port-hold      {"uuid", "pull"}: denies everything from now on; packets that are under way may
+ *   vport-hold     {"uuid", "pull"}: denies everything from now on; packets that are under way may
  *                  still pass. "pull": until the previous owner has given the vport up
- *   port-quiet     answers when no such packet is under way any more
- *   port-copied    {"uuid"}: all flows of a vport that port-prepare has made are here. Once its VM
+ *   vport-quiet    answers when no such packet is under way any more
+ *   vport-copied   {"uuid"}: all flows of a vport that vport-prepare has made are here. Once its VM
  *                  sends here, the held vport passes packets: the VM need not wait until the
  *                  old host has noticed the move
- *   port-activate  {"uuid", "epoch", "vport"}: activates the vport and ends the hold. "vport" is
+ *   vport-activate {"uuid", "epoch", "vport"}: activates the vport and ends the hold. "vport" is
  *                  the last description of its previous owner, if that has handed it over
- *   port-release   {"uuid", "host"}: removes the vport. "host" is its new owner; the vport stays
+ *   vport-release  {"uuid", "host"}: removes the vport. "host" is its new owner; the vport stays
  *                  in its groups as a vport of that host. While its device exists, the vport is
  *                  only held, emptied and marked "released"
  *   recovery-vports memfd: {"vports": [this host's, as published after its backup], "unknown":

@@ -10,20 +10,20 @@
 #include "vport.h"
 
 #define EPOCH_HOST_MASK 0xffffff /* an epoch ends with its owner's id */
-/* The most vports that one host records as late, so that no member fills the history. */
-#define LATE_MAX  256
-#define LATE_EACH 128 /* for one host's vports */
+/* The most vports that one host records as a duplicate, so that no member fills the history. */
+#define DUPLICATES_MAX	    256
+#define DUPLICATES_PER_HOST 128 /* for one host's vports */
 
-_Static_assert(DFW_VPORT_ADDRESSES <= 32, "`ceded` has a bit for each address");
+_Static_assert(DFW_VPORT_ADDRESSES <= 32, "`lost_addresses` has a bit for each address");
 
 /* Records a loss, unless the vport has a worse one. */
-static void note_loss(struct claimant *loser, enum loss loss, const struct claimant *rival,
+static void note_loss(struct candidate *loser, enum loss loss, const struct candidate *conflicting,
 		      const struct dfw_addr *address)
 {
 	if (loss <= loser->loss)
 		return;
 	loser->loss = loss;
-	loser->rival = rival;
+	loser->conflicting = conflicting;
 	loser->address = address;
 }
 
@@ -31,73 +31,78 @@ static void note_loss(struct claimant *loser, enum loss loss, const struct claim
 
 enum rank {
 	RANK_ENDED,
-	RANK_VACANT,
-	RANK_LATE,
+	RANK_VM_STOPPED,
+	RANK_DUPLICATE,
 	RANK_STALE, /* learned on a host that has died since */
 	RANK_NO_DEVICE,
 	RANK_FRESH,
-	RANK_CROWD,
-	/* Any member can make a host a crowd, and can feign a learned address. So neither wins. */
-	RANK_LEARNED = RANK_CROWD,
-	RANK_SETTLED,
+	RANK_OVER_QUOTA,
+	/* Any member can push a host over its quota, and can feign a learned address. So neither
+	 * wins. */
+	RANK_LEARNED = RANK_OVER_QUOTA,
+	RANK_ESTABLISHED,
 };
 
 /* Returns the rank of the vport's name and given addresses, or of its learned addresses. */
-static enum rank rank_of(const struct claimant *claimant, bool learned)
+static enum rank rank_of(const struct candidate *candidate, bool learned)
 {
-	if (claimant->standing < STANDING_NO_DEVICE)
-		return claimant->standing == STANDING_ENDED ? RANK_ENDED : RANK_VACANT;
-	if (claimant->entry && claimant->entry->late)
-		return RANK_LATE;
-	if (learned && claimant->remote && claimant->remote->learned_stale)
+	if (candidate->liveness < LIVENESS_NO_DEVICE)
+		return candidate->liveness == LIVENESS_ENDED ? RANK_ENDED : RANK_VM_STOPPED;
+	if (candidate->entry && candidate->entry->duplicate_claim)
+		return RANK_DUPLICATE;
+	if (learned && candidate->remote && candidate->remote->learned_stale)
 		return RANK_STALE;
-	if (claimant->standing == STANDING_NO_DEVICE)
+	if (candidate->liveness == LIVENESS_NO_DEVICE)
 		return RANK_NO_DEVICE;
-	if (!learned && claimant->remote && claimant->remote->fresh_ns)
+	if (!learned && candidate->remote && candidate->remote->fresh_ns)
 		return RANK_FRESH;
-	if (claimant->entry && claimant->entry->crowd)
-		return RANK_CROWD;
-	return learned ? RANK_LEARNED : RANK_SETTLED;
+	if (candidate->entry && candidate->entry->over_quota)
+		return RANK_OVER_QUOTA;
+	return learned ? RANK_LEARNED : RANK_ESTABLISHED;
 }
 
-/* Notes which of two rivals is late (A7). A vport stays late while a live host has its rival. */
-static void note_rivals(const struct claimant *winner, enum rank won, const struct claimant *loser,
-			enum rank lost)
+/* Notes which of two conflicting vports is a duplicate (A7). A vport stays a duplicate while a live
+ * host has its conflicting vport. */
+static void note_conflicts(const struct candidate *winner, enum rank won,
+			   const struct candidate *loser, enum rank lost)
 {
 	if (winner->entry)
-		winner->entry->seems_late |= winner->entry->late;
+		winner->entry->seems_duplicate |= winner->entry->duplicate_claim;
 	if (loser->entry && !(winner->remote && winner->remote->lost))
-		loser->entry->seems_late |=
-			loser->entry->late || (lost >= RANK_FRESH && lost < won);
+		loser->entry->seems_duplicate |=
+			loser->entry->duplicate_claim || (lost >= RANK_FRESH && lost < won);
 }
 
-json_t *claims_late(struct remote_vports *remote)
+json_t *claims_duplicates(struct remote_vports *remote)
 {
 	_cleanup_json_ json_t *counts = json_object();
-	json_t *late = json_object();
+	json_t *duplicates = json_object();
 
-	for (size_t i = 0; remote->any_late && i < remote->nr; i++) {
+	for (size_t i = 0; remote->any_duplicate && i < remote->nr; i++) {
 		const struct remote_vport *vport = remote->list[i];
-		const json_int_t nr = vport->seems_late ? json_number(counts, vport->host) + 1 : 0;
+		const json_int_t nr =
+			vport->seems_duplicate ? json_number(counts, vport->host) + 1 : 0;
 
 		if (!nr)
 			continue;
 		json_object_set_new(counts, vport->host, json_integer(nr));
-		json_object_set_new(late,
-				    nr <= LATE_EACH && json_object_size(late) < LATE_MAX
+		json_object_set_new(duplicates,
+				    nr <= DUPLICATES_PER_HOST &&
+						    json_object_size(duplicates) < DUPLICATES_MAX
 					    ? json_text(vport->json, "uuid")
 					    : vport->host,
 				    json_string(vport->host));
 	}
-	remote->any_late = json_object_size(late);
-	return late;
+	remote->any_duplicate = json_object_size(duplicates);
+	return duplicates;
 }
 
 bool remote_overrules(const struct remote_vport *remote, const struct policy *policy)
 {
 	return !json_is_true(json_object_get(remote->json, "plain")) ||
-	       (remote->standing == STANDING_DEVICE && !remote->fresh_ns && !remote->late &&
-		!remote->crowd && remote_lacks_grant(remote, policy) == 0);
+	       (remote->liveness == LIVENESS_DEVICE && !remote->fresh_ns &&
+		!remote->duplicate_claim && !remote->over_quota &&
+		remote_lacks_grant(remote, policy) == 0);
 }
 
 /* ---- Reserved tags and addresses ------------------------------------------------------------- */
@@ -191,15 +196,15 @@ int remote_lacks_grant(const struct remote_vport *remote, const struct policy *p
 	return r > 0 ? exceeds_grant(remote, policy) : r;
 }
 
-int claimant_check_grant(struct claimant *claimant, const struct policy *policy)
+int candidate_check_grant(struct candidate *candidate, const struct policy *policy)
 {
-	const int r = claimant->remote ? remote_lacks_grant(claimant->remote, policy) : 0;
+	const int r = candidate->remote ? remote_lacks_grant(candidate->remote, policy) : 0;
 
 	if (r <= 0)
 		return r;
-	claimant->standing = STANDING_ENDED;
-	claimant->loss = LOSS_RESERVED;
-	claimant->rival = claimant;
+	candidate->liveness = LIVENESS_ENDED;
+	candidate->loss = LOSS_RESERVED;
+	candidate->conflicting = candidate;
 	return 0;
 }
 
@@ -208,8 +213,8 @@ int claimant_check_grant(struct claimant *claimant, const struct policy *policy)
 /* Among equal names the better rank comes first, and then the host that was certified first. */
 static int by_name_and_right(const void *a, const void *b)
 {
-	const struct claimant *left = *(struct claimant *const *)a;
-	const struct claimant *right = *(struct claimant *const *)b;
+	const struct candidate *left = *(struct candidate *const *)a;
+	const struct candidate *right = *(struct candidate *const *)b;
 	const int order = strcmp(left->vport->name, right->vport->name)
 				  ?: (int)rank_of(right, false) - (int)rank_of(left, false);
 
@@ -220,44 +225,44 @@ static int by_name_and_right(const void *a, const void *b)
 }
 
 /* The compiler needs unique names. */
-static void give_alias(struct claimant *claimant)
+static void give_alias(struct candidate *candidate)
 {
-	struct remote_vport *remote = claimant->remote;
+	struct remote_vport *remote = candidate->remote;
 	char uuid[UUID_TEXT_LEN];
 
 	if (!remote)
 		return;
 	snprintf(remote->alias, sizeof(remote->alias), "%s%c%s", remote->vport.name, POLICY_ALIAS,
 		 uuid_format(remote->uuid, uuid));
-	claimant->vport->name = remote->alias;
+	candidate->vport->name = remote->alias;
 }
 
-/* `sorted` is in the order of by_name_and_right(). Returns the number of rivals. */
-static int settle_names(struct claimant **sorted, size_t nr)
+/* `sorted` is in the order of by_name_and_right(). Returns the number of conflicting vports. */
+static int resolve_names(struct candidate **sorted, size_t nr)
 {
-	int rivals = 0;
+	int conflicts = 0;
 
 	for (size_t first = 0, end; first < nr; first = end) {
 		for (end = first + 1;
 		     end < nr && strcmp(sorted[first]->vport->name, sorted[end]->vport->name) == 0;
 		     end++) {
-			sorted[end]->vport->doubted = true;
+			sorted[end]->vport->ambiguous = true;
 			note_loss(sorted[end], LOSS_NAME, sorted[first], NULL);
-			note_rivals(sorted[first], rank_of(sorted[first], false), sorted[end],
-				    rank_of(sorted[end], false));
+			note_conflicts(sorted[first], rank_of(sorted[first], false), sorted[end],
+				       rank_of(sorted[end], false));
 		}
-		for (size_t i = first; end - first > 1 && i < end; i++, rivals++)
+		for (size_t i = first; end - first > 1 && i < end; i++, conflicts++)
 			give_alias(sorted[i]);
 	}
-	return rivals;
+	return conflicts;
 }
 
 /* ---- Addresses ------------------------------------------------------------------------------- */
 
 struct address_claim {
 	struct space_address key;
-	struct claimant *claimant;
-	uint32_t order; /* the claimant's, by name */
+	struct candidate *candidate;
+	uint32_t order; /* the candidate's, by name */
 	uint8_t rank;
 	uint8_t index; /* among the vport's addresses, or among its prefixes if `shared` */
 	bool shared;
@@ -274,41 +279,38 @@ static int by_key_and_rank(const void *a, const void *b)
 }
 
 /* Appends the vport's claims in one space, and returns their end. */
-static struct address_claim *list_claims(struct claimant *claimant, uint64_t space, uint32_t order,
-					 struct address_claim *next)
+static struct address_claim *list_claims(struct candidate *candidate, uint64_t space,
+					 uint32_t order, struct address_claim *next)
 {
-	const struct policy_vport *vport = claimant->vport;
+	const struct policy_vport *vport = candidate->vport;
 
 	for (size_t i = 0; i < vport->nr_addresses; i++)
 		*next++ = (struct address_claim){
 			{vport->addresses[i], space},
-			claimant,
+			candidate,
 			order,
-			rank_of(claimant, i >= vport->nr_addresses - claimant->nr_learned),
+			rank_of(candidate, i >= vport->nr_addresses - candidate->nr_learned),
 			i,
 			false};
 	for (size_t i = 0; i < vport->nr_prefixes; i++)
 		if (vport->prefixes[i].bits == DFW_ADDR_BITS)
-			*next++ = (struct address_claim){{vport->prefixes[i].address, space},
-							 claimant,
-							 order,
-							 rank_of(claimant, false),
-							 i,
-							 true};
+			*next++ = (struct address_claim){
+				{vport->prefixes[i].address, space}, candidate, order,
+				rank_of(candidate, false),	     i,		true};
 	return next;
 }
 
 /* Whether the two may have the same address. */
 static bool claims_agree(const struct address_claim *a, const struct address_claim *b)
 {
-	return a->claimant == b->claimant || (a->shared && b->shared) ||
-	       (a->claimant->share[0] && strcmp(a->claimant->share, b->claimant->share) == 0);
+	return a->candidate == b->candidate || (a->shared && b->shared) ||
+	       (a->candidate->share[0] && strcmp(a->candidate->share, b->candidate->share) == 0);
 }
 
 /* Returns the address within the claim's vport. */
 static const struct dfw_addr *claimed_address(const struct address_claim *claim)
 {
-	const struct policy_vport *vport = claim->claimant->vport;
+	const struct policy_vport *vport = claim->candidate->vport;
 
 	return claim->shared ? &vport->prefixes[claim->index].address
 			     : &vport->addresses[claim->index];
@@ -323,8 +325,8 @@ static bool is_of_host(const struct policy_vport *vport)
 	return false;
 }
 
-/* Settles the claims to one address, the best first. */
-static void settle_address(const struct address_claim *best, const struct address_claim *end)
+/* Resolves the claims to one address, the best first. */
+static void resolve_address(const struct address_claim *best, const struct address_claim *end)
 {
 	const struct address_claim *equal = NULL;
 
@@ -332,38 +334,38 @@ static void settle_address(const struct address_claim *best, const struct addres
 		if (at->rank == best->rank && !claims_agree(best, at))
 			equal = at;
 	for (const struct address_claim *at = equal ? best : best + 1; at < end; at++) {
-		struct claimant *claimant = at->claimant;
+		struct candidate *candidate = at->candidate;
 		const bool agrees = claims_agree(best, at);
-		const bool learned = !at->shared && at->index >= claimant->vport->nr_addresses -
-									 claimant->nr_learned;
+		const bool learned = !at->shared && at->index >= candidate->vport->nr_addresses -
+									 candidate->nr_learned;
 		/* Its packets would have the winner's rights. A learned address is forgotten. */
-		const bool shut = !equal && !agrees && !learned &&
-				  (at->rank == RANK_LATE || at->rank == RANK_CROWD) &&
-				  !is_of_host(claimant->vport);
+		const bool blocked = !equal && !agrees && !learned &&
+				     (at->rank == RANK_DUPLICATE || at->rank == RANK_OVER_QUOTA) &&
+				     !is_of_host(candidate->vport);
 
-		claimant->shut |= shut;
+		candidate->blocked |= blocked;
 		if (!agrees)
-			note_rivals(best->claimant, best->rank, claimant, at->rank);
+			note_conflicts(best->candidate, best->rank, candidate, at->rank);
 		if (equal || !agrees)
-			note_loss(claimant,
-				  equal	 ? LOSS_DOUBT
-				  : shut ? LOSS_LATE
-					 : LOSS_ADDRESS,
-				  (agrees ? equal : best)->claimant, claimed_address(at));
+			note_loss(candidate,
+				  equal	    ? LOSS_AMBIGUOUS
+				  : blocked ? LOSS_DUPLICATE
+					    : LOSS_ADDRESS,
+				  (agrees ? equal : best)->candidate, claimed_address(at));
 		/* A shared address stays in the groups of all VMs that may use it. */
-		if (at->shared && (equal || !agrees || claimant->standing < STANDING_NO_DEVICE))
-			claimant->ceded_prefixes |= 1U << at->index;
+		if (at->shared && (equal || !agrees || candidate->liveness < LIVENESS_NO_DEVICE))
+			candidate->lost_prefixes |= 1U << at->index;
 		else if (!at->shared)
-			claimant->vport->ceded |= 1U << at->index;
+			candidate->vport->lost_addresses |= 1U << at->index;
 	}
 }
 
-/* Whether the address counts for the claimant, once all spaces are settled. */
+/* Whether the address counts for the candidate, once all spaces are resolved. */
 static bool is_claim_kept(const struct address_claim *claim)
 {
-	const struct claimant *claimant = claim->claimant;
+	const struct candidate *candidate = claim->candidate;
 
-	return !((claim->shared ? claimant->ceded_prefixes : claimant->vport->ceded) >>
+	return !((claim->shared ? candidate->lost_prefixes : candidate->vport->lost_addresses) >>
 			 claim->index &
 		 1);
 }
@@ -379,26 +381,26 @@ static const struct address_claim *end_of_key(const struct address_claim *first,
 	return end;
 }
 
-int claims_settle(struct claimant *claimants, size_t nr, struct space_address *doubted,
-		  size_t *nr_doubted)
+int claims_resolve(struct candidate *candidates, size_t nr, struct space_address *ambiguous,
+		   size_t *nr_ambiguous)
 {
-	_cleanup_free_ struct claimant **sorted = calloc(nr + 1, sizeof(struct claimant *));
+	_cleanup_free_ struct candidate **sorted = calloc(nr + 1, sizeof(struct candidate *));
 	_cleanup_free_ struct address_claim *claims = NULL;
 	struct address_claim *last;
 	size_t capacity = 1;
-	int rivals;
+	int conflicts;
 
 	for (size_t i = 0; sorted && i < nr; i++) {
-		sorted[i] = &claimants[i];
-		if (claimants[i].entry)
-			claimants[i].entry->seems_late = false;
-		capacity += nr_claims(claimants[i].vport) - 2;
+		sorted[i] = &candidates[i];
+		if (candidates[i].entry)
+			candidates[i].entry->seems_duplicate = false;
+		capacity += nr_claims(candidates[i].vport) - 2;
 	}
 	last = claims = calloc(capacity, sizeof(*claims));
 	if (!sorted || !claims)
 		return -ENOMEM;
-	qsort(sorted, nr, sizeof(struct claimant *), by_name_and_right);
-	rivals = settle_names(sorted, nr);
+	qsort(sorted, nr, sizeof(struct candidate *), by_name_and_right);
+	conflicts = resolve_names(sorted, nr);
 	for (uint32_t i = 0; i < nr; i++)
 		for (size_t k = 0; k < vport_nr_spaces(sorted[i]->vport); k++)
 			last = list_claims(sorted[i], vport_space(sorted[i]->vport, k), i, last);
@@ -407,10 +409,11 @@ int claims_settle(struct claimant *claimants, size_t nr, struct space_address *d
 		end = end_of_key(first, last);
 		if (end - first == 1)
 			continue;
-		rivals += (int)(end - first);
-		settle_address(first, end);
+		conflicts += (int)(end - first);
+		resolve_address(first, end);
 	}
-	/* A trunk cedes an address in all its spaces, also where it has no rival (N4). */
+	/* A trunk loses an address in all its spaces, also where it has no conflicting vport
+	 * (N4). */
 	for (const struct address_claim *first = claims, *end; first < last; first = end) {
 		bool kept = false;
 
@@ -418,46 +421,47 @@ int claims_settle(struct claimant *claimants, size_t nr, struct space_address *d
 		for (const struct address_claim *at = first; at < end; at++)
 			kept |= is_claim_kept(at);
 		if (!kept)
-			doubted[(*nr_doubted)++] = first->key;
+			ambiguous[(*nr_ambiguous)++] = first->key;
 	}
-	return rivals;
+	return conflicts;
 }
 
 /* ---- In words -------------------------------------------------------------------------------- */
 
-json_t *claimant_loss_text(const struct claimant *claimant)
+json_t *candidate_loss_text(const struct candidate *candidate)
 {
-	const struct remote_vport *rival = claimant->loss ? claimant->rival->remote : NULL;
+	const struct remote_vport *conflicting =
+		candidate->loss ? candidate->conflicting->remote : NULL;
 	char text[ADDR_TEXT_LEN];
 
-	if (!rival)
+	if (!conflicting)
 		return NULL;
-	if (claimant->loss == LOSS_RESERVED)
+	if (candidate->loss == LOSS_RESERVED)
 		return json_sprintf(
 			"it has a name, a tag or an address of the group " POLICY_RESERVED
-			" that no operator has granted, so its addresses get " DOUBT_TEXT
+			" that no operator has granted, so its addresses get " AMBIGUOUS_TEXT
 			"; check it, and give `dfwctl vport grant %s` on an operator's host",
-			rival->vport.name);
-	if (claimant->loss == LOSS_NAME)
+			conflicting->vport.name);
+	if (candidate->loss == LOSS_NAME)
 		return json_sprintf(
 			"a vport of host %s has this name, so the addresses of this one "
-			"get " DOUBT_TEXT "; remove one of the two",
-			rival->host);
-	addr_format(claimant->address, text);
-	if (claimant->loss == LOSS_LATE)
+			"get " AMBIGUOUS_TEXT "; remove one of the two",
+			conflicting->host);
+	addr_format(candidate->address, text);
+	if (candidate->loss == LOSS_DUPLICATE)
 		return json_sprintf(
 			"the VM of vport %s on host %s had %s first and keeps it, so this "
 			"VM is in quarantine; change or remove one of the two",
-			rival->vport.name, rival->host, text);
-	if (claimant->loss == LOSS_DOUBT)
+			conflicting->vport.name, conflicting->host, text);
+	if (candidate->loss == LOSS_AMBIGUOUS)
 		return json_sprintf(
-			"vport %s of host %s has %s too, so the address gets " DOUBT_TEXT
+			"vport %s of host %s has %s too, so the address gets " AMBIGUOUS_TEXT
 			"; change or remove one of the two",
-			rival->vport.name, rival->host, text);
-	if (claimant->remote && claimant->remote->learned_stale)
+			conflicting->vport.name, conflicting->host, text);
+	if (candidate->remote && candidate->remote->learned_stale)
 		return json_sprintf("its host is down, and %s counts for vport %s of host %s now",
-				    text, rival->vport.name, rival->host);
+				    text, conflicting->vport.name, conflicting->host);
 	return json_sprintf("%s counts for vport %s of host %s, and not for this one; change or "
 			    "remove this vport",
-			    text, rival->vport.name, rival->host);
+			    text, conflicting->vport.name, conflicting->host);
 }

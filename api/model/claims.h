@@ -10,20 +10,22 @@
 
 #include "remote_list.h"
 
-#define DOUBT_TEXT "no group's allowance and every group's denial"
+#define AMBIGUOUS_TEXT "no group's allowance and every group's denial"
 
 /* A vport's loss against another one. */
 enum loss {
 	LOSS_NONE,
-	LOSS_ADDRESS,  /* the address counts for the rival */
-	LOSS_DOUBT,    /* the address counts for neither */
-	LOSS_LATE,     /* the rival's VM had the address first, and this VM is blocked */
-	LOSS_NAME,     /* the rival has the name, and all addresses of this vport are in doubt */
-	LOSS_RESERVED, /* no operator has granted its claims; it is its own rival */
+	LOSS_ADDRESS,	/* the address counts for the conflicting vport */
+	LOSS_AMBIGUOUS, /* the address counts for neither */
+	/* the conflicting vport's VM had the address first, and this VM is blocked */
+	LOSS_DUPLICATE,
+	/* the conflicting vport has the name, and all addresses of this vport are ambiguous */
+	LOSS_NAME,
+	LOSS_RESERVED, /* no operator has granted its claims; `conflicting` is the vport itself */
 };
 
-struct claimant {
-	/* claims_settle() sets `doubted` and `ceded`. */
+struct candidate {
+	/* claims_resolve() sets `ambiguous` and `lost_addresses`. */
 	struct policy_vport *vport;
 	struct remote_vport *remote; /* NULL: a vport of this host */
 	struct remote_vport *entry;  /* `remote`, or the list's entry for a vport of this host */
@@ -31,13 +33,13 @@ struct claimant {
 	const char *share;
 	uint64_t epoch;
 	size_t nr_learned;
-	enum standing standing;
+	enum liveness liveness;
 
-	bool shut;		 /* it has LOSS_LATE, perhaps beside a worse loss */
-	uint32_t ceded_prefixes; /* like vport->ceded, for shared addresses */
+	bool blocked;		/* it has LOSS_DUPLICATE, perhaps beside a worse loss */
+	uint32_t lost_prefixes; /* like vport->lost_addresses, for shared addresses */
 	/* The worst loss. `address` is not set for LOSS_NAME. */
 	enum loss loss;
-	const struct claimant *rival;
+	const struct candidate *conflicting;
 	const struct dfw_addr *address;
 };
 
@@ -52,26 +54,26 @@ json_t *vport_grant(const json_t *vport);
 int remote_lacks_grant(const struct remote_vport *remote, const struct policy *policy);
 
 /* Lets a vport of another host lose all its claims if it has anything reserved without a grant.
- * Call it before claims_settle(). Returns 0 or -ENOMEM. */
-int claimant_check_grant(struct claimant *claimant, const struct policy *policy);
+ * Call it before claims_resolve(). Returns 0 or -ENOMEM. */
+int candidate_check_grant(struct candidate *candidate, const struct policy *policy);
 
-/* Settles all claims. Addresses that count for no claimant are appended to `doubted`, which needs
- * an element for each claim of a vport with several spaces, and for every second other claim. A
- * remote vport whose name is taken gets its alias. Returns the number of claims that meet another
+/* Resolves all claims. Addresses that count for no candidate are appended to `ambiguous`, which
+ * needs an element for each claim of a vport with several spaces, and for every second other claim.
+ * A remote vport whose name is taken gets its alias. Returns the number of claims that meet another
  * one, or -ENOMEM. */
-int claims_settle(struct claimant *claimants, size_t nr, struct space_address *doubted,
-		  size_t *nr_doubted);
+int claims_resolve(struct candidate *candidates, size_t nr, struct space_address *ambiguous,
+		   size_t *nr_ambiguous);
 
-/* Returns the records that the settled claims need (A7), as an object. A key is the uuid of a late
- * vport, or the name of a host with too many of them. Its value names that host.
+/* Returns the records that the resolved claims need (A7), as an object. A key is the uuid of a
+ * duplicate vport, or the name of a host with too many of them. Its value names that host.
  * NULL: no memory. */
-json_t *claims_late(struct remote_vports *remote);
+json_t *claims_duplicates(struct remote_vports *remote);
 
 /* Whether a VM that has learned an address must give it up, if this vport was given it (A5). */
 bool remote_overrules(const struct remote_vport *remote, const struct policy *policy);
 
-/* Returns a sentence that names the vport's loss and its consequence; NULL: nothing. Its rival
- * must be remote. */
-json_t *claimant_loss_text(const struct claimant *claimant);
+/* Returns a sentence that names the vport's loss and its consequence; NULL: nothing. Its
+ * conflicting vport must be remote. */
+json_t *candidate_loss_text(const struct candidate *candidate);
 
 #endif

@@ -25,17 +25,17 @@ bool vport_has_reserved(const struct policy_vport *vport)
 
 /* Whether an address or a prefix of `other` overlaps this prefix. The prefixes of an ended VM yield
  * to those of a `living` one. */
-static bool reaches_into(const struct claimant *other, const struct policy_prefix *prefix,
+static bool reaches_into(const struct candidate *other, const struct policy_prefix *prefix,
 			 bool living)
 {
 	const struct policy_vport *vport = other->vport;
 
-	if (other->standing == STANDING_ENDED || other->shut)
+	if (other->liveness == LIVENESS_ENDED || other->blocked)
 		return false;
 	for (size_t i = 0; i < vport->nr_addresses; i++)
 		if (prefix_has(&prefix->address, prefix->bits, &vport->addresses[i]))
 			return true;
-	if (living && other->standing < STANDING_NO_DEVICE)
+	if (living && other->liveness < LIVENESS_NO_DEVICE)
 		return false;
 	for (size_t i = 0; i < vport->nr_prefixes; i++)
 		if (prefix_has(&prefix->address, prefix->bits, &vport->prefixes[i].address) ||
@@ -46,23 +46,23 @@ static bool reaches_into(const struct claimant *other, const struct policy_prefi
 }
 
 /* Whether another vport of this space reaches into the owner's prefix. */
-static bool is_overlapped(const struct listing *listing, const struct claimant *owner,
+static bool is_overlapped(const struct listing *listing, const struct candidate *owner,
 			  const struct policy_prefix *prefix, uint64_t space)
 {
-	for (size_t i = 0; i < listing->nr_claimants; i++) {
-		const struct claimant *other = &listing->claimants[i];
+	for (size_t i = 0; i < listing->nr_candidates; i++) {
+		const struct candidate *other = &listing->candidates[i];
 
 		if (other != owner && vport_in_space(other->vport, space) &&
-		    reaches_into(other, prefix, owner->standing >= STANDING_NO_DEVICE))
+		    reaches_into(other, prefix, owner->liveness >= LIVENESS_NO_DEVICE))
 			return true;
 	}
 	return false;
 }
 
-/* Returns whether the vport's prefix k counts for it: a shared address that it has not ceded, or a
- * prefix that no other vport reaches into. A trunk loses a prefix in all its spaces, so a vport in
- * doubt is appended for each space in which it has no rival (N4). */
-static bool settle_prefix(struct listing *listing, const struct claimant *owner, size_t k)
+/* Returns whether the vport's prefix k counts for it: a shared address that it has not lost, or a
+ * prefix that no other vport reaches into. A trunk loses a prefix in all its spaces, so an
+ * ambiguous vport is appended for each space in which it has no conflicting vport (N4). */
+static bool resolve_prefix(struct listing *listing, const struct candidate *owner, size_t k)
 {
 	const struct policy_vport *vport = owner->vport;
 	const struct policy_prefix *prefix = &vport->prefixes[k];
@@ -70,27 +70,27 @@ static bool settle_prefix(struct listing *listing, const struct claimant *owner,
 
 	_Static_assert(VPORT_SPACES <= 32, "`lost` has a bit for each space");
 	if (prefix->bits == DFW_ADDR_BITS)
-		return !(owner->ceded_prefixes >> k & 1);
+		return !(owner->lost_prefixes >> k & 1);
 	for (size_t i = 0; i < vport_nr_spaces(vport); i++)
 		if (is_overlapped(listing, owner, prefix, vport_space(vport, i)))
 			lost |= 1U << i;
 	for (size_t i = 0; lost && i < vport->nr_spaces; i++)
 		if (!(lost >> i & 1))
 			listing->vports[listing->nr++] =
-				(struct policy_vport){.name = POLICY_DOUBT_NAME,
+				(struct policy_vport){.name = POLICY_AMBIGUOUS_NAME,
 						      .prefixes = prefix,
 						      .nr_prefixes = 1,
-						      .doubted = true,
+						      .ambiguous = true,
 						      .spaces = &vport->spaces[i],
 						      .nr_spaces = 1};
 	return !lost;
 }
 
 /* Removes the prefixes that do not count. `kept` must have space for all prefixes. */
-static int settle_prefixes(struct listing *listing, struct policy_prefix *kept)
+static int resolve_prefixes(struct listing *listing, struct policy_prefix *kept)
 {
-	const struct claimant *all = listing->claimants;
-	const size_t nr = listing->nr_claimants;
+	const struct candidate *all = listing->candidates;
+	const size_t nr = listing->nr_candidates;
 	_cleanup_free_ size_t *counts = calloc(nr + 1, sizeof(*counts));
 	struct policy_prefix *next = kept;
 
@@ -98,7 +98,7 @@ static int settle_prefixes(struct listing *listing, struct policy_prefix *kept)
 		return -ENOMEM;
 	for (size_t i = 0; i < nr; i++)
 		for (size_t k = 0; k < all[i].vport->nr_prefixes; k++)
-			if (settle_prefix(listing, &all[i], k)) {
+			if (resolve_prefix(listing, &all[i], k)) {
 				*next++ = all[i].vport->prefixes[k];
 				counts[i]++;
 			}
@@ -110,27 +110,27 @@ static int settle_prefixes(struct listing *listing, struct policy_prefix *kept)
 }
 
 /* A vport that moves is here and in the remote list. It has a device if either host has one. */
-static struct claimant local_claimant(const struct vport_spec *spec, struct remote_vport *twin)
+static struct candidate local_candidate(const struct vport_spec *spec, struct remote_vport *twin)
 {
-	struct claimant claimant = {.entry = twin,
-				    .uuid = spec->uuid,
-				    .share = spec->share,
-				    .epoch = twin ? twin->epoch : spec->epoch,
-				    .nr_learned = spec->nr_learned,
-				    .standing =
-					    spec->vacant ? STANDING_VACANT : STANDING_NO_DEVICE};
+	struct candidate candidate = {.entry = twin,
+				      .uuid = spec->uuid,
+				      .share = spec->share,
+				      .epoch = twin ? twin->epoch : spec->epoch,
+				      .nr_learned = spec->nr_learned,
+				      .liveness = spec->vm_stopped ? LIVENESS_VM_STOPPED
+								   : LIVENESS_NO_DEVICE};
 
 	if (spec->attached)
-		claimant.standing = STANDING_DEVICE;
-	else if (twin && twin->standing != STANDING_ENDED)
-		claimant.standing = twin->standing;
-	return claimant;
+		candidate.liveness = LIVENESS_DEVICE;
+	else if (twin && twin->liveness != LIVENESS_ENDED)
+		candidate.liveness = twin->liveness;
+	return candidate;
 }
 
-/* Fills `vports` and `claimants` in parallel, and returns their number, or -ENOMEM. */
-static ssize_t list_claimants(const struct vport_spec *const *specs, size_t nr_specs,
-			      const struct remote_vports *remote, struct policy_vport *vports,
-			      struct claimant *claimants)
+/* Fills `vports` and `candidates` in parallel, and returns their number, or -ENOMEM. */
+static ssize_t list_candidates(const struct vport_spec *const *specs, size_t nr_specs,
+			       const struct remote_vports *remote, struct policy_vport *vports,
+			       struct candidate *candidates)
 {
 	_cleanup_free_ bool *moves = calloc(remote->nr + 1, sizeof(*moves));
 	size_t nr;
@@ -143,7 +143,7 @@ static ssize_t list_claimants(const struct vport_spec *const *specs, size_t nr_s
 		if (twin)
 			moves[remote_vports_place(remote, twin->uuid)] = true;
 		vports[nr] = vport_of_spec(specs[nr]);
-		claimants[nr] = local_claimant(specs[nr], twin);
+		candidates[nr] = local_candidate(specs[nr], twin);
 	}
 	for (size_t i = 0; i < remote->nr; i++) {
 		struct remote_vport *vport = remote->list[i];
@@ -151,13 +151,13 @@ static ssize_t list_claimants(const struct vport_spec *const *specs, size_t nr_s
 		if (moves[i])
 			continue;
 		vports[nr] = vport->vport;
-		claimants[nr++] = (struct claimant){.remote = vport,
-						    .entry = vport,
-						    .uuid = vport->uuid,
-						    .share = vport->share,
-						    .epoch = vport->epoch,
-						    .nr_learned = vport->nr_learned,
-						    .standing = vport->standing};
+		candidates[nr++] = (struct candidate){.remote = vport,
+						      .entry = vport,
+						      .uuid = vport->uuid,
+						      .share = vport->share,
+						      .epoch = vport->epoch,
+						      .nr_learned = vport->nr_learned,
+						      .liveness = vport->liveness};
 	}
 	return (ssize_t)nr;
 }
@@ -165,13 +165,13 @@ static ssize_t list_claimants(const struct vport_spec *const *specs, size_t nr_s
 void listing_free(struct listing *listing)
 {
 	free(listing->vports);
-	free(listing->claimants);
+	free(listing->candidates);
 }
 
 /* Appends a vport for each address that counts for no vport. With `all`, a last one has every
  * address in every space. */
-static void add_doubted(struct listing *listing, const struct space_address *doubted, size_t nr,
-			bool all)
+static void add_ambiguous(struct listing *listing, const struct space_address *ambiguous, size_t nr,
+			  bool all)
 {
 	static const struct policy_prefix everything[] = {
 		{.bits = 0}, {.address.bytes = {[10] = 0xff, 0xff}, .bits = DFW_V4_PREFIX_BITS}};
@@ -179,25 +179,25 @@ static void add_doubted(struct listing *listing, const struct space_address *dou
 
 	for (size_t i = 0; i < nr + all; i++)
 		listing->vports[listing->nr++] =
-			(struct policy_vport){.name = POLICY_DOUBT_NAME,
-					      .addresses = &doubted[i].address,
+			(struct policy_vport){.name = POLICY_AMBIGUOUS_NAME,
+					      .addresses = &ambiguous[i].address,
 					      .nr_addresses = i < nr,
 					      .prefixes = everything,
 					      .nr_prefixes = i < nr ? 0 : ARRAY_SIZE(everything),
-					      .doubted = true,
-					      .spaces = i < nr ? &doubted[i].space : &everywhere,
+					      .ambiguous = true,
+					      .spaces = i < nr ? &ambiguous[i].space : &everywhere,
 					      .nr_spaces = 1};
 }
 
-/* The addresses of a vport are in doubt if its standing is below `least`. */
+/* The addresses of a vport are ambiguous if its liveness is below `least`. */
 static int listing_make(struct listing *listing, const struct policy *policy,
 			const struct vport_spec *const *specs, size_t nr_specs,
-			struct remote_vports *remote, enum standing least)
+			struct remote_vports *remote, enum liveness least)
 {
 	static const struct policy_tag quarantine = {POLICY_QUARANTINE, "yes"};
-	size_t nr_prefixes = 0, nr_doubted = 0, most_doubted = 0, capacity;
+	size_t nr_prefixes = 0, nr_ambiguous = 0, most_ambiguous = 0, capacity;
 	struct policy_prefix *prefixes;
-	struct space_address *doubted;
+	struct space_address *ambiguous;
 	ssize_t r;
 
 	for (size_t i = 0; i < nr_specs + remote->nr; i++) {
@@ -205,38 +205,38 @@ static int listing_make(struct listing *listing, const struct policy *policy,
 			i < nr_specs ? vport_of_spec(specs[i]) : remote->list[i - nr_specs]->vport;
 
 		nr_prefixes += vport.nr_prefixes;
-		/* A doubt takes two claims, or one of a trunk. */
-		most_doubted += (nr_claims(&vport) - 2) * (vport_nr_spaces(&vport) > 1 ? 2 : 1);
+		/* An ambiguity takes two claims, or one of a trunk. */
+		most_ambiguous += (nr_claims(&vport) - 2) * (vport_nr_spaces(&vport) > 1 ? 2 : 1);
 	}
-	most_doubted = most_doubted / 2 + 1;
-	capacity = nr_specs + remote->nr + most_doubted;
+	most_ambiguous = most_ambiguous / 2 + 1;
+	capacity = nr_specs + remote->nr + most_ambiguous;
 	listing->vports =
 		calloc(1, capacity * sizeof(*listing->vports) + nr_prefixes * sizeof(*prefixes) +
-				  most_doubted * sizeof(*doubted));
-	listing->claimants = calloc(nr_specs + remote->nr + 1, sizeof(*listing->claimants));
-	r = listing->vports && listing->claimants
-		    ? list_claimants(specs, nr_specs, remote, listing->vports, listing->claimants)
+				  most_ambiguous * sizeof(*ambiguous));
+	listing->candidates = calloc(nr_specs + remote->nr + 1, sizeof(*listing->candidates));
+	r = listing->vports && listing->candidates
+		    ? list_candidates(specs, nr_specs, remote, listing->vports, listing->candidates)
 		    : -ENOMEM;
 	if (r < 0)
 		return (int)r;
-	listing->nr = listing->nr_claimants = (size_t)r;
+	listing->nr = listing->nr_candidates = (size_t)r;
 	prefixes = (struct policy_prefix *)(listing->vports + capacity);
-	doubted = (struct space_address *)(prefixes + nr_prefixes);
+	ambiguous = (struct space_address *)(prefixes + nr_prefixes);
 	for (size_t i = 0; i < listing->nr; i++) {
-		listing->claimants[i].vport = &listing->vports[i];
-		if (claimant_check_grant(&listing->claimants[i], policy) < 0)
+		listing->candidates[i].vport = &listing->vports[i];
+		if (candidate_check_grant(&listing->candidates[i], policy) < 0)
 			return -ENOMEM;
-		listing->vports[i].doubted = listing->claimants[i].standing < least;
+		listing->vports[i].ambiguous = listing->candidates[i].liveness < least;
 	}
-	r = claims_settle(listing->claimants, listing->nr, doubted, &nr_doubted);
+	r = claims_resolve(listing->candidates, listing->nr, ambiguous, &nr_ambiguous);
 	for (size_t i = 0; i < nr_specs; i++)
-		if (listing->claimants[i].shut) {
+		if (listing->candidates[i].blocked) {
 			listing->vports[i].tags = &quarantine;
 			listing->vports[i].nr_tags = 1;
 		}
 	if (r >= 0 && nr_prefixes)
-		r = settle_prefixes(listing, prefixes);
-	add_doubted(listing, doubted, nr_doubted, remote->unknown);
+		r = resolve_prefixes(listing, prefixes);
+	add_ambiguous(listing, ambiguous, nr_ambiguous, remote->unknown);
 	return r < 0 ? (int)r : 0;
 }
 
@@ -244,17 +244,17 @@ int inventory_list(struct listing *listing, const struct policy *policy,
 		   const struct vport_spec *const *specs, size_t nr_specs,
 		   struct remote_vports *remote)
 {
-	return listing_make(listing, policy, specs, nr_specs, remote, STANDING_NO_DEVICE);
+	return listing_make(listing, policy, specs, nr_specs, remote, LIVENESS_NO_DEVICE);
 }
 
-/* Sets "conflict" and "conflict_text" in `json`, if the claimant has lost anything. */
-static int name_conflict(const struct claimant *claimant, json_t *json)
+/* Sets "conflict" and "conflict_text" in `json`, if the candidate has lost anything. */
+static int name_conflict(const struct candidate *candidate, json_t *json)
 {
-	if (!claimant->loss || !claimant->rival->remote)
+	if (!candidate->loss || !candidate->conflicting->remote)
 		return 0;
 	return json_object_update_new(
-		json, json_pack("{s:s, s:o}", "conflict", claimant->rival->remote->host,
-				"conflict_text", claimant_loss_text(claimant)));
+		json, json_pack("{s:s, s:o}", "conflict", candidate->conflicting->remote->host,
+				"conflict_text", candidate_loss_text(candidate)));
 }
 
 int inventory_name_conflicts(const json_t *vports, const struct policy *policy)
@@ -264,9 +264,9 @@ int inventory_name_conflicts(const json_t *vports, const struct policy *policy)
 	int r = remote_vports_put(&all, vports);
 
 	if (r >= 0)
-		r = listing_make(&listing, policy, NULL, 0, &all, STANDING_NO_DEVICE);
-	for (size_t i = 0; r >= 0 && i < listing.nr_claimants; i++)
-		r = name_conflict(&listing.claimants[i], listing.claimants[i].remote->json);
+		r = listing_make(&listing, policy, NULL, 0, &all, LIVENESS_NO_DEVICE);
+	for (size_t i = 0; r >= 0 && i < listing.nr_candidates; i++)
+		r = name_conflict(&listing.candidates[i], listing.candidates[i].remote->json);
 	return r < 0 ? -ENOMEM : 0;
 }
 
@@ -292,19 +292,19 @@ int inventory_read(struct inventory *inventory, const json_t *answer, const char
 		/* dfwd's file does not say "attached". */
 		if (r == 0)
 			inventory->specs[i]->attached =
-				!inventory->specs[i]->vacant &&
+				!inventory->specs[i]->vm_stopped &&
 				!json_is_false(json_object_get(json, "attached"));
 	}
 	if (r == 0)
 		r = remote_vports_put(&inventory->remote, json_object_get(answer, "remote"));
 	if (r >= 0)
 		r = listing_make(&listing, NULL, (const struct vport_spec *const *)inventory->specs,
-				 inventory->nr_specs, &inventory->remote, STANDING_VACANT);
+				 inventory->nr_specs, &inventory->remote, LIVENESS_VM_STOPPED);
 	inventory->vports = TAKE_PTR(listing.vports);
-	inventory->nr = listing.nr_claimants;
+	inventory->nr = listing.nr_candidates;
 	for (size_t i = 0; i < inventory->nr; i++) {
 		inventory->vports[i].here = true;
-		inventory->any_stopped |= listing.claimants[i].standing == STANDING_VACANT;
+		inventory->any_stopped |= listing.candidates[i].liveness == LIVENESS_VM_STOPPED;
 	}
 	return r < 0 ? r : members_read(&inventory->members, members_path);
 }
@@ -329,9 +329,9 @@ int inventory_for(const struct inventory *inventory, const struct policy *policy
 	struct remote_vports remote = inventory->remote;
 	int r = listing_make(&listing, policy, (const struct vport_spec *const *)inventory->specs,
 			     inventory->nr_specs, &remote,
-			     inventory->as_is ? STANDING_NO_DEVICE : STANDING_VACANT);
+			     inventory->as_is ? LIVENESS_NO_DEVICE : LIVENESS_VM_STOPPED);
 
-	for (size_t i = 0; i < listing.nr_claimants; i++)
+	for (size_t i = 0; i < listing.nr_candidates; i++)
 		listing.vports[i].here = true;
 	*vports = TAKE_PTR(listing.vports);
 	*nr = listing.nr;
@@ -344,13 +344,13 @@ int inventory_mark_conflicts(struct inventory *inventory, const struct policy *p
 	_cleanup_(listing_free) struct listing listing = {};
 	char uuid[UUID_TEXT_LEN];
 	int r = listing_make(&listing, policy, (const struct vport_spec *const *)inventory->specs,
-			     inventory->nr_specs, &inventory->remote, STANDING_NO_DEVICE);
+			     inventory->nr_specs, &inventory->remote, LIVENESS_NO_DEVICE);
 
-	for (size_t i = 0; r == 0 && i < listing.nr_claimants; i++) {
+	for (size_t i = 0; r == 0 && i < listing.nr_candidates; i++) {
 		json_t *json =
-			json_object_get(by_uuid, uuid_format(listing.claimants[i].uuid, uuid));
+			json_object_get(by_uuid, uuid_format(listing.candidates[i].uuid, uuid));
 
-		r = json && name_conflict(&listing.claimants[i], json) < 0 ? -ENOMEM : 0;
+		r = json && name_conflict(&listing.candidates[i], json) < 0 ? -ENOMEM : 0;
 	}
 	return r;
 }

@@ -17,11 +17,13 @@
 /* Whether the vport has an address in 240.0.0.0/4. */
 bool vport_has_reserved(const struct policy_vport *vport);
 
-/* Vports with their claims settled. */
+/* Vports with their claims resolved. */
 struct listing {
-	struct policy_vport *vports; /* one block, with their prefixes and the doubted addresses */
-	struct claimant *claimants;  /* parallel to `vports`, but without the last ones in doubt */
-	size_t nr_claimants;
+	struct policy_vport
+		*vports; /* one block, with their prefixes and the ambiguous addresses */
+	struct candidate
+		*candidates; /* parallel to `vports`, but without the last, ambiguous ones */
+	size_t nr_candidates;
 	size_t nr;
 };
 
@@ -29,15 +31,15 @@ struct listing {
 void listing_free(struct listing *listing);
 
 /* Lists the vports of a policy: the `nr_specs` of this host, then those of other hosts, and last a
- * vport for each address or prefix in doubt (claims.h). A vport keeps a prefix only if no
+ * vport for each ambiguous address or prefix (claims.h). A vport keeps a prefix only if no
  * other vport overlaps it. The listing points into the specs and into `remote`. Returns 0 or
  * -ENOMEM. Call listing_free() in both cases. */
 int inventory_list(struct listing *listing, const struct policy *policy,
 		   const struct vport_spec *const *specs, size_t nr_specs,
 		   struct remote_vports *remote);
 
-/* Sets "conflict" (the rival's host) and "conflict_text" in each vport that has lost a name or an
- * address. `vports` is an array of all vports of a cluster. `policy` may be NULL.
+/* Sets "conflict" (the conflicting vport's host) and "conflict_text" in each vport that has lost a
+ * name or an address. `vports` is an array of all vports of a cluster. `policy` may be NULL.
  * Returns 0 or -ENOMEM. */
 int inventory_name_conflicts(const json_t *vports, const struct policy *policy);
 
@@ -46,7 +48,7 @@ struct inventory {
 	struct policy_vport *vports; /* each is `here`, so that it gets rule sets */
 	size_t nr;
 	bool any_stopped;
-	bool as_is; /* inventory_for() has the addresses of stopped VMs in doubt, as dfwd does */
+	bool as_is; /* inventory_for() has the addresses of stopped VMs ambiguous, as dfwd does */
 	struct group_members members;
 	json_t *management; /* the addresses of POLICY_MANAGEMENT: an array of strings, or NULL */
 	struct vport_spec **specs;
@@ -62,7 +64,7 @@ void inventory_free(struct inventory *inventory);
 #define _cleanup_inventory_ _cleanup_(inventory_free)
 
 /* Lists the vports to compile this policy for: those of the inventory in their order, with the
- * claims that the policy's reserved group leaves them, and then the addresses in doubt. The caller
+ * claims that the policy's reserved group leaves them, and then the ambiguous addresses. The caller
  * frees *vports. Returns 0 or -ENOMEM. */
 int inventory_for(const struct inventory *inventory, const struct policy *policy,
 		  struct policy_vport **vports, size_t *nr);

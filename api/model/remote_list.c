@@ -21,14 +21,15 @@ static void remote_vport_free(struct remote_vports *remote, struct remote_vport 
 	free(vport);
 }
 
-/* Reads the standing from a vport's JSON. */
-static enum standing standing_of(const json_t *json)
+/* Reads the liveness from a vport's JSON. */
+static enum liveness liveness_of(const json_t *json)
 {
 	if (json_is_true(json_object_get(json, "ended")))
-		return STANDING_ENDED;
+		return LIVENESS_ENDED;
 	if (json_is_true(json_object_get(json, "attached")) || json_text(json, "open"))
-		return STANDING_DEVICE;
-	return json_is_true(json_object_get(json, "vacant")) ? STANDING_VACANT : STANDING_NO_DEVICE;
+		return LIVENESS_DEVICE;
+	return json_is_true(json_object_get(json, "vm_stopped")) ? LIVENESS_VM_STOPPED
+								 : LIVENESS_NO_DEVICE;
 }
 
 /* Makes the vport and its arrays in one block. `spec` was read from `json`. NULL: no memory. */
@@ -59,12 +60,12 @@ static struct remote_vport *remote_vport_new(json_t *json, const struct vport_sp
 		.host = json_text(json, "host"),
 		.share = json_text_or(json, "share", ""),
 		.epoch = spec->epoch,
-		.standing = standing_of(json),
+		.liveness = liveness_of(json),
 		.is_host = spec_is_host(spec),
 		.lost = json_is_true(json_object_get(json, "lost")),
 		.learned_stale = json_is_true(json_object_get(json, "learned_stale")),
-		.late = json_is_true(json_object_get(json, "late")),
-		.crowd = json_is_true(json_object_get(json, "crowd")),
+		.duplicate_claim = json_is_true(json_object_get(json, "duplicate_claim")),
+		.over_quota = json_is_true(json_object_get(json, "over_quota")),
 		.nr_learned = spec->nr_learned,
 		.vport = {.name = json_text(json, "name"),
 			  .tags = tag,
@@ -130,8 +131,8 @@ static void note_fresh(struct remote_vport *new, const struct remote_vport *old,
 {
 	const bool goes_on = old && old->ran && !claims_more(new, old);
 
-	new->ran = new->standing == STANDING_DEVICE ||
-		   (goes_on && new->standing == STANDING_NO_DEVICE);
+	new->ran = new->liveness == LIVENESS_DEVICE ||
+		   (goes_on && new->liveness == LIVENESS_NO_DEVICE);
 	if (new->ran && json_is_true(json_object_get(new->json, "plain")))
 		new->fresh_ns = goes_on ? old->fresh_ns : fresh_ns;
 }
@@ -172,7 +173,7 @@ void remote_vport_note(const struct remote_vport *vport, json_t **changes)
 /* Notes that the kernel and the disk lack a change of the vport. */
 static void note_change(struct remote_vports *remote, const struct remote_vport *vport)
 {
-	remote_vport_note(vport, &remote->unsettled);
+	remote_vport_note(vport, &remote->unresolved);
 	remote_vport_note(vport, &remote->unsaved);
 }
 
@@ -267,7 +268,7 @@ void remote_vports_free(struct remote_vports *remote)
 {
 	for (size_t i = 0; i < remote->nr; i++)
 		remote_vport_free(remote, remote->list[i]);
-	json_decref(remote->unsettled);
+	json_decref(remote->unresolved);
 	json_decref(remote->unsaved);
 	free(remote->list);
 	*remote = (struct remote_vports){};
@@ -304,7 +305,7 @@ const struct remote_vport *remote_vports_owner(const struct remote_vports *remot
 		const struct remote_vport *vport;
 
 		while ((vport = claim_index_next(&remote->index, &search)))
-			if (vport->standing != STANDING_ENDED &&
+			if (vport->liveness != LIVENESS_ENDED &&
 			    has_given_or_shared(vport, address) &&
 			    memcmp(vport->uuid, spec->uuid, sizeof(vport->uuid)) != 0)
 				return vport;
@@ -322,7 +323,7 @@ static const struct dfw_addr *taken_address(const struct remote_vport *other,
 
 	if (!vports_meet(&before, &other->vport))
 		previous = NULL;
-	if (other->standing != STANDING_DEVICE || other->lost ||
+	if (other->liveness != LIVENESS_DEVICE || other->lost ||
 	    !vports_meet(&now, &other->vport) ||
 	    (spec->share[0] && strcmp(spec->share, other->share) == 0))
 		return NULL;
@@ -350,7 +351,7 @@ static int conflict_with(const struct remote_vport *other, const struct vport_sp
 	const struct dfw_addr *address;
 	char text[ADDR_TEXT_LEN];
 
-	if (other->standing == STANDING_ENDED ||
+	if (other->liveness == LIVENESS_ENDED ||
 	    memcmp(other->uuid, spec->uuid, sizeof(other->uuid)) == 0)
 		return 0;
 	if (!previous && strcmp(other->vport.name, spec->name) == 0)
@@ -373,7 +374,7 @@ static int check_share_group(const struct remote_vports *remote, const struct vp
 	for (size_t i = 0; i < remote->nr; i++) {
 		const struct remote_vport *other = remote->list[i];
 
-		if (other->standing != STANDING_ENDED && strcmp(other->share, spec->share) == 0 &&
+		if (other->liveness != LIVENESS_ENDED && strcmp(other->share, spec->share) == 0 &&
 		    memcmp(other->uuid, spec->uuid, sizeof(other->uuid)) != 0 &&
 		    !vports_meet(&vport, &other->vport))
 			return fail(-EEXIST,
@@ -413,7 +414,7 @@ json_t *remote_vports_named(const struct remote_vports *remote, const char *name
 
 	while ((vport = claim_index_next(&remote->index, &search)))
 		if (strcmp(vport->vport.name, name) == 0 &&
-		    (!best || vport->standing > best->standing))
+		    (!best || vport->liveness > best->liveness))
 			best = vport;
 	return best ? best->json : NULL;
 }

@@ -22,11 +22,11 @@ struct vport_spec;
 #define VPORT_AWAIT_MS	1000
 
 /* How well a vport stands for a running VM. A higher one has the better claim to an address. */
-enum standing {
-	STANDING_ENDED,	    /* it was removed, and its host does not know or still runs the VM */
-	STANDING_VACANT,    /* its device has been missing for seconds, outside a migration */
-	STANDING_NO_DEVICE, /* its device has just gone */
-	STANDING_DEVICE,
+enum liveness {
+	LIVENESS_ENDED,	     /* it was removed, and its host does not know or still runs the VM */
+	LIVENESS_VM_STOPPED, /* its device has been missing for seconds, outside a migration */
+	LIVENESS_NO_DEVICE,  /* its device has just gone */
+	LIVENESS_DEVICE,
 };
 
 /* Another host's vport, with the fields that the policy's groups need. */
@@ -36,16 +36,16 @@ struct remote_vport {
 	const char *share;
 	uint8_t uuid[16];
 	uint64_t epoch;
-	enum standing standing;
+	enum liveness liveness;
 	bool lost;	    /* its host is dead */
 	bool learned_stale; /* so its learned addresses lose to any live claim (A10) */
 	bool is_host;	    /* it filters its host's own packets */
 	/* See A7 in docs/sync-design.md. */
-	bool ran;	   /* its VM has run since the vport was last vacant */
-	bool late;	   /* an operator's host has recorded that */
-	bool crowd;	   /* its host has more late vports than are recorded */
-	bool seems_late;   /* claims_settle() finds that it needs this record */
-	uint64_t fresh_ns; /* when its claims count as settled; 0: they do */
+	bool ran;	      /* its VM has run since the vport was last stopped */
+	bool duplicate_claim; /* an operator's host has recorded that */
+	bool over_quota;      /* its host has more duplicate vports than are recorded */
+	bool seems_duplicate; /* claims_resolve() finds that it needs this record */
+	uint64_t fresh_ns;    /* when its claims count as established; 0: they do */
 	/* The learned addresses come last. */
 	struct policy_vport vport;
 	size_t nr_learned;
@@ -58,14 +58,14 @@ struct remote_vports {
 	struct remote_vport **list; /* sorted by uuid */
 	size_t nr;
 	size_t capacity;
-	size_t nr_hosts;   /* the vports with `is_host` */
-	uint64_t fresh_ns; /* the time for a vport that is put with new claims */
-	bool any_late;	   /* a vport may have `seems_late` */
+	size_t nr_hosts;    /* the vports with `is_host` */
+	uint64_t fresh_ns;  /* the time for a vport that is put with new claims */
+	bool any_duplicate; /* a vport may have `seems_duplicate` */
 	struct claim_index index;
 	bool unknown; /* the file was damaged: any address may be a vport's */
 	/* The changes that the kernel and the disk lack, as objects whose keys are uuids.
 	 * NULL: they are not tracked, so any vport may have changed. */
-	json_t *unsettled;
+	json_t *unresolved;
 	json_t *unsaved;
 };
 

@@ -14,7 +14,7 @@
  * kernel has forgotten ("gone"). Times are milliseconds since 1970; 0: never.
  * {"rules":[{"id","direction","since","gone":{"packets","bytes","flows","last_hit"},"now"}]} */
 #define CONTROL_RULE_HITS_FILE "rule-hits.json"
-/* In the run directory while dfwd cannot start: {"why": text, "shut": whether devices are
+/* In the run directory while dfwd cannot start: {"why": text, "blocked": whether devices are
  * blocked}. */
 #define CONTROL_REFUSAL_FILE "refusal.json"
 /* In the state directory of a host that is in a cluster. */

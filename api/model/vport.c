@@ -470,7 +470,7 @@ bool spec_takes_link_local(const struct vport_spec *spec)
 	return v6;
 }
 
-void spec_settle(struct vport_spec *spec)
+void spec_derive_addresses(struct vport_spec *spec)
 {
 	size_t kept = 0;
 
@@ -520,7 +520,7 @@ void spec_forget(struct vport_spec *spec, const struct dfw_addr *addr)
 		if (memcmp(&spec->learned[i], addr, sizeof(*addr)) != 0)
 			spec->learned[kept++] = spec->learned[i];
 	spec->nr_learned = kept;
-	spec_settle(spec);
+	spec_derive_addresses(spec);
 }
 
 bool spec_must_unlearn(const struct vport_spec *spec, const struct vport_spec *other)
@@ -541,7 +541,7 @@ void spec_unlearn(struct vport_spec *spec, const struct vport_spec *other)
 		if (!list_has(other->addresses, nr_claimed(other), &spec->learned[i]))
 			spec->learned[kept++] = spec->learned[i];
 	spec->nr_learned = kept;
-	spec_settle(spec);
+	spec_derive_addresses(spec);
 }
 
 /* ---- Tags ------------------------------------------------------------------------------------ */
@@ -860,7 +860,7 @@ int spec_read(struct vport_spec *spec, const json_t *json)
 	if (r == 0)
 		r = take_networks(spec);
 	if (r == 0)
-		spec_settle(spec);
+		spec_derive_addresses(spec);
 	return r;
 }
 
@@ -924,8 +924,8 @@ json_t *spec_to_json(const struct vport_spec *spec)
 		r |= json_object_set_new(json, "released", json_true());
 	if (spec->host.confirmed)
 		r |= json_object_set_new(json, "confirmed", json_true());
-	if (spec->vacant)
-		r |= json_object_set_new(json, "vacant", json_true());
+	if (spec->vm_stopped)
+		r |= json_object_set_new(json, "vm_stopped", json_true());
 	return r < 0 ? NULL : json_incref(json);
 }
 
@@ -935,7 +935,7 @@ static int read_learned(struct vport_spec *spec, json_t *list)
 	const struct vport_field *learned = &vport_fields[nr_vport_fields - 1];
 	int r = list ? read_spec_list(spec, learned, list) : 0;
 
-	spec_settle(spec);
+	spec_derive_addresses(spec);
 	return r;
 }
 
@@ -972,7 +972,7 @@ struct policy_vport vport_of_spec(const struct vport_spec *spec)
 		.nr_prefixes = spec->nr_prefixes,
 		.profile = spec->profile,
 		.here = true,
-		.doubted = spec->vacant,
+		.ambiguous = spec->vm_stopped,
 		.networks = spec->networks,
 		.nr_networks = spec->nr_networks,
 		.spaces = spec->spaces,
@@ -1003,7 +1003,7 @@ int spec_from_json(const json_t *json, struct vport_spec **spec)
 		r = read_spec_list(read, &vport_fields[nr_vport_fields - 1], learned);
 	if (r < 0)
 		return r;
-	spec_settle(read);
+	spec_derive_addresses(read);
 	if (!read->dev[0] && !read->nr_macs)
 		return wrong("vport %s: has neither \"dev\" nor \"macs\"", read->name);
 	if (uuid_parse(json_text(json, "uuid"), read->uuid) < 0)
@@ -1014,7 +1014,7 @@ int spec_from_json(const json_t *json, struct vport_spec **spec)
 	read->arriving = json_is_true(json_object_get(json, "arriving"));
 	read->released = json_is_true(json_object_get(json, "released"));
 	read->host.confirmed = json_is_true(json_object_get(json, "confirmed"));
-	read->vacant = json_is_true(json_object_get(json, "vacant"));
+	read->vm_stopped = json_is_true(json_object_get(json, "vm_stopped"));
 	read->attached = json_is_true(json_object_get(json, "attached"));
 	read->found = json_is_true(json_object_get(json, "found"));
 	if (pattern && strlen(pattern) < sizeof(read->pattern))

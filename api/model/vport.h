@@ -87,7 +87,8 @@ struct vport_spec {
 	size_t nr_shared_ips;
 	struct dfw_addr learned[DFW_VPORT_ADDRESSES]; /* in the order in which they came */
 	size_t nr_learned;
-	/* The exclusive addresses: those of `ips`, those that spec_settle derives, `learned`. */
+	/* The exclusive addresses: those of `ips`, those that spec_derive_addresses derives,
+	 * `learned`. */
 	struct dfw_addr addresses[DFW_VPORT_ADDRESSES];
 	size_t nr_addresses;
 	/* The addresses that others may share: the prefixes of `ips`, and `shared_ips`. */
@@ -123,11 +124,11 @@ struct vport_spec {
 	} host;
 	uint8_t uuid[16];
 	uint64_t epoch;
-	bool arriving; /* made for an unfinished move; denies until the move ends */
-	bool released; /* `arriving`, but no move is under way: it ends with its device */
-	bool found;    /* `dev` is the last name of the guest's tap, not configured */
-	bool vacant;   /* its VM has ended, so its addresses are in doubt */
-	bool attached; /* its device exists, as far as the policy knows. Not in JSON. */
+	bool arriving;	 /* made for an unfinished move; denies until the move ends */
+	bool released;	 /* `arriving`, but no move is under way: it ends with its device */
+	bool found;	 /* `dev` is the last name of the guest's tap, not configured */
+	bool vm_stopped; /* its VM has ended, so its addresses are ambiguous */
+	bool attached;	 /* its device exists, as far as the policy knows. Not in JSON. */
 	/* How long a new vport adopts older connections, or ADOPT_IF_BUSY. Not in JSON. */
 	uint32_t adopt_seconds;
 	/* The pattern of the configuration's section that made the vport; "": vport-add made it. */
@@ -195,9 +196,9 @@ bool spec_names_device(const struct vport_spec *spec);
  * operators seldom list. So if `ips` has IPv6 but no link-local address, the vport gets those
  * derived from its MACs. Learned addresses are forgotten if they are now listed or no longer
  * fit. */
-void spec_settle(struct vport_spec *spec);
-/* Derives the address spaces for a vport of that other host. spec_settle() does so for this host,
- * which is NULL. */
+void spec_derive_addresses(struct vport_spec *spec);
+/* Derives the address spaces for a vport of that other host. spec_derive_addresses() does so for
+ * this host, which is NULL. */
 void spec_place(struct vport_spec *spec, const char *host);
 /* Whether `spec` is in a space that `before` is not in. It then loses its learned addresses. */
 bool spec_enters_space(const struct vport_spec *spec, const struct vport_spec *before);

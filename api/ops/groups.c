@@ -45,7 +45,7 @@ struct group_reading {
 	struct inventory inventory;
 	struct policy_vport *vports; /* from inventory_for() */
 	size_t nr_vports;
-	size_t nr_listed; /* the others stand for addresses in doubt */
+	size_t nr_listed; /* the others stand for ambiguous addresses */
 	struct learner *learners;
 	bool learners_read;
 	json_t *contents; /* the rows of the current member */
@@ -234,7 +234,7 @@ static bool is_disputed(const struct group_reading *reading, const struct policy
 
 /* Adds a row for a prefix of the vport. `address` may be NULL. */
 static int add_vport_row(struct group_reading *reading, const struct policy_vport *vport,
-			 const struct dfw_addr *address, uint32_t bits, bool doubted)
+			 const struct dfw_addr *address, uint32_t bits, bool ambiguous)
 {
 	json_t *row = content_json(address, bits, NULL, -1);
 
@@ -242,13 +242,13 @@ static int add_vport_row(struct group_reading *reading, const struct policy_vpor
 		row, "vport",
 		json_stringn(vport->name,
 			     (size_t)(strchrnul(vport->name, POLICY_ALIAS) - vport->name)));
-	if (doubted)
-		json_object_set_new(row, "in_doubt", json_true());
+	if (ambiguous)
+		json_object_set_new(row, "ambiguous", json_true());
 	return add_group_row(reading, reading->contents, row);
 }
 
-/* Adds a row for each address and prefix that counts for the vport or is in doubt, or one row if it
- * has none. */
+/* Adds a row for each address and prefix that counts for the vport or is ambiguous, or one row if
+ * it has none. */
 static int add_vport_rows(struct group_reading *reading, const struct policy_vport *vport)
 {
 	const size_t before = reading->nr_rows;
@@ -257,10 +257,10 @@ static int add_vport_rows(struct group_reading *reading, const struct policy_vpo
 	for (size_t i = 0; i < vport->nr_addresses && r == 0; i++)
 		if (vport_keeps(vport, i) || is_disputed(reading, vport, &vport->addresses[i]))
 			r = add_vport_row(reading, vport, &vport->addresses[i], DFW_ADDR_BITS,
-					  vport->doubted || !vport_keeps(vport, i));
+					  vport->ambiguous || !vport_keeps(vport, i));
 	for (size_t i = 0; i < vport->nr_prefixes && r == 0; i++)
 		r = add_vport_row(reading, vport, &vport->prefixes[i].address,
-				  vport->prefixes[i].bits, vport->doubted);
+				  vport->prefixes[i].bits, vport->ambiguous);
 	return r || reading->nr_rows > before ? r : add_vport_row(reading, vport, NULL, 0, false);
 }
 
@@ -364,7 +364,7 @@ static int list_walked_vports(struct group_reading *reading, struct member_walk 
 	inventory->as_is = true;
 	r = r ?: inventory_for(inventory, reading->policy, &reading->vports, &reading->nr_vports);
 	while (reading->nr_listed < reading->nr_vports &&
-	       strcmp(reading->vports[reading->nr_listed].name, POLICY_DOUBT_NAME) != 0)
+	       strcmp(reading->vports[reading->nr_listed].name, POLICY_AMBIGUOUS_NAME) != 0)
 		reading->nr_listed++;
 	walk->vports = reading->vports;
 	walk->nr_vports =
@@ -484,8 +484,8 @@ static const struct field group_show_fields[] = {
 	{"contents[].network", IS_STRING, "only if it was added with --network: where it holds"},
 	{"contents[].vport", IS_STRING | OR_NULL,
 	 "the vport that has it; with name, the vport that has learned it"},
-	{"contents[].in_doubt", IS_BOOLEAN,
-	 "true: the address gets " DOUBT_TEXT "; otherwise the field is missing"},
+	{"contents[].ambiguous", IS_BOOLEAN,
+	 "true: the address gets " AMBIGUOUS_TEXT "; otherwise the field is missing"},
 	{"contents[].not", IS_BOOLEAN,
 	 "true: a group within the member excepts it; otherwise the field is missing"},
 	{"contents[].name", IS_STRING | OR_NULL, "the host name that it was learned for"},

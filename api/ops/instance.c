@@ -170,7 +170,7 @@ int pins_fail(const char *instance, const char *vport, int r)
 }
 
 /* Returns the packets that devices without a datapath have dropped. */
-static uint64_t shut_drops(const char *instance)
+static uint64_t blocker_drops(const char *instance)
 {
 	char name[NAME_MAX + 1];
 	uint64_t drops = 0;
@@ -189,9 +189,9 @@ bool refusal_fail(const char *instance, int r)
 	if (!refusal)
 		return false;
 	fail(r, "%s", json_text_or(refusal, "why", "dfwd cannot start"));
-	if (json_is_true(json_object_get(refusal, "shut")))
+	if (json_is_true(json_object_get(refusal, "blocked")))
 		fail(r, "%s\nsince then, they have dropped %llu packets", failure_text(r),
-		     (unsigned long long)shut_drops(instance));
+		     (unsigned long long)blocker_drops(instance));
 	return true;
 }
 

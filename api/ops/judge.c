@@ -346,9 +346,9 @@ static bool has_same_rules(const json_t *changes, size_t nr, const json_t *chang
 	return same;
 }
 
-/* Adds the changes that exist only while the addresses of stopped VMs are in doubt. */
-static int add_changes_of_doubt(const struct dfw_context *context, const json_t *arguments,
-				struct inventory *inventory, json_t *found)
+/* Adds the changes that exist only while the addresses of stopped VMs are ambiguous. */
+static int add_changes_of_ambiguity(const struct dfw_context *context, const json_t *arguments,
+				    struct inventory *inventory, json_t *found)
 {
 	json_t *changes = json_object_get(found, "changes"), *change;
 	const size_t nr = json_array_size(changes);
@@ -403,7 +403,7 @@ static int run_diff(const struct dfw_context *context, const json_t *arguments, 
 	if (r == 0)
 		r = diff_of_sides(context, arguments, &inventory, sides, &found);
 	if (r == 0 && inventory.any_stopped)
-		r = add_changes_of_doubt(context, arguments, &inventory, found);
+		r = add_changes_of_ambiguity(context, arguments, &inventory, found);
 	if (r == 0 && names_active(before))
 		r = add_ending_flows(context, sides[1].bundle, found)
 			    ?: add_past_traffic(context, &inventory,
@@ -519,9 +519,9 @@ static bool calls_useless(const json_t *finding)
 	       strcmp(kind, lint_kind_names[LINT_REDUNDANT]) == 0;
 }
 
-/* A rule is not useless if it decides packets while the addresses of stopped VMs are in doubt. */
-static int spare_rules_of_doubt(const struct dfw_context *context, const json_t *arguments,
-				struct inventory *inventory, json_t *findings)
+/* A rule is not useless if it decides packets while the addresses of stopped VMs are ambiguous. */
+static int spare_rules_of_ambiguity(const struct dfw_context *context, const json_t *arguments,
+				    struct inventory *inventory, json_t *findings)
 {
 	_cleanup_json_ json_t *now = NULL, *useless = json_object();
 	const json_t *finding;
@@ -550,8 +550,8 @@ static int run_lint(const struct dfw_context *context, const json_t *arguments, 
 			?: lint_inventory(context, arguments, &inventory, &found);
 
 	if (r == 0 && inventory.any_stopped)
-		r = spare_rules_of_doubt(context, arguments, &inventory,
-					 json_object_get(found, "findings"));
+		r = spare_rules_of_ambiguity(context, arguments, &inventory,
+					     json_object_get(found, "findings"));
 	*result = r == 0 ? TAKE_PTR(found) : NULL;
 	return r;
 }

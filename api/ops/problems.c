@@ -148,7 +148,7 @@ void judge_devices(struct findings at, const json_t *status)
 	json_array_foreach (json_object_get(status, "open"), i, one)
 		add_problem(about(at, one, "vport"), PROBLEM_VPORT_OPEN, "%s",
 			    json_text_or(one, "why", "?"));
-	json_array_foreach (json_object_get(status, "shut"), i, one)
+	json_array_foreach (json_object_get(status, "blocked_vports"), i, one)
 		add_problem(about(at, one, "vport"), PROBLEM_VPORT_BLOCKED,
 			    "it drops everything: dfwd is not attached to %s",
 			    json_text_or(one, "dev", "?"));
@@ -166,7 +166,7 @@ void judge_devices(struct findings at, const json_t *status)
 		add_problem(about(at, one, "vport"), PROBLEM_RULE_GAP, "%s",
 			    json_text_or(one, "text", "?"));
 	json_array_foreach (json_object_get(status, "unguarded"), i, one)
-		if (!json_is_true(json_object_get(one, "shut")))
+		if (!json_is_true(json_object_get(one, "blocked")))
 			add_problem(about(at, one, "device"), PROBLEM_UNGUARDED,
 				    "it has no vport: nothing is enforced there");
 	json_array_foreach (json_object_get(status, "guards"), i, one)

@@ -166,8 +166,8 @@ json_t *problems_find(const char *instance, const json_t *status, enum problem_s
 json_t *problems_report(const json_t *problems, bool warnings);
 /* Whether the list has a problem of this kind on the host, which is NULL outside a cluster. */
 bool problems_have(const json_t *list, enum problem kind, const char *host);
-/* Sets "attached", "open" and "shut" of a status from the devices themselves, "quarantined",
- * "monitoring", "rule_gaps" and "followers". Returns as in view.h. */
+/* Sets "attached", "open" and "blocked_vports" of a status from the devices themselves,
+ * "quarantined", "monitoring", "rule_gaps" and "followers". Returns as in view.h. */
 int status_read_back(const char *instance, json_t *status);
 /* Returns an array with a sentence for each secret of the instance that other users can read. */
 json_t *secrets_readable(const char *instance);

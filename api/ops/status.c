@@ -71,7 +71,7 @@ static int count_device(const struct shown_vport *vport, void *status)
 		json_object_set_new(status, "attached",
 				    json_integer(json_number(status, "attached") + 1));
 	else if (device->state != DEVICE_ABSENT)
-		json_array_append_new(json_object_get(status, open ? "open" : "shut"),
+		json_array_append_new(json_object_get(status, open ? "open" : "blocked_vports"),
 				      json_pack("{s:s, s:s?, s:s*, s:s*}", "vport", vport->name,
 						"dev", json_text(vport->stored, "dev"), "reason",
 						open_reason_name(device->open), "why",
@@ -98,9 +98,10 @@ int status_read_back(const char *instance, json_t *status)
 
 	/* The kernel's vports can be examined even if the file is damaged. */
 	vports_stored(instance, &stored);
-	json_object_update_new(status, json_pack("{s:i, s:[], s:[], s:[], s:[], s:[], s:[]}",
-						 "attached", 0, "open", "shut", "quarantined",
-						 "monitoring", "host_vports", "rule_gaps"));
+	json_object_update_new(status,
+			       json_pack("{s:i, s:[], s:[], s:[], s:[], s:[], s:[]}", "attached", 0,
+					 "open", "blocked_vports", "quarantined", "monitoring",
+					 "host_vports", "rule_gaps"));
 	json_object_set_new(status, "followers", followers_read(instance));
 	read_api_expiry(instance, status);
 	r = vports_each_device(instance, stored, count_device, status);
@@ -226,10 +227,10 @@ static const struct field status_fields[] = {
 	{"open[].dev", IS_STRING | OR_NULL, "its device"},
 	{"open[].reason", IS_STRING, "the reason, as a word"},
 	{"open[].why", IS_STRING, "the reason, in words"},
-	{"shut", IS_ARRAY,
+	{"blocked_vports", IS_ARRAY,
 	 "array of the vports whose devices drop everything, since dfw cannot filter them"},
-	{"shut[].vport", IS_STRING, "name of the vport"},
-	{"shut[].dev", IS_STRING | OR_NULL, "its device"},
+	{"blocked_vports[].vport", IS_STRING, "name of the vport"},
+	{"blocked_vports[].dev", IS_STRING | OR_NULL, "its device"},
 	{"quarantined", IS_ARRAY,
 	 "array of the names of this host's vports that are in quarantine"},
 	{"monitoring", IS_ARRAY,
@@ -290,7 +291,8 @@ static const struct field status_fields[] = {
 	 "only without a Linux bridge: openvswitch, socket (another switch in "
 	 "user space), macvtap or routed"},
 	{"unguarded[].bridge", IS_STRING, "name of its Linux bridge; empty: it has none"},
-	{"unguarded[].shut", IS_BOOLEAN, "true: a guard drops all frames from and to the device"},
+	{"unguarded[].blocked", IS_BOOLEAN,
+	 "true: a guard drops all frames from and to the device"},
 };
 
 static const struct field drift_fields[] = {

@@ -51,7 +51,7 @@ static int add_conflicts(const char *instance, const json_t *vports)
 		return -ENOMEM;
 	json_array_foreach (vports, i, vport)
 		if (json_text(vport, "conflict") && !json_text(vport, "open") &&
-		    strcmp(json_text_or(vport, "state", ""), "shut") != 0)
+		    strcmp(json_text_or(vport, "state", ""), "blocked") != 0)
 			json_object_set_new(vport, "state", json_string("conflict"));
 	return 0;
 }
@@ -82,7 +82,7 @@ static int keep_stored_vport(json_t *entry, void *stored)
 
 /* Sets each vport's state. The registry knows only dfwd's last report, so the devices of `own`,
  * this host, are asked. */
-static void settle_states(const char *instance, const char *own, json_t *vports)
+static void resolve_states(const char *instance, const char *own, json_t *vports)
 {
 	_cleanup_probe_ struct device_probe probe = {};
 	_cleanup_json_index_ struct json_index file = {};
@@ -105,24 +105,24 @@ static void settle_states(const char *instance, const char *own, json_t *vports)
 				json_object_set_new(json, "monitoring", json_true());
 			json_object_update_new(
 				json, json_pack("{s:b, s:b, s:s?}", "attached",
-						vport.device.state == DEVICE_FILTERED, "shut",
+						vport.device.state == DEVICE_FILTERED, "blocked",
 						vport.device.state == DEVICE_BLOCKED, "open",
 						open_reason_name(vport.device.open)));
 		}
 		if (json_text(json, "open"))
 			device = DEVICE_OPEN;
-		else if (json_is_true(json_object_get(json, "shut")))
+		else if (json_is_true(json_object_get(json, "blocked")))
 			device = DEVICE_BLOCKED;
 		else if (json_is_true(json_object_get(json, "attached")) ||
 			 json_is_true(json_object_get(json, "held")))
 			device = DEVICE_FILTERED; /* a vport that moves may have lost its device */
 		json_object_set_new(json, "state",
 				    json_string(vport_state_text(json, device, true)));
-		json_object_del(json, "shut");
+		json_object_del(json, "blocked");
 	}
 }
 
-/* Whether this host's dfwd has settled the claims of all vports, and none has lost any. */
+/* Whether this host's dfwd has resolved the claims of all vports, and none has lost any. */
 static bool has_no_conflicts(const char *instance)
 {
 	_cleanup_json_ json_t *reply = NULL;
@@ -159,7 +159,7 @@ static int list_cluster_vports(const struct dfw_context *context, const json_t *
 	if (!registry)
 		return list_own_vports(context->instance, own, arguments, result);
 	*result = json_incref(json_object_get(registry, "vports"));
-	settle_states(context->instance, own, *result);
+	resolve_states(context->instance, own, *result);
 	return *result ? 0 : -ENOMEM;
 }
 
@@ -353,9 +353,9 @@ const struct operation operation_vport_list = {
 	.returns = "An array of objects as in `vport show`, sorted by name. In a cluster each also "
 		   "has conflict (the host of the vport that it is in conflict with, or null), "
 		   "duplicate (another host on which the VM runs too, if there is one), "
-		   "conflict_text (the consequence), vacant (true: its VM has ended, and so "
+		   "conflict_text (the consequence), vm_stopped (true: its VM has ended, and so "
 		   "have the rights of its addresses), lost (true: its host is dead), "
-		   "late (true: another VM had its address or name first), "
+		   "duplicate_claim (true: another VM had its address or name first), "
 		   "plain (true: its host is no operator), grant (see `vport grant`), removed "
 		   "(true: an operator has removed it, but its VM runs), "
 		   "ended (true: removed where it was last, and that host has not heard of it yet) "

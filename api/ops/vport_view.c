@@ -153,7 +153,7 @@ const char *vport_state_text(const json_t *vport, enum device_state device, bool
 	const bool monitoring = json_is_true(json_object_get(vport, "monitoring"));
 
 	if (device == DEVICE_OPEN || device == DEVICE_BLOCKED)
-		return device == DEVICE_OPEN ? "open" : "shut";
+		return device == DEVICE_OPEN ? "open" : "blocked";
 	if (json_text(vport, "duplicate"))
 		return "duplicate";
 	if (json_text(vport, "conflict"))
@@ -292,8 +292,8 @@ json_t *vport_json(const struct shown_vport *vport)
 	if (vport_confirm_left_s(vport))
 		json_object_set_new(json, "confirm_left_s",
 				    json_integer(vport_confirm_left_s(vport)));
-	if (json_is_true(json_object_get(vport->stored, "vacant")))
-		json_object_set_new(json, "vacant", json_true());
+	if (json_is_true(json_object_get(vport->stored, "vm_stopped")))
+		json_object_set_new(json, "vm_stopped", json_true());
 	if (json_is_true(json_object_get(vport->stored, "found")))
 		json_object_set_new(json, "found", json_true());
 	if (vport->realised)

@@ -31,7 +31,7 @@ static const struct {
 	[HOOK_WRONG_QDISC] = {"wrong-qdisc",
 			      "an ingress qdisc has the place of dfw's clsact qdisc"},
 	[HOOK_NO_FORWARDING] = {"no-forwarding", "the detour to dfw's programs is interrupted"},
-	[HOOK_BLOCKER] = {"shut", "dfw drops all frames until the datapath is attached"},
+	[HOOK_BLOCKER] = {"blocked", "dfw drops all frames until the datapath is attached"},
 };
 
 const char *hook_fault_name(enum hook_fault fault)

@@ -50,7 +50,7 @@ int hook_probe_init(struct hook_probe *probe, const char *instance);
  * directions before other software's programs and filters do. */
 int hook_check(struct hook_probe *probe, uint32_t ifindex, enum hook_layout layout);
 
-#define BLOCKER_PROGRAM "dfw_shut"
+#define BLOCKER_PROGRAM "dfw_blocker"
 /* Whether the name of the program with this id begins with `prefix`. */
 bool program_is_named(uint32_t id, const char *prefix);
 /* The prefix of all our programs. They hand on each frame that they pass. */

@@ -44,7 +44,7 @@ groups:
           description: >-
             `dfwctl status` names their devices. Add vports, or trust the devices with
             `dfwctl bridge guard`.
-      - alert: DfwVportShut
+      - alert: DfwVportBlocked
         expr: dfw_vport_attached == 1 and dfw_vport_enforced == 0 unless dfw_vport_monitoring == 1
         for: 5m
         labels: {severity: critical}

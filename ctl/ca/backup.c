@@ -348,7 +348,7 @@ static enum exit_status keep_enforced(const char *instance, const char *live, co
 		r = keep_present_policies(live, state);
 	}
 	names_free(names, nr);
-	r = r ?: keep_present_folder(live, state, "departed") ?: keep_audit_log(live, state);
+	r = r ?: keep_present_folder(live, state, "migrated") ?: keep_audit_log(live, state);
 	r = r ?: keep_present(live, state, FLOWS);
 	return lost ? EXIT_FAILED : r < 0 ? failed_at(live, r) : EXIT_DONE;
 }

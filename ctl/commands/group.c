@@ -81,7 +81,7 @@ static enum exit_status print_group(const struct invocation *call, const json_t 
 			else
 				table_cell(table, COLOR_NONE, "%s%s%s", vport ? "vport " : "",
 					   vport ?: "group",
-					   json_object_get(row, "in_doubt") ? ", in doubt" : "");
+					   json_object_get(row, "ambiguous") ? ", ambiguous" : "");
 			left_cell(table, row);
 		}
 	}

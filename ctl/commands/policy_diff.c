@@ -229,7 +229,7 @@ const struct command policy_diff_command = {
 		"change. It covers the vports of all hosts, and group members added at run time.\n"
 		"A stopped VM counts as running. Changes that exist only while its addresses are "
 		"in "
-		"doubt follow, with the words \"while VMs are stopped\".\n"
+		"ambiguous follow, with the words \"while VMs are stopped\".\n"
 		"When A is \"active\", all hosts are asked for active flows, and those that would "
 		"end are listed with the rule that allows them and the one that would not.\n"
 		"The flow log is replayed, too: traffic that A allows and B would have "
@@ -296,7 +296,7 @@ const struct command policy_lint_command = {
 		   "evade that guard, or it does nothing but let its names be asked. "
 		   "resolver: it has host names, but no rule names a resolver for a vport.\n"
 		   "A stopped VM counts as running. But a rule is not called never, shadowed or "
-		   "redundant if it matters while that VM's addresses are in doubt.",
+		   "redundant if it matters while that VM's addresses are ambiguous.",
 	.operation = "policy-lint",
 	.run = run_policy_lint,
 };

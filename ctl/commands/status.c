@@ -38,7 +38,7 @@ static void open_lines(struct table *table, const json_t *status)
 			   json_text(vport, "vport"), json_text_or(vport, "dev", "?"),
 			   json_text(vport, "why"));
 	}
-	json_array_foreach (json_object_get(status, "shut"), i, vport) {
+	json_array_foreach (json_object_get(status, "blocked_vports"), i, vport) {
 		table_line(table, "blocked", COLOR_YELLOW,
 			   "vport %s drops everything: dfwd is not attached to %s",
 			   json_text(vport, "vport"), json_text_or(vport, "dev", "?"));
@@ -94,7 +94,7 @@ static void unguarded_lines(struct table *table, const json_t *status)
 
 	json_array_foreach (json_object_get(status, "unguarded"), i, port) {
 		const char *device = json_text(port, "device"), *bridge = json_text(port, "bridge");
-		bool blocked = json_is_true(json_object_get(port, "shut"));
+		bool blocked = json_is_true(json_object_get(port, "blocked"));
 
 		table_line(table, blocked ? "blocked" : "unguarded", COLOR_YELLOW,
 			   "%s %s%s has no vport%s", device ? device : "?",

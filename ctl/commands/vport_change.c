@@ -188,7 +188,7 @@ static enum exit_status change_vport(const struct invocation *call, const char *
 		print_changed_vport(name, done, vport);
 	if (json_text(vport, "open"))
 		complain_open(name, NULL, open_reason_parse(json_text(vport, "open")));
-	else if (strcmp(json_text_or(vport, "state", ""), "shut") == 0)
+	else if (strcmp(json_text_or(vport, "state", ""), "blocked") == 0)
 		complain("vport %s is blocked: dfwd cannot attach to its device, and its log says "
 			 "why",
 			 name);

@@ -30,8 +30,6 @@ static void cell_values(struct table *table, const json_t *vport, const char *ke
 
 const char *vport_state_word(const char *state)
 {
-	if (strcmp(state, "shut") == 0)
-		return "blocked";
 	return strcmp(state, "not realised") == 0 ? "not active" : state;
 }
 
@@ -141,7 +139,7 @@ const struct command vport_list_command = {
 		"In a cluster, each vport has its host. --local adds the number of flows. STATE is "
 		"\"enforcing\"; \"monitoring\" (nothing is dropped, see `vport set`); "
 		"\"quarantined\" (see `quarantine`); \"open\" (see OPEN VPORTS); "
-		"\"blocked\" (in JSON \"shut\": dfw cannot filter its device, and drops "
+		"\"blocked\" (dfw cannot filter its device, and drops "
 		"everything there); \"no policy\" (everything is dropped); \"no device\" (it "
 		"waits for its device); \"not active\" (in JSON \"not realised\": known on "
 		"disk, not in the kernel); \"moving\" (everything is dropped until it has "

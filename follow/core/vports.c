@@ -142,7 +142,7 @@ static bool vport_is_idle(const struct follow *follow, const json_t *vport)
 	_cleanup_json_ json_t *move = NULL;
 
 	if (vport_is(vport, "attached") || vport_is(vport, "held") || json_text(vport, "open") ||
-	    strcmp(json_text_or(vport, "state", ""), "shut") == 0)
+	    strcmp(json_text_or(vport, "state", ""), "blocked") == 0)
 		return false;
 	return !follow->host ||
 	       (follow_call(follow, "migrate-status",

@@ -684,7 +684,7 @@ static json_t *unguarded_json(struct link_table *table, const struct link_event 
 	const struct link_event *bridge = link_table_find(table, link->bridge);
 
 	return json_pack("{s:s, s:s*, s:s, s:b}", "device", link->name, "on",
-			 wiring_name(table, link), "bridge", bridge ? bridge->name : "", "shut",
+			 wiring_name(table, link), "bridge", bridge ? bridge->name : "", "blocked",
 			 blocked);
 }
 

@@ -71,7 +71,7 @@ void bridge_guard_status(struct bridge_guard *guard, json_t *status);
 int bridge_guard_end(const char *instance, const char *run_dir);
 
 /* Lists the guests' devices that have no vport, and are neither uplinks nor trusted:
- * [{"device","on","bridge","shut"}]. NULL: the devices cannot be read; that is logged. */
+ * [{"device","on","bridge","blocked"}]. NULL: the devices cannot be read; that is logged. */
 json_t *unguarded_devices(struct bridge_guard *guard);
 
 /* Whether the device exists and is neither filtered nor blocked, now that its vport is gone.

@@ -62,12 +62,12 @@ static void belongs_to_owner(struct enforcer *enforcer, struct vport *owner,
 	owner->attach_failed = r < 0;
 }
 
-/* Makes a vport for the device, if a departed one or a pattern is meant for it. */
+/* Makes a vport for the device, if a migrated one or a pattern is meant for it. */
 static int make_owner(struct devices *devices, const struct link_event *event)
 {
-	const char *departed = vports_await(devices->vports, event);
+	const char *migrated = vports_await(devices->vports, event);
 
-	return departed ? moves_return(devices->editor, departed)
+	return migrated ? moves_return(devices->editor, migrated)
 			: vport_add_by_pattern(devices->editor, event->name);
 }
 

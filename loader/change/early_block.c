@@ -24,35 +24,35 @@
 
 #define DISMISSED_MS 500 /* how soon a dismissed process ends */
 
-/* ---- Shutting -------------------------------------------------------------------------------- */
+/* ---- Blocking -------------------------------------------------------------------------------- */
 
-struct shutting {
+struct blocking {
 	struct early_block *early_block;
 	uint32_t datapath[HOOK_SIDES]; /* for hooks_enforced() */
 	int program;		       /* the result of blocker_program(), -1: not loaded yet */
 };
 
-static bool has_datapath(struct shutting *shutting, const struct link_event *link)
+static bool has_datapath(struct blocking *blocking, const struct link_event *link)
 {
 	struct hook_probe probe;
 
 	if (!link->reversed)
-		return hooks_enforced(link->ifindex, shutting->datapath);
-	hook_probe_init(&probe, shutting->early_block->instance->name);
+		return hooks_enforced(link->ifindex, blocking->datapath);
+	hook_probe_init(&probe, blocking->early_block->instance->name);
 	return hook_check(&probe, link->ifindex, HOOKS_REVERSED) == HOOK_OK;
 }
 
-static int shut_device(struct shutting *shutting, uint32_t ifindex)
+static int block_one_device(struct blocking *blocking, uint32_t ifindex)
 {
-	struct early_block *early_block = shutting->early_block;
+	struct early_block *early_block = blocking->early_block;
 	char name[DEVICE_NAME_LEN];
 	int r;
 
-	if (shutting->program < 0)
-		shutting->program = blocker_program(early_block->instance->name);
-	r = shutting->program < 0 ? shutting->program
+	if (blocking->program < 0)
+		blocking->program = blocker_program(early_block->instance->name);
+	r = blocking->program < 0 ? blocking->program
 				  : blocker_attach(early_block->hooks, early_block->instance->name,
-						   ifindex, shutting->program);
+						   ifindex, blocking->program);
 	early_block->blocked = true;
 	if (r < 0 && links_name(ifindex, name))
 		log_error("device %s: cannot be blocked until it is enforced: %s", name,
@@ -62,36 +62,36 @@ static int shut_device(struct shutting *shutting, uint32_t ifindex)
 
 static void blocker_link(const struct link_event *event, void *data)
 {
-	struct shutting *shutting = data;
+	struct blocking *blocking = data;
 
-	if (!event->gone && guest_devices_have(&shutting->early_block->devices, event) &&
-	    !has_datapath(shutting, event))
-		shut_device(shutting, event->ifindex);
+	if (!event->gone && guest_devices_have(&blocking->early_block->devices, event) &&
+	    !has_datapath(blocking, event))
+		block_one_device(blocking, event->ifindex);
 }
 
 int early_block_device(struct early_block *early_block, uint32_t ifindex)
 {
-	struct shutting shutting = {.early_block = early_block, .program = -1};
+	struct blocking blocking = {.early_block = early_block, .program = -1};
 	int r;
 
 	pthread_mutex_lock(&early_block->lock);
-	r = shut_device(&shutting, ifindex);
+	r = block_one_device(&blocking, ifindex);
 	pthread_mutex_unlock(&early_block->lock);
-	cleanup_close(&shutting.program);
+	cleanup_close(&blocking.program);
 	return r;
 }
 
 /* Looks at the devices that have changed, or at `all`. */
 static void blocker_links(struct early_block *early_block, bool all)
 {
-	struct shutting shutting = {.early_block = early_block, .program = -1};
+	struct blocking blocking = {.early_block = early_block, .program = -1};
 	int r = 0;
 
 	pthread_mutex_lock(&early_block->lock);
-	if (all || links_read(&early_block->links, blocker_link, &shutting) < 0)
-		r = links_list(blocker_link, &shutting);
+	if (all || links_read(&early_block->links, blocker_link, &blocking) < 0)
+		r = links_list(blocker_link, &blocking);
 	pthread_mutex_unlock(&early_block->lock);
-	cleanup_close(&shutting.program);
+	cleanup_close(&blocking.program);
 	if (r < 0)
 		log_error("cannot list the devices, to block those of vports: %s", strerror(-r));
 }

@@ -166,7 +166,7 @@ static void forget_groups(struct realised *realised, bool enforced)
 	}
 }
 
-void groups_settle(struct realised *realised)
+void groups_prune(struct realised *realised)
 {
 	if (!realised_lags(realised))
 		forget_groups(realised, true);

@@ -15,7 +15,7 @@ struct realised;
 /* Reads the journal; groups that the active policy does not know lose their members. */
 int groups_restore(struct realised *realised);
 /* After a change of policy: forgets the members of groups that are gone. */
-void groups_settle(struct realised *realised);
+void groups_prune(struct realised *realised);
 /* Once a second. */
 void groups_tick(struct realised *realised);
 /* Returns the time for `until`, in seconds since 1970. If the clock has jumped, the members' times

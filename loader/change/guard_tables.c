@@ -258,13 +258,13 @@ static void write_port_chain(const struct table_writer *out, const struct end *e
 			AS_BYTES(out->survey->table.links[*next].name));
 	}
 	if (nr)
-		fprintf(out->file, " } priority -600; }\nadd rule %s %s%zu jump shut\n", out->name,
-			end->chain, chain);
+		fprintf(out->file, " } priority -600; }\nadd rule %s %s%zu jump blocked\n",
+			out->name, end->chain, chain);
 }
 
 static void write_port_chains(const struct table_writer *out)
 {
-	fprintf(out->file, "table %s {\n\tchain shut {\n\t\t" DROP "\t}\n}\n", out->name);
+	fprintf(out->file, "table %s {\n\tchain blocked {\n\t\t" DROP "\t}\n}\n", out->name);
 	for (size_t i = 0; i < ARRAY_SIZE(ends); i++)
 		for (size_t chain = 0, next = 0; chain < DEVICE_CHAINS; chain++)
 			write_port_chain(out, &ends[i], chain, &next);

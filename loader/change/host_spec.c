@@ -88,7 +88,7 @@ static bool is_taken_over(const struct vport_editor *editor, const struct vport_
 	const struct remote_vport *remote;
 
 	while ((remote = claim_index_next(&editor->realised->remote.index, &search)))
-		if (remote->standing == STANDING_DEVICE && !remote->learned_stale &&
+		if (remote->liveness == LIVENESS_DEVICE && !remote->learned_stale &&
 		    memcmp(remote->uuid, spec->uuid, sizeof(spec->uuid)) != 0)
 			return true;
 	for (size_t i = 0; i < editor->vports->nr; i++) {
@@ -134,7 +134,7 @@ int follow_host(const struct vport_editor *editor, struct vport_spec *spec)
 	int r = 0;
 
 	spec->nr_learned = 0;
-	spec_settle(spec);
+	spec_derive_addresses(spec);
 	if (links_find(spec->dev, &link) == 0) {
 		dump.ifindex = link.ifindex;
 		r = netlink_dump(

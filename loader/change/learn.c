@@ -21,8 +21,8 @@
 #define CLAIMS_EACH 64		     /* per vport, so that no VM crowds out the others */
 /* How long a client may probe for duplicates of its new address (RFC 5227 1.1). */
 #define PROBING_NS (15 * SECOND_NS)
-/* Time for a VM to confirm an address that is in doubt. */
-#define DOUBT_NS (2 * SECOND_NS)
+/* Time for a VM to confirm an address that is unconfirmed. */
+#define UNCONFIRMED_NS (2 * SECOND_NS)
 /* How long a VM may be silent about an address that another host's vport has, too. */
 #define CONTESTED_NS (8 * SECOND_NS)
 #define MOVES_MAX    5 /* within MOVES_NS, as for MACs in RFC 7432 15.1 */
@@ -200,14 +200,14 @@ static bool search_vlans(struct learn *learn, const struct vport *vport, struct 
 	return true;
 }
 
-static void doubt(struct kept_address *kept)
+static void unconfirm(struct kept_address *kept)
 {
-	if (!kept->doubted_ns && !is_probing(kept))
-		kept->doubted_ns = monotonic_ns();
+	if (!kept->unconfirmed_ns && !is_probing(kept))
+		kept->unconfirmed_ns = monotonic_ns();
 }
 
 /* Sets kept->overruled by remote_overrules(), and returns whether a remote vport of the space has
- * the address. A moving vport is in the remote list too, but is not its own rival. */
+ * the address. A moving vport is in the remote list too, but does not conflict with itself. */
 static bool find_remote_claims(const struct realised *realised, const struct vport *vport,
 			       uint64_t space, struct kept_address *kept)
 {
@@ -242,7 +242,7 @@ static void compare_with_remote(const struct realised *realised, const struct vp
 	for (size_t i = 0; i < vport_nr_spaces(&own); i++)
 		contested |= find_remote_claims(realised, vport, vport_space(&own, i), kept);
 	if (contested && !kept->contested)
-		doubt(kept);
+		unconfirm(kept);
 	kept->contested = contested;
 }
 
@@ -273,7 +273,7 @@ static void note_kept(struct learn *learn, struct vport *vport, const struct dfw
 		struct kept_address *kept = find_kept_address(vport, address);
 
 		kept->kept_ns = monotonic_ns();
-		kept->doubted_ns = kept->given_ns = 0;
+		kept->unconfirmed_ns = kept->given_ns = 0;
 		kept->vlan = vlan;
 		kept->searches = SEARCHES;
 	}
@@ -444,20 +444,20 @@ static bool has_by_prefix(const struct vport *vport, const struct dfw_addr *addr
 	return false;
 }
 
-/* Finds a vport other than the claimant that has the address. A trunk may meet one in each of its
+/* Finds a vport other than the candidate that has the address. A trunk may meet one in each of its
  * spaces: then one that cannot lose the address comes first. */
 static struct wanted_vport *find_address_owner(const struct wanted *wanted,
-					       const struct wanted_vport *claimant,
+					       const struct wanted_vport *candidate,
 					       const struct dfw_addr *address)
 {
 	struct wanted_vport *owner = NULL;
 
 	for (struct wanted_vport *one = wanted->list; one < wanted->list + wanted->nr; one++)
-		if (one != claimant &&
+		if (one != candidate &&
 		    (spec_has(one->spec, address) || has_by_prefix(one->vport, address)) &&
-		    specs_meet(one->spec, claimant->spec) &&
+		    specs_meet(one->spec, candidate->spec) &&
 		    (!owner ||
-		     (claimant->spec->nr_spaces > 1 &&
+		     (candidate->spec->nr_spaces > 1 &&
 		      (spec_is_host(one->spec) || !spec_has_learned(one->spec, address)))))
 			owner = one;
 	return owner;
@@ -476,20 +476,20 @@ static bool may_learn(const struct vport *vport, const struct dfw_addr *address)
 static int take_over(struct learn *learn, const struct wanted *wanted, const struct claim *claim,
 		     bool taken, const struct wanted_vport *owner, struct claim_decision *decision)
 {
-	const struct vport *claimant = learn->vports->slots[claim->slot];
+	const struct vport *candidate = learn->vports->slots[claim->slot];
 
 	strcpy(decision->owner, owner->spec->name);
 	decision->outcome = OUTCOME_TAKEN;
 	if (taken || claim->kept || !spec_has_learned(owner->spec, &claim->address))
 		return 0;
 	decision->outcome = OUTCOME_UNSTEADY;
-	if (moves_too_often(learn, address_on(claimant, claim->vlan, &claim->address)))
+	if (moves_too_often(learn, address_on(candidate, claim->vlan, &claim->address)))
 		return 0;
 	for (struct wanted_vport *one = wanted->list; one < wanted->list + wanted->nr; one++) {
 		struct vport_spec *next;
 
 		if (spec_is_host(one->spec) || !spec_has_learned(one->spec, &claim->address) ||
-		    !specs_meet(one->spec, claimant->spec))
+		    !specs_meet(one->spec, candidate->spec))
 			continue;
 		next = wanted_change(one);
 		if (!next)
@@ -500,11 +500,12 @@ static int take_over(struct learn *learn, const struct wanted *wanted, const str
 	return 0;
 }
 
-/* Doubts all learned addresses of the vport, so that unanswered ones free their entries. */
-static void doubt_all(struct vport *vport)
+/* Marks as unconfirmed all learned addresses of the vport, so that unanswered ones free their
+ * entries. */
+static void unconfirm_all(struct vport *vport)
 {
 	for (size_t i = 0; i < vport->spec->nr_learned; i++)
-		doubt(find_kept_address(vport, &vport->spec->learned[i]));
+		unconfirm(find_kept_address(vport, &vport->spec->learned[i]));
 }
 
 /* Whether another station has the address. An answer that was not checked counts, too. */
@@ -521,7 +522,7 @@ static int decide(struct learn *learn, const struct wanted *wanted, const struct
 		  struct claim_decision *decision)
 {
 	struct vport *vport = learn->vports->slots[claim->slot];
-	struct wanted_vport *claimant = vport ? wanted_find(wanted, vport->spec->name) : NULL,
+	struct wanted_vport *candidate = vport ? wanted_find(wanted, vport->spec->name) : NULL,
 			    *owner;
 	const struct remote_vport *elsewhere;
 	struct vport_spec *next;
@@ -529,11 +530,11 @@ static int decide(struct learn *learn, const struct wanted *wanted, const struct
 	int r;
 
 	*decision = (struct claim_decision){};
-	if (!claimant || spec_has(claimant->spec, &claim->address) ||
+	if (!candidate || spec_has(candidate->spec, &claim->address) ||
 	    !may_learn(vport, &claim->address))
 		return 0;
 	taken = is_answered_for(learn, claim);
-	owner = find_address_owner(wanted, claimant, &claim->address);
+	owner = find_address_owner(wanted, candidate, &claim->address);
 	if (owner && spec_is_host(owner->spec)) {
 		strcpy(decision->owner, owner->spec->name);
 		decision->outcome = OUTCOME_TAKEN;
@@ -543,21 +544,21 @@ static int decide(struct learn *learn, const struct wanted *wanted, const struct
 		decision->outcome = OUTCOME_IN_USE;
 		return 0;
 	}
-	elsewhere = remote_vports_owner(&learn->realised->remote, &claim->address, claimant->spec);
+	elsewhere = remote_vports_owner(&learn->realised->remote, &claim->address, candidate->spec);
 	if (elsewhere) {
 		strcpy(decision->owner, elsewhere->vport.name);
 		decision->outcome = OUTCOME_TAKEN;
 		return 0;
 	}
-	if (claimant->spec->nr_learned >= vport->config.profile.max_learned) {
+	if (candidate->spec->nr_learned >= vport->config.profile.max_learned) {
 		decision->outcome = OUTCOME_LIMIT;
-		doubt_all(vport);
+		unconfirm_all(vport);
 		return 0;
 	}
 	r = owner ? take_over(learn, wanted, claim, taken, owner, decision) : 0;
 	if (r < 0 || (owner && decision->outcome != OUTCOME_MOVED))
 		return r;
-	next = wanted_change(claimant);
+	next = wanted_change(candidate);
 	if (!next)
 		return -ENOMEM;
 	r = spec_learn(next, &claim->address);
@@ -808,11 +809,11 @@ static bool has_ended(struct learn *learn, struct vport *vport, const struct dfw
 		return true;
 	if (is_probing(kept) || search_vlans(learn, vport, kept)) {
 		kept->kept_ns = now;
-		kept->doubted_ns = kept->doubted_ns ? now : 0;
+		kept->unconfirmed_ns = kept->unconfirmed_ns ? now : 0;
 		return false;
 	}
-	if (kept->doubted_ns) {
-		if (now - kept->doubted_ns >= DOUBT_NS)
+	if (kept->unconfirmed_ns) {
+		if (now - kept->unconfirmed_ns >= UNCONFIRMED_NS)
 			return true;
 	} else if (!lifetime || silent < lifetime / 4 || now - kept->asked_ns < lifetime / 16) {
 		return false;

@@ -122,7 +122,7 @@ static int check_init(struct check *check, const struct vport_editor *editor,
 		if (!change->vports[i].old)
 			add_host(check, (struct peer){.local = change->vports[i].spec});
 	for (size_t i = 0; remote->nr_hosts && i < remote->nr; i++)
-		if (remote->list[i]->standing != STANDING_ENDED)
+		if (remote->list[i]->liveness != LIVENESS_ENDED)
 			add_host(check, (struct peer){.remote = remote->list[i]});
 	return check->after.error;
 }

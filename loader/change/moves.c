@@ -117,7 +117,7 @@ static bool asks_to_monitor(const struct policy *policy, const char *mode, const
 /* O6: a plain host may feign a migration, to open a VM that was filtered when it left this host. */
 static void vet_move_back(const struct vport_editor *editor, struct vport_spec *spec)
 {
-	const struct departed *departed = &editor->vports->departed;
+	const struct migrated *migrated = &editor->vports->migrated;
 	const struct policy *policy = editor->realised->policy;
 	const struct remote_vport *owners =
 		remote_vports_find(&editor->realised->remote, spec->uuid);
@@ -127,8 +127,8 @@ static void vet_move_back(const struct vport_editor *editor, struct vport_spec *
 	     asks_to_monitor(policy, json_text_or(owners->json, "mode", ""),
 			     json_text_or(owners->json, "profile", ""))))
 		return;
-	for (size_t i = 0; i < departed->nr; i++) {
-		const char *text = departed_like(departed, i, spec);
+	for (size_t i = 0; i < migrated->nr; i++) {
+		const char *text = migrated_like(migrated, i, spec);
 		_cleanup_json_ json_t *left = text ? json_loads(text, 0, NULL) : NULL;
 
 		if (!text || (left && asks_to_monitor(policy, json_text_or(left, "mode", ""),
@@ -199,7 +199,7 @@ int moves_inherit(const struct vport_editor *editor, struct vport_spec *spec)
 	const struct vport *own =
 		here && here->returned && here->spec->released && owners ? NULL : here;
 	_cleanup_json_ json_t *json = own ? spec_to_json(own->spec) : json_incref(owners);
-	_cleanup_json_ json_t *departed = NULL;
+	_cleanup_json_ json_t *migrated = NULL;
 	const char *text;
 	int r;
 
@@ -207,15 +207,15 @@ int moves_inherit(const struct vport_editor *editor, struct vport_spec *spec)
 		return fail(-EINVAL, "no other host of the cluster has a vport %s", spec->name);
 	if (json_text_or(json, "type", "")[0])
 		return fail(-EINVAL, "vport %s is a host's own: it never moves", spec->name);
-	text = own ? NULL : departed_of_uuid(&editor->vports->departed, spec->uuid);
+	text = own ? NULL : migrated_of_uuid(&editor->vports->migrated, spec->uuid);
 	if (!text) {
 		r = spec_follow(spec, NULL, json);
 		if (r == 0 && !own)
 			vet_mode(editor, spec, "", false);
 		return r;
 	}
-	departed = json_loads(text, 0, NULL);
-	return spec_follow(spec, NULL, departed)
+	migrated = json_loads(text, 0, NULL);
+	return spec_follow(spec, NULL, migrated)
 		       ?: follow_granted(editor->realised, spec, NULL, json);
 }
 
@@ -306,7 +306,7 @@ int run_vport_activate(struct vport_editor *editor, const struct link_packet *pa
 	vport->answer_ns = 0;
 	vport->seen = vport->late = false;
 	vport->returned &= vport->spec->released;
-	departed_back(&editor->vports->departed, vport->spec);
+	migrated_back(&editor->vports->migrated, vport->spec);
 	note_followed(vport, NULL);
 	if (vport->spec->arriving)
 		vport->arrived_ns = monotonic_ns();
@@ -411,7 +411,7 @@ static int release(struct vport_editor *editor, struct vport *vport, const char 
 
 	/* A pattern makes its vport again by itself. */
 	if (r == 0 && !vport->spec->arriving && !vport->spec->pattern[0]) {
-		r = departed_add(&editor->vports->departed, vport->spec);
+		r = migrated_add(&editor->vports->migrated, vport->spec);
 		editor->vports->changes++;
 	}
 	if (r < 0)
@@ -491,10 +491,10 @@ static void take_successor(const struct remote_vports *remote, struct vport_spec
 		memcpy(spec->uuid, successor->uuid, sizeof(spec->uuid));
 }
 
-int moves_return(struct vport_editor *editor, const char *departed)
+int moves_return(struct vport_editor *editor, const char *migrated)
 {
 	_cleanup_(policy_errors_free) struct policy_errors errors = {};
-	_cleanup_json_ json_t *json = json_loads(departed, 0, NULL);
+	_cleanup_json_ json_t *json = json_loads(migrated, 0, NULL);
 	_cleanup_spec_ struct vport_spec *spec = NULL;
 	const struct remote_vport *owners;
 	struct vport *vport;
@@ -506,7 +506,7 @@ int moves_return(struct vport_editor *editor, const char *departed)
 	/* In a cluster it is held until its VM sends: the device may wait for a live migration. */
 	spec->arriving = spec->released =
 		access(state_dir_path(editor->instance, CONTROL_CLUSTER_FILE, path), F_OK) == 0;
-	spec->vacant = false;
+	spec->vm_stopped = false;
 	spec->epoch = 1;
 	take_successor(&editor->realised->remote, spec);
 	r = vports_find_uuid(editor->vports, spec->uuid)
@@ -550,7 +550,7 @@ void moves_find_returned(struct vports *vports)
 	for (size_t i = 0; i < vports->nr; i++)
 		vports->list[i]->returned =
 			vports->list[i]->spec->released &&
-			departed_of_uuid(&vports->departed, vports->list[i]->spec->uuid);
+			migrated_of_uuid(&vports->migrated, vports->list[i]->spec->uuid);
 }
 
 /* ---- Descriptors ----------------------------------------------------------------------------- */
@@ -623,7 +623,7 @@ void moves_tick(struct vports *vports)
 {
 	uint64_t now = monotonic_ns();
 
-	departed_save(&vports->departed);
+	migrated_save(&vports->migrated);
 	for (size_t i = 0; i < vports->nr; i++)
 		if (vports->list[i]->answer_ns && vports->list[i]->answer_ns <= now)
 			give_up_vport(vports, vports->list[i]);

@@ -40,9 +40,9 @@ int moves_inherit(const struct vport_editor *editor, struct vport_spec *spec);
 /* Called when such a VM has its vport here. */
 void moves_vm_came(struct vport_editor *editor, struct vport *vport);
 
-/* Adds a departed vport again, since its device is back (O6). `departed` is the result of
+/* Adds a migrated vport again, since its device is back (O6). `migrated` is the result of
  * vports_await(). After an error (logged) the device stays blocked. */
-int moves_return(struct vport_editor *editor, const char *departed);
+int moves_return(struct vport_editor *editor, const char *migrated);
 /* An operator has added such a vport too. It is then held as any new one, and outlasts its device.
  * Returns 0 or a negative errno (logged). */
 int moves_confirm_return(struct vport_editor *editor, struct vport *vport);

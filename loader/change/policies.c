@@ -93,7 +93,7 @@ static void take_policy(struct policies *policies, struct policy **policy, const
 	policies->realised->policy = TAKE_PTR(*policy);
 	applied->rules = policy_nr_rules(policies->realised->policy);
 	strcpy(policies->realised->policy_object, object);
-	groups_settle(policies->realised);
+	groups_prune(policies->realised);
 	policies->looked = time(NULL);
 	report_policy(policies, cause, applied);
 	if (policies->store.confirm_ms)
@@ -435,7 +435,7 @@ void policies_tick(struct policies *policies)
 	policies->store.confirm_ms = 0;
 	policies->reverted = true;
 	policies_record_revert(policies);
-	groups_settle(policies->realised);
+	groups_prune(policies->realised);
 	events_publish(policies->realised->events, EVENT_TOPIC_DAEMON, "policy",
 		       json_pack("{s:I, s:s}", "generation", (json_int_t)generation, "cause",
 				 "not confirmed"));
@@ -471,7 +471,7 @@ static bool any_left_out(const struct vports *vports)
 /* Does the work that had to wait while the kernel lagged. */
 static void catch_up(struct realised *realised)
 {
-	groups_settle(realised);
+	groups_prune(realised);
 	rule_stats_follow(realised->vports, realised->policy);
 	if (realised->policy && any_left_out(realised->vports)) {
 		include_all(realised->vports);

@@ -19,7 +19,7 @@ struct policy_vport peer_vport(const struct peer *peer)
 		return vport_of_spec(peer->local);
 	if (peer->remote) {
 		vport = peer->remote->vport;
-		vport.doubted = peer->remote->standing < STANDING_NO_DEVICE;
+		vport.ambiguous = peer->remote->liveness < LIVENESS_NO_DEVICE;
 	}
 	return vport;
 }
@@ -100,7 +100,7 @@ struct peer state_find_peer(const struct proposed_state *state, uint64_t space,
 	while ((vport = claim_index_next(index, &search))) {
 		if (!prefix_has(&search.found->value, search.found->bits, address))
 			continue;
-		if (!peer.remote || vport->standing >= peer.remote->standing)
+		if (!peer.remote || vport->liveness >= peer.remote->liveness)
 			peer.remote = vport;
 	}
 	return peer;

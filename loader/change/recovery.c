@@ -174,7 +174,7 @@ static int update_vport(struct merge *merge, json_t *description)
 	if (spec_is_host(spec)) {
 		memcpy(spec->learned, vport->spec->learned, sizeof(spec->learned));
 		spec->nr_learned = vport->spec->nr_learned;
-		spec_settle(spec);
+		spec_derive_addresses(spec);
 	}
 	if (spec_equal(spec, vport->spec))
 		return 0;
@@ -205,10 +205,10 @@ static int add_missing_vport(struct merge *merge, const json_t *description)
 	r = device_find(merge->editor->enforcer, spec);
 	if (r == 0)
 		r = vport_add(merge->editor, &spec, &merge->errors);
-	/* The device of a departed vport is blocked. Without that, this VM would be open. */
+	/* The device of a migrated vport is blocked. Without that, this VM would be open. */
 	if (r < 0 && spec && !spec_is_host(spec) &&
-	    !departed_of_uuid(&vports->departed, spec->uuid)) {
-		departed_add(&vports->departed, spec);
+	    !migrated_of_uuid(&vports->migrated, spec->uuid)) {
+		migrated_add(&vports->migrated, spec);
 		vports->changes++;
 	}
 	return r;

@@ -17,7 +17,7 @@
 #include "uuid.h"
 #include "vport_editor.h"
 
-/* Time for an operator's host to record that a claim is late (A7). */
+/* Time for an operator's host to record that a claim is a duplicate (A7). */
 #define FRESH_NS 3000000000ULL
 
 /* ---- From dfwsyncd --------------------------------------------------------------------------- */
@@ -62,27 +62,28 @@ static int take_remote_changes(struct remote_vports *remote, const json_t *messa
 	if (remote->unknown && json_is_true(json_object_get(message, "whole"))) {
 		log_notice("the vports of other hosts are known again");
 		remote->unknown = false;
-		json_decref(TAKE_PTR(remote->unsettled));
+		json_decref(TAKE_PTR(remote->unresolved));
 		json_decref(TAKE_PTR(remote->unsaved));
 		changes++;
 	}
 	return changes || dropped;
 }
 
-/* Marks the vport as vacant, unless its VM has come meanwhile. */
-static void mark_vacant(struct vports *vports, struct vport *vport)
+/* Marks the vport as stopped, unless its VM has come meanwhile. */
+static void mark_vm_stopped(struct vports *vports, struct vport *vport)
 {
-	if (!vport || vport->ifindex || vport->config.flags & DFW_VPORT_HELD || vport->spec->vacant)
+	if (!vport || vport->ifindex || vport->config.flags & DFW_VPORT_HELD ||
+	    vport->spec->vm_stopped)
 		return;
 	/* A reload of the network may remove a host's bridge or bond along with its addresses. */
 	if (vport->spec->host.nr_absent)
 		return;
-	vport->spec->vacant = true;
+	vport->spec->vm_stopped = true;
 	vports_touch(vports, vport, true);
 }
 
-/* Marks the listed vports of this host as vacant. */
-static void take_vacant(struct vports *vports, const json_t *uuids)
+/* Marks the listed vports of this host as stopped. */
+static void take_vm_stopped(struct vports *vports, const json_t *uuids)
 {
 	const json_t *entry;
 	uint8_t uuid[16];
@@ -90,7 +91,7 @@ static void take_vacant(struct vports *vports, const json_t *uuids)
 
 	json_array_foreach (uuids, i, entry)
 		if (uuid_parse(json_string_value(entry), uuid) == 0)
-			mark_vacant(vports, vports_find_uuid(vports, uuid));
+			mark_vm_stopped(vports, vports_find_uuid(vports, uuid));
 }
 
 int remote_vports_set(struct vport_editor *editor, const json_t *message,
@@ -104,9 +105,10 @@ int remote_vports_set(struct vport_editor *editor, const json_t *message,
 	editor->vports->news.save_remote |= r != 0;
 	if (r < 0)
 		return fail_errno(r, "cannot keep the vports of other hosts");
-	take_vacant(editor->vports, json_object_get(message, "vacant"));
-	vports_settle(realised);
-	reply->result = json_pack("{s:o}", "late", claims_late(&realised->remote));
+	take_vm_stopped(editor->vports, json_object_get(message, "vm_stopped"));
+	vports_realise_pending(realised);
+	reply->result =
+		json_pack("{s:o}", "duplicate_claims", claims_duplicates(&realised->remote));
 	return 0;
 }
 
@@ -120,16 +122,16 @@ void remote_vports_note_devices(struct vports *vports)
 		const bool attached = vport->ifindex != 0;
 
 		if (spec->attached && !attached)
-			vport->vacant_ns = monotonic_ns() + VPORT_LINGER_MS * 1000000ULL;
-		if (spec->attached != attached || (attached && spec->vacant))
-			vports_touch(vports, vport, attached && spec->vacant);
+			vport->vm_stopped_ns = monotonic_ns() + VPORT_LINGER_MS * 1000000ULL;
+		if (spec->attached != attached || (attached && spec->vm_stopped))
+			vports_touch(vports, vport, attached && spec->vm_stopped);
 		spec->attached = attached;
-		spec->vacant &= !attached;
+		spec->vm_stopped &= !attached;
 	}
 }
 
 /* Ends the time of the fresh claims that are due. Returns whether there were any. */
-static bool settle_fresh(struct remote_vports *remote)
+static bool resolve_fresh(struct remote_vports *remote)
 {
 	const uint64_t now = monotonic_ns();
 	bool any = false;
@@ -137,7 +139,7 @@ static bool settle_fresh(struct remote_vports *remote)
 	for (size_t i = 0; remote->fresh_ns && i < remote->nr; i++)
 		if (remote->list[i]->fresh_ns && remote->list[i]->fresh_ns <= now) {
 			remote->list[i]->fresh_ns = 0;
-			remote_vport_note(remote->list[i], &remote->unsettled);
+			remote_vport_note(remote->list[i], &remote->unresolved);
 			any = true;
 		}
 	if (remote->fresh_ns <= now)
@@ -145,8 +147,8 @@ static bool settle_fresh(struct remote_vports *remote)
 	return any;
 }
 
-/* A2. Only dfwsyncd knows the moves, so it names the vacant vports while it runs in a cluster. */
-static void find_vacant(const struct vport_editor *editor)
+/* A2. Only dfwsyncd knows the moves, so it names the stopped vports while it runs in a cluster. */
+static void find_vm_stopped(const struct vport_editor *editor)
 {
 	const uint64_t now = monotonic_ns();
 
@@ -154,18 +156,20 @@ static void find_vacant(const struct vport_editor *editor)
 		struct vport *vport = editor->vports->list[i];
 
 		if (editor->cluster_member || vport->ifindex || vport->attach_failed ||
-		    vport->config.flags & DFW_VPORT_HELD || (!vport->vacant_ns && !vport->made_ns))
-			vport->vacant_ns = now + VPORT_LINGER_MS * 1000000ULL;
-		else if (now >= (vport->vacant_ns ?: vport->made_ns + VPORT_AWAIT_MS * 1000000ULL))
-			mark_vacant(editor->vports, vport);
+		    vport->config.flags & DFW_VPORT_HELD ||
+		    (!vport->vm_stopped_ns && !vport->made_ns))
+			vport->vm_stopped_ns = now + VPORT_LINGER_MS * 1000000ULL;
+		else if (now >=
+			 (vport->vm_stopped_ns ?: vport->made_ns + VPORT_AWAIT_MS * 1000000ULL))
+			mark_vm_stopped(editor->vports, vport);
 	}
 }
 
 void remote_vports_tick(struct vport_editor *editor)
 {
-	find_vacant(editor);
-	if (settle_fresh(&editor->realised->remote))
-		vports_settle(editor->realised);
+	find_vm_stopped(editor);
+	if (resolve_fresh(&editor->realised->remote))
+		vports_realise_pending(editor->realised);
 }
 
 /* ---- The start ------------------------------------------------------------------------------- */

@@ -123,7 +123,7 @@ static void add_vports(struct source_search *search, const struct operand *selec
 			sample_vport(&source, selector, &vport);
 	}
 	for (size_t i = 0; i < remote->nr && source.nr_samples < SOURCE_SAMPLES; i++)
-		if (remote->list[i]->standing == STANDING_DEVICE && !remote->list[i]->lost)
+		if (remote->list[i]->liveness == LIVENESS_DEVICE && !remote->list[i]->lost)
 			sample_vport(&source, selector, &remote->list[i]->vport);
 	snprintf(source.name, sizeof(source.name), "the vports that `%s` selects", owner);
 	add_source(search, &source);

@@ -456,5 +456,5 @@ void takeover_end(struct takeover *takeover)
 {
 	previous_close(&takeover->previous);
 	if (takeover->object->joins)
-		previous_settle(takeover->instance->name, takeover->instance->run_dir);
+		previous_recover(takeover->instance->name, takeover->instance->run_dir);
 }

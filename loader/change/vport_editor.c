@@ -194,10 +194,10 @@ static int add_new_vports(struct vport_editor *editor, struct new_vport *new, si
 	return r;
 }
 
-bool vport_forget_departed(struct vport_editor *editor, const char *name,
+bool vport_forget_migrated(struct vport_editor *editor, const char *name,
 			   const struct vport_spec *spec)
 {
-	const bool any = departed_forget(&editor->vports->departed, name, spec);
+	const bool any = migrated_forget(&editor->vports->migrated, name, spec);
 
 	editor->vports->changes += any;
 	return any;
@@ -213,7 +213,7 @@ static int displace_returned(struct vport_editor *editor, const struct vport_spe
 	while (r == 0 && (vport = vports_find_replaced(editor->vports, spec))) {
 		r = vport->ifindex ? editor->block(editor->early_block, vport->ifindex) : 0;
 		if (r == 0 && !vport->spec->arriving)
-			r = departed_add(&editor->vports->departed, vport->spec);
+			r = migrated_add(&editor->vports->migrated, vport->spec);
 		if (r == 0)
 			r = vport_del(editor, vport, errors);
 	}
@@ -240,7 +240,7 @@ int vports_add(struct vport_editor *editor, struct vport_spec **specs, size_t nr
 	for (size_t i = 0; i < nr && r == 0; i++) {
 		vport_set_listed(editor->object, new[i].vport, true);
 		if (!new[i].vport->spec->arriving)
-			vport_forget_departed(editor, NULL, new[i].vport->spec);
+			vport_forget_migrated(editor, NULL, new[i].vport->spec);
 		tell_of_vport(editor, "added", new[i].vport);
 	}
 	return r;
@@ -460,7 +460,7 @@ static int force_quarantine(struct vport_editor *editor, struct vport *vport,
 	vport->spec = TAKE_PTR(*spec);
 	vports_reindex(editor->vports, vport);
 	vports_touch(editor->vports, vport, true);
-	vports_settle(realised);
+	vports_realise_pending(realised);
 	if (realised_lags(realised))
 		r = overrides_update(realised);
 	vports_save_touched(editor->vports);
@@ -600,14 +600,14 @@ int vports_realise(struct realised *realised)
 	return r;
 }
 
-void vports_settle(struct realised *realised)
+void vports_realise_pending(struct realised *realised)
 {
 	struct remote_vports *remote = &realised->remote;
 	_cleanup_revision_ struct revision *revision = NULL;
 	struct policy_errors errors = {};
 
-	if (remote->unsettled && !json_object_size(remote->unsettled) &&
-	    !realised->vports->news.unsettled.nr)
+	if (remote->unresolved && !json_object_size(remote->unresolved) &&
+	    !realised->vports->news.unresolved.nr)
 		return;
 	if (!realised_lags(realised)) {
 		int r = revision_prepare_vports(realised, &(struct wanted){}, NULL, &revision,
@@ -620,6 +620,6 @@ void vports_settle(struct realised *realised)
 			return;
 	}
 	/* The build that ends the lag looks at all vports. */
-	realised->vports->news.unsettled = (struct slot_set){};
-	json_decref(TAKE_PTR(remote->unsettled));
+	realised->vports->news.unresolved = (struct slot_set){};
+	json_decref(TAKE_PTR(remote->unresolved));
 }

@@ -44,8 +44,8 @@ int vport_quarantine(struct vport_editor *editor, struct vport *vport, bool on,
 		     struct policy_errors *errors);
 int vport_del(struct vport_editor *editor, struct vport *vport, struct policy_errors *errors);
 
-/* For an operator's command: forgets departed vports, as departed_forget() does. */
-bool vport_forget_departed(struct vport_editor *editor, const char *name,
+/* For an operator's command: forgets migrated vports, as migrated_forget() does. */
+bool vport_forget_migrated(struct vport_editor *editor, const char *name,
 			   const struct vport_spec *spec);
 
 /* Adds a vport if a pattern of the configuration matches the device. If the policy refuses the
@@ -66,6 +66,6 @@ int vport_must_be_ours(const struct instance *instance, const struct vport *vpor
 int vports_realise(struct realised *realised);
 /* Brings to the kernel the changes of other hosts' vports, and those that vports_touch() has noted.
  * A failure is handled as in vports_realise(). */
-void vports_settle(struct realised *realised);
+void vports_realise_pending(struct realised *realised);
 
 #endif

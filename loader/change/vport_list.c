@@ -48,7 +48,7 @@ static int inherit(struct vport_spec *spec, const struct vport_spec *from)
 	spec->epoch = from->epoch;
 	spec->arriving = from->arriving;
 	spec->released = from->released;
-	spec->vacant = from->vacant;
+	spec->vm_stopped = from->vm_stopped;
 	spec->attached = from->attached;
 	/* The tap may have gone since it was found. */
 	if (from->found && !spec_names_device(spec)) {
@@ -57,7 +57,7 @@ static int inherit(struct vport_spec *spec, const struct vport_spec *from)
 	}
 	memcpy(spec->learned, from->learned, sizeof(spec->learned));
 	spec->nr_learned = spec_enters_space(spec, from) ? 0 : from->nr_learned;
-	spec_settle(spec);
+	spec_derive_addresses(spec);
 	spec->host = from->host;
 	if (spec_is_host(from) && spec_host_tag(from))
 		return spec_tag_host(spec, spec_host_tag(from));
@@ -149,7 +149,7 @@ static int plans_conflict(const struct plans *plans, const struct vport_spec *sp
 	uint64_t space;
 	int r = 0;
 
-	for (size_t n = 0; rival_space(spec, n, &space); n++)
+	for (size_t n = 0; conflicting_space(spec, n, &space); n++)
 		for (size_t i = 0, nr = keys_of_spec(spec, space, keys); i < nr; i++) {
 			struct vport_search search = {.key = keys[i]};
 
@@ -307,7 +307,7 @@ static int remove_vport(struct vport_editor *editor, struct vport *vport, json_t
 
 	if (vport->ifindex)
 		strcpy(device, vport->spec->dev);
-	vport_forget_departed(editor, vport->spec->name, vport->spec);
+	vport_forget_migrated(editor, vport->spec->name, vport->spec);
 	r = remote_vports_end(editor, vport, errors);
 	if (r == 0 && device_is_open(editor->bridge_guard, device))
 		json_array_append_new(opened, json_string(device));

@@ -56,7 +56,7 @@ void copy_each_vport(struct arena *arena, const struct realised *realised,
 		     void (*each)(struct logged_vport *copy, void *data), void *data)
 {
 	for (size_t i = 0; i < realised->remote.nr; i++)
-		if (realised->remote.list[i]->standing != STANDING_ENDED)
+		if (realised->remote.list[i]->liveness != LIVENESS_ENDED)
 			each(copy_remote(arena, realised->remote.list[i]), data);
 	for (size_t i = 0; i < realised->vports->nr; i++)
 		if (!realised->vports->list[i]->spec->arriving)
@@ -117,7 +117,7 @@ static struct logged_vport *find_aggregate_peer(struct batch *batch,
 		}
 	}
 	while ((remote = claim_index_next(&realised->remote.index, &claims)))
-		if (remote->standing > (best ? best->standing : STANDING_ENDED) &&
+		if (remote->liveness > (best ? best->liveness : LIVENESS_ENDED) &&
 		    has_whole_address(&remote->vport, address))
 			best = remote;
 	return best	 ? batch_vport(batch, NULL, best)

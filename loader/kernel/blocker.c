@@ -39,8 +39,8 @@ static int open_blocker_drops(const char *instance)
 
 	if (map != -ENOENT)
 		return TAKE_FD(map);
-	map = bpf_map_create(BPF_MAP_TYPE_ARRAY, "shut_drops", sizeof(uint32_t), sizeof(uint64_t),
-			     1, NULL);
+	map = bpf_map_create(BPF_MAP_TYPE_ARRAY, "blocker_drops", sizeof(uint32_t),
+			     sizeof(uint64_t), 1, NULL);
 	r = map < 0 ? map : bpf_obj_pin(map, path);
 	return r < 0 ? r : TAKE_FD(map);
 }

@@ -46,7 +46,7 @@ static int undo_joining(const char *instance, const char *run_dir)
 	return r < 0 ? r : object_unpin(instance);
 }
 
-int previous_settle(const char *instance, const char *run_dir)
+int previous_recover(const char *instance, const char *run_dir)
 {
 	char name[PREVIOUS_NAME_LEN], path[PATH_MAX];
 	_cleanup_close_ int lock = -1;
@@ -72,7 +72,7 @@ int previous_settle(const char *instance, const char *run_dir)
 int previous_end(const char *instance, const char *run_dir)
 {
 	char name[PREVIOUS_NAME_LEN], path[PATH_MAX];
-	int r = previous_settle(instance, run_dir);
+	int r = previous_recover(instance, run_dir);
 
 	pins_previous(instance, name);
 	if (r < 0 || access(pin_path(name, NULL, path), F_OK) < 0)

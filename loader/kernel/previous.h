@@ -44,9 +44,9 @@ struct previous {
 
 /* Rolls back an upgrade that was interrupted while joining. Call it before the instance is opened.
  * Errors are logged. */
-int previous_settle(const char *instance, const char *run_dir);
+int previous_recover(const char *instance, const char *run_dir);
 
-/* Like previous_settle, but also removes the previous datapath if ours leads. */
+/* Like previous_recover, but also removes the previous datapath if ours leads. */
 int previous_end(const char *instance, const char *run_dir);
 
 /* Reads the vports of the previous datapath. -ENOENT: there is no previous datapath. */

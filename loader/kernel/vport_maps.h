@@ -18,7 +18,7 @@ struct kept_address {
 	uint64_t kept_ns;  /* when the VM last confirmed the address */
 	uint64_t asked_ns; /* when the VM was last asked */
 	/* When the address, or its entry, was claimed; the VM must answer soon. 0: unclaimed. */
-	uint64_t doubted_ns;
+	uint64_t unconfirmed_ns;
 	uint64_t given_ns; /* when a DHCP server assigned it; 0 once the VM has used it */
 	uint16_t vlan;	   /* where the VM has it; during a search: the VLAN that was asked last */
 	uint8_t searches;  /* finished rounds of search_vlans; all if `vlan` is known */
@@ -39,7 +39,7 @@ struct vport {
 	uint8_t open;	    /* enum open_reason; 0: it is not open */
 	bool seen;	    /* held, but its VM has sent a packet, so the VM runs here */
 	bool late;	    /* its VM sent before the device was enforced; not active since */
-	bool returned;	    /* it had departed, and its VM is on this host again (O6) */
+	bool returned;	    /* it had migrated away, and its VM is on this host again (O6) */
 	bool left_out;	/* made by a pattern, refused by the policy: denies until the next one */
 	bool listed;	/* see vport_set_listed */
 	bool installed; /* its maps are in the outer maps */
@@ -50,8 +50,8 @@ struct vport {
 	int state;			  /* fd of its `state` map */
 	/* Creation time, CLOCK_MONOTONIC; 0: reopened. Earlier, the slot was another vport's. */
 	uint64_t made_ns;
-	uint64_t arrived_ns; /* when a migration has brought it here; or 0 */
-	uint64_t vacant_ns;  /* when its VM counts as ended without a device; 0: it is new */
+	uint64_t arrived_ns;	/* when a migration has brought it here; or 0 */
+	uint64_t vm_stopped_ns; /* when its VM counts as ended without a device; 0: it is new */
 	/* Held until dfwsyncd names the owner, at most until this CLOCK_MONOTONIC time; or 0. */
 	uint64_t answer_ns;
 	uint64_t held_ns;    /* held since, CLOCK_MONOTONIC; 0: not held, or reopened while held */

@@ -116,7 +116,7 @@ static int compare_vport_rows(struct drift *drift, const struct vport *vport,
 	return r;
 }
 
-/* All vports share these tables. Their holdings must equal a settlement of all vports. */
+/* All vports share these tables. Their effective vports must equal a resolution of all vports. */
 static int compare_tables(struct drift *drift)
 {
 	const struct live *live = &drift->realised->live;
@@ -125,8 +125,9 @@ static int compare_tables(struct drift *drift)
 	int r = tables_hash(object, live->tables, live->compiled, &found);
 
 	/* A change that waits for the end of this turn of the loop is no drift. */
-	drift->tables_differ = !drift->realised->vports->news.unsettled.nr &&
-			       !holdings_match(&live->holdings, &drift->revision->settlement);
+	drift->tables_differ =
+		!drift->realised->vports->news.unresolved.nr &&
+		!effective_vports_match(&live->effective_vports, &drift->revision->resolution);
 	r = compare_hashes(drift, r, found, compiled_tables_hash(live->compiled, live->services),
 			   &drift->tables_differ);
 	if (r < 0)

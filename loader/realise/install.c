@@ -204,7 +204,7 @@ static bool revision_has_prefix(const struct revision *revision, size_t index,
 {
 	const struct compiled_vport *compiled = revision->of_vport[index];
 	const struct policy_vport *vport =
-		compiled ? &revision->settlement.now.vports[compiled->vport] : NULL;
+		compiled ? &revision->resolution.now.vports[compiled->vport] : NULL;
 
 	for (size_t k = 0; vport && k < vport->nr_prefixes; k++)
 		if (memcmp(&vport->prefixes[k], prefix, sizeof(*prefix)) == 0)
@@ -236,7 +236,7 @@ static void fill_vport_prefixes(const struct revision *revision, size_t of,
 {
 	const struct vport_spec *spec = revision->wanted.list[of].spec;
 
-	if (revision->settlement.nr_reserved)
+	if (revision->resolution.nr_reserved)
 		config->flags |= DFW_VPORT_RESERVED;
 	for (size_t i = 0; i < spec->nr_prefixes; i++) {
 		const struct policy_prefix *prefix = &spec->prefixes[i];

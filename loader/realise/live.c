@@ -19,8 +19,8 @@
 
 void live_forget(struct live *live)
 {
-	holdings_free(&live->holdings);
-	live->settled = false;
+	effective_vports_free(&live->effective_vports);
+	live->resolved = false;
 	if (!live->compiled)
 		return;
 	for (size_t i = 0; i < live->compiled->nr_rulesets; i++)
@@ -69,8 +69,8 @@ void live_take(struct live *live, struct revision *revision)
 		return;
 	if (revision->compiled->nr_vports)
 		take_tables(live, revision);
-	live->settled = holdings_take(&live->holdings, &revision->settlement) == 0;
-	if (!live->settled)
+	live->resolved = effective_vports_take(&live->effective_vports, &revision->resolution) == 0;
+	if (!live->resolved)
 		live_forget(live);
 }
 
@@ -326,15 +326,15 @@ int live_follow_list(struct live *live, const struct object *object)
 }
 
 int live_change_vports(struct live *live, const struct object *object,
-		       struct settlement *settlement, bool *changed)
+		       struct resolution *resolution, bool *changed)
 {
-	const struct vports_change vports = {settlement->before, settlement->was.nr,
-					     settlement->now.vports, settlement->now.nr};
+	const struct vports_change vports = {resolution->before, resolution->was.nr,
+					     resolution->now.vports, resolution->now.nr};
 	struct compiled_changes changes = {};
 	int r = live->compiled ? compiled_change_vports(live->compiled, &vports, &changes) : 0;
 
 	if (r == 0)
-		r = holdings_take(&live->holdings, settlement);
+		r = effective_vports_take(&live->effective_vports, resolution);
 	return finish(live, object, &changes, r, changed);
 }
 

@@ -2,7 +2,7 @@
 #ifndef DFW_LOADER_LIVE_H
 #define DFW_LOADER_LIVE_H
 
-#include "api/model/holdings.h"
+#include "api/model/effective_vports.h"
 #include "loader/kernel/tables.h"
 
 /*
@@ -23,12 +23,12 @@ struct live {
 	int exact;	       /* fds, -1: not open */
 	int prefix;
 	int spaces;
-	uint64_t services;	  /* hash of the service classes */
-	struct dfw_v4_node *v4;	  /* mapped; NULL: not open */
-	struct holdings holdings; /* each vport's part in the tables */
-	bool settled;		  /* `holdings` is known; a host without vports has no tables */
-	bool touched;		  /* changed in place since they were installed */
-	uint64_t changed_ns;	  /* time of the last change */
+	uint64_t services;			  /* hash of the service classes */
+	struct dfw_v4_node *v4;			  /* mapped; NULL: not open */
+	struct effective_vports effective_vports; /* each vport's part in the tables */
+	bool resolved;	     /* `effective_vports` is known; a host without vports has no tables */
+	bool touched;	     /* changed in place since they were installed */
+	uint64_t changed_ns; /* time of the last change */
 };
 
 /* Takes ownership of the tables that the revision has activated. */
@@ -48,7 +48,7 @@ int live_change_members(struct live *live, const struct object *object,
 			const struct policy_member *members, size_t nr, bool in, bool *changed);
 int live_follow_list(struct live *live, const struct object *object);
 int live_change_vports(struct live *live, const struct object *object,
-		       struct settlement *settlement, bool *changed);
+		       struct resolution *resolution, bool *changed);
 
 /* Frees the entries of addresses that are in no group, once there are many or changes pause. */
 void live_tidy(struct live *live, const struct object *object);

@@ -37,7 +37,7 @@ static void revision_clear(struct revision *revision)
 	free(TAKE_PTR(revision->installed));
 	free(TAKE_PTR(revision->of_vport));
 	free(TAKE_PTR(revision->fit));
-	settlement_free(&revision->settlement);
+	resolution_free(&revision->resolution);
 	revision->in_place = false;
 }
 
@@ -113,8 +113,8 @@ static const struct vport_spec *find_local(const void *data, const char *name)
 	return wanted ? wanted->spec : vport ? vport->spec : NULL;
 }
 
-/* Settles the claims of the wanted vports, as a change or as all of the cluster's. */
-static int settle_wanted(struct revision *revision, bool all)
+/* Resolves the claims of the wanted vports, as a change or as all of the cluster's. */
+static int resolve_wanted(struct revision *revision, bool all)
 {
 	const struct wanted *wanted = &revision->wanted;
 	_cleanup_free_ const struct vport_spec **specs =
@@ -128,31 +128,32 @@ static int settle_wanted(struct revision *revision, bool all)
 		if (!wanted->list[i].vport || !wanted->list[i].vport->left_out)
 			specs[change.nr_changed++] = wanted->list[i].spec;
 	if (all)
-		return settle_all(&revision->settlement, &change);
+		return resolve_all(&revision->resolution, &change);
 	if (wanted->gone)
 		specs[change.nr_changed++] = wanted->gone->spec;
-	return settle_change(&revision->settlement, &revision->realised->live.holdings, &change);
+	return resolve_change(&revision->resolution, &revision->realised->live.effective_vports,
+			      &change);
 }
 
-/* Makes the settlement, and lets `wanted` have each vport of this host that is in it. */
+/* Makes the resolution, and lets `wanted` have each vport of this host that is in it. */
 static int list_revision_vports(struct revision *revision, bool all)
 {
 	const struct vports *vports = revision->realised->vports;
 	struct wanted *wanted = &revision->wanted;
-	struct slot_set rivals = {};
-	int r = wanted_extend(wanted, vports, all ? NULL : &vports->news.unsettled);
+	struct slot_set conflicts = {};
+	int r = wanted_extend(wanted, vports, all ? NULL : &vports->news.unresolved);
 
 	if (r == 0 && revision->policy)
-		r = settle_wanted(revision, all);
-	for (size_t i = 0; r == 0 && !all && i < revision->settlement.specs.nr; i++) {
+		r = resolve_wanted(revision, all);
+	for (size_t i = 0; r == 0 && !all && i < revision->resolution.specs.nr; i++) {
 		const struct vport *vport =
-			vports_find(vports, revision->settlement.specs.items[i]->name);
+			vports_find(vports, revision->resolution.specs.items[i]->name);
 
 		if (vport)
-			slot_set_put(&rivals, vport->slot, true);
+			slot_set_put(&conflicts, vport->slot, true);
 	}
-	if (rivals.nr)
-		r = wanted_extend(wanted, vports, &rivals);
+	if (conflicts.nr)
+		r = wanted_extend(wanted, vports, &conflicts);
 	if (r < 0)
 		return r;
 	revision->of_vport = calloc(wanted->nr + 1, sizeof(*revision->of_vport));
@@ -170,18 +171,18 @@ int realised_vports(struct realised *realised, const struct policy *policy,
 		return r;
 	all->realised = realised;
 	all->policy = policy;
-	r = settle_wanted(all, true);
+	r = resolve_wanted(all, true);
 	if (r < 0)
 		return r;
-	*vports = TAKE_PTR(all->settlement.now.vports);
-	*nr = all->settlement.now.nr;
+	*vports = TAKE_PTR(all->resolution.now.vports);
+	*nr = all->resolution.now.nr;
 	return 0;
 }
 
 static void note_vports(struct revision *revision, const struct compiled_vport *vports, size_t nr)
 {
 	for (size_t i = 0; i < nr; i++) {
-		const char *name = revision->settlement.specs.items[vports[i].vport]->name;
+		const char *name = revision->resolution.specs.items[vports[i].vport]->name;
 
 		revision->of_vport[wanted_find(&revision->wanted, name) - revision->wanted.list] =
 			&vports[i];
@@ -204,7 +205,7 @@ int realised_compile(const struct realised *realised, const struct policy *polic
 /* Starts over with all vports, and compiles them. */
 static int compile_revision(struct revision *revision, struct policy_errors *errors)
 {
-	const struct listing *now = &revision->settlement.now;
+	const struct listing *now = &revision->resolution.now;
 	uint64_t since;
 	int r;
 
@@ -227,7 +228,7 @@ static int compile_revision(struct revision *revision, struct policy_errors *err
 
 /* How many vports a revision looks at. */
 enum scope {
-	SCOPE_CHANGE,  /* those that have changed, and their rivals */
+	SCOPE_CHANGE,  /* those that have changed, and their conflicting vports */
 	SCOPE_ALL,     /* all, with the active tables */
 	SCOPE_COMPILE, /* all, with new tables */
 };
@@ -236,34 +237,36 @@ enum scope {
 static int fit(struct revision *revision, enum scope scope)
 {
 	const struct realised *realised = revision->realised;
-	const struct settlement *settlement = &revision->settlement;
+	const struct resolution *resolution = &revision->resolution;
 	const struct live *live = &realised->live;
 	int r;
 
 	if (scope == SCOPE_COMPILE || (scope == SCOPE_ALL && !live->compiled))
 		return -ENOTSUP;
-	if (revision->policy ? !live->settled || !realised->remote.unsettled : revision->generation)
+	if (revision->policy ? !live->resolved || !realised->remote.unresolved
+			     : revision->generation)
 		return -ENOTSUP;
 	r = list_revision_vports(revision, scope == SCOPE_ALL);
 	if (r < 0)
 		return r;
-	if (settlement->specs.nr && !live->compiled)
+	if (resolution->specs.nr && !live->compiled)
 		return -ENOTSUP;
 	/* Whether any vport has a reserved address is a flag in the configs of all. */
-	if (!settlement->nr_reserved != !live->holdings.nr_reserved ||
-	    (scope == SCOPE_CHANGE && settlement->now.nr > FEW_VPORTS + live->holdings.nr / 4))
+	if (!resolution->nr_reserved != !live->effective_vports.nr_reserved ||
+	    (scope == SCOPE_CHANGE &&
+	     resolution->now.nr > FEW_VPORTS + live->effective_vports.nr / 4))
 		return -ENOTSUP;
-	revision->fit = calloc(settlement->specs.nr + 1, sizeof(*revision->fit));
+	revision->fit = calloc(resolution->specs.nr + 1, sizeof(*revision->fit));
 	r = revision->fit ? 0 : -ENOMEM;
-	for (size_t i = 0; i < settlement->specs.nr && r == 0; i++) {
+	for (size_t i = 0; i < resolution->specs.nr && r == 0; i++) {
 		revision->fit[i].vport = i;
-		r = compiled_fit_vport(live->compiled, &settlement->now.vports[i],
+		r = compiled_fit_vport(live->compiled, &resolution->now.vports[i],
 				       &revision->fit[i]);
 	}
 	if (r < 0)
 		return r;
 	revision->in_place = true;
-	note_vports(revision, revision->fit, settlement->specs.nr);
+	note_vports(revision, revision->fit, resolution->specs.nr);
 	return 0;
 }
 
@@ -368,8 +371,8 @@ static int flip_revision(struct revision *revision)
 
 /* ---- After the flip -------------------------------------------------------------------------- */
 
-static void settle_vport(struct realised *realised, struct vport *vport,
-			 struct installed_vport *installed)
+static void resolve_vport(struct realised *realised, struct vport *vport,
+			  struct installed_vport *installed)
 {
 	struct vport previous = *vport;
 
@@ -413,7 +416,7 @@ static bool counts_move(const struct revision *revision)
 	return false;
 }
 
-static void settle(struct revision *revision)
+static void resolve(struct revision *revision)
 {
 	struct realised *realised = revision->realised;
 
@@ -421,7 +424,7 @@ static void settle(struct revision *revision)
 	if (counts_move(revision))
 		realised->unwatched = object_grace_period(realised->object) == 0;
 	for (size_t i = 0; i < revision->wanted.nr; i++)
-		settle_vport(realised, revision->wanted.list[i].vport, &revision->installed[i]);
+		resolve_vport(realised, revision->wanted.list[i].vport, &revision->installed[i]);
 	if (revision->compiled)
 		events_set_rules(realised->events, revision->compiled);
 	if (revision->policy != realised->policy)
@@ -434,9 +437,9 @@ static void take_specs(struct revision *revision)
 	struct vports *vports = revision->realised->vports;
 	struct remote_vports *remote = &revision->realised->remote;
 
-	vports->news.unsettled = (struct slot_set){};
-	json_decref(remote->unsettled);
-	remote->unsettled = json_object();
+	vports->news.unresolved = (struct slot_set){};
+	json_decref(remote->unresolved);
+	remote->unresolved = json_object();
 	for (size_t i = 0; i < revision->wanted.nr; i++) {
 		struct wanted_vport *wanted = &revision->wanted.list[i];
 
@@ -547,7 +550,7 @@ static int commit_rebuilt(struct revision *revision)
 	}
 	since = monotonic_ns();
 	if (revision->changed)
-		settle(revision);
+		resolve(revision);
 	else if (revision->compiled)
 		events_set_rules(realised->events, revision->compiled);
 	if (revision->policy != realised->policy || !realised->listed)
@@ -593,14 +596,14 @@ static int commit_in_place(struct revision *revision)
 	if (r == 0 && revision->changed)
 		r = install_in_kernel(revision);
 	if (r == 0 && revision->policy)
-		r = live_change_vports(&realised->live, realised->object, &revision->settlement,
+		r = live_change_vports(&realised->live, realised->object, &revision->resolution,
 				       &changed);
 	if (r < 0)
 		return r;
 	changed |= any_opens(revision);
 	r = revision->changed ? flip_revision(revision) : changed ? revision_bump(realised) : 0;
 	if (r == 0 && revision->changed)
-		settle(revision);
+		resolve(revision);
 	if (r == 0)
 		r = renew_stale_pins(realised);
 	if (r == 0)

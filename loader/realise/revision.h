@@ -26,7 +26,7 @@ struct revision {
 	int compile_error; /* of a rollback: a negative errno, or 0 */
 	/* In place, these two have only the vports that the change concerns. */
 	struct wanted wanted;
-	struct settlement settlement; /* empty without a policy */
+	struct resolution resolution; /* empty without a policy */
 
 	bool in_place;		    /* the active tables can be changed in place */
 	struct compiled *compiled;  /* NULL: no policy, or in place */

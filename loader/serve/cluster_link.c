@@ -176,8 +176,8 @@ void cluster_link_turn(struct dfwd *d)
 	if (d->cluster.link.fd < 0 && monotonic_ns() >= d->cluster.retry_ns)
 		try_connect(d);
 	remote_vports_note_devices(vports);
-	if (vports->news.unsettled.nr)
-		vports_settle(&d->realised);
+	if (vports->news.unresolved.nr)
+		vports_realise_pending(&d->realised);
 	if (d->cluster.link.fd >= 0 &&
 	    (vports->news.all || vports->news.untold.nr || vports->news.gone))
 		tell_vports(d);

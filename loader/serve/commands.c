@@ -147,9 +147,10 @@ static int serve_host_health(struct dfwd *d, const json_t *arguments, struct rep
 				  (json_int_t)event_time_us(monotonic_ns()) / 1000, "free_bytes",
 				  (json_int_t)file_system_free(d->instance.state_dir), "generation",
 				  (json_int_t)store->active, "unconfirmed", store->confirm_ms != 0);
-	if (d->realised.live.settled)
-		json_object_set_new(reply->result, "conflicts",
-				    json_integer((json_int_t)d->realised.live.holdings.nr_lost));
+	if (d->realised.live.resolved)
+		json_object_set_new(
+			reply->result, "conflicts",
+			json_integer((json_int_t)d->realised.live.effective_vports.nr_lost));
 	return reply->result ? 0 : -ENOMEM;
 }
 
@@ -310,7 +311,7 @@ static int serve_vport_add(struct dfwd *d, const json_t *arguments, struct reply
 	if (json_object_get(arguments, "adopt"))
 		spec->adopt_seconds = (uint32_t)json_number(arguments, "adopt");
 	vport = vports_find(&d->vports, name);
-	returns = moved && departed_of_uuid(&d->vports.departed, spec->uuid);
+	returns = moved && migrated_of_uuid(&d->vports.migrated, spec->uuid);
 	/* No command has added a vport that is held since its return. */
 	changed = !vport_equal(&d->vports, spec) ||
 		  (vport && vport->returned && vport->spec->released);
@@ -340,7 +341,7 @@ static int forget_learned(struct vport_spec *spec, const json_t *addresses)
 
 		if (text && strcmp(text, "all") == 0) {
 			spec->nr_learned = 0;
-			spec_settle(spec);
+			spec_derive_addresses(spec);
 		} else if (!text || addr_parse(text, &address) < 0 ||
 			   !spec_has_learned(spec, &address)) {
 			return fail(-EINVAL, "forget: vport %s has not learned \"%s\"", spec->name,
@@ -464,7 +465,7 @@ static int serve_vport_del(struct dfwd *d, const json_t *arguments, struct reply
 		r = lockout_check_vport(&d->editor, vport->spec, NULL);
 	if (r < 0)
 		return r;
-	if ((dry || !vport_forget_departed(&d->editor, name, vport ? vport->spec : NULL)) && !vport)
+	if ((dry || !vport_forget_migrated(&d->editor, name, vport ? vport->spec : NULL)) && !vport)
 		return find_named_vport(d, arguments, &vport);
 	if (vport && vport->ifindex)
 		strcpy(device, vport->spec->dev);

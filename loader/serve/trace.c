@@ -220,7 +220,7 @@ static json_t *groups_json(const struct realised *realised, const struct world *
 	free(resolved.items);
 	query.nr_prefixes = named.nr;
 	while (owners && (owner = next_owner(world, owner, address)))
-		if (!owner->doubted)
+		if (!owner->ambiguous)
 			owners[nr++] = *owner;
 	query.vport = nr ? owners : NULL;
 	query.nr_sharers = nr ? nr - 1 : 0;

@@ -168,7 +168,7 @@ static bool is_harmless(const struct drop_recorder *watchdog, const struct dfw_p
 		return false;
 	if (packet->event.direction == DFW_IN)
 		return true;
-	for (size_t n = 0; rival_space(vport->spec, n, &space); n++) {
+	for (size_t n = 0; conflicting_space(vport->spec, n, &space); n++) {
 		struct vport_search search = {.key = key_of_address(space, &used)};
 
 		while (vport_index_next(&watchdog->vports->index, &search)) {

@@ -32,16 +32,16 @@ void guest_devices_names(struct device_names *names, const struct config *config
 }
 
 /* Returns 0 or -ENOMEM. */
-static int add_departed_keys(struct guest_devices *list, const struct departed *departed)
+static int add_migrated_keys(struct guest_devices *list, const struct migrated *migrated)
 {
 	struct device_key *keys =
-		reallocarray(list->keys, list->nr_keys + departed->nr + 1, sizeof(*keys));
+		reallocarray(list->keys, list->nr_keys + migrated->nr + 1, sizeof(*keys));
 
 	if (!keys)
 		return -ENOMEM;
 	list->keys = keys;
-	for (size_t i = 0; i < departed->nr; i++)
-		keys[list->nr_keys++] = *departed_key(departed, i);
+	for (size_t i = 0; i < migrated->nr; i++)
+		keys[list->nr_keys++] = *migrated_key(migrated, i);
 	return 0;
 }
 
@@ -54,7 +54,7 @@ int guest_devices_collect(struct guest_devices *list, const struct vports *vport
 	for (size_t i = 0; i < vports->nr; i++)
 		if (!spec_is_host(vports->list[i]->spec))
 			device_key_set(&list->keys[list->nr_keys++], vports->list[i]->spec);
-	if (add_departed_keys(list, &vports->departed) == 0)
+	if (add_migrated_keys(list, &vports->migrated) == 0)
 		return 0;
 	guest_devices_free(list);
 	return -ENOMEM;
@@ -167,7 +167,7 @@ void guest_devices_read(struct guest_devices *list, const struct instance *insta
 {
 	_cleanup_json_ json_t *uplinks = read_optional_state(instance, UPLINKS_FILE),
 			      *bridges = read_optional_state(instance, BRIDGES_FILE);
-	_cleanup_(departed_free) struct departed departed = {};
+	_cleanup_(migrated_free) struct migrated migrated = {};
 	const json_t *entry;
 	bool copied, listed;
 	size_t i;
@@ -176,7 +176,7 @@ void guest_devices_read(struct guest_devices *list, const struct instance *insta
 	copied = read_copy(list, instance);
 	listed = read_device_keys(list, instance);
 	listed &=
-		departed_read(&departed, instance) == 0 && add_departed_keys(list, &departed) == 0;
+		migrated_read(&migrated, instance) == 0 && add_migrated_keys(list, &migrated) == 0;
 	list->unknown = !copied && !(listed && configured);
 	if (configured)
 		guest_devices_names(&list->names, &instance->config, NULL);

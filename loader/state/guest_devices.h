@@ -5,7 +5,7 @@
 #include "vports.h"
 
 /*
- * Says which devices must never be open: those of vports, also of departed ones, and those that
+ * Says which devices must never be open: those of vports, also of migrated ones, and those that
  * match a pattern. The list has no pointer into dfwd's other data, so another thread can use it. A
  * copy in the run directory serves the next start if a file of the state directory is damaged.
  */

@@ -78,7 +78,7 @@ static void write_log(const struct instance *instance, const char *text, char *p
 
 static void write_refusal(const struct instance *instance, const char *sentence, bool blocked)
 {
-	_cleanup_json_ json_t *json = json_pack("{s:s, s:b}", "why", sentence, "shut", blocked);
+	_cleanup_json_ json_t *json = json_pack("{s:s, s:b}", "why", sentence, "blocked", blocked);
 	_cleanup_free_ char *text = json ? json_dumps(json, JSON_INDENT(1)) : NULL;
 	char path[PATH_MAX];
 
@@ -107,7 +107,7 @@ void refusal_tell_start(const struct instance *instance, const char *why, bool a
 void refusal_tell(const struct object *object, const struct instance *instance, int error)
 {
 	const bool previous = object->reopened || object->joins;
-	/* Shutting a device takes a program, too. */
+	/* Blocking a device takes a program, too. */
 	const bool blocked =
 		!previous && libbpf_probe_bpf_prog_type(BPF_PROG_TYPE_SCHED_CLS, NULL) > 0;
 	const char *state = previous ? "the previous datapath goes on"

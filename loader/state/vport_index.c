@@ -29,7 +29,7 @@ uint32_t key_of_address(uint64_t space, const struct dfw_addr *address)
 	return (uint32_t)hash_bytes(space, address, sizeof(*address));
 }
 
-bool rival_space(const struct vport_spec *spec, size_t n, uint64_t *space)
+bool conflicting_space(const struct vport_spec *spec, size_t n, uint64_t *space)
 {
 	const struct policy_vport vport = vport_of_spec(spec);
 
@@ -46,7 +46,7 @@ size_t keys_of_spec(const struct vport_spec *spec, uint64_t space, uint32_t keys
 		keys[nr++] = key_of_name(spec->dev);
 	for (size_t i = 0; i < spec->nr_macs; i++)
 		keys[nr++] = key_of_mac(spec->macs[i].bytes);
-	/* spec_settle() keeps both lists together within DFW_VPORT_ADDRESSES. */
+	/* spec_derive_addresses() keeps both lists together within DFW_VPORT_ADDRESSES. */
 	for (size_t i = 0; i < spec->nr_addresses; i++)
 		keys[nr++] = key_of_address(space, &spec->addresses[i]);
 	for (size_t i = 0; i < spec->nr_prefixes; i++)

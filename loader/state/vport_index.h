@@ -37,9 +37,10 @@ uint32_t key_of_ifindex(uint32_t ifindex);
 uint32_t key_of_mac(const uint8_t mac[6]);
 uint32_t key_of_address(uint64_t space, const struct dfw_addr *address);
 /* A vport's addresses have keys in its space, or in DFW_SPACE_ALL if it has several. Sets *space
- * to the n-th space in which the spec's rivals may have theirs. Returns false after the last. */
-bool rival_space(const struct vport_spec *spec, size_t n, uint64_t *space);
-/* Returns the number of keys. A vport in conflict has one of those of some rival_space(). */
+ * to the n-th space in which the spec's conflicting vports may have theirs. Returns false after the
+ * last. */
+bool conflicting_space(const struct vport_spec *spec, size_t n, uint64_t *space);
+/* Returns the number of keys. A vport in conflict has one of those of some conflicting_space(). */
 size_t keys_of_spec(const struct vport_spec *spec, uint64_t space, uint32_t keys[VPORT_KEYS]);
 
 /* Replaces the keys of a vport. `ifindex` is 0 without a device. */

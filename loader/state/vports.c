@@ -91,7 +91,7 @@ const char *vports_await(const struct vports *vports, const struct link_event *l
 {
 	return link->unfit || uplinks_find(vports->uplinks, link->name)
 		       ? NULL
-		       : departed_of_device(&vports->departed, link);
+		       : migrated_of_device(&vports->migrated, link);
 }
 
 struct vport *vports_find_ifindex(const struct vports *vports, uint32_t ifindex)
@@ -160,7 +160,7 @@ int vports_conflict(const struct vports *vports, const struct vport_spec *spec,
 
 	if (uplinks_find(vports->uplinks, spec->dev))
 		return fail(-EEXIST, "dev: %s is an uplink", spec->dev);
-	for (size_t n = 0; rival_space(spec, n, &space); n++)
+	for (size_t n = 0; conflicting_space(spec, n, &space); n++)
 		for (size_t i = 0, nr = keys_of_spec(spec, space, keys); i < nr; i++) {
 			struct vport_search search = {.key = keys[i]};
 			const struct vport *vport;
@@ -176,7 +176,7 @@ bool vports_must_unlearn(const struct vports *vports, const struct vport_spec *s
 {
 	uint64_t space;
 
-	for (size_t n = 0; rival_space(spec, n, &space); n++)
+	for (size_t n = 0; conflicting_space(spec, n, &space); n++)
 		for (size_t i = 0; i < spec->nr_addresses; i++) {
 			struct vport_search search = {
 				.key = key_of_address(space, &spec->addresses[i])};
@@ -218,7 +218,7 @@ void vports_reindex(struct vports *vports, const struct vport *vport)
 void vports_touch(struct vports *vports, const struct vport *vport, bool save)
 {
 	slot_set_put(&vports->news.untold, vport->slot, true);
-	slot_set_put(&vports->news.unsettled, vport->slot, true);
+	slot_set_put(&vports->news.unresolved, vport->slot, true);
 	if (save)
 		slot_set_put(&vports->news.unsaved, vport->slot, true);
 }
@@ -271,7 +271,7 @@ void vports_take(struct vports *vports, struct vport *vport)
 	vports->changes++;
 	slot_set_put(&vports->uneven, vport->slot, false);
 	slot_set_put(&vports->news.untold, vport->slot, false);
-	slot_set_put(&vports->news.unsettled, vport->slot, false);
+	slot_set_put(&vports->news.unresolved, vport->slot, false);
 	slot_set_put(&vports->news.unsaved, vport->slot, false);
 	if (!vports->news.gone)
 		vports->news.gone = json_array();

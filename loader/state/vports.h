@@ -8,7 +8,7 @@
 
 #include <dfw/vport.h>
 
-#include "departed.h"
+#include "migrated.h"
 #include "file.h"
 #include "instance.h"
 #include "list_file.h"
@@ -35,7 +35,7 @@ struct vports {
 	uint64_t changes;	  /* counts the changes of `index` */
 	struct list_file file;	  /* vports.json */
 	bool unsaved;		  /* its last write has failed */
-	struct departed departed; /* after a change of it, count one in `changes` */
+	struct migrated migrated; /* after a change of it, count one in `changes` */
 	/* {uuid: vport} of the backup, until a restored host has caught up; otherwise NULL. */
 	json_t *restored;
 	/* The vports whose inactive bank may have another config or other rules. */
@@ -43,11 +43,11 @@ struct vports {
 	/* Work that is deferred until a request has been answered. vports_touch() notes it, and
 	 * cluster_link.c does it at the end of each turn of the loop. */
 	struct {
-		struct slot_set untold;	   /* to dfwsyncd, for the other hosts */
-		struct slot_set unsettled; /* the active tables may lack a change */
-		struct slot_set unsaved;   /* vports.json lacks a change */
-		json_t *gone;		   /* the uuids of removed vports, or NULL */
-		bool all;		   /* dfwsyncd needs the whole list */
+		struct slot_set untold;	    /* to dfwsyncd, for the other hosts */
+		struct slot_set unresolved; /* the active tables may lack a change */
+		struct slot_set unsaved;    /* vports.json lacks a change */
+		json_t *gone;		    /* the uuids of removed vports, or NULL */
+		bool all;		    /* dfwsyncd needs the whole list */
 		bool save_remote;
 	} news;
 };
@@ -62,7 +62,7 @@ struct vport *vports_find_device(const struct vports *vports, const char *device
 /* Finds the vport of a device. A tap with a guest's MAC belongs to that guest, regardless of its
  * name. Other devices are matched by name. */
 struct vport *vports_find_owner(const struct vports *vports, const struct link_event *link);
-/* Returns the departed vport that the device belongs to, as departed_of_device() does. */
+/* Returns the migrated vport that the device belongs to, as migrated_of_device() does. */
 const char *vports_await(const struct vports *vports, const struct link_event *link);
 struct vport *vports_find_ifindex(const struct vports *vports, uint32_t ifindex);
 

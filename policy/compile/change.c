@@ -260,7 +260,7 @@ static void list_in_layer(struct compiler *compiler, const struct policy_vport *
 	for (uint32_t id = 0; id < compiler->address_sets.nr; id++) {
 		const struct address_set *set = &compiler->address_sets.items[id];
 
-		if (!set->with_vports || set->doubt != vport->doubted ||
+		if (!set->with_vports || set->ambiguous != vport->ambiguous ||
 		    !vport_meant(&query, set->operand))
 			continue;
 		for (size_t i = 0; i < vport->nr_addresses; i++)

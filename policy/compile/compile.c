@@ -380,7 +380,7 @@ static bool address_set(struct compiler *compiler, const struct operand *operand
 struct set_role {
 	const struct rule_list *own; /* it is an own address of this list's vports; else NULL */
 	uint32_t remote;	     /* the addresses of vports count */
-	uint32_t doubt;		     /* an address in doubt counts as that of every vport */
+	uint32_t ambiguous;	     /* an ambiguous address counts as that of every vport */
 };
 
 /* Finds the set of this key, or adds `set`. Notes the end that asks for it. */
@@ -430,8 +430,8 @@ static void list_sets(struct compiler *compiler, const struct group *group,
 		      struct set_list *sets)
 {
 	static const struct operand any_vport = {.kind = OPERAND_ANY_VPORT};
-	const struct address_set doubt = {
-		.operand = &any_vport, .with_vports = true, .doubt = true, .remote = true};
+	const struct address_set ambiguous = {
+		.operand = &any_vport, .with_vports = true, .ambiguous = true, .remote = true};
 	const struct address_set direct = {
 		.direct = list, .group = group, .remote = role.remote, .local = !role.remote};
 	const struct vport_query own = {role.own ? role.own->vport : NULL, compiler->known};
@@ -466,8 +466,8 @@ static void list_sets(struct compiler *compiler, const struct group *group,
 		}
 		*list_push(&compiler->scratch, sets) = set;
 	}
-	if (names_vports && role.doubt)
-		*list_push(&compiler->scratch, sets) = keyed_set(compiler, "?", 1, &doubt);
+	if (names_vports && role.ambiguous)
+		*list_push(&compiler->scratch, sets) = keyed_set(compiler, "?", 1, &ambiguous);
 }
 
 /* Returns the set of a group with exceptions. It is derived, so members of run time, listed
@@ -485,7 +485,7 @@ static uint32_t excepting_set(struct compiler *compiler, const struct group *gro
 	if (known)
 		return *known;
 	list_sets(compiler, group, &group->members, false, role, &formula.in);
-	role.doubt = role.remote && !role.doubt;
+	role.ambiguous = role.remote && !role.ambiguous;
 	list_sets(compiler, group, &group->exceptions, true, role, &formula.out);
 	known = arena_new(&compiler->scratch, uint32_t, 1);
 	*known = derived_set(compiler, formula);
@@ -509,11 +509,11 @@ static void match_addresses(struct compiler *compiler, const struct operand_list
 	}
 	match->any |= all;
 	list_sets(compiler, NULL, list, false, role, &match->in);
-	role.doubt = role.remote && !role.doubt;
+	role.ambiguous = role.remote && !role.ambiguous;
 	list_sets(compiler, NULL, list, true, role, &match->out);
 }
 
-/* Builds the sets of a rule's remote end. An address in doubt may be any vport's, so it takes the
+/* Builds the sets of a rule's remote end. An ambiguous address may be any vport's, so it takes the
  * side of each group that is worse for it. `pass` exempts from later rules, as `allow` does. */
 static void match_remote(struct compiler *compiler, const struct rule *rule, enum rule_end end,
 			 struct address_match *match)
@@ -521,7 +521,7 @@ static void match_remote(struct compiler *compiler, const struct rule *rule, enu
 	const bool denies = rule->action == DFW_ACTION_DROP || rule->action == DFW_ACTION_REJECT;
 
 	match_addresses(compiler, operands_of(rule, end),
-			(struct set_role){.remote = true, .doubt = denies}, match);
+			(struct set_role){.remote = true, .ambiguous = denies}, match);
 }
 
 /* Builds the sets of the local end of the list's n-th rule. */
@@ -674,7 +674,7 @@ static void add_vports(struct compiler *compiler, const struct operand *operand,
 		uint64_t layer;
 
 		if (!bitmap_test(vports, i) ||
-		    vport->doubted != compiler->address_sets.items[set].doubt)
+		    vport->ambiguous != compiler->address_sets.items[set].ambiguous)
 			continue;
 		for (size_t k = 0; k < vport_nr_spaces(vport); k++)
 			if (layer_of_space(compiler->out, vport_space(vport, k), &layer))

@@ -128,7 +128,7 @@ struct address_set {
 	const struct operand_list *direct;
 	const struct group *group;
 	bool with_vports; /* the addresses of its vports count too */
-	bool doubt;	  /* it has the vports in doubt, which no other set has */
+	bool ambiguous;	  /* it has the ambiguous vports, which no other set has */
 	bool remote;	  /* some rule tests the remote address against it */
 	bool local;	  /* some rule tests the local address against it */
 };

@@ -37,7 +37,7 @@ static int subjects_init(struct subjects *subjects, struct evaluator *evaluator,
 			 const struct connection_end *local, const struct connection_end *remote)
 {
 	const size_t nr = evaluator->policy->groups.nr;
-	const bool ambiguous = remote->vport && remote->vport->doubted;
+	const bool ambiguous = remote->vport && remote->vport->ambiguous;
 	struct cached_group *cache = calloc(3 * nr, sizeof(*cache));
 
 	if (!cache)

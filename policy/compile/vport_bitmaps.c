@@ -64,7 +64,7 @@ const struct policy_vport *vport_bitmaps_init(struct vport_bitmaps *vports, stru
 		const struct policy_vport *vport = &items[i];
 
 		if (table_add_name(arena, &vports->by_name, vport->name, (void *)vport) != vport &&
-		    strcmp(vport->name, POLICY_DOUBT_NAME) != 0)
+		    strcmp(vport->name, POLICY_AMBIGUOUS_NAME) != 0)
 			return vport;
 		index_networks(vports, i);
 		vports->aliases |= strchr(vport->name, POLICY_ALIAS) != NULL;

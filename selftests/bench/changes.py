@@ -179,7 +179,7 @@ def full_host(options):
         apply("vport", (f"p{i} --dev none{i} --mac 02:00:00:01:{i >> 8:02x}:{i & 255:02x} "
                         f"--ip 10.100.{i // 250}.{i % 250 + 1} --tag app=a{i % 20}\n"
                         for i in range(others)))
-        time.sleep(3)  # the vports without a device become vacant
+        time.sleep(3)  # the vports without a device become vm_stopped
         # The first round warms up.
         rounds = [{name: timed(daemon, lambda words=words: daemon.ctl("vport", *words))[""]
                    for name, words in steps.items()} for _ in range(options.rounds + 1)][1:]

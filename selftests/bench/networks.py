@@ -18,7 +18,7 @@ clients: allow in from tag app=client service udp {UDP}
 
 def vport_lines(host, kind):
     """Each network has a client with the injector's address and a prefix. In a single space only
-    the first client has those. It needs a device, or its addresses would be in doubt."""
+    the first client has those. It needs a device, or its addresses would be ambiguous."""
     def network(i):
         return {"many": f"--network t{i}", "one": "--network t0", "none": "--network ''"}[kind]
 

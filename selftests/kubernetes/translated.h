@@ -198,7 +198,7 @@ static inline void compile_translated(struct translated *t)
 			    spec_add_tag(spec, FOLLOW_TAG, KUBE_FOLLOWER) < 0 ||
 			    spec_quarantine(spec, json_text(vport, "fault")) < 0)
 				return;
-			spec_settle(spec);
+			spec_derive_addresses(spec);
 			t->vports[t->nr_vports - 1] = vport_of_spec(spec);
 		}
 	EACH_MEMBER (object, t->objects)

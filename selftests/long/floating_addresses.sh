@@ -17,7 +17,7 @@ plug() {
 # reaches SPACE PORT
 reaches() { ip -n "${VM[1]}" neigh flush all && in_space "$1" nc -z -w 1 "${VM_IP[1]}" "$2"; }
 soon_reaches() { until_true 40 reaches "$@" || because "$(ctl_on a vport list 2>&1)"; }
-in_group() { ctl_on a group show "$1" | grep -v doubt | grep -qwF "$FLOATING"; }
+in_group() { ctl_on a group show "$1" | grep -v ambiguous | grep -qwF "$FLOATING"; }
 stays_in_group() {
     local end=$((SECONDS + 8))
     while ((SECONDS < end)); do

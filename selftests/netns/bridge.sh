@@ -27,7 +27,7 @@ listed() {
     ctl status | grep -q "$2 .*tap3 on bridge br0 has no vport" || because "$(ctl status)"
 }
 it "status names that VM's device" \
-    listed '[{"device":"tap3","bridge":"br0","shut":false}]' unguarded
+    listed '[{"device":"tap3","bridge":"br0","blocked":false}]' unguarded
 
 own_card() {
     ip -n "$HOST" link set own7 master br0 || return 1
@@ -55,7 +55,7 @@ counted() {
     ctl status | grep -q '^dropped by guards  *[1-9]' && until_true 30 exported && kill "$LAST"
 }
 it "status and the metrics count the guard's drops" counted
-it "status shows it as blocked" listed '[{"device":"tap3","bridge":"br0","shut":true}]' \
+it "status shows it as blocked" listed '[{"device":"tap3","bridge":"br0","blocked":true}]' \
     blocked
 enforced_then() {
     vport_add 3 && apply_open 7000 && until_true 20 pings "$WIRE" "${VM_IP[3]}" && speaks 3

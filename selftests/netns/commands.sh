@@ -32,7 +32,7 @@ END
 OF_OWNER='.flows, .max_flows, .flows_unreported, .graves_lost, .adopts, .derived_ips, .learned_ips,
     .names_evicted'
 OF_OWNER+=', .pattern'
-OF_CLUSTER='.conflict, .ended, .learned, .by_pattern, .plain, .vacant'
+OF_CLUSTER='.conflict, .ended, .learned, .by_pattern, .plain, .vm_stopped'
 echo -e '*filter\n:INPUT DROP [0:0]\n-A INPUT -p tcp --dport 22 -j ACCEPT\nCOMMIT' >rules.v4
 
 # "@N" stands for the option --host with the host of VM N. The scenario ends as it began, but for

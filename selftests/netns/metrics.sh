@@ -112,7 +112,7 @@ tests:
                 Frames pass without a verdict (xdp). See \`dfwctl status\`, and OPEN VPORTS in
                 dfwctl(8).
       - eval_time: 10m
-        alertname: DfwVportShut
+        alertname: DfwVportBlocked
         exp_alerts:
           - exp_labels: {severity: critical, vport: vm1}
             exp_annotations:

@@ -124,9 +124,9 @@ with_xdp() {
 it "an XDP program on the device runs first, so the vport is open" with_xdp
 unfit() {
     ctl vport add late --dev late0 --mac 02:00:00:00:88:01 >/dev/null 2>&1 &&
-        is late "no device" && ip -n "$HOST" tuntap add late0 mode tun && becomes late shut &&
+        is late "no device" && ip -n "$HOST" tuntap add late0 mode tun && becomes late blocked &&
         refuses 1 "late is blocked" ctl vport set late --tag a=b &&
-        says '^blocked .*vport late' ctl status && dfwd_end TERM && dfwd_start && is late shut &&
+        says '^blocked .*vport late' ctl status && dfwd_end TERM && dfwd_start && is late blocked &&
         link del late0 && is late "no device"
 }
 it "a device that cannot be filtered is blocked, and dfwd becomes ready all the same" unfit

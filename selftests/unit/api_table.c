@@ -69,8 +69,8 @@ int main(void)
 	}
 	TEST("only a row's arguments are taken from another host's request")
 	{
-		_cleanup_json_ json_t *sent =
-			json_pack("{s:s, s:s, s:i}", "vport", "x", "request", "port-hold", "id", 1);
+		_cleanup_json_ json_t *sent = json_pack("{s:s, s:s, s:i}", "vport", "x", "request",
+							"vport-hold", "id", 1);
 		_cleanup_json_ json_t *taken = operation_arguments(OPERATION(stats), sent);
 
 		CHECK(json_object_size(taken) == 1 && json_text(taken, "vport"));

@@ -110,7 +110,7 @@ struct random_vport {
 	struct dfw_addr addresses[3];
 	int nr_addresses;
 	bool here;
-	bool doubted;
+	bool ambiguous;
 };
 
 static struct random_vport vports[MAX_VPORTS];
@@ -395,7 +395,7 @@ static void random_vport(void)
 			i = -1;
 		}
 	*vport = (struct random_vport){
-		.name = vport_names[name], .here = chance(70), .doubted = chance(15)};
+		.name = vport_names[name], .here = chance(70), .ambiguous = chance(15)};
 	nr_vports++;
 	random_tags(vport);
 	random_addresses(vport);
@@ -622,7 +622,7 @@ struct end {
 	const struct dfw_addr *addr;	  /* NULL: none */
 	const struct random_vport *vport; /* its owner; NULL: none */
 	bool remote;
-	bool suspect; /* an address in doubt is taken for every vport's, and else for none's */
+	bool suspect; /* an ambiguous address is taken for every vport's, and else for none's */
 };
 
 static bool means(const struct what *what, struct end end);
@@ -659,7 +659,7 @@ static bool means(const struct what *what, struct end end)
 		       memcmp(end.addr, &what->last, sizeof(*end.addr)) <= 0;
 	if (what->kind == ANY && end.remote)
 		return true;
-	if (!end.vport || (end.remote && end.vport->doubted))
+	if (!end.vport || (end.remote && end.vport->ambiguous))
 		return end.vport && end.suspect;
 	return what->kind == VPORT ? glob(what->pattern, end.vport->name)
 				   : what->kind != TAG || tag_holds(what->tag, end.vport);
@@ -827,7 +827,7 @@ static void print_failure(const char *text, const struct random_vport *vport,
 
 	printf("%s", text);
 	for (int i = 0; i < nr_vports; i++) {
-		printf("# vport %s%s:", vports[i].name, vports[i].doubted ? ", in doubt" : "");
+		printf("# vport %s%s:", vports[i].name, vports[i].ambiguous ? ", ambiguous" : "");
 		for (int key = 0; key < 2; key++)
 			if (vports[i].tag_values[key] >= 0)
 				printf(" %s=%s", keys[key], values[vports[i].tag_values[key]]);
@@ -888,7 +888,7 @@ static void list_random_vports(void)
 		list[i].addresses = vport->addresses;
 		list[i].nr_addresses = (size_t)vport->nr_addresses;
 		list[i].here = vport->here;
-		list[i].doubted = vport->doubted;
+		list[i].ambiguous = vport->ambiguous;
 	}
 }
 

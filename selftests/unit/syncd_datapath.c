@@ -110,9 +110,9 @@ int main(void)
 
 	TEST("a request that dfwd refuses is repeated, but seldom")
 	{
-		CHECK(is_repeated_seldom("port-maps"));
-		CHECK(is_repeated_seldom("port-watch"));
-		CHECK(is_repeated_seldom("port-activate"));
+		CHECK(is_repeated_seldom("vport-maps"));
+		CHECK(is_repeated_seldom("vport-watch"));
+		CHECK(is_repeated_seldom("vport-activate"));
 	}
 	TEST("flows that arrive in the same turn as a new dfwd's hello reach the kernel")
 	{
@@ -129,7 +129,7 @@ int main(void)
 	}
 	TEST("the new dfwd is asked at once")
 	{
-		CHECK(refuse("port-maps", 1) == 1);
+		CHECK(refuse("vport-maps", 1) == 1);
 	}
 	return check_done();
 }

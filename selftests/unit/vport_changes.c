@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * dfwd settles a change of vports among the few that it concerns, changes the tables in place, and
- * appends to a journal. The slow twin settles all vports, compiles them, and keeps them in memory.
+ * dfwd resolves a change of vports among the few that it concerns, changes the tables in place, and
+ * appends to a journal. The slow twin resolves all vports, compiles them, and keeps them in memory.
  */
 #include <sys/stat.h>
 
 #include "addr.h"
 #include "api/model/claims.h"
-#include "api/model/holdings.h"
+#include "api/model/effective_vports.h"
 #include "api/model/remote_file.h"
 #include "check.h"
 #include "file.h"
@@ -32,13 +32,13 @@
 static struct policy *policy;
 static struct remote_vports remote;
 static struct vport_spec *locals[LOCALS];
-static struct holdings holdings;
+static struct effective_vports effective_vports;
 static struct compiled *compiled;
 static uint64_t state;
 
 /* The work of the last change. */
 static struct work {
-	size_t settled, written;
+	size_t resolved, written;
 	bool in_place;
 } work;
 
@@ -67,8 +67,9 @@ static void give(json_t *vport, const char *key, json_t *address)
 static json_t *random_vport(unsigned int id, unsigned int name)
 {
 	static const char *const roles[] = {"web", "db", "root", "none"};
-	static const char *const marks[] = {"ended", "vacant", "plain",	       "late",
-					    "lost",  "crowd",  "learned_stale"};
+	static const char *const marks[] = {"ended",	       "vm_stopped", "plain",
+					    "duplicate_claim", "lost",	     "over_quota",
+					    "learned_stale"};
 	json_t *vport = vport_json(id, name, roles[below(ARRAY_SIZE(roles))]);
 	const uint32_t first = below(ADDRESSES), size = 1 + below(5);
 
@@ -117,7 +118,7 @@ static const struct vport_spec *find_local(const void *data, const char *name)
 
 /* ---- Both ways ------------------------------------------------------------------------------- */
 
-static struct compiled *compile_all(struct settlement *all)
+static struct compiled *compile_all(struct resolution *all)
 {
 	const struct vport_spec *specs[LOCALS];
 	struct vport_change change = {policy, &remote, .changed = specs};
@@ -127,7 +128,7 @@ static struct compiled *compile_all(struct settlement *all)
 	for (size_t i = 0; i < LOCALS; i++)
 		if (locals[i])
 			specs[change.nr_changed++] = locals[i];
-	if (!CHECK(settle_all(all, &change) == 0) ||
+	if (!CHECK(resolve_all(all, &change) == 0) ||
 	    !CHECK(policy_compile(policy, all->now.vports, all->now.nr, &new, &errors) == 0))
 		exit(EXIT_FAILURE);
 	return new;
@@ -135,18 +136,18 @@ static struct compiled *compile_all(struct settlement *all)
 
 static void forget_changes(void)
 {
-	json_decref(remote.unsettled);
-	remote.unsettled = json_object();
+	json_decref(remote.unresolved);
+	remote.unresolved = json_object();
 }
 
 static void start_over(void)
 {
-	_cleanup_(settlement_free) struct settlement all = {};
+	_cleanup_(resolution_free) struct resolution all = {};
 
 	compiled_free(compiled);
-	holdings_free(&holdings);
+	effective_vports_free(&effective_vports);
 	compiled = compile_all(&all);
-	CHECK(holdings_take(&holdings, &all) == 0);
+	CHECK(effective_vports_take(&effective_vports, &all) == 0);
 	forget_changes();
 }
 
@@ -162,13 +163,13 @@ static bool is_one_step(const struct address_changes *changes)
 }
 
 /* Brings the noted changes, and that of `local` if it is not NULL, into the tables. */
-static void settle(const struct vport_spec *local)
+static void resolve(const struct vport_spec *local)
 {
 	const struct vport_change change = {policy, &remote, find_local,
 					    NULL,   &local,  local != NULL};
-	_cleanup_(settlement_free) struct settlement some = {};
+	_cleanup_(resolution_free) struct resolution some = {};
 	struct compiled_changes changes = {};
-	int r = settle_change(&some, &holdings, &change);
+	int r = resolve_change(&some, &effective_vports, &change);
 
 	r = r
 		    ?: compiled_change_vports(compiled,
@@ -177,7 +178,7 @@ static void settle(const struct vport_spec *local)
 					      &changes);
 	work = (struct work){some.was.nr + some.now.nr, changes.addresses.nr, r == 0};
 	CHECK(r == 0 ? is_one_step(&changes.addresses) : r == -ENOTSUP || r == -ENOSPC);
-	CHECK(holdings_take(&holdings, &some) == 0);
+	CHECK(effective_vports_take(&effective_vports, &some) == 0);
 	compiled_changes_free(&changes);
 	forget_changes();
 }
@@ -203,9 +204,9 @@ static uint64_t all_sets(const struct compiled *tables)
 
 static bool equals_twin(void)
 {
-	_cleanup_(settlement_free) struct settlement all = {};
+	_cleanup_(resolution_free) struct resolution all = {};
 	struct compiled *twin = compile_all(&all);
-	bool same = CHECK(holdings_match(&holdings, &all));
+	bool same = CHECK(effective_vports_match(&effective_vports, &all));
 
 	/* Only tables that were compiled for a vport in quarantine have the sets of its rules. */
 	for (unsigned int host = 0; host < 3 * ADDRESSES && same && work.in_place; host++)
@@ -237,14 +238,14 @@ static void change_randomly(void)
 	for (uint32_t i = below(3); i > 0; i--)
 		change_remote(IDS);
 	if (below(3)) {
-		settle(NULL);
+		resolve(NULL);
 		return;
 	}
 	old = TAKE_PTR(locals[id]);
 	json = random_vport(id, id);
 	if (below(4) && spec_from_json(json, &locals[id]) == 0)
-		locals[id]->attached = !locals[id]->vacant && below(4);
-	settle(locals[id] ?: old);
+		locals[id]->attached = !locals[id]->vm_stopped && below(4);
+	resolve(locals[id] ?: old);
 }
 
 static void test_twin(void)
@@ -321,7 +322,7 @@ static void measure(unsigned int nr, struct cost *cost)
 		else
 			remote_vports_drop(&remote,
 					   remote.list[kind == 3 ? remote.nr - 1 : 9]->uuid);
-		settle(NULL);
+		resolve(NULL);
 		cost->works[kind] = work;
 		remote_file_save(&file, &remote, folder, false);
 	}
@@ -340,8 +341,8 @@ static void test_sizes(void)
 		measure(100, &few);
 		measure(2000, &many);
 		for (int i = 0; i < KINDS; i++) {
-			CHECK(many.works[i].in_place && many.works[i].settled < 10);
-			CHECK(many.works[i].settled == few.works[i].settled);
+			CHECK(many.works[i].in_place && many.works[i].resolved < 10);
+			CHECK(many.works[i].resolved == few.works[i].resolved);
 			CHECK(many.works[i].written &&
 			      many.works[i].written == few.works[i].written);
 		}
@@ -353,7 +354,7 @@ static void test_sizes(void)
 #define CLAIMS 600
 
 /* Puts the vports from `first` on, each with an address that the other host has too. */
-static void put_rivals(unsigned int first, const char *host, const char *mark)
+static void put_conflicts(unsigned int first, const char *host, const char *mark)
 {
 	for (unsigned int i = 0; i < CLAIMS; i++) {
 		json_t *vport = vport_json(first + i, first + i, "web");
@@ -368,32 +369,32 @@ static void put_rivals(unsigned int first, const char *host, const char *mark)
 /* Returns how many addresses count for the first vports alone. */
 static size_t count_kept(void)
 {
-	_cleanup_(settlement_free) struct settlement all = {};
+	_cleanup_(resolution_free) struct resolution all = {};
 	size_t nr = 0;
 
-	CHECK(settle_all(&all, &(struct vport_change){.policy = policy, .remote = &remote}) == 0);
+	CHECK(resolve_all(&all, &(struct vport_change){.policy = policy, .remote = &remote}) == 0);
 	for (size_t i = 0; i < CLAIMS; i++)
-		nr += all.now.claimants[i].loss == LOSS_NONE;
+		nr += all.now.candidates[i].loss == LOSS_NONE;
 	return nr;
 }
 
-static void test_crowd(void)
+static void test_over_quota(void)
 {
-	_cleanup_json_ json_t *late = NULL;
+	_cleanup_json_ json_t *duplicates = NULL;
 
-	TEST("a host with more late claims than are recorded puts no address in doubt")
+	TEST("a host with more duplicate claims than are recorded makes no address ambiguous")
 	{
 		remote_vports_free(&remote);
-		put_rivals(0, "first", "attached");
+		put_conflicts(0, "first", "attached");
 		remote.fresh_ns = 1;
-		put_rivals(CLAIMS, "thief", "attached");
+		put_conflicts(CLAIMS, "thief", "attached");
 		CHECK(count_kept() == CLAIMS);
-		late = claims_late(&remote);
-		CHECK(json_object_size(late) <= 256 && json_object_get(late, "thief"));
+		duplicates = claims_duplicates(&remote);
+		CHECK(json_object_size(duplicates) <= 256 && json_object_get(duplicates, "thief"));
 		for (size_t i = 0; i < remote.nr; i++)
 			remote.list[i]->fresh_ns = 0;
 		CHECK(count_kept() == 0);
-		put_rivals(CLAIMS, "thief", "crowd");
+		put_conflicts(CLAIMS, "thief", "over_quota");
 		CHECK(count_kept() == CLAIMS);
 		remote_vports_free(&remote);
 	}
@@ -412,10 +413,10 @@ static void put_learner(unsigned int id, json_t *stale)
 
 static enum loss loss_of(size_t index)
 {
-	_cleanup_(settlement_free) struct settlement all = {};
+	_cleanup_(resolution_free) struct resolution all = {};
 
-	CHECK(settle_all(&all, &(struct vport_change){.policy = policy, .remote = &remote}) == 0);
-	return all.now.claimants[index].loss;
+	CHECK(resolve_all(&all, &(struct vport_change){.policy = policy, .remote = &remote}) == 0);
+	return all.now.candidates[index].loss;
 }
 
 static void test_stale_addresses(void)
@@ -430,7 +431,7 @@ static void test_stale_addresses(void)
 		put_learner(1, json_null());
 		CHECK(loss_of(0) == LOSS_ADDRESS && loss_of(1) == LOSS_NONE);
 		put_learner(0, NULL);
-		CHECK(loss_of(0) == LOSS_DOUBT && loss_of(1) == LOSS_DOUBT);
+		CHECK(loss_of(0) == LOSS_AMBIGUOUS && loss_of(1) == LOSS_AMBIGUOUS);
 		remote_vports_free(&remote);
 	}
 }
@@ -522,7 +523,7 @@ int main(void)
 	test_twin();
 	test_sizes();
 	test_journal();
-	test_crowd();
+	test_over_quota();
 	test_stale_addresses();
 	directory_remove(folder);
 	return check_done();

@@ -7,7 +7,7 @@
 
 #include "addr.h"
 #include "api/model/claims.h"
-#include "api/model/holdings.h"
+#include "api/model/effective_vports.h"
 #include "api/model/policy_members.h"
 #include "check.h"
 #include "json.h"
@@ -36,7 +36,7 @@ static const char *const names[TENANTS] = {NULL, "acme/front", "beta", "gamma"};
 static struct policy *policy;
 static struct vport_spec *locals[TENANTS]; /* they get the packets */
 static struct remote_vports remote;
-static struct holdings holdings;
+static struct effective_vports effective_vports;
 static struct policy_member members[MEMBERS];
 static size_t nr_members;
 static struct compiled *compiled;
@@ -94,7 +94,7 @@ static json_t *random_vport(unsigned int id, bool trunks)
 		give(vport, "networks", json_sprintf("10=%s", names[1 + below(TENANTS - 1)]));
 	}
 	json_object_set_new(vport, "attached", json_boolean(below(4)));
-	json_object_set_new(vport, "vacant", json_boolean(!below(4)));
+	json_object_set_new(vport, "vm_stopped", json_boolean(!below(4)));
 	return vport;
 }
 
@@ -126,20 +126,20 @@ static const struct vport_spec *find_local(const void *data, const char *name)
 
 /* ---- The tables ------------------------------------------------------------------------------ */
 
-static struct compiled *compile(struct settlement *all, const struct vport_change *change,
+static struct compiled *compile(struct resolution *all, const struct vport_change *change,
 				const struct policy_member *added, size_t nr)
 {
 	struct compiled *new = NULL;
 	struct policy_errors errors;
 
-	if (!CHECK(settle_all(all, change) == 0) ||
+	if (!CHECK(resolve_all(all, change) == 0) ||
 	    !CHECK(policy_compile_with(policy, all->now.vports, all->now.nr, added, nr, &new,
 				       &errors) == 0))
 		exit(EXIT_FAILURE);
 	return new;
 }
 
-static struct compiled *compile_all(struct settlement *all)
+static struct compiled *compile_all(struct resolution *all)
 {
 	const struct vport_change change = {policy, &remote, .nr_changed = TENANTS,
 					    .changed = (const struct vport_spec *const *)locals};
@@ -150,7 +150,7 @@ static struct compiled *compile_all(struct settlement *all)
 static struct compiled *compile_alone(size_t tenant)
 {
 	_cleanup_(remote_vports_free) struct remote_vports own = {};
-	_cleanup_(settlement_free) struct settlement all = {};
+	_cleanup_(resolution_free) struct resolution all = {};
 	_cleanup_spec_ struct vport_spec *local = local_vport(tenant, NULL);
 	const struct vport_spec *specs[] = {local};
 	struct policy_member added[MEMBERS];
@@ -175,18 +175,18 @@ static struct compiled *compile_alone(size_t tenant)
 
 static void forget_changes(void)
 {
-	json_decref(remote.unsettled);
-	remote.unsettled = json_object();
+	json_decref(remote.unresolved);
+	remote.unresolved = json_object();
 }
 
 static void start_over(void)
 {
-	_cleanup_(settlement_free) struct settlement all = {};
+	_cleanup_(resolution_free) struct resolution all = {};
 
 	compiled_free(compiled);
-	holdings_free(&holdings);
+	effective_vports_free(&effective_vports);
 	compiled = compile_all(&all);
-	CHECK(holdings_take(&holdings, &all) == 0);
+	CHECK(effective_vports_take(&effective_vports, &all) == 0);
 	forget_changes();
 }
 
@@ -199,19 +199,19 @@ static void begin(void)
 
 /* Brings the changes of vports into the tables. Returns the vports and elements that this took, or
  * 0 if it needs a compile. */
-static size_t settle(void)
+static size_t resolve(void)
 {
 	const struct vport_change change = {policy, &remote, .find_local = find_local};
-	_cleanup_(settlement_free) struct settlement some = {};
+	_cleanup_(resolution_free) struct resolution some = {};
 	_cleanup_(compiled_changes_free) struct compiled_changes changes = {};
-	int r = settle_change(&some, &holdings, &change);
+	int r = resolve_change(&some, &effective_vports, &change);
 	const struct vports_change vports = {some.before, some.was.nr, some.now.vports,
 					     some.now.nr};
 	const size_t work = 1 + some.was.nr + some.now.nr;
 
 	r = r ?: compiled_change_vports(compiled, &vports, &changes);
 	CHECK(r == 0 || r == -ENOTSUP || r == -ENOSPC);
-	CHECK(holdings_take(&holdings, &some) == 0);
+	CHECK(effective_vports_take(&effective_vports, &some) == 0);
 	forget_changes();
 	return r == 0 ? work + changes.addresses.nr : 0;
 }
@@ -245,7 +245,7 @@ static bool change_randomly(bool trunks)
 			put(&remote, random_vport(below(IDS), trunks));
 		else
 			remote_vports_drop(&remote, remote.list[below((uint32_t)remote.nr)]->uuid);
-	return settle();
+	return resolve();
 }
 
 /* ---- Verdicts -------------------------------------------------------------------------------- */
@@ -296,7 +296,7 @@ static void follow_twin(bool trunks)
 		state = seed;
 		begin();
 		for (int step = 0; step < 80 && same; step++, nr++) {
-			_cleanup_(settlement_free) struct settlement all = {};
+			_cleanup_(resolution_free) struct resolution all = {};
 			const size_t tenant = step % TENANTS;
 
 			if (change_randomly(trunks))
@@ -304,7 +304,8 @@ static void follow_twin(bool trunks)
 			else
 				start_over();
 			same = trunks ? equals(tenant, compile_all(&all), tenant) &&
-						CHECK(holdings_match(&holdings, &all))
+						CHECK(effective_vports_match(&effective_vports,
+									     &all))
 				      : equals(tenant, compile_alone(tenant), 0);
 			if (!same)
 				printf("# seed %d, step %d\n", (int)seed, step);
@@ -338,9 +339,9 @@ static size_t work_among(unsigned int nr)
 		put(&remote, tenant_vport(i, i, "web"));
 	start_over();
 	put(&remote, tenant_vport(1, 1, "db"));
-	changed = settle();
+	changed = resolve();
 	put(&remote, tenant_vport(nr, nr, "web"));
-	added = settle();
+	added = resolve();
 	CHECK(changed && added);
 	return changed + added;
 }
@@ -358,7 +359,7 @@ static enum loss loss_beside(const char *first, json_t *second, const struct pol
 	put(&both, one);
 	put(&both, second);
 	CHECK(inventory_list(&listing, rules, NULL, 0, &both) == 0);
-	return listing.claimants[1].loss;
+	return listing.candidates[1].loss;
 }
 
 /* A plain host's vport in the network `now`, with a grant from the network `then`. */
@@ -426,12 +427,13 @@ static void test_trunks(void)
 		CHECK(is_denied(1) && is_denied(2));
 		give(keeper, "ips", json_string("10.0.0.5"));
 		put(&remote, keeper);
-		CHECK(settle());
+		CHECK(resolve());
 		CHECK(!is_denied(1) && is_denied(2));
 	}
 	TEST("a trunk that loses a prefix in one space meets denials in its others")
 	{
-		json_t *trunk = vport_json(1, names[1], "db"), *rival = vport_json(2, NULL, "web");
+		json_t *trunk = vport_json(1, names[1], "db"),
+		       *conflicting = vport_json(2, NULL, "web");
 
 		begin();
 		json_object_set_new(trunk, "vlans", json_pack("[i]", 10));
@@ -440,9 +442,9 @@ static void test_trunks(void)
 		put(&remote, trunk);
 		start_over();
 		CHECK(is_denied(1) && is_denied(2) && !is_denied(3));
-		give(rival, "networks", json_string(names[1]));
-		give(rival, "ips", json_string("10.0.0.5"));
-		put(&remote, rival);
+		give(conflicting, "networks", json_string(names[1]));
+		give(conflicting, "ips", json_string("10.0.0.5"));
+		put(&remote, conflicting);
 		start_over();
 		CHECK(!is_denied(1) && is_denied(2) && !is_denied(3));
 	}
@@ -459,8 +461,9 @@ static void test_claims(void)
 		CHECK(loss_beside("acme", vport_json(2, NULL, "db"), NULL) == LOSS_NONE);
 		CHECK(loss_beside("local/nat", vport_json(2, "local/nat", "db"), NULL) ==
 		      LOSS_NONE);
-		CHECK(loss_beside("acme/a", vport_json(2, "acme/b", "db"), NULL) == LOSS_DOUBT);
-		CHECK(loss_beside("default/dmz", vport_json(2, NULL, "db"), NULL) == LOSS_DOUBT);
+		CHECK(loss_beside("acme/a", vport_json(2, "acme/b", "db"), NULL) == LOSS_AMBIGUOUS);
+		CHECK(loss_beside("default/dmz", vport_json(2, NULL, "db"), NULL) ==
+		      LOSS_AMBIGUOUS);
 	}
 	TEST("a grant does not follow a vport into another network")
 	{
@@ -486,11 +489,11 @@ static json_t *of_host(json_t *vport)
 	return vport;
 }
 
-static json_t *late_vport(void)
+static json_t *duplicate_claim_vport(void)
 {
 	json_t *vport = vport_json(2, NULL, "db");
 
-	json_object_set_new(vport, "late", json_true());
+	json_object_set_new(vport, "duplicate_claim", json_true());
 	return vport;
 }
 
@@ -539,10 +542,10 @@ static void test_own_host(void)
 		CHECK(!managed_passes(of_host(vport_json(1, NULL, "none")), DFW_OUT, 20));
 		CHECK(managed_passes(vport_json(1, NULL, "none"), DFW_OUT, 20));
 	}
-	TEST("a host's vport that is late loses the address, and is not put in quarantine")
+	TEST("a host's vport that is a duplicate loses the address, and is not put in quarantine")
 	{
-		CHECK(loss_beside(NULL, late_vport(), NULL) == LOSS_LATE);
-		CHECK(loss_beside(NULL, of_host(late_vport()), NULL) == LOSS_ADDRESS);
+		CHECK(loss_beside(NULL, duplicate_claim_vport(), NULL) == LOSS_DUPLICATE);
+		CHECK(loss_beside(NULL, of_host(duplicate_claim_vport()), NULL) == LOSS_ADDRESS);
 	}
 }
 
@@ -618,7 +621,7 @@ int main(void)
 	test_own_host();
 	test_selector();
 	compiled_free(compiled);
-	holdings_free(&holdings);
+	effective_vports_free(&effective_vports);
 	remote_vports_free(&remote);
 	for (size_t i = 0; i < TENANTS; i++)
 		spec_free(locals[i]);

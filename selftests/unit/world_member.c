@@ -267,7 +267,7 @@ static void test_running_vm(void)
 		CHECK(does_on(THIEF, "vport del vm2") && does_on(0, "vport del vm2"));
 		plug(0, false);
 	}
-	TEST("a false claim makes the vport late on the thief's host alone")
+	TEST("a false claim makes the vport a duplicate on the thief's host alone")
 	{
 		on(VICTIM);
 		plug(VICTIM, true);
@@ -283,12 +283,12 @@ static void test_running_vm(void)
 		CHECK(does("vport set vm2 --local --ip 10.77.0.1"));
 		syncd(THIEF, true);
 		on(0);
-		CHECK(soon_shows("-j vport list", "[{},{'host':'h2','late':true}]"));
+		CHECK(soon_shows("-j vport list", "[{},{'host':'h2','duplicate_claim':true}]"));
 		dfwd_end(SIGKILL); /* so the record stays */
 		syncd(VICTIM, true);
 		on(0);
 		CHECK(soon_shows("-j vport list", "[{},{'host':'h1'}]") &&
-		      !strstr(printed, "late"));
+		      !strstr(printed, "duplicate_claim"));
 		CHECK(dfwd_start() && does_on(THIEF, "vport del vm2") &&
 		      does_on(VICTIM, "vport del vm2"));
 	}
@@ -349,15 +349,15 @@ static void test_learned(void)
 		on(VICTIM);
 		CHECK(soon_shows("-j vport list", "[{},{}]"));
 	}
-	TEST("a host with too many late vports has that mark on all of them")
+	TEST("a host with too many duplicate vports has that mark on all of them")
 	{
 		syncd(1, false);
 		syncd(0, false);
 		CHECK(forges(0, 1,
-			     json_pack("{s:s, s:s, s:{}}", "kind", "vport-late", "key", "h1",
+			     json_pack("{s:s, s:s, s:{}}", "kind", "vport-duplicate", "key", "h1",
 				       "content")));
 		syncd(1, true);
-		CHECK(soon_shows("-j vport list", "[{},{'crowd':true}]"));
+		CHECK(soon_shows("-j vport list", "[{},{'over_quota':true}]"));
 		syncd(0, true);
 	}
 }

@@ -44,7 +44,7 @@ static bool is_stranger(void)
 	return has_rights(false, false, true, true);
 }
 
-static bool is_in_doubt(void)
+static bool is_ambiguous(void)
 {
 	return has_rights(false, false, false, false);
 }
@@ -121,7 +121,7 @@ static char *with_tags(unsigned int nr, unsigned int step)
 
 static void test_end_of_a_vm(void)
 {
-	TEST("an address has the rights of its vport while the VM runs, and is in doubt after")
+	TEST("an address has the rights of its vport while the VM runs, and is ambiguous after")
 	{
 		on(0);
 		CHECK(writes(POLICY_FILE, RULES) && does("policy apply --wait 30 " POLICY_FILE));
@@ -129,23 +129,23 @@ static void test_end_of_a_vm(void)
 		on(1);
 		CHECK(adds_vport(2, "--tag app=web") && soon(is_web) && stays(is_web));
 		plug(1, 2, false);
-		CHECK(soon(is_in_doubt));
+		CHECK(soon(is_ambiguous));
 	}
-	TEST("listings and diff show the doubt")
+	TEST("listings and diff show the ambiguity")
 	{
-		CHECK(shows("group show web", "10.77.0.2 vport vm2, in doubt"));
+		CHECK(shows("group show web", "10.77.0.2 vport vm2, ambiguous"));
 		CHECK(writes(POLICY_FILE, "group none { tag app=none }\n"
 					  "new: drop in from none service tcp 7000\n" RULES));
 		CHECK(shows("policy diff active " POLICY_FILE, "10.77.0.2*while VMs are stopped"));
 		on(1);
-		CHECK(shows("-j vport list --local", "[{'vacant':true}]"));
+		CHECK(shows("-j vport list --local", "[{'vm_stopped':true}]"));
 	}
 	TEST("the rights do not come back with the daemons, but with the VM")
 	{
 		syncd(1, false);
 		CHECK(dfwd_restarts());
 		syncd(1, true);
-		CHECK(stays(is_in_doubt));
+		CHECK(stays(is_ambiguous));
 		plug(1, 2, true);
 		CHECK(soon(is_web));
 	}
@@ -169,13 +169,13 @@ static void test_end_of_a_vm(void)
 	TEST("a new VM at the address of a deleted one has its own rights")
 	{
 		plug(1, 2, false);
-		CHECK(soon(is_in_doubt));
+		CHECK(soon(is_ambiguous));
 		CHECK(does_on(2, GUEST "--ip 10.77.0.2") && soon(is_guest));
 		CHECK(shows("-j vport list", "[{},{'conflict':'h2'},{'conflict':null}]"));
 	}
 }
 
-static void test_doubt(void)
+static void test_ambiguous(void)
 {
 	TEST("a running VM keeps its address at every moment, and the later VM is blocked")
 	{
@@ -188,7 +188,7 @@ static void test_doubt(void)
 		CHECK(shows("vport show vm2", "conflict*quarantine"));
 		on(0);
 		CHECK(shows("group show web", "fd77::2") && !strstr(printed, "10.77.0.2"));
-		CHECK(shows("group show guests", "10.77.0.2") && !strstr(printed, "doubt"));
+		CHECK(shows("group show guests", "10.77.0.2") && !strstr(printed, "ambiguous"));
 	}
 	TEST("the later VM has the address while the first is stopped, and no longer")
 	{
@@ -208,10 +208,10 @@ static void test_doubt(void)
 		CHECK(soon_reaches(20, 2, ANYONE, true));
 		syncd(2, true);
 	}
-	TEST("a vport is late no more when its rival is gone")
+	TEST("a vport is a duplicate no more when its conflicting vport is gone")
 	{
 		CHECK(does_on(2, "vport del vm3") && soon(is_web) && stays(is_web));
-		CHECK(does("-j vport list") && !strstr(printed, "late"));
+		CHECK(does("-j vport list") && !strstr(printed, "duplicate_claim"));
 	}
 	TEST("a host that skips the check takes neither an address nor a name")
 	{
@@ -227,38 +227,38 @@ static void test_doubt(void)
 		CHECK(stays(is_web) && reaches(4, VM, WEB_ONLY) && !reaches(5, VM, GUEST_DENIED));
 		CHECK(does_on(1, "vport del vm4") && does_on(2, "vport del vm4"));
 	}
-	TEST("an address of two VMs is in doubt if no operator's host saw which ran first")
+	TEST("an address of two VMs is ambiguous if no operator's host saw which ran first")
 	{
 		plug(1, 2, false);
-		CHECK(soon(is_in_doubt));
+		CHECK(soon(is_ambiguous));
 		syncd(0, false);
 		CHECK(does_on(2, GUEST "--ip 10.77.0.2"));
 		plug(1, 2, true);
 		poll(NULL, 0, 1000);
 		syncd(0, true);
-		CHECK(soon(is_in_doubt) && stays(is_in_doubt));
+		CHECK(soon(is_ambiguous) && stays(is_ambiguous));
 		CHECK(shows("-j vport list", "[{},{'conflict':'h2'},{'conflict':'h1'}]"));
 		CHECK(shows("vport list", "vm2: vport vm3 of host h2 has 10.77.0.2 too"));
 		CHECK(shows("-j cluster status", "{'conflicts':2}"));
-		CHECK(shows("group show guests", "10.77.0.2 vport vm3, in doubt"));
+		CHECK(shows("group show guests", "10.77.0.2 vport vm3, ambiguous"));
 		on(1);
-		CHECK(shows("group show web --local", "10.77.0.2 vport vm2, in doubt"));
+		CHECK(shows("group show web --local", "10.77.0.2 vport vm2, ambiguous"));
 		CHECK(does("vport add near --dev tap3 --mac 02:00:00:00:77:03 --ip 10.77.0.3"));
 		CHECK(soon_reaches(2, 3, ANYONE, true));
 		CHECK(!reaches(2, 3, WEB_ONLY) && !reaches(2, 3, GUEST_DENIED));
 		CHECK(does("vport del near"));
 	}
-	TEST("trace and diff know of the doubt")
+	TEST("trace and diff know of the ambiguity")
 	{
 		on(0);
 		CHECK(dfwctl("trace --from 10.77.0.2 --to vm1 81") >= 0 &&
-		      or_show(has_words(printed, "(in doubt)*no-guest"), "trace"));
+		      or_show(has_words(printed, "(ambiguous)*no-guest"), "trace"));
 		CHECK(writes(POLICY_FILE, RULES "more: allow in from web service tcp 84\n"));
 		CHECK(dfwctl("policy diff active " POLICY_FILE) >= 0 &&
 		      or_show(strstr(printed, "(fd77::2)") && !strstr(printed, "(10.77.0.2)"),
 			      "diff"));
 	}
-	TEST("the doubt ends with one of the two")
+	TEST("the ambiguity ends with one of the two")
 	{
 		CHECK(does_on(2, "vport del vm3") && soon(is_web));
 	}
@@ -277,7 +277,7 @@ static void test_doubt(void)
 		poll(NULL, 0, 1000);
 		CHECK(does_on(1, "vport set vm2 --ip 10.77.0.2 --shared-ip=") && soon(is_web));
 	}
-	TEST("of two vports with one name, that of the later host is in doubt")
+	TEST("of two vports with one name, that of the later host is ambiguous")
 	{
 		syncd(2, false);
 		CHECK(does_on(1, "vport add vm4 --dev tap3 --mac 02:00:00:00:77:04 --ip 10.77.0.4 "
@@ -336,7 +336,7 @@ static void test_reserved(void)
 		CHECK(writes(POLICY_FILE, RULES RESERVED));
 		CHECK(dfwctl("policy diff active " POLICY_FILE) >= 0 &&
 		      or_show(strstr(printed, "10.77.0.2"), "diff"));
-		CHECK(does("policy apply --wait 30 " POLICY_FILE) && is_in_doubt());
+		CHECK(does("policy apply --wait 30 " POLICY_FILE) && is_ambiguous());
 		on(2);
 		CHECK(soon_shows("vport list", "vm2: *dfw-reserved"));
 		CHECK(fails("vport grant vm2", 2, "operator"));
@@ -345,9 +345,9 @@ static void test_reserved(void)
 	TEST("the plain host may add a tag that is not reserved, but no other, and no address")
 	{
 		CHECK(does_on(2, "vport set vm2 --tag app=web,note=1") && stays(is_web));
-		CHECK(does_on(2, "vport set vm2 --tag app=web,zone=a") && soon(is_in_doubt));
+		CHECK(does_on(2, "vport set vm2 --tag app=web,zone=a") && soon(is_ambiguous));
 		CHECK(does_on(2, "vport set vm2 --tag=-zone") && soon(is_web));
-		CHECK(does_on(2, "vport set vm2 --ip +10.77.0.20") && soon(is_in_doubt));
+		CHECK(does_on(2, "vport set vm2 --ip +10.77.0.20") && soon(is_ambiguous));
 		CHECK(!reaches(20, VM, WEB_ONLY) && does_on(2, "vport del vm2"));
 	}
 	TEST("a VM of an operator's host keeps a reserved tag when it moves to a plain host")
@@ -361,7 +361,7 @@ static void test_reserved(void)
 	TEST("a grant follows a VM that was stopped once, runs again, and loses its host")
 	{
 		plug(2, 2, false);
-		CHECK(soon(is_in_doubt) && stays(is_in_doubt));
+		CHECK(soon(is_ambiguous) && stays(is_ambiguous));
 		plug(2, 2, true);
 		CHECK(soon(is_web) && stays(is_web));
 		syncd(2, false);
@@ -377,24 +377,24 @@ static void test_reserved(void)
 	TEST("a plain host that takes the vport of a stopped VM does not get its grant")
 	{
 		plug(1, 2, false);
-		CHECK(soon(is_in_doubt) && stays(is_in_doubt));
+		CHECK(soon(is_ambiguous) && stays(is_ambiguous));
 		plug(2, 2, true);
-		CHECK(adds_vport(2, "--moved") && stays(is_in_doubt));
+		CHECK(adds_vport(2, "--moved") && stays(is_ambiguous));
 		CHECK(shows("-j vport list", "[{},{'host':'h2'}]"));
 		CHECK(shows("vport list", "vm2: *dfw-reserved"));
 	}
 	TEST("it does not get the grant by a stop of its own, but from an operator")
 	{
 		plug(2, 2, false);
-		CHECK(stays(is_in_doubt));
+		CHECK(stays(is_ambiguous));
 		syncd(0, false);
 		syncd(0, true);
-		CHECK(stays(is_in_doubt));
+		CHECK(stays(is_ambiguous));
 		plug(2, 2, true);
-		CHECK(stays(is_in_doubt));
+		CHECK(stays(is_ambiguous));
 		CHECK(does_on(0, "vport grant vm2") && soon(is_web) && stays(is_web));
 	}
-	TEST("a plain host cannot put a reserved address in doubt")
+	TEST("a plain host cannot make a reserved address ambiguous")
 	{
 		on(0);
 		CHECK(does("vport set vm1 --tag app=guest") && writes(POLICY_FILE, RULES));
@@ -435,12 +435,12 @@ static void test_restarts(void)
 		CHECK(stays(is_web) && stays(is_web));
 		CHECK(shows("-j vport list", "[{},{'name':'vm2','host':'h2'}]"));
 	}
-	TEST("with dfwd's list damaged, every address is in doubt until dfwsyncd sends it again")
+	TEST("with dfwd's list damaged, every address is ambiguous until dfwsyncd sends it again")
 	{
 		syncd(0, false);
 		dfwd_end(SIGKILL);
-		CHECK(cut_short(STATE "remote-vports.json") && dfwd_start() && is_in_doubt());
-		CHECK(dfwd_restarts() && is_in_doubt());
+		CHECK(cut_short(STATE "remote-vports.json") && dfwd_start() && is_ambiguous());
+		CHECK(dfwd_restarts() && is_ambiguous());
 		syncd(0, true);
 		CHECK(soon(is_web) && reaches(20, VM, GUEST_DENIED));
 	}
@@ -459,7 +459,7 @@ static void test_restarts(void)
 	TEST("its host keeps it while the VM runs, without rights, and deletes it afterwards")
 	{
 		syncd(2, true);
-		CHECK(soon(is_in_doubt) && shows("vport list", "vm2: an operator has removed it"));
+		CHECK(soon(is_ambiguous) && shows("vport list", "vm2: an operator has removed it"));
 		on(2);
 		CHECK(!reaches(20, 2, FORBIDDEN) && soon_reaches(20, 2, ANYONE, true));
 		plug(2, 2, false);
@@ -484,7 +484,7 @@ static bool vm3_is_web(void)
 	return reaches(3, VM, WEB_ONLY) && reaches(3, VM, GUEST_DENIED);
 }
 
-static bool vm3_is_in_doubt(void)
+static bool vm3_is_ambiguous(void)
 {
 	return reaches(3, VM, ANYONE) && !reaches(3, VM, WEB_ONLY) && !reaches(3, VM, GUEST_DENIED);
 }
@@ -496,11 +496,11 @@ static void test_lone_host(void)
 		CHECK(does_on(0, "cluster leave"));
 		CHECK(adds_vport(3, "--tag app=web") && stays(vm3_is_web));
 		plug(0, 3, false);
-		CHECK(soon(vm3_is_in_doubt) && dfwd_restarts() && vm3_is_in_doubt());
+		CHECK(soon(vm3_is_ambiguous) && dfwd_restarts() && vm3_is_ambiguous());
 		plug(0, 3, true);
 		CHECK(soon(vm3_is_web) && does("vport del vm3"));
 		plug(0, 3, false);
-		CHECK(adds_vport(3, "--tag app=web") && soon(vm3_is_in_doubt));
+		CHECK(adds_vport(3, "--tag app=web") && soon(vm3_is_ambiguous));
 	}
 }
 
@@ -508,7 +508,7 @@ int main(void)
 {
 	cluster_begin();
 	test_end_of_a_vm();
-	test_doubt();
+	test_ambiguous();
 	collect();
 	test_reserved();
 	test_restarts();

@@ -259,7 +259,7 @@ static void want_maps(struct syncd *d, struct datapath_vport *vport)
 	    !request_is_due(d, vport, RETRY_MAPS))
 		return;
 	vport->maps_asked = ask_about_vport(d, vport,
-					    json_pack("{s:s, s:i}", "request", "port-maps",
+					    json_pack("{s:s, s:i}", "request", "vport-maps",
 						      "layout", DFW_FLOWS_SINCE),
 					    on_maps) == 0;
 }
@@ -300,11 +300,12 @@ static void follow_watch(struct syncd *d, struct datapath_vport *vport)
 	if (wanted)
 		want_maps(d, vport);
 	if (wanted && vport->watch == WATCH_OFF && request_is_due(d, vport, RETRY_WATCH) &&
-	    ask_about_vport(d, vport, json_pack("{s:s, s:b}", "request", "port-watch", "on", 1),
+	    ask_about_vport(d, vport, json_pack("{s:s, s:b}", "request", "vport-watch", "on", 1),
 			    on_watched) == 0)
 		vport->watch = WATCH_ASKED;
 	if (!wanted && vport->watch == WATCH_ON) {
-		ask_about_vport(d, vport, json_pack("{s:s, s:b}", "request", "port-watch", "on", 0),
+		ask_about_vport(d, vport,
+				json_pack("{s:s, s:b}", "request", "vport-watch", "on", 0),
 				ignore_answer);
 		vport->watch = WATCH_OFF;
 		collect_forget(vport);
@@ -360,10 +361,10 @@ static void begin_pause(struct syncd *d, struct datapath_vport *vport)
 {
 	if (!dfwd_connected(d) || !vport->here)
 		return;
-	if (ask_about_vport(d, vport, json_pack("{s:s}", "request", "port-hold"), on_held) < 0)
+	if (ask_about_vport(d, vport, json_pack("{s:s}", "request", "vport-hold"), on_held) < 0)
 		return;
 	vport->pause = PAUSE_ASKED;
-	if (ask_about_vport(d, vport, json_pack("{s:s}", "request", "port-quiet"), on_quiet) < 0)
+	if (ask_about_vport(d, vport, json_pack("{s:s}", "request", "vport-quiet"), on_quiet) < 0)
 		vport->pause = PAUSE_WANTED;
 }
 
@@ -475,7 +476,7 @@ static void follow_activate(struct syncd *d, struct datapath_vport *vport)
 		follow_watch(d, vport);
 	vport->activate_asked =
 		ask_about_vport(d, vport,
-				json_pack("{s:s, s:I, s:O*}", "request", "port-activate", "epoch",
+				json_pack("{s:s, s:I, s:O*}", "request", "vport-activate", "epoch",
 					  (json_int_t)vport->epoch, "vport", vport->final),
 				on_activated) == 0;
 }
@@ -548,8 +549,8 @@ static json_t *release_request(const struct syncd *d, struct uuid id)
 	struct sync_vport vport;
 
 	if (!sync || sync_vport_find(sync, id, &vport) < 0 || vport.host == d->cluster.host)
-		return json_pack("{s:s}", "request", "port-release");
-	return json_pack("{s:s, s:s}", "request", "port-release", "host",
+		return json_pack("{s:s}", "request", "vport-release");
+	return json_pack("{s:s, s:s}", "request", "vport-release", "host",
 			 cluster_host_name(d, vport.host, name));
 }
 
@@ -605,8 +606,8 @@ static int ask_prepare(struct syncd *d, struct datapath_vport *vport, struct sli
 
 	if (r == 0)
 		r = ask_about_vport(d, vport,
-				    json_pack("{s:s, s:I, s:o}", "request", "port-prepare", "flows",
-					      (json_int_t)flows, "vport", spec),
+				    json_pack("{s:s, s:I, s:o}", "request", "vport-prepare",
+					      "flows", (json_int_t)flows, "vport", spec),
 				    on_prepared);
 	if (r < 0)
 		return fail_errno(r, "cannot ask dfwd to prepare a vport");
@@ -630,7 +631,7 @@ int datapath_prepare(void *data, struct uuid id, struct slice description, uint6
 		/* Hold it until its owner is known. After a reboot it starts out active. */
 		if (vport->asks || !vport->held)
 			ask_about_vport(d, vport,
-					json_pack("{s:s, s:b}", "request", "port-hold", "pull", 1),
+					json_pack("{s:s, s:b}", "request", "vport-hold", "pull", 1),
 					ignore_answer);
 		return 0;
 	}
@@ -680,7 +681,7 @@ static void follow_copy(struct syncd *d, struct datapath_vport *vport)
 	    sync_move_status(d->cluster.sync, vport->id, &move) < 0 || !move.copied)
 		return;
 	datapath_flush(d);
-	vport->copied = ask_about_vport(d, vport, json_pack("{s:s}", "request", "port-copied"),
+	vport->copied = ask_about_vport(d, vport, json_pack("{s:s}", "request", "vport-copied"),
 					ignore_answer) == 0;
 }
 

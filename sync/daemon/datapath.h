@@ -70,8 +70,8 @@ struct datapath_vport {
 	bool late;     /* its VM had sent before the device was enforced */
 	bool seen;     /* held, and its VM sends: it runs here */
 	bool asks;     /* was added just now */
-	bool arriving; /* made by port-prepare */
-	bool released; /* port-release left it held, since its device exists */
+	bool arriving; /* made by vport-prepare */
+	bool released; /* vport-release left it held, since its device exists */
 	bool returned; /* this host had lost it, and has its VM again */
 	bool copied;   /* dfwd was told that all its flows are here */
 

@@ -61,16 +61,16 @@ static bool grant_counts_on(const struct syncd *d, struct uuid vport, uint32_t h
 	return !bound || bound == host;
 }
 
-static bool vport_is_late(const struct syncd *d, const struct sync_vport *vport)
+static bool vport_is_duplicate_claim(const struct syncd *d, const struct sync_vport *vport)
 {
-	const json_t *record = record_of_vport(d, RECORD_LATE, vport->vport);
+	const json_t *record = record_of_vport(d, RECORD_DUPLICATE, vport->vport);
 
 	return record && (json_number(record, "owner") ?: vport->host) == vport->host;
 }
 
-/* Records a key of claims_late(). The host's claim to a contested vport may be false, so that
+/* Records a key of claims_duplicates(). The host's claim to a contested vport may be false, so that
  * record holds on this host alone. */
-static void record_one_late(struct syncd *d, const char *key, const char *host)
+static void record_duplicate(struct syncd *d, const char *key, const char *host)
 {
 	struct sync_vport vport = {};
 	char name[WIRE_TEXT_LEN];
@@ -80,29 +80,29 @@ static void record_one_late(struct syncd *d, const char *key, const char *host)
 	    (sync_vport_find(d->cluster.sync, id, &vport) < 0 ||
 	     strcmp(cluster_host_name(d, vport.host, name), host) != 0))
 		return;
-	history_append(d, RECORD_LATE, key, NULL,
+	history_append(d, RECORD_DUPLICATE, key, NULL,
 		       vport.contested ? json_pack("{s:I}", "owner", (json_int_t)vport.host)
 				       : json_object());
 }
 
-/* On an operator's host: records the keys of `late`, see claims_late(), and ends this host's other
- * records of that kind. NULL changes nothing. */
-static void record_late(struct syncd *d, json_t *late)
+/* On an operator's host: records the keys of `duplicates`, see claims_duplicates(), and ends this
+ * host's other records of that kind. NULL changes nothing. */
+static void record_duplicates(struct syncd *d, json_t *duplicates)
 {
 	_cleanup_json_ json_t *records = NULL;
 	const json_t *record;
 	const char *key;
 
-	if (!late || !d->cluster.sync || !history_may_record(d))
+	if (!duplicates || !d->cluster.sync || !history_may_record(d))
 		return;
-	records = json_copy((json_t *)history_records(d, RECORD_LATE));
-	json_object_foreach (late, key, record)
+	records = json_copy((json_t *)history_records(d, RECORD_DUPLICATE));
+	json_object_foreach (duplicates, key, record)
 		if (!record_content(records, key))
-			record_one_late(d, key, json_string_value(record));
+			record_duplicate(d, key, json_string_value(record));
 	json_object_foreach (records, key, record)
-		if (json_number(record, "host") == d->cluster.host && !json_object_get(late, key) &&
-		    record_content(records, key))
-			history_append(d, RECORD_LATE, key, NULL, NULL);
+		if (json_number(record, "host") == d->cluster.host &&
+		    !json_object_get(duplicates, key) && record_content(records, key))
+			history_append(d, RECORD_DUPLICATE, key, NULL, NULL);
 }
 
 /* ---- All vports of the cluster --------------------------------------------------------------- */
@@ -110,8 +110,8 @@ static void record_late(struct syncd *d, json_t *late)
 struct host_view {
 	char name[WIRE_TEXT_LEN];
 	bool revoked;
-	bool plain; /* no operator */
-	bool crowd; /* it has too many late vports */
+	bool plain;	 /* no operator */
+	bool over_quota; /* it has too many duplicate vports */
 	bool dead;
 	bool unheard; /* `dead` only because this daemon has just started */
 	bool left;
@@ -122,7 +122,7 @@ struct found_vport {
 	const struct host_view *host;
 	json_t *grant;
 	bool removed; /* by an operator, but its VM runs */
-	bool late;
+	bool duplicate_claim;
 	bool previous_start; /* its host has restarted, and will replace the entry */
 };
 
@@ -177,7 +177,7 @@ static void look_at_host(const struct syncd *d, uint32_t host, struct host_view 
 	cluster_host_name(d, host, view->name);
 	view->revoked = signatures_revoked(d, host);
 	view->plain = !signatures_operator((struct syncd *)d, host);
-	view->crowd = record_content(history_records(d, RECORD_LATE), view->name);
+	view->over_quota = record_content(history_records(d, RECORD_DUPLICATE), view->name);
 	view->dead =
 		sync_member(d->cluster.sync, host, &member) == 0 && member.state == MEMBER_DEAD;
 	view->unheard = view->dead && !remote_host_lost(d, host);
@@ -227,7 +227,7 @@ static void collect_remote(void *data, const struct sync_vport *entry)
 				      host,
 				      NULL,
 				      removed,
-				      vport_is_late(collection->d, entry),
+				      vport_is_duplicate_claim(collection->d, entry),
 				      is_of_previous_start(collection->d, entry)};
 	found->entry.ended |= removed;
 	if (host->plain && grant_counts_on(collection->d, entry->vport, entry->host))
@@ -285,10 +285,10 @@ static int append_found(const struct syncd *d, json_t *list, const struct found_
 				entry->ended ? json_true() : NULL, "lost",
 				found->host->dead ? json_true() : NULL, "plain",
 				found->host->plain ? json_true() : NULL, "grant", found->grant));
-	if (found->late)
-		json_object_set_new(json, "late", json_true());
-	if (found->host->crowd)
-		json_object_set_new(json, "crowd", json_true());
+	if (found->duplicate_claim)
+		json_object_set_new(json, "duplicate_claim", json_true());
+	if (found->host->over_quota)
+		json_object_set_new(json, "over_quota", json_true());
 	if (found->removed)
 		json_object_set_new(json, "removed", json_true());
 	mark_stale_addresses(json, found);
@@ -314,7 +314,7 @@ static void mark_removed(json_t *list)
 					  "conflict_text",
 					  "an operator has removed it while its host was away, but "
 					  "its VM runs, so its "
-					  "addresses get " DOUBT_TEXT
+					  "addresses get " AMBIGUOUS_TEXT
 					  "; stop the VM, or remove the vport and add it again"));
 	}
 }
@@ -461,7 +461,7 @@ void remote_count(const struct syncd *d, const json_t *health, json_t *status)
 		conflicts += all.list[i].removed;
 		lost += all.list[i].host->dead;
 	}
-	/* dfwd has settled the claims already, unless it is down or has no policy. */
+	/* dfwd has resolved the claims already, unless it is down or has no policy. */
 	if (!json_object_get(health, "conflicts"))
 		conflicts = count_listed_conflicts(d);
 	json_object_update_new(status,
@@ -488,10 +488,10 @@ static int hash_text(const char *text, size_t nr, void *hash)
 static uint64_t hash_of_found(const struct found_vport *found)
 {
 	const struct sync_vport *entry = &found->entry;
-	uint64_t hash =
-		sync_hash_bytes(found->host, sizeof(*found->host),
-				sync_hash_mix(entry->epoch) ^
-					(entry->duplicate << 2 | found->late << 1 | entry->ended));
+	uint64_t hash = sync_hash_bytes(
+		found->host, sizeof(*found->host),
+		sync_hash_mix(entry->epoch) ^
+			(entry->duplicate << 2 | found->duplicate_claim << 1 | entry->ended));
 
 	if (found->previous_start)
 		hash = sync_hash_mix(hash);
@@ -542,7 +542,8 @@ static int tell_found(struct syncd *d, const struct found_vport *found, struct t
 	leave_share(told);
 	told->hash = hash_of_found(found);
 	told->share = share_of_host(&d->remote.shares, found->entry.host);
-	if (found->entry.host != d->cluster.host || found->late || found->host->crowd)
+	if (found->entry.host != d->cluster.host || found->duplicate_claim ||
+	    found->host->over_quota)
 		told->bytes =
 			append_found(d, json_object_get(message, "vports"), found, told->share);
 	if (told->bytes > 0 || told->bytes == -ENOMEM)
@@ -687,7 +688,7 @@ static void on_remote_answer(void *data, int status, const struct link_packet *p
 
 	remote->under_way = false;
 	if (status == 0) {
-		record_late(d, json_object_get(packet->json, "late"));
+		record_duplicates(d, json_object_get(packet->json, "duplicate_claims"));
 		return;
 	}
 	remote->retry_ms = d->loop.now_ms + RETRY_MS;
@@ -699,7 +700,7 @@ static void on_remote_answer(void *data, int status, const struct link_packet *p
 
 static json_t *new_message(bool whole)
 {
-	return json_pack("{s:[], s:[], s:[], s:b}", "vports", "gone", "vacant", "whole", whole);
+	return json_pack("{s:[], s:[], s:[], s:b}", "vports", "gone", "vm_stopped", "whole", whole);
 }
 
 static bool is_empty(const json_t *message, const char *key)
@@ -718,14 +719,14 @@ static void send_remote_vports(struct syncd *d)
 	if (remote->hosts_changed && !remote->left)
 		compare_hosts(d);
 	r = json ? list_changes(d, all, json) : -ENOMEM;
-	if (d->loop.now_ms >= remote->vacant_ms)
-		remote->vacant_ms = remote->left
-					    ? INT64_MAX
-					    : vports_vacant(d, json_object_get(json, "vacant"));
+	if (d->loop.now_ms >= remote->vm_stopped_ms)
+		remote->vm_stopped_ms =
+			remote->left ? INT64_MAX
+				     : vports_vm_stopped(d, json_object_get(json, "vm_stopped"));
 	remote->changed = remote->all_changed;
 	remote->resend = false;
 	if (r == 0 && !whole && is_empty(json, "vports") && is_empty(json, "gone") &&
-	    is_empty(json, "vacant"))
+	    is_empty(json, "vm_stopped"))
 		return;
 	if (r == 0)
 		r = dfwd_request_text(d, json_pack("{s:s}", "request", "remote-vports"), json,
@@ -770,7 +771,7 @@ void remote_start(struct syncd *d)
 	_cleanup_json_ json_t *unsent = new_message(false);
 
 	d->remote.left = false;
-	d->remote.vacant_ms = d->loop.now_ms;
+	d->remote.vm_stopped_ms = d->loop.now_ms;
 	remote_all_changed(d);
 	/* The rest of a damaged registry may be older than dfwd's list. */
 	if (!d->registry_file.whole)
@@ -795,10 +796,10 @@ void remote_turn(struct syncd *d)
 		remote->knew_liveness = knows_liveness(d);
 		remote_hosts_changed(d);
 	}
-	remote->changed |= d->loop.now_ms >= remote->vacant_ms;
+	remote->changed |= d->loop.now_ms >= remote->vm_stopped_ms;
 	if (remote->changed && d->loop.now_ms >= remote->retry_ms)
 		send_remote_vports(d);
-	loop_wake(&d->loop, remote->changed ? remote->retry_ms : remote->vacant_ms);
+	loop_wake(&d->loop, remote->changed ? remote->retry_ms : remote->vm_stopped_ms);
 }
 
 void remote_free(struct remote *remote)

@@ -13,17 +13,17 @@ struct syncd;
 
 /* Sends the changes of other hosts' vports to dfwd, which needs them for the policy's groups. */
 struct remote {
-	bool changed;	    /* there may be something to tell dfwd */
-	bool hosts_changed; /* `hosts` must be compared */
-	bool all_changed;   /* every vport must be compared with `told` */
-	bool resend;	    /* dfwd's list is not known */
-	bool under_way;	    /* dfwd has not answered yet */
-	bool left;	    /* the cluster was left: there are no remote vports */
-	bool knew_liveness; /* dead hosts could be told from those not heard yet */
-	int64_t retry_ms;   /* earliest next send after a failure */
-	int64_t vacant_ms;  /* when a vport of this host may become vacant, or INT64_MAX */
-	uint64_t hosts;	    /* a hash of all that the hosts add to their vports */
-	struct uuid *due;   /* the vports that must be compared with `told` */
+	bool changed;	       /* there may be something to tell dfwd */
+	bool hosts_changed;    /* `hosts` must be compared */
+	bool all_changed;      /* every vport must be compared with `told` */
+	bool resend;	       /* dfwd's list is not known */
+	bool under_way;	       /* dfwd has not answered yet */
+	bool left;	       /* the cluster was left: there are no remote vports */
+	bool knew_liveness;    /* dead hosts could be told from those not heard yet */
+	int64_t retry_ms;      /* earliest next send after a failure */
+	int64_t vm_stopped_ms; /* when a vport of this host may become stopped, or INT64_MAX */
+	uint64_t hosts;	       /* a hash of all that the hosts add to their vports */
+	struct uuid *due;      /* the vports that must be compared with `told` */
 	size_t nr_due, due_capacity;
 	struct told_vport *told; /* the registry as dfwd was told, sorted by id */
 	size_t nr_told, told_capacity;

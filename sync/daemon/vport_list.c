@@ -137,20 +137,21 @@ int local_vport_read(json_t *json, struct local_vport *vport)
 void vport_await_device(struct syncd *d, struct local_vport *vport, const struct local_vport *old)
 {
 	/* The VM has run here, or has come from another host, or nothing is known. */
-	const bool ran = (old && !old->vacant_ms) || !d->vports.known ||
+	const bool ran = (old && !old->vm_stopped_ms) || !d->vports.known ||
 			 json_number(vport->json, "epoch") >> EPOCH_HOST_BITS > 1;
 
 	if (json_is_true(json_object_get(vport->json, "attached")) ||
-	    json_text(vport->json, "open") || json_is_true(json_object_get(vport->json, "vacant")))
+	    json_text(vport->json, "open") ||
+	    json_is_true(json_object_get(vport->json, "vm_stopped")))
 		return;
-	if (old && old->vacant_ms && !json_is_true(json_object_get(old->json, "held")))
-		vport->vacant_ms = old->vacant_ms;
+	if (old && old->vm_stopped_ms && !json_is_true(json_object_get(old->json, "held")))
+		vport->vm_stopped_ms = old->vm_stopped_ms;
 	else
-		vport->vacant_ms = d->loop.now_ms + (ran ? VPORT_LINGER_MS : VPORT_AWAIT_MS);
-	d->remote.vacant_ms = earlier(d->remote.vacant_ms, vport->vacant_ms);
+		vport->vm_stopped_ms = d->loop.now_ms + (ran ? VPORT_LINGER_MS : VPORT_AWAIT_MS);
+	d->remote.vm_stopped_ms = earlier(d->remote.vm_stopped_ms, vport->vm_stopped_ms);
 }
 
-int64_t vports_vacant(struct syncd *d, json_t *uuids)
+int64_t vports_vm_stopped(struct syncd *d, json_t *uuids)
 {
 	int64_t next = INT64_MAX;
 
@@ -158,17 +159,17 @@ int64_t vports_vacant(struct syncd *d, json_t *uuids)
 		struct local_vport *vport = d->vports.list[i];
 		struct sync_move move;
 
-		if (!vport->vacant_ms)
+		if (!vport->vm_stopped_ms)
 			continue;
 		if (sync_move_status(d->cluster.sync, vport->id, &move) == 0 &&
 		    move.phase != PHASE_NONE)
-			vport->vacant_ms = d->loop.now_ms + VPORT_LINGER_MS;
+			vport->vm_stopped_ms = d->loop.now_ms + VPORT_LINGER_MS;
 		/* dfwd refuses while the vport is held, so ask again until it agrees. */
-		if (vport->vacant_ms <= d->loop.now_ms) {
+		if (vport->vm_stopped_ms <= d->loop.now_ms) {
 			json_array_append(uuids, json_object_get(vport->json, "uuid"));
-			vport->vacant_ms = d->loop.now_ms + VPORT_LINGER_MS;
+			vport->vm_stopped_ms = d->loop.now_ms + VPORT_LINGER_MS;
 		}
-		next = earlier(next, vport->vacant_ms);
+		next = earlier(next, vport->vm_stopped_ms);
 	}
 	return next;
 }

@@ -69,9 +69,9 @@ static int record_stop(struct syncd *d, struct uuid id, uint32_t host)
 	return history_append(d, RECORD_STOP, uuid_format(id.bytes, uuid), NULL, stop);
 }
 
-static bool is_vacant(const json_t *vport)
+static bool is_vm_stopped(const json_t *vport)
 {
-	return json_is_true(json_object_get(vport, "vacant"));
+	return json_is_true(json_object_get(vport, "vm_stopped"));
 }
 
 /* Records the grant of a vport in its JSON form, unless it has that grant. NULL ends the grant. */
@@ -101,7 +101,7 @@ int syncd_vport_grant(struct syncd *d, struct control_call *call, const json_t *
 	r = r < 0 ? fail_errno(r, "cannot read the vport's entry")
 		  : record_grant(d, vport.vport, json);
 	if (r == 0)
-		r = record_stop(d, vport.vport, is_vacant(json) ? vport.host : 0);
+		r = record_stop(d, vport.vport, is_vm_stopped(json) ? vport.host : 0);
 	if (r == 0)
 		control_done(call, json_incref(vport_granted(d, vport.vport)));
 	return r;
@@ -141,7 +141,8 @@ static void follow_stop(struct syncd *d, struct uuid id)
 		return;
 	if (vport_device_of(vport.description) == VPORT_DEVICE_PRESENT)
 		record_stop(d, id, 0);
-	else if (vport_to_json(id, vport.epoch, vport.description, &json) == 0 && is_vacant(json))
+	else if (vport_to_json(id, vport.epoch, vport.description, &json) == 0 &&
+		 is_vm_stopped(json))
 		record_stop(d, id, vport.host);
 }
 
@@ -193,7 +194,7 @@ static void follow_record(struct syncd *d, const struct local_vport *local, bool
 	if (!vport_is_removed(d, &vport)) {
 		if (decides)
 			grant_own(d, local);
-	} else if (is_vacant(local->json)) {
+	} else if (is_vm_stopped(local->json)) {
 		log_notice("vport %s: an operator has removed it while this host was away",
 			   local->name);
 		sync_vport_remove(d->cluster.sync, local->id);

@@ -10,15 +10,15 @@ struct control_call;
 struct policy;
 struct syncd;
 
-#define RECORD_REMOVAL "vport-removal" /* {"name", "host", "epoch"} */
-#define RECORD_GRANT   "vport-grant"   /* see vport_grant() */
-#define RECORD_LATE    "vport-late"    /* {"owner"} or {}; the key: a uuid, or a host's name */
-#define RECORD_STOP    "vport-stop"    /* {"owner": the id of the host} */
+#define RECORD_REMOVAL	 "vport-removal"   /* {"name", "host", "epoch"} */
+#define RECORD_GRANT	 "vport-grant"	   /* see vport_grant() */
+#define RECORD_DUPLICATE "vport-duplicate" /* {"owner"} or {}; the key: a uuid, or a host's name */
+#define RECORD_STOP	 "vport-stop"	   /* {"owner": the id of the host} */
 
 #define RECORDS_CHANGED_MAX 64
 
 /* Operators' decisions about vports, as records of the history: removals (R12), grants (A6),
- * late claims (A7) and stops (A9). */
+ * duplicate claims (A7) and stops (A9). */
 struct vport_records {
 	uint64_t changes;      /* the history's counter when remote.c was last told */
 	struct digest object;  /* the active generation's */

@@ -133,8 +133,8 @@ int vport_from_json(const json_t *json, uint8_t value[ENTRY_VALUE_MAX], uint16_t
 	put_value(&writer, VPORT_STATE, &state, sizeof(state));
 	if (json_is_true(json_object_get(json, "managed")))
 		put_value(&writer, VPORT_MANAGED, NULL, 0);
-	if (json_is_true(json_object_get(json, "vacant")))
-		put_value(&writer, VPORT_VACANT, NULL, 0);
+	if (json_is_true(json_object_get(json, "vm_stopped")))
+		put_value(&writer, VPORT_VM_STOPPED, NULL, 0);
 	for (size_t i = 0; i < nr_vport_fields && r == 0; i++) {
 		const struct vport_field *field = &vport_fields[i];
 
@@ -302,8 +302,8 @@ int vport_to_json(struct uuid vport, uint64_t epoch, struct slice slice, json_t 
 			get_state(&value, read);
 		else if (number == VPORT_MANAGED)
 			r = json_object_set_new(read, "managed", json_true());
-		else if (number == VPORT_VACANT)
-			r = json_object_set_new(read, "vacant", json_true());
+		else if (number == VPORT_VM_STOPPED)
+			r = json_object_set_new(read, "vm_stopped", json_true());
 		else if (number == VPORT_MONITORING)
 			r = json_object_set_new(read, "monitoring", json_true());
 		if (r < 0 || value.bad)

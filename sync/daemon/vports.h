@@ -14,10 +14,10 @@ struct syncd;
 struct local_vport {
 	struct uuid id;
 	char name[DFW_VPORT_NAME_LEN];
-	json_t *json;	   /* as dfwd reported it */
-	bool seen;	   /* held, and its VM sends */
-	int64_t vacant_ms; /* when its VM counts as ended; 0: it has a device, or is vacant */
-	bool oversized;	   /* `value` lacks learned addresses, or all */
+	json_t *json;	       /* as dfwd reported it */
+	bool seen;	       /* held, and its VM sends */
+	int64_t vm_stopped_ms; /* when its VM counts as ended; 0: it has a device, or is stopped */
+	bool oversized;	       /* `value` lacks learned addresses, or all */
 	uint8_t value[ENTRY_VALUE_MAX];
 	uint16_t nr; /* 0: it does not fit into the registry */
 };
@@ -54,6 +54,6 @@ const struct local_vport *vports_find_name(const struct syncd *d, const char *na
 void vport_await_device(struct syncd *d, struct local_vport *vport, const struct local_vport *old);
 /* Appends to `uuids` the vports whose VM counts as ended by now. Returns when to look again, or
  * INT64_MAX. */
-int64_t vports_vacant(struct syncd *d, json_t *uuids);
+int64_t vports_vm_stopped(struct syncd *d, json_t *uuids);
 
 #endif

@@ -31,11 +31,11 @@
 #define SPREAD_NR     8
 #define TELL_AGAIN_MS 2000 /* to one host */
 
-#define RIVALS_MAX   4	   /* other addresses that claim one host's id */
-#define CHALLENGE_MS 5000  /* the known address has this long to answer */
-#define RIVAL_MS     15000 /* a silent rival is forgotten at the next sweep */
-#define LEAVING_MS   3000  /* a machine that has left may still answer this long */
-#define FAREWELL_MS  250   /* a machine that leaves says so this often */
+#define CONTENDERS_MAX 4     /* other addresses that claim one host's id */
+#define CHALLENGE_MS   5000  /* the known address has this long to answer */
+#define CONTENDER_MS   15000 /* a silent contender is forgotten at the next sweep */
+#define LEAVING_MS     3000  /* a machine that has left may still answer this long */
+#define FAREWELL_MS    250   /* a machine that leaves says so this often */
 
 /* Rate limits for handshakes that need signature checks. Each known host has its own bucket; all
  * strangers share one. */
@@ -140,12 +140,12 @@ struct channel {
 	int64_t frames_ack_ms;
 	int64_t gap_ms;
 
-	/* I3. A rival is a channel to another address with the same id. It carries no data. */
-	struct channel *rivals[RIVALS_MAX];
-	struct channel *incumbent; /* set in a rival */
-	int64_t challenged_ms;	   /* when the rival proved its key, or NEVER */
+	/* I3. A contender is a channel to another address with the same id. It carries no data. */
+	struct channel *contenders[CONTENDERS_MAX];
+	struct channel *incumbent; /* set in a contender */
+	int64_t challenged_ms;	   /* when the contender proved its key, or NEVER */
 	bool clone;
-	int64_t gone_ms;	/* it has left the cluster: no answer before then refuses a rival */
+	int64_t gone_ms; /* it has left the cluster: no answer before then refuses a contender */
 	int64_t talks_until_ms; /* it has sent data, so it takes this host for no clone */
 
 	int64_t next_ms;
@@ -324,8 +324,8 @@ static void drop_channel(struct channels *channels, struct channel **channel)
 
 static void free_channel(struct channels *channels, struct channel *channel)
 {
-	for (size_t i = 0; i < RIVALS_MAX; i++)
-		drop_channel(channels, &channel->rivals[i]);
+	for (size_t i = 0; i < CONTENDERS_MAX; i++)
+		drop_channel(channels, &channel->contenders[i]);
 	drop_channel(channels, &channel);
 }
 
@@ -946,26 +946,27 @@ static void on_offered_trust_bundle(struct channels *channels, struct reader *pl
 		channels->env.on_trust_bundle(channels->env.data, trust_bundle);
 }
 
-/* ---- Rivals: a second address for one id (I3) ------------------------------------------------ */
+/* ---- Contenders: a second address for one id (I3)
+ * ------------------------------------------------ */
 
 static bool is_elsewhere(const struct channel *channel, const char *address)
 {
 	return channel && channel->address[0] && strcmp(channel->address, address) != 0;
 }
 
-static struct channel *find_rival(const struct channel *channel, const char *address)
+static struct channel *find_contender(const struct channel *channel, const char *address)
 {
-	for (size_t i = 0; channel && i < RIVALS_MAX; i++)
-		if (channel->rivals[i] && strcmp(channel->rivals[i]->address, address) == 0)
-			return channel->rivals[i];
+	for (size_t i = 0; channel && i < CONTENDERS_MAX; i++)
+		if (channel->contenders[i] && strcmp(channel->contenders[i]->address, address) == 0)
+			return channel->contenders[i];
 	return NULL;
 }
 
-/* Returns the channel for `host` at `address`: the host's own, or a rival. NULL: counted. */
+/* Returns the channel for `host` at `address`: the host's own, or a contender. NULL: counted. */
 static struct channel *get_channel_at(struct channels *channels, uint32_t host, const char *address)
 {
 	struct channel *channel = get_channel(channels, host),
-		       *rival = find_rival(channel, address);
+		       *contender = find_contender(channel, address);
 	char canonical[WIRE_TEXT_LEN];
 
 	if (!is_elsewhere(channel, address))
@@ -974,95 +975,97 @@ static struct channel *get_channel_at(struct channels *channels, uint32_t host, 
 		channels->counters.malformed++;
 		return NULL;
 	}
-	for (size_t i = 0; !rival && i < RIVALS_MAX; i++) {
-		if (channel->rivals[i])
+	for (size_t i = 0; !contender && i < CONTENDERS_MAX; i++) {
+		if (channel->contenders[i])
 			continue;
-		rival = channel->rivals[i] = new_channel(channels, host, address);
-		if (rival) {
-			rival->incumbent = channel;
-			rival->heard_ms = channels->now;
+		contender = channel->contenders[i] = new_channel(channels, host, address);
+		if (contender) {
+			contender->incumbent = channel;
+			contender->heard_ms = channels->now;
 		}
 	}
-	channels->counters.no_room += !rival;
-	return rival;
+	channels->counters.no_room += !contender;
+	return contender;
 }
 
-static bool incumbent_answered(const struct channel *rival)
+static bool incumbent_answered(const struct channel *contender)
 {
-	const struct session *session = rival->incumbent->current;
+	const struct session *session = contender->incumbent->current;
 
-	return session && session->made_ms >= rival->challenged_ms &&
-	       session->made_ms >= rival->incumbent->gone_ms;
+	return session && session->made_ms >= contender->challenged_ms &&
+	       session->made_ms >= contender->incumbent->gone_ms;
 }
 
 /* An older certificate never takes the place of a newer one. */
-static bool is_superseded(const struct channels *channels, const struct channel *rival)
+static bool is_superseded(const struct channels *channels, const struct channel *contender)
 {
-	return !rival->certificate ||
-	       check_certificate(channels, rival->incumbent, rival->certificate) < 0;
+	return !contender->certificate ||
+	       check_certificate(channels, contender->incumbent, contender->certificate) < 0;
 }
 
-/* The rival has sent in its session, so it has the key and is alive now. */
-static void on_rival_message(struct channels *channels, struct channel *rival)
+/* The contender has sent in its session, so it has the key and is alive now. */
+static void on_contender_message(struct channels *channels, struct channel *contender)
 {
-	struct channel *incumbent = rival->incumbent;
+	struct channel *incumbent = contender->incumbent;
 
-	rival->heard_ms = channels->now;
-	if (rival->challenged_ms == NEVER) {
-		rival->challenged_ms = incumbent->wanted_ms = channels->now;
+	contender->heard_ms = channels->now;
+	if (contender->challenged_ms == NEVER) {
+		contender->challenged_ms = incumbent->wanted_ms = channels->now;
 		begin_handshake(channels, incumbent);
 		wake_channel(channels, incumbent, channels->now + CHALLENGE_MS);
-	} else if (!rival->clone && incumbent_answered(rival)) {
-		rival->clone = true;
+	} else if (!contender->clone && incumbent_answered(contender)) {
+		contender->clone = true;
 		if (channels->env.on_clone)
-			channels->env.on_clone(channels->env.data, rival->host, rival->address);
+			channels->env.on_clone(channels->env.data, contender->host,
+					       contender->address);
 	}
-	channels->counters.clones += rival->clone;
-	if (rival->current)
-		send_in(channels, rival, rival->current, rival->clone ? KIND_CLONE : KIND_EMPTY,
-			incumbent->address, rival->clone ? strlen(incumbent->address) : 0);
+	channels->counters.clones += contender->clone;
+	if (contender->current)
+		send_in(channels, contender, contender->current,
+			contender->clone ? KIND_CLONE : KIND_EMPTY, incumbent->address,
+			contender->clone ? strlen(incumbent->address) : 0);
 }
 
-/* Lets a rival take the host's place if the challenge has stayed unanswered. Returns when to look
- * again. */
-static int64_t tick_rivals(struct channels *channels, struct channel *channel)
+/* Lets a contender take the host's place if the challenge has stayed unanswered. Returns when to
+ * look again. */
+static int64_t tick_contenders(struct channels *channels, struct channel *channel)
 {
 	int64_t next = NEVER;
 
-	for (size_t i = 0; i < RIVALS_MAX; i++) {
-		struct channel *rival = channel->rivals[i];
+	for (size_t i = 0; i < CONTENDERS_MAX; i++) {
+		struct channel *contender = channel->contenders[i];
 
-		if (!rival || rival->challenged_ms == NEVER || rival->clone ||
-		    incumbent_answered(rival) || is_superseded(channels, rival))
+		if (!contender || contender->challenged_ms == NEVER || contender->clone ||
+		    incumbent_answered(contender) || is_superseded(channels, contender))
 			continue;
-		if (channels->now < rival->challenged_ms + CHALLENGE_MS) {
-			next = sooner_of(next, rival->challenged_ms + CHALLENGE_MS);
+		if (channels->now < contender->challenged_ms + CHALLENGE_MS) {
+			next = sooner_of(next, contender->challenged_ms + CHALLENGE_MS);
 			continue;
 		}
 		close_channel(channels, channel);
-		memcpy(channel->address, rival->address, sizeof(channel->address));
-		channel->stamp = rival->stamp;
+		memcpy(channel->address, contender->address, sizeof(channel->address));
+		channel->stamp = contender->stamp;
 		channel->wanted_ms = channels->now;
-		drop_channel(channels, &channel->rivals[i]);
+		drop_channel(channels, &channel->contenders[i]);
 		begin_handshake(channels, channel);
-		/* The other rivals must challenge the new address. */
-		for (size_t j = 0; j < RIVALS_MAX; j++)
-			if (channel->rivals[j])
-				channel->rivals[j]->challenged_ms = NEVER;
+		/* The other contenders must challenge the new address. */
+		for (size_t j = 0; j < CONTENDERS_MAX; j++)
+			if (channel->contenders[j])
+				channel->contenders[j]->challenged_ms = NEVER;
 	}
 	return next;
 }
 
-/* The gossip is about ids, so a rival that other hosts accept refutes the leave of this machine.
- * Only the machine's own word tells that its place is free. */
+/* The gossip is about ids, so a contender that other hosts accept refutes the leave of this
+ * machine. Only the machine's own word tells that its place is free. */
 static void on_leaving(struct channels *channels, struct channel *channel)
 {
 	channel->gone_ms = channels->now + LEAVING_MS;
-	for (size_t i = 0; i < RIVALS_MAX; i++) {
-		if (!channel->rivals[i])
+	for (size_t i = 0; i < CONTENDERS_MAX; i++) {
+		if (!channel->contenders[i])
 			continue;
-		channel->rivals[i]->clone = false;
-		channel->rivals[i]->challenged_ms = NEVER;
+		channel->contenders[i]->clone = false;
+		channel->contenders[i]->challenged_ms = NEVER;
 	}
 }
 
@@ -1122,12 +1125,12 @@ const char *channels_clone(const struct channels *channels, uint32_t host)
 	const struct channel *channel = hostmap_find(&channels->map, host);
 
 	if (host == channels_host(channels))
-		return channels->original[0] && channels->now - channels->original_ms < RIVAL_MS
+		return channels->original[0] && channels->now - channels->original_ms < CONTENDER_MS
 			       ? channels->original
 			       : NULL;
-	for (size_t i = 0; channel && i < RIVALS_MAX; i++)
-		if (channel->rivals[i] && channel->rivals[i]->clone)
-			return channel->rivals[i]->address;
+	for (size_t i = 0; channel && i < CONTENDERS_MAX; i++)
+		if (channel->contenders[i] && channel->contenders[i]->clone)
+			return channel->contenders[i]->address;
 	return NULL;
 }
 
@@ -1240,11 +1243,11 @@ static void use_session(struct channels *channels, struct channel *channel, stru
 	channel->heard_ms = channels->now;
 	flush_queue(channels, channel);
 	catch_up(channels, channel);
-	/* A rival that answers now is alive at the same time. */
-	for (size_t i = 0; i < RIVALS_MAX; i++)
-		if (channel->rivals[i] && channel->rivals[i]->current)
-			send_in(channels, channel->rivals[i], channel->rivals[i]->current, KIND_ASK,
-				NULL, 0);
+	/* A contender that answers now is alive at the same time. */
+	for (size_t i = 0; i < CONTENDERS_MAX; i++)
+		if (channel->contenders[i] && channel->contenders[i]->current)
+			send_in(channels, channel->contenders[i], channel->contenders[i]->current,
+				KIND_ASK, NULL, 0);
 	/* Leave on_bulk_ready to the tick, since a message is still being parsed here. */
 	wake_channel(channels, channel, channels->now);
 }
@@ -1361,7 +1364,7 @@ static void on_offer(struct channels *channels, struct reader *plain)
 	if (channel)
 		offer_renewal(channels, channel, &offer);
 	if (is_elsewhere(channel, offer.address))
-		channel = find_rival(channel, offer.address);
+		channel = find_contender(channel, offer.address);
 	if (!worth_verifying(channels, channel, &offer))
 		return;
 	r = handshake_verify(&offer, channel ? channel->certificate : NULL);
@@ -1508,7 +1511,7 @@ static void receive_in(struct channels *channels, struct channel *channel, struc
 	case KIND_EMPTY:
 		break;
 	case KIND_DATA:
-		channel->talks_until_ms = channels->now + RIVAL_MS;
+		channel->talks_until_ms = channels->now + CONTENDER_MS;
 		channels->env.on_datagram(channels->env.data, channel->host, reader->at,
 					  reader_left(reader));
 		break;
@@ -1584,7 +1587,7 @@ static struct session *open_message(struct channels *channels, enum plane plane,
 	}
 	if (!(*channel)->incumbent)
 		return session;
-	on_rival_message(channels, *channel);
+	on_contender_message(channels, *channel);
 	return NULL;
 }
 
@@ -1741,7 +1744,7 @@ void channels_way_open(struct channels *channels, const char *address, uint32_t 
 {
 	struct channel *channel = hostmap_find(&channels->map, host);
 
-	channel = find_rival(channel, address) ?: channel;
+	channel = find_contender(channel, address) ?: channel;
 	if (channel && channel->answer && strcmp(channel->next_address, address) == 0)
 		send_handshake_answer(channels, channel);
 	if (channel && strcmp(channel->address, address) == 0)
@@ -1795,7 +1798,7 @@ void channels_send_seed(struct channels *channels, const char *address, const vo
 
 int channels_peer(struct channels *channels, uint32_t host, const char *address)
 {
-	struct channel *channel, *rival;
+	struct channel *channel, *contender;
 
 	if (host == channels->identity->certificate.host)
 		return 0;
@@ -1804,9 +1807,10 @@ int channels_peer(struct channels *channels, uint32_t host, const char *address)
 	channel = get_channel(channels, host);
 	if (!channel)
 		return -ENOSPC;
-	/* The challenge decides about a rival, not the gossip. */
-	rival = find_rival(channel, address);
-	if (strcmp(channel->address, address) == 0 || (rival && rival->challenged_ms != NEVER))
+	/* The challenge decides about a contender, not the gossip. */
+	contender = find_contender(channel, address);
+	if (strcmp(channel->address, address) == 0 ||
+	    (contender && contender->challenged_ms != NEVER))
 		return 0;
 	/* The address from the host's own handshake wins while the host answers there. */
 	if (channel->address_announced && channel->current && channel->attempts < 2)
@@ -1827,8 +1831,8 @@ void channels_forget(struct channels *channels, uint32_t host)
 	close_channel(channels, channel);
 	channel->gone_ms = channels->now + LEAVING_MS;
 	/* A clone that came first has left, so the original may challenge it again. */
-	for (size_t i = 0; i < RIVALS_MAX; i++)
-		drop_channel(channels, &channel->rivals[i]);
+	for (size_t i = 0; i < CONTENDERS_MAX; i++)
+		drop_channel(channels, &channel->contenders[i]);
 }
 
 /* ---- Identity -------------------------------------------------------------------------------- */
@@ -1925,7 +1929,7 @@ static void tick_channel(struct channels *channels, struct channel *channel)
 		send_trust_bundle(channels, channel);
 	bulk_ready(channels, channel);
 
-	channel->next_ms = tick_rivals(channels, channel);
+	channel->next_ms = tick_contenders(channels, channel);
 	if (channel->handshake)
 		channel->next_ms = sooner_of(channel->next_ms, channel->retry_ms);
 	channel->next_ms = sooner_of(channel->next_ms, channel->ack_ms);
@@ -1947,9 +1951,10 @@ static void sweep_channel(struct channels *channels, struct channel *channel)
 	for (size_t i = 0; i < ARRAY_SIZE(sessions); i++)
 		if (*sessions[i] && outlived(channels, *sessions[i]))
 			drop_session(channels, sessions[i]);
-	for (size_t i = 0; i < RIVALS_MAX; i++)
-		if (channel->rivals[i] && channels->now - channel->rivals[i]->heard_ms > RIVAL_MS)
-			drop_channel(channels, &channel->rivals[i]);
+	for (size_t i = 0; i < CONTENDERS_MAX; i++)
+		if (channel->contenders[i] &&
+		    channels->now - channel->contenders[i]->heard_ms > CONTENDER_MS)
+			drop_channel(channels, &channel->contenders[i]);
 }
 
 void channels_tick(struct channels *channels, int64_t now)
@@ -2075,9 +2080,9 @@ static void tell_addresses(const struct channels *channels, const struct channel
 		return;
 	if (channel->address[0])
 		each(data, channel->address);
-	for (size_t i = 0; i < RIVALS_MAX; i++)
-		if (channel->rivals[i])
-			each(data, channel->rivals[i]->address);
+	for (size_t i = 0; i < CONTENDERS_MAX; i++)
+		if (channel->contenders[i])
+			each(data, channel->contenders[i]->address);
 }
 
 void channels_each_address(const struct channels *channels,

@@ -1,0 +1,435 @@
+// SPDX-License-Identifier: GPL-2.0
+#include "addr.h"
+#include "claims.h"
+#include "effective_vports.h"
+#include "json.h"
+
+enum holder { HOLDER_HERE, HOLDER_REMOTE, HOLDER_NONE /* an ambiguous address or prefix */ };
+
+/* How a change has reached an effective vport. A conflicting vport claims the very name or address
+ * of a changed vport. It may win or lose by the change, and so begin or cease to reach into the
+ * prefixes of others. */
+enum reach { REACH_NOT, REACH_FAR, REACH_CONFLICTING, REACH_CHANGED };
+
+/* One block, with the keys and all that `vport` points to. */
+struct effective_vport {
+	struct policy_vport vport;
+	const char *name; /* without an alias */
+	uint8_t uuid[16];
+	enum holder holder;
+	enum reach reach; /* REACH_NOT outside resolve_change() */
+	bool lost;	  /* it has lost a claim */
+	size_t nr_keys;
+	struct claim_key keys[];
+};
+
+/* ---- One effective vport
+ * ----------------------------------------------------------------------------- */
+
+/* Copies the bytes to *end, moves *end behind them, and returns the copy. */
+static void *pack_bytes(char **end, const void *data, size_t bytes)
+{
+	*end += bytes;
+	return bytes ? memcpy(*end - bytes, data, bytes) : *end;
+}
+
+/* Like pack_bytes(), for a string. */
+static const char *pack_text(char **end, const char *text)
+{
+	return pack_bytes(end, text, strlen(text) + 1);
+}
+
+/* Copies the resolved vport, and takes the keys from `claimed`. NULL: no memory. */
+static struct effective_vport *effective_vport_new(const struct policy_vport *vport,
+						   const struct policy_vport *claimed,
+						   const uint8_t uuid[16])
+{
+	const size_t address_bytes = vport->nr_addresses * sizeof(*vport->addresses);
+	const size_t prefix_bytes = vport->nr_prefixes * sizeof(*vport->prefixes);
+	const size_t space_bytes = vport->nr_spaces * sizeof(*vport->spaces);
+	const size_t network_bytes = vport->nr_networks * sizeof(*vport->networks);
+	size_t bytes = sizeof(struct effective_vport) + space_bytes + network_bytes +
+		       nr_claims(claimed) * sizeof(struct claim_key) +
+		       vport->nr_tags * sizeof(*vport->tags) + address_bytes + prefix_bytes +
+		       strlen(vport->name) + strlen(claimed->name) + 2;
+	struct policy_tag *tags;
+	struct effective_vport *new;
+	char *end;
+
+	for (size_t i = 0; i < vport->nr_tags; i++)
+		bytes += strlen(vport->tags[i].key) + strlen(vport->tags[i].value) + 2;
+	new = calloc(1, bytes);
+	if (!new)
+		return NULL;
+	memcpy(new->uuid, uuid, sizeof(new->uuid));
+	new->nr_keys = claims_of_vport(claimed, new->uuid, new, new->keys);
+	tags = (struct policy_tag *)(new->keys + new->nr_keys);
+	end = (char *)(tags + vport->nr_tags);
+	new->vport = *vport;
+	new->vport.profile = NULL;
+	new->vport.tags = tags;
+	new->vport.addresses = pack_bytes(&end, vport->addresses, address_bytes);
+	new->vport.prefixes = pack_bytes(&end, vport->prefixes, prefix_bytes);
+	new->vport.spaces = pack_bytes(&end, vport->spaces, space_bytes);
+	new->vport.networks = pack_bytes(&end, vport->networks, network_bytes);
+	new->vport.name = pack_text(&end, vport->name);
+	new->name = pack_text(&end, claimed->name);
+	for (size_t i = 0; i < vport->nr_tags; i++) {
+		tags[i].key = pack_text(&end, vport->tags[i].key);
+		tags[i].value = pack_text(&end, vport->tags[i].value);
+	}
+	return new;
+}
+
+/* The pointers may be NULL if there are no bytes. */
+static bool same_bytes(const void *a, const void *b, size_t bytes)
+{
+	return bytes == 0 || memcmp(a, b, bytes) == 0;
+}
+
+/* Whether both put the same addresses into the same groups. */
+static bool same_effective_vport(const struct policy_vport *a, const struct policy_vport *b)
+{
+	if (strcmp(a->name, b->name) != 0 || a->ambiguous != b->ambiguous ||
+	    a->lost_addresses != b->lost_addresses || a->nr_tags != b->nr_tags ||
+	    a->nr_addresses != b->nr_addresses || a->nr_prefixes != b->nr_prefixes ||
+	    a->nr_spaces != b->nr_spaces || a->nr_networks != b->nr_networks ||
+	    !same_bytes(a->spaces, b->spaces, a->nr_spaces * sizeof(*a->spaces)) ||
+	    !same_bytes(a->networks, b->networks, a->nr_networks * sizeof(*a->networks)))
+		return false;
+	for (size_t i = 0; i < a->nr_tags; i++)
+		if (strcmp(a->tags[i].key, b->tags[i].key) != 0 ||
+		    strcmp(a->tags[i].value, b->tags[i].value) != 0)
+			return false;
+	return same_bytes(a->addresses, b->addresses, a->nr_addresses * sizeof(*a->addresses)) &&
+	       same_bytes(a->prefixes, b->prefixes, a->nr_prefixes * sizeof(*a->prefixes));
+}
+
+/* ---- The effective vports of a listing
+ * --------------------------------------------------------------- */
+
+/* Each candidate has an effective vport, and then each ambiguous address or prefix. */
+static size_t nr_effective_vports(const struct listing *listing)
+{
+	return listing->nr - (listing->nr > listing->nr_candidates &&
+			      listing->vports[listing->nr - 1].spaces[0] == DFW_SPACE_ALL);
+}
+
+/* Returns the only key of a vport that stands for an ambiguous address or prefix. */
+static struct claim_key claim_of_ambiguity(const struct policy_vport *vport)
+{
+	return vport->nr_addresses
+		       ? claim_of_prefix(vport->spaces[0], vport->addresses, DFW_ADDR_BITS)
+		       : claim_of_prefix(vport->spaces[0], &vport->prefixes->address,
+					 vport->prefixes->bits);
+}
+
+/* NULL: no memory. */
+static struct effective_vport *make_effective_vport(const struct resolution *resolution, size_t n)
+{
+	const struct listing *now = &resolution->now;
+	const struct candidate *candidate = n < now->nr_candidates ? &now->candidates[n] : NULL;
+	const struct policy_vport vport = now->vports[n];
+	struct policy_vport claimed = vport;
+	struct claim_key key = {};
+	struct effective_vport *new;
+
+	if (candidate)
+		claimed = candidate->remote ? candidate->remote->vport
+					    : vport_of_spec(resolution->specs.items[n]);
+	else
+		key = claim_of_ambiguity(&vport);
+	new = effective_vport_new(&vport, &claimed, candidate ? candidate->uuid : key.value.bytes);
+	if (!new)
+		return NULL;
+	new->holder = !candidate ? HOLDER_NONE : candidate->remote ? HOLDER_REMOTE : HOLDER_HERE;
+	new->lost = candidate && candidate->loss != LOSS_NONE;
+	/* Only its address leads to an ambiguous address. */
+	if (!candidate) {
+		new->keys[0] = new->keys[new->nr_keys - 1];
+		new->nr_keys = 1;
+	}
+	return new;
+}
+
+/* Takes the effective vport out of the index, and frees it. */
+static void remove_effective_vport(struct effective_vports *effective_vports,
+				   struct effective_vport *effective)
+{
+	claim_index_remove(&effective_vports->index, effective->keys, effective->nr_keys);
+	effective_vports->nr--;
+	effective_vports->nr_lost -= effective->lost;
+	free(effective);
+}
+
+int effective_vports_take(struct effective_vports *effective_vports, struct resolution *resolution)
+{
+	while (resolution->was.nr)
+		remove_effective_vport(effective_vports,
+				       resolution->was.items[--resolution->was.nr]);
+	for (size_t i = 0; i < nr_effective_vports(&resolution->now); i++) {
+		struct effective_vport *new = make_effective_vport(resolution, i);
+
+		if (!new ||
+		    claim_index_add(&effective_vports->index, new->keys, new->nr_keys) < 0) {
+			free(new);
+			return -ENOMEM;
+		}
+		effective_vports->nr++;
+		effective_vports->nr_lost += new->lost;
+	}
+	effective_vports->nr_reserved = resolution->nr_reserved;
+	return 0;
+}
+
+void effective_vports_free(struct effective_vports *effective_vports)
+{
+	const struct claim_key *key;
+
+	while ((key = claim_index_any(&effective_vports->index)))
+		remove_effective_vport(effective_vports, key->owner);
+	*effective_vports = (struct effective_vports){};
+}
+
+bool effective_vports_match(const struct effective_vports *effective_vports,
+			    const struct resolution *resolution)
+{
+	const struct listing *now = &resolution->now;
+
+	for (size_t i = 0; i < nr_effective_vports(now); i++) {
+		const struct policy_vport vport = now->vports[i];
+		struct claim_search search = {
+			.key = i < now->nr_candidates ? claim_of_uuid(now->candidates[i].uuid)
+						      : claim_of_ambiguity(&vport)};
+		const struct effective_vport *effective;
+
+		do
+			effective = claim_index_next(&effective_vports->index, &search);
+		while (effective && !same_effective_vport(&effective->vport, &vport));
+		if (!effective)
+			return false;
+	}
+	return effective_vports->nr == nr_effective_vports(now) &&
+	       effective_vports->nr_reserved == resolution->nr_reserved;
+}
+
+/* ---- The reach of a change ------------------------------------------------------------------- */
+
+/* The functions that take a walk may call out_of_memory(). */
+struct walk {
+	struct resolution *resolution;
+	const struct effective_vports *effective_vports;
+	const struct vport_change *change;
+};
+
+/* A prefix counts only if no other vport reaches into it. One such vport proves that, so the others
+ * within the prefix stay out of the change. The change must not affect the witness itself. */
+static bool is_witness(const struct effective_vport *other, const struct claim_search *search)
+{
+	const struct claim_key *key = &search->key, *found = search->found;
+
+	return key->bits < DFW_ADDR_BITS && other != key->owner && !other->lost &&
+	       !other->vport.ambiguous && other->reach == REACH_FAR &&
+	       (prefix_has(&key->value, key->bits, &found->value) ||
+		(found->bits < DFW_ADDR_BITS &&
+		 prefix_has(&found->value, found->bits, &key->value)));
+}
+
+/* Adds the effective vports that overlap one of the keys. Those with an equal key get `reach`.
+ * Unless `all`, the search within a prefix ends at a witness. */
+static void reach_keys(const struct walk *walk, const struct claim_key *keys, size_t nr,
+		       enum reach reach, bool all)
+{
+	for (size_t i = 0; i < nr; i++) {
+		struct claim_search search = {.key = keys[i]};
+		struct effective_vport *effective;
+
+		while ((effective = claim_index_next(&walk->effective_vports->index, &search))) {
+			if (effective->reach == REACH_NOT) {
+				*list_push(NULL, &walk->resolution->was) = effective;
+				effective->reach = REACH_FAR;
+			}
+			if (effective->reach < reach && keys[i].bits == DFW_ADDR_BITS &&
+			    search.found->bits == DFW_ADDR_BITS)
+				effective->reach = reach;
+			if (!all && is_witness(effective, &search))
+				break;
+		}
+	}
+}
+
+/* Adds this host's vport to the resolution's sources, and returns it. NULL: there is none. */
+static const struct vport_spec *add_local(const struct walk *walk, const char *name)
+{
+	const struct vport_spec *spec = walk->change->find_local(walk->change->data, name);
+
+	if (spec)
+		*list_push(NULL, &walk->resolution->specs) = spec;
+	return spec;
+}
+
+/* Like add_local(), for another host's vport. */
+static const struct remote_vport *add_remote(const struct walk *walk, const uint8_t uuid[16])
+{
+	struct remote_vport *vport = remote_vports_find(walk->change->remote, uuid);
+	struct remote_vports *some = &walk->resolution->remote;
+
+	if (!vport)
+		return NULL;
+	if (ARRAY_GROW(&some->list, some->nr, &some->capacity, 8) < 0)
+		out_of_memory();
+	return some->list[some->nr++] = vport;
+}
+
+/* A vport of this host hides the remote one of its uuid, so a change of either concerns both. */
+static void reach_from_uuid(const struct walk *walk, const uint8_t uuid[16])
+{
+	const struct claim_key key = claim_of_uuid(uuid);
+	const struct remote_vport *remote = add_remote(walk, uuid);
+
+	reach_keys(walk, &key, 1, REACH_CHANGED, true);
+	if (remote)
+		reach_keys(walk, remote->keys, nr_claims(&remote->vport), REACH_CONFLICTING, true);
+}
+
+/* Adds the effective vport of a changed vport of this host, and the conflicting vports of its new
+ * claims. */
+static void reach_from_local(const struct walk *walk, const struct vport_spec *changed)
+{
+	const struct vport_spec *spec = add_local(walk, changed->name);
+	const struct policy_vport vport = vport_of_spec(spec ?: changed);
+	struct claim_key keys[CLAIM_KEYS_MAX];
+
+	reach_from_uuid(walk, changed->uuid);
+	reach_keys(walk, keys, claims_of_vport(&vport, changed->uuid, NULL, keys),
+		   REACH_CONFLICTING, true);
+}
+
+/* Collects the effective vports that the change concerns, and their vports, some of them twice. */
+static int walk_change(void *data)
+{
+	const struct walk *walk = data;
+	const struct resolution *resolution = walk->resolution;
+	const char *text;
+	uint8_t uuid[16];
+	json_t *value;
+
+	for (size_t i = 0; i < walk->change->nr_changed; i++)
+		reach_from_local(walk, walk->change->changed[i]);
+	json_object_foreach (walk->change->remote->unresolved, text, value)
+		if (uuid_parse(text, uuid) == 0)
+			reach_from_uuid(walk, uuid);
+	/* All conflicting vports of the changed vports are known before any witness is chosen. */
+	for (size_t i = 0; i < resolution->was.nr; i++) {
+		const struct effective_vport *effective = resolution->was.items[i];
+
+		if (effective->reach == REACH_CHANGED)
+			reach_keys(walk, effective->keys, effective->nr_keys, REACH_CONFLICTING,
+				   true);
+	}
+	for (size_t i = 0; i < resolution->was.nr; i++) {
+		const struct effective_vport *effective = resolution->was.items[i];
+
+		if (effective->reach != REACH_CHANGED)
+			reach_keys(walk, effective->keys, effective->nr_keys, REACH_FAR,
+				   effective->reach == REACH_CONFLICTING);
+		if (effective->holder == HOLDER_HERE)
+			add_local(walk, effective->name);
+		if (effective->holder != HOLDER_NONE)
+			add_remote(walk, effective->uuid);
+	}
+	return 0;
+}
+
+/* ---- Resolving
+ * -------------------------------------------------------------------------------- */
+
+void resolution_free(struct resolution *resolution)
+{
+	free(resolution->was.items);
+	free(resolution->before);
+	free(resolution->specs.items);
+	free(resolution->remote.list);
+	listing_free(&resolution->now);
+	*resolution = (struct resolution){};
+}
+
+/* Compares pointers to specs. */
+static int by_spec_name(const void *a, const void *b)
+{
+	return strcmp((*(const struct vport_spec *const *)a)->name,
+		      (*(const struct vport_spec *const *)b)->name);
+}
+
+/* Compares pointers to remote vports. */
+static int by_remote_uuid(const void *a, const void *b)
+{
+	return memcmp((*(struct remote_vport *const *)a)->uuid,
+		      (*(struct remote_vport *const *)b)->uuid, 16);
+}
+
+/* Sorts an array of pointers, and removes repetitions. Returns the new number. */
+static size_t sort_once(void *array, size_t nr, int (*compare)(const void *, const void *))
+{
+	char(*pointers)[sizeof(void *)] = array;
+	size_t kept = nr > 0;
+
+	if (nr)
+		qsort(array, nr, sizeof(*pointers), compare);
+	for (size_t i = 1; i < nr; i++)
+		if (compare(pointers[kept - 1], pointers[i]) != 0)
+			memmove(pointers[kept++], pointers[i], sizeof(*pointers));
+	return kept;
+}
+
+/* Resolves the claims of the resolution's specs and of `remote`. */
+static int list_now(struct resolution *resolution, const struct vport_change *change,
+		    struct remote_vports *remote)
+{
+	int r = inventory_list(&resolution->now, change->policy, resolution->specs.items,
+			       resolution->specs.nr, remote);
+
+	for (size_t i = 0; r == 0 && i < resolution->now.nr_candidates; i++) {
+		const struct candidate *candidate = &resolution->now.candidates[i];
+
+		resolution->nr_reserved += vport_has_reserved(candidate->vport);
+		change->remote->any_duplicate |=
+			candidate->entry && candidate->entry->seems_duplicate;
+	}
+	return r;
+}
+
+int resolve_change(struct resolution *resolution, struct effective_vports *effective_vports,
+		   const struct vport_change *change)
+{
+	struct remote_vports *remote = &resolution->remote;
+	int r = arena_try(walk_change, &(struct walk){resolution, effective_vports, change});
+
+	for (size_t i = 0; i < resolution->was.nr; i++)
+		resolution->was.items[i]->reach = REACH_NOT;
+	resolution->before = calloc(resolution->was.nr + 1, sizeof(*resolution->before));
+	if (r < 0 || !resolution->before)
+		return -ENOMEM;
+	resolution->nr_reserved = effective_vports->nr_reserved;
+	for (size_t i = 0; i < resolution->was.nr; i++) {
+		const struct effective_vport *effective = resolution->was.items[i];
+
+		resolution->before[i] = effective->vport;
+		resolution->nr_reserved -=
+			effective->holder != HOLDER_NONE && vport_has_reserved(&effective->vport);
+	}
+	resolution->specs.nr =
+		sort_once(resolution->specs.items, resolution->specs.nr, by_spec_name);
+	remote->nr = sort_once(remote->list, remote->nr, by_remote_uuid);
+	return list_now(resolution, change, remote);
+}
+
+int resolve_all(struct resolution *resolution, const struct vport_change *change)
+{
+	resolution->specs.items = calloc(change->nr_changed + 1, sizeof(struct vport_spec *));
+	if (!resolution->specs.items)
+		return -ENOMEM;
+	for (size_t i = 0; i < change->nr_changed; i++)
+		resolution->specs.items[resolution->specs.nr++] = change->changed[i];
+	return list_now(resolution, change, change->remote);
+}

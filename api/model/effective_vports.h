@@ -1,0 +1,73 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_EFFECTIVE_VPORTS_H
+#define DFW_EFFECTIVE_VPORTS_H
+
+/*
+ * A vport's effective vport is its part in the compiled tables: its name and tags, and the
+ * addresses that count for it. An effective vport depends only on the vport and its conflicting
+ * vports, which claim the same uuid, name or addresses. So a change is resolved among the changed
+ * vports, the vports that conflict with them, and the vports that conflict with those.
+ * docs/performance.md, "A change of a vport", has the invariants.
+ */
+
+#include "arena.h"
+#include "inventory.h"
+
+struct effective_vport;
+
+/* Zeroed if there are none. */
+struct effective_vports {
+	struct claim_index index; /* by all claims, also the lost ones */
+	size_t nr;
+	size_t nr_lost;	    /* those that have lost a claim */
+	size_t nr_reserved; /* those with vport_has_reserved() */
+};
+
+/* Frees all effective vports, and leaves none. */
+void effective_vports_free(struct effective_vports *effective_vports);
+
+/* The vports of a cluster, as they are after a change. */
+struct vport_change {
+	const struct policy *policy;
+	/* Those of other hosts. The ones in remote->unresolved have changed. */
+	struct remote_vports *remote;
+	/* Returns the spec of this host's vport, or NULL if the policy is not for such a one. */
+	const struct vport_spec *(*find_local)(const void *data, const char *name);
+	const void *data;
+	/* This host's vports that are new, changed or gone. */
+	const struct vport_spec *const *changed;
+	size_t nr_changed;
+};
+
+/* The vports that a change concerns, before and after it. A zeroed one is empty. */
+struct resolution {
+	LIST_OF(struct effective_vport *) was;
+	struct policy_vport *before; /* parallel to `was` */
+	/* The sources of `now`, whose first vports are those of `specs`. */
+	LIST_OF(const struct vport_spec *) specs;
+	struct remote_vports remote;
+	struct listing now;
+	size_t nr_reserved; /* the effective vports', after the change */
+};
+
+/* Frees the contents, and leaves an empty resolution. */
+void resolution_free(struct resolution *resolution);
+
+/* These fill an empty resolution, and return 0 or -ENOMEM. It points into the specs, the remote
+ * vports and the effective vports, and changes none of the effective vports. */
+
+/* Resolves a change. */
+int resolve_change(struct resolution *resolution, struct effective_vports *effective_vports,
+		   const struct vport_change *change);
+/* Resolves all vports anew. `changed` lists all of this host, and find_local is not called. */
+int resolve_all(struct resolution *resolution, const struct vport_change *change);
+
+/* Replaces the effective vports that the resolution concerns. One of resolve_all() needs empty
+ * effective vports. Returns 0, or -ENOMEM: then the effective vports can only be freed. */
+int effective_vports_take(struct effective_vports *effective_vports, struct resolution *resolution);
+
+/* Whether the effective vports equal those of a resolution of resolve_all(). */
+bool effective_vports_match(const struct effective_vports *effective_vports,
+			    const struct resolution *resolution);
+
+#endif
