@@ -54,7 +54,7 @@ const json_t *bundle_text(const json_t *files, const char *name);
 
 /*
  * An unconfirmed policy must be confirmed to stay. Its bundle has "confirm": {"seconds",
- "previous": * {"generation", "main", "files"}}. On disk this also has the deadline
+ * "previous": {"generation", "main", "files"}}. On disk this also has the deadline
  * (loader/state/commit_confirm.h), or {"ended": TIME} once the previous texts have taken over this
  * generation.
  */

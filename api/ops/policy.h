@@ -62,7 +62,7 @@ int policy_write_texts(const struct dfw_context *context, const json_t *argument
 		       const json_t *base, json_t **result);
 
 /* Checks IF_POLICY_MATCHES of `arguments` against the result of revisions_base(), which may be
-NULL. * Returns as etag_check(). */
+ * NULL. Returns as etag_check(). */
 int policy_check_match(const json_t *arguments, const json_t *base);
 
 /* Returns "USER@HOST" with the name of the login user, even after sudo or su. */

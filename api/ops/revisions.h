@@ -66,7 +66,7 @@ int policy_errors_fail(const struct dfw_context *context, int r,
 /* clang-format on */
 
 /* Adds REVISIONS_STATUS_FIELDS to `status`, and "confirm_left_s" unless it is there. Cannot fail: a
-policy * that cannot be read counts as absent. */
+ * policy that cannot be read counts as absent. */
 void revisions_status(const char *instance, json_t *status);
 
 #endif

@@ -542,8 +542,8 @@ static enum exit_status await_recovery(const struct invocation *call)
 
 /* ---- Replacing the state --------------------------------------------------------------------- */
 
-/* Puts `new` in the place of `live` in one step. Afterwards the previous content is at `previous`.
-*/ static int replace_folder(const char *new, const char *live, const char *previous)
+/* Puts `new` in the place of `live` in one step. Afterwards the old content is at `previous`. */
+static int replace_folder(const char *new, const char *live, const char *previous)
 {
 	_cleanup_close_ int fd = open(new, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	char older[PATH_MAX];

@@ -94,17 +94,16 @@ static const char *find_rule_name(const struct rule_name *rules, size_t nr, uint
 
 const char *events_rule_name(const struct events *events, uint32_t id)
 {
+	return string_or(find_rule_name(events->rules, events->nr_rules, id), "");
+}
+
+const char *events_recent_rule_name(const struct events *events, uint32_t id)
+{
 	const char *name = find_rule_name(events->rules, events->nr_rules, id);
 
 	if (!name)
 		name = find_rule_name(events->previous_rules, events->nr_previous_rules, id);
 	return string_or(name, "");
-}
-
-const char *events_recent_rule_name(const struct events *events, uint32_t id)
-{
-	return find_rule_name(events->rules, events->nr_rules, id)
-		       ?: find_rule_name(events->previous_rules, events->nr_previous_rules, id) ?: "";
 }
 
 /* ---- To the listeners ------------------------------------------------------------------------ */
