@@ -5,6 +5,7 @@
 /* A read-only view of the cluster as it would be after a change, for the lockout check. */
 
 #include "policy/compile/evaluate.h"
+#include "policy/language/model.h"
 #include "vport_editor.h"
 
 enum members_action { MEMBERS_ADD, MEMBERS_REMOVE, MEMBERS_REPLACE };

@@ -217,9 +217,9 @@ int evaluate_packet(struct evaluator *evaluator, enum dfw_direction direction,
 	for (size_t i = 0; i < policy->tiers.nr && !rule; i++)
 		rule = match_tier(&subjects, policy->tiers.items[i], direction, source->port,
 				  destination->port);
-	result->rule = rule;
+	*result = (struct evaluation){};
 	if (rule)
-		result->allowed = rule->action == DFW_ACTION_ALLOW;
+		*result = (struct evaluation){rule, rule->id, rule->action == DFW_ACTION_ALLOW};
 	else
 		result->allowed = policy->defaults[direction].action == DFW_ACTION_ALLOW;
 	return 0;

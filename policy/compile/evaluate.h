@@ -8,8 +8,9 @@
  * no VLAN, its other match fields are 0, and its addresses have no host names.
  */
 
-#include "policy/language/model.h"
 #include "policy/policy.h"
+
+struct rule;
 
 /* One end of a connection. */
 struct connection_end {
@@ -31,6 +32,7 @@ struct evaluator {
 
 struct evaluation {
 	const struct rule *rule; /* NULL: the default */
+	uint32_t rule_id;	 /* 0 for the default */
 	bool allowed;
 };
 

@@ -921,8 +921,10 @@ static bool has_model_member(const void *data, const struct group *group,
 			     const struct dfw_addr *address)
 {
 	(void)data;
+	if (group_built_in(group))
+		return false;
 	for (int i = 0; i < model.nr_members; i++)
-		if (model.members[i].group == (int)group->index &&
+		if (model.members[i].group == strtol(group_name(group) + 1, NULL, 10) &&
 		    in_prefix(&model.members[i].prefix, address))
 			return true;
 	return false;
@@ -946,6 +948,7 @@ static bool evaluation_agrees(const char *text, const struct policy *policy)
 		struct connection_end *source = direction == DFW_IN ? &remote : &local;
 		struct connection_end *destination = direction == DFW_IN ? &local : &remote;
 		struct evaluation result = {};
+		struct policy_rule rule;
 		char is[32], wanted[32];
 
 		if (!packet.local_is_own)
@@ -956,9 +959,8 @@ static bool evaluation_agrees(const char *text, const struct policy *policy)
 		source->port = packet.source_port;
 		destination->port = packet.destination_port;
 		CHECK(evaluate_packet(&evaluator, direction, source, destination, &result) == 0);
-		if (result.rule)
-			snprintf(is, sizeof(is), "%s/%s", result.rule->tier->name,
-				 result.rule->name);
+		if (policy_find_rule(policy, result.rule_id, &rule))
+			snprintf(is, sizeof(is), "%s/%s", rule.tier, rule.name);
 		else
 			snprintf(is, sizeof(is), "default %s", direction == DFW_IN ? "in" : "out");
 		decide(vport, direction, &packet, wanted, sizeof(wanted));
