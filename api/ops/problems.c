@@ -431,8 +431,8 @@ static int ask_cluster(const struct dfw_context *context, struct findings here, 
 		return r;
 	judge_cluster(here, cluster);
 	r = daemon_call(context, DFWSYNCD, "ask",
-			json_pack("{s:s, s:{s:b}}", "command", OPERATION(host_problems)->name,
-				  "arguments", "warnings", warnings),
+			json_pack("{s:s, s:{s:b}}", "command", "host-problems", "arguments",
+				  "warnings", warnings),
 			&reports);
 	json_array_foreach (json_object_get(reports, "answers"), i, entry) {
 		const struct findings at = {here.list, json_text_or(entry, "host", "?"), NULL};
