@@ -55,9 +55,10 @@ etcd_ports() {
 }
 it "etcd's port is open to members alone" etcd_ports
 
+block_bans() { ctl_on a block --follow <"$TMP/bans"; }
 blocks() {
     printf '%s\n' 198.51.100.7 "${HOST_ADDRESS[b]}" 198.51.100.8 >"$TMP/bans"
-    refuses 1 "risk of a lockout" ctl_on a block --follow <"$TMP/bans" &&
+    refuses 1 "risk of a lockout" block_bans &&
         says 'map(.member) == ["198.51.100.7", "198.51.100.8"]' b group show dfw-blocked &&
         runs a block --force 10.0.0.0/8 && closed "$A" "${HOST_ADDRESS[b]}" 22 &&
         opens "$A" "${HOST_ADDRESS[b]}" 2379 &&
