@@ -3,8 +3,8 @@
  * The datapath at a vport's device. dfw_out sees packets from the VM (the device's ingress), dfw_in
  * packets to the VM (egress). They run the lane, and hand other packets to the full path:
  * dfw_parse (parse.h, offload.h, spoof.h) and dfw_decide (flow.h, track.h, classify.h, verdict.h).
- * A few go on to dfw_hello (server_name.h). At an uplink, dfw_wire_in and dfw_wire_out decide
- * nothing; they only serve the fast path (path.h).
+ * A few go on to dfw_hello (server_name.h) or dfw_dns (dns.h). At an uplink, dfw_wire_in and
+ * dfw_wire_out decide nothing; they only serve the fast path (path.h).
  */
 #include "context.h"
 #include "maps.h"
@@ -498,7 +498,7 @@ DFW_STEP int decide_after_flow(context_t *ctx, struct packet *p,
 		association_note(p, p->sctp.init_tag, !p->direction);
 	}
 	if (p->helper == DFW_HELPER_DNS)
-		dns_look_all(ctx, p, config);
+		p->has_dns = true;
 	else if (p->helper == DFW_HELPER_SIP)
 		sip_expect(ctx, p);
 	else if (p->named_port && !(p->flags & PACKET_QUIET))
@@ -783,7 +783,7 @@ static __always_inline int handle_own(context_t *ctx, const __u32 direction)
 	return direction == DFW_IN ? bpf_redirect(ctx->ifindex, BPF_F_INGRESS) : TC_ACT_UNSPEC;
 }
 
-/* The full path is three programs that both hooks share, so the verifier checks it once, and on two
+/* The full path is four programs that both hooks share, so the verifier checks it once, and on two
  * CPUs. Each load has a map of its own, so a packet never meets two builds. */
 struct {
 	__uint(type, BPF_MAP_TYPE_PROG_ARRAY);
@@ -841,6 +841,8 @@ int dfw_decide(struct __sk_buff *skb)
 		return TC_ACT_SHOT;
 	if (decide_parsed(skb, p, config))
 		return hand_over(skb, p, DFW_FULL_PATH_HELLO);
+	if (unlikely(p->has_dns))
+		return hand_over(skb, p, DFW_FULL_PATH_DNS);
 	return handle_upgrading(skb, p, config);
 }
 
@@ -854,6 +856,20 @@ int dfw_hello(struct __sk_buff *skb)
 	if (!config)
 		return TC_ACT_SHOT;
 	p->parsed = hello_decide(skb, p, config);
+	return hand_over(skb, p, DFW_FULL_PATH_DECIDE);
+}
+
+/* Reads the DNS messages of a packet that passes. Then dfw_decide runs again, as above. */
+SEC("tc")
+int dfw_dns(struct __sk_buff *skb)
+{
+	struct packet *p = packet_handed_over();
+	const struct dfw_vport_config *config = p ? vport_config(p->slot, p->bank) : NULL;
+
+	if (!config)
+		return TC_ACT_SHOT;
+	dns_look_all(skb, p, config);
+	p->has_dns = false;
 	return hand_over(skb, p, DFW_FULL_PATH_DECIDE);
 }
 
@@ -889,6 +905,8 @@ int dfw_full(struct __sk_buff *skb)
 		return packet_leave(TC_ACT_UNSPEC);
 	if (decide_parsed(skb, p, config))
 		p->parsed = hello_decide(skb, p, config);
+	if (p->has_dns)
+		dns_look_all(skb, p, config);
 	return handle_upgrading(skb, p, config);
 }
 

@@ -13,8 +13,13 @@
  * Invariants:
  *   - An answer counts only on a flow that the VM began to a trusted resolver (resolver.h), and
  *     only if the VM asked for that name from that port with that id.
- *   - Only the answer section of a successful standard query counts. Other replies may repeat
- *     records that the VM itself has sent. The addresses get the name of the question.
+ *   - Only the reply to a successful standard query counts. Others may repeat records that the VM
+ *     itself has sent.
+ *   - The addresses of the answer section get the name of the question. So do those of the
+ *     additional section that belong to a target of an SRV, MX, SVCB or HTTPS record.
+ *   - These targets, and those of CNAME records, are stored as referrals. An answer for a target
+ *     also counts for each name that refers to it, and its own referrals end no later than that
+ *     one. An answer for a service, _http._tcp.NAME, also counts for NAME.
  *   - The addresses are stored before the answer passes.
  *   - Over TCP (RFC 7766 8), a message is parsed only if it starts a segment or follows another
  *     message in it, at a true message boundary of the stream (like lines in helpers.h). The part
@@ -25,8 +30,11 @@
 #define DNS_QUESTION_END 5   /* after the last label: a zero, type and class */
 #define DNS_PART	 128 /* a power of two */
 #define DNS_PARTS	 32
-#define DNS_ADDRESSES	 64 /* per answer; a power of two */
-#define DNS_MESSAGES	 4  /* per segment: a client asks for both families at once */
+#define DNS_ADDRESSES	 64  /* per answer; a power of two */
+#define DNS_MESSAGES	 4   /* per segment: a client asks for both families at once */
+#define DNS_TARGETS	 16  /* per answer; a power of two */
+#define DNS_POINTERS	 256 /* labels and compression pointers of one name */
+#define DNS_NAMES	 128 /* that one packet may store questions or addresses for */
 #define DNS_TTL_MAX	 86400
 
 #define DNS_OPCODE_MASK 0x78 /* in the first byte of the flags (RFC 1035 4.1.1) */
@@ -34,7 +42,10 @@
 
 enum dns_type {
 	DNS_A = 1,
+	DNS_CNAME = 5,
+	DNS_MX = 15,
 	DNS_AAAA = 28,
+	DNS_SRV = 33,
 	DNS_SVCB = 64,
 	DNS_HTTPS = 65,
 };
@@ -55,6 +66,13 @@ enum dns_state {
 	DNS_VALUE,
 };
 
+/* The names that an answer counts for, after that of its question. */
+enum dns_next_name {
+	DNS_NEXT_MESSAGE = 0,
+	DNS_NEXT_DOMAIN, /* the domain of a service's name */
+	DNS_NEXT_REFERRER,
+};
+
 struct dns_header {
 	__be16 id;
 	__u8 flags[2];
@@ -65,16 +83,28 @@ struct dns_header {
 struct dns {
 	__u64 high, low; /* the last 16 bytes of data */
 	__u32 nr_addresses;
-	__u32 left;    /* bytes left of a label or of data */
-	__u32 value;   /* bytes left of a parameter's value */
-	__u32 got;     /* bytes of a field */
-	__u32 want;    /* bytes of an address, 0: there is none */
-	__u32 ttl;     /* the longest */
-	__u32 answers; /* still to come */
-	__u16 type;
+	__u32 left;			/* bytes left of a label or of data */
+	__u32 value;			/* bytes left of a parameter's value */
+	__u32 got;			/* bytes of a field */
+	__u32 want;			/* bytes of an address, 0: there is none */
+	__u32 ttl;			/* the longest */
+	__u32 answers;			/* records still to come in the answer section */
+	__u32 authorities, additionals; /* and in the next two */
+	__u32 start, size;		/* the message's offset in the frame, and its length */
+	__u32 at;			/* the position of the next byte in the message */
+	__u32 owner;			/* that of the current record */
+	__u32 nr_targets;
+	__u32 target_ttl;	/* the longest of the referrals */
+	__u64 targets_until_ns; /* when they end, for the name that is being stored */
+	__u8 has_service;	/* a target is a server, and not an alias */
+	__u8 next_name;		/* enum dns_next_name */
+	__u16 id, type;
 	__u8 state; /* enum dns_state */
 	__u8 bytes[DNS_PART];
-	struct dfw_addr addresses[DNS_ADDRESSES];
+	struct dfw_addr addresses[DNS_ADDRESSES]; /* zero: it does not count */
+	struct dfw_addr targets[DNS_TARGETS];	  /* pseudo-addresses; zero: no valid name */
+	__u16 owners[DNS_ADDRESSES]; /* where an additional address's name is; else 0 */
+	__u16 target_positions[DNS_TARGETS];
 };
 
 struct {
@@ -164,12 +194,54 @@ static __always_inline void dns_take_address(struct dns *dns)
 	dns->nr_addresses++;
 	barrier_var(index);
 	address = &dns->addresses[index & (DNS_ADDRESSES - 1)];
+	dns->owners[index & (DNS_ADDRESSES - 1)] = dns->answers ? 0 : dns->owner;
 	if (dns->want == 4) {
 		addr_from_v4(address, bpf_htonl((__u32)dns->low));
 	} else {
 		((__u64 *)address->bytes)[0] = bpf_be64_to_cpu(dns->high);
 		((__u64 *)address->bytes)[1] = bpf_be64_to_cpu(dns->low);
 	}
+}
+
+/* Notes where the current record has its target, if it is a referral. */
+DFW_STEP int dns_take_target(struct dns *dns, __u32 ttl)
+{
+	__u32 index, before_name;
+
+	if (!dns)
+		return 0;
+	switch (dns->type) {
+	case DNS_CNAME:
+		before_name = 0;
+		break;
+	case DNS_MX:
+	case DNS_SVCB:
+	case DNS_HTTPS:
+		before_name = 2; /* priority */
+		break;
+	case DNS_SRV:
+		before_name = 6; /* priority, weight, port (RFC 2782) */
+		break;
+	default:
+		return 0;
+	}
+	index = dns->nr_targets;
+	if (dns->left <= before_name || index >= DNS_TARGETS)
+		return 0;
+	dns->nr_targets++;
+	barrier_var(index);
+	dns->target_positions[index & (DNS_TARGETS - 1)] = dns->at + before_name;
+	if (dns->type != DNS_CNAME)
+		dns->has_service = true;
+	if (ttl > dns->target_ttl)
+		dns->target_ttl = ttl;
+	return 0;
+}
+
+/* Are there more records that can have an address? */
+static __always_inline bool dns_has_more(const struct dns *dns)
+{
+	return dns->answers || (dns->has_service && dns->additionals);
 }
 
 /* Parses the ten bytes after a record's name, which are in `high` and `low`. */
@@ -181,6 +253,10 @@ static __always_inline void dns_record(struct dns *dns)
 	dns->left = dns->low & 0xffff;
 	dns->got = dns->want = 0;
 	dns->state = DNS_DATA;
+	if (dns->answers)
+		dns_take_target(dns, ttl);
+	else if (dns->authorities)
+		return;
 	if (dns->type == DNS_A && dns->left == 4)
 		dns->want = 4;
 	else if (dns->type == DNS_AAAA && dns->left == 16)
@@ -240,6 +316,7 @@ DFW_STEP int dns_byte(struct dns *dns, __u32 at)
 	if (!dns)
 		return 1;
 	byte = dns->bytes[at & (DNS_PART - 1)];
+	dns->at++;
 	dns->high = dns->high << 8 | dns->low >> 56;
 	dns->low = dns->low << 8 | byte;
 	switch (dns->state) {
@@ -275,7 +352,14 @@ DFW_STEP int dns_byte(struct dns *dns, __u32 at)
 	if (dns->left)
 		return 0;
 	dns->state = DNS_OWNER;
-	return --dns->answers == 0;
+	dns->owner = dns->at;
+	if (dns->answers)
+		dns->answers--;
+	else if (dns->authorities)
+		dns->authorities--;
+	else
+		dns->additionals--;
+	return !dns_has_more(dns);
 }
 
 static long dns_each(__u64 at, void *data)
@@ -303,21 +387,191 @@ DFW_STEP int dns_part(context_t *ctx, __u32 offset, __u32 bytes)
 	return 0;
 }
 
+/* ---- Referrals ------------------------------------------------------------------------------- */
+
+/* Copies the label at dns->at to the name's text, or follows a compression pointer (RFC 1035
+ * 4.1.4). Returns 1 to stop. The text then ends with an empty label only if it is complete. */
+DFW_STEP int dns_expand_label(context_t *ctx, struct host_name *name)
+{
+	struct dns *dns = dns_message();
+	__u32 length, used;
+	__be16 pointer;
+	__u8 first;
+
+	if (!dns || !name || dns->at >= dns->size ||
+	    !context_load(ctx, dns->start + dns->at, &first, sizeof(first)))
+		return 1;
+	if (first >= 0xc0) {
+		if (dns->at + sizeof(pointer) > dns->size ||
+		    !context_load(ctx, dns->start + dns->at, &pointer, sizeof(pointer)))
+			return 1;
+		dns->at = bpf_ntohs(pointer) & 0x3fff;
+		return 0;
+	}
+	length = first;
+	used = name->bytes;
+	if (length > 63 || used + length >= NAME_CAPACITY || dns->at + length >= dns->size)
+		return 1;
+	barrier_var(length); /* the verifier must see both bounds */
+	barrier_var(used);
+	if (context_load_bytes(ctx, dns->start + dns->at, name->text + (used & (NAME_CAPACITY - 1)),
+			       (length & 63) + 1) < 0)
+		return 1;
+	name->bytes += length + 1;
+	dns->at += length + 1;
+	return length == 0;
+}
+
+struct expand_walk {
+	context_t *ctx;
+	struct host_name *name;
+};
+
+static long dns_each_label(__u64 index __attribute__((unused)), void *data)
+{
+	const struct expand_walk *walk = data;
+	int over = dns_expand_label(walk->ctx, walk->name);
+
+	barrier_var(over); /* the verifier wants to see 0 or 1 */
+	return over & 1;
+}
+
+/* Like dns_read_name, for a name at this position of the message, which may be compressed. */
+DFW_STEP bool dns_expand_name(context_t *ctx, struct host_name *name, __u32 position)
+{
+	struct expand_walk labels = {ctx, name};
+	struct name_walk letters = {name};
+	struct dns *dns = dns_message();
+	__u32 bytes;
+
+	if (!dns || !name)
+		return false;
+	dns->at = position;
+	name->bytes = 0;
+	bpf_loop(DNS_POINTERS, dns_each_label, &labels, 0);
+	bytes = name->bytes;
+	name->pass.at = name->bytes = 0;
+	bpf_loop(bytes, dns_each_letter, &letters, 0);
+	return name->bytes != 0;
+}
+
+/* Sets name->whole to the pseudo-address of the name at this position, or to zero. */
+DFW_STEP int dns_hash_name(context_t *ctx, struct host_name *name, __u32 position)
+{
+	if (dns_expand_name(ctx, name, position))
+		name_match(name, NO_TABLES);
+	else if (name)
+		name->whole = (struct dfw_addr){};
+	return 0;
+}
+
+DFW_STEP bool dns_has_target(const struct dns *dns, const struct dfw_addr *hash)
+{
+	if (!dns || !hash || !dfw_address_is_name(hash))
+		return false;
+	for (__u32 i = 0; i < DNS_TARGETS && i < dns->nr_targets; i++)
+		if (addr_equal(&dns->targets[i], hash))
+			return true;
+	return false;
+}
+
+/* Hashes the answer's targets, and discards the additional addresses of other names. This
+ * overwrites `name`. It is no step, since calls may nest only 8 deep. */
+static __always_inline void dns_read_targets(context_t *ctx, struct dns *dns,
+					     struct host_name *name)
+{
+	for (__u32 i = 0; i < DNS_TARGETS && i < dns->nr_targets; i++) {
+		dns_hash_name(ctx, name, dns->target_positions[i]);
+		dns->targets[i] = name->whole;
+	}
+	for (__u32 i = 0; i < DNS_ADDRESSES && i < dns->nr_addresses; i++) {
+		if (!dns->owners[i])
+			continue;
+		dns_hash_name(ctx, name, dns->owners[i]);
+		if (!dns_has_target(dns, &name->whole))
+			dns->addresses[i] = (struct dfw_addr){};
+	}
+}
+
+/* If the question is for _service._protocol.DOMAIN (RFC 2782, RFC 9460 2.3), reads DOMAIN. */
+DFW_STEP bool dns_read_domain(context_t *ctx, const struct dns *dns, struct host_name *name)
+{
+	__u32 position = DNS_HEADER_BYTES;
+	__u8 label[2]; /* its length and its first letter */
+
+	if (!dns || !dns->has_service)
+		return false;
+	for (int i = 0; i < 2; i++) {
+		if (!context_load(ctx, dns->start + position, label, sizeof(label)) || !label[0] ||
+		    label[1] != '_')
+			return false;
+		position += 1 + label[0];
+	}
+	return dns_expand_name(ctx, name, position);
+}
+
 /* ---- Messages -------------------------------------------------------------------------------- */
 
-/* Stores the question, or the addresses of the answer, that dns_look has read. */
-DFW_STEP int dns_keep(const struct packet *p, struct host_name *name, const struct dns *dns)
+static __always_inline __u64 dns_until(const struct packet *p, __u32 ttl)
 {
-	if (!p || !name || !dns)
+	return p->now_ns + (ttl < DNS_TTL_MAX ? ttl : DNS_TTL_MAX) * NS_PER_SECOND;
+}
+
+/* No AAAA record may pose as a referral. */
+DFW_STEP bool dns_is_address(const struct dfw_addr *address)
+{
+	return address && (addr_half(address, 0) || addr_half(address, 1)) &&
+	       !dfw_address_is_name(address);
+}
+
+/* Stores the question, or the answer's addresses and referrals for the name in `name`. */
+DFW_STEP int dns_keep(const struct packet *p, const struct dfw_vport_config *config)
+{
+	struct host_name *name = p ? host_name_of(p) : NULL;
+	const struct dns *dns = dns_message();
+
+	if (!config || !name || !dns)
 		return 0;
 	if (p->direction == DFW_OUT)
 		return known_put(p, name);
-	name->until_ns =
-		p->now_ns + (dns->ttl < DNS_TTL_MAX ? dns->ttl : DNS_TTL_MAX) * NS_PER_SECOND;
+	if (!name->wanted && !(config->profile.flags & DFW_PROFILE_LEARN_NAMES))
+		return 0;
+	name->until_ns = dns_until(p, dns->ttl > dns->target_ttl ? dns->ttl : dns->target_ttl);
 	name_text_write(p, name);
+	name->until_ns = dns_until(p, dns->ttl);
 	for (__u32 i = 0; i < DNS_ADDRESSES && i < dns->nr_addresses; i++)
-		name_keep(p, name, &dns->addresses[i]);
+		if (dns_is_address(&dns->addresses[i]))
+			name_keep(p, name, &dns->addresses[i]);
+	name->until_ns = dns->targets_until_ns;
+	for (__u32 i = 0; i < DNS_TARGETS && i < dns->nr_targets; i++)
+		if (dfw_address_is_name(&dns->targets[i]))
+			name_keep(p, name, &dns->targets[i]);
 	return 0;
+}
+
+/* Reads the next name that the current answer counts for. Returns false if there is none. */
+DFW_STEP bool dns_next_name(context_t *ctx, const struct packet *p,
+			    const struct dfw_vport_config *config)
+{
+	struct host_name *name = p ? host_name_of(p) : NULL;
+	struct dns *dns = dns_message();
+	bool is_domain;
+
+	if (!name || !dns || dns->next_name == DNS_NEXT_MESSAGE)
+		return false;
+	is_domain = dns->next_name == DNS_NEXT_DOMAIN && dns_read_domain(ctx, dns, name);
+	dns->next_name = DNS_NEXT_REFERRER;
+	if (!is_domain) {
+		if (!referrer_next(p, name)) {
+			dns->next_name = DNS_NEXT_MESSAGE;
+			return false;
+		}
+		dns->targets_until_ns = dns_until(p, dns->target_ttl);
+		if ((__s64)(dns->targets_until_ns - name->referral_until_ns) > 0)
+			dns->targets_until_ns = name->referral_until_ns;
+	}
+	name_weigh(p, config, name);
+	return true;
 }
 
 /* Sets p->named_port to 1 if the segment begins with a message. Call it before the tracker. */
@@ -361,62 +615,124 @@ static __always_inline __u32 dns_next(context_t *ctx, struct packet *p, __u32 *b
 	return offset + sizeof(length);
 }
 
-/* Looks at a message that passes between the VM and a resolver. Returns true if it has
+/* Reads the header and the question of the packet's next message. Returns false if it is neither a
+ * standard query of the VM nor a successful answer. */
+DFW_STEP bool dns_read_question(context_t *ctx, struct packet *p, struct dns *dns,
+				struct host_name *name)
+{
+	struct dns_header header;
+
+	if (!p || !dns)
+		return false;
+	__builtin_memset(dns, 0, offsetof(struct dns, bytes));
+	if (p->key.protocol == PROTOCOL_TCP) {
+		dns->start = dns_next(ctx, p, &dns->size);
+	} else {
+		dns->start = p->l4_offset + sizeof(struct udp);
+		dns->size = p->l4_bytes - sizeof(struct udp);
+		p->named_port = 0;
+	}
+	if (!dns->start || (__s32)dns->size <= (__s32)sizeof(header) ||
+	    !context_load(ctx, dns->start, &header, sizeof(header)))
+		return false;
+	if (header.queries != bpf_htons(1) || header.flags[0] >> 7 != (p->direction == DFW_IN) ||
+	    header.flags[0] & DNS_OPCODE_MASK || header.flags[1] & DNS_RCODE_MASK)
+		return false;
+	dns->id = bpf_ntohs(header.id);
+	dns->answers = bpf_ntohs(header.answers);
+	dns->authorities = bpf_ntohs(header.authorities);
+	dns->additionals = bpf_ntohs(header.additionals);
+	return dns_read_name(ctx, name, dns->start + sizeof(header), dns->size - sizeof(header));
+}
+
+/* Makes the entry of the VM's question. Returns false if no answer to it would be stored. */
+DFW_STEP bool dns_note_question(const struct packet *p, const struct dfw_vport_config *config,
+				struct host_name *name, __u32 id)
+{
+	bool of_service;
+
+	if (!p || !config || !name)
+		return false;
+	/* The question is wanted, too, if a wanted name refers to it. */
+	name->until_ns = name_long_ago(p);
+	if (!name->wanted && config->flags & (DFW_VPORT_NAMES | DFW_VPORT_STAGED_POLICY))
+		name->wanted = known_load(p, name, &name->whole, 0, 0);
+	of_service = name->text[1] == '_';
+	if (!name->wanted && !of_service && !(config->profile.flags & DFW_PROFILE_LEARN_NAMES))
+		return false;
+	name->until_ns = p->now_ns;
+	known_load(p, name, &name->whole, p->key.local_port, id);
+	return true;
+}
+
+/* Reads the records from dns->at on. */
+DFW_STEP int dns_read_records(context_t *ctx, const struct dns *dns)
+{
+	for (int i = 0; dns && i < DNS_PARTS && dns->at < dns->size && dns_has_more(dns); i++)
+		dns_part(ctx, dns->start + dns->at, dns->size - dns->at);
+	return 0;
+}
+
+/* Looks at the next message that passes between the VM and a resolver. Returns true if it has
  * something for dns_keep. */
 DFW_STEP bool dns_look(context_t *ctx, struct packet *p, const struct dfw_vport_config *config)
 {
 	struct host_name *name = p ? host_name_of(p) : NULL;
 	struct dns *dns = dns_message();
-	struct dns_header header;
-	__u32 offset, bytes;
-	bool asked;
 
-	if (!name || !dns || !config || p->flags & PACKET_FRAGMENT_FIRST)
-		return false;
-	offset = p->l4_offset + sizeof(struct udp);
-	bytes = p->l4_bytes - sizeof(struct udp);
-	if (p->key.protocol == PROTOCOL_TCP)
-		offset = dns_next(ctx, p, &bytes);
-	if (!offset || (__s32)bytes <= (__s32)sizeof(header) ||
-	    !context_load(ctx, offset, &header, sizeof(header)) || header.queries != bpf_htons(1) ||
-	    header.flags[0] >> 7 != (p->direction == DFW_IN))
-		return false;
-	if (header.flags[0] & DNS_OPCODE_MASK || header.flags[1] & DNS_RCODE_MASK)
-		return false;
-	offset += sizeof(header);
-	bytes -= sizeof(header);
-	if (!dns_read_name(ctx, name, offset, bytes))
+	if (!name || !dns || !dns_read_question(ctx, p, dns, name) || !p->key.local_port)
 		return false;
 	name_weigh(p, config, name);
-	if (!p->key.local_port ||
-	    (!name->wanted && !(config->profile.flags & DFW_PROFILE_LEARN_NAMES)))
+	if (p->direction == DFW_OUT)
+		return dns_note_question(p, config, name, dns->id);
+	name->until_ns = name_long_ago(p);
+	if (!known_load(p, name, &name->whole, p->key.local_port, dns->id))
 		return false;
-	/* An answer does not prolong its question. */
-	name->until_ns = p->now_ns - (p->direction == DFW_IN) * DNS_TTL_MAX * NS_PER_SECOND;
-	asked = known_load(p, name, &name->whole, p->key.local_port, bpf_ntohs(header.id));
-	if (p->direction == DFW_OUT || !asked)
-		return p->direction == DFW_OUT;
-	__builtin_memset(dns, 0, offsetof(struct dns, bytes));
-	dns->answers = bpf_ntohs(header.answers);
-	offset += name->bytes + DNS_QUESTION_END;
-	bytes -= name->bytes + DNS_QUESTION_END;
-	for (int i = 0; i < DNS_PARTS && (__s32)bytes > 0 && dns->answers; i++) {
-		dns_part(ctx, offset, bytes);
-		offset += DNS_PART;
-		bytes -= DNS_PART;
+	dns->at = DNS_HEADER_BYTES + name->bytes + DNS_QUESTION_END;
+	dns_read_records(ctx, dns);
+	if (!dns->nr_addresses && !dns->nr_targets)
+		return false;
+	referrers_begin(name, &name->whole);
+	dns->next_name = DNS_NEXT_DOMAIN;
+	dns->targets_until_ns = dns_until(p, dns->target_ttl);
+	if (dns->nr_targets) {
+		dns_read_targets(ctx, dns, name);
+		dns_expand_name(ctx, name, DNS_HEADER_BYTES);
+		name_weigh(p, config, name);
 	}
-	return dns->nr_addresses != 0;
+	return true;
 }
 
-/* Calls dns_look for each message of a packet that passes. */
+/* Prepares dns_look_all. Returns false if the packet is not to be read. */
+DFW_STEP bool dns_look_begin(struct packet *p)
+{
+	struct dns *dns = dns_message();
+
+	if (!p || !dns || p->flags & PACKET_FRAGMENT_FIRST)
+		return false;
+	dns->next_name = DNS_NEXT_MESSAGE;
+	if (p->key.protocol == PROTOCOL_UDP)
+		p->named_port = 1;
+	return true;
+}
+
+/* Stores the questions or answers of a packet that passes. p->named_port is set while a message
+ * remains. */
 static __always_inline void dns_look_all(context_t *ctx, struct packet *p,
 					 const struct dfw_vport_config *config)
 {
-	if (p->rule_direction != DFW_OUT || p->flags & PACKET_QUIET || !resolver_trusted(p, config))
+	if (p->rule_direction != DFW_OUT || p->flags & PACKET_QUIET ||
+	    !resolver_trusted(p, config) || !dns_look_begin(p))
 		return;
-	for (int i = 0; i < DNS_MESSAGES && (!i || p->named_port); i++)
-		if (dns_look(ctx, p, config))
-			dns_keep(p, host_name_of(p), dns_message());
+	for (int i = 0; i < DNS_NAMES; i++) {
+		if (!dns_next_name(ctx, p, config)) {
+			if (!p->named_port)
+				return;
+			if (!dns_look(ctx, p, config))
+				continue;
+		}
+		dns_keep(p, config);
+	}
 }
 
 #endif

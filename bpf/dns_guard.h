@@ -7,7 +7,8 @@
 #include "staged_policy.h"
 
 /*
- * The profile's `guard-dns`: the VM may ask only for the names that its rules allow. The guard sees
+ * The profile's `guard-dns`: the VM may ask only for the names that its rules allow, and for
+ * those that such a name refers to (dns.h). The guard sees
  * each packet of the VM to port 53 before its flow and the rules do. The lane passes none. A
  * staged policy is asked, too, and the queries that only one policy refuses are counted.
  *
@@ -301,32 +302,71 @@ DFW_STEP bool dns_read_next(context_t *ctx, struct packet *p, struct host_name *
 	       dns_read_query(ctx, p, name, offset + sizeof(length), bpf_ntohs(length));
 }
 
+/* Returns STEP_GO_ON if the packet's queries can be read, or a reason to drop. */
+DFW_STEP int dns_guard_begin(const struct packet *p, struct host_name *name)
+{
+	if (!p || !name)
+		return DFW_REASON_INTERNAL;
+	name->bytes = name->read = 0;
+	if (p->key.protocol != PROTOCOL_TCP)
+		return STEP_GO_ON;
+	if (p->flags & PACKET_FRAGMENT_FIRST || !dns_segment_in_place(p))
+		return DFW_REASON_DNS_UNREADABLE;
+	name->read = p->tcp_header_bytes;
+	return STEP_GO_ON;
+}
+
+/* Reads the next name to judge. After an `allowed` name that is the next query's, and otherwise one
+ * that refers to the current query's. Returns STEP_GO_ON, STEP_PASS after the last query, or a
+ * reason to drop. */
+DFW_STEP int dns_guard_next(context_t *ctx, struct packet *p, struct host_name *name, bool allowed)
+{
+	if (!p || !name)
+		return DFW_REASON_INTERNAL;
+	if (!allowed) {
+		if (name->referral_way == 0)
+			referrers_begin(name, &name->whole);
+		if (referrer_next(p, name))
+			return STEP_GO_ON;
+		/* The drop's record needs the query's own name. */
+		name->whole = name->target;
+		name->read = name->query_at;
+		dns_read_next(ctx, p, name);
+		return DFW_REASON_DNS_NAME;
+	}
+	if (name->read == p->l4_bytes)
+		return STEP_PASS;
+	name->query_at = name->read;
+	name->referral_way = 0;
+	/* After fragmentation or segmentation the resolver would get other messages than these. */
+	if (dns_read_next(ctx, p, name) && !(p->flags & PACKET_FRAGMENT_FIRST) &&
+	    !context_is_gso(ctx))
+		return STEP_GO_ON;
+	if (p->key.protocol == PROTOCOL_TCP)
+		p->named_port = 1;
+	return DFW_REASON_DNS_UNREADABLE;
+}
+
 /* Returns STEP_GO_ON, or the reason to refuse the packet. It is no step, since calls may nest only
  * 8 deep. */
 static __always_inline int dns_guard_messages(context_t *ctx, struct packet *p,
 					      const struct dfw_vport_config *config,
 					      struct host_name *name)
 {
-	name->bytes = name->read = 0;
-	if (p->key.protocol == PROTOCOL_TCP) {
-		if (p->flags & PACKET_FRAGMENT_FIRST || !dns_segment_in_place(p))
-			return DFW_REASON_DNS_UNREADABLE;
-		name->read = p->tcp_header_bytes;
-	}
-	for (int i = 0; i < DNS_MESSAGES && name->read < p->l4_bytes; i++) {
-		/* The resolver would get other messages than the one that is read here. */
-		if (!dns_read_next(ctx, p, name) || p->flags & PACKET_FRAGMENT_FIRST ||
-		    context_is_gso(ctx))
-			break;
-		if (!name_allowed(p, config, name))
-			return DFW_REASON_DNS_NAME;
-		if (name->read == p->l4_bytes)
+	int result = dns_guard_begin(p, name);
+	bool allowed = true;
+
+	if (result != STEP_GO_ON)
+		return result;
+	for (int i = 0; i < DNS_NAMES; i++) {
+		result = dns_guard_next(ctx, p, name, allowed);
+		if (result == STEP_PASS)
 			return STEP_GO_ON;
+		if (result != STEP_GO_ON)
+			return result;
+		allowed = name_allowed(p, config, name);
 	}
-	if (p->key.protocol != PROTOCOL_TCP)
-		return DFW_REASON_DNS_UNREADABLE;
-	p->named_port = 1;
-	return p->l4_bytes == p->tcp_header_bytes ? STEP_GO_ON : DFW_REASON_DNS_UNREADABLE;
+	return DFW_REASON_DNS_UNREADABLE;
 }
 
 /* Like dns_guard_messages. After a refusal, p->named_port is 0 if there is to be no answer. */

@@ -25,6 +25,7 @@
  */
 
 #define NAME_CAPACITY 256
+#define NAME_SLACK    64	/* the verifier wants room for a label or a part at any position */
 #define NAME_STEPS    (1 << 20) /* more than any name needs, see name_step */
 #define NO_TABLES     0xffffffffU
 
@@ -50,11 +51,17 @@ struct host_name {
 	struct name_pass pass, outer[DFW_NAME_STARS];
 
 	__u8 wanted;
-	__u8 changed; /* `entry` differs from what other hosts know */
-	__u8 own;     /* dns_guard.h: the VM asks from an address of its own */
-	__u32 read;   /* dns_guard.h: so many bytes after the IP header are read */
+	__u8 changed;	/* `entry` differs from what other hosts know */
+	__u8 own;	/* dns_guard.h: the VM asks from an address of its own */
+	__u32 read;	/* dns_guard.h: so many bytes after the IP header are read */
+	__u32 query_at; /* dns_guard.h: `read` before the current query */
 	__u32 rulesets[DFW_DIRECTIONS]; /* dns_guard.h: those of the policy that is asked */
 	__s32 staged_result;		/* dns_guard.h: under the staged policy */
+	/* The state of referrer_next. */
+	struct dfw_addr target;
+	__u64 referral_until_ns; /* the end of the last referral's time to live */
+	__u32 referral_way;
+
 	__u32 bytes;
 	__u32 way, way_rank;	     /* the best way that name_try_way has seen */
 	__u64 until_ns;		     /* last_seen_ns of the entries to store */
@@ -62,7 +69,7 @@ struct host_name {
 	struct dfw_flow_entry swept;
 	struct dfw_asked_name refused; /* dns_guard.h: for the event */
 	/* In lower case, with a dot before each label. */
-	__u8 text[NAME_CAPACITY + DFW_NAME_PART] __attribute__((aligned(8)));
+	__u8 text[NAME_CAPACITY + NAME_SLACK] __attribute__((aligned(8)));
 };
 
 struct {
@@ -444,6 +451,42 @@ static __always_inline bool name_resolved(const struct packet *p, struct host_na
 {
 	name->until_ns = p->now_ns;
 	return name_use_ways(p, name, &p->key.remote);
+}
+
+/* ---- Referrals ------------------------------------------------------------------------------- */
+
+/* An until_ns with which a lookup prolongs no entry. */
+static __always_inline __u64 name_long_ago(const struct packet *p)
+{
+	return p->now_ns - (1ULL << 62);
+}
+
+/* Begins a walk over the names that lead to `target`, which may also be an address. */
+static __always_inline void referrers_begin(struct host_name *name, const struct dfw_addr *target)
+{
+	name->target = *target;
+	name->referral_way = 0;
+}
+
+/* Sets `whole`, `text` and `bytes` to the walk's next name. Returns false at the end. A referral
+ * is not prolonged by its use, or a former target could keep its right for ever. */
+DFW_STEP bool referrer_next(const struct packet *p, struct host_name *name)
+{
+	if (!p || !name)
+		return false;
+	name->until_ns = name_long_ago(p);
+	for (int i = 0; i < DFW_NAME_ALL_WAYS && name->referral_way < DFW_NAME_ALL_WAYS; i++) {
+		const bool used = known_load(p, name, &name->target, 0, name->referral_way);
+
+		name->referral_way = way_after(name->referral_way, used);
+		if (!used)
+			continue;
+		name->referral_until_ns = name->entry.flow.last_seen_ns;
+		dfw_name_asked_get(&name->entry.flow, &name->whole);
+		if (name_text_read(p, name))
+			return true;
+	}
+	return false;
 }
 
 /* ---- The sweep ------------------------------------------------------------------------------- */

@@ -50,6 +50,11 @@ static void join_name(const struct dfw_flow_entry **sorted, size_t nr, struct df
 		resolved->name[i - 1] = (char)(text[i] > ' ' && text[i] < 0x7f ? text[i] : '?');
 }
 
+static bool is_address(const struct dfw_flow_key *key)
+{
+	return dfw_key_is_resolved(key) && !dfw_address_is_name(&key->remote);
+}
+
 int resolved_collect(const struct dfw_flow_entry *entries, size_t nr, uint64_t timeout_ns,
 		     struct resolved_list *list)
 {
@@ -66,7 +71,8 @@ int resolved_collect(const struct dfw_flow_entry *entries, size_t nr, uint64_t t
 		    (int64_t)(entry->flow.last_seen_ns + timeout_ns - now_ns) <= 0)
 			continue;
 		sorted[nr_live++] = entry;
-		nr_addresses += dfw_key_is_resolved(&entry->key);
+		if (is_address(&entry->key))
+			nr_addresses++;
 	}
 	list->items = calloc(nr_addresses + 1, sizeof(*list->items));
 	if (!list->items)
@@ -76,7 +82,7 @@ int resolved_collect(const struct dfw_flow_entry *entries, size_t nr, uint64_t t
 		const struct dfw_flow *flow = &sorted[i]->flow;
 		struct resolved *one = &list->items[at];
 
-		if (!dfw_key_is_resolved(&sorted[i]->key))
+		if (!is_address(&sorted[i]->key))
 			continue;
 		at++;
 		one->address = sorted[i]->key.remote;

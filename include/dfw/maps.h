@@ -83,13 +83,14 @@
 
 /* The programs of the full path, by their index in the map of this name. */
 #define DFW_FULL_PATH	    "full_path"
-#define DFW_FULL_PATH_NAMES {"dfw_parse", "dfw_decide", "dfw_hello"}
+#define DFW_FULL_PATH_NAMES {"dfw_parse", "dfw_decide", "dfw_hello", "dfw_dns"}
 /* With DFW_PREEMPTION_NESTED, this program takes all places. */
 #define DFW_FULL_PATH_NESTED "dfw_full"
 enum dfw_full_path {
 	DFW_FULL_PATH_PARSE,
 	DFW_FULL_PATH_DECIDE,
 	DFW_FULL_PATH_HELLO,
+	DFW_FULL_PATH_DNS,
 	DFW_FULL_PATH_PROGRAMS,
 };
 

@@ -102,6 +102,10 @@ DFW_NAME_INLINE void dfw_name_address(const struct dfw_name *name, enum dfw_name
  *	a question    the name     its port    its id
  *	a text        the name     0           DFW_NAME_TEXT + the part's number
  *	an address    the address  0           its way
+ *	a referral    the target   0           its way
+ *
+ * A referral says that a name leads to a target, as by CNAME or SRV. It is stored like an address
+ * of that name, with the target's pseudo-address.
  *
  * An address has a way for each of its names: DFW_NAME_WAYS for wanted names, then as many for
  * others. The legs' `bytes` hold the name that the VM asked for. The legs' addresses are the two
@@ -113,7 +117,13 @@ DFW_NAME_INLINE void dfw_name_address(const struct dfw_name *name, enum dfw_name
 #define DFW_NAME_PART	  48 /* bytes: the legs, apart from their first words */
 #define DFW_NAME_PARTS	  6
 
-/* Whether the key is that of an address from a DNS answer. */
+/* Whether this is the pseudo-address of a name. */
+DFW_NAME_INLINE int dfw_address_is_name(const struct dfw_addr *address)
+{
+	return (address->bytes[0] << 8 | address->bytes[1]) == DFW_NAME_FIRST;
+}
+
+/* Whether the key is that of an address or a referral from a DNS answer. */
 DFW_NAME_INLINE int dfw_key_is_resolved(const struct dfw_flow_key *key)
 {
 	return key->protocol == DFW_NAME_PROTOCOL && key->vlan & DFW_KEY_EXPECTED &&

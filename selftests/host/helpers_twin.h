@@ -12,6 +12,7 @@
  */
 
 #include <arpa/nameser.h>
+#include <ctype.h>
 #include <regex.h>
 
 enum named_kind {
@@ -234,6 +235,8 @@ static void want_host(const uint8_t *address, size_t bytes)
 	if (bytes == 4)
 		key.remote.bytes[10] = key.remote.bytes[11] = 0xff;
 	memcpy(key.remote.bytes + 16 - bytes, address, bytes);
+	if (dfw_address_is_name(&key.remote) || addr_equal(&key.remote, &(struct dfw_addr){}))
+		return;
 	if (named.nr < DNS_ADDRESSES)
 		named_want(key);
 	else
@@ -259,6 +262,41 @@ static void read_hints(const uint8_t *data, size_t bytes)
 	}
 }
 
+/* Wants the referral to the name that begins `skip` bytes into the record's data. */
+static void want_target(const ns_msg *message, const ns_rr *record, size_t skip)
+{
+	struct dfw_flow_key key = {.remote_port = host_is_wanted() ? 0 : DFW_NAME_WAYS,
+				   .vlan = DFW_KEY_EXPECTED,
+				   .protocol = 255};
+	uint8_t text[NS_MAXCDNAME];
+	struct dfw_name hash;
+	size_t at = 0;
+
+	if (ns_rr_rdlen(*record) <= skip)
+		return;
+	/* The test of referrals covers the additional section and the names of services. */
+	if (skip && (ns_msg_count(*message, ns_s_ar) || named.name[1] == '_'))
+		named.vague = true;
+	if (ns_msg_count(*message, ns_s_an) > DNS_TARGETS || named.nr >= DNS_ADDRESSES) {
+		named.vague = true;
+		return;
+	}
+	if (ns_name_unpack(ns_msg_base(*message), ns_msg_end(*message), ns_rr_rdata(*record) + skip,
+			   text, sizeof(text)) < 0 ||
+	    !text[0])
+		return;
+	for (size_t label; (label = text[at]); at += 1 + label) {
+		if (memchr(text + at + 1, '.', label))
+			return;
+		text[at] = '.';
+	}
+	dfw_name_begin(&hash);
+	while (at--)
+		dfw_name_take(&hash, text[at] == '*' ? 'X' : (uint8_t)tolower(text[at]));
+	dfw_name_address(&hash, DFW_NAME_WHOLE, &key.remote);
+	named_want(key);
+}
+
 static void read_answers(const uint8_t *data, size_t bytes)
 {
 	ns_msg message;
@@ -275,6 +313,13 @@ static void read_answers(const uint8_t *data, size_t bytes)
 			named.vague = true;
 			return;
 		}
+		if (ns_rr_type(record) == ns_t_cname)
+			want_target(&message, &record, 0);
+		else if (ns_rr_type(record) == ns_t_srv)
+			want_target(&message, &record, 6);
+		else if (ns_rr_type(record) == ns_t_mx || ns_rr_type(record) == 64 ||
+			 ns_rr_type(record) == 65)
+			want_target(&message, &record, 2);
 		if (ns_rr_type(record) == 64 || ns_rr_type(record) == 65)
 			read_hints(ns_rr_rdata(record), ns_rr_rdlen(record));
 		else if ((ns_rr_type(record) == ns_t_a && ns_rr_rdlen(record) == 4) ||
@@ -348,7 +393,7 @@ static void named_compare(struct dfw_flow_entry *entry, void *data)
 		if (memcmp(&named.wanted[i], key, sizeof(*key)) != 0)
 			continue;
 		named.found[i] = true;
-		if (key->protocol == 255 && !named.vague &&
+		if (key->protocol == 255 && !named.vague && !dfw_address_is_name(&key->remote) &&
 		    entry->flow.last_seen_ns != host_now_ns + named.ttl_ns)
 			named.wrong = "an address is known for another time";
 		return;

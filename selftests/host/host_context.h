@@ -294,12 +294,11 @@ static inline __s64 bpf_csum_diff(const __be32 *from, __u32 from_bytes, const __
 int dfw_parse(context_t *skb);
 int dfw_decide(context_t *skb);
 int dfw_hello(context_t *skb);
+int dfw_dns(context_t *skb);
 
-/* A tail call does not come back, so this macro returns. */
-#define context_tail_call(ctx, programs, index)                  \
-	return (index) == DFW_FULL_PATH_PARSE	? dfw_parse(ctx) \
-	       : (index) == DFW_FULL_PATH_HELLO ? dfw_hello(ctx) \
-						: dfw_decide(ctx)
+/* A tail call does not come back, so this macro returns. The index is an enum dfw_full_path. */
+#define context_tail_call(ctx, programs, index) \
+	return ((int (*[])(context_t *)){dfw_parse, dfw_decide, dfw_hello, dfw_dns})[index](ctx)
 
 #define context_copy(to, from, bytes) memcpy(to, from, bytes)
 

@@ -263,6 +263,8 @@ static inline int host_run_fully(uint32_t slot, enum dfw_direction direction, co
 	p->parsed = parse_fully(skb, p, vport_config(slot, p->bank));
 	if (decide_parsed(skb, p, vport_config(slot, p->bank)))
 		p->parsed = hello_decide(skb, p, vport_config(slot, p->bank));
+	if (p->has_dns)
+		dns_look_all(skb, p, vport_config(slot, p->bank));
 	return handle_fully(skb, p, vport_config(slot, p->bank));
 }
 

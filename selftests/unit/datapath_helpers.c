@@ -983,6 +983,80 @@ static int asks(const char *name)
 	return code;
 }
 
+/* Asks for `name`, and returns an answer that refers to `target`. */
+static struct message referral(const char *name, uint16_t type, const char *target)
+{
+	struct message question = dns(5, name, 0), answer = dns(5, name, 1), data = {};
+
+	CHECK(tells(&vm, 4000, &peer, 53, &question));
+	if (type != ns_t_cname)
+		data.nr = type == ns_t_srv ? 6 : 2;
+	put_name(&data, target);
+	put_record(&answer, NULL, type, data.bytes, data.nr);
+	return answer;
+}
+
+static void refer(const char *name, uint16_t type, const char *target)
+{
+	const struct message answer = referral(name, type, target);
+
+	CHECK(tells(&peer, 53, &vm, 4000, &answer));
+}
+
+static void test_referrals(void)
+{
+	TEST("a name's right follows each kind of referral, through a chain and past the guard")
+	{
+		static const uint16_t types[] = {ns_t_cname, ns_t_srv, ns_t_mx, 64, 65};
+
+		for (size_t i = 0; i < sizeof(types) / sizeof(*types); i++) {
+			begin_names("profile default { guard-dns on; learn-names off }\n" ONLY(
+				"a.org"));
+			CHECK(asks("b.net") != PASSED);
+			refer("a.org", types[i], "B.net");
+			refer("b.net", ns_t_cname, "c.net");
+			CHECK(!reaches(false) && asks("d.net") != PASSED);
+			resolve("c.net", "c.net", 5);
+			CHECK(reaches(false) && reaches(true));
+			enforce("profile default { guard-dns on }\n" ONLY("z.org"));
+			CHECK(asks("b.net") != PASSED);
+		}
+	}
+	TEST("a name gets no right by referring to an allowed one")
+	{
+		begin_names(ONLY("a.org"));
+		refer("evil.com", ns_t_cname, "a.org");
+		resolve("evil.com", "evil.com", 5);
+		CHECK(!reaches(false));
+	}
+	TEST("a former target cannot prolong its referral")
+	{
+		begin_names(ONLY("a.org"));
+		refer("a.org", ns_t_cname, "b.net");
+		for (int i = 0; i < 4; i++) {
+			host_now_ns += 200 * NS_PER_SECOND;
+			refer("b.net", ns_t_cname, "c.net");
+			refer("c.net", ns_t_cname, "b.net");
+		}
+		resolve("b.net", "b.net", 5);
+		CHECK(!reaches(false));
+	}
+	TEST("a service's target counts for its domain, also by its own additional address")
+	{
+		struct message answer;
+
+		begin_names("profile default { learn-names off }\n" ONLY("a.org"));
+		answer = referral("_http._tcp.a.org", ns_t_srv, "cdn.net");
+		answer.bytes[MESSAGE_ADDITIONS] = 2;
+		put_record(&answer, "ns.net", ns_t_a, other.ip4, 4);
+		put_record(&answer, "cdn.net", ns_t_a, server.ip4, 4);
+		CHECK(tells(&peer, 53, &vm, 4000, &answer));
+		CHECK(reaches(false) && !reaches(true) && !connects(&vm, 2000, &other, 443, false));
+		resolve("cdn.net", "cdn.net", 5);
+		CHECK(reaches(true));
+	}
+}
+
 static void test_guard(void)
 {
 	const struct message good = dns(5, "www.example.org", 0),
@@ -1156,17 +1230,20 @@ static struct message any_answer(void)
 {
 	static const char *const hosts[] = {"www.example.org", "example.net", "a.b.Example.ORG",
 					    "example.org", "evil.com"};
-	static const uint16_t types[] = {1, 1, 28, 28, 5, 64, 65, 16};
+	static const uint16_t types[] = {1, 1, 28, 28, 5, 64, 65, 16, 15, 33};
 	uint16_t answers = (uint16_t)(1 + any(12));
 	struct message m = dns((uint16_t)any(65536), hosts[any(5)], answers);
 
 	while (answers--) {
-		uint16_t type = types[any(8)];
+		uint16_t type = types[any(10)];
 		size_t nr = type == 1 ? 4 : type == 28 ? 16 : any(30);
 		uint8_t data[32];
 
 		for (size_t i = 0; i < sizeof(data); i++)
 			data[i] = (uint8_t)any(any(2) ? 256 : 8);
+		/* A compression pointer, to the question or anywhere. */
+		if (any(2))
+			put16(data + 2 * any(5), 0xc000 | (any(2) ? 12 : any(200)));
 		put_record(&m, any(3) ? NULL : "cdn.net", type, data, nr - !any(20) * !!nr);
 	}
 	if (!any(4))
@@ -1277,6 +1354,7 @@ int main(void)
 	test_names_and_connections();
 	test_names_before_rules();
 	test_guard();
+	test_referrals();
 	test_slowly();
 	test_queries_slowly();
 	regfree(&named_hosts);
