@@ -53,7 +53,7 @@ async function load(entry) {
 // Returns {loading, result, error, missing, at} at once; the page is drawn again with the answer.
 // A live query is repeated while a view shows it, after at least `pause` milliseconds. After an
 // error it keeps its last result.
-// Any query is repeated if the person had too many calls under way.
+// Any query is repeated if the user had too many calls under way.
 // A view is ready without its late queries. Another `version` asks again.
 export function query(name, values = {},
   {live = true, late = false, pause = LIVE_MS, version} = {}) {

@@ -145,13 +145,13 @@ const argumentsOf = entry => Object.entries(entry.arguments ?? {}).map(([key, va
 });
 
 export const auditView = values => h('div.content', heading('Audit log'),
-  h('div.toolbar', field('find', 'Search'), !isEditor() && field('person', 'Person'),
+  h('div.toolbar', field('find', 'Search'), !isEditor() && field('user', 'User'),
     field('operation', 'Operation'), toggle('failed', 'Only refused or failed')),
-  answer(query('audit', {last: most(), match: values.find, who: values.person,
+  answer(query('audit', {last: most(), match: values.find, who: values.user,
     operation: values.operation, failed: values.failed && true}), entries =>
     [table(entries.toReversed(), {
       Time: entry => time(entry.time),
-      Person: entry => entry.who ?? 'dfw',
+      User: entry => entry.who ?? 'dfw',
       Operation: entry => named(entry.operation, entry.host && `on ${entry.host}`),
       Arguments: entry => h('span.long', argumentsOf(entry)),
       Outcome: outcomeOf,

@@ -13,7 +13,7 @@ import {policyView} from './policy.js';
 import {WAIT_MS, applied} from './review.js';
 import {count} from './words.js';
 
-// The title of each view, its function, and the operation that a person needs for it.
+// The title of each view, its function, and the operation that a user needs for it.
 const VIEWS = new Map(Object.entries({
   map: ['Map', mapView, 'flow-history'],
   flows: ['Flows', flowsView, 'flow-list'],
@@ -53,7 +53,7 @@ function topBar(view, problems) {
     h('nav', {'aria-label': 'Views'}, [...VIEWS].map(([name, [title, , needs]]) => may(needs) &&
       h('a', {href: link({view: name}), 'aria-current': name === view ? 'page' : null}, title))),
     h('div.me', health(problems),
-      h('span.person', session.me.name, ' ', h('span.dim', session.me.role)),
+      h('span.user', session.me.name, ' ', h('span.dim', session.me.role)),
       h('button.quiet', {onClick: switchTheme, 'aria-label': 'Light or dark'}, '◐'),
       action('quiet', 'Log out', logOut)));
 }

@@ -47,7 +47,7 @@ function firstChange(before, after) {
 }
 
 // Opens make(active texts) as the draft, with its review. The generation is read first, so that a
-// change by another person meanwhile makes the apply fail.
+// change by another user meanwhile makes the apply fail.
 export async function openDraft(make) {
   if (draft && !confirm('Replace your draft of the policy?')) return;
   const {result: active} = await call('policy-text', {to_edit: true});

@@ -50,7 +50,7 @@ send_token() { holds "the('.login button:enabled')" && fill token "$1"; }
 # log_in NAME OPTIONS: makes a token, and types it into the form
 log_in() {
     local token
-    token=$(ctl_on a token add "$@") && send_token "$token" && shows "$1" .person
+    token=$(ctl_on a token add "$@") && send_token "$token" && shows "$1" .user
 }
 # log_in_anew NAME OPTIONS
 log_in_anew() { press "Log out" && log_in "$@"; }

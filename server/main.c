@@ -195,7 +195,7 @@ static void print_api_usage(void)
 	     "  -i, --instance NAME    which firewall, if there are several (default: default)\n"
 	     "  --cert FILE            the certificate and its chain, in PEM\n"
 	     "  --key FILE             its key (default: in the certificate's file)\n"
-	     "  --proxy-header NAME    a registered proxy names the person in this header\n"
+	     "  --proxy-header NAME    a registered proxy names the user in this header\n"
 	     "  --console DIR          the console's files\n"
 	     "  -V, --version\n"
 	     "  -h, --help");

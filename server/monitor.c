@@ -14,7 +14,7 @@
 
 struct monitor_stream {
 	const struct api_monitor *monitor;
-	const json_t *request, *person;
+	const json_t *request, *user;
 	uint64_t checked_ns;
 	bool ended; /* the login no longer holds */
 };
@@ -28,7 +28,7 @@ static int send_json(int worker, int number, const json_t *json)
 						     : -EMSGSIZE;
 }
 
-static int identify_request(const char *instance, const json_t *request, json_t **person)
+static int identify_request(const char *instance, const json_t *request, json_t **user)
 {
 	const char *hex = json_text(request, "certificate");
 	unsigned char der[CERTIFICATE_BYTES];
@@ -39,16 +39,15 @@ static int identify_request(const char *instance, const json_t *request, json_t 
 	if (hex && sodium_hex2bin(der, sizeof(der), hex, strlen(hex), NULL,
 				  &credentials.certificate_bytes, NULL) == 0)
 		credentials.certificate = der;
-	return access_identify(instance, &credentials, person);
+	return access_identify(instance, &credentials, user);
 }
 
 static void check_login_again(struct monitor_stream *stream)
 {
-	_cleanup_json_ json_t *person = NULL;
+	_cleanup_json_ json_t *user = NULL;
 
-	stream->ended |=
-		identify_request(stream->monitor->instance, stream->request, &person) < 0 ||
-		!json_equal(person, stream->person);
+	stream->ended |= identify_request(stream->monitor->instance, stream->request, &user) < 0 ||
+			 !json_equal(user, stream->user);
 }
 
 /* Once a second it checks the login again, and sends an empty element if there is no other. So a
@@ -103,10 +102,10 @@ static int http_status_of(enum dfw_status status, const json_t *reply)
 }
 
 /* The caller ends the call by share_end_call(). */
-static int call_for_person(const struct api_monitor *monitor, const json_t *person,
-			   const json_t *request, json_t **reply)
+static int call_for_user(const struct api_monitor *monitor, const json_t *user,
+			 const json_t *request, json_t **reply)
 {
-	struct monitor_stream stream = {monitor, request, .person = person};
+	struct monitor_stream stream = {monitor, request, .user = user};
 	const struct dfw_context context = {
 		.instance = monitor->instance,
 		.host = json_text(request, "host"),
@@ -116,7 +115,7 @@ static int call_for_person(const struct api_monitor *monitor, const json_t *pers
 	const char *name = json_text_or(request, "operation", "");
 	const struct operation *row = operation_find(name);
 	json_t *arguments = json_object_get(request, "arguments");
-	const bool limited = row && strcmp(json_text_or(person, "role", ""), "operator") != 0;
+	const bool limited = row && strcmp(json_text_or(user, "role", ""), "operator") != 0;
 	const bool charged = limited && row->writes;
 	enum dfw_status status = DFW_FAILED;
 	unsigned int seconds;
@@ -130,13 +129,13 @@ static int call_for_person(const struct api_monitor *monitor, const json_t *pers
 				      "you have too many calls under way: wait for one");
 	if (charged && (seconds = share_write_delay(&monitor->share))) {
 		log_warning("%s: %s writes too much, and is refused", monitor->peer,
-			    json_text_or(person, "name", "?"));
+			    json_text_or(user, "name", "?"));
 		return refuse_write(reply, seconds);
 	}
 	if (r > 0)
 		check_login_again(&stream);
 	if (!stream.ended)
-		status = access_call(&context, person, name, json_incref(arguments), reply);
+		status = access_call(&context, user, name, json_incref(arguments), reply);
 	if (charged)
 		share_charge_write(&monitor->share, arguments, json_object_get(*reply, "result"));
 	if (!stream.ended)
@@ -148,17 +147,17 @@ static int call_for_person(const struct api_monitor *monitor, const json_t *pers
 /* Returns an HTTP status, and sets *reply. */
 static int answer_verb(struct api_monitor *monitor, int verb, const json_t *request, json_t **reply)
 {
-	_cleanup_json_ json_t *person = NULL;
+	_cleanup_json_ json_t *user = NULL;
 	char session[SESSION_TEXT_LEN];
 	int r;
 
 	failure_forget();
 	log_set_level(LOG_CRIT); /* fail() would print */
-	r = identify_request(monitor->instance, request, &person);
-	if (!share_claim(&monitor->share, r == 0 ? json_text(person, "name") : NULL))
+	r = identify_request(monitor->instance, request, &user);
+	if (!share_claim(&monitor->share, r == 0 ? json_text(user, "name") : NULL))
 		r = fail(-EMFILE, "you have too many connections: close one");
 	if (r == 0 && verb == MONITOR_LOGIN)
-		r = session_begin(monitor->instance, person, session);
+		r = session_begin(monitor->instance, user, session);
 	if (r == 0 && verb == MONITOR_LOGOUT && json_text(request, "session"))
 		r = session_end(monitor->instance, json_text(request, "session"));
 	log_set_level(LOG_INFO);
@@ -171,12 +170,12 @@ static int answer_verb(struct api_monitor *monitor, int verb, const json_t *requ
 						     : 503,
 				      failure_text(r));
 	if (verb == MONITOR_CALL) {
-		r = call_for_person(monitor, person, request, reply);
+		r = call_for_user(monitor, user, request, reply);
 		share_end_call(&monitor->share);
 		return r;
 	}
-	json_object_set_new(person, "operations", access_operations(person));
-	*reply = json_pack("{s:O, s:s*}", "result", person, "session",
+	json_object_set_new(user, "operations", access_operations(user));
+	*reply = json_pack("{s:O, s:s*}", "result", user, "session",
 			   verb == MONITOR_LOGIN ? session : NULL);
 	return 200;
 }

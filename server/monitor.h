@@ -20,7 +20,7 @@
 #define MONITOR_ELEMENT	      100 /* the number of an element; an empty one shows life */
 
 enum monitor_verb {
-	MONITOR_IDENTIFY, /* the result is the person */
+	MONITOR_IDENTIFY, /* the result is the user */
 	MONITOR_LOGIN,	  /* likewise, and the reply has "session" */
 	MONITOR_LOGOUT,
 	MONITOR_CALL,

@@ -76,12 +76,12 @@ static const struct field changed_members[] = {
 static const struct field login_members[] = {
 	{"token", IS_STRING | REQUIRED, "from `dfwctl token add`"},
 };
-static const struct field person_members[] = {
-	{"name", IS_STRING | REQUIRED, "the person's name in the audit log"},
+static const struct field user_members[] = {
+	{"name", IS_STRING | REQUIRED, "the user's name in the audit log"},
 	{"role", IS_STRING | REQUIRED, "viewer, editor or operator"},
 	{"tiers", IS_ARRAY, "the tiers of an editor"},
 	{"networks", IS_ARRAY, "the networks of an editor"},
-	{"operations", IS_ARRAY | REQUIRED, "the operations that the person may call"},
+	{"operations", IS_ARRAY | REQUIRED, "the operations that the user may call"},
 };
 
 static const struct field page_query[] = {PAGE_PARAMETERS};
@@ -123,10 +123,10 @@ static const struct api_route api_routes[] = {
 	{"GET", "/events", "events", "events as they come", api_events, &operation_watch,
 	 .flags = ROUTE_LINK | ROUTE_STREAM},
 	{"POST", "/login", "login", "begin a session, and set its cookie", api_login,
-	 NULL, SHAPE("login", login_members), SHAPE("person", person_members), .flags = ROUTE_OPEN},
+	 NULL, SHAPE("login", login_members), SHAPE("user", user_members), .flags = ROUTE_OPEN},
 	{"POST", "/logout", "logout", "end the session", .serve = api_logout},
-	{"GET", "/me", "me", "the person that asks", api_me,
-	 .answer = SHAPE("person", person_members)},
+	{"GET", "/me", "me", "the user that asks", api_me,
+	 .answer = SHAPE("user", user_members)},
 	{"GET", "/openapi.json", "openapi", "this description", api_description,
 	 .flags = ROUTE_LINK},
 	{"GET", "/policy", "get-policy", "read the policy's texts", objects_get,

@@ -12,11 +12,11 @@
 #include "prefix_list.h"
 #include "share.h"
 
-#define CONNECTIONS 48 /* for each person, at a time */
+#define CONNECTIONS 48 /* for each user, at a time */
 #define CALLS	    32
 #define READ_TURNS  4
 
-/* Writes cost time, of which a person may owe an hour. So 90 generations displace no whole history,
+/* Writes cost time, of which a user may owe an hour. So 90 generations displace no whole history,
  * and the audit log grows by about 64 bytes a second. */
 #define CREDIT_S     3600
 #define GENERATION_S 40
@@ -24,12 +24,12 @@
 #define PIECE_S	     20
 #define BYTES_PER_S  64
 
-/* A person's bytes. The first eight hold the second of CLOCK_MONOTONIC when all writes are paid. */
+/* A user's bytes. The first eight hold the second of CLOCK_MONOTONIC when all writes are paid. */
 enum {
 	CALLS_AT = CONNECTIONS,
 	READ_TURNS_AT = CALLS_AT + CALLS,
 	WRITE_TURN_AT = READ_TURNS_AT + READ_TURNS,
-	PERSON_BYTES = 128,
+	USER_BYTES = 128,
 };
 
 /* A length of 0 means all further bytes. */
@@ -67,25 +67,24 @@ bool share_end_stranger(int file, size_t place, pid_t monitor)
 
 bool share_claim(struct share *share, const char *name)
 {
-	const off_t person =
-		name ? MAX_CLIENTS + (off_t)(hash_bytes(0, name, strlen(name)) >> 16) * PERSON_BYTES
+	const off_t user =
+		name ? MAX_CLIENTS + (off_t)(hash_bytes(0, name, strlen(name)) >> 16) * USER_BYTES
 		     : 0;
 
-	if (person == share->person)
+	if (user == share->user)
 		return true;
-	share->person = 0;
+	share->user = 0;
 	lock_shared(share->file, F_SETLK, F_UNLCK, MAX_CLIENTS, 0);
-	if (person && lock_any_shared(share->file, person, CONNECTIONS) >= 0)
-		share->person = person;
-	lock_shared(share->file, F_SETLKW, share->person ? F_WRLCK : F_UNLCK, (off_t)share->place,
-		    1);
-	return share->person == person;
+	if (user && lock_any_shared(share->file, user, CONNECTIONS) >= 0)
+		share->user = user;
+	lock_shared(share->file, F_SETLKW, share->user ? F_WRLCK : F_UNLCK, (off_t)share->place, 1);
+	return share->user == user;
 }
 
 int share_begin_call(const struct share *share, enum turn turn)
 {
-	const int call = lock_any_shared(share->file, share->person + CALLS_AT, CALLS);
-	const off_t first = share->person + (turn == READ_TURN ? READ_TURNS_AT : WRITE_TURN_AT);
+	const int call = lock_any_shared(share->file, share->user + CALLS_AT, CALLS);
+	const off_t first = share->user + (turn == READ_TURN ? READ_TURNS_AT : WRITE_TURN_AT);
 	const int nr = turn == READ_TURN ? READ_TURNS : 1;
 
 	if (call < 0)
@@ -97,15 +96,14 @@ int share_begin_call(const struct share *share, enum turn turn)
 
 void share_end_call(const struct share *share)
 {
-	lock_shared(share->file, F_SETLK, F_UNLCK, share->person + CALLS_AT,
-		    PERSON_BYTES - CALLS_AT);
+	lock_shared(share->file, F_SETLK, F_UNLCK, share->user + CALLS_AT, USER_BYTES - CALLS_AT);
 }
 
 static uint64_t seconds_owed(const struct share *share, uint64_t now_s)
 {
 	uint64_t paid_s;
 
-	return pread(share->file, &paid_s, sizeof(paid_s), share->person) == sizeof(paid_s) &&
+	return pread(share->file, &paid_s, sizeof(paid_s), share->user) == sizeof(paid_s) &&
 			       paid_s > now_s
 		       ? paid_s - now_s
 		       : 0;
@@ -135,6 +133,6 @@ void share_charge_write(const struct share *share, const json_t *arguments, cons
 	if (members && prefix_list_read(&list, members, SIZE_MAX) == 0)
 		cost_s += list.nr / PREFIX_LIST_SHORT * PIECE_S;
 	paid_s = now_s + seconds_owed(share, now_s) + cost_s;
-	if (pwrite(share->file, &paid_s, sizeof(paid_s), share->person) < 0)
+	if (pwrite(share->file, &paid_s, sizeof(paid_s), share->user) < 0)
 		log_errno(-errno, "cannot count a write");
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Runs an operation for a person: checks the role and the arguments, and filters the result. */
+/* Runs an operation for a user: checks the role and the arguments, and filters the result. */
 #include "access.h"
 #include "addr.h"
 #include "api/control/audit_log.h"
@@ -9,12 +9,12 @@
 #include "api/ops/naming.h"
 #include "api/pins/view.h"
 #include "clock.h"
-#include "part.h"
+#include "scope.h"
 #include "policy/language/model.h"
 #include "prefix_list.h"
 #include "rights.h"
 
-#define PART_NS	      5000000000ULL /* a stream reads the editor's part again after this time */
+#define SCOPE_NS      5000000000ULL /* a stream reads the editor's scope again after this time */
 #define COMMENT_BYTES 1024	    /* every host keeps it in the history */
 #define ENDS_BYTES    16384	    /* half of a request between hosts */
 #define MEMBERS_MOST  32768	    /* added to an editor's groups; all groups share a limit */
@@ -24,9 +24,9 @@ struct guarded {
 	const struct dfw_context *given; /* with the caller's `each` */
 	const struct operation *row;
 	const struct right *right;
-	const json_t *person;
+	const json_t *user;
 	bool editor;
-	struct part part;
+	struct scope scope;
 	const char *request; /* an editor's arguments, as JSON */
 	uint64_t read_ns;
 	size_t skip; /* elements that the editor wants to leave out first */
@@ -34,30 +34,30 @@ struct guarded {
 };
 
 /* Whether the role may call the row at all. */
-static bool role_may_call(const json_t *person, const struct operation *row)
+static bool role_may_call(const json_t *user, const struct operation *row)
 {
 	const struct right *right = row ? right_find(row->name) : NULL;
 
-	if (!right || token_has(person, "role", "operator"))
+	if (!right || token_has(user, "role", "operator"))
 		return right;
-	if (token_has(person, "role", "viewer"))
+	if (token_has(user, "role", "viewer"))
 		return !row->writes && !right->secret;
-	return token_has(person, "role", "editor") && right->concern != NO_EDITOR;
+	return token_has(user, "role", "editor") && right->concern != NO_EDITOR;
 }
 
-/* Whether the row writes, and the person cannot do that on this host. */
-static bool is_read_only_here(const json_t *person, const struct operation *row)
+/* Whether the row writes, and the user cannot do that on this host. */
+static bool is_read_only_here(const json_t *user, const struct operation *row)
 {
-	return row->writes && !json_is_false(json_object_get(person, "read_only"));
+	return row->writes && !json_is_false(json_object_get(user, "read_only"));
 }
 
-json_t *access_operations(const json_t *person)
+json_t *access_operations(const json_t *user)
 {
 	json_t *names = json_array();
 
 	for (size_t i = 0; i < nr_operations; i++)
-		if (operations[i]->help && role_may_call(person, operations[i]) &&
-		    !is_read_only_here(person, operations[i]))
+		if (operations[i]->help && role_may_call(user, operations[i]) &&
+		    !is_read_only_here(user, operations[i]))
 			json_array_append_new(names, json_string(operations[i]->name));
 	return names;
 }
@@ -71,24 +71,24 @@ static bool may_name_end(const struct guarded *call, const char *text)
 	struct dfw_addr address;
 	uint32_t bits;
 
-	return part_has_vport(&call->part, text) ||
-	       (!json_object_get(call->part.vports, text) &&
+	return scope_has_vport(&call->scope, text) ||
+	       (!json_object_get(call->scope.vports, text) &&
 		(prefix_parse(text, &address, &bits) == 0 ||
 		 (call->right->needed && strchr(text, '.') && policy_name_valid(text))));
 }
 
-/* Whether the argument's value lies within the editor's part. */
-static bool is_within_part(const struct guarded *call, const char *key, const json_t *value)
+/* Whether the argument's value lies within the editor's scope. */
+static bool is_within_scope(const struct guarded *call, const char *key, const json_t *value)
 {
 	const char *text = json_string_value(value);
-	const struct part *part = &call->part;
+	const struct scope *scope = &call->scope;
 
 	if (strcmp(key, "vport") == 0 ||
 	    (strcmp(key, "name") == 0 && call->right->concern == ABOUT_VPORTS))
-		return part_has_vport(part, text);
+		return scope_has_vport(scope, text);
 	if (strcmp(key, "name") == 0)
-		return text && part_sees(part, "group", text) &&
-		       (!call->row->writes || part_owns(part, "group", text));
+		return text && scope_sees(scope, "group", text) &&
+		       (!call->row->writes || scope_owns(scope, "group", text));
 	if (among_words("addr from to", key))
 		return text && may_name_end(call, text);
 	/* A number would be an earlier generation, with all tiers. */
@@ -100,13 +100,13 @@ static bool is_within_part(const struct guarded *call, const char *key, const js
 
 /* Reads a service in the editor's view. The operation reads it in the whole policy, whose errors
  * would suggest hidden names. Returns 0 or fail(). */
-static int check_editors_service(const struct part *part, const char *text)
+static int check_editors_service(const struct scope *scope, const char *text)
 {
 	_cleanup_policy_ struct policy *service = NULL;
 	_cleanup_json_ json_t *view = NULL;
 
 	/* A policy in the JSON form has no view, and leaves the built-in services. */
-	if (part_view(part, &view) < 0)
+	if (scope_view(scope, &view) < 0)
 		failure_forget();
 	return naming_service_in(
 		json_text(json_array_get(json_object_get(view, "files"), 0), "text"), text,
@@ -115,10 +115,10 @@ static int check_editors_service(const struct part *part, const char *text)
 
 /* Turns "tags" into "tag_changes", so that other tags stay even if they change meanwhile. Refuses
  * keys that are not the editor's: the rest of the policy may give rights by them. */
-static int confine_tags(const struct dfw_context *context, const struct part *part,
+static int confine_tags(const struct dfw_context *context, const struct scope *scope,
 			json_t *arguments)
 {
-	json_t *present = json_object_get(part->vports, json_text(arguments, "name"));
+	json_t *present = json_object_get(scope->vports, json_text(arguments, "name"));
 	json_t *tags = json_object_get(arguments, "tags"), *value;
 	_cleanup_json_ json_t *changes = json_object();
 	const char *key;
@@ -131,7 +131,7 @@ static int confine_tags(const struct dfw_context *context, const struct part *pa
 			json_object_set(changes, key, value);
 	json_object_update(changes, json_object_get(arguments, "tag_changes"));
 	json_object_foreach (changes, key, value)
-		if (!part_owns(part, "key", key))
+		if (!scope_owns(scope, "key", key))
 			return forbid(context,
 				      "the tag %.64s is not yours: an editor sets only tags "
 				      "\"TIER-...\" that the rest of the policy does not use%s",
@@ -143,18 +143,18 @@ static int confine_tags(const struct dfw_context *context, const struct part *pa
 }
 
 /* Asks the flow log for the editor's vports, each alone. Sums would include other vports. */
-static void confine_ends(const struct part *part, json_t *arguments)
+static void confine_ends(const struct scope *scope, json_t *arguments)
 {
 	json_t *asked = json_object_get(arguments, "ends"), *ends = json_array(), *value;
 	const char *name;
 	size_t i;
 
 	json_array_foreach (asked, i, value)
-		if (part_has_vport(part, json_string_value(value)))
+		if (scope_has_vport(scope, json_string_value(value)))
 			json_array_append(ends, value);
 	if (!json_array_size(ends))
-		json_object_foreach (part->vports, name, value)
-			if (part_has_vport(part, name))
+		json_object_foreach (scope->vports, name, value)
+			if (scope_has_vport(scope, name))
 				json_array_append_new(ends, json_string(name));
 	/* The result is filtered anyway, so a list that is too long for other hosts is left out. */
 	if (json_dumpb(ends, NULL, 0, JSON_COMPACT) > ENDS_BYTES)
@@ -165,7 +165,7 @@ static void confine_ends(const struct part *part, json_t *arguments)
 }
 
 /* Keeps an editor from using up the members that the operator's blocks need, too. */
-static int check_editors_members(const struct dfw_context *context, const struct part *part,
+static int check_editors_members(const struct dfw_context *context, const struct scope *scope,
 				 const json_t *arguments)
 {
 	const char *replaced = json_is_true(json_object_get(arguments, "replace"))
@@ -180,7 +180,7 @@ static int check_editors_members(const struct dfw_context *context, const struct
 	size_t i;
 
 	json_array_foreach (groups, i, group)
-		if (part_owns(part, "group", json_text(group, "name")) &&
+		if (scope_owns(scope, "group", json_text(group, "name")) &&
 		    strcmp(json_text(group, "name"), replaced) != 0)
 			nr += json_number(group, "added");
 	return r
@@ -203,12 +203,12 @@ static int confine_arguments(const struct dfw_context *context, struct guarded *
 
 	if (json_string_length(json_object_get(arguments, "comment")) > COMMENT_BYTES)
 		return forbid(context, "an editor's comment has at most %d bytes", COMMENT_BYTES);
-	if (call->part.trespasser && call->row->writes &&
+	if (call->scope.overlapping_tier && call->row->writes &&
 	    (right->concern == ABOUT_POLICY || right->concern == ABOUT_GROUPS))
 		return forbid(context,
 			      "tier %s also decides at a host, or at a trunk with other networks: "
 			      "an operator must except that vport from the tier",
-			      call->part.trespasser->name);
+			      call->scope.overlapping_tier->name);
 	call->skip = (size_t)json_number(arguments, "skip");
 	json_object_del(arguments, "skip");
 	json_object_foreach_safe (arguments, next, key, value) {
@@ -219,17 +219,17 @@ static int confine_arguments(const struct dfw_context *context, struct guarded *
 		if (!among_words(right->arguments, key))
 			return forbid(context, "%s: an editor cannot give the argument \"%s\"",
 				      right->operation, key);
-		if (!is_within_part(call, key, value))
-			return forbid(context, "%s: there is no such thing in your part",
+		if (!is_within_scope(call, key, value))
+			return forbid(context, "%s: there is no such object in your scope",
 				      strcmp(key, "name") != 0	       ? key
 				      : right->concern == ABOUT_VPORTS ? "vport"
 								       : "group");
 		if (among_words("service port", key) && json_is_string(value) &&
-		    (r = check_editors_service(&call->part, json_string_value(value))) < 0)
+		    (r = check_editors_service(&call->scope, json_string_value(value))) < 0)
 			return r;
 		has_needed |= among_words(right->needed, key) &&
-			      part_has_vport(&call->part, json_string_value(value));
-		/* Other people's elements must not use up the number. */
+			      scope_has_vport(&call->scope, json_string_value(value));
+		/* Other users' elements must not use up the number. */
 		if (among_words("most last", key) || (strcmp(key, "count") == 0 && context->each)) {
 			call->left = (size_t)json_integer_value(value) ?: SIZE_MAX;
 			json_object_del(arguments, key);
@@ -240,29 +240,31 @@ static int confine_arguments(const struct dfw_context *context, struct guarded *
 			      right->operation, right->needed);
 	if (operation_argument(call->row, "who"))
 		json_object_set_new(arguments, "who",
-				    json_sprintf("%s@", json_text(call->person, "name")));
+				    json_sprintf("%s@", json_text(call->user, "name")));
 	if (operation_argument(call->row, "ends"))
-		confine_ends(&call->part, arguments);
+		confine_ends(&call->scope, arguments);
 	if (call->row == OPERATION(group_add))
-		return check_editors_members(context, &call->part, arguments);
-	return operation_argument(call->row, "tags") ? confine_tags(context, &call->part, arguments)
-						     : 0;
+		return check_editors_members(context, &call->scope, arguments);
+	return operation_argument(call->row, "tags")
+		       ? confine_tags(context, &call->scope, arguments)
+		       : 0;
 }
 
 /* ---- Results --------------------------------------------------------------------------------- */
 
 /* Returns the part of a value that the rows of its type show to the caller, as a new reference.
  * Returns NULL if all of it is hidden, or if it is not of that type. */
-static json_t *visible_part(const struct guarded *call, const struct value_type *type, json_t *json)
+static json_t *visible_value(const struct guarded *call, const struct value_type *type,
+			     json_t *json)
 {
 	struct audience audience = {.role = VISIBLE_TO_VIEWER};
 	_cleanup_arena_ struct arena arena = {};
 	void *value = arena_alloc(&arena, type->size);
 
-	if (token_has(call->person, "role", "operator"))
+	if (token_has(call->user, "role", "operator"))
 		return json_incref(json);
 	if (call->editor)
-		audience = (struct audience){VISIBLE_TO_TENANT, part_may_see, &call->part};
+		audience = (struct audience){VISIBLE_TO_TENANT, scope_may_see, &call->scope};
 	if (value_decode(type, json, NULL, &arena, value) < 0)
 		return NULL;
 	return value_encode(type, value, &audience);
@@ -272,7 +274,7 @@ static json_t *visible_part(const struct guarded *call, const struct value_type 
 static void redact_member(const struct guarded *call, json_t *object, const char *key)
 {
 	json_t *visible =
-		visible_part(call, call->row->signature().result, json_object_get(object, key));
+		visible_value(call, call->row->signature().result, json_object_get(object, key));
 
 	if (json_object_set_new(object, key, visible) < 0)
 		json_object_del(object, key);
@@ -303,16 +305,16 @@ static bool is_editors_element(const struct guarded *call, const json_t *element
 	case ABOUT_POLICY:
 		return true;
 	case ABOUT_PACKETS:
-		return part_has_vport(&call->part, json_text(element, "vport")) ||
+		return scope_has_vport(&call->scope, json_text(element, "vport")) ||
 		       (json_text(element, "note") && json_object_size(element) == 1);
 	case ABOUT_VPORTS:
-		return part_has_vport(&call->part, name);
+		return scope_has_vport(&call->scope, name);
 	case ABOUT_GROUPS:
-		return json_text(element, "member") || part_sees(&call->part, "group", name);
+		return json_text(element, "member") || scope_sees(&call->scope, "group", name);
 	case ABOUT_RULES:
-		return part_has_rule(&call->part, name);
+		return scope_has_rule(&call->scope, name);
 	case ABOUT_CHANGES:
-		return token && token_has(call->person, "id", token + 1);
+		return token && token_has(call->user, "id", token + 1);
 	default:
 		return false;
 	}
@@ -320,7 +322,7 @@ static bool is_editors_element(const struct guarded *call, const json_t *element
 
 /* Lets "ends" of a result of policy-diff count only the flows that it still lists, and gives each
  * change a text without addresses. */
-static void mend_withheld_diff(json_t *diff)
+static void mend_redacted_diff(json_t *diff)
 {
 	json_t *change;
 	size_t i;
@@ -338,29 +340,29 @@ static void mend_withheld_diff(json_t *diff)
 }
 
 /* Takes from an element, or from a result that is an object, all that the role does not see. */
-static void withhold_by_role(const struct guarded *call, json_t *value)
+static void redact_by_role(const struct guarded *call, json_t *value)
 {
 	const char *key;
 	json_t *inner;
 	void *next;
 	size_t i;
 
-	if (!token_has(call->person, "role", "operator"))
-		withhold_frames(value);
+	if (!token_has(call->user, "role", "operator"))
+		redact_frames(value);
 	if (!call->editor)
 		return;
 	json_object_foreach_safe (value, next, key, inner)
-		if (among_words(call->right->withheld, key))
+		if (among_words(call->right->redacted, key))
 			json_object_del(value, key);
-	withhold_messages(&call->part, call->request, value);
-	withhold_foreign(&call->part, right_find("policy-diff")->withheld,
-			 json_object_get(value, "diff"));
+	redact_messages(&call->scope, call->request, value);
+	redact_foreign(&call->scope, right_find("policy-diff")->redacted,
+		       json_object_get(value, "diff"));
 	json_object_del(json_object_get(value, "arguments"), "main");
-	mend_withheld_diff(json_object_get(value, "diff"));
+	mend_redacted_diff(json_object_get(value, "diff"));
 	if (call->right->concern == ABOUT_POLICY || call->right->concern == ABOUT_CHANGES)
 		return;
-	withhold_foreign(&call->part, call->right->withheld, value);
-	mend_withheld_diff(value);
+	redact_foreign(&call->scope, call->right->redacted, value);
+	mend_redacted_diff(value);
 	/* The steps of a trace put its members into words, so only those that stay may count. */
 	json_array_foreach (json_object_get(value, "frames"), i, inner)
 		json_object_set_new(inner, "steps", trace_steps(value, inner));
@@ -373,22 +375,22 @@ static int pass_element(json_t *element, void *data)
 	struct guarded *call = data;
 
 	if (call->editor && call->right->concern == ABOUT_PACKETS &&
-	    monotonic_ns() >= call->read_ns + PART_NS) {
-		const int r = part_read_active(&call->part, call->given->instance);
+	    monotonic_ns() >= call->read_ns + SCOPE_NS) {
+		const int r = scope_read_active(&call->scope, call->given->instance);
 
 		if (r < 0)
 			return r;
 		call->read_ns = monotonic_ns();
 	}
 	if (element && call->row->signature && operation_returns_array(call->row)) {
-		visible = visible_part(call, call->row->signature().result->element, element);
+		visible = visible_value(call, call->row->signature().result->element, element);
 		if (!visible)
 			return 0;
 		element = visible;
 	}
 	if (element && call->editor && !is_editors_element(call, element))
 		return 0;
-	withhold_by_role(call, element);
+	redact_by_role(call, element);
 	return call->given->each(element, call->given->data)
 		       ?: element && !json_text(element, "note") && --call->left == 0;
 }
@@ -407,9 +409,9 @@ static void filter_reply(struct guarded *call, bool newest, json_t *reply)
 		    !among_words("status result error errors daemon missing forbidden", key))
 			json_object_del(reply, key);
 	if (call->editor)
-		withhold_messages(&call->part, call->request, reply);
+		redact_messages(&call->scope, call->request, reply);
 	if (!json_is_array(result)) {
-		withhold_by_role(call, result);
+		redact_by_role(call, result);
 		return;
 	}
 	own = json_array();
@@ -420,7 +422,7 @@ static void filter_reply(struct guarded *call, bool newest, json_t *reply)
 	nr = json_array_size(own);
 	for (i = newest && nr > call->left ? nr - call->left : call->skip;
 	     i < nr && json_array_size(kept) < call->left; i++) {
-		withhold_by_role(call, json_array_get(own, i));
+		redact_by_role(call, json_array_get(own, i));
 		json_array_append(kept, json_array_get(own, i));
 	}
 	if (json_object_set_new(reply, "result", kept) < 0)
@@ -429,28 +431,28 @@ static void filter_reply(struct guarded *call, bool newest, json_t *reply)
 
 /* ---- The call -------------------------------------------------------------------------------- */
 
-/* Implements policy_lens.narrow. The policy is read again if a change has lost a race. */
-static int narrow_for_editor(void *data, const json_t *saved, json_t **view)
+/* Implements policy_view.extract. The policy is read again if a change has lost a race. */
+static int make_editors_view(void *data, const json_t *saved, json_t **view)
 {
 	struct guarded *call = data;
 
-	if (json_number(saved, "generation") != json_number(call->part.saved, "generation")) {
-		int r = part_read_active(&call->part, call->given->instance);
+	if (json_number(saved, "generation") != json_number(call->scope.saved, "generation")) {
+		int r = scope_read_active(&call->scope, call->given->instance);
 
 		if (r < 0)
 			return r;
 	}
-	return part_view(&call->part, view);
+	return scope_view(&call->scope, view);
 }
 
-/* Implements policy_lens.widen. */
-static int widen_for_editor(void *data, const struct dfw_context *context, const json_t *view,
-			    json_t **whole, const json_t **base)
+/* Implements policy_view.merge. */
+static int merge_editors_view(void *data, const struct dfw_context *context, const json_t *view,
+			      json_t **whole, const json_t **base)
 {
 	const struct guarded *call = data;
 
-	*base = call->part.saved;
-	return part_widen(context, &call->part, view, whole);
+	*base = call->scope.saved;
+	return scope_merge(context, &call->scope, view, whole);
 }
 
 /* Returns 0 if the call may run, or fail(). */
@@ -461,11 +463,11 @@ static int admit_call(const struct dfw_context *context, struct guarded *call, c
 
 	if (!call->row)
 		return fail(-EINVAL, "there is no operation \"%.64s\"", name ?: "");
-	if (!role_may_call(call->person, call->row))
+	if (!role_may_call(call->user, call->row))
 		return call->right ? forbid(context, "the role %s cannot call %s",
-					    json_text_or(call->person, "role", "?"), name)
+					    json_text_or(call->user, "role", "?"), name)
 				   : forbid(context, "%s is closed to the API", name);
-	if (is_read_only_here(call->person, call->row))
+	if (is_read_only_here(call->user, call->row))
 		return forbid(context, "this host is no operator of its cluster, so its API only "
 				       "reads: use the API of an operator's host");
 	if (!arguments)
@@ -477,7 +479,7 @@ static int admit_call(const struct dfw_context *context, struct guarded *call, c
 		return fail(-EINVAL, "watch needs a stream: GET /api/v1/events");
 	if (r < 0 || !call->editor)
 		return r;
-	return part_read_active(&call->part, context->instance)
+	return scope_read_active(&call->scope, context->instance)
 		       ?: confine_arguments(context, call, arguments);
 }
 
@@ -495,18 +497,18 @@ static void audit_forbidden(const char *instance, const char *name, json_t *argu
 	}
 }
 
-enum dfw_status access_call(const struct dfw_context *context, const json_t *person,
-			    const char *name, json_t *arguments, json_t **reply)
+enum dfw_status access_call(const struct dfw_context *context, const json_t *user, const char *name,
+			    json_t *arguments, json_t **reply)
 {
 	struct dfw_context caller = *context, own;
 	struct guarded call = {.given = &caller,
 			       .row = operation_find(name),
 			       .right = right_find(name),
-			       .person = person,
-			       .editor = token_has(person, "role", "editor"),
-			       .part.person = person,
+			       .user = user,
+			       .editor = token_has(user, "role", "editor"),
+			       .scope.user = user,
 			       .left = SIZE_MAX};
-	const struct policy_lens lens = {&call, narrow_for_editor, widen_for_editor};
+	const struct policy_view view = {&call, make_editors_view, merge_editors_view};
 	_cleanup_json_ json_t *given = arguments;
 	_cleanup_json_ json_t *checked = call.row ? operation_arguments(call.row, given) : NULL;
 	_cleanup_free_ char *request =
@@ -520,7 +522,7 @@ enum dfw_status access_call(const struct dfw_context *context, const json_t *per
 	own.each = caller.each ? pass_element : NULL;
 	own.data = &call;
 	own.reply = *reply = json_object();
-	audit_act_as(json_text_or(person, "name", "?"), json_text_or(person, "id", "?"));
+	audit_act_as(json_text_or(user, "name", "?"), json_text_or(user, "id", "?"));
 	log_set_level(LOG_CRIT); /* fail() would print */
 	failure_forget();
 	r = admit_call(&own, &call, name, given, checked);
@@ -531,15 +533,15 @@ enum dfw_status access_call(const struct dfw_context *context, const json_t *per
 		json_object_set_new(*reply, "error", json_string_nocheck(failure_text(r)));
 	} else {
 		json_decref(*reply);
-		policy_lens = call.editor ? &lens : NULL;
+		policy_view = call.editor ? &view : NULL;
 		status = operation_call(&own, call.row, json_incref(checked), reply);
-		policy_lens = NULL;
+		policy_view = NULL;
 		redact_result(&call, *reply);
 		filter_reply(&call, json_object_get(given, "last"), *reply);
 	}
 	if (call.row && call.row->writes && json_object_get(*reply, "forbidden"))
 		audit_forbidden(own.instance, name, given, *reply);
 	audit_act_as(NULL, NULL);
-	part_free(&call.part);
+	scope_free(&call.scope);
 	return status;
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Finds the person of a request, and keeps the sessions of browsers. */
+/* Finds the user of a request, and keeps the sessions of browsers. */
 #include <fcntl.h>
 #include <limits.h>
 #include <sys/file.h>
@@ -44,8 +44,8 @@ static const json_t *valid_record(const json_t *known, const char *id)
 	return record && strcmp(token_state(record), "valid") == 0 ? record : NULL;
 }
 
-/* Sets *person for the id, which may be NULL. Returns as access_identify(). */
-static int person_of(const json_t *known, const char *id, json_t **person)
+/* Sets *user for the id, which may be NULL. Returns as access_identify(). */
+static int user_of(const json_t *known, const char *id, json_t **user)
 {
 	const json_t *record = valid_record(known, id);
 	const bool viewer = token_has(record, "role", "viewer");
@@ -54,26 +54,25 @@ static int person_of(const json_t *known, const char *id, json_t **person)
 	if (!viewer && !token_has(record, "role", "editor") &&
 	    !token_has(record, "role", "operator"))
 		return refuse_login();
-	*person = json_pack("{s:s, s:O, s:O, s:O, s:s, s:s, s:b}", "name",
-			    json_text(record, "name"), "role", json_object_get(record, "role"),
-			    "tiers", json_object_get(record, "tiers"), "networks",
-			    json_object_get(record, "networks"), "id", id, "expires",
-			    time_text(json_number(record, "expires"), until), "read_only",
-			    viewer || !json_is_true(json_object_get(known, "operator")));
-	return *person ? 0 : refuse_login();
+	*user = json_pack("{s:s, s:O, s:O, s:O, s:s, s:s, s:b}", "name", json_text(record, "name"),
+			  "role", json_object_get(record, "role"), "tiers",
+			  json_object_get(record, "tiers"), "networks",
+			  json_object_get(record, "networks"), "id", id, "expires",
+			  time_text(json_number(record, "expires"), until), "read_only",
+			  viewer || !json_is_true(json_object_get(known, "operator")));
+	return *user ? 0 : refuse_login();
 }
 
 /* Identifies by the id of a token whose proof has been checked before. `id` may be NULL. */
-static int person_by_id(const char *instance, const char *id, json_t **person)
+static int user_by_id(const char *instance, const char *id, json_t **user)
 {
 	_cleanup_json_ json_t *known = NULL;
 
-	return id ? read_logins(instance, id, &known) ?: person_of(known, id, person)
-		  : refuse_login();
+	return id ? read_logins(instance, id, &known) ?: user_of(known, id, user) : refuse_login();
 }
 
 /* Identifies by "dfw_ID_SECRET". */
-static int person_by_token(const char *instance, const char *token, json_t **person)
+static int user_by_token(const char *instance, const char *token, json_t **user)
 {
 	const size_t id_at = strlen(TOKEN_PREFIX), secret_at = id_at + TOKEN_ID_LEN + 1;
 	char id[TOKEN_ID_LEN + 1] = "", hash[TOKEN_HASH_LEN + 1];
@@ -96,7 +95,7 @@ static int person_by_token(const char *instance, const char *token, json_t **per
 	    sodium_memcmp(token_hash(token + secret_at, TOKEN_HASH_LEN, hash),
 			  json_text(record, "hash"), TOKEN_HASH_LEN) != 0)
 		return refuse_login();
-	return person_of(known, id, person);
+	return user_of(known, id, user);
 }
 
 /* Returns the id of the valid record with this login and member. NULL: none, or several. */
@@ -116,9 +115,9 @@ static const char *only_login(const json_t *known, const char *login, const char
 	return nr == 1 ? found : NULL;
 }
 
-/* Identifies by a certificate. That of a proxy stands for the person that the proxy names. */
-static int person_by_certificate(const char *instance, const struct credentials *credentials,
-				 json_t **person)
+/* Identifies by a certificate. That of a proxy stands for the user that the proxy names. */
+static int user_by_certificate(const char *instance, const struct credentials *credentials,
+			       json_t **user)
 {
 	_cleanup_json_ json_t *known = NULL;
 	int r = read_logins(instance, NULL, &known);
@@ -131,7 +130,7 @@ static int person_by_certificate(const char *instance, const struct credentials 
 			token_hash(credentials->certificate, credentials->certificate_bytes, hash));
 	if (credentials->proxy_user && token_has(valid_record(known, id), "role", "proxy"))
 		id = only_login(known, "sso", "name", credentials->proxy_user);
-	return person_of(known, id, person);
+	return user_of(known, id, user);
 }
 
 /* ---- Sessions -------------------------------------------------------------------------------- */
@@ -149,13 +148,13 @@ static json_t *read_sessions(const char *instance)
 }
 
 /* Identifies by a session's secret. */
-static int person_by_session(const char *instance, const char *session, json_t **person)
+static int user_by_session(const char *instance, const char *session, json_t **user)
 {
 	_cleanup_json_ json_t *sessions = read_sessions(instance);
 	char hash[TOKEN_HASH_LEN + 1];
 	const json_t *found = json_object_get(sessions, token_hash(session, strlen(session), hash));
 
-	return person_by_id(instance, token_expired(found) ? NULL : json_text(found, "id"), person);
+	return user_by_id(instance, token_expired(found) ? NULL : json_text(found, "id"), user);
 }
 
 /* Adds the session for the token `id`, or removes it if that is NULL. A token's oldest sessions
@@ -194,10 +193,10 @@ static int change_sessions(const char *instance, const char *session, const char
 	return r < 0 ? fail(-EIO, "cannot write the sessions: %s", strerror(-r)) : 0;
 }
 
-int session_begin(const char *instance, const json_t *person, char session[SESSION_TEXT_LEN])
+int session_begin(const char *instance, const json_t *user, char session[SESSION_TEXT_LEN])
 {
 	return token_random(session, TOKEN_HASH_LEN)
-		       ?: change_sessions(instance, session, json_text_or(person, "id", ""));
+		       ?: change_sessions(instance, session, json_text_or(user, "id", ""));
 }
 
 int session_end(const char *instance, const char *session)
@@ -205,15 +204,15 @@ int session_end(const char *instance, const char *session)
 	return change_sessions(instance, session, NULL);
 }
 
-int access_identify(const char *instance, const struct credentials *credentials, json_t **person)
+int access_identify(const char *instance, const struct credentials *credentials, json_t **user)
 {
 	int r;
 
 	log_set_level(LOG_CRIT); /* fail() would print */
 	failure_forget();
-	r = credentials->token	       ? person_by_token(instance, credentials->token, person)
-	    : credentials->session     ? person_by_session(instance, credentials->session, person)
-	    : credentials->certificate ? person_by_certificate(instance, credentials, person)
+	r = credentials->token	       ? user_by_token(instance, credentials->token, user)
+	    : credentials->session     ? user_by_session(instance, credentials->session, user)
+	    : credentials->certificate ? user_by_certificate(instance, credentials, user)
 				       : refuse_login();
 	log_set_level(LOG_INFO);
 	return r;

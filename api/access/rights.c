@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * The operations that people may call. Before you add one, see to it that it takes no path, and
- * gives out no file of the host. For an editor, see to it that no argument reaches beyond the part,
- * and that withhold.c knows each member of the result that names a vport, a group or a rule.
+ * The operations that users may call. Before you add one, see to it that it takes no path, and
+ * gives out no file of the host. For an editor, see to it that no argument reaches beyond the scope,
+ * and that redact.c knows each member of the result that names a vport, a group or a rule.
  */
 #include <string.h>
 
@@ -30,24 +30,24 @@ static const struct right rights[] = {
 	 .arguments = FILTER " state rule older_ms younger_ms min_rate sort most expired"},
 	{.operation = "flow-kill", .concern = ABOUT_NOBODY, .arguments = FILTER, .needed = "vport"},
 	{.operation = "flow-history", .concern = ABOUT_NOBODY,
-	 .withheld = "more notes keys count reported_by",
+	 .redacted = "more notes keys count reported_by",
 	 .arguments = "ago_ms before_ms sum_by outside ends network addr proto port verdict "
 		      "limit"},
-	{.operation = "drops", .concern = ABOUT_PACKETS, .withheld = "advice",
+	{.operation = "drops", .concern = ABOUT_PACKETS, .redacted = "advice",
 	 .arguments = FILTER " rule reason ago_ms last hides advice"},
 	{.operation = "watch", .concern = ABOUT_PACKETS,
 	 .arguments = FILTER " flows verdicts drops count ms"},
 	{.operation = "rules", .concern = ABOUT_RULES,
 	 .arguments = "vport hits unused_ms only_hits"},
-	{.operation = "trace", .concern = ABOUT_PACKETS, .withheld = "file line text steps",
+	{.operation = "trace", .concern = ABOUT_PACKETS, .redacted = "file line text steps",
 	 .arguments = "from to service network flags query size", .needed = "from to"},
 	{.operation = "flow-find"},
 
 	/* Vports. Only an operator gives out devices, addresses, profiles and modes. */
-	{.operation = "vport-list", .concern = ABOUT_VPORTS, .withheld = "conflict_text",
+	{.operation = "vport-list", .concern = ABOUT_VPORTS, .redacted = "conflict_text",
 	 .arguments = "match on most skip"},
 	{.operation = "vport-show", .concern = ABOUT_VPORTS, .arguments = "vport",
-	 .withheld = "conflict_text held_why"},
+	 .redacted = "conflict_text held_why"},
 	{.operation = "vport-set", .concern = ABOUT_VPORTS,
 	 .arguments = "name tags tag_changes" CAREFUL},
 	{.operation = "quarantine", .concern = ABOUT_VPORTS, .arguments = "name" CAREFUL},
@@ -71,17 +71,17 @@ static const struct right rights[] = {
 	{.operation = "policy-text", .concern = ABOUT_POLICY, .arguments = "to_edit unconfirmed"},
 	{.operation = "policy-show", .concern = ABOUT_POLICY, .arguments = "to_edit unconfirmed"},
 	{.operation = "policy-check", .concern = ABOUT_POLICY, .arguments = "main files"},
-	{.operation = "policy-apply", .concern = ABOUT_POLICY, .withheld = OF_OTHERS,
+	{.operation = "policy-apply", .concern = ABOUT_POLICY, .redacted = OF_OTHERS,
 	 .arguments = "main files " WRITING},
-	{.operation = "policy-edit", .concern = ABOUT_POLICY, .withheld = OF_OTHERS,
+	{.operation = "policy-edit", .concern = ABOUT_POLICY, .redacted = OF_OTHERS,
 	 .arguments = "main files base " WRITING},
-	{.operation = "rule-add", .concern = ABOUT_POLICY, .withheld = OF_OTHERS,
+	{.operation = "rule-add", .concern = ABOUT_POLICY, .redacted = OF_OTHERS,
 	 .arguments = "rule tier before after first " WRITING},
-	{.operation = "rule-del", .concern = ABOUT_POLICY, .withheld = OF_OTHERS,
+	{.operation = "rule-del", .concern = ABOUT_POLICY, .redacted = OF_OTHERS,
 	 .arguments = "rule tier " WRITING},
-	{.operation = "policy-history", .concern = ABOUT_CHANGES, .withheld = "main"},
+	{.operation = "policy-history", .concern = ABOUT_CHANGES, .redacted = "main"},
 	{.operation = "policy-diff", .concern = ABOUT_NOBODY, .arguments = "before after",
-	 .withheld = "remote local text nr_vports past_gone past_notes count reported_by"},
+	 .redacted = "remote local text nr_vports past_gone past_notes count reported_by"},
 	{.operation = "policy-lint"},
 	{.operation = "policy-suggest"},
 	{.operation = "policy-confirm"},
@@ -113,7 +113,7 @@ static const struct right rights[] = {
 	{.operation = "cluster-leave"},
 	{.operation = "shutdown"},
 
-	/* People */
+	/* Users */
 	{.operation = "token-add"},
 	{.operation = "token-list", .secret = true},
 	{.operation = "token-revoke"},

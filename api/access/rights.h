@@ -4,7 +4,7 @@
 
 #include <stdbool.h>
 
-/* The kind of thing that an editor's call is about. */
+/* The kind of object that an editor's call is about. */
 enum concern {
 	NO_EDITOR,    /* the operation is closed to editors */
 	ABOUT_POLICY, /* it sees only the editor's view, so its result is the editor's */
@@ -27,7 +27,7 @@ struct right {
 	/* The arguments that an editor may give, with spaces between them. Others are refused. */
 	const char *arguments;
 	const char *needed;   /* an editor must give one of these, and name an own vport by it */
-	const char *withheld; /* members that an editor does not get, at any depth */
+	const char *redacted; /* members that an editor does not get, at any depth */
 	bool secret;
 };
 

@@ -21,16 +21,16 @@
 #define MOST_ARGUMENTS 32
 #define MOST_QUEUED    1024
 
-static char acting_person[NAME_BYTES];
+static char acting_user[NAME_BYTES];
 
 void audit_act_as(const char *name, const char *token_id)
 {
 	char host[65] = "?";
 
 	gethostname(host, sizeof(host) - 1);
-	acting_person[0] = '\0';
+	acting_user[0] = '\0';
 	if (name)
-		snprintf(acting_person, sizeof(acting_person), "%.64s@%.44s/%.16s", name, host,
+		snprintf(acting_user, sizeof(acting_user), "%.64s@%.44s/%.16s", name, host,
 			 token_id);
 }
 
@@ -44,12 +44,12 @@ const char *audit_user(void)
 	uid_t login = (uid_t)-1; /* also the kernel's value without a login */
 	size_t bytes;
 
-	if (acting_person[0] || name[0])
-		return acting_person[0] ? acting_person : name;
+	if (acting_user[0] || name[0])
+		return acting_user[0] ? acting_user : name;
 	gethostname(host, sizeof(host) - 1);
 	if (file_read(LOGIN_UID, 32, &text, &bytes) == 0 && bytes)
 		login = (uid_t)strtoul(text, NULL, 10);
-	/* After a login as root, sudo knows the person better. */
+	/* After a login as root, sudo knows the user better. */
 	if ((login != (uid_t)-1 && login != 0) || !user || !user[0]) {
 		login = login == (uid_t)-1 ? getuid() : login;
 		entry = getpwuid(login);

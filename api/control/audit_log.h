@@ -21,7 +21,7 @@
 /* Returns the user of this process as "USER@HOST", with the login name even after sudo or su. The
  * text is static. */
 const char *audit_user(void);
-/* Lets audit_user() return "NAME@HOST/TOKEN" for a person of the API, until `name` is NULL. */
+/* Lets audit_user() return "NAME@HOST/TOKEN" for a user of the API, until `name` is NULL. */
 void audit_act_as(const char *name, const char *token_id);
 /* Returns the beginning of an entry for a request as in control.h. Long arguments are shortened.
  * NULL: no memory. */

@@ -3,7 +3,7 @@
 #define DFW_TOKENS_H
 
 /*
- * A token gives a person a role for some time. Its record is {"name", "role", "tiers", "networks",
+ * A token gives a user a role for some time. Its record is {"name", "role", "tiers", "networks",
  * "login", "hash", "expires", "added_by"}, under a random id that is never used again. "hash" is
  * the SHA-256 of the secret or of the client certificate. "expires" counts seconds from 1970.
  * A cluster keeps the records in its history, and a lone host in TOKENS_FILE.

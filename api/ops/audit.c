@@ -254,7 +254,7 @@ static const struct field audit_fields[] = {
 	{"copy_on", IS_STRING,
 	 "only if that host has not sent it: the host whose copy this is from"},
 	{"who", IS_STRING | OR_NULL,
-	 "the user as USER@HOST, or NAME@HOST/TOKEN for a person of the API, as the asking host "
+	 "the user as USER@HOST, or NAME@HOST/TOKEN for a user of the API, as the asking host "
 	 "names it; null: dfw itself, or not known"},
 	{"from", IS_STRING | OR_NULL, "the asking host, by its certificate; null: the same host"},
 	{"operation", IS_STRING,

@@ -103,8 +103,8 @@ static int read_side(const struct dfw_context *context, const struct inventory *
 {
 	_cleanup_(policy_errors_free) struct policy_errors errors = {};
 	const json_t *base;
-	int r = policy_lens && json_is_object(which)
-			? policy_lens->widen(policy_lens->data, context, which, &side->bundle,
+	int r = policy_view && json_is_object(which)
+			? policy_view->merge(policy_view->data, context, which, &side->bundle,
 					     &base)
 			: find_texts(context->instance, which, &side->bundle);
 

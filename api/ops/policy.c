@@ -107,7 +107,7 @@ int policy_write_texts(const struct dfw_context *context, const json_t *argument
 	json_t *wait = json_object_get(arguments, "wait_ms");
 	_cleanup_json_ json_t *own_base = NULL, *written = NULL, *notes = NULL;
 	_cleanup_json_ json_t *obstacles = json_array(), *whole = NULL;
-	const bool force = !policy_lens &&
+	const bool force = !policy_view &&
 			   (bundle != arguments || json_is_true(json_object_get(bundle, "force")));
 	/* A confirmation shows that the operator still has access. */
 	const bool allow_lockout =
@@ -115,8 +115,8 @@ int policy_write_texts(const struct dfw_context *context, const json_t *argument
 	const uint64_t end_ns = monotonic_ns() + (uint64_t)json_integer_value(seconds) * 1000000000;
 	int r = seconds && !base ? revisions_base(context->instance, &own_base) : 0;
 
-	if (r == 0 && policy_lens)
-		r = policy_lens->widen(policy_lens->data, context, texts, &whole, &base)
+	if (r == 0 && policy_view)
+		r = policy_view->merge(policy_view->data, context, texts, &whole, &base)
 			    ?: policy_check_settled(NULL, base);
 	if (r < 0)
 		return r;
@@ -199,7 +199,7 @@ int policy_write(const struct dfw_context *context, const json_t *arguments, con
 
 		/* A policy that cannot be read must not prevent its replacement. */
 		if (!active &&
-		    (policy_lens || dry || conditional ||
+		    (policy_view || dry || conditional ||
 		     revisions_may_be_followed(context->instance)) &&
 		    revisions_base(context->instance, &active) < 0)
 			failure_forget();
@@ -267,7 +267,7 @@ static int find_previous(const char *instance, json_t **base, unsigned int *gene
 
 	if (r == 0)
 		return revisions_rollback_target(instance, *base, generation);
-	if (policy_lens || revisions_active(instance, &active) < 0)
+	if (policy_view || revisions_active(instance, &active) < 0)
 		return r;
 	damaged = json_pack("{s:I}", "generation", (json_int_t)active);
 	return revisions_rollback_target(instance, damaged, generation);

@@ -60,16 +60,16 @@ int revisions_staged(const char *instance, json_t **bundle)
 	return state_json_or_fail(instance, STAGED_FILE, "no policy is staged", bundle);
 }
 
-const struct policy_lens *policy_lens;
+const struct policy_view *policy_view;
 
 int revisions_base(const char *instance, json_t **base)
 {
 	_cleanup_json_ json_t *whole = NULL;
 
-	if (!policy_lens)
+	if (!policy_view)
 		return revisions_whole_base(instance, base);
 	return revisions_whole_base(instance, &whole)
-		       ?: policy_lens->narrow(policy_lens->data, whole, base);
+		       ?: policy_view->extract(policy_view->data, whole, base);
 }
 
 int revisions_whole_base(const char *instance, json_t **base)

@@ -22,19 +22,19 @@ int revisions_staged(const char *instance, json_t **bundle);
 /* Sets *base to the active generation as it is saved, to build a change on. Without a policy it is
  * generation 0, whose text drops everything. */
 int revisions_base(const char *instance, json_t **base);
-/* Like revisions_base(), but never through the lens. */
+/* Like revisions_base(), but never through an editor's view. */
 int revisions_whole_base(const char *instance, json_t **base);
 
 /* While this is set, the operations work on an editor's view of the policy, see api/access/.
  * revisions_base() gives the view. policy_write() and policy-diff take a changed one. */
-extern const struct policy_lens {
+extern const struct policy_view {
 	void *data;
 	/* Sets *view, with its "generation". `saved` is the active generation. */
-	int (*narrow)(void *data, const json_t *saved, json_t **view);
+	int (*extract)(void *data, const json_t *saved, json_t **view);
 	/* Sets *whole to the policy with the changes of the last view. *base is its generation. */
-	int (*widen)(void *data, const struct dfw_context *context, const json_t *view,
+	int (*merge)(void *data, const struct dfw_context *context, const json_t *view,
 		     json_t **whole, const json_t **base);
-} *policy_lens;
+} *policy_view;
 
 /* Returns the texts that an apply of `bundle` would make active: see bundle_with_followed(). NULL:
  * no memory. */

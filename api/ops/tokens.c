@@ -299,7 +299,7 @@ static int revoke_tokens(const struct dfw_context *context, const json_t *argume
 
 static const struct field store_arguments[] = {
 	{"id", IS_STRING | REQUIRED, "the token's id"},
-	{"name", IS_STRING, "its person, for the audit log"},
+	{"name", IS_STRING, "its user, for the audit log"},
 	{"token", IS_OBJECT | REQUIRED, "its record"},
 };
 
@@ -311,7 +311,7 @@ const struct operation operation_token_store = {.name = "token-store",
 
 static const struct field drop_arguments[] = {
 	{"id", IS_STRING | REQUIRED, "the token's id"},
-	{"name", IS_STRING, "its person, for the audit log"},
+	{"name", IS_STRING, "its user, for the audit log"},
 	{"who", IS_STRING, "for the history"},
 };
 
@@ -333,7 +333,7 @@ const struct operation operation_token_records = {.name = "token-records",
 /* clang-format off */
 #define TOKEN_FIELDS                                                                             \
 	{"id", IS_STRING, "names the token, also in the audit log; it is no secret"},            \
-	{"name", IS_STRING, "the person"},                                                       \
+	{"name", IS_STRING, "the user"},                                                       \
 	{"role", IS_STRING, "viewer, editor, operator or proxy"},                                \
 	{"tiers", IS_ARRAY, "an editor's tiers"},                                                \
 	{"networks", IS_ARRAY, "an editor's networks"},                                          \
@@ -345,13 +345,13 @@ const struct operation operation_token_records = {.name = "token-records",
 /* clang-format on */
 
 static const struct field add_arguments[] = {
-	{"name", IS_STRING | REQUIRED, "the person"},
+	{"name", IS_STRING | REQUIRED, "the user"},
 	{"role", IS_STRING | REQUIRED, "viewer, editor, operator or proxy"},
 	{"tiers", IS_ARRAY, "an editor's tiers"},
 	{"networks", IS_ARRAY, "an editor's networks, or address spaces"},
 	{"for_s", IS_INTEGER, "seconds until it expires (90 days)"},
 	{"certificate", IS_STRING, "log in by the client certificate of this SHA-256 fingerprint"},
-	{"sso", IS_BOOLEAN, "log in by a proxy that names the person"},
+	{"sso", IS_BOOLEAN, "log in by a proxy that names the user"},
 };
 
 static const struct field add_fields[] = {
@@ -362,7 +362,7 @@ static const struct field add_fields[] = {
 
 const struct operation operation_token_add = {
 	.name = "token-add",
-	.help = "let a person log in to the API, with a role",
+	.help = "let a user log in to the API, with a role",
 	ARGUMENTS(add_arguments),
 	RESULT(add_fields),
 	.writes = true,
@@ -373,13 +373,13 @@ static const struct field list_fields[] = {TOKEN_FIELDS};
 
 const struct operation operation_token_list = {
 	.name = "token-list",
-	.help = "the people that can log in, with their roles",
+	.help = "the users that can log in, with their roles",
 	RESULT_ARRAY(list_fields),
 	.run = list_tokens,
 };
 
 static const struct field revoke_arguments[] = {
-	{"name", IS_STRING | REQUIRED, "a token's id; or a person, for all of their tokens"},
+	{"name", IS_STRING | REQUIRED, "a token's id; or a user, for all of their tokens"},
 };
 
 static const struct field revoke_fields[] = {{"revoked", IS_ARRAY, "the ids of the tokens"}};

@@ -313,7 +313,7 @@ json_t *drop_json(const struct drop_record *record)
 	return json;
 }
 
-void drops_withhold_frames(json_t *drops)
+void drops_redact_frames(json_t *drops)
 {
 	json_t *drop;
 	size_t i;

@@ -74,6 +74,6 @@ int drop_log_read(const char *path, const struct drop_filter *filter,
  * NULL: no memory. */
 json_t *drop_json(const struct drop_record *record);
 /* Empties the "frame" of each element of the array, for a reader that may not see packets. */
-void drops_withhold_frames(json_t *drops);
+void drops_redact_frames(json_t *drops);
 
 #endif

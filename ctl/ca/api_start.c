@@ -272,7 +272,7 @@ static const struct option_spec api_start_options[] = {
 	NAME_OPTION("a further name or address by which clients reach this host"),
 	FILE_OPTION("--cert", "your own certificate with its chain, in PEM"),
 	FILE_OPTION("--key", "its key, unless that is in the same file"),
-	TEXT_OPTION("--proxy-header", "NAME", "a registered proxy names the person in this header"),
+	TEXT_OPTION("--proxy-header", "NAME", "a registered proxy names the user in this header"),
 	{.name = "--foreground", .help = "run the server here until interrupted, without systemd"},
 };
 

@@ -28,18 +28,18 @@ static const struct option_spec token_options[] = {
 	DURATION_OPTION("--for", "TIME", "it expires after this time (90d)"),
 	TEXT_OPTION("--certificate", "SHA256",
 		    "no secret: log in by the client certificate with this fingerprint"),
-	{.name = "--sso", .help = "no secret: log in by a proxy that names the person"},
+	{.name = "--sso", .help = "no secret: log in by a proxy that names the user"},
 };
 
 const struct command token_add_command = {
 	.name = "token add",
-	.argument = {.name = "NAME", .help = "the person, or a program", .check = check_utf8},
+	.argument = {.name = "NAME", .help = "the user, or a program", .check = check_utf8},
 	OPTIONS(token_options),
 	.details =
 		"It prints the token, which holds on all hosts. dfw keeps only its hash. A name "
 		"may have several tokens.\n"
 		"A viewer reads everything but tokens and the bytes of packets. An operator calls "
-		"every operation. A proxy only names people that have --sso.\n"
+		"every operation. A proxy only names users that have --sso.\n"
 		"An editor changes the rules of the named tiers, and of the tiers that are "
 		"confined "
 		"to the named networks. An editor sees only these tiers, the vports that they are "
@@ -102,7 +102,7 @@ static enum exit_status print_revoked_tokens(const struct invocation *call, cons
 const struct command token_revoke_command = {
 	.name = "token revoke",
 	.argument = {.name = "NAME|ID",
-		     .help = "a person, for all of their tokens; or one token",
+		     .help = "a user, for all of their tokens; or one token",
 		     .check = check_utf8},
 	.details = "It waits until all hosts refuse the token, and names those that do not yet. "
 		   "They learn it from the cluster's history.",

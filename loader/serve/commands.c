@@ -1075,7 +1075,7 @@ static int run_row(struct dfwd *d, size_t n, const json_t *arguments, struct rep
 	if (charged)
 		allowance_charge(&d->allowance, begin_ns);
 	if (reply->untrusted)
-		drops_withhold_frames(json_object_get(reply->result, "drops"));
+		drops_redact_frames(json_object_get(reply->result, "drops"));
 	return r;
 }
 

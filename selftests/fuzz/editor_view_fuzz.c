@@ -6,7 +6,7 @@
 #include <stdint.h>
 #include <stdlib.h>
 
-#include "api/access/part.h"
+#include "api/access/scope.h"
 
 #define BEFORE	"group b-db { tag t=b }; "
 #define OWN	"group a-old { 10.0.0.1 }"
@@ -18,25 +18,25 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	_cleanup_(policy_errors_free) struct policy_errors errors = {};
-	_cleanup_json_ json_t *person = json_pack("{s:[s]}", "tiers", "a"), *reply = json_object();
+	_cleanup_json_ json_t *user = json_pack("{s:[s]}", "tiers", "a"), *reply = json_object();
 	_cleanup_json_ json_t *saved = bundle_of_text(
 		"p", json_string(BEFORE OWN BETWEEN "tier a applied-to tag t=a { }" AFTER));
 	_cleanup_json_ json_t *view = bundle_of_text("v", json_stringn((const char *)data, size));
 	_cleanup_json_ json_t *whole = NULL, *next = NULL, *again = NULL;
-	_cleanup_part_ struct part part = {.person = person};
+	_cleanup_scope_ struct scope scope = {.user = user};
 	const struct dfw_context context = {.reply = reply};
 	const char *text;
 
 	log_set_level(LOG_CRIT);
-	if (part_read(&part, saved, &errors) < 0)
+	if (scope_read(&scope, saved, &errors) < 0)
 		abort();
-	if (!view || part_widen(&context, &part, view, &whole) < 0)
+	if (!view || scope_merge(&context, &scope, view, &whole) < 0)
 		return 0;
 	text = json_text(json_array_get(json_object_get(whole, "files"), 0), "text");
 	if (strncmp(text, BEFORE, strlen(BEFORE)) != 0 || !strstr(text, BETWEEN) ||
 	    strcmp(text + strlen(text) - strlen(AFTER), AFTER) != 0 ||
-	    part_read(&part, whole, &errors) < 0 || part_view(&part, &next) < 0 ||
-	    part_widen(&context, &part, next, &again) < 0)
+	    scope_read(&scope, whole, &errors) < 0 || scope_view(&scope, &next) < 0 ||
+	    scope_merge(&context, &scope, next, &again) < 0)
 		abort();
 	return 0;
 }

@@ -153,7 +153,7 @@ if [[ -x $FETCHED/bin/tofu ]]; then
     must "OpenTofu creates a group, a tier, a rule and a vport; the next plan is empty" creates
     it "changes by hand show in the plan, also a field that the file leaves out" drifts
     it "a rule that is deleted by hand fails the plan, and comes back after state rm" recreates
-    it "destroy removes all, and the audit log names the person" destroys
+    it "destroy removes all, and the audit log names the user" destroys
 else
     skip "the example for OpenTofu" "needs micromamba"
 fi

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# A person segments the shop in the console, with mouse and keyboard, and no request is lost.
+# A user segments the shop in the console, with mouse and keyboard, and no request is lost.
 # shellcheck source=selftests/console_lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../console_lib.sh"
 
@@ -184,7 +184,7 @@ overtaken() {
         ctl_on a rule add --tier seen "late: drop service telnet" >/dev/null &&
         shows "is active now" .note.bad && press "Discard the draft" && shows "the active policy"
 }
-it "a draft does not overwrite another person's change" overtaken
+it "a draft does not overwrite another user's change" overtaken
 it "still no request was lost" none_lost
 isolates() {
     view "vms?find=app=app" && holds "all('tbody tr').length == 3" && press app1 td &&
@@ -192,7 +192,7 @@ isolates() {
         barred "$APP1" && press "End the quarantine" && shows "out of quarantine" &&
         until_true 30 queries "$APP1" && view "audit?operation=quarantine" && shows ann tbody
 }
-it "a VM goes into quarantine and back, and the audit log names the person" isolates
+it "a VM goes into quarantine and back, and the audit log names the user" isolates
 tagged() { [[ $(ctl_on c -j vport show mon1 | jq -r .tags.owner) == "$1" ]]; }
 tags() {
     view "vms?vm=mon1" && fill tag owner=ops && shows owner=ops ".panel .tag" &&
@@ -270,7 +270,7 @@ by_link() {
     local token
     view audit && picture audit && press "Log out" && shows "Log in" &&
         token=$(ctl_on a token add bob --role viewer) &&
-        browse open "$API_URL/?link#token=$token" && shows bob .person &&
+        browse open "$API_URL/?link#token=$token" && shows bob .user &&
         holds "location.hash == '#map' && card('web')"
 }
 it "after a logout, a link logs in, and its token leaves the address bar" by_link
@@ -283,11 +283,11 @@ viewer() {
         holds "!the('button', 'Add it')"
 }
 it "a viewer gets no controls for changes" viewer
-# A person may have 32 calls under way. The streams of events take them all.
+# A user may have 32 calls under way. The streams of events take them all.
 too_many() {
     local token i streams=()
     token=$(ctl_on a token add dan --role viewer) && press "Log out" && send_token "$token" &&
-        shows dan .person && browse open "$API_URL/icon.svg" || return 1
+        shows dan .user && browse open "$API_URL/icon.svg" || return 1
     for ((i = 0; i < 80; i++)); do
         background "stream$i" on a curl -siN --cacert "$TMP/ca-${HOST_INSTANCE[a]}.pem" \
             --oauth2-bearer "$token" "$API_URL/api/v1/events"
@@ -300,7 +300,7 @@ too_many() {
     kill "${streams[@]}" 2>/dev/null
     shows postgres tbody && holds "!the('.note.bad') && !the('.badge', 'Health unknown')"
 }
-it "a person with too many calls is told so, and the view comes when they end" too_many
+it "a user with too many calls is told so, and the view comes when they end" too_many
 editor() {
     local name
     { printf 'tier front applied-to tag app=web {\n}\n' && ctl_on a policy show; } |

@@ -29,7 +29,7 @@ if [[ ${1:-} != reference ]]; then
 fi
 must "the shop runs" shop_up
 must "a browser opens the console" console_up
-must "a person logs in" log_in ann --role operator
+must "a user logs in" log_in ann --role operator
 leave
 if [[ ${1:-} == reference ]]; then
     while read -r name && [[ $name ]]; do

@@ -48,7 +48,7 @@ gives() { [[ $(asks "${@:2}" -o /dev/null -w '%{http_code}') == "$1" ]]; }
 serves() { api_up "${HOST_SPACE[$1]}" "${HOST_INSTANCE[$1]}"; }
 both_serve() { serves a && serves b; }
 must "both hosts serve the API" both_serve
-# logs_in NAME [option]..: on a and b, a new person has a session and a stream of events
+# logs_in NAME [option]..: on a and b, a new user has a session and a stream of events
 logs_in() {
     local token host
     token=$(ctl_on a token add "$@" --role viewer) || return 1

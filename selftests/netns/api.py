@@ -207,7 +207,7 @@ def certified(name, role, days=1):
 
 @test
 def certificates():
-    "a registered client certificate logs in, and only a proxy's names another person"
+    "a registered client certificate logs in, and only a proxy's names another user"
     def me(tls, status, headers=None):
         return ask("GET", "me", None, status, headers, None, connect(tls)).json.get("name")
     bob, proxy, sue = certified("bob", "viewer"), certified("proxy", "proxy"), {"X-User": "sue"}
@@ -582,7 +582,7 @@ def crowds():
 
 @test
 def writes_limited():
-    "an editor's flood of writes is refused, and its reads and other people's writes go on"
+    "an editor's flood of writes is refused, and its reads and other users' writes go on"
     token = ctl("token", "add", "flo", "--role", "editor", "--tier", "rest").strip()
     kept, statuses = connect(), []
     while 429 not in statuses and len(statuses) < 300:
@@ -601,7 +601,7 @@ def writes_limited():
 if os.environ.get("DFW_API_SLOW"):
     @test
     def strangers():
-        "strangers that hold all connections keep no person out, and end no stream"
+        "strangers that hold all connections keep no user out, and end no stream"
         answer = stream(TOKEN, "?ms=120000")
         idle = [socket.create_connection(("127.0.0.1", 9443), 120, (f"127.0.1.{n // 60 + 1}", 0))
                 for n in range(300)]
@@ -621,7 +621,7 @@ if os.environ.get("DFW_API_SLOW"):
 
     @test
     def own_connections():
-        "one person holds only a part of the connections"
+        "one user holds only a part of the connections"
         token = ctl("token", "add", "many", "--role", "viewer").strip()
         eventually(lambda: same(children(PID), []))
         links = [connect(source=f"127.0.2.{n + 1}") for n in range(49)]

@@ -158,4 +158,4 @@ no_proxy() {
     in_host curl -s --cacert "ca-$ID.pem" --cert proxy.pem -H 'X-User: sue' "$API_URL/api/v1/me" |
         jq -e '.status == 401' >/dev/null
 }
-it "without --proxy-header, no header names a person" no_proxy
+it "without --proxy-header, no header names a user" no_proxy

@@ -199,18 +199,18 @@ reads() {
         soon same "$host" "$@" || { differs "$host" "$@" && break; }
     done
 }
-# The entries of the audit log that name a person of the API, and a token.
-by_person() { ctl_on a -j audit --last 9999 | jq 'map(select(.who // "" | test("^root@.*/")))'; }
+# The entries of the audit log that name a user of the API, and a token.
+by_user() { ctl_on a -j audit --last 9999 | jq 'map(select(.who // "" | test("^root@.*/")))'; }
 changes() {
     local before
     step "$@" || return 0
-    [[ $CTL == ctl_on ]] || before=$(by_person | jq length)
+    [[ $CTL == ctl_on ]] || before=$(by_user | jq length)
     same "$ASKER" "$@" || differs "$ASKER" "$@"
     until_true 20 settled
     [[ $CTL == ctl_on || $* == *--dry-run* || $(tail -n 1 got) != *" 0" ]] ||
         grep -qE '(:|vport [^ ]+) unchanged|"changed": false' got ||
-        (($(by_person | jq length) > before)) ||
-        DIFFERENCES+=$'\n'"# the audit log lacks the person of: $*"
+        (($(by_user | jq length) > before)) ||
+        DIFFERENCES+=$'\n'"# the audit log lacks the user of: $*"
 }
 applies() { ONLY='del(.realised)' changes "$@"; }
 # All hosts know the same vports, and have the same policy.
@@ -402,14 +402,14 @@ of_people() {
         works b token revoke ann
 }
 it "a token of one host is known on all" of_people
-has_person() {
+has_user() {
     local lacking
-    lacking=$(by_person | jq -c '["migrate-" + ("prepare", "start", "rollback", "activate"),
+    lacking=$(by_user | jq -c '["migrate-" + ("prepare", "start", "rollback", "activate"),
         "vport-grant", "cluster-takeover", "policy-offer", "token-add", "token-revoke"] -
         map(.operation)')
     [[ $lacking == "[]" ]] || because "$lacking"
 }
-[[ ! ${DFW_THROUGH_API:-} ]] || it "the audit log has the person of these writes, too" has_person
+[[ ! ${DFW_THROUGH_API:-} ]] || it "the audit log has the user of these writes, too" has_user
 
 # ---- A host is away ------------------------------------------------------------------------------
 

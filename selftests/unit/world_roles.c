@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Checks people's logins and roles, on a lone host and then in a cluster whose only operator is h0.
+/* Checks users' logins and roles, on a lone host and then in a cluster whose only operator is h0.
  * The test calls api/access/ as dfw-api does. */
 #define PER_PROCESS _Thread_local
 #include "api/access/access.h"
-#include "api/access/part.h"
+#include "api/access/scope.h"
 #include "api/access/rights.h"
 #include "api/control/request.h"
 #include "api/model/tokens.h"
@@ -44,13 +44,13 @@ static bool makes_token(const char *words, char token[128])
 	return made;
 }
 
-/* Returns the result of access_identify(). `name` is the person that it must find. */
+/* Returns the result of access_identify(). `name` is the user that it must find. */
 static int identifies(struct credentials credentials, const char *name)
 {
-	_cleanup_json_ json_t *person = NULL;
-	int r = access_identify("t", &credentials, &person);
+	_cleanup_json_ json_t *user = NULL;
+	int r = access_identify("t", &credentials, &user);
 
-	return r ?: token_has(person, "name", name) ? 0 : -EBADR;
+	return r ?: token_has(user, "name", name) ? 0 : -EBADR;
 }
 
 static int logs_in(const char *token, const char *name)
@@ -73,13 +73,13 @@ static bool settles_on(const char *token, const char *name, int wanted)
 static enum dfw_status calls_in(const struct dfw_context *context, const char *token,
 				const char *name, json_t *arguments)
 {
-	_cleanup_json_ json_t *person = NULL;
+	_cleanup_json_ json_t *user = NULL;
 	enum dfw_status status;
 
-	if (access_identify("t", &(struct credentials){.token = token}, &person) < 0)
+	if (access_identify("t", &(struct credentials){.token = token}, &user) < 0)
 		host_fail(failure_text(-EIO));
 	json_decref(reply);
-	status = access_call(context, person, name, arguments, &reply);
+	status = access_call(context, user, name, arguments, &reply);
 	free(printed);
 	printed = json_dumps(reply, JSON_COMPACT);
 	return status;
@@ -182,11 +182,11 @@ static void test_lone_host(void)
 	}
 	TEST("a token and its session end with their time")
 	{
-		_cleanup_json_ json_t *person = NULL;
+		_cleanup_json_ json_t *user = NULL;
 
 		CHECK(makes_token("tim --role viewer --for 1h", token));
-		CHECK(access_identify("t", &(struct credentials){.token = token}, &person) == 0);
-		CHECK(session_begin("t", person, session) == 0);
+		CHECK(access_identify("t", &(struct credentials){.token = token}, &user) == 0);
+		CHECK(session_begin("t", user, session) == 0);
 		CHECK(identifies((struct credentials){.session = session}, "tim") == 0);
 		world->clock_offset_s = 3600;
 		CHECK(logs_in(token, "tim") == -EACCES && logs_in(tokens[VIEWER], "vera") == 0);
@@ -196,15 +196,15 @@ static void test_lone_host(void)
 	}
 	TEST("a session ends by logout, by age, and behind 32 newer ones of its own token")
 	{
-		_cleanup_json_ json_t *person = NULL;
+		_cleanup_json_ json_t *user = NULL;
 		char first[SESSION_TEXT_LEN], later[SESSION_TEXT_LEN];
 
-		CHECK(access_identify("t", &(struct credentials){.token = tokens[VIEWER]},
-				      &person) == 0);
-		CHECK(session_begin("t", person, first) == 0);
+		CHECK(access_identify("t", &(struct credentials){.token = tokens[VIEWER]}, &user) ==
+		      0);
+		CHECK(session_begin("t", user, first) == 0);
 		for (int i = 0; i < 32; i++) {
 			CHECK(identifies((struct credentials){.session = first}, "vera") == 0);
-			CHECK(session_begin("t", person, later) == 0);
+			CHECK(session_begin("t", user, later) == 0);
 		}
 		CHECK(identifies((struct credentials){.session = first}, "vera") == -EACCES);
 		CHECK(identifies((struct credentials){.session = session}, "tim") == 0);
@@ -225,7 +225,7 @@ static void test_lone_host(void)
 
 static void test_certificates(void)
 {
-	static const char own[] = "a person's certificate", proxy[] = "a proxy's certificate";
+	static const char own[] = "a user's certificate", proxy[] = "a proxy's certificate";
 	char hash[TOKEN_HASH_LEN + 1], none[128];
 	_cleanup_free_ char *cora = host_text("cora --role viewer --certificate %s",
 					      token_hash(own, sizeof(own), hash));
@@ -237,7 +237,7 @@ static void test_certificates(void)
 		.certificate = which, .certificate_bytes = sizeof(which), .proxy_user = user \
 	}
 
-	TEST("a certificate logs its person in, and only a proxy's names another")
+	TEST("a certificate logs its user in, and only a proxy's names another")
 	{
 		CHECK(identifies(SHOWING(own, NULL), "cora") == -EACCES);
 		CHECK(makes_token(cora, none) && !none[0]);
@@ -542,13 +542,13 @@ static void test_editor_reads(void)
 }
 
 /* Whether an editor whose request has named "globex-sql" and "blue.dfw" gets this line. */
-static bool editor_reads_error(const struct part *part, const char *line)
+static bool editor_reads_error(const struct scope *scope, const char *line)
 {
 	_cleanup_json_ json_t *failed = json_pack("{s:[s], s:[{s:s, s:s}]}", "errors", line,
 						  "obstacles", "host", "h1", "text", line);
 	_cleanup_json_ json_t *before = json_deep_copy(failed);
 
-	withhold_messages(part, "[\"globex-sql\",\"blue.dfw\"]", failed);
+	redact_messages(scope, "[\"globex-sql\",\"blue.dfw\"]", failed);
 	CHECK(json_equal(
 		json_array_get(json_object_get(failed, "errors"), 0),
 		json_object_get(json_array_get(json_object_get(failed, "obstacles"), 0), "text")));
@@ -557,21 +557,21 @@ static bool editor_reads_error(const struct part *part, const char *line)
 
 static void test_editor_messages(void)
 {
-	_cleanup_json_ json_t *person = NULL;
-	_cleanup_part_ struct part part = {};
+	_cleanup_json_ json_t *user = NULL;
+	_cleanup_scope_ struct scope scope = {};
 
-	CHECK(access_identify("t", &(struct credentials){.token = tokens[EDITOR]}, &person) == 0);
-	part.person = person;
-	CHECK(part_read_active(&part, "t") == 0);
-	TEST("no error of the compiler or of a host names another tenant's things to an editor")
+	CHECK(access_identify("t", &(struct credentials){.token = tokens[EDITOR]}, &user) == 0);
+	scope.user = user;
+	CHECK(scope_read_active(&scope, "t") == 0);
+	TEST("no error of the compiler or of a host names another tenant's objects to an editor")
 	{
-		CHECK(!editor_reads_error(&part, "vm2: unknown profile 'p'"));
-		CHECK(!editor_reads_error(&part, "vm1: address belongs to vport 'vm2' already"));
-		CHECK(!editor_reads_error(&part, "more.dfw:2:3: unknown group 'globex-db'."));
-		CHECK(!editor_reads_error(&part, "rule globex/sql has ended"));
-		CHECK(!editor_reads_error(&part, "tier blue decides nothing"));
-		CHECK(editor_reads_error(&part, "vm1: the blue rule acme/web or infra/admin"));
-		CHECK(editor_reads_error(&part, "blue.dfw:1:2: unknown service 'globex-sql'"));
+		CHECK(!editor_reads_error(&scope, "vm2: unknown profile 'p'"));
+		CHECK(!editor_reads_error(&scope, "vm1: address belongs to vport 'vm2' already"));
+		CHECK(!editor_reads_error(&scope, "more.dfw:2:3: unknown group 'globex-db'."));
+		CHECK(!editor_reads_error(&scope, "rule globex/sql has ended"));
+		CHECK(!editor_reads_error(&scope, "tier blue decides nothing"));
+		CHECK(editor_reads_error(&scope, "vm1: the blue rule acme/web or infra/admin"));
+		CHECK(editor_reads_error(&scope, "blue.dfw:1:2: unknown service 'globex-sql'"));
 	}
 	TEST("the event of an address does not name its previous owner to an editor")
 	{
@@ -579,7 +579,7 @@ static void test_editor_messages(void)
 			"[{s:s, s:s}, {s:s, s:s}, {s:s, s:s}]", "vport", "vm1", "from", "vm2",
 			"vport", "vm1", "owner", "vm2", "vport", "vm1", "owner", "vm3");
 
-		withhold_foreign(&part, NULL, events);
+		redact_foreign(&scope, NULL, events);
 		free(printed);
 		printed = json_dumps(events, JSON_COMPACT);
 		CHECK(or_show(!tells_of_others() && strstr(printed, "vm3"), "events"));
@@ -592,11 +592,11 @@ static void test_editor_messages(void)
 		on(2);
 		syncd_end(2, SIGKILL);
 		json_decref(reply);
-		access_call(&(struct dfw_context){.instance = "t"}, person, "trace", packet,
-			    &reply);
+		access_call(&(struct dfw_context){.instance = "t"}, user, "trace", packet, &reply);
 		free(printed);
 		printed = json_dumps(reply, JSON_COMPACT);
-		CHECK(or_show(strstr(printed, "outside your part") && !tells_of_others(), "trace"));
+		CHECK(or_show(strstr(printed, "outside your scope") && !tells_of_others(),
+			      "trace"));
 		syncd_start(2);
 		on(0);
 		CHECK(say(until(sees_all)));
@@ -690,7 +690,7 @@ static void test_editor_writes(void)
 		CHECK(editor_gets("group-add", text, "{'added':32768}"));
 		free(text);
 	}
-	TEST("an editor cannot reach beyond the part by the policy's text")
+	TEST("an editor cannot reach beyond the scope by the policy's text")
 	{
 		CHECK(cannot_edit(ACME_HEAD, "tier acme {"));
 		CHECK(cannot_edit(ACME_HEAD, "tier acme applied-to tag tenant {"));
@@ -718,15 +718,15 @@ static void test_editor_writes(void)
 	}
 	TEST("an editor does not redefine a built-in service that begins with the tier's name")
 	{
-		_cleanup_json_ json_t *person = json_pack("{s:[s]}", "tiers", "etcd");
+		_cleanup_json_ json_t *user = json_pack("{s:[s]}", "tiers", "etcd");
 		_cleanup_json_ json_t *texts = bundle_of_text("m", json_string("tier etcd { }"));
 		_cleanup_(policy_errors_free) struct policy_errors errors = {};
-		_cleanup_part_ struct part part = {.person = person};
+		_cleanup_scope_ struct scope scope = {.user = user};
 
-		CHECK(part_read(&part, texts, &errors) == 0);
-		CHECK(part_owns(&part, "service", "etcd-own") &&
-		      part_owns(&part, "group", "etcd-peer"));
-		CHECK(!part_owns(&part, "service", "etcd-peer"));
+		CHECK(scope_read(&scope, texts, &errors) == 0);
+		CHECK(scope_owns(&scope, "service", "etcd-own") &&
+		      scope_owns(&scope, "group", "etcd-peer"));
+		CHECK(!scope_owns(&scope, "service", "etcd-peer"));
 	}
 	TEST("an editor's text cannot steer an operator's terminal, and a comment is short")
 	{
@@ -746,7 +746,7 @@ static void test_editor_writes(void)
 		CHECK(does("policy confirm") &&
 		      edits_view("policy-apply", "tcp 22", "tcp 23") == 0);
 	}
-	TEST("an editor sets only tags that give no rights outside the part")
+	TEST("an editor sets only tags that give no rights outside the scope")
 	{
 		CHECK(editor_gets("vport-set",
 				  "{'name':'vm3','tags':{'tenant':'acme','acme-r':'w'}}",
@@ -788,7 +788,7 @@ static void test_editor_writes(void)
 
 static void test_audit(void)
 {
-	TEST("each write has its person in the audit log, on the host that ran it")
+	TEST("each write has its user in the audit log, on the host that ran it")
 	{
 		CHECK(shows("audit --user ed@ --host h1", "ed@*/* h0 group-add done*vport-set done*"
 							  "quarantine done"));

@@ -63,7 +63,7 @@ def main():
                        dict(comment=options["comment"], wait_ms=options["wait"] * 1000))
         if module.check_mode:
             result["ends"] = answer["diff"].get("ends", 0)
-        # The server lays an editor's part out anew, so only its text tells whether it has changed.
+        # The server lays an editor's scope out anew, so only its text tells whether it has changed.
         result["changed"] = module.check_mode or request(module, "GET", "policy")[1] != present
     result["diff"] = [
         dict(before_header=name, after_header=name, before=before.get(name, ""),

@@ -3,7 +3,7 @@
 #include <ctype.h>
 
 #include "api/ops/revisions.h"
-#include "part.h"
+#include "scope.h"
 #include "policy/language/model.h"
 #include "utf8.h"
 
@@ -81,15 +81,15 @@ static bool find_block(const json_t *files, const struct place *place, struct te
 	return block->end;
 }
 
-typedef bool thing_test(const struct part *part, const char *kind, const char *name);
+typedef bool object_test(const struct scope *scope, const char *kind, const char *name);
 
-/* Adds a block of `texts` if `wanted` says so for `part`. Returns 0 or fail(). */
-static int add_text_block(const struct part *texts, const struct part *part, thing_test *wanted,
+/* Adds a block of `texts` if `wanted` says so for `scope`. Returns 0 or fail(). */
+static int add_text_block(const struct scope *texts, const struct scope *scope, object_test *wanted,
 			  struct text_block block, const struct place *place,
 			  struct text_blocks *blocks)
 {
-	if (!part_declaration(texts, block.kind, block.name) ||
-	    !wanted(part, block.kind, block.name))
+	if (!scope_declaration(texts, block.kind, block.name) ||
+	    !wanted(scope, block.kind, block.name))
 		return 0;
 	if (!find_block(json_object_get(bundle_meant(texts->saved), "files"), place, &block))
 		return fail(-EINVAL,
@@ -103,15 +103,15 @@ static int add_text_block(const struct part *texts, const struct part *part, thi
 }
 
 /* Lists groups, services and tiers by add_text_block(). */
-static int list_text_blocks(const struct part *texts, const struct part *part, thing_test *wanted,
-			    struct text_blocks *blocks)
+static int list_text_blocks(const struct scope *texts, const struct scope *scope,
+			    object_test *wanted, struct text_blocks *blocks)
 {
 	const struct policy *policy = texts->policy;
 	int r = 0;
 
 #define ADD_BLOCKS(list, word)                                                                     \
 	for (size_t i = 0; i < policy->list.nr && r == 0; i++)                                     \
-	r = add_text_block(texts, part, wanted,                                                    \
+	r = add_text_block(texts, scope, wanted,                                                   \
 			   (struct text_block){.kind = word, .name = policy->list.items[i]->name}, \
 			   &policy->list.items[i]->place, blocks)
 	ADD_BLOCKS(groups, "group");
@@ -136,10 +136,10 @@ static json_t *closed_text(FILE *out, char **text)
 	return string;
 }
 
-int part_view(const struct part *part, json_t **view)
+int scope_view(const struct scope *scope, json_t **view)
 {
 	_cleanup_(text_blocks_free) struct text_blocks blocks = {};
-	int r = list_text_blocks(part, part, part_sees, &blocks);
+	int r = list_text_blocks(scope, scope, scope_sees, &blocks);
 	const char *direction;
 	char *text = NULL;
 	json_t *rule;
@@ -150,17 +150,17 @@ int part_view(const struct part *part, json_t **view)
 		return r ?: -ENOMEM;
 	for (size_t i = 0; i < blocks.nr; i++) {
 		const struct text_block *block = &blocks.items[i];
-		const bool own = part_owns(part, block->kind, block->name);
+		const bool own = scope_owns(scope, block->kind, block->name);
 
 		write_between(out, own ? block->begin : block->head,
 			      own ? block->end : after_brace(block->head));
 		fputs(own ? "\n\n" : " # only an operator changes this\n\n", out);
 	}
-	json_object_foreach (json_object_get(part->model, "defaults"), direction, rule)
+	json_object_foreach (json_object_get(scope->model, "defaults"), direction, rule)
 		fprintf(out, "default %s %s%s\n", direction, json_text_or(rule, "action", "drop"),
 			json_object_get(rule, "log") ? " log" : "");
 	*view = bundle_of_text(VIEW_FILE, closed_text(out, &text));
-	json_object_set(*view, "generation", json_object_get(part->saved, "generation"));
+	json_object_set(*view, "generation", json_object_get(scope->saved, "generation"));
 	return *view ? 0 : -ENOMEM;
 }
 
@@ -173,44 +173,44 @@ static bool has_equal(const json_t *a, const json_t *b, const char *key)
 	       json_equal(json_object_get(a, key), json_object_get(b, key));
 }
 
-/* Refuses an edited view that changes more than the editor's part. No message tells whether a
- * hidden thing exists. */
-static int check_edited_view(const struct dfw_context *context, const struct part *part,
-			     const struct part *edited)
+/* Refuses an edited view that changes more than the editor's scope. No message tells whether a
+ * hidden object exists. */
+static int check_edited_view(const struct dfw_context *context, const struct scope *scope,
+			     const struct scope *edited)
 {
-	const char *thing;
+	const char *object;
 	json_t *one;
 
-	json_object_foreach (edited->declared, thing, one) {
+	json_object_foreach (edited->declared, object, one) {
 		const char *name = json_text(one, "name");
 		char kind[sizeof("service")];
 
-		snprintf(kind, sizeof(kind), "%.*s", (int)strcspn(thing, " "), thing);
-		if (!part_owns(part, kind, name) &&
-		    !(part_sees(part, kind, name) &&
-		      json_equal(one, part_declaration(part, kind, name))))
+		snprintf(kind, sizeof(kind), "%.*s", (int)strcspn(object, " "), object);
+		if (!scope_owns(scope, kind, name) &&
+		    !(scope_sees(scope, kind, name) &&
+		      json_equal(one, scope_declaration(scope, kind, name))))
 			return forbid(
 				context,
 				"%s is not yours: an editor changes the rules of the own tiers, "
 				"and the groups and services \"TIER-...\" that only they use",
-				thing);
-		if (!has_equal(one, part_declaration(part, kind, name), "applied_to"))
+				object);
+		if (!has_equal(one, scope_declaration(scope, kind, name), "applied_to"))
 			return forbid(context, "%s: only an operator changes its applied-to",
-				      thing);
+				      object);
 	}
 	/* They need no declaration, and a group around them would show their members. */
-	json_object_foreach (edited->visible, thing, one)
-		if (strstr(thing, "group " OWN_PREFIX) == thing &&
-		    !json_object_get(part->visible, thing))
-			return forbid(context, "only an operator uses the %s", thing);
-	json_object_foreach (part->tiers, thing, one)
-		if (!part_declaration(edited, "tier", thing))
+	json_object_foreach (edited->visible, object, one)
+		if (strstr(object, "group " OWN_PREFIX) == object &&
+		    !json_object_get(scope->visible, object))
+			return forbid(context, "only an operator uses the %s", object);
+	json_object_foreach (scope->tiers, object, one)
+		if (!scope_declaration(edited, "tier", object))
 			return forbid(context, "tier %s is missing: only an operator removes it",
-				      thing);
+				      object);
 	for (int i = 0; i < DFW_DIRECTIONS; i++)
 		if (edited->policy->defaults[i].given &&
 		    !has_equal(json_object_get(edited->model, "defaults"),
-			       json_object_get(part->model, "defaults"),
+			       json_object_get(scope->model, "defaults"),
 			       i == DFW_IN ? "in" : "out"))
 			return forbid(context, "only an operator changes the defaults");
 	return json_array_size(json_object_get(edited->model, "profiles"))
@@ -276,14 +276,14 @@ static json_t *spliced_text(const char *text, const struct text_blocks *old,
 	return closed_text(out, &spliced);
 }
 
-/* Sets *whole to the bundle of `part` with the editor's blocks of `edited`. */
-static int splice_blocks(const struct part *part, const struct part *edited, json_t **whole)
+/* Sets *whole to the bundle of `scope` with the editor's blocks of `edited`. */
+static int splice_blocks(const struct scope *scope, const struct scope *edited, json_t **whole)
 {
 	_cleanup_(text_blocks_free) struct text_blocks old = {}, new = {};
-	const json_t *bundle = bundle_meant(part->saved);
+	const json_t *bundle = bundle_meant(scope->saved);
 	_cleanup_json_ json_t *files = json_array();
-	int r = list_text_blocks(part, part, part_owns, &old)
-			?: list_text_blocks(edited, part, part_owns, &new);
+	int r = list_text_blocks(scope, scope, scope_owns, &old)
+			?: list_text_blocks(edited, scope, scope_owns, &new);
 	json_t *file;
 	size_t i;
 
@@ -309,11 +309,11 @@ static bool steers_terminal(const char *text)
 	return false;
 }
 
-int part_widen(const struct dfw_context *context, const struct part *part, const json_t *view,
-	       json_t **whole)
+int scope_merge(const struct dfw_context *context, const struct scope *scope, const json_t *view,
+		json_t **whole)
 {
 	_cleanup_(policy_errors_free) struct policy_errors errors = {};
-	_cleanup_part_ struct part edited = {.person = part->person}, after = edited;
+	_cleanup_scope_ struct scope edited = {.user = scope->user}, after = edited;
 	_cleanup_json_ json_t *texts =
 		json_pack("{s:O*, s:O*}", "main", json_object_get(view, "main"), "files",
 			  json_object_get(view, "files"));
@@ -322,22 +322,22 @@ int part_widen(const struct dfw_context *context, const struct part *part, const
 	size_t i;
 	int r;
 
-	if (json_dumpb(texts, NULL, 0, JSON_COMPACT) > PART_TEXT_MOST)
-		return forbid(context, "an editor's policy has at most %d bytes", PART_TEXT_MOST);
+	if (json_dumpb(texts, NULL, 0, JSON_COMPACT) > SCOPE_TEXT_MOST)
+		return forbid(context, "an editor's policy has at most %d bytes", SCOPE_TEXT_MOST);
 	/* `dfwctl policy show` prints comments as they are, so one could hide a rule there. */
 	json_array_foreach (json_object_get(texts, "files"), i, file)
 		if (steers_terminal(json_text_or(file, "text", "")))
 			return forbid(context, "an editor's policy cannot have control characters");
-	r = part_read(&edited, texts, &errors);
+	r = scope_read(&edited, texts, &errors);
 	if (r < 0)
 		return policy_errors_fail(context, r, &errors);
-	r = check_edited_view(context, part, &edited) ?: splice_blocks(part, &edited, &spliced);
+	r = check_edited_view(context, scope, &edited) ?: splice_blocks(scope, &edited, &spliced);
 	if (r < 0)
 		return r;
-	/* This check alone must keep the editor in the part, with any text. */
-	if (part_read(&after, spliced, &errors) == 0) {
-		rest_before = part_rest(part);
-		rest_after = part_rest(&after);
+	/* This check alone must keep the editor in the scope, with any text. */
+	if (scope_read(&after, spliced, &errors) == 0) {
+		rest_before = scope_rest(scope);
+		rest_after = scope_rest(&after);
 	}
 	if (!json_equal(rest_before, rest_after))
 		return forbid(context, "the change collides with the rest of the policy; try other "

@@ -2,21 +2,21 @@
 /* Finds the tiers, groups, services, tags and vports of an editor. */
 #include "api/ops/revisions.h"
 #include "api/ops/naming.h"
-#include "part.h"
+#include "scope.h"
 #include "policy/compile/vport_bitmaps.h"
 #include "policy/language/words.h"
 
-#define THING_LEN     (sizeof("service ") + SPEC_TAG_BYTES)
-#define SHARED_PREFIX "shared-"
-#define FOLLOWED      "/dfw-follow/" /* a platform writes these files */
+#define OBJECT_KEY_LEN (sizeof("service ") + SPEC_TAG_BYTES)
+#define SHARED_PREFIX  "shared-"
+#define FOLLOWED       "/dfw-follow/" /* a platform writes these files */
 
 static const char *const sections[][2] = {
 	{"groups", "group"}, {"services", "service"}, {"tiers", "tier"}};
 
 /* Writes "KIND NAME" to `text`, and returns it. */
-static const char *thing_name(const char *kind, const char *name, char text[THING_LEN])
+static const char *object_key(const char *kind, const char *name, char text[OBJECT_KEY_LEN])
 {
-	snprintf(text, THING_LEN, "%s %s", kind, name ?: "");
+	snprintf(text, OBJECT_KEY_LEN, "%s %s", kind, name ?: "");
 	return text;
 }
 
@@ -36,29 +36,29 @@ static bool has_beginning(const char *text, const char *prefix)
 	return strncmp(text, prefix, strlen(prefix)) == 0;
 }
 
-void part_free(struct part *part)
+void scope_free(struct scope *scope)
 {
-	json_decref(part->saved);
-	policy_free(part->policy);
-	json_decref(part->model);
-	json_decref(part->declared);
-	json_decref(part->tiers);
-	json_decref(part->foreign);
-	json_decref(part->visible);
-	json_decref(part->vports);
-	*part = (struct part){.person = part->person};
+	json_decref(scope->saved);
+	policy_free(scope->policy);
+	json_decref(scope->model);
+	json_decref(scope->declared);
+	json_decref(scope->tiers);
+	json_decref(scope->foreign);
+	json_decref(scope->visible);
+	json_decref(scope->vports);
+	*scope = (struct scope){.user = scope->user};
 }
 
-json_t *part_declaration(const struct part *part, const char *kind, const char *name)
+json_t *scope_declaration(const struct scope *scope, const char *kind, const char *name)
 {
-	char thing[THING_LEN];
+	char object[OBJECT_KEY_LEN];
 
-	return json_object_get(part->declared, thing_name(kind, name, thing));
+	return json_object_get(scope->declared, object_key(kind, name, object));
 }
 
 /* Whether the name begins with one of the editor's tiers and a dash. The longest tier decides, so
  * "a-b-web" belongs to the tier "a-b", and not to "a". */
-static bool is_named_for_editor(const struct part *part, const char *name)
+static bool is_named_for_editor(const struct scope *scope, const char *name)
 {
 	if (!name || has_beginning(name, OWN_PREFIX) || has_beginning(name, SHARED_PREFIX))
 		return false;
@@ -66,51 +66,52 @@ static bool is_named_for_editor(const struct part *part, const char *name)
 		char tier[MODEL_MAX_NAME + 1];
 
 		snprintf(tier, sizeof(tier), "%.*s", (int)length, name);
-		if ((name[length] == '-' || !name[length]) && part_declaration(part, "tier", tier))
-			return name[length] && json_object_get(part->tiers, tier);
+		if ((name[length] == '-' || !name[length]) &&
+		    scope_declaration(scope, "tier", tier))
+			return name[length] && json_object_get(scope->tiers, tier);
 	}
 	return false;
 }
 
-bool part_owns(const struct part *part, const char *kind, const char *name)
+bool scope_owns(const struct scope *scope, const char *kind, const char *name)
 {
-	char thing[THING_LEN];
+	char object[OBJECT_KEY_LEN];
 
 	if (strcmp(kind, "tier") == 0)
-		return name && json_object_get(part->tiers, name);
+		return name && json_object_get(scope->tiers, name);
 	/* A definition would hide the built-in service from everybody, the tier dfw included. */
 	for (size_t i = 0; name && strcmp(kind, "service") == 0 && built_in_services[i].name; i++)
 		if (strcmp(built_in_services[i].name, name) == 0)
 			return false;
-	return is_named_for_editor(part, name) &&
-	       !json_object_get(part->foreign, thing_name(kind, name, thing));
+	return is_named_for_editor(scope, name) &&
+	       !json_object_get(scope->foreign, object_key(kind, name, object));
 }
 
-bool part_sees(const struct part *part, const char *kind, const char *name)
+bool scope_sees(const struct scope *scope, const char *kind, const char *name)
 {
-	char thing[THING_LEN];
+	char object[OBJECT_KEY_LEN];
 
-	return json_object_get(part->visible, thing_name(kind, name, thing)) &&
-	       json_object_get(part->declared, thing);
+	return json_object_get(scope->visible, object_key(kind, name, object)) &&
+	       json_object_get(scope->declared, object);
 }
 
-/* It and mark_thing() call each other. */
-static int mark_used(const struct part *part, json_t *set, json_t *value);
+/* It and mark_object() call each other. */
+static int mark_used(const struct scope *scope, json_t *set, json_t *value);
 
-/* Adds a thing to the set, and all that its declaration uses. Returns 0 or -ENOMEM. */
-static int mark_thing(const struct part *part, json_t *set, const char *kind, const char *name)
+/* Adds an object to the set, and all that its declaration uses. Returns 0 or -ENOMEM. */
+static int mark_object(const struct scope *scope, json_t *set, const char *kind, const char *name)
 {
-	char thing[THING_LEN];
+	char object[OBJECT_KEY_LEN];
 
-	if (json_object_get(set, thing_name(kind, name, thing)))
+	if (json_object_get(set, object_key(kind, name, object)))
 		return 0;
-	if (json_object_set_new(set, thing, json_true()) < 0)
+	if (json_object_set_new(set, object, json_true()) < 0)
 		return -ENOMEM;
-	return mark_used(part, set, json_object_get(part->declared, thing));
+	return mark_used(scope, set, json_object_get(scope->declared, object));
 }
 
 /* Adds the groups, services and keys of tags that a piece of the model names. */
-static int mark_used(const struct part *part, json_t *set, json_t *value)
+static int mark_used(const struct scope *scope, json_t *set, json_t *value)
 {
 	const char *key;
 	json_t *inner;
@@ -118,36 +119,36 @@ static int mark_used(const struct part *part, json_t *set, json_t *value)
 	size_t i;
 
 	json_array_foreach (value, i, inner)
-		r = r ?: mark_used(part, set, inner);
+		r = r ?: mark_used(scope, set, inner);
 	json_object_foreach (value, key, inner)
 		if (json_is_string(inner) && among_words("group service key", key))
-			r = r ?: mark_thing(part, set, key, json_string_value(inner));
+			r = r ?: mark_object(scope, set, key, json_string_value(inner));
 		else
-			r = r ?: mark_used(part, set, inner);
+			r = r ?: mark_used(scope, set, inner);
 	return r;
 }
 
 /* Whether the network is one of the editor's, or lies in one of the editor's address spaces. */
-static bool is_editors_network(const struct part *part, const char *network)
+static bool is_editors_network(const struct scope *scope, const char *network)
 {
 	const json_t *given;
 	size_t i;
 
-	json_array_foreach (json_object_get(part->person, "networks"), i, given)
+	json_array_foreach (json_object_get(scope->user, "networks"), i, given)
 		if (json_is_string(given) && network_is_in(network, json_string_value(given)))
 			return true;
 	return false;
 }
 
 /* Whether the token names the tier, or the tier is confined to the editor's networks. */
-static bool is_editors_tier(const struct part *part, const struct tier *tier)
+static bool is_editors_tier(const struct scope *scope, const struct tier *tier)
 {
 	const json_t *given;
 	size_t i, networks = 0;
 
 	if (has_beginning(tier->place.file ?: "", FOLLOWED))
 		return false;
-	json_array_foreach (json_object_get(part->person, "tiers"), i, given)
+	json_array_foreach (json_object_get(scope->user, "tiers"), i, given)
 		if (strcmp(json_string_value(given) ?: "", tier->name) == 0)
 			return true;
 	for (i = 0; i < tier->applied_to.nr; i++) {
@@ -155,7 +156,8 @@ static bool is_editors_tier(const struct part *part, const struct tier *tier)
 
 		if (operand->negated)
 			continue;
-		if (operand->kind != OPERAND_NETWORK || !is_editors_network(part, operand->pattern))
+		if (operand->kind != OPERAND_NETWORK ||
+		    !is_editors_network(scope, operand->pattern))
 			return false;
 		networks++;
 	}
@@ -163,67 +165,67 @@ static bool is_editors_tier(const struct part *part, const struct tier *tier)
 }
 
 /* Puts a declaration's uses into the two sets. A tier's confinement is never the editor's. */
-static int sort_declaration(struct part *part, const char *kind, json_t *declaration)
+static int sort_declaration(struct scope *scope, const char *kind, json_t *declaration)
 {
 	const char *name = json_text_or(declaration, "name", "");
 	const bool tier = strcmp(kind, "tier") == 0;
 
-	if (tier ? json_object_get(part->tiers, name) != NULL : is_named_for_editor(part, name))
-		return mark_thing(part, part->visible, kind, name)
-			       ?: mark_used(part, part->foreign,
+	if (tier ? json_object_get(scope->tiers, name) != NULL : is_named_for_editor(scope, name))
+		return mark_object(scope, scope->visible, kind, name)
+			       ?: mark_used(scope, scope->foreign,
 					    json_object_get(declaration, "applied_to"));
-	return mark_thing(part, part->foreign, kind, name)
+	return mark_object(scope, scope->foreign, kind, name)
 		       ?: !tier && has_beginning(name, SHARED_PREFIX)
-			  ? mark_thing(part, part->visible, kind, name)
+			  ? mark_object(scope, scope->visible, kind, name)
 			  : 0;
 }
 
 /* Fills the sets from the model. Returns 0 or -ENOMEM. */
-static int sort_model(struct part *part)
+static int sort_model(struct scope *scope)
 {
-	char thing[THING_LEN];
+	char object[OBJECT_KEY_LEN];
 	json_t *one;
 	int r = 0;
 	size_t k;
 
 	for (size_t i = 0; i < ARRAY_SIZE(sections); i++)
-		json_array_foreach (json_object_get(part->model, sections[i][0]), k, one)
+		json_array_foreach (json_object_get(scope->model, sections[i][0]), k, one)
 			r |= json_object_set(
-				part->declared,
-				thing_name(sections[i][1], json_text(one, "name"), thing), one);
-	for (size_t i = 0; i < part->policy->tiers.nr; i++)
-		if (is_editors_tier(part, part->policy->tiers.items[i]))
-			r |= json_object_set_new(part->tiers, part->policy->tiers.items[i]->name,
+				scope->declared,
+				object_key(sections[i][1], json_text(one, "name"), object), one);
+	for (size_t i = 0; i < scope->policy->tiers.nr; i++)
+		if (is_editors_tier(scope, scope->policy->tiers.items[i]))
+			r |= json_object_set_new(scope->tiers, scope->policy->tiers.items[i]->name,
 						 json_true());
 	for (size_t i = 0; i < ARRAY_SIZE(sections); i++)
-		json_array_foreach (json_object_get(part->model, sections[i][0]), k, one)
-			r |= sort_declaration(part, sections[i][1], one);
+		json_array_foreach (json_object_get(scope->model, sections[i][0]), k, one)
+			r |= sort_declaration(scope, sections[i][1], one);
 	return r ? -ENOMEM : 0;
 }
 
-int part_read(struct part *part, json_t *saved, struct policy_errors *errors)
+int scope_read(struct scope *scope, json_t *saved, struct policy_errors *errors)
 {
 	_cleanup_free_ char *text = NULL;
 	int r;
 
-	part_free(part);
-	part->saved = json_incref(saved);
-	r = bundle_parse_texts(bundle_meant(saved), &part->policy, errors)
-		    ?: policy_to_json(part->policy, &text);
+	scope_free(scope);
+	scope->saved = json_incref(saved);
+	r = bundle_parse_texts(bundle_meant(saved), &scope->policy, errors)
+		    ?: policy_to_json(scope->policy, &text);
 	if (r < 0)
 		return r;
-	part->model = json_loads(text, 0, NULL);
-	part->declared = json_object();
-	part->tiers = json_object();
-	part->foreign = json_object();
-	part->visible = json_object();
-	part->vports = json_object();
-	return part->model ? sort_model(part) : -ENOMEM;
+	scope->model = json_loads(text, 0, NULL);
+	scope->declared = json_object();
+	scope->tiers = json_object();
+	scope->foreign = json_object();
+	scope->visible = json_object();
+	scope->vports = json_object();
+	return scope->model ? sort_model(scope) : -ENOMEM;
 }
 
-json_t *part_rest(const struct part *part)
+json_t *scope_rest(const struct scope *scope)
 {
-	json_t *rest = json_deep_copy(part->model);
+	json_t *rest = json_deep_copy(scope->model);
 
 	for (size_t i = 0; i < ARRAY_SIZE(sections); i++) {
 		json_t *list = json_object_get(rest, sections[i][0]);
@@ -231,7 +233,7 @@ json_t *part_rest(const struct part *part)
 		for (size_t k = json_array_size(list); k--;) {
 			json_t *one = json_array_get(list, k);
 
-			if (part_owns(part, sections[i][1], json_text(one, "name")) &&
+			if (scope_owns(scope, sections[i][1], json_text(one, "name")) &&
 			    json_object_del(one, "rules") < 0)
 				json_array_remove(list, k);
 		}
@@ -259,7 +261,7 @@ static bool is_confined_to(const struct tier *tier, const struct vport_query *qu
 }
 
 struct vport_sorting {
-	struct part *part;
+	struct scope *scope;
 	const struct tier **tiers; /* the editor's confined ones, up to a NULL */
 	unsigned char *known;	   /* for struct vport_query */
 };
@@ -270,7 +272,7 @@ static const struct tier *editors_tier_at(const struct vport_sorting *sorting,
 {
 	const struct tier **tier = sorting->tiers;
 
-	memset(sorting->known, 0, sorting->part->policy->groups.nr);
+	memset(sorting->known, 0, sorting->scope->policy->groups.nr);
 	while (*tier && !is_confined_to(*tier, &(struct vport_query){vport, sorting->known}))
 		tier++;
 	return *tier;
@@ -283,16 +285,16 @@ static bool is_editors_in(const struct vport_sorting *sorting, struct policy_vpo
 	network.vlan = 0;
 	vport.networks = &network;
 	vport.nr_networks = 1;
-	return is_editors_network(sorting->part, network.name) || editors_tier_at(sorting, &vport);
+	return is_editors_network(sorting->scope, network.name) || editors_tier_at(sorting, &vport);
 }
 
-/* Adds a vport to part->vports. A trunk must be the editor's in each of its networks. Returns 0 or
+/* Adds a vport to scope->vports. A trunk must be the editor's in each of its networks. Returns 0 or
  * -ENOMEM. */
-static int part_add_vport(const struct vport_spec *spec, void *data)
+static int scope_add_vport(const struct vport_spec *spec, void *data)
 {
 	const struct policy_vport vport = vport_of_spec(spec);
 	const struct vport_sorting *sorting = data;
-	struct part *part = sorting->part;
+	struct scope *scope = sorting->scope;
 	bool own = true, untagged = false;
 	json_t *tags;
 
@@ -306,19 +308,20 @@ static int part_add_vport(const struct vport_spec *spec, void *data)
 	/* A host's vport is never the editor's. A tier has to name it, and not just its network. */
 	if (spec->type[0] ? !is_editors_in(sorting, vport, (struct policy_network){.name = "?"})
 			  : !own && spec->nr_networks > untagged)
-		part->trespasser = part->trespasser ?: editors_tier_at(sorting, &vport);
+		scope->overlapping_tier =
+			scope->overlapping_tier ?: editors_tier_at(sorting, &vport);
 	/* Requests go by name, so all vports of one name must be the editor's. */
-	own &= !spec->type[0] && !json_is_false(json_object_get(part->vports, spec->name));
+	own &= !spec->type[0] && !json_is_false(json_object_get(scope->vports, spec->name));
 	tags = own ? json_object() : json_false();
 	for (size_t i = 0; own && i < spec->nr_tags; i++)
 		json_object_set_new(tags, spec->tags[i].key, json_string(spec->tags[i].value));
-	return json_object_set_new(part->vports, spec->name, tags) < 0 ? -ENOMEM : 0;
+	return json_object_set_new(scope->vports, spec->name, tags) < 0 ? -ENOMEM : 0;
 }
 
-/* Fills part->vports. Returns 0 or a negative errno. */
-static int sort_vports(struct part *part, const char *instance)
+/* Fills scope->vports. Returns 0 or a negative errno. */
+static int sort_vports(struct scope *scope, const char *instance)
 {
-	const struct policy *policy = part->policy;
+	const struct policy *policy = scope->policy;
 	_cleanup_free_ const struct tier **tiers =
 		calloc(policy->tiers.nr + 1, sizeof(struct tier *));
 	_cleanup_free_ unsigned char *known = malloc(policy->groups.nr + 1);
@@ -327,18 +330,18 @@ static int sort_vports(struct part *part, const char *instance)
 		return -ENOMEM;
 	for (size_t i = 0, nr = 0; i < policy->tiers.nr; i++)
 		if (policy->tiers.items[i]->applied_to.nr &&
-		    part_owns(part, "tier", policy->tiers.items[i]->name))
+		    scope_owns(scope, "tier", policy->tiers.items[i]->name))
 			tiers[nr++] = policy->tiers.items[i];
-	return naming_each_vport(instance, part_add_vport,
-				 &(struct vport_sorting){part, tiers, known});
+	return naming_each_vport(instance, scope_add_vport,
+				 &(struct vport_sorting){scope, tiers, known});
 }
 
-bool part_has_vport(const struct part *part, const char *name)
+bool scope_has_vport(const struct scope *scope, const char *name)
 {
-	return name && json_is_object(json_object_get(part->vports, name));
+	return name && json_is_object(json_object_get(scope->vports, name));
 }
 
-int part_read_active(struct part *part, const char *instance)
+int scope_read_active(struct scope *scope, const char *instance)
 {
 	_cleanup_(policy_errors_free) struct policy_errors errors = {};
 	_cleanup_json_ json_t *saved = NULL;
@@ -346,9 +349,9 @@ int part_read_active(struct part *part, const char *instance)
 
 	if (r < 0)
 		return r;
-	r = part_read(part, saved, &errors) ?: sort_vports(part, instance);
+	r = scope_read(scope, saved, &errors) ?: sort_vports(scope, instance);
 	if (r == 0)
 		return 0;
-	part_free(part);
+	scope_free(scope);
 	return fail(-EIO, "cannot read the policy and the vports: %s", strerror(-r));
 }

@@ -3,10 +3,10 @@
 #include <ctype.h>
 #include <limits.h>
 
-#include "part.h"
+#include "scope.h"
 #include "policy/language/model.h"
 
-void withhold_frames(json_t *value)
+void redact_frames(json_t *value)
 {
 	const char *key;
 	json_t *inner;
@@ -15,9 +15,9 @@ void withhold_frames(json_t *value)
 	if (json_text(value, "frame"))
 		json_object_set_new(value, "frame", json_string(""));
 	json_array_foreach (value, i, inner)
-		withhold_frames(inner);
+		redact_frames(inner);
 	json_object_foreach (value, key, inner)
-		withhold_frames(inner);
+		redact_frames(inner);
 }
 
 /* Writes the tier of "TIER/NAME" to `tier`, and returns it. */
@@ -27,117 +27,118 @@ static const char *tier_of_rule(const char *rule, char tier[MODEL_MAX_NAME + 1])
 	return tier;
 }
 
-bool part_has_rule(const struct part *part, const char *rule)
+bool scope_has_rule(const struct scope *scope, const char *rule)
 {
 	char tier[MODEL_MAX_NAME + 1];
 
-	return rule && strchr(rule, '/') && part_owns(part, "tier", tier_of_rule(rule, tier));
+	return rule && strchr(rule, '/') && scope_owns(scope, "tier", tier_of_rule(rule, tier));
 }
 
 /* Whether the rule decides at all vports, as a default does, or is the editor's. */
-static bool is_known_rule(const struct part *part, const char *rule)
+static bool is_known_rule(const struct scope *scope, const char *rule)
 {
 	char name[MODEL_MAX_NAME + 1];
-	const json_t *tier = part_declaration(part, "tier", tier_of_rule(rule, name));
+	const json_t *tier = scope_declaration(scope, "tier", tier_of_rule(rule, name));
 
 	return !strchr(rule, '/') || strcmp(name, POLICY_FIRST_TIER) == 0 ||
-	       part_has_rule(part, rule) || (tier && !json_object_get(tier, "applied_to"));
+	       scope_has_rule(scope, rule) || (tier && !json_object_get(tier, "applied_to"));
 }
 
-bool part_may_see(const void *data, int kind, const char *name)
+bool scope_may_see(const void *data, int kind, const char *name)
 {
-	const struct part *part = data;
+	const struct scope *scope = data;
 
 	switch ((enum reference)kind) {
 	case REF_VPORT:
-		return part_has_vport(part, name);
+		return scope_has_vport(scope, name);
 	case REF_GROUP:
-		return part_sees(part, "group", name);
+		return scope_sees(scope, "group", name);
 	case REF_SERVICE:
-		return !part_declaration(part, "service", name) || part_sees(part, "service", name);
+		return !scope_declaration(scope, "service", name) ||
+		       scope_sees(scope, "service", name);
 	case REF_RULE:
-		return is_known_rule(part, name);
+		return is_known_rule(scope, name);
 	case REF_OWN_RULE:
-		return part_has_rule(part, name);
+		return scope_has_rule(scope, name);
 	}
 	return false;
 }
 
 /* Whether the end of a remembered flow is one of the editor's vports. */
-static bool is_own_end(const struct part *part, const json_t *end)
+static bool is_own_end(const struct scope *scope, const json_t *end)
 {
 	return strcmp(json_text_or(end, "kind", ""), "vport") == 0 &&
 	       !json_is_true(json_object_get(end, "gone")) &&
-	       part_has_vport(part, json_text(end, "name"));
+	       scope_has_vport(scope, json_text(end, "name"));
 }
 
 /* Whether an element of the array `key` stays. */
-static bool element_stays(const struct part *part, const char *key, const json_t *element)
+static bool element_stays(const struct scope *scope, const char *key, const json_t *element)
 {
 	const char *name = json_string_value(element);
 
 	if (name && among_words("vports profiles", key))
-		return part_has_vport(part, name);
+		return scope_has_vport(scope, name);
 	if (name && strcmp(key, "groups") == 0)
-		return part_sees(part, "group", name);
+		return scope_sees(scope, "group", name);
 	if (name && strcmp(key, "rules") == 0)
-		return is_known_rule(part, name);
+		return is_known_rule(scope, name);
 	/* The times of the other gaps are those of somebody's traffic. */
 	if (strcmp(key, "gaps") == 0)
 		return among_words("young away off damaged silent removed",
 				   json_text_or(element, "reason", "?"));
 	if (json_is_object(json_object_get(element, "from")))
-		return is_own_end(part, json_object_get(element, "from")) ||
-		       is_own_end(part, json_object_get(element, "to"));
-	return !json_text(element, "vport") || part_has_vport(part, json_text(element, "vport"));
+		return is_own_end(scope, json_object_get(element, "from")) ||
+		       is_own_end(scope, json_object_get(element, "to"));
+	return !json_text(element, "vport") || scope_has_vport(scope, json_text(element, "vport"));
 }
 
 /* Whether a member names a vport or a service that the editor does not see. */
-static bool names_foreign(const struct part *part, const char *key, const char *name)
+static bool names_foreign(const struct scope *scope, const char *key, const char *name)
 {
 	if (name && strcmp(key, "service") == 0)
-		return part_declaration(part, key, name) && !part_sees(part, key, name);
+		return scope_declaration(scope, key, name) && !scope_sees(scope, key, name);
 	return name && among_words("vport src_name dst_name peer_name from owner", key) &&
-	       !part_has_vport(part, name);
+	       !scope_has_vport(scope, name);
 }
 
-/* Does withhold_foreign() for the member `key`. */
-static void withhold_within(const struct part *part, const char *members, const char *key,
-			    json_t *value)
+/* Does redact_foreign() for the member `key`. */
+static void redact_within(const struct scope *scope, const char *members, const char *key,
+			  json_t *value)
 {
 	const char *inner_key;
 	json_t *inner;
 	void *next;
 
 	for (size_t i = json_array_size(value); i--;) {
-		bool stays = element_stays(part, key, inner = json_array_get(value, i));
+		bool stays = element_stays(scope, key, inner = json_array_get(value, i));
 
-		withhold_within(part, members, key, inner);
+		redact_within(scope, members, key, inner);
 		if (!stays || (json_is_array(json_object_get(inner, "vports")) &&
 			       !json_array_size(json_object_get(inner, "vports"))))
 			json_array_remove(value, i);
 	}
-	if (json_is_true(json_object_get(value, "inside")) && !is_own_end(part, value)) {
+	if (json_is_true(json_object_get(value, "inside")) && !is_own_end(scope, value)) {
 		json_object_clear(value);
 		json_object_update_new(value, json_pack("{s:s, s:s, s:b}", "kind", "outside",
 							"name", "other vports", "inside", false));
 	}
 	json_object_foreach_safe (value, next, inner_key, inner)
 		if (among_words(members, inner_key) ||
-		    names_foreign(part, inner_key, json_string_value(inner)))
+		    names_foreign(scope, inner_key, json_string_value(inner)))
 			json_object_del(value, inner_key);
 		else
-			withhold_within(part, members, inner_key, inner);
+			redact_within(scope, members, inner_key, inner);
 }
 
-void withhold_foreign(const struct part *part, const char *members, json_t *value)
+void redact_foreign(const struct scope *scope, const char *members, json_t *value)
 {
-	withhold_within(part, members, "", value);
+	redact_within(scope, members, "", value);
 }
 
 /* ---- Messages -------------------------------------------------------------------------------- */
 
-#define ELSEWHERE "the reason lies outside your part: ask an operator"
+#define ELSEWHERE "the reason lies outside your scope: ask an operator"
 
 /* Whether the byte can be a part of a name. */
 static bool is_name_byte(char byte)
@@ -157,25 +158,26 @@ static bool is_named_in(const char *request, const char *name)
 
 /* Whether these bytes are the name of a hidden vport, group, service or tenant's tier, and not the
  * beginning of the name of an editor's file. */
-static bool is_hidden_name(const struct part *part, const char *request, const char *at,
+static bool is_hidden_name(const struct scope *scope, const char *request, const char *at,
 			   size_t length)
 {
 	char name[MODEL_MAX_NAME + DFW_VPORT_NAME_LEN], file[NAME_MAX];
 
 	snprintf(name, sizeof(name), "%.*s", (int)length, at);
 	snprintf(file, sizeof(file), "%.*s", (int)strcspn(at, ":"), at);
-	return (json_is_false(json_object_get(part->vports, name)) ||
-		(part_declaration(part, "group", name) && !part_sees(part, "group", name)) ||
-		(part_declaration(part, "service", name) && !part_sees(part, "service", name)) ||
-		(json_object_get(part_declaration(part, "tier", name), "applied_to") &&
-		 !part_owns(part, "tier", name))) &&
+	return (json_is_false(json_object_get(scope->vports, name)) ||
+		(scope_declaration(scope, "group", name) && !scope_sees(scope, "group", name)) ||
+		(scope_declaration(scope, "service", name) &&
+		 !scope_sees(scope, "service", name)) ||
+		(json_object_get(scope_declaration(scope, "tier", name), "applied_to") &&
+		 !scope_owns(scope, "tier", name))) &&
 	       !is_named_in(request, name) && !is_named_in(request, file);
 }
 
 /* Whether a message has a hidden name. A vport may be called "policy", so a word of small letters
  * counts only in the place of a name: after its kind, in quotes or a path, or as a heading.
  * The names of hosts are no secret. */
-static bool tells_hidden_name(const struct part *part, const char *request, const char *text)
+static bool tells_hidden_name(const struct scope *scope, const char *request, const char *text)
 {
 	char before[sizeof("service ")] = "";
 
@@ -190,31 +192,31 @@ static bool tells_hidden_name(const struct part *part, const char *request, cons
 		    (among_words("vport group service tier", before) ||
 		     strspn(at, "abcdefghijklmnopqrstuvwxyz") < length || at[length] == ':' ||
 		     *end == '/' || (at > text && strchr("'\"/", at[-1]))) &&
-		    (is_hidden_name(part, request, at, length) ||
-		     is_hidden_name(part, request, at, strcspn(at, ".: "))))
+		    (is_hidden_name(scope, request, at, length) ||
+		     is_hidden_name(scope, request, at, strcspn(at, ".: "))))
 			return true;
 		snprintf(before, sizeof(before), "%.*s", (int)(end - at), at);
 	}
 	return false;
 }
 
-void withhold_messages(const struct part *part, const char *request, json_t *value)
+void redact_messages(const struct scope *scope, const char *request, json_t *value)
 {
 	const char *key;
 	json_t *inner;
 	size_t i;
 
 	json_array_foreach (json_object_get(value, "errors"), i, inner)
-		if (tells_hidden_name(part, request, json_string_value(inner)))
+		if (tells_hidden_name(scope, request, json_string_value(inner)))
 			json_array_set_new(json_object_get(value, "errors"), i,
 					   json_string(ELSEWHERE));
 	json_array_foreach (value, i, inner)
-		withhold_messages(part, request, inner);
+		redact_messages(scope, request, inner);
 	json_object_foreach (value, key, inner)
 		if (among_words("missing hosts obstacles", key))
-			withhold_messages(part, request, inner);
+			redact_messages(scope, request, inner);
 		else if (among_words(json_text(value, "host") ? "error note text" : "error note",
 				     key) &&
-			 tells_hidden_name(part, request, json_string_value(inner)))
+			 tells_hidden_name(scope, request, json_string_value(inner)))
 			json_object_set_new(value, key, json_string(ELSEWHERE));
 }
