@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Passes dfwd's events from an exporter's privileged process to its unprivileged worker. */
 #include <nanomsg/nn.h>
 #include <nanomsg/pubsub.h>
 
@@ -72,30 +73,32 @@ const struct monitor_request events_requests[] = {{"events", events_answer}, {}}
 /* ---- The worker ------------------------------------------------------------------------------ */
 
 /* A new dfwd restarts the numbering, so a lower number is not a gap. */
-static void look_for_gap(const json_t *event)
+static void look_for_gap(const struct event_record *event)
 {
-	static json_int_t last;
-	const json_int_t sequence = json_number(event, "seq");
+	static unsigned long long last;
+	const unsigned long long sequence = event->head.seq;
 
 	if (last && sequence > last + 1)
-		log_warning("%lld events were missed: they came faster than they were read",
+		log_warning("%llu events were missed: they came faster than they were read",
 			    sequence - last - 1);
 	last = sequence;
 }
 
-int events_take(int monitor, void (*take)(void *data, const json_t *event), void *data)
+int events_take(int monitor, void (*take)(void *data, const struct event_record *event), void *data)
 {
 	_cleanup_free_ char *text = NULL;
 	size_t bytes;
 	int r = ask(monitor, "events", &text, &bytes);
 
 	for (char *line = text, *end; r == 0 && (end = strchr(line, '\n')); line = end + 1) {
-		_cleanup_json_ json_t *event = json_loadb(line, (size_t)(end - line), 0, NULL);
+		_cleanup_json_ json_t *json = json_loadb(line, (size_t)(end - line), 0, NULL);
+		_cleanup_arena_ struct arena scratch = {};
+		struct event_record event;
 
-		if (!event)
+		if (!json || record_decode(event_record, json, &scratch, &event) < 0)
 			continue;
-		look_for_gap(event);
-		take(data, event);
+		look_for_gap(&event);
+		take(data, &event);
 	}
 	return r;
 }

@@ -2,7 +2,7 @@
 #ifndef DFW_EXPORT_EVENTS_H
 #define DFW_EXPORT_EVENTS_H
 
-#include <jansson.h>
+#include "api/pins/event_records.h"
 
 #include "ask.h"
 
@@ -14,6 +14,7 @@ extern const struct monitor_request events_requests[];
 /* For the worker: calls `take` for each queued event. Returns after a short wait if there is none.
  * Logs events that were lost because this process was too slow. Returns 0, or a negative errno if
  * the monitor is gone. */
-int events_take(int monitor, void (*take)(void *data, const json_t *event), void *data);
+int events_take(int monitor, void (*take)(void *data, const struct event_record *event),
+		void *data);
 
 #endif

@@ -1,67 +1,70 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Makes flow records for IPFIX and logs from events, with the counts since the previous report. */
 #include <time.h>
 
 #include <glib.h>
 
 #include "lib/addr.h"
 #include "lib/duration.h"
-#include "lib/json.h"
 #include "api/pins/view.h"
 #include "exported_flow.h"
 
 /* ---- Reading --------------------------------------------------------------------------------- */
 
-static void read_legs(const json_t *event, const char *key, uint64_t legs[DFW_LEGS])
+static void read_legs(const struct leg_counts *counts, uint64_t legs[DFW_LEGS])
 {
-	const json_t *counters = json_object_get(event, key);
-
-	legs[DFW_ORIG] = (uint64_t)json_number(counters, "orig");
-	legs[DFW_REPLY] = (uint64_t)json_number(counters, "reply");
+	if (!counts)
+		return;
+	legs[DFW_ORIG] = counts->orig;
+	legs[DFW_REPLY] = counts->reply;
 }
 
-static bool read_ends(const json_t *event, struct exported_flow *flow)
+/* Returns false for a frame without IP. */
+static bool read_ends(const struct flow_tuple *tuple, struct exported_flow *flow)
 {
-	const int number = protocol_parse(json_text_or(event, "proto", ""));
+	const int protocol = protocol_parse(string_or(tuple->proto, ""));
 
-	if (number < 0 || addr_parse(json_text_or(event, "src", ""), &flow->source) < 0 ||
-	    addr_parse(json_text_or(event, "dst", ""), &flow->destination) < 0)
+	if (protocol < 0 || addr_parse(string_or(tuple->src, ""), &flow->source) < 0 ||
+	    addr_parse(string_or(tuple->dst, ""), &flow->destination) < 0)
 		return false;
-	flow->protocol = (uint8_t)number;
-	flow->source_port = (uint16_t)(json_number(event, "sport") + json_number(event, "icmp_id"));
-	flow->destination_port = (uint16_t)json_number(event, "dport");
-	flow->icmp_type = (uint8_t)json_number(event, "icmp_type");
-	flow->vlan = (uint16_t)json_number(event, "vlan");
+	flow->protocol = (uint8_t)protocol;
+	flow->source_port = (uint16_t)tuple->sport.value;
+	flow->destination_port = (uint16_t)tuple->dport.value;
+	flow->icmp_type = (uint8_t)tuple->icmp_type.value;
+	if (tuple->icmp_id.set)
+		flow->source_port = (uint16_t)tuple->icmp_id.value;
 	return true;
 }
 
-bool exported_flow_read(const json_t *event, struct exported_flow *flow)
+bool exported_flow_read(const struct event_record *event, struct exported_flow *flow)
 {
-	const char *name = json_text_or(event, "event", "");
-	const int64_t time = time_parse_us(json_text(event, "time")) / 1000;
+	const struct event_packet *packet = &event->packet;
+	const int64_t time_ms = time_parse_us(event->head.time) / 1000;
 
 	*flow = (struct exported_flow){
-		.vport = json_text_or(event, "vport", ""),
-		.rule = json_text_or(event, "rule", ""),
-		.network = json_text(event, "network"),
-		.reason = json_text_or(event, "reason", ""),
-		.name = json_text_or(event, "name", ""),
-		.active = strcmp(name, "flow-active") == 0,
-		.denied = strncmp(name, "flow-", 5) != 0,
-		.would_drop = json_is_true(json_object_get(event, "would_drop")),
-		.to_vm = strcmp(json_text_or(event, "direction", ""), direction_name(DFW_IN)) == 0,
-		.start_ms = time - json_number(event, "age_ms"),
-		.end_ms = time - json_number(event, "idle_ms"),
+		.vport = event->head.vport,
+		.rule = string_or(packet->rule, ""),
+		.network = packet->names.network,
+		.reason = packet->reason,
+		.name = string_or(packet->name, ""),
+		.active = event->head.kind == EVENT_KIND_FLOW_ACTIVE,
+		.denied = !is_flow_event(&event->head),
+		.would_drop = packet->would_drop,
+		.to_vm = packet_goes(packet, DFW_IN),
+		.vlan = packet->vlan,
+		.start_ms = time_ms - event->age_ms.value,
+		.end_ms = time_ms - event->idle_ms.value,
 	};
-	if (!read_ends(event, flow))
+	if (!read_ends(&packet->tuple, flow))
 		return false;
 	if (!flow->denied) {
-		read_legs(event, "packets", flow->packets);
-		read_legs(event, "bytes", flow->bytes);
+		read_legs(event->packets, flow->packets);
+		read_legs(event->bytes, flow->bytes);
 		return true;
 	}
 	flow->packets[DFW_ORIG] = 1;
-	flow->bytes[DFW_ORIG] = (uint64_t)json_number(event, "ip_bytes");
-	return strcmp(json_text_or(event, "action", ""), action_name(DFW_ACTION_ALLOW)) != 0;
+	flow->bytes[DFW_ORIG] = (uint64_t)event->ip_bytes.value;
+	return !packet->action || *packet->action != DFW_ACTION_ALLOW;
 }
 
 /* ---- Flows that are reported more than once -------------------------------------------------- */

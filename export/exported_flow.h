@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include <jansson.h>
+#include "api/pins/event_records.h"
 
 #include <dfw/flow.h>
 
@@ -35,7 +35,7 @@ struct exported_flow {
 
 /* Returns false for an event that is not exported, such as a passing verdict within a flow, or a
  * frame without IP. */
-bool exported_flow_read(const json_t *event, struct exported_flow *flow);
+bool exported_flow_read(const struct event_record *event, struct exported_flow *flow);
 
 /* Subtracts the counts reported earlier, and remembers the flow while it lives. Returns false if
  * the counts have not changed. Also returns false at first for a flow older than this process,

@@ -256,7 +256,7 @@ static void export_leg(struct ipfix *ipfix, const struct exported_flow *flow, in
 	}
 }
 
-static void ipfix_take(void *data, const json_t *event)
+static void ipfix_take(void *data, const struct event_record *event)
 {
 	struct exported_flow flow;
 

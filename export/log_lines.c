@@ -97,7 +97,7 @@ static void write_journal(const struct target *target, const struct exported_flo
 
 /* ---- Sending --------------------------------------------------------------------------------- */
 
-static void log_lines_take(void *data, const json_t *event)
+static void log_lines_take(void *data, const struct event_record *event)
 {
 	struct target *target = data;
 	struct exported_flow flow;

@@ -20,5 +20,7 @@ enum reference {
 ENUM_DECLARE(dfw_action);
 ENUM_DECLARE(dfw_direction);
 ENUM_DECLARE(dfw_reason);
+OPTIONAL_DECLARE(dfw_action);
+OPTIONAL_DECLARE(dfw_direction);
 
 #endif

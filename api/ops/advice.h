@@ -2,12 +2,11 @@
 #ifndef DFW_ADVICE_H
 #define DFW_ADVICE_H
 
-#include <jansson.h>
+#include "api/pins/event_records.h"
 
 /* Returns the advice of <dfw/reason.h> for a dropped packet, with the placeholders filled in from
- * the packet. `drop` has the fields of `drops -j`; only "reason" is required. The result is
- * malloc'd; NULL: no memory. */
-char *drop_advice(const json_t *drop);
+ * the packet. Only its reason is required. The text is in the arena. */
+const char *drop_advice(struct arena *arena, const struct logged_drop *drop);
 
 /* Returns the steps of a traced frame at the vport `hop`: {"step", "said"}, in the order in which
  * the datapath takes them. */

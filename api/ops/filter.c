@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Selects flows, drops and events by vports, tags, addresses, networks and services. */
 #include "filter.h"
 
 #include <netinet/in.h>
@@ -8,17 +9,55 @@
 #include "log.h"
 #include "naming.h"
 
+static json_t *encode_port(const void *value)
+{
+	const struct port_or_service *port = value;
+
+	if (port->service)
+		return record_encode(string, &port->service);
+	return json_integer(port->number);
+}
+
+static const char *decode_port(const json_t *json, struct arena *arena, void *value)
+{
+	struct port_or_service *port = value;
+
+	port->set = true;
+	if (json_is_string(json))
+		return type_string.decode(json, arena, &port->service);
+	return type_i64.decode(json, arena, &port->number);
+}
+
+static bool is_port_unset(const void *value)
+{
+	return !((const struct port_or_service *)value)->set;
+}
+
+static void detach_port(struct arena *arena, void *value)
+{
+	type_string.detach(arena, &((struct port_or_service *)value)->service);
+}
+
+const struct value_type type_port_or_service = {
+	.kind = TYPE_SCALAR,
+	.size = sizeof(struct port_or_service),
+	.json_types = IS_INTEGER | IS_STRING | OR_NULL,
+	.encode = encode_port,
+	.decode = decode_port,
+	.is_empty = is_port_unset,
+	.detach = detach_port,
+};
+RECORD_DEFINE(filter_arguments, FILTER_ARGUMENTS_FIELDS);
+
 /* ---- Ends ------------------------------------------------------------------------------------ */
 
-/* Adds a prefix to the set. Returns 0 or -ENOMEM. */
-static int end_set_add(struct end_set *set, uint64_t space, const struct dfw_addr *address,
-		       uint32_t bits)
+/* Adds a prefix of an address space to the set. */
+static void end_set_add(struct arena *arena, struct end_set *set, uint64_t space,
+			const struct dfw_addr *address, uint32_t bits)
 {
-	if (ARRAY_GROW(&set->members, set->nr, &set->capacity, 8) < 0)
-		return -ENOMEM;
-	set->members[set->nr++] = (struct end_member){{*address, space}, bits};
-	set->nr_single += bits == DFW_ADDR_BITS;
-	return 0;
+	*list_push(arena, &set->members) = (struct end_member){{*address, space}, bits};
+	if (bits == DFW_ADDR_BITS)
+		set->nr_single++;
 }
 
 /* Orders by length, the longest first, and then by address. */
@@ -26,8 +65,9 @@ static int compare_end_members(const void *a, const void *b)
 {
 	const struct end_member *left = a, *right = b;
 
-	return (int)right->bits - (int)left->bits
-		       ?: memcmp(&left->in, &right->in, sizeof(left->in));
+	if (left->bits != right->bits)
+		return COMPARE(right->bits, left->bits);
+	return memcmp(&left->in, &right->in, sizeof(left->in));
 }
 
 /* Returns whether the vport has all tags of "K=V,K=V". */
@@ -45,6 +85,7 @@ static bool spec_has_tags(const struct vport_spec *spec, const char *tags)
 }
 
 struct end_search {
+	struct arena *arena;
 	struct end_set *set;
 	const char *text;
 	bool tags; /* `text` has tags, not a vport's name */
@@ -56,60 +97,79 @@ static int add_meant_vport(const struct vport_spec *spec, void *data)
 	const struct end_search *search = data;
 	const struct policy_vport vport = vport_of_spec(spec);
 	struct end_set *set = search->set;
-	int r = 0;
 
 	if (search->tags ? !spec_has_tags(spec, search->text)
 			 : strcmp(spec->name, search->text) != 0)
 		return 0;
-	json_object_set_new(set->vports, spec->name, json_true());
+	table_add_name(search->arena, &set->vports, arena_strdup(search->arena, spec->name), set);
 	for (size_t k = 0; k < vport_nr_spaces(&vport); k++) {
 		const uint64_t space = vport_space(&vport, k);
 
-		for (size_t i = 0; i < spec->nr_addresses && r == 0; i++)
-			r = end_set_add(set, space, &spec->addresses[i], DFW_ADDR_BITS);
-		for (size_t i = 0; i < spec->nr_prefixes && r == 0; i++)
-			r = end_set_add(set, space, &spec->prefixes[i].address,
-					spec->prefixes[i].bits);
+		for (size_t i = 0; i < spec->nr_addresses; i++)
+			end_set_add(search->arena, set, space, &spec->addresses[i], DFW_ADDR_BITS);
+		for (size_t i = 0; i < spec->nr_prefixes; i++)
+			end_set_add(search->arena, set, space, &spec->prefixes[i].address,
+				    spec->prefixes[i].bits);
 	}
+	return 0;
+}
+
+/* Fills the set with the vports that the search means. `word` is as for naming_each_with(). */
+static int find_vports(const char *instance, struct end_search search, const char *word)
+{
+	int r = naming_each_with(instance, word, add_meant_vport, &search);
+
+	if (r < 0)
+		return fail_errno(r, "cannot read the vports of instance '%s'", instance);
+	list_sort(&search.set->members, compare_end_members);
+	return 0;
+}
+
+/* Reads the argument `key`: a vport, an address or a prefix. `text` is NULL if it is not given. */
+static int read_end(const char *instance, struct arena *arena, const char *key, const char *text,
+		    struct end_set *set)
+{
+	struct dfw_addr address;
+	uint32_t bits;
+	int r;
+
+	if (!text)
+		return 0;
+	set->given = true;
+	if (prefix_parse(text, &address, &bits) == 0) {
+		end_set_add(arena, set, DFW_SPACE_ALL, &address, bits);
+		return 0;
+	}
+	r = find_vports(instance, (struct end_search){arena, set, text, false}, text);
+	if (r == 0 && !set->vports.nr)
+		return fail(-EINVAL, "%s: there is no vport \"%s\", and it is not an address", key,
+			    text);
 	return r;
 }
 
-/* Reads one argument into its set. Returns as filter_read() does. */
-static int end_set_read(const char *instance, const json_t *arguments, const char *key,
-			struct end_set *set)
+/* Reads the argument "tag", which may be NULL. */
+static int read_tags(const char *instance, struct arena *arena, const char *tags,
+		     struct end_set *set)
 {
-	struct end_search search = {set, json_text(arguments, key), strcmp(key, "tag") == 0};
-	struct dfw_addr address;
-	uint32_t bits, commas = 0;
-	const char *word;
+	const char *last = tags, *value;
 	int r;
 
-	if (!search.text)
+	if (!tags)
 		return 0;
-	for (const char *at = search.text; search.tags && (at = strchr(at, ',')); at++)
-		if (++commas == SPEC_TAGS)
+	set->given = true;
+	for (int nr = 1; strchr(last, ','); nr++) {
+		if (nr == SPEC_TAGS)
 			return fail(-EINVAL, "tag: a vport has at most %d tags", SPEC_TAGS);
-	if (!search.tags && prefix_parse(search.text, &address, &bits) == 0)
-		return end_set_add(set, DFW_SPACE_ALL, &address, bits);
-	set->vports = json_object();
-	if (ARRAY_GROW(&set->members, set->nr, &set->capacity, 8) < 0 || !set->vports)
-		return -ENOMEM;
-	/* A vport that has all the tags has the value of the last. */
-	word = search.tags ? strchr(strrchr(search.text, ',') ?: search.text, '=') : NULL;
-	r = naming_each_with(instance,
-			     !search.tags ? search.text
-			     : word	  ? word + 1
-					  : NULL,
-			     add_meant_vport, &search);
-	if (r < 0)
-		return fail_errno(r, "cannot read the vports of instance '%s'", instance);
-	if (json_object_size(set->vports) == 0)
-		return fail(-EINVAL,
-			    search.tags ? "%s: no vport has \"%s\""
-					: "%s: there is no vport \"%s\", and it is not an address",
-			    key, search.text);
-	qsort(set->members, set->nr, sizeof(*set->members), compare_end_members);
-	return 0;
+		last = strchr(last, ',') + 1;
+	}
+	/* Only the vports that have the last tag's value need to be parsed. */
+	value = strchr(last, '=');
+	if (value)
+		value++;
+	r = find_vports(instance, (struct end_search){arena, set, tags, true}, value);
+	if (r == 0 && !set->vports.nr)
+		return fail(-EINVAL, "tag: no vport has \"%s\"", tags);
+	return r;
 }
 
 /* Returns whether an end is in the set. At its own vport, a VM is known by `vport`, since its
@@ -118,20 +178,22 @@ static bool end_set_has(const struct end_set *set, const char *vport, uint64_t s
 			const struct dfw_flow_key *key)
 {
 	const struct dfw_addr *address = vport ? &key->local : &key->remote;
-	const struct end_member single = {{*address, set->vports ? space : DFW_SPACE_ALL},
+	const struct end_member single = {{*address, set->vports.nr ? space : DFW_SPACE_ALL},
 					  DFW_ADDR_BITS};
 
-	if (!set->members)
+	if (!set->given)
 		return true;
-	if (vport && set->vports)
-		return json_object_get(set->vports, vport);
+	if (vport && set->vports.nr)
+		return table_find_name(&set->vports, vport);
 	if (!key->protocol)
 		return false; /* the frame is not IP, and has no addresses */
-	for (size_t i = set->nr_single; i < set->nr; i++)
-		if (set->members[i].in.space == single.in.space &&
-		    prefix_has(&set->members[i].in.address, set->members[i].bits, address))
+	for (size_t i = set->nr_single; i < set->members.nr; i++)
+		if (set->members.items[i].in.space == single.in.space &&
+		    prefix_has(&set->members.items[i].in.address, set->members.items[i].bits,
+			       address))
 			return true;
-	return bsearch(&single, set->members, set->nr_single, sizeof(single), compare_end_members);
+	return set->nr_single && bsearch(&single, set->members.items, set->nr_single,
+					 sizeof(single), compare_end_members);
 }
 
 /* ---- The filter ------------------------------------------------------------------------------ */
@@ -160,7 +222,7 @@ static bool filter_selects(const struct flow_filter *flow, const char *vport,
 	const uint64_t space = filter->naming ? filter->naming->space : DFW_SPACE_ALL;
 
 	return (!filter->network ||
-		network_is_in(network ?: POLICY_DEFAULT_NETWORK, filter->network)) &&
+		network_is_in(string_or(network, POLICY_DEFAULT_NETWORK), filter->network)) &&
 	       end_set_has(out ? &filter->from : &filter->to, vport, space, key) &&
 	       end_set_has(out ? &filter->to : &filter->from, NULL, space, key) &&
 	       (end_set_has(&filter->addr, vport, space, key) ||
@@ -176,87 +238,94 @@ static int filter_read_network(const char *instance, const char *network, struct
 {
 	if (network && !policy_network_valid(network))
 		return fail(-EINVAL, "network: \"%s\" is not the name of a network", network);
-	if (!network && !filter->addr.vports && !filter->tag.vports && !filter->from.vports &&
-	    !filter->to.vports)
-		return 0;
-	filter->network = network ? strdup(network) : NULL;
-	filter->naming = calloc(1, sizeof(*filter->naming));
-	if (!filter->naming || (network && !filter->network))
-		return -ENOMEM;
-	filter->naming->instance = instance;
+	if (network)
+		filter->network = arena_strdup(&filter->arena, network);
+	/* A vport's addresses count only in its own address space, which the networks tell. */
+	if (network || filter->addr.vports.nr || filter->tag.vports.nr || filter->from.vports.nr ||
+	    filter->to.vports.nr) {
+		filter->naming = arena_new(&filter->arena, struct naming, 1);
+		filter->naming->instance = instance;
+	}
 	return 0;
 }
 
-int filter_read(const char *instance, const json_t *arguments, struct filter *filter)
+static int read_port(const char *instance, const struct port_or_service *port,
+		     struct filter *filter)
 {
-	const char *protocol = json_text(arguments, "proto");
-	const char *service = json_text(arguments, "service");
-	const json_t *port = json_object_get(arguments, "port");
-	int r = protocol ? protocol_parse(protocol) : 0;
-
-	if (r < 0)
-		return fail(-EINVAL, "proto: \"%s\" is not a protocol", protocol);
-	filter->flow.protocol = (uint8_t)r;
-	filter->flow.selects = filter_selects;
-	r = end_set_read(instance, arguments, "addr", &filter->addr)
-		    ?: end_set_read(instance, arguments, "tag", &filter->tag)
-		    ?: end_set_read(instance, arguments, "from", &filter->from)
-		    ?: end_set_read(instance, arguments, "to", &filter->to);
-	r = r ?: filter_read_network(instance, json_text(arguments, "network"), filter);
-	if (r == 0 && service)
-		r = naming_service(instance, service, &filter->service);
-	if (r < 0 || !port || json_is_null(port))
-		return r;
-	if (json_is_string(port))
-		return naming_service(instance, json_string_value(port), &filter->port);
-	if (json_integer_value(port) < 1 || json_integer_value(port) > UINT16_MAX)
+	if (port->service)
+		return naming_service(instance, port->service, &filter->port);
+	if (port->number < 1 || port->number > UINT16_MAX)
 		return fail(-EINVAL, "port: must be a service, or a number from 1 to 65535");
-	filter->flow.port = (uint16_t)json_integer_value(port);
+	filter->flow.port = (uint16_t)port->number;
 	return 0;
+}
+
+int filter_read(const char *instance, const struct filter_arguments *arguments,
+		struct filter *filter)
+{
+	struct arena *arena = &filter->arena;
+	int r;
+
+	filter->flow.selects = filter_selects;
+	if (arguments->proto) {
+		r = protocol_parse(arguments->proto);
+		if (r < 0)
+			return fail(-EINVAL, "proto: \"%s\" is not a protocol", arguments->proto);
+		filter->flow.protocol = (uint8_t)r;
+	}
+	r = read_end(instance, arena, "addr", arguments->addr, &filter->addr);
+	if (r == 0)
+		r = read_tags(instance, arena, arguments->tag, &filter->tag);
+	if (r == 0)
+		r = read_end(instance, arena, "from", arguments->from, &filter->from);
+	if (r == 0)
+		r = read_end(instance, arena, "to", arguments->to, &filter->to);
+	if (r == 0)
+		r = filter_read_network(instance, arguments->network, filter);
+	if (r == 0 && arguments->service)
+		r = naming_service(instance, arguments->service, &filter->service);
+	if (r == 0 && arguments->port.set)
+		r = read_port(instance, &arguments->port, filter);
+	return r;
+}
+
+int filter_check(const char *instance, const struct filter_arguments *arguments)
+{
+	_cleanup_filter_ struct filter filter = {};
+
+	return filter_read(instance, arguments, &filter);
 }
 
 void filter_close(struct filter *filter)
 {
-	struct end_set *sets[] = {&filter->addr, &filter->tag, &filter->from, &filter->to};
-
-	for (size_t i = 0; i < ARRAY_SIZE(sets); i++) {
-		json_decref(sets[i]->vports);
-		free(sets[i]->members);
-	}
 	if (filter->naming)
 		naming_close(filter->naming);
-	free(filter->naming);
-	free(filter->network);
 	policy_free(filter->port);
 	policy_free(filter->service);
+	arena_free(&filter->arena);
 }
 
-bool filter_has_event(const struct filter *filter, const json_t *event)
+bool filter_has_event(const struct filter *filter, const struct event_record *event)
 {
-	const bool out = strcmp(json_text_or(event, "direction", ""), "out") == 0;
-	const int protocol = protocol_parse(json_text_or(event, "proto", ""));
-	struct dfw_flow_key key = {
-		.vlan = (uint16_t)json_number(event, "vlan"),
-		.protocol = protocol < 0 ? 0 : (uint8_t)protocol,
-		.local_port = (uint16_t)json_number(event, out ? "sport" : "dport"),
-		.remote_port = (uint16_t)(json_number(event, out ? "dport" : "sport")
-						  ?: json_number(event, "icmp_type")),
-	};
+	const struct flow_tuple *tuple = &event->packet.tuple;
+	const int protocol = protocol_parse(string_or(tuple->proto, ""));
+	struct dfw_flow_key key = {.vlan = event->packet.vlan,
+				   .protocol = (uint8_t)MAX(protocol, 0)};
+	enum dfw_direction direction = DFW_IN;
 
-	addr_parse(json_text_or(event, out ? "src" : "dst", "::"), &key.local);
-	addr_parse(json_text_or(event, out ? "dst" : "src", "::"), &key.remote);
-	return view_flow_matches(json_text_or(event, "vport", ""), &key, out ? DFW_OUT : DFW_IN,
-				 &filter->flow);
-}
-
-int filter_run(const struct dfw_context *context, const struct operation *part,
-	       const json_t *arguments, json_t **result)
-{
-	_cleanup_json_ json_t *request = operation_arguments(part, arguments);
-	_cleanup_filter_ struct filter filter = {};
-	int r = filter_read(context->instance, arguments, &filter);
-
-	if (r < 0)
-		return r;
-	return request ? dfw_run(context, part, json_incref(request), result) : -ENOMEM;
+	if (packet_goes(&event->packet, DFW_OUT)) {
+		direction = DFW_OUT;
+		addr_parse(string_or(tuple->src, "::"), &key.local);
+		addr_parse(string_or(tuple->dst, "::"), &key.remote);
+		key.local_port = (uint16_t)tuple->sport.value;
+		key.remote_port = (uint16_t)tuple->dport.value;
+	} else {
+		addr_parse(string_or(tuple->dst, "::"), &key.local);
+		addr_parse(string_or(tuple->src, "::"), &key.remote);
+		key.local_port = (uint16_t)tuple->dport.value;
+		key.remote_port = (uint16_t)tuple->sport.value;
+	}
+	if (tuple->icmp_type.set)
+		key.remote_port = (uint16_t)tuple->icmp_type.value;
+	return view_flow_matches(event->head.vport, &key, direction, &filter->flow);
 }

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Finds the names of vports and services for addresses and ports, in the state directory. */
 #include "naming.h"
 
 #include <limits.h>
@@ -25,9 +26,7 @@ static void vport_files_free(struct vport_files *files)
 void naming_close(struct naming *naming)
 {
 	vport_files_free(&naming->files);
-	json_decref(naming->vports);
-	json_decref(naming->networks);
-	json_decref(naming->services);
+	arena_free(&naming->arena);
 }
 
 /* ---- Vports ---------------------------------------------------------------------------------- */
@@ -56,7 +55,11 @@ static int take_stored_vport(json_t *entry, void *data)
 /* Returns the result of reading a file as naming_each_vport() does. A missing file is empty. */
 static int vport_file_error(int r)
 {
-	return r == -ENOENT ? 0 : r == -EACCES ? -EPERM : r;
+	if (r == -ENOENT)
+		return 0;
+	if (r == -EACCES)
+		return -EPERM;
+	return r;
 }
 
 /* Searches as json_index_each() does, and returns as naming_each_vport(). The first search reads
@@ -71,20 +74,22 @@ static int search_vport_files(struct vport_files *files, const char *instance, c
 	int r = 0;
 
 	if (first) {
-		files->changes = json_object();
-		r = files->changes ? vport_file_error(state_vports_index(instance, &files->own))
-				   : -ENOMEM;
+		files->changes = must_have(json_object());
+		r = vport_file_error(state_vports_index(instance, &files->own));
 	}
-	r = r ?: json_index_each(&files->own, word, take_stored_vport, &search);
+	if (r == 0)
+		r = json_index_each(&files->own, word, take_stored_vport, &search);
 	if (first && r == 0)
 		r = vport_file_error(remote_file_index(state_path(instance, NULL, path),
 						       &files->remote, files->changes));
 	search.remote = true;
 	search.replaced = files->changes;
-	r = r ?: json_index_each(&files->remote, word, take_stored_vport, &search);
+	if (r == 0)
+		r = json_index_each(&files->remote, word, take_stored_vport, &search);
 	search.replaced = NULL;
 	json_object_foreach (first ? files->changes : NULL, uuid, entry)
-		r = r ?: take_stored_vport(entry, &search);
+		if (r == 0)
+			r = take_stored_vport(entry, &search);
 	return r;
 }
 
@@ -112,38 +117,65 @@ static const char *naming_key(uint64_t number, const char *text, char key[NAMING
 	return key;
 }
 
-/* Enters the vport's networks and addresses. An address of two vports gets null. */
+/* The values of naming.networks and naming.owners. */
+struct named_network {
+	const char *name;
+	uint64_t space;
+};
+
+struct address_owner {
+	const char *vport; /* NULL: several vports have the address */
+};
+
+/* Adds a zeroed value of `bytes` under a copy of a new key, and returns the value. */
+static void *add_entry(struct naming *naming, struct hash_table *table, const char *key,
+		       size_t bytes)
+{
+	return table_add_name(&naming->arena, table, arena_strdup(&naming->arena, key),
+			      arena_alloc(&naming->arena, bytes));
+}
+
+static void add_owner(struct naming *naming, uint64_t space, const struct dfw_addr *address,
+		      const char *vport)
+{
+	char text[ADDR_TEXT_LEN], key[NAMING_KEY_LEN];
+	struct address_owner *owner = table_find_name(
+		&naming->owners, naming_key(space, addr_format(address, text), key));
+
+	if (!owner) {
+		owner = add_entry(naming, &naming->owners, key, sizeof(*owner));
+		owner->vport = arena_strdup(&naming->arena, vport);
+	} else if (!streq(owner->vport, vport)) {
+		owner->vport = NULL;
+	}
+}
+
+/* Enters the vport's networks and addresses. */
 static int name_addresses(const struct vport_spec *spec, void *data)
 {
-	const struct naming *naming = data;
+	struct naming *naming = data;
 	const struct policy_vport vport = vport_of_spec(spec);
-	char text[ADDR_TEXT_LEN], key[NAMING_KEY_LEN];
 
-	for (size_t i = 0; i < spec->nr_networks; i++)
-		if (!json_object_get(naming->networks,
-				     naming_key(spec->networks[i].vlan, spec->name, key)))
-			json_object_set_new(
-				naming->networks, key,
-				json_pack("[s, I]", spec->networks[i].name,
-					  (json_int_t)dfw_space_of(&spec->by_vlan,
-								   spec->networks[i].vlan)));
+	for (size_t i = 0; i < spec->nr_networks; i++) {
+		struct named_network *network;
+		char key[NAMING_KEY_LEN];
+
+		naming_key(spec->networks[i].vlan, spec->name, key);
+		if (table_find_name(&naming->networks, key))
+			continue;
+		network = add_entry(naming, &naming->networks, key, sizeof(*network));
+		network->name = arena_strdup(&naming->arena, spec->networks[i].name);
+		network->space = dfw_space_of(&spec->by_vlan, spec->networks[i].vlan);
+	}
 	for (size_t k = 0; k < vport_nr_spaces(&vport); k++)
-		for (size_t i = 0; i < spec->nr_addresses; i++) {
-			naming_key(vport_space(&vport, k), addr_format(&spec->addresses[i], text),
-				   key);
-			if (!json_object_get(naming->vports, key))
-				json_object_set_new(naming->vports, key, json_string(spec->name));
-			else if (strcmp(json_text_or(naming->vports, key, ""), spec->name) != 0)
-				json_object_set_new(naming->vports, key, json_null());
-		}
+		for (size_t i = 0; i < spec->nr_addresses; i++)
+			add_owner(naming, vport_space(&vport, k), &spec->addresses[i], spec->name);
 	return 0;
 }
 
 /* Reads the vports that have this name, address or MAC, unless that is done. */
 static void naming_read_vports(struct naming *naming, const char *word)
 {
-	naming->vports = naming->vports ?: json_object();
-	naming->networks = naming->networks ?: json_object();
 	if (word && *word)
 		search_vport_files(&naming->files, naming->instance, word,
 				   (struct vport_search){.each = name_addresses, .data = naming});
@@ -152,20 +184,25 @@ static void naming_read_vports(struct naming *naming, const char *word)
 const char *naming_network(struct naming *naming, const char *vport, json_int_t vlan)
 {
 	char key[NAMING_KEY_LEN];
-	const json_t *network = NULL;
+	const struct named_network *network;
 
 	naming_read_vports(naming, vport);
-	if (json_object_size(naming->networks))
-		network = json_object_get(naming->networks, naming_key((uint64_t)vlan, vport, key))
-				  ?: json_object_get(naming->networks, naming_key(0, vport, key));
-	naming->space = network ? (uint64_t)json_integer_value(json_array_get(network, 1))
-				: DFW_SPACE_DEFAULT;
-	return json_string_value(json_array_get(network, 0));
+	naming->space = DFW_SPACE_DEFAULT;
+	if (!naming->networks.nr)
+		return NULL;
+	network = table_find_name(&naming->networks, naming_key((uint64_t)vlan, vport, key));
+	if (!network)
+		network = table_find_name(&naming->networks, naming_key(0, vport, key));
+	if (!network)
+		return NULL;
+	naming->space = network->space;
+	return network->name;
 }
 
 const char *naming_address(struct naming *naming, const char *address)
 {
 	char key[NAMING_KEY_LEN];
+	const struct address_owner *owner;
 	struct dfw_addr parsed;
 
 	naming_read_vports(naming, address);
@@ -176,8 +213,9 @@ const char *naming_address(struct naming *naming, const char *address)
 
 		naming_read_vports(naming, mac_format(mac, key));
 	}
-	return json_text(naming->vports,
-			 naming_key(naming->space ?: DFW_SPACE_DEFAULT, address, key));
+	naming_key(naming->space ?: DFW_SPACE_DEFAULT, address, key);
+	owner = table_find_name(&naming->owners, key);
+	return owner ? owner->vport : NULL;
 }
 
 /* ---- Services -------------------------------------------------------------------------------- */
@@ -217,28 +255,31 @@ int naming_service_in(const char *before, const char *text, struct policy **serv
 }
 
 /* Enters the single ports of the policy's services. The first name of a port stays. */
-static void name_ports(const struct policy *policy, bool built_in, json_t *services)
+static void name_ports(struct naming *naming, const struct policy *policy, bool built_in,
+		       struct hash_table *defined)
 {
 	static const char *const protocols[] = {
 		[PORTS_TCP] = "tcp", [PORTS_UDP] = "udp", [PORTS_SCTP] = "sctp"};
-	char key[PORT_KEY_LEN];
+	struct arena *arena = &naming->arena;
 
 	for (size_t i = 0; policy && i < policy->services.nr; i++) {
 		const struct service *service = policy->services.items[i];
+		char *name;
 
 		/* A service of the policy hides the built-in one of its name. */
-		snprintf(key, sizeof(key), "=%s", service->name);
-		if (service->built_in != built_in || json_object_get(services, key))
+		if (service->built_in != built_in || table_find_name(defined, service->name))
 			continue;
-		json_object_set_new(services, key, json_null());
+		name = arena_strdup(arena, service->name);
+		table_add_name(arena, defined, name, name);
 		for (size_t k = 0; k < PORT_PROTOCOLS && service->traffic.any_source; k++) {
 			const struct range_list *ports = &service->traffic.ports[k].destinations;
 
 			if (ports->nr != 1 || ports->items[0].low != ports->items[0].high)
 				continue;
-			snprintf(key, sizeof(key), "%s %u", protocols[k], ports->items[0].low);
-			if (!json_object_get(services, key))
-				json_object_set_new(services, key, json_string(service->name));
+			table_add_name(
+				arena, &naming->services,
+				arena_printf(arena, "%s %u", protocols[k], ports->items[0].low),
+				name);
 		}
 	}
 }
@@ -269,16 +310,16 @@ const char *naming_port(struct naming *naming, const char *protocol, json_int_t 
 
 	if (!protocol || !port)
 		return NULL;
-	if (!naming->services) {
+	if (!naming->services.nr) {
 		_cleanup_policy_ struct policy *active = policy_enforced(naming->instance, 0);
 		_cleanup_policy_ struct policy *built_in = built_in_policy();
+		struct hash_table defined = {};
 
-		naming->services = json_object();
-		name_ports(active, false, naming->services);
-		name_ports(built_in, true, naming->services);
+		name_ports(naming, active, false, &defined);
+		name_ports(naming, built_in, true, &defined);
 	}
 	snprintf(key, sizeof(key), "%s %lld", protocol, port);
-	return json_text(naming->services, key);
+	return table_find_name(&naming->services, key);
 }
 
 struct flow_names naming_tuple(struct naming *naming, const char *vport, uint16_t vlan,

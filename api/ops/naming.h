@@ -9,18 +9,9 @@
 
 #include "api/model/vport.h"
 #include "api/pins/flow_records.h"
+#include "hash_table.h"
 #include "json_index.h"
 #include "operation.h"
-
-/* For the rows of operations that call naming_add(). */
-#define NUMERIC_ARGUMENT {"numeric", IS_BOOLEAN, "leave out the names of vports and services"}
-/* clang-format off */
-#define NAME_FIELDS                                                             \
-	{"network", IS_STRING, "the vport's network, if it has one"},             \
-	{"src_name", IS_STRING, "the vport that has the address src, see NAMES"}, \
-	{"dst_name", IS_STRING, "the vport that has the address dst"},            \
-	{"service", IS_STRING, "the service that has the port dport"}
-/* clang-format on */
 
 /* The files of all hosts' vports. A vport is parsed only when a search needs it. */
 struct vport_files {
@@ -31,10 +22,11 @@ struct vport_files {
 /* Set `instance` and zero the rest. Each name is read at its first use. */
 struct naming {
 	const char *instance;
-	uint64_t space;	  /* where naming_address() looks; 0: in the default space */
-	json_t *vports;	  /* by space and address */
-	json_t *networks; /* by vport, and by vport and VLAN: [name, space] */
-	json_t *services; /* by "tcp 443" */
+	uint64_t space; /* where naming_address() looks; 0: in the default space */
+	struct arena arena;
+	struct hash_table owners;   /* by space and address */
+	struct hash_table networks; /* by VLAN and vport */
+	struct hash_table services; /* by "tcp 443" */
 	struct vport_files files;
 };
 

@@ -1,24 +1,30 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Finds the name of the rule that has allowed a flow, which keeps only the rule's id. */
 #include "rule_names.h"
 
 #include "api/pins/view.h"
 #include "instance.h"
-#include "json.h"
 
-/* Keeps the name, and takes its reference. */
-static void keep_rule_name(struct rule_names *names, uint32_t id, json_t *name)
+/* Keeps the name of a rule. A saved policy has it in full, and replaces the kernel's shortened
+ * one. */
+static void keep_rule_name(struct rule_names *names, uint32_t id, const char *name)
 {
-	char key[RULE_ID_TEXT_LEN];
+	struct arena *arena = &names->arena;
+	const char **known = table_find(&names->by_id, &id, sizeof(id));
 
-	snprintf(key, sizeof(key), "#%08x", id);
-	json_object_set_new(names->names, key, name);
+	if (!known)
+		known = table_add(arena, &names->by_id, arena_copy(arena, &id, sizeof(id)),
+				  sizeof(id), arena_new(arena, const char *, 1));
+	if (!*known || strlen(name) > strlen(*known))
+		*known = arena_strdup(arena, name);
 }
 
 /* Returns true only the first time for a source, even if reading it then fails. */
 static bool read_first(struct rule_names *names, const char *source)
 {
-	return !json_object_get(names->read, source) &&
-	       json_object_set_new(names->read, source, json_true()) == 0;
+	uint32_t number;
+
+	return table_number(&names->arena, &names->read, source, strlen(source), &number);
 }
 
 /* Keeps the names of the vport's rules in the kernel. */
@@ -27,13 +33,15 @@ static void read_kernel_names(struct rule_names *names, const char *vport)
 	for (int direction = 0; direction < DFW_DIRECTIONS; direction++) {
 		_cleanup_free_ struct view_rule *rules = NULL;
 		struct dfw_ruleset header;
+		_cleanup_arena_ struct arena scratch = {};
 		size_t nr = 0;
 
 		if (view_rules(names->instance, vport, direction, &rules, &nr, &header) < 0)
 			continue;
 		for (size_t i = 0; i < nr; i++)
 			keep_rule_name(names, rules[i].info.id,
-				       json_sprintf("%.*s", DFW_RULE_NAME_LEN, rules[i].info.name));
+				       arena_printf(&scratch, "%.*s", DFW_RULE_NAME_LEN,
+						    rules[i].info.name));
 	}
 }
 
@@ -41,6 +49,7 @@ static void read_kernel_names(struct rule_names *names, const char *vport)
 static void read_saved_names(struct rule_names *names, uint32_t generation)
 {
 	_cleanup_policy_ struct policy *policy = NULL;
+	_cleanup_arena_ struct arena scratch = {};
 	struct policy_rule rule;
 	char source[RULE_ID_TEXT_LEN];
 
@@ -48,23 +57,26 @@ static void read_saved_names(struct rule_names *names, uint32_t generation)
 	if (read_first(names, source))
 		policy = policy_enforced(names->instance, generation);
 	for (size_t i = 0; policy && policy_nth_rule(policy, i, &rule); i++)
-		keep_rule_name(names, rule.id, json_sprintf("%s/%s", rule.tier, rule.name));
+		keep_rule_name(names, rule.id,
+			       arena_printf(&scratch, "%s/%s", rule.tier, rule.name));
 }
 
 void rule_names_close(struct rule_names *names)
 {
-	json_decref(names->names);
-	json_decref(names->read);
+	arena_free(&names->arena);
 }
 
 const char *rule_name(struct rule_names *names, const char *vport, uint32_t id, uint32_t generation)
 {
-	names->names = names->names ?: json_object();
-	names->read = names->read ?: json_object();
-	snprintf(names->id, sizeof(names->id), "#%08x", id);
-	if (!json_object_get(names->names, names->id) && read_first(names, vport))
+	const char **name;
+
+	if (!table_find(&names->by_id, &id, sizeof(id)) && read_first(names, vport))
 		read_kernel_names(names, vport);
-	if (!json_object_get(names->names, names->id) && generation)
+	if (!table_find(&names->by_id, &id, sizeof(id)) && generation)
 		read_saved_names(names, generation);
-	return json_text_or(names->names, names->id, names->id);
+	name = table_find(&names->by_id, &id, sizeof(id));
+	if (name)
+		return *name;
+	snprintf(names->id, sizeof(names->id), "#%08x", id);
+	return names->id;
 }

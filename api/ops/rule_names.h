@@ -8,7 +8,7 @@
 
 #include <stdint.h>
 
-#include <jansson.h>
+#include "hash_table.h"
 
 #define RULE_ID_TEXT_LEN 16
 
@@ -16,8 +16,9 @@
  * generations. */
 struct rule_names {
 	const char *instance;
-	json_t *names; /* by "#" and the id in hex */
-	json_t *read;  /* the vports and generations that were read */
+	struct arena arena;
+	struct hash_table by_id;
+	struct hash_table read; /* the vports and generations that were read */
 	char id[RULE_ID_TEXT_LEN];
 };
 

@@ -9,6 +9,8 @@ RECORD_DEFINE(packet_count, PACKET_COUNT_FIELDS);
 RECORD_DEFINE(reason_count, REASON_COUNT_FIELDS);
 RECORD_DEFINE(direction_stats, DIRECTION_STATS_FIELDS);
 RECORD_DEFINE(vport_stats, VPORT_STATS_FIELDS);
+RECORD_DEFINE(drop_total, DROP_TOTAL_FIELDS);
+RECORD_DEFINE(vport_totals, VPORT_TOTALS_FIELDS);
 
 /* Lists the drop reasons that have occurred. */
 static struct reason_count_list list_reasons(struct arena *arena,
@@ -89,50 +91,57 @@ OPERATION_RUNS(stats, read_stats);
 static int merge_stats(const struct dfw_context *context, const json_t *arguments, json_t *answers,
 		       json_t **result)
 {
-	return merge_by_host(context, arguments, answers, result) ?: json_sort_by(*result, "vport");
-}
-
-/* Appends the counters of a vport to the array `list`, as `top` needs them. */
-static int add_brief_counters(const char *instance, const char *name, void *list)
-{
-	struct dfw_direction_counters counters[DFW_DIRECTIONS];
-	const struct dfw_reason_counter *in = &counters[DFW_IN].passed;
-	const struct dfw_reason_counter *out = &counters[DFW_OUT].passed;
-	struct view_vport vport;
-	json_t *drops;
-	int r = view_vport(instance, name, &vport) ?: view_counters(instance, name, counters);
+	int r = merge_by_host(context, arguments, answers, result);
 
 	if (r < 0)
 		return r;
-	drops = json_array();
-	for (int direction = 0; direction < DFW_DIRECTIONS; direction++) {
-		const struct dfw_reason_counter *each = (const void *)&counters[direction];
-
-		for (int i = DFW_REASON_PASSED + 1; i < DFW_REASON_COUNT; i++)
-			if (each[i].packets)
-				json_array_append_new(drops,
-						      json_pack("{s:s, s:s, s:I}", "direction",
-								direction_name(direction), "reason",
-								reason_name(i), "packets",
-								(json_int_t)each[i].packets));
-	}
-	r = json_array_append_new(list,
-				  json_pack("{s:s, s:I, s:I, s:I, s:o}", "vport", name, "flows",
-					    (json_int_t)vport.state.flows, "packets",
-					    (json_int_t)(in->packets + out->packets), "bytes",
-					    (json_int_t)(in->bytes + out->bytes), "drops", drops));
-	return r < 0 ? -ENOMEM : 0;
+	return json_sort_by(*result, "vport");
 }
 
-/* Returns [{"vport", "flows", "packets", "bytes", "drops": [{"direction", "reason", "packets"}]}]
- * for this host. */
-static int read_host_counters(const struct dfw_context *context, const json_t *arguments,
-			      json_t **result)
+struct totals_reader {
+	struct arena *arena;
+	struct vport_totals_list *vports;
+};
+
+/* Appends one vport's counters to the list of a struct totals_reader. */
+static int add_vport_totals(const char *instance, const char *vport, void *data)
 {
-	(void)arguments;
-	*result = json_array();
-	return each_pinned_vport(context->instance, NULL, add_brief_counters, *result);
+	struct dfw_direction_counters counters[DFW_DIRECTIONS];
+	const struct totals_reader *reader = data;
+	struct arena *arena = reader->arena;
+	struct vport_totals *totals;
+	struct view_vport view;
+	int r = view_vport(instance, vport, &view);
+
+	if (r < 0)
+		return r;
+	r = view_counters(instance, vport, counters);
+	if (r < 0)
+		return r;
+	totals = list_push(arena, reader->vports);
+	totals->vport = arena_strdup(arena, vport);
+	totals->flows = (uint64_t)MAX(view.state.flows, 0);
+	for (int direction = 0; direction < DFW_DIRECTIONS; direction++) {
+		const struct reason_count_list drops = list_reasons(arena, &counters[direction]);
+
+		totals->passed.packets += counters[direction].passed.packets;
+		totals->passed.bytes += counters[direction].passed.bytes;
+		list_for_each (drop, &drops)
+			*list_push(arena, &totals->drops) =
+				(struct drop_total){direction, drop->reason, drop->count.packets};
+	}
+	return 0;
 }
+
+static int read_host_counters(const struct dfw_context *context, struct arena *arena,
+			      const struct empty *arguments, struct vport_totals_list *result)
+{
+	struct totals_reader reader = {arena, result};
+
+	(void)arguments;
+	return each_pinned_vport(context->instance, NULL, add_vport_totals, &reader);
+}
+OPERATION_RUNS(host_counters, read_host_counters);
 
 const struct operation operation_stats = {
 	.name = "stats",
@@ -148,7 +157,8 @@ const struct operation operation_stats = {
 
 const struct operation operation_host_counters = {
 	.name = "host-counters",
+	.signature = signature_of_host_counters,
 	.route = ROUTE_ALL,
 	.asker = ANY_HOST,
-	.run = read_host_counters,
+	.run = stub_host_counters,
 };

@@ -37,6 +37,21 @@ RECORD_DECLARE(direction_stats, DIRECTION_STATS_FIELDS);
 	F(string, host, TENANT, "the vport's host, in a cluster", .omit_empty = true)
 RECORD_DECLARE(vport_stats, VPORT_STATS_FIELDS);
 
+#define DROP_TOTAL_FIELDS(F)                                                       \
+	F(dfw_direction, direction, VIEWER, "\"in\": to the VM, \"out\": from it") \
+	F(dfw_reason, reason, VIEWER, "the drop reason")                           \
+	F(u64, packets, VIEWER, "number of packets")
+RECORD_DECLARE(drop_total, DROP_TOTAL_FIELDS);
+
+/* A vport's counters in the short form that `top` reads every few seconds. */
+#define VPORT_TOTALS_FIELDS(F)                                \
+	F(string, vport, VIEWER, "name of the vport")         \
+	F(u64, flows, VIEWER, "its active flows")             \
+	F(packet_count, passed, VIEWER, "", .embedded = true) \
+	F(drop_total_list, drops, VIEWER, "its drops, for each reason that has occurred")
+RECORD_DECLARE(vport_totals, VPORT_TOTALS_FIELDS);
+
+OPERATION_DECLARE(host_counters, empty, vport_totals_list);
 OPERATION_DECLARE(stats, stats_arguments, vport_stats_list);
 
 #endif

@@ -168,9 +168,12 @@ static json_t *advice(const json_t *hop, const json_t *frame)
 		"proto", json_object_get(frame, "proto"), "src", json_object_get(source, "address"),
 		"dst", json_object_get(destination, "address"), "dport",
 		json_object_get(destination, "port"));
-	_cleanup_free_ char *text = drop ? drop_advice(drop) : NULL;
+	_cleanup_arena_ struct arena arena = {};
+	struct logged_drop record;
 
-	return json_string(text ? text : "");
+	if (record_decode(logged_drop, drop, &arena, &record) < 0)
+		return json_string("");
+	return json_string(drop_advice(&arena, &record));
 }
 
 /* Says how a host name got its address. */

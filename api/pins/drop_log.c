@@ -287,9 +287,9 @@ int drop_log_read(const char *path, const struct drop_filter *filter,
 	return r;
 }
 
-/* ---- As JSON --------------------------------------------------------------------------------- */
+/* ---- For readers------------------------------------------------------------------------------ */
 
-json_t *drop_json(const struct drop_record *record)
+int drop_describe(struct arena *arena, const struct drop_record *record, struct logged_drop *drop)
 {
 	const struct dfw_packet_event *packet = &record->packet;
 	const struct event_view view = {
@@ -300,17 +300,18 @@ json_t *drop_json(const struct drop_record *record)
 		.name = record->name,
 		.sequence = record->sequence,
 	};
-	uint32_t captured =
-		packet->captured < sizeof(packet->frame) ? packet->captured : sizeof(packet->frame);
-	char text[EVENT_TEXT_LEN], hex[2 * DFW_EVENT_FRAME_BYTES + 1];
-	size_t bytes = event_json(&view, text);
-	json_t *json = json_loadb(text + EVENT_TOPIC_BYTES, bytes - EVENT_TOPIC_BYTES, 0, NULL);
+	const size_t captured = MIN(packet->captured, sizeof(packet->frame));
+	char text[EVENT_TEXT_LEN];
+	const size_t bytes = event_json(&view, text) - EVENT_TOPIC_BYTES;
+	_cleanup_json_ json_t *event = json_loadb(text + EVENT_TOPIC_BYTES, bytes, 0, NULL);
 
-	json_object_update_new(json, json_pack("{s:I, s:s, s:b}", "frame_bytes",
-					       (json_int_t)packet->frame_bytes, "frame",
-					       hex_format(packet->frame, captured, hex), "harmless",
-					       !!packet->event.harmless));
-	return json;
+	/* Going through the published text keeps a logged drop equal to its event. */
+	if (!event || record_decode(logged_drop, event, arena, drop) < 0)
+		return -EBADMSG;
+	drop->frame_bytes = packet->frame_bytes;
+	drop->frame = hex_format(packet->frame, captured, arena_alloc(arena, 2 * captured + 1));
+	drop->harmless = packet->event.harmless;
+	return 0;
 }
 
 void drops_redact_frames(json_t *drops)

@@ -15,7 +15,7 @@
 #include <dfw/vport.h>
 #include <dfw/ruleset.h>
 
-#include "view.h"
+#include "event_records.h"
 
 #define DROP_LOG_FILE	 "drops"
 #define DROP_LOG_RECORDS 16384
@@ -70,9 +70,9 @@ int drop_log_read(const char *path, const struct drop_filter *filter,
 		  int (*each)(const struct drop_record *record, void *data), void *data,
 		  struct unlisted_drops *unlisted);
 
-/* Formats a record like an event, plus "frame" in hex, "frame_bytes" and "harmless".
- * NULL: no memory. */
-json_t *drop_json(const struct drop_record *record);
+/* Fills *drop from the arena, without `host`, the names and the advice. Returns 0, or -EBADMSG if
+ * the record has values that this version does not know. */
+int drop_describe(struct arena *arena, const struct drop_record *record, struct logged_drop *drop);
 /* Empties the "frame" of each element of the array, for a reader that may not see packets. */
 void drops_redact_frames(json_t *drops);
 

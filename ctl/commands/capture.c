@@ -6,7 +6,6 @@
 #include "addr.h"
 #include "capture.h"
 #include "duration.h"
-#include "json.h"
 #include "util.h"
 
 #include <dfw/event.h>
@@ -47,43 +46,40 @@ static void write_capture_head(FILE *file)
 }
 
 /* The frame is followed by its comment, and by the option 0, which ends the options. */
-static void write_packet(FILE *file, const json_t *drop)
+static void write_packet(FILE *file, const struct logged_drop *drop)
 {
-	const uint64_t time = (uint64_t)time_parse_us(json_text(drop, "time"));
+	const uint64_t time = (uint64_t)time_parse_us(drop->head.time);
 	char comment[300];
 	struct {
 		uint32_t interface, time_high, time_low, captured, bytes;
 		uint8_t rest[PADDED(DFW_EVENT_FRAME_BYTES) + 4 + PADDED(sizeof(comment)) + 4];
 	} body = {.time_high = (uint32_t)(time >> 32),
 		  .time_low = (uint32_t)time,
-		  .bytes = (uint32_t)json_number(drop, "frame_bytes")};
+		  .bytes = drop->frame_bytes};
 	uint16_t option[2] = {OPTION_COMMENT};
 	uint8_t *at;
 
 	snprintf(comment, sizeof(comment), "vport=%s direction=%s reason=%s rule=\"%s\"",
-		 json_text(drop, "vport"), json_text(drop, "direction"), json_text(drop, "reason"),
-		 json_text_or(drop, "rule", ""));
+		 drop->head.vport, packet_direction_text(&drop->packet), drop->packet.reason,
+		 string_or(drop->packet.rule, ""));
 	option[1] = (uint16_t)strlen(comment);
-	body.captured =
-		(uint32_t)hex_parse(json_text(drop, "frame"), body.rest, DFW_EVENT_FRAME_BYTES);
+	body.captured = (uint32_t)hex_parse(drop->frame, body.rest, DFW_EVENT_FRAME_BYTES);
 	at = mempcpy(body.rest + PADDED(body.captured), option, sizeof(option));
 	memcpy(at, comment, option[1]);
 	write_block(file, ENHANCED_PACKET, &body,
 		    (size_t)(at - (uint8_t *)&body) + PADDED(option[1]) + 4);
 }
 
-enum exit_status capture_write(const char *path, const json_t *drops)
+enum exit_status capture_write(const char *path, const struct logged_drop_list *drops)
 {
 	bool standard = strcmp(path, "-") == 0;
 	FILE *file = standard ? stdout : fopen(path, "we");
-	const json_t *drop;
 	bool failed;
-	size_t i;
 
 	if (!file)
 		return complain_failure("%s: %s", path, strerror(errno));
 	write_capture_head(file);
-	json_array_foreach (drops, i, drop)
+	list_for_each (drop, drops)
 		write_packet(file, drop);
 	failed = fflush(file) != 0 || ferror(file);
 	if (!standard)

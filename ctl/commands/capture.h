@@ -6,14 +6,14 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include <jansson.h>
+#include "api/pins/event_records.h"
 
 #include "ctl/cli/command.h"
 
-/* Writes drops, objects as drop_json() makes them, into a file that Wireshark and tcpdump open
+/* Writes drops into a file that Wireshark and tcpdump open
  * (pcapng, "-": stdout). Each packet has a comment that names its vport, reason and rule. Complains
  * when it fails. */
-enum exit_status capture_write(const char *path, const json_t *drops);
+enum exit_status capture_write(const char *path, const struct logged_drop_list *drops);
 
 /* Calls `each` for every packet of an Ethernet capture (pcap or pcapng, "-": stdin), until it
  * returns nonzero. `cut` says that the packet is truncated. Complains if the file is not a

@@ -3,6 +3,7 @@
 #include <time.h>
 
 #include "api/model/reasons.h"
+#include "api/ops/drops.h"
 #include "capture.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
@@ -10,127 +11,141 @@
 
 #define USUAL_LAST 20
 
-static void cell_time(struct table *table, const json_t *drop, const char *key)
+static void add_time_cell(struct table *table, const char *timestamp)
 {
-	const time_t then = time_parse_us(json_text(drop, key)) / 1000000;
+	const time_t then = time_parse_us(timestamp) / 1000000;
 	char text[32] = "?";
 	struct tm tm;
 
-	if (then)
-		strftime(text, sizeof(text),
-			 time(NULL) - then < 12 * 3600 ? "%H:%M:%S" : "%b %d %H:%M:%S",
-			 localtime_r(&then, &tm));
-	table_cell(table, COLOR_NONE, "%s", text);
+	if (time(NULL) - then < 12 * 3600)
+		strftime(text, sizeof(text), "%H:%M:%S", localtime_r(&then, &tm));
+	else if (then)
+		strftime(text, sizeof(text), "%b %d %H:%M:%S", localtime_r(&then, &tm));
+	text_cell(table, text);
 }
 
 /* A packet that was dropped before its addresses were read is shown by its EtherType and MAC. */
-static void cell_packet(struct table *table, const json_t *drop, const char *key)
+static void add_packet_cells(struct table *table, const struct event_packet *packet)
 {
-	const bool read = strcmp(json_text_or(drop, "src", "::"), "::") != 0 ||
-			  strcmp(json_text_or(drop, "dst", "::"), "::") != 0;
+	const struct flow_tuple *tuple = &packet->tuple;
 
-	if (strcmp(key, "proto") != 0 && read)
-		cell_end(table, drop, key);
-	else if (strcmp(key, "proto") != 0)
-		cell_text(table, drop, strcmp(key, "src") == 0 ? "mac" : "");
-	else if (read)
-		cell_text(table, drop, key);
-	else
-		table_cell(table, COLOR_NONE, "0x%04x",
-			   (unsigned int)json_number(drop, "ethertype"));
+	if (streq(string_or(tuple->src, "::"), "::") && streq(string_or(tuple->dst, "::"), "::")) {
+		table_cell(table, COLOR_NONE, "0x%04x", (unsigned int)packet->ethertype.value);
+		text_cell(table, packet->mac);
+		text_cell(table, "-");
+	} else {
+		text_cell(table, tuple->proto);
+		tuple_cells(table, tuple, &packet->names, packet->name);
+	}
 }
 
-static void cell_reason(struct table *table, const json_t *drop, const char *key)
+static enum exit_status print_drops(const struct invocation *call,
+				    const struct logged_drop_list *drops)
 {
-	const bool passed = json_object_get(drop, "would_drop");
+	static const struct column columns[] = {
+		COLUMN("HOST"),	       COLUMN("TIME"),	 COLUMN("VPORT"),
+		COLUMN("DIR"),	       COLUMN("PROTO"),	 COLUMN("SOURCE"),
+		COLUMN("DESTINATION"), COLUMN("REASON"), COLUMN("RULE"),
+	};
+	const bool with_host = drops->nr && drops->items[0].host;
+	const size_t first = with_host ? 0 : 1;
+	_cleanup_table_ struct table *table =
+		table_new(columns + first, ARRAY_SIZE(columns) - first, call->color);
 
-	table_cell(table, passed ? COLOR_YELLOW : COLOR_RED, "%s%s", passed ? "would drop: " : "",
-		   json_text_or(drop, key, "-"));
+	list_for_each (drop, drops) {
+		if (with_host)
+			text_cell(table, drop->host);
+		add_time_cell(table, drop->head.time);
+		table_cell(table, COLOR_BOLD, "%s", drop->head.vport);
+		text_cell(table, packet_direction_text(&drop->packet));
+		add_packet_cells(table, &drop->packet);
+		if (drop->packet.would_drop)
+			table_cell(table, COLOR_YELLOW, "would drop: %s", drop->packet.reason);
+		else
+			table_cell(table, COLOR_RED, "%s", drop->packet.reason);
+		text_cell(table, drop->packet.rule);
+	}
+	return finish_table(table);
 }
 
 #define MAX_ADVICES 5 /* per reason */
 
-/* Prints the advice for the drops of one reason, without repeats. */
-static void advise(const json_t *drops, const char *reason)
+/* If the reason has occurred, prints its meaning, and its drops' advice without repeats. */
+static void explain_reason(const struct logged_drop_list *drops, const struct reason_text *reason)
 {
-	_cleanup_json_ json_t *said = json_object();
-	const json_t *drop;
-	size_t i, nr;
+	_cleanup_arena_ struct arena arena = {};
+	struct hash_table said = {};
+	bool explained = false;
 
-	json_array_foreach (drops, i, drop) {
-		bool fits = strcmp(json_text_or(drop, "reason", ""), reason) == 0;
-		const char *advice = fits ? json_text(drop, "advice") : NULL;
-
-		if (!advice || json_object_get(said, advice))
+	list_for_each (drop, drops) {
+		if (!streq(drop->packet.reason, reason->name))
 			continue;
-		json_object_set_new(said, advice, json_true());
-		if (json_object_size(said) <= MAX_ADVICES)
-			printf("  Advice: %s.\n", advice);
+		if (!explained)
+			printf("\n%s: %s.\n", reason->name, reason->help);
+		explained = true;
+		if (!drop->advice || table_find_name(&said, drop->advice))
+			continue;
+		table_add_name(&arena, &said, drop->advice, drop);
+		if (said.nr <= MAX_ADVICES)
+			printf("  Advice: %s.\n", drop->advice);
 	}
-	nr = json_object_size(said);
-	if (nr > MAX_ADVICES)
-		printf("  ... and the same for %zu more.\n", nr - MAX_ADVICES);
+	if (said.nr > MAX_ADVICES)
+		printf("  ... and the same for %zu more.\n", said.nr - MAX_ADVICES);
 }
 
-/* Prints the meaning and the advice for each reason that occurred. */
-static void explain_drops(const json_t *drops)
+/* Prints or saves the result. The reply counts the drops that are not listed. */
+static enum exit_status show_drops(const struct invocation *call, struct arena *arena,
+				   const json_t *reply, json_t *result)
 {
-	bool seen[DFW_REASON_COUNT + 1] = {};
-	const json_t *drop;
-	size_t i;
+	const char *pcap = given_value(call, "--pcap");
+	const bool text = !pcap && !call->json;
+	struct logged_drop_list drops;
+	struct drop_counts unlisted;
+	enum exit_status status = decode_result(&type_logged_drop_list, result, arena, &drops);
 
-	json_array_foreach (drops, i, drop)
-		seen[reason_parse(json_text(drop, "reason"))] = true;
-	for (size_t k = 0; k < DFW_REASON_COUNT; k++) {
-		if (!seen[k])
-			continue;
-		printf("\n%s: %s.\n", reason_texts[k].name, reason_texts[k].help);
-		advise(drops, reason_texts[k].name);
-	}
+	if (status != EXIT_DONE)
+		return status;
+	status = decode_result(&type_drop_counts, reply, arena, &unlisted);
+	if (status != EXIT_DONE)
+		return status;
+	if (pcap)
+		status = capture_write(pcap, &drops);
+	else if (text)
+		status = print_drops(call, &drops);
+	else
+		status = print_json(json_incref(result));
+	if (unlisted.hidden)
+		fprintf(text ? stdout : stderr,
+			"%llu hidden as harmless IPv6 start-up; --all shows them.\n",
+			(unsigned long long)unlisted.hidden);
+	if (text && unlisted.left_out)
+		printf("%llu more came too fast to be recorded; `dfwctl stats` counts them all.\n",
+		       (unsigned long long)unlisted.left_out);
+	if (text && given(call, "--verbose"))
+		for (size_t i = 0; i < DFW_REASON_COUNT; i++)
+			explain_reason(&drops, &reason_texts[i]);
+	return status;
 }
 
 static enum exit_status run_drops(const struct invocation *call)
 {
-	static const struct json_column columns[] = {
-		HOST_COLUMN,
-		LEFT_COLUMN("TIME", "time", cell_time),
-		LEFT_COLUMN("VPORT", "vport", cell_bold),
-		TEXT_COLUMN("DIR", "direction"),
-		LEFT_COLUMN("PROTO", "proto", cell_packet),
-		LEFT_COLUMN("SOURCE", "src", cell_packet),
-		LEFT_COLUMN("DESTINATION", "dst", cell_packet),
-		LEFT_COLUMN("REASON", "reason", cell_reason),
-		TEXT_COLUMN("RULE", "rule"),
-		{},
-	};
 	const struct dfw_context context = context_of(call);
-	const char *pcap = given_value(call, "--pcap");
-	const bool text = !pcap && !call->json;
-	_cleanup_json_ json_t *reply = NULL, *drops = NULL;
-	json_t *arguments = given_arguments(call, "drops");
-	enum exit_status status;
+	_cleanup_json_ json_t *reply = NULL, *result = NULL;
+	_cleanup_arena_ struct arena arena = {};
+	struct drops_arguments arguments;
+	enum exit_status status = command_arguments(drops, call, &arena, &arguments);
 
-	if (!given(call, "--last") && !given(call, "--since") && !pcap)
-		json_object_set_new(arguments, "last", json_integer(USUAL_LAST));
-	json_object_set_new(arguments, "hides",
-			    json_boolean(!given(call, "--all") && !given(call, "--reason")));
-	ctl_call(&context, "drops", arguments, &reply);
-	status = take_call_reply(call, reply, &drops);
 	if (status != EXIT_DONE)
 		return status;
-	status = pcap	? capture_write(pcap, drops)
-		 : text ? print_rows_of(call, columns, drops)
-			: print_json(json_incref(drops));
-	if (json_number(reply, "hidden"))
-		fprintf(text ? stdout : stderr,
-			"%lld hidden as harmless IPv6 start-up; --all shows them.\n",
-			json_number(reply, "hidden"));
-	if (text && json_number(reply, "left_out"))
-		printf("%lld more came too fast to be recorded; `dfwctl stats` counts them all.\n",
-		       json_number(reply, "left_out"));
-	if (text && given(call, "--verbose"))
-		explain_drops(drops);
-	return status;
+	if (!given(call, "--last") && !given(call, "--since") && !given(call, "--pcap"))
+		arguments.last = USUAL_LAST;
+	arguments.hides = !given(call, "--all") && !arguments.reason;
+	ctl_call(&context, "drops", operation_encode_arguments(&operation_drops, &arguments),
+		 &reply);
+	status = take_call_reply(call, reply, &result);
+	if (status != EXIT_DONE)
+		return status;
+	return show_drops(call, &arena, reply, result);
 }
 
 static const struct option_spec drops_options[] = {

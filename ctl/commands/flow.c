@@ -1,82 +1,130 @@
 // SPDX-License-Identifier: GPL-2.0
-/* flow list, flow find, flow kill */
-#include "api/ops/filter.h"
+/* The commands on active flows: `flow list`, `flow find` and `flow kill`. */
+#include "api/ops/flows.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
 #include "ctl/cli/options.h"
 
 /* ---- flow list ------------------------------------------------------------------------------- */
 
-static void cell_legs(struct table *table, const json_t *flow, const char *key)
+static const struct column usual_columns[] = {
+	COLUMN("VPORT"),       COLUMN("PROTO"),	 COLUMN("FROM"), COLUMN("SOURCE"),
+	COLUMN("DESTINATION"), COLUMN("STATE"),	 COLUMN("RULE"), NUMBERS("GEN"),
+	NUMBERS("PACKETS"),    NUMBERS("BYTES"), NUMBERS("AGE"), NUMBERS("IDLE"),
+	NUMBERS("EXPIRES"),
+};
+
+/* For flows that are sorted, or chosen by more than their ends. HOST is shown only with --host. */
+static const struct column rate_columns[] = {
+	COLUMN("HOST"),	       COLUMN("VPORT"), COLUMN("PROTO"), COLUMN("SOURCE"),
+	COLUMN("DESTINATION"), COLUMN("STATE"), COLUMN("RULE"),	 NUMBERS("BIT/S"),
+	NUMBERS("BYTES"),      NUMBERS("AGE"),	NUMBERS("IDLE"),
+};
+
+/* Flows are printed as they come, since there may be millions. */
+struct flow_printer {
+	const struct invocation *call;
+	bool with_rates, with_host;
+	struct table *table; /* made for the first flow */
+	size_t nr;	     /* flows so far */
+	bool failed;
+};
+
+static void add_legs_cell(struct table *table, const struct leg_counts *counts)
 {
-	const json_t *legs = json_object_get(flow, key);
 	char orig[QUANTITY_TEXT_LEN], reply[QUANTITY_TEXT_LEN];
 
-	table_cell(table, COLOR_NONE, "%s/%s",
-		   quantity_text((uint64_t)json_number(legs, "orig"), orig),
-		   quantity_text((uint64_t)json_number(legs, "reply"), reply));
+	table_cell(table, COLOR_NONE, "%s/%s", quantity_text(counts->orig, orig),
+		   quantity_text(counts->reply, reply));
 }
 
-static void cell_query(struct table *table, const json_t *flow, const char *key)
+static void add_rule_cell(struct table *table, const struct active_flow *flow)
 {
+	if (flow->would_drop)
+		table_cell(table, COLOR_YELLOW, "would drop: %s", flow->rule);
+	else
+		text_cell(table, flow->rule);
+}
+
+static void add_usual_row(struct table *table, const struct active_flow *flow)
+{
+	const struct flow_tuple *tuple = &flow->tuple;
 	char text[END_TEXT_LEN];
 
-	if (json_object_get(flow, "icmp_id"))
-		table_cell(table, COLOR_NONE, "%s type %d id %d", end_text(flow, key, text),
-			   (int)json_number(flow, "icmp_type"), (int)json_number(flow, "icmp_id"));
-	else
-		cell_end(table, flow, key);
+	table_cell(table, COLOR_BOLD, "%s", flow->vport);
+	text_cell(table, tuple->proto);
+	text_cell(table, direction_name(flow->initiator));
+	if (tuple->icmp_id.set) {
+		text_cell(table, source_text(tuple, &flow->names, text));
+		table_cell(table, COLOR_NONE, "%s type %d id %d",
+			   destination_text(tuple, &flow->names, text), (int)tuple->icmp_type.value,
+			   (int)tuple->icmp_id.value);
+	} else {
+		tuple_cells(table, tuple, &flow->names, flow->name);
+	}
+	/* A flow is yellow until it has a reply. */
+	table_cell(table, flow->packets.reply ? COLOR_GREEN : COLOR_YELLOW, "%s",
+		   flow_state_name(flow->state));
+	add_rule_cell(table, flow);
+	table_cell(table, COLOR_NONE, "%u", flow->generation);
+	add_legs_cell(table, &flow->packets);
+	add_legs_cell(table, &flow->bytes);
+	duration_cell(table, flow->age_ms);
+	duration_cell(table, flow->idle_ms);
+	duration_cell(table, flow->expires_ms);
 }
 
-/* A flow is yellow until both ends have been heard. */
-static void cell_flow_state(struct table *table, const json_t *flow, const char *key)
+static void add_rate_row(struct table *table, const struct active_flow *flow, bool with_host)
 {
-	table_cell(table,
-		   json_number(json_object_get(flow, "packets"), "reply") ? COLOR_GREEN
-									  : COLOR_YELLOW,
-		   "%s", json_text_or(flow, key, "-"));
+	if (with_host)
+		text_cell(table, flow->host);
+	table_cell(table, COLOR_BOLD, "%s", flow->vport);
+	text_cell(table, flow->tuple.proto);
+	tuple_cells(table, &flow->tuple, &flow->names, flow->name);
+	text_cell(table, flow_state_name(flow->state));
+	add_rule_cell(table, flow);
+	quantity_cell(table, (uint64_t)flow->rate_bps.value);
+	add_legs_cell(table, &flow->bytes);
+	duration_cell(table, flow->age_ms);
+	duration_cell(table, flow->idle_ms);
 }
 
-static void cell_flow_rule(struct table *table, const json_t *flow, const char *key)
+static struct table *new_flow_table(const struct flow_printer *printer)
 {
-	if (json_object_get(flow, "would_drop"))
-		table_cell(table, COLOR_YELLOW, "would drop: %s", json_text_or(flow, key, "-"));
-	else
-		cell_text(table, flow, key);
+	const bool color = printer->call->color;
+
+	if (!printer->with_rates)
+		return table_new(usual_columns, ARRAY_SIZE(usual_columns), color);
+	if (printer->with_host)
+		return table_new(rate_columns, ARRAY_SIZE(rate_columns), color);
+	return table_new(rate_columns + 1, ARRAY_SIZE(rate_columns) - 1, color);
 }
 
-static const struct json_column flow_columns[] = {
-	LEFT_COLUMN("VPORT", "vport", cell_bold),
-	TEXT_COLUMN("PROTO", "proto"),
-	TEXT_COLUMN("FROM", "initiator"),
-	LEFT_COLUMN("SOURCE", "src", cell_end),
-	LEFT_COLUMN("DESTINATION", "dst", cell_query),
-	LEFT_COLUMN("STATE", "state", cell_flow_state),
-	LEFT_COLUMN("RULE", "rule", cell_flow_rule),
-	RIGHT_COLUMN("GEN", "generation", cell_number),
-	RIGHT_COLUMN("PACKETS", "packets", cell_legs),
-	RIGHT_COLUMN("BYTES", "bytes", cell_legs),
-	RIGHT_COLUMN("AGE", "age_ms", cell_duration),
-	RIGHT_COLUMN("IDLE", "idle_ms", cell_duration),
-	RIGHT_COLUMN("EXPIRES", "expires_ms", cell_duration),
-	{},
-};
+/* Implements the context's `each`. Returns 1 if the output has failed. */
+static int print_flow(json_t *json, void *data)
+{
+	_cleanup_arena_ struct arena scratch = {};
+	struct flow_printer *printer = data;
+	struct active_flow flow;
 
-/* For flows that are chosen by more than their ends. The host is shown only with --host. */
-static const struct json_column chosen_columns[] = {
-	HOST_COLUMN,
-	LEFT_COLUMN("VPORT", "vport", cell_bold),
-	TEXT_COLUMN("PROTO", "proto"),
-	LEFT_COLUMN("SOURCE", "src", cell_end),
-	LEFT_COLUMN("DESTINATION", "dst", cell_end),
-	TEXT_COLUMN("STATE", "state"),
-	LEFT_COLUMN("RULE", "rule", cell_flow_rule),
-	RIGHT_COLUMN("BIT/S", "rate_bps", cell_quantity),
-	RIGHT_COLUMN("BYTES", "bytes", cell_legs),
-	RIGHT_COLUMN("AGE", "age_ms", cell_duration),
-	RIGHT_COLUMN("IDLE", "idle_ms", cell_duration),
-	{},
-};
+	if (printer->call->json) {
+		printer->failed |= !print_json_element(json, printer->nr++);
+		return printer->failed;
+	}
+	if (decode_result(&type_active_flow, json, &scratch, &flow) != EXIT_DONE) {
+		printer->failed = true;
+		return 1;
+	}
+	if (printer->nr++ == 0) {
+		printer->with_host = flow.host && given(printer->call, "--host");
+		printer->table = new_flow_table(printer);
+	}
+	if (printer->with_rates)
+		add_rate_row(printer->table, &flow, printer->with_host);
+	else
+		add_usual_row(printer->table, &flow);
+	return !printer->table || ferror(stdout);
+}
 
 static bool flow_choice_given(const struct invocation *call)
 {
@@ -91,29 +139,35 @@ static bool flow_choice_given(const struct invocation *call)
 
 static enum exit_status run_flow_list(const struct invocation *call)
 {
-	const bool chosen = flow_choice_given(call);
-	struct rows rows = {.call = call,
-			    .columns = chosen ? chosen_columns + !given(call, "--host")
-					      : flow_columns};
+	struct flow_printer printer = {.call = call, .with_rates = flow_choice_given(call)};
 	_cleanup_json_ json_t *reply = NULL, *flows = NULL;
+	_cleanup_table_ struct table *table = NULL;
 	struct dfw_context context = context_of(call);
 	enum exit_status status;
 
-	context.each = chosen && call->json ? NULL : print_row_of;
-	context.data = &rows;
+	if (!printer.with_rates || !call->json)
+		context.each = print_flow;
+	context.data = &printer;
 	ctl_call(&context, "flow-list", given_arguments(call, "flow-list"), &reply);
+	table = printer.table;
 	status = take_call_reply(call, reply, &flows);
-	if (status == EXIT_DONE)
-		return context.each ? rows_end(&rows) : print_json(json_incref(flows));
-	table_free(rows.table);
-	return status;
+	if (status != EXIT_DONE)
+		return status;
+	if (!context.each)
+		return print_json(TAKE_PTR(flows));
+	if (call->json)
+		return end_json_array(printer.nr, printer.failed);
+	if (printer.failed)
+		return EXIT_FAILED;
+	if (!printer.nr)
+		table = new_flow_table(&printer);
+	return finish_table(table);
 }
 
 const char *check_flow_order(const char *value)
 {
-	for (size_t i = 0; flow_orders[i][0]; i++)
-		if (strcmp(flow_orders[i][0], value) == 0)
-			return NULL;
+	if (enum_parse(&type_flow_order, value) >= 0)
+		return NULL;
 	return "is not one of rate, bytes, age, idle, state, rule, vport, host, src and dst";
 }
 
@@ -128,58 +182,72 @@ const char *check_flow_state(const char *value)
 
 /* ---- flow find ------------------------------------------------------------------------------- */
 
-static void cell_end_vport(struct table *table, const json_t *pair, const char *key)
+/* Adds the vport, the state and the rule of the flow at one end, which may be NULL. */
+static void add_end_cells(struct table *table, const struct active_flow *flow)
 {
-	const json_t *flow = json_object_get(pair, key);
-	const char *host = json_text(flow, "host");
-
-	table_cell(table, json_is_object(flow) ? COLOR_BOLD : COLOR_NONE, "%s%s%s",
-		   json_text_or(flow, "vport", "-"), host ? "@" : "", host ?: "");
-}
-
-static void cell_end_state(struct table *table, const json_t *pair, const char *key)
-{
-	cell_text(table, json_object_get(pair, key), "state");
-}
-
-static void cell_end_rule(struct table *table, const json_t *pair, const char *key)
-{
-	cell_text(table, json_object_get(pair, key), "rule");
+	if (!flow) {
+		text_cell(table, "-");
+		text_cell(table, "-");
+		text_cell(table, "-");
+		return;
+	}
+	if (flow->host)
+		table_cell(table, COLOR_BOLD, "%s@%s", flow->vport, flow->host);
+	else
+		table_cell(table, COLOR_BOLD, "%s", flow->vport);
+	text_cell(table, flow_state_name(flow->state));
+	text_cell(table, flow->rule);
 }
 
 static enum exit_status run_flow_find(const struct invocation *call)
 {
-	static const struct json_column columns[] = {
-		TEXT_COLUMN("PROTO", "proto"),
-		LEFT_COLUMN("SOURCE", "src", cell_end),
-		LEFT_COLUMN("DESTINATION", "dst", cell_end),
-		LEFT_COLUMN("FROM", "source", cell_end_vport),
-		LEFT_COLUMN("STATE", "source", cell_end_state),
-		LEFT_COLUMN("RULE", "source", cell_end_rule),
-		LEFT_COLUMN("TO", "destination", cell_end_vport),
-		LEFT_COLUMN("STATE", "destination", cell_end_state),
-		LEFT_COLUMN("RULE", "destination", cell_end_rule),
-		{},
+	static const struct column columns[] = {
+		COLUMN("PROTO"), COLUMN("SOURCE"), COLUMN("DESTINATION"),
+		COLUMN("FROM"),	 COLUMN("STATE"),  COLUMN("RULE"),
+		COLUMN("TO"),	 COLUMN("STATE"),  COLUMN("RULE"),
 	};
-	_cleanup_json_ json_t *pairs = NULL;
+	_cleanup_arena_ struct arena arena = {};
+	_cleanup_table_ struct table *table = NULL;
+	struct flow_find_arguments arguments;
+	struct flow_pair_list pairs;
+	enum exit_status status = command_arguments(flow_find, call, &arena, &arguments);
 
-	return call_command(call, &pairs)
-		       ?: call->json ? print_json(json_incref(pairs))
-				     : print_rows_of(call, columns, pairs);
+	if (status != EXIT_DONE)
+		return status;
+	status = command_invoke(flow_find, call, &arena, &arguments, &pairs);
+	if (status != EXIT_DONE)
+		return status;
+	if (call->json)
+		return print_json(record_encode(flow_pair_list, &pairs));
+	table = table_new(columns, ARRAY_SIZE(columns), call->color);
+	list_for_each (pair, &pairs) {
+		text_cell(table, pair->tuple.proto);
+		tuple_cells(table, &pair->tuple, &pair->names, NULL);
+		add_end_cells(table, pair->source);
+		add_end_cells(table, pair->destination);
+	}
+	return finish_table(table);
 }
 
 /* ---- flow kill ------------------------------------------------------------------------------- */
 
 static enum exit_status run_flow_kill(const struct invocation *call)
 {
-	_cleanup_json_ json_t *kills = NULL;
-	const enum exit_status status = call_command(call, &kills);
-	const json_int_t killed = json_number(kills, "killed"), busy = json_number(kills, "busy");
+	_cleanup_arena_ struct arena arena = {};
+	struct flow_kill_arguments arguments;
+	struct killed_flows kills;
+	long long killed, busy;
+	enum exit_status status = command_arguments(kill_flows, call, &arena, &arguments);
 
 	if (status != EXIT_DONE)
 		return status;
+	status = command_invoke(kill_flows, call, &arena, &arguments, &kills);
+	if (status != EXIT_DONE)
+		return status;
+	killed = (long long)kills.killed;
+	busy = (long long)kills.busy;
 	if (call->json)
-		print_json(json_incref(kills));
+		print_json(record_encode(killed_flows, &kills));
 	else
 		printf("%lld flow%s killed\n", killed, plural(killed));
 	if (!busy)

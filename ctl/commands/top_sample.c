@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Reads the counters that `top` shows, computes their rates, and sorts the rows. */
 #include "api/model/reasons.h"
+#include "api/ops/rules.h"
+#include "api/ops/stats.h"
 #include "clock.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
@@ -18,128 +21,116 @@ void top_sample_free(struct top_sample *sample)
 	*sample = (struct top_sample){};
 }
 
-/* Adds a row for the item, with the view's texts. They are untrusted, and could hold terminal
- * escapes. Returns 1 if the sample is full. */
-static int add_top_row(struct top_sample *sample, const json_t *item,
-		       const uint64_t numbers[TOP_NUMBERS])
+/* Adds a row. `texts` are those of the view's columns in top_views, after HOST. They are untrusted,
+ * and could hold terminal escapes. */
+static void add_top_row(struct top_sample *sample, const char *const *texts,
+			const uint64_t numbers[TOP_NUMBERS])
 {
 	struct top_row row = {.time_ns = sample->time_ns};
-	bool whole = true;
-	char end[END_TEXT_LEN];
 
 	sample->more = sample->nr == TOP_MAX_ROWS;
-	if (sample->more || ARRAY_GROW(&sample->rows, sample->nr, &sample->capacity, 64) < 0)
-		return 1;
+	if (sample->more)
+		return;
+	if (ARRAY_GROW(&sample->rows, sample->nr, &sample->capacity, 64) < 0)
+		out_of_memory();
 	memcpy(row.numbers, numbers, sizeof(row.numbers));
 	for (size_t i = 0; i < TOP_TEXTS && sample->view->texts[i].title; i++) {
-		const char *key = sample->view->texts[i].key;
+		const char *text = sample->host;
 
-		row.texts[i] = strdup(sample->view->texts[i].address ? end_text(item, key, end)
-				       : json_text(item, key)
-					       ?: json_text(sample->part, key)
-					       ?: json_text_or(sample->entry, key, "-"));
-		whole &= row.texts[i] != NULL;
+		if (!streq(sample->view->texts[i].title, "HOST"))
+			text = *texts++;
+		row.texts[i] = must_have(strdup(string_or(text, "-")));
 		hide_controls(row.texts[i]);
 	}
-	for (size_t i = 0; !whole && i < TOP_TEXTS; i++)
-		free(row.texts[i]);
-	if (whole)
-		sample->rows[sample->nr++] = row;
-	return !whole;
+	sample->rows[sample->nr++] = row;
 }
 
 /* ---- Views ----------------------------------------------------------------------------------- */
 
-static uint64_t count_at(const json_t *item, const char *key)
+static void take_vport_row(struct top_sample *sample, const void *item)
 {
-	const json_t *legs = json_object_get(item, key);
-	const json_int_t count =
-		json_number(item, key) + json_number(legs, "orig") + json_number(legs, "reply");
+	const struct vport_totals *vport = item;
+	uint64_t drops = 0;
 
-	return count > 0 ? (uint64_t)count : 0;
+	list_for_each (drop, &vport->drops)
+		drops += drop->packets;
+	add_top_row(sample, &vport->vport,
+		    (uint64_t[]){vport->flows, vport->passed.packets, vport->passed.bytes, drops});
 }
 
-static int take_vport_row(json_t *vport, void *sample)
+static void take_drop_rows(struct top_sample *sample, const void *item)
 {
-	uint64_t numbers[] = {count_at(vport, "flows"), count_at(vport, "packets"),
-			      count_at(vport, "bytes"), 0};
-	const json_t *drop;
-	size_t i;
+	const struct vport_totals *vport = item;
 
-	json_array_foreach (json_object_get(vport, "drops"), i, drop)
-		numbers[3] += count_at(drop, "packets");
-	return add_top_row(sample, vport, numbers);
-}
+	list_for_each (drop, &vport->drops) {
+		const struct reason_text *reason = &reason_texts[drop->reason];
+		const char *texts[] = {vport->vport, direction_name(drop->direction), reason->name,
+				       reason->help};
 
-static int take_drop_rows(json_t *vport, void *data)
-{
-	struct top_sample *sample = data;
-	json_t *drop;
-	size_t i;
-
-	sample->part = vport;
-	json_array_foreach (json_object_get(vport, "drops"), i, drop) {
-		const uint64_t packets = count_at(drop, "packets");
-		const uint32_t reason = reason_parse(json_text(drop, "reason"));
-
-		json_object_set_new(drop, "meaning", json_string(reason_texts[reason].help));
-		add_top_row(sample, drop, (uint64_t[TOP_NUMBERS]){packets, packets});
+		add_top_row(sample, texts, (uint64_t[TOP_NUMBERS]){drop->packets, drop->packets});
 	}
-	return 0;
 }
 
-static int take_rule_rows(json_t *vport, void *data)
+static void take_rule_rows(struct top_sample *sample, const void *item)
 {
-	struct top_sample *sample = data;
-	const json_t *rule;
-	size_t i;
+	const struct rule_section *section = item;
 
-	sample->part = vport;
-	json_array_foreach (json_object_get(vport, "rules"), i, rule) {
-		const bool hit = json_is_integer(json_object_get(rule, "last_hit_ms"));
+	list_for_each (rule, &section->rules) {
+		const char *texts[] = {rule->name, action_name(rule->action),
+				       direction_name(rule->direction), section->vport};
+		uint64_t last_hit_ms = UINT64_MAX;
 
-		add_top_row(sample, rule,
-			    (uint64_t[]){count_at(rule, "packets"), count_at(rule, "bytes"),
-					 count_at(rule, "packets"),
-					 hit ? count_at(rule, "last_hit_ms") : UINT64_MAX});
+		if (rule->last_hit_ms.set)
+			last_hit_ms = (uint64_t)MAX(rule->last_hit_ms.value, 0);
+		add_top_row(sample, texts,
+			    (uint64_t[]){rule->packets, rule->bytes, rule->packets, last_hit_ms});
 	}
-	return 0;
 }
 
 /* Hosts answer at different times, so a flow's age is its clock. */
-static int take_flow_row(json_t *flow, void *data)
+static void take_flow_row(struct top_sample *sample, const void *item)
 {
-	struct top_sample *sample = data;
+	const struct active_flow *flow = item;
+	const uint64_t age_ms = (uint64_t)MAX(flow->age_ms, 0);
+	char source[END_TEXT_LEN], destination[END_TEXT_LEN];
+	const char *texts[] = {
+		flow->vport,
+		flow->tuple.proto,
+		source_text(&flow->tuple, &flow->names, source),
+		destination_text(&flow->tuple, &flow->names, destination),
+		flow_state_name(flow->state),
+		flow->rule,
+	};
 
-	sample->time_ns = count_at(flow, "age_ms") * 1000000;
-	return add_top_row(sample, flow,
-			   (uint64_t[TOP_NUMBERS]){count_at(flow, "packets"),
-						   count_at(flow, "bytes"),
-						   count_at(flow, "age_ms")});
+	sample->host = flow->host;
+	sample->time_ns = age_ms * 1000000;
+	add_top_row(sample, texts,
+		    (uint64_t[TOP_NUMBERS]){both_legs(&flow->packets), both_legs(&flow->bytes),
+					    age_ms});
 }
 
 /* clang-format off */
-#define HOST	  {"HOST", "host", false}
-#define TEXT(title, key) {title, key, false}
+#define HOST	  {"HOST", false}
+#define TEXT(title) {title, false}
 const struct top_view top_views[TOP_VIEWS] = {
-	{"vports", {HOST, TEXT("VPORT", "vport")}, 2,
+	{"vports", {HOST, TEXT("VPORT")}, 2,
 	 {{"FLOWS", TOP_COUNT}, {"PKT/S", TOP_PER_S}, {"BIT/S", TOP_BITS}, {"DROP/S", TOP_PER_S}},
-	 "host-counters", .take = take_vport_row},
+	 "host-counters", &type_vport_totals, .take = take_vport_row},
 	{"flows",
-	 {HOST, TEXT("VPORT", "vport"), TEXT("PROTO", "proto"), {"SOURCE", "src", true},
-	  {"DESTINATION", "dst", true}, TEXT("STATE", "state"), TEXT("RULE", "rule")}, 5,
+	 {HOST, TEXT("VPORT"), TEXT("PROTO"), {"SOURCE", true},
+	  {"DESTINATION", true}, TEXT("STATE"), TEXT("RULE")}, 5,
 	 {{"PKT/S", TOP_PER_S}, {"BIT/S", TOP_BITS}, {"AGE", TOP_AGO_MS}},
-	 "flow-list", .take = take_flow_row},
+	 "flow-list", &type_active_flow, .take = take_flow_row},
 	{"rules",
-	 {HOST, TEXT("RULE", "name"), TEXT("ACTION", "action"), TEXT("DIR", "direction"),
-	  TEXT("VPORT", "vport")}, 5,
+	 {HOST, TEXT("RULE"), TEXT("ACTION"), TEXT("DIR"),
+	  TEXT("VPORT")}, 5,
 	 {{"PKT/S", TOP_PER_S}, {"BIT/S", TOP_BITS}, {"PACKETS", TOP_COUNT}, {"LAST", TOP_AGO_MS}},
-	 "host-rules", .take = take_rule_rows},
+	 "host-rules", &type_rule_section, .take = take_rule_rows},
 	{"drops",
-	 {HOST, TEXT("VPORT", "vport"), TEXT("DIR", "direction"), TEXT("REASON", "reason"),
-	  TEXT("MEANING", "meaning")}, 4,
+	 {HOST, TEXT("VPORT"), TEXT("DIR"), TEXT("REASON"),
+	  TEXT("MEANING")}, 4,
 	 {{"DROP/S", TOP_PER_S}, {"DROPS", TOP_COUNT}},
-	 "host-counters", .take = take_drop_rows},
+	 "host-counters", &type_vport_totals, .take = take_drop_rows},
 };
 /* clang-format on */
 
@@ -159,8 +150,24 @@ struct top_view top_view_for(size_t index, bool hosts)
 		view.nr_texts++;
 	view.nr_columns = view.nr_texts;
 	for (size_t i = 0; i < TOP_NUMBERS; i++)
-		view.nr_columns += view.numbers[i].title != NULL;
+		if (view.numbers[i].title)
+			view.nr_columns++;
 	return view;
+}
+
+/* Adds the rows of an item of the view's result. Returns 1 if no further item is wanted. */
+static int take_item(json_t *json, void *data)
+{
+	_cleanup_arena_ struct arena scratch = {};
+	struct top_sample *sample = data;
+	void *item = arena_alloc(&scratch, sample->view->item->size);
+
+	if (sample->status == EXIT_DONE)
+		sample->status = decode_result(sample->view->item, json, &scratch, item);
+	if (sample->status != EXIT_DONE)
+		return 1;
+	sample->view->take(sample, item);
+	return sample->more;
 }
 
 /* Reads the rows. Many rows of this host are taken as they come, and not from the result. */
@@ -170,27 +177,32 @@ static enum exit_status read_top_rows(const struct invocation *call, bool hosts,
 	const struct top_view *view = sample->view;
 	_cleanup_json_ json_t *reply = NULL, *answers = NULL;
 	struct dfw_context context = context_of(call);
-	json_t *part, *arguments = NULL;
+	const struct host_rules_arguments rules = {.sum = hosts, .brief = true};
+	json_t *entry, *item, *arguments = NULL;
 	enum exit_status status;
 	size_t i, k;
 
 	if (view->take == take_flow_row)
 		arguments = given_arguments(call, view->operation);
 	else if (view->take == take_rule_rows)
-		arguments = json_pack("{s:b, s:b}", "sum", hosts, "brief", true);
+		arguments = operation_encode_arguments(&operation_host_rules, &rules);
 	context.local = !hosts;
-	context.each = view->take == take_flow_row || !hosts ? view->take : NULL;
+	if (view->take == take_flow_row || !hosts)
+		context.each = take_item;
 	context.data = sample;
 	ctl_call(&context, view->operation, arguments, &reply);
 	forget_missing_hosts();
 	status = take_call_reply(call, reply, &answers);
-	json_array_foreach (answers, i, sample->entry) {
-		sample->time_ns = count_at(sample->entry, "at_us") * 1000;
-		sample->clustered = json_text(sample->entry, "host");
-		json_array_foreach (json_object_get(sample->entry, "answer"), k, part)
-			view->take(part, sample);
+	if (status != EXIT_DONE)
+		return status;
+	json_array_foreach (answers, i, entry) {
+		sample->time_ns = (uint64_t)json_number(entry, "at_us") * 1000;
+		sample->host = json_text(entry, "host");
+		sample->clustered = sample->host != NULL;
+		json_array_foreach (json_object_get(entry, "answer"), k, item)
+			take_item(item, sample);
 	}
-	return status;
+	return sample->status;
 }
 
 static struct {
@@ -275,7 +287,9 @@ static int compare_top_rows(const void *a, const void *b)
 	/* The largest first. */
 	difference = right->values[order.column - order.view->nr_texts] -
 		     left->values[order.column - order.view->nr_texts];
-	return difference > 0 ? order.sign : difference < 0 ? -order.sign : compare_row_names(a, b);
+	if (difference == 0)
+		return compare_row_names(a, b);
+	return order.sign * COMPARE(difference, 0);
 }
 
 size_t top_arrange(const struct top_view *view, struct top_sample *sample, const char *filter,

@@ -8,7 +8,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include <jansson.h>
+#include "record.h"
 
 #include "ctl/cli/command.h"
 
@@ -23,12 +23,13 @@ enum top_unit {
 	TOP_AGO_MS, /* a time; the smallest first */
 };
 
+struct top_sample;
+
 struct top_view {
 	const char *name;
 	struct {
 		const char *title; /* NULL: no more */
-		const char *key;
-		bool address; /* see end_text(); it is cut last */
+		bool address;	   /* an address and a port; it is cut last */
 	} texts[TOP_TEXTS];
 	unsigned int names; /* number of leading texts that identify a row */
 	struct {
@@ -36,8 +37,9 @@ struct top_view {
 		enum top_unit unit;
 	} numbers[TOP_NUMBERS];
 	const char *operation;
-	int (*take)(json_t *part, void *sample); /* adds the rows of a part of the result */
-	unsigned int nr_texts, nr_columns;	 /* set by top_view_for() */
+	const struct value_type *item;				   /* of its result */
+	void (*take)(struct top_sample *sample, const void *item); /* adds the rows of an item */
+	unsigned int nr_texts, nr_columns;			   /* set by top_view_for() */
 };
 
 struct top_row {
@@ -49,9 +51,10 @@ struct top_row {
 
 struct top_sample {
 	const struct top_view *view;
-	const json_t *entry, *part; /* while reading: the host, and the part of its answer */
-	bool clustered;		    /* the hosts have names */
-	uint64_t time_ns;	    /* CLOCK_MONOTONIC */
+	const char *host;	 /* while reading: the host that has sent the item */
+	enum exit_status status; /* likewise: whether all items could be decoded */
+	bool clustered;		 /* the hosts have names */
+	uint64_t time_ns;	 /* CLOCK_MONOTONIC */
 	struct top_row *rows;
 	size_t nr;
 	size_t capacity;

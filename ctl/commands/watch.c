@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
+/* The command `watch`: prints each event on a line, as it comes. */
 #include <signal.h>
 
+#include "api/ops/watch.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
 #include "ctl/cli/options.h"
@@ -13,25 +15,28 @@ static void interrupt(int signal)
 	interrupted = 1;
 }
 
-/* Whether print_rest() omits `key`: it has a column, or adds little if the event has `with`. */
-static bool left_out(const json_t *event, const char *key)
+/* Returns the event without the fields that have a column, or that add little beside those. */
+static struct event_record rest_of(const struct event_record *event)
 {
-	static const struct {
-		const char *key;
-		const char *with;
-	} keys[] = {
-		{"time", "time"},    {"event", "event"},     {"vport", "vport"},
-		{"src", "src"},	     {"sport", "src"},	     {"dst", "src"},
-		{"dport", "src"},    {"seq", "seq"},	     {"direction", "direction"},
-		{"proto", "proto"},  {"mac", "src"},	     {"ethertype", "src"},
-		{"rule_id", "rule"}, {"generation", "rule"}, {"src_name", "src"},
-		{"dst_name", "src"}, {"service", "src"},
-	};
+	struct event_record rest = *event;
+	struct event_packet *packet = &rest.packet;
 
-	for (size_t i = 0; i < ARRAY_SIZE(keys); i++)
-		if (strcmp(keys[i].key, key) == 0)
-			return json_object_get(event, keys[i].with);
-	return false;
+	rest.head = (struct event_head){};
+	packet->direction = NULL;
+	packet->names = (struct flow_names){.network = event->packet.names.network};
+	packet->tuple = (struct flow_tuple){
+		.icmp_type = event->packet.tuple.icmp_type,
+		.icmp_id = event->packet.tuple.icmp_id,
+	};
+	if (event->packet.tuple.src) {
+		packet->mac = NULL;
+		packet->ethertype.set = false;
+	}
+	if (packet->rule) {
+		packet->rule_id.set = false;
+		packet->generation.set = false;
+	}
+	return rest;
 }
 
 static void print_value(const char *prefix, const char *key, const json_t *value)
@@ -47,16 +52,16 @@ static void print_value(const char *prefix, const char *key, const json_t *value
 }
 
 /* Prints the members that have no column: "action=drop rule=app/web-in packets.orig=3". */
-static void print_rest(const json_t *event)
+static void print_rest(const struct event_record *event)
 {
+	const struct event_record rest = rest_of(event);
+	_cleanup_json_ json_t *members = record_encode(event_record, &rest);
 	const char *key, *inner_key;
 	json_t *value, *inner;
 
-	json_object_foreach ((json_t *)event, key, value) {
+	json_object_foreach (members, key, value) {
 		char prefix[64];
 
-		if (left_out(event, key))
-			continue;
 		snprintf(prefix, sizeof(prefix), "%s.", key);
 		print_value("", key, value);
 		json_object_foreach (value, inner_key, inner)
@@ -64,35 +69,38 @@ static void print_rest(const json_t *event)
 	}
 }
 
-static void print_event(const struct invocation *call, const json_t *event)
+static void print_event(const struct invocation *call, const struct event_record *event)
 {
-	const char *time = strchr(json_text_or(event, "time", ""), 'T');
+	const struct event_packet *packet = &event->packet;
+	const char *time = strchr(event->head.time, 'T');
 	char source[END_TEXT_LEN], destination[END_TEXT_LEN];
 
 	/* "12:34:56.789" of "2026-01-31T12:34:56.789012Z". */
 	printf("%-12.12s", time ? time + 1 : "");
 	printf(call->color ? "  \033[1m%-14s\033[0m" : "  %-14s",
-	       json_text_or(event, "event", "?"));
-	printf("  %-12s  %-3s  %-5s", json_text_or(event, "vport", "-"),
-	       json_text_or(event, "direction", "-"), json_text_or(event, "proto", "-"));
-	if (json_text(event, "src"))
-		printf("  %21s > %-21s", end_text(event, "src", source),
-		       end_text(event, "dst", destination));
+	       string_or(enum_name(&type_event_kind, event->head.kind), "?"));
+	printf("  %-12s  %-3s  %-5s", event->head.vport[0] ? event->head.vport : "-",
+	       packet_direction_text(packet), string_or(packet->tuple.proto, "-"));
+	if (packet->tuple.src)
+		printf("  %21s > %-21s", source_text(&packet->tuple, &packet->names, source),
+		       destination_text(&packet->tuple, &packet->names, destination));
 	print_rest(event);
 	putchar('\n');
 }
 
-static int show_event(json_t *event, void *data)
+static int show_event(json_t *json, void *data)
 {
+	_cleanup_arena_ struct arena scratch = {};
 	const struct invocation *call = data;
+	struct event_record event;
 
-	if (!event)
+	if (!json || decode_result(&type_event_record, json, &scratch, &event) != EXIT_DONE)
 		return interrupted;
-	if (json_text(event, "note"))
-		complain("watch: %s", json_text(event, "note"));
+	if (event.note)
+		complain("watch: %s", event.note);
 	else if (!call->json)
-		print_event(call, event);
-	else if (json_dumpf(event, stdout, JSON_COMPACT) == 0)
+		print_event(call, &event);
+	else if (json_dumpf(json, stdout, JSON_COMPACT) == 0)
 		putchar('\n');
 	/* A pipe's reader wants each event as it comes. */
 	return fflush(stdout) != 0;

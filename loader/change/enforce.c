@@ -21,9 +21,10 @@ void device_tell(struct enforcer *enforcer, struct vport *vport, const char *cha
 	vport->inspected = false;
 	bridges_changed(enforcer->bridges);
 	vports_touch(enforcer->vports, vport, false);
-	events_publish(enforcer->events, EVENT_TOPIC_DAEMON, "device",
-		       json_pack("{s:s, s:s, s:s}", "change", change, "vport", vport->spec->name,
-				 "dev", vport->spec->dev));
+	events_publish(enforcer->events, EVENT_KIND_DEVICE,
+		       (struct event_record){.head.vport = vport->spec->name,
+					     .change = change,
+					     .dev = vport->spec->dev});
 }
 
 int device_orient(const struct vports *vports, struct vport *vport, uint32_t ifindex)
@@ -233,10 +234,13 @@ static void tell_open(struct enforcer *enforcer, const struct vport *vport)
 		log_notice("vport %s is no longer open", spec->name);
 	bridges_changed(enforcer->bridges);
 	vports_touch(enforcer->vports, vport, false);
-	events_publish(enforcer->events, EVENT_TOPIC_DAEMON, "device",
-		       json_pack("{s:s, s:s, s:s, s:s*}", "change",
-				 vport->open ? "is open" : "is no longer open", "vport", spec->name,
-				 "dev", spec->dev, "reason", open_reason_name(vport->open)));
+	events_publish(enforcer->events, EVENT_KIND_DEVICE,
+		       (struct event_record){
+			       .head.vport = spec->name,
+			       .change = vport->open ? "is open" : "is no longer open",
+			       .dev = spec->dev,
+			       .packet.reason = open_reason_name(vport->open),
+		       });
 }
 
 static void inspect_vport(struct enforcer *enforcer, struct device_probe *probe,

@@ -307,9 +307,10 @@ static int select_prefixes(const struct realised *realised, const char *group,
 static void report_group(struct events *events, const char *group, size_t nr, bool in)
 {
 	log_debug("group %s: %zu members %s", group, nr, in ? "added" : "removed");
-	events_publish(events, EVENT_TOPIC_DAEMON, "group",
-		       json_pack("{s:s, s:s, s:I}", "change", in ? "added" : "removed", "group",
-				 group, "members", (json_int_t)nr));
+	events_publish(events, EVENT_KIND_GROUP,
+		       (struct event_record){.change = in ? "added" : "removed",
+					     .group = group,
+					     .members = SOME_I64(nr)});
 }
 
 /* Whether the group can be changed. A kernel that lags may have groups that dfwd's policy lacks,

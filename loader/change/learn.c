@@ -30,23 +30,6 @@
 #define SEARCHES     2	/* rounds over a trunk's VLANs: without probes, then with them */
 #define SEARCH_VLANS 64 /* a second */
 
-enum claim_outcome {
-	OUTCOME_NONE, /* the vport already has the address, or does not learn */
-	OUTCOME_LEARNED,
-	OUTCOME_MOVED, /* learned, and another vport has lost it */
-	OUTCOME_LIMIT,
-	OUTCOME_TAKEN,	/* another vport has it */
-	OUTCOME_IN_USE, /* a host without a vport has it */
-	OUTCOME_UNSTEADY,
-	OUTCOME_ENDED,
-};
-
-static const char *const outcome_names[] = {
-	[OUTCOME_LEARNED] = "learned", [OUTCOME_MOVED] = "moved",   [OUTCOME_LIMIT] = "limit",
-	[OUTCOME_TAKEN] = "taken",     [OUTCOME_IN_USE] = "in-use", [OUTCOME_UNSTEADY] = "unsteady",
-	[OUTCOME_ENDED] = "ended",
-};
-
 struct claim_decision {
 	enum claim_outcome outcome;
 	char owner[DFW_VPORT_NAME_LEN]; /* OUTCOME_TAKEN, OUTCOME_MOVED, OUTCOME_UNSTEADY */
@@ -591,9 +574,10 @@ static void log_refusal(struct vport *vport, const char *address, const char *wh
 }
 
 static void tell_refusal(struct vport *vport, const struct claim *claim,
-			 const struct claim_decision *decision, const char *address, json_t *json)
+			 const struct claim_decision *decision, struct event_record *event,
+			 char used_by[MAC_TEXT_LEN])
 {
-	char why[DFW_VPORT_NAME_LEN + 96], mac[MAC_TEXT_LEN];
+	char why[DFW_VPORT_NAME_LEN + 96];
 
 	switch (decision->outcome) {
 	case OUTCOME_LIMIT:
@@ -601,50 +585,48 @@ static void tell_refusal(struct vport *vport, const struct claim *claim,
 			 vport->spec->nr_learned, vport->spec->nr_addresses);
 		break;
 	case OUTCOME_IN_USE:
-		mac_format(claim->stations[0], mac);
-		json_object_set_new(json, "used_by", json_string(mac));
-		snprintf(why, sizeof(why), "%s has it", mac);
+		event->used_by = mac_format(claim->stations[0], used_by);
+		snprintf(why, sizeof(why), "%s has it", used_by);
 		break;
 	case OUTCOME_UNSTEADY:
-		json_object_set_new(json, "owner", json_string(decision->owner));
+		event->owner = decision->owner;
 		snprintf(why, sizeof(why),
 			 "it went from vport to vport %d times within %llu s, and stays with %s",
 			 MOVES_MAX, MOVES_NS / SECOND_NS, decision->owner);
 		break;
 	default:
-		json_object_set_new(json, "owner", json_string(decision->owner));
+		event->owner = decision->owner;
 		snprintf(why, sizeof(why), "it belongs to vport %s", decision->owner);
 	}
-	log_refusal(vport, address, why);
+	log_refusal(vport, event->address, why);
 }
 
 static void report_claim(struct events *events, const struct claim *claim,
 			 const struct claim_decision *decision)
 {
 	struct vport *vport = events->vports->slots[claim->slot];
-	char address[ADDR_TEXT_LEN], mac[MAC_TEXT_LEN];
-	json_t *json;
+	char address[ADDR_TEXT_LEN], mac[MAC_TEXT_LEN], used_by[MAC_TEXT_LEN];
+	struct event_record event = {.outcome = decision->outcome};
 
 	if (decision->outcome == OUTCOME_NONE)
 		return;
-	addr_format(&claim->address, address);
-	mac_format(claim->mac, mac);
-	json = json_pack("{s:s, s:s, s:s, s:s}", "vport", vport->spec->name, "address", address,
-			 "mac", mac, "outcome", outcome_names[decision->outcome]);
+	event.head.vport = vport->spec->name;
+	event.address = addr_format(&claim->address, address);
+	event.packet.mac = mac_format(claim->mac, mac);
 	switch (decision->outcome) {
 	case OUTCOME_LEARNED:
 		log_notice("vport %s: learned address %s of %s", vport->spec->name, address, mac);
 		break;
 	case OUTCOME_MOVED:
-		json_object_set_new(json, "from", json_string(decision->owner));
+		event.from = decision->owner;
 		log_notice("vport %s: learned address %s of %s, which vport %s does not have any "
 			   "more",
 			   vport->spec->name, address, mac, decision->owner);
 		break;
 	default:
-		tell_refusal(vport, claim, decision, address, json);
+		tell_refusal(vport, claim, decision, &event, used_by);
 	}
-	events_publish(events, EVENT_TOPIC_ADDRESS, "address", json);
+	events_publish(events, EVENT_KIND_ADDRESS, event);
 }
 
 /* ---- Applying -------------------------------------------------------------------------------- */
@@ -833,9 +815,10 @@ static void tell_end(struct events *events, const struct vport *vport,
 	addr_format(address, text);
 	log_notice("vport %s: address %s has ended: its VM does not answer for it",
 		   vport->spec->name, text);
-	events_publish(events, EVENT_TOPIC_ADDRESS, "address",
-		       json_pack("{s:s, s:s, s:s}", "vport", vport->spec->name, "address", text,
-				 "outcome", outcome_names[OUTCOME_ENDED]));
+	events_publish(events, EVENT_KIND_ADDRESS,
+		       (struct event_record){.head.vport = vport->spec->name,
+					     .address = text,
+					     .outcome = OUTCOME_ENDED});
 }
 
 /* Marks the vport's addresses that have ended, and asks about the others when due. */

@@ -50,9 +50,9 @@ static void report_policy(struct policies *policies, const char *cause,
 			   "confirm`",
 			   (unsigned long long)commit_confirm_seconds_left(
 				   policies->store.confirm_ms));
-	events_publish(policies->realised->events, EVENT_TOPIC_DAEMON, "policy",
-		       json_pack("{s:I, s:s}", "generation", (json_int_t)applied->generation,
-				 "cause", cause));
+	events_publish(policies->realised->events, EVENT_KIND_POLICY,
+		       (struct event_record){.packet.generation = SOME_I64(applied->generation),
+					     .cause = cause});
 }
 
 /* Writes to disk, flips the kernel, commits on disk. <policy_store.h> explains the order. */
@@ -436,9 +436,9 @@ void policies_tick(struct policies *policies)
 	policies->reverted = true;
 	policies_record_revert(policies);
 	groups_prune(policies->realised);
-	events_publish(policies->realised->events, EVENT_TOPIC_DAEMON, "policy",
-		       json_pack("{s:I, s:s}", "generation", (json_int_t)generation, "cause",
-				 "not confirmed"));
+	events_publish(policies->realised->events, EVENT_KIND_POLICY,
+		       (struct event_record){.packet.generation = SOME_I64(generation),
+					     .cause = "not confirmed"});
 }
 
 void policies_follow_time(struct policies *policies)

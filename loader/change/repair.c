@@ -60,19 +60,20 @@ struct hooked_device {
 static void tell_hook_change(struct repair *repair, const struct hooked_device *device,
 			     const char *change, enum hook_fault fault, const char *outcome)
 {
-	json_t *event = json_pack("{s:s, s:s}", "change", change, "reason", hook_fault_name(fault));
+	struct event_record event = {.change = change, .packet.reason = hook_fault_name(fault)};
 
 	if (device->vport) {
 		log_warning("vport %s: device %s %s: %s; %s", device->vport->spec->name,
 			    device->name, change, hook_fault_text(fault), outcome);
-		json_object_set_new(event, "vport", json_string(device->vport->spec->name));
+		event.head.vport = device->vport->spec->name;
+		event.dev = device->name;
+		events_publish(repair->events, EVENT_KIND_DEVICE, event);
 	} else {
 		log_warning("uplink %s %s: %s; %s", device->name, change, hook_fault_text(fault),
 			    outcome);
+		event.uplink = device->name;
+		events_publish(repair->events, EVENT_KIND_UPLINK, event);
 	}
-	json_object_set_new(event, device->vport ? "dev" : "uplink", json_string(device->name));
-	events_publish(repair->events, EVENT_TOPIC_DAEMON, device->vport ? "device" : "uplink",
-		       event);
 }
 
 static bool may_repair(struct hook_health *health)
@@ -178,8 +179,8 @@ static void restore_vport_pins(struct repair *repair, const struct vport *vport)
 	if (vport_restore_pins(repair->object, vport, repair->realised->revision.bank) <= 0)
 		return;
 	log_warning("vport %s: pins were deleted, and are restored", vport->spec->name);
-	events_publish(repair->events, EVENT_TOPIC_DAEMON, "pins",
-		       json_pack("{s:s}", "vport", vport->spec->name));
+	events_publish(repair->events, EVENT_KIND_PINS,
+		       (struct event_record){.head.vport = vport->spec->name});
 }
 
 /* Reads the pins only if their folder has changed. A second change may leave the folder's time as
@@ -431,7 +432,7 @@ void repair_pins(struct repair *repair)
 {
 	if (object_restore_pins(repair->object) > 0) {
 		log_warning("pins of the instance were deleted, and are restored");
-		events_publish(repair->events, EVENT_TOPIC_DAEMON, "pins", json_object());
+		events_publish(repair->events, EVENT_KIND_PINS, (struct event_record){});
 	}
 	examine_uplinks(repair, true);
 	if (repair->vports->nr) {

@@ -137,8 +137,8 @@ int uplinks_upgrade(struct uplinks *uplinks)
 static void report_uplink(struct events *events, const struct uplink *uplink, const char *change)
 {
 	log_info("uplink %s: %s", uplink->name, change);
-	events_publish(events, EVENT_TOPIC_DAEMON, "uplink",
-		       json_pack("{s:s, s:s}", "change", change, "uplink", uplink->name));
+	events_publish(events, EVENT_KIND_UPLINK,
+		       (struct event_record){.change = change, .uplink = uplink->name});
 }
 
 static int attach_uplink(struct uplinks *uplinks, struct uplink *uplink, uint32_t ifindex)

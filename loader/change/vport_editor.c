@@ -82,8 +82,8 @@ static void tell_of_vport(struct vport_editor *editor, const char *what, const s
 	log_info("vport %s: %s, device %s", vport->spec->name, what,
 		 vport->spec->dev[0] ? vport->spec->dev : "not there");
 	bridges_changed(editor->bridges);
-	events_publish(editor->events, EVENT_TOPIC_DAEMON, "vport",
-		       json_pack("{s:s, s:s}", "change", what, "vport", vport->spec->name));
+	events_publish(editor->events, EVENT_KIND_VPORT,
+		       (struct event_record){.head.vport = vport->spec->name, .change = what});
 }
 
 /* ---- Add ------------------------------------------------------------------------------------- */

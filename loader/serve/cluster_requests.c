@@ -135,15 +135,18 @@ static int serve_remote_vports(struct vport_editor *editor, const struct link_pa
 static int serve_release(struct dfwd *d, const struct link_packet *packet,
 			 struct cluster_reply *reply)
 {
-	_cleanup_json_ json_t *filter = NULL, *killed = NULL;
+	struct filter_arguments filter = {};
+	struct killed_flows killed = {};
 	const struct vport *vport = NULL;
 	uint8_t uuid[16];
 	int r = run_vport_release(&d->editor, packet, reply);
 
 	if (r == 0 && uuid_parse(json_text(packet->json, "uuid"), uuid) == 0)
 		vport = vports_find_uuid(&d->vports, uuid);
-	filter = vport ? json_pack("{s:s}", "vport", vport->spec->name) : NULL;
-	return filter ? flows_kill_matching(&d->vports, filter, &killed) : r;
+	if (!vport)
+		return r;
+	filter.vport = vport->spec->name;
+	return flows_kill_matching(&d->vports, &filter, &killed);
 }
 
 /* ---- Commands -------------------------------------------------------------------------------- */

@@ -20,7 +20,6 @@
 #include "api/pins/drop_log.h"
 #include "api/pins/event_text.h"
 #include "file.h"
-#include "flows.h"
 #include "json.h"
 #include "loader/change/bridge_guard.h"
 #include "loader/change/staged_policy.h"
@@ -930,21 +929,10 @@ static int serve_token_drop(struct dfwd *d, const json_t *arguments, struct repl
 
 /* ---- flow-kill, drift, events ---------------------------------------------------------------- */
 
-static int serve_flow_kill(struct dfwd *d, const json_t *arguments, struct reply *reply)
-{
-	return flows_kill_matching(&d->vports, arguments, &reply->result);
-}
-
 static int serve_drift(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	(void)arguments;
 	return drift_check(&d->realised, &reply->result);
-}
-
-static int serve_events(struct dfwd *d, const json_t *arguments, struct reply *reply)
-{
-	(void)d;
-	return subscribers_backlog(arguments, &reply->result);
 }
 
 /* ---- trace ----------------------------------------------------------------------------------- */

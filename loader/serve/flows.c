@@ -1,20 +1,17 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Serves the requests to end flows, and other hosts' polls for events. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#include "api/ops/filter.h"
+#include "api/ops/watch.h"
+#include "dfwd.h"
+#include "request.h"
 #include "flows.h"
-#include "json.h"
 #include "loader/state/vports.h"
 #include "log.h"
 #include "util.h"
-
-struct kills {
-	size_t killed;
-	size_t busy; /* not killed: other CPUs held them at every try */
-};
 
 struct kill_list {
 	struct dfw_flow_key *keys;
@@ -37,7 +34,7 @@ static int list_one(const struct view_flow *flow, void *data)
 
 /* Kills the listed flows. Flows that another CPU holds stay in the list. */
 static int kill_listed(const struct object *object, const struct vport *vport,
-		       struct kill_list *list, size_t *killed)
+		       struct kill_list *list, uint64_t *killed)
 {
 	size_t kept = 0;
 
@@ -47,7 +44,8 @@ static int kill_listed(const struct object *object, const struct vport *vport,
 
 		if (r < 0 && r != -EBUSY)
 			return r;
-		*killed += r > 0;
+		if (r > 0)
+			(*killed)++;
 		if (r == -EBUSY)
 			list->keys[kept++] = list->keys[i];
 	}
@@ -56,7 +54,7 @@ static int kill_listed(const struct object *object, const struct vport *vport,
 }
 
 static int flows_kill(const struct object *object, const struct vport *vport,
-		      const struct flow_filter *filter, struct kills *kills)
+		      const struct flow_filter *filter, struct killed_flows *kills)
 {
 	const char *name = vport->spec->name;
 	struct kill_list list = {};
@@ -76,10 +74,10 @@ static int flows_kill(const struct object *object, const struct vport *vport,
 	return r < 0 ? fail_errno(r, "vport %s: cannot kill its flows", name) : 0;
 }
 
-int flows_kill_matching(const struct vports *vports, const json_t *arguments, json_t **result)
+int flows_kill_matching(const struct vports *vports, const struct filter_arguments *arguments,
+			struct killed_flows *kills)
 {
-	struct kills kills = {};
-	const char *vport = json_text(arguments, "vport");
+	const char *vport = arguments->vport;
 	_cleanup_filter_ struct filter filter = {};
 	int r = filter_read(vports->object->instance, arguments, &filter);
 
@@ -87,9 +85,23 @@ int flows_kill_matching(const struct vports *vports, const json_t *arguments, js
 		r = fail(-EINVAL, "there is no vport \"%s\"", vport);
 	for (size_t i = 0; i < vports->nr && r == 0; i++)
 		if (!vport || strcmp(vports->list[i]->spec->name, vport) == 0)
-			r = flows_kill(vports->object, vports->list[i], &filter.flow, &kills);
-	if (r == 0)
-		*result = json_pack("{s:I, s:I}", "killed", (json_int_t)kills.killed, "busy",
-				    (json_int_t)kills.busy);
+			r = flows_kill(vports->object, vports->list[i], &filter.flow, kills);
 	return r;
 }
+
+static int kill_flows(const struct dfwd_request *request, struct arena *arena,
+		      const struct filter_arguments *filter, struct killed_flows *result)
+{
+	(void)arena;
+	return flows_kill_matching(&request->d->vports, filter, result);
+}
+DFWD_SERVES(flow_kill, kill_flows);
+
+static int poll_events(const struct dfwd_request *request, struct arena *arena,
+		       const struct event_poll *poll, struct event_backlog *result)
+{
+	(void)request;
+	*result = subscribers_backlog(arena, poll);
+	return 0;
+}
+DFWD_SERVES(events, poll_events);

@@ -161,17 +161,16 @@ void events_tell(struct events *events, const struct dfw_event *event, size_t by
 		at->listener->take(at->part, &view);
 }
 
-void events_publish(struct events *events, char topic, const char *name, json_t *json)
+void events_publish(struct events *events, enum event_kind kind, struct event_record event)
 {
+	const char topic = kind == EVENT_KIND_ADDRESS ? EVENT_TOPIC_ADDRESS : EVENT_TOPIC_DAEMON;
 	char time[EVENT_TIME_LEN];
 
-	event_time(event_time_us(monotonic_ns()), time);
-	json_object_set_new(json, "time", json_string(time));
-	json_object_set_new(json, "event", json_string(name));
+	event.head.time = event_time(event_time_us(monotonic_ns()), time);
+	event.head.kind = kind;
 	EACH_LISTENER(events, at)
 	if (at->listener->take_own)
-		at->listener->take_own(at->part, topic, json);
-	json_decref(json);
+		at->listener->take_own(at->part, topic, &event);
 }
 
 void events_vport_leaves(struct events *events, const struct vport *vport)
@@ -242,9 +241,8 @@ void events_tick(struct events *events)
 		log_warning("%llu events of the datapath were lost: they came faster than they "
 			    "were read",
 			    (unsigned long long)lost);
-		events_publish(events, EVENT_TOPIC_DAEMON, "events-lost",
-			       json_pack("{s:I, s:I}", "lost", (json_int_t)lost, "total",
-					 (json_int_t)losses));
+		events_publish(events, EVENT_KIND_LOST,
+			       (struct event_record){.lost = lost, .total = losses});
 	}
 	events->losses = losses;
 	EACH_LISTENER(events, at)

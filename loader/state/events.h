@@ -8,6 +8,7 @@
 
 #include <jansson.h>
 
+#include "api/pins/event_records.h"
 #include "api/pins/server_names.h"
 #include "policy/policy.h"
 
@@ -68,8 +69,8 @@ const char *events_rule_name(const struct events *events, uint32_t id);
 /* Likewise, and also finds a rule that the last change has removed. */
 const char *events_recent_rule_name(const struct events *events, uint32_t id);
 
-/* Publishes one of dfwd's own events, {"time", "event": name, ...}. Takes ownership of `json`. */
-void events_publish(struct events *events, char topic, const char *name, json_t *json);
+/* Publishes one of dfwd's own events, and gives it its kind and its time. */
+void events_publish(struct events *events, enum event_kind kind, struct event_record event);
 
 /* Reports each long-lived flow once per `flow-interval` as DFW_EVENT_FLOW_ACTIVE, so that
  * accounting need not wait for days. Called each second; each call handles some of the flows. */

@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include <jansson.h>
+#include "api/pins/event_records.h"
 
 #include "api/pins/event_text.h"
 
@@ -30,9 +30,8 @@ struct listener {
 	uint32_t (*wants)(void);
 	void (*take)(void *part,
 		     const struct event_view *view); /* `view` is valid only during the call. */
-	/* Takes dfwd's own events. `event` has "time", "event" and more; events.h has the
-	 * topics. */
-	void (*take_own)(void *part, char topic, const json_t *event);
+	/* Takes dfwd's own events, which have no number yet. events.h has the topics. */
+	void (*take_own)(void *part, char topic, const struct event_record *event);
 	/* The vport is deleted, or has moved away. Its flows are still there. */
 	void (*vport_leaves)(void *part, const struct vport *vport);
 	void (*tick)(void *part); /* each second */
@@ -59,9 +58,7 @@ extern const struct listener listener_subscribers;
 /* Logged verdicts that were left out, since they came faster than `log-limit`. */
 uint64_t verdict_log_suppressed(void);
 
-/* Answers a host that polls for events: {"id", "last", "missed", "events"}. "id" names this run of
- * dfwd, and "last" is the number of its newest event. The events are those of the "topics" since
- * the number that "after" has for the id. Events are kept only while hosts poll. 0 or -ENOMEM. */
-int subscribers_backlog(const json_t *arguments, json_t **result);
+/* Returns the events since another host's previous poll. Events are kept only while hosts poll. */
+struct event_backlog subscribers_backlog(struct arena *arena, const struct event_poll *poll);
 
 #endif

@@ -96,7 +96,11 @@ static void close_publisher(const struct instance *instance, struct publisher *p
 
 static int open_all(void *instance)
 {
-	return open_publisher(instance, &all) ?: open_publisher(instance, &ends);
+	int r = open_publisher(instance, &all);
+
+	if (r < 0)
+		return r;
+	return open_publisher(instance, &ends);
 }
 
 static bool hears_all(void)
@@ -106,7 +110,9 @@ static bool hears_all(void)
 
 static uint32_t wanted_types(void)
 {
-	return hears_all() ? ALL : is_subscribed(&ends) ? ENDS : 0;
+	if (hears_all())
+		return ALL;
+	return is_subscribed(&ends) ? ENDS : 0;
 }
 
 static void expire_backlog(void *instance)
@@ -119,31 +125,31 @@ static void expire_backlog(void *instance)
 	backlog.until_ns = 0;
 }
 
-int subscribers_backlog(const json_t *arguments, json_t **result)
+struct event_backlog subscribers_backlog(struct arena *arena, const struct event_poll *poll)
 {
-	const char *topics = json_text_or(arguments, "topics", "");
-	json_t *events = json_array(), *after;
-	uint64_t last, missed = 0;
-	char id[9];
+	struct event_backlog result = {
+		.last = all.sequence,
+		.events = arena_take_json(arena, must_have(json_array())),
+	};
+	uint64_t last = all.sequence;
 
 	if (!backlog.until_ns && getrandom(&backlog.id, sizeof(backlog.id), 0) < 0)
 		backlog.id++;
 	backlog.until_ns = monotonic_ns() + BACKLOG_NS;
-	snprintf(id, sizeof(id), "%08x", backlog.id);
-	after = json_object_get(json_object_get(arguments, "after"), id);
-	last = after ? (uint64_t)json_integer_value(after) : all.sequence;
-	if (last < all.sequence && all.sequence - last > BACKLOG_EVENTS)
-		missed = all.sequence - last - BACKLOG_EVENTS;
-	for (last += missed; last < all.sequence; last++) {
+	result.id = arena_printf(arena, "%08x", backlog.id);
+	list_for_each (after, &poll->after)
+		if (streq(after->key, result.id))
+			last = MIN(after->value, all.sequence);
+	if (all.sequence - last > BACKLOG_EVENTS)
+		result.missed = all.sequence - last - BACKLOG_EVENTS;
+	for (last += result.missed; last < all.sequence; last++) {
 		const char *message = backlog.messages[(last + 1) % BACKLOG_EVENTS];
 
-		if (message && (!topics[0] || strchr(topics, message[0])))
-			json_array_append_new(events,
+		if (message && (!poll->topics[0] || strchr(poll->topics, message[0])))
+			json_array_append_new(result.events,
 					      json_loads(message + EVENT_TOPIC_BYTES, 0, NULL));
 	}
-	*result = json_pack("{s:s, s:I, s:I, s:o}", "id", id, "last", (json_int_t)all.sequence,
-			    "missed", (json_int_t)missed, "events", events);
-	return *result ? 0 : -ENOMEM;
+	return result;
 }
 
 static void take_all(void *instance, const struct event_view *view)
@@ -155,17 +161,19 @@ static void take_all(void *instance, const struct event_view *view)
 		publish_event(&ends, view);
 }
 
-static void take_own(void *instance, char topic, const json_t *event)
+static void take_own(void *instance, char topic, const struct event_record *event)
 {
-	_cleanup_json_ json_t *numbered = hears_all() ? json_copy((json_t *)event) : NULL;
+	struct event_record numbered = *event;
+	_cleanup_json_ json_t *json = NULL;
 	_cleanup_free_ char *text = NULL;
 	char *message;
 
 	(void)instance;
-	if (!numbered)
+	if (!hears_all())
 		return;
-	json_object_set_new(numbered, "seq", json_integer((json_int_t)++all.sequence));
-	text = json_dumps(numbered, JSON_COMPACT);
+	numbered.head.seq = ++all.sequence;
+	json = record_encode(event_record, &numbered);
+	text = json_dumps(json, JSON_COMPACT);
 	if (!text || asprintf(&message, "%c %s", topic, text) < 0)
 		return;
 	publish_text(&all, message, strlen(message));

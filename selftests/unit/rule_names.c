@@ -84,7 +84,7 @@ int main(void)
 		CHECK(times_read[GENERATION_DAMAGED] == 1);
 	}
 	TEST("names that two generations share are stored once")
-	CHECK(json_object_size(names->names) == 3);
+	CHECK(names->by_id.nr == 3);
 	rule_names_close(names);
 	return check_done();
 }

@@ -429,9 +429,7 @@ static int count(const struct flow_filter *filter)
 
 static int read_prefix(const char *prefix, struct filter *filter)
 {
-	_cleanup_json_ json_t *arguments = json_pack("{s:s}", "addr", prefix);
-
-	return filter_read(instance, arguments, filter);
+	return filter_read(instance, &(struct filter_arguments){.addr = prefix}, filter);
 }
 
 static int count_in(const char *prefix)

@@ -383,8 +383,9 @@ static void test_walk(void)
 	{
 		for (int role = 0; role < ROLES; role++) {
 			calls(tokens[role], "drops", "{'last':1}");
-			CHECK(or_show(has_json(printed, "{'result':[{'frame':''}]}") ==
-					      (role != OPERATOR),
+			CHECK(or_show(strstr(printed, "\"frame_bytes\""), "drops"));
+			CHECK(!has_json(printed, "{'result':[{'frame':''}]}"));
+			CHECK(or_show(!strstr(printed, "\"frame\"") == (role != OPERATOR),
 				      "drops"));
 		}
 	}

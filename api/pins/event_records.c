@@ -1,0 +1,66 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Defines the records of events and dropped packets, and merges those of several hosts. */
+#include "event_records.h"
+
+ENUM_DEFINE(
+	event_kind, [EVENT_KIND_FLOW_NEW] = "flow-new",
+	[EVENT_KIND_FLOW_CONFIRMED] = "flow-confirmed", [EVENT_KIND_FLOW_ACTIVE] = "flow-active",
+	[EVENT_KIND_FLOW_CLOSED] = "flow-closed", [EVENT_KIND_VERDICT] = "verdict",
+	[EVENT_KIND_DROP] = "drop", [EVENT_KIND_ADDRESS] = "address",
+	[EVENT_KIND_POLICY] = "policy", [EVENT_KIND_GROUP] = "group", [EVENT_KIND_VPORT] = "vport",
+	[EVENT_KIND_PINS] = "pins", [EVENT_KIND_DEVICE] = "device", [EVENT_KIND_UPLINK] = "uplink",
+	[EVENT_KIND_LOST] = "events-lost", [EVENT_KIND_UNKNOWN] = "unknown");
+ENUM_DEFINE(claim_outcome, [OUTCOME_LEARNED] = "learned", [OUTCOME_MOVED] = "moved",
+	    [OUTCOME_LIMIT] = "limit", [OUTCOME_TAKEN] = "taken", [OUTCOME_IN_USE] = "in-use",
+	    [OUTCOME_UNSTEADY] = "unsteady", [OUTCOME_ENDED] = "ended");
+
+RECORD_DEFINE(event_head, EVENT_HEAD_FIELDS);
+RECORD_DEFINE(event_packet, EVENT_PACKET_FIELDS);
+RECORD_DEFINE(logged_drop, LOGGED_DROP_FIELDS);
+RECORD_DEFINE(event_record, EVENT_RECORD_FIELDS);
+RECORD_DEFINE(event_poll, EVENT_POLL_FIELDS);
+RECORD_DEFINE(event_backlog, EVENT_BACKLOG_FIELDS);
+
+bool is_flow_event(const struct event_head *head)
+{
+	return head->kind >= EVENT_KIND_FLOW_NEW && head->kind <= EVENT_KIND_FLOW_CLOSED;
+}
+
+bool packet_goes(const struct event_packet *packet, enum dfw_direction direction)
+{
+	return packet->direction && *packet->direction == direction;
+}
+
+const char *packet_direction_text(const struct event_packet *packet)
+{
+	if (!packet->direction)
+		return "-";
+	return direction_name(*packet->direction);
+}
+
+void event_merge_add(struct arena *arena, struct event_merge *merge, const char *host,
+		     const char *time, void *record)
+{
+	if (!time[0])
+		return;
+	if (merge->list.nr) {
+		const struct merged_event *last = &merge->list.items[merge->list.nr - 1];
+
+		if (streq(last->host, host) && strcmp(last->time, time) > 0)
+			time = last->time;
+	}
+	*list_push(arena, &merge->list) = (struct merged_event){time, host, record};
+}
+
+/* Times in RFC 3339 and UTC sort like their texts. */
+static int compare_times(const void *a, const void *b)
+{
+	const struct merged_event *left = a, *right = b;
+
+	return strcmp(left->time, right->time);
+}
+
+void event_merge_sort(struct event_merge *merge)
+{
+	list_sort(&merge->list, compare_times);
+}
