@@ -38,7 +38,7 @@ const GAPS = {away: 'dfwd did not run', off: 'it is turned off', silent: 'there 
   removed: 'it was lost with the removal from the cluster',
   damaged: 'its file was damaged', folded: 'some flows are summed without their address or port'};
 
-// Says where the history lacks something, other than by its youth. An editor gets no notes.
+// Says where the flow log lacks something, other than by its youth. An editor gets no notes.
 export function historyGaps({complete, more: left, hosts = [], notes = []}) {
   const gaps = hosts.flatMap(({host, gaps: own}) => own.map(gap => ({...gap, host})));
   const kinds = Map.groupBy(gaps.filter(gap => gap.reason !== 'young'),
@@ -50,15 +50,15 @@ export function historyGaps({complete, more: left, hosts = [], notes = []}) {
   const text = [...kinds].map(([what, list]) => what + where(list) + when(list)).join('; ');
   if (!text) return !complete && !left && !gaps.length &&
     note('warn', 'A part of the flow log is missing. ', notes[0]);
-  return !notes.length ? note('warn', `The history has gaps: ${text}.`)
-    : h('details.note.warn', h('summary', `The history has gaps: ${text}.`),
+  return !notes.length ? note('warn', `The flow log has gaps: ${text}.`)
+    : h('details.note.warn', h('summary', `The flow log has gaps: ${text}.`),
       notes.slice(0, 10).map(line => h('div', line)));
 }
 
-// The start of the history, if the question reaches further back.
+// The start of the flow log, if the question reaches further back.
 export const historyStart = ({since, hosts = []}) => since &&
   hosts.some(({gaps}) => gaps.some(gap => gap.reason === 'young')) &&
-  `The history begins at ${time(since)}.`;
+  `The flow log begins at ${time(since)}.`;
 
 const historyTable = question => answer(query('flow-history', {...question, limit: most()}),
   history => [historyGaps(history), table(history.rows, {

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Carries the requests of an exporter's unprivileged worker to its privileged monitor. */
 #include <poll.h>
 
 #include "ask.h"
@@ -20,7 +21,9 @@ static int answer_worker(int fd, const char *instance, const struct monitor_requ
 	while (request->name && strcmp(request->name, line) != 0)
 		request++;
 	bytes = 0;
-	status = request->name ? request->answer(instance, rest ?: "", &text, &bytes) : -EINVAL;
+	status = -EINVAL;
+	if (request->name)
+		status = request->answer(instance, string_or(rest, ""), &text, &bytes);
 	if (status == 0 && bytes > ASK_ANSWER_BYTES)
 		status = -EFBIG;
 	return privsep_send(fd, status, text, status == 0 ? bytes : 0);
@@ -45,8 +48,10 @@ int ask(int fd, const char *request, char **text, size_t *bytes)
 
 	if (strlen(request) >= ASK_REQUEST_LEN)
 		return -EMSGSIZE;
-	r = privsep_send(fd, 0, request, strlen(request))
-		    ?: privsep_receive(fd, ASK_ANSWER_BYTES, &status, &data, bytes);
+	r = privsep_send(fd, 0, request, strlen(request));
+	if (r < 0)
+		return r;
+	r = privsep_receive(fd, ASK_ANSWER_BYTES, &status, &data, bytes);
 	if (r < 0 || status < 0)
 		return r < 0 ? r : status;
 	*text = TAKE_PTR(data);

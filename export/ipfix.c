@@ -185,6 +185,28 @@ static uint32_t ip4_of(const struct dfw_addr *address)
 	return ntohl(ip4);
 }
 
+/* Returns the information element flowEndReason. */
+static uint8_t end_reason_of(const struct exported_flow *flow, bool dropped)
+{
+	if (dropped)
+		return END_FORCED;
+	if (flow->active)
+		return END_ACTIVE_TIMEOUT;
+	return END_DETECTED;
+}
+
+/* Returns the information element firewallEvent. A denial in monitor mode is only an alert. */
+static uint8_t firewall_event_of(const struct exported_flow *flow, bool dropped)
+{
+	if (dropped)
+		return EVENT_DENIED;
+	if (flow->denied)
+		return EVENT_ALERT;
+	if (flow->active)
+		return EVENT_UPDATE;
+	return EVENT_DELETED;
+}
+
 static void fill_record(struct ipfix_record *record, const struct exported_flow *flow, int leg)
 {
 	const bool reply = leg == DFW_REPLY;
@@ -208,14 +230,9 @@ static void fill_record(struct ipfix_record *record, const struct exported_flow 
 		.icmp6 = (uint16_t)(icmp << 8),
 		.vlan = flow->vlan,
 		.protocol = flow->protocol,
-		.end_reason = dropped	     ? END_FORCED
-			      : flow->active ? END_ACTIVE_TIMEOUT
-					     : END_DETECTED,
+		.end_reason = end_reason_of(flow, dropped),
 		.status = dropped ? STATUS_DROPPED : STATUS_FORWARDED,
-		.event = dropped	? EVENT_DENIED
-			 : flow->denied ? EVENT_ALERT
-			 : flow->active ? EVENT_UPDATE
-					: EVENT_DELETED,
+		.event = firewall_event_of(flow, dropped),
 		.direction = flow->to_vm != reply,
 		.vport = ipfix_text_field(flow->vport),
 		.rule = ipfix_text_field(flow->rule),

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Writes and reads the drop log, a mapped file with the most recent dropped packets. */
 #include <fcntl.h>
 #include <stdatomic.h>
 #include <sys/mman.h>
@@ -49,8 +50,9 @@ static int compare_places(const void *a, const void *b)
 {
 	const struct drop_place *left = a, *right = b;
 
-	return (left->sequence > right->sequence) - (left->sequence < right->sequence)
-		       ?: left->place - right->place;
+	if (left->sequence != right->sequence)
+		return COMPARE(left->sequence, right->sequence);
+	return left->place - right->place;
 }
 
 /* Returns all DROP_LOG_RECORDS places, the oldest first, malloc'd. NULL: no memory. */
@@ -148,8 +150,11 @@ int drop_log_create(const char *path, struct drop_log **log)
 	struct drop_file *file;
 	int r = map_file(path, O_RDWR, PROT_READ | PROT_WRITE, &file);
 
-	if (r == -ENOENT || r == -EBADMSG)
-		r = make_file(path) ?: map_file(path, O_RDWR, PROT_READ | PROT_WRITE, &file);
+	if (r == -ENOENT || r == -EBADMSG) {
+		r = make_file(path);
+		if (r == 0)
+			r = map_file(path, O_RDWR, PROT_READ | PROT_WRITE, &file);
+	}
 	if (!file)
 		return r;
 	places = sorted_places(file);

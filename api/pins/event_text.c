@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Formats the datapath's events as JSON for subscribers, and as lines for the log. */
 #include <net/ethernet.h>
 #include <netinet/in.h>
 #include <netinet/ip6.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Accesses a vport's flow table from user space. */
 #include <sys/mman.h>
 
 #include <bpf/bpf.h>

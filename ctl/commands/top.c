@@ -180,7 +180,10 @@ static void choose_view(struct top *top, size_t view)
 {
 	top->view = view;
 	top->shown = top_view_for(view, top->hosts);
-	top->column = top->shown.nr_texts + (view == 0);
+	top->column = top->shown.nr_texts;
+	/* The first number of the vports is FLOWS, but they are sorted by PKT/S. */
+	if (view == 0)
+		top->column++;
 	top->reverse = false;
 	top->first = 0;
 	top_sample_free(&top->sample);
@@ -332,7 +335,9 @@ static enum exit_status begin_top(struct top *top)
 		status = top_read(&top_views[find_view("flows")], top->call, top->hosts,
 				  &top->sample);
 	}
-	choose_view(top, find_view(view ?: json_object_size(filter) ? "flows" : "vports"));
+	if (!view)
+		view = json_object_size(filter) ? "flows" : "vports";
+	choose_view(top, find_view(view));
 	return status;
 }
 

@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Sums flows in memory by vport, peer, service, rule and verdict, until they are written to the
+ * database. The limits keep a port scan or a flood from exhausting the memory. */
 #include <netinet/in.h>
 
 #include "batch.h"
@@ -27,7 +29,7 @@ static struct logged_vport *copy_vport(struct arena *arena, const struct policy_
 				       from->nr_networks * sizeof(*from->networks)),
 		.nr_networks = from->nr_networks,
 	};
-	snprintf(copy->mac, sizeof(copy->mac), "%s", mac ?: "");
+	snprintf(copy->mac, sizeof(copy->mac), "%s", string_or(mac, ""));
 	memcpy(copy->uuid, uuid, sizeof(copy->uuid));
 	return copy;
 }
@@ -48,7 +50,7 @@ static struct logged_vport *copy_remote(struct arena *arena, const struct remote
 		json_string_value(json_array_get(json_object_get(remote->json, "macs"), 0)),
 		remote->uuid);
 
-	copy->host = arena_strdup(arena, remote->host ?: "");
+	copy->host = arena_strdup(arena, string_or(remote->host, ""));
 	return copy;
 }
 
@@ -68,11 +70,15 @@ static struct logged_vport *batch_vport(struct batch *batch, const struct vport_
 					const struct remote_vport *remote)
 {
 	const uint8_t *uuid = spec ? spec->uuid : remote->uuid;
-	struct arena *arena = &batch->arena;
+	struct logged_vport *copy = table_find(&batch->vports, uuid, 16);
 
-	return table_find(&batch->vports, uuid, 16)
-		       ?: table_add(arena, &batch->vports, arena_copy(arena, uuid, 16), 16,
-				    spec ? copy_own(arena, spec) : copy_remote(arena, remote));
+	if (copy)
+		return copy;
+	if (spec)
+		copy = copy_own(&batch->arena, spec);
+	else
+		copy = copy_remote(&batch->arena, remote);
+	return table_add(&batch->arena, &batch->vports, copy->uuid, sizeof(copy->uuid), copy);
 }
 
 /* Whether the vport has this very address, alone or shared. */
@@ -88,6 +94,30 @@ static bool has_whole_address(const struct policy_vport *vport, const struct dfw
 	return false;
 }
 
+/* Returns a running vport of this host that has the address in `space`, or NULL. It searches the
+ * index under `indexed_space`, and sets *stopped if it meets such a vport without a device. */
+static const struct vport_spec *find_own_peer(const struct vports *vports, uint64_t indexed_space,
+					      uint64_t space, const struct dfw_addr *address,
+					      const struct vport_spec **stopped)
+{
+	struct vport_search search = {.key = key_of_address(indexed_space, address)};
+
+	while (vport_index_next(&vports->index, &search)) {
+		const struct vport *own = vports->slots[search.number];
+		struct policy_vport vport;
+
+		if (!own)
+			continue;
+		vport = vport_of_spec(own->spec);
+		if (!vport_in_space(&vport, space) || !has_whole_address(&vport, address))
+			continue;
+		if (own->ifindex)
+			return own->spec;
+		*stopped = own->spec;
+	}
+	return NULL;
+}
+
 /* Finds the vport at the flow's other end. A running VM comes before a stopped one. */
 static struct logged_vport *find_aggregate_peer(struct batch *batch,
 						const struct realised *realised,
@@ -97,42 +127,34 @@ static struct logged_vport *find_aggregate_peer(struct batch *batch,
 	const uint64_t space = dfw_space_of(&seen->vport->spec->by_vlan, seen->flow->vlan);
 	struct claim_search claims = {.key = claim_of_prefix(space, address, DFW_ADDR_BITS)};
 	const struct remote_vport *remote, *best = NULL;
-	const struct vport_spec *stopped = NULL;
+	const struct vport_spec *running, *stopped = NULL;
 
-	for (int all = 0; all < 2; all++) {
-		struct vport_search search = {
-			.key = key_of_address(all ? DFW_SPACE_ALL : space, address)};
-
-		while (vport_index_next(&realised->vports->index, &search)) {
-			const struct vport *own = realised->vports->slots[search.number];
-			const struct policy_vport vport =
-				own ? vport_of_spec(own->spec) : (struct policy_vport){};
-
-			if (!own || !vport_in_space(&vport, space) ||
-			    !has_whole_address(&vport, address))
-				continue;
-			if (own->ifindex)
-				return batch_vport(batch, own->spec, NULL);
-			stopped = own->spec;
-		}
-	}
+	running = find_own_peer(realised->vports, space, space, address, &stopped);
+	if (!running)
+		running = find_own_peer(realised->vports, DFW_SPACE_ALL, space, address, &stopped);
+	if (running)
+		return batch_vport(batch, running, NULL);
 	while ((remote = claim_index_next(&realised->remote.index, &claims)))
 		if (remote->liveness > (best ? best->liveness : LIVENESS_ENDED) &&
 		    has_whole_address(&remote->vport, address))
 			best = remote;
-	return best	 ? batch_vport(batch, NULL, best)
-	       : stopped ? batch_vport(batch, stopped, NULL)
-			 : NULL;
+	if (best)
+		return batch_vport(batch, NULL, best);
+	if (stopped)
+		return batch_vport(batch, stopped, NULL);
+	return NULL;
 }
 
-/* ---- Sums ------------------------------------------------------------------------------------ */
+/* ---- Aggregates ------------------------------------------------------------------------------ */
 
 void loss_add(struct loss *sum, struct loss more)
 {
 	if (more.count <= 0)
 		return;
-	sum->since = sum->count ? sooner_of(sum->since, more.since) : more.since;
-	sum->until = sum->count && sum->until > more.until ? sum->until : more.until;
+	if (!sum->count || more.since < sum->since)
+		sum->since = more.since;
+	if (!sum->count || more.until > sum->until)
+		sum->until = more.until;
 	sum->count += sooner_of(more.count, 1LL << 40);
 }
 
@@ -143,9 +165,11 @@ bool is_peer_name(const char *name)
 
 enum aggregate_class aggregate_class_of(const struct aggregate *aggregate)
 {
-	return !aggregate->key.answered ? CLASS_UNANSWERED
-	       : aggregate->peer	? CLASS_INSIDE
-					: CLASS_OUTSIDE;
+	if (!aggregate->key.answered)
+		return CLASS_UNANSWERED;
+	if (aggregate->peer)
+		return CLASS_INSIDE;
+	return CLASS_OUTSIDE;
 }
 
 static struct aggregate *find_aggregate(const struct batch *batch, const struct aggregate_key *key)
@@ -179,7 +203,9 @@ static struct aggregate *place_aggregate(struct batch *batch, const struct reali
 	if (!service) {
 		widest = wider;
 		widest.port = ANY_PORT;
-		all = find_aggregate(batch, &widest) ?: make_aggregate(batch, &widest);
+		all = find_aggregate(batch, &widest);
+		if (!all)
+			all = make_aggregate(batch, &widest);
 		if (all->nr_within >= MAX_SERVICES)
 			return all;
 		all->nr_within++;
@@ -203,11 +229,14 @@ static void describe_aggregate(struct batch *batch, const struct realised *reali
 	const bool out = aggregate->key.direction == DFW_OUT;
 
 	aggregate->first = seen->first;
-	aggregate->rule = rule[0] ? arena_strdup(&batch->arena, rule)
-				  : arena_printf(&batch->arena, "#%08x", aggregate->key.rule);
+	if (rule[0])
+		aggregate->rule = arena_strdup(&batch->arena, rule);
+	else
+		aggregate->rule = arena_printf(&batch->arena, "#%08x", aggregate->key.rule);
 	aggregate->network = network_of_vlan(aggregate->key.vport->vport.networks,
-					     aggregate->key.vport->vport.nr_networks, flow->vlan)
-				     ?: "";
+					     aggregate->key.vport->vport.nr_networks, flow->vlan);
+	if (!aggregate->network)
+		aggregate->network = "";
 	aggregate->sample = (struct aggregate_sample){
 		.local = flow->local,
 		.remote = flow->remote,
@@ -222,9 +251,9 @@ static void describe_aggregate(struct batch *batch, const struct realised *reali
 	};
 	if (!out || aggregate->key.any_peer)
 		return;
-	name = name
-		       ?: server_names_get(&realised->events->names, realised->instance->name,
-					   spec->name, flow, seen->key.hello);
+	if (!name)
+		name = server_names_get(&realised->events->names, realised->instance->name,
+					spec->name, flow, seen->key.hello);
 	if (name && is_peer_name(name)) {
 		aggregate->name = arena_strdup(&batch->arena, name);
 	} else {
@@ -248,11 +277,12 @@ void batch_add(struct batch *batch, const struct realised *realised, const struc
 		batch->losses[LOSS_UNWRITTEN] += seen->flows;
 		return;
 	}
-	aggregate = aggregate ?: place_aggregate(batch, realised, seen, &key);
+	if (!aggregate)
+		aggregate = place_aggregate(batch, realised, seen, &key);
 	if (!aggregate->last)
 		describe_aggregate(batch, realised, seen, aggregate);
 	aggregate->first = sooner_of(aggregate->first, seen->first);
-	aggregate->last = seen->last > aggregate->last ? seen->last : aggregate->last;
+	aggregate->last = MAX(aggregate->last, seen->last);
 	aggregate->flows += seen->flows;
 	aggregate->bytes += seen->bytes;
 }

@@ -9,7 +9,7 @@
 #include "hash_table.h"
 #include "loader/realise/realised.h"
 
-/* Each class has its own limits, so that a scan displaces no real traffic, and the internet's
+/* Each class has its own limits, so that a port scan displaces no real traffic, and the internet's
  * clients no traffic between VMs. */
 enum aggregate_class {
 	CLASS_UNANSWERED, /* denied, or not answered */
@@ -36,7 +36,7 @@ struct logged_vport {
 	int64_t id; /* in the store; 0: not known yet */
 };
 
-/* The first packet of one of an aggregate's flows, for a replay. It is stored as it is. */
+/* The first packet of one of an aggregate's flows, for dry runs. It is stored in this layout. */
 struct aggregate_sample {
 	struct dfw_addr local;
 	struct dfw_addr remote;
@@ -98,7 +98,7 @@ struct sighting {
 };
 
 void batch_add(struct batch *batch, const struct realised *realised, const struct sighting *seen);
-/* Adds the count of `more`, and widens the times. */
+/* Adds the count of `more`, and extends the time range to include it. */
 void loss_add(struct loss *sum, struct loss more);
 /* Whether a guest's text may name a peer. It must not read as an address. */
 bool is_peer_name(const char *name);

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Each aggregate is stored three times: for its five minutes, its hour and its day. Only the newest
- * periods of each length are kept. Each period has an equal part of the file's size, and each class
- * a share of that. An aggregate without space is folded: into its host name or network prefix, then
- * into one for all peers, then into one for all ports. So no traffic can displace another day's.
+ * Stores the flow log in SQLite. Each aggregate is stored three times: for its five minutes, its
+ * hour and its day. Only the newest periods of each length are kept. Each period has an equal part
+ * of the file's size, and each class a share of that. An aggregate without space is folded: into
+ * its host name or network prefix, then into one for all peers, then into one for all ports. So no
+ * traffic can displace another day's.
  */
 #include <sqlite3.h>
 
@@ -99,7 +100,11 @@ static const int64_t spans[] = {300, 3600, DAY};
 /* Returns how many whole periods of the n-th span are kept, beside the current one. */
 static int64_t kept_periods(const struct flow_db *database, size_t n)
 {
-	return n == 0 ? 24 : n == 1 ? sooner_of(48, 24LL * database->days) : database->days;
+	if (spans[n] == DAY)
+		return database->days;
+	if (spans[n] == 3600)
+		return MIN(48, 24LL * database->days);
+	return 24;
 }
 
 /* ---- SQLite ---------------------------------------------------------------------------------- */
@@ -130,6 +135,15 @@ struct sql_value {
 #define NUMBER(value) {(int64_t)(value), NULL}
 #define TEXT(value)   {-1, value}
 
+static int bind_value(sqlite3_stmt *statement, int index, const struct sql_value *value)
+{
+	if (!value->data)
+		return sqlite3_bind_int64(statement, index, value->number);
+	if (value->number < 0)
+		return sqlite3_bind_text(statement, index, value->data, -1, NULL);
+	return sqlite3_bind_blob(statement, index, value->data, (int)value->number, NULL);
+}
+
 /* Runs a statement up to its first row. Returns NULL if there is none, or after any error. */
 static sqlite3_stmt *run_statement(struct flow_db *database, enum statement which,
 				   const struct sql_value *values)
@@ -144,14 +158,12 @@ static sqlite3_stmt *run_statement(struct flow_db *database, enum statement whic
 	else
 		r = sqlite3_prepare_v2(database->db, statement_texts[which], -1, statement, NULL);
 	for (int i = 0; r == SQLITE_OK && i < sqlite3_bind_parameter_count(*statement); i++)
-		r = !values[i].data ? sqlite3_bind_int64(*statement, i + 1, values[i].number)
-		    : values[i].number < 0
-			    ? sqlite3_bind_text(*statement, i + 1, values[i].data, -1, NULL)
-			    : sqlite3_bind_blob(*statement, i + 1, values[i].data,
-						(int)values[i].number, NULL);
+		r = bind_value(*statement, i + 1, &values[i]);
 	if (r == SQLITE_OK)
 		r = sqlite3_step(*statement);
-	return sql_result(database, r) == 0 && r == SQLITE_ROW ? *statement : NULL;
+	if (sql_result(database, r) < 0 || r != SQLITE_ROW)
+		return NULL;
+	return *statement;
 }
 #define RUN(database, which, ...) \
 	run_statement(database, which, (const struct sql_value[]){__VA_ARGS__})
@@ -164,7 +176,9 @@ static int64_t column_number(sqlite3_stmt *row, int column)
 
 static const char *column_text(sqlite3_stmt *row, int column)
 {
-	return (row ? (const char *)sqlite3_column_text(row, column) : NULL) ?: "";
+	if (!row)
+		return "";
+	return string_or((const char *)sqlite3_column_text(row, column), "");
 }
 
 static void end_statements(struct flow_db *database)
@@ -185,7 +199,8 @@ static int end_transaction(struct flow_db *database)
 static int take_format(void *format, int nr, char **values, char **names)
 {
 	(void)names;
-	*(long *)format = nr && values[0] ? strtol(values[0], NULL, 10) : 0;
+	if (nr && values[0])
+		*(long *)format = strtol(values[0], NULL, 10);
 	return 0;
 }
 
@@ -219,7 +234,9 @@ int flow_db_open(struct flow_db *database)
 	database->since = column_number(recorded, 0) ?: database->now;
 	database->until = column_number(recorded, 1) ?: database->now;
 	end_statements(database);
-	return database->error[0] ? -1 : run_sql(database, settings);
+	if (database->error[0])
+		return -1;
+	return run_sql(database, settings);
 }
 
 void flow_db_close(struct flow_db *database)
@@ -243,16 +260,18 @@ static int64_t store_vport(struct flow_db *database, struct logged_vport *vport)
 	_cleanup_json_ json_t *tags = NULL;
 	_cleanup_free_ char *text = NULL;
 
-	if (!vport || vport->id)
-		return vport ? vport->id : 0;
+	if (!vport)
+		return 0;
+	if (vport->id)
+		return vport->id;
 	tags = json_object();
 	for (size_t i = 0; i < vport->vport.nr_tags; i++)
 		json_object_set_new(tags, vport->vport.tags[i].key,
 				    json_string(vport->vport.tags[i].value));
 	text = json_dumps(tags, JSON_COMPACT);
 	vport->id = column_number(RUN(database, PUT_VPORT, TEXT(vport->vport.name),
-				      TEXT(vport->mac), TEXT(text ?: "{}"), NUMBER(database->now),
-				      {sizeof(vport->uuid), vport->uuid}),
+				      TEXT(vport->mac), TEXT(string_or(text, "{}")),
+				      NUMBER(database->now), {sizeof(vport->uuid), vport->uuid}),
 				  0);
 	return vport->id;
 }
@@ -286,7 +305,7 @@ static void write_period(struct flow_db *database, const struct period *period)
 
 enum sum_column { PORT = 6, PEER, ADDRESS, NAME, SUM_COLUMNS = 18 };
 
-/* The steps of folding. */
+/* How much detail an aggregate gives up when its period lacks space. */
 enum fold { FOLD_NOTHING, FOLD_ADDRESS, FOLD_PEER, FOLD_PORT };
 
 /* Whether a period has space for a new aggregate that is folded so far. */
@@ -342,11 +361,13 @@ static void write_aggregate(struct flow_db *database, struct period *period,
 		NUMBER(aggregate->bytes),
 		{sizeof(aggregate->sample), &aggregate->sample},
 	};
-	enum fold fold = key->port == ANY_PORT ? FOLD_PORT
-			 : key->any_peer       ? FOLD_PEER
-					       : FOLD_NOTHING;
+	enum fold fold = FOLD_NOTHING;
 	struct dfw_addr network = key->remote;
 
+	if (key->port == ANY_PORT)
+		fold = FOLD_PORT;
+	else if (key->any_peer)
+		fold = FOLD_PEER;
 	addr_mask(&network, bits);
 	for (; fold <= FOLD_PORT; fold++) {
 		if (fold == FOLD_ADDRESS && !aggregate->peer)
@@ -371,8 +392,9 @@ static void write_aggregate(struct flow_db *database, struct period *period,
 		break;
 	}
 	if (fold >= FOLD_PEER)
-		loss_add(&period->losses[fold > FOLD_PORT ? LOSS_FULL : LOSS_FOLDED],
-			 (struct loss){aggregate->flows ?: 1, aggregate->first, aggregate->last});
+		loss_add(
+			&period->losses[fold > FOLD_PORT ? LOSS_FULL : LOSS_FOLDED],
+			(struct loss){MAX(aggregate->flows, 1), aggregate->first, aggregate->last});
 }
 
 /* Removes the periods that are too many. A clock may be wrong, so time alone removes only one. */
@@ -451,9 +473,9 @@ struct logged_vport *flow_db_vport(struct flow_db *database, struct arena *arena
 	if (row && sqlite3_column_bytes(row, 3) == sizeof(vport->uuid))
 		memcpy(vport->uuid, sqlite3_column_blob(row, 3), sizeof(vport->uuid));
 	json_object_foreach (tags, key, value)
-		list[vport->vport.nr_tags++] =
-			(struct policy_tag){arena_strdup(arena, key),
-					    arena_strdup(arena, json_string_value(value) ?: "")};
+		list[vport->vport.nr_tags++] = (struct policy_tag){
+			arena_strdup(arena, key),
+			arena_strdup(arena, string_or(json_string_value(value), ""))};
 	return vport;
 }
 
@@ -487,7 +509,9 @@ int64_t flow_db_start(const struct flow_db *database)
 {
 	const int64_t oldest = database->now - (int64_t)database->days * DAY;
 
-	return database->since < oldest ? oldest : sooner_of(database->since, database->now);
+	if (database->since < oldest)
+		return oldest;
+	return sooner_of(database->since, database->now);
 }
 
 int flow_db_read(struct flow_db *database, int64_t since, int64_t until,
@@ -502,7 +526,7 @@ int flow_db_read(struct flow_db *database, int64_t since, int64_t until,
 	while (n + 1 < ARRAY_SIZE(spans) &&
 	       since < database->now - kept_periods(database, n) * spans[n])
 		n++;
-	since = since < oldest ? oldest : since;
+	since = MAX(since, oldest);
 	row = RUN(database, GET_LOSSES, NUMBER(spans[n]), NUMBER(since), NUMBER(until));
 	for (; row && r == SQLITE_ROW; r = sqlite3_step(row))
 		lost((uint64_t)column_number(row, 0) % NR_LOSSES,
@@ -518,5 +542,7 @@ int flow_db_read(struct flow_db *database, int64_t since, int64_t until,
 		if (!each(&sum, data))
 			break;
 	}
-	return sql_result(database, r) < 0 || database->error[0] ? -1 : 0;
+	if (sql_result(database, r) < 0 || database->error[0])
+		return -1;
+	return 0;
 }

@@ -84,7 +84,7 @@ static int open_job_database(struct flow_log_job *job)
 		return -1;
 	if (away->count && !away->since) {
 		away->since = sooner_of(job->database.until, away->until);
-		away->since = away->since < 1 ? 1 : away->since;
+		away->since = MAX(away->since, 1);
 		away->count += away->until - away->since;
 		job->fresh[LOSS_AWAY] += away->until - away->since;
 	}
@@ -97,7 +97,8 @@ static void give_database_up(struct flow_log_job *job, char text[256])
 	struct flow_db *database = &job->database;
 
 	job_loses(job, LOSS_DAMAGED, database->damaged);
-	database->begun = database->damaged ? database->now : database->begun;
+	if (database->damaged)
+		database->begun = database->now;
 	snprintf(text, 256, "%s: %s%s", FLOW_DB_FILE,
 		 database->error[0] ? database->error : "no memory",
 		 database->damaged ? "; it is put aside, and the flow log begins anew" : "");
@@ -114,7 +115,9 @@ static void count_unwritten(struct flow_log_job *job)
 	for (const struct aggregate *aggregate = job->batch->first; aggregate;
 	     aggregate = aggregate->next)
 		flows += aggregate->flows;
-	job_loses(job, LOSS_UNWRITTEN, flows ?: job->batch->first != NULL);
+	/* A batch with only the bytes of older flows is a loss, too. */
+	if (job->batch->first)
+		job_loses(job, LOSS_UNWRITTEN, MAX(flows, 1));
 }
 
 static bool job_is_empty(const struct flow_log_job *job)
@@ -466,11 +469,12 @@ static struct scan_marks *read_marks(const struct instance *instance)
 	return NULL;
 }
 
-/* The datapath's counts tell the losses of a pause, unless the datapath is new. */
+/* Continues where the previous dfwd has stopped. The datapath's counters tell how many flows were
+ * missed meanwhile. After a long pause, or with new counters, the whole time is a gap. */
 static void resume_flow_log(struct flow_log *log, const struct scan_marks *marks, int64_t wall)
 {
 	const uint64_t away_ns = monotonic_ns() - marks->until_ns;
-	const int64_t away = (int64_t)(away_ns / SECOND_NS) ?: 1;
+	const int64_t away = MAX((int64_t)(away_ns / SECOND_NS), 1);
 
 	log->scan.since_ns = marks->until_ns;
 	log->batch_began = wall - away;

@@ -3,7 +3,7 @@
 #define DFW_LOADER_FLOW_LOG_H
 
 /*
- * The flow log. dfwd's thread sums them in RAM (scan.h, batch.h). Once a minute, and for each
+ * The flow log. dfwd's thread sums the flows in RAM (scan.h, batch.h). Once a minute, and for each
  * query, a helper thread takes the aggregates to the disk (database.h) and answers (query.h).
  * dfwd's thread never waits for it. While the disk hangs, the aggregates grow up to their limit,
  * further flows are counted as lost, and queries are refused after some seconds.
@@ -41,10 +41,10 @@ struct flow_log {
 	char trouble[256]; /* why the last write has failed, or "" */
 };
 
-/* Its part is the struct flow_log. */
+/* Feeds dropped packets and leaving vports to the flow log. Its data is the struct flow_log. */
 extern const struct listener listener_flow_log;
 
-/* Called in each tick. */
+/* Advances the scan, and starts or reaps the helper thread. Call it in each tick of dfwd's loop. */
 void flow_log_tick(struct flow_log *log);
 /* Called between ticks. Goes on with a scan that a query waits for. Returns whether it has. */
 bool flow_log_hurry(struct flow_log *log);

@@ -10,7 +10,7 @@
 #include "json.h"
 #include "query.h"
 
-#define MAX_MEMBERS	1024 /* a larger list at run time names no end */
+#define MAX_MEMBERS	1024 /* a group with more added members is not used to name peers */
 #define MAX_LINES	200000
 #define MAX_RULES	4	  /* that a line names */
 #define MAX_ANSWER	(6 << 20) /* bytes; hosts exchange at most 8 MiB */
@@ -163,7 +163,8 @@ static const char *tag_value(const struct policy_vport *vport, const char *key, 
 	return NULL;
 }
 
-/* A key that tells nothing apart, or each vport from all others, is of less use. */
+/* Rates a tag key for grouping vports. It is of little use if all values are equal, or all
+ * differ. */
 static size_t usefulness(const struct tag_use *use)
 {
 	if (strcmp(use->key, "app") == 0 || strcmp(use->key, "role") == 0)
@@ -239,7 +240,9 @@ static const struct logged_vport *successor_of(const struct answering *a,
 	if (now && strcmp(now->mac, stored->mac) == 0)
 		return now;
 	now = table_find_name(&a->cluster->by_mac, stored->mac);
-	return now && !now->id ? now : NULL;
+	if (!now || now->id)
+		return NULL;
+	return now;
 }
 
 /* Whether the vport has the tag "KEY=VALUE", or any value of "KEY". */
@@ -316,17 +319,20 @@ static const char *group_of_outsider(const struct answering *a, const struct sto
 {
 	struct outside_query query = {sum->name, {{sum->sample.remote, DFW_ADDR_BITS, {}}}, 1};
 	struct group_query groups = {.members = a->members.items, .nr_members = a->members.nr};
-	const char *group;
+	const char *group = NULL;
 
 	if (sum->name[0] && a->cluster->policy)
 		policy_each_name(a->cluster->policy, add_covering_name, &query);
 	/* A group of names says more than one of addresses. */
 	groups.prefixes = query.prefixes + 1;
 	groups.nr_prefixes = query.nr - 1;
-	group = query.nr > 1 ? first_group(a, &groups, NULL) : NULL;
+	if (query.nr > 1)
+		group = first_group(a, &groups, NULL);
+	if (group)
+		return group;
 	groups.prefixes = query.prefixes;
 	groups.nr_prefixes = 1;
-	return group ?: first_group(a, &groups, NULL);
+	return first_group(a, &groups, NULL);
 }
 
 static const struct end_label *outsider_of(struct answering *a, const struct stored_aggregate *sum)
@@ -362,7 +368,9 @@ static const struct end_label *outsider_of(struct answering *a, const struct sto
  * them. */
 static bool has_many_addresses(const struct stored_aggregate *sum)
 {
-	return sum->address[0] ? strchr(sum->address, '/') != NULL : sum->name[0];
+	if (sum->address[0])
+		return strchr(sum->address, '/');
+	return sum->name[0];
 }
 
 /* Applies the arguments that need no address and no vport. */
@@ -392,7 +400,7 @@ static void take_loss(enum flow_log_loss reason, struct loss loss, void *data)
 	struct answering *a = data;
 	struct loss *gap = a->gaps[reason];
 
-	/* A replay judges no drops. */
+	/* A dry run ignores denied traffic, so lost drops do not matter to it. */
 	if (a->replays && (reason == LOSS_UNSAMPLED || reason == LOSS_EVENTS))
 		return;
 	while (gap < &a->gaps[reason][MAX_GAPS - 1] && gap->count && gap->until < loss.since)
@@ -432,7 +440,7 @@ static void add_to_line(struct answering *a, const struct line_key *key,
 static bool take_aggregate(const struct stored_aggregate *sum, void *data)
 {
 	struct answering *a = data;
-	const struct known_vport *vport, *peer;
+	const struct known_vport *vport, *peer = NULL;
 	struct line_key key = {.port = sum->port,
 			       .direction = sum->direction,
 			       .protocol = sum->protocol,
@@ -443,15 +451,19 @@ static bool take_aggregate(const struct stored_aggregate *sum, void *data)
 		return true;
 	if ((a->replays || a->query->addr) && has_many_addresses(sum))
 		take_loss(LOSS_FOLDED,
-			  (struct loss){(uint32_t)sum->flows ?: 1, sum->first, sum->last}, a);
+			  (struct loss){MAX((uint32_t)sum->flows, 1), sum->first, sum->last}, a);
 	if (a->query->addr &&
 	    !prefix_has(&a->prefix.address, a->prefix.bits, &sum->sample.remote) &&
 	    !prefix_has(&a->prefix.address, a->prefix.bits, &sum->sample.local))
 		return true;
 	vport = known_vport_of(a, sum->vport);
-	peer = sum->peer ? known_vport_of(a, sum->peer) : NULL;
 	key.vport = vport->label;
-	key.peer = peer ? peer->label : outsider_of(a, sum);
+	if (sum->peer) {
+		peer = known_vport_of(a, sum->peer);
+		key.peer = peer->label;
+	} else {
+		key.peer = outsider_of(a, sum);
+	}
 	key.network = one_text(a, sum->network);
 	if (a->replays) {
 		key.name = one_text(a, sum->name);
@@ -473,8 +485,8 @@ static int compare_answer_lines(const void *a, const void *b)
 	return COMPARE(y->flows, x->flows);
 }
 
-/* The rules get no times. That would switch the time zone of the process, while dfwd's thread reads
- * schedules by it. */
+/* Reads the active policy for its groups. The rules' times are not resolved: that would switch the
+ * time zone of the process while dfwd's main thread uses it. */
 static void read_policy_of_groups(struct answering *a)
 {
 	struct cluster_copy *cluster = a->cluster;

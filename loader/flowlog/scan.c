@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Scans the vports' flow tables a part at a time, and adds new flows, byte deltas and denied
+ * packets to the flow log's batch. */
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 
@@ -33,7 +35,7 @@ struct scanned_vport {
 	uint64_t made_ns;
 	uint64_t since_ns; /* earlier flows are counted */
 	bool has_counters;
-	bool rests;		/* it had no device at the last scan, and no news */
+	bool rests;		/* it had no device at the last scan, and no new packets */
 	uint32_t devices;	/* the vport's, at that scan */
 	uint64_t passed, begun; /* the datapath's counts of packets and flows */
 	int64_t early;		/* flows that were seen, and count in the next scan */
@@ -62,10 +64,12 @@ static struct byte_count *find_byte_count(const struct byte_counts *counts, uint
 {
 	uint32_t at = (uint32_t)(id >> 32);
 
-	while (counts->places && counts->places[at &= counts->capacity - 1].id &&
-	       counts->places[at].id != id)
-		at++;
-	return counts->places ? &counts->places[at] : NULL;
+	if (!counts->places)
+		return NULL;
+	at &= counts->capacity - 1;
+	while (counts->places[at].id && counts->places[at].id != id)
+		at = (at + 1) & (counts->capacity - 1);
+	return &counts->places[at];
 }
 
 /* Returns the flow's bytes since the last scan, or -1 if this scan has seen it already. */
@@ -87,9 +91,11 @@ static int64_t new_bytes(struct vport_scan *vport_scan, const struct dfw_flow_en
 		*now = (struct byte_count){id, bytes};
 		vport_scan->counts.nr++;
 	}
-	return (int64_t)(is_new						 ? bytes
-			 : before && before->id && before->bytes < bytes ? bytes - before->bytes
-									 : 0);
+	if (is_new)
+		return (int64_t)bytes;
+	if (before && before->id && before->bytes < bytes)
+		return (int64_t)(bytes - before->bytes);
+	return 0;
 }
 
 static int32_t service_port(const struct dfw_flow_key *key, uint8_t direction)
@@ -113,7 +119,8 @@ static void see_flow(struct vport_scan *vport_scan, const struct dfw_flow_entry 
 		(now_cs - (uint64_t)(int32_t)((uint32_t)now_cs - flow->created_cs)) * DFW_NS_PER_CS;
 	const int64_t since_ns = (int64_t)vport_scan->scanned->since_ns;
 	/* The previous host has counted the flows that a migration has brought. Their age may
-	 * restart just before the arrival, so there the mark and the datapath's count decide. */
+	 * restart just before the arrival, so then DFW_LEG_RESYNC and the datapath's count
+	 * decide. */
 	const uint64_t here_ns = vport->arrived_ns ?: vport->made_ns;
 	const bool brought = vport->arrived_ns && created_ns <= vport->arrived_ns &&
 			     (flow->leg_flags[DFW_ORIG] & DFW_LEG_RESYNC ||
@@ -148,7 +155,8 @@ static void see_flow(struct vport_scan *vport_scan, const struct dfw_flow_entry 
 	seen.bytes = new_bytes(vport_scan, entry, is_new);
 	if (seen.bytes < 0 || (!is_new && !seen.bytes && (int64_t)flow->last_seen_ns < since_ns))
 		return;
-	vport_scan->counted += is_new;
+	if (is_new)
+		vport_scan->counted++;
 	/* Until its server name is read, a connection may still be refused. */
 	seen.key.answered &= !dfw_hello_undecided(seen.key.hello);
 	seen.key.port = service_port(&entry->key, seen.key.direction);
@@ -250,7 +258,9 @@ static struct scanned_vport *scanned_of(struct scan *scan, uint32_t slot)
 	if (scanned && vport && scanned->vport == vport && scanned->made_ns == vport->made_ns)
 		return scanned;
 	forget_scanned(scan, slot);
-	scanned = scan->vports[slot] = vport ? malloc(sizeof(*scanned)) : NULL;
+	if (!vport)
+		return NULL;
+	scanned = scan->vports[slot] = malloc(sizeof(*scanned));
 	if (!scanned)
 		return NULL;
 	/* A new vport's counters begin at 0, and its tables are empty. */
@@ -276,10 +286,16 @@ static int open_table(struct vport_scan *vport_scan, const char *pin)
 	const struct object *object = vport_scan->scan->realised->object;
 	_cleanup_close_ int table = vport_open_map(object, vport_scan->scanned->vport, pin);
 	_cleanup_close_ int more = vport_open_map(object, vport_scan->scanned->vport, "more_flows");
-	int r = table < 0 ? table : flow_walk_begin(&vport_scan->walk, table, more);
+	int r = table;
 
-	vport_scan->walk.maps[0] = r < 0 ? -1 : TAKE_FD(table);
-	vport_scan->walk.maps[1] = r < 0 ? -1 : TAKE_FD(more);
+	if (table >= 0)
+		r = flow_walk_begin(&vport_scan->walk, table, more);
+	if (r < 0) {
+		vport_scan->walk.maps[0] = vport_scan->walk.maps[1] = -1;
+		return r;
+	}
+	vport_scan->walk.maps[0] = TAKE_FD(table);
+	vport_scan->walk.maps[1] = TAKE_FD(more);
 	return r;
 }
 
@@ -292,19 +308,19 @@ static int64_t read_new_flows(const struct object *object, struct scanned_vport 
 	struct dfw_direction_counters counters;
 
 	scanned->passed = scanned->begun = 0;
-	scanned->has_counters = map >= 0;
+	scanned->has_counters = false;
 	for (uint32_t direction = 0; direction < DFW_DIRECTIONS; direction++) {
-		scanned->has_counters =
-			scanned->has_counters &&
-			percpu_sum(map, direction, &counters, sizeof(counters)) == 0;
-		scanned->passed += scanned->has_counters ? counters.passed.packets : 0;
-		scanned->begun += scanned->has_counters ? counters.begun.flows : 0;
+		if (map < 0 || percpu_sum(map, direction, &counters, sizeof(counters)) != 0)
+			return 0;
+		scanned->passed += counters.passed.packets;
+		scanned->begun += counters.begun.flows;
 	}
-	if (!before.has_counters || !scanned->has_counters || scanned->begun < before.begun)
+	scanned->has_counters = true;
+	if (!before.has_counters || scanned->begun < before.begun)
 		return 0;
-	return scanned->passed == before.passed && scanned->begun == before.begun
-		       ? -1
-		       : (int64_t)(scanned->begun - before.begun);
+	if (scanned->passed == before.passed && scanned->begun == before.begun)
+		return -1;
+	return (int64_t)(scanned->begun - before.begun);
 }
 
 /* Returns NULL if the slot has nothing new. */
@@ -326,7 +342,7 @@ static struct vport_scan *begin_vport_scan(struct scan *scan, uint32_t slot, uin
 		scanned->since_ns = until_ns;
 		return NULL;
 	}
-	begun = begun < 0 ? 0 : begun;
+	begun = MAX(begun, 0);
 	map_get(scanned->vport->state, ONLY_KEY, &state);
 	while (capacity < MAX_COUNTED &&
 	       capacity / 2 < state.flows - state.over + begun + scanned->counts.nr + 16)
@@ -350,14 +366,14 @@ static struct vport_scan *begin_vport_scan(struct scan *scan, uint32_t slot, uin
  * read last. Returns false at the end. */
 static bool scan_part(struct vport_scan *vport_scan)
 {
-	int r = vport_scan->walk.pages
-			? 0
-			: open_table(vport_scan, vport_scan->confirmed ? "flows" : "half_open");
+	int r = 0;
 
+	if (!vport_scan->walk.pages)
+		r = open_table(vport_scan, vport_scan->confirmed ? "flows" : "half_open");
 	if (r == 0)
 		r = flow_walk_next(&vport_scan->walk);
-	if (r >= 0)
-		r = arena_try(see_part, vport_scan) ?: r;
+	if (r >= 0 && arena_try(see_part, vport_scan) < 0)
+		r = -ENOMEM;
 	if (r < 0)
 		log_errno(r, "vport %s: cannot read its flows for the flow log",
 			  vport_scan->scanned->vport->spec->name);
@@ -387,9 +403,10 @@ static void end_vport_scan(struct vport_scan *vport_scan)
 	scanned->counts = vport_scan->counts;
 	scanned->since_ns = vport_scan->until_ns;
 	/* Early flows that began after the counters were read are due in the next scan anyway. */
-	scanned->early = open < 0 ? 0 : sooner_of(open, vport_scan->early);
-	scanned->passed -=
-		vport_scan->early > 0; /* so that the next scan does not skip the vport */
+	scanned->early = sooner_of(MAX(open, 0), vport_scan->early);
+	/* With an unchanged packet count, the next scan would skip the vport. */
+	if (vport_scan->early)
+		scanned->passed--;
 	if (open > vport_scan->early + scanned->refused)
 		vport_scan->scan->batch->losses[LOSS_UNSEEN] +=
 			open - vport_scan->early - scanned->refused;
@@ -424,11 +441,12 @@ bool scan_step(struct scan *scan, uint64_t end_ns)
 			scan->slot++;
 			continue;
 		}
-		scan->vport_scan =
-			scan->vport_scan ?: begin_vport_scan(scan, scan->slot, scan->until_ns);
+		if (!scan->vport_scan)
+			scan->vport_scan = begin_vport_scan(scan, scan->slot, scan->until_ns);
 		if (scan->vport_scan && !scan_part(scan->vport_scan))
 			end_vport_scan(TAKE_PTR(scan->vport_scan));
-		scan->slot += !scan->vport_scan;
+		if (!scan->vport_scan)
+			scan->slot++;
 		if (monotonic_ns() >= end_ns)
 			break;
 	}
@@ -458,7 +476,9 @@ void scan_leaving_vport(struct scan *scan, const struct vport *vport)
 /* Whether the rules have denied the start of a flow. Monitor mode makes a flow instead. */
 static bool denies_start(const struct dfw_event *event)
 {
-	switch (event->would_drop ? DFW_REASON_PASSED : event->reason) {
+	if (event->would_drop)
+		return false;
+	switch (event->reason) {
 	case DFW_REASON_RULE:
 	case DFW_REASON_DEFAULT:
 	case DFW_REASON_REJECTED:
@@ -497,8 +517,9 @@ void scan_take_drop(struct scan *scan, const struct event_view *view)
 	scan->batch->losses[LOSS_UNSAMPLED] += event->suppressed;
 	if (!scanned || event->time_ns + CLOCK_LAG_NS < scanned->made_ns)
 		return;
-	scanned->refused += event->reason == DFW_REASON_NO_SERVER_NAME ||
-			    event->reason == DFW_REASON_OTHER_SERVER_NAME;
+	if (event->reason == DFW_REASON_NO_SERVER_NAME ||
+	    event->reason == DFW_REASON_OTHER_SERVER_NAME)
+		scanned->refused++;
 	drop.seen = (struct sighting){.vport = scanned->vport,
 				      .flow = &event->key,
 				      .key = {.rule = event->rule,

@@ -3,16 +3,17 @@
 #define DFW_LOADER_SCAN_H
 
 /*
- * A scan reads the flow tables of all vports, and adds their news to a batch. So packets pay for no
- * event. By default an ended flow stays in its table for 30 s or more, and scans come much more
- * often. A flow counts in the one scan whose time includes its start. The datapath counts all new
- * flows, so the number of those that no scan has seen is known, also after a restart.
+ * A scan reads the flow tables of all vports, and adds new flows and byte deltas to a batch. So the
+ * datapath need not send an event for each flow. By default an ended flow stays in its table for 30
+ * s or more, and scans come much more often. A flow counts in the one scan whose time includes its
+ * start. The datapath counts all new flows, so the number of those that no scan has seen is known,
+ * also after a restart.
  */
 
 #include "api/pins/flow_table.h"
 #include "batch.h"
 
-/* The end of a scan, for the next dfwd. Its file has it as it is. */
+/* Where a scan has ended. It is saved in this layout, so that the next dfwd can continue there. */
 struct scan_marks {
 	uint64_t until_ns;
 	uint64_t events_lost; /* the datapath's count */

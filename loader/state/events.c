@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Reads the datapath's ring buffer of events, adds names, and hands each event to the listeners. */
 #include <ctype.h>
 #include <errno.h>
 #include <stdlib.h>
@@ -24,7 +25,7 @@ static int compare_rule_ids(const void *a, const void *b)
 {
 	const struct rule_name *left = a, *right = b;
 
-	return (left->id > right->id) - (left->id < right->id);
+	return COMPARE(left->id, right->id);
 }
 
 /* Takes ownership of `rules`. Many rule sets hold the same rules: one name of each is kept. */
@@ -133,29 +134,28 @@ static const char *refused_name(const struct dfw_asked_name *name, char text[DFW
 void events_tell(struct events *events, const struct dfw_event *event, size_t bytes)
 {
 	const struct vport *vport = events->vports->slots[event->slot];
-	const struct dfw_asked_name *asked =
-		bytes < sizeof(struct dfw_query_event)
-			? NULL
-			: &((const struct dfw_query_event *)event)->name;
 	char text[DFW_NAME_MAX];
-	const struct event_view view = {
+	struct event_view view = {
 		.event = event,
-		.packet = bytes < sizeof(struct dfw_packet_event)
-				  ? NULL
-				  : (const struct dfw_packet_event *)event,
 		.time_us = event_time_us(event->time_ns),
-		.vport = vport ? vport->spec->name : "",
+		.vport = "",
 		.rule = events_rule_name(events, event->rule),
-		.asked = asked,
-		.name = asked ? refused_name(asked, text)
-			      : server_names_get(&events->names, events->object->instance,
-						 vport ? vport->spec->name : "", &event->key,
-						 event->server_name),
-		.network = vport ? network_of_vlan(vport->spec->networks, vport->spec->nr_networks,
-						   event->key.vlan)
-				 : NULL,
 	};
 
+	if (vport) {
+		view.vport = vport->spec->name;
+		view.network = network_of_vlan(vport->spec->networks, vport->spec->nr_networks,
+					       event->key.vlan);
+	}
+	if (bytes >= sizeof(struct dfw_packet_event))
+		view.packet = (const struct dfw_packet_event *)event;
+	if (bytes >= sizeof(struct dfw_query_event)) {
+		view.asked = &((const struct dfw_query_event *)event)->name;
+		view.name = refused_name(view.asked, text);
+	} else {
+		view.name = server_names_get(&events->names, events->object->instance, view.vport,
+					     &event->key, event->server_name);
+	}
 	EACH_LISTENER(events, at)
 	if (at->listener->types & HEARS(event->type))
 		at->listener->take(at->part, &view);

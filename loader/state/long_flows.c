@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Reports long-lived flows at intervals, so that exporters need not wait for their end. */
 #include <stdint.h>
 
 #include <dfw/event.h>

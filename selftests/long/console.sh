@@ -21,7 +21,7 @@ chain() {
     holds "leftToRight('clients', 'lb', 'web', 'app', 'db') && card('cache') && card('office')" &&
         shows postgres .edge && shows dns .folded && shows mon .folded &&
         holds "!card('dns') && !card('mon') && card('api.payments.example')" &&
-        shows dropped .key && shows "The history begins" footer && picture map-open
+        shows dropped .key && shows "The flow log begins" footer && picture map-open
 }
 must "the map has the chain of calls from left to right, and folds the infrastructure" chain
 readable() {
@@ -67,7 +67,7 @@ barred() { closed "${VM[$1]}" "${VM_IP[41]}" 5432; }
 suggests() {
     view map && press "Select all" && press "Suggest rules" &&
         shows "No active flow would end" .note.good &&
-        shows "No past flow would have been blocked. The history begins" .note.warn &&
+        shows "No past flow would have been blocked. The flow log begins" .note.warn &&
         shows "will be closed" && picture review
 }
 must "the rules suggested for the selection would end no flow" suggests

@@ -58,4 +58,4 @@ refused() {
 }
 it "the question is refused, with the reason" refused
 recovers() { kill "$HOLDER" && counts 7001 7; }
-it "afterwards the history has the flows of that time" recovers
+it "afterwards the flow log has the flows of that time" recovers

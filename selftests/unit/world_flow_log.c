@@ -107,7 +107,7 @@ static bool looks_up(int vm, const char *name)
 	return passes;
 }
 
-/* Does the history with these options have just these rows? */
+/* Does the flow log with these options have just these rows? */
 static bool has_rows(const char *options, const char *rows)
 {
 	_cleanup_free_ char *command = host_text("-j flow history %s", options);
@@ -515,8 +515,9 @@ static void test_limits(void)
 		CHECK(is_called(20, 3, 9007) && shows("flow history --local", "put aside"));
 		CHECK(is_called(20, 3, 9007) && has_rows("--local", "{'dport':9007,'flows':1}"));
 		CHECK(access(DATABASE ".damaged", F_OK) == 0);
-		CHECK(dry_run_shows(NEEDED, "",
-				    "incomplete: host h2: the history begins*h2: 1 damaged files"));
+		CHECK(dry_run_shows(
+			NEEDED, "",
+			"incomplete: host h2: the flow log begins*h2: 1 damaged files"));
 		CHECK(shows("doctor", "flow-log: host h2*was damaged"));
 		on(2);
 		CHECK(unlink(DATABASE ".damaged") == 0 && does("status") &&
@@ -542,7 +543,7 @@ static void reloads(const char *configuration)
 	passes_seconds(3);
 }
 
-/* Does the history of this host have just these gaps? */
+/* Does the flow log of this host have just these gaps? */
 static bool has_gaps(const char *options, const char *gaps)
 {
 	_cleanup_free_ char *command = host_text("-j flow history --local %s", options);
@@ -681,7 +682,7 @@ static void test_forgery(void)
 			CHECK(strstr(printed, "not confirmed: reported only by host h2"));
 		}
 	}
-	TEST("a VM that is added anew on another host keeps its history")
+	TEST("a VM that is added anew on another host keeps its flow log")
 	{
 		CHECK(is_called(20, 3, 9303) && does("vport del shop"));
 		passes_seconds(2);
