@@ -16,7 +16,7 @@ void rule_one_of(struct firewall *firewall, struct import_rule *rule,
 	struct import_match both;
 
 	if (nr > 1 && rule->matches.nr > MAX_CHOICES / nr) {
-		rule_unsaid(firewall, rule, "so many combinations");
+		rule_unsupported(firewall, rule, "so many combinations");
 		return;
 	}
 	if (negated) {
@@ -24,7 +24,7 @@ void rule_one_of(struct firewall *firewall, struct import_rule *rule,
 			if (!choices[i].only)
 				matches_cut(firewall, &rule->matches, &choices[i]);
 		if (rule->matches.nr > MAX_CHOICES)
-			rule_unsaid(firewall, rule, "so many combinations");
+			rule_unsupported(firewall, rule, "so many combinations");
 		return;
 	}
 	made.nr = 0;
@@ -73,22 +73,22 @@ void rule_bar(struct firewall *firewall, struct import_rule *rule, uint32_t barr
 
 void rule_states(struct firewall *firewall, struct import_rule *rule, uint32_t states, bool negated)
 {
-	const struct doubt *doubt =
-		doubt_new(firewall, rule->place, "whether nat has changed the flow");
+	const struct caveat *caveat =
+		caveat_new(firewall, rule->place, "whether nat has changed the flow");
 	/* Only a VM's inbound flows are followed through nat, and only to the hooks that filter. */
 	struct import_match choices[] = {
 		{.families = FAMILIES, .barred = STATES & ~states},
 		{.families = FAMILIES, .barred = NAT_NONE},
 		{.families = FAMILIES,
 		 .barred = NAT_DESTINATION | PACKETS_REPLY | HOOK_INPUT | HOOK_FORWARD,
-		 .unsaid = doubt},
+		 .unsupported = caveat},
 		{.families = FAMILIES,
 		 .barred = NAT_DESTINATION | PACKETS_ORIGINAL | HOOK_OUTPUT | HOOK_FORWARD,
-		 .unsaid = doubt}};
+		 .unsupported = caveat}};
 	size_t nr = states & NAT_DESTINATION ? ARRAY_SIZE(choices) : 1;
 
 	if (states & (firewall->vport ? NAT_SOURCE : NAT_SOURCE | NAT_DESTINATION)) {
-		choices[1] = (struct import_match){.families = FAMILIES, .unsaid = doubt};
+		choices[1] = (struct import_match){.families = FAMILIES, .unsupported = caveat};
 		nr = 2;
 	}
 	rule_one_of(firewall, rule, choices, nr, negated);
@@ -114,24 +114,25 @@ void rule_group(struct firewall *firewall, struct import_rule *rule, bool destin
 
 	group_settle(&firewall->arena, group);
 	by.groups[destination].in = group;
-	if (group->unsaid)
-		rule_unsaid(firewall, rule, group->unsaid);
+	if (group->unsupported)
+		rule_unsupported(firewall, rule, group->unsupported);
 	else if (group->tag || group->changes || group->filled_at || group->expires_at)
 		rule_one_of(firewall, rule, &by, 1, negated);
 	else
 		rule_addresses(firewall, rule, destination, group->addresses, negated);
 }
 
-void rule_unsaid(struct firewall *firewall, struct import_rule *rule, const char *condition)
+void rule_unsupported(struct firewall *firewall, struct import_rule *rule, const char *condition)
 {
-	narrow_rule(firewall, rule,
-		    (struct import_match){.families = FAMILIES,
-					  .unsaid = doubt_new(firewall, rule->place, condition)});
+	narrow_rule(
+		firewall, rule,
+		(struct import_match){.families = FAMILIES,
+				      .unsupported = caveat_new(firewall, rule->place, condition)});
 }
 
 void rule_unknown(struct firewall *firewall, struct import_rule *rule, const char *verdict)
 {
-	rule_unsaid(firewall, rule, verdict);
+	rule_unsupported(firewall, rule, verdict);
 	rule->verdict = VERDICT_DROP;
 }
 
@@ -143,7 +144,7 @@ void rule_ports(struct firewall *firewall, struct import_rule *rule, enum match_
 	if (set)
 		rule_field(firewall, rule, field, set, negated);
 	else
-		rule_unsaid(firewall, rule, import_text(firewall, "the ports %s", text));
+		rule_unsupported(firewall, rule, import_text(firewall, "the ports %s", text));
 }
 
 void rule_tcp_flags(struct firewall *firewall, struct import_rule *rule, const bool holds[256])
@@ -175,9 +176,9 @@ void rule_tcp_flags(struct firewall *firewall, struct import_rule *rule, const b
 			choices[nr] = (struct import_match){.families = FAMILIES,
 							    .barred = PACKETS & ~kinds[i].packets};
 			*(plain ? &choices[nr].lacks : &choices[nr].only) =
-				doubt_new(firewall, rule->place,
-					  resets ? "the valid resets of allowed connections"
-						 : "segments with FIN, PSH, URG, ECE or CWR");
+				caveat_new(firewall, rule->place,
+					   resets ? "the valid resets of allowed connections"
+						  : "segments with FIN, PSH, URG, ECE or CWR");
 			nr++;
 		} else if (plain) {
 			choices[0].barred &= ~kinds[i].packets;
@@ -186,8 +187,8 @@ void rule_tcp_flags(struct firewall *firewall, struct import_rule *rule, const b
 	rule_range(firewall, rule, MATCH_PROTOCOL, IPPROTO_TCP, IPPROTO_TCP, false);
 	rule_one_of(firewall, rule, choices, nr, false);
 	if (holds[RST] != holds[ACK] && holds[RST] == holds[0])
-		remark(firewall, RANK_APPROXIMATE, rule->place,
-		       "takes a valid reset without ACK for one with ACK");
+		diagnose(firewall, RANK_APPROXIMATE, rule->place,
+			 "takes a valid reset without ACK for one with ACK");
 }
 
 /* ---- Interfaces and kinds of addresses ------------------------------------------------------- */
@@ -238,17 +239,17 @@ static void add_networks(struct firewall *firewall, const struct import_rule *ru
 		    own_interfaces(firewall))
 			continue;
 		unknown.families = v6 ? FAMILY_V6 : FAMILY_V4;
-		unknown.unsaid =
-			doubt_new(firewall, "--interface",
-				  import_text(firewall, "%s in IPv%d, since it has no such prefix",
-					      networks->name, v6 ? 6 : 4));
+		unknown.unsupported =
+			caveat_new(firewall, "--interface",
+				   import_text(firewall, "%s in IPv%d, since it has no such prefix",
+					       networks->name, v6 ? 6 : 4));
 		firewall->unplaced |= unknown.families;
 		*list_push(&firewall->arena, choices) = unknown;
 	}
 	for (size_t v6 = 0; v6 < 2; v6++)
 		match.fields[address_field(out, v6)] = &networks->addresses[v6];
-	if (networks->unsaid)
-		match.unsaid = doubt_new(firewall, rule->place, networks->unsaid);
+	if (networks->unsupported)
+		match.unsupported = caveat_new(firewall, rule->place, networks->unsupported);
 	*list_push(&firewall->arena, choices) = match;
 }
 
@@ -267,7 +268,7 @@ void rule_interface(struct firewall *firewall, struct import_rule *rule, bool ou
 	const size_t own = own_interfaces(firewall);
 	struct import_matches choices = {};
 	size_t own_fit = 0;
-	struct doubt *doubt;
+	struct caveat *caveat;
 
 	if (strcmp(name, "+") == 0) {
 		rule_one_of(firewall, rule, &MATCH_ALL, 1, negated);
@@ -293,21 +294,22 @@ void rule_interface(struct firewall *firewall, struct import_rule *rule, bool ou
 	 * use no other. */
 	if (own ? !own_fit || own_fit == own : choices.nr || strcmp(name, "lo") == 0) {
 		if (!choices.nr && strcmp(name, "lo") != 0)
-			remark(firewall, RANK_NOTE, "--interface",
-			       "%s is not declared, so no packet of the vport uses it", name);
+			diagnose(firewall, RANK_NOTE, "--interface",
+				 "%s is not declared, so no packet of the vport uses it", name);
 		else if (choices.nr && !own)
-			remark(firewall, RANK_APPROXIMATE, "--interface",
-			       "an interface stands for its addresses: no rule tells a forged "
-			       "source "
-			       "from a true one, and flows within one network get the rules, too");
+			diagnose(
+				firewall, RANK_APPROXIMATE, "--interface",
+				"an interface stands for its addresses: no rule tells a forged "
+				"source "
+				"from a true one, and flows within one network get the rules, too");
 		rule_one_of(firewall, rule, choices.items, strcmp(name, "lo") ? choices.nr : 0,
 			    negated);
 	} else {
-		one.unsaid = doubt = doubt_new(
+		one.unsupported = caveat = caveat_new(
 			firewall, rule->place,
 			import_text(firewall, "the interface %s%s%s", negated ? "is not " : "",
 				    name, own ? ", one of the vport's several" : ""));
-		doubt->interface = own ? NULL : import_text(firewall, "%s", name);
+		caveat->interface = own ? NULL : import_text(firewall, "%s", name);
 		rule_one_of(firewall, rule, &one, 1, negated);
 	}
 }
@@ -368,8 +370,8 @@ void rule_address_kinds(struct firewall *firewall, struct import_rule *rule, boo
 
 	while ((kind = strsep(&rest, ",")))
 		if (!add_kind(firewall, &choices, destination, kind)) {
-			rule_unsaid(firewall, rule,
-				    import_text(firewall, "the address type %s", kind));
+			rule_unsupported(firewall, rule,
+					 import_text(firewall, "the address type %s", kind));
 			return;
 		}
 	rule_one_of(firewall, rule, choices.items, choices.nr, negated);
@@ -385,7 +387,7 @@ void rule_frame_kind(struct firewall *firewall, struct import_rule *rule, const 
 	else if (word_listed("other otherhost", kind)) /* only ingress sees those */
 		rule_one_of(firewall, rule, NULL, 0, negated);
 	else
-		rule_unsaid(firewall, rule, import_text(firewall, "the packet type %s", kind));
+		rule_unsupported(firewall, rule, import_text(firewall, "the packet type %s", kind));
 }
 
 void rule_fragments(struct firewall *firewall, struct import_rule *rule, bool negated)
@@ -393,25 +395,26 @@ void rule_fragments(struct firewall *firewall, struct import_rule *rule, bool ne
 	/* At later hooks, connection tracking has put the datagram together. */
 	const struct import_match early = {.families = FAMILIES,
 					   .barred = HOOKS & ~HOOK_INGRESS,
-					   .only = doubt_new(firewall, rule->place, "fragments")};
+					   .only = caveat_new(firewall, rule->place, "fragments")};
 
 	rule_one_of(firewall, rule, &early, 1, negated);
-	remark(firewall, RANK_APPROXIMATE, rule->place,
-	       "is judged for whole packets: dfw gives a later fragment the verdict of the first");
+	diagnose(
+		firewall, RANK_APPROXIMATE, rule->place,
+		"is judged for whole packets: dfw gives a later fragment the verdict of the first");
 }
 
 void rule_source_route(struct firewall *firewall, struct import_rule *rule)
 {
 	rule_never(rule);
-	remark(firewall, RANK_NOTE, rule->place,
-	       "left out: dfw drops each routing header of type 0");
+	diagnose(firewall, RANK_NOTE, rule->place,
+		 "left out: dfw drops each routing header of type 0");
 }
 
 void rule_reverse_path(struct firewall *firewall, struct import_rule *rule, bool negated)
 {
 	rule_one_of(firewall, rule, &MATCH_ALL, 1, negated);
-	remark(firewall, RANK_APPROXIMATE, rule->place,
-	       "is judged for packets with a route back: dfw knows no routes, see guard-address");
+	diagnose(firewall, RANK_APPROXIMATE, rule->place,
+		 "is judged for packets with a route back: dfw knows no routes, see guard-address");
 }
 
 void rule_redirect(struct firewall *firewall, struct import_rule *rule, const char *address,
@@ -447,7 +450,7 @@ void rule_redirect(struct firewall *firewall, struct import_rule *rule, const ch
 void rule_limit(struct firewall *firewall, struct import_rule *rule, struct limit limit)
 {
 	if (rule->limit.rate || rule->limit.flows || (!limit.flows && !limit.rate)) {
-		rule_unsaid(firewall, rule, "this limit");
+		rule_unsupported(firewall, rule, "this limit");
 		return;
 	}
 	if (limit.rate && !word_name(limit_unit_words, (int)limit.seconds)) {
@@ -456,14 +459,15 @@ void rule_limit(struct firewall *firewall, struct import_rule *rule, struct limi
 
 		rate = rate * unit / limit.seconds;
 		if (!rate || rate > 1000000000) {
-			rule_unsaid(firewall, rule, "a rate below one an hour, or above a billion");
+			rule_unsupported(firewall, rule,
+					 "a rate below one an hour, or above a billion");
 			return;
 		}
 		limit.rate = (uint32_t)rate;
 		limit.seconds = unit;
-		remark(firewall, RANK_APPROXIMATE, rule->place,
-		       "counts by a rate: %u/%s, %u at once", limit.rate,
-		       word_name(limit_unit_words, (int)unit), limit.burst);
+		diagnose(firewall, RANK_APPROXIMATE, rule->place,
+			 "counts by a rate: %u/%s, %u at once", limit.rate,
+			 word_name(limit_unit_words, (int)unit), limit.burst);
 	}
 	rule->limit = limit;
 }
@@ -500,13 +504,13 @@ void rule_finish(struct firewall *firewall, struct import_rule *rule)
 			*list_push(&firewall->arena, &rule->matches) = match;
 			continue;
 		}
-		if (!others.unsaid) {
+		if (!others.unsupported) {
 			ported.fields[MATCH_PROTOCOL] = ports_parse(&firewall->arena, "6,17,132");
 			others.fields[MATCH_PROTOCOL] = ranges_others(
 				&firewall->arena, ported.fields[MATCH_PROTOCOL], UINT8_MAX);
-			others.unsaid =
-				doubt_new(firewall, rule->place,
-					  "ports of other protocols than TCP, UDP and SCTP");
+			others.unsupported =
+				caveat_new(firewall, rule->place,
+					   "ports of other protocols than TCP, UDP and SCTP");
 		}
 		if (match_both(firewall, &match, &ported, &both))
 			*list_push(&firewall->arena, &rule->matches) = both;

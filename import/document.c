@@ -10,7 +10,7 @@
 
 #define LONG_GROUP 10000 /* ranges */
 #define NAME_BYTES 48
-#define HEAD_BYTES (256U << 10) /* kept free for the remarks at the head of a policy */
+#define HEAD_BYTES (256U << 10) /* kept free for the diagnostics at the head of a policy */
 
 /* ---- Names ----------------------------------------------------------------------------------- */
 
@@ -407,10 +407,10 @@ static void write_long_groups(struct document *document, size_t room, FILE *out)
 		} else if (firewall->output) {
 			*list_push(&firewall->arena, &firewall->lists) =
 				(struct address_list){file, arena_strdup(&firewall->arena, text)};
-			remark(firewall, RANK_WIDER, group->name,
-			       "is too long for a policy, and empty until: dfwctl group add %s "
-			       "--replace --file %s",
-			       group->name, file);
+			diagnose(firewall, RANK_WIDER, group->name,
+				 "is too long for a policy, and empty until: dfwctl group add %s "
+				 "--replace --file %s",
+				 group->name, file);
 		} else {
 			refuse_document(document, group->name,
 					"this set is too long for a policy; with --output it gets "
@@ -440,9 +440,9 @@ char *document_text(struct document *document, char **error)
 	if (used > room)
 		refuse_document(document, "the policy", "it would be larger than 16 MiB");
 	if (rules > DFW_MAX_RULES)
-		remark(document->firewall, RANK_NOTE, "policy",
-		       "it has %zu rules, and a vport takes %d in each direction", rules,
-		       DFW_MAX_RULES);
+		diagnose(document->firewall, RANK_NOTE, "policy",
+			 "it has %zu rules, and a vport takes %d in each direction", rules,
+			 DFW_MAX_RULES);
 	if (document->firewall->refusal)
 		return NULL;
 	return convert_policy((const char *[]){head, json}, policy_to_text, error);

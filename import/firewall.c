@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The parts of a firewall: remarks, chains, groups and interfaces. */
+/* The parts of a firewall: diagnostics, chains, groups and interfaces. */
 #include "firewall.h"
 
 #include <errno.h>
@@ -56,7 +56,7 @@ const char *vport_name_of(struct firewall *firewall, const char *machine)
 	return name;
 }
 
-void remark(struct firewall *firewall, enum rank rank, const char *place, const char *format, ...)
+void diagnose(struct firewall *firewall, enum rank rank, const char *place, const char *format, ...)
 {
 	_cleanup_(arena_free) struct arena scratch = {};
 	struct arena *arena = &firewall->arena;
@@ -69,31 +69,31 @@ void remark(struct firewall *firewall, enum rank rank, const char *place, const 
 	text = arena_vprintf(&scratch, format, values);
 	va_end(values);
 	key = arena_printf(&scratch, "%s\n%s", place, text);
-	if (table_find_name(&firewall->remarks_by_text, key))
+	if (table_find_name(&firewall->diagnostics_by_text, key))
 		return;
-	table_add_name(arena, &firewall->remarks_by_text, arena_strdup(arena, key), firewall);
-	table_add_name(arena, &firewall->remarked_places, arena_strdup(arena, place), firewall);
-	*list_push(arena, &firewall->remarks) = (struct remark){
+	table_add_name(arena, &firewall->diagnostics_by_text, arena_strdup(arena, key), firewall);
+	table_add_name(arena, &firewall->diagnosed_places, arena_strdup(arena, place), firewall);
+	*list_push(arena, &firewall->diagnostics) = (struct diagnostic){
 		rank, printable_text(firewall, place), printable_text(firewall, text)};
 }
 
-bool remark_doubt(struct firewall *firewall, const struct doubt *doubt, bool allows)
+bool diagnose_unsupported(struct firewall *firewall, const struct caveat *caveat, bool allows)
 {
-	if (doubt->interface)
-		remark(firewall, RANK_NARROWER, "--interface",
-		       "%s is not declared: give --interface %s%s", doubt->interface,
-		       doubt->interface,
-		       firewall->vport ? ", or else the name of the VM's interface"
-				       : "=PREFIX,.. with the networks behind it");
+	if (caveat->interface)
+		diagnose(firewall, RANK_NARROWER, "--interface",
+			 "%s is not declared: give --interface %s%s", caveat->interface,
+			 caveat->interface,
+			 firewall->vport ? ", or else the name of the VM's interface"
+					 : "=PREFIX,.. with the networks behind it");
 	if (allows)
-		remark(firewall, RANK_NARROWER, doubt->place,
-		       "left out where it allows: a policy cannot express: %s", doubt->text);
+		diagnose(firewall, RANK_NARROWER, caveat->place,
+			 "left out where it allows: a policy cannot express: %s", caveat->text);
 	else if (firewall->lenient)
-		remark(firewall, RANK_WIDER, doubt->place,
-		       "left out where it drops: a policy cannot express: %s", doubt->text);
+		diagnose(firewall, RANK_WIDER, caveat->place,
+			 "left out where it drops: a policy cannot express: %s", caveat->text);
 	else
-		remark(firewall, RANK_NARROWER, doubt->place,
-		       "drops more than before: a policy cannot express: %s", doubt->text);
+		diagnose(firewall, RANK_NARROWER, caveat->place,
+			 "drops more than before: a policy cannot express: %s", caveat->text);
 	return !allows && !firewall->lenient;
 }
 
@@ -219,8 +219,9 @@ void group_enter(struct firewall *firewall, struct import_group *group, const ch
 
 	if (addresses_parse(addresses, &entry.family, &entry.range) == 0)
 		*list_push(&firewall->arena, &group->entries) = entry;
-	else if (!group->unsaid)
-		group->unsaid = import_text(firewall, "%s in the set %s", addresses, group->name);
+	else if (!group->unsupported)
+		group->unsupported =
+			import_text(firewall, "%s in the set %s", addresses, group->name);
 }
 
 static int widest_first(const void *left, const void *right)
@@ -291,16 +292,17 @@ static void route_around(struct firewall *firewall, const struct import_interfac
 			entry.excluded = true;
 			if (entry.range.low == own.range.low &&
 			    entry.range.high == own.range.high) {
-				group->unsaid = import_text(
+				group->unsupported = import_text(
 					firewall,
 					"the interfaces %s and %s, whose networks overlap",
 					interface->name, other->name);
 				continue;
 			}
 			*list_push(&firewall->arena, &group->entries) = entry;
-			remark(firewall, RANK_NOTE, "--interface",
-			       "other networks overlap with those of %s: the longer prefix decides",
-			       interface->name);
+			diagnose(firewall, RANK_NOTE, "--interface",
+				 "other networks overlap with those of %s: the longer prefix "
+				 "decides",
+				 interface->name);
 		}
 }
 
@@ -328,7 +330,7 @@ int interfaces_declare(struct firewall *firewall, const char *const *values, siz
 				word, word);
 		while ((word = strsep(&rest, ","))) {
 			group_enter(firewall, interface->addresses, word, false);
-			if (interface->addresses->unsaid)
+			if (interface->addresses->unsupported)
 				return fail(-EINVAL,
 					    "--interface: '%s' is neither an address nor a prefix",
 					    word);

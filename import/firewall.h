@@ -5,14 +5,14 @@
 /*
  * One model for the files of other firewalls: chains of rules, as in nftables and iptables. A
  * reader (nft.c, iptables.c ...) fills a struct firewall. flatten.c turns a chain into a plain
- * list, ways.c collects the lists that a flow must pass, and write.c turns those into rules.
+ * list, chain_paths.c collects the lists that a flow must pass, and write.c turns those into rules.
  *
- *	file -> reader -> struct firewall -> struct import_way -> struct document -> text
+ *	file -> reader -> struct firewall -> struct chain_path -> struct document -> text
  *
- * Each line is translated, has no effect, or is named by a remark. A reader passes each word that
- * it does not know to rule_unsaid() or rule_unknown(), and each such line to remark(). A match with
- * an unsaid condition stands for an unknown part of its packets. So it is left out if it allows,
- * and kept whole if it drops. The policy then allows no more than the original.
+ * Each line is translated, has no effect, or is named by a diagnostic. A reader passes each word
+ * that it does not know to rule_unsupported() or rule_unknown(), and each such line to diagnose().
+ * A match with an unsupported condition stands for an unknown part of its packets. So it is left
+ * out if it allows, and kept whole if it drops. The policy then allows no more than the original.
  *
  * All functions may call out_of_memory(). dfwctl ends then, and has changed nothing.
  */
@@ -120,14 +120,14 @@ struct import_group {
 	const char *filled_at;		   /* the place of a rule that adds members */
 	const char *expires_at;		   /* the place that lets listed members expire */
 	bool times_out;			   /* so do those without a timeout of their own */
-	const char *unsaid;		   /* a part of the set that no group can express */
+	const char *unsupported;	   /* a part of the set that no group can express */
 	const char *written;		   /* its name in the policy, once it is there */
 	struct import_matches recorded;	   /* the first packets that `-m recent --set` records */
 	LIST_OF(struct set_entry) entries; /* group_settle() moves these into `addresses` */
 };
 
 /* A condition that no policy can express. */
-struct doubt {
+struct caveat {
 	const char *place;
 	const char *text;
 	const char *interface; /* --interface would express it, for this name */
@@ -147,10 +147,10 @@ struct import_match {
 	struct side_groups groups[2];		   /* source, destination */
 	uint8_t families;
 	uint32_t barred; /* the circumstances in which it does not hold */
-	const struct doubt *unsaid;
+	const struct caveat *unsupported;
 	/* No policy tells some unusual packets from ordinary ones, such as a SYN with URG. */
-	const struct doubt *only;  /* the match has only such packets */
-	const struct doubt *lacks; /* it has the ordinary packets, but not all of these */
+	const struct caveat *only;  /* the match has only such packets */
+	const struct caveat *lacks; /* it has the ordinary packets, but not all of these */
 };
 
 enum verdict {
@@ -226,7 +226,7 @@ struct import_chain {
 	struct import_rule *policy; /* its place is that of the chain */
 };
 
-/* How a line of the input fares, the gravest first. */
+/* How a line of the input fares, the most severe first. */
 enum rank {
 	RANK_WIDER,	  /* the policy allows packets that the original drops */
 	RANK_BLOCKING,	  /* it drops most of the traffic that the original allows */
@@ -237,7 +237,7 @@ enum rank {
 	RANKS,
 };
 
-struct remark {
+struct diagnostic {
 	enum rank rank;
 	const char *place;
 	const char *text;
@@ -274,9 +274,9 @@ struct firewall {
 	LIST_OF(struct import_interface) interfaces;
 	LIST_OF(const char *) devices; /* they must exist before the original can be loaded */
 	LIST_OF(struct load_step) loads;
-	LIST_OF(struct remark) remarks;
-	struct hash_table remarks_by_text;
-	struct hash_table remarked_places;
+	LIST_OF(struct diagnostic) diagnostics;
+	struct hash_table diagnostics_by_text;
+	struct hash_table diagnosed_places;
 	struct import_matches samples; /* matches whose edges are worth a packet */
 	json_t *nsx;		       /* the objects of NSX, by kind */
 	const char *refusal;	       /* the reason why there can be no policy */
@@ -298,12 +298,12 @@ const char *import_text(struct firewall *firewall, const char *format, ...)
 const char *printable_text(struct firewall *firewall, const char *text);
 /* Returns the name that the hooks give the vport of a machine. */
 const char *vport_name_of(struct firewall *firewall, const char *machine);
-/* Adds a remark, unless the same remark exists already. Without a place it adds none. */
-void remark(struct firewall *firewall, enum rank rank, const char *place, const char *format, ...)
+/* Adds a diagnostic, unless the same diagnostic exists already. Without a place it adds none. */
+void diagnose(struct firewall *firewall, enum rank rank, const char *place, const char *format, ...)
 	__attribute__((format(printf, 4, 5)));
-/* Names an unsaid condition of a rule that allows, or else drops. Returns whether to write the
+/* Names an unsupported condition of a rule that allows, or else drops. Returns whether to write the
  * rule without the condition. */
-bool remark_doubt(struct firewall *firewall, const struct doubt *doubt, bool allows);
+bool diagnose_unsupported(struct firewall *firewall, const struct caveat *caveat, bool allows);
 /* Whether `word` is among the words of `list`, which single blanks separate. */
 bool word_listed(const char *list, const char *word);
 /* Returns a key of the object that is not in `list` and has a value, or NULL. */
@@ -336,17 +336,17 @@ int interfaces_declare(struct firewall *firewall, const char *const *values, siz
 #define MATCH_ALL ((struct import_match){.families = FAMILIES})
 
 number field_highest(enum match_field field);
-struct doubt *doubt_new(struct firewall *firewall, const char *place, const char *text);
+struct caveat *caveat_new(struct firewall *firewall, const char *place, const char *text);
 /* Whether the matches may have a packet in common. */
 bool match_meets(const struct import_match *a, const struct import_match *b);
-/* Whether `outer` has each packet of `inner`, if unsaid conditions are ignored. */
+/* Whether `outer` has each packet of `inner`, if unsupported conditions are ignored. */
 bool match_within(const struct import_match *inner, const struct import_match *outer);
 bool match_equal(const struct import_match *a, const struct import_match *b);
 /* Intersects two matches. Returns false if the result is empty. */
 bool match_both(struct firewall *firewall, const struct import_match *a,
 		const struct import_match *b, struct import_match *both);
-/* Removes the packets of `hole` from the matches. If `hole` has an unsaid condition, they stay and
- * get that condition. Returns about the memory that this took, in kB. */
+/* Removes the packets of `hole` from the matches. If `hole` has an unsupported condition, they stay
+ * and get that condition. Returns about the memory that this took, in kB. */
 size_t matches_cut(struct firewall *firewall, struct import_matches *matches,
 		   const struct import_match *hole);
 /* Turns a match of answers into that of the packets that they answer, or with `to_answers` the
@@ -356,7 +356,7 @@ bool match_back(struct firewall *firewall, struct import_match *match, bool to_a
 /* Whether it has only neighbour discovery, MLD and the like, which the profile decides. */
 bool match_is_neighbour(const struct import_match *match);
 /* If a drop in one of the circumstances `now` is aimed at packets that dfw passes without a rule,
- * sets *exempt to these and returns the text for a remark. Returns NULL otherwise. */
+ * sets *exempt to these and returns the text for a diagnostic. Returns NULL otherwise. */
 const char *match_exempt(struct firewall *firewall, const struct import_match *drop, uint32_t now,
 			 struct import_match *exempt);
 /* Returns the match for packets to an address of the VM. */
@@ -397,7 +397,7 @@ void rule_states(struct firewall *firewall, struct import_rule *rule, uint32_t s
 void rule_direction(struct firewall *firewall, struct import_rule *rule, bool original);
 void rule_group(struct firewall *firewall, struct import_rule *rule, bool destination,
 		struct import_group *group, bool negated);
-void rule_unsaid(struct firewall *firewall, struct import_rule *rule, const char *condition);
+void rule_unsupported(struct firewall *firewall, struct import_rule *rule, const char *condition);
 /* Gives the rule a verdict that no policy can express. It may drop, so it counts as a drop. */
 void rule_unknown(struct firewall *firewall, struct import_rule *rule, const char *verdict);
 /* Matches TCP segments whose eight flags, as a number, select true in `holds`. */
@@ -485,14 +485,14 @@ struct lists {
 };
 
 enum direction {
-	BOTH_WAYS, /* between vports: a rule lets its sender send and its receiver receive */
-	WAY_IN,
-	WAY_OUT,
+	BOTH_DIRECTIONS, /* between vports: a rule lets its sender send and its receiver receive */
+	PATH_IN,
+	PATH_OUT,
 };
 
 /* A flow works only if it passes all these lists. They are in terms of its first packet, and have
- * no unsaid conditions. */
-struct import_way {
+ * no unsupported conditions. */
+struct chain_path {
 	enum direction direction;
 	struct lists first; /* there is at least one; only the last has limits */
 	struct lists later;
@@ -500,11 +500,11 @@ struct import_way {
 	bool stateless; /* the original tracks no connections: `first` is for all packets */
 };
 
-/* Fills in the ways of a subject: two for a VM, or one between VMs. Returns their number, 0 if no
+/* Fills in the paths of a subject: two for a VM, or one between VMs. Returns their number, 0 if no
  * chain filters them, or -E2BIG. */
-int ways_collect(struct firewall *firewall, const struct subject *subject,
-		 struct import_way ways[2]);
-/* Names each rule that neither counts nor has a remark, and each limit that was not kept. */
+int paths_collect(struct firewall *firewall, const struct subject *subject,
+		  struct chain_path paths[2]);
+/* Names each rule that neither counts nor has a diagnostic, and each limit that was not kept. */
 void rules_account(struct firewall *firewall);
 
 /* Returns the policy as malloc'd text, or NULL if it is empty or there is a refusal. If
@@ -528,8 +528,8 @@ int read_iptables(struct firewall *firewall, const char *const *files, size_t nr
 /* The items of a macro of Proxmox VE, see proxmox_macros.c; NULL: there is none. */
 const char *proxmox_macro(const char *name);
 
-/* These read from memory. `file` is the name for remarks. `from_text` says that the handles do not
- * come from the user's file. */
+/* These read from memory. `file` is the name for diagnostics. `from_text` says that the handles do
+ * not come from the user's file. */
 int read_nft_json(struct firewall *firewall, const char *file, const json_t *root, bool from_text);
 /* Reads the lines of ipset, and skips the others. */
 void read_ipset_text(struct firewall *firewall, const char *file, const char *text);

@@ -133,7 +133,7 @@ static bool drops_all(const struct chain_walk *walk, const struct chain_frame *f
 		    inner->verdict != VERDICT_REJECT)
 			return false;
 		if (inner->verdict != VERDICT_NONE && !has_limit(inner) && inner->matches.nr &&
-		    !inner->matches.items[0].unsaid && !inner->matches.items[0].only &&
+		    !inner->matches.items[0].unsupported && !inner->matches.items[0].only &&
 		    match_within(&(struct import_match){.families = chain->families},
 				 &inner->matches.items[0]))
 			return true;
@@ -167,7 +167,7 @@ static const struct import_rule *accepts_after(struct chain_walk *walk,
 			if (rule->verdict == VERDICT_ACCEPT)
 				return rule;
 			later.barred = 0;
-			if (!later.unsaid && match_within(match, &later))
+			if (!later.unsupported && match_within(match, &later))
 				return NULL;
 		}
 	}
@@ -176,12 +176,12 @@ static const struct import_rule *accepts_after(struct chain_walk *walk,
 
 /* The policy treats unusual packets like ordinary ones. `wider` says that it may then pass some
  * that the original drops. */
-static void remark_unusual(struct firewall *firewall, const struct doubt *doubt, bool wider)
+static void diagnose_unusual(struct firewall *firewall, const struct caveat *caveat, bool wider)
 {
-	remark(firewall, wider ? RANK_WIDER : RANK_APPROXIMATE, doubt->place,
-	       "%s: a policy cannot tell apart %s",
-	       wider ? "may allow more than before" : "is judged for ordinary IP packets",
-	       doubt->text);
+	diagnose(firewall, wider ? RANK_WIDER : RANK_APPROXIMATE, caveat->place,
+		 "%s: a policy cannot tell apart %s",
+		 wider ? "may allow more than before" : "is judged for ordinary IP packets",
+		 caveat->text);
 }
 
 static void walk_chain(struct chain_walk *walk, struct chain_frame *frame,
@@ -201,10 +201,10 @@ static void jump(struct chain_walk *walk, const struct chain_frame *frame, struc
 		walk_chain(walk, &inner, &match);
 		return;
 	}
-	match.unsaid =
-		doubt_new(walk->firewall, rule->place,
-			  import_text(walk->firewall, "the target %s, which %s", rule->target,
-				      inner.chain ? "leads in a circle" : "is not known"));
+	match.unsupported =
+		caveat_new(walk->firewall, rule->place,
+			   import_text(walk->firewall, "the target %s, which %s", rule->target,
+				       inner.chain ? "leads in a circle" : "is not known"));
 	walk->too_much |= ++walk->cuts > MAX_CUTS;
 	add_decision(walk, rule, &match, VERDICT_DROP);
 }
@@ -212,7 +212,7 @@ static void jump(struct chain_walk *walk, const struct chain_frame *frame, struc
 /*
  * Lets rule `at` act on the packets of *match. A policy drops the flows above a limit, and treats
  * those within it as if there were no limit. That allows no more than the original. A limit that
- * selects packets for anything else is an unsaid condition.
+ * selects packets for anything else is an unsupported condition.
  */
 static void walk_rule(struct chain_walk *walk, const struct chain_frame *frame, size_t at,
 		      struct import_match *match)
@@ -231,9 +231,9 @@ static void walk_rule(struct chain_walk *walk, const struct chain_frame *frame, 
 		return;
 	}
 	if (match->lacks)
-		remark_unusual(walk->firewall, match->lacks,
-			       (leaves || rule->verdict == VERDICT_ACCEPT) &&
-				       (frame->depth || may_drop_after(frame->chain, at)));
+		diagnose_unusual(walk->firewall, match->lacks,
+				 (leaves || rule->verdict == VERDICT_ACCEPT) &&
+					 (frame->depth || may_drop_after(frame->chain, at)));
 	if (has_limit(rule) && (rule->limit.over ? drops_all(walk, frame, rule)
 						 : leaves && may_drop_after(frame->chain, at))) {
 		decision = add_decision(walk, rule, match, VERDICT_NONE);
@@ -248,11 +248,11 @@ static void walk_rule(struct chain_walk *walk, const struct chain_frame *frame, 
 	} else if (has_limit(rule) && (rule->limit.over || !leaves)) {
 		limited = rule;
 	}
-	if (limited && !match->unsaid &&
+	if (limited && !match->unsupported &&
 	    (limited->limit.over || rule->verdict == VERDICT_DROP ||
 	     rule->verdict == VERDICT_REJECT || rule->verdict > VERDICT_RETURN))
-		match->unsaid = doubt_new(walk->firewall, limited->place,
-					  "a limit that does not drop the excess");
+		match->unsupported = caveat_new(walk->firewall, limited->place,
+						"a limit that does not drop the excess");
 	if (rule->verdict == VERDICT_JUMP || rule->verdict == VERDICT_GOTO) {
 		jump(walk, frame, rule, *match);
 	} else if (rule->verdict != VERDICT_RETURN) {
@@ -303,7 +303,7 @@ static bool walk_match(struct chain_walk *walk, struct chain_frame *frame, size_
 	if (own.only) {
 		rule->matched |= pieces.nr ? walk->now : 0;
 		if (pieces.nr && rule->verdict != VERDICT_NONE)
-			remark_unusual(firewall, own.only, rule->verdict != VERDICT_ACCEPT);
+			diagnose_unusual(firewall, own.only, rule->verdict != VERDICT_ACCEPT);
 		return false;
 	}
 	for (size_t i = 0; i < pieces.nr && !walk->too_much; i++) {
@@ -311,11 +311,13 @@ static bool walk_match(struct chain_walk *walk, struct chain_frame *frame, size_
 		walk_rule(walk, frame, at, &pieces.items[i]);
 	}
 	if (leaves && pieces.nr && pieces.items[0].families) {
-		own.unsaid = own.unsaid ? own.unsaid : certain ? NULL : pieces.items[0].unsaid;
+		own.unsupported = own.unsupported ? own.unsupported
+				  : certain	  ? NULL
+						  : pieces.items[0].unsupported;
 		*list_push(&firewall->arena, &frame->gone) =
 			(struct decision){own, .rule = frame->chain->policy};
 	}
-	if (own.unsaid || !certain || !match_within(under, &own))
+	if (own.unsupported || !certain || !match_within(under, &own))
 		return false;
 	return leaves || (!has_limit(rule) && rule->verdict != VERDICT_NONE &&
 			  rule->verdict != VERDICT_JUMP && rule->verdict != VERDICT_UNTRACK);
@@ -360,7 +362,7 @@ static void follow_excess(struct chain_walk *walk, struct decision *limited)
 		if ((later->verdict == VERDICT_NONE && !limits) ||
 		    !match_meets(&limited->match, &later->match))
 			continue;
-		all = !later->match.unsaid && match_within(&limited->match, &later->match);
+		all = !later->match.unsupported && match_within(&limited->match, &later->match);
 		if (later->verdict == VERDICT_ACCEPT && whole && all && !limits)
 			limited->rate = limited->flows = NULL;
 		else if (later->verdict == VERDICT_ACCEPT && (walk->now & PACKET_FIRST))
@@ -402,7 +404,7 @@ bool decision_for_all(const struct decision *decision)
 static bool is_hidden(const struct decisions *list, const struct decision *decision, size_t *pairs)
 {
 	for (size_t i = 0; i < list->nr && ++*pairs < MAX_PAIRS; i++)
-		if (!list->items[i].match.unsaid &&
+		if (!list->items[i].match.unsupported &&
 		    match_within(&decision->match, &list->items[i].match))
 			return true;
 	return false;
@@ -433,13 +435,14 @@ static void settle_one(struct firewall *firewall, struct decisions *list, struct
 		struct import_match packets = entry->match;
 		struct decision part = decision;
 
-		packets.unsaid = NULL;
+		packets.unsupported = NULL;
 		if (entry->log) {
-			bool logs = !entry->match.unsaid && match_within(&decision.match, &packets);
+			bool logs = !entry->match.unsupported &&
+				    match_within(&decision.match, &packets);
 
 			decision.log |= logs;
 			entry->rule->counts |= logs;
-		} else if (decision.verdict != VERDICT_ACCEPT || decision.match.unsaid ||
+		} else if (decision.verdict != VERDICT_ACCEPT || decision.match.unsupported ||
 			   !match_meets(&decision.match, &packets)) {
 			continue;
 		} else if (!first || match_within(&decision.match, &packets)) {
@@ -450,8 +453,9 @@ static void settle_one(struct firewall *firewall, struct decisions *list, struct
 		}
 	}
 	/* If the list is full, the decision would lack a limit. */
-	if (next < pending->nr && !decision.match.unsaid)
-		decision.match.unsaid = doubt_new(firewall, decision.rule->place, "so many limits");
+	if (next < pending->nr && !decision.match.unsupported)
+		decision.match.unsupported =
+			caveat_new(firewall, decision.rule->place, "so many limits");
 	*list_push(&firewall->arena, list) = decision;
 }
 
@@ -475,10 +479,10 @@ void decisions_settle(struct firewall *firewall, struct decisions *list, bool fi
 			continue;
 		}
 		decision.rule->counts = true;
-		if (!decision.match.unsaid)
+		if (!decision.match.unsupported)
 			take_limits(&decision, &list->items[i], first);
 		settle_one(firewall, &settled, decision, &pending, 0, first);
-		if (!decision.match.unsaid && decision_for_all(&decision))
+		if (!decision.match.unsupported && decision_for_all(&decision))
 			open &= ~decision.match.families;
 	}
 	*list = settled;

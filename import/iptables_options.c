@@ -34,12 +34,13 @@ struct option_reader {
 	bool negated;
 };
 
-static void unsaid_option(struct option_reader *reader)
+static void unsupported_option(struct option_reader *reader)
 {
-	rule_unsaid(reader->firewall, reader->rule,
-		    import_text(reader->firewall, "%s%s%s%s%s%s", reader->negated ? "! " : "",
-				reader->option, *reader->values[0] ? " " : "", reader->values[0],
-				*reader->values[1] ? " " : "", reader->values[1]));
+	rule_unsupported(reader->firewall, reader->rule,
+			 import_text(reader->firewall, "%s%s%s%s%s%s", reader->negated ? "! " : "",
+				     reader->option, *reader->values[0] ? " " : "",
+				     reader->values[0], *reader->values[1] ? " " : "",
+				     reader->values[1]));
 }
 
 static bool option_has(const struct option_reader *reader, const char *part)
@@ -70,7 +71,7 @@ static uint32_t take_number(struct option_reader *reader)
 	uint64_t value = 0;
 
 	if (plain_number(reader->values[0], MAX_NUMBER, &value) < 0)
-		unsaid_option(reader);
+		unsupported_option(reader);
 	return (uint32_t)value;
 }
 
@@ -100,7 +101,7 @@ static void take_addresses(struct option_reader *reader)
 	while ((word = strsep(&rest, ",")))
 		if (addresses_add(&reader->firewall->arena, sets, spelled_out(reader, word)) !=
 		    (reader->v6 ? FAMILY_V6 : FAMILY_V4)) {
-			unsaid_option(reader);
+			unsupported_option(reader);
 			return;
 		}
 	ranges_tidy(&sets[reader->v6]);
@@ -125,7 +126,7 @@ static void take_protocol(struct option_reader *reader)
 		return;
 	/* In IPv6, AH is an extension header. */
 	if (protocol_number(word, &protocol) < 0 || !protocol || (reader->v6 && protocol == 51)) {
-		unsaid_option(reader);
+		unsupported_option(reader);
 		return;
 	}
 	rule_range(reader->firewall, reader->rule, MATCH_PROTOCOL, protocol, protocol,
@@ -150,7 +151,7 @@ static void take_either_port(struct option_reader *reader)
 	if (set)
 		rule_one_of(reader->firewall, reader->rule, choices, 2, reader->negated);
 	else
-		unsaid_option(reader);
+		unsupported_option(reader);
 }
 
 static void take_icmp(struct option_reader *reader)
@@ -160,7 +161,7 @@ static void take_icmp(struct option_reader *reader)
 
 	if ((reader->v6 || !word_listed("any 255", reader->values[0])) &&
 	    icmp_parse(reader->values[0], reader->v6, &range) < 0) {
-		unsaid_option(reader);
+		unsupported_option(reader);
 		return;
 	}
 	rule_range(reader->firewall, reader->rule, MATCH_PROTOCOL, protocol, protocol, false);
@@ -178,7 +179,7 @@ static void take_interface(struct option_reader *reader)
 static void take_bridge_port(struct option_reader *reader)
 {
 	if (reader->firewall->vport)
-		unsaid_option(reader);
+		unsupported_option(reader);
 	else
 		take_interface(reader);
 }
@@ -196,7 +197,7 @@ static void take_state(struct option_reader *reader)
 	const int mask = mask_of_list(reader, reader->values[0], states);
 
 	if (mask < 0)
-		unsaid_option(reader);
+		unsupported_option(reader);
 	else
 		rule_states(reader->firewall, reader->rule, (uint32_t)mask, reader->negated);
 }
@@ -206,7 +207,7 @@ static void take_direction(struct option_reader *reader)
 	if (word_listed("ORIGINAL REPLY", reader->values[0]))
 		rule_direction(reader->firewall, reader->rule, *reader->values[0] == 'O');
 	else
-		unsaid_option(reader);
+		unsupported_option(reader);
 }
 
 static void take_flags(struct option_reader *reader)
@@ -222,7 +223,7 @@ static void take_flags(struct option_reader *reader)
 	for (int set = 0; set < 256; set++)
 		holds[set] = ((set & mask) == value) != reader->negated;
 	if (mask < 0 || value < 0)
-		unsaid_option(reader);
+		unsupported_option(reader);
 	else
 		rule_tcp_flags(reader->firewall, reader->rule, holds);
 }
@@ -239,7 +240,7 @@ static void take_set(struct option_reader *reader)
 	if (group && (strncmp(sides, "src", 3) == 0 || strncmp(sides, "dst", 3) == 0))
 		rule_group(reader->firewall, reader->rule, *sides == 'd', group, reader->negated);
 	else
-		unsaid_option(reader);
+		unsupported_option(reader);
 }
 
 static void take_address_kinds(struct option_reader *reader)
@@ -299,7 +300,7 @@ static void take_rate(struct option_reader *reader)
 	limit->rate = limit->seconds ? (uint32_t)rate : 0;
 	limit->over = option_has(reader, "above") != reader->negated;
 	if (!limit->rate)
-		unsaid_option(reader);
+		unsupported_option(reader);
 }
 
 static void take_burst(struct option_reader *reader)
@@ -317,12 +318,12 @@ static void take_mode(struct option_reader *reader)
 	const int mode = mask_of_list(reader, reader->values[0], modes);
 
 	if (mode < 0)
-		unsaid_option(reader);
+		unsupported_option(reader);
 	else
 		reader->module.limit.key = mode & PER_SOURCE ? PER_SOURCE : mode & PER_DESTINATION;
 	if (mode > PER_DESTINATION)
-		remark(reader->firewall, RANK_APPROXIMATE, reader->rule->place,
-		       "counts by one address at most, not by %s", reader->values[0]);
+		diagnose(reader->firewall, RANK_APPROXIMATE, reader->rule->place,
+			 "counts by one address at most, not by %s", reader->values[0]);
 }
 
 static void take_mask(struct option_reader *reader)
@@ -332,9 +333,9 @@ static void take_mask(struct option_reader *reader)
 
 	reader->module.coarse |= !word_listed(whole, reader->values[0]);
 	if (reader->module.coarse && strcmp(reader->values[0], "0") != 0)
-		remark(reader->firewall, RANK_NARROWER, reader->rule->place,
-		       "counts all sources together, not by networks: %s %s", reader->option,
-		       reader->values[0]);
+		diagnose(reader->firewall, RANK_NARROWER, reader->rule->place,
+			 "counts all sources together, not by networks: %s %s", reader->option,
+			 reader->values[0]);
 }
 
 static void take_connections(struct option_reader *reader)
@@ -399,10 +400,11 @@ static void finish_recent(struct option_reader *reader, struct module *module)
 		module->limit.over = !module->negated;
 		module->counts = true;
 		reader->rule->counts_in = group;
-		remark(firewall, RANK_APPROXIMATE, reader->rule->place,
-		       "counts the flows that it meets itself, not those that other rules record");
+		diagnose(
+			firewall, RANK_APPROXIMATE, reader->rule->place,
+			"counts the flows that it meets itself, not those that other rules record");
 	} else {
-		rule_unsaid(firewall, reader->rule, "this use of -m recent");
+		rule_unsupported(firewall, reader->rule, "this use of -m recent");
 	}
 }
 
@@ -441,7 +443,7 @@ static void take_module(struct option_reader *reader)
 	if (word_listed("connlimit recent", name))
 		module->limit.key = PER_SOURCE;
 	if (!word_listed(plain, name))
-		unsaid_option(reader);
+		unsupported_option(reader);
 }
 
 /* ---- Targets --------------------------------------------------------------------------------- */
@@ -467,7 +469,7 @@ static void take_target(struct option_reader *reader)
 	struct import_rule *rule = reader->rule;
 
 	if (reader->target)
-		unsaid_option(reader);
+		unsupported_option(reader);
 	reader->target = target;
 	rule->target = import_text(reader->firewall, "%s", target);
 	rule->log = word_listed("LOG NFLOG ULOG", target);
@@ -515,8 +517,8 @@ static bool take_target_option(struct option_reader *reader)
 	if (word_listed("CT", reader->target) && option_has(reader, "--notrack"))
 		rule->verdict = VERDICT_UNTRACK;
 	if (word_listed("CT", reader->target) && option_has(reader, "--helper"))
-		remark(reader->firewall, RANK_NARROWER, rule->place,
-		       "the helper %s is left out: see `helper` in dfw-policy(5)", value);
+		diagnose(reader->firewall, RANK_NARROWER, rule->place,
+			 "the helper %s is left out: see `helper` in dfw-policy(5)", value);
 	/* The option may be a short form of a condition, and this target decides. */
 	if (word_listed("CT", reader->target))
 		return word_listed("--notrack --helper --ctevents --expevents --timeout --zone "
@@ -640,7 +642,7 @@ static void take_iptables_option(struct option_reader *reader, struct line_words
 				reader->values[nr++] = value;
 		}
 		if (reader->negated || !take_target_option(reader))
-			unsaid_option(reader);
+			unsupported_option(reader);
 		return;
 	}
 	/* Before iptables 1.4.3, "!" came after the option. */
@@ -652,7 +654,7 @@ static void take_iptables_option(struct option_reader *reader, struct line_words
 	while (nr < option->values && words->next < words->nr)
 		reader->values[nr++] = next_word(words);
 	if (nr != option->values || (reader->negated && !option->negates))
-		unsaid_option(reader);
+		unsupported_option(reader);
 	else if (option->take)
 		option->take(reader);
 }
@@ -669,7 +671,7 @@ void read_iptables_options(struct firewall *firewall, struct import_rule *rule, 
 	finish_module(&reader);
 	/* Even without an option, this module matches only some packets. */
 	if (word_listed(reader.modules, "rt"))
-		rule_unsaid(firewall, rule, "-m rt");
+		rule_unsupported(firewall, rule, "-m rt");
 	/* iptables also takes short forms of --jump and --goto, such as "-jDROP". */
 	for (size_t i = 0; i < words->nr && !reader.target; i++) {
 		const char *word = words->items[i] + strspn(words->items[i], "-");

@@ -88,16 +88,16 @@ bool match_within(const struct import_match *inner, const struct import_match *o
 
 bool match_equal(const struct import_match *a, const struct import_match *b)
 {
-	return a->unsaid == b->unsaid && match_within(a, b) && match_within(b, a);
+	return a->unsupported == b->unsupported && match_within(a, b) && match_within(b, a);
 }
 
-struct doubt *doubt_new(struct firewall *firewall, const char *place, const char *text)
+struct caveat *caveat_new(struct firewall *firewall, const char *place, const char *text)
 {
-	struct doubt *doubt = arena_alloc(&firewall->arena, sizeof(*doubt));
+	struct caveat *caveat = arena_alloc(&firewall->arena, sizeof(*caveat));
 
-	doubt->place = place;
-	doubt->text = arena_printf(&firewall->arena, "%.300s", text);
-	return doubt;
+	caveat->place = place;
+	caveat->text = arena_printf(&firewall->arena, "%.300s", text);
+	return caveat;
 }
 
 /* Adds the conditions of `more` to a side. Returns a group that does not fit, or NULL. */
@@ -125,7 +125,7 @@ bool match_both(struct firewall *firewall, const struct import_match *a,
 {
 	struct import_match made = {.families = common_families(a, b),
 				    .barred = a->barred | b->barred,
-				    .unsaid = a->unsaid ?: b->unsaid,
+				    .unsupported = a->unsupported ?: b->unsupported,
 				    .only = a->only ?: b->only,
 				    .lacks = a->lacks ?: b->lacks};
 
@@ -144,10 +144,10 @@ bool match_both(struct firewall *firewall, const struct import_match *a,
 
 		made.groups[side] = a->groups[side];
 		lost = side_narrow(&made.groups[side], &b->groups[side]);
-		if (lost && !made.unsaid)
-			made.unsaid =
-				doubt_new(firewall, lost->name ? lost->name : "local addresses",
-					  "this set together with others that change");
+		if (lost && !made.unsupported)
+			made.unsupported =
+				caveat_new(firewall, lost->name ? lost->name : "local addresses",
+					   "this set together with others that change");
 	}
 	*both = made;
 	return true;
@@ -223,8 +223,8 @@ static void cut_hole(struct cutter *cutter, const struct import_match *hole)
 						    field_highest(field));
 		cut_by(cutter, fails, holds);
 	}
-	cutter->rest.unsaid = hole->unsaid;
-	if (hole->unsaid && cutter->rest.families)
+	cutter->rest.unsupported = hole->unsupported;
+	if (hole->unsupported && cutter->rest.families)
 		*list_push(&cutter->firewall->arena, cutter->pieces) = cutter->rest;
 }
 
@@ -236,7 +236,8 @@ size_t matches_cut(struct firewall *firewall, struct import_matches *matches,
 	for (size_t i = 0; i < before; i++) {
 		struct cutter cutter = {firewall, matches, matches->items[i]};
 
-		if (!match_meets(&cutter.rest, hole) || (hole->unsaid && cutter.rest.unsaid)) {
+		if (!match_meets(&cutter.rest, hole) ||
+		    (hole->unsupported && cutter.rest.unsupported)) {
 			matches->items[nr++] = cutter.rest;
 			continue;
 		}

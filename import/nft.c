@@ -37,7 +37,8 @@ static const char *first_key(const json_t *object)
 		       : NULL;
 }
 
-/* Returns the JSON as short text for a remark, about as nft writes it: "ip ttl", "meta mark". */
+/* Returns the JSON as short text for a diagnostic, about as nft writes it: "ip ttl", "meta
+ * mark". */
 static const char *short_text(struct nft_reader *reader, const json_t *json)
 {
 	const char *name = first_key(json), *text = "", *key;
@@ -68,12 +69,12 @@ static const char *short_text(struct nft_reader *reader, const json_t *json)
 	return import_text(reader->firewall, "%.120s", text);
 }
 
-static void unsaid_match(struct nft_reader *reader, const json_t *left, const char *op,
-			 const json_t *right)
+static void unsupported_match(struct nft_reader *reader, const json_t *left, const char *op,
+			      const json_t *right)
 {
-	rule_unsaid(reader->firewall, reader->rule,
-		    import_text(reader->firewall, "%s %s %s", short_text(reader, left), op,
-				short_text(reader, right)));
+	rule_unsupported(reader->firewall, reader->rule,
+			 import_text(reader->firewall, "%s %s %s", short_text(reader, left), op,
+				     short_text(reader, right)));
 }
 
 /* ---- Values ---------------------------------------------------------------------------------- */
@@ -219,7 +220,7 @@ static void apply_values(struct nft_reader *reader, const json_t *left, const ch
 
 	if (!word_listed("== != < <= > >=", op) || add_value(reader, value, kind, set) < 0 ||
 	    ((below || above) && set->nr != 1)) {
-		unsaid_match(reader, left, op, right);
+		unsupported_match(reader, left, op, right);
 		return;
 	}
 	ranges_tidy(set);
@@ -254,9 +255,9 @@ static void apply_header(struct nft_reader *reader, const char *name)
 	if (is(name, "arp"))
 		rule_one_of(reader->firewall, reader->rule,
 			    &(struct import_match){.families = FAMILIES,
-						   .only = doubt_new(reader->firewall,
-								     reader->rule->place,
-								     "kinds of ARP, see arp-nd")},
+						   .only = caveat_new(reader->firewall,
+								      reader->rule->place,
+								      "kinds of ARP, see arp-nd")},
 			    1, false);
 }
 
@@ -283,7 +284,7 @@ static void apply_next_header(struct nft_reader *reader, const json_t *left, con
 	struct firewall *firewall = reader->firewall;
 	struct import_rule *rule = reader->rule, *own = rule_new(firewall, NULL, rule->place, NULL);
 	const struct ranges *headers = ports_parse(&firewall->arena, "0,43,44,60"), *set;
-	const struct doubt *doubt = doubt_new(
+	const struct caveat *caveat = caveat_new(
 		firewall, rule->place,
 		"packets with extension headers, as ip6 nexthdr does (meta l4proto does not)");
 
@@ -292,11 +293,11 @@ static void apply_next_header(struct nft_reader *reader, const json_t *left, con
 	reader->rule = rule;
 	set = own->matches.nr ? own->matches.items[0].fields[MATCH_PROTOCOL] : NULL;
 	if (set && !ranges_within(headers, set))
-		remark(firewall, RANK_APPROXIMATE, rule->place,
-		       "also holds behind extension headers, unlike ip6 nexthdr");
+		diagnose(firewall, RANK_APPROXIMATE, rule->place,
+			 "also holds behind extension headers, unlike ip6 nexthdr");
 	if (set && ranges_meet(headers, set))
 		*list_push(&firewall->arena, &own->matches) =
-			(struct import_match){.families = FAMILIES, .only = doubt};
+			(struct import_match){.families = FAMILIES, .only = caveat};
 	rule_one_of(firewall, rule, own->matches.items, own->matches.nr, false);
 }
 
@@ -328,7 +329,7 @@ static void apply_payload(struct nft_reader *reader, const json_t *left, const c
 	} else if (word_listed("icmp icmpv6", protocol) && is(field, "type")) {
 		apply_values(reader, left, op, right, MATCH_ICMP + v6, VALUE_ICMP + v6);
 	} else {
-		unsaid_match(reader, left, op, right);
+		unsupported_match(reader, left, op, right);
 	}
 }
 
@@ -388,7 +389,7 @@ static void apply_flags(struct nft_reader *reader, const json_t *left, const cha
 
 	if (flags_hold(reader, 0, left, op, right, flags) < 0) {
 		apply_protocol(reader, 6);
-		unsaid_match(reader, left, op, right);
+		unsupported_match(reader, left, op, right);
 		return;
 	}
 	for (int set = 0; set < 256; set++)
@@ -409,7 +410,7 @@ static void apply_state(struct nft_reader *reader, const json_t *left, const cha
 		const int holds = flags_hold(reader, states[i].value, left, op, right, states);
 
 		if (holds < 0) {
-			unsaid_match(reader, left, op, right);
+			unsupported_match(reader, left, op, right);
 			return;
 		}
 		if (!holds)
@@ -515,7 +516,7 @@ static void apply_several(struct nft_reader *reader, const json_t *left, const c
 	else if (word_listed("== !=", op) && set_elements(reader, right))
 		apply_any_of(reader, left, op, set_elements(reader, right));
 	else
-		unsaid_match(reader, left, op, right);
+		unsupported_match(reader, left, op, right);
 }
 
 static void apply_match(struct nft_reader *reader, const json_t *left, const char *op,
@@ -562,7 +563,7 @@ static void apply_match(struct nft_reader *reader, const json_t *left, const cha
 		apply_any_of(reader, left, op, set_elements(reader, right));
 	} else if (!compares || !word || *word == '@' ||
 		   !apply_word(reader, left, *op == '!', word)) {
-		unsaid_match(reader, left, op, right);
+		unsupported_match(reader, left, op, right);
 	}
 }
 
@@ -582,7 +583,7 @@ static void take_limit(struct nft_reader *reader, const json_t *value, enum limi
 
 	if (!is(json_text_or(limit, "rate_unit", "packets"), "packets") || seconds < 0 ||
 	    rate < 1 || rate > 1000000000 || burst < 0 || burst > 1000000000)
-		rule_unsaid(reader->firewall, reader->rule, "this limit");
+		rule_unsupported(reader->firewall, reader->rule, "this limit");
 	else
 		rule_limit(reader->firewall, reader->rule,
 			   (struct limit){.rate = (uint32_t)rate,
@@ -643,12 +644,13 @@ static void take_meter(struct nft_reader *reader, const json_t *value)
 		else if (is(name, "ct count"))
 			take_count(reader, json_object_get(statement, name), key);
 		else if (!is(name, "counter"))
-			rule_unsaid(reader->firewall, reader->rule, short_text(reader, statement));
+			rule_unsupported(reader->firewall, reader->rule,
+					 short_text(reader, statement));
 		if (!is(name, "counter") && (!key || json_object_get(element, "concat")))
-			remark(reader->firewall, key ? RANK_APPROXIMATE : RANK_NARROWER,
-			       reader->rule->place, "counts %s, not by %s",
-			       key ? "by one address" : "all sources together",
-			       short_text(reader, element));
+			diagnose(reader->firewall, key ? RANK_APPROXIMATE : RANK_NARROWER,
+				 reader->rule->place, "counts %s, not by %s",
+				 key ? "by one address" : "all sources together",
+				 short_text(reader, element));
 	}
 }
 
@@ -690,10 +692,10 @@ static void take_action(struct nft_reader *reader, const json_t *statement)
 
 	apply_header(reader, json_object_get(key, "tcp option") ? "tcp" : header_of(key));
 	if (json_is_object(operand) || json_object_get(value, "map") || is(name, "flow"))
-		rule_unsaid(reader->firewall, reader->rule, short_text(reader, statement));
+		rule_unsupported(reader->firewall, reader->rule, short_text(reader, statement));
 	if (is(name, "ct helper"))
-		remark(reader->firewall, RANK_NARROWER, reader->rule->place,
-		       "the helper is left out: see `helper` in dfw-policy(5)");
+		diagnose(reader->firewall, RANK_NARROWER, reader->rule->place,
+			 "the helper is left out: see `helper` in dfw-policy(5)");
 	else if (!word_listed("counter continue comment last", name))
 		reader->rule->action = short_text(reader, statement);
 }
@@ -736,7 +738,7 @@ static void take_statement(struct nft_reader *reader, const json_t *statement)
 	} else if (word_listed("dnat snat masquerade redirect", name)) {
 		take_translation(reader, name, value);
 	} else if (is(name, "quota")) {
-		rule_unsaid(reader->firewall, rule, "a quota");
+		rule_unsupported(reader->firewall, rule, "a quota");
 	} else if (is(name, "xt")) {
 		rule_unknown(reader->firewall, rule,
 			     "an extension of iptables (import the output of iptables-save)");
@@ -769,7 +771,7 @@ static void take_map(struct nft_reader *reader, struct import_chain *chain, cons
 
 		reader->rule = rule_branch(reader, chain);
 		if (is(json_string_value(key), "*"))
-			rule_unsaid(reader->firewall, reader->rule, "the element * of a map");
+			rule_unsupported(reader->firewall, reader->rule, "the element * of a map");
 		else
 			apply_match(reader, json_object_get(map, "key"), "==", key);
 		take_statement(reader, json_array_get(pair, 1));
@@ -797,19 +799,20 @@ static struct import_chain *nft_chain(struct nft_reader *reader, const json_t *o
 	struct import_chain *chain;
 
 	if (flags && strstr(flags, "dormant")) {
-		remark(reader->firewall, RANK_NOTE, place, "has no effect: its table is dormant");
+		diagnose(reader->firewall, RANK_NOTE, place, "has no effect: its table is dormant");
 		return NULL;
 	}
 	if (!word_listed("ip ip6 inet bridge netdev", family)) {
 		_cleanup_free_ char *text = must_have(json_dumps(object, 0));
 
 		if (is(family, "arp") && !strstr(text, "\"drop\""))
-			remark(reader->firewall, RANK_NOTE, place,
-			       "left out: the profile decides ARP");
+			diagnose(reader->firewall, RANK_NOTE, place,
+				 "left out: the profile decides ARP");
 		else
-			remark(reader->firewall, RANK_WIDER, place,
-			       "left out, though it may drop: rules decide only IP, see arp-nd in "
-			       "dfw-policy(5)");
+			diagnose(
+				reader->firewall, RANK_WIDER, place,
+				"left out, though it may drop: rules decide only IP, see arp-nd in "
+				"dfw-policy(5)");
 		return NULL;
 	}
 	chain = chain_add(reader->firewall, reader->table, name,
@@ -818,9 +821,9 @@ static struct import_chain *nft_chain(struct nft_reader *reader, const json_t *o
 					      : FAMILIES);
 	chain->policy->place = place;
 	if (is(family, "bridge") && (is(key, "chain") || is(json_text(object, "policy"), "drop")))
-		remark(reader->firewall, RANK_APPROXIMATE, place,
-		       "holds for all IP packets, not only for those that cross a bridge; the "
-		       "profile decides other frames");
+		diagnose(reader->firewall, RANK_APPROXIMATE, place,
+			 "holds for all IP packets, not only for those that cross a bridge; the "
+			 "profile decides other frames");
 	return chain;
 }
 
@@ -834,8 +837,8 @@ static void limit_to_devices(struct nft_reader *reader, struct import_chain *cha
 	rule->verdict = VERDICT_ACCEPT;
 	rule->counts = true;
 	if (!devices)
-		rule_unsaid(reader->firewall, rule,
-			    "a chain at ingress or egress whose device is not listed");
+		rule_unsupported(reader->firewall, rule,
+				 "a chain at ingress or egress whose device is not listed");
 	for (size_t i = 0; i < (json_is_string(devices) ? 1 : json_array_size(devices)); i++) {
 		const char *name = json_string_value(json_array_get(devices, i) ?: devices) ?: "?";
 
@@ -859,8 +862,8 @@ static void read_nft_chain(struct nft_reader *reader, const json_t *object)
 	if (!chain || !hook)
 		return;
 	if (word_value(hooks, hook) < 0) {
-		remark(reader->firewall, RANK_WIDER, chain->policy->place,
-		       "left out, though it may drop: the hook %s is not known", hook);
+		diagnose(reader->firewall, RANK_WIDER, chain->policy->place,
+			 "left out, though it may drop: the hook %s is not known", hook);
 		return;
 	}
 	chain->hook = (uint16_t)word_value(hooks, hook);
@@ -885,9 +888,9 @@ static void read_nft_table(struct nft_reader *reader, const json_t *object)
 				    json_text_or(object, "name", "?"));
 	keep_nft_object(reader, "table", "", object);
 	if (table_find_name(&reader->firewall->chains_by_name, reader->table))
-		remark(reader->firewall, RANK_WIDER, reader->file,
-		       "an earlier file has the table %s, too: import the ruleset that both make",
-		       reader->table);
+		diagnose(reader->firewall, RANK_WIDER, reader->file,
+			 "an earlier file has the table %s, too: import the ruleset that both make",
+			 reader->table);
 }
 
 static void read_nft_limit(struct nft_reader *reader, const json_t *object)
@@ -925,9 +928,10 @@ static void read_nft_set(struct nft_reader *reader, const json_t *object)
 							reader->table, name);
 	}
 	if (elements && add_value(reader, elements, VALUE_ADDRESS + v6, &set) < 0)
-		group->unsaid = import_text(reader->firewall, "a member of the set %s", name);
+		group->unsupported = import_text(reader->firewall, "a member of the set %s", name);
 	if (limits)
-		group->unsaid = import_text(reader->firewall, "the limits of the set %s", name);
+		group->unsupported =
+			import_text(reader->firewall, "the limits of the set %s", name);
 	if (!group->addresses[0].group)
 		group->addresses[v6] = set;
 }
@@ -991,9 +995,9 @@ static void read_nft_rule(struct nft_reader *reader, const json_t *object)
 		if (word_listed("match vmap notrack", name))
 			branch_early(reader, chain);
 		if (word_listed("match vmap", name) && (rule->limit.rate || rule->limit.flows))
-			remark(firewall, RANK_APPROXIMATE, rule->place,
-			       "the limit counts only packets that fulfil the later conditions, "
-			       "too");
+			diagnose(firewall, RANK_APPROXIMATE, rule->place,
+				 "the limit counts only packets that fulfil the later conditions, "
+				 "too");
 		if (is(name, "vmap"))
 			take_map(reader, chain, json_object_get(statement, name));
 		else if (is(name, "notrack"))
@@ -1044,9 +1048,9 @@ int read_nft_json(struct firewall *firewall, const char *file, const json_t *roo
 				 "secmark synproxy",
 				 first_key(item)) &&
 		    strncmp(first_key(item) ?: "", "ct ", 3) != 0)
-			remark(firewall, RANK_WIDER, file,
-			       "left out, though it may drop: this is not understood: %s",
-			       short_text(&reader, item));
+			diagnose(firewall, RANK_WIDER, file,
+				 "left out, though it may drop: this is not understood: %s",
+				 short_text(&reader, item));
 	return 0;
 }
 
@@ -1126,9 +1130,10 @@ int read_nft(struct firewall *firewall, const char *file)
 		     : (struct load_step){"nft -f \"$1\"", file, NULL};
 	if (root && !json && strstr(text, "dormant") &&
 	    !strstr(chains_first(firewall, root), "\"dormant\""))
-		remark(firewall, RANK_NARROWER, file,
-		       "if a table is dormant, it counts all the same: this nft does not list that "
-		       "flag");
+		diagnose(firewall, RANK_NARROWER, file,
+			 "if a table is dormant, it counts all the same: this nft does not list "
+			 "that "
+			 "flag");
 	if (root)
 		return read_nft_json(firewall, file, root, !json);
 	return fail(

@@ -45,9 +45,9 @@ enum { HAS_FEWER = 1, HAS_MORE = 2 };
 /* A group or a service, once it is translated. */
 struct nsx_object {
 	const json_t *json;
-	const char *name;   /* in the policy */
-	const char *unsaid; /* the reason why it has none */
-	const char *exempt; /* a service has packets that pass without a rule: the remark */
+	const char *name;	 /* in the policy */
+	const char *unsupported; /* the reason why it has none */
+	const char *exempt; /* a service has packets that pass without a rule: the diagnostic */
 	bool open;	    /* it is being translated */
 	bool machines;	    /* a group can have VMs */
 	uint8_t differs;
@@ -120,8 +120,8 @@ static void collect_nsx(struct firewall *firewall, const char *file, json_t *jso
 	if (json_text(json, "cursor") &&
 	    (json_int_t)json_array_size(json_object_get(json, "results")) <
 		    json_number(json, "result_count"))
-		remark(firewall, RANK_WIDER, file,
-		       "has one page of a longer list: see that all are given");
+		diagnose(firewall, RANK_WIDER, file,
+			 "has one page of a longer list: see that all are given");
 	if (nsx_flag(json, "marked_for_delete", true))
 		return;
 	if (list) {
@@ -295,8 +295,8 @@ static json_t *tag_condition(struct nsx_writer *writer, const json_t *condition,
 	if (!*scope && !machines_known(writer))
 		writer->differs |= word_listed("NOTEQUALS", operator) ? HAS_MORE : HAS_FEWER;
 	if (!whole)
-		remark(writer->firewall, RANK_APPROXIMATE, place,
-		       "has the tags of today's VMs in place of: %s %s", operator, value);
+		diagnose(writer->firewall, RANK_APPROXIMATE, place,
+			 "has the tags of today's VMs in place of: %s %s", operator, value);
 	choices = joined_tags("or", choices);
 	return word_listed("NOTEQUALS", operator) ? json_pack("{s:o}", "not", choices) : choices;
 }
@@ -332,7 +332,7 @@ static json_t *tag_expression(struct nsx_writer *writer, const json_t *list, siz
 }
 
 /* Says which tags each VM's vport needs. */
-static void remark_machines(struct nsx_writer *writer)
+static void diagnose_machines(struct nsx_writer *writer)
 {
 	struct firewall *firewall = writer->firewall;
 	struct hash_table vports = {};
@@ -340,16 +340,16 @@ static void remark_machines(struct nsx_writer *writer)
 	size_t i, j;
 
 	if (!machines_known(writer))
-		remark(firewall, RANK_APPROXIMATE, "VMs",
-		       "are not listed: their names and tags must have the case of letters that "
-		       "the groups have");
+		diagnose(firewall, RANK_APPROXIMATE, "VMs",
+			 "are not listed: their names and tags must have the case of letters that "
+			 "the groups have");
 	json_array_foreach (json_object_get(firewall->nsx, "VirtualMachine"), i, machine) {
 		const char *vport = vport_name_of(firewall, nsx_name(machine)), *tags = "";
 		const json_t *first = table_add_name(&firewall->arena, &vports, vport, machine);
 
 		if (writer->names && !json_equal(first, machine))
-			remark(firewall, RANK_WIDER, nsx_name(machine),
-			       "another VM has the vport %s and its groups: rename one", vport);
+			diagnose(firewall, RANK_WIDER, nsx_name(machine),
+				 "another VM has the vport %s and its groups: rename one", vport);
 		json_array_foreach (json_object_get(machine, "tags"), j, tag) {
 			_cleanup_json_ json_t *own =
 				tag_json(writer, json_text_or(tag, "scope", ""),
@@ -360,8 +360,8 @@ static void remark_machines(struct nsx_writer *writer)
 					   json_text_or(own, "value", "yes"));
 		}
 		if (*tags)
-			remark(firewall, RANK_NOTE, nsx_name(machine),
-			       "needs: dfwctl vport set %s%s", vport, tags);
+			diagnose(firewall, RANK_NOTE, nsx_name(machine),
+				 "needs: dfwctl vport set %s%s", vport, tags);
 	}
 }
 
@@ -418,8 +418,8 @@ static bool add_nsx_path(struct nsx_writer *writer, struct nsx_object *group, co
 				: path);
 	json_array_append_new(members,
 			      json_pack("{s:{s:s, s:s}}", "tag", "key", "segment", "value", name));
-	remark(writer->firewall, RANK_NOTE, nsx_name(segment), "its vports need the tag segment=%s",
-	       name);
+	diagnose(writer->firewall, RANK_NOTE, nsx_name(segment),
+		 "its vports need the tag segment=%s", name);
 	json_array_foreach (json_object_get(segment, "subnets"), i, subnet)
 		known &= add_nsx_addresses(writer,
 					   json_text(subnet, "network")
@@ -493,7 +493,7 @@ static bool add_nsx_criterion(struct nsx_writer *writer, struct nsx_object *grou
 static const json_t *add_nsx_expression(struct nsx_writer *writer, struct nsx_object *group,
 					const char *place, json_t *members)
 {
-	const json_t *list = json_object_get(group->json, "expression"), *unsaid = NULL;
+	const json_t *list = json_object_get(group->json, "expression"), *unsupported = NULL;
 
 	if (json_array_size(json_object_get(group->json, "extended_expression")))
 		return json_object_get(group->json, "extended_expression");
@@ -509,9 +509,9 @@ static const json_t *add_nsx_expression(struct nsx_writer *writer, struct nsx_ob
 			json_array_append_new(members, json_pack("{s:o}", "tag", tags));
 		else if (end != from + 1 ||
 			 !add_nsx_criterion(writer, group, json_array_get(list, from), members))
-			unsaid = json_array_get(list, end > from ? end - 1 : from);
+			unsupported = json_array_get(list, end > from ? end - 1 : from);
 	}
-	return unsaid;
+	return unsupported;
 }
 
 /* Some files list a group's present members. Adds them all, or those whose tags are not known. */
@@ -545,10 +545,10 @@ static const struct nsx_object *nsx_group(struct nsx_writer *writer, const char 
 		table_find_name(&writer->objects, import_text(firewall, "Group %s", path));
 	_cleanup_json_ json_t *members = json_array();
 	const uint8_t outer = writer->differs;
-	const json_t *unsaid;
+	const json_t *unsupported;
 	const char *place;
 
-	if (!group || group->name || group->unsaid)
+	if (!group || group->name || group->unsupported)
 		return group;
 	if (group->open || writer->depth >= MAX_NESTING)
 		return NULL;
@@ -556,23 +556,23 @@ static const struct nsx_object *nsx_group(struct nsx_writer *writer, const char 
 	group->open = true;
 	writer->depth++;
 	writer->differs = 0;
-	unsaid = add_nsx_expression(writer, group, place, members);
+	unsupported = add_nsx_expression(writer, group, place, members);
 	group->differs = writer->differs;
 	writer->differs = outer;
 	writer->depth--;
-	if (unsaid) {
+	if (unsupported) {
 		_cleanup_free_ char *text =
-			must_have(json_dumps(unsaid, JSON_COMPACT | JSON_ENCODE_ANY));
+			must_have(json_dumps(unsupported, JSON_COMPACT | JSON_ENCODE_ANY));
 
-		group->unsaid = import_text(firewall, "%s, by %.200s", place, text);
+		group->unsupported = import_text(firewall, "%s, by %.200s", place, text);
 	}
-	if (add_listed_members(writer, group, unsaid || !json_array_size(members), members) &&
-	    unsaid) {
-		remark(firewall, RANK_APPROXIMATE, place, "has only today's members of the %s",
-		       group->unsaid);
-		group->unsaid = NULL;
+	if (add_listed_members(writer, group, unsupported || !json_array_size(members), members) &&
+	    unsupported) {
+		diagnose(firewall, RANK_APPROXIMATE, place, "has only today's members of the %s",
+			 group->unsupported);
+		group->unsupported = NULL;
 	}
-	if (!group->unsaid)
+	if (!group->unsupported)
 		group->name = document_group(writer->document, nsx_name(group->json),
 					     json_incref(members), false);
 	return group;
@@ -663,8 +663,8 @@ static bool set_nsx_item(struct nsx_writer *writer, const json_t *entry, const c
 		   *alg == 'F' ? "21" : "69") == 0)
 		json_object_set_new(item, "helper", json_string(*alg == 'F' ? "ftp" : "tftp"));
 	else if (alg)
-		remark(writer->firewall, RANK_NARROWER, place,
-		       "the further ports of %s do not open by themselves", alg);
+		diagnose(writer->firewall, RANK_NARROWER, place,
+			 "the further ports of %s do not open by themselves", alg);
 	return true;
 }
 
@@ -672,11 +672,11 @@ static bool set_nsx_item(struct nsx_writer *writer, const json_t *entry, const c
 struct nsx_traffic {
 	json_t *items;
 	json_t *apart;
-	const char *unsaid;
+	const char *unsupported;
 	const char *exempt;
 };
 
-/* Returns the remark for a drop of this item, if that is aimed at packets which pass anyway. */
+/* Returns the diagnostic for a drop of this item, if that is aimed at packets which pass anyway. */
 static const char *exempt_item(struct firewall *firewall, const json_t *item)
 {
 	const json_t *protocol = json_object_get(item, "protocol"),
@@ -728,8 +728,9 @@ static void add_nsx_entries(struct nsx_writer *writer, const json_t *owner, cons
 				 json_incref(item));
 			traffic->exempt = traffic->exempt ?: exempt_item(writer->firewall, item);
 		} else {
-			traffic->unsaid = import_text(writer->firewall, "an entry of %s: %s", place,
-						      json_text_or(entry, "resource_type", "?"));
+			traffic->unsupported =
+				import_text(writer->firewall, "an entry of %s: %s", place,
+					    json_text_or(entry, "resource_type", "?"));
 		}
 	}
 }
@@ -744,9 +745,10 @@ static void add_nsx_service(struct nsx_writer *writer, const char *path,
 	const size_t apart = json_array_size(traffic->apart);
 
 	if (!service || service->open || writer->depth >= MAX_NESTING) {
-		traffic->unsaid = import_text(firewall, "the service %s%s", path,
-					      service ? ", which nests too deeply"
-						      : " (give /infra/services as a file, too)");
+		traffic->unsupported =
+			import_text(firewall, "the service %s%s", path,
+				    service ? ", which nests too deeply"
+					    : " (give /infra/services as a file, too)");
 		return;
 	}
 	if (!service->name) {
@@ -759,10 +761,10 @@ static void add_nsx_service(struct nsx_writer *writer, const char *path,
 		service->open = false;
 		service->exempt = own.exempt;
 		if (!json_array_size(own.items) && !json_array_size(own.apart))
-			own.unsaid =
+			own.unsupported =
 				import_text(firewall, "the service %s, which has no entries", path);
-		traffic->unsaid = own.unsaid ? own.unsaid : traffic->unsaid;
-		if (json_array_size(own.items) && !own.unsaid && !json_array_size(own.apart) &&
+		traffic->unsupported = own.unsupported ? own.unsupported : traffic->unsupported;
+		if (json_array_size(own.items) && !own.unsupported && !json_array_size(own.apart) &&
 		    !apart)
 			service->name = document_service(writer->document, nsx_name(service->json),
 							 json_incref(own.items));
@@ -805,8 +807,8 @@ static const char *set_nsx_side(struct nsx_writer *writer, const json_t *list, b
 		const char *path = json_string_value(item) ?: "?";
 		const struct nsx_object *group = nsx_group(writer, path);
 
-		if (group && group->unsaid)
-			return group->unsaid;
+		if (group && group->unsupported)
+			return group->unsupported;
 		if (group && (group->differs & HAS_FEWER))
 			writer->differs |= negated ? HAS_MORE : HAS_FEWER;
 		if (group && (group->differs & HAS_MORE))
@@ -822,7 +824,7 @@ static const char *set_nsx_side(struct nsx_writer *writer, const json_t *list, b
 	return NULL;
 }
 
-/* Sets the rule's sides and scope. Returns an unsaid condition, or NULL. */
+/* Sets the rule's sides and scope. Returns an unsupported condition, or NULL. */
 static const char *set_nsx_sides(struct nsx_writer *writer, const json_t *policy,
 				 const json_t *json, json_t *rule)
 {
@@ -834,7 +836,7 @@ static const char *set_nsx_sides(struct nsx_writer *writer, const json_t *policy
 					nsx_flag(json, "sources_excluded", true), rule, "from");
 	const char *to = set_nsx_side(writer, json_object_get(json, "destination_groups"),
 				      nsx_flag(json, "destinations_excluded", true), rule, "to");
-	const char *unsaid = set_nsx_side(writer, scope, false, rule, "applied_to");
+	const char *unsupported = set_nsx_side(writer, scope, false, rule, "applied_to");
 	json_t *list = json_object_get(rule, "to");
 
 	if (word_listed("IPV4 IPV6", family) && list)
@@ -849,7 +851,7 @@ static const char *set_nsx_sides(struct nsx_writer *writer, const json_t *policy
 					       false)));
 	if (!word_listed("IPV4 IPV6 IPV4_IPV6", family))
 		return family;
-	return from ? from : to ? to : unsaid;
+	return from ? from : to ? to : unsupported;
 }
 
 /* Returns a field of the rule or its policy that narrows the rule in an unknown way, or NULL. */
@@ -911,57 +913,59 @@ static void add_nsx_rule(struct nsx_writer *writer, const json_t *policy, const 
 					     text_is(policy, "category", "Environment")
 				     ? "pass"
 				     : "drop";
-	const char *comment = json_text_or(json, "description", ""), *unsaid;
+	const char *comment = json_text_or(json, "description", ""), *unsupported;
 	_cleanup_json_ json_t *rule = json_object(), *items = json_array(), *apart = json_array();
 	struct nsx_traffic traffic = {.items = items, .apart = apart};
 	const json_t *services = json_object_get(json, "services");
 
 	if (nsx_flag(json, "disabled", true) || nsx_flag(json, "marked_for_delete", true)) {
-		remark(firewall, RANK_UNUSED, place, "it is disabled");
+		diagnose(firewall, RANK_UNUSED, place, "it is disabled");
 		return;
 	}
 	writer->differs = 0;
-	unsaid = set_nsx_sides(writer, policy, json, rule);
+	unsupported = set_nsx_sides(writer, policy, json, rule);
 	if (json_object_get(rule, "applied_to") &&
 	    !json_array_size(json_object_get(rule, "applied_to"))) {
-		remark(firewall, RANK_UNUSED, place, "its scope has no VMs");
+		diagnose(firewall, RANK_UNUSED, place, "its scope has no VMs");
 		return;
 	}
 	for (size_t i = 0; !is_any(services) && i < (json_array_size(services) ?: 1); i++)
 		add_nsx_service(writer, json_string_value(json_array_get(services, i)) ?: "?",
 				&traffic);
 	add_nsx_entries(writer, json, place, &traffic);
-	unsaid = unsaid ?: traffic.unsaid ?: unknown_nsx_field(policy, json);
+	unsupported = unsupported ?: traffic.unsupported ?: unknown_nsx_field(policy, json);
 	if (*action == 'd' && !text_is(json, "action", "DROP"))
-		unsaid = import_text(firewall, "the action %s here",
-				     json_text_or(json, "action", "?"));
-	if (unsaid && !remark_doubt(firewall, doubt_new(firewall, place, unsaid), *action == 'a'))
+		unsupported = import_text(firewall, "the action %s here",
+					  json_text_or(json, "action", "?"));
+	if (unsupported && !diagnose_unsupported(firewall, caveat_new(firewall, place, unsupported),
+						 *action == 'a'))
 		return;
 	if (writer->differs)
-		remark(firewall,
-		       writer->differs & (*action == 'a'   ? HAS_MORE
-					  : *action == 'p' ? HAS_MORE | HAS_FEWER
-							   : HAS_FEWER)
-			       ? RANK_WIDER
-			       : RANK_NARROWER,
-		       place,
-		       "a tag without a scope also means that tag in each scope, and these are not "
-		       "known: give the list of VMs as a file, too");
+		diagnose(firewall,
+			 writer->differs & (*action == 'a'   ? HAS_MORE
+					    : *action == 'p' ? HAS_MORE | HAS_FEWER
+							     : HAS_FEWER)
+				 ? RANK_WIDER
+				 : RANK_NARROWER,
+			 place,
+			 "a tag without a scope also means that tag in each scope, and these are "
+			 "not "
+			 "known: give the list of VMs as a file, too");
 	if (traffic.exempt && word_listed("drop reject", action))
-		remark(firewall, RANK_WIDER, place, "%s", traffic.exempt);
+		diagnose(firewall, RANK_WIDER, place, "%s", traffic.exempt);
 	/* A jump may lead to a drop, or past one. */
-	if (unsaid && *action == 'p')
+	if (unsupported && *action == 'p')
 		action = "drop";
-	if (traffic.unsaid) {
+	if (traffic.unsupported) {
 		json_array_clear(items);
 		json_array_clear(apart);
 	}
-	if (unsaid && !json_object_get(rule, "from") + !json_object_get(rule, "to") +
-				      !json_object_get(rule, "applied_to") +
-				      !(json_array_size(items) + json_array_size(apart)) ==
-			      4)
-		remark(firewall, RANK_BLOCKING, place, "drops all traffic, in place of: %s",
-		       unsaid);
+	if (unsupported && !json_object_get(rule, "from") + !json_object_get(rule, "to") +
+					   !json_object_get(rule, "applied_to") +
+					   !(json_array_size(items) + json_array_size(apart)) ==
+				   4)
+		diagnose(firewall, RANK_BLOCKING, place, "drops all traffic, in place of: %s",
+			 unsupported);
 	/* `any` at the VM's end is for its own addresses alone, and NSX's is also for multicast. */
 	for (size_t side = *action == 'a'; side < 2; side++)
 		if (!json_object_get(rule, side ? "to" : "from"))
@@ -1016,15 +1020,15 @@ static json_t *rules_of_policy(struct nsx_writer *writer, const json_t *policy)
 			   json_text_or(policy, "path", "")) == 0)
 			json_array_append(rules, rule);
 	if ((json_int_t)json_array_size(rules) < json_number(policy, "rule_count"))
-		remark(writer->firewall, RANK_WIDER, nsx_name(policy),
-		       "the files have only %zu of its %lld rules, and the others may drop",
-		       json_array_size(rules), (long long)json_number(policy, "rule_count"));
+		diagnose(writer->firewall, RANK_WIDER, nsx_name(policy),
+			 "the files have only %zu of its %lld rules, and the others may drop",
+			 json_array_size(rules), (long long)json_number(policy, "rule_count"));
 	/* The API's list of policies leaves their rules out. */
 	if (!json_array_size(rules) && json_text(policy, "path") &&
 	    !json_object_get(policy, "rule_count") && !json_object_get(policy, "rules") &&
 	    !json_object_get(policy, "children"))
-		remark(writer->firewall, RANK_WIDER, nsx_name(policy),
-		       "the files do not list its rules, and these may drop");
+		diagnose(writer->firewall, RANK_WIDER, nsx_name(policy),
+			 "the files do not list its rules, and these may drop");
 	sort_nsx(rules);
 	if (strcmp(rest, "NONE") != 0)
 		json_array_append_new(
@@ -1046,7 +1050,7 @@ static json_t *rules_of_policy(struct nsx_writer *writer, const json_t *policy)
 }
 
 /* Names the rules that are not the distributed firewall's rules for IP. */
-static void remark_other_policy(struct nsx_writer *writer, const json_t *policy, const char *kind)
+static void diagnose_other_policy(struct nsx_writer *writer, const json_t *policy, const char *kind)
 {
 	_cleanup_json_ json_t *rules = rules_of_policy(writer, policy);
 	json_t *rule;
@@ -1057,49 +1061,49 @@ static void remark_other_policy(struct nsx_writer *writer, const json_t *policy,
 						nsx_name(rule));
 
 		if (nsx_flag(rule, "disabled", true))
-			remark(writer->firewall, RANK_UNUSED, place, "it is disabled");
+			diagnose(writer->firewall, RANK_UNUSED, place, "it is disabled");
 		else if (strcmp(kind, "GatewayPolicy") == 0)
-			remark(writer->firewall, RANK_NOTE, place,
-			       "left out: it filters a gateway, not the VMs");
+			diagnose(writer->firewall, RANK_NOTE, place,
+				 "left out: it filters a gateway, not the VMs");
 		else if (word_listed("ALLOW DO_NOT_REDIRECT", json_text(rule, "action")))
-			remark(writer->firewall, RANK_NOTE, place,
-			       "left out: it is no rule for IP, see ethertype in dfw-policy(5)");
+			diagnose(writer->firewall, RANK_NOTE, place,
+				 "left out: it is no rule for IP, see ethertype in dfw-policy(5)");
 		else
-			remark(writer->firewall, RANK_WIDER, place,
-			       "left out, though it may drop: a %s of the category %s", kind,
-			       json_text_or(policy, "category", "?"));
+			diagnose(writer->firewall, RANK_WIDER, place,
+				 "left out, though it may drop: a %s of the category %s", kind,
+				 json_text_or(policy, "category", "?"));
 	}
 }
 
-static void remark_rest_of_nsx(struct nsx_writer *writer)
+static void diagnose_rest_of_nsx(struct nsx_writer *writer)
 {
 	struct firewall *firewall = writer->firewall;
 	json_t *object;
 	size_t i;
 
 	json_array_foreach (json_object_get(firewall->nsx, "GatewayPolicy"), i, object)
-		remark_other_policy(writer, object, "GatewayPolicy");
+		diagnose_other_policy(writer, object, "GatewayPolicy");
 	json_array_foreach (json_object_get(firewall->nsx, "RedirectionPolicy"), i, object)
-		remark_other_policy(writer, object, "RedirectionPolicy");
+		diagnose_other_policy(writer, object, "RedirectionPolicy");
 	json_array_foreach (json_object_get(firewall->nsx, "Rule"), i, object)
 		if (!find_nsx(writer, "SecurityPolicy", "path", json_text(object, "parent_path")))
-			remark(firewall, RANK_WIDER, nsx_name(object),
-			       "left out, though it may drop: its policy is not in the files");
+			diagnose(firewall, RANK_WIDER, nsx_name(object),
+				 "left out, though it may drop: its policy is not in the files");
 	json_array_foreach (json_object_get(firewall->nsx, "PolicyExcludeList"), i, object)
 		if (json_array_size(json_object_get(object, "members")))
-			remark(firewall, RANK_NARROWER, "exclude list",
-			       "NSX does not filter these VMs, but the policy does");
+			diagnose(firewall, RANK_NARROWER, "exclude list",
+				 "NSX does not filter these VMs, but the policy does");
 	json_array_foreach (json_object_get(firewall->nsx, "Group"), i, object) {
 		const struct nsx_object *group = table_find_name(
 			&writer->objects,
 			import_text(firewall, "Group %s", json_text_or(object, "path", "")));
 
 		if (!group || !group->open)
-			remark(firewall, RANK_UNUSED,
-			       import_text(firewall, "group %s", nsx_name(object)),
-			       "no rule uses it");
+			diagnose(firewall, RANK_UNUSED,
+				 import_text(firewall, "group %s", nsx_name(object)),
+				 "no rule uses it");
 	}
-	remark_machines(writer);
+	diagnose_machines(writer);
 }
 
 /* If the last rule is for all packets, it becomes the default. */
@@ -1111,9 +1115,9 @@ static void take_nsx_default(struct nsx_writer *writer, json_t *rules)
 	if (!last || unknown_key(last, "name action log comment from to") ||
 	    text_is(last, "action", "pass") || !json_equal(json_object_get(last, "to"), all) ||
 	    (json_object_get(last, "from") && !json_equal(json_object_get(last, "from"), all))) {
-		remark(writer->firewall, RANK_NARROWER, "default",
-		       "packets that match no rule are dropped, since the files end with no rule "
-		       "for all");
+		diagnose(writer->firewall, RANK_NARROWER, "default",
+			 "packets that match no rule are dropped, since the files end with no rule "
+			 "for all");
 		return;
 	}
 	for (size_t out = 0; out < 2; out++)
@@ -1143,9 +1147,9 @@ static void index_nsx(struct nsx_writer *writer, const char *kind, const char *c
 						  sizeof(*first)));
 		other = json_object_get(first->json, content);
 		if (own && other && !json_equal(own, other))
-			remark(firewall, RANK_WIDER, path,
-			       "is the path of two objects that differ, and the first stands for "
-			       "both");
+			diagnose(firewall, RANK_WIDER, path,
+				 "is the path of two objects that differ, and the first stands for "
+				 "both");
 	}
 }
 
@@ -1174,7 +1178,7 @@ bool write_nsx(struct firewall *firewall, struct document *document)
 		       !text_is(object, "category", categories[tier]))
 			tier++;
 		if (tier == ARRAY_SIZE(categories)) {
-			remark_other_policy(&writer, object, "SecurityPolicy");
+			diagnose_other_policy(&writer, object, "SecurityPolicy");
 			continue;
 		}
 		/* The default policy stays behind those without a category, too. */
@@ -1191,6 +1195,6 @@ bool write_nsx(struct firewall *firewall, struct document *document)
 	for (i = 0; i < ARRAY_SIZE(tiers); i++)
 		document_rules(document, *categories[i] ? categories[i] : "uncategorised", tiers[i],
 			       false);
-	remark_rest_of_nsx(&writer);
+	diagnose_rest_of_nsx(&writer);
 	return nr;
 }

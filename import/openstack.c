@@ -84,7 +84,7 @@ static struct import_group *security_group(struct openstack_reader *reader, cons
 	group_add(firewall, tag, tag);
 	group = group_add(firewall, key, tag);
 	group->tag = tag;
-	remark(firewall, RANK_NOTE, id, "its vports need the tag %s=yes", tag);
+	diagnose(firewall, RANK_NOTE, id, "its vports need the tag %s=yes", tag);
 	return group;
 }
 
@@ -95,8 +95,8 @@ static struct import_chain *chain_of(struct openstack_reader *reader, const char
 	struct import_chain *chains[2];
 
 	if (!stateful)
-		remark(reader->firewall, RANK_APPROXIMATE, reader->file,
-		       "does not say whether its groups are stateful: they are, as by default");
+		diagnose(reader->firewall, RANK_APPROXIMATE, reader->file,
+			 "does not say whether its groups are stateful: they are, as by default");
 	if (!chain_find(reader->firewall, group->name, "in"))
 		subject_add(reader->firewall, group->name, (struct subject){.group = group},
 			    !json_is_false(stateful), chains);
@@ -135,10 +135,10 @@ static void take_listed_icmp(struct openstack_reader *reader, struct import_rule
 
 	if (!firewall->lenient)
 		rule_range(firewall, rule, MATCH_ICMP + v6, 0, UINT8_MAX, false);
-	remark(firewall, firewall->lenient ? RANK_WIDER : RANK_NARROWER, rule->place,
-	       "allows %s: the client lists any ICMP and the type 0 alike; import the answer of "
-	       "the network API instead",
-	       firewall->lenient ? "any ICMP" : "only the ICMP type 0, so no ping");
+	diagnose(firewall, firewall->lenient ? RANK_WIDER : RANK_NARROWER, rule->place,
+		 "allows %s: the client lists any ICMP and the type 0 alike; import the answer of "
+		 "the network API instead",
+		 firewall->lenient ? "any ICMP" : "only the ICMP type 0, so no ping");
 }
 
 static void take_openstack_traffic(struct openstack_reader *reader, struct import_rule *rule,
@@ -163,7 +163,7 @@ static void take_openstack_traffic(struct openstack_reader *reader, struct impor
 		known &= low < 0 || (low <= high && high <= UINT16_MAX &&
 				     protocol_has_ports((uint8_t)protocol));
 	if (!known || !protocol) {
-		rule_unsaid(firewall, rule, "its protocol or ports");
+		rule_unsupported(firewall, rule, "its protocol or ports");
 		return;
 	}
 	rule_range(firewall, rule, MATCH_PROTOCOL, protocol, protocol, false);
@@ -171,9 +171,9 @@ static void take_openstack_traffic(struct openstack_reader *reader, struct impor
 	if (protocol_has_types((uint8_t)protocol) && json_object_get(json, "Port Range") &&
 	    low >= 0 && high < 0 && low != (protocol == 1 ? 8 : 128)) {
 		high = firewall->lenient ? -1 : 0;
-		remark(firewall, firewall->lenient ? RANK_WIDER : RANK_NARROWER, rule->place,
-		       "allows %s: the client lists any code and the code 0 alike",
-		       firewall->lenient ? "any ICMP code" : "only the ICMP code 0");
+		diagnose(firewall, firewall->lenient ? RANK_WIDER : RANK_NARROWER, rule->place,
+			 "allows %s: the client lists any code and the code 0 alike",
+			 firewall->lenient ? "any ICMP code" : "only the ICMP code 0");
 	}
 	if (low >= 0 && (protocol == 1 || protocol == 58))
 		rule_range(firewall, rule, MATCH_ICMP + (protocol == 58),
@@ -196,16 +196,17 @@ static void take_remote(struct openstack_reader *reader, struct import_rule *rul
 	uint8_t family;
 
 	if (field(json, "remote_address_group_id", "Remote Address Group"))
-		rule_unsaid(firewall, rule, "an address group, whose members are not in the file");
+		rule_unsupported(firewall, rule,
+				 "an address group, whose members are not in the file");
 	if (group)
 		rule_group(firewall, rule, out, security_group(reader, group), false);
 	if (!group && field(json, "remote_group_id", "Remote Security Group"))
-		rule_unsaid(firewall, rule, "its remote group");
+		rule_unsupported(firewall, rule, "its remote group");
 	if (!field(json, "remote_ip_prefix", "IP Range"))
 		return;
 	if (!prefix || addresses_parse(prefix, &family, &range) < 0) {
-		rule_unsaid(firewall, rule,
-			    import_text(firewall, "the addresses %s", prefix ?: "?"));
+		rule_unsupported(firewall, rule,
+				 import_text(firewall, "the addresses %s", prefix ?: "?"));
 		return;
 	}
 	rule_family(firewall, rule, family);
@@ -236,8 +237,8 @@ static const char *missing_field(struct openstack_reader *reader, const json_t *
 	/* Older releases have no address groups. */
 	if ((client || !remote) &&
 	    !json_object_get(json, client ? "Remote Address Group" : "remote_address_group_id"))
-		remark(reader->firewall, RANK_APPROXIMATE, reader->file,
-		       "has no field for address groups: it is right only if no rule has one");
+		diagnose(reader->firewall, RANK_APPROXIMATE, reader->file,
+			 "has no field for address groups: it is right only if no rule has one");
 	return NULL;
 }
 
@@ -263,8 +264,8 @@ static void read_openstack_rule(struct openstack_reader *reader, const json_t *j
 
 	group = rule_text_field(json, "security_group_id", "Security Group") ?: group;
 	if (!id || !group || !word_listed("ingress egress", direction)) {
-		remark(firewall, RANK_NARROWER, id ? id : reader->file,
-		       "left out: a rule needs its ID, its direction and its security group");
+		diagnose(firewall, RANK_NARROWER, id ? id : reader->file,
+			 "left out: a rule needs its ID, its direction and its security group");
 		return;
 	}
 	rule = rule_new(firewall, chain_of(reader, group, out), import_text(firewall, "%s", id),
@@ -278,7 +279,7 @@ static void read_openstack_rule(struct openstack_reader *reader, const json_t *j
 	if (missing)
 		unknown = import_text(firewall, "a list without the column %s", missing);
 	if (unknown)
-		rule_unsaid(firewall, rule, unknown);
+		rule_unsupported(firewall, rule, unknown);
 	take_remote(reader, rule, json, out);
 	take_openstack_traffic(reader, rule, json, v6);
 }
@@ -300,8 +301,8 @@ int read_openstack_json(struct firewall *firewall, const char *file, const json_
 		read_openstack_rule(&reader, rule, NULL);
 	json_array_foreach (reader.groups, i, group) {
 		if (!rules && !json_object_get(group, "security_group_rules"))
-			remark(firewall, RANK_NARROWER, json_text_or(group, "id", file),
-			       "the file does not list the rules of this group");
+			diagnose(firewall, RANK_NARROWER, json_text_or(group, "id", file),
+				 "the file does not list the rules of this group");
 		json_array_foreach (json_object_get(group, "security_group_rules"), j, rule)
 			read_openstack_rule(&reader, rule, json_text(group, "id"));
 	}
@@ -309,7 +310,7 @@ int read_openstack_json(struct firewall *firewall, const char *file, const json_
 							: "security_groups_links"),
 			    i, group)
 		if (word_listed("next", json_text(group, "rel")))
-			remark(firewall, RANK_NARROWER, file,
-			       "has one page of a longer list: see that all are given");
+			diagnose(firewall, RANK_NARROWER, file,
+				 "has one page of a longer list: see that all are given");
 	return 0;
 }

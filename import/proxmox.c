@@ -318,8 +318,8 @@ static void enter_set_line(struct proxmox_reader *scope, struct line *line,
 		    : !is_proxmox_prefix(text) ||
 			      table_add_name(&scope->firewall->arena, seen, entry, line) != line) ||
 	    strcmp(strchr(line->text, '/') ?: "", "/0") == 0)
-		remark(scope->firewall, RANK_NOTE, line->place,
-		       "has no effect: Proxmox VE ignores it, since a set cannot have %s", text);
+		diagnose(scope->firewall, RANK_NOTE, line->place,
+			 "has no effect: Proxmox VE ignores it, since a set cannot have %s", text);
 	else
 		group_enter(scope->firewall, group, text, negated);
 }
@@ -388,8 +388,8 @@ static struct import_group *find_set(struct proxmox_reader *reader, const char *
 
 static void ignore_rule(struct proxmox_reader *reader, const char *reason, const char *word)
 {
-	remark(reader->firewall, RANK_NOTE, reader->line->place,
-	       "has no effect: Proxmox VE ignores it, since %s%s", reason, word);
+	diagnose(reader->firewall, RANK_NOTE, reader->line->place,
+		 "has no effect: Proxmox VE ignores it, since %s%s", reason, word);
 	rule_never(reader->rule);
 }
 
@@ -439,8 +439,8 @@ static void take_side(struct proxmox_reader *reader, const char *value, bool des
 		return;
 	}
 	if (*value == '+') {
-		rule_unsaid(firewall, reader->rule,
-			    import_text(firewall, "the addresses %s", value));
+		rule_unsupported(firewall, reader->rule,
+				 import_text(firewall, "the addresses %s", value));
 		return;
 	}
 	/* A list has no aliases, and with iptables no ranges. */
@@ -713,14 +713,14 @@ static void read_proxmox_rule(struct proxmox_reader *reader, struct file *file, 
 	    !reader->unknown) {
 		if (!read_section_rules(reader, reader->cluster,
 					import_text(firewall, "group %s", action)))
-			remark(firewall, RANK_NOTE, line->place,
-			       "has no effect: there is no group %s", action);
+			diagnose(firewall, RANK_NOTE, line->place,
+				 "has no effect: there is no group %s", action);
 		return;
 	}
 	if (!action || (strcasecmp(kind, reader->forwards ? "FORWARD" : "IN") != 0 &&
 			strcasecmp(kind, "OUT") != 0)) {
-		remark(firewall, RANK_NOTE, line->place,
-		       "has no effect: it is not a rule for a guest");
+		diagnose(firewall, RANK_NOTE, line->place,
+			 "has no effect: it is not a rule for a guest");
 		return;
 	}
 	for (size_t out = 0; out < 2; out++) {
@@ -925,7 +925,7 @@ static void drop_unresolvable(struct proxmox_reader *reader)
 	     (!(passes_nd(firewall, chains[0], 135) && passes_nd(firewall, chains[1], 136)) &&
 	      !(passes_nd(firewall, chains[1], 135) && passes_nd(firewall, chains[0], 136)))))
 		families |= FAMILY_V6;
-	/* These options stay among the remarks. */
+	/* These options stay among the diagnostics. */
 	for (size_t i = 0; i < reader->machine->lines.nr; i++) {
 		struct line *line = &reader->machine->lines.items[i];
 
@@ -1026,19 +1026,19 @@ static void read_card(struct proxmox_reader *reader, const char *name, unsigned 
 	const char *place = import_text(firewall, "%s.conf", reader->machine->machine);
 
 	if (chain_find(firewall, vport, "in")) {
-		remark(firewall, RANK_WIDER, place,
-		       "another guest has the vport %s and its rules: rename one", vport);
+		diagnose(firewall, RANK_WIDER, place,
+			 "another guest has the vport %s and its rules: rename one", vport);
 		return;
 	}
 	begin_proxmox_chains(reader, vport);
 	if (!read_card_rules(reader, card, net).filtered)
-		remark(firewall, RANK_NOTE, place, "%s is open: %s", vport,
-		       card_has_firewall(firewall, net) ? "the guest's firewall is not enabled"
-							: "its card lacks firewall=1");
+		diagnose(firewall, RANK_NOTE, place, "%s is open: %s", vport,
+			 card_has_firewall(firewall, net) ? "the guest's firewall is not enabled"
+							  : "its card lacks firewall=1");
 }
 
 /* Names an option of a guest that a profile would have to express. */
-static bool remark_guest_option(struct firewall *firewall, const struct line *line)
+static bool diagnose_guest_option(struct firewall *firewall, const struct line *line)
 {
 	static const struct {
 		const char *name, *usual;
@@ -1060,8 +1060,8 @@ static bool remark_guest_option(struct firewall *firewall, const struct line *li
 		if (!line->commented &&
 		    strncasecmp(line->text, options[i].name, strlen(options[i].name)) == 0) {
 			if (line->text[strlen(line->text) - 1] != *options[i].usual)
-				remark(firewall, options[i].rank, line->place, "%s: %s", line->text,
-				       options[i].text);
+				diagnose(firewall, options[i].rank, line->place, "%s: %s",
+					 line->text, options[i].text);
 			return true;
 		}
 	return false;
@@ -1079,23 +1079,23 @@ static void account_lines(struct firewall *firewall, const struct file *file, bo
 				    options ? 14 : 7) == 0;
 
 		if (line->used ||
-		    (options && active && *file->machine && remark_guest_option(firewall, line)))
+		    (options && active && *file->machine && diagnose_guest_option(firewall, line)))
 			continue;
 		if (active && forwards && !strstr(line->text, "ACCEPT"))
-			remark(firewall, RANK_WIDER, line->place,
-			       "left out: it drops packets that a node or a VNet forwards");
+			diagnose(firewall, RANK_WIDER, line->place,
+				 "left out: it drops packets that a node or a VNet forwards");
 		else if (active && !*file->machine && (rules || options) && *line->text != '|')
-			remark(firewall, RANK_NOTE, line->place,
-			       "left out: it filters the hosts themselves, not their VMs");
+			diagnose(firewall, RANK_NOTE, line->place,
+				 "left out: it filters the hosts themselves, not their VMs");
 		else if (active && !rules && !word_listed("aliases", line->section) &&
 			 strncmp(line->section, "ipset ", 6) != 0 &&
 			 strncmp(line->section, "group ", 6) != 0)
-			remark(firewall, RANK_APPROXIMATE, line->place,
-			       "left out: this line is not known: %.80s", line->text);
+			diagnose(firewall, RANK_APPROXIMATE, line->place,
+				 "left out: this line is not known: %.80s", line->text);
 		else
-			remark(firewall, RANK_UNUSED, line->place,
-			       *line->text == '|' ? "it is switched off"
-						  : "no filtered card uses it");
+			diagnose(firewall, RANK_UNUSED, line->place,
+				 *line->text == '|' ? "it is switched off"
+						    : "no filtered card uses it");
 	}
 }
 
@@ -1111,8 +1111,8 @@ static void read_guest(struct firewall *firewall, struct file *cluster, const ch
 	reader.machine =
 		read_proxmox_lines(firewall, import_text(firewall, "%s.fw", id), id, machine);
 	if (!configuration)
-		remark(firewall, RANK_NOTE, import_text(firewall, "%s.conf", id),
-		       "is not there: the rules of net0 are for the vport %s", name);
+		diagnose(firewall, RANK_NOTE, import_text(firewall, "%s.conf", id),
+			 "is not there: the rules of net0 are for the vport %s", name);
 	for (unsigned int card = 0; card < PROXMOX_CARDS; card++) {
 		const char *net = proxmox_setting(firewall, configuration,
 						  import_text(firewall, "net%u", card));
@@ -1131,9 +1131,9 @@ static bool cluster_is_enabled(struct file *cluster)
 static void finish_cluster(struct firewall *firewall, struct file *cluster)
 {
 	if (!cluster_is_enabled(cluster))
-		remark(firewall, RANK_NARROWER, "cluster.fw",
-		       "lacks `enable: 1`, so Proxmox VE passes everything; the policy has the "
-		       "rules");
+		diagnose(firewall, RANK_NARROWER, "cluster.fw",
+			 "lacks `enable: 1`, so Proxmox VE passes everything; the policy has the "
+			 "rules");
 	account_lines(firewall, cluster, true);
 }
 
@@ -1203,11 +1203,11 @@ bool read_proxmox_node(struct firewall *firewall, const struct proxmox_files *fi
 	drop_unresolvable(&reader);
 	for (size_t i = 0; i < reader.machine->lines.nr; i++)
 		if (strncasecmp(reader.machine->lines.items[i].text, "ndp:", 4) == 0)
-			remark_guest_option(firewall, &reader.machine->lines.items[i]);
+			diagnose_guest_option(firewall, &reader.machine->lines.items[i]);
 	if (option_is(reader.machine, "protection_synflood", "1"))
-		remark(firewall, RANK_WIDER, "host.fw",
-		       "protection_synflood: dfw challenges a flood of SYNs, but sets no such "
-		       "rate");
+		diagnose(firewall, RANK_WIDER, "host.fw",
+			 "protection_synflood: dfw challenges a flood of SYNs, but sets no such "
+			 "rate");
 	return true;
 }
 

@@ -115,19 +115,20 @@ int read_ufw(struct firewall *firewall, const char *folder)
 	size_t nr;
 
 	if (file_read(path, IMPORT_MAX_BYTES, &settings, &nr) < 0)
-		remark(firewall, RANK_WIDER, path,
-		       "cannot be read: ufw's defaults are assumed, which allow all outbound "
-		       "flows");
+		diagnose(firewall, RANK_WIDER, path,
+			 "cannot be read: ufw's defaults are assumed, which allow all outbound "
+			 "flows");
 	path = import_text(firewall, "%s/ufw.conf", folder);
 	if (file_read(path, IMPORT_MAX_BYTES, &switches, &nr) == 0 &&
 	    strcasecmp(ufw_setting(firewall, switches, "ENABLED=", "no"), "yes") != 0)
-		remark(firewall, RANK_NARROWER, path,
-		       "ufw is not enabled and passes everything, but the policy has its rules");
+		diagnose(firewall, RANK_NARROWER, path,
+			 "ufw is not enabled and passes everything, but the policy has its rules");
 	for (size_t i = 0; i < 2; i++) {
 		path = import_text(firewall, "%s/%s.init", folder, i ? "after" : "before");
 		if (access(path, X_OK) == 0)
-			remark(firewall, RANK_WIDER, path,
-			       "left out, though it may drop: import the output of iptables-save");
+			diagnose(
+				firewall, RANK_WIDER, path,
+				"left out, though it may drop: import the output of iptables-save");
 	}
 	if (read_family(firewall, folder, settings, FAMILY_V4) < 0)
 		return -EINVAL;

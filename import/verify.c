@@ -742,13 +742,14 @@ json_t *verify_import(struct firewall *firewall, const char *policy)
 	json_array_foreach (json_object_get(result, "differences"), i, difference)
 		wider += strcmp(json_text(difference, "passes"), "policy") == 0;
 	if (json_is_false(json_object_get(result, "datapath")))
-		remark(firewall, RANK_NOTE, "--verify",
-		       "the policy got no packets, since dfwd needs root: its compiled tables "
-		       "answered");
+		diagnose(firewall, RANK_NOTE, "--verify",
+			 "the policy got no packets, since dfwd needs root: its compiled tables "
+			 "answered");
 	if (wider)
-		remark(firewall, RANK_WIDER, "--verify", "%zu flows pass the policy alone", wider);
+		diagnose(firewall, RANK_WIDER, "--verify", "%zu flows pass the policy alone",
+			 wider);
 	if (i > wider)
-		remark(firewall, RANK_NARROWER, "--verify", "%zu flows pass the original alone",
-		       i - wider);
+		diagnose(firewall, RANK_NARROWER, "--verify", "%zu flows pass the original alone",
+			 i - wider);
 	return result;
 }

@@ -2,7 +2,7 @@
 /*
  * From the lists of another firewall to the rules of a policy.
  *
- * A flow works only if it passes all lists of its way. A policy decides once, so each list becomes
+ * A flow works only if it passes all lists of its path. A policy decides once, so each list becomes
  * a tier. Accepted packets go on to the next tier, and the last tier allows them.
  */
 #include <netinet/in.h>
@@ -17,7 +17,7 @@ struct import_writer {
 	struct firewall *firewall;
 	struct document document;
 	const struct subject *subject; /* NULL: all vports */
-	const struct import_way *way;
+	const struct chain_path *path;
 	bool datagrams;	     /* the current line allows more than TCP and SCTP */
 	bool others_allowed; /* some rule allows packets for addresses that are not the VM's own */
 };
@@ -41,8 +41,8 @@ static json_t *imported_group(struct import_writer *writer, struct import_group 
 	if (!group->written)
 		group->written = document_addresses(document, group->name, group->addresses,
 						    !group->changes && !group->filled_at);
-	remark(writer->firewall, RANK_APPROXIMATE, group->expires_at,
-	       "the members of %s do not expire", group->name);
+	diagnose(writer->firewall, RANK_APPROXIMATE, group->expires_at,
+		 "the members of %s do not expire", group->name);
 	return operand_json("group", group->written, negated);
 }
 
@@ -322,7 +322,7 @@ static bool allows_others(const struct decision *decision, enum direction direct
 {
 	const struct import_match *match = &decision->match;
 
-	for (size_t side = direction == WAY_IN; side <= (direction != WAY_OUT); side++)
+	for (size_t side = direction == PATH_IN; side <= (direction != PATH_OUT); side++)
 		if (match->groups[side].in || match->groups[side].out[0] ||
 		    match->fields[address_field(side, 0)] || match->fields[address_field(side, 1)])
 			return decision->verdict == VERDICT_ACCEPT;
@@ -341,7 +341,8 @@ static bool protocol_says_family(const struct import_match *match)
 static void set_limits(struct import_writer *writer, const struct decision *decision, json_t *json)
 {
 	/* dfw's `per source` counts each address at the far end. */
-	const enum limit_key far = writer->way->direction == WAY_OUT ? PER_DESTINATION : PER_SOURCE;
+	const enum limit_key far =
+		writer->path->direction == PATH_OUT ? PER_DESTINATION : PER_SOURCE;
 	struct import_rule *rate = decision->rate, *flows = decision->flows;
 	struct firewall *firewall = writer->firewall;
 	json_t *said;
@@ -350,10 +351,11 @@ static void set_limits(struct import_writer *writer, const struct decision *deci
 		json_object_set_new(json, "max_flows", json_integer(flows->limit.flows));
 		flows->limits_kept++;
 		if (flows->limit.key == far)
-			remark(firewall, RANK_NARROWER, flows->place,
-			       "allows %u connections of all %s together, not of each: raise its "
-			       "max-flows",
-			       flows->limit.flows, far == PER_SOURCE ? "sources" : "destinations");
+			diagnose(firewall, RANK_NARROWER, flows->place,
+				 "allows %u connections of all %s together, not of each: raise its "
+				 "max-flows",
+				 flows->limit.flows,
+				 far == PER_SOURCE ? "sources" : "destinations");
 	}
 	if (!rate)
 		return;
@@ -366,9 +368,9 @@ static void set_limits(struct import_writer *writer, const struct decision *deci
 			    json_integer(rate->limit.rate));
 	if (rate->limit.key == far)
 		json_object_set_new(said, "per_source", json_true());
-	if (writer->way->direction == BOTH_WAYS)
-		remark(firewall, RANK_APPROXIMATE, rate->place,
-		       "each vport counts the rate by itself");
+	if (writer->path->direction == BOTH_DIRECTIONS)
+		diagnose(firewall, RANK_APPROXIMATE, rate->place,
+			 "each vport counts the rate by itself");
 	json_object_set_new(json, "limit", said);
 }
 
@@ -387,17 +389,17 @@ static const char *action(const struct decision *decision, bool last)
 static void set_sides(struct import_writer *writer, const struct decision *decision, json_t *json)
 {
 	const struct import_match *match = &decision->match;
-	const enum direction direction = writer->way->direction;
+	const enum direction direction = writer->path->direction;
 	const bool allows = decision->verdict == VERDICT_ACCEPT;
 	/* `any` at the VM's end is for its own addresses alone. */
 	const bool all = allows ? writer->datagrams : writer->others_allowed;
 	bool family = match->families == FAMILIES || protocol_says_family(match);
-	json_t *sides[2] = {json_array(), json_array()}, *far = sides[direction == WAY_OUT];
+	json_t *sides[2] = {json_array(), json_array()}, *far = sides[direction == PATH_OUT];
 	const char *name = json_text(json, "name");
 
-	family |= side_operands(writer, match, false, all && !allows && direction != WAY_IN,
+	family |= side_operands(writer, match, false, all && !allows && direction != PATH_IN,
 				import_text(writer->firewall, "%s-from", name), sides[0]);
-	family |= side_operands(writer, match, true, all && direction != WAY_OUT,
+	family |= side_operands(writer, match, true, all && direction != PATH_OUT,
 				import_text(writer->firewall, "%s-to", name), sides[1]);
 	if (!family && json_array_size(far))
 		add_families(writer, far, FAMILIES & ~match->families, true);
@@ -414,7 +416,7 @@ static void set_sides(struct import_writer *writer, const struct decision *decis
 static json_t *imported_rule(struct import_writer *writer, const struct decision *decision,
 			     bool last)
 {
-	static const char *const words[] = {[WAY_IN] = "in", [WAY_OUT] = "out"};
+	static const char *const words[] = {[PATH_IN] = "in", [PATH_OUT] = "out"};
 	_cleanup_json_ json_t *service = services_json(writer->firewall, &decision->match);
 	const struct import_rule *rule = decision->rule;
 	const struct subject *subject = writer->subject;
@@ -426,7 +428,7 @@ static json_t *imported_rule(struct import_writer *writer, const struct decision
 	json = must_have(json_pack(
 		"{s:s, s:s, s:s*, s:O*}", "name",
 		printable_text(writer->firewall, rule->comment ? rule->comment : rule->name),
-		"action", action(decision, last), "direction", words[writer->way->direction],
+		"action", action(decision, last), "direction", words[writer->path->direction],
 		"service", service));
 	set_sides(writer, decision, json);
 	if (subject)
@@ -437,7 +439,7 @@ static json_t *imported_rule(struct import_writer *writer, const struct decision
 						 : operand_json("vport", subject->vport, false)));
 	if (decision->log)
 		json_object_set_new(json, "log", json_true());
-	if (allows && writer->way->stateless)
+	if (allows && writer->path->stateless)
 		json_object_set_new(json, "stateless", json_true());
 	else if (allows)
 		set_limits(writer, decision, json);
@@ -502,7 +504,7 @@ static struct decisions simplified(struct import_writer *writer, const struct de
 				*last = simple.nr ? &simple.items[simple.nr - 1] : NULL;
 		struct import_match other = last ? last->match : MATCH_ALL;
 
-		if (writer->way->direction == WAY_IN)
+		if (writer->path->direction == PATH_IN)
 			assume_own(writer->firewall, &decision);
 		other.families = decision.match.families;
 		if (last && last->rule == decision.rule && last->log == decision.log &&
@@ -531,7 +533,7 @@ static const struct decision *common_rest(const struct import_writer *writer,
 {
 	const struct decision *rest = NULL;
 
-	if (writer->way->stateless || writer->subject)
+	if (writer->path->stateless || writer->subject)
 		return NULL;
 	for (size_t i = 0; i < list->nr; i++) {
 		const struct decision *decision = &list->items[i];
@@ -597,43 +599,43 @@ static void write_tier(struct import_writer *writer, const char *name,
 	}
 	json_array_foreach (rules, i, rule)
 		name_services(writer, rule);
-	for (enum direction way = WAY_IN; way <= WAY_OUT && rest; way++)
-		if (writer->way->direction == BOTH_WAYS || writer->way->direction == way)
-			document_default(&writer->document, way == WAY_IN ? "in" : "out",
+	for (enum direction path = PATH_IN; path <= PATH_OUT && rest; path++)
+		if (writer->path->direction == BOTH_DIRECTIONS || writer->path->direction == path)
+			document_default(&writer->document, path == PATH_IN ? "in" : "out",
 					 action(rest, true), rest->log);
 	document_rules(&writer->document, name, rules, !last);
 }
 
-static void write_way(struct import_writer *writer, const struct import_way *way)
+static void write_path(struct import_writer *writer, const struct chain_path *path)
 {
 	static const char *const names[] = {
-		[BOTH_WAYS] = "forward", [WAY_IN] = "input", [WAY_OUT] = "output"};
+		[BOTH_DIRECTIONS] = "forward", [PATH_IN] = "input", [PATH_OUT] = "output"};
 	static const char *const kinds[] = {"early", "later", "answers"};
-	const struct lists *all[] = {&way->first, &way->later, &way->answers};
-	const struct decisions *last = &way->first.items[way->first.nr - 1];
+	const struct lists *all[] = {&path->first, &path->later, &path->answers};
+	const struct decisions *last = &path->first.items[path->first.nr - 1];
 
-	writer->way = way;
+	writer->path = path;
 	writer->others_allowed = false;
 	for (size_t i = 0; i < last->nr; i++)
-		writer->others_allowed |= allows_others(&last->items[i], way->direction);
+		writer->others_allowed |= allows_others(&last->items[i], path->direction);
 	for (size_t kind = 0; kind < ARRAY_SIZE(all); kind++)
 		for (size_t i = 0; i < all[kind]->nr && &all[kind]->items[i] != last; i++)
 			write_tier(writer,
 				   import_text(writer->firewall, "%s-%s%.0zu",
-					       names[way->direction], kinds[kind], i ? i + 1 : 0),
+					       names[path->direction], kinds[kind], i ? i + 1 : 0),
 				   &all[kind]->items[i], false);
-	write_tier(writer, names[way->direction], last, true);
-	writer->way = NULL;
+	write_tier(writer, names[path->direction], last, true);
+	writer->path = NULL;
 }
 
 /* Writes the rules of a subject's chains. Returns whether there are any. */
-static bool write_ways(struct import_writer *writer, const struct subject *subject)
+static bool write_paths(struct import_writer *writer, const struct subject *subject)
 {
-	struct import_way ways[2];
-	const int nr = ways_collect(writer->firewall, subject, ways);
+	struct chain_path paths[2];
+	const int nr = paths_collect(writer->firewall, subject, paths);
 
 	for (int i = 0; i < nr; i++)
-		write_way(writer, &ways[i]);
+		write_path(writer, &paths[i]);
 	return nr;
 }
 
@@ -646,10 +648,10 @@ static bool write_imported_tiers(struct import_writer *writer)
 	for (size_t i = 0; i < firewall->chains.nr; i++) {
 		writer->subject = firewall->chains.items[i]->subject;
 		if (writer->subject && firewall->chains.items[i]->hook == HOOK_INPUT)
-			some |= write_ways(writer, writer->subject);
+			some |= write_paths(writer, writer->subject);
 	}
 	writer->subject = firewall->vport && strcmp(firewall->vport, "*") != 0 ? &vport : NULL;
-	some = some || write_ways(writer, NULL);
+	some = some || write_paths(writer, NULL);
 	writer->subject = NULL;
 	if (!firewall->refusal)
 		rules_account(firewall);

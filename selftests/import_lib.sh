@@ -75,8 +75,8 @@ must "a machine with another firewall, and one like it behind dfw" machines
 # import FORMAT [option..] FILE..: imports and applies a policy. Its profile tolerates the test's
 # bursts, and late answers of a slow machine.
 import() {
-    ctl import "$@" --output "$TMP/imported" 2>"$TMP/remarks" ||
-        because "$(cat "$TMP/remarks")" || return 1
+    ctl import "$@" --output "$TMP/imported" 2>"$TMP/diagnostics" ||
+        because "$(cat "$TMP/diagnostics")" || return 1
     cat "$TMP/imported" - <<'EOF' | apply
 profile default {
     syn-challenge off

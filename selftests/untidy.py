@@ -6,7 +6,7 @@ against the kernel.
 usage: untidy.py DFWCTL FOLDER FIRST COUNT. Rule sets that fail stay in FOLDER.
 
 No policy may pass a flow that the original drops. It may drop one that the original passes only if
-a remark of the rank "narrower" says so. An even seed uses only conditions that dfw can express.
+a diagnostic of the rank "narrower" says so. An even seed uses only conditions that dfw can express.
 One policy in thirteen gets the packets in a dfwd, which takes seconds to start.
 """
 import ipaddress
@@ -254,11 +254,11 @@ def judge(dfwctl, folder, seed):
     done = subprocess.run([*command, "-j"], capture_output=True, text=True, check=False)
     result = json.loads(done.stdout or "{}")
     verified = result.get("verified", {"differences": []})
-    named = [one for one in result.get("remarks", [])
+    named = [one for one in result.get("diagnostics", [])
              if one["rank"] == "narrower" and one["place"] != "--verify"
              and (not maker.exact or "drops answers" in one["text"] or "nat" in one["text"])]
     wrong = [one for one in verified["differences"] if one["passes"] == "policy" or not named]
-    # A flow that only lacks its answers passes no policy, so that remark excuses only SCTP and
+    # A flow that only lacks its answers passes no policy, so that diagnostic excuses only SCTP and
     # broadcasts, whose first packet alone is tried.
     if maker.exact and not any("nat" in one["text"] for one in named):
         wrong += [one for one in verified["differences"]

@@ -16,7 +16,7 @@
 
 #define MAX_PRINTED 12	/* texts of one rank on stderr */
 #define MAX_IN_HEAD 100 /* and at the head of the policy */
-#define FEW_PLACES  3	/* the same remark is written in full so often */
+#define FEW_PLACES  3	/* the same diagnostic is written in full so often */
 
 static const struct import_format {
 	const char *name;
@@ -116,7 +116,7 @@ static int read_files(struct firewall *firewall, const struct invocation *call)
 	return 0;
 }
 
-/* The remarks of one rank and text. */
+/* The diagnostics of one rank and text. */
 struct alike {
 	const char *text;
 	LIST_OF(const char *) places;
@@ -153,9 +153,10 @@ static void write_alike(const struct alike *alike, enum rank rank, const char *b
 	fputc('\n', out);
 }
 
-/* Writes up to `max` texts of each rank, the gravest first, each with up to `max` places. A missing
+/* Writes up to `max` texts of each rank, the most severe first, each with up to `max` places. A
+ * missing
  * --interface is always written. */
-static void write_remarks(struct firewall *firewall, const char *before, size_t max, FILE *out)
+static void write_diagnostics(struct firewall *firewall, const char *before, size_t max, FILE *out)
 {
 	struct arena *arena = &firewall->arena;
 
@@ -164,8 +165,8 @@ static void write_remarks(struct firewall *firewall, const char *before, size_t 
 		struct hash_table by_text = {};
 		size_t left = 0;
 
-		for (size_t i = 0; i < firewall->remarks.nr; i++) {
-			const struct remark *one = &firewall->remarks.items[i];
+		for (size_t i = 0; i < firewall->diagnostics.nr; i++) {
+			const struct diagnostic *one = &firewall->diagnostics.items[i];
 			struct alike *alike = table_find_name(&by_text, one->text);
 
 			if (one->rank != rank)
@@ -189,24 +190,25 @@ static void write_remarks(struct firewall *firewall, const char *before, size_t 
 	}
 }
 
-static json_t *remarks_json(const struct firewall *firewall, enum rank first, enum rank last)
+static json_t *diagnostics_json(const struct firewall *firewall, enum rank first, enum rank last)
 {
-	json_t *remarks = json_array();
+	json_t *diagnostics = json_array();
 
 	for (enum rank rank = first; rank <= last; rank++)
-		for (size_t i = 0; i < firewall->remarks.nr; i++)
-			if (firewall->remarks.items[i].rank == rank)
-				json_array_append_new(remarks,
-						      json_pack("{s:s, s:s, s:s}", "place",
-								firewall->remarks.items[i].place,
-								"rank", rank_words[rank], "text",
-								firewall->remarks.items[i].text));
-	return remarks;
+		for (size_t i = 0; i < firewall->diagnostics.nr; i++)
+			if (firewall->diagnostics.items[i].rank == rank)
+				json_array_append_new(
+					diagnostics,
+					json_pack("{s:s, s:s, s:s}", "place",
+						  firewall->diagnostics.items[i].place, "rank",
+						  rank_words[rank], "text",
+						  firewall->diagnostics.items[i].text));
+	return diagnostics;
 }
 
-/* Returns a remark that the command line has not accepted, or NULL. */
-static const struct remark *unaccepted(const struct invocation *call,
-				       const struct firewall *firewall)
+/* Returns a diagnostic that the command line has not accepted, or NULL. */
+static const struct diagnostic *unaccepted(const struct invocation *call,
+					   const struct firewall *firewall)
 {
 	bool accepted[RANKS] = {};
 
@@ -214,9 +216,9 @@ static const struct remark *unaccepted(const struct invocation *call,
 		accepted[*given_nth(call, "--accept", n) == 'w' ? RANK_WIDER : RANK_BLOCKING] =
 			true;
 	for (enum rank rank = RANK_WIDER; rank <= RANK_BLOCKING; rank++)
-		for (size_t i = 0; i < firewall->remarks.nr && !accepted[rank]; i++)
-			if (firewall->remarks.items[i].rank == rank)
-				return &firewall->remarks.items[i];
+		for (size_t i = 0; i < firewall->diagnostics.nr && !accepted[rank]; i++)
+			if (firewall->diagnostics.items[i].rank == rank)
+				return &firewall->diagnostics.items[i];
 	return NULL;
 }
 
@@ -236,7 +238,7 @@ static char *with_head(const struct invocation *call, struct firewall *firewall,
 		fputs("# ARP, ND, MLD, IGMP, a VM's DHCP client and the ICMP errors of flows need "
 		      "no rule.\n",
 		      out);
-	write_remarks(firewall, "#   ", MAX_IN_HEAD, out);
+	write_diagnostics(firewall, "#   ", MAX_IN_HEAD, out);
 	fprintf(out, "\n%s", policy);
 	return must_have(fclose(out) == 0 ? text : NULL);
 }
@@ -268,8 +270,8 @@ static bool written(const char *file, const char *text)
 static enum exit_status write_result(const struct invocation *call, struct firewall *firewall,
 				     const char *policy, json_t *verified)
 {
-	const struct remark *grave = unaccepted(call, firewall);
-	_cleanup_free_ char *text = grave ? NULL : with_head(call, firewall, policy);
+	const struct diagnostic *refused = unaccepted(call, firewall);
+	_cleanup_free_ char *text = refused ? NULL : with_head(call, firewall, policy);
 	const char *file = firewall->output;
 
 	for (size_t i = 0; text && i < firewall->lists.nr; i++)
@@ -279,24 +281,24 @@ static enum exit_status write_result(const struct invocation *call, struct firew
 		return EXIT_FAILED;
 	if (!call->json) {
 		print_verified(verified);
-		write_remarks(firewall, "", MAX_PRINTED, stderr);
+		write_diagnostics(firewall, "", MAX_PRINTED, stderr);
 		fputs(text && !file ? text : "", stdout);
-	} else if (print_json(json_pack("{s:s*, s:o, s:o, s:O*}", "policy", text, "remarks",
-					remarks_json(firewall, RANK_WIDER, RANK_NOTE), "unused",
-					remarks_json(firewall, RANK_UNUSED, RANK_UNUSED),
+	} else if (print_json(json_pack("{s:s*, s:o, s:o, s:O*}", "policy", text, "diagnostics",
+					diagnostics_json(firewall, RANK_WIDER, RANK_NOTE), "unused",
+					diagnostics_json(firewall, RANK_UNUSED, RANK_UNUSED),
 					"verified", verified)) != EXIT_DONE) {
 		return EXIT_FAILED;
 	}
-	if (grave && grave->rank == RANK_WIDER)
+	if (refused && refused->rank == RANK_WIDER)
 		complain("no policy is written, since it would allow more than the original (%s); "
 			 "--accept wider writes it all the same",
-			 grave->place);
-	else if (grave)
+			 refused->place);
+	else if (refused)
 		complain("no policy is written, since it would drop most of the allowed traffic "
 			 "(%s); --accept blocking writes it all the same, and --lenient leaves out "
 			 "the drops that cannot be expressed",
-			 grave->place);
-	return grave ? EXIT_FAILED : EXIT_DONE;
+			 refused->place);
+	return refused ? EXIT_FAILED : EXIT_DONE;
 }
 
 static int import_files(void *data)
@@ -318,7 +320,7 @@ static int import_files(void *data)
 	}
 	if (policy)
 		return write_result(call, &firewall, policy, verified);
-	write_remarks(&firewall, "", MAX_PRINTED, stderr);
+	write_diagnostics(&firewall, "", MAX_PRINTED, stderr);
 	if (!firewall.refusal)
 		firewall.refusal = error ? error : "nothing in it filters VMs";
 	complain("%s: %s", call->arguments[1], firewall.refusal);
@@ -355,7 +357,7 @@ static const struct option_spec import_options[] = {
 	 .help = "send packets through the original and the policy, and print the differences"},
 	{.name = "--accept",
 	 .argument = "RANK",
-	 .help = "write the policy in spite of remarks of this rank: wider or blocking",
+	 .help = "write the policy in spite of diagnostics of this rank: wider or blocking",
 	 .check = check_rank,
 	 .repeats = true},
 	{.name = "--lenient",
@@ -375,13 +377,13 @@ static const struct option_spec import_options[] = {
 };
 
 static const struct field import_fields[] = {
-	{"policy", IS_STRING, "the policy as text; missing if a remark was not accepted"},
-	{"remarks", IS_ARRAY, "array of the rules that could not be translated exactly"},
-	{"remarks[].place", IS_STRING, "the file and line, or the chain and the rule's handle"},
-	{"remarks[].rank", IS_STRING, "wider, blocking, narrower, approximate or note"},
-	{"remarks[].text", IS_STRING, "how the rule was treated"},
+	{"policy", IS_STRING, "the policy as text; missing if a diagnostic was not accepted"},
+	{"diagnostics", IS_ARRAY, "array of the rules that could not be translated exactly"},
+	{"diagnostics[].place", IS_STRING, "the file and line, or the chain and the rule's handle"},
+	{"diagnostics[].rank", IS_STRING, "wider, blocking, narrower, approximate or note"},
+	{"diagnostics[].text", IS_STRING, "how the rule was treated"},
 	{"unused", IS_ARRAY, "array of the rules that have no effect in the original"},
-	{"unused[].place", IS_STRING, "as for a remark"},
+	{"unused[].place", IS_STRING, "as for a diagnostic"},
 	{"unused[].rank", IS_STRING, "unused"},
 	{"unused[].text", IS_STRING, "the reason"},
 	{"verified", IS_OBJECT, "only with --verify"},
@@ -421,7 +423,8 @@ const struct command import_command = {
 		"security policies, groups and services, such as that for "
 		"/policy/api/v1/infra?filter=Type-, and the list of VMs if there is one. "
 		"Categories become tiers. Vports need the tag SCOPE=TAG for each tag of their VM, "
-		"or TAG=yes if it has no scope; with the list of VMs, remarks name these tags.\n"
+		"or TAG=yes if it has no scope; with the list of VMs, diagnostics name these "
+		"tags.\n"
 		"Without --vport, the first three formats describe a firewall between VMs, as "
 		"on a hypervisor or router. Rules for forwarded packets are imported, and "
 		"rules for the host itself are left out. With --vport it is the reverse. All "
@@ -430,18 +433,20 @@ const struct command import_command = {
 		"containers, declare their network, too, as in --interface eth0 --interface "
 		"docker0=172.17.0.0/16.\n"
 		"The order of rules and the defaults are kept. Each line is translated, has no "
-		"effect, or is named by a remark, on stderr and at the head of the policy. -j "
-		"lists all remarks, and the rules without effect. If a rule cannot be translated, "
+		"effect, or is named by a diagnostic, on stderr and at the head of the policy. -j "
+		"lists all diagnostics, and the rules without effect. If a rule cannot be "
+		"translated, "
 		"it is left out if it allows, and widened if it drops. dfw passes some packets "
 		"without a rule, see dfw-policy(5): ARP, ND, MLD, IGMP, a VM's DHCP client, and "
 		"the resets and ICMP errors of allowed flows. A drop that is aimed at these counts "
 		"as wider; a general drop is not named for them. Nor are the prefix of a log and "
 		"the kind of a reject's answer. A set that is too long for a policy gets a file "
 		"beside that of --output, for `dfwctl group add`.\n"
-		"Each remark has a rank. wider: the policy may allow packets that the original "
+		"Each diagnostic has a rank. wider: the policy may allow packets that the original "
 		"drops. blocking: it drops most kinds of traffic that the original allows in one "
 		"direction. narrower: it drops some. approximate: limits, logs or unusual forms of "
-		"packets differ, but nobody gains a service. note: no verdict differs. A remark of "
+		"packets differ, but nobody gains a service. note: no verdict differs. A "
+		"diagnostic of "
 		"the first two ranks makes the command fail and write no policy, unless --accept "
 		"names the rank.\n"
 		"--verify loads the original into a network namespace of its own, and sends up "

@@ -101,9 +101,9 @@ static json_t *guarded_addresses(struct firewall *firewall, struct import_group 
 		if (entry->excluded)
 			continue;
 		if (!entry->range.low && entry->range.high >> (guarded.v6 ? 120 : 24)) {
-			remark(firewall, RANK_WIDER, place,
-			       "ipfilter-net%u begins at zero, so it limits neither ARP nor ND",
-			       nic);
+			diagnose(firewall, RANK_WIDER, place,
+				 "ipfilter-net%u begins at zero, so it limits neither ARP nor ND",
+				 nic);
 			return NULL;
 		}
 		ranges_prefixes(ranges_both(&firewall->arena, &set->addresses[guarded.v6],
@@ -113,10 +113,10 @@ static json_t *guarded_addresses(struct firewall *firewall, struct import_group 
 		tries = json_array_size(ips) > DFW_VPORT_ADDRESSES ? SIZE_MAX : tries + 1;
 	}
 	if (tries > GUARDED_ENTRIES)
-		remark(firewall, RANK_NARROWER, place,
-		       "ipfilter-net%u: the NIC can send from only %d of its addresses and "
-		       "prefixes",
-		       nic, DFW_VPORT_ADDRESSES);
+		diagnose(firewall, RANK_NARROWER, place,
+			 "ipfilter-net%u: the NIC can send from only %d of its addresses and "
+			 "prefixes",
+			 nic, DFW_VPORT_ADDRESSES);
 	json_array_remove(ips, DFW_VPORT_ADDRESSES);
 	return TAKE_PTR(ips);
 }

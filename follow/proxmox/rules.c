@@ -218,11 +218,11 @@ static void adopt_imported(json_t *policy, const json_t *imported, json_t *vport
 		}
 }
 
-/* Adds the remarks that an operator must know of. */
+/* Adds the diagnostics that an operator must know of. */
 static void pve_add_warnings(json_t *object, const struct firewall *firewall)
 {
-	for (size_t i = 0; i < firewall->remarks.nr; i++) {
-		const struct remark *one = &firewall->remarks.items[i];
+	for (size_t i = 0; i < firewall->diagnostics.nr; i++) {
+		const struct diagnostic *one = &firewall->diagnostics.items[i];
 
 		if (one->rank <= RANK_NARROWER || strncmp(one->text, "has no effect: ", 15) == 0 ||
 		    strncmp(one->text, "left out: this line", 19) == 0)
@@ -308,9 +308,9 @@ json_t *pve_router_object(const struct pve_cluster *cluster, const char *node, c
 	json_array_foreach (cluster->addresses, i, one)
 		forwards |= json_is_true(json_object_get(one, "forwards"));
 	if (forwards && strcmp(node, cluster->node) == 0)
-		remark(&firewall, RANK_WIDER, "host.fw",
-		       "the rules FORWARD hold only for the guests with the tag " PVE_ROUTER_TAG
-		       ": other routed packets need Proxmox VE's own firewall");
+		diagnose(&firewall, RANK_WIDER, "host.fw",
+			 "the rules FORWARD hold only for the guests with the tag " PVE_ROUTER_TAG
+			 ": other routed packets need Proxmox VE's own firewall");
 	object = forward_object_new("proxmox-routed", ORDER_ROUTED);
 	pve_add_rules(object, &firewall,
 		      json_pack("{s:{s:s, s:s}}", "tag", "key", PVE_ROUTER_TAG, "value", node),

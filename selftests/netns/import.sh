@@ -423,9 +423,9 @@ it "it lets nothing in that the original does not" narrower
 named() {
     local line
     for line in 5 7 8; do
-        grep -q "^$RULES:$line: " "$TMP/remarks" ||
-            because "not line $line: $(cat "$TMP/remarks")" || return 1
+        grep -q "^$RULES:$line: " "$TMP/diagnostics" ||
+            because "not line $line: $(cat "$TMP/diagnostics")" || return 1
     done
-    [[ $(grep -c "^$RULES:" "$TMP/remarks") == 3 ]] || because "$(cat "$TMP/remarks")"
+    [[ $(grep -c "^$RULES:" "$TMP/diagnostics") == 3 ]] || because "$(cat "$TMP/diagnostics")"
 }
 it "and names each line that is not exact" named

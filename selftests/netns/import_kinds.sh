@@ -1,7 +1,8 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# Small rule sets of each kind for `dfwctl import`: the gravest remark, the exit status, and a text
-# of the result. long/import_untidy.sh sets VERIFY, and then the kernel judges each policy, too.
+# Small rule sets of each kind for `dfwctl import`: the most severe diagnostic, the exit status, and
+# a text of the result. long/import_untidy.sh sets VERIFY, and then the kernel judges each policy,
+# too.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
@@ -15,7 +16,7 @@ judged() {
     [[ -z ${VERIFY:-} || $3 != @(iptables|nft) ]] ||
         command=(setpriv --bounding-set=-bpf "${command[@]}" --verify)
     "${command[@]}" >result 2>said || status=$?
-    found=$(jq -r --arg text "$2" '[.remarks[] | select(.place != "IPv6" and .place != "--verify")
+    found=$(jq -r --arg text "$2" '[.diagnostics[] | select(.place != "IPv6" and .place != "--verify")
         | .rank | select(. != "note")] as $ranks | ($ranks[0] // "exact"),
         (.verified.differences[]? | select($ranks[0] != "wider" and (.flow | contains(":") and
             $ARGS.positional[0] == "iptables" | not) and (.passes == "policy" or
@@ -161,7 +162,7 @@ bound() {
         [[ $(wc -l <said) -lt 9 && $(<said) == *"also 6, 8, "*" and 1987 more"* ]] ||
         because "$(head said)"
 }
-it "iptables: 2,000 addresses that are bound to MACs, in a few lines of remarks" bound
+it "iptables: 2,000 addresses that are bound to MACs, in a few lines of diagnostics" bound
 nft exact https 'tcp dport @s drop' 'set s { type inet_service; }'
 nft exact https 'ip saddr . tcp dport @s drop' 'set s { type ipv4_addr . inet_service; }'
 nft exact 10.0.0.0/8 'ip saddr . tcp dport @s accept' \

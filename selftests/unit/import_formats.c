@@ -29,11 +29,11 @@ static bool gives(const char *text)
 	return right;
 }
 
-static bool remarks(const char *place, const char *text)
+static bool diagnostics(const char *place, const char *text)
 {
-	for (size_t i = 0; i < firewall.remarks.nr; i++)
-		if (strcmp(firewall.remarks.items[i].place, place) == 0 &&
-		    strstr(firewall.remarks.items[i].text, text))
+	for (size_t i = 0; i < firewall.diagnostics.nr; i++)
+		if (strcmp(firewall.diagnostics.items[i].place, place) == 0 &&
+		    strstr(firewall.diagnostics.items[i].text, text))
 			return true;
 	return false;
 }
@@ -128,7 +128,7 @@ static void test_states(void)
 	}
 }
 
-static void test_unsaid(void)
+static void test_unsupported(void)
 {
 	TEST("an untranslatable rule is left out if it allows, and widened if it drops")
 	{
@@ -140,7 +140,7 @@ static void test_unsaid(void)
 				       "-A INPUT -p tcp -j ACCEPT\n");
 		policy = write_policy(&firewall, &error);
 		CHECK(policy && !strstr(policy, "53") && strstr(policy, "service smtp"));
-		CHECK(remarks("v4:6", "left out") && remarks("v4:7", "drops more"));
+		CHECK(diagnostics("v4:6", "left out") && diagnostics("v4:7", "drops more"));
 		firewall_free(&firewall);
 	}
 	TEST("rules for a hypervisor itself are not those of its VMs")
@@ -155,7 +155,7 @@ static void test_unsaid(void)
 		read_iptables_text(&firewall, "v4", FAMILY_V4, text, false);
 		policy = write_policy(&firewall, &error);
 		CHECK(policy && !strstr(policy, "proxmox") && strstr(policy, "service http"));
-		CHECK(remarks("v4:2", "filters the host itself"));
+		CHECK(diagnostics("v4:2", "filters the host itself"));
 		firewall_free(&firewall);
 	}
 }
@@ -174,7 +174,7 @@ static bool distrusts(const char *set)
 		 set);
 	read_v4(text);
 	policy = write_policy(&firewall, &error);
-	right = policy && !strstr(policy, "http") && remarks("v4:8", "drops more");
+	right = policy && !strstr(policy, "http") && diagnostics("v4:8", "drops more");
 	firewall_free(&firewall);
 	return right;
 }
@@ -267,7 +267,7 @@ static void test_nft(void)
 			  "{\"accept\": null}]}}]}",
 			  read_nft_handles);
 		policy = write_policy(&firewall, &error);
-		CHECK(policy && remarks("f: inet t in, handle 7", "osf"));
+		CHECK(policy && diagnostics("f: inet t in, handle 7", "osf"));
 		firewall_free(&firewall);
 	}
 }
@@ -297,17 +297,17 @@ static void test_clouds(void)
 	}
 }
 
-/* Writes the policy. Returns the gravest rank among the remarks, and frees the firewall. */
-static enum rank gravest(void)
+/* Writes the policy. Returns the most severe rank among the diagnostics, and frees the firewall. */
+static enum rank most_severe(void)
 {
 	_cleanup_free_ char *error = NULL;
 	_cleanup_free_ char *policy = write_policy(&firewall, &error);
 	enum rank rank = RANKS;
 
-	for (size_t i = 0; i < firewall.remarks.nr; i++)
-		if (firewall.remarks.items[i].rank < rank &&
-		    strcmp(firewall.remarks.items[i].place, "IPv6") != 0)
-			rank = firewall.remarks.items[i].rank;
+	for (size_t i = 0; i < firewall.diagnostics.nr; i++)
+		if (firewall.diagnostics.items[i].rank < rank &&
+		    strcmp(firewall.diagnostics.items[i].place, "IPv6") != 0)
+			rank = firewall.diagnostics.items[i].rank;
 	CHECK(policy);
 	firewall_free(&firewall);
 	return rank;
@@ -352,7 +352,7 @@ static void test_ranks(void)
 
 			snprintf(rules, sizeof(rules), CLOSED FOLLOWS "%s" WEB, cases[i].lines);
 			read_v4(rules);
-			rank = gravest();
+			rank = most_severe();
 			if (rank != cases[i].rank)
 				printf("# rank %d: %s", rank, cases[i].lines);
 			CHECK(rank == cases[i].rank);
@@ -362,7 +362,7 @@ static void test_ranks(void)
 	{
 		read_v4(CLOSED FOLLOWS "-A INPUT -m mac --mac-source 2:0:0:0:0:1 -j DROP\n" WEB);
 		firewall.lenient = true;
-		CHECK(gravest() == RANK_WIDER);
+		CHECK(most_severe() == RANK_WIDER);
 	}
 	TEST("a missing --interface and the rules without effect are named")
 	{
@@ -372,10 +372,11 @@ static void test_ranks(void)
 			"-A INPUT -i lo -j ACCEPT\n-A INPUT -i eth0 -p udp -j ACCEPT\n"
 			"-N idle\n-A idle -j DROP\n");
 		policy = write_policy(&firewall, &error);
-		CHECK(remarks("--interface", "eth0 is not declared") && !remarks("v4:6", ""));
-		CHECK(remarks("v4:7", "other rules decide") &&
-		      remarks("v4:8", "matches no packet"));
-		CHECK(remarks("v4:11", "no packet of a vport comes"));
+		CHECK(diagnostics("--interface", "eth0 is not declared") &&
+		      !diagnostics("v4:6", ""));
+		CHECK(diagnostics("v4:7", "other rules decide") &&
+		      diagnostics("v4:8", "matches no packet"));
+		CHECK(diagnostics("v4:11", "no packet of a vport comes"));
 		firewall_free(&firewall);
 	}
 	TEST("a file's family comes from its heading, its rules or its name, or the import fails")
@@ -397,8 +398,8 @@ static void test_ranks(void)
 			begin("*");
 			read_iptables_text(&firewall, files[i].file, 0, files[i].text, false);
 			CHECK(files[i].family ? firewall.families == files[i].family
-					      : remarks("a", "--family"));
-			CHECK((gravest() == RANK_WIDER) == !files[i].family);
+					      : diagnostics("a", "--family"));
+			CHECK((most_severe() == RANK_WIDER) == !files[i].family);
 		}
 	}
 }
@@ -554,7 +555,7 @@ static void test_scopes(void)
 				"'IP Range': null, 'Remote Security Group': null, "
 				"'Port Range': '', 'Security Group': 'g'}]",
 				read_openstack_json);
-		CHECK(remarks("r", "type 0"));
+		CHECK(diagnostics("r", "type 0"));
 		CHECK(gives("service icmp echo-reply"));
 	}
 }
@@ -626,7 +627,7 @@ static void test_nsx(void)
 			      "'true'");
 		CHECK(gives("r: allow from everywhere, not db"));
 		read_nsx_rule("'action': 'DROP', 'services': ['/s/none']");
-		CHECK(gravest() == RANK_BLOCKING);
+		CHECK(most_severe() == RANK_BLOCKING);
 	}
 }
 
@@ -635,7 +636,7 @@ int main(void)
 	test_host_bits();
 	test_limits();
 	test_states();
-	test_unsaid();
+	test_unsupported();
 	test_sets();
 	test_nft();
 	test_clouds();

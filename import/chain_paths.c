@@ -99,24 +99,27 @@ static void take_translations(struct collector *collector, const struct import_c
 		if (firewall->vport && chain->hook == HOOK_OUTPUT &&
 		    strcasestr(rule->target, "redirect")) {
 			decision->verdict = VERDICT_DROP;
-			remark(firewall, RANK_NARROWER, rule->place,
-			       "is a drop, since these packets never leave the VM: %s",
-			       rule->target);
+			diagnose(firewall, RANK_NARROWER, rule->place,
+				 "is a drop, since these packets never leave the VM: %s",
+				 rule->target);
 		} else if (!inbound) {
-			remark(firewall, RANK_APPROXIMATE, rule->place,
-			       "dfw translates no addresses, and a vport sees those on its device: "
-			       "%s",
-			       rule->target);
+			diagnose(firewall, RANK_APPROXIMATE, rule->place,
+				 "dfw translates no addresses, and a vport sees those on its "
+				 "device: "
+				 "%s",
+				 rule->target);
 		} else if (rule->port ? decision->match.fields[MATCH_DESTINATION_PORT] ||
 						decision->match.fields[MATCH_SOURCE_PORT]
 				      : rule->behind != NULL) {
 			divert(firewall, list, i, &collector->redirects);
-			remark(firewall, RANK_NOTE, rule->place,
-			       "the VM must keep this rule of nat; its packets get the verdict of "
-			       "their new destination");
+			diagnose(
+				firewall, RANK_NOTE, rule->place,
+				"the VM must keep this rule of nat; its packets get the verdict of "
+				"their new destination");
 		} else {
 			decision->verdict = VERDICT_DROP;
-			decision->match.unsaid = doubt_new(firewall, rule->place, rule->target);
+			decision->match.unsupported =
+				caveat_new(firewall, rule->place, rule->target);
 		}
 	}
 }
@@ -139,9 +142,9 @@ static void undo_redirect(struct firewall *firewall, struct decision *decision,
 			!ranges_equal(match->fields[field], under->fields[field]);
 		match->fields[field] = old->fields[address_field(true, v6)];
 	}
-	if (asks && !match->unsaid)
-		match->unsaid = doubt_new(firewall, decision->rule->place,
-					  "the address that nat redirects to");
+	if (asks && !match->unsupported)
+		match->unsupported = caveat_new(firewall, decision->rule->place,
+						"the address that nat redirects to");
 	if (redirect->rule->port)
 		match->fields[port] = old->fields[MATCH_DESTINATION_PORT];
 	match->groups[!answer] = old->groups[1];
@@ -261,8 +264,8 @@ static int flatten_base(struct collector *collector, const struct import_chain *
 	for (size_t i = 0; i < list->nr && before_tracking(chain); i++)
 		if (list->items[i].verdict == VERDICT_UNTRACK) {
 			divert(firewall, list, i, untracked);
-			remark(firewall, RANK_APPROXIMATE, list->items[i].rule->place,
-			       "dfw tracks these packets, but judges them as untracked ones");
+			diagnose(firewall, RANK_APPROXIMATE, list->items[i].rule->place,
+				 "dfw tracks these packets, but judges them as untracked ones");
 		}
 	take_translations(collector, chain, list);
 	if (untracked->nr + collector->redirects.nr <= MAX_DIVERTED)
@@ -369,7 +372,7 @@ static bool is_closed(const struct lists *lists)
 		for (size_t j = 0; j < lists->items[i].nr; j++) {
 			const struct decision *decision = &lists->items[i].items[j];
 
-			if (decision->verdict != VERDICT_ACCEPT && !decision->match.unsaid &&
+			if (decision->verdict != VERDICT_ACCEPT && !decision->match.unsupported &&
 			    decision_for_all(decision))
 				return true;
 		}
@@ -378,8 +381,8 @@ static bool is_closed(const struct lists *lists)
 
 /* ---- How much is lost ------------------------------------------------------------------------ */
 
-/* Returns whether a list passes the packet if each unsaid condition turns out in its favour. If
- * the policy drops it all the same, *culprit is the first decision with such a condition. */
+/* Returns whether a list passes the packet if each unsupported condition turns out in its favour.
+ * If the policy drops it all the same, *culprit is the first decision with such a condition. */
 static bool may_pass(const struct decisions *list, const struct import_match *packet,
 		     const struct decision **culprit)
 {
@@ -391,9 +394,9 @@ static bool may_pass(const struct decisions *list, const struct import_match *pa
 
 		if (!match_within(packet, &decision->match))
 			continue;
-		if (decision->match.unsaid && accepts) {
+		if (decision->match.unsupported && accepts) {
 			lost = lost ? lost : decision;
-		} else if (decision->match.unsaid) {
+		} else if (decision->match.unsupported) {
 			*culprit = *culprit ? *culprit : lost ? lost : decision;
 		} else {
 			*culprit = *culprit || accepts ? *culprit : lost;
@@ -406,14 +409,14 @@ static bool may_pass(const struct decisions *list, const struct import_match *pa
 struct loss {
 	size_t tried; /* packets that the original may pass */
 	size_t lost;
-	bool grave; /* more is lost than single services with a condition of their own */
-	LIST_OF(const struct doubt *) causes;
+	bool refused; /* more is lost than single services with a condition of their own */
+	LIST_OF(const struct caveat *) causes;
 };
 
-static void try_packet(struct firewall *firewall, const struct import_way *way,
+static void try_packet(struct firewall *firewall, const struct chain_path *path,
 		       const struct import_match *allowed, bool v6, struct loss *loss)
 {
-	const struct lists *all[] = {&way->first, &way->later, &way->answers};
+	const struct lists *all[] = {&path->first, &path->later, &path->answers};
 	const struct sample sample = match_sample(allowed, v6);
 	struct import_match packet = {.families = v6 ? FAMILY_V6 : FAMILY_V4};
 	struct number_range values[MATCH_FIELDS];
@@ -434,55 +437,56 @@ static void try_packet(struct firewall *firewall, const struct import_way *way,
 	if (!culprit || (firewall->lenient && culprit->verdict != VERDICT_ACCEPT))
 		return;
 	loss->lost++;
-	loss->grave |= &culprit->match != allowed || culprit->match.unsaid->interface ||
-		       (!allowed->fields[MATCH_PROTOCOL] &&
-			(firewall->vport || way->direction == BOTH_WAYS));
-	*list_push(&firewall->arena, &loss->causes) = culprit->match.unsaid;
+	loss->refused |= &culprit->match != allowed || culprit->match.unsupported->interface ||
+			 (!allowed->fields[MATCH_PROTOCOL] &&
+			  (firewall->vport || path->direction == BOTH_DIRECTIONS));
+	*list_push(&firewall->arena, &loss->causes) = culprit->match.unsupported;
 }
 
-/* Tries a packet of each allowing rule. A remark says if unsaid conditions stop most of them. */
-static void judge_losses(struct firewall *firewall, const struct import_way *way, bool v6)
+/* Tries a packet of each allowing rule. A diagnostic says if unsupported conditions stop most of
+ * them. */
+static void judge_losses(struct firewall *firewall, const struct chain_path *path, bool v6)
 {
 	const struct import_match all = MATCH_ALL;
 	struct loss loss = {};
 
-	for (size_t i = 0; i < way->first.nr; i++) {
-		const struct decisions *list = &way->first.items[i];
+	for (size_t i = 0; i < path->first.nr; i++) {
+		const struct decisions *list = &path->first.items[i];
 
 		for (size_t j = 0; j < list->nr; j += 1 + list->nr / MAX_SAMPLES)
 			if (list->items[j].verdict == VERDICT_ACCEPT &&
 			    (list->items[j].match.families & (v6 ? FAMILY_V6 : FAMILY_V4)) &&
 			    !match_is_neighbour(&list->items[j].match))
-				try_packet(firewall, way, &list->items[j].match, v6, &loss);
+				try_packet(firewall, path, &list->items[j].match, v6, &loss);
 	}
-	if (!way->first.nr && (firewall->families & (v6 ? FAMILY_V6 : FAMILY_V4)))
-		try_packet(firewall, way, &all, v6, &loss);
+	if (!path->first.nr && (firewall->families & (v6 ? FAMILY_V6 : FAMILY_V4)))
+		try_packet(firewall, path, &all, v6, &loss);
 	/* A network without addresses of a family has no traffic of it to lose. */
-	if (2 * loss.lost <= loss.tried || (!loss.grave && loss.lost < 3) ||
+	if (2 * loss.lost <= loss.tried || (!loss.refused && loss.lost < 3) ||
 	    (firewall->unplaced & (v6 ? FAMILY_V6 : FAMILY_V4)))
 		return;
 	for (size_t i = 0; i < loss.causes.nr; i++)
-		remark(firewall, RANK_BLOCKING, loss.causes.items[i]->place,
-		       "%zu of %zu kinds of allowed %s %s traffic are lost, also by: %s", loss.lost,
-		       loss.tried,
-		       way->direction == WAY_IN	   ? "inbound"
-		       : way->direction == WAY_OUT ? "outbound"
-						   : "forwarded",
-		       v6 ? "IPv6" : "IPv4", loss.causes.items[i]->text);
+		diagnose(firewall, RANK_BLOCKING, loss.causes.items[i]->place,
+			 "%zu of %zu kinds of allowed %s %s traffic are lost, also by: %s",
+			 loss.lost, loss.tried,
+			 path->direction == PATH_IN    ? "inbound"
+			 : path->direction == PATH_OUT ? "outbound"
+						       : "forwarded",
+			 v6 ? "IPv6" : "IPv4", loss.causes.items[i]->text);
 }
 
 /* The original changes some sets by its own rules, or with time. A group of dfw stays as it is. */
-static void remark_group(struct firewall *firewall, const struct import_group *group, bool allows,
-			 const char *place)
+static void diagnose_group(struct firewall *firewall, const struct import_group *group, bool allows,
+			   const char *place)
 {
 	if (group && group->filled_at)
-		remark(firewall, allows ? RANK_NARROWER : RANK_WIDER, place,
-		       "%s adds addresses to %s, but in dfw only `dfwctl group add` does",
-		       group->filled_at, group->name);
+		diagnose(firewall, allows ? RANK_NARROWER : RANK_WIDER, place,
+			 "%s adds addresses to %s, but in dfw only `dfwctl group add` does",
+			 group->filled_at, group->name);
 	if (group && group->expires_at && allows)
-		remark(firewall, RANK_WIDER, place,
-		       "%s lets addresses leave %s, but in dfw they stay", group->expires_at,
-		       group->name);
+		diagnose(firewall, RANK_WIDER, place,
+			 "%s lets addresses leave %s, but in dfw they stay", group->expires_at,
+			 group->name);
 }
 
 /* Returns a later decision that has all packets of decision `at`, if they pass or fail alike
@@ -499,17 +503,17 @@ static const struct decision *stand_in(const struct decisions *list, size_t at, 
 		if ((later->verdict == VERDICT_ACCEPT) != (own->verdict == VERDICT_ACCEPT) ||
 		    later->rate || later->flows)
 			return NULL;
-		if (!later->match.unsaid && match_within(&own->match, &later->match))
+		if (!later->match.unsupported && match_within(&own->match, &later->match))
 			return later;
 	}
 	return NULL;
 }
 
 /* Removes the decisions that a policy cannot have, and names them. */
-static void resolve_doubts(struct firewall *firewall, struct decisions *list, bool first)
+static void resolve_caveats(struct firewall *firewall, struct decisions *list, bool first)
 {
 	size_t nr = 0, end = list->nr, pairs = 0, widened = 0;
-	const struct doubt *last = NULL;
+	const struct caveat *last = NULL;
 
 	/* After the last drop, all packets pass in any case. */
 	while (end && list->items[end - 1].verdict == VERDICT_ACCEPT)
@@ -517,38 +521,38 @@ static void resolve_doubts(struct firewall *firewall, struct decisions *list, bo
 	for (size_t i = 0; i < list->nr; i++) {
 		struct decision decision = list->items[i];
 		const bool allows = decision.verdict == VERDICT_ACCEPT;
-		const struct doubt *doubt = decision.match.unsaid;
-		const struct decision *later = doubt ? stand_in(list, i, &pairs) : NULL;
+		const struct caveat *caveat = decision.match.unsupported;
+		const struct decision *later = caveat ? stand_in(list, i, &pairs) : NULL;
 
 		if (allows && match_is_neighbour(&decision.match)) {
-			remark(firewall, RANK_NOTE, "ICMPv6",
-			       "neighbour discovery and multicast listeners are left to the "
-			       "profile, see arp-nd and guard-ra in dfw-policy(5)");
+			diagnose(firewall, RANK_NOTE, "ICMPv6",
+				 "neighbour discovery and multicast listeners are left to the "
+				 "profile, see arp-nd and guard-ra in dfw-policy(5)");
 			continue;
 		}
 		if (later && first)
-			remark(firewall,
-			       later->verdict == decision.verdict ? RANK_NOTE : RANK_APPROXIMATE,
-			       doubt->place,
-			       "left out where later rules %s, too: a policy cannot express: %s",
-			       allows ? "allow" : "deny", doubt->text);
-		if (later || (doubt && !remark_doubt(firewall, doubt, allows)))
+			diagnose(firewall,
+				 later->verdict == decision.verdict ? RANK_NOTE : RANK_APPROXIMATE,
+				 caveat->place,
+				 "left out where later rules %s, too: a policy cannot express: %s",
+				 allows ? "allow" : "deny", caveat->text);
+		if (later || (caveat && !diagnose_unsupported(firewall, caveat, allows)))
 			continue;
-		if (doubt && doubt != last && first && ++widened == MAX_WIDENED)
-			remark(firewall, RANK_BLOCKING, doubt->place,
-			       "%d drops or more are widened, as this one: a policy cannot "
-			       "express: %s",
-			       MAX_WIDENED, doubt->text);
-		last = doubt;
+		if (caveat && caveat != last && first && ++widened == MAX_WIDENED)
+			diagnose(firewall, RANK_BLOCKING, caveat->place,
+				 "%d drops or more are widened, as this one: a policy cannot "
+				 "express: %s",
+				 MAX_WIDENED, caveat->text);
+		last = caveat;
 		for (size_t side = 0; side < 2 && i < end; side++) {
 			const struct side_groups *groups = &decision.match.groups[side];
 
-			remark_group(firewall, groups->in, allows, decision.rule->place);
+			diagnose_group(firewall, groups->in, allows, decision.rule->place);
 			for (size_t j = 0; j < SIDE_EXCLUSIONS; j++)
-				remark_group(firewall, groups->out[j], !allows,
-					     decision.rule->place);
+				diagnose_group(firewall, groups->out[j], !allows,
+					       decision.rule->place);
 		}
-		decision.match.unsaid = NULL;
+		decision.match.unsupported = NULL;
 		if (!first)
 			decision = (struct decision){decision.match, decision.verdict,
 						     .rule = decision.rule};
@@ -571,7 +575,7 @@ static bool taken_before(const struct decisions *list, size_t nr, const struct i
 }
 
 /* Names the drops that are aimed at packets which dfw passes without a rule. */
-static void remark_exempt(struct firewall *firewall, const struct lists *lists, uint32_t now)
+static void diagnose_exempt(struct firewall *firewall, const struct lists *lists, uint32_t now)
 {
 	size_t pairs = 0;
 
@@ -586,7 +590,7 @@ static void remark_exempt(struct firewall *firewall, const struct lists *lists, 
 					: match_exempt(firewall, &drop->match, now, &exempt);
 
 			if (text && !taken_before(list, i, &exempt, true, &pairs))
-				remark(firewall, RANK_WIDER, drop->rule->place, "%s", text);
+				diagnose(firewall, RANK_WIDER, drop->rule->place, "%s", text);
 		}
 }
 
@@ -749,37 +753,37 @@ static void complete_last(struct firewall *firewall, struct lists *lists)
 }
 
 /* `hooks` are those whose drops of DHCP count. */
-static void finish_way(struct firewall *firewall, struct import_way *way, uint32_t hooks)
+static void finish_path(struct firewall *firewall, struct chain_path *path, uint32_t hooks)
 {
-	struct lists *all[] = {&way->first, &way->later, &way->answers};
+	struct lists *all[] = {&path->first, &path->later, &path->answers};
 
-	for (size_t i = 0; i < way->answers.nr; i++)
-		turn_answers(firewall, &way->answers.items[i]);
-	if (way->stateless)
-		way->later.nr = way->answers.nr = 0;
-	remark_exempt(firewall, &way->first, PACKET_FIRST | hooks);
-	remark_exempt(firewall, &way->later, PACKET_LATER);
-	judge_losses(firewall, way, false);
-	judge_losses(firewall, way, true);
+	for (size_t i = 0; i < path->answers.nr; i++)
+		turn_answers(firewall, &path->answers.items[i]);
+	if (path->stateless)
+		path->later.nr = path->answers.nr = 0;
+	diagnose_exempt(firewall, &path->first, PACKET_FIRST | hooks);
+	diagnose_exempt(firewall, &path->later, PACKET_LATER);
+	judge_losses(firewall, path, false);
+	judge_losses(firewall, path, true);
 	for (size_t i = 0; i < ARRAY_SIZE(all); i++) {
 		for (size_t j = 0; j < all[i]->nr; j++)
-			resolve_doubts(firewall, &all[i]->items[j], i == 0);
+			resolve_caveats(firewall, &all[i]->items[j], i == 0);
 	}
 	for (size_t i = 1; i < ARRAY_SIZE(all); i++)
-		remove_needless(firewall, &way->first, all[i]);
+		remove_needless(firewall, &path->first, all[i]);
 	for (size_t i = 0; i < ARRAY_SIZE(all); i++)
 		join_families(firewall, all[i]);
-	complete_last(firewall, &way->first);
-	for (size_t i = 0; i < way->answers.nr; i++)
-		for (size_t j = 0; j < way->answers.items[i].nr; j++)
-			if (way->answers.items[i].items[j].verdict != VERDICT_ACCEPT)
-				remark(firewall, RANK_NARROWER,
-				       way->answers.items[i].items[j].rule->place,
-				       "drops answers, too: connections that would get none are "
-				       "dropped from their first packet");
+	complete_last(firewall, &path->first);
+	for (size_t i = 0; i < path->answers.nr; i++)
+		for (size_t j = 0; j < path->answers.items[i].nr; j++)
+			if (path->answers.items[i].items[j].verdict != VERDICT_ACCEPT)
+				diagnose(firewall, RANK_NARROWER,
+					 path->answers.items[i].items[j].rule->place,
+					 "drops answers, too: connections that would get none are "
+					 "dropped from their first packet");
 }
 
-static void remark_families(struct collector *collector)
+static void diagnose_families(struct collector *collector)
 {
 	struct firewall *firewall = collector->firewall;
 	uint8_t filtered = 0;
@@ -790,15 +794,15 @@ static void remark_families(struct collector *collector)
 		const char *name = family == FAMILY_V4 ? "IPv4" : "IPv6";
 
 		if (!(firewall->families & family))
-			remark(firewall, RANK_NARROWER, name,
-			       "is dropped, since no file says which packets may pass");
+			diagnose(firewall, RANK_NARROWER, name,
+				 "is dropped, since no file says which packets may pass");
 		else if (!(filtered & family))
-			remark(firewall, RANK_NOTE, name, "passes, since nothing filters it");
+			diagnose(firewall, RANK_NOTE, name, "passes, since nothing filters it");
 	}
 }
 
-int ways_collect(struct firewall *firewall, const struct subject *subject,
-		 struct import_way ways[2])
+int paths_collect(struct firewall *firewall, const struct subject *subject,
+		  struct chain_path paths[2])
 {
 	const int nr = subject || firewall->vport ? 2 : 1;
 	const uint16_t through = HOOKS_BEFORE | HOOK_FORWARD | HOOKS_AFTER;
@@ -813,32 +817,34 @@ int ways_collect(struct firewall *firewall, const struct subject *subject,
 	if (!filters)
 		return 0;
 	for (int i = 0; i < nr; i++) {
-		struct import_way *way = &ways[i];
+		struct chain_path *path = &paths[i];
 
-		*way = (struct import_way){.direction = nr == 1 ? BOTH_WAYS : i ? WAY_OUT : WAY_IN};
-		if (gather(&collector, hooks[i], PACKET_FIRST, !i, &way->first) < 0 ||
-		    gather(&collector, hooks[!i], PACKET_ANSWER, !i, &way->answers) < 0 ||
-		    gather(&collector, hooks[i], PACKET_LATER, !i, &way->later) < 0 ||
-		    gather(&collector, hooks[!i], PACKET_LATER_ANSWER, !i, &way->answers) < 0)
+		*path = (struct chain_path){.direction = nr == 1 ? BOTH_DIRECTIONS
+							 : i	 ? PATH_OUT
+								 : PATH_IN};
+		if (gather(&collector, hooks[i], PACKET_FIRST, !i, &path->first) < 0 ||
+		    gather(&collector, hooks[!i], PACKET_ANSWER, !i, &path->answers) < 0 ||
+		    gather(&collector, hooks[i], PACKET_LATER, !i, &path->later) < 0 ||
+		    gather(&collector, hooks[!i], PACKET_LATER_ANSWER, !i, &path->answers) < 0)
 			return -E2BIG;
 	}
 	for (int i = 0; i < nr; i++) {
-		const struct lists *first = &ways[i].first, *answers = &ways[nr - 1 - i].answers;
+		const struct lists *first = &paths[i].first, *answers = &paths[nr - 1 - i].answers;
 
-		closed |= is_closed(&ways[i].later);
-		tracks |= !lists_within(&ways[i].later, first) || !lists_within(answers, first);
+		closed |= is_closed(&paths[i].later);
+		tracks |= !lists_within(&paths[i].later, first) || !lists_within(answers, first);
 		for (size_t j = 0; j < first->nr; j++)
 			tracks |= list_matters(&first->items[j], false) &&
-				  !(lists_have(&ways[i].later, &first->items[j]) &&
+				  !(lists_have(&paths[i].later, &first->items[j]) &&
 				    lists_have(answers, &first->items[j]));
 	}
 	/* If no chain tracks connections and some packets are dropped, replies need own rules. */
 	for (int i = 0; i < nr; i++) {
-		ways[i].stateless = closed && !tracks;
+		paths[i].stateless = closed && !tracks;
 		/* The platforms accept DHCP before they ask their rules. */
-		finish_way(firewall, &ways[i], subject ? 0 : hooks[i]);
+		finish_path(firewall, &paths[i], subject ? 0 : hooks[i]);
 	}
-	remark_families(&collector);
+	diagnose_families(&collector);
 	return nr;
 }
 
@@ -884,46 +890,46 @@ static void account_rule(struct firewall *firewall, const struct import_chain *c
 			 const struct import_rule *rule)
 {
 	if (rule->limits_kept && !counts_own_flows(rule, MATCH_SOURCE4))
-		remark(firewall,
-		       rule->counts_in->filled_at && !counts_own_flows(rule, MATCH_PROTOCOL)
-			       ? RANK_WIDER
-			       : RANK_NARROWER,
-		       rule->place,
-		       "limits all its flows, though no rule records some of these in %s",
-		       rule->counts_in->name);
+		diagnose(firewall,
+			 rule->counts_in->filled_at && !counts_own_flows(rule, MATCH_PROTOCOL)
+				 ? RANK_WIDER
+				 : RANK_NARROWER,
+			 rule->place,
+			 "limits all its flows, though no rule records some of these in %s",
+			 rule->counts_in->name);
 	if (rule->counts && !chain->subject && serves_dhcp(firewall, rule))
-		remark(firewall, RANK_NARROWER, rule->place,
-		       "a VM that is a DHCP server also needs a profile with `guard-dhcp off`");
+		diagnose(firewall, RANK_NARROWER, rule->place,
+			 "a VM that is a DHCP server also needs a profile with `guard-dhcp off`");
 	if (rule->matched && rule->action && rule->verdict != VERDICT_UNTRACK)
-		remark(firewall, RANK_NOTE, rule->place,
-		       "dfw only filters, and does not do this: %s", rule->action);
+		diagnose(firewall, RANK_NOTE, rule->place,
+			 "dfw only filters, and does not do this: %s", rule->action);
 	if ((rule->limits_first || rule->limits_later) && !rule->limits_kept)
-		remark(firewall, RANK_WIDER, rule->place,
-		       "not limited: a rule of dfw has one rate and one number of flows, and "
-		       "limits only new flows that it tracks");
+		diagnose(firewall, RANK_WIDER, rule->place,
+			 "not limited: a rule of dfw has one rate and one number of flows, and "
+			 "limits only new flows that it tracks");
 	else if (rule->limits_later)
-		remark(firewall, RANK_APPROXIMATE, rule->place,
-		       "the limit counts new flows, not their later packets");
+		diagnose(firewall, RANK_APPROXIMATE, rule->place,
+			 "the limit counts new flows, not their later packets");
 	if (rule->excess && (rule->limits_kept || rule->verdict != VERDICT_ACCEPT))
-		remark(firewall, RANK_NARROWER, rule->place,
-		       "drops all flows above its limit, though %s accepts some of them",
-		       rule->excess->place ?: "the chain");
+		diagnose(firewall, RANK_NARROWER, rule->place,
+			 "drops all flows above its limit, though %s accepts some of them",
+			 rule->excess->place ?: "the chain");
 	if (rule->limits_kept > 1)
-		remark(firewall, RANK_APPROXIMATE, rule->place,
-		       "%zu rules of the policy have this limit, and each counts by itself",
-		       rule->limits_kept);
+		diagnose(firewall, RANK_APPROXIMATE, rule->place,
+			 "%zu rules of the policy have this limit, and each counts by itself",
+			 rule->limits_kept);
 	if (!rule->place || rule->counts || rule->limits_kept ||
-	    table_find_name(&firewall->remarked_places, rule->place))
+	    table_find_name(&firewall->diagnosed_places, rule->place))
 		return;
 	if (rule->matched && rule->log && rule->verdict == VERDICT_NONE)
-		remark(firewall, RANK_APPROXIMATE, rule->place,
-		       "nothing is logged: no rule of the policy has only these packets");
+		diagnose(firewall, RANK_APPROXIMATE, rule->place,
+			 "nothing is logged: no rule of the policy has only these packets");
 	else
-		remark(firewall, RANK_UNUSED, rule->place, "%s",
-		       !rule->reached	? "no packet of a vport comes to its chain"
-		       : !rule->matched ? "it matches no packet of a valid flow at a vport"
-		       : rule->verdict == VERDICT_NONE ? "it has no verdict"
-						       : "other rules decide all its packets");
+		diagnose(firewall, RANK_UNUSED, rule->place, "%s",
+			 !rule->reached	  ? "no packet of a vport comes to its chain"
+			 : !rule->matched ? "it matches no packet of a valid flow at a vport"
+			 : rule->verdict == VERDICT_NONE ? "it has no verdict"
+							 : "other rules decide all its packets");
 }
 
 void rules_account(struct firewall *firewall)
@@ -933,17 +939,18 @@ void rules_account(struct firewall *firewall)
 		const bool filters = chain->rules.nr || chain->policy->verdict != VERDICT_ACCEPT;
 
 		if (filters && !chain->subject && firewall->vport && chain->hook == HOOK_FORWARD)
-			remark(firewall, chain->rules.nr ? RANK_NOTE : RANK_UNUSED,
-			       chain->policy->place,
-			       "%s counts only for flows that nat leads behind the VM: if the VM "
-			       "forwards others, it must keep this chain",
-			       chain->name);
+			diagnose(firewall, chain->rules.nr ? RANK_NOTE : RANK_UNUSED,
+				 chain->policy->place,
+				 "%s counts only for flows that nat leads behind the VM: if the VM "
+				 "forwards others, it must keep this chain",
+				 chain->name);
 		if (filters && !chain->subject && !firewall->vport &&
 		    (chain->hook & (HOOK_INPUT | HOOK_OUTPUT)))
-			remark(firewall, RANK_NOTE, chain->policy->place,
-			       "left out: %s filters the host itself, not its VMs; if the file is "
-			       "the firewall of a VM itself, name the VM by --vport",
-			       chain->name);
+			diagnose(
+				firewall, RANK_NOTE, chain->policy->place,
+				"left out: %s filters the host itself, not its VMs; if the file is "
+				"the firewall of a VM itself, name the VM by --vport",
+				chain->name);
 	}
 	/* Several rules may come from one line. It counts if one of them does. */
 	for (size_t pass = 0; pass < 2; pass++)
@@ -955,7 +962,8 @@ void rules_account(struct firewall *firewall)
 				if (pass)
 					account_rule(firewall, firewall->chains.items[i], rule);
 				else if (rule->counts && rule->place)
-					table_add_name(&firewall->arena, &firewall->remarked_places,
-						       rule->place, firewall);
+					table_add_name(&firewall->arena,
+						       &firewall->diagnosed_places, rule->place,
+						       firewall);
 			}
 }
