@@ -23,6 +23,7 @@
 
 #include "hash_table.h"
 #include "ranges.h"
+#include "report.h"
 
 enum {
 	FAMILY_V4 = 1,
@@ -224,23 +225,6 @@ struct import_chain {
 	bool translates; /* a chain for NAT, which sees only first packets */
 	LIST_OF(struct import_rule *) rules;
 	struct import_rule *policy; /* its place is that of the chain */
-};
-
-/* How a line of the input fares, the most severe first. */
-enum rank {
-	RANK_WIDER,	  /* the policy allows packets that the original drops */
-	RANK_BLOCKING,	  /* it drops most of the traffic that the original allows */
-	RANK_NARROWER,	  /* it drops packets that the original allows */
-	RANK_APPROXIMATE, /* limits, logs or unusual packets differ */
-	RANK_NOTE,	  /* no verdict differs */
-	RANK_UNUSED,	  /* the line has no effect in the original */
-	RANKS,
-};
-
-struct diagnostic {
-	enum rank rank;
-	const char *place;
-	const char *text;
 };
 
 /* An interface of the file, as --interface declares it. */

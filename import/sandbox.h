@@ -21,8 +21,8 @@ int sandbox_device(const char *name, bool tap);
 int sandbox_run(const struct load_step *step, int out);
 
 /* Sends packets at the edges of the original's rules through it and through the policy, each in a
- * sandbox. Diagnostics count the differences. Returns {"flows", "passed", "datapath",
- * "differences"}, or NULL after fail(-EIO). */
-json_t *verify_import(struct firewall *firewall, const char *policy);
+ * sandbox. Diagnostics count the differences. Returns the outcome, in the firewall's arena, or NULL
+ * after fail(-EIO). */
+struct verification *verify_import(struct firewall *firewall, const char *policy);
 
 #endif

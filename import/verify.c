@@ -676,7 +676,7 @@ static bool comes_back(const struct sample *packet, const struct frame_spec *ans
 /* Returns whether the flow works in the original. Adds it to `differences` if the policy passes
  * more of its packets, or breaks it. `sent` is the result of try_datapath(), or NULL. */
 static bool compare_probe(struct verifier *verifier, const struct probe *probe, const json_t *sent,
-			  json_t *differences)
+			  struct verdict_mismatch_list *differences)
 {
 	const struct sample *packet = &probe->packet;
 	const int steps = steps_of_flow(packet);
@@ -700,56 +700,69 @@ static bool compare_probe(struct verifier *verifier, const struct probe *probe, 
 	/* The probes are a flood, which a limit may stop. */
 	if (rule && !rule->new_flows && !rule->max_flows &&
 	    (policy > original || (original == steps && policy < steps)))
-		json_array_append_new(differences,
-				      json_pack("{s:s, s:s, s:s}", "passes",
-						policy > original ? "policy" : "original", "flow",
-						probe_text(verifier, probe), "rule", rule->name));
+		*list_push(&verifier->firewall->arena, differences) = (struct verdict_mismatch){
+			.passes = policy > original ? WIDER_IS_POLICY : WIDER_IS_ORIGINAL,
+			.flow = probe_text(verifier, probe),
+			.rule = rule->name,
+		};
 	return original == steps;
 }
 
 static int verify_in_sandbox(struct firewall *firewall, FILE *out, void *data)
 {
 	struct verifier verifier = {.firewall = firewall, .policy = data};
-	json_t *differences = json_array(), *sent = NULL;
-	int passed = 0, r;
+	struct verification result = {};
+	json_t *sent = NULL;
+	int r;
 
 	choose_probes(&verifier);
-	r = compile_verified(&verifier) ?: load_original(&verifier);
-	/* After this, the process can start no other. */
-	if (r == 0 && may_run_dfwd() &&
-	    (unshare(CLONE_NEWPID) < 0 ||
-	     !(sent = sandbox_json(firewall, try_datapath, &verifier))))
-		r = -EIO;
-	for (size_t i = 0; i < verifier.probes.nr && r == 0; i++)
-		passed += compare_probe(&verifier, &verifier.probes.items[i],
-					json_array_get(sent, i), differences);
-	return r
-		       ?: json_dumpf(json_pack("{s:i, s:i, s:b, s:o}", "flows",
-					       (int)verifier.probes.nr, "passed", passed,
-					       "datapath", sent != NULL, "differences",
-					       differences),
-				     out, 0);
+	r = compile_verified(&verifier);
+	if (r == 0)
+		r = load_original(&verifier);
+	if (r != 0)
+		return r;
+	result.datapath = may_run_dfwd();
+	if (result.datapath) {
+		/* Once the new PID namespace has ended, this process cannot fork again. */
+		if (unshare(CLONE_NEWPID) < 0)
+			return -EIO;
+		sent = sandbox_json(firewall, try_datapath, &verifier);
+		if (!sent)
+			return -EIO;
+	}
+	result.flows = (uint32_t)verifier.probes.nr;
+	for (size_t i = 0; i < verifier.probes.nr; i++)
+		if (compare_probe(&verifier, &verifier.probes.items[i], json_array_get(sent, i),
+				  &result.differences))
+			result.passed++;
+	return json_dumpf(record_encode(verification, &result), out, 0);
 }
 
-json_t *verify_import(struct firewall *firewall, const char *policy)
+struct verification *verify_import(struct firewall *firewall, const char *policy)
 {
-	json_t *result = sandbox_json(firewall, verify_in_sandbox, (void *)policy), *difference;
-	size_t i, wider = 0;
+	_cleanup_json_ json_t *json = sandbox_json(firewall, verify_in_sandbox, (void *)policy);
+	struct verification *result = arena_new(&firewall->arena, struct verification, 1);
+	size_t wider = 0, narrower = 0;
 
-	if (!result)
+	if (!json || record_decode(verification, json, &firewall->arena, result) < 0) {
 		fail(-EIO, "--verify: no packets could be sent; that needs ip, nft, /dev/net/tun, "
 			   "the original's own programs, and dfwd in the folder of dfwctl");
-	json_array_foreach (json_object_get(result, "differences"), i, difference)
-		wider += strcmp(json_text(difference, "passes"), "policy") == 0;
-	if (json_is_false(json_object_get(result, "datapath")))
+		return NULL;
+	}
+	list_for_each (difference, &result->differences)
+		if (difference->passes == WIDER_IS_POLICY)
+			wider++;
+		else
+			narrower++;
+	if (!result->datapath)
 		diagnose(firewall, RANK_NOTE, "--verify",
 			 "the policy got no packets, since dfwd needs root: its compiled tables "
 			 "answered");
 	if (wider)
 		diagnose(firewall, RANK_WIDER, "--verify", "%zu flows pass the policy alone",
 			 wider);
-	if (i > wider)
+	if (narrower)
 		diagnose(firewall, RANK_NARROWER, "--verify", "%zu flows pass the original alone",
-			 i - wider);
+			 narrower);
 	return result;
 }

@@ -13,6 +13,7 @@
 #include "private_file.h"
 #include "program.h"
 #include "x509.h"
+#include "results.h"
 
 #define API_ADDRESS ":9443"
 #define API_DAYS    "825" /* Apple's systems refuse a longer time */
@@ -113,10 +114,10 @@ static enum exit_status run_api_certificate(const struct invocation *call)
 	char ca[PATH_MAX];
 	const enum exit_status status = issue_api_certificate(call, NULL, given_argument(call), ca);
 
-	if (status != EXIT_DONE || call->json)
-		return status
-			       ?: print_json(json_pack("{s:s, s:s}", "file", given_argument(call),
-						       "ca", ca));
+	if (status != EXIT_DONE)
+		return status;
+	if (call->json)
+		return print_record(issued_certificate, .file = given_argument(call), .ca = ca);
 	printf("copy %s to the host, and run `dfwctl api start --cert FILE` there\n",
 	       given_argument(call));
 	return EXIT_DONE;
@@ -190,13 +191,15 @@ static enum exit_status start_api_unit(const char *instance, const char *const *
 static enum exit_status tell_api_url(const struct invocation *call, const char *host,
 				     const char *port, const char *ca)
 {
-	const bool ip6 = strchr(host, ':');
-	_cleanup_json_ json_t *url =
-		json_sprintf("https://%s%s%s:%s", ip6 ? "[" : "", host, ip6 ? "]" : "", port);
+	_cleanup_arena_ struct arena arena = {};
+	const char *url;
 
+	if (strchr(host, ':'))
+		host = arena_printf(&arena, "[%s]", host);
+	url = arena_printf(&arena, "https://%s:%s", host, port);
 	if (call->json)
-		return print_json(json_pack("{s:O, s:s?}", "url", url, "ca", *ca ? ca : NULL));
-	printf("the API and the console are at %s/\n", json_string_value(url) ?: "?");
+		return print_record(api_started, .url = url, .ca = *ca ? ca : NULL);
+	printf("the API and the console are at %s/\n", url);
 	if (*ca)
 		printf("clients need a copy of %s\n", ca);
 	puts("a login needs a token: `dfwctl token add NAME --role operator`");
@@ -276,11 +279,6 @@ static const struct option_spec api_start_options[] = {
 	{.name = "--foreground", .help = "run the server here until interrupted, without systemd"},
 };
 
-static const struct field api_start_fields[] = {
-	{"url", IS_STRING, "the server's address"},
-	{"ca", IS_STRING | OR_NULL, "the file of the CA that clients need; null with --cert"},
-};
-
 const struct command api_start_command = {
 	.name = "api start",
 	.argument = {.name = "ADDRESS",
@@ -292,19 +290,13 @@ const struct command api_start_command = {
 	.details = "Makes a certificate for this host's name and addresses, and starts dfw-api(8), "
 		   "also at each boot. The certificate holds for " API_DAYS " days; running the "
 		   "command again renews it. Without systemd the server runs in the foreground.",
-	.json = "An object:",
-	FIELDS(api_start_fields),
+	.signature = signature_of_api_started,
 	.audited = true,
 	.run = run_api_start,
 };
 
 static const struct option_spec api_certificate_options[] = {
 	NAME_OPTION("a name or address by which clients reach that host", .required = true),
-};
-
-static const struct field api_certificate_fields[] = {
-	{"file", IS_STRING, "the file with the key and the certificate"},
-	{"ca", IS_STRING, "the file of the CA that clients need"},
 };
 
 const struct command api_certificate_command = {
@@ -315,8 +307,7 @@ const struct command api_certificate_command = {
 	.details =
 		"Run it on the host that has the cluster's CA. Clients then need only one CA for "
 		"all hosts. The file holds a secret key.",
-	.json = "An object:",
-	FIELDS(api_certificate_fields),
+	.signature = signature_of_issued_certificate,
 	.audited = true,
 	.run = run_api_certificate,
 };

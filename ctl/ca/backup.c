@@ -31,6 +31,7 @@
 #include "json.h"
 #include "private_file.h"
 #include "program.h"
+#include "results.h"
 
 #define PREVIOUS       "before-restore" /* in the state folder: the state before the last restore */
 #define REPORT_WAIT_MS 30000
@@ -68,7 +69,7 @@ static enum exit_status failed_at(const char *path, int r)
 static enum exit_status print_backup(const struct invocation *call, bool ca, const char *text)
 {
 	if (call->json)
-		return print_json(json_pack("{s:s, s:b}", "file", given_argument(call), "ca", ca));
+		return print_record(backup_result, .file = given_argument(call), .ca = ca);
 	printf("%s: %s\n", given_argument(call), text);
 	return EXIT_DONE;
 }
@@ -500,19 +501,19 @@ static enum exit_status print_report(const struct invocation *call, const char *
 	_cleanup_json_ json_t *report =
 		json_load_file(path_in(live, RECOVERY_REPORT_FILE, path), 0, NULL);
 	const char *file = given_argument(call);
-	const json_t *sentence;
-	size_t i;
+	_cleanup_arena_ struct arena arena = {};
+	struct string_list newer;
 
-	if (!report) {
+	if (!report || record_decode(string_list, report, &arena, &newer) < 0) {
 		complain("%s cannot be read: was this host restored?", path);
 		return EXIT_FAILED;
 	}
 	if (call->json)
-		return print_json(json_pack("{s:s?, s:b, s:O, s:b}", "file", file, "ca",
-					    has_entry(live, "ca/ca.key"), "newer", report,
-					    "pending", has_entry(live, RECOVERY_PENDING_FILE)));
-	json_array_foreach (report, i, sentence)
-		printf("%s\n", json_string_value(sentence) ?: "?");
+		return print_record(restore_result, .backup = {file, has_entry(live, "ca/ca.key")},
+				    .newer = newer,
+				    .pending = has_entry(live, RECOVERY_PENDING_FILE));
+	list_for_each (sentence, &newer)
+		puts(*sentence);
 	if (file)
 		printf("%s: ", file);
 	printf("%s\n", text);
@@ -678,19 +679,6 @@ static const struct option_spec restore_options[] = {
 	 .help = "stop waiting for lost hosts; later changes of vports may be lost"},
 };
 
-static const struct field restore_fields[] = {
-	{"file", IS_STRING | OR_NULL, "the backup; null with --report and --force"},
-	{"ca", IS_BOOLEAN, "true: this host has the cluster's CA"},
-	{"newer", IS_ARRAY, "sentences that name what is newer than the backup; not with --ca"},
-	{"pending", IS_BOOLEAN,
-	 "true: the host must still catch up with its cluster; not with --ca"},
-};
-
-static const struct field backup_fields[] = {
-	{"file", IS_STRING, "the backup"},
-	{"ca", IS_BOOLEAN, "true: it has the cluster's CA"},
-};
-
 const struct command backup_command = {
 	.name = "backup",
 	.audited = true,
@@ -700,8 +688,7 @@ const struct command backup_command = {
 		   "and the state folder: vports, policies and their history, the host's key, and "
 		   "the cluster's CA if it is on this host. The daemons may run meanwhile. "
 		   "The flow log is left out, and a restore keeps the present one.",
-	.json = "An object:",
-	FIELDS(backup_fields),
+	.signature = signature_of_backup_result,
 	.run = run_backup,
 };
 
@@ -721,7 +708,6 @@ const struct command restore_command = {
 		   "The host waits for one host that was not restored, or else for all hosts. "
 		   "--report waits up to 30 seconds for that. --force ends the wait: the vports "
 		   "then replace what the absent hosts know of them, even a quarantine.",
-	.json = "An object:",
-	FIELDS(restore_fields),
+	.signature = signature_of_restore_result,
 	.run = run_restore,
 };

@@ -23,6 +23,7 @@
 #include "private_file.h"
 #include "store.h"
 #include "takealong.h"
+#include "results.h"
 
 #define INVITATION_LIFE "24h"
 
@@ -107,11 +108,13 @@ static enum exit_status run_cluster_init(const struct invocation *call)
 	status = takealong(call, policy, &generation);
 	takealong_tokens(call, true);
 	cluster_folder_check_daemon(call);
-	if (call->json)
-		return print_json(json_pack("{s:s, s:i, s:s, s:I}", "host", name, "id", 1,
-					    "cluster", json_text(authority->hosts, "cluster"),
-					    "generation", generation))
-			       ?: status;
+	if (call->json) {
+		if (print_record(new_cluster, .member = {name, 1},
+				 .cluster = json_text(authority->hosts, "cluster"),
+				 .generation = generation) != EXIT_DONE)
+			return EXIT_FAILED;
+		return status;
+	}
 	printf("cluster made; this host, %s, is its first member and the writer of its policy\n"
 	       "its CA is in %s: `dfwctl backup` saves it\n",
 	       name, authority->directory);
@@ -355,8 +358,7 @@ static enum exit_status print_trust_bundle(const struct invocation *call,
 	if (authority->revoking)
 		name_void_tokens(call);
 	if (call->json)
-		return print_json(
-			json_pack("{s:I}", "charter", (json_int_t)authority->trust_bundle.version));
+		return print_record(trust_change, .trust_bundle = authority->trust_bundle.version);
 	printf("%s; the hosts follow trust bundle %llu as soon as they hear of it\n", done,
 	       (unsigned long long)authority->trust_bundle.version);
 	return EXIT_DONE;
@@ -441,7 +443,7 @@ static enum exit_status rotate_host(const struct invocation *call)
 		return status;
 	cluster_folder_changed(call);
 	if (call->json)
-		return print_json(json_pack("{s:s}", "host", self->certificate.name));
+		return print_record(trust_change, .host = self->certificate.name);
 	printf("this host has a new key; `cluster revoke %s --old` revokes the previous one\n",
 	       self->certificate.name);
 	return EXIT_DONE;
@@ -597,19 +599,6 @@ static const struct option_spec cluster_rotate_options[] = {
 	 .help = "with --ca: go on even if hosts are away, or have no new certificate yet"},
 };
 
-static const struct field cluster_init_fields[] = {
-	{"host", IS_STRING, "name of this host"},
-	{"id", IS_INTEGER, "its number in certificates"},
-	{"cluster", IS_STRING, "the cluster's id"},
-	{"generation", IS_INTEGER,
-	 "the cluster's first policy generation; 0: this host had no policy"},
-};
-
-static const struct field trust_bundle_fields[] = {
-	{"charter", IS_INTEGER, "version of the new trust bundle"},
-	{"host", IS_STRING, "instead, for rotate without --ca: name of this host"},
-};
-
 const struct command cluster_init_command = {
 	.name = "cluster init",
 	.audited = true,
@@ -618,8 +607,7 @@ const struct command cluster_init_command = {
 	.details = "This host gets the cluster's CA, and a certificate as operator and writer of "
 		   "the policy. The active policy becomes the cluster's, as a new generation. For "
 		   "that dfwd and dfwsyncd must run.",
-	.json = "An object:",
-	FIELDS(cluster_init_fields),
+	.signature = signature_of_new_cluster,
 	.run = run_cluster_init,
 };
 
@@ -651,8 +639,7 @@ const struct command cluster_revoke_command = {
 		   "vports stay as they are.\n"
 		   "Its decisions that have reached this host stay. All hosts drop its other ones. "
 		   "If it was the writer of the policy, this host takes over. " LOST_WITH_HOST,
-	.json = "An object:",
-	FIELDS(trust_bundle_fields),
+	.signature = signature_of_trust_change,
 	.run = run_cluster_revoke,
 };
 
@@ -665,8 +652,7 @@ const struct command cluster_forget_command = {
 	.details = "Use it for a host that is lost for good, has left, or was installed again. Its "
 		   "vports leave their groups, and a new host can take its name. If it is the "
 		   "writer of the policy, this host takes over. " LOST_WITH_HOST,
-	.json = "An object:",
-	FIELDS(trust_bundle_fields),
+	.signature = signature_of_trust_change,
 	.run = run_cluster_forget,
 };
 
@@ -680,7 +666,6 @@ const struct command cluster_rotate_command = {
 		   "new key beside the old one. Each host gets a new certificate as soon as it is "
 		   "reachable. When `cluster status` shows all new certificates, use --ca "
 		   "--retire to stop trusting the old key.",
-	.json = "An object:",
-	FIELDS(trust_bundle_fields),
+	.signature = signature_of_trust_change,
 	.run = run_cluster_rotate,
 };

@@ -12,6 +12,7 @@
 #include "ctl/cli/options.h"
 #include "store.h"
 #include "sync/secure/address.h"
+#include "results.h"
 
 #define CONFIG_FILE "cluster.json"
 
@@ -175,12 +176,10 @@ static enum exit_status run_cluster_address(const struct invocation *call)
 		return status;
 	cluster_folder_changed(call);
 	if (call->json)
-		return print_json(json_pack("{s:s}", "address", address));
+		return print_record(new_address, .address = address);
 	printf("this host listens at %s; the others follow within seconds\n", address);
 	return EXIT_DONE;
 }
-
-static const struct field cluster_address_fields[] = {{"address", IS_STRING, "the new address"}};
 
 const struct command cluster_address_command = {
 	.name = "cluster address",
@@ -191,7 +190,6 @@ const struct command cluster_address_command = {
 	.help = "give this host another address",
 	.details = "The other hosts accept the new address when the old one has not answered for "
 		   "5 seconds. If both answer, the new one is refused as a clone.",
-	.json = "An object:",
-	FIELDS(cluster_address_fields),
+	.signature = signature_of_new_address,
 	.run = run_cluster_address,
 };

@@ -20,6 +20,7 @@
 #include "ctl/cli/output.h"
 #include "ctl/cli/options.h"
 #include "store.h"
+#include "results.h"
 
 /* ---- request --------------------------------------------------------------------------------- */
 
@@ -253,8 +254,7 @@ static enum exit_status run_cluster_join(const struct invocation *call)
 	takealong_tokens(call, false);
 	cluster_folder_check_daemon(call);
 	if (call->json)
-		return print_json(json_pack("{s:s, s:I}", "host", certificate->name, "id",
-					    (json_int_t)certificate->host));
+		return print_record(new_member, .host = certificate->name, .id = certificate->host);
 	printf(member ? "host %s (%u) has its new certificate\n"
 		      : "this host is %s (%u) of the cluster now\n",
 	       certificate->name, certificate->host);
@@ -269,11 +269,6 @@ static const struct option_spec cluster_join_options[] = {
 	{.name = "--force", .help = "join without that commit-confirm"},
 	OWN_STORE("where the policy is kept (default: as on the inviting host)"),
 	STORE_OPTIONS};
-
-static const struct field cluster_join_fields[] = {
-	{"host", IS_STRING, "name of this host"},
-	{"id", IS_INTEGER, "its number in certificates"},
-};
 
 const struct command cluster_request_command = {
 	.name = "cluster request",
@@ -297,7 +292,6 @@ const struct command cluster_join_command = {
 		   "--address.\nThe cluster's policy replaces the host's own. So each confirmed "
 		   "vport of --type host begins a commit-confirm, and returns to monitor mode "
 		   "unless `vport confirm` follows.",
-	.json = "An object:",
-	FIELDS(cluster_join_fields),
+	.signature = signature_of_new_member,
 	.run = run_cluster_join,
 };

@@ -9,6 +9,7 @@
 #include "ctl/cli/options.h"
 #include "ctl/cli/output.h"
 #include "json.h"
+#include "results.h"
 
 #define RENEW_AFTER (30LL * DAY_S)
 #define MISSED_RUNS 168 /* a week of hourly runs */
@@ -16,10 +17,11 @@
 struct renewal {
 	struct authority *authority;
 	uint64_t now;
-	bool may_expire;	   /* this host hears most others, so it can tell which are away */
-	uint64_t limit;		   /* the trust bundle's time must not pass it */
-	bool revoked;		   /* the trust bundle has a revocation that is new, or unsealed */
-	json_t *renewed, *expired; /* names */
+	bool may_expire; /* this host hears most others, so it can tell which are away */
+	uint64_t limit;	 /* the trust bundle's time must not pass it */
+	bool revoked;	 /* the trust bundle has a revocation that is new, or unsealed */
+	struct arena *arena;
+	struct renewal_result result;
 };
 
 static bool known_alive(const json_t *known)
@@ -46,7 +48,8 @@ static enum exit_status renew_host(struct renewal *renewal, json_t *host,
 				   const struct certificate *certificate)
 {
 	json_object_del(host, "join_by");
-	json_array_append_new(renewal->renewed, json_string(certificate->name));
+	*list_push(renewal->arena, &renewal->result.renewed) =
+		arena_strdup(renewal->arena, certificate->name);
 	return authority_renew(renewal->authority, host, certificate);
 }
 
@@ -58,7 +61,8 @@ static enum exit_status end_invitation(struct renewal *renewal, const struct cer
 	if (!renewal->may_expire || trust_bundle_admits(bundle, invited) < 0)
 		return EXIT_DONE;
 	renewal->revoked = true;
-	json_array_append_new(renewal->expired, json_string(invited->name));
+	*list_push(renewal->arena, &renewal->result.expired) =
+		arena_strdup(renewal->arena, invited->name);
 	return authority_revocation(
 		trust_bundle_revoke(bundle, invited->host, invited->serial + 1));
 }
@@ -109,7 +113,8 @@ static bool move_time(struct renewal *renewal)
 		    !newest.expires || newest.expires >= renewal->limit ||
 		    trust_bundle_expires(&authority->trust_bundle, &newest))
 			continue;
-		json_array_append_new(renewal->expired, json_string(newest.name));
+		*list_push(renewal->arena, &renewal->result.expired) =
+			arena_strdup(renewal->arena, newest.name);
 		moves = true;
 	}
 	if (moves)
@@ -155,41 +160,31 @@ static enum exit_status renew_named(struct renewal *renewal, const char *name)
 
 static enum exit_status run_cluster_renew(const struct invocation *call)
 {
-	_cleanup_json_ json_t *renewed = json_array(), *expired = json_array();
+	_cleanup_arena_ struct arena arena = {};
 	_cleanup_authority_ struct authority *authority = NULL;
 	enum exit_status status = authority_open(call, &authority);
 	const uint64_t now = (uint64_t)time(NULL);
-	struct renewal renewal = {.authority = authority,
-				  .now = now,
-				  .limit = now,
-				  .renewed = renewed,
-				  .expired = expired};
-	const json_t *name;
-	size_t i;
+	struct renewal renewal = {
+		.authority = authority, .now = now, .limit = now, .arena = &arena};
 
 	if (status != EXIT_DONE)
 		return status;
 	status = given_argument(call) ? renew_named(&renewal, given_argument(call))
 				      : renew_due(&renewal);
-	status = status ?: authority_publish(authority);
+	if (status == EXIT_DONE)
+		status = authority_publish(authority);
 	if (status != EXIT_DONE)
 		return status;
 	if (call->json)
-		return print_json(json_pack("{s:O, s:O}", "renewed", renewed, "expired", expired));
-	json_array_foreach (renewed, i, name)
-		printf("host %s gets a new certificate\n", json_string_value(name));
-	json_array_foreach (expired, i, name)
-		printf("the certificate or invitation of host %s has expired\n",
-		       json_string_value(name));
-	if (!json_array_size(renewed) && !json_array_size(expired))
+		return print_json(record_encode(renewal_result, &renewal.result));
+	list_for_each (name, &renewal.result.renewed)
+		printf("host %s gets a new certificate\n", *name);
+	list_for_each (name, &renewal.result.expired)
+		printf("the certificate or invitation of host %s has expired\n", *name);
+	if (!renewal.result.renewed.nr && !renewal.result.expired.nr)
 		puts("no certificate is due");
 	return EXIT_DONE;
 }
-
-static const struct field cluster_renew_fields[] = {
-	{"renewed", IS_ARRAY, "the hosts that get a new certificate"},
-	{"expired", IS_ARRAY, "the hosts whose certificate or invitation has expired now"},
-};
 
 const struct command cluster_renew_command = {
 	.name = "cluster renew",
@@ -205,7 +200,6 @@ const struct command cluster_renew_command = {
 		   "A certificate expires only by this command, while most hosts are alive, and "
 		   "after its host has missed 168 runs. The other hosts then refuse that host. Its "
 		   "vports stay in their groups.",
-	.json = "An object:",
-	FIELDS(cluster_renew_fields),
+	.signature = signature_of_renewal_result,
 	.run = run_cluster_renew,
 };

@@ -9,13 +9,14 @@
 #include "ctl/cli/output.h"
 #include "json.h"
 #include "store.h"
+#include "results.h"
 
 static enum exit_status print_store(const struct invocation *call, const json_t *store)
 {
 	_cleanup_free_ char *text = NULL;
 
 	if (call->json)
-		return print_json(json_pack("{s:O}", "store", store));
+		return print_record(store_setting, .store = (json_t *)store);
 	text = store_text(store);
 	if (!text)
 		return no_memory();
@@ -53,10 +54,6 @@ static const struct option_spec cluster_store_options[] = {
 	STORE_OPTIONS,
 };
 
-static const struct field store_fields[] = {
-	{"store", IS_STRING | IS_OBJECT, "\"local\", or an object with the array etcd of URLs"},
-};
-
 const struct command cluster_store_command = {
 	.name = "cluster store",
 	.audited = true,
@@ -70,7 +67,6 @@ const struct command cluster_store_command = {
 		   "along. Run the same command on every host of the cluster. The given files are "
 		   "copied into the cluster folder, and files that are not given stay. A switch "
 		   "to the local store deletes them. See dfw-etcd(7).",
-	.json = "An object:",
-	FIELDS(store_fields),
+	.signature = signature_of_store_setting,
 	.run = run_cluster_store,
 };

@@ -78,16 +78,28 @@ enum if_open {
 	IF_OPEN_FAILS, /* if this host has one */
 };
 
+/* Declares the record that a command without an operation prints with -j, and signature_of_NAME. */
+#define COMMAND_RESULT_DECLARE(name, ROWS)                            \
+	RECORD_DECLARE(name, ROWS);                                   \
+	static inline struct signature signature_of_##name(void)      \
+	{                                                             \
+		return (struct signature){&type_empty, &type_##name}; \
+	}                                                             \
+	struct name
+/* Prints such a record, given by the initialisers of its members. */
+#define print_record(name, ...) print_json(record_encode(name, (&(struct name){__VA_ARGS__})))
+
 struct command {
 	const char *name; /* "vport add" */
 	struct argument_spec argument;
 	struct argument_spec more; /* further arguments; name NULL: none */
 	const struct option_spec *options;
 	size_t nr_options;
-	const char *help;      /* one line; NULL: that of the operation */
-	const char *details;   /* for the man page; a newline separates paragraphs */
-	const char *operation; /* its row describes the output of -j */
-	const char *json;      /* with `fields`: the same for a command that runs in dfwctl alone */
+	const char *help;		     /* one line; NULL: that of the operation */
+	const char *details;		     /* for the man page; a newline separates paragraphs */
+	const char *operation;		     /* its row describes the output of -j */
+	struct signature (*signature)(void); /* instead, see COMMAND_RESULT_DECLARE() */
+	const char *json; /* with `fields`: the same for a command that runs in dfwctl alone */
 	const struct field *fields;
 	size_t nr_fields;
 	enum if_open if_open;

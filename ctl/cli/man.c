@@ -102,6 +102,7 @@ static struct operation command_row(const struct command *command)
 	return row ? *row
 		   : (struct operation){.help = command->help,
 					.writes = true,
+					.signature = command->signature,
 					.returns = command->json,
 					.result = command->fields,
 					.nr_result = command->nr_fields};
@@ -115,7 +116,7 @@ enum exit_status print_schema(void)
 		_cleanup_free_ char *name = strdup(commands[i]->name);
 		struct operation row = command_row(commands[i]);
 
-		if (!name || !commands[i]->json)
+		if (!name || (!commands[i]->json && !commands[i]->signature))
 			continue;
 		if (strchr(name, ' '))
 			*strchr(name, ' ') = '-';

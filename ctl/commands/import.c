@@ -32,8 +32,15 @@ static const struct import_format {
 	{"nsx", NULL, read_nsx_json, false},
 };
 
-static const char *const rank_words[RANKS] = {"wider",	     "blocking", "narrower",
-					      "approximate", "note",	 "unused"};
+#define IMPORT_RESULT_FIELDS(F)                                                               \
+	F(optional_string, policy, OPERATOR,                                                  \
+	  "the policy as text; missing if a diagnostic was not accepted", .omit_empty = true) \
+	F(diagnostic_list, diagnostics, OPERATOR,                                             \
+	  "the rules that could not be translated exactly")                                   \
+	F(diagnostic_list, unused, OPERATOR, "the rules that have no effect in the original") \
+	F(optional_verification, verified, OPERATOR, "only with --verify", .omit_empty = true)
+COMMAND_RESULT_DECLARE(import_result, IMPORT_RESULT_FIELDS);
+RECORD_DEFINE(import_result, IMPORT_RESULT_FIELDS);
 
 static const struct import_format *find_format(const char *name)
 {
@@ -101,7 +108,8 @@ static int read_files(struct firewall *firewall, const struct invocation *call)
 	if (!format->netfilter && (given(call, "--verify") || given(call, "--add-to")))
 		return fail(-EINVAL,
 			    "--verify and --add-to are for the formats nft, iptables and ufw");
-	firewall->family = !family ? 0 : strchr(family, '6') ? FAMILY_V6 : FAMILY_V4;
+	if (family)
+		firewall->family = streq(family, "ipv6") ? FAMILY_V6 : FAMILY_V4;
 	firewall->lenient = given(call, "--lenient");
 	while ((interfaces[nr] = given_nth(call, "--interface", nr)))
 		nr++;
@@ -131,8 +139,8 @@ static void write_alike(const struct alike *alike, enum rank rank, const char *b
 	int column = 0;
 
 	for (size_t i = 0; i < (nr <= FEW_PLACES ? nr : 1); i++)
-		fprintf(out, "%s%s: %s: %s\n", before, alike->places.items[i], rank_words[rank],
-			alike->text);
+		fprintf(out, "%s%s: %s: %s\n", before, alike->places.items[i],
+			enum_name(&type_rank, rank), alike->text);
 	if (nr <= FEW_PLACES)
 		return;
 	for (size_t i = 1; i < nr && i <= max; i++) {
@@ -186,24 +194,21 @@ static void write_diagnostics(struct firewall *firewall, const char *before, siz
 				left += all.items[i]->places.nr;
 		if (left)
 			fprintf(out, "%s%zu more of the rank %s: see -j\n", before, left,
-				rank_words[rank]);
+				enum_name(&type_rank, rank));
 	}
 }
 
-static json_t *diagnostics_json(const struct firewall *firewall, enum rank first, enum rank last)
+/* Returns the diagnostics of these ranks, the most severe first. */
+static struct diagnostic_list diagnostics_of(struct firewall *firewall, enum rank first,
+					     enum rank last)
 {
-	json_t *diagnostics = json_array();
+	struct diagnostic_list list = {};
 
 	for (enum rank rank = first; rank <= last; rank++)
-		for (size_t i = 0; i < firewall->diagnostics.nr; i++)
-			if (firewall->diagnostics.items[i].rank == rank)
-				json_array_append_new(
-					diagnostics,
-					json_pack("{s:s, s:s, s:s}", "place",
-						  firewall->diagnostics.items[i].place, "rank",
-						  rank_words[rank], "text",
-						  firewall->diagnostics.items[i].text));
-	return diagnostics;
+		list_for_each (diagnostic, &firewall->diagnostics)
+			if (diagnostic->rank == rank)
+				*list_push(&firewall->arena, &list) = *diagnostic;
+	return list;
 }
 
 /* Returns a diagnostic that the command line has not accepted, or NULL. */
@@ -213,8 +218,7 @@ static const struct diagnostic *unaccepted(const struct invocation *call,
 	bool accepted[RANKS] = {};
 
 	for (size_t n = 0; given_nth(call, "--accept", n); n++)
-		accepted[*given_nth(call, "--accept", n) == 'w' ? RANK_WIDER : RANK_BLOCKING] =
-			true;
+		accepted[enum_parse(&type_rank, given_nth(call, "--accept", n))] = true;
 	for (enum rank rank = RANK_WIDER; rank <= RANK_BLOCKING; rank++)
 		for (size_t i = 0; i < firewall->diagnostics.nr && !accepted[rank]; i++)
 			if (firewall->diagnostics.items[i].rank == rank)
@@ -243,19 +247,16 @@ static char *with_head(const struct invocation *call, struct firewall *firewall,
 	return must_have(fclose(out) == 0 ? text : NULL);
 }
 
-static void print_verified(const json_t *verified)
+static void print_verified(const struct verification *verified)
 {
-	const json_t *differences = json_object_get(verified, "differences");
-	json_t *one;
-	size_t i;
-
-	json_array_foreach (differences, i, one)
-		fprintf(stderr, "only the %s passes: %s (%s)\n", json_text(one, "passes"),
-			json_text(one, "flow"), json_text(one, "rule"));
-	if (verified)
-		fprintf(stderr, "%lld flows tried, %lld pass the original, %zu differ\n",
-			(long long)json_number(verified, "flows"),
-			(long long)json_number(verified, "passed"), json_array_size(differences));
+	if (!verified)
+		return;
+	list_for_each (difference, &verified->differences)
+		fprintf(stderr, "only the %s passes: %s (%s)\n",
+			enum_name(&type_wider_side, difference->passes), difference->flow,
+			difference->rule);
+	fprintf(stderr, "%u flows tried, %u pass the original, %zu differ\n", verified->flows,
+		verified->passed, verified->differences.nr);
 }
 
 static bool written(const char *file, const char *text)
@@ -268,7 +269,7 @@ static bool written(const char *file, const char *text)
 }
 
 static enum exit_status write_result(const struct invocation *call, struct firewall *firewall,
-				     const char *policy, json_t *verified)
+				     const char *policy, struct verification *verified)
 {
 	const struct diagnostic *refused = unaccepted(call, firewall);
 	_cleanup_free_ char *text = refused ? NULL : with_head(call, firewall, policy);
@@ -283,10 +284,10 @@ static enum exit_status write_result(const struct invocation *call, struct firew
 		print_verified(verified);
 		write_diagnostics(firewall, "", MAX_PRINTED, stderr);
 		fputs(text && !file ? text : "", stdout);
-	} else if (print_json(json_pack("{s:s*, s:o, s:o, s:O*}", "policy", text, "diagnostics",
-					diagnostics_json(firewall, RANK_WIDER, RANK_NOTE), "unused",
-					diagnostics_json(firewall, RANK_UNUSED, RANK_UNUSED),
-					"verified", verified)) != EXIT_DONE) {
+	} else if (print_record(import_result, .policy = text,
+				.diagnostics = diagnostics_of(firewall, RANK_WIDER, RANK_NOTE),
+				.unused = diagnostics_of(firewall, RANK_UNUSED, RANK_UNUSED),
+				.verified = verified) != EXIT_DONE) {
 		return EXIT_FAILED;
 	}
 	if (refused && refused->rank == RANK_WIDER)
@@ -307,7 +308,7 @@ static int import_files(void *data)
 	_cleanup_(firewall_free) struct firewall firewall = {
 		.vport = given_value(call, "--vport"), .output = given_value(call, "--output")};
 	_cleanup_free_ char *policy = NULL, *error = NULL;
-	_cleanup_json_ json_t *verified = NULL;
+	struct verification *verified = NULL;
 
 	if (read_files(&firewall, call) < 0) {
 		remember_complaint(failure_text(-EINVAL));
@@ -376,28 +377,6 @@ static const struct option_spec import_options[] = {
 	 .completion = COMPLETE_FILE},
 };
 
-static const struct field import_fields[] = {
-	{"policy", IS_STRING, "the policy as text; missing if a diagnostic was not accepted"},
-	{"diagnostics", IS_ARRAY, "array of the rules that could not be translated exactly"},
-	{"diagnostics[].place", IS_STRING, "the file and line, or the chain and the rule's handle"},
-	{"diagnostics[].rank", IS_STRING, "wider, blocking, narrower, approximate or note"},
-	{"diagnostics[].text", IS_STRING, "how the rule was treated"},
-	{"unused", IS_ARRAY, "array of the rules that have no effect in the original"},
-	{"unused[].place", IS_STRING, "as for a diagnostic"},
-	{"unused[].rank", IS_STRING, "unused"},
-	{"unused[].text", IS_STRING, "the reason"},
-	{"verified", IS_OBJECT, "only with --verify"},
-	{"verified.flows", IS_INTEGER, "flows that were tried"},
-	{"verified.passed", IS_INTEGER, "those that work in the original"},
-	{"verified.datapath", IS_BOOLEAN,
-	 "false: without root, the policy's compiled tables answered"},
-	{"verified.differences", IS_ARRAY, "array of the flows that fare differently"},
-	{"verified.differences[].passes", IS_STRING,
-	 "policy or original: the one that passes more"},
-	{"verified.differences[].flow", IS_STRING, "its first packet"},
-	{"verified.differences[].rule", IS_STRING, "the policy's rule for it"},
-};
-
 const struct command import_command = {
 	.name = "import",
 	.argument = {.name = "FORMAT",
@@ -457,8 +436,7 @@ const struct command import_command = {
 		"Limits, the difference between drop and reject, and tables of the family bridge "
 		"are not compared. It needs ip, nft and the original's own programs.\n"
 		"Read the policy, then try it: `dfwctl policy apply --dry-run`.",
-	.json = "An object:",
-	FIELDS(import_fields),
+	.signature = signature_of_import_result,
 	.anywhere = true,
 	.run = run_import,
 };
