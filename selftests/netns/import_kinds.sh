@@ -16,7 +16,8 @@ judged() {
     [[ -z ${VERIFY:-} || $3 != @(iptables|nft) ]] ||
         command=(setpriv --bounding-set=-bpf "${command[@]}" --verify)
     "${command[@]}" >result 2>said || status=$?
-    found=$(jq -r --arg text "$2" '[.diagnostics[] | select(.place != "IPv6" and .place != "--verify")
+    found=$(jq -r --arg text "$2" '[.diagnostics[]
+        | select(.place != "IPv6" and .place != "--verify")
         | .rank | select(. != "note")] as $ranks | ($ranks[0] // "exact"),
         (.verified.differences[]? | select($ranks[0] != "wider" and (.flow | contains(":") and
             $ARGS.positional[0] == "iptables" | not) and (.passes == "policy" or
