@@ -10,7 +10,6 @@ for source in "$HERE"/{unit,bpf}/*.c; do
     grep -Eq 'check_quickly|DFW_LONG' "$source" || continue
     name=$(basename "$source" .c)
     [[ $source != "$HERE"/bpf/* ]] || name=bpf_$name
-    [[ ! -x $BUILD/selftests/unit/${name/dfwd_/world_} ]] || name=${name/dfwd_/world_}
     "$BUILD/selftests/unit/$name" || status=1
 done
 "$BUILD/sim" --seeds 1..10000 || status=1
