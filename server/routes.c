@@ -84,6 +84,11 @@ static const struct field user_members[] = {
 	{"operations", IS_ARRAY | REQUIRED, "the operations that the user may call"},
 };
 
+#define WRITE_ARGUMENTS \
+	{"comment", IS_STRING, "the reason, for the history"}, \
+	{"confirm_s", IS_INTEGER, "roll back after so many seconds unless it is confirmed"}, \
+	{"wait_ms", IS_INTEGER, "wait so long until every active host enforces the policy"}
+
 static const struct field page_query[] = {PAGE_PARAMETERS};
 static const struct field policy_query[] = {DRY_RUN, FORCE_ARGUMENT, WRITE_ARGUMENTS};
 static const struct field ordered_query[] = {DRY_RUN, FORCE_ARGUMENT, WRITE_ARGUMENTS, POSITION};

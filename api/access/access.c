@@ -333,7 +333,7 @@ static void mend_redacted_diff(json_t *diff)
 						 json_text_or(change, "service", "?"),
 						 json_text(change, "when") ? ", " : "",
 						 json_text_or(change, "when", "")));
-	if (json_object_get(diff, "ends"))
+	if (json_object_get(diff, "changes") && json_is_array(json_object_get(diff, "flows")))
 		json_object_set_new(
 			diff, "ends",
 			json_integer((json_int_t)json_array_size(json_object_get(diff, "flows"))));

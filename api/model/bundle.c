@@ -98,6 +98,11 @@ static int read_bundled(void *data, const char *from, const char *name, char **t
 	return 0;
 }
 
+uint32_t bundle_generation(const json_t *saved)
+{
+	return (uint32_t)json_number(saved, "generation");
+}
+
 int64_t bundle_applied_at(const json_t *bundle)
 {
 	return time_parse_us(json_text(bundle, "applied_at")) / 1000000 ?: time(NULL);

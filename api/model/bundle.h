@@ -24,6 +24,9 @@ int bundle_parse(const json_t *bundle, struct policy **policy, struct policy_err
 /* Like bundle_parse(), but reads no clock and no time zone. */
 int bundle_parse_texts(const json_t *bundle, struct policy **policy, struct policy_errors *errors);
 
+/* Returns the generation of a saved bundle, or 0. */
+uint32_t bundle_generation(const json_t *saved);
+
 /* Returns "applied_at" in seconds since 1970, or the current time if the bundle has none. */
 int64_t bundle_applied_at(const json_t *bundle);
 

@@ -12,36 +12,6 @@ OPERATION_DECLARE(flow_history, flow_log_arguments, flow_log_result);
 OPERATION_DECLARE(host_flow_log, flow_log_request, packed_report);
 OPERATION_DECLARE(first_hosts, vport_origin_arguments, vport_origin_list);
 
-/* clang-format off */
-/* The arguments that choose a part of the history. */
-#define FLOW_LOG_ARGUMENTS                                                                         \
-	{"ago_ms", IS_INTEGER, "only traffic that is not older than this"},                        \
-	{"before_ms", IS_INTEGER, "only traffic that is older than this"},                         \
-	{"sum_by", IS_STRING,                                                                      \
-	 "\"vport\"; \"tag:KEY\"; \"tag\": by the most useful key; \"group\": by the policy's "    \
-	 "first group that holds the vport"},                                                      \
-	{"ends", IS_ARRAY, "only with one of these at either end: names of vports, or of ends"},   \
-	{"network", IS_STRING, "only in this network, or in the networks of this space"}
-
-/* The members of a result that tell how much is remembered, after `prefix`. */
-#define COVERAGE_FIELDS(prefix) \
-	{prefix "since", IS_STRING | OR_NULL, \
-	 "the time from which all hosts that have answered remember, RFC 3339, UTC"}, \
-	{prefix "hosts", IS_ARRAY, "an object for each host that was asked"}, \
-	{prefix "hosts[].host", IS_STRING | OR_NULL, "its name; null: it is in no cluster"}, \
-	{prefix "hosts[].since", IS_STRING | OR_NULL, \
-	 "the time from which it remembers; null: it has not answered"}, \
-	{prefix "hosts[].gaps", IS_ARRAY, "its gaps within the time, see dfwd(8)"}, \
-	{prefix "hosts[].gaps[].reason", IS_STRING, \
-	 "young, away, off, damaged, unwritten, full, folded, unseen, unsampled, events, untrue, " \
-	 "silent or removed"}, \
-	{prefix "hosts[].gaps[].since", IS_STRING, "the gap's start, if it has one"}, \
-	{prefix "hosts[].gaps[].until", IS_STRING, "its end"}, \
-	{prefix "hosts[].gaps[].count", IS_INTEGER, "the missing seconds, flows or rows"}, \
-	{prefix "notes", IS_ARRAY, "a sentence for each reason why traffic may be missing"}, \
-	{prefix "complete", IS_BOOLEAN, "false: a host, a time, a row or a flow is missing"}
-/* clang-format on */
-
 /* A dry run or a suggestion from a shorter flow log would miss the weekly jobs. */
 #define WEEK_S (7 * 86400)
 

@@ -1,31 +1,53 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Splits a large request, such as a policy, into parts that fit into a message to another host. */
 #include <sys/random.h>
 
 #include "parts.h"
 
 #define PART_BYTES 15000 /* a request to another host holds 32 KiB, and escapes quotes once more */
 
+RECORD_DEFINE(request_part, REQUEST_PART_FIELDS);
+
+int split_request(struct arena *arena, const json_t *request, struct request_part_list *parts)
+{
+	size_t bytes, length;
+	_cleanup_free_ char *text = must_have(json_compact(request, &bytes));
+	int64_t sender;
+
+	*parts = (struct request_part_list){};
+	if (getrandom(&sender, sizeof(sender), 0) != sizeof(sender))
+		return fail_errno(-errno, "cannot get a random number");
+	for (size_t at = 0; at < bytes; at += length) {
+		length = MIN(bytes - at, PART_BYTES);
+		/* Do not split a UTF-8 character. */
+		while ((text[at + length] & 0xc0) == 0x80)
+			length--;
+		*list_push(arena, parts) = (struct request_part){
+			.sender = sender,
+			.offset = at,
+			.bytes = bytes,
+			.text = arena_copy(arena, text + at, length),
+		};
+	}
+	return 0;
+}
+
 int send_in_parts(const struct dfw_context *context, const struct operation *operation,
 		  const json_t *bundle, json_int_t *sender, json_t **result)
 {
-	size_t bytes, part;
-	_cleanup_free_ char *text = json_compact(bundle, &bytes);
-	int r = text ? 0 : -ENOMEM;
+	_cleanup_arena_ struct arena arena = {};
+	struct request_part_list parts;
+	int r = split_request(&arena, bundle, &parts);
 
-	if (getrandom(sender, sizeof(*sender), 0) != sizeof(*sender))
-		return fail_errno(-errno, "cannot get a random number");
 	*result = NULL;
-	for (size_t at = 0; at < bytes && r == 0; at += part) {
-		part = bytes - at < PART_BYTES ? bytes - at : PART_BYTES;
-		/* Do not split a UTF-8 character. */
-		while ((text[at + part] & 0xc0) == 0x80)
-			part--;
+	if (r < 0)
+		return r;
+	list_for_each (part, &parts) {
+		*sender = part->sender;
 		json_decref(TAKE_PTR(*result));
-		r = dfw_run(context, operation,
-			    json_pack("{s:I, s:I, s:I, s:s%}", "sender", *sender, "offset",
-				      (json_int_t)at, "bytes", (json_int_t)bytes, "text", text + at,
-				      part),
-			    result);
+		r = dfw_run(context, operation, record_encode(request_part, part), result);
+		if (r < 0)
+			return r;
 	}
-	return r;
+	return 0;
 }

@@ -16,6 +16,17 @@
 	{"text", IS_STRING, "this part"}
 /* clang-format on */
 
+#define REQUEST_PART_FIELDS(F)                                                         \
+	F(i64, sender, VIEWER, "a random number that all parts of a request share",    \
+	  .required = true)                                                            \
+	F(u64, offset, VIEWER, "the position of this part in the request's JSON text") \
+	F(u64, bytes, VIEWER, "the size of that text")                                 \
+	F(optional_string, text, VIEWER, "this part")
+RECORD_DECLARE(request_part, REQUEST_PART_FIELDS);
+
+/* Splits the request's JSON text into one or more parts. Returns 0 or fail(). */
+int split_request(struct arena *arena, const json_t *request, struct request_part_list *parts);
+
 /* Runs the operation for each part of the bundle, in order. Sets *sender to a random number, and
  * *result to the result for the last part. Returns as dfw_run(). */
 int send_in_parts(const struct dfw_context *context, const struct operation *operation,

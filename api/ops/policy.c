@@ -15,46 +15,53 @@
 
 /* ---- Checking -------------------------------------------------------------------------------- */
 
-/* Returns [{"file", "line", "column", "text"}], or NULL without memory. */
-static json_t *places_json(const struct policy_errors *errors)
+static struct policy_message_list list_messages(struct arena *arena,
+						const struct policy_errors *errors)
 {
-	_cleanup_json_ json_t *list = json_array();
+	struct policy_message_list list = {};
 
 	for (size_t i = 0; i < errors->nr; i++) {
 		const struct policy_error *error = &errors->list[i];
+		const struct policy_message message = {error->file, error->line, error->column,
+						       error->text};
 
-		if (json_array_append_new(list,
-					  json_pack("{s:s?, s:i, s:i, s:s}", "file", error->file,
-						    "line", error->line, "column", error->column,
-						    "text", error->text)) < 0)
-			return NULL;
+		record_copy(policy_message, arena, list_push(arena, &list), &message);
 	}
-	return TAKE_PTR(list);
+	return list;
 }
 
-json_t *policy_check_result(const struct policy_errors *errors)
+struct policy_check_result describe_policy_errors(struct arena *arena,
+						  const struct policy_errors *errors)
 {
-	return json_pack("{s:b, s:o, s:I}", "valid", errors->nr == 0, "errors", places_json(errors),
-			 "unreported", (json_int_t)errors->nr_unreported);
+	return (struct policy_check_result){
+		.valid = errors->nr == 0,
+		.errors = list_messages(arena, errors),
+		.unreported = errors->nr_unreported,
+	};
 }
 
 /* Parses the bundle. Its errors are the result, not a failure. */
-static int check_policy_texts(const struct dfw_context *context, const json_t *arguments,
-			      json_t **result)
+static int check_policy(const struct dfw_context *context, struct arena *arena,
+			const struct policy_check_arguments *arguments,
+			struct policy_check_result *result)
 {
+	_cleanup_json_ json_t *bundle = record_encode(policy_bundle, &arguments->bundle);
 	_cleanup_(policy_errors_free) struct policy_errors errors = {};
 	_cleanup_policy_ struct policy *policy = NULL;
-	int r = bundle_parse(arguments, &policy, &errors);
+	int r = bundle_parse(bundle, &policy, &errors);
 
 	if (r < 0 && r != -EINVAL)
 		return policy_errors_fail(context, r, &errors);
-	if (r == 0 && policy_is_void(policy) && !json_is_true(json_object_get(arguments, "force")))
-		return fail(-EINVAL, "%s: " POLICY_VOID_TEXT, json_text(arguments, "main"));
-	*result = policy_check_result(&errors);
-	if (r == 0 && policy_notes(policy, NULL, 0, &errors) == 0)
-		json_object_set_new(*result, "notes", places_json(&errors));
-	return *result ? 0 : -ENOMEM;
+	if (r == 0 && policy_is_void(policy) && !arguments->force)
+		return fail(-EINVAL, "%s: " POLICY_VOID_TEXT, arguments->bundle.main);
+	*result = describe_policy_errors(arena, &errors);
+	if (r == 0 && policy_notes(policy, NULL, 0, &errors) == 0) {
+		result->notes = arena_new(arena, struct policy_message_list, 1);
+		*result->notes = list_messages(arena, &errors);
+	}
+	return 0;
 }
+OPERATION_RUNS(policy_check, check_policy);
 
 /* ---- Writing --------------------------------------------------------------------------------- */
 
@@ -63,199 +70,293 @@ json_t *author_json(void)
 	return json_string(audit_user());
 }
 
-/* Returns "confirm" of <bundle.h>, with the texts to roll back to. Those are never texts that wait
- * for their own confirmation. */
-static json_t *confirm_json(json_t *seconds, const json_t *base)
+bool rollout_is_incomplete(const struct policy_rollout *rollout)
 {
-	const json_t *previous =
-		json_object_get(json_object_get(base, "confirm"), "previous") ?: base;
-
-	return json_pack("{s:O, s:{s:O, s:O*, s:O*, s:O, s:O}}", "seconds", seconds, "previous",
-			 "generation", json_object_get(previous, "generation"), "applied_at",
-			 json_object_get(previous, "applied_at"), "started",
-			 json_object_get(previous, "started"), "main",
-			 json_object_get(previous, "main"), "files",
-			 json_object_get(previous, "files"));
+	return rollout->realised.set && !rollout->realised.value;
 }
 
-/* Extends `result`, which covers this host, to all active hosts. Waits up to `ms` for them. */
-static int wait_for_hosts(const struct dfw_context *context, json_int_t ms, json_t *result)
+/* Finds the policy that returns if a change of `base` is not confirmed. That is never a policy that
+ * waits for its own confirmation. */
+static int find_fallback(struct arena *arena, const json_t *base, struct fallback_policy *fallback)
 {
-	const json_int_t end = (json_int_t)(monotonic_ns() / 1000000) + ms;
+	const json_t *previous = json_object_get(json_object_get(base, "confirm"), "previous");
+
+	if (!bundle_generation(base))
+		return fail(-EINVAL, "--confirm: there is no earlier policy to roll back to");
+	if (!previous)
+		previous = base;
+	return record_decode(fallback_policy, previous, arena, fallback);
+}
+
+/* Builds the request that makes a daemon write the change. */
+static int make_request(struct arena *arena, const struct policy_change *change,
+			struct policy_write_arguments *request)
+{
+	const struct write_options *options = change->options;
+	const bool forced = change->origin != POLICY_FROM_USER || options->force;
+	int r;
+
+	*request = (struct policy_write_arguments){
+		.force = SOME_BOOLEAN(forced && !policy_view),
+		.cause = change->cause,
+		.who = arena_strdup(arena, audit_user()),
+		.comment = options->comment,
+		.allow_lockout = options->force,
+		.by_follower = change->origin == POLICY_FROM_FOLLOWER,
+	};
+	if (change->base) {
+		request->base = SOME_I64(bundle_generation(change->base));
+		request->base_object = json_text(change->base, "object");
+	}
+	if (change->origin == POLICY_FROM_CONFIRMATION) {
+		request->confirms = bundle_generation(change->base);
+		/* A confirmation shows that the operator still has access. */
+		request->allow_lockout = true;
+	}
+	r = record_decode(policy_bundle, change->bundle, arena, &request->bundle);
+	if (r < 0 || !options->confirm_s.set)
+		return r;
+	request->confirm = arena_new(arena, struct confirm_request, 1);
+	request->confirm->seconds = options->confirm_s.value;
+	return find_fallback(arena, change->base, &request->confirm->previous);
+}
+
+/* Waits up to `ms` until all active hosts have the generation, and lists them in its rollout. */
+static int wait_for_hosts(const struct dfw_context *context, struct arena *arena, int64_t ms,
+			  struct written_policy *written)
+{
+	const uint64_t begin_ns = monotonic_ns();
+	int64_t left_ms = ms;
 
 	do {
-		_cleanup_json_ json_t *next = NULL;
-		int r = dfw_run(context, OPERATION(policy_wait),
-				json_pack("{s:O, s:I}", "generation",
-					  json_object_get(result, "generation"), "ms",
-					  ms < SLICE_MS ? ms : SLICE_MS),
-				&next);
+		const struct policy_wait_arguments wait = {written->generation,
+							   MIN((uint64_t)left_ms, SLICE_MS)};
+		int r = operation_invoke(policy_wait, context, arena, &wait, &written->rollout);
 
 		if (r < 0)
 			return r;
-		json_object_update(result, next);
-		ms = end - (json_int_t)(monotonic_ns() / 1000000);
-	} while (json_is_false(json_object_get(result, "realised")) && ms > 0);
+		left_ms = ms - (int64_t)((monotonic_ns() - begin_ns) / 1000000);
+	} while (rollout_is_incomplete(&written->rollout) && left_ms > 0);
 	return 0;
 }
 
-int policy_write_texts(const struct dfw_context *context, const json_t *arguments,
-		       const json_t *bundle, const json_t *texts, const char *cause,
-		       const json_t *base, json_t **result)
+/* Checks the other hosts, has the daemon write a whole policy, and waits as the options say. */
+static int send_change(const struct dfw_context *context, struct arena *arena,
+		       const struct policy_change *change, struct written_policy *written)
 {
-	json_t *seconds = json_object_get(arguments, "confirm_s");
-	json_t *wait = json_object_get(arguments, "wait_ms");
-	_cleanup_json_ json_t *own_base = NULL, *written = NULL, *notes = NULL;
-	_cleanup_json_ json_t *obstacles = json_array(), *whole = NULL;
-	const bool force = !policy_view &&
-			   (bundle != arguments || json_is_true(json_object_get(bundle, "force")));
-	/* A confirmation shows that the operator still has access. */
-	const bool allow_lockout =
-		bundle == base || json_is_true(json_object_get(arguments, "force"));
-	const uint64_t end_ns = monotonic_ns() + (uint64_t)json_integer_value(seconds) * 1000000000;
-	int r = seconds && !base ? revisions_base(context->instance, &own_base) : 0;
+	const struct write_options *options = change->options;
+	const uint64_t end_ns = monotonic_ns() + (uint64_t)options->confirm_s.value * 1000000000;
+	struct host_obstacle_list obstacles = {};
+	struct policy_write_arguments request;
+	struct policy_write_result reply;
+	int r = make_request(arena, change, &request);
 
-	if (r == 0 && policy_view)
-		r = policy_view->merge(policy_view->data, context, texts, &whole, &base)
-			    ?: policy_check_settled(NULL, base);
 	if (r < 0)
 		return r;
-	texts = whole ?: texts;
-	base = base ?: own_base;
-	if (seconds && !json_number(base, "generation"))
-		return fail(-EINVAL, "--confirm: there is no earlier policy to roll back to");
-	/* Only a new text can be void by mistake, or be refused for another host's sake. */
-	r = preflight_policy(context, texts, !force, obstacles);
+	r = preflight_policy(context, arena, change->bundle, !request.force.value, &obstacles);
 	if (r < 0)
 		return r;
-	r = dfw_run(context, OPERATION(policy_write),
-		    json_pack("{s:O, s:O, s:b, s:s, s:o?, s:O?, s:o?, s:O?, s:O?, s:O?, s:b, s:O?}",
-			      "main", json_object_get(texts, "main"), "files",
-			      json_object_get(texts, "files"), "force", force, "cause", cause,
-			      "who", author_json(), "comment",
-			      json_object_get(arguments, "comment"), "confirm",
-			      seconds ? confirm_json(seconds, base) : NULL, "base",
-			      json_object_get(base, "generation"), "base_object",
-			      json_object_get(base, "object"), "confirms",
-			      bundle == base ? json_object_get(base, "generation") : NULL,
-			      "allow_lockout", allow_lockout, "by_follower",
-			      json_object_get(arguments, "by_follower")),
-		    &written);
+	r = operation_invoke(policy_write, context, arena, &request, &reply);
 	if (r < 0)
 		return r;
-	if (json_object_get(written, "stale"))
+	if (reply.stale)
 		return fail(-ESTALE,
-			    "the policy is at generation %lld by now, not at %lld; nothing was "
-			    "changed",
-			    json_number(written, "generation"), json_number(base, "generation"));
-	if (wait && json_is_true(json_object_get(written, "realised")))
-		r = wait_for_hosts(context, json_integer_value(wait), written);
-	if (r < 0)
-		return r;
-	if (wait && seconds && json_object_get(written, "hosts") &&
-	    json_is_true(json_object_get(written, "changed")))
+			    "the policy is at generation %u by now, not at %u; nothing was changed",
+			    reply.written.generation, bundle_generation(change->base));
+	*written = reply.written;
+	written->obstacles = obstacles;
+
+	if (options->wait_ms.set && written->rollout.realised.value) {
+		r = wait_for_hosts(context, arena, MAX(options->wait_ms.value, 0), written);
+		if (r < 0)
+			return r;
+	}
+	if (options->wait_ms.set && request.confirm && written->rollout.hosts.nr &&
+	    written->changed.value)
 		preflight_confirm(context, end_ns, written);
-	if (json_array_size(obstacles))
-		json_object_set(written, "obstacles", obstacles);
-	if (!json_object_get(written, "notes") &&
-	    dfw_run(context, OPERATION(policy_notes), NULL, &notes) == 0)
-		json_object_update(written, notes);
-	*result = TAKE_PTR(written);
+	/* The policy is written, so a missing summary is no failure. */
+	if (!written->summary.rules.set)
+		operation_invoke(policy_notes, context, arena, NULL, &written->summary);
 	return 0;
 }
 
-int policy_check_match(const json_t *arguments, const json_t *base)
+int policy_write_texts(const struct dfw_context *context, struct arena *arena,
+		       const struct policy_change *change, struct written_policy *written)
+{
+	_cleanup_json_ json_t *active = NULL, *merged = NULL;
+	struct policy_change whole = *change;
+	int r;
+
+	if (change->options->confirm_s.set && !change->base) {
+		r = revisions_base(context->instance, &active);
+		if (r < 0)
+			return r;
+		whole.base = active;
+	}
+	if (policy_view) {
+		r = policy_view->merge(policy_view->data, context, change->bundle, &merged,
+				       &whole.base);
+		if (r < 0)
+			return r;
+		r = policy_check_confirmed(whole.base);
+		if (r < 0)
+			return r;
+		whole.bundle = merged;
+	}
+	return send_change(context, arena, &whole, written);
+}
+
+int policy_check_match(const struct write_options *options, const json_t *base)
 {
 	_cleanup_json_ json_t *present = policy_object(bundle_meant(base));
 
-	return etag_check(json_text(arguments, "if_match"), present);
+	return etag_check(options->if_match, present);
 }
 
-/* Sets *result to the effect of `texts` in place of the generation `active`. */
-static int try_policy_texts(const struct dfw_context *context, const json_t *texts,
-			    const json_t *active, json_t **result)
+/* Returns the active generation as a new reference, or NULL if the change does not need it. */
+static json_t *read_active(const char *instance, const struct policy_change *change)
 {
-	_cleanup_json_ json_t *diff = NULL;
-	int r = dfw_run(context, OPERATION(policy_diff),
-			json_pack("{s:o}", "after", policy_object(texts)), &diff);
+	const struct write_options *options = change->options;
+	json_t *active = NULL;
 
-	if (r < 0)
-		return r;
-	*result = json_pack("{s:b, s:O}", "changed",
-			    !bundle_same_texts(texts, bundle_meant(active)), "diff", diff);
-	return *result ? 0 : -ENOMEM;
+	if (change->base)
+		return json_incref((json_t *)change->base);
+	if (!policy_view && !options->dry_run && !options->if_match &&
+	    !revisions_may_be_followed(instance))
+		return NULL;
+	/* A policy that cannot be read must not prevent its replacement. */
+	if (revisions_base(instance, &active) < 0)
+		failure_forget();
+	return active;
 }
 
-int policy_write(const struct dfw_context *context, const json_t *arguments, const json_t *bundle,
-		 const char *cause, const json_t *base, json_t **result)
+int policy_write(const struct dfw_context *context, struct arena *arena,
+		 const struct policy_change *change, struct written_policy *written)
 {
-	const bool dry = json_is_true(json_object_get(arguments, "dry_run"));
-	const bool conditional = json_text(arguments, "if_match");
-
 	for (int races = 0;; races++) {
-		_cleanup_json_ json_t *active = json_incref((json_t *)base), *texts = NULL;
-		bool rests; /* on `active`, which must stay the active generation */
-		int r;
+		_cleanup_json_ json_t *active = read_active(context->instance, change);
+		_cleanup_json_ json_t *texts =
+			must_have(bundle_with_followed(change->bundle, bundle_meant(active)));
+		const bool depends_on_active =
+			change->options->if_match || bundle_nr_followed(bundle_meant(active));
+		_cleanup_arena_ struct arena scratch = {};
+		struct policy_change attempt = *change;
+		struct written_policy outcome;
+		int r = policy_check_match(change->options, active);
 
-		/* A policy that cannot be read must not prevent its replacement. */
-		if (!active &&
-		    (policy_view || dry || conditional ||
-		     revisions_may_be_followed(context->instance)) &&
-		    revisions_base(context->instance, &active) < 0)
-			failure_forget();
-		rests = conditional || bundle_nr_followed(bundle_meant(active));
-		texts = bundle_with_followed(bundle, bundle_meant(active));
-		r = texts ? policy_check_match(arguments, active) : -ENOMEM;
-		if (r < 0 || dry)
-			return r ?: try_policy_texts(context, texts, active, result);
-		r = policy_write_texts(context, arguments, bundle, texts, cause,
-				       rests ? active : base, result);
-		if (r != -ESTALE || base || !rests || races == RACES)
+		if (r < 0)
+			return r;
+		attempt.bundle = texts;
+		if (depends_on_active)
+			attempt.base = active;
+		r = policy_write_texts(context, &scratch, &attempt, &outcome);
+		if (r == 0)
+			record_copy(written_policy, arena, written, &outcome);
+		if (r != -ESTALE || change->base || !depends_on_active || races == RACES)
 			return r;
 		sleep_ms(RACE_MS);
 	}
 }
 
-/* Applies the given texts. */
-static int apply_policy_texts(const struct dfw_context *context, const json_t *arguments,
-			      json_t **result)
+/* Compares the changed policy with the active one. */
+static int dry_run(const struct dfw_context *context, struct arena *arena,
+		   const struct policy_change *change, struct policy_apply_result *result)
 {
-	return policy_write(context, arguments, arguments, "apply", NULL, result);
+	_cleanup_json_ json_t *active = read_active(context->instance, change);
+	_cleanup_json_ json_t *texts =
+		must_have(bundle_with_followed(change->bundle, bundle_meant(active)));
+	const struct policy_diff_arguments policies = {.after.bundle = texts};
+	int r = policy_check_match(change->options, active);
+
+	if (r < 0)
+		return r;
+	result->written.changed = SOME_BOOLEAN(!bundle_same_texts(texts, bundle_meant(active)));
+	result->diff = arena_new(arena, struct policy_diff_result, 1);
+	return operation_invoke(policy_diff, context, arena, &policies, result->diff);
 }
+
+int policy_write_or_diff(const struct dfw_context *context, struct arena *arena,
+			 const struct policy_change *change, struct policy_apply_result *result)
+{
+	if (change->options->dry_run)
+		return dry_run(context, arena, change, result);
+	return policy_write(context, arena, change, &result->written);
+}
+
+/* ---- Apply, edit, confirm and roll back ------------------------------------------------------ */
+
+static int apply_policy(const struct dfw_context *context, struct arena *arena,
+			const struct policy_apply_arguments *arguments,
+			struct policy_apply_result *result)
+{
+	_cleanup_json_ json_t *bundle = record_encode(policy_bundle, &arguments->bundle);
+	const struct policy_change change = {
+		.bundle = bundle,
+		.origin = POLICY_FROM_USER,
+		.cause = "apply",
+		.options = &arguments->options,
+	};
+
+	return policy_write_or_diff(context, arena, &change, result);
+}
+OPERATION_RUNS(policy_apply, apply_policy);
 
 /* Applies the given texts if the generation that they were made from is still the active one. */
-static int apply_edited_texts(const struct dfw_context *context, const json_t *arguments,
-			      json_t **result)
+static int apply_edited(const struct dfw_context *context, struct arena *arena,
+			const struct policy_edit_arguments *arguments,
+			struct policy_apply_result *result)
 {
+	_cleanup_json_ json_t *bundle = record_encode(policy_bundle, &arguments->bundle);
 	_cleanup_json_ json_t *base = NULL;
+	struct policy_change change = {
+		.bundle = bundle,
+		.origin = POLICY_FROM_USER,
+		.cause = "edit",
+		.options = &arguments->options,
+	};
 	int r = revisions_base(context->instance, &base);
 
-	if (r == 0 && json_number(base, "generation") != json_number(arguments, "base"))
-		return fail(-ESTALE, "%s has made generation %lld meanwhile; nothing was changed",
-			    json_text_or(base, "who", "somebody"), json_number(base, "generation"));
-	r = r ?: policy_check_settled(arguments, base);
-	r = r ?: bundle_check_followed(arguments, bundle_meant(base));
-	return r ?: policy_write(context, arguments, arguments, "edit", base, result);
+	if (r < 0)
+		return r;
+	if (bundle_generation(base) != arguments->base)
+		return fail(-ESTALE, "%s has made generation %u meanwhile; nothing was changed",
+			    json_text_or(base, "who", "somebody"), bundle_generation(base));
+	if (!arguments->options.confirm_s.set) {
+		r = policy_check_confirmed(base);
+		if (r < 0)
+			return r;
+	}
+	r = bundle_check_followed(bundle, bundle_meant(base));
+	if (r < 0)
+		return r;
+	change.base = base;
+	return policy_write_or_diff(context, arena, &change, result);
 }
+OPERATION_RUNS(policy_edit, apply_edited);
 
 /* Applies the active texts without a deadline. That new generation reaches all hosts. */
-static int confirm_policy(const struct dfw_context *context, const json_t *arguments,
-			  json_t **result)
+static int confirm_policy(const struct dfw_context *context, struct arena *arena,
+			  const struct policy_confirm_arguments *arguments,
+			  struct written_policy *result)
 {
-	_cleanup_json_ json_t *base = NULL, *kept = json_copy((json_t *)arguments);
+	struct write_options options = {.wait_ms = arguments->wait_ms,
+					.if_match = arguments->if_match};
+	struct policy_change change = {.origin = POLICY_FROM_CONFIRMATION, .options = &options};
+	_cleanup_json_ json_t *base = NULL;
 	int r = revisions_base(context->instance, &base);
-	char cause[32];
 
 	if (r < 0)
 		return r;
 	if (!bundle_unconfirmed(base))
-		return fail(-EINVAL,
-			    "the active policy, generation %lld, waits for no confirmation",
-			    json_number(base, "generation"));
-	snprintf(cause, sizeof(cause), "confirm %lld", json_number(base, "generation"));
-	json_object_set(kept, "comment", json_object_get(base, "comment"));
-	return policy_write(context, kept, base, cause, base, result);
+		return fail(-EINVAL, "the active policy, generation %u, waits for no confirmation",
+			    bundle_generation(base));
+	options.comment = json_text(base, "comment");
+	change.bundle = base;
+	change.base = base;
+	change.cause = arena_printf(arena, "confirm %u", bundle_generation(base));
+	return policy_write(context, arena, &change, result);
 }
+OPERATION_RUNS(policy_confirm, confirm_policy);
 
 /* Finds the target of a plain rollback. *base gets the active generation, unless its file is
  * damaged. */
@@ -274,184 +375,116 @@ static int find_previous(const char *instance, json_t **base, unsigned int *gene
 }
 
 /* Applies the texts of an earlier generation, which every host has. */
-static int roll_back_policy(const struct dfw_context *context, const json_t *arguments,
-			    json_t **result)
+static int roll_back(const struct dfw_context *context, struct arena *arena,
+		     const struct policy_rollback_arguments *arguments,
+		     struct policy_rollback_result *result)
 {
-	const json_t *given = json_object_get(arguments, "generation");
-	unsigned int from = (unsigned int)json_integer_value(given);
+	struct policy_change change = {.origin = POLICY_FROM_SAVED, .options = &arguments->options};
+	const struct optional_i64 wanted = arguments->generation;
 	_cleanup_json_ json_t *base = NULL, *bundle = NULL;
-	char cause[32];
 	int r = 0;
 
-	if (given && (!from || from != json_integer_value(given)))
+	if (wanted.set && (wanted.value < 1 || wanted.value > UINT32_MAX))
 		return fail(-EINVAL, "generation: must be a number from 1");
-	if (!given)
-		r = find_previous(context->instance, &base, &from);
-	r = r ?: revisions_read(context->instance, from, &bundle);
+	if (wanted.set)
+		result->from = (uint32_t)wanted.value;
+	else
+		r = find_previous(context->instance, &base, &result->from);
+	if (r == 0)
+		r = revisions_read(context->instance, result->from, &bundle);
 	if (r < 0 && daemon_running(context->instance, DFWD) == 0)
 		return daemon_fail(context, DFWD, -ECONNREFUSED);
-	snprintf(cause, sizeof(cause), "rollback to %u", from);
-	if (r == 0 && json_is_true(json_object_get(arguments, "dry_run"))) {
-		r = base ? 0 : revisions_base(context->instance, &base);
-		r = r ?: policy_check_match(arguments, base);
-		*result = json_object();
-	} else if (r == 0) {
-		r = policy_write(context, arguments, bundle, cause, base, result);
+	if (r < 0)
+		return r;
+
+	if (arguments->options.dry_run) {
+		if (!base)
+			r = revisions_base(context->instance, &base);
+		if (r < 0)
+			return r;
+		return policy_check_match(&arguments->options, base);
 	}
-	if (r == 0)
-		json_object_set_new(*result, "from", json_integer(from));
-	return r;
+	change.bundle = bundle;
+	change.base = base;
+	change.cause = arena_printf(arena, "rollback to %u", result->from);
+	return policy_write(context, arena, &change, &result->written);
 }
+OPERATION_RUNS(policy_rollback, roll_back);
 
 /* ---- The rows -------------------------------------------------------------------------------- */
 
-static const struct field write_arguments[] = {
-	BUNDLE_ARGUMENTS,
-	{"cause", IS_STRING, "for the history"},
-	{"who", IS_STRING, "for the history"},
-	{"comment", IS_STRING, "for the history"},
-	{"confirm", IS_OBJECT, "see <bundle.h>"},
-	{"confirms", IS_INTEGER, "the generation that must still wait for its confirmation"},
-	{"base", IS_INTEGER, "answer \"stale\" unless this generation is the active one"},
-	{"allow_lockout", IS_BOOLEAN, "skip the lockout check"},
-	{"by_follower", IS_BOOLEAN, "for that check: the policy comes from a platform"},
-	{"base_object", IS_STRING, "the \"object\" of that generation, in a cluster"},
-};
-
 const struct operation operation_policy_write = {
 	.name = "policy-write",
+	.signature = signature_of_policy_write,
 	.audited_as = "policy-apply",
-	ARGUMENTS(write_arguments),
 	.writes = true,
 	.route = ROUTE_WRITER,
 	.runner = IN_EITHER,
 };
 
-/* The next two take a policy-write to the writer, see sync/daemon/policy_relay.h. */
-static const struct field offer_arguments[] = {
-	{"from", IS_INTEGER | REQUIRED, "the id of the host that has the request"},
-	{"id", IS_INTEGER | REQUIRED, "the request's random name"},
-};
-
 const struct operation operation_policy_offer = {
 	.name = "policy-offer",
-	ARGUMENTS(offer_arguments),
+	.signature = signature_of_policy_offer,
 	.writes = true,
 	.asker = OPERATOR_HOST,
 	.runner = IN_DFWSYNCD,
 };
 
-static const struct field fetch_arguments[] = {
-	{"id", IS_INTEGER | REQUIRED, "as offered"},
-	{"offset", IS_INTEGER, "in bytes"},
-};
-
 const struct operation operation_policy_fetch = {
 	.name = "policy-fetch",
-	ARGUMENTS(fetch_arguments),
+	.signature = signature_of_policy_fetch,
 	.asker = OPERATOR_HOST,
 	.runner = IN_DFWSYNCD,
 };
 
-static const struct field wait_arguments[] = {
-	{"generation", IS_INTEGER | REQUIRED, "the generation that all active hosts shall have"},
-	{"ms", IS_INTEGER, "the longest wait"},
-};
-
 const struct operation operation_policy_wait = {
 	.name = "policy-wait",
-	ARGUMENTS(wait_arguments),
+	.signature = signature_of_policy_wait,
 	.runner = IN_DFWSYNCD,
 };
 
-const struct operation operation_policy_notes = {.name = "policy-notes", .runner = IN_DFWD};
-
-static const struct field check_arguments[] = {BUNDLE_ARGUMENTS};
-
-static const struct field check_fields[] = {
-	{"valid", IS_BOOLEAN, "true or false"},
-	{"errors", IS_ARRAY, "array, empty when valid"},
-	{"errors[].file", IS_STRING | OR_NULL, "name of the file"},
-	{"errors[].line", IS_INTEGER, "from 1; 0: no place"},
-	{"errors[].column", IS_INTEGER, "from 1, in bytes"},
-	{"errors[].text", IS_STRING, "the error, and how to correct it"},
-	{"unreported", IS_INTEGER, "number of further errors"},
-	{"notes", IS_ARRAY,
-	 "probable mistakes, in the form of errors; dfwctl prints them on stderr"},
+const struct operation operation_policy_notes = {
+	.name = "policy-notes",
+	.signature = signature_of_policy_notes,
+	.runner = IN_DFWD,
 };
 
 const struct operation operation_policy_check = {
 	.name = "policy-check",
 	.help = "check a policy",
-	ARGUMENTS(check_arguments),
-	RESULT(check_fields),
-	.run = check_policy_texts,
+	.signature = signature_of_policy_check,
+	.run = stub_policy_check,
 };
-
-static const struct field apply_arguments[] = {BUNDLE_ARGUMENTS, WRITE_ARGUMENTS, DIFF_ARGUMENT,
-					       IF_POLICY_MATCHES};
-static const struct field apply_fields[] = {WRITE_FIELDS, DIFF_FIELD};
 
 const struct operation operation_policy_apply = {
 	.name = "policy-apply",
 	.help = "make a policy the active one",
-	ARGUMENTS(apply_arguments),
+	.signature = signature_of_policy_apply,
 	.returns = "An object; for an invalid policy dfwctl prints that of `policy check`:",
-	RESULT(apply_fields),
 	.writes = true,
-	.run = apply_policy_texts,
-};
-
-static const struct field edit_arguments[] = {
-	BUNDLE_ARGUMENTS,
-	WRITE_ARGUMENTS,
-	DIFF_ARGUMENT,
-	IF_POLICY_MATCHES,
-	{"base", IS_INTEGER | REQUIRED, "the \"generation\" of policy-text before the edit"},
+	.run = stub_policy_apply,
 };
 
 const struct operation operation_policy_edit = {
 	.name = "policy-edit",
 	.help = "apply the edited texts, unless the active policy has changed meanwhile",
-	ARGUMENTS(edit_arguments),
-	RESULT(apply_fields),
+	.signature = signature_of_policy_edit,
 	.writes = true,
-	.run = apply_edited_texts,
+	.run = stub_policy_edit,
 };
-
-static const struct field confirm_arguments[] = {
-	{"wait_ms", IS_INTEGER, "wait so long until every active host enforces the policy"},
-	IF_POLICY_MATCHES,
-};
-static const struct field confirm_fields[] = {WRITE_FIELDS};
 
 const struct operation operation_policy_confirm = {
 	.name = "policy-confirm",
 	.help = "keep the policy that waits for its confirmation",
-	ARGUMENTS(confirm_arguments),
-	RESULT(confirm_fields),
+	.signature = signature_of_policy_confirm,
 	.writes = true,
-	.run = confirm_policy,
-};
-
-static const struct field rollback_arguments[] = {
-	{"generation", IS_INTEGER, "the generation to return to (the previous policy)"},
-	{"dry_run", IS_BOOLEAN, "change nothing, and return only \"from\""},
-	FORCE_ARGUMENT,
-	WRITE_ARGUMENTS,
-	IF_POLICY_MATCHES,
-};
-
-static const struct field rollback_fields[] = {
-	{"from", IS_INTEGER, "the generation whose policy is restored"},
-	WRITE_FIELDS,
+	.run = stub_policy_confirm,
 };
 
 const struct operation operation_policy_rollback = {
 	.name = "policy-rollback",
 	.help = "make the policy of an earlier generation the active one",
-	ARGUMENTS(rollback_arguments),
-	RESULT(rollback_fields),
+	.signature = signature_of_policy_rollback,
 	.writes = true,
-	.run = roll_back_policy,
+	.run = stub_policy_rollback,
 };

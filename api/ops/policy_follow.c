@@ -7,57 +7,61 @@
 #include "instance.h"
 #include "policy.h"
 
-/* Gives a follower's file of `files` another text. Returns 0 or -1. */
-static int set_followed(json_t *files, const char *follower, const char *suffix, json_t *text)
+/* Replaces the text of the file with this name, or adds the file. */
+static void set_file(struct arena *arena, struct bundle_file_list *files, const char *name,
+		     const char *text)
 {
-	_cleanup_json_ json_t *name = json_pack("s++", FOLLOWED_FOLDER, follower, suffix);
-	json_t *file = json_pack("{s:O, s:O}", "name", name, "text", text);
-	size_t i = 0;
-
-	while (i < json_array_size(files) &&
-	       !json_equal(json_object_get(json_array_get(files, i), "name"), name))
-		i++;
-	return i < json_array_size(files) ? json_array_set_new(files, i, file)
-					  : json_array_append_new(files, file);
+	list_for_each (file, files) {
+		if (streq(file->name, name)) {
+			file->text = text;
+			return;
+		}
+	}
+	*list_push(arena, files) = (struct bundle_file){name, text};
 }
 
 /* Replaces a follower's two files in the active policy, unless that has changed meanwhile. */
-static int write_followed(const struct dfw_context *context, const json_t *arguments,
-			  json_t **result)
+static int write_followed(const struct dfw_context *context, struct arena *arena,
+			  const struct policy_follow_arguments *arguments,
+			  struct written_policy *result)
 {
-	const char *name = json_text(arguments, "name");
-	_cleanup_json_ json_t *base = NULL, *next = NULL, *bundle = NULL;
-	_cleanup_json_ json_t *options = json_pack("{s:b}", "by_follower", true);
+	const char *file = arena_printf(arena, FOLLOWED_FOLDER "%s", arguments->name);
+	_cleanup_json_ json_t *base = NULL, *followed = NULL, *bundle = NULL;
+	struct policy_change change = {
+		.origin = POLICY_FROM_FOLLOWER,
+		.cause = arena_printf(arena, "follow %s", arguments->name),
+		.options = &(struct write_options){},
+	};
+	struct policy_bundle next;
 	int r = revisions_base(context->instance, &base);
-	char cause[80];
 
-	if (r < 0 || (r = policy_check_settled(arguments, base)) < 0)
+	if (r < 0)
 		return r;
-	if (!instance_name_valid(name))
+	r = policy_check_confirmed(base);
+	if (r < 0)
+		return r;
+	if (!instance_name_valid(arguments->name))
 		return fail(-EINVAL, "name: no follower can have it");
-	if (json_number(base, "generation") != json_number(arguments, "base"))
+	if (bundle_generation(base) != arguments->base)
 		return fail(-ESTALE, "the policy has changed meanwhile");
-	next = json_pack("{s:o}", "files", json_copy(json_object_get(bundle_meant(base), "files")));
-	if (set_followed(json_object_get(next, "files"), name, "",
-			 json_object_get(arguments, "text")) < 0 ||
-	    set_followed(json_object_get(next, "files"), name, FOLLOWED_LAST,
-			 json_object_get(arguments, "last_text")) < 0 ||
-	    !(bundle = bundle_with_followed(bundle_meant(base), next)))
-		return -ENOMEM;
-	snprintf(cause, sizeof(cause), "follow %s", name);
-	return policy_write_texts(context, options, bundle, bundle, cause, base, result);
-}
+	r = record_decode(policy_bundle, bundle_meant(base), arena, &next);
+	if (r < 0)
+		return r;
 
-static const struct field follow_arguments[] = {
-	{"name", IS_STRING | REQUIRED, "the follower"},
-	{"text", IS_STRING | REQUIRED, "its definitions and tiers"},
-	{"last_text", IS_STRING | REQUIRED, "its tiers for the end of the policy"},
-	{"base", IS_INTEGER | REQUIRED, "the active generation"},
-};
+	set_file(arena, &next.files, file, arguments->text);
+	set_file(arena, &next.files, arena_printf(arena, "%s" FOLLOWED_LAST, file),
+		 arguments->last_text);
+	followed = record_encode(policy_bundle, &next);
+	bundle = must_have(bundle_with_followed(bundle_meant(base), followed));
+	change.bundle = bundle;
+	change.base = base;
+	return policy_write_texts(context, arena, &change, result);
+}
+OPERATION_RUNS(policy_follow, write_followed);
 
 const struct operation operation_policy_follow = {
 	.name = "policy-follow",
-	ARGUMENTS(follow_arguments),
+	.signature = signature_of_policy_follow,
 	.writes = true,
-	.run = write_followed,
+	.run = stub_policy_follow,
 };

@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Checks that the other hosts of a cluster can follow a new policy: that they can parse it, have
+ * disk space for it, and have the right time. */
 #include "api/model/bundle.h"
+#include "api/model/etag.h"
 #include "api/pins/event_text.h"
 #include "api/pins/view_pins.h"
 #include "instance.h"
@@ -8,54 +11,45 @@
 
 #define PATIENCE_MS 1500
 
-/* dfwd answers {"clock_ms", "free_bytes", "generation", "unconfirmed"}. */
+RECORD_DEFINE(host_health, HOST_HEALTH_FIELDS);
+RECORD_DEFINE(policy_probe_result, POLICY_PROBE_RESULT_FIELDS);
+
 const struct operation operation_host_health = {
 	.name = "host-health",
+	.signature = signature_of_host_health,
 	.route = ROUTE_ALL,
 	.asker = ANY_HOST,
 	.runner = IN_DFWD,
 	.patience_ms = PATIENCE_MS,
 };
 
-static const struct field probe_arguments[] = {PART_FIELDS};
-
-/* After the last part dfwd answers as to host-health, and with "error" if it cannot parse. */
 const struct operation operation_policy_probe = {
 	.name = "policy-probe",
-	ARGUMENTS(probe_arguments),
+	.signature = signature_of_policy_probe,
 	.route = ROUTE_ALL,
 	.asker = OPERATOR_HOST,
 	.runner = IN_DFWD,
 	.patience_ms = PATIENCE_MS,
 };
 
-/* Returns why the host of this entry of `answers` will not follow in time, or NULL. */
-static json_t *delay_text(const json_t *entry, size_t bytes)
+/* Returns why a host will not follow a policy of this size in time, or NULL. */
+static const char *delay_text(struct arena *arena, const struct policy_probe_answer *answer,
+			      size_t bytes)
 {
-	const json_t *answer = json_object_get(entry, "answer");
-	const json_int_t took_us = json_number(entry, "took_us");
-	const json_int_t offset_ms =
-		json_number(answer, "clock_ms") -
-		event_time_us((uint64_t)(json_number(entry, "at_us") - took_us / 2) * 1000) / 1000;
+	const struct host_health *health = &answer->result->health;
+	const int64_t one_way_us = answer->origin.took_us / 2;
+	const uint64_t answered_ns = (uint64_t)(answer->origin.at_us - one_way_us) * 1000;
+	const int64_t offset_ms = MAX(health->clock_ms, 0) - event_time_us(answered_ns) / 1000;
 
 	/* Both daemons save the policy, and a commit-confirm needs a third copy. */
-	if (json_number(answer, "free_bytes") < DISK_FULL_BYTES + 3 * (json_int_t)bytes)
-		return json_string(
-			"its disk is full, so it may keep its policy until it has space");
-	if (llabs(offset_ms) <= CLOCK_DIFFERS_MS + took_us / 2000)
+	if (health->free_bytes < DISK_FULL_BYTES + 3 * (int64_t)bytes)
+		return "its disk is full, so it may keep its policy until it has space";
+	if (llabs(offset_ms) <= CLOCK_DIFFERS_MS + one_way_us / 1000)
 		return NULL;
-	return json_sprintf("its clock is %lld s %s this host's, which concerns rules by time and "
+	return arena_printf(arena,
+			    "its clock is %lld s %s this host's, which concerns rules by time and "
 			    "--confirm",
 			    llabs(offset_ms) / 1000, offset_ms > 0 ? "ahead of" : "behind");
-}
-
-/* Takes the reference of `text`, which may be NULL. */
-static void add_obstacle(json_t *obstacles, const json_t *entry, json_t *text)
-{
-	if (text)
-		json_array_append_new(obstacles,
-				      json_pack("{s:s, s:o}", "host",
-						json_text_or(entry, "host", "?"), "text", text));
 }
 
 /* Whether this host finds errors in the bundle, too. The write will report those. */
@@ -67,69 +61,107 @@ static bool is_faulty(const json_t *bundle)
 	return bundle_parse(bundle, &policy, &errors) < 0;
 }
 
-int preflight_policy(const struct dfw_context *context, const json_t *bundle, bool strict,
-		     json_t *obstacles)
+/* Sends the policy to the other hosts, and returns their answers; none after a failure. *bytes
+ * gets the policy's size. */
+static struct policy_probe_answers probe_hosts(const char *instance, struct arena *arena,
+					       const json_t *texts, size_t *bytes)
 {
-	_cleanup_json_ json_t *reply = json_object(), *answers = NULL;
-	_cleanup_json_ json_t *texts =
-		json_pack("{s:O, s:O}", "main", json_object_get(bundle, "main"), "files",
-			  json_object_get(bundle, "files"));
-	const struct dfw_context others = {
-		.instance = context->instance, .others = true, .reply = reply};
-	const char *word;
-	json_int_t sender;
-	json_t *entry;
-	size_t i, bytes;
+	_cleanup_json_ json_t *reply = json_object();
+	const struct dfw_context others = {.instance = instance, .others = true, .reply = reply};
+	struct policy_probe_answers answers = {};
+	struct request_part_list parts;
+	int r = split_request(arena, texts, &parts);
+
+	for (size_t i = 0; r == 0 && i < parts.nr; i++) {
+		*bytes = parts.items[i].bytes;
+		r = operation_gather(policy_probe, &others, arena, &parts.items[i], &answers);
+	}
+	failure_forget();
+	if (r < 0)
+		answers.nr = 0;
+	return answers;
+}
+
+static void add_obstacle(struct arena *arena, struct host_obstacle_list *obstacles,
+			 const char *host, const char *text)
+{
+	*list_push(arena, obstacles) = (struct host_obstacle){string_or(host, "?"), text};
+}
+
+static int refuse_policy(const struct host_obstacle_list *obstacles)
+{
+	fail(-EINVAL, "nothing was changed; --force lets the other hosts go ahead");
+	list_for_each (obstacle, obstacles)
+		fail(-EINVAL, "%s\nhost %s: %s", failure_text(-EINVAL), obstacle->host,
+		     obstacle->text);
+	return -EINVAL;
+}
+
+int preflight_policy(const struct dfw_context *context, struct arena *arena, const json_t *bundle,
+		     bool strict, struct host_obstacle_list *obstacles)
+{
+	_cleanup_json_ json_t *texts = policy_object(bundle);
+	struct policy_probe_answers answers;
+	size_t bytes = 0;
 
 	if (!texts || !in_cluster(context->instance))
 		return 0;
-	bytes = json_dumpb(texts, NULL, 0, JSON_COMPACT);
-	send_in_parts(&others, OPERATION(policy_probe), texts, &sender, &answers);
-	failure_forget();
-	json_array_foreach (answers, i, entry)
-		if ((word = json_text(json_object_get(entry, "answer"), "error")))
-			add_obstacle(obstacles, entry,
-				     json_sprintf("it cannot read the policy: %s", word));
-	entry = json_array_get(obstacles, 0);
-	if (entry && is_faulty(texts))
-		return json_array_clear(obstacles);
-	if (entry && strict) {
-		fail(-EINVAL, "nothing was changed; --force lets the other hosts go ahead");
-		json_array_foreach (obstacles, i, entry)
-			fail(-EINVAL, "%s\nhost %s: %s", failure_text(-EINVAL),
-			     json_text(entry, "host"), json_text(entry, "text"));
-		return -EINVAL;
+	answers = probe_hosts(context->instance, arena, texts, &bytes);
+	list_for_each (answer, &answers)
+		if (answer->result->error)
+			add_obstacle(arena, obstacles, answer->origin.host,
+				     arena_printf(arena, "it cannot read the policy: %s",
+						  answer->result->error));
+	if (obstacles->nr && is_faulty(texts)) {
+		obstacles->nr = 0;
+		return 0;
 	}
-	json_array_foreach (answers, i, entry)
-		add_obstacle(obstacles, entry, delay_text(entry, bytes));
-	json_array_foreach (obstacles, i, entry)
+	if (obstacles->nr && strict)
+		return refuse_policy(obstacles);
+
+	list_for_each (answer, &answers) {
+		const char *delay = delay_text(arena, answer, bytes);
+
+		if (delay)
+			add_obstacle(arena, obstacles, answer->origin.host, delay);
+	}
+	list_for_each (obstacle, obstacles) {
+		_cleanup_json_ json_t *json = record_encode(host_obstacle, obstacle);
+
 		if (context->each)
-			context->each(entry, context->data);
+			context->each(json, context->data);
+	}
 	return 0;
 }
 
-void preflight_confirm(const struct dfw_context *context, uint64_t end_ns, json_t *written)
+static void mark_as_skipped(struct policy_rollout *rollout, const char *name)
 {
-	_cleanup_json_ json_t *reply = json_object(), *answers = NULL;
-	const struct dfw_context all = {.instance = context->instance, .reply = reply};
-	json_t *entry, *host;
-	size_t i, k;
-
-	dfw_run(&all, OPERATION(host_health), NULL, &answers);
-	json_array_foreach (answers, i, entry) {
-		const json_t *answer = json_object_get(entry, "answer");
-
-		if (json_number(answer, "generation") != json_number(written, "generation") ||
-		    json_is_true(json_object_get(answer, "unconfirmed")) ||
-		    (uint64_t)json_number(entry, "at_us") * 1000 >= end_ns)
+	rollout->realised = SOME_BOOLEAN(false);
+	list_for_each (host, &rollout->hosts) {
+		if (!streq(host->host, name))
 			continue;
-		json_object_set_new(written, "realised", json_false());
-		json_array_foreach (json_object_get(written, "hosts"), k, host)
-			if (json_equal(json_object_get(host, "host"),
-				       json_object_get(entry, "host")))
-				json_object_update_new(
-					host, json_pack("{s:b, s:s}", "realised", false, "error",
-							"it keeps the previous policy: by its "
-							"clock the time of --confirm is over"));
+		host->realised = false;
+		host->error =
+			"it keeps the previous policy: by its clock the time of --confirm is over";
+	}
+}
+
+void preflight_confirm(const struct dfw_context *context, uint64_t end_ns,
+		       struct written_policy *written)
+{
+	_cleanup_json_ json_t *reply = json_object();
+	const struct dfw_context all = {.instance = context->instance, .reply = reply};
+	_cleanup_arena_ struct arena arena = {};
+	struct host_health_answers answers;
+
+	if (operation_gather(host_health, &all, &arena, NULL, &answers) < 0)
+		return;
+	list_for_each (answer, &answers) {
+		const struct host_health *health = answer->result;
+		const bool has_ended =
+			health->generation == written->generation && !health->unconfirmed;
+
+		if (has_ended && (uint64_t)answer->origin.at_us * 1000 < end_ns)
+			mark_as_skipped(&written->rollout, answer->origin.host);
 	}
 }

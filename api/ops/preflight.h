@@ -4,18 +4,39 @@
 
 /* Asks the other hosts before a policy is written, and reads back that they try it. */
 
-#include "operation.h"
+#include "policy_records.h"
 
 #define DISK_FULL_BYTES	 (1 << 20) /* a disk with less space counts as full */
 #define CLOCK_DIFFERS_MS 3000	   /* a clock with a larger offset counts as wrong */
 
-/* Appends to `obstacles` a {"host", "text"} for each other host that cannot follow the bundle, and
- * gives each to the context's `each`. Hosts that do not answer are left out. Returns 0; or, if
- * `strict`, -EINVAL by fail() for a host that can never read the bundle. */
-int preflight_policy(const struct dfw_context *context, const json_t *bundle, bool strict,
-		     json_t *obstacles);
-/* Marks in `written`, a result of policy_write(), the hosts that have skipped its commit-confirm.
- * It cannot have ended anywhere before `end_ns`, of CLOCK_MONOTONIC. */
-void preflight_confirm(const struct dfw_context *context, uint64_t end_ns, json_t *written);
+#define HOST_HEALTH_FIELDS(F)                                                                  \
+	F(i64, clock_ms, VIEWER, "the host's time, since 1970")                                \
+	F(i64, free_bytes, VIEWER, "free space for its state directory")                       \
+	F(u32, generation, VIEWER, "its active generation")                                    \
+	F(boolean, unconfirmed, VIEWER, "that generation waits for its confirmation")          \
+	F(optional_i64, conflicts, VIEWER, "number of address conflicts, once they are known", \
+	  .omit_empty = true)
+RECORD_DECLARE(host_health, HOST_HEALTH_FIELDS);
+
+#define POLICY_PROBE_RESULT_FIELDS(F)                                                          \
+	F(host_health, health, VIEWER, "", .embedded = true)                                   \
+	F(optional_string, error, VIEWER, "the first error that the host finds in the policy", \
+	  .omit_empty = true)
+RECORD_DECLARE(policy_probe_result, POLICY_PROBE_RESULT_FIELDS);
+
+OPERATION_DECLARE(host_health, empty, host_health);
+/* The result is empty until the policy's last part has arrived. */
+OPERATION_DECLARE(policy_probe, request_part, policy_probe_result);
+
+/* Appends to `obstacles` each other host that cannot follow the bundle, and gives each to the
+ * context's `each`. Hosts that do not answer are left out. Returns 0; or, if `strict`, -EINVAL by
+ * fail() for a host that can never read the bundle. */
+int preflight_policy(const struct dfw_context *context, struct arena *arena, const json_t *bundle,
+		     bool strict, struct host_obstacle_list *obstacles);
+
+/* Marks the hosts that have skipped an unconfirmed generation because their clocks are ahead. The
+ * time for the confirmation cannot have ended anywhere before `end_ns`, of CLOCK_MONOTONIC. */
+void preflight_confirm(const struct dfw_context *context, uint64_t end_ns,
+		       struct written_policy *written);
 
 #endif

@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Reads the policy revisions that dfwd has saved, for `policy history`, `policy show` and the
+ * operations that change the policy. */
 #include <limits.h>
 #include <sys/stat.h>
 #include <time.h>
@@ -9,6 +11,7 @@
 #include "file.h"
 #include "revisions.h"
 #include "instance.h"
+#include "policy_model.h"
 
 #define STAGED_FILE "policy/staged.json"
 
@@ -36,9 +39,11 @@ int revisions_read(const char *instance, unsigned int generation, json_t **bundl
 {
 	_cleanup_json_ json_t *saved = NULL;
 	unsigned int number = generation;
-	int r = number ? 0 : revisions_active(instance, &number);
 	char file[32];
+	int r = 0;
 
+	if (!number)
+		r = revisions_active(instance, &number);
 	if (r < 0)
 		return r;
 	if (!number)
@@ -65,11 +70,14 @@ const struct policy_view *policy_view;
 int revisions_base(const char *instance, json_t **base)
 {
 	_cleanup_json_ json_t *whole = NULL;
+	int r;
 
 	if (!policy_view)
 		return revisions_whole_base(instance, base);
-	return revisions_whole_base(instance, &whole)
-		       ?: policy_view->extract(policy_view->data, whole, base);
+	r = revisions_whole_base(instance, &whole);
+	if (r < 0)
+		return r;
+	return policy_view->extract(policy_view->data, whole, base);
 }
 
 int revisions_whole_base(const char *instance, json_t **base)
@@ -77,8 +85,10 @@ int revisions_whole_base(const char *instance, json_t **base)
 	unsigned int active;
 	int r = revisions_active(instance, &active);
 
-	if (r < 0 || active)
-		return r ?: revisions_read(instance, active, base);
+	if (r < 0)
+		return r;
+	if (active)
+		return revisions_read(instance, active, base);
 	*base = json_pack("{s:i, s:s, s:[{s:s, s:s}]}", "generation", 0, "main", "policy.dfw",
 			  "files", "name", "policy.dfw", "text",
 			  "default in drop\ndefault out drop\n");
@@ -151,7 +161,9 @@ static unsigned int active_before(const char *instance, unsigned int generation)
 	}
 	if (saved)
 		origin = bundle_went_back_to(saved);
-	return origin && origin < found ? origin : found;
+	if (origin)
+		return MIN(origin, found);
+	return found;
 }
 
 int revisions_rollback_target(const char *instance, const json_t *base, unsigned int *generation)
@@ -170,7 +182,9 @@ int revisions_rollback_target(const char *instance, const json_t *base, unsigned
 	} while (at && revisions_read(instance, at, &saved) == 0 &&
 		 same_own_texts(saved, bundle_meant(base)));
 	*generation = at;
-	return at ? 0 : fail(-EINVAL, "there is no generation before the active one");
+	if (!at)
+		return fail(-EINVAL, "there is no generation before the active one");
+	return 0;
 }
 
 /* Returns the seconds until an active generation is rolled back, from 0; NULL: it stays. */
@@ -218,32 +232,58 @@ int policy_errors_fail(const struct dfw_context *context, int r, const struct po
 	return fail(-EINVAL, "the policy has errors; nothing was changed");
 }
 
-int policy_check_settled(const json_t *arguments, const json_t *base)
+int policy_check_confirmed(const json_t *base)
 {
-	if (!bundle_unconfirmed(base) || json_object_get(arguments, "confirm_s"))
+	if (!bundle_unconfirmed(base))
 		return 0;
 	return fail(-EINVAL,
-		    "generation %lld waits for its confirmation: run `dfwctl policy confirm` or "
+		    "generation %u waits for its confirmation: run `dfwctl policy confirm` or "
 		    "`dfwctl policy rollback` first, or add --confirm",
-		    json_number(base, "generation"));
+		    bundle_generation(base));
 }
 
-/* ---- The operations -------------------------------------------------------------------------- */
+/* ---- policy-history -------------------------------------------------------------------------- */
 
-/* Returns an element of policy-history. */
-static json_t *history_entry(const char *instance, unsigned int generation, const json_t *saved,
-			     bool active)
+/* Generation 0 stands for none. */
+static struct optional_i64 optional_generation(uint32_t generation)
 {
-	const unsigned int previous = active_before(instance, generation);
+	return (struct optional_i64){generation != 0, generation};
+}
 
-	return json_pack(
-		"{s:I, s:O?, s:O?, s:O?, s:O?, s:O?, s:b, s:o?, s:O?, s:o, s:o?}", "generation",
-		(json_int_t)generation, "applied_at", json_object_get(saved, "applied_at"), "cause",
-		json_object_get(saved, "cause"), "who", json_object_get(saved, "who"), "comment",
-		json_object_get(saved, "comment"), "main", json_object_get(saved, "main"), "active",
-		active, "confirm_left_s", active ? seconds_to_rollback(saved) : NULL, "went_back",
-		json_object_get(json_object_get(saved, "confirm"), "ended"), "went_back_to",
-		went_back_json(saved), "previous", previous ? json_integer(previous) : NULL);
+/* Fills in what the revision's file says. `revision->active` must be set. */
+static int describe_saved(struct arena *arena, const json_t *saved,
+			  struct policy_revision *revision)
+{
+	const json_t *confirm = json_object_get(saved, "confirm");
+	const char *ended = json_text(confirm, "ended");
+	const int64_t left_s = json_number(confirm, "until") - time(NULL);
+
+	if (revision->active && bundle_unconfirmed(saved))
+		revision->confirm_left_s = SOME_I64(MAX(left_s, 0));
+	if (ended)
+		revision->went_back = arena_strdup(arena, ended);
+	revision->went_back_to = optional_generation(bundle_went_back_to(saved));
+	return record_decode(revision_origin, saved, arena, &revision->origin);
+}
+
+/* Appends a generation to the list. If its file cannot be read, it is listed with the error, which
+ * is returned as well. */
+static int add_revision(const char *instance, struct arena *arena, uint32_t generation,
+			uint32_t active, struct policy_revision_list *list)
+{
+	struct policy_revision *revision = list_push(arena, list);
+	_cleanup_json_ json_t *saved = NULL;
+	int r;
+
+	revision->generation = generation;
+	revision->active = generation == active;
+	revision->previous = optional_generation(active_before(instance, generation));
+	r = revisions_read(instance, generation, &saved);
+	if (r == 0)
+		r = describe_saved(arena, saved, revision);
+	if (r < 0)
+		revision->error = arena_strdup(arena, failure_text(r));
+	return r;
 }
 
 /* Returns the next generation to list below `above`. One above the active one has never been
@@ -254,53 +294,54 @@ static unsigned int listed_below(const char *instance, unsigned int above, unsig
 
 	while (at > active && !is_lost(instance, at))
 		at = saved_below(instance, at);
-	return above > active && at < active ? active : at;
+	if (above > active)
+		return MAX(at, active);
+	return at;
 }
 
-/* Lists the generations, or only "generation". */
-static int list_history(const struct dfw_context *context, const json_t *arguments, json_t **result)
+static int list_revisions(const struct dfw_context *context, struct arena *arena,
+			  const struct policy_history_arguments *arguments,
+			  struct policy_revision_list *result)
 {
-	const unsigned int only = (unsigned int)json_number(arguments, "generation");
-	_cleanup_json_ json_t *list = json_array();
-	unsigned int active = 0;
-	int r = revisions_active(context->instance, &active);
-
-	for (unsigned int at = only ?: listed_below(context->instance, UINT_MAX, active);
-	     r == 0 && at; at = only ? 0 : listed_below(context->instance, at, active)) {
-		_cleanup_json_ json_t *saved = NULL;
-		json_t *entry;
-
-		r = revisions_read(context->instance, at, &saved);
-		if (r == -EPERM || (r < 0 && only))
-			return r;
-		entry = history_entry(context->instance, at, saved, at == active);
-		if (r < 0)
-			json_object_set_new(entry, "error", json_string(failure_text(r)));
-		r = json_array_append_new(list, entry) < 0 ? -ENOMEM : 0;
-	}
-	if (r == 0)
-		*result = TAKE_PTR(list);
-	return r;
-}
-
-/* Reads the bundle that the arguments name. *saved is the generation that has or means it. */
-static int read_shown(const char *instance, const json_t *arguments, json_t **saved,
-		      const json_t **bundle)
-{
-	const unsigned int generation = (unsigned int)json_number(arguments, "generation");
-	const bool staged = json_is_true(json_object_get(arguments, "staged"));
-	int r = staged	     ? revisions_staged(instance, saved)
-		: generation ? revisions_read(instance, generation, saved)
-			     : revisions_base(instance, saved);
+	const char *instance = context->instance;
+	unsigned int active = 0, at = UINT_MAX;
+	int r = revisions_active(instance, &active);
 
 	if (r < 0)
 		return r;
-	if (!staged && !json_number(*saved, "generation") && !json_object_get(arguments, "to_edit"))
+	if (arguments->generation)
+		return add_revision(instance, arena, arguments->generation, active, result);
+	while ((at = listed_below(instance, at, active))) {
+		r = add_revision(instance, arena, at, active, result);
+		if (r == -EPERM)
+			return r;
+	}
+	return 0;
+}
+OPERATION_RUNS(policy_history, list_revisions);
+
+/* ---- policy-show, policy-text ---------------------------------------------------------------- */
+
+/* Reads the saved revision that the arguments name. *bundle points at its texts to show. */
+static int read_shown(const char *instance, const struct policy_show_arguments *arguments,
+		      json_t **saved, const json_t **bundle)
+{
+	int r;
+
+	if (arguments->staged)
+		r = revisions_staged(instance, saved);
+	else if (arguments->generation)
+		r = revisions_read(instance, arguments->generation, saved);
+	else
+		r = revisions_base(instance, saved);
+	if (r < 0)
+		return r;
+	*bundle = arguments->generation ? *saved : bundle_meant(*saved);
+	if (!arguments->staged && !bundle_generation(*saved) && !arguments->to_edit)
 		return fail(-ENOENT, "instance '%s': no policy has been applied yet", instance);
-	*bundle = generation ? *saved : bundle_meant(*saved);
-	return json_is_false(json_object_get(arguments, "unconfirmed"))
-		       ? policy_check_settled(arguments, *saved)
-		       : 0;
+	if (arguments->unconfirmed.set && !arguments->unconfirmed.value)
+		return policy_check_confirmed(*saved);
+	return 0;
 }
 
 /* Parses a saved bundle, and sets *text to the result of `write`. */
@@ -318,111 +359,77 @@ static int write_shown(const struct dfw_context *context, const json_t *bundle,
 }
 
 /* Returns the JSON form of a policy. */
-static int show_model(const struct dfw_context *context, const json_t *arguments, json_t **result)
+static int show_model(const struct dfw_context *context, struct arena *arena,
+		      const struct policy_show_arguments *arguments, struct policy_model *result)
 {
-	_cleanup_json_ json_t *saved = NULL;
+	_cleanup_json_ json_t *saved = NULL, *model = NULL;
 	_cleanup_free_ char *text = NULL;
 	const json_t *bundle;
-	int r = read_shown(context->instance, arguments, &saved, &bundle);
-
-	if (r < 0 || (r = write_shown(context, bundle, policy_to_json, &text)) < 0)
-		return r;
-	*result = json_loads(text, 0, NULL);
-	return *result ? 0 : -ENOMEM;
-}
-
-/* Returns the files of a policy. Several files are also joined, so that the text can be applied.
- * The files of followers do not count, since each apply keeps them. */
-static int show_texts(const struct dfw_context *context, const json_t *arguments, json_t **result)
-{
-	_cleanup_json_ json_t *saved = NULL;
-	_cleanup_free_ char *text = NULL;
-	const json_t *bundle;
-	json_t *files;
 	int r = read_shown(context->instance, arguments, &saved, &bundle);
 
 	if (r < 0)
 		return r;
-	files = json_object_get(bundle, "files");
-	if (json_array_size(files) - bundle_nr_followed(bundle) != 1 &&
-	    (r = write_shown(context, bundle, policy_to_text, &text)) < 0)
+	r = write_shown(context, bundle, policy_to_json, &text);
+	if (r < 0)
 		return r;
-	*result = json_pack("{s:O*, s:o, s:O, s:O, s:s}", "generation",
-			    json_object_get(saved, "generation"), "went_back_to",
-			    went_back_json(saved), "main", json_object_get(bundle, "main"), "files",
-			    files, "text", text ?: json_text(json_array_get(files, 0), "text"));
-	return *result ? 0 : fail(-EIO, "the saved policy is damaged: " BUNDLE_FORM_TEXT);
+	model = json_loads(text, 0, NULL);
+	if (!model)
+		return -ENOMEM;
+	return record_decode(policy_model, model, arena, result);
 }
+OPERATION_RUNS(policy_show, show_model);
 
-static const struct field history_arguments[] = {
-	{"generation", IS_INTEGER, "only this generation"},
-};
+/* Returns the files of a policy. Several files are also joined, so that the text can be applied.
+ * The files of followers do not count, since each apply keeps them. */
+static int show_texts(const struct dfw_context *context, struct arena *arena,
+		      const struct policy_show_arguments *arguments,
+		      struct policy_text_result *result)
+{
+	_cleanup_json_ json_t *saved = NULL;
+	_cleanup_free_ char *text = NULL;
+	const json_t *bundle;
+	int r = read_shown(context->instance, arguments, &saved, &bundle);
 
-static const struct field history_fields[] = {
-	{"generation", IS_INTEGER, "its number"},
-	{"applied_at", IS_STRING | OR_NULL, "time when it became active"},
-	{"cause", IS_STRING | OR_NULL, "its origin: apply, rollback, lost in a fork, ..."},
-	{"who", IS_STRING | OR_NULL, "the user that applied it, as USER@HOST; null: not known"},
-	{"comment", IS_STRING | OR_NULL, "the comment given with it; null: none"},
-	{"main", IS_STRING | OR_NULL, "name of the main file"},
-	{"active", IS_BOOLEAN, "true: the kernel has this number; see went_back_to for its policy"},
-	{"confirm_left_s", IS_INTEGER | OR_NULL,
-	 "seconds after which it is rolled back unless it is confirmed; null: it stays"},
-	{"went_back", IS_STRING | OR_NULL,
-	 "time when it was rolled back for lack of confirmation; null: it was not"},
-	{"went_back_to", IS_INTEGER | OR_NULL, "the generation whose policy became active then"},
-	{"previous", IS_INTEGER | OR_NULL, "the generation whose policy was active before it"},
-	{"error", IS_STRING, "only if its file cannot be read: why"},
-};
+	if (r < 0)
+		return r;
+	if (record_decode(policy_bundle, bundle, arena, &result->bundle) < 0)
+		return fail(-EIO, "the saved policy is damaged: " BUNDLE_FORM_TEXT);
+	if (!arguments->staged)
+		result->generation = SOME_I64(bundle_generation(saved));
+	result->went_back_to = optional_generation(bundle_went_back_to(saved));
+	if (result->bundle.files.nr - bundle_nr_followed(bundle) == 1) {
+		result->text = result->bundle.files.items[0].text;
+		return 0;
+	}
+	r = write_shown(context, bundle, policy_to_text, &text);
+	if (r < 0)
+		return r;
+	result->text = arena_strdup(arena, text);
+	return 0;
+}
+OPERATION_RUNS(policy_text, show_texts);
 
 const struct operation operation_policy_history = {
 	.name = "policy-history",
 	.help = "the generations that can be rolled back to",
-	ARGUMENTS(history_arguments),
+	.signature = signature_of_policy_history,
 	.returns = "An array of objects:",
-	.returns_array = true,
-	RESULT(history_fields),
-	.run = list_history,
-};
-
-static const struct field show_arguments[] = {
-	{"generation", IS_INTEGER, "this generation, as it was applied (the active policy)"},
-	{"staged", IS_BOOLEAN, "the staged policy"},
-	{"to_edit", IS_BOOLEAN, "without any policy, return one that drops everything"},
-	{"unconfirmed", IS_BOOLEAN, "false: fail if the policy waits for its confirmation"},
-};
-
-static const struct field model_fields[] = {
-	{"groups", IS_ARRAY, "the groups"},
-	{"services", IS_ARRAY, "the services"},
-	{"profiles", IS_ARRAY, "the profiles"},
-	{"tiers", IS_ARRAY, "the tiers, with their rules"},
-	{"defaults", IS_OBJECT, "the default of each direction"},
+	.run = stub_policy_history,
 };
 
 const struct operation operation_policy_show = {
 	.name = "policy-show",
 	.help = "a policy in its JSON form",
-	ARGUMENTS(show_arguments),
+	.signature = signature_of_policy_show,
 	.returns =
 		"The JSON form of the policy, see dfw-policy(5), which can be applied like a text:",
-	RESULT(model_fields),
-	.run = show_model,
-};
-
-static const struct field text_fields[] = {
-	{"generation", IS_INTEGER, "its number; missing for the staged policy"},
-	{"went_back_to", IS_INTEGER | OR_NULL, "as in policy-history"},
-	{"main", IS_STRING, "the name of the main file"},
-	{"files", IS_ARRAY, "each file as it was applied: {\"name\", \"text\"}"},
-	{"text", IS_STRING, "the only file, or the policy with all includes resolved"},
+	.run = stub_policy_show,
 };
 
 const struct operation operation_policy_text = {
 	.name = "policy-text",
 	.help = "a policy as it was written",
-	ARGUMENTS(show_arguments),
+	.signature = signature_of_policy_text,
 	.returns = "An object:",
-	RESULT(text_fields),
-	.run = show_texts,
+	.run = stub_policy_text,
 };

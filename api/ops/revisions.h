@@ -47,9 +47,9 @@ bool revisions_may_be_followed(const char *instance);
  * generation that it restored, so a second rollback goes further. -EINVAL: there is none. */
 int revisions_rollback_target(const char *instance, const json_t *base, unsigned int *generation);
 
-/* Returns -EINVAL by fail() if `base` waits for its confirmation and `arguments` has no
- * "confirm_s": a change to its texts would confirm them unnoticed. Else 0. */
-int policy_check_settled(const json_t *arguments, const json_t *base);
+/* Returns -EINVAL by fail() if `base` waits for its confirmation, and else 0. A change to its texts
+ * would confirm them unnoticed, unless the change needs a confirmation itself. */
+int policy_check_confirmed(const json_t *base);
 
 /* Explains the negative result `r` of bundle_parse() by fail(), and puts `errors` into the
  * context's reply. Returns -EINVAL or -ENOMEM. */

@@ -7,119 +7,131 @@
 
 #define MAX_TRIES 50 /* each lost race is another writer's success */
 
-typedef int rule_change(json_t *bundle, struct rule_edit *edit, struct policy_errors *errors);
+struct rule_request {
+	int (*edit_texts)(json_t *bundle, struct rule_edit *edit, struct policy_errors *errors);
+	const char *command;	   /* for `policy history` */
+	enum rule_outcome outcome; /* if the texts change */
+	struct rule_edit edit;
+	const struct write_options *options;
+};
 
-/* Edits the active texts once, and applies them. Returns as policy_write(). */
-static int try_rule_change(const struct dfw_context *context, const json_t *arguments,
-			   rule_change *change, const char *verb, json_t **result)
+/* Makes the change in `bundle`, a copy of the texts of `base`. */
+static int edit_bundle(const struct dfw_context *context, struct arena *arena,
+		       const struct rule_request *request, const json_t *base, json_t *bundle,
+		       struct edited_rule *edited)
 {
 	_cleanup_(policy_errors_free) struct policy_errors errors = {};
-	const bool dry_run = json_is_true(json_object_get(arguments, "dry_run"));
-	_cleanup_json_ json_t *base = NULL, *bundle = NULL;
-	_cleanup_free_ char *name = NULL, *text = NULL;
-	struct rule_edit edit = {.rule = json_text(arguments, "rule"),
-				 .tier = json_text(arguments, "tier"),
-				 .before = json_text(arguments, "before"),
-				 .after = json_text(arguments, "after"),
-				 .first = json_is_true(json_object_get(arguments, "first"))};
-	int r = revisions_base(context->instance, &base) ?: policy_check_match(arguments, base);
-	char cause[64];
+	struct rule_edit edit = request->edit;
+	int r;
 
-	if (r < 0 || (!dry_run && (r = policy_check_settled(arguments, base)) < 0))
-		return r;
-	edit.number = (unsigned int)json_number(base, "generation") + 1;
-	bundle = json_deep_copy(bundle_meant(base));
-	r = bundle ? change(bundle, &edit, &errors) : -ENOMEM;
-	name = edit.name;
-	text = edit.text;
+	edit.number = bundle_generation(base) + 1;
+	r = request->edit_texts(bundle, &edit, &errors);
+	arena_on_free(arena, free, edit.name);
+	arena_on_free(arena, free, edit.text);
 	if (r < 0)
 		return policy_errors_fail(context, r, &errors);
-	r = bundle_check_followed(bundle, bundle_meant(base));
+	*edited = (struct edited_rule){edit.name, edit.text, RULE_OUTCOME_EXISTS};
+	if (edit.changed)
+		edited->outcome = request->outcome;
+	return bundle_check_followed(bundle, bundle_meant(base));
+}
+
+/* Edits the active texts once, and applies them. Returns as policy_write(). */
+static int try_change(const struct dfw_context *context, struct arena *arena,
+		      const struct rule_request *request, struct rule_change_result *result)
+{
+	const struct write_options *options = request->options;
+	struct policy_change change = {.origin = POLICY_FROM_SAVED, .options = options};
+	_cleanup_json_ json_t *base = NULL, *bundle = NULL;
+	char cause[64];
+	int r = revisions_base(context->instance, &base);
+
 	if (r < 0)
 		return r;
-	snprintf(cause, sizeof(cause), "rule %s %s", verb, name);
-	if (dry_run)
-		*result = json_pack("{s:O, s:O}", "main", json_object_get(bundle, "main"), "files",
-				    json_object_get(bundle, "files"));
-	else
-		r = policy_write(context, arguments, bundle, cause, base, result);
-	if (r == 0)
-		json_object_update_new(*result, json_pack("{s:s, s:s, s:s}", "rule", name, "text",
-							  text, "outcome",
-							  !edit.changed		    ? "exists"
-							  : change == rule_edit_add ? "added"
-										    : "deleted"));
-	return r;
+	r = policy_check_match(options, base);
+	if (r == 0 && !options->dry_run && !options->confirm_s.set)
+		r = policy_check_confirmed(base);
+	if (r < 0)
+		return r;
+	bundle = must_have(json_deep_copy(bundle_meant(base)));
+	r = edit_bundle(context, arena, request, base, bundle, &result->edited);
+	if (r < 0)
+		return r;
+
+	if (options->dry_run) {
+		struct policy_bundle texts;
+
+		r = record_decode(policy_bundle, bundle, arena, &texts);
+		result->main = texts.main;
+		result->files = texts.files;
+		return r;
+	}
+	snprintf(cause, sizeof(cause), "%s %s", request->command, result->edited.rule);
+	change.bundle = bundle;
+	change.base = base;
+	change.cause = cause;
+	return policy_write(context, arena, &change, &result->written);
 }
 
 /* Makes the change again on the newer policy if another change has come first. */
-static int change_rule(const struct dfw_context *context, const json_t *arguments,
-		       rule_change *change, const char *verb, json_t **result)
+static int change_rule(const struct dfw_context *context, struct arena *arena,
+		       const struct rule_request *request, struct rule_change_result *result)
 {
 	int r = -ESTALE;
 
 	for (int i = 0; i < MAX_TRIES && r == -ESTALE; i++)
-		r = try_rule_change(context, arguments, change, verb, result);
+		r = try_change(context, arena, request, result);
 	return r;
 }
 
-/* Runs rule-add. */
-static int add_one_rule(const struct dfw_context *context, const json_t *arguments, json_t **result)
+static int add_rule(const struct dfw_context *context, struct arena *arena,
+		    const struct rule_add_arguments *arguments, struct rule_change_result *result)
 {
-	return change_rule(context, arguments, rule_edit_add, "add", result);
-}
+	const struct rule_request request = {
+		.edit_texts = rule_edit_add,
+		.command = "rule add",
+		.outcome = RULE_OUTCOME_ADDED,
+		.edit.rule = arguments->rule,
+		.edit.tier = arguments->tier,
+		.edit.before = arguments->before,
+		.edit.after = arguments->after,
+		.edit.first = arguments->first,
+		.options = &arguments->options,
+	};
 
-/* Runs rule-del. */
-static int delete_one_rule(const struct dfw_context *context, const json_t *arguments,
-			   json_t **result)
+	return change_rule(context, arena, &request, result);
+}
+OPERATION_RUNS(rule_add, add_rule);
+
+static int delete_rule(const struct dfw_context *context, struct arena *arena,
+		       const struct rule_del_arguments *arguments,
+		       struct rule_change_result *result)
 {
-	return change_rule(context, arguments, rule_edit_remove, "del", result);
+	const struct rule_request request = {
+		.edit_texts = rule_edit_remove,
+		.command = "rule del",
+		.outcome = RULE_OUTCOME_DELETED,
+		.edit.rule = arguments->rule,
+		.edit.tier = arguments->tier,
+		.options = &arguments->options,
+	};
+
+	return change_rule(context, arena, &request, result);
 }
-
-static const struct field add_arguments[] = {
-	{"rule", IS_STRING | REQUIRED, "a rule in the policy language; its name is optional"},
-	{"tier", IS_STRING, "its tier (the last one that is not confined)"},
-	{"before", IS_STRING, "put it before the rule of this name"},
-	{"after", IS_STRING, "put it after the rule of this name"},
-	{"first", IS_BOOLEAN, "put it at the start of the tier (the first one)"},
-	{"dry_run", IS_BOOLEAN, "change nothing, and return \"main\" and \"files\""},
-	FORCE_ARGUMENT,
-	WRITE_ARGUMENTS,
-	IF_POLICY_MATCHES,
-};
-
-static const struct field del_arguments[] = {
-	{"rule", IS_STRING | REQUIRED, "NAME, TIER/NAME, or the rule in the policy language"},
-	{"tier", IS_STRING, "look only in this tier"},
-	{"dry_run", IS_BOOLEAN, "change nothing, and return \"main\" and \"files\""},
-	FORCE_ARGUMENT,
-	WRITE_ARGUMENTS,
-	IF_POLICY_MATCHES,
-};
-
-static const struct field rule_fields[] = {
-	{"rule", IS_STRING, "the rule's name, as TIER/NAME"},
-	{"text", IS_STRING, "the rule without its name"},
-	{"outcome", IS_STRING, "added, deleted, or exists: the tier has this rule already"},
-	WRITE_FIELDS,
-	{"main", IS_STRING, "after a dry run of the operation: the name of the main file"},
-	{"files", IS_ARRAY, "after a dry run of the operation: the changed texts"},
-};
+OPERATION_RUNS(rule_del, delete_rule);
 
 const struct operation operation_rule_add = {
 	.name = "rule-add",
 	.help = "add one rule to the active policy",
-	ARGUMENTS(add_arguments),
-	RESULT(rule_fields),
+	.signature = signature_of_rule_add,
 	.writes = true,
-	.run = add_one_rule,
+	.run = stub_rule_add,
 };
 
 const struct operation operation_rule_del = {
 	.name = "rule-del",
 	.help = "delete one rule of the active policy",
-	ARGUMENTS(del_arguments),
-	RESULT(rule_fields),
+	.signature = signature_of_rule_del,
 	.writes = true,
-	.run = delete_one_rule,
+	.run = stub_rule_del,
 };

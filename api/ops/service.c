@@ -1,36 +1,40 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Lists the built-in services, which every policy knows by name. */
 #include "operation.h"
 #include "policy/language/words.h"
 
-/* Lists the built-in services. */
-static int list_known_services(const struct dfw_context *context, const json_t *arguments,
-			       json_t **result)
+#define SERVICE_LIST_ARGUMENTS_FIELDS(F) \
+	F(string, word, TENANT, "only services whose name or ports contain it")
+RECORD_DECLARE(service_list_arguments, SERVICE_LIST_ARGUMENTS_FIELDS);
+RECORD_DEFINE(service_list_arguments, SERVICE_LIST_ARGUMENTS_FIELDS);
+
+#define KNOWN_SERVICE_FIELDS(F)                                                       \
+	F(string, name, TENANT, "name of the service", .column = "SERVICE")           \
+	F(string, means, TENANT, "its protocols and ports, in the policy's language", \
+	  .column = "MEANS")
+RECORD_DECLARE(known_service, KNOWN_SERVICE_FIELDS);
+RECORD_DEFINE(known_service, KNOWN_SERVICE_FIELDS);
+
+OPERATION_DECLARE(service_list, service_list_arguments, known_service_list);
+
+static int list_services(const struct dfw_context *context, struct arena *arena,
+			 const struct service_list_arguments *arguments,
+			 struct known_service_list *result)
 {
-	const char *word = json_text_or(arguments, "word", "");
+	const char *word = arguments->word;
 
 	(void)context;
-	*result = json_array();
 	for (const struct built_in_service *service = built_in_services; service->name; service++)
 		if (strstr(service->name, word) || strstr(service->text, word))
-			json_array_append_new(*result,
-					      json_pack("{s:s, s:s}", "name", service->name,
-							"means", service->text));
+			*list_push(arena, result) =
+				(struct known_service){service->name, service->text};
 	return 0;
 }
-
-static const struct field service_arguments[] = {
-	{"word", IS_STRING, "only services whose name or ports contain it"},
-};
-
-static const struct field service_fields[] = {
-	{"name", IS_STRING, "name of the service"},
-	{"means", IS_STRING, "its protocols and ports, in the policy's language"},
-};
+OPERATION_RUNS(service_list, list_services);
 
 const struct operation operation_service_list = {
 	.name = "service-list",
 	.help = "the services that every policy knows by name",
-	ARGUMENTS(service_arguments),
-	RESULT_ARRAY(service_fields),
-	.run = list_known_services,
+	.signature = signature_of_service_list,
+	.run = stub_service_list,
 };

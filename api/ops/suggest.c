@@ -2,18 +2,21 @@
 /* policy suggest: makes rules that allow the recorded traffic, with the evidence in comments.
  * api/model/suggestion_merge.h decides their position in the active policy. */
 #include <ctype.h>
+#include <netinet/in.h>
 
 #include "addr.h"
 #include "api/model/suggestion_merge.h"
 #include "api/pins/view.h"
 #include "flow_log.h"
-#include "revisions.h"
 #include "flow_log_gaps.h"
+#include "hash_table.h"
 #include "instance.h"
 #include "naming.h"
 #include "policy/followed.h"
 #include "policy/language/model.h"
 #include "policy/language/words.h"
+#include "policy_records.h"
+#include "revisions.h"
 
 #define MAX_ADDRESSES 8	 /* named in a rule; more become prefixes */
 #define MAX_PREFIXES  16 /* more become any */
@@ -24,43 +27,101 @@
 /* At the VM's end of a rule, `any` would leave out multicast and routed addresses. */
 #define ALL_ADDRESSES "0.0.0.0/0, ::/0"
 
-/*
- * JSON objects serve as maps that keep the order of insertion. An end is the name of a group, or an
- * address.
- *	names	{"tag web": "web", "name api.example.org": ..}: the groups' names, by their meaning
- *	taken	{"web": true, "rule web-to-db": true, ..}
- *	rules	{KEY: {"service", "from": {END: true}, "to", "side", "doubt", "flows", "first",
- *		"last"}}
- *	holders	{"tag web": {HOST: true}, ..}: the hosts of an end's vports; "*": one has moved
- */
-struct suggestion_of_policy {
-	const struct merge_plan *plan;
-	const struct policy *active;
-	const json_t *vports;
-	const json_t *ends;    /* the names that select vports; empty or NULL: all vports */
-	const char *key;       /* the tag that makes the groups, or NULL */
-	bool by_group;	       /* the ends are groups of the active policy */
-	const char *selection; /* " applied-to ...", or "" for all vports */
-	json_t *names, *taken, *rules, *holders;
-	FILE *groups;
-	json_int_t flows, gone, doubted;
+#define MAX_FLOWS_OF_ROW (1ULL << 40) /* so that no host's report can overflow a sum */
+
+/* A set that keeps the order of insertion. It does not copy its strings. */
+struct name_set {
+	struct string_list names;
+	struct hash_table table;
 };
 
-/* The member of that name, made as an empty object if it is not there. */
-static json_t *entry(json_t *object, const char *name)
+struct known_vport {
+	const char *name;
+	const char *tag; /* its value of the tag that makes the groups, or NULL */
+	const char *host;
+	bool has_moved;
+	LIST_OF(const struct group *) groups; /* only if the ends are groups of the active policy */
+};
+
+/* The hosts of the vports that one end of a rule stands for. */
+struct end_hosts {
+	struct name_set names;
+	bool any; /* one of the vports has migrated, so any host may have seen its traffic */
+};
+
+/* The logged traffic that a rule is made for. The times are seconds since 1970. */
+struct evidence {
+	unsigned long long flows;
+	int64_t first;
+	int64_t last;
+};
+
+struct suggested_rule {
+	const char *direction; /* " in", " out", or "" between vports */
+	struct name_set from;  /* names of groups, addresses, or "any" */
+	struct name_set to;
+	const char *service;
+	bool answered;
+	const char *sole_reporter; /* see unconfirmed_reporter() */
+	struct evidence evidence;
+};
+
+/* The suggestion while it is being made. */
+struct draft {
+	struct arena *arena;
+	const struct merge_plan *plan;
+	const struct policy *active;
+	LIST_OF(struct known_vport) vports;
+	const struct string_list *ends; /* the names that select vports; empty: all vports */
+	const char *key;		/* the tag that makes the groups, or NULL */
+	bool by_group;			/* the ends are groups of the active policy */
+	const char *selection;		/* " applied-to ...", or "" for all vports */
+
+	struct hash_table group_names; /* by end_key() */
+	struct hash_table hosts;       /* struct end_hosts, by end_key() */
+	struct name_set taken;	       /* "group web", "rule web-to-db", ... */
+	LIST_OF(struct suggested_rule *) rules;
+	struct hash_table rules_by_key;
+	FILE *groups; /* the definitions of the new groups */
+
+	unsigned long long flows;
+	size_t nr_gone;	       /* rows of deleted vports */
+	size_t nr_unconfirmed; /* rows with a `sole_reporter` */
+};
+
+/* ---- Names ----------------------------------------------------------------------------------- */
+
+static bool set_has(const struct name_set *set, const char *name)
 {
-	if (!json_object_get(object, name))
-		json_object_set_new(object, name, json_object());
-	return json_object_get(object, name);
+	return table_find_name(&set->table, name);
+}
+
+static void set_add(struct arena *arena, struct name_set *set, const char *name)
+{
+	if (set_has(set, name))
+		return;
+	table_add_name(arena, &set->table, name, (void *)name);
+	*list_push(arena, &set->names) = name;
+}
+
+static bool is_prefix(const char *text)
+{
+
+	struct dfw_addr address;
+	uint32_t bits;
+
+	return prefix_parse(text, &address, &bits) == 0;
 }
 
 /* Writes a string of the language. Other hosts' texts are not trusted. */
 static void write_suggested_string(FILE *out, const char *text)
 {
 	fputc('"', out);
-	for (; *text; text++)
-		fprintf(out, "%s%c", strchr("\"\\", *text) ? "\\" : "",
-			iscntrl((unsigned char)*text) ? '?' : *text);
+	for (; *text; text++) {
+		if (strchr("\"\\", *text))
+			fputc('\\', out);
+		fputc(iscntrl((unsigned char)*text) ? '?' : *text, out);
+	}
 	fputc('"', out);
 }
 
@@ -74,16 +135,13 @@ static void write_suggested_name(FILE *out, const char *name)
 }
 
 /* Keeps new_name() from giving this name. */
-static void reserve_name(struct suggestion_of_policy *made, const char *kind, const char *name)
+static void reserve_name(struct draft *made, const char *kind, const char *name)
 {
-	char key[NAME_LEN + 8];
-
-	snprintf(key, sizeof(key), "%s %s", kind, name);
-	json_object_set_new(made->taken, key, json_true());
+	set_add(made->arena, &made->taken, arena_printf(made->arena, "%s %s", kind, name));
 }
 
 /* Reserves the names that the active policy contributes to the result. */
-static void take_active_names(struct suggestion_of_policy *made)
+static void take_active_names(struct draft *made)
 {
 	const struct merge_plan *plan = made->plan;
 	const struct policy *active = made->active;
@@ -98,38 +156,31 @@ static void take_active_names(struct suggestion_of_policy *made)
 		reserve_name(made, "rule", active->rules[i]->name);
 }
 
-/* Makes a valid and new name of a "group", "tier" or "rule". It resembles `wish`. */
-static const char *new_name(struct suggestion_of_policy *made, const char *kind, const char *wish,
+/* Makes a valid and new name of a "group", "tier" or "rule". It resembles `wanted`. */
+static const char *new_name(struct draft *made, const char *kind, const char *wanted,
 			    char name[NAME_LEN])
 {
-	struct dfw_addr address;
-	uint32_t bits;
-	const bool odd = !isalnum((unsigned char)wish[0]) || strncmp(wish, "dfw", 3) == 0 ||
-			 strcmp(wish, "any") == 0 || strcmp(wish, "any-vport") == 0 ||
-			 prefix_parse(wish, &address, &bits) == 0;
-	const int length = snprintf(name, NAME_LEN, "%s%.46s", odd ? "x-" : "", wish);
+	const bool odd = !isalnum((unsigned char)wanted[0]) || strncmp(wanted, "dfw", 3) == 0 ||
+			 strcmp(wanted, "any") == 0 || strcmp(wanted, "any-vport") == 0 ||
+			 is_prefix(wanted);
+	const int length = snprintf(name, NAME_LEN, "%s%.46s", odd ? "x-" : "", wanted);
 	char key[NAME_LEN + 8];
 
 	for (char *at = name; *at; at++)
-		*at = isalnum((unsigned char)*at) || strchr("_.-", *at) ? *at : '_';
+		if (!isalnum((unsigned char)*at) && !strchr("_.-", *at))
+			*at = '_';
 	for (int n = 2;; snprintf(name + length, 14, "-%d", n++)) {
 		snprintf(key, sizeof(key), "%s %s", kind, name);
-		if (!json_object_get(made->taken, key))
+		if (!set_has(&made->taken, key))
 			break;
 	}
-	json_object_set_new(made->taken, key, json_true());
+	reserve_name(made, kind, name);
 	return name;
 }
 
 /* ---- Groups ---------------------------------------------------------------------------------- */
 
-/* Returns the vport's value of the tag that makes the groups, or NULL. */
-static const char *tag_of(const struct suggestion_of_policy *made, const json_t *vport)
-{
-	return made->key ? json_text(json_object_get(vport, "tags"), made->key) : NULL;
-}
-
-/* "web-12" -> "web"; "12" stays. */
+/* Returns a vport's name without its final number: "web" for "web-12". "12" stays as it is. */
 static const char *stem(const char *vport, char text[DFW_VPORT_NAME_LEN])
 {
 	size_t length;
@@ -139,27 +190,23 @@ static const char *stem(const char *vport, char text[DFW_VPORT_NAME_LEN])
 	while (length > 1 &&
 	       (isdigit((unsigned char)text[length - 1]) || strchr("-_.", text[length - 1])))
 		text[--length] = '\0';
-	return isdigit((unsigned char)text[0]) ? vport : text;
+	if (isdigit((unsigned char)text[0]))
+		return vport;
+	return text;
 }
 
-/* Writes the vports without the tag whose names begin alike. Returns their number. */
-static size_t write_vports_of_stem(FILE *out, const struct suggestion_of_policy *made,
-				   const char *wanted)
+/* Writes the vports that lack the tag and whose names have this stem. */
+static void write_vports_of_stem(FILE *out, const struct draft *made, const char *wanted)
 {
 	char text[DFW_VPORT_NAME_LEN];
-	const json_t *vport;
-	size_t i, nr = 0;
+	const char *separator = "";
 
-	json_array_foreach (made->vports, i, vport) {
-		const char *name = json_text_or(vport, "name", "");
-
-		if (tag_of(made, vport) || strcmp(stem(name, text), wanted) != 0)
+	list_for_each (vport, &made->vports) {
+		if (vport->tag || !streq(stem(vport->name, text), wanted))
 			continue;
-		if (out)
-			fprintf(out, "%svport \"%s\"", nr ? ", " : "", name);
-		nr++;
+		fprintf(out, "%svport \"%s\"", separator, vport->name);
+		separator = ", ";
 	}
-	return nr;
 }
 
 /* Writes the member `tag KEY=VALUE`. */
@@ -178,8 +225,7 @@ static void write_suggested_tag(FILE *out, const char *key, const char *value)
 }
 
 /* Whether the active policy has a group of this name with just this member. */
-static bool active_group_is(const struct suggestion_of_policy *made, const char *name,
-			    const char *member)
+static bool active_group_is(const struct draft *made, const char *name, const char *member)
 {
 	const struct group *group = policy_group(made->active, name);
 	_cleanup_free_ char *text = NULL;
@@ -188,118 +234,141 @@ static bool active_group_is(const struct suggestion_of_policy *made, const char 
 	       strcmp(text, member) == 0;
 }
 
-/* Returns the name of the group for a tag's value, a stem or a host name, and defines it. */
-static const char *define_group(struct suggestion_of_policy *made, const char *kind,
-				const char *wish)
+/* Identifies an end of a rule. All vports with the same stem are one end. */
+static const char *end_key(struct arena *arena, enum traffic_end_kind kind, const char *name)
 {
-	_cleanup_json_ json_t *meaning = json_sprintf("%s %s", kind, wish);
-	const char *key = json_string_value(meaning) ?: "";
-	_cleanup_free_ char *members = NULL;
-	char name[NAME_LEN];
-	size_t bytes;
-	FILE *out = json_object_get(made->names, key) ? NULL : open_memstream(&members, &bytes);
+	char text[DFW_VPORT_NAME_LEN];
 
-	if (!out)
-		return json_text(made->names, key);
-	if (kind[0] == 't')
-		write_suggested_tag(out, made->key, wish);
-	else if (kind[0] == 'n')
-		fprintf(out, "fqdn \"%s\"", wish);
-	else
-		write_vports_of_stem(out, made, wish);
+	if (kind == END_KIND_VPORT)
+		name = stem(name, text);
+	return arena_printf(arena, "%d %s", kind, name);
+}
+
+/* Returns the name of the group for a tag's value, a vport's stem or a host name, and defines the
+ * group at its first use. Returns NULL if it would be empty. */
+static const char *define_group(struct draft *made, const struct traffic_end *end)
+{
+	const char *key = end_key(made->arena, end->kind, end->name);
+	const char *known = table_find_name(&made->group_names, key);
+	char name[NAME_LEN], text[DFW_VPORT_NAME_LEN];
+	_cleanup_free_ char *members = NULL;
+	const char *wanted = end->name;
+	size_t bytes;
+	FILE *out;
+
+	if (known)
+		return known;
+	out = must_have(open_memstream(&members, &bytes));
+	if (end->kind == END_KIND_TAG) {
+		write_suggested_tag(out, made->key, wanted);
+	} else if (end->kind == END_KIND_NAME) {
+		fprintf(out, "fqdn \"%s\"", wanted);
+	} else {
+		wanted = stem(wanted, text);
+		write_vports_of_stem(out, made, wanted);
+	}
 	if (fclose(out) != 0 || !members[0])
 		return NULL;
-	if (active_group_is(made, wish, members)) {
-		snprintf(name, sizeof(name), "%s", wish);
+	if (active_group_is(made, wanted, members)) {
+		snprintf(name, sizeof(name), "%s", wanted);
 	} else {
 		fputs("group ", made->groups);
-		write_suggested_name(made->groups, new_name(made, "group", wish, name));
+		write_suggested_name(made->groups, new_name(made, "group", wanted, name));
 		fprintf(made->groups, " { %s }\n", members);
 	}
-	json_object_set_new(made->names, key, json_string(name));
-	return json_text(made->names, key);
+	return table_add_name(made->arena, &made->group_names, key,
+			      arena_strdup(made->arena, name));
 }
 
-/* Returns the end of a row as a rule has it. NULL: it is a vport that is gone. */
-static const char *suggested_end(struct suggestion_of_policy *made, const json_t *end)
+/* Returns the end of a row as a rule has it. NULL: it is gone, or a host has made it up. */
+static const char *suggested_end(struct draft *made, const struct traffic_end *end)
 {
-	const char *kind = json_text(end, "kind"), *name = json_text(end, "name");
-	const struct group *group = policy_group(made->active, name);
-	char text[DFW_VPORT_NAME_LEN];
-	struct dfw_addr address;
-	uint32_t bits;
-
-	if (strcmp(kind, "tag") == 0 && made->key)
-		return define_group(made, kind, name);
-	if (strcmp(kind, "vport") == 0)
-		return define_group(made, kind, stem(name, text));
-	if (strcmp(kind, "name") == 0 && policy_name_valid(name))
-		return define_group(made, kind, name);
-	if (strcmp(kind, "group") == 0 && group)
-		return name;
-	if (strcmp(kind, "address") == 0 && prefix_parse(name, &address, &bits) == 0)
-		return name;
-	return strcmp(kind, "outside") == 0 ? "any" : NULL;
+	if (end->kind == END_KIND_OUTSIDE)
+		return "any";
+	if (end->kind == END_KIND_ADDRESS && is_prefix(end->name))
+		return end->name;
+	if (end->kind == END_KIND_GROUP && policy_group(made->active, end->name))
+		return end->name;
+	if (end->kind == END_KIND_VPORT || (end->kind == END_KIND_TAG && made->key) ||
+	    (end->kind == END_KIND_NAME && policy_name_valid(end->name)))
+		return define_group(made, end);
+	return NULL;
 }
 
-/* ---- Trust ----------------------------------------------------------------------------------- */
+/* ---- Vports and their hosts ------------------------------------------------------------------ */
 
-/* Returns the hosts of the end's vports, as an object. */
-static json_t *holders_of(struct suggestion_of_policy *made, const char *kind, const char *name)
+/* Returns the hosts of the end's vports, or NULL if it has no vport. */
+static struct end_hosts *hosts_of(const struct draft *made, enum traffic_end_kind kind,
+				  const char *name)
 {
-	char text[DFW_VPORT_NAME_LEN];
-	_cleanup_json_ json_t *key =
-		json_sprintf("%s %s", kind, strcmp(kind, "vport") == 0 ? stem(name, text) : name);
-
-	return entry(made->holders, json_string_value(key) ?: "");
+	return table_find_name(&made->hosts, end_key(made->arena, kind, name));
 }
 
-/* Returns policy_groups_of() for a vport, or NULL unless the ends are groups. */
-static bool *groups_of_vport(const struct suggestion_of_policy *made, const json_t *vport)
+static void add_to_end(struct draft *made, enum traffic_end_kind kind, const char *name,
+		       const struct known_vport *vport)
+{
+	struct end_hosts *hosts = hosts_of(made, kind, name);
+
+	if (!hosts) {
+		hosts = arena_new(made->arena, struct end_hosts, 1);
+		table_add_name(made->arena, &made->hosts, end_key(made->arena, kind, name), hosts);
+	}
+	set_add(made->arena, &hosts->names, vport->host);
+	if (vport->has_moved)
+		hosts->any = true;
+}
+
+/* Lists the groups of the active policy that hold the vport. */
+static void find_groups(struct draft *made, const json_t *json, struct known_vport *vport)
 {
 	_cleanup_spec_ struct vport_spec *spec = NULL;
+	_cleanup_free_ bool *holds = NULL;
 	struct policy_vport model;
 
-	if (!made->by_group || spec_from_json(vport, &spec) < 0)
-		return NULL;
+	if (spec_from_json(json, &spec) < 0)
+		return;
 	model = vport_of_spec(spec);
-	return policy_groups_of(made->active, &(struct group_query){.vport = &model});
-}
-
-/* Enters the vport's host for each end that it may be a part of. */
-static void add_holder(struct suggestion_of_policy *made, const json_t *vport)
-{
-	const char *host = EPOCH_HAS_MOVED(json_number(vport, "epoch"))
-				   ? "*"
-				   : json_text_or(vport, "host", "");
-	const char *tag = tag_of(made, vport);
-	_cleanup_free_ bool *holds = groups_of_vport(made, vport);
-
-	json_object_set_new(
-		holders_of(made, tag ? "tag" : "vport", tag ?: json_text_or(vport, "name", "")),
-		host, json_true());
+	holds = policy_groups_of(made->active, &(struct group_query){.vport = &model});
 	for (size_t i = 0; holds && policy_nth_group(made->active, i); i++)
 		if (holds[i])
-			json_object_set_new(
-				holders_of(made, "group",
-					   group_name(policy_nth_group(made->active, i))),
-				host, json_true());
+			*list_push(made->arena, &vport->groups) = policy_nth_group(made->active, i);
 }
 
-/* A rule opens its destination, or else its source to the outside. A host alone is believed only
- * about such vports of its own. Returns the host that reports more than that, or "". */
-static const char *doubted_host(struct suggestion_of_policy *made, const json_t *row)
+/* Notes a vport, and its host for each end that it may be a part of. */
+static void add_vport(struct draft *made, const json_t *info)
 {
-	const json_t *reporters = json_object_get(row, "reported_by"),
-		     *to = json_object_get(row, "to");
-	const json_t *end = json_object_get(to, "inside") ? to : json_object_get(row, "from");
-	const char *host = json_string_value(json_array_get(reporters, 0));
-	const json_t *hosts;
+	struct known_vport *vport = list_push(made->arena, &made->vports);
 
-	if (json_array_size(reporters) != 1 || !json_is_true(json_object_get(row, "answered")))
+	vport->name = json_text_or(info, "name", "");
+	vport->host = json_text_or(info, "host", "");
+	vport->has_moved = EPOCH_HAS_MOVED(json_number(info, "epoch"));
+	if (made->key)
+		vport->tag = json_text(json_object_get(info, "tags"), made->key);
+	if (made->by_group)
+		find_groups(made, info, vport);
+
+	if (vport->tag)
+		add_to_end(made, END_KIND_TAG, vport->tag, vport);
+	else
+		add_to_end(made, END_KIND_VPORT, vport->name, vport);
+	list_for_each (group, &vport->groups)
+		add_to_end(made, END_KIND_GROUP, (*group)->name, vport);
+}
+
+/* A compromised host could invent traffic to get a rule that opens other hosts' VMs. A rule opens
+ * its destination, or its source if the destination is outside. Returns the host that alone reports
+ * the row although it has none of those vports, or else "". */
+static const char *unconfirmed_reporter(const struct draft *made, const struct flow_log_row *row)
+{
+	const struct traffic_end *opened = row->path.to.inside ? &row->path.to : &row->path.from;
+	const struct end_hosts *hosts;
+
+	if (row->reported_by.nr != 1 || !row->answered)
 		return "";
-	hosts = holders_of(made, json_text(end, "kind"), json_text(end, "name"));
-	return json_object_get(hosts, host) || json_object_get(hosts, "*") ? "" : host;
+	hosts = hosts_of(made, opened->kind, opened->name);
+	if (hosts && (hosts->any || set_has(&hosts->names, row->reported_by.items[0])))
+		return "";
+	return row->reported_by.items[0];
 }
 
 /* ---- Rules ----------------------------------------------------------------------------------- */
@@ -324,341 +393,386 @@ static bool has_helper(const struct policy *policy, const char *name)
 
 /* Returns the service of a row: a name, or an item as a rule has it. Many high ports are negotiated
  * ones, not separate services. */
-static const char *suggested_service(struct suggestion_of_policy *made, const json_t *row,
-				     bool many_high, char text[48])
+static const char *suggested_service(struct draft *made, const struct flow_log_row *row,
+				     bool many_high)
 {
-	const int number = protocol_parse(json_text(row, "proto"));
-	const char *name = json_text(row, "service");
-	const int port = (uint16_t)json_number(row, "dport");
-	const int type = (uint8_t)json_number(row, "icmp_type");
+	const uint8_t number = (uint8_t)protocol_parse(row->path.proto);
+	const uint8_t type = (uint8_t)row->path.icmp_type.value;
+	const uint16_t port = row->path.dport;
+	const char *name = row->service;
 	char protocol[16];
 
-	protocol_name((uint8_t)number, protocol);
-	if (json_object_get(row, "icmp_type") && strncmp(protocol, "icmp", 4) == 0) {
-		if (type == (protocol[4] ? 128 : 8))
+	protocol_name(number, protocol);
+	if (row->path.icmp_type.set && (number == IPPROTO_ICMP || number == IPPROTO_ICMPV6)) {
+		const uint8_t echo_request = number == IPPROTO_ICMP ? 8 : 128;
+
+		if (type == echo_request)
 			return "ping";
-		snprintf(text, 48, "%s %d", protocol, type);
-	} else if (!has_ports(protocol)) {
-		snprintf(text, 48, "protocol %s", protocol);
-	} else if (!port || (many_high && port >= FIRST_HIGH && !name)) {
-		snprintf(text, 48, "%s %d-65535", protocol, FIRST_HIGH);
-	} else {
-		snprintf(text, 48, "%s %d", protocol, port);
-		/* A helper's data connections bypass all rules, also the denials before ours. */
-		if (name && made->plan->nr_rules_before && has_helper(made->active, name))
-			return text;
-		return name ?: text;
+		return arena_printf(made->arena, "%s %d", protocol, type);
 	}
-	return text;
+	if (!has_ports(protocol))
+		return arena_printf(made->arena, "protocol %s", protocol);
+	if (!port || (many_high && port >= FIRST_HIGH && !name))
+		return arena_printf(made->arena, "%s %d-65535", protocol, FIRST_HIGH);
+	/* A helper's data connections bypass all rules, also the denials before ours. */
+	if (!name || (made->plan->nr_rules_before && has_helper(made->active, name)))
+		return arena_printf(made->arena, "%s %d", protocol, port);
+	return name;
 }
 
-/* Adds the flows and times of a row or a rule to the rule's. */
-static void add_evidence(json_t *rule, const json_t *more)
+static void add_evidence(struct evidence *sum, const struct evidence *more)
 {
-	json_object_set_new(rule, "flows",
-			    json_integer(json_number(rule, "flows") +
-					 sooner_of(json_number(more, "flows"), 1LL << 40)));
-	if (strcmp(json_text(more, "first"), json_text_or(rule, "first", "~")) < 0)
-		json_object_set(rule, "first", json_object_get(more, "first"));
-	if (strcmp(json_text(more, "last"), json_text_or(rule, "last", "")) > 0)
-		json_object_set(rule, "last", json_object_get(more, "last"));
+	sum->flows += MIN(more->flows, MAX_FLOWS_OF_ROW);
+	sum->first = MIN(sum->first, more->first);
+	sum->last = MAX(sum->last, MIN(more->last, UINT32_MAX));
 }
 
-/* Returns the count of high ports between the row's ends, as an object with "nr". */
-static json_t *high_ports_of(json_t *counts, const json_t *row)
+/* Returns the counter, in the table `counts`, of the high ports between the row's ends. */
+static size_t *high_ports_of(struct draft *made, struct hash_table *counts,
+			     const struct flow_log_row *row)
 {
-	const json_t *from = json_object_get(row, "from"), *to = json_object_get(row, "to");
-	_cleanup_json_ json_t *key = json_sprintf(
-		"%d %s %s %s %s %s %s", json_is_true(json_object_get(row, "answered")),
-		json_text_or(row, "doubt", "?"), json_text(from, "kind"), json_text(from, "name"),
-		json_text(to, "kind"), json_text(to, "name"), json_text(row, "proto"));
+	const struct traffic_path *path = &row->path;
+	const char *key = arena_printf(made->arena, "%d %s %d %s %d %s %s", row->answered,
+				       unconfirmed_reporter(made, row), path->from.kind,
+				       path->from.name, path->to.kind, path->to.name, path->proto);
 
-	return entry(counts, json_string_value(key) ?: "");
-}
-
-/* Whether the row's end "from" or "to" stands for vports. */
-static bool is_inside(const json_t *row, const char *end)
-{
-	return json_object_get(json_object_get(row, end), "inside");
+	return table_add_name(made->arena, counts, key, arena_new(made->arena, size_t, 1));
 }
 
 /* Whether a row is worth a rule. A VM's datagrams without an answer get one in a comment. */
-static bool deserves_rule(const json_t *row)
+static bool deserves_rule(const struct flow_log_row *row)
 {
-	return strcmp(json_text(row, "verdict"), "denied") != 0 &&
-	       (json_is_true(json_object_get(row, "answered")) ||
-		(strcmp(json_text(row, "proto"), "udp") == 0 && json_number(row, "dport") &&
-		 is_inside(row, "from")));
+	const bool datagram_of_vm =
+		streq(row->path.proto, "udp") && row->path.dport && row->path.from.inside;
+
+	return row->verdict != TRAFFIC_DENIED && (row->answered || datagram_of_vm);
 }
 
-/* Makes a rule for each service of a destination, with all its sources. Ends outside are always on
- * the side with the list. */
-static void suggest_for_row(struct suggestion_of_policy *made, const json_t *row, bool many_high)
+static const char *direction_of(const struct traffic_path *path)
 {
-	const char *from = suggested_end(made, json_object_get(row, "from"));
-	const char *to = suggested_end(made, json_object_get(row, "to"));
-	const char *side = !is_inside(row, "from") ? " in" : !is_inside(row, "to") ? " out" : "";
-	const bool answered = json_is_true(json_object_get(row, "answered"));
-	const char *doubt = json_text_or(row, "doubt", "?");
-	_cleanup_json_ json_t *key = NULL;
-	const char *service;
-	char text[48];
-	json_t *rule;
+	if (!path->from.inside)
+		return " in";
+	if (!path->to.inside)
+		return " out";
+	return "";
+}
 
-	made->gone += !from || !to;
-	if (!from || !to)
+/* Rules with the same key can be joined. `ends` stands for the side that they must share. */
+static const char *rule_key(struct arena *arena, const struct suggested_rule *rule,
+			    const char *ends)
+{
+	return arena_printf(arena, "%d,%s,%s,%s,%s", rule->answered, rule->sole_reporter,
+			    rule->direction, rule->service, ends);
+}
+
+/* Makes a rule for each service of a destination, with all its sources. If the destination is
+ * outside, the rule is for one source and lists the destinations. */
+static void suggest_for_row(struct draft *made, const struct flow_log_row *row, bool many_high)
+{
+	const char *from = suggested_end(made, &row->path.from);
+	const char *to = suggested_end(made, &row->path.to);
+	const struct suggested_rule wanted = {
+		.direction = direction_of(&row->path),
+		.service = suggested_service(made, row, many_high),
+		.answered = row->answered,
+		.sole_reporter = unconfirmed_reporter(made, row),
+		.evidence.first = UINT32_MAX,
+	};
+	struct suggested_rule *rule;
+	const char *key;
+
+	if (!from || !to) {
+		made->nr_gone++;
 		return;
-	service = suggested_service(made, row, many_high, text);
-	key = json_sprintf("%d%s%s %s %s", answered, doubt, side, service,
-			   is_inside(row, "to") ? to : from);
-	rule = entry(made->rules, json_string_value(key) ?: "");
-	json_object_update_new(rule, json_pack("{s:s, s:s, s:s, s:b}", "service", service, "side",
-					       side, "doubt", doubt, "answered", answered));
-	json_object_set_new(entry(rule, "from"), from, json_true());
-	json_object_set_new(entry(rule, "to"), to, json_true());
-	add_evidence(rule, row);
-	made->doubted += doubt[0] != '\0';
-	made->flows += answered && !doubt[0] ? sooner_of(json_number(row, "flows"), 1LL << 40) : 0;
+	}
+	key = rule_key(made->arena, &wanted, row->path.to.inside ? to : from);
+	rule = table_find_name(&made->rules_by_key, key);
+	if (!rule) {
+		rule = arena_copy(made->arena, &wanted, sizeof(wanted));
+		table_add_name(made->arena, &made->rules_by_key, key, rule);
+		*list_push(made->arena, &made->rules) = rule;
+	}
+	set_add(made->arena, &rule->from, from);
+	set_add(made->arena, &rule->to, to);
+	add_evidence(&rule->evidence, &(struct evidence){row->flows, row->first, row->last});
+	if (rule->sole_reporter[0])
+		made->nr_unconfirmed++;
+	else if (row->answered)
+		made->flows += MIN(row->flows, MAX_FLOWS_OF_ROW);
 }
 
-/* Joins the rules between vports that differ only in their destination, as a scraper's do. */
-static void join_destinations(json_t *rules)
+static int compare_names(const void *a, const void *b)
 {
-	_cleanup_json_ json_t *firsts = json_object();
-	const char *name;
-	json_t *rule;
-	void *next;
+	return strcmp(*(const char *const *)a, *(const char *const *)b);
+}
 
-	json_object_foreach_safe (rules, next, name, rule) {
-		_cleanup_json_ json_t *alike =
-			json_pack("[O, O, O, O, O]", json_object_get(rule, "service"),
-				  json_object_get(rule, "doubt"), json_object_get(rule, "side"),
-				  json_object_get(rule, "answered"), json_object_get(rule, "from"));
-		_cleanup_free_ char *key = json_dumps(alike, JSON_SORT_KEYS);
-		json_t *first = key ? json_object_get(firsts, key) : NULL;
+/* Returns a text that is the same for equal sets. */
+static const char *set_key(struct arena *arena, const struct name_set *set)
+{
+	struct string_list sorted;
+	size_t bytes = 1;
+	char *key, *end;
 
-		if (!first) {
-			json_object_set(firsts, key, rule);
+	record_copy(string_list, arena, &sorted, &set->names);
+	list_sort(&sorted, compare_names);
+	list_for_each (name, &sorted)
+		bytes += strlen(*name) + 1;
+	key = end = arena_alloc(arena, bytes);
+	list_for_each (name, &sorted)
+		end += sprintf(end, "%s,", *name);
+	return key;
+}
+
+/* Joins the rules that differ only in their destination, as those of a monitoring server do. */
+static void join_destinations(struct draft *made)
+{
+	struct arena *arena = made->arena;
+	struct hash_table firsts = {};
+	size_t nr_kept = 0;
+
+	for (size_t i = 0; i < made->rules.nr; i++) {
+		struct suggested_rule *rule = made->rules.items[i];
+		const char *key = rule_key(arena, rule, set_key(arena, &rule->from));
+		struct suggested_rule *first = table_add_name(arena, &firsts, key, rule);
+
+		if (first == rule) {
+			made->rules.items[nr_kept++] = rule;
 			continue;
 		}
-		json_object_update(json_object_get(first, "to"), json_object_get(rule, "to"));
-		add_evidence(first, rule);
-		json_object_del(rules, name);
+		list_for_each (name, &rule->to.names)
+			set_add(arena, &first->to, *name);
+		add_evidence(&first->evidence, &rule->evidence);
 	}
+	made->rules.nr = nr_kept;
 }
 
-/* Makes the rules and their groups for a result of flow-history. */
-static void suggest_rules(struct suggestion_of_policy *made, const json_t *history)
+/* Makes the rules and their groups for the rows of the flow log. */
+static void suggest_rules(struct draft *made, const struct flow_log_row_list *rows)
 {
-	const json_t *rows = json_object_get(history, "rows");
-	_cleanup_json_ json_t *counts = json_object();
-	json_t *row;
-	size_t i;
+	struct hash_table counts = {};
 
-	json_array_foreach (rows, i, row)
-		json_object_set_new(row, "doubt", json_string(doubted_host(made, row)));
-	json_array_foreach (rows, i, row)
-		if (deserves_rule(row) && json_number(row, "dport") >= FIRST_HIGH) {
-			json_t *count = high_ports_of(counts, row);
-
-			json_object_set_new(count, "nr",
-					    json_integer(json_number(count, "nr") + 1));
-		}
-	json_array_foreach (rows, i, row)
+	list_for_each (row, rows)
+		if (deserves_rule(row) && row->path.dport >= FIRST_HIGH)
+			*high_ports_of(made, &counts, row) += 1;
+	list_for_each (row, rows)
 		if (deserves_rule(row))
-			suggest_for_row(made, row,
-					json_number(high_ports_of(counts, row), "nr") > MAX_PORTS);
-	join_destinations(made->rules);
+			suggest_for_row(made, row, *high_ports_of(made, &counts, row) > MAX_PORTS);
+	join_destinations(made);
 }
 
 /* ---- The text -------------------------------------------------------------------------------- */
 
-/* Returns the ends with many addresses widened to their prefixes, or to `any`. */
-static json_t *widened_ends(const json_t *ends)
+/* Returns the /24 or /64 around an address. Returns the name of a group as it is. */
+static const char *subnet_of(struct arena *arena, const char *end)
 {
-	json_t *wide = json_object(), *yes;
-	size_t addresses = 0, groups = 0;
 	char text[PREFIX_TEXT_LEN];
 	struct dfw_addr address;
-	const char *name;
 	uint32_t bits;
 
-	json_object_foreach ((json_t *)ends, name, yes)
-		addresses += prefix_parse(name, &address, &bits) == 0;
-	json_object_foreach ((json_t *)ends, name, yes) {
-		if (prefix_parse(name, &address, &bits) < 0) {
-			groups++;
-		} else if (addresses > MAX_ADDRESSES) {
-			bits = addr_is_v4(&address) ? DFW_V4_PREFIX_BITS + 24 : 64;
-			addr_mask(&address, bits);
-			json_object_set(wide, prefix_format(&address, bits, text), yes);
-			continue;
-		}
-		json_object_set(wide, name, yes);
-	}
-	if (json_object_size(wide) > groups + MAX_PREFIXES || json_object_get(wide, "any")) {
-		json_object_clear(wide);
-		json_object_set_new(wide, "any", json_true());
-	}
-	return wide;
+	if (prefix_parse(end, &address, &bits) < 0)
+		return end;
+	bits = addr_is_v4(&address) ? DFW_V4_PREFIX_BITS + 24 : 64;
+	addr_mask(&address, bits);
+	return arena_strdup(arena, prefix_format(&address, bits, text));
 }
 
-/* Writes `word` and the list of ends. */
-static void write_suggested_ends(FILE *out, const char *word, const json_t *ends)
+static size_t count_prefixes(const struct name_set *ends)
 {
-	const char *name, *before = word;
-	json_t *yes;
+	size_t nr = 0;
 
-	json_object_foreach ((json_t *)ends, name, yes) {
-		struct dfw_addr address;
-		uint32_t bits;
+	list_for_each (name, &ends->names)
+		if (is_prefix(*name))
+			nr++;
+	return nr;
+}
 
+/* Returns the ends with many addresses widened to their subnets, or to `any`. */
+static struct string_list widened_ends(struct arena *arena, const struct name_set *ends)
+{
+	struct name_set subnets = {};
+	struct string_list any = {};
+
+	if (count_prefixes(ends) > MAX_ADDRESSES) {
+		list_for_each (name, &ends->names)
+			set_add(arena, &subnets, subnet_of(arena, *name));
+		ends = &subnets;
+	}
+	if (count_prefixes(ends) <= MAX_PREFIXES && !set_has(ends, "any"))
+		return ends->names;
+	*list_push(arena, &any) = "any";
+	return any;
+}
+
+/* Writes `before` and the list of ends. */
+static void write_suggested_ends(FILE *out, const char *before, const struct string_list *ends)
+{
+	list_for_each (name, ends) {
 		fputs(before, out);
-		if (strcmp(name, "any") == 0 || prefix_parse(name, &address, &bits) == 0)
-			fputs(name, out);
+		if (streq(*name, "any") || is_prefix(*name))
+			fputs(*name, out);
 		else
-			write_suggested_name(out, name);
+			write_suggested_name(out, *name);
 		before = ", ";
 	}
 }
 
-/* Returns the only group of the ends, or "". */
-static const char *only_group(const json_t *ends)
+/* Returns "GROUP-" for the name of a rule if the ends are a single group, or else "". */
+static const char *name_part(struct arena *arena, const struct string_list *ends)
 {
-	const char *name = json_object_iter_key(json_object_iter((json_t *)ends));
+	const char *name = ends->items[0];
 
-	return json_object_size(ends) == 1 && name_valid(name) &&
-			       !isdigit((unsigned char)name[0]) && strcmp(name, "any") != 0
-		       ? name
-		       : "";
+	if (ends->nr > 1 || !name_valid(name) || isdigit((unsigned char)name[0]) ||
+	    streq(name, "any"))
+		return "";
+	return arena_printf(arena, "%.20s-", name);
 }
 
 /* Whether the ends have a prefix or `any`, which stand for more than the peers that were seen. */
-static bool has_wide_end(const json_t *ends)
+static bool has_wide_end(const struct string_list *ends)
 {
-	const char *name;
-	json_t *yes;
-
-	json_object_foreach ((json_t *)ends, name, yes)
-		if (strcmp(name, "any") == 0 || strchr(name, '/'))
+	list_for_each (name, ends)
+		if (streq(*name, "any") || strchr(*name, '/'))
 			return true;
 	return false;
 }
 
-/* Writes a rule below its evidence. */
-static void write_suggested_rule(FILE *out, struct suggestion_of_policy *made, const json_t *rule)
+static void write_evidence(FILE *out, const struct suggested_rule *rule, bool wide)
 {
-	_cleanup_json_ json_t *from = widened_ends(json_object_get(rule, "from"));
-	_cleanup_json_ json_t *to = widened_ends(json_object_get(rule, "to"));
-	const char *service = json_text(rule, "service"), *one = only_group(from),
-		   *other = only_group(to), *doubt = json_text(rule, "doubt");
-	const bool answered = json_is_true(json_object_get(rule, "answered"));
-	const bool wide = has_wide_end(from) || has_wide_end(to) || strstr(service, "-65535") ||
-			  strstr(service, "protocol icmp");
-	char wish[NAME_LEN], name[NAME_LEN];
+	const struct evidence *evidence = &rule->evidence;
+	char first[32], last[32];
 
-	snprintf(wish, sizeof(wish), "%.20s%s%.20s%s%.20s", one, *one ? "-" : "", other,
-		 *other ? "-" : "", service);
-	fprintf(out, "\t# %lld flow%s%s, %.16s to %.16s UTC%s%s%s\n\t%s",
-		json_number(rule, "flows"), json_number(rule, "flows") == 1 ? "" : "s",
-		answered ? "" : " without an answer", json_text(rule, "first"),
-		json_text(rule, "last"), wide ? "; wider than the traffic" : "",
-		doubt[0] ? "; not confirmed: reported only by host " : "", doubt,
-		answered && !doubt[0] ? "" : "# ");
-	write_suggested_name(out, new_name(made, "rule", wish, name));
-	fprintf(out, ": allow%s", json_text(rule, "side"));
-	write_suggested_ends(out, " from ", from);
-	write_suggested_ends(out, " to ", to);
+	fprintf(out, "\t# %llu flow%s", evidence->flows, evidence->flows == 1 ? "" : "s");
+	if (!rule->answered)
+		fputs(" without an answer", out);
+	fprintf(out, ", %.16s to %.16s UTC", time_text(evidence->first, first),
+		time_text(evidence->last, last));
+	if (wide)
+		fputs("; wider than the traffic", out);
+	if (rule->sole_reporter[0])
+		fprintf(out, "; not confirmed: reported only by host %s", rule->sole_reporter);
+	fputc('\n', out);
+}
+
+/* Writes a rule below its evidence. With weak evidence the rule is commented out. */
+static void write_suggested_rule(FILE *out, struct draft *made, const struct suggested_rule *rule)
+{
+	const struct string_list from = widened_ends(made->arena, &rule->from);
+	const struct string_list to = widened_ends(made->arena, &rule->to);
+	const char *service = rule->service;
+	const bool wide = has_wide_end(&from) || has_wide_end(&to) || strstr(service, "-65535") ||
+			  strstr(service, "protocol icmp");
+	const char *wanted = arena_printf(made->arena, "%s%s%.20s", name_part(made->arena, &from),
+					  name_part(made->arena, &to), service);
+	char name[NAME_LEN];
+
+	write_evidence(out, rule, wide);
+	fputc('\t', out);
+	if (!rule->answered || rule->sole_reporter[0])
+		fputs("# ", out);
+	write_suggested_name(out, new_name(made, "rule", wanted, name));
+	fprintf(out, ": allow%s", rule->direction);
+	write_suggested_ends(out, " from ", &from);
+	write_suggested_ends(out, " to ", &to);
 	fputs(" service ", out);
 	if (strchr(service, ' '))
 		fputs(service, out);
 	else
 		write_suggested_name(out, service);
-	fprintf(out, "%s\n", made->plan->joins_tier ? made->selection : "");
+	if (made->plan->joins_tier)
+		fputs(made->selection, out);
+	fputc('\n', out);
 }
 
-/* Writes the vports that the names select, as the members of `applied-to`. Returns their number. */
-static size_t write_selection(FILE *out, struct suggestion_of_policy *made)
+/* Writes what precedes the member of `applied-to` that has this index. */
+static void begin_member(FILE *out, size_t index, const char *separator)
 {
-	const json_t *end, *vport;
-	size_t i, k, nr = 0;
-
-	json_array_foreach (made->ends, i, end) {
-		const char *name = json_string_value(end);
-		bool is_tag = false, is_vport = false;
-
-		json_array_foreach (made->vports, k, vport) {
-			is_tag |= tag_of(made, vport) && strcmp(tag_of(made, vport), name) == 0;
-			is_vport |= strcmp(json_text_or(vport, "name", ""), name) == 0;
-		}
-		if (is_tag) {
-			fputs(nr++ ? ", " : " applied-to ", out);
-			write_suggested_tag(out, made->key, name);
-		}
-		if (json_object_size(holders_of(made, "group", name))) {
-			fputs(nr++ ? ", " : " applied-to ", out);
-			write_suggested_name(out, name);
-		}
-		if (is_vport)
-			fprintf(out, "%svport \"%s\"", nr++ ? ", " : " applied-to ", name);
-	}
-	return nr;
+	if (index)
+		fputs(separator, out);
+	else
+		fputs(" applied-to ", out);
 }
 
-/* Whether the selection has this name, which may be NULL. */
-static bool is_selected(const struct suggestion_of_policy *made, const char *name)
+static bool has_vport(const struct draft *made, const char *name)
 {
-	const json_t *end;
-	size_t i;
-
-	json_array_foreach (made->ends, i, end)
-		if (name && strcmp(json_string_value(end), name) == 0)
+	list_for_each (vport, &made->vports)
+		if (streq(vport->name, name))
 			return true;
 	return false;
 }
 
-/* Writes a vport outside the selection as a member of `applied-to`: by its tag or its first group,
- * or else by its name. `written` has the members so far as its keys. */
-static void write_unselected_vport(FILE *out, const struct suggestion_of_policy *made,
-				   const json_t *vport, json_t *written)
+/* Writes the vports that the names select, as the members of `applied-to`. Returns their number. */
+static size_t write_selection(FILE *out, struct draft *made)
 {
-	const char *name = json_text_or(vport, "name", ""), *tag = tag_of(made, vport),
-		   *group = NULL;
-	_cleanup_free_ bool *holds = groups_of_vport(made, vport);
-	_cleanup_json_ json_t *key = NULL;
+	size_t nr = 0;
 
-	if (is_selected(made, name) || is_selected(made, tag))
-		return;
-	for (size_t i = 0; holds && i < made->active->groups.nr; i++) {
-		const struct group *holder = made->active->groups.items[i];
-		const bool only_vports = !holder->has_addresses && !holder->excepts_addresses;
-
-		if (holds[i] && is_selected(made, holder->name))
-			return;
-		if (holds[i] && !group && only_vports && !file_is_followed(holder->place.file))
-			group = holder->name;
+	list_for_each (name, made->ends) {
+		if (hosts_of(made, END_KIND_TAG, *name)) {
+			begin_member(out, nr++, ", ");
+			write_suggested_tag(out, made->key, *name);
+		}
+		if (hosts_of(made, END_KIND_GROUP, *name)) {
+			begin_member(out, nr++, ", ");
+			write_suggested_name(out, *name);
+		}
+		if (has_vport(made, *name)) {
+			begin_member(out, nr++, ", ");
+			fprintf(out, "vport \"%s\"", *name);
+		}
 	}
-	if (tag || group)
-		key = json_sprintf("group %s", tag ?: group);
+	return nr;
+}
+
+static bool is_selected(const struct draft *made, const struct known_vport *vport)
+{
+	list_for_each (group, &vport->groups)
+		if (string_list_has(made->ends, (*group)->name))
+			return true;
+	return string_list_has(made->ends, vport->name) ||
+	       (vport->tag && string_list_has(made->ends, vport->tag));
+}
+
+/* Returns the first of the operator's groups that holds the vport and has no addresses, or NULL. */
+static const char *first_vport_group(const struct known_vport *vport)
+{
+	for (size_t i = 0; i < vport->groups.nr; i++) {
+		const struct group *group = vport->groups.items[i];
+
+		if (!group->has_addresses && !group->excepts_addresses &&
+		    !file_is_followed(group->place.file))
+			return group->name;
+	}
+	return NULL;
+}
+
+/* Writes a vport outside the selection as a member of `applied-to`: by its tag or its first group,
+ * or else by its name. `written` has the members so far. */
+static void write_unselected_vport(FILE *out, const struct draft *made,
+				   const struct known_vport *vport, struct name_set *written)
+{
+	const char *group = string_or(vport->tag, first_vport_group(vport));
+	const char *key;
+
+	if (group)
+		key = arena_printf(made->arena, "group %s", group);
 	else
-		key = json_sprintf("vport %s", name);
-	if (json_object_get(written, json_string_value(key)))
+		key = arena_printf(made->arena, "vport %s", vport->name);
+	if (set_has(written, key))
 		return;
-	fputs(json_object_size(written) ? ",\n\t\t" : " applied-to ", out);
-	json_object_set_new(written, json_string_value(key), json_true());
-	if (tag) {
-		write_suggested_tag(out, made->key, tag);
+	begin_member(out, written->names.nr, ",\n\t\t");
+	set_add(made->arena, written, key);
+	if (vport->tag) {
+		write_suggested_tag(out, made->key, vport->tag);
 	} else if (group) {
 		write_suggested_name(out, group);
 	} else {
 		fputs("vport ", out);
-		write_suggested_string(out, name);
+		write_suggested_string(out, vport->name);
 	}
 }
 
 /* The result has no `default allow`. Writes the rules that replace it for the existing groups
  * outside the selection. Returns 0 or -ENOMEM. */
-static int write_unsegmented(FILE *out, struct suggestion_of_policy *made)
+static int write_unsegmented(FILE *out, struct draft *made)
 {
 	static const struct {
 		const char *name, *text;
@@ -668,22 +782,22 @@ static int write_unsegmented(FILE *out, struct suggestion_of_policy *made)
 	};
 	const struct default_rule *defaults = made->active->defaults;
 	const bool untiered = made->plan->untiered;
-	_cleanup_json_ json_t *written = json_object();
+	struct name_set written = {};
 	_cleanup_free_ char *others = NULL;
 	bool allows[DFW_DIRECTIONS];
 	char name[NAME_LEN];
-	const json_t *vport;
 	size_t bytes, i;
 	_cleanup_fclose_ FILE *members = open_memstream(&others, &bytes);
 
-	if (!members || !written)
+	if (!members)
 		return -ENOMEM;
 	for (i = 0; i < DFW_DIRECTIONS; i++)
 		allows[i] = defaults[i].given && defaults[i].action == DFW_ACTION_ALLOW;
 	if (made->plan->all_vports || (!allows[DFW_IN] && !allows[DFW_OUT]))
 		return 0;
-	json_array_foreach (made->vports, i, vport)
-		write_unselected_vport(members, made, vport, written);
+	list_for_each (vport, &made->vports)
+		if (!is_selected(made, vport))
+			write_unselected_vport(members, made, vport, &written);
 	if (fflush(members) != 0)
 		return -ENOMEM;
 	if (!others[0])
@@ -702,40 +816,38 @@ static int write_unsegmented(FILE *out, struct suggestion_of_policy *made)
 }
 
 /* Writes the comment above the rules. It names the hosts and flows that the text lacks. */
-static void write_suggested_head(FILE *out, const struct suggestion_of_policy *made,
-				 const json_t *history)
+static void write_suggested_head(FILE *out, const struct draft *made,
+				 const struct flow_log_coverage *coverage)
 {
-	const json_t *item;
-	size_t i;
+	char since[32];
 
-	fprintf(out, "# Made of %lld answered flows. All other traffic%s is dropped.\n",
-		made->flows, made->plan->all_vports ? "" : " of the selected vports");
+	fprintf(out, "# Made of %llu answered flows. All other traffic", made->flows);
+	if (!made->plan->all_vports)
+		fputs(" of the selected vports", out);
+	fputs(" is dropped.\n", out);
 	if (made->plan->nr_rules_before)
 		fputs("# The existing rules above take precedence, whether they deny or allow.\n",
 		      out);
-	if (json_text(history, "since"))
-		fprintf(out, "# All hosts remember since %s.\n", json_text(history, "since"));
-	json_array_foreach (json_object_get(history, "notes"), i, item)
-		fprintf(out, "# Incomplete: %.*s\n", (int)strcspn(json_string_value(item), "\r\n"),
-			json_string_value(item));
-	if (made->gone)
-		fprintf(out, "# %lld kinds of traffic of deleted vports have no rule.\n",
-			made->gone);
+	if (coverage->since)
+		fprintf(out, "# All hosts remember since %s.\n", time_text(coverage->since, since));
+	list_for_each (note, &coverage->notes)
+		fprintf(out, "# Incomplete: %.*s\n", (int)strcspn(*note, "\r\n"), *note);
+	if (made->nr_gone)
+		fprintf(out, "# %zu kinds of traffic of deleted vports have no rule.\n",
+			made->nr_gone);
 }
 
 /* Writes the rules, in a new tier unless they join an existing one. */
-static void write_suggested_tier(FILE *out, struct suggestion_of_policy *made)
+static void write_suggested_tier(FILE *out, struct draft *made)
 {
 	const bool new_tier = !made->plan->joins_tier;
 	char name[NAME_LEN];
-	const char *key;
-	json_t *rule;
 
 	if (new_tier)
 		fprintf(out, "tier %s%s {\n", new_name(made, "tier", "seen", name),
 			made->selection);
-	json_object_foreach (made->rules, key, rule)
-		write_suggested_rule(out, made, rule);
+	list_for_each (rule, &made->rules)
+		write_suggested_rule(out, made, *rule);
 	if (!made->plan->all_vports)
 		fprintf(out, "\t%s: drop from " ALL_ADDRESSES " to " ALL_ADDRESSES " log%s\n",
 			new_name(made, "rule", "rest", name), new_tier ? "" : made->selection);
@@ -743,128 +855,112 @@ static void write_suggested_tier(FILE *out, struct suggestion_of_policy *made)
 		fputs("}\n", out);
 }
 
-/* Sets *result for an answer of flow-history. */
-static int write_suggestion(struct suggestion_of_policy *made, const json_t *history,
-			    json_t **result)
+/* Sets made->selection. Returns 0, or -EINVAL by fail() if it would be empty. */
+static int choose_selection(struct draft *made)
 {
-	json_t *notes = json_object_get(history, "notes");
-	_cleanup_free_ char *groups = NULL, *rules = NULL, *last = NULL, *selection = NULL;
-	_cleanup_json_ json_t *merged = NULL;
-	const json_t *vport;
-	size_t bytes[4], i;
-	_cleanup_fclose_ FILE *groups_out = made->groups = open_memstream(&groups, &bytes[0]);
-	_cleanup_fclose_ FILE *rules_out = open_memstream(&rules, &bytes[1]);
-	_cleanup_fclose_ FILE *last_out = open_memstream(&last, &bytes[2]);
-	_cleanup_fclose_ FILE *chosen = open_memstream(&selection, &bytes[3]);
-	int r;
+	_cleanup_free_ char *text = NULL;
+	size_t bytes;
+	FILE *out = must_have(open_memstream(&text, &bytes));
+	const size_t nr_members = write_selection(out, made);
 
-	if (!groups_out || !rules_out || !last_out || !chosen)
-		return -ENOMEM;
-	json_array_foreach (made->vports, i, vport)
-		add_holder(made, vport);
-	if (!write_selection(chosen, made) && !made->plan->all_vports)
-		return fail(-EINVAL, "the selection has no vport, and no %s%s with one",
-			    made->key ? "value of the tag " : "group", made->key ?: "");
-	if (fflush(chosen) != 0)
-		return -ENOMEM;
-	made->selection = selection;
+	if (fclose(out) != 0)
+		out_of_memory();
+	made->selection = arena_strdup(made->arena, text);
 	if (made->plan->all_vports && made->plan->confined)
 		made->selection = " applied-to any-vport";
+	if (nr_members || made->plan->all_vports)
+		return 0;
+	if (made->key)
+		return fail(-EINVAL,
+			    "the selection has no vport, and no value of the tag %s with one",
+			    made->key);
+	return fail(-EINVAL, "the selection has no vport, and no group with one");
+}
+
+/* Sets *merged as merge_suggestion() does, and adds to the log's notes what has got no rule. */
+static int write_suggestion(struct draft *made, struct flow_log_result *log, json_t **merged)
+{
+	struct string_list *notes = &log->coverage.notes;
+	struct arena *arena = made->arena;
+	_cleanup_free_ char *groups = NULL, *rules = NULL, *last = NULL;
+	size_t bytes[3];
+	_cleanup_fclose_ FILE *groups_out = must_have(open_memstream(&groups, &bytes[0]));
+	_cleanup_fclose_ FILE *rules_out = must_have(open_memstream(&rules, &bytes[1]));
+	_cleanup_fclose_ FILE *last_out = must_have(open_memstream(&last, &bytes[2]));
+	int r = choose_selection(made);
+
+	if (r < 0)
+		return r;
+	made->groups = groups_out;
 	take_active_names(made);
-	if (json_number(history, "more"))
-		json_array_append_new(notes, json_sprintf("%lld rows of the history were too many",
-							  json_number(history, "more")));
-	suggest_rules(made, history);
-	if (made->doubted)
-		json_array_append_new(
-			notes, json_sprintf("%lld kinds of traffic are reported only by a host "
-					    "without those vports; their rules are comments",
-					    made->doubted));
-	write_suggested_head(rules_out, made, history);
+	suggest_rules(made, &log->rows);
+	if (log->more)
+		*list_push(arena, notes) =
+			arena_printf(arena, "%llu rows of the flow log were too many",
+				     (unsigned long long)log->more);
+	if (made->nr_unconfirmed)
+		*list_push(arena, notes) =
+			arena_printf(arena,
+				     "%zu kinds of traffic are reported only by a host "
+				     "without those vports; their rules are comments",
+				     made->nr_unconfirmed);
+	write_suggested_head(rules_out, made, &log->coverage);
 	write_suggested_tier(rules_out, made);
 	if (write_unsegmented(last_out, made) < 0 || fflush(groups_out) != 0 ||
 	    fflush(rules_out) != 0 || fflush(last_out) != 0)
 		return -ENOMEM;
-	r = merge_suggestion(made->plan, &(struct suggested_texts){groups, rules, last}, &merged);
-	if (r < 0)
-		return r;
-	r = json_object_update_new(merged,
-				   json_pack("{s:I, s:O, s:s, s:O, s:O, s:b}", "flows", made->flows,
-					     "notes", notes, "sum_by", json_text(history, "sum_by"),
-					     "since", json_object_get(history, "since"), "hosts",
-					     json_object_get(history, "hosts"), "complete",
-					     !json_array_size(notes)));
-	if (r < 0)
-		return -ENOMEM;
-	*result = TAKE_PTR(merged);
-	return 0;
+	return merge_suggestion(made->plan, &(struct suggested_texts){groups, rules, last}, merged);
 }
 
-/* Runs policy-suggest. */
-static int suggest_policy(const struct dfw_context *context, const json_t *arguments,
-			  json_t **result)
+static int suggest_policy(const struct dfw_context *context, struct arena *arena,
+			  const struct flow_log_selection *selection,
+			  struct policy_suggestion *result)
 {
-	_cleanup_json_ json_t *names = json_object(), *taken = json_object(),
-			      *rules = json_object(), *holders = json_object();
-	_cleanup_json_ json_t *asked = json_copy((json_t *)arguments), *vports = NULL,
-			      *history = NULL, *active = NULL;
+	struct flow_log_arguments query = {
+		.selection = *selection, .outside = OUTSIDE_BY_NAME, .limit = INT32_MAX};
 	_cleanup_(merge_plan_free) struct merge_plan plan = {};
-	struct suggestion_of_policy made = {
-		.plan = &plan,
-		.ends = json_object_get(arguments, "ends"),
-		.names = names,
-		.taken = taken,
-		.rules = rules,
-		.holders = holders,
-	};
-	_cleanup_arena_ struct arena arena = {};
-	struct flow_log_arguments query;
+	struct draft made = {.arena = arena, .plan = &plan, .ends = &selection->ends};
+	_cleanup_json_ json_t *active = NULL, *merged = NULL;
+	_cleanup_json_ json_t *vports = NULL;
 	struct flow_log_result log;
 	int r = dfw_run(context, OPERATION(vport_list), NULL, &vports);
 
 	if (r < 0)
 		return r;
-	json_object_update_missing_new(asked, json_pack("{s:s, s:s, s:i}", "sum_by", "tag",
-							"outside", "named", "limit", INT32_MAX));
-	r = record_decode(flow_log_arguments, asked, &arena, &query);
-	if (r < 0)
-		return r;
-	r = read_flow_log(context, &arena, &query, WEEK_S, &log);
+	query.selection.sum_by = string_or(selection->sum_by, "tag");
+	r = read_flow_log(context, arena, &query, WEEK_S, &log);
 	if (r < 0)
 		return r;
 	r = revisions_base(context->instance, &active);
 	if (r < 0)
 		return r;
-	r = merge_plan_make(bundle_meant(active), json_array_size(made.ends) == 0, &plan);
+	r = merge_plan_make(bundle_meant(active), selection->ends.nr == 0, &plan);
 	if (r < 0)
 		return r;
+
 	made.active = plan.policy;
-	note_stateless_rules(context, &arena, made.active, NULL, &log.coverage.notes);
-	history = record_encode(flow_log_result, &log);
-	made.by_group = strcmp(json_text(history, "sum_by"), "group") == 0;
-	made.vports = vports;
-	if (strncmp(json_text(history, "sum_by"), "tag:", 4) == 0)
-		made.key = json_text(history, "sum_by") + 4;
-	return write_suggestion(&made, history, result);
+	made.by_group = streq(log.sum_by, "group");
+	if (strncmp(log.sum_by, "tag:", strlen("tag:")) == 0)
+		made.key = log.sum_by + strlen("tag:");
+	for (size_t i = 0; i < json_array_size(vports); i++)
+		add_vport(&made, json_array_get(vports, i));
+	note_stateless_rules(context, arena, made.active, NULL, &log.coverage.notes);
+	r = write_suggestion(&made, &log, &merged);
+	if (r < 0)
+		return r;
+
+	r = record_decode(policy_suggestion, merged, arena, result);
+	result->flows = made.flows;
+	result->sum_by = log.sum_by;
+	result->coverage = log.coverage;
+	result->coverage.complete = log.coverage.notes.nr == 0;
+	return r;
 }
-
-static const struct field suggest_arguments[] = {FLOW_LOG_ARGUMENTS};
-
-static const struct field suggest_fields[] = {
-	{"flows", IS_INTEGER, "number of answered flows; one between two vports counts once"},
-	{"text", IS_STRING, "the active policy with the suggested rules, as a single file"},
-	{"main", IS_STRING, "the name of the main file in \"files\""},
-	{"files", IS_ARRAY, "the same policy, divided into the files of the active one"},
-	{"files[].name", IS_STRING, "a file's name"},
-	{"files[].text", IS_STRING, "its text"},
-	{"sum_by", IS_STRING, "how the groups were made; by default, by the most useful tag"},
-	COVERAGE_FIELDS(""),
-};
+OPERATION_RUNS(policy_suggest, suggest_policy);
 
 const struct operation operation_policy_suggest = {
 	.name = "policy-suggest",
 	.help = "a policy that allows the remembered traffic",
-	ARGUMENTS(suggest_arguments),
-	RESULT(suggest_fields),
-	.run = suggest_policy,
+	.signature = signature_of_policy_suggest,
+	.run = stub_policy_suggest,
 };

@@ -9,21 +9,6 @@
 #include "ctl/cli/options.h"
 #include "policy.h"
 
-void service_cell(struct table *table, const json_t *row)
-{
-	const char *protocol = json_text_or(row, "proto", "others"),
-		   *name = json_text(row, "service");
-	const json_t *type = json_object_get(row, "icmp_type");
-	const int number = (int)(type ? json_integer_value(type) : json_number(row, "dport"));
-
-	if (name)
-		table_cell(table, COLOR_NONE, "%s %d (%s)", protocol, number, name);
-	else if (type || number)
-		table_cell(table, COLOR_NONE, "%s %d", protocol, number);
-	else
-		table_cell(table, COLOR_NONE, "%s", protocol);
-}
-
 static void add_end_cell(struct table *table, const struct traffic_end *end)
 {
 	const enum color color = end->inside ? COLOR_BOLD : COLOR_NONE;

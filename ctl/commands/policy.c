@@ -1,90 +1,130 @@
 // SPDX-License-Identifier: GPL-2.0
+/* The commands that check, apply, stage, show and roll back a whole policy. */
+#include <inttypes.h>
 #include <limits.h>
 #include <poll.h>
 
 #include "api/model/followed_files.h"
+#include "api/ops/policy.h"
+#include "api/ops/policy_model.h"
+#include "api/ops/stage.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/output.h"
 #include "policy.h"
 
 /* ---- Printing a new generation --------------------------------------------------------------- */
 
-/* Prints the notes on stderr, and removes them from `result`. A note is a line or has a place. */
-static void print_notes(json_t *result)
-{
-	const json_t *note;
-	size_t i;
+/* All that is printed of the result of any operation that makes a generation. */
+#define PRINTED_CHANGE_FIELDS(F)                                 \
+	F(written_policy, written, VIEWER, "", .embedded = true) \
+	F(edited_rule, edited, VIEWER, "", .embedded = true)     \
+	F(u32, from, VIEWER, "the generation that a rollback has restored")
+RECORD_DECLARE(printed_change, PRINTED_CHANGE_FIELDS);
+RECORD_DEFINE(printed_change, PRINTED_CHANGE_FIELDS);
 
-	json_array_foreach (json_object_get(result, "notes"), i, note) {
-		if (json_number(note, "line"))
-			fprintf(stderr, "%s:%lld:%lld: ", json_text(note, "file"),
-				json_number(note, "line"), json_number(note, "column"));
-		else if (json_is_object(note))
-			fprintf(stderr, "%s: ", json_text(note, "file"));
-		fprintf(stderr, "note: %s\n", json_string_value(note) ?: json_text(note, "text"));
-	}
+static void print_notes(const struct string_list *notes)
+{
+	list_for_each (note, notes)
+		fprintf(stderr, "note: %s\n", *note);
+}
+
+/* Prints a result for -j, and takes its reference. Its notes have gone to stderr. */
+static enum exit_status print_without_notes(json_t *result)
+{
 	json_object_del(result, "notes");
+	return print_json(result);
 }
 
-/* Returns how many hosts have the generation, and complains about the others. */
-static size_t count_realised(const struct invocation *call, const json_t *result)
+static void complain_of_lagging_hosts(const struct invocation *call,
+				      const struct written_policy *written)
 {
-	const json_t *host;
-	size_t i, nr = 0;
-
-	json_array_foreach (json_object_get(result, "hosts"), i, host) {
-		const char *error = json_text(host, "error");
-
-		if (json_is_true(json_object_get(host, "realised")))
-			nr++;
-		else
-			complain("%s: host %s has not activated generation %lld (it has %lld)%s%s",
-				 call->command->name, json_text(host, "host"),
-				 json_number(result, "generation"), json_number(host, "active"),
-				 error ? ": " : "", error ?: "");
-	}
-	return nr;
+	list_for_each (host, &written->rollout.hosts)
+		if (!host->realised)
+			complain("%s: host %s has not activated generation %u (it has %u)%s%s",
+				 call->command->name, host->host, written->generation, host->active,
+				 host->error ? ": " : "", string_or(host->error, ""));
 }
 
-static void print_generation(const struct invocation *call, const json_t *result, size_t hosts)
+static void print_summary(const struct policy_summary *summary)
 {
-	const json_int_t rules = json_number(result, "rules"), from = json_number(result, "from");
-	const json_int_t vports = json_number(result, "vports");
+	const long long rules = summary->rules.value, vports = summary->vports.value;
 
-	printf("generation %lld", json_number(result, "generation"));
-	if (json_is_false(json_object_get(result, "changed"))) {
+	if (!summary->vports.set) /* a tenant gets no numbers */
+		printf(": applied");
+	else if (!vports)
+		printf(": active for each vport that is added, see `dfwctl vport add`");
+	else
+		printf(": %lld rule%s on %lld vport%s", rules, plural(rules), vports,
+		       plural(vports));
+}
+
+/* Prints the line about a generation that all listed hosts have activated. */
+static void print_generation(const struct invocation *call, const struct printed_change *change)
+{
+	const struct written_policy *written = &change->written;
+	const size_t nr_hosts = MAX(written->rollout.hosts.nr, 1);
+
+	printf("generation %u", written->generation);
+	if (!written->changed.value) {
 		puts(": unchanged");
 		return;
 	}
-	if (from)
-		printf(": the policy of generation %lld", from);
-	if (given(call, "--wait"))
-		printf(": active on %zu of %zu host%s", hosts ?: 1, hosts ?: 1,
-		       hosts > 1 ? "s" : "");
-	else if (!from && !json_object_get(result, "vports")) /* an editor gets no numbers */
-		printf(": applied");
-	else if (!from && !vports)
-		printf(": active for each vport that is added, see `dfwctl vport add`");
-	else if (!from)
-		printf(": %lld rule%s on %lld vport%s", rules, plural(rules), vports,
-		       plural(vports));
-	puts(hosts && !given(call, "--wait") ? "; active on this host, the others follow" : "");
+	if (change->from)
+		printf(": the policy of generation %u", change->from);
+	if (given(call, "--wait")) {
+		printf(": active on %zu of %zu host%s\n", nr_hosts, nr_hosts,
+		       plural((int64_t)nr_hosts));
+		return;
+	}
+	if (!change->from)
+		print_summary(&written->summary);
+	if (written->rollout.hosts.nr)
+		printf("; active on this host, the others follow");
+	putchar('\n');
+}
+
+static enum exit_status print_change(const struct invocation *call, json_t *result)
+{
+	const char *confirm = given_value(call, "--confirm");
+	_cleanup_arena_ struct arena arena = {};
+	struct printed_change change;
+	enum exit_status status = decode_result(&type_printed_change, result, &arena, &change);
+
+	if (status != EXIT_DONE)
+		return status;
+	print_notes(&change.written.summary.notes);
+	complain_of_lagging_hosts(call, &change.written);
+	if (rollout_is_incomplete(&change.written.rollout))
+		status = EXIT_FAILED;
+	if (call->json) {
+		if (print_without_notes(json_incref(result)) != EXIT_DONE)
+			return EXIT_FAILED;
+		return status;
+	}
+	if (change.edited.rule[0])
+		printf("%s %s: %s\n", enum_name(&type_rule_outcome, change.edited.outcome),
+		       change.edited.rule, change.edited.text);
+	if (status == EXIT_DONE)
+		print_generation(call, &change);
+	if (confirm && change.written.changed.value)
+		printf("the policy is rolled back in %s unless you run `dfwctl policy confirm`\n",
+		       confirm);
+	return status;
 }
 
 /* Prints the errors that a daemon has found in the form of `policy check -j`. */
-static void print_refusal(const json_t *lines, const char *file)
+static void print_refusal(const json_t *errors, const char *file)
 {
-	json_t *errors = json_array();
-	size_t unreported = 0, i;
-	const json_t *line;
+	_cleanup_arena_ struct arena arena = {};
+	struct policy_check_result result = {};
+	struct string_list lines;
 
-	json_array_foreach (lines, i, line)
-		if (sscanf(json_string_value(line) ?: "", "and %zu more errors", &unreported) != 1)
-			json_array_append_new(errors,
-					      json_pack("{s:s, s:i, s:i, s:O}", "file", file,
-							"line", 0, "column", 0, "text", line));
-	print_json(json_pack("{s:b, s:o, s:I}", "valid", false, "errors", errors, "unreported",
-			     (json_int_t)unreported));
+	decode_result(&type_string_list, errors, &arena, &lines);
+	list_for_each (line, &lines)
+		if (sscanf(*line, "and %" SCNu64 " more errors", &result.unreported) != 1)
+			*list_push(&arena, &result.errors) =
+				(struct policy_message){.file = file, .text = *line};
+	print_json(record_encode(policy_check_result, &result));
 }
 
 /* Whether the texts have errors of their own. Prints them. */
@@ -108,12 +148,11 @@ static int warn_of_obstacle(json_t *obstacle, void *data)
 
 enum exit_status change_policy(const struct invocation *call, json_t *more)
 {
-	const char *confirm = given_value(call, "--confirm"), *operation = call->command->operation;
+	const char *operation = call->command->operation;
 	struct dfw_context context = context_of(call);
 	_cleanup_json_ json_t *own = given_arguments(call, operation), *reply = NULL,
 			      *result = NULL;
 	enum exit_status status;
-	size_t hosts;
 
 	json_object_update(own, more);
 	context.each = warn_of_obstacle;
@@ -126,21 +165,7 @@ enum exit_status change_policy(const struct invocation *call, json_t *more)
 	status = take_call_reply(call, reply, &result);
 	if (status != EXIT_DONE)
 		return status;
-	print_notes(result);
-	hosts = count_realised(call, result);
-	if (json_is_false(json_object_get(result, "realised")))
-		status = EXIT_FAILED;
-	if (call->json)
-		return print_json(json_incref(result)) ?: status;
-	if (json_text(result, "rule"))
-		printf("%s %s: %s\n", json_text(result, "outcome"), json_text(result, "rule"),
-		       json_text(result, "text"));
-	if (status == EXIT_DONE)
-		print_generation(call, result, hosts);
-	if (confirm && !json_is_false(json_object_get(result, "changed")))
-		printf("the policy is rolled back in %s unless you run `dfwctl policy confirm`\n",
-		       confirm);
-	return status;
+	return print_change(call, result);
 }
 
 void policy_status_lines(struct table *table, const json_t *status)
@@ -171,49 +196,84 @@ void policy_status_lines(struct table *table, const json_t *status)
 
 /* ---- check, apply, stage --------------------------------------------------------------------- */
 
-/* Runs an operation on the command's FILE. Prints `text` after `name`, or the result with -j. */
-static enum exit_status send_given_policy(const struct invocation *call, bool name,
-					  const char *text)
+/* Reads the command's FILE and --force. */
+static enum exit_status read_given_policy(const struct invocation *call, struct arena *arena,
+					  struct policy_check_arguments *arguments)
 {
-	_cleanup_json_ json_t *bundle = NULL, *result = NULL;
+	_cleanup_json_ json_t *bundle = NULL;
 	enum exit_status status = bundle_read(given_argument(call), NULL, call->json, &bundle);
 
-	if (given(call, "--force"))
-		json_object_set_new(bundle, "force", json_true());
-	status = status
-			 ?: call_operation(call, call->command->operation, json_incref(bundle),
-					   &result);
 	if (status != EXIT_DONE)
 		return status;
-	print_notes(result);
-	if (call->json)
-		return print_json(json_incref(result));
-	printf("%s%s\n", name ? json_text(bundle, "main") : "", text);
-	return EXIT_DONE;
+	arguments->force = given(call, "--force");
+	return decode_result(&type_policy_bundle, bundle, arena, &arguments->bundle);
+}
+
+/* Prints the notes of a check on stderr. `notes` may be NULL. */
+static void print_located_notes(const struct policy_message_list *notes)
+{
+	if (!notes)
+		return;
+	list_for_each (note, notes) {
+		fputs(string_or(note->file, "policy"), stderr);
+		if (note->line)
+			fprintf(stderr, ":%u:%u", note->line, note->column);
+		fprintf(stderr, ": note: %s\n", note->text);
+	}
 }
 
 static enum exit_status run_policy_check(const struct invocation *call)
 {
-	return send_given_policy(call, true, ": valid");
+	_cleanup_arena_ struct arena arena = {};
+	struct policy_check_arguments arguments;
+	struct policy_check_result result;
+	enum exit_status status = read_given_policy(call, &arena, &arguments);
+
+	if (status != EXIT_DONE)
+		return status;
+	status = command_invoke(policy_check, call, &arena, &arguments, &result);
+	if (status != EXIT_DONE)
+		return status;
+	print_located_notes(result.notes);
+	if (call->json)
+		return print_without_notes(record_encode(policy_check_result, &result));
+	printf("%s: valid\n", arguments.bundle.main);
+	return EXIT_DONE;
 }
 
 static enum exit_status run_policy_stage(const struct invocation *call)
 {
-	return send_given_policy(
-		call, false,
-		"staged: `dfwctl stage report` shows where it would decide differently");
+	_cleanup_arena_ struct arena arena = {};
+	struct policy_check_arguments arguments;
+	struct policy_stage_result result;
+	enum exit_status status = read_given_policy(call, &arena, &arguments);
+
+	if (status != EXIT_DONE)
+		return status;
+	status = command_invoke(policy_stage, call, &arena, &arguments, &result);
+	if (status != EXIT_DONE)
+		return status;
+	print_located_notes(result.notes);
+	if (call->json)
+		return print_without_notes(record_encode(policy_stage_result, &result));
+	puts("staged: `dfwctl stage report` shows where it would decide differently");
+	return EXIT_DONE;
 }
 
 static enum exit_status run_policy_apply(const struct invocation *call)
 {
 	_cleanup_json_ json_t *bundle = NULL;
+	enum exit_status status = EXIT_DONE;
 
 	if (given(call, "--dry-run"))
 		return diff_policies(call, "active", given_argument(call), true);
 	/* dfwd parses the policy anyway, so parsing it here first would only add to the wait. */
 	bundle = bundle_read_alone(given_argument(call));
-	return (bundle ? EXIT_DONE : bundle_read(given_argument(call), NULL, call->json, &bundle))
-		       ?: change_policy(call, bundle);
+	if (!bundle)
+		status = bundle_read(given_argument(call), NULL, call->json, &bundle);
+	if (status != EXIT_DONE)
+		return status;
+	return change_policy(call, bundle);
 }
 
 /* For a command whose operation has all that it needs from the command line. */
@@ -224,135 +284,194 @@ static enum exit_status run_policy_change(const struct invocation *call)
 
 static enum exit_status run_stage_discard(const struct invocation *call)
 {
-	_cleanup_json_ json_t *hosts = NULL;
-	enum exit_status status = call_command(call, &hosts);
-	const json_t *host;
-	bool any = false;
-	size_t i;
+	_cleanup_arena_ struct arena arena = {};
+	const char *outcome = "no policy was staged";
+	struct discarded_stage_list hosts;
+	enum exit_status status = command_invoke(stage_discard, call, &arena, NULL, &hosts);
 
-	if (status != EXIT_DONE || call->json)
-		return status ?: print_json(json_incref(hosts));
-	json_array_foreach (hosts, i, host)
-		any |= json_is_true(json_object_get(host, "discarded"));
-	puts(any ? "discarded" : "no policy was staged");
+	if (status != EXIT_DONE)
+		return status;
+	if (call->json)
+		return print_json(record_encode(discarded_stage_list, &hosts));
+	list_for_each (host, &hosts)
+		if (host->discarded)
+			outcome = "discarded";
+	puts(outcome);
 	return EXIT_DONE;
 }
 
 /* ---- show, history, rollback, suggest -------------------------------------------------------- */
 
+/* Names the files of a policy whose text is printed as one. */
+static void print_source_files(const struct bundle_file_list *files)
+{
+	size_t nr_own = 0;
+
+	list_for_each (file, files)
+		if (!file_is_followed(file->name))
+			nr_own++;
+	if (nr_own <= 1)
+		return;
+	printf("# made of %s\n", files->items[0].name);
+	for (size_t i = 1; i < files->nr; i++)
+		printf("#    and %s\n", files->items[i].name);
+}
+
+static enum exit_status show_text(const struct invocation *call, struct arena *arena,
+				  const struct policy_show_arguments *arguments)
+{
+	const char *name = given_value(call, "--file");
+	struct policy_text_result result;
+	const struct bundle_file *file;
+	enum exit_status status = command_invoke(policy_text, call, arena, arguments, &result);
+
+	if (status != EXIT_DONE)
+		return status;
+	if (result.went_back_to.set)
+		fprintf(stderr, "note: generation %lld was not confirmed, and went back to %lld\n",
+			(long long)result.generation.value, (long long)result.went_back_to.value);
+	if (!name) {
+		print_source_files(&result.bundle.files);
+		fputs(result.text, stdout);
+		return EXIT_DONE;
+	}
+	file = bundle_file_named(&result.bundle, name);
+	if (!file)
+		return EXIT_INPUT;
+	fputs(file->text, stdout);
+	return EXIT_DONE;
+}
+
 static enum exit_status run_policy_show(const struct invocation *call)
 {
-	const bool model = call->json || given(call, "--json-model");
-	const char *name = given_value(call, "--file");
-	json_t *arguments = given_arguments(call, "policy-show");
-	_cleanup_json_ json_t *result = NULL;
-	const json_t *files, *file;
-	enum exit_status status;
-	size_t i;
+	_cleanup_arena_ struct arena arena = {};
+	struct policy_show_arguments arguments;
+	struct policy_model model;
+	enum exit_status status = command_arguments(policy_show, call, &arena, &arguments);
 
-	if (strcmp(call->command->name, "stage show") == 0)
-		json_object_set_new(arguments, "staged", json_true());
-	status = call_operation(call, model ? "policy-show" : "policy-text", arguments, &result);
-	if (status != EXIT_DONE || model)
-		return status ?: print_json(json_incref(result));
-	if (json_number(result, "went_back_to"))
-		fprintf(stderr, "note: generation %lld was not confirmed, and went back to %lld\n",
-			json_number(result, "generation"), json_number(result, "went_back_to"));
-	files = json_object_get(result, "files");
-	if (!name && json_array_size(files) - bundle_nr_followed(result) > 1)
-		json_array_foreach (files, i, file)
-			printf("# %s %s\n", i ? "   and" : "made of", json_text(file, "name"));
-	file = name ? bundle_file_named(result, name) : result;
-	if (file)
-		fputs(json_text(file, "text"), stdout);
-	return file ? EXIT_DONE : EXIT_INPUT;
+	if (status != EXIT_DONE)
+		return status;
+	if (streq(call->command->name, "stage show"))
+		arguments.staged = true;
+	if (!call->json && !given(call, "--json-model"))
+		return show_text(call, &arena, &arguments);
+	status = command_invoke(policy_show, call, &arena, &arguments, &model);
+	if (status != EXIT_DONE)
+		return status;
+	return print_json(record_encode(policy_model, &model));
 }
 
-/* `marked` is the generation whose policy is active. */
-static void history_row(struct table *table, const json_t *entry, json_int_t marked)
+static void add_revision_row(struct table *table, const struct policy_revision *revision,
+			     bool enforced)
 {
-	static const char *const keys[] = {"applied_at", "cause", "who", "main"};
-	const json_int_t generation = json_number(entry, "generation");
+	const struct revision_origin *origin = &revision->origin;
 
-	table_cell(table, generation == marked ? COLOR_GREEN : COLOR_NONE, "%lld%s", generation,
-		   generation == marked ? " *" : "");
-	for (size_t i = 0; i < ARRAY_SIZE(keys); i++)
-		table_cell(table, COLOR_NONE, "%s", json_text_or(entry, keys[i], "-"));
-	if (json_text(entry, "error"))
-		table_cell(table, COLOR_RED, "%s", json_text(entry, "error"));
-	else if (json_number(entry, "went_back_to"))
-		table_cell(table, COLOR_YELLOW, "not confirmed, went back to %lld",
-			   json_number(entry, "went_back_to"));
-	else if (json_is_integer(json_object_get(entry, "confirm_left_s")))
-		table_cell(table, COLOR_YELLOW, "goes back in %lld s unless confirmed",
-			   json_number(entry, "confirm_left_s"));
+	if (enforced)
+		table_cell(table, COLOR_GREEN, "%u *", revision->generation);
 	else
-		table_cell(table, COLOR_NONE, "%s", json_text_or(entry, "comment", "-"));
+		table_cell(table, COLOR_NONE, "%u", revision->generation);
+	table_cell(table, COLOR_NONE, "%s", string_or(origin->applied_at, "-"));
+	table_cell(table, COLOR_NONE, "%s", string_or(origin->cause, "-"));
+	table_cell(table, COLOR_NONE, "%s", string_or(origin->who, "-"));
+	table_cell(table, COLOR_NONE, "%s", string_or(origin->main, "-"));
+	if (revision->error)
+		table_cell(table, COLOR_RED, "%s", revision->error);
+	else if (revision->went_back_to.set)
+		table_cell(table, COLOR_YELLOW, "not confirmed, went back to %lld",
+			   (long long)revision->went_back_to.value);
+	else if (revision->confirm_left_s.set)
+		table_cell(table, COLOR_YELLOW, "goes back in %lld s unless confirmed",
+			   (long long)revision->confirm_left_s.value);
+	else
+		table_cell(table, COLOR_NONE, "%s", string_or(origin->comment, "-"));
 }
 
-static enum exit_status print_history(const struct invocation *call, const json_t *history)
+static enum exit_status print_revisions(const struct invocation *call,
+					const struct policy_revision_list *revisions)
 {
 	static const struct column columns[] = {COLUMN("GENERATION"), COLUMN("APPLIED"),
 						COLUMN("CAUSE"),      COLUMN("BY"),
 						COLUMN("FILE"),	      COLUMN("COMMENT")};
 	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);
-	json_int_t marked = 0;
-	const json_t *entry;
-	size_t i;
+	int64_t enforced = 0; /* the generation whose policy is active */
 
-	json_array_foreach (history, i, entry) {
-		if (json_is_true(json_object_get(entry, "active")))
-			marked = json_number(entry, "went_back_to")
-					 ?: json_number(entry, "generation");
-		history_row(table, entry, marked);
+	list_for_each (revision, revisions) {
+		if (revision->active && revision->went_back_to.set)
+			enforced = revision->went_back_to.value;
+		else if (revision->active)
+			enforced = revision->generation;
+		add_revision_row(table, revision, revision->generation == enforced);
 	}
 	return finish_table(table);
 }
 
 static enum exit_status run_policy_history(const struct invocation *call)
 {
-	_cleanup_json_ json_t *history = NULL;
-	enum exit_status status = call_command(call, &history);
-	const json_int_t previous =
-		given_argument(call) ? json_number(json_array_get(history, 0), "previous") : 0;
-	char number[24];
+	_cleanup_arena_ struct arena arena = {};
+	_cleanup_json_ json_t *result = NULL;
+	struct policy_diff_arguments changes = {};
+	struct policy_revision_list revisions;
+	enum exit_status status = call_command(call, &result);
 
-	if (status == EXIT_DONE && !(call->json && previous))
-		status = call->json ? print_json_array(history) : print_history(call, history);
-	if (status != EXIT_DONE || !previous)
+	if (status != EXIT_DONE)
 		return status;
-	snprintf(number, sizeof(number), "%lld", previous);
-	if (!call->json)
-		printf("\nChanges from generation %s:\n", number);
-	return diff_policies(call, number, given_argument(call), false);
+	status = decode_result(&type_policy_revision_list, result, &arena, &revisions);
+	if (status != EXIT_DONE)
+		return status;
+	if (given_argument(call) && revisions.nr) {
+		changes.before.generation = (uint32_t)revisions.items[0].previous.value;
+		changes.after.generation = revisions.items[0].generation;
+	}
+	if (call->json && changes.before.generation)
+		return print_policy_diff(call, &changes);
+	if (call->json)
+		return print_json_array(result);
+
+	status = print_revisions(call, &revisions);
+	if (status != EXIT_DONE || !changes.before.generation)
+		return status;
+	printf("\nChanges from generation %u:\n", changes.before.generation);
+	return print_policy_diff(call, &changes);
 }
 
 static enum exit_status run_policy_rollback(const struct invocation *call)
 {
-	_cleanup_json_ json_t *result = NULL;
+	_cleanup_arena_ struct arena arena = {};
+	struct policy_rollback_arguments arguments;
+	struct policy_rollback_result result;
 	enum exit_status status;
-	char number[24];
 
 	if (!given(call, "--dry-run"))
 		return change_policy(call, NULL);
-	status = call_command(call, &result);
-	snprintf(number, sizeof(number), "%lld", json_number(result, "from"));
-	return status ?: diff_policies(call, "active", number, false);
+	status = command_arguments(policy_rollback, call, &arena, &arguments);
+	if (status != EXIT_DONE)
+		return status;
+	status = command_invoke(policy_rollback, call, &arena, &arguments, &result);
+	if (status != EXIT_DONE)
+		return status;
+	return print_policy_diff(call,
+				 &(struct policy_diff_arguments){.after.generation = result.from});
 }
 
 static enum exit_status run_policy_suggest(const struct invocation *call)
 {
-	_cleanup_json_ json_t *result = NULL;
-	enum exit_status status;
+	_cleanup_arena_ struct arena arena = {};
+	struct flow_log_selection selection;
+	struct policy_suggestion suggestion;
+	enum exit_status status = command_arguments(policy_suggest, call, &arena, &selection);
 
+	if (status != EXIT_DONE)
+		return status;
 	if (given(call, "--for"))
 		poll(NULL, 0,
 		     (int)sooner_of(duration_value_ms(given_value(call, "--for")), INT_MAX));
-	status = call_command(call, &result);
-	print_notes(result);
-	if (status != EXIT_DONE || call->json)
-		return status ?: print_json(json_incref(result));
-	fputs(json_text(result, "text"), stdout);
+	status = command_invoke(policy_suggest, call, &arena, &selection, &suggestion);
+	if (status != EXIT_DONE)
+		return status;
+	print_notes(&suggestion.coverage.notes);
+	if (call->json)
+		return print_without_notes(record_encode(policy_suggestion, &suggestion));
+	fputs(suggestion.text, stdout);
 	return EXIT_DONE;
 }
 
@@ -506,7 +625,7 @@ const struct command policy_suggest_command = {
 		"flows with an answer count; a VM's other datagrams get a rule in a comment. All "
 		"else is dropped, so `policy stage` should come before `policy apply`. A rule is a "
 		"comment, too, if only a host without its vports reports the traffic. The first "
-		"lines name the gaps of the history; less than a week is one, unless --since is "
+		"lines name the gaps of the log; less than a week is one, unless --since is "
 		"given.\n"
 		"The result is a whole policy. It keeps the groups, services and profiles of the "
 		"active one, and all rules up to the last that drops, rejects or limits traffic. "

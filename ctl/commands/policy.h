@@ -4,7 +4,7 @@
 
 /* The parts that the commands which change the policy share. */
 
-#include "api/ops/flow_log_records.h"
+#include "api/ops/policy_records.h"
 #include "api/model/bundle.h"
 #include "ctl/cli/table.h"
 #include "json.h"
@@ -39,9 +39,9 @@ enum exit_status change_policy(const struct invocation *call, json_t *more);
 /* Adds the lines about a commit-confirm and a staged policy, from the result of a status. */
 void policy_status_lines(struct table *table, const json_t *status);
 
-/* Prints the differences between two policies, and takes the references of both. Each is an
- * argument of the operation policy-diff. */
-enum exit_status print_policy_diff(const struct invocation *call, json_t *before, json_t *after);
+/* Prints the differences between two policies. */
+enum exit_status print_policy_diff(const struct invocation *call,
+				   const struct policy_diff_arguments *policies);
 /* The same for policies that an operator names: a file, a generation's number, or "active". `file`
  * forces `after` to be a file. */
 enum exit_status diff_policies(const struct invocation *call, const char *before, const char *after,
@@ -56,11 +56,8 @@ enum exit_status bundle_read(const char *file, const json_t *known, bool json, j
  * or cannot be read: use bundle_read() then. */
 json_t *bundle_read_alone(const char *file);
 /* Returns the bundle's file of this name, whose folder may be left out. Else complains. */
-json_t *bundle_file_named(const json_t *bundle, const char *name);
+struct bundle_file *bundle_file_named(const struct policy_bundle *bundle, const char *name);
 
-struct table;
-/* Adds the cell for "proto", "dport" or "icmp_type", and "service" of a row. */
-void service_cell(struct table *table, const json_t *row);
 /* Prints the past traffic of a result of policy-diff. */
 enum exit_status print_past_traffic(const struct invocation *call, const struct past_traffic *past);
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* policy diff, policy apply --dry-run, policy lint, stage report */
+#include "api/ops/stage.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
 #include "policy.h"
@@ -7,204 +8,252 @@
 #define MAX_NAMES 8 /* vports or hosts in a line; -j lists all */
 
 /* Turns the name of a policy into an argument of the operations. Shows a file's errors. */
-static enum exit_status policy_argument(const char *name, bool file, json_t **argument)
+static enum exit_status choose_policy(struct arena *arena, const char *name, bool file,
+				      struct policy_choice *choice)
 {
-	if (file || (strcmp(name, "active") != 0 && !is_number(name)))
-		return bundle_read(name, NULL, false, argument);
-	*argument =
-		is_number(name) ? json_integer((json_int_t)number_value(name)) : json_string(name);
-	return EXIT_DONE;
+	enum exit_status status;
+
+	*choice = (struct policy_choice){};
+	if (!file && streq(name, "active"))
+		return EXIT_DONE;
+	if (!file && is_number(name)) {
+		if (number_value(name) < 1 || number_value(name) > UINT32_MAX)
+			return complain_input("%s is not the number of a generation", name);
+		choice->generation = (uint32_t)number_value(name);
+		return EXIT_DONE;
+	}
+	status = bundle_read(name, NULL, false, &choice->bundle);
+	arena_take_json(arena, choice->bundle);
+	return status;
 }
 
 /* ---- Flows that would end -------------------------------------------------------------------- */
 
-static enum exit_status print_endings(const struct invocation *call, const json_t *result)
+static void add_ending_row(struct table *table, const struct ending_flow *ending)
+{
+	const struct flow_ending *after = &ending->after;
+	const struct active_flow *flow = &ending->flow;
+
+	if (flow->host)
+		table_cell(table, COLOR_BOLD, "%s@%s", flow->vport, flow->host);
+	else
+		table_cell(table, COLOR_BOLD, "%s", flow->vport);
+	table_cell(table, COLOR_NONE, "%s", string_or(flow->tuple.proto, "?"));
+	tuple_cells(table, &flow->tuple, &flow->names, flow->name);
+	table_cell(table, COLOR_NONE, "%s", flow->rule);
+	if (after->killed)
+		table_cell(table, COLOR_RED, "on-change kill");
+	else if (after->uncertain)
+		table_cell(table, COLOR_RED, "may end: a match field of the answers decides");
+	else if (after->cause)
+		table_cell(table, COLOR_RED, "end: %s", after->cause);
+	else
+		table_cell(table, COLOR_RED, "%s by %s", action_name(after->action), after->rule);
+}
+
+static const char *certainty_of(const struct ending_flows *all)
+{
+	uint64_t nr_uncertain = 0;
+
+	list_for_each (ending, &all->flows)
+		if (ending->after.uncertain)
+			nr_uncertain++;
+	if (nr_uncertain == all->ends)
+		return "may";
+	if (nr_uncertain)
+		return "would or may";
+	return "would";
+}
+
+static enum exit_status print_endings(const struct invocation *call, const struct ending_flows *all)
 {
 	static const struct column columns[] = {
 		COLUMN("VPORT"),       COLUMN("PROTO"), COLUMN("SOURCE"),
 		COLUMN("DESTINATION"), COLUMN("RULE"),	COLUMN("THEN"),
 	};
 	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);
-	const json_t *flows = json_object_get(result, "flows"), *flow;
 	const char *where = answer_was_incomplete() ? " on the hosts that answered" : "";
-	const json_int_t nr = json_number(result, "ends");
-	json_int_t uncertain = 0;
-	size_t i;
+	const long long nr = (long long)all->ends;
 
 	if (!nr) {
 		printf("\nno active flow would end%s\n", where);
 		return EXIT_DONE;
 	}
-	json_array_foreach (flows, i, flow)
-		uncertain += json_object_get(json_object_get(flow, "after"), "uncertain") != NULL;
-	printf("\n%lld active flow%s %s end%s%s:\n", nr, plural(nr),
-	       uncertain == nr ? "may"
-	       : uncertain     ? "would or may"
-			       : "would",
-	       where, nr > (json_int_t)json_array_size(flows) ? ", among them" : "");
-	json_array_foreach (flows, i, flow) {
-		const json_t *after = json_object_get(flow, "after");
-
-		table_cell(table, COLOR_BOLD, "%s%s%s", json_text_or(flow, "vport", "?"),
-			   json_text(flow, "host") ? "@" : "", json_text_or(flow, "host", ""));
-		table_cell(table, COLOR_NONE, "%s", json_text_or(flow, "proto", "?"));
-		cell_end(table, flow, "src");
-		cell_end(table, flow, "dst");
-		table_cell(table, COLOR_NONE, "%s", json_text_or(flow, "rule", "?"));
-		if (json_is_true(json_object_get(after, "killed")))
-			table_cell(table, COLOR_RED, "on-change kill");
-		else if (json_object_get(after, "uncertain"))
-			table_cell(table, COLOR_RED,
-				   "may end: a match field of the answers decides");
-		else if (json_text(after, "cause"))
-			table_cell(table, COLOR_RED, "end: %s", json_text(after, "cause"));
-		else
-			table_cell(table, COLOR_RED, "%s by %s", json_text_or(after, "action", "?"),
-				   json_text_or(after, "rule", "?"));
-	}
+	printf("\n%lld active flow%s %s end%s", nr, plural(nr), certainty_of(all), where);
+	if (all->ends > all->flows.nr)
+		printf(", among them");
+	puts(":");
+	list_for_each (ending, &all->flows)
+		add_ending_row(table, ending);
 	return finish_table(table);
 }
 
 /* ---- policy diff ----------------------------------------------------------------------------- */
 
-static void print_vport_names(const json_t *diff, const json_t *names)
+/* `nr_all` is the number of all vports, or 0 if it is not known. */
+static void print_vport_names(const struct string_list *names, uint64_t nr_all)
 {
-	size_t nr = json_array_size(names), max = nr > MAX_NAMES + 1 ? MAX_NAMES : nr;
+	const size_t nr_shown = names->nr > MAX_NAMES + 1 ? MAX_NAMES : names->nr;
+	const char *separator = "";
 
-	if ((json_int_t)nr == json_number(diff, "nr_vports") && nr > 1) {
-		printf("all %zu vports", nr);
+	if (names->nr == nr_all && nr_all > 1) {
+		printf("all %zu vports", names->nr);
 		return;
 	}
-	for (size_t i = 0; i < max; i++)
-		printf("%s%s", i ? ", " : "", json_string_value(json_array_get(names, i)));
-	if (max < nr)
-		printf(" and %zu more", nr - max);
+	for (size_t i = 0; i < nr_shown; i++) {
+		printf("%s%s", separator, names->items[i]);
+		separator = ", ";
+	}
+	if (nr_shown < names->nr)
+		printf(" and %zu more", names->nr - nr_shown);
 }
 
-static void print_other_profiles(const json_t *result)
+static void print_other_profiles(const struct string_list *vports, uint64_t nr_all)
 {
-	const json_t *profiles = json_object_get(result, "profiles");
-
-	if (!json_array_size(profiles))
+	if (!vports->nr)
 		return;
-	print_vport_names(result, profiles);
+	print_vport_names(vports, nr_all);
 	printf(": the profile has other settings, which can change verdicts\n");
 }
 
-static const char *past(const json_t *side)
+static const char *past_tense(enum dfw_action action)
 {
-	const char *action = json_text(side, "action");
-
-	return !strcmp(action, "allow")	 ? "allowed"
-	       : !strcmp(action, "drop") ? "dropped"
-					 : "rejected";
+	if (action == DFW_ACTION_ALLOW)
+		return "allowed";
+	if (action == DFW_ACTION_DROP)
+		return "dropped";
+	return "rejected";
 }
 
-static void print_change(const struct invocation *call, const json_t *change)
+static void print_change(const struct invocation *call, const struct verdict_change *change)
 {
-	const json_t *before = json_object_get(change, "before"),
-		     *after = json_object_get(change, "after");
-	const char *color = strcmp(past(after), "allowed") == 0 ? "\033[32m" : "\033[31m";
-
-	printf("    %s\n        %s by %s; %sthen %s by %s%s\n", json_text(change, "text"),
-	       past(before), json_text(before, "rule"), call->color ? color : "", past(after),
-	       json_text(after, "rule"), call->color ? "\033[0m" : "");
+	printf("    %s\n        %s by %s; ", change->text, past_tense(change->before.action),
+	       change->before.rule);
+	if (call->color)
+		fputs(change->after.action == DFW_ACTION_ALLOW ? "\033[32m" : "\033[31m", stdout);
+	printf("then %s by %s", past_tense(change->after.action), change->after.rule);
+	if (call->color)
+		fputs("\033[0m", stdout);
+	putchar('\n');
 }
 
-static void print_host_names(const char *before, const json_t *names)
+/* Prints `before` and the names, if there are any. */
+static void print_host_names(const char *before, const struct string_list *names)
 {
-	const size_t nr = json_array_size(names);
+	for (size_t i = 0; i < names->nr && i < MAX_NAMES; i++) {
+		const char *name = names->items[i];
 
-	for (size_t i = 0; i < nr && i < MAX_NAMES; i++) {
-		const char *name = json_string_value(json_array_get(names, i));
-
-		printf("%s%s", i ? ", " : before, strcmp(name, "*") == 0 ? "all names" : name);
+		if (streq(name, "*"))
+			name = "all names";
+		printf("%s%s", before, name);
+		before = ", ";
 	}
-	if (nr > MAX_NAMES)
-		printf(" and %zu more", nr - MAX_NAMES);
+	if (names->nr > MAX_NAMES)
+		printf(" and %zu more", names->nr - MAX_NAMES);
 }
 
-static void print_queries(const json_t *diff, const json_t *queries)
+static void print_queries(const struct dns_guard_change *queries, uint64_t nr_all)
 {
-	const char *when = json_text(queries, "when");
-
-	print_vport_names(diff, json_object_get(queries, "vports"));
-	print_host_names(", DNS queries:\n    for ", json_object_get(queries, "names"));
-	print_host_names(", but not for ", json_object_get(queries, "except"));
-	printf("%s%s\n        %s\n", when ? ", " : "", when ?: "",
-	       json_is_true(json_object_get(queries, "refused"))
-		       ? "may be asked; then refused by guard-dns"
-		       : "refused by guard-dns; then may be asked");
+	print_vport_names(&queries->vports, nr_all);
+	print_host_names(", DNS queries:\n    for ", &queries->names);
+	print_host_names(", but not for ", &queries->except);
+	if (queries->when)
+		printf(", %s", queries->when);
+	if (queries->refused)
+		puts("\n        may be asked; then refused by guard-dns");
+	else
+		puts("\n        refused by guard-dns; then may be asked");
 }
 
-/* Prints the changes of the same vports and direction together, and removes them from `diff`. */
-static void print_changes(const struct invocation *call, json_t *diff)
+static bool have_same_heading(const struct verdict_change *a, const struct verdict_change *b)
 {
-	json_t *changes = json_object_get(diff, "changes");
-	const json_t *profiles = json_object_get(diff, "profiles");
-	const json_t *queries = json_object_get(diff, "queries");
-	const json_t *resolvers = json_object_get(diff, "resolvers");
+	if (a->direction != b->direction || a->vports.nr != b->vports.nr)
+		return false;
+	for (size_t i = 0; i < a->vports.nr; i++)
+		if (!streq(a->vports.items[i], b->vports.items[i]))
+			return false;
+	return true;
+}
 
-	if (!json_array_size(changes) && !json_array_size(profiles) && !json_array_size(queries) &&
-	    !json_array_size(resolvers) && json_is_true(json_object_get(diff, "complete")))
-		printf("no packet gets another verdict\n");
-	while (json_array_size(changes)) {
-		_cleanup_json_ json_t *first = json_incref(json_array_get(changes, 0));
-		const char *direction = json_text(first, "direction");
+/* Prints the changes of the same vports and direction under one heading. */
+static void print_changes(const struct invocation *call, const struct policy_diff_result *diff)
+{
+	const struct verdict_change *changes = diff->changes.items;
+	_cleanup_arena_ struct arena arena = {};
+	bool *printed = arena_new(&arena, bool, diff->changes.nr);
 
-		print_vport_names(diff, json_object_get(first, "vports"));
-		printf(", %s:\n", strcmp(direction, "in") == 0 ? "to the VM" : "from the VM");
-		for (size_t i = 0; i < json_array_size(changes); i++) {
-			const json_t *change = json_array_get(changes, i);
-
-			if (strcmp(direction, json_text(change, "direction")) != 0 ||
-			    !json_equal(json_object_get(first, "vports"),
-					json_object_get(change, "vports")))
+	for (size_t first = 0; first < diff->changes.nr; first++) {
+		if (printed[first])
+			continue;
+		print_vport_names(&changes[first].vports, diff->nr_vports);
+		puts(changes[first].direction == DFW_IN ? ", to the VM:" : ", from the VM:");
+		for (size_t i = first; i < diff->changes.nr; i++) {
+			if (!have_same_heading(&changes[first], &changes[i]))
 				continue;
-			print_change(call, change);
-			json_array_remove(changes, i--);
+			print_change(call, &changes[i]);
+			printed[i] = true;
 		}
 	}
-	for (size_t i = 0; i < json_array_size(queries); i++)
-		print_queries(diff, json_array_get(queries, i));
-	if (json_array_size(resolvers)) {
-		print_vport_names(diff, resolvers);
-		printf(": other resolvers are trusted, which can change the verdicts by name\n");
-	}
-	if (json_is_false(json_object_get(diff, "complete")))
-		printf("and more: the policies differ in too much to list all of it\n");
-	print_other_profiles(diff);
 }
 
-enum exit_status print_policy_diff(const struct invocation *call, json_t *before, json_t *after)
+static enum exit_status print_diff(const struct invocation *call,
+				   const struct policy_diff_result *diff)
 {
-	_cleanup_arena_ struct arena arena = {};
-	struct past_traffic past;
-	_cleanup_json_ json_t *diff = NULL;
-	enum exit_status status =
-		call_operation(call, "policy-diff",
-			       json_pack("{s:o, s:o}", "before", before, "after", after), &diff);
+	const bool differs =
+		diff->changes.nr || diff->profiles.nr || diff->queries.nr || diff->resolvers.nr;
+	enum exit_status status;
 
-	if (status != EXIT_DONE || call->json)
-		return status ?: print_json(json_incref(diff));
+	if (!differs && diff->complete)
+		printf("no packet gets another verdict\n");
 	print_changes(call, diff);
-	if (json_text(diff, "lockout"))
-		complain("warning: %s", json_text(diff, "lockout"));
-	if (!json_is_array(json_object_get(diff, "flows")))
+	list_for_each (queries, &diff->queries)
+		print_queries(queries, diff->nr_vports);
+	if (diff->resolvers.nr) {
+		print_vport_names(&diff->resolvers, diff->nr_vports);
+		printf(": other resolvers are trusted, which can change the verdicts by name\n");
+	}
+	if (!diff->complete)
+		printf("and more: the policies differ in too much to list all of it\n");
+	print_other_profiles(&diff->profiles, diff->nr_vports);
+	if (diff->lockout)
+		complain("warning: %s", diff->lockout);
+	if (!diff->flows)
 		return EXIT_DONE;
-	if (decode_result(&type_past_traffic, diff, &arena, &past) != EXIT_DONE)
-		return EXIT_FAILED;
-	return print_endings(call, diff) ?: print_past_traffic(call, &past);
+	status = print_endings(call,
+			       &(struct ending_flows){(uint64_t)diff->ends.value, *diff->flows});
+	if (status != EXIT_DONE)
+		return status;
+	return print_past_traffic(call, &diff->past);
+}
+RESULT_PRINTER(policy_diff, print_diff);
+
+enum exit_status print_policy_diff(const struct invocation *call,
+				   const struct policy_diff_arguments *policies)
+{
+	_cleanup_json_ json_t *diff = NULL;
+	enum exit_status status = call_operation(
+		call, "policy-diff", record_encode(policy_diff_arguments, policies), &diff);
+
+	if (status != EXIT_DONE)
+		return status;
+	if (call->json)
+		return print_json(TAKE_PTR(diff));
+	return print_diff_stub(call, diff);
 }
 
 enum exit_status diff_policies(const struct invocation *call, const char *before, const char *after,
 			       bool file)
 {
-	_cleanup_json_ json_t *first = NULL, *second = NULL;
+	_cleanup_arena_ struct arena arena = {};
+	struct policy_diff_arguments policies;
+	enum exit_status status = choose_policy(&arena, before, false, &policies.before);
 
-	return policy_argument(before, false, &first)
-		       ?: policy_argument(after, file, &second)
-				  ?: print_policy_diff(call, TAKE_PTR(first), TAKE_PTR(second));
+	if (status != EXIT_DONE)
+		return status;
+	status = choose_policy(&arena, after, file, &policies.after);
+	if (status != EXIT_DONE)
+		return status;
+	return print_policy_diff(call, &policies);
 }
 
 static enum exit_status run_policy_diff(const struct invocation *call)
@@ -228,14 +277,13 @@ const struct command policy_diff_command = {
 		"active. The command compares verdicts, so a difference in wording is not a "
 		"change. It covers the vports of all hosts, and group members added at run time.\n"
 		"A stopped VM counts as running. Changes that exist only while its addresses are "
-		"in "
 		"ambiguous follow, with the words \"while VMs are stopped\".\n"
 		"When A is \"active\", all hosts are asked for active flows, and those that would "
 		"end are listed with the rule that allows them and the one that would not.\n"
 		"The flow log is replayed, too: traffic that A allows and B would have "
-		"blocked is listed with its last time. Each row of the history is judged by one "
+		"blocked is listed with its last time. Each row of the log is judged by one "
 		"packet, with today's vports, at its first and its last time. The gaps of the "
-		"history are named; less than a week is one.\n"
+		"log are named; less than a week is one.\n"
 		"Logging and limits are not compared. Packets that SpoofGuard drops are left out. "
 		"Vports whose profile changes are named. So are the names that guard-dns lets a "
 		"vport ask for in only one of the policies.",
@@ -245,32 +293,36 @@ const struct command policy_diff_command = {
 
 /* ---- policy lint ----------------------------------------------------------------------------- */
 
-static enum exit_status print_lint(const struct invocation *call, const json_t *lint)
+static enum exit_status print_lint(const struct invocation *call,
+				   const struct policy_lint_result *lint)
 {
-	const json_int_t unsure = json_number(lint, "unsure");
-	const json_t *finding;
-	size_t i;
-
 	(void)call;
-	json_array_foreach (json_object_get(lint, "findings"), i, finding)
-		printf("%s:%u:%u: %s: %s: %s\n", json_text_or(finding, "file", "policy"),
-		       (unsigned int)json_number(finding, "line"),
-		       (unsigned int)json_number(finding, "column"), json_text(finding, "kind"),
-		       json_text(finding, "name"), json_text(finding, "text"));
-	if (unsure)
-		printf("%lld rule%s could not be judged: too many others overlap %s\n", unsure,
-		       plural(unsure), unsure == 1 ? "it" : "them");
-	else if (!i)
+	list_for_each (finding, &lint->findings)
+		printf("%s:%u:%u: %s: %s: %s\n", string_or(finding->file, "policy"), finding->line,
+		       finding->column, lint_kind_names[finding->kind], finding->name,
+		       finding->text);
+	if (lint->unsure == 1)
+		puts("1 rule could not be judged: too many others overlap it");
+	else if (lint->unsure)
+		printf("%llu rules could not be judged: too many others overlap them\n",
+		       (unsigned long long)lint->unsure);
+	else if (!lint->findings.nr)
 		puts("nothing found");
 	return EXIT_DONE;
 }
+RESULT_PRINTER(policy_lint, print_lint);
 
 static enum exit_status run_policy_lint(const struct invocation *call)
 {
-	_cleanup_json_ json_t *policy = NULL;
+	const char *name = string_or(given_argument(call), "active");
+	_cleanup_arena_ struct arena arena = {};
+	struct policy_lint_arguments arguments;
+	enum exit_status status = choose_policy(&arena, name, false, &arguments.policy);
 
-	return policy_argument(given_argument(call) ?: "active", false, &policy)
-		       ?: run_operation(call, json_pack("{s:O}", "policy", policy), print_lint);
+	if (status != EXIT_DONE)
+		return status;
+	return run_operation(call, record_encode(policy_lint_arguments, &arguments),
+			     print_lint_stub);
 }
 
 const struct command policy_lint_command = {
@@ -303,46 +355,66 @@ const struct command policy_lint_command = {
 
 /* ---- stage report ---------------------------------------------------------------------------- */
 
-static void side_cell(struct table *table, const json_t *side)
+static void add_verdict_cell(struct table *table, const struct staged_verdict *verdict)
 {
-	bool allowed = json_is_true(json_object_get(side, "allowed"));
-
-	table_cell(table, allowed ? COLOR_GREEN : COLOR_RED, "%s by %s",
-		   allowed ? "allowed" : "dropped", json_text_or(side, "rule", "?"));
+	if (verdict->allowed)
+		table_cell(table, COLOR_GREEN, "allowed by %s", verdict->rule);
+	else
+		table_cell(table, COLOR_RED, "dropped by %s", verdict->rule);
 }
 
-static enum exit_status print_stage_report(const struct invocation *call, const json_t *report)
+static void add_difference_row(struct table *table, const struct staged_difference *row)
+{
+	const char *peer = string_or(row->query, string_or(row->peer, "others"));
+	const char *protocol = string_or(row->proto, "others");
+
+	table_cell(table, COLOR_BOLD, "%s", row->vport);
+	table_cell(table, COLOR_NONE, "%s", direction_name(row->direction));
+	table_cell(table, COLOR_NONE, "%s", string_or(row->peer_name, peer));
+	if (row->icmp_type.set)
+		table_cell(table, COLOR_NONE, "%s %d", protocol, (int)row->icmp_type.value);
+	else if (row->service)
+		table_cell(table, COLOR_NONE, "%s %d (%s)", protocol, (int)row->dport.value,
+			   row->service);
+	else if (row->dport.value)
+		table_cell(table, COLOR_NONE, "%s %d", protocol, (int)row->dport.value);
+	else
+		table_cell(table, COLOR_NONE, "%s", protocol);
+	add_verdict_cell(table, &row->before);
+	add_verdict_cell(table, &row->after);
+	table_cell(table, COLOR_NONE, "%llu", (unsigned long long)row->packets);
+	table_cell(table, COLOR_NONE, "%llu", (unsigned long long)row->flows);
+}
+
+static enum exit_status print_stage_report(const struct invocation *call,
+					   const struct stage_report *report)
 {
 	static const struct column columns[] = {
 		COLUMN("VPORT"), COLUMN("DIR"),	 COLUMN("PEER"),     COLUMN("SERVICE"),
 		COLUMN("NOW"),	 COLUMN("THEN"), NUMBERS("PACKETS"), NUMBERS("FLOWS"),
 	};
 	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);
-	const json_t *rows = json_object_get(report, "differences"), *row;
-	size_t i;
+	enum exit_status status = EXIT_DONE;
 
-	print_other_profiles(report);
-	printf("%lld packets without a flow were decided by both since %s",
-	       json_number(report, "decided"), json_text_or(report, "staged_at", "?"));
-	if (json_number(report, "missed"))
-		printf(" (%lld are in no row: there are too many differences)",
-		       json_number(report, "missed"));
-	puts(json_array_size(rows) ? ":" : ": no difference");
-	json_array_foreach (rows, i, row) {
-		const char *peer = json_text_or(row, "peer", "others");
-
-		table_cell(table, COLOR_BOLD, "%s", json_text_or(row, "vport", "?"));
-		table_cell(table, COLOR_NONE, "%s", json_text_or(row, "direction", "?"));
-		table_cell(table, COLOR_NONE, "%s",
-			   json_text(row, "peer_name") ?: json_text_or(row, "query", peer));
-		service_cell(table, row);
-		side_cell(table, json_object_get(row, "before"));
-		side_cell(table, json_object_get(row, "after"));
-		table_cell(table, COLOR_NONE, "%lld", json_number(row, "packets"));
-		table_cell(table, COLOR_NONE, "%lld", json_number(row, "flows"));
+	print_other_profiles(&report->profiles, 0);
+	printf("%llu packets without a flow were decided by both since %s",
+	       (unsigned long long)report->decided, report->staged_at);
+	if (report->missed)
+		printf(" (%llu are in no row: there are too many differences)",
+		       (unsigned long long)report->missed);
+	if (report->differences.nr) {
+		puts(":");
+		list_for_each (row, &report->differences)
+			add_difference_row(table, row);
+		status = finish_table(table);
+	} else {
+		puts(": no difference");
 	}
-	return (i ? finish_table(table) : EXIT_DONE) ?: print_endings(call, report);
+	if (status != EXIT_DONE)
+		return status;
+	return print_endings(call, &report->ending);
 }
+RESULT_PRINTER(stage_report, print_stage_report);
 
 const struct command stage_report_command = {
 	.name = "stage report",
@@ -354,5 +426,5 @@ const struct command stage_report_command = {
 		"Also lists the active flows of all hosts that would end, as `policy apply "
 		"--dry-run` does.",
 	.operation = "stage-report",
-	.print = print_stage_report,
+	.print = print_stage_report_stub,
 };

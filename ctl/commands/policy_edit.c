@@ -2,6 +2,7 @@
 /* rule add, rule del and policy edit: changes to the texts of the active policy. */
 #include <sys/wait.h>
 
+#include "api/model/etag.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/output.h"
 #include "file.h"
@@ -16,7 +17,7 @@ static bool takes_string(const char *word)
 }
 
 /* Translates ufw's short form, "ACTION [in|out] PORT[:PORT][/PROTOCOL]". NULL: it is another. */
-static json_t *short_rule(const char *const *words, size_t nr)
+static const char *short_rule(struct arena *arena, const char *const *words, size_t nr)
 {
 	const char *direction = nr == 3 ? words[1] : "in", *action, *protocol;
 	char ports[sizeof("65535:65535")];
@@ -30,55 +31,82 @@ static json_t *short_rule(const char *const *words, size_t nr)
 	if (strchr(ports, ':'))
 		*strchr(ports, ':') = '-';
 	if (*protocol == '/')
-		return json_sprintf("%s %s service %s %s", action, direction, protocol + 1, ports);
-	return *protocol ? NULL
-			 : json_sprintf("%s %s service tcp %s, udp %s", action, direction, ports,
-					ports);
+		return arena_printf(arena, "%s %s service %s %s", action, direction, protocol + 1,
+				    ports);
+	if (*protocol)
+		return NULL;
+	return arena_printf(arena, "%s %s service tcp %s, udp %s", action, direction, ports, ports);
 }
 
-/* Joins the command's words to one line. */
-static json_t *given_rule(const struct invocation *call)
+static void write_quoted(FILE *out, const char *word)
 {
+	fputc('"', out);
+	for (; *word; word++) {
+		if (strchr("\"\\", *word))
+			fputc('\\', out);
+		fputc(*word, out);
+	}
+	fputc('"', out);
+}
+
+/* Returns the command's words as one line of the policy language. */
+static const char *given_rule(struct arena *arena, const struct invocation *call)
+{
+	const char *translated = short_rule(arena, call->arguments, call->nr_arguments);
 	_cleanup_free_ char *line = NULL;
 	size_t bytes;
-	FILE *out = open_memstream(&line, &bytes);
+	FILE *out;
 
-	for (size_t i = 0; out && i < call->nr_arguments; i++) {
+	if (translated)
+		return translated;
+	out = must_have(open_memstream(&line, &bytes));
+	for (size_t i = 0; i < call->nr_arguments; i++) {
 		const char *word = call->arguments[i];
-		const bool quoted = i && takes_string(call->arguments[i - 1]) && *word != '"';
 
-		fputs(quoted ? " \"" : i ? " " : "", out);
-		for (; *word; word++)
-			fprintf(out, quoted && strchr("\"\\", *word) ? "\\%c" : "%c", *word);
-		fputs(quoted ? "\"" : "", out);
+		if (i)
+			fputc(' ', out);
+		if (i && takes_string(call->arguments[i - 1]) && *word != '"')
+			write_quoted(out, word);
+		else
+			fputs(word, out);
 	}
-	return out && fclose(out) == 0 ? json_string(line) : NULL;
+	if (fclose(out) != 0)
+		out_of_memory();
+	return arena_strdup(arena, line);
+}
+
+static enum exit_status diff_with_active(const struct invocation *call, json_t *bundle)
+{
+	return print_policy_diff(call, &(struct policy_diff_arguments){.after.bundle = bundle});
 }
 
 static enum exit_status run_rule_change(const struct invocation *call)
 {
 	_cleanup_json_ json_t *arguments = given_arguments(call, call->command->operation);
-	_cleanup_json_ json_t *result = NULL;
+	_cleanup_json_ json_t *result = NULL, *bundle = NULL;
+	_cleanup_arena_ struct arena arena = {};
+	enum exit_status status;
 
-	if (json_object_set_new(arguments, "rule",
-				short_rule(call->arguments, call->nr_arguments)
-					?: given_rule(call)) < 0)
+	if (json_object_set_new(arguments, "rule", json_string(given_rule(&arena, call))) < 0)
 		return complain_input("%s: the rule is not UTF-8 text", call->command->name);
 	if (!given(call, "--dry-run"))
 		return change_policy(call, arguments);
-	return call_operation(call, call->command->operation, json_incref(arguments), &result)
-		       ?: print_policy_diff(call, json_string("active"),
-					    json_pack("{s:O, s:O}", "main",
-						      json_object_get(result, "main"), "files",
-						      json_object_get(result, "files")));
+	status = call_operation(call, call->command->operation, json_incref(arguments), &result);
+	if (status != EXIT_DONE)
+		return status;
+	bundle = policy_object(result);
+	if (!bundle)
+		return complain_failure("%s: the answer has no policy", call->command->name);
+	return diff_with_active(call, bundle);
 }
 
 /* ---- policy edit ----------------------------------------------------------------------------- */
 
 /* Lets the user edit `path`, and reads it into `file` of a bundle. The shell splits the editor's
  * words, as it does for git and visudo. Complains. */
-static enum exit_status run_editor(const char *path, json_t *file)
+static enum exit_status run_editor(struct arena *arena, const char *path, struct bundle_file *file)
 {
+	_cleanup_json_ json_t *as_utf8 = NULL;
 	_cleanup_free_ char *text = NULL;
 	int status = -1, r;
 	size_t bytes;
@@ -92,23 +120,28 @@ static enum exit_status run_editor(const char *path, json_t *file)
 	if (child < 0 || waitpid(child, &status, 0) < 0 || status != 0)
 		return complain_failure("policy edit: the editor has failed; nothing was changed");
 	r = file_read(path, POLICY_MAX_BYTES, &text, &bytes);
-	if (r == 0 && json_object_set_new(file, "text", json_stringn(text, bytes)) == 0)
-		return EXIT_DONE;
-	return complain_input("%s: %s", path, r < 0 ? strerror(-r) : "this is not UTF-8 text");
+	if (r < 0)
+		return complain_input("%s: %s", path, strerror(-r));
+	as_utf8 = json_stringn(text, bytes);
+	if (!as_utf8 || memchr(text, '\0', bytes))
+		return complain_input("%s: this is not UTF-8 text", path);
+	file->text = arena_copy(arena, text, bytes);
+	return EXIT_DONE;
 }
 
 /* Applies the texts of `edited`, and files on disk that they newly include. */
-static enum exit_status apply_edited(const struct invocation *call, const json_t *edited)
+static enum exit_status apply_edited(const struct invocation *call,
+				     const struct policy_text_result *edited)
 {
+	_cleanup_json_ json_t *known = record_encode(policy_bundle, &edited->bundle);
 	_cleanup_json_ json_t *bundle = NULL;
-	const enum exit_status status =
-		bundle_read(json_text(edited, "main"), edited, false, &bundle);
+	const enum exit_status status = bundle_read(edited->bundle.main, known, false, &bundle);
 
 	if (status != EXIT_DONE)
 		return status;
 	if (given(call, "--dry-run"))
-		return print_policy_diff(call, json_string("active"), json_incref(bundle));
-	json_object_set(bundle, "base", json_object_get(edited, "generation"));
+		return diff_with_active(call, bundle);
+	json_object_set_new(bundle, "base", json_integer(edited->generation.value));
 	return change_policy(call, bundle);
 }
 
@@ -122,16 +155,17 @@ static bool wants_another_edit(void)
 }
 
 /* Edits `file` of `texts` in a copy at `path`. *keep: the copy has work that was not applied. */
-static enum exit_status edit_copy(const struct invocation *call, json_t *texts, json_t *file,
+static enum exit_status edit_copy(const struct invocation *call, struct arena *arena,
+				  const struct policy_text_result *texts, struct bundle_file *file,
 				  const char *path, bool *keep)
 {
-	_cleanup_json_ json_t *before = json_incref(json_object_get(file, "text"));
-	const json_int_t generation = json_number(texts, "generation");
+	const long long generation = texts->generation.value;
+	const char *before = file->text;
 	enum exit_status status;
 
 	do {
-		status = run_editor(path, file);
-		*keep = status == EXIT_INPUT || !json_equal(before, json_object_get(file, "text"));
+		status = run_editor(arena, path, file);
+		*keep = status == EXIT_INPUT || !streq(before, file->text);
 		if (status == EXIT_DONE && *keep)
 			status = apply_edited(call, texts);
 	} while (status == EXIT_INPUT && wants_another_edit());
@@ -147,27 +181,31 @@ static enum exit_status edit_copy(const struct invocation *call, json_t *texts, 
 static enum exit_status run_policy_edit(const struct invocation *call)
 {
 	const bool may_pend = given(call, "--confirm") || given(call, "--dry-run");
-	char folder[PATH_MAX / 2], path[PATH_MAX];
-	_cleanup_json_ json_t *texts = NULL;
+	const struct policy_show_arguments wanted = {.to_edit = true,
+						     .unconfirmed = SOME_BOOLEAN(may_pend)};
+	_cleanup_arena_ struct arena arena = {};
+	struct policy_text_result texts;
+	struct bundle_file *file;
+	char *folder, *path;
 	bool keep = false;
-	json_t *file;
-	int r;
-	enum exit_status status = call_operation(
-		call, "policy-text",
-		json_pack("{s:b, s:b}", "to_edit", true, "unconfirmed", may_pend), &texts);
+	int r = 0;
+	enum exit_status status = command_invoke(policy_text, call, &arena, &wanted, &texts);
 
 	if (status != EXIT_DONE)
 		return status;
-	file = bundle_file_named(texts, given_argument(call) ?: json_text(texts, "main"));
+	file = bundle_file_named(&texts.bundle, string_or(given_argument(call), texts.bundle.main));
 	if (!file)
 		return EXIT_INPUT;
-	snprintf(folder, sizeof(folder), "%s/dfw-edit.XXXXXX", getenv("TMPDIR") ?: "/tmp");
-	r = mkdtemp(folder) ? 0 : -errno;
-	snprintf(path, sizeof(path), "%s/%s", folder, basename(json_text(file, "name")));
-	r = r ?: file_replace(path, json_text(file, "text"), strlen(json_text(file, "text")));
+	folder = arena_printf(&arena, "%s/dfw-edit.XXXXXX", string_or(getenv("TMPDIR"), "/tmp"));
+	if (!mkdtemp(folder))
+		r = -errno;
+	path = arena_printf(&arena, "%s/%s", folder, basename(file->name));
+	if (r == 0)
+		r = file_replace(path, file->text, strlen(file->text));
 	if (r < 0)
-		complain("cannot write %s: %s", path, strerror(-r));
-	status = r < 0 ? EXIT_FAILED : edit_copy(call, texts, file, path, &keep);
+		status = complain_failure("cannot write %s: %s", path, strerror(-r));
+	else
+		status = edit_copy(call, &arena, &texts, file, path, &keep);
 	if (keep)
 		complain("policy edit: the edited text is kept in %s", path);
 	else

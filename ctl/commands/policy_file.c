@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Reads a policy file and its includes from the disk into a bundle. */
 #include <fcntl.h>
 
 #include "api/ops/policy.h"
@@ -19,7 +20,9 @@ static int add_text(json_t *files, const char *name, const char *text, size_t by
 	if (bundle_text(files, name))
 		return 0;
 	file = json_pack("{s:s, s:o?}", "name", name, "text", json_stringn(text, bytes));
-	return json_array_append_new(files, file) < 0 ? -ENOMEM : 0;
+	if (json_array_append_new(files, file) < 0)
+		return -ENOMEM;
+	return 0;
 }
 
 struct file_reading {
@@ -35,25 +38,29 @@ static int read_policy_file(void *data, const char *from, const char *name, char
 	_cleanup_free_ char *path = bundle_resolve(from, standard_input ? STDIN_NAME : name);
 	_cleanup_free_ char *read = NULL;
 	const struct file_reading *reading = data;
-	const json_t *known = path ? bundle_text(reading->known, path) : NULL;
+	const json_t *known;
 	_cleanup_close_ int fd = -1;
-	int r;
+	int r = 0;
 
 	if (!path)
 		return -ENOMEM;
+	known = bundle_text(reading->known, path);
 	if (known) {
 		*bytes = json_string_length(known);
-		read = malloc(*bytes + 1);
-		r = read && memcpy(read, json_string_value(known), *bytes) ? 0 : -ENOMEM;
+		read = must_have(malloc(*bytes + 1));
+		memcpy(read, json_string_value(known), *bytes);
 	} else if (file_is_followed(path)) {
-		/* The operations fill it in. */
+		/* The operations fill in the text of a follower's file. */
 		*bytes = 0;
-		read = strdup("");
-		r = read ? 0 : -ENOMEM;
+		read = must_have(strdup(""));
 	} else {
-		fd = standard_input ? fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 0)
-				    : open(path, O_RDONLY | O_CLOEXEC);
-		r = fd < 0 ? -errno : file_read_stream(fd, POLICY_MAX_BYTES, &read, bytes);
+		if (standard_input)
+			fd = fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 0);
+		else
+			fd = open(path, O_RDONLY | O_CLOEXEC);
+		if (fd < 0)
+			return -errno;
+		r = file_read_stream(fd, POLICY_MAX_BYTES, &read, bytes);
 	}
 	if (r == 0)
 		r = add_text(reading->files, path, read, *bytes);
@@ -66,9 +73,12 @@ static int read_policy_file(void *data, const char *from, const char *name, char
 
 void print_policy_errors(const struct policy_errors *errors, bool json)
 {
+	_cleanup_arena_ struct arena arena = {};
+	const struct policy_check_result result = describe_policy_errors(&arena, errors);
+
 	policy_errors_print(errors, stderr);
 	if (json && errors->nr)
-		print_json(policy_check_result(errors));
+		print_json(record_encode(policy_check_result, &result));
 }
 
 enum exit_status bundle_read(const char *file, const json_t *known, bool json, json_t **bundle)
@@ -84,12 +94,15 @@ enum exit_status bundle_read(const char *file, const json_t *known, bool json, j
 			    "files", files);
 	if (!*bundle)
 		return complain_input("FILE: '%s' is not UTF-8 text", file);
-	r = policy_parse(&reader, file, &policy, &errors)
-		    ?: bundle_set_time(*bundle, &policy, &errors);
+	r = policy_parse(&reader, file, &policy, &errors);
+	if (r == 0)
+		r = bundle_set_time(*bundle, &policy, &errors);
 	if (r < 0 && r != -EINVAL)
 		return complain_failure("%s: %s", file, strerror(-r));
 	print_policy_errors(&errors, json);
-	return r < 0 ? EXIT_INPUT : EXIT_DONE;
+	if (r < 0)
+		return EXIT_INPUT;
+	return EXIT_DONE;
 }
 
 /* Accepts only regular files: a pipe could not be read again. */
@@ -104,22 +117,25 @@ json_t *bundle_read_alone(const char *file)
 	return bundle_of_text(file, json_stringn(text, bytes));
 }
 
-json_t *bundle_file_named(const json_t *bundle, const char *name)
+struct bundle_file *bundle_file_named(const struct policy_bundle *bundle, const char *name)
 {
-	json_t *file, *found = NULL;
-	size_t i, nr = 0;
+	struct bundle_file *found = NULL;
+	size_t nr_found = 0;
 
-	json_array_foreach (json_object_get(bundle, "files"), i, file) {
-		if (strcmp(json_text(file, "name"), name) == 0 ||
-		    (i == 0 && strcmp(json_text(bundle, "main"), name) == 0))
+	if (streq(bundle->main, name) && bundle->files.nr)
+		return &bundle->files.items[0];
+	list_for_each (file, &bundle->files) {
+		if (streq(file->name, name))
 			return file;
-		if (strcmp(basename(json_text(file, "name")), name) == 0 && nr++ == 0)
+		if (streq(basename(file->name), name)) {
 			found = file;
+			nr_found++;
+		}
 	}
-	if (nr == 1)
+	if (nr_found == 1)
 		return found;
 	complain("'%s' is not the name of one file of the policy, which has:", name);
-	json_array_foreach (json_object_get(bundle, "files"), i, file)
-		complain_line(json_text(file, "name"));
+	list_for_each (file, &bundle->files)
+		complain_line(file->name);
 	return NULL;
 }

@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Runs a staged policy beside the active one, and reports where their verdicts differ. Also finds
+ * the active flows that another policy would end. */
 #include <errno.h>
 #include <limits.h>
 #include <netinet/in.h>
@@ -11,8 +13,8 @@
 #include "api/model/bundle.h"
 #include "staged_policy.h"
 #include "addr.h"
-#include "api/pins/view_json.h"
 #include "file.h"
+#include "hash_table.h"
 #include "json.h"
 #include "loader/realise/staged_tables.h"
 #include "loader/realise/realise.h"
@@ -29,15 +31,36 @@
 #define MAX_LISTED   10000		       /* flows that an answer lists; more are counted */
 #define LOOK_SECONDS 5			       /* between checks for changed vports or groups */
 
+/* A row of the report. It keeps its own copies of the names, which may outlive their policy or
+ * vport. The row and its strings are malloc'd. */
+struct row {
+	struct dfw_difference_key key;
+	char *vport;
+	char *before; /* the rule or other cause that decides in the active policy */
+	char *after;  /* likewise, in the staged policy */
+	char *query;  /* the name of a DNS query, once an event has reported it */
+	uint64_t packets;
+	uint64_t flows;
+	char *samples
+		[MAX_SAMPLES]; /* events as JSON texts, the newest last; unused ones are NULL */
+};
+
+struct row_list {
+	struct row **items;
+	size_t nr;
+	size_t capacity;
+};
+
 static struct staged {
 	struct policy *policy; /* NULL: there is none */
 	struct staged_tables tables;
 	struct dfw_revision revision; /* the active revision when it was compiled */
 	int64_t looked;
 	char staged_at[32];
-	/* The report's rows, by struct dfw_difference_key. Their samples are still texts. */
-	json_t *rows;
-	json_t *frozen; /* an array: the rows of vports that have gone */
+	struct row_list rows;
+	struct hash_table rows_by_key;
+	struct arena table_arena;
+	struct row_list frozen; /* the rows of vports that have gone */
 	struct dfw_difference total;
 } staged;
 
@@ -46,9 +69,10 @@ static struct staged {
 struct endings {
 	const struct realised *realised;
 	const struct staged_tables *tables;
-	json_t *flows;
-	json_int_t nr;
-	json_t *rows_of_pair; /* for the report: the number of rows that flows have added */
+	struct arena *arena;
+	struct ending_flows *found;
+	bool counts_in_rows;	 /* of the staged policy's report */
+	struct hash_table pairs; /* struct rule_pair, by its key */
 };
 
 static const struct compiled_ruleset *loaded_ruleset(const struct staged_tables *tables,
@@ -56,78 +80,82 @@ static const struct compiled_ruleset *loaded_ruleset(const struct staged_tables 
 {
 	const struct compiled_vport *vport = tables->of_slot[slot];
 
-	return vport ? &tables->compiled->rulesets[vport->ruleset[direction & 1]] : NULL;
+	if (!vport)
+		return NULL;
+	return &tables->compiled->rulesets[vport->ruleset[direction & 1]];
 }
 
-/* Describes the end of a flow: the rule that would decide it, and the cause if that is another. */
-static json_t *ending_json(const struct dfw_rule_info *rule, uint8_t reason)
+/* Returns why a flow would end, or NULL if that is simply the action of `rule`. */
+static const char *cause_of_ending(const struct dfw_rule_info *rule, uint8_t reason)
 {
-	const char *cause = NULL;
-
 	if (reason == DFW_REASON_FLOW_KILLED)
-		cause = "on-change kill";
-	else if (reason == DFW_REASON_TCP_NO_FLOW)
-		cause = "the profile's timeout";
-	else if (reason != DFW_REASON_DEFAULT && reason != DFW_REASON_RULE &&
-		 reason != DFW_REASON_REJECTED)
-		cause = reason_name(reason);
-	else if (rule->action == DFW_ACTION_ALLOW)
-		cause = reason == DFW_REASON_RULE || rule->flags & DFW_RULE_STATELESS
-				? "a stateless rule"
-				: "no helper";
-	return json_pack("{s:s, s:s, s:b, s:s*}", "rule", rule->name, "action",
-			 action_name(rule->action), "killed", reason == DFW_REASON_FLOW_KILLED,
-			 "cause", cause);
+		return "on-change kill";
+	if (reason == DFW_REASON_TCP_NO_FLOW)
+		return "the profile's timeout";
+	if (reason != DFW_REASON_DEFAULT && reason != DFW_REASON_RULE &&
+	    reason != DFW_REASON_REJECTED)
+		return reason_name(reason);
+	if (rule->action != DFW_ACTION_ALLOW)
+		return NULL;
+	if (reason == DFW_REASON_RULE || rule->flags & DFW_RULE_STATELESS)
+		return "a stateless rule";
+	return "no helper";
 }
 
-static void count_in_row(struct endings *endings, struct dfw_difference_key key,
-			 const struct dfw_flow_key *flow, const json_t *after);
+static void count_in_row(struct endings *endings, const struct dfw_difference_key *pair_key,
+			 const struct dfw_flow_key *flow, const char *after);
 
 static void take_ending(void *data, const struct vport *vport, const struct view_flow *flow,
 			union dfw_judge_verdict verdict)
 {
 	struct endings *endings = data;
+	struct arena *arena = endings->arena;
 	const struct dfw_rule_info *rule =
 		&loaded_ruleset(endings->tables, vport->slot, verdict.direction)
 			 ->rules[verdict.slot];
 	const char *name = events_rule_name(endings->realised->events, flow->flow.rule);
-	_cleanup_json_ json_t *after = ending_json(rule, verdict.reason);
-	json_t *json;
-	char id[16];
+	const char *cause = cause_of_ending(rule, verdict.reason);
+	const struct dfw_difference_key pair_key = {
+		.slot = (uint16_t)vport->slot,
+		.direction = flow->flow.initiator,
+		.allowed = 1,
+		.before = flow->flow.rule,
+		.after = cause ? verdict.reason : rule->id,
+	};
 
-	if (verdict.uncertain)
-		json_object_set_new(after, "uncertain", json_true());
-	if (endings->rows_of_pair)
-		count_in_row(endings,
-			     (struct dfw_difference_key){.slot = (uint16_t)vport->slot,
-							 .direction = flow->flow.initiator,
-							 .allowed = 1,
-							 .before = flow->flow.rule,
-							 .after = json_text(after, "cause")
-									  ? verdict.reason
-									  : rule->id},
-			     &flow->key, after);
-	if (endings->nr++ >= MAX_LISTED)
+	if (endings->counts_in_rows)
+		count_in_row(endings, &pair_key, &flow->key, string_or(cause, rule->name));
+	if (endings->found->ends++ >= MAX_LISTED)
 		return;
-	snprintf(id, sizeof(id), "#%08x", flow->flow.rule);
-	json = flow_to_json(flow, vport->spec->name, name[0] ? name : id);
-	json_object_set(json, "after", after);
-	json_array_append_new(endings->flows, json);
+	if (!name[0])
+		name = arena_printf(arena, "#%08x", flow->flow.rule);
+	*list_push(arena, &endings->found->flows) = (struct ending_flow){
+		.flow = active_flow_of(arena, flow, vport->spec->name, name),
+		.after.rule = arena_strdup(arena, rule->name),
+		.after.action = rule->action,
+		.after.killed = verdict.reason == DFW_REASON_FLOW_KILLED,
+		.after.cause = cause,
+		.after.uncertain = verdict.uncertain,
+	};
 }
 
-/* Adds "ends" and "flows" to the result. With `rows`, also counts the flows in the report's
- * rows. */
+/* Finds the flows that the loaded policy would end. For the staged policy, also counts them in the
+ * report's rows. */
 static int add_endings(const struct realised *realised, const struct staged_tables *tables,
-		       bool rows, json_t *result)
+		       struct arena *arena, struct ending_flows *found)
 {
-	_cleanup_json_ json_t *flows = json_array(), *rows_of_pair = rows ? json_object() : NULL;
-	struct endings endings = {realised, tables, flows, 0, rows_of_pair};
+	struct endings endings = {
+		.realised = realised,
+		.tables = tables,
+		.arena = arena,
+		.found = found,
+		.counts_in_rows = tables == &staged.tables,
+	};
 	int r = staged_tables_judge(realised, tables, take_ending, &endings);
 
 	if (r < 0)
 		return r;
-	json_object_set_new(result, "ends", json_integer(endings.nr));
-	return json_object_set(result, "flows", flows) < 0 ? -ENOMEM : 0;
+	return 0;
 }
 
 /* Compiles the policy for the current vports and members, and loads it. */
@@ -138,11 +166,13 @@ static int load_for_vports(struct realised *realised, const struct policy *polic
 	size_t nr = 0;
 	int r = policies_vports(realised, policy, &vports, &nr);
 
-	return r < 0 ? r : staged_tables_load(realised, policy, vports, nr, tables, errors);
+	if (r < 0)
+		return r;
+	return staged_tables_load(realised, policy, vports, nr, tables, errors);
 }
 
-int staged_policy_dry_run(struct realised *realised, const json_t *bundle, json_t *result,
-			  struct policy_errors *errors)
+int staged_policy_dry_run(struct realised *realised, struct arena *arena, const json_t *bundle,
+			  struct ending_flows *ending, struct policy_errors *errors)
 {
 	struct policy *policy = NULL;
 	struct staged_tables tables = {};
@@ -155,11 +185,13 @@ int staged_policy_dry_run(struct realised *realised, const json_t *bundle, json_
 	if (r == 0)
 		r = load_for_vports(realised, policy, &tables, errors);
 	if (r == 0)
-		r = add_endings(realised, &tables, false, result);
+		r = add_endings(realised, &tables, arena, ending);
 	staged_tables_free(&tables);
 	policy_free(policy);
 	realise_tidy(realised);
-	return r == -EBADMSG ? fail(r, BUNDLE_FORM_TEXT) : r;
+	if (r == -EBADMSG)
+		return fail(r, BUNDLE_FORM_TEXT);
+	return r;
 }
 
 /* ---- The report's rows ----------------------------------------------------------------------- */
@@ -175,68 +207,125 @@ static const struct dfw_rule_info *staged_rule(const struct dfw_difference_key *
 	return NULL;
 }
 
-static json_t *by_difference(const json_t *object, const struct dfw_difference_key *key)
+static char *copy_text(const char *text)
 {
-	return json_object_getn(object, (const char *)key, sizeof(*key));
+	return must_have(strdup(text));
 }
 
-static bool counts_name(const struct dfw_difference_key *key)
+static void row_free(struct row *row)
 {
-	return !key->after && key->before == DFW_REASON_DNS_NAME;
+	for (size_t i = 0; i < MAX_SAMPLES; i++)
+		free(row->samples[i]);
+	free(row->vport);
+	free(row->before);
+	free(row->after);
+	free(row->query);
+	free(row);
 }
 
-/* Finds or adds a row. `after` names its staged side; NULL: the rule's name. */
-static json_t *row_of(const struct realised *realised, const struct dfw_difference_key *key,
-		      const char *after)
+static void row_list_free(struct row_list *list)
 {
-	const struct vport *vport =
-		key->slot < DFW_MAX_VPORTS ? realised->vports->slots[key->slot] : NULL;
-	const bool icmp = key->protocol == IPPROTO_ICMP || key->protocol == IPPROTO_ICMPV6;
-	json_t *row = by_difference(staged.rows, key);
+	list_for_each (row, list)
+		row_free(*row);
+	free(list->items);
+	*list = (struct row_list){};
+}
+
+/* Empties the table of rows, and hands the rows to the caller. */
+static struct row_list take_rows(void)
+{
+	const struct row_list rows = staged.rows;
+
+	arena_free(&staged.table_arena);
+	staged.rows_by_key = (struct hash_table){};
+	staged.rows = (struct row_list){};
+	return rows;
+}
+
+static void forget_rows(void)
+{
+	struct row_list rows = take_rows();
+
+	row_list_free(&rows);
+	row_list_free(&staged.frozen);
+}
+
+static void insert_row(struct row *row)
+{
+	*list_push(NULL, &staged.rows) = row;
+	table_add(&staged.table_arena, &staged.rows_by_key, &row->key, sizeof(row->key), row);
+}
+
+static struct row *find_row(const struct dfw_difference_key *key)
+{
+	return table_find(&staged.rows_by_key, key, sizeof(*key));
+}
+
+/* Finds or adds a row. `after` names its staged side; NULL: the rule's name. Returns NULL if the
+ * vport is gone, or if there are too many rows. */
+static struct row *row_of(const struct realised *realised, const struct dfw_difference_key *key,
+			  const char *after)
+{
 	const char *before = events_rule_name(realised->events, key->before);
-	char peer[ADDR_TEXT_LEN], protocol[16];
+	struct row *row = find_row(key);
 
-	if (row || !vport || (key->has_peer && json_object_size(staged.rows) >= MAX_ROWS))
+	if (row)
 		return row;
-	if (!key->after) {
-		before = key->allowed ? "guard-dns" : reason_name((uint8_t)key->before);
-		after = key->allowed ? reason_name((uint8_t)key->before) : "guard-dns";
-	} else if (!after) {
-		after = staged_rule(key) ? staged_rule(key)->name : "";
+	if (key->slot >= DFW_MAX_VPORTS || !realised->vports->slots[key->slot])
+		return NULL;
+	if (key->has_peer && staged.rows.nr >= MAX_ROWS)
+		return NULL;
+	/* Without a staged rule, guard-dns differs, and key->before is the drop reason. */
+	if (!key->after && key->allowed) {
+		before = "guard-dns";
+		after = reason_name((uint8_t)key->before);
+	} else if (!key->after) {
+		before = reason_name((uint8_t)key->before);
+		after = "guard-dns";
+	} else if (!after && staged_rule(key)) {
+		after = staged_rule(key)->name;
 	}
-	row = json_pack("{s:s, s:s, s:{s:s, s:b}, s:{s:s, s:b}, s:i, s:i, s:[]}", "vport",
-			vport->spec->name, "direction", direction_name(key->direction), "before",
-			"rule", before, "allowed", key->allowed, "after", "rule", after, "allowed",
-			!key->allowed, "packets", 0, "flows", 0, "samples");
-	if (key->has_peer)
-		json_object_update_new(
-			row, json_pack("{s:s, s:s, s:i}", counts_name(key) ? "query" : "peer",
-				       counts_name(key) ? "?" : addr_format(&key->peer, peer),
-				       "proto", protocol_name(key->protocol, protocol),
-				       icmp ? "icmp_type" : "dport", key->port));
-	return json_object_setn_new_nocheck(staged.rows, (const char *)key, sizeof(*key), row) < 0
-		       ? NULL
-		       : row;
+	row = must_have(malloc(sizeof(*row)));
+	*row = (struct row){
+		.key = *key,
+		.vport = copy_text(realised->vports->slots[key->slot]->spec->name),
+		.before = copy_text(before),
+		.after = copy_text(string_or(after, "")),
+	};
+	insert_row(row);
+	return row;
 }
 
-/* Like the datapath with packets, gives a pair of rules only so many rows. */
-static void count_in_row(struct endings *endings, struct dfw_difference_key key,
-			 const struct dfw_flow_key *flow, const json_t *after)
-{
-	const char *name = json_text(after, "cause") ?: json_text(after, "rule");
-	const struct dfw_difference_key pair = key;
-	const json_int_t rows = json_integer_value(by_difference(endings->rows_of_pair, &pair));
-	json_t *row;
+/* An active and a staged rule that disagree at a vport. */
+struct rule_pair {
+	struct dfw_difference_key key; /* without peer and service */
+	size_t nr_rows;		       /* that its flows have added */
+};
 
-	dfw_difference_narrow(&key, flow);
-	row = by_difference(staged.rows, &key);
-	if (!row && rows < DFW_ROWS_OF_PAIR) {
-		json_object_setn_new_nocheck(endings->rows_of_pair, (const char *)&pair,
-					     sizeof(pair), json_integer(rows + 1));
-		row = row_of(endings->realised, &key, name);
+/* Counts a flow in the row of its peer and service. As the datapath does with packets, it gives a
+ * pair of rules only so many rows, and then one for all other flows. */
+static void count_in_row(struct endings *endings, const struct dfw_difference_key *pair_key,
+			 const struct dfw_flow_key *flow, const char *after)
+{
+	struct rule_pair *pair = table_find(&endings->pairs, pair_key, sizeof(*pair_key));
+	struct dfw_difference_key key = *pair_key;
+	struct row *row;
+
+	if (!pair) {
+		pair = arena_new(endings->arena, struct rule_pair, 1);
+		pair->key = *pair_key;
+		table_add(endings->arena, &endings->pairs, &pair->key, sizeof(pair->key), pair);
 	}
-	row = row ?: row_of(endings->realised, &pair, name);
-	json_object_set_new(row, "flows", json_integer(json_number(row, "flows") + 1));
+	dfw_difference_narrow(&key, flow);
+	row = find_row(&key);
+	if (!row && pair->nr_rows < DFW_ROWS_OF_PAIR) {
+		pair->nr_rows++;
+		row = row_of(endings->realised, &key, after);
+	}
+	if (!row)
+		row = row_of(endings->realised, pair_key, after);
+	if (row)
+		row->flows++;
 }
 
 static int take_difference(const void *its_key, const void *value, void *realised)
@@ -248,8 +337,10 @@ static int take_difference(const void *its_key, const void *value, void *realise
 		staged.total.packets += difference->packets;
 		staged.total.missed += difference->missed;
 	} else if (difference->packets) {
-		json_object_set_new(row_of(realised, key, NULL), "packets",
-				    json_integer((json_int_t)difference->packets));
+		struct row *row = row_of(realised, key, NULL);
+
+		if (row)
+			row->packets = difference->packets;
 	}
 	return 0;
 }
@@ -258,34 +349,45 @@ static int take_difference(const void *its_key, const void *value, void *realise
  * those of removed vports, so that a new vport does not inherit their counts. */
 static int read_differences(struct realised *realised)
 {
-	const char *bytes;
-	size_t length;
-	json_t *row;
-	void *next;
+	struct row_list rows;
 	int r;
 
 	staged.total = (struct dfw_difference){};
 	r = map_each(realised->object->disagreements, take_difference, realised);
-	json_object_keylen_foreach_safe(staged.rows, next, bytes, length, row)
-	{
-		struct dfw_difference_key key;
-		const struct vport *vport;
-		bool gone;
+	rows = take_rows();
+	for (size_t i = 0; i < rows.nr; i++) {
+		struct row *row = rows.items[i];
+		const struct vport *vport = realised->vports->slots[row->key.slot];
+		const bool gone = !vport || !streq(vport->spec->name, row->vport);
 
-		memcpy(&key, bytes, sizeof(key));
-		vport = realised->vports->slots[key.slot];
-		gone = !vport || strcmp(vport->spec->name, json_text(row, "vport")) != 0;
-		json_object_set_new(row, "flows", json_integer(0));
+		row->flows = 0;
 		if (gone)
-			staged_tables_forget(realised->object, &key.slot);
-		if (gone && json_array_size(staged.frozen) < DFW_MAX_DIFFERENCES)
-			json_array_append(staged.frozen, row);
-		if (gone || !json_number(row, "packets"))
-			json_object_deln(staged.rows, (const char *)&key, length);
+			staged_tables_forget(realised->object, &row->key.slot);
+		if (gone && staged.frozen.nr < DFW_MAX_DIFFERENCES)
+			*list_push(NULL, &staged.frozen) = row;
+		else if (!gone && row->packets)
+			insert_row(row);
+		else
+			row_free(row);
 	}
-	return r < 0 ? fail_errno(r, "cannot read the differences of the staged policy") : 0;
+	free(rows.items);
+	if (r < 0)
+		return fail_errno(r, "cannot read the differences of the staged policy");
+	return 0;
 }
 
+static void add_sample(struct row *row, const struct event_view *view)
+{
+	char text[EVENT_TEXT_LEN];
+
+	event_json(view, text);
+	free(row->samples[0]);
+	for (size_t i = 1; i < MAX_SAMPLES; i++)
+		row->samples[i - 1] = row->samples[i];
+	row->samples[MAX_SAMPLES - 1] = copy_text(text + EVENT_TOPIC_BYTES);
+}
+
+/* Keeps the event of a packet that the two policies decide differently, as a sample of its row. */
 static void staged_policy_take(void *realised, const struct event_view *view)
 {
 	const struct dfw_event *event = view->event;
@@ -293,29 +395,29 @@ static void staged_policy_take(void *realised, const struct event_view *view)
 					 .direction = event->direction,
 					 .before = event->rule,
 					 .after = event->staged_policy_rule};
-	const struct dfw_rule_info *rule = staged.policy ? staged_rule(&key) : NULL;
-	char text[EVENT_TEXT_LEN];
-	json_t *row, *samples;
+	const struct dfw_rule_info *rule;
+	struct row *row = NULL;
 
+	if (!staged.policy)
+		return;
+	rule = staged_rule(&key);
 	dfw_difference_narrow(&key, &event->key);
-	if (staged.policy && view->asked) {
+	if (view->asked) {
 		key.allowed = event->reason == DFW_REASON_PASSED;
 		key.before = DFW_REASON_DNS_NAME;
 		key.after = 0;
 		key.peer = view->asked->hash;
 		row = row_of(realised, &key, NULL);
-		json_object_set_new(row, "query", json_string(view->name));
+		if (row && view->name) {
+			free(row->query);
+			row->query = copy_text(view->name);
+		}
 	} else if (rule) {
 		key.allowed = rule->action != DFW_ACTION_ALLOW;
 		row = row_of(realised, &key, rule->name);
-	} else {
-		return;
 	}
-	samples = json_object_get(row, "samples");
-	if (json_array_size(samples) == MAX_SAMPLES)
-		json_array_remove(samples, 0);
-	event_json(view, text);
-	json_array_append_new(samples, json_string(text + EVENT_TOPIC_BYTES));
+	if (row)
+		add_sample(row, view);
 }
 
 /* ---- Staging --------------------------------------------------------------------------------- */
@@ -328,9 +430,11 @@ static int realise_staged_policy(struct realised *realised, const struct policy 
 
 	if (r == 0)
 		r = staged_tables_put(realised, &tables);
-	staged_tables_free(r < 0 ? &tables : &staged.tables);
-	if (r < 0)
+	if (r < 0) {
+		staged_tables_free(&tables);
 		return r;
+	}
+	staged_tables_free(&staged.tables);
 	staged.tables = tables;
 	staged.revision = realised->revision;
 	return 0;
@@ -340,13 +444,12 @@ static void forget_staged_policy(void)
 {
 	staged_tables_free(&staged.tables);
 	policy_free(staged.policy);
-	json_decref(staged.rows);
-	json_decref(staged.frozen);
+	forget_rows();
 	memset(&staged, 0, sizeof(staged));
 }
 
-static int try(struct realised *realised, const json_t *bundle, time_t staged_at,
-	       struct policy_errors *errors)
+static int load_staged(struct realised *realised, const json_t *bundle, time_t staged_at,
+		       struct policy_errors *errors)
 {
 	struct policy *policy = NULL;
 	int r = bundle_parse(bundle, &policy, errors);
@@ -365,10 +468,7 @@ static int try(struct realised *realised, const json_t *bundle, time_t staged_at
 	}
 	policy_free(staged.policy);
 	staged.policy = policy;
-	json_decref(staged.rows);
-	json_decref(staged.frozen);
-	staged.rows = json_object();
-	staged.frozen = json_array();
+	forget_rows();
 	time_text(staged_at, staged.staged_at);
 	return 0;
 }
@@ -378,7 +478,7 @@ static int staged_policy_set(struct realised *realised, const json_t *bundle,
 {
 	_cleanup_free_ char *text = NULL;
 	char path[PATH_MAX];
-	int r = try(realised, bundle, time(NULL), errors);
+	int r = load_staged(realised, bundle, time(NULL), errors);
 
 	if (r < 0)
 		return r;
@@ -386,7 +486,9 @@ static int staged_policy_set(struct realised *realised, const json_t *bundle,
 	text = json_dumps(bundle, JSON_INDENT(1));
 	state_dir_path(realised->instance, STAGED_POLICY_FILE, path);
 	r = text ? file_replace(path, text, strlen(text)) : -ENOMEM;
-	return r < 0 ? fail_errno(r, "%s", path) : 0;
+	if (r < 0)
+		return fail_errno(r, "%s", path);
+	return 0;
 }
 
 /* ---- Policies that arrive in parts ----------------------------------------------------------- */
@@ -397,7 +499,7 @@ static int staged_policy_set(struct realised *realised, const json_t *bundle,
  * they refuse other policies, so hosts never stage different ones. The next four are for dry runs
  * and lists of vports. The last two are for hosts that are no operators. */
 static struct arrival {
-	json_int_t sender;
+	int64_t sender;
 	char *text; /* NULL: there is none */
 	size_t used;
 	size_t bytes;
@@ -412,24 +514,23 @@ static void arrival_end(struct arrival *arrival)
 	*arrival = (struct arrival){};
 }
 
-static int arrival_add(struct arrival *arrival, const json_t *part)
+static int arrival_add(struct arrival *arrival, const struct request_part *part)
 {
-	const json_t *text = json_object_get(part, "text");
-	const size_t length = json_string_length(text), bytes = (size_t)json_number(part, "bytes");
+	const size_t length = strlen(string_or(part->text, "")), bytes = part->bytes;
 
-	if (json_number(part, "offset") == 0) {
+	if (part->offset == 0) {
 		arrival_end(arrival);
-		arrival->text = bytes <= CONTROL_MAX_BYTES ? malloc(bytes + 1) : NULL;
+		if (part->bytes <= CONTROL_MAX_BYTES)
+			arrival->text = malloc(bytes + 1);
 		if (!arrival->text)
 			return fail(-ENOMEM, "no memory for a policy of %zu bytes", bytes);
-		arrival->sender = json_number(part, "sender");
+		arrival->sender = part->sender;
 		arrival->bytes = bytes;
 	}
-	if (!arrival->text || !length || arrival->sender != json_number(part, "sender") ||
-	    (size_t)json_number(part, "offset") != arrival->used ||
-	    length > arrival->bytes - arrival->used)
+	if (!arrival->text || !length || arrival->sender != part->sender ||
+	    part->offset != arrival->used || length > arrival->bytes - arrival->used)
 		return fail(-EIO, "a part of the policy is missing here: try again");
-	memcpy(arrival->text + arrival->used, json_string_value(text), length);
+	memcpy(arrival->text + arrival->used, part->text, length);
 	arrival->used += length;
 	arrival->touched_ns = monotonic_ns();
 	return 0;
@@ -438,48 +539,58 @@ static int arrival_add(struct arrival *arrival, const json_t *part)
 /* Ends the arrival, and sets *bundle to its policy. */
 static int arrival_take(struct arrival *arrival, json_t **bundle)
 {
-	*bundle = arrival->text && arrival->used == arrival->bytes
-			  ? json_loadb(arrival->text, arrival->used, JSON_ALLOW_NUL, NULL)
-			  : NULL;
+	*bundle = NULL;
+	if (arrival->text && arrival->used == arrival->bytes)
+		*bundle = json_loadb(arrival->text, arrival->used, JSON_ALLOW_NUL, NULL);
 	arrival_end(arrival);
-	return *bundle ? 0 : fail(-EIO, "a part of the policy is missing here: try again");
-}
-
-int staged_policy_part(struct realised *realised, const json_t *part, struct policy_errors *errors)
-{
-	const json_t *stage = json_object_get(part, "stage");
-	_cleanup_json_ json_t *whole = NULL;
-
-	if (arrivals[0].text && arrivals[0].sender != json_number(part, "sender"))
-		return json_is_false(stage)
-			       ? 0
-			       : fail(-EBUSY, "somebody else is staging a policy right now");
-	if (json_object_get(part, "text"))
-		return arrival_add(&arrivals[0], part);
-	if (json_is_true(stage))
-		return arrival_take(&arrivals[0], &whole)
-			       ?: staged_policy_set(realised, whole, errors);
-	arrival_end(&arrivals[0]);
+	if (!*bundle)
+		return fail(-EIO, "a part of the policy is missing here: try again");
 	return 0;
 }
 
-int staged_policy_gather(const json_t *part, bool untrusted, json_t **bundle)
+int staged_policy_part(struct realised *realised, const struct stage_part_arguments *request,
+		       struct policy_errors *errors)
+{
+	struct arrival *arrival = &arrivals[0];
+	_cleanup_json_ json_t *whole = NULL;
+	int r;
+
+	if (arrival->text && arrival->sender != request->part.sender) {
+		if (request->stage.set && !request->stage.value)
+			return 0;
+		return fail(-EBUSY, "somebody else is staging a policy right now");
+	}
+	if (request->part.text)
+		return arrival_add(arrival, &request->part);
+	if (!request->stage.value) {
+		arrival_end(arrival);
+		return 0;
+	}
+	r = arrival_take(arrival, &whole);
+	if (r < 0)
+		return r;
+	return staged_policy_set(realised, whole, errors);
+}
+
+int staged_policy_gather(const struct request_part *part, bool untrusted, json_t **bundle)
 {
 	const size_t first = untrusted ? FIRST_UNTRUSTED : 1;
 	const size_t end = untrusted ? ARRAY_SIZE(arrivals) : FIRST_UNTRUSTED;
 	struct arrival *arrival = &arrivals[first];
 	int r;
 
-	if (untrusted && json_number(part, "bytes") > UNTRUSTED_BYTES)
+	if (untrusted && part->bytes > UNTRUSTED_BYTES)
 		return fail(-EPERM, "only operators' hosts may send a policy of more than %d MiB",
 			    UNTRUSTED_BYTES >> 20);
 	/* A new sender displaces the one that has been silent longest. */
-	for (size_t i = first + 1; i < end && arrival->sender != json_number(part, "sender"); i++)
-		if (arrivals[i].sender == json_number(part, "sender") ||
+	for (size_t i = first + 1; i < end && arrival->sender != part->sender; i++)
+		if (arrivals[i].sender == part->sender ||
 		    arrivals[i].touched_ns < arrival->touched_ns)
 			arrival = &arrivals[i];
 	r = arrival_add(arrival, part);
-	return r < 0 || arrival->used < arrival->bytes ? r : arrival_take(arrival, bundle);
+	if (r < 0 || arrival->used < arrival->bytes)
+		return r;
+	return arrival_take(arrival, bundle);
 }
 
 /* ---- Discarding and resuming ----------------------------------------------------------------- */
@@ -496,14 +607,14 @@ int staged_policy_discard(struct realised *realised)
 		return r;
 	staged_tables_forget(realised->object, NULL);
 	forget_staged_policy();
-	return unlink(state_dir_path(realised->instance, STAGED_POLICY_FILE, path)) < 0 &&
-			       errno != ENOENT
-		       ? fail_errno(-errno, "%s", path)
-		       : 1;
+	if (unlink(state_dir_path(realised->instance, STAGED_POLICY_FILE, path)) < 0 &&
+	    errno != ENOENT)
+		return fail_errno(-errno, "%s", path);
+	return 1;
 }
 
 /* Resumes the saved staged policy after a start, with its counts. */
-static int go_on(struct realised *realised, struct policy_errors *errors)
+static int resume_staged(struct realised *realised, struct policy_errors *errors)
 {
 	_cleanup_json_ json_t *bundle = NULL;
 	struct stat stat_of_file;
@@ -512,7 +623,7 @@ static int go_on(struct realised *realised, struct policy_errors *errors)
 	if (state_file_read(state_dir_path(realised->instance, STAGED_POLICY_FILE, path),
 			    &bundle) == 0 &&
 	    stat(path, &stat_of_file) == 0)
-		return try(realised, bundle, stat_of_file.st_mtime, errors);
+		return load_staged(realised, bundle, stat_of_file.st_mtime, errors);
 	return staged_tables_end(realised);
 }
 
@@ -540,7 +651,7 @@ static void staged_policy_tick(void *part)
 			arrival_end(&arrivals[i]);
 	if (!begun && realised->instance->ready) {
 		begun = true;
-		r = go_on(realised, &errors);
+		r = resume_staged(realised, &errors);
 	} else if (staged.policy && llabs(now - staged.looked) >= LOOK_SECONDS) {
 		r = refresh_staged_policy(realised, &errors);
 	}
@@ -551,27 +662,60 @@ static void staged_policy_tick(void *part)
 
 /* ---- Reporting ------------------------------------------------------------------------------- */
 
-static void report_row(json_t *row, json_t *list)
+/* Fills in the peer and the service of a row that has them. */
+static void describe_peer(struct arena *arena, const struct row *row,
+			  struct staged_difference *difference)
 {
-	const json_t *text;
-	json_t *samples;
-	size_t i;
+	const struct dfw_difference_key *key = &row->key;
+	char peer[ADDR_TEXT_LEN], protocol[16];
 
-	if (!json_number(row, "packets") && !json_number(row, "flows"))
+	if (!key->after && key->before == DFW_REASON_DNS_NAME)
+		difference->query = string_or(row->query, "?");
+	else
+		difference->peer = arena_strdup(arena, addr_format(&key->peer, peer));
+	difference->proto = arena_strdup(arena, protocol_name(key->protocol, protocol));
+	if (key->protocol == IPPROTO_ICMP || key->protocol == IPPROTO_ICMPV6)
+		difference->icmp_type = SOME_I64(key->port);
+	else
+		difference->dport = SOME_I64(key->port);
+}
+
+static void report_sample(struct arena *arena, const char *text, struct event_record_list *samples)
+{
+	_cleanup_json_ json_t *json = json_loads(text, 0, NULL);
+	struct event_record event;
+
+	if (json && record_decode(event_record, json, arena, &event) == 0)
+		*list_push(arena, samples) = event;
+}
+
+static void report_row(struct arena *arena, const struct row *row,
+		       struct staged_difference_list *list)
+{
+	struct staged_difference difference = {
+		.vport = row->vport,
+		.direction = row->key.direction,
+		.before = {row->before, row->key.allowed},
+		.after = {row->after, !row->key.allowed},
+		.packets = row->packets,
+		.flows = row->flows,
+	};
+
+	if (!row->packets && !row->flows)
 		return;
-	samples = json_array();
-	json_array_foreach (json_object_get(row, "samples"), i, text)
-		json_array_append_new(samples, json_loads(json_string_value(text), 0, NULL));
-	row = json_copy(row);
-	json_object_set_new(row, "samples", samples);
-	json_array_append_new(list, row);
+	if (row->key.has_peer)
+		describe_peer(arena, row, &difference);
+	for (size_t i = 0; i < MAX_SAMPLES; i++)
+		if (row->samples[i])
+			report_sample(arena, row->samples[i], &difference.samples);
+	*list_push(arena, list) = difference;
 }
 
 /* Returns the names of the vports that would get other settings. No packet shows their effect,
  * which may be monitor mode. */
-static json_t *staged_profiles(const struct vports *vports)
+static struct string_list staged_profiles(struct arena *arena, const struct vports *vports)
 {
-	json_t *names = json_array();
+	struct string_list names = {};
 
 	for (size_t i = 0; i < vports->nr; i++) {
 		const struct vport *vport = vports->list[i];
@@ -583,37 +727,37 @@ static json_t *staged_profiles(const struct vports *vports)
 		config = vport->config;
 		spec_take_profile(vport->spec, &then->profile, &config);
 		if (memcmp(&config.profile, &vport->config.profile, sizeof(config.profile)) != 0)
-			json_array_append_new(names, json_string(vport->spec->name));
+			*list_push(arena, &names) = vport->spec->name;
 	}
 	return names;
 }
 
-int staged_policy_report(struct realised *realised, json_t **report, struct policy_errors *errors)
+int staged_policy_report(struct realised *realised, struct arena *arena,
+			 struct stage_report *report, struct policy_errors *errors)
 {
-	_cleanup_json_ json_t *result = NULL;
-	const char *key;
-	json_t *row;
-	size_t i;
-	int r = staged.policy ? refresh_staged_policy(realised, errors)
-			      : fail(-EINVAL, "no policy is staged");
+	int r;
 
+	if (!staged.policy)
+		return fail(-EINVAL, "no policy is staged");
+	r = refresh_staged_policy(realised, errors);
 	if (r < 0)
 		return r;
 	events_consume(realised->events);
 	r = read_differences(realised);
-	result = json_pack("{s:s, s:I, s:I, s:o, s:[]}", "staged_at", staged.staged_at, "decided",
-			   (json_int_t)staged.total.packets, "missed",
-			   (json_int_t)staged.total.missed, "profiles",
-			   staged_profiles(realised->vports), "differences");
-	if (r == 0)
-		r = add_endings(realised, &staged.tables, true, result);
 	if (r < 0)
 		return r;
-	json_object_foreach (staged.rows, key, row)
-		report_row(row, json_object_get(result, "differences"));
-	json_array_foreach (staged.frozen, i, row)
-		report_row(row, json_object_get(result, "differences"));
-	*report = TAKE_PTR(result);
+	r = add_endings(realised, &staged.tables, arena, &report->ending);
+	if (r < 0)
+		return r;
+
+	report->staged_at = staged.staged_at;
+	report->decided = staged.total.packets;
+	report->missed = staged.total.missed;
+	report->profiles = staged_profiles(arena, realised->vports);
+	list_for_each (row, &staged.rows)
+		report_row(arena, *row, &report->differences);
+	list_for_each (row, &staged.frozen)
+		report_row(arena, *row, &report->differences);
 	return 0;
 }
 

@@ -21,6 +21,7 @@
 #include "api/pins/event_text.h"
 #include "file.h"
 #include "json.h"
+#include "policy.h"
 #include "loader/change/bridge_guard.h"
 #include "loader/change/staged_policy.h"
 #include "loader/change/devices.h"
@@ -134,22 +135,6 @@ static int serve_host_problems(struct dfwd *d, const json_t *arguments, struct r
 			return r;
 	}
 	reply->result = problems_report(d->self_check.problems, warnings);
-	return reply->result ? 0 : -ENOMEM;
-}
-
-static int serve_host_health(struct dfwd *d, const json_t *arguments, struct reply *reply)
-{
-	const struct policy_store *store = &d->policies.store;
-
-	(void)arguments;
-	reply->result = json_pack("{s:I, s:I, s:I, s:b}", "clock_ms",
-				  (json_int_t)event_time_us(monotonic_ns()) / 1000, "free_bytes",
-				  (json_int_t)file_system_free(d->instance.state_dir), "generation",
-				  (json_int_t)store->active, "unconfirmed", store->confirm_ms != 0);
-	if (d->realised.live.resolved)
-		json_object_set_new(
-			reply->result, "conflicts",
-			json_integer((json_int_t)d->realised.live.effective_vports.nr_lost));
 	return reply->result ? 0 : -ENOMEM;
 }
 
@@ -500,8 +485,12 @@ static int serve_apply_here(struct dfwd *d, const json_t *arguments, struct repl
 static int serve_apply_part(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	_cleanup_json_ json_t *whole = NULL;
-	int r = staged_policy_gather(arguments, reply->untrusted, &whole);
+	_cleanup_arena_ struct arena arena = {};
+	struct request_part part;
+	int r = record_decode(request_part, arguments, &arena, &part);
 
+	if (r == 0)
+		r = staged_policy_gather(&part, reply->untrusted, &whole);
 	if (r < 0 || !whole)
 		return r;
 	return operation_check(OPERATION(apply_here), whole)
@@ -738,121 +727,7 @@ static int serve_members_compare(struct dfwd *d, const json_t *arguments, struct
 			       json_object_get(arguments, "members"), &reply->result);
 }
 
-/* ---- policy-* -------------------------------------------------------------------------------- */
-
-/* A host in a cluster gets its policy only from the cluster. */
-static int refuse_in_cluster(const struct dfwd *d)
-{
-	char path[PATH_MAX];
-
-	if (access(state_dir_path(&d->instance, CONTROL_CLUSTER_FILE, path), F_OK) < 0)
-		return 0;
-	return fail(-EINVAL,
-		    "this host is in a cluster: its policy comes from there, through dfwsyncd");
-}
-
-static json_t *took_json(const struct applied *applied, uint64_t begin_ns)
-{
-	return json_pack("{s:I, s:I, s:I, s:I, s:I, s:I}", "parse", (json_int_t)applied->parse_us,
-			 "compile", (json_int_t)applied->took.compile_us, "make",
-			 (json_int_t)applied->took.make_us, "put", (json_int_t)applied->took.put_us,
-			 "settle", (json_int_t)applied->took.settle_us, "all",
-			 (json_int_t)(monotonic_ns() - begin_ns) / 1000);
-}
-
-/* "confirms": the unconfirmed generation that the operator has seen. */
-static int check_confirmed(const struct dfwd *d, const json_t *arguments)
-{
-	json_int_t confirms = json_number(arguments, "confirms");
-
-	if (!confirms || (d->policies.store.confirm_ms && confirms == d->policies.store.active))
-		return 0;
-	return fail(
-		-EINVAL,
-		"generation %lld awaits no confirmation any more: the policy before it is active",
-		(long long)confirms);
-}
-
-/* Notes warn of valid but probably unintended rules. They go with the answer, since a separate
- * request would cost as much as the whole apply. */
-static void add_notes(struct dfwd *d, json_t *result)
-{
-	struct policy_errors notes = {};
-
-	if (policies_notes(&d->realised, &notes) == 0)
-		json_object_set_new(result, "notes", policy_errors_json(&notes));
-	policy_errors_free(&notes);
-	if (realised_lags(&d->realised))
-		json_array_insert_new(
-			json_object_get(result, "notes"), 0,
-			json_sprintf("the kernel enforces this policy only in part: %s",
-				     d->realised.failure));
-}
-
-static int serve_policy_write(struct dfwd *d, const json_t *arguments, struct reply *reply)
-{
-	const char *cause = json_text(arguments, "cause");
-	struct applied applied;
-	uint64_t begin = monotonic_ns();
-	/* After a boot, a kernel that lags has no generation yet. */
-	const uint32_t active = d->realised.revision.generation ?: d->policies.store.active;
-	int r = refuse_in_cluster(d);
-
-	if (r == 0 && json_object_get(arguments, "base") &&
-	    json_number(arguments, "base") != active) {
-		reply->result =
-			json_pack("{s:I, s:b}", "generation", (json_int_t)active, "stale", true);
-		return 0;
-	}
-	if (r == 0)
-		r = check_confirmed(d, arguments);
-	if (r == 0 && policies_active(&d->policies, arguments, &applied)) {
-		reply->result = json_pack("{s:I, s:b}", "generation",
-					  (json_int_t)applied.generation, "changed", false);
-		return 0;
-	}
-	if (r == 0)
-		r = lockout_check_policy(&d->editor, arguments);
-	if (r == 0)
-		r = policies_apply(&d->policies, arguments, cause ? cause : "apply", &applied,
-				   &reply->errors);
-	if (r == 0)
-		reply->result = json_pack(
-			"{s:I, s:b, s:I, s:I, s:o}", "generation", (json_int_t)applied.generation,
-			"changed", true, "vports", (json_int_t)applied.vports, "rules",
-			(json_int_t)applied.rules, "took_us", took_json(&applied, begin));
-	if (r == 0)
-		add_notes(d, reply->result);
-	return r;
-}
-
-static int serve_policy_notes(struct dfwd *d, const json_t *arguments, struct reply *reply)
-{
-	const struct realised *now = &d->realised;
-
-	(void)arguments;
-	reply->result = json_pack("{s:I, s:I}", "vports",
-				  (json_int_t)d->vports.nr + (json_int_t)now->remote.nr, "rules",
-				  (json_int_t)(now->policy ? policy_nr_rules(now->policy) : 0));
-	add_notes(d, reply->result);
-	return 0;
-}
-
-static int serve_policy_probe(struct dfwd *d, const json_t *arguments, struct reply *reply)
-{
-	_cleanup_(policy_errors_free) struct policy_errors errors = {};
-	_cleanup_json_ json_t *bundle = NULL, *lines = NULL;
-	_cleanup_policy_ struct policy *policy = NULL;
-	int r = staged_policy_gather(arguments, reply->untrusted, &bundle);
-
-	if (r < 0 || !bundle)
-		return r;
-	if (bundle_parse(bundle, &policy, &errors) < 0)
-		lines = policy_errors_json(&errors);
-	r = serve_host_health(d, NULL, reply);
-	json_object_set(reply->result, "error", json_array_get(lines, 0));
-	return r;
-}
+/* ---- inventory ------------------------------------------------------------------------------- */
 
 static int serve_inventory(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
@@ -869,43 +744,6 @@ static int serve_inventory(struct dfwd *d, const json_t *arguments, struct reply
 				  remote_vports_json(&d->realised.remote), "management",
 				  d->instance.config.management);
 	return json_array_size(specs) == d->vports.nr ? 0 : -ENOMEM;
-}
-
-static int serve_stage_part(struct dfwd *d, const json_t *arguments, struct reply *reply)
-{
-	return staged_policy_part(&d->realised, arguments, &reply->errors);
-}
-
-static int serve_stage_report(struct dfwd *d, const json_t *arguments, struct reply *reply)
-{
-	(void)arguments;
-	return staged_policy_report(&d->realised, &reply->result, &reply->errors);
-}
-
-static int serve_policy_flows(struct dfwd *d, const json_t *arguments, struct reply *reply)
-{
-	_cleanup_json_ json_t *bundle = NULL;
-	struct applied applied;
-	int r = staged_policy_gather(arguments, reply->untrusted, &bundle);
-
-	reply->result = json_pack("{s:i, s:[]}", "ends", 0, "flows");
-	/* An unchanged policy makes no generation, so not even `on-change kill` ends a flow. */
-	if (r < 0 || !bundle || policies_active(&d->policies, bundle, &applied))
-		return r;
-	if (!reply->from && lockout_check_policy(&d->editor, bundle) == -ENOLINK) {
-		json_object_set_new(reply->result, "lockout", json_string(failure_text(-ENOLINK)));
-		failure_forget();
-	}
-	return staged_policy_dry_run(&d->realised, bundle, reply->result, &reply->errors);
-}
-
-static int serve_stage_discard(struct dfwd *d, const json_t *arguments, struct reply *reply)
-{
-	int r = staged_policy_discard(&d->realised);
-
-	(void)arguments;
-	reply->result = r < 0 ? NULL : json_pack("{s:b}", "discarded", r);
-	return r < 0 ? r : 0;
 }
 
 /* ---- token-add, token-revoke ----------------------------------------------------------------- */
