@@ -4,7 +4,7 @@
 #include "addr.h"
 #include "api/control/audit_log.h"
 #include "api/model/tokens.h"
-#include "api/ops/advice.h"
+#include "api/ops/trace.h"
 #include "api/ops/revisions.h"
 #include "api/ops/naming.h"
 #include "api/pins/view.h"
@@ -339,13 +339,28 @@ static void mend_redacted_diff(json_t *diff)
 			json_integer((json_int_t)json_array_size(json_object_get(diff, "flows"))));
 }
 
+/* The steps of a trace put its members into words, so only those that stay may count. */
+static void rewrite_trace_steps(json_t *redacted_hop)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct trace_hop hop;
+
+	record_decode(trace_hop, redacted_hop, &arena, &hop);
+	for (size_t i = 0; i < hop.frames.nr; i++) {
+		const struct trace_step_list steps =
+			trace_steps(&arena, &hop, &hop.frames.items[i]);
+		json_t *frame = json_array_get(json_object_get(redacted_hop, "frames"), i);
+
+		json_object_set_new(frame, "steps", record_encode(trace_step_list, &steps));
+	}
+}
+
 /* Takes from an element, or from a result that is an object, all that the role does not see. */
 static void redact_by_role(const struct guarded *call, json_t *value)
 {
 	const char *key;
 	json_t *inner;
 	void *next;
-	size_t i;
 
 	if (!token_has(call->user, "role", "operator"))
 		redact_frames(value);
@@ -363,9 +378,8 @@ static void redact_by_role(const struct guarded *call, json_t *value)
 		return;
 	redact_foreign(&call->scope, call->right->redacted, value);
 	mend_redacted_diff(value);
-	/* The steps of a trace put its members into words, so only those that stay may count. */
-	json_array_foreach (json_object_get(value, "frames"), i, inner)
-		json_object_set_new(inner, "steps", trace_steps(value, inner));
+	if (call->row == OPERATION(trace_packet))
+		rewrite_trace_steps(value);
 }
 
 /* Implements the context's `each`. */

@@ -1,31 +1,35 @@
 // SPDX-License-Identifier: GPL-2.0
+/* The names and explanations of the reasons why a vport's device is not filtered. */
 #include "open_reason.h"
 #include "util.h"
 
-static const struct {
-	const char *name;
-	const char *text;
-} open_reasons[] = {
-#define OPEN_ROW(symbol, name, text) [OPEN_##symbol] = {name, text},
-	OPEN_REASONS(OPEN_ROW)
-#undef OPEN_ROW
-};
-_Static_assert(ARRAY_SIZE(open_reasons) <= 16, "a reason has four bits on the wire");
+#define OPEN_NAME(symbol, name, text) [OPEN_##symbol] = name,
+#define OPEN_TEXT(symbol, name, text) [OPEN_##symbol] = text,
+
+ENUM_DEFINE(open_reason, OPEN_REASONS(OPEN_NAME));
+static const char *const texts[] = {OPEN_REASONS(OPEN_TEXT)};
+_Static_assert(ARRAY_SIZE(texts) <= 16, "a reason has four bits on the wire");
+
+static enum open_reason known_reason(unsigned int reason)
+{
+	if (reason >= ARRAY_SIZE(texts))
+		return OPEN_UNKNOWN;
+	return (enum open_reason)reason;
+}
 
 const char *open_reason_name(unsigned int reason)
 {
-	return open_reasons[reason < ARRAY_SIZE(open_reasons) ? reason : OPEN_UNKNOWN].name;
+	return names_of_open_reason[known_reason(reason)];
 }
 
 const char *open_reason_text(unsigned int reason)
 {
-	return open_reasons[reason < ARRAY_SIZE(open_reasons) ? reason : OPEN_UNKNOWN].text;
+	return texts[known_reason(reason)];
 }
 
 enum open_reason open_reason_parse(const char *name)
 {
-	for (size_t i = OPEN_UNKNOWN; name && i < ARRAY_SIZE(open_reasons); i++)
-		if (strcmp(open_reasons[i].name, name) == 0)
-			return (enum open_reason)i;
-	return name ? OPEN_UNKNOWN : OPEN_NOT;
+	if (!name)
+		return OPEN_NOT;
+	return known_reason((unsigned int)enum_parse(&type_open_reason, name));
 }

@@ -2,6 +2,8 @@
 #ifndef DFW_OPEN_REASON_H
 #define DFW_OPEN_REASON_H
 
+#include "record.h"
+
 /* Why frames pass a vport's device without a verdict. X(enumerator, name, text)
  * Other hosts get the number in four bits, so add new reasons at the end. */
 #define OPEN_REASONS(X)                                                                       \
@@ -24,6 +26,7 @@ enum open_reason {
 	OPEN_REASONS(OPEN_ENUMERATOR)
 #undef OPEN_ENUMERATOR
 };
+ENUM_DECLARE(open_reason);
 
 /* A word for JSON, and a clause for people. NULL for OPEN_NOT. A number of a newer release counts
  * as OPEN_UNKNOWN. */

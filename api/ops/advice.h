@@ -8,8 +8,4 @@
  * the packet. Only its reason is required. The text is in the arena. */
 const char *drop_advice(struct arena *arena, const struct logged_drop *drop);
 
-/* Returns the steps of a traced frame at the vport `hop`: {"step", "said"}, in the order in which
- * the datapath takes them. */
-json_t *trace_steps(const json_t *hop, const json_t *frame);
-
 #endif

@@ -5,6 +5,7 @@
 #include <netinet/in.h>
 
 #include "addr.h"
+#include "arena.h"
 #include "frame.h"
 #include "policy/language/words.h"
 
@@ -204,9 +205,7 @@ void frame_finish_sum(uint8_t *frame, size_t bytes)
 	put16(l4 + place, ~sum_words(0, l4, (size_t)(end - l4)) & 0xffff);
 }
 
-json_t *frame_hex(const uint8_t *frame, size_t bytes)
+const char *frame_hex(struct arena *arena, const uint8_t *frame, size_t bytes)
 {
-	char text[2 * FRAME_MAX + 1];
-
-	return json_string(hex_format(frame, bytes < FRAME_MAX ? bytes : FRAME_MAX, text));
+	return hex_format(frame, bytes, arena_alloc(arena, 2 * bytes + 1));
 }

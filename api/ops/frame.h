@@ -34,7 +34,8 @@ size_t frame_write(const struct frame_spec *spec, uint8_t frame[FRAME_MAX]);
  * pseudo-header in that field. A wrong checksum stays wrong. */
 void frame_finish_sum(uint8_t *frame, size_t bytes);
 
-/* Returns the frame as a string in hexadecimal, or NULL without memory. */
-json_t *frame_hex(const uint8_t *frame, size_t bytes);
+struct arena;
+/* Returns the frame in hexadecimal, from the arena. */
+const char *frame_hex(struct arena *arena, const uint8_t *frame, size_t bytes);
 
 #endif

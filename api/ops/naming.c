@@ -332,20 +332,3 @@ struct flow_names naming_tuple(struct naming *naming, const char *vport, uint16_
 	names.service = naming_port(naming, tuple->proto, tuple->dport.value);
 	return names;
 }
-
-void naming_add(struct naming *naming, json_t *item)
-{
-	const char *network =
-		naming_network(naming, json_text(item, "vport"), json_number(item, "vlan"));
-	const char *const names[][2] = {
-		{"network", network},
-		{"src_name", naming_address(naming, json_text(item, "src"))},
-		{"dst_name", naming_address(naming, json_text(item, "dst"))},
-		{"service",
-		 naming_port(naming, json_text(item, "proto"), json_number(item, "dport"))},
-	};
-
-	for (size_t i = 0; i < ARRAY_SIZE(names); i++)
-		if (names[i][1])
-			json_object_set_new(item, names[i][0], json_string(names[i][1]));
-}

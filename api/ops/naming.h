@@ -49,10 +49,6 @@ const char *naming_port(struct naming *naming, const char *protocol, json_int_t 
 struct flow_names naming_tuple(struct naming *naming, const char *vport, uint16_t vlan,
 			       const struct flow_tuple *tuple);
 
-/* Adds "network", "src_name", "dst_name" and "service" to an object with "vport", "vlan", "proto",
- * "src", "dst" and "dport". A member is left out if there is no name for it. */
-void naming_add(struct naming *naming, json_t *item);
-
 /* Calls `each` for the vports of all hosts, this host's first. Stops at a nonzero result and
  * returns it. Returns the errors of state_json(), too. */
 int naming_each_vport(const char *instance, int (*each)(const struct vport_spec *spec, void *data),

@@ -4,11 +4,11 @@
 #include <netinet/in.h>
 
 #include "addr.h"
-#include "advice.h"
 #include "api/control/request.h"
 #include "frame.h"
 #include "instance.h"
 #include "naming.h"
+#include "trace.h"
 
 #define USUAL_PORT    50000 /* default source port */
 #define LOADING_MS    50
@@ -16,6 +16,18 @@
 /* Limits of one request to dfwd or to another host. */
 #define PART_PACKETS 200
 #define PART_BYTES   12000
+
+ENUM_DEFINE(
+	traced_verdict, [TRACED_DROP] = "drop", [TRACED_REJECT] = "reject", [TRACED_PASS] = "pass");
+RECORD_DEFINE(trace_arguments, TRACE_ARGUMENTS_FIELDS);
+RECORD_DEFINE(traced_flow, TRACED_FLOW_FIELDS);
+RECORD_DEFINE(traced_end, TRACED_END_FIELDS);
+RECORD_DEFINE(trace_step, TRACE_STEP_FIELDS);
+RECORD_DEFINE(traced_frame, TRACED_FRAME_FIELDS);
+RECORD_DEFINE(traced_name, TRACED_NAME_FIELDS);
+RECORD_DEFINE(trace_hop, TRACE_HOP_FIELDS);
+RECORD_DEFINE(host_trace_arguments, HOST_TRACE_ARGUMENTS_FIELDS);
+RECORD_DEFINE(host_trace_result, HOST_TRACE_RESULT_FIELDS);
 
 /* One end of the packet: a vport, or an address that no vport has. */
 struct end {
@@ -45,7 +57,7 @@ static int find_end_vport(const struct vport_spec *spec, void *data)
 		return 0;
 	if (exact ||
 	    (end->is_address && !end->vport.name[0] && spec_has_within(spec, &end->address) &&
-	     strcmp(spec->name, end->other->given ?: "") != 0)) {
+	     !streq(spec->name, end->other->given))) {
 		end->vport = *spec;
 		end->vport.nr_tags = 0;
 	}
@@ -60,8 +72,10 @@ static int find_end(const char *instance, const char *key, struct end *end)
 	if (!end->given)
 		return 0;
 	r = naming_each_with(instance, end->is_address ? NULL : end->given, find_end_vport, end);
-	if (r < 0 || !instance_exists(instance))
-		return pins_fail(instance, NULL, r < 0 ? r : -ENOENT);
+	if (r >= 0 && !instance_exists(instance))
+		r = -ENOENT;
+	if (r < 0)
+		return pins_fail(instance, NULL, r);
 	if (end->vport.name[0] || end->is_address)
 		return 0;
 	/* A vport's name has no dot, and a mistyped address ends in a digit. */
@@ -76,62 +90,76 @@ static int find_end(const char *instance, const char *key, struct end *end)
 		key, end->given);
 }
 
-/* Whether the end is a vport that is not in the space. */
-static bool end_is_outside(const struct end *end, uint64_t space)
+static bool is_vport(const struct end *end)
+{
+	return end->vport.name[0];
+}
+
+/* Whether the end can be in this address space. An end without a vport can be in any. */
+static bool fits_space(const struct end *end, uint64_t space)
 {
 	const struct policy_vport vport = vport_of_spec(&end->vport);
 
-	return end->vport.name[0] && !vport_in_space(&vport, space);
+	return !is_vport(end) || vport_in_space(&vport, space);
+}
+
+/* Returns the address space of a network. A host's local network is that of the vport's host. */
+static uint64_t space_of_network(const struct vport_spec *spec, const char *network)
+{
+	uint64_t space = network_space(network, NULL);
+
+	for (size_t i = 0; i < spec->nr_networks; i++)
+		if (streq(spec->networks[i].name, network))
+			space = dfw_space_of(&spec->by_vlan, spec->networks[i].vlan);
+	return space;
 }
 
 /* Returns the space of `network`, or else the first one that the ends' vports have in common. A
  * trunk's lowest VLAN comes first. DFW_SPACE_ALL: there is none. */
-static uint64_t choose_space(const struct end *ends, const char *network)
+static uint64_t choose_space(const struct end *from, const struct end *to, const char *network)
 {
-	const struct vport_spec *spec = &ends[!ends[0].vport.name[0]].vport;
+	const struct vport_spec *spec = is_vport(from) ? &from->vport : &to->vport;
+	uint64_t space = dfw_space_of(&spec->by_vlan, vlans_next(&spec->vlans, 0));
 
-	for (size_t i = 0; i <= (network ? 0 : spec->nr_spaces); i++) {
-		uint64_t space = i ? spec->spaces[i - 1]
-				   : dfw_space_of(&spec->by_vlan, vlans_next(&spec->vlans, 0));
-
-		/* A local network is meant on the vport's host. */
-		if (network)
-			space = network_space(network, NULL);
-		for (size_t k = 0; network && k < spec->nr_networks; k++)
-			if (strcmp(spec->networks[k].name, network) == 0)
-				space = dfw_space_of(&spec->by_vlan, spec->networks[k].vlan);
-		if (!end_is_outside(&ends[0], space) && !end_is_outside(&ends[1], space))
-			return space;
-	}
+	if (network)
+		space = space_of_network(spec, network);
+	if (fits_space(from, space) && fits_space(to, space))
+		return space;
+	for (size_t i = 0; !network && i < spec->nr_spaces; i++)
+		if (fits_space(from, spec->spaces[i]) && fits_space(to, spec->spaces[i]))
+			return spec->spaces[i];
 	return DFW_SPACE_ALL;
 }
 
-/* Finds both ends: first the names, which tell the space, and then the addresses. Returns 0 or
- * fail(). */
-static int find_ends(const char *instance, const char *network, struct end *ends)
+/* Finds both ends: first the names, which tell the address space, and then the addresses in it.
+ * Returns 0 or fail(). */
+static int find_ends(const char *instance, const char *network, struct end *from, struct end *to)
 {
-	static const char *const keys[] = {"from", "to"};
 	int r = 0;
 
 	if (network && !policy_network_valid(network))
 		return fail(-EINVAL, "trace: \"%s\" is not the name of a network", network);
-	for (int i = 0; i < 2; i++) {
-		ends[i].is_address =
-			ends[i].given && addr_parse(ends[i].given, &ends[i].address) == 0;
-		if (r == 0 && !ends[i].is_address)
-			r = find_end(instance, keys[i], &ends[i]);
-	}
-	ends[0].space = ends[1].space = choose_space(ends, network);
-	if (r == 0 && !ends[0].space)
-		return network ? fail(-EINVAL, "trace: a vport is not in the address space of %s",
-				      network)
-			       : fail(-EINVAL,
-				      "trace: %s and %s are in different address spaces, so no "
-				      "packet of one reaches the other",
-				      ends[0].given, ends[1].given);
-	for (int i = 0; i < 2 && r == 0; i++)
-		if (ends[i].is_address)
-			r = find_end(instance, keys[i], &ends[i]);
+	from->is_address = from->given && addr_parse(from->given, &from->address) == 0;
+	to->is_address = to->given && addr_parse(to->given, &to->address) == 0;
+	if (!from->is_address)
+		r = find_end(instance, "from", from);
+	if (r == 0 && !to->is_address)
+		r = find_end(instance, "to", to);
+	if (r < 0)
+		return r;
+
+	from->space = to->space = choose_space(from, to, network);
+	if (from->space == DFW_SPACE_ALL && network)
+		return fail(-EINVAL, "trace: a vport is not in the address space of %s", network);
+	if (from->space == DFW_SPACE_ALL)
+		return fail(-EINVAL,
+			    "trace: %s and %s are in different address spaces, so no "
+			    "packet of one reaches the other",
+			    from->given, to->given);
+	if (from->is_address)
+		r = find_end(instance, "from", from);
+	if (r == 0 && to->is_address)
+		r = find_end(instance, "to", to);
 	return r;
 }
 
@@ -171,41 +199,42 @@ static bool choose_address(struct end *end, bool v4)
 /* ---- The packet ------------------------------------------------------------------------------ */
 
 /* Appends the packet that the arguments describe to `frames`. Returns 0 or fail(). */
-static int craft_frame(const char *instance, const json_t *arguments, struct end *from,
-		       struct end *to, json_t *frames)
+static int craft_frame(const char *instance, struct arena *arena,
+		       const struct trace_arguments *arguments, struct end *from, struct end *to,
+		       struct string_list *frames)
 {
-	const char *text = json_text(arguments, "service");
-	const char *flags = json_text_or(arguments, "flags", "S");
-	struct frame_spec spec = {.service.source_port = USUAL_PORT,
-				  .bytes = (uint32_t)json_number(arguments, "size")};
+	const char *text = arguments->service;
+	const char *flags = string_or(arguments->flags, "S");
+	struct frame_spec spec = {.service.source_port = USUAL_PORT, .bytes = arguments->size};
 	_cleanup_policy_ struct policy *service = NULL;
 	uint8_t frame[FRAME_MAX];
 	size_t bytes;
-	int v6, r;
+	bool v4;
+	int r;
 
 	if (!from->given || !to->given || !text)
 		return fail(-EINVAL, "trace: --from, --to and a service are needed: "
 				     "dfwctl trace --from web1 --to db1 tcp 5432");
 	for (int bit = 0; bit < 8; bit++)
-		spec.tcp_flags |= strchr(flags, TCP_FLAG_LETTERS[bit]) ? 1U << bit : 0;
+		if (strchr(flags, TCP_FLAG_LETTERS[bit]))
+			spec.tcp_flags |= 1U << bit;
 	r = naming_service(instance, text, &service);
 	if (r < 0)
 		return fail(r, "trace: %s", failure_text(r));
 	if (!policy_rule_example(service, SERVICE_RULE, &spec.service) || !spec.service.protocol)
 		return fail(-EINVAL, "trace: \"%s\" means every service; name one", text);
-	spec.query = json_text(arguments, "query");
+	spec.query = arguments->query;
 	if (spec.query && (!policy_name_valid(spec.query) || spec.service.protocol != IPPROTO_UDP))
 		return fail(-EINVAL,
 			    "trace: --query needs a host name, and a service such as \"udp 53\"");
-	for (v6 = spec.service.protocol == IPPROTO_ICMPV6; v6 < 2; v6++)
-		if (choose_address(from, !v6) && choose_address(to, !v6))
-			break;
-	if (v6 == 2)
+	v4 = spec.service.protocol != IPPROTO_ICMPV6 && choose_address(from, true) &&
+	     choose_address(to, true);
+	if (!v4 && !(choose_address(from, false) && choose_address(to, false)))
 		return fail(-EINVAL,
 			    "trace: %s and %s have no IP version in common; name one in place of "
 			    "the vport",
 			    from->given, to->given);
-	if (spec.service.protocol == IPPROTO_ICMP && v6) {
+	if (spec.service.protocol == IPPROTO_ICMP && !v4) {
 		spec.service.protocol = IPPROTO_ICMPV6;
 		spec.service.icmp_type = 128;
 	}
@@ -221,249 +250,242 @@ static int craft_frame(const char *instance, const json_t *arguments, struct end
 	if (!bytes)
 		return fail(-EINVAL, "trace: --size: packets of at most %d bytes can be traced",
 			    FRAME_MAX - 14);
-	return json_array_append_new(frames, frame_hex(frame, bytes)) < 0 ? -ENOMEM : 0;
+	*list_push(arena, frames) = frame_hex(arena, frame, bytes);
+	return 0;
 }
 
-/* ---- Asking ---------------------------------------------------------------------------------- */
+/* ---- Asking the vports' hosts ---------------------------------------------------------------- */
 
 /* Returns the frames from *at on that fit into one request, and advances *at. */
-static json_t *next_frames_part(const json_t *frames, size_t *at)
+static struct string_list next_frames(struct arena *arena, const struct string_list *frames,
+				      size_t *at)
 {
-	json_t *part = json_array(), *frame;
+	struct string_list part = {};
 	size_t bytes = 0;
 
-	for (; (frame = json_array_get(frames, *at)) && json_array_size(part) < PART_PACKETS;
-	     ++*at) {
-		bytes += json_string_length(frame) / 2;
-		if (json_array_size(part) && bytes > PART_BYTES)
+	for (; *at < frames->nr && part.nr < PART_PACKETS; ++*at) {
+		bytes += strlen(frames->items[*at]) / 2;
+		if (part.nr && bytes > PART_BYTES)
 			break;
-		json_array_append(part, frame);
+		*list_push(arena, &part) = frames->items[*at];
 	}
 	return part;
 }
 
-/* Has the vport's owner trace the request's frames. Its first trace waits until its programs are
+/* Has the vport's host trace the request's frames. Its first trace waits until its programs are
  * loaded. Returns as dfw_run() does. */
-static int ask_owner(const struct dfw_context *context, json_t *request, json_t **hop)
+static int ask_owner(const struct dfw_context *context, struct arena *arena,
+		     const struct host_trace_arguments *request, struct trace_hop *hop)
 {
-	for (int tries = 0; tries < LOADING_TRIES; tries++, sleep_ms(LOADING_MS)) {
-		_cleanup_json_ json_t *answers = NULL;
-		int r = dfw_run(context, OPERATION(trace), json_incref(request), &answers);
-		json_t *answer = json_array_get(answers, 0);
+	for (int tries = 0; tries < LOADING_TRIES; tries++) {
+		struct trace_answers answers;
+		int r = operation_gather(trace, context, arena, request, &answers);
 
-		if (r == 0 && json_is_true(json_object_get(answer, "loading")))
+		if (r < 0)
+			return r;
+		if (answers.nr && answers.items[0].result->loading) {
+			sleep_ms(LOADING_MS);
 			continue;
-		if (r == 0 && !json_text(answer, "vport"))
+		}
+		if (!answers.nr || !answers.items[0].result->hop.vport[0])
 			return fail(-EIO, "trace: none of the hosts that answer has vport %s",
-				    json_text(request, "vport"));
-		*hop = json_incref(answer);
-		return r;
+				    request->vport);
+		*hop = answers.items[0].result->hop;
+		hop->host = answers.items[0].origin.host;
+		return 0;
 	}
 	return fail(-EIO, "trace: the programs for tracing do not load");
 }
 
 /* Gives an end that is a host name the addresses that the other end's VM has learned for it, or
  * else those that dfwd assumes. Returns as dfw_run() does. */
-static int resolve_end(const struct dfw_context *context, struct end *end)
+static int resolve_end(const struct dfw_context *context, struct arena *arena, struct end *end)
 {
-	_cleanup_json_ json_t *request = json_pack("{s:s, s:s?}", "vport", end->other->vport.name,
-						   "name", end->name),
-			      *hop = NULL;
-	int r = end->name ? ask_owner(context, request, &hop) : 0;
-	const json_t *name = json_object_get(hop, "name"), *list = json_object_get(name, "learned");
+	const struct host_trace_arguments request = {.vport = end->other->vport.name,
+						     .name = end->name};
+	const struct string_list *addresses;
+	struct vport_spec *spec = &end->vport;
+	struct trace_hop hop = {};
+	int r;
 
-	if (!end->name || r < 0)
+	if (!end->name)
+		return 0;
+	r = ask_owner(context, arena, &request, &hop);
+	if (r < 0)
 		return r;
-	if (!name)
+	if (!hop.name)
 		return fail(-EIO,
 			    "trace: the vport's host did not resolve the name: give an address");
-	if (!json_array_size(list))
-		list = json_object_get(name, "assumed");
-	for (size_t i = 0; i < 2; i++)
-		if (addr_parse(json_string_value(json_array_get(list, i)) ?: "",
-			       &end->vport.addresses[end->vport.nr_addresses]) == 0)
-			end->vport.nr_addresses++;
+	addresses = &hop.name->learned;
+	if (!addresses->nr)
+		addresses = &hop.name->assumed;
+	/* There is at most one address of each IP version. */
+	for (size_t i = 0; i < MIN(addresses->nr, 2); i++)
+		if (addr_parse(addresses->items[i], &spec->addresses[spec->nr_addresses]) == 0)
+			spec->nr_addresses++;
 	return 0;
 }
 
 /* Appends the verdicts of one vport to `hops`. Without a direction the frames are a capture's, and
  * their MACs tell it. Returns as dfw_run() does. */
-static int trace_at(const struct dfw_context *context, const struct end *end, const char *direction,
-		    const json_t *frames, json_t *hops)
+static int trace_at(const struct dfw_context *context, struct arena *arena, const struct end *end,
+		    enum dfw_direction *direction, const struct string_list *frames,
+		    struct trace_hop_list *hops)
 {
+	struct host_trace_arguments request = {
+		.vport = end->vport.name,
+		.name = end->other->name,
+		.direction = direction,
+		.crafted = direction != NULL,
+	};
+	struct trace_hop hop = {}, more = {};
 	size_t at = 0;
 	int r;
 
-	do {
-		const bool goes_on = at > 0;
-		_cleanup_json_ json_t *hop = NULL;
-		_cleanup_json_ json_t *request = json_pack(
-			"{s:s, s:s*, s:s*, s:b, s:b, s:o}", "vport", end->vport.name, "name",
-			end->other->name, "direction", direction, "crafted", !!direction, "goes_on",
-			goes_on, "frames", next_frames_part(frames, &at));
+	if (end->names_vlan)
+		request.vlan = SOME_I64(end->vlan);
+	else if (end->vport.nr_spaces > 1)
+		request.vlan = SOME_I64(vlan_of_end(end));
+	request.frames = next_frames(arena, frames, &at);
+	r = ask_owner(context, arena, &request, &hop);
+	if (r < 0)
+		return r;
 
-		if (end->names_vlan)
-			json_object_set_new(request, "vlan", json_integer(end->vlan));
-		else if (end->vport.nr_spaces > 1)
-			json_object_set_new(request, "vlan", json_integer(vlan_of_end(end)));
-		r = ask_owner(context, request, &hop);
-		if (goes_on)
-			json_array_extend(json_object_get(json_array_get(hops, 0), "frames"),
-					  json_object_get(hop, "frames"));
-		else
-			json_array_append(hops, hop);
-	} while (r == 0 && at < json_array_size(frames));
-	return r;
+	request.goes_on = true;
+	while (at < frames->nr) {
+		request.frames = next_frames(arena, frames, &at);
+		r = ask_owner(context, arena, &request, &more);
+		if (r < 0)
+			return r;
+		list_for_each (frame, &more.frames)
+			*list_push(arena, &hop.frames) = *frame;
+	}
+	*list_push(arena, hops) = hop;
+	return 0;
 }
 
-/* Follows a crafted frame out of one vport, and into the other if it gets there. An end whose host
- * cannot be asked is missing from the result. */
-static int follow_frame(const struct dfw_context *context, const struct end *ends,
-			const json_t *frames, json_t *hops)
+/* Whether the crafted frame gets past this vport. */
+static bool lets_pass(const struct trace_hop *hop)
 {
+	return hop->open || (hop->frames.nr && hop->frames.items[0].verdict == TRACED_PASS);
+}
+
+/* Whether the trace can go on after trace_at() has returned `r`. An end whose host cannot be asked
+ * is only noted as missing. */
+static bool may_go_on(const struct dfw_context *context, const struct end *end, int r)
+{
+	if (status_of(r) == DFW_UNREACHABLE && !vport_is_here(context->instance, end->vport.name)) {
+		reply_lacks(context, NULL, failure_text(r));
+		return true;
+	}
+	return r == 0 || r == -EHOSTUNREACH;
+}
+
+/* With --local, the vports of other hosts are left out. */
+static bool is_left_out(const struct dfw_context *context, const struct end *end)
+{
+	return context->local && !vport_is_here(context->instance, end->vport.name);
+}
+
+/* Follows a crafted frame out of one vport, and into the other if it gets there. */
+static int follow_frame(const struct dfw_context *context, struct arena *arena,
+			const struct end *from, const struct end *to,
+			const struct string_list *frames, struct trace_hop_list *hops)
+{
+	enum dfw_direction out = DFW_OUT, in = DFW_IN;
 	int r = 0;
 
-	for (int i = 0; i < 2; i++) {
-		const char *vport = ends[i].vport.name;
-		const json_t *first = json_array_get(hops, 0);
-		const json_t *frame = json_array_get(json_object_get(first, "frames"), 0);
-		const bool here = vport[0] && vport_is_here(context->instance, vport);
-
-		if (!vport[0] || (context->local && !here && (i == 0 || first)))
-			continue;
-		if (first && !json_text(first, "open") &&
-		    strcmp(json_text_or(frame, "verdict", ""), "pass") != 0)
-			break;
-		r = trace_at(context, &ends[i], i ? "in" : "out", frames, hops);
-		if (!here && status_of(r) == DFW_UNREACHABLE)
-			reply_lacks(context, NULL, failure_text(r));
-		else if (r < 0 && r != -EHOSTUNREACH)
+	if (is_vport(from) && !is_left_out(context, from)) {
+		r = trace_at(context, arena, from, &out, frames, hops);
+		if (!may_go_on(context, from, r))
 			return r;
 	}
-	return json_array_size(hops) ? 0 : r ?: fail(-EINVAL, "trace: neither end is on this host");
+	if (is_vport(to)) {
+		if (hops->nr && (is_left_out(context, to) || !lets_pass(&hops->items[0])))
+			return 0;
+		r = trace_at(context, arena, to, &in, frames, hops);
+		if (!may_go_on(context, to, r))
+			return r;
+	}
+	if (hops->nr)
+		return 0;
+	if (r < 0)
+		return r;
+	return fail(-EINVAL, "trace: neither end is on this host");
 }
 
 /* Adds to each frame its steps, and the service of its destination. */
-static void explain_hops(const char *instance, json_t *hops)
+static void explain_hops(const char *instance, struct arena *arena, struct trace_hop_list *hops)
 {
 	_cleanup_naming_ struct naming naming = {.instance = instance};
-	json_t *hop, *frame;
-	size_t i, k;
 
-	json_array_foreach (hops, i, hop) {
-		json_array_foreach (json_object_get(hop, "frames"), k, frame) {
-			json_t *end = json_object_get(frame, "destination");
+	list_for_each (hop, hops) {
+		list_for_each (frame, &hop->frames) {
+			const char *service = NULL;
 
-			json_object_set_new(frame, "steps", trace_steps(hop, frame));
-			json_object_set_new(
-				end, "service",
-				json_string(naming_port(&naming, json_text(frame, "proto"),
-							json_number(end, "port"))));
+			frame->steps = trace_steps(arena, hop, frame);
+			if (frame->destination && frame->proto)
+				service = naming_port(&naming, frame->proto,
+						      frame->destination->port);
+			if (service)
+				frame->destination->service = arena_strdup(arena, service);
 		}
 	}
 }
 
 /* Traces a crafted packet at both ends, or the given frames at one. */
-static int trace_packet(const struct dfw_context *context, const json_t *arguments, json_t **result)
+static int trace_packet(const struct dfw_context *context, struct arena *arena,
+			const struct trace_arguments *arguments, struct trace_hop_list *hops)
 {
-	struct end ends[2] = {{.given = json_text(arguments, "from"), .other = &ends[1]},
-			      {.given = json_text(arguments, "to"), .other = &ends[0]}};
-	const json_t *captured = json_object_get(arguments, "frames");
-	_cleanup_json_ json_t *frames = json_array();
-	int r = find_ends(context->instance, json_text(arguments, "network"), ends);
+	struct end from = {.given = arguments->from}, to = {.given = arguments->to};
+	struct string_list crafted = {};
+	int r;
 
+	from.other = &to;
+	to.other = &from;
+	r = find_ends(context->instance, arguments->network, &from, &to);
 	if (r < 0)
 		return r;
-	if (!ends[0].vport.name[0] && !ends[1].vport.name[0])
+	if (!is_vport(&from) && !is_vport(&to))
 		return fail(-EINVAL,
 			    "trace: neither end is a vport, so no packet between them passes here");
-	if (captured && ((ends[0].given && ends[1].given) || json_text(arguments, "service")))
+	if (arguments->frames && ((from.given && to.given) || arguments->service))
 		return fail(-EINVAL, "trace: --pcap brings its own packets: give only --from or "
 				     "--to, the vport that they pass");
-	r = resolve_end(context, &ends[0]) ?: resolve_end(context, &ends[1]);
+	r = resolve_end(context, arena, &from);
+	if (r == 0)
+		r = resolve_end(context, arena, &to);
 	if (r < 0)
 		return r;
-	*result = json_array();
-	if (captured)
-		r = trace_at(context, &ends[!ends[0].given], NULL, captured, *result);
-	else
-		r = craft_frame(context->instance, arguments, &ends[0], &ends[1], frames)
-			    ?: follow_frame(context, ends, frames, *result);
-	explain_hops(context->instance, *result);
-	return r;
+
+	if (arguments->frames) {
+		r = trace_at(context, arena, from.given ? &from : &to, NULL, arguments->frames,
+			     hops);
+	} else {
+		r = craft_frame(context->instance, arena, arguments, &from, &to, &crafted);
+		if (r == 0)
+			r = follow_frame(context, arena, &from, &to, &crafted, hops);
+	}
+	if (r < 0)
+		return r;
+	explain_hops(context->instance, arena, hops);
+	return 0;
 }
-
-static const struct field host_trace_arguments[] = {
-	{"vport", IS_STRING | REQUIRED, "name of the vport"},
-	{"frames", IS_ARRAY, "Ethernet frames in hexadecimal"},
-	{"direction", IS_STRING, "in or out; without it a frame from the vport's MAC goes out"},
-	{"crafted", IS_BOOLEAN, "the frames get the vport's MAC and VLAN"},
-	{"vlan", IS_INTEGER, "the VLAN of crafted frames, in place of the vport's lowest"},
-	{"name", IS_STRING, "a host name that the VM counts as having looked up"},
-	{"goes_on", IS_BOOLEAN, "the frames follow those of the last request"},
-};
-
-static const struct field trace_arguments[] = {
-	{"from", IS_STRING, "the sender: a vport, an address or a host name"},
-	{"to", IS_STRING, "the receiver, likewise"},
-	{"service", IS_STRING, "the packet's service and match fields, as in a rule"},
-	{"network", IS_STRING, "the packet's network, unless the name of a vport tells it"},
-	{"flags", IS_STRING, "TCP flags, as tcpdump writes them (S)"},
-	{"query", IS_STRING, "a host name: the packet is a DNS query for it, by UDP"},
-	{"size", IS_INTEGER, "length of the packet in bytes, IP header included"},
-	{"frames", IS_ARRAY,
-	 "in place of a service: Ethernet frames in hexadecimal, at the vport of from or to"},
-};
-
-static const struct field trace_fields[] = {
-	{"vport", IS_STRING, "name of the vport"},
-	{"host", IS_STRING, "its host, in a cluster"},
-	{"generation", IS_INTEGER, "the active policy generation there"},
-	{"open", IS_STRING, "only if the vport is open: the reason, see OPEN VPORTS"},
-	{"name.name", IS_STRING, "only if the other end is a host name: that name"},
-	{"name.resolver", IS_BOOLEAN, "false: no rule names a resolver for the vport"},
-	{"name.learned", IS_ARRAY,
-	 "addresses that the VM has learned for it, one of each IP version"},
-	{"name.assumed", IS_ARRAY, "example addresses that stand in for the others"},
-	{"frames[].direction", IS_STRING, "\"out\": from the VM, \"in\": to it"},
-	{"frames[].packet", IS_INTEGER, "its number in the file of --pcap, from 1"},
-	{"frames[].verdict", IS_STRING, "\"pass\", \"drop\" or \"reject\""},
-	{"frames[].reason", IS_STRING, "the reason, see REASONS"},
-	{"frames[].would_drop", IS_BOOLEAN, "only if it passes because of monitor mode"},
-	{"frames[].rule", IS_STRING | OR_NULL,
-	 "\"tier/name\" of the rule that decides it, or its flow; null: none"},
-	{"frames[].tier", IS_STRING | OR_NULL, "the rule's tier; null: a default"},
-	{"frames[].file", IS_STRING | OR_NULL, "the file of the policy that has the rule"},
-	{"frames[].line", IS_INTEGER | OR_NULL, "its line there"},
-	{"frames[].text", IS_STRING | OR_NULL, "the rule in the language"},
-	{"frames[].server_name", IS_BOOLEAN, "true, only if that rule has `server-name`"},
-	{"frames[].proto", IS_STRING, "its protocol"},
-	{"frames[].source", IS_OBJECT,
-	 "the sender: address, port, vport (null: none), groups; names, if the VM has resolved any "
-	 "to it"},
-	{"frames[].destination", IS_OBJECT, "the receiver, likewise, and the service of its port"},
-	{"frames[].flow_before", IS_OBJECT | OR_NULL,
-	 "the packet's flow as it is: state, initiator, half_open, age_ms, "
-	 "packets; null: it has none"},
-	{"frames[].flow_after", IS_OBJECT | OR_NULL, "the flow as it would be after the packet"},
-	{"frames[].steps", IS_ARRAY, "array of the steps of the decision: step, said"},
-};
+OPERATION_RUNS(trace_packet, trace_packet);
 
 const struct operation operation_trace = {
 	.name = "host-trace",
-	ARGUMENTS(host_trace_arguments),
+	.signature = signature_of_trace,
 	.route = ROUTE_OWNER,
 	.vport = "vport",
 	.asker = ANY_HOST,
 	.runner = IN_DFWD,
-	.merge = merge_by_host,
 };
 
 const struct operation operation_trace_packet = {
 	.name = "trace",
 	.help = "how a packet would be decided, and why",
-	ARGUMENTS(trace_arguments),
+	.signature = signature_of_trace_packet,
 	.returns = "An array of objects, one for each vport on the way:",
-	RESULT_ARRAY(trace_fields),
-	.run = trace_packet,
+	.run = stub_trace_packet,
 };

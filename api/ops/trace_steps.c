@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Explains the datapath's decision about a traced frame in words, step by step. */
 #include <dfw/reason.h>
 
 #include "advice.h"
-#include "json.h"
-#include "api/model/open_reason.h"
-#include "duration.h"
 #include "api/model/reasons.h"
+#include "duration.h"
+#include "trace.h"
 
 /* The steps of the datapath. Steps after the deciding one have not run. */
-enum trace_step {
+enum datapath_step {
 	TRACE_VPORT,
 	TRACE_HEADERS,
 	TRACE_SPOOFGUARD,
@@ -18,7 +18,7 @@ enum trace_step {
 };
 
 /* Returns the step that drops for this reason. */
-static enum trace_step step_of_reason(uint32_t reason)
+static enum datapath_step step_of_reason(uint32_t reason)
 {
 	switch (reason) {
 	case DFW_REASON_PASSED:
@@ -75,171 +75,180 @@ static enum trace_step step_of_reason(uint32_t reason)
 	return TRACE_HEADERS;
 }
 
-/* Appends a step, and takes the reference of `said`. */
-static void append_step(json_t *steps, const char *step, json_t *said)
+static const char *describe_flow(struct arena *arena, const struct traced_frame *frame)
 {
-	json_array_append_new(steps, json_pack("{s:s, s:o}", "step", step, "said", said));
-}
-
-/* Returns the text about the packet's flow. */
-static json_t *said_of_flow(const json_t *frame)
-{
-	const json_t *before = json_object_get(frame, "flow_before");
-	const json_t *after = json_object_get(frame, "flow_after");
+	const struct traced_flow *flow = frame->flow_before;
 	char age[DURATION_TEXT_LEN];
 
-	if (json_is_object(before))
-		return json_sprintf(
-			"known: %s, begun %s ago by %s, %lld packets", json_text(before, "state"),
-			duration_text(json_number(before, "age_ms"), age),
-			strcmp(json_text_or(before, "initiator", ""), "out") == 0 ? "the vport"
-										  : "the other end",
-			json_number(before, "packets"));
-	return json_string(json_is_object(after) ? "new: this packet begins it" : "none");
+	if (flow)
+		return arena_printf(arena, "known: %s, begun %s ago by %s, %llu packets",
+				    flow_state_name(flow->state), duration_text(flow->age_ms, age),
+				    flow->initiator == DFW_OUT ? "the vport" : "the other end",
+				    (unsigned long long)flow->packets);
+	if (frame->flow_after)
+		return "new: this packet begins it";
+	return "none";
 }
 
-/* "web1 (web, office)", "10.0.0.1 (no group)" */
-static char *hop_end_text(const json_t *end)
+/* Returns an end with its groups: "web1 (web, office)", "10.0.0.1 (in no group)". */
+static const char *describe_end(struct arena *arena, const struct traced_end *end)
 {
-	const char *vport = json_text(end, "vport");
-	char *text = NULL;
-	const json_t *group;
-	size_t bytes, i;
-	FILE *out = open_memstream(&text, &bytes);
+	_cleanup_free_ char *groups = NULL;
+	const char *separator = "";
+	size_t bytes;
+	FILE *out = must_have(open_memstream(&groups, &bytes));
 
-	if (!out)
-		return NULL;
-	fprintf(out, "%s (", vport ? vport : json_text(end, "address"));
-	json_array_foreach (json_object_get(end, "groups"), i, group)
-		fprintf(out, "%s%s", i ? ", " : "", json_string_value(group));
-	fputs(i ? ")" : "in no group)", out);
-	fclose(out);
-	return text;
-}
-
-/* Returns the text about the groups of both ends. */
-static json_t *said_of_ends(const json_t *frame)
-{
-	_cleanup_free_ char *source = hop_end_text(json_object_get(frame, "source"));
-	_cleanup_free_ char *destination = hop_end_text(json_object_get(frame, "destination"));
-
-	return json_sprintf("from %s to %s", source ? source : "?",
-			    destination ? destination : "?");
+	list_for_each (group, &end->groups) {
+		fprintf(out, "%s%s", separator, *group);
+		separator = ", ";
+	}
+	if (!end->groups.nr)
+		fputs("in no group", out);
+	if (fclose(out) != 0)
+		out_of_memory();
+	return arena_printf(arena, "%s (%s)", string_or(end->vport, end->address), groups);
 }
 
 /* Returns the deciding rule, with its position. */
-static json_t *said_of_rule(const json_t *frame)
+static const char *describe_rule(struct arena *arena, const struct traced_frame *frame)
 {
-	const char *file = json_text(frame, "file");
-
-	if (!json_text(frame, "rule"))
-		return json_string("no rule is consulted");
-	if (!json_text(frame, "text"))
-		return json_string(json_text(frame, "rule"));
-	if (file && json_number(frame, "line"))
-		return json_sprintf("%s, %s:%lld: %s", json_text(frame, "rule"), file,
-				    json_number(frame, "line"), json_text(frame, "text"));
-	return json_sprintf("%s: %s", json_text(frame, "rule"), json_text(frame, "text"));
+	if (!frame->rule)
+		return "no rule is consulted";
+	if (!frame->text)
+		return frame->rule;
+	if (frame->file && frame->line.value)
+		return arena_printf(arena, "%s, %s:%lld: %s", frame->rule, frame->file,
+				    (long long)frame->line.value, frame->text);
+	return arena_printf(arena, "%s: %s", frame->rule, frame->text);
 }
 
 /* Returns the text about the flow's state after the packet. */
-static json_t *said_of_state(const json_t *frame)
+static const char *describe_state(struct arena *arena, const struct traced_frame *frame)
 {
-	const json_t *before = json_object_get(frame, "flow_before");
-	const json_t *after = json_object_get(frame, "flow_after");
-	const char *then = json_text(before, "state"), *now = json_text(after, "state");
+	const struct traced_flow *before = frame->flow_before, *after = frame->flow_after;
+	const char *verb = "stays";
 
-	if (!now)
-		return json_string("nothing is kept");
-	if (then && strcmp(then, now) != 0)
-		return json_sprintf("valid; the flow becomes %s", now);
-	return json_sprintf("valid; the flow %s %s", then ? "stays" : "is", now);
+	if (!after)
+		return "nothing is kept";
+	if (!before)
+		verb = "is";
+	else if (before->state != after->state)
+		verb = "becomes";
+	return arena_printf(arena, "valid; the flow %s %s", verb, flow_state_name(after->state));
 }
 
 /* Returns the remedy for a dropped frame. */
-static json_t *advice(const json_t *hop, const json_t *frame)
+static const char *advise(struct arena *arena, const struct trace_hop *hop,
+			  const struct traced_frame *frame)
 {
-	const json_t *source = json_object_get(frame, "source");
-	const json_t *destination = json_object_get(frame, "destination");
-	_cleanup_json_ json_t *drop = json_pack(
-		"{s:O, s:O, s:O, s:O*, s:O*, s:O*, s:O*, s:O*}", "vport",
-		json_object_get(hop, "vport"), "direction", json_object_get(frame, "direction"),
-		"reason", json_object_get(frame, "reason"), "rule", json_object_get(frame, "rule"),
-		"proto", json_object_get(frame, "proto"), "src", json_object_get(source, "address"),
-		"dst", json_object_get(destination, "address"), "dport",
-		json_object_get(destination, "port"));
-	_cleanup_arena_ struct arena arena = {};
-	struct logged_drop record;
+	enum dfw_direction direction = frame->direction;
+	struct logged_drop drop;
 
-	if (record_decode(logged_drop, drop, &arena, &record) < 0)
-		return json_string("");
-	return json_string(drop_advice(&arena, &record));
+	value_clear(&type_logged_drop, &drop);
+	drop.head.vport = hop->vport;
+	drop.packet.direction = &direction;
+	drop.packet.reason = reason_texts[frame->reason].name;
+	drop.packet.rule = frame->rule;
+	drop.packet.tuple.proto = frame->proto;
+	if (frame->source && frame->destination) {
+		drop.packet.tuple.src = frame->source->address;
+		drop.packet.tuple.dst = frame->destination->address;
+		drop.packet.tuple.dport = SOME_I64(frame->destination->port);
+	}
+	return drop_advice(arena, &drop);
 }
 
 /* Says how a host name got its address. */
-static json_t *said_of_name(const json_t *name)
+static const char *describe_name(struct arena *arena, const struct traced_name *name)
 {
-	if (!json_array_size(json_object_get(name, "learned")) &&
-	    json_is_false(json_object_get(name, "resolver")))
-		return json_sprintf("no rule names a resolver for the VM, so %s gets no address",
-				    json_text_or(name, "name", "?"));
-	return json_sprintf(json_array_size(json_object_get(name, "learned"))
-				    ? "the VM has learned this address for %s, or for a name that "
-				      "the same rules cover"
-				    : "the VM has no address for %s: this is the verdict once it "
-				      "has looked the name up, with an example address",
-			    json_text_or(name, "name", "?"));
+	if (name->learned.nr)
+		return arena_printf(arena,
+				    "the VM has learned this address for %s, or for a name that "
+				    "the same rules cover",
+				    name->name);
+	if (!name->resolver)
+		return arena_printf(arena,
+				    "no rule names a resolver for the VM, so %s gets no address",
+				    name->name);
+	return arena_printf(arena,
+			    "the VM has no address for %s: this is the verdict once it "
+			    "has looked the name up, with an example address",
+			    name->name);
 }
 
-json_t *trace_steps(const json_t *hop, const json_t *frame)
+static const char *describe_verdict(struct arena *arena, const struct traced_frame *frame)
 {
-	const uint32_t reason = reason_parse(json_text(frame, "reason"));
-	const enum trace_step reached = step_of_reason(reason);
-	const char *why = reason_texts[reason].help;
-	json_t *steps = json_array();
+	const char *verdict = enum_name(&type_traced_verdict, frame->verdict);
 
-	append_step(steps, "vport",
-		    reached == TRACE_VPORT ? json_string(why)
-					   : json_sprintf("policy generation %lld is active",
-							  json_number(hop, "generation")));
-	if (reached >= TRACE_HEADERS)
-		append_step(steps, "headers",
-			    json_string(reached == TRACE_HEADERS ? why : "valid"));
-	if (reached >= TRACE_SPOOFGUARD)
-		append_step(steps, "SpoofGuard",
-			    json_string(reached == TRACE_SPOOFGUARD
-						? why
-						: "no MAC or address is forged"));
-	if (reached >= TRACE_RULE) {
-		append_step(steps, "flow", said_of_flow(frame));
-		if (json_object_get(hop, "name"))
-			append_step(steps, "name", said_of_name(json_object_get(hop, "name")));
-		if (json_object_get(frame, "source"))
-			append_step(steps, "groups", said_of_ends(frame));
-		append_step(steps, "rule", said_of_rule(frame));
-		if (json_object_get(frame, "server_name") && reason == DFW_REASON_PASSED)
-			append_step(steps, "server name",
-				    json_string("the connection lasts only if its hello shows a "
-						"name of the rule that DNS gave this address"));
-	}
-	if (reached >= TRACE_STATE)
-		append_step(steps, "state",
-			    reached == TRACE_STATE ? json_string(why) : said_of_state(frame));
-	if (reason == DFW_REASON_PASSED) {
-		append_step(steps, "verdict", json_string("pass"));
-	} else {
-		append_step(steps, "verdict",
-			    json_sprintf("%s%s: %s: %s", json_text(frame, "verdict"),
-					 json_object_get(frame, "would_drop")
-						 ? " in monitor mode, but would drop"
-						 : "",
-					 reason_texts[reason].name, why));
-		append_step(steps, "advice", advice(hop, frame));
-	}
-	if (json_text(hop, "open"))
-		append_step(
-			steps, "open",
-			json_sprintf("the vport is open, so the packet may pass regardless: %s",
-				     open_reason_text(open_reason_parse(json_text(hop, "open")))));
-	return steps;
+	if (frame->reason == DFW_REASON_PASSED)
+		return "pass";
+	if (frame->would_drop)
+		verdict = "pass in monitor mode, but would drop";
+	return arena_printf(arena, "%s: %s: %s", verdict, reason_texts[frame->reason].name,
+			    reason_texts[frame->reason].help);
+}
+
+struct explanation {
+	struct arena *arena;
+	const struct traced_frame *frame;
+	struct trace_step_list steps;
+};
+
+static void add_step(struct explanation *out, const char *name, const char *text)
+{
+	*list_push(out->arena, &out->steps) = (struct trace_step){name, text};
+}
+
+/* Adds a check that the frame has reached: with the text `passed`, or with why it was dropped. */
+static void add_check(struct explanation *out, enum datapath_step step, const char *name,
+		      const char *passed)
+{
+	const enum datapath_step reached = step_of_reason(out->frame->reason);
+
+	if (reached > step)
+		add_step(out, name, passed);
+	else if (reached == step)
+		add_step(out, name, reason_texts[out->frame->reason].help);
+}
+
+static void add_policy_steps(struct explanation *out, const struct trace_hop *hop)
+{
+	const struct traced_frame *frame = out->frame;
+	struct arena *arena = out->arena;
+
+	add_step(out, "flow", describe_flow(arena, frame));
+	if (hop->name)
+		add_step(out, "name", describe_name(arena, hop->name));
+	if (frame->source && frame->destination)
+		add_step(out, "groups",
+			 arena_printf(arena, "from %s to %s", describe_end(arena, frame->source),
+				      describe_end(arena, frame->destination)));
+	add_step(out, "rule", describe_rule(arena, frame));
+	if (frame->server_name && frame->reason == DFW_REASON_PASSED)
+		add_step(out, "server name",
+			 "the connection lasts only if its hello shows a "
+			 "name of the rule that DNS gave this address");
+}
+
+struct trace_step_list trace_steps(struct arena *arena, const struct trace_hop *hop,
+				   const struct traced_frame *frame)
+{
+	struct explanation out = {.arena = arena, .frame = frame};
+
+	add_check(&out, TRACE_VPORT, "vport",
+		  arena_printf(arena, "policy generation %u is active", hop->generation));
+	add_check(&out, TRACE_HEADERS, "headers", "valid");
+	add_check(&out, TRACE_SPOOFGUARD, "SpoofGuard", "no MAC or address is forged");
+	if (step_of_reason(frame->reason) >= TRACE_RULE)
+		add_policy_steps(&out, hop);
+	add_check(&out, TRACE_STATE, "state", describe_state(arena, frame));
+	add_step(&out, "verdict", describe_verdict(arena, frame));
+	if (frame->reason != DFW_REASON_PASSED)
+		add_step(&out, "advice", advise(arena, hop, frame));
+	if (hop->open)
+		add_step(&out, "open",
+			 arena_printf(arena,
+				      "the vport is open, so the packet may pass regardless: %s",
+				      open_reason_text(hop->open)));
+	return out.steps;
 }

@@ -3,32 +3,6 @@
 #include "columns.h"
 #include "api/ops/operation.h"
 
-const char *end_text(const json_t *item, const char *end, char text[END_TEXT_LEN])
-{
-	const bool source = strcmp(end, "src") == 0;
-	const char *name = json_text(item, source ? "src_name" : "dst_name");
-	const char *address = name ?: json_text_or(item, end, "-");
-	const char *service = source ? NULL : json_text(item, "service");
-	const json_int_t port = json_number(item, source ? "sport" : "dport");
-	char number[24];
-
-	snprintf(number, sizeof(number), "%lld", port);
-	if (!port)
-		snprintf(text, END_TEXT_LEN, "%s", address);
-	else
-		snprintf(text, END_TEXT_LEN, strchr(address, ':') ? "[%s]:%s" : "%s:%s", address,
-			 service ?: number);
-	return text;
-}
-
-void cell_end(struct table *table, const json_t *row, const char *key)
-{
-	const char *name = strcmp(key, "dst") == 0 ? json_text(row, "name") : NULL;
-	char text[END_TEXT_LEN];
-
-	table_cell(table, COLOR_NONE, name ? "%s (%s)" : "%s", end_text(row, key, text), name);
-}
-
 static const char *format_end(const char *address, int64_t port, const char *service,
 			      char text[END_TEXT_LEN])
 {

@@ -11,7 +11,6 @@
 /* Adds the cell for the member `key` of the row. */
 typedef void cell_printer(struct table *table, const json_t *row, const char *key);
 cell_printer cell_text, cell_bold, cell_number, cell_quantity, cell_duration;
-cell_printer cell_end; /* "src" or "dst", see end_text() */
 
 struct json_column {
 	const char *header; /* NULL ends the columns */
@@ -55,9 +54,6 @@ void quantity_cell(struct table *table, uint64_t number);
 void duration_cell(struct table *table, int64_t ms);
 
 #define END_TEXT_LEN 136
-/* Returns `text`: the end "src" or "dst" of a flow or a packet, by its names if it has them.
- * "web1:38924", "db1:postgres", "[2001:db8::1]:80"; without a port, "10.0.0.1"; else "-". */
-const char *end_text(const json_t *item, const char *end, char text[END_TEXT_LEN]);
 
 /* These return `text`: an end of a tuple, by its names if it has them. "web1:38924",
  * "db1:postgres", "[2001:db8::1]:80"; without a port, "10.0.0.1"; without an address, "-". */

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-#include "api/model/open_reason.h"
+/* dfwctl trace: shows how a packet, or each packet of a capture, would be decided. */
 #include "api/ops/frame.h"
+#include "api/ops/trace.h"
 #include "capture.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
@@ -12,9 +13,9 @@
 
 const char *check_tcp_flags(const char *value)
 {
-	return value[0] && value[strspn(value, TCP_FLAG_LETTERS)] == '\0'
-		       ? NULL
-		       : "is not a combination of the flags S, A, F, R, P, U, E, W, such as SA";
+	if (value[0] && value[strspn(value, TCP_FLAG_LETTERS)] == '\0')
+		return NULL;
+	return "is not a combination of the flags S, A, F, R, P, U, E, W, such as SA";
 }
 
 /* An option for each row of DFW_MATCH_FIELDS. */
@@ -36,7 +37,7 @@ DFW_MATCH_FIELDS(FIELD_CHECK)
  * is a TCP port. */
 static char *service_given(const struct invocation *call)
 {
-	const char *option = given_value(call, "--service") ?: "";
+	const char *option = string_or(given_value(call, "--service"), "");
 	const char *first = call->nr_arguments == 1 ? call->arguments[0] : option;
 	char *text = NULL;
 	size_t bytes;
@@ -55,10 +56,11 @@ static char *service_given(const struct invocation *call)
 }
 
 struct capture {
-	json_t *frames;
-	json_t *numbers; /* the numbers of those packets in the file */
-	json_int_t at;
-	json_int_t left_out;
+	struct arena *arena;
+	struct string_list frames;
+	LIST_OF(size_t) numbers; /* the numbers of those packets in the file */
+	size_t at;
+	size_t left_out;
 };
 
 static int take_packet(const uint8_t *frame, size_t bytes, bool cut, void *data)
@@ -67,111 +69,131 @@ static int take_packet(const uint8_t *frame, size_t bytes, bool cut, void *data)
 	uint8_t whole[FRAME_MAX];
 
 	capture->at++;
-	if (cut || bytes < 14 || bytes > FRAME_MAX ||
-	    json_array_size(capture->frames) == MAX_PACKETS) {
+	if (cut || bytes < 14 || bytes > FRAME_MAX || capture->frames.nr == MAX_PACKETS) {
 		capture->left_out++;
 		return 0;
 	}
 	memcpy(whole, frame, bytes);
 	frame_finish_sum(whole, bytes);
-	json_array_append_new(capture->frames, frame_hex(whole, bytes));
-	json_array_append_new(capture->numbers, json_integer(capture->at));
+	*list_push(capture->arena, &capture->frames) = frame_hex(capture->arena, whole, bytes);
+	*list_push(capture->arena, &capture->numbers) = capture->at;
 	return 0;
 }
 
-static void trace_print(const json_t *hops)
+static enum exit_status print_hops(const struct invocation *call, const struct trace_hop_list *hops)
 {
-	const json_t *hop, *frame, *step;
-	size_t i, k, n;
+	const char *separator = "";
 
-	json_array_foreach (hops, i, hop) {
-		const char *host = json_text(hop, "host");
-
-		json_array_foreach (json_object_get(hop, "frames"), k, frame) {
-			printf("%s%s%s%s, %s:\n", i + k ? "\n" : "", json_text(hop, "vport"),
-			       host ? "@" : "", host ? host : "",
-			       strcmp(json_text_or(frame, "direction", ""), "out") == 0
-				       ? "from the VM"
-				       : "to the VM");
-			json_array_foreach (json_object_get(frame, "steps"), n, step)
-				printf("  %-12s%s\n", json_text(step, "step"),
-				       json_text(step, "said"));
+	(void)call;
+	list_for_each (hop, hops) {
+		list_for_each (frame, &hop->frames) {
+			printf("%s%s", separator, hop->vport);
+			if (hop->host)
+				printf("@%s", hop->host);
+			puts(frame->direction == DFW_OUT ? ", from the VM:" : ", to the VM:");
+			list_for_each (step, &frame->steps)
+				printf("  %-12s%s\n", step->step, step->said);
+			separator = "\n";
 		}
 	}
+	return EXIT_DONE;
 }
+RESULT_PRINTER(trace_packet, print_hops);
 
-/* A vport and a service stand for address and port, unless the frame is "numeric". */
-static void cell_hop_end(struct table *table, const json_t *frame, const char *key)
+/* Vports and services stand for addresses and ports, unless the row is `numeric`. */
+static void add_frame_row(struct table *table, const struct traced_frame *frame, bool numeric)
 {
-	const json_t *end = json_object_get(frame, key);
-	const json_t *names = json_object_get(frame, "numeric") ? NULL : end;
-	_cleanup_json_ json_t *item =
-		json_pack("{s:s*, s:I, s:s*, s:s*}", "dst", json_text(end, "address"), "dport",
-			  json_number(end, "port"), "dst_name", json_text(names, "vport"),
-			  "service", json_text(names, "service"));
+	const struct traced_end *source = frame->source, *destination = frame->destination;
+	struct flow_tuple tuple = {};
+	struct flow_names names = {};
 
-	cell_end(table, item, "dst");
-}
-
-static void cell_verdict(struct table *table, const json_t *frame, const char *key)
-{
-	const char *verdict = json_text_or(frame, key, "?");
-
-	table_cell(table, strcmp(verdict, "pass") == 0 ? COLOR_NONE : COLOR_RED, "%s", verdict);
-}
-
-static enum exit_status print_capture(const struct invocation *call, json_t *hops,
-				      const struct capture *capture)
-{
-	static const struct json_column columns[] = {
-		RIGHT_COLUMN("PACKET", "packet", cell_number),
-		TEXT_COLUMN("DIR", "direction"),
-		TEXT_COLUMN("PROTO", "proto"),
-		LEFT_COLUMN("SOURCE", "source", cell_hop_end),
-		LEFT_COLUMN("DESTINATION", "destination", cell_hop_end),
-		LEFT_COLUMN("VERDICT", "verdict", cell_verdict),
-		TEXT_COLUMN("REASON", "reason"),
-		TEXT_COLUMN("RULE", "rule"),
-		{},
-	};
-	json_t *hop = json_array_get(hops, 0), *frame;
-	size_t i;
-
-	json_array_foreach (json_object_get(hop, "frames"), i, frame) {
-		json_object_set(frame, "packet", json_array_get(capture->numbers, i));
-		if (given(call, "--numeric") && !call->json)
-			json_object_set_new(frame, "numeric", json_true());
+	if (source && destination) {
+		tuple.src = source->address;
+		tuple.sport = SOME_I64(source->port);
+		tuple.dst = destination->address;
+		tuple.dport = SOME_I64(destination->port);
 	}
-	if (capture->left_out)
-		complain("trace: %lld packets are left out: cut by the capture, longer than %d "
+	if (source && destination && !numeric) {
+		names.src_name = source->vport;
+		names.dst_name = destination->vport;
+		names.service = destination->service;
+	}
+	table_cell(table, COLOR_NONE, "%llu", (unsigned long long)frame->packet);
+	text_cell(table, direction_name(frame->direction));
+	text_cell(table, frame->proto);
+	tuple_cells(table, &tuple, &names, NULL);
+	table_cell(table, frame->verdict == TRACED_PASS ? COLOR_NONE : COLOR_RED, "%s",
+		   enum_name(&type_traced_verdict, frame->verdict));
+	text_cell(table, reason_name(frame->reason));
+	text_cell(table, frame->rule);
+}
+
+static enum exit_status print_frames(const struct invocation *call,
+				     const struct trace_hop_list *hops)
+{
+	static const struct column columns[] = {
+		NUMBERS("PACKET"),     COLUMN("DIR"),	  COLUMN("PROTO"),  COLUMN("SOURCE"),
+		COLUMN("DESTINATION"), COLUMN("VERDICT"), COLUMN("REASON"), COLUMN("RULE"),
+	};
+	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);
+
+	list_for_each (hop, hops)
+		list_for_each (frame, &hop->frames)
+			add_frame_row(table, frame, given(call, "--numeric"));
+	return finish_table(table);
+}
+
+static enum exit_status trace_capture(const struct invocation *call, struct arena *arena,
+				      struct trace_arguments arguments)
+{
+	struct capture capture = {.arena = arena};
+	struct trace_hop_list hops;
+	enum exit_status status = capture_read(given_value(call, "--pcap"), take_packet, &capture);
+
+	if (status != EXIT_DONE)
+		return status;
+	arguments.frames = &capture.frames;
+	status = command_invoke(trace_packet, call, arena, &arguments, &hops);
+	if (status != EXIT_DONE)
+		return status;
+	if (capture.left_out)
+		complain("trace: %zu packets are left out: cut by the capture, longer than %d "
 			 "bytes, or after the first %d",
-			 capture->left_out, FRAME_MAX, MAX_PACKETS);
-	if (json_text(hop, "open"))
-		complain_open(json_text(hop, "vport"), json_text(hop, "host"),
-			      open_reason_parse(json_text(hop, "open")));
-	return call->json ? print_json(json_incref(hops))
-			  : print_rows_of(call, columns, json_object_get(hop, "frames"));
+			 capture.left_out, FRAME_MAX, MAX_PACKETS);
+	list_for_each (hop, &hops) {
+		for (size_t i = 0; i < hop->frames.nr && i < capture.numbers.nr; i++)
+			hop->frames.items[i].packet = capture.numbers.items[i];
+		if (hop->open)
+			complain_open(hop->vport, hop->host, hop->open);
+	}
+	if (call->json)
+		return print_json(record_encode(trace_hop_list, &hops));
+	return print_frames(call, &hops);
 }
 
 static enum exit_status run_trace(const struct invocation *call)
 {
-	const char *file = given_value(call, "--pcap");
-	_cleanup_free_ char *service =
-		call->nr_arguments || given(call, "--service") ? service_given(call) : NULL;
-	_cleanup_json_ json_t *frames = file ? json_array() : NULL, *numbers = json_array();
-	_cleanup_json_ json_t *hops = NULL, *arguments = given_arguments(call, "trace");
-	struct capture capture = {.frames = frames, .numbers = numbers};
-	enum exit_status status = file ? capture_read(file, take_packet, &capture) : EXIT_DONE;
+	_cleanup_arena_ struct arena arena = {};
+	_cleanup_free_ char *service = NULL;
+	_cleanup_json_ json_t *hops = NULL;
+	struct trace_arguments arguments;
+	enum exit_status status = command_arguments(trace_packet, call, &arena, &arguments);
 
-	json_object_set_new(arguments, "service", json_string_nocheck(service));
-	json_object_set(arguments, "frames", frames);
-	status = status ?: call_operation(call, "trace", json_incref(arguments), &hops);
-	if (status != EXIT_DONE || file)
-		return status ?: print_capture(call, hops, &capture);
+	if (status != EXIT_DONE)
+		return status;
+	if (arguments.service) {
+		service = must_have(service_given(call));
+		arguments.service = service;
+	}
+	if (given(call, "--pcap"))
+		return trace_capture(call, &arena, arguments);
+	status = call_operation(call, "trace",
+				value_encode_request(&type_trace_arguments, &arguments), &hops);
+	if (status != EXIT_DONE)
+		return status;
 	if (call->json)
-		return print_json(json_incref(hops));
-	trace_print(hops);
-	return EXIT_DONE;
+		return print_json(TAKE_PTR(hops));
+	return print_hops_stub(call, hops);
 }
 
 static const struct option_spec trace_options[] = {

@@ -44,7 +44,6 @@
 #include "loader/state/commit_confirm.h"
 #include "log.h"
 #include "request.h"
-#include "trace.h"
 #include "api/pins/view_pins.h"
 
 #define MS_NS	 1000000
@@ -771,13 +770,6 @@ static int serve_drift(struct dfwd *d, const json_t *arguments, struct reply *re
 {
 	(void)arguments;
 	return drift_check(&d->realised, &reply->result);
-}
-
-/* ---- trace ----------------------------------------------------------------------------------- */
-
-static int serve_trace(struct dfwd *d, const json_t *arguments, struct reply *reply)
-{
-	return trace_run(&d->realised, arguments, &reply->result);
 }
 
 /* ---- cluster-leave --------------------------------------------------------------------------- */

@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Serves `trace`: runs frames through a copy of the datapath's programs that changes no state, and
+ * names the rule, the flow and the groups that decided. */
 #include <errno.h>
 #include <netinet/in.h>
 #include <stdio.h>
@@ -7,13 +9,15 @@
 
 #include "addr.h"
 #include "api/model/policy_members.h"
-#include "json.h"
+#include "api/ops/trace.h"
 #include "loader/change/policies.h"
 #include "loader/kernel/dry_run.h"
 #include "loader/kernel/maps.h"
 #include "loader/realise/realised.h"
 #include "loader/state/vports.h"
+#include "loader/daemon.h"
 #include "log.h"
+#include "request.h"
 #include "trace.h"
 #include "api/pins/view_device.h"
 #include "api/pins/view.h"
@@ -40,10 +44,9 @@ void trace_tick(void)
 
 /* ---- Frames ---------------------------------------------------------------------------------- */
 
-static int read_traced_frame(const json_t *json, uint8_t frame[DFW_DRY_FRAME_BYTES], size_t *bytes)
+static int read_traced_frame(const char *text, uint8_t frame[DFW_DRY_FRAME_BYTES], size_t *bytes)
 {
-	const char *text = json_string_value(json);
-	size_t length = text ? strlen(text) : 0;
+	const size_t length = strlen(text);
 
 	if (length < 28 || length % 2)
 		return fail(-EINVAL, "frames: each must be an Ethernet frame in hex");
@@ -57,12 +60,11 @@ static int read_traced_frame(const json_t *json, uint8_t frame[DFW_DRY_FRAME_BYT
 }
 
 /* Gives a crafted frame the vport's MAC and the VLAN `wanted`, or else its lowest. */
-static void address_frame(const struct vport *vport, const json_t *wanted,
+static void address_frame(const struct vport *vport, struct optional_i64 wanted,
 			  enum dfw_direction direction, uint8_t *frame, size_t *bytes)
 {
 	const struct dfw_vport_config *config = &vport->config;
-	const uint16_t vlan =
-		wanted ? json_integer_value(wanted) & 0xfff : vlans_next(&config->vlans, 0);
+	const uint16_t vlan = wanted.set ? wanted.value & 0xfff : vlans_next(&config->vlans, 0);
 
 	if (config->nr_macs)
 		memcpy(frame + (direction == DFW_OUT ? 6 : 0), config->macs[0].bytes, 6);
@@ -78,67 +80,71 @@ static void address_frame(const struct vport *vport, const json_t *wanted,
 
 /* ---- Results --------------------------------------------------------------------------------- */
 
-static const char *verdict_name(uint32_t reason)
+static enum traced_verdict verdict_of(const struct dry_result *result)
 {
-	switch (reason) {
-	case DFW_REASON_PASSED:
-		return "pass";
-	case DFW_REASON_REJECTED:
-		return "reject";
-	}
-	return "drop";
+	if (result->reason == DFW_REASON_PASSED || result->would_drop)
+		return TRACED_PASS;
+	if (result->reason == DFW_REASON_REJECTED)
+		return TRACED_REJECT;
+	return TRACED_DROP;
 }
 
-static json_t *flow_json(const struct dry_flow *flow)
+/* Returns NULL if there is no such flow. */
+static struct traced_flow *describe_flow(struct arena *arena, const struct dry_flow *flow)
 {
-	uint64_t now = monotonic_ns();
+	struct traced_flow *traced;
+	uint32_t age_cs;
 
 	if (!flow->known)
-		return json_null();
-	return json_pack(
-		"{s:s, s:s, s:b, s:I, s:I}", "state", flow_state_name(flow->flow.state),
-		"initiator", direction_name(flow->flow.initiator), "half_open", flow->half_open,
-		"age_ms", (json_int_t)(uint32_t)(now / DFW_NS_PER_CS - flow->flow.created_cs) * 10,
-		"packets", (json_int_t)(flow->flow.legs[0].packets + flow->flow.legs[1].packets));
+		return NULL;
+	age_cs = (uint32_t)(monotonic_ns() / DFW_NS_PER_CS - flow->flow.created_cs);
+	traced = arena_new(arena, struct traced_flow, 1);
+	*traced = (struct traced_flow){
+		.state = flow->flow.state,
+		.initiator = flow->flow.initiator,
+		.half_open = flow->half_open,
+		.age_ms = (int64_t)age_cs * 10,
+		.packets = flow->flow.legs[0].packets + flow->flow.legs[1].packets,
+	};
+	return traced;
 }
 
 /* Adds the rule's name, text and position in the policy. */
-static void add_traced_rule(const struct realised *realised, const struct dry_result *result,
-			    json_t *json)
+static void add_rule(struct arena *arena, const struct policy *policy,
+		     const struct dry_result *result, struct traced_frame *frame)
 {
+	_cleanup_free_ char *text = NULL;
 	struct policy_rule rule = {};
-	char *text = NULL;
 
-	if (!result->rule.rule || !realised->policy)
+	if (!result->rule.rule || !policy)
 		return;
-	if (policy_find_rule(realised->policy, result->rule.rule, &rule)) {
-		json_object_set_new(json, "rule", json_sprintf("%s/%s", rule.tier, rule.name));
-		json_object_set_new(json, "tier", json_string(rule.tier));
-		if (rule.server_name)
-			json_object_set_new(json, "server_name", json_true());
-		if (strcmp(rule.tier, POLICY_FIRST_TIER) != 0) {
-			json_object_set_new(json, "file", json_string(rule.file));
-			json_object_set_new(json, "line", json_integer(rule.line));
-		}
-	} else {
-		json_object_set_new(
-			json, "rule",
-			json_sprintf("default %s", direction_name(result->rule.direction)));
+	if (policy_rule_text(policy, result->rule.rule, &text) == 0)
+		frame->text = arena_strdup(arena, text);
+	if (!policy_find_rule(policy, result->rule.rule, &rule)) {
+		frame->rule =
+			arena_printf(arena, "default %s", direction_name(result->rule.direction));
+		return;
 	}
-	if (policy_rule_text(realised->policy, result->rule.rule, &text) == 0)
-		json_object_set_new(json, "text", json_string(text));
-	free(text);
+	frame->rule = arena_printf(arena, "%s/%s", rule.tier, rule.name);
+	frame->tier = rule.tier;
+	frame->server_name = rule.server_name;
+	if (!streq(rule.tier, POLICY_FIRST_TIER)) {
+		frame->file = rule.file;
+		frame->line = SOME_I64(rule.line);
+	}
 }
 
 /* ---- Groups ---------------------------------------------------------------------------------- */
 
-/* The vports of all hosts, and the members that groups got at run time. */
+/* What decides the groups of an address: the policy, the vports of all hosts, and the members that
+ * were added at run time. */
 struct world {
+	const struct policy *policy; /* NULL: there is none */
 	struct policy_vport *vports;
 	size_t nr;
 	struct policy_member *members;
 	size_t nr_members;
-	uint64_t space; /* the current packet's */
+	uint64_t space; /* the address space of the current packet */
 };
 
 static void trace_world_free(struct world *world)
@@ -157,18 +163,6 @@ static bool vport_holds(const struct policy_vport *vport, const struct dfw_addr 
 		if (prefix_has(&vport->prefixes[i].address, vport->prefixes[i].bits, address))
 			return true;
 	return false;
-}
-
-/* Returns the first vport after `previous` that has the address. NULL begins and ends the list. */
-static const struct policy_vport *next_owner(const struct world *world,
-					     const struct policy_vport *previous,
-					     const struct dfw_addr *address)
-{
-	for (size_t i = previous ? (size_t)(previous - world->vports) + 1 : 0; i < world->nr; i++)
-		if (vport_in_space(&world->vports[i], world->space) &&
-		    vport_holds(&world->vports[i], address))
-			return &world->vports[i];
-	return NULL;
 }
 
 #define TRACED_NAMES 64
@@ -191,78 +185,106 @@ static void add_resolved_name(const char *fqdn, const struct dfw_addr *hash, voi
 		named->prefixes[named->nr++] = (struct policy_prefix){*hash, DFW_ADDR_BITS, {}};
 }
 
-/* Lists the groups of an address and of its host names, and appends those names to `names`, unless
- * it is NULL. A shared address is in the groups of all its vports. */
-static json_t *groups_json(const struct realised *realised, const struct world *world,
-			   const struct dfw_addr *address, json_t *names)
+/* Returns the host names that the VM has resolved to the address, and adds those that the policy
+ * uses to *named. */
+static struct string_list find_names(struct arena *arena, const struct policy *policy,
+				     const struct dfw_addr *address, struct named_address *named)
 {
-	struct named_address named = {.prefixes = {{*address, DFW_ADDR_BITS, {}}}, .nr = 1};
-	struct group_query query = {NULL, named.prefixes, 1, world->members, world->nr_members,
-				    0,	  world->space};
 	struct resolved_list resolved = {};
-	_cleanup_free_ struct policy_vport *owners = calloc(world->nr + 1, sizeof(*owners));
-	const struct policy_vport *owner = NULL;
-	size_t nr = 0;
-	_cleanup_free_ bool *all = NULL;
-	json_t *list = json_array();
-	const struct group *group;
+	struct string_list names = {};
 
-	if (names && realised->policy)
-		dry_run_resolved(dry, &resolved);
-	for (size_t i = 0; i < resolved.nr; i++) {
-		named.resolved = &resolved.items[i];
-		if (memcmp(&named.resolved->address, address, sizeof(*address)) != 0)
+	dry_run_resolved(dry, &resolved);
+	list_for_each (entry, &resolved) {
+		if (memcmp(&entry->address, address, sizeof(*address)) != 0)
 			continue;
-		policy_each_name(realised->policy, add_resolved_name, &named);
-		if (named.resolved->name[0])
-			json_array_append_new(names, json_string(named.resolved->name));
+		named->resolved = entry;
+		policy_each_name(policy, add_resolved_name, named);
+		if (entry->name[0])
+			*list_push(arena, &names) = arena_strdup(arena, entry->name);
 	}
 	free(resolved.items);
-	query.nr_prefixes = named.nr;
-	while (owners && (owner = next_owner(world, owner, address)))
-		if (!owner->ambiguous)
-			owners[nr++] = *owner;
-	query.vport = nr ? owners : NULL;
-	query.nr_sharers = nr ? nr - 1 : 0;
-	all = realised->policy && owners ? policy_groups_of(realised->policy, &query) : NULL;
-	for (size_t i = 0; all && (group = policy_nth_group(realised->policy, i)); i++)
-		if (all[i])
-			json_array_append_new(list, json_string(group_name(group)));
-	return list;
+	return names;
 }
 
-/* An end of the packet: its address, the vport that has it, its groups. */
-static json_t *end_json(const struct realised *realised, const struct world *world,
-			const struct dfw_addr *address, uint16_t port, bool remote)
+static bool owns(const struct world *world, const struct policy_vport *vport,
+		 const struct dfw_addr *address)
 {
-	const struct policy_vport *owner = next_owner(world, NULL, address);
-	_cleanup_json_ json_t *names = remote ? json_array() : NULL;
-	json_t *groups = groups_json(realised, world, address, names);
+	return vport_in_space(vport, world->space) && vport_holds(vport, address);
+}
+
+/* Lists the groups of an address and of its host names. A shared address is in the groups of all
+ * its vports. */
+static struct string_list find_groups(struct arena *arena, const struct world *world,
+				      const struct named_address *named)
+{
+	struct group_query query = {
+		.prefixes = named->prefixes,
+		.nr_prefixes = named->nr,
+		.members = world->members,
+		.nr_members = world->nr_members,
+		.space = world->space,
+	};
+	_cleanup_arena_ struct arena scratch = {};
+	LIST_OF(struct policy_vport) owners = {};
+	_cleanup_free_ bool *holds = NULL;
+	struct string_list groups = {};
+	const struct group *group;
+
+	for (size_t i = 0; i < world->nr; i++)
+		if (!world->vports[i].ambiguous &&
+		    owns(world, &world->vports[i], &named->prefixes[0].address))
+			*list_push(&scratch, &owners) = world->vports[i];
+	if (owners.nr) {
+		query.vport = owners.items;
+		query.nr_sharers = owners.nr - 1;
+	}
+	holds = policy_groups_of(world->policy, &query);
+	for (size_t i = 0; holds && (group = policy_nth_group(world->policy, i)); i++)
+		if (holds[i])
+			*list_push(arena, &groups) = group_name(group);
+	return groups;
+}
+
+/* Describes an end of the packet. Only the `remote` one, the VM's peer, can have host names. */
+static struct traced_end *describe_end(struct arena *arena, const struct world *world,
+				       const struct dfw_addr *address, bool remote)
+{
+	struct named_address named = {.prefixes = {{*address, DFW_ADDR_BITS, {}}}, .nr = 1};
+	struct traced_end *end = arena_new(arena, struct traced_end, 1);
 	char text[ADDR_TEXT_LEN];
 
-	return json_pack("{s:s, s:i, s:s?, s:o, s:O*}", "address", addr_format(address, text),
-			 "port", port, "vport", owner ? owner->name : NULL, "groups", groups,
-			 "names", json_array_size(names) ? names : NULL);
+	end->address = arena_strdup(arena, addr_format(address, text));
+	for (size_t i = 0; i < world->nr && !end->vport; i++)
+		if (owns(world, &world->vports[i], address))
+			end->vport = arena_strdup(arena, world->vports[i].name);
+	if (!world->policy)
+		return end;
+	if (remote)
+		end->names = find_names(arena, world->policy, address, &named);
+	end->groups = find_groups(arena, world, &named);
+	return end;
 }
 
-static void add_ends(const struct realised *realised, const struct world *world,
-		     enum dfw_direction direction, const struct dry_result *result, json_t *json)
+static void add_ends(struct arena *arena, const struct world *world, const struct dfw_flow_key *key,
+		     struct traced_frame *frame)
 {
-	const struct dfw_flow_key *key = &result->key;
+	struct traced_end *local = describe_end(arena, world, &key->local, false);
+	struct traced_end *remote = describe_end(arena, world, &key->remote, true);
 	char protocol[16];
-	bool ported;
 
-	if (!key->protocol)
-		return;
-	ported = key->protocol == IPPROTO_TCP || key->protocol == IPPROTO_UDP ||
-		 key->protocol == IPPROTO_SCTP;
-	json_object_set_new(json, "proto", json_string(protocol_name(key->protocol, protocol)));
-	json_object_set_new(
-		json, direction == DFW_OUT ? "source" : "destination",
-		end_json(realised, world, &key->local, ported ? key->local_port : 0, false));
-	json_object_set_new(
-		json, direction == DFW_OUT ? "destination" : "source",
-		end_json(realised, world, &key->remote, ported ? key->remote_port : 0, true));
+	frame->proto = arena_strdup(arena, protocol_name(key->protocol, protocol));
+	if (key->protocol == IPPROTO_TCP || key->protocol == IPPROTO_UDP ||
+	    key->protocol == IPPROTO_SCTP) {
+		local->port = key->local_port;
+		remote->port = key->remote_port;
+	}
+	if (frame->direction == DFW_OUT) {
+		frame->source = local;
+		frame->destination = remote;
+	} else {
+		frame->source = remote;
+		frame->destination = local;
+	}
 }
 
 /* ---- Host names ------------------------------------------------------------------------------ */
@@ -285,51 +307,41 @@ static int find_resolved(const char *name, struct dfw_addr *address)
 	return r;
 }
 
-/* Sets *result to {"name", "learned", "assumed", "resolver"}. Where the VM has learned no address
- * of a family, one for examples stands in (RFC 5737, RFC 3849). The dry run takes it as learned,
- * unless the vport has no trusted resolver to learn it from. */
-static int resolve_traced_name(const struct vport *vport, const char *name, json_t **result)
+/* Finds the name's address of each family. Where the VM has learned none, an address for
+ * documentation stands in (RFC 5737, RFC 3849). The dry run takes it as learned, unless the vport
+ * has no trusted resolver to learn it from. */
+static int resolve_traced_name(struct arena *arena, const struct vport *vport, const char *name,
+			       struct traced_name *result)
 {
-	const bool has_resolver = vport->config.flags & DFW_VPORT_HAS_RESOLVER;
-	struct dfw_addr address;
-	char text[ADDR_TEXT_LEN];
+	static const char *const examples[] = {"192.0.2.1", "2001:db8::1"};
 
 	if (!policy_name_valid(name))
 		return fail(-EINVAL, "name: \"%.80s\" is not a host name", name);
-	*result = json_pack("{s:s, s:[], s:[], s:b}", "name", name, "learned", "assumed",
-			    "resolver", has_resolver);
-	for (int v6 = 0; v6 < 2; v6++) {
-		int r = addr_parse(v6 ? "2001:db8::1" : "192.0.2.1", &address)
-				?: find_resolved(name, &address);
+	result->name = name;
+	result->resolver = vport->config.flags & DFW_VPORT_HAS_RESOLVER;
+	for (size_t i = 0; i < ARRAY_SIZE(examples); i++) {
+		struct dfw_addr address;
+		char text[ADDR_TEXT_LEN];
+		int r;
 
-		if (r == 0 && has_resolver)
+		addr_parse(examples[i], &address);
+		r = find_resolved(name, &address);
+		if (r == 0 && result->resolver)
 			r = dry_run_learn(dry, name, &address);
 		if (r < 0)
 			return fail_errno(r, "cannot trace the name %s", name);
-		json_array_append_new(json_object_get(*result, r ? "learned" : "assumed"),
-				      json_string(addr_format(&address, text)));
+		if (r > 0)
+			*list_push(arena, &result->learned) =
+				arena_strdup(arena, addr_format(&address, text));
+		else
+			*list_push(arena, &result->assumed) = examples[i];
 	}
 	return 0;
 }
 
-/* ---- All ------------------------------------------------------------------------------------- */
+/* ---- The request ----------------------------------------------------------------------------- */
 
-static json_t *trace_result_json(const struct realised *realised, const struct dry_result *result)
-{
-	json_t *json = json_pack(
-		"{s:s, s:s, s:n, s:n, s:n, s:n, s:n, s:o, s:o}", "verdict",
-		verdict_name(result->would_drop ? DFW_REASON_PASSED : result->reason), "reason",
-		reason_name((uint8_t)result->reason), "rule", "tier", "file", "line", "text",
-		"flow_before", flow_json(&result->before), "flow_after", flow_json(&result->after));
-
-	if (result->would_drop)
-		json_object_set_new(json, "would_drop", json_true());
-	add_traced_rule(realised, result, json);
-	return json;
-}
-
-#define BY_MAC DFW_DIRECTIONS /* a frame from the vport's own MAC goes out, any other in */
-
+/* A frame from the vport's own MAC goes out, and any other comes in. */
 static enum dfw_direction direction_of(const struct vport *vport, const uint8_t *frame)
 {
 	for (uint32_t i = 0; i < vport->config.nr_macs; i++)
@@ -338,79 +350,92 @@ static enum dfw_direction direction_of(const struct vport *vport, const uint8_t 
 	return DFW_IN;
 }
 
-static int read_traced_direction(const json_t *arguments, unsigned int *direction)
+/* Runs one frame, given in hexadecimal, and fills the zeroed *traced. */
+static int trace_frame(struct arena *arena, struct world *world, const struct vport *vport,
+		       const struct host_trace_arguments *arguments, const char *hex,
+		       struct traced_frame *traced)
 {
-	const char *way = json_text(arguments, "direction");
+	uint8_t frame[DFW_DRY_FRAME_BYTES];
+	struct dry_result found;
+	size_t bytes = 0;
+	int r = read_traced_frame(hex, frame, &bytes);
 
-	if (way && strcmp(way, "in") != 0 && strcmp(way, "out") != 0)
-		return fail(-EINVAL, "direction: must be \"in\" or \"out\"");
-	*direction = !way ? BY_MAC : strcmp(way, "in") == 0 ? DFW_IN : DFW_OUT;
+	if (r < 0)
+		return r;
+	if (arguments->direction)
+		traced->direction = *arguments->direction;
+	else
+		traced->direction = direction_of(vport, frame);
+	if (arguments->crafted)
+		address_frame(vport, arguments->vlan, traced->direction, frame, &bytes);
+	r = dry_run_frame(dry, traced->direction, frame, bytes, &found);
+	if (r < 0)
+		return r;
+
+	traced->verdict = verdict_of(&found);
+	traced->reason = found.reason;
+	traced->would_drop = found.would_drop;
+	traced->flow_before = describe_flow(arena, &found.before);
+	traced->flow_after = describe_flow(arena, &found.after);
+	add_rule(arena, world->policy, &found, traced);
+	world->space = dfw_space_of(&vport->config.spaces, found.key.vlan);
+	if (found.key.protocol)
+		add_ends(arena, world, &found.key, traced);
 	return 0;
 }
 
-int trace_run(struct realised *realised, const json_t *arguments, json_t **result)
+/* Fills the zeroed *hop, once the dry run has begun for this vport. */
+static int trace_frames(struct realised *realised, struct arena *arena, const struct vport *vport,
+			const struct host_trace_arguments *arguments, struct trace_hop *hop)
 {
-	bool crafted = json_is_true(json_object_get(arguments, "crafted"));
-	bool goes_on = json_is_true(json_object_get(arguments, "goes_on"));
-	const json_t *frames = json_object_get(arguments, "frames"), *entry;
-	_cleanup_json_ json_t *list = json_array(), *name = NULL;
+	_cleanup_(trace_world_free) struct world world = {.policy = realised->policy};
 	_cleanup_probe_ struct device_probe probe = {};
-	unsigned int wanted = BY_MAC;
-	_cleanup_(trace_world_free) struct world world = {};
-	const struct vport *vport =
-		vports_find(realised->vports, json_text_or(arguments, "vport", ""));
-	size_t i;
-	int r = read_traced_direction(arguments, &wanted);
+	int r = policies_vports(realised, realised->policy, &world.vports, &world.nr);
 
-	/* The caller takes an empty answer to mean that the vport is not on this host. */
-	if (!vport)
-		return 0;
-	if (r == 0 && json_array_size(frames) > MAX_FRAMES)
-		r = fail(-EINVAL, "frames: at most %d are allowed in one request", MAX_FRAMES);
-	if (r == 0)
-		r = policies_vports(realised, realised->policy, &world.vports, &world.nr);
-	if (r == 0 && realised->policy)
+	if (r < 0)
+		return r;
+	if (realised->policy)
 		world.members =
 			policy_members(&realised->members, realised->instance->config.management,
 				       realised->policy, &world.nr_members);
-	asked_ns = monotonic_ns();
-	if (r == 0 && !(goes_on && dry_run_go_on(dry, vport)))
-		r = dry_run_begin(realised->object, vport, &dry);
-	if (r > 0) {
-		*result = json_pack("{s:b}", "loading", 1);
-		return 0;
-	}
-	if (r == 0 && json_text(arguments, "name"))
-		r = resolve_traced_name(vport, json_text(arguments, "name"), &name);
-	json_array_foreach (frames, i, entry) {
-		uint8_t frame[DFW_DRY_FRAME_BYTES];
-		struct dry_result found;
-		enum dfw_direction direction;
-		json_t *json;
-		size_t bytes = 0;
-
-		if (r == 0)
-			r = read_traced_frame(entry, frame, &bytes);
+	if (arguments->name) {
+		hop->name = arena_new(arena, struct traced_name, 1);
+		r = resolve_traced_name(arena, vport, arguments->name, hop->name);
 		if (r < 0)
 			return r;
-		direction = wanted == BY_MAC ? direction_of(vport, frame) : wanted;
-		if (crafted)
-			address_frame(vport, json_object_get(arguments, "vlan"), direction, frame,
-				      &bytes);
-		r = dry_run_frame(dry, direction, frame, bytes, &found);
+	}
+	list_for_each (hex, &arguments->frames) {
+		r = trace_frame(arena, &world, vport, arguments, *hex,
+				list_push(arena, &hop->frames));
 		if (r < 0)
 			return r;
-		json = trace_result_json(realised, &found);
-		json_object_set_new(json, "direction", json_string(direction_name(direction)));
-		world.space = dfw_space_of(&vport->config.spaces, found.key.vlan);
-		add_ends(realised, &world, direction, &found, json);
-		json_array_append_new(list, json);
 	}
-	if (r == 0)
-		*result = json_pack(
-			"{s:O*, s:s, s:I, s:O, s:s*}", "name", name, "vport", vport->spec->name,
-			"generation", (json_int_t)realised->revision.generation, "frames", list,
-			"open",
-			open_reason_name(vport_examine(realised->vports, &probe, vport).open));
-	return r;
+	hop->vport = vport->spec->name;
+	hop->generation = realised->revision.generation;
+	hop->open = vport_examine(realised->vports, &probe, vport).open;
+	return 0;
 }
+
+static int trace_here(const struct dfwd_request *request, struct arena *arena,
+		      const struct host_trace_arguments *arguments,
+		      struct host_trace_result *result)
+{
+	struct realised *realised = &request->d->realised;
+	const struct vport *vport = vports_find(realised->vports, arguments->vport);
+	int r = 0;
+
+	if (!vport)
+		return 0;
+	if (arguments->frames.nr > MAX_FRAMES)
+		return fail(-EINVAL, "frames: at most %d are allowed in one request", MAX_FRAMES);
+	asked_ns = monotonic_ns();
+	if (!arguments->goes_on || !dry_run_go_on(dry, vport))
+		r = dry_run_begin(realised->object, vport, &dry);
+	if (r < 0)
+		return r;
+	result->loading = r > 0;
+	if (result->loading)
+		return 0;
+	return trace_frames(realised, arena, vport, arguments, &result->hop);
+}
+DFWD_SERVES(trace, trace_here);
