@@ -23,6 +23,7 @@
 #include "parse.h"
 #include "lane.h"
 #include "helpers.h"
+#include "lost_flow.h"
 #include "monitor.h"
 #include "offload.h"
 #include "own_host.h"
@@ -486,6 +487,8 @@ DFW_STEP int decide_after_flow(context_t *ctx, struct packet *p,
 		if (p->tcp_flags & TCP_RST && challenge_answered(p, config))
 			return DFW_REASON_SYN_PROVEN;
 		result = begin_new(ctx, p, config);
+		if (unlikely(result == DFW_REASON_TCP_NO_FLOW))
+			p->resets = lost_flow_needs_reset(p, config);
 	} else if (p->flags & PACKET_QUIET && packet_is_syn(p) && !(p->flags & PACKET_HALF_OPEN)) {
 		begin_upgrading(ctx, p, config);
 	}

@@ -31,6 +31,8 @@ static void enforce(const char *text)
 	enforce_for(vports, text);
 }
 
+static bool answered; /* the last frame was turned into an answer to its sender */
+
 /* Sends a frame and returns the one reason that is counted for it. */
 static const char *send(enum dfw_direction direction, const struct frame *f)
 {
@@ -41,7 +43,7 @@ static const char *send(enum dfw_direction direction, const struct frame *f)
 	context_t skb = {0};
 
 	host_skb_put(&skb, f->bytes, (uint32_t)f->len, (uint32_t)f->len);
-	host_run(0, direction, &skb);
+	answered = host_run(0, direction, &skb) == TC_ACT_REDIRECT;
 	host_skb_drop(&skb);
 	for (uint32_t i = 0; i < DFW_REASON_COUNT; i++)
 		if (now[i].packets != then[i].packets) {
@@ -703,6 +705,50 @@ static void test_edges(void)
 	}
 }
 
+/* Sends a segment without a flow, a copy, and a retransmission. Is the last one answered? */
+static bool retransmission_is_reset(enum dfw_direction direction, struct frame f)
+{
+	for (int copy = 0; copy < 2; copy++) {
+		CHECK_TEXT(send(direction, &f), "tcp-no-flow");
+		CHECK(!answered);
+	}
+	host_now_ns += NS_PER_SECOND / 5;
+	CHECK_TEXT(send(direction, &f), "tcp-no-flow");
+	return answered;
+}
+
+static void test_lost_flows(void)
+{
+	enforce("default in drop\ndefault out drop\ndb: allow in service tcp 5432\n"
+		"profile default { reject-per-second 10 }\n");
+	TEST("both ends of a lost connection are reset, but only if the rules allow it")
+	{
+		for (int v6 = 0; v6 < 2; v6++) {
+			CHECK(retransmission_is_reset(DFW_IN,
+						      tcp(&peer, &vm, v6, 40000, 5432, TH_ACK)));
+			CHECK(retransmission_is_reset(DFW_OUT,
+						      tcp(&vm, &peer, v6, 5432, 40001, TH_ACK)));
+			CHECK(!retransmission_is_reset(DFW_IN,
+						       tcp(&peer, &vm, v6, 40002, 22, TH_ACK)));
+			CHECK(!retransmission_is_reset(DFW_OUT,
+						       tcp(&vm, &peer, v6, 40003, 5432, TH_ACK)));
+			CHECK(!retransmission_is_reset(DFW_IN,
+						       tcp(&peer, &vm, v6, 40004, 5432, TH_RST)));
+		}
+	}
+	TEST("these resets are rate limited")
+	{
+		int resets = 0;
+
+		for (int i = 0; i < 100; i++) {
+			in(tcp(&peer, &vm, false, 40000, 5432, TH_ACK));
+			if (answered)
+				resets++;
+		}
+		CHECK(resets >= 9 && resets <= 11);
+	}
+}
+
 int main(void)
 {
 	host_begin();
@@ -717,6 +763,7 @@ int main(void)
 	test_ethertypes();
 	test_without_flow();
 	test_edges();
+	test_lost_flows();
 	compiled_free(current.compiled);
 	policy_free(current.policy);
 	return check_done();

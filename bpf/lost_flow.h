@@ -1,0 +1,94 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_BPF_LOST_FLOW_H
+#define DFW_BPF_LOST_FLOW_H
+
+#include "names.h"
+#include "track.h"
+
+/*
+ * A TCP connection can outlive its flow: the flow times out or is killed, or the address fails over
+ * to another VM. Its segments then drop, and their sender would retransmit for many minutes. A RST
+ * ends that wait (RFC 9293 3.10.7.1).
+ *
+ * Invariants:
+ *   - The segment itself never passes, and creates no flow.
+ *   - Only a retransmission is answered. A single probe of an ACK scan or a stray late segment gets
+ *     no answer, and a flow that is on its way from another host has time to arrive.
+ *   - A connection that the rules would drop gets no answer.
+ *   - A vport records at most `reject-per-second` segments a second, so a flood at one vport does
+ *     not displace the records of the others. The RSTs count towards that limit of `reject`.
+ */
+
+#define LOST_SEGMENTS 16384
+/* Below the shortest usual retransmission timeout, which is 200 ms. */
+#define LOST_DELAY_CS 15
+/* For a vport that gets flows from another host or from the previous datapath. */
+#define LOST_SHARED_DELAY_CS 1000
+
+/* Recently dropped segments, indexed by their hash. A collision or a race between CPUs only moves
+ * the RST to another retransmission, so there is no lock. */
+static struct lost_segment {
+	__u32 fingerprint;
+	__u32 first_seen_cs; /* hundredths of a second */
+} lost_segments[LOST_SEGMENTS];
+
+/* Would a SYN of this connection in the direction `initiator` be allowed or rejected? */
+DFW_STEP bool rules_answer_syn(struct packet *p, const struct dfw_vport_config *config,
+			       __u32 initiator)
+{
+	const struct dfw_rule_info *info = NULL;
+	int slot;
+
+	if (!p || !config)
+		return false;
+	packet_view_from(p, initiator & 1);
+	slot = classify_named(p, config, local_is_own(p, config));
+	if (slot >= 0)
+		info = rule_info(config->ruleset[p->direction & 1], slot);
+	packet_restore_view(p);
+	/* A stateless rule has no flows to lose. */
+	return info && info->action != DFW_ACTION_DROP && !(info->flags & DFW_RULE_STATELESS);
+}
+
+/* Records the segment. Returns true if it was first seen long enough ago to be answered now. */
+DFW_STEP bool segment_is_retransmitted(const struct packet *p,
+				       const struct dfw_vport_config *config)
+{
+	const __u64 golden_ratio = 0x9e3779b97f4a7c15ULL;
+	struct dfw_vport_state *state;
+	struct lost_segment *record;
+	__u32 now_cs, delay_cs, per_second;
+	__u64 hash;
+
+	if (!p || !config)
+		return false;
+	hash = ((p->hash + p->slot) * golden_ratio + p->tcp_seq) * golden_ratio;
+	record = &lost_segments[(hash >> 32) % LOST_SEGMENTS];
+	now_cs = p->now_ns / DFW_NS_PER_CS;
+	delay_cs = packet_has_unseen(p) ? LOST_SHARED_DELAY_CS : LOST_DELAY_CS;
+	if (record->fingerprint == (__u32)hash)
+		return (__s32)(now_cs - record->first_seen_cs) >= (__s32)delay_cs;
+	state = vport_state(p->slot);
+	per_second = config->profile.reject_per_second;
+	if (state && per_second &&
+	    bucket_take(&state->bucket_lost_ns, p->now_ns, per_second, per_second))
+		*record = (struct lost_segment){.fingerprint = hash, .first_seen_cs = now_cs};
+	return false;
+}
+
+/* Does the sender of a segment that drops for lack of a flow get a RST? The initiator is unknown.
+ * It may be the sender, or else the receiver if that has the higher port, as clients do. */
+static __always_inline bool lost_flow_needs_reset(struct packet *p,
+						  const struct dfw_vport_config *config)
+{
+	bool answered;
+
+	if (p->tcp_flags & (TCP_SYN | TCP_RST) || dfw_vport_monitors(config, p->now_ns))
+		return false;
+	answered = rules_answer_syn(p, config, p->direction);
+	if (!answered && p->destination_port > p->source_port)
+		answered = rules_answer_syn(p, config, !p->direction);
+	return answered && segment_is_retransmitted(p, config);
+}
+
+#endif
