@@ -13,7 +13,8 @@
  * RFC 5961. The states are those of RFC 9293 3.3.2, as seen from the middle. The tracker changes
  * only the flow, which the caller has locked.
  *
- * Invariants, for the sender's leg `s` and the receiver's leg `r`. These values only grow:
+ * Invariants, for the sender's leg `s` and the receiver's leg `r`. After the handshake, these
+ * values only grow:
  *   s->end         highest seq + length that s has sent (SYN and FIN count one each)
  *   s->max_end     highest ack + window that r has sent; no segment of s begins beyond it
  *   s->ack         highest acknowledgement that s has sent; at first r's initial sequence number
@@ -172,6 +173,18 @@ static __always_inline bool tcp_answers_syn(const struct dfw_flow *flow,
 	       tcp_acknowledges_syn(flow, segment->ack);
 }
 
+/* Does the segment answer a SYN that was repeated because the first answer was lost? The two
+ * answers may differ: the server may have restarted, or switched to or from SYN cookies. */
+static __always_inline bool tcp_answers_syn_again(const struct dfw_flow *flow,
+						  const struct tcp_segment *segment, __u32 from)
+{
+	const __u8 repeated = DFW_LEG_SYN_ACKED | DFW_LEG_SYN_REPEATED;
+
+	return flow->state == DFW_FLOW_TCP_SYN_RECEIVED && from == DFW_REPLY &&
+	       (flow->leg_flags[DFW_ORIG] & repeated) == repeated && segment->flags & TCP_ACK &&
+	       segment->ack == flow->legs[DFW_REPLY].ack;
+}
+
 /* Is the RST in its receiver's window, as far as the firewall can see? */
 static __always_inline bool tcp_reset_in_window(const struct dfw_flow *flow,
 						const struct tcp_segment *segment, __u32 from)
@@ -217,7 +230,8 @@ static __always_inline int tcp_reset(struct dfw_flow *flow, const struct tcp_seg
 			return DFW_REASON_TCP_RST;
 		return TCP_PASS_QUIET;
 	default:
-		if (acknowledged || segment->seq == s->end)
+		if (acknowledged || segment->seq == s->end ||
+		    tcp_answers_syn_again(flow, segment, from))
 			break;
 		if ((s_flags | r_flags) & DFW_LEG_FIN && !seq_before(segment->seq, r->ack) &&
 		    !seq_after(segment->seq, s->max_end))
@@ -226,6 +240,8 @@ static __always_inline int tcp_reset(struct dfw_flow *flow, const struct tcp_seg
 								: DFW_REASON_TCP_RST;
 	}
 	flow->state = DFW_FLOW_TCP_CLOSED;
+	flow->leg_flags[DFW_ORIG] &= ~DFW_LEG_OUTLIVED_RST;
+	flow->leg_flags[DFW_REPLY] &= ~DFW_LEG_OUTLIVED_RST;
 	return TCP_PASS;
 }
 
@@ -271,9 +287,11 @@ static __always_inline int tcp_syn(struct dfw_flow *flow, const struct tcp_segme
 		tcp_take_scale(flow, segment, DFW_ORIG);
 		return TCP_PASS;
 	case DFW_FLOW_TCP_SYN_RECEIVED:
-		if (tcp_repeats_syn(flow, segment, from))
-			return TCP_PASS;
-		break;
+		if (!tcp_repeats_syn(flow, segment, from))
+			break;
+		if (from == DFW_ORIG)
+			flow->leg_flags[DFW_ORIG] |= DFW_LEG_SYN_REPEATED;
+		return TCP_PASS;
 	}
 	/* The initiator may have lost its state. It gets a challenge ACK, answers with an exact
 	 * RST, and its next SYN restarts the flow (RFC 5961 4). If both ends have lost their state,
@@ -281,10 +299,39 @@ static __always_inline int tcp_syn(struct dfw_flow *flow, const struct tcp_segme
 	return from == DFW_REPLY ? DFW_REASON_TCP_STATE : TCP_PASS_QUIET;
 }
 
+/* Records the SYN,ACK that accepts the flow's SYN. */
+static __always_inline void tcp_take_answer(struct dfw_flow *flow,
+					    const struct tcp_segment *segment)
+{
+	struct dfw_leg *orig = &flow->legs[DFW_ORIG], *reply = &flow->legs[DFW_REPLY];
+
+	tcp_take_syn(flow, segment, DFW_REPLY);
+	reply->ack = segment->ack;
+	reply->max_end = reply->end + orig->max_window;
+	orig->max_end = seq_max(orig->max_end, segment->ack + reply->max_window);
+	flow->leg_flags[DFW_ORIG] |= DFW_LEG_SYN_ACKED;
+	tcp_settle_scale(flow);
+	flow->state = DFW_FLOW_TCP_SYN_RECEIVED;
+}
+
+/* Tracks a SYN,ACK whose number differs from that of the first, which nobody has acknowledged. */
+static __always_inline int tcp_replace_answer(struct dfw_flow *flow,
+					      const struct tcp_segment *segment, __u32 from)
+{
+	if (!tcp_answers_syn_again(flow, segment, from))
+		return DFW_REASON_TCP_STATE;
+	/* An answer without window scaling has erased the initiator's scale. */
+	if (!(flow->leg_flags[DFW_REPLY] & DFW_LEG_SCALE))
+		flow->orig_scale = TCP_MAX_SCALE;
+	flow->leg_flags[DFW_ORIG] &= ~DFW_LEG_SYN_REPEATED;
+	tcp_take_answer(flow, segment);
+	return TCP_PASS;
+}
+
 /* The other end's answer to the SYN. */
 static __always_inline int tcp_syn_answer(struct dfw_flow *flow, const struct tcp_segment *segment)
 {
-	struct dfw_leg *orig = &flow->legs[DFW_ORIG], *reply = &flow->legs[DFW_REPLY];
+	struct dfw_leg *reply = &flow->legs[DFW_REPLY];
 
 	if (!(segment->flags & TCP_SYN)) {
 		/* RFC 5961 4: the peer may still have an old connection. Its challenge ACK passes,
@@ -297,13 +344,7 @@ static __always_inline int tcp_syn_answer(struct dfw_flow *flow, const struct tc
 	}
 	if (!tcp_answers_syn(flow, segment, DFW_REPLY))
 		return DFW_REASON_TCP_ACK;
-	tcp_take_syn(flow, segment, DFW_REPLY);
-	reply->ack = segment->ack;
-	reply->max_end = reply->end + orig->max_window;
-	orig->max_end = seq_max(orig->max_end, segment->ack + reply->max_window);
-	flow->leg_flags[DFW_ORIG] |= DFW_LEG_SYN_ACKED;
-	tcp_settle_scale(flow);
-	flow->state = DFW_FLOW_TCP_SYN_RECEIVED;
+	tcp_take_answer(flow, segment);
 	return TCP_PASS;
 }
 
@@ -451,12 +492,31 @@ static __always_inline int tcp_track_rest(struct dfw_flow *flow, const struct tc
 	return TCP_PASS;
 }
 
+/* Does the segment acknowledge data that were sent after the flow's RST? Then both ends have
+ * ignored the RST, as they do if it lacks their signature (RFC 2385, RFC 5925). A flow whose
+ * payload is inspected stays closed, since the inspection depends on the tracked numbers. */
+static __always_inline bool tcp_disproves_reset(const struct dfw_flow *flow,
+						const struct tcp_segment *segment, __u32 from)
+{
+	const __u8 s_flags = flow->leg_flags[from & 1], r_flags = flow->leg_flags[!from];
+	const struct dfw_leg *r = &flow->legs[!from];
+
+	if (segment->flags & (TCP_SYN | TCP_RST) || (s_flags | r_flags) & DFW_LEG_LINE)
+		return false;
+	return r_flags & DFW_LEG_OUTLIVED_RST && s_flags & r_flags & DFW_LEG_SYN_ACKED &&
+	       seq_after(segment->ack, r->end) && !seq_after(segment->ack, r->max_end);
+}
+
 /* After a RST the windows are frozen, but segments within them still pass. The RST may be lost, or
  * its receiver may ask for an exact one, and only its sender can repeat it (RFC 7857 2.2, RFC 5961
  * 3.2). */
-static __always_inline int tcp_after_reset(const struct dfw_flow *flow,
-					   const struct tcp_segment *segment, __u32 from, __u32 end)
+static __always_inline int tcp_after_reset(struct dfw_flow *flow, const struct tcp_segment *segment,
+					   __u32 from, __u32 end)
 {
+	struct dfw_leg *s = &flow->legs[from & 1], *r = &flow->legs[!from];
+	const __u32 frozen_end = r->end;
+	int verdict;
+
 	/* The SYN's sender has given up, and the answer crosses its RST. */
 	if (!(flow->leg_flags[from & 1] & DFW_LEG_SYN))
 		return segment->flags & TCP_SYN && tcp_acknowledges_syn(flow, segment->ack)
@@ -464,7 +524,18 @@ static __always_inline int tcp_after_reset(const struct dfw_flow *flow,
 			       : DFW_REASON_TCP_STATE;
 	if (!(flow->leg_flags[!from] & DFW_LEG_SYN))
 		return DFW_REASON_TCP_STATE;
-	return tcp_in_window(flow, segment, from, end);
+	if (tcp_disproves_reset(flow, segment, from))
+		r->end = segment->ack;
+	verdict = tcp_in_window(flow, segment, from, end);
+	if (verdict != TCP_PASS) {
+		r->end = frozen_end;
+	} else if (r->end != frozen_end) {
+		tcp_advance(flow, segment, from, end);
+		flow->state = tcp_state(flow);
+	} else if (seq_after(end, s->end)) {
+		flow->leg_flags[from & 1] |= DFW_LEG_OUTLIVED_RST;
+	}
+	return verdict;
 }
 
 /* Tracks a segment with valid flags from the end `from` (enum dfw_leg_index). Returns enum
@@ -488,7 +559,7 @@ static __always_inline int tcp_track(struct dfw_flow *flow, const struct tcp_seg
 		/* In a simultaneous open a SYN,ACK repeats the SYN, even after later data. */
 		if (segment->flags & TCP_SYN) {
 			if (!tcp_repeats_syn(flow, segment, from))
-				return DFW_REASON_TCP_STATE;
+				return tcp_replace_answer(flow, segment, from);
 			end = flow->legs[from & 1].end;
 		}
 		break;

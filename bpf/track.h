@@ -3,6 +3,7 @@
 #define DFW_BPF_TRACK_H
 
 #include "challenge.h"
+#include "classify.h"
 #include "flow.h"
 
 /* Connection tracking: runs the protocol's tracker under the flow's lock, creates flows, and
@@ -219,6 +220,50 @@ DFW_STEP int track_stream(const struct packet *p, struct dfw_flow *flow)
 	return STEP_PASS;
 }
 
+/* A closed flow counts towards no limit, so the limits must have room before a segment revives it.
+ * Returns PASSED or a reason to drop. */
+DFW_STEP int track_revival(struct packet *p, const struct dfw_flow *flow)
+{
+	const struct dfw_vport_config *config;
+	const struct dfw_vport_state *state;
+	const struct dfw_rule_info *info;
+	struct tcp_segment segment = {};
+	const __s64 *rule_count;
+
+	if (!p || !flow)
+		return DFW_REASON_INTERNAL;
+	packet_segment(p, &segment);
+	if (!tcp_disproves_reset(flow, &segment,
+				 p->direction == flow->initiator ? DFW_ORIG : DFW_REPLY))
+		return STEP_PASS;
+	config = vport_config(p->slot, p->bank);
+	state = vport_state(p->slot);
+	if (!config || !state)
+		return DFW_REASON_INTERNAL;
+	if (vport_is_full(config, state, 0))
+		return DFW_REASON_FLOW_LIMIT;
+	if (flow->rule_slot == NO_RULE_SLOT) /* the flow has outlived its rule */
+		return STEP_PASS;
+	info = rule_info(config->ruleset[flow->initiator & 1], flow->rule_slot);
+	if (!info || !info->max_flows)
+		return STEP_PASS;
+	rule_count = rule_flows_of(p, flow->rule, false);
+	if (rule_count && *rule_count >= (__s64)info->max_flows)
+		return DFW_REASON_RULE_LIMIT;
+	return STEP_PASS;
+}
+
+/* Is the packet a new SYN on the ports of a handshake that has made no progress for half a second?
+ * The server may have no state of that handshake, and would accept the SYN. A confirmed flow needs
+ * more proof, see flow_give_way. */
+static __always_inline bool replaces_stalled_handshake(const struct packet *p,
+						       const struct dfw_flow *flow)
+{
+	return packet_is_syn(p) && p->flags & PACKET_HALF_OPEN &&
+	       flow->state == DFW_FLOW_TCP_SYN_RECEIVED &&
+	       (__s64)(p->now_ns - flow->last_seen_ns) > (__s64)NS_PER_SECOND / 2;
+}
+
 /* Lets the flow's tracker see the packet. Returns PASSED, a reason to drop, or enum
  * track_result. */
 DFW_STEP int track(struct packet *p, struct dfw_flow_entry *entry)
@@ -244,8 +289,12 @@ DFW_STEP int track(struct packet *p, struct dfw_flow_entry *entry)
 		bound_resync(p, flow);
 		if (unlikely(p->has_queries | flow->legs[DFW_ORIG].saved))
 			verdict = track_stream(p, flow);
+		if (!verdict && unlikely(flow->state == DFW_FLOW_TCP_CLOSED))
+			verdict = track_revival(p, flow);
 		if (!verdict)
 			verdict = tcp_track(flow, &segment, from);
+		if (verdict == TCP_PASS_QUIET && replaces_stalled_handshake(p, flow))
+			verdict = TCP_RESTART;
 		break;
 	case PROTOCOL_SCTP:
 		verdict =

@@ -132,6 +132,10 @@ enum dfw_leg_flag {
 	DFW_LEG_RESYNC = 1 << 5,
 	/* has answered a SYN by a challenge ACK (RFC 5961 4) */
 	DFW_LEG_CHALLENGED = 1 << 6,
+	/* Two other states reuse that bit. SYN_RECEIVED: the initiator has repeated its SYN since
+	 * the answer. CLOSED: this end has sent new data since the RST. */
+	DFW_LEG_SYN_REPEATED = 1 << 6,
+	DFW_LEG_OUTLIVED_RST = 1 << 6,
 	/* The payload is parsed (bpf/helpers.h), and this end's next byte begins a line. This flag
 	 * never leaves the host. bpf/server_name.h uses it for flows without a helper. */
 	DFW_LEG_LINE = 1 << 7,

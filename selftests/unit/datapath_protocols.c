@@ -749,6 +749,70 @@ static void test_lost_flows(void)
 	}
 }
 
+/* Sends a segment between that port of the peer and port 179 of the VM. PSH adds 10 bytes. */
+static const char *bgp(enum dfw_direction direction, uint16_t port, uint8_t flags, uint32_t seq,
+		       uint32_t ack)
+{
+	struct frame f = direction == DFW_IN ? tcp(&peer, &vm, false, port, 179, flags)
+					     : tcp(&vm, &peer, false, 179, port, flags);
+
+	put32(f.bytes + 38, seq);
+	put32(f.bytes + 42, ack);
+	frame_done(&f);
+	return send(direction, &f);
+}
+
+static void bgp_half_open(uint16_t port)
+{
+	CHECK_TEXT(bgp(DFW_IN, port, TH_SYN, 100, 0), "passed");
+	CHECK_TEXT(bgp(DFW_OUT, port, TH_SYN | TH_ACK, 500, 101), "passed");
+}
+
+static void test_unconfirmed_segments(void)
+{
+	enforce("default in drop\ndefault out drop\nbgp: allow in service bgp\n");
+	TEST("a repeated SYN may get another answer, until the client has acknowledged one")
+	{
+		bgp_half_open(1);
+		CHECK_TEXT(bgp(DFW_OUT, 1, TH_SYN | TH_ACK, 900000, 101), "tcp-state");
+		CHECK_TEXT(bgp(DFW_IN, 1, TH_SYN, 100, 0), "passed");
+		CHECK_TEXT(bgp(DFW_OUT, 1, TH_SYN | TH_ACK, 900000, 102), "tcp-state");
+		CHECK_TEXT(bgp(DFW_OUT, 1, TH_SYN | TH_ACK, 900000, 101), "passed");
+		CHECK_TEXT(bgp(DFW_IN, 1, TH_ACK, 101, 900001), "passed");
+		CHECK_TEXT(bgp(DFW_OUT, 1, TH_SYN | TH_ACK, 5000000, 101), "tcp-window");
+	}
+	TEST("a repeated SYN may be refused")
+	{
+		bgp_half_open(2);
+		CHECK_TEXT(bgp(DFW_OUT, 2, TH_RST | TH_ACK, 0, 101), "tcp-rst");
+		CHECK_TEXT(bgp(DFW_IN, 2, TH_SYN, 100, 0), "passed");
+		CHECK_TEXT(bgp(DFW_OUT, 2, TH_RST | TH_ACK, 0, 101), "passed");
+	}
+	TEST("a new SYN replaces a handshake only if that has stalled")
+	{
+		bgp_half_open(3);
+		CHECK_TEXT(bgp(DFW_IN, 3, TH_SYN, 7000, 0), "passed");
+		CHECK_TEXT(bgp(DFW_OUT, 3, TH_SYN | TH_ACK, 900000, 7001), "tcp-state");
+		host_now_ns += NS_PER_SECOND;
+		CHECK_TEXT(bgp(DFW_IN, 3, TH_SYN, 7000, 0), "passed");
+		CHECK_TEXT(bgp(DFW_OUT, 3, TH_SYN | TH_ACK, 900000, 7001), "passed");
+	}
+	TEST("a flow revives if both ends go on after a RST, within its rule's limit")
+	{
+		enforce("default in drop\ndefault out drop\nlone: allow in service bgp max-flows "
+			"1\n");
+		for (uint16_t port = 4; port <= 5; port++) {
+			bgp_half_open(port);
+			CHECK_TEXT(bgp(DFW_IN, port, TH_ACK, 101, 501), "passed");
+			CHECK_TEXT(bgp(DFW_IN, port, TH_RST, 101, 0), "passed");
+			CHECK_TEXT(bgp(DFW_OUT, port, TH_ACK, 501, 111), "tcp-ack");
+			CHECK_TEXT(bgp(DFW_IN, port, TH_ACK | TH_PSH, 101, 501), "passed");
+		}
+		CHECK_TEXT(bgp(DFW_OUT, 4, TH_ACK, 501, 111), "passed");
+		CHECK_TEXT(bgp(DFW_OUT, 5, TH_ACK, 501, 111), "rule-limit");
+	}
+}
+
 int main(void)
 {
 	host_begin();
@@ -764,6 +828,7 @@ int main(void)
 	test_without_flow();
 	test_edges();
 	test_lost_flows();
+	test_unconfirmed_segments();
 	compiled_free(current.compiled);
 	policy_free(current.policy);
 	return check_done();

@@ -49,9 +49,11 @@ enum { MAX_ACK_LAG = 66000, LOOSE_WINDOW = 16 << 20, NO_SCALE = 0xff };
 
 struct fact {
 	bool syn, syn_acked, fin, fin_acked;
-	bool unheard;	 /* picked up in the middle, and this end has not spoken yet */
-	bool challenged; /* its next empty ACK is a challenge ACK (RFC 5961) */
-	int scale;	 /* offered in its SYN; -1: none */
+	bool unheard;	  /* picked up in the middle, and this end has not spoken yet */
+	bool challenged;  /* its next empty ACK is a challenge ACK (RFC 5961) */
+	bool asked_again; /* has repeated its SYN since the last new answer */
+	bool went_on;	  /* has sent new data since the RST */
+	int scale;	  /* offered in its SYN; -1: none */
 	int64_t isn, syn_end, high, edge, window, got;
 	int64_t reset_at; /* where a RST that answers its challenge ACK must lie */
 };
@@ -258,6 +260,46 @@ static enum verdict twin_reset(struct twin *t, struct fact *s, struct fact *r, i
 	return PASS;
 }
 
+static enum verdict twin_answer(struct twin *t, const struct tcp_segment *segment, int64_t ack)
+{
+	struct fact *a = &t->ends[0], *b = &t->ends[1];
+
+	/* A middlebox may forget a scale that the first answer has declined. */
+	if (b->syn && b->scale < 0 && a->scale >= 0)
+		a->scale = 14;
+	a->asked_again = false;
+	take_syn(b, segment);
+	b->got = ack;
+	a->got = b->isn;
+	a->syn_acked = true;
+	t->both_scale = a->scale >= 0 && b->scale >= 0;
+	b->edge = b->high + a->window;
+	a->edge = largest(a->edge, ack + b->window);
+	return PASS;
+}
+
+/* A segment after a RST. If it acknowledges data that followed the RST, both ends are alive. */
+static enum verdict twin_late(struct twin *t, const struct tcp_segment *segment, int from,
+			      int64_t end, int64_t ack)
+{
+	struct fact *s = &t->ends[from], *r = &t->ends[!from], heard = *r;
+	const bool alive = r->went_on && s->syn_acked && r->syn_acked &&
+			   !(segment->flags & TCP_SYN) && ack > r->high && ack <= r->edge;
+
+	if (alive)
+		heard.high = ack;
+	if (!r->syn || !in_window(s, &heard, unwrap(segment->seq, s->high), end, ack))
+		return DROP;
+	if (alive) {
+		r->high = ack;
+		t->reset = s->went_on = r->went_on = false;
+		advance(t, s, r, segment, end, ack);
+	} else if (end > s->high) {
+		s->went_on = true;
+	}
+	return PASS;
+}
+
 static enum verdict twin_track(struct twin *t, const struct tcp_segment *segment, int from)
 {
 	struct fact *s = &t->ends[from], *r = &t->ends[!from], *a = &t->ends[0], *b = &t->ends[1];
@@ -273,6 +315,9 @@ static enum verdict twin_track(struct twin *t, const struct tcp_segment *segment
 	 * the data sent and the last acknowledgement. */
 	bool same_syn =
 		s->syn && (s->syn_acked ? end == s->high || seq + 1 == r->got : seq == s->isn);
+	/* An answer that nobody has acknowledged is not final. */
+	bool answers_again = s == b && a->asked_again && a->syn_acked && !b->syn_acked &&
+			     segment->flags & TCP_ACK && ack == b->got;
 
 	switch ((enum rule)rules[phase_of(t)][kind][from]) {
 	case NEVER:
@@ -288,7 +333,10 @@ static enum verdict twin_track(struct twin *t, const struct tcp_segment *segment
 			s->scale = segment->scale;
 		return PASS;
 	case SAME_OR_QUIET:
-		return same_syn ? PASS : QUIET;
+		if (!same_syn)
+			return QUIET;
+		a->asked_again = true;
+		return PASS;
 	case SAME_OR_NEVER:
 		return same_syn ? PASS : DROP;
 	case SIMULTANEOUS:
@@ -302,14 +350,7 @@ static enum verdict twin_track(struct twin *t, const struct tcp_segment *segment
 	case ANSWER:
 		if (ack <= a->isn || ack > a->high)
 			return DROP;
-		take_syn(b, segment);
-		b->got = ack;
-		a->got = b->isn;
-		a->syn_acked = true;
-		t->both_scale = a->scale >= 0 && b->scale >= 0;
-		b->edge = b->high + a->window;
-		a->edge = largest(a->edge, ack + b->window);
-		return PASS;
+		return twin_answer(t, segment, ack);
 	case CHALLENGE:
 		if (segment->bytes || segment->flags & TCP_FIN)
 			return DROP;
@@ -319,8 +360,10 @@ static enum verdict twin_track(struct twin *t, const struct tcp_segment *segment
 	case LATE:
 		if (!s->syn) /* its answer to a SYN whose sender has given up */
 			return kind == KIND_SYN_ACK && ack > a->isn && ack <= a->high ? PASS : DROP;
-		return r->syn && in_window(s, r, seq, end, ack) ? PASS : DROP;
+		return twin_late(t, segment, from, end, ack);
 	case REPEAT:
+		if (!same_syn && answers_again)
+			return twin_answer(t, segment, ack);
 		/* The SYN may be old, and data may have followed it (RFC 7413 4.2). */
 		end = s->high;
 		if (!same_syn || !in_window(s, r, seq, end, ack))
@@ -348,7 +391,7 @@ static enum verdict twin_track(struct twin *t, const struct tcp_segment *segment
 		t->reset = true;
 		return PASS;
 	case EXACT:
-		return twin_reset(t, s, r, seq);
+		return twin_reset(t, s, r, answers_again ? s->high : seq);
 	case AGAIN:
 		return s->syn && ((s->syn_acked && seq == r->got) || seq == s->high ||
 				  reset_in_window(s, r, seq))
