@@ -22,6 +22,8 @@
  *   - At most `max-half-open` / CHALLENGE_SECONDS unproven SYNs a second begin half-open flows,
  *     with a burst of CHALLENGE_BURST. So a handshake has seconds to finish before it is evicted. A
  *     finished handshake returns its token, so a busy server challenges nobody.
+ *   - The sender of a signed SYN (TCP-MD5, TCP-AO) ignores the unsigned challenge. Such SYNs have
+ *     an extra budget of half that rate and burst. It is limited, since anyone can add the option.
  *   - A SYN that the rules deny is dropped, not challenged.
  */
 
@@ -142,6 +144,10 @@ DFW_STEP bool challenge_due(struct packet *p, const struct dfw_vport_config *con
 		return false;
 	}
 	if (challenge_proven(p))
+		return false;
+	if (!ahead && p->tcp_signed &&
+	    bucket_take(&state->bucket_signed_ns, p->now_ns, max / CHALLENGE_SECONDS / 2,
+			CHALLENGE_BURST(max) / 2))
 		return false;
 	secret = challenge_secret();
 	if (!secret)

@@ -450,17 +450,19 @@ static __always_inline bool lane_refuse(context_t *ctx, struct packet *p,
 	    flow_may_begin(ctx, p) != STEP_GO_ON ||
 	    (ruling->reason == DFW_REASON_SYN_CHALLENGE && !challenge_due(p, config, true)))
 		return false;
+	if (ruling->reason == DFW_REASON_SYN_CHALLENGE) {
+		__u32 challenge = p->challenge;
+
+		lane_leave(ctx, p);
+		if (p->tcp_signed) /* may pass without a challenge, see challenge_due */
+			return false;
+		p->challenge = challenge;
+	}
 	p->rule_slot = ruling->slot;
 	p->rule_direction = p->direction;
 	p->new_flows = 0;
 	p->would_drop = DFW_REASON_PASSED;
 	count_rule(p, config);
-	if (ruling->reason == DFW_REASON_SYN_CHALLENGE) {
-		__u32 challenge = p->challenge;
-
-		lane_leave(ctx, p);
-		p->challenge = challenge;
-	}
 	p->ethertype = p->flags & PACKET_V6 ? ETH_P_IPV6 : ETH_P_IP;
 	p->rule = ruling->info->id;
 	p->action = ruling->info->action;

@@ -91,13 +91,16 @@ struct options {
 	__u32 bytes;
 	__u32 at;
 	__u8 malformed;
-	__u8 routes; /* IPv4: source routes, record route */
-	__u8 alerts; /* IPv4: Router Alert (RFC 2113) */
-	__u8 others; /* none of those, nor padding */
-	__u8 scale;  /* TCP: the window scale, or TCP_NO_SCALE */
+	__u8 routes;	/* IPv4: source routes, record route */
+	__u8 alerts;	/* IPv4: Router Alert (RFC 2113) */
+	__u8 others;	/* none of those, nor padding */
+	__u8 scale;	/* TCP: the window scale, or TCP_NO_SCALE */
+	__u8 signature; /* TCP: MD5 or AO */
 };
 
 #define TCP_OPTION_SCALE 3
+#define TCP_OPTION_MD5	 19 /* RFC 2385 */
+#define TCP_OPTION_AO	 29 /* RFC 5925 */
 
 static long options_step(__u64 index __attribute__((unused)), void *data)
 {
@@ -129,6 +132,8 @@ static long options_step(__u64 index __attribute__((unused)), void *data)
 	if (kind == TCP_OPTION_SCALE && length == 3 && at < MAX_OPTIONS_BYTES - 2)
 		options->scale = options->list[at + 2] > TCP_MAX_SCALE ? TCP_MAX_SCALE
 								       : options->list[at + 2];
+	if (kind == TCP_OPTION_MD5 || kind == TCP_OPTION_AO)
+		options->signature = 1;
 	options->at += length;
 	return 0;
 malformed:
@@ -403,7 +408,8 @@ DFW_STEP int parse_ip6(context_t *ctx, struct packet *p)
 	return STEP_PASS;
 }
 
-/* Returns a SYN's window scale, or TCP_NO_SCALE. Options after a malformed one are ignored. */
+/* Returns a SYN's window scale, or TCP_NO_SCALE, and sets p->tcp_signed. Options after a
+ * malformed one are ignored. */
 DFW_STEP int tcp_syn_scale(context_t *ctx, struct packet *p)
 {
 	struct options options;
@@ -411,6 +417,7 @@ DFW_STEP int tcp_syn_scale(context_t *ctx, struct packet *p)
 	if (!p || !options_walk(ctx, p->l4_offset + sizeof(struct tcp),
 				p->tcp_header_bytes - sizeof(struct tcp), &options))
 		return TCP_NO_SCALE;
+	p->tcp_signed = options.signature;
 	return options.scale;
 }
 

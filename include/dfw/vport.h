@@ -216,7 +216,8 @@ struct dfw_vport_state {
 	__u64 graves_lost;	/* tombstones that found no space, see <dfw/tombstone.h> */
 	__u64 flows_unreported; /* half-open flows that were evicted without their event */
 	__u64 bucket_lost_ns;	/* token bucket of the records of bpf/lost_flow.h */
-	__u64 reserved[2];
+	__u64 bucket_signed_ns; /* token bucket of signed SYNs during a flood */
+	__u64 reserved[1];
 	__u64 names_evicted; /* entries about resolved names that were lost for lack of space */
 };
 DFW_ASSERT_SIZE(struct dfw_vport_state, 128);

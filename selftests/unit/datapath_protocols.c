@@ -813,6 +813,41 @@ static void test_unconfirmed_segments(void)
 	}
 }
 
+/* Sends 100 SYNs at once with a TCP option of this kind. Returns how many pass. */
+static int syns_passed(uint8_t kind)
+{
+	static uint16_t port = 20000;
+	const uint8_t option[20] = {kind, 18};
+	int passed = 0;
+
+	for (int i = 0; i < 100; i++) {
+		struct frame f = tcp(&peer, &vm, false, port++, 179, TH_SYN);
+
+		frame_add(&f, option, sizeof(option));
+		f.bytes[46] = 10 << 4; /* the header's length in words */
+		frame_done(&f);
+		if (strcmp(in(f), "passed") == 0)
+			passed++;
+	}
+	return passed;
+}
+
+static void test_signed_syns(void)
+{
+	static const uint8_t signatures[] = {19, 29}, experimental = 253;
+
+	enforce("default in allow\ndefault out drop\nprofile default { max-half-open 64 }\n");
+	TEST("in a flood, SYNs with TCP-MD5 or TCP-AO have a limited budget of their own")
+	{
+		for (size_t i = 0; i < sizeof(signatures); i++) {
+			CHECK(syns_passed(experimental) > 0);
+			CHECK(syns_passed(experimental) == 0);
+			CHECK(syns_passed(signatures[i]) == 1 + 16); /* one, and the burst */
+			host_now_ns += 60 * NS_PER_SECOND;
+		}
+	}
+}
+
 int main(void)
 {
 	host_begin();
@@ -828,6 +863,7 @@ int main(void)
 	test_without_flow();
 	test_edges();
 	test_lost_flows();
+	test_signed_syns();
 	test_unconfirmed_segments();
 	compiled_free(current.compiled);
 	policy_free(current.policy);
