@@ -481,6 +481,8 @@ static __always_inline int parse_udp(context_t *ctx, struct packet *p, __u32 pro
 	if (!p->destination_port) /* a source port of 0 says that no answer is wanted (RFC 768) */
 		return DFW_REASON_PORT_ZERO;
 	bytes = bpf_ntohs(udp.bytes);
+	if (bytes == 0 && context_is_gso(ctx))
+		bytes = p->l4_bytes; /* BIG TCP in a tunnel: too large for the length field */
 	if (bytes < sizeof(udp))
 		return DFW_REASON_L4_HEADER;
 	if (!(p->flags & PACKET_FRAGMENT_FIRST) && !context_is_gso(ctx)) {

@@ -159,7 +159,7 @@ static inline const char *strict_transport(struct strict *s, const uint8_t *b, s
 		if (n < 8)
 			return "UDP header cut";
 		length = get16(b + 4);
-		if (length < 8)
+		if (length < 8 && !(length == 0 && how->gso))
 			return "UDP length below its header";
 		s->has_ports = true;
 		s->source_port = (uint16_t)get16(b);

@@ -274,6 +274,16 @@ static void test_offloads_of_family(bool v6)
 
 static void test_offloads(void)
 {
+	TEST("only a GSO frame may have the UDP length 0, as with BIG TCP in a tunnel")
+	{
+		struct frame f = udp_frame(&vm, &peer, false, 4003, 4789, 2000);
+		context_t how = {.ip_summed = CHECKSUM_UNNECESSARY};
+
+		put16(f.bytes + 38, 0);
+		CHECK(send_skb(0, DFW_OUT, &f, &how) == DFW_REASON_L4_HEADER);
+		how.gso_size = 1000;
+		CHECK(send_skb(0, DFW_OUT, &f, &how) == DFW_REASON_PASSED);
+	}
 	TEST("offload metadata are accepted only if they describe the outer or a tunneled header")
 	{
 		test_offloads_of_family(false);
