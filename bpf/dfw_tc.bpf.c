@@ -99,6 +99,12 @@ static __always_inline int parse_frame(context_t *ctx, struct packet *p,
 /* Puts the transport ports into the flow's key. */
 static __always_inline void key_ports(struct packet *p)
 {
+	/* An echo returns with its ports unswapped, and must find the same flow. */
+	if (is_bfd_echo(p)) {
+		p->key.local_port = BFD_ECHO_PORT;
+		p->key.remote_port = BFD_ECHO_PORT;
+		return;
+	}
 	switch (p->key.protocol) {
 	case PROTOCOL_TCP:
 	case PROTOCOL_UDP:

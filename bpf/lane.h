@@ -235,6 +235,8 @@ static __always_inline bool lane_check_udp(context_t *ctx, const struct lane *la
 	if (unlikely(!udp->destination || bytes < sizeof(*udp) || p->l4_bytes < sizeof(*udp) ||
 		     (!udp->checksum && lane->v6 && !udp6_may_be_unsummed(config->profile.flags))))
 		return false;
+	if (is_bfd_echo(p)) /* has a special key, see key_ports */
+		return false;
 	if (likely(!gso_size)) {
 		if (unlikely(bytes > p->l4_bytes))
 			return false;

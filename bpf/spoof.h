@@ -122,6 +122,16 @@ static __always_inline bool membership_from_nobody(struct packet *p)
 		       : p->key.protocol == PROTOCOL_IGMP;
 }
 
+#define BFD_ECHO_PORT 3785
+
+/* A BFD echo is addressed to its own sender, and the neighbour forwards it back (RFC 5881 4). It
+ * returns as a reply of its flow, so the VM can use a foreign address only to return an echo. */
+static __always_inline bool is_bfd_echo(const struct packet *p)
+{
+	return unlikely(p->destination_port == BFD_ECHO_PORT) && p->key.protocol == PROTOCOL_UDP &&
+	       addr_equal(&p->key.local, &p->key.remote);
+}
+
 /* Checks the addresses of a packet that has no flow. */
 static __always_inline int spoof_addresses(struct packet *p, const struct dfw_vport_config *config)
 {
@@ -129,7 +139,7 @@ static __always_inline int spoof_addresses(struct packet *p, const struct dfw_vp
 
 	if (membership_from_nobody(p) || dhcp_from_nobody(p, config))
 		return STEP_PASS;
-	if (addr_equal(source, destination))
+	if (addr_equal(source, destination) && !is_bfd_echo(p))
 		return DFW_REASON_LAND;
 	if (address_never_source(p, config, source) ||
 	    address_never_destination(p, config, destination))
@@ -182,7 +192,7 @@ static __always_inline bool local_is_own(const struct packet *p,
 	if (p->direction == DFW_OUT && (!(config->profile.flags & DFW_PROFILE_GUARD_ADDRESS) ||
 					addr_unspecified(&p->key.local)))
 		return true;
-	return p->flags & PACKET_CLAIMS || vport_owns(config, &p->key.local);
+	return p->flags & PACKET_CLAIMS || vport_owns(config, &p->key.local) || is_bfd_echo(p);
 }
 
 /* May the VM announce this address by ARP or ND? */

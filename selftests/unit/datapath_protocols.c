@@ -848,6 +848,39 @@ static void test_signed_syns(void)
 	}
 }
 
+/* Sends a datagram that has the address of `owner` as both its source and its destination. */
+static const char *looped(enum dfw_direction direction, const struct side *owner, bool v6,
+			  uint16_t port)
+{
+	struct frame f = udp(owner, owner, v6, 50000, port);
+
+	memcpy(f.bytes, direction == DFW_IN ? vm.mac : peer.mac, 6);
+	memcpy(f.bytes + 6, direction == DFW_IN ? peer.mac : vm.mac, 6);
+	return send(direction, &f);
+}
+
+static void test_bfd_echoes(void)
+{
+	TEST("BFD echoes of both neighbours pass by a rule, and only a real echo returns")
+	{
+		for (int v6 = 0; v6 < 2; v6++) {
+			enforce("default in drop\ndefault out drop\n");
+			CHECK_TEXT(looped(DFW_OUT, &vm, v6, 3785), "default");
+			CHECK_TEXT(looped(DFW_IN, &peer, v6, 3785), "default");
+			enforce("default in drop\ndefault out drop\nbfd: allow service bfd\n");
+			CHECK_TEXT(looped(DFW_OUT, &vm, v6, 3784), "land");
+			CHECK_TEXT(looped(DFW_IN, &vm, v6, 3785), "own-address");
+			CHECK_TEXT(looped(DFW_OUT, &peer, v6, 3785), "source-address");
+			for (int round = 0; round < 3; round++) {
+				CHECK_TEXT(looped(DFW_OUT, &vm, v6, 3785), "passed");
+				CHECK_TEXT(looped(DFW_IN, &vm, v6, 3785), "passed");
+				CHECK_TEXT(looped(DFW_IN, &peer, v6, 3785), "passed");
+				CHECK_TEXT(looped(DFW_OUT, &peer, v6, 3785), "passed");
+			}
+		}
+	}
+}
+
 int main(void)
 {
 	host_begin();
@@ -863,6 +896,7 @@ int main(void)
 	test_without_flow();
 	test_edges();
 	test_lost_flows();
+	test_bfd_echoes();
 	test_signed_syns();
 	test_unconfirmed_segments();
 	compiled_free(current.compiled);
