@@ -108,6 +108,69 @@ DFW_STEP int reject_write(context_t *ctx, struct packet *p)
 				   scratch->bytes, quote, 0);
 }
 
+/* Does the frame request a checksum for a tunneled packet? */
+DFW_STEP bool has_inner_checksum(context_t *ctx, const struct packet *p)
+{
+	return p && !context_infers() && context_ip_summed(ctx) == CHECKSUM_PARTIAL &&
+	       context_checksum_request(ctx).start > p->l4_offset;
+}
+
+/* Stores the checksum of an ICMP error that fills the frame. Offload will make the bytes from the
+ * request's start on sum up to the complement of the present value of its field, so they need not
+ * be read (the kernel's "local checksum offload"). Returns 0, or a negative number on failure. */
+DFW_STEP int reject_tunnel_checksum(context_t *ctx, const struct packet *p)
+{
+	const struct checksum_request inner = context_checksum_request(ctx);
+	__u16 field;
+	__s64 sum;
+
+	if (!p || context_load_bytes(ctx, inner.start + inner.field, &field, sizeof(field)) < 0)
+		return -1;
+	sum = checksum_frame(ctx, p->l4_offset, inner.start - p->l4_offset, (__u16)~field);
+	if (sum < 0)
+		return -1;
+	if (p->flags & PACKET_V6)
+		sum += answer_pseudo(p, PROTOCOL_ICMP6, context_bytes(ctx) - p->l4_offset);
+	field = ~checksum_fold(sum);
+	return bpf_skb_store_bytes(ctx, p->l4_offset + offsetof(struct icmp, checksum), &field,
+				   sizeof(field), 0);
+}
+
+/* Like reject_write, for a frame with has_inner_checksum. The kernel can neither resize such a
+ * frame nor cancel its offloads, so the ICMP error keeps the frame's length. It quotes the IP
+ * header and 8 bytes, and the rest of the frame stays as it is. reject_tunnel_checksum follows. */
+DFW_STEP int reject_tunnel_write(context_t *ctx, struct packet *p)
+{
+	const struct checksum_request inner = context_checksum_request(ctx);
+	struct answer_frame frame = {};
+	struct {
+		struct icmp icmp;
+		__u8 quote[sizeof(struct ip6) + 8];
+	} error = {.icmp = {.type = 3, .code = 13}};
+	__u32 ip_bytes = sizeof(struct ip4), error_bytes;
+	__u8 protocol = PROTOCOL_ICMP;
+
+	if (!p || context_is_gso(ctx))
+		return -1;
+	if (p->flags & PACKET_V6) {
+		error.icmp = (struct icmp){.type = 1, .code = 1};
+		ip_bytes = sizeof(struct ip6);
+		protocol = PROTOCOL_ICMP6;
+	}
+	error_bytes = sizeof(error.icmp) + ip_bytes + 8;
+	if (p->l4_offset != ETHERNET_BYTES + ip_bytes || (inner.start | inner.field) & 1 ||
+	    inner.start + inner.field < p->l4_offset + error_bytes)
+		return -1;
+	if (context_load_bytes(ctx, 0, &frame.ethernet, ETHERNET_BYTES) < 0 ||
+	    context_load_bytes(ctx, ETHERNET_BYTES, error.quote, sizeof(error.quote)) < 0)
+		return -1;
+	answer_turn(&frame);
+	answer_fill_ip(p, &frame, protocol, context_bytes(ctx) - p->l4_offset);
+	if (bpf_skb_store_bytes(ctx, 0, &frame, ETHERNET_BYTES + ip_bytes, 0) < 0)
+		return -1;
+	return bpf_skb_store_bytes(ctx, p->l4_offset, &error, error_bytes, 0);
+}
+
 /* A DNS query by UDP gets a refusal (dns_guard.h). p->named_port has the length of its header
  * and question, and this flag. */
 #define REFUSAL_NO_SUCH_NAME 0x8000
@@ -194,6 +257,8 @@ static __always_inline bool reject_answer(context_t *ctx, struct packet *p)
 {
 	if (packets_nest() && reject_allocate(ctx, p) != 0)
 		return false;
+	if (has_inner_checksum(ctx, p))
+		return reject_tunnel_write(ctx, p) == 0 && reject_tunnel_checksum(ctx, p) == 0;
 	return (p->key.protocol == PROTOCOL_UDP && p->named_port ? refusal_write(ctx, p)
 								 : reject_write(ctx, p)) == 0;
 }
