@@ -136,6 +136,9 @@ void judge_devices(struct findings at, const json_t *status)
 	if (json_text(status, "not_realised"))
 		add_problem(at, PROBLEM_NOT_REALISED, "its kernel lacks the wanted state: %s",
 			    json_text(status, "not_realised"));
+	if (json_is_true(json_object_get(status, "offload_unchecked")))
+		add_problem(at, PROBLEM_OFFLOAD_UNCHECKED,
+			    "its kernel hides offload metadata, so a guest can evade some rules");
 	if (json_text(history, "error"))
 		add_problem(at, PROBLEM_FLOW_LOG,
 			    "its flow log is not kept, and has lost %lld flows: %s",

@@ -212,6 +212,7 @@ static const struct field status_fields[] = {
 	{"ready", IS_BOOLEAN, "true: dfwd has started, and its policy is active"},
 	{"not_realised", IS_STRING | OR_NULL,
 	 "why the kernel lacks the wanted policy, vports or members; null: it has them"},
+	{"offload_unchecked", IS_BOOLEAN, "true: the kernel hides the offload metadata of frames"},
 	{"uptime_ms", IS_INTEGER, "time since dfwd started"},
 	{"generation", IS_INTEGER, "the active policy generation, 0: none"},
 	{"confirm_left_s", IS_INTEGER,

@@ -482,7 +482,9 @@ static int open_skeleton(struct object *object)
 	if (!object->skeleton)
 		return fail_errno(-errno, "cannot open the BPF object");
 	object->skeleton->rodata->kernel_is_hidden = kernel_hides_memory();
-	if (object->skeleton->rodata->kernel_is_hidden && !kernel_shows_skb())
+	object->offload_unchecked =
+		object->skeleton->rodata->kernel_is_hidden && !kernel_shows_skb();
+	if (object->offload_unchecked)
 		log_warning("this kernel hides offload metadata, so dfw checks them only in part: "
 			    "see SECURITY.md, and use Linux 6.2 or later, or lockdown=integrity");
 	object->skeleton->rodata->preemption = preemption_of_kernel();

@@ -113,6 +113,8 @@ static int serve_status(struct dfwd *d, const json_t *arguments, struct reply *r
 	if (json_is_true(json_object_get(arguments, "drift")))
 		json_object_set_new(reply->result, "drifted", self_check_drift(&d->self_check));
 	json_object_set_new(reply->result, "not_realised", not_realised_json(&d->realised));
+	json_object_set_new(reply->result, "offload_unchecked",
+			    json_boolean(d->object.offload_unchecked));
 	json_object_set_new(reply->result, "flow_log", record_encode(flow_log_status, &flow_log));
 	json_object_set_new(reply->result, "free_bytes",
 			    json_integer(file_system_free(d->instance.state_dir)));
