@@ -198,23 +198,34 @@ static int flatten_redirected(struct collector *collector, const struct import_c
 	return 0;
 }
 
+/* Returns the IP protocols whose packets conntrack finds invalid here, if it has no flow for
+ * them. */
+static const char *protocols_for_invalid(unsigned int packet)
+{
+	if (packet & PACKET_LATER)
+		return "6";
+	if (packet & PACKET_ANSWER)
+		return "1,6,58";
+	return "1,58";
+}
+
 /* Appends the chain's decisions for packets that follow untracked ones of the other side. For
  * connection tracking the flow stays new; the rest of a handshake or an ICMP reply is invalid. */
 static int flatten_unexpected(struct collector *collector, const struct import_chain *chain,
 			      uint32_t now, struct decisions *list)
 {
 	struct firewall *firewall = collector->firewall;
-	const struct ranges *invalid =
-		ports_parse(&firewall->arena, now & PACKET_LATER    ? "6"
-					      : now & PACKET_ANSWER ? "1,6,58"
-								    : "1,58");
+	const struct ranges *invalid = ports_parse(&firewall->arena, protocols_for_invalid(now));
 
 	for (size_t i = 0; i < 2 * collector->untracked.nr; i++) {
 		struct import_match under = collector->untracked.items[i / 2].match;
 		struct import_match kind = {.families = chain->families};
 
-		kind.fields[MATCH_PROTOCOL] =
-			i % 2 ? invalid : ranges_others(&firewall->arena, invalid, UINT8_MAX);
+		if (i % 2)
+			kind.fields[MATCH_PROTOCOL] = invalid;
+		else
+			kind.fields[MATCH_PROTOCOL] =
+				ranges_others(&firewall->arena, invalid, UINT8_MAX);
 		if (match_back(firewall, &under, now & PACKETS_REPLY) &&
 		    match_both(firewall, &under, &kind, &under) &&
 		    flatten(firewall, chain, now | (i % 2 ? STATE_INVALID : STATE_NEW), &under,
@@ -230,9 +241,8 @@ static int flatten_base(struct collector *collector, const struct import_chain *
 			uint16_t packet, bool inbound, struct decisions *untracked,
 			struct decisions *list)
 {
-	const uint16_t state = before_tracking(chain)	? STATE_INVALID
-			       : packet == PACKET_FIRST ? STATE_NEW
-							: STATE_ESTABLISHED;
+	const uint16_t tracked_state = packet == PACKET_FIRST ? STATE_NEW : STATE_ESTABLISHED;
+	const uint16_t state = before_tracking(chain) ? STATE_INVALID : tracked_state;
 	const struct import_match all = {.families = chain->families};
 	const uint32_t now = packet | chain->hook | NAT_NONE;
 	struct firewall *firewall = collector->firewall;
@@ -397,7 +407,8 @@ static bool may_pass(const struct decisions *list, const struct import_match *pa
 		if (decision->match.unsupported && accepts) {
 			lost = lost ? lost : decision;
 		} else if (decision->match.unsupported) {
-			*culprit = *culprit ? *culprit : lost ? lost : decision;
+			if (!*culprit)
+				*culprit = lost ? lost : decision;
 		} else {
 			*culprit = *culprit || accepts ? *culprit : lost;
 			return accepts || lost;
@@ -443,6 +454,15 @@ static void try_packet(struct firewall *firewall, const struct chain_path *path,
 	*list_push(&firewall->arena, &loss->causes) = culprit->match.unsupported;
 }
 
+static const char *direction_word(const struct chain_path *path)
+{
+	if (path->direction == PATH_IN)
+		return "inbound";
+	if (path->direction == PATH_OUT)
+		return "outbound";
+	return "forwarded";
+}
+
 /* Tries a packet of each allowing rule. A diagnostic says if unsupported conditions stop most of
  * them. */
 static void judge_losses(struct firewall *firewall, const struct chain_path *path, bool v6)
@@ -468,11 +488,8 @@ static void judge_losses(struct firewall *firewall, const struct chain_path *pat
 	for (size_t i = 0; i < loss.causes.nr; i++)
 		diagnose(firewall, RANK_BLOCKING, loss.causes.items[i]->place,
 			 "%zu of %zu kinds of allowed %s %s traffic are lost, also by: %s",
-			 loss.lost, loss.tried,
-			 path->direction == PATH_IN    ? "inbound"
-			 : path->direction == PATH_OUT ? "outbound"
-						       : "forwarded",
-			 v6 ? "IPv6" : "IPv4", loss.causes.items[i]->text);
+			 loss.lost, loss.tried, direction_word(path), v6 ? "IPv6" : "IPv4",
+			 loss.causes.items[i]->text);
 }
 
 /* The original changes some sets by its own rules, or with time. A group of dfw stays as it is. */
@@ -638,7 +655,8 @@ static void remove_needless(struct firewall *firewall, const struct lists *first
 				needless =
 					list.items[nr].verdict != VERDICT_ACCEPT &&
 					is_needless(firewall, &list, nr, &first->items[k], &pairs);
-			nr += !needless;
+			if (!needless)
+				nr++;
 		}
 		list.nr = nr;
 		if (list_matters(&list, false))
@@ -819,9 +837,9 @@ int paths_collect(struct firewall *firewall, const struct subject *subject,
 	for (int i = 0; i < nr; i++) {
 		struct chain_path *path = &paths[i];
 
-		*path = (struct chain_path){.direction = nr == 1 ? BOTH_DIRECTIONS
-							 : i	 ? PATH_OUT
-								 : PATH_IN};
+		*path = (struct chain_path){.direction = BOTH_DIRECTIONS};
+		if (nr != 1)
+			path->direction = i ? PATH_OUT : PATH_IN;
 		if (gather(&collector, hooks[i], PACKET_FIRST, !i, &path->first) < 0 ||
 		    gather(&collector, hooks[!i], PACKET_ANSWER, !i, &path->answers) < 0 ||
 		    gather(&collector, hooks[i], PACKET_LATER, !i, &path->later) < 0 ||
@@ -886,6 +904,17 @@ static bool serves_dhcp(struct firewall *firewall, const struct import_rule *rul
 	       (ranges_have(ports, 67) || ranges_have(ports, 547));
 }
 
+static const char *why_unused(const struct import_rule *rule)
+{
+	if (!rule->reached)
+		return "no packet of a vport comes to its chain";
+	if (!rule->matched)
+		return "it matches no packet of a valid flow at a vport";
+	if (rule->verdict == VERDICT_NONE)
+		return "it has no verdict";
+	return "other rules decide all its packets";
+}
+
 static void account_rule(struct firewall *firewall, const struct import_chain *chain,
 			 const struct import_rule *rule)
 {
@@ -925,11 +954,7 @@ static void account_rule(struct firewall *firewall, const struct import_chain *c
 		diagnose(firewall, RANK_APPROXIMATE, rule->place,
 			 "nothing is logged: no rule of the policy has only these packets");
 	else
-		diagnose(firewall, RANK_UNUSED, rule->place, "%s",
-			 !rule->reached	  ? "no packet of a vport comes to its chain"
-			 : !rule->matched ? "it matches no packet of a valid flow at a vport"
-			 : rule->verdict == VERDICT_NONE ? "it has no verdict"
-							 : "other rules decide all its packets");
+		diagnose(firewall, RANK_UNUSED, rule->place, "%s", why_unused(rule));
 }
 
 void rules_account(struct firewall *firewall)

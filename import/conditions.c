@@ -50,8 +50,10 @@ void rule_field(struct firewall *firewall, struct import_rule *rule, enum match_
 {
 	struct import_match by = MATCH_ALL;
 
-	by.fields[field] =
-		negated ? ranges_others(&firewall->arena, set, field_highest(field)) : set;
+	if (negated)
+		by.fields[field] = ranges_others(&firewall->arena, set, field_highest(field));
+	else
+		by.fields[field] = set;
 	narrow_rule(firewall, rule, by);
 }
 
@@ -257,10 +259,8 @@ void rule_interface(struct firewall *firewall, struct import_rule *rule, bool ou
 		    bool negated)
 {
 	/* A packet has no outgoing interface before it is routed, and a VM's own has no other. */
-	struct import_match one = {.families = FAMILIES,
-				   .barred = out	       ? HOOKS_IN
-					     : firewall->vport ? HOOKS_OUT
-							       : 0};
+	const uint16_t without_input = firewall->vport ? HOOKS_OUT : 0;
+	struct import_match one = {.families = FAMILIES, .barred = out ? HOOKS_IN : without_input};
 	/* If a VM forwards an inbound flow, these packets use the interface behind it. */
 	const uint32_t inner = out ? PACKETS_ORIGINAL : PACKETS_REPLY;
 	const struct import_match behind = {.families = FAMILIES,
@@ -338,7 +338,8 @@ static bool add_kind(struct firewall *firewall, struct import_matches *choices, 
 		     const char *kind)
 {
 	/* The hooks at which this address is the VM's end of the flow. */
-	const uint16_t near = !firewall->vport ? 0 : destination ? HOOKS_IN : HOOKS_OUT;
+	const uint16_t own_end = destination ? HOOKS_IN : HOOKS_OUT;
+	const uint16_t near = firewall->vport ? own_end : 0;
 	struct import_match match = cast_match(firewall, destination, UNICAST);
 	struct arena *arena = &firewall->arena;
 

@@ -238,7 +238,8 @@ void document_rules(struct document *document, const char *tier, json_t *rules, 
 		if (at < json_array_size(list)) {
 			json_array_extend(vports_of_rule(json_array_get(list, at)), vports);
 		} else {
-			at = vports ? next : at;
+			if (vports)
+				at = next;
 			json_object_set_new(
 				rule, "name",
 				json_string(unique_name(document, tier, json_text(rule, "name"))));
@@ -269,7 +270,9 @@ static int read_written_text(void *data, const char *from, const char *name, cha
 	*text = strdup(source);
 	*resolved = strdup(name);
 	*bytes = strlen(source);
-	return *text && *resolved ? 0 : -ENOMEM;
+	if (*text && *resolved)
+		return 0;
+	return -ENOMEM;
 }
 
 int document_parse(const char *texts[2], struct policy **policy, struct policy_errors *errors)

@@ -10,6 +10,7 @@
 #include "json.h"
 #include "log.h"
 #include "utf8.h"
+#include "util.h"
 
 void firewall_free(struct firewall *firewall)
 {
@@ -102,7 +103,8 @@ bool word_listed(const char *list, const char *word)
 	size_t nr = word ? strlen(word) : 0;
 
 	for (const char *at = list; nr && at; at = strchr(at, ' ')) {
-		at += *at == ' ';
+		if (*at == ' ')
+			at++;
 		if (strncmp(at, word, nr) == 0 && (!at[nr] || at[nr] == ' '))
 			return !strchr(word, ' ');
 	}
@@ -142,7 +144,9 @@ struct import_chain *chain_find(const struct firewall *firewall, const char *tab
 {
 	const struct hash_table *chains = table_find_name(&firewall->chains_by_name, table);
 
-	return chains ? table_find_name(chains, name) : NULL;
+	if (!chains)
+		return NULL;
+	return table_find_name(chains, name);
 }
 
 struct import_chain *chain_add(struct firewall *firewall, const char *table, const char *name,
@@ -229,7 +233,7 @@ static int widest_first(const void *left, const void *right)
 	const struct set_entry *a = left, *b = right;
 	number x = a->range.high - a->range.low, y = b->range.high - b->range.low;
 
-	return x == y ? a->excluded - b->excluded : (x < y) - (x > y);
+	return x == y ? a->excluded - b->excluded : COMPARE(y, x);
 }
 
 /* Removes `holes` from `set`, and empties `holes`. */

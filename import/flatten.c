@@ -311,9 +311,8 @@ static bool walk_match(struct chain_walk *walk, struct chain_frame *frame, size_
 		walk_rule(walk, frame, at, &pieces.items[i]);
 	}
 	if (leaves && pieces.nr && pieces.items[0].families) {
-		own.unsupported = own.unsupported ? own.unsupported
-				  : certain	  ? NULL
-						  : pieces.items[0].unsupported;
+		if (!own.unsupported && !certain)
+			own.unsupported = pieces.items[0].unsupported;
 		*list_push(&firewall->arena, &frame->gone) =
 			(struct decision){own, .rule = frame->chain->policy};
 	}
@@ -389,7 +388,9 @@ int flatten(struct firewall *firewall, const struct import_chain *chain, uint32_
 	if (walk.too_much)
 		firewall->refusal = import_text(
 			firewall, "the jumps and returns of %s make too many rules", chain->name);
-	return walk.too_much ? -E2BIG : 0;
+	if (walk.too_much)
+		return -E2BIG;
+	return 0;
 }
 
 /* ---- Settling -------------------------------------------------------------------------------- */

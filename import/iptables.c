@@ -45,7 +45,8 @@ static void cut_line(struct arena *arena, char *line, struct line_words *words)
 			else
 				*to++ = *line == '\\' && line[1] ? *++line : *line;
 		}
-		line += *line != 0;
+		if (*line != 0)
+			line++;
 		*to = '\0';
 	}
 }
@@ -61,7 +62,9 @@ static bool next_line(struct iptables_reader *reader, const char **rest)
 	reader->text = *rest;
 	cut_line(&reader->firewall->arena, arena_copy(&reader->firewall->arena, *rest, bytes),
 		 &reader->words);
-	*rest += bytes + ((*rest)[bytes] != '\0');
+	*rest += bytes;
+	if (**rest != '\0')
+		(*rest)++;
 	return true;
 }
 
@@ -157,7 +160,10 @@ static void keep_lines(struct firewall *firewall, const char *command, const cha
 			continue;
 		if (to == kept && bare && *from != '*')
 			to = stpcpy(to, "*filter\n");
-		to = stpcpy(mempcpy(to, from, bytes - (from[bytes - 1] == '\r')), "\n");
+		to = mempcpy(to, from, bytes);
+		if (from[bytes - 1] == '\r')
+			to--;
+		to = stpcpy(to, "\n");
 	}
 	if (to == kept)
 		return;
@@ -209,9 +215,11 @@ static uint8_t family_of_heading(const char *line)
 	if (strncmp(line, heading, strlen(heading)) != 0)
 		return 0;
 	line += strlen(heading);
-	return strncmp(line, "ip6tables", 9) == 0  ? FAMILY_V6
-	       : strncmp(line, "iptables", 8) == 0 ? FAMILY_V4
-						   : 0;
+	if (strncmp(line, "ip6tables", 9) == 0)
+		return FAMILY_V6;
+	if (strncmp(line, "iptables", 8) == 0)
+		return FAMILY_V4;
+	return 0;
 }
 
 /* Returns the families that the options of rules need, up to the next heading. */
@@ -250,7 +258,8 @@ static bool names_version(const char *name, char digit)
 	for (const char *at = name; *at; at++) {
 		const char *end = at + (strncmp(at, "ip", 2) ? 0 : 2);
 
-		end += *end == 'v';
+		if (*end == 'v')
+			end++;
 		if (end > at && *end == digit && !isdigit((unsigned char)end[1]) &&
 		    (at == name || !isalpha((unsigned char)at[-1])))
 			return true;
@@ -264,8 +273,13 @@ static uint8_t family_of_name(const char *file)
 	const char *name = strrchr(file, '/') ? strrchr(file, '/') + 1 : file;
 	const bool v4 = names_version(name, '4'), v6 = names_version(name, '6');
 
-	if (v4 || v6)
-		return v4 && v6 ? 0 : v6 ? FAMILY_V6 : FAMILY_V4;
+	if (v4 || v6) {
+		if (v4 && v6)
+			return 0;
+		if (v6)
+			return FAMILY_V6;
+		return FAMILY_V4;
+	}
 	return strstr(name, "iptables") && !strchr(name, '6') ? FAMILY_V4 : 0;
 }
 
@@ -297,6 +311,15 @@ static const char *table_key(struct iptables_reader *reader)
 	return import_text(reader->firewall, "%s %d", reader->table, reader->family);
 }
 
+static uint16_t hooks_of_table(const char *table)
+{
+	if (word_listed("filter security", table))
+		return HOOK_INPUT | HOOK_FORWARD | HOOK_OUTPUT;
+	if (word_listed("raw", table))
+		return HOOK_PREROUTING | HOOK_OUTPUT;
+	return HOOKS;
+}
+
 /* The built-in chains exist without a line that declares them. */
 static struct import_chain *iptables_chain(struct iptables_reader *reader, const char *name)
 {
@@ -307,10 +330,7 @@ static struct import_chain *iptables_chain(struct iptables_reader *reader, const
 	struct import_chain *chain =
 		chain_add(reader->firewall, table_key(reader), name, reader->family);
 	const int hook = word_value(hooks, name);
-	const uint16_t valid = word_listed("filter security", reader->table)
-				       ? HOOK_INPUT | HOOK_FORWARD | HOOK_OUTPUT
-			       : word_listed("raw", reader->table) ? HOOK_PREROUTING | HOOK_OUTPUT
-								   : HOOKS;
+	const uint16_t valid = hooks_of_table(reader->table);
 
 	if (chain->policy->place)
 		return chain;
@@ -448,10 +468,15 @@ static bool change_rules(struct iptables_reader *reader, char command, struct im
 	} else if (command == 'D') {
 		const char *wanted = remaining_words(reader);
 
-		for (size_t i = chain->rules.nr; i > 0; i--)
-			at = strcmp(chain->rules.items[i - 1]->words, wanted) == 0 ? i : at;
+		for (size_t i = chain->rules.nr; i > 0; i--) {
+			if (strcmp(chain->rules.items[i - 1]->words, wanted) == 0)
+				at = i;
+		}
 	}
-	if (!at || at > chain->rules.nr + (command == 'A' || command == 'I'))
+	if (!at || at > chain->rules.nr + 1)
+		return false;
+	/* Only a new rule can stand after the last one. */
+	if (at > chain->rules.nr && command != 'A' && command != 'I')
 		return false;
 	if (command == 'R' || command == 'D')
 		remove_rules(reader, chain, at - 1, 1);
@@ -535,8 +560,9 @@ static bool read_iptables_line(struct iptables_reader *reader)
 		remove_rules(reader, chain, 0, chain->rules.nr);
 	if (command == 'N' || command == 'F')
 		return reader->words.next == reader->words.nr;
-	return command == 'P' ? set_chain_policy(reader, chain)
-			      : change_rules(reader, (char)command, chain);
+	if (command == 'P')
+		return set_chain_policy(reader, chain);
+	return change_rules(reader, (char)command, chain);
 }
 
 static void keep_tables(const struct iptables_reader *reader, const char *from, const char *end)

@@ -86,11 +86,12 @@ static const char *spelled_out(struct option_reader *reader, const char *word)
 	if (strcmp(strchr(word, '/') ?: "", "/0") == 0)
 		return reader->v6 ? "::/0" : "0.0.0.0/0";
 	for (size_t i = 0; i < bytes; i++)
-		missing -= word[i] == '.';
-	return word[bytes] != '/' || missing < 1
-		       ? word
-		       : import_text(reader->firewall, "%.*s%.*s%s", (int)bytes, word, 2 * missing,
-				     ".0.0.0", word + bytes);
+		if (word[i] == '.')
+			missing--;
+	if (word[bytes] != '/' || missing < 1)
+		return word;
+	return import_text(reader->firewall, "%.*s%.*s%s", (int)bytes, word, 2 * missing, ".0.0.0",
+			   word + bytes);
 }
 
 static void take_addresses(struct option_reader *reader)
@@ -483,17 +484,30 @@ static void take_target(struct option_reader *reader)
 		rule->action = rule->target;
 }
 
+/* Returns the address of a NAT target, "ADDRESS:PORT" or "[ADDRESS]:PORT", and moves *text past
+ * it. */
+static const char *cut_address(char **text, bool v6)
+{
+	const bool only_port = (*text)[0] == ':' && (*text)[1] != ':';
+
+	if (**text == '[')
+		return strsep(text, "]") + 1;
+	if (v6 && !only_port)
+		return strsep(text, "");
+	return strsep(text, ":");
+}
+
 /* "10.0.0.1", "10.0.0.1:80", "[fd00::1]:80", ":80" */
 static void take_destination(struct option_reader *reader)
 {
 	char *port = arena_strdup(&reader->firewall->arena, reader->values[0]);
-	const char *address =
-		*port == '['
-			? strsep(&port, "]") + 1
-			: strsep(&port, reader->v6 && (*port != ':' || port[1] == ':') ? "" : ":");
+	const char *address = cut_address(&port, reader->v6);
 
-	rule_redirect(reader->firewall, reader->rule, *address ? address : NULL,
-		      port && *port ? port + (*port == ':') : NULL);
+	if (port && !*port)
+		port = NULL;
+	else if (port && *port == ':')
+		port++;
+	rule_redirect(reader->firewall, reader->rule, *address ? address : NULL, port);
 }
 
 /* Takes an option that no match knows. Returns false if it is not one of the target. */
@@ -600,8 +614,11 @@ static const struct iptables_option *find_iptables_option(struct option_reader *
 		if (!option->modules)
 			return option;
 		/* These options fill in the current match. */
-		if (word_listed("limit hashlimit connlimit recent rpfilter", option->modules))
-			return word_listed(option->modules, reader->module.name) ? option : NULL;
+		if (word_listed("limit hashlimit connlimit recent rpfilter", option->modules)) {
+			if (!word_listed(option->modules, reader->module.name))
+				return NULL;
+			return option;
+		}
 		rest = arena_strdup(&reader->firewall->arena, option->modules);
 		while ((module = strsep(&rest, " ")))
 			if (word_listed(reader->modules, module))

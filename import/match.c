@@ -136,7 +136,10 @@ bool match_both(struct firewall *firewall, const struct import_match *a,
 
 		if (family_of_field(field) & ~made.families)
 			continue;
-		x = x && y ? ranges_both(&firewall->arena, x, y) : x ? x : y;
+		if (x && y)
+			x = ranges_both(&firewall->arena, x, y);
+		else if (!x)
+			x = y;
 		made.fields[field] = is_all(field, x) ? NULL : x;
 	}
 	for (size_t side = 0; side < 2; side++) {
@@ -345,9 +348,8 @@ const char *match_exempt(struct firewall *firewall, const struct import_match *d
 
 	for (const struct exemption *one = exemptions;
 	     protocols && one < exemptions + ARRAY_SIZE(exemptions); one++) {
-		const enum match_field field = one->source_port
-						       ? MATCH_DESTINATION_PORT
-						       : MATCH_ICMP + (one->families == FAMILY_V6);
+		const enum match_field icmp = one->families == FAMILY_V6 ? MATCH_ICMP6 : MATCH_ICMP;
+		const enum match_field field = one->source_port ? MATCH_DESTINATION_PORT : icmp;
 		const struct ranges *named = drop->fields[field] ?: drop->fields[MATCH_SOURCE_PORT];
 		struct import_match packets = {.families = one->families};
 

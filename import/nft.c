@@ -32,9 +32,9 @@ static bool is(const char *text, const char *wanted)
 
 static const char *first_key(const json_t *object)
 {
-	return json_object_size(object) == 1
-		       ? json_object_iter_key(json_object_iter((json_t *)object))
-		       : NULL;
+	if (json_object_size(object) != 1)
+		return NULL;
+	return json_object_iter_key(json_object_iter((json_t *)object));
 }
 
 /* Returns the JSON as short text for a diagnostic, about as nft writes it: "ip ttl", "meta
@@ -102,10 +102,14 @@ static int one_value(const json_t *json, enum value kind, struct number_range *r
 	}
 	if (!text)
 		return -EINVAL;
-	if (kind == VALUE_ADDRESS || kind == VALUE_ADDRESS6)
-		return addresses_parse(text, &family, range)
-			       ?: (family == FAMILY_V6) == (kind == VALUE_ADDRESS6) ? 0
-										    : -EINVAL;
+	if (kind == VALUE_ADDRESS || kind == VALUE_ADDRESS6) {
+		r = addresses_parse(text, &family, range);
+		if (r != 0)
+			return r;
+		if ((family == FAMILY_V6) != (kind == VALUE_ADDRESS6))
+			return -EINVAL;
+		return 0;
+	}
 	if (kind == VALUE_ICMP || kind == VALUE_ICMP6)
 		return icmp_parse(text, kind == VALUE_ICMP6, range);
 	r = kind == VALUE_PORT ? port_number(text, &value) : protocol_number(text, &value);
@@ -137,7 +141,9 @@ static int add_value(struct nft_reader *reader, const json_t *json, enum value k
 		json_array_foreach (many ? many : value, i, item)
 			if (add_value(reader, item, kind, set) < 0)
 				return -EINVAL;
-		return json_is_array(many ? many : value) ? 0 : -EINVAL;
+		if (!json_is_array(many ? many : value))
+			return -EINVAL;
+		return 0;
 	}
 	if (json_is_integer(json_object_get(prefix, "len")) && kind <= VALUE_ADDRESS6) {
 		const char *addr = json_text(prefix, "addr");
@@ -175,18 +181,18 @@ static const json_t *set_find(struct nft_reader *reader, const json_t *value)
 {
 	const char *name = json_string_value(value);
 
-	return name && *name == '@'
-		       ? table_find_name(&reader->objects, object_key(reader, "set", name + 1))
-		       : NULL;
+	if (name && *name == '@')
+		return table_find_name(&reader->objects, object_key(reader, "set", name + 1));
+	return NULL;
 }
 
 /* Returns the group of a set of addresses, or NULL. */
 static struct import_group *set_group(struct nft_reader *reader, const json_t *value)
 {
-	return set_find(reader, value)
-		       ? group_find(reader->firewall,
-				    object_key(reader, "set", json_string_value(value) + 1))
-		       : NULL;
+	if (!set_find(reader, value))
+		return NULL;
+	return group_find(reader->firewall,
+			  object_key(reader, "set", json_string_value(value) + 1));
 }
 
 /* Whether rules can add to the set, or its elements count or limit. */
@@ -203,10 +209,14 @@ static const json_t *set_elements(struct nft_reader *reader, const json_t *value
 {
 	const json_t *set = set_find(reader, value);
 
-	if (!set)
-		return json_is_array(json_object_get(value, "set")) ? json_object_get(value, "set")
-								    : NULL;
-	return set_is_dynamic(set) ? NULL : json_object_get(set, "elem");
+	if (!set) {
+		if (!json_is_array(json_object_get(value, "set")))
+			return NULL;
+		return json_object_get(value, "set");
+	}
+	if (set_is_dynamic(set))
+		return NULL;
+	return json_object_get(set, "elem");
 }
 
 /* ---- Conditions ------------------------------------------------------------------------------ */
@@ -267,7 +277,9 @@ static const char *header_of(const json_t *json)
 	const json_t *payload =
 		json_object_get(json_array_get(json_object_get(json, "&"), 0) ?: json, "payload");
 
-	return unknown_key(payload, "protocol field") ? NULL : json_text(payload, "protocol");
+	if (unknown_key(payload, "protocol field"))
+		return NULL;
+	return json_text(payload, "protocol");
 }
 
 static bool is_payload(const json_t *json, const char *protocol, const char *field)
@@ -341,10 +353,11 @@ static int flags_of_json(const json_t *json, const struct word *words)
 	size_t i;
 	json_t *item;
 
-	if (json_is_integer(list))
-		return json_integer_value(list) & ~(json_int_t)UINT8_MAX
-			       ? -1
-			       : (int)json_integer_value(list);
+	if (json_is_integer(list)) {
+		if (json_integer_value(list) & ~(json_int_t)UINT8_MAX)
+			return -1;
+		return (int)json_integer_value(list);
+	}
 	if (json_is_string(list))
 		return word_value(words, json_string_value(list));
 	json_array_foreach (list, i, item) {
@@ -354,7 +367,9 @@ static int flags_of_json(const json_t *json, const struct word *words)
 			return -1;
 		mask |= value;
 	}
-	return json_is_array(list) ? mask : -1;
+	if (!json_is_array(list))
+		return -1;
+	return mask;
 }
 
 /* Returns whether a word of flags fulfils the comparison, or -1. A list of flags is one value, and
@@ -665,7 +680,7 @@ static void take_translation(struct nft_reader *reader, const char *name, const 
 		import_text(reader->firewall, "nat: %s %s", name, short_text(reader, value));
 	if (word_listed("dnat redirect", name))
 		rule_redirect(reader->firewall, reader->rule,
-			      address ? json_string_value(address) ?: "?" : NULL,
+			      address ? string_or(json_string_value(address), "?") : NULL,
 			      port ? short_text(reader, port) : NULL);
 }
 
@@ -700,6 +715,18 @@ static void take_action(struct nft_reader *reader, const json_t *statement)
 		reader->rule->action = short_text(reader, statement);
 }
 
+/* Returns the header that a packet must have to get this type of rejection; NULL: any. */
+static const char *header_for_reject(const char *type)
+{
+	if (is(type, "tcp reset"))
+		return "tcp";
+	if (is(type, "icmp"))
+		return "ip";
+	if (is(type, "icmpv6"))
+		return "ip6";
+	return NULL;
+}
+
 static void take_statement(struct nft_reader *reader, const json_t *statement)
 {
 	static const struct word verdicts[] = {{"accept", VERDICT_ACCEPT},
@@ -720,10 +747,7 @@ static void take_statement(struct nft_reader *reader, const json_t *statement)
 		rule->target =
 			import_text(reader->firewall, "%s", json_text_or(value, "target", "?"));
 		/* A reject is only for the packets that its kind of answer fits. */
-		apply_header(reader, is(answer, "tcp reset") ? "tcp"
-				     : is(answer, "icmp")    ? "ip"
-				     : is(answer, "icmpv6")  ? "ip6"
-							     : NULL);
+		apply_header(reader, header_for_reject(answer));
 	} else if (is(name, "match")) {
 		apply_match(reader, json_object_get(value, "left"), json_text_or(value, "op", "?"),
 			    json_object_get(value, "right"));
@@ -787,6 +811,15 @@ static void take_map(struct nft_reader *reader, struct import_chain *chain, cons
 
 /* ---- Objects --------------------------------------------------------------------------------- */
 
+static uint8_t families_of_table(const char *family)
+{
+	if (is(family, "ip"))
+		return FAMILY_V4;
+	if (is(family, "ip6"))
+		return FAMILY_V6;
+	return FAMILIES;
+}
+
 /* Returns the object's chain, or NULL if it sees no IP packets. */
 static struct import_chain *nft_chain(struct nft_reader *reader, const json_t *object,
 				      const char *key)
@@ -815,10 +848,7 @@ static struct import_chain *nft_chain(struct nft_reader *reader, const json_t *o
 				"dfw-policy(5)");
 		return NULL;
 	}
-	chain = chain_add(reader->firewall, reader->table, name,
-			  is(family, "ip")    ? FAMILY_V4
-			  : is(family, "ip6") ? FAMILY_V6
-					      : FAMILIES);
+	chain = chain_add(reader->firewall, reader->table, name, families_of_table(family));
 	chain->policy->place = place;
 	if (is(family, "bridge") && (is(key, "chain") || is(json_text(object, "policy"), "drop")))
 		diagnose(reader->firewall, RANK_APPROXIMATE, place,
@@ -1074,9 +1104,17 @@ static void find_devices(struct firewall *firewall, char *text)
 			   !strchr(word, '/')) {
 			*list_push(&firewall->arena, &firewall->devices) = word;
 		}
-		depth += (*at == '{') - (*at == '}');
+		if (*at == '{')
+			depth++;
+		else if (*at == '}')
+			depth--;
 		wanted &= depth > 0 || *at != '\n';
-		at += bytes ? bytes : *at == '#' ? strcspn(at, "\n") : 1;
+		if (bytes)
+			at += bytes;
+		else if (*at == '#')
+			at += strcspn(at, "\n");
+		else
+			at++;
 	}
 }
 
@@ -1122,8 +1160,10 @@ int read_nft(struct firewall *firewall, const char *file)
 			"the standard input can be JSON only, as `nft -j list ruleset` writes it");
 	if (!json)
 		find_devices(firewall, text);
-	root = json ? json_loads(text, 0, NULL)
-		    : sandbox_json(firewall, list_in_sandbox, (void *)file);
+	if (json)
+		root = json_loads(text, 0, NULL);
+	else
+		root = sandbox_json(firewall, list_in_sandbox, (void *)file);
 	*list_push(&firewall->arena, &firewall->loads) =
 		json ? (struct load_step){"nft -j -f /dev/stdin", NULL,
 					  chains_first(firewall, root)}

@@ -93,12 +93,20 @@ static const char *nsx_name(const json_t *object)
 
 /* ---- Files ----------------------------------------------------------------------------------- */
 
+/* Returns where the Policy API keeps the objects of this resource type, below /infra. */
+static const char *folder_of_kind(const char *kind)
+{
+	if (word_listed("Group", kind))
+		return "domains/default/groups";
+	if (word_listed("Service", kind))
+		return "services";
+	return "segments";
+}
+
 /* A document that creates objects has only their ids. */
 static void complete_path(json_t *object, const char *kind)
 {
-	const char *folder = word_listed("Group", kind)	    ? "domains/default/groups"
-			     : word_listed("Service", kind) ? "services"
-							    : "segments";
+	const char *folder = folder_of_kind(kind);
 
 	if (word_listed("Group Service Segment", kind) && !json_text(object, "path") &&
 	    json_text(object, "id"))
@@ -131,8 +139,10 @@ static void collect_nsx(struct firewall *firewall, const char *file, json_t *jso
 	}
 	json_object_foreach (json, key, value) {
 		listed = NULL;
-		for (i = 0; i < ARRAY_SIZE(kinds); i++)
-			listed = word_listed(kinds[i].keys, key) ? kinds[i].kind : listed;
+		for (i = 0; i < ARRAY_SIZE(kinds); i++) {
+			if (word_listed(kinds[i].keys, key))
+				listed = kinds[i].kind;
+		}
 		if (word_listed("virtual_machines", key))
 			json_object_set_new(firewall->nsx, key, json_true());
 		collect_nsx(firewall, file, value, listed);
@@ -191,10 +201,12 @@ static json_t *tag_json(struct nsx_writer *writer, const char *scope, const char
 {
 	if (*scope && table_find_name(&writer->crowded, scope))
 		return tag_json(writer, "", import_text(writer->firewall, "%s|%s", scope, tag));
-	return json_pack("{s:s, s:s*}", "key", tag_word(writer, *scope ? scope : tag), "value",
-			 !*scope ? "yes"
-			 : *tag	 ? tag_word(writer, tag)
-				 : NULL);
+	if (!*scope)
+		return json_pack("{s:s, s:s}", "key", tag_word(writer, tag), "value", "yes");
+	if (!*tag)
+		return json_pack("{s:s}", "key", tag_word(writer, scope));
+	return json_pack("{s:s, s:s*}", "key", tag_word(writer, scope), "value",
+			 tag_word(writer, tag));
 }
 
 /* A vport has one value for each key. So a scope is crowded if a VM has several tags in it, or if a
@@ -314,10 +326,13 @@ static json_t *tag_expression(struct nsx_writer *writer, const json_t *list, siz
 		const json_t *next = i + 1 < end ? json_array_get(list, i + 1) : NULL;
 		json_t *tags = NULL;
 
-		if (++writer->depth < MAX_NESTING)
-			tags = inner ? tag_expression(writer, inner, 0, json_array_size(inner),
-						      place)
-				     : tag_condition(writer, item, place);
+		if (++writer->depth < MAX_NESTING) {
+			if (inner)
+				tags = tag_expression(writer, inner, 0, json_array_size(inner),
+						      place);
+			else
+				tags = tag_condition(writer, item, place);
+		}
 		writer->depth--;
 		if (json_array_append_new(all, tags) < 0 ||
 		    (next && (i + 2 >= end ||
@@ -328,7 +343,9 @@ static json_t *tag_expression(struct nsx_writer *writer, const json_t *list, siz
 		json_array_append_new(any, joined_tags("and", json_copy(all)));
 		json_array_clear(all);
 	}
-	return json_array_size(any) ? joined_tags("or", json_incref(any)) : NULL;
+	if (!json_array_size(any))
+		return NULL;
+	return joined_tags("or", json_incref(any));
 }
 
 /* Says which tags each VM's vport needs. */
@@ -702,8 +719,10 @@ static const char *exempt_item(struct firewall *firewall, const json_t *item)
 		ranges_add(&firewall->arena, values, low << 8, low << 8 | UINT8_MAX);
 	}
 	ranges_tidy(values);
-	if (values->nr)
-		match.fields[type ? MATCH_ICMP + (value == 58) : MATCH_DESTINATION_PORT] = values;
+	if (values->nr && type)
+		match.fields[value == 58 ? MATCH_ICMP6 : MATCH_ICMP] = values;
+	else if (values->nr)
+		match.fields[MATCH_DESTINATION_PORT] = values;
 	return match_exempt(firewall, &match, PACKET_FIRST | HOOK_FORWARD, &match);
 }
 
@@ -763,7 +782,8 @@ static void add_nsx_service(struct nsx_writer *writer, const char *path,
 		if (!json_array_size(own.items) && !json_array_size(own.apart))
 			own.unsupported =
 				import_text(firewall, "the service %s, which has no entries", path);
-		traffic->unsupported = own.unsupported ? own.unsupported : traffic->unsupported;
+		if (own.unsupported)
+			traffic->unsupported = own.unsupported;
 		if (json_array_size(own.items) && !own.unsupported && !json_array_size(own.apart) &&
 		    !apart)
 			service->name = document_service(writer->document, nsx_name(service->json),
@@ -851,7 +871,11 @@ static const char *set_nsx_sides(struct nsx_writer *writer, const json_t *policy
 					       false)));
 	if (!word_listed("IPV4 IPV6 IPV4_IPV6", family))
 		return family;
-	return from ? from : to ? to : unsupported;
+	if (from)
+		return from;
+	if (to)
+		return to;
+	return unsupported;
 }
 
 /* Returns a field of the rule or its policy that narrows the rule in an unknown way, or NULL. */
@@ -902,17 +926,53 @@ static void add_nsx_variants(json_t *rule, const struct nsx_traffic *traffic, js
 		json_array_append(rules, rule);
 }
 
+/* Returns dfw's action for a rule of NSX. An unknown action drops. */
+static const char *action_of(const json_t *policy, const json_t *rule)
+{
+	if (text_is(rule, "action", "ALLOW"))
+		return "allow";
+	if (text_is(rule, "action", "REJECT"))
+		return "reject";
+	if (text_is(rule, "action", "JUMP_TO_APPLICATION") &&
+	    text_is(policy, "category", "Environment"))
+		return "pass";
+	return "drop";
+}
+
+/* Returns dfw's direction for a rule of NSX, or NULL for both. */
+static const char *direction_of(const json_t *rule)
+{
+	if (text_is(rule, "direction", "IN"))
+		return "in";
+	if (text_is(rule, "direction", "OUT"))
+		return "out";
+	return NULL;
+}
+
+/* Ranks a rule whose groups have more members than in NSX (HAS_MORE), or fewer (HAS_FEWER). */
+static enum rank rank_of_difference(const char *action, unsigned int differs)
+{
+	unsigned int widening = HAS_FEWER;
+
+	if (streq(action, "allow"))
+		widening = HAS_MORE;
+	else if (streq(action, "pass"))
+		widening = HAS_MORE | HAS_FEWER;
+	return differs & widening ? RANK_WIDER : RANK_NARROWER;
+}
+
+static bool matches_all_endpoints(const json_t *rule)
+{
+	return !json_object_get(rule, "from") && !json_object_get(rule, "to") &&
+	       !json_object_get(rule, "applied_to");
+}
+
 static void add_nsx_rule(struct nsx_writer *writer, const json_t *policy, const json_t *json,
 			 json_t *rules)
 {
 	struct firewall *firewall = writer->firewall;
 	const char *place = import_text(firewall, "%s, rule %s", nsx_name(policy), nsx_name(json));
-	const char *action = text_is(json, "action", "ALLOW")	 ? "allow"
-			     : text_is(json, "action", "REJECT") ? "reject"
-			     : text_is(json, "action", "JUMP_TO_APPLICATION") &&
-					     text_is(policy, "category", "Environment")
-				     ? "pass"
-				     : "drop";
+	const char *action = action_of(policy, json);
 	const char *comment = json_text_or(json, "description", ""), *unsupported;
 	_cleanup_json_ json_t *rule = json_object(), *items = json_array(), *apart = json_array();
 	struct nsx_traffic traffic = {.items = items, .apart = apart};
@@ -933,7 +993,10 @@ static void add_nsx_rule(struct nsx_writer *writer, const json_t *policy, const 
 		add_nsx_service(writer, json_string_value(json_array_get(services, i)) ?: "?",
 				&traffic);
 	add_nsx_entries(writer, json, place, &traffic);
-	unsupported = unsupported ?: traffic.unsupported ?: unknown_nsx_field(policy, json);
+	if (!unsupported)
+		unsupported = traffic.unsupported;
+	if (!unsupported)
+		unsupported = unknown_nsx_field(policy, json);
 	if (*action == 'd' && !text_is(json, "action", "DROP"))
 		unsupported = import_text(firewall, "the action %s here",
 					  json_text_or(json, "action", "?"));
@@ -941,16 +1004,9 @@ static void add_nsx_rule(struct nsx_writer *writer, const json_t *policy, const 
 						 *action == 'a'))
 		return;
 	if (writer->differs)
-		diagnose(firewall,
-			 writer->differs & (*action == 'a'   ? HAS_MORE
-					    : *action == 'p' ? HAS_MORE | HAS_FEWER
-							     : HAS_FEWER)
-				 ? RANK_WIDER
-				 : RANK_NARROWER,
-			 place,
+		diagnose(firewall, rank_of_difference(action, writer->differs), place,
 			 "a tag without a scope also means that tag in each scope, and these are "
-			 "not "
-			 "known: give the list of VMs as a file, too");
+			 "not known: give the list of VMs as a file, too");
 	if (traffic.exempt && word_listed("drop reject", action))
 		diagnose(firewall, RANK_WIDER, place, "%s", traffic.exempt);
 	/* A jump may lead to a drop, or past one. */
@@ -960,10 +1016,8 @@ static void add_nsx_rule(struct nsx_writer *writer, const json_t *policy, const 
 		json_array_clear(items);
 		json_array_clear(apart);
 	}
-	if (unsupported && !json_object_get(rule, "from") + !json_object_get(rule, "to") +
-					   !json_object_get(rule, "applied_to") +
-					   !(json_array_size(items) + json_array_size(apart)) ==
-				   4)
+	if (unsupported && matches_all_endpoints(rule) && !json_array_size(items) &&
+	    !json_array_size(apart))
 		diagnose(firewall, RANK_BLOCKING, place, "drops all traffic, in place of: %s",
 			 unsupported);
 	/* `any` at the VM's end is for its own addresses alone, and NSX's is also for multicast. */
@@ -976,11 +1030,7 @@ static void add_nsx_rule(struct nsx_writer *writer, const json_t *policy, const 
 		rule,
 		json_pack(
 			"{s:s, s:s, s:s*, s:o*, s:o*, s:s*}", "name", nsx_name(json), "action",
-			action, "direction",
-			text_is(json, "direction", "IN")    ? "in"
-			: text_is(json, "direction", "OUT") ? "out"
-							    : NULL,
-			"log",
+			action, "direction", direction_of(json), "log",
 			nsx_flag(json, "logged", true) && *action != 'p' ? json_true() : NULL,
 			"stateless",
 			nsx_flag(policy, "stateful", false) && *action == 'a' ? json_true() : NULL,
@@ -1003,6 +1053,16 @@ static void sort_nsx(json_t *list)
 		if (at < i && json_array_insert(list, at, item) == 0)
 			json_array_remove(list, i + 1);
 	}
+}
+
+/* Returns the action of the last rule that a policy's connectivity strategy implies. */
+static const char *default_action(const char *strategy)
+{
+	if (strncmp(strategy, "DENYLIST", 8) == 0 || strncmp(strategy, "BLACKLIST", 9) == 0)
+		return "ALLOW";
+	if (strncmp(strategy, "ALLOWLIST", 9) == 0 || strncmp(strategy, "WHITELIST", 9) == 0)
+		return "DROP";
+	return strategy;
 }
 
 /* Returns the policy's rules in their order. Its connectivity preference makes a last one. */
@@ -1035,15 +1095,7 @@ static json_t *rules_of_policy(struct nsx_writer *writer, const json_t *policy)
 			rules,
 			json_pack("{s:s, s:s, s:b}", "display_name",
 				  import_text(writer->firewall, "%s rest", nsx_name(policy)),
-				  "action",
-				  strncmp(rest, "DENYLIST", 8) == 0 ||
-						  strncmp(rest, "BLACKLIST", 9) == 0
-					  ? "ALLOW"
-				  : strncmp(rest, "ALLOWLIST", 9) == 0 ||
-						  strncmp(rest, "WHITELIST", 9) == 0
-					  ? "DROP"
-					  : rest,
-				  "logged",
+				  "action", default_action(rest), "logged",
 				  strstr(rest, "LOGGING") || json_is_true(json_object_get(
 								     policy, "logging_enabled"))));
 	return rules;
@@ -1189,7 +1241,8 @@ bool write_nsx(struct firewall *firewall, struct document *document)
 		json_array_foreach (rules, j, rule)
 			add_nsx_rule(&writer, object, rule, tiers[tier]);
 		nr += json_array_size(rules);
-		last = tier > last && json_array_size(tiers[tier]) ? tier : last;
+		if (tier > last && json_array_size(tiers[tier]))
+			last = tier;
 	}
 	take_nsx_default(&writer, tiers[last]);
 	for (i = 0; i < ARRAY_SIZE(tiers); i++)

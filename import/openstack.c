@@ -31,8 +31,9 @@ static const json_t *field(const json_t *rule, const char *name, const char *tit
 
 	value = value ? value : json_object_get(rule, title);
 	text = json_string_value(value);
-	return json_is_null(value) || (text && (!*text || strcmp(text, "None") == 0)) ? NULL
-										      : value;
+	if (json_is_null(value) || (text && (!*text || strcmp(text, "None") == 0)))
+		return NULL;
+	return value;
 }
 
 static const char *rule_text_field(const json_t *rule, const char *name, const char *title)
@@ -76,7 +77,8 @@ static struct import_group *security_group(struct openstack_reader *reader, cons
 		return group;
 	tag = group_tag(firewall, name);
 	json_array_foreach (reader->groups, i, other)
-		alike += strcmp(group_tag(firewall, json_text_or(other, "name", "")), tag) == 0;
+		if (strcmp(group_tag(firewall, json_text_or(other, "name", "")), tag) == 0)
+			alike++;
 	if (alike > 1 || group_find(firewall, tag))
 		tag = group_tag(firewall, import_text(firewall, "%.30s-%.8s", name, id));
 	for (i = 2, name = tag; group_find(firewall, tag); i++)
@@ -176,7 +178,7 @@ static void take_openstack_traffic(struct openstack_reader *reader, struct impor
 			 firewall->lenient ? "any ICMP code" : "only the ICMP code 0");
 	}
 	if (low >= 0 && (protocol == 1 || protocol == 58))
-		rule_range(firewall, rule, MATCH_ICMP + (protocol == 58),
+		rule_range(firewall, rule, protocol == 58 ? MATCH_ICMP6 : MATCH_ICMP,
 			   (number)(low << 8 | (high < 0 ? 0 : high)),
 			   (number)(low << 8 | (high < 0 ? UINT8_MAX : high)), false);
 	else if (low >= 0)

@@ -106,19 +106,19 @@ static const char *heading_of(struct firewall *firewall, const struct file *file
 	for (char *letter = name; *letter; letter++)
 		*letter = (char)tolower((unsigned char)*letter);
 	kind = strsep(&name, " \t");
-	if (!name)
-		return !commented && word_listed(has_sets ? "options rules aliases"
-							  : "options rules",
-						 kind)
-			       ? kind
-			       : NULL;
+	if (!name) {
+		if (!commented &&
+		    word_listed(has_sets ? "options rules aliases" : "options rules", kind))
+			return kind;
+		return NULL;
+	}
 	name += strspn(name, " \t");
 	if (!*name || strpbrk(name, " \t") ||
 	    !word_listed(cluster ? "ipset group" : "ipset", kind) || !has_sets)
 		return NULL;
-	return is_proxmox_name(name, *kind == 'g' ? MAX_GROUP_NAME : MAX_SET_NAME)
-		       ? import_text(firewall, "%s %s", kind, name)
-		       : "";
+	if (is_proxmox_name(name, *kind == 'g' ? MAX_GROUP_NAME : MAX_SET_NAME))
+		return import_text(firewall, "%s %s", kind, name);
+	return "";
 }
 
 /* A second set or group of one name replaces the first. */
@@ -205,9 +205,11 @@ static const char *option(struct file *file, const char *name, const char *initi
 			const char *value =
 				line->text + nr + 1 + strspn(line->text + nr + 1, " \t");
 
-			value = file->nftables ? proxmox_boolean(value) : value;
+			if (file->nftables)
+				value = proxmox_boolean(value);
 			line->used = !line->commented && is_option_value(file, name, value);
-			initial = line->used ? value : initial;
+			if (line->used)
+				initial = value;
 		}
 	}
 	return initial;
@@ -241,8 +243,9 @@ static struct file *scope_of(struct proxmox_reader *reader, const char *name, si
 	struct file *const files[] = {reader->file == reader->cluster ? NULL : reader->machine,
 				      reader->cluster, reader->sdn};
 
-	return !strchr(name, '/') || strncmp(name, scopes[n], strlen(scopes[n])) == 0 ? files[n]
-										      : NULL;
+	if (!strchr(name, '/') || strncmp(name, scopes[n], strlen(scopes[n])) == 0)
+		return files[n];
+	return NULL;
 }
 
 /* Whether the current rule can refer to a line. With iptables each rule is checked at once. */
@@ -376,7 +379,7 @@ static struct import_group *find_set(struct proxmox_reader *reader, const char *
 		group = group_find(reader->firewall, key);
 		if (group)
 			return group;
-		group = group_add(reader->firewall, key, key + !*file->machine);
+		group = group_add(reader->firewall, key, *file->machine ? key : key + 1);
 		enter_set(reader, file, local_name(name), group);
 		if (manages)
 			group_enter(reader->firewall, group, reader->given.network, false);
@@ -411,11 +414,12 @@ static const char *with_last_zeros(struct firewall *firewall, const char *word)
 	int dots = 0;
 
 	for (int i = 0; i < bytes; i++)
-		dots += word[i] == '.';
-	return bytes && dots < 3 && strchr("/", word[bytes])
-		       ? import_text(firewall, "%.*s%.*s%s", bytes, word, 6 - 2 * dots, ".0.0.0",
-				     word + bytes)
-		       : word;
+		if (word[i] == '.')
+			dots++;
+	if (bytes && dots < 3 && strchr("/", word[bytes]))
+		return import_text(firewall, "%.*s%.*s%s", bytes, word, 6 - 2 * dots, ".0.0.0",
+				   word + bytes);
+	return word;
 }
 
 static void take_side(struct proxmox_reader *reader, const char *value, bool destination)
@@ -562,13 +566,10 @@ static void add_proxmox_rule(struct proxmox_reader *reader, bool out, const char
 					      {NULL, 0}};
 	const char *group = strchr(reader->line->section, ' '), **options = reader->options;
 	struct firewall *firewall = reader->firewall;
-	struct import_rule *rule =
-		rule_new(firewall, reader->chains[out], reader->line->place,
-			 import_text(firewall, "%s-%u",
-				     group		      ? group + 1
-				     : *reader->file->machine ? reader->file->machine
-							      : "cluster",
-				     reader->line->nr));
+	const char *owner = *reader->file->machine ? reader->file->machine : "cluster";
+	struct import_rule *rule = rule_new(
+		firewall, reader->chains[out], reader->line->place,
+		import_text(firewall, "%s-%u", group ? group + 1 : owner, reader->line->nr));
 
 	reader->rule = rule;
 	/* A rule with a comment is written even if it only repeats the default. */
@@ -616,7 +617,7 @@ static bool contradicts_macro(const struct proxmox_reader *reader, const char *i
 			    word_listed("icmp icmpv6", reader->options[PROTOCOL]))
 				break;
 			if (reader->options[i] &&
-			    strcmp(reader->options[i], word + (*word == '<')) != 0)
+			    strcmp(reader->options[i], *word == '<' ? word + 1 : word) != 0)
 				return true;
 		}
 	return false;
@@ -630,7 +631,8 @@ static void add_macro(struct proxmox_reader *reader, bool out, char *action)
 	char *rest, *item;
 
 	reader->only_v6 = items && strncmp(items, "6;", 2) == 0;
-	items = reader->only_v6 ? items + 2 : items;
+	if (reader->only_v6)
+		items = items + 2;
 	rest = items ? arena_strdup(&reader->firewall->arena, items) : NULL;
 	if (strcmp(action + bytes, ")") != 0)
 		reader->unknown = "a macro without its parenthesis";
@@ -765,13 +767,16 @@ const char *proxmox_setting(struct firewall *firewall, const char *text, const c
 	const char *found = NULL;
 
 	for (const char *line = text; line; line = strchr(line, '\n')) {
-		line += *line == '\n';
+		if (*line == '\n')
+			line++;
 		if (*line == '[' && begins_section(line))
 			break;
 		if (strncmp(line, name, nr) == 0 && line[nr] == ':' && !strchr("\n", line[nr + 1]))
 			found = line + nr + 1;
 	}
-	return found ? trimmed(arena_copy(&firewall->arena, found, strcspn(found, "\n"))) : NULL;
+	if (!found)
+		return NULL;
+	return trimmed(arena_copy(&firewall->arena, found, strcspn(found, "\n")));
 }
 
 const char *card_setting(struct firewall *firewall, const char *net, const char *name)
@@ -881,9 +886,12 @@ static void set_card_policy(struct proxmox_reader *reader, struct file *file, bo
 		option(file, out ? "policy_out" : "policy_in", out ? "ACCEPT" : "DROP");
 	struct import_rule *rest = reader->chains[out]->policy;
 
-	rest->verdict = strcasecmp(policy, "ACCEPT") == 0   ? VERDICT_ACCEPT
-			: strcasecmp(policy, "REJECT") == 0 ? VERDICT_REJECT
-							    : VERDICT_DROP;
+	if (strcasecmp(policy, "ACCEPT") == 0)
+		rest->verdict = VERDICT_ACCEPT;
+	else if (strcasecmp(policy, "REJECT") == 0)
+		rest->verdict = VERDICT_REJECT;
+	else
+		rest->verdict = VERDICT_DROP;
 	rest->log =
 		strcasecmp(option(reader->machine, out ? "log_level_out" : "log_level_in", "nolog"),
 			   "nolog") != 0 &&
@@ -1248,7 +1256,9 @@ const char *proxmox_alias(struct firewall *firewall, const char *cluster, const 
 	};
 	const char *found = without_alias(&reader, name);
 
-	return found == name ? NULL : found;
+	if (found == name)
+		return NULL;
+	return found;
 }
 
 /* ---- Folders --------------------------------------------------------------------------------- */

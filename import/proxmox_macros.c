@@ -134,5 +134,7 @@ const char *proxmox_icmp_type(struct firewall *firewall, const char *name, bool 
 	const char *found = strstr(icmp_type_names[v6], import_text(firewall, " %s=", name));
 
 	found = found ? strchr(found, '=') + 1 : NULL;
-	return found ? import_text(firewall, "%.*s", (int)strcspn(found, " "), found) : NULL;
+	if (!found)
+		return NULL;
+	return import_text(firewall, "%.*s", (int)strcspn(found, " "), found);
 }

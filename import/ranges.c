@@ -2,6 +2,7 @@
 #include "ranges.h"
 
 #include <stdlib.h>
+#include "util.h"
 
 void ranges_add(struct arena *arena, struct ranges *set, number low, number high)
 {
@@ -12,7 +13,7 @@ static int compare_ranges(const void *left, const void *right)
 {
 	const struct number_range *a = left, *b = right;
 
-	return (a->low > b->low) - (a->low < b->low);
+	return COMPARE(a->low, b->low);
 }
 
 void ranges_tidy(struct ranges *set)
@@ -55,7 +56,9 @@ static const struct number_range *range_from(const struct ranges *set, number va
 		else
 			high = middle;
 	}
-	return low < set->nr ? &set->items[low] : NULL;
+	if (low < set->nr)
+		return &set->items[low];
+	return NULL;
 }
 
 bool ranges_meet(const struct ranges *a, const struct ranges *b)

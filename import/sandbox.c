@@ -34,6 +34,7 @@ static int enter_sandbox(void *data)
 {
 	const struct sandbox_work *call = data;
 	const unsigned int user = getuid();
+	int r;
 
 	if (unshare(CLONE_NEWNET) < 0) {
 		_cleanup_fclose_ FILE *map = NULL;
@@ -45,7 +46,10 @@ static int enter_sandbox(void *data)
 		if (map)
 			fprintf(map, "0 %u 1", user);
 	}
-	return call->work(call->firewall, call->out, call->data) ?: fflush(call->out);
+	r = call->work(call->firewall, call->out, call->data);
+	if (r != 0)
+		return r;
+	return fflush(call->out);
 }
 
 json_t *sandbox_json(struct firewall *firewall,
@@ -100,5 +104,7 @@ int sandbox_run(const struct load_step *step, int out)
 			      step->command, step->file, NULL);
 		_exit(127);
 	}
-	return child_succeeds(pid) ? 0 : -EIO;
+	if (!child_succeeds(pid))
+		return -EIO;
+	return 0;
 }

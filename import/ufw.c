@@ -49,7 +49,8 @@ static const char *ufw_setting(struct firewall *firewall, const char *text, cons
 			       const char *initial)
 {
 	for (const char *line = text; line; line = strchr(line, '\n')) {
-		line += *line == '\n';
+		if (*line == '\n')
+			line++;
 		if (strncmp(line, name, strlen(name)) == 0) {
 			line += strlen(name);
 			line += strspn(line, "\"'");

@@ -120,7 +120,9 @@ uint8_t addresses_add(struct arena *arena, struct ranges sets[2], const char *te
 
 int plain_number(const char *text, uint64_t highest, uint64_t *value)
 {
-	return text[0] == '0' && text[1] ? -EINVAL : number_parse(text, highest, value);
+	if (text[0] == '0' && text[1])
+		return -EINVAL;
+	return number_parse(text, highest, value);
 }
 
 int protocol_number(const char *text, unsigned int *protocol)
@@ -140,7 +142,9 @@ int protocol_number(const char *text, unsigned int *protocol)
 	if (value < 0 && plain_number(text, UINT8_MAX, &digits) == 0)
 		value = (int)digits;
 	*protocol = (unsigned int)value;
-	return value < 0 ? -EINVAL : 0;
+	if (value < 0)
+		return -EINVAL;
+	return 0;
 }
 
 int port_number(const char *text, unsigned int *port)
@@ -154,7 +158,9 @@ int port_number(const char *text, unsigned int *port)
 	}
 	service = getservbyname(text, NULL);
 	*port = service ? ntohs((uint16_t)service->s_port) : 0;
-	return service ? 0 : -EINVAL;
+	if (!service)
+		return -EINVAL;
+	return 0;
 }
 
 const struct ranges *ports_parse(struct arena *arena, const char *text)

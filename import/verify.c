@@ -167,7 +167,8 @@ static struct sample probe_sample(struct verifier *verifier, const struct import
 	while (i < verifier->nr_own[v6] && set && !ranges_have(set, verifier->own[v6][i]))
 		i++;
 	/* The middle of a range may also be the far end of another packet. */
-	packet.values[near] += set && ranges_have(set, packet.values[near] + 1);
+	if (set && ranges_have(set, packet.values[near] + 1))
+		packet.values[near]++;
 	if (i < verifier->nr_own[v6])
 		packet.values[near] = verifier->own[v6][i];
 	return packet;
@@ -372,10 +373,14 @@ static int load_original(struct verifier *verifier)
 	_cleanup_free_ char *network = NULL;
 	size_t bytes;
 	FILE *out = must_have(open_memstream(&network, &bytes));
-	int r = sandbox_run(&settings, STDERR_FILENO) ?: write_network(verifier, out);
+	int r = sandbox_run(&settings, STDERR_FILENO);
 
-	r = fclose(out) != 0 ? -ENOMEM : r;
-	r = r ?: sandbox_run(&(struct load_step){"ip -batch -", NULL, network}, STDERR_FILENO);
+	if (r == 0)
+		r = write_network(verifier, out);
+	if (fclose(out) != 0)
+		r = -ENOMEM;
+	if (r == 0)
+		r = sandbox_run(&(struct load_step){"ip -batch -", NULL, network}, STDERR_FILENO);
 	for (size_t i = 0; i < firewall->loads.nr && r == 0; i++)
 		r = sandbox_run(&firewall->loads.items[i], STDERR_FILENO);
 	for (size_t v6 = 0; v6 < 2 && r == 0; v6++) {
@@ -383,7 +388,8 @@ static int load_original(struct verifier *verifier)
 			socket(v6 ? AF_INET6 : AF_INET, SOCK_RAW | SOCK_CLOEXEC, IPPROTO_RAW);
 		r = verifier->senders[v6] < 0 ? -errno : 0;
 	}
-	r = r ?: sandbox_run(&quiet, STDERR_FILENO);
+	if (r == 0)
+		r = sandbox_run(&quiet, STDERR_FILENO);
 	/* Until now the kernel could send packets of its own. */
 	for (size_t i = 0; i < verifier->devices.nr && r == 0; i++)
 		while (read(verifier->devices.items[i], &bytes, sizeof(bytes)) > 0)
@@ -395,7 +401,8 @@ static int load_original(struct verifier *verifier)
 static void take_arrived(struct frame_spec *spec, const uint8_t *data, bool v6, bool whole)
 {
 	const size_t bytes = v6 ? 16 : 4;
-	const uint8_t *ports = data + (!whole ? 0 : v6 ? 40 : 20);
+	const size_t ip_header_bytes = v6 ? 40 : 20;
+	const uint8_t *ports = whole ? data + ip_header_bytes : data;
 
 	if (whole) {
 		memcpy(spec->source.bytes + 16 - bytes, data + (v6 ? 8 : 12), bytes);
@@ -425,10 +432,11 @@ static bool passes_original(struct verifier *verifier, struct frame_spec *spec, 
 				   spec->service.protocol);
 	memcpy(&to6.sin6_addr, spec->destination.bytes, sizeof(to6.sin6_addr));
 	memcpy(&to4.sin_addr, spec->destination.bytes + 12, sizeof(to4.sin_addr));
-	if ((*end != HOST ? write(*end, frame + ETH_HLEN, bytes)
-			  : sendto(verifier->senders[v6], frame + ETH_HLEN, bytes, 0,
-				   v6 ? (void *)&to6 : (void *)&to4,
-				   v6 ? sizeof(to6) : sizeof(to4))) < 0)
+	if (*end != HOST && write(*end, frame + ETH_HLEN, bytes) < 0)
+		return false;
+	if (*end == HOST &&
+	    sendto(verifier->senders[v6], frame + ETH_HLEN, bytes, 0,
+		   v6 ? (void *)&to6 : (void *)&to4, v6 ? sizeof(to6) : sizeof(to4)) < 0)
 		return false;
 	for (size_t i = 0; i <= host; i++) {
 		const int fd = i < host ? verifier->devices.items[i] : *receiver;
@@ -473,9 +481,9 @@ static struct frame_spec first_packet(const struct sample *packet)
 
 static int steps_of_flow(const struct sample *packet)
 {
-	return is_broadcast_probe(packet) || packet->values[MATCH_PROTOCOL] == IPPROTO_SCTP
-		       ? 1
-		       : FLOW_STEPS;
+	if (is_broadcast_probe(packet) || packet->values[MATCH_PROTOCOL] == IPPROTO_SCTP)
+		return 1;
+	return FLOW_STEPS;
 }
 
 /* ---- The policy ------------------------------------------------------------------------------ */
@@ -531,8 +539,9 @@ static int compile_verified(struct verifier *verifier)
 		for (size_t i = 0; i < verifier->nr_own[v6]; i++)
 			addresses[vport->nr_addresses++] =
 				address_of_number(verifier->own[v6][i], v6);
-	r = document_parse((const char *[2]){verifier->policy}, &policy, &errors)
-		    ?: policy_compile(policy, vport, 1, &verifier->compiled, &errors);
+	r = document_parse((const char *[2]){verifier->policy}, &policy, &errors);
+	if (r == 0)
+		r = policy_compile(policy, vport, 1, &verifier->compiled, &errors);
 	policy_errors_print(&errors, stderr);
 	return r;
 }
@@ -650,17 +659,19 @@ static const char *probe_text(struct verifier *verifier, const struct probe *pro
 	struct firewall *firewall = verifier->firewall;
 	char from[ADDR_TEXT_LEN], to[ADDR_TEXT_LEN];
 
-	return import_text(firewall, "%sfrom %s to %s %s",
-			   !firewall->vport ? ""
-			   : probe->out	    ? "out "
-					    : "in ",
-			   addr_format(&spec.source, from), addr_format(&spec.destination, to),
-			   protocol_has_ports(service->protocol)
-				   ? import_text(firewall, "%s %u from-port %u", protocol,
-						 service->destination_port, service->source_port)
-			   : protocol_has_types(service->protocol)
-				   ? import_text(firewall, "%s echo", protocol)
-				   : import_text(firewall, "protocol %u", service->protocol));
+	if (protocol_has_ports(service->protocol))
+		protocol = import_text(firewall, "%s %u from-port %u", protocol,
+				       service->destination_port, service->source_port);
+	else if (protocol_has_types(service->protocol))
+		protocol = import_text(firewall, "%s echo", protocol);
+	else
+		protocol = import_text(firewall, "protocol %u", service->protocol);
+	addr_format(&spec.source, from);
+	addr_format(&spec.destination, to);
+	if (!firewall->vport)
+		return import_text(firewall, "from %s to %s %s", from, to, protocol);
+	return import_text(firewall, "%s from %s to %s %s", probe->out ? "out" : "in", from, to,
+			   protocol);
 }
 
 /* Whether an answer comes from the address and port that were asked. nat skips untracked ones. */

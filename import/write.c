@@ -31,9 +31,11 @@ static json_t *imported_group(struct import_writer *writer, struct import_group 
 {
 	struct document *document = &writer->document;
 
-	if (group == &writer->firewall->own)
-		return negated ? operand_json("vport", "*", true)
-			       : json_pack("{s:b}", "any_vport", true);
+	if (group == &writer->firewall->own) {
+		if (negated)
+			return operand_json("vport", "*", true);
+		return json_pack("{s:b}", "any_vport", true);
+	}
 	if (!group->written && group->tag)
 		group->written =
 			document_group(document, group->name,
@@ -225,15 +227,23 @@ static const struct ranges *take_named(struct firewall *firewall, const struct r
 	return others;
 }
 
+/* Returns the ICMP types and codes that the match asks for; NULL: any, or another protocol. */
+static const struct ranges *icmp_values(const struct import_match *match, unsigned int protocol)
+{
+	if (protocol == IPPROTO_ICMP)
+		return match->fields[MATCH_ICMP];
+	if (protocol == IPPROTO_ICMPV6)
+		return match->fields[MATCH_ICMP6];
+	return NULL;
+}
+
 static void add_service_items(struct firewall *firewall, const struct import_match *match,
 			      unsigned int protocol, json_t *items)
 {
 	const bool ported = protocol_has_ports((uint8_t)protocol);
 	const struct ranges *sources = ported ? match->fields[MATCH_SOURCE_PORT] : NULL;
-	const struct ranges *values = ported ? match->fields[MATCH_DESTINATION_PORT]
-				      : protocol == IPPROTO_ICMP   ? match->fields[MATCH_ICMP]
-				      : protocol == IPPROTO_ICMPV6 ? match->fields[MATCH_ICMP6]
-								   : NULL;
+	const struct ranges *values =
+		ported ? match->fields[MATCH_DESTINATION_PORT] : icmp_values(match, protocol);
 	const char *name = word_name(protocol_words, (int)protocol);
 	json_t *item;
 
@@ -552,7 +562,8 @@ static const struct decision *common_rest(const struct import_writer *writer,
 static bool *find_omitted(struct firewall *firewall, const struct decisions *list,
 			  const struct decision *rest, bool last)
 {
-	const enum verdict verdict = rest ? rest->verdict : last ? VERDICT_DROP : VERDICT_ACCEPT;
+	const enum verdict implied = last ? VERDICT_DROP : VERDICT_ACCEPT;
+	const enum verdict verdict = rest ? rest->verdict : implied;
 	bool *omitted = arena_new(&firewall->arena, bool, list->nr + 1);
 	uint8_t ending = FAMILIES; /* the families whose later decisions are all omitted */
 

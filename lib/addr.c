@@ -100,7 +100,9 @@ int prefix_parse(const char *text, struct dfw_addr *addr, uint32_t *bits)
 	*addr = parsed;
 	*bits = (uint32_t)length;
 	addr_mask(addr, *bits);
-	return memcmp(addr, &parsed, sizeof(parsed)) == 0 ? 0 : -EDOM;
+	if (memcmp(addr, &parsed, sizeof(parsed)) != 0)
+		return -EDOM;
+	return 0;
 }
 
 const char *addr_range_parse(const char *text, struct addr_range *range)
@@ -116,9 +118,9 @@ const char *addr_range_parse(const char *text, struct addr_range *range)
 		return "is not a range of two whole addresses, such as 10.0.0.5-10.0.0.20";
 	if (addr_is_v4(&range->first) != addr_is_v4(&range->last))
 		return "is not a range: one end is IPv4 and the other IPv6";
-	return memcmp(&range->first, &range->last, sizeof(range->last)) > 0
-		       ? "runs backwards: write the lower address first"
-		       : NULL;
+	if (memcmp(&range->first, &range->last, sizeof(range->last)) > 0)
+		return "runs backwards: write the lower address first";
+	return NULL;
 }
 
 static unsigned __int128 addr_number(const struct dfw_addr *addr)

@@ -166,8 +166,10 @@ void *list_push_bytes(struct arena *arena, void **items, size_t *nr, size_t *cap
 	if (*nr == *capacity) {
 		/* Most lists of a policy have one item, such as a rule's `from` and `to`. */
 		more = *capacity ? 2 * *capacity : 1;
-		moved = arena ? arena_alloc(arena, more * bytes)
-			      : must_have(realloc(*items, more * bytes));
+		if (arena)
+			moved = arena_alloc(arena, more * bytes);
+		else
+			moved = must_have(realloc(*items, more * bytes));
 		if (arena && *nr)
 			memcpy(moved, *items, *nr * bytes);
 		*items = moved;

@@ -16,8 +16,10 @@ const char *device_name_bytes(const char *name, char bytes[IF_NAMESIZE])
 		const bool spelled = name[0] == '/' && name[1] && strchr("89abcdef", name[1]) &&
 				     isxdigit((unsigned char)name[2]);
 
-		bytes[nr] = spelled ? (char)strtoul((char[]){name[1], name[2], '\0'}, NULL, 16)
-				    : name[0];
+		if (spelled)
+			bytes[nr] = (char)strtoul((char[]){name[1], name[2], '\0'}, NULL, 16);
+		else
+			bytes[nr] = name[0];
 		name += spelled ? 3 : 1;
 	}
 	bytes[*name ? 0 : nr] = '\0';

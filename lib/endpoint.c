@@ -50,7 +50,9 @@ static int endpoint_open(const char *text, bool listens)
 	if (!listens && (fd < 0 || connect(fd, at->ai_addr, at->ai_addrlen) < 0))
 		r = fail_errno(-errno, "cannot send to %s", text);
 	freeaddrinfo(at);
-	return r < 0 ? r : TAKE_FD(fd);
+	if (r < 0)
+		return r;
+	return TAKE_FD(fd);
 }
 
 int endpoint_listen(const char *text)

@@ -96,7 +96,9 @@ int file_replace(const char *path, const void *data, size_t bytes)
 	_cleanup_prepared_ struct prepared_file prepared = {};
 	int r = file_prepare(path, data, bytes, &prepared);
 
-	return r < 0 ? r : file_commit(&prepared);
+	if (r < 0)
+		return r;
+	return file_commit(&prepared);
 }
 
 int file_read(const char *path, size_t longest, char **data, size_t *bytes)
@@ -114,11 +116,19 @@ int file_read_flags(const char *path, int flags, size_t longest, char **data, si
 	fd = open(path, O_RDONLY | O_CLOEXEC | flags);
 	if (fd < 0 || fstat(fd, &stat) < 0)
 		return -errno;
-	if (!S_ISREG(stat.st_mode))
-		return S_ISDIR(stat.st_mode) ? -EISDIR : -EINVAL;
+	if (!S_ISREG(stat.st_mode)) {
+		if (S_ISDIR(stat.st_mode))
+			return -EISDIR;
+		return -EINVAL;
+	}
 	if ((unsigned long long)stat.st_size > longest)
 		return -EFBIG;
-	size = stat.st_size ? (size_t)stat.st_size : longest < PROC_BYTES ? longest : PROC_BYTES;
+	if (stat.st_size)
+		size = (size_t)stat.st_size;
+	else if (longest < PROC_BYTES)
+		size = longest;
+	else
+		size = PROC_BYTES;
 	content = malloc(size + 1);
 	if (!content)
 		return -ENOMEM;
@@ -173,7 +183,9 @@ int directory_make(const char *path, mode_t mode)
 	/* A read-only file system refuses even a chmod that changes nothing. */
 	if (stat(part, &made) == 0 && S_ISDIR(made.st_mode) && (made.st_mode & 07777) == mode)
 		return 0;
-	return chmod(part, mode) < 0 ? -errno : 0;
+	if (chmod(part, mode) < 0)
+		return -errno;
+	return 0;
 }
 
 int directory_clear(const char *path, const char *but)
@@ -182,8 +194,11 @@ int directory_clear(const char *path, const char *but)
 	struct dirent *entry;
 	int r = 0;
 
-	if (!dir)
-		return errno == ENOENT ? 0 : -errno;
+	if (!dir) {
+		if (errno != ENOENT)
+			return -errno;
+		return 0;
+	}
 	while (r == 0 && (entry = readdir(dir))) {
 		if (entry->d_name[0] == '.' || strncmp(entry->d_name, but, strlen(but)) == 0)
 			continue;
@@ -203,7 +218,9 @@ static int remove_one(const char *path, const struct stat *stat, int kind, struc
 	(void)stat;
 	(void)kind;
 	(void)walk;
-	return remove(path) < 0 && errno != ENOENT ? -errno : 0;
+	if (remove(path) < 0 && errno != ENOENT)
+		return -errno;
+	return 0;
 }
 
 int directory_remove(const char *path)
@@ -211,10 +228,15 @@ int directory_remove(const char *path)
 	struct stat stat;
 	int r;
 
-	if (lstat(path, &stat) < 0)
-		return errno == ENOENT ? 0 : -errno;
+	if (lstat(path, &stat) < 0) {
+		if (errno != ENOENT)
+			return -errno;
+		return 0;
+	}
 	r = nftw(path, remove_one, 16, FTW_DEPTH | FTW_PHYS | FTW_MOUNT);
-	return r == -1 ? -errno : r;
+	if (r == -1)
+		return -errno;
+	return r;
 }
 
 int file_read_stream(int fd, size_t longest, char **text, size_t *nr)

@@ -41,7 +41,9 @@ json_t *http_query(const struct http_exchange *http)
 	const int nr = MHD_get_connection_values(http->connection, MHD_GET_ARGUMENT_KIND,
 						 add_to_query, query);
 
-	return (size_t)nr == json_object_size(query) ? TAKE_PTR(query) : NULL;
+	if ((size_t)nr != json_object_size(query))
+		return NULL;
+	return TAKE_PTR(query);
 }
 
 static gnutls_session_t tls_session_of(struct MHD_Connection *connection)
@@ -49,7 +51,9 @@ static gnutls_session_t tls_session_of(struct MHD_Connection *connection)
 	const union MHD_ConnectionInfo *info =
 		MHD_get_connection_info(connection, MHD_CONNECTION_INFO_GNUTLS_SESSION);
 
-	return info ? info->tls_session : NULL;
+	if (!info)
+		return NULL;
+	return info->tls_session;
 }
 
 const void *http_peer_certificate(const struct http_exchange *http, size_t *bytes, bool *in_date)
@@ -156,10 +160,12 @@ static enum MHD_Result queue_answer(struct http_exchange *http)
 			http->status = MHD_HTTP_NOT_MODIFIED;
 	}
 	/* The exchange outlives the response. */
-	response = http->more ? MHD_create_response_from_callback(MHD_SIZE_UNKNOWN, PIECE_BYTES,
-								  read_stream, http, NULL)
-			      : MHD_create_response_from_buffer(http->bytes, http->text,
-								MHD_RESPMEM_PERSISTENT);
+	if (http->more)
+		response = MHD_create_response_from_callback(MHD_SIZE_UNKNOWN, PIECE_BYTES,
+							     read_stream, http, NULL);
+	else
+		response = MHD_create_response_from_buffer(http->bytes, http->text,
+							   MHD_RESPMEM_PERSISTENT);
 	if (!response)
 		return MHD_NO;
 	json_object_foreach (http->headers, name, value)
@@ -282,9 +288,10 @@ int http_prepare(struct http_site *site)
 	/* With select() the library has no descriptor of its own, which children would share. */
 	start_http(site, MHD_USE_NO_LISTEN_SOCKET | (site->key ? MHD_USE_TLS : 0),
 		   site->key ? tls : &tls[ARRAY_SIZE(tls) - 1]);
-	return site->daemon ? 0
-			    : fail(-EINVAL, "the certificate or the key is not valid PEM, or they "
-					    "do not belong together");
+	if (!site->daemon)
+		return fail(-EINVAL, "the certificate or the key is not valid PEM, or they "
+				     "do not belong together");
+	return 0;
 }
 
 int http_serve_one(struct http_site *site, int fd, const struct sockaddr *peer, socklen_t bytes)

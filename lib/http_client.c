@@ -138,7 +138,8 @@ static int on_timer(CURLM *multi, long timeout_ms, void *data)
 
 static bool append_to_call(struct http_call *call, const char *bytes, size_t nr)
 {
-	size_t max = call->http->longest ?: call->line ? HTTP_LINE_MAX : HTTP_ANSWER_MAX;
+	const size_t default_max = call->line ? HTTP_LINE_MAX : HTTP_ANSWER_MAX;
+	const size_t max = call->http->longest ? call->http->longest : default_max;
 
 	if (nr > max - call->nr) {
 		call->too_long = true;
@@ -206,7 +207,9 @@ static int error_of(const struct http_call *call, CURLcode code)
 	case CURLE_OUT_OF_MEMORY:
 		return -ENOMEM;
 	case CURLE_WRITE_ERROR:
-		return call->too_long ? -EMSGSIZE : -ENOMEM;
+		if (call->too_long)
+			return -EMSGSIZE;
+		return -ENOMEM;
 	default:
 		return -EPROTO;
 	}
@@ -560,7 +563,9 @@ static int read_pem(const char *path, struct pem *pem)
 {
 	int r = path ? file_read(path, PEM_MAX, &pem->bytes, &pem->nr) : 0;
 
-	return r < 0 ? fail_errno(r, "%s", path) : 0;
+	if (r < 0)
+		return fail_errno(r, "%s", path);
+	return 0;
 }
 
 static int open_multi(struct http *http)

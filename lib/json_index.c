@@ -79,7 +79,11 @@ static int scan_list(struct json_index *index, const char *list[2])
 				index->spans[index->nr_spans++] = (struct json_span){offset, 0};
 		}
 	}
-	return r ?: list[0] ? -EBADMSG : 0;
+	if (r != 0)
+		return r;
+	if (list[0])
+		return -EBADMSG;
+	return 0;
 }
 
 int json_index_make(struct json_index *index, char *text)
@@ -108,7 +112,9 @@ int json_index_read(struct json_index *index, const char *path)
 	size_t bytes;
 	int r = file_read(path, INT_MAX, &text, &bytes);
 
-	return r < 0 ? r : json_index_make(index, text);
+	if (r < 0)
+		return r;
+	return json_index_make(index, text);
 }
 
 void json_index_free(struct json_index *index)
@@ -130,7 +136,9 @@ static int give_span(const char *text, struct json_span *span, json_index_take *
 		return 0;
 	object = json_loadb(text + span->begin, span->end - span->begin, JSON_ALLOW_NUL, NULL);
 	span->end = 0;
-	return object ? take(object, data) : -EBADMSG;
+	if (!object)
+		return -EBADMSG;
+	return take(object, data);
 }
 
 /* Gives the objects that mention the word. Takes these mentions out of their chain. */
@@ -156,8 +164,12 @@ int json_index_each(struct json_index *index, const char *word, json_index_take 
 {
 	int r = 0;
 
-	if (word && *word && index->chains)
-		return give_chain(index, word, take, data) ?: give_chain(index, "", take, data);
+	if (word && *word && index->chains) {
+		r = give_chain(index, word, take, data);
+		if (r != 0)
+			return r;
+		return give_chain(index, "", take, data);
+	}
 	for (size_t i = 0; i < index->nr_spans && r == 0; i++)
 		r = give_span(index->text, &index->spans[i], take, data);
 	return r;

@@ -21,7 +21,9 @@ int loop_open(struct loop *loop)
 {
 	*loop = (struct loop){.epoll = epoll_create1(EPOLL_CLOEXEC)};
 	loop->now_ms = (int64_t)(monotonic_ns() / MS_NS);
-	return loop->epoll < 0 ? -errno : 0;
+	if (loop->epoll < 0)
+		return -errno;
+	return 0;
 }
 
 void loop_close(struct loop *loop)
@@ -67,7 +69,9 @@ int loop_change(struct loop *loop, int fd, uint32_t events)
 {
 	struct epoll_event event = {.events = events, .data.fd = fd};
 
-	return epoll_ctl(loop->epoll, EPOLL_CTL_MOD, fd, &event) < 0 ? -errno : 0;
+	if (epoll_ctl(loop->epoll, EPOLL_CTL_MOD, fd, &event) < 0)
+		return -errno;
+	return 0;
 }
 
 void loop_remove(struct loop *loop, int fd)

@@ -48,8 +48,11 @@ int netlink_read(struct mnl_socket *socket, mnl_cb_t callback, void *data)
 		ssize_t bytes =
 			recv(mnl_socket_get_fd(socket), message, sizeof(message), MSG_DONTWAIT);
 
-		if (bytes < 0)
-			return errno == EAGAIN || errno == EINTR ? 0 : -errno;
+		if (bytes < 0) {
+			if (errno == EAGAIN || errno == EINTR)
+				return 0;
+			return -errno;
+		}
 		if (mnl_cb_run(message, (size_t)bytes, 0, 0, callback, data) < 0)
 			return -errno;
 	}
@@ -141,10 +144,13 @@ uint32_t netlink_number(struct attributes attributes, uint16_t type)
 	const struct nlattr *one = netlink_find(attributes, type);
 	const uint16_t bytes = one ? mnl_attr_get_payload_len(one) : 0;
 
-	return bytes >= 4   ? mnl_attr_get_u32(one)
-	       : bytes == 2 ? mnl_attr_get_u16(one)
-	       : bytes == 1 ? mnl_attr_get_u8(one)
-			    : 0;
+	if (bytes >= 4)
+		return mnl_attr_get_u32(one);
+	if (bytes == 2)
+		return mnl_attr_get_u16(one);
+	if (bytes == 1)
+		return mnl_attr_get_u8(one);
+	return 0;
 }
 
 const char *netlink_text(struct attributes attributes, uint16_t type)
@@ -158,5 +164,7 @@ const void *netlink_value(struct attributes attributes, uint16_t type, size_t by
 {
 	const struct nlattr *one = netlink_find(attributes, type);
 
-	return one && mnl_attr_get_payload_len(one) == bytes ? mnl_attr_get_payload(one) : NULL;
+	if (one && mnl_attr_get_payload_len(one) == bytes)
+		return mnl_attr_get_payload(one);
+	return NULL;
 }

@@ -152,8 +152,9 @@ struct group_prefix *prefix_list_seek(const struct prefix_list *list, size_t *at
 		high += step;
 	}
 	*at = bisect(list, *at, high < list->nr ? high : list->nr, prefix);
-	return *at < list->nr && !sorts_before(prefix, &list->items[*at]) ? &list->items[*at]
-									  : NULL;
+	if (*at < list->nr && !sorts_before(prefix, &list->items[*at]))
+		return &list->items[*at];
+	return NULL;
 }
 
 static struct prefix_list slice_of(const struct prefix_list *list, size_t begin, size_t end)
@@ -226,9 +227,9 @@ static int resize_prefixes(struct prefix_list *list, size_t capacity)
 
 int prefix_list_reserve(struct prefix_list *list, size_t more)
 {
-	return list->nr + more <= list->capacity
-		       ? 0
-		       : resize_prefixes(list, list->nr + list->nr / 2 + more);
+	if (list->nr + more <= list->capacity)
+		return 0;
+	return resize_prefixes(list, list->nr + list->nr / 2 + more);
 }
 
 int prefix_list_push(struct prefix_list *list, const struct group_prefix *prefix)
@@ -392,7 +393,9 @@ static const char *unpack_item(const char *text, unsigned __int128 *address,
 	halves[0] = htobe64((uint64_t)(*address >> 64));
 	halves[1] = htobe64((uint64_t)*address);
 	memcpy(&item->address, halves, sizeof(halves));
-	return item->bits < DFW_ADDR_BITS && *address << item->bits != 0 ? NULL : text;
+	if (item->bits < DFW_ADDR_BITS && *address << item->bits != 0)
+		return NULL;
+	return text;
 }
 
 int prefix_list_push_text(struct prefix_list *list, const char *text, const char **fault)
@@ -403,10 +406,14 @@ int prefix_list_push_text(struct prefix_list *list, const char *text, const char
 
 	if (r == 0)
 		return prefix_list_push(list, &item);
-	*fault = strchr(text, '-') ? addr_range_parse(text, &range)
-		 : r == -EDOM ? "is not an address or prefix: bits are set beyond its prefix length"
-		 : r == -ERANGE ? "is not an address or prefix: its prefix length is too long"
-				: "is not an address or prefix";
+	if (strchr(text, '-'))
+		*fault = addr_range_parse(text, &range);
+	else if (r == -EDOM)
+		*fault = "is not an address or prefix: bits are set beyond its prefix length";
+	else if (r == -ERANGE)
+		*fault = "is not an address or prefix: its prefix length is too long";
+	else
+		*fault = "is not an address or prefix";
 	for (r = *fault ? -EINVAL : 0;
 	     r == 0 && addr_range_next(&range, &item.address, &item.bits);)
 		r = prefix_list_push(list, &item);
@@ -425,13 +432,19 @@ int prefix_list_read(struct prefix_list *list, const json_t *json, size_t max)
 
 		if (text < end && !(text = unpack_item(text, &address, &item)))
 			return fail(-EINVAL, "address %zu of the packed list is wrong", i + 1);
-		r = json_is_array(json) ? prefix_list_push_text(list, given, &fault)
-					: prefix_list_push(list, &item);
-		if (r < 0)
-			return fault ? fail(-EINVAL, "\"%s\" %s", given, fault)
-				     : fail_errno(-ENOMEM, "cannot read the list");
+		if (json_is_array(json))
+			r = prefix_list_push_text(list, given, &fault);
+		else
+			r = prefix_list_push(list, &item);
+		if (r < 0) {
+			if (fault)
+				return fail(-EINVAL, "\"%s\" %s", given, fault);
+			return fail_errno(-ENOMEM, "cannot read the list");
+		}
 		if (list->nr > max)
 			return fail(-EINVAL, "a list has at most %zu addresses", max);
 	}
-	return prefix_list_sort(list) < 0 ? fail_errno(-ENOMEM, "cannot sort the list") : 0;
+	if (prefix_list_sort(list) < 0)
+		return fail_errno(-ENOMEM, "cannot sort the list");
+	return 0;
 }

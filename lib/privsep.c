@@ -24,7 +24,9 @@ static int drop_rights(const struct passwd *user, pid_t monitor)
 	    setresuid(uid, uid, uid) < 0 || prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) < 0 ||
 	    prctl(PR_SET_PDEATHSIG, SIGTERM, 0, 0, 0) < 0)
 		return fail_errno(-errno, "cannot drop privileges");
-	return getppid() == monitor ? 0 : -ESRCH;
+	if (getppid() != monitor)
+		return -ESRCH;
+	return 0;
 }
 
 int privsep_fork(const char *name, bool *worker, int *fd)
@@ -74,8 +76,11 @@ static int receive_all(int fd, void *data, size_t bytes)
 int privsep_send(int fd, int number, const char *text, size_t bytes)
 {
 	const struct privsep_head head = {number, (uint32_t)bytes};
+	int r = send_all(fd, &head, sizeof(head));
 
-	return send_all(fd, &head, sizeof(head)) ?: send_all(fd, text, head.bytes);
+	if (r != 0)
+		return r;
+	return send_all(fd, text, head.bytes);
 }
 
 int privsep_receive(int fd, size_t longest, int *number, char **text, size_t *bytes)
@@ -90,7 +95,9 @@ int privsep_receive(int fd, size_t longest, int *number, char **text, size_t *by
 	if (!data) {
 		/* The unread bytes would corrupt the next message, so end both processes. */
 		shutdown(fd, SHUT_RDWR);
-		return head.bytes <= longest ? -EPIPE : -EMSGSIZE;
+		if (head.bytes <= longest)
+			return -EPIPE;
+		return -EMSGSIZE;
 	}
 	r = receive_all(fd, data, head.bytes);
 	if (r < 0)

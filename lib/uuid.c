@@ -30,5 +30,7 @@ int uuid_parse(const char *text, uint8_t uuid[16])
 		uuid[digits / 2] = (uint8_t)(uuid[digits / 2] << 4 | (digit - hex));
 		digits++;
 	}
-	return digits == 32 && !*text ? 0 : -EINVAL;
+	if (digits == 32 && !*text)
+		return 0;
+	return -EINVAL;
 }

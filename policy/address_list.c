@@ -31,7 +31,9 @@ struct list_class *address_list_class(const struct address_list *list, uint32_t 
 {
 	const size_t at = place_of_class(list, id);
 
-	return at < list->nr_classes && list->classes[at]->id == id ? list->classes[at] : NULL;
+	if (at < list->nr_classes && list->classes[at]->id == id)
+		return list->classes[at];
+	return NULL;
 }
 
 static bool same_groups(const struct list_class *a, const struct list_class *b)
@@ -99,9 +101,10 @@ int address_list_plan(struct address_list *list, const char *group,
 {
 	const struct prefix_list whole = prefix_list_part(members, true);
 	uint32_t from = 0, to = 0;
-	int r = prefix_list_reserve(&list->next, whole.nr)
-			?: prefix_list_reserve(&list->now, in ? whole.nr : 0);
+	int r = prefix_list_reserve(&list->next, whole.nr);
 
+	if (r == 0)
+		r = prefix_list_reserve(&list->now, in ? whole.nr : 0);
 	for (size_t i = 0, at = 0; i < whole.nr && r == 0; i++) {
 		const struct group_prefix *there =
 			prefix_list_seek(&list->now, &at, &whole.items[i]);

@@ -215,7 +215,8 @@ void antientropy_on_compare(struct sync *sync, uint32_t from, const struct compa
 	sync->ready_ms = earlier(sync->ready_ms, sync->now);
 	sync->in_step = true;
 	if (compare->answer) {
-		sync->agree -= sync->agree > 0;
+		if (sync->agree > 0)
+			sync->agree--;
 		if (sync->agree)
 			return;
 		sync->compare_ms =
@@ -231,8 +232,9 @@ void antientropy_on_compare(struct sync *sync, uint32_t from, const struct compa
 /* Law M1 again, without suspicions. */
 static bool line_is_newer(const struct digest_line *a, const struct digest_line *b)
 {
-	return a->incarnation != b->incarnation ? a->incarnation > b->incarnation
-						: a->state > b->state;
+	if (a->incarnation != b->incarnation)
+		return a->incarnation > b->incarnation;
+	return a->state > b->state;
 }
 
 /* Sends our records that are newer than `theirs`. Returns true if the peer has newer ones. */

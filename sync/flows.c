@@ -343,8 +343,9 @@ void flows_rewrite(struct flow_table *table, struct flow_entry *entry,
 
 bool flows_purged(const struct flow_table *table, const struct flow_record *record)
 {
-	return record->epoch != table->purged_epoch ? record->epoch < table->purged_epoch
-						    : record->version <= table->purged_version;
+	if (record->epoch != table->purged_epoch)
+		return record->epoch < table->purged_epoch;
+	return record->version <= table->purged_version;
 }
 
 static void add_tombstone(struct flow_table *table, const struct flow_record *record)

@@ -220,7 +220,9 @@ int sync_host_info(const struct sync *sync, uint32_t host, struct host_info *inf
 	const struct entry *entry =
 		registry_get(&sync->registry, host, ENTRY_HOST, (struct uuid){0});
 
-	return entry ? host_info_decode(entry_value(entry), info) : -ENOENT;
+	if (!entry)
+		return -ENOENT;
+	return host_info_decode(entry_value(entry), info);
 }
 
 /* ---- Across restarts (R9) -------------------------------------------------------------------- */
@@ -273,9 +275,12 @@ int sync_load(struct sync *sync, const void *bytes, size_t nr)
 		else if (type == MESSAGE_MEMBER)
 			r = get_member_record(value, &record)
 				    ?: members_restore(&sync->members, sync->now, &record);
-		first = first ?: r;
+		if (first == 0)
+			first = r;
 	}
 	for (size_t i = 0; i < sync->registry.origins.nr; i++)
 		registry_outdate(sync->registry.origins.things[i]);
-	return reader.bad ? -EBADMSG : first;
+	if (reader.bad)
+		return -EBADMSG;
+	return first;
 }

@@ -176,14 +176,16 @@ static void accuse(struct members *members, struct member *member, uint32_t by)
 static void set_state(struct members *members, int64_t now, struct member *member, uint8_t state)
 {
 	members->nr_alive -= living(member);
-	members->nr_suspects -= member->state == MEMBER_SUSPECT;
+	if (member->state == MEMBER_SUSPECT)
+		members->nr_suspects--;
 	if (member->state != state) {
 		member->since_ms = now;
 		member->reported = member->nr_checks = 0;
 	}
 	member->state = state;
 	members->nr_alive += living(member);
-	members->nr_suspects += state == MEMBER_SUSPECT;
+	if (state == MEMBER_SUSPECT)
+		members->nr_suspects++;
 	gossip_set_members(members->gossip, members->nr_alive);
 }
 
@@ -228,7 +230,8 @@ static bool space_for(struct members *members, int64_t now, uint32_t host)
 		members->unproven_ms = now;
 		members->nr_unproven = 0;
 		for (size_t i = 0; i < members->map.nr; i++)
-			members->nr_unproven += !proven(members, members->map.hosts[i]);
+			if (!proven(members, members->map.hosts[i]))
+				members->nr_unproven++;
 	}
 	if (members->nr_unproven >= UNPROVEN_MAX)
 		return false;
@@ -517,7 +520,8 @@ static void probe_end(struct members *members, int64_t now)
 	const struct member *target = hostmap_find(&members->map, probe->target);
 
 	if (probe->acked) {
-		members->health -= members->health > 0;
+		if (members->health > 0)
+			members->health--;
 	} else if (target && living(target)) {
 		/* If a helper sends neither ACK nor NACK, this host may be the deaf one. */
 		if (!probe->helpers)

@@ -447,10 +447,12 @@ enum vport_device vport_device_of(struct slice slice)
 		if (number != VPORT_STATE)
 			continue;
 		get_u8(&value, &state);
-		if (!value.bad)
-			device = state & VPORT_ATTACHED || state >> VPORT_OPEN_SHIFT
-					 ? VPORT_DEVICE_PRESENT
-					 : VPORT_DEVICE_ABSENT;
+		if (!value.bad) {
+			if (state & VPORT_ATTACHED || state >> VPORT_OPEN_SHIFT)
+				device = VPORT_DEVICE_PRESENT;
+			else
+				device = VPORT_DEVICE_ABSENT;
+		}
 	}
 	return device;
 }
@@ -516,7 +518,9 @@ int host_info_decode(struct slice value, struct host_info *info)
 	get_u64(&reader, &info->store);
 	get_digest(&reader, &info->object);
 	get_digest(&reader, &info->head);
-	return reader.bad ? -EBADMSG : 0;
+	if (reader.bad)
+		return -EBADMSG;
+	return 0;
 }
 
 static void put_generation(struct writer *writer, const struct generation *generation)
@@ -559,5 +563,7 @@ int manifest_decode(struct slice value, struct manifest *manifest)
 	get_u32(&reader, &manifest->term);
 	get_generation(&reader, &manifest->active);
 	get_generation(&reader, &manifest->prepared);
-	return reader.bad ? -EBADMSG : 0;
+	if (reader.bad)
+		return -EBADMSG;
+	return 0;
 }

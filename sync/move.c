@@ -347,7 +347,9 @@ static int prepare_move(struct sync *sync, struct core_vport *vport)
 		send_prepare(sync, vport);
 	else
 		vport->move.send_ms = sync->now + SEND_MS;
-	return r == -EINPROGRESS ? 0 : r;
+	if (r == -EINPROGRESS)
+		return 0;
+	return r;
 }
 
 int sync_move_begin(struct sync *sync, struct uuid id, uint32_t to, bool strict)
@@ -1486,7 +1488,9 @@ int sync_move_insist(struct sync *sync, struct uuid id)
 		return -EPERM;
 	vport->move.peer = owner->origin->host;
 	claim_vport(sync, vport);
-	return vport->role == VPORT_ACTIVE ? 0 : -EIO;
+	if (vport->role != VPORT_ACTIVE)
+		return -EIO;
+	return 0;
 }
 
 /* O3: must the vport be left to the host of this entry for now? A new competing host may look dead
@@ -1527,7 +1531,8 @@ static void stand_down(struct sync *sync, struct core_vport *vport)
 {
 	bool moved = vport->role == VPORT_HANDOVER && epoch_host(vport->fence) == vport->move.peer;
 
-	sync->counters.stood_down += vport->role == VPORT_ACTIVE;
+	if (vport->role == VPORT_ACTIVE)
+		sync->counters.stood_down++;
 	report_move(sync, vport, moved ? MOVE_OK : MOVE_FENCED);
 	release_vport(sync, vport, vport->fence);
 	vport_move_end(vport);

@@ -70,8 +70,8 @@ static void fetch_object(struct sync *sync, const struct digest *name, uint32_t 
 	if (policy->is_fetching && sync->now < policy->fetch_ms)
 		return;
 	/* Keep the bytes received so far: all holders have the same object. */
-	policy->fetch_tries +=
-		policy->is_fetching && FETCH_FIRST_MS << policy->fetch_tries < FETCH_LAST_MS;
+	if (policy->is_fetching && FETCH_FIRST_MS << policy->fetch_tries < FETCH_LAST_MS)
+		policy->fetch_tries++;
 	policy->is_fetching = true;
 	policy->fetching = *name;
 	policy->asked_store = sync->config.shared_store && !policy->asked_store;

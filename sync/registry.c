@@ -92,7 +92,8 @@ static void unindex_entry(struct registry *registry, struct entry *entry)
 	while (*at != entry)
 		at = &(*at)->next_in_bucket;
 	*at = entry->next_in_bucket;
-	registry->nr_vports -= entry->kind == ENTRY_VPORT;
+	if (entry->kind == ENTRY_VPORT)
+		registry->nr_vports--;
 }
 
 static struct entry *find_entry(const struct registry *registry, struct origin *origin,
@@ -155,7 +156,9 @@ static struct origin *origin_get(struct registry *registry, uint32_t host)
 
 int registry_know(struct registry *registry, uint32_t host)
 {
-	return origin_get(registry, host) ? 0 : -ENOMEM;
+	if (!origin_get(registry, host))
+		return -ENOMEM;
+	return 0;
 }
 
 const struct origin *registry_origin(const struct registry *registry, uint32_t host)
@@ -421,7 +424,9 @@ int registry_on_entries(struct registry *registry, struct reader reader)
 	advance_known(registry, origin);
 	if (r)
 		return r;
-	return reader.bad ? -EBADMSG : 0;
+	if (reader.bad)
+		return -EBADMSG;
+	return 0;
 }
 
 bool registry_put_delta(const struct origin *origin, uint64_t *known, struct writer *writer)
@@ -491,7 +496,9 @@ const struct entry *registry_get(const struct registry *registry, uint32_t host,
 	struct origin *origin = hostmap_find(&registry->origins, host);
 	const struct entry *entry = origin ? find_entry(registry, origin, kind, id) : NULL;
 
-	return entry && !entry->deleted ? entry : NULL;
+	if (entry && !entry->deleted)
+		return entry;
+	return NULL;
 }
 
 /* ---- This host's own entries ----------------------------------------------------------------- */
@@ -633,7 +640,9 @@ int registry_init(struct registry *registry, struct gossip *gossip, uint32_t hos
 	if (!registry->buckets)
 		return -ENOMEM;
 	registry->own = origin_get(registry, host);
-	return registry->own ? 0 : -ENOMEM;
+	if (!registry->own)
+		return -ENOMEM;
+	return 0;
 }
 
 static void origin_free(struct origin *origin)

@@ -48,5 +48,7 @@ int registry_load(struct sync *sync, uint32_t host, const void *bytes, size_t nr
 			head.whole = false;
 		reader.at += length;
 	}
-	return nr - sizeof(head) < head.length ? -EBADMSG : (int)head.whole;
+	if (nr - sizeof(head) < head.length)
+		return -EBADMSG;
+	return (int)head.whole;
 }

@@ -414,10 +414,11 @@ void share_take(struct sync *sync, struct core_vport *vport, const struct flow_r
 
 static uint64_t feeding(const struct core_vport *mate)
 {
-	return mate ? sync_hash_bytes(mate->share, strlen(mate->share),
-				      sync_hash_bytes(&mate->id, sizeof(mate->id), mate->epoch)) |
-			       1
-		    : 0;
+	if (mate)
+		return sync_hash_bytes(mate->share, strlen(mate->share),
+				       sync_hash_bytes(&mate->id, sizeof(mate->id), mate->epoch)) |
+		       1;
+	return 0;
 }
 
 void share_feed(struct sync *sync)

@@ -37,13 +37,16 @@ static bool mine(const struct sync *sync)
 
 static uint32_t newest(const struct manifest *manifest)
 {
-	return manifest->prepared.number > manifest->active.number ? manifest->prepared.number
-								   : manifest->active.number;
+	if (manifest->prepared.number > manifest->active.number)
+		return manifest->prepared.number;
+	return manifest->active.number;
 }
 
 static int compare(uint32_t a, uint32_t b)
 {
-	return a < b ? -1 : a > b;
+	if (a < b)
+		return -1;
+	return a > b;
 }
 
 /* Law P1: below 0 when `a` is older than `b`. */
@@ -90,7 +93,8 @@ static int follow_manifest(struct sync *sync, const struct manifest *manifest, u
 
 	r = sync->env->policy_keep(sync->env->data, manifest, writer);
 	if (r < 0) {
-		sync->counters.malformed += r == -ERANGE;
+		if (r == -ERANGE)
+			sync->counters.malformed++;
 		if (kept || r == -ERANGE)
 			return r;
 		sync->counters.ledger_errors++;
@@ -131,7 +135,9 @@ static int write_manifest(struct sync *sync, const struct manifest *manifest)
 
 	if (!shared(sync)) {
 		r = follow_manifest(sync, manifest, sync->config.host, true);
-		return r < 0 ? r : publish_manifest(sync);
+		if (r < 0)
+			return r;
+		return publish_manifest(sync);
 	}
 	r = sync->env->policy_commit(sync->env->data, policy->revision, manifest);
 	policy->committing = r == 0;
@@ -162,7 +168,8 @@ void policy_on_entry(struct sync *sync, const struct entry *entry)
 		return;
 	}
 	if (shared(sync) || !follows(policy, &manifest, writer)) {
-		sync->counters.foreign_writers += shared(sync) || writer != policy->writer;
+		if (shared(sync) || writer != policy->writer)
+			sync->counters.foreign_writers++;
 		return;
 	}
 	/* Here a full disk costs only the next boot's last good generation. */
@@ -267,8 +274,9 @@ static bool reported(const struct sync *sync, uint32_t host)
 
 	if (sync_host_info(sync, host, &info))
 		return false;
-	return manifest->prepared.number ? info.prepared == manifest->prepared.number
-					 : info.active == manifest->active.number;
+	if (manifest->prepared.number)
+		return info.prepared == manifest->prepared.number;
+	return info.active == manifest->active.number;
 }
 
 bool policy_lags_on(const struct sync *sync, uint32_t host)
@@ -539,11 +547,16 @@ static int store_ready(const struct sync *sync)
 {
 	const struct policy_state *policy = &sync->policy;
 
-	if (!shared(sync))
-		return policy->is_writer ? 0 : -EPERM;
+	if (!shared(sync)) {
+		if (!policy->is_writer)
+			return -EPERM;
+		return 0;
+	}
 	if (!policy->read)
 		return -ENOTCONN;
-	return policy->committing ? -EBUSY : 0;
+	if (policy->committing)
+		return -EBUSY;
+	return 0;
 }
 
 static int store_cas(void *data, uint32_t expected, const struct generation *next,

@@ -496,9 +496,13 @@ static int on_entries(struct sync *sync, struct reader reader)
 	int r = registry_on_entries(&sync->registry, reader);
 
 	sync->unsaved = true;
-	sync->counters.forged_entries += r == -EKEYREJECTED;
-	sync->counters.unknown_origins += r == -ENOKEY;
-	return r == -EKEYREJECTED || r == -ENOKEY ? 0 : r;
+	if (r == -EKEYREJECTED)
+		sync->counters.forged_entries++;
+	if (r == -ENOKEY)
+		sync->counters.unknown_origins++;
+	if (r == -EKEYREJECTED || r == -ENOKEY)
+		return 0;
+	return r;
 }
 
 static int on_flows(struct sync *sync, uint32_t from, struct reader reader)
@@ -542,10 +546,13 @@ void sync_on_message(struct sync *sync, int64_t wall, uint32_t from, const void 
 	r = packet_open(&reader, bytes, nr);
 	while (r == 0 && tlv_next(&reader, &type, &value)) {
 		r = handle_host_message(sync, from, type, value);
-		sync->counters.no_memory += r == -ENOMEM;
+		if (r == -ENOMEM)
+			sync->counters.no_memory++;
 		/* Read on: the next TLVs may be about known hosts. */
-		sync->counters.crowded += r == -ENOSPC;
-		r = r == -ENOSPC ? 0 : r;
+		if (r == -ENOSPC)
+			sync->counters.crowded++;
+		if (r == -ENOSPC)
+			r = 0;
 	}
 	if (r == -EPROTO)
 		sync->counters.too_new++;
@@ -674,7 +681,9 @@ int sync_certificate(struct sync *sync, struct slice certificate)
 	int r = registry_put(&sync->registry, ENTRY_CERTIFICATE, (struct uuid){0}, 0, certificate);
 
 	/* Sign all entries again with the new key. */
-	return r == 0 && sync->started ? registry_rebase(&sync->registry) : r;
+	if (r == 0 && sync->started)
+		return registry_rebase(&sync->registry);
+	return r;
 }
 
 void sync_leave(struct sync *sync)

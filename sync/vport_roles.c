@@ -43,8 +43,8 @@ static void timer_sift(struct sync *sync, struct core_vport *vport, size_t at)
 	for (; at && is_due_before(vport, timers[(at - 1) / 2]); at = (at - 1) / 2)
 		timer_put(sync, timers[(at - 1) / 2], at);
 	for (size_t child; (child = 2 * at + 1) < sync->nr_vports; at = child) {
-		child += child + 1 < sync->nr_vports &&
-			 is_due_before(timers[child + 1], timers[child]);
+		if (child + 1 < sync->nr_vports && is_due_before(timers[child + 1], timers[child]))
+			child++;
 		if (!is_due_before(timers[child], vport))
 			break;
 		timer_put(sync, timers[child], at);

@@ -13,8 +13,21 @@ static size_t utf8_length(uint8_t byte, uint32_t *least)
 		*least = 0x20;
 		return 1;
 	}
-	*least = byte < 0xe0 ? 0x80 : byte < 0xf0 ? 0x800 : 0x10000;
-	return byte < 0xc2 ? 0 : byte < 0xe0 ? 2 : byte < 0xf0 ? 3 : byte < 0xf5 ? 4 : 0;
+	if (byte < 0xe0)
+		*least = 0x80;
+	else if (byte < 0xf0)
+		*least = 0x800;
+	else
+		*least = 0x10000;
+	if (byte < 0xc2)
+		return 0;
+	if (byte < 0xe0)
+		return 2;
+	if (byte < 0xf0)
+		return 3;
+	if (byte < 0xf5)
+		return 4;
+	return 0;
 }
 
 /* RFC 3629, section 4. Returns the character's length; 0 if it is invalid or a control. */

@@ -55,10 +55,10 @@ static const char *check_alt_name(const char *value)
 {
 	struct in6_addr address;
 
-	return inet_pton(AF_INET6, value, &address) == 1 ||
-			       (*value && !value[strspn(value, PLAIN_BYTES)])
-		       ? NULL
-		       : "is not a host name or an address";
+	if (inet_pton(AF_INET6, value, &address) == 1 ||
+	    (*value && !value[strspn(value, PLAIN_BYTES)]))
+		return NULL;
+	return "is not a host name or an address";
 }
 
 /* Writes key, certificate and CA to `file`, and the CA alone to api/ca.pem. `hostname` is NULL for
@@ -97,9 +97,10 @@ static enum exit_status issue_api_certificate(const struct invocation *call, con
 			json_text(texts, "ca"));
 	if (!all)
 		return complain_failure(X509_ADVICE);
-	r = private_file_write(file, json_string_value(all))
-		    ?: private_file_write(state_path(call->instance, "api/ca.pem", ca),
-					  json_text(texts, "ca"));
+	r = private_file_write(file, json_string_value(all));
+	if (r == 0)
+		r = private_file_write(state_path(call->instance, "api/ca.pem", ca),
+				       json_text(texts, "ca"));
 	if (r < 0)
 		return complain_failure("%s: %s", file, strerror(-r));
 	if (!holder && in_cluster(call->instance))
@@ -212,9 +213,12 @@ static enum exit_status launch_api(const struct invocation *call, const char **w
 {
 	enum exit_status status;
 
-	if (!given(call, "--foreground") && access("/run/systemd/system", F_OK) == 0)
-		return start_api_unit(call->instance, words + 3)
-			       ?: tell_api_url(call, host, port, ca);
+	if (!given(call, "--foreground") && access("/run/systemd/system", F_OK) == 0) {
+		status = start_api_unit(call->instance, words + 3);
+		if (status != EXIT_DONE)
+			return status;
+		return tell_api_url(call, host, port, ca);
+	}
 	status = tell_api_url(call, host, port, ca);
 	if (status != EXIT_DONE || fflush(stdout) != 0)
 		return EXIT_FAILED;
@@ -255,17 +259,16 @@ static enum exit_status run_api_start(const struct invocation *call)
 			words[nr - 1] = value;
 	}
 	gethostname(hostname, sizeof(hostname) - 1);
-	status = given(call, "--cert")
-			 ? EXIT_DONE
-			 : issue_api_certificate(
-				   call, hostname,
-				   state_path(call->instance, "api/server.pem", files[0]), ca);
-	return status
-		       ?: launch_api(call, words,
-				     given_value(call, "--name")
-					     ?: *host ? host
-						      : hostname,
-				     port, ca);
+	if (given(call, "--cert"))
+		status = EXIT_DONE;
+	else
+		status = issue_api_certificate(
+			call, hostname, state_path(call->instance, "api/server.pem", files[0]), ca);
+	if (status != EXIT_DONE)
+		return status;
+	return launch_api(call, words,
+			  string_or(given_value(call, "--name"), *host ? host : hostname), port,
+			  ca);
 }
 
 #define NAME_OPTION(text, ...) \

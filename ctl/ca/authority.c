@@ -90,7 +90,9 @@ static enum exit_status keep_hosts(const struct authority *authority)
 
 	json_object_set_new(authority->hosts, "place", json_integer(key_place(authority)));
 	text = json_dumps(authority->hosts, JSON_INDENT(2));
-	return text ? keep_file(authority, HOSTS_FILE, text, strlen(text)) : no_memory();
+	if (!text)
+		return no_memory();
+	return keep_file(authority, HOSTS_FILE, text, strlen(text));
 }
 
 static enum exit_status keep_keys(const struct authority *authority)
@@ -107,8 +109,11 @@ static int read_keys(struct authority *authority)
 	int r = file_read(authority_file(authority, KEY_FILE, path), sizeof(authority->keys), &data,
 			  &nr);
 
-	if (r < 0)
-		return r == -EFBIG ? -EBADMSG : r;
+	if (r < 0) {
+		if (r == -EFBIG)
+			return -EBADMSG;
+		return r;
+	}
 	memcpy(authority->keys, data, nr);
 	sodium_memzero(data, nr);
 	authority->nr_keys = nr / sizeof(*authority->keys);
@@ -127,14 +132,17 @@ static int read_hosts(struct authority *authority)
 	size_t nr;
 	int r = file_read(authority_file(authority, HOSTS_FILE, path), HOSTS_MAX, &text, &nr);
 
-	if (r < 0)
-		return r == -EFBIG ? -EBADMSG : r;
+	if (r < 0) {
+		if (r == -EFBIG)
+			return -EBADMSG;
+		return r;
+	}
 	authority->hosts = json_loadb(text, nr, 0, NULL);
-	return json_is_array(authority_hosts(authority)) &&
-			       json_number(authority->hosts, "next") > 0 &&
-			       json_number(authority->hosts, "serial") > 0
-		       ? 0
-		       : -EBADMSG;
+	if (json_is_array(authority_hosts(authority)) &&
+	    json_number(authority->hosts, "next") > 0 &&
+	    json_number(authority->hosts, "serial") > 0)
+		return 0;
+	return -EBADMSG;
 }
 
 static int decode_certificate(const json_t *host, struct certificate *certificate)
@@ -333,7 +341,9 @@ static enum exit_status learn_hosts(struct authority *authority, const struct ce
 		if (certificate.host != self->host && json_is_true(json_object_get(host, "alive")))
 			json_object_del(authority->hosts, "restored");
 	}
-	return r < 0 ? no_memory() : EXIT_DONE;
+	if (r < 0)
+		return no_memory();
+	return EXIT_DONE;
 }
 
 static enum exit_status learn_from_host(struct authority *authority)
@@ -342,7 +352,8 @@ static enum exit_status learn_from_host(struct authority *authority)
 	bool unsent = false;
 	enum exit_status status = cluster_folder_identity(authority->call, &self);
 
-	status = status ?: learn_trust_bundle(authority, &self->trust_bundle, &unsent);
+	if (status == EXIT_DONE)
+		status = learn_trust_bundle(authority, &self->trust_bundle, &unsent);
 	if (status != EXIT_DONE)
 		return status;
 	if (json_number(authority->hosts, "place") != key_place(authority)) {
@@ -352,10 +363,15 @@ static enum exit_status learn_from_host(struct authority *authority)
 			json_object_set_new(authority->hosts, "restored", json_true());
 	}
 	json_object_set_new(authority->hosts, "holder", json_integer(self->certificate.host));
-	status = learn_hosts(authority, &self->certificate) ?: keep_hosts(authority);
+	status = learn_hosts(authority, &self->certificate);
+	if (status == EXIT_DONE)
+		status = keep_hosts(authority);
 	if (status != EXIT_DONE || !unsent || json_object_get(authority->hosts, "restored"))
 		return status;
-	return authority_sign_trust_bundle(authority) ?: authority_publish(authority);
+	status = authority_sign_trust_bundle(authority);
+	if (status != EXIT_DONE)
+		return status;
+	return authority_publish(authority);
 }
 
 /* ---- Creating and opening -------------------------------------------------------------------- */
@@ -473,7 +489,8 @@ static json_t *find_certified(const struct authority *authority, const char *nam
 		if (strcmp(json_text_or(host, "name", ""), name) == 0)
 			return host;
 		snprintf(number, sizeof(number), "%u", id);
-		by_id = strcmp(number, name) == 0 ? host : by_id;
+		if (strcmp(number, name) == 0)
+			by_id = host;
 	}
 	return by_id;
 }
@@ -511,7 +528,9 @@ static json_t *add_certified_host(struct authority *authority, const char *name)
 	if (take_next_number(authority, "next", &id) < 0)
 		return NULL;
 	host = json_pack("{s:I, s:s}", "id", id, "name", name);
-	return json_array_append_new(hosts, host) < 0 ? NULL : host;
+	if (json_array_append_new(hosts, host) < 0)
+		return NULL;
+	return host;
 }
 
 enum exit_status authority_certify(struct authority *authority, json_t *host, const char *name,
@@ -546,7 +565,9 @@ enum exit_status authority_certify(struct authority *authority, json_t *host, co
 		complain("%s cannot be certified", name);
 		return EXIT_FAILED;
 	}
-	return note_certificate(host, certificate) < 0 ? no_memory() : keep_hosts(authority);
+	if (note_certificate(host, certificate) < 0)
+		return no_memory();
+	return keep_hosts(authority);
 }
 
 enum exit_status authority_renew(struct authority *authority, json_t *host,
@@ -564,9 +585,9 @@ enum exit_status authority_renew(struct authority *authority, json_t *host,
 enum exit_status authority_certificate(const struct authority *authority, const json_t *host,
 				       struct certificate *certificate)
 {
-	return decode_certificate(host, certificate) < 0
-		       ? complain_file(authority, HOSTS_FILE, -EBADMSG)
-		       : EXIT_DONE;
+	if (decode_certificate(host, certificate) < 0)
+		return complain_file(authority, HOSTS_FILE, -EBADMSG);
+	return EXIT_DONE;
 }
 
 /* ---- The trust bundle ------------------------------------------------------------------------ */
@@ -659,7 +680,18 @@ static int keep_renewals(const struct authority *authority, const char *director
 		else
 			put_slice(&writer, (struct slice){certificate.bytes, certificate.nr});
 	}
-	return r ?: identity_keep_renewals(directory, bytes, writer_used(&writer));
+	if (r != 0)
+		return r;
+	return identity_keep_renewals(directory, bytes, writer_used(&writer));
+}
+
+static const char *admission_of(const struct trust_bundle *bundle, uint32_t id)
+{
+	if (trust_bundle_forgets(bundle, id))
+		return "forgotten";
+	if (trust_bundle_bans(bundle, id))
+		return "revoked";
+	return "admitted";
 }
 
 /* Returns the decisions about the host. A renewal is none. */
@@ -673,11 +705,8 @@ static json_t *host_decisions(const struct authority *authority, const json_t *h
 		if (bundle->revoked[i].host == id && bundle->revoked[i].below != REVOKED_FOR_GOOD)
 			below = json_integer((json_int_t)bundle->revoked[i].below);
 	return json_pack("{s:s, s:s, s:b, s:o*}", "name", json_text_or(host, "name", ""), "state",
-			 trust_bundle_forgets(bundle, id) ? "forgotten"
-			 : trust_bundle_bans(bundle, id)  ? "revoked"
-							  : "admitted",
-			 "operator", (int)(json_number(host, "roles") & ROLE_OPERATOR),
-			 "revoked_below", below);
+			 admission_of(bundle, id), "operator",
+			 (int)(json_number(host, "roles") & ROLE_OPERATOR), "revoked_below", below);
 }
 
 /* Law I8: appends the missing records. After a failure the CA's next command tries again. */
@@ -722,8 +751,9 @@ enum exit_status authority_publish(struct authority *authority)
 	if (status != EXIT_DONE)
 		return status;
 	stamp = identity_stamp(cluster_folder(authority->call->instance, directory));
-	r = cluster_folder_trust(directory, &authority->trust_bundle)
-		    ?: keep_renewals(authority, directory);
+	r = cluster_folder_trust(directory, &authority->trust_bundle);
+	if (r == 0)
+		r = keep_renewals(authority, directory);
 	if (r < 0)
 		return cluster_folder_failed(directory, r);
 	if (identity_stamp(directory) != stamp)
@@ -734,9 +764,11 @@ enum exit_status authority_publish(struct authority *authority)
 
 enum exit_status authority_revocation(int r)
 {
-	if (r < 0)
+	if (r < 0) {
 		complain("the trust bundle is full: it has %d revocations", TRUST_BUNDLE_REVOKED);
-	return r < 0 ? EXIT_FAILED : EXIT_DONE;
+		return EXIT_FAILED;
+	}
+	return EXIT_DONE;
 }
 
 enum exit_status authority_add_key(struct authority *authority)

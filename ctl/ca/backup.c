@@ -123,10 +123,10 @@ static enum exit_status run_backup(const struct invocation *call)
 	r = fsync(fd) < 0 ? -errno : file_commit(&file);
 	if (r < 0)
 		return failed_at(name, r);
-	return has_entry(state, "ca/ca.key")
-		       ? print_backup(call, true,
-				      "this host's state and the cluster's CA; keep it secret")
-		       : print_backup(call, false, "this host's state; keep it secret");
+	if (has_entry(state, "ca/ca.key"))
+		return print_backup(call, true,
+				    "this host's state and the cluster's CA; keep it secret");
+	return print_backup(call, false, "this host's state; keep it secret");
 }
 
 /* ---- restore --------------------------------------------------------------------------------- */
@@ -177,13 +177,17 @@ static enum exit_status unpack(const struct invocation *call, const char *folder
 		     fd, -1);
 	if (r < 0)
 		return EXIT_FAILED;
-	fault = r ? "tar cannot unpack it"
-		: nftw(folder, vet_unpacked, 16, FTW_PHYS)
-			? "it has links or devices"
-			: state_fault(state, given(call, "--ca"));
-	if (fault)
+	if (r)
+		fault = "tar cannot unpack it";
+	else if (nftw(folder, vet_unpacked, 16, FTW_PHYS))
+		fault = "it has links or devices";
+	else
+		fault = state_fault(state, given(call, "--ca"));
+	if (fault) {
 		complain("%s: is no usable backup: %s; nothing was changed", name, fault);
-	return fault ? EXIT_INPUT : EXIT_DONE;
+		return EXIT_INPUT;
+	}
+	return EXIT_DONE;
 }
 
 /* A start with the number of an earlier one could go unnoticed (I4). Two restores differ, too. */
@@ -224,7 +228,9 @@ static int keep_present(const char *live, const char *state, const char *file)
 	char from[PATH_MAX], to[PATH_MAX];
 
 	unlink(path_in(state, file, to));
-	return link(path_in(live, file, from), to) < 0 && errno != ENOENT ? -errno : 0;
+	if (link(path_in(live, file, from), to) < 0 && errno != ENOENT)
+		return -errno;
+	return 0;
 }
 
 /* keep_present() for the files of a folder, without its subfolders. */
@@ -234,8 +240,13 @@ static int keep_present_folder(const char *live, const char *state, const char *
 	int r = directory_make(path_in(state, name, path), 0700);
 	DIR *folder = r < 0 ? NULL : opendir(path_in(live, name, path));
 
-	if (!folder)
-		return r ?: errno == ENOENT ? 0 : -errno;
+	if (!folder) {
+		if (r != 0)
+			return r;
+		if (errno != ENOENT)
+			return -errno;
+		return 0;
+	}
 	for (const struct dirent *entry; r == 0 && (entry = readdir(folder));) {
 		snprintf(file, sizeof(file), "%s/%s", name, entry->d_name);
 		if (entry->d_type != DT_DIR)
@@ -264,18 +275,24 @@ static int keep_present_tokens(const char *live, const char *state)
 	char path[PATH_MAX];
 	size_t capacity = 0;
 
-	if (!is_same_member(live, state))
-		return has_entry(live, TOKENS_FILE) || has_entry(live, CONTROL_CLUSTER_FILE)
-			       ? keep_present(live, state, TOKENS_FILE)
-			       : 0;
+	if (!is_same_member(live, state)) {
+		if (has_entry(live, TOKENS_FILE) || has_entry(live, CONTROL_CLUSTER_FILE))
+			return keep_present(live, state, TOKENS_FILE);
+		return 0;
+	}
 	in = fopen(path_in(live, "sync/history", path), "re");
 	out = in ? fopen(path_in(state, "sync/history", path), "ae") : NULL;
-	if (!out)
-		return errno == ENOENT ? 0 : -errno;
+	if (!out) {
+		if (errno != ENOENT)
+			return -errno;
+		return 0;
+	}
 	while (getline(&line, &capacity, in) > 0)
 		if (strstr(line, "\"kind\":\"" TOKEN_KIND "\""))
 			fprintf(out, "\n%s", line);
-	return fchmod(fileno(out), 0600) < 0 || fflush(out) != 0 || ferror(out) ? -EIO : 0;
+	if (fchmod(fileno(out), 0600) < 0 || fflush(out) != 0 || ferror(out))
+		return -EIO;
+	return 0;
 }
 
 /* The same member's files of dfwsyncd stay too, or it would go back to its old policy. */
@@ -285,8 +302,10 @@ static int keep_present_policies(const char *live, const char *state)
 
 	if (r < 0 || !is_same_member(live, state))
 		return r;
-	return keep_present_folder(live, state, "sync")
-		       ?: keep_present_folder(live, state, "sync/objects");
+	r = keep_present_folder(live, state, "sync");
+	if (r != 0)
+		return r;
+	return keep_present_folder(live, state, "sync/objects");
 }
 
 /* dfwd takes the kernel's generation for the active one, if the disk has that number. */
@@ -340,8 +359,9 @@ static enum exit_status keep_enforced(const char *instance, const char *live, co
 	if (!lost && vport && r == 0) {
 		complain("note: vport %s is newer than the backup, so the present vports stay",
 			 vport);
-		r = keep_present(live, state, "vports.json")
-			    ?: keep_present(live, state, "sync/ledger");
+		r = keep_present(live, state, "vports.json");
+		if (r == 0)
+			r = keep_present(live, state, "sync/ledger");
 	}
 	if (!lost && newer_policy && r == 0) {
 		complain("note: the active policy is newer than the backup, and stays; `policy "
@@ -349,9 +369,17 @@ static enum exit_status keep_enforced(const char *instance, const char *live, co
 		r = keep_present_policies(live, state);
 	}
 	names_free(names, nr);
-	r = r ?: keep_present_folder(live, state, "migrated") ?: keep_audit_log(live, state);
-	r = r ?: keep_present(live, state, FLOWS);
-	return lost ? EXIT_FAILED : r < 0 ? failed_at(live, r) : EXIT_DONE;
+	if (r == 0)
+		r = keep_present_folder(live, state, "migrated");
+	if (r == 0)
+		r = keep_audit_log(live, state);
+	if (r == 0)
+		r = keep_present(live, state, FLOWS);
+	if (lost)
+		return EXIT_FAILED;
+	if (r < 0)
+		return failed_at(live, r);
+	return EXIT_DONE;
 }
 
 /* ---- What is newer than the backup ----------------------------------------------------------- */
@@ -370,7 +398,9 @@ static json_t *load_vports(const char *folder)
 		if (spec_from_json(vport, &spec) < 0)
 			return NULL;
 	}
-	return json_is_array(list) ? json_incref(file) : NULL;
+	if (!json_is_array(list))
+		return NULL;
+	return json_incref(file);
 }
 
 /* Returns {uuid: vport} for the state in `folder`. NULL: no memory. */
@@ -490,7 +520,9 @@ static enum exit_status keep_newer(const char *instance, const char *live, const
 	recovery_report_vports(report, saved, kept);
 	if (r == 0)
 		r = recovery_report_save(state, report);
-	return r < 0 ? failed_at(live, r) : EXIT_DONE;
+	if (r < 0)
+		return failed_at(live, r);
+	return EXIT_DONE;
 }
 
 /* Prints the report of the state in `live`. `text` is the last line. */
@@ -551,14 +583,19 @@ static int replace_folder(const char *new, const char *live, const char *previou
 
 	if (fd < 0 || syncfs(fd) < 0)
 		return -errno;
-	if (access(live, F_OK) < 0)
-		return rename(new, live) < 0 ? -errno : 0;
+	if (access(live, F_OK) < 0) {
+		if (rename(new, live) < 0)
+			return -errno;
+		return 0;
+	}
 	if (renameat2(AT_FDCWD, new, AT_FDCWD, live, RENAME_EXCHANGE) < 0)
 		return -errno;
 	directory_remove(path_in(new, PREVIOUS, older));
 	directory_remove(previous);
 	chmod(new, 0700);
-	return rename(new, previous) < 0 ? -errno : 0;
+	if (rename(new, previous) < 0)
+		return -errno;
+	return 0;
 }
 
 /* The configuration may be managed by other means, so an existing one stays. */
@@ -580,8 +617,11 @@ static enum exit_status restore_config(const struct invocation *call, const char
 		return EXIT_DONE;
 	}
 	r = access(CONTROL_CONFIG_DIR, F_OK) == 0 ? 0 : directory_make(CONTROL_CONFIG_DIR, 0755);
-	r = r ?: file_replace(config, text, nr);
-	return r < 0 ? failed_at(config, r) : EXIT_DONE;
+	if (r == 0)
+		r = file_replace(config, text, nr);
+	if (r < 0)
+		return failed_at(config, r);
+	return EXIT_DONE;
 }
 
 static enum exit_status restore_state(const struct invocation *call, const char *folder,
@@ -594,7 +634,8 @@ static enum exit_status restore_state(const struct invocation *call, const char 
 	    EXIT_DONE)
 		return EXIT_FAILED;
 	r = chmod(state, 0711) < 0 ? -errno : skip_starts(state);
-	r = r ?: replace_folder(state, live, path_in(live, PREVIOUS, previous));
+	if (r == 0)
+		r = replace_folder(state, live, path_in(live, PREVIOUS, previous));
 	if (r < 0)
 		return failed_at(live, r);
 	if (restore_config(call, folder) != EXIT_DONE)
@@ -628,8 +669,9 @@ static enum exit_status restore_ca(const struct invocation *call, const char *st
 		return EXIT_INPUT;
 	}
 	r = replace_folder(ca, live, path_in(state, PREVIOUS, (char[PATH_MAX]){}));
-	return r < 0 ? failed_at(live, r)
-		     : print_backup(call, true, "this host has the cluster's CA now");
+	if (r < 0)
+		return failed_at(live, r);
+	return print_backup(call, true, "this host has the cluster's CA now");
 }
 
 static enum exit_status run_restore(const struct invocation *call)
@@ -661,9 +703,12 @@ static enum exit_status run_restore(const struct invocation *call)
 	if ((mkdir(CONTROL_STATE_DIR, 0755) < 0 && errno != EEXIST) || !mkdtemp(folder))
 		return failed_at(CONTROL_STATE_DIR, -errno);
 	status = unpack(call, folder, path_in(folder, "state", state));
-	if (status == EXIT_DONE)
-		status = given(call, "--ca") ? restore_ca(call, state)
-					     : restore_state(call, folder, state);
+	if (status == EXIT_DONE) {
+		if (given(call, "--ca"))
+			status = restore_ca(call, state);
+		else
+			status = restore_state(call, folder, state);
+	}
 	directory_remove(folder);
 	return status;
 }

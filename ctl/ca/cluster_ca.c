@@ -243,10 +243,10 @@ static enum exit_status certify_by_authority(const struct invocation *call,
 		status = forget_revoked(authority, name, &forgot);
 	if (status == EXIT_DONE && forgot)
 		status = authority_sign_trust_bundle(authority);
-	status = status
-			 ?: authority_certify(authority, host,
-					      host ? json_text_or(host, "name", name) : name, &key,
-					      roles, &invitation->certificate);
+	if (status == EXIT_DONE)
+		status = authority_certify(authority, host,
+					   host ? json_text_or(host, "name", name) : name, &key,
+					   roles, &invitation->certificate);
 	if (status != EXIT_DONE)
 		return status;
 	invitation->expires =
@@ -264,7 +264,9 @@ static int hide_output(void)
 
 	if (fstat(STDOUT_FILENO, &file) < 0 || !S_ISREG(file.st_mode))
 		return 0;
-	return fchmod(STDOUT_FILENO, 0600) < 0 ? -errno : 0;
+	if (fchmod(STDOUT_FILENO, 0600) < 0)
+		return -errno;
+	return 0;
 }
 
 static enum exit_status write_invitation(const struct invocation *call,
@@ -392,15 +394,22 @@ static enum exit_status end_membership(const struct invocation *call, bool forge
 		return EXIT_INPUT;
 	}
 	authority->revoking = old ? 0 : id;
-	if (host)
-		status = authority_revocation(
-			forget ? trust_bundle_forget(&authority->trust_bundle, id)
-			       : trust_bundle_revoke(&authority->trust_bundle, id,
-						     old ? (uint64_t)json_number(host, "serial")
-							 : REVOKED_FOR_GOOD));
-	return status ?: authority_sign_trust_bundle(authority)
-		?: print_trust_bundle(call, authority, forget ? "host forgotten" :
-				  old ? "previous certificates revoked" : "host revoked");
+	if (host && forget)
+		status = authority_revocation(trust_bundle_forget(&authority->trust_bundle, id));
+	else if (host)
+		status = authority_revocation(trust_bundle_revoke(
+			&authority->trust_bundle, id,
+			old ? (uint64_t)json_number(host, "serial") : REVOKED_FOR_GOOD));
+	if (status != EXIT_DONE)
+		return status;
+	status = authority_sign_trust_bundle(authority);
+	if (status != EXIT_DONE)
+		return status;
+	if (forget)
+		return print_trust_bundle(call, authority, "host forgotten");
+	if (old)
+		return print_trust_bundle(call, authority, "previous certificates revoked");
+	return print_trust_bundle(call, authority, "host revoked");
 }
 
 static enum exit_status run_cluster_revoke(const struct invocation *call)

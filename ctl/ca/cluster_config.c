@@ -35,21 +35,23 @@ const char *check_cluster_address(const char *value)
 {
 	char canonical[WIRE_TEXT_LEN];
 
-	return own_address(value, canonical) == 0
-		       ? NULL
-		       : "is not an address such as 10.0.0.1, 10.0.0.1:7472 or [2001:db8::1]:7472";
+	if (own_address(value, canonical) == 0)
+		return NULL;
+	return "is not an address such as 10.0.0.1, 10.0.0.1:7472 or [2001:db8::1]:7472";
 }
 
 const char *check_host_name(const char *value)
 {
-	return host_name_valid(value)
-		       ? NULL
-		       : "is not a valid host name: letters, digits, '_', '-' and '.', at most 63";
+	if (host_name_valid(value))
+		return NULL;
+	return "is not a valid host name: letters, digits, '_', '-' and '.', at most 63";
 }
 
 const char *check_replicas(const char *value)
 {
-	return strlen(value) == 1 && value[0] >= '0' && value[0] <= '2' ? NULL : "is not 0, 1 or 2";
+	if (strlen(value) == 1 && value[0] >= '0' && value[0] <= '2')
+		return NULL;
+	return "is not 0, 1 or 2";
 }
 
 static json_t *config_seeds_json(const struct invitation *invitation, const char *self)
@@ -109,7 +111,9 @@ enum exit_status cluster_config_write(const struct invocation *call, const char 
 			return no_memory();
 		r = cluster_file_write(directory, CONFIG_FILE, text, strlen(text));
 	}
-	return r < 0 ? cluster_folder_failed(directory, r) : EXIT_DONE;
+	if (r < 0)
+		return cluster_folder_failed(directory, r);
+	return EXIT_DONE;
 }
 
 void cluster_config_add_seed(struct invitation *invitation, const char *address)
@@ -164,7 +168,8 @@ static enum exit_status run_cluster_address(const struct invocation *call)
 		complain("%s: all addresses of a cluster are of one family, IPv4 or IPv6", address);
 		return EXIT_INPUT;
 	}
-	r = r ?: address_is_here(address);
+	if (r == 0)
+		r = address_is_here(address);
 	if (r < 0) {
 		complain("%s: is no address of this machine: %s", given_argument(call),
 			 strerror(-r));

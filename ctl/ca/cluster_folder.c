@@ -42,7 +42,9 @@ enum exit_status cluster_folder_make(const char *directory)
 	if (access(directory, F_OK) == 0)
 		return EXIT_DONE;
 	r = directory_make(directory, 0700);
-	return r < 0 ? cluster_folder_failed(directory, r) : EXIT_DONE;
+	if (r < 0)
+		return cluster_folder_failed(directory, r);
+	return EXIT_DONE;
 }
 
 bool cluster_folder_is_member(const char *directory)
@@ -63,7 +65,9 @@ enum exit_status cluster_folder_identity(const struct invocation *call, struct i
 			 "member");
 		return EXIT_FAILED;
 	}
-	return r < 0 ? cluster_folder_failed(directory, r) : EXIT_DONE;
+	if (r < 0)
+		return cluster_folder_failed(directory, r);
+	return EXIT_DONE;
 }
 
 int cluster_folder_trust(const char *directory, const struct trust_bundle *trust_bundle)
@@ -86,8 +90,11 @@ static int name_folder_key(const char *directory, const struct certificate *cert
 	struct public_key key;
 	int r = identity_next_secret(directory, &secret);
 
-	if (r < 0)
-		return r == -ENOENT ? 0 : r;
+	if (r < 0) {
+		if (r == -ENOENT)
+			return 0;
+		return r;
+	}
 	key = secret_key_public(&secret);
 	secret_key_wipe(&secret);
 	return public_key_equal(&key, &certificate->key) ? identity_take_next_secret(directory) : 0;
@@ -103,7 +110,9 @@ enum exit_status cluster_folder_certify(const char *directory,
 		r = identity_keep_certificate(directory, certificate);
 	if (r == 0)
 		r = name_folder_key(directory, certificate);
-	return r < 0 ? cluster_folder_failed(directory, r) : EXIT_DONE;
+	if (r < 0)
+		return cluster_folder_failed(directory, r);
+	return EXIT_DONE;
 }
 
 enum exit_status cluster_folder_config(const struct invocation *call, json_t **config)
@@ -114,9 +123,11 @@ enum exit_status cluster_folder_config(const struct invocation *call, json_t **c
 	r = state_json_or_fail(call->instance, CONTROL_CLUSTER_FILE, "this host is in no cluster",
 			       config);
 	log_set_level(LOG_INFO);
-	if (r < 0)
+	if (r < 0) {
 		complain("%s", failure_text(r));
-	return r < 0 ? EXIT_FAILED : EXIT_DONE;
+		return EXIT_FAILED;
+	}
+	return EXIT_DONE;
 }
 
 void cluster_folder_changed(const struct invocation *call)

@@ -122,7 +122,9 @@ static enum exit_status take_host_key(const char *directory, const struct invita
 
 	if (invitation->has_secret) {
 		r = identity_keep_next_secret(directory, &invitation->secret);
-		return r < 0 ? cluster_folder_failed(directory, r) : EXIT_DONE;
+		if (r < 0)
+			return cluster_folder_failed(directory, r);
+		return EXIT_DONE;
 	}
 	if (certificate_fits(identity_next_secret(directory, &secret), &secret, certificate) ||
 	    certificate_fits(identity_secret(directory, &secret), &secret, certificate))
@@ -237,8 +239,10 @@ static enum exit_status run_cluster_join(const struct invocation *call)
 		complain("--address is needed: the address where this host listens for the others");
 		return EXIT_INPUT;
 	}
-	status = member ? check_member(directory, invitation)
-			: cluster_config_check(call, directory, invitation);
+	if (member)
+		status = check_member(directory, invitation);
+	else
+		status = cluster_config_check(call, directory, invitation);
 	if (status == EXIT_DONE && !member)
 		status = cluster_folder_make(directory);
 	if (status == EXIT_DONE)

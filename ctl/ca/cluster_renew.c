@@ -37,8 +37,8 @@ static bool hears_most(const struct authority *authority)
 	json_array_foreach (authority_hosts(authority), i, host) {
 		const json_t *known = authority_known(authority, host);
 
-		members += !authority_revoked(authority, host) &&
-			   (known || !json_number(host, "join_by"));
+		if (!authority_revoked(authority, host) && (known || !json_number(host, "join_by")))
+			members++;
 		alive += known_alive(known);
 	}
 	return 2 * alive > members && !json_object_get(authority->hosts, "restored");
@@ -74,10 +74,10 @@ static enum exit_status look_after_host(struct renewal *renewal, json_t *host)
 	const json_int_t missed =
 		known_alive(known) ? 0 : json_number(host, "missed") + renewal->may_expire;
 	struct certificate newest, used;
-	enum exit_status status =
-		authority_certificate(renewal->authority, host, &newest)
-			?: authority_certificate(renewal->authority, known ?: host, &used);
+	enum exit_status status = authority_certificate(renewal->authority, host, &newest);
 
+	if (status == EXIT_DONE)
+		status = authority_certificate(renewal->authority, known ?: host, &used);
 	if (status != EXIT_DONE)
 		return status;
 	if (join_by && !known)
@@ -92,9 +92,9 @@ static enum exit_status look_after_host(struct renewal *renewal, json_t *host)
 		return EXIT_DONE;
 	if (!public_key_equal(&newest.key, &used.key))
 		newest = used;
-	return newest.expires < renewal->now + CERTIFICATE_LIFE - RENEW_AFTER
-		       ? renew_host(renewal, host, &newest)
-		       : EXIT_DONE;
+	if (newest.expires < renewal->now + CERTIFICATE_LIFE - RENEW_AFTER)
+		return renew_host(renewal, host, &newest);
+	return EXIT_DONE;
 }
 
 /* Moves the trust bundle's time if a certificate ends by that. It also goes back, after a clock
@@ -147,15 +147,18 @@ static enum exit_status renew_named(struct renewal *renewal, const char *name)
 {
 	json_t *host = authority_find(renewal->authority, name);
 	struct certificate certificate;
+	enum exit_status status;
 
 	if (!host) {
 		complain("there is no host %s that is not revoked", name);
 		return EXIT_INPUT;
 	}
-	return authority_certificate(renewal->authority,
-				     authority_known(renewal->authority, host) ?: host,
-				     &certificate)
-		       ?: renew_host(renewal, host, &certificate);
+	status = authority_certificate(renewal->authority,
+				       authority_known(renewal->authority, host) ?: host,
+				       &certificate);
+	if (status != EXIT_DONE)
+		return status;
+	return renew_host(renewal, host, &certificate);
 }
 
 static enum exit_status run_cluster_renew(const struct invocation *call)
@@ -169,8 +172,10 @@ static enum exit_status run_cluster_renew(const struct invocation *call)
 
 	if (status != EXIT_DONE)
 		return status;
-	status = given_argument(call) ? renew_named(&renewal, given_argument(call))
-				      : renew_due(&renewal);
+	if (given_argument(call))
+		status = renew_named(&renewal, given_argument(call));
+	else
+		status = renew_due(&renewal);
 	if (status == EXIT_DONE)
 		status = authority_publish(authority);
 	if (status != EXIT_DONE)

@@ -47,7 +47,9 @@ static enum exit_status run_cluster_store(const struct invocation *call)
 	status = store_files_copy(call, store, directory);
 	if (status == EXIT_DONE)
 		status = cluster_config_set(directory, config, "store", json_incref(store));
-	return status == EXIT_DONE ? print_store(call, store) : status;
+	if (status != EXIT_DONE)
+		return status;
+	return print_store(call, store);
 }
 
 static const struct option_spec cluster_store_options[] = {

@@ -15,7 +15,9 @@ int private_file_open(const char *path, struct prepared_file *file)
 	fd = mkostemp(file->temporary, O_CLOEXEC);
 	if (fd < 0)
 		file->temporary[0] = '\0';
-	return fd < 0 ? -errno : fd;
+	if (fd < 0)
+		return -errno;
+	return fd;
 }
 
 int private_file_write(const char *path, const char *text)
@@ -25,5 +27,7 @@ int private_file_write(const char *path, const char *text)
 
 	if (fd < 0)
 		return fd;
-	return dprintf(fd, "%s", text) < 0 || fsync(fd) < 0 ? -errno : file_commit(&file);
+	if (dprintf(fd, "%s", text) < 0 || fsync(fd) < 0)
+		return -errno;
+	return file_commit(&file);
 }

@@ -18,8 +18,11 @@ int tool_run(const char *const *words, int in, int out)
 
 	posix_spawn_file_actions_init(&actions);
 	r = posix_spawn_file_actions_adddup2(&actions, in < 0 ? nothing : in, STDIN_FILENO);
-	r = r ?: posix_spawn_file_actions_adddup2(&actions, out < 0 ? nothing : out, STDOUT_FILENO);
-	r = r ?: posix_spawnp(&child, words[0], &actions, NULL, (char *const *)words, environ);
+	if (r == 0)
+		r = posix_spawn_file_actions_adddup2(&actions, out < 0 ? nothing : out,
+						     STDOUT_FILENO);
+	if (r == 0)
+		r = posix_spawnp(&child, words[0], &actions, NULL, (char *const *)words, environ);
 	posix_spawn_file_actions_destroy(&actions);
 	if (r == 0 && waitpid(child, &status, 0) < 0)
 		r = errno;

@@ -38,11 +38,19 @@ static bool authority_valid(const char *text)
 	return !*end || (*end == ':' && port_valid(end + 1));
 }
 
+/* Returns the part of an HTTP or HTTPS URL that follows "//", or NULL for another scheme. */
+static const char *after_scheme(const char *url)
+{
+	if (strncmp(url, "http://", 7) == 0)
+		return url + 7;
+	if (strncmp(url, "https://", 8) == 0)
+		return url + 8;
+	return NULL;
+}
+
 static bool url_valid(char *url)
 {
-	const char *rest = strncmp(url, "http://", 7) == 0    ? url + 7
-			   : strncmp(url, "https://", 8) == 0 ? url + 8
-							      : NULL;
+	const char *rest = after_scheme(url);
 	size_t nr = strlen(url);
 
 	if (nr && url[nr - 1] == '/')
@@ -70,7 +78,9 @@ json_t *store_json(const char *value)
 {
 	if (strcmp(value, "local") == 0)
 		return json_string(value);
-	return strncmp(value, "etcd=", 5) == 0 ? etcd_json(value + 5) : NULL;
+	if (strncmp(value, "etcd=", 5) != 0)
+		return NULL;
+	return etcd_json(value + 5);
 }
 
 char *store_text(const json_t *store)
@@ -96,9 +106,10 @@ const char *check_store(const char *value)
 {
 	_cleanup_json_ json_t *store = store_json(value);
 
-	return store ? NULL
-		     : "is neither local nor etcd=URL[,URL].., with 1 to 8 URLs such as "
-		       "http://10.0.0.7:2379";
+	if (store)
+		return NULL;
+	return "is neither local nor etcd=URL[,URL].., with 1 to 8 URLs such as "
+	       "http://10.0.0.7:2379";
 }
 
 /* ---- The files ------------------------------------------------------------------------------- */
@@ -256,7 +267,9 @@ enum exit_status cluster_config_set(const char *directory, json_t *config, const
 	    !(text = json_dumps(config, JSON_INDENT(2))))
 		return no_memory();
 	r = cluster_file_write(directory, "cluster.json", text, strlen(text));
-	if (r < 0)
+	if (r < 0) {
 		complain("%s/cluster.json: %s", directory, strerror(-r));
-	return r < 0 ? EXIT_FAILED : EXIT_DONE;
+		return EXIT_FAILED;
+	}
+	return EXIT_DONE;
 }

@@ -23,9 +23,11 @@ enum exit_status takealong_check(const struct invocation *call, json_t **policy)
 	log_set_level(LOG_CRIT); /* fail() would print */
 	if (instance_exists(call->instance))
 		r = revisions_active(call->instance, &active);
-	if (r == 0 && active)
-		r = revisions_base(call->instance, &base)
-			    ?: revisions_read(call->instance, 0, policy);
+	if (r == 0 && active) {
+		r = revisions_base(call->instance, &base);
+		if (r == 0)
+			r = revisions_read(call->instance, 0, policy);
+	}
 	if (r == 0 && active && bundle_unconfirmed(base))
 		r = fail(-EINVAL, "it waits for `dfwctl policy confirm`");
 	if (r == 0 && active && daemon_running(call->instance, DFWD) <= 0)
@@ -35,10 +37,12 @@ enum exit_status takealong_check(const struct invocation *call, json_t **policy)
 	    daemon_running(call->instance, DFWSYNCD) <= 0)
 		r = fail(-ENOTCONN, "dfwsyncd does not run: " START_SYNCD);
 	log_set_level(LOG_INFO);
-	if (r < 0)
+	if (r < 0) {
 		complain("the cluster cannot take this host's %s along: %s; nothing was changed",
 			 !active && tokens ? "tokens" : "policy", failure_text(r));
-	return r < 0 ? EXIT_FAILED : EXIT_DONE;
+		return EXIT_FAILED;
+	}
+	return EXIT_DONE;
 }
 
 /* dfwsyncd joins only after dfwd has reported to it. */

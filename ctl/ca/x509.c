@@ -41,7 +41,9 @@ static json_t *pem_of_file(const char *path)
 	_cleanup_free_ char *text = NULL;
 	size_t nr;
 
-	return file_read(path, PEM_BYTES, &text, &nr) == 0 ? json_string(text) : NULL;
+	if (file_read(path, PEM_BYTES, &text, &nr) != 0)
+		return NULL;
+	return json_string(text);
 }
 
 json_t *x509_issue(const char *folder, const char *purpose, const struct x509_order *order)

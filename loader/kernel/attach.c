@@ -64,7 +64,9 @@ static int slot_remove(const struct object *object, uint32_t ifindex)
 
 	if (ifindex < DFW_NEAR_SLOTS)
 		r = map_put(object->near_slots, &ifindex, &none);
-	return r == 0 ? map_remove(object->port_slots, &ifindex) : r;
+	if (r != 0)
+		return r;
+	return map_remove(object->port_slots, &ifindex);
 }
 
 bool attach_is_late(uint32_t ifindex)
@@ -264,7 +266,9 @@ int attach_read_devices(const struct hooks *hooks, struct slot_devices *devices)
 
 	memset(devices, 0, sizeof(*devices));
 	r = map_each(hooks->object->port_slots, note_device, devices);
-	return r < 0 ? fail_errno(r, "cannot read which devices the vports have") : 0;
+	if (r < 0)
+		return fail_errno(r, "cannot read which devices the vports have");
+	return 0;
 }
 
 /* port_slots decides which vport has a device: a daemon may have died before it moved the links. */
@@ -339,8 +343,13 @@ int attach_end_all(const char *instance, const char *run_dir, bool front)
 
 	if (r == 0)
 		r = pin_folder_open_optional(pin_path(instance, "vports", path), &dir);
-	while ((name = pin_folder_next(dir)))
-		r = hooks_end_links(pin_vport_path(instance, name, NULL, path), sides) ?: r;
+	while ((name = pin_folder_next(dir))) {
+		const int ended =
+			hooks_end_links(pin_vport_path(instance, name, NULL, path), sides);
+
+		if (ended != 0)
+			r = ended;
+	}
 	while (r == 0 && port_slots >= 0 && bpf_map_get_next_key(port_slots, from, &ifindex) == 0) {
 		r = front ? hooks_end_front(ifindex) : hooks_end_filters(run_dir, ifindex);
 		from = &ifindex;

@@ -42,7 +42,9 @@ static int open_blocker_drops(const char *instance)
 	map = bpf_map_create(BPF_MAP_TYPE_ARRAY, "blocker_drops", sizeof(uint32_t),
 			     sizeof(uint64_t), 1, NULL);
 	r = map < 0 ? map : bpf_obj_pin(map, path);
-	return r < 0 ? r : TAKE_FD(map);
+	if (r < 0)
+		return r;
+	return TAKE_FD(map);
 }
 
 /* Counts the packet, and drops it. */
@@ -67,7 +69,9 @@ int blocker_program(const char *instance)
 
 	if (r == 0)
 		drops = r = open_blocker_drops(instance);
-	return r < 0 ? r : load_program(drops);
+	if (r < 0)
+		return r;
+	return load_program(drops);
 }
 
 int blocker_attach(const struct hooks *hooks, const char *instance, uint32_t ifindex, int program)
@@ -77,7 +81,9 @@ int blocker_attach(const struct hooks *hooks, const char *instance, uint32_t ifi
 
 	snprintf(part, sizeof(part), "%u", ifindex);
 	r = directory_make(blocker_path(instance, part, path), 0700);
-	return r < 0 ? r : hooks_block(hooks, path, sides, ifindex, program);
+	if (r < 0)
+		return r;
+	return hooks_block(hooks, path, sides, ifindex, program);
 }
 
 struct hook_owner blocker_owner(const struct hooks *hooks, uint32_t ifindex)
@@ -115,5 +121,7 @@ int blocker_end(const char *instance, const char *run_dir,
 	}
 	if (r == 0 && !left)
 		r = directory_remove(blocker_path(instance, NULL, path));
-	return r < 0 ? r : left;
+	if (r < 0)
+		return r;
+	return left;
 }

@@ -65,7 +65,11 @@ static int make_detour_veth(uint32_t ifindex)
 	mnl_attr_nest_end(request, data);
 	mnl_attr_nest_end(request, info);
 	r = netlink_ask(NETLINK_ROUTE, request, NULL, NULL);
-	return r == -EOPNOTSUPP ? NO_VETH : r == -EEXIST && detour_exists(ifindex) ? 0 : r;
+	if (r == -EOPNOTSUPP)
+		return NO_VETH;
+	if (r == -EEXIST && detour_exists(ifindex))
+		return 0;
+	return r;
 }
 
 int detour_make(uint32_t ifindex)
@@ -77,7 +81,9 @@ int detour_make(uint32_t ifindex)
 	if (r < 0)
 		return r;
 	r = clsact_create(ifindex | DFW_DETOUR_INDEX);
-	return r == -EEXIST ? 0 : r;
+	if (r == -EEXIST)
+		return 0;
+	return r;
 }
 
 static int delete_detour_veth(uint32_t ifindex)
@@ -86,7 +92,9 @@ static int delete_detour_veth(uint32_t ifindex)
 						   .ifi_index = (int)(ifindex | DFW_DETOUR_INDEX));
 	int r = netlink_ask(NETLINK_ROUTE, request, NULL, NULL);
 
-	return r == -ENODEV ? 0 : r;
+	if (r == -ENODEV)
+		return 0;
+	return r;
 }
 
 /* ---- The table ------------------------------------------------------------------------------- */
@@ -145,8 +153,9 @@ static int commit_table_batch(struct table_batch *batch)
 		bytes = mnl_socket_recvfrom(socket, answer, sizeof(answer));
 	if (bytes > 0 && mnl_cb_run(answer, (size_t)bytes, 0, 0, NULL, NULL) >= 0)
 		return 0;
-	return errno == ENOENT || errno == EOPNOTSUPP || errno == EPROTONOSUPPORT ? NO_NFTABLES
-										  : -errno;
+	if (errno == ENOENT || errno == EOPNOTSUPP || errno == EPROTONOSUPPORT)
+		return NO_NFTABLES;
+	return -errno;
 }
 
 static void put_chain(struct table_batch *batch, bool egress, const char *device)
@@ -250,7 +259,9 @@ static int write_detour_table(uint32_t ifindex)
 	for (size_t i = 0; i < DETOUR_RULES; i++)
 		put_chain_rule(&batch, i == DETOUR_RULES - 1, rules[i]);
 	r = commit_table_batch(&batch);
-	return r < 0 && !if_indextoname(ifindex, device) ? -ENODEV : r;
+	if (r < 0 && !if_indextoname(ifindex, device))
+		return -ENODEV;
+	return r;
 }
 
 /* ---- The filters ----------------------------------------------------------------------------- */
@@ -283,7 +294,9 @@ int detour_connect(uint32_t ifindex)
 
 	if (r == 0)
 		r = SET_SMALL_FILTER(veth, false, FILTER_RETURN, "dfw_return", from_vm);
-	return r < 0 || detour_forwards(ifindex) > 0 ? r : write_detour_table(ifindex);
+	if (r < 0 || detour_forwards(ifindex) > 0)
+		return r;
+	return write_detour_table(ifindex);
 }
 
 int detour_remove(uint32_t ifindex)
@@ -294,7 +307,9 @@ int detour_remove(uint32_t ifindex)
 	begin_table_batch(&batch, ifindex);
 	if (r == 0)
 		r = commit_table_batch(&batch);
-	return r < 0 && r != NO_NFTABLES ? r : delete_detour_veth(ifindex);
+	if (r < 0 && r != NO_NFTABLES)
+		return r;
+	return delete_detour_veth(ifindex);
 }
 
 /* The owner of the qdisc may replace it at any time, so any first part of the filters may be lost.
@@ -324,7 +339,9 @@ static int add_shortcut(uint32_t ifindex, int program)
 
 	if (r == 0)
 		r = filter_set(ifindex, false, FILTER_SHORTCUT, program);
-	return r < 0 ? r : SET_SMALL_FILTER(ifindex, false, FILTER_ENTER, "dfw_enter", enter);
+	if (r < 0)
+		return r;
+	return SET_SMALL_FILTER(ifindex, false, FILTER_ENTER, "dfw_enter", enter);
 }
 
 int detour_shortcut(uint32_t ifindex, int program)
@@ -336,7 +353,9 @@ int detour_shortcut(uint32_t ifindex, int program)
 	    (filters_find(&filters, FILTER_ENTER) && filters_find(&filters, FILTER_LEAVE)))
 		return r;
 	r = detour_shortcut_end(ifindex);
-	return r < 0 ? r : add_shortcut(ifindex, program);
+	if (r < 0)
+		return r;
+	return add_shortcut(ifindex, program);
 }
 
 int detour_shortcut_end(uint32_t ifindex)
@@ -345,5 +364,7 @@ int detour_shortcut_end(uint32_t ifindex)
 
 	if (r == 0)
 		r = filter_remove(ifindex, false, FILTER_ENTER);
-	return r < 0 ? r : filter_remove(ifindex, false, FILTER_SHORTCUT);
+	if (r < 0)
+		return r;
+	return filter_remove(ifindex, false, FILTER_SHORTCUT);
 }

@@ -120,8 +120,10 @@ static int shrink_maps(const struct dry_run *dry)
 static int prepare_twin(const struct dry_run *dry)
 {
 	struct bpf_program *program;
-	int r = shrink_maps(dry) ?: object_share_maps(dry->object, dry->twin, is_only_read);
+	int r = shrink_maps(dry);
 
+	if (r == 0)
+		r = object_share_maps(dry->object, dry->twin, is_only_read);
 	bpf_object__for_each_program(program, dry->twin)
 	{
 		const char *name = bpf_program__name(program);
@@ -163,7 +165,9 @@ static int check_program(int ours, int current)
 	bytes = sizeof(theirs);
 	if (r == 0)
 		r = bpf_obj_get_info_by_fd(current, &theirs, &bytes);
-	return r == 0 && memcmp(mine.tag, theirs.tag, sizeof(mine.tag)) != 0 ? -ESTALE : r;
+	if (r == 0 && memcmp(mine.tag, theirs.tag, sizeof(mine.tag)) != 0)
+		return -ESTALE;
+	return r;
 }
 
 /* Puts one of the twin's programs where the shaper finds it. */
@@ -173,7 +177,9 @@ static int enter_program(const struct dry_run *dry, const char *name, uint32_t d
 	int program = bpf_program__fd(bpf_object__find_program_by_name(dry->twin, name));
 	int r = check_program(program, current);
 
-	return r < 0 ? r : map_put(bpf_map__fd(dry->shaper->maps.programs), &direction, &program);
+	if (r < 0)
+		return r;
+	return map_put(bpf_map__fd(dry->shaper->maps.programs), &direction, &program);
 }
 
 static int load_twin(struct dry_run *dry)
@@ -195,7 +201,9 @@ static int load_twin(struct dry_run *dry)
 	if (r < 0)
 		return r;
 	r = enter_program(dry, "dfw_in", DFW_IN, dry->object->programs.in);
-	return r < 0 ? r : enter_program(dry, "dfw_out", DFW_OUT, dry->object->programs.out);
+	if (r < 0)
+		return r;
+	return enter_program(dry, "dfw_out", DFW_OUT, dry->object->programs.out);
 }
 
 /* ---- The vport's maps ------------------------------------------------------------------------ */
@@ -283,9 +291,9 @@ static int copy_map_entry(const void *key, const void *value, void *data)
 {
 	const struct map_copying *copying = data;
 
-	return copying->wanted && !copying->wanted(copying->vport, key)
-		       ? 0
-		       : map_put(copying->to, key, value);
+	if (copying->wanted && !copying->wanted(copying->vport, key))
+		return 0;
+	return map_put(copying->to, key, value);
 }
 
 /* Replaces the contents of the hash map `to` with the wanted elements of `from`. */
@@ -389,9 +397,10 @@ static int take_copies(struct dry_run *dry, const struct vport *vport)
 		r = take_snapshots(dry);
 	for (size_t i = 0; i < PARTS; i++)
 		cleanup_close(&from[i]);
-	return r < 0 ? fail_errno(r, "vport %s: cannot copy its maps for the trace",
-				  vport->spec->name)
-		     : 0;
+	if (r < 0)
+		return fail_errno(r, "vport %s: cannot copy its maps for the trace",
+				  vport->spec->name);
+	return 0;
 }
 
 static void *load_dry_run(void *data)
@@ -435,9 +444,9 @@ static int end_loading(struct dry_run **dry)
 	if (r == 0)
 		return 0;
 	dry_run_free(TAKE_PTR(*dry));
-	return r == -ESTALE
-		       ? fail(r, "the active datapath is of another build of dfw: restart dfwd")
-		       : fail_errno(r, "cannot load the programs a second time");
+	if (r == -ESTALE)
+		return fail(r, "the active datapath is of another build of dfw: restart dfwd");
+	return fail_errno(r, "cannot load the programs a second time");
 }
 
 int dry_run_begin(const struct object *object, const struct vport *vport, struct dry_run **dry)
@@ -489,7 +498,9 @@ static int read_reason(const struct dry_run *dry, uint32_t direction, uint32_t *
 		for (uint32_t i = 0; i < DFW_REASON_COUNT; i++)
 			if (((const struct dfw_reason_counter *)&each[cpu])[i].packets)
 				*reason = i;
-	return r < 0 ? r : map_clear_percpu(dry->maps[COUNTERS], &direction, sizeof(*each));
+	if (r < 0)
+		return r;
+	return map_clear_percpu(dry->maps[COUNTERS], &direction, sizeof(*each));
 }
 
 /* In monitor mode, replaces the reason by the one for which the frame would drop. */
@@ -500,8 +511,11 @@ static int read_would_drop(const struct dry_run *dry, uint32_t direction, struct
 	struct dfw_reason_counter each[DFW_REASON_CAPACITY];
 	int r = map_get(map, &key, each);
 
-	if (r < 0)
-		return r == -ENOENT ? 0 : r;
+	if (r < 0) {
+		if (r == -ENOENT)
+			return 0;
+		return r;
+	}
 	for (uint32_t i = 0; i < DFW_REASON_COUNT; i++)
 		if (each[i].packets)
 			result->reason = i;
@@ -596,14 +610,18 @@ int dry_run_learn(struct dry_run *dry, const char *name, const struct dfw_addr *
 	for (; *name && bytes < DFW_NAME_MAX; name++)
 		text[bytes++] = (uint8_t)tolower((unsigned char)*name);
 	dfw_name_asked_put(&new.flow, &whole);
-	r = r ?: flow_filler_put(&filler, &new);
+	if (r == 0)
+		r = flow_filler_put(&filler, &new);
 	for (uint32_t part = 0; r == 0 && part * DFW_NAME_PART < bytes; part++) {
 		new = name_entry(&whole, DFW_NAME_TEXT + part);
 		dfw_name_part_put(&new.flow, text + part * DFW_NAME_PART, bytes);
 		r = flow_filler_put(&filler, &new);
 	}
-	r = r ?: flow_filler_write(&filler, dry->maps[MORE_FLOWS]);
-	return r ?: take_snapshots(dry);
+	if (r == 0)
+		r = flow_filler_write(&filler, dry->maps[MORE_FLOWS]);
+	if (r != 0)
+		return r;
+	return take_snapshots(dry);
 }
 
 int dry_run_frame(struct dry_run *dry, enum dfw_direction direction, const uint8_t *frame,
@@ -622,9 +640,11 @@ int dry_run_frame(struct dry_run *dry, enum dfw_direction direction, const uint8
 		r = program_run(bpf_program__fd(dry->shaper->progs.dfw_dry), "", 0, &verdict);
 	if (r == 0 && verdict == DFW_DRY_FAILED)
 		r = -EINVAL;
-	if (r == 0)
-		r = read_reason(dry, direction, &result->reason)
-			    ?: read_would_drop(dry, direction, result);
+	if (r == 0) {
+		r = read_reason(dry, direction, &result->reason);
+		if (r == 0)
+			r = read_would_drop(dry, direction, result);
+	}
 	if (r == 0)
 		r = read_matched_rule(dry, result);
 	if (r == 0)

@@ -42,7 +42,9 @@ int clsact_create(uint32_t ifindex)
 	TC_HOOK(hook, ifindex, BPF_TC_INGRESS | BPF_TC_EGRESS);
 	int r = bpf_tc_hook_create(&hook);
 
-	return r == -ENOENT ? NO_SCH_INGRESS : r;
+	if (r == -ENOENT)
+		return NO_SCH_INGRESS;
+	return r;
 }
 
 int ingress_qdisc_delete(uint32_t ifindex)
@@ -55,7 +57,9 @@ int ingress_qdisc_delete(uint32_t ifindex)
 
 	if (r == -EINVAL) /* libbpf deletes only clsact */
 		r = netlink_ask(NETLINK_ROUTE, request, NULL, NULL);
-	return r == -ENODEV || r == -ENOENT ? 0 : r;
+	if (r == -ENODEV || r == -ENOENT)
+		return 0;
+	return r;
 }
 
 static int attach_tc_filter(uint32_t ifindex, bool egress, const struct tc_filter *filter,
@@ -66,7 +70,9 @@ static int attach_tc_filter(uint32_t ifindex, bool egress, const struct tc_filte
 		    .prog_fd = program, .flags = BPF_TC_F_REPLACE);
 	int r = bpf_tc_attach(&hook, &options);
 
-	return r == -ENOENT ? NO_CLS_BPF : r;
+	if (r == -ENOENT)
+		return NO_CLS_BPF;
+	return r;
 }
 
 /* Removes the listed filters of a role, except `kept`. */
@@ -83,7 +89,9 @@ static int detach_tc_filters(uint32_t ifindex, bool egress, const struct tc_filt
 		if (one->role == role && one != kept)
 			r = bpf_tc_detach(&hook, &options);
 	}
-	return r == -ENODEV || r == -ENOENT ? 0 : r;
+	if (r == -ENODEV || r == -ENOENT)
+		return 0;
+	return r;
 }
 
 /* A priority belongs to one classifier and one protocol. Within it, the newest filter is first. */
@@ -125,7 +133,9 @@ static int set_listed_filter(uint32_t ifindex, bool egress, const struct tc_filt
 	};
 	int r = attach_tc_filter(ifindex, egress, old ? old : &new, program);
 
-	return r < 0 ? r : detach_tc_filters(ifindex, egress, filters, role, old);
+	if (r < 0)
+		return r;
+	return detach_tc_filters(ifindex, egress, filters, role, old);
 }
 
 int filter_set(uint32_t ifindex, bool egress, enum filter_role role, int program)
@@ -133,7 +143,9 @@ int filter_set(uint32_t ifindex, bool egress, enum filter_role role, int program
 	struct tc_filters filters;
 	int r = filters_list(ifindex, egress, &filters);
 
-	return r < 0 ? r : set_listed_filter(ifindex, egress, &filters, role, program);
+	if (r < 0)
+		return r;
+	return set_listed_filter(ifindex, egress, &filters, role, program);
 }
 
 /* Would a new filter at `priority` overtake a foreign filter that precedes `ours`? */
@@ -159,13 +171,17 @@ int filter_set_first(uint32_t ifindex, bool egress, int program)
 	if (r < 0 || !old)
 		return r;
 	new.priority = usable_priority(&filters, PRIORITY_FIRST);
-	new.handle = old->handle == FILTER_MAIN && old->priority == new.priority ? FILTER_MAIN_AGAIN
-										 : FILTER_MAIN;
+	if (old->handle == FILTER_MAIN && old->priority == new.priority)
+		new.handle = FILTER_MAIN_AGAIN;
+	else
+		new.handle = FILTER_MAIN;
 	if (new.priority >= old->priority && !overtakes(&filters, old, new.priority))
 		return 0;
 	r = attach_tc_filter(ifindex, egress, &new, program);
 	/* The new filter is the first of its role now, so this removes the old one. */
-	return r < 0 ? r : filter_set(ifindex, egress, FILTER_MAIN, program);
+	if (r < 0)
+		return r;
+	return filter_set(ifindex, egress, FILTER_MAIN, program);
 }
 
 int filter_remove(uint32_t ifindex, bool egress, enum filter_role role)
@@ -173,7 +189,9 @@ int filter_remove(uint32_t ifindex, bool egress, enum filter_role role)
 	struct tc_filters filters;
 	int r = filters_list(ifindex, egress, &filters);
 
-	return r < 0 ? r : detach_tc_filters(ifindex, egress, &filters, role, NULL);
+	if (r < 0)
+		return r;
+	return detach_tc_filters(ifindex, egress, &filters, role, NULL);
 }
 
 bool filter_exists(uint32_t ifindex, bool egress, enum filter_role role)
@@ -189,9 +207,11 @@ static int look_for_redirects(const struct nlmsghdr *message, void *data)
 	struct tc_filters filters;
 	int *found = data;
 
-	for (int egress = 0; qdisc->tcm_parent == TC_H_INGRESS && egress < 2 && !*found; egress++)
-		*found = filters_list((uint32_t)qdisc->tcm_ifindex, egress, &filters)
-				 ?: filters.redirects;
+	for (int egress = 0; qdisc->tcm_parent == TC_H_INGRESS && egress < 2 && !*found; egress++) {
+		*found = filters_list((uint32_t)qdisc->tcm_ifindex, egress, &filters);
+		if (!*found)
+			*found = filters.redirects;
+	}
 	return MNL_CB_OK;
 }
 
@@ -199,8 +219,11 @@ int filters_redirect_anywhere(void)
 {
 	struct nlmsghdr *request = NETLINK_REQUEST(RTM_GETQDISC, struct tcmsg);
 	int found = 0;
+	int r = netlink_dump(NETLINK_ROUTE, request, look_for_redirects, &found);
 
-	return netlink_dump(NETLINK_ROUTE, request, look_for_redirects, &found) ?: found;
+	if (r != 0)
+		return r;
+	return found;
 }
 
 /* ---- Foreign filters that change their qdisc ------------------------------------------------- */
@@ -211,8 +234,9 @@ int filters_redirect_anywhere(void)
 /* A request must leave out the listed filter's table, state and counters. */
 static bool is_filter_setting(bool u32, uint16_t type)
 {
-	return u32 ? type != TCA_U32_HASH && type != TCA_U32_FLAGS && type != TCA_U32_PCNT
-		   : type != TCA_MATCHALL_FLAGS && type != TCA_MATCHALL_PCNT;
+	if (u32)
+		return type != TCA_U32_HASH && type != TCA_U32_FLAGS && type != TCA_U32_PCNT;
+	return type != TCA_MATCHALL_FLAGS && type != TCA_MATCHALL_PCNT;
 }
 
 /* Appends the request that adds the listed filter to the ingress of a clsact qdisc. */

@@ -50,8 +50,10 @@ int hooks_init(struct hooks *hooks, const struct object *object, const char *run
 	int r;
 
 	*hooks = (struct hooks){.object = object, .run_dir = run_dir, .hook = HOOK_TCX};
-	r = clsact ? -EOPNOTSUPP
-		   : bpf_prog_query((int)loopback, TCX_SIDE(false), 0, NULL, NULL, &nr);
+	if (clsact)
+		r = -EOPNOTSUPP;
+	else
+		r = bpf_prog_query((int)loopback, TCX_SIDE(false), 0, NULL, NULL, &nr);
 	if (r == -EINVAL || r == -EOPNOTSUPP) {
 		hooks->hook = HOOK_CLSACT;
 		r = 0;
@@ -141,7 +143,9 @@ static int tcx_attach(uint32_t ifindex, bool egress, int program, uint32_t index
 	};
 	int link = (int)syscall(SYS_bpf, BPF_LINK_CREATE, &create, sizeof(create));
 
-	return link < 0 ? -errno : link;
+	if (link < 0)
+		return -errno;
+	return link;
 }
 
 static int tcx_link(const struct hooks *hooks, const struct hook_owner *owner,
@@ -204,8 +208,11 @@ static int tcx_detach_side(const struct hooks *hooks, const struct hook_owner *o
 			   const struct hook_side *side)
 {
 	char path[PATH_MAX];
+	int r = tcx_detach(side_path(hooks, owner, side, path));
 
-	return tcx_detach(side_path(hooks, owner, side, path)) ?: pin_remove(path);
+	if (r != 0)
+		return r;
+	return pin_remove(path);
 }
 
 /* A link goes with its device into another network namespace, where its index may be that of
@@ -276,7 +283,9 @@ static int tcx_move_first(const struct hooks *hooks, const struct hook_owner *ow
 		r = tcx_keep_side(hooks, owner, side, link);
 	if (r == 0)
 		r = bpf_link_update(link, program, NULL);
-	return r < 0 ? r : object_packets_end(hooks->object);
+	if (r < 0)
+		return r;
+	return object_packets_end(hooks->object);
 }
 
 static bool tcx_is_first(uint32_t ifindex, bool egress, uint32_t program)
@@ -296,9 +305,9 @@ static int tcx_repair_side(const struct hooks *hooks, const struct hook_owner *o
 	_cleanup_close_ int link = tcx_link(hooks, owner, side, ifindex);
 	int r = link < 0 ? link : tcx_keep_side(hooks, owner, side, link);
 
-	return r < 0 || tcx_is_first(ifindex, side->egress, tcx_link_info(link).prog_id)
-		       ? r
-		       : tcx_move_first(hooks, owner, side, ifindex);
+	if (r < 0 || tcx_is_first(ifindex, side->egress, tcx_link_info(link).prog_id))
+		return r;
+	return tcx_move_first(hooks, owner, side, ifindex);
 }
 
 /* ---- Filters --------------------------------------------------------------------------------- */
@@ -313,7 +322,9 @@ static int create_mark(const char *path)
 {
 	_cleanup_close_ int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
 
-	return fd < 0 ? -errno : 0;
+	if (fd < 0)
+		return -errno;
+	return 0;
 }
 
 static const char *rate_limits_mark(const struct hooks *hooks, char *path)
@@ -356,8 +367,11 @@ static int has_other_filter(uint32_t ifindex, int but)
 	for (int egress = 0; egress < HOOK_SIDES; egress++) {
 		int r = filters_list(ifindex, egress, &filters);
 
-		if (r < 0 || filters.redirects)
-			return r < 0 ? r : 1;
+		if (r < 0 || filters.redirects) {
+			if (r < 0)
+				return r;
+			return 1;
+		}
 		for (size_t i = 0; i < filters.nr; i++)
 			if ((int)filters.list[i].role != but)
 				return 1;
@@ -379,7 +393,9 @@ static int clsact_remove(const char *run_dir, uint32_t ifindex)
 	if (r == 0 && ingress_qdisc_of(ifindex) == QDISC_CLSACT)
 		r = ingress_qdisc_delete(ifindex);
 	unlink(path);
-	return r > 0 ? 0 : r;
+	if (r > 0)
+		return 0;
+	return r;
 }
 
 static enum filter_role role_of_owner(const struct hook_owner *owner)
@@ -429,10 +445,12 @@ static int set_filter_pair(uint32_t device, const struct filter_pair *pair)
 {
 	int r = 0;
 
-	for (int egress = HOOK_SIDES - 1; egress >= 0 && r == 0; egress--)
-		r = pair->role == FILTER_MAIN
-			    ? filter_set_first(device, egress, pair->programs[egress])
-			    : filter_set(device, egress, pair->role, pair->programs[egress]);
+	for (int egress = HOOK_SIDES - 1; egress >= 0 && r == 0; egress--) {
+		if (pair->role == FILTER_MAIN)
+			r = filter_set_first(device, egress, pair->programs[egress]);
+		else
+			r = filter_set(device, egress, pair->role, pair->programs[egress]);
+	}
 	return r;
 }
 
@@ -484,13 +502,18 @@ static int attach_by_qdisc(const struct hooks *hooks, uint32_t ifindex,
 {
 	int r = qdisc == QDISC_NONE ? clsact_make(hooks, ifindex) : 0;
 
-	if (r == 0)
-		r = qdisc == QDISC_INGRESS ? replace_ingress_qdisc(hooks, ifindex, pair, why)
-					   : set_filter_pair(ifindex, pair);
+	if (r == 0) {
+		if (qdisc == QDISC_INGRESS)
+			r = replace_ingress_qdisc(hooks, ifindex, pair, why);
+		else
+			r = set_filter_pair(ifindex, pair);
+	}
 	if (r < 0 || pair->role != FILTER_MAIN || !detour_exists(ifindex))
 		return r;
 	r = object_packets_end(hooks->object);
-	return r < 0 ? r : detour_remove(ifindex);
+	if (r < 0)
+		return r;
+	return detour_remove(ifindex);
 }
 
 static bool takes_detour(const struct hooks *hooks, uint32_t ifindex,
@@ -534,7 +557,9 @@ static int attach_filters(const struct hooks *hooks, uint32_t ifindex,
 {
 	int r = attach_filters_once(hooks, ifindex, pair);
 
-	return r == -EEXIST ? attach_filters_once(hooks, ifindex, pair) : r;
+	if (r == -EEXIST)
+		return attach_filters_once(hooks, ifindex, pair);
+	return r;
 }
 
 /* Removes the filters of a role. The qdisc and the detour go with the last of ours. */
@@ -552,7 +577,9 @@ static int clsact_end(const char *run_dir, uint32_t ifindex, enum filter_role ro
 		r = detour_shortcut_end(ifindex);
 	if (r == 0)
 		r = remove_filter_pair(veth, role);
-	return r == 0 && !has_other_filter(veth, FILTER_RETURN) ? detour_remove(ifindex) : r;
+	if (r == 0 && !has_other_filter(veth, FILTER_RETURN))
+		return detour_remove(ifindex);
+	return r;
 }
 
 bool hooks_need_detour(const struct hooks *hooks, uint32_t ifindex)
@@ -577,14 +604,16 @@ int hooks_leave_qdisc(const struct hooks *hooks, uint32_t ifindex)
 {
 	int r = remove_filter_pair(ifindex, FILTER_MAIN);
 
-	return r < 0 ? r : clsact_remove(hooks->run_dir, ifindex);
+	if (r < 0)
+		return r;
+	return clsact_remove(hooks->run_dir, ifindex);
 }
 
 int hooks_shorten(const struct hooks *hooks, const struct hook_owner *owner, uint32_t ifindex)
 {
-	return detour_exists(ifindex)
-		       ? detour_shortcut(ifindex, filters_of_owner(hooks, owner).programs[0])
-		       : 0;
+	if (detour_exists(ifindex))
+		return detour_shortcut(ifindex, filters_of_owner(hooks, owner).programs[0]);
+	return 0;
 }
 
 /* ---- Both ------------------------------------------------------------------------------------ */
@@ -622,13 +651,17 @@ int hooks_repair(const struct hooks *hooks, const struct hook_owner *owner, uint
 		const struct filter_pair pair = filters_of_owner(hooks, owner);
 
 		r = attach_filters(hooks, ifindex, &pair);
-		return r == 0 && is_first_taken(filtering_device(ifindex)) ? FIRST_TAKEN : r;
+		if (r == 0 && is_first_taken(filtering_device(ifindex)))
+			return FIRST_TAKEN;
+		return r;
 	}
 	pin_path(hooks->object->instance, owner->folder, path);
 	r = access(path, F_OK) == 0 ? 0 : directory_make(path, 0700);
 	for (size_t i = 0; i < HOOK_SIDES && r == 0; i++)
 		r = tcx_repair_side(hooks, owner, &owner->sides[i], ifindex);
-	return r < 0 ? r : clsact_end(hooks->run_dir, ifindex, FILTER_MAIN);
+	if (r < 0)
+		return r;
+	return clsact_end(hooks->run_dir, ifindex, FILTER_MAIN);
 }
 
 int hooks_detach(const struct hooks *hooks, const struct hook_owner *owner, uint32_t ifindex)
@@ -640,7 +673,9 @@ int hooks_detach(const struct hooks *hooks, const struct hook_owner *owner, uint
 		r = r < 0 ? r : one;
 	}
 	one = clsact_end(hooks->run_dir, ifindex, role_of_owner(owner));
-	return r < 0 ? r : one;
+	if (r < 0)
+		return r;
+	return one;
 }
 
 int hooks_begin(const struct hooks *hooks, const struct hook_owner *owner, uint32_t ifindex,
@@ -650,9 +685,10 @@ int hooks_begin(const struct hooks *hooks, const struct hook_owner *owner, uint3
 	int r;
 
 	*hooked = (struct hooked){.ifindex = ifindex, .links = {-1, -1}};
-	r = hook_for_device(hooks, owner, ifindex) == HOOK_TCX
-		    ? tcx_begin(hooks, owner, hooked)
-		    : attach_filters(hooks, ifindex, &pair);
+	if (hook_for_device(hooks, owner, ifindex) == HOOK_TCX)
+		r = tcx_begin(hooks, owner, hooked);
+	else
+		r = attach_filters(hooks, ifindex, &pair);
 	if (r < 0)
 		hooks_drop(hooks, owner, hooked);
 	return r;
@@ -690,8 +726,10 @@ int hooks_keep(const struct hooks *hooks, const struct hook_owner *owner, struct
 int hooks_attach(const struct hooks *hooks, const struct hook_owner *owner, uint32_t ifindex)
 {
 	struct hooked hooked;
-	int r = hooks_begin(hooks, owner, ifindex, &hooked) ?: hooks_keep(hooks, owner, &hooked, 0);
+	int r = hooks_begin(hooks, owner, ifindex, &hooked);
 
+	if (r == 0)
+		r = hooks_keep(hooks, owner, &hooked, 0);
 	hooks_drop(hooks, owner, &hooked);
 	return r;
 }
@@ -793,7 +831,9 @@ int hooks_update(const struct hooks *hooks, const struct hook_owner *owner, uint
 
 	for (size_t i = 0; i < HOOK_SIDES && r == 0; i++)
 		r = update_side(hooks, owner, &owner->sides[i], ifindex, programs);
-	return r == -ENOLINK || r == -ENODEV ? 0 : r;
+	if (r == -ENOLINK || r == -ENODEV)
+		return 0;
+	return r;
 }
 
 /* ---- Another build's hooks beside ours ------------------------------------------------------- */
@@ -812,8 +852,9 @@ static enum hook hook_in_use(const struct hooks *hooks, const struct hook_owner 
 {
 	char path[PATH_MAX];
 
-	return access(side_path(hooks, owner, owner->sides, path), F_OK) == 0 ? HOOK_TCX
-									      : HOOK_CLSACT;
+	if (access(side_path(hooks, owner, owner->sides, path), F_OK) == 0)
+		return HOOK_TCX;
+	return HOOK_CLSACT;
 }
 
 static int unmark_side(const struct hooks *hooks, const struct hook_owner *owner,
@@ -863,11 +904,15 @@ int hooks_succeed(const struct hooks *hooks, const struct hook_owner *owner,
 	for (size_t i = 0; hook == HOOK_CLSACT && i < HOOK_SIDES && r == 0; i++)
 		r = filter_set(device, owner->sides[i].egress, FILTER_MAIN,
 			       side_program(&hooks->object->programs, &owner->sides[i]));
-	for (size_t i = 0; i < HOOK_SIDES && r == 0; i++)
-		r = hook == HOOK_CLSACT
-			    ? filter_remove(device, owner->sides[i].egress, FILTER_FRONT)
-			    : tcx_detach_side(theirs, previous, &previous->sides[i]);
-	return r == -ENOLINK || r == -ENODEV ? 0 : r;
+	for (size_t i = 0; i < HOOK_SIDES && r == 0; i++) {
+		if (hook == HOOK_CLSACT)
+			r = filter_remove(device, owner->sides[i].egress, FILTER_FRONT);
+		else
+			r = tcx_detach_side(theirs, previous, &previous->sides[i]);
+	}
+	if (r == -ENOLINK || r == -ENODEV)
+		return 0;
+	return r;
 }
 
 /* ---- Blocked devices ------------------------------------------------------------------------- */
@@ -930,7 +975,9 @@ int hooks_block_end(const char *run_dir, const char *folder, const struct hook_s
 {
 	int r = hooks_end_links(folder, sides);
 
-	return r < 0 ? r : clsact_end(run_dir, ifindex, FILTER_BLOCKER);
+	if (r < 0)
+		return r;
+	return clsact_end(run_dir, ifindex, FILTER_BLOCKER);
 }
 
 /* ---- After a daemon that is dead ------------------------------------------------------------- */
@@ -959,7 +1006,9 @@ int hooks_end_filters(const char *run_dir, uint32_t ifindex)
 		r = clsact_end(run_dir, ifindex, FILTER_BEHIND);
 	if (r == 0)
 		r = clsact_end(run_dir, ifindex, FILTER_MAIN);
-	return r < 0 ? fail_errno(r, "cannot remove the filters from device %u", ifindex) : 0;
+	if (r < 0)
+		return fail_errno(r, "cannot remove the filters from device %u", ifindex);
+	return 0;
 }
 
 int hooks_end_front(uint32_t ifindex)

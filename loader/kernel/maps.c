@@ -54,7 +54,9 @@ int map_remove(int map, const void *key)
 	do
 		r = bpf_map_delete_elem(map, key);
 	while (again(r, &try));
-	return r == -ENOENT ? 0 : r;
+	if (r == -ENOENT)
+		return 0;
+	return r;
 }
 
 int map_clear_percpu(int map, const void *key, size_t value_bytes)
@@ -65,7 +67,9 @@ int map_clear_percpu(int map, const void *key, size_t value_bytes)
 
 	if (cpus < 0)
 		return cpus;
-	return values ? map_put(map, key, values) : -ENOMEM;
+	if (!values)
+		return -ENOMEM;
+	return map_put(map, key, values);
 }
 
 int map_put_batch(int map, const uint32_t *keys, const void *values, size_t value_bytes, size_t nr)
@@ -110,7 +114,9 @@ void *map_mmap(int map, size_t bytes)
 {
 	void *memory = mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_SHARED, map, 0);
 
-	return memory == MAP_FAILED ? NULL : memory;
+	if (memory == MAP_FAILED)
+		return NULL;
+	return memory;
 }
 
 int map_info(int map, struct bpf_map_info *info)
@@ -140,7 +146,9 @@ int map_open_inner(int outer, uint32_t index)
 	uint32_t id;
 	int r = map_get(outer, &index, &id);
 
-	return r < 0 ? r : bpf_map_get_fd_by_id(id);
+	if (r < 0)
+		return r;
+	return bpf_map_get_fd_by_id(id);
 }
 
 int program_run(int program, const void *data, size_t bytes, uint32_t *result)
@@ -174,13 +182,17 @@ int pin_open(const char *path)
 int pin_open_optional(const char *path, int *fd)
 {
 	*fd = pin_open(path);
-	return *fd >= 0 || *fd == -ENOENT ? 0 : fail_errno(*fd, "cannot open %s", path);
+	if (*fd >= 0 || *fd == -ENOENT)
+		return 0;
+	return fail_errno(*fd, "cannot open %s", path);
 }
 
 int pin_folder_open_optional(const char *path, DIR **dir)
 {
 	*dir = opendir(path);
-	return *dir || errno == ENOENT ? 0 : fail_errno(-errno, "cannot open %s", path);
+	if (*dir || errno == ENOENT)
+		return 0;
+	return fail_errno(-errno, "cannot open %s", path);
 }
 
 char *pin_folder_next(DIR *dir)
@@ -220,7 +232,9 @@ int pin_replace(int fd, const char *path)
 
 int pin_remove(const char *path)
 {
-	return unlink(path) < 0 && errno != ENOENT ? -errno : 0;
+	if (unlink(path) < 0 && errno != ENOENT)
+		return -errno;
+	return 0;
 }
 
 int pin_restore(int fd, const char *path)
@@ -231,7 +245,12 @@ int pin_restore(int fd, const char *path)
 	if (access(path, F_OK) == 0 || errno != ENOENT)
 		return 0;
 	snprintf(folder, sizeof(folder), "%.*s", (int)(strrchr(path, '/') - path), path);
-	r = fd < 0 ? fd : access(folder, F_OK) == 0 ? 0 : directory_make(folder, 0700);
+	if (fd < 0)
+		r = fd;
+	else if (access(folder, F_OK) == 0)
+		r = 0;
+	else
+		r = directory_make(folder, 0700);
 	if (r == 0)
 		r = bpf_obj_pin(fd, path);
 	if (r < 0)

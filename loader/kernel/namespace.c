@@ -61,9 +61,9 @@ static enum attached link_attached(const char *instance, const char *folder, con
 		return ATTACHED_NOTHING;
 	*pinned = true;
 	/* info.tcx, which headers of 6.1 lack, begins like info.xdp. */
-	return bpf_obj_get_info_by_fd(link, &info, &bytes) == 0 && info.xdp.ifindex == 0
-		       ? ATTACHED_NOTHING
-		       : ATTACHED_LINK;
+	if (bpf_obj_get_info_by_fd(link, &info, &bytes) == 0 && info.xdp.ifindex == 0)
+		return ATTACHED_NOTHING;
+	return ATTACHED_LINK;
 }
 
 /* `known`: the maps name a device for this folder. */
@@ -106,7 +106,8 @@ static enum attached vports_attached(const char *instance, int port_slots)
 
 		snprintf(folder, sizeof(folder), "vports/%s", name);
 		one = folder_attached(instance, folder, has_slot(instance, name, port_slots));
-		max = one > max ? one : max;
+		if (one > max)
+			max = one;
 	}
 	return max;
 }
@@ -123,7 +124,8 @@ static enum attached uplinks_attached(const char *instance, int uplink_list)
 		if (map_get(uplink_list, &i, &uplink) < 0 || !uplink.name[0])
 			continue;
 		one = folder_attached(instance, uplink_folder(uplink.name, folder), uplink.ifindex);
-		max = one > max ? one : max;
+		if (one > max)
+			max = one;
 	}
 	return max;
 }
@@ -212,5 +214,7 @@ int namespace_check(const char *instance)
 	r = forget_vports(port_slots, near_slots);
 	if (r == 0)
 		r = forget_uplinks(uplink_list);
-	return r < 0 ? fail_errno(r, "cannot forget its devices") : 0;
+	if (r < 0)
+		return fail_errno(r, "cannot forget its devices");
+	return 0;
 }

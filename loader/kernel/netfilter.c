@@ -20,7 +20,9 @@ int netfilter_open(struct netfilter *netfilter)
 {
 	int r = netlink_watch(NETLINK_NETFILTER, 0, &netfilter->socket);
 
-	return r == -EPROTONOSUPPORT ? 0 : r;
+	if (r == -EPROTONOSUPPORT)
+		return 0;
+	return r;
 }
 
 void netfilter_close(struct netfilter *netfilter)
@@ -67,8 +69,11 @@ static int first_letter(const char *path)
 	_cleanup_close_ int fd = open(path, O_RDONLY | O_CLOEXEC);
 	unsigned char letter = 0;
 
-	if (fd < 0)
-		return errno == ENOENT ? -1 : '1';
+	if (fd < 0) {
+		if (errno == ENOENT)
+			return -1;
+		return '1';
+	}
 	return read(fd, &letter, 1) < 0 ? '1' : letter;
 }
 

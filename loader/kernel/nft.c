@@ -28,7 +28,9 @@ static int spawn_nft(char *path, bool quiet)
 	posix_spawn_file_actions_destroy(&actions);
 	if (r == 0 && waitpid(child, &status, 0) < 0)
 		r = -errno;
-	return r == 0 && status ? -EIO : r;
+	if (r == 0 && status)
+		return -EIO;
+	return r;
 }
 
 int nft_run(const char *run_dir, const char *text, bool quiet)
@@ -44,9 +46,14 @@ int nft_run(const char *run_dir, const char *text, bool quiet)
 	unlink(path);
 	if (r == -ENOENT)
 		return fail(r, "nft(8) is missing: install nftables");
-	if (r == -EIO)
-		return quiet ? r : fail(r, "nft refuses dfw's table; dfwd's log has the reason");
-	return r < 0 ? fail_errno(r, "cannot run nft") : 0;
+	if (r == -EIO) {
+		if (quiet)
+			return r;
+		return fail(r, "nft refuses dfw's table; dfwd's log has the reason");
+	}
+	if (r < 0)
+		return fail_errno(r, "cannot run nft");
+	return 0;
 }
 
 /* nft has no escape for a quote. An asterisk is a wildcard, and a backslash may escape one. */

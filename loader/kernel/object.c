@@ -59,7 +59,9 @@ int object_unpin_rest(const char *instance)
 	char path[PATH_MAX];
 	int r = directory_remove(gone_path(instance, path));
 
-	return r < 0 ? fail_errno(r, "cannot remove the pins under %s", path) : 0;
+	if (r < 0)
+		return fail_errno(r, "cannot remove the pins under %s", path);
+	return 0;
 }
 
 int object_unpin(const char *instance)
@@ -98,7 +100,9 @@ static int read_layout(const char *instance, struct dfw_layout *layout)
 				  instance);
 	if (fd == -ESTALE)
 		return refuse_pin(path, "has a layout that this build does not know", instance);
-	return r < 0 ? fail_errno(r, "%s", path) : 0;
+	if (r < 0)
+		return fail_errno(r, "%s", path);
+	return 0;
 }
 
 /* How many maps this build pins for the whole instance. */
@@ -181,7 +185,9 @@ static int reuse_map(struct bpf_map *map, const char *instance)
 		return refuse_pin(
 			path, "is missing: another build made these pins, or somebody removed it",
 			instance);
-	return r < 0 ? fail_errno(r, "%s", path) : 0;
+	if (r < 0)
+		return fail_errno(r, "%s", path);
+	return 0;
 }
 
 static int reuse_maps(struct object *object)
@@ -251,8 +257,10 @@ static int pin_first(struct object *object, int (*finish_previous)(const struct 
 {
 	static const char *const folders[] = {"programs", "vports", "uplinks", NULL};
 	char unfinished[PATH_MAX], path[PATH_MAX];
-	int r = map_put(object->secrets, ONLY_KEY, &object->secret_words) ?: sign_layout(object);
+	int r = map_put(object->secrets, ONLY_KEY, &object->secret_words);
 
+	if (r == 0)
+		r = sign_layout(object);
 	if (r < 0)
 		return fail_errno(r, "cannot write the first values of the maps");
 	object_activate(object, (struct dfw_revision){.revision = 1});
@@ -287,15 +295,18 @@ int log_from_library(const char *prefix, const char *format, va_list arguments)
 
 	if (length < 0)
 		return length;
-	log_debug("%s%.*s", prefix, length - (length && text[length - 1] == '\n'), text);
+	if (length && text[length - 1] == '\n')
+		length--;
+	log_debug("%s%.*s", prefix, length, text);
 	free(text);
 	return length;
 }
 
 static int print_libbpf(enum libbpf_print_level level, const char *format, va_list arguments)
 {
-	return load_log && level == LIBBPF_WARN ? vfprintf(load_log, format, arguments)
-						: log_from_library("", format, arguments);
+	if (load_log && level == LIBBPF_WARN)
+		return vfprintf(load_log, format, arguments);
+	return log_from_library("", format, arguments);
 }
 
 /* libbpf forgets the templates when it loads. */
@@ -420,7 +431,9 @@ static int load_object(struct object *object)
 	if (!object->current)
 		return fail_errno(-errno, "cannot mmap the active revision");
 	r = make_grace_maps(object);
-	return r < 0 ? fail_errno(r, "cannot make a map") : 0;
+	if (r < 0)
+		return fail_errno(r, "cannot make a map");
+	return 0;
 }
 
 void object_keep_secret(const struct object *object, __u64 words[DFW_HASH_WORDS])
@@ -444,7 +457,9 @@ static int find_secrets(struct object *object)
 	else if (getrandom(secrets, sizeof(*secrets), 0) != sizeof(*secrets))
 		return fail_errno(-errno, "no random numbers");
 	object_keep_secret(object, object->skeleton->rodata->flow_hash_secret);
-	return r < 0 ? fail_errno(r, "%s", path) : 0;
+	if (r < 0)
+		return fail_errno(r, "%s", path);
+	return 0;
 }
 
 void object_hear_libbpf(void)
@@ -521,8 +536,11 @@ int object_open(struct object *object, const char *instance, enum pins_access ac
 		r = namespace_check(instance);
 	if (r == 0)
 		r = open_skeleton(object);
-	if (r == 0)
-		r = object_read_shapes(object, object->skeleton->obj) ?: shape_own_maps(object);
+	if (r == 0) {
+		r = object_read_shapes(object, object->skeleton->obj);
+		if (r == 0)
+			r = shape_own_maps(object);
+	}
 	if (r == 0 && object->reopened)
 		r = choose_maps(object, maps_fit);
 	if (r == 0 && object->reopened)
@@ -568,7 +586,9 @@ static int remove_other_builds(const struct object *object, const char *pins)
 		if (r < 0)
 			break;
 	}
-	return r < 0 ? fail_errno(r, "cannot remove %s", path) : 0;
+	if (r < 0)
+		return fail_errno(r, "cannot remove %s", path);
+	return 0;
 }
 
 int object_pin_programs(struct object *object)
@@ -579,7 +599,9 @@ int object_pin_programs(struct object *object)
 	if (r < 0)
 		return r;
 	r = sign_layout(object);
-	return r < 0 ? fail_errno(r, "cannot sign the layout") : remove_other_builds(object, pins);
+	if (r < 0)
+		return fail_errno(r, "cannot sign the layout");
+	return remove_other_builds(object, pins);
 }
 
 enum dfw_preemption object_preemption(const struct object *object)
@@ -605,8 +627,10 @@ int object_restore_pins(const struct object *object)
 			nr += pin_restore(bpf_map__fd(map),
 					  pin_path(object->instance, bpf_map__name(map), path));
 	}
-	if (access(pin_path(object->instance, "vports", path), F_OK) < 0)
-		nr += directory_make(path, 0700) == 0;
+	if (access(pin_path(object->instance, "vports", path), F_OK) < 0) {
+		if (directory_make(path, 0700) == 0)
+			nr++;
+	}
 	return nr;
 }
 
@@ -696,9 +720,11 @@ int object_packets_end(const struct object *object)
 static int run_sweep(const struct object *object, const struct dfw_sweep_request *request)
 {
 	uint32_t result;
+	int r = program_run(object->programs.sweep, request, sizeof(*request), &result);
 
-	return program_run(object->programs.sweep, request, sizeof(*request), &result)
-		       ?: (int)result;
+	if (r != 0)
+		return r;
+	return (int)result;
 }
 
 int object_sweep(const struct object *object, uint32_t slot, enum dfw_sweep_op op)
@@ -720,5 +746,7 @@ int object_reclass(const struct object *object, const struct dfw_reclass_request
 	uint32_t changed;
 	int r = program_run(object->programs.reclass, request, sizeof(*request), &changed);
 
-	return r == 0 && changed != request->nr ? -ENOENT : r;
+	if (r == 0 && changed != request->nr)
+		return -ENOENT;
+	return r;
 }

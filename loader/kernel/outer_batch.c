@@ -20,9 +20,11 @@ static void *put_queue(void *data)
 {
 	struct outer_queue *queue = data;
 
-	queue->result = queue->removes ? map_remove(queue->outer, &queue->keys[0])
-				       : map_put_batch(queue->outer, queue->keys, queue->maps,
-						       sizeof(queue->maps[0]), queue->nr);
+	if (queue->removes)
+		queue->result = map_remove(queue->outer, &queue->keys[0]);
+	else
+		queue->result = map_put_batch(queue->outer, queue->keys, queue->maps,
+					      sizeof(queue->maps[0]), queue->nr);
 	return NULL;
 }
 

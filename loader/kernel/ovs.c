@@ -204,9 +204,9 @@ static int ovs_connect(struct ovs *ovs)
 
 	ovs_socket_path(ovs->name, address.sun_path, sizeof(address.sun_path));
 	ovs->fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-	return ovs->fd < 0 || connect(ovs->fd, (struct sockaddr *)&address, sizeof(address)) < 0
-		       ? -errno
-		       : 0;
+	if (ovs->fd < 0 || connect(ovs->fd, (struct sockaddr *)&address, sizeof(address)) < 0)
+		return -errno;
+	return 0;
 }
 
 static void ovs_send(struct ovs *ovs, const struct requests *out)
@@ -368,8 +368,11 @@ static int receive_openflow(struct ovs *ovs)
 		return read_openflow(ovs, ovs->input, length);
 	}
 	bytes = recv(ovs->fd, ovs->input + ovs->nr_input, length - ovs->nr_input, 0);
-	if (bytes <= 0)
-		return bytes < 0 ? -errno : -ECONNRESET;
+	if (bytes <= 0) {
+		if (bytes < 0)
+			return -errno;
+		return -ECONNRESET;
+	}
 	ovs->nr_input += (size_t)bytes;
 	return 0;
 }

@@ -39,8 +39,11 @@ static int lock_folder(const char *path, int *lock)
 
 	if (fd < 0)
 		return -errno;
-	if (flock(fd, LOCK_EX | LOCK_NB) < 0)
-		return errno == EWOULDBLOCK ? -EBUSY : -errno;
+	if (flock(fd, LOCK_EX | LOCK_NB) < 0) {
+		if (errno == EWOULDBLOCK)
+			return -EBUSY;
+		return -errno;
+	}
 	if (fstat(fd, &ours) < 0 || stat(path, &there) < 0)
 		return -errno;
 	if (ours.st_dev != there.st_dev || ours.st_ino != there.st_ino)
@@ -64,7 +67,9 @@ int pins_lock(const char *instance, int *lock)
 	char path[PATH_MAX];
 	int r = lock_folder(pin_path(instance, NULL, path), lock);
 
-	return r < 0 && r != -ENOENT ? fail_lock(instance, path, r) : r;
+	if (r < 0 && r != -ENOENT)
+		return fail_lock(instance, path, r);
+	return r;
 }
 
 /* -ESTALE: a crashed start had left the folder; retry. */
@@ -76,16 +81,23 @@ static int make_unfinished(const char *path, int *lock)
 
 	mkdir(DFW_PIN_ROOT, 0755);
 	made = mkdir(path, 0700) == 0;
-	if (!made && errno != EEXIST)
-		return errno == ENOENT ? -ESTALE : -errno;
+	if (!made && errno != EEXIST) {
+		if (errno == ENOENT)
+			return -ESTALE;
+		return -errno;
+	}
 	r = lock_folder(path, &folder);
 	if (r == 0 && !made) {
 		r = directory_remove(path);
-		return r < 0 ? r : -ESTALE;
+		if (r < 0)
+			return r;
+		return -ESTALE;
 	}
 	if (r == 0)
 		*lock = TAKE_FD(folder);
-	return r == -ENOENT ? -ESTALE : r;
+	if (r == -ENOENT)
+		return -ESTALE;
+	return r;
 }
 
 int pins_lock_or_make(const char *instance, int *lock)
@@ -99,7 +111,9 @@ int pins_lock_or_make(const char *instance, int *lock)
 			return r;
 		r = make_unfinished(pins_unfinished_path(instance, NULL, path), lock);
 	}
-	return r < 0 ? fail_lock(instance, path, r) : 0;
+	if (r < 0)
+		return fail_lock(instance, path, r);
+	return 0;
 }
 
 int pins_lock_unfinished(const char *instance, int *lock)
@@ -109,7 +123,9 @@ int pins_lock_unfinished(const char *instance, int *lock)
 
 	for (int i = 0; i < TRIES && r == -ESTALE; i++)
 		r = make_unfinished(pins_unfinished_path(instance, NULL, path), lock);
-	return r < 0 ? fail_lock(instance, path, r) : 0;
+	if (r < 0)
+		return fail_lock(instance, path, r);
+	return 0;
 }
 
 /* ---- Another build's pins -------------------------------------------------------------------- */

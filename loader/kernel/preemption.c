@@ -37,9 +37,9 @@ enum dfw_preemption preemption_of_kernel(void)
 	uname(&kernel);
 	if (!strstr(kernel.version, "PREEMPT_RT") && access(REAL_TIME_FILE, F_OK) < 0)
 		return DFW_PREEMPTION_NONE;
-	return strverscmp(kernel.release, "6.15") >= 0 || verifier_knows_sleepers()
-		       ? DFW_PREEMPTION_NESTED
-		       : DFW_PREEMPTION_SERIAL;
+	if (strverscmp(kernel.release, "6.15") >= 0 || verifier_knows_sleepers())
+		return DFW_PREEMPTION_NESTED;
+	return DFW_PREEMPTION_SERIAL;
 }
 
 /* ---- Waiting for packet handlers ------------------------------------------------------------- */
@@ -67,7 +67,9 @@ static int read_cpu_list(const char *text, cpu_set_t *cpus)
 			CPU_SET(first, cpus);
 		text = end + 1;
 	} while (*end == ',');
-	return CPU_COUNT(cpus) <= MAX_CPUS ? 0 : -E2BIG;
+	if (CPU_COUNT(cpus) <= MAX_CPUS)
+		return 0;
+	return -E2BIG;
 }
 
 static int visit_cpus(const cpu_set_t *cpus)
@@ -97,7 +99,9 @@ int cpus_visit(void)
 
 	if (preemption_of_kernel() != DFW_PREEMPTION_NONE)
 		return -EOPNOTSUPP;
-	r = file_read(ONLINE, ONLINE_BYTES, &online, &bytes) ?: read_cpu_list(online, &cpus);
+	r = file_read(ONLINE, ONLINE_BYTES, &online, &bytes);
+	if (r == 0)
+		r = read_cpu_list(online, &cpus);
 	if (r < 0)
 		return r;
 	if (policy < 0 || sched_getparam(0, &usual) < 0 ||

@@ -43,7 +43,9 @@ static int undo_joining(const char *instance, const char *run_dir)
 
 	if (r == 0)
 		r = uplinks_end_all(instance, run_dir);
-	return r < 0 ? r : object_unpin(instance);
+	if (r < 0)
+		return r;
+	return object_unpin(instance);
 }
 
 int previous_recover(const char *instance, const char *run_dir)
@@ -66,7 +68,9 @@ int previous_recover(const char *instance, const char *run_dir)
 	} else if (r == -ENOENT) {
 		r = 0;
 	}
-	return r < 0 ? r : pins_move(name, instance);
+	if (r < 0)
+		return r;
+	return pins_move(name, instance);
 }
 
 int previous_end(const char *instance, const char *run_dir)
@@ -78,7 +82,9 @@ int previous_end(const char *instance, const char *run_dir)
 	if (r < 0 || access(pin_path(name, NULL, path), F_OK) < 0)
 		return r;
 	r = attach_end_all(name, run_dir, false);
-	return r < 0 ? r : object_unpin(name);
+	if (r < 0)
+		return r;
+	return object_unpin(name);
 }
 
 /* ---- Reading by names ------------------------------------------------------------------------ */
@@ -120,8 +126,9 @@ static int read_element(struct previous *previous, const char *vport, const char
 	element->type = (int)info.btf_value_type_id;
 	element->bytes = (info.value_size + 7) & ~7U;
 	element->values = calloc((size_t)cpus, element->bytes);
-	return element->btf && element->values ? map_get(element->map, &key, element->values)
-					       : -ESTALE;
+	if (element->btf && element->values)
+		return map_get(element->map, &key, element->values);
+	return -ESTALE;
 }
 
 /* Copies a member of a CPU's value, up to the smaller of the two builds' sizes. Returns the
@@ -162,7 +169,9 @@ static int read_previous_config(struct previous *previous, const char *name,
 	config->name[DFW_VPORT_NAME_LEN - 1] = '\0';
 	config->flags &= DFW_VPORT_READY | DFW_VPORT_HELD | DFW_VPORT_SHARED | DFW_VPORT_REVERSED |
 			 DFW_VPORT_HOST;
-	return config->slot < DFW_MAX_VPORTS && strcmp(config->name, name) == 0 ? 0 : -ESTALE;
+	if (config->slot < DFW_MAX_VPORTS && strcmp(config->name, name) == 0)
+		return 0;
+	return -ESTALE;
 }
 
 int previous_counters(struct previous *previous, const struct vport *vport, uint32_t direction,
@@ -275,9 +284,9 @@ int previous_open(struct previous *previous, const struct hooks *hooks)
 	char path[PATH_MAX];
 
 	pins_previous(hooks->object->instance, previous->instance);
-	return access(pin_path(previous->instance, NULL, path), F_OK) < 0
-		       ? -ENOENT
-		       : open_vports(previous, hooks);
+	if (access(pin_path(previous->instance, NULL, path), F_OK) < 0)
+		return -ENOENT;
+	return open_vports(previous, hooks);
 }
 
 void previous_choose_hook(const struct previous *previous, struct hooks *hooks)
@@ -374,7 +383,9 @@ int previous_retire(const struct object *object, struct previous *previous,
 	int r = object_packets_end(object);
 
 	for (size_t i = 0; i < nr && r == 0; i++) {
-		r = succeed_previous(previous, hooks, vports[i]) ?: alone(data, vports[i]);
+		r = succeed_previous(previous, hooks, vports[i]);
+		if (r == 0)
+			r = alone(data, vports[i]);
 		if (r < 0)
 			fail_errno(r, "vport %s: cannot detach the previous programs",
 				   vports[i]->spec->name);
@@ -387,7 +398,9 @@ int previous_retire(const struct object *object, struct previous *previous,
 		if (vports[i]->ifindex)
 			hooks_unmark_end(hooks, &owner, vports[i]->ifindex);
 	}
-	return r < 0 ? r : object_unpin(previous->instance);
+	if (r < 0)
+		return r;
+	return object_unpin(previous->instance);
 }
 
 /* ---- Another build's interrupted upgrade ----------------------------------------------------- */
@@ -402,13 +415,18 @@ static int switch_vport(struct previous *led, struct vport *vport, bool lead)
 	char *flags = r < 0 ? NULL : TAKE(0, is, flags);
 	char *since = r < 0 ? NULL : TAKE(0, is, led_since_cs);
 
-	if (!flags || !since)
-		return r < 0 ? r : -ESTALE;
+	if (!flags || !since) {
+		if (r < 0)
+			return r;
+		return -ESTALE;
+	}
 	vport->config.flags |= DFW_VPORT_LEADING;
 	if (lead && !(is.flags & DFW_VPORT_JOINING))
 		return 0;
-	is.flags = lead ? (is.flags | DFW_VPORT_LEADING) & ~DFW_VPORT_JOINING
-			: is.flags & ~DFW_VPORT_UPGRADING;
+	if (lead)
+		is.flags = (is.flags | DFW_VPORT_LEADING) & ~DFW_VPORT_JOINING;
+	else
+		is.flags = is.flags & ~DFW_VPORT_UPGRADING;
 	memcpy(flags, &is.flags, sizeof(is.flags));
 	if (lead)
 		memcpy(since, &now_cs, sizeof(now_cs));
@@ -446,5 +464,7 @@ int previous_finish(const struct object *object)
 	cleanup_close(&led.object.programs.out);
 	previous_close(&led);
 	previous_close(&previous);
-	return r < 0 ? fail_errno(r, "cannot finish the upgrade that was interrupted") : 0;
+	if (r < 0)
+		return fail_errno(r, "cannot finish the upgrade that was interrupted");
+	return 0;
 }

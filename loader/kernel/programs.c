@@ -44,7 +44,9 @@ static int loaded_program(const struct bpf_object *loaded, const char *name)
 {
 	const struct bpf_program *program = bpf_object__find_program_by_name(loaded, name);
 
-	return program ? bpf_program__fd(program) : -ENOENT;
+	if (!program)
+		return -ENOENT;
+	return bpf_program__fd(program);
 }
 
 void programs_close(struct programs *programs)
@@ -83,7 +85,9 @@ int programs_link(const struct bpf_object *loaded)
 
 		r = program < 0 ? program : map_put(map, &i, &program);
 	}
-	return r < 0 ? r : map;
+	if (r < 0)
+		return r;
+	return map;
 }
 
 int programs_keep(const struct bpf_object *loaded, const char *pins, const char *build,
@@ -107,7 +111,9 @@ int programs_keep(const struct bpf_object *loaded, const char *pins, const char 
 				program_path(pins, build, program_table[i].pin, path));
 	if (r == 0)
 		r = programs_open(pins, build, programs, path);
-	return r < 0 ? fail_errno(r, "%s", path) : 0;
+	if (r < 0)
+		return fail_errno(r, "%s", path);
+	return 0;
 }
 
 int programs_open(const char *pins, const char *build, struct programs *programs, char *path)
@@ -137,7 +143,9 @@ int programs_pin(const char *pins, const struct programs *programs)
 	for (size_t i = 0; i < ARRAY_SIZE(program_table) && r == 0; i++)
 		r = pin_replace(*program_fd(programs, i),
 				program_path(pins, NULL, program_table[i].pin, path));
-	return r < 0 ? fail_errno(r, "cannot pin a program at %s", path) : 0;
+	if (r < 0)
+		return fail_errno(r, "cannot pin a program at %s", path);
+	return 0;
 }
 
 int programs_restore_pins(const char *pins, const char *build, const struct programs *programs)

@@ -37,7 +37,9 @@ static int fill_array(int map, const struct map_shape *shape, const void *values
 	keys = calloc(nr + 1, sizeof(*keys));
 	for (uint32_t i = 0; keys && i < nr; i++)
 		keys[i] = i;
-	return keys ? map_put_batch(map, keys, values, shape->value_bytes, nr) : -ENOMEM;
+	if (!keys)
+		return -ENOMEM;
+	return map_put_batch(map, keys, values, shape->value_bytes, nr);
 }
 
 /* Creates an array of `capacity` elements that begins with the `nr` values. Returns its fd. */
@@ -48,7 +50,9 @@ static int make_array(const struct object *object, const struct outer_map *outer
 		object_make_map(object, &outer->inner, name, capacity ? (uint32_t)capacity : 1);
 	int r = map < 0 ? map : fill_array(map, &outer->inner, values, nr);
 
-	return r < 0 ? r : TAKE_FD(map);
+	if (r < 0)
+		return r;
+	return TAKE_FD(map);
 }
 
 /* ---- Tables ---------------------------------------------------------------------------------- */
@@ -110,7 +114,9 @@ static int make_filled(const struct object *object, const struct outer_map *oute
 	_cleanup_close_ int map = object_make_map(object, &outer->inner, name, (uint32_t)capacity);
 	int r = map < 0 ? map : fill(map, compiled);
 
-	return r < 0 ? r : TAKE_FD(map);
+	if (r < 0)
+		return r;
+	return TAKE_FD(map);
 }
 
 int tables_make(const struct object *object, uint32_t index, const struct compiled *compiled,
@@ -140,7 +146,9 @@ int tables_make(const struct object *object, uint32_t index, const struct compil
 		r = outer_batch_add(batch, object->l4_classes.fd, index,
 				    make_array(object, &object->l4_classes, "l4_classes",
 					       compiled->l4, DFW_L4_BLOCKS, DFW_L4_BLOCKS));
-	return r < 0 ? fail_errno(r, "cannot make the tables of addresses and services") : 0;
+	if (r < 0)
+		return fail_errno(r, "cannot make the tables of addresses and services");
+	return 0;
 }
 
 /* ---- Rule sets ------------------------------------------------------------------------------- */
@@ -195,7 +203,9 @@ int ruleset_make(const struct object *object, const struct compiled_ruleset *rul
 			     &maps->chunks);
 	if (r == 0)
 		r = map_put(object->rulesets, &index, &header);
-	return r < 0 ? fail_errno(r, "cannot make the rule sets") : 0;
+	if (r < 0)
+		return fail_errno(r, "cannot make the rule sets");
+	return 0;
 }
 
 bool rule_texts_pin(const struct object *object, const struct policy *policy, uint32_t generation)
@@ -321,7 +331,9 @@ int rows_hash(const struct object *object, uint32_t index, const struct compiled
 	header.serial = like->header.serial; /* the compiler does not set it */
 	*hash = hash_bytes(0, &header, sizeof(header));
 	r = hash_array(&object->row_refs, index, like->nr_refs, hash);
-	return r < 0 ? r : hash_array(&object->row_chunks, index, like->nr_chunks, hash);
+	if (r < 0)
+		return r;
+	return hash_array(&object->row_chunks, index, like->nr_chunks, hash);
 }
 
 uint64_t compiled_rows_hash(const struct compiled_ruleset *ruleset, uint32_t tables)
@@ -446,8 +458,11 @@ int ruleset_equal(const struct object *object, uint32_t index,
 	if (r == 0 && (header.overridden ||
 		       memcmp(header.hash, ruleset->header.hash, sizeof(header.hash)) != 0))
 		return 0;
-	if (r == 0)
-		r = ruleset_hash(object, index, &rules) ?: rows_hash(object, index, ruleset, &rows);
+	if (r == 0) {
+		r = ruleset_hash(object, index, &rules);
+		if (r == 0)
+			r = rows_hash(object, index, ruleset, &rows);
+	}
 	if (r < 0 && r != -ENOENT)
 		return fail_errno(r, "cannot read the rule sets");
 	return r == 0 && rules == compiled_ruleset_hash(ruleset) &&
@@ -462,7 +477,11 @@ int row_maps_open(const struct object *object, uint32_t index, struct row_maps *
 		maps->refs = map_open_inner(object->row_refs.fd, index);
 	if (maps->chunks < 0)
 		maps->chunks = map_open_inner(object->row_chunks.fd, index);
-	return maps->refs < 0 ? maps->refs : maps->chunks < 0 ? maps->chunks : 0;
+	if (maps->refs < 0)
+		return maps->refs;
+	if (maps->chunks < 0)
+		return maps->chunks;
+	return 0;
 }
 
 int row_write(const struct row_maps *maps, const struct compiled_ruleset *ruleset,
@@ -472,7 +491,9 @@ int row_write(const struct row_maps *maps, const struct compiled_ruleset *rulese
 
 	for (uint32_t i = change->chunk; i < change->chunk + change->nr_chunks && r == 0; i++)
 		r = map_put(maps->chunks, &i, &ruleset->chunks[i]);
-	return r < 0 ? r : map_put(maps->refs, &change->ref, &ruleset->refs[change->ref]);
+	if (r < 0)
+		return r;
+	return map_put(maps->refs, &change->ref, &ruleset->refs[change->ref]);
 }
 
 /* ---- Removal --------------------------------------------------------------------------------- */
@@ -560,7 +581,9 @@ int tables_collect(const struct object *object, const struct index_use *use)
 	/* Clear the headers last, so that an interrupted collection is repeated. */
 	for (size_t i = 0; i < nr && r == 0; i++)
 		r = map_put(object->rulesets, &keys[i], &none);
-	return r < 0 ? fail_errno(r, "cannot free the previous revision's rule sets") : 0;
+	if (r < 0)
+		return fail_errno(r, "cannot free the previous revision's rule sets");
+	return 0;
 }
 
 /* ---- Decisions ------------------------------------------------------------------------------- */

@@ -33,7 +33,9 @@ static const char *const mode_names[UPLINK_MODES] = {
 
 const char *uplink_mode_name(enum uplink_mode mode)
 {
-	return mode < UPLINK_MODES ? mode_names[mode] : NULL;
+	if (mode < UPLINK_MODES)
+		return mode_names[mode];
+	return NULL;
 }
 
 int uplink_mode_parse(const char *text, enum uplink_mode *mode)
@@ -91,7 +93,9 @@ static int ethtool_ioctl(const char *device, void *command)
 	struct ifreq request = {.ifr_data = command};
 
 	device_name_bytes(device, request.ifr_name);
-	return fd < 0 || ioctl(fd, SIOCETHTOOL, &request) < 0 ? -errno : 0;
+	if (fd < 0 || ioctl(fd, SIOCETHTOOL, &request) < 0)
+		return -errno;
+	return 0;
 }
 
 /* Drivers on which XDP costs more than it gains. Either it forces large packets to be segmented (on
@@ -230,8 +234,10 @@ static int choose_hook(const struct hooks *hooks, struct uplink *uplink, uint32_
 	int r;
 
 	uplink->hook = DFW_UPLINK_TC;
-	uplink->cause =
-		uplink->mode == UPLINK_AUTO ? driver_cause(uplink->name) : DFW_UPLINK_CAUSE_NONE;
+	if (uplink->mode == UPLINK_AUTO)
+		uplink->cause = driver_cause(uplink->name);
+	else
+		uplink->cause = DFW_UPLINK_CAUSE_NONE;
 	if (uplink->cause)
 		return 0;
 	r = attach_xdp(hooks, uplink, ifindex, uplink->mode == UPLINK_GENERIC);
@@ -241,7 +247,9 @@ static int choose_hook(const struct hooks *hooks, struct uplink *uplink, uint32_
 		log_notice("uplink %s: without XDP: %s", uplink->name, cause_text(uplink->cause));
 		return 0;
 	}
-	return r < 0 ? fail_xdp(uplink, r) : 0;
+	if (r < 0)
+		return fail_xdp(uplink, r);
+	return 0;
 }
 
 /* ---- Attaching ------------------------------------------------------------------------------- */
@@ -249,9 +257,10 @@ static int choose_hook(const struct hooks *hooks, struct uplink *uplink, uint32_
 static int detach_xdp(const struct hooks *hooks, struct uplink *uplink, uint32_t ifindex)
 {
 	char path[PATH_MAX];
-	int r = xdp_end(hooks->object->paths, ifindex)
-			?: pin_remove(pin_of(hooks, uplink, "xdp", path));
+	int r = xdp_end(hooks->object->paths, ifindex);
 
+	if (r == 0)
+		r = pin_remove(pin_of(hooks, uplink, "xdp", path));
 	if (r < 0)
 		return fail_errno(r, "uplink %s: cannot detach the XDP program", uplink->name);
 	hide_tags(uplink);
@@ -350,9 +359,12 @@ int uplink_find(const struct hooks *hooks, struct uplink *uplink)
 		return 0;
 	uplink->cause = known.cause < DFW_UPLINK_CAUSE_COUNT ? known.cause : 0;
 	uplink->dispatcher = state.dispatcher;
-	uplink->hook = !state.attached ? DFW_UPLINK_TC
-		       : state.generic ? DFW_UPLINK_GENERIC
-				       : DFW_UPLINK_NATIVE;
+	if (!state.attached)
+		uplink->hook = DFW_UPLINK_TC;
+	else if (state.generic)
+		uplink->hook = DFW_UPLINK_GENERIC;
+	else
+		uplink->hook = DFW_UPLINK_NATIVE;
 	/* The previous dfwd died halfway through a detach: attach again. */
 	if (uplink->hook != known.hook)
 		has_no_device(hooks, uplink);
@@ -412,7 +424,9 @@ int uplink_publish(const struct object *object, const struct uplink *uplink)
 	device_name_bytes(uplink->name, shown.name);
 	memcpy(shown.table, uplink->table, sizeof(shown.table));
 	r = map_put(object->uplink_list, &uplink->number, &shown);
-	return r < 0 ? fail_errno(r, "uplink %s", uplink->name) : 0;
+	if (r < 0)
+		return fail_errno(r, "uplink %s", uplink->name);
+	return 0;
 }
 
 /* ---- After a daemon that is dead ------------------------------------------------------------- */
@@ -430,7 +444,9 @@ static int end_uplink(const char *instance, const char *run_dir, int paths,
 		r = hooks_end_filters(run_dir, uplink->ifindex);
 	if (r == 0)
 		r = xdp_end(paths, uplink->ifindex);
-	return r < 0 ? fail_errno(r, "uplink %.15s: cannot detach", uplink->name) : 0;
+	if (r < 0)
+		return fail_errno(r, "uplink %.15s: cannot detach", uplink->name);
+	return 0;
 }
 
 /* A dfwd that died while it attached has made the uplink's folder, but not listed its device. */
@@ -465,5 +481,7 @@ int uplinks_end_all(const char *instance, const char *run_dir)
 	for (uint32_t i = 0; map >= 0 && i < DFW_MAX_UPLINKS && r == 0; i++)
 		if (map_get(map, &i, &uplink) == 0 && uplink.name[0])
 			r = end_uplink(instance, run_dir, paths, &uplink);
-	return r < 0 ? r : end_unlisted(instance, paths);
+	if (r < 0)
+		return r;
+	return end_unlisted(instance, paths);
 }

@@ -106,7 +106,9 @@ static int part_make_map(const struct object *object, const struct part *part,
 			? flow_table_init(map, part_table_size(part, profile))
 			: 0;
 
-	return r < 0 ? r : TAKE_FD(map);
+	if (r < 0)
+		return r;
+	return TAKE_FD(map);
 }
 
 void vport_free(struct vport *vport)
@@ -140,7 +142,9 @@ static int vport_make_config(const struct object *object, const struct dfw_vport
 		object_make_map(object, &object->configs.inner, "vport_config", 1);
 	int r = map < 0 ? map : map_put(map, ONLY_KEY, config);
 
-	return r < 0 ? r : TAKE_FD(map);
+	if (r < 0)
+		return r;
+	return TAKE_FD(map);
 }
 
 /* ---- Creating a vport ------------------------------------------------------------------------ */
@@ -160,7 +164,9 @@ static int pin_part(const char *folder, const char *pin, int made)
 
 	part_path(folder, pin, path);
 	r = map < 0 ? map : bpf_obj_pin(map, path);
-	return r < 0 ? fail_errno(r, "cannot make the map %s", path) : 0;
+	if (r < 0)
+		return fail_errno(r, "cannot make the map %s", path);
+	return 0;
 }
 
 int vport_make_map(const struct object *object, const char *pin,
@@ -231,7 +237,9 @@ static struct vport *vport_new(struct vport_spec **spec, const struct dfw_vport_
 static int open_state(const struct object *object, struct vport *vport)
 {
 	vport->state = vport_open_map(object, vport, "state");
-	return vport->state < 0 ? fail_errno(vport->state, "vport %s", vport->spec->name) : 0;
+	if (vport->state < 0)
+		return fail_errno(vport->state, "vport %s", vport->spec->name);
+	return 0;
 }
 
 static int make_vport_folder(const struct object *object, const struct vport *vport)
@@ -268,7 +276,9 @@ int vport_create_with(const struct object *object, struct vport_spec **spec,
 	if (!new)
 		return -ENOMEM;
 	new->made_ns = monotonic_ns();
-	r = make_vport_folder(object, new) ?: open_state(object, new);
+	r = make_vport_folder(object, new);
+	if (r == 0)
+		r = open_state(object, new);
 	if (r < 0) {
 		*spec = TAKE_PTR(new->spec);
 		return r;
@@ -336,7 +346,9 @@ int vports_install(const struct object *object, struct vport *const *vports, siz
 	if (r < 0)
 		return r;
 	r = outer_batch_put(&batch);
-	return r < 0 ? fail_errno(r, "cannot install the maps of vports") : 0;
+	if (r < 0)
+		return fail_errno(r, "cannot install the maps of vports");
+	return 0;
 }
 
 /* The three maps of flows fit only together. New ones are first pinned as NAME%next, in this order.
@@ -372,7 +384,9 @@ static int install_next_tables(const struct object *object, struct vport *vport)
 		if (r == 0 && rename(next, path) < 0)
 			r = -errno;
 	}
-	return r < 0 ? fail_errno(r, "cannot install %s", next) : 0;
+	if (r < 0)
+		return fail_errno(r, "cannot install %s", next);
+	return 0;
 }
 
 /* ---- Taking over ----------------------------------------------------------------------------- */
@@ -414,8 +428,11 @@ int vport_open_pins(const struct object *object, struct vport_spec **spec,
 	new->installed = config->flags & DFW_VPORT_READY;
 	if (r == 0)
 		r = check_part(object, new, &object->rule_totals, "rule_totals");
-	if (r == 0)
-		r = install_next_tables(object, new) ?: open_state(object, new);
+	if (r == 0) {
+		r = install_next_tables(object, new);
+		if (r == 0)
+			r = open_state(object, new);
+	}
 	if (r == 0)
 		*vport = TAKE_PTR(new);
 	return r;
@@ -458,11 +475,15 @@ int vport_destroy(const struct object *object, const char *name, uint32_t slot)
 	}
 	one = outer_batch_put(&batch);
 	r = r < 0 ? r : one;
-	for (uint32_t key = slot * DFW_DIRECTIONS; key < (slot + 1) * DFW_DIRECTIONS; key++)
-		r = r ?: map_remove(object->would_drops, &key);
+	for (uint32_t key = slot * DFW_DIRECTIONS; key < (slot + 1) * DFW_DIRECTIONS; key++) {
+		if (r == 0)
+			r = map_remove(object->would_drops, &key);
+	}
 	one = directory_remove(pin_vport_path(object->instance, name, NULL, path));
 	r = r < 0 ? r : one;
-	return r < 0 ? fail_errno(r, "vport %s: cannot remove all of its maps", name) : 0;
+	if (r < 0)
+		return fail_errno(r, "vport %s: cannot remove all of its maps", name);
+	return 0;
 }
 
 /* ---- Changing -------------------------------------------------------------------------------- */
@@ -517,7 +538,9 @@ static int copy_one_flow(const struct dfw_flow_entry *entry, void *data)
 	int r = entry->flow.state == DFW_FLOW_DEAD ? 0 : flow_filler_put(filler, entry);
 
 	/* A half-open flow gives way in a full bucket, as it does to packets. */
-	return r == -E2BIG && filler->size.overflow.first == DFW_OVERFLOW_HALF_OPEN ? 0 : r;
+	if (r == -E2BIG && filler->size.overflow.first == DFW_OVERFLOW_HALF_OPEN)
+		return 0;
+	return r;
 }
 
 /* Copies the flows of a table into maps of other sizes. -E2BIG: they do not fit. */
@@ -528,7 +551,9 @@ static int copy_flows(const struct object *object, const int *old, const int *ne
 
 	if (r == 0)
 		r = flow_table_each(old[table], old[MORE_FLOWS], copy_one_flow, &filler);
-	return r < 0 ? r : flow_filler_write(&filler, new[MORE_FLOWS]);
+	if (r < 0)
+		return r;
+	return flow_filler_write(&filler, new[MORE_FLOWS]);
 }
 
 /* A flow's place depends on the size of its table, and both tables share `more_flows`. So all three
@@ -541,8 +566,10 @@ static int resize_flows(const struct object *object, struct vport *vport,
 
 	for (size_t i = 0; i < ARRAY_SIZE(table_pins) && r == 0; i++) {
 		old[i] = vport_open_map(object, vport, table_pins[i]);
-		new[i] = old[i] < 0 ? old[i]
-				    : part_make_map(object, find_part(table_pins[i]), profile);
+		if (old[i] < 0)
+			new[i] = old[i];
+		else
+			new[i] = part_make_map(object, find_part(table_pins[i]), profile);
 		r = new[i] < 0 ? new[i] : 0;
 	}
 	for (size_t i = 0; i < MORE_FLOWS && r == 0; i++)
@@ -553,7 +580,9 @@ static int resize_flows(const struct object *object, struct vport *vport,
 		cleanup_close(&old[i]);
 		cleanup_close(&new[i]);
 	}
-	return r < 0 ? r : install_next_tables(object, vport);
+	if (r < 0)
+		return r;
+	return install_next_tables(object, vport);
 }
 
 /* Fragments are not copied: they live for seconds, and their map evicts the oldest anyway. */

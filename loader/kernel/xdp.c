@@ -58,8 +58,11 @@ static int programs_of(uint32_t ifindex, struct xdp_multiprog **programs)
 static struct xdp_program *next_program(const struct xdp_multiprog *programs,
 					const struct xdp_program *program)
 {
-	if (xdp_multiprog__is_legacy(programs))
-		return program ? NULL : xdp_multiprog__main_prog(programs);
+	if (xdp_multiprog__is_legacy(programs)) {
+		if (program)
+			return NULL;
+		return xdp_multiprog__main_prog(programs);
+	}
 	return xdp_multiprog__next_prog(program, programs);
 }
 
@@ -154,7 +157,9 @@ static int attach_alone(struct dfw_xdp *skeleton, const struct xdp_hook *hook,
 		return r;
 	r = bpf_xdp_attach((int)hook->ifindex, bpf_program__fd(skeleton->progs.dfw_xdp),
 			   hook->generic ? XDP_FLAGS_SKB_MODE : XDP_FLAGS_DRV_MODE, &options);
-	return r < 0 ? r : pin_replace(bpf_program__fd(skeleton->progs.dfw_xdp), hook->pin);
+	if (r < 0)
+		return r;
+	return pin_replace(bpf_program__fd(skeleton->progs.dfw_xdp), hook->pin);
 }
 
 /* With a dispatcher, the new program joins before the previous one leaves. If both see a packet,
@@ -198,9 +203,10 @@ static int attach_to_hook(const struct object *object, const struct xdp_hook *ho
 	}
 	if (r < 0)
 		return r;
-	r = previous && xdp_multiprog__is_legacy(programs)
-		    ? attach_alone(skeleton, hook, previous)
-		    : join_dispatcher(skeleton, hook, previous);
+	if (previous && xdp_multiprog__is_legacy(programs))
+		r = attach_alone(skeleton, hook, previous);
+	else
+		r = join_dispatcher(skeleton, hook, previous);
 	/* Since Linux 6.12, libxdp 1.3's dispatcher cannot hold a program that changes packets. */
 	if (r == -EINVAL && !programs) {
 		dfw_xdp__destroy(skeleton);
@@ -218,7 +224,9 @@ int xdp_attach(const struct object *object, const struct xdp_hook *hook)
 	/* Drivers return these if an MTU, a ring or an offload is incompatible with XDP. */
 	if (r == -EINVAL || r == -ERANGE || r == -EMSGSIZE || r == -E2BIG)
 		return -EOPNOTSUPP;
-	return r == -EEXIST ? -EBUSY : r;
+	if (r == -EEXIST)
+		return -EBUSY;
+	return r;
 }
 
 /* ---- Detaching ------------------------------------------------------------------------------- */
@@ -235,7 +243,9 @@ int xdp_end(int paths, uint32_t ifindex)
 			    " may be another instance's. Remove the program with "
 			    "`xdp-loader unload DEVICE --id %u`, and try again",
 			    ifindex, xdp_program__id(ours));
-	return ours ? detach_program(programs, ours, ifindex) : r;
+	if (!ours)
+		return r;
+	return detach_program(programs, ours, ifindex);
 }
 
 /* libxdp_clean_references would do it, but also for devices of that index in other network

@@ -41,5 +41,7 @@ int revision_bump(struct realised *realised)
 {
 	int r = revision_activate(realised, realised->revision.generation, realised->revision.bank);
 
-	return r < 0 ? fail_errno(r, "cannot have flows decided again by the new rules") : 0;
+	if (r < 0)
+		return fail_errno(r, "cannot have flows decided again by the new rules");
+	return 0;
 }

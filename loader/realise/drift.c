@@ -179,7 +179,9 @@ static int compare_vport(struct drift *drift, size_t i)
 		return 0;
 	}
 	r = compare_vport_rules(drift, vport, &config, wanted);
-	return r == 0 && revision->in_place ? compare_vport_rows(drift, vport, &config, wanted) : r;
+	if (r == 0 && revision->in_place)
+		return compare_vport_rows(drift, vport, &config, wanted);
+	return r;
 }
 
 static json_t *drift_result_json(const struct drift *drift, size_t nr)
@@ -220,7 +222,9 @@ static int compare_kernel(struct drift *drift, size_t *next, uint64_t budget_ns)
 		r = compare_vport(drift, (*next)++);
 	if (r < 0 || *next >= nr)
 		*next = 0;
-	return r < 0 ? fail_errno(r, "cannot compare the kernel with the policy") : 0;
+	if (r < 0)
+		return fail_errno(r, "cannot compare the kernel with the policy");
+	return 0;
 }
 
 int drift_check(struct realised *realised, json_t **result)

@@ -67,7 +67,9 @@ static int remake_totals(const struct object *object, const struct vport *vport,
 	}
 	r = pin_replace(new,
 			pin_vport_path(object->instance, vport->spec->name, "rule_totals", path));
-	return r < 0 ? r : TAKE_FD(new);
+	if (r < 0)
+		return r;
+	return TAKE_FD(new);
 }
 
 static int fold_rule(int totals, const struct dfw_rule_total_key *rule,
@@ -149,9 +151,10 @@ int hits_fold(const struct object *object, const struct vport *vport, int previo
 	r = totals < 0 ? totals : sum_parts(previous_hits, hits_count, &sums);
 	if (r == 0)
 		r = fold_all(object, vport, &totals, sums, rules, hits_count);
-	return r < 0 ? fail_errno(r, "vport %s: the hits of its previous rules are lost",
-				  vport->spec->name)
-		     : 0;
+	if (r < 0)
+		return fail_errno(r, "vport %s: the hits of its previous rules are lost",
+				  vport->spec->name);
+	return 0;
 }
 
 struct totals_read {
@@ -188,7 +191,8 @@ int hits_fold_totals(const struct object *object, const struct vport *vport, int
 		r = rules && hits ? map_each(previous_totals, read_one_total, &read) : -ENOMEM;
 	if (r == 0)
 		r = fold_all(object, vport, &totals, hits, rules, read.nr);
-	return r < 0 ? fail_errno(r, "vport %s: its earlier hits of rules are lost",
-				  vport->spec->name)
-		     : 0;
+	if (r < 0)
+		return fail_errno(r, "vport %s: its earlier hits of rules are lost",
+				  vport->spec->name);
+	return 0;
 }

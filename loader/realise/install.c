@@ -40,9 +40,11 @@ int install_find_use(const struct realised *realised, struct index_use *use)
 
 		if (config->flags & DFW_VPORT_READY)
 			r = use_rulesets(realised->object, use, config->ruleset);
-		if (r == 0 && config->flags & DFW_VPORT_STAGED_POLICY)
-			r = map_get(realised->object->staged_rulesets, &config->slot, &staged)
-				    ?: use_rulesets(realised->object, use, staged.ruleset);
+		if (r == 0 && config->flags & DFW_VPORT_STAGED_POLICY) {
+			r = map_get(realised->object->staged_rulesets, &config->slot, &staged);
+			if (r == 0)
+				r = use_rulesets(realised->object, use, staged.ruleset);
+		}
 		if (r < 0)
 			return r;
 	}
@@ -119,7 +121,9 @@ static int renew_ruleset(struct revision *revision, uint32_t index)
 	int r = ruleset_renew(revision->realised->object, index, next_serial(revision->realised));
 
 	revision->renewed = true;
-	return r < 0 ? fail_errno(r, "cannot renew rule set %u", index) : 1;
+	if (r < 0)
+		return fail_errno(r, "cannot renew rule set %u", index);
+	return 1;
 }
 
 /* Looks for an active rule set that equals rule set i. Returns 1 if found, 0 if not. */
@@ -149,8 +153,11 @@ static int install_ruleset(struct revision *revision, const struct index_use *cu
 {
 	int r = share ? find_revision_ruleset(revision, current, i) : 0;
 
-	if (r != 0)
-		return r < 0 ? r : 0;
+	if (r != 0) {
+		if (r < 0)
+			return r;
+		return 0;
+	}
 	return install_new_ruleset(revision->realised, &revision->compiled->rulesets[i],
 				   revision->tables, &revision->use, &revision->batch,
 				   &revision->rulesets[i], &revision->maps[i]);
@@ -170,7 +177,9 @@ static int install_rulesets(struct revision *revision, bool share)
 		revision->maps[i] = (struct row_maps){-1, -1};
 	for (size_t i = 0; i < compiled->nr_rulesets && r == 0; i++)
 		r = install_ruleset(revision, &current, share, i);
-	return r == 0 && revision->renewed ? object_grace_period(revision->realised->object) : r;
+	if (r == 0 && revision->renewed)
+		return object_grace_period(revision->realised->object);
+	return r;
 }
 
 int install_compiled(struct revision *revision)
@@ -306,7 +315,9 @@ static int fill_config(const struct revision *revision, size_t i,
 				     revision->in_place ? revision->realised->live.rulesets
 							: revision->rulesets,
 				     revision->of_vport[i], installed);
-	return r < 0 ? fail_errno(r, "vport %s", spec->name) : 0;
+	if (r < 0)
+		return fail_errno(r, "vport %s", spec->name);
+	return 0;
 }
 
 /* A starting VM waits for its vport. So in place the vport gets its final maps at once, the same
@@ -391,7 +402,9 @@ static int install_bank(struct revision *revision, const struct vport *vport,
 				    !installed || installed->same_rules
 					    ? map_open_inner(object->hits.fd, active)
 					    : vport_make_map(object, "hits", &installed->config));
-	return r < 0 ? fail_errno(r, "vport %s: cannot install its maps", vport->spec->name) : 0;
+	if (r < 0)
+		return fail_errno(r, "vport %s: cannot install its maps", vport->spec->name);
+	return 0;
 }
 
 int install_vports(struct revision *revision)

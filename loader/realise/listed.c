@@ -80,8 +80,10 @@ static size_t count_listed(const struct address_list *list)
 		const struct group_prefix *there =
 			prefix_list_seek(&list->now, &at, &list->next.items[i]);
 
-		nr += list->next.items[i].class != 0;
-		nr -= there && there->class;
+		if (list->next.items[i].class != 0)
+			nr++;
+		if (there && there->class)
+			nr--;
 	}
 	return nr;
 }
@@ -97,10 +99,14 @@ static int rebuild_listed(struct listed *listed, const struct object *object)
 	if (nr) {
 		map = object_make_map(object, &object->addr_exact.inner, "listed",
 				      (uint32_t)capacity);
-		r = map < 0 ? map
-			    : insert_listed(map, &list->now, &list->next)
-				      ?: insert_listed(map, &list->next, &(struct prefix_list){})
-				      ?: map_put(object->addr_exact.fd, &listed_index, &map);
+		if (map < 0)
+			r = map;
+		else
+			r = insert_listed(map, &list->now, &list->next);
+		if (r == 0)
+			r = insert_listed(map, &list->next, &(struct prefix_list){});
+		if (r == 0)
+			r = map_put(object->addr_exact.fd, &listed_index, &map);
 	} else {
 		r = map_remove(object->addr_exact.fd, &listed_index);
 	}
@@ -123,7 +129,9 @@ int listed_write(struct listed *listed, const struct object *object)
 	if (list->now.nr + list->next.nr > listed->capacity ||
 	    list->next.nr > count_listed(list) + SPARE_ELEMENTS)
 		return rebuild_listed(listed, object);
-	r = insert_listed(listed->map, &list->next, &list->now) ?: reclass_listed(list, object);
+	r = insert_listed(listed->map, &list->next, &list->now);
+	if (r == 0)
+		r = reclass_listed(list, object);
 	listed->stale = r < 0;
 	if (r < 0)
 		return fail_errno(r, "cannot change the table of the addresses in groups");
@@ -133,8 +141,9 @@ int listed_write(struct listed *listed, const struct object *object)
 
 int listed_tidy(struct listed *listed, const struct object *object)
 {
-	return 2 * listed->list.nr_tombstones > listed->list.now.nr ? rebuild_listed(listed, object)
-								    : 0;
+	if (2 * listed->list.nr_tombstones > listed->list.now.nr)
+		return rebuild_listed(listed, object);
+	return 0;
 }
 
 /* ---- Comparing ------------------------------------------------------------------------------- */
@@ -163,7 +172,11 @@ static int sum_lists(const struct listed *listed, const struct object *object, i
 	for (size_t i = 0; i < now->nr; i++)
 		sum_listed(&now->items[i].address, &now->items[i].class, wanted);
 	*map = map_open_inner(object->addr_exact.fd, DFW_LISTED);
-	return *map == -ENOENT ? 0 : *map < 0 ? *map : map_each(*map, sum_listed, found);
+	if (*map == -ENOENT)
+		return 0;
+	if (*map < 0)
+		return *map;
+	return map_each(*map, sum_listed, found);
 }
 
 int listed_hashes(const struct listed *listed, const struct object *object, uint64_t *found,

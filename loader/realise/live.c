@@ -123,7 +123,11 @@ static int open_tables(struct live *live, const struct object *object)
 		if (live->spaces < 0)
 			return live->spaces;
 	}
-	return live->exact < 0 ? live->exact : live->prefix < 0 ? live->prefix : 0;
+	if (live->exact < 0)
+		return live->exact;
+	if (live->prefix < 0)
+		return live->prefix;
+	return 0;
 }
 
 static int open_v4(struct live *live, const struct object *object)
@@ -136,7 +140,9 @@ static int open_v4(struct live *live, const struct object *object)
 	if (map < 0)
 		return map;
 	live->v4 = map_mmap(map, live->compiled->capacity_v4_nodes * sizeof(*live->v4));
-	return live->v4 ? 0 : -errno;
+	if (!live->v4)
+		return -errno;
+	return 0;
 }
 
 static int write_rows(struct live *live, const struct object *object,
@@ -202,7 +208,9 @@ static int write_classes(struct live *live, const struct object *object,
 		request.nr++;
 	}
 	r = object_reclass(object, &request);
-	return r < 0 ? r : (int)request.nr;
+	if (r < 0)
+		return r;
+	return (int)request.nr;
 }
 
 static int write_one(const struct live *live, const struct address_change *change)
@@ -211,10 +219,10 @@ static int write_one(const struct live *live, const struct address_change *chang
 	struct dfw_prefix_key prefix = {.prefix_bits = change->prefix_bits};
 	const struct dfw_space_key in_space =
 		space_key_of(change->space, &change->address, change->prefix_bits);
-	const void *key = exact		  ? (const void *)&change->address
-			  : change->space ? (const void *)&in_space
-					  : &prefix;
-	const int map = exact ? live->exact : change->space ? live->spaces : live->prefix;
+	const void *trie_key = change->space ? (const void *)&in_space : &prefix;
+	const void *key = exact ? (const void *)&change->address : trie_key;
+	const int trie = change->space ? live->spaces : live->prefix;
+	const int map = exact ? live->exact : trie;
 
 	memcpy(prefix.bytes, change->address.bytes, sizeof(prefix.bytes));
 	return change->listed ? map_put(map, key, &change->class) : map_remove(map, key);
@@ -234,7 +242,9 @@ static int write_addresses(struct live *live, const struct object *object,
 		else
 			r = write_one(live, change) ?: 1;
 	}
-	return r < 0 ? r : 0;
+	if (r < 0)
+		return r;
+	return 0;
 }
 
 static void undo_addresses(struct live *live, const struct object *object,
@@ -320,9 +330,10 @@ int live_follow_list(struct live *live, const struct object *object)
 	struct compiled_changes changes;
 	bool changed;
 
-	return live->compiled ? finish(live, object, &changes,
-				       compiled_follow_list(live->compiled, &changes), &changed)
-			      : -ENOTSUP;
+	if (!live->compiled)
+		return -ENOTSUP;
+	return finish(live, object, &changes, compiled_follow_list(live->compiled, &changes),
+		      &changed);
 }
 
 int live_change_vports(struct live *live, const struct object *object,

@@ -110,7 +110,11 @@ static const struct vport_spec *find_local(const void *data, const char *name)
 
 	if (vport && (vport->left_out || vport == revision->wanted.gone))
 		return NULL;
-	return wanted ? wanted->spec : vport ? vport->spec : NULL;
+	if (wanted)
+		return wanted->spec;
+	if (!vport)
+		return NULL;
+	return vport->spec;
 }
 
 /* Resolves the claims of the wanted vports, as a change or as all of the cluster's. */
@@ -158,7 +162,9 @@ static int list_revision_vports(struct revision *revision, bool all)
 		return r;
 	revision->of_vport = calloc(wanted->nr + 1, sizeof(*revision->of_vport));
 	revision->installed = calloc(wanted->nr + 1, sizeof(*revision->installed));
-	return revision->of_vport && revision->installed ? 0 : -ENOMEM;
+	if (revision->of_vport && revision->installed)
+		return 0;
+	return -ENOMEM;
 }
 
 int realised_vports(struct realised *realised, const struct policy *policy,
@@ -197,9 +203,10 @@ int realised_compile(const struct realised *realised, const struct policy *polic
 	_cleanup_free_ struct policy_member *members = policy_prefix_members(
 		&realised->members, realised->instance->config.management, policy, &nr_members);
 
-	return members ? policy_compile_beside(policy, vports, nr, members, nr_members,
-					       &realised->lists.list, compiled, errors)
-		       : -ENOMEM;
+	if (!members)
+		return -ENOMEM;
+	return policy_compile_beside(policy, vports, nr, members, nr_members, &realised->lists.list,
+				     compiled, errors);
 }
 
 /* Starts over with all vports, and compiles them. */
@@ -282,7 +289,9 @@ static int prepare_revision(struct revision *begun, enum scope scope, struct rev
 		r = compile_revision(new, errors);
 	if (r == 0)
 		*revision = TAKE_PTR(new);
-	return r == -ENOMEM ? fail_errno(r, "cannot compile the policy") : r;
+	if (r == -ENOMEM)
+		return fail_errno(r, "cannot compile the policy");
+	return r;
 }
 
 /* NULL: no memory. */
@@ -502,7 +511,9 @@ static int install_with_list(struct revision *revision)
 
 	if (r == 0)
 		r = listed_restore(&realised->lists, realised->object, &revision->changed);
-	return r == 0 && revision->changed && !changed ? install_in_kernel(revision) : r;
+	if (r == 0 && revision->changed && !changed)
+		return install_in_kernel(revision);
+	return r;
 }
 
 /* The new tables hold the whole wanted state, so they need no overrides. */
@@ -601,7 +612,12 @@ static int commit_in_place(struct revision *revision)
 	if (r < 0)
 		return r;
 	changed |= any_opens(revision);
-	r = revision->changed ? flip_revision(revision) : changed ? revision_bump(realised) : 0;
+	if (revision->changed)
+		r = flip_revision(revision);
+	else if (changed)
+		r = revision_bump(realised);
+	else
+		r = 0;
 	if (r == 0 && revision->changed)
 		resolve(revision);
 	if (r == 0)
@@ -611,7 +627,8 @@ static int commit_in_place(struct revision *revision)
 	if (r < 0) /* the tables are ahead of the vports */
 		return realised_fail(realised, r);
 	take_specs(revision);
-	realised->changes.in_place += revision->policy && (changed || revision->changed);
+	if (revision->policy && (changed || revision->changed))
+		realised->changes.in_place++;
 	return 0;
 }
 
@@ -622,7 +639,9 @@ static int compile_after_all(struct revision *revision)
 	int r = compile_revision(revision, &errors);
 
 	fail_policy(r, &errors);
-	return r < 0 ? fail_errno(r, "cannot compile the policy") : 0;
+	if (r < 0)
+		return fail_errno(r, "cannot compile the policy");
+	return 0;
 }
 
 /* Activates the new tables if possible, and else corrects the active ones by overrides. */
@@ -655,7 +674,8 @@ int revision_commit(struct revision *revision)
 		r = commit_in_place(revision);
 		if (r != -ENOSPC && r != -ENOTSUP)
 			return r;
-		realised->changes.no_space += r == -ENOSPC;
+		if (r == -ENOSPC)
+			realised->changes.no_space++;
 		r = compile_after_all(revision);
 		if (r < 0)
 			return r;

@@ -26,7 +26,9 @@ int realised_read(struct realised *realised)
 	if (r < 0)
 		return fail_errno(r, "cannot read which revision is active");
 	r = decisions_last_serial(realised->object, &realised->serial);
-	return r < 0 ? fail_errno(r, "cannot read which previous rule sets are remembered") : 0;
+	if (r < 0)
+		return fail_errno(r, "cannot read which previous rule sets are remembered");
+	return 0;
 }
 
 /* The vports that the kernel has, read once for all entries of the list. */
@@ -74,8 +76,10 @@ static int read_found_rules(const struct object *object, struct found *found,
 		if (index >= DFW_MAX_RULESETS)
 			return -EBADMSG;
 		set = &found->rulesets[index];
-		r = set->ids ? 0
-			     : ruleset_rule_ids(object, index, &set->ids, &set->nr, &set->actions);
+		if (set->ids)
+			r = 0;
+		else
+			r = ruleset_rule_ids(object, index, &set->ids, &set->nr, &set->actions);
 		if (r < 0)
 			return r;
 		if (set->nr > config->hits_count - config->hits_base[direction])
@@ -108,7 +112,9 @@ static int fold_left_over(struct realised *realised, struct found *found, struct
 	r = map_get(config_map, ONLY_KEY, &previous);
 	if (r == 0)
 		r = read_found_rules(realised->object, found, &previous, &rules);
-	return r < 0 ? r : hits_fold(realised->object, vport, pinned, rules, previous.hits_count);
+	if (r < 0)
+		return r;
+	return hits_fold(realised->object, vport, pinned, rules, previous.hits_count);
 }
 
 static bool is_active(const struct realised *realised, const struct outer_map *outer, uint32_t slot,
@@ -153,8 +159,9 @@ static int note_config(struct found *found, uint32_t slot, const struct dfw_vpor
 	found->configs[slot] = *config;
 	found->taken[slot] = true;
 	name[DFW_VPORT_NAME_LEN - 1] = '\0';
-	return json_object_set_new_nocheck(found->slots, name, json_integer(slot)) < 0 ? -ENOMEM
-										       : 0;
+	if (json_object_set_new_nocheck(found->slots, name, json_integer(slot)) < 0)
+		return -ENOMEM;
+	return 0;
 }
 
 /* Notes the active config of the folder's slot. -ENOENT: the vport is incomplete. */
@@ -182,7 +189,9 @@ static int read_folder(const struct realised *realised, const char *name, struct
 	/* The slot still has the maps of an earlier vport. */
 	if (r == 0 && strncmp(config.name, name, sizeof(config.name)) != 0)
 		return -ENOENT;
-	return r < 0 ? r : note_config(found, slot, &config);
+	if (r < 0)
+		return r;
+	return note_config(found, slot, &config);
 }
 
 /* Reads the vports that dfwd does not have yet. Finds the slots through the vports' folders: before
@@ -217,7 +226,9 @@ static const struct dfw_vport_config *find_config(const struct found *found, con
 {
 	const json_t *slot = json_object_get(found->slots, name);
 
-	return slot ? &found->configs[json_integer_value(slot)] : NULL;
+	if (!slot)
+		return NULL;
+	return &found->configs[json_integer_value(slot)];
 }
 
 static int restore_existing(struct realised *realised, struct found *found,
@@ -359,7 +370,9 @@ static int check_list(const struct vports *vports, const json_t *json, const str
 			    "%s is missing. Restore the file, or remove " VPORTS_SAVED_FILE
 			    " beside it to start without vports",
 			    path);
-	return missing ? -ESTALE : 0;
+	if (missing)
+		return -ESTALE;
+	return 0;
 }
 
 int vports_restore(struct realised *realised)

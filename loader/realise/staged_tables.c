@@ -34,7 +34,9 @@ static int make_tables(struct realised *realised, const struct compiled *compile
 					&rulesets[i], &maps);
 		row_maps_close(&maps);
 	}
-	return r == 0 ? outer_batch_put(&batch) : r;
+	if (r != 0)
+		return r;
+	return outer_batch_put(&batch);
 }
 
 /* ---- Vports ---------------------------------------------------------------------------------- */
@@ -72,7 +74,9 @@ static int set_staged_policy(const struct object *object, struct vport *vport,
 	memcpy(staged.ruleset, config.ruleset, sizeof(staged.ruleset));
 	staged.flags = config.flags;
 	r = map_put(object->staged_rulesets, &vport->slot, &staged);
-	return r < 0 ? r : switches_set(object, vport, DFW_VPORT_STAGED_POLICY, 0);
+	if (r < 0)
+		return r;
+	return switches_set(object, vport, DFW_VPORT_STAGED_POLICY, 0);
 }
 
 /* Makes the next realise_tidy free the tables that are now unused. */
@@ -102,7 +106,9 @@ int staged_tables_load(struct realised *realised, const struct policy *policy,
 	if (r == 0 && tables->compiled->nr_vports)
 		r = make_tables(realised, tables->compiled, tables->rulesets);
 	leave_previous(realised);
-	return r < 0 ? fail_errno(r, "cannot load the policy beside the active one") : 0;
+	if (r < 0)
+		return fail_errno(r, "cannot load the policy beside the active one");
+	return 0;
 }
 
 void staged_tables_free(struct staged_tables *tables)
@@ -124,7 +130,9 @@ int staged_tables_put(struct realised *realised, const struct staged_tables *tab
 				    &(struct dfw_difference){}, BPF_NOEXIST);
 	for (size_t i = 0; i < realised->vports->nr && r == 0; i++)
 		r = set_staged_policy(realised->object, realised->vports->list[i], tables);
-	return r < 0 ? fail_errno(r, "cannot put the staged policy into the kernel") : 0;
+	if (r < 0)
+		return fail_errno(r, "cannot put the staged policy into the kernel");
+	return 0;
 }
 
 int staged_tables_end(struct realised *realised)
@@ -159,8 +167,13 @@ static bool is_shared(const char *name)
 
 static int load_judge(const struct object *object, struct dfw_judge *judge)
 {
+	int r;
+
 	object_keep_secret(object, judge->rodata->flow_hash_secret);
-	return object_share_maps(object, judge->obj, is_shared) ?: dfw_judge__load(judge);
+	r = object_share_maps(object, judge->obj, is_shared);
+	if (r != 0)
+		return r;
+	return dfw_judge__load(judge);
 }
 
 struct judging {
@@ -180,7 +193,9 @@ static int run_judge(const struct judging *judging, const struct view_flow *flow
 	int r = program_run(bpf_program__fd(judging->judge->progs.dfw_judge), &query, sizeof(query),
 			    &verdict->word);
 
-	return r == 0 && verdict->reason == DFW_REASON_INTERNAL ? -EIO : r;
+	if (r == 0 && verdict->reason == DFW_REASON_INTERNAL)
+		return -EIO;
+	return r;
 }
 
 static uint32_t class_of_fields(const struct compiled *compiled, uint32_t packed, uint16_t vlan)
@@ -238,7 +253,9 @@ int staged_tables_judge(const struct realised *realised, const struct staged_tab
 			r = view_flows(realised->instance->name, judging.vport->spec->name, NULL,
 				       judge_flow, &judging);
 	}
-	return r < 0 ? fail_errno(r, "cannot check the active flows against the policy") : 0;
+	if (r < 0)
+		return fail_errno(r, "cannot check the active flows against the policy");
+	return 0;
 }
 
 /* ---- Differences ----------------------------------------------------------------------------- */
@@ -257,5 +274,7 @@ int staged_tables_forget(const struct object *object, const uint16_t *slot)
 		else if (!slot)
 			map_put(map, &key, &(struct dfw_difference){});
 	}
-	return r == -ENOENT ? 0 : r;
+	if (r == -ENOENT)
+		return 0;
+	return r;
 }

@@ -321,9 +321,12 @@ static void build_remote(struct boxes *boxes)
 							      (nr / 64 + 1) * sizeof(uint64_t));
 			boxes->names[i][k / 64] |= 1ULL << k % 64;
 		}
-	for (size_t i = 0; i < classes->nr; i++)
-		wanted[i] = i < boxes->regions->first_named ? classes->items[i].size != 0
-							    : boxes->names[0] || boxes->names[1];
+	for (size_t i = 0; i < classes->nr; i++) {
+		if (i < boxes->regions->first_named)
+			wanted[i] = classes->items[i].size != 0;
+		else
+			wanted[i] = boxes->names[0] || boxes->names[1];
+	}
 	build_box_dimension(boxes, &(struct box_source){classes, wanted, DFW_DIM_REMOTE},
 			    &boxes->remote);
 }
@@ -390,7 +393,9 @@ static uint32_t take_rule(struct boxes *boxes, const uint32_t *rests, uint32_t r
 static const uint32_t *rests_below(const struct boxes *boxes, enum box_protocol protocol,
 				   enum box_level level)
 {
-	return level + 1 < BOX_LEVELS ? boxes_dimension(boxes, protocol, level + 1)->rest : NULL;
+	if (level + 1 < BOX_LEVELS)
+		return boxes_dimension(boxes, protocol, level + 1)->rest;
+	return NULL;
 }
 
 void boxes_all(struct boxes *boxes, enum box_protocol protocol, unsigned int keep,
@@ -541,9 +546,12 @@ void boxes_init(struct boxes *boxes, const struct regions *regions,
 		boxes->nr_rules = (boxes->end[i] + 63) / 64 * 64;
 	}
 	build_box_values(boxes, DFW_DIM_FIELDS, DFW_L4_FIELDS, DFW_L4_VALUES - 1, &boxes->fields);
-	boxes->last = regions->timeline.conditions.nr ? BOX_LEVELS
-		      : boxes->fields.nr_rows > 1     ? BOX_TIME
-						      : BOX_FIELDS;
+	if (regions->timeline.conditions.nr)
+		boxes->last = BOX_LEVELS;
+	else if (boxes->fields.nr_rows > 1)
+		boxes->last = BOX_TIME;
+	else
+		boxes->last = BOX_FIELDS;
 	build_box_time(boxes);
 	build_rests(boxes, &boxes->time, NULL);
 	build_rests(boxes, &boxes->fields, &boxes->time);

@@ -49,7 +49,9 @@ struct differ {
 /* The name of an overlap of two patterns ends with the regions, so the result needs a copy. */
 static const char *lasting_name(struct differ *differ, const struct region *region)
 {
-	return region->fqdn ? arena_printf(&differ->out->arena, "%s", region->fqdn) : NULL;
+	if (!region->fqdn)
+		return NULL;
+	return arena_printf(&differ->out->arena, "%s", region->fqdn);
 }
 
 /* Lists those of the regions whose rows are in the set. *whole: all of them are. */
@@ -70,8 +72,9 @@ static void list_regions(struct differ *differ, const struct region *regions, si
 		/* A region that no packet can be in is not listed. */
 		in[i] = region->size && row != REGION_NONE ? rows[row] : around;
 		*whole &= in[i] || !region->size;
-		families += in[i] && region->around == REGION_NONE &&
-			    region->bits <= DFW_V4_PREFIX_BITS && !region->fqdn;
+		if (in[i] && region->around == REGION_NONE && region->bits <= DFW_V4_PREFIX_BITS &&
+		    !region->fqdn)
+			families++;
 		if (in[i] == around)
 			continue;
 		*list_push(&differ->out->arena, prefixes) =

@@ -156,10 +156,10 @@ void diff_ranges_write(const struct diff_ranges *ranges, const struct diff_words
 			write_protocols(range, protocol->low, out);
 		else
 			write_type_range(range, protocol->low, out);
-		name = words && protocol->source_low && range->low == range->high
-			       ? words->port(words->data, protocol->name,
-					     range->low - protocol->low)
-			       : NULL;
+		if (words && protocol->source_low && range->low == range->high)
+			name = words->port(words->data, protocol->name, range->low - protocol->low);
+		else
+			name = NULL;
 		if (name)
 			fprintf(out, " (%s)", name);
 	}
@@ -202,7 +202,10 @@ void diff_change_write(const struct diff_change *change, const struct diff_words
 	if (!change->own)
 		fputs(", for multicast, broadcast or routing", out);
 	if (!change->local.all) {
-		fputs(!change->own ? " to " : in ? ", to " : ", from ", out);
+		if (change->own)
+			fputs(in ? ", to " : ", from ", out);
+		else
+			fputs(" to ", out);
 		diff_prefixes_write(&change->local, words, out);
 	}
 	fputs(", service ", out);

@@ -128,7 +128,8 @@ static void find_changed(struct diagram *diagram)
 		}
 		before[rule] = low ? ends[low - 1] : REGION_NONE;
 		ends[low] = rule;
-		longest += low == longest;
+		if (low == longest)
+			longest++;
 	}
 	for (uint32_t rule = longest ? ends[longest - 1] : REGION_NONE; rule != REGION_NONE;
 	     rule = before[rule])
@@ -159,7 +160,8 @@ static void collect_rows(const struct box_parts *parts, uint32_t nr_rows, uint32
 	uint32_t size = unnamed ? parts->rows_of_first : 0;
 
 	for (uint32_t i = 0; i < parts->nr_named; i++)
-		size += parts->child[parts->part_of[parts->named[i]]] == node;
+		if (parts->child[parts->part_of[parts->named[i]]] == node)
+			size++;
 	set->inverted = size > nr_rows / 2;
 	set->nr = 0;
 	/* The unnamed rows are either all in the set or all outside it. */
@@ -189,7 +191,7 @@ static int compare_edges(const void *a, const void *b)
 {
 	const struct edge *left = a, *right = b;
 
-	return (left->node > right->node) - (left->node < right->node);
+	return COMPARE(left->node, right->node);
 }
 
 static void diagram_spend(struct diagram *diagram, size_t work)
@@ -370,8 +372,10 @@ static void add_box(struct diagram *diagram, const struct edge *leaf)
 	if (id == found->boxes.nr)
 		*list_push(&found->arena, &found->boxes) = box;
 	services = &found->boxes.items[id].services[diagram->protocol];
-	*services = *services ? join_services(diagram, *services, path[BOX_SERVICE])
-			      : path[BOX_SERVICE];
+	if (*services)
+		*services = join_services(diagram, *services, path[BOX_SERVICE]);
+	else
+		*services = path[BOX_SERVICE];
 }
 
 static void unfold(struct diagram *diagram, enum box_level level, uint32_t id)

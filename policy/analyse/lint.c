@@ -172,9 +172,12 @@ static struct meeting meet_columns(const struct box_dimension *dimension,
 	while (i < a->nr && j < b->nr) {
 		uint32_t row = a->rows[i], other = b->rows[j];
 
-		both += row == other;
-		i += row <= other;
-		j += other <= row;
+		if (row == other)
+			both++;
+		if (row <= other)
+			i++;
+		if (other <= row)
+			j++;
 	}
 	only_a = a->nr - both;
 	only_b = b->nr - both;
@@ -860,7 +863,8 @@ static void tell_linted_rule(struct linter *linter, const struct rule_record *re
 		add_finding(linter, LINT_NEVER, place, name, "no packet matches it");
 		return;
 	}
-	linter->out->nr_unsure += !record->matches || (record->unsure && !record->needed);
+	if (!record->matches || (record->unsure && !record->needed))
+		linter->out->nr_unsure++;
 	if (!record->matches || (!record->used && record->unsure))
 		return;
 	if (only_names_resolver(linter, record))

@@ -163,9 +163,10 @@ static uint32_t address_class(const struct compiled *compiled, uint64_t space,
 			      const struct dfw_addr *address)
 {
 	const struct compiler *compiler = compiled->compiler;
-	uint32_t class = compiled->spaces ? address_space_class(&compiler->addresses,
-								space ?: DFW_SPACE_DEFAULT, address)
-					  : 0;
+	const uint64_t own_space = space ? space : DFW_SPACE_DEFAULT;
+	uint32_t class = compiled->spaces
+				 ? address_space_class(&compiler->addresses, own_space, address)
+				 : 0;
 
 	if (class || address_space_exact(&compiler->addresses, address, &class))
 		return class;
@@ -201,7 +202,8 @@ uint32_t lookup_with_names(const struct compiled *compiled, const struct compile
 			slot = match_classes(compiled, ruleset, packet,
 					     address_class(compiled, packet->space, &names[i]),
 					     local, first);
-			by_name = slot < by_name ? slot : by_name;
+			if (slot < by_name)
+				by_name = slot;
 		}
 		slot = by_name < by_address ? by_name : by_address;
 		rule = &ruleset->rules[slot];

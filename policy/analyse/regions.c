@@ -55,10 +55,9 @@ static int family_of(const struct dfw_addr *address, uint32_t bits)
 {
 	if (bits >= DFW_V4_PREFIX_BITS && addr_is_v4(address))
 		return 1;
-	return bits >= DFW_NAME_BITS &&
-			       (address->bytes[0] << 8 | address->bytes[1]) == DFW_NAME_FIRST
-		       ? 2
-		       : 0;
+	if (bits >= DFW_NAME_BITS && (address->bytes[0] << 8 | address->bytes[1]) == DFW_NAME_FIRST)
+		return 2;
+	return 0;
 }
 
 /* The order of address_space_each(). */
@@ -69,7 +68,9 @@ static int compare_prefixes(const void *left, const void *right)
 
 	if (order == 0)
 		order = memcmp(&a->address, &b->address, sizeof(a->address));
-	return order ?: (int)a->prefix_bits - (int)b->prefix_bits;
+	if (order != 0)
+		return order;
+	return (int)a->prefix_bits - (int)b->prefix_bits;
 }
 
 static bool region_holds(const struct region *outer, const struct dfw_addr *address, uint32_t bits)
@@ -117,12 +118,14 @@ static void add_region(struct regions *regions, const struct compiled_address *p
 	while (around != REGION_NONE &&
 	       !region_holds(&items[around], &prefix->address, prefix->prefix_bits))
 		around = items[around].around;
-	for (size_t i = 0; i < 2; i++)
-		classes[i] =
-			said[i] ? said[i]->class
-			: around != REGION_NONE
-				? regions->address_classes.items[items[around].class].classes[i]
-				: 0;
+	for (size_t i = 0; i < 2; i++) {
+		if (said[i])
+			classes[i] = said[i]->class;
+		else if (around != REGION_NONE)
+			classes[i] = regions->address_classes.items[items[around].class].classes[i];
+		else
+			classes[i] = 0;
+	}
 	region->size = prefix_size(prefix->prefix_bits);
 	if (around != REGION_NONE)
 		items[around].size -= region->size;
@@ -263,7 +266,9 @@ static const char *common_label(struct arena *arena, const char *a, const char *
 	} else if (y) {
 		both = a;
 	}
-	return policy_name_covers(a, both) && policy_name_covers(b, both) ? both : NULL;
+	if (policy_name_covers(a, both) && policy_name_covers(b, both))
+		return both;
+	return NULL;
 }
 
 /* Returns a pattern for the names that both patterns cover, or NULL. */
@@ -273,13 +278,20 @@ static const char *common_name(struct arena *arena, const char *a, const char *b
 
 	if (strcmp(a, "*") == 0 || strcmp(b, "*") == 0)
 		return strcmp(a, "*") == 0 ? b : a;
-	if (!x || !y)
-		return x || y ? NULL : common_label(arena, a, b);
+	if (!x || !y) {
+		if (x || y)
+			return NULL;
+		return common_label(arena, a, b);
+	}
 	label = common_label(arena, x + 1, y + 1);
-	rest = label ? common_name(arena, arena_printf(arena, "%.*s", (int)(x - a), a),
-				   arena_printf(arena, "%.*s", (int)(y - b), b))
-		     : NULL;
-	return rest ? arena_printf(arena, "%s.%s", rest, label) : NULL;
+	if (label)
+		rest = common_name(arena, arena_printf(arena, "%.*s", (int)(x - a), a),
+				   arena_printf(arena, "%.*s", (int)(y - b), b));
+	else
+		rest = NULL;
+	if (!rest)
+		return NULL;
+	return arena_printf(arena, "%s.%s", rest, label);
 }
 
 #define MAX_NAME_PAIRS 200000
@@ -328,7 +340,8 @@ static void classes_of_name(const struct host_names *names, const struct operand
 	size_t nr = 0;
 
 	fqdn_key(name->fqdn, key);
-	dot += key[0] == '*' && key[1] == '.';
+	if (key[0] == '*' && key[1] == '.')
+		dot++;
 	for (size_t i = 0; i < names->starred.nr && nr < REGION_NAMES; i++) {
 		const struct operand *pattern = names->starred.items[i];
 
@@ -336,13 +349,17 @@ static void classes_of_name(const struct host_names *names, const struct operand
 			continue;
 		classes[nr] = address_space_class(&compiled->compiler->addresses, DFW_SPACE_ALL,
 						  &pattern->address);
-		nr += classes[nr] != 0;
+		if (classes[nr] != 0)
+			nr++;
 	}
 	while (nr < REGION_NAMES) {
-		classes[nr] = name ? address_space_class(&compiled->compiler->addresses,
-							 DFW_SPACE_ALL, &name->address)
-				   : 0;
-		nr += classes[nr] != 0;
+		if (name)
+			classes[nr] = address_space_class(&compiled->compiler->addresses,
+							  DFW_SPACE_ALL, &name->address);
+		else
+			classes[nr] = 0;
+		if (classes[nr] != 0)
+			nr++;
 		dot = strchr(dot, '.');
 		if (!dot)
 			break;

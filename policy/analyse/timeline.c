@@ -33,10 +33,11 @@ struct time_condition {
 static struct time_condition *find_condition(const struct timeline *timeline,
 					     const struct rule_times *times, bool schedule)
 {
-	if (schedule)
-		return times->schedule.nr
-			       ? table_find_name(&timeline->schedules, times->schedule_text)
-			       : NULL;
+	if (schedule) {
+		if (!times->schedule.nr)
+			return NULL;
+		return table_find_name(&timeline->schedules, times->schedule_text);
+	}
 	return table_find(&timeline->ends, &times->end, sizeof(times->end));
 }
 
@@ -125,7 +126,8 @@ static void look_at_condition(const struct policy_zones *zones, struct time_cond
 		return;
 	if (!zone) {
 		condition->holds = moment < times->end;
-		next->end = condition->holds ? sooner_of(next->end, times->end) : next->end;
+		if (condition->holds)
+			next->end = sooner_of(next->end, times->end);
 		return;
 	}
 	set_zone(zones, zone, moment);
@@ -188,8 +190,10 @@ void timeline_init(struct timeline *timeline, const struct policy *first,
 		if (next.schedule - week > WEEK)
 			next.schedule = INT64_MAX;
 		moment = sooner_of(next.schedule, sooner_of(next.clock, next.end));
-		week = moment == next.clock || moment == next.end ? moment : week;
-		year = moment == next.end ? moment : year;
+		if (moment == next.clock || moment == next.end)
+			week = moment;
+		if (moment == next.end)
+			year = moment;
 	}
 }
 
@@ -271,8 +275,10 @@ const char *timeline_text(const struct timeline *timeline, const uint64_t *rows,
 			size_t excluded = count_excluded(timeline->conditions.items[i % nr], i < nr,
 							 rows, left, words);
 
-			best = excluded > max ? i : best;
-			max = excluded > max ? excluded : max;
+			if (excluded > max)
+				best = i;
+			if (excluded > max)
+				max = excluded;
 			*work -= words < *work ? words : *work;
 		}
 		if (!max)

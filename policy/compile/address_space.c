@@ -91,12 +91,18 @@ static struct prefix cut_prefix(const struct prefix *prefix, uint32_t bits)
 {
 	struct prefix shorter = {.bits = bits};
 
-	shorter.high = bits == 0   ? 0
-		       : bits < 64 ? prefix->high & ~0ULL << (64 - bits)
-				   : prefix->high;
-	shorter.low = bits <= 64   ? 0
-		      : bits < 128 ? prefix->low & ~0ULL << (128 - bits)
-				   : prefix->low;
+	if (bits == 0)
+		shorter.high = 0;
+	else if (bits < 64)
+		shorter.high = prefix->high & ~0ULL << (64 - bits);
+	else
+		shorter.high = prefix->high;
+	if (bits <= 64)
+		shorter.low = 0;
+	else if (bits < 128)
+		shorter.low = prefix->low & ~0ULL << (128 - bits);
+	else
+		shorter.low = prefix->low;
 	return shorter;
 }
 
@@ -111,7 +117,11 @@ static size_t family_of_prefix(const struct prefix *prefix)
 	memcpy(&pair, DFW_PAIR_BYTES, sizeof(pair));
 	if (prefix->high == be64toh(pair) && prefix->bits == DFW_ADDR_BITS)
 		return 3;
-	return contains(&v4_mapped, prefix) ? 1 : contains(&names, prefix) ? 2 : 0;
+	if (contains(&v4_mapped, prefix))
+		return 1;
+	if (contains(&names, prefix))
+		return 2;
+	return 0;
 }
 
 /* ---- Layers ---------------------------------------------------------------------------------- */
@@ -175,8 +185,9 @@ static struct address_node *node_find(const struct address_layer *layer,
 
 	while (node && contains(&node->prefix, prefix) && node->prefix.bits < prefix->bits)
 		node = node->children[bit_behind(prefix, node->prefix.bits)];
-	return node && node->prefix.bits == prefix->bits && contains(&node->prefix, prefix) ? node
-											    : NULL;
+	if (node && node->prefix.bits == prefix->bits && contains(&node->prefix, prefix))
+		return node;
+	return NULL;
 }
 
 /* Finds or creates the node of the prefix. *around is the innermost listed node that encloses it,
@@ -259,7 +270,9 @@ static const struct address_node *subtree(const struct address_layer *layer,
 
 	while (node && node->prefix.bits < prefix->bits && contains(&node->prefix, prefix))
 		node = node->children[bit_behind(prefix, node->prefix.bits)];
-	return node && contains(prefix, &node->prefix) ? node : NULL;
+	if (node && contains(prefix, &node->prefix))
+		return node;
+	return NULL;
 }
 
 /* Raises or lowers a set's reference count on the prefix. Returns whether the count has left or
@@ -397,7 +410,9 @@ static const struct address_class *class_within(struct address_space *space,
 		return class;
 	key = arena_copy(&space->arena, space->step, bytes);
 	class = intern(space, space->step, merge_sets(outer, node, space->step));
-	return class ? table_add(&space->arena, &space->by_step, key, bytes, class) : NULL;
+	if (!class)
+		return NULL;
+	return table_add(&space->arena, &space->by_step, key, bytes, class);
 }
 
 static const struct address_class *no_class(const struct address_space *space)
@@ -587,11 +602,19 @@ int address_space_change(struct address_space *space, uint64_t layer,
 	const struct address_node *around;
 	struct address_node *node = node_make(tries, &prefix, &around);
 	bool changed = false;
-	int r = layer ? follow_copies(space, node, sets) : is_copied(space, &prefix) ? -ENOTSUP : 0;
+	int r = 0;
+
+	if (layer)
+		r = follow_copies(space, node, sets);
+	else if (is_copied(space, &prefix))
+		r = -ENOTSUP;
 
 	/* An empty layer stays until the next compile. */
-	if (r < 0 || space->layers.nr > space->max_exact)
-		return r ?: -ENOSPC;
+	if (r < 0 || space->layers.nr > space->max_exact) {
+		if (r != 0)
+			return r;
+		return -ENOSPC;
+	}
 	for (size_t i = 0; i < sets->nr_join; i++)
 		changed |= node_count(node, sets->join[i], true);
 	for (size_t i = 0; i < sets->nr_leave; i++)
@@ -620,7 +643,9 @@ int address_space_pair(struct address_space *space, const struct dfw_addr *key, 
 	for (size_t i = 0; i < nr; i++)
 		node_count(node, sets[i], true);
 	both = class_within(space, space->classes.items[class], node);
-	return both ? node_list(space, DFW_SPACE_ALL, node, both, changes) : -ENOSPC;
+	if (!both)
+		return -ENOSPC;
+	return node_list(space, DFW_SPACE_ALL, node, both, changes);
 }
 
 int address_space_purge(struct address_space *space, size_t max, struct address_changes *changes)
@@ -675,7 +700,9 @@ static int each_node(const struct address_node *node, address_space_visit *each,
 	}
 	if (r == 0)
 		r = each_node(node->children[0], each, data);
-	return r < 0 ? r : each_node(node->children[1], each, data);
+	if (r < 0)
+		return r;
+	return each_node(node->children[1], each, data);
 }
 
 int address_space_each(const struct address_space *space, uint64_t layer, address_space_visit *each,
@@ -703,5 +730,7 @@ int address_space_within(const struct address_space *space, uint64_t layer,
 	if (node->prefix.bits > bits)
 		return each_node(node, each, data);
 	r = each_node(node->children[0], each, data);
-	return r < 0 ? r : each_node(node->children[1], each, data);
+	if (r < 0)
+		return r;
+	return each_node(node->children[1], each, data);
 }

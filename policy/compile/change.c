@@ -80,7 +80,9 @@ static int change_address_sets(struct compiled *compiled, uint64_t layer,
 	if (r == 0 && changes->addresses.nr + changes->v4.nr - before > 1 &&
 	    asked_at_both_ends(compiler, sets))
 		return -ENOTSUP;
-	return r ?: pair_prefix(compiler, layer, address, bits, &changes->pairs);
+	if (r != 0)
+		return r;
+	return pair_prefix(compiler, layer, address, bits, &changes->pairs);
 }
 
 static int change_member(struct compiled *compiled, const struct policy_member *member, bool in,
@@ -286,16 +288,25 @@ static void list_memberships(struct compiler *compiler, const struct policy_vpor
 /* A prefix comes right before all that lies in it. */
 static int by_prefix(const struct membership *a, const struct membership *b)
 {
-	return (a->layer > b->layer) - (a->layer < b->layer)
-		       ?: memcmp(&a->prefix.address, &b->prefix.address, sizeof(a->prefix.address))
-		       ?: a->prefix.bits - b->prefix.bits;
+	const int by_address =
+		memcmp(&a->prefix.address, &b->prefix.address, sizeof(a->prefix.address));
+
+	if (a->layer != b->layer)
+		return COMPARE(a->layer, b->layer);
+	if (by_address != 0)
+		return by_address;
+	return a->prefix.bits - b->prefix.bits;
 }
 
 static int by_prefix_and_set(const void *a, const void *b)
 {
 	const struct membership *left = a, *right = b;
 
-	return by_prefix(left, right) ?: (left->set > right->set) - (left->set < right->set);
+	const int order = by_prefix(left, right);
+
+	if (order != 0)
+		return order;
+	return COMPARE(left->set, right->set);
 }
 
 /* Sums up the sorted memberships of the prefix at *next, and moves *next behind them. */
@@ -388,7 +399,9 @@ static int make_table_change(void *data)
 	if (r == 0 && change->list)
 		r = pair_planned(compiler, &changes->pairs);
 	arena_free(&compiler->scratch);
-	return r < 0 ? r : add_classes(compiled, nr_classes, &changes->rows);
+	if (r < 0)
+		return r;
+	return add_classes(compiled, nr_classes, &changes->rows);
 }
 
 int compiled_change_members(struct compiled *compiled, const struct policy_member *members,

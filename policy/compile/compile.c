@@ -564,13 +564,20 @@ static void match_values(struct compiler *compiler, struct rule_match *match)
 	match->values_known = true;
 	match->without_value[VALUES_SOURCE] = traffic->portless;
 	traffic_fields(&compiler->scratch, match->rule, &fields);
-	match->values[VALUES_FIELDS] =
-		fields.nr ? value_set(compiler, VALUES_FIELDS, &fields) : ANY_SET;
-	match->values[VALUES_SERVICE] =
-		traffic->any ? ANY_SET : value_set(compiler, VALUES_SERVICE, &traffic->values);
-	match->values[VALUES_SOURCE] =
-		traffic->any_source ? ANY_SET
-				    : value_set(compiler, VALUES_SOURCE, &traffic->sources);
+	if (fields.nr)
+		match->values[VALUES_FIELDS] = value_set(compiler, VALUES_FIELDS, &fields);
+	else
+		match->values[VALUES_FIELDS] = ANY_SET;
+	if (traffic->any)
+		match->values[VALUES_SERVICE] = ANY_SET;
+	else
+		match->values[VALUES_SERVICE] =
+			value_set(compiler, VALUES_SERVICE, &traffic->values);
+	if (traffic->any_source)
+		match->values[VALUES_SOURCE] = ANY_SET;
+	else
+		match->values[VALUES_SOURCE] =
+			value_set(compiler, VALUES_SOURCE, &traffic->sources);
 }
 
 static void build_sets(struct compiler *compiler)
@@ -702,10 +709,14 @@ static void make_compiled_capacity(struct compiler *compiler)
 static int list_address(void *data, const struct dfw_addr *address, uint32_t bits, uint32_t class)
 {
 	struct compiled *out = data;
-	struct compiled_address *place = bits == DFW_ADDR_BITS ? &out->exact[out->nr_exact++]
-					 : bits >= DFW_V4_PREFIX_BITS && addr_is_v4(address)
-						 ? &out->prefixes4[out->nr_prefixes4++]
-						 : &out->prefixes[out->nr_prefixes++];
+	struct compiled_address *place;
+
+	if (bits == DFW_ADDR_BITS)
+		place = &out->exact[out->nr_exact++];
+	else if (bits >= DFW_V4_PREFIX_BITS && addr_is_v4(address))
+		place = &out->prefixes4[out->nr_prefixes4++];
+	else
+		place = &out->prefixes[out->nr_prefixes++];
 
 	*place = (struct compiled_address){*address, bits, class};
 	return 0;

@@ -192,8 +192,11 @@ static const struct rule *match_tier(const struct subjects *subjects, const stru
 		    !rule_covers_source_port(rule, source_port))
 			continue;
 		if (local_end_matches(subjects, rule, direction) &&
-		    list_matches(&subjects->remote, remote, rule_denies(rule)))
-			return rule->action == DFW_ACTION_PASS ? NULL : rule;
+		    list_matches(&subjects->remote, remote, rule_denies(rule))) {
+			if (rule->action == DFW_ACTION_PASS)
+				return NULL;
+			return rule;
+		}
 	}
 	return NULL;
 }

@@ -32,8 +32,9 @@ static bool prefix_holds(const struct dfw_addr *address, uint32_t bits,
 {
 	if (!prefix || stands_for_name(address) != stands_for_name(&prefix->address))
 		return false;
-	return bits <= prefix->bits ? prefix_has(address, bits, &prefix->address)
-				    : !whole && prefix_has(&prefix->address, prefix->bits, address);
+	if (bits <= prefix->bits)
+		return prefix_has(address, bits, &prefix->address);
+	return !whole && prefix_has(&prefix->address, prefix->bits, address);
 }
 
 static bool group_holds(const struct prefix_query *one, const struct group *group, bool whole);
@@ -96,25 +97,30 @@ static int ask_groups(const struct policy *policy, const struct group_query *que
 		for (size_t i = 0; i < nr; i++)
 			holds[i] = holds[i] || group_holds(&one, groups[i], false);
 	}
-	return answers ? 0 : -ENOMEM;
+	if (!answers)
+		return -ENOMEM;
+	return 0;
 }
 
 bool *policy_groups_of(const struct policy *policy, const struct group_query *query)
 {
 	_cleanup_free_ bool *holds = calloc(policy->groups.nr, sizeof(*holds));
 
-	return holds && ask_groups(policy, query, (const struct group *const *)policy->groups.items,
-				   policy->groups.nr, holds) == 0
-		       ? TAKE_PTR(holds)
-		       : NULL;
+	if (holds && ask_groups(policy, query, (const struct group *const *)policy->groups.items,
+				policy->groups.nr, holds) == 0)
+		return TAKE_PTR(holds);
+	return NULL;
 }
 
 int policy_group_holds(const struct policy *policy, const struct group *group,
 		       const struct group_query *query)
 {
 	bool holds = false;
+	int r = ask_groups(policy, query, &group, 1, &holds);
 
-	return ask_groups(policy, query, &group, 1, &holds) ?: holds;
+	if (r != 0)
+		return r;
+	return holds;
 }
 
 static bool operand_has(const struct group_query *query, const struct operand *operand,
@@ -129,13 +135,19 @@ static bool operand_has(const struct group_query *query, const struct operand *o
 	return operand_holds(&(struct prefix_query){.query = query}, operand, false);
 }
 
+/* Returns the end of the rule at which the vport stands, or NULL without a rule. */
+static const struct operand_list *local_operands(const struct rule *rule, unsigned int direction)
+{
+	if (!rule)
+		return NULL;
+	return direction == DFW_IN ? &rule->to : &rule->from;
+}
+
 bool policy_rule_concerns(const struct policy *policy, uint32_t id, enum dfw_direction direction,
 			  const struct group_query *query, const bool *groups)
 {
 	const struct rule *rule = policy_rule_by_id(policy, id);
-	const struct operand_list *local = !rule		 ? NULL
-					   : direction == DFW_IN ? &rule->to
-								 : &rule->from;
+	const struct operand_list *local = local_operands(rule, direction);
 	bool only_negated = true;
 
 	for (size_t i = 0; local && i < local->nr; i++) {
@@ -205,5 +217,7 @@ int group_walk_member(const struct policy *policy, const struct group *group, si
 	_cleanup_free_ bool *seen =
 		calloc(member->kind == OPERAND_GROUP ? 2 * policy->groups.nr : 1, sizeof(*seen));
 
-	return seen ? walk_member(member, walk, false, seen) : -ENOMEM;
+	if (!seen)
+		return -ENOMEM;
+	return walk_member(member, walk, false, seen);
 }

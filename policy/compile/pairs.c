@@ -86,9 +86,11 @@ static int pair_element(void *data, const struct dfw_addr *address, uint32_t bit
 {
 	struct pairing *pairing = data;
 	const struct address_list *list = pairing->compiler->list;
+	int r = pair_part(pairing, class, prefix_list_within(&list->now, address, bits));
 
-	return pair_part(pairing, class, prefix_list_within(&list->now, address, bits))
-		       ?: pair_part(pairing, class, prefix_list_within(&list->next, address, bits));
+	if (r != 0)
+		return r;
+	return pair_part(pairing, class, prefix_list_within(&list->next, address, bits));
 }
 
 int pair_prefix(struct compiler *compiler, uint64_t layer, const struct dfw_addr *address,
@@ -96,13 +98,16 @@ int pair_prefix(struct compiler *compiler, uint64_t layer, const struct dfw_addr
 {
 	struct pairing pairing = {.compiler = compiler, .changes = changes};
 	uint32_t class;
+	int r;
 
 	if (!compiler->list->nr_classes)
 		return 0;
 	/* Pairs have a tree of their own, so they do not disturb this walk. */
-	return address_space_within(&compiler->addresses, layer, address, bits, pair_element,
-				    &pairing, &class)
-		       ?: pair_element(&pairing, address, bits, class);
+	r = address_space_within(&compiler->addresses, layer, address, bits, pair_element, &pairing,
+				 &class);
+	if (r != 0)
+		return r;
+	return pair_element(&pairing, address, bits, class);
 }
 
 /* Makes the pairs of all elements in the layers of single spaces. */
@@ -159,8 +164,11 @@ int pair_planned(struct compiler *compiler, struct address_changes *changes)
 	int r = pair_next(&pairing, DFW_SPACE_ALL);
 
 	/* Either look up the addresses in each layer, or the elements in the list. */
-	if (compiler->list->next.nr * space->layers.nr > space->nr_exact + space->nr_prefixes)
-		return r ?: pair_layers(&pairing);
+	if (compiler->list->next.nr * space->layers.nr > space->nr_exact + space->nr_prefixes) {
+		if (r != 0)
+			return r;
+		return pair_layers(&pairing);
+	}
 	for (size_t i = 1; i < space->layers.nr && r == 0; i++)
 		r = pair_next(&pairing, space->layers.items[i]->id);
 	return r;

@@ -401,10 +401,12 @@ static void file_rules(struct builder *builder)
 	uint64_t **filed = builder->rows->filed;
 
 	/* Own and foreign addresses are one dimension here: each packet has one of the two. */
-	for (int i = 0; i < DFW_DIMENSIONS; i++)
-		filed[i] = i == DFW_DIM_LOCAL_FOREIGN
-				   ? filed[DFW_DIM_LOCAL_OWN]
-				   : arena_alloc(&builder->rows->arena, row_bytes(builder->rows));
+	for (int i = 0; i < DFW_DIMENSIONS; i++) {
+		if (i == DFW_DIM_LOCAL_FOREIGN)
+			filed[i] = filed[DFW_DIM_LOCAL_OWN];
+		else
+			filed[i] = arena_alloc(&builder->rows->arena, row_bytes(builder->rows));
+	}
 	for (size_t rule = 0; rule < builder->list->nr; rule++) {
 		uint64_t *chosen = NULL;
 		double least = FILED_SHARE;
@@ -462,7 +464,8 @@ static void build_infos(struct builder *builder, const struct policy *policy)
 		info->next_resolver = infos[i + 1].next_resolver;
 		if (rule->resolver && builder->list->direction == DFW_OUT)
 			info->next_resolver = (uint16_t)i;
-		builder->out->header.nr_passes += rule->action == DFW_ACTION_PASS;
+		if (rule->action == DFW_ACTION_PASS)
+			builder->out->header.nr_passes++;
 		info->max_flows = rule->max_flows;
 		info->new_flows = rule->limit;
 		info->limit_seconds = rule->limit_seconds;

@@ -4,6 +4,7 @@
 #include "hash.h"
 #include "hash_table.h"
 #include "value_classes.h"
+#include "util.h"
 
 /* Identifies a combination of sets by the XOR of a random number for each set (Zobrist 1970). A
  * step then costs time only for the sets that change. The chance of a collision among 131,072
@@ -22,7 +23,7 @@ static int compare_events(const void *a, const void *b)
 {
 	const struct value_event *left = a, *right = b;
 
-	return (left->value > right->value) - (left->value < right->value);
+	return COMPARE(left->value, right->value);
 }
 
 static size_t count_ranges(const struct value_sets *sets)

@@ -29,7 +29,9 @@ static const char *nth_network(const struct policy_vport *vport, size_t n)
 	for (size_t i = 0; i < vport->nr_networks; i++)
 		if (!vport->networks[i].vlan)
 			return NULL;
-	return n == vport->nr_networks ? POLICY_DEFAULT_NETWORK : NULL;
+	if (n != vport->nr_networks)
+		return NULL;
+	return POLICY_DEFAULT_NETWORK;
 }
 
 /* Enters the vport under its networks and their spaces. No tag's key begins with '='. */
@@ -131,10 +133,9 @@ static bool has_tag(const struct policy_vport *vport, const struct tag_expr *exp
 /* Evaluates the expression a whole word at a time. */
 static uint64_t *vports_of_tag(struct vport_bitmaps *vports, const struct tag_expr *expr)
 {
+	const char *key = expr->pattern ? expr->key : expr->text;
 	const struct vport_indices *list =
-		expr->text
-			? table_find_name(&vports->by_tag, expr->pattern ? expr->key : expr->text)
-			: NULL;
+		expr->text ? table_find_name(&vports->by_tag, key) : NULL;
 	uint64_t *bits = new_bitmap(vports);
 
 	for (size_t i = 0; list && i < list->nr; i++)

@@ -205,7 +205,9 @@ struct dfw_addr policy_name_address(const char *name, bool below)
 
 const char *fqdn_inner_star(const char *fqdn)
 {
-	return strchr(fqdn + (fqdn[0] == '*' && fqdn[1] == '.'), '*');
+	if (fqdn[0] == '*' && fqdn[1] == '.')
+		fqdn++;
+	return strchr(fqdn, '*');
 }
 
 /* Returns the start of the label that ends at `end`. */
@@ -490,7 +492,9 @@ static int build_byte(struct parser *parser, const struct place *place, const ch
 
 	if (*text < '0' || *text > '9')
 		return build_word(parser, place, what, words, text);
-	return build_number(parser, place, what, text, 0, 255, &number) ? (int)number : -1;
+	if (!build_number(parser, place, what, text, 0, 255, &number))
+		return -1;
+	return (int)number;
 }
 
 void build_icmp(struct parser *parser, const struct place *place, uint8_t protocol,
@@ -528,9 +532,8 @@ void build_helper(struct parser *parser, const struct place *place, const char *
 		return;
 	item->helper = (uint8_t)helper;
 	if (item->protocol == IPPROTO_SCTP ||
-	    item->protocol == (helper == DFW_HELPER_TFTP  ? IPPROTO_TCP
-			       : helper == DFW_HELPER_FTP ? IPPROTO_UDP
-							  : IPPROTO_SCTP))
+	    (helper == DFW_HELPER_TFTP && item->protocol == IPPROTO_TCP) ||
+	    (helper == DFW_HELPER_FTP && item->protocol == IPPROTO_UDP))
 		parser_error(parser, place, "%s does not speak %s", text,
 			     word_name(protocol_words, item->protocol));
 }

@@ -174,7 +174,8 @@ static const char *only_key(struct value object, const char *const *keys)
 	for (; *keys; keys++) {
 		if (found && has(object, *keys))
 			return NULL;
-		found = has(object, *keys) ? *keys : found;
+		if (has(object, *keys))
+			found = *keys;
 	}
 	return found;
 }
@@ -225,7 +226,9 @@ static struct tag_expr *read_tag(struct value tag, unsigned int depth)
 		if (operators[i].value != TAG_NOT)
 			return read_tags(operand, (enum tag_operator)operators[i].value, depth + 1);
 		child = read_tag(operand, depth + 1);
-		return child ? build_tag_not(tag.parser, &operand.place, child) : NULL;
+		if (!child)
+			return NULL;
+		return build_tag_not(tag.parser, &operand.place, child);
 	}
 	key = required_string(tag, "key");
 	if (has(tag, "value") && has(tag, "pattern"))
@@ -240,7 +243,9 @@ static struct tag_expr *read_tag(struct value tag, unsigned int depth)
 		return expr;
 	}
 	value = string_of(member(tag, "value"));
-	return key ? build_tag(tag.parser, &tag.place, key, value) : NULL;
+	if (!key)
+		return NULL;
+	return build_tag(tag.parser, &tag.place, key, value);
 }
 
 static void read_operand(struct value object, bool in_group, struct operand *operand)
@@ -499,8 +504,10 @@ static void read_default(struct value object, enum dfw_direction direction)
 	if (!is_a(object, JSON_OBJECT))
 		return;
 	CHECK_KEYS(object, "action", "log");
-	action = required_string(object, "action") ? word_at(object, "action", action_words, -1)
-						   : -1;
+	if (required_string(object, "action"))
+		action = word_at(object, "action", action_words, -1);
+	else
+		action = -1;
 	if (action >= 0)
 		build_default(object.parser, &object.place, direction, action,
 			      true_at(object, "log"));
@@ -511,7 +518,9 @@ static void read_default(struct value object, enum dfw_direction direction)
 /* Returns an object's JSON; NULL if it is missing or wrong. */
 static json_t *settings_of(struct value object)
 {
-	return is_a(object, JSON_OBJECT) ? object.json : NULL;
+	if (!is_a(object, JSON_OBJECT))
+		return NULL;
+	return object.json;
 }
 
 static void read_profile(struct value object, const char *name)

@@ -125,7 +125,9 @@ static int parse_policy(void *data)
 	parser_file(parser, NULL, parser->name, &(struct place){.file = parser->name});
 	if (!parser->incomplete)
 		policy_resolve(parser);
-	return parser->errors->nr || parser->errors->nr_unreported ? -EINVAL : 0;
+	if (parser->errors->nr || parser->errors->nr_unreported)
+		return -EINVAL;
+	return 0;
 }
 
 int policy_parse(const struct policy_reader *reader, const char *name, struct policy **policy,

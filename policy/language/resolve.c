@@ -127,7 +127,9 @@ const struct group *policy_group(const struct policy *policy, const char *name)
 
 const struct group *policy_nth_group(const struct policy *policy, size_t n)
 {
-	return n < policy->groups.nr ? policy->groups.items[n] : NULL;
+	if (n < policy->groups.nr)
+		return policy->groups.items[n];
+	return NULL;
 }
 
 const char *group_name(const struct group *group)
@@ -147,8 +149,9 @@ size_t group_size(const struct group *group)
 
 const struct operand *group_operand(const struct group *group, size_t n)
 {
-	return n < group->members.nr ? &group->members.items[n]
-				     : &group->exceptions.items[n - group->members.nr];
+	if (n < group->members.nr)
+		return &group->members.items[n];
+	return &group->exceptions.items[n - group->members.nr];
 }
 
 /* Whether `wanted` is `name` plus a number. "web1" is more likely a vport than a typo for the group
@@ -581,16 +584,19 @@ static int by_id_and_order(const void *a, const void *b)
 {
 	const struct rule *left = *(struct rule *const *)a, *right = *(struct rule *const *)b;
 
-	if (left->id != right->id)
-		return left->id < right->id ? -1 : 1;
-	return (left->order > right->order) - (left->order < right->order);
+	if (left->id != right->id) {
+		if (left->id < right->id)
+			return -1;
+		return 1;
+	}
+	return COMPARE(left->order, right->order);
 }
 
 static int compare_id(const void *id, const void *rule)
 {
 	const uint32_t left = *(const uint32_t *)id, right = (*(struct rule *const *)rule)->id;
 
-	return (left > right) - (left < right);
+	return COMPARE(left, right);
 }
 
 struct rule *policy_rule_by_id(const struct policy *policy, uint32_t id)
@@ -604,7 +610,9 @@ struct rule *policy_rule_by_id(const struct policy *policy, uint32_t id)
 	for (size_t i = 0; !found && i < policy->implied.nr; i++)
 		if (policy->implied.items[i]->id == id)
 			return policy->implied.items[i];
-	return found ? *found : NULL;
+	if (!found)
+		return NULL;
+	return *found;
 }
 
 static void check_ids(struct resolver *resolver, struct rule *const *rules, size_t nr)

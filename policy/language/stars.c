@@ -78,7 +78,8 @@ static struct suffix *suffix_of(struct suffix_tree *tree, const char *text,
 
 static void raise_to(size_t *most, size_t value)
 {
-	*most = value > *most ? value : *most;
+	if (value > *most)
+		*most = value;
 }
 
 /* Returns the most labels with a star before this suffix that fit one name. */
@@ -94,9 +95,9 @@ static size_t weigh_suffix(struct suffix_tree *tree, const struct suffix *suffix
 	const char *text = suffix->text;
 	const size_t length = strcspn(text, "."), head = strcspn(text, ".*");
 	/* A label with a star is a mark itself, and each mark has a try without a text after it. */
-	const size_t tries =
-		suffix->nr_tails + ((head < length || suffix->nr_starred) &&
-				    !has_star_part(tree, suffix, true, text, 0, false));
+	const bool tries_empty_tail = (head < length || suffix->nr_starred) &&
+				      !has_star_part(tree, suffix, true, text, 0, false);
+	const size_t tries = tries_empty_tail ? suffix->nr_tails + 1U : suffix->nr_tails;
 	const size_t steps = LABEL + tries * ONE_STAR + nr_fitting(suffix) * suffix->starred_steps +
 			     (suffix->plain_steps ?: DFW_NAME_MAX);
 	struct suffix *parent = suffix->parent;
@@ -109,7 +110,8 @@ static size_t weigh_suffix(struct suffix_tree *tree, const struct suffix *suffix
 		heads += has_star_part(tree, parent, false, text, i, false);
 	for (size_t i = head + 1; i <= length; i++)
 		tails += has_star_part(tree, parent, true, text + i, length - i, false);
-	parent->nr_starred += head < length;
+	if (head < length)
+		parent->nr_starred++;
 	raise_to(&parent->nr_heads, heads);
 	raise_to(&parent->nr_tails, tails);
 	return steps;

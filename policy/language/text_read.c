@@ -109,8 +109,10 @@ static void skip_block(struct source *source)
 	while (source->braces > outside && peek_source(source)->kind != T_END) {
 		token = source->ahead;
 		source->has_ahead = false;
-		source->braces += token.kind == '{';
-		source->braces -= token.kind == '}';
+		if (token.kind == '{')
+			source->braces++;
+		if (token.kind == '}')
+			source->braces--;
 	}
 }
 
@@ -192,7 +194,8 @@ static int give_token(struct source *source, const struct token *token, int kind
 		source->parentheses = 0;
 		break;
 	case '}':
-		source->braces -= source->braces > 0;
+		if (source->braces > 0)
+			source->braces--;
 		source->bad_statement = false;
 		source->rule_column = 0;
 		source->parentheses = 0;
@@ -211,7 +214,8 @@ static int give_token(struct source *source, const struct token *token, int kind
 		}
 		break;
 	case ')':
-		source->parentheses -= source->parentheses > 0;
+		if (source->parentheses > 0)
+			source->parentheses--;
 		break;
 	case T_LABEL:
 		source->rule_column = token->place.column;
@@ -307,7 +311,9 @@ static int parse_source(void *data)
 	struct source *source = data;
 
 	/* Bison also says so of a full stack, but reports that first. */
-	return policy_yyparse(source) == 2 && source->parser->errors->nr == 0 ? -ENOMEM : 0;
+	if (policy_yyparse(source) == 2 && source->parser->errors->nr == 0)
+		return -ENOMEM;
+	return 0;
 }
 
 void text_read(struct parser *parser, const char *file, const char *text, size_t bytes)

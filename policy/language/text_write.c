@@ -130,7 +130,9 @@ int group_member_text(const struct group *group, size_t n, char **text)
 	if (!out)
 		return -ENOMEM;
 	write_operand(out, group_operand(group, n));
-	return fclose(out) == 0 ? 0 : -ENOMEM;
+	if (fclose(out) != 0)
+		return -ENOMEM;
+	return 0;
 }
 
 static void write_operands(FILE *out, const char *word, const struct operand_list *list)
@@ -369,7 +371,9 @@ static int finish_text(FILE *out, char **text)
 
 	if (fclose(out) != 0 || failed)
 		free(TAKE_PTR(*text));
-	return *text ? 0 : -ENOMEM;
+	if (*text)
+		return 0;
+	return -ENOMEM;
 }
 
 int policy_to_text(const struct policy *policy, char **text)

@@ -38,8 +38,11 @@ static bool in_month(const struct tm *day)
 	int year = day->tm_year + 1900;
 	bool leap = year % 4 == 0 && (year % 100 || year % 400 == 0);
 
-	return day->tm_mon >= 0 && day->tm_mon < 12 && day->tm_mday >= 1 &&
-	       day->tm_mday <= lengths[day->tm_mon] + (leap && day->tm_mon == 1);
+	if (day->tm_mon < 0 || day->tm_mon >= 12 || day->tm_mday < 1)
+		return false;
+	if (leap && day->tm_mon == 1)
+		return day->tm_mday <= 29;
+	return day->tm_mday <= lengths[day->tm_mon];
 }
 
 void build_until(struct parser *parser, const struct place *place, const char *text,
@@ -336,5 +339,7 @@ int policy_check_zones(const struct policy *policy, const struct policy_zones *z
 		check_zone(rule, rule->times->until_zone, zones, &parser);
 		check_zone(rule, rule->times->schedule_zone, zones, &parser);
 	}
-	return errors->nr || errors->nr_unreported ? -EINVAL : 0;
+	if (errors->nr || errors->nr_unreported)
+		return -EINVAL;
+	return 0;
 }

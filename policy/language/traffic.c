@@ -27,7 +27,7 @@ static int compare_traffic_ranges(const void *a, const void *b)
 {
 	const struct range *left = a, *right = b;
 
-	return (left->low > right->low) - (left->low < right->low);
+	return COMPARE(left->low, right->low);
 }
 
 void range_list_normalise(struct range_list *list)
@@ -183,15 +183,18 @@ int traffic_add(struct arena *arena, struct traffic *traffic, const struct servi
 	const struct range_list destinations = sorted_copy(arena, &item->destinations);
 	const struct range_list sources = sorted_copy(arena, &item->sources);
 	const uint32_t other = DFW_L4_OTHER + item->protocol;
+	int r;
 
 	if (item->kind == ITEM_SERVICE)
 		return add_service(arena, traffic, &item->service->traffic);
 	traffic->names_dns |= item_names_dns(item);
 	for (size_t i = 0; i < PORT_PROTOCOLS; i++)
-		if (item->protocol == port_protocols[i].protocol)
-			return add_helpers(traffic, item, &destinations)
-				       ?: add_ports(arena, &traffic->ports[i], &destinations,
-						    &sources);
+		if (item->protocol == port_protocols[i].protocol) {
+			r = add_helpers(traffic, item, &destinations);
+			if (r != 0)
+				return r;
+			return add_ports(arena, &traffic->ports[i], &destinations, &sources);
+		}
 	if (item->kind == ITEM_ANY)
 		traffic->any = true;
 	else if (item->protocol == IPPROTO_ICMP)

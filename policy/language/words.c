@@ -140,9 +140,9 @@ int match_field_parse(const struct header_field *field, const char *text)
 {
 	uint64_t number;
 
-	return number_parse(text, (1U << field->bits) - 1, &number) == 0
-		       ? (int)number
-		       : word_value(field->names, text);
+	if (number_parse(text, (1U << field->bits) - 1, &number) == 0)
+		return (int)number;
+	return word_value(field->names, text);
 }
 
 uint32_t match_field_value(const struct header_field *field, uint16_t word)
@@ -184,7 +184,8 @@ size_t edit_distance(const char *a, const char *b)
 	for (size_t i = 1; i <= a_len; i++) {
 		rows[i][0] = i;
 		for (size_t j = 1; j <= b_len; j++) {
-			size_t best = rows[i - 1][j - 1] + (a[i - 1] != b[j - 1]);
+			const size_t substitution = a[i - 1] == b[j - 1] ? 0 : 1;
+			size_t best = rows[i - 1][j - 1] + substitution;
 
 			best = MIN(best, MIN(rows[i - 1][j], rows[i][j - 1]) + 1);
 			if (i > 1 && j > 1 && a[i - 1] == b[j - 2] && a[i - 2] == b[j - 1])
@@ -235,9 +236,12 @@ int number_parse(const char *text, uint64_t highest, uint64_t *number)
 	for (const char *c = text; *c; c++) {
 		if (*c < '0' || *c > '9')
 			return -EINVAL;
-		if (value <= highest)
-			value = value > UINT64_MAX / 10 - 10 ? UINT64_MAX
-							     : 10 * value + (uint64_t)(*c - '0');
+		if (value <= highest) {
+			if (value > UINT64_MAX / 10 - 10)
+				value = UINT64_MAX;
+			else
+				value = 10 * value + (uint64_t)(*c - '0');
+		}
 	}
 	if (value > highest)
 		return -ERANGE;

@@ -30,7 +30,8 @@ void commit_end(struct etcd *etcd, int result)
 {
 	etcd->commit.wanted = false;
 	etcd->due &= ~JOB_BIT(JOB_COMMIT);
-	etcd->counters.unknown_writes += result == -ETIMEDOUT;
+	if (result == -ETIMEDOUT)
+		etcd->counters.unknown_writes++;
 	etcd->config.committed(etcd->config.data, result);
 }
 
@@ -182,7 +183,9 @@ static int refusal_of_job(const struct etcd_error *error)
 	case ETCD_DENIED:
 		return -EACCES;
 	case ETCD_EXHAUSTED:
-		return strstr(error->text, "space") ? -ENOSPC : 0;
+		if (strstr(error->text, "space"))
+			return -ENOSPC;
+		return 0;
 	case ETCD_INVALID_ARGUMENT:
 		return -EINVAL;
 	default:
@@ -215,8 +218,9 @@ static void on_etcd_error(struct etcd *etcd, const struct http_result *result)
 		return;
 	}
 	etcd->counters.refused++;
-	etcd->counters.denied += error.code == ETCD_DENIED || error.code == ETCD_UNAUTHENTICATED ||
-				 etcd->job == JOB_LOGIN;
+	if (error.code == ETCD_DENIED || error.code == ETCD_UNAUTHENTICATED ||
+	    etcd->job == JOB_LOGIN)
+		etcd->counters.denied++;
 	r = refusal_of_job(&error);
 	if (r < 0 && etcd->job == JOB_COMMIT) {
 		log_error("store: etcd at %s refuses a write: %s",
@@ -297,7 +301,8 @@ static void on_job_done(void *data, const struct http_result *result)
 		return;
 	}
 	if (etcd->job != JOB_LOGIN) {
-		etcd->counters.rewinds += answer.revision < etcd->store_revision;
+		if (answer.revision < etcd->store_revision)
+			etcd->counters.rewinds++;
 		etcd->store_revision = answer.revision;
 		etcd->unproven = false;
 	}

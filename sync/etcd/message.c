@@ -148,7 +148,9 @@ static int get_number(const json_t *object, const char *name, uint64_t *value)
 		return -EBADMSG;
 	errno = 0;
 	*value = strtoull(text, NULL, 10);
-	return errno ? -EBADMSG : 0;
+	if (errno)
+		return -EBADMSG;
+	return 0;
 }
 
 static int get_truth(const json_t *object, const char *name, bool *value)
@@ -156,7 +158,9 @@ static int get_truth(const json_t *object, const char *name, bool *value)
 	const json_t *member = json_object_get(object, name);
 
 	*value = json_is_true(member);
-	return !member || json_is_boolean(member) ? 0 : -EBADMSG;
+	if (!member || json_is_boolean(member))
+		return 0;
+	return -EBADMSG;
 }
 
 /* Decodes at most `capacity` bytes, malloc'd and NUL-terminated. A missing member is empty. */
@@ -217,8 +221,11 @@ static int add_pairs(struct etcd_answer *answer, const json_t *list)
 	size_t nr = json_array_size(list);
 	struct etcd_pair *pairs;
 
-	if (!list || !nr)
-		return !list || json_is_array(list) ? 0 : -EBADMSG;
+	if (!list || !nr) {
+		if (!list || json_is_array(list))
+			return 0;
+		return -EBADMSG;
+	}
 	if (nr > ETCD_KEYS_MAX - answer->nr_pairs)
 		return -EBADMSG;
 	pairs = realloc(answer->pairs, (answer->nr_pairs + nr) * sizeof(*pairs));
@@ -264,7 +271,9 @@ static int get_token(const json_t *root, char **token)
 		if (!isgraph((unsigned char)*at))
 			return -EBADMSG;
 	*token = strdup(json_string_value(member));
-	return *token ? 0 : -ENOMEM;
+	if (*token)
+		return 0;
+	return -ENOMEM;
 }
 
 int etcd_answer_parse(const char *body, size_t nr, struct etcd_answer *answer)
@@ -333,7 +342,9 @@ int etcd_error_parse(const char *body, size_t nr, struct etcd_error *error)
 {
 	_cleanup_json_ json_t *root = parse_body(body, nr);
 
-	return root ? get_error(root, error) : -EBADMSG;
+	if (!root)
+		return -EBADMSG;
+	return get_error(root, error);
 }
 
 static int get_changes(const json_t *events, struct etcd_event *event)
@@ -362,8 +373,11 @@ int etcd_event_parse(const char *line, size_t nr, struct etcd_event *event,
 	const json_t *result = json_object_get(root, "result");
 
 	*event = (struct etcd_event){0};
-	if (json_object_get(root, "error"))
-		return get_error(root, error) < 0 ? -EBADMSG : -EREMOTEIO;
+	if (json_object_get(root, "error")) {
+		if (get_error(root, error) < 0)
+			return -EBADMSG;
+		return -EREMOTEIO;
+	}
 	if (!json_is_object(result) || get_header(result, &event->cluster, &event->revision) < 0 ||
 	    get_truth(result, "created", &event->created) < 0 ||
 	    get_truth(result, "canceled", &event->canceled) < 0 ||

@@ -58,7 +58,9 @@ static const struct digest *commit_object_at(const struct commit *commit, size_t
 	if (at < next->active.nr_objects)
 		return &next->active.objects[at];
 	at -= next->active.nr_objects;
-	return at < next->prepared.nr_objects ? &next->prepared.objects[at] : NULL;
+	if (at < next->prepared.nr_objects)
+		return &next->prepared.objects[at];
+	return NULL;
 }
 
 static const struct digest *commit_object(const struct commit *commit)
@@ -196,8 +198,10 @@ static void on_chunk(struct etcd *etcd, const struct etcd_answer *answer)
 		return;
 	}
 	r = etcd->config.object_put(etcd->config.data, &want->name, want->bytes, want->nr);
-	etcd->counters.bad_objects += r < 0;
-	etcd->counters.objects_got += r == 0;
+	if (r < 0)
+		etcd->counters.bad_objects++;
+	if (r == 0)
+		etcd->counters.objects_got++;
 	download_end(etcd);
 	if (r == 0)
 		etcd->config.object_came(etcd->config.data);
@@ -218,7 +222,8 @@ static void on_size(struct etcd *etcd, const struct etcd_answer *answer)
 	want->total = size_of(answer->nr_pairs ? &answer->pairs[0] : NULL);
 	want->nr = 0;
 	if (!want->total) {
-		etcd->counters.bad_objects += answer->nr_pairs > 0;
+		if (answer->nr_pairs > 0)
+			etcd->counters.bad_objects++;
 		download_end(etcd);
 		return;
 	}
@@ -269,8 +274,10 @@ static bool history_add(struct etcd *etcd, const struct etcd_pair *pair)
 	    record_parse((struct slice){pair->value, (uint16_t)pair->nr}, &record) < 0)
 		return false;
 	history->writer = record.writer;
-	history->generation =
-		record.manifest.prepared.number ? record.manifest.prepared : record.manifest.active;
+	if (record.manifest.prepared.number)
+		history->generation = record.manifest.prepared;
+	else
+		history->generation = record.manifest.active;
 	key_of(etcd, key, "generation/%010" PRIu32, history->generation.number);
 	return !strcmp(key, pair->key);
 }
@@ -329,7 +336,8 @@ static void delete_unless_named(struct etcd *etcd, struct etcd_txn *txn, size_t 
 
 static void on_pruned(struct etcd *etcd, const struct etcd_answer *answer)
 {
-	etcd->counters.pruned += answer->succeeded && etcd->prune;
+	if (answer->succeeded && etcd->prune)
+		etcd->counters.pruned++;
 	if (answer->succeeded) {
 		etcd->nr_unnamed = 0;
 		want_job(etcd, JOB_HISTORY);

@@ -21,7 +21,9 @@ int record_begin(const struct manifest *manifest, uint32_t writer, uint8_t bytes
 	put_u32(&record, writer);
 	put_slice(&record, (struct slice){value, value_nr});
 	*nr = (uint16_t)writer_used(&record);
-	return record.full ? -EMSGSIZE : 0;
+	if (record.full)
+		return -EMSGSIZE;
+	return 0;
 }
 
 int record_end(struct slice signature, uint8_t bytes[RECORD_MAX], uint16_t *nr)

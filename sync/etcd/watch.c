@@ -28,7 +28,8 @@ static void on_line(void *data, const char *line, size_t nr)
 		watch->created = true;
 		etcd->counters.watches++;
 	}
-	etcd->counters.compacted += event.compacted > 0;
+	if (event.compacted > 0)
+		etcd->counters.compacted++;
 	watch->changed |= event.changed;
 	watch->over |= event.canceled;
 }
@@ -39,7 +40,8 @@ static void on_watch_done(void *data, const struct http_result *result)
 
 	etcd->watch.call = NULL;
 	etcd->watch.over = true;
-	etcd->counters.oversized += result->error == -EMSGSIZE;
+	if (result->error == -EMSGSIZE)
+		etcd->counters.oversized++;
 }
 
 static void begin_watch(struct etcd *etcd)
@@ -74,8 +76,10 @@ void watch_serve(struct etcd *etcd)
 	if (watch->over && watch->begun_ms) {
 		/* The next watch comes with a read, which finds the changes in between. */
 		watch_end(etcd);
-		watch->failures =
-			etcd->now_ms - watch->begun_ms < SOUND_MS ? watch->failures + 1 : 1;
+		if (etcd->now_ms - watch->begun_ms < SOUND_MS)
+			watch->failures = watch->failures + 1;
+		else
+			watch->failures = 1;
 		watch->retry_ms = etcd->now_ms + backoff(etcd, watch->failures);
 		watch->begun_ms = 0;
 	}

@@ -53,8 +53,9 @@ int address_canonical(const char *text, char *canonical)
 
 	if (r < 0)
 		return r;
-	return snprintf(canonical, WIRE_TEXT_LEN, "%s:%u", host, port) < WIRE_TEXT_LEN ? 0
-										       : -EINVAL;
+	if (snprintf(canonical, WIRE_TEXT_LEN, "%s:%u", host, port) < WIRE_TEXT_LEN)
+		return 0;
+	return -EINVAL;
 }
 
 int address_is_here(const char *text)
@@ -76,5 +77,7 @@ int address_is_here(const char *text)
 		r = bind(fd, (struct sockaddr *)&four, sizeof(four));
 	else if (inet_pton(AF_INET6, host + 1, &six.sin6_addr) == 1)
 		r = bind(fd, (struct sockaddr *)&six, sizeof(six));
-	return r < 0 ? -errno : 0;
+	if (r < 0)
+		return -errno;
+	return 0;
 }

@@ -122,8 +122,8 @@ int certificate_open(struct certificate *certificate, const void *bytes, size_t 
 	if (r < 0)
 		return r;
 	nr -= SIGNATURE_BYTES;
-	return signature_right(SIGNED_CERTIFICATE, bytes, nr, &certificate->issuer,
-			       (const uint8_t *)bytes + nr)
-		       ? 0
-		       : -EKEYREJECTED;
+	if (!signature_right(SIGNED_CERTIFICATE, bytes, nr, &certificate->issuer,
+			     (const uint8_t *)bytes + nr))
+		return -EKEYREJECTED;
+	return 0;
 }

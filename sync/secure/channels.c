@@ -212,9 +212,10 @@ static bool bucket_take(struct token_bucket *bucket, int64_t now, uint32_t rate,
 	int64_t more = (now - bucket->filled_ms) * rate;
 
 	if (more > 0) {
-		bucket->tokens = more + bucket->tokens < burst * 1000LL
-					 ? bucket->tokens + (uint32_t)more
-					 : burst * 1000;
+		if (more + bucket->tokens < burst * 1000LL)
+			bucket->tokens = bucket->tokens + (uint32_t)more;
+		else
+			bucket->tokens = burst * 1000;
 		bucket->filled_ms = now;
 	}
 	if (bucket->tokens < 1000)
@@ -249,7 +250,9 @@ static struct slot *slot_find(const struct channels *channels, uint32_t index)
 {
 	struct slot *slot = &channels->slots[index & (SLOTS - 1)];
 
-	return index && slot->index == index ? slot : NULL;
+	if (index && slot->index == index)
+		return slot;
+	return NULL;
 }
 
 static void slot_free(struct channels *channels, uint32_t index)
@@ -909,7 +912,8 @@ static bool serves_stranger(struct channels *channels)
 	bool serves =
 		bucket_take(&channels->strangers, channels->now, STRANGER_RATE, STRANGER_BURST);
 
-	channels->counters.flooded += !serves;
+	if (!serves)
+		channels->counters.flooded++;
 	return serves;
 }
 
@@ -984,7 +988,8 @@ static struct channel *get_channel_at(struct channels *channels, uint32_t host, 
 			contender->heard_ms = channels->now;
 		}
 	}
-	channels->counters.no_room += !contender;
+	if (!contender)
+		channels->counters.no_room++;
 	return contender;
 }
 
@@ -1124,10 +1129,11 @@ const char *channels_clone(const struct channels *channels, uint32_t host)
 {
 	const struct channel *channel = hostmap_find(&channels->map, host);
 
-	if (host == channels_host(channels))
-		return channels->original[0] && channels->now - channels->original_ms < CONTENDER_MS
-			       ? channels->original
-			       : NULL;
+	if (host == channels_host(channels)) {
+		if (channels->original[0] && channels->now - channels->original_ms < CONTENDER_MS)
+			return channels->original;
+		return NULL;
+	}
 	for (size_t i = 0; channel && i < CONTENDERS_MAX; i++)
 		if (channel->contenders[i] && channel->contenders[i]->clone)
 			return channel->contenders[i]->address;
@@ -1334,7 +1340,8 @@ static void answer_offer(struct channels *channels, struct channel *channel,
 				    channel->answer);
 	if (r < 0) {
 		refuse_handshake(channels, r);
-		channels->counters.no_room += r == -ENOMEM;
+		if (r == -ENOMEM)
+			channels->counters.no_room++;
 		drop_session(channels, &session);
 		drop_answer(channel);
 		return;
@@ -1574,8 +1581,10 @@ static struct session *open_message(struct channels *channels, enum plane plane,
 	}
 	r = session_open(session, plane, packet, nr);
 	if (r < 0) {
-		channels->counters.replayed += r == -EALREADY;
-		channels->counters.forged += r == -EBADMSG;
+		if (r == -EALREADY)
+			channels->counters.replayed++;
+		if (r == -EBADMSG)
+			channels->counters.forged++;
 		return NULL;
 	}
 	*channel = slot->channel;
@@ -1870,7 +1879,9 @@ int channels_trust_bundle(struct channels *channels, const void *bytes, size_t n
 	if (!trust_bundle)
 		return -ENOMEM;
 	r = trust_bundle_open(trust_bundle, bytes, nr);
-	return r < 0 ? r : take_trust_bundle(channels, trust_bundle);
+	if (r < 0)
+		return r;
+	return take_trust_bundle(channels, trust_bundle);
 }
 
 int channels_renew(struct channels *channels, const struct certificate *certificate)

@@ -204,7 +204,9 @@ static int get_certificate(struct reader *fields, struct certificate *certificat
 	struct slice bytes;
 
 	get_slice(fields, &bytes);
-	return fields->bad ? -EBADMSG : certificate_read(certificate, bytes.bytes, bytes.nr);
+	if (fields->bad)
+		return -EBADMSG;
+	return certificate_read(certificate, bytes.bytes, bytes.nr);
 }
 
 int handshake_read(struct handshake_offer *offer, const struct gate *gate, struct reader *plain)
@@ -247,10 +249,10 @@ int handshake_verify(const struct handshake_offer *offer, const struct certifica
 
 	if (r < 0)
 		return r;
-	return signature_right(SIGNED_HANDSHAKE, offer->hash, HASH_BYTES, &offer->certificate.key,
-			       offer->signature)
-		       ? 0
-		       : -EBADE;
+	if (!signature_right(SIGNED_HANDSHAKE, offer->hash, HASH_BYTES, &offer->certificate.key,
+			     offer->signature))
+		return -EBADE;
+	return 0;
 }
 
 /* ---- ANSWER ---------------------------------------------------------------------------------- */
@@ -311,7 +313,9 @@ int handshake_answer_index(const struct reader *plain, uint32_t *index)
 	if (packet_open(&fields, plain->at, reader_left(plain)) < 0)
 		return -EBADMSG;
 	get_u32(&fields, index);
-	return fields.bad ? -EBADMSG : 0;
+	if (fields.bad)
+		return -EBADMSG;
+	return 0;
 }
 
 static int read_answer(const uint8_t *bytes, size_t nr, struct handshake_answer *answer,

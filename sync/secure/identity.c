@@ -29,7 +29,9 @@ void identity_free(struct identity *identity)
 
 static int identity_path(const char *directory, const char *file, char path[PATH_MAX])
 {
-	return snprintf(path, PATH_MAX, "%s/%s", directory, file) < PATH_MAX ? 0 : -ENAMETOOLONG;
+	if (snprintf(path, PATH_MAX, "%s/%s", directory, file) < PATH_MAX)
+		return 0;
+	return -ENAMETOOLONG;
 }
 
 static int read_identity_file(const char *directory, const char *file, size_t longest, char **data,
@@ -40,7 +42,9 @@ static int read_identity_file(const char *directory, const char *file, size_t lo
 
 	if (r == 0)
 		r = file_read(path, longest, data, nr);
-	return r == -EFBIG ? -EBADMSG : r;
+	if (r == -EFBIG)
+		return -EBADMSG;
+	return r;
 }
 
 int identity_read_secret(const char *path, struct secret_key *secret)
@@ -49,13 +53,18 @@ int identity_read_secret(const char *path, struct secret_key *secret)
 	size_t nr;
 	int r = file_read(path, SECRET_BYTES, &data, &nr);
 
-	if (r < 0)
-		return r == -EFBIG ? -EBADMSG : r;
+	if (r < 0) {
+		if (r == -EFBIG)
+			return -EBADMSG;
+		return r;
+	}
 	if (nr == SECRET_BYTES)
 		memcpy(secret->bytes, data, SECRET_BYTES);
 	sodium_memzero(data, nr);
 	free(data);
-	return nr == SECRET_BYTES && secret_key_whole(secret) ? 0 : -EBADMSG;
+	if (nr == SECRET_BYTES && secret_key_whole(secret))
+		return 0;
+	return -EBADMSG;
 }
 
 static bool secret_belongs(const struct secret_key *secret, const struct certificate *certificate)
@@ -70,7 +79,9 @@ static int load_secret(const char *directory, const char *file, struct secret_ke
 	char path[PATH_MAX];
 	int r = identity_path(directory, file, path);
 
-	return r < 0 ? r : identity_read_secret(path, secret);
+	if (r < 0)
+		return r;
+	return identity_read_secret(path, secret);
 }
 
 /* The certificate selects the key. Both keys exist until the new one is renamed. */
@@ -86,7 +97,9 @@ static int load_secret_of(const char *directory, const struct certificate *certi
 	if (load_secret(directory, NEXT_KEY_FILE, secret) == 0 &&
 	    secret_belongs(secret, certificate))
 		return 0;
-	return r < 0 ? r : -EKEYREJECTED;
+	if (r < 0)
+		return r;
+	return -EKEYREJECTED;
 }
 
 int identity_load_trust_bundle(const char *directory, struct trust_bundle *trust_bundle)
@@ -95,7 +108,9 @@ int identity_load_trust_bundle(const char *directory, struct trust_bundle *trust
 	size_t nr;
 	int r = read_identity_file(directory, TRUST_BUNDLE_FILE, TRUST_BUNDLE_MAX, &data, &nr);
 
-	return r < 0 ? r : trust_bundle_open(trust_bundle, data, nr);
+	if (r < 0)
+		return r;
+	return trust_bundle_open(trust_bundle, data, nr);
 }
 
 int identity_load(const char *directory, struct identity **identity)
@@ -116,8 +131,11 @@ int identity_load(const char *directory, struct identity **identity)
 		r = identity_load_trust_bundle(directory, &new->trust_bundle);
 	if (r == 0)
 		r = trust_bundle_admits(&new->trust_bundle, &new->certificate);
-	if (r < 0)
-		return r == -EXDEV ? -EKEYREJECTED : r;
+	if (r < 0) {
+		if (r == -EXDEV)
+			return -EKEYREJECTED;
+		return r;
+	}
 	*identity = TAKE_PTR(new);
 	return 0;
 }
@@ -177,7 +195,9 @@ int identity_take_next_secret(const char *directory)
 		r = identity_path(directory, KEY_FILE, to);
 	if (r < 0)
 		return r;
-	return rename(from, to) < 0 ? -errno : 0;
+	if (rename(from, to) < 0)
+		return -errno;
+	return 0;
 }
 
 int identity_keep_renewals(const char *directory, const void *certificates, size_t nr)
@@ -203,8 +223,11 @@ int identity_each_renewal(const char *directory,
 	size_t nr;
 	int r = read_identity_file(directory, RENEWALS_FILE, RENEWALS_MAX, &data, &nr);
 
-	if (r < 0)
-		return r == -ENOENT ? 0 : r;
+	if (r < 0) {
+		if (r == -ENOENT)
+			return 0;
+		return r;
+	}
 	reader_init(&reader, data, nr);
 	while (reader_left(&reader)) {
 		get_slice(&reader, &bytes);

@@ -43,7 +43,9 @@ static int write_text(json_t *json, char **text)
 {
 	*text = json ? json_dumps(json, JSON_INDENT(2) | JSON_PRESERVE_ORDER) : NULL;
 	json_decref(json);
-	return *text ? 0 : -ENOMEM;
+	if (*text)
+		return 0;
+	return -ENOMEM;
 }
 
 /* ---- Requests -------------------------------------------------------------------------------- */
@@ -84,10 +86,10 @@ int request_read(struct request *request, const char *text, size_t nr)
 	    json_bytes(body, "signature", signature, sizeof(signature)) != sizeof(signature))
 		return -EBADMSG;
 	strcpy(request->name, name);
-	return signature_right(SIGNED_REQUEST, bytes, signed_part(name, &request->key, bytes),
-			       &request->key, signature)
-		       ? 0
-		       : -EKEYREJECTED;
+	if (!signature_right(SIGNED_REQUEST, bytes, signed_part(name, &request->key, bytes),
+			     &request->key, signature))
+		return -EKEYREJECTED;
+	return 0;
 }
 
 /* ---- Invitations ----------------------------------------------------------------------------- */
@@ -173,7 +175,9 @@ static int read_trust_bundle(struct invitation *invitation, const json_t *body)
 	if (!bytes)
 		return -ENOMEM;
 	nr = json_bytes(body, "charter", bytes, TRUST_BUNDLE_MAX);
-	return nr < 0 ? -EBADMSG : trust_bundle_open(&invitation->trust_bundle, bytes, (size_t)nr);
+	if (nr < 0)
+		return -EBADMSG;
+	return trust_bundle_open(&invitation->trust_bundle, bytes, (size_t)nr);
 }
 
 static int read_secret(struct invitation *invitation, const json_t *body)
@@ -187,7 +191,9 @@ static int read_secret(struct invitation *invitation, const json_t *body)
 	    !secret_key_whole(&invitation->secret))
 		return -EBADMSG;
 	key = secret_key_public(&invitation->secret);
-	return public_key_equal(&key, &invitation->certificate.key) ? 0 : -EKEYREJECTED;
+	if (!public_key_equal(&key, &invitation->certificate.key))
+		return -EKEYREJECTED;
+	return 0;
 }
 
 int invitation_read(struct invitation *invitation, const char *text, size_t nr)

@@ -47,7 +47,9 @@ int session_head_read(struct session_head *head, const void *packet, size_t nr)
 	get_u16(&reader, &head->tag);
 	get_u32(&reader, &head->index);
 	get_u64(&reader, &head->counter);
-	return reader.bad || reader_left(&reader) < SESSION_MAC ? -EMSGSIZE : 0;
+	if (reader.bad || reader_left(&reader) < SESSION_MAC)
+		return -EMSGSIZE;
+	return 0;
 }
 
 /* The window is a ring of bits (RFC 6479): bit `counter % REPLAY_BITS` says that it was here. */
