@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Builds the imported policy in its JSON form, with valid and unique names. */
 #include "document.h"
 
 #include <errno.h>

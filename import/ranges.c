@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Set operations on sorted ranges of addresses, ports and other numbers. */
 #include "ranges.h"
 
 #include <stdlib.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Runs a function in a child process that has a network namespace of its own. */
 #include "sandbox.h"
 
 #include <errno.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Parses and formats IP addresses, prefixes, ranges and MAC addresses. */
 #include <arpa/inet.h>
 #include <ctype.h>
 #include <errno.h>

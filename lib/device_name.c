@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Converts between a network device's raw name and its escaped UTF-8 form. */
 #include <ctype.h>
 #include <fnmatch.h>
 #include <stdio.h>

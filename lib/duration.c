@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Formats durations and parses timestamps. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <time.h>

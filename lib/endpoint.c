@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Parses HOST:PORT, and opens listening and connected sockets for it. */
 #include <netdb.h>
 #include <sys/socket.h>
 

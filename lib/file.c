@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Reads files, replaces them atomically, and makes and removes directories. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* A hash table from byte strings to pointers that lives in an arena. */
 
 #include "hash.h"
 #include "hash_table.h"

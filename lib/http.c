@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* A single-threaded HTTP server on libmicrohttpd, with bounded requests. */
 #include <inttypes.h>
 
 #include <gnutls/gnutls.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Indexes a long JSON array by its strings, so that single objects can be parsed alone. */
 #include <errno.h>
 #include <limits.h>
 

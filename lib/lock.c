@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Takes the lock file that keeps a daemon from running twice for one instance. */
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Rate-limited logging, and the message that goes with a returned error code. */
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>

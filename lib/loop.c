@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* The daemons' event loop, on epoll. */
 #include <errno.h>
 #include <stdlib.h>
 

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Netlink requests, dumps and notifications, on libmnl. */
 #include <errno.h>
 #include <sys/socket.h>
 #include <time.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Sorted sets of IP prefixes: search, comparison and merging. */
 #include <endian.h>
 #include <errno.h>
 #include <stdlib.h>

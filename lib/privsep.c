@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Splits a process into a privileged monitor and an unprivileged worker. */
 #include <grp.h>
 #include <pwd.h>
 #include <signal.h>

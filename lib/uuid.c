@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Parses and formats UUIDs. */
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Classifies the single addresses that groups get at run time by their sets of groups. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>

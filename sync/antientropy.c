@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Repairs what gossip has missed, by periodically comparing digests with another host. */
 #include "sync/core.h"
 #include "sync/hash.h"
 

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Keeps one vport's flows and the compacted log of their changes. */
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/mman.h>

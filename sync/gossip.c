@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* The queue of updates that are piggybacked on messages, each a bounded number of times. */
 #include "sync/gossip.h"
 
 /* A packet counts as full after this many rumours did not fit: the next one may be shorter. */

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Publishes this host's registry entry, and answers queries about other hosts and vports. */
 #include <errno.h>
 
 #include "sync/core.h"

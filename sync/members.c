@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Detects failed hosts by SWIM with the Lifeguard extensions. */
 #include <math.h>
 
 #include "sync/members.h"

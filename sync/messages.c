@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Encodes and decodes the messages between hosts. */
 #include <errno.h>
 
 #include "sync/messages.h"

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Hands a vport and its flows over to another host, in a migration or a failover. */
 #include <errno.h>
 
 #include "sync/core.h"

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Fetches policy texts from other hosts, and verifies each by its hash. */
 #include <errno.h>
 
 #include "sync/core.h"

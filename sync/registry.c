@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* The replicated registry of hosts and vports, in which only an entry's origin writes it. */
 #include <errno.h>
 
 #include <util.h>

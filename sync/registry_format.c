@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* The format of the file that keeps the registry across restarts. */
 #include <errno.h>
 
 #include "sync/hash.h"

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Streams each vport's flow changes to its replica hosts, with acknowledgements. */
 #include <errno.h>
 #include <stdlib.h>
 

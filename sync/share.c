@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Shares flows among the vports of a share group, such as a VRRP pair. */
 #include <errno.h>
 #include <stdlib.h>
 

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Rolls a policy out in two phases: all hosts prepare it, and then activate it. */
 #include <errno.h>
 
 #include "sync/core.h"

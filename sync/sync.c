@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* The entry points of one host's state machine: its start, timers and incoming messages. */
 #include <errno.h>
 
 #include <util.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Keeps the vports that this host owns or replicates, and their timers. */
 #include <errno.h>
 #include <stdlib.h>
 

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Reads and writes the strings and TLVs of the wire format, with bounds checks. */
 #include <errno.h>
 
 #include "sync/wire.h"

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* The cluster's certificate authority: its keys, its list of hosts, and the trust bundle. */
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>

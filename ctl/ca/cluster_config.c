@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Checks and writes cluster.json, which has this host's name, address and seed hosts. */
 #include <errno.h>
 #include <limits.h>
 #include <stdio.h>

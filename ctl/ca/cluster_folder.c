@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Reads and writes the folder with this host's cluster key, certificate and settings. */
 #include <errno.h>
 #include <limits.h>
 #include <string.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Writes secrets safely into folders that other users can write to. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Parses and checks the choice of a cluster's policy store: local or etcd. */
 #include <ctype.h>
 #include <errno.h>
 #include <limits.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Issues X.509 certificates by running openssl. */
 #include "file.h"
 #include "json.h"
 #include "program.h"

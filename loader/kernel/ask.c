@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Sends ARP and neighbour discovery probes to find the owner of an address. */
 #include <arpa/inet.h>
 #include <errno.h>
 #include <linux/if_packet.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Attaches the datapath to a vport's device, and detaches it. */
 #include <dirent.h>
 #include <errno.h>
 #include <limits.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* A minimal BPF program that drops all frames on a device that cannot be filtered yet. */
 #include <dirent.h>
 #include <errno.h>
 #include <limits.h>

@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
+/* On kernels without tcx, filters a device's frames on a separate veth, so that the device's
+ * ingress qdisc stays free for rate limits. */
 #include <arpa/inet.h>
 #include <net/if.h>
 #include <stdio.h>

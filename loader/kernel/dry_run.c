@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Runs a frame through a private copy of the datapath, without side effects. */
 #include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>

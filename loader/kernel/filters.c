@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Adds and removes clsact qdiscs and tc filters by netlink. */
 #include <string.h>
 
 #include <bpf/libbpf.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Attaches programs to both directions of a device, as tcx links or as clsact filters. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Keeps an index of the host's devices by MAC address. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>

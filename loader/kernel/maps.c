@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Wraps the map commands of bpf(2), and retries after transient errors. */
 #include <errno.h>
 #include <limits.h>
 #include <stdbool.h>

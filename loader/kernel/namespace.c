@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Verifies that dfwd runs in the network namespace to which the pinned maps belong. */
 #include <dirent.h>
 #include <errno.h>
 #include <limits.h>

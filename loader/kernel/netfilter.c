@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Detects other software's netfilter rules that see bridged frames. */
 #include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Changes nftables tables through nft(8), and reads them by netlink. */
 #include <endian.h>
 #include <errno.h>
 #include <fcntl.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Loads the BPF object, and creates, reuses and pins its maps. */
 #include <errno.h>
 #include <limits.h>
 #include <stdio.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Batches updates of maps of maps, so that they share one RCU grace period. */
 #include <pthread.h>
 
 #include "maps.h"

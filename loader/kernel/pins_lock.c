@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Locks an instance's folder in bpffs against a second dfwd. */
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>

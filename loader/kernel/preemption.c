@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Detects whether the kernel can preempt BPF programs that handle packets. */
 #include <errno.h>
 #include <sched.h>
 #include <stdbool.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* During an upgrade, reads and finally removes the pinned maps of the previous build. */
 #include <dirent.h>
 #include <errno.h>
 #include <limits.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Pins the tc programs, and reuses pinned ones if the build has not changed. */
 #include <dirent.h>
 #include <errno.h>
 #include <limits.h>

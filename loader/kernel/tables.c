@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Loads the compiler's class tables and rule sets into BPF maps. */
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Attaches the XDP and tc programs to an uplink, the device that leads to the wire. */
 #include <dirent.h>
 #include <errno.h>
 #include <limits.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Creates, pins, configures and removes the BPF maps of one vport. */
 #include <dirent.h>
 #include <errno.h>
 #include <limits.h>

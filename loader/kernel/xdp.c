@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Attaches the XDP program through libxdp, beside other programs where the kernel allows it. */
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Reads the tables back from the kernel, and compares them with the active policy. */
 #include <errno.h>
 #include <inttypes.h>
 

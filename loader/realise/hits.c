@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Carries the rules' hit counters over from one policy revision to the next. */
 #include <errno.h>
 #include <limits.h>
 #include <string.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Maintains the kernel's hash of the single addresses that groups get at run time. */
 #include <errno.h>
 
 #include <bpf/bpf.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Updates the active tables in place when only group memberships change. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>

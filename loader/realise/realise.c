@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Compiles a policy for the vports, installs its tables, and switches to them atomically. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>

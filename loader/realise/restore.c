@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* At dfwd's start, takes over the active tables and vports from the pinned maps. */
 #include <dirent.h>
 #include <errno.h>
 #include <stdlib.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Loads a staged policy, or that of a dry run, into the kernel beside the active one. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>

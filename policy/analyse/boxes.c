@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Represents rules as boxes in the space of all packets, for diff and lint. */
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Finds exactly the packets that two policies decide differently. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>

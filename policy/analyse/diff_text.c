@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Writes the differences between two policies as text. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>

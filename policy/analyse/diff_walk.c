@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Builds the decision diagram that shows where two rule sets disagree. */
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Finds rules that are shadowed, redundant or probably mistaken. */
 #include <errno.h>
 #include <netinet/in.h>
 #include <stdlib.h>

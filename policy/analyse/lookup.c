@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Classifies a packet in user space by the compiled tables, as the datapath would. */
 #include <netinet/in.h>
 #include <string.h>
 

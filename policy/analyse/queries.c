@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Finds the DNS names that `guard-dns` lets each vport query. */
 #include <string.h>
 
 #include "boxes.h"

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Partitions addresses and ports into classes that neither of two policies tells apart. */
 #include <ctype.h>
 #include <stdlib.h>
 #include <string.h>

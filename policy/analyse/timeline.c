@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Partitions the future into periods in which the same timed rules are active. */
 #include <string.h>
 
 #include "hash.h"

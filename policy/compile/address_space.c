@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Keeps prefixes in tries, and gives each address a class by the sets that contain it. */
 #include <endian.h>
 #include <errno.h>
 #include <stdlib.h>

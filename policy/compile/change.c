@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Updates compiled tables incrementally when addresses join or leave groups. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>

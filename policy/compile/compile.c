@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Compiles a policy and a list of vports into class tables and rule sets. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Stores the bitmaps of a rule set, with equal chunks shared. */
 #include <errno.h>
 #include <stdbool.h>
 #include <stdlib.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Builds a rule set: for each class of addresses or ports, the bitmap of matching rules. */
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Builds and updates the tree in which the datapath looks up IPv4 prefixes. */
 #include <arpa/inet.h>
 #include <errno.h>
 #include <stdlib.h>

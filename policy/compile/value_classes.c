@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Partitions ports, ICMP types and protocols into classes by the ranges that rules name. */
 #include <stdlib.h>
 
 #include "hash.h"

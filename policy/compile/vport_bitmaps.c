@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Evaluates groups, name patterns and tag expressions to sets of vports. */
 #include <fnmatch.h>
 #include <string.h>
 

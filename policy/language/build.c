@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Checks the values of a policy and builds its model, for both the text and the JSON form. */
 #include <arpa/inet.h>
 #include <ctype.h>
 #include <errno.h>

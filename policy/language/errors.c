@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Collects and prints a policy's errors with their source locations. */
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>

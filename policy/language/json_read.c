@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Reads a policy in its JSON form. */
 #include <inttypes.h>
 #include <jansson.h>
 #include <string.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Writes a policy in its JSON form. */
 #include <errno.h>
 #include <jansson.h>
 #include <stdlib.h>

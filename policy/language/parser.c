@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Parses a policy and the files that it includes. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Fills in the settings that a profile leaves out. */
 #include <errno.h>
 #include <string.h>
 

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Resolves a parsed policy's names, checks it as a whole, and adds the built-in rules. */
 #include <errno.h>
 #include <inttypes.h>
 #include <netinet/in.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Connects the lexer to the grammar: keywords, line ends and recovery after errors. */
 #include <stdlib.h>
 #include <string.h>
 

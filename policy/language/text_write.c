@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Writes a policy, or one of its rules, as text. */
 #include <ctype.h>
 #include <errno.h>
 #include <inttypes.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Converts services into ranges of the values by which the datapath classifies packets. */
 #include <errno.h>
 #include <netinet/in.h>
 #include <stdlib.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* The names of protocols, ICMP types, actions and other values, and spelling suggestions. */
 #include <errno.h>
 #include <inttypes.h>
 #include <netinet/in.h>

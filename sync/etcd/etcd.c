@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* The policy store on etcd v3: commits a new policy, and reports the current one. */
 #include <errno.h>
 #include <inttypes.h>
 #include <sodium.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Runs requests to etcd, with authentication, retries and failover between endpoints. */
 #include <errno.h>
 #include <stdarg.h>
 #include <string.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Encodes requests for etcd's JSON gateway, and decodes its untrusted answers. */
 #include <ctype.h>
 #include <errno.h>
 #include <inttypes.h>

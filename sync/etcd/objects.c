@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Stores policy texts in etcd in chunks, fetches them, and deletes old ones. */
 #include <errno.h>
 #include <inttypes.h>
 #include <sodium.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* The signed record in etcd that names the cluster's current policy. */
 #include <errno.h>
 
 #include "sync/etcd/record.h"

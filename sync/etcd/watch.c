@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Watches etcd for a new policy. An event is only a hint to read it again. */
 #include <errno.h>
 
 #include "sync/etcd/client.h"

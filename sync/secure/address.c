@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Parses a host's numeric listening address, and gives it one canonical form. */
 #include <arpa/inet.h>
 #include <errno.h>
 #include <stdio.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Issues and verifies the Ed25519 certificates of hosts. */
 #include <errno.h>
 #include <sodium.h>
 

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Maintains encrypted sessions with all other hosts: handshakes, rekeying and flow control. */
 #include <errno.h>
 #include <sodium.h>
 #include <stdlib.h>

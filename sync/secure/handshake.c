@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* The signed X25519 key exchange by which two hosts make a session. */
 #include <errno.h>
 #include <sodium.h>
 

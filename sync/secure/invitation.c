@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Reads and writes the invitations and certificate requests of joining hosts. */
 #include <errno.h>
 #include <sodium.h>
 #include <stdlib.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Encrypts and authenticates the messages of a session, and rejects replays. */
 #include <errno.h>
 #include <sodium.h>
 

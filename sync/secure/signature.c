@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+/* Ed25519 signatures that are bound to their purpose. */
 #include <sodium.h>
 
 #include "sync/secure/signature.h"
