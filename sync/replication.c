@@ -790,7 +790,7 @@ void replication_tick(struct sync *sync, struct core_vport *vport)
 	vport->chooses = false;
 	if (vport->role == VPORT_ACTIVE) {
 		bool waits = vport->move.state == MOVE_IDLE && !vport->share[0];
-		int64_t min_age = waits ? sync->config.min_age_ms : INT32_MIN;
+		int64_t min_age = waits ? (int64_t)sync->config.min_age_ms : INT32_MIN;
 
 		if (flows_admit(&vport->flows, sync->now, min_age))
 			sync->counters.no_memory++;

@@ -467,6 +467,25 @@ static void leaves_the_group(void)
 		run(1000);
 		CHECK(b->nr_told == told && count_of(b) == 0);
 	}
+	TEST("a flow that began just before its vport joined the group is shared, too")
+	{
+		struct flow_record record;
+		bool shared = false;
+
+		born = now;
+		record = record_of(DFW_FLOW_TCP_ESTABLISHED, 1);
+		record.key.local_port++;
+		record.version = ++b->version;
+		record.incarnation = b->incarnation;
+		CHECK(sync_flow_update(b->sync, b->vport, &record) == 0);
+		a->nr_told = 0;
+		join(b, "pair");
+		run(5000);
+		for (size_t i = 0; i < a->nr_told; i++)
+			if (a->told[i].record.key.local_port == record.key.local_port)
+				shared = true;
+		CHECK(shared);
+	}
 }
 
 int main(void)
